@@ -41,8 +41,8 @@ C
 ExecStart=
 ExecStart=/usr/sbin/lvmlockd --foreground --sanlock-timeout 2
 C
-    # QEMU runs as root and unconfined: the owner of a block device never matters.
-    printf 'user = "root"\ngroup = "root"\nsecurity_driver = "none"\n' >>"$root/etc/libvirt/qemu.conf"
+    # QEMU runs as the distribution's unprivileged user. The scenario "confined" adds AppArmor.
+    echo 'security_driver = "none"' >>"$root/etc/libvirt/qemu.conf"
 
     # On a busy machine an emulated boot can take several times its usual minute.
     install -d "$root/etc/systemd/system.conf.d"
