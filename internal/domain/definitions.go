@@ -9,10 +9,9 @@ import (
 	"strings"
 )
 
-// ReadDefinitions reads the guests that libvirt's QEMU driver has defined, from its folder
-// ("/etc/libvirt/qemu", a file NAME.xml each) and without calling it. A missing folder
-// means that there are none; a file that cannot be read or understood is an error, since
-// it may name anything.
+// ReadDefinitions reads the persistent guests of libvirt's QEMU driver from its directory ("/etc/libvirt/qemu", one
+// NAME.xml each) without calling libvirt. A missing directory means that there are none. A file that cannot be read
+// or parsed yields a Domain with Err set.
 func ReadDefinitions(dir string) ([]*Domain, error) {
 	entries, err := os.ReadDir(dir)
 	if errors.Is(err, fs.ErrNotExist) {
@@ -26,18 +25,24 @@ func ReadDefinitions(dir string) ([]*Domain, error) {
 		if e.IsDir() || !strings.HasSuffix(e.Name(), ".xml") {
 			continue
 		}
-		doc, err := os.ReadFile(filepath.Join(dir, e.Name()))
-		if errors.Is(err, fs.ErrNotExist) {
-			continue // undefined meanwhile
+		// A file that has disappeared belongs to a guest that was just undefined.
+		if d := readDefinition(filepath.Join(dir, e.Name())); !errors.Is(d.Err, fs.ErrNotExist) {
+			all = append(all, d)
 		}
-		if err != nil {
-			return nil, fmt.Errorf("cannot read a guest's definition: %w", err)
-		}
-		d, err := Parse(doc)
-		if err != nil {
-			return nil, fmt.Errorf("cannot read the definition %s: %w", filepath.Join(dir, e.Name()), err)
-		}
-		all = append(all, d)
 	}
 	return all, nil
+}
+
+func readDefinition(path string) *Domain {
+	name := strings.TrimSuffix(filepath.Base(path), ".xml")
+	doc, err := os.ReadFile(path)
+	if err != nil {
+		return &Domain{Name: name, Err: fmt.Errorf("cannot read the definition %s: %w", path, pathReason(err))}
+	}
+	d, err := Parse(doc)
+	if err != nil {
+		text := string(doc)
+		return &Domain{Name: name, Err: fmt.Errorf("cannot read the definition %s: %w", path, err), text: &text}
+	}
+	return d
 }

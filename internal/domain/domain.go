@@ -19,14 +19,57 @@ type Domain struct {
 	Disks []Disk
 	// Saved: it has a managed-save image, as far as MarkSaved has been asked.
 	Saved bool
+	// Drives lists every <disk> element, including empty and network drives.
+	Drives []Drive
+	TPMs   []TPM
+	// Err is set by ReadDefinitions for a file that cannot be read or parsed. Only Name is valid then; see
+	// Resolver.MayName.
+	Err error
+
+	text *string // content of the unparsable file
 }
 
-// Disk is one <disk>, or the firmware (target "loader" or "nvram") of a guest.
+// Drive is the guest-visible side of a <disk> element.
+type Drive struct {
+	Target, Bus, Device string
+	Empty               bool // no medium
+}
+
+// TPM is the backend of a <tpm> element.
+type TPM struct {
+	Backend, Version       string // "emulator", "passthrough" or "external"; "1.2" or "2.0"
+	SourceType, SourcePath string // empty for libvirt's default state directory
+	Secret                 string // UUID of the secret that encrypts the state
+	Persistent             bool   // the persistent_state attribute
+}
+
+// Encryption is an <encryption> element.
+type Encryption struct {
+	Format  string   `json:"format,omitempty"`
+	Engine  string   `json:"engine,omitempty"`
+	Secrets []Secret `json:"secrets,omitempty"`
+}
+
+// Secret refers to a libvirt secret by UUID or by usage. It never contains the key.
+type Secret struct {
+	UUID  string `json:"uuid,omitempty"`
+	Usage string `json:"usage,omitempty"`
+}
+
+// Disk is a <disk> element, or any other part of a guest that refers to storage.
 type Disk struct {
-	Target string // "vda"
-	Role   model.Role
-	Cache  string // the driver's cache mode, "" when not declared
-	File   bool   // declared as a file, whatever its path is
+	Target string // unique within the guest: "vda", "nvram", "nvdimm-2"
+	// Device is "disk", "cdrom", "floppy" or "lun" for a <disk>; otherwise "loader", "nvram", "tpm" and so on.
+	Device string
+	// Unknown lists unrecognised content of the <disk>, such as "<source><foo>". The hook ignores it; commands that
+	// copy or destroy data refuse the disk.
+	Unknown       []string
+	Transient     bool
+	StartupPolicy string
+
+	Role  model.Role
+	Cache string // the driver's cache mode, "" when not declared
+	File  bool   // declared as a file, whatever its path is
 
 	Source Source // the image the guest writes to
 	// Backing is the declared chain below Source, nearest first.
@@ -42,8 +85,13 @@ type Disk struct {
 	MirrorChainEnd bool
 }
 
-// Firmware reports whether the disk is a flash image of the guest's firmware.
-func (d Disk) Firmware() bool { return d.Target == "loader" || d.Target == "nvram" }
+const driveDevices = "disk cdrom floppy lun"
+
+// Drive reports whether the disk is a <disk> element.
+func (d Disk) Drive() bool { return listed(driveDevices, d.Device) }
+
+// Firmware reports whether the disk is a flash image or the variable store of the guest's firmware.
+func (d Disk) Firmware() bool { return listed("loader nvram varstore", d.Target) }
 
 // Source says where an image lies: a path, or a volume of a libvirt storage pool, or,
 // with both empty, somewhere that is no business of LVM.
@@ -56,6 +104,10 @@ type Source struct {
 	Sliced bool
 	// Data is the external data file of a qcow2 image; the guest's data is there.
 	Data *Source
+	// Encryption is nil unless the document declares it.
+	Encryption *Encryption `json:",omitempty"`
+	// Optional is set for startupPolicy='optional': libvirt boots the guest without the image if it is missing.
+	Optional bool `json:",omitempty"`
 }
 
 // Empty reports whether the source names neither a path nor a pool's volume.

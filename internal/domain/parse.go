@@ -5,8 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"strings"
-
-	"libvirt.org/go/libvirtxml"
 )
 
 // Parse reads a <domain> document, as a hook gets it on stdin (libvirt's formatdomain).
@@ -113,19 +111,29 @@ func (p *parser) check() error {
 
 // domain reads the content of a <domain> element.
 func (p *parser) domain() error {
-	return p.doc.children(func(e xml.StartElement) error {
+	dom := &element{}
+	err := p.doc.children(func(e xml.StartElement) error {
 		switch e.Name.Local {
 		case "name":
 			return p.once(e, &p.out.Name)
 		case "uuid":
 			return p.once(e, &p.out.UUID)
-		case "os":
-			return p.doc.children(p.firmware)
-		case "devices":
-			return p.doc.children(p.device)
+		case "metadata":
+			return p.doc.dec.Skip()
 		}
-		return p.doc.dec.Skip()
+		return p.collect(dom, e)
 	})
+	if err != nil {
+		return err
+	}
+	return p.devices(dom)
+}
+
+// collect reads an element and appends it to parent.
+func (p *parser) collect(parent *element, e xml.StartElement) error {
+	child, err := p.doc.element(e)
+	parent.children = append(parent.children, child)
+	return err
 }
 
 // once decodes an element's text as it stands, white space and all: a guest's name may
@@ -139,22 +147,6 @@ func (p *parser) once(e xml.StartElement, into *string) error {
 		return fmt.Errorf("it has more than one <%s>", e.Name.Local)
 	}
 	*into = text
-	return nil
-}
-
-func (p *parser) device(e xml.StartElement) error {
-	if e.Name.Local != "disk" {
-		return p.doc.dec.Skip()
-	}
-	var x libvirtxml.DomainDisk
-	if err := p.doc.dec.DecodeElement(&x, &e); err != nil {
-		return fmt.Errorf("a disk of type %q: %w", attribute(e, "type"), err)
-	}
-	d, err := newDisk(&x)
-	if err != nil {
-		return err
-	}
-	p.add(d)
 	return nil
 }
 

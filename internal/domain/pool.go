@@ -16,14 +16,17 @@ func DefaultPoolDirs() []string { return []string{"/run/libvirt/storage", "/etc/
 
 // Locate turns a volume of a storage pool into a path, as libvirt does when a guest
 // starts. A volume of a pool that is not on this host's devices or files (rbd, gluster,
-// SCSI and iSCSI disks, ...) gives an empty source; other sources come back unchanged.
+// SCSI and iSCSI disks, ...) gives an empty source; a relative path becomes absolute.
 func (r *Resolver) Locate(s Source) (Source, error) {
+	if s.Path != "" && !strings.HasPrefix(s.Path, "/") {
+		s.Path = "/" + s.Path // the working directory of libvirt and QEMU
+	}
 	if s.Path != "" || s.Pool == "" {
 		return s, nil
 	}
 	path, err := r.poolPath(s.Pool, s.Volume)
 	if err != nil {
-		return s, fmt.Errorf("cannot find %s: %w", s, err)
+		return s, candidateError{fmt.Errorf("cannot find %s: %w", s, err), Ref{LV: s.Volume}}
 	}
 	s.Path, s.Pool, s.Volume = path, "", ""
 	return s, nil

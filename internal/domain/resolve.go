@@ -40,9 +40,6 @@ func (r *Resolver) Resolve(s Source) (Ref, bool, error) {
 	if err != nil || s.Path == "" {
 		return Ref{}, false, err
 	}
-	if !strings.HasPrefix(s.Path, "/") {
-		return Ref{}, false, fmt.Errorf("cannot tell what disk path %q is: it is not absolute", s.Path)
-	}
 	if len(s.Path) > maxPath {
 		return Ref{}, false, fmt.Errorf("cannot tell what disk path %.40q... is: it is longer than %d bytes", s.Path, maxPath)
 	}
@@ -52,8 +49,11 @@ func (r *Resolver) Resolve(s Source) (Ref, bool, error) {
 		// /dev/dm-3 it leads to today.
 		if t.certain() {
 			ref, v, err := r.judge(t.path())
-			if err != nil || v != unclear {
-				return ref, v == volume, err
+			if err != nil {
+				return Ref{}, false, candidateError{err, ref}
+			}
+			if v != unclear {
+				return ref, v == volume, nil
 			}
 		}
 		more, err := t.next()
@@ -69,7 +69,10 @@ func (r *Resolver) Resolve(s Source) (Ref, bool, error) {
 		return Ref{}, false, err
 	}
 	ref, err := byUUID(s.Path, d.uuid)
-	return ref, err == nil, err
+	if err != nil {
+		return Ref{}, false, candidateError{err, ref}
+	}
+	return ref, true, nil
 }
 
 // verdict on a path's form.
@@ -81,7 +84,8 @@ const (
 	other
 )
 
-// judge looks at the form of an absolute, clean path, and at the device behind it.
+// judge looks at the form of an absolute, clean path, and at the device behind it. With an error, the Ref is the
+// candidate.
 func (r *Resolver) judge(path string) (Ref, verdict, error) {
 	if kernel, ok := dmNode(path); ok {
 		d, err := r.dmDevice("/sys/block/" + kernel)
@@ -125,7 +129,7 @@ func (r *Resolver) judgeMapper(path, name string) (Ref, verdict, error) {
 		err = internalDevice(path, fmt.Sprintf("%q of logical volume %s", layer, ref))
 	}
 	if err != nil {
-		return Ref{}, unclear, err
+		return ref, unclear, err
 	}
 	return r.judgeDevice(path, d, Ref{})
 }
@@ -137,11 +141,11 @@ func (r *Resolver) judgeNamed(path string, ref Ref) (Ref, verdict, error) {
 	d, err := r.lookUp(path)
 	switch {
 	case err != nil:
-		return Ref{}, unclear, err
+		return ref, unclear, err
 	case !d.exists:
 		return ref, volume, nil
 	case d.file:
-		return Ref{}, unclear, fmt.Errorf("%q is a file in this host's memory, not the volume %s, which was not active when something was copied there; it is lost when this host goes down: copy it to a volume, and remove it", path, ref)
+		return ref, unclear, fmt.Errorf("%q is a file in this host's memory, not the volume %s, which was not active when something was copied there; it is lost when this host goes down: copy it to a volume, and remove it", path, ref)
 	}
 	return r.judgeDevice(path, d, ref)
 }
@@ -156,7 +160,7 @@ func (r *Resolver) judgeDevice(path string, d device, named Ref) (Ref, verdict, 
 	}
 	ref, err := byUUID(path, d.uuid)
 	if err != nil {
-		return Ref{}, unclear, err
+		return ref, unclear, err
 	}
 	if named.VG != "" && mapperName(named) == d.name {
 		ref = named
@@ -166,7 +170,8 @@ func (r *Resolver) judgeDevice(path string, d device, named Ref) (Ref, verdict, 
 
 func byUUID(path, uuid string) (Ref, error) {
 	if _, ok := SplitDMUUID(uuid); !ok {
-		return Ref{}, internalDevice(path, fmt.Sprintf("dm uuid %q", uuid))
+		owner, _, _ := strings.Cut(strings.TrimPrefix(uuid, lvmPrefix), "-")
+		return Ref{DMUUID: lvmPrefix + owner}, internalDevice(path, fmt.Sprintf("dm uuid %q", uuid))
 	}
 	return Ref{DMUUID: uuid}, nil
 }
