@@ -25,6 +25,7 @@ import (
 	"virtlvm/internal/command"
 	"virtlvm/internal/config"
 	"virtlvm/internal/guests"
+	"virtlvm/internal/kinds"
 	"virtlvm/internal/locks"
 	"virtlvm/internal/peer"
 	"virtlvm/internal/run"
@@ -164,6 +165,7 @@ func (d *Daemon) serve(listeners map[net.Listener]string) {
 		BootID: d.parts.bootID, Handoff: d.engine, Locks: d.locks, Peers: d.listPeers, PeerAllowed: d.peerAllowed, PeerConns: d.peerConns,
 		Checker: d.newChecker(false),
 	})
+	srv.HandlePeers(kinds.PeerRoutes(d.kindDeps(d.jobs))...)
 	for l, name := range listeners {
 		h := srv.HTTP(name == nameReadWrite)
 		switch name {

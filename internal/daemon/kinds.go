@@ -25,9 +25,13 @@ func (d *Daemon) newJobs() *backend.Jobs {
 
 // newKinds wires the kinds of long-running commands to this host. The engine must be there.
 func (d *Daemon) newKinds(jobs *backend.Jobs) map[string]command.Kind {
+	return kinds.All(d.kindDeps(jobs))
+}
+
+func (d *Daemon) kindDeps(jobs *backend.Jobs) kinds.Deps {
 	cfg := d.config.Load()
 	runner := meteredRunner{d.exec, d.counters}
-	return kinds.All(kinds.Deps{
+	return kinds.Deps{
 		Engine:      d.engine,
 		Jobs:        jobs,
 		Virt:        d.newVirt(),
@@ -43,7 +47,7 @@ func (d *Daemon) newKinds(jobs *backend.Jobs) map[string]command.Kind {
 		Now:         time.Now,
 		Writable:    d.writable,
 		Log:         d.log,
-	})
+	}
 }
 
 func (d *Daemon) definitions() ([]*domain.Domain, error) {

@@ -81,3 +81,13 @@ func asked[Q, A any](answer func(context.Context, string, Q) (A, error)) func(*h
 		return answer(r.Context(), callerOf(r.Context()).peerName(), q)
 	}
 }
+
+// HandlePeers adds routes that only other hosts may call. Call it before serving.
+func (s *Server) HandlePeers(routes ...api.PeerRoute) {
+	for _, p := range routes {
+		r := route{"POST " + p.Path, AccessPeer, func(r *http.Request) (any, error) {
+			return p.Handle(r.Context(), callerOf(r.Context()).peerName(), func(q any) error { return decode(r, api.MaxPeerRequest, q) })
+		}}
+		s.mux.HandleFunc(r.pattern, s.guard(r.access, s.heard(r)))
+	}
+}

@@ -73,6 +73,8 @@ type rig struct {
 	detached func()
 	// unreadable: no definition can be read.
 	unreadable atomic.Bool
+	// outdated is a host whose release predates kinds.PeerRoutes.
+	outdated atomic.Pointer[Host]
 	// zeroFirst is the volume group with zero_on_delete.
 	zeroFirst string
 	// asked counts the commands: each has a key of its own, the first ends in 7.
@@ -88,6 +90,7 @@ func newRig(t *testing.T, more ...string) *rig {
 	t.Helper()
 	c := New(t, append([]string{"kvm-a", "kvm-b"}, more...)...)
 	r := &rig{t: t, c: c, a: c.Hosts["kvm-a"], b: c.Hosts["kvm-b"], jobs: map[string]*backendtest.InProcess{}, kill: &killer{}}
+	c.Net = direct{c, r.routes}
 	require.NoError(t, c.SAN.AddVG(san.VGSpec{Name: "vg_two"}))
 	r.volume("vg_san", "vm1", rigSize)
 	require.NoError(t, os.WriteFile(r.data("vg_san/vm1"), pattern(), 0o600))
@@ -192,11 +195,24 @@ func nameOf(h *Host, uuid string) string {
 // kind makes a kind as the daemon that runs now has it.
 func (r *rig) kind(h *Host, name string) command.Kind {
 	r.t.Helper()
+	return kinds.All(r.deps(h, h.Daemon(), r.kill))[name]
+}
+
+// routes are the peer routes of the commands on a host.
+func (r *rig) routes(h *Host) []api.PeerRoute {
+	d := h.Daemon()
+	if d == nil || r.outdated.Load() == h {
+		return nil
+	}
+	return kinds.PeerRoutes(r.deps(h, d, &killer{}))
+}
+
+func (r *rig) deps(h *Host, d *Daemon, kill *killer) kinds.Deps {
 	runner := h.LVM.Runner()
-	return kinds.All(kinds.Deps{
-		Engine: mortalEngine{h.Engine(), r.kill},
-		Jobs:   mortalJobs{r.jobs[h.Name], r.kill},
-		Virt:   mortalVirt{virtOf{h, r}, r.kill},
+	return kinds.Deps{
+		Engine: mortalEngine{d.engine, kill},
+		Jobs:   mortalJobs{r.jobs[h.Name], kill},
+		Virt:   mortalVirt{virtOf{h, r}, kill},
 		Guests: guests.New(h.Virt.RunDir(), filepath.Join(h.dir, "proc")),
 		Definitions: func() ([]*domain.Domain, error) {
 			if r.unreadable.Load() {
@@ -207,11 +223,11 @@ func (r *rig) kind(h *Host, name string) command.Kind {
 		},
 		Resolver: &domain.Resolver{Root: h.dir},
 		Images:   kinds.QemuImg{Inspector: &domain.Inspector{Runner: runner}, Runner: runner},
-		Peers:    peers{h.Daemon()}, Locks: mortalLocks{h.Locks(), r.kill}, Host: h.Name,
+		Peers:    peers{d}, Locks: mortalLocks{d.locks, kill}, Host: h.Name,
 		URI:       func(_ context.Context, host string) (string, error) { return "qemu+ssh://" + host + "/system", nil },
 		ZeroFirst: func(vg string) bool { return vg == r.zeroFirst }, Now: h.now, Writable: r.writable, Link: r.link,
 		Log: slog.New(slog.NewTextHandler(h.log, nil)),
-	})[name]
+	}
 }
 
 // virtOf is libvirt's RPC on a fake libvirt.

@@ -42,11 +42,15 @@ func (c *Cluster) net() Net {
 	if c.Net != nil {
 		return c.Net
 	}
-	return direct{c}
+	return direct{c: c}
 }
 
 // direct is a network without delay.
-type direct struct{ c *Cluster }
+type direct struct {
+	c *Cluster
+	// routes lists what a host serves in addition to the engine's routes; may be nil.
+	routes func(*Host) []api.PeerRoute
+}
 
 func (n direct) Call(ctx context.Context, from, to, path string, body []byte) ([]byte, error) {
 	host, known := n.c.Hosts[to]
@@ -54,7 +58,11 @@ func (n direct) Call(ctx context.Context, from, to, path string, body []byte) ([
 		return nil, unreachable(to)
 	}
 	work, back := n.c.child(ctx, path+" on "+to)
-	answer, err := host.serve(work, from, path, body)
+	var routes []api.PeerRoute
+	if n.routes != nil {
+		routes = n.routes(host)
+	}
+	answer, err := host.serve(work, from, path, body, routes...)
 	back()
 	if n.c.Lost != nil && n.c.Lost(from, to, path) {
 		return nil, brokenOff(to)
@@ -72,7 +80,7 @@ func brokenOff(host string) error {
 }
 
 // serve takes a request of another host, as virtlvmd does on its peer socket.
-func (h *Host) serve(ctx context.Context, from, path string, body []byte) ([]byte, error) {
+func (h *Host) serve(ctx context.Context, from, path string, body []byte, routes ...api.PeerRoute) ([]byte, error) {
 	d := h.Daemon()
 	if _, off := os.Stat(h.Virt.RunDir()); d == nil && off == nil && h.c.o.Patience > 0 {
 		// The socket is systemd's: who comes while the daemon is started again waits.
@@ -99,6 +107,8 @@ func (h *Host) serve(ctx context.Context, from, path string, body []byte) ([]byt
 		var r result
 		if path == api.RoutePeerHello {
 			r.data, r.err = h.answer(path)(api.Hello{Version: api.Version{Version: "1.2.4", Host: h.Name}, Now: h.c.Now().Add(h.ahead), BootID: h.bootID()}, nil)
+		} else if i := slices.IndexFunc(routes, func(r api.PeerRoute) bool { return r.Path == path }); i >= 0 {
+			r.data, r.err = h.answer(path)(routes[i].Handle(ctx, from, func(q any) error { return json.Unmarshal(body, q) }))
 		} else {
 			r.data, r.err = h.answer(path)(dispatch(ctx, d.engine, from, path, body))
 		}
