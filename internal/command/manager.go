@@ -22,6 +22,7 @@ type Journal interface {
 	EntryOf(ctx context.Context, origin string, sequence int64) (e store.Entry, found bool, err error)
 	Tasks(context.Context) ([]store.Task, error)
 	Disconnectable(context.Context) ([]store.Entry, error)
+	Age(context.Context) (time.Duration, error)
 	LastSequence(ctx context.Context, origin string) (int64, error)
 	Command(ctx context.Context, id int64) (api.Command, error)
 	Commands(context.Context, api.CommandFilter) ([]api.Command, error)

@@ -32,6 +32,17 @@ func (m *Manager) peerRun(ctx context.Context, peer string, q api.PeerCommand) (
 	if e, found, err := m.Journal.EntryOf(ctx, peer, q.Sequence); err != nil || found {
 		return m.again(ctx, e, q, err)
 	}
+	// An origin repeats an unanswered request for beginWithin, and sets Waits on repeats only.
+	// A younger journal may have replaced one that ran the command, so it must not start it.
+	if q.Waits {
+		age, err := m.Journal.Age(ctx)
+		if err != nil {
+			return api.PeerReport{}, err
+		}
+		if age <= beginWithin+acceptTimeout {
+			return m.PeerAsk(ctx, peer, q)
+		}
+	}
 	if q.Cancelled != "" {
 		return api.PeerReport{}, api.NewError(api.KindBadRequest, "cancelled before it had begun: "+q.Cancelled)
 	}

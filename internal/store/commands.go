@@ -54,7 +54,7 @@ func (s *Store) Begin(ctx context.Context, in Intent, holds HoldChange) (id int6
 		if err := changeHolds(ctx, tx, holds); err != nil {
 			return err
 		}
-		id, err = insertCommand(ctx, tx, in, s.opts.Now())
+		id, err = s.insertCommand(ctx, tx, in, s.opts.Now())
 		return err
 	})
 	return id, err
@@ -76,15 +76,15 @@ func (s *Store) Finish(ctx context.Context, id int64, r Result, holds HoldChange
 		if err := changeHolds(ctx, tx, holds); err != nil {
 			return err
 		}
-		if err := addQueries(ctx, tx, queries); err != nil {
+		if err := s.addQueries(ctx, tx, queries); err != nil {
 			return err
 		}
 		return finishCommand(ctx, tx, id, r, s.opts.Now())
 	})
 }
 
-func insertCommand(ctx context.Context, tx *sql.Tx, in Intent, now time.Time) (int64, error) {
-	id, err := insertStep(ctx, tx, in, Result{State: model.StateStarted, ExitCode: -1}, now, 0)
+func (s *Store) insertCommand(ctx context.Context, tx *sql.Tx, in Intent, now time.Time) (int64, error) {
+	id, err := s.insertStep(ctx, tx, in, Result{State: model.StateStarted, ExitCode: -1}, now, 0)
 	if err != nil {
 		return 0, err
 	}
@@ -105,19 +105,24 @@ func insertCommand(ctx context.Context, tx *sql.Tx, in Intent, now time.Time) (i
 }
 
 // insertStep writes a row as it is; one that has ended already has no transitions.
-func insertStep(ctx context.Context, tx *sql.Tx, in Intent, r Result, created time.Time, finished int64) (int64, error) {
+func (s *Store) insertStep(ctx context.Context, tx *sql.Tx, in Intent, r Result, created time.Time, finished int64) (int64, error) {
 	argv, err := json.Marshal(in.Argv)
 	if err != nil {
 		return 0, err
 	}
-	hook := sql.NullInt64{Int64: in.HookCall, Valid: in.HookCall != 0}
-	res, err := tx.ExecContext(ctx, `INSERT INTO command (kind, state, argv, hook_call, cause, boot_id, created_ms, changed_ms, finished_ms,
-		exit_code, stderr, error, outcome) VALUES (?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?)`, in.Kind, r.State, string(argv), hook, in.Cause, in.BootID,
+	id, err := s.ids.next(ctx, tx, commandIDs)
+	if err != nil {
+		return 0, err
+	}
+	// The hook call is missing if the database was recreated while it ran.
+	_, err = tx.ExecContext(ctx, `INSERT INTO command (id, kind, state, argv, hook_call, cause, boot_id, created_ms, changed_ms, finished_ms,
+		exit_code, stderr, error, outcome) VALUES (?, ?, ?, ?, (SELECT id FROM hook_call WHERE id = ?), ?, ?, ?, ?, ?, ?, ?, ?, ?)`,
+		id, in.Kind, r.State, string(argv), in.HookCall, in.Cause, in.BootID,
 		created.UnixMilli(), max(created.UnixMilli(), finished), finished, r.ExitCode, r.Stderr, r.Error, r.Outcome)
 	if err != nil {
 		return 0, err
 	}
-	return res.LastInsertId()
+	return id, nil
 }
 
 func finishCommand(ctx context.Context, tx *sql.Tx, id int64, r Result, now time.Time) error {

@@ -44,7 +44,8 @@ func (s *Store) transact(ctx context.Context, when durability, fn func(*sql.Tx) 
 		return s.failed(p, err)
 	}
 	defer func() { _ = conn.Close() }() // back to the pool
-	if err := p.commit(ctx, conn, when, fn); err != nil {
+	numbered := func(tx *sql.Tx) error { return s.ids.numberEvents(ctx, tx, fn) }
+	if err := p.commit(ctx, conn, when, numbered); err != nil {
 		return s.failed(p, err)
 	}
 	if when != atOnce {

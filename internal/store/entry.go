@@ -104,15 +104,16 @@ func (s *Store) insertEntry(ctx context.Context, tx *sql.Tx, e Entry) (Entry, er
 	if e.OnDisconnect == "" {
 		e.OnDisconnect = model.DisconnectContinue
 	}
-	res, err := tx.ExecContext(ctx, `INSERT INTO command (kind, state, argv, cause, boot_id, created_ms, changed_ms, why, side, origin, sequence, executor,
-		peer_generation, args, planned, plan, backend, deadline_ms, on_disconnect, cancelled, acknowledged)
-		VALUES (?, ?, '[]', ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?)`,
-		e.Kind, e.State, text(e.Cause), e.BootID, e.Created.UnixMilli(), now.UnixMilli(), text(e.Why), e.Side, e.Origin, e.Sequence, e.Executor,
-		e.PeerGeneration, object(e.Args), e.Planned, string(e.Plan), e.Backend, millis(e.Deadline), e.OnDisconnect, text(e.Cancelled), e.Acknowledged)
-	if err != nil {
+	var err error
+	if e.ID, err = s.ids.next(ctx, tx, commandIDs); err != nil {
 		return Entry{}, err
 	}
-	if e.ID, err = res.LastInsertId(); err != nil {
+	_, err = tx.ExecContext(ctx, `INSERT INTO command (id, kind, state, argv, cause, boot_id, created_ms, changed_ms, why, side, origin, sequence, executor,
+		peer_generation, args, planned, plan, backend, deadline_ms, on_disconnect, cancelled, acknowledged)
+		VALUES (?, ?, ?, '[]', ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?)`,
+		e.ID, e.Kind, e.State, text(e.Cause), e.BootID, e.Created.UnixMilli(), now.UnixMilli(), text(e.Why), e.Side, e.Origin, e.Sequence, e.Executor,
+		e.PeerGeneration, object(e.Args), e.Planned, string(e.Plan), e.Backend, millis(e.Deadline), e.OnDisconnect, text(e.Cancelled), e.Acknowledged)
+	if err != nil {
 		return Entry{}, err
 	}
 	return e, setTargets(ctx, tx, e.ID, e.Targets)

@@ -39,9 +39,13 @@ type Query struct {
 // intent syncs it too.
 func (s *Store) AddHookCall(ctx context.Context, c api.HookCall) (id int64, err error) {
 	err = s.transact(ctx, soon, func(tx *sql.Tx) error {
-		res, err := tx.ExecContext(ctx, `INSERT INTO hook_call (guest, uuid, op, sub_op, extra, boot_id, uptime_ms,
-			libvirtd_pid, libvirtd_start, spooled, received_ms) VALUES (?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?)`,
-			text(c.Guest), text(c.UUID), text(c.Op), text(c.SubOp), text(c.Extra), c.Stamp.BootID, c.Stamp.UptimeMillis,
+		next, err := s.ids.next(ctx, tx, hookIDs)
+		if err != nil {
+			return err
+		}
+		res, err := tx.ExecContext(ctx, `INSERT INTO hook_call (id, guest, uuid, op, sub_op, extra, boot_id, uptime_ms,
+			libvirtd_pid, libvirtd_start, spooled, received_ms) VALUES (?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?)`,
+			next, text(c.Guest), text(c.UUID), text(c.Op), text(c.SubOp), text(c.Extra), c.Stamp.BootID, c.Stamp.UptimeMillis,
 			c.Stamp.LibvirtdPID, int64(c.Stamp.LibvirtdStart), c.Spooled, s.opts.Now().UnixMilli()) //nolint:gosec // clock ticks since boot fit
 		if err != nil {
 			return err
@@ -59,7 +63,7 @@ func (s *Store) FinishHookCall(ctx context.Context, id int64, v HookVerdict, que
 		if err := changeHolds(ctx, tx, holds); err != nil {
 			return err
 		}
-		if err := addQueries(ctx, tx, queries); err != nil {
+		if err := s.addQueries(ctx, tx, queries); err != nil {
 			return err
 		}
 		_, err := tx.ExecContext(ctx, `UPDATE hook_call SET verdict = ?, message = ?, finished_ms = ? WHERE id = ?`,
@@ -73,7 +77,7 @@ func (s *Store) AddQueries(ctx context.Context, queries []Query) error {
 	if len(queries) == 0 {
 		return nil
 	}
-	return s.transact(ctx, soon, func(tx *sql.Tx) error { return addQueries(ctx, tx, queries) })
+	return s.transact(ctx, soon, func(tx *sql.Tx) error { return s.addQueries(ctx, tx, queries) })
 }
 
 // InterruptHookCalls closes the calls that an earlier daemon left running.
@@ -169,9 +173,9 @@ func (s *Store) shrink(ctx context.Context) (more bool, err error) {
 	return more, err
 }
 
-func addQueries(ctx context.Context, tx *sql.Tx, queries []Query) error {
+func (s *Store) addQueries(ctx context.Context, tx *sql.Tx, queries []Query) error {
 	for _, q := range queries {
-		if _, err := insertStep(ctx, tx, q.Intent, q.Result, q.Started, q.Started.Add(q.Duration).UnixMilli()); err != nil {
+		if _, err := s.insertStep(ctx, tx, q.Intent, q.Result, q.Started, q.Started.Add(q.Duration).UnixMilli()); err != nil {
 			return err
 		}
 	}

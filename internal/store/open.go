@@ -72,7 +72,7 @@ func connect(ctx context.Context, opts Options) (*pools, error) {
 		return nil, err
 	}
 	reader.SetMaxOpenConns(readers)
-	return &pools{writer: writer, reader: reader}, nil
+	return &pools{writer: writer, reader: reader, opened: opts.Now()}, nil
 }
 
 // prepare checks the file and brings its schema up to date.

@@ -30,6 +30,7 @@ type Options struct {
 // Store is the database. Safe for concurrent use.
 type Store struct {
 	opts Options
+	ids  *rowIDs
 
 	mu      sync.Mutex
 	pools   *pools // nil: not open
@@ -45,6 +46,7 @@ type Store struct {
 type pools struct {
 	writer, reader *sql.DB
 	unsynced       unsynced
+	opened         time.Time
 }
 
 // New makes a store without touching the disk.
@@ -55,7 +57,7 @@ func New(opts Options) *Store {
 	if opts.Notice == nil {
 		opts.Notice = func(string) {}
 	}
-	return &Store{opts: opts}
+	return &Store{opts: opts, ids: newRowIDs(opts.Path)}
 }
 
 // Open opens the database now. Errors: *NewerSchemaError, which must stop the daemon;
@@ -98,7 +100,26 @@ func (s *Store) open(ctx context.Context) (*pools, error) {
 		s.generation++
 		s.corrupt = nil
 	}
+	if s.pools != nil {
+		s.ids.load(ctx, s.pools.writer)
+	}
 	return s.pools, s.lastErr
+}
+
+// Age is a lower bound of the time for which this database has existed.
+func (s *Store) Age(ctx context.Context) (time.Duration, error) {
+	p, err := s.open(ctx)
+	if err != nil {
+		return 0, err
+	}
+	now := s.opts.Now()
+	oldest := now.UnixMilli()
+	// Queries and peer requests are backdated to their start, so they prove nothing.
+	err = p.reader.QueryRowContext(ctx, `SELECT created_ms FROM command WHERE kind NOT IN ('query', 'peer request') ORDER BY id LIMIT 1`).Scan(&oldest)
+	if err != nil && !errors.Is(err, sql.ErrNoRows) {
+		return 0, s.failed(p, err)
+	}
+	return max(now.Sub(p.opened), now.Sub(time.UnixMilli(oldest))), nil
 }
 
 // Generation changes when a corrupt database was replaced by an empty one: what was in
