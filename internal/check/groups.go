@@ -69,7 +69,7 @@ func checkManaged(f *Facts) Result {
 	}
 	for _, name := range f.Scope {
 		if !seen[name] {
-			found.warn("check the paths to it and the devices file or filter of lvm.conf, or take it out of [scope]", "%s is named in virtlvm.toml, and this host does not see it", name)
+			found.warn(unknownVGFix, unknownVG, name)
 		}
 	}
 	if len(names) == 0 && found.state == "" {

@@ -156,10 +156,14 @@ func (p *program) volumeResizeCommand() *cli.Command {
 			if err != nil {
 				return err
 			}
-			number, add := strings.CutPrefix(c.String("size"), "+")
+			number, add := strings.CutPrefix(strings.TrimSpace(c.String("size")), "+")
 			n, err := parseSize(number)
 			if err != nil {
 				return err
+			}
+			// lvreduce reads a number without a unit as MiB.
+			if _, err := strconv.ParseFloat(number, 64); err == nil && n < 1<<20 && !add && c.Bool("shrink") {
+				return usageError("refusing to shrink %s to %d bytes: --size has no unit; specify one, such as %[2]dM or %[2]dG", volume, n)
 			}
 			return p.run(c, api.KindVolumeResize, api.ResizeArgs{
 				Volume: volume, Size: n, Add: add, Shrink: c.Bool("shrink"), Format: c.String("format"),

@@ -179,14 +179,14 @@ func TestParseRefuses(t *testing.T) {
 		{"path no text", "[paths]\nproc = true", []string{`c.toml:2: paths.proc: must be a text in quotes`}},
 		{"path with NUL", "[paths]\ntools = [\"/a\\u0000\"]", []string{`c.toml:2: paths.tools: "/a\x00" is not an absolute path`}},
 		{"group", "[paths]\nsocket_group = \"a b\"", []string{`c.toml:2: paths.socket_group: "a b" is not a name of a group`}},
-		{"discover no switch", "[peers]\ndiscover = \"yes\"", []string{`c.toml:2: peers.discover: must be true or false`}},
+		{"discover no switch", "[peers]\ndiscover = \"yes\"", []string{`c.toml:2: peers.discover: must be true or false, without quotes`}},
 		{"release of no kind", "[locks]\nrelease = true", []string{`c.toml:2: locks.release: must be "deactivate" or "retain"`}},
 		{"leftover unknown", "[migration]\nleftover = \"kill\"", []string{`c.toml:2: migration.leftover: must be "report" or "isolate"`}},
 		{"textfile of another name", "[metrics]\ntextfile = \"/m/virtlvm.txt\"", []string{`c.toml:2: metrics.textfile: must end with .prom, or node_exporter does not read it`}},
 		{"textfile without folder", "[metrics]\ntextfile = \"virtlvm.prom\"", []string{`c.toml:2: metrics.textfile: "virtlvm.prom" is not an absolute path`}},
 		{"leftover no text", "[migration]\nleftover = true", []string{`c.toml:2: migration.leftover: must be "report" or "isolate"`}},
-		{"parallel none", "[peers]\nparallel = 0", []string{`c.toml:2: peers.parallel: must be a number from 1 to 256`}},
-		{"parallel no number", "[peers]\nparallel = \"2\"", []string{`c.toml:2: peers.parallel: must be a number from 1 to 256`}},
+		{"parallel none", "[peers]\nparallel = 0", []string{`c.toml:2: peers.parallel: must be a number from 1 to 256, without quotes`}},
+		{"parallel no number", "[peers]\nparallel = \"2\"", []string{`c.toml:2: peers.parallel: must be a number from 1 to 256, without quotes`}},
 		{"ssh folder with a space", "[peers]\nssh_dir = \"/a b\"", []string{`c.toml:2: peers.ssh_dir: "/a b" is not an absolute path of letters, digits and ._/@:+-`}},
 		{"ssh folder expanded", "[peers]\nssh_dir = \"/%d\"", []string{`c.toml:2: peers.ssh_dir: "/%d" is not an absolute path of letters, digits and ._/@:+-`}},
 		{"hosts no table", "[peers]\nhosts = [\"kvm-b\"]", []string{`c.toml:2: peers.hosts: must be a table such as { kvm-b = "ssh://root@kvm-b:22" }`}},
@@ -198,7 +198,7 @@ func TestParseRefuses(t *testing.T) {
 		{"vg without a name", "[vg]\nunsafe_claims = true", []string{`c.toml:2: vg.unsafe_claims must be a section: write [vg.unsafe_claims] on a line of its own`}},
 		{"vg of no name", "[vg.\"-a\"]", []string{`c.toml:1: vg.-a: "-a" is not a name of a volume group`}},
 		{"vg key", "[vg.a]\nclaims = true", []string{`c.toml:2: unknown key "claims" in [vg.a]; known: unsafe_claims, members`}},
-		{"claims no switch", "[vg.a]\nunsafe_claims = \"yes\"", []string{`c.toml:2: vg.a.unsafe_claims: must be true or false`}},
+		{"claims no switch", "[vg.a]\nunsafe_claims = \"yes\"", []string{`c.toml:2: vg.a.unsafe_claims: must be true or false, without quotes`}},
 		{"member of no name", "[vg.a]\nmembers = [\"b\", \"-c\"]", []string{`c.toml:2: vg.a.members: "-c" is not a name of a host`}},
 		{"claims without members", "[vg.a]\nunsafe_claims = true", []string{`c.toml:2: vg.a: name all hosts that see a in members, this one included (0 are named)`}},
 		{"claims out of scope", "[scope]\nexclude = [\"a\"]\n[vg.a]\nunsafe_claims = true\nmembers = [\"x\", \"y\"]", []string{`c.toml:4: vg.a: a is not in [scope], so that nothing of it would be claimed; correct one of the two`}},
@@ -322,4 +322,28 @@ func FuzzParse(f *testing.F) {
 			t.Fatalf("more than one line: %q", err)
 		}
 	})
+}
+
+func TestEditorArtifacts(t *testing.T) {
+	cfg, err := Parse("f", []byte("\uFEFF[log]\r\nlevel = \"debug\"\r\n"))
+	require.NoError(t, err)
+	assert.Equal(t, slog.LevelDebug, cfg.Log.Level)
+
+	for text, want := range map[string]string{
+		"\uFEFF[log]\nlevle = 1":     "f:2: unknown key",
+		"\xff\xfe[\x00l\x00":         "UTF-16",
+		"[log]\rlevel = 'info'\r":    "carriage return only",
+		"[log]\nlevel =\u00a0'info'": "f:2: unexpected character U+00A0",
+		"[log]\nlevel = “info”":      "f:2: unexpected character U+201C",
+		"[peers]\nparallel = '4'":    "without quotes",
+	} {
+		_, err := Parse("f", []byte(text))
+		assert.ErrorContains(t, err, want)
+	}
+}
+
+func TestNamedVGs(t *testing.T) {
+	cfg, err := Parse("f", []byte("[scope]\nvolume_groups = ['a']\nexclude = ['b']\n[volumes]\nzero_on_delete = ['*', 'c', 'a']\n[vg.d]\n"))
+	require.NoError(t, err)
+	assert.Equal(t, []string{"a", "b", "c", "d"}, cfg.NamedVGs())
 }

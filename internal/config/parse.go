@@ -1,6 +1,7 @@
 package config
 
 import (
+	"bytes"
 	"errors"
 	"fmt"
 	"maps"
@@ -15,6 +16,7 @@ import (
 // error is *Error with every mistake, except that nothing after a syntax error can be
 // judged.
 func Parse(name string, data []byte) (*Config, error) {
+	data = bytes.TrimPrefix(data, []byte("\uFEFF")) // the byte order mark of Windows editors
 	doc := map[string]any{}
 	if err := toml.Unmarshal(data, &doc); err != nil {
 		return nil, newError([]Problem{syntaxProblem(name, data, err)})
@@ -94,14 +96,32 @@ func syntaxProblem(name string, data []byte, err error) Problem {
 	p := Problem{File: name, Line: 1, Message: strings.TrimPrefix(err.Error(), "toml: ")}
 	var decode *toml.DecodeError
 	switch {
+	case bytes.HasPrefix(data, []byte("\xff\xfe")), bytes.HasPrefix(data, []byte("\xfe\xff")):
+		p.Message = "the file starts with a UTF-16 byte order mark; save it as UTF-8"
+	case bytes.ContainsRune(data, '\r') && !bytes.ContainsRune(data, '\n'):
+		p.Message = "lines end with a carriage return only; save the file with LF or CRLF line endings"
 	case errors.As(err, &decode):
-		p.Line, _ = decode.Position()
+		var column int
+		p.Line, column = decode.Position()
+		// The library would name the first byte of the character.
+		if c := runeAt(data, p.Line, column); c >= utf8.RuneSelf && c != utf8.RuneError {
+			p.Message = fmt.Sprintf("unexpected character %#U; replace no-break spaces and typographic quotes with their ASCII forms", c)
+		}
 	case !utf8.Valid(data):
 		p.Message = "not UTF-8 text"
 	}
 	// Parts of the document can come back in the message: it must stay one line.
 	p.Message = strings.Join(strings.Fields(p.Message), " ")
 	return p
+}
+
+// runeAt returns the character at a line and byte column, both counted from 1.
+func runeAt(data []byte, line, column int) rune {
+	for range line - 1 {
+		_, data, _ = bytes.Cut(data, []byte("\n"))
+	}
+	c, _ := utf8.DecodeRune(data[min(max(column-1, 0), len(data)):])
+	return c
 }
 
 func sections() []string {

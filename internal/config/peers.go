@@ -13,7 +13,7 @@ import (
 func setDiscover(c *Config, value any) error {
 	on, ok := value.(bool)
 	if !ok {
-		return errors.New("must be true or false")
+		return errors.New("must be true or false, without quotes")
 	}
 	c.Peers.Discover = on
 	return nil
@@ -25,7 +25,7 @@ const maxParallel = 256
 func setParallel(c *Config, value any) error {
 	n, ok := value.(int64)
 	if !ok || n < 1 || n > maxParallel {
-		return fmt.Errorf("must be a number from 1 to %d", maxParallel)
+		return fmt.Errorf("must be a number from 1 to %d, without quotes", maxParallel)
 	}
 	c.Peers.Parallel = int(n)
 	return nil

@@ -11,6 +11,13 @@ import (
 // vgSection holds a section for each volume group of which something is said.
 const vgSection = "vg"
 
+// NamedVGs lists every volume group that any key or section names, sorted.
+func (c *Config) NamedVGs() []string {
+	names := slices.Concat(c.Scope.VolumeGroups, c.Scope.Exclude, c.Volumes.ZeroOnDelete, slices.Collect(maps.Keys(c.VGs)))
+	slices.Sort(names)
+	return slices.DeleteFunc(slices.Compact(names), func(name string) bool { return name == allVGs })
+}
+
 // volumeGroups reads the sections [vg.NAME].
 func (p *parser) volumeGroups(value any) {
 	table, ok := value.(map[string]any)
@@ -42,7 +49,7 @@ func (p *parser) volumeGroup(name string, section map[string]any) {
 		case "unsafe_claims":
 			on, ok := value.(bool)
 			if !ok {
-				err = errors.New("must be true or false")
+				err = errors.New("must be true or false, without quotes")
 			}
 			vg.UnsafeClaims = on
 		case "members":

@@ -82,7 +82,7 @@ func (d *Daemon) newChecker(alone bool) *check.Checker {
 		Label: func(path string) (string, error) { return label(filepath.Join("/", cfg.Paths.Root, path)) },
 		Alone: alone, Host: d.host, BootID: d.parts.bootID, Now: time.Now, Uptime: uptime,
 		Pause:   func() { time.Sleep(2 * time.Second) },
-		Scope:   func() []string { return d.config.Load().Scope.VolumeGroups },
+		Scope:   func() []string { return d.config.Load().NamedVGs() },
 		Members: func() map[string][]string { return d.config.Load().Claims() },
 		Keep:    func() time.Duration { return d.config.Load().Journal.Keep },
 		Config: func() error {

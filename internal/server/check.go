@@ -14,6 +14,7 @@ type Checker interface {
 	CheckFor(ctx context.Context, peer string) (api.CheckReport, error)
 	Cluster(context.Context) ([]api.CheckReport, error)
 	Fix(ctx context.Context, id, by string) (api.Command, error)
+	ConfigProblems(api.Status) []string
 }
 
 // checkRoutes: a check starts a dozen programs and opens connections as root, which is not

@@ -98,3 +98,12 @@ func TestCheckRoutes(t *testing.T) {
 	assert.Regexp(t, `^fix lvm\.x:vg operator uid \d+$`, f.asked[2])
 	assert.Equal(t, "for kvm-b", f.asked[3])
 }
+
+func (*fakeChecker) ConfigProblems(api.Status) []string { return []string{"vg_sna was not found"} }
+
+func TestStatusHasConfigProblems(t *testing.T) {
+	s := New(Options{Engine: &fakeEngine{}, Commands: &fakeCommands{}, Checker: &fakeChecker{}, Spool: func() api.SpoolSummary { return api.SpoolSummary{} }})
+	status, err := s.status(&http.Request{})
+	require.NoError(t, err)
+	assert.Contains(t, status.(api.Status).Problems, "vg_sna was not found")
+}

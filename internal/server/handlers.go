@@ -22,6 +22,9 @@ func (s *Server) status(r *http.Request) (any, error) {
 		s.Log.Debug("cannot count the commands", "err", err)
 	}
 	st.Commands, st.Problems = summary, append(st.Problems, problems...)
+	if s.Checker != nil {
+		st.Problems = append(st.Problems, s.Checker.ConfigProblems(st)...)
+	}
 	return st, nil
 }
 

@@ -269,17 +269,3 @@ type accepted struct{ what any }
 
 // stream is an answer that writes itself.
 type stream func(http.ResponseWriter)
-
-// decode reads a JSON body strictly.
-func decode(r *http.Request, limit int64, into any) error {
-	body := http.MaxBytesReader(nil, r.Body, limit)
-	dec := json.NewDecoder(body)
-	if err := dec.Decode(into); err != nil {
-		var tooBig *http.MaxBytesError
-		if errors.As(err, &tooBig) {
-			return api.NewError(api.KindBadRequest, fmt.Sprintf("the request is larger than %d bytes", limit))
-		}
-		return api.NewError(api.KindBadRequest, fmt.Sprintf("cannot read the request: %v", err))
-	}
-	return nil
-}
