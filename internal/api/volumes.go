@@ -46,6 +46,8 @@ type AttachArgs struct {
 	Config   bool   `json:"config,omitempty"`
 	Format   string `json:"format,omitempty"` // empty: as the volume is tagged, else "raw"
 	ReadOnly bool   `json:"read_only,omitempty"`
+	// CDROM inserts the volume into a CD drive: Target, or the first empty one. A Target that is a CD drive implies it.
+	CDROM bool `json:"cdrom,omitempty"`
 }
 
 // DetachArgs are those of guest.detach.

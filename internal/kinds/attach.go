@@ -26,6 +26,8 @@ type attachPlan struct {
 	api.AttachArgs
 	UUID string
 	ID   model.VolumeID
+	// PreviousDrive is the <disk> element of the CD drive in the definition, restored on failure.
+	PreviousDrive string `json:",omitempty"`
 }
 
 func (p attachPlan) work(key string) activation.Work { return activation.Work{Key: key, Guest: p.UUID} }
@@ -107,6 +109,9 @@ func (k guestAttach) Plan(ctx context.Context, args json.RawMessage) (command.Pl
 		return command.Plan{}, err
 	}
 	p.Volume, p.ID, p.UUID = v.Name(), v.ID, s.uuid
+	if err := k.planMedium(ctx, &p, s); err != nil {
+		return command.Plan{}, err
+	}
 	if err := k.planVolume(&p, v); err != nil {
 		return command.Plan{}, err
 	}
@@ -159,8 +164,10 @@ func (k guestAttach) planTarget(p *attachPlan, s subject) error {
 			continue
 		}
 		asked := doc == s.running && p.Live || doc == s.defined && p.Config
+		for _, drive := range doc.Drives {
+			taken[drive.Target] = true
+		}
 		for _, disk := range doc.Disks {
-			taken[disk.Target] = true
 			if !asked {
 				continue
 			}
@@ -179,6 +186,7 @@ func (k guestAttach) planTarget(p *attachPlan, s subject) error {
 		}
 	}
 	switch {
+	case p.CDROM:
 	case !target.MatchString(p.Target):
 		return badRequest("%q cannot be the name of a disk; write it as vdb or sdb", p.Target)
 	case taken[p.Target]:
@@ -199,13 +207,16 @@ func (guestAttach) Look(context.Context, command.Command) (command.Sight, error)
 func (guestAttach) Cancel(context.Context, command.Command) error { return nil }
 
 // seeDisk is where a guest has a disk of that name with that volume now. A guest that has
-// ended or is defined no more has none.
+// ended or is defined no more has none. An empty volume matches any medium in a CD drive.
 func (d Deps) seeDisk(guest, uuid, name, volume string, id model.VolumeID) (live, config bool, err error) {
 	snap, err := d.Guests.Observe()
 	if err != nil {
 		return false, false, notKnown("cannot tell what guest %s does: %v", guest, err)
 	}
 	has := func(doc *domain.Domain) (bool, error) {
+		if drive := driveOf(doc, name); volume == "" {
+			return drive.Device == deviceCDROM && !drive.Empty, nil
+		}
 		for _, disk := range doc.Disks {
 			if disk.Target == name {
 				return d.isAt(disk.Source, volume, id)
@@ -251,6 +262,9 @@ func (k guestAttach) Finish(ctx context.Context, c command.Command, _ command.Si
 	if err != nil {
 		return command.Verdict{}, err
 	}
+	if p.CDROM {
+		return done("inserted %s into CD drive %s of guest %s%s%s", p.Volume, p.Target, p.Guest, places(p.Live, p.Config), note), nil
+	}
 	return done("guest %s has %s as disk %s%s%s", p.Guest, p.Volume, p.Target, places(p.Live, p.Config), note), nil
 }
 
@@ -274,7 +288,7 @@ func (k guestAttach) attach(ctx context.Context, c command.Command, p attachPlan
 		return fmt.Errorf("it was cancelled: %s", c.Cancelled)
 	}
 	if p.Config && !config {
-		if err := k.Virt.AttachDisk(ctx, p.UUID, p.disk(), virt.InDefinition); err != nil {
+		if err := k.add(ctx, p, virt.InDefinition); err != nil {
 			return err
 		}
 	}
@@ -285,7 +299,7 @@ func (k guestAttach) attach(ctx context.Context, c command.Command, p attachPlan
 		if err := k.take(ctx, c, p); err != nil {
 			return err
 		}
-		if err := k.Virt.AttachDisk(ctx, p.UUID, p.disk(), virt.InGuest); err != nil {
+		if err := k.add(ctx, p, virt.InGuest); err != nil {
 			return err
 		}
 	}
@@ -339,7 +353,7 @@ func (k guestAttach) undo(ctx context.Context, c command.Command, p attachPlan, 
 	}
 	note := ""
 	if p.Config && config && !live {
-		if err := k.Virt.DetachDisk(ctx, p.UUID, p.disk(), virt.InDefinition); again(ctx, err) {
+		if err := k.restoreDefinition(ctx, p); again(ctx, err) {
 			return command.Verdict{}, err
 		} else if err != nil {
 			note = fmt.Sprintf("; it is left in the definition: %v", err)

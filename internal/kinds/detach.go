@@ -4,6 +4,7 @@ import (
 	"context"
 	"encoding/json"
 	"fmt"
+	"slices"
 	"strings"
 	"time"
 
@@ -28,6 +29,8 @@ type detachPlan struct {
 	ID     model.VolumeID
 	Target string
 	Format string
+	// Eject is set for a CD drive. Volume is empty if its medium is not a managed volume.
+	Eject bool `json:",omitempty"`
 }
 
 func (p detachPlan) disk() virt.Disk {
@@ -48,15 +51,27 @@ func (k guestDetach) Plan(ctx context.Context, args json.RawMessage) (command.Pl
 		return command.Plan{}, err
 	}
 	p.UUID = s.uuid
-	doc := s.running
-	if !p.Live {
-		doc = s.defined
-	}
-	if err := k.planDisk(ctx, &p, doc); err != nil {
+	doc := s.affected(p.Live, p.Config)[0]
+	targets := []command.Target{guestTarget(p.UUID, p.Guest)}
+	drive := driveOf(doc, p.Disk)
+	switch err := k.planDisk(ctx, &p, doc); {
+	case err == nil:
+		targets = slices.Insert(targets, 0, command.Target{Volume: p.ID, Name: p.Volume})
+	case drive.Empty:
+		return command.Plan{}, api.NewError(api.KindNotFound, fmt.Sprintf("drive %s of guest %s is empty", p.Disk, p.Guest))
+	case drive.Device == deviceCDROM:
+		p.Target = p.Disk // the medium is a file, or its volume no longer exists
+	default:
 		return command.Plan{}, err
 	}
+	p.Eject = driveOf(doc, p.Target).Device == deviceCDROM
 	rec, err := record(p)
-	return command.Plan{Targets: []command.Target{{Volume: p.ID, Name: p.Volume}, guestTarget(p.UUID, p.Guest)}, Record: rec}, err
+	return command.Plan{Targets: targets, Record: rec}, err
+}
+
+// notDetachable refuses a device that is not a <disk> element.
+func (p detachPlan) notDetachable(disk domain.Disk) error {
+	return unsupported("cannot detach %s from guest %s: it is the guest's %s device, not a disk; remove it with 'virsh edit'", p.Disk, p.Guest, disk.Device)
 }
 
 // planDisk finds the disk by its name or its volume.
@@ -64,8 +79,8 @@ func (k guestDetach) planDisk(ctx context.Context, p *detachPlan, doc *domain.Do
 	for _, disk := range doc.Disks {
 		ref, isLV, err := k.Resolver.Resolve(disk.Source)
 		if err != nil || !isLV {
-			if disk.Target == p.Disk {
-				return unsupported("disk %s of guest %s is on no volume; detach it with 'virsh detach-disk'", p.Disk, p.Guest)
+			if disk.Target == p.Disk && !disk.Drive() {
+				return p.notDetachable(disk)
 			}
 			continue
 		}
@@ -79,6 +94,9 @@ func (k guestDetach) planDisk(ctx context.Context, p *detachPlan, doc *domain.Do
 		if disk.Target != p.Disk && name != strings.TrimPrefix(p.Disk, "/dev/") {
 			continue
 		}
+		if !disk.Drive() {
+			return p.notDetachable(disk)
+		}
 		if ref.DMUUID != "" && !strings.Contains(p.Disk, "/") {
 			return unsupported("disk %s of guest %s is named as %s; say which volume that is in place of %s", p.Disk, p.Guest, disk.Source, p.Disk)
 		}
@@ -88,6 +106,9 @@ func (k guestDetach) planDisk(ctx context.Context, p *detachPlan, doc *domain.Do
 		}
 		p.Volume, p.ID, p.Target, p.Format = v.Name(), v.ID, disk.Target, formatOf(disk.Source)
 		return nil
+	}
+	if driveOf(doc, p.Disk).Target != "" {
+		return unsupported("disk %s of guest %s is on no volume; detach it with 'virsh detach-disk'", p.Disk, p.Guest)
 	}
 	return api.NewError(api.KindNotFound, fmt.Sprintf("guest %s has no disk %s on %s", p.Guest, p.Disk, k.Host))
 }
@@ -117,7 +138,7 @@ func (k guestDetach) Finish(ctx context.Context, c command.Command, _ command.Si
 	if c.Cancelled != "" && (live && p.Live || config && !p.Live) {
 		return notDone("cannot detach disk %s of guest %s: it was cancelled: %s", p.Target, p.Guest, c.Cancelled), nil
 	}
-	if p.Live && !live {
+	if p.Live && !live && p.Volume != "" {
 		left, err := k.leftWith(ctx, c.Key, p)
 		if c.Cancelled != "" && (err != nil || left != nil) {
 			return notDone("cannot detach disk %s of guest %s: it was cancelled: %s", p.Target, p.Guest, c.Cancelled), nil
@@ -131,7 +152,7 @@ func (k guestDetach) Finish(ctx context.Context, c command.Command, _ command.Si
 	}
 	note := k.remember(ctx, c.Key, p)
 	if p.Live && live {
-		err := k.Virt.DetachDisk(ctx, p.UUID, p.disk(), virt.InGuest)
+		err := k.remove(ctx, p, virt.InGuest)
 		if again(ctx, err) {
 			return command.Verdict{}, err
 		}
@@ -148,7 +169,7 @@ func (k guestDetach) Finish(ctx context.Context, c command.Command, _ command.Si
 		}
 	}
 	if p.Config && config {
-		if err := k.Virt.DetachDisk(ctx, p.UUID, p.disk(), virt.InDefinition); again(ctx, err) {
+		if err := k.remove(ctx, p, virt.InDefinition); again(ctx, err) {
 			return command.Verdict{}, err
 		} else if err != nil {
 			return notDone("disk %s is still in the definition of guest %s: %v", p.Target, p.Guest, err), nil
@@ -158,6 +179,9 @@ func (k guestDetach) Finish(ctx context.Context, c command.Command, _ command.Si
 		if err := k.Engine.Settle(ctx, p.UUID); err != nil {
 			return command.Verdict{}, notKnown("%v", err)
 		}
+	}
+	if p.Eject {
+		return done("ejected the medium from CD drive %s of guest %s%s%s", p.Target, p.Guest, places(p.Live, p.Config), note), nil
 	}
 	return done("guest %s has given up disk %s (%s)%s%s", p.Guest, p.Target, p.Volume, places(p.Live, p.Config), note), nil
 }

@@ -74,6 +74,8 @@ type Virt interface {
 	AbortBlockJob(ctx context.Context, uuid, target string) error
 	Thaw(ctx context.Context, uuid string) error
 	BlockResize(ctx context.Context, uuid, target string, size int64) error
+	Drive(ctx context.Context, uuid, target string, where virt.Where) (element string, err error)
+	UpdateDrive(ctx context.Context, uuid, element string, where virt.Where) error
 	AttachDisk(ctx context.Context, uuid string, disk virt.Disk, where virt.Where) error
 	DetachDisk(ctx context.Context, uuid string, disk virt.Disk, where virt.Where) error
 	RedefineDisk(ctx context.Context, uuid, target string, from, to virt.DiskSource) error

@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"github.com/digitalocean/go-libvirt"
+	"libvirt.org/go/libvirtxml"
 )
 
 // Disk is a block device as a disk of a guest.
@@ -14,6 +15,7 @@ type Disk struct {
 	Target   string // its name in the guest, such as "vdb"; the bus follows from its beginning
 	Format   string // "raw", "qcow2"
 	ReadOnly bool
+	Secret   string // UUID of the libvirt secret of a LUKS-encrypted image
 }
 
 // Where a change is made.
@@ -34,13 +36,25 @@ func (w Where) flag() uint32 {
 
 // document is the <disk> element. A device of a host that other hosts may have as well is not
 // cached by the host: a live migration needs that.
-func (d Disk) document() string {
-	more := ""
-	if d.ReadOnly {
-		more = "<readonly/>"
+func (d Disk) document() (string, error) {
+	x := libvirtxml.DomainDisk{
+		Device: "disk",
+		Driver: &libvirtxml.DomainDiskDriver{Name: "qemu", Type: d.Format, Cache: "none"},
+		Source: d.source(),
+		Target: &libvirtxml.DomainDiskTarget{Dev: d.Target, Bus: d.bus()},
 	}
-	return fmt.Sprintf("<disk type='block' device='disk'><driver name='qemu' type='%s' cache='none'/><source dev='%s'/><target dev='%s' bus='%s'/>%s</disk>",
-		escape(d.Format), escape(d.Device), escape(d.Target), d.bus(), more)
+	if d.ReadOnly {
+		x.ReadOnly = &libvirtxml.DomainDiskReadOnly{}
+	}
+	return x.Marshal()
+}
+
+func (d Disk) source() *libvirtxml.DomainDiskSource {
+	s := &libvirtxml.DomainDiskSource{Block: &libvirtxml.DomainDiskSourceBlock{Dev: d.Device}}
+	if d.Secret != "" {
+		s.Encryption = &libvirtxml.DomainDiskEncryption{Format: "luks", Secrets: []libvirtxml.DomainDiskSecret{{Type: "passphrase", UUID: d.Secret}}}
+	}
+	return s
 }
 
 func (d Disk) bus() string {
@@ -58,7 +72,11 @@ func (d Disk) bus() string {
 // AttachDisk gives a guest a disk. libvirt calls no hook for it: the device must be active.
 func (v *Virt) AttachDisk(ctx context.Context, uuid string, disk Disk, where Where) error {
 	return tell(ctx, v, fmt.Sprintf("attach %s as disk %s (%s)", disk.Device, disk.Target, where), uuid, func(l *libvirt.Libvirt, dom libvirt.Domain) error {
-		return l.DomainAttachDeviceFlags(dom, disk.document(), where.flag())
+		doc, err := disk.document()
+		if err != nil {
+			return err
+		}
+		return l.DomainAttachDeviceFlags(dom, doc, where.flag())
 	})
 }
 
@@ -66,7 +84,11 @@ func (v *Virt) AttachDisk(ctx context.Context, uuid string, disk Disk, where Whe
 // lets go of it when it likes, and its status file shows when it has.
 func (v *Virt) DetachDisk(ctx context.Context, uuid string, disk Disk, where Where) error {
 	return tell(ctx, v, fmt.Sprintf("detach disk %s (%s)", disk.Target, where), uuid, func(l *libvirt.Libvirt, dom libvirt.Domain) error {
-		return l.DomainDetachDeviceFlags(dom, disk.document(), where.flag())
+		doc, err := disk.document()
+		if err != nil {
+			return err
+		}
+		return l.DomainDetachDeviceFlags(dom, doc, where.flag())
 	})
 }
 

@@ -133,7 +133,7 @@ _virtlvm() {
 		check) candidates+=' --cluster --quiet --fix --yes' ;;
 		guest/migrate) candidates+=' --persistent --undefine-source --auto-converge --bandwidth --offline --plan --uri --deadline --on-disconnect --detach' ;;
 		guest/move) candidates+=' --to-vg --to-host --disk --format --bandwidth --plan --deadline --on-disconnect --detach' ;;
-		guest/attach) candidates+=' --target --format --read-only --live --config --deadline --on-disconnect --detach' ;;
+		guest/attach) candidates+=' --target --cdrom --format --read-only --live --config --deadline --on-disconnect --detach' ;;
 		guest/detach) candidates+=' --live --config --deadline --on-disconnect --detach' ;;
 		volume/create) candidates+=' --size --format --backing --backing-format --deadline --on-disconnect --detach' ;;
 		volume/resize) candidates+=' --size --shrink --format --deadline --on-disconnect --detach' ;;

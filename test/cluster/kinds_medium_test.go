@@ -1,0 +1,115 @@
+package cluster
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"testing"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
+	"virtlvm/internal/api"
+	"virtlvm/internal/command"
+	"virtlvm/internal/virt"
+)
+
+func (v virtOf) Drive(ctx context.Context, uuid, target string, where virt.Where) (element string, err error) {
+	err = v.call(uuid, func(name string) (err error) {
+		element, err = v.h.Virt.Drive(ctx, name, target, where == virt.InDefinition)
+		return err
+	})
+	return element, err
+}
+
+func (m mortalVirt) UpdateDrive(ctx context.Context, uuid, element string, where virt.Where) error {
+	return guardedErr(m.k, "update drive "+string(where), func() error {
+		return m.call(uuid, func(name string) error {
+			if m.r.clings && where == virt.InGuest {
+				return errors.New("the tray is locked")
+			}
+			return m.h.Virt.UpdateDrive(ctx, name, element, where == virt.InDefinition)
+		})
+	})
+}
+
+// extendVM1 defines vm1 on a host with additional children of <os> and <devices>.
+func (r *rig) extendVM1(h *Host, firmware, devices string) {
+	r.t.Helper()
+	doc := bytes.Replace(XML("vm1", UUID(1), Disk{Path: "vm1"}), []byte("</os>"), []byte(firmware+"</os>"), 1)
+	_, err := h.Virt.Define(ctx, bytes.Replace(doc, []byte("</devices>"), []byte(devices+"</devices>"), 1))
+	require.NoError(r.t, err)
+}
+
+// withCDDrives starts vm1 with vg_two/old in drive hdc, an empty drive hdd and a network disk vdb.
+func withCDDrives(r *rig) {
+	r.volume("vg_two", "old", rigSize)
+	r.volume("vg_two", "iso", rigSize)
+	r.extendVM1(r.a, "", `<disk type='block' device='cdrom'><source dev='/dev/vg_two/old'/><target dev='hdc' bus='ide'/></disk>
+		<disk type='file' device='cdrom'><target dev='hdd' bus='ide'/></disk>
+		<disk type='network' device='disk'><source protocol='nbd' name='n'/><target dev='vdb'/></disk>`)
+	r.startVM1()
+}
+
+var replaceMedium = api.AttachArgs{Guest: "vm1", Volume: "vg_two/iso", Target: "hdc", Live: true, Config: true}
+
+func TestMediumInsertAndEject(t *testing.T) {
+	r := newRig(t)
+	withCDDrives(r)
+	v := r.mustAsk(r.a, api.KindGuestAttach, api.AttachArgs{Guest: "vm1", Volume: "vg_two/iso", CDROM: true, Live: true, Config: true}).end()
+	require.Equal(t, "inserted vg_two/iso into CD drive hdd of guest vm1, now and in its definition", v.Reason)
+	assert.Equal(t, "sh", r.state(r.a, "vg_two/iso"))
+	_, err := r.ask(r.a, api.KindGuestAttach, api.AttachArgs{Guest: "vm1", Volume: "vg_two/old", CDROM: true})
+	require.ErrorContains(t, err, "no empty CD drive")
+	_, err = r.ask(r.a, api.KindGuestAttach, api.AttachArgs{Guest: "vm1", Volume: "vg_two/old", CDROM: true, Target: "vda"})
+	require.ErrorContains(t, err, "no CD drive vda")
+
+	for disk, volume := range map[string]string{"hdd": "vg_two/iso", "vg_two/old": "vg_two/old"} {
+		v = r.mustAsk(r.a, api.KindGuestDetach, api.DetachArgs{Guest: "vm1", Disk: disk, Live: true, Config: true}).end()
+		require.Equal(t, command.Done, v.Outcome, v.Reason)
+		assert.Equal(t, "off", r.state(r.a, volume))
+	}
+	assert.Len(t, r.definition().Drives, 4)
+	assert.Len(t, r.disks(), 1)
+	_, err = r.ask(r.a, api.KindGuestDetach, api.DetachArgs{Guest: "vm1", Disk: "hdd"})
+	require.ErrorContains(t, err, "is empty")
+
+	v = r.mustAsk(r.a, api.KindGuestAttach, api.AttachArgs{Guest: "vm1", Volume: "vg_two/iso"}).end()
+	assert.Contains(t, v.Reason, "as disk vdc", "vdb is a network disk")
+}
+
+func TestMediumReplaceCrashes(t *testing.T) {
+	eachCrash(t, withCDDrives, func(t *testing.T, r *rig) {
+		v := r.mustAsk(r.a, api.KindGuestAttach, replaceMedium).end()
+		require.Equal(t, command.Done, v.Outcome, v.Reason)
+		assert.Equal(t, "/dev/vg_two/iso", r.disks()["hdc"])
+		assert.Equal(t, "sh", r.state(r.a, "vg_two/iso"))
+		assert.Equal(t, "off", r.state(r.a, "vg_two/old"))
+		r.released(r.a)
+	})
+}
+
+func TestMediumRestoredOnFailure(t *testing.T) {
+	r := newRig(t)
+	withCDDrives(r)
+	r.clings = true
+	v := r.mustAsk(r.a, api.KindGuestAttach, replaceMedium).end()
+	require.Equal(t, command.NotDone, v.Outcome, v.Reason)
+	assert.Equal(t, "/dev/vg_two/old", r.disks()["hdc"])
+	assert.Equal(t, "off", r.state(r.a, "vg_two/iso"))
+	assert.Equal(t, "sh", r.state(r.a, "vg_two/old"))
+}
+
+func TestMediumOutsideLVMAndOtherDevices(t *testing.T) {
+	r := newRig(t)
+	r.volume("vg_two", "vars", rigSize)
+	r.extendVM1(r.a, "<nvram type='block'><source dev='/dev/vg_two/vars'/></nvram>",
+		"<disk type='file' device='cdrom'><source file='/srv/a.iso'/><target dev='hdc' bus='ide'/></disk>")
+	for _, disk := range []string{"nvram", "vg_two/vars"} {
+		_, err := r.ask(r.a, api.KindGuestDetach, api.DetachArgs{Guest: "vm1", Disk: disk})
+		require.ErrorContains(t, err, "not a disk")
+	}
+	v := r.mustAsk(r.a, api.KindGuestDetach, api.DetachArgs{Guest: "vm1", Disk: "hdc"}).end()
+	require.Equal(t, command.Done, v.Outcome, v.Reason)
+	assert.True(t, r.definition().Drives[1].Empty)
+}
