@@ -9,6 +9,7 @@ import (
 	"strings"
 
 	"virtlvm/internal/api"
+	"virtlvm/internal/domain"
 	"virtlvm/internal/guests"
 	"virtlvm/internal/model"
 	"virtlvm/internal/store"
@@ -31,7 +32,8 @@ func (m *Manager) adopt(ctx context.Context, s sight, all bool) {
 			m.problem(topic, err)
 			continue
 		}
-		if m.isAdopted(uuid, doc.key) && !all {
+		jobsDue := m.blockJobs.due(uuid, doc.key, doc.domain.HasJobs())
+		if m.isAdopted(uuid, doc.key) && !all && !jobsDue {
 			continue
 		}
 		err = m.adoptGuest(ctx, s, g, doc)
@@ -39,6 +41,12 @@ func (m *Manager) adopt(ctx context.Context, s sight, all bool) {
 		if err == nil {
 			m.setAdopted(uuid, doc.key)
 		}
+		if jobsDue {
+			m.guardJobs(ctx, g, doc, err)
+		}
+	}
+	for _, topic := range m.blockJobs.prune(s.ByUUID, m.Now()) {
+		m.problem(topic, nil)
 	}
 	m.forgetAdopted(s.Snapshot)
 }
@@ -55,11 +63,11 @@ func (m *Manager) adoptNow(ctx context.Context, s sight, g guests.Guest) error {
 // adoptGuest adopts what can be adopted, disk by disk: one that cannot be judged must not
 // leave the others without protection.
 func (m *Manager) adoptGuest(ctx context.Context, s sight, g guests.Guest, doc document) error {
-	needs, failed := m.needsOf(ctx, doc)
+	needs, unresolved, failed := m.needsOf(ctx, doc)
 	m.mu.Lock()
 	lacks := len(m.lacking(g.UUID, needs)) > 0
 	m.mu.Unlock()
-	a := adoption{guest: g}
+	a := adoption{guest: g, unresolved: unresolved}
 	var err error
 	if a.open, err = m.openUnnamed(ctx, g, needs); err == nil && lacks {
 		if a.now, err = m.look(ctx); err == nil {
@@ -79,6 +87,9 @@ func (m *Manager) adoptGuest(ctx context.Context, s sight, g guests.Guest, doc d
 	last, known := m.adopted[g.UUID]
 	a.sameDisks = !known || last == doc.key
 	failed = errors.Join(failed, m.takeOver(&a, missing))
+	if failed == nil {
+		m.restoreRoles(&a, needs)
+	}
 	// Only a quiet guest's XML says what it has: jobs add and remove images on the way.
 	if quiet(g) && failed == nil {
 		m.letGoOf(&a, needs)
@@ -91,32 +102,39 @@ func (m *Manager) adoptGuest(ctx context.Context, s sight, g guests.Guest, doc d
 	return nil
 }
 
-// needsOf are the volumes that a running guest's disks name, as far as they can be told.
-func (m *Manager) needsOf(ctx context.Context, doc document) ([]model.Need, error) {
+// needsOf returns the volumes that a running guest uses, and whether any of its paths could not be resolved.
+func (m *Manager) needsOf(ctx context.Context, doc document) (needs []model.Need, unresolved bool, failed error) {
 	var placed []located
-	var failed error
-	for _, w := range m.walks(doc.domain) {
-		// The first step only: libvirt has found the chain, and a running guest's headers
-		// change under us.
-		found, err := m.next(ctx, []walk{w})
-		if err != nil {
-			failed = errors.Join(failed, err)
-			continue
+	for i, w := range m.walks(doc.domain) {
+		disk := doc.domain.Disks[i]
+		if disk.Job.Type == domain.JobBackup && len(m.jobTargets(doc.domain.UUID, disk)) == 0 {
+			continue // unmanaged, or a command holds the target and releases it
 		}
-		placed = append(placed, found...)
+		// libvirt lists the chains that it knows, and their headers may change, so only other chains are read.
+		for more := true; more; {
+			found, err := m.next(ctx, []walk{w})
+			if err != nil {
+				failed = errors.Join(failed, err)
+				break
+			}
+			placed = append(placed, found...)
+			more = len(found) > 0 && disk.Device == domain.DeviceQEMUArg
+		}
 	}
 	needs, err := mergeNeeds(placed)
-	return needs, errors.Join(failed, err)
+	unresolved = slices.ContainsFunc(placed, func(im located) bool { return im.Err != nil || im.absent })
+	return needs, unresolved, errors.Join(failed, err)
 }
 
 // adoption is what is known of a running guest when its holds are brought in line with its disks.
 type adoption struct {
-	guest     guests.Guest
-	open      []model.Hold // see openUnnamed
-	sameDisks bool         // as at the last look, or that is not known
-	now       local        // where it lacks a hold
-	lent      model.Grant  // see lentUnknown
-	change    store.HoldChange
+	guest      guests.Guest
+	open       []model.Hold // see openUnnamed
+	unresolved bool         // a path could not be resolved, and could be any volume in open
+	sameDisks  bool         // as at the last look, or that is not known
+	now        local        // where it lacks a hold
+	lent       model.Grant  // see lentUnknown
+	change     store.HoldChange
 }
 
 // takeOver gives a running guest the holds that it lacks. It must be called with m.mu held.
@@ -124,8 +142,7 @@ func (m *Manager) takeOver(a *adoption, missing []model.Need) (failed error) {
 	for _, n := range missing {
 		err := m.renamedUnder(n, a.open, a.sameDisks)
 		if err == nil {
-			// What another has given up counts no more: it is this guest that has it open.
-			err = m.conflict(a.guest.UUID, n, model.Actual{Lock: model.ModeOff})
+			err = m.adoptionConflict(a.guest.UUID, n)
 		}
 		if err != nil {
 			failed = errors.Join(failed, err)
@@ -134,6 +151,9 @@ func (m *Manager) takeOver(a *adoption, missing []model.Need) (failed error) {
 		h := model.Hold{
 			Owner: a.guest.UUID, Guest: a.guest.Name, Volume: n.Volume.ID, LockLV: n.Volume.LockLV, Name: n.Volume.Name(), Role: n.Role, Mode: n.Mode(),
 			Phase: model.PhaseHeld, BootID: m.BootID, Attempt: model.Attempt{Seen: true, AnsweredMillis: m.uptimeMillis()}, Since: m.Now().UnixMilli(),
+		}
+		if old := m.holds[holdKey{h.Owner, h.Volume}]; old.Phase == model.PhaseHeld {
+			h.Claim = old.Claim
 		}
 		if a.lent.Peer != "" && h.Mode == model.ModeEX && a.now.ofVolume(n.Volume).Lock == model.ModeSH {
 			h.Phase, h.Grant = model.PhaseLent, a.lent
@@ -145,10 +165,24 @@ func (m *Manager) takeOver(a *adoption, missing []model.Need) (failed error) {
 	return failed
 }
 
+// restoreRoles gives the targets of finished jobs the role that they now have, so that the base of a commit becomes
+// shared again. It must be called with m.mu held.
+func (m *Manager) restoreRoles(a *adoption, needs []model.Need) {
+	for _, n := range needs {
+		k := holdKey{a.guest.UUID, n.Volume.ID}
+		if h := m.holds[k]; h.Phase == model.PhaseHeld && h.Role == model.RoleMirror && n.Role != h.Role {
+			h.Role, h.Mode = n.Role, n.Mode()
+			m.holds[k] = h
+			a.change.Put = append(a.change.Put, h)
+		}
+	}
+}
+
 // letGoOf ends the holds of a running guest on volumes that it needs no more. It must be called with m.mu held.
 func (m *Manager) letGoOf(a *adoption, needs []model.Need) {
 	for k, h := range m.holds {
-		needed := slices.ContainsFunc(needs, func(n model.Need) bool { return n.Volume.ID == k.volume })
+		needed := slices.ContainsFunc(needs, func(n model.Need) bool { return n.Volume.ID == k.volume }) ||
+			a.unresolved && slices.ContainsFunc(a.open, func(o model.Hold) bool { return o.Volume == k.volume })
 		if k.owner != a.guest.UUID || needed || h.Phase != model.PhaseHeld || !h.Attempt.Seen || !m.inScope(h) {
 			continue
 		}
@@ -220,7 +254,7 @@ func (m *Manager) renamedUnder(n model.Need, open []model.Hold, same bool) error
 func (m *Manager) lacking(owner string, needs []model.Need) (missing []model.Need) {
 	for _, n := range needs {
 		h, ok := m.holds[holdKey{owner, n.Volume.ID}]
-		if !ok || h.Phase == model.PhaseEnding || !h.Mode.Covers(n.Mode()) {
+		if !ok || h.Phase == model.PhaseEnding || !h.Mode.Covers(n.Mode()) || !h.Role.Mode().Covers(n.Role.Mode()) {
 			missing = append(missing, n)
 		}
 	}

@@ -25,7 +25,7 @@ func (m *Manager) guessSource(ctx context.Context, t taker, d *domain.Domain) st
 		}
 		for _, f := range images {
 			im := located{Found: f, disk: w.disk}
-			if im.LV && !m.recalled(&im) {
+			if im.Err != nil || im.LV && !m.recalled(&im) {
 				return ""
 			}
 			found = append(found, im)
@@ -43,6 +43,9 @@ func (m *Manager) recalled(im *located) bool {
 	var err error
 	if im.Ref, err = m.named(im.Ref); err != nil {
 		return false
+	}
+	if !m.Settings().Scope(im.Ref.VG) {
+		return true
 	}
 	m.mu.Lock()
 	inv := m.listed[im.Ref.VG]

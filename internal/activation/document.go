@@ -37,10 +37,16 @@ func (m *Manager) readStatus(g guests.Guest) (document, error) {
 	return doc, nil
 }
 
-// ofDomain is a status file from its <domain> on. What libvirt writes before that, such as the
-// phase of a migration, says nothing of disks.
+// ofDomain returns a status file from its first element that refers to storage. The preceding content, such as the
+// phase of a migration, changes often.
 func ofDomain(status []byte) []byte {
-	return status[max(0, bytes.Index(status, []byte("<domain "))):]
+	start := max(0, bytes.Index(status, []byte("<domain ")))
+	for _, tag := range []string{"<backups", "<blockjobs"} {
+		if i := bytes.Index(status[:start], []byte(tag)); i >= 0 {
+			start = i
+		}
+	}
+	return status[start:]
 }
 
 // disksKey tells whether the disks of a guest have changed.

@@ -31,7 +31,7 @@ func (m *Manager) Hook(ctx context.Context, call api.HookCall) api.HookVerdict {
 		return api.HookVerdict{Allow: true}
 	}
 	err := parseErr
-	if err == nil {
+	if err == nil && journalErr != nil && m.usesManaged(work, d) {
 		err = journalErr
 	}
 	xml, answered, err := m.verdict(work, call, d, err)
@@ -365,7 +365,7 @@ func (m *Manager) heldFor(d *domain.Domain) (held []model.Hold, all bool) {
 func (m *Manager) letPass(uuid string, placed []located) {
 	var names []string
 	for _, im := range placed {
-		if im.LV && !im.managed {
+		if im.LV && !im.managed && !im.absent && im.Ref.VG != "" {
 			names = append(names, im.Ref.VG+"/"+im.Ref.LV)
 		}
 	}

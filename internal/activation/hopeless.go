@@ -40,11 +40,8 @@ func (m *Manager) abortJob(ctx context.Context, h model.Hold) error {
 		return err
 	}
 	defer m.disown(id)
-	r := store.Result{State: model.StateCompleted}
-	if err = m.AbortJob(ctx, h.Owner); err != nil {
-		r = store.Result{State: model.StateFailed, ExitCode: -1, Error: oneLine(err.Error())}
-	}
-	if jerr := m.Journal.Finish(ctx, id, r, store.HoldChange{}); jerr != nil {
+	err = m.AbortJob(ctx, h.Owner)
+	if jerr := m.Journal.Finish(ctx, id, abortResult(err), store.HoldChange{}); jerr != nil {
 		m.Log.Error("cannot journal the result of a command", "command_id", id, "err", jerr)
 	}
 	m.Log.Warn("told libvirt to end a migration to a dead host", "guest", h.Guest, "to", h.Grant.Peer, "err", err)

@@ -442,7 +442,7 @@ func (m *Manager) defined(q api.GuestQuery) *domain.Domain {
 	}
 	all, err := m.Definitions()
 	for _, d := range all {
-		if err == nil && (q.UUID != "" && d.UUID == q.UUID || q.UUID == "" && d.Name == q.Name) {
+		if err == nil && (q.UUID != "" && d.UUID == q.UUID || (q.UUID == "" || d.Err != nil) && d.Name == q.Name) {
 			return d
 		}
 	}

@@ -110,6 +110,10 @@ type Deps struct {
 	Unopened func(ctx context.Context, since time.Time) ([]Unopened, error)
 	// AbortJob lets libvirt end what it is doing with a guest of this host, such as migrating it.
 	AbortJob func(ctx context.Context, uuid string) error
+	// AbortBlockJob cancels the block job on a disk of a guest.
+	AbortBlockJob func(ctx context.Context, uuid, target string) error
+	// Snapshots counts the libvirt snapshots of a guest.
+	Snapshots func(guest string) (int, error)
 	// FenceStatus asks the site whether a host is off; nil: it cannot be asked.
 	FenceStatus func(ctx context.Context, host string) (off bool, err error)
 
@@ -189,7 +193,8 @@ type Manager struct {
 	fenced    map[string]model.Fenced // declared off, by host
 	heard     map[string]int          // how often a host has asked or answered something
 	handmade  *handmade               // what others do to our volumes
-	goingDown bool                    // the host is; libvirt has ended and calls nobody any more
+	blockJobs *jobTracker
+	goingDown bool // the host is; libvirt has ended and calls nobody any more
 }
 
 // New makes an engine. Load must be called before anything else.
@@ -227,6 +232,7 @@ func New(d Deps) *Manager {
 		pen:       make(chan struct{}, 1),
 		report:    newReport(),
 		tallies:   newTallies(),
+		blockJobs: newJobTracker(),
 		handmade:  newHandmade(),
 		lockTypes: map[string]string{},
 		boots:     map[string]string{},

@@ -20,6 +20,7 @@ type located struct {
 	disk    string // target name
 	managed bool   // on an LV of a VG in scope
 	unseen  bool   // named as an LV of a VG that LVM does not see
+	absent  bool   // does not exist, and libvirt applies the startupPolicy
 	need    model.Need
 }
 
@@ -33,7 +34,9 @@ type walk struct {
 func (m *Manager) walks(d *domain.Domain) []walk {
 	all := make([]walk, 0, len(d.Disks))
 	for _, disk := range d.Disks {
-		all = append(all, walk{disk.Target, m.Disks.Start(disk)})
+		w := m.Disks.Start(disk)
+		w.Managed = m.inManagedVG
+		all = append(all, walk{disk.Target, w})
 	}
 	return all
 }
@@ -47,6 +50,9 @@ func (m *Manager) next(ctx context.Context, walks []walk) ([]located, error) {
 			return nil, api.NewError(api.KindBadRequest, err.Error())
 		}
 		for _, f := range found {
+			if f.Err != nil && m.mayBeManaged(ctx, f) {
+				return nil, api.NewError(api.KindBadRequest, fmt.Sprintf("disk %q: %v", w.disk, f.Err))
+			}
 			all = append(all, located{Found: f, disk: w.disk})
 		}
 	}
@@ -63,13 +69,18 @@ func (m *Manager) locate(ctx context.Context, images []located) error {
 			continue
 		}
 		var err error
-		if im.Ref, err = m.named(im.Ref); err != nil {
+		if im.Ref, err = m.named(im.Ref); err != nil && m.inManagedVG(im.Ref) {
 			return err
 		}
-		byVG[im.Ref.VG] = append(byVG[im.Ref.VG], im)
+		if err == nil && m.Settings().Scope(im.Ref.VG) {
+			byVG[im.Ref.VG] = append(byVG[im.Ref.VG], im)
+		}
 	}
 	for _, vg := range sortedKeys(byVG) {
 		inv, err := m.inventoryFor(ctx, vg, byVG[vg])
+		if err != nil && m.knownLocal(vg) {
+			continue
+		}
 		if err != nil {
 			return err
 		}
@@ -248,6 +259,10 @@ func (m *Manager) needFor(inv *inventory, im *located) (model.Need, bool, error)
 		return model.Need{}, false, err
 	}
 	v, ok := inv.byName[ref.LV]
+	// Only current metadata proves absence, and libvirt would open a stale device.
+	if im.absent = !ok && im.Droppable && !inv.unlocked && !m.mayBeActive(ref); im.absent {
+		return model.Need{}, false, nil
+	}
 	if !ok {
 		return model.Need{}, false, api.NewError(api.KindNotFound, fmt.Sprintf("volume %s/%s (disk %s) does not exist", ref.VG, ref.LV, im.disk))
 	}
@@ -301,9 +316,9 @@ func mergeNeeds(found []located) ([]model.Need, error) {
 			merged[f.need.Volume.ID] = f.need
 			continue
 		}
-		if old.Disk == f.disk && old.Role != model.RoleWritable && f.need.Role != model.RoleWritable {
-			// A block commit writes into an image of the disk's own chain.
-			if f.need.Role.Mode() == model.ModeEX {
+		if old.Role == model.RoleMirror || f.need.Role == model.RoleMirror {
+			// A job may write an image that the guest already uses; guardJobs decides whether that is safe.
+			if old.Role != model.RoleWritable && f.need.Role.Mode() == model.ModeEX {
 				merged[f.need.Volume.ID] = f.need
 			}
 			continue

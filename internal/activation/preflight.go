@@ -49,7 +49,7 @@ func (m *Manager) obstacles(ctx context.Context, g guests.Guest, now local) []st
 		fixed = []string{fmt.Sprintf("it cannot be told whether LVM can share its volumes: %v", err)}
 	}
 	why = append(why, fixed...)
-	why = append(why, m.unsafeDisks(g)...)
+	why = append(why, m.libvirtObstacles(g)...)
 	if exclusive && m.Alone != nil {
 		if lonely := m.Alone(ctx); lonely != "" {
 			why = append(why, lonely)
@@ -188,27 +188,42 @@ func (m *Manager) recallHeld(ctx context.Context, uuid string) {
 	}
 }
 
+// libvirtObstacles lists the reasons for which libvirt or QEMU would refuse a live migration.
+func (m *Manager) libvirtObstacles(g guests.Guest) []string {
+	doc, err := m.readStatus(g)
+	if err != nil {
+		return []string{err.Error()}
+	}
+	why := slices.Concat(doc.domain.MigrationBlockers, m.unsafeDisks(g, doc.domain))
+	switch n, err := m.Snapshots(g.Name); {
+	case err != nil:
+		why = append(why, err.Error())
+	case n > 0:
+		why = append(why, fmt.Sprintf("libvirt does not migrate a guest with snapshots (%d found); remove them, or only their metadata, with 'virsh snapshot-delete'", n))
+	}
+	return why
+}
+
 // unsafeDisks are those for whose file system or page cache libvirt refuses a migration unless
 // it is told --unsafe (its qemuMigrationSrcIsSafe). That the volumes are shared is no matter: what
 // the source's host has cached of them would be stale on the way back.
-func (m *Manager) unsafeDisks(g guests.Guest) []string {
-	d, err := domain.ParseStatus(g.XML)
-	if err != nil {
-		return []string{fmt.Sprintf("its disks cannot be read: %v", err)}
-	}
+func (m *Manager) unsafeDisks(g guests.Guest, d *domain.Domain) []string {
 	var why []string
 	for _, disk := range d.Disks {
+		if s, err := m.Disks.Resolver.Locate(disk.Source); err == nil && disk.Source.Pool != "" && s.Path != "" {
+			disk.Source, disk.File = s, !strings.HasPrefix(s.Path, "/dev/")
+		}
 		switch {
-		case disk.Role == model.RoleReadOnly || disk.Firmware():
+		case disk.Role == model.RoleReadOnly || !disk.Drive() || disk.Source.Empty():
 		case disk.File && strings.HasPrefix(disk.Source.Path, "/dev/"):
 			if _, _, err := m.Disks.Resolver.Resolve(disk.Source); err != nil {
 				why = append(why, fmt.Sprintf("disk %s: %v", disk.Target, err))
 				continue
 			}
 			why = append(why, fmt.Sprintf("disk %s is declared as a file, which libvirt takes for local and migrates only with --unsafe; declare it as <disk type='block'>", disk.Target))
-		case disk.File && m.Disks.Resolver.Local(disk.Source.Path):
+		case disk.File && !m.Disks.Resolver.Shared(disk.Source.Path):
 			why = append(why, fmt.Sprintf("disk %s is in a file of this host, %s; to migrate it live, have that on storage that both hosts share", disk.Target, disk.Source.Path))
-		case disk.File || disk.Role == model.RoleShareable || disk.Cache == "none" || disk.Cache == "directsync" || g.DropsCache:
+		case disk.Role == model.RoleShareable || disk.Cache == "none" || disk.Cache == "directsync" || g.DropsCache:
 		default:
 			why = append(why, fmt.Sprintf("disk %s has cache mode %s, with which libvirt migrates only with --unsafe; use none or directsync", disk.Target, orDefault(disk.Cache)))
 		}

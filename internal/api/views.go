@@ -23,6 +23,9 @@ type Status struct {
 	Commands CommandSummary `json:"commands"`
 }
 
+// EventUnsafeJob is the kind of incident in which a block job or backup wrote a volume without exclusive access.
+const EventUnsafeJob = "unsafe-job"
+
 // SpoolSummary counts hook events waiting on disk.
 type SpoolSummary struct {
 	Waiting int `json:"waiting"` // not yet taken

@@ -75,9 +75,11 @@ func (d *Daemon) newEngine() (*activation.Manager, error) {
 		Find:     run.FindProcesses,
 		Settings: d.settings,
 
-		Unopened:    d.unopened,
-		AbortJob:    d.newVirt().AbortJob,
-		FenceStatus: d.fenceStatus,
+		Unopened:      d.unopened,
+		AbortJob:      d.newVirt().AbortJob,
+		AbortBlockJob: d.newVirt().AbortBlockJob,
+		Snapshots:     d.countSnapshots,
+		FenceStatus:   d.fenceStatus,
 	})
 	d.locks = locks.New(locks.Options{
 		Engine: engine, Leases: engine.Leases, Peers: caller{d}, Hints: d.store, Attr: volumes.Attr,

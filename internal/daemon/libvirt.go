@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"virtlvm/internal/activation"
+	"virtlvm/internal/domain"
 	"virtlvm/internal/virt"
 )
 
@@ -19,6 +20,11 @@ func (d *Daemon) watchLibvirt(ctx context.Context) {
 // newVirt makes the way to libvirt: the status files are in a folder beside its sockets.
 func (d *Daemon) newVirt() *virt.Virt {
 	return virt.New(virt.Options{Dir: filepath.Dir(d.config.Load().Paths.LibvirtRun)})
+}
+
+// countSnapshots counts a guest's libvirt snapshots, whose directory is beside that of the managed-save images.
+func (d *Daemon) countSnapshots(guest string) (int, error) {
+	return domain.CountSnapshots(filepath.Join(d.config.Load().Paths.ManagedSave, "../snapshot"), guest)
 }
 
 // guestsRun reports whether libvirt has a guest's status file.

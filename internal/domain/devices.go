@@ -9,6 +9,29 @@ import (
 	"virtlvm/internal/model"
 )
 
+// hostPaths lists the simple places in a domain that name a host file or block device.
+var hostPaths = []struct {
+	device, elements, value string
+	role                    model.Role
+}{
+	{"kernel", "os/kernel", "", model.RoleReadOnly},
+	{"initrd", "os/initrd", "", model.RoleReadOnly},
+	{"dtb", "os/dtb", "", model.RoleReadOnly},
+	{"shim", "os/shim", "", model.RoleReadOnly},
+	{"acpi", "os/acpi/table", "", model.RoleReadOnly},
+	{"nvram-template", "os/*", "@template", model.RoleReadOnly},
+	{"fw-cfg", "sysinfo/entry", "@file", model.RoleReadOnly},
+	{"rom", "devices/*/rom", "@file", model.RoleReadOnly},
+	{"rng", "devices/rng/backend", "", model.RoleReadOnly},
+	{"pstore", "devices/pstore", "path", model.RoleWritable},
+	{"hostdev", "devices/hostdev", "source/block", model.RoleWritable},
+	{"filesystem", "devices/filesystem", "source@dev", model.RoleWritable},
+	{"filesystem", "devices/filesystem", "source@file", model.RoleWritable},
+	{"log", "devices/*/log", "@file", model.RoleWritable},
+	{"log", "devices/rng/backend/log", "@file", model.RoleWritable},
+	{"audio", "devices/audio", "@path", model.RoleWritable},
+}
+
 // devices reads everything in a <domain> element that refers to storage.
 func (p *parser) devices(dom *element) error {
 	p.firmware(dom.first("os"))
@@ -20,6 +43,25 @@ func (p *parser) devices(dom *element) error {
 	for _, x := range dom.all("devices/tpm/backend") {
 		p.tpm(x)
 	}
+	for _, x := range dom.all("devices/memory") {
+		// QEMU opens the file for writing even if the guest sees a read-only module.
+		p.device(x.get("@model"), Source{Path: x.get("source/path")}, model.RoleWritable)
+	}
+	for _, x := range append(dom.all("devices/*"), dom.all("devices/rng/backend")...) {
+		if listed("file dev pipe", x.get("@type")) {
+			p.device("chardev", Source{Path: x.get("source@path")}, model.RoleWritable)
+		}
+	}
+	for _, place := range hostPaths {
+		for _, x := range dom.all(place.elements) {
+			role := place.role
+			if x.first("readonly") != nil {
+				role = model.RoleReadOnly
+			}
+			p.device(place.device, Source{Path: x.get(place.value)}, role)
+		}
+	}
+	p.qemuArgs(dom)
 	return nil
 }
 
@@ -53,7 +95,19 @@ func (p *parser) tpm(backend *element) {
 
 // device adds storage that is not a <disk> and has no backing chain.
 func (p *parser) device(kind string, s Source, role model.Role) {
-	p.add(Disk{Target: p.target(kind), Device: kind, Source: s, Role: role, ChainEnd: true})
+	p.addDevice(Disk{Device: kind, Source: s, Role: role, ChainEnd: true})
+}
+
+// addDevice assigns a target name and adds the device. It skips repetitions, such as the <console> that duplicates
+// the first <serial>.
+func (p *parser) addDevice(d Disk) {
+	repeated := slices.ContainsFunc(p.out.Disks, func(o Disk) bool {
+		return o.Device == d.Device && o.Role == d.Role && o.Source.Path == d.Source.Path && d.Source.Path != ""
+	})
+	if !repeated {
+		d.Target = p.target(d.Device)
+		p.add(d)
+	}
 }
 
 // target returns an unused target name: "nvdimm", then "nvdimm-2" and so on.

@@ -3,6 +3,8 @@ package domain
 import (
 	"cmp"
 	"fmt"
+	"slices"
+	"strings"
 
 	"virtlvm/internal/model"
 )
@@ -23,21 +25,32 @@ func (p *parser) disk(x *element) error {
 		Unknown:       unrecognised(x),
 	}
 	d.File = storageType(x) == "file" && d.Source.Path != ""
-	var err error
-	d.Backing, d.ChainEnd, err = p.backing(x)
-	if m := x.first("mirror"); m != nil && err == nil {
-		mirror := p.source(m, "source", cmp.Or(m.get("format@type"), m.get("@format")))
-		mirror.Path = cmp.Or(mirror.Path, m.get("@file"))
-		d.Mirror, d.MirrorReady = &mirror, m.get("@ready") == "yes"
-		d.MirrorBacking, d.MirrorChainEnd, err = p.backing(m)
-	}
-	if err != nil {
+	if err := p.chains(&d, x, x.first("mirror")); err != nil {
 		return fmt.Errorf("disk %q: %w", d.Target, err)
+	}
+	if d.Mirror != nil {
+		d.Job = Job{cmp.Or(x.get("mirror@job"), "copy"), d.Target}
+	}
+	// The temporary overlay of a running transient disk is a file beside the image, even in /dev/VG.
+	if d.Transient && len(d.Backing) > 0 && strings.HasPrefix(d.Source.Path, d.Backing[0].Path+".TRANSIENT") {
+		d.Source, d.Backing = d.Backing[0], d.Backing[1:]
 	}
 	empty := x.first("source") == nil || d.Source.Empty() && listed("file block volume", storageType(x))
 	p.out.Drives = append(p.out.Drives, Drive{Target: d.Target, Bus: x.get("target@bus"), Device: d.Device, Empty: empty})
 	p.add(d)
 	return nil
+}
+
+// chains reads the backing chain below top, and the mirror, if any, with its own chain.
+func (p *parser) chains(d *Disk, top, mirror *element) (err error) {
+	if d.Backing, d.ChainEnd, err = p.backing(top); err != nil || mirror == nil {
+		return err
+	}
+	s := p.source(mirror, "source", cmp.Or(mirror.get("format@type"), mirror.get("@format")))
+	s.Path = cmp.Or(s.Path, mirror.get("@file"))
+	d.Mirror, d.MirrorReady = &s, mirror.get("@ready") == "yes"
+	d.MirrorBacking, d.MirrorChainEnd, err = p.backing(mirror)
+	return err
 }
 
 // diskRole: a CD-ROM is always read-only; a floppy is not. QEMU opens the image of a transient disk for writing
@@ -56,7 +69,7 @@ func diskRole(x *element) model.Role {
 
 func storageType(x *element) string { return cmp.Or(x.get("@type"), "file") }
 
-// source converts the child of owner that locates an image. Types other than file, block and volume have no path.
+// source converts the child of owner that locates an image. Network and similar types have no path.
 func (p *parser) source(owner *element, child, format string) Source {
 	x := owner.first(child)
 	s := Source{Format: format, Optional: x.get("@startupPolicy") == "optional"}
@@ -67,6 +80,13 @@ func (p *parser) source(owner *element, child, format string) Source {
 		s.Path = x.get("@dev")
 	case "volume":
 		s.Pool, s.Volume = x.get("@pool"), x.get("@volume")
+	default:
+		if !listed(storageTypes, storageType(owner)) { // a newer type may still refer to a logical volume
+			s.Path = cmp.Or(x.get("@dev"), x.get("@file"))
+		}
+	}
+	for _, node := range x.all("privateData/nodenames/nodename") {
+		s.written = s.written || slices.Contains(p.written, node.get("@name"))
 	}
 	for _, slice := range x.all("slices/slice") {
 		s.Sliced = s.Sliced || slice.get("@type") == "storage"

@@ -22,6 +22,8 @@ type Domain struct {
 	// Drives lists every <disk> element, including empty and network drives.
 	Drives []Drive
 	TPMs   []TPM
+	// MigrationBlockers lists the devices and settings that prevent live migration. Only ParseStatus sets it.
+	MigrationBlockers []string
 	// Err is set by ReadDefinitions for a file that cannot be read or parsed. Only Name is valid then; see
 	// Resolver.MayName.
 	Err error
@@ -66,6 +68,8 @@ type Disk struct {
 	Unknown       []string
 	Transient     bool
 	StartupPolicy string
+	// Job is the running job, if any. The images that only the job writes have RoleMirror.
+	Job Job
 
 	Role  model.Role
 	Cache string // the driver's cache mode, "" when not declared
@@ -90,6 +94,17 @@ const driveDevices = "disk cdrom floppy lun"
 // Drive reports whether the disk is a <disk> element.
 func (d Disk) Drive() bool { return listed(driveDevices, d.Device) }
 
+// Auxiliary reports whether the device holds no guest state: a boot file, a template, a log or another stream.
+func (d Disk) Auxiliary() bool {
+	return listed("kernel initrd dtb shim acpi fw-cfg nvram-template rom rng chardev log audio", d.Device)
+}
+
+// droppable reports whether libvirt may run the guest without the disk if an image is missing. libvirt itself
+// decides that from the policy, the device type and whether the guest is booted, restored or migrated.
+func (d Disk) droppable() bool {
+	return listed("optional requisite", d.StartupPolicy) || d.Device == "nvram-template"
+}
+
 // Firmware reports whether the disk is a flash image or the variable store of the guest's firmware.
 func (d Disk) Firmware() bool { return listed("loader nvram varstore", d.Target) }
 
@@ -108,6 +123,8 @@ type Source struct {
 	Encryption *Encryption `json:",omitempty"`
 	// Optional is set for startupPolicy='optional': libvirt boots the guest without the image if it is missing.
 	Optional bool `json:",omitempty"`
+
+	written bool // by a block job
 }
 
 // Empty reports whether the source names neither a path nor a pool's volume.
@@ -147,6 +164,9 @@ type line struct {
 }
 
 func (l line) role(i int) model.Role {
+	if l.images[i].written && (i > 0 || l.top != model.RoleWritable) {
+		return model.RoleMirror
+	}
 	if i == 0 {
 		return l.top
 	}

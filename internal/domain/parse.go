@@ -10,7 +10,13 @@ import (
 // Parse reads a <domain> document, as a hook gets it on stdin (libvirt's formatdomain).
 // Errors are one line and name the guest where its name could be read.
 func Parse(doc []byte) (*Domain, error) {
-	return parse(doc, "domain", (*parser).domain)
+	return parse(doc, "domain", func(p *parser) error {
+		dom, err := p.domain()
+		if err != nil {
+			return err
+		}
+		return p.devices(dom)
+	})
 }
 
 // errEnough ends the reading of a document.
@@ -41,32 +47,48 @@ func UUID(doc []byte) (string, error) {
 
 // ParseStatus reads a status file of libvirt's QEMU driver (/run/libvirt/qemu/NAME.xml,
 // root <domstatus>) and returns the live domain in it, with the backing chains and
-// mirrors that libvirt has found.
+// mirrors that libvirt has found and the images that its jobs write.
 func ParseStatus(doc []byte) (*Domain, error) {
-	return parse(doc, "domstatus", func(p *parser) error {
-		found := false
-		err := p.doc.children(func(e xml.StartElement) error {
-			if e.Name.Local != "domain" {
-				return p.doc.dec.Skip()
-			}
-			if found {
+	return parse(doc, "domstatus", (*parser).status)
+}
+
+// status reads the content of a <domstatus> element.
+func (p *parser) status() error {
+	var dom *element
+	status := &element{}
+	err := p.doc.children(func(e xml.StartElement) (err error) {
+		switch e.Name.Local {
+		case "blockjobs", "backups":
+			return p.collect(status, e)
+		case "domain":
+			if dom != nil {
 				return errors.New("it has more than one <domain>")
 			}
-			found = true
-			return p.domain()
-		})
-		if err == nil && !found {
-			err = errors.New("it has no <domain>")
+			dom, err = p.domain()
+			return err
 		}
-		return err
+		return p.doc.dec.Skip()
 	})
+	if err != nil {
+		return err
+	}
+	if dom == nil {
+		return errors.New("it has no <domain>")
+	}
+	p.written = writtenNodes(status)
+	p.out.MigrationBlockers = migrationBlockers(dom)
+	if err := p.devices(dom); err != nil {
+		return err
+	}
+	return p.jobs(status)
 }
 
 // parser fills a Domain while it goes through a document once. Only the elements of
 // interest are decoded: an unknown shape elsewhere must not keep a guest from starting.
 type parser struct {
-	doc *document
-	out Domain
+	doc     *document
+	out     Domain
+	written []string // see writtenNodes
 }
 
 func parse(doc []byte, root string, read func(*parser) error) (*Domain, error) {
@@ -110,7 +132,7 @@ func (p *parser) check() error {
 }
 
 // domain reads the content of a <domain> element.
-func (p *parser) domain() error {
+func (p *parser) domain() (*element, error) {
 	dom := &element{}
 	err := p.doc.children(func(e xml.StartElement) error {
 		switch e.Name.Local {
@@ -123,10 +145,7 @@ func (p *parser) domain() error {
 		}
 		return p.collect(dom, e)
 	})
-	if err != nil {
-		return err
-	}
-	return p.devices(dom)
+	return dom, err
 }
 
 // collect reads an element and appends it to parent.

@@ -32,13 +32,13 @@ func withDisks(devices string) string {
 
 func TestParseFixtures(t *testing.T) {
 	lv1 := Disk{
-		Target: "vda", Role: model.RoleWritable, Cache: "none",
+		Target: "vda", Device: "disk", Role: model.RoleWritable, Cache: "none",
 		Source: Source{Path: "/dev/vg_san/lv1", Format: "raw"},
 	}
 	live := lv1
 	live.ChainEnd = true
 	top := Disk{
-		Target: "vda", Role: model.RoleWritable, Cache: "none",
+		Target: "vda", Device: "disk", Role: model.RoleWritable, Cache: "none",
 		Source: Source{Path: "/dev/mapper/vg_san-top", Format: "qcow2"},
 	}
 	chain := top
@@ -68,7 +68,7 @@ func TestParseFixtures(t *testing.T) {
 		d, err := ParseStatus(fixture(t, "status/libvirt-11.3-vm1-running.xml"))
 		require.NoError(t, err)
 		assert.Equal(t, &Domain{
-			Name: "vm1", UUID: "11111111-2222-3333-4444-555555555555", Disks: []Disk{live},
+			Name: "vm1", UUID: "11111111-2222-3333-4444-555555555555", Drives: []Drive{{Target: "vda", Bus: "virtio", Device: "disk"}}, Disks: []Disk{live},
 		}, d)
 	})
 }

@@ -210,9 +210,6 @@ func TestResolveRefuses(t *testing.T) {
 	h.link("/dev/disk/by-uuid/9", "../../dm-9")
 	h.file("/sys/block/dm-8/dm/uuid", lv1) // and no name
 	for path, want := range map[string]string{
-		"vg/lv":                        "not absolute",
-		"-x":                           "not absolute",
-		"./dev/vg/lv":                  "not absolute",
 		"/srv/a":                       "more than 40 symbolic links",
 		"/dev/vg/loop":                 "more than 40 symbolic links",
 		"/dev/dm-9":                    "no such device; name the disk as /dev/VG/LV",

@@ -21,10 +21,18 @@ type Found struct {
 	Role   model.Role
 	Ref    Ref
 	LV     bool // Ref is set
+	// Droppable is set if libvirt may run the guest without the image when it does not exist.
+	Droppable bool
+	// Err is the error of Resolver.Resolve. Only a walk with Managed set returns such images.
+	Err error
 }
 
 // Walk is the state of one disk's walk.
 type Walk struct {
+	// Managed, if set, limits header errors to the volumes for which it returns true, and moves resolution errors
+	// to Found.Err.
+	Managed func(Ref) bool
+
 	w     *Walker
 	disk  Disk
 	lines []line
@@ -95,7 +103,7 @@ func (k *Walk) follow(ctx context.Context) ([]Found, error) {
 			continue
 		}
 		h, err := k.w.Inspector.Inspect(ctx, l.images[last])
-		if err != nil && !k.isLV(l.images[last]) {
+		if err != nil && !k.required(l.images[last]) {
 			// A file that root may not read, as on NFS with root_squash. libvirt reads it as
 			// another user and names the chain it found in the XML of `start`, so that a
 			// volume below is missed for no longer than until QEMU would open it.
@@ -136,13 +144,16 @@ func (k *Walk) readable(s Source) bool {
 	if s.Empty() || !HasHeader(s.Format) {
 		return false
 	}
-	return k.isLV(s) || k.w.Resolver.exists(s.Path)
+	if _, _, err := k.w.Resolver.Resolve(s); err != nil {
+		return false
+	}
+	return k.required(s) || k.w.Resolver.exists(s.Path)
 }
 
-// isLV: the image is on a logical volume, or cannot be told from one.
-func (k *Walk) isLV(s Source) bool {
-	_, lv, err := k.w.Resolver.Resolve(s)
-	return lv || err != nil
+// required reports whether an image's header must be readable: it is on a managed volume that libvirt will open.
+func (k *Walk) required(s Source) bool {
+	ref, lv, _ := k.w.Resolver.Resolve(s) // resolve has reported any error
+	return lv && (k.Managed == nil || k.Managed(ref)) && (!k.disk.droppable() || k.w.Resolver.exists(s.Path))
 }
 
 // take resolves an image of chain n and its data file. It leaves the path of a pool's
@@ -175,12 +186,13 @@ func (k *Walk) take(n int, s *Source, role model.Role) ([]Found, error) {
 }
 
 func (k *Walk) resolve(s *Source, role model.Role) (Found, error) {
-	located, err := k.w.Resolver.Locate(*s)
-	if err != nil {
-		return Found{}, err
+	f := Found{Role: role, Droppable: k.disk.droppable()}
+	if f.Source, f.Err = k.w.Resolver.Locate(*s); f.Err == nil {
+		*s = f.Source
+		f.Ref, f.LV, f.Err = k.w.Resolver.Resolve(*s)
 	}
-	*s = located
-	f := Found{Source: located, Role: role}
-	f.Ref, f.LV, err = k.w.Resolver.Resolve(located)
-	return f, err
+	if k.Managed != nil {
+		return f, nil
+	}
+	return f, f.Err
 }

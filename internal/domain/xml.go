@@ -87,7 +87,8 @@ func (d *document) root(read func(xml.StartElement) error) error {
 }
 
 // children calls read for each child element of the one just opened, up to its end. An
-// element that belongs to a namespace is somebody's extension and is skipped.
+// element that belongs to a namespace is somebody's extension and is skipped, except for
+// <qemu:commandline>.
 func (d *document) children(read func(xml.StartElement) error) error {
 	for {
 		t, err := d.dec.Token()
@@ -96,7 +97,7 @@ func (d *document) children(read func(xml.StartElement) error) error {
 		}
 		switch t := t.(type) {
 		case xml.StartElement:
-			if t.Name.Space != "" {
+			if t.Name.Space != "" && t.Name != (xml.Name{Space: qemuNamespace, Local: "commandline"}) {
 				err = d.dec.Skip()
 			} else {
 				err = read(t)

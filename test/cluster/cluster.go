@@ -124,8 +124,9 @@ type Host struct {
 	alone   string      // why it knows no other host, "" if it does
 	isolate atomic.Bool
 	// abortJob is its libvirt's, for a test to stand before it.
-	abortJob func(ctx context.Context, uuid string) error
-	ahead    time.Duration // of the clock that it tells others
+	abortJob      func(ctx context.Context, uuid string) error
+	abortBlockJob func(ctx context.Context, uuid, target string) error
+	ahead         time.Duration // of the clock that it tells others
 	// members of each VG with unsafe_claims; fenceStatus is the site's command.
 	members     map[string][]string
 	fenceStatus func(host string) (bool, error)
@@ -217,6 +218,10 @@ func (c *Cluster) newHost(name string) *Host {
 	h.Virt, err = fakevirt.New(o)
 	require.NoError(c.T, err)
 	h.abortJob = h.Virt.AbortJob
+	h.abortBlockJob = func(_ context.Context, uuid, target string) error {
+		c.T.Errorf("%s unexpectedly cancelled the job on disk %s of guest %s", name, target, uuid)
+		return nil
+	}
 	c.T.Cleanup(func() {
 		h.StopDaemon()
 		if c.T.Failed() {

@@ -142,9 +142,11 @@ func (d *Daemon) deps() activation.Deps {
 		Branch: func(ctx context.Context, what string) context.Context {
 			return h.c.named(ctx, h.Name+" "+what)
 		},
-		Unopened:    h.unopened,
-		AbortJob:    func(ctx context.Context, uuid string) error { return h.abortJob(ctx, uuid) },
-		FenceStatus: func(_ context.Context, host string) (bool, error) { return h.fenceStatus(host) },
+		Unopened:      h.unopened,
+		AbortJob:      func(ctx context.Context, uuid string) error { return h.abortJob(ctx, uuid) },
+		AbortBlockJob: func(ctx context.Context, uuid, target string) error { return h.abortBlockJob(ctx, uuid, target) },
+		Snapshots:     func(guest string) (int, error) { return domain.CountSnapshots(filepath.Join(h.dir, "snapshot"), guest) },
+		FenceStatus:   func(_ context.Context, host string) (bool, error) { return h.fenceStatus(host) },
 		Settings: func() activation.Settings {
 			return activation.Settings{
 				Scope: h.scope, CommandTimeout: h.timeout, LockstartRetry: 50 * time.Millisecond,
