@@ -176,10 +176,16 @@ func (m *Manager) conflict(owner string, n model.Need, a model.Actual) error {
 // applyClaim runs what is missing: one lvchange per mode, each verified.
 func (m *Manager) applyClaim(ctx context.Context, all []taken, change store.HoldChange, before local) error {
 	wanting := map[model.LockMode][]model.Volume{}
+	var ready []model.Volume
 	for _, t := range all {
 		if want := t.hold.Wanted(); !before.ofVolume(t.volume).Is(want) {
 			wanting[want] = append(wanting[want], t.volume)
+		} else {
+			ready = append(ready, t.volume)
 		}
+	}
+	if err := m.refuseReadOnly(ctx, ready, before); err != nil {
+		return err
 	}
 	if len(wanting) == 0 {
 		// Nothing to run, but the intent must be on disk before the guest starts, and the
@@ -249,10 +255,13 @@ func (m *Manager) soleSharers(ctx context.Context, vols []model.Volume, before l
 // the command. Exit code 0 is no proof, and a failure may have changed some of them.
 func (m *Manager) verify(ctx context.Context, e *effect, want model.LockMode, vols []model.Volume) error {
 	after, wrong, err := m.observe(ctx, e, want, vols)
-	if err == nil && len(wrong) > 0 {
-		err = m.explain(ctx, e, wrong, *after)
+	if err != nil {
+		return err
 	}
-	return err
+	if len(wrong) > 0 {
+		return m.explain(ctx, e, wrong, *after)
+	}
+	return m.refuseReadOnly(ctx, vols, *after)
 }
 
 // observe is verify that tells what there is, and which volumes are not as wanted. An error
@@ -353,8 +362,7 @@ func (m *Manager) explain(ctx context.Context, e *effect, wrong []model.Volume, 
 	if e.err != nil {
 		return api.NewError(kindOf(e.err), fmt.Sprintf("%s: %v", wrong[0].Name(), e.err))
 	}
-	return api.NewError(api.KindLocking, fmt.Sprintf("LVM said that %s is activated, but it is: %s; see 'virtlvm command %d'",
-		wrong[0].Name(), after.ofVolume(wrong[0]), e.id))
+	return m.explainSkipped(ctx, e, wrong[0], after.ofVolume(wrong[0]))
 }
 
 func names(vols []model.Volume) []string {

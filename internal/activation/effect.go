@@ -76,7 +76,7 @@ func (r Recorder) Run(ctx context.Context, cmd run.Cmd) (run.Result, error) {
 	res, err := r.Runner.Run(ctx, cmd)
 	q := store.Query{
 		Intent:   store.Intent{Kind: "query", Argv: cmd.Argv(), HookCall: c.hookCall, Cause: c.text, BootID: r.BootID},
-		Result:   store.Result{State: model.StateCompleted, ExitCode: res.ExitCode, Stderr: clip(string(res.Stderr))},
+		Result:   store.Result{State: model.StateCompleted, ExitCode: res.ExitCode, Stderr: clip(lvm.Messages(string(res.Stderr)))},
 		Started:  started,
 		Duration: res.Duration,
 	}
@@ -172,7 +172,7 @@ func (m *Manager) conclude(ctx context.Context, e *effect, done bool, outcome st
 	if !e.timedOut() {
 		m.handmade.end(e.targets)
 	}
-	r := store.Result{State: model.StateFailed, ExitCode: e.res.ExitCode, Stderr: clip(string(e.res.Stderr)), Outcome: outcome}
+	r := store.Result{State: model.StateFailed, ExitCode: e.res.ExitCode, Stderr: clip(lvm.Messages(string(e.res.Stderr))), Outcome: outcome}
 	if e.err != nil {
 		r.Error = e.err.Error()
 	}

@@ -283,8 +283,8 @@ func (m *Manager) closed(ctx context.Context, vols []model.Volume) []model.Volum
 	}
 	var all []model.Volume
 	for _, v := range vols {
-		if n := open[v.ID.DMUUID()]; n > 0 {
-			m.noteFailure([]model.Volume{v}, fmt.Errorf("it is open on this host (%d times); 'lsof /dev/%s' tells who has it open", n, v.Name()))
+		if open[v.ID.DMUUID()] > 0 {
+			m.noteFailure([]model.Volume{v}, fmt.Errorf("it is open on this host: %s", m.usedBy(v)))
 			continue
 		}
 		all = append(all, v)

@@ -24,6 +24,8 @@ func (m *Manager) explainFailure(ctx context.Context, v model.Volume, f lvm.Fail
 	switch f.Kind {
 	case lvm.HeldElsewhere:
 		return m.explainHeld(ctx, v)
+	case lvm.InUse:
+		return api.NewError(api.KindInUse, fmt.Sprintf("cannot deactivate %s: it is open on this host: %s", v.Name(), m.usedBy(v)))
 	case lvm.SharedNotPossible:
 		return cannotShare(v.Name(), f.Type)
 	case lvm.LockdDown:

@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"virtlvm/internal/api"
+	"virtlvm/internal/lvm"
 	"virtlvm/internal/model"
 	"virtlvm/internal/run"
 	"virtlvm/internal/store"
@@ -40,7 +41,7 @@ func (m *Manager) Repair(ctx context.Context, r Repair, by string, verify func(c
 	}
 	err = e.err
 	if err != nil && !e.timedOut() {
-		err = api.WrapError(kindOf(err), fmt.Sprintf("'%s' failed: %s", strings.Join(r.Cmd.Argv(), " "), lastLine(string(e.res.Stderr), err)), err)
+		err = api.WrapError(kindOf(err), fmt.Sprintf("'%s' failed: %s", strings.Join(r.Cmd.Argv(), " "), lastLine(lvm.Messages(string(e.res.Stderr)), err)), err)
 	}
 	if verr := verify(ctx); err == nil {
 		err = verr

@@ -18,18 +18,18 @@ import (
 func (m *Manager) strangers(ctx context.Context, needs []model.Need, before local) error {
 	for try := 0; ; try++ {
 		open, err := m.openUnheld(ctx, needs, before)
-		if err != nil || open == "" {
+		if err != nil || open.LV == "" {
 			return err
 		}
 		// udev reads a device whenever a writer has closed it, also that of a guest which has just ended.
 		if try == 12 {
-			return api.NewError(api.KindInUse, fmt.Sprintf("%s is open on this host (%s) by something that is no guest virtlvm knows of: a mount, a backup, another QEMU; 'lsof /dev/%s' and 'lsblk /dev/%s' tell", open, m.Host, open, open))
+			return api.NewError(api.KindInUse, fmt.Sprintf("%s is open on this host (%s) by something that is no guest virtlvm knows of: %s", open.Name(), m.Host, m.usedBy(open)))
 		}
 		<-m.After(250 * time.Millisecond)
 	}
 }
 
-func (m *Manager) openUnheld(ctx context.Context, needs []model.Need, before local) (string, error) {
+func (m *Manager) openUnheld(ctx context.Context, needs []model.Need, before local) (model.Volume, error) {
 	held := map[model.VolumeID]bool{}
 	m.mu.Lock()
 	for _, h := range m.holds {
@@ -46,14 +46,14 @@ func (m *Manager) openUnheld(ctx context.Context, needs []model.Need, before loc
 		if counts == nil {
 			var err error
 			if counts, err = m.LVM.OpenCounts(ctx); err != nil {
-				return "", api.NewError(kindOf(err), fmt.Sprintf("cannot tell whether %s is open: %v", n.Volume.Name(), err))
+				return model.Volume{}, api.NewError(kindOf(err), fmt.Sprintf("cannot tell whether %s is open: %v", n.Volume.Name(), err))
 			}
 		}
 		if counts[n.Volume.ID.DMUUID()] > 0 {
-			return n.Volume.Name(), nil
+			return n.Volume, nil
 		}
 	}
-	return "", nil
+	return model.Volume{}, nil
 }
 
 // leased is nil if the leases on disk say that this host holds what lvmlockd lists.

@@ -16,6 +16,7 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
+	"virtlvm/internal/lvm"
 	"virtlvm/internal/run"
 )
 
@@ -265,7 +266,7 @@ func TestCannotKill(t *testing.T) {
 }
 
 func TestDeviceOf(t *testing.T) {
-	assert.Empty(t, deviceOf("/dev/null"), "a character device")
-	assert.Empty(t, deviceOf(t.TempDir()))
-	assert.Empty(t, deviceOf("/nowhere"))
+	assert.Empty(t, lvm.DeviceOf("/dev/null"), "a character device")
+	assert.Empty(t, lvm.DeviceOf(t.TempDir()))
+	assert.Empty(t, lvm.DeviceOf("/nowhere"))
 }

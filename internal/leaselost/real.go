@@ -2,13 +2,10 @@ package leaselost
 
 import (
 	"errors"
-	"fmt"
-	"os"
 	"syscall"
 	"time"
 
-	"golang.org/x/sys/unix"
-
+	"virtlvm/internal/lvm"
 	"virtlvm/internal/run"
 )
 
@@ -17,7 +14,7 @@ import (
 func New(outDir string, say func(string, ...any)) *Stopper {
 	return &Stopper{
 		Runner: run.NewExec(run.ExecOptions{OutDir: outDir, Grace: time.Second}),
-		Sys:    "/sys", Proc: "/proc", Kill: kill, DeviceOf: deviceOf, Pause: 200 * time.Millisecond, Say: say,
+		Sys:    "/sys", Proc: "/proc", Kill: kill, DeviceOf: lvm.DeviceOf, Pause: 200 * time.Millisecond, Say: say,
 	}
 }
 
@@ -27,18 +24,4 @@ func kill(pid int) error {
 		return nil
 	}
 	return err
-}
-
-// deviceOf follows a link of /proc/PID/fd, which leads to what is open whatever its path
-// says: libvirt gives each QEMU a /dev of its own.
-func deviceOf(link string) string {
-	info, err := os.Stat(link)
-	if err != nil || info.Mode()&os.ModeDevice == 0 || info.Mode()&os.ModeCharDevice != 0 {
-		return ""
-	}
-	st, ok := info.Sys().(*syscall.Stat_t)
-	if !ok {
-		return ""
-	}
-	return fmt.Sprintf("%d:%d", unix.Major(st.Rdev), unix.Minor(st.Rdev))
 }

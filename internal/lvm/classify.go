@@ -1,6 +1,7 @@
 package lvm
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"slices"
@@ -44,11 +45,11 @@ func lateError(late *run.TimeoutError, err error) error {
 
 // classifyExit reads stderr. exit is nil for exit code 0.
 func classifyExit(cmd run.Cmd, res run.Result, exit *run.ExitError) error {
-	stderr := string(res.Stderr)
-	if exit != nil && stderr == "" {
+	stderr := Messages(string(res.Stderr))
+	if exit != nil && len(res.Stderr) == 0 {
 		stderr = exit.Stderr // how it was ended, where it said nothing itself
 	}
-	e := &Error{Argv: cmd.Argv(), Stderr: stderr, Failures: parseStderr(cmd, stderr)}
+	e := &Error{Argv: cmd.Argv(), Stderr: cmp.Or(string(res.Stderr), stderr), Failures: parseStderr(cmd, stderr)}
 	if exit == nil {
 		// Success with complaints: only a lock that stays is a failure all the same.
 		e.Failures = slices.DeleteFunc(e.Failures, func(f Failure) bool { return f.Kind != UnlockFailed })

@@ -201,10 +201,10 @@ func TestClassify(t *testing.T) {
 		},
 		"partial volume beside a held one": {
 			[]Failure{
-				{Kind: Other, Volume: "vg_san/a", VG: "vg_san", Reason: "Refusing activation of partial LV vg_san/a.  Use '--activationmode partial' to override."},
+				{Kind: Other, Volume: "vg_san/a", VG: "vg_san", Reason: "a physical volume is missing; restore the path to it, and check 'pvs' and the devices file or filter in lvm.conf"},
 				{Kind: HeldElsewhere, Volume: "vg_san/b", VG: "vg_san"},
 			},
-			api.KindInternal, "cannot activate vg_san/a: Refusing activation of partial LV vg_san/a.  Use '--activationmode partial' to override.; vg_san/b: another host holds its lock",
+			api.KindInternal, "cannot activate vg_san/a: a physical volume is missing; restore the path to it, and check 'pvs' and the devices file or filter in lvm.conf; vg_san/b: another host holds its lock",
 		},
 		"lock failed with no cause": {
 			[]Failure{{Kind: LockFailed, Volume: "vg_san/a", VG: "vg_san"}},

@@ -181,7 +181,7 @@ func (e *Error) Of(volume string) (Failure, bool) {
 func purpose(argv []string) string {
 	if len(argv) > 1 {
 		switch argv[1] {
-		case "-aey":
+		case "-aey", "-ay":
 			return "activate"
 		case "-asy":
 			return "activate shared"

@@ -11,11 +11,12 @@ import (
 // volume after the other and says the cause first: a line such as "Failed to lock logical
 // volume vg/lv." belongs to the line before it.
 type reader struct {
-	failures []Failure
-	down     bool              // lvmlockd does not run
-	reasons  map[string]string // why the lock of a VG failed, by VG
-	pending  bool              // the failure at last waits for the volume it was for
-	last     int               // index of the failure that was told last
+	failures   []Failure
+	down       bool              // lvmlockd does not run
+	reasons    map[string]string // why the lock of a VG failed, by VG
+	missingPVs []string          // UUID and last device of each
+	pending    bool              // the failure at last waits for the volume it was for
+	last       int               // index of the failure that was told last
 }
 
 // parseStderr reads LVM's messages. The texts are in lib/locking/lvmlockd.c,
@@ -27,7 +28,7 @@ func parseStderr(cmd run.Cmd, stderr string) []Failure {
 		if line == "" {
 			continue
 		}
-		if !r.lock(line) && !r.volume(cmd, line) && !r.group(line) {
+		if !r.cause(line) && !r.lock(line) && !r.volume(cmd, line) && !r.group(line) {
 			r.unknown(cmd, line)
 		}
 	}

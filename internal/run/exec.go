@@ -118,7 +118,7 @@ func (e *Exec) run(ctx context.Context, cmd Cmd) (Result, error) {
 	}
 	child := &exec.Cmd{
 		Path:        path,
-		Args:        cmd.Argv(),
+		Args:        append(cmd.Argv(), cmd.ImpliedArgs()...),
 		Env:         e.env,
 		Dir:         "/",
 		Stdout:      out.stdout,

@@ -87,12 +87,14 @@ type Process struct {
 }
 
 // FindProcesses lists the running processes whose command line is argv, the program given
-// by its name or by a path that ends in it.
+// by its name or by a path that ends in it. Implied arguments are optional, because an earlier
+// version may have started the process without them.
 func FindProcesses(argv []string) []Process {
 	entries, err := os.ReadDir("/proc")
 	if err != nil || len(argv) == 0 {
 		return nil
 	}
+	full := slices.Concat(argv[1:], Cmd{Name: argv[0], Args: argv[1:]}.ImpliedArgs())
 	var all []Process
 	for _, e := range entries {
 		pid, err := strconv.Atoi(e.Name())
@@ -104,7 +106,7 @@ func FindProcesses(argv []string) []Process {
 			continue
 		}
 		line := strings.Split(strings.TrimSuffix(string(data), "\x00"), "\x00")
-		if filepath.Base(line[0]) != argv[0] || !slices.Equal(line[1:], argv[1:]) {
+		if filepath.Base(line[0]) != argv[0] || !slices.Equal(line[1:], argv[1:]) && !slices.Equal(line[1:], full) {
 			continue
 		}
 		if start, err := ProcessStart(pid); err == nil {

@@ -138,6 +138,11 @@ func (s *SAN) link(h *hostState, vg *vgState, l layer, d *device) error {
 			return err
 		}
 	}
+	if d.ReadOnly {
+		if err := s.showReadOnly(h, d); err != nil {
+			return err
+		}
+	}
 	sectors := strconv.FormatInt(l.lv.Size/512, 10)
 	if err := os.WriteFile(filepath.Join(dir, "sys/block", dm, "size"), []byte(sectors+"\n"), 0o644); err != nil {
 		return err
@@ -199,7 +204,7 @@ func (s *SAN) unlink(h *hostState, name string) error {
 	}
 	delete(h.Devs, name)
 	sys := filepath.Join(dir, "sys/block", dm)
-	for _, path := range []string{"dm/name", "dm/uuid", "dm", "size", ""} {
+	for _, path := range []string{"dm/name", "dm/uuid", "dm", "size", "ro", ""} {
 		if err := os.Remove(filepath.Join(sys, path)); err != nil && !errors.Is(err, os.ErrNotExist) {
 			return err
 		}
@@ -249,4 +254,13 @@ func startTime(pid int) string {
 		return ""
 	}
 	return fields[19]
+}
+
+// showReadOnly updates a device's ro attribute in sysfs. It is absent for a writable device.
+func (s *SAN) showReadOnly(h *hostState, d *device) error {
+	path := filepath.Join(s.hostDir(h.Name), "sys/block", "dm-"+strconv.Itoa(d.Minor), "ro")
+	if !d.ReadOnly {
+		return os.RemoveAll(path)
+	}
+	return os.WriteFile(path, []byte("1\n"), 0o644)
 }

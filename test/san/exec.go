@@ -24,16 +24,18 @@ const (
 
 // call is one run of a program.
 type call struct {
-	san    *SAN
-	host   *Host
-	ctx    context.Context
-	boots  int // of the host when the call began
-	tool   string
-	args   []string
-	faults []Fault
-	out    bytes.Buffer
-	err    bytes.Buffer
-	log    *reportLog // takes what warn and fail print; nil: stderr does
+	san   *SAN
+	host  *Host
+	ctx   context.Context
+	boots int // of the host when the call began
+	tool  string
+	args  []string
+	// implied are the options that a Runner appends; faults and waits do not match them.
+	implied []string
+	faults  []Fault
+	out     bytes.Buffer
+	err     bytes.Buffer
+	log     *reportLog // takes what warn and fail print; nil: stderr does
 }
 
 type tool func(*call) int
@@ -62,7 +64,11 @@ func Tools() []string {
 // Exec runs a program on the host, as a shell there would, and returns its exit code.
 // argv[0] may be a path. Ending ctx is the program's SIGTERM.
 func (h *Host) Exec(ctx context.Context, argv []string, stdout, stderr io.Writer) int {
-	c := &call{san: h.san, host: h, ctx: ctx}
+	return h.exec(ctx, argv, nil, stdout, stderr)
+}
+
+func (h *Host) exec(ctx context.Context, argv, implied []string, stdout, stderr io.Writer) int {
+	c := &call{san: h.san, host: h, ctx: ctx, implied: implied}
 	code := c.run(argv)
 	// Writing fails only where nobody reads any more.
 	_, _ = stdout.Write(c.out.Bytes())

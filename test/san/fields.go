@@ -170,6 +170,9 @@ func (r row) attr() string {
 	kind, tail := r.letters()
 	a := []byte("----------")
 	a[0], a[1], a[2], a[6] = kind, 'w', 'i', tail
+	if r.lv.ActivationSkip {
+		a[9] = 'k'
+	}
 	if r.lv.ReadOnly {
 		a[1] = 'r'
 	}

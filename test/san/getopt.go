@@ -2,6 +2,7 @@ package san
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 )
 
@@ -122,7 +123,7 @@ func (o *options) short(letters string, args []string, takes map[string]bool, lo
 
 // parse reads the call's arguments for an LVM command; false: the error is printed.
 func (c *call) parse(spec string) (options, bool) {
-	o, err := c.san.parser(commonOptions + " " + spec).parse(c.args)
+	o, err := c.san.parser(commonOptions + " " + spec).parse(slices.Concat(c.args, c.implied))
 	if err != nil {
 		fmt.Fprintf(&c.err, "%s: %v\n", c.tool, err)
 		c.warn("Error during parsing of command line.")

@@ -1,8 +1,10 @@
 package san
 
 import (
+	"errors"
 	"fmt"
 	"slices"
+	"strings"
 )
 
 const lvchangeOptions = "activate/a= addtag= deltag= permission/p= refresh setautoactivation= force/f " +
@@ -11,8 +13,9 @@ const lvchangeOptions = "activate/a= addtag= deltag= permission/p= refresh setau
 // activation is what -a asks for. All forms but -asy and those with n mean EX in a shared
 // VG.
 type activation struct {
-	on   bool
-	mode string
+	on         bool
+	mode       string
+	ignoreSkip bool
 }
 
 func parseActivation(s string) (activation, bool) {
@@ -48,6 +51,7 @@ func (c *call) lvchange() int {
 			c.warn("Error during parsing of command line.")
 			return exitUsage
 		}
+		a.ignoreSkip = o.has("ignoreactivationskip")
 		access := vgRead
 		if a.on {
 			access = vgShared
@@ -55,7 +59,7 @@ func (c *call) lvchange() int {
 		return c.eachLV(o.rest, access, func(l *lvCall) int { return l.change(a, o.has("yes")) })
 	case o.has("refresh"):
 		return c.eachLV(o.rest, vgRead, func(l *lvCall) int { l.wait(delayRead); return l.refresh() })
-	case o.has("addtag"), o.has("deltag"), o.has("permission"), o.has("setautoactivation"):
+	case o.has("addtag"), o.has("deltag"), o.has("permission"), o.has("setautoactivation"), o.has("setactivationskip"):
 		return c.eachLV(o.rest, vgWrite, func(l *lvCall) int { l.wait(delayMetadata); return l.properties(o) })
 	}
 	return c.noCommand()
@@ -96,6 +100,9 @@ func (l *lvCall) on(a activation, last bool) (lockResult, int) {
 			l.warn("Operation not permitted on hidden LV %s.", l.full())
 			return exitFailed
 		}
+		if lv.ActivationSkip && !a.ignoreSkip {
+			return exitOK
+		}
 		if lv.isSnapshot() {
 			lv = vg.find(lv.Origin)
 		}
@@ -110,6 +117,9 @@ func (l *lvCall) on(a activation, last bool) (lockResult, int) {
 			l.err.WriteString("  device-mapper: create ioctl on " + dmName(vg.Name, lv.Name) + " " + dmUUID(vg, lv) +
 				" failed: Device or resource busy\n")
 			return exitFailed
+		}
+		if list := hs.Conf["volume_list"]; list != "" && !strings.Contains(list, `"`+vg.Name+`"`) {
+			return exitOK // silently, and the lock stays; only VG names are simulated
 		}
 		fresh = !hs.active(vg, lv)
 		if err := l.san.activate(hs, vg, lv); err != nil {
@@ -201,7 +211,7 @@ func (l *lvCall) refresh() int {
 	return l.update(func(_ *state, hs *hostState, vg *vgState, lv *lvState) int {
 		if d := hs.Devs[dmName(vg.Name, lv.Name)]; d != nil {
 			d.ReadOnly, d.Error = lv.ReadOnly, false
-			if err := l.san.relink(hs, d, dataLink(vg, lv)); err != nil {
+			if err := errors.Join(l.san.relink(hs, d, dataLink(vg, lv)), l.san.showReadOnly(hs, d)); err != nil {
 				return l.broken(err)
 			}
 		}
@@ -225,10 +235,16 @@ func (l *lvCall) properties(o options) int {
 			lv.ReadOnly = ro
 			if d := hs.Devs[dmName(vg.Name, lv.Name)]; d != nil {
 				d.ReadOnly = ro
+				if err := l.san.showReadOnly(hs, d); err != nil {
+					return l.broken(err)
+				}
 			}
 		}
 		if o.has("setautoactivation") {
 			lv.NoAutoactivation = o.last("setautoactivation") == "n"
+		}
+		if o.has("setactivationskip") {
+			lv.ActivationSkip = o.last("setactivationskip") == "y"
 		}
 		lv.Tags = sortedTags(append(lv.Tags, o.values["addtag"]...))
 		lv.Tags = slices.DeleteFunc(lv.Tags, func(t string) bool { return slices.Contains(o.values["deltag"], t) })

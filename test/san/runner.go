@@ -34,7 +34,7 @@ func (r *runner) Run(ctx context.Context, cmd run.Cmd) (run.Result, error) {
 		defer close(done)
 		defer sigterm() // frees the context
 		<-begin
-		code = r.host.Exec(term, cmd.Argv(), &stdout, &stderr)
+		code = r.host.exec(term, cmd.Argv(), cmd.ImpliedArgs(), &stdout, &stderr)
 		r.host.san.ended(p.pid)
 	}()
 	func() {

@@ -84,6 +84,7 @@ type lvState struct {
 	ReadOnly         bool
 	NoAutoactivation bool
 	Moving           bool
+	ActivationSkip   bool
 	// Parent and Attr are set on hidden parts of another LV; Attr holds the first and
 	// the seventh character of their lv_attr.
 	Parent, Attr string

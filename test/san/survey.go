@@ -25,7 +25,7 @@ func (h *Host) Set(name, value string) error {
 func (h *hostState) setting(name string) (string, bool) {
 	values := map[string]string{
 		"use_lvmlockd": "1", "lvmlockctl_kill_command": `""`, "sanlock_lv_extend": "256", "scan_lvs": "0",
-		"host_id": strconv.Itoa(h.ID), "use_watchdog": "1",
+		"host_id": strconv.Itoa(h.ID), "use_watchdog": "1", "activation": "1", "test": "0", "volume_list": "",
 	}
 	maps.Copy(values, h.Conf)
 	v, ok := values[name]
@@ -49,7 +49,9 @@ func (c *call) lvmconfig() int {
 				code = exitFailed
 				continue
 			}
-			fmt.Fprintf(&c.out, "%s=%s\n", name, value)
+			if value != "" {
+				fmt.Fprintf(&c.out, "%s=%s\n", name, value)
+			}
 		}
 		return nil
 	})

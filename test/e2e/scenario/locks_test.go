@@ -25,6 +25,7 @@ func TestLocks(t *testing.T) {
 		scenario{"transfer_in_use", transferInUse, true},
 		scenario{"transfer_dead", transferDead, true},
 		scenario{"noticed", noticed, false},
+		scenario{"site_lvm_conf", siteLVMConf, true},
 		scenario{"check_right", checkRight, true},
 		scenario{"check_wrong", checkWrong, true},
 		scenario{"lun_gone", lunGone, true},
@@ -231,5 +232,37 @@ func noticed(e *env) {
 			return fmt.Errorf("%s was not noticed: %+v", step.command, s.Events)
 		}))
 	}
+	e.released(v)
+}
+
+// siteLVMConf: output settings in lvm.conf have no effect, policy settings apply and are
+// named, and the activation-skip flag does not prevent a start.
+func siteLVMConf(e *env) {
+	const (
+		conf    = "/etc/lvm/lvm.conf"
+		restore = "cp /run/lvm.conf.saved " + conf
+		output  = `log { verbose=1 silent=1 command_names=1 prefix="# " report_command_log=1 } ` +
+			`report { output_format="json" list_item_separator=";" compact_output=1 binary_values_as_numeric=1 }`
+	)
+	v := e.one
+	e.define(disk("vm1", v), e.a, e.b)
+	e.must(e.b, "cp "+conf+" /run/lvm.conf.saved && lvchange -ky --addtag one --addtag two "+v.Full())
+	defer e.must(e.b, restore+" && lvchange -kn --deltag one --deltag two "+v.Full())
+
+	e.must(e.b, "echo '"+output+"' >>"+conf)
+	var shown api.Volume
+	require.NoError(e, e.b.Ask(e.ctx, &shown, "volume", "show", v.Full()))
+	require.Subset(e, shown.Tags, []string{"one", "two"})
+	e.start(e.a, "vm1")
+	e.refused(e.b, "vm1", "kvm-a", v.Full())
+	e.destroy(e.a, "vm1")
+	e.shows(e.a, v, held{})
+	e.start(e.b, "vm1")
+	e.destroy(e.b, "vm1")
+	e.shows(e.a, v, held{})
+
+	e.must(e.b, `sed -i 's/^activation *{/& volume_list=["other"] /' `+conf)
+	e.refused(e.b, "vm1", "activation/volume_list")
+	e.must(e.b, restore)
 	e.released(v)
 }
