@@ -39,6 +39,8 @@ func (r *reader) cause(line string) bool {
 		f.Reason = r.missing()
 	case has("Test mode is not yet supported"):
 		f.Reason = testMode
+	case has(" that requires lvmlockd.") && slices.ContainsFunc(r.failures, func(f Failure) bool { return f.Reason == testMode }):
+		return true // test mode does not connect to lvmlockd
 	case has("global/metadata_read_only is set"):
 		f.Reason = "global/metadata_read_only is set in lvm.conf; remove the setting"
 	case has("without using device-mapper kernel driver"):
@@ -81,8 +83,9 @@ func (l *LVM) WhySkipped(ctx context.Context, activating bool) string {
 		return fmt.Sprintf("activation/volume_list = %s in lvm.conf excludes it; add its volume group to that list", conf["volume_list"])
 	}
 	// Without a volume_list, a host that has tags activates only volumes with one of them.
-	if l.do(ctx, run.Cmd{Name: "lvmconfig", Args: []string{"tags"}}) == nil {
-		return "lvm.conf has a tags section, and no host tag matches the volume or its volume group; add such a tag, or set activation/volume_list"
+	res, err := l.runner.Run(ctx, run.Cmd{Name: "lvm", Args: []string{"tags"}})
+	if tags := strings.Fields(string(res.Stdout)); err == nil && len(tags) > 0 {
+		return fmt.Sprintf("no host tag from lvm.conf (%s) matches the volume or its volume group; add such a tag, or set activation/volume_list", strings.Join(tags, ", "))
 	}
 	return ""
 }

@@ -22,7 +22,7 @@ func TestFailureNamesItsCause(t *testing.T) {
 		{pv + "  Refusing refresh of partial LV vg/a. Use '--activationmode partial' to override.\n", missing},
 		{pv + "  Aborting.  LV vg/a is incomplete and --activationmode partial was not specified.\n", missing},
 		{pv + "  Cannot change VG vg while PVs are missing.\n  See vgreduce --removemissing and vgextend --restoremissing.\n", missing},
-		{"  Test mode is not yet supported with lock type sanlock.\n", "global/test"},
+		{"  Test mode is not yet supported with lock type sanlock.\n  Cannot access VG vg with lock type sanlock that requires lvmlockd.\n", "global/test"},
 		{"  Operation prohibited while global/metadata_read_only is set.\n  Can't get lock for vg.\n", "global/metadata_read_only"},
 		{"  Cannot access VG vg with system ID b with local system ID a.\n", "system_id_source"},
 		{"  Volume group vg is exported\n", "vgimport"},
@@ -33,7 +33,7 @@ func TestFailureNamesItsCause(t *testing.T) {
 		f.ExpectLine("lvchange -aey vg/a").Stderr(tt.stderr).Exit(5)
 		err := lvm.New(f, "/sys").Activate(t.Context(), model.ModeEX, "vg/a")
 		require.ErrorContains(t, err, tt.want)
-		assert.NotRegexp(t, "activationmode|removemissing|#", err.Error()+lvm.Messages(tt.stderr))
+		assert.NotRegexp(t, "activationmode|removemissing|#|does not run", err.Error()+lvm.Messages(tt.stderr))
 	}
 }
 
@@ -42,11 +42,11 @@ func TestWhySkipped(t *testing.T) {
 		"activation=0\ntest=0\n":         "global/activation is 0",
 		"activation=1\ntest=1\n":         "global/test",
 		"activation=1\nvolume_list=[]\n": "activation/volume_list = []",
-		"activation=1\n":                 "no host tag matches",
+		"activation=1\n":                 "no host tag from lvm.conf (kvm-a)",
 	} {
 		f := runtest.New(t)
 		f.ExpectLine("lvmconfig --typeconfig full global/activation global/test activation/volume_list").Stdout(conf)
-		f.ExpectLine("lvmconfig tags").Always()
+		f.ExpectLine("lvm tags").Stdout("  kvm-a\n").Always()
 		assert.Contains(t, lvm.New(f, "/sys").WhySkipped(t.Context(), true), want)
 	}
 }

@@ -19,7 +19,7 @@ const lvmOutput = `log{verbose=0 command_names=0 indent=0 prefix="  " report_com
 func (c Cmd) ImpliedArgs() []string {
 	// lvmconfig is not listed: it must report the site's values, and no setting changes its format.
 	switch c.Name {
-	case "lvs", "vgs", "pvs", "vgchange", "lvcreate", "lvremove", "lvrename", "lvextend", "lvreduce", "lvresize", "lvconvert":
+	case "lvm", "lvs", "vgs", "pvs", "vgchange", "lvcreate", "lvremove", "lvrename", "lvextend", "lvreduce", "lvresize", "lvconvert":
 	case "lvchange":
 		// The activation-skip flag guards against activation of a whole VG, and thin snapshots
 		// have it by default. virtlvm activates only volumes that were requested by name.
