@@ -114,6 +114,11 @@ linters:
             - virtlvm/internal/model
             - virtlvm/internal/run
             - virtlvm/internal/store
+        migration:
+          files: ["**/internal/gueststate/*.go", "**/internal/prereq/*.go", "!$test"]
+          list-mode: lax
+          deny: *layers
+          allow: [virtlvm/internal/api, virtlvm/internal/domain, virtlvm/internal/gueststate, virtlvm/internal/model]
         kinds:
           files: ["**/internal/kinds/*.go", "!$test"]
           list-mode: lax
@@ -123,6 +128,8 @@ linters:
             - virtlvm/internal/api
             - virtlvm/internal/backend
             - virtlvm/internal/command
+            - virtlvm/internal/gueststate
+            - virtlvm/internal/prereq
             - virtlvm/internal/domain
             - virtlvm/internal/guests
             - virtlvm/internal/lvm

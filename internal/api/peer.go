@@ -13,6 +13,13 @@ const (
 	RoutePeerNamed   = "/v1/peer/named"   // POST WritersQuery -> WritersAnswer: who has it in its definition
 )
 
+// Routes that the source of a migration calls on the destination; see kinds.PeerRoutes for their messages.
+const (
+	RoutePeerPrerequisites = "/v1/peer/guest/prerequisites" // could the guest start there?
+	RoutePeerState         = "/v1/peer/guest/state"         // store its NVRAM and TPM state
+	RoutePeerWithdraw      = "/v1/peer/guest/withdraw"      // undefine it after a failed migration
+)
+
 // LendRequest asks the source of a live migration to share a guest's volumes with the
 // caller until the migration ends.
 type LendRequest struct {

@@ -40,13 +40,13 @@ func (p *program) guestMigrateCommand() *cli.Command {
 	return &cli.Command{
 		Name: "migrate", Usage: "migrate a guest to another host",
 		UsageText:   "virtlvm guest migrate GUEST HOST [--persistent [--undefine-source]] [--auto-converge] [--bandwidth MIB] [--offline] [--uri URI] [--plan] [--deadline DURATION] [--on-disconnect continue|cancel] [--detach]",
-		Description: description("Runs `virsh migrate --live` outside of the daemon, as any other way to migrate does, and finds\nout where the guest is at the end, whatever became of virsh, of a connection or of a daemon.\nIt is done where the guest runs, whichever host is asked. Its libvirt reaches HOST by ssh as\nroot, without being asked for a password. With --offline it is for a guest that is off: its\ndefinition goes to HOST (--persistent goes without saying), and the locks that some host keeps\non its volumes with it.", "virtlvm guest migrate vm1 kvm-b --persistent --undefine-source"),
+		Description: description("Runs `virsh migrate --live` outside of the daemon, as any other way to migrate does, and finds\nout where the guest is at the end, whatever became of virsh, of a connection or of a daemon.\nIt is done where the guest runs, whichever host is asked. Its libvirt reaches HOST by ssh as\nroot, without being asked for a password. With --offline it is for a guest that is off: its\ndefinition goes to HOST (--persistent goes without saying), and the locks that some host keeps\non its volumes with it. NVRAM and TPM state are copied and verified.\nThe command is refused if HOST lacks something that the guest needs in order to start.", "virtlvm guest migrate vm1 kvm-b --persistent --undefine-source"),
 		Flags: append([]cli.Flag{
 			&cli.BoolFlag{Name: "persistent", Usage: "define the guest on HOST as well"},
 			&cli.BoolFlag{Name: "undefine-source", Usage: "with --persistent: and remove the definition where it was"},
 			&cli.BoolFlag{Name: "auto-converge", Usage: "slow the guest down where it writes faster than its memory moves"},
 			&cli.Int64Flag{Name: "bandwidth", Usage: "use at most so many `MIB` per second", DefaultText: "no limit"},
-			&cli.BoolFlag{Name: "offline", Usage: "move a guest that is off: its definition and its locks"},
+			&cli.BoolFlag{Name: "offline", Usage: "move a guest that is off: its definition, NVRAM, TPM state and locks"},
 			planFlag(),
 			&cli.StringFlag{Name: "uri", Usage: "libvirt's `URI` of HOST", DefaultText: "qemu+ssh://HOST/system"},
 		}, runFlags()...),

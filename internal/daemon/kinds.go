@@ -47,6 +47,12 @@ func (d *Daemon) kindDeps(jobs *backend.Jobs) kinds.Deps {
 		Now:         time.Now,
 		Writable:    d.writable,
 		Log:         d.log,
+		Virsh:       runner,
+		Dirs: kinds.Dirs{
+			Definitions: cfg.Paths.Definitions,
+			Metadata:    filepath.Join(cfg.Paths.ManagedSave, ".."),
+			Receipts:    filepath.Join(cfg.Paths.StateDir, "receipts"),
+		},
 	}
 }
 

@@ -25,6 +25,8 @@ import (
 	"virtlvm/internal/domain"
 	"virtlvm/internal/guests"
 	"virtlvm/internal/model"
+	"virtlvm/internal/prereq"
+	"virtlvm/internal/run"
 	"virtlvm/internal/virt"
 )
 
@@ -67,6 +69,9 @@ type Jobs interface {
 
 // Virt is libvirt by RPC. It may be slow, and down.
 type Virt interface {
+	prereq.Libvirt
+	Active(ctx context.Context, uuid string) (bool, error)
+	Undefine(ctx context.Context, uuid string) error
 	JobStats(ctx context.Context, uuid string) (virt.Job, error)
 	BlockJob(ctx context.Context, uuid, target string) (virt.BlockJob, error)
 	BlockCopy(ctx context.Context, uuid, target, device, format string, bandwidth int64) error
@@ -117,6 +122,8 @@ type Deps struct {
 	Peers       Peers
 	Locks       Locks
 	Host        string
+	Dirs        Dirs
+	Virsh       run.Runner // runs virsh commands that are too short for a job
 	// URI is libvirt's address of another host.
 	URI func(ctx context.Context, host string) (string, error)
 	// ZeroFirst reports whether volumes of a volume group are zeroed before they are removed.

@@ -14,7 +14,9 @@ import (
 	"virtlvm/internal/api"
 	"virtlvm/internal/backend"
 	"virtlvm/internal/command"
+	"virtlvm/internal/domain"
 	"virtlvm/internal/guests"
+	"virtlvm/internal/gueststate"
 	"virtlvm/internal/model"
 )
 
@@ -35,6 +37,15 @@ type migratePlan struct {
 	Volumes []string `json:"volumes,omitempty"`
 	// Defined: the destination had a definition of the guest before.
 	Defined bool `json:"defined,omitempty"`
+	// Stateful is set if the guest has a TPM or state files. In a cold migration, virsh then only copies the
+	// definition, because its --undefinesource deletes the TPM state.
+	Stateful bool `json:"stateful,omitempty"`
+	// State lists the state that virtlvm copies.
+	State []gueststate.Location `json:"state,omitempty"`
+	// Definition is the checksum of the definition that was checked.
+	Definition string `json:"definition,omitempty"`
+	// Warnings are appended to the result of a successful live migration.
+	Warnings string `json:"warnings,omitempty"`
 }
 
 // libvirt's words in its status files.
@@ -95,9 +106,17 @@ func (k migrate) plan(ctx context.Context, a api.MigrateArgs) (command.Plan, err
 			p.VGs = append(p.VGs, vg)
 		}
 	}
+	dom, err := domain.ParseStatus(g.XML)
+	if err != nil {
+		return command.Plan{}, notKnown("cannot read the disks of guest %s: %v", p.Guest, err)
+	}
+	state, err := k.preflight(ctx, &p, dom)
+	if err != nil {
+		return command.Plan{}, err
+	}
 	rec, err := record(p)
 	return command.Plan{
-		Targets: []command.Target{guestTarget(p.UUID, p.Guest)}, Record: rec, Backend: true, Volumes: k.goWith(p),
+		Targets: []command.Target{guestTarget(p.UUID, p.Guest)}, Record: rec, Backend: true, Volumes: append(k.goWith(p), state...),
 	}, err
 }
 
@@ -186,6 +205,9 @@ func (k migrate) Start(ctx context.Context, c command.Command) error {
 	if err := recall(c, &p); err != nil {
 		return err
 	}
+	if err := k.prepareState(ctx, c, p); err != nil {
+		return err
+	}
 	step := migrateStep(p)
 	if p.Offline {
 		step = offlineStep(p)
@@ -263,6 +285,9 @@ func (k migrate) Finish(ctx context.Context, c command.Command, s command.Sight)
 			return done("%s was migrated to %s, and does not run there any more", p.Guest, p.To), nil
 		}
 		v.Reason = fmt.Sprintf("%s: %s", v.Reason, why(k.Jobs, c, r, s.Began))
+	}
+	if err == nil {
+		v.Reason += k.liveStateNote(ctx, c, p, v.Outcome)
 	}
 	return v, err
 }

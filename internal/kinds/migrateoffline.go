@@ -22,6 +22,8 @@ func (k migrate) planOffline(ctx context.Context, p migratePlan) (command.Plan, 
 	switch {
 	case running:
 		return command.Plan{}, inUse("guest %s runs on %s; a cold migration is for one that is off", p.Guest, k.Host)
+	case dom.Err != nil:
+		return command.Plan{}, unsupported("cannot migrate %s: %v", p.Guest, dom.Err)
 	case dom.Saved:
 		return command.Plan{}, savedImage(p.Guest, "its disks")
 	case p.AutoConverge:
@@ -31,11 +33,17 @@ func (k migrate) planOffline(ctx context.Context, p migratePlan) (command.Plan, 
 	if err := k.destinationFree(ctx, &p); err != nil {
 		return command.Plan{}, err
 	}
+	state, err := k.preflight(ctx, &p, dom)
+	if err != nil {
+		return command.Plan{}, err
+	}
 	targets := []command.Target{guestTarget(p.UUID, p.Guest)}
 	var volumes []api.PlannedVolume
 	for _, disk := range dom.Disks {
 		v, ours, err := k.volumeOf(ctx, dom, disk)
 		switch {
+		case err != nil && disk.Source.Optional:
+			continue
 		case err != nil:
 			return command.Plan{}, err
 		case !ours, disk.Role.Mode() != model.ModeEX, v.HasTag(model.TagShared):
@@ -62,7 +70,7 @@ func (k migrate) planOffline(ctx context.Context, p migratePlan) (command.Plan, 
 		}
 	}
 	rec, err := record(p)
-	return command.Plan{Targets: targets, Record: rec, Backend: true, Volumes: volumes}, err
+	return command.Plan{Targets: targets, Record: rec, Backend: true, Volumes: append(volumes, state...)}, err
 }
 
 // holdersBut are the hosts that hold a volume, but for one.
@@ -79,7 +87,7 @@ func holdersBut(lock api.Lock, host string) []string {
 // offlineStep is the command line, see virsh(1).
 func offlineStep(p migratePlan) []string {
 	argv := []string{"virsh", "-c", "qemu:///system", "migrate", "--offline", "--persistent"}
-	if p.UndefineSource {
+	if p.UndefineSource && !p.Stateful {
 		argv = append(argv, "--undefinesource")
 	}
 	return append(argv, p.UUID, p.URI)
@@ -88,17 +96,29 @@ func offlineStep(p migratePlan) []string {
 // finishOffline: the definitions on both hosts tell, where virsh has not said that it is
 // done; then the locks follow.
 func (k migrate) finishOffline(ctx context.Context, c command.Command, p migratePlan, r backend.Report, began error) (command.Verdict, error) {
-	if !r.OK() {
-		there, err := k.isDefined(ctx, p)
-		if err != nil {
-			return command.Verdict{}, err
-		}
-		if !there {
-			return notDone("cannot migrate %s to %s: %s", p.Guest, p.To, why(k.Jobs, c, r, began)), nil
+	arrived, notes := r.OK(), ""
+	var err error
+	if !arrived {
+		arrived, err = k.isDefined(ctx, p)
+	}
+	if arrived && p.Stateful { // a cancellation is too late now, unless the destination does not respond
+		notes, err = k.moveState(ctx, c, p)
+		if err != nil && ctx.Err() == nil && (c.Cancelled != "" || !retryable(ctx, err)) {
+			return notDone("cannot migrate %s to %s: %v%s%s", p.Guest, p.To, err, notes, k.withdraw(ctx, c, p)), nil
 		}
 	}
+	switch {
+	case err != nil:
+		return command.Verdict{}, err
+	case !arrived:
+		return notDone("cannot migrate %s to %s: %s", p.Guest, p.To, why(k.Jobs, c, r, began)), nil
+	}
+	return k.transferLocks(ctx, c, p, notes)
+}
+
+// transferLocks hands the guest's retained locks to the destination and reports the result.
+func (k migrate) transferLocks(ctx context.Context, c command.Command, p migratePlan, notes string) (command.Verdict, error) {
 	var moved []string
-	notes := ""
 	for _, volume := range p.Volumes {
 		lock, err := k.Locks.Show(ctx, volume)
 		if err != nil {
@@ -140,6 +160,9 @@ func (k migrate) isDefined(ctx context.Context, p migratePlan) (bool, error) {
 	if err := k.Peers.Call(ctx, p.To, api.RoutePeerGuest, api.GuestQuery{UUID: p.UUID}, &there); err != nil {
 		return false, err
 	}
+	if p.Stateful { // virsh never undefines it here
+		return there.Defined && !p.Defined, nil
+	}
 	all, err := k.Definitions()
 	if err != nil {
 		return false, notKnown("cannot read which guests are defined on %s: %v", k.Host, err)
@@ -168,6 +191,8 @@ func (k migrate) investigateOffline(ctx context.Context, c command.Command, p mi
 	switch {
 	case there.Defined && (p.Defined || len(c.Plan) == 0):
 		return notYet("%s is gone; guest %s is defined on %s, and may have been before: look whether that is the definition that %s had, and tell with 'virtlvm command resolve'", c.Executor, p.Guest, p.To, c.Executor), nil
+	case there.Defined && len(p.State) > 0:
+		return notYet("%s is down; guest %s is defined on %s, but its TPM or NVRAM state may not have arrived: wait for %s, or check the state and run 'virtlvm command resolve'", c.Executor, p.Guest, p.To, c.Executor), nil
 	case there.Defined:
 		return done("guest %s is defined on %s; %s is gone, and its locks free themselves with it", p.Guest, p.To, c.Executor), nil
 	}

@@ -75,6 +75,8 @@ type rig struct {
 	unreadable atomic.Bool
 	// outdated is a host whose release predates kinds.PeerRoutes.
 	outdated atomic.Pointer[Host]
+	// beforeUndefine, if set, is called before a guest is undefined.
+	beforeUndefine func()
 	// zeroFirst is the volume group with zero_on_delete.
 	zeroFirst string
 	// asked counts the commands: each has a key of its own, the first ends in 7.
@@ -223,9 +225,10 @@ func (r *rig) deps(h *Host, d *Daemon, kill *killer) kinds.Deps {
 		},
 		Resolver: &domain.Resolver{Root: h.dir},
 		Images:   kinds.QemuImg{Inspector: &domain.Inspector{Runner: runner}, Runner: runner},
-		Peers:    peers{d}, Locks: mortalLocks{d.locks, kill}, Host: h.Name,
+		Peers:    mortalPeers{peers{d}, kill}, Locks: mortalLocks{d.locks, kill}, Host: h.Name,
 		URI:       func(_ context.Context, host string) (string, error) { return "qemu+ssh://" + host + "/system", nil },
 		ZeroFirst: func(vg string) bool { return vg == r.zeroFirst }, Now: h.now, Writable: r.writable, Link: r.link,
+		Dirs: kinds.Dirs{Definitions: h.dir + "/etc/libvirt/qemu", Metadata: h.dir, Receipts: h.dir + "/receipts"}, Virsh: virtOf{h, r},
 		Log: slog.New(slog.NewTextHandler(h.log, nil)),
 	}
 }

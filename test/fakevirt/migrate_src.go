@@ -148,6 +148,11 @@ func (m *migration) confirm(ctx, work context.Context) error {
 }
 
 func (m *migration) undefine() error {
+	if def, err := m.src.definition(m.name); err == nil && m.src.o.Root != "" { // libvirt deletes the TPM state, even if nothing was copied
+		if err := os.RemoveAll(m.src.o.Root + "/var/lib/libvirt/swtpm/" + def.UUID); err != nil {
+			return err
+		}
+	}
 	err := os.Remove(filepath.Join(m.src.definitions(), m.name+".xml"))
 	if err != nil && !errors.Is(err, os.ErrNotExist) {
 		return fmt.Errorf("cannot undefine domain '%s': %w", m.name, err)

@@ -1,0 +1,381 @@
+package cluster
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"io"
+	"os"
+	"path/filepath"
+	"strings"
+	"sync"
+	"testing"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
+	"virtlvm/internal/api"
+	"virtlvm/internal/command"
+	"virtlvm/internal/run"
+	"virtlvm/test/fakevirt"
+)
+
+func (virtOf) ActiveNetworks(context.Context) ([]string, error) { return []string{"default"}, nil }
+
+func (v virtOf) ActivePools(context.Context) ([]string, error) {
+	names, err := filepath.Glob(v.h.dir + "/etc/libvirt/storage/*.xml")
+	for i, name := range names {
+		names[i] = strings.TrimSuffix(filepath.Base(name), ".xml")
+	}
+	return names, err
+}
+
+// FindSecret reads the file secrets/ID of the host.
+func (v virtOf) FindSecret(_ context.Context, id string) ([]byte, error) {
+	value, err := os.ReadFile(filepath.Join(v.h.dir, "secrets", id))
+	if err != nil {
+		return nil, api.NewError(api.KindNotFound, err.Error())
+	}
+	return value, nil
+}
+
+func (v virtOf) Active(_ context.Context, uuid string) (bool, error) {
+	return v.h.Virt.Active(nameOf(v.h, uuid))
+}
+
+// Run stands in for virsh.
+func (v virtOf) Run(ctx context.Context, cmd run.Cmd) (run.Result, error) {
+	var stderr strings.Builder
+	if v.r.program(v.h)(ctx, cmd.Argv(), io.Discard, &stderr) != 0 {
+		return run.Result{}, errors.New(stderr.String())
+	}
+	return run.Result{}, nil
+}
+
+func (m mortalVirt) Undefine(ctx context.Context, uuid string) error {
+	if m.r.beforeUndefine != nil {
+		m.r.beforeUndefine()
+	}
+	return guardedErr(m.k, "undefine", func() error {
+		if name := nameOf(m.h, uuid); name != "" {
+			return m.h.Virt.UndefineStopped(ctx, name)
+		}
+		return nil
+	})
+}
+
+type mortalPeers struct {
+	peers
+	k *killer
+}
+
+func (m mortalPeers) Call(ctx context.Context, host, path string, in, out any) error {
+	if path != api.RoutePeerState && path != api.RoutePeerWithdraw {
+		return m.peers.Call(ctx, host, path, in, out)
+	}
+	return guardedErr(m.k, path, func() error { return m.peers.Call(ctx, host, path, in, out) })
+}
+
+const (
+	coldNVRAM  = "/var/lib/libvirt/qemu/nvram/vm1_VARS.qcow2"
+	coldTPMDir = "/var/lib/libvirt/swtpm/11111111-2222-4333-8444-000000000001"
+	coldTPM    = coldTPMDir + "/tpm2/tpm2-00.permall"
+)
+
+var coldMove = api.GuestMoveArgs{Guest: "vm1", ToHost: "kvm-b"}
+
+func emulatedTPM(children string) string {
+	return "<tpm><backend type='emulator' version='2.0'>" + children + "</backend></tpm>"
+}
+
+func (r *rig) putFile(h *Host, path, content string) {
+	r.t.Helper()
+	require.NoError(r.t, os.MkdirAll(filepath.Dir(h.dir+path), 0o700))
+	require.NoError(r.t, os.WriteFile(h.dir+path, []byte(content), 0o600))
+}
+
+// hostFile returns the content of a file, or "" if it is missing.
+func hostFile(h *Host, path string) string {
+	data, _ := os.ReadFile(h.dir + path)
+	return string(data)
+}
+
+// withGuestState defines vm1 on host a only, with NVRAM and TPM state.
+func withGuestState(r *rig) {
+	require.NoError(r.t, r.b.Virt.UndefineStopped(ctx, "vm1"))
+	r.extendVM1(r.a, "<nvram format='qcow2'>"+coldNVRAM+"</nvram>", emulatedTPM(""))
+	r.putFile(r.a, coldNVRAM, "variables")
+	r.putFile(r.a, coldTPM, "seed")
+	r.putFile(r.a, "/usr/bin/swtpm", "")
+	r.putFile(r.b, "/usr/bin/swtpm", "")
+}
+
+func coldRig(t *testing.T) *rig {
+	r := newRig(t)
+	withGuestState(r)
+	return r
+}
+
+// hasGuest asserts that vm1 is defined on a host, with its NVRAM and the given TPM state.
+func (r *rig) hasGuest(h *Host, tpm string) {
+	r.t.Helper()
+	assert.True(r.t, r.isDefined(h))
+	assert.Equal(r.t, "variables", hostFile(h, coldNVRAM))
+	assert.Equal(r.t, tpm, hostFile(h, coldTPM))
+}
+
+func (w *work) endsAs(want command.Outcome) string {
+	w.r.t.Helper()
+	v := w.end()
+	require.Equal(w.r.t, want, v.Outcome, v.Reason)
+	return v.Reason
+}
+
+func TestColdMoveAndBack(t *testing.T) {
+	r := coldRig(t)
+	assert.Contains(t, r.plan(r.a, api.KindGuestMove, coldMove), api.PlannedVolume{
+		Volume: coldTPMDir, Guest: "vm1", Disk: "tpm", Tier: api.TierFull, To: "kvm-b", Bytes: 4, Reason: "this state is copied and verified",
+	})
+	w := r.mustAsk(r.a, api.KindGuestMove, coldMove)
+	assert.Equal(t, "guest vm1 is defined on kvm-b, and no longer on kvm-a; its nvram and tpm state was copied and verified", w.endsAs(done))
+	assert.NotContains(t, string(w.c.Plan), "archive")
+	r.hasGuest(r.b, "seed")
+	assert.NoDirExists(t, r.a.dir+coldTPMDir)
+	assert.NoFileExists(t, r.a.dir+coldNVRAM)
+
+	r.putFile(r.a, coldTPM, "other")
+	reason := r.mustAsk(r.b, api.KindGuestMigrate, api.MigrateArgs{Guest: "vm1", To: "kvm-a", Offline: true}).endsAs(done)
+	r.hasGuest(r.a, "seed")
+	r.hasGuest(r.b, "seed")
+	assert.Contains(t, reason, coldTPMDir+".replaced-kvm-b-8.1")
+	assert.Equal(t, "other", hostFile(r.a, coldTPMDir+".replaced-kvm-b-8.1/tpm2/tpm2-00.permall"))
+}
+
+func TestColdMoveLocations(t *testing.T) {
+	for path, device := range map[string]string{
+		coldTPMDir + "/tpm1.2/tpm-00.permall":     "<tpm><backend type='emulator' version='1.2'/></tpm>",
+		"/srv/tpm/file":                           emulatedTPM("<source type='file' path='/srv/tpm/file'/>"),
+		"/srv/tpm/tpm2-00.permall":                emulatedTPM("<source type='dir' path='/srv/tpm/'/>"),
+		"/srv/pstore":                             "<pstore backend='acpi-erst'><path>/srv/pstore</path></pstore>",
+		"/var/lib/libvirt/qemu/nvram/vm1_VARS.fd": "",
+	} {
+		r := coldRig(t)
+		r.extendVM1(r.a, "", device)
+		r.putFile(r.a, path, "content")
+		r.mustAsk(r.a, api.KindGuestMove, coldMove).endsAs(done)
+		assert.Equal(t, "content", hostFile(r.b, path), path)
+		assert.NoFileExists(t, r.a.dir+path)
+	}
+}
+
+func TestColdMoveLeavesSharedState(t *testing.T) {
+	r := coldRig(t)
+	r.volume("vg_san", "vars", rigSize)
+	r.extendVM1(r.a, "<nvram type='block'><source dev='/dev/vg_san/vars'/></nvram>", emulatedTPM(""))
+	require.NoError(t, os.MkdirAll(r.b.dir+"/var/lib/libvirt", 0o700))
+	require.NoError(t, os.Symlink(r.a.dir+"/var/lib/libvirt/swtpm", r.b.dir+"/var/lib/libvirt/swtpm"))
+	assert.NotContains(t, r.mustAsk(r.a, api.KindGuestMove, coldMove).endsAs(done), "copied")
+	assert.Equal(t, "seed", hostFile(r.b, coldTPM))
+	assert.False(t, r.isDefined(r.a))
+}
+
+func TestColdMoveCrashes(t *testing.T) {
+	for _, cancelled := range []bool{false, true} {
+		eachCrash(t, withGuestState, func(t *testing.T, r *rig) {
+			w := r.mustAsk(r.a, api.KindGuestMove, coldMove)
+			w.restart = func() {
+				if r.isDefined(r.a) {
+					r.hasGuest(r.a, "seed")
+				} else {
+					r.hasGuest(r.b, "seed")
+				}
+				if r.a.StartDaemon(); cancelled {
+					w.cancel("operator uid 0")
+				}
+			}
+			has, lacks := r.b, r.a
+			if v := w.end(); v.Outcome != done {
+				require.Equal(t, "start job", r.kill.hit, v.Reason)
+				has, lacks = r.a, r.b
+			}
+			r.hasGuest(has, "seed")
+			assert.False(t, r.isDefined(lacks))
+			require.NoError(t, has.Virt.Start(ctx, "vm1"))
+		})
+	}
+}
+
+// Each event happens while the source's daemon is down, just before or after the state was first sent.
+func TestColdMoveInterrupted(t *testing.T) {
+	startOnB := func(r *rig) {
+		require.NoError(r.t, r.b.Virt.Start(ctx, "vm1"))
+		r.putFile(r.b, coldTPM, "newer")
+	}
+	for name, tt := range map[string]struct {
+		sent     bool
+		event    func(*rig)
+		onA, onB string // TPM state; "": the guest is not defined there
+	}{
+		"runs on the source":         {true, (*rig).startVM1, "seed", ""},
+		"ran on the source":          {true, func(r *rig) { r.putFile(r.a, coldTPM, "newer") }, "", "newer"},
+		"redefined":                  {false, func(r *rig) { r.extendVM1(r.a, "", emulatedTPM("")) }, "seed", ""},
+		"runs there with its state":  {true, startOnB, "", "newer"},
+		"runs there without a state": {false, startOnB, "seed", "newer"},
+		"cannot be written":          {false, func(r *rig) { r.putFile(r.b, "/var/lib/libvirt/swtpm", "") }, "seed", ""},
+		"undefined there":            {true, func(r *rig) { require.NoError(r.t, r.b.Virt.UndefineStopped(ctx, "vm1")) }, "seed", ""},
+		"runs before the undefine":   {true, func(r *rig) { r.beforeUndefine = sync.OnceFunc(r.startVM1) }, "seed", ""},
+		"ran before the undefine":    {true, func(r *rig) { r.beforeUndefine = func() { r.putFile(r.a, coldTPM, "newer") } }, "", "newer"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			r := coldRig(t)
+			w := r.mustAsk(r.a, api.KindGuestMove, coldMove)
+			r.kill.arm(0, api.RoutePeerState, tt.sent)
+			w.restart = func() { r.a.StartDaemon(); tt.event(r) }
+			v := w.end()
+			assert.Equal(t, tt.onA == "", v.Outcome == done, v.Reason)
+			for h, want := range map[*Host]string{r.a: tt.onA, r.b: tt.onB} {
+				if assert.Equal(t, want != "", r.isDefined(h), h.Name) && want != "" {
+					assert.Equal(t, want, hostFile(h, coldTPM), h.Name)
+				}
+			}
+		})
+	}
+}
+
+func TestColdMoveCancelledWhileUnreachable(t *testing.T) {
+	r := coldRig(t)
+	r.c.Cut = func(_, _, path string) bool { return path == api.RoutePeerState }
+	w := r.mustAsk(r.a, api.KindGuestMove, coldMove)
+	w.tick = func(s command.Sight) {
+		if s.Where == command.Ended {
+			w.cancel("operator uid 0")
+		}
+	}
+	w.endsAs(notDone)
+	assert.NotEmpty(t, w.c.Cancelled, "it waits until it is cancelled")
+	r.hasGuest(r.a, "seed")
+	assert.False(t, r.isDefined(r.b))
+}
+
+func TestColdMoveToOlderRelease(t *testing.T) {
+	r := coldRig(t)
+	r.outdated.Store(r.b)
+	_, err := r.ask(r.a, api.KindGuestMove, coldMove)
+	require.ErrorContains(t, err, "virtlvm on kvm-b is too old")
+	require.NoError(t, errors.Join(os.RemoveAll(r.a.dir+coldTPMDir), os.Remove(r.a.dir+coldNVRAM)))
+	r.mustAsk(r.a, api.KindGuestMove, coldMove).endsAs(done)
+	assert.True(t, r.isDefined(r.b))
+	assert.False(t, r.isDefined(r.a))
+}
+
+func TestColdMovePlannedByOlderRelease(t *testing.T) {
+	r := coldRig(t)
+	for _, want := range []command.Outcome{notDone, done} {
+		w := r.mustAsk(r.a, api.KindGuestMove, coldMove)
+		w.c.Plan = json.RawMessage(`{"migration":{"guest":"vm1","to":"kvm-b","uri":"qemu+ssh://kvm-b/system","persistent":true,
+			"undefine_source":true,"offline":true,"uuid":"` + UUID(1) + `","from":"kvm-a","volumes":["vg_san/vm1"]}}`)
+		if w.endsAs(want); want == notDone {
+			r.hasGuest(r.a, "seed")
+			r.extendVM1(r.a, "", "")
+		}
+	}
+}
+
+func TestColdStateRouteRefuses(t *testing.T) {
+	r := coldRig(t)
+	for request, want := range map[string]string{
+		`{"uuid":"` + UUID(2) + `","command":"k-1"}`:                                        "is not defined",
+		`{"uuid":"` + UUID(1) + `","command":"a/b"}`:                                        "not a command key",
+		`{"uuid":"` + UUID(1) + `","command":"k-1","bundle":{"/srv/other":{"digest":"1"}}}`: "has no file",
+		`{"uuid":"` + UUID(1) + `","command":"k-1","bundle":{"tpm":{"digest":"1"}}}`:        "cannot write",
+	} {
+		require.ErrorContains(t, peers{r.b.Daemon()}.Call(ctx, "kvm-a", api.RoutePeerState, json.RawMessage(request), &struct{}{}), want)
+	}
+	r.hasGuest(r.a, "seed")
+}
+
+func TestMigrationPrerequisites(t *testing.T) {
+	disk := func(device, children string) string {
+		return "<disk type='file' device='" + device + "'>" + children + "<target dev='sdb'/></disk>"
+	}
+	r := coldRig(t)
+	for path, content := range map[string][2]string{"/srv/copy": {"1", "1"}, "/srv/other": {"1", "2"}, "/secrets/same": {"1", "1"}, "/secrets/other": {"1", "2"}} {
+		r.putFile(r.a, path, content[0])
+		r.putFile(r.b, path, content[1])
+	}
+	r.putFile(r.a, "/srv/local", "1")
+	r.putFile(r.a, "/etc/libvirt/storage/p.xml", "<pool type='dir'><name>p</name><target><path>/srv</path></target></pool>")
+	r.volume("vg_two", "data", rigSize)
+	unseen(t, r.c, "kvm-b", "vg_two")
+	refused := func(want string) {
+		t.Helper()
+		if _, err := r.ask(r.a, api.KindGuestMove, coldMove); want == "" {
+			assert.NoError(t, err)
+		} else {
+			assert.ErrorContains(t, err, want)
+		}
+	}
+	cases := []struct{ firmware, device, want string }{
+		{"", disk("disk", "<source file='/dev/vg_two/data'/>"), "disk sdb needs volume vg_two/data"},
+		{"", disk("disk", "<source file='/srv/local'/>"), "/srv/local: no such file"},
+		{"", disk("disk", "<source file='/srv/local' startupPolicy='optional'/>"), "/srv/local: no such file"},
+		{"", disk("disk", "<source file='/srv/other'/>"), "a different file"},
+		{"", disk("disk", "<source file='/dev/vg_san/vm1'/><backingStore type='file'><format type='raw'/><source file='/srv/other'/></backingStore>"), "/srv/other: a different file"},
+		{"", disk("cdrom", "<source file='/srv/local'/>"), "/srv/local: no such file"},
+		{"", disk("cdrom", "<source file='/srv/copy'/>"), ""},
+		{"", disk("cdrom", "<source file='/srv/local' startupPolicy='optional'/>"), ""},
+		{"", disk("disk", "<source file='/dev/vg_san/gone' startupPolicy='optional'/>"), ""},
+		{"", disk("cdrom", "<source file='/srv/copy'/><encryption format='luks'><secret type='passphrase' uuid='none'/></encryption>"), "secret none: it is undefined"},
+		{"", "<disk type='volume' device='cdrom'><source pool='p' volume='copy'/><target dev='sdb'/></disk>", "pool p: it is undefined"},
+		{"<loader readonly='yes'>/srv/local</loader>", "", "the firmware needs path /srv/local"},
+		{"<loader readonly='yes'>/srv/other</loader>", "", ""},
+		{"", emulatedTPM("<encryption secret='other'/>"), "secret other: it has a different value"},
+		{"", emulatedTPM("<encryption secret='same'/>"), ""},
+		{"", "<tpm><backend type='passthrough'><device path='/dev/tpm0'/></backend></tpm>", "passthrough TPM"},
+		{"", "<interface type='network'><source network='lan'/></interface>", "network lan"},
+		{"", "<interface type='network'><source network='default'/></interface>", ""},
+		{"", "<interface type='bridge'><source bridge='br7'/></interface>", "interface br7"},
+	}
+	r.extendVM1(r.a, "", disk("disk", "<source file='/srv/copy' fdgroup='g'/>"))
+	refused("does not recognise <source fdgroup>")
+	for _, live := range []bool{false, true} {
+		if r.extendVM1(r.a, "", ""); live {
+			r.startVM1() // only the definition has the needs
+		}
+		for _, kind := range []string{"snapshot", "checkpoint"} {
+			r.putFile(r.a, "/"+kind+"/vm1/one.xml", "")
+			refused("metadata of 1 " + kind)
+			require.NoError(t, os.RemoveAll(r.a.dir+"/"+kind))
+		}
+		for _, tt := range cases {
+			r.extendVM1(r.a, tt.firmware, tt.device)
+			refused(tt.want)
+		}
+	}
+	r.extendVM1(r.a, "", emulatedTPM(""))
+	require.NoError(t, os.Remove(r.b.dir+"/usr/bin/swtpm"))
+	refused("swtpm: it is not installed")
+	assert.False(t, r.isDefined(r.b))
+}
+
+func TestLiveMoveOfPausedGuestCopiesNVRAM(t *testing.T) {
+	r := coldRig(t)
+	r.startVM1()
+	require.NoError(t, r.a.Virt.Suspend(ctx, "vm1"))
+	r.step = func(fakevirt.Step) error {
+		if hostFile(r.b, coldNVRAM) != "" {
+			return errors.New("aborted")
+		}
+		return nil
+	}
+	r.mustAsk(r.a, api.KindGuestMove, coldMove).endsAs(notDone)
+	r.hasGuest(r.a, "seed")
+	assert.False(t, r.isDefined(r.b))
+
+	r.step = nil
+	r.putFile(r.b, coldNVRAM, "stale")
+	assert.Contains(t, r.mustAsk(r.a, api.KindGuestMove, coldMove).endsAs(done), coldNVRAM+".replaced-")
+	assert.Equal(t, "variables", hostFile(r.b, coldNVRAM))
+	reason := r.mustAsk(r.b, api.KindGuestMigrate, api.MigrateArgs{Guest: "vm1", To: "kvm-a"}).endsAs(done)
+	assert.Contains(t, reason, "libvirt deletes its current TPM state")
+}
