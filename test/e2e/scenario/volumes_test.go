@@ -14,7 +14,7 @@ import (
 // TestVolumes is the life of a volume.
 func TestVolumes(t *testing.T) {
 	defer withoutSecond(t)
-	run(t, slices.Concat(volumeLife(), volumeMoves(), volumeEnds())...)
+	run(t, slices.Concat(volumeLife(), volumeMoves(), volumeEnds(), blockJobs())...)
 }
 
 // qcow2Chain: the disk of the guest is exclusive, what lies below it is shared, and all of
