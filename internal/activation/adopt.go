@@ -170,10 +170,18 @@ func (m *Manager) takeOver(a *adoption, missing []model.Need) (failed error) {
 func (m *Manager) restoreRoles(a *adoption, needs []model.Need) {
 	for _, n := range needs {
 		k := holdKey{a.guest.UUID, n.Volume.ID}
-		if h := m.holds[k]; h.Phase == model.PhaseHeld && h.Role == model.RoleMirror && n.Role != h.Role {
-			h.Role, h.Mode = n.Role, n.Mode()
-			m.holds[k] = h
-			a.change.Put = append(a.change.Put, h)
+		h := m.holds[k]
+		if h.Phase != model.PhaseHeld || h.Role != model.RoleMirror || n.Role == h.Role {
+			continue
+		}
+		h.Role, h.Mode = n.Role, n.Mode()
+		m.holds[k] = h
+		a.change.Put = append(a.change.Put, h)
+		// After a pivot, the hold of the operator who prepared the target would block migration and restart.
+		k.owner = model.OwnerOperator
+		if prepared, ok := m.holds[k]; ok && prepared.Role.Mode() == model.ModeEX {
+			delete(m.holds, k)
+			a.change.Delete = append(a.change.Delete, prepared)
 		}
 	}
 }

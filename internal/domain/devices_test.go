@@ -57,7 +57,6 @@ func TestDevicePaths(t *testing.T) {
 		{inDevices("<interface><rom file='/a'/></interface><audio type='file' path='/b'/>"), "rom /a sh; audio /b ex"},
 		{inDevices("<disk type='future'><source dev='/a'/><target dev='vda'/></disk><disk type='block'/>"), "vda /a ex"},
 		{inDevices("<disk><source file='/a'/><target dev='vda'/><transient shareBacking='yes'/></disk>"), "vda /a sh"},
-		{inDevices("<disk><source file='/a.TRANSIENT-vm1'/><backingStore><source file='/a'/></backingStore><target dev='vda'/><transient/></disk>"), "vda /a ex"},
 		{commandLine("-drive", "file=/a,,b,format=raw", "-device", "nvme,drive=n"), "qemu-arg /a,b ex"},
 		{commandLine("-drive", "file.filename=/a,readonly=on", "-hda", "/b"), "qemu-arg /a sh; qemu-arg-2 /b ex"},
 		{commandLine("-drive", `file=json:{"driver":"raw",,"file":{"filename":"/a"}}`), "qemu-arg /a ex"},

@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"fmt"
 	"slices"
-	"strings"
 
 	"virtlvm/internal/model"
 )
@@ -30,10 +29,6 @@ func (p *parser) disk(x *element) error {
 	}
 	if d.Mirror != nil {
 		d.Job = Job{cmp.Or(x.get("mirror@job"), "copy"), d.Target}
-	}
-	// The temporary overlay of a running transient disk is a file beside the image, even in /dev/VG.
-	if d.Transient && len(d.Backing) > 0 && strings.HasPrefix(d.Source.Path, d.Backing[0].Path+".TRANSIENT") {
-		d.Source, d.Backing = d.Backing[0], d.Backing[1:]
 	}
 	empty := x.first("source") == nil || d.Source.Empty() && listed("file block volume", storageType(x))
 	p.out.Drives = append(p.out.Drives, Drive{Target: d.Target, Bus: x.get("target@bus"), Device: d.Device, Empty: empty})

@@ -177,6 +177,12 @@ func TestJobTargetIsExclusive(t *testing.T) {
 		r.allowed("ex sh sh ex")
 		r.run("", "")
 		r.allowed("ex sh sh ex")
+
+		r.run("", "<mirror type='block' job='copy'>"+jobChain("other")+"</mirror>")
+		rewriteStatus(r.T, r.a, vm1With("<devices><disk type='block'>"+jobChain("other")+"</disk></devices>"))
+		reconcile(r.a)
+		assert.Empty(r, r.a.Engine().HoldsBy(model.OwnerOperator), "the pivot hands the volume over")
+		assert.Equal(r, "ex", r.a.Mode("other"))
 	})
 }
 
