@@ -8,6 +8,7 @@ import (
 	"log/slog"
 	"net"
 	"net/http"
+	"net/http/httptest"
 	"path/filepath"
 	"strings"
 	"testing"
@@ -73,10 +74,11 @@ var handoffRoutes = []string{
 }
 
 // handoffSocket serves a peer socket with all routes between hosts.
-func handoffSocket(t *testing.T) (string, *fakeHandoff) {
+func handoffSocket(t *testing.T, more ...api.PeerRoute) (string, *fakeHandoff) {
 	t.Helper()
 	f := &fakeHandoff{}
 	s := New(Options{Engine: &fakeEngine{}, Commands: &fakeCommands{}, Journal: &fakeJournal{}, Log: slog.New(slog.DiscardHandler), Handoff: f})
+	s.HandlePeers(more...)
 	path := filepath.Join(t.TempDir(), "s")
 	l, err := net.Listen("unix", path)
 	require.NoError(t, err)
@@ -179,3 +181,19 @@ func TestGarbageFromAPeer(t *testing.T) {
 	status, _ := send(t, path, api.RoutePeerGuest, `{"uuid":"u1"}`)
 	assert.Equal(t, http.StatusOK, status, "and the next one is answered")
 }
+
+func TestAddedRoutesAreForPeersOnly(t *testing.T) {
+	path, _ := handoffSocket(t, lengthRoute)
+	status, body := send(t, path, lengthRoute.Path, `{"newer_field":1,"name":"`+strings.Repeat("x", 100_000)+`"}`)
+	assert.Equal(t, http.StatusOK, status)
+	assert.Contains(t, body, "kvm-b 100000")
+
+	s, w := New(Options{Log: slog.New(slog.DiscardHandler)}), httptest.NewRecorder()
+	s.HandlePeers(lengthRoute)
+	s.mux.ServeHTTP(w, httptest.NewRequest(http.MethodPost, lengthRoute.Path, strings.NewReader("{}")))
+	assert.Equal(t, http.StatusForbidden, w.Code)
+}
+
+var lengthRoute = api.NewPeerRoute("/v1/peer/length", func(_ context.Context, peer string, q api.GuestQuery) (string, error) {
+	return fmt.Sprint(peer, " ", len(q.Name)), nil
+})

@@ -25,6 +25,8 @@ func volumeMoves() []scenario {
 		{"move_daemon_restarted", func(e *env) { moveDisturbed(e, e.daemonRestarted) }, true},
 		{"move_cancelled", moveCancelled, true},
 		{"move_off", moveOff, true},
+		{"real_guest", realGuest, true},
+		{"cd_media", cdMedia, false},
 	}
 }
 
