@@ -113,12 +113,18 @@ linters:
             - virtlvm/internal/lvm
             - virtlvm/internal/model
             - virtlvm/internal/run
+            - virtlvm/internal/storage
             - virtlvm/internal/store
         migration:
           files: ["**/internal/gueststate/*.go", "**/internal/prereq/*.go", "!$test"]
           list-mode: lax
           deny: *layers
           allow: [virtlvm/internal/api, virtlvm/internal/domain, virtlvm/internal/gueststate, virtlvm/internal/model]
+        storage:
+          files: ["**/internal/storage/*.go", "!$test"]
+          list-mode: lax
+          deny: *layers
+          allow: [virtlvm/internal/api, virtlvm/internal/domain, virtlvm/internal/lvm, virtlvm/internal/model]
         kinds:
           files: ["**/internal/kinds/*.go", "!$test"]
           list-mode: lax
@@ -135,6 +141,8 @@ linters:
             - virtlvm/internal/lvm
             - virtlvm/internal/model
             - virtlvm/internal/run
+            - virtlvm/internal/lease
+            - virtlvm/internal/storage
             - virtlvm/internal/virt
         locks:
           files: ["**/internal/locks/*.go", "!$test"]

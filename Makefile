@@ -59,13 +59,14 @@ setup:
 # Both parts at once: they mostly wait, for real time.
 .PHONY: test
 test: setup
+	@tools/need.sh qemu-img:qemu-utils qemu-io:qemu-utils
 	@$(MAKE) --no-print-directory -j2 test-race test-whole
 
 # The longest package comes first. make check does the vetting.
 # GORACE: else each program run by a test waits a second at its end. Under the race detector
 # the long tests of test/cluster do only a part of what they do; test-whole does all of most.
-WHOLE := (Claims)?BothAtOnce|CrashAtEveryLine|Sim(Claims)?|Scenarios(Inside)?|GuestMigrateCrashes|Guest(Attach|Detach)Crashes
-WHOLE := $(WHOLE)|Volume(Create|Delete|Erase|Resize|Snapshot|MoveOff)Crashes|VolumeCopy(Crashes|Fails|Cancelled)|VolumeMove(Crashes|Cancelled)
+WHOLE := StorageMatrix|(Claims)?BothAtOnce|CrashAtEveryLine|Sim(Claims)?|Scenarios(Inside)?|GuestMigrateCrashes|Guest(Attach|Detach)Crashes
+WHOLE := $(WHOLE)|Volume(Create|Delete|Erase|Resize|ResizeZeroed|Snapshot|MoveOff)Crashes|VolumeCopy(Crashes|Fails|Cancelled)|VolumeMove(Crashes|Cancelled)
 .PHONY: test-race test-whole
 test-race: setup
 	GORACE="$(GORACE) atexit_sleep_ms=0" $(GO) test -race -vet=off -timeout 20m ./test/cluster ./...

@@ -7,6 +7,7 @@ import (
 
 	"virtlvm/internal/api"
 	"virtlvm/internal/model"
+	"virtlvm/internal/storage"
 )
 
 // Expendable is nil if a volume may lose its content, and itself where it is removed, as far
@@ -37,17 +38,11 @@ func (m *Manager) Expendable(ctx context.Context, v model.Volume, removed bool) 
 			return refuse(fmt.Sprintf("is what %s is made of, a snapshot or thin volume; remove that first", other.Name()))
 		}
 	}
-	children, err := m.Children(ctx, v)
-	if err != nil {
-		return api.NewError(api.KindOf(err), fmt.Sprintf("cannot tell which volumes have %s below them: %v", v.Name(), err))
-	}
-	if len(children) > 0 {
-		return api.NewError(api.KindInUse, fmt.Sprintf("%s is the template below %s; delete that first", v.Name(), children[0].Name()))
-	}
+	op := storage.Overwrite
 	if removed {
-		return m.Unnamed(ctx, v)
+		op = storage.Delete
 	}
-	return m.unsaved(ctx, v)
+	return m.Describe(ctx, v, "").Check(op)
 }
 
 // Remove removes a volume for a command that may have it: Expendable, held by nobody else and

@@ -237,8 +237,8 @@ func (m *Manager) Retag(ctx context.Context, w Work, v model.Volume, add, del []
 // is looked at again: its own tags, nobody else's hold, closed here, locked nowhere else
 // (it is taken exclusively), named by no guest that is defined on this host or another.
 // Where one is not met, or cannot be told, it stays and the error says why. A volume that
-// is not there is no error.
-func (m *Manager) RemoveMade(ctx context.Context, w Work, name string) error {
+// is not there is no error. wipe, if not nil, is called once the conditions are met.
+func (m *Manager) RemoveMade(ctx context.Context, w Work, name string, wipe func(model.Volume) error) error {
 	if err := m.awaitReady(ctx); err != nil {
 		return err
 	}
@@ -259,12 +259,20 @@ func (m *Manager) RemoveMade(ctx context.Context, w Work, name string) error {
 	if err := m.heldMade(ctx, w, v); err != nil {
 		return err
 	}
-	if err := m.Unnamed(ctx, v); err != nil {
+	if err := m.clusterUses(ctx, m.scanner(true), v, true).Unreferenced(); err != nil {
 		return err
 	}
 	// Nobody else has it where this succeeds, and nobody takes it until it is gone.
 	if v, err = m.Take(ctx, w, name, model.RoleMirror); err != nil {
 		return err
+	}
+	if wipe != nil && madeBy(v, w.Key) {
+		if err = m.soleUser(ctx, w, v); err == nil {
+			err = wipe(v)
+		}
+		if err != nil {
+			return err
+		}
 	}
 	if err := m.remove(context.WithoutCancel(ctx), w, v, func(v model.Volume) bool { return madeBy(v, w.Key) }); err != nil {
 		return err
@@ -302,12 +310,7 @@ func (m *Manager) remove(ctx context.Context, w Work, v model.Volume, may func(m
 	if now.ID != v.ID || !may(now) {
 		return api.NewError(api.KindInUse, fmt.Sprintf("%s has changed meanwhile and is left alone", v.Name()))
 	}
-	for _, h := range m.HoldsOf(v.ID) {
-		if h.Owner != w.owner() {
-			return api.NewError(api.KindInUse, fmt.Sprintf("%s is held on this host by %s as well; it is left alone", v.Name(), h.Subject()))
-		}
-	}
-	if err := m.mustBeClosed(ctx, v); err != nil {
+	if err := m.soleUser(ctx, w, v); err != nil {
 		return err
 	}
 	e, err := m.begin(ctx, "remove", lvm.RemoveCmd(v.Name()), []model.Volume{v}, store.HoldChange{}, journalled)
@@ -326,4 +329,14 @@ func (m *Manager) remove(ctx context.Context, w Work, v model.Volume, may func(m
 		return api.NewError(kindOf(err), fmt.Sprintf("cannot remove %s: %v", v.Name(), err))
 	}
 	return nil
+}
+
+// soleUser returns nil if only the command holds the volume and nothing has it open.
+func (m *Manager) soleUser(ctx context.Context, w Work, v model.Volume) error {
+	for _, h := range m.HoldsOf(v.ID) {
+		if h.Owner != w.owner() {
+			return api.NewError(api.KindInUse, fmt.Sprintf("%s is held on this host by %s as well; it is left alone", v.Name(), h.Subject()))
+		}
+	}
+	return m.mustBeClosed(ctx, v)
 }

@@ -11,10 +11,6 @@ import (
 	"virtlvm/internal/store"
 )
 
-// Unsaved is nil if no guest that is defined on a live host, and names the volume, has a
-// managed-save image. Not knowing is an error as well.
-func (m *Manager) Unsaved(ctx context.Context, v model.Volume) error { return m.unsaved(ctx, v) }
-
 // Resize changes the size of a volume, in whole extents, for a command. The volume must be
 // exclusive here, held by the command or by the guest that uses it; it is made smaller only
 // where the command alone holds it and nothing has it open. One that has the size is no error. An error of

@@ -1,15 +1,18 @@
 package activation
 
 import (
+	"cmp"
 	"context"
 	"fmt"
+	"slices"
 	"strings"
 
 	"virtlvm/internal/api"
 	"virtlvm/internal/model"
+	"virtlvm/internal/storage"
 )
 
-// ShowVolume is one volume, with what is above and below it in all VGs in scope.
+// ShowVolume returns one volume with its storage model.
 func (m *Manager) ShowVolume(ctx context.Context, name string) (api.Volume, error) {
 	v, err := m.volumeNamed(ctx, name)
 	if err != nil {
@@ -19,31 +22,25 @@ func (m *Manager) ShowVolume(ctx context.Context, name string) (api.Volume, erro
 	if err != nil {
 		return api.Volume{}, err
 	}
-	vgs, err := m.scopedVGs(ctx, "")
-	if err != nil {
-		return api.Volume{}, err
+	i := slices.IndexFunc(link(all), func(view api.Volume) bool { return view.UUID == v.ID.LV })
+	if i < 0 {
+		return api.Volume{}, api.NewError(api.KindNotFound, fmt.Sprintf("%s no longer exists", v.Name()))
 	}
-	note := ""
-	for _, vg := range vgs {
-		if vg == v.VG {
-			continue
-		}
-		more, err := m.volumesOf(ctx, vg)
-		if err != nil {
-			note = fmt.Sprintf("what in %s is above or below it cannot be told: %s", vg, oneLine(err.Error()))
-		}
-		all = append(all, more...)
+	view, content := all[i], m.describe(ctx, v, "", true)
+	view.Children, view.VirtualSize, view.Encrypted = content.Overlays, content.VirtualSize(), content.Image.Encrypted()
+	if content.Image.Format != storage.Raw {
+		view.Format = content.Image.Format
 	}
-	for _, view := range link(all) {
-		if view.UUID != v.ID.LV {
-			continue
-		}
-		if view.Note == "" {
-			view.Note = note
-		}
-		return view, nil
+	if len(content.Backing) > 0 {
+		view.Backing = cmp.Or(content.Backing[0].Volume, content.Backing[0].Path)
 	}
-	return api.Volume{}, api.NewError(api.KindNotFound, fmt.Sprintf("%s is no longer there", v.Name()))
+	for _, u := range content.Uses {
+		view.UsedBy = append(view.UsedBy, storage.Describe(u))
+	}
+	if err := cmp.Or(content.Incomplete, content.FormatErr, content.HeaderErr); err != nil && view.Note == "" {
+		view.Note = oneLine(err.Error())
+	}
+	return view, nil
 }
 
 // link names the volumes above and below each other, which tags know by their uuids.
@@ -69,6 +66,12 @@ func backingOf(v model.Volume) string {
 // Children are the volumes with images above a volume, in all VGs in scope, as their tags
 // say. Not knowing is an error.
 func (m *Manager) Children(ctx context.Context, v model.Volume) ([]model.Volume, error) {
+	all, err := m.scopedVolumes(ctx)
+	return slices.DeleteFunc(all, func(child model.Volume) bool { return backingOf(child) != v.ID.LV }), err
+}
+
+// scopedVolumes lists the volumes of all VGs in scope.
+func (m *Manager) scopedVolumes(ctx context.Context) ([]model.Volume, error) {
 	vgs, err := m.scopedVGs(ctx, "")
 	if err != nil {
 		return nil, err
@@ -83,9 +86,7 @@ func (m *Manager) Children(ctx context.Context, v model.Volume) ([]model.Volume,
 			continue
 		}
 		for _, name := range sortedKeys(inv.byName) {
-			if child := inv.byName[name]; backingOf(child) == v.ID.LV {
-				all = append(all, child)
-			}
+			all = append(all, inv.byName[name])
 		}
 	}
 	return all, nil

@@ -75,6 +75,8 @@ type PeerNotice struct {
 // outside or inside a migration.
 type WritersQuery struct {
 	Volumes []LentVolume `json:"volumes"`
+	// Passive forbids RoutePeerNamed to activate a volume in order to read its header.
+	Passive bool `json:"passive,omitempty"`
 }
 
 // WritersAnswer names the first such volume and its guest; both empty: none.
@@ -87,6 +89,8 @@ type WritersAnswer struct {
 	// Format of the image on the volume as that guest's definition has it; of RoutePeerNamed alone, "" by a
 	// host whose version does not tell.
 	Format string `json:"format,omitempty"`
+	// Uses lists every dependency; of RoutePeerNamed alone.
+	Uses []VolumeUse `json:"uses,omitempty"`
 }
 
 // GuestQuery asks what a guest is doing on that host.

@@ -90,6 +90,12 @@ type Volume struct {
 	// volume group that was looked at; Children are those that have this one below them.
 	Backing  string   `json:"backing,omitempty"`
 	Children []string `json:"children,omitempty"`
+
+	// The remaining fields are set by RouteVolume only, which also resolves Format, Backing and Children from
+	// definitions and image headers.
+	VirtualSize int64    `json:"virtual_size,omitempty"` // bytes that a guest sees
+	Encrypted   bool     `json:"encrypted,omitempty"`
+	UsedBy      []string `json:"used_by,omitempty"` // one sentence for each guest that depends on it
 }
 
 // Holder is a host that holds a volume's lock.

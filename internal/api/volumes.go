@@ -22,6 +22,13 @@ type CreateArgs struct {
 	// Backing is a template, "vg/lv", below a qcow2 image.
 	Backing       string `json:"backing,omitempty"`
 	BackingFormat string `json:"backing_format,omitempty"` // "raw", "qcow2"; empty: as it is tagged, else qcow2
+	Zeroing
+}
+
+// Zeroing controls whether new space of a raw volume is zeroed. By default it is if the storage offloads zeroing.
+type Zeroing struct {
+	Zero   bool `json:"zero,omitempty"`
+	NoZero bool `json:"no_zero,omitempty"`
 }
 
 // ResizeArgs are those of volume.resize.
@@ -33,6 +40,7 @@ type ResizeArgs struct {
 	// Shrink allows a smaller size: what is beyond it is lost.
 	Shrink bool   `json:"shrink,omitempty"`
 	Format string `json:"format,omitempty"` // of what is on it; empty: as its guest or its tag says, else "raw"
+	Zeroing
 }
 
 // AttachArgs are those of guest.attach: a guest of the executor gets a disk.
@@ -46,6 +54,8 @@ type AttachArgs struct {
 	Config   bool   `json:"config,omitempty"`
 	Format   string `json:"format,omitempty"` // empty: as the volume is tagged, else "raw"
 	ReadOnly bool   `json:"read_only,omitempty"`
+	// Secret is the UUID of the libvirt secret of a LUKS-encrypted volume; empty: as a definition or tag says.
+	Secret string `json:"secret,omitempty"`
 	// CDROM inserts the volume into a CD drive: Target, or the first empty one. A Target that is a CD drive implies it.
 	CDROM bool `json:"cdrom,omitempty"`
 }

@@ -18,12 +18,13 @@ func whereFlags() []cli.Flag {
 func (p *program) guestAttachCommand() *cli.Command {
 	return &cli.Command{
 		Name: "attach", Usage: "attach a volume to a guest as a disk or CD medium",
-		UsageText:   "virtlvm guest attach GUEST VG/LV [--target DISK] [--cdrom] [--live] [--config] [--format raw|qcow2] [--read-only] [--deadline DURATION] [--on-disconnect continue|cancel] [--detach]",
+		UsageText:   "virtlvm guest attach GUEST VG/LV [--target DISK] [--cdrom] [--live] [--config] [--format raw|qcow2] [--secret UUID] [--read-only] [--deadline DURATION] [--on-disconnect continue|cancel] [--detach]",
 		Description: description("The volume is taken for the guest on its host, then libvirt attaches it; undone as a whole if\nanything fails. `virsh attach-disk` calls no hook, and so finds only volumes that are active.\nDone where the guest runs, else where it is defined, unless --host names a host.\nIf --target is a CD drive, the volume replaces its medium and is read-only.", "virtlvm guest attach vm1 vg_san/data --live --config"),
 		Flags: append(append([]cli.Flag{
 			&cli.StringFlag{Name: "target", Usage: "name of the disk in the guest, `DISK`", DefaultText: "the first of vda, vdb, ... that is free"},
 			&cli.BoolFlag{Name: "cdrom", Usage: "insert the volume into the first empty CD drive, or into --target"},
-			&cli.StringFlag{Name: "format", Usage: "`FORMAT` of what is on the volume: raw or qcow2; never guessed", DefaultText: "as it is tagged, else raw"},
+			&cli.StringFlag{Name: "format", Usage: "`FORMAT` of what is on the volume: raw or qcow2; never guessed", DefaultText: "as a definition or tag declares, else raw"},
+			&cli.StringFlag{Name: "secret", Usage: "`UUID` of the libvirt secret of a LUKS-encrypted volume", DefaultText: "as a definition or tag declares"},
 			&cli.BoolFlag{Name: "read-only", Usage: "share the volume, and do not write it"},
 		}, whereFlags()...), runFlags()...),
 		Action: func(c *cli.Context) error {
@@ -36,7 +37,7 @@ func (p *program) guestAttachCommand() *cli.Command {
 			}
 			return p.run(c, api.KindGuestAttach, api.AttachArgs{
 				Guest: c.Args().Get(0), Volume: volume, Target: c.String("target"), Live: c.Bool("live"), Config: c.Bool("config"),
-				Format: c.String("format"), ReadOnly: c.Bool("read-only"), CDROM: c.Bool("cdrom"),
+				Format: c.String("format"), ReadOnly: c.Bool("read-only"), CDROM: c.Bool("cdrom"), Secret: c.String("secret"),
 			})
 		},
 	}

@@ -62,6 +62,15 @@ func (p *program) showVolume(v api.Volume) error {
 	p.field("type", v.Type)
 	p.field("size", size(v.Size)+" ("+strconv.FormatInt(v.Size, 10)+" bytes)")
 	p.field("format", format(v))
+	if v.VirtualSize > 0 && v.VirtualSize != v.Size {
+		p.field("capacity", size(v.VirtualSize))
+	}
+	if v.Encrypted {
+		p.field("encrypted", "yes")
+	}
+	for _, use := range v.UsedBy {
+		p.field("use", use)
+	}
 	p.field("state", volumeState(v))
 	p.field("backing", v.Backing)
 	p.field("children", strings.Join(v.Children, " "))
@@ -109,23 +118,34 @@ func volumeState(v api.Volume) string {
 	return strings.Join(all, ", ")
 }
 
+func zeroFlags() []cli.Flag {
+	return []cli.Flag{
+		&cli.BoolFlag{Name: "zero", Usage: "zero the new space of a raw volume even if the storage does not offload zeroing"},
+		&cli.BoolFlag{Name: "no-zero", Usage: "do not zero the new space; a guest can read data of deleted volumes there"},
+	}
+}
+
+func zeroing(c *cli.Context) api.Zeroing {
+	return api.Zeroing{Zero: c.Bool("zero"), NoZero: c.Bool("no-zero")}
+}
+
 func (p *program) volumeCreateCommand() *cli.Command {
 	return &cli.Command{
 		Name: "create", Usage: "make a volume, exclusive on this host",
-		UsageText:   "virtlvm volume create VG/LV --size SIZE [--format raw|qcow2] [--backing VG/TEMPLATE [--backing-format raw|qcow2]] [--deadline DURATION] [--on-disconnect continue|cancel] [--detach]",
+		UsageText:   "virtlvm volume create VG/LV --size SIZE [--format raw|qcow2] [--backing VG/TEMPLATE [--backing-format raw|qcow2]] [--zero|--no-zero] [--deadline DURATION] [--on-disconnect continue|cancel] [--detach]",
 		Description: description("The volume is never activated by a boot, its beginning is wiped, and it stays exclusive on the\nhost that makes it (--host names another) until a guest anywhere needs it. A raw volume is\nrounded up to whole extents. A qcow2 image has --size for its guest, and the volume room for\nall of it. Whatever fails is undone. A template is a volume tagged virtlvm.shared.", "virtlvm volume create vg_san/vm1 --size 20G --host kvm-b"),
 		Flags: append([]cli.Flag{
 			&cli.StringFlag{Name: "size", Usage: "what a guest sees: `SIZE` in bytes, or with k, M, G or T (of 1024)", DefaultText: "that of the template"},
 			&cli.StringFlag{Name: "format", Usage: "`FORMAT`: raw or qcow2", DefaultText: "raw; qcow2 with --backing"},
 			&cli.StringFlag{Name: "backing", Usage: "the template `VG/TEMPLATE` below a qcow2 image"},
 			&cli.StringFlag{Name: "backing-format", Usage: "`FORMAT` of the template: raw or qcow2; never guessed", DefaultText: "as it is tagged, else qcow2"},
-		}, runFlags()...),
+		}, append(zeroFlags(), runFlags()...)...),
 		Action: func(c *cli.Context) error {
 			volume, err := volumeArg(c)
 			if err != nil {
 				return err
 			}
-			a := api.CreateArgs{Volume: volume, Format: c.String("format"), Backing: c.String("backing"), BackingFormat: c.String("backing-format")}
+			a := api.CreateArgs{Volume: volume, Format: c.String("format"), Backing: c.String("backing"), BackingFormat: c.String("backing-format"), Zeroing: zeroing(c)}
 			if a.Backing != "" {
 				if a.Backing, err = volumeName(a.Backing); err != nil {
 					return err
@@ -144,13 +164,13 @@ func (p *program) volumeCreateCommand() *cli.Command {
 func (p *program) volumeResizeCommand() *cli.Command {
 	return &cli.Command{
 		Name: "resize", Usage: "make a volume larger, also under a running guest, or smaller",
-		UsageText:   "virtlvm volume resize VG/LV --size [+]SIZE [--shrink] [--format raw|qcow2] [--deadline DURATION] [--on-disconnect continue|cancel] [--detach]",
+		UsageText:   "virtlvm volume resize VG/LV --size [+]SIZE [--shrink] [--format raw|qcow2] [--zero|--no-zero] [--deadline DURATION] [--on-disconnect continue|cancel] [--detach]",
 		Description: description("Runs on the host that holds the volume, found by itself unless --host names one. SIZE is what the\nguest sees, or with a plus how much is added; a running guest sees it at once. A guest's file\nsystems are its own business. A volume is made smaller only with --shrink, and only while its\nguest is off: what is beyond the new end is lost. With qcow2 only the image becomes smaller.", "virtlvm volume resize vg_san/vm1 --size +10G"),
 		Flags: append([]cli.Flag{
 			&cli.StringFlag{Name: "size", Usage: "`SIZE` in bytes, or with k, M, G or T (of 1024); +SIZE adds"},
 			&cli.BoolFlag{Name: "shrink", Usage: "allow a smaller size, and lose what is beyond it"},
 			&cli.StringFlag{Name: "format", Usage: "`FORMAT` of what is on it: raw or qcow2; never guessed", DefaultText: "as its tag or its guests say, else raw"},
-		}, runFlags()...),
+		}, append(zeroFlags(), runFlags()...)...),
 		Action: func(c *cli.Context) error {
 			volume, err := volumeArg(c)
 			if err != nil {
@@ -166,7 +186,7 @@ func (p *program) volumeResizeCommand() *cli.Command {
 				return usageError("refusing to shrink %s to %d bytes: --size has no unit; specify one, such as %[2]dM or %[2]dG", volume, n)
 			}
 			return p.run(c, api.KindVolumeResize, api.ResizeArgs{
-				Volume: volume, Size: n, Add: add, Shrink: c.Bool("shrink"), Format: c.String("format"),
+				Volume: volume, Size: n, Add: add, Shrink: c.Bool("shrink"), Format: c.String("format"), Zeroing: zeroing(c),
 			})
 		},
 	}

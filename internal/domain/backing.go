@@ -7,12 +7,12 @@ import (
 	"strings"
 )
 
-// parseBacking reads a reference to another image as QEMU's block layer does: a path,
+// ParseReference reads a reference to another image as QEMU's block layer does: a path,
 // PROTOCOL:REST, or json:{...} with the options of -blockdev. Format is what the header
 // says the other image is, "" if it says nothing; image is the path of the header.
 //
 // What is not understood is refused: it might name a volume.
-func parseBacking(ref, format, image string) (*Source, error) {
+func ParseReference(ref, format, image string) (*Source, error) {
 	if text, ok := strings.CutPrefix(ref, "json:"); ok {
 		s, err := parseJSON(text, format, image)
 		if err != nil {
@@ -150,7 +150,7 @@ func (n node) protocol(format, image string) (*Source, error) {
 		if strings.HasPrefix(name, "json:") {
 			return nil, fmt.Errorf("it is nested")
 		}
-		return parseBacking(name, format, image)
+		return ParseReference(name, format, image)
 	}
 	for key := range n {
 		if key != "driver" && key != "filename" && !harmless(key) {

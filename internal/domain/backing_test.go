@@ -37,12 +37,12 @@ func TestParseBacking(t *testing.T) {
 		`json:{"driver":"nbd","host":"h"}`:                                                                     {"raw", Source{Format: "raw"}},
 	} {
 		t.Run(ref, func(t *testing.T) {
-			s, err := parseBacking(ref, c.format, "/dev/vg/top")
+			s, err := ParseReference(ref, c.format, "/dev/vg/top")
 			require.NoError(t, err)
 			assert.Equal(t, &c.want, s)
 		})
 	}
-	s, err := parseBacking("b", "raw", "/top")
+	s, err := ParseReference("b", "raw", "/top")
 	require.NoError(t, err)
 	assert.Equal(t, "/b", s.Path)
 }
@@ -81,7 +81,7 @@ func TestParseBackingRefuses(t *testing.T) {
 		`json:{"driver":"qcow2","file.driver":"raw","file.file.filename":"/dev/vg/b","file.file.driver":"host_device"}`: `driver "raw" is not known`,
 	} {
 		t.Run(ref, func(t *testing.T) {
-			_, err := parseBacking(ref, "qcow2", "/dev/vg/top")
+			_, err := ParseReference(ref, "qcow2", "/dev/vg/top")
 			require.ErrorContains(t, err, want)
 			assert.NotContains(t, err.Error(), "\n")
 		})

@@ -90,7 +90,7 @@ func FuzzParseBacking(f *testing.F) {
 	f.Add(`json:{"driver":"raw","file":{"driver":"file","filename":"/dev/vg/b"}}`, "raw")
 	f.Add(`json:{"file.filename":"json:{}"}`, "")
 	f.Fuzz(func(t *testing.T, ref, format string) {
-		s, err := parseBacking(ref, format, "/dev/vg/top")
+		s, err := ParseReference(ref, format, "/dev/vg/top")
 		if err != nil {
 			if strings.Contains(err.Error(), "\n") {
 				t.Fatalf("%q", err)

@@ -115,7 +115,7 @@ func parseInfo(out []byte, s Source) (Header, error) {
 	h := Header{Size: info.Size, Snapshots: len(info.Snapshots)}
 	var err error
 	if info.Backing != "" {
-		if h.Backing, err = parseBacking(info.Backing, info.BackingFormat, s.Path); err != nil {
+		if h.Backing, err = ParseReference(info.Backing, info.BackingFormat, s.Path); err != nil {
 			return Header{}, err
 		}
 		if h.Backing.Format == "" {
@@ -123,7 +123,7 @@ func parseInfo(out []byte, s Source) (Header, error) {
 		}
 	}
 	if info.Specific.Data.DataFile != "" {
-		if h.Data, err = parseBacking(info.Specific.Data.DataFile, "raw", s.Path); err != nil {
+		if h.Data, err = ParseReference(info.Specific.Data.DataFile, "raw", s.Path); err != nil {
 			return Header{}, fmt.Errorf("data file: %w", err)
 		}
 	}

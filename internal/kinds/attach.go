@@ -1,6 +1,7 @@
 package kinds
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"fmt"
@@ -12,6 +13,7 @@ import (
 	"virtlvm/internal/domain"
 	"virtlvm/internal/guests"
 	"virtlvm/internal/model"
+	"virtlvm/internal/storage"
 	"virtlvm/internal/virt"
 )
 
@@ -33,7 +35,7 @@ type attachPlan struct {
 func (p attachPlan) work(key string) activation.Work { return activation.Work{Key: key, Guest: p.UUID} }
 
 func (p attachPlan) disk() virt.Disk {
-	return virt.Disk{Device: device(p.Volume), Target: p.Target, Format: p.Format, ReadOnly: p.ReadOnly}
+	return virt.Disk{Device: device(p.Volume), Target: p.Target, Format: p.Format, ReadOnly: p.ReadOnly, Secret: p.Secret}
 }
 
 func (p attachPlan) role() model.Role {
@@ -112,7 +114,7 @@ func (k guestAttach) Plan(ctx context.Context, args json.RawMessage) (command.Pl
 	if err := k.planMedium(ctx, &p, s); err != nil {
 		return command.Plan{}, err
 	}
-	if err := k.planVolume(&p, v); err != nil {
+	if err := k.planVolume(ctx, &p, v); err != nil {
 		return command.Plan{}, err
 	}
 	if err := k.planTarget(&p, s); err != nil {
@@ -134,20 +136,55 @@ func (p attachPlan) fit(v model.Volume) error {
 }
 
 // planVolume is nil if a guest may have the volume.
-func (k guestAttach) planVolume(p *attachPlan, v model.Volume) error {
+func (k guestAttach) planVolume(ctx context.Context, p *attachPlan, v model.Volume) error {
 	if err := p.fit(v); err != nil {
-		return err
-	}
-	if p.Format == "" {
-		p.Format = v.Format()
-	}
-	if err := checkFormat(&p.Format, formatRaw); err != nil {
 		return err
 	}
 	for _, h := range k.Engine.HoldsOf(v.ID) {
 		if h.Owner != p.UUID && model.IsGuest(h.Owner) && (!p.ReadOnly || h.Mode == model.ModeEX) {
 			return api.NewError(api.KindHeld, fmt.Sprintf("%s is used on this host (%s) by %s as a %s disk", v.Name(), k.Host, h.Subject(), h.Role))
 		}
+	}
+	content, err := k.attachable(ctx, *p, v)
+	if err != nil {
+		return err
+	}
+	p.Format = content.Image.Format
+	return k.planSecret(ctx, p, content)
+}
+
+// attachable describes a volume that the guest can use as requested.
+func (k guestAttach) attachable(ctx context.Context, p attachPlan, v model.Volume) (storage.Volume, error) {
+	op := storage.Attach
+	if !p.ReadOnly {
+		op |= storage.Write
+	}
+	content, err := k.describe(ctx, v, p.Format, op)
+	// QEMU opens whatever a header names, and another guest may have written that header.
+	for _, l := range content.Backing {
+		if !l.Encrypted() && !openable([]storage.Layer{l}) {
+			return content, unsupported("%s has the backing image %q, which is not a plain image on a volume named /dev/VG/LV; if you trust it, attach the disk with 'virsh attach-device'", v.Name(), l.Path)
+		}
+		if _, unmanaged := k.Engine.Lookup(ctx, l.Volume); unmanaged != nil {
+			return content, api.NewError(api.KindOf(unmanaged), fmt.Sprintf("backing image %q of %s: %v", l.Path, v.Name(), unmanaged))
+		}
+	}
+	return content, err
+}
+
+// planSecret finds the secret of an encrypted volume on this host.
+func (k guestAttach) planSecret(ctx context.Context, p *attachPlan, v storage.Volume) (err error) {
+	secret := cmp.Or(api.Encryption{UUID: p.Secret}, v.Image.Encryption)
+	switch {
+	case !v.Image.Encrypted() && p.Secret == "":
+		return nil
+	case !v.Image.Encrypted() && p.Format == formatQcow2:
+		return badRequest("the image on %s is not encrypted; omit --secret", v.Name())
+	case secret.UUID+secret.Usage == "":
+		return badRequest("%s is encrypted; specify its libvirt secret with --secret", v.Name())
+	}
+	if p.Secret, err = k.Virt.SecretUUID(ctx, secret); err != nil {
+		return api.NewError(api.KindOf(err), fmt.Sprintf("%s is encrypted, and %s %v; see 'virsh secret-define'", v.Name(), k.Host, err))
 	}
 	return nil
 }
@@ -330,16 +367,11 @@ func (k guestAttach) take(ctx context.Context, c command.Command, p attachPlan) 
 	if err := p.fit(v); err != nil || p.Format != formatQcow2 { // nobody changes it any more
 		return err
 	}
-	h, err := k.Images.Inspect(ctx, domain.Source{Path: device(p.Volume), Format: p.Format})
+	content, err := k.attachable(ctx, p, v)
 	if err != nil {
-		return badRequest("%s is not what it was said to be: %s", p.Volume, oneLine(err.Error()))
-	}
-	below, err := k.volumeBelow(p.Volume, h, false)
-	if err != nil || below == "" {
 		return err
 	}
-	_, _, err = k.takeChain(ctx, w, below, formatOf(*h.Backing), false)
-	return err
+	return k.takeLayers(ctx, w, content.Backing)
 }
 
 // undo takes the disk out of the definition again, and gives the volume back.

@@ -3,8 +3,11 @@ package kinds
 import (
 	"bytes"
 	"encoding/xml"
-	"fmt"
 	"strings"
+
+	"libvirt.org/go/libvirtxml"
+
+	"virtlvm/internal/api"
 )
 
 // backupName is $0 of backupScript.
@@ -75,29 +78,27 @@ esac
 exit 1`
 
 // backupStep is the command line of a backup.
-func backupStep(uuid, target, to, format string, freeze bool) []string {
+func backupStep(uuid, doc string, freeze bool) []string {
 	word := "0"
 	if freeze {
 		word = "1"
 	}
-	return []string{"sh", "-c", backupScript, backupName, uuid, backupXML(target, to, format), word}
+	return []string{"sh", "-c", backupScript, backupName, uuid, doc, word}
 }
 
-// backupXML is libvirt's document of a full backup of one disk to what is there already; see
-// formatbackup.html.
-func backupXML(target, to, format string) string {
-	kind, attr := "file", "file"
+// backupXML describes a full backup of one disk into an existing image. libvirt writes clear text unless the target
+// has an <encryption> element of its own.
+func backupXML(target, to, format string, e api.Encryption) (string, error) {
+	dst := &libvirtxml.DomainDiskSource{File: &libvirtxml.DomainDiskSourceFile{File: to}}
 	if strings.HasPrefix(to, "/dev/") {
-		kind, attr = "block", "dev"
+		dst = &libvirtxml.DomainDiskSource{Block: &libvirtxml.DomainDiskSourceBlock{Dev: to}}
 	}
-	return fmt.Sprintf("<domainbackup mode='push'><disks><disk name='%s' backup='yes' type='%s'><driver type='%s'/><target %s='%s'/></disk></disks></domainbackup>",
-		xmlText(target), kind, xmlText(format), attr, xmlText(to))
-}
-
-func xmlText(s string) string {
-	var b strings.Builder
-	_ = xml.EscapeText(&b, []byte(s)) // a Builder never fails
-	return b.String()
+	if e.Format != "" {
+		dst.Encryption = &libvirtxml.DomainDiskEncryption{Format: e.Format, Secrets: []libvirtxml.DomainDiskSecret{{Type: "passphrase", UUID: e.UUID, Usage: e.Usage}}}
+	}
+	disk := libvirtxml.DomainBackupPushDisk{Name: target, Backup: "yes", Driver: &libvirtxml.DomainBackupDiskDriver{Type: format}, Target: dst}
+	backup := libvirtxml.DomainBackup{Push: &libvirtxml.DomainBackupPush{Disks: &libvirtxml.DomainBackupPushDisks{Disks: []libvirtxml.DomainBackupPushDisk{disk}}}}
+	return backup.Marshal()
 }
 
 // hasAgent reports whether a guest agent is connected, from a status file of libvirt's: there

@@ -2,7 +2,6 @@ package kinds
 
 import (
 	"bytes"
-	"encoding/xml"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -11,8 +10,11 @@ import (
 	"testing"
 	"time"
 
+	"virtlvm/internal/api"
+
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
+	"libvirt.org/go/libvirtxml"
 )
 
 // virshBench runs backupScript with a virsh whose answers are files: what one prints, its exit
@@ -64,7 +66,7 @@ func newVirshBench(t *testing.T, answers map[string][]string) *virshBench {
 
 func (b *virshBench) start(freeze bool) (cmd *exec.Cmd, stdout, stderr *bytes.Buffer) {
 	b.t.Helper()
-	argv := backupStep("UUID", "vda", "/dev/vg_two/snap", "raw", freeze)
+	argv := backupStep("UUID", "<domainbackup/>", freeze)
 	cmd = exec.Command(argv[0], argv[1:]...)
 	cmd.Env = []string{"PATH=" + b.dir + ":/usr/bin:/bin", "DIR=" + b.dir, "LC_ALL=C"}
 	stdout, stderr = &bytes.Buffer{}, &bytes.Buffer{}
@@ -165,7 +167,7 @@ func TestBackupScript(t *testing.T) {
 			assert.Equal(t, tt.calls, b.calls())
 			doc, err := os.ReadFile(filepath.Join(b.dir, "xml"))
 			require.NoError(t, err)
-			assert.Equal(t, "<domainbackup mode='push'><disks><disk name='vda' backup='yes' type='block'><driver type='raw'/><target dev='/dev/vg_two/snap'/></disk></disks></domainbackup>\n", string(doc))
+			assert.Equal(t, "<domainbackup/>\n", string(doc))
 		})
 	}
 }
@@ -190,10 +192,13 @@ func TestBackupScriptStopped(t *testing.T) {
 }
 
 func TestBackupXML(t *testing.T) {
-	doc := backupXML("vda", "/srv/it's <here>.img", "qcow2")
-	var any struct{}
-	require.NoError(t, xml.Unmarshal([]byte(doc), &any))
-	assert.Contains(t, doc, "type='file'><driver type='qcow2'/><target file='/srv/it&#39;s &lt;here&gt;.img'/>")
+	const path = "/srv/it's <here>.img"
+	doc, err := backupXML("vda", path, "qcow2", api.Encryption{Format: "luks", UUID: "u"})
+	require.NoError(t, err)
+	var backup libvirtxml.DomainBackup
+	require.NoError(t, backup.Unmarshal(doc))
+	disk := backup.Push.Disks.Disks[0]
+	assert.Equal(t, []string{"vda", "qcow2", path, "u"}, []string{disk.Name, disk.Driver.Type, disk.Target.File.File, disk.Target.Encryption.Secrets[0].UUID})
 }
 
 func TestHasAgent(t *testing.T) {

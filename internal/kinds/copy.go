@@ -11,8 +11,8 @@ import (
 	"virtlvm/internal/api"
 	"virtlvm/internal/backend"
 	"virtlvm/internal/command"
-	"virtlvm/internal/domain"
 	"virtlvm/internal/model"
+	"virtlvm/internal/storage"
 )
 
 // volumeCopy is volume.copy: qemu-img in a job copies and compares, both volumes held by
@@ -32,11 +32,18 @@ type copyPlan struct {
 	Size int64    `json:"size"` // of the source, bytes
 	// Tags say what image will be on the destination.
 	Tags []string `json:"tags,omitempty"`
+	// Flatten allows a backing chain to be merged into the copy; chain is then the source's chainName.
+	Flatten bool `json:"-"`
+	chain   string
 }
+
+func (p copyPlan) bytewise() bool { return p.Format == formatRaw && p.ToFormat == formatRaw }
+
+func (p copyPlan) sourceName() string { return cmp.Or(p.chain, device(p.Source)) }
 
 func (p copyPlan) makes() bool { return p.Existed == model.VolumeID{} }
 
-const formatRaw, formatQcow2 = "raw", "qcow2"
+const formatRaw, formatQcow2 = storage.Raw, storage.Qcow2
 
 func checkFormat(format *string, otherwise string) error {
 	switch *format {
@@ -63,47 +70,20 @@ func (k volumeCopy) Plan(ctx context.Context, args json.RawMessage) (command.Pla
 		return command.Plan{}, err
 	}
 	asIs := p.Format == "" && p.ToFormat == ""
-	if p.Format == "" {
-		if p.Format, err = k.formatFor(ctx, src, p.ToFormat); err != nil {
-			return command.Plan{}, err
-		}
-	}
-	if err := checkFormat(&p.Format, formatRaw); err != nil {
-		return command.Plan{}, err
-	}
-	if err := checkFormat(&p.ToFormat, p.Format); err != nil {
-		return command.Plan{}, err
-	}
 	p.Source, p.SourceID, p.Size = src.Name(), src.ID, src.Size
 	if err := k.readable(ctx, src, p.Shared); err != nil {
 		return command.Plan{}, err
 	}
-	dst, err := k.planDestination(ctx, &p, src, asIs)
+	content, err := k.describeSource(ctx, &p, src, device(vgOf(strings.TrimPrefix(p.Destination, "/dev/"))))
 	if err != nil {
 		return command.Plan{}, err
 	}
-	p.Tags = k.tagsOf(ctx, p, src)
+	dst, err := k.planDestination(ctx, &p, content, asIs)
+	if err != nil {
+		return command.Plan{}, err
+	}
 	rec, err := record(p)
 	return command.Plan{Targets: []command.Target{volumeTarget(src, true), dst}, Record: rec, Backend: true}, err
-}
-
-// tagsOf say what is on the copy of a volume: copied as it is, what is on the volume; else an
-// image that has nothing below it, or none.
-func (k volumeCopy) tagsOf(ctx context.Context, p copyPlan, src model.Volume) []string {
-	switch {
-	case p.Format == formatRaw && p.ToFormat == formatRaw && src.Format() == "":
-		// No guest is defined with the copy, which could tell later. Who does not answer now keeps nobody from
-		// copying: it is right without, and who writes it back is asked.
-		if format, err := k.Engine.Declared(ctx, src); format == formatQcow2 && api.KindOf(err) != api.KindInUse {
-			return append(contentTags(src), model.TagFormat+format)
-		}
-		return contentTags(src)
-	case p.Format == formatRaw && p.ToFormat == formatRaw:
-		return contentTags(src)
-	case p.ToFormat == formatQcow2:
-		return []string{model.TagFormat + formatQcow2}
-	}
-	return nil
 }
 
 // role of the source: exclusive, so that nobody writes it meanwhile, unless the operator
@@ -122,7 +102,7 @@ func (k volumeCopy) readable(ctx context.Context, src model.Volume, shared bool)
 	}
 	for _, h := range k.Engine.HoldsOf(src.ID) {
 		if model.IsGuest(h.Owner) && (!shared || h.Role != model.RoleReadOnly && h.Role != model.RoleBacking) {
-			return inUse("%s is used on this host (%s) by %s as a %s disk; stop that guest first, or copy a running guest's disk with 'virtlvm volume move'", src.Name(), k.Host, h.Subject(), h.Role)
+			return inUse("%s is used on this host (%s) by %s as a %s disk; stop that guest first, or copy a running guest's disk with 'virtlvm volume snapshot'", src.Name(), k.Host, h.Subject(), h.Role)
 		}
 	}
 	return k.Engine.Free(ctx, activation.Work{}, src, k.role(copyPlan{CopyArgs: api.CopyArgs{Shared: shared}}))
@@ -130,7 +110,7 @@ func (k volumeCopy) readable(ctx context.Context, src model.Volume, shared bool)
 
 // planDestination checks the destination. asIs: nobody has said how the content is copied; it
 // stays what the destination's guest expects.
-func (k volumeCopy) planDestination(ctx context.Context, p *copyPlan, src model.Volume, asIs bool) (command.Target, error) {
+func (k volumeCopy) planDestination(ctx context.Context, p *copyPlan, src storage.Volume, asIs bool) (command.Target, error) {
 	dst, err := k.Engine.Lookup(ctx, p.Destination)
 	switch {
 	case isNotFound(err):
@@ -145,58 +125,17 @@ func (k volumeCopy) planDestination(ctx context.Context, p *copyPlan, src model.
 		return command.Target{}, keptWhole(dst)
 	}
 	p.Destination, p.Existed, p.Was = dst.Name(), dst.ID, dst.Tags
-	if asIs {
-		from, err := k.imageOn(ctx, src)
-		if err != nil {
-			return command.Target{}, err
-		}
-		to, err := k.imageOn(ctx, dst)
-		if err != nil {
-			return command.Target{}, err
-		}
-		if from == "" && to == formatQcow2 && dst.Format() == "" {
-			return command.Target{}, badRequest("a guest has %s as a qcow2 image, and nothing says what is on %s: say --format raw to copy it as it is (an image), or --format raw --to-format qcow2 (a raw disk)", dst.Name(), src.Name())
-		}
-		if from, to = cmp.Or(from, formatRaw), cmp.Or(to, formatRaw); from != to {
-			p.Format, p.ToFormat = from, to
-		}
-	}
-	if p.Format == formatRaw && p.ToFormat == formatRaw && dst.Size < src.Size {
-		return command.Target{}, tooSmall(dst, src.Size)
-	}
 	if err := k.Engine.Free(ctx, activation.Work{}, dst, model.RoleWritable); err != nil {
 		return command.Target{}, err
 	}
-	return volumeTarget(dst, false), k.overwritable(ctx, dst)
-}
-
-// overwritable is nil for a volume whose old content nobody counts on: no guest with a
-// managed-save image, on any host, and no image above it.
-func (k volumeCopy) overwritable(ctx context.Context, dst model.Volume) error {
-	children, err := k.Engine.Children(ctx, dst)
-	switch {
-	case err != nil:
-		return err
-	case len(children) > 0:
-		return inUse("%s is the template below %s and keeps its content", dst.Name(), children[0].Name())
+	old, err := k.overwritable(ctx, dst)
+	if err == nil && asIs {
+		err = keepFormat(p, src, old)
 	}
-	if dst.HasTag(model.TagSuperseded) {
-		// The copy takes the tag off: that guest would start from it, and perhaps a second time.
-		if err := k.Engine.Unnamed(ctx, dst); api.KindOf(err) == api.KindInUse {
-			return inUse("%s was moved elsewhere, and %v: change that definition first, or, if it shall start from the copy, start it nowhere until that is done, and run 'lvchange --deltag %s %s'", dst.Name(), err, model.TagSuperseded, dst.Name())
-		} else if err != nil {
-			return err
-		}
+	if err == nil && p.bytewise() && dst.Size < src.Size {
+		err = tooSmall(dst, src.Size)
 	}
-	return k.Engine.Unsaved(ctx, dst)
-}
-
-func keptWhole(dst model.Volume) error {
-	return unsupported("%s is tagged %s (a template or cluster disk) and is not written over", dst.Name(), model.TagShared)
-}
-
-func tooSmall(dst model.Volume, need int64) error {
-	return badRequest("%s is too small: it has %d bytes and needs %d; make it larger with 'lvextend -L %db %s'", dst.Name(), dst.Size, need, need, dst.Name())
+	return volumeTarget(dst, false), cmp.Or(err, replaceable(*p, src, old))
 }
 
 // planNew checks a destination that is to be made. Its size is known where both are raw;
@@ -211,7 +150,7 @@ func (k volumeCopy) planNew(ctx context.Context, p *copyPlan) (command.Target, e
 	if err != nil {
 		return command.Target{}, err
 	}
-	if need := roundUp(p.Size, extent); p.Format == formatRaw && p.ToFormat == formatRaw && need > free {
+	if need := roundUp(p.Size, extent); p.bytewise() && need > free {
 		return command.Target{}, noRoom(vg, need, free)
 	}
 	return plannedTarget(p.Destination), nil
@@ -245,7 +184,7 @@ func (k volumeCopy) Start(ctx context.Context, c command.Command) error {
 	if err := whole(src); err != nil { // it may have been written over until now
 		return err
 	}
-	virtual, need, err := k.sizes(ctx, p, src)
+	virtual, need, err := k.openSource(ctx, w, &p, src)
 	if err != nil {
 		return err
 	}
@@ -257,35 +196,6 @@ func (k volumeCopy) Start(ctx context.Context, c command.Command) error {
 		ID: c.Key, Description: fmt.Sprintf("virtlvm: copy %s to %s", p.Source, p.Destination),
 		Steps: copySteps(p, virtual, dst.Size, hostDevice),
 	})
-}
-
-// sizes are what a guest sees of the source, and the room that its copy needs.
-func (k volumeCopy) sizes(ctx context.Context, p copyPlan, src model.Volume) (virtual, need int64, err error) {
-	virtual = src.Size
-	if p.Format == formatQcow2 {
-		h, err := k.Images.Inspect(ctx, domain.Source{Path: device(p.Source), Format: p.Format})
-		if err != nil {
-			return 0, 0, api.NewError(api.KindBadRequest, oneLine(err.Error()))
-		}
-		if h.Backing != nil || h.Data != nil {
-			return 0, 0, api.NewError(api.KindUnsupported, fmt.Sprintf("the image on %s has another image below it (%s); copied as raw (--format raw) it keeps it", p.Source, below(h)))
-		}
-		virtual = h.Size
-	}
-	need = virtual
-	if p.ToFormat == formatQcow2 {
-		if need, err = k.Images.Measure(ctx, p.ToFormat, virtual); err != nil {
-			return 0, 0, err
-		}
-	}
-	return virtual, need, nil
-}
-
-func below(h domain.Header) string {
-	if h.Backing != nil {
-		return h.Backing.String()
-	}
-	return h.Data.String()
 }
 
 // destination makes the destination or takes the one that is there, large enough, held,
@@ -300,7 +210,7 @@ func (k volumeCopy) destination(ctx context.Context, w activation.Work, p copyPl
 		if err != nil {
 			return model.Volume{}, err
 		}
-		return k.Engine.Create(ctx, w, p.Destination, roundUp(need, extent))
+		return k.createCopy(ctx, w, p.Destination, p.ToFormat, need, extent)
 	}
 	dst, err := k.Engine.Take(ctx, w, p.Destination, model.RoleWritable)
 	switch {
@@ -313,7 +223,7 @@ func (k volumeCopy) destination(ctx context.Context, w activation.Work, p copyPl
 	case dst.Size < need:
 		return dst, tooSmall(dst, need)
 	}
-	if err := k.overwritable(ctx, dst); err != nil { // nobody takes it any more
+	if _, err := k.overwritable(ctx, dst); err != nil { // nobody takes it any more
 		return dst, err
 	}
 	// How far it was erased counts no more.

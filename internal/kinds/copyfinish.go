@@ -104,7 +104,7 @@ func (k volumeCopy) failed(ctx context.Context, w activation.Work, p copyPlan, r
 	note := ""
 	var err error
 	if p.makes() {
-		if note, err = leftover(p.Destination, k.Engine.RemoveMade(ctx, w, p.Destination)); err != nil {
+		if note, err = k.discardCopy(ctx, w, p.Destination); err != nil {
 			return command.Verdict{}, err
 		}
 	} else if note, err = k.spoiled(ctx, w, p, r); err != nil {

@@ -3,6 +3,7 @@ package kinds
 import (
 	"context"
 	"encoding/json"
+	"errors"
 	"fmt"
 
 	"virtlvm/internal/activation"
@@ -10,9 +11,10 @@ import (
 	"virtlvm/internal/command"
 	"virtlvm/internal/domain"
 	"virtlvm/internal/model"
+	"virtlvm/internal/storage"
 )
 
-// volumeCreate is volume.create. It takes a moment and has no backend: Start does it all,
+// volumeCreate is volume.create. Start does it all, unless a job has to zero the volume,
 // and after a crash Finish does what is missing. The volume is complete from the moment it
 // loses its tag; until then it goes again if anything fails.
 type volumeCreate struct{ Deps }
@@ -29,6 +31,9 @@ type createPlan struct {
 func (k volumeCreate) Plan(ctx context.Context, args json.RawMessage) (command.Plan, error) {
 	var p createPlan
 	if err := decode(args, &p.CreateArgs); err != nil {
+		return command.Plan{}, err
+	}
+	if err := checkZeroing(p.Zeroing); err != nil {
 		return command.Plan{}, err
 	}
 	vg, lv, err := splitName(p.Volume)
@@ -91,13 +96,23 @@ func (k volumeCreate) planBacking(ctx context.Context, p *createPlan) (model.Vol
 		return below, err
 	}
 	p.Backing = below.Name()
-	if p.BackingFormat == "" {
-		p.BackingFormat = below.Format()
+	_, err = k.describeTemplate(ctx, p, below)
+	return below, err
+}
+
+// describeTemplate checks a template and completes the plan's backing format.
+func (k volumeCreate) describeTemplate(ctx context.Context, p *createPlan, below model.Volume) (storage.Volume, error) {
+	if err := template(below); err != nil {
+		return storage.Volume{}, err
 	}
-	if err := checkFormat(&p.BackingFormat, formatQcow2); err != nil {
-		return below, err
+	content, err := k.describe(ctx, below, p.BackingFormat, storage.Clone)
+	if err == nil && !content.Declared { // the documented default of --backing-format
+		if content, err = k.describe(ctx, below, formatQcow2, storage.Clone); errors.Is(content.HeaderErr, storage.ErrFormat) {
+			err = badRequest("%v (for a raw template, specify --backing-format raw)", err)
+		}
 	}
-	return below, template(below)
+	p.BackingFormat = content.Image.Format
+	return content, err
 }
 
 // template is nil for a volume that others may be made above.
@@ -122,9 +137,9 @@ const (
 )
 
 // room is the size of the volume for a guest's disk of so many bytes, in whole extents.
-func (d Deps) room(ctx context.Context, format string, size, extent int64) (int64, error) {
+func (d Deps) room(ctx context.Context, format string, size, extent int64, options ...string) (int64, error) {
 	if format == formatQcow2 {
-		full, err := d.Images.Measure(ctx, format, roundUp(size, sector))
+		full, err := d.Images.Measure(ctx, roundUp(size, sector), options...)
 		if err != nil {
 			return 0, err
 		}
@@ -142,11 +157,15 @@ func (k volumeCreate) Start(ctx context.Context, c command.Command) error {
 	if err := recall(c, &p); err != nil {
 		return err
 	}
-	return k.make(ctx, activation.Work{Key: c.Key}, p)
+	if err := k.make(ctx, c, p); !errors.Is(err, errZeroing) {
+		return err
+	}
+	return nil
 }
 
 // make does what is missing of the volume.
-func (k volumeCreate) make(ctx context.Context, w activation.Work, p createPlan) error {
+func (k volumeCreate) make(ctx context.Context, c command.Command, p createPlan) error {
+	w := activation.Work{Key: c.Key}
 	var tags []string
 	if p.Format != formatRaw {
 		tags = append(tags, model.TagFormat+p.Format)
@@ -175,7 +194,12 @@ func (k volumeCreate) make(ctx context.Context, w activation.Work, p createPlan)
 	if err != nil {
 		return err
 	}
-	if err := k.format(ctx, p); err != nil {
+	if p.Format == formatQcow2 {
+		err = k.format(ctx, p)
+	} else if zero, _ := k.wantsZeros(v, p.Zeroing); zero {
+		err = k.zeroTail(ctx, c, v, 0, func() error { return nil })
+	}
+	if err != nil {
 		return err
 	}
 	return k.Engine.Retag(ctx, w, v, nil, []string{model.TagIncomplete + w.Key})
@@ -183,17 +207,12 @@ func (k volumeCreate) make(ctx context.Context, w activation.Work, p createPlan)
 
 // format makes the image, and reads it back.
 func (k volumeCreate) format(ctx context.Context, p createPlan) error {
-	if p.Format != formatQcow2 {
-		return nil
-	}
-	var err error
 	virtual := roundUp(p.Size, sector)
-	if p.Backing == "" {
-		err = k.Images.Format(ctx, device(p.Volume), p.Format, virtual)
-	} else {
-		err = k.Images.Overlay(ctx, device(p.Volume), virtual, device(p.Backing), p.BackingFormat)
+	spec := ImageSpec{Size: virtual}
+	if p.Backing != "" {
+		spec.Backing, spec.BackingFormat = device(p.Backing), p.BackingFormat
 	}
-	if err != nil {
+	if err := k.Images.Create(ctx, device(p.Volume), spec); err != nil {
 		return err
 	}
 	h, err := k.Images.Inspect(ctx, domain.Source{Path: device(p.Volume), Format: p.Format})
@@ -206,34 +225,37 @@ func (k volumeCreate) format(ctx context.Context, p createPlan) error {
 	return nil
 }
 
-// takeBelow takes the template and what is below that shared, since qemu-img opens them all,
+// takeBelow takes the template and what is below that shared, so that none of it changes,
 // and returns the template. A size that was not asked for is the template's.
 func (k volumeCreate) takeBelow(ctx context.Context, w activation.Work, p *createPlan) (model.Volume, error) {
-	chain, size, err := k.takeChain(ctx, w, p.Backing, p.BackingFormat, true)
+	below, err := k.Engine.Take(ctx, w, p.Backing, model.RoleBacking)
 	if err != nil {
-		return model.Volume{}, err
+		return below, err
 	}
-	if err := template(chain[0]); err != nil { // as it is now that nobody changes it
-		return model.Volume{}, err
+	content, err := k.describeTemplate(ctx, p, below)
+	if err != nil {
+		return below, err
 	}
-	for _, v := range chain {
-		if v.Name() == p.Volume {
-			return model.Volume{}, badRequest("%s would be below itself, through %s", p.Volume, p.Backing)
-		}
-	}
+	size := content.VirtualSize()
 	switch {
 	case p.Size == 0:
 		p.Size = size
 	case p.Size < size:
 		return model.Volume{}, badRequest("%s would be smaller than its template %s (%d bytes, and %d): a guest would not see all of it", p.Volume, p.Backing, p.Size, size)
 	}
-	return chain[0], nil
+	return below, k.takeLayers(ctx, w, content.Backing)
 }
 
-// Look implements command.Kind: nothing of it goes on outside of the daemon.
-func (volumeCreate) Look(context.Context, command.Command) (command.Sight, error) {
-	return command.Sight{Where: command.Gone, Reason: "virtlvmd ended before it was done"}, nil
+// Look implements command.Kind.
+func (k volumeCreate) Look(ctx context.Context, c command.Command) (command.Sight, error) {
+	var p createPlan
+	if err := recall(c, &p); err != nil {
+		return command.Sight{}, err
+	}
+	return k.lookAtZeroing(ctx, c.Key, 0, p.Room), nil
 }
 
-// Cancel implements command.Kind. It is seen by Finish.
-func (volumeCreate) Cancel(context.Context, command.Command) error { return nil }
+// Cancel implements command.Kind.
+func (k volumeCreate) Cancel(ctx context.Context, c command.Command) error {
+	return k.Jobs.Stop(ctx, c.Key)
+}

@@ -23,7 +23,7 @@ func (k volumeCreate) Finish(ctx context.Context, c command.Command, s command.S
 	}
 	failed := s.Began
 	if state != complete && failed == nil && c.Cancelled == "" {
-		if failed = k.make(ctx, w, p); ctx.Err() != nil {
+		if failed = k.make(ctx, c, p); ctx.Err() != nil {
 			return command.Verdict{}, ctx.Err()
 		}
 		if v, state, err = k.find(ctx, w, p); err != nil {
@@ -38,7 +38,7 @@ func (k volumeCreate) Finish(ctx context.Context, c command.Command, s command.S
 	}
 	note := ""
 	if state == halfMade {
-		if note, err = leftover(p.Volume, k.Engine.RemoveMade(ctx, w, p.Volume)); err != nil {
+		if note, err = leftover(p.Volume, k.Engine.RemoveMade(ctx, w, p.Volume, nil)); err != nil {
 			return command.Verdict{}, err
 		}
 	}
@@ -84,11 +84,14 @@ func (k volumeCreate) complete(ctx context.Context, w activation.Work, p createP
 	if err != nil {
 		return command.Verdict{}, err
 	}
-	return done("%s%s%s", k.describe(p, v), " is exclusive on "+k.Host, note), nil
+	if _, warning := k.wantsZeros(v, p.Zeroing); p.Format == formatRaw {
+		note += warning
+	}
+	return done("%s%s%s", k.summary(p, v), " is exclusive on "+k.Host, note), nil
 }
 
-// describe is the volume in a few words, with what has been rounded.
-func (k volumeCreate) describe(p createPlan, v model.Volume) string {
+// summary is the volume in a few words, with what has been rounded.
+func (k volumeCreate) summary(p createPlan, v model.Volume) string {
 	switch {
 	case p.Backing != "":
 		return fmt.Sprintf("%s, %d bytes, qcow2 above %s,", v.Name(), v.Size, p.Backing)
@@ -120,5 +123,5 @@ func (k volumeCreate) Investigate(ctx context.Context, c command.Command) (comma
 	if err := k.Engine.Free(ctx, activation.Work{Key: c.Key}, v, model.RoleWritable); err != nil {
 		return notYet("it may go on: %v", err), nil
 	}
-	return notDone("cannot create %s: %s is gone; it is left half made, tagged %s%s: remove it with 'lvremove %s'", v.Name(), c.Executor, model.TagIncomplete, c.Key, v.Name()), nil
+	return notDone("cannot create %s: %s is gone; it is left half made, tagged %s%s: remove it with 'virtlvm volume delete %s'", v.Name(), c.Executor, model.TagIncomplete, c.Key, v.Name()), nil
 }

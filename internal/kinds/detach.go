@@ -14,6 +14,7 @@ import (
 	"virtlvm/internal/domain"
 	"virtlvm/internal/guests"
 	"virtlvm/internal/model"
+	"virtlvm/internal/storage"
 	"virtlvm/internal/virt"
 )
 
@@ -29,6 +30,8 @@ type detachPlan struct {
 	ID     model.VolumeID
 	Target string
 	Format string
+	// Tags record on the volume what only the definition says about it.
+	Tags []string `json:",omitempty"`
 	// Eject is set for a CD drive. Volume is empty if its medium is not a managed volume.
 	Eject bool `json:",omitempty"`
 }
@@ -105,6 +108,7 @@ func (k guestDetach) planDisk(ctx context.Context, p *detachPlan, doc *domain.Do
 			return err
 		}
 		p.Volume, p.ID, p.Target, p.Format = v.Name(), v.ID, disk.Target, formatOf(disk.Source)
+		p.Tags = k.sourceTags(ctx, disk.Source)
 		return nil
 	}
 	if driveOf(doc, p.Disk).Target != "" {
@@ -215,22 +219,36 @@ func (k guestDetach) leftWith(ctx context.Context, key string, p detachPlan) (*c
 	return &verdict, nil
 }
 
-// remember tags the volume with the format of its image, which only the guest's definition may say: who attaches it
-// again would take it for a raw disk. Where it cannot be tagged the note says so.
+// sourceTags are the tags for the format and encryption of a disk.
+func (k guestDetach) sourceTags(ctx context.Context, source domain.Source) []string {
+	image := (&storage.Scanner{Resolver: k.Resolver}).Image(source)
+	if image.Sliced {
+		return nil
+	}
+	if image.Encryption.Usage != "" {
+		if uuid, err := k.Virt.SecretUUID(ctx, image.Encryption); err == nil {
+			image.Encryption.UUID = uuid
+		}
+	}
+	return storage.Layer{Image: image}.Tags()
+}
+
+// remember tags the volume; otherwise it would be attached as a plain raw disk next time. The note reports a failure.
 func (k guestDetach) remember(ctx context.Context, key string, p detachPlan) (note string) {
-	if p.Format != formatQcow2 {
+	if len(p.Tags) == 0 {
 		return ""
 	}
 	v, err := k.Engine.Lookup(ctx, p.Volume)
-	if isNotFound(err) || err == nil && (v.ID != p.ID || v.Format() != "") {
+	if isNotFound(err) || err == nil && v.ID != p.ID {
 		return ""
 	}
 	if err == nil {
-		err = k.Engine.Retag(ctx, activation.Work{Key: key}, v, []string{model.TagFormat + p.Format}, nil)
+		outdated := slices.DeleteFunc(contentTags(v), func(tag string) bool { return slices.Contains(p.Tags, tag) || strings.HasPrefix(tag, model.TagBacking) })
+		err = k.Engine.Retag(ctx, activation.Work{Key: key}, v, p.Tags, outdated)
 	}
 	if err != nil {
 		k.Log.Warn("cannot tag a volume with the format of its image", "volume", p.Volume, "err", err)
-		return fmt.Sprintf("; there is a %s image on it: say '--format %s' to attach it again", p.Format, p.Format)
+		return fmt.Sprintf("; the volume could not be tagged: specify '--format %s', and --secret if it is encrypted, to attach it again", p.Format)
 	}
 	return ""
 }

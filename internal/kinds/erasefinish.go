@@ -10,6 +10,7 @@ import (
 	"virtlvm/internal/backend"
 	"virtlvm/internal/command"
 	"virtlvm/internal/model"
+	"virtlvm/internal/storage"
 )
 
 // Finish implements command.Kind. A volume is removed only where the job says that every zero
@@ -136,7 +137,7 @@ func (k volumeErase) untag(ctx context.Context, w activation.Work, v model.Volum
 func contentTags(v model.Volume) []string {
 	var all []string
 	for _, tag := range v.Tags {
-		if strings.HasPrefix(tag, model.TagFormat) || strings.HasPrefix(tag, model.TagBacking) {
+		if strings.HasPrefix(tag, model.TagFormat) || strings.HasPrefix(tag, model.TagBacking) || strings.HasPrefix(tag, storage.TagLUKS) {
 			all = append(all, tag)
 		}
 	}

@@ -98,14 +98,8 @@ func (d Deps) guest(name string) (dom *domain.Domain, running bool, err error) {
 			return nil, false, notKnown("cannot tell whether guest %s runs on %s: its status file is not understood (%s)", name, d.Host, u.Reason)
 		}
 	}
-	all, err := d.Definitions()
-	if err != nil {
-		return nil, false, notKnown("cannot read which guests are defined on %s: %v", d.Host, err)
-	}
-	for _, dom := range all {
-		if dom.Name == name {
-			return dom, false, nil
-		}
+	if dom, err = d.defined(name); dom != nil || err != nil {
+		return dom, false, err
 	}
 	return nil, false, api.NewError(api.KindNotFound, fmt.Sprintf("guest %s neither runs on %s nor is defined there; --host HOST asks another host", name, d.Host))
 }
@@ -133,6 +127,8 @@ func (k guestMove) planDisks(ctx context.Context, p *movePlan, dom *domain.Domai
 			why = "it was not named"
 		case v.VG == a.ToVG:
 			why = "it is in that volume group already"
+		case !named && !disk.Drive():
+			why = "it is not a disk"
 		case !named && disk.Role != model.RoleWritable:
 			why = fmt.Sprintf("it is %s", disk.Role)
 		}
@@ -157,7 +153,7 @@ func (k guestMove) planDisks(ctx context.Context, p *movePlan, dom *domain.Domai
 // volumeOf is the managed volume that a disk is itself on; ours is false where it is on none.
 func (d Deps) volumeOf(ctx context.Context, dom *domain.Domain, disk domain.Disk) (v model.Volume, ours bool, err error) {
 	ref, isLV, err := d.Resolver.Resolve(disk.Source)
-	if err != nil {
+	if _, candidate := domain.Candidate(err); candidate && !disk.Source.Optional {
 		return v, false, notKnown("disk %s of guest %s: %v", disk.Target, dom.Name, err)
 	}
 	if !isLV {
@@ -175,7 +171,7 @@ func (d Deps) volumeOf(ctx context.Context, dom *domain.Domain, disk domain.Disk
 		}
 	}
 	v, err = d.Engine.Lookup(ctx, name)
-	if api.KindOf(err) == api.KindOutOfScope {
+	if api.KindOf(err) == api.KindOutOfScope || disk.Source.Optional && isNotFound(err) {
 		return v, false, nil
 	}
 	return v, err == nil, err

@@ -24,9 +24,11 @@ import (
 	"virtlvm/internal/command"
 	"virtlvm/internal/domain"
 	"virtlvm/internal/guests"
+	"virtlvm/internal/lease"
 	"virtlvm/internal/model"
 	"virtlvm/internal/prereq"
 	"virtlvm/internal/run"
+	"virtlvm/internal/storage"
 	"virtlvm/internal/virt"
 )
 
@@ -43,18 +45,16 @@ type Engine interface {
 	ExtentSize(ctx context.Context, vg string) (extent, free int64, err error)
 	Create(ctx context.Context, w activation.Work, name string, size int64, tags ...string) (model.Volume, error)
 	Resize(ctx context.Context, w activation.Work, v model.Volume, size int64) error
-	Children(ctx context.Context, v model.Volume) ([]model.Volume, error)
-	Unsaved(ctx context.Context, v model.Volume) error
-	Unnamed(ctx context.Context, v model.Volume) error
-	Declared(ctx context.Context, v model.Volume) (format string, err error)
+	Describe(ctx context.Context, v model.Volume, format string) storage.Volume
 	LeaveHere(ctx context.Context, w activation.Work, v model.Volume)
 	Retag(ctx context.Context, w activation.Work, v model.Volume, add, del []string) error
-	RemoveMade(ctx context.Context, w activation.Work, name string) error
+	RemoveMade(ctx context.Context, w activation.Work, name string, wipe func(model.Volume) error) error
 	Expendable(ctx context.Context, v model.Volume, removed bool) error
 	Remove(ctx context.Context, w activation.Work, v model.Volume) error
 	Settle(ctx context.Context, uuid string) error
 	Shareable(ctx context.Context, uuid string) error
 	LiveHosts(ctx context.Context, vgs ...string) ([]string, error)
+	Hosts(ctx context.Context) (map[string]map[string]lease.Host, error)
 	Off(ctx context.Context, host string) bool
 }
 
@@ -77,6 +77,10 @@ type Virt interface {
 	BlockCopy(ctx context.Context, uuid, target, device, format string, bandwidth int64) error
 	Pivot(ctx context.Context, uuid, target string) error
 	AbortBlockJob(ctx context.Context, uuid, target string) error
+	Capacity(ctx context.Context, uuid, target string) (int64, error)
+	Checkpoints(ctx context.Context, uuid string) (int, error)
+	SecretUUID(ctx context.Context, e api.Encryption) (string, error)
+	Passphrase(ctx context.Context, e api.Encryption) ([]byte, error)
 	Thaw(ctx context.Context, uuid string) error
 	BlockResize(ctx context.Context, uuid, target string, size int64) error
 	Drive(ctx context.Context, uuid, target string, where virt.Where) (element string, err error)
@@ -100,14 +104,14 @@ type Peers interface {
 type Images interface {
 	// Inspect reads the header of an image.
 	Inspect(context.Context, domain.Source) (domain.Header, error)
-	// Format makes an empty image on a device.
-	Format(ctx context.Context, device, format string, size int64) error
-	// Overlay makes an empty qcow2 image on a device, above another image.
-	Overlay(ctx context.Context, device string, size int64, backing, format string) error
-	// Resize changes the size of what a guest sees of an image.
-	Resize(ctx context.Context, device, format string, size int64, smaller bool) error
-	// Measure is the room that an image of a format and a virtual size may take at most.
-	Measure(ctx context.Context, format string, size int64) (int64, error)
+	// Create creates an empty qcow2 image.
+	Create(ctx context.Context, path string, spec ImageSpec) error
+	// Resize changes the virtual size of a qcow2 image. name is a chainName; key is nil unless it is encrypted.
+	Resize(ctx context.Context, name string, size int64, smaller bool, key []byte) error
+	// Measure is the space that a fully allocated qcow2 image takes.
+	Measure(ctx context.Context, size int64, options ...string) (int64, error)
+	// Zero zeroes a range of a device.
+	Zero(ctx context.Context, device string, offset, length int64) error
 }
 
 // Deps are everything the kinds are given.
@@ -255,7 +259,7 @@ func leftover(volume string, err error) (note string, again error) {
 	}
 	switch api.KindOf(err) {
 	case api.KindInUse, api.KindHeld:
-		return fmt.Sprintf("; %s is left half made: %v; remove it with 'lvremove %s' when nothing needs it", volume, err, volume), nil
+		return fmt.Sprintf("; %s is left half made: %v; remove it with 'virtlvm volume delete %s' when nothing needs it", volume, err, volume), nil
 	case api.KindOutOfScope:
 		return fmt.Sprintf("; %s is left half made: %v", volume, err), nil
 	case api.KindForbidden: // it is somebody else's

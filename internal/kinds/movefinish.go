@@ -67,6 +67,7 @@ func names(disks []moveDisk) string {
 func (k moving) settleDisks(ctx context.Context, c command.Command, p movePlan, disks []seenDisk, s command.Sight) (command.Verdict, error) {
 	var moved, notes []string
 	var failed []moveDisk
+	var defined redefinition
 	why := ""
 	// All of them first: no lock of the guest is given back while it has a block job.
 	for i, d := range disks {
@@ -85,11 +86,11 @@ func (k moving) settleDisks(ctx context.Context, c command.Command, p movePlan, 
 		case err != nil:
 			return command.Verdict{}, err
 		case complete:
-			note, wait, err := k.complete(ctx, c, p, d)
+			wait, err := k.complete(ctx, c, p, d, &defined)
 			if err != nil || wait != "" {
 				return notYet("%s", wait), err
 			}
-			moved = append(moved, fmt.Sprintf("disk %s of guest %s is on %s; %s is off and tagged %s: remove it when it is not needed any more%s", d.target(), p.Guest, d.Dest, d.Volume, model.TagSuperseded, note))
+			moved = append(moved, fmt.Sprintf("disk %s of guest %s is on %s; %s is off and tagged %s: remove it when it is not needed any more", d.target(), p.Guest, d.Dest, d.Volume, model.TagSuperseded))
 		case reason == "":
 			return notYet("%s, and it cannot be told whether %s or %s is the real one. Look at both, and at the guest's definition, and tell with 'virtlvm command resolve'", d.disk, d.Volume, d.Dest), nil
 		default:
@@ -108,7 +109,7 @@ func (k moving) settleDisks(ctx context.Context, c command.Command, p movePlan, 
 		return command.Verdict{}, err
 	}
 	if len(failed) == 0 {
-		return done("%s%s", strings.Join(moved, "; "), held), nil
+		return defined.verdict(strings.Join(moved, "; ") + held), nil
 	}
 	switch {
 	case c.Cancelled != "":
@@ -117,7 +118,7 @@ func (k moving) settleDisks(ctx context.Context, c command.Command, p movePlan, 
 		why = s.Began.Error()
 	}
 	if len(moved) > 0 {
-		held += "; but " + strings.Join(moved, "; ")
+		held += "; but " + strings.Join(moved, "; ") + defined.notes
 	}
 	return notDone("cannot move %s: %s; guest %s goes on with %s%s%s", fromTo(failed), why, p.Guest, names(failed), strings.Join(notes, ""), held), nil
 }
@@ -193,39 +194,39 @@ func (k moving) pivot(ctx context.Context, c command.Command, p movePlan, d seen
 }
 
 // complete makes everybody follow the disk: the definition, the locks, the tags.
-func (k moving) complete(ctx context.Context, c command.Command, p movePlan, d seenDisk) (note, wait string, err error) {
+func (k moving) complete(ctx context.Context, c command.Command, p movePlan, d seenDisk, defined *redefinition) (wait string, err error) {
 	w := p.work(c.Key)
-	if note, err = k.redefine(ctx, d.moveDisk, d.Users[0], d.dst.ID); err != nil {
-		return "", "", err
-	}
 	// Somebody else may have pivoted. Once the new volume is complete the old one may be in use again.
 	if d.dst.HasTag(model.TagIncomplete + c.Key) {
 		if err := k.supersede(ctx, w, d.moveDisk); err != nil {
-			return "", "", err
+			return "", err
 		}
 	}
 	if err := k.Engine.Settle(ctx, p.UUID); err != nil {
-		return "", "", err
+		return "", err
 	}
 	at, err := k.see(p, d.moveDisk, d.dst.ID)
 	if err != nil {
-		return "", "", err
+		return "", err
 	}
 	if at.disk == onDest && !k.heldBy(d.dst.ID, p.UUID) {
-		return "", fmt.Sprintf("guest %s has no lock of its own on %s yet", p.Guest, d.Dest), nil
+		return fmt.Sprintf("guest %s has no lock of its own on %s yet", p.Guest, d.Dest), nil
 	}
 	if err := k.Engine.Retag(ctx, w, d.dst, nil, []string{model.TagIncomplete + c.Key, tagPivot + c.Key}); err != nil {
-		return "", "", err
+		return "", err
+	}
+	if err := k.redefineAll(ctx, d.moveDisk, defined); err != nil {
+		return "", err
 	}
 	src, there, err := k.source(ctx, d.moveDisk)
 	if err != nil || !there {
-		return note, "", err
+		return "", err
 	}
 	a, err := k.Engine.StateOf(ctx, src)
 	if err == nil && !a.Is(model.ModeOff) {
 		wait = fmt.Sprintf("%s, which the disk has left, is still %s on %s", d.Volume, a, k.Host)
 	}
-	return note, wait, err
+	return wait, err
 }
 
 // source is the volume that a disk is moved from, unless it is not there any more.
@@ -280,7 +281,7 @@ func (k moving) takeAway(ctx context.Context, c command.Command, p movePlan, d m
 			return "", err
 		}
 	}
-	return leftover(d.Dest, k.Engine.RemoveMade(ctx, p.work(c.Key), d.Dest))
+	return k.discardCopy(ctx, p.work(c.Key), d.Dest)
 }
 
 // investigate judges one disk from its tags.
@@ -299,7 +300,7 @@ func (k moving) investigate(ctx context.Context, c command.Command, p movePlan, 
 		if err := k.Engine.Free(ctx, p.work(c.Key), dst, model.RoleMirror); err != nil {
 			return notYet("the copy may go on: %v", err), nil
 		}
-		return notDone("cannot move %s to %s: %s is gone, and never let the guest go on there; %s is left half made: remove it with 'lvremove %s'", d.Volume, d.Dest, c.Executor, d.Dest, d.Dest), nil
+		return notDone("cannot move %s to %s: %s is gone, and never let the guest go on there; %s is left half made: remove it with 'virtlvm volume delete %s'", d.Volume, d.Dest, c.Executor, d.Dest, d.Dest), nil
 	}
 	return notYet("%s is gone since the pivot was asked for; it cannot be told from here whether %s or %s is the real one. Look at both, and tell with 'virtlvm command resolve'", c.Executor, d.Volume, d.Dest), nil
 }

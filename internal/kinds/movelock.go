@@ -116,18 +116,17 @@ func (k moving) poolVG(pool string) (string, error) {
 
 // planLightweight: the guests that have the volume name it by another storage pool from now
 // on; with ToHost its lock moves as well.
-func (k moving) planLightweight(p movePlan, src model.Volume) (command.Plan, error) {
+func (k moving) planLightweight(ctx context.Context, p movePlan, src model.Volume) (command.Plan, error) {
 	if p.ToHost != "" {
 		return command.Plan{}, badRequest("name a storage pool or a host to move to, one after the other: a guest's definition is on one host")
 	}
 	d := moveDisk{Volume: src.Name(), SourceID: src.ID, Size: src.Size}
-	if err := k.planDefined(&d, src); err != nil {
+	if err := k.planUsers(p, &d, k.Engine.Describe(ctx, src, "")); err != nil {
 		return command.Plan{}, err
 	}
 	if len(d.Users) == 0 {
 		return command.Plan{}, inUse("no guest that is defined on %s has %s as a disk: there is nothing to change", k.Host, src.Name())
 	}
-	d.ToFormat = d.Format
 	p.Disks = []moveDisk{d}
 	targets := []command.Target{volumeTarget(src, true)}
 	var volumes []api.PlannedVolume

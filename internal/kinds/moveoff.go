@@ -43,13 +43,15 @@ func (k moving) startOff(ctx context.Context, c command.Command, p movePlan) err
 		if err := movableVolume(src); err != nil {
 			return err
 		}
-		if err := k.Engine.Unsaved(ctx, src); err != nil {
-			return err
-		}
-		plan := p.copyOf(d)
-		virtual, _, err := volumeCopy(k).sizes(ctx, plan, src)
+		content, err := k.movable(ctx, p, &d, src)
 		if err != nil {
 			return err
+		}
+		plan, virtual := p.copyOf(d), content.VirtualSize()
+		if plan.bytewise() {
+			virtual = src.Size
+		} else if content.Image.Header.Backing != "" { // overridden by the definition
+			plan.chain = chainName(content.Image, nil)
 		}
 		size, err := k.newSize(ctx, d, virtual)
 		if err != nil {
@@ -224,6 +226,7 @@ func (k moving) followOff(ctx context.Context, c command.Command, p movePlan, di
 		}
 	}
 	var moved []string
+	var defined redefinition
 	for _, d := range disks {
 		if d.dst.ID != (model.VolumeID{}) {
 			if err := k.Engine.Retag(ctx, w, d.dst, nil, []string{model.TagIncomplete + c.Key, tagPivot + c.Key}); err != nil {
@@ -238,17 +241,16 @@ func (k moving) followOff(ctx context.Context, c command.Command, p movePlan, di
 			}
 		}
 		text := fmt.Sprintf("%s has the content of %s, compared", d.Dest, d.Volume)
+		if err := k.redefineAll(ctx, d.moveDisk, &defined); err != nil {
+			return command.Verdict{}, err
+		}
 		for _, u := range d.Users {
-			note, err := k.redefine(ctx, d.moveDisk, u, d.dst.ID)
-			if err != nil {
-				return command.Verdict{}, err
-			}
-			text += fmt.Sprintf(", and is disk %s of guest %s%s", u.Target, u.Guest, note)
+			text += fmt.Sprintf(", and is disk %s of guest %s", u.Target, u.Guest)
 		}
 		moved = append(moved, fmt.Sprintf("%s; %s is tagged %s: remove it when it is not needed any more", text, d.Volume, model.TagSuperseded))
 	}
 	held, err := giveBack(ctx, k.Engine, c.Key)
-	return done("%s%s", strings.Join(moved, "; "), held), err
+	return defined.verdict(strings.Join(moved, "; ") + held), err
 }
 
 // failOff gives back what was taken; the destinations go where they were not complete.
@@ -289,5 +291,5 @@ func (k moving) investigateOff(ctx context.Context, c command.Command, d moveDis
 	if copied(dst, c.Key) {
 		return notDone("cannot move %s to %s: %s is gone%s", d.Volume, d.Dest, c.Executor, d.kept()), nil
 	}
-	return notDone("cannot move %s to %s: %s is gone; %s is left half made: remove it with 'lvremove %s'", d.Volume, d.Dest, c.Executor, d.Dest, d.Dest), nil
+	return notDone("cannot move %s to %s: %s is gone; %s is left half made: remove it with 'virtlvm volume delete %s'", d.Volume, d.Dest, c.Executor, d.Dest, d.Dest), nil
 }

@@ -1,28 +1,27 @@
 package kinds
 
 import (
+	"cmp"
 	"context"
-	"fmt"
 
 	"virtlvm/internal/activation"
 	"virtlvm/internal/api"
-	"virtlvm/internal/domain"
 	"virtlvm/internal/model"
+	"virtlvm/internal/storage"
 )
 
 // planFull finds out who has the volume, and whether it can go to another volume group; the
 // disk becomes one of the plan's.
 func (k moving) planFull(ctx context.Context, p *movePlan, d *moveDisk, src model.Volume, toVG, name string) error {
-	if err := k.planUsers(ctx, p, d, src); err != nil {
+	if err := k.planHolder(ctx, p, src); err != nil {
 		return err
 	}
-	if err := checkFormat(&d.ToFormat, d.Format); err != nil {
+	content, err := k.movable(ctx, *p, d, src)
+	if err != nil {
 		return err
 	}
-	if !p.running() {
-		if err := k.Engine.Unsaved(ctx, src); err != nil { // of a guest on another host
-			return err
-		}
+	if err := k.planUsers(*p, d, content); err != nil {
+		return err
 	}
 	if err := k.planDestination(ctx, d, src, toVG, name); err != nil {
 		return err
@@ -32,27 +31,15 @@ func (k moving) planFull(ctx context.Context, p *movePlan, d *moveDisk, src mode
 			return badRequest("%s and %s would both become %s; move one of them first, with 'virtlvm volume move --name'", other.Volume, d.Volume, d.Dest)
 		}
 	}
-	d.Tags = newTags(*d, src)
+	if d.Tags = content.ContentTags(); d.Format != d.ToFormat {
+		d.Tags = storage.Layer{Image: api.Image{Format: d.ToFormat}}.Tags()
+	}
 	p.Disks = append(p.Disks, *d)
-	return nil
+	return k.redefinable(ctx, content, toVG)
 }
 
-// newTags say what will be on the new volume: an image that is not converted keeps what is
-// below it.
-func newTags(d moveDisk, src model.Volume) []string {
-	if d.ToFormat == formatRaw {
-		return nil
-	}
-	tags := []string{model.TagFormat + d.ToFormat}
-	if below, found := src.HasTagOf(model.TagBacking); found && d.Format == d.ToFormat {
-		tags = append(tags, model.TagBacking+below)
-	}
-	return tags
-}
-
-// planUsers finds the guest that runs with the volume, or those that are defined here with
-// it, as which disk, and in what format.
-func (k moving) planUsers(ctx context.Context, p *movePlan, d *moveDisk, src model.Volume) error {
+// planHolder finds the guest that runs with the volume, if there is one.
+func (k moving) planHolder(ctx context.Context, p *movePlan, src model.Volume) error {
 	var owner *model.Hold
 	for _, h := range k.Engine.HoldsOf(src.ID) {
 		if h.Owner == model.OwnerRetained {
@@ -64,98 +51,57 @@ func (k moving) planUsers(ctx context.Context, p *movePlan, d *moveDisk, src mod
 		owner = &h
 	}
 	if owner == nil {
-		if err := k.Engine.Free(ctx, activation.Work{}, src, model.RoleWritable); err != nil {
-			return err
-		}
-		return k.planDefined(d, src)
+		return k.Engine.Free(ctx, activation.Work{}, src, model.RoleWritable)
 	}
 	g, err := runningGuest(k.Guests, owner.Guest, k.Host)
-	if err != nil {
-		return err
-	}
-	dom, err := domain.ParseStatus(g.XML)
-	if err != nil {
-		return notKnown("cannot read the disks of guest %s: %v", g.Name, err)
-	}
-	for _, disk := range dom.Disks {
-		at, err := k.isAt(disk.Source, src.Name(), src.ID)
-		if err != nil {
-			return err
-		}
-		if at {
-			p.Guest, p.UUID = g.Name, g.UUID
-			return movable(d, dom, disk, src)
-		}
-	}
-	return api.NewError(api.KindUnsupported, fmt.Sprintf("%s is not itself a disk of guest %s, but an image below one (%s); only whole disks can be moved", src.Name(), g.Name, owner.Role))
+	p.Guest, p.UUID = g.Name, g.UUID
+	return err
 }
 
-// planDefined finds the guests that are defined here with a volume with which none runs.
-func (k moving) planDefined(d *moveDisk, src model.Volume) error {
-	all, err := k.Definitions()
-	if err != nil {
-		return notKnown("cannot read which guests are defined on %s: %v", k.Host, err)
+// movable describes the source and completes the disk's formats, or refuses a move that would lose something.
+func (k moving) movable(ctx context.Context, p movePlan, d *moveDisk, src model.Volume) (storage.Volume, error) {
+	op := storage.Move | storage.Relocate
+	if p.running() {
+		op = storage.MoveLive
 	}
-	declared := d.Format
-	for _, dom := range all {
-		for _, disk := range dom.Disks {
-			for i, image := range disk.Images() {
-				at, err := k.isAt(image.Source, src.Name(), src.ID)
-				switch {
-				case err != nil:
-					return err
-				case !at:
-					continue
-				case dom.Saved:
-					return savedImage(dom.Name, src.Name())
-				case i > 0:
-					return api.NewError(api.KindUnsupported, fmt.Sprintf("%s is below disk %s of guest %s; only whole disks can be moved", src.Name(), disk.Target, dom.Name))
-				}
-				if err := movable(d, dom, disk, src); err != nil {
-					return err
-				}
-				if declared != "" && d.Format != declared {
-					return badRequest("%s is %s by the definition of guest %s, and %s as it was asked for or by another guest", src.Name(), d.Format, dom.Name, declared)
-				}
-				declared = d.Format
-			}
+	content, err := k.describe(ctx, src, d.Format, op)
+	d.Format = content.Image.Format
+	if err = cmp.Or(err, checkFormat(&d.ToFormat, d.Format)); err != nil || d.Format == d.ToFormat {
+		return content, err
+	}
+	if err := convertible(content, false); err != nil || !p.running() || d.Format == formatRaw {
+		return content, err
+	}
+	if content.Image.Header.Bitmaps, err = k.Virt.Checkpoints(ctx, p.UUID); err != nil {
+		return content, err
+	}
+	return content, content.Check(storage.Convert)
+}
+
+// planUsers records the running guest, or else the guests that are defined on this host with the volume.
+func (k moving) planUsers(p movePlan, d *moveDisk, src storage.Volume) error {
+	for _, u := range src.Uses {
+		switch {
+		case u.Part != api.PartDisk || u.Host != k.Host || u.Running != p.running():
+		case u.Saved:
+			return savedImage(u.Guest, src.Name())
+		case u.Role != string(model.RoleWritable):
+			return unsupported("disk %s of guest %s (%s) cannot be moved: it is %s", u.Target, u.Guest, src.Name(), u.Role)
+		default:
+			d.Users = append(d.Users, diskUser{Guest: u.Guest, UUID: u.UUID, Target: u.Target})
 		}
 	}
-	if d.Format == "" {
-		d.Format = src.Format()
+	if !p.running() {
+		return nil
 	}
-	return checkFormat(&d.Format, formatRaw)
+	_, err := runningUse(src, p.Guest)
+	return err
 }
 
 // savedImage refuses to touch the disks of a guest with a managed-save image: its memory
 // names them, and goes on with their content.
 func savedImage(guest, volume string) error {
 	return inUse("guest %s has a managed-save image, which goes on with %s as it is: start the guest, or give the image up with 'virsh managedsave-remove %s'", guest, volume, guest)
-}
-
-// movable is nil for a disk that can be brought as it is to another volume, and adds its
-// guest to the users.
-func movable(d *moveDisk, dom *domain.Domain, disk domain.Disk, src model.Volume) error {
-	no := func(why string) error {
-		return api.NewError(api.KindUnsupported, fmt.Sprintf("disk %s of guest %s (%s) cannot be moved: %s", disk.Target, dom.Name, src.Name(), why))
-	}
-	format := disk.Source.Format
-	if format == "" {
-		format = formatRaw
-	}
-	switch {
-	case disk.Role != model.RoleWritable:
-		return no(fmt.Sprintf("it is %s", disk.Role))
-	case format != formatRaw && format != formatQcow2:
-		return no("its format is " + format)
-	case len(disk.Backing) > 0:
-		return no("it has an image below it, which a copy would swallow")
-	case disk.Source.Sliced, disk.Source.Data != nil:
-		return no("its image is not the whole of one volume")
-	}
-	d.Format = format
-	d.Users = append(d.Users, diskUser{Guest: dom.Name, UUID: dom.UUID, Target: disk.Target})
-	return nil
 }
 
 // planDestination checks the volume that is to be made.

@@ -1,27 +1,29 @@
 package kinds
 
 import (
+	"cmp"
 	"context"
 
-	"virtlvm/internal/api"
 	"virtlvm/internal/command"
-	"virtlvm/internal/domain"
 	"virtlvm/internal/model"
+	"virtlvm/internal/storage"
 )
 
 // startRunning makes the new volumes and begins to copy to each. What was begun before is
 // not begun again.
 func (k moving) startRunning(ctx context.Context, c command.Command, p movePlan) error {
-	sizes := make([]int64, len(p.Disks)) // of all, before the first copy begins
+	sources := make([]storage.Volume, len(p.Disks)) // all are checked before the first copy begins
 	for i, d := range p.Disks {
-		var err error
-		if sizes[i], err = k.virtualSize(ctx, d); err != nil {
+		src, err := k.Engine.Lookup(ctx, d.Volume)
+		if err = cmp.Or(err, unreplaced(src, d.SourceID)); err != nil {
+			return err
+		}
+		if sources[i], err = k.movable(ctx, p, &d, src); err != nil {
 			return err
 		}
 	}
 	for i, d := range p.Disks {
-		virtual := sizes[i]
-		size, err := k.newSize(ctx, d, virtual)
+		size, err := k.newSize(ctx, d, sources[i].VirtualSize())
 		if err != nil {
 			return err
 		}
@@ -36,29 +38,14 @@ func (k moving) startRunning(ctx context.Context, c command.Command, p movePlan)
 		if at.disk != onSource || at.mirror {
 			continue
 		}
-		if err := k.Images.Format(ctx, device(d.Dest), d.ToFormat, virtual); err != nil {
-			return api.NewError(api.KindInternal, oneLine(err.Error()))
+		if err := k.createTarget(ctx, sources[i], device(d.Dest), d.ToFormat, true); err != nil {
+			return err
 		}
 		if err := k.Virt.BlockCopy(ctx, p.UUID, d.target(), device(d.Dest), d.ToFormat, p.Bandwidth*mebibyte); err != nil {
 			return err
 		}
 	}
 	return nil
-}
-
-// virtualSize is that of the disk as its guest sees it; the volume must be readable here.
-func (k moving) virtualSize(ctx context.Context, d moveDisk) (int64, error) {
-	if d.Format == formatRaw {
-		return d.Size, nil
-	}
-	h, err := k.Images.Inspect(ctx, domain.Source{Path: device(d.Volume), Format: d.Format})
-	if err != nil {
-		return 0, api.NewError(api.KindInternal, oneLine(err.Error()))
-	}
-	if h.Snapshots > 0 {
-		return 0, unsupported("the image on %s keeps %d snapshots, which libvirt does not copy of a running guest; stop the guest first, or delete them with 'virsh snapshot-delete'", d.Volume, h.Snapshots)
-	}
-	return h.Size, nil
 }
 
 // newSize is that of the new volume. An image that stays in its format keeps its room.

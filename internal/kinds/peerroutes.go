@@ -10,5 +10,6 @@ func PeerRoutes(d Deps) []api.PeerRoute {
 		api.NewPeerRoute(api.RoutePeerPrerequisites, d.checkPrerequisites),
 		api.NewPeerRoute(api.RoutePeerState, state.receive),
 		api.NewPeerRoute(api.RoutePeerWithdraw, state.withdraw),
+		api.NewPeerRoute(api.RoutePeerRedefine, d.Redefine),
 	}
 }

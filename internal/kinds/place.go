@@ -15,33 +15,22 @@ func (k volumeMove) Place(ctx context.Context, args json.RawMessage) (string, er
 	if decode(args, &a) != nil || a.Volume == "" || a.ToVG == "" && a.ToPool == "" {
 		return "", nil // Plan says what is wrong; the lock alone is moved from anywhere
 	}
-	v, err := k.Engine.Lookup(ctx, a.Volume)
+	return k.homeOf(ctx, a.Volume), nil
+}
+
+// homeOf is the host that holds a volume, or else one that defines a guest with it; "" means this host.
+func (d Deps) homeOf(ctx context.Context, volume string) string {
+	if host := d.holderOf(ctx, volume); host != "" {
+		return host
+	}
+	v, err := d.Engine.Lookup(ctx, volume)
 	if err != nil {
-		return "", nil //nolint:nilerr // Plan finds the same
+		return "" // Plan reports it
 	}
-	if host := k.holderOf(ctx, v.Name()); host != "" {
-		return host, nil
+	if use, _ := d.Engine.Describe(ctx, v, "").Use(api.PartDisk); use.Host != d.Host {
+		return use.Host
 	}
-	all, err := k.Definitions()
-	if err != nil {
-		return "", nil //nolint:nilerr // Plan finds the same
-	}
-	for _, dom := range all {
-		for _, disk := range dom.Disks {
-			if at, err := k.isAt(disk.Source, v.Name(), v.ID); err != nil || at {
-				return "", nil //nolint:nilerr // it may be here
-			}
-		}
-	}
-	hosts, _ := k.Engine.LiveHosts(ctx) // without others it is done here
-	q := api.WritersQuery{Volumes: []api.LentVolume{{VGUUID: v.ID.VG, LVUUID: v.ID.LV, Name: v.Name()}}}
-	for _, host := range hosts {
-		var answer api.WritersAnswer
-		if host != k.Host && k.Peers.Call(ctx, host, api.RoutePeerNamed, q, &answer) == nil && answer.Guest != "" {
-			return host, nil
-		}
-	}
-	return "", nil
+	return ""
 }
 
 // Place implements command.Placer.
@@ -105,7 +94,7 @@ func (k volumeResize) Place(ctx context.Context, args json.RawMessage) (string, 
 	if decode(args, &a) != nil {
 		return "", nil
 	}
-	return k.holderOf(ctx, a.Volume), nil
+	return k.homeOf(ctx, a.Volume), nil // that host has the guest's secrets and backing files
 }
 
 // Place implements command.Placer: where the source is held, else where what is written over is.

@@ -1,16 +1,25 @@
 package kinds
 
 import (
+	"bytes"
+	"cmp"
 	"context"
+	"crypto/rand"
 	"encoding/json"
+	"errors"
 	"fmt"
+	"os"
+	"slices"
 	"strconv"
 	"strings"
+
+	"golang.org/x/sys/unix"
 
 	"virtlvm/internal/api"
 	"virtlvm/internal/domain"
 	"virtlvm/internal/lvm"
 	"virtlvm/internal/run"
+	"virtlvm/internal/storage"
 )
 
 // hostDevice is QEMU's driver for block devices.
@@ -21,7 +30,7 @@ const hostDevice = "host_device"
 // so that what is compared has been on the disk. A destination may be larger than what a
 // guest sees of the source: no more than that is compared.
 func copySteps(p copyPlan, virtual, room int64, driver string) [][]string {
-	src, dst := device(p.Source), device(p.Destination)
+	src, dst := p.sourceName(), device(p.Destination)
 	var steps [][]string
 	if p.ToFormat == formatQcow2 {
 		steps = append(steps, formatStep(dst, virtual))
@@ -31,10 +40,13 @@ func copySteps(p copyPlan, virtual, room int64, driver string) [][]string {
 		convert = append(convert, "-r", strconv.FormatInt(p.Bandwidth*mebibyte, 10))
 	}
 	compare := []string{"qemu-img", "compare", "-p", "-T", "none"}
-	if p.ToFormat == formatRaw && room != virtual {
-		compare = append(compare, "--image-opts", imageOpts(p.Format, 0, driver, src), imageOpts(formatRaw, virtual, driver, dst))
-	} else {
+	switch {
+	case p.ToFormat != formatRaw || room == virtual:
 		compare = append(compare, "-f", p.Format, "-F", p.ToFormat, src, dst)
+	case p.chain != "":
+		compare = append(compare, "-f", p.Format, "-F", p.ToFormat, src, jsonName(node{"driver": formatRaw, "size": virtual, "file": node{"filename": dst}}))
+	default:
+		compare = append(compare, "--image-opts", imageOpts(p.Format, 0, driver, src), imageOpts(formatRaw, virtual, driver, dst))
 	}
 	return append(steps, append(convert, src, dst), compare)
 }
@@ -72,53 +84,128 @@ type QemuImg struct {
 	Runner run.Runner
 }
 
-// Format implements Images.
-func (q QemuImg) Format(ctx context.Context, device, format string, size int64) error {
-	if format != formatQcow2 {
-		return nil
-	}
-	argv := formatStep(device, size)
-	if _, err := q.Runner.Run(ctx, run.Cmd{Name: argv[0], Args: argv[1:]}); err != nil {
-		return api.NewError(api.KindInternal, fmt.Sprintf("cannot make an image on %s: %v", device, err))
-	}
-	return nil
+// node is a block node in QEMU's json: notation.
+type node map[string]any
+
+func jsonName(n node) string {
+	text, _ := json.Marshal(n) // strings, numbers and maps only
+	return "json:" + string(text)
 }
 
-// Overlay implements Images. qemu-img opens the images below and so sees to it that they are
-// what they are said to be; all of them must be active.
-func (q QemuImg) Overlay(ctx context.Context, device string, size int64, backing, format string) error {
-	argv := []string{"create", "-q", "-f", formatQcow2, "-F", format, "-b", backing, device, strconv.FormatInt(size, 10)}
-	if _, err := q.Runner.Run(ctx, run.Cmd{Name: "qemu-img", Args: argv}); err != nil {
-		return api.NewError(api.KindInternal, fmt.Sprintf("cannot make an image on %s above %s: %v", device, backing, err))
+// keyID is the id of the secret object on a qemu-img command line.
+const keyID = "key"
+
+// chainName names an image with exactly the given backing chain, so that qemu-img opens nothing else that a header
+// may refer to.
+func chainName(top storage.Layer, backing []storage.Layer) string {
+	var below node
+	for _, l := range slices.Backward(append([]storage.Layer{top}, backing...)) {
+		n := node{"driver": l.Format, "file": node{"filename": l.Path}}
+		if l.Format == formatQcow2 {
+			n["backing"] = below
+		}
+		if l.Encrypted() {
+			n["encrypt.key-secret"] = keyID
+		}
+		below = n
 	}
-	return nil
+	return jsonName(below)
+}
+
+// ImageSpec describes a new qcow2 image.
+type ImageSpec struct {
+	Size                   int64
+	Backing, BackingFormat string
+	Options                []string // see storage.Header
+	// Encrypted reserves a LUKS header with a random passphrase, to be replaced by storage.CopyKeys.
+	Encrypted bool
+}
+
+// Create implements Images.
+func (q QemuImg) Create(ctx context.Context, path string, spec ImageSpec) error {
+	// Version 2 has no zero clusters: a block copy would allocate the whole image.
+	options := slices.DeleteFunc(slices.Clone(spec.Options), func(o string) bool { return o == storage.OptionV2 })
+	var key []byte
+	if spec.Encrypted {
+		key, options = []byte(rand.Text()), append(options, "encrypt.format=luks", "encrypt.iter-time=1", "encrypt.key-secret="+keyID)
+	}
+	args := withOptions([]string{"create", "-q", "-f", formatQcow2}, options)
+	if spec.Backing != "" {
+		args = append(args, "-u", "-F", spec.BackingFormat, "-b", spec.Backing)
+	}
+	for attempt := 1; ; attempt++ {
+		res, err := q.run(ctx, key, append(args, path, strconv.FormatInt(spec.Size, 10)))
+		if err == nil {
+			return nil
+		}
+		// Before QEMU 10, the PBKDF benchmark fails at random on a fast CPU.
+		if attempt == 20 || !bytes.Contains(res.Stderr, []byte("accurate CPU usage")) {
+			return api.NewError(api.KindInternal, fmt.Sprintf("cannot create an image on %s: %v", path, err))
+		}
+	}
+}
+
+func withOptions(args, options []string) []string {
+	if len(options) == 0 {
+		return args
+	}
+	return append(args, "-o", strings.Join(options, ","))
+}
+
+// run runs qemu-img. A key is passed in an anonymous memory file, never on the command line or on a disk.
+func (q QemuImg) run(ctx context.Context, key []byte, args []string) (run.Result, error) {
+	if key != nil {
+		fd, err := unix.MemfdCreate(keyID, unix.MFD_CLOEXEC)
+		if err != nil {
+			return run.Result{}, err
+		}
+		defer func() { _ = unix.Close(fd) }()
+		if _, err := unix.Write(fd, key); err != nil {
+			return run.Result{}, err
+		}
+		args = slices.Concat(args[:1], []string{"--object", fmt.Sprintf("secret,id=%s,file=/proc/%d/fd/%d", keyID, os.Getpid(), fd)}, args[1:])
+	}
+	return q.Runner.Run(ctx, run.Cmd{Name: "qemu-img", Args: args})
 }
 
 // Resize implements Images.
-func (q QemuImg) Resize(ctx context.Context, device, format string, size int64, smaller bool) error {
-	argv := []string{"resize", "-q", "-f", format}
+func (q QemuImg) Resize(ctx context.Context, name string, size int64, smaller bool, key []byte) error {
+	args := []string{"resize", "-q", "-f", formatQcow2}
 	if smaller {
-		argv = append(argv, "--shrink")
+		args = append(args, "--shrink")
 	}
-	if _, err := q.Runner.Run(ctx, run.Cmd{Name: "qemu-img", Args: append(argv, device, strconv.FormatInt(size, 10))}); err != nil {
-		return api.NewError(api.KindInternal, fmt.Sprintf("cannot resize the image on %s: %v", device, err))
+	if res, err := q.run(ctx, key, append(args, name, strconv.FormatInt(size, 10))); err != nil {
+		return api.NewError(api.KindInternal, "cannot resize the image: "+strings.ReplaceAll(cmp.Or(oneLine(string(res.Stderr)), err.Error()), " '"+name+"'", ""))
 	}
 	return nil
 }
 
 // Measure implements Images.
-func (q QemuImg) Measure(ctx context.Context, format string, size int64) (int64, error) {
-	res, err := q.Runner.Run(ctx, run.Cmd{Name: "qemu-img", Args: []string{"measure", "--output=json", "-O", format, "--size", strconv.FormatInt(size, 10)}})
+func (q QemuImg) Measure(ctx context.Context, size int64, options ...string) (int64, error) {
+	res, err := q.run(ctx, nil, withOptions([]string{"measure", "--output=json", "-O", formatQcow2, "--size", strconv.FormatInt(size, 10)}, options))
 	if err != nil {
-		return 0, api.NewError(api.KindInternal, fmt.Sprintf("cannot tell the size of a %s image: %v", format, err))
+		return 0, api.NewError(api.KindInternal, fmt.Sprintf("cannot measure a qcow2 image: %v", err))
 	}
 	var answer struct {
 		Full int64 `json:"fully-allocated"`
 	}
 	if err := json.Unmarshal(res.Stdout, &answer); err != nil || answer.Full < size {
-		return 0, api.NewError(api.KindInternal, fmt.Sprintf("cannot tell the size of a %s image: qemu-img printed %q", format, oneLine(string(res.Stdout))))
+		return 0, api.NewError(api.KindInternal, fmt.Sprintf("cannot measure a qcow2 image: qemu-img printed %q", oneLine(string(res.Stdout))))
 	}
 	return answer.Full, nil
+}
+
+// Zero implements Images. It does not return while blkdiscard may still be writing.
+func (q QemuImg) Zero(ctx context.Context, device string, offset, length int64) error {
+	args := []string{"--zeroout", "--offset", strconv.FormatInt(offset, 10), "--length", strconv.FormatInt(length, 10), device}
+	_, err := q.Runner.Run(ctx, run.Cmd{Name: "blkdiscard", Args: args})
+	if late, ok := errors.AsType[*run.TimeoutError](err); ok {
+		select {
+		case <-late.Done:
+		case <-ctx.Done():
+		}
+	}
+	return err
 }
 
 // splitName takes "vg/lv", or its path, apart.

@@ -55,7 +55,7 @@ func TestCopySteps(t *testing.T) {
 func TestSnapshotStepsToAFile(t *testing.T) {
 	p := snapshotPlan{SnapshotArgs: api.SnapshotArgs{Volume: "vg/a", To: "/backup/a", Format: "raw", ToFormat: "qcow2", Bandwidth: 2}}
 	var lines []string
-	for _, argv := range p.steps("a-7", 100, 100) {
+	for _, argv := range fileSteps(p.copy(), p.path("a-7")) {
 		lines = append(lines, strings.Join(argv, " "))
 	}
 	assert.Equal(t, []string{
@@ -64,12 +64,9 @@ func TestSnapshotStepsToAFile(t *testing.T) {
 	}, lines)
 }
 
-// The real qemu-img, where there is one, must take the command lines, find a difference,
+// The real qemu-img must take the command lines, find a difference,
 // and print its progress as it is read.
 func TestCopyWithRealQemuImg(t *testing.T) {
-	if _, err := exec.LookPath("qemu-img"); err != nil {
-		t.Skip("the real qemu-img is not on this machine: ", err)
-	}
 	for _, tt := range []struct {
 		from, to string
 		room     int64

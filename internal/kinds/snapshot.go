@@ -1,19 +1,19 @@
 package kinds
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"fmt"
 	"path/filepath"
-	"strconv"
 	"strings"
 
 	"virtlvm/internal/activation"
 	"virtlvm/internal/api"
 	"virtlvm/internal/backend"
 	"virtlvm/internal/command"
-	"virtlvm/internal/domain"
 	"virtlvm/internal/model"
+	"virtlvm/internal/storage"
 )
 
 // volumeSnapshot is volume.snapshot: a full copy of a volume as it is at one moment, to a new
@@ -33,6 +33,14 @@ type snapshotPlan struct {
 	Agent  bool   `json:"agent,omitempty"`  // its agent is connected
 	// Tags say what image will be on the snapshot.
 	Tags []string `json:"tags,omitempty"`
+	// Note says what the snapshot lacks or depends on.
+	Note string `json:"note,omitempty"`
+	// SharedWith is the UUID of the guest that holds the backup target together with the command.
+	SharedWith string `json:"shared_with,omitempty"`
+}
+
+func (p snapshotPlan) work(key string) activation.Work {
+	return activation.Work{Key: key, Guest: p.SharedWith}
 }
 
 func (p snapshotPlan) running() bool { return p.UUID != "" }
@@ -50,7 +58,7 @@ func (p snapshotPlan) path(key string) string {
 func (p snapshotPlan) copy() copyPlan {
 	return copyPlan{
 		CopyArgs: api.CopyArgs{Source: p.Volume, Destination: p.To, Format: p.Format, ToFormat: p.ToFormat, Bandwidth: p.Bandwidth},
-		SourceID: p.SourceID, Size: p.Size,
+		SourceID: p.SourceID, Size: p.Size, Flatten: true,
 	}
 }
 
@@ -70,12 +78,6 @@ func (k volumeSnapshot) Plan(ctx context.Context, args json.RawMessage) (command
 	p.Volume, p.SourceID, p.Size = src.Name(), src.ID, src.Size
 	if err := k.planSource(ctx, &p, src); err != nil {
 		return command.Plan{}, err
-	}
-	if err := checkFormat(&p.ToFormat, p.Format); err != nil {
-		return command.Plan{}, err
-	}
-	if !p.running() || p.ToFormat == formatQcow2 {
-		p.Tags = volumeCopy(k).tagsOf(ctx, p.copy(), src)
 	}
 	targets := []command.Target{volumeTarget(src, true)}
 	if p.running() {
@@ -100,60 +102,57 @@ func (k volumeSnapshot) Plan(ctx context.Context, args json.RawMessage) (command
 func (k volumeSnapshot) planSource(ctx context.Context, p *snapshotPlan, src model.Volume) error {
 	for _, h := range k.Engine.HoldsOf(src.ID) {
 		if model.IsGuest(h.Owner) && h.Role == model.RoleWritable {
-			return k.planGuest(p, src, h)
+			return k.planGuest(ctx, p, src, h)
 		}
 	}
 	if err := current(src); err != nil {
 		return err
 	}
-	if p.Format == "" {
-		p.Format = src.Format()
-	}
-	if p.Format == "" {
-		var err error
-		if p.Format, err = k.formatFor(ctx, src, p.ToFormat); err != nil {
-			return err
-		}
-	}
-	if err := checkFormat(&p.Format, formatRaw); err != nil {
+	if err := volumeCopy(k).readable(ctx, src, false); err != nil {
 		return err
 	}
-	return volumeCopy(k).readable(ctx, src, false)
+	plan := p.copy()
+	if plan.Format == "" && src.Format() == formatQcow2 {
+		plan.ToFormat = cmp.Or(plan.ToFormat, formatQcow2) // compacted, where that loses nothing
+	}
+	content, err := k.describeSource(ctx, &plan, src, filepath.Dir(p.path("")))
+	p.Format, p.ToFormat, p.Tags = plan.Format, plan.ToFormat, plan.Tags
+	if plan.bytewise() && len(content.Backing) > 0 {
+		p.Note = "; it needs the backing image " + content.Backing[0].Path
+	}
+	return err
 }
 
-func (k volumeSnapshot) planGuest(p *snapshotPlan, src model.Volume, h model.Hold) error {
+func (k volumeSnapshot) planGuest(ctx context.Context, p *snapshotPlan, src model.Volume, h model.Hold) error {
 	g, err := runningGuest(k.Guests, h.Guest, k.Host)
 	if err != nil {
 		return err
 	}
-	d, err := domain.ParseStatus(g.XML)
-	if err != nil {
-		return notKnown("cannot read the disks of guest %s: %v", g.Name, err)
+	if p.Bandwidth > 0 {
+		return badRequest("libvirt cannot limit the bandwidth of a running guest's backup; omit --bandwidth, or shut down guest %s", g.Name)
 	}
-	for _, disk := range d.Disks {
-		at, err := k.isAt(disk.Source, src.Name(), src.ID)
-		if err != nil {
-			return err
-		}
-		if !at {
-			continue
-		}
-		format := disk.Source.Format
-		if format == "" {
-			format = formatRaw
-		}
-		switch {
-		case disk.Source.Sliced, disk.Source.Data != nil, checkFormat(&format, formatRaw) != nil:
-			return api.NewError(api.KindUnsupported, fmt.Sprintf("disk %s of guest %s (%s, format %s) is not the whole of one raw or qcow2 volume: no snapshot can be made of it", disk.Target, g.Name, src.Name(), format))
-		case p.Format != "" && p.Format != format:
-			return badRequest("disk %s of guest %s (%s) is %s, not %s", disk.Target, g.Name, src.Name(), format, p.Format)
-		case p.Bandwidth > 0:
-			return badRequest("libvirt's backup of a running guest's disk knows no bandwidth; leave it out, or stop guest %s", g.Name)
-		}
-		p.Guest, p.UUID, p.Target, p.Format, p.Agent = g.Name, g.UUID, disk.Target, format, hasAgent(g.XML)
-		return nil
+	p.Guest, p.UUID, p.SharedWith, p.Agent = g.Name, g.UUID, g.UUID, hasAgent(g.XML)
+	content, err := k.runningSource(ctx, p, src)
+	if h := content.Image.Header; h.Snapshots+h.Bitmaps > 0 {
+		p.Note = "; it contains the current data only: internal snapshots and dirty bitmaps remain in " + src.Name()
 	}
-	return api.NewError(api.KindUnsupported, fmt.Sprintf("%s is not itself a disk of guest %s, but an image below one; take a snapshot of the disk", src.Name(), g.Name))
+	content.Image.Format = p.ToFormat
+	p.Tags = content.Image.Tags()
+	return err
+}
+
+// runningSource describes the disk of the running guest, and completes the plan's target and formats.
+func (k volumeSnapshot) runningSource(ctx context.Context, p *snapshotPlan, src model.Volume) (storage.Volume, error) {
+	content, err := k.describe(ctx, src, p.Format, storage.SnapshotLive)
+	if err = cmp.Or(err, checkFormat(&p.ToFormat, content.Image.Format)); err != nil {
+		return content, err
+	}
+	use, err := runningUse(content, p.Guest)
+	p.Target, p.Format = use.Target, content.Image.Format
+	if err == nil && content.Image.Encrypted() && p.Format != p.ToFormat {
+		err = content.Check(storage.Convert)
+	}
+	return content, err
 }
 
 func (k volumeSnapshot) planVolume(ctx context.Context, p *snapshotPlan) (command.Target, error) {
@@ -198,99 +197,82 @@ func (k volumeSnapshot) Start(ctx context.Context, c command.Command) error {
 	if err := recall(c, &p); err != nil {
 		return err
 	}
-	w := activation.Work{Key: c.Key}
-	src := model.Volume{ID: p.SourceID, Size: p.Size}
-	if !p.running() {
-		var err error
-		if src, err = k.Engine.Take(ctx, w, p.Volume, model.RoleWritable); err != nil {
-			return err
-		}
-		if src.ID != p.SourceID {
-			return inUse("%s is another volume now than when it was asked for", p.Volume)
-		}
-		if err := current(src); err != nil { // it may have been written over until now, or moved away
-			return err
-		}
+	prepare := k.prepareIdle
+	if p.running() {
+		prepare = k.prepareRunning
 	}
-	virtual, need, err := k.sizes(ctx, p, src)
+	steps, err := prepare(ctx, p.work(c.Key), p)
 	if err != nil {
 		return err
 	}
-	room := virtual
+	return k.Jobs.Start(ctx, backend.Job{ID: c.Key, Description: fmt.Sprintf("virtlvm: snapshot of %s to %s", p.Volume, p.To), Steps: steps})
+}
+
+// prepareIdle acquires the source, creates the destination and returns the steps of the job.
+func (k volumeSnapshot) prepareIdle(ctx context.Context, w activation.Work, p snapshotPlan) ([][]string, error) {
+	src, err := k.Engine.Take(ctx, w, p.Volume, model.RoleWritable)
+	if err = cmp.Or(err, unreplaced(src, p.SourceID), current(src)); err != nil {
+		return nil, err
+	}
+	plan := p.copy()
+	virtual, need, err := k.openSource(ctx, w, &plan, src)
+	if err != nil {
+		return nil, err
+	}
+	room, err := k.createDestination(ctx, w, p, need)
 	if p.toFile() {
-		if err := k.writable(filepath.Dir(p.To)); err != nil {
-			return err
+		return fileSteps(plan, p.path(w.Key)), err
+	}
+	return copySteps(plan, virtual, room, hostDevice), err
+}
+
+// prepareRunning creates the image that libvirt's backup job writes to, and returns the steps of the job.
+func (k volumeSnapshot) prepareRunning(ctx context.Context, w activation.Work, p snapshotPlan) ([][]string, error) {
+	src, err := k.Engine.Lookup(ctx, p.Volume)
+	if err = cmp.Or(err, unreplaced(src, p.SourceID)); err != nil {
+		return nil, err
+	}
+	content, err := k.runningSource(ctx, &p, src)
+	if err != nil {
+		return nil, err
+	}
+	to, need := p.path(w.Key), content.VirtualSize()
+	if p.ToFormat == formatQcow2 {
+		if need, err = k.Images.Measure(ctx, need, content.Image.Header.Options...); err != nil {
+			return nil, err
 		}
+		need += keySpace(content.Image)
 	} else {
-		vg, _, err := splitName(p.To)
-		if err != nil {
-			return err
-		}
-		extent, _, err := k.Engine.ExtentSize(ctx, vg)
-		if err == nil {
-			err = p.fits(virtual, extent)
-		}
-		if err != nil {
-			return err
-		}
-		dst, err := k.Engine.Create(ctx, w, p.To, roundUp(need, extent))
-		if err != nil {
-			return err
-		}
-		room = dst.Size
+		need += content.Image.Header.Keys.Length
 	}
-	return k.Jobs.Start(ctx, backend.Job{
-		ID: c.Key, Description: fmt.Sprintf("virtlvm: snapshot of %s to %s", p.Volume, p.To), Steps: p.steps(c.Key, virtual, room),
-	})
-}
-
-// sizes are what a guest sees of the volume, and the room that a snapshot needs. QEMU puts
-// together what a running guest sees of an image with others below it.
-func (k volumeSnapshot) sizes(ctx context.Context, p snapshotPlan, src model.Volume) (virtual, need int64, err error) {
-	if !p.running() {
-		return volumeCopy(k).sizes(ctx, p.copy(), src)
+	if _, err = k.createDestination(ctx, w, p, need); err == nil && p.toFile() {
+		err = createFile(to, need)
 	}
-	virtual = p.Size
-	if p.Format == formatQcow2 {
-		h, err := k.Images.Inspect(ctx, domain.Source{Path: device(p.Volume), Format: p.Format})
-		if err != nil {
-			return 0, 0, api.NewError(api.KindBadRequest, oneLine(err.Error()))
-		}
-		virtual = h.Size
+	if err != nil {
+		return nil, err
 	}
-	need = virtual
-	if p.ToFormat == formatQcow2 {
-		need, err = k.Images.Measure(ctx, p.ToFormat, virtual)
+	doc, err := backupXML(p.Target, to, p.ToFormat, content.Image.Encryption)
+	if err != nil {
+		return nil, err
 	}
-	return virtual, need, err
-}
-
-// steps of the job; room is the size of the volume that is written to.
-func (p snapshotPlan) steps(key string, virtual, room int64) [][]string {
-	to, size := p.path(key), strconv.FormatInt(virtual, 10)
-	create := []string{"qemu-img", "create", "-q", "-f", p.ToFormat, to, size}
-	switch {
-	case !p.running() && !p.toFile():
-		return copySteps(p.copy(), virtual, room, hostDevice)
-	case !p.running():
-		// To a file qemu-img flushes nothing unless it is told to.
-		convert := []string{"qemu-img", "convert", "-p", "-t", "writeback", "-T", "none", "-f", p.Format, "-O", p.ToFormat}
-		if p.Bandwidth > 0 {
-			convert = append(convert, "-r", strconv.FormatInt(p.Bandwidth*mebibyte, 10))
-		}
-		return [][]string{
-			append(convert, device(p.Volume), to),
-			{"qemu-img", "compare", "-p", "-f", p.Format, "-F", p.ToFormat, device(p.Volume), to},
-		}
-	}
-	steps := [][]string{backupStep(p.UUID, p.Target, to, p.ToFormat, p.Agent)}
-	if p.toFile() || p.ToFormat == formatQcow2 {
-		steps = append([][]string{create}, steps...)
-	}
-	if p.ToFormat == formatQcow2 {
+	steps := [][]string{backupStep(p.UUID, doc, p.Agent)}
+	if p.ToFormat == formatQcow2 && !content.Image.Encrypted() { // checking would need the key
 		steps = append(steps, []string{"qemu-img", "check", "-q", "-f", formatQcow2, to})
 	}
-	return steps
+	return steps, k.createTarget(ctx, content, to, p.ToFormat, false)
+}
+
+// createDestination creates the destination volume and returns its size, or checks the directory of a file.
+func (k volumeSnapshot) createDestination(ctx context.Context, w activation.Work, p snapshotPlan, need int64) (int64, error) {
+	if p.toFile() {
+		return need, k.writable(filepath.Dir(p.To))
+	}
+	extent, _, err := k.Engine.ExtentSize(ctx, vgOf(p.To))
+	if err = cmp.Or(err, p.fits(need, extent)); err != nil {
+		return 0, err
+	}
+	dst, err := k.createCopy(ctx, w, p.To, p.ToFormat, need, extent)
+	return dst.Size, err
 }
 
 // Look implements command.Kind.

@@ -5,6 +5,7 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"strconv"
 	"strings"
 )
 
@@ -43,4 +44,25 @@ func (k volumeSnapshot) writable(dir string) error {
 		return badRequest("cannot write to %s: %v", dir, err)
 	}
 	return nil
+}
+
+// fileSteps copy an idle volume to a file. qemu-img flushes a file only with an explicit cache mode.
+func fileSteps(p copyPlan, to string) [][]string {
+	convert := []string{"qemu-img", "convert", "-p", "-t", "writeback", "-T", "none", "-f", p.Format, "-O", p.ToFormat}
+	if p.Bandwidth > 0 {
+		convert = append(convert, "-r", strconv.FormatInt(p.Bandwidth*mebibyte, 10))
+	}
+	return [][]string{
+		append(convert, p.sourceName(), to),
+		{"qemu-img", "compare", "-p", "-f", p.Format, "-F", p.ToFormat, p.sourceName(), to},
+	}
+}
+
+// createFile creates a sparse file that only root can read.
+func createFile(path string, size int64) error {
+	f, err := os.OpenFile(path, os.O_WRONLY|os.O_CREATE|os.O_EXCL, 0o600)
+	if err != nil {
+		return err
+	}
+	return errors.Join(f.Truncate(size), f.Close())
 }

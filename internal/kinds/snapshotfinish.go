@@ -39,7 +39,12 @@ func (k volumeSnapshot) Finish(ctx context.Context, c command.Command, s command
 			return command.Verdict{}, err
 		}
 	}
-	w := activation.Work{Key: c.Key}
+	w := p.work(c.Key)
+	if p.running() && !p.toFile() { // ends the guest's hold on the backup target
+		if err := k.Engine.Settle(ctx, p.UUID); err != nil {
+			return command.Verdict{}, err
+		}
+	}
 	if !r.OK() {
 		return k.failed(ctx, w, p, why(k.Jobs, c, r, s.Began)+frozen)
 	}
@@ -58,7 +63,7 @@ func (k volumeSnapshot) Finish(ctx context.Context, c command.Command, s command
 	if err != nil {
 		return command.Verdict{}, err
 	}
-	return done("%s is a snapshot of %s, %s%s%s", p.To, p.Volume, k.how(c.Key, p), frozen, note), nil
+	return done("%s is a snapshot of %s, %s%s%s", p.To, p.Volume, k.how(c.Key, p)+p.Note, frozen, note), nil
 }
 
 // thawPatience is how long after the end of a job its guest's agent is asked again and again.
@@ -195,7 +200,7 @@ func (k volumeSnapshot) failed(ctx context.Context, w activation.Work, p snapsho
 		}
 	} else if dst, err := k.Engine.Lookup(ctx, p.To); err == nil && atBy(dst, w.Key) {
 		note = "; that stays"
-	} else if note, err = leftover(p.To, k.Engine.RemoveMade(ctx, w, p.To)); err != nil {
+	} else if note, err = k.discardCopy(ctx, w, p.To); err != nil {
 		return command.Verdict{}, err
 	}
 	held, err := giveBack(ctx, k.Engine, w.Key)

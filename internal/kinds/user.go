@@ -1,9 +1,9 @@
 package kinds
 
 import (
-	"cmp"
 	"context"
 	"fmt"
+	"strings"
 
 	"virtlvm/internal/api"
 	"virtlvm/internal/domain"
@@ -15,7 +15,6 @@ type user struct {
 	Guest  string
 	UUID   string
 	Target string
-	Format string
 }
 
 // userOf finds the running guest that writes a volume; nil: no guest of this host has it.
@@ -51,7 +50,7 @@ func (d Deps) userOf(v model.Volume) (*user, error) {
 			return nil, err
 		}
 		if at && disk.Role == model.RoleWritable {
-			return &user{g.Name, g.UUID, disk.Target, formatOf(disk.Source)}, nil
+			return &user{g.Name, g.UUID, disk.Target}, nil
 		}
 	}
 	return nil, inUse("%s is used by guest %s as a %s volume, and not as a disk of its own", v.Name(), g.Name, owner.Role)
@@ -65,32 +64,14 @@ func formatOf(s domain.Source) string {
 	return s.Format
 }
 
-// imageOn is the format of the image on a volume that no guest runs with: its tag says it, else the guests that are
-// defined with it, on any host. "": neither does. It is never looked for: a guest can write anything to a raw disk.
-func (d Deps) imageOn(ctx context.Context, v model.Volume) (string, error) {
-	if tagged := v.Format(); tagged != "" {
-		return tagged, nil
-	}
-	return d.Engine.Declared(ctx, v)
-}
-
-// formatFor is what a volume is read as that is copied to a format, unless it is said: as it is ("raw") where none is
-// named.
-func (d Deps) formatFor(ctx context.Context, v model.Volume, to string) (string, error) {
-	if to == "" {
-		return formatRaw, nil
-	}
-	format, err := d.imageOn(ctx, v)
-	return cmp.Or(format, formatRaw), err
-}
-
 // isAt reports whether a source is a volume.
 func (d Deps) isAt(s domain.Source, name string, id model.VolumeID) (bool, error) {
-	ref, isLV, err := d.Resolver.Resolve(s)
+	vg, lv, _ := strings.Cut(name, "/")
+	at, err := d.Resolver.Names(s, vg, lv, id.DMUUID())
 	if err != nil {
 		return false, notKnown("%v", err)
 	}
-	return isLV && (ref.DMUUID == "" && ref.String() == name || ref.DMUUID != "" && ref.DMUUID == id.DMUUID()), nil
+	return at, nil
 }
 
 // whole is nil for a volume with content that is complete.
@@ -119,6 +100,9 @@ func (d Deps) defined(name string) (*domain.Domain, error) {
 		return nil, notKnown("the guests that are defined on %s cannot be read: %v", d.Host, err)
 	}
 	for _, g := range all {
+		if g.Name == name && g.Err != nil {
+			return nil, notKnown("cannot read the definition of guest %s on %s: %v", name, d.Host, g.Err)
+		}
 		if g.Name == name {
 			return g, nil
 		}

@@ -29,18 +29,41 @@ func (v *Virt) BlockJob(ctx context.Context, uuid, target string) (BlockJob, err
 	})
 }
 
+// Capacity is the size of a disk as its running guest sees it, in bytes.
+func (v *Virt) Capacity(ctx context.Context, uuid, target string) (int64, error) {
+	return ask(ctx, v, "read the size of disk "+target, uuid, readSockets, func(l *libvirt.Libvirt, dom libvirt.Domain) (int64, error) {
+		_, capacity, _, err := l.DomainGetBlockInfo(dom, target, 0)
+		return int64(capacity), err //nolint:gosec // bytes of a disk fit
+	})
+}
+
 // BlockCopy begins to copy a disk of a running guest to a block device, which has room for
 // it; a qcow2 image must have been made there. It returns once the copy is under way. The
 // copy catches up with the guest and then follows it, until Pivot or AbortBlockJob. Transient:
 // it is not taken up again if the guest ends.
 func (v *Virt) BlockCopy(ctx context.Context, uuid, target, device, format string, bandwidth int64) error {
-	doc := fmt.Sprintf("<disk type='block' device='disk'><driver name='qemu' type='%s'/><source dev='%s'/></disk>", escape(format), escape(device))
+	live, err := v.Live(ctx, uuid)
+	if err != nil {
+		return err
+	}
+	defined, err := v.Definition(ctx, uuid)
+	if err != nil {
+		return err
+	}
+	doc, shallow, err := mirrorXML(live, defined, target, device, format)
+	if err != nil {
+		return explain("copy disk "+target, err)
+	}
+	flags := libvirt.DomainBlockCopyReuseExt | libvirt.DomainBlockCopyTransientJob
+	if shallow {
+		flags |= libvirt.DomainBlockCopyShallow
+	}
 	var params []libvirt.TypedParam
 	if bandwidth > 0 {
 		params = append(params, libvirt.TypedParam{Field: libvirt.DomainBlockCopyBandwidth, Value: *libvirt.NewTypedParamValueUllong(uint64(bandwidth))})
 	}
 	return tell(ctx, v, "begin to copy disk "+target, uuid, func(l *libvirt.Libvirt, dom libvirt.Domain) error {
-		return l.DomainBlockCopy(dom, target, doc, params, libvirt.DomainBlockCopyReuseExt|libvirt.DomainBlockCopyTransientJob)
+		return l.DomainBlockCopy(dom, target, doc, params, flags)
 	})
 }
 
@@ -91,6 +114,9 @@ func (v *Virt) RedefineDisk(ctx context.Context, uuid, target string, from, to D
 		return api.NewError(api.KindInUse, fmt.Sprintf("cannot %s: %v", what, err))
 	}
 	return tell(ctx, v, what, uuid, func(l *libvirt.Libvirt, dom libvirt.Domain) error {
+		if err := redefineSnapshots(l, dom, target, from, to); err != nil {
+			return err
+		}
 		return l.DomainUpdateDeviceFlags(dom, string(disk), libvirt.DomainDeviceModifyConfig)
 	})
 }

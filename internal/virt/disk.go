@@ -34,6 +34,7 @@ type span struct{ begin, end int64 }
 
 type diskElement struct {
 	disk, driver, source span
+	end                  int64 // of the element
 	target               string
 	at                   DiskSource
 }
@@ -41,6 +42,25 @@ type diskElement struct {
 // replaceSource takes the <disk> element of a target out of a domain's document as it
 // stands, byte by byte, but for where it lies and its format.
 func replaceSource(doc []byte, target string, from, to DiskSource) ([]byte, error) {
+	found := diskElements(doc, target)
+	if len(found) == 0 {
+		return nil, fmt.Errorf("it has no disk %s", target)
+	}
+	return found[0].replace(doc, from, to)
+}
+
+// replaceSources returns the whole document, with the disk changed in each definition that has it at from.
+func replaceSources(doc []byte, target string, from, to DiskSource) []byte {
+	for _, e := range slices.Backward(diskElements(doc, target)) {
+		if disk, err := e.replace(doc, from, to); err == nil {
+			doc = slices.Concat(doc[:e.disk.begin], disk, doc[e.end:])
+		}
+	}
+	return doc
+}
+
+// diskElements finds a disk in a <domain>, or in the definitions within a <domainsnapshot>.
+func diskElements(doc []byte, target string) (found []diskElement) {
 	dec := xml.NewDecoder(bytes.NewReader(doc))
 	var path []string
 	var e diskElement
@@ -48,33 +68,37 @@ func replaceSource(doc []byte, target string, from, to DiskSource) ([]byte, erro
 		at := dec.InputOffset()
 		token, err := dec.Token()
 		if err != nil {
-			return nil, fmt.Errorf("it has no disk %s", target)
+			return found
 		}
 		switch t := token.(type) {
 		case xml.StartElement:
 			path = append(path, t.Name.Local)
 			e.begin(path, t, span{at, dec.InputOffset()})
 		case xml.EndElement:
-			if is(path, "domain", "devices", "disk") && e.target == target {
-				if !e.at.at(from) || e.source.end == 0 {
-					return nil, fmt.Errorf("it has disk %s at %q, not at %q", target, e.at, from)
-				}
-				return e.splice(doc, dec.InputOffset(), to)
+			if e.end = dec.InputOffset(); is(path, "devices", "disk") && e.target == target {
+				found = append(found, e)
 			}
 			path = path[:len(path)-1]
 		}
 	}
 }
 
+func (e *diskElement) replace(doc []byte, from, to DiskSource) ([]byte, error) {
+	if !e.at.at(from) || e.source.end == 0 {
+		return nil, fmt.Errorf("it has disk %s at %q, not at %q", e.target, e.at, from)
+	}
+	return e.splice(doc, e.end, to)
+}
+
 func (e *diskElement) begin(path []string, t xml.StartElement, s span) {
 	switch {
-	case is(path, "domain", "devices", "disk"):
+	case is(path, "devices", "disk"):
 		*e = diskElement{disk: s}
-	case is(path, "domain", "devices", "disk", "target"):
+	case is(path, "devices", "disk", "target"):
 		e.target = attribute(t, "dev")
-	case is(path, "domain", "devices", "disk", "driver"):
+	case is(path, "devices", "disk", "driver"):
 		e.driver, e.at.Format = s, attribute(t, "type")
-	case is(path, "domain", "devices", "disk", "source"):
+	case is(path, "devices", "disk", "source"):
 		e.source = s
 		e.at.Path, e.at.Pool, e.at.Volume = attribute(t, "dev"), attribute(t, "pool"), attribute(t, "volume")
 		if e.at.Path == "" {
@@ -148,16 +172,12 @@ func setAttribute(tag []byte, names, with string) ([]byte, error) {
 	return bytes.Join([][]byte{tag[:found[0][0]], []byte(" " + with), tag[found[0][1]:]}, nil), nil
 }
 
+// is compares the part of a path that lies within a definition.
 func is(path []string, want ...string) bool {
-	if len(path) != len(want) {
-		return false
+	if path[0] == "domainsnapshot" {
+		path = path[1:]
 	}
-	for i, name := range want {
-		if path[i] != name {
-			return false
-		}
-	}
-	return true
+	return len(path) > 0 && slices.Equal(path[1:], want)
 }
 
 func attribute(e xml.StartElement, name string) string {

@@ -31,6 +31,7 @@ const (
 	procBlockJobInfo  = 238
 	procJobStats      = 298
 	procBlockCopy     = 345
+	procListSnapshots = 274
 	procFSThaw        = 336
 )
 
@@ -65,8 +66,9 @@ func newFake(t *testing.T, sockets ...string) *fakeLibvirt {
 func newFakeIn(t *testing.T, dir string, sockets ...string) *fakeLibvirt {
 	t.Helper()
 	f := &fakeLibvirt{t: t, dir: dir, answers: map[uint32]any{
-		procAuthList:   xdr(uint32(1), uint32(0)),
-		procLookupUUID: xdr("vm1", [16]byte{1, 2, 3}, uint32(5)),
+		procAuthList:      xdr(uint32(1), uint32(0)),
+		procListSnapshots: xdr(uint32(0), uint32(0)),
+		procLookupUUID:    xdr("vm1", [16]byte{1, 2, 3}, uint32(5)),
 	}}
 	for _, name := range sockets {
 		l, err := net.Listen("unix", filepath.Join(dir, name))

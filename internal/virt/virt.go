@@ -137,13 +137,11 @@ func explain(what string, err error) error {
 
 // ask makes calls about the guest of a uuid.
 func ask[T any](ctx context.Context, v *Virt, what, uuid string, sockets []string, do func(*libvirt.Libvirt, libvirt.Domain) (T, error)) (T, error) {
-	raw, err := hex.DecodeString(strings.ReplaceAll(uuid, "-", ""))
-	var id libvirt.UUID
-	if err != nil || len(raw) != len(id) {
+	id, err := parseUUID(what, uuid)
+	if err != nil {
 		var none T
-		return none, api.NewError(api.KindBadRequest, fmt.Sprintf("cannot %s: %q is not a uuid", what, uuid))
+		return none, err
 	}
-	copy(id[:], raw)
 	return call(ctx, v, what, sockets, func(l *libvirt.Libvirt) (T, error) {
 		dom, err := l.DomainLookupByUUID(id)
 		if err != nil {
@@ -160,4 +158,12 @@ func tell(ctx context.Context, v *Virt, what, uuid string, do func(*libvirt.Libv
 		return struct{}{}, do(l, dom)
 	})
 	return err
+}
+
+func parseUUID(what, uuid string) (id libvirt.UUID, err error) {
+	raw, err := hex.DecodeString(strings.ReplaceAll(uuid, "-", ""))
+	if err != nil || len(raw) != len(id) {
+		return id, api.NewError(api.KindBadRequest, fmt.Sprintf("cannot %s: %q is not a uuid", what, uuid))
+	}
+	return libvirt.UUID(raw), nil
 }

@@ -64,9 +64,15 @@ func TestBlockJob(t *testing.T) {
 	require.NoError(t, err)
 	assert.Equal(t, BlockJob{}, j)
 
+	f.set(procGetXML, xdr(definition))
 	require.NoError(t, v.BlockCopy(ctx, uuid, "vda", "/dev/vg2/l&v", "raw", 1<<20))
 	dom := xdr("vm1", [16]byte{1, 2, 3}, uint32(5))
-	doc := "<disk type='block' device='disk'><driver name='qemu' type='raw'/><source dev='/dev/vg2/l&amp;v'/></disk>"
+	doc := `<disk type="block" device="disk">
+  <driver name="qemu" type="raw"></driver>
+  <source dev="/dev/vg2/l&amp;v">
+    <encryption format="luks"></encryption>
+  </source>
+</disk>`
 	assert.Equal(t, request{"libvirt-sock", procBlockCopy, xdr(dom, "vda", doc, uint32(1), "bandwidth", uint32(4), uint64(1<<20), uint32(2|4))}, f.last(procBlockCopy))
 	require.NoError(t, v.Pivot(ctx, uuid, "vda"))
 	assert.Equal(t, request{"libvirt-sock", procBlockJobAbort, xdr(dom, "vda", uint32(2))}, f.last(procBlockJobAbort))

@@ -59,7 +59,7 @@ _virtlvm() {
 		'guest move') path='guest/move' ;;
 		'guest/move --to-vg' | 'guest/move --to-host' | 'guest/move --disk' | 'guest/move --format' | 'guest/move --bandwidth' | 'guest/move --deadline' | 'guest/move --on-disconnect') value=$word ;;
 		'guest attach') path='guest/attach' ;;
-		'guest/attach --target' | 'guest/attach --format' | 'guest/attach --deadline' | 'guest/attach --on-disconnect') value=$word ;;
+		'guest/attach --target' | 'guest/attach --format' | 'guest/attach --secret' | 'guest/attach --deadline' | 'guest/attach --on-disconnect') value=$word ;;
 		'guest detach') path='guest/detach' ;;
 		'guest/detach --deadline' | 'guest/detach --on-disconnect') value=$word ;;
 		'guest handoff') path='guest/handoff' ;;
@@ -133,10 +133,10 @@ _virtlvm() {
 		check) candidates+=' --cluster --quiet --fix --yes' ;;
 		guest/migrate) candidates+=' --persistent --undefine-source --auto-converge --bandwidth --offline --plan --uri --deadline --on-disconnect --detach' ;;
 		guest/move) candidates+=' --to-vg --to-host --disk --format --bandwidth --plan --deadline --on-disconnect --detach' ;;
-		guest/attach) candidates+=' --target --cdrom --format --read-only --live --config --deadline --on-disconnect --detach' ;;
+		guest/attach) candidates+=' --target --cdrom --format --secret --read-only --live --config --deadline --on-disconnect --detach' ;;
 		guest/detach) candidates+=' --live --config --deadline --on-disconnect --detach' ;;
-		volume/create) candidates+=' --size --format --backing --backing-format --deadline --on-disconnect --detach' ;;
-		volume/resize) candidates+=' --size --shrink --format --deadline --on-disconnect --detach' ;;
+		volume/create) candidates+=' --size --format --backing --backing-format --zero --no-zero --deadline --on-disconnect --detach' ;;
+		volume/resize) candidates+=' --size --shrink --format --zero --no-zero --deadline --on-disconnect --detach' ;;
 		volume/copy) candidates+=' --format --to-format --overwrite --shared --bandwidth --deadline --on-disconnect --detach' ;;
 		volume/move) candidates+=' --to-vg --to-host --to-pool --name --format --from-format --bandwidth --plan --deadline --on-disconnect --detach' ;;
 		volume/snapshot) candidates+=' --to --format --to-format --bandwidth --deadline --on-disconnect --detach' ;;

@@ -172,17 +172,18 @@ func TestGuestAttachImageAboveAFile(t *testing.T) {
 		require.NoError(t, os.WriteFile(r.data("vg_two/data"), san.Qcow2Image(3<<20, backing, "qcow2"), 0o600))
 		args := attachArgs
 		args.Format = "qcow2"
-		v := r.mustAsk(r.a, api.KindGuestAttach, args).end()
-		assert.Equal(t, command.NotDone, v.Outcome)
-		assert.Equal(t, "cannot attach vg_two/data to guest vm1: "+want, v.Reason)
+		for _, args.Live = range []bool{true, false} {
+			_, err := r.ask(r.a, api.KindGuestAttach, args)
+			require.ErrorContains(t, err, want)
+		}
 		r.notAttached()
 		assert.Equal(t, "off", r.state(r.a, "vg_two/mid"))
 	}
-	refused("/etc/shadow", `the image on vg_two/data has another image below it that is on no volume ("/etc/shadow")`)
-	refused("nbd://kvm-x/disk", `the image on vg_two/data has another image below it that is on no volume ("")`)
+	refused("/etc/shadow", `vg_two/data has the backing image "/etc/shadow", which is not a plain image on a volume`)
+	refused("nbd://kvm-x/disk", `vg_two/data has the backing image "", which is not a plain image on a volume`)
 	refused("/dev/vg_plain/root", "volume group vg_plain is not managed by virtlvm (lock type none); see [scope] in virtlvm.toml")
 	require.NoError(t, os.WriteFile(r.data("vg_two/mid"), san.Qcow2Image(3<<20, "/etc/shadow", "raw"), 0o600))
-	refused("/dev/vg_two/mid", `the image on vg_two/mid has another image below it that is on no volume ("/etc/shadow")`)
+	refused("/dev/vg_two/mid", `vg_two/data has the backing image "/etc/shadow", which is not a plain image on a volume`)
 }
 
 // A guest that does not let go keeps the disk and its lock, and its definition.

@@ -265,12 +265,13 @@ func TestVolumeCopyFormats(t *testing.T) {
 
 	// An image that has another below it, and one that is none.
 	require.NoError(t, os.WriteFile(r.data("vg_two/q"), san.Qcow2Image(rigSize, "/dev/vg_san/base", "raw"), 0o600))
-	v = r.mustAsk(r.a, api.KindVolumeCopy, api.CopyArgs{Source: "vg_two/q", Destination: "vg_two/flat", Format: "qcow2", ToFormat: "raw"}).end()
-	assert.Equal(t, command.NotDone, v.Outcome)
-	assert.Contains(t, v.Reason, `the image on vg_two/q has another image below it ("/dev/vg_san/base")`)
-	v = r.mustAsk(r.a, api.KindVolumeCopy, api.CopyArgs{Source: "vg_san/vm1", Destination: "vg_two/flat", Format: "qcow2"}).end()
-	assert.Equal(t, command.NotDone, v.Outcome)
-	assert.Contains(t, v.Reason, "Image is not in qcow2 format")
+	r.volume("vg_san", "blank", rigSize)
+	for source, want := range map[string]string{
+		"vg_two/q": "has the backing image /dev/vg_san/base", "vg_san/vm1": "is raw, not qcow2", "vg_san/blank": "the image header is missing or damaged",
+	} {
+		_, err := r.ask(r.a, api.KindVolumeCopy, api.CopyArgs{Source: source, Destination: "vg_two/flat", Format: "qcow2", ToFormat: "raw"})
+		require.ErrorContains(t, err, want)
+	}
 	assert.False(t, r.exists("vg_two/flat"))
 	r.sourceIntact()
 }
@@ -308,7 +309,7 @@ func TestVolumeCopyRefuses(t *testing.T) {
 
 	require.NoError(t, r.a.Virt.Start(ctx, "vm1"))
 	_, err = r.ask(r.a, api.KindVolumeCopy, copyArgs)
-	require.EqualError(t, err, "vg_san/vm1 is used on this host (kvm-a) by guest vm1 as a writable disk; stop that guest first, or copy a running guest's disk with 'virtlvm volume move'")
+	require.EqualError(t, err, "vg_san/vm1 is used on this host (kvm-a) by guest vm1 as a writable disk; stop that guest first, or copy a running guest's disk with 'virtlvm volume snapshot'")
 	_, err = r.ask(r.a, api.KindVolumeCopy, api.CopyArgs{Source: "vg_san/vm2", Destination: "vg_san/vm1", Overwrite: true})
 	require.ErrorContains(t, err, "vg_san/vm1 is used on this host (kvm-a) by guest vm1 as a writable disk")
 
@@ -440,6 +441,7 @@ func TestSupersededWrittenOver(t *testing.T) {
 	require.Equal(t, command.Done, v.Outcome, v.Reason)
 	v = r.mustAsk(r.a, api.KindVolumeErase, api.EraseArgs{Volume: "vg_san/vm1"}).end()
 	require.Equal(t, command.Done, v.Outcome, v.Reason)
+	define(t, r.b, "vm1", 1, Disk{Path: "vm1"}) // an outdated definition
 	require.ErrorContains(t, r.b.Virt.Start(ctx, "vm1"), "virtlvm.superseded")
 
 	back := api.CopyArgs{Source: "vg_two/vm1", Destination: "vg_san/vm1", Overwrite: true}

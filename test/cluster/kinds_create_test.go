@@ -1,6 +1,7 @@
 package cluster
 
 import (
+	"errors"
 	"os"
 	"strings"
 	"testing"
@@ -38,7 +39,7 @@ func (r *rig) leftHere(name string) {
 func TestVolumeCreate(t *testing.T) {
 	r := newRig(t)
 	v := r.mustAsk(r.a, api.KindVolumeCreate, api.CreateArgs{Volume: "vg_two/new", Size: rigSize}).end()
-	require.Equal(t, command.Verdict{Outcome: command.Done, Reason: "vg_two/new, 8388608 bytes, is exclusive on kvm-a"}, v)
+	require.Equal(t, command.Verdict{Outcome: command.Done, Reason: "vg_two/new, 8388608 bytes, is exclusive on kvm-a" + notZeroed}, v)
 	r.leftHere("vg_two/new")
 	assert.Equal(t, []string{"virtlvm.command=kvm-a-7"}, r.tags("vg_two/new"))
 	out, err := r.b.Run("lvs", "--noheadings", "-o", "lv_autoactivation", "vg_two/new")
@@ -46,7 +47,7 @@ func TestVolumeCreate(t *testing.T) {
 	assert.NotContains(t, out, "enabled")
 
 	v = r.mustAsk(r.a, api.KindVolumeCreate, api.CreateArgs{Volume: "vg_two/odd", Size: rigSize + 1}).end()
-	assert.Equal(t, "vg_two/odd, 12582912 bytes (8388609 rounded up to whole extents), is exclusive on kvm-a", v.Reason)
+	assert.Equal(t, "vg_two/odd, 12582912 bytes (8388609 rounded up to whole extents), is exclusive on kvm-a"+notZeroed, v.Reason)
 
 	// A guest elsewhere that needs it gets it.
 	define(t, r.b, "vm2", 2, Disk{Path: "/dev/vg_two/new"})
@@ -214,9 +215,13 @@ func TestVolumeCreateRefuses(t *testing.T) {
 	}
 	refused := func(args api.CreateArgs, want string) {
 		t.Helper()
-		v := r.mustAsk(r.a, api.KindVolumeCreate, args).end()
-		assert.Equal(t, command.NotDone, v.Outcome)
-		assert.Contains(t, v.Reason, want)
+		w, err := r.ask(r.a, api.KindVolumeCreate, args)
+		if err == nil {
+			v := w.end()
+			assert.Equal(t, command.NotDone, v.Outcome)
+			err = errors.New(v.Reason)
+		}
+		require.ErrorContains(t, err, want)
 		assert.False(t, r.exists(args.Volume))
 		assert.Equal(t, "off", r.state(r.a, "vg_san/base"))
 	}
@@ -225,13 +230,13 @@ func TestVolumeCreateRefuses(t *testing.T) {
 	small.Size = 1 << 20
 	refused(small, "vg_two/new would be smaller than its template vg_san/base (1048576 bytes, and 3145728): a guest would not see all of it")
 	require.NoError(t, os.WriteFile(r.data("vg_san/base"), san.Qcow2Image(3<<20, "/dev/vg_san/gone", "raw"), 0o600))
-	refused(child, "cannot create vg_two/new: below vg_san/base: there is no volume gone in volume group vg_san")
+	refused(child, "cannot create vg_two/new: backing image vg_san/gone: there is no volume gone in volume group vg_san")
 	require.NoError(t, os.WriteFile(r.data("vg_san/base"), san.Qcow2Image(3<<20, "/dev/vg_two/new", "raw"), 0o600))
 	refused(child, "there is no volume new in volume group vg_two")
 	require.NoError(t, os.WriteFile(r.data("vg_san/base"), san.Qcow2Image(3<<20, "/dev/vg_san/base", "qcow2"), 0o600))
-	refused(child, "the chain of images below vg_san/base comes back to vg_san/base: it has no end")
+	refused(child, "the backing chain of /dev/vg_san/base has no end")
 	require.NoError(t, os.WriteFile(r.data("vg_san/base"), make([]byte, 4096), 0o600))
-	refused(child, "vg_san/base is not what it was said to be: ")
+	refused(child, "specify --backing-format raw")
 	fault(t, r.c, san.Fault{Kind: san.FaultExit, Tool: "lvcreate", Stderr: "  Insufficient free space: 64 extents needed, but only 3 available\n  Extend sanlock LV vg_two/lvmlock to size 512.00 MiB failed.\n"})
 	refused(api.CreateArgs{Volume: "vg_two/new", Size: 1}, "vg_two/new: the volume group's leases fill their area (vg_two/lvmlock), and LVM could not extend it")
 

@@ -394,16 +394,16 @@ func TestVolumeEraseRefuses(t *testing.T) {
 	require.NoError(t, err)
 	_, err = r.a.Run("lvchange", "--addtag", model.TagBacking+v.ID.LV, "vg_two/child")
 	require.NoError(t, err)
-	both("vg_san/old is the template below vg_two/child; delete that first", "vg_san/old")
+	both("vg_san/old is a backing image of vg_two/child; delete or flatten that volume first", "vg_san/old")
 
 	// A guest that is off keeps its volume, erased or not; with its memory saved not even erased.
 	_, err = r.ask(r.a, api.KindVolumeDelete, api.DeleteArgs{Volume: "vg_san/vm1"})
-	require.EqualError(t, err, "vg_san/vm1 is a disk of guest vm1, which is defined on kvm-a")
+	require.EqualError(t, err, "vg_san/vm1 is a disk of guest vm1, which is defined on kvm-a; detach the disk or undefine the guest first")
 	for _, h := range []*Host{r.a, r.b} {
 		require.NoError(t, os.MkdirAll(h.savedDir(), 0o755))
 		image := filepath.Join(h.savedDir(), "vm1.save")
 		require.NoError(t, os.WriteFile(image, nil, 0o600))
-		both("vg_san/vm1 is a disk of guest vm1, which is defined on "+h.Name+" and has a managed-save image there: start the guest, or give the image up with 'virsh managedsave-remove vm1'", "vg_san/vm1")
+		both("vg_san/vm1 is a disk of guest vm1, which is defined on "+h.Name+" and has a managed-save image there (see 'virsh managedsave-remove vm1'); start the guest, or discard its saved state", "vg_san/vm1")
 		require.NoError(t, os.Remove(image))
 		if h == r.a {
 			require.NoError(t, os.Remove(filepath.Join(h.dir, "etc/libvirt/qemu/vm1.xml")))
@@ -433,7 +433,7 @@ func TestVolumeDeleteIsOvertaken(t *testing.T) {
 		"a guest is defined with it": {func(r *rig) error {
 			_, err := r.b.Virt.Define(ctx, XML("vm9", UUID(9), Disk{Path: "/dev/vg_san/old"}))
 			return err
-		}, "cannot delete vg_san/old: vg_san/old is a disk of guest vm9, which is defined on kvm-b; it is zeros, and still there", 0},
+		}, "cannot delete vg_san/old: vg_san/old is a disk of guest vm9, which is defined on kvm-b; detach the disk or undefine the guest first; it is zeros, and still there", 0},
 		"it grows": {func(r *rig) error {
 			_, err := r.a.Run("lvextend", "-L", "+4M", "vg_san/old")
 			return err

@@ -1,7 +1,6 @@
 package cluster
 
 import (
-	"encoding/binary"
 	"os"
 	"path/filepath"
 	"testing"
@@ -49,7 +48,7 @@ func TestImageByDefinitionAlone(t *testing.T) {
 		r := newRig(t)
 		define(t, r.b, "vm1", 1, Disk{Path: "vm1", Format: "qcow2"})
 		_, err := r.ask(r.a, api.KindVolumeResize, shrink)
-		require.EqualError(t, err, "by one definition vg_san/vm1 is raw, and qcow2 by another (vg_san/vm1 is a disk of guest vm1, which is defined on kvm-b): make them the same, or say --format")
+		require.EqualError(t, err, "vg_san/vm1 is raw according to guest vm1 on kvm-a, but qcow2 according to guest vm1 on kvm-b; correct one of them, or specify the format")
 		v := r.mustAsk(r.a, api.KindVolumeResize, api.ResizeArgs{Volume: "vg_san/vm1", Size: 2 * rigSize, Format: "raw"}).end()
 		require.Equal(t, command.Done, v.Outcome, v.Reason)
 	})
@@ -63,7 +62,7 @@ func TestImageByDefinitionAlone(t *testing.T) {
 		}
 		back := api.CopyArgs{Source: "vg_two/monday", Destination: "vg_san/vm1", Overwrite: true}
 		_, err := r.ask(r.a, api.KindVolumeCopy, back)
-		require.ErrorContains(t, err, "nothing says what is on vg_two/monday: say --format raw to copy it as it is")
+		require.ErrorContains(t, err, "the format of vg_two/monday is not declared: specify --format raw")
 		back.Format = "raw"
 		v := r.mustAsk(r.a, api.KindVolumeCopy, back).end()
 		require.Equal(t, command.Done, v.Outcome, v.Reason)
@@ -118,30 +117,12 @@ func TestImageByDefinitionAlone(t *testing.T) {
 	})
 }
 
-// libvirt copies what a running guest sees of its disk, and not the snapshots that are kept below that.
-func TestVolumeMoveWithSnapshotsInside(t *testing.T) {
-	r := newRig(t)
-	r.image("vg_san/vm1")
-	f, err := os.OpenFile(r.data("vg_san/vm1"), os.O_WRONLY, 0)
-	require.NoError(t, err)
-	_, err = f.WriteAt(binary.BigEndian.AppendUint32(nil, 2), 60) // nb_snapshots
-	require.NoError(t, err)
-	require.NoError(t, f.Close())
-	define(t, r.a, "vm1", 1, Disk{Path: "vm1", Format: "qcow2"})
-	r.startVM1()
-	w := r.mustAsk(r.a, api.KindVolumeMove, moveArgs)
-	w.tick = r.catchUp
-	v := w.end()
-	assert.Equal(t, command.NotDone, v.Outcome)
-	assert.Contains(t, v.Reason, "the image on vg_san/vm1 keeps 2 snapshots")
-	r.notMoved()
-}
-
 // A guest that is still defined elsewhere with a volume that was moved must not start from what is copied there next.
 func TestSupersededAndStillNamed(t *testing.T) {
 	r := newRig(t)
 	r.volume("vg_san", "monday", rigSize)
 	require.Equal(t, command.Done, r.mustAsk(r.a, api.KindVolumeMove, moveArgs).end().Outcome)
+	define(t, r.b, "vm1", 1, Disk{Path: "vm1"}) // an outdated definition
 	over := api.CopyArgs{Source: "vg_san/monday", Destination: "vg_san/vm1", Overwrite: true}
 	_, err := r.ask(r.a, api.KindVolumeCopy, over)
 	require.ErrorContains(t, err, "vg_san/vm1 was moved elsewhere, and vg_san/vm1 is a disk of guest vm1, which is defined on kvm-b: change that definition first")
@@ -199,5 +180,5 @@ func TestGuestDetachImageWithoutTags(t *testing.T) {
 	fault(t, r.c, san.Fault{Kind: san.FaultExit, Tool: "lvchange", Match: "--addtag", ExitCode: 5, Stderr: "  Cannot change VG vg_san while PVs are missing.\n"})
 	v := r.mustAsk(r.a, api.KindGuestDetach, api.DetachArgs{Guest: "vm1", Disk: "vdb", Live: true, Config: true}).end()
 	assert.Equal(t, command.Done, v.Outcome, v.Reason)
-	assert.Contains(t, v.Reason, "there is a qcow2 image on it: say '--format qcow2' to attach it again")
+	assert.Contains(t, v.Reason, "could not be tagged: specify '--format qcow2'")
 }

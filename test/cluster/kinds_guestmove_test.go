@@ -82,7 +82,7 @@ func TestGuestMoveOff(t *testing.T) {
 	v := w.end()
 	require.Equal(t, command.Done, v.Outcome, v.Reason)
 	assert.Equal(t, "vg_two/vm1 has the content of vg_san/vm1, compared, and is disk vda of guest vm1; vg_san/vm1 is tagged virtlvm.superseded: remove it when it is not needed any more; "+
-		"vg_two/data has the content of vg_san/data, compared, and is disk vdb of guest vm1; vg_san/data is tagged virtlvm.superseded: remove it when it is not needed any more", v.Reason)
+		"vg_two/data has the content of vg_san/data, compared, and is disk vdb of guest vm1; vg_san/data is tagged virtlvm.superseded: remove it when it is not needed any more"+alsoOnB("vg_two/vm1")+alsoOnB("vg_two/data"), v.Reason)
 	r.allMoved(true)
 	require.True(t, bytes.Equal(pattern(), r.content("vg_two/vm1")))
 	require.True(t, bytes.Equal(r.content("vg_san/data"), r.content("vg_two/data")))

@@ -50,7 +50,8 @@ func (r *rig) moved(tags ...string) {
 	require.Equal(r.t, "off", r.state(r.a, "vg_two/vm1"))
 	require.NoError(r.t, r.a.Virt.Start(ctx, "vm1"))
 	require.Equal(r.t, "ex", r.state(r.a, "vg_two/vm1"))
-	err := r.b.Virt.Start(ctx, "vm1") // with its old definition
+	define(r.t, r.b, "vm1", 1, Disk{Path: "vm1"}) // an outdated definition
+	err := r.b.Virt.Start(ctx, "vm1")
 	require.ErrorContains(r.t, err, "vg_san/vm1 is tagged virtlvm.superseded: its content has been moved to another volume")
 }
 
@@ -363,8 +364,8 @@ func TestVolumeMoveRefuses(t *testing.T) {
 		{r.a, api.MoveArgs{Volume: "vg_san/vm1", ToHost: "kvm-b"}, "guest vm1 runs with vg_san/vm1 on kvm-a; move the guest: 'virtlvm guest move vm1 --to-host kvm-b'"},
 		{r.a, api.MoveArgs{Volume: "vg_san/vm1", ToVG: "vg_two", Format: "vmdk"}, `format "vmdk" is neither raw nor qcow2`},
 		{r.b, api.MoveArgs{Volume: "vg_san/vm1", ToVG: "vg_two"}, "vg_san/vm1 is held exclusively by kvm-a; stop the guest that uses it there, or run 'lvchange -an vg_san/vm1' on kvm-a if nothing does"},
-		{r.a, api.MoveArgs{Volume: "vg_san/top", ToVG: "vg_two"}, "disk vdb of guest vm1 (vg_san/top) cannot be moved: it has an image below it, which a copy would swallow"},
-		{r.a, api.MoveArgs{Volume: "vg_san/base", ToVG: "vg_two"}, "vg_san/base is not itself a disk of guest vm1, but an image below one (backing); only whole disks can be moved"},
+		{r.a, api.MoveArgs{Volume: "vg_san/top", ToVG: "vg_two", Format: "raw"}, "vg_san/top has the backing image /dev/vg_san/base; keep its format, or flatten it first with 'virsh blockpull'"},
+		{r.a, api.MoveArgs{Volume: "vg_san/base", ToVG: "vg_two"}, "vg_san/base is a backing image of disk vdb of guest vm1, which is defined on kvm-a; flatten that disk ('virsh blockpull') or remove it from the guest first"},
 		{r.a, api.MoveArgs{Volume: "vg_san/cd", ToVG: "vg_two"}, "disk vdc of guest vm1 (vg_san/cd) cannot be moved: it is readonly"},
 	} {
 		_, err := r.ask(tt.h, api.KindVolumeMove, tt.args)
@@ -393,7 +394,8 @@ func TestVolumeMoveFinishedAgain(t *testing.T) {
 		assert.Equal(t, command.Done, v.Outcome, v.Reason)
 		assert.Equal(t, []string{"virtlvm.superseded"}, r.tags("vg_san/vm1"))
 		assert.True(t, r.exists("vg_two/vm1"))
-		require.Error(t, r.b.Virt.Start(ctx, "vm1"), "from the old volume")
+		require.NoError(t, r.b.Virt.Start(ctx, "vm1"))
+		assert.Equal(t, "ex", r.state(r.b, "vg_two/vm1"))
 	})
 	t.Run("it has migrated", func(t *testing.T) {
 		r, w := finished(t)

@@ -27,8 +27,9 @@ func (r *rig) movedOff(content []byte) {
 	}
 	require.True(r.t, bytes.Equal(content, r.content("vg_two/vm1")[:len(content)]))
 	r.released(r.a)
-	err := r.b.Virt.Start(ctx, "vm1") // with its old definition
-	require.ErrorContains(r.t, err, "vg_san/vm1 is tagged virtlvm.superseded: its content has been moved to another volume")
+	require.NoError(r.t, r.b.Virt.Start(ctx, "vm1"))
+	require.Equal(r.t, "ex", r.state(r.b, "vg_two/vm1"))
+	require.NoError(r.t, r.b.Virt.Destroy(ctx, "vm1"))
 	require.NoError(r.t, r.a.Virt.Start(ctx, "vm1"))
 	require.Equal(r.t, "ex", r.state(r.a, "vg_two/vm1"))
 }

@@ -36,7 +36,7 @@ func (r *rig) sees() int64 {
 func TestVolumeResize(t *testing.T) {
 	r := newRig(t)
 	v := r.mustAsk(r.a, api.KindVolumeResize, api.ResizeArgs{Volume: "vg_san/vm1", Size: 4*mib + 1, Add: true}).end()
-	assert.Equal(t, command.Verdict{Outcome: command.Done, Reason: "vg_san/vm1 has 16777216 bytes"}, v)
+	assert.Equal(t, command.Verdict{Outcome: command.Done, Reason: "vg_san/vm1 has 16777216 bytes" + notZeroed}, v)
 	assert.EqualValues(t, 16*mib, r.size("vg_san/vm1"))
 	assert.Equal(t, "off", r.state(r.a, "vg_san/vm1"), "as before")
 
@@ -51,7 +51,7 @@ func TestVolumeResizeRunning(t *testing.T) {
 	w := r.mustAsk(r.a, api.KindVolumeResize, api.ResizeArgs{Volume: "vg_san/vm1", Size: 3 * rigSize})
 	assert.Equal(t, "vm1", w.c.Targets[1].Name)
 	v := w.end()
-	assert.Equal(t, command.Verdict{Outcome: command.Done, Reason: "vg_san/vm1 has 25165824 bytes; guest vm1 sees them as disk vda"}, v)
+	assert.Equal(t, command.Verdict{Outcome: command.Done, Reason: "vg_san/vm1 has 25165824 bytes; guest vm1 sees them as disk vda" + notZeroed}, v)
 	assert.EqualValues(t, 3*rigSize, r.size("vg_san/vm1"))
 	_, err := r.ask(r.a, api.KindVolumeResize, api.ResizeArgs{Volume: "vg_san/vm1", Size: rigSize, Shrink: true})
 	require.EqualError(t, err, "vg_san/vm1 is a disk of guest vm1, which runs: a disk is made smaller only while its guest is off")
@@ -94,12 +94,12 @@ func TestVolumeResizeQcow2(t *testing.T) {
 	assert.Equal(t, "vg_two/q has 37748736 bytes, its image 33554432; guest vm2 sees them as disk vda", v.Reason)
 	assert.EqualValues(t, 32*mib, r.sees())
 
-	// Inactive: the image cannot be read before it is taken.
+	// Inactive: the header is read without activating the volume.
 	require.NoError(t, r.a.Virt.Destroy(ctx, "vm2"))
 	_, err = r.ask(r.a, api.KindVolumeResize, api.ResizeArgs{Volume: "vg_two/q", Size: mib, Add: true})
-	require.EqualError(t, err, "how large the image on vg_two/q is can be read only where it is active; say the whole size")
-	w := r.mustAsk(r.a, api.KindVolumeResize, api.ResizeArgs{Volume: "vg_two/q", Size: mib})
-	assert.Contains(t, w.end().Reason, "cannot resize vg_two/q: the image on it has 33554432 bytes, and 1048576 are fewer")
+	require.NoError(t, err)
+	_, err = r.ask(r.a, api.KindVolumeResize, api.ResizeArgs{Volume: "vg_two/q", Size: mib})
+	require.ErrorContains(t, err, "vg_two/q has 33554432 bytes, and 1048576 are fewer")
 	assert.EqualValues(t, 36*mib, r.size("vg_two/q"))
 	assert.Equal(t, "off", r.state(r.a, "vg_two/q"))
 }
@@ -109,7 +109,7 @@ func TestVolumeResizeCrashes(t *testing.T) {
 	t.Run("running", func(t *testing.T) {
 		eachCrash(t, (*rig).startVM1, func(t *testing.T, r *rig) {
 			v := r.mustAsk(r.a, api.KindVolumeResize, grow).end()
-			require.Equal(t, command.Verdict{Outcome: command.Done, Reason: "vg_san/vm1 has 16777216 bytes; guest vm1 sees them as disk vda"}, v)
+			require.Equal(t, command.Verdict{Outcome: command.Done, Reason: "vg_san/vm1 has 16777216 bytes; guest vm1 sees them as disk vda" + notZeroed}, v)
 			require.EqualValues(t, 2*rigSize, r.size("vg_san/vm1"))
 			require.Equal(t, "ex", r.state(r.a, "vg_san/vm1"))
 			r.released(r.a)
@@ -230,7 +230,7 @@ func TestVolumeResizeRefuses(t *testing.T) {
 		{api.ResizeArgs{Volume: "vg_san/vm1", Size: rigSize - 1}, "vg_san/vm1 has 8388608 bytes already"},
 		{api.ResizeArgs{Volume: "vg_san/vm1", Size: 1}, "vg_san/vm1 has 8388608 bytes, and 4194304 are fewer: what is beyond them would be lost; say --shrink if its guest has given that up"},
 		{api.ResizeArgs{Volume: "vg_san/vm1", Size: 1 << 50}, "volume group vg_san has too little room"},
-		{api.ResizeArgs{Volume: "vg_san/base", Size: 2 * rigSize}, "vg_san/base is the template below vg_two/child and keeps its size; make another volume"},
+		{api.ResizeArgs{Volume: "vg_san/base", Size: 2 * rigSize}, "vg_san/base is a backing image of vg_two/child"},
 		{api.ResizeArgs{Volume: "vg_san/old", Size: 2 * rigSize}, "vg_san/old is tagged virtlvm.superseded"},
 		{api.ResizeArgs{Volume: "vg_two/child", Size: 2 * rigSize, Format: "raw"}, "vg_two/child is qcow2, not raw"},
 	} {

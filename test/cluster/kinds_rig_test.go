@@ -48,6 +48,10 @@ type rig struct {
 	kill *killer
 	// step is called between the steps of a migration, see fakevirt.MigrateOptions.
 	step func(fakevirt.Step) error
+	// images, if set, is the real qemu-img in place of the fake one and of QEMU's block jobs.
+	images *realImages
+	// grown is how much BlockResize has added to the disk of a running guest.
+	grown int64
 	// copies counts the block copies that were begun.
 	copies int
 	// deaf: libvirt answers no call of the daemon on host a.
@@ -156,6 +160,9 @@ func (r *rig) program(h *Host) func(context.Context, []string, io.Writer, io.Wri
 		if argv[0] == "sh" {
 			return r.script(ctx, h, argv[3], argv[4:], stdout, stderr)
 		}
+		if argv[0] == "qemu-img" && r.images != nil {
+			return r.images.exec(argv, stdout, stderr)
+		}
 		if argv[0] != "virsh" {
 			return h.LVM.Exec(ctx, argv, stdout, stderr)
 		}
@@ -211,6 +218,9 @@ func (r *rig) routes(h *Host) []api.PeerRoute {
 
 func (r *rig) deps(h *Host, d *Daemon, kill *killer) kinds.Deps {
 	runner := h.LVM.Runner()
+	if r.images != nil {
+		runner = r.images
+	}
 	return kinds.Deps{
 		Engine: mortalEngine{d.engine, kill},
 		Jobs:   mortalJobs{r.jobs[h.Name], kill},
@@ -290,12 +300,18 @@ func (v virtOf) BlockJob(_ context.Context, uuid, target string) (job virt.Block
 
 func (v virtOf) BlockCopy(ctx context.Context, uuid, target, device, format string, _ int64) error {
 	v.r.copies++
+	if v.r.images != nil {
+		v.r.images.mirror(device)
+	}
 	return v.slowly(func() error {
 		return v.call(uuid, func(name string) error { return v.h.Virt.BlockCopy(ctx, name, target, device, format) })
 	})
 }
 
 func (v virtOf) Pivot(ctx context.Context, uuid, target string) error {
+	if v.r.images != nil {
+		defer v.r.images.pivoted()
+	}
 	return v.call(uuid, func(name string) error { return v.h.Virt.Pivot(ctx, name, target) })
 }
 
@@ -308,13 +324,16 @@ func (v virtOf) Thaw(_ context.Context, uuid string) error {
 }
 
 func (v virtOf) BlockResize(ctx context.Context, uuid, target string, size int64) error {
-	return v.call(uuid, func(name string) error { return v.h.Virt.BlockResize(ctx, name, target, size) })
+	return v.call(uuid, func(name string) error {
+		v.r.grown = size - rigSize
+		return v.h.Virt.BlockResize(ctx, name, target, size)
+	})
 }
 
 func (v virtOf) AttachDisk(ctx context.Context, uuid string, d virt.Disk, where virt.Where) error {
 	return v.slowly(func() error {
 		return v.call(uuid, func(name string) error {
-			return v.h.Virt.Attach(ctx, name, fakevirt.Device{Path: d.Device, Target: d.Target, Format: d.Format, ReadOnly: d.ReadOnly}, where == virt.InDefinition)
+			return v.h.Virt.Attach(ctx, name, fakevirt.Device{Path: d.Device, Target: d.Target, Format: d.Format, ReadOnly: d.ReadOnly, Secret: d.Secret}, where == virt.InDefinition)
 		})
 	})
 }
@@ -344,7 +363,7 @@ func (v virtOf) RedefineDisk(ctx context.Context, uuid, target string, from, to 
 			if refused = at != from; refused {
 				return fmt.Errorf("it has disk %s at %q, not at %q", target, at, from)
 			}
-			d.Source = &libvirtxml.DomainDiskSource{Block: &libvirtxml.DomainDiskSourceBlock{Dev: to.Path}}
+			d.Source = &libvirtxml.DomainDiskSource{Block: &libvirtxml.DomainDiskSourceBlock{Dev: to.Path}, Encryption: d.Source.Encryption}
 			if to.Pool != "" {
 				d.Source = &libvirtxml.DomainDiskSource{Volume: &libvirtxml.DomainDiskSourceVolume{Pool: to.Pool, Volume: to.Volume}}
 			}
@@ -503,8 +522,8 @@ func (m mortalEngine) Retag(ctx context.Context, w activation.Work, v model.Volu
 	return guardedErr(m.k, fmt.Sprint("Retag ", v.Name(), add, del), func() error { return m.Manager.Retag(ctx, w, v, add, del) })
 }
 
-func (m mortalEngine) RemoveMade(ctx context.Context, w activation.Work, name string) error {
-	return guardedErr(m.k, "RemoveMade", func() error { return m.Manager.RemoveMade(ctx, w, name) })
+func (m mortalEngine) RemoveMade(ctx context.Context, w activation.Work, name string, wipe func(model.Volume) error) error {
+	return guardedErr(m.k, "RemoveMade", func() error { return m.Manager.RemoveMade(ctx, w, name, wipe) })
 }
 
 func (m mortalEngine) Resize(ctx context.Context, w activation.Work, v model.Volume, size int64) error {

@@ -132,5 +132,5 @@ func TestVolumeCopyOverATemplate(t *testing.T) {
 	_, err = r.a.Run("lvchange", "--addtag", model.TagBacking+v.ID.LV, "vg_two/child")
 	require.NoError(t, err)
 	_, err = r.ask(r.a, api.KindVolumeCopy, api.CopyArgs{Source: "vg_san/vm1", Destination: "vg_san/base", Overwrite: true})
-	require.EqualError(t, err, "vg_san/base is the template below vg_two/child and keeps its content")
+	require.EqualError(t, err, "vg_san/base is a backing image of vg_two/child; delete or flatten that volume first")
 }

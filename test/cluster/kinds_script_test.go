@@ -22,6 +22,9 @@ func (r *rig) script(ctx context.Context, h *Host, name string, args []string, s
 	case "virtlvm-zero":
 		return zero(ctx, h, args, stdout, stderr)
 	case "virtlvm-backup":
+		if r.images != nil {
+			return r.images.backup(args[1])
+		}
 		return r.backup(ctx, h, args, stdout, stderr)
 	case "virtlvm-same":
 		return same(h, args, stderr)

@@ -238,8 +238,8 @@ func TestVolumeSnapshotRefuses(t *testing.T) {
 	}
 	r.startGuest()
 	for want, args := range map[string]api.SnapshotArgs{
-		"disk vda of guest vm1 (vg_san/vm1) is raw, not qcow2":                                           {Volume: "vg_san/vm1", To: "vg_two/x", Format: "qcow2"},
-		"libvirt's backup of a running guest's disk knows no bandwidth; leave it out, or stop guest vm1": {Volume: "vg_san/vm1", To: "vg_two/x", Bandwidth: 5},
+		"vg_san/vm1 is raw, not qcow2, according to guest vm1 on kvm-a":                                            {Volume: "vg_san/vm1", To: "vg_two/x", Format: "qcow2"},
+		"libvirt cannot limit the bandwidth of a running guest's backup; omit --bandwidth, or shut down guest vm1": {Volume: "vg_san/vm1", To: "vg_two/x", Bandwidth: 5},
 	} {
 		_, err := r.ask(r.a, api.KindVolumeSnapshot, args)
 		require.EqualError(t, err, want)

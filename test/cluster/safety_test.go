@@ -590,7 +590,7 @@ func TestSafetyRemoveAsksTheHostsOfTheVolume(t *testing.T) {
 	v, err := a.Engine().Lookup(ctx, "vg_san/disk")
 	require.NoError(t, err)
 	err = a.Engine().Remove(ctx, activation.Work{Key: "kvm-a-1"}, v)
-	require.EqualError(t, err, "vg_san/disk is a disk of guest vm1, which is defined on kvm-b")
+	require.EqualError(t, err, "vg_san/disk is a disk of guest vm1, which is defined on kvm-b; detach the disk or undefine the guest first")
 	_, err = a.Engine().Lookup(ctx, "vg_san/disk")
 	assert.NoError(t, err)
 }

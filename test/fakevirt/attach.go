@@ -17,6 +17,7 @@ import (
 // Device is what a disk that is attached or detached is.
 type Device struct {
 	Path, Target, Format string
+	Secret               string // UUID, of an encrypted disk
 	ReadOnly             bool
 }
 
@@ -27,6 +28,9 @@ func (h *Host) Attach(ctx context.Context, name string, d Device, config bool) e
 		Device: "disk", Driver: &libvirtxml.DomainDiskDriver{Name: "qemu", Type: d.Format},
 		Source: &libvirtxml.DomainDiskSource{Block: &libvirtxml.DomainDiskSourceBlock{Dev: d.Path}},
 		Target: &libvirtxml.DomainDiskTarget{Dev: d.Target, Bus: "virtio"},
+	}
+	if d.Secret != "" {
+		disk.Source.Encryption = &libvirtxml.DomainDiskEncryption{Format: "luks", Secrets: []libvirtxml.DomainDiskSecret{{Type: "passphrase", UUID: d.Secret}}}
 	}
 	if d.ReadOnly {
 		disk.ReadOnly = &libvirtxml.DomainDiskReadOnly{}

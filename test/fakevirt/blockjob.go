@@ -36,7 +36,7 @@ func (h *Host) BlockCopy(ctx context.Context, name, target, device, format strin
 		}
 		d.Mirror = &libvirtxml.DomainDiskMirror{
 			Job: "copy", Format: &libvirtxml.DomainDiskFormat{Type: format},
-			Source: &libvirtxml.DomainDiskSource{Block: &libvirtxml.DomainDiskSourceBlock{Dev: device}},
+			Source: &libvirtxml.DomainDiskSource{Block: &libvirtxml.DomainDiskSourceBlock{Dev: device}, Encryption: d.Source.Encryption},
 		}
 		return h.writeStatus(*s)
 	}))

@@ -54,6 +54,9 @@ func (h *Host) probe(dom *libvirtxml.Domain) ([]Disk, error) {
 			continue
 		}
 		top := Disk{Path: path, Format: d.Driver.Type, ReadOnly: d.ReadOnly != nil || d.Device == "cdrom"}
+		if top.Format == "raw" && d.Source.Encryption != nil {
+			top.Format = "luks"
+		}
 		below, err := h.chain(&d.BackingStore, top, &index)
 		if err != nil {
 			return nil, err

@@ -147,6 +147,11 @@ func (s *SAN) link(h *hostState, vg *vgState, l layer, d *device) error {
 	if err := os.WriteFile(filepath.Join(dir, "sys/block", dm, "size"), []byte(sectors+"\n"), 0o644); err != nil {
 		return err
 	}
+	if queue := filepath.Join(dir, "sys/block", dm, "queue"); s.OffloadsZeroing {
+		if err := errors.Join(os.Mkdir(queue, 0o755), os.WriteFile(queue+"/write_zeroes_max_bytes", []byte("1048576\n"), 0o644)); err != nil {
+			return err
+		}
+	}
 	links[filepath.Join(dir, "dev", dm)] = dataLink(vg, l.lv)
 	for path, target := range links {
 		if err := os.Symlink(target, path); err != nil && !errors.Is(err, os.ErrExist) {
@@ -204,7 +209,7 @@ func (s *SAN) unlink(h *hostState, name string) error {
 	}
 	delete(h.Devs, name)
 	sys := filepath.Join(dir, "sys/block", dm)
-	for _, path := range []string{"dm/name", "dm/uuid", "dm", "size", "ro", ""} {
+	for _, path := range []string{"dm/name", "dm/uuid", "dm", "size", "ro", "queue/write_zeroes_max_bytes", "queue", ""} {
 		if err := os.Remove(filepath.Join(sys, path)); err != nil && !errors.Is(err, os.ErrNotExist) {
 			return err
 		}

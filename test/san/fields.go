@@ -50,6 +50,8 @@ func vgFields() map[string]field {
 		"vg_extent_size":      size("Ext", func(row) int64 { return extentSize }),
 		"vg_extent_count":     count("#Ext", func(r row) int { return int(r.vg.Size / extentSize) }),
 		"vg_free_count":       count("Free", func(r row) int { return int(r.vg.free() / extentSize) }),
+		"pv_name":             text("PV", row.pv),
+		"pe_start":            size("1st PE", func(row) int64 { return 0 }),
 		"pv_count":            count("#PV", func(row) int { return 1 }),
 		"lv_count":            count("#LV", func(r row) int { return len(r.vg.visible()) }),
 		"snap_count":          count("#SN", func(r row) int { return len(r.vg.where((*lvState).isSnapshot)) }),
@@ -83,6 +85,9 @@ func lvFields() map[string]field {
 		"segtype":               text("Type", func(r row) string { return r.lv.Seg }),
 		"lv_size":               size("LSize", func(r row) int64 { return r.lv.Size }),
 		"lv_allocation_locked":  text("AllocLock", func(r row) string { return word(r.lv.Moving, "allocation locked") }),
+		"seg_start":             size("Start", func(row) int64 { return 0 }),
+		"stripe_size":           size("Stripe", func(row) int64 { return 0 }),
+		"devices":               text("Devices", func(r row) string { return r.pv() + "(0)" }),
 		"seg_count":             count("#Seg", func(row) int { return 1 }),
 		"lv_device_open": text("DevOpen", func(r row) string {
 			if dev(r) == nil {
@@ -109,6 +114,9 @@ func lvFields() map[string]field {
 	}
 	return fields
 }
+
+// pv presents the data file of each LV as a physical volume of its own.
+func (r row) pv() string { return "/dev/" + dataLink(r.vg, r.lv) }
 
 // exclusively is lv_active_exclusively: since some version it asks lvmlockd, before it
 // only said that the volume was active.

@@ -123,6 +123,11 @@ func (s *SAN) makeData(vg *vgState, lv *lvState) error {
 	if err != nil {
 		return err
 	}
+	if info, err := f.Stat(); err == nil && info.Size() < lv.Size {
+		if _, err := f.WriteAt([]byte(s.OldData), lv.Size-int64(len(s.OldData))); err != nil {
+			return errors.Join(err, f.Close())
+		}
+	}
 	if err := f.Truncate(lv.Size); err != nil {
 		return errors.Join(err, f.Close())
 	}

@@ -28,6 +28,13 @@ type openImage struct {
 
 // imageName is an image as `qemu-img --image-opts` names one, or a file name.
 func imageName(name, format string, opts bool) (path, driver string, size int64) {
+	var node struct {
+		Size int64
+		File struct{ Filename string }
+	}
+	if text, ok := strings.CutPrefix(name, "json:"); ok && json.Unmarshal([]byte(text), &node) == nil {
+		return node.File.Filename, format, node.Size
+	}
 	if !opts {
 		return name, format, 0
 	}
@@ -139,7 +146,7 @@ func (c *call) makeFile(name string, size int64) error {
 // qemuCreate is `qemu-img create -f FORMAT [-b BACKING -F FORMAT] FILE SIZE`, which opens all
 // that is below.
 func (c *call) qemuCreate(args []string) int {
-	o, err := parse(args, "quiet/q f/f= o/o= b/b= F/F=")
+	o, err := parse(args, "quiet/q f/f= o/o= b/b= F/F= unsafe/u")
 	if err != nil || len(o.rest) != 2 {
 		return c.qemuError(errors.New("Expecting image file name")) //nolint:staticcheck // QEMU's words
 	}
@@ -155,7 +162,7 @@ func (c *call) qemuCreate(args []string) int {
 		return c.qemuError(err)
 	}
 	defer im.done()
-	if o.has("b") {
+	if o.has("b") && !o.has("unsafe") {
 		if _, err := c.chain(o.last("b"), o.last("F"), true); err != nil {
 			return c.qemuError(err)
 		}
@@ -279,7 +286,7 @@ func (c *call) qemuCompare(args []string) int {
 // qemuMeasure is `qemu-img measure --output=json -O FORMAT --size N`; numbers of QEMU 10 for
 // clusters of 64 KiB.
 func (c *call) qemuMeasure(args []string) int {
-	o, err := parse(args, "output= O/O= size= f/f=")
+	o, err := parse(args, "output= O/O= size= f/f= o/o=")
 	size, sizeErr := strconv.ParseInt(o.last("size"), 10, 64)
 	if err != nil || sizeErr != nil {
 		return c.qemuError(errors.New("Either --size N or one filename must be specified.")) //nolint:staticcheck,revive // QEMU's words

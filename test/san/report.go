@@ -141,7 +141,7 @@ func (c *call) rows(st *state, hs *hostState, kind string, o options) ([]row, in
 			continue
 		}
 		c.vgLock(hs, vg, vgRead)
-		if kind == "vg" {
+		if kind == "vg" && !strings.Contains(o.last("options"), "pv_name") {
 			rows = append(rows, row{st: st, san: c.san, host: hs, vg: vg})
 			c.log.success()
 			continue

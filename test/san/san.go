@@ -60,6 +60,10 @@ type Options struct {
 // SAN is one process's handle on the folder. Set its fields before use; its methods may
 // be called from many goroutines.
 type SAN struct {
+	// OldData is found at the end of newly allocated space.
+	OldData string
+	// OffloadsZeroing makes devices advertise WRITE SAME.
+	OffloadsZeroing bool
 	// Now is the clock that leases and liveness go by. Nil means real time, scaled as
 	// Options.TimeScale said.
 	Now func() time.Time

@@ -1,0 +1,79 @@
+package lvm
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"regexp"
+	"slices"
+	"strconv"
+)
+
+// Extent is the contiguous area of a physical volume in which a logical volume starts. Device is empty if the
+// volume has no such area: a thin, RAID or cached volume, a snapshot, or one that pvmove is moving.
+type Extent struct {
+	Device         string
+	Offset, Length int64 // bytes
+}
+
+// firstDevice matches the first entry of the field "devices": "/dev/sdb(17)".
+var firstDevice = regexp.MustCompile(`^(/.+?)\((\d+)\)`)
+
+// FirstExtents locates the start of each volume of a VG, by LV name. A VG that does not exist has no volumes.
+func (l *LVM) FirstExtents(ctx context.Context, vg string) (map[string]Extent, error) {
+	pvs, err := l.reportRows(ctx, "vgs", "pv_name,pe_start", vg)
+	if err != nil {
+		return nil, err
+	}
+	starts := map[string]int64{}
+	for _, r := range pvs {
+		if starts[r.text("pv_name")], err = r.bytes("pe_start"); err != nil {
+			return nil, badRow("vgs", err)
+		}
+	}
+	segments, err := l.reportRows(ctx, "lvs", "lv_name,origin,segtype,seg_start,stripe_size,vg_extent_size,devices", vg)
+	if err != nil {
+		return nil, err
+	}
+	extents := map[string]Extent{}
+	for _, r := range segments {
+		start, err := r.bytes("seg_start")
+		if err == nil && start == 0 {
+			extents[r.text("lv_name")], err = firstExtent(r, starts)
+		}
+		if err != nil {
+			return nil, badRow("lvs", err)
+		}
+	}
+	return extents, nil
+}
+
+func firstExtent(r row, starts map[string]int64) (Extent, error) {
+	m, kind := firstDevice.FindStringSubmatch(r.text("devices")), r.text("segtype")
+	if m == nil || r.text("origin") != "" || kind != "linear" && kind != "striped" {
+		return Extent{}, nil
+	}
+	start, listed := starts[m[1]]
+	if !listed { // the VG changed between the two reports
+		return Extent{}, nil
+	}
+	number, numberErr := strconv.ParseInt(m[2], 10, 64)
+	size, sizeErr := r.bytes("vg_extent_size")
+	stripe, stripeErr := r.bytes("stripe_size")
+	return Extent{m[1], start + number*size, cmp.Or(stripe, size)}, errors.Join(numberErr, sizeErr, stripeErr)
+}
+
+func (l *LVM) reportRows(ctx context.Context, program, fields, vg string) ([]row, error) {
+	cmd := reportCmd(program, fields, vg)
+	res, err := l.runner.Run(ctx, cmd)
+	res = withLog(res)
+	if missing, err := absent(Classify(cmd, res, err)); err != nil || len(missing) > 0 {
+		return nil, err
+	}
+	rep, err := parseReport(program, res.Stdout)
+	var rows []row
+	for _, part := range rep.Report {
+		rows = slices.Concat(rows, part.VG, part.PV, part.LV)
+	}
+	return rows, err
+}

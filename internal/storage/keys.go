@@ -1,0 +1,42 @@
+package storage
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"fmt"
+	"os"
+)
+
+// maxKeys bounds the size of a LUKS header that is copied.
+const maxKeys = 64 << 20
+
+// CopyKeys copies the LUKS header of one image into a new, empty image of the same format (Qcow2 or LUKS). The new
+// image then opens with every passphrase of the original, and virtlvm has needed none of them.
+func CopyKeys(ctx context.Context, from, to, format string) error {
+	src, err := ReadHeader(ctx, from, format)
+	dst := src
+	if err == nil && format == Qcow2 {
+		dst, err = ReadHeader(ctx, to, format)
+	}
+	if err != nil {
+		return err
+	}
+	if src.Keys.Length == 0 || src.Keys.Length > min(dst.Keys.Length, maxKeys) {
+		return fmt.Errorf("its LUKS header has the unsupported size of %d bytes", src.Keys.Length)
+	}
+	keys, err := Read(ctx, from, src.Keys)
+	if err != nil {
+		return err
+	}
+	if !bytes.HasPrefix(keys, []byte("LUKS")) {
+		return ErrFormat
+	}
+	f, err := os.OpenFile(to, os.O_WRONLY, 0)
+	if err != nil {
+		return err
+	}
+	// qemu-img does not write unused key slots, so a file may end before its header does.
+	_, err = f.WriteAt(append(keys, make([]byte, int(src.Keys.Length)-len(keys))...), dst.Keys.Offset)
+	return errors.Join(err, f.Sync(), f.Close())
+}

@@ -1,0 +1,173 @@
+package storage
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+
+	"virtlvm/internal/api"
+)
+
+// Operation is what a command does to a volume. Operations can be combined.
+type Operation uint
+
+// Operations.
+const (
+	Clone        Operation = 1 << iota // create an overlay above it
+	Grow                               // of a stopped or running guest
+	Shrink                             // of a stopped guest
+	Copy                               // byte for byte
+	Convert                            // copy the guest-visible data into another format
+	Relocate                           // the copy gets a path in another directory
+	Move                               // offline
+	MoveLive                           // by a block copy
+	SnapshotLive                       // by a backup job
+	Attach                             // to a guest
+	Write                              // let a guest write it
+	Overwrite                          // erase it, or copy over it
+	Delete
+
+	// interpret are the operations that depend on understanding the image.
+	interpret = Clone | Grow | Shrink | Copy | Convert | Move | MoveLive | SnapshotLive | Attach
+	// invalidate are the operations after which an idle volume no longer has its content.
+	invalidate = Shrink | Move | Overwrite | Delete
+)
+
+// rule refuses operations that cannot preserve a property.
+type rule struct {
+	refused Operation
+	kind    api.Kind
+	// has completes the sentence "VOLUME ...", or returns "" if the volume lacks the property.
+	has    func(Volume) string
+	remedy string
+}
+
+// rules is the table in docs/storage.md. The first refusal is reported.
+func rules() []rule {
+	const inUse, unsupported = api.KindInUse, api.KindUnsupported
+	return []rule{
+		{invalidate | Grow | MoveLive | Write, inUse, overlaid, "delete or flatten that volume first"},
+		{invalidate | Grow | MoveLive | Write, inUse, usedAs(api.PartBacking), "flatten that disk ('virsh blockpull') or remove it from the guest first"},
+		{invalidate | Grow | MoveLive | Write | SnapshotLive, inUse, usedAs(api.PartData, api.PartDevice), "remove that device from the guest first"},
+		{invalidate | Grow, inUse, saved, "start the guest, or discard its saved state"},
+		{Delete, inUse, usedAs(api.PartDisk), "detach the disk or undefine the guest first"},
+		{invalidate | MoveLive, api.KindUnknown, usedAs(api.PartUnreadableDefinition), "repair or remove that definition"},
+		{invalidate, api.KindUnknown, usedAs(api.PartUnreadableChain), "make that image readable, or remove it from the guest"},
+		{interpret | Overwrite, unsupported, unrecognisedXML, "remove that from the definition, or use the tools of libvirt and LVM"},
+		{interpret | Overwrite, unsupported, unrecognisedImage, "'virtlvm volume copy --format raw' copies it byte for byte, and 'virtlvm volume delete --zero' erases it"},
+		{interpret | Overwrite, unsupported, external, "convert it to a self-contained image with 'qemu-img convert' first"},
+		{Convert, unsupported, encrypted, "changing its format would write clear text; keep the format"},
+		{Clone, unsupported, encrypted, "an overlay would store clear text; use 'virtlvm volume copy' instead"},
+		{Clone | Attach, unsupported, encryptedBacking, "declare the disk with its <backingStore> and secrets in the guest's XML instead"},
+		{SnapshotLive | Convert, unsupported, plainAboveEncrypted, "a flattened copy would be clear text; copy it while the guest is shut off, and keep the format"},
+		{MoveLive, unsupported, snapshots, "a block copy would drop them; shut down the guest, or delete them with 'virsh snapshot-delete'"},
+		{Convert, unsupported, snapshots, "changing its format would drop them; keep the format, or delete them with 'virsh snapshot-delete'"},
+		{Shrink, unsupported, snapshots, "delete them with 'virsh snapshot-delete' first"},
+		{Grow, unsupported, v2Snapshots, "upgrade the image with 'qemu-img amend -o compat=1.1' first"},
+		{Convert, unsupported, bitmaps, "changing its format would drop them; keep the format, or delete them with 'virsh checkpoint-delete'"},
+		{Relocate, unsupported, relativeBacking, "store the absolute path with 'qemu-img rebase -u' first"},
+	}
+}
+
+// Check returns nil if the operation preserves every property of the volume and harms none of its dependents.
+func (v Volume) Check(op Operation) error {
+	for _, r := range rules() {
+		if op&r.refused == 0 {
+			continue
+		}
+		if property := r.has(v); property != "" {
+			return api.NewError(r.kind, fmt.Sprintf("%s %s; %s", v.Name(), property, r.remedy))
+		}
+	}
+	running := slices.ContainsFunc(v.Uses, func(u api.VolumeUse) bool { return u.Running })
+	switch {
+	case v.Incomplete != nil && (op&invalidate != 0 || op&Grow != 0 && !running):
+		return v.Incomplete
+	case v.FormatErr != nil && op&interpret&^Copy != 0: // a byte-for-byte copy is right in any format
+		return v.FormatErr
+	case v.HeaderErr != nil && op&interpret != 0:
+		return api.NewError(api.KindBadRequest, fmt.Sprintf("%s: %v; check the image and its declared format", v.Name(), v.HeaderErr))
+	}
+	return nil
+}
+
+func when(has bool, format string, args ...any) string {
+	if !has {
+		return ""
+	}
+	return fmt.Sprintf(format, args...)
+}
+
+func usedAs(parts ...api.Part) func(Volume) string {
+	return func(v Volume) string {
+		u, ok := v.Use(parts...)
+		return when(ok, "%s", Describe(u))
+	}
+}
+
+func overlaid(v Volume) string {
+	return when(len(v.Overlays) > 0, "is a backing image of %s", strings.Join(v.Overlays[:min(3, len(v.Overlays))], ", "))
+}
+
+func saved(v Volume) string {
+	for _, u := range v.Uses {
+		if u.Saved && u.Part != api.PartUnreadableChain {
+			return fmt.Sprintf("%s and has a managed-save image there (see 'virsh managedsave-remove %s')", Describe(u), u.Guest)
+		}
+	}
+	return ""
+}
+
+func unrecognisedXML(v Volume) string {
+	for _, u := range v.Uses {
+		if u.Part == api.PartDisk && u.Problem != "" {
+			return fmt.Sprintf("%s with %s, which virtlvm does not recognise", Describe(u), u.Problem)
+		}
+	}
+	return ""
+}
+
+func unrecognisedImage(v Volume) string {
+	what := v.Image.Header.Unrecognised
+	switch image := v.Image; {
+	case image.Format != Raw && image.Format != Qcow2:
+		what = "an image in format " + image.Format
+	case image.Encryption.Format != "" && image.Encryption.Format != LUKS:
+		what = "encryption format " + image.Encryption.Format
+	case image.Sliced:
+		what = "an image in a <slice>"
+	}
+	return when(what != "", "has %s, which virtlvm does not support", what)
+}
+
+func external(v Volume) string {
+	return when(v.Image.DataFile != "" || v.Image.Header.External, "keeps its data in the external data file %q", v.Image.DataFile)
+}
+
+func encrypted(v Volume) string { return when(v.Image.Encrypted(), "is encrypted") }
+
+func encryptedBacking(v Volume) string {
+	return when(slices.ContainsFunc(v.Backing, Layer.Encrypted), "has an encrypted backing image")
+}
+
+func plainAboveEncrypted(v Volume) string {
+	return when(!v.Image.Encrypted(), "%s", encryptedBacking(v))
+}
+
+func snapshots(v Volume) string {
+	return when(v.Image.Header.Snapshots > 0, "has internal snapshots (%d)", v.Image.Header.Snapshots)
+}
+
+func v2Snapshots(v Volume) string {
+	return when(slices.Contains(v.Image.Header.Options, OptionV2), "%s", snapshots(v))
+}
+
+func bitmaps(v Volume) string {
+	return when(v.Image.Header.Bitmaps > 0, "has dirty bitmaps (%d)", v.Image.Header.Bitmaps)
+}
+
+func relativeBacking(v Volume) string {
+	name := v.Image.Header.Backing
+	return when(len(v.Backing) > 0 && name != "" && name[0] != '/' && !strings.Contains(name, v.Backing[0].Path),
+		"refers to its backing image by the relative name %q, which would be wrong at the destination", name)
+}

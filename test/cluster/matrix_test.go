@@ -1,0 +1,323 @@
+package cluster
+
+import (
+	"bytes"
+	"cmp"
+	"fmt"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
+	"virtlvm/internal/api"
+	"virtlvm/internal/command"
+	"virtlvm/internal/domain"
+	"virtlvm/internal/model"
+)
+
+// property is a state of vg_san/vm1, the volume that every command of the matrix is applied to.
+type property struct {
+	name   string
+	driver string // of QEMU
+	create string // options of qemu-img create
+	// after is a qemu-img command that completes the image; IMAGE stands for its file.
+	after string
+	// devices and os are the XML of guest vm1.
+	devices, os string
+	// overlay is the header of vg_san/top, if that depends on the volume.
+	overlay string
+	// refusal matches the reason of each refused command.
+	refusal string
+}
+
+func diskXML(lv, format, inner string) string {
+	return fmt.Sprintf("<disk type='block' device='disk'><driver name='qemu' type='%s' cache='none'/><source dev='/dev/vg_san/%s'>%s</source><target dev='vda' bus='virtio'/></disk>", format, lv, inner)
+}
+
+func properties() []property {
+	const (
+		secret = "<encryption format='luks'><secret type='passphrase' uuid='" + diskSecret + "'/></encryption>"
+		luks   = "encrypt.format=luks,encrypt.key-secret=s,encrypt.iter-time=1"
+		rebase = "rebase -u -F raw -b /dev/vg_san/base --object " + keyObject + " --image-opts driver=qcow2,file.filename=IMAGE"
+	)
+	qcow2, top := diskXML("vm1", "qcow2", ""), diskXML("top", "qcow2", "")
+	return []property{
+		{name: "Raw", driver: "raw", devices: diskXML("vm1", "raw", "")},
+		{name: "qcow2 with creation options", driver: "qcow2", create: "cluster_size=128k,extended_l2=on", devices: qcow2},
+		{name: "LUKS on raw", driver: "luks", create: "key-secret=s,iter-time=1", devices: diskXML("vm1", "raw", secret), refusal: "is encrypted"},
+		{name: "LUKS in qcow2", driver: "qcow2", create: luks, devices: diskXML("vm1", "qcow2", secret), refusal: "is encrypted"},
+		{name: "Backing chain", driver: "qcow2", after: rebase, devices: qcow2, refusal: "has the backing image"},
+		{name: "LUKS above a template", driver: "qcow2", create: luks, after: rebase + ",encrypt.key-secret=s", devices: diskXML("vm1", "qcow2", secret), refusal: "is encrypted"},
+		{name: "Dirty bitmaps", driver: "qcow2", after: "bitmap --add IMAGE b1", devices: qcow2, refusal: "dirty bitmaps"},
+		{name: "Internal snapshots", driver: "qcow2", after: "snapshot -c s1 IMAGE", devices: qcow2, refusal: "internal snapshots"},
+		{name: "External data file", driver: "qcow2", create: "data_file=IMAGE.data", after: "amend -o data_file=/dev/vg_san/base IMAGE", devices: qcow2, refusal: "external data file"},
+		{name: "Is a backing image", driver: "raw", overlay: "backing_fmt=raw,backing_file=/dev/vg_san/vm1", devices: top, refusal: "backing|has no disk"},
+		{name: "Is a data file", driver: "raw", overlay: "data_file=/dev/vg_san/vm1", devices: diskXML("top", "qcow2", "<dataStore type='block'><format type='raw'/><source dev='/dev/vg_san/vm1'/></dataStore>"), refusal: "data file|not as a disk|has no disk"},
+		{name: "Is NVRAM", driver: "raw", os: "<nvram type='block'><source dev='/dev/vg_san/vm1'/></nvram>", refusal: "nvram"},
+		{name: "Is TPM state or another device", driver: "raw", devices: "<tpm model='tpm-tis'><backend type='emulator' version='2.0'><source type='file' path='/dev/vg_san/vm1'/></backend></tpm>", refusal: "tpm"},
+		{name: "Unsupported image", driver: "raw", devices: diskXML("vm1", "raw", "<slices><slice type='storage' offset='512' size='4096'/></slices>"), refusal: "does not support"},
+	}
+}
+
+// The images have 4 MiB: the first MiB comes from the backing image, if there is one, and the second has guestByte.
+const (
+	matrixSize = 4 << 20
+	guestByte  = 0x51
+	baseByte   = 0x42
+)
+
+// build creates the image and its overlay once, with the real tools.
+func (p property) build(t *testing.T) (image, overlay []byte) {
+	path := filepath.Join(t.TempDir(), "image")
+	img := func(args string) {
+		qemuTool(t, strings.Fields("qemu-img "+strings.ReplaceAll(args, "IMAGE", path))...)
+	}
+	read := func() []byte {
+		require.NoError(t, os.Truncate(path, rigSize))
+		data, err := os.ReadFile(path)
+		require.NoError(t, err)
+		return data
+	}
+	img(fmt.Sprintf("create --object %s -f %s -o %s IMAGE %d", keyObject, p.driver, cmp.Or(p.create, "preallocation=off"), matrixSize))
+	opts, _ := (&realImages{r: &rig{t: t}}).open(path, p.driver)
+	qemuTool(t, "qemu-io", "--object", keyObject, "--image-opts", opts, "-c", fmt.Sprintf("write -P %d 1M 1M", guestByte))
+	if p.after != "" {
+		img(p.after)
+	}
+	switch image = read(); {
+	case p.overlay == "":
+		return image, nil
+	case strings.HasPrefix(p.overlay, "data_file"):
+		img("create -f qcow2 -o data_file=IMAGE.data IMAGE 4M")
+		img("amend -o " + p.overlay + " IMAGE")
+	default:
+		img("create -u -f qcow2 -o " + p.overlay + " IMAGE 4M")
+	}
+	return image, read()
+}
+
+// cell is one command applied to one property.
+type cell struct {
+	*rig
+	property
+	image []byte
+}
+
+func guestXML(name string, n int, os, devices string) []byte {
+	return fmt.Appendf(nil, "<domain type='qemu'><name>%s</name><uuid>%s</uuid><os><type>hvm</type>%s</os><devices>%s</devices></domain>", name, UUID(n), os, devices)
+}
+
+func newCell(t *testing.T, p property, image, overlay []byte) cell {
+	r := newRig(t)
+	r.images = &realImages{r: r, driver: p.driver}
+	r.volume("vg_san", "base", matrixSize)
+	r.volume("vg_san", "top", rigSize)
+	for name, data := range map[string][]byte{"vm1": image, "top": overlay, "base": bytes.Repeat([]byte{baseByte}, 1<<20)} {
+		require.NoError(t, os.WriteFile(r.data("vg_san/"+name), data, 0o600))
+	}
+	for _, h := range r.c.Hosts {
+		r.putFile(h, "/usr/bin/swtpm", "")
+		r.putFile(h, "/secrets/"+diskSecret, diskPassphrase)
+		_, err := h.Virt.Define(ctx, guestXML("vm1", 1, p.os, p.devices))
+		require.NoError(t, err)
+	}
+	define(t, r.a, "other", 2, Disk{Path: "base"})
+	return cell{r, p, image}
+}
+
+// holds checks that an image has the guest's data and, unless edit changes them, all properties of the original.
+func (c cell) holds(path, driver string, edit func(*imageInfo)) {
+	original := filepath.Join(c.t.TempDir(), "original")
+	require.NoError(c.t, os.WriteFile(original, c.image, 0o600))
+	_, want := c.images.open(original, c.driver)
+	opts, got := c.images.open(path, driver)
+	argv := []string{"qemu-io", "-r", "--object", keyObject, "--image-opts", opts, "-c", fmt.Sprintf("read -P %d 1M 512k", guestByte)}
+	if want.Backing != "" {
+		argv = append(argv, "-c", fmt.Sprintf("read -P %d 0 1M", baseByte))
+	}
+	qemuTool(c.t, argv...)
+	if edit != nil {
+		edit(&want)
+	}
+	assert.Equal(c.t, want, got)
+	data, err := os.ReadFile(c.images.file(path))
+	require.NoError(c.t, err)
+	assert.Equal(c.t, !want.Encrypted, bytes.Contains(data, bytes.Repeat([]byte{guestByte}, 64)), "clear text")
+}
+
+func (c cell) unchanged() {
+	from := 0
+	if c.driver == "raw" {
+		from = 4096 // the fake guest writes there
+	}
+	assert.True(c.t, bytes.Equal(c.image[from:], c.content("vg_san/vm1")[from:]), "the volume has changed")
+}
+
+func (c cell) resized(size int64) {
+	if c.driver != "qcow2" {
+		size = int64(len(c.content("vg_san/vm1")))
+		assert.NotEqual(c.t, int64(rigSize), size)
+	}
+	c.holds("/dev/vg_san/vm1", c.driver, func(i *imageInfo) {
+		if c.driver == "luks" {
+			size -= rigSize - i.Size
+		}
+		i.Size = size
+	})
+}
+
+func (c cell) movedEverywhere() {
+	c.holds("/dev/vg_two/vm1", c.driver, nil)
+	_ = c.a.Virt.Destroy(ctx, "vm1") // if it runs
+	for _, h := range []*Host{c.b, c.a} {
+		require.NoError(c.t, h.Virt.Start(ctx, "vm1"))
+		assert.Equal(c.t, "ex", c.state(h, "vg_two/vm1"))
+		require.NoError(c.t, h.Virt.Destroy(ctx, "vm1"))
+	}
+}
+
+func (c cell) otherFormat() string {
+	if c.driver == "qcow2" {
+		return "raw"
+	}
+	return "qcow2"
+}
+
+// attachedTo checks the format and the secret of a guest's last disk.
+func (c cell) attachedTo(guest string) {
+	doc, err := os.ReadFile(filepath.Join(c.a.dir, "etc/libvirt/qemu", guest+".xml"))
+	require.NoError(c.t, err)
+	d, err := domain.Parse(doc)
+	require.NoError(c.t, err)
+	source := d.Disks[len(d.Disks)-1].Source
+	assert.Equal(c.t, strings.Replace(c.driver, "luks", "raw", 1), source.Format)
+	assert.Equal(c.t, strings.Contains(c.devices, diskSecret), source.Encryption != nil && source.Encryption.Secrets[0].UUID == diskSecret)
+	c.unchanged()
+}
+
+// operation is a column of the matrix.
+type operation struct {
+	kind   string
+	args   any
+	before func()
+	verify func()
+}
+
+func (c cell) operations() map[string]operation {
+	const vm1 = "vg_san/vm1"
+	attach := api.AttachArgs{Guest: "other", Volume: vm1, Config: true}
+	grow, grown := api.ResizeArgs{Volume: vm1, Size: 16 << 20}, func() { c.resized(16 << 20) }
+	file := filepath.Join(c.t.TempDir(), "snapshot")
+	onB := func() { assert.Equal(c.t, "off", c.state(c.a, vm1)); c.unchanged() }
+	return map[string]operation{
+		"Clone": {api.KindVolumeCreate, api.CreateArgs{Volume: "vg_two/clone", Backing: vm1}, func() {
+			_, err := c.a.Run("lvchange", "--addtag", model.TagShared, vm1)
+			require.NoError(c.t, err)
+		}, func() {
+			assert.Contains(c.t, string(qemuTool(c.t, "qemu-img", "info", c.data("vg_two/clone"))), "backing file format: "+c.driver)
+			c.unchanged()
+		}},
+		"Grow":      {api.KindVolumeResize, grow, nil, grown},
+		"Grow live": {api.KindVolumeResize, grow, c.startVM1, grown},
+		"Shrink":    {api.KindVolumeResize, api.ResizeArgs{Volume: vm1, Size: 2 << 20, Shrink: true}, nil, func() { c.resized(2 << 20) }},
+		"Copy":      {api.KindVolumeCopy, copyArgs, nil, func() { c.holds("/dev/vg_two/copy", c.driver, nil) }},
+		"Convert": {api.KindVolumeCopy, api.CopyArgs{Source: vm1, Destination: "vg_two/copy", ToFormat: c.otherFormat()}, nil, func() {
+			c.holds("/dev/vg_two/copy", c.otherFormat(), func(i *imageInfo) { i.ClusterSize = map[string]int{"qcow2": 64 << 10}[c.otherFormat()] })
+		}},
+		"Move":      {api.KindVolumeMove, moveArgs, nil, c.movedEverywhere},
+		"Move live": {api.KindVolumeMove, moveArgs, c.startVM1, c.movedEverywhere},
+		"Snapshot": {api.KindVolumeSnapshot, api.SnapshotArgs{Volume: vm1, To: file}, nil, func() {
+			c.holds(file, c.driver, func(i *imageInfo) {
+				if !i.Encrypted {
+					i.Backing = ""
+				}
+			})
+		}},
+		"Snapshot live": {api.KindVolumeSnapshot, snapshotArgs, c.startVM1, func() {
+			c.holds("/dev/vg_two/snap", c.driver, func(i *imageInfo) { i.Backing, i.Snapshots, i.Specific.Data.Bitmaps = "", nil, nil })
+			c.unchanged()
+		}},
+		"Attach": {api.KindGuestAttach, attach, nil, func() { c.attachedTo("other") }},
+		"Detach": {api.KindGuestDetach, api.DetachArgs{Guest: "vm1", Disk: vm1}, func() { undefine(c.t, c.b) }, func() {
+			if w, err := c.ask(c.a, api.KindGuestAttach, attach); err != nil {
+				require.ErrorContains(c.t, err, "external data file")
+			} else if assert.Equal(c.t, command.Done, w.end().Outcome) {
+				c.attachedTo("other")
+			}
+		}},
+		"Erase": {api.KindVolumeErase, api.EraseArgs{Volume: vm1}, nil, func() {
+			assert.True(c.t, bytes.Equal(make([]byte, rigSize), c.content(vm1)))
+			assert.Equal(c.t, byte(baseByte), c.content("vg_san/base")[0])
+		}},
+		"Delete":       {api.KindVolumeDelete, api.DeleteArgs{Volume: vm1}, func() { undefine(c.t, c.a) }, nil},
+		"Migrate live": {api.KindGuestMigrate, migrateArgs, c.startVM1, onB},
+		"Migrate cold": {api.KindGuestMove, api.GuestMoveArgs{Guest: "vm1", ToHost: "kvm-b"}, func() { undefine(c.t, c.b) }, func() {
+			require.NoError(c.t, c.b.Virt.Start(ctx, "vm1"))
+			onB()
+		}},
+	}
+}
+
+func (c cell) run(op operation, refused bool) {
+	if op.before != nil {
+		op.before()
+	}
+	w, err := c.ask(c.a, op.kind, op.args)
+	if refused { // by the plan, which changes nothing
+		require.Error(c.t, err)
+		if op.kind != api.KindVolumeDelete {
+			assert.Regexp(c.t, c.refusal, err.Error())
+		} else {
+			require.ErrorContains(c.t, err, "guest vm1, which is defined on kvm-b")
+		}
+		c.unchanged()
+		return
+	}
+	require.NoError(c.t, err)
+	assert.NotContains(c.t, string(w.c.Plan), diskPassphrase)
+	w.tick = func(command.Sight) { _ = c.a.Virt.CatchUp(ctx, "vm1", "vda") } // if there is a block copy
+	v := w.end()
+	require.Equal(c.t, command.Done, v.Outcome, v.Reason)
+	op.verify()
+}
+
+// documentedMatrix reads the table in the manual: the cells of each row by its first cell.
+func documentedMatrix(t *testing.T) map[string][]string {
+	doc, err := os.ReadFile("../../docs/storage.md")
+	require.NoError(t, err)
+	rows := map[string][]string{}
+	for line := range strings.Lines(string(doc)) {
+		cells := strings.Split(strings.Trim(line, "| \n"), " | ")
+		rows[cells[0]] = cells[1:]
+	}
+	return rows
+}
+
+// Every command preserves each property or refuses, as the manual says. Under the race detector each row runs one
+// command; make test runs all of them without it.
+func TestStorageMatrix(t *testing.T) {
+	_, err := exec.LookPath("qemu-img")
+	require.NoError(t, err, "install the package qemu-utils")
+	matrix := documentedMatrix(t)
+	for row, p := range properties() {
+		t.Run(p.name, func(t *testing.T) {
+			image, overlay := p.build(t)
+			require.NotEmpty(t, matrix[p.name])
+			for column, name := range matrix["Property"] {
+				if raceOn && column != row {
+					continue
+				}
+				t.Run(name, func(t *testing.T) {
+					c := newCell(t, p, image, overlay)
+					all := c.operations()
+					require.Len(t, matrix[p.name], len(all))
+					c.run(all[name], matrix[p.name][column] == "no")
+				})
+			}
+		})
+	}
+}
