@@ -208,7 +208,7 @@ install-files:
 	install -D -m 0644 -t $(DESTDIR)$(mandir)/man8 packaging/man/virtlvm.8 packaging/man/virtlvmd.8
 	install -D -m 0644 -t $(DESTDIR)$(mandir)/man5 packaging/man/virtlvm.toml.5
 	install -D -m 0644 -t $(DESTDIR)$(docdir) docs/check.md docs/commands.md docs/handoff.md docs/locks.md docs/metrics.md \
-		docs/operations.md docs/volumes.md packaging/doc/README.AppArmor packaging/doc/README.SELinux
+		docs/operations.md docs/storage.md docs/devices.md docs/volumes.md packaging/doc/README.AppArmor packaging/doc/README.SELinux
 	install -D -m 0644 packaging/completion/virtlvm.bash $(DESTDIR)$(bashdir)/virtlvm
 	install -D -m 0644 packaging/completion/_virtlvm $(DESTDIR)$(zshdir)/_virtlvm
 	test -e $(DESTDIR)$(sysconfdir)/virtlvm/virtlvm.toml || \

@@ -102,6 +102,8 @@ contents:
   - {src: docs/commands.md, dst: /usr/share/doc/virtlvm/commands.md, file_info: {mode: 0644}}
   - {src: docs/volumes.md, dst: /usr/share/doc/virtlvm/volumes.md, file_info: {mode: 0644}}
   - {src: docs/guests.md, dst: /usr/share/doc/virtlvm/guests.md, file_info: {mode: 0644}}
+  - {src: docs/storage.md, dst: /usr/share/doc/virtlvm/storage.md, file_info: {mode: 0644}}
+  - {src: docs/devices.md, dst: /usr/share/doc/virtlvm/devices.md, file_info: {mode: 0644}}
   - {src: docs/handoff.md, dst: /usr/share/doc/virtlvm/handoff.md, file_info: {mode: 0644}}
   - {src: docs/operations.md, dst: /usr/share/doc/virtlvm/operations.md, file_info: {mode: 0644}}
   - {src: docs/metrics.md, dst: /usr/share/doc/virtlvm/metrics.md, file_info: {mode: 0644}}

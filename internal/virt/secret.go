@@ -14,7 +14,7 @@ import (
 )
 
 // secretDir is where libvirt stores persistent secrets.
-const secretDir = "/etc/libvirt/secrets"
+const secretDir = "/etc/libvirt/secrets" //nolint:gosec // a directory
 
 // Passphrase returns the value of a disk's secret. It must never be logged, journalled or put on a command line.
 // libvirt's API does not return a private secret; that is read from libvirt's file, which only root can open.

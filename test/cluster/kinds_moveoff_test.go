@@ -63,7 +63,7 @@ func TestVolumeMoveOff(t *testing.T) {
 	v := w.end()
 	assert.Equal(t, command.Verdict{
 		Outcome: command.Done,
-		Reason:  "vg_two/vm1 has the content of vg_san/vm1, compared, and is disk vda of guest vm1; vg_san/vm1 is tagged virtlvm.superseded: remove it when it is not needed any more",
+		Reason:  "vg_two/vm1 has the content of vg_san/vm1, compared, and is disk vda of guest vm1; vg_san/vm1 is tagged virtlvm.superseded: remove it when it is not needed any more" + alsoOnB("vg_two/vm1"),
 	}, v)
 	assert.Equal(t, 3, gated)
 	assert.Equal(t, command.Done, w.end().Outcome, "asked again")

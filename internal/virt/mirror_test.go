@@ -1,0 +1,40 @@
+package virt
+
+import (
+	"strings"
+	"testing"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+)
+
+func devicesWith(backing string) string {
+	return "<devices><disk type='block'><driver type='qcow2'/><source dev='/dev/vg/a' index='1'><seclabel model='dac' relabel='no'/></source>" +
+		backing + "<target dev='vda'/><encryption format='luks'><secret type='passphrase' uuid='top'/></encryption></disk></devices>"
+}
+
+func TestMirrorXML(t *testing.T) {
+	const plain = "<backingStore type='block'><format type='raw'/><source dev='/dev/vg/base'></source><backingStore/></backingStore>"
+	for name, tt := range map[string]struct {
+		live, defined     string
+		shallow, declared bool
+	}{
+		"no chain":        {live: "<backingStore/>"},
+		"detected chain":  {live: plain, shallow: true},
+		"declared chain":  {plain, plain, true, true},
+		"encrypted chain": {strings.Replace(plain, "</source>", "<encryption format='luks'/></source>", 1), "", true, true},
+	} {
+		domain := func(backing string) []byte { return []byte("<domain>" + devicesWith(backing) + "</domain>") }
+		doc, shallow, err := mirrorXML(domain(tt.live), domain(tt.defined), "vda", "/dev/two/a", "qcow2")
+		require.NoError(t, err, name)
+		assert.Equal(t, tt.shallow, shallow, name)
+		assert.Equal(t, tt.declared, strings.Contains(doc, "/dev/vg/base"), name)
+		assert.Regexp(t, `(?s)<source dev="/dev/two/a">.*relabel="no".*uuid="top".*</source>`, doc, name)
+	}
+}
+
+func TestReplaceSourcesInSnapshot(t *testing.T) {
+	doc := "<domainsnapshot><disks><disk name='vda'/></disks><domain>" + devicesWith("") + "</domain><inactiveDomain>" + devicesWith("") + "</inactiveDomain></domainsnapshot>"
+	got := replaceSources([]byte(doc), "vda", DiskSource{Path: "/dev/vg/a"}, DiskSource{Path: "/dev/second/a"})
+	assert.Equal(t, strings.ReplaceAll(doc, "/dev/vg/a", "/dev/second/a"), string(got))
+}
