@@ -34,6 +34,11 @@ func (m *Manager) describe(ctx context.Context, v model.Volume, format string, p
 	return out
 }
 
+// Sources lists every image of a disk; see storage.Scanner.Sources.
+func (m *Manager) Sources(ctx context.Context, disk domain.Disk) ([]domain.Source, error) {
+	return m.scanner(false).Sources(ctx, disk)
+}
+
 func (m *Manager) scanner(passive bool) *storage.Scanner {
 	s := &storage.Scanner{Resolver: m.Disks.Resolver, FirstExtents: m.LVM.FirstExtents, WhileActive: m.whileActive}
 	if passive {

@@ -34,6 +34,7 @@ import (
 
 // Engine is what the kinds need of the activation engine.
 type Engine interface {
+	prereq.Engine
 	Lookup(ctx context.Context, name string) (model.Volume, error)
 	HoldsOf(id model.VolumeID) []model.Hold
 	HoldsBy(owner string) []model.Hold

@@ -24,17 +24,7 @@ type Dirs struct {
 }
 
 func (d Deps) prerequisites() prereq.Host {
-	return prereq.Host{Resolver: d.Resolver, Libvirt: d.Virt, Lookup: d.Engine.Lookup, Definitions: d.Definitions, Chain: d.declaredChain}
-}
-
-func (d Deps) declaredChain(_ context.Context, disk domain.Disk) (chain []domain.Source, err error) {
-	for _, source := range append([]domain.Source{disk.Source}, disk.Backing...) {
-		if source, err = d.Resolver.Locate(source); err != nil {
-			return nil, err
-		}
-		chain = append(chain, source)
-	}
-	return chain, nil
+	return prereq.Host{Resolver: d.Resolver, Libvirt: d.Virt, Engine: d.Engine, Definitions: d.Definitions}
 }
 
 // checkPrerequisites answers api.RoutePeerPrerequisites.

@@ -43,6 +43,9 @@ func (h Host) check(ctx context.Context, uuid string, n Need) error {
 	case Secret:
 		return h.checkSecret(ctx, n)
 	case Pool:
+		if here := h.poolTarget(n.Name); here != "" && n.Target != "" && here != n.Target {
+			return fmt.Errorf("it does not refer to %s; correct it with 'virsh pool-edit'", n.Target)
+		}
 		return checkActive(ctx, h.Libvirt.ActivePools, n.Name, "pool")
 	case Network:
 		return checkActive(ctx, h.Libvirt.ActiveNetworks, n.Name, "net")
@@ -62,7 +65,11 @@ func (h Host) checkVolume(ctx context.Context, n Need) error {
 	case v.ID.DMUUID() != n.VolumeID:
 		return errors.New("a different volume has that name; move the disk to a volume group that both hosts share")
 	}
-	return nil
+	locks, err := h.LocksHere(ctx, api.LocksQuery{VG: v.VG})
+	if err == nil && !locks.Started {
+		return fmt.Errorf("its lockspace is not started; run 'vgchange --lockstart %s'", v.VG)
+	}
+	return err
 }
 
 // visible is stat with a timeout for a file system that does not respond, which the resolver provides.

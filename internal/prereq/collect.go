@@ -85,7 +85,7 @@ func (c *Collector) disk(ctx context.Context, disk domain.Disk, isState bool) er
 		return nil
 	}
 	for _, image := range disk.Images() {
-		c.add(Need{Type: Pool, Name: image.Source.Pool, For: describe(disk)})
+		c.add(Need{Type: Pool, Name: image.Source.Pool, For: describe(disk), Target: c.poolTarget(image.Source.Pool)})
 		if e := image.Source.Encryption; e != nil {
 			for _, s := range e.Secrets {
 				c.secret(ctx, cmp.Or(s.UUID, s.Usage), describe(disk))
@@ -95,7 +95,7 @@ func (c *Collector) disk(ctx context.Context, disk domain.Disk, isState bool) er
 	if isState {
 		return nil
 	}
-	chain, err := c.Chain(ctx, disk)
+	chain, err := c.Sources(ctx, disk)
 	for i, source := range chain {
 		written := i == 0 && disk.Role != model.RoleReadOnly
 		err = cmp.Or(err, c.image(ctx, disk, source, written))

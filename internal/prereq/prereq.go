@@ -4,7 +4,9 @@ package prereq
 
 import (
 	"context"
+	"path/filepath"
 
+	"virtlvm/internal/api"
 	"virtlvm/internal/domain"
 	"virtlvm/internal/gueststate"
 	"virtlvm/internal/model"
@@ -32,6 +34,7 @@ type Need struct {
 	Name string `json:"name"`
 	For  string `json:"for"` // the device, for messages
 
+	Target   string             `json:"target,omitempty"` // of a pool
 	VolumeID string             `json:"volume_id,omitempty"`
 	File     File               `json:"file,omitzero"`
 	Owners   []gueststate.Owner `json:"owners,omitempty"`
@@ -59,12 +62,26 @@ type Libvirt interface {
 	FindSecret(ctx context.Context, id string) ([]byte, error)
 }
 
+// Engine is the part of the activation engine that the checks use.
+type Engine interface {
+	Lookup(ctx context.Context, volume string) (model.Volume, error)
+	LocksHere(context.Context, api.LocksQuery) (api.LocksAnswer, error)
+	Sources(context.Context, domain.Disk) ([]domain.Source, error)
+}
+
 // Host gives access to the local host.
 type Host struct {
+	Engine
 	Resolver    *domain.Resolver
 	Libvirt     Libvirt
-	Lookup      func(ctx context.Context, volume string) (model.Volume, error)
 	Definitions func() ([]*domain.Domain, error)
-	// Chain lists the images of a disk, top first, including those that only image headers name.
-	Chain func(context.Context, domain.Disk) ([]domain.Source, error)
+}
+
+// poolTarget returns the directory of a storage pool's volumes, or "" if it has none on this host.
+func (h Host) poolTarget(pool string) string {
+	source, _ := h.Resolver.Locate(domain.Source{Pool: pool, Volume: "any"})
+	if source.Path == "" {
+		return ""
+	}
+	return filepath.Dir(source.Path)
 }

@@ -18,6 +18,7 @@ import (
 	"virtlvm/internal/command"
 	"virtlvm/internal/run"
 	"virtlvm/test/fakevirt"
+	"virtlvm/test/san"
 )
 
 func (virtOf) ActiveNetworks(context.Context) ([]string, error) { return []string{"default"}, nil }
@@ -305,6 +306,9 @@ func TestMigrationPrerequisites(t *testing.T) {
 	}
 	r.putFile(r.a, "/srv/local", "1")
 	r.putFile(r.a, "/etc/libvirt/storage/p.xml", "<pool type='dir'><name>p</name><target><path>/srv</path></target></pool>")
+	for _, h := range r.c.Hosts {
+		r.putFile(h, "/etc/libvirt/storage/q.xml", "<pool type='dir'><name>q</name><target><path>/"+h.Name+"</path></target></pool>")
+	}
 	r.volume("vg_two", "data", rigSize)
 	unseen(t, r.c, "kvm-b", "vg_two")
 	refused := func(want string) {
@@ -327,6 +331,7 @@ func TestMigrationPrerequisites(t *testing.T) {
 		{"", disk("disk", "<source file='/dev/vg_san/gone' startupPolicy='optional'/>"), ""},
 		{"", disk("cdrom", "<source file='/srv/copy'/><encryption format='luks'><secret type='passphrase' uuid='none'/></encryption>"), "secret none: it is undefined"},
 		{"", "<disk type='volume' device='cdrom'><source pool='p' volume='copy'/><target dev='sdb'/></disk>", "pool p: it is undefined"},
+		{"", "<disk type='volume' device='cdrom'><source pool='q' volume='v'/><target dev='sdb'/></disk>", "pool q: it does not refer to /kvm-a"},
 		{"<loader readonly='yes'>/srv/local</loader>", "", "the firmware needs path /srv/local"},
 		{"<loader readonly='yes'>/srv/other</loader>", "", ""},
 		{"", emulatedTPM("<encryption secret='other'/>"), "secret other: it has a different value"},
@@ -378,4 +383,17 @@ func TestLiveMoveOfPausedGuestCopiesNVRAM(t *testing.T) {
 	assert.Equal(t, "variables", hostFile(r.b, coldNVRAM))
 	reason := r.mustAsk(r.b, api.KindGuestMigrate, api.MigrateArgs{Guest: "vm1", To: "kvm-a"}).endsAs(done)
 	assert.Contains(t, reason, "libvirt deletes its current TPM state")
+}
+
+func TestColdMoveFollowsImageHeaders(t *testing.T) {
+	r := coldRig(t)
+	define(t, r.a, "vm1", 1, Disk{Path: "vm1", Format: "qcow2"})
+	r.putFile(r.a, "/srv/base", "1")
+	r.volume("vg_two", "base", rigSize)
+	require.NoError(t, r.b.LVM.LockStop("vg_two"))
+	for backing, want := range map[string]string{"/srv/base": "needs image /srv/base", "/dev/vg_two/base": "vgchange --lockstart vg_two"} {
+		require.NoError(t, os.WriteFile(r.data("vg_san/vm1"), san.Qcow2Image(rigSize, backing, "raw"), 0o600))
+		_, err := r.ask(r.a, api.KindGuestMove, coldMove)
+		require.ErrorContains(t, err, want)
+	}
 }

@@ -1,0 +1,29 @@
+package storage
+
+import (
+	"context"
+
+	"virtlvm/internal/api"
+	"virtlvm/internal/domain"
+)
+
+// Sources lists the paths of a disk's images and data files, top first, including those that only headers name.
+// A missing or damaged image ends the chain.
+func (s *Scanner) Sources(ctx context.Context, disk domain.Disk) ([]domain.Source, error) {
+	declared := []api.Image{s.Image(disk.Source)}
+	for _, source := range disk.Backing {
+		declared = append(declared, s.Image(source))
+	}
+	chain, err := s.Chain(ctx, declared, disk.ChainEnd)
+	if err != nil && !absent(err) && !disk.ChainEnd {
+		return nil, err
+	}
+	sources := make([]domain.Source, len(chain))
+	for i, layer := range chain {
+		sources[i].Path = layer.Path
+		if layer.DataFile != "" {
+			sources[i].Data = &domain.Source{Path: layer.DataFile}
+		}
+	}
+	return sources, nil
+}
