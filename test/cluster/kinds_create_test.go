@@ -126,7 +126,7 @@ func TestVolumeCreateFails(t *testing.T) {
 		fault(t, r.c, san.Fault{Kind: san.FaultExit, Tool: "qemu-img", Match: "create", ExitCode: 1, Stderr: "qemu-img: /dev/vg_two/new: Input/output error\n"})
 		v := r.mustAsk(r.a, api.KindVolumeCreate, api.CreateArgs{Volume: "vg_two/new", Backing: "vg_san/base"}).end()
 		require.Equal(t, command.NotDone, v.Outcome)
-		require.Contains(t, v.Reason, "cannot create vg_two/new: cannot make an image on /dev/vg_two/new above /dev/vg_san/base: ")
+		require.Contains(t, v.Reason, "cannot create vg_two/new: cannot create an image on /dev/vg_two/new: ")
 		require.Contains(t, v.Reason, "Input/output error")
 		require.False(t, r.exists("vg_two/new"))
 		require.Equal(t, "off", r.state(r.a, "vg_san/base"))

@@ -193,7 +193,7 @@ func TestVolumeResizeFails(t *testing.T) {
 		r.startVM1()
 		w := r.mustAsk(r.a, api.KindVolumeResize, grow)
 		require.NoError(t, r.a.Virt.Destroy(ctx, "vm1"))
-		assert.Equal(t, "vg_san/vm1 has 16777216 bytes", w.end().Reason)
+		assert.Equal(t, "vg_san/vm1 has 16777216 bytes"+notZeroed, w.end().Reason)
 		assert.Equal(t, "off", r.state(r.a, "vg_san/vm1"))
 	})
 }
