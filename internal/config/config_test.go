@@ -330,7 +330,7 @@ func TestEditorArtifacts(t *testing.T) {
 	assert.Equal(t, slog.LevelDebug, cfg.Log.Level)
 
 	for text, want := range map[string]string{
-		"\uFEFF[log]\nlevle = 1":     "f:2: unknown key",
+		"\uFEFF[log]\nother = 1":     "f:2: unknown key",
 		"\xff\xfe[\x00l\x00":         "UTF-16",
 		"[log]\rlevel = 'info'\r":    "carriage return only",
 		"[log]\nlevel =\u00a0'info'": "f:2: unexpected character U+00A0",
