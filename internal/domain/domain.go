@@ -94,11 +94,6 @@ const driveDevices = "disk cdrom floppy lun"
 // Drive reports whether the disk is a <disk> element.
 func (d Disk) Drive() bool { return listed(driveDevices, d.Device) }
 
-// Auxiliary reports whether the device holds no guest state: a boot file, a template, a log or another stream.
-func (d Disk) Auxiliary() bool {
-	return listed("kernel initrd dtb shim acpi fw-cfg nvram-template rom rng chardev log audio", d.Device)
-}
-
 // droppable reports whether libvirt may run the guest without the disk if an image is missing. libvirt itself
 // decides that from the policy, the device type and whether the guest is booted, restored or migrated.
 func (d Disk) droppable() bool {
