@@ -17,11 +17,9 @@ type Diagnoser interface {
 	WhyReadOnly(ctx context.Context, name string, d lvm.Device) string
 }
 
-func (m *Manager) diagnoser() Diagnoser { return m.LVM.(Diagnoser) }
-
 // usedBy names what holds an open volume, or says how to find out.
 func (m *Manager) usedBy(v model.Volume) string {
-	if users := m.diagnoser().Users(v.ID.DMUUID()); len(users) > 0 {
+	if users := m.LVM.Users(v.ID.DMUUID()); len(users) > 0 {
 		return "in use by " + strings.Join(users, ", ")
 	}
 	return fmt.Sprintf("run 'lsof /dev/%s' and 'lsblk /dev/%[1]s' on %s to find what uses it", v.Name(), m.Host)
@@ -30,7 +28,7 @@ func (m *Manager) usedBy(v model.Volume) string {
 // explainSkipped explains an lvchange that reported success and left a volume in the wrong state.
 func (m *Manager) explainSkipped(ctx context.Context, e *effect, v model.Volume, state model.Actual) error {
 	activating := e.kind != "deactivate"
-	if why := m.diagnoser().WhySkipped(ctx, activating && !state.Active); why != "" {
+	if why := m.LVM.WhySkipped(ctx, activating && !state.Active); why != "" {
 		return api.NewError(api.KindLocking, fmt.Sprintf("cannot %s %s on %s: %s", e.kind, v.Name(), m.Host, why))
 	}
 	return api.NewError(api.KindLocking, fmt.Sprintf("cannot %s %s: lvchange reported success, but its state is: %s; see 'virtlvm command %d'", e.kind, v.Name(), state, e.id))
@@ -51,7 +49,7 @@ func (m *Manager) refuseReadOnly(ctx context.Context, vols []model.Volume, now l
 		if !written[v.ID] {
 			continue
 		}
-		if why := m.diagnoser().WhyReadOnly(ctx, v.Name(), now.devices[v.ID.DMUUID()]); why != "" {
+		if why := m.LVM.WhyReadOnly(ctx, v.Name(), now.devices[v.ID.DMUUID()]); why != "" {
 			return api.NewError(api.KindUnsupported, fmt.Sprintf("%s is not writable on %s: %s, or mark the disk <readonly/>", v.Name(), m.Host, why))
 		}
 	}

@@ -233,7 +233,7 @@ func (m *Manager) mustBeClosed(ctx context.Context, v model.Volume) error {
 			return nil
 		}
 		if try == 4 {
-			return api.NewError(api.KindInUse, fmt.Sprintf("%s is open on %s; 'lsof /dev/%s' there tells by whom", v.Name(), m.Host, v.Name()))
+			return api.NewError(api.KindInUse, fmt.Sprintf("%s is open on %s; %s", v.Name(), m.Host, m.usedBy(v)))
 		}
 		<-m.After(250 * time.Millisecond)
 	}

@@ -108,7 +108,7 @@ func TestRetainedIsGivenUpOnlyWhenClosed(t *testing.T) {
 	require.NoError(t, a.LVM.Open("vg_san", "vm1", 4711))
 	err := b.Virt.Start(ctx, "vm1")
 	require.Error(t, err)
-	assert.Contains(t, err.Error(), "vg_san/vm1 is held exclusively by kvm-a, where it is open; 'lsof /dev/vg_san/vm1' there tells by whom")
+	assert.Contains(t, err.Error(), "vg_san/vm1 is held exclusively by kvm-a, where it is open; run 'lsof /dev/vg_san/vm1'")
 	assert.Equal(t, "ex", a.Mode("vm1"))
 	err = a.Virt.Start(ctx, "vm1")
 	require.Error(t, err, "nor is it shared with a stranger on the same host")
