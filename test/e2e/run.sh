@@ -11,6 +11,7 @@
 #   E2E_PACKAGES=DIR       with old.deb and new.deb, to use in place of `make packages`
 #   E2E_TIMEOUT=DURATION   bound of the whole run, as Go writes it
 #   E2E_HOLD=1             keep the hosts up afterwards until an interrupt
+#   E2E_ATTACH=DIR         run on the hosts that another run holds, with the build installed there
 set -euo pipefail
 here=$(cd "$(dirname "$0")" && pwd)
 repo=$(cd "$here/../.." && pwd)
@@ -83,7 +84,7 @@ mkdir "$scratch/run"
 export E2E_DIR=$scratch/run
 E2E_IMAGE=$("$here/image/build.sh")
 export E2E_IMAGE
-if [ -z "${E2E_PACKAGES:-}" ]; then
+if [ -z "${E2E_PACKAGES:-}${E2E_ATTACH:-}" ]; then
     E2E_PACKAGES=$scratch/packages
     mkdir "$E2E_PACKAGES"
     # Two versions, for the upgrade from one to the other.

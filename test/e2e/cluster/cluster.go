@@ -41,11 +41,12 @@ type Host struct {
 	// InstallLog is what dpkg printed when virtlvm was installed.
 	InstallLog string
 
-	machine *machine
-	launch  *launcher
-	qemu    *child
-	ssh     atomic.Pointer[child] // the kept connection; nil while there is none
-	log     func(format string, args ...any)
+	attached bool // see Attach
+	machine  *machine
+	launch   *launcher
+	qemu     *child
+	ssh      atomic.Pointer[child] // the kept connection; nil while there is none
+	log      func(format string, args ...any)
 }
 
 // Start boots both hosts at once and waits for ssh on both. On an error nothing is left
@@ -136,6 +137,9 @@ func (c *Cluster) Close() error { return c.Both((*Host).Kill) }
 // Boot starts the host's machine and waits for ssh. The root disk is as the last run
 // left it.
 func (h *Host) Boot(ctx context.Context) error {
+	if h.attached {
+		return errAttached
+	}
 	if h.qemu != nil && !h.qemu.ended() {
 		return fmt.Errorf("%s is already running", h.Name)
 	}
@@ -157,6 +161,9 @@ func (h *Host) Boot(ctx context.Context) error {
 // Kill cuts the host's power: its system gets no chance to do anything. Writes that it
 // had seen complete stay, as on a disk without a volatile cache.
 func (h *Host) Kill() error {
+	if h.attached {
+		return errAttached
+	}
 	var errs []error
 	if master := h.ssh.Swap(nil); master != nil {
 		errs = append(errs, master.stop(2*time.Second))
@@ -182,6 +189,9 @@ func (h *Host) Kill() error {
 // until its machine has ended; it returns how long that took. The host does not come back
 // by itself: see Boot.
 func (h *Host) GoDown(ctx context.Context, command string) (time.Duration, error) {
+	if h.attached {
+		return 0, errAttached
+	}
 	begin := time.Now()
 	// The connection may end before the command's end is known.
 	if r, err := h.Run(ctx, command); err == nil && r.Exit != 0 && r.Exit != 255 {
@@ -192,6 +202,9 @@ func (h *Host) GoDown(ctx context.Context, command string) (time.Duration, error
 
 // Ended waits until the host's machine has ended by itself; it returns the time since begin.
 func (h *Host) Ended(ctx context.Context, begin time.Time) (time.Duration, error) {
+	if h.attached {
+		return 0, errAttached
+	}
 	select {
 	case <-h.qemu.done:
 		return time.Since(begin), h.Kill() // what is left is the connection
@@ -204,5 +217,5 @@ func (h *Host) Ended(ctx context.Context, begin time.Time) (time.Duration, error
 // cut its power since.
 func (h *Host) Running() bool {
 	master := h.ssh.Load()
-	return master != nil && !master.ended()
+	return h.attached || master != nil && !master.ended()
 }

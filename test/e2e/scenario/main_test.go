@@ -67,6 +67,9 @@ func runSuite(ctx context.Context, m *testing.M) (code int, err error) {
 	say := func(format string, args ...any) {
 		fmt.Printf("e2e %4.0fs  %s\n", time.Since(begin).Seconds(), fmt.Sprintf(format, args...))
 	}
+	if dir := os.Getenv("E2E_ATTACH"); dir != "" {
+		return runAttached(ctx, m, cluster.Options{Image: os.Getenv("E2E_IMAGE"), Dir: dir, Log: say})
+	}
 	c, err := cluster.Start(ctx, cluster.Options{Image: os.Getenv("E2E_IMAGE"), Dir: os.Getenv("E2E_DIR"), Log: say})
 	if err != nil {
 		return 1, err
@@ -74,14 +77,19 @@ func runSuite(ctx context.Context, m *testing.M) (code int, err error) {
 	suite.cluster = c
 	defer func() {
 		if os.Getenv("E2E_HOLD") != "" && ctx.Err() == nil {
-			say("holding; interrupt to end:\n  %s\n  %s", c.A.SSH(), c.B.SSH())
+			say("holding; interrupt to end:\n  %s\n  %s\n  E2E_ATTACH=%s", c.A.SSH(), c.B.SSH(), os.Getenv("E2E_DIR"))
 			<-ctx.Done()
 		}
 		err = errors.Join(err, c.Close())
 	}()
 	// Neither needs the other, and both mostly wait.
 	err = cluster.Together(
-		func() error { return makeDisks(ctx, c) },
+		func() error {
+			if err := c.MakeVG(ctx); err != nil {
+				return err
+			}
+			return makeDisks(ctx, c)
+		},
 		func() error { return c.Install(ctx, suite.debs.New) },
 	)
 	if err != nil {
@@ -91,22 +99,39 @@ func runSuite(ctx context.Context, m *testing.M) (code int, err error) {
 	say("%s is shared by both hosts, virtlvm is installed, its hook is called", cluster.VG)
 	code = m.Run()
 	say("scenarios are done")
-	if ctx.Err() == nil {
+	if ctx.Err() == nil && os.Getenv("E2E_HOLD") == "" {
 		// They can be removed only where nothing of them is left.
 		err = c.RemoveVolumes(ctx, suite.disks.all()...)
 	}
 	return code, err
 }
 
-func makeDisks(ctx context.Context, c *cluster.Cluster) error {
-	if err := c.MakeVG(ctx); err != nil {
-		return err
+// runAttached runs the scenarios on held hosts, with the build that is installed there.
+func runAttached(ctx context.Context, m *testing.M, opts cluster.Options) (code int, err error) {
+	if suite.cluster, err = cluster.Attach(ctx, opts); err == nil {
+		err = makeDisks(ctx, suite.cluster)
 	}
-	v, err := c.CreateVolumes(ctx, 32, "vm1", "vm2", "base", "mid", "top")
+	if err != nil {
+		return 1, err
+	}
+	return m.Run(), nil
+}
+
+// makeDisks creates the common volumes unless they exist.
+func makeDisks(ctx context.Context, c *cluster.Cluster) error {
+	names := []string{"vm1", "vm2", "base", "mid", "top"}
+	v, err := c.Volumes(ctx, names...)
+	exist := err == nil
+	if !exist {
+		v, err = c.CreateVolumes(ctx, 32, names...)
+	}
 	if err != nil {
 		return err
 	}
 	suite.disks = disks{one: v[0], two: v[1], base: v[2], mid: v[3], top: v[4]}
+	if exist {
+		return nil
+	}
 	return cluster.Together(
 		func() error { return c.A.MakeBootable(ctx, v[0], v[1]) },
 		func() error { return c.B.MakeChain(ctx, v[2], v[3], v[4]) },

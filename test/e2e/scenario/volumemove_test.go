@@ -5,6 +5,7 @@ package scenario
 import (
 	"context"
 	"fmt"
+	"os"
 	"strings"
 	"testing"
 	"time"
@@ -40,7 +41,7 @@ func (e *env) second() {
 // withoutSecond ends a suite whose scenarios may have made the second volume group.
 func withoutSecond(t *testing.T) {
 	t.Helper()
-	if suite.ctx.Err() != nil {
+	if suite.ctx.Err() != nil || os.Getenv("E2E_ATTACH") != "" {
 		return
 	}
 	ctx, cancel := context.WithTimeout(suite.ctx, 3*time.Minute)
