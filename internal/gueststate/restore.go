@@ -34,13 +34,13 @@ func restore(path string, item Item, label string) error {
 		return err
 	}
 	if old.Digest == item.Digest { // possibly the very file that was captured
-		return syncTree(path)
+		return errors.Join(eachEntry(path, item.Archive, setAttributes), syncTree(path))
 	}
 	return withScratch(path, func(scratch string) error {
-		if err := extract(scratch, item.Archive); err != nil {
+		staged := filepath.Join(scratch, top)
+		if err := eachEntry(staged, item.Archive, extractEntry); err != nil {
 			return err
 		}
-		staged := filepath.Join(scratch, top)
 		if err := syncTree(staged); err != nil {
 			return err
 		}
@@ -109,8 +109,9 @@ func makeDir(dir string) error {
 	return errors.Join(os.Chmod(dir, 0o711), syncFile(dir), syncFile(filepath.Dir(dir))) //nolint:gosec // libvirt's mode
 }
 
-func extract(dir string, archive []byte) error {
-	root, err := os.OpenRoot(dir)
+// eachEntry validates the entries of an archive, maps them to path and applies a function to each.
+func eachEntry(path string, archive []byte, apply func(*os.Root, *tar.Header, io.Reader) error) error {
+	root, err := os.OpenRoot(filepath.Dir(path))
 	if err != nil {
 		return err
 	}
@@ -129,29 +130,35 @@ func extract(dir string, archive []byte) error {
 			return err
 		case entries > maxEntries || h.Size > maxSize-size:
 			return errTooLarge
+		case !fs.ValidPath(h.Name), !strings.HasPrefix(h.Name+"/", top+"/"), h.Typeflag != tar.TypeDir && h.Typeflag != tar.TypeReg:
+			return fmt.Errorf("invalid archive entry %q", h.Name)
 		}
 		size += h.Size
-		if err := extractEntry(root, h, r); err != nil {
+		h.Name = filepath.Base(path) + h.Name[len(top):]
+		if err := apply(root, h, r); err != nil {
 			return err
 		}
 	}
 }
 
-func extractEntry(root *os.Root, h *tar.Header, content io.Reader) error {
-	owner, err := ownerOf(h).Lookup()
-	switch {
-	case err != nil:
-	case !fs.ValidPath(h.Name), !strings.HasPrefix(h.Name+"/", top+"/"), h.Typeflag != tar.TypeDir && h.Typeflag != tar.TypeReg:
-		err = fmt.Errorf("invalid archive entry %q", h.Name)
-	case h.Typeflag == tar.TypeDir:
+func extractEntry(root *os.Root, h *tar.Header, content io.Reader) (err error) {
+	if h.Typeflag == tar.TypeDir {
 		err = root.Mkdir(h.Name, 0o700)
-	default:
+	} else {
 		var f *os.File
 		if f, err = root.OpenFile(h.Name, os.O_WRONLY|os.O_CREATE|os.O_EXCL, 0o600); err == nil {
 			_, err = io.Copy(f, content)
 			err = errors.Join(err, f.Close())
 		}
 	}
+	if err != nil {
+		return err
+	}
+	return setAttributes(root, h, nil)
+}
+
+func setAttributes(root *os.Root, h *tar.Header, _ io.Reader) error {
+	owner, err := ownerOf(h).Lookup()
 	if err != nil {
 		return err
 	}

@@ -27,9 +27,11 @@ func captured(t *testing.T, content string) Item {
 
 func TestRestoreKeepsEveryReplacedState(t *testing.T) {
 	path := t.TempDir() + "/new/tpm"
-	for _, content := range []string{"0", "1", "2", "2"} {
+	for _, content := range []string{"0", "1", "2"} {
 		require.NoError(t, Restore(path, captured(t, content), "k"))
 	}
+	require.NoError(t, os.Chmod(path+"/file", 0o666))
+	require.NoError(t, Restore(path, captured(t, "2"), "k"), "identical content only gets its attributes")
 	for i, dir := range append(Replaced(path, "k"), path) {
 		data, err := os.ReadFile(dir + "/file")
 		require.NoError(t, err)
