@@ -87,14 +87,14 @@ func backupStep(uuid, doc string, freeze bool) []string {
 }
 
 // backupXML describes a full backup of one disk into an existing image. libvirt writes clear text unless the target
-// has an <encryption> element of its own.
+// has an <encryption> element of its own, and for a raw target it does not supply the default engine.
 func backupXML(target, to, format string, e api.Encryption) (string, error) {
 	dst := &libvirtxml.DomainDiskSource{File: &libvirtxml.DomainDiskSourceFile{File: to}}
 	if strings.HasPrefix(to, "/dev/") {
 		dst = &libvirtxml.DomainDiskSource{Block: &libvirtxml.DomainDiskSourceBlock{Dev: to}}
 	}
 	if e.Format != "" {
-		dst.Encryption = &libvirtxml.DomainDiskEncryption{Format: e.Format, Secrets: []libvirtxml.DomainDiskSecret{{Type: "passphrase", UUID: e.UUID, Usage: e.Usage}}}
+		dst.Encryption = &libvirtxml.DomainDiskEncryption{Format: e.Format, Engine: "qemu", Secrets: []libvirtxml.DomainDiskSecret{{Type: "passphrase", UUID: e.UUID, Usage: e.Usage}}}
 	}
 	disk := libvirtxml.DomainBackupPushDisk{Name: target, Backup: "yes", Driver: &libvirtxml.DomainBackupDiskDriver{Type: format}, Target: dst}
 	backup := libvirtxml.DomainBackup{Push: &libvirtxml.DomainBackupPush{Disks: &libvirtxml.DomainBackupPushDisks{Disks: []libvirtxml.DomainBackupPushDisk{disk}}}}

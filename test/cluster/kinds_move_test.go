@@ -95,7 +95,7 @@ func TestVolumeMove(t *testing.T) {
 		r.catchUp(s)
 	}
 	v := w.end()
-	assert.Equal(t, command.Verdict{Outcome: command.Done, Reason: "disk vda of guest vm1 is on vg_two/vm1; vg_san/vm1 is off and tagged virtlvm.superseded: remove it when it is not needed any more"}, v)
+	assert.Equal(t, command.Verdict{Outcome: command.Done, Reason: "disk vda of guest vm1 is on vg_two/vm1; vg_san/vm1 is off and tagged virtlvm.superseded: remove it when it is not needed any more" + alsoOnB("vg_two/vm1")}, v)
 	assert.Equal(t, "running copying", seen[0])
 	assert.Equal(t, command.Done, w.end().Outcome, "asked again")
 	r.moved()

@@ -39,10 +39,6 @@ func TestManagedSave(t *testing.T) {
 		image := r.save(h, "vm1")
 		for kind, args := range requests {
 			_, err := r.ask(r.a, kind, args)
-			if kind == api.KindVolumeDelete && h == r.b {
-				require.EqualError(t, err, "vg_san/vm1 is a disk of guest vm1, which is defined on kvm-a")
-				continue
-			}
 			require.ErrorContains(t, err, "managed-save image", "%s, saved on %s", kind, h.Name)
 			require.ErrorContains(t, err, "virsh managedsave-remove vm1", "%s, saved on %s", kind, h.Name)
 		}

@@ -173,6 +173,6 @@ func (q *realImages) backup(doc string) int {
 	require.NoError(q.r.t, backup.Unmarshal(doc))
 	target := backup.Push.Disks.Disks[0].Target
 	info := q.blockJob(target.Block.Dev, false)
-	assert.Equal(q.r.t, info.Encrypted, target.Encryption != nil, "libvirt needs the secret of the target")
+	assert.Equal(q.r.t, info.Encrypted, target.Encryption != nil && target.Encryption.Engine == "qemu", "libvirt needs the secret of the target")
 	return 0
 }
