@@ -70,12 +70,15 @@ func (s *Sources) gatherDefinitions(f *Facts) {
 func (s *Sources) disks(f *Facts, d *domain.Domain) []Disk {
 	var all []Disk
 	for _, disk := range d.Disks {
+		if !disk.Drive() {
+			disk.Cache = "none" // only a <disk> has a cache mode
+		}
 		for _, image := range disk.Images() {
 			if image.Source.Empty() {
 				continue
 			}
 			vg, lv, ok, err := s.named(f, image.Source)
-			if err != nil {
+			if err != nil && !image.Source.Optional {
 				f.Unreadable = append(f.Unreadable, fmt.Sprintf("guest %s, disk %s: %v", show(d.Name), disk.Target, err))
 			}
 			if ok {

@@ -117,8 +117,9 @@ func coldRig(t *testing.T) *rig {
 	return r
 }
 
-// hasGuest asserts that vm1 is defined on a host, with its NVRAM and the given TPM state.
-func (r *rig) hasGuest(h *Host, tpm string) {
+// hasGuest asserts that vm1 is defined on a host, with its NVRAM and its TPM state.
+func (r *rig) hasGuest(h *Host) {
+	const tpm = "seed"
 	r.t.Helper()
 	assert.True(r.t, r.isDefined(h))
 	assert.Equal(r.t, "variables", hostFile(h, coldNVRAM))
@@ -140,14 +141,14 @@ func TestColdMoveAndBack(t *testing.T) {
 	w := r.mustAsk(r.a, api.KindGuestMove, coldMove)
 	assert.Equal(t, "guest vm1 is defined on kvm-b, and no longer on kvm-a; its nvram and tpm state was copied and verified", w.endsAs(done))
 	assert.NotContains(t, string(w.c.Plan), "archive")
-	r.hasGuest(r.b, "seed")
+	r.hasGuest(r.b)
 	assert.NoDirExists(t, r.a.dir+coldTPMDir)
 	assert.NoFileExists(t, r.a.dir+coldNVRAM)
 
 	r.putFile(r.a, coldTPM, "other")
 	reason := r.mustAsk(r.b, api.KindGuestMigrate, api.MigrateArgs{Guest: "vm1", To: "kvm-a", Offline: true}).endsAs(done)
-	r.hasGuest(r.a, "seed")
-	r.hasGuest(r.b, "seed")
+	r.hasGuest(r.a)
+	r.hasGuest(r.b)
 	assert.Contains(t, reason, coldTPMDir+".replaced-kvm-b-8.1")
 	assert.Equal(t, "other", hostFile(r.a, coldTPMDir+".replaced-kvm-b-8.1/tpm2/tpm2-00.permall"))
 }
@@ -186,9 +187,9 @@ func TestColdMoveCrashes(t *testing.T) {
 			w := r.mustAsk(r.a, api.KindGuestMove, coldMove)
 			w.restart = func() {
 				if r.isDefined(r.a) {
-					r.hasGuest(r.a, "seed")
+					r.hasGuest(r.a)
 				} else {
-					r.hasGuest(r.b, "seed")
+					r.hasGuest(r.b)
 				}
 				if r.a.StartDaemon(); cancelled {
 					w.cancel("operator uid 0")
@@ -199,7 +200,7 @@ func TestColdMoveCrashes(t *testing.T) {
 				require.Equal(t, "start job", r.kill.hit, v.Reason)
 				has, lacks = r.a, r.b
 			}
-			r.hasGuest(has, "seed")
+			r.hasGuest(has)
 			assert.False(t, r.isDefined(lacks))
 			require.NoError(t, has.Virt.Start(ctx, "vm1"))
 		})
@@ -254,7 +255,7 @@ func TestColdMoveCancelledWhileUnreachable(t *testing.T) {
 	}
 	w.endsAs(notDone)
 	assert.NotEmpty(t, w.c.Cancelled, "it waits until it is cancelled")
-	r.hasGuest(r.a, "seed")
+	r.hasGuest(r.a)
 	assert.False(t, r.isDefined(r.b))
 }
 
@@ -276,7 +277,7 @@ func TestColdMovePlannedByOlderRelease(t *testing.T) {
 		w.c.Plan = json.RawMessage(`{"migration":{"guest":"vm1","to":"kvm-b","uri":"qemu+ssh://kvm-b/system","persistent":true,
 			"undefine_source":true,"offline":true,"uuid":"` + UUID(1) + `","from":"kvm-a","volumes":["vg_san/vm1"]}}`)
 		if w.endsAs(want); want == notDone {
-			r.hasGuest(r.a, "seed")
+			r.hasGuest(r.a)
 			r.extendVM1(r.a, "", "")
 		}
 	}
@@ -292,7 +293,7 @@ func TestColdStateRouteRefuses(t *testing.T) {
 	} {
 		require.ErrorContains(t, peers{r.b.Daemon()}.Call(ctx, "kvm-a", api.RoutePeerState, json.RawMessage(request), &struct{}{}), want)
 	}
-	r.hasGuest(r.a, "seed")
+	r.hasGuest(r.a)
 }
 
 func TestMigrationPrerequisites(t *testing.T) {
@@ -374,7 +375,7 @@ func TestLiveMoveOfPausedGuestCopiesNVRAM(t *testing.T) {
 		return nil
 	}
 	r.mustAsk(r.a, api.KindGuestMove, coldMove).endsAs(notDone)
-	r.hasGuest(r.a, "seed")
+	r.hasGuest(r.a)
 	assert.False(t, r.isDefined(r.b))
 
 	r.step = nil
