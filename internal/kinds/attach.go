@@ -3,7 +3,6 @@ package kinds
 import (
 	"cmp"
 	"context"
-	"encoding/json"
 	"fmt"
 	"regexp"
 
@@ -54,7 +53,7 @@ type subject struct {
 
 // subjectOf finds a guest by its name, and settles what --live and --config mean for it. One
 // that libvirt is busy with is refused.
-func (d Deps) subjectOf(name string, live, config *bool) (subject, error) {
+func subjectOf(d Deps, name string, live, config *bool) (subject, error) {
 	var s subject
 	var err error
 	if s.defined, err = d.defined(name); err != nil {
@@ -96,13 +95,10 @@ func (s subject) where(name, host string, live, config *bool) error {
 	return nil
 }
 
-// Plan implements command.Kind.
-func (k guestAttach) Plan(ctx context.Context, args json.RawMessage) (command.Plan, error) {
-	var p attachPlan
-	if err := decode(args, &p.AttachArgs); err != nil {
-		return command.Plan{}, err
-	}
-	s, err := k.subjectOf(p.Guest, &p.Live, &p.Config)
+// Plan implements kit.Command.
+func (k guestAttach) Plan(ctx context.Context, a api.AttachArgs) (command.Plan, error) {
+	p := attachPlan{AttachArgs: a}
+	s, err := subjectOf(k.Deps, p.Guest, &p.Live, &p.Config)
 	if err != nil {
 		return command.Plan{}, err
 	}
@@ -232,20 +228,20 @@ func (k guestAttach) planTarget(p *attachPlan, s subject) error {
 	return nil
 }
 
-// Start implements command.Kind: Finish does it all.
-func (guestAttach) Start(context.Context, command.Command) error { return nil }
+// Start implements kit.Command: Finish does it all.
+func (guestAttach) Start(context.Context, command.Command, attachPlan) error { return nil }
 
-// Look implements command.Kind.
-func (guestAttach) Look(context.Context, command.Command) (command.Sight, error) {
+// Look implements kit.Command.
+func (guestAttach) Look(context.Context, command.Command, attachPlan) (command.Sight, error) {
 	return command.Sight{Where: command.Gone}, nil
 }
 
-// Cancel implements command.Kind. It is seen by Finish.
-func (guestAttach) Cancel(context.Context, command.Command) error { return nil }
+// Cancel implements kit.Command. It is seen by Finish.
+func (guestAttach) Cancel(context.Context, command.Command, attachPlan) error { return nil }
 
 // seeDisk is where a guest has a disk of that name with that volume now. A guest that has
 // ended or is defined no more has none. An empty volume matches any medium in a CD drive.
-func (d Deps) seeDisk(guest, uuid, name, volume string, id model.VolumeID) (live, config bool, err error) {
+func seeDisk(d Deps, guest, uuid, name, volume string, id model.VolumeID) (live, config bool, err error) {
 	snap, err := d.Guests.Observe()
 	if err != nil {
 		return false, false, notKnown("cannot tell what guest %s does: %v", guest, err)
@@ -282,12 +278,8 @@ func (d Deps) seeDisk(guest, uuid, name, volume string, id model.VolumeID) (live
 	return live, config, err
 }
 
-// Finish implements command.Kind.
-func (k guestAttach) Finish(ctx context.Context, c command.Command, _ command.Sight) (command.Verdict, error) {
-	var p attachPlan
-	if err := recall(c, &p); err != nil {
-		return command.Verdict{}, err
-	}
+// Finish implements kit.Command.
+func (k guestAttach) Finish(ctx context.Context, c command.Command, p attachPlan, _ command.Sight) (command.Verdict, error) {
 	err := k.attach(ctx, c, p)
 	if again(ctx, err) {
 		return command.Verdict{}, err
@@ -317,7 +309,7 @@ func places(live, config bool) string {
 
 // attach does what is missing. The definition comes first: it is the easier one to undo.
 func (k guestAttach) attach(ctx context.Context, c command.Command, p attachPlan) error {
-	live, config, err := k.seeDisk(p.Guest, p.UUID, p.Target, p.Volume, p.ID)
+	live, config, err := seeDisk(k.Deps, p.Guest, p.UUID, p.Target, p.Volume, p.ID)
 	if err != nil {
 		return err
 	}
@@ -348,7 +340,7 @@ func (k guestAttach) attach(ctx context.Context, c command.Command, p attachPlan
 			return nil
 		}
 	}
-	if live, _, err := k.seeDisk(p.Guest, p.UUID, p.Target, p.Volume, p.ID); err == nil && !live {
+	if live, _, err := seeDisk(k.Deps, p.Guest, p.UUID, p.Target, p.Volume, p.ID); err == nil && !live {
 		return fmt.Errorf("guest %s has ended, or has lost the disk again", p.Guest)
 	}
 	return notKnown("guest %s has no lock of its own on %s yet", p.Guest, p.Volume)
@@ -376,7 +368,7 @@ func (k guestAttach) take(ctx context.Context, c command.Command, p attachPlan) 
 
 // undo takes the disk out of the definition again, and gives the volume back.
 func (k guestAttach) undo(ctx context.Context, c command.Command, p attachPlan, why error) (command.Verdict, error) {
-	live, config, err := k.seeDisk(p.Guest, p.UUID, p.Target, p.Volume, p.ID)
+	live, config, err := seeDisk(k.Deps, p.Guest, p.UUID, p.Target, p.Volume, p.ID)
 	if err != nil {
 		return command.Verdict{}, err
 	}
@@ -391,25 +383,21 @@ func (k guestAttach) undo(ctx context.Context, c command.Command, p attachPlan, 
 			note = fmt.Sprintf("; it is left in the definition: %v", err)
 		}
 	}
-	held, err := giveBack(ctx, k.Engine, c.Key)
-	if err != nil {
-		return command.Verdict{}, err
-	}
-	return notDone("cannot attach %s to guest %s: %v%s%s", p.Volume, p.Guest, why, note, held), nil
+	return k.conclude(ctx, c.Key, notDone("cannot attach %s to guest %s: %v%s", p.Volume, p.Guest, why, note))
 }
 
-// Investigate implements command.Kind: only the executor's libvirt knows.
+// Investigate implements kit.Command: only the executor's libvirt knows.
 func (k guestAttach) Investigate(ctx context.Context, c command.Command) (command.Verdict, error) {
 	var p attachPlan
 	if err := recallOr(c, &p, &p.AttachArgs); err != nil {
 		return command.Verdict{}, err
 	}
-	return k.gone(ctx, c, p.Guest, p.Live && !p.Config)
+	return gone(ctx, k.Deps, c, p.Guest, p.Live && !p.Config)
 }
 
 // gone is the verdict on a change to a guest of a host that is off: the guest has ended with it.
 // What its definition says is to be looked up there, unless it was not to be touched.
-func (d Deps) gone(ctx context.Context, c command.Command, guest string, liveOnly bool) (command.Verdict, error) {
+func gone(ctx context.Context, d Deps, c command.Command, guest string, liveOnly bool) (command.Verdict, error) {
 	if !liveOnly || !d.Engine.Off(ctx, c.Executor) {
 		return notYet("only on %s it can be told what has become of the disk: look at guest %s there ('virsh dumpxml'), and tell with 'virtlvm command resolve'", c.Executor, guest), nil
 	}

@@ -71,7 +71,7 @@ func emptyCDDrive(docs []*domain.Domain) string {
 }
 
 // changeMedium inserts a medium into the drive medium.Target, or ejects it if medium.Device is empty.
-func (d Deps) changeMedium(ctx context.Context, uuid string, medium virt.Disk, where virt.Where) error {
+func changeMedium(ctx context.Context, d Deps, uuid string, medium virt.Disk, where virt.Where) error {
 	if where == virt.InGuest {
 		// The engine releases only volumes that it has seen in the running guest.
 		if err := d.Engine.Settle(ctx, uuid); err != nil {
@@ -91,7 +91,7 @@ func (d Deps) changeMedium(ctx context.Context, uuid string, medium virt.Disk, w
 // add attaches the disk or inserts the medium.
 func (k guestAttach) add(ctx context.Context, p attachPlan, where virt.Where) error {
 	if p.CDROM {
-		return k.changeMedium(ctx, p.UUID, p.disk(), where)
+		return changeMedium(ctx, k.Deps, p.UUID, p.disk(), where)
 	}
 	return k.Virt.AttachDisk(ctx, p.UUID, p.disk(), where)
 }
@@ -107,7 +107,7 @@ func (k guestAttach) restoreDefinition(ctx context.Context, p attachPlan) error 
 // remove detaches the disk or ejects the medium.
 func (k guestDetach) remove(ctx context.Context, p detachPlan, where virt.Where) error {
 	if p.Eject {
-		return k.changeMedium(ctx, p.UUID, virt.Disk{Target: p.Target}, where)
+		return changeMedium(ctx, k.Deps, p.UUID, virt.Disk{Target: p.Target}, where)
 	}
 	return k.Virt.DetachDisk(ctx, p.UUID, p.disk(), where)
 }

@@ -3,7 +3,6 @@ package kinds
 import (
 	"cmp"
 	"context"
-	"encoding/json"
 	"fmt"
 	"strings"
 
@@ -33,8 +32,8 @@ type copyPlan struct {
 	// Tags say what image will be on the destination.
 	Tags []string `json:"tags,omitempty"`
 	// Flatten allows a backing chain to be merged into the copy; chain is then the source's chainName.
-	Flatten bool `json:"-"`
-	chain   string
+	Flatten bool   `json:"-"`
+	chain   string `json:"-"`
 }
 
 func (p copyPlan) bytewise() bool { return p.Format == formatRaw && p.ToFormat == formatRaw }
@@ -56,12 +55,9 @@ func checkFormat(format *string, otherwise string) error {
 	return nil
 }
 
-// Plan implements command.Kind.
-func (k volumeCopy) Plan(ctx context.Context, args json.RawMessage) (command.Plan, error) {
-	var p copyPlan
-	if err := decode(args, &p.CopyArgs); err != nil {
-		return command.Plan{}, err
-	}
+// Plan implements kit.Command.
+func (k volumeCopy) Plan(ctx context.Context, a api.CopyArgs) (command.Plan, error) {
+	p := copyPlan{CopyArgs: a}
 	if err := checkBandwidth(p.Bandwidth); err != nil {
 		return command.Plan{}, err
 	}
@@ -88,7 +84,7 @@ func (k volumeCopy) Plan(ctx context.Context, args json.RawMessage) (command.Pla
 
 // role of the source: exclusive, so that nobody writes it meanwhile, unless the operator
 // says that others only read it.
-func (k volumeCopy) role(p copyPlan) model.Role {
+func (p copyPlan) role() model.Role {
 	if p.Shared {
 		return model.RoleReadOnly
 	}
@@ -96,16 +92,16 @@ func (k volumeCopy) role(p copyPlan) model.Role {
 }
 
 // readable is nil if the source can be copied now: no guest may write it.
-func (k volumeCopy) readable(ctx context.Context, src model.Volume, shared bool) error {
+func (d Deps) readable(ctx context.Context, src model.Volume, shared bool) error {
 	if err := whole(src); err != nil {
 		return err
 	}
-	for _, h := range k.Engine.HoldsOf(src.ID) {
+	for _, h := range d.Engine.HoldsOf(src.ID) {
 		if model.IsGuest(h.Owner) && (!shared || h.Role != model.RoleReadOnly && h.Role != model.RoleBacking) {
-			return inUse("%s is used on this host (%s) by %s as a %s disk; stop that guest first, or copy a running guest's disk with 'virtlvm volume snapshot'", src.Name(), k.Host, h.Subject(), h.Role)
+			return inUse("%s is used on this host (%s) by %s as a %s disk; stop that guest first, or copy a running guest's disk with 'virtlvm volume snapshot'", src.Name(), d.Host, h.Subject(), h.Role)
 		}
 	}
-	return k.Engine.Free(ctx, activation.Work{}, src, k.role(copyPlan{CopyArgs: api.CopyArgs{Shared: shared}}))
+	return d.Engine.Free(ctx, activation.Work{}, src, copyPlan{CopyArgs: api.CopyArgs{Shared: shared}}.role())
 }
 
 // planDestination checks the destination. asIs: nobody has said how the content is copied; it
@@ -167,14 +163,10 @@ func roundUp(n, unit int64) int64 {
 	return (n + unit - 1) / unit * unit
 }
 
-// Start implements command.Kind.
-func (k volumeCopy) Start(ctx context.Context, c command.Command) error {
-	var p copyPlan
-	if err := recall(c, &p); err != nil {
-		return err
-	}
+// Start implements kit.Command.
+func (k volumeCopy) Start(ctx context.Context, c command.Command, p copyPlan) error {
 	w := activation.Work{Key: c.Key}
-	src, err := k.Engine.Take(ctx, w, p.Source, k.role(p))
+	src, err := k.Engine.Take(ctx, w, p.Source, p.role())
 	if err != nil {
 		return err
 	}
@@ -236,12 +228,8 @@ func (k volumeCopy) destination(ctx context.Context, w activation.Work, p copyPl
 	return dst, k.Engine.Retag(ctx, w, dst, []string{model.TagIncomplete + w.Key}, erased)
 }
 
-// Look implements command.Kind.
-func (k volumeCopy) Look(ctx context.Context, c command.Command) (command.Sight, error) {
-	var p copyPlan
-	if err := recall(c, &p); err != nil {
-		return command.Sight{}, err
-	}
+// Look implements kit.Command.
+func (k volumeCopy) Look(ctx context.Context, c command.Command, p copyPlan) (command.Sight, error) {
 	s, r := lookAtJob(ctx, k.Jobs, c.Key)
 	if s.Where != command.Running {
 		return s, nil
@@ -258,7 +246,7 @@ func (k volumeCopy) Look(ctx context.Context, c command.Command) (command.Sight,
 	return s, nil
 }
 
-// Cancel implements command.Kind.
-func (k volumeCopy) Cancel(ctx context.Context, c command.Command) error {
+// Cancel implements kit.Command.
+func (k volumeCopy) Cancel(ctx context.Context, c command.Command, _ copyPlan) error {
 	return k.Jobs.Stop(ctx, c.Key)
 }

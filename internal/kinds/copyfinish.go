@@ -12,12 +12,8 @@ import (
 	"virtlvm/internal/model"
 )
 
-// Finish implements command.Kind.
-func (k volumeCopy) Finish(ctx context.Context, c command.Command, s command.Sight) (command.Verdict, error) {
-	var p copyPlan
-	if err := recall(c, &p); err != nil {
-		return command.Verdict{}, err
-	}
+// Finish implements kit.Command.
+func (k volumeCopy) Finish(ctx context.Context, c command.Command, p copyPlan, s command.Sight) (command.Verdict, error) {
 	r, err := ended(ctx, k.Jobs, c.Key)
 	if err != nil {
 		return command.Verdict{}, err
@@ -110,11 +106,7 @@ func (k volumeCopy) failed(ctx context.Context, w activation.Work, p copyPlan, r
 	} else if note, err = k.spoiled(ctx, w, p, r); err != nil {
 		return command.Verdict{}, err
 	}
-	held, err := giveBack(ctx, k.Engine, w.Key)
-	if err != nil {
-		return command.Verdict{}, err
-	}
-	return notDone("cannot copy %s to %s: %s%s%s", p.Source, p.Destination, reason, note, held), nil
+	return k.conclude(ctx, w.Key, notDone("cannot copy %s to %s: %s%s", p.Source, p.Destination, reason, note))
 }
 
 // spoiled says what has become of a destination that was there before: where qemu-img has
@@ -137,7 +129,7 @@ func (k volumeCopy) spoiled(ctx context.Context, w activation.Work, p copyPlan, 
 	return "", k.Engine.Retag(ctx, w, dst, nil, []string{tag})
 }
 
-// Investigate implements command.Kind. The tags of the destination tell, since LVM's
+// Investigate implements kit.Command. The tags of the destination tell, since LVM's
 // metadata is the same on all hosts: it is made with the tag of its command and complete
 // without the tag that says that it is not.
 func (k volumeCopy) Investigate(ctx context.Context, c command.Command) (command.Verdict, error) {

@@ -2,7 +2,6 @@ package kinds
 
 import (
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
 
@@ -27,12 +26,9 @@ type createPlan struct {
 	Room int64 `json:"room,omitempty"`
 }
 
-// Plan implements command.Kind.
-func (k volumeCreate) Plan(ctx context.Context, args json.RawMessage) (command.Plan, error) {
-	var p createPlan
-	if err := decode(args, &p.CreateArgs); err != nil {
-		return command.Plan{}, err
-	}
+// Plan implements kit.Command.
+func (k volumeCreate) Plan(ctx context.Context, a api.CreateArgs) (command.Plan, error) {
+	p := createPlan{CreateArgs: a}
 	if err := checkZeroing(p.Zeroing); err != nil {
 		return command.Plan{}, err
 	}
@@ -151,12 +147,8 @@ func (d Deps) room(ctx context.Context, format string, size, extent int64, optio
 // sector is the unit of a disk's size in QEMU, in bytes.
 const sector = 512
 
-// Start implements command.Kind.
-func (k volumeCreate) Start(ctx context.Context, c command.Command) error {
-	var p createPlan
-	if err := recall(c, &p); err != nil {
-		return err
-	}
+// Start implements kit.Command.
+func (k volumeCreate) Start(ctx context.Context, c command.Command, p createPlan) error {
 	if err := k.make(ctx, c, p); !errors.Is(err, errZeroing) {
 		return err
 	}
@@ -246,16 +238,15 @@ func (k volumeCreate) takeBelow(ctx context.Context, w activation.Work, p *creat
 	return below, k.takeLayers(ctx, w, content.Backing)
 }
 
-// Look implements command.Kind.
-func (k volumeCreate) Look(ctx context.Context, c command.Command) (command.Sight, error) {
-	var p createPlan
-	if err := recall(c, &p); err != nil {
-		return command.Sight{}, err
-	}
+// Look implements kit.Command.
+func (k volumeCreate) Look(ctx context.Context, c command.Command, p createPlan) (command.Sight, error) {
 	return k.lookAtZeroing(ctx, c.Key, 0, p.Room), nil
 }
 
-// Cancel implements command.Kind.
-func (k volumeCreate) Cancel(ctx context.Context, c command.Command) error {
+// Cancel implements kit.Command.
+func (k volumeCreate) Cancel(ctx context.Context, c command.Command, _ createPlan) error {
 	return k.Jobs.Stop(ctx, c.Key)
 }
+
+// Place implements kit.Command: a volume is created on the host that was asked.
+func (volumeCreate) Place(context.Context, api.CreateArgs) (string, error) { return "", nil }

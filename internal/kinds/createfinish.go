@@ -10,12 +10,8 @@ import (
 	"virtlvm/internal/model"
 )
 
-// Finish implements command.Kind. After a crash it goes on; what has failed it undoes.
-func (k volumeCreate) Finish(ctx context.Context, c command.Command, s command.Sight) (command.Verdict, error) {
-	var p createPlan
-	if err := recall(c, &p); err != nil {
-		return command.Verdict{}, err
-	}
+// Finish implements kit.Command. After a crash it goes on; what has failed it undoes.
+func (k volumeCreate) Finish(ctx context.Context, c command.Command, p createPlan, s command.Sight) (command.Verdict, error) {
 	w := activation.Work{Key: c.Key}
 	v, state, err := k.find(ctx, w, p)
 	if err != nil {
@@ -103,7 +99,7 @@ func (k volumeCreate) summary(p createPlan, v model.Volume) string {
 	return fmt.Sprintf("%s, %d bytes,", v.Name(), v.Size)
 }
 
-// Investigate implements command.Kind. The tags tell, on every host.
+// Investigate implements kit.Command. The tags tell, on every host.
 func (k volumeCreate) Investigate(ctx context.Context, c command.Command) (command.Verdict, error) {
 	var args api.CreateArgs
 	if err := decode(c.Args, &args); err != nil {

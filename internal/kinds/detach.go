@@ -2,7 +2,6 @@ package kinds
 
 import (
 	"context"
-	"encoding/json"
 	"fmt"
 	"slices"
 	"strings"
@@ -43,13 +42,10 @@ func (p detachPlan) disk() virt.Disk {
 // unplugPatience is how long a guest may take to let go of a disk.
 const unplugPatience = time.Minute
 
-// Plan implements command.Kind.
-func (k guestDetach) Plan(ctx context.Context, args json.RawMessage) (command.Plan, error) {
-	var p detachPlan
-	if err := decode(args, &p.DetachArgs); err != nil {
-		return command.Plan{}, err
-	}
-	s, err := k.subjectOf(p.Guest, &p.Live, &p.Config)
+// Plan implements kit.Command.
+func (k guestDetach) Plan(ctx context.Context, a api.DetachArgs) (command.Plan, error) {
+	p := detachPlan{DetachArgs: a}
+	s, err := subjectOf(k.Deps, p.Guest, &p.Live, &p.Config)
 	if err != nil {
 		return command.Plan{}, err
 	}
@@ -117,25 +113,21 @@ func (k guestDetach) planDisk(ctx context.Context, p *detachPlan, doc *domain.Do
 	return api.NewError(api.KindNotFound, fmt.Sprintf("guest %s has no disk %s on %s", p.Guest, p.Disk, k.Host))
 }
 
-// Start implements command.Kind: Finish does it all.
-func (guestDetach) Start(context.Context, command.Command) error { return nil }
+// Start implements kit.Command: Finish does it all.
+func (guestDetach) Start(context.Context, command.Command, detachPlan) error { return nil }
 
-// Look implements command.Kind.
-func (guestDetach) Look(context.Context, command.Command) (command.Sight, error) {
+// Look implements kit.Command.
+func (guestDetach) Look(context.Context, command.Command, detachPlan) (command.Sight, error) {
 	return command.Sight{Where: command.Gone}, nil
 }
 
-// Cancel implements command.Kind. It is seen by Finish.
-func (guestDetach) Cancel(context.Context, command.Command) error { return nil }
+// Cancel implements kit.Command. It is seen by Finish.
+func (guestDetach) Cancel(context.Context, command.Command, detachPlan) error { return nil }
 
-// Finish implements command.Kind. The running guest comes first: while it has the disk its
+// Finish implements kit.Command. The running guest comes first: while it has the disk its
 // definition keeps it, too.
-func (k guestDetach) Finish(ctx context.Context, c command.Command, _ command.Sight) (command.Verdict, error) {
-	var p detachPlan
-	if err := recall(c, &p); err != nil {
-		return command.Verdict{}, err
-	}
-	live, config, err := k.seeDisk(p.Guest, p.UUID, p.Target, p.Volume, p.ID)
+func (k guestDetach) Finish(ctx context.Context, c command.Command, p detachPlan, _ command.Sight) (command.Verdict, error) {
+	live, config, err := seeDisk(k.Deps, p.Guest, p.UUID, p.Target, p.Volume, p.ID)
 	if err != nil {
 		return command.Verdict{}, err
 	}
@@ -256,18 +248,18 @@ func (k guestDetach) remember(ctx context.Context, key string, p detachPlan) (no
 // still looks at the disk after libvirt was asked to detach it: its refusal counts only where
 // the guest has the disk, and is not about to lose it.
 func (k guestDetach) still(_ context.Context, p detachPlan, refused error) (live, config bool, err error) {
-	live, config, err = k.seeDisk(p.Guest, p.UUID, p.Target, p.Volume, p.ID)
+	live, config, err = seeDisk(k.Deps, p.Guest, p.UUID, p.Target, p.Volume, p.ID)
 	if err == nil && live && refused != nil && !strings.Contains(refused.Error(), "in the process of unplug") {
 		err = refused
 	}
 	return live, config, err
 }
 
-// Investigate implements command.Kind.
+// Investigate implements kit.Command.
 func (k guestDetach) Investigate(ctx context.Context, c command.Command) (command.Verdict, error) {
 	var p detachPlan
 	if err := recallOr(c, &p, &p.DetachArgs); err != nil {
 		return command.Verdict{}, err
 	}
-	return k.gone(ctx, c, p.Guest, p.Live && !p.Config)
+	return gone(ctx, k.Deps, c, p.Guest, p.Live && !p.Config)
 }

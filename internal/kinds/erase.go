@@ -47,7 +47,7 @@ func (p erasePlan) steps() [][]string {
 	return zeroSteps(device(p.Volume), p.ID.DMUUID(), p.From, p.Size, p.Throttle, p.Discard)
 }
 
-// Plan implements command.Kind.
+// Plan implements kit.Command.
 func (k volumeErase) Plan(ctx context.Context, args json.RawMessage) (command.Plan, error) {
 	p, err := k.arguments(args)
 	if err != nil {
@@ -146,12 +146,8 @@ func atBy(v model.Volume, key string) bool {
 	})
 }
 
-// Start implements command.Kind.
-func (k volumeErase) Start(ctx context.Context, c command.Command) error {
-	var p erasePlan
-	if err := recall(c, &p); err != nil {
-		return err
-	}
+// Start implements kit.Command.
+func (k volumeErase) Start(ctx context.Context, c command.Command, p erasePlan) error {
 	v, err := k.Engine.Take(ctx, activation.Work{Key: c.Key}, p.Volume, model.RoleWritable)
 	if err == nil && p.Zero {
 		err = k.Engine.Expendable(ctx, v, k.remove)
@@ -173,12 +169,8 @@ func (k volumeErase) Start(ctx context.Context, c command.Command) error {
 	return k.Jobs.Start(ctx, backend.Job{ID: c.Key, Description: "virtlvm: fill " + p.Volume + " with zeros", Steps: p.steps()})
 }
 
-// Look implements command.Kind.
-func (k volumeErase) Look(ctx context.Context, c command.Command) (command.Sight, error) {
-	var p erasePlan
-	if err := recall(c, &p); err != nil {
-		return command.Sight{}, err
-	}
+// Look implements kit.Command.
+func (k volumeErase) Look(ctx context.Context, c command.Command, p erasePlan) (command.Sight, error) {
 	if !p.Zero {
 		return command.Sight{Where: command.Ended}, nil
 	}
@@ -224,8 +216,8 @@ func (k volumeErase) Tend(ctx context.Context, c command.Command, s command.Sigh
 	return nil
 }
 
-// Cancel implements command.Kind.
-func (k volumeErase) Cancel(ctx context.Context, c command.Command) error {
+// Cancel implements kit.Command.
+func (k volumeErase) Cancel(ctx context.Context, c command.Command, _ erasePlan) error {
 	return k.Jobs.Stop(ctx, c.Key)
 }
 

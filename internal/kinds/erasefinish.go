@@ -13,13 +13,9 @@ import (
 	"virtlvm/internal/storage"
 )
 
-// Finish implements command.Kind. A volume is removed only where the job says that every zero
+// Finish implements kit.Command. A volume is removed only where the job says that every zero
 // has been written.
-func (k volumeErase) Finish(ctx context.Context, c command.Command, s command.Sight) (command.Verdict, error) {
-	var p erasePlan
-	if err := recall(c, &p); err != nil {
-		return command.Verdict{}, err
-	}
+func (k volumeErase) Finish(ctx context.Context, c command.Command, p erasePlan, s command.Sight) (command.Verdict, error) {
 	v, there, err := k.find(ctx, p)
 	if err != nil {
 		return command.Verdict{}, err
@@ -84,11 +80,7 @@ func (k volumeErase) verb() string {
 }
 
 func (k volumeErase) refused(ctx context.Context, w activation.Work, p erasePlan, why string) (command.Verdict, error) {
-	held, err := giveBack(ctx, k.Engine, w.Key)
-	if err != nil {
-		return command.Verdict{}, err
-	}
-	return notDone("cannot %s %s: %s%s", k.verb(), p.Volume, why, held), nil
+	return k.conclude(ctx, w.Key, notDone("cannot %s %s: %s", k.verb(), p.Volume, why))
 }
 
 // erased: the content is complete from the moment that the volume loses its tags.
@@ -100,11 +92,7 @@ func (k volumeErase) erased(ctx context.Context, w activation.Work, p erasePlan,
 			return command.Verdict{}, err
 		}
 	}
-	note, err := giveBack(ctx, k.Engine, w.Key)
-	if err != nil {
-		return command.Verdict{}, err
-	}
-	return done("%s is zeros, %d bytes%s%s%s", p.Volume, p.Size, p.how(), since, note), nil
+	return k.conclude(ctx, w.Key, done("%s is zeros, %d bytes%s%s", p.Volume, p.Size, p.how(), since))
 }
 
 // how says what was more, or less, than writing zeros from one end to the other.
@@ -151,8 +139,7 @@ func (k volumeErase) removed(ctx context.Context, w activation.Work, p erasePlan
 		zeroed = ", zeroed before" + p.how()
 	}
 	if !there {
-		held, err := giveBack(ctx, k.Engine, w.Key)
-		return done("%s is removed%s%s", p.Volume, zeroed, held), err
+		return k.conclude(ctx, w.Key, done("%s is removed%s", p.Volume, zeroed))
 	}
 	if began != nil {
 		return k.refused(ctx, w, p, began.Error())
@@ -197,7 +184,7 @@ func (k volumeErase) failed(ctx context.Context, w activation.Work, p erasePlan,
 	return k.refused(ctx, w, p, fmt.Sprintf("%s; %d of its %d bytes are zeros, the others may be old: it is kept, tagged %s%s, and no guest is started from it; ask for it again, on any host, to go on from there", reason, at, p.Size, model.TagIncomplete, w.Key))
 }
 
-// Investigate implements command.Kind. The volume, or its absence, and its tags tell, since
+// Investigate implements kit.Command. The volume, or its absence, and its tags tell, since
 // LVM's metadata is the same on all hosts.
 func (k volumeErase) Investigate(ctx context.Context, c command.Command) (command.Verdict, error) {
 	p, err := k.arguments(c.Args)

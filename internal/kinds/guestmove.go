@@ -17,17 +17,14 @@ import (
 // none; or the guest goes to another host, as guest.migrate does it.
 type guestMove struct{ moving }
 
-// guestMovePlan is what Plan keeps: a movePlan, or the plan of a migration.
+// guestMovePlan is the plan of a move to another VG, or that of a migration.
 type guestMovePlan struct {
-	Migration json.RawMessage `json:"migration,omitempty"`
+	movePlan
+	Migration *migratePlan `json:"migration,omitempty"`
 }
 
-// Plan implements command.Kind.
-func (k guestMove) Plan(ctx context.Context, args json.RawMessage) (command.Plan, error) {
-	var a api.GuestMoveArgs
-	if err := decode(args, &a); err != nil {
-		return command.Plan{}, err
-	}
+// Plan implements kit.Command.
+func (k guestMove) Plan(ctx context.Context, a api.GuestMoveArgs) (command.Plan, error) {
 	if err := checkBandwidth(a.Bandwidth); err != nil {
 		return command.Plan{}, err
 	}
@@ -68,11 +65,11 @@ func (k guestMove) toHost(ctx context.Context, a api.GuestMoveArgs) (command.Pla
 	if err != nil {
 		return command.Plan{}, err
 	}
-	plan, err := migrate{k.Deps}.plan(ctx, api.MigrateArgs{
+	plan, err := migrate(k.moving).Plan(ctx, api.MigrateArgs{
 		Guest: a.Guest, To: a.ToHost, Persistent: true, UndefineSource: true, Offline: !running, Bandwidth: a.Bandwidth,
 	})
 	if err == nil {
-		plan.Record, err = record(guestMovePlan{Migration: plan.Record})
+		plan.Record, err = record(map[string]json.RawMessage{"migration": plan.Record})
 	}
 	return plan, err
 }
@@ -177,53 +174,45 @@ func (d Deps) volumeOf(ctx context.Context, dom *domain.Domain, disk domain.Disk
 	return v, err == nil, err
 }
 
-// migration is the plan of a command that is one of guest.migrate in truth.
-func migration(c command.Command) (command.Command, bool) {
-	var p guestMovePlan
-	if recall(c, &p) != nil || len(p.Migration) == 0 {
-		return c, false
+// Start implements kit.Command.
+func (k guestMove) Start(ctx context.Context, c command.Command, p guestMovePlan) error {
+	if p.Migration != nil {
+		return migrate(k.moving).Start(ctx, c, *p.Migration)
 	}
-	c.Plan = p.Migration
-	return c, true
+	return k.moving.Start(ctx, c, p.movePlan)
 }
 
-// Start implements command.Kind.
-func (k guestMove) Start(ctx context.Context, c command.Command) error {
-	if c, ok := migration(c); ok {
-		return migrate{k.Deps}.Start(ctx, c)
+// Look implements kit.Command.
+func (k guestMove) Look(ctx context.Context, c command.Command, p guestMovePlan) (command.Sight, error) {
+	if p.Migration != nil {
+		return migrate(k.moving).Look(ctx, c, *p.Migration)
 	}
-	return k.moving.Start(ctx, c)
+	return k.moving.Look(ctx, c, p.movePlan)
 }
 
-// Look implements command.Kind.
-func (k guestMove) Look(ctx context.Context, c command.Command) (command.Sight, error) {
-	if c, ok := migration(c); ok {
-		return migrate{k.Deps}.Look(ctx, c)
+// Finish implements kit.Command.
+func (k guestMove) Finish(ctx context.Context, c command.Command, p guestMovePlan, s command.Sight) (command.Verdict, error) {
+	if p.Migration != nil {
+		return migrate(k.moving).Finish(ctx, c, *p.Migration, s)
 	}
-	return k.moving.Look(ctx, c)
+	return k.moving.Finish(ctx, c, p.movePlan, s)
 }
 
-// Finish implements command.Kind.
-func (k guestMove) Finish(ctx context.Context, c command.Command, s command.Sight) (command.Verdict, error) {
-	if c, ok := migration(c); ok {
-		return migrate{k.Deps}.Finish(ctx, c, s)
+// Cancel implements kit.Command.
+func (k guestMove) Cancel(ctx context.Context, c command.Command, p guestMovePlan) error {
+	if p.Migration != nil {
+		return migrate(k.moving).Cancel(ctx, c, *p.Migration)
 	}
-	return k.moving.Finish(ctx, c, s)
+	return k.moving.Cancel(ctx, c, p.movePlan)
 }
 
-// Cancel implements command.Kind.
-func (k guestMove) Cancel(ctx context.Context, c command.Command) error {
-	if c, ok := migration(c); ok {
-		return migrate{k.Deps}.Cancel(ctx, c)
-	}
-	return k.moving.Cancel(ctx, c)
-}
-
-// Investigate implements command.Kind. Where the executor has never said what it plans, only a
+// Investigate implements kit.Command. Where the executor has never said what it plans, only a
 // guest that runs where it was to go is evidence.
 func (k guestMove) Investigate(ctx context.Context, c command.Command) (command.Verdict, error) {
-	if c, ok := migration(c); ok {
-		return migrate{k.Deps}.Investigate(ctx, c)
+	var p struct{ Migration json.RawMessage }
+	if recall(c, &p) == nil && p.Migration != nil {
+		c.Plan = p.Migration
+		return migrate(k.moving).Investigate(ctx, c)
 	}
 	if len(c.Plan) > 0 {
 		return k.moving.Investigate(ctx, c)
@@ -233,7 +222,7 @@ func (k guestMove) Investigate(ctx context.Context, c command.Command) (command.
 		return command.Verdict{}, err
 	}
 	if a.ToHost != "" {
-		v, err := migrate{k.Deps}.judge(ctx, migratePlan{From: c.Executor, MigrateArgs: api.MigrateArgs{Guest: a.Guest, To: a.ToHost}})
+		v, err := migrate(k.moving).judge(ctx, migratePlan{From: c.Executor, MigrateArgs: api.MigrateArgs{Guest: a.Guest, To: a.ToHost}})
 		if err != nil || v.Outcome == command.Done {
 			return v, err
 		}

@@ -4,6 +4,7 @@ import (
 	"context"
 
 	"virtlvm/internal/api"
+	"virtlvm/internal/command"
 )
 
 // giveBack ends what a command holds. What is open still is noted: the engine goes on by
@@ -33,4 +34,14 @@ func (h Holds) GiveBack(ctx context.Context, key string) error {
 	}
 	_, err := giveBack(ctx, h.Engine, key)
 	return err
+}
+
+// conclude releases the command's holds and returns its verdict.
+func (d Deps) conclude(ctx context.Context, key string, v command.Verdict) (command.Verdict, error) {
+	note, err := giveBack(ctx, d.Engine, key)
+	if err != nil {
+		return command.Verdict{}, err
+	}
+	v.Reason += note
+	return v, nil
 }

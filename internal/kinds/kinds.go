@@ -1,12 +1,5 @@
-// Package kinds has the kinds of commands that go on by themselves: a guest migrates, a
-// volume is made or copied, a disk of a running guest moves to another volume group. Their work goes on
-// outside of the daemon - virsh and qemu-img in units, a copy in libvirt itself - and what
-// became of it is judged by what is there: where the guest runs, which volume its disk is
-// on, an exit record, tags. Nothing that a process remembers is needed.
-//
-// No volume that was there before is ever removed. One that a command has made and not
-// completed is, if nobody else can have it (activation.Manager.RemoveMade); else it stays,
-// tagged, and the command's reason names it.
+// Package kit is what all command types share: their dependencies, typed arguments and plans, guest lookup, copy
+// planning, destination volumes, jobs and lock transfer.
 package kinds
 
 import (
@@ -15,6 +8,7 @@ import (
 	"encoding/json"
 	"fmt"
 	"log/slog"
+	"maps"
 	"strings"
 	"time"
 
@@ -141,22 +135,62 @@ type Deps struct {
 	Log  *slog.Logger
 }
 
-// All is every kind by its name.
+// All returns every command type by its name.
 func All(d Deps) map[string]command.Kind {
+	all := volumeKinds(d)
+	maps.Copy(all, backupKinds(d))
+	maps.Copy(all, guestKinds(d))
+	maps.Copy(all, moveKinds(d))
+	return all
+}
+
+// volumeKinds returns the command types of this package by name.
+func volumeKinds(d Deps) map[string]command.Kind {
 	marks := newMarks()
 	return map[string]command.Kind{
-		api.KindGuestMigrate:   migrate{d},
-		api.KindVolumeCopy:     volumeCopy{d},
-		api.KindVolumeMove:     volumeMove{moving{d}},
-		api.KindGuestMove:      guestMove{moving{d}},
-		api.KindVolumeErase:    volumeErase{d, false, marks},
-		api.KindVolumeDelete:   volumeErase{d, true, marks},
-		api.KindVolumeCreate:   volumeCreate{d},
-		api.KindVolumeResize:   volumeResize{d},
-		api.KindGuestAttach:    guestAttach{d},
-		api.KindGuestDetach:    guestDetach{d},
-		api.KindVolumeSnapshot: volumeSnapshot{d},
+		api.KindVolumeCreate: Typed(volumeCreate{d}),
+		api.KindVolumeResize: Typed(volumeResize{d}),
+		api.KindVolumeCopy:   Typed(volumeCopy{d}),
+		api.KindVolumeErase:  Typed(volumeErase{d, false, marks}),
+		api.KindVolumeDelete: Typed(volumeErase{d, true, marks}),
 	}
+}
+
+// backupKinds returns the command types of this package by name.
+func backupKinds(d Deps) map[string]command.Kind {
+	return map[string]command.Kind{api.KindVolumeSnapshot: Typed(volumeSnapshot{d})}
+}
+
+// guestKinds returns the command types of this package by name.
+func guestKinds(d Deps) map[string]command.Kind {
+	return map[string]command.Kind{
+		api.KindGuestMigrate: Typed(migrate{d}),
+		api.KindGuestAttach:  Typed(guestAttach{d}),
+		api.KindGuestDetach:  Typed(guestDetach{d}),
+	}
+}
+
+// guestRoutes returns the requests that the destination of a migration answers.
+func guestRoutes(d Deps) []api.PeerRoute {
+	state := &stateReceiver{Deps: d}
+	return []api.PeerRoute{
+		api.NewPeerRoute(api.RoutePeerPrerequisites, migrate{d}.checkPrerequisites),
+		api.NewPeerRoute(api.RoutePeerState, state.receive),
+		api.NewPeerRoute(api.RoutePeerWithdraw, state.withdraw),
+	}
+}
+
+// moveKinds returns the command types of this package by name.
+func moveKinds(d Deps) map[string]command.Kind {
+	return map[string]command.Kind{
+		api.KindVolumeMove: Typed(volumeMove{moving{d}}),
+		api.KindGuestMove:  Typed(guestMove{moving{d}}),
+	}
+}
+
+// moveRoutes returns the requests that a move on another host sends to this one.
+func moveRoutes(d Deps) []api.PeerRoute {
+	return []api.PeerRoute{api.NewPeerRoute(api.RoutePeerRedefine, moving{d}.redefine)}
 }
 
 // decode reads the arguments of a request strictly.

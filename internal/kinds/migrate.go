@@ -2,7 +2,6 @@ package kinds
 
 import (
 	"context"
-	"encoding/json"
 	"fmt"
 	"net/netip"
 	"net/url"
@@ -56,16 +55,8 @@ const (
 	jobIn        = "migration in"
 )
 
-// Plan implements command.Kind.
-func (k migrate) Plan(ctx context.Context, args json.RawMessage) (command.Plan, error) {
-	var a api.MigrateArgs
-	if err := decode(args, &a); err != nil {
-		return command.Plan{}, err
-	}
-	return k.plan(ctx, a)
-}
-
-func (k migrate) plan(ctx context.Context, a api.MigrateArgs) (command.Plan, error) {
+// Plan implements kit.Command.
+func (k migrate) Plan(ctx context.Context, a api.MigrateArgs) (command.Plan, error) {
 	p := migratePlan{From: k.Host, MigrateArgs: a}
 	if err := api.CheckHostName(p.To); err != nil {
 		return command.Plan{}, badRequest("%v", err)
@@ -199,12 +190,8 @@ func (k migrate) destinationFree(ctx context.Context, p *migratePlan) error {
 	return nil
 }
 
-// Start implements command.Kind.
-func (k migrate) Start(ctx context.Context, c command.Command) error {
-	var p migratePlan
-	if err := recall(c, &p); err != nil {
-		return err
-	}
+// Start implements kit.Command.
+func (k migrate) Start(ctx context.Context, c command.Command, p migratePlan) error {
 	if err := k.prepareState(ctx, c, p); err != nil {
 		return err
 	}
@@ -237,12 +224,8 @@ func migrateStep(p migratePlan) []string {
 	return append(argv, p.UUID, p.URI)
 }
 
-// Look implements command.Kind.
-func (k migrate) Look(ctx context.Context, c command.Command) (command.Sight, error) {
-	var p migratePlan
-	if err := recall(c, &p); err != nil {
-		return command.Sight{}, err
-	}
+// Look implements kit.Command.
+func (k migrate) Look(ctx context.Context, c command.Command, p migratePlan) (command.Sight, error) {
 	s, _ := lookAtJob(ctx, k.Jobs, c.Key)
 	if s.Where != command.Running {
 		return s, nil
@@ -261,17 +244,15 @@ func (k migrate) Look(ctx context.Context, c command.Command) (command.Sight, er
 	return s, nil
 }
 
-// Cancel implements command.Kind: virsh aborts the migration, or lets it end where it is
+// Cancel implements kit.Command: virsh aborts the migration, or lets it end where it is
 // too late for that.
-func (k migrate) Cancel(ctx context.Context, c command.Command) error { return k.Jobs.Stop(ctx, c.Key) }
+func (k migrate) Cancel(ctx context.Context, c command.Command, _ migratePlan) error {
+	return k.Jobs.Stop(ctx, c.Key)
+}
 
-// Finish implements command.Kind. What counts is where the guest is, unless it has arrived and left again before
+// Finish implements kit.Command. What counts is where the guest is, unless it has arrived and left again before
 // anybody looked.
-func (k migrate) Finish(ctx context.Context, c command.Command, s command.Sight) (command.Verdict, error) {
-	var p migratePlan
-	if err := recall(c, &p); err != nil {
-		return command.Verdict{}, err
-	}
+func (k migrate) Finish(ctx context.Context, c command.Command, p migratePlan, s command.Sight) (command.Verdict, error) {
 	r, err := ended(ctx, k.Jobs, c.Key)
 	if err != nil {
 		return command.Verdict{}, err
@@ -292,7 +273,7 @@ func (k migrate) Finish(ctx context.Context, c command.Command, s command.Sight)
 	return v, err
 }
 
-// Investigate implements command.Kind. Without a plan the guest is looked for by its name.
+// Investigate implements kit.Command. Without a plan the guest is looked for by its name.
 func (k migrate) Investigate(ctx context.Context, c command.Command) (command.Verdict, error) {
 	p := migratePlan{From: c.Executor}
 	if err := recallOr(c, &p, &p.MigrateArgs); err != nil {

@@ -23,19 +23,19 @@ type Dirs struct {
 	Receipts    string // virtlvm's; see gueststate.Receipt
 }
 
-func (d Deps) prerequisites() prereq.Host {
+func prerequisites(d Deps) prereq.Host {
 	return prereq.Host{Resolver: d.Resolver, Libvirt: d.Virt, Engine: d.Engine, Definitions: d.Definitions}
 }
 
 // checkPrerequisites answers api.RoutePeerPrerequisites.
-func (d Deps) checkPrerequisites(ctx context.Context, _ string, q prereq.Query) (prereq.Answer, error) {
-	return d.prerequisites().Check(ctx, q), nil
+func (k migrate) checkPrerequisites(ctx context.Context, _ string, q prereq.Query) (prereq.Answer, error) {
+	return prerequisites(k.Deps).Check(ctx, q), nil
 }
 
 // preflight refuses a migration that would lose something or leave the guest unable to start. It records in the
 // plan which state travels, and describes that for --plan. guest is the running guest, or the stopped one's definition.
 func (k migrate) preflight(ctx context.Context, p *migratePlan, guest *domain.Domain) (rows []api.PlannedVolume, err error) {
-	c := &prereq.Collector{Host: k.prerequisites(), Live: !p.Offline, VGs: slices.Clone(p.VGs)}
+	c := &prereq.Collector{Host: prerequisites(k.Deps), Live: !p.Offline, VGs: slices.Clone(p.VGs)}
 	if err = k.collect(ctx, c, p, guest); err == nil {
 		rows, err = k.negotiate(ctx, c, p, guest)
 	}

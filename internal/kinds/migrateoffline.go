@@ -133,7 +133,7 @@ func (k migrate) transferLocks(ctx context.Context, c command.Command, p migrate
 			}
 			continue
 		}
-		err = moving(k).transferOf(ctx, c, volume, p.To)
+		err = k.transferOf(ctx, c, volume, p.To)
 		switch {
 		case err == nil:
 			moved = append(moved, volume)

@@ -2,7 +2,6 @@ package kinds
 
 import (
 	"context"
-	"encoding/json"
 	"fmt"
 	"strings"
 
@@ -78,12 +77,8 @@ const tagPivot = "virtlvm.pivot="
 // volumeMove is volume.move.
 type volumeMove struct{ moving }
 
-// Plan implements command.Kind.
-func (k volumeMove) Plan(ctx context.Context, args json.RawMessage) (command.Plan, error) {
-	var a api.MoveArgs
-	if err := decode(args, &a); err != nil {
-		return command.Plan{}, err
-	}
+// Plan implements kit.Command.
+func (k volumeMove) Plan(ctx context.Context, a api.MoveArgs) (command.Plan, error) {
 	if err := checkBandwidth(a.Bandwidth); err != nil {
 		return command.Plan{}, err
 	}
@@ -134,7 +129,7 @@ func (k volumeMove) Plan(ctx context.Context, args json.RawMessage) (command.Pla
 	return k.full(ctx, p, toVG, nil)
 }
 
-// Investigate implements command.Kind. Where the executor has never said what it plans, a new
+// Investigate implements kit.Command. Where the executor has never said what it plans, a new
 // volume has the tag of its command from its first moment on.
 func (k volumeMove) Investigate(ctx context.Context, c command.Command) (command.Verdict, error) {
 	if len(c.Plan) > 0 {
@@ -240,12 +235,8 @@ func (p movePlan) reason(d moveDisk) string {
 	return "another volume group; " + how
 }
 
-// Start implements command.Kind.
-func (k moving) Start(ctx context.Context, c command.Command) error {
-	var p movePlan
-	if err := recall(c, &p); err != nil {
-		return err
-	}
+// Start implements kit.Command.
+func (k moving) Start(ctx context.Context, c command.Command, p movePlan) error {
 	switch {
 	case p.Tier == api.TierTransfer:
 		return k.transferOf(ctx, c, p.Disks[0].Volume, p.ToHost)
@@ -257,12 +248,8 @@ func (k moving) Start(ctx context.Context, c command.Command) error {
 	return k.startOff(ctx, c, p)
 }
 
-// Look implements command.Kind.
-func (k moving) Look(ctx context.Context, c command.Command) (command.Sight, error) {
-	var p movePlan
-	if err := recall(c, &p); err != nil {
-		return command.Sight{}, err
-	}
+// Look implements kit.Command.
+func (k moving) Look(ctx context.Context, c command.Command, p movePlan) (command.Sight, error) {
 	switch {
 	case p.Tier != api.TierFull:
 		return command.Sight{Where: command.Ended}, nil
@@ -272,12 +259,8 @@ func (k moving) Look(ctx context.Context, c command.Command) (command.Sight, err
 	return k.lookOff(ctx, c, p), nil
 }
 
-// Finish implements command.Kind.
-func (k moving) Finish(ctx context.Context, c command.Command, s command.Sight) (command.Verdict, error) {
-	var p movePlan
-	if err := recall(c, &p); err != nil {
-		return command.Verdict{}, err
-	}
+// Finish implements kit.Command.
+func (k moving) Finish(ctx context.Context, c command.Command, p movePlan, s command.Sight) (command.Verdict, error) {
 	switch {
 	case p.Tier == api.TierTransfer:
 		return k.transferred(ctx, p, s.Began)
@@ -289,12 +272,8 @@ func (k moving) Finish(ctx context.Context, c command.Command, s command.Sight) 
 	return k.finishOff(ctx, c, p, s)
 }
 
-// Cancel implements command.Kind. A copy that is not there any more needs no end.
-func (k moving) Cancel(ctx context.Context, c command.Command) error {
-	var p movePlan
-	if err := recall(c, &p); err != nil {
-		return err
-	}
+// Cancel implements kit.Command. A copy that is not there any more needs no end.
+func (k moving) Cancel(ctx context.Context, c command.Command, p movePlan) error {
 	switch {
 	case p.Tier != api.TierFull:
 		return nil // it is a matter of seconds
@@ -304,7 +283,7 @@ func (k moving) Cancel(ctx context.Context, c command.Command) error {
 	return k.Jobs.Stop(ctx, c.Key)
 }
 
-// Investigate implements command.Kind. The tags of the volumes and the leases tell, since
+// Investigate implements kit.Command. The tags of the volumes and the leases tell, since
 // they are the same on all hosts.
 func (k moving) Investigate(ctx context.Context, c command.Command) (command.Verdict, error) {
 	var p movePlan

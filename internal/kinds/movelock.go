@@ -64,8 +64,8 @@ func transferReason(lock api.Lock, to string) (string, error) {
 	return fmt.Sprintf("same volume group; only its lock goes from %s to %s", strings.Join(from, ", "), to), nil
 }
 
-func (k moving) transferOf(ctx context.Context, c command.Command, volume, to string) error {
-	r, err := k.Locks.Transfer(ctx, api.TransferRequest{Volumes: []string{volume}, To: to}, fmt.Sprintf("command %s, %s", c.Key, c.Cause))
+func (d Deps) transferOf(ctx context.Context, c command.Command, volume, to string) error {
+	r, err := d.Locks.Transfer(ctx, api.TransferRequest{Volumes: []string{volume}, To: to}, fmt.Sprintf("command %s, %s", c.Key, c.Cause))
 	if err == nil && len(r.Volumes) == 1 && r.Volumes[0].Error != nil {
 		return r.Volumes[0].Error
 	}

@@ -267,8 +267,7 @@ func (k moving) failOff(ctx context.Context, c command.Command, p movePlan, disk
 		}
 		notes += note
 	}
-	held, err := giveBack(ctx, k.Engine, c.Key)
-	return notDone("cannot move %s: %s%s%s", fromTo(p.Disks), reason, notes, held), err
+	return k.conclude(ctx, c.Key, notDone("cannot move %s: %s%s", fromTo(p.Disks), reason, notes))
 }
 
 // investigateOff judges a disk whose host is gone, and whose destination it has made.

@@ -8,11 +8,10 @@ import (
 	"virtlvm/internal/api"
 )
 
-// Place implements command.Placer: a volume moves where it is held; one that nobody holds,
+// Place implements kit.Command: a volume moves where it is held; one that nobody holds,
 // where a guest that has it as a disk is defined.
-func (k volumeMove) Place(ctx context.Context, args json.RawMessage) (string, error) {
-	var a api.MoveArgs
-	if decode(args, &a) != nil || a.Volume == "" || a.ToVG == "" && a.ToPool == "" {
+func (k volumeMove) Place(ctx context.Context, a api.MoveArgs) (string, error) {
+	if a.Volume == "" || a.ToVG == "" && a.ToPool == "" {
 		return "", nil // Plan says what is wrong; the lock alone is moved from anywhere
 	}
 	return k.homeOf(ctx, a.Volume), nil
@@ -33,53 +32,36 @@ func (d Deps) homeOf(ctx context.Context, volume string) string {
 	return ""
 }
 
-// Place implements command.Placer.
-func (k guestMove) Place(ctx context.Context, args json.RawMessage) (string, error) {
-	var a api.GuestMoveArgs
-	if decode(args, &a) != nil {
-		return "", nil
-	}
+// Place implements kit.Command.
+func (k guestMove) Place(ctx context.Context, a api.GuestMoveArgs) (string, error) {
 	return k.hostOf(ctx, a.Guest)
 }
 
-// Place implements command.Placer.
-func (k migrate) Place(ctx context.Context, args json.RawMessage) (string, error) {
-	var a api.MigrateArgs
-	if decode(args, &a) != nil {
-		return "", nil
-	}
+// Place implements kit.Command.
+func (k migrate) Place(ctx context.Context, a api.MigrateArgs) (string, error) {
 	return k.hostOf(ctx, a.Guest)
 }
 
-// Place implements command.Placer.
-func (k guestAttach) Place(ctx context.Context, args json.RawMessage) (string, error) {
-	var a api.AttachArgs
-	if decode(args, &a) != nil {
-		return "", nil
-	}
+// Place implements kit.Command.
+func (k guestAttach) Place(ctx context.Context, a api.AttachArgs) (string, error) {
 	return k.hostOf(ctx, a.Guest)
 }
 
-// Place implements command.Placer.
-func (k guestDetach) Place(ctx context.Context, args json.RawMessage) (string, error) {
-	var a api.DetachArgs
-	if decode(args, &a) != nil {
-		return "", nil
-	}
+// Place implements kit.Command.
+func (k guestDetach) Place(ctx context.Context, a api.DetachArgs) (string, error) {
 	return k.hostOf(ctx, a.Guest)
 }
 
-// Place implements command.Placer: a snapshot is made where the volume is held. A file is made
+// Place implements kit.Command: a snapshot is made where the volume is held. A file is made
 // where it was asked for, or nowhere.
-func (k volumeSnapshot) Place(ctx context.Context, args json.RawMessage) (string, error) {
-	var a api.SnapshotArgs
-	if decode(args, &a) != nil || strings.HasPrefix(a.To, "/") {
+func (k volumeSnapshot) Place(ctx context.Context, a api.SnapshotArgs) (string, error) {
+	if strings.HasPrefix(a.To, "/") {
 		return "", nil
 	}
 	return k.holderOf(ctx, a.Volume), nil
 }
 
-// Place implements command.Placer.
+// Place implements kit.Command.
 func (k volumeErase) Place(ctx context.Context, args json.RawMessage) (string, error) {
 	p, err := k.arguments(args)
 	if err != nil {
@@ -88,21 +70,13 @@ func (k volumeErase) Place(ctx context.Context, args json.RawMessage) (string, e
 	return k.holderOf(ctx, p.Volume), nil
 }
 
-// Place implements command.Placer.
-func (k volumeResize) Place(ctx context.Context, args json.RawMessage) (string, error) {
-	var a api.ResizeArgs
-	if decode(args, &a) != nil {
-		return "", nil
-	}
+// Place implements kit.Command.
+func (k volumeResize) Place(ctx context.Context, a api.ResizeArgs) (string, error) {
 	return k.homeOf(ctx, a.Volume), nil // that host has the guest's secrets and backing files
 }
 
-// Place implements command.Placer: where the source is held, else where what is written over is.
-func (k volumeCopy) Place(ctx context.Context, args json.RawMessage) (string, error) {
-	var a api.CopyArgs
-	if decode(args, &a) != nil {
-		return "", nil
-	}
+// Place implements kit.Command: where the source is held, else where what is written over is.
+func (k volumeCopy) Place(ctx context.Context, a api.CopyArgs) (string, error) {
 	if host := k.holderOf(ctx, a.Source); host != "" {
 		return host, nil
 	}

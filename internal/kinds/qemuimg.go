@@ -77,7 +77,7 @@ func formatStep(device string, size int64) []string {
 // new line.
 func lastStep(out string) int64 { return permille(out[strings.LastIndexByte(out, '\n')+1:]) }
 
-// QemuImg implements Images with qemu-img.
+// QemuImg implements kit.Images with qemu-img.
 type QemuImg struct {
 	*domain.Inspector
 	// Runner runs what changes an image.
@@ -101,7 +101,7 @@ func chainName(top storage.Layer, backing []storage.Layer) string {
 	var below node
 	for _, l := range slices.Backward(append([]storage.Layer{top}, backing...)) {
 		n := node{"driver": l.Format, "file": node{"filename": l.Path}}
-		if l.Format == formatQcow2 {
+		if l.Format == storage.Qcow2 {
 			n["backing"] = below
 		}
 		if l.Encrypted() {
@@ -121,7 +121,7 @@ type ImageSpec struct {
 	Encrypted bool
 }
 
-// Create implements Images.
+// Create implements kit.Images.
 func (q QemuImg) Create(ctx context.Context, path string, spec ImageSpec) error {
 	// Version 2 has no zero clusters: a block copy would allocate the whole image.
 	options := slices.DeleteFunc(slices.Clone(spec.Options), func(o string) bool { return o == storage.OptionV2 })
@@ -129,7 +129,7 @@ func (q QemuImg) Create(ctx context.Context, path string, spec ImageSpec) error 
 	if spec.Encrypted {
 		key, options = []byte(rand.Text()), append(options, "encrypt.format=luks", "encrypt.iter-time=1", "encrypt.key-secret="+keyID)
 	}
-	args := withOptions([]string{"create", "-q", "-f", formatQcow2}, options)
+	args := withOptions([]string{"create", "-q", "-f", storage.Qcow2}, options)
 	if spec.Backing != "" {
 		args = append(args, "-u", "-F", spec.BackingFormat, "-b", spec.Backing)
 	}
@@ -168,21 +168,21 @@ func (q QemuImg) run(ctx context.Context, key []byte, args []string) (run.Result
 	return q.Runner.Run(ctx, run.Cmd{Name: "qemu-img", Args: args})
 }
 
-// Resize implements Images.
+// Resize implements kit.Images.
 func (q QemuImg) Resize(ctx context.Context, name string, size int64, smaller bool, key []byte) error {
-	args := []string{"resize", "-q", "-f", formatQcow2}
+	args := []string{"resize", "-q", "-f", storage.Qcow2}
 	if smaller {
 		args = append(args, "--shrink")
 	}
 	if res, err := q.run(ctx, key, append(args, name, strconv.FormatInt(size, 10))); err != nil {
-		return api.NewError(api.KindInternal, "cannot resize the image: "+strings.ReplaceAll(cmp.Or(oneLine(string(res.Stderr)), err.Error()), " '"+name+"'", ""))
+		return api.NewError(api.KindInternal, "cannot resize the image: "+strings.ReplaceAll(cmp.Or(strings.TrimSpace(string(res.Stderr)), err.Error()), " '"+name+"'", ""))
 	}
 	return nil
 }
 
-// Measure implements Images.
+// Measure implements kit.Images.
 func (q QemuImg) Measure(ctx context.Context, size int64, options ...string) (int64, error) {
-	res, err := q.run(ctx, nil, withOptions([]string{"measure", "--output=json", "-O", formatQcow2, "--size", strconv.FormatInt(size, 10)}, options))
+	res, err := q.run(ctx, nil, withOptions([]string{"measure", "--output=json", "-O", storage.Qcow2, "--size", strconv.FormatInt(size, 10)}, options))
 	if err != nil {
 		return 0, api.NewError(api.KindInternal, fmt.Sprintf("cannot measure a qcow2 image: %v", err))
 	}
@@ -190,12 +190,12 @@ func (q QemuImg) Measure(ctx context.Context, size int64, options ...string) (in
 		Full int64 `json:"fully-allocated"`
 	}
 	if err := json.Unmarshal(res.Stdout, &answer); err != nil || answer.Full < size {
-		return 0, api.NewError(api.KindInternal, fmt.Sprintf("cannot measure a qcow2 image: qemu-img printed %q", oneLine(string(res.Stdout))))
+		return 0, api.NewError(api.KindInternal, fmt.Sprintf("cannot measure a qcow2 image: qemu-img printed %q", res.Stdout))
 	}
 	return answer.Full, nil
 }
 
-// Zero implements Images. It does not return while blkdiscard may still be writing.
+// Zero implements kit.Images. It does not return while blkdiscard may still be writing.
 func (q QemuImg) Zero(ctx context.Context, device string, offset, length int64) error {
 	args := []string{"--zeroout", "--offset", strconv.FormatInt(offset, 10), "--length", strconv.FormatInt(length, 10), device}
 	_, err := q.Runner.Run(ctx, run.Cmd{Name: "blkdiscard", Args: args})

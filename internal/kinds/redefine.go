@@ -17,41 +17,41 @@ import (
 	"virtlvm/internal/virt"
 )
 
-// Redefine points every definition on this host that uses the source of a move at its destination. Peers call it.
-func (d Deps) Redefine(ctx context.Context, _ string, req api.RedefineRequest) (api.RedefineAnswer, error) {
+// redefine points every definition on this host that uses the source of a move at its destination. Peers call it.
+func (k moving) redefine(ctx context.Context, _ string, req api.RedefineRequest) (api.RedefineAnswer, error) {
 	if err := checkFormat(&req.Format, formatRaw); err != nil {
 		return api.RedefineAnswer{}, err
 	}
-	return d.redefineHere(ctx, req, sync.OnceValue(func() error {
-		src, err := d.Engine.Lookup(ctx, req.From.Name)
+	return k.redefineHere(ctx, req, sync.OnceValue(func() error {
+		src, err := k.Engine.Lookup(ctx, req.From.Name)
 		if err == nil && !src.HasTag(model.TagSuperseded) {
 			return inUse("%s is not tagged %s", src.Name(), model.TagSuperseded)
 		}
 		if err == nil || isNotFound(err) {
-			_, err = d.Engine.Lookup(ctx, req.To)
+			_, err = k.Engine.Lookup(ctx, req.To)
 		}
 		return err
 	}))
 }
 
-func (d Deps) redefineHere(ctx context.Context, req api.RedefineRequest, verify func() error) (a api.RedefineAnswer, err error) {
-	all, err := d.Definitions()
+func (k moving) redefineHere(ctx context.Context, req api.RedefineRequest, verify func() error) (a api.RedefineAnswer, err error) {
+	all, err := k.Definitions()
 	if err != nil {
-		return a, notKnown("cannot read the guest definitions on %s: %v", d.Host, err)
+		return a, notKnown("cannot read the guest definitions on %s: %v", k.Host, err)
 	}
 	for _, dom := range all {
 		for _, disk := range dom.Disks {
-			at, err := d.isAt(disk.Source, req.From.Name, model.VolumeID{VG: req.From.VGUUID, LV: req.From.LVUUID})
+			at, err := k.isAt(disk.Source, req.From.Name, model.VolumeID{VG: req.From.VGUUID, LV: req.From.LVUUID})
 			if at {
 				if err = verify(); err == nil {
-					err = d.Virt.RedefineDisk(ctx, dom.UUID, disk.Target, diskSource(disk.Source), virt.DiskSource{Path: device(req.To), Format: req.Format})
+					err = k.Virt.RedefineDisk(ctx, dom.UUID, disk.Target, diskSource(disk.Source), virt.DiskSource{Path: device(req.To), Format: req.Format})
 				}
 			}
 			switch {
 			case at && (again(ctx, err) || api.KindOf(err) == api.KindUnreachable):
 				return a, err
 			case err != nil:
-				a.Failed = append(a.Failed, fmt.Sprintf("guest %s on %s cannot start until disk %s is changed to %s with 'virsh edit': %v", dom.Name, d.Host, disk.Target, device(req.To), err))
+				a.Failed = append(a.Failed, fmt.Sprintf("guest %s on %s cannot start until disk %s is changed to %s with 'virsh edit': %v", dom.Name, k.Host, disk.Target, device(req.To), err))
 			case at:
 				a.Updated = append(a.Updated, dom.Name)
 			}

@@ -3,7 +3,6 @@ package kinds
 import (
 	"cmp"
 	"context"
-	"encoding/json"
 	"fmt"
 
 	"virtlvm/internal/activation"
@@ -28,12 +27,9 @@ type resizePlan struct {
 	Retained       bool  // it was exclusive on this host for nobody
 }
 
-// Plan implements command.Kind.
-func (k volumeResize) Plan(ctx context.Context, args json.RawMessage) (command.Plan, error) {
-	var p resizePlan
-	if err := decode(args, &p.ResizeArgs); err != nil {
-		return command.Plan{}, err
-	}
+// Plan implements kit.Command.
+func (k volumeResize) Plan(ctx context.Context, a api.ResizeArgs) (command.Plan, error) {
+	p := resizePlan{ResizeArgs: a}
 	v, err := k.Engine.Lookup(ctx, p.Volume)
 	if err != nil {
 		return command.Plan{}, err
@@ -162,26 +158,21 @@ func checkDirection(p resizePlan, v storage.Volume, user *user) error {
 	return v.Check(storage.Shrink)
 }
 
-// Start implements command.Kind. It takes what may get smaller; Finish does the rest.
-func (k volumeResize) Start(ctx context.Context, c command.Command) error {
-	var p resizePlan
-	if err := recall(c, &p); err != nil || !p.Shrink {
-		return err
+// Start implements kit.Command. It takes what may get smaller; Finish does the rest.
+func (k volumeResize) Start(ctx context.Context, c command.Command, p resizePlan) error {
+	if !p.Shrink {
+		return nil
 	}
 	_, err := k.Engine.Take(ctx, activation.Work{Key: c.Key}, p.Volume, model.RoleWritable)
 	return err
 }
 
-// Look implements command.Kind.
-func (k volumeResize) Look(ctx context.Context, c command.Command) (command.Sight, error) {
-	var p resizePlan
-	if err := recall(c, &p); err != nil {
-		return command.Sight{}, err
-	}
+// Look implements kit.Command.
+func (k volumeResize) Look(ctx context.Context, c command.Command, p resizePlan) (command.Sight, error) {
 	return k.lookAtZeroing(ctx, c.Key, p.Old, p.Room), nil
 }
 
-// Cancel implements command.Kind.
-func (k volumeResize) Cancel(ctx context.Context, c command.Command) error {
+// Cancel implements kit.Command.
+func (k volumeResize) Cancel(ctx context.Context, c command.Command, _ resizePlan) error {
 	return k.Jobs.Stop(ctx, c.Key)
 }

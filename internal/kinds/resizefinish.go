@@ -14,12 +14,8 @@ import (
 	"virtlvm/internal/storage"
 )
 
-// Finish implements command.Kind.
-func (k volumeResize) Finish(ctx context.Context, c command.Command, s command.Sight) (command.Verdict, error) {
-	var p resizePlan
-	if err := recall(c, &p); err != nil {
-		return command.Verdict{}, err
-	}
+// Finish implements kit.Command.
+func (k volumeResize) Finish(ctx context.Context, c command.Command, p resizePlan, s command.Sight) (command.Verdict, error) {
 	w := activation.Work{Key: c.Key}
 	v, err := k.Engine.Lookup(ctx, p.Volume)
 	if err != nil && !isNotFound(err) {
@@ -165,7 +161,7 @@ func (k volumeResize) summary(p resizePlan, user *user, room int64) string {
 	return text
 }
 
-// Investigate implements command.Kind. The size of the volume is the same on all hosts, and of
+// Investigate implements kit.Command. The size of the volume is the same on all hosts, and of
 // a raw one it is all there is; what size an image on it has is not known elsewhere.
 func (k volumeResize) Investigate(ctx context.Context, c command.Command) (command.Verdict, error) {
 	var p resizePlan

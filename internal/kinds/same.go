@@ -21,7 +21,7 @@ done`
 func sameStep(vols ...model.Volume) []string {
 	argv := []string{"sh", "-c", sameScript, sameName}
 	for _, v := range vols {
-		argv = append(argv, device(v.Name()), v.ID.DMUUID())
+		argv = append(argv, "/dev/"+v.Name(), v.ID.DMUUID())
 	}
 	return argv
 }

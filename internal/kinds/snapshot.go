@@ -3,7 +3,6 @@ package kinds
 import (
 	"cmp"
 	"context"
-	"encoding/json"
 	"fmt"
 	"path/filepath"
 	"strings"
@@ -62,12 +61,9 @@ func (p snapshotPlan) copy() copyPlan {
 	}
 }
 
-// Plan implements command.Kind.
-func (k volumeSnapshot) Plan(ctx context.Context, args json.RawMessage) (command.Plan, error) {
-	var p snapshotPlan
-	if err := decode(args, &p.SnapshotArgs); err != nil {
-		return command.Plan{}, err
-	}
+// Plan implements kit.Command.
+func (k volumeSnapshot) Plan(ctx context.Context, a api.SnapshotArgs) (command.Plan, error) {
+	p := snapshotPlan{SnapshotArgs: a}
 	if err := checkBandwidth(p.Bandwidth); err != nil {
 		return command.Plan{}, err
 	}
@@ -108,7 +104,7 @@ func (k volumeSnapshot) planSource(ctx context.Context, p *snapshotPlan, src mod
 	if err := current(src); err != nil {
 		return err
 	}
-	if err := volumeCopy(k).readable(ctx, src, false); err != nil {
+	if err := k.readable(ctx, src, false); err != nil {
 		return err
 	}
 	plan := p.copy()
@@ -191,12 +187,8 @@ func (p snapshotPlan) fits(virtual, extent int64) error {
 	return nil
 }
 
-// Start implements command.Kind.
-func (k volumeSnapshot) Start(ctx context.Context, c command.Command) error {
-	var p snapshotPlan
-	if err := recall(c, &p); err != nil {
-		return err
-	}
+// Start implements kit.Command.
+func (k volumeSnapshot) Start(ctx context.Context, c command.Command, p snapshotPlan) error {
 	prepare := k.prepareIdle
 	if p.running() {
 		prepare = k.prepareRunning
@@ -275,12 +267,8 @@ func (k volumeSnapshot) createDestination(ctx context.Context, w activation.Work
 	return dst.Size, err
 }
 
-// Look implements command.Kind.
-func (k volumeSnapshot) Look(ctx context.Context, c command.Command) (command.Sight, error) {
-	var p snapshotPlan
-	if err := recall(c, &p); err != nil {
-		return command.Sight{}, err
-	}
+// Look implements kit.Command.
+func (k volumeSnapshot) Look(ctx context.Context, c command.Command, p snapshotPlan) (command.Sight, error) {
 	s, _ := lookAtJob(ctx, k.Jobs, c.Key)
 	if s.Where != command.Running {
 		return s, nil
@@ -298,7 +286,7 @@ func (k volumeSnapshot) Look(ctx context.Context, c command.Command) (command.Si
 	return s, nil
 }
 
-// Cancel implements command.Kind.
-func (k volumeSnapshot) Cancel(ctx context.Context, c command.Command) error {
+// Cancel implements kit.Command.
+func (k volumeSnapshot) Cancel(ctx context.Context, c command.Command, _ snapshotPlan) error {
 	return k.Jobs.Stop(ctx, c.Key)
 }

@@ -19,12 +19,8 @@ import (
 	"virtlvm/internal/model"
 )
 
-// Finish implements command.Kind.
-func (k volumeSnapshot) Finish(ctx context.Context, c command.Command, s command.Sight) (command.Verdict, error) {
-	var p snapshotPlan
-	if err := recall(c, &p); err != nil {
-		return command.Verdict{}, err
-	}
+// Finish implements kit.Command.
+func (k volumeSnapshot) Finish(ctx context.Context, c command.Command, p snapshotPlan, s command.Sight) (command.Verdict, error) {
 	r, err := ended(ctx, k.Jobs, c.Key)
 	if err != nil {
 		return command.Verdict{}, err
@@ -59,11 +55,7 @@ func (k volumeSnapshot) Finish(ctx context.Context, c command.Command, s command
 	if lost != "" {
 		return k.failed(ctx, w, p, lost+frozen)
 	}
-	note, err := giveBack(ctx, k.Engine, w.Key)
-	if err != nil {
-		return command.Verdict{}, err
-	}
-	return done("%s is a snapshot of %s, %s%s%s", p.To, p.Volume, k.how(c.Key, p)+p.Note, frozen, note), nil
+	return k.conclude(ctx, w.Key, done("%s is a snapshot of %s, %s%s", p.To, p.Volume, k.how(c.Key, p)+p.Note, frozen))
 }
 
 // thawPatience is how long after the end of a job its guest's agent is asked again and again.
@@ -193,7 +185,6 @@ func syncPath(path string) error {
 // failed removes what was made, and nothing else.
 func (k volumeSnapshot) failed(ctx context.Context, w activation.Work, p snapshotPlan, reason string) (command.Verdict, error) {
 	note := ""
-	var err error
 	if p.toFile() {
 		if err := os.Remove(p.path(w.Key)); err != nil && !errors.Is(err, fs.ErrNotExist) {
 			note = fmt.Sprintf("; %s is left half made: %v", p.path(w.Key), err)
@@ -203,14 +194,10 @@ func (k volumeSnapshot) failed(ctx context.Context, w activation.Work, p snapsho
 	} else if note, err = k.discardCopy(ctx, w, p.To); err != nil {
 		return command.Verdict{}, err
 	}
-	held, err := giveBack(ctx, k.Engine, w.Key)
-	if err != nil {
-		return command.Verdict{}, err
-	}
-	return notDone("cannot make the snapshot %s of %s: %s%s%s", p.To, p.Volume, reason, note, held), nil
+	return k.conclude(ctx, w.Key, notDone("cannot make the snapshot %s of %s: %s%s", p.To, p.Volume, reason, note))
 }
 
-// Investigate implements command.Kind. The tags of the volume tell, as those of a copy do; of a
+// Investigate implements kit.Command. The tags of the volume tell, as those of a copy do; of a
 // file nothing is known elsewhere.
 func (k volumeSnapshot) Investigate(ctx context.Context, c command.Command) (command.Verdict, error) {
 	var p snapshotPlan

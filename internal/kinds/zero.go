@@ -73,7 +73,7 @@ if [ "$discard" = 1 ]; then blkdiscard "$dev" || exit; fi`
 // What is zeroed in one step without a throttle, in bytes: at first, and at most, which is soon
 // over even where the device becomes much slower.
 const (
-	zeroUnit = 256 * mebibyte
+	zeroUnit = 256 * mib
 	zeroMost = 32 * zeroUnit
 )
 
@@ -82,9 +82,9 @@ const (
 func zeroSteps(device, uuid string, from, size, throttle int64, discard bool) [][]string {
 	step, most, pace, last := int64(zeroUnit), int64(zeroMost), "0", "0"
 	if throttle > 0 {
-		step = min(step, throttle*mebibyte)
+		step = min(step, throttle*mib)
 		most = step
-		pace = strconv.FormatFloat(float64(step)/float64(throttle*mebibyte), 'f', 3, 64)
+		pace = strconv.FormatFloat(float64(step)/float64(throttle*mib), 'f', 3, 64)
 	}
 	if discard {
 		last = "1"
@@ -107,3 +107,5 @@ func lastOffset(out string, size int64) int64 {
 	}
 	return at
 }
+
+const mib = 1 << 20
