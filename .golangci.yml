@@ -126,7 +126,7 @@ linters:
           deny: *layers
           allow: [virtlvm/internal/api, virtlvm/internal/domain, virtlvm/internal/lvm, virtlvm/internal/model]
         kinds:
-          files: ["**/internal/kinds/*.go", "!$test"]
+          files: ["**/internal/kinds/**", "!$test"]
           list-mode: lax
           deny: *layers
           allow:
@@ -136,6 +136,9 @@ linters:
             - virtlvm/internal/command
             - virtlvm/internal/gueststate
             - virtlvm/internal/prereq
+            - virtlvm/internal/kinds
+            - virtlvm/internal/jobstep
+            - virtlvm/internal/qemuimg
             - virtlvm/internal/domain
             - virtlvm/internal/guests
             - virtlvm/internal/lvm

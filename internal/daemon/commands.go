@@ -12,7 +12,7 @@ import (
 
 	"virtlvm/internal/activation"
 	"virtlvm/internal/command"
-	"virtlvm/internal/kinds"
+	"virtlvm/internal/kinds/kit"
 	"virtlvm/internal/model"
 	"virtlvm/internal/watch"
 )
@@ -26,7 +26,7 @@ func (d *Daemon) kinds() map[string]command.Kind {
 func (d *Daemon) newCommands() *command.Manager {
 	return command.New(command.Options{
 		Journal: d.store, Peers: caller{d}, Hosts: lockspaces{d.engine}, Kinds: d.kinds(),
-		Holds: kinds.Holds{Engine: d.engine, Jobs: d.jobs},
+		Holds: kit.Holds{Engine: d.engine, Jobs: d.jobs},
 		Host:  d.host, BootID: d.engine.BootID, Log: d.log, Now: time.Now, Interval: d.config.Load().Reconcile.Interval,
 	})
 }

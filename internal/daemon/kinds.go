@@ -12,6 +12,8 @@ import (
 	"virtlvm/internal/command"
 	"virtlvm/internal/domain"
 	"virtlvm/internal/kinds"
+	"virtlvm/internal/kinds/kit"
+	"virtlvm/internal/qemuimg"
 )
 
 // newJobs makes what runs programs outside of the daemon.
@@ -28,17 +30,17 @@ func (d *Daemon) newKinds(jobs *backend.Jobs) map[string]command.Kind {
 	return kinds.All(d.kindDeps(jobs))
 }
 
-func (d *Daemon) kindDeps(jobs *backend.Jobs) kinds.Deps {
+func (d *Daemon) kindDeps(jobs *backend.Jobs) kit.Deps {
 	cfg := d.config.Load()
 	runner := meteredRunner{d.exec, d.counters}
-	return kinds.Deps{
+	return kit.Deps{
 		Engine:      d.engine,
 		Jobs:        jobs,
 		Virt:        d.newVirt(),
 		Guests:      d.observer,
 		Definitions: d.definitions,
 		Resolver:    &domain.Resolver{Root: cfg.Paths.Root, PoolDirs: cfg.Paths.PoolDirs},
-		Images:      kinds.QemuImg{Inspector: &domain.Inspector{Runner: runner}, Runner: runner},
+		Images:      qemuimg.Tool{Inspector: &domain.Inspector{Runner: runner}, Runner: runner},
 		Peers:       caller{d},
 		Locks:       d.locks,
 		Host:        d.host,
@@ -48,7 +50,7 @@ func (d *Daemon) kindDeps(jobs *backend.Jobs) kinds.Deps {
 		Writable:    d.writable,
 		Log:         d.log,
 		Virsh:       runner,
-		Dirs: kinds.Dirs{
+		Dirs: kit.Dirs{
 			Definitions: cfg.Paths.Definitions,
 			Metadata:    filepath.Join(cfg.Paths.ManagedSave, ".."),
 			Receipts:    filepath.Join(cfg.Paths.StateDir, "receipts"),

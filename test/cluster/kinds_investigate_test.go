@@ -17,6 +17,7 @@ import (
 	"virtlvm/internal/backend/backendtest"
 	"virtlvm/internal/command"
 	"virtlvm/internal/kinds"
+	"virtlvm/internal/kinds/kit"
 	"virtlvm/test/san"
 )
 
@@ -127,7 +128,7 @@ func TestInvestigated(t *testing.T) {
 			})
 		}
 	}
-	for kind := range kinds.All(kinds.Deps{}) {
+	for kind := range kinds.All(kit.Deps{}) {
 		assert.True(t, covered[kind], "%s is to be found out as well", kind)
 	}
 }

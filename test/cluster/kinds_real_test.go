@@ -18,6 +18,7 @@ import (
 	"virtlvm/internal/api"
 	"virtlvm/internal/command"
 	"virtlvm/internal/kinds"
+	"virtlvm/internal/kinds/kit"
 	"virtlvm/internal/model"
 	"virtlvm/test/fakevirt"
 )
@@ -43,7 +44,7 @@ func (r *rig) manageOn(h *Host, others command.Peers, after func(time.Duration) 
 	r.t.Helper()
 	m := command.New(command.Options{
 		Journal: h.Store(), Peers: others, Hosts: noHosts{}, Kinds: r.kinds(h),
-		Holds: kinds.Holds{Engine: h.Engine(), Jobs: r.jobs[h.Name]}, Host: h.Name, BootID: h.bootID(),
+		Holds: kit.Holds{Engine: h.Engine(), Jobs: r.jobs[h.Name]}, Host: h.Name, BootID: h.bootID(),
 		Log: slog.New(slog.NewTextHandler(h.log, nil)), Now: time.Now, Interval: time.Minute, After: after,
 	})
 	require.NoError(r.t, m.Resume(ctx))
@@ -58,7 +59,7 @@ func (r *rig) manageOn(h *Host, others command.Peers, after func(time.Duration) 
 
 func (r *rig) kinds(h *Host) map[string]command.Kind {
 	all := map[string]command.Kind{}
-	for name := range kinds.All(kinds.Deps{}) {
+	for name := range kinds.All(kit.Deps{}) {
 		all[name] = r.kind(h, name)
 	}
 	return all

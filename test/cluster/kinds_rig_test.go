@@ -29,8 +29,10 @@ import (
 	"virtlvm/internal/domain"
 	"virtlvm/internal/guests"
 	"virtlvm/internal/kinds"
+	"virtlvm/internal/kinds/kit"
 	"virtlvm/internal/locks"
 	"virtlvm/internal/model"
+	"virtlvm/internal/qemuimg"
 	"virtlvm/internal/run"
 	"virtlvm/internal/store"
 	"virtlvm/internal/virt"
@@ -216,12 +218,12 @@ func (r *rig) routes(h *Host) []api.PeerRoute {
 	return kinds.PeerRoutes(r.deps(h, d, &killer{}))
 }
 
-func (r *rig) deps(h *Host, d *Daemon, kill *killer) kinds.Deps {
+func (r *rig) deps(h *Host, d *Daemon, kill *killer) kit.Deps {
 	runner := h.LVM.Runner()
 	if r.images != nil {
 		runner = r.images
 	}
-	return kinds.Deps{
+	return kit.Deps{
 		Engine: mortalEngine{d.engine, kill},
 		Jobs:   mortalJobs{r.jobs[h.Name], kill},
 		Virt:   mortalVirt{virtOf{h, r}, kill},
@@ -234,11 +236,11 @@ func (r *rig) deps(h *Host, d *Daemon, kill *killer) kinds.Deps {
 			return all, errors.Join(err, domain.MarkSaved(all, h.savedDir()))
 		},
 		Resolver: &domain.Resolver{Root: h.dir},
-		Images:   kinds.QemuImg{Inspector: &domain.Inspector{Runner: runner}, Runner: runner},
+		Images:   qemuimg.Tool{Inspector: &domain.Inspector{Runner: runner}, Runner: runner},
 		Peers:    mortalPeers{peers{d}, kill}, Locks: mortalLocks{d.locks, kill}, Host: h.Name,
 		URI:       func(_ context.Context, host string) (string, error) { return "qemu+ssh://" + host + "/system", nil },
 		ZeroFirst: func(vg string) bool { return vg == r.zeroFirst }, Now: h.now, Writable: r.writable, Link: r.link,
-		Dirs: kinds.Dirs{Definitions: h.dir + "/etc/libvirt/qemu", Metadata: h.dir, Receipts: h.dir + "/receipts"}, Virsh: virtOf{h, r},
+		Dirs: kit.Dirs{Definitions: h.dir + "/etc/libvirt/qemu", Metadata: h.dir, Receipts: h.dir + "/receipts"}, Virsh: virtOf{h, r},
 		Log: slog.New(slog.NewTextHandler(h.log, nil)),
 	}
 }

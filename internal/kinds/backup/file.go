@@ -1,0 +1,57 @@
+package backup
+
+import (
+	"errors"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"strings"
+
+	"virtlvm/internal/kinds/kit"
+)
+
+// planFile checks the name of a new file, and returns it without symbolic links: where they lead may change.
+func (k volumeSnapshot) planFile(path string) (string, error) {
+	if path != filepath.Clean(path) || strings.HasPrefix(path, "/dev/") || strings.ContainsFunc(path, func(r rune) bool { return r < ' ' || r == 0x7f }) {
+		return "", kit.BadRequest("%q is not the absolute path of a file; a volume is named VG/LV", path)
+	}
+	dir := filepath.Dir(path)
+	if at, err := filepath.EvalSymlinks(dir); err == nil { // else there is no such folder
+		dir = at
+	}
+	if err := k.writable(dir); err != nil {
+		return "", err
+	}
+	info, err := os.Stat(dir)
+	if err != nil || !info.IsDir() {
+		return "", kit.BadRequest("there is no folder %s on %s", dir, k.Host)
+	}
+	path = filepath.Join(dir, filepath.Base(path))
+	switch _, err := os.Lstat(path); {
+	case err == nil:
+		return "", kit.InUse("%s exists already on %s; name another file for the snapshot", path, k.Host)
+	case !errors.Is(err, fs.ErrNotExist):
+		return "", kit.BadRequest("cannot look at %s: %v", path, err)
+	}
+	return path, nil
+}
+
+// writable is nil for a folder that a snapshot may be made in now.
+func (k volumeSnapshot) writable(dir string) error {
+	if k.Writable == nil {
+		return nil
+	}
+	if err := k.Writable(dir); err != nil {
+		return kit.BadRequest("cannot write to %s: %v", dir, err)
+	}
+	return nil
+}
+
+// createFile creates a sparse file that only root can read.
+func createFile(path string, size int64) error {
+	f, err := os.OpenFile(path, os.O_WRONLY|os.O_CREATE|os.O_EXCL, 0o600)
+	if err != nil {
+		return err
+	}
+	return errors.Join(f.Truncate(size), f.Close())
+}

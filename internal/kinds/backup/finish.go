@@ -1,0 +1,213 @@
+package backup
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"strings"
+	"time"
+
+	"golang.org/x/sys/unix"
+
+	"virtlvm/internal/activation"
+	"virtlvm/internal/api"
+	"virtlvm/internal/command"
+	"virtlvm/internal/guests"
+	"virtlvm/internal/jobstep"
+	"virtlvm/internal/kinds/kit"
+	"virtlvm/internal/model"
+)
+
+// Finish implements kit.Command.
+func (k volumeSnapshot) Finish(ctx context.Context, c command.Command, p snapshotPlan, s command.Sight) (command.Verdict, error) {
+	r, err := kit.JobResult(ctx, k.Jobs, c.Key)
+	if err != nil {
+		return command.Verdict{}, err
+	}
+	frozen := ""
+	if p.Agent && r.Step > 0 && !k.said(c.Key, jobstep.ThawedWord) {
+		since := r.Ended
+		if since.IsZero() { // nobody knows any more when
+			since = c.Deadline
+		}
+		if frozen, err = k.thaw(ctx, c.Key, p, since); err != nil {
+			return command.Verdict{}, err
+		}
+	}
+	w := p.work(c.Key)
+	if p.running() && !p.toFile() { // ends the guest's hold on the backup target
+		if err := k.Engine.Settle(ctx, p.UUID); err != nil {
+			return command.Verdict{}, err
+		}
+	}
+	if !r.OK() {
+		return k.failed(ctx, w, p, kit.FailureReason(k.Jobs, c, r, s.Began)+frozen)
+	}
+	complete := k.completeVolume
+	if p.toFile() {
+		complete = k.completeFile
+	}
+	lost, err := complete(ctx, w, p)
+	if err != nil {
+		return command.Verdict{}, err
+	}
+	if lost != "" {
+		return k.failed(ctx, w, p, lost+frozen)
+	}
+	return k.Conclude(ctx, w.Key, kit.Done("%s is a snapshot of %s, %s%s", p.To, p.Volume, k.how(c.Key, p)+p.Note, frozen))
+}
+
+// thawTimeout is how long after the end of a job its guest's agent is asked again and again.
+const thawTimeout = 5 * time.Minute
+
+// thaw makes sure that a guest does not stay frozen where the script could not do it: it was
+// killed, or libvirt was away. Thawing what is not frozen is no harm. Where it cannot be done for too
+// long, the note says so to whom the command is told to have ended.
+func (k volumeSnapshot) thaw(ctx context.Context, key string, p snapshotPlan, ended time.Time) (note string, err error) {
+	snap, err := k.Guests.Observe()
+	if err == nil && snap.Liveness(p.UUID, p.Guest) == guests.Gone {
+		return "", nil // and libvirt need not be asked
+	}
+	err = k.Virt.Thaw(ctx, p.UUID)
+	// An agent that cannot freeze says no to this as well, each time.
+	mayPass := kit.OutcomeUnknown(ctx, err) || api.KindOf(err) == api.KindUnreachable || k.said(key, jobstep.FrozenWord)
+	if err != nil && mayPass && (ctx.Err() != nil || k.Now().Sub(ended) < thawTimeout) {
+		return "", err
+	}
+	if err != nil {
+		k.Log.Warn("cannot make sure that the file systems of a guest are thawed", "guest", p.Guest, "err", err)
+		note = fmt.Sprintf("; its file systems may still be frozen: run 'virsh domfsthaw %s' (%s)", p.Guest, kit.OneLine(err.Error()))
+	}
+	return note, nil
+}
+
+// said reports whether the job has printed a word on a line of its own.
+func (k volumeSnapshot) said(key, word string) bool {
+	out, _, err := k.Jobs.Output(key)
+	return err == nil && strings.Contains("\n"+out, "\n"+word+"\n")
+}
+
+// how says what the snapshot is worth.
+func (k volumeSnapshot) how(key string, p snapshotPlan) string {
+	if !p.running() {
+		return "compared"
+	}
+	switch {
+	case k.said(key, jobstep.FrozenWord):
+		return fmt.Sprintf("taken while guest %s ran, its file systems frozen for the moment", p.Guest)
+	case p.Agent:
+		return fmt.Sprintf("taken while guest %s ran; its agent could not freeze the file systems, so it is as after a power cut", p.Guest)
+	}
+	return fmt.Sprintf("taken while guest %s ran; it has no agent that answers, so the snapshot is as after a power cut", p.Guest)
+}
+
+// completeVolume: the snapshot is complete from the moment that its volume loses its tag. lost
+// says why it is not there.
+func (k volumeSnapshot) completeVolume(ctx context.Context, w activation.Work, p snapshotPlan) (lost string, err error) {
+	dst, err := k.Engine.Lookup(ctx, p.To)
+	if kit.IsNotFound(err) || err == nil && !dst.HasTag(model.TagCommand+w.Key) {
+		return "somebody has removed or replaced it meanwhile", nil
+	}
+	if err != nil || !dst.HasTag(model.TagIncomplete+w.Key) { // it is complete already
+		return "", err
+	}
+	if kit.IncompleteByOther(dst, w.Key) && !k.Holds(w, dst) {
+		return "this host went down, and another command has been at it since", nil
+	}
+	return "", k.Engine.Retag(ctx, w, dst, p.Tags, []string{model.TagIncomplete + w.Key})
+}
+
+// completeFile gives the file its name, if nobody else has taken it meanwhile.
+func (k volumeSnapshot) completeFile(_ context.Context, w activation.Work, p snapshotPlan) (lost string, err error) {
+	part := p.path(w.Key)
+	made, err := os.Lstat(part)
+	if errors.Is(err, fs.ErrNotExist) {
+		// It has its name already, or is gone.
+		if _, err := os.Lstat(p.To); err == nil {
+			return "", nil
+		}
+		return "somebody has removed it meanwhile", nil
+	}
+	if err != nil {
+		return "", kit.Undetermined("cannot look at %s: %v", part, err)
+	}
+	// With its name it is complete, after a power cut as well. The kernel tells an error once.
+	if err := kit.SyncPath(part); err != nil {
+		return err.Error(), nil
+	}
+	if err := k.writable(filepath.Dir(p.To)); err != nil {
+		return err.Error(), nil
+	}
+	link := os.Link
+	if k.Link != nil {
+		link = k.Link
+	}
+	if err := link(part, p.To); err != nil {
+		there, statErr := os.Lstat(p.To)
+		switch {
+		case statErr == nil && !os.SameFile(made, there):
+			return "somebody has made another file of that name meanwhile", nil
+		case statErr != nil && oneName(err):
+			// Where that is not known either, trying again would hold the volume for ever.
+			if err := unix.Renameat2(unix.AT_FDCWD, part, unix.AT_FDCWD, p.To, unix.RENAME_NOREPLACE); err != nil {
+				return fmt.Sprintf("cannot give the file its name: %v", err), nil
+			}
+			return "", kit.SyncPath(filepath.Dir(p.To))
+		case statErr != nil:
+			return "", kit.Undetermined("cannot name the snapshot %s: %v", p.To, err)
+		}
+	}
+	if err := os.Remove(part); err != nil {
+		return "", kit.Undetermined("cannot remove the other name of %s: %v", p.To, err)
+	}
+	return "", kit.SyncPath(filepath.Dir(p.To))
+}
+
+// oneName reports whether a file has no second name because its file system knows none, such as
+// vfat and exFAT.
+func oneName(err error) bool {
+	return errors.Is(err, unix.EPERM) || errors.Is(err, unix.ENOTSUP) || errors.Is(err, unix.ENOSYS) || errors.Is(err, unix.EMLINK)
+}
+
+// failed removes what was made, and nothing else.
+func (k volumeSnapshot) failed(ctx context.Context, w activation.Work, p snapshotPlan, reason string) (command.Verdict, error) {
+	note := ""
+	if p.toFile() {
+		if err := os.Remove(p.path(w.Key)); err != nil && !errors.Is(err, fs.ErrNotExist) {
+			note = fmt.Sprintf("; %s is left half made: %v", p.path(w.Key), err)
+		}
+	} else if dst, err := k.Engine.Lookup(ctx, p.To); err == nil && kit.IncompleteByOther(dst, w.Key) {
+		note = "; that stays"
+	} else if note, err = k.DiscardCopy(ctx, w, p.To); err != nil {
+		return command.Verdict{}, err
+	}
+	return k.Conclude(ctx, w.Key, kit.NotDone("cannot make the snapshot %s of %s: %s%s", p.To, p.Volume, reason, note))
+}
+
+// Investigate implements kit.Command. The tags of the volume tell, as those of a copy do; of a
+// file nothing is known elsewhere.
+func (k volumeSnapshot) Investigate(ctx context.Context, c command.Command) (command.Verdict, error) {
+	var p snapshotPlan
+	if err := kit.DecodePlanOrArgs(c, &p, &p.SnapshotArgs); err != nil {
+		return command.Verdict{}, err
+	}
+	if p.toFile() {
+		return kit.NotYet("%s is gone, and only there it can be told whether %s is complete: it is if it has that name. Look there, and tell with 'virtlvm command resolve'", c.Executor, p.To), nil
+	}
+	dst, err := k.Engine.Lookup(ctx, p.To)
+	switch {
+	case err != nil && !kit.IsNotFound(err):
+		return command.Verdict{}, err
+	case err != nil || !dst.HasTag(model.TagCommand+c.Key):
+		return kit.NotDone("cannot make the snapshot %s of %s: %s is gone, and has made nothing", p.To, p.Volume, c.Executor), nil
+	case !dst.HasTag(model.TagIncomplete + c.Key):
+		return kit.Done("%s is a snapshot of %s", p.To, p.Volume), nil
+	}
+	if err := k.Engine.Free(ctx, activation.Work{Key: c.Key}, dst, model.RoleWritable); err != nil {
+		return kit.NotYet("it may go on: %v", err), nil
+	}
+	return kit.NotDone("cannot make the snapshot %s of %s: %s is gone; %s is left incomplete: remove it with 'virtlvm volume delete %s'", p.To, p.Volume, c.Executor, p.To, p.To), nil
+}

@@ -1,0 +1,329 @@
+package backup
+
+import (
+	"bytes"
+	"cmp"
+	"context"
+	"encoding/xml"
+	"fmt"
+	"path/filepath"
+	"strings"
+
+	"virtlvm/internal/activation"
+	"virtlvm/internal/api"
+	"virtlvm/internal/backend"
+	"virtlvm/internal/command"
+	"virtlvm/internal/jobstep"
+	"virtlvm/internal/kinds/kit"
+	"virtlvm/internal/model"
+	"virtlvm/internal/storage"
+)
+
+// hasAgent reports whether a guest agent is connected, from a status file of libvirt's: there
+// the channel has its state.
+func hasAgent(doc []byte) bool {
+	dec := xml.NewDecoder(bytes.NewReader(doc))
+	for {
+		token, err := dec.Token()
+		if err != nil {
+			return false
+		}
+		e, ok := token.(xml.StartElement)
+		if !ok || e.Name.Local != "target" {
+			continue
+		}
+		attrs := map[string]string{}
+		for _, a := range e.Attr {
+			attrs[a.Name.Local] = a.Value
+		}
+		if attrs["name"] == "org.qemu.guest_agent.0" && attrs["state"] == "connected" {
+			return true
+		}
+	}
+}
+
+// Place implements kit.Command: a snapshot is made where the volume is held. A file is made
+// where it was asked for, or nowhere.
+func (k volumeSnapshot) Place(ctx context.Context, a api.SnapshotArgs) (string, error) {
+	if strings.HasPrefix(a.To, "/") {
+		return "", nil
+	}
+	return k.HolderOf(ctx, a.Volume), nil
+}
+
+// volumeSnapshot is volume.snapshot: a full copy of a volume as it is at one moment, to a new
+// volume or a new file. Of a disk that a running guest writes libvirt makes it (a backup in
+// push mode, driven by a job); of one that nobody uses qemu-img does, and it is compared.
+type volumeSnapshot struct{ kit.Deps }
+
+// snapshotPlan is what Plan keeps.
+type snapshotPlan struct {
+	api.SnapshotArgs
+	SourceID model.VolumeID `json:"source_id"`
+	Size     int64          `json:"size"` // of the volume, bytes
+	// Of a running guest; UUID is empty where there is none.
+	Guest  string `json:"guest,omitempty"`
+	UUID   string `json:"uuid,omitempty"`
+	Target string `json:"target,omitempty"` // "vda"
+	Agent  bool   `json:"agent,omitempty"`  // its agent is connected
+	// Tags say what image will be on the snapshot.
+	Tags []string `json:"tags,omitempty"`
+	// Note says what the snapshot lacks or depends on.
+	Note string `json:"note,omitempty"`
+	// SharedWith is the UUID of the guest that holds the backup target together with the command.
+	SharedWith string `json:"shared_with,omitempty"`
+}
+
+func (p snapshotPlan) work(key string) activation.Work {
+	return activation.Work{Key: key, Guest: p.SharedWith}
+}
+
+func (p snapshotPlan) running() bool { return p.UUID != "" }
+
+func (p snapshotPlan) toFile() bool { return strings.HasPrefix(p.To, "/") }
+
+// path of what is written until it is complete; a file has a name that is this command's alone.
+func (p snapshotPlan) path(key string) string {
+	if p.toFile() {
+		return p.To + "." + key + ".part"
+	}
+	return kit.Device(p.To)
+}
+
+// copy is the plan of a copy with the same ends.
+func (p snapshotPlan) copy() kit.CopyPlan {
+	return kit.CopyPlan{
+		CopyArgs: api.CopyArgs{Source: p.Volume, Destination: p.To, Format: p.Format, ToFormat: p.ToFormat, Bandwidth: p.Bandwidth},
+		SourceID: p.SourceID, Size: p.Size, Flatten: true,
+	}
+}
+
+// Plan implements kit.Command.
+func (k volumeSnapshot) Plan(ctx context.Context, a api.SnapshotArgs) (command.Plan, error) {
+	p := snapshotPlan{SnapshotArgs: a}
+	if err := kit.CheckBandwidth(p.Bandwidth); err != nil {
+		return command.Plan{}, err
+	}
+	src, err := k.Engine.Lookup(ctx, p.Volume)
+	if err != nil {
+		return command.Plan{}, err
+	}
+	p.Volume, p.SourceID, p.Size = src.Name(), src.ID, src.Size
+	if err := k.planSource(ctx, &p, src); err != nil {
+		return command.Plan{}, err
+	}
+	targets := []command.Target{kit.VolumeTarget(src, true)}
+	if p.running() {
+		targets = append(targets, kit.GuestTarget(p.UUID, p.Guest))
+	}
+	if p.toFile() {
+		p.To, err = k.planFile(p.To)
+	} else {
+		var dst command.Target
+		dst, err = k.planVolume(ctx, &p)
+		targets = append(targets, dst)
+	}
+	if err != nil {
+		return command.Plan{}, err
+	}
+	rec, err := kit.EncodePlan(p)
+	return command.Plan{Targets: targets, Record: rec, Backend: true}, err
+}
+
+// planSource finds out who uses the volume: one running guest of this host, which writes it, or
+// nobody.
+func (k volumeSnapshot) planSource(ctx context.Context, p *snapshotPlan, src model.Volume) error {
+	for _, h := range k.Engine.HoldsOf(src.ID) {
+		if model.IsGuest(h.Owner) && h.Role == model.RoleWritable {
+			return k.planGuest(ctx, p, src, h)
+		}
+	}
+	if err := kit.CheckCurrent(src); err != nil {
+		return err
+	}
+	if err := k.Readable(ctx, src, false); err != nil {
+		return err
+	}
+	plan := p.copy()
+	if plan.Format == "" && src.Format() == kit.FormatQcow2 {
+		plan.ToFormat = cmp.Or(plan.ToFormat, kit.FormatQcow2) // compacted, where that loses nothing
+	}
+	content, err := k.DescribeSource(ctx, &plan, src, filepath.Dir(p.path("")))
+	p.Format, p.ToFormat, p.Tags = plan.Format, plan.ToFormat, plan.Tags
+	if plan.Bytewise() && len(content.Backing) > 0 {
+		p.Note = "; it needs the backing image " + content.Backing[0].Path
+	}
+	return err
+}
+
+func (k volumeSnapshot) planGuest(ctx context.Context, p *snapshotPlan, src model.Volume, h model.Hold) error {
+	g, err := kit.RunningGuest(k.Guests, h.Guest, k.Host)
+	if err != nil {
+		return err
+	}
+	if p.Bandwidth > 0 {
+		return kit.BadRequest("libvirt cannot limit the bandwidth of a running guest's backup; omit --bandwidth, or shut down guest %s", g.Name)
+	}
+	p.Guest, p.UUID, p.SharedWith, p.Agent = g.Name, g.UUID, g.UUID, hasAgent(g.XML)
+	content, err := k.runningSource(ctx, p, src)
+	if h := content.Image.Header; h.Snapshots+h.Bitmaps > 0 {
+		p.Note = "; it contains the current data only: internal snapshots and dirty bitmaps remain in " + src.Name()
+	}
+	content.Image.Format = p.ToFormat
+	p.Tags = content.Image.Tags()
+	return err
+}
+
+// runningSource describes the disk of the running guest, and completes the plan's target and formats.
+func (k volumeSnapshot) runningSource(ctx context.Context, p *snapshotPlan, src model.Volume) (storage.Volume, error) {
+	content, err := k.Describe(ctx, src, p.Format, storage.SnapshotLive)
+	if err = cmp.Or(err, kit.CheckFormat(&p.ToFormat, content.Image.Format)); err != nil {
+		return content, err
+	}
+	use, err := kit.RunningUse(content, p.Guest)
+	p.Target, p.Format = use.Target, content.Image.Format
+	if err == nil && content.Image.Encrypted() && p.Format != p.ToFormat {
+		err = content.Check(storage.Convert)
+	}
+	return content, err
+}
+
+func (k volumeSnapshot) planVolume(ctx context.Context, p *snapshotPlan) (command.Target, error) {
+	vg, lv, err := kit.SplitName(p.To)
+	if err != nil {
+		return command.Target{}, err
+	}
+	p.To = vg + "/" + lv
+	switch _, err := k.Engine.Lookup(ctx, p.To); {
+	case err == nil:
+		return command.Target{}, kit.InUse("%s exists already; name another volume for the snapshot", p.To)
+	case !kit.IsNotFound(err):
+		return command.Target{}, err
+	}
+	extent, free, err := k.Engine.ExtentSize(ctx, vg)
+	if err != nil {
+		return command.Target{}, err
+	}
+	// The size of what is on a qcow2 volume is not known before it is read.
+	if p.Format == kit.FormatRaw && p.ToFormat == kit.FormatRaw {
+		if need := kit.RoundUp(p.Size, extent); need > free {
+			return command.Target{}, kit.NoSpace(vg, need, free)
+		}
+		if err := p.fits(p.Size, extent); err != nil {
+			return command.Target{}, err
+		}
+	}
+	return kit.PlannedTarget(p.To), nil
+}
+
+// fits: QEMU backs a disk up to one of the same size alone.
+func (p snapshotPlan) fits(virtual, extent int64) error {
+	if p.running() && p.ToFormat == kit.FormatRaw && kit.RoundUp(virtual, extent) != virtual {
+		return kit.BadRequest("the disk has %d bytes, which is no multiple of the extents there (%d bytes), and while guest %s runs a raw snapshot must be as large as the disk; say --to-format qcow2, or name a file", virtual, extent, p.Guest)
+	}
+	return nil
+}
+
+// Start implements kit.Command.
+func (k volumeSnapshot) Start(ctx context.Context, c command.Command, p snapshotPlan) error {
+	prepare := k.prepareIdle
+	if p.running() {
+		prepare = k.prepareRunning
+	}
+	steps, err := prepare(ctx, p.work(c.Key), p)
+	if err != nil {
+		return err
+	}
+	return k.Jobs.Start(ctx, backend.Job{ID: c.Key, Description: fmt.Sprintf("virtlvm: snapshot of %s to %s", p.Volume, p.To), Steps: steps})
+}
+
+// prepareIdle acquires the source, creates the destination and returns the steps of the job.
+func (k volumeSnapshot) prepareIdle(ctx context.Context, w activation.Work, p snapshotPlan) ([][]string, error) {
+	src, err := k.Engine.Take(ctx, w, p.Volume, model.RoleWritable)
+	if err = cmp.Or(err, kit.Unreplaced(src, p.SourceID), kit.CheckCurrent(src)); err != nil {
+		return nil, err
+	}
+	plan := p.copy()
+	virtual, need, err := k.OpenSource(ctx, w, &plan, src)
+	if err != nil {
+		return nil, err
+	}
+	room, err := k.createDestination(ctx, w, p, need)
+	if p.toFile() {
+		return kit.FileSteps(plan, p.path(w.Key)), err
+	}
+	return kit.CopySteps(plan, virtual, room, kit.HostDevice), err
+}
+
+// prepareRunning creates the image that libvirt's backup job writes to, and returns the steps of the job.
+func (k volumeSnapshot) prepareRunning(ctx context.Context, w activation.Work, p snapshotPlan) ([][]string, error) {
+	src, err := k.Engine.Lookup(ctx, p.Volume)
+	if err = cmp.Or(err, kit.Unreplaced(src, p.SourceID)); err != nil {
+		return nil, err
+	}
+	content, err := k.runningSource(ctx, &p, src)
+	if err != nil {
+		return nil, err
+	}
+	to, need := p.path(w.Key), content.VirtualSize()
+	if p.ToFormat == kit.FormatQcow2 {
+		if need, err = k.Images.Measure(ctx, need, content.Image.Header.Options...); err != nil {
+			return nil, err
+		}
+		need += kit.KeySpace(content.Image)
+	} else {
+		need += content.Image.Header.Keys.Length
+	}
+	if _, err = k.createDestination(ctx, w, p, need); err == nil && p.toFile() {
+		err = createFile(to, need)
+	}
+	if err != nil {
+		return nil, err
+	}
+	doc, err := jobstep.BackupXML(p.Target, to, p.ToFormat, content.Image.Encryption)
+	if err != nil {
+		return nil, err
+	}
+	steps := [][]string{jobstep.BackupStep(p.UUID, doc, p.Agent)}
+	if p.ToFormat == kit.FormatQcow2 && !content.Image.Encrypted() { // checking would need the key
+		steps = append(steps, []string{"qemu-img", "check", "-q", "-f", kit.FormatQcow2, to})
+	}
+	return steps, k.CreateTarget(ctx, content, to, p.ToFormat, false)
+}
+
+// createDestination creates the destination volume and returns its size, or checks the directory of a file.
+func (k volumeSnapshot) createDestination(ctx context.Context, w activation.Work, p snapshotPlan, need int64) (int64, error) {
+	if p.toFile() {
+		return need, k.writable(filepath.Dir(p.To))
+	}
+	extent, _, err := k.Engine.ExtentSize(ctx, kit.VGOf(p.To))
+	if err = cmp.Or(err, p.fits(need, extent)); err != nil {
+		return 0, err
+	}
+	dst, err := k.CreateCopy(ctx, w, p.To, p.ToFormat, need, extent)
+	return dst.Size, err
+}
+
+// Look implements kit.Command.
+func (k volumeSnapshot) Look(ctx context.Context, c command.Command, p snapshotPlan) (command.Sight, error) {
+	s, _ := kit.JobStatus(ctx, k.Jobs, c.Key)
+	if s.Where != command.Running {
+		return s, nil
+	}
+	s.Progress.Total, s.Progress.Phase = p.Size, "copying"
+	if p.running() {
+		if j, err := k.Virt.JobStats(ctx, p.UUID); err == nil && j.Active {
+			s.Progress.Done, s.Progress.Total = j.Done, j.Total
+		}
+		return s, nil
+	}
+	if out, _, err := k.Jobs.Output(c.Key); err == nil {
+		s.Progress.Done = p.Size / 1000 * kit.StepProgress(out)
+	}
+	return s, nil
+}
+
+// Cancel implements kit.Command.
+func (k volumeSnapshot) Cancel(ctx context.Context, c command.Command, _ snapshotPlan) error {
+	return k.Jobs.Stop(ctx, c.Key)
+}

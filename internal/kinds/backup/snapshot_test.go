@@ -1,0 +1,38 @@
+package backup
+
+import (
+	"strings"
+	"testing"
+
+	"github.com/stretchr/testify/assert"
+
+	"virtlvm/internal/api"
+	"virtlvm/internal/kinds/kit"
+)
+
+func TestHasAgent(t *testing.T) {
+	const channel = `<domstatus><domain><devices><channel type='unix'><target type='virtio' name='%s' state='%s'/></channel></devices></domain></domstatus>`
+	for doc, want := range map[string]bool{
+		strings.NewReplacer("%s' state='%s", "org.qemu.guest_agent.0' state='connected").Replace(channel):    true,
+		strings.NewReplacer("%s' state='%s", "org.qemu.guest_agent.0' state='disconnected").Replace(channel): false,
+		strings.NewReplacer("%s' state='%s", "com.redhat.spice.0' state='connected").Replace(channel):        false,
+		"<domstatus>": false,
+		"":            false,
+	} {
+		assert.Equal(t, want, hasAgent([]byte(doc)), doc)
+	}
+}
+
+// What is written to a file is on the disk when qemu-img says that it is done; by itself it
+// leaves that to the kernel.
+func TestSnapshotStepsToAFile(t *testing.T) {
+	p := snapshotPlan{SnapshotArgs: api.SnapshotArgs{Volume: "vg/a", To: "/backup/a", Format: "raw", ToFormat: "qcow2", Bandwidth: 2}}
+	var lines []string
+	for _, argv := range kit.FileSteps(p.copy(), p.path("a-7")) {
+		lines = append(lines, strings.Join(argv, " "))
+	}
+	assert.Equal(t, []string{
+		"qemu-img convert -p -t writeback -T none -f raw -O qcow2 -r 2097152 /dev/vg/a /backup/a.a-7.part",
+		"qemu-img compare -p -f raw -F qcow2 /dev/vg/a /backup/a.a-7.part",
+	}, lines)
+}

@@ -1,0 +1,301 @@
+package guest
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"regexp"
+
+	"virtlvm/internal/activation"
+	"virtlvm/internal/api"
+	"virtlvm/internal/command"
+	"virtlvm/internal/domain"
+	"virtlvm/internal/kinds/kit"
+	"virtlvm/internal/model"
+	"virtlvm/internal/storage"
+	"virtlvm/internal/virt"
+)
+
+// guestAttach is guest.attach: the volume is taken for the guest, then libvirt attaches it,
+// then the guest holds it itself. libvirt calls no hook for that. Finish does it all, and does
+// only what is missing: whether the guest has the disk is read in its status file and its
+// definition.
+type guestAttach struct{ kit.Deps }
+
+// attachPlan is what Plan keeps.
+type attachPlan struct {
+	api.AttachArgs
+	UUID string
+	ID   model.VolumeID
+	// PreviousDrive is the <disk> element of the CD drive in the definition, restored on failure.
+	PreviousDrive string `json:",omitempty"`
+}
+
+func (p attachPlan) work(key string) activation.Work { return activation.Work{Key: key, Guest: p.UUID} }
+
+func (p attachPlan) disk() virt.Disk {
+	return virt.Disk{Device: kit.Device(p.Volume), Target: p.Target, Format: p.Format, ReadOnly: p.ReadOnly, Secret: p.Secret}
+}
+
+func (p attachPlan) role() model.Role {
+	if p.ReadOnly {
+		return model.RoleReadOnly
+	}
+	return model.RoleWritable
+}
+
+// Plan implements kit.Command.
+func (k guestAttach) Plan(ctx context.Context, a api.AttachArgs) (command.Plan, error) {
+	p := attachPlan{AttachArgs: a}
+	s, err := subjectOf(k.Deps, p.Guest, &p.Live, &p.Config)
+	if err != nil {
+		return command.Plan{}, err
+	}
+	v, err := k.Engine.Lookup(ctx, p.Volume)
+	if err != nil {
+		return command.Plan{}, err
+	}
+	p.Volume, p.ID, p.UUID = v.Name(), v.ID, s.uuid
+	if err := k.planMedium(ctx, &p, s); err != nil {
+		return command.Plan{}, err
+	}
+	if err := k.planVolume(ctx, &p, v); err != nil {
+		return command.Plan{}, err
+	}
+	if err := k.planTarget(&p, s); err != nil {
+		return command.Plan{}, err
+	}
+	rec, err := kit.EncodePlan(p)
+	return command.Plan{Targets: []command.Target{kit.VolumeTarget(v, p.ReadOnly), kit.GuestTarget(p.UUID, p.Guest)}, Record: rec}, err
+}
+
+// fit is nil for a volume whose content a guest may have in that way.
+func (p attachPlan) fit(v model.Volume) error {
+	if err := kit.CheckCurrent(v); err != nil {
+		return err
+	}
+	if v.HasTag(model.TagShared) && !p.ReadOnly {
+		return kit.Unsupported("%s is tagged %s (a template or cluster disk) and is not written by one guest; say --read-only", v.Name(), model.TagShared)
+	}
+	return nil
+}
+
+// planVolume is nil if a guest may have the volume.
+func (k guestAttach) planVolume(ctx context.Context, p *attachPlan, v model.Volume) error {
+	if err := p.fit(v); err != nil {
+		return err
+	}
+	for _, h := range k.Engine.HoldsOf(v.ID) {
+		if h.Owner != p.UUID && model.IsGuest(h.Owner) && (!p.ReadOnly || h.Mode == model.ModeEX) {
+			return api.NewError(api.KindHeld, fmt.Sprintf("%s is used on this host (%s) by %s as a %s disk", v.Name(), k.Host, h.Subject(), h.Role))
+		}
+	}
+	content, err := k.attachable(ctx, *p, v)
+	if err != nil {
+		return err
+	}
+	p.Format = content.Image.Format
+	return k.planSecret(ctx, p, content)
+}
+
+// attachable describes a volume that the guest can use as requested.
+func (k guestAttach) attachable(ctx context.Context, p attachPlan, v model.Volume) (storage.Volume, error) {
+	op := storage.Attach
+	if !p.ReadOnly {
+		op |= storage.Write
+	}
+	content, err := k.Describe(ctx, v, p.Format, op)
+	// QEMU opens whatever a header names, and another guest may have written that header.
+	for _, l := range content.Backing {
+		if !l.Encrypted() && !kit.Openable([]storage.Layer{l}) {
+			return content, kit.Unsupported("%s has the backing image %q, which is not a plain image on a volume named /dev/VG/LV; if you trust it, attach the disk with 'virsh attach-device'", v.Name(), l.Path)
+		}
+		if _, unmanaged := k.Engine.Lookup(ctx, l.Volume); unmanaged != nil {
+			return content, api.NewError(api.KindOf(unmanaged), fmt.Sprintf("backing image %q of %s: %v", l.Path, v.Name(), unmanaged))
+		}
+	}
+	return content, err
+}
+
+// planSecret finds the secret of an encrypted volume on this host.
+func (k guestAttach) planSecret(ctx context.Context, p *attachPlan, v storage.Volume) (err error) {
+	secret := cmp.Or(api.Encryption{UUID: p.Secret}, v.Image.Encryption)
+	switch {
+	case !v.Image.Encrypted() && p.Secret == "":
+		return nil
+	case !v.Image.Encrypted() && p.Format == kit.FormatQcow2:
+		return kit.BadRequest("the image on %s is not encrypted; omit --secret", v.Name())
+	case secret.UUID+secret.Usage == "":
+		return kit.BadRequest("%s is encrypted; specify its libvirt secret with --secret", v.Name())
+	}
+	if p.Secret, err = k.Virt.SecretUUID(ctx, secret); err != nil {
+		return api.NewError(api.KindOf(err), fmt.Sprintf("%s is encrypted, and %s %v; see 'virsh secret-define'", v.Name(), k.Host, err))
+	}
+	return nil
+}
+
+// target is the name of a disk in a guest.
+var target = regexp.MustCompile(`^(vd|sd|hd|xvd)[a-z]{1,2}$`)
+
+// planTarget chooses a name for the disk, and sees to it that neither the name nor the volume
+// is there already.
+func (k guestAttach) planTarget(p *attachPlan, s subject) error {
+	taken := map[string]bool{}
+	for _, doc := range []*domain.Domain{s.running, s.defined} {
+		if doc == nil {
+			continue
+		}
+		asked := doc == s.running && p.Live || doc == s.defined && p.Config
+		for _, drive := range doc.Drives {
+			taken[drive.Target] = true
+		}
+		for _, disk := range doc.Disks {
+			if !asked {
+				continue
+			}
+			at, err := k.IsAt(disk.Source, p.Volume, p.ID)
+			if err != nil {
+				return err
+			}
+			if at {
+				return kit.InUse("guest %s has %s already, as disk %s", p.Guest, p.Volume, disk.Target)
+			}
+		}
+	}
+	for c := 'a'; c <= 'z' && p.Target == ""; c++ {
+		if name := "vd" + string(c); !taken[name] {
+			p.Target = name
+		}
+	}
+	switch {
+	case p.CDROM:
+	case !target.MatchString(p.Target):
+		return kit.BadRequest("%q cannot be the name of a disk; write it as vdb or sdb", p.Target)
+	case taken[p.Target]:
+		return kit.InUse("guest %s has a disk %s already; name another with --target", p.Guest, p.Target)
+	}
+	return nil
+}
+
+// Start implements kit.Command: Finish does it all.
+func (guestAttach) Start(context.Context, command.Command, attachPlan) error { return nil }
+
+// Look implements kit.Command.
+func (guestAttach) Look(context.Context, command.Command, attachPlan) (command.Sight, error) {
+	return command.Sight{Where: command.Gone}, nil
+}
+
+// Cancel implements kit.Command. It is seen by Finish.
+func (guestAttach) Cancel(context.Context, command.Command, attachPlan) error { return nil }
+
+// Finish implements kit.Command.
+func (k guestAttach) Finish(ctx context.Context, c command.Command, p attachPlan, _ command.Sight) (command.Verdict, error) {
+	err := k.attach(ctx, c, p)
+	if kit.OutcomeUnknown(ctx, err) {
+		return command.Verdict{}, err
+	}
+	if err != nil {
+		return k.undo(ctx, c, p, err)
+	}
+	note, err := kit.ReleaseHolds(ctx, k.Engine, c.Key)
+	if err != nil {
+		return command.Verdict{}, err
+	}
+	if p.CDROM {
+		return kit.Done("inserted %s into CD drive %s of guest %s%s%s", p.Volume, p.Target, p.Guest, places(p.Live, p.Config), note), nil
+	}
+	return kit.Done("guest %s has %s as disk %s%s%s", p.Guest, p.Volume, p.Target, places(p.Live, p.Config), note), nil
+}
+
+// attach does what is missing. The definition comes first: it is the easier one to undo.
+func (k guestAttach) attach(ctx context.Context, c command.Command, p attachPlan) error {
+	live, config, err := observeDisk(k.Deps, p.Guest, p.UUID, p.Target, p.Volume, p.ID)
+	if err != nil {
+		return err
+	}
+	if c.Cancelled != "" && !live {
+		return fmt.Errorf("it was cancelled: %s", c.Cancelled)
+	}
+	if p.Config && !config {
+		if err := k.add(ctx, p, virt.InDefinition); err != nil {
+			return err
+		}
+	}
+	if !p.Live {
+		return nil
+	}
+	if !live {
+		if err := k.take(ctx, c, p); err != nil {
+			return err
+		}
+		if err := k.add(ctx, p, virt.InGuest); err != nil {
+			return err
+		}
+	}
+	if err := k.Engine.Settle(ctx, p.UUID); err != nil {
+		return kit.Undetermined("%v", err)
+	}
+	for _, h := range k.Engine.HoldsOf(p.ID) {
+		if h.Owner == p.UUID && h.Phase == model.PhaseHeld {
+			return nil
+		}
+	}
+	if live, _, err := observeDisk(k.Deps, p.Guest, p.UUID, p.Target, p.Volume, p.ID); err == nil && !live {
+		return fmt.Errorf("guest %s has ended, or has lost the disk again", p.Guest)
+	}
+	return kit.Undetermined("guest %s has no lock of its own on %s yet", p.Guest, p.Volume)
+}
+
+// take takes the volume for the guest, and what is below the image on it.
+func (k guestAttach) take(ctx context.Context, c command.Command, p attachPlan) error {
+	w := p.work(c.Key)
+	v, err := k.Engine.Take(ctx, w, p.Volume, p.role())
+	switch {
+	case err != nil:
+		return err
+	case v.ID != p.ID:
+		return kit.InUse("%s is another volume now than when it was asked for", p.Volume)
+	}
+	if err := p.fit(v); err != nil || p.Format != kit.FormatQcow2 { // nobody changes it any more
+		return err
+	}
+	content, err := k.attachable(ctx, p, v)
+	if err != nil {
+		return err
+	}
+	return k.AcquireLayers(ctx, w, content.Backing)
+}
+
+// undo takes the disk out of the definition again, and gives the volume back.
+func (k guestAttach) undo(ctx context.Context, c command.Command, p attachPlan, why error) (command.Verdict, error) {
+	live, config, err := observeDisk(k.Deps, p.Guest, p.UUID, p.Target, p.Volume, p.ID)
+	if err != nil {
+		return command.Verdict{}, err
+	}
+	if (live || !p.Live && c.Cancelled == "") && (config || !p.Config) {
+		return command.Verdict{}, kit.Undetermined("guest %s has disk %s since libvirt was asked once more: %v", p.Guest, p.Target, why)
+	}
+	note := ""
+	if p.Config && config && !live {
+		if err := k.restoreDefinition(ctx, p); kit.OutcomeUnknown(ctx, err) {
+			return command.Verdict{}, err
+		} else if err != nil {
+			note = fmt.Sprintf("; it is left in the definition: %v", err)
+		}
+	}
+	return k.Conclude(ctx, c.Key, kit.NotDone("cannot attach %s to guest %s: %v%s", p.Volume, p.Guest, why, note))
+}
+
+// Investigate implements kit.Command: only the executor's libvirt knows.
+func (k guestAttach) Investigate(ctx context.Context, c command.Command) (command.Verdict, error) {
+	var p attachPlan
+	if err := kit.DecodePlanOrArgs(c, &p, &p.AttachArgs); err != nil {
+		return command.Verdict{}, err
+	}
+	return gone(ctx, k.Deps, c, p.Guest, p.Live && !p.Config)
+}
+
+// Place implements kit.Command.
+func (k guestAttach) Place(ctx context.Context, a api.AttachArgs) (string, error) {
+	return k.HostOf(ctx, a.Guest)
+}

@@ -1,0 +1,271 @@
+package guest
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"virtlvm/internal/activation"
+	"virtlvm/internal/api"
+	"virtlvm/internal/command"
+	"virtlvm/internal/domain"
+	"virtlvm/internal/guests"
+	"virtlvm/internal/kinds/kit"
+	"virtlvm/internal/model"
+	"virtlvm/internal/storage"
+	"virtlvm/internal/virt"
+)
+
+// guestDetach is guest.detach: libvirt detaches a disk, and the guest's hold follows what its
+// status file shows. A guest that runs lets go of a disk when it likes.
+type guestDetach struct{ kit.Deps }
+
+// detachPlan is what Plan keeps.
+type detachPlan struct {
+	api.DetachArgs
+	UUID   string
+	Volume string
+	ID     model.VolumeID
+	Target string
+	Format string
+	// Tags record on the volume what only the definition says about it.
+	Tags []string `json:",omitempty"`
+	// Eject is set for a CD drive. Volume is empty if its medium is not a managed volume.
+	Eject bool `json:",omitempty"`
+}
+
+func (p detachPlan) disk() virt.Disk {
+	return virt.Disk{Device: kit.Device(p.Volume), Target: p.Target, Format: p.Format}
+}
+
+// unplugTimeout is how long a guest may take to let go of a disk.
+const unplugTimeout = time.Minute
+
+// Plan implements kit.Command.
+func (k guestDetach) Plan(ctx context.Context, a api.DetachArgs) (command.Plan, error) {
+	p := detachPlan{DetachArgs: a}
+	s, err := subjectOf(k.Deps, p.Guest, &p.Live, &p.Config)
+	if err != nil {
+		return command.Plan{}, err
+	}
+	p.UUID = s.uuid
+	doc := s.affected(p.Live, p.Config)[0]
+	targets := []command.Target{kit.GuestTarget(p.UUID, p.Guest)}
+	drive := driveOf(doc, p.Disk)
+	switch err := k.planDisk(ctx, &p, doc); {
+	case err == nil:
+		targets = slices.Insert(targets, 0, command.Target{Volume: p.ID, Name: p.Volume})
+	case drive.Empty:
+		return command.Plan{}, api.NewError(api.KindNotFound, fmt.Sprintf("drive %s of guest %s is empty", p.Disk, p.Guest))
+	case drive.Device == deviceCDROM:
+		p.Target = p.Disk // the medium is a file, or its volume no longer exists
+	default:
+		return command.Plan{}, err
+	}
+	p.Eject = driveOf(doc, p.Target).Device == deviceCDROM
+	rec, err := kit.EncodePlan(p)
+	return command.Plan{Targets: targets, Record: rec}, err
+}
+
+// notDetachable refuses a device that is not a <disk> element.
+func (p detachPlan) notDetachable(disk domain.Disk) error {
+	return kit.Unsupported("cannot detach %s from guest %s: it is the guest's %s device, not a disk; remove it with 'virsh edit'", p.Disk, p.Guest, disk.Device)
+}
+
+// planDisk finds the disk by its name or its volume.
+func (k guestDetach) planDisk(ctx context.Context, p *detachPlan, doc *domain.Domain) error {
+	for _, disk := range doc.Disks {
+		ref, isLV, err := k.Resolver.Resolve(disk.Source)
+		if err != nil || !isLV {
+			if disk.Target == p.Disk && !disk.Drive() {
+				return p.notDetachable(disk)
+			}
+			continue
+		}
+		name := ref.String()
+		if ref.DMUUID != "" && strings.Contains(p.Disk, "/") {
+			v, err := k.Engine.Lookup(ctx, p.Disk)
+			if err == nil && v.ID.DMUUID() == ref.DMUUID {
+				name = v.Name()
+			}
+		}
+		if disk.Target != p.Disk && name != strings.TrimPrefix(p.Disk, "/dev/") {
+			continue
+		}
+		if !disk.Drive() {
+			return p.notDetachable(disk)
+		}
+		if ref.DMUUID != "" && !strings.Contains(p.Disk, "/") {
+			return kit.Unsupported("disk %s of guest %s is named as %s; say which volume that is in place of %s", p.Disk, p.Guest, disk.Source, p.Disk)
+		}
+		v, err := k.Engine.Lookup(ctx, name)
+		if err != nil {
+			return err
+		}
+		p.Volume, p.ID, p.Target, p.Format = v.Name(), v.ID, disk.Target, kit.FormatOf(disk.Source)
+		p.Tags = k.sourceTags(ctx, disk.Source)
+		return nil
+	}
+	if driveOf(doc, p.Disk).Target != "" {
+		return kit.Unsupported("disk %s of guest %s is on no volume; detach it with 'virsh detach-disk'", p.Disk, p.Guest)
+	}
+	return api.NewError(api.KindNotFound, fmt.Sprintf("guest %s has no disk %s on %s", p.Guest, p.Disk, k.Host))
+}
+
+// Start implements kit.Command: Finish does it all.
+func (guestDetach) Start(context.Context, command.Command, detachPlan) error { return nil }
+
+// Look implements kit.Command.
+func (guestDetach) Look(context.Context, command.Command, detachPlan) (command.Sight, error) {
+	return command.Sight{Where: command.Gone}, nil
+}
+
+// Cancel implements kit.Command. It is seen by Finish.
+func (guestDetach) Cancel(context.Context, command.Command, detachPlan) error { return nil }
+
+// Finish implements kit.Command. The running guest comes first: while it has the disk its
+// definition keeps it, too.
+func (k guestDetach) Finish(ctx context.Context, c command.Command, p detachPlan, _ command.Sight) (command.Verdict, error) {
+	live, config, err := observeDisk(k.Deps, p.Guest, p.UUID, p.Target, p.Volume, p.ID)
+	if err != nil {
+		return command.Verdict{}, err
+	}
+	if c.Cancelled != "" && (live && p.Live || config && !p.Live) {
+		return kit.NotDone("cannot detach disk %s of guest %s: it was cancelled: %s", p.Target, p.Guest, c.Cancelled), nil
+	}
+	if p.Live && !live && p.Volume != "" {
+		left, err := k.leftWith(ctx, c.Key, p)
+		if c.Cancelled != "" && (err != nil || left != nil) {
+			return kit.NotDone("cannot detach disk %s of guest %s: it was cancelled: %s", p.Target, p.Guest, c.Cancelled), nil
+		}
+		if err != nil {
+			return command.Verdict{}, err
+		}
+		if left != nil {
+			return *left, nil
+		}
+	}
+	note := k.remember(ctx, c.Key, p)
+	if p.Live && live {
+		err := k.remove(ctx, p, virt.InGuest)
+		if kit.OutcomeUnknown(ctx, err) {
+			return command.Verdict{}, err
+		}
+		if live, config, err = k.still(ctx, p, err); kit.OutcomeUnknown(ctx, err) {
+			return command.Verdict{}, err // the guest may have let go of it
+		} else if err != nil {
+			return kit.NotDone("cannot detach disk %s of guest %s: %v", p.Target, p.Guest, err), nil
+		}
+		switch {
+		case live && k.Now().Sub(c.Created) > unplugTimeout:
+			return kit.NotDone("guest %s has not let go of disk %s (%s) within %s; it may still do so, and its lock follows then", p.Guest, p.Target, p.Volume, unplugTimeout), nil
+		case live:
+			return kit.NotYet("guest %s has not let go of disk %s yet", p.Guest, p.Target), nil
+		}
+	}
+	if p.Config && config {
+		if err := k.remove(ctx, p, virt.InDefinition); kit.OutcomeUnknown(ctx, err) {
+			return command.Verdict{}, err
+		} else if err != nil {
+			return kit.NotDone("disk %s is still in the definition of guest %s: %v", p.Target, p.Guest, err), nil
+		}
+	}
+	if p.Live {
+		if err := k.Engine.Settle(ctx, p.UUID); err != nil {
+			return command.Verdict{}, kit.Undetermined("%v", err)
+		}
+	}
+	if p.Eject {
+		return kit.Done("ejected the medium from CD drive %s of guest %s%s%s", p.Target, p.Guest, places(p.Live, p.Config), note), nil
+	}
+	return kit.Done("guest %s has given up disk %s (%s)%s%s", p.Guest, p.Target, p.Volume, places(p.Live, p.Config), note), nil
+}
+
+// leftWith is a verdict where the guest may have migrated with the disk: it does not run here, and somebody else has
+// the volume.
+func (k guestDetach) leftWith(ctx context.Context, key string, p detachPlan) (*command.Verdict, error) {
+	snap, err := k.Guests.Observe()
+	if err != nil {
+		return nil, kit.Undetermined("cannot tell whether guest %s runs on %s: %v", p.Guest, k.Host, err)
+	}
+	if snap.Liveness(p.UUID, p.Guest) == guests.Alive {
+		return nil, nil //nolint:nilnil // it has let go of it
+	}
+	v, err := k.Engine.Lookup(ctx, p.Volume)
+	if kit.IsNotFound(err) {
+		return nil, nil //nolint:nilnil // nobody has it
+	}
+	if err == nil {
+		err = k.Engine.Free(ctx, activation.Work{Key: key}, v, model.RoleWritable)
+	}
+	verdict := command.Verdict{}
+	switch api.KindOf(err) {
+	case api.KindHeld:
+		verdict = kit.NotDone("guest %s does not run on %s any more, and has perhaps migrated with disk %s: %v", p.Guest, k.Host, p.Target, err)
+	case api.KindInUse:
+		verdict = kit.NotYet("guest %s has ended: %v", p.Guest, err)
+	default:
+		return nil, err
+	}
+	return &verdict, nil
+}
+
+// sourceTags are the tags for the format and encryption of a disk.
+func (k guestDetach) sourceTags(ctx context.Context, source domain.Source) []string {
+	image := (&storage.Scanner{Resolver: k.Resolver}).Image(source)
+	if image.Sliced {
+		return nil
+	}
+	if image.Encryption.Usage != "" {
+		if uuid, err := k.Virt.SecretUUID(ctx, image.Encryption); err == nil {
+			image.Encryption.UUID = uuid
+		}
+	}
+	return storage.Layer{Image: image}.Tags()
+}
+
+// remember tags the volume; otherwise it would be attached as a plain raw disk next time. The note reports a failure.
+func (k guestDetach) remember(ctx context.Context, key string, p detachPlan) (note string) {
+	if len(p.Tags) == 0 {
+		return ""
+	}
+	v, err := k.Engine.Lookup(ctx, p.Volume)
+	if kit.IsNotFound(err) || err == nil && v.ID != p.ID {
+		return ""
+	}
+	if err == nil {
+		outdated := slices.DeleteFunc(kit.ContentTags(v), func(tag string) bool { return slices.Contains(p.Tags, tag) || strings.HasPrefix(tag, model.TagBacking) })
+		err = k.Engine.Retag(ctx, activation.Work{Key: key}, v, p.Tags, outdated)
+	}
+	if err != nil {
+		k.Log.Warn("cannot tag a volume with the format of its image", "volume", p.Volume, "err", err)
+		return fmt.Sprintf("; the volume could not be tagged: specify '--format %s', and --secret if it is encrypted, to attach it again", p.Format)
+	}
+	return ""
+}
+
+// still looks at the disk after libvirt was asked to detach it: its refusal counts only where
+// the guest has the disk, and is not about to lose it.
+func (k guestDetach) still(_ context.Context, p detachPlan, refused error) (live, config bool, err error) {
+	live, config, err = observeDisk(k.Deps, p.Guest, p.UUID, p.Target, p.Volume, p.ID)
+	if err == nil && live && refused != nil && !strings.Contains(refused.Error(), "in the process of unplug") {
+		err = refused
+	}
+	return live, config, err
+}
+
+// Investigate implements kit.Command.
+func (k guestDetach) Investigate(ctx context.Context, c command.Command) (command.Verdict, error) {
+	var p detachPlan
+	if err := kit.DecodePlanOrArgs(c, &p, &p.DetachArgs); err != nil {
+		return command.Verdict{}, err
+	}
+	return gone(ctx, k.Deps, c, p.Guest, p.Live && !p.Config)
+}
+
+// Place implements kit.Command.
+func (k guestDetach) Place(ctx context.Context, a api.DetachArgs) (string, error) {
+	return k.HostOf(ctx, a.Guest)
+}

@@ -1,0 +1,250 @@
+package guest
+
+import (
+	"context"
+	"fmt"
+	"net/netip"
+	"net/url"
+	"slices"
+	"strconv"
+	"strings"
+	"syscall"
+
+	"virtlvm/internal/api"
+	"virtlvm/internal/backend"
+	"virtlvm/internal/command"
+	"virtlvm/internal/domain"
+	"virtlvm/internal/gueststate"
+	"virtlvm/internal/kinds/kit"
+)
+
+// Migration is guest.migrate: virsh in a job. The hooks do the locking, as for any other
+// migration; the command only sees to it that somebody knows how it ended. Of a guest that
+// is off the definition goes, and the locks follow.
+type Migration struct{ kit.Deps }
+
+// MigrationPlan is what Plan keeps.
+type MigrationPlan struct {
+	api.MigrateArgs
+	UUID   string `json:"uuid"`
+	From   string `json:"from"`             // host
+	Paused bool   `json:"paused,omitempty"` // it did not run before, and will not there
+	// VGs are those of the volumes of a guest that runs: it can run on their hosts alone.
+	VGs []string `json:"vgs,omitempty"`
+	// Volumes are those whose locks follow a guest that is off.
+	Volumes []string `json:"volumes,omitempty"`
+	// Defined: the destination had a definition of the guest before.
+	Defined bool `json:"defined,omitempty"`
+	// Stateful is set if the guest has a TPM or state files. In a cold migration, virsh then only copies the
+	// definition, because its --undefinesource deletes the TPM state.
+	Stateful bool `json:"stateful,omitempty"`
+	// State lists the state that virtlvm copies.
+	State []gueststate.Location `json:"state,omitempty"`
+	// Definition is the checksum of the definition that was checked.
+	Definition string `json:"definition,omitempty"`
+	// Warnings are appended to the result of a successful live migration.
+	Warnings string `json:"warnings,omitempty"`
+}
+
+// Plan implements kit.Command.
+func (k Migration) Plan(ctx context.Context, a api.MigrateArgs) (command.Plan, error) {
+	p := MigrationPlan{From: k.Host, MigrateArgs: a}
+	if err := api.CheckHostName(p.To); err != nil {
+		return command.Plan{}, kit.BadRequest("%v", err)
+	}
+	if err := kit.CheckBandwidth(p.Bandwidth); err != nil {
+		return command.Plan{}, err
+	}
+	if err := checkURI(p.URI); err != nil {
+		return command.Plan{}, err
+	}
+	if p.UndefineSource && !p.Persistent && !p.Offline {
+		return command.Plan{}, kit.BadRequest("--undefine-source without --persistent would leave no definition of %s anywhere", p.Guest)
+	}
+	if p.To == k.Host {
+		return command.Plan{}, kit.BadRequest("guest %s is on %s already", p.Guest, p.To)
+	}
+	if p.Offline {
+		return k.planOffline(ctx, p)
+	}
+	g, err := kit.RunningGuest(k.Guests, p.Guest, k.Host)
+	if err != nil {
+		return command.Plan{}, err
+	}
+	p.UUID, p.Paused = g.UUID, g.State == kit.StatePaused
+	if err := k.Engine.Shareable(ctx, p.UUID); err != nil {
+		return command.Plan{}, api.NewError(api.KindOf(err), fmt.Sprintf("cannot migrate %s live: %v", p.Guest, err))
+	}
+	if err := k.destinationFree(ctx, &p); err != nil {
+		return command.Plan{}, err
+	}
+	if p.URI == "" {
+		if p.URI, err = k.URI(ctx, p.To); err != nil {
+			return command.Plan{}, err
+		}
+	}
+	for _, h := range k.Engine.HoldsBy(p.UUID) {
+		if vg, _, _ := strings.Cut(h.Name, "/"); !slices.Contains(p.VGs, vg) {
+			p.VGs = append(p.VGs, vg)
+		}
+	}
+	dom, err := domain.ParseStatus(g.XML)
+	if err != nil {
+		return command.Plan{}, kit.Undetermined("cannot read the disks of guest %s: %v", p.Guest, err)
+	}
+	state, err := k.preflight(ctx, &p, dom)
+	if err != nil {
+		return command.Plan{}, err
+	}
+	rec, err := kit.EncodePlan(p)
+	return command.Plan{
+		Targets: []command.Target{kit.GuestTarget(p.UUID, p.Guest)}, Record: rec, Backend: true, Volumes: append(k.goWith(p), state...),
+	}, err
+}
+
+// checkURI takes libvirt's address of another host, or none. virsh runs as root, and in a URI libvirt takes
+// programs to run and files to read (https://libvirt.org/uri.html): nothing but the way to a host may be said.
+func checkURI(uri string) error {
+	if uri == "" {
+		return nil
+	}
+	u, err := url.Parse(uri)
+	if err == nil {
+		err = api.CheckHostName(u.Hostname())
+		if _, ip := netip.ParseAddr(u.Hostname()); ip == nil {
+			err = nil
+		}
+	}
+	if err != nil || !slices.Contains([]string{"qemu", "qemu+ssh", "qemu+tls", "qemu+tcp"}, u.Scheme) || u.Path != "/system" || u.RawQuery != "" || strings.HasPrefix(u.User.Username(), "-") {
+		return kit.BadRequest("%q is not taken for the libvirt of another host: it must be like qemu+ssh://HOST/system, or with tls or tcp, and no parameters", uri)
+	}
+	return nil
+}
+
+// goWith tells of the volumes that go with a guest that runs.
+func (k Migration) goWith(p MigrationPlan) []api.PlannedVolume {
+	var all []api.PlannedVolume
+	for _, h := range k.Engine.HoldsBy(p.UUID) {
+		all = append(all, api.PlannedVolume{
+			Volume: h.Name, Guest: p.Guest, Tier: api.TierTransfer, To: p.To,
+			Reason: "same volume group; the guest runs: its locks are shared while its memory moves, then go with it",
+		})
+	}
+	return all
+}
+
+// destinationFree asks the destination, which the hook there will need anyway.
+func (k Migration) destinationFree(ctx context.Context, p *MigrationPlan) error {
+	var there api.GuestAnswer
+	if err := k.Peers.Call(ctx, p.To, api.RoutePeerGuest, api.GuestQuery{UUID: p.UUID}, &there); err != nil {
+		return api.NewError(api.KindOf(err), fmt.Sprintf("cannot migrate %s to %s: %v", p.Guest, p.To, err))
+	}
+	if there.Present {
+		return kit.InUse("guest %s has a QEMU on %s already (%s); that must end first", p.Guest, p.To, there.State)
+	}
+	if there.Saved {
+		return kit.InUse("guest %s was saved on %s before it ran here, and would go on from there at its next start: run 'virsh managedsave-remove %s' on %s first", p.Guest, p.To, p.Guest, p.To)
+	}
+	p.Defined = there.Defined
+	return nil
+}
+
+// Start implements kit.Command.
+func (k Migration) Start(ctx context.Context, c command.Command, p MigrationPlan) error {
+	if err := k.prepareState(ctx, c, p); err != nil {
+		return err
+	}
+	step := migrateStep(p)
+	if p.Offline {
+		step = offlineStep(p)
+	}
+	return k.Jobs.Start(ctx, backend.Job{
+		ID: c.Key, Description: fmt.Sprintf("virtlvm: migrate %s to %s", p.Guest, p.To),
+		Steps: [][]string{step}, StopSignal: syscall.SIGINT,
+	})
+}
+
+// migrateStep is the command line, see virsh(1). By its uuid the guest is certainly the one
+// meant. On SIGINT virsh aborts the migration and waits for its end.
+func migrateStep(p MigrationPlan) []string {
+	argv := []string{"virsh", "-c", "qemu:///system", "migrate", "--live"}
+	if p.Persistent {
+		argv = append(argv, "--persistent")
+	}
+	if p.UndefineSource {
+		argv = append(argv, "--undefinesource")
+	}
+	if p.AutoConverge {
+		argv = append(argv, "--auto-converge")
+	}
+	if p.Bandwidth > 0 {
+		argv = append(argv, "--bandwidth", strconv.FormatInt(p.Bandwidth, 10))
+	}
+	return append(argv, p.UUID, p.URI)
+}
+
+// Look implements kit.Command.
+func (k Migration) Look(ctx context.Context, c command.Command, p MigrationPlan) (command.Sight, error) {
+	s, _ := kit.JobStatus(ctx, k.Jobs, c.Key)
+	if s.Where != command.Running {
+		return s, nil
+	}
+	s.Progress.Phase = "migrating"
+	if p.Offline {
+		return s, nil
+	}
+	// libvirt does not answer while a hook runs, and may be restarted: the work goes on.
+	if j, err := k.Virt.JobStats(ctx, p.UUID); err == nil && j.Active {
+		s.Progress.Done, s.Progress.Total, s.Progress.Speed = j.Done, j.Done+j.Remaining, j.Speed
+		if j.Iteration > 1 {
+			s.Progress.Phase = fmt.Sprintf("migrating, pass %d", j.Iteration)
+		}
+	}
+	return s, nil
+}
+
+// Cancel implements kit.Command: virsh aborts the migration, or lets it end where it is
+// too late for that.
+func (k Migration) Cancel(ctx context.Context, c command.Command, _ MigrationPlan) error {
+	return k.Jobs.Stop(ctx, c.Key)
+}
+
+// Finish implements kit.Command. What counts is where the guest is, unless it has arrived and left again before
+// anybody looked.
+func (k Migration) Finish(ctx context.Context, c command.Command, p MigrationPlan, s command.Sight) (command.Verdict, error) {
+	r, err := kit.JobResult(ctx, k.Jobs, c.Key)
+	if err != nil {
+		return command.Verdict{}, err
+	}
+	if p.Offline {
+		return k.finishOffline(ctx, c, p, r, s.Began)
+	}
+	v, err := k.Judge(ctx, p)
+	if err == nil && v.Outcome == command.NotDone {
+		if r.OK() { // virsh has seen it arrive; what became of it since is no failure
+			return kit.Done("%s was migrated to %s, and does not run there any more", p.Guest, p.To), nil
+		}
+		v.Reason = fmt.Sprintf("%s: %s", v.Reason, kit.FailureReason(k.Jobs, c, r, s.Began))
+	}
+	if err == nil {
+		v.Reason += k.liveStateNote(ctx, c, p, v.Outcome)
+	}
+	return v, err
+}
+
+// Investigate implements kit.Command. Without a plan the guest is looked for by its name.
+func (k Migration) Investigate(ctx context.Context, c command.Command) (command.Verdict, error) {
+	p := MigrationPlan{From: c.Executor}
+	if err := kit.DecodePlanOrArgs(c, &p, &p.MigrateArgs); err != nil {
+		return command.Verdict{}, err
+	}
+	if p.Offline {
+		return k.investigateOffline(ctx, c, p)
+	}
+	return k.Judge(ctx, p)
+}
+
+// Place implements kit.Command.
+func (k Migration) Place(ctx context.Context, a api.MigrateArgs) (string, error) {
+	return k.HostOf(ctx, a.Guest)
+}

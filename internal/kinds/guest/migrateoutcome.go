@@ -1,0 +1,151 @@
+package guest
+
+import (
+	"context"
+	"slices"
+	"strings"
+
+	"virtlvm/internal/api"
+	"virtlvm/internal/command"
+	"virtlvm/internal/guests"
+	"virtlvm/internal/kinds/kit"
+	"virtlvm/internal/model"
+)
+
+// place is where the guest may be.
+type place struct {
+	api.GuestAnswer
+	migrating bool // libvirt is at it, as far as this host sees
+}
+
+// as reports whether the guest is as it was, or is to be: running, or paused where it was
+// paused before.
+func (g place) as(p MigrationPlan) bool {
+	return g.Present && (g.Runs || p.Paused && g.State == kit.StatePaused) && !g.migrating
+}
+
+// query names the guest to other hosts.
+func (p MigrationPlan) query() api.GuestQuery {
+	if p.UUID == "" {
+		return api.GuestQuery{Name: p.Guest}
+	}
+	return api.GuestQuery{UUID: p.UUID}
+}
+
+// Judge looks where the guest is: on the source, on the destination, then on all hosts.
+func (k Migration) Judge(ctx context.Context, p MigrationPlan) (command.Verdict, error) {
+	from, fromErr := k.ask(ctx, p.From, p.query())
+	to, toErr := k.ask(ctx, p.To, p.query())
+	switch {
+	case fromErr == nil && from.migrating:
+		return kit.NotYet("libvirt is still migrating %s", p.Guest), nil
+	case fromErr == nil && toErr == nil && from.Present && to.Present:
+		return kit.NotYet("%s has a QEMU on both %s (%s) and %s (%s)", p.Guest, p.From, from.State, p.To, to.State), nil
+	case fromErr == nil && toErr == nil && to.as(p):
+		return kit.Done("%s runs on %s", p.Guest, p.To), nil
+	case fromErr == nil && toErr == nil && from.as(p):
+		return kit.NotDone("%s is still on %s", p.Guest, p.From), nil
+	case fromErr == nil && from.as(p) && k.exclusive(ctx, p):
+		// The destination does not answer, but LVM would not let both have them.
+		return kit.NotDone("%s is still on %s, which has its volumes exclusively", p.Guest, p.From), nil
+	case fromErr == nil && from.Present:
+		return kit.NotYet("%s is %s on %s", p.Guest, from.State, p.From), nil
+	case fromErr == nil && toErr == nil && to.Present:
+		return kit.NotYet("%s is %s on %s", p.Guest, to.State, p.To), nil
+	}
+	return k.search(ctx, p)
+}
+
+// ask asks one host, this one without a connection.
+func (k Migration) ask(ctx context.Context, host string, q api.GuestQuery) (place, error) {
+	if host == k.Host {
+		return k.here(q)
+	}
+	var g place
+	err := k.Peers.Call(ctx, host, api.RoutePeerGuest, q, &g.GuestAnswer)
+	return g, err
+}
+
+func (k Migration) here(q api.GuestQuery) (place, error) {
+	snap, err := k.Guests.Observe()
+	if err != nil {
+		return place{}, err
+	}
+	for uuid, g := range snap.ByUUID {
+		if q.UUID == "" && g.Name == q.Name {
+			q.UUID = uuid
+		}
+	}
+	g, listed := snap.ByUUID[q.UUID]
+	switch snap.Liveness(q.UUID, q.Name) {
+	case guests.Gone:
+		return place{GuestAnswer: api.GuestAnswer{State: "gone"}}, nil
+	case guests.Alive:
+		if listed {
+			return place{api.GuestAnswer{Present: true, State: g.State, Runs: g.State == kit.StateRunning}, g.Job.Async == kit.JobOut || g.Job.Async == kit.JobIn}, nil
+		}
+	case guests.Unknown:
+	}
+	return place{}, kit.Undetermined("cannot tell whether the guest runs on %s", k.Host)
+}
+
+// exclusive: every volume that the guest writes is held exclusively by this host, on which
+// it runs.
+func (k Migration) exclusive(ctx context.Context, p MigrationPlan) bool {
+	if p.From != k.Host {
+		return false
+	}
+	all := 0
+	for _, h := range k.Engine.HoldsBy(p.UUID) {
+		if h.Mode != model.ModeEX {
+			continue
+		}
+		a, err := k.Engine.StateOf(ctx, kit.VolumeOf(h))
+		if err != nil || h.Phase != model.PhaseHeld || !a.Is(model.ModeEX) {
+			return false
+		}
+		all++
+	}
+	return all > 0
+}
+
+// search asks every host that is alive, and the two of the migration unless they are
+// certainly off: without lvmlockd nobody tells which hosts are alive. One that is off runs
+// nothing; one that does not answer may, and so may one of a lockspace of the guest's
+// volumes that cannot be read.
+func (k Migration) search(ctx context.Context, p MigrationPlan) (command.Verdict, error) {
+	live, unread := k.Engine.LiveHosts(ctx, p.VGs...)
+	if unread != nil && len(live) == 0 {
+		return command.Verdict{}, kit.Undetermined("cannot tell which hosts are alive: %v", unread)
+	}
+	for _, host := range []string{p.From, p.To} {
+		if !slices.Contains(live, host) && !k.Engine.Off(ctx, host) {
+			live = append(live, host)
+		}
+	}
+	found, at := "", place{}
+	for _, host := range live {
+		g, err := k.ask(ctx, host, p.query())
+		if err != nil {
+			return kit.NotYet("%s, which is not known to be off, cannot say whether %s runs there: %v", host, p.Guest, err), nil
+		}
+		if !g.Present {
+			continue
+		}
+		if found != "" {
+			return kit.NotYet("%s has a QEMU on both %s and %s", p.Guest, found, host), nil
+		}
+		found, at = host, g
+	}
+	switch {
+	case found == "" && unread != nil:
+		return kit.NotYet("%s runs on none of %s, and there may be other hosts: %v", p.Guest, strings.Join(live, ", "), unread), nil
+	case found == "":
+		return kit.NotDone("%s has stopped: it runs on no host", p.Guest), nil
+	case !at.as(p):
+		return kit.NotYet("%s is %s on %s", p.Guest, at.State, found), nil
+	case found == p.To:
+		return kit.Done("%s runs on %s", p.Guest, p.To), nil
+	}
+	return kit.NotDone("%s runs on %s", p.Guest, found), nil
+}

@@ -1,0 +1,133 @@
+package guest
+
+import (
+	"context"
+	"fmt"
+
+	"virtlvm/internal/api"
+	"virtlvm/internal/command"
+	"virtlvm/internal/domain"
+	"virtlvm/internal/guests"
+	"virtlvm/internal/kinds/kit"
+	"virtlvm/internal/model"
+)
+
+// subject is a guest as this host has it.
+type subject struct {
+	running *domain.Domain // nil: it does not run here
+	defined *domain.Domain // nil: it is not defined here
+	uuid    string
+}
+
+// subjectOf finds a guest by its name, and settles what --live and --config mean for it. One
+// that libvirt is busy with is refused.
+func subjectOf(d kit.Deps, name string, live, config *bool) (subject, error) {
+	var s subject
+	var err error
+	if s.defined, err = d.Defined(name); err != nil {
+		return s, err
+	}
+	snap, err := d.Guests.Observe()
+	if err != nil {
+		return s, kit.Undetermined("cannot tell which guests run on %s: %v", d.Host, err)
+	}
+	if snap.Liveness("", name) != guests.Gone {
+		g, err := kit.RunningGuest(d.Guests, name, d.Host)
+		if err != nil {
+			return s, err
+		}
+		s.uuid = g.UUID
+		if s.running, err = domain.ParseStatus(g.XML); err != nil {
+			return s, kit.Undetermined("cannot read the disks of guest %s: %v", name, err)
+		}
+	}
+	switch {
+	case s.running == nil && s.defined == nil:
+		return s, api.NewError(api.KindNotFound, fmt.Sprintf("guest %s neither runs on %s nor is defined there; name its host with --host", name, d.Host))
+	case s.running == nil:
+		s.uuid = s.defined.UUID
+	}
+	return s, s.where(name, d.Host, live, config)
+}
+
+// where settles what --live and --config mean for a guest.
+func (s subject) where(name, host string, live, config *bool) error {
+	switch {
+	case !*live && !*config:
+		*live, *config = s.running != nil, s.running == nil
+	case *live && s.running == nil:
+		return kit.BadRequest("guest %s does not run on %s; say --config to change its definition", name, host)
+	case *config && s.defined == nil:
+		return kit.BadRequest("guest %s has no definition on %s; say --live to change it as it runs", name, host)
+	}
+	return nil
+}
+
+// observeDisk is where a guest has a disk of that name with that volume now. A guest that has
+// ended or is defined no more has none. An empty volume matches any medium in a CD drive.
+func observeDisk(d kit.Deps, guest, uuid, name, volume string, id model.VolumeID) (live, config bool, err error) {
+	snap, err := d.Guests.Observe()
+	if err != nil {
+		return false, false, kit.Undetermined("cannot tell what guest %s does: %v", guest, err)
+	}
+	has := func(doc *domain.Domain) (bool, error) {
+		if drive := driveOf(doc, name); volume == "" {
+			return drive.Device == deviceCDROM && !drive.Empty, nil
+		}
+		for _, disk := range doc.Disks {
+			if disk.Target == name {
+				return d.IsAt(disk.Source, volume, id)
+			}
+		}
+		return false, nil
+	}
+	switch snap.Liveness(uuid, guest) {
+	case guests.Unknown:
+		return false, false, kit.Undetermined("cannot tell whether guest %s runs on %s", guest, d.Host)
+	case guests.Alive:
+		doc, err := domain.ParseStatus(snap.ByUUID[uuid].XML)
+		if err != nil {
+			return false, false, kit.Undetermined("cannot read the disks of guest %s: %v", guest, err)
+		}
+		if live, err = has(doc); err != nil {
+			return false, false, err
+		}
+	case guests.Gone:
+	}
+	doc, err := d.Defined(guest)
+	if err != nil || doc == nil || doc.UUID != uuid {
+		return live, false, err
+	}
+	config, err = has(doc)
+	return live, config, err
+}
+
+func places(live, config bool) string {
+	switch {
+	case live && config:
+		return ", now and in its definition"
+	case config:
+		return " in its definition"
+	}
+	return ""
+}
+
+// gone is the verdict on a change to a guest of a host that is off: the guest has ended with it.
+// What its definition says is to be looked up there, unless it was not to be touched.
+func gone(ctx context.Context, d kit.Deps, c command.Command, guest string, liveOnly bool) (command.Verdict, error) {
+	if !liveOnly || !d.Engine.Off(ctx, c.Executor) {
+		return kit.NotYet("only on %s it can be told what has become of the disk: look at guest %s there ('virsh dumpxml'), and tell with 'virtlvm command resolve'", c.Executor, guest), nil
+	}
+	return kit.NotDone("%s is off, and guest %s has ended with it", c.Executor, guest), nil
+}
+
+// affected lists the documents that --live and --config select.
+func (s subject) affected(live, config bool) (docs []*domain.Domain) {
+	if live {
+		docs = append(docs, s.running)
+	}
+	if config {
+		docs = append(docs, s.defined)
+	}
+	return docs
+}

@@ -1,0 +1,120 @@
+package kit
+
+import (
+	"cmp"
+	"context"
+	"strconv"
+
+	"virtlvm/internal/activation"
+	"virtlvm/internal/api"
+	"virtlvm/internal/model"
+	"virtlvm/internal/qemuimg"
+)
+
+// CopyPlan is what Plan keeps.
+type CopyPlan struct {
+	api.CopyArgs
+	SourceID model.VolumeID `json:"source_id"`
+	// Existed is the destination where it was there before.
+	Existed model.VolumeID `json:"existed,omitzero"`
+	// Was are its tags when this was asked for. A host that has lost its state is asked again: then this very
+	// command's may be among them.
+	Was  []string `json:"was,omitempty"`
+	Size int64    `json:"size"` // of the source, bytes
+	// Tags say what image will be on the destination.
+	Tags []string `json:"tags,omitempty"`
+	// Flatten allows a backing chain to be merged into the copy; chain is then the source's chainName.
+	Flatten bool   `json:"-"`
+	Chain   string `json:"-"`
+}
+
+func (p CopyPlan) Bytewise() bool { return p.Format == FormatRaw && p.ToFormat == FormatRaw }
+
+func (p CopyPlan) sourceName() string { return cmp.Or(p.Chain, Device(p.Source)) }
+
+func (p CopyPlan) CreatesDestination() bool { return p.Existed == model.VolumeID{} }
+
+// Role of the source: exclusive, so that nobody writes it meanwhile, unless the operator
+// says that others only read it.
+func (p CopyPlan) Role() model.Role {
+	if p.Shared {
+		return model.RoleReadOnly
+	}
+	return model.RoleWritable
+}
+
+// Readable is nil if the source can be copied now: no guest may write it.
+func (d Deps) Readable(ctx context.Context, src model.Volume, shared bool) error {
+	if err := CheckComplete(src); err != nil {
+		return err
+	}
+	for _, h := range d.Engine.HoldsOf(src.ID) {
+		if model.IsGuest(h.Owner) && (!shared || h.Role != model.RoleReadOnly && h.Role != model.RoleBacking) {
+			return InUse("%s is used on this host (%s) by %s as a %s disk; stop that guest first, or copy a running guest's disk with 'virtlvm volume snapshot'", src.Name(), d.Host, h.Subject(), h.Role)
+		}
+	}
+	return d.Engine.Free(ctx, activation.Work{}, src, CopyPlan{CopyArgs: api.CopyArgs{Shared: shared}}.Role())
+}
+
+// HostDevice is QEMU's driver for block devices.
+const HostDevice = "host_device"
+
+// CopySteps are the command lines of a copy, see qemu-img(1). Formats are always said,
+// never looked for: the content of a raw disk is its guest's. The page cache is left out,
+// so that what is compared has been on the disk. A destination may be larger than what a
+// guest sees of the source: no more than that is compared.
+func CopySteps(p CopyPlan, virtual, room int64, driver string) [][]string {
+	src, dst := p.sourceName(), Device(p.Destination)
+	var steps [][]string
+	if p.ToFormat == FormatQcow2 {
+		steps = append(steps, formatStep(dst, virtual))
+	}
+	convert := []string{"qemu-img", "convert", "-p", "-n", "-t", "none", "-T", "none", "-f", p.Format, "-O", p.ToFormat}
+	if p.Bandwidth > 0 {
+		convert = append(convert, "-r", strconv.FormatInt(p.Bandwidth*Mebibyte, 10))
+	}
+	compare := []string{"qemu-img", "compare", "-p", "-T", "none"}
+	switch {
+	case p.ToFormat != FormatRaw || room == virtual:
+		compare = append(compare, "-f", p.Format, "-F", p.ToFormat, src, dst)
+	case p.Chain != "":
+		compare = append(compare, "-f", p.Format, "-F", p.ToFormat, src, qemuimg.JSONName(qemuimg.Node{"driver": FormatRaw, "size": virtual, "file": qemuimg.Node{"filename": dst}}))
+	default:
+		compare = append(compare, "--image-opts", imageOpts(p.Format, 0, driver, src), imageOpts(FormatRaw, virtual, driver, dst))
+	}
+	return append(steps, append(convert, src, dst), compare)
+}
+
+// CompareStep is the number of the step that compares.
+func CompareStep(p CopyPlan) int {
+	if p.ToFormat == FormatQcow2 {
+		return 3
+	}
+	return 2
+}
+
+// imageOpts names an image by options; size, where not 0, is how much of it counts. Names
+// of volumes have no comma.
+func imageOpts(format string, size int64, driver, path string) string {
+	opts := "driver=" + format
+	if size > 0 {
+		opts += ",size=" + strconv.FormatInt(size, 10)
+	}
+	return opts + ",file.driver=" + driver + ",file.filename=" + path
+}
+
+func formatStep(device string, size int64) []string {
+	return []string{"qemu-img", "create", "-q", "-f", FormatQcow2, device, strconv.FormatInt(size, 10)}
+}
+
+// FileSteps copy an idle volume to a file. qemu-img flushes a file only with an explicit cache mode.
+func FileSteps(p CopyPlan, to string) [][]string {
+	convert := []string{"qemu-img", "convert", "-p", "-t", "writeback", "-T", "none", "-f", p.Format, "-O", p.ToFormat}
+	if p.Bandwidth > 0 {
+		convert = append(convert, "-r", strconv.FormatInt(p.Bandwidth*Mebibyte, 10))
+	}
+	return [][]string{
+		append(convert, p.sourceName(), to),
+		{"qemu-img", "compare", "-p", "-f", p.Format, "-F", p.ToFormat, p.sourceName(), to},
+	}
+}

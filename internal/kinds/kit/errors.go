@@ -1,0 +1,68 @@
+package kit
+
+import (
+	"context"
+	"fmt"
+
+	"virtlvm/internal/activation"
+	"virtlvm/internal/api"
+)
+
+func NoSpace(vg string, need, free int64) error {
+	return BadRequest("volume group %s has too little room: %d bytes are needed and %d are free", vg, need, free)
+}
+
+func BadRequest(format string, args ...any) error {
+	return api.NewError(api.KindBadRequest, fmt.Sprintf(format, args...))
+}
+
+func InUse(format string, args ...any) error {
+	return api.NewError(api.KindInUse, fmt.Sprintf(format, args...))
+}
+
+// Undetermined is the error of a method that must be called again.
+func Undetermined(format string, args ...any) error {
+	return api.NewError(api.KindUnknown, fmt.Sprintf(format, args...))
+}
+
+// KeptNote says why a volume that was half made is still there: nobody else's use of it
+// ends by trying again. Another error is tried again.
+func KeptNote(volume string, err error) (note string, again error) {
+	if err == nil {
+		return "", nil
+	}
+	switch api.KindOf(err) {
+	case api.KindInUse, api.KindHeld:
+		return fmt.Sprintf("; %s is left half made: %v; remove it with 'virtlvm volume delete %s' when nothing needs it", volume, err, volume), nil
+	case api.KindOutOfScope:
+		return fmt.Sprintf("; %s is left half made: %v", volume, err), nil
+	case api.KindForbidden: // it is somebody else's
+		return fmt.Sprintf("; %v", err), nil
+	}
+	return "", err
+}
+
+// IsNotFound: there is no such volume or guest. One whose volume group is not to be seen is not gone.
+func IsNotFound(err error) bool { return activation.IsGone(err) }
+
+// Retryable reports whether an error leaves the outcome open or is due to an unreachable daemon.
+func Retryable(ctx context.Context, err error) bool {
+	return OutcomeUnknown(ctx, err) || api.KindOf(err) == api.KindUnreachable
+}
+
+// SavedImage refuses to touch the disks of a guest with a managed-save image: its memory
+// names them, and goes on with their content.
+func SavedImage(guest, volume string) error {
+	return InUse("guest %s has a managed-save image, which goes on with %s as it is: start the guest, or give the image up with 'virsh managedsave-remove %s'", guest, volume, guest)
+}
+
+// OutcomeUnknown reports whether an error says nothing of what became of an attempt: it is made once
+// more, later.
+func OutcomeUnknown(ctx context.Context, err error) bool {
+	kind := api.KindOf(err)
+	return err != nil && (ctx.Err() != nil || kind == api.KindUnknown || kind == api.KindStuck)
+}
+
+func Unsupported(format string, args ...any) error {
+	return api.NewError(api.KindUnsupported, fmt.Sprintf(format, args...))
+}

@@ -1,0 +1,187 @@
+package kit
+
+import (
+	"context"
+	"fmt"
+	"strings"
+
+	"virtlvm/internal/api"
+	"virtlvm/internal/domain"
+	"virtlvm/internal/guests"
+	"virtlvm/internal/model"
+)
+
+// FindGuest finds a guest of this host: as it runs, else as it is defined.
+func (d Deps) FindGuest(name string) (dom *domain.Domain, running bool, err error) {
+	snap, err := d.Guests.Observe()
+	if err != nil {
+		return nil, false, Undetermined("cannot tell which guests run on %s: %v", d.Host, err)
+	}
+	for _, g := range snap.ByUUID {
+		if g.Name != name || g.Alive == guests.Gone {
+			continue
+		}
+		dom, err := domain.ParseStatus(g.XML)
+		if err != nil {
+			return nil, false, Undetermined("cannot read the disks of guest %s: %v", name, err)
+		}
+		return dom, true, nil
+	}
+	for _, u := range snap.Unknown {
+		if u.Name == name {
+			return nil, false, Undetermined("cannot tell whether guest %s runs on %s: its status file is not understood (%s)", name, d.Host, u.Reason)
+		}
+	}
+	if dom, err = d.Defined(name); dom != nil || err != nil {
+		return dom, false, err
+	}
+	return nil, false, api.NewError(api.KindNotFound, fmt.Sprintf("guest %s neither runs on %s nor is defined there; --host HOST asks another host", name, d.Host))
+}
+
+// VolumeOf is the managed volume that a disk is itself on; ours is false where it is on none.
+func (d Deps) VolumeOf(ctx context.Context, dom *domain.Domain, disk domain.Disk) (v model.Volume, ours bool, err error) {
+	ref, isLV, err := d.Resolver.Resolve(disk.Source)
+	if _, candidate := domain.Candidate(err); candidate && !disk.Source.Optional {
+		return v, false, Undetermined("disk %s of guest %s: %v", disk.Target, dom.Name, err)
+	}
+	if !isLV {
+		return v, false, nil
+	}
+	name := ref.VG + "/" + ref.LV
+	if ref.VG == "" {
+		for _, h := range d.Engine.HoldsBy(dom.UUID) {
+			if h.Volume.DMUUID() == ref.DMUUID {
+				name = h.Name
+			}
+		}
+		if name == "/" {
+			return v, false, Undetermined("disk %s of guest %s is named by its uuid, which tells no volume now; name it as /dev/VG/LV", disk.Target, dom.Name)
+		}
+	}
+	v, err = d.Engine.Lookup(ctx, name)
+	if api.KindOf(err) == api.KindOutOfScope || disk.Source.Optional && IsNotFound(err) {
+		return v, false, nil
+	}
+	return v, err == nil, err
+}
+
+// libvirt's words in its status files.
+const (
+	StatePaused  = "paused"
+	StateRunning = "running"
+	JobOut       = "migration out"
+	JobIn        = "migration in"
+)
+
+// RunningGuest finds a guest of this host that runs and with which libvirt does nothing.
+func RunningGuest(look Guests, name, host string) (guests.Guest, error) {
+	snap, err := look.Observe()
+	if err != nil {
+		return guests.Guest{}, Undetermined("cannot tell which guests run on %s: %v", host, err)
+	}
+	for _, u := range snap.Unknown {
+		if u.Name == name {
+			return guests.Guest{}, Undetermined("cannot tell whether guest %s runs on %s: its status file is not understood (%s)", name, host, u.Reason)
+		}
+	}
+	for _, g := range snap.ByUUID {
+		if g.Name != name {
+			continue
+		}
+		switch {
+		case g.Alive == guests.Gone:
+		case g.Alive == guests.Unknown:
+			return g, Undetermined("cannot tell whether guest %s runs on %s: %s", name, host, g.Note)
+		case g.Job.Async != "" && g.Job.Async != "none":
+			return g, InUse("libvirt is busy with guest %s (%s); try again when that has ended", name, g.Job.Async)
+		case g.BlockJobs:
+			return g, InUse("a block job is under way on a disk of guest %s; try again when that has ended ('virsh blockjob %s DISK' shows it)", name, name)
+		case g.State != StateRunning && g.State != StatePaused:
+			return g, InUse("guest %s is %s", name, g.State)
+		default:
+			return g, nil
+		}
+	}
+	return guests.Guest{}, api.NewError(api.KindNotFound, fmt.Sprintf("guest %s does not run on %s; 'virtlvm guests' lists those that do, --host HOST asks another host", name, host))
+}
+
+// User is a guest that runs here, and the disk by which it has a volume for itself.
+type User struct {
+	Guest  string
+	UUID   string
+	Target string
+}
+
+// UserOf finds the running guest that writes a volume; nil: no guest of this host has it.
+// Others than that are refused: a guest that is on its way, or one that has the volume below
+// an image.
+func (d Deps) UserOf(v model.Volume) (*User, error) {
+	var owner *model.Hold
+	for _, h := range d.Engine.HoldsOf(v.ID) {
+		switch {
+		case !model.IsGuest(h.Owner):
+			continue
+		case owner != nil, h.Phase == model.PhaseLent, h.Phase == model.PhaseIncoming:
+			return nil, InUse("%s is held on this host (%s) by %s, which shares it; try again later", v.Name(), d.Host, h.Subject())
+		case h.Phase == model.PhaseEnding:
+			return nil, InUse("%s of %s, which has ended, is not released yet on this host; try again", v.Name(), h.Subject())
+		}
+		owner = &h
+	}
+	if owner == nil {
+		return nil, nil //nolint:nilnil // nobody is an answer, not an error
+	}
+	g, err := RunningGuest(d.Guests, owner.Guest, d.Host)
+	if err != nil {
+		return nil, err
+	}
+	doc, err := domain.ParseStatus(g.XML)
+	if err != nil {
+		return nil, Undetermined("cannot read the disks of guest %s: %v", g.Name, err)
+	}
+	for _, disk := range doc.Disks {
+		at, err := d.IsAt(disk.Source, v.Name(), v.ID)
+		if err != nil {
+			return nil, err
+		}
+		if at && disk.Role == model.RoleWritable {
+			return &User{g.Name, g.UUID, disk.Target}, nil
+		}
+	}
+	return nil, InUse("%s is used by guest %s as a %s volume, and not as a disk of its own", v.Name(), g.Name, owner.Role)
+}
+
+// FormatOf is a source's format; libvirt takes one that is not declared for raw.
+func FormatOf(s domain.Source) string {
+	if s.Format == "" {
+		return FormatRaw
+	}
+	return s.Format
+}
+
+// IsAt reports whether a source is a volume.
+func (d Deps) IsAt(s domain.Source, name string, id model.VolumeID) (bool, error) {
+	vg, lv, _ := strings.Cut(name, "/")
+	at, err := d.Resolver.Names(s, vg, lv, id.DMUUID())
+	if err != nil {
+		return false, Undetermined("%v", err)
+	}
+	return at, nil
+}
+
+// Defined is the definition of a guest on this host, nil where there is none.
+func (d Deps) Defined(name string) (*domain.Domain, error) {
+	all, err := d.Definitions()
+	if err != nil {
+		return nil, Undetermined("the guests that are defined on %s cannot be read: %v", d.Host, err)
+	}
+	for _, g := range all {
+		if g.Name == name && g.Err != nil {
+			return nil, Undetermined("cannot read the definition of guest %s on %s: %v", name, d.Host, g.Err)
+		}
+		if g.Name == name {
+			return g, nil
+		}
+	}
+	return nil, nil //nolint:nilnil // none is an answer, not an error
+}

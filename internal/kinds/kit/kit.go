@@ -1,0 +1,167 @@
+// Package kit is what all command types share: their dependencies, typed arguments and plans, guest lookup, copy
+// planning, destination volumes, jobs and lock transfer.
+package kit
+
+import (
+	"context"
+	"log/slog"
+	"strings"
+	"time"
+
+	"virtlvm/internal/activation"
+	"virtlvm/internal/api"
+	"virtlvm/internal/backend"
+	"virtlvm/internal/command"
+	"virtlvm/internal/domain"
+	"virtlvm/internal/guests"
+	"virtlvm/internal/lease"
+	"virtlvm/internal/model"
+	"virtlvm/internal/prereq"
+	"virtlvm/internal/qemuimg"
+	"virtlvm/internal/run"
+	"virtlvm/internal/storage"
+	"virtlvm/internal/virt"
+)
+
+// Engine is what the kinds need of the activation engine.
+type Engine interface {
+	prereq.Engine
+	Lookup(ctx context.Context, name string) (model.Volume, error)
+	HoldsOf(id model.VolumeID) []model.Hold
+	HoldsBy(owner string) []model.Hold
+	Holding() []string
+	StateOf(ctx context.Context, v model.Volume) (model.Actual, error)
+	Free(ctx context.Context, w activation.Work, v model.Volume, role model.Role) error
+	Take(ctx context.Context, w activation.Work, name string, role model.Role) (model.Volume, error)
+	GiveBack(ctx context.Context, key string) error
+	ExtentSize(ctx context.Context, vg string) (extent, free int64, err error)
+	Create(ctx context.Context, w activation.Work, name string, size int64, tags ...string) (model.Volume, error)
+	Resize(ctx context.Context, w activation.Work, v model.Volume, size int64) error
+	Describe(ctx context.Context, v model.Volume, format string) storage.Volume
+	LeaveHere(ctx context.Context, w activation.Work, v model.Volume)
+	Retag(ctx context.Context, w activation.Work, v model.Volume, add, del []string) error
+	RemoveMade(ctx context.Context, w activation.Work, name string, wipe func(model.Volume) error) error
+	Expendable(ctx context.Context, v model.Volume, removed bool) error
+	Remove(ctx context.Context, w activation.Work, v model.Volume) error
+	Settle(ctx context.Context, uuid string) error
+	Shareable(ctx context.Context, uuid string) error
+	LiveHosts(ctx context.Context, vgs ...string) ([]string, error)
+	Hosts(ctx context.Context) (map[string]map[string]lease.Host, error)
+	Off(ctx context.Context, host string) bool
+}
+
+// Jobs runs programs outside of the daemon.
+type Jobs interface {
+	Start(context.Context, backend.Job) error
+	Look(ctx context.Context, id string) (backend.Report, error)
+	Output(id string) (stdout, stderr string, err error)
+	Revoke(id string) (begun bool, err error)
+	Stop(ctx context.Context, id string) error
+}
+
+// Virt is libvirt by RPC. It may be slow, and down.
+type Virt interface {
+	prereq.Libvirt
+	Active(ctx context.Context, uuid string) (bool, error)
+	Undefine(ctx context.Context, uuid string) error
+	JobStats(ctx context.Context, uuid string) (virt.Job, error)
+	BlockJob(ctx context.Context, uuid, target string) (virt.BlockJob, error)
+	BlockCopy(ctx context.Context, uuid, target, device, format string, bandwidth int64) error
+	Pivot(ctx context.Context, uuid, target string) error
+	AbortBlockJob(ctx context.Context, uuid, target string) error
+	Capacity(ctx context.Context, uuid, target string) (int64, error)
+	Checkpoints(ctx context.Context, uuid string) (int, error)
+	SecretUUID(ctx context.Context, e api.Encryption) (string, error)
+	Passphrase(ctx context.Context, e api.Encryption) ([]byte, error)
+	Thaw(ctx context.Context, uuid string) error
+	BlockResize(ctx context.Context, uuid, target string, size int64) error
+	Drive(ctx context.Context, uuid, target string, where virt.Where) (element string, err error)
+	UpdateDrive(ctx context.Context, uuid, element string, where virt.Where) error
+	AttachDisk(ctx context.Context, uuid string, disk virt.Disk, where virt.Where) error
+	DetachDisk(ctx context.Context, uuid string, disk virt.Disk, where virt.Where) error
+	RedefineDisk(ctx context.Context, uuid, target string, from, to virt.DiskSource) error
+}
+
+// Guests observes what runs here, without libvirt.
+type Guests interface {
+	Observe() (guests.Snapshot, error)
+}
+
+// Peers reaches the daemons of other hosts.
+type Peers interface {
+	Call(ctx context.Context, host, path string, in, out any) error
+}
+
+// Images looks at disk images and makes them, for a moment.
+type Images interface {
+	// Inspect reads the header of an image.
+	Inspect(context.Context, domain.Source) (domain.Header, error)
+	// Create creates an empty qcow2 image.
+	Create(ctx context.Context, path string, spec qemuimg.ImageSpec) error
+	// Resize changes the virtual size of a qcow2 image. name is a chainName; key is nil unless it is encrypted.
+	Resize(ctx context.Context, name string, size int64, smaller bool, key []byte) error
+	// Measure is the space that a fully allocated qcow2 image takes.
+	Measure(ctx context.Context, size int64, options ...string) (int64, error)
+	// Zero zeroes a range of a device.
+	Zero(ctx context.Context, device string, offset, length int64) error
+}
+
+// Deps are everything the kinds are given.
+type Deps struct {
+	Engine      Engine
+	Jobs        Jobs
+	Virt        Virt
+	Guests      Guests
+	Definitions func() ([]*domain.Domain, error)
+	Resolver    *domain.Resolver
+	Images      Images
+	Peers       Peers
+	Locks       Locks
+	Host        string
+	Dirs        Dirs
+	Virsh       run.Runner // runs virsh commands that are too short for a job
+	// URI is libvirt's address of another host.
+	URI func(ctx context.Context, host string) (string, error)
+	// ZeroFirst reports whether volumes of a volume group are zeroed before they are removed.
+	ZeroFirst func(vg string) bool
+	Now       func() time.Time
+	// Writable is nil if snapshots may be written to a folder, named by its real path, or says why not; nil: to all.
+	Writable func(dir string) error
+	// Link gives a file a second name; nil: os.Link.
+	Link func(from, to string) error
+	Log  *slog.Logger
+}
+
+func OneLine(s string) string { return strings.Join(strings.Fields(s), " ") }
+
+// GuestTarget is a guest as a target of a command.
+func GuestTarget(uuid, name string) command.Target {
+	return command.Target{Volume: model.VolumeID{LV: uuid}, Name: name}
+}
+
+func VolumeTarget(v model.Volume, shared bool) command.Target {
+	return command.Target{Volume: v.ID, Name: v.Name(), Shared: shared}
+}
+
+// PlannedTarget is a volume that is still to be made: names stand for its uuids.
+func PlannedTarget(name string) command.Target {
+	vg, lv, _ := strings.Cut(name, "/")
+	return command.Target{Volume: model.VolumeID{VG: vg, LV: "name " + lv}, Name: name}
+}
+
+// Mebibyte is the unit of --bandwidth.
+const Mebibyte = 1 << 20
+
+func CheckBandwidth(n int64) error {
+	if n < 0 || n > 1<<30 {
+		return BadRequest("a bandwidth of %d MiB/s makes no sense", n)
+	}
+	return nil
+}
+
+// Dirs are the directories that a migration uses.
+type Dirs struct {
+	Definitions string // libvirt's, with GUEST.xml
+	Metadata    string // libvirt's, with snapshot/GUEST and checkpoint/GUEST
+	Receipts    string // virtlvm's; see gueststate.Receipt
+}

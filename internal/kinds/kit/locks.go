@@ -1,0 +1,50 @@
+package kit
+
+import (
+	"context"
+	"fmt"
+	"strings"
+
+	"virtlvm/internal/api"
+	"virtlvm/internal/command"
+	"virtlvm/internal/model"
+)
+
+// Locks is the cluster lock manager.
+type Locks interface {
+	Show(ctx context.Context, volume string) (api.Lock, error)
+	Where(ctx context.Context, volume, op, on string) (api.Endpoint, error)
+	Transfer(ctx context.Context, req api.TransferRequest, by string) (api.TransferResult, error)
+}
+
+// TransferReason is why the lock alone moves; an error: it cannot, or not now.
+func TransferReason(lock api.Lock, to string) (string, error) {
+	if lock.Known == api.KnownUnknown {
+		return "", Undetermined("it is not known who holds %s: %s", lock.Volume, lock.Problem)
+	}
+	var from []string
+	for _, h := range lock.Hosts {
+		if h.Mode == string(model.ModeOff) {
+			continue
+		}
+		if h.Use == api.UseGuest && h.Host != to {
+			return "", InUse("guest %s runs with %s on %s; move the guest: 'virtlvm guest move %s --to-host %s'", strings.Join(h.Guests, ", "), lock.Volume, h.Host, h.Guests[0], to)
+		}
+		from = append(from, h.Host)
+	}
+	switch {
+	case len(from) == 0:
+		return fmt.Sprintf("same volume group; nobody holds it, %s takes its lock", to), nil
+	case len(from) == 1 && from[0] == to:
+		return fmt.Sprintf("same volume group; %s has its lock already", to), nil
+	}
+	return fmt.Sprintf("same volume group; only its lock goes from %s to %s", strings.Join(from, ", "), to), nil
+}
+
+func (d Deps) TransferLock(ctx context.Context, c command.Command, volume, to string) error {
+	r, err := d.Locks.Transfer(ctx, api.TransferRequest{Volumes: []string{volume}, To: to}, fmt.Sprintf("command %s, %s", c.Key, c.Cause))
+	if err == nil && len(r.Volumes) == 1 && r.Volumes[0].Error != nil {
+		return r.Volumes[0].Error
+	}
+	return err
+}

@@ -1,0 +1,60 @@
+package kit
+
+import (
+	"context"
+
+	"virtlvm/internal/storage"
+)
+
+// KeySpace is the space to allow for the LUKS header of a qcow2 image: QEMU's largest, in whole clusters.
+func KeySpace(image storage.Layer) int64 {
+	if image.Encrypted() {
+		return 2*Mebibyte + headroom
+	}
+	return 0
+}
+
+const FormatRaw, FormatQcow2 = storage.Raw, storage.Qcow2
+
+func CheckFormat(format *string, otherwise string) error {
+	switch *format {
+	case "":
+		*format = otherwise
+	case FormatRaw, FormatQcow2:
+	default:
+		return BadRequest("format %q is neither raw nor qcow2", *format)
+	}
+	return nil
+}
+
+func RoundUp(n, unit int64) int64 {
+	if unit <= 0 {
+		return n
+	}
+	return (n + unit - 1) / unit * unit
+}
+
+// MaxSize is QEMU's largest image, less than a byte count can be.
+const MaxSize = 1 << 62
+
+// Room for what a qcow2 image keeps beside the guest's data and its tables: the dirty
+// bitmaps of backups (one takes a 524,288th of the size).
+const (
+	headroom      = 1 << 20
+	headroomShare = 4096
+)
+
+// VolumeSize is the size of the volume for a guest's disk of so many bytes, in whole extents.
+func (d Deps) VolumeSize(ctx context.Context, format string, size, extent int64, options ...string) (int64, error) {
+	if format == FormatQcow2 {
+		full, err := d.Images.Measure(ctx, RoundUp(size, Sector), options...)
+		if err != nil {
+			return 0, err
+		}
+		size = full + headroom + size/headroomShare
+	}
+	return RoundUp(size, extent), nil
+}
+
+// Sector is the unit of a disk's size in QEMU, in bytes.
+const Sector = 512

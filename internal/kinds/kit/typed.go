@@ -1,0 +1,119 @@
+package kit
+
+import (
+	"bytes"
+	"context"
+	"encoding/json"
+	"fmt"
+
+	"virtlvm/internal/api"
+	"virtlvm/internal/command"
+)
+
+// Command is command.Kind and command.Placer with decoded arguments A and a decoded plan P. Investigate decodes for
+// itself, because the origin may have no plan.
+type Command[A, P any] interface {
+	Place(ctx context.Context, args A) (host string, err error)
+	Plan(ctx context.Context, args A) (command.Plan, error)
+	Start(ctx context.Context, c command.Command, p P) error
+	Look(ctx context.Context, c command.Command, p P) (command.Sight, error)
+	Finish(ctx context.Context, c command.Command, p P, s command.Sight) (command.Verdict, error)
+	Cancel(ctx context.Context, c command.Command, p P) error
+	Investigate(ctx context.Context, c command.Command) (command.Verdict, error)
+}
+
+// Typed adapts a Command to the command framework.
+func Typed[A, P any](c Command[A, P]) command.Kind { return typed[A, P]{c} }
+
+type typed[A, P any] struct{ Command[A, P] }
+
+func (t typed[A, P]) Place(ctx context.Context, args json.RawMessage) (string, error) {
+	var a A
+	if DecodeArgs(args, &a) != nil {
+		return "", nil // Plan reports it
+	}
+	return t.Command.Place(ctx, a)
+}
+
+func (t typed[A, P]) Plan(ctx context.Context, args json.RawMessage) (command.Plan, error) {
+	var a A
+	if err := DecodeArgs(args, &a); err != nil {
+		return command.Plan{}, err
+	}
+	return t.Command.Plan(ctx, a)
+}
+
+func (t typed[A, P]) Start(ctx context.Context, c command.Command) error {
+	var p P
+	if err := DecodePlan(c, &p); err != nil {
+		return err
+	}
+	return t.Command.Start(ctx, c, p)
+}
+
+func (t typed[A, P]) Look(ctx context.Context, c command.Command) (command.Sight, error) {
+	var p P
+	if err := DecodePlan(c, &p); err != nil {
+		return command.Sight{}, err
+	}
+	return t.Command.Look(ctx, c, p)
+}
+
+func (t typed[A, P]) Finish(ctx context.Context, c command.Command, s command.Sight) (command.Verdict, error) {
+	var p P
+	if err := DecodePlan(c, &p); err != nil {
+		return command.Verdict{}, err
+	}
+	return t.Command.Finish(ctx, c, p, s)
+}
+
+// Cancel also stops the job of a command whose plan was lost with the journal.
+func (t typed[A, P]) Cancel(ctx context.Context, c command.Command) error {
+	var p P
+	if err := DecodePlan(c, &p); err != nil && len(c.Plan) > 0 {
+		return err
+	}
+	return t.Command.Cancel(ctx, c, p)
+}
+
+func (t typed[A, P]) Tend(ctx context.Context, c command.Command, s command.Sight) error {
+	if tender, ok := t.Command.(command.Tender); ok {
+		return tender.Tend(ctx, c, s)
+	}
+	return nil
+}
+
+// DecodeArgs reads the arguments of a request strictly.
+func DecodeArgs(args json.RawMessage, into any) error {
+	dec := json.NewDecoder(bytes.NewReader(args))
+	dec.DisallowUnknownFields()
+	if err := dec.Decode(into); err != nil {
+		return BadRequest("cannot read the arguments: %v", err)
+	}
+	return nil
+}
+
+// DecodePlan reads what Plan has found out.
+func DecodePlan(c command.Command, into any) error {
+	if err := json.Unmarshal(c.Plan, into); err != nil {
+		return api.NewError(api.KindInternal, fmt.Sprintf("cannot read the plan of command %s: %v", c.Key, err))
+	}
+	return nil
+}
+
+// DecodePlanOrArgs is recall for an origin: where the executor was never heard of there is no plan. It
+// may have accepted the request all the same, and then only what was asked for is known.
+func DecodePlanOrArgs(c command.Command, plan, args any) error {
+	if len(c.Plan) == 0 {
+		return DecodeArgs(c.Args, args)
+	}
+	return DecodePlan(c, plan)
+}
+
+func EncodePlan(plan any) (json.RawMessage, error) {
+	doc, err := json.Marshal(plan)
+	if err != nil {
+		return nil, api.NewError(api.KindInternal, err.Error())
+	}
+	return doc, nil
+}

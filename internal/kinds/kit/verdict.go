@@ -1,0 +1,25 @@
+package kit
+
+import (
+	"fmt"
+
+	"virtlvm/internal/command"
+)
+
+func Done(format string, args ...any) command.Verdict {
+	return command.Verdict{Outcome: command.Done, Reason: fmt.Sprintf(format, args...)}
+}
+
+func NotDone(format string, args ...any) command.Verdict {
+	return command.Verdict{Outcome: command.NotDone, Reason: OneLine(fmt.Sprintf(format, args...))}
+}
+
+func NotYet(format string, args ...any) command.Verdict {
+	return command.Verdict{Outcome: command.NotYet, Reason: OneLine(fmt.Sprintf(format, args...))}
+}
+
+// NeverAcknowledged is the verdict on a command whose executor is gone and may have accepted it, and
+// of which nothing is seen from elsewhere.
+func NeverAcknowledged(c command.Command, about string) command.Verdict {
+	return NotYet("%s never said whether it accepted this, and what it has done cannot be told from here: look at %s, and tell with 'virtlvm command resolve'", c.Executor, about)
+}

@@ -1,0 +1,89 @@
+package kit
+
+import (
+	"slices"
+	"strings"
+
+	"virtlvm/internal/lvm"
+	"virtlvm/internal/model"
+	"virtlvm/internal/storage"
+)
+
+// Unreplaced returns nil if a name still belongs to the volume that the command was planned for.
+func Unreplaced(v model.Volume, planned model.VolumeID) error {
+	if v.ID != planned {
+		return InUse("%s is another volume now than when it was asked for", v.Name())
+	}
+	return nil
+}
+
+// EraseTags are the tags of a volume that end with a complete content, without some.
+func EraseTags(v model.Volume, but ...string) []string {
+	var all []string
+	for _, tag := range v.Tags {
+		ours := strings.HasPrefix(tag, model.TagIncomplete) || strings.HasPrefix(tag, model.TagErased)
+		for _, b := range but {
+			ours = ours && tag != b
+		}
+		if ours {
+			all = append(all, tag)
+		}
+	}
+	return all
+}
+
+// IncompleteByOther reports whether a command other than key says that the content of a volume is not complete.
+func IncompleteByOther(v model.Volume, key string) bool {
+	return slices.ContainsFunc(v.Tags, func(tag string) bool {
+		return strings.HasPrefix(tag, model.TagIncomplete) && tag != model.TagIncomplete+key
+	})
+}
+
+// ContentTags are the tags of a volume that say what image is on it.
+func ContentTags(v model.Volume) []string {
+	var all []string
+	for _, tag := range v.Tags {
+		if strings.HasPrefix(tag, model.TagFormat) || strings.HasPrefix(tag, model.TagBacking) || strings.HasPrefix(tag, storage.TagLUKS) {
+			all = append(all, tag)
+		}
+	}
+	return all
+}
+
+// VolumeOf is the volume of a hold, as far as the hold knows it.
+func VolumeOf(h model.Hold) model.Volume {
+	vg, lv, _ := strings.Cut(h.Name, "/")
+	return model.Volume{ID: h.Volume, VG: vg, LV: lv, LockLV: h.LockLV}
+}
+
+// Device is a volume's path.
+func Device(name string) string { return "/dev/" + name }
+
+func VGOf(volume string) string {
+	vg, _, _ := strings.Cut(volume, "/")
+	return vg
+}
+
+// SplitName takes "vg/lv", or its path, apart.
+func SplitName(name string) (vg, lv string, err error) {
+	return lvm.SplitName(strings.TrimPrefix(name, "/dev/"))
+}
+
+// CheckComplete is nil for a volume with content that is complete.
+func CheckComplete(v model.Volume) error {
+	if key, ok := v.HasTagOf(model.TagIncomplete); ok {
+		return InUse("the content of %s is not complete: command %s is at it, or has failed; see 'virtlvm commands'", v.Name(), key)
+	}
+	return nil
+}
+
+// CheckCurrent is nil for a volume with content that is complete and is the latest.
+func CheckCurrent(v model.Volume) error {
+	if err := CheckComplete(v); err != nil {
+		return err
+	}
+	if v.HasTag(model.TagSuperseded) {
+		return InUse("%s is tagged %s: its content has been moved to another volume, and is old", v.Name(), model.TagSuperseded)
+	}
+	return nil
+}

@@ -1,0 +1,42 @@
+package move
+
+import (
+	"context"
+	"errors"
+	"fmt"
+
+	"virtlvm/internal/api"
+	"virtlvm/internal/domain"
+	"virtlvm/internal/kinds/kit"
+	"virtlvm/internal/model"
+	"virtlvm/internal/virt"
+)
+
+// definedAt says on which volume a guest's disk is in its definition on this host, and how
+// that names it; noGuest where there is none.
+func (k mover) definedAt(d moveDisk, u diskUser, destID model.VolumeID) (at diskAt, s domain.Source, err error) {
+	all, err := k.Definitions()
+	if err != nil {
+		return "", s, kit.Undetermined("cannot read the definition of guest %s: %v", u.Guest, err)
+	}
+	for _, dom := range all {
+		if dom.Err != nil && dom.Name == u.Guest {
+			return "", s, kit.Undetermined("cannot read the definition of guest %s: %v", u.Guest, dom.Err)
+		}
+		if dom.UUID == u.UUID {
+			see, s, err := k.observeDisk(dom, d, u.Target, destID)
+			return see.disk, s, err
+		}
+	}
+	return noGuest, s, nil
+}
+
+// rewrite changes the definition of a guest. What libvirt refuses is left to a person.
+func (k mover) rewrite(ctx context.Context, d moveDisk, u diskUser, from domain.Source, to virt.DiskSource) (note string, err error) {
+	err = k.Virt.RedefineDisk(ctx, u.UUID, u.Target, diskSource(from), to)
+	var refused *api.Error
+	if errors.As(err, &refused) && refused.Kind == api.KindInUse {
+		return fmt.Sprintf("; the definition of guest %s still names %s: change it with 'virsh edit %s' (%v)", u.Guest, d.Volume, u.Guest, err), nil
+	}
+	return "", err
+}

@@ -1,0 +1,307 @@
+package move
+
+import (
+	"context"
+	"fmt"
+	"strings"
+
+	"virtlvm/internal/activation"
+	"virtlvm/internal/command"
+	"virtlvm/internal/kinds/kit"
+	"virtlvm/internal/model"
+)
+
+// observedDisk is a disk with what there is of it.
+type observedDisk struct {
+	moveDisk
+	diskStatus
+	dst model.Volume
+}
+
+// finishRunning: the disks of the running guest decide; where the guest has ended, its
+// definition does, which libvirt changes with the pivot. Nothing pivots until all disks can.
+func (k mover) finishRunning(ctx context.Context, c command.Command, p movePlan, s command.Sight) (command.Verdict, error) {
+	var disks []observedDisk
+	copies, behind, ended, pivoted := 0, 0, 0, 0
+	for _, d := range p.Disks {
+		dst, err := k.dest(ctx, d)
+		if err != nil {
+			return command.Verdict{}, err
+		}
+		at, err := k.observe(p, d, dst.ID)
+		if err != nil {
+			return command.Verdict{}, err
+		}
+		disks = append(disks, observedDisk{d, at, dst})
+		switch {
+		case at.foreign:
+			return kit.NotYet("another block job is under way on disk %s of guest %s; it must end first", d.target(), p.Guest), nil
+		case at.mirror && !at.ready:
+			copies, behind = copies+1, behind+1
+		case at.mirror:
+			copies++
+		case at.disk == onSource:
+			ended++
+		case at.disk == onDest:
+			pivoted++
+		}
+	}
+	switch {
+	case copies > 0 && pivoted == 0 && (c.Cancelled != "" || ended > 0):
+		return kit.NotYet("the copy of %s is being aborted", names(p.Disks)), k.abort(ctx, p)
+	case behind > 0:
+		return kit.NotYet("the copy of %s has not caught up yet", names(p.Disks)), nil
+	}
+	return k.settleDisks(ctx, c, p, disks, s)
+}
+
+func names(disks []moveDisk) string {
+	all := make([]string, 0, len(disks))
+	for _, d := range disks {
+		all = append(all, d.Volume)
+	}
+	return strings.Join(all, ", ")
+}
+
+// settleDisks brings each disk to its end: pivots, then makes everybody follow, or takes
+// the destination away again.
+func (k mover) settleDisks(ctx context.Context, c command.Command, p movePlan, disks []observedDisk, s command.Sight) (command.Verdict, error) {
+	var moved, notes []string
+	var failed []moveDisk
+	var defined redefinition
+	why := ""
+	// All of them first: no lock of the guest is given back while it has a block job.
+	for i, d := range disks {
+		if !d.mirror {
+			continue
+		}
+		wait, err := k.pivot(ctx, c, p, d)
+		if err != nil || wait != "" {
+			return kit.NotYet("%s", wait), err
+		}
+		disks[i].disk = onDest
+	}
+	for _, d := range disks {
+		complete, reason, err := k.onDest(ctx, d, c.Key)
+		switch {
+		case err != nil:
+			return command.Verdict{}, err
+		case complete:
+			wait, err := k.complete(ctx, c, p, d, &defined)
+			if err != nil || wait != "" {
+				return kit.NotYet("%s", wait), err
+			}
+			moved = append(moved, fmt.Sprintf("disk %s of guest %s is on %s; %s is off and tagged %s: remove it when it is not needed any more", d.target(), p.Guest, d.Dest, d.Volume, model.TagSuperseded))
+		case reason == "":
+			return kit.NotYet("%s, and it cannot be told whether %s or %s is the real one. Look at both, and at the guest's definition, and tell with 'virtlvm command resolve'", d.disk, d.Volume, d.Dest), nil
+		default:
+			if late, err := k.beginsLate(ctx, p, d); err != nil || late {
+				return kit.NotYet("libvirt has begun to copy %s only now", d.Volume), err
+			}
+			note, err := k.rollBack(ctx, c, p, d.moveDisk)
+			if err != nil {
+				return command.Verdict{}, err
+			}
+			failed, notes, why = append(failed, d.moveDisk), append(notes, note), reason
+		}
+	}
+	held, err := kit.ReleaseHolds(ctx, k.Engine, c.Key)
+	if err != nil {
+		return command.Verdict{}, err
+	}
+	if len(failed) == 0 {
+		return defined.verdict(strings.Join(moved, "; ") + held), nil
+	}
+	switch {
+	case c.Cancelled != "":
+		why = "it was cancelled: " + c.Cancelled
+	case s.Began != nil:
+		why = s.Began.Error()
+	}
+	if len(moved) > 0 {
+		held += "; but " + strings.Join(moved, "; ") + defined.notes
+	}
+	return kit.NotDone("cannot move %s: %s; guest %s goes on with %s%s%s", fromTo(failed), why, p.Guest, names(failed), strings.Join(notes, ""), held), nil
+}
+
+func fromTo(disks []moveDisk) string {
+	all := make([]string, 0, len(disks))
+	for _, d := range disks {
+		all = append(all, d.Volume+" to "+d.Dest)
+	}
+	return strings.Join(all, ", ")
+}
+
+// onDest says whether a disk without a copy under way is on its destination; else why not,
+// or "" where nobody can tell.
+func (k mover) onDest(ctx context.Context, d observedDisk, key string) (is bool, why string, err error) {
+	made := d.dst.HasTag(model.TagCommand + key)
+	switch {
+	case d.disk == onDest:
+		return true, "", nil
+	case d.disk == onSource:
+		return false, "the copy ended before it had caught up", nil
+	case made && !d.dst.HasTag(model.TagIncomplete+key):
+		return true, "", nil // it was there when complete took the tag off; the guest has ended or left since
+	case !made:
+		// The source is tagged from the pivot on: then the destination was the real one, and went later.
+		src, there, err := k.source(ctx, d.moveDisk)
+		if err != nil || there && src.HasTag(model.TagSuperseded) {
+			return false, "", err
+		}
+	}
+	at, _, err := k.definedAt(d.moveDisk, d.Users[0], d.dst.ID)
+	switch {
+	case err != nil || d.dst.HasTag(tagPivot+key):
+		return err == nil && at == onDest, "", err
+	case made && at == onDest:
+		// Somebody else has let it pivot, or the definition has named that path before, or since.
+		return false, "", nil
+	}
+	return false, fmt.Sprintf("%s, and the copy had not caught up before", d.disk), nil
+}
+
+// beginsLate reports whether libvirt copies a disk although its status file does not show it yet.
+// It may have been asked and not have answered in time; it answers this only when that is done.
+func (k mover) beginsLate(ctx context.Context, p movePlan, d observedDisk) (bool, error) {
+	if d.disk != onSource {
+		return false, nil
+	}
+	job, err := k.Virt.BlockJob(ctx, p.UUID, d.target())
+	if kit.OutcomeUnknown(ctx, err) {
+		return false, err
+	}
+	return err == nil && job.Found && job.Copy, nil
+}
+
+// pivot says on disk that it will be asked for, and asks. From here on the guest is started
+// from neither volume until it is known on which it is: the source is free as soon as the
+// guest has left it, whatever becomes of this host.
+func (k mover) pivot(ctx context.Context, c command.Command, p movePlan, d observedDisk) (wait string, err error) {
+	if err := k.Engine.Retag(ctx, p.work(c.Key), d.dst, []string{tagPivot + c.Key}, nil); err != nil {
+		return "", err
+	}
+	if err := k.supersede(ctx, p.work(c.Key), d.moveDisk); err != nil {
+		return "", err
+	}
+	if err := k.Virt.Pivot(ctx, p.UUID, d.target()); err != nil {
+		return "", err
+	}
+	at, err := k.observe(p, d.moveDisk, d.dst.ID)
+	if err == nil && (at.disk != onDest || at.mirror) {
+		wait = fmt.Sprintf("libvirt says that disk %s has pivoted, and does not show it there yet", d.target())
+	}
+	return wait, err
+}
+
+// complete makes everybody follow the disk: the definition, the locks, the tags.
+func (k mover) complete(ctx context.Context, c command.Command, p movePlan, d observedDisk, defined *redefinition) (wait string, err error) {
+	w := p.work(c.Key)
+	// Somebody else may have pivoted. Once the new volume is complete the old one may be in use again.
+	if d.dst.HasTag(model.TagIncomplete + c.Key) {
+		if err := k.supersede(ctx, w, d.moveDisk); err != nil {
+			return "", err
+		}
+	}
+	if err := k.Engine.Settle(ctx, p.UUID); err != nil {
+		return "", err
+	}
+	at, err := k.observe(p, d.moveDisk, d.dst.ID)
+	if err != nil {
+		return "", err
+	}
+	if at.disk == onDest && !k.heldBy(d.dst.ID, p.UUID) {
+		return fmt.Sprintf("guest %s has no lock of its own on %s yet", p.Guest, d.Dest), nil
+	}
+	if err := k.Engine.Retag(ctx, w, d.dst, nil, []string{model.TagIncomplete + c.Key, tagPivot + c.Key}); err != nil {
+		return "", err
+	}
+	if err := k.redefineAll(ctx, d.moveDisk, defined); err != nil {
+		return "", err
+	}
+	src, there, err := k.source(ctx, d.moveDisk)
+	if err != nil || !there {
+		return "", err
+	}
+	a, err := k.Engine.StateOf(ctx, src)
+	if err == nil && !a.Is(model.ModeOff) {
+		wait = fmt.Sprintf("%s, which the disk has left, is still %s on %s", d.Volume, a, k.Host)
+	}
+	return wait, err
+}
+
+// source is the volume that a disk is moved from, unless it is not there any more.
+func (k mover) source(ctx context.Context, d moveDisk) (src model.Volume, there bool, err error) {
+	src, err = k.Engine.Lookup(ctx, d.Volume)
+	if kit.IsNotFound(err) || err == nil && src.ID != d.SourceID {
+		return model.Volume{}, false, nil
+	}
+	return src, err == nil, err
+}
+
+// supersede tags the source, with more tags at the same moment.
+func (k mover) supersede(ctx context.Context, w activation.Work, d moveDisk, more ...string) error {
+	src, there, err := k.source(ctx, d)
+	if err != nil || !there {
+		return err
+	}
+	return k.Engine.Retag(ctx, w, src, append([]string{model.TagSuperseded}, more...), nil)
+}
+
+// keep takes the tag off a source that the running guest has not left, and that this command has tagged
+// before the pivot. Another move may have tagged it since, while this host was down.
+func (k mover) keep(ctx context.Context, w activation.Work, d moveDisk) error {
+	src, there, err := k.source(ctx, d)
+	if err != nil || !there {
+		return err
+	}
+	return k.Engine.Retag(ctx, w, src, nil, []string{model.TagSuperseded})
+}
+
+func (k mover) heldBy(id model.VolumeID, uuid string) bool {
+	for _, h := range k.Engine.HoldsOf(id) {
+		if h.Owner == uuid && h.Phase == model.PhaseHeld {
+			return true
+		}
+	}
+	return false
+}
+
+// rollBack leaves the guest as it is and removes the destination.
+func (k mover) rollBack(ctx context.Context, c command.Command, p movePlan, d moveDisk) (note string, err error) {
+	if p.running() {
+		dst, err := k.dest(ctx, d)
+		if err == nil && dst.HasTag(tagPivot+c.Key) {
+			err = k.keep(ctx, p.work(c.Key), d)
+		}
+		if err != nil {
+			return "", err
+		}
+		// The guest's own hold on a destination that it has no more ends.
+		if err := k.Engine.Settle(ctx, p.UUID); err != nil {
+			return "", err
+		}
+	}
+	return k.DiscardCopy(ctx, p.work(c.Key), d.Dest)
+}
+
+// investigate judges one disk from its tags.
+func (k mover) investigate(ctx context.Context, c command.Command, p movePlan, d moveDisk) (command.Verdict, error) {
+	dst, err := k.dest(ctx, d)
+	switch {
+	case err != nil:
+		return command.Verdict{}, err
+	case !dst.HasTag(model.TagCommand + c.Key):
+		return kit.NotDone("cannot move %s to %s: %s is gone, and has made nothing", d.Volume, d.Dest, c.Executor), nil
+	case !p.running():
+		return k.investigateOffline(ctx, c, d, dst)
+	case !dst.HasTag(model.TagIncomplete + c.Key):
+		return kit.Done("disk %s of guest %s is on %s", d.target(), p.Guest, d.Dest), nil
+	case !dst.HasTag(tagPivot + c.Key):
+		if err := k.Engine.Free(ctx, p.work(c.Key), dst, model.RoleMirror); err != nil {
+			return kit.NotYet("the copy may go on: %v", err), nil
+		}
+		return kit.NotDone("cannot move %s to %s: %s is gone, and never let the guest go on there; %s is left half made: remove it with 'virtlvm volume delete %s'", d.Volume, d.Dest, c.Executor, d.Dest, d.Dest), nil
+	}
+	return kit.NotYet("%s is gone since the pivot was asked for; it cannot be told from here whether %s or %s is the real one. Look at both, and tell with 'virtlvm command resolve'", c.Executor, d.Volume, d.Dest), nil
+}

@@ -1,0 +1,133 @@
+package move
+
+import (
+	"context"
+	"fmt"
+	"strings"
+
+	"virtlvm/internal/api"
+	"virtlvm/internal/command"
+	"virtlvm/internal/domain"
+	"virtlvm/internal/kinds/kit"
+	"virtlvm/internal/model"
+	"virtlvm/internal/virt"
+)
+
+// planTransfer: the lock of a volume goes to another host.
+func (k mover) planTransfer(ctx context.Context, p movePlan, src model.Volume) (command.Plan, error) {
+	if err := api.CheckHostName(p.ToHost); err != nil {
+		return command.Plan{}, kit.BadRequest("%v", err)
+	}
+	lock, err := k.Locks.Show(ctx, src.Name())
+	if err != nil {
+		return command.Plan{}, err
+	}
+	reason, err := kit.TransferReason(lock, p.ToHost)
+	if err != nil {
+		return command.Plan{}, err
+	}
+	p.Disks = []moveDisk{{Volume: src.Name(), SourceID: src.ID, Size: src.Size}}
+	rec, err := kit.EncodePlan(p)
+	return command.Plan{
+		Targets: []command.Target{kit.VolumeTarget(src, false)}, Record: rec,
+		Volumes: []api.PlannedVolume{{Volume: src.Name(), Tier: p.Tier, To: p.ToHost, Reason: reason}},
+	}, err
+}
+
+// transferred: the lease says who has the lock.
+func (k mover) transferred(ctx context.Context, p movePlan, began error) (command.Verdict, error) {
+	volume := p.Disks[0].Volume
+	lock, err := k.Locks.Show(ctx, volume)
+	if err != nil {
+		return command.Verdict{}, err
+	}
+	if lock.Known == api.KnownUnknown || lock.Converting {
+		return kit.NotYet("it is not known who holds %s: %s", volume, lock.Problem), nil
+	}
+	var others []string
+	for _, h := range lock.Hosts {
+		switch {
+		case h.Mode == string(model.ModeOff):
+		case h.Host == p.ToHost && h.Mode == string(model.ModeEX):
+			return kit.Done("the lock of %s is on %s", volume, p.ToHost), nil
+		default:
+			others = append(others, h.Host)
+		}
+	}
+	has := "nobody holds it"
+	if len(others) > 0 {
+		has = strings.Join(others, ", ") + " has it"
+	}
+	if began != nil {
+		return kit.NotDone("cannot move the lock of %s to %s: %v; %s", volume, p.ToHost, began, has), nil
+	}
+	return kit.NotDone("the lock of %s is not on %s: %s", volume, p.ToHost, has), nil
+}
+
+// poolVG is the volume group behind a storage pool of libvirt.
+func (k mover) poolVG(pool string) (string, error) {
+	ref, isLV, err := k.Resolver.Resolve(domain.Source{Pool: pool, Volume: "x"})
+	switch {
+	case err != nil:
+		return "", kit.BadRequest("%v", err)
+	case !isLV || ref.VG == "":
+		return "", kit.BadRequest("storage pool %s is no volume group", pool)
+	}
+	return ref.VG, nil
+}
+
+// planLightweight: the guests that have the volume name it by another storage pool from now
+// on; with ToHost its lock moves as well.
+func (k mover) planLightweight(ctx context.Context, p movePlan, src model.Volume) (command.Plan, error) {
+	if p.ToHost != "" {
+		return command.Plan{}, kit.BadRequest("name a storage pool or a host to move to, one after the other: a guest's definition is on one host")
+	}
+	d := moveDisk{Volume: src.Name(), SourceID: src.ID, Size: src.Size}
+	if err := k.planUsers(p, &d, k.Engine.Describe(ctx, src, "")); err != nil {
+		return command.Plan{}, err
+	}
+	if len(d.Users) == 0 {
+		return command.Plan{}, kit.InUse("no guest that is defined on %s has %s as a disk: there is nothing to change", k.Host, src.Name())
+	}
+	p.Disks = []moveDisk{d}
+	targets := []command.Target{kit.VolumeTarget(src, true)}
+	var volumes []api.PlannedVolume
+	for _, u := range d.Users {
+		targets = append(targets, kit.GuestTarget(u.UUID, u.Guest))
+		volumes = append(volumes, api.PlannedVolume{
+			Volume: src.Name(), Guest: u.Guest, Disk: u.Target, Tier: p.Tier, To: p.ToPool,
+			Reason: fmt.Sprintf("storage pool %s is volume group %s as well: only the name in the guest's definition changes", p.ToPool, src.VG),
+		})
+	}
+	rec, err := kit.EncodePlan(p)
+	return command.Plan{Targets: targets, Record: rec, Volumes: volumes}, err
+}
+
+// rename changes the name in the definitions.
+func (k mover) rename(ctx context.Context, c command.Command, p movePlan) (command.Verdict, error) {
+	d := p.Disks[0]
+	to := virt.DiskSource{Pool: p.ToPool, Volume: d.Volume[len(kit.VGOf(d.Volume))+1:]}
+	var texts []string
+	for _, u := range d.Users {
+		at, from, err := k.definedAt(d, u, model.VolumeID{})
+		switch {
+		case err != nil:
+			return command.Verdict{}, err
+		case at != onSource:
+			return kit.NotDone("disk %s of guest %s is not on %s any more", u.Target, u.Guest, d.Volume), nil
+		case from.Pool != to.Pool || from.Volume != to.Volume:
+			if c.Cancelled != "" {
+				return kit.NotDone("cannot rename disk %s of guest %s: it was cancelled: %s", u.Target, u.Guest, c.Cancelled), nil
+			}
+			note, err := k.rewrite(ctx, d, u, from, to)
+			if err != nil {
+				return command.Verdict{}, err
+			}
+			if note != "" {
+				return kit.NotDone("cannot rename disk %s of guest %s: %s", u.Target, u.Guest, strings.TrimPrefix(note, "; ")), nil
+			}
+		}
+		texts = append(texts, fmt.Sprintf("disk %s of guest %s is %s of storage pool %s", u.Target, u.Guest, to.Volume, p.ToPool))
+	}
+	return kit.Done("%s", strings.Join(texts, ", ")), nil
+}

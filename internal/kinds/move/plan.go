@@ -1,0 +1,144 @@
+package move
+
+import (
+	"cmp"
+	"context"
+
+	"virtlvm/internal/activation"
+	"virtlvm/internal/api"
+	"virtlvm/internal/kinds/kit"
+	"virtlvm/internal/model"
+	"virtlvm/internal/storage"
+)
+
+// planFull finds out who has the volume, and whether it can go to another volume group; the
+// disk becomes one of the plan's.
+func (k mover) planFull(ctx context.Context, p *movePlan, d *moveDisk, src model.Volume, toVG, name string) error {
+	if err := k.planHolder(ctx, p, src); err != nil {
+		return err
+	}
+	content, err := k.movable(ctx, *p, d, src)
+	if err != nil {
+		return err
+	}
+	if err := k.planUsers(*p, d, content); err != nil {
+		return err
+	}
+	if err := k.planDestination(ctx, d, src, toVG, name); err != nil {
+		return err
+	}
+	for _, other := range p.Disks {
+		if other.Dest == d.Dest {
+			return kit.BadRequest("%s and %s would both become %s; move one of them first, with 'virtlvm volume move --name'", other.Volume, d.Volume, d.Dest)
+		}
+	}
+	if d.Tags = content.ContentTags(); d.Format != d.ToFormat {
+		d.Tags = storage.Layer{Image: api.Image{Format: d.ToFormat}}.Tags()
+	}
+	p.Disks = append(p.Disks, *d)
+	return k.redefinable(ctx, content, toVG)
+}
+
+// planHolder finds the guest that runs with the volume, if there is one.
+func (k mover) planHolder(ctx context.Context, p *movePlan, src model.Volume) error {
+	var owner *model.Hold
+	for _, h := range k.Engine.HoldsOf(src.ID) {
+		if h.Owner == model.OwnerRetained {
+			continue // gives way
+		}
+		if !model.IsGuest(h.Owner) || owner != nil || h.Phase != model.PhaseHeld {
+			return kit.InUse("%s is held on this host (%s) by %s; only a volume that nobody, or one running guest alone, has can be moved", src.Name(), k.Host, h.Subject())
+		}
+		owner = &h
+	}
+	if owner == nil {
+		return k.Engine.Free(ctx, activation.Work{}, src, model.RoleWritable)
+	}
+	g, err := kit.RunningGuest(k.Guests, owner.Guest, k.Host)
+	p.Guest, p.UUID = g.Name, g.UUID
+	return err
+}
+
+// movable describes the source and completes the disk's formats, or refuses a move that would lose something.
+func (k mover) movable(ctx context.Context, p movePlan, d *moveDisk, src model.Volume) (storage.Volume, error) {
+	op := storage.Move | storage.Relocate
+	if p.running() {
+		op = storage.MoveLive
+	}
+	content, err := k.Describe(ctx, src, d.Format, op)
+	d.Format = content.Image.Format
+	if err = cmp.Or(err, kit.CheckFormat(&d.ToFormat, d.Format)); err != nil || d.Format == d.ToFormat {
+		return content, err
+	}
+	if err := kit.Convertible(content, false); err != nil || !p.running() || d.Format == kit.FormatRaw {
+		return content, err
+	}
+	if content.Image.Header.Bitmaps, err = k.Virt.Checkpoints(ctx, p.UUID); err != nil {
+		return content, err
+	}
+	return content, content.Check(storage.Convert)
+}
+
+// planUsers records the running guest, or else the guests that are defined on this host with the volume.
+func (k mover) planUsers(p movePlan, d *moveDisk, src storage.Volume) error {
+	for _, u := range src.Uses {
+		switch {
+		case u.Part != api.PartDisk || u.Host != k.Host || u.Running != p.running():
+		case u.Saved:
+			return kit.SavedImage(u.Guest, src.Name())
+		case u.Role != string(model.RoleWritable):
+			return kit.Unsupported("disk %s of guest %s (%s) cannot be moved: it is %s", u.Target, u.Guest, src.Name(), u.Role)
+		default:
+			d.Users = append(d.Users, diskUser{Guest: u.Guest, UUID: u.UUID, Target: u.Target})
+		}
+	}
+	if !p.running() {
+		return nil
+	}
+	_, err := kit.RunningUse(src, p.Guest)
+	return err
+}
+
+// planDestination checks the volume that is to be made.
+func (k mover) planDestination(ctx context.Context, d *moveDisk, src model.Volume, toVG, name string) error {
+	if toVG == src.VG {
+		return kit.BadRequest("%s is in volume group %s already; within one volume group only the lock moves, with the guest", src.Name(), toVG)
+	}
+	vg, lv, err := kit.SplitName(toVG + "/" + name)
+	if err != nil {
+		return err
+	}
+	d.Dest = vg + "/" + lv
+	if _, _, err := k.Engine.ExtentSize(ctx, src.VG); err != nil {
+		return err // its tags could not be changed when it has moved
+	}
+	extent, free, err := k.Engine.ExtentSize(ctx, vg)
+	if err != nil {
+		return err
+	}
+	need, err := k.destRoom(ctx, *d, extent)
+	switch {
+	case err != nil:
+		return err
+	case d.ToFormat == kit.FormatRaw && d.Format == kit.FormatRaw && (extent <= 0 || src.Size%extent != 0):
+		return kit.BadRequest("%s has %d bytes, which is no multiple of the extents of %s (%d bytes): the disk would change its size; extend it first, with 'virsh blockresize' for the guest", src.Name(), src.Size, vg, extent)
+	case need > free:
+		return kit.NoSpace(vg, need, free)
+	}
+	switch _, err := k.Engine.Lookup(ctx, d.Dest); {
+	case err == nil:
+		return kit.InUse("%s exists already; name another volume with --name, or remove that one", d.Dest)
+	case !kit.IsNotFound(err):
+		return err
+	}
+	return nil
+}
+
+// destRoom is the size of the new volume as far as it is known before the source can be read: a
+// raw copy of an image may need less.
+func (k mover) destRoom(ctx context.Context, d moveDisk, extent int64) (int64, error) {
+	if d.Format == kit.FormatRaw && d.ToFormat == kit.FormatQcow2 {
+		return k.VolumeSize(ctx, kit.FormatQcow2, d.Size, extent)
+	}
+	return kit.RoundUp(d.Size, extent), nil
+}

@@ -1,0 +1,192 @@
+package volume
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"strings"
+
+	"virtlvm/internal/activation"
+	"virtlvm/internal/api"
+	"virtlvm/internal/backend"
+	"virtlvm/internal/command"
+	"virtlvm/internal/kinds/kit"
+	"virtlvm/internal/model"
+	"virtlvm/internal/storage"
+)
+
+// volumeCopy is volume.copy: qemu-img in a job copies and compares, both volumes held by
+// the command. A destination that it has made goes again if it fails; one that was there
+// keeps its tag.
+type volumeCopy struct{ kit.Deps }
+
+// Plan implements kit.Command.
+func (k volumeCopy) Plan(ctx context.Context, a api.CopyArgs) (command.Plan, error) {
+	p := kit.CopyPlan{CopyArgs: a}
+	if err := kit.CheckBandwidth(p.Bandwidth); err != nil {
+		return command.Plan{}, err
+	}
+	src, err := k.Engine.Lookup(ctx, p.Source)
+	if err != nil {
+		return command.Plan{}, err
+	}
+	asIs := p.Format == "" && p.ToFormat == ""
+	p.Source, p.SourceID, p.Size = src.Name(), src.ID, src.Size
+	if err := k.Readable(ctx, src, p.Shared); err != nil {
+		return command.Plan{}, err
+	}
+	content, err := k.DescribeSource(ctx, &p, src, kit.Device(kit.VGOf(strings.TrimPrefix(p.Destination, "/dev/"))))
+	if err != nil {
+		return command.Plan{}, err
+	}
+	dst, err := k.planDestination(ctx, &p, content, asIs)
+	if err != nil {
+		return command.Plan{}, err
+	}
+	rec, err := kit.EncodePlan(p)
+	return command.Plan{Targets: []command.Target{kit.VolumeTarget(src, true), dst}, Record: rec, Backend: true}, err
+}
+
+// planDestination checks the destination. asIs: nobody has said how the content is copied; it
+// stays what the destination's guest expects.
+func (k volumeCopy) planDestination(ctx context.Context, p *kit.CopyPlan, src storage.Volume, asIs bool) (command.Target, error) {
+	dst, err := k.Engine.Lookup(ctx, p.Destination)
+	switch {
+	case kit.IsNotFound(err):
+		return k.planNew(ctx, p)
+	case err != nil:
+		return command.Target{}, err
+	case dst.ID == src.ID:
+		return command.Target{}, kit.BadRequest("%s cannot be copied onto itself", src.Name())
+	case !p.Overwrite:
+		return command.Target{}, kit.InUse("%s exists already; name another destination, or say --overwrite to lose what is on it", dst.Name())
+	case dst.HasTag(model.TagShared):
+		return command.Target{}, sharedDestination(dst)
+	}
+	p.Destination, p.Existed, p.Was = dst.Name(), dst.ID, dst.Tags
+	if err := k.Engine.Free(ctx, activation.Work{}, dst, model.RoleWritable); err != nil {
+		return command.Target{}, err
+	}
+	old, err := k.overwritable(ctx, dst)
+	if err == nil && asIs {
+		err = keepFormat(p, src, old)
+	}
+	if err == nil && p.Bytewise() && dst.Size < src.Size {
+		err = tooSmall(dst, src.Size)
+	}
+	return kit.VolumeTarget(dst, false), cmp.Or(err, replaceable(*p, src, old))
+}
+
+// planNew checks a destination that is to be made. Its size is known where both are raw;
+// for qcow2 it comes out of the image's header, which is read under the lock.
+func (k volumeCopy) planNew(ctx context.Context, p *kit.CopyPlan) (command.Target, error) {
+	vg, lv, err := kit.SplitName(p.Destination)
+	if err != nil {
+		return command.Target{}, err
+	}
+	p.Destination = vg + "/" + lv
+	extent, free, err := k.Engine.ExtentSize(ctx, vg)
+	if err != nil {
+		return command.Target{}, err
+	}
+	if need := kit.RoundUp(p.Size, extent); p.Bytewise() && need > free {
+		return command.Target{}, kit.NoSpace(vg, need, free)
+	}
+	return kit.PlannedTarget(p.Destination), nil
+}
+
+// Start implements kit.Command.
+func (k volumeCopy) Start(ctx context.Context, c command.Command, p kit.CopyPlan) error {
+	w := activation.Work{Key: c.Key}
+	src, err := k.Engine.Take(ctx, w, p.Source, p.Role())
+	if err != nil {
+		return err
+	}
+	if src.ID != p.SourceID {
+		return kit.InUse("%s is another volume now than when it was asked for", p.Source)
+	}
+	if err := kit.CheckComplete(src); err != nil { // it may have been written over until now
+		return err
+	}
+	virtual, need, err := k.OpenSource(ctx, w, &p, src)
+	if err != nil {
+		return err
+	}
+	dst, err := k.destination(ctx, w, p, need)
+	if err != nil {
+		return err
+	}
+	return k.Jobs.Start(ctx, backend.Job{
+		ID: c.Key, Description: fmt.Sprintf("virtlvm: copy %s to %s", p.Source, p.Destination),
+		Steps: kit.CopySteps(p, virtual, dst.Size, kit.HostDevice),
+	})
+}
+
+// destination makes the destination or takes the one that is there, large enough, held,
+// and tagged before anything is written.
+func (k volumeCopy) destination(ctx context.Context, w activation.Work, p kit.CopyPlan, need int64) (model.Volume, error) {
+	if p.CreatesDestination() {
+		vg, _, err := kit.SplitName(p.Destination)
+		if err != nil {
+			return model.Volume{}, err
+		}
+		extent, _, err := k.Engine.ExtentSize(ctx, vg)
+		if err != nil {
+			return model.Volume{}, err
+		}
+		return k.CreateCopy(ctx, w, p.Destination, p.ToFormat, need, extent)
+	}
+	dst, err := k.Engine.Take(ctx, w, p.Destination, model.RoleWritable)
+	switch {
+	case err != nil:
+		return dst, err
+	case dst.ID != p.Existed:
+		return dst, kit.InUse("%s is another volume now than when it was asked for", p.Destination)
+	case dst.HasTag(model.TagShared):
+		return dst, sharedDestination(dst)
+	case dst.Size < need:
+		return dst, tooSmall(dst, need)
+	}
+	if _, err := k.overwritable(ctx, dst); err != nil { // nobody takes it any more
+		return dst, err
+	}
+	// How far it was erased counts no more.
+	var erased []string
+	for _, tag := range dst.Tags {
+		if strings.HasPrefix(tag, model.TagErased) {
+			erased = append(erased, tag)
+		}
+	}
+	return dst, k.Engine.Retag(ctx, w, dst, []string{model.TagIncomplete + w.Key}, erased)
+}
+
+// Look implements kit.Command.
+func (k volumeCopy) Look(ctx context.Context, c command.Command, p kit.CopyPlan) (command.Sight, error) {
+	s, r := kit.JobStatus(ctx, k.Jobs, c.Key)
+	if s.Where != command.Running {
+		return s, nil
+	}
+	s.Progress.Total, s.Progress.Phase = p.Size, "copying"
+	if r.Step == kit.CompareStep(p) {
+		s.Progress.Phase = "comparing"
+	}
+	out, _, err := k.Jobs.Output(c.Key)
+	if err != nil {
+		return s, nil //nolint:nilerr // the work goes on, only its progress is not known
+	}
+	s.Progress.Done = p.Size / 1000 * kit.StepProgress(out)
+	return s, nil
+}
+
+// Cancel implements kit.Command.
+func (k volumeCopy) Cancel(ctx context.Context, c command.Command, _ kit.CopyPlan) error {
+	return k.Jobs.Stop(ctx, c.Key)
+}
+
+// Place implements kit.Command: where the source is held, else where what is written over is.
+func (k volumeCopy) Place(ctx context.Context, a api.CopyArgs) (string, error) {
+	if host := k.HolderOf(ctx, a.Source); host != "" {
+		return host, nil
+	}
+	return k.HolderOf(ctx, a.Destination), nil
+}

@@ -1,0 +1,139 @@
+package volume
+
+import (
+	"context"
+	"fmt"
+	"slices"
+
+	"virtlvm/internal/activation"
+	"virtlvm/internal/api"
+	"virtlvm/internal/backend"
+	"virtlvm/internal/command"
+	"virtlvm/internal/kinds/kit"
+	"virtlvm/internal/model"
+)
+
+// Finish implements kit.Command.
+func (k volumeCopy) Finish(ctx context.Context, c command.Command, p kit.CopyPlan, s command.Sight) (command.Verdict, error) {
+	r, err := kit.JobResult(ctx, k.Jobs, c.Key)
+	if err != nil {
+		return command.Verdict{}, err
+	}
+	w := activation.Work{Key: c.Key}
+	if r.OK() {
+		return k.succeeded(ctx, w, p)
+	}
+	return k.failed(ctx, w, p, r, kit.FailureReason(k.Jobs, c, r, s.Began))
+}
+
+// succeeded: both were compared. The destination is complete from the moment it loses its
+// tag.
+func (k volumeCopy) succeeded(ctx context.Context, w activation.Work, p kit.CopyPlan) (command.Verdict, error) {
+	dst, err := k.Engine.Lookup(ctx, p.Destination)
+	if err != nil && !kit.IsNotFound(err) {
+		return command.Verdict{}, err
+	}
+	lost, since := "", ""
+	switch {
+	case err != nil || p.CreatesDestination() && !dst.HasTag(model.TagCommand+w.Key) || !p.CreatesDestination() && dst.ID != p.Existed:
+		lost = "somebody has removed or replaced that meanwhile"
+	case kit.IncompleteByOther(dst, w.Key) && !k.Holds(w, dst):
+		lost = "this host went down, and another command has been at that since"
+	case dst.HasTag(model.TagIncomplete + w.Key):
+		if err := k.complete(ctx, w, dst, p.Tags); err != nil {
+			return command.Verdict{}, err
+		}
+	default: // it is complete, and says itself what is on it
+		since = k.WrittenSinceNote(w, dst)
+	}
+	note, err := kit.ReleaseHolds(ctx, k.Engine, w.Key)
+	if err != nil {
+		return command.Verdict{}, err
+	}
+	if lost != "" {
+		return kit.NotDone("%s was copied to %s, but %s", p.Source, p.Destination, lost), nil
+	}
+	return kit.Done("%s is a copy of %s, compared%s%s", p.Destination, p.Source, since, note), nil
+}
+
+// complete takes off what says that the content is not complete, of earlier commands as well:
+// all of it is new, so that a volume which was moved away is not old any more. What image is on
+// it the tags say.
+func (k volumeCopy) complete(ctx context.Context, w activation.Work, dst model.Volume, tags []string) error {
+	var old []string
+	for _, tag := range kit.ContentTags(dst) {
+		if !slices.Contains(tags, tag) {
+			old = append(old, tag)
+		}
+	}
+	if dst.HasTag(model.TagSuperseded) {
+		old = append(old, model.TagSuperseded)
+	}
+	return k.Engine.Retag(ctx, w, dst, tags, append(old, kit.EraseTags(dst)...))
+}
+
+// failed gives back what was taken; a destination that was made goes.
+func (k volumeCopy) failed(ctx context.Context, w activation.Work, p kit.CopyPlan, r backend.Report, reason string) (command.Verdict, error) {
+	note := ""
+	var err error
+	if p.CreatesDestination() {
+		if note, err = k.DiscardCopy(ctx, w, p.Destination); err != nil {
+			return command.Verdict{}, err
+		}
+	} else if note, err = k.spoiled(ctx, w, p, r); err != nil {
+		return command.Verdict{}, err
+	}
+	return k.Conclude(ctx, w.Key, kit.NotDone("cannot copy %s to %s: %s%s", p.Source, p.Destination, reason, note))
+}
+
+// spoiled says what has become of a destination that was there before: where qemu-img has
+// begun, its content is neither the old nor the new one, and the tag stays.
+func (k volumeCopy) spoiled(ctx context.Context, w activation.Work, p kit.CopyPlan, r backend.Report) (note string, err error) {
+	dst, err := k.Engine.Lookup(ctx, p.Destination)
+	if kit.IsNotFound(err) || err == nil && dst.ID != p.Existed {
+		return "; " + p.Destination + " has been removed or replaced meanwhile", nil
+	}
+	if err != nil {
+		return "", err
+	}
+	tag := model.TagIncomplete + w.Key
+	if !dst.HasTag(tag) {
+		return "", nil
+	}
+	if kit.MayHaveWritten(r) || slices.Contains(p.Was, tag) {
+		return fmt.Sprintf("; the old content of %s is lost and the new one not complete: it stays tagged %s, and no guest is started from it; copy once more with --overwrite, or remove it", p.Destination, tag), nil
+	}
+	return "", k.Engine.Retag(ctx, w, dst, nil, []string{tag})
+}
+
+// Investigate implements kit.Command. The tags of the destination tell, since LVM's
+// metadata is the same on all hosts: it is made with the tag of its command and complete
+// without the tag that says that it is not.
+func (k volumeCopy) Investigate(ctx context.Context, c command.Command) (command.Verdict, error) {
+	var args api.CopyArgs
+	if err := kit.DecodeArgs(c.Args, &args); err != nil {
+		return command.Verdict{}, err
+	}
+	dst, err := k.Engine.Lookup(ctx, args.Destination)
+	if kit.IsNotFound(err) {
+		return kit.NotDone("cannot copy %s to %s: %s is gone, and has made nothing", args.Source, args.Destination, c.Executor), nil
+	}
+	if err != nil {
+		return command.Verdict{}, err
+	}
+	made, incomplete := dst.HasTag(model.TagCommand+c.Key), dst.HasTag(model.TagIncomplete+c.Key)
+	if !incomplete {
+		switch {
+		case made:
+			return kit.Done("%s is a copy of %s, compared", args.Destination, args.Source), nil
+		case !args.Overwrite:
+			return kit.NotDone("cannot copy %s to %s: %s never began", args.Source, args.Destination, c.Executor), nil
+		}
+		return kit.NotYet("%s was to be written over, and it cannot be told from here whether it was; ask %s", args.Destination, c.Executor), nil
+	}
+	if err := k.Engine.Free(ctx, activation.Work{Key: c.Key}, dst, model.RoleWritable); err != nil {
+		return kit.NotYet("the copy may go on: %v", err), nil
+	}
+	return kit.NotDone("cannot copy %s to %s: %s is gone; %s is left with incomplete content, tagged %s%s: remove it, or copy once more",
+		args.Source, args.Destination, c.Executor, args.Destination, model.TagIncomplete, c.Key), nil
+}

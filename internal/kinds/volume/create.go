@@ -1,0 +1,229 @@
+package volume
+
+import (
+	"context"
+	"errors"
+	"fmt"
+
+	"virtlvm/internal/activation"
+	"virtlvm/internal/api"
+	"virtlvm/internal/command"
+	"virtlvm/internal/domain"
+	"virtlvm/internal/kinds/kit"
+	"virtlvm/internal/model"
+	"virtlvm/internal/qemuimg"
+	"virtlvm/internal/storage"
+)
+
+// volumeCreate is volume.create. Start does it all, unless a job has to zero the volume,
+// and after a crash Finish does what is missing. The volume is complete from the moment it
+// loses its tag; until then it goes again if anything fails.
+type volumeCreate struct{ kit.Deps }
+
+// createPlan is what Plan keeps.
+type createPlan struct {
+	api.CreateArgs
+	// Room is the size of the volume in bytes; 0: it comes out of the template's header,
+	// which is read under the lock.
+	Room int64 `json:"room,omitempty"`
+}
+
+// Plan implements kit.Command.
+func (k volumeCreate) Plan(ctx context.Context, a api.CreateArgs) (command.Plan, error) {
+	p := createPlan{CreateArgs: a}
+	if err := kit.CheckZeroing(p.Zeroing); err != nil {
+		return command.Plan{}, err
+	}
+	vg, lv, err := kit.SplitName(p.Volume)
+	if err != nil {
+		return command.Plan{}, err
+	}
+	p.Volume = vg + "/" + lv
+	extent, free, err := k.Engine.ExtentSize(ctx, vg)
+	if err != nil {
+		return command.Plan{}, err
+	}
+	switch there, err := k.Engine.Lookup(ctx, p.Volume); {
+	case err == nil:
+		return command.Plan{}, kit.InUse("%s exists already; name another volume, or remove that one", there.Name())
+	case !kit.IsNotFound(err):
+		return command.Plan{}, err
+	}
+	targets := []command.Target{kit.PlannedTarget(p.Volume)}
+	below, err := k.planBacking(ctx, &p)
+	if err != nil {
+		return command.Plan{}, err
+	}
+	if p.Backing != "" {
+		targets = append(targets, kit.VolumeTarget(below, true))
+	}
+	if p.Size > 0 {
+		if p.Room, err = k.VolumeSize(ctx, p.Format, p.Size, extent); err != nil {
+			return command.Plan{}, err
+		}
+		if p.Room > free {
+			return command.Plan{}, kit.NoSpace(vg, p.Room, free)
+		}
+	}
+	rec, err := kit.EncodePlan(p)
+	return command.Plan{Targets: targets, Record: rec}, err
+}
+
+// planBacking checks the template and what goes with it.
+func (k volumeCreate) planBacking(ctx context.Context, p *createPlan) (model.Volume, error) {
+	otherwise := kit.FormatRaw
+	if p.Backing != "" {
+		otherwise = kit.FormatQcow2
+	}
+	switch err := kit.CheckFormat(&p.Format, otherwise); {
+	case err != nil:
+		return model.Volume{}, err
+	case p.Size < 0, p.Size == 0 && p.Backing == "":
+		return model.Volume{}, kit.BadRequest("a size of %d bytes makes no sense; a volume has one extent at least", p.Size)
+	case p.Size > kit.MaxSize:
+		return model.Volume{}, kit.BadRequest("a size of %d bytes makes no sense; the largest is %d", p.Size, int64(kit.MaxSize))
+	case p.Backing == "" && p.BackingFormat != "":
+		return model.Volume{}, kit.BadRequest("a backing format says nothing without a backing volume")
+	case p.Backing == "":
+		return model.Volume{}, nil
+	case p.Format != kit.FormatQcow2:
+		return model.Volume{}, kit.BadRequest("a %s volume has nothing below it; only a qcow2 image has a backing volume", p.Format)
+	}
+	below, err := k.Engine.Lookup(ctx, p.Backing)
+	if err != nil {
+		return below, err
+	}
+	p.Backing = below.Name()
+	_, err = k.describeTemplate(ctx, p, below)
+	return below, err
+}
+
+// describeTemplate checks a template and completes the plan's backing format.
+func (k volumeCreate) describeTemplate(ctx context.Context, p *createPlan, below model.Volume) (storage.Volume, error) {
+	if err := template(below); err != nil {
+		return storage.Volume{}, err
+	}
+	content, err := k.Describe(ctx, below, p.BackingFormat, storage.Clone)
+	if err == nil && !content.Declared { // the documented default of --backing-format
+		if content, err = k.Describe(ctx, below, kit.FormatQcow2, storage.Clone); errors.Is(content.HeaderErr, storage.ErrFormat) {
+			err = kit.BadRequest("%v (for a raw template, specify --backing-format raw)", err)
+		}
+	}
+	p.BackingFormat = content.Image.Format
+	return content, err
+}
+
+// template is nil for a volume that others may be made above.
+func template(below model.Volume) error {
+	if err := kit.CheckCurrent(below); err != nil {
+		return err
+	}
+	if !below.HasTag(model.TagShared) {
+		return kit.BadRequest("%s is no template: a guest might write it, and spoil every volume above it; make it one with 'lvchange --addtag %s %s'", below.Name(), model.TagShared, below.Name())
+	}
+	return nil
+}
+
+// Start implements kit.Command.
+func (k volumeCreate) Start(ctx context.Context, c command.Command, p createPlan) error {
+	if err := k.create(ctx, c, p); !errors.Is(err, kit.ErrZeroing) {
+		return err
+	}
+	return nil
+}
+
+// create does what is missing of the volume.
+func (k volumeCreate) create(ctx context.Context, c command.Command, p createPlan) error {
+	w := activation.Work{Key: c.Key}
+	var tags []string
+	if p.Format != kit.FormatRaw {
+		tags = append(tags, model.TagFormat+p.Format)
+	}
+	if p.Backing != "" {
+		below, err := k.takeBelow(ctx, w, &p)
+		if err != nil {
+			return err
+		}
+		tags = append(tags, model.TagBacking+below.ID.LV)
+	}
+	if p.Room == 0 {
+		vg, _, err := kit.SplitName(p.Volume)
+		if err != nil {
+			return err
+		}
+		extent, _, err := k.Engine.ExtentSize(ctx, vg)
+		if err != nil {
+			return err
+		}
+		if p.Room, err = k.VolumeSize(ctx, p.Format, p.Size, extent); err != nil {
+			return err
+		}
+	}
+	v, err := k.Engine.Create(ctx, w, p.Volume, p.Room, tags...)
+	if err != nil {
+		return err
+	}
+	if p.Format == kit.FormatQcow2 {
+		err = k.format(ctx, p)
+	} else if zero, _ := k.WantsZeros(v, p.Zeroing); zero {
+		err = k.ZeroTail(ctx, c, v, 0, func() error { return nil })
+	}
+	if err != nil {
+		return err
+	}
+	return k.Engine.Retag(ctx, w, v, nil, []string{model.TagIncomplete + w.Key})
+}
+
+// format makes the image, and reads it back.
+func (k volumeCreate) format(ctx context.Context, p createPlan) error {
+	virtual := kit.RoundUp(p.Size, kit.Sector)
+	spec := qemuimg.ImageSpec{Size: virtual}
+	if p.Backing != "" {
+		spec.Backing, spec.BackingFormat = kit.Device(p.Backing), p.BackingFormat
+	}
+	if err := k.Images.Create(ctx, kit.Device(p.Volume), spec); err != nil {
+		return err
+	}
+	h, err := k.Images.Inspect(ctx, domain.Source{Path: kit.Device(p.Volume), Format: p.Format})
+	if err != nil {
+		return api.NewError(api.KindInternal, kit.OneLine(err.Error()))
+	}
+	if h.Size != virtual || (h.Backing != nil) != (p.Backing != "") {
+		return api.NewError(api.KindInternal, fmt.Sprintf("qemu-img said that the image on %s is made, but it has %d bytes in place of %d, or another image below it", p.Volume, h.Size, virtual))
+	}
+	return nil
+}
+
+// takeBelow takes the template and what is below that shared, so that none of it changes,
+// and returns the template. A size that was not asked for is the template's.
+func (k volumeCreate) takeBelow(ctx context.Context, w activation.Work, p *createPlan) (model.Volume, error) {
+	below, err := k.Engine.Take(ctx, w, p.Backing, model.RoleBacking)
+	if err != nil {
+		return below, err
+	}
+	content, err := k.describeTemplate(ctx, p, below)
+	if err != nil {
+		return below, err
+	}
+	size := content.VirtualSize()
+	switch {
+	case p.Size == 0:
+		p.Size = size
+	case p.Size < size:
+		return model.Volume{}, kit.BadRequest("%s would be smaller than its template %s (%d bytes, and %d): a guest would not see all of it", p.Volume, p.Backing, p.Size, size)
+	}
+	return below, k.AcquireLayers(ctx, w, content.Backing)
+}
+
+// Look implements kit.Command.
+func (k volumeCreate) Look(ctx context.Context, c command.Command, p createPlan) (command.Sight, error) {
+	return k.ZeroingStatus(ctx, c.Key, 0, p.Room), nil
+}
+
+// Cancel implements kit.Command.
+func (k volumeCreate) Cancel(ctx context.Context, c command.Command, _ createPlan) error {
+	return k.Jobs.Stop(ctx, c.Key)
+}
+
+// Place implements kit.Command: a volume is created on the host that was asked.
+func (volumeCreate) Place(context.Context, api.CreateArgs) (string, error) { return "", nil }

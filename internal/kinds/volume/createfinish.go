@@ -1,0 +1,124 @@
+package volume
+
+import (
+	"context"
+	"fmt"
+
+	"virtlvm/internal/activation"
+	"virtlvm/internal/api"
+	"virtlvm/internal/command"
+	"virtlvm/internal/kinds/kit"
+	"virtlvm/internal/model"
+)
+
+// Finish implements kit.Command. After a crash it goes on; what has failed it undoes.
+func (k volumeCreate) Finish(ctx context.Context, c command.Command, p createPlan, s command.Sight) (command.Verdict, error) {
+	w := activation.Work{Key: c.Key}
+	v, state, err := k.find(ctx, w, p)
+	if err != nil {
+		return command.Verdict{}, err
+	}
+	failed := s.Began
+	if state != complete && failed == nil && c.Cancelled == "" {
+		if failed = k.create(ctx, c, p); ctx.Err() != nil {
+			return command.Verdict{}, ctx.Err()
+		}
+		if v, state, err = k.find(ctx, w, p); err != nil {
+			return command.Verdict{}, err
+		}
+	}
+	if state == complete {
+		return k.complete(ctx, w, p, v)
+	}
+	if kind := api.KindOf(failed); failed != nil && c.Cancelled == "" && (kind == api.KindUnknown || kind == api.KindStuck) {
+		return command.Verdict{}, failed
+	}
+	note := ""
+	if state == incomplete {
+		if note, err = kit.KeptNote(p.Volume, k.Engine.RemoveMade(ctx, w, p.Volume, nil)); err != nil {
+			return command.Verdict{}, err
+		}
+	}
+	held, err := kit.ReleaseHolds(ctx, k.Engine, c.Key)
+	if err != nil {
+		return command.Verdict{}, err
+	}
+	why := "it was cancelled: " + c.Cancelled
+	if failed != nil && c.Cancelled == "" {
+		why = failed.Error()
+	}
+	return kit.NotDone("cannot create %s: %s%s%s", p.Volume, why, note, held), nil
+}
+
+// creationState is how far a volume has come.
+type creationState string
+
+const (
+	absent     creationState = "not made" // or another one of that name
+	incomplete creationState = "half made"
+	complete   creationState = "complete"
+)
+
+func (k volumeCreate) find(ctx context.Context, w activation.Work, p createPlan) (model.Volume, creationState, error) {
+	v, err := k.Engine.Lookup(ctx, p.Volume)
+	switch {
+	case kit.IsNotFound(err):
+		return v, absent, nil
+	case err != nil:
+		return v, "", err
+	case !v.HasTag(model.TagCommand + w.Key):
+		return v, absent, nil
+	case v.HasTag(model.TagIncomplete + w.Key):
+		return v, incomplete, nil
+	}
+	return v, complete, nil
+}
+
+// complete leaves the volume exclusive here, and gives back the rest.
+func (k volumeCreate) complete(ctx context.Context, w activation.Work, p createPlan, v model.Volume) (command.Verdict, error) {
+	k.Engine.LeaveHere(ctx, w, v)
+	note, err := kit.ReleaseHolds(ctx, k.Engine, w.Key)
+	if err != nil {
+		return command.Verdict{}, err
+	}
+	if _, warning := k.WantsZeros(v, p.Zeroing); p.Format == kit.FormatRaw {
+		note += warning
+	}
+	return kit.Done("%s%s%s", k.summary(p, v), " is exclusive on "+k.Host, note), nil
+}
+
+// summary is the volume in a few words, with what has been rounded.
+func (k volumeCreate) summary(p createPlan, v model.Volume) string {
+	switch {
+	case p.Backing != "":
+		return fmt.Sprintf("%s, %d bytes, qcow2 above %s,", v.Name(), v.Size, p.Backing)
+	case p.Format == kit.FormatQcow2:
+		return fmt.Sprintf("%s, %d bytes with a qcow2 image of %d,", v.Name(), v.Size, kit.RoundUp(p.Size, kit.Sector))
+	case v.Size != p.Size:
+		return fmt.Sprintf("%s, %d bytes (%d rounded up to whole extents),", v.Name(), v.Size, p.Size)
+	}
+	return fmt.Sprintf("%s, %d bytes,", v.Name(), v.Size)
+}
+
+// Investigate implements kit.Command. The tags tell, on every host.
+func (k volumeCreate) Investigate(ctx context.Context, c command.Command) (command.Verdict, error) {
+	var args api.CreateArgs
+	if err := kit.DecodeArgs(c.Args, &args); err != nil {
+		return command.Verdict{}, err
+	}
+	v, state, err := k.find(ctx, activation.Work{Key: c.Key}, createPlan{CreateArgs: args})
+	if err != nil {
+		return command.Verdict{}, err
+	}
+	switch state {
+	case complete:
+		return kit.Done("%s is made", v.Name()), nil
+	case absent:
+		return kit.NotDone("cannot create %s: %s is gone, and has made nothing", args.Volume, c.Executor), nil
+	case incomplete:
+	}
+	if err := k.Engine.Free(ctx, activation.Work{Key: c.Key}, v, model.RoleWritable); err != nil {
+		return kit.NotYet("it may go on: %v", err), nil
+	}
+	return kit.NotDone("cannot create %s: %s is gone; it is left half made, tagged %s%s: remove it with 'virtlvm volume delete %s'", v.Name(), c.Executor, model.TagIncomplete, c.Key, v.Name()), nil
+}

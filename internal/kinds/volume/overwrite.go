@@ -1,0 +1,77 @@
+package volume
+
+import (
+	"cmp"
+	"context"
+	"slices"
+
+	"virtlvm/internal/api"
+	"virtlvm/internal/kinds/kit"
+	"virtlvm/internal/model"
+	"virtlvm/internal/storage"
+)
+
+// keepFormat converts to the format that the destination has now.
+func keepFormat(p *kit.CopyPlan, src, dst storage.Volume) error {
+	switch err := cmp.Or(src.FormatErr, dst.FormatErr); {
+	case err != nil || src.Image.Format == dst.Image.Format:
+		return err
+	case !src.Declared && dst.Format() == "":
+		return kit.BadRequest("a guest uses %s as a %s image, and the format of %s is not declared: specify --format raw to copy an image byte for byte, or --format raw --to-format qcow2 to convert a raw disk", dst.Name(), dst.Image.Format, src.Name())
+	case !dst.Declared && kit.Convertible(src, false) != nil:
+		return nil // nothing expects a raw disk there
+	}
+	p.Format, p.ToFormat = "", dst.Image.Format
+	return kit.PlanContent(p, src, kit.Device(dst.VG))
+}
+
+// replaceable returns nil if the guests that use the destination can start from the copy.
+func replaceable(p kit.CopyPlan, src, dst storage.Volume) error {
+	if slices.ContainsFunc(src.Backing, func(l storage.Layer) bool { return l.Volume == dst.Name() }) {
+		return kit.InUse("%s is a backing image of %s; specify another destination", dst.Name(), src.Name())
+	}
+	format := p.ToFormat
+	if p.Bytewise() {
+		format = src.Image.Format
+	}
+	for _, u := range dst.Uses {
+		var expects string
+		switch encrypted := u.Encryption.Format != ""; {
+		case u.Part != api.PartDisk:
+		case encrypted && !src.Image.Encrypted():
+			expects = "an encrypted image"
+		case u.UUID != "" && !encrypted && src.Image.Encrypted():
+			expects = "an unencrypted image"
+		case u.Encryption.UUID != "" && u.Encryption.UUID != cmp.Or(src.Image.Encryption.UUID, u.Encryption.UUID):
+			expects = "an image for the secret " + u.Encryption.UUID
+		case u.Format != format && (src.Declared || !p.Bytewise()):
+			expects = "format " + u.Format
+		case u.Sliced || u.DataFile != "":
+			expects = "a <slice> or an external data file"
+		case len(u.Backing) > 0 && (len(src.Backing) == 0 || src.Backing[0].Path != u.Backing[0].Path):
+			expects = "the backing image " + u.Backing[0].Path
+		}
+		if expects != "" {
+			return kit.Unsupported("%s %s and expects %s; it could not use a copy of %s: change or detach that disk first", dst.Name(), storage.Describe(u), expects, src.Name())
+		}
+	}
+	return nil
+}
+
+// overwritable describes a volume, or refuses it if anything depends on its current content.
+func (k volumeCopy) overwritable(ctx context.Context, dst model.Volume) (storage.Volume, error) {
+	old, err := k.Describe(ctx, dst, "", storage.Overwrite)
+	// The copy removes the tag, so that a guest could start from both this volume and the moved one.
+	if used := old.Unreferenced(); err == nil && used != nil && dst.HasTag(model.TagSuperseded) {
+		err = kit.InUse("%s was moved elsewhere, and %v: change that definition first; if the guest is to start from the copy, keep it shut off everywhere and run 'lvchange --deltag %s %s'", dst.Name(), used, model.TagSuperseded, dst.Name())
+	}
+	return old, err
+}
+
+func sharedDestination(dst model.Volume) error {
+	return kit.Unsupported("%s is tagged %s (a template or cluster disk) and is not written over", dst.Name(), model.TagShared)
+}
+
+func tooSmall(dst model.Volume, need int64) error {
+	return kit.BadRequest("%s is too small: it has %d bytes and needs %d; make it larger with 'lvextend -L %db %s'", dst.Name(), dst.Size, need, need, dst.Name())
+}

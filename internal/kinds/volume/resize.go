@@ -1,0 +1,184 @@
+package volume
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+
+	"virtlvm/internal/activation"
+	"virtlvm/internal/api"
+	"virtlvm/internal/command"
+	"virtlvm/internal/kinds/kit"
+	"virtlvm/internal/model"
+	"virtlvm/internal/storage"
+)
+
+// Place implements kit.Command.
+func (k volumeResize) Place(ctx context.Context, a api.ResizeArgs) (string, error) {
+	return k.HomeOf(ctx, a.Volume), nil // that host has the guest's secrets and backing files
+}
+
+// volumeResize is volume.resize. Apart from a job that may zero the added space, Finish does it all,
+// step by step, and does only what is missing, so that it may be called again. What grows,
+// grows from below: volume, image, guest; what shrinks, from above, and only while the volume is the command's alone
+// since it began: it may be tried for days, and who had it in between may have written to what would be cut off.
+type volumeResize struct{ kit.Deps }
+
+// resizePlan is what Plan keeps.
+type resizePlan struct {
+	api.ResizeArgs // Size is what a guest shall see, in bytes; Add is done with
+	ID             model.VolumeID
+	Old            int64 // size of the volume before
+	Room           int64 // size that the volume needs; 0 in the plans of older releases
+	Retained       bool  // it was exclusive on this host for nobody
+}
+
+// Plan implements kit.Command.
+func (k volumeResize) Plan(ctx context.Context, a api.ResizeArgs) (command.Plan, error) {
+	p := resizePlan{ResizeArgs: a}
+	v, err := k.Engine.Lookup(ctx, p.Volume)
+	if err != nil {
+		return command.Plan{}, err
+	}
+	p.Volume, p.ID, p.Old = v.Name(), v.ID, v.Size
+	if err := cmp.Or(kit.CheckZeroing(p.Zeroing), kit.CheckCurrent(v)); err != nil {
+		return command.Plan{}, err
+	}
+	user, err := k.UserOf(v)
+	if err != nil {
+		return command.Plan{}, err
+	}
+	content, err := k.resizable(ctx, v, p.Format)
+	if err != nil {
+		return command.Plan{}, err
+	}
+	p.Format = content.Image.Format
+	targets := []command.Target{kit.VolumeTarget(v, false)}
+	if user != nil {
+		targets = append(targets, kit.GuestTarget(user.UUID, user.Guest))
+	} else {
+		if err := k.Engine.Free(ctx, activation.Work{}, v, model.RoleWritable); err != nil {
+			return command.Plan{}, err
+		}
+		if _, err := k.key(ctx, content); err != nil {
+			return command.Plan{}, err
+		}
+	}
+	for _, h := range k.Engine.HoldsOf(v.ID) {
+		p.Retained = p.Retained || h.Owner == model.OwnerRetained && h.Phase == model.PhaseHeld
+	}
+	if err := k.planSize(ctx, &p, content, user); err != nil {
+		return command.Plan{}, err
+	}
+	rec, err := kit.EncodePlan(p)
+	return command.Plan{Targets: targets, Record: rec, Once: true}, err
+}
+
+// resizable describes a volume whose size may change.
+func (k volumeResize) resizable(ctx context.Context, v model.Volume, format string) (storage.Volume, error) {
+	content, err := k.Describe(ctx, v, format, storage.Grow)
+	if err == nil && v.HasTag(model.TagShared) {
+		err = kit.Unsupported("%s is tagged %s: several hosts may have it, and LVM resizes only what one host has; take the tag off first", v.Name(), model.TagShared)
+	}
+	return content, err
+}
+
+// key returns the passphrase that qemu-img needs to resize an encrypted qcow2 image, and nil for any other.
+func (k volumeResize) key(ctx context.Context, v storage.Volume) ([]byte, error) {
+	e := v.Image.Encryption
+	if v.Image.Format != kit.FormatQcow2 || !v.Image.Encrypted() {
+		return nil, nil
+	}
+	if e.UUID+e.Usage == "" {
+		return nil, kit.Unsupported("%s is encrypted, and its secret is unknown; attach it to a guest with --secret first", v.Name())
+	}
+	key, err := k.Virt.Passphrase(ctx, e)
+	if err != nil {
+		return nil, api.NewError(api.KindOf(err), fmt.Sprintf("%s is encrypted, and %s %v; select a host that has the secret with --host, or resize it while its guest runs", v.Name(), k.Host, err))
+	}
+	return key, nil
+}
+
+// planSize makes the size absolute and checks it.
+func (k volumeResize) planSize(ctx context.Context, p *resizePlan, v storage.Volume, user *kit.User) error {
+	sees := v.VirtualSize()
+	if p.Size <= 0 || p.Size > kit.MaxSize || p.Add && p.Size > kit.MaxSize-sees {
+		return kit.BadRequest("a size of %d bytes makes no sense", p.Size)
+	}
+	if p.Add {
+		p.Size, p.Add = p.Size+sees, false
+	}
+	free, err := k.planRoom(ctx, p, v)
+	if err != nil {
+		return err
+	}
+	if sees == p.Size && user != nil { // an earlier command may have failed to notify the guest
+		if capacity, err := k.Virt.Capacity(ctx, user.UUID, user.Target); err == nil {
+			sees = capacity
+		}
+	}
+	p.Shrink = p.Shrink && sees > p.Size // else it only grows, whatever its size is by then
+	switch {
+	case sees == p.Size:
+		return kit.BadRequest("%s has %d bytes already", v.Name(), sees)
+	case p.Room-v.Size > free:
+		return kit.NoSpace(v.VG, p.Room-v.Size, free)
+	}
+	return checkDirection(*p, v, user)
+}
+
+// planRoom rounds the size, computes the space for it, and returns the free space of the VG.
+func (k volumeResize) planRoom(ctx context.Context, p *resizePlan, v storage.Volume) (free int64, err error) {
+	extent, free, err := k.Engine.ExtentSize(ctx, v.VG)
+	if err != nil {
+		return 0, err
+	}
+	h := v.Image.Header
+	if p.Format == kit.FormatRaw {
+		p.Room = kit.RoundUp(p.Size+h.Keys.Length, extent)
+		p.Size = p.Room - h.Keys.Length
+		return free, nil
+	}
+	p.Size = kit.RoundUp(p.Size, kit.Sector)
+	room, err := k.VolumeSize(ctx, kit.FormatQcow2, p.Size, 1, h.Options...)
+	if h.Snapshots > 0 { // they keep the space that they have
+		room = max(room, v.Size+p.Size-h.Size)
+	}
+	p.Room = kit.RoundUp(room+kit.KeySpace(v.Image), extent)
+	return free, err
+}
+
+// checkDirection refuses what is unsafe about a shrink, or about growing back over a backing image.
+func checkDirection(p resizePlan, v storage.Volume, user *kit.User) error {
+	switch sees := v.VirtualSize(); {
+	case sees <= p.Size:
+		if user == nil && len(v.Backing) > 0 && !kit.Openable(v.Backing) && v.Backing[0].Header.Size > sees {
+			return kit.Unsupported("%s is smaller than its backing image, whose data would reappear; resize it while its guest runs", v.Name())
+		}
+		return nil
+	case !p.Shrink:
+		return kit.BadRequest("%s has %d bytes, and %d are fewer: what is beyond them would be lost; say --shrink if its guest has given that up", v.Name(), sees, p.Size)
+	case user != nil:
+		return kit.InUse("%s is a disk of guest %s, which runs: a disk is made smaller only while its guest is off", v.Name(), user.Guest)
+	}
+	return v.Check(storage.Shrink)
+}
+
+// Start implements kit.Command. It takes what may get smaller; Finish does the rest.
+func (k volumeResize) Start(ctx context.Context, c command.Command, p resizePlan) error {
+	if !p.Shrink {
+		return nil
+	}
+	_, err := k.Engine.Take(ctx, activation.Work{Key: c.Key}, p.Volume, model.RoleWritable)
+	return err
+}
+
+// Look implements kit.Command.
+func (k volumeResize) Look(ctx context.Context, c command.Command, p resizePlan) (command.Sight, error) {
+	return k.ZeroingStatus(ctx, c.Key, p.Old, p.Room), nil
+}
+
+// Cancel implements kit.Command.
+func (k volumeResize) Cancel(ctx context.Context, c command.Command, _ resizePlan) error {
+	return k.Jobs.Stop(ctx, c.Key)
+}

@@ -1,0 +1,208 @@
+package volume
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"strings"
+
+	"virtlvm/internal/activation"
+	"virtlvm/internal/api"
+	"virtlvm/internal/command"
+	"virtlvm/internal/kinds/kit"
+	"virtlvm/internal/model"
+	"virtlvm/internal/qemuimg"
+	"virtlvm/internal/storage"
+)
+
+// Finish implements kit.Command.
+func (k volumeResize) Finish(ctx context.Context, c command.Command, p resizePlan, s command.Sight) (command.Verdict, error) {
+	w := activation.Work{Key: c.Key}
+	v, err := k.Engine.Lookup(ctx, p.Volume)
+	if err != nil && !kit.IsNotFound(err) {
+		return command.Verdict{}, err
+	}
+	if err == nil && v.ID != p.ID {
+		err = kit.InUse("%s is another volume now than when it was asked for", p.Volume)
+	}
+	if err == nil && v.HasTag(model.TagIncomplete+c.Key) {
+		err = k.zeroAdded(ctx, c, p, v)
+	}
+	how := ""
+	switch {
+	case err == nil && c.Cancelled != "" && v.Size == p.Old && !k.resized(ctx, p, v):
+		err = fmt.Errorf("it was cancelled: %s", c.Cancelled)
+	case err == nil:
+		how, err = k.resize(ctx, c, p, v, s.Began)
+	}
+	if kit.OutcomeUnknown(ctx, err) {
+		return command.Verdict{}, err
+	}
+	if p.Retained {
+		k.Engine.LeaveHere(ctx, w, v)
+	}
+	note, backErr := kit.ReleaseHolds(ctx, k.Engine, c.Key)
+	if backErr != nil {
+		return command.Verdict{}, backErr
+	}
+	if err != nil {
+		what := "cannot resize " + p.Volume + ": "
+		return kit.NotDone("%s%s%s%s", what, strings.TrimPrefix(err.Error(), what), k.grown(ctx, p), note), nil
+	}
+	return kit.Done("%s%s", how, note), nil
+}
+
+// untouched is nil where nobody but the command has had a volume that may get smaller. began is why Start could not
+// take it.
+func (k volumeResize) untouched(ctx context.Context, w activation.Work, p resizePlan, v model.Volume, began error) error {
+	if !p.Shrink {
+		return nil
+	}
+	alone, err := k.HeldExclusively(ctx, w, v)
+	switch {
+	case err != nil || alone:
+		return err
+	case began != nil:
+		return errors.New(began.Error()) // of no kind that is tried again
+	}
+	return kit.InUse("it has not been the command's alone ever since (this host was restarted, or its lock was taken away), and may have been written: ask again if it shall get smaller all the same")
+}
+
+// resized reports whether the image has its new size: the daemon may have stopped between that and the verdict.
+func (k volumeResize) resized(ctx context.Context, p resizePlan, v model.Volume) bool {
+	if p.Format == kit.FormatRaw {
+		return v.Size == cmp.Or(p.Room, p.Size) && v.Size != p.Old
+	}
+	return k.Engine.Describe(ctx, v, p.Format).VirtualSize() == kit.RoundUp(p.Size, kit.Sector)
+}
+
+// grown tells of a volume that has grown, and whose image or guest has not.
+func (k volumeResize) grown(ctx context.Context, p resizePlan) string {
+	v, err := k.Engine.Lookup(ctx, p.Volume)
+	if err != nil || v.ID != p.ID || v.Size == p.Old || p.Shrink {
+		return ""
+	}
+	return fmt.Sprintf("; the volume itself has %d bytes now, and its data is intact: correct the cause, then repeat the command with --size %d", v.Size, p.Size)
+}
+
+// resize does what is missing, and says what there is at the end.
+func (k volumeResize) resize(ctx context.Context, c command.Command, p resizePlan, v model.Volume, began error) (string, error) {
+	w := activation.Work{Key: c.Key}
+	user, err := k.UserOf(v)
+	if err != nil {
+		return "", err
+	}
+	if user == nil {
+		if p.Format == kit.FormatRaw && k.resized(ctx, p, v) {
+			return k.summary(p, nil, v.Size), nil // before a crash; others may have it by now
+		}
+		if err := k.untouched(ctx, w, p, v, began); err != nil {
+			if !kit.OutcomeUnknown(ctx, err) && k.resized(ctx, p, v) {
+				return k.summary(p, nil, v.Size), nil
+			}
+			return "", err
+		}
+		v, err = k.Engine.Take(ctx, w, p.Volume, model.RoleWritable)
+		if err = cmp.Or(err, kit.Unreplaced(v, p.ID), kit.CheckCurrent(v)); err != nil {
+			return "", err
+		}
+	}
+	content, err := k.resizable(ctx, v, p.Format) // as it is now that nobody else can change it
+	if err == nil && p.Room == 0 {
+		_, err = k.planRoom(ctx, &p, content)
+	}
+	if err != nil {
+		return "", err
+	}
+	return k.apply(ctx, c, p, content, user)
+}
+
+// apply resizes a volume that the command or its running guest holds.
+func (k volumeResize) apply(ctx context.Context, c command.Command, p resizePlan, v storage.Volume, user *kit.User) (string, error) {
+	w, smaller := activation.Work{Key: c.Key}, p.Size < v.VirtualSize()
+	if smaller && v.Size != p.Old && v.Size != p.Room {
+		return "", kit.InUse("somebody else has resized it meanwhile")
+	}
+	if err := checkDirection(p, v, user); err != nil {
+		return "", err
+	}
+	if smaller && p.Format == kit.FormatRaw { // a smaller qcow2 image may still have clusters at the end of its volume
+		return k.summary(p, nil, p.Room), k.Engine.Resize(ctx, w, v.Volume, p.Room)
+	}
+	if user != nil || !kit.Openable(v.Backing) {
+		v.Backing = nil
+	}
+	if err := k.AcquireLayers(ctx, w, v.Backing); api.KindOf(err) == api.KindOutOfScope {
+		v.Backing = nil
+	} else if err != nil {
+		return "", err
+	}
+	warning, err := k.extend(ctx, c, p, v.Volume)
+	switch {
+	case err != nil:
+	case user != nil:
+		err = k.Virt.BlockResize(ctx, user.UUID, user.Target, p.Size)
+	case p.Format == kit.FormatQcow2 && p.Size != v.VirtualSize():
+		var key []byte
+		if key, err = k.key(ctx, v); err == nil {
+			err = k.Images.Resize(ctx, qemuimg.ChainName(v.Image, v.Backing), p.Size, smaller, key)
+		}
+	}
+	return k.summary(p, user, max(p.Room, v.Size)) + warning, err
+}
+
+func (k volumeResize) summary(p resizePlan, user *kit.User, room int64) string {
+	text := fmt.Sprintf("%s has %d bytes", p.Volume, room)
+	if p.Format == kit.FormatQcow2 {
+		text += fmt.Sprintf(", its image %d", kit.RoundUp(p.Size, kit.Sector))
+	}
+	if user != nil {
+		text += fmt.Sprintf("; guest %s sees them as disk %s", user.Guest, user.Target)
+	}
+	return text
+}
+
+// Investigate implements kit.Command. The size of the volume is the same on all hosts, and of
+// a raw one it is all there is; what size an image on it has is not known elsewhere.
+func (k volumeResize) Investigate(ctx context.Context, c command.Command) (command.Verdict, error) {
+	var p resizePlan
+	if err := kit.DecodePlanOrArgs(c, &p, &p.ResizeArgs); err != nil {
+		return command.Verdict{}, err
+	}
+	v, err := k.Engine.Lookup(ctx, p.Volume)
+	switch {
+	case kit.IsNotFound(err), err == nil && len(c.Plan) > 0 && v.ID != p.ID:
+		return kit.NotDone("cannot resize %s: it has been removed or replaced meanwhile", p.Volume), nil
+	case err != nil:
+		return command.Verdict{}, err
+	case p.Add: // to what size, only a plan says
+		return kit.NeverAcknowledged(c, v.Name()), nil
+	}
+	if known := v.Format(); p.Format == "" && known != "" {
+		p.Format = known
+	}
+	extent, _, err := k.Engine.ExtentSize(ctx, v.VG)
+	if err != nil {
+		return command.Verdict{}, err
+	}
+	room, err := k.VolumeSize(ctx, p.Format, p.Size, extent)
+	room, zeroing := cmp.Or(p.Room, room), v.HasTag(model.TagIncomplete+c.Key)
+	switch {
+	case err != nil:
+		return command.Verdict{}, err
+	case p.Format != kit.FormatQcow2 && v.Size == room && !zeroing:
+		return kit.Done("%s has %d bytes", v.Name(), v.Size), nil
+	}
+	// Its executor may live and have lost its journal alone.
+	if err := k.Engine.Free(ctx, activation.Work{Key: c.Key}, v, model.RoleWritable); err != nil {
+		return kit.NotYet("it may go on: %v", err), nil
+	}
+	switch {
+	case zeroing:
+		return kit.NotDone("cannot resize %s: %s went down while the added space was being zeroed; the guest's data is intact, but the added space may contain data of deleted volumes: to start the guest, run 'lvchange --deltag %s%s %s'", v.Name(), c.Executor, model.TagIncomplete, c.Key, v.Name()), nil
+	case p.Format != kit.FormatQcow2, !p.Shrink && v.Size < room: // the volume grows before its image
+		return kit.NotDone("cannot resize %s: it has %d bytes, and %s is gone", v.Name(), v.Size, c.Executor), nil
+	}
+	return kit.NotYet("%s is gone, and the size of the image on %s (%d bytes) can be read only where that is active; look at it, and tell with 'virtlvm command resolve'", c.Executor, v.Name(), v.Size), nil
+}
