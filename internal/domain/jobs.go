@@ -69,6 +69,11 @@ func (p *parser) jobs(status *element) error {
 
 // jobTarget adds an image that a job writes outside of any disk's chain.
 func (p *parser) jobTarget(job Job, s Source) {
+	// While libvirt formats the target of another job, it lists that image twice.
+	written := func(i Image) bool { return i.Source.Path == s.Path && i.Role.Mode() == model.ModeEX }
+	if job.Type == "create" && slices.ContainsFunc(p.out.Disks, func(d Disk) bool { return slices.ContainsFunc(d.Images(), written) }) {
+		return
+	}
 	p.addDevice(Disk{Device: job.Type, Job: job, Source: s, Role: model.RoleMirror, ChainEnd: true})
 }
 
