@@ -55,13 +55,17 @@ type Version struct {
 
 // HookSettings is what the hook must know without the daemon.
 type HookSettings struct {
-	// DeadlineSeconds bounds one hook call from its start to its exit; 0 means
-	// DefaultHookDeadlineSeconds.
+	// DeadlineSeconds bounds the time that a hook call waits without progress.
 	DeadlineSeconds int `json:"deadline_seconds"`
+	// MaxWaitSeconds bounds a whole hook call, unless DeadlineSeconds is longer.
+	MaxWaitSeconds int `json:"max_wait_seconds,omitempty"`
 }
 
-// DefaultHookDeadlineSeconds applies where HookSettings are missing or zero.
-const DefaultHookDeadlineSeconds = 60
+// Defaults for HookSettings that are missing or zero.
+const (
+	DefaultHookDeadlineSeconds = 60
+	DefaultHookMaxWaitSeconds  = 600
+)
 
 // Stamp tells when an event happened and under which libvirtd, so that a stale or
 // replayed event is never taken for a fresh one.

@@ -72,11 +72,12 @@ func (s Scope) Includes(vg string) bool {
 	return len(s.VolumeGroups) == 0 || slices.Contains(s.VolumeGroups, vg)
 }
 
-// Hook bounds the hook.
+// Hook bounds the hook. The daemon passes it on in hook.json (api.HookSettings).
 type Hook struct {
-	// Deadline bounds one hook call from start to exit. The daemon passes it on to the
-	// hook in hook.json (api.HookSettings).
+	// Deadline bounds the time that a hook call waits without progress.
 	Deadline time.Duration
+	// MaxWait bounds a whole hook call, unless Deadline is longer.
+	MaxWait time.Duration
 }
 
 // LVM bounds the LVM commands.
@@ -173,7 +174,7 @@ func Default() *Config {
 	return &Config{
 		Scope:     Scope{VolumeGroups: []string{}, Exclude: []string{}},
 		VGs:       map[string]VG{},
-		Hook:      Hook{Deadline: time.Minute},
+		Hook:      Hook{Deadline: time.Minute, MaxWait: 10 * time.Minute},
 		LVM:       LVM{Timeout: 40 * time.Second, LockstartRetry: 5 * time.Second},
 		Boot:      Boot{Wait: 4 * time.Minute},
 		Reconcile: Reconcile{Interval: time.Minute},

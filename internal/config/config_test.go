@@ -59,6 +59,7 @@ exclude = [
   "vg_local", # a comment
 ]
 [hook]
+max_wait = "1h"
 deadline = "10m"
 [lvm]
 timeout = "1s"
@@ -107,7 +108,7 @@ socket_group = ""
 	require.NoError(t, err)
 	assert.Equal(t, &Config{
 		Scope:     Scope{VolumeGroups: []string{"vg_san", "VG+2.x-y_z", "vg_old"}, Exclude: []string{"vg_local"}},
-		Hook:      Hook{Deadline: 10 * time.Minute},
+		Hook:      Hook{Deadline: 10 * time.Minute, MaxWait: time.Hour},
 		LVM:       LVM{Timeout: time.Second, LockstartRetry: 1500 * time.Millisecond},
 		Boot:      Boot{Wait: 0},
 		Reconcile: Reconcile{Interval: 2 * time.Second},
@@ -209,7 +210,7 @@ func TestParseRefuses(t *testing.T) {
 			"[lvm]\ntimeout = 1\n[hook]\nx = 1\n[log]\nlevel = \"\"\n[nope]\n",
 			[]string{
 				`c.toml:2: lvm.timeout: must be a duration in quotes such as "90s" or "1h30m"`,
-				`c.toml:4: unknown key "x" in [hook]; known: deadline`,
+				`c.toml:4: unknown key "x" in [hook]; known: deadline, max_wait`,
 				`c.toml:6: log.level: must be "debug", "info", "warn" or "error"`,
 				`c.toml:7: unknown section or key "nope"; known sections: boot, hook, journal, locks, log, lvm, metrics, migration, paths, peers, reconcile, scope, vg, volumes`,
 			},

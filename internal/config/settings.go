@@ -22,6 +22,7 @@ var settings = []setting{
 	{"scope", "volume_groups", list(func(c *Config) *[]string { return &c.Scope.VolumeGroups }, vgName)},
 	{"scope", "exclude", list(func(c *Config) *[]string { return &c.Scope.Exclude }, vgName)},
 	{"hook", "deadline", duration(func(c *Config) *time.Duration { return &c.Hook.Deadline }, time.Second, 10*time.Minute)},
+	{"hook", "max_wait", duration(func(c *Config) *time.Duration { return &c.Hook.MaxWait }, time.Second, time.Hour)},
 	{"lvm", "timeout", duration(func(c *Config) *time.Duration { return &c.LVM.Timeout }, time.Second, 10*time.Minute)},
 	{"lvm", "lockstart_retry", duration(func(c *Config) *time.Duration { return &c.LVM.LockstartRetry }, 100*time.Millisecond, 10*time.Minute)},
 	{"boot", "wait", duration(func(c *Config) *time.Duration { return &c.Boot.Wait }, 0, 10*time.Minute)},

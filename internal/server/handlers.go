@@ -54,15 +54,6 @@ func (s *Server) hooks(r *http.Request) (any, error) {
 	return s.Journal.HookCalls(r.Context(), int(limit), r.URL.Query().Get("guest"))
 }
 
-func (s *Server) hook(r *http.Request) (any, error) {
-	var call api.HookCall
-	if err := decode(r, maxBody, &call); err != nil {
-		return nil, err
-	}
-	call.Spooled = false // only the daemon itself reads the spool
-	return s.Engine.Hook(r.Context(), call), nil
-}
-
 func (s *Server) activate(r *http.Request) (any, error) {
 	var req api.VolumeRequest
 	if err := decode(r, maxSmallBody, &req); err != nil {

@@ -287,7 +287,7 @@ func rowI(e *env) {
 					if err != nil || r.Exit == 0 {
 						return err
 					}
-					if !strings.Contains(r.Output(), "has not answered within") {
+					if !strings.Contains(r.Output(), "virtlvmd is busy") {
 						return fmt.Errorf("%s: %s", guest, r.Output())
 					}
 				}

@@ -18,6 +18,21 @@ const maxHeaders = 100
 // errNoHTTP is an answer of something that is not virtlvmd.
 var errNoHTTP = errors.New("no HTTP")
 
+// statusProcessing is the interim response that virtlvmd sends as a heartbeat. It has no body.
+const statusProcessing = 102
+
+// readFinalAnswer skips interim responses and reports each to heartbeat, which may be nil.
+func readFinalAnswer(r *bufio.Reader, heartbeat func()) (status int, body []byte, err error) {
+	for {
+		if status, body, err = readAnswer(r); err != nil || status != statusProcessing {
+			return status, body, err
+		}
+		if heartbeat != nil {
+			heartbeat()
+		}
+	}
+}
+
 // readAnswer reads an HTTP answer as a server gives it to HTTP/1.0 (RFC 9112): a status
 // line, headers, and a body that is as long as they say or goes on to the end of the
 // connection. An answer that ends too early is io.EOF or io.ErrUnexpectedEOF.
@@ -37,7 +52,9 @@ func readAnswer(r *bufio.Reader) (status int, body []byte, err error) {
 			return 0, nil, noEOF(err)
 		}
 		if line == "" {
-			body, err = readBody(r, length)
+			if status != statusProcessing {
+				body, err = readBody(r, length)
+			}
 			return status, body, err
 		}
 		name, value, _ := strings.Cut(line, ":")

@@ -4,6 +4,7 @@ import (
 	"bufio"
 	"encoding/json"
 	"fmt"
+	"time"
 
 	"virtlvm/internal/api"
 )
@@ -28,14 +29,24 @@ func (e *garbageError) Error() string {
 	return fmt.Sprintf("virtlvmd gave an answer that cannot be understood (%v)", e.err)
 }
 
+// supervision asks virtlvmd for heartbeats; the zero value does not. See api.HeaderHookTimeout.
+type supervision struct {
+	timeout   time.Duration // without progress
+	heartbeat func()
+}
+
 // post sends the call and returns the verdict. The error is *answerError,
 // *garbageError, *dialError, or one of the connection. It may block for ever: see run.cut.
 //
 // It speaks HTTP/1.0 by itself: net/http, with all of TLS below it, would double this
 // program, and libvirt waits for its start at each step of each guest's life.
-func post(socket string, call api.HookCall) (api.HookVerdict, error) {
+func post(socket string, call api.HookCall, wait supervision) (api.HookVerdict, error) {
 	var verdict api.HookVerdict
-	status, data, err := exchange(socket, request(call))
+	req, err := request(call, wait.timeout)
+	if err != nil {
+		return verdict, err
+	}
+	status, data, err := exchange(socket, req, wait.heartbeat)
 	if err != nil {
 		return verdict, err
 	}
@@ -47,24 +58,27 @@ func post(socket string, call api.HookCall) (api.HookVerdict, error) {
 		}
 		return verdict, e
 	}
-	return readVerdict(data)
-}
-
-// readVerdict reads the body of an answer. Nearly each is the first: the decoder would take
-// longer to get ready than virtlvmd to decide.
-func readVerdict(data []byte) (api.HookVerdict, error) {
-	if string(data) == "{\"allow\":true}\n" {
-		return api.HookVerdict{Allow: true}, nil
-	}
-	var verdict api.HookVerdict
 	if err := json.Unmarshal(data, &verdict); err != nil {
 		return api.HookVerdict{}, &garbageError{err}
 	}
 	return verdict, nil
 }
 
+// request encodes the call as an HTTP request. A positive timeout asks for heartbeats.
+func request(call api.HookCall, timeout time.Duration) ([]byte, error) {
+	body, err := json.Marshal(call)
+	if err != nil {
+		return nil, err
+	}
+	req := fmt.Appendf(nil, "POST %s HTTP/1.0\r\nHost: virtlvmd\r\nContent-Type: application/json\r\nContent-Length: %d\r\n", api.RouteHook, len(body))
+	if millis := timeout.Milliseconds(); millis > 0 {
+		req = fmt.Appendf(req, "%s: %d\r\n", api.HeaderHookTimeout, millis)
+	}
+	return append(append(req, "\r\n"...), body...), nil
+}
+
 // exchange sends one request and reads the whole answer.
-func exchange(socket string, request []byte) (status int, answer []byte, err error) {
+func exchange(socket string, request []byte, heartbeat func()) (status int, answer []byte, err error) {
 	conn, err := dial(socket)
 	if err != nil {
 		return 0, nil, err
@@ -72,7 +86,7 @@ func exchange(socket string, request []byte) (status int, answer []byte, err err
 	defer func() { _ = conn.Close() }()
 	_, writeErr := conn.Write(request)
 	// One that does not want to read everything may have said why.
-	status, answer, err = readAnswer(bufio.NewReader(conn))
+	status, answer, err = readFinalAnswer(bufio.NewReader(conn), heartbeat)
 	if err != nil && writeErr != nil {
 		err = writeErr
 	}

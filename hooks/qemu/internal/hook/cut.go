@@ -3,12 +3,14 @@ package hook
 import (
 	"errors"
 	"os"
+	"sync/atomic"
 	"time"
 )
 
 // Why a call is cut short.
 var (
 	errLate     = errors.New("no answer in time")
+	errBusy     = errors.New("virtlvmd is busy")
 	errToldToGo = errors.New("the hook was told to end before virtlvmd answered")
 )
 
@@ -24,6 +26,35 @@ func (r *run) cut(why error) {
 // cutAt cuts the call at a time.
 func (r *run) cutAt(t time.Time) {
 	r.after(time.Until(t), func() { r.cut(errLate) })
+}
+
+// setDeadline reads the settings and starts the deadline.
+func (r *run) setDeadline() {
+	r.began = time.Now()
+	r.patience, r.maxWait = timeouts(r.env.Paths.Settings)
+	r.deadline = r.began.Add(r.patience)
+	r.watchdog.reset(time.Until(r.deadline))
+}
+
+// awaitVerdict cuts the call when virtlvmd has been silent for the deadline, or at maxWait.
+// Whether a responsive daemon makes progress is for the daemon to decide.
+func (r *run) awaitVerdict() supervision {
+	reserve := min(r.patience/10, time.Second) // for printing the refusal
+	var heard atomic.Pointer[time.Time]
+	timer := time.AfterFunc(time.Until(r.deadline)-reserve, func() {
+		why := errLate
+		if last := heard.Load(); last != nil && time.Since(*last) < r.patience/2 {
+			why = errBusy
+		}
+		r.cut(why)
+	})
+	r.timers = append(r.timers, timer)
+	return supervision{timeout: r.patience - reserve, heartbeat: func() {
+		heard.Store(new(time.Now()))
+		left := min(r.patience, r.maxWait-time.Since(r.began))
+		r.watchdog.reset(left)
+		timer.Reset(left - reserve)
+	}}
 }
 
 // heed lets signals that ask for the end of the process cut the call.

@@ -1,7 +1,7 @@
 // Package hook is what the libvirt hook does: tell virtlvmd, wait for the verdict, exit.
 //
 // libvirt waits for a hook without any limit and blocks commands on the guest meanwhile,
-// so everything here is bounded by one deadline (api.HookSettings). What a failure means
+// so everything here is bounded by api.HookSettings. What a failure means
 // depends on the operation:
 //
 //   - prepare, start, started, migrate, restore and attach fail closed: no verdict in
@@ -18,7 +18,7 @@
 // LOGNAME, TMPDIR, LD_PRELOAD and LD_LIBRARY_PATH (virCommandAddEnvPassCommon).
 //
 // libvirt runs the hook five times in the life of each guest, so what a call costs beyond
-// the start of a Go program is kept small: plain system calls, no goroutine and no decoder
+// the start of a Go program is kept small: plain system calls and no goroutine
 // where the answer comes at once. See decision 13.
 package hook
 
@@ -107,7 +107,7 @@ func System() Env {
 }
 
 // Run handles one call of the hook and returns its exit code: 0 allow, 1 refuse, 2 wrong
-// usage (no arguments at all: libvirt always gives four). It ends within the deadline: what
+// usage (no arguments at all: libvirt always gives four). It ends in bounded time: what
 // blocks for too long is left behind, and the process ended. A signal is like the deadline
 // passing.
 func Run(env Env) int {
@@ -124,10 +124,7 @@ func Run(env Env) int {
 	// system that does not answer.
 	r.watchdog = newWatchdog(env.Abort, r.held)
 	defer r.watchdog.stop()
-	began := time.Now()
-	r.patience = deadline(env.Paths.Settings)
-	r.deadline = began.Add(r.patience)
-	r.watchdog.reset(time.Until(r.deadline))
+	r.setDeadline()
 
 	defer r.stop()
 	o, err := r.guarded(r.decide)
@@ -146,7 +143,9 @@ type run struct {
 	call     api.HookCall
 	held     int           // exit code where something of ours goes wrong
 	patience time.Duration // from the start to the deadline
-	deadline time.Time
+	maxWait  time.Duration // how far heartbeats can extend the call
+	began    time.Time
+	deadline time.Time // before any heartbeat
 	watchdog *watchdog
 	timers   []*time.Timer
 
@@ -199,23 +198,21 @@ func (r *run) decide() (outcome, error) {
 		r.heed()
 		return r.bypass()
 	}
-	// A little is kept back to print the refusal in.
 	r.fail = r.unanswered
-	r.cutAt(r.before(10, time.Second))
 	r.after(unheeded, r.heed)
-	return r.ask()
+	return r.ask(r.awaitVerdict())
 }
 
 // ask waits for the verdict on an operation that libvirt lets us refuse.
-func (r *run) ask() (outcome, error) {
+func (r *run) ask(wait supervision) (outcome, error) {
 	if err := r.readXML(); err != nil {
 		return r.refuse(err.Error()), nil
 	}
 	r.call.XML, r.call.UUID = r.xml, domainUUID(r.xml)
-	verdict, err := post(r.env.Paths.Socket, r.call)
+	verdict, err := post(r.env.Paths.Socket, r.call, wait)
 	if brokenOff(err) {
 		// systemd starts virtlvmd again at once, and it goes on from what it has journalled.
-		verdict, err = post(r.env.Paths.Socket, r.call)
+		verdict, err = post(r.env.Paths.Socket, r.call, wait)
 	}
 	if err != nil {
 		return outcome{}, err
@@ -246,7 +243,7 @@ func (r *run) unanswered(err error) outcome {
 
 // tell reports what has happened already, or spools it. It always ends well.
 func (r *run) tell() (outcome, error) {
-	_, err := post(r.env.Paths.Socket, r.event())
+	_, err := post(r.env.Paths.Socket, r.event(), supervision{})
 	return outcome{code: exitAllow}, err
 }
 
@@ -278,7 +275,7 @@ func (r *run) keep(err error) outcome {
 func (r *run) bypass() (outcome, error) {
 	call := r.event()
 	call.Bypassed = true
-	_, err := post(r.env.Paths.Socket, call)
+	_, err := post(r.env.Paths.Socket, call, supervision{})
 	return r.unprotected("virtlvmd was told"), err
 }
 

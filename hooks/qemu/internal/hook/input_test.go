@@ -274,10 +274,12 @@ func TestDeadlineSettings(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			path := filepath.Join(t.TempDir(), "hook.json")
 			require.NoError(t, os.WriteFile(path, []byte(tt.content), 0o600))
-			assert.Equal(t, tt.want, deadline(path))
+			deadline, _ := timeouts(path)
+			assert.Equal(t, tt.want, deadline)
 		})
 	}
-	assert.Equal(t, 60*time.Second, deadline(filepath.Join(t.TempDir(), "none")))
+	deadline, _ := timeouts(filepath.Join(t.TempDir(), "none"))
+	assert.Equal(t, 60*time.Second, deadline)
 }
 
 func TestStampParts(t *testing.T) {
@@ -326,3 +328,17 @@ func (c *countingReader) Read(p []byte) (int, error) {
 type readerFunc func([]byte) (int, error)
 
 func (f readerFunc) Read(p []byte) (int, error) { return f(p) }
+
+func TestMaxWaitSetting(t *testing.T) {
+	for text, want := range map[string]time.Duration{
+		`{"deadline_seconds":60}`:                                   10 * time.Minute,
+		`{"deadline_seconds":60,"max_wait_seconds":120,"later":{}}`: 2 * time.Minute,
+		`{"deadline_seconds":300,"max_wait_seconds":120}`:           5 * time.Minute,
+		`{"max_wait_seconds":99999}`:                                time.Hour,
+	} {
+		path := filepath.Join(t.TempDir(), "hook.json")
+		require.NoError(t, os.WriteFile(path, []byte(text), 0o600))
+		_, maxWait := timeouts(path)
+		assert.Equal(t, want, maxWait, text)
+	}
+}

@@ -9,6 +9,8 @@ import (
 	"strings"
 	"syscall"
 	"unicode"
+
+	"virtlvm/internal/api"
 )
 
 // maxLine bounds the line on standard error, in bytes: libvirt puts it into its own.
@@ -57,6 +59,8 @@ func (r *run) explain(err error) string {
 		return err.Error() + "; see 'journalctl -u virtlvmd'" + lastResort
 	case errors.Is(err, errToldToGo):
 		return err.Error()
+	case errors.Is(err, errBusy):
+		return fmt.Sprintf("%v: the request was still waiting after hook.max_wait (%v); %s", err, r.maxWait, api.BusyAdvice)
 	case errors.Is(err, errLate):
 		return fmt.Sprintf("virtlvmd has not answered within %v; see 'virtlvm hooks' and 'journalctl -u virtlvmd'%s",
 			r.patience, lastResort)

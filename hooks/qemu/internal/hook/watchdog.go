@@ -1,10 +1,7 @@
 package hook
 
 import (
-	"bytes"
 	"encoding/json"
-	"strconv"
-	"strings"
 	"sync"
 	"sync/atomic"
 	"syscall"
@@ -50,31 +47,20 @@ func (w *watchdog) stop() {
 	w.timer.Stop()
 }
 
-// deadline is the time one call may take, from the settings where they can be read.
-func deadline(path string) time.Duration {
-	const otherwise = api.DefaultHookDeadlineSeconds * time.Second
-	data, err := readFile(path)
-	if err != nil {
-		return otherwise
+// timeouts reads api.HookSettings, using the defaults for whatever is missing or invalid.
+func timeouts(path string) (deadline, maxWait time.Duration) {
+	var s api.HookSettings
+	if data, err := readFile(path); err != nil || json.Unmarshal(data, &s) != nil {
+		s = api.HookSettings{}
 	}
-	seconds := settings(data).DeadlineSeconds
-	if seconds <= 0 {
-		return otherwise
+	duration := func(seconds, otherwise int) time.Duration {
+		if seconds <= 0 {
+			seconds = otherwise
+		}
+		return time.Duration(min(seconds, int(maxDeadline/time.Second))) * time.Second
 	}
-	return time.Duration(min(seconds, int(maxDeadline/time.Second))) * time.Second
-}
-
-// settings reads what virtlvmd has written. Nearly always that is the one number, and no
-// decoder is needed; it is zero where it cannot be understood.
-func settings(data []byte) (s api.HookSettings) {
-	text, ours := strings.CutPrefix(string(data), `{"deadline_seconds":`)
-	if n, err := strconv.Atoi(strings.TrimSuffix(text, "}")); ours && err == nil && strings.HasSuffix(text, "}") {
-		return api.HookSettings{DeadlineSeconds: n}
-	}
-	if json.NewDecoder(bytes.NewReader(data)).Decode(&s) != nil {
-		return api.HookSettings{}
-	}
-	return s
+	deadline = duration(s.DeadlineSeconds, api.DefaultHookDeadlineSeconds)
+	return deadline, max(deadline, duration(s.MaxWaitSeconds, api.DefaultHookMaxWaitSeconds))
 }
 
 // breakGlass reports whether the switch is on. Where that cannot be told it is off: the
