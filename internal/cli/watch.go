@@ -26,6 +26,9 @@ const patientWatch = 2 * time.Minute
 // stalled is how long nothing may move before it is said.
 const stalled = 30 * time.Second
 
+// quickestPoll is the first interval between two polls. It grows with the age of the command.
+const quickestPoll = 150 * time.Millisecond
+
 // everyLine is the longest time without a line where the output is no terminal.
 const everyLine = time.Minute
 
@@ -33,7 +36,7 @@ const everyLine = time.Minute
 // knows it by that id, "" for this host's.
 func (p *program) watch(c *cli.Context, conn *client.Client, id int64, host string) error {
 	w := watcher{p: p, json: c.Bool("json"), host: host}
-	heard := time.Now()
+	began, heard := time.Now(), time.Now()
 	for {
 		command, err := limited(c, quick, func(ctx context.Context) (api.Command, error) { return conn.FreshCommand(ctx, id) })
 		switch {
@@ -52,7 +55,7 @@ func (p *program) watch(c *cli.Context, conn *client.Client, id int64, host stri
 			return err
 		}
 		select {
-		case <-time.After(p.pause):
+		case <-time.After(min(p.pause, max(quickestPoll, time.Since(began)/10))):
 		case <-c.Done():
 			return w.leave(id)
 		}
