@@ -6,7 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"sort"
+	"slices"
 	"strings"
 )
 
@@ -24,125 +24,102 @@ type Grant struct {
 // GrantOf finds the grant in a <domain> document, as a hook gets it. Old grants can stay
 // behind in definitions: one is good only if its source says so.
 func GrantOf(doc []byte) (Grant, bool, error) {
-	l, err := locateMetadata(doc)
-	if err != nil || len(l.grants) == 0 {
+	m, err := locateMetadata(doc)
+	if err != nil {
 		return Grant{}, false, err
 	}
-	return l.grants[len(l.grants)-1].grant, true, nil
+	return m.grant, len(m.grants) > 0, nil
 }
 
-// WithGrant returns the document with this grant and no other; all else stays byte for
-// byte as libvirt wrote it.
+// grantElement spells out its namespace prefix, which encoding/xml cannot be asked to choose.
+type grantElement struct {
+	XMLName   xml.Name `xml:"virtlvm:grant"`
+	Namespace string   `xml:"xmlns:virtlvm,attr"`
+	ID        string   `xml:"id,attr"`
+	From      string   `xml:"from,attr"`
+}
+
+type metadataElement struct {
+	XMLName xml.Name `xml:"metadata"`
+	Grant   grantElement
+}
+
+// WithGrant returns the document with g as its only grant. Everything else is preserved byte for byte.
 func WithGrant(doc []byte, g Grant) ([]byte, error) {
-	l, err := locateMetadata(doc)
+	m, err := locateMetadata(doc)
 	if err != nil {
 		return nil, err
 	}
-	var attrs bytes.Buffer
-	for _, a := range [][2]string{{"id", g.ID}, {"from", g.From}} {
-		fmt.Fprintf(&attrs, " %s='", a[0])
-		if err := xml.EscapeText(&attrs, []byte(a[1])); err != nil {
-			return nil, fmt.Errorf("cannot write a grant: %w", err)
-		}
-		attrs.WriteByte('\'')
-	}
-	element := fmt.Sprintf("<virtlvm:grant xmlns:virtlvm='%s'%s/>", GrantNamespace, attrs.String())
-	edits := []edit{l.insertion(element)}
-	for _, old := range l.grants {
-		edits = append(edits, edit{from: old.from, to: old.to})
-	}
-	return apply(doc, edits), nil
-}
-
-// edit replaces a span of a document.
-type edit struct {
-	from, to int64
-	text     string
-}
-
-func apply(doc []byte, edits []edit) []byte {
-	sort.Slice(edits, func(i, j int) bool { return edits[i].from < edits[j].from })
-	var out bytes.Buffer
-	at := int64(0)
-	for _, e := range edits {
-		out.Write(doc[at:e.from])
-		out.WriteString(e.text)
-		at = e.to
-	}
-	out.Write(doc[at:])
-	return out.Bytes()
-}
-
-// spot is where a grant stands, or can stand, in a document.
-type spot struct {
-	grants []struct {
-		from, to int64
-		grant    Grant
-	}
-	metaFrom, metaTo int64 // the start tag of <metadata>; 0, 0: there is none
-	metaEmpty        bool  // <metadata/>
-	afterName        int64 // behind </name>, where every domain has one
-}
-
-func (l spot) insertion(element string) edit {
+	grant := grantElement{Namespace: GrantNamespace, ID: g.ID, From: g.From}
+	var content any = metadataElement{Grant: grant}
+	at := m.tag
 	switch {
-	case l.metaTo == 0:
-		return edit{l.afterName, l.afterName, "<metadata>" + element + "</metadata>"}
-	case l.metaEmpty:
-		return edit{l.metaFrom, l.metaTo, "<metadata>" + element + "</metadata>"}
+	case at.end == 0:
+		at = span{m.afterName, m.afterName}
+	case !bytes.HasSuffix(doc[:at.end], []byte("/>")):
+		content, at.begin = grant, at.end
 	}
-	return edit{l.metaTo, l.metaTo, element}
+	encoded, err := xml.Marshal(content)
+	if err != nil {
+		return nil, fmt.Errorf("cannot encode the migration grant: %w", err)
+	}
+	out := slices.Clone(doc)
+	for _, old := range slices.Backward(m.grants) {
+		out = slices.Delete(out, old.begin, old.end)
+	}
+	return slices.Replace(out, at.begin, at.end, encoded...), nil
 }
 
-// locateMetadata goes once through a <domain> document.
-func locateMetadata(doc []byte) (spot, error) {
-	var l spot
+// span is a range of bytes in a document.
+type span struct{ begin, end int }
+
+// metadataLayout locates the grants in a document, and the place for a new one.
+type metadataLayout struct {
+	tag       span // the first <metadata> start tag, which precedes all grants; zero if there is none
+	grants    []span
+	grant     Grant // the last one
+	afterName int   // the offset after </name>
+}
+
+func locateMetadata(doc []byte) (metadataLayout, error) {
+	var m metadataLayout
 	if bytes.Contains(doc, []byte("<!DOCTYPE")) || bytes.Contains(doc, []byte("<!ENTITY")) {
-		return l, errors.New("cannot read the domain's metadata: it declares entities")
+		return m, errors.New("cannot read the domain's metadata: it declares entities")
 	}
 	dec := xml.NewDecoder(bytes.NewReader(doc))
 	var path []string
-	var open *Grant
-	var openFrom int64
+	isGrant := func(name xml.Name) bool {
+		return m.tag.end > 0 && name.Space == GrantNamespace && strings.Join(path, "/") == "domain/metadata/grant"
+	}
 	for {
-		from := dec.InputOffset()
+		begin := int(dec.InputOffset())
 		token, err := dec.Token()
-		to := dec.InputOffset()
+		at := span{begin, int(dec.InputOffset())}
 		if errors.Is(err, io.EOF) {
 			break
 		}
 		if err != nil {
-			return l, fmt.Errorf("cannot read the domain's metadata: %s", oneLine(err.Error()))
+			return m, fmt.Errorf("cannot read the domain's metadata: %s", oneLine(err.Error()))
 		}
 		switch t := token.(type) {
 		case xml.StartElement:
 			path = append(path, t.Name.Local)
-			where := strings.Join(path, "/")
-			switch {
-			case where == "domain/metadata" && t.Name.Space == "":
-				l.metaFrom, l.metaTo = from, to
-				l.metaEmpty = bytes.HasSuffix(doc[from:to], []byte("/>"))
-			case where == "domain/metadata/grant" && t.Name.Space == GrantNamespace:
-				open, openFrom = &Grant{ID: attribute(t, "id"), From: attribute(t, "from")}, from
+			if isGrant(t.Name) {
+				m.grant, m.grants = Grant{ID: attribute(t, "id"), From: attribute(t, "from")}, append(m.grants, at)
+			} else if m.tag.end == 0 && t.Name.Space == "" && strings.Join(path, "/") == "domain/metadata" {
+				m.tag = at
 			}
 		case xml.EndElement:
-			switch strings.Join(path, "/") {
-			case "domain/name":
-				l.afterName = to
-			case "domain/metadata/grant":
-				if open != nil && t.Name.Space == GrantNamespace {
-					l.grants = append(l.grants, struct {
-						from, to int64
-						grant    Grant
-					}{openFrom, to, *open})
-					open = nil
-				}
+			if isGrant(t.Name) {
+				m.grants[len(m.grants)-1].end = at.end
+			} else if strings.Join(path, "/") == "domain/name" {
+				m.afterName = at.end
 			}
 			path = path[:len(path)-1]
 		}
 	}
-	if l.afterName == 0 {
-		return l, errors.New("cannot read the domain's metadata: it has no name")
+	if m.afterName == 0 {
+		return m, errors.New("cannot read the domain's metadata: it has no name")
 	}
-	return l, nil
+	return m, nil
 }

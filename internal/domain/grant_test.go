@@ -11,7 +11,7 @@ import (
 
 func TestGrant(t *testing.T) {
 	g := Grant{ID: "g-1", From: "kvm-a"}
-	const element = "<virtlvm:grant xmlns:virtlvm='urn:virtlvm:1' id='g-1' from='kvm-a'/>"
+	const element = `<virtlvm:grant xmlns:virtlvm="urn:virtlvm:1" id="g-1" from="kvm-a"></virtlvm:grant>`
 	for name, c := range map[string]struct{ doc, want string }{
 		"no metadata": {
 			"<domain><name>vm1</name><uuid>u</uuid></domain>",

@@ -2,9 +2,7 @@ package virt
 
 import (
 	"context"
-	"encoding/xml"
 	"fmt"
-	"strings"
 
 	"github.com/digitalocean/go-libvirt"
 
@@ -73,9 +71,9 @@ func (v *Virt) Pivot(ctx context.Context, uuid, target string) error {
 	return v.blockJobAbort(ctx, "pivot disk "+target, uuid, target, libvirt.DomainBlockJobAbortPivot)
 }
 
-// AbortBlockJob ends a copy: the guest goes on as it was.
+// AbortBlockJob cancels the block job on a disk. The guest keeps its current source.
 func (v *Virt) AbortBlockJob(ctx context.Context, uuid, target string) error {
-	return v.blockJobAbort(ctx, "abort the copy of disk "+target, uuid, target, 0)
+	return v.blockJobAbort(ctx, "abort the block job on disk "+target, uuid, target, 0)
 }
 
 func (v *Virt) blockJobAbort(ctx context.Context, what, uuid, target string, flags libvirt.DomainBlockJobAbortFlags) error {
@@ -119,10 +117,4 @@ func (v *Virt) RedefineDisk(ctx context.Context, uuid, target string, from, to D
 		}
 		return l.DomainUpdateDeviceFlags(dom, string(disk), libvirt.DomainDeviceModifyConfig)
 	})
-}
-
-func escape(s string) string {
-	var b strings.Builder
-	_ = xml.EscapeText(&b, []byte(s)) // a Builder never fails
-	return b.String()
 }

@@ -4,8 +4,8 @@ import (
 	"bytes"
 	"cmp"
 	"encoding/xml"
+	"errors"
 	"fmt"
-	"regexp"
 	"slices"
 )
 
@@ -29,18 +29,21 @@ func (s DiskSource) at(o DiskSource) bool {
 	return s.Path == o.Path && s.Pool == o.Pool && s.Volume == o.Volume
 }
 
-// spans of an element's start tags, as offsets into the document.
-type span struct{ begin, end int64 }
-
-type diskElement struct {
-	disk, driver, source span
-	end                  int64 // of the element
-	target               string
-	at                   DiskSource
+// startTag is a start tag and its position in a document.
+type startTag struct {
+	xml.StartElement
+	begin, end int64
 }
 
-// replaceSource takes the <disk> element of a target out of a domain's document as it
-// stands, byte by byte, but for where it lies and its format.
+// diskElement locates a <disk>. Only the tags that change are encoded again, because a round trip through libvirtxml
+// would drop whatever that library does not know.
+type diskElement struct {
+	disk, driver, source startTag
+	end                  int64
+	target               string
+}
+
+// replaceSource returns the <disk> element of a target with a new source and format. Everything else is preserved.
 func replaceSource(doc []byte, target string, from, to DiskSource) ([]byte, error) {
 	found := diskElements(doc, target)
 	if len(found) == 0 {
@@ -66,15 +69,18 @@ func diskElements(doc []byte, target string) (found []diskElement) {
 	var e diskElement
 	for {
 		at := dec.InputOffset()
-		token, err := dec.Token()
+		token, err := dec.RawToken()
 		if err != nil {
 			return found
 		}
 		switch t := token.(type) {
 		case xml.StartElement:
-			path = append(path, t.Name.Local)
-			e.begin(path, t, span{at, dec.InputOffset()})
+			path = append(path, qualified(t.Name).Local)
+			e.record(path, startTag{t, at, dec.InputOffset()})
 		case xml.EndElement:
+			if len(path) == 0 || path[len(path)-1] != qualified(t.Name).Local {
+				return nil
+			}
 			if e.end = dec.InputOffset(); is(path, "devices", "disk") && e.target == target {
 				found = append(found, e)
 			}
@@ -83,93 +89,47 @@ func diskElements(doc []byte, target string) (found []diskElement) {
 	}
 }
 
-func (e *diskElement) replace(doc []byte, from, to DiskSource) ([]byte, error) {
-	if !e.at.at(from) || e.source.end == 0 {
-		return nil, fmt.Errorf("it has disk %s at %q, not at %q", e.target, e.at, from)
-	}
-	return e.splice(doc, e.end, to)
-}
-
-func (e *diskElement) begin(path []string, t xml.StartElement, s span) {
+func (e *diskElement) record(path []string, t startTag) {
 	switch {
 	case is(path, "devices", "disk"):
-		*e = diskElement{disk: s}
+		*e = diskElement{disk: t}
 	case is(path, "devices", "disk", "target"):
-		e.target = attribute(t, "dev")
+		e.target = t.get("dev")
 	case is(path, "devices", "disk", "driver"):
-		e.driver, e.at.Format = s, attribute(t, "type")
+		e.driver = t
 	case is(path, "devices", "disk", "source"):
-		e.source = s
-		e.at.Path, e.at.Pool, e.at.Volume = attribute(t, "dev"), attribute(t, "pool"), attribute(t, "volume")
-		if e.at.Path == "" {
-			e.at.Path = attribute(t, "file")
-		}
+		e.source = t
 	}
 }
 
-// tagEdit changes a start tag.
-type tagEdit struct {
-	span
-	change func([]byte) ([]byte, error)
-}
-
-// splice makes the element from its bytes, with other attributes in some of its tags.
-func (e *diskElement) splice(doc []byte, end int64, to DiskSource) ([]byte, error) {
-	kind, place := "block", "dev="+quoted(to.Path)
+func (e *diskElement) replace(doc []byte, from, to DiskSource) ([]byte, error) {
+	current := DiskSource{Path: cmp.Or(e.source.get("dev"), e.source.get("file")), Pool: e.source.get("pool"), Volume: e.source.get("volume")}
+	if !current.at(from) || current == (DiskSource{}) {
+		return nil, fmt.Errorf("it has disk %s at %q, not at %q", e.target, current, from)
+	}
+	source := e.source.without("dev", "file", "pool", "volume")
+	tags := []startTag{e.disk.with("type", "block"), source.with("dev", to.Path)}
 	if to.Pool != "" {
-		kind, place = "volume", "pool="+quoted(to.Pool)+" volume="+quoted(to.Volume)
+		tags = []startTag{e.disk.with("type", "volume"), source.with("pool", to.Pool).with("volume", to.Volume)}
 	}
-	out := append([]byte(nil), doc[e.disk.begin:end]...)
-	edit := func(s span, change func([]byte) ([]byte, error)) error {
-		at, to := s.begin-e.disk.begin, s.end-e.disk.begin
-		tag, err := change(out[at:to:to])
-		if err == nil {
-			out = bytes.Join([][]byte{out[:at], tag, out[to:]}, nil)
+	if to.Format != "" && to.Format != cmp.Or(e.driver.get("type"), "raw") {
+		if e.driver.end == 0 {
+			return nil, errors.New("the disk has no <driver> element in which to set the format")
 		}
-		return err
+		tags = append(tags, e.driver.with("type", to.Format))
 	}
-	edits := []tagEdit{
-		{e.disk, func(tag []byte) ([]byte, error) { return setAttribute(tag, "type", "type="+quoted(kind)) }},
-		{e.driver, func(tag []byte) ([]byte, error) { return setAttribute(tag, "type", "type="+quoted(to.Format)) }},
-		{e.source, func(tag []byte) ([]byte, error) {
-			if e.at.Pool != "" {
-				tag = attributeOf("volume").ReplaceAll(tag, nil)
-			}
-			return setAttribute(tag, "dev|file|pool", place)
-		}},
-	}
-	if to.Format == "" || to.Format == e.at.Format || to.Format == "raw" && e.at.Format == "" {
-		edits[1].change = nil
-	} else if e.driver.end == 0 {
-		return nil, fmt.Errorf("its <driver> with the format is missing")
-	}
-	// The last tag of the document first: the offsets of the others stay.
-	slices.SortFunc(edits, func(a, b tagEdit) int { return cmp.Compare(b.begin, a.begin) })
-	for _, each := range edits {
-		if each.change == nil {
-			continue
-		}
-		if err := edit(each.span, each.change); err != nil {
+	slices.SortFunc(tags, func(a, b startTag) int { return cmp.Compare(a.begin, b.begin) })
+	var out bytes.Buffer
+	at := e.disk.begin
+	for _, t := range tags {
+		out.Write(doc[at:t.begin])
+		if err := t.encode(&out, bytes.HasSuffix(doc[:t.end], []byte("/>"))); err != nil {
 			return nil, err
 		}
+		at = t.end
 	}
-	return out, nil
-}
-
-func quoted(s string) string { return "'" + escape(s) + "'" }
-
-// attributeOf matches one attribute of a start tag with the blank before it.
-func attributeOf(names string) *regexp.Regexp {
-	return regexp.MustCompile(`\s+(?:` + names + `)\s*=\s*(?:'[^']*'|"[^"]*")`)
-}
-
-// setAttribute replaces an attribute of a start tag that is there once.
-func setAttribute(tag []byte, names, with string) ([]byte, error) {
-	found := attributeOf(names).FindAllIndex(tag, -1)
-	if len(found) != 1 {
-		return nil, fmt.Errorf("%q is not understood", tag)
-	}
-	return bytes.Join([][]byte{tag[:found[0][0]], []byte(" " + with), tag[found[0][1]:]}, nil), nil
+	out.Write(doc[at:e.end])
+	return out.Bytes(), nil
 }
 
 // is compares the part of a path that lies within a definition.
@@ -180,11 +140,46 @@ func is(path []string, want ...string) bool {
 	return len(path) > 0 && slices.Equal(path[1:], want)
 }
 
-func attribute(e xml.StartElement, name string) string {
-	for _, a := range e.Attr {
-		if a.Name.Space == "" && a.Name.Local == name {
-			return a.Value
-		}
+func (t startTag) get(name string) string {
+	if i := slices.IndexFunc(t.Attr, named(name)); i >= 0 {
+		return t.Attr[i].Value
 	}
 	return ""
+}
+
+func (t startTag) without(names ...string) startTag {
+	t.Attr = slices.DeleteFunc(slices.Clone(t.Attr), named(names...))
+	return t
+}
+
+func (t startTag) with(name, value string) startTag {
+	t = t.without(name)
+	t.Attr = append(t.Attr, xml.Attr{Name: xml.Name{Local: name}, Value: value})
+	return t
+}
+
+// encode writes the tag, followed by an end tag if the original was self-closing.
+func (t startTag) encode(out *bytes.Buffer, selfClosing bool) error {
+	start := t.Copy()
+	for i, a := range start.Attr {
+		start.Attr[i].Name = qualified(a.Name)
+	}
+	enc := xml.NewEncoder(out)
+	err := enc.EncodeToken(start)
+	if err == nil && selfClosing {
+		err = enc.EncodeToken(start.End())
+	}
+	return errors.Join(err, enc.Flush())
+}
+
+func named(names ...string) func(xml.Attr) bool {
+	return func(a xml.Attr) bool { return a.Name.Space == "" && slices.Contains(names, a.Name.Local) }
+}
+
+// qualified moves the prefix of a raw name into its local part. The encoder would treat it as a namespace URI.
+func qualified(n xml.Name) xml.Name {
+	if n.Space == "" {
+		return n
+	}
+	return xml.Name{Local: n.Space + ":" + n.Local}
 }

@@ -9,7 +9,10 @@ import (
 // Job is what libvirt is doing with a guest for a long time, such as migrating it.
 type Job struct {
 	Active                 bool
-	Total, Done, Remaining int64 // bytes: memory, and disks where they are copied
+	Backup                 bool   // the operation is a backup
+	Completed              bool   // it ended successfully
+	Error                  string // why it failed, if libvirt reports that
+	Total, Done, Remaining int64  // bytes: memory, and disks where they are copied
 	// Speed is that of the transfer in bytes per second; 0: not known.
 	Speed int64
 	// Iteration counts the passes over a memory that the guest goes on writing; 0: the first.
@@ -24,10 +27,27 @@ func (v *Virt) JobStats(ctx context.Context, uuid string) (Job, error) {
 	})
 }
 
+// CompletedJob returns the last job of a guest that has ended, and leaves the record for other clients. It returns the
+// zero Job if there is no record, as after a restart of libvirtd.
+func (v *Virt) CompletedJob(ctx context.Context, uuid string) (Job, error) {
+	return ask(ctx, v, "read the result of the guest's last job", uuid, readSockets, func(l *libvirt.Libvirt, dom libvirt.Domain) (Job, error) {
+		kind, params, err := l.DomainGetJobStats(dom, libvirt.DomainJobStatsCompleted|libvirt.DomainJobStatsKeepCompleted)
+		return jobOf(libvirt.DomainJobType(kind), params), err
+	})
+}
+
+// NotRunning reports whether JobStats failed because the guest is shut off or no longer exists.
+func NotRunning(err error) bool {
+	return hasCode(err, libvirt.ErrNoDomain) || hasCode(err, libvirt.ErrOperationInvalid)
+}
+
 func jobOf(kind libvirt.DomainJobType, params []libvirt.TypedParam) Job {
 	n := map[string]int64{}
+	text := map[string]string{}
 	for _, p := range params {
 		switch value := p.Value.I.(type) {
+		case string:
+			text[p.Field] = value
 		case int32:
 			n[p.Field] = int64(value)
 		case uint32:
@@ -43,8 +63,10 @@ func jobOf(kind libvirt.DomainJobType, params []libvirt.TypedParam) Job {
 		n[libvirt.DomainJobDataRemaining] = n[libvirt.DomainJobDiskRemaining]
 	}
 	return Job{
-		Active: kind == libvirt.DomainJobBounded || kind == libvirt.DomainJobUnbounded,
-		Total:  n[libvirt.DomainJobDataTotal], Done: n[libvirt.DomainJobDataProcessed], Remaining: n[libvirt.DomainJobDataRemaining],
+		Active:    kind == libvirt.DomainJobBounded || kind == libvirt.DomainJobUnbounded,
+		Backup:    n[libvirt.DomainJobOperationStr] == int64(libvirt.DomainJobOperationStrBackup),
+		Completed: kind == libvirt.DomainJobCompleted, Error: text[libvirt.DomainJobErrmsg],
+		Total: n[libvirt.DomainJobDataTotal], Done: n[libvirt.DomainJobDataProcessed], Remaining: n[libvirt.DomainJobDataRemaining],
 		Speed:     n[libvirt.DomainJobMemoryBps] + n[libvirt.DomainJobDiskBps],
 		Iteration: n[libvirt.DomainJobMemoryIteration],
 	}
@@ -54,6 +76,21 @@ func jobOf(kind libvirt.DomainJobType, params []libvirt.TypedParam) Job {
 func (v *Virt) AbortJob(ctx context.Context, uuid string) error {
 	return tell(ctx, v, "abort the job of the guest", uuid, func(l *libvirt.Libvirt, dom libvirt.Domain) error {
 		return l.DomainAbortJob(dom)
+	})
+}
+
+// BeginBackup starts the backup that a <domainbackup> document describes. Its target must exist.
+func (v *Virt) BeginBackup(ctx context.Context, uuid, doc string) error {
+	return tell(ctx, v, "start the backup", uuid, func(l *libvirt.Libvirt, dom libvirt.Domain) error {
+		return l.DomainBackupBegin(dom, doc, nil, libvirt.DomainBackupBeginReuseExternal)
+	})
+}
+
+// Freeze freezes all file systems of a guest through the guest agent.
+func (v *Virt) Freeze(ctx context.Context, uuid string) error {
+	return tell(ctx, v, "freeze the file systems of the guest", uuid, func(l *libvirt.Libvirt, dom libvirt.Domain) error {
+		_, err := l.DomainFsfreeze(dom, nil, 0)
+		return err
 	})
 }
 

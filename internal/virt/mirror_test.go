@@ -1,6 +1,7 @@
 package virt
 
 import (
+	"encoding/xml"
 	"strings"
 	"testing"
 
@@ -36,5 +37,24 @@ func TestMirrorXML(t *testing.T) {
 func TestReplaceSourcesInSnapshot(t *testing.T) {
 	doc := "<domainsnapshot><disks><disk name='vda'/></disks><domain>" + devicesWith("") + "</domain><inactiveDomain>" + devicesWith("") + "</inactiveDomain></domainsnapshot>"
 	got := replaceSources([]byte(doc), "vda", DiskSource{Path: "/dev/vg/a"}, DiskSource{Path: "/dev/second/a"})
-	assert.Equal(t, strings.ReplaceAll(doc, "/dev/vg/a", "/dev/second/a"), string(got))
+	var want, have xmlNode
+	require.NoError(t, xml.Unmarshal([]byte(strings.ReplaceAll(doc, "/dev/vg/a", "/dev/second/a")), &want))
+	require.NoError(t, xml.Unmarshal(got, &have))
+	want.assertEqual(t, have)
+}
+
+type xmlNode struct {
+	XMLName  xml.Name
+	Attrs    []xml.Attr `xml:",any,attr"`
+	Children []xmlNode  `xml:",any"`
+}
+
+func (n xmlNode) assertEqual(t *testing.T, other xmlNode) {
+	t.Helper()
+	assert.Equal(t, n.XMLName, other.XMLName)
+	assert.ElementsMatch(t, n.Attrs, other.Attrs)
+	require.Len(t, other.Children, len(n.Children))
+	for i, child := range n.Children {
+		child.assertEqual(t, other.Children[i])
+	}
 }

@@ -33,6 +33,8 @@ const (
 	procBlockCopy     = 345
 	procListSnapshots = 274
 	procFSThaw        = 336
+	procFSFreeze      = 335
+	procBackupBegin   = 421
 )
 
 // fakeLibvirt answers calls on a socket; what it is not told to answer succeeds with an

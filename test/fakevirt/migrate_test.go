@@ -264,7 +264,7 @@ func TestGrantInTheMetadata(t *testing.T) {
 	assert.False(t, has(new(Host).xmlOf(def)))
 	s, err := guests.New(p.b.RunDir(), filepath.Join(p.b.dir, "proc")).Observe()
 	require.NoError(t, err)
-	assert.Contains(t, string(s.ByUUID[uuid1].XML), `<virtlvm:grant xmlns:virtlvm='urn:virtlvm:1' id='g1' from='kvm-a'/>`)
+	assert.Contains(t, string(s.ByUUID[uuid1].XML), `<virtlvm:grant xmlns:virtlvm="urn:virtlvm:1" id="g1" from="kvm-a">`)
 	// It is in the live domain: so the next migration brings it along.
 	require.NoError(t, Migrate(ctx, p.b.Host, p.a.Host, "vm1", MigrateOptions{}))
 	for _, call := range p.a.calls[2:] {
