@@ -42,7 +42,7 @@ func dmNode(path string) (string, bool) {
 // node looks at a file that is no link. A block device is told by its number: it may
 // have been made with mknod, or stand in a chroot.
 func (r *Resolver) node(path string) (device, error) {
-	st, err := within(&r.looks, path, func() (unix.Stat_t, error) {
+	st, err := withTimeout(&r.blocked, path, func() (unix.Stat_t, error) {
 		var st unix.Stat_t
 		err := unix.Lstat(r.Root+path, &st)
 		return st, err

@@ -5,6 +5,7 @@ package domain
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 
 	"virtlvm/internal/model"
@@ -189,12 +190,7 @@ func expand(s Source, role model.Role) []Image {
 
 // local reports whether any image of the disk can be a logical volume.
 func (d Disk) local() bool {
-	for _, i := range d.Images() {
-		if !i.Source.Empty() {
-			return true
-		}
-	}
-	return false
+	return slices.ContainsFunc(d.Images(), func(i Image) bool { return !i.Source.Empty() })
 }
 
 // oneLine keeps a message of another program or library on one line.

@@ -91,7 +91,7 @@ func (t *trail) end() (string, error) {
 
 // readLink returns the target of a symbolic link, "" for anything else and for nothing.
 func (r *Resolver) readLink(path string) (string, error) {
-	target, err := within(&r.looks, path, func() (string, error) { return os.Readlink(r.Root + path) })
+	target, err := withTimeout(&r.blocked, path, func() (string, error) { return os.Readlink(r.Root + path) })
 	if missing(err) || errors.Is(err, unix.EINVAL) { // it is no link
 		return "", nil
 	}

@@ -11,7 +11,7 @@ type Resolver struct {
 	Root     string   // prefix of every file looked at; "" in production
 	PoolDirs []string // where storage pools are defined, first match wins; nil: DefaultPoolDirs
 
-	looks looks
+	blocked blockedPaths
 }
 
 // Ref is what a source names in LVM's terms: VG and LV where the path gives names, else
