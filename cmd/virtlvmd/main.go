@@ -9,10 +9,14 @@ import (
 
 	"virtlvm/internal/config"
 	"virtlvm/internal/daemon"
+	"virtlvm/internal/jobstep"
 	"virtlvm/internal/version"
 )
 
 func main() {
+	if len(os.Args) > 1 && os.Args[1] == jobstep.Flag {
+		os.Exit(jobstep.Main(os.Args[2:]))
+	}
 	path := flag.String("config", config.DefaultPath, "configuration `file`")
 	showVersion := flag.Bool("version", false, "print the version and exit")
 	check := flag.Bool("check", false, "print what virtlvm check shows, as JSON, without being a daemon")

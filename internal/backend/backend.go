@@ -2,7 +2,7 @@
 // goes on while the daemon is restarted or has crashed, and its end can be found out
 // afterwards.
 //
-// A job is a unit virtlvm-job-ID.service and a folder DIR/ID that outlives the unit:
+// A job is a unit virtlvm-job-ID.service and a directory DIR/ID that outlives the unit:
 //
 //	job.json   what the job is, and under which boot it was made; written before all else
 //	job.sh     what the unit runs: the steps, one after another
@@ -14,7 +14,7 @@
 //	end        the exit record: exit code and time, written last
 //
 // So three things tell how a job stands, in this order: its exit record, its lock, systemd.
-// A unit that systemd has forgotten is told from one that never was by the folder, and
+// A unit that systemd has forgotten is told from one that never was by the directory, and
 // from one that a reboot has ended by the boot id.
 package backend
 
@@ -25,6 +25,9 @@ import (
 	"syscall"
 	"time"
 )
+
+// Self as the program of a step stands for the executable of this process, wherever it is installed.
+const Self = "virtlvmd"
 
 // Job is work to be done once.
 type Job struct {
@@ -56,7 +59,7 @@ const (
 	NeverRan Why = "never ran"              // nothing of it has been done
 	Rebooted Why = "the host rebooted"      // it ran, and the host went down
 	Lost     Why = "it left no trace"       // it ran, and was killed together with its record
-	Missing  Why = "nothing is known of it" // neither folder nor unit: never made, or collected
+	Missing  Why = "nothing is known of it" // neither directory nor unit: never made, or collected
 )
 
 // Report is what a look at a job finds.

@@ -17,11 +17,11 @@ import (
 
 // Options are what New is given.
 type Options struct {
-	// Dir is the folder of the jobs' folders, on a disk that survives a reboot. It is
+	// Dir is the parent of the job directories, on a disk that survives a reboot. It is
 	// made where it is missing.
 	Dir    string
 	BootID string
-	// Path are the folders that programs are looked for in; empty: the usual ones.
+	// Path are the directories that programs are looked for in; empty: the usual ones.
 	Path []string
 	// Env is added to the environment of jobs.
 	Env   []string
@@ -32,22 +32,29 @@ type Options struct {
 // Jobs starts jobs and finds out about them. It keeps nothing in memory: another one with
 // the same options, in another process, finds the same. Safe for concurrent use for
 // different jobs.
-type Jobs struct{ o Options }
+type Jobs struct {
+	o Options
+	// self is the path of the executable at startup. After an upgrade it names the new binary.
+	self string
+}
 
 // New makes a Jobs; it touches nothing.
-func New(o Options) *Jobs { return &Jobs{o} }
+func New(o Options) *Jobs {
+	self, _ := os.Executable() // on failure, lookPath uses the search path
+	return &Jobs{o, self}
+}
 
-func (j *Jobs) folder(id string) (folder, error) {
+func (j *Jobs) directory(id string) (directory, error) {
 	if err := checkID(id); err != nil {
 		return "", err
 	}
-	return folder(filepath.Join(j.o.Dir, id)), nil
+	return directory(filepath.Join(j.o.Dir, id)), nil
 }
 
 // Start starts a job, or finds that it has been started. It can be called again after a
 // crash: the steps are never run twice. On an error the job may run all the same: look.
 func (j *Jobs) Start(ctx context.Context, job Job) error {
-	f, err := j.folder(job.ID)
+	d, err := j.directory(job.ID)
 	if err != nil {
 		return err
 	}
@@ -62,15 +69,15 @@ func (j *Jobs) Start(ctx context.Context, job Job) error {
 		job.StopSignal = syscall.SIGTERM
 	}
 	r := record{BootID: j.o.BootID, Created: j.o.Now(), Steps: job.Steps, StopSignal: int(job.StopSignal)}
-	if err := f.make(r, found); err != nil {
+	if err := d.create(r, found); err != nil {
 		return fmt.Errorf("cannot start job %s: %w", job.ID, err)
 	}
-	begun, err := f.begun()
+	begun, err := d.begun()
 	if err != nil || begun {
 		return err
 	}
 	err = j.o.Units.Start(ctx, Unit{
-		Name: UnitName(job.ID), Description: job.Description, Argv: []string{"/bin/sh", f.path("job.sh")},
+		Name: UnitName(job.ID), Description: job.Description, Argv: []string{"/bin/sh", d.path("job.sh")},
 		Env: j.env(), StopSignal: job.StopSignal,
 	})
 	if err != nil {
@@ -81,7 +88,7 @@ func (j *Jobs) Start(ctx context.Context, job Job) error {
 
 // path is where programs are looked for.
 func (j *Jobs) path() []string {
-	return append(append([]string(nil), j.o.Path...), "/usr/sbin", "/usr/bin", "/sbin", "/bin")
+	return slices.Concat(j.o.Path, []string{"/usr/sbin", "/usr/bin", "/sbin", "/bin"})
 }
 
 func (j *Jobs) env() []string {
@@ -96,48 +103,62 @@ func (j *Jobs) find(steps [][]string) ([][]string, error) {
 	}
 	found := make([][]string, 0, len(steps))
 	for _, argv := range steps {
-		at := slices.IndexFunc(j.path(), func(dir string) bool {
-			info, err := os.Stat(filepath.Join(dir, argv[0]))
-			return err == nil && info.Mode().IsRegular() && info.Mode().Perm()&0o111 != 0
-		})
-		if at < 0 {
-			return nil, &run.NotFoundError{Name: argv[0], Err: fmt.Errorf("not installed in %s", strings.Join(j.path(), ", "))}
+		program, err := j.lookPath(argv[0])
+		if err != nil {
+			return nil, &run.NotFoundError{Name: argv[0], Err: err}
 		}
-		found = append(found, append([]string{filepath.Join(j.path()[at], argv[0])}, argv[1:]...))
+		found = append(found, slices.Concat([]string{program}, argv[1:]))
 	}
 	return found, nil
+}
+
+func (j *Jobs) lookPath(name string) (string, error) {
+	if name == Self && isExecutable(j.self) {
+		return j.self, nil
+	}
+	for _, dir := range j.path() {
+		if path := filepath.Join(dir, name); isExecutable(path) {
+			return path, nil
+		}
+	}
+	return "", fmt.Errorf("not installed in %s", strings.Join(j.path(), ", "))
+}
+
+func isExecutable(path string) bool {
+	info, err := os.Stat(path)
+	return err == nil && info.Mode().IsRegular() && info.Mode().Perm()&0o111 != 0
 }
 
 // Look tells how a job stands. An error means that this could not be told, never that it
 // is gone.
 func (j *Jobs) Look(ctx context.Context, id string) (Report, error) {
-	f, err := j.folder(id)
+	d, err := j.directory(id)
 	if err != nil {
 		return Report{}, err
 	}
-	job, err := f.read()
+	job, err := d.read()
 	var r Report
 	if errors.Is(err, fs.ErrNotExist) {
 		r, err = j.lookAtUnit(ctx, id, Report{State: Gone, Why: Missing})
 	} else if err == nil {
-		r, err = j.look(ctx, id, f, job)
+		r, err = j.look(ctx, id, d, job)
 	}
 	if err != nil {
 		return Report{}, fmt.Errorf("cannot tell how job %s stands: %w", id, err)
 	}
-	r.Began, r.Step = job.Created, f.step()
+	r.Began, r.Step = job.Created, d.step()
 	return r, nil
 }
 
-func (j *Jobs) look(ctx context.Context, id string, f folder, job record) (Report, error) {
-	if r, found, err := recorded(f); found || err != nil {
+func (j *Jobs) look(ctx context.Context, id string, d directory, job record) (Report, error) {
+	if r, found, err := recorded(d); found || err != nil {
 		return r, err
 	}
-	if locked, err := f.locked(); err != nil || locked {
+	if locked, err := d.locked(); err != nil || locked {
 		return Report{State: Running}, err
 	}
 	gone := Report{State: Gone, Why: Lost}
-	begun, err := f.begun()
+	begun, err := d.begun()
 	switch {
 	case err != nil:
 		return Report{}, err
@@ -148,14 +169,14 @@ func (j *Jobs) look(ctx context.Context, id string, f folder, job record) (Repor
 	}
 	r, err := j.lookAtUnit(ctx, id, gone)
 	// It may have ended since: what it has written itself says more.
-	if r, found, recErr := recorded(f); found || recErr != nil {
+	if r, found, recErr := recorded(d); found || recErr != nil {
 		return r, recErr
 	}
 	return r, err
 }
 
-func recorded(f folder) (Report, bool, error) {
-	code, at, found, err := f.end()
+func recorded(d directory) (Report, bool, error) {
+	code, at, found, err := d.end()
 	return Report{State: Exited, Code: code, Ended: at}, found, err
 }
 
@@ -187,14 +208,14 @@ func (u UnitState) note(begun bool) string {
 
 // Output is the end of what a job has written to standard output and error.
 func (j *Jobs) Output(id string) (stdout, stderr string, err error) {
-	f, err := j.folder(id)
+	d, err := j.directory(id)
 	if err != nil {
 		return "", "", err
 	}
-	if stdout, err = f.tail("out"); err != nil {
+	if stdout, err = d.tail("out"); err != nil {
 		return "", "", fmt.Errorf("cannot read the output of job %s: %w", id, err)
 	}
-	if stderr, err = f.tail("err"); err != nil {
+	if stderr, err = d.tail("err"); err != nil {
 		return "", "", fmt.Errorf("cannot read the output of job %s: %w", id, err)
 	}
 	return stdout, stderr, nil
@@ -202,7 +223,7 @@ func (j *Jobs) Output(id string) (stdout, stderr string, err error) {
 
 // Stop asks a job to end. It does not wait: look.
 func (j *Jobs) Stop(ctx context.Context, id string) error {
-	if _, err := j.folder(id); err != nil {
+	if _, err := j.directory(id); err != nil {
 		return err
 	}
 	if err := j.o.Units.Stop(ctx, UnitName(id)); err != nil {
@@ -214,16 +235,16 @@ func (j *Jobs) Stop(ctx context.Context, id string) error {
 // Revoke makes sure that a job that has not begun never will, though systemd may have been
 // asked to start it. begun: it has, look again.
 func (j *Jobs) Revoke(id string) (begun bool, err error) {
-	f, err := j.folder(id)
+	d, err := j.directory(id)
 	if err != nil {
 		return false, err
 	}
-	err = os.Rename(f.path("ready"), f.path("revoked"))
+	err = os.Rename(d.path("ready"), d.path("revoked"))
 	if errors.Is(err, fs.ErrNotExist) {
-		if _, err := f.read(); errors.Is(err, fs.ErrNotExist) {
+		if _, err := d.read(); errors.Is(err, fs.ErrNotExist) {
 			return false, nil // what the unit would run is not there
 		}
-		return f.begun()
+		return d.begun()
 	}
 	if err != nil {
 		return false, fmt.Errorf("cannot revoke job %s: %w", id, err)
@@ -234,7 +255,7 @@ func (j *Jobs) Revoke(id string) (begun bool, err error) {
 // Collect removes what is left of a job that has ended, once its answer is in the
 // journal. A job that runs is refused.
 func (j *Jobs) Collect(ctx context.Context, id string) error {
-	f, err := j.folder(id)
+	d, err := j.directory(id)
 	if err != nil {
 		return err
 	}
@@ -251,17 +272,17 @@ func (j *Jobs) Collect(ctx context.Context, id string) error {
 	// At last job.json, without which the job counts as one that never ran, and the lock, without which nobody can tell
 	// whether one runs that has no end.
 	for _, name := range []string{"ready", "revoked", "step", "out", "err", "end.new", "end", "job.sh"} {
-		if err := os.Remove(f.path(name)); err != nil && !errors.Is(err, fs.ErrNotExist) {
+		if err := os.Remove(d.path(name)); err != nil && !errors.Is(err, fs.ErrNotExist) {
 			return fmt.Errorf("cannot remove job %s: %w", id, err)
 		}
 	}
-	if err := os.RemoveAll(string(f)); err != nil {
+	if err := os.RemoveAll(string(d)); err != nil {
 		return fmt.Errorf("cannot remove job %s: %w", id, err)
 	}
 	return nil
 }
 
-// List names the jobs that have a folder.
+// List names the jobs that have a directory.
 func (j *Jobs) List() ([]string, error) {
 	entries, err := os.ReadDir(j.o.Dir)
 	if errors.Is(err, fs.ErrNotExist) {

@@ -19,7 +19,7 @@ import (
 
 var ctx = context.Background()
 
-// bench is a host: a folder for jobs and a service manager.
+// bench is a host: a directory for jobs and a service manager.
 type bench struct {
 	t     *testing.T
 	o     backend.Options
@@ -87,6 +87,16 @@ func TestStepsInOrder(t *testing.T) {
 	require.NoError(t, err)
 	assert.Equal(t, "a b|it's|$x|| C\n/dev/null\n-p| C\n/dev/null\n", out)
 	assert.Equal(t, "said\nsaid\n", stderr)
+}
+
+func TestSelfIsTheRunningExecutable(t *testing.T) {
+	b := newBench(t)
+	b.program(backend.Self, "echo another installation")
+	b.start([]string{backend.Self, "-test.list", t.Name()})
+	require.True(t, b.end().OK())
+	out, _, err := b.jobs().Output("1")
+	require.NoError(t, err)
+	assert.Contains(t, out, t.Name())
 }
 
 func TestAStepThatFailsIsTheLast(t *testing.T) {
@@ -405,8 +415,8 @@ func TestRefuses(t *testing.T) {
 	require.ErrorContains(t, b.jobs().Start(ctx, backend.Job{ID: "1", Steps: [][]string{{"false"}}}), "another job of that name")
 }
 
-// A crash at any file of the folder leaves either no job or a whole one.
-func TestHalfMadeFolder(t *testing.T) {
+// A crash at any file of the directory leaves either no job or a whole one.
+func TestHalfMadeDirectory(t *testing.T) {
 	b := newBench(t)
 	require.NoError(t, os.MkdirAll(filepath.Join(b.o.Dir, "1.new", "ready"), 0o700))
 	require.NoError(t, os.WriteFile(filepath.Join(b.o.Dir, "1.new", "job.json"), []byte("{"), 0o600))

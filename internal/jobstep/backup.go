@@ -1,87 +1,159 @@
 package jobstep
 
 import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
 	"strings"
+	"time"
 
 	"libvirt.org/go/libvirtxml"
 
 	"virtlvm/internal/api"
+	"virtlvm/internal/virt"
 )
 
-// backupName is $0 of backupScript.
-const backupName = "virtlvm-backup"
+// Lines that the backup step prints.
+const (
+	FrozenWord = "frozen" // the guest's file systems were frozen when the backup started
+	ThawedWord = "thawed" // they are no longer frozen
+)
 
-// FrozenWord is what backupScript prints where the guest's file systems were frozen when the
-// backup began.
-const FrozenWord = "frozen"
+const (
+	callTimeout    = time.Minute
+	pollInterval   = time.Second
+	thawAttempts   = 5
+	maxFailedPolls = 300 // consecutive; allows for a restart of libvirtd
+)
 
-// ThawedWord is what backupScript prints when it has thawed them.
-const ThawedWord = "thawed"
-
-// backupScript lets libvirt copy a disk of a running guest as it is at the moment when the
-// backup begins, and waits for its end. With freeze the guest agent freezes the file systems
-// for that moment; as long as they are not thawed that is tried again. Only a
-// backup that libvirt calls completed is one. A signal aborts it.
-const backupScript = `uuid=$1 xml=$2 freeze=$3
-virsh() { command virsh -c qemu:///system "$@"; }
-stopped= frozen= lost=0
-trap 'stopped=143' TERM HUP
-trap 'stopped=130' INT
-thaw() { # one try for each argument
-	for n; do
-		[ -n "$frozen" ] || return 0
-		if timeout 60 virsh -c qemu:///system domfsthaw "$uuid" >&2; then frozen=; echo thawed; return 0; fi
-		sleep 1
-	done
+// Libvirt is the part of virt.Virt that a backup uses.
+type Libvirt interface {
+	Freeze(ctx context.Context, uuid string) error
+	Thaw(ctx context.Context, uuid string) error
+	BeginBackup(ctx context.Context, uuid, doc string) error
+	JobStats(ctx context.Context, uuid string) (virt.Job, error)
+	CompletedJob(ctx context.Context, uuid string) (virt.Job, error)
+	AbortJob(ctx context.Context, uuid string) error
 }
-if [ "$freeze" = 1 ]; then
-	frozen=1
-	if timeout 60 virsh -c qemu:///system domfsfreeze "$uuid" >&2; then echo frozen; fi
-fi
-code=143
-if [ -z "$stopped" ]; then
-	printf '%s\n' "$xml" | virsh backup-begin "$uuid" --backupxml /dev/stdin --reuse-external >&2
-	code=$?
-fi
-thaw 1 2 3 4 5
-[ -z "$frozen" ] || echo "cannot thaw the file systems of the guest: run 'virsh domfsthaw $uuid'" >&2
-[ "$code" = 0 ] || exit "$code"
-while :; do
-	job=$(virsh domjobinfo "$uuid" 2>&1)
-	case $job in
-	*Operation:*Backup*)
-		lost=0
-		if [ -n "$stopped" ]; then virsh domjobabort "$uuid" >&2; fi ;;
-	*'Job type:'*) break ;;
-	*'not running'* | *'failed to get domain'*)
-		echo "the guest ended before the backup had" >&2
-		exit 1 ;;
-	*)
-		lost=$((lost + 1))
-		if [ "$lost" -gt 300 ]; then
-			echo "$job" >&2
-			exit 1
-		fi ;;
-	esac
-	thaw 1 2>/dev/null
-	sleep 1
-done
-[ -z "$stopped" ] || exit "$stopped"
-job=$(virsh domjobinfo "$uuid" --completed --keep-completed 2>&1)
-case $job in
-*'Job type:'*Completed*Operation:*Backup*) exit 0 ;;
-*'Job type:'*None*) echo "libvirt does not know any more how the backup has ended" >&2 ;;
-*) echo "the backup has failed:" $job >&2 ;;
-esac
-exit 1`
 
-// BackupStep is the command line of a backup.
+type backup struct {
+	UUID   string `json:"uuid"`
+	XML    string `json:"xml"`
+	Freeze bool   `json:"freeze"`
+
+	needsThaw bool
+}
+
+// BackupStep returns a step that starts a push backup of a running guest and waits for it. With freeze, the guest
+// agent freezes the file systems while the backup starts. The step succeeds only if libvirt reports the backup as
+// completed. A stop signal aborts the backup.
 func BackupStep(uuid, doc string, freeze bool) []string {
-	word := "0"
-	if freeze {
-		word = "1"
+	return commandLine("backup", &backup{UUID: uuid, XML: doc, Freeze: freeze})
+}
+
+func (b *backup) run(ctx context.Context, h Host) error {
+	if b.Freeze && ctx.Err() == nil {
+		b.needsThaw = true // even a failed request may have frozen some file systems
+		if err := b.call(ctx, h.Libvirt.Freeze); err != nil {
+			h.log(err)
+		} else {
+			h.report(FrozenWord)
+		}
 	}
-	return []string{"sh", "-c", backupScript, backupName, uuid, doc, word}
+	err := b.begin(ctx, h)
+	thawErr := b.thaw(ctx, h)
+	for n := 1; thawErr != nil && n < thawAttempts; n++ {
+		h.Sleep(context.WithoutCancel(ctx), pollInterval)
+		thawErr = b.thaw(ctx, h)
+	}
+	if thawErr != nil {
+		h.log(fmt.Errorf("%w; run 'virsh domfsthaw %s'", thawErr, b.UUID))
+	}
+	if err != nil {
+		return err
+	}
+	if err := b.wait(ctx, h); err != nil {
+		return err
+	}
+	return b.result(ctx, h)
+}
+
+// begin has no deadline until the step is stopped, because libvirt may still start a backup whose call was abandoned.
+func (b *backup) begin(ctx context.Context, h Host) error {
+	if err := ctx.Err(); err != nil {
+		return err
+	}
+	callCtx, cancel := context.WithCancel(context.WithoutCancel(ctx))
+	defer cancel()
+	defer context.AfterFunc(ctx, func() { time.AfterFunc(callTimeout, cancel) })()
+	return h.Libvirt.BeginBackup(callCtx, b.UUID, b.XML)
+}
+
+func (b *backup) thaw(ctx context.Context, h Host) error {
+	if !b.needsThaw {
+		return nil
+	}
+	if err := b.call(ctx, h.Libvirt.Thaw); err != nil {
+		return err
+	}
+	b.needsThaw = false
+	h.report(ThawedWord)
+	return nil
+}
+
+// wait polls until the backup has ended, even if the step is stopped.
+func (b *backup) wait(ctx context.Context, h Host) error {
+	for failures := 0; ; {
+		job, err := b.query(ctx, h.Libvirt.JobStats)
+		switch {
+		case err == nil && !job.Backup:
+			return ctx.Err()
+		case err == nil:
+			failures = 0
+			if ctx.Err() == nil {
+				break
+			}
+			if err := b.call(ctx, h.Libvirt.AbortJob); err != nil {
+				h.log(err)
+			}
+		case virt.NotRunning(err):
+			return errors.New("the guest stopped before the backup completed")
+		default:
+			if failures++; failures > maxFailedPolls {
+				return err
+			}
+		}
+		_ = b.thaw(ctx, h) // run has logged the failure
+		h.Sleep(context.WithoutCancel(ctx), pollInterval)
+	}
+}
+
+func (b *backup) result(ctx context.Context, h Host) error {
+	job, err := b.query(ctx, h.Libvirt.CompletedJob)
+	switch {
+	case err != nil:
+		return err
+	case !job.Backup:
+		return errors.New("libvirt no longer has the result of the backup; repeat the command")
+	case !job.Completed:
+		return fmt.Errorf("the backup failed: %s", cmp.Or(job.Error, "it was aborted, or libvirt gave no reason"))
+	}
+	return nil
+}
+
+// call makes a libvirt call that a stop signal does not interrupt.
+func (b *backup) call(ctx context.Context, do func(context.Context, string) error) error {
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), callTimeout)
+	defer cancel()
+	return do(ctx, b.UUID)
+}
+
+// query is like call, for job statistics.
+func (b *backup) query(ctx context.Context, do func(context.Context, string) (virt.Job, error)) (virt.Job, error) {
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), callTimeout)
+	defer cancel()
+	return do(ctx, b.UUID)
 }
 
 // BackupXML describes a full backup of one disk into an existing image. libvirt writes clear text unless the target

@@ -1,194 +1,114 @@
 package jobstep
 
 import (
-	"bytes"
-	"os"
-	"os/exec"
-	"path/filepath"
+	"context"
 	"strings"
-	"syscall"
 	"testing"
-	"time"
+	"testing/synctest"
 
+	"github.com/digitalocean/go-libvirt"
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 	"libvirt.org/go/libvirtxml"
 
 	"virtlvm/internal/api"
+	"virtlvm/internal/virt"
 )
 
-// virshBench runs backupScript with a virsh whose answers are files: what one prints, its exit
-// code in the last line; several answers of one command are used up one after another.
-type virshBench struct {
-	t   *testing.T
-	dir string
+// scriptedLibvirt expects a sequence of calls, each written as "call" or "call:reply". A trailing "!" stops the step
+// during that call.
+type scriptedLibvirt struct {
+	t      *testing.T
+	script []string
+	stop   func()
 }
 
-const fakeVirsh = `#!/bin/sh
-[ "$1 $2" = "-c qemu:///system" ] || exit 9
-shift 2
-name=$1
-[ "$3" != --completed ] || name=completed
-[ "$name" != backup-begin ] || cat >"$DIR/xml"
-echo "$*" >>"$DIR/calls"
-for n in 1 2 3 4 5 6 7; do
-	if [ -e "$DIR/$name.$n" ]; then
-		answer=$(cat "$DIR/$name.$n")
-		[ ! -e "$DIR/$name.$((n + 1))" ] || rm "$DIR/$name.$n"
-		case $answer in
-		error:*) echo "$answer" >&2; exit 1 ;;
-		*) printf '%s\n' "$answer"; exit 0 ;;
-		esac
-	fi
-done
-exit 0
-`
-
-const (
-	running   = "Job type:         Unbounded   \nOperation:        Backup\nTime elapsed:     12 ms\n"
-	silent    = "error: Guest agent is not responding"
-	noJob     = "Job type:         None\n"
-	completed = "Job type:         Completed   \nOperation:        Backup\nTime elapsed:     12 ms\n"
-)
-
-func newVirshBench(t *testing.T, answers map[string][]string) *virshBench {
-	t.Helper()
-	b := &virshBench{t, t.TempDir()}
-	require.NoError(t, os.WriteFile(filepath.Join(b.dir, "virsh"), []byte(fakeVirsh), 0o755))
-	require.NoError(t, os.WriteFile(filepath.Join(b.dir, "sleep"), []byte("#!/bin/sh\nexec /bin/sleep 0.02\n"), 0o755))
-	for name, all := range answers {
-		for i, text := range all {
-			require.NoError(t, os.WriteFile(filepath.Join(b.dir, name+"."+string(rune('1'+i))), []byte(text), 0o600))
-		}
+func (l *scriptedLibvirt) query(ctx context.Context, call string) (virt.Job, error) {
+	require.NotEmpty(l.t, l.script, "unexpected %s", call)
+	next, stop := strings.CutSuffix(l.script[0], "!")
+	want, reply, _ := strings.Cut(next, ":")
+	require.Equal(l.t, want, call)
+	l.script = l.script[1:]
+	if stop {
+		l.stop()
+		synctest.Wait()
 	}
-	return b
+	require.NoError(l.t, ctx.Err(), "a signal must not interrupt %s", call)
+	if reply == "hang" {
+		<-ctx.Done()
+	}
+	jobs := map[string]virt.Job{
+		"running": {Active: true, Backup: true}, "completed": {Backup: true, Completed: true}, "failed": {Backup: true, Error: "no space"},
+		"migrating": {Active: true}, "migrated": {Completed: true},
+	}
+	errs := map[string]error{"error": errInjected, "hang": ctx.Err(), "off": libvirt.Error{Code: uint32(libvirt.ErrOperationInvalid)}}
+	return jobs[reply], errs[reply]
 }
 
-func (b *virshBench) start(freeze bool) (cmd *exec.Cmd, stdout, stderr *bytes.Buffer) {
-	b.t.Helper()
-	argv := BackupStep("UUID", "<domainbackup/>", freeze)
-	cmd = exec.Command(argv[0], argv[1:]...)
-	cmd.Env = []string{"PATH=" + b.dir + ":/usr/bin:/bin", "DIR=" + b.dir, "LC_ALL=C"}
-	stdout, stderr = &bytes.Buffer{}, &bytes.Buffer{}
-	cmd.Stdout, cmd.Stderr = stdout, stderr
-	require.NoError(b.t, cmd.Start())
-	return cmd, stdout, stderr
+func (l *scriptedLibvirt) call(ctx context.Context, call string) error {
+	_, err := l.query(ctx, call)
+	return err
 }
 
-func (b *virshBench) calls() []string {
-	b.t.Helper()
-	text, err := os.ReadFile(filepath.Join(b.dir, "calls"))
-	require.NoError(b.t, err)
-	return strings.Split(strings.TrimSpace(string(text)), "\n")
+func (l *scriptedLibvirt) Freeze(ctx context.Context, _ string) error { return l.call(ctx, "freeze") }
+
+func (l *scriptedLibvirt) Thaw(ctx context.Context, _ string) error { return l.call(ctx, "thaw") }
+
+func (l *scriptedLibvirt) AbortJob(ctx context.Context, _ string) error { return l.call(ctx, "abort") }
+
+func (l *scriptedLibvirt) BeginBackup(ctx context.Context, uuid, doc string) error {
+	assert.Equal(l.t, []string{"UUID", "<domainbackup/>"}, []string{uuid, doc})
+	return l.call(ctx, "begin")
 }
 
-func TestBackupScript(t *testing.T) {
-	begin := "backup-begin UUID --backupxml /dev/stdin --reuse-external"
-	ended := "domjobinfo UUID --completed --keep-completed"
+func (l *scriptedLibvirt) JobStats(ctx context.Context, _ string) (virt.Job, error) {
+	return l.query(ctx, "poll")
+}
+
+func (l *scriptedLibvirt) CompletedJob(ctx context.Context, _ string) (virt.Job, error) {
+	return l.query(ctx, "result")
+}
+
+func TestBackup(t *testing.T) {
+	const done, both = " poll result:completed", "frozen\nthawed\n"
+	outage := strings.Repeat(" poll:error ", maxFailedPolls)
 	for name, tt := range map[string]struct {
-		freeze  bool
-		answers map[string][]string
-		code    int
-		stdout  string
-		stderr  string
-		calls   []string
+		script         string
+		code           int
+		stdout, stderr string
 	}{
-		"done": {
-			false,
-			map[string][]string{"domjobinfo": {running, noJob}, "completed": {completed}},
-			0, "", "",
-			[]string{begin, "domjobinfo UUID", "domjobinfo UUID", ended},
-		},
-		"done at once, frozen": {
-			true,
-			map[string][]string{"domjobinfo": {noJob}, "completed": {completed}},
-			0, "frozen\nthawed\n", "",
-			[]string{"domfsfreeze UUID", begin, "domfsthaw UUID", "domjobinfo UUID", ended},
-		},
-		"the agent thaws only while the backup runs": {
-			true,
-			map[string][]string{"domfsthaw": {silent, silent, silent, silent, silent, silent, "thawed"}, "domjobinfo": {running, running, running, noJob}, "completed": {completed}},
-			0, "frozen\nthawed\n", "cannot thaw the file systems of the guest: run 'virsh domfsthaw UUID'",
-			[]string{
-				"domfsfreeze UUID", begin, "domfsthaw UUID", "domfsthaw UUID", "domfsthaw UUID", "domfsthaw UUID", "domfsthaw UUID",
-				"domjobinfo UUID", "domfsthaw UUID", "domjobinfo UUID", "domfsthaw UUID", "domjobinfo UUID", "domjobinfo UUID", ended,
-			},
-		},
-		"the agent does not freeze, but may have begun to": {
-			true,
-			map[string][]string{"domfsfreeze": {"error: Guest agent is not responding"}, "domjobinfo": {noJob}, "completed": {completed}},
-			0, "thawed\n", "Guest agent is not responding",
-			[]string{"domfsfreeze UUID", begin, "domfsthaw UUID", "domjobinfo UUID", ended},
-		},
-		"thawed where it does not begin, if not the first time": {
-			true,
-			map[string][]string{"backup-begin": {"error: Operation not supported"}, "domfsthaw": {"error: busy", "ok"}},
-			1, "frozen\nthawed\n", "Operation not supported",
-			[]string{"domfsfreeze UUID", begin, "domfsthaw UUID", "domfsthaw UUID"},
-		},
-		"libvirt is restarted meanwhile": {
-			false,
-			map[string][]string{"domjobinfo": {running, "error: failed to connect to the hypervisor", running, noJob}, "completed": {completed}},
-			0, "", "",
-			[]string{begin, "domjobinfo UUID", "domjobinfo UUID", "domjobinfo UUID", "domjobinfo UUID", ended},
-		},
-		"libvirt knows nothing of its end": {
-			false,
-			map[string][]string{"domjobinfo": {noJob}, "completed": {noJob}},
-			1, "", "libvirt does not know any more how the backup has ended",
-			[]string{begin, "domjobinfo UUID", ended},
-		},
-		"it fails": {
-			false,
-			map[string][]string{"domjobinfo": {noJob}, "completed": {"Job type:         Failed\nOperation:        Backup\nError message:    No space left on device"}},
-			1, "", "the backup has failed: Job type: Failed Operation: Backup Error message: No space left on device",
-			[]string{begin, "domjobinfo UUID", ended},
-		},
-		"another job has ended since": {
-			false,
-			map[string][]string{"domjobinfo": {noJob}, "completed": {"Job type:         Completed\nOperation:        Outgoing migration"}},
-			1, "", "the backup has failed",
-			[]string{begin, "domjobinfo UUID", ended},
-		},
-		"the guest ends": {
-			false,
-			map[string][]string{"domjobinfo": {running, "error: Requested operation is not valid: domain is not running"}},
-			1, "", "the guest ended before the backup had",
-			[]string{begin, "domjobinfo UUID", "domjobinfo UUID"},
-		},
+		"no agent":                   {"begin poll:running" + done, 0, "", ""},
+		"frozen":                     {"freeze begin thaw" + done, 0, both, ""},
+		"late thaw":                  {"freeze begin " + strings.Repeat("thaw:error ", 5) + "poll:running thaw:hang poll:running thaw poll:running" + done, 0, both, "virsh domfsthaw UUID"},
+		"freeze fails":               {"freeze:error begin thaw" + done, 0, "thawed\n", "injected"},
+		"freeze hangs":               {"freeze:hang begin thaw" + done, 0, "thawed\n", "deadline"},
+		"begin fails":                {"freeze begin:error thaw:error thaw", 1, both, "injected"},
+		"libvirtd restarts":          {"begin" + outage + "poll:running" + outage + done, 0, "", ""},
+		"libvirtd stays down":        {"begin" + outage + "poll:error", 1, "", "injected"},
+		"result lost":                {"begin poll result", 1, "", "no longer has the result"},
+		"result unreadable":          {"begin poll result:error", 1, "", "injected"},
+		"result of another job":      {"begin poll result:migrated", 1, "", "no longer has the result"},
+		"backup fails":               {"begin poll result:failed", 1, "", "the backup failed: no space"},
+		"guest stops":                {"begin poll:running poll:off", 1, "", "the guest stopped"},
+		"signal during freeze":       {"freeze! thaw", 143, both, ""},
+		"signal during begin":        {"freeze begin! thaw poll:running abort poll", 143, both, ""},
+		"signal while begin hangs":   {"freeze begin:hang! thaw", 143, both, ""},
+		"abort is repeated":          {"begin poll:running! abort:error poll:error poll:running abort poll", 143, "", "injected"},
+		"another job is not aborted": {"begin! poll:migrating", 143, "", ""},
 	} {
 		t.Run(name, func(t *testing.T) {
-			b := newVirshBench(t, tt.answers)
-			cmd, stdout, stderr := b.start(tt.freeze)
-			_ = cmd.Wait()
-			assert.Equal(t, tt.code, cmd.ProcessState.ExitCode(), stderr.String())
-			assert.Equal(t, tt.stdout, stdout.String())
-			assert.Contains(t, stderr.String(), tt.stderr)
-			assert.Equal(t, tt.calls, b.calls())
-			doc, err := os.ReadFile(filepath.Join(b.dir, "xml"))
-			require.NoError(t, err)
-			assert.Equal(t, "<domainbackup/>\n", string(doc))
+			synctest.Test(t, func(t *testing.T) {
+				ctx, cancel := context.WithCancel(t.Context())
+				defer cancel()
+				l := &scriptedLibvirt{t, strings.Fields(tt.script), cancel}
+				code, stdout, stderr := runStep(ctx, Host{Libvirt: l}, BackupStep("UUID", "<domainbackup/>", strings.HasPrefix(tt.script, "freeze")))
+				assert.Equal(t, tt.code, code, stderr)
+				assert.Equal(t, tt.stdout, stdout)
+				assert.Contains(t, stderr, tt.stderr)
+				assert.Empty(t, l.script)
+			})
 		})
 	}
-}
-
-// A signal aborts the backup and waits until it is gone.
-func TestBackupScriptStopped(t *testing.T) {
-	b := newVirshBench(t, map[string][]string{"domjobinfo": {running}})
-	cmd, _, stderr := b.start(true)
-	has := func(call string) func() bool {
-		return func() bool {
-			text, err := os.ReadFile(filepath.Join(b.dir, "calls"))
-			return err == nil && strings.Contains(string(text), call+"\n")
-		}
-	}
-	require.Eventually(t, has("domjobinfo UUID"), 20*time.Second, 5*time.Millisecond)
-	require.NoError(t, cmd.Process.Signal(syscall.SIGTERM))
-	require.Eventually(t, has("domjobabort UUID"), 20*time.Second, 5*time.Millisecond)
-	require.NoError(t, os.WriteFile(filepath.Join(b.dir, "domjobinfo.1"), []byte(noJob), 0o600))
-	_ = cmd.Wait()
-	assert.Equal(t, 143, cmd.ProcessState.ExitCode(), stderr.String())
-	assert.Contains(t, b.calls(), "domfsthaw UUID")
 }
 
 func TestBackupXML(t *testing.T) {

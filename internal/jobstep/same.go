@@ -1,30 +1,34 @@
-// Package jobstep implements the steps of jobs for which no external program exists.
 package jobstep
 
 import (
+	"context"
+
 	"virtlvm/internal/model"
 )
 
-// sameName is $0 of sameScript, for those who look at processes.
-const sameName = "virtlvm-same"
+// volume is a device path with the device-mapper UUID that it must have.
+type volume struct {
+	Path string `json:"path"`
+	UUID string `json:"uuid"`
+}
 
-// sameScript ends with an error unless each device has the device-mapper uuid that follows it: hours may have
-// passed since the volumes were taken, and a name that is free can be another volume's by now.
-const sameScript = `while [ $# -gt 0 ]; do
-	at=$(stat -L -c '%t %T' "$1") || exit
-	read -r is <"/sys/dev/block/$((0x${at% *})):$((0x${at#* }))/dm/uuid" || exit
-	if [ "$is" != "$2" ]; then
-		echo "$1 is another volume now ($is)" >&2
-		exit 1
-	fi
-	shift 2
-done`
+type same []volume
 
-// SameStep is the command line that looks whether volumes still have their names.
+// SameStep returns a step that fails unless each name still refers to the same volume. Hours can pass between the
+// activation of a volume and the step that copies it.
 func SameStep(vols ...model.Volume) []string {
-	argv := []string{"sh", "-c", sameScript, sameName}
+	var s same
 	for _, v := range vols {
-		argv = append(argv, "/dev/"+v.Name(), v.ID.DMUUID())
+		s = append(s, volume{"/dev/" + v.Name(), v.ID.DMUUID()})
 	}
-	return argv
+	return commandLine("same", s)
+}
+
+func (s same) run(_ context.Context, h Host) error {
+	for _, v := range s {
+		if err := h.Devices.Verify(v.Path, v.UUID); err != nil {
+			return err
+		}
+	}
+	return nil
 }

@@ -1,100 +1,111 @@
 package jobstep
 
 import (
+	"cmp"
+	"context"
+	"fmt"
 	"strconv"
 	"strings"
+	"time"
 )
 
-// zeroName is $0 of zeroScript, for those who look at processes.
-const zeroName = "virtlvm-zero"
+// ZeroUnit is the size of the first chunk that is zeroed without a throttle, in bytes.
+const ZeroUnit = 256 * mib
 
-// zeroScript fills a device with zeros, step by step, from an offset on, and prints an offset
-// about each second, at the end and where a step fails: what is printed is on the disk, and stays
-// there when the power goes. Steps grow and shrink so that one takes about a second: what it costs
-// to begin one is little then, and one that runs, which cannot be stopped, is over soon. With a
-// pace no step takes less than so many seconds. At the end it discards, if that is wanted.
-//
-// The device is opened once, and must be the one of a device-mapper uuid (unless that is ""):
-// whatever becomes of its name, no other is written to. blkdiscard(8) opens it exclusively.
-const zeroScript = `dev=$1 at=$2 size=$3 step=$4 most=$5 pace=$6 uuid=$7 discard=$8
-if [ ! -e "$dev" ]; then # the shell would make a file
-	echo "$dev is not there" >&2
-	exit 1
-fi
-exec 8<>"$dev" || exit
-dev=/dev/fd/8
-if [ -n "$uuid" ]; then
-	set -- $(stat -L -c '%t %T' "$dev")
-	read -r is <"/sys/dev/block/$((0x$1)):$((0x$2))/dm/uuid" || exit
-	if [ "$is" != "$uuid" ]; then
-		echo "it is another volume now ($is)" >&2
-		exit 1
-	fi
-fi
-clock() { # in hundredths of a second
-	read -r up rest </proc/uptime
-	now=${up%.*}${up#*.}
-}
-failed() {
-	code=$?
-	sync "$dev" && echo "$at"
-	exit "$code"
-}
-clock
-synced=$now
-while [ "$at" -lt "$size" ]; do
-	n=$((size - at)) began=$now
-	[ "$n" -le "$step" ] || n=$step
-	if [ "$pace" != 0 ]; then sleep "$pace" & fi
-	blkdiscard --zeroout --offset "$at" --length "$n" "$dev" || failed
-	at=$((at + n))
-	clock
-	took=$((now - began))
-	wait
-	clock
-	if [ "$at" -ge "$size" ] || [ $((now - synced)) -ge 100 ]; then
-		began=$now
-		sync "$dev" || exit
-		echo "$at"
-		clock
-		took=$((took + now - began)) synced=$now
-	fi
-	if [ "$took" -le 12 ]; then
-		step=$((step * 8))
-	elif [ "$took" -lt 50 ]; then
-		step=$((step * 2))
-	elif [ "$took" -gt 200 ] && [ "$step" -gt 67108864 ]; then
-		step=$((step / 2))
-	fi
-	[ "$step" -le "$most" ] || step=$most
-done
-if [ "$discard" = 1 ]; then blkdiscard "$dev" || exit; fi`
-
-// What is zeroed in one step without a throttle, in bytes: at first, and at most, which is soon
-// over even where the device becomes much slower.
 const (
-	ZeroUnit = 256 * mib
-	zeroMost = 32 * ZeroUnit
+	mib          = 1 << 20
+	minChunk     = ZeroUnit / 4
+	maxChunk     = 32 * ZeroUnit // bounds the delay of a stop if the device slows down
+	syncInterval = time.Second
 )
 
-// ZeroSteps are the command lines of an erasure from an offset on, of a device with a
-// device-mapper uuid; throttle is in MiB/s.
-func ZeroSteps(device, uuid string, from, size, throttle int64, discard bool) [][]string {
-	step, most, pace, last := int64(ZeroUnit), int64(zeroMost), "0", "0"
-	if throttle > 0 {
-		step = min(step, throttle*mib)
-		most = step
-		pace = strconv.FormatFloat(float64(step)/float64(throttle*mib), 'f', 3, 64)
-	}
-	if discard {
-		last = "1"
-	}
-	n := func(i int64) string { return strconv.FormatInt(i, 10) }
-	return [][]string{{"sh", "-c", zeroScript, zeroName, device, n(from), n(size), n(step), n(most), pace, uuid, last}}
+type zero struct {
+	volume
+	From     int64 `json:"from"`
+	Size     int64 `json:"size"`
+	Throttle int64 `json:"throttle"`
+	Discard  bool  `json:"discard"`
 }
 
-// LastOffset is the last offset in the output of zeroScript, not above size; 0 where there is
-// none.
+// ZeroSteps returns the steps that zero a device from an offset up to size and then optionally discard it. uuid is
+// its device-mapper UUID; throttle is in MiB/s, or 0 for no limit.
+//
+// The job prints its offset about once a second and when it ends. Everything below a printed offset has been synced.
+func ZeroSteps(device, uuid string, from, size, throttle int64, discard bool) [][]string {
+	return [][]string{commandLine("zero", zero{volume{device, uuid}, from, size, throttle, discard})}
+}
+
+func (z zero) run(ctx context.Context, h Host) error {
+	if z.From < 0 || z.From > z.Size {
+		return fmt.Errorf("cannot zero %s: offset %d is outside its %d bytes", z.Path, z.From, z.Size)
+	}
+	dev, err := h.Devices.Open(z.Path, z.UUID)
+	if err != nil {
+		return err
+	}
+	defer func() { _ = dev.Close() }()
+	if err := z.fill(ctx, h, dev); err != nil || !z.Discard {
+		return err
+	}
+	if err := ctx.Err(); err != nil {
+		return err
+	}
+	return dev.Discard(0, z.Size)
+}
+
+func (z zero) fill(ctx context.Context, h Host, dev Device) error {
+	chunk, limit := int64(ZeroUnit), int64(maxChunk)
+	var pace, unsynced time.Duration // pace is the minimum duration of a chunk
+	if z.Throttle > 0 {
+		mibs := min(z.Throttle, ZeroUnit/mib)
+		chunk, limit, pace = mibs*mib, mibs*mib, time.Duration(mibs*int64(time.Second)/z.Throttle)
+	}
+	offset := z.From
+	checkpoint := func() error {
+		err := dev.Sync()
+		if err == nil {
+			h.report(offset)
+			unsynced = 0
+		}
+		return err
+	}
+	for offset < z.Size {
+		start, length := time.Now(), min(chunk, z.Size-offset)
+		err := ctx.Err()
+		if err == nil {
+			err = dev.Zero(offset, length)
+		}
+		if err != nil {
+			return cmp.Or(err, checkpoint())
+		}
+		offset += length
+		if unsynced += max(time.Since(start), pace); unsynced >= syncInterval || offset == z.Size {
+			// A failed sync is never retried: the kernel reports a write error only once.
+			if err := checkpoint(); err != nil {
+				return err
+			}
+		}
+		elapsed := time.Since(start)
+		chunk = min(nextChunk(chunk, elapsed), limit)
+		h.Sleep(ctx, pace-elapsed)
+	}
+	return nil
+}
+
+// nextChunk aims at one second per chunk, because a chunk in progress cannot be interrupted.
+func nextChunk(chunk int64, elapsed time.Duration) int64 {
+	switch {
+	case elapsed <= time.Second/8:
+		return chunk * 8
+	case elapsed < time.Second/2:
+		return chunk * 2
+	case elapsed > 2*time.Second && chunk > minChunk:
+		return chunk / 2
+	}
+	return chunk
+}
+
+// LastOffset returns the last offset in the output of a zero step, or 0 if it is missing or exceeds size.
 func LastOffset(out string, size int64) int64 {
 	end := strings.LastIndexByte(out, '\n')
 	if end < 0 {
@@ -107,5 +118,3 @@ func LastOffset(out string, size int64) int64 {
 	}
 	return at
 }
-
-const mib = 1 << 20

@@ -1,141 +1,85 @@
 package jobstep
 
 import (
-	"bytes"
+	"context"
 	"fmt"
-	"os"
-	"os/exec"
-	"path/filepath"
-	"slices"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/stretchr/testify/assert"
-	"github.com/stretchr/testify/require"
 )
 
-// zeroBench runs zeroScript with a blkdiscard that does to a file what the real one does to a
-// device, or fails at one offset.
-func zeroBench(t *testing.T, size int64, failAt string) (dev string, run func(argv []string) (stdout, stderr string, code int)) {
-	t.Helper()
-	dir := t.TempDir()
-	dev = filepath.Join(dir, "dev")
-	require.NoError(t, os.WriteFile(dev, bytes.Repeat([]byte{'x'}, int(size)), 0o600))
-	fake := `#!/bin/sh
-echo "$*" >>` + dir + `/calls
-[ "$1 $2 $4" = "--zeroout --offset --length" ] || exit 9
-[ "$3" != "` + failAt + `" ] || { echo "blkdiscard: $6: BLKZEROOUT ioctl failed: Input/output error" >&2; exit 1; }
-exec dd if=/dev/zero of="$6" bs=1024 seek=$(($3 / 1024)) count=$(($5 / 1024)) conv=notrunc status=none
-`
-	require.NoError(t, os.WriteFile(filepath.Join(dir, "blkdiscard"), []byte(fake), 0o755))
-	return dev, func(argv []string) (string, string, int) {
-		cmd := exec.Command(argv[0], argv[1:]...)
-		cmd.Env = []string{"PATH=" + dir + ":/usr/bin:/bin"}
-		var out, stderr bytes.Buffer
-		cmd.Stdout, cmd.Stderr = &out, &stderr
-		err := cmd.Run()
-		if err != nil {
-			var exit *exec.ExitError
-			require.ErrorAs(t, err, &exit)
-		}
-		return out.String(), stderr.String(), cmd.ProcessState.ExitCode()
-	}
+// fakeDevice records its calls and the offsets that the step prints, in MiB.
+type fakeDevice struct {
+	events     []string
+	fail, stop string // the calls that fail and that receive a signal
+	cancel     func()
+	latency    time.Duration
 }
 
-func TestZeroScript(t *testing.T) {
-	const size = 5 << 20
+func (d *fakeDevice) record(format string, args ...any) error {
+	event := fmt.Sprintf(format, args...)
+	d.events = append(d.events, event)
+	switch event {
+	case d.fail:
+		return errInjected
+	case d.stop:
+		d.cancel()
+	}
+	return nil
+}
+
+func (d *fakeDevice) Verify(path, uuid string) error   { return d.record("%s %s", path, uuid) }
+func (d *fakeDevice) Open(_, _ string) (Device, error) { return d, nil }
+func (d *fakeDevice) Discard(at, n int64) error        { return d.record("discard:%d+%d", at/mib, n/mib) }
+func (d *fakeDevice) Sync() error                      { return d.record("sync") }
+func (d *fakeDevice) Close() error                     { return nil }
+
+func (d *fakeDevice) Zero(at, n int64) error {
+	time.Sleep(d.latency)
+	return d.record("%d+%d", at/mib, n/mib)
+}
+
+func (d *fakeDevice) Write(line []byte) (int, error) {
+	return len(line), d.record("=%d", LastOffset(string(line), 1<<60)/mib)
+}
+
+func TestZero(t *testing.T) {
 	for name, tt := range map[string]struct {
-		from   int64
-		failAt string
-		code   int
-		zeros  int64 // up to here, and that is printed last
+		from, size, throttle int64
+		discard              bool
+		dev                  fakeDevice
+		code                 int
+		seconds              float64
+		want                 string
 	}{
-		"all of it":                {0, "", 0, size},
-		"from an offset on":        {3 << 20, "", 0, size},
-		"nothing is left to do":    {size, "", 0, size},
-		"an error ends it":         {0, "2097152", 1, 2 << 20},
-		"an error in its last one": {1 << 20, "3145728", 1, 3 << 20},
-		"an error at once":         {1 << 20, "1048576", 1, 1 << 20},
+		"chunks grow to the limit":   {size: 20000, want: "0+256 256+2048 2304+8192 10496+8192 18688+1312 sync =20000"},
+		"chunks shrink to the limit": {size: 512, dev: fakeDevice{latency: 3 * time.Second}, seconds: 12, want: "0+256 sync =256 256+128 sync =384 384+64 sync =448 448+64 sync =512"},
+		"resume and discard":         {from: 3, size: 5, discard: true, want: "3+2 sync =5 discard:0+5"},
+		"only the discard remains":   {from: 5, size: 5, discard: true, want: "discard:0+5"},
+		"offset beyond the end":      {from: 6, size: 5, discard: true, code: 1},
+		"low throttle":               {size: 2, throttle: 1, seconds: 2, want: "0+1 sync =1 1+1 sync =2"},
+		"high throttle":              {size: 768, throttle: 512, seconds: 1.5, want: "0+256 256+256 sync =512 512+256 sync =768"},
+		"huge throttle":              {size: 1, throttle: 1 << 62, want: "0+1 sync =1"},
+		"write error":                {size: 300, discard: true, dev: fakeDevice{fail: "256+44"}, code: 1, want: "0+256 256+44 sync =256"},
+		"sync error":                 {size: 5, discard: true, dev: fakeDevice{fail: "sync"}, code: 1, want: "0+5 sync"},
+		"discard error":              {size: 5, discard: true, dev: fakeDevice{fail: "discard:0+5"}, code: 1, want: "0+5 sync =5 discard:0+5"},
+		"signal":                     {size: 300, dev: fakeDevice{stop: "0+256"}, code: 143, want: "0+256 sync =256"},
+		"signal before the discard":  {size: 5, discard: true, dev: fakeDevice{stop: "0+5"}, code: 143, want: "0+5 sync =5"},
 	} {
-		t.Run(name, func(t *testing.T) {
-			dev, run := zeroBench(t, size, tt.failAt)
-			argv := ZeroSteps(dev, "", tt.from, size, 0, false)[0]
-			require.Equal(t, []string{"268435456", "8589934592", "0"}, argv[7:10])
-			argv[7], argv[8] = "2097152", "2097152"
-			out, stderr, code := run(argv)
-			assert.Equal(t, tt.code, code, stderr)
-			assert.Equal(t, tt.code != 0, strings.Contains(stderr, "Input/output error"))
-			content, err := os.ReadFile(dev)
-			require.NoError(t, err)
-			assert.Equal(t, strings.Repeat("x", int(tt.from))+strings.Repeat("\x00", int(tt.zeros-tt.from))+strings.Repeat("x", int(size-tt.zeros)), string(content))
-			assert.Equal(t, tt.zeros, max(tt.from, LastOffset(out, size)), out)
+		synctest.Test(t, func(t *testing.T) {
+			ctx, cancel := context.WithCancel(t.Context())
+			defer cancel()
+			tt.dev.cancel = cancel
+			var stderr strings.Builder
+			h, start := Host{Devices: &tt.dev, Sleep: sleep, Stdout: &tt.dev, Stderr: &stderr}, time.Now()
+			assert.Equal(t, tt.code, h.Run(ctx, ZeroSteps("dev", "U", tt.from*mib, tt.size*mib, tt.throttle, tt.discard)[0][2:]), name)
+			assert.Equal(t, tt.want, strings.Join(tt.dev.events, " "), name)
+			assert.Equal(t, tt.code == 1, stderr.Len() > 0, name)
+			assert.InDelta(t, tt.seconds, time.Since(start).Seconds(), 0.001, name)
 		})
-	}
-}
-
-// A device is only written to if it is the one that was meant, and is discarded after the
-// last zero.
-func TestZeroScriptOfAnother(t *testing.T) {
-	dev, run := zeroBench(t, 1<<20, "")
-	out, stderr, code := run(ZeroSteps(dev, "LVM-x", 0, 1<<20, 0, true)[0])
-	assert.NotZero(t, code, "a file is no device: %s", stderr)
-	assert.Empty(t, out)
-	content, err := os.ReadFile(dev)
-	require.NoError(t, err)
-	assert.Equal(t, strings.Repeat("x", 1<<20), string(content))
-	_, stderr, code = run(ZeroSteps(dev+"-none", "", 0, 1<<20, 0, false)[0])
-	assert.Equal(t, 1, code)
-	assert.Equal(t, dev+"-none is not there\n", stderr)
-	assert.NoFileExists(t, dev+"-none")
-
-	_, _, code = run(ZeroSteps(dev, "", 0, 1<<20, 0, true)[0])
-	assert.Equal(t, 9, code, "this blkdiscard knows no other call")
-	calls, err := os.ReadFile(filepath.Join(filepath.Dir(dev), "calls"))
-	require.NoError(t, err)
-	assert.Equal(t, "--zeroout --offset 0 --length 1048576 /dev/fd/8\n/dev/fd/8\n", string(calls))
-}
-
-// With a throttle each second does so much and no more.
-func TestZeroScriptThrottled(t *testing.T) {
-	dev, run := zeroBench(t, 2<<20, "")
-	began := time.Now()
-	out, stderr, code := run(ZeroSteps(dev, "", 0, 2<<20, 1, false)[0])
-	assert.Zero(t, code, stderr)
-	assert.Equal(t, "1048576\n2097152\n", out)
-	assert.GreaterOrEqual(t, time.Since(began), 2*time.Second)
-}
-
-// A step that is soon over is followed by a larger one, up to the largest.
-func TestZeroScriptGrows(t *testing.T) {
-	const size = 4 << 20
-	dev, run := zeroBench(t, size, "")
-	argv := ZeroSteps(dev, "", 0, size, 0, false)[0]
-	argv[7], argv[8] = "65536", "1048576"
-	out, stderr, code := run(argv)
-	require.Zero(t, code, stderr)
-	assert.Equal(t, int64(size), LastOffset(out, size))
-	calls, err := os.ReadFile(filepath.Join(filepath.Dir(dev), "calls"))
-	require.NoError(t, err)
-	var sizes []int64
-	for line := range strings.Lines(string(calls)) {
-		var at, n int64
-		_, err := fmt.Sscanf(line, "--zeroout --offset %d --length %d", &at, &n)
-		require.NoError(t, err, line)
-		sizes = append(sizes, n)
-	}
-	assert.Equal(t, int64(65536), sizes[0])
-	assert.LessOrEqual(t, slices.Max(sizes), int64(1<<20))
-	assert.Less(t, len(sizes), size/65536, "%v", sizes)
-}
-
-func TestZeroSteps(t *testing.T) {
-	assert.Equal(t, []string{"/dev/x", "8", "8", "268435456", "8589934592", "0", "LVM-x", "1"}, ZeroSteps("/dev/x", "LVM-x", 8, 8, 0, true)[0][4:], "zeroed before")
-	assert.Equal(t, "0", ZeroSteps("/dev/x", "LVM-x", 0, 8, 0, false)[0][11])
-	for throttle, want := range map[int64][]string{
-		0: {"268435456", "8589934592", "0"}, 1: {"1048576", "1048576", "1.000"}, 1024: {"268435456", "268435456", "0.250"},
-	} {
-		assert.Equal(t, want, ZeroSteps("/dev/x", "LVM-x", 0, 8, throttle, false)[0][7:10], throttle)
 	}
 }
 

@@ -159,8 +159,8 @@ func pattern() []byte {
 // program stands in for programs in units.
 func (r *rig) program(h *Host) func(context.Context, []string, io.Writer, io.Writer) int {
 	return func(ctx context.Context, argv []string, stdout, stderr io.Writer) int {
-		if argv[0] == "sh" {
-			return r.script(ctx, h, argv[3], argv[4:], stdout, stderr)
+		if argv[0] == "virtlvmd" {
+			return r.jobStep(ctx, h, argv[2:], stdout, stderr)
 		}
 		if argv[0] == "qemu-img" && r.images != nil {
 			return r.images.exec(argv, stdout, stderr)

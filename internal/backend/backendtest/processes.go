@@ -10,6 +10,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"slices"
 	"strconv"
 	"strings"
 	"syscall"
@@ -20,7 +21,7 @@ import (
 	"virtlvm/internal/backend"
 )
 
-// Processes implements backend.Units on a folder: another Processes on the same folder,
+// Processes implements backend.Units on a directory: another Processes on the same directory,
 // also in another process, knows the same units.
 type Processes struct {
 	Dir string
@@ -60,7 +61,7 @@ func (p Processes) Start(ctx context.Context, u backend.Unit) error {
 	}
 	cmd := &exec.Cmd{
 		Path: "/bin/sh", Args: append([]string{"sh", "-c", supervisor, "sh", p.dir(u.Name)}, u.Argv...),
-		Env: append(append([]string(nil), u.Env...), p.Env...), Dir: "/", SysProcAttr: &syscall.SysProcAttr{Setsid: true},
+		Env: slices.Concat(u.Env, p.Env), Dir: "/", SysProcAttr: &syscall.SysProcAttr{Setsid: true},
 	}
 	if err := cmd.Start(); err != nil {
 		return err

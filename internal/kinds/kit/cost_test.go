@@ -14,14 +14,10 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"virtlvm/internal/api"
-	"virtlvm/internal/jobstep"
 )
 
-// TestCost is for `make bench`: what the jobs of an erasure and of a copy take, and what the
-// programs that they run take alone. It prints "cost NAME MILLISECONDS" of the quickest round,
-// since what a disk does for others only ever adds to it. The
-// volumes are files: a loop device to be erased needs VIRTLVM_BENCH_MIB and root; without it fallocate
-// does what the kernel does to the file of such a device.
+// TestCost compares the steps of a copy job with a bare qemu-img for `make bench`. It prints
+// "cost NAME MILLISECONDS" for the fastest round. The volumes are files of VIRTLVM_BENCH_MIB.
 func TestCost(t *testing.T) {
 	size, rounds := int64(8), 1
 	large, _ := strconv.ParseInt(os.Getenv("VIRTLVM_BENCH_MIB"), 10, 64)
@@ -33,45 +29,14 @@ func TestCost(t *testing.T) {
 	from, to := filepath.Join(dir, "from"), filepath.Join(dir, "to")
 	fill(t, from, size)
 	fill(t, to, size)
-	dev, path := to, dir+":"+os.Getenv("PATH")
-	loop := large > 0 && os.Geteuid() == 0
-	if loop {
-		out, err := exec.Command("losetup", "--find", "--show", to).Output()
-		if loop = err == nil; loop {
-			dev, path = strings.TrimSpace(string(out)), os.Getenv("PATH")
-			defer func() { _ = exec.Command("losetup", "--detach", dev).Run() }()
-		}
-	}
-	if !loop {
-		fmt.Println("cost_of blkdiscard: fallocate --zero-range on a file, no loop device is to be had")
-		require.NoError(t, os.WriteFile(filepath.Join(dir, "blkdiscard"), []byte("#!/bin/sh\nexec fallocate --zero-range \"$2\" \"$3\" \"$4\" \"$5\" \"$6\"\n"), 0o700))
-	}
 	command := func(argv ...string) time.Duration {
 		t.Helper()
-		cmd := exec.Command("/bin/sh", append([]string{"-c", `"$@"`, "sh"}, argv...)...)
-		cmd.Env = append(os.Environ(), "PATH="+path)
+		cmd := exec.Command(argv[0], argv[1:]...)
 		began := time.Now()
 		out, err := cmd.CombinedOutput()
-		if err != nil && bytes.Contains(out, []byte("not supported")) {
-			t.Skipf("this file system cannot do it: %s", out)
-		}
 		require.NoError(t, err, "%q: %s", argv, out)
 		return time.Since(began)
 	}
-	n := fmt.Sprint(size)
-	quickest(rounds, map[string]func() time.Duration{
-		"zeroout": func() time.Duration {
-			fill(t, to, size)
-			return command("blkdiscard", "--zeroout", "--offset", "0", "--length", n, dev) + command("sync", dev)
-		},
-		"erase": func() time.Duration {
-			fill(t, to, size)
-			return command(jobstep.ZeroSteps(dev, "", 0, size, 0, false)[0]...)
-		},
-	})
-	left, err := os.ReadFile(to)
-	require.NoError(t, err)
-	require.Empty(t, bytes.Trim(left, "\x00"), "erased")
 	if _, err := exec.LookPath("qemu-img"); err != nil {
 		fmt.Println("cost_of copy: qemu-img is not installed")
 		return

@@ -73,7 +73,7 @@ func permille(out string) int64 {
 	return int64(f * 10)
 }
 
-// offset is a line of progress of zeroScript.
+// offset is a line of progress of the zero step.
 var offset = regexp.MustCompile(`(?m)^[0-9]+$`)
 
 // lastMessage are the last line a job has written that is no progress, standard error first.

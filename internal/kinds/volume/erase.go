@@ -18,7 +18,7 @@ import (
 	"virtlvm/internal/model"
 )
 
-// volumeErase is volume.erase, and volume.delete: blkdiscard in a job fills the volume, which
+// volumeErase is volume.erase, and volume.delete: a job fills the volume, which
 // the command holds exclusively, with zeros; then it is given back, or removed. From before the
 // first zero until after the last it carries a tag with the offset up to which it is zeroed, so
 // that another command, on any host, goes on from there.

@@ -88,7 +88,7 @@ func eraseDaemonKilled(e *env) {
 	require.Contains(e, e.must(e.b, "lvs --noheadings -o lv_tags "+v.Full()), "virtlvm.incomplete=")
 	adopted := e.daemonDies(func() {
 		require.NoError(e, cluster.Eventually(e.ctx, 4*time.Minute, func() error {
-			_, err := e.a.Must(e.ctx, "! pgrep -f '[v]irtlvm-zero'")
+			_, err := e.a.Must(e.ctx, "! pgrep -f '[j]ob-step zero'")
 			return err
 		}))
 	})

@@ -24,32 +24,32 @@ type record struct {
 	StopSignal int        `json:"stop_signal"`
 }
 
-// folder is the folder of one job.
-type folder string
+// directory holds the files of one job.
+type directory string
 
-func (f folder) path(name string) string { return filepath.Join(string(f), name) }
+func (d directory) path(name string) string { return filepath.Join(string(d), name) }
 
-// make writes the folder whole, on disk when it returns, or finds it there already: then
+// create writes the directory whole, on disk when it returns, or finds it there already: then
 // it must be of the same job. found are its steps with the paths of their programs.
-func (f folder) make(r record, found [][]string) error {
-	have, err := f.read()
+func (d directory) create(r record, found [][]string) error {
+	have, err := d.read()
 	switch {
 	case errors.Is(err, fs.ErrNotExist):
 	case err != nil:
 		return err
-	case !slices.EqualFunc(have.Steps, r.Steps, func(a, b []string) bool { return slices.Equal(a, b) }):
-		return fmt.Errorf("there is another job of that name in %s", f)
+	case !slices.EqualFunc(have.Steps, r.Steps, slices.Equal):
+		return fmt.Errorf("there is another job of that name in %s", d)
 	default:
-		begun, err := f.begun()
+		begun, err := d.begun()
 		if err != nil || begun || have.BootID == r.BootID {
 			return err
 		}
 		// Made before a reboot, and never begun.
-		if err := os.RemoveAll(string(f)); err != nil {
+		if err := os.RemoveAll(string(d)); err != nil {
 			return err
 		}
 	}
-	temp := folder(string(f) + ".new")
+	temp := directory(string(d) + ".new")
 	if err := errors.Join(os.RemoveAll(string(temp)), os.MkdirAll(temp.path("ready"), 0o700)); err != nil {
 		return err
 	}
@@ -58,7 +58,7 @@ func (f folder) make(r record, found [][]string) error {
 		return err
 	}
 	files := map[string]string{
-		"job.json": string(doc), "job.sh": script(string(f), found), "lock": "", "out": "", "err": "",
+		"job.json": string(doc), "job.sh": script(string(d), found), "lock": "", "out": "", "err": "",
 		// Made now, so that a disk that is full then has room for them.
 		"step": "0\n", "end.new": strings.Repeat(" ", 64),
 	}
@@ -70,10 +70,10 @@ func (f folder) make(r record, found [][]string) error {
 	if err := syncDir(string(temp)); err != nil {
 		return err
 	}
-	if err := os.Rename(string(temp), string(f)); err != nil {
+	if err := os.Rename(string(temp), string(d)); err != nil {
 		return err
 	}
-	return syncDir(filepath.Dir(string(f)))
+	return syncDir(filepath.Dir(string(d)))
 }
 
 func writeSynced(path, content string) error {
@@ -93,22 +93,22 @@ func syncDir(path string) error {
 	return errors.Join(dir.Sync(), dir.Close())
 }
 
-func (f folder) read() (record, error) {
+func (d directory) read() (record, error) {
 	var r record
-	doc, err := os.ReadFile(f.path("job.json"))
+	doc, err := os.ReadFile(d.path("job.json"))
 	if err != nil {
 		return r, err
 	}
 	if err := json.Unmarshal(doc, &r); err != nil {
-		return r, fmt.Errorf("cannot read %s: %w", f.path("job.json"), err)
+		return r, fmt.Errorf("cannot read %s: %w", d.path("job.json"), err)
 	}
 	return r, nil
 }
 
 // begun: job.sh has begun once.
-func (f folder) begun() (bool, error) {
+func (d directory) begun() (bool, error) {
 	for _, name := range []string{"ready", "revoked"} {
-		if _, err := os.Stat(f.path(name)); !errors.Is(err, fs.ErrNotExist) {
+		if _, err := os.Stat(d.path(name)); !errors.Is(err, fs.ErrNotExist) {
 			return false, err
 		}
 	}
@@ -116,8 +116,8 @@ func (f folder) begun() (bool, error) {
 }
 
 // locked: a process of the job lives.
-func (f folder) locked() (bool, error) {
-	file, err := os.Open(f.path("lock"))
+func (d directory) locked() (bool, error) {
+	file, err := os.Open(d.path("lock"))
 	if err != nil {
 		return false, err
 	}
@@ -130,8 +130,8 @@ func (f folder) locked() (bool, error) {
 }
 
 // end reads the exit record; found is false where there is none yet.
-func (f folder) end() (code int, at time.Time, found bool, err error) {
-	text, err := os.ReadFile(f.path("end"))
+func (d directory) end() (code int, at time.Time, found bool, err error) {
+	text, err := os.ReadFile(d.path("end"))
 	if errors.Is(err, fs.ErrNotExist) {
 		return 0, at, false, nil
 	}
@@ -140,19 +140,19 @@ func (f folder) end() (code int, at time.Time, found bool, err error) {
 	}
 	words := strings.Fields(string(text))
 	if len(words) != 2 {
-		return 0, at, false, fmt.Errorf("cannot read the exit record %s: %q", f.path("end"), text)
+		return 0, at, false, fmt.Errorf("cannot read the exit record %s: %q", d.path("end"), text)
 	}
 	code, err = strconv.Atoi(words[0])
 	seconds, err2 := strconv.ParseInt(words[1], 10, 64)
 	if err := errors.Join(err, err2); err != nil {
-		return 0, at, false, fmt.Errorf("cannot read the exit record %s: %w", f.path("end"), err)
+		return 0, at, false, fmt.Errorf("cannot read the exit record %s: %w", d.path("end"), err)
 	}
 	return code, time.Unix(seconds, 0), true, nil
 }
 
-// step is the step that has begun last; 0 where none has, or it cannot be told.
-func (f folder) step() int {
-	text, err := os.ReadFile(f.path("step"))
+// step is the step that has begun last; 0 where none has, or it cannot be determined.
+func (d directory) step() int {
+	text, err := os.ReadFile(d.path("step"))
 	if err != nil {
 		return 0
 	}
@@ -161,8 +161,8 @@ func (f folder) step() int {
 }
 
 // tail reads the end of a file of output.
-func (f folder) tail(name string) (string, error) {
-	file, err := os.Open(f.path(name))
+func (d directory) tail(name string) (string, error) {
+	file, err := os.Open(d.path(name))
 	if err != nil {
 		return "", err
 	}

@@ -1,0 +1,118 @@
+package cluster
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"path/filepath"
+	"slices"
+	"strings"
+	"time"
+
+	"libvirt.org/go/libvirtxml"
+
+	"virtlvm/internal/jobstep"
+	"virtlvm/internal/virt"
+	"virtlvm/test/san"
+)
+
+// jobStep runs a real job step against the fake SAN and libvirt, without its delays.
+func (r *rig) jobStep(ctx context.Context, h *Host, args []string, stdout, stderr io.Writer) int {
+	return jobstep.Host{
+		Libvirt: &stepLibvirt{r: r, h: h, job: ctx}, Devices: stepDevice{h: h, job: ctx},
+		Sleep: func(context.Context, time.Duration) {}, Stdout: stdout, Stderr: stderr,
+	}.Run(ctx, args)
+}
+
+// stepDevice maps ioctls to the fake SAN's blkdiscard, where tests inject faults.
+type stepDevice struct {
+	h    *Host
+	job  context.Context
+	path string
+}
+
+func (d stepDevice) Verify(path, uuid string) error {
+	devices, err := d.h.LVM.Devices()
+	name := strings.NewReplacer("-", "--", "/", "-").Replace(strings.TrimPrefix(path, "/dev/"))
+	if err == nil && !slices.ContainsFunc(devices, func(d san.Device) bool { return d.Name == name && d.UUID == uuid }) {
+		err = fmt.Errorf("%s is another volume now", path)
+	}
+	return err
+}
+
+func (d stepDevice) Open(path, uuid string) (jobstep.Device, error) {
+	d.path = path
+	return d, d.Verify(path, uuid)
+}
+
+func (d stepDevice) Zero(offset, length int64) error    { return d.exec(offset, length, "--zeroout") }
+func (d stepDevice) Discard(offset, length int64) error { return d.exec(offset, length) }
+func (stepDevice) Sync() error                          { return nil }
+func (stepDevice) Close() error                         { return nil }
+
+func (d stepDevice) exec(offset, length int64, flags ...string) error {
+	argv := slices.Concat([]string{"blkdiscard"}, flags, []string{"--offset", fmt.Sprint(offset), "--length", fmt.Sprint(length), d.path})
+	var stderr strings.Builder
+	if d.h.LVM.Exec(d.job, argv, io.Discard, &stderr) != 0 {
+		return errors.Join(d.job.Err(), errors.New(stderr.String()))
+	}
+	return nil
+}
+
+// stepLibvirt runs a backup that ends during the first poll.
+type stepLibvirt struct {
+	r      *rig
+	h      *Host
+	job    context.Context
+	guest  string
+	device string
+	failed error
+}
+
+func (*stepLibvirt) Freeze(context.Context, string) error   { return nil }
+func (*stepLibvirt) AbortJob(context.Context, string) error { return nil }
+
+func (l *stepLibvirt) Thaw(context.Context, string) error {
+	if l.r.staysFrozen {
+		return errors.New("the guest agent is not responding")
+	}
+	return nil
+}
+
+func (l *stepLibvirt) BeginBackup(ctx context.Context, uuid, doc string) error {
+	if l.r.images != nil {
+		l.r.images.backup(doc)
+		return nil
+	}
+	var backup libvirtxml.DomainBackup
+	if err := backup.Unmarshal(doc); err != nil {
+		return err
+	}
+	disk := backup.Push.Disks.Disks[0]
+	to, offset := "", int64(0)
+	if block := disk.Target.Block; block != nil {
+		l.device, to = block.Dev, filepath.Join(l.h.LVM.DevDir(), strings.TrimPrefix(block.Dev, "/dev/"))
+	} else {
+		to = disk.Target.File.File
+	}
+	if disk.Driver.Type == "qcow2" {
+		offset = 1 << 20
+	}
+	l.guest = nameOf(l.h, uuid)
+	return l.h.Virt.BackupBegin(ctx, l.guest, disk.Name, to, offset, l.device)
+}
+
+func (l *stepLibvirt) JobStats(ctx context.Context, _ string) (virt.Job, error) {
+	if l.r.images == nil {
+		if l.r.duringBackup != nil {
+			l.failed = l.r.duringBackup(l.job)
+		}
+		l.failed = errors.Join(l.failed, l.h.Virt.BackupEnd(context.WithoutCancel(ctx), l.guest, l.device))
+	}
+	return virt.Job{}, nil
+}
+
+func (l *stepLibvirt) CompletedJob(context.Context, string) (virt.Job, error) {
+	return virt.Job{Backup: true, Completed: l.failed == nil, Error: fmt.Sprint(l.failed)}, nil
+}
