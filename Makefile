@@ -4,7 +4,7 @@
 # make sim        2,000 random schedules of simulated hosts, and 500 with commands and claims;
 #                 make mutants: that it can fail
 # make check      formatting, linters, scripts, known vulnerabilities, modules, man pages
-# make bench      what virtlvm costs, beside a bash hook
+# make bench      overhead, simultaneous starts and memory, on fakes
 # make e2e        two real hosts in QEMU (as root): install, start, migrate, upgrade, reboot;
 #                 also one suite of it: e2e-smoke, e2e-migrate, e2e-locks, e2e-package, e2e-reboot
 # make e2e-full   all that, each way in which a migration can fail, and e2e-conformance
@@ -88,7 +88,7 @@ sim: setup
 mutants: setup
 	$(GO) test -count=1 -timeout 2h -run '^TestMutants$$' -v ./test/cluster -mutants 200
 
-# BENCHFLAGS=-short measures less, in 20 s. Without xmllint the bash hook reads XML with sed.
+# BENCHFLAGS=-short measures less, -only=PART one part. Without xmllint the bash hook reads XML with sed.
 .PHONY: bench
 bench: setup
 	@tools/need.sh xmllint:libxml2-utils || true

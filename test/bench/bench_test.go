@@ -77,13 +77,14 @@ func TestReportLines(t *testing.T) {
 	r.value("a_ms", 1.234, "ms", 0)
 	r.value("b_ms", 5, "ms", 5)
 	r.value("c_ratio", 0.26, "x", 0.25)
-	r.times("d", millis(1, 2, 3), 2, 95)
+	r.times("d", millis(1, 2, 3), 95)
+	r.atMost("refused", 1, "", 0)
 	var lines []string
 	for line := range strings.Lines(out.String()) {
 		lines = append(lines, strings.Join(strings.Fields(line), " "))
 	}
 	assert.Equal(t, []string{
-		"# a note", "a_ms 1.23 ms", "b_ms 5.00 ms <= 5 ok", "c_ratio 0.26 x <= 0.25 MISSED", "d_ms 2.00 ms <= 2 ok", "d_p95_ms 3.00 ms",
+		"# a note", "a_ms 1.23 ms", "b_ms 5.00 ms <= 5 ok", "c_ratio 0.26 x <= 0.25 MISSED", "d_ms 2.00 ms", "d_p95_ms 3.00 ms", "refused 1.00 <= 0 MISSED",
 	}, lines)
 	assert.NoError(t, r.err)
 }

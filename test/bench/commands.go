@@ -35,7 +35,7 @@ func (b *bench) commandAppends(ctx context.Context) error {
 		}
 		all = append(all, time.Since(began))
 	}
-	b.times("command_append", all, 0, 99)
+	b.times("command_append", all, 99)
 	return nil
 }
 
@@ -89,7 +89,7 @@ func (b *bench) openCommands(ctx context.Context) error {
 		return err
 	}
 	name := fmt.Sprintf("open_%d_", openRows)
-	b.value(name+"startup_ms", float64(d.ready)/float64(time.Millisecond), "ms", 2000)
+	b.value(name+"startup_ms", float64(d.ready)/float64(time.Millisecond), "ms", 0)
 	files, err := b.guestOnFiles()
 	if err != nil {
 		return err
@@ -105,7 +105,7 @@ func (b *bench) openCommands(ctx context.Context) error {
 		}
 		all = append(all, took)
 	}
-	b.times(name+"unmanaged", all.wall(), 0, 95)
+	b.times(name+"unmanaged", all.wall(), 95)
 	return nil
 }
 
@@ -124,7 +124,7 @@ func (b *bench) listThrough(ctx context.Context, name string) error {
 			}
 			all = append(all, time.Since(began))
 		}
-		b.times(name+"answer_100_"+what, all, 20, 95)
+		b.times(name+"answer_100_"+what, all, 95)
 	}
 	return nil
 }

@@ -81,7 +81,7 @@ func awaitReady(notify *net.UnixConn) error {
 
 // firstLook waits until the daemon has looked at its host.
 func (d *daemon) firstLook(ctx context.Context) error {
-	for range 200 {
+	for range 6000 {
 		s, err := d.host.api.Status(ctx)
 		if err != nil {
 			return err
@@ -149,4 +149,20 @@ func (d *daemon) stop() error {
 	_ = d.cmd.Process.Kill()
 	<-d.ended
 	return fmt.Errorf("virtlvmd of %s had to be killed; its log was %s", d.host.san.Name(), d.log)
+}
+
+func (s *stage) stopDaemons() (err error) {
+	for _, d := range s.daemons {
+		err = errors.Join(err, d.stop())
+	}
+	return err
+}
+
+// freshDaemon leaves one daemon running, on host a and with an empty journal.
+func (s *stage) freshDaemon(ctx context.Context) error {
+	if err := errors.Join(s.stopDaemons(), s.newState(s.a)); err != nil {
+		return err
+	}
+	_, err := s.start(ctx, s.a)
+	return err
 }

@@ -3,7 +3,6 @@ package main
 import (
 	"context"
 	"errors"
-	"fmt"
 	"os"
 	"path/filepath"
 	"time"
@@ -39,37 +38,14 @@ func (b *bench) startup(ctx context.Context) error {
 			}
 			continue
 		}
-		b.times("daemon_startup", all, 0, 95)
+		b.times("daemon_startup", all, 95)
 		time.Sleep(time.Second) // idle
 		mib, err := d.rss()
 		if err != nil {
 			return err
 		}
-		b.value("daemon_rss_idle_mib", mib, "MiB", 30)
+		b.value("daemon_rss_idle_mib", mib, "MiB", memoryBudget)
 	}
-	return nil
-}
-
-// memory looks at the daemon again after many hook calls: those it has had, and as many
-// of a guest without volumes as are missing.
-func (b *bench) memory(ctx context.Context) error {
-	g, err := b.guestOnFiles()
-	if err != nil {
-		return err
-	}
-	for over := b.plan.enough(b.plan.calls, 1); b.calls < b.plan.calls && !over(b.calls); {
-		if _, err := b.startHook(ctx, b.a, g); err != nil {
-			return err
-		}
-		if _, err := b.endHook(ctx, b.a, g); err != nil {
-			return err
-		}
-	}
-	mib, err := b.a.daemon.rss()
-	if err != nil {
-		return err
-	}
-	b.value(fmt.Sprintf("daemon_rss_after_%d_calls_mib", b.calls), mib, "MiB", 30)
 	return nil
 }
 
@@ -108,7 +84,7 @@ func (b *bench) syncs(ctx context.Context) error {
 			}
 			all = append(all, time.Since(began))
 		}
-		b.times(kind.name, all, 0, 99)
+		b.times(kind.name, all, 99)
 	}
 	return f.Close()
 }

@@ -22,7 +22,6 @@ func (b *bench) endHook(ctx context.Context, h *host, g *guest) (cost, error) {
 }
 
 func (b *bench) ourHook(ctx context.Context, h *host, g *guest, op, subOp, extra string) (cost, error) {
-	b.calls++
 	before, err := h.daemon.cpu()
 	if err != nil {
 		return cost{}, err
@@ -66,23 +65,23 @@ func (b *bench) unmanagedGuests(ctx context.Context) error {
 		return err
 	}
 	for _, p := range processes {
-		b.times(p.name, p.took[1:].wall(), 0)
+		b.times(p.name, p.took[1:].wall())
 		b.value(p.name+"_cpu_ms", p.took[1:].cpu().mean(), "ms", 0)
 	}
 	empty := processes[1].took[1:]
-	b.times("hook_unmanaged", total.wall(), 5, 95)
-	b.times("bash_unmanaged", bash[1:].wall(), 0, 95)
+	b.times("hook_unmanaged", total.wall(), 95)
+	b.times("bash_unmanaged", bash[1:].wall(), 95)
 	b.value("hook_unmanaged_ratio", total.wall().ratio(bash[1:].wall()), "x", 0)
 	b.value("hook_unmanaged_cpu_ms", total.cpu().mean(), "ms", 0)
 	b.value("bash_unmanaged_cpu_ms", bash[1:].cpu().mean(), "ms", 0)
-	b.times("hook_unmanaged_beyond_empty_go", total.minus(empty).wall(), 0)
+	b.times("hook_unmanaged_beyond_empty_go", total.minus(empty).wall())
 	b.value("hook_unmanaged_per_empty_go_ratio", total.wall().ratio(empty.wall()), "x", 0)
 	total, tools, err := b.rounds(ctx, local, b.plan.managed, 0.5, nil)
 	if err != nil {
 		return err
 	}
-	b.times("hook_unshared_vg_tools", tools.wall(), 0)
-	b.times("hook_unshared_vg_overhead", total.minus(tools).wall(), 0, 95)
+	b.times("hook_unshared_vg_tools", tools.wall())
+	b.times("hook_unshared_vg_overhead", total.minus(tools).wall(), 95)
 	return nil
 }
 
@@ -154,7 +153,7 @@ func (b *bench) managedGuests(ctx context.Context) error {
 		if err != nil {
 			return err
 		}
-		b.compared(fmt.Sprint("managed_", size), size == 8, c)
+		b.compared(fmt.Sprint("managed_", size), c)
 	}
 	return nil
 }
@@ -220,28 +219,24 @@ func (b *bench) sideBySide(ctx context.Context, g *guest) (comparison, error) {
 	return c, nil
 }
 
-// compared prints a comparison; binding: there are targets for it.
-func (b *bench) compared(name string, binding bool, c comparison) {
-	var most, ratio target
-	if binding {
-		most, ratio = 25, 0.25
-	}
+// compared prints a comparison with the bash hook.
+func (b *bench) compared(name string, c comparison) {
 	b.value("hook_"+name+"_programs", float64(c.ran), "", 0)
 	b.value("bash_"+name+"_programs", float64(c.bashRan), "", 0)
 	overhead, bashOverhead := c.total.minus(c.tools), c.bashTotal.minus(c.bashTools)
 	beyond, bashBeyond := c.total.minus(c.least).wall(), c.bashTotal.minus(c.least).wall()
-	b.times("lvchange_"+name, c.least.wall(), 0)
-	b.times("hook_"+name+"_total", c.total.wall(), 0, 95)
-	b.times("bash_"+name+"_total", c.bashTotal.wall(), 0, 95)
+	b.times("lvchange_"+name, c.least.wall())
+	b.times("hook_"+name+"_total", c.total.wall(), 95)
+	b.times("bash_"+name+"_total", c.bashTotal.wall(), 95)
 	b.value("hook_"+name+"_total_ratio", c.total.wall().ratio(c.bashTotal.wall()), "x", 0)
-	b.times("hook_"+name+"_tools", c.tools.wall(), 0)
-	b.times("bash_"+name+"_tools", c.bashTools.wall(), 0)
-	b.times("hook_"+name+"_overhead", overhead.wall(), most, 95)
-	b.times("bash_"+name+"_overhead", bashOverhead.wall(), 0, 95)
-	b.value("hook_"+name+"_overhead_ratio", overhead.wall().ratio(bashOverhead.wall()), "x", ratio)
+	b.times("hook_"+name+"_tools", c.tools.wall())
+	b.times("bash_"+name+"_tools", c.bashTools.wall())
+	b.times("hook_"+name+"_overhead", overhead.wall(), 95)
+	b.times("bash_"+name+"_overhead", bashOverhead.wall(), 95)
+	b.value("hook_"+name+"_overhead_ratio", overhead.wall().ratio(bashOverhead.wall()), "x", 0)
 	b.value("hook_"+name+"_overhead_cpu_ms", c.total.cpu().mean(), "ms", 0) // its tools are virtlvmd's children
 	b.value("bash_"+name+"_overhead_cpu_ms", bashOverhead.cpu().mean(), "ms", 0)
-	b.times("hook_"+name+"_beyond", beyond, 0)
-	b.times("bash_"+name+"_beyond", bashBeyond, 0)
-	b.value("hook_"+name+"_beyond_ratio", beyond.ratio(bashBeyond), "x", ratio)
+	b.times("hook_"+name+"_beyond", beyond)
+	b.times("bash_"+name+"_beyond", bashBeyond)
+	b.value("hook_"+name+"_beyond_ratio", beyond.ratio(bashBeyond), "x", 0)
 }

@@ -57,8 +57,8 @@ func (b *bench) appends(ctx context.Context) error {
 		}
 		one = append(one, time.Since(began))
 	}
-	b.times("journal_append", journal, 0, 99)
-	b.times("sqlite_insert", one, 0, 99)
+	b.times("journal_append", journal, 99)
+	b.times("sqlite_insert", one, 99)
 	b.value("journal_append_per_insert_ratio", journal.ratio(one)/2, "x", 0)
 	return nil
 }
@@ -200,8 +200,8 @@ func (b *bench) largeJournal(ctx context.Context) error {
 				}
 			}
 		}
-		b.times("journal_0_"+c.name, empty.wall(), 0, 95)
-		b.times(name+c.name, full.wall(), 0, 95)
+		b.times("journal_0_"+c.name, empty.wall(), 95)
+		b.times(name+c.name, full.wall(), 95)
 		b.value(name+c.name+"_ratio", full.wall().ratio(empty.wall()), "x", 1.2)
 		b.value(name+c.name+"_cpu_ratio", full.cpu().mean()/empty.cpu().mean(), "x", 0)
 	}
@@ -212,7 +212,7 @@ func (b *bench) largeJournal(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	b.value(name+"rss_mib", mib, "MiB", 30)
+	b.value(name+"rss_mib", mib, "MiB", memoryBudget)
 	return nil
 }
 
@@ -230,7 +230,7 @@ func (b *bench) list(ctx context.Context, name string) error {
 			}
 			all = append(all, time.Since(began))
 		}
-		b.times(name+"list_100_"+what, all, 0, 95)
+		b.times(name+"list_100_"+what, all, 95)
 	}
 	return nil
 }

@@ -67,8 +67,8 @@ func (b *bench) lives(ctx context.Context) error {
 			who string
 			life
 		}{{"hook", ours}, {"bash", bash}} {
-			b.times(fmt.Sprintf("life_%s_%s_start", c.name, l.who), l.start.wall(), 0, 95)
-			b.times(fmt.Sprintf("life_%s_%s_stop", c.name, l.who), l.stop.wall(), 0, 95)
+			b.times(fmt.Sprintf("life_%s_%s_start", c.name, l.who), l.start.wall(), 95)
+			b.times(fmt.Sprintf("life_%s_%s_stop", c.name, l.who), l.stop.wall(), 95)
 		}
 		b.value(fmt.Sprintf("life_%s_ratio", c.name), (ours.start.wall().percentile(50)+ours.stop.wall().percentile(50))/
 			(bash.start.wall().percentile(50)+bash.stop.wall().percentile(50)), "x", 0)

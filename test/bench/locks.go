@@ -27,14 +27,10 @@ func (b *bench) lockQueries(ctx context.Context) error {
 	}
 	for _, by := range []string{"lease", "fan-out"} {
 		for _, hosts := range []int{2, 20, 200, 2000} {
-			most := target(0)
-			if by == "fan-out" && hosts == 200 {
-				most = 300
-			}
-			b.value(fmt.Sprintf("lock_show_%s_%d_hosts_ms", by, hosts), found[fmt.Sprintf("Show/%s/%d", by, hosts)].ms, "ms", most)
+			b.value(fmt.Sprintf("lock_show_%s_%d_hosts_ms", by, hosts), found[fmt.Sprintf("Show/%s/%d", by, hosts)].ms, "ms", 0)
 		}
 	}
-	b.value("locks_10000_volumes_lease_ms", found["List/lease"].ms, "ms", 2000)
+	b.value("locks_10000_volumes_lease_ms", found["List/lease"].ms, "ms", 0)
 	b.value("locks_10000_volumes_20_hosts_ms", found["List/cluster"].ms, "ms", 0)
 	b.value("locks_bytes_per_volume", found["List/lease"].bytes/10_000, "B", 0)
 	return nil

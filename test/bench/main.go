@@ -5,15 +5,15 @@
 //	NAME VALUE UNIT [TARGET ok|MISSED]
 //
 // and ends with 0 unless it could not measure: on a busy machine times say little. Run by
-// `make bench`, or with `go run ./test/bench [-short]`.
+// `make bench`, or with `go run ./test/bench [-short] [-only PART]`. Only ratios, counts
+// and sizes have targets.
 //
 // "tools" is the time of the LVM tools that a hook runs: the same command lines, from
 // virtlvmd's journal, are run again one by one right after each call, with nothing but a
 // fork, the program and a wait. "overhead" is the time of the call without them. "beyond"
 // is the time of the call without the one lvchange of all volumes that no hook can do
 // without: there the looks that virtlvm takes before and after count as its own, and so do
-// the bash hook's further lvchanges. The target of a fourth of the bash hook's is printed for
-// both readings.
+// the bash hook's further lvchanges.
 //
 // "life" is all calls of a guest's start and of its stop. Of a migration "overhead" is all
 // its hook calls, and the way to the exclusive locks on the destination after them, without
@@ -30,6 +30,8 @@ import (
 	"os"
 	"os/signal"
 	"runtime"
+	"slices"
+	"strings"
 	"syscall"
 	"time"
 )
@@ -42,13 +44,16 @@ type plan struct {
 	unmanaged int // rounds
 	sizes     []int
 	managed   int // rounds for each size
-	calls     int // hook calls before the second look at the daemon's memory
 	appends   int
 	rows      int // of the large journal
 	compare   int // rounds with an empty and a large journal
 
 	migrations int // for each size
 	mib        int // of the volume that is erased and copied
+
+	storm, running, transient int // guests
+
+	only string // the one part to run; empty: all
 }
 
 // limit bounds a run that hangs.
@@ -57,11 +62,13 @@ const limit = 10 * time.Minute
 var (
 	whole = plan{
 		part: 16 * time.Second, startups: 10, unmanaged: 200, sizes: []int{1, 8, 32}, managed: 40,
-		calls: 1000, appends: 500, rows: 1_000_000, compare: 60, migrations: 20, mib: 512,
+		appends: 500, rows: 1_000_000, compare: 60, migrations: 20, mib: 512,
+		storm: 100, running: 500, transient: 10_000,
 	}
 	quick = plan{
 		part: time.Second, startups: 3, unmanaged: 25, sizes: []int{1, 8, 32}, managed: 5,
-		calls: 200, appends: 60, rows: 50_000, compare: 8, migrations: 3, mib: 64,
+		appends: 60, rows: 50_000, compare: 8, migrations: 3, mib: 64,
+		storm: 10, running: 50, transient: 500,
 	}
 )
 
@@ -81,7 +88,8 @@ func main() {
 func run(args []string, stdout, stderr io.Writer) int {
 	flags := flag.NewFlagSet("bench", flag.ContinueOnError)
 	flags.SetOutput(stderr)
-	short := flags.Bool("short", false, "measure little, in less than 20 s")
+	short := flags.Bool("short", false, "use fewer rounds and guests")
+	only := flags.String("only", "", "run one `part`: "+strings.Join(partNames, ", "))
 	keep := flags.Bool("keep", false, "keep the folders with the daemons' logs")
 	if err := flags.Parse(args); err != nil || flags.NArg() > 0 {
 		return 2
@@ -89,6 +97,10 @@ func run(args []string, stdout, stderr io.Writer) int {
 	p := whole
 	if *short {
 		p = quick
+	}
+	if p.only = *only; p.only != "" && !slices.Contains(partNames, p.only) {
+		fmt.Fprintf(stderr, "bench: unknown part %q; use one of %s\n", p.only, strings.Join(partNames, ", "))
+		return 2
 	}
 	ctx, stop := signal.NotifyContext(context.Background(), syscall.SIGINT, syscall.SIGTERM, syscall.SIGHUP)
 	defer stop()
@@ -116,9 +128,7 @@ func measure(ctx context.Context, p plan, keep bool, out io.Writer) (err error) 
 	defer cancel()
 	b := &bench{stage: st, plan: p, report: report{out: out}}
 	b.note("%s", st.machine())
-	for _, part := range []func(context.Context) error{
-		b.sizesOfPrograms, b.startup, b.syncs, b.unmanagedGuests, b.managedGuests, b.lives, b.migrations, b.memory, b.createVolumes, b.appends, b.commandAppends, b.largeJournal, b.openCommands, b.lockQueries, b.moveTiers, b.volumeCosts,
-	} {
+	for _, part := range b.steps() {
 		if err := part(ctx); err != nil {
 			return err
 		}
@@ -127,13 +137,34 @@ func measure(ctx context.Context, p plan, keep bool, out io.Writer) (err error) 
 	return b.err
 }
 
+// partNames lists the parts that can run alone, in the order of a whole run.
+var partNames = []string{"overhead", "transient", "storm", "guests"}
+
+// steps returns the measurements of the selected parts.
+func (b *bench) steps() (steps []func(context.Context) error) {
+	parts := map[string][]func(context.Context) error{
+		"overhead": {
+			b.sizesOfPrograms, b.startup, b.syncs, b.unmanagedGuests, b.managedGuests, b.lives, b.migrations, b.createVolumes,
+			b.appends, b.commandAppends, b.largeJournal, b.openCommands, b.lockQueries, b.moveTiers, b.volumeCosts,
+		},
+		"transient": {b.transientGuests},
+		"storm":     {b.storm},
+		"guests":    {b.runningGuests},
+	}
+	for _, name := range partNames {
+		if b.plan.only == "" || b.plan.only == name {
+			steps = append(steps, parts[name]...)
+		}
+	}
+	return steps
+}
+
 // bench is one run.
 type bench struct {
 	*stage
 	plan plan
 	report
-	calls int // hook calls that the daemon of host a has had
-	ran   int // programs of LVM that the last guest measured by rounds was started with
+	ran int // programs of LVM that the last guest measured by rounds was started with
 }
 
 // target is what a value should not be above. Zero: none.
@@ -154,22 +185,29 @@ func (r *report) print(format string, a ...any) {
 // note prints a line that is no value.
 func (r *report) note(format string, a ...any) { r.print("# "+format+"\n", a...) }
 
+const valueFormat = "%-42s %9.2f %-5s"
+
 // value prints one value, and with a target whether it was met.
 func (r *report) value(name string, value float64, unit string, most target) {
-	line := fmt.Sprintf("%-42s %9.2f %-5s", name, value, unit)
-	switch {
-	case most == 0:
-	case value <= float64(most):
-		line += fmt.Sprintf("   <= %.4g ok", most)
-	default:
-		line += fmt.Sprintf("   <= %.4g MISSED", most)
+	if most == 0 {
+		r.print(valueFormat+"\n", name, value, unit)
+		return
 	}
-	r.print("%s\n", line)
+	r.atMost(name, value, unit, float64(most))
+}
+
+// atMost prints a value and whether it meets its target, which may be zero.
+func (r *report) atMost(name string, value float64, unit string, most float64) {
+	verdict := "MISSED"
+	if value <= most {
+		verdict = "ok"
+	}
+	r.print(valueFormat+"   <= %.4g %s\n", name, value, unit, most, verdict)
 }
 
 // times prints the median of durations, and names it; p95 and p99 as asked.
-func (r *report) times(name string, all samples, most target, percents ...int) {
-	r.value(name+"_ms", all.percentile(50), "ms", most)
+func (r *report) times(name string, all samples, percents ...int) {
+	r.value(name+"_ms", all.percentile(50), "ms", 0)
 	for _, p := range percents {
 		r.value(fmt.Sprintf("%s_p%d_ms", name, p), all.percentile(p), "ms", 0)
 	}

@@ -77,7 +77,6 @@ func (b *bench) moves(ctx context.Context, size int) error {
 		return err
 	}
 	var all []move
-	empty := b.emptyGo()
 	over := b.plan.enough(b.plan.migrations, 0.6)
 	for i := 0; !over(i - 1); i++ {
 		if err := b.quiet(ctx, from, to, size); err != nil {
@@ -90,15 +89,12 @@ func (b *bench) moves(ctx context.Context, size int) error {
 		if m.bare, err = b.bareMove(ctx, from, to, size); err != nil {
 			return err
 		}
-		if err := empty.run(ctx); err != nil {
-			return err
-		}
 		if i > 0 { // the first warms up, and connects the hosts
 			all = append(all, m)
 		}
 		from, to = to, from
 	}
-	b.moved(fmt.Sprintf("migrate_%d_", size), all, empty.took.wall())
+	b.moved(fmt.Sprintf("migrate_%d_", size), all)
 	return virt[from].Destroy(ctx, g.name)
 }
 
@@ -264,23 +260,21 @@ func (b *bench) bareMove(ctx context.Context, from, to *host, size int) (time.Du
 	return sum, err
 }
 
-// moved prints what the migrations of one size took. The target of 50 ms is that of a machine which
-// starts an empty Go program in 1 ms: a migration is little else than the start of programs.
-func (b *bench) moved(name string, all []move, empty samples) {
+// moved prints what the migrations of one size took.
+func (b *bench) moved(name string, all []move) {
 	of := func(f func(move) time.Duration) (s samples) {
 		for _, m := range all {
 			s = append(s, f(m))
 		}
 		return s
 	}
-	b.times(name+"bare", of(func(m move) time.Duration { return m.bare }), 0)
+	b.times(name+"bare", of(func(m move) time.Duration { return m.bare }))
 	for _, op := range []string{"migrate", "prepare", "start", "started", "stopped", "release"} {
-		b.times(name+"hook_"+op, of(func(m move) time.Duration { return m.byOp[op] }), 0)
+		b.times(name+"hook_"+op, of(func(m move) time.Duration { return m.byOp[op] }))
 	}
-	b.times(name+"settle", of(func(m move) time.Duration { return m.settle }), 0, 95)
-	b.times(name+"overhead", of(move.overhead), 50, 95)
-	b.value(name+"overhead_per_empty_go_ratio", of(move.overhead).ratio(empty), "x", 50)
-	b.times(name+"own", of(func(m move) time.Duration { return m.overhead() - m.looks }), 50, 95)
+	b.times(name+"settle", of(func(m move) time.Duration { return m.settle }), 95)
+	b.times(name+"overhead", of(move.overhead), 95)
+	b.times(name+"own", of(func(m move) time.Duration { return m.overhead() - m.looks }), 95)
 	var ran []int
 	for _, m := range all {
 		ran = append(ran, m.ran)

@@ -39,15 +39,11 @@ type bare struct {
 func (b *bench) bareProcesses() []*bare {
 	return []*bare{
 		{name: "empty_c_process", argv: []string{b.program("empty-c")}},
-		b.emptyGo(),
+		{name: "empty_go_process", argv: []string{b.program("empty-go")}},
 		{name: "true_process", argv: []string{"/bin/true"}},
 		{name: "bash_process", argv: []string{"/bin/bash", "-c", ":"}},
 		{name: "hook_process", argv: []string{b.program("hook/qemu")}},
 	}
-}
-
-func (b *bench) emptyGo() *bare {
-	return &bare{name: "empty_go_process", argv: []string{b.program("empty-go")}}
 }
 
 func (p *bare) run(ctx context.Context) error {

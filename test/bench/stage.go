@@ -172,10 +172,7 @@ func (h *host) path(name string) string { return filepath.Join(h.dir, name) }
 
 // strike ends the daemons and takes the folders away.
 func (s *stage) strike(keep bool) error {
-	var all []error
-	for _, d := range s.daemons {
-		all = append(all, d.stop())
-	}
+	all := []error{s.stopDaemons()}
 	for _, h := range []*host{s.a, s.b} {
 		if h != nil {
 			all = append(all, h.tools.close())

@@ -12,6 +12,8 @@ import (
 	"path/filepath"
 	"strings"
 	"sync"
+	"sync/atomic"
+	"time"
 
 	"virtlvm/test/san"
 )
@@ -32,6 +34,8 @@ type tools struct {
 	host   *san.Host
 	dir    string
 	listen net.Listener
+
+	lvchangeDelay atomic.Int64 // nanoseconds added to each lvchange
 
 	mu  sync.Mutex
 	ran map[string]int // by name
@@ -84,6 +88,9 @@ func (t *tools) answer(conn net.Conn) error {
 	t.mu.Lock()
 	t.ran[argv[0]]++
 	t.mu.Unlock()
+	if argv[0] == "lvchange" {
+		time.Sleep(time.Duration(t.lvchangeDelay.Load()))
+	}
 	var out, errs bytes.Buffer
 	code := t.host.Exec(context.Background(), argv, &out, &errs)
 	head := binary.NativeEndian.AppendUint32(binary.NativeEndian.AppendUint32(nil, uint32(code)), uint32(out.Len()))
