@@ -4,7 +4,6 @@ package scenario
 
 import (
 	"fmt"
-	"os"
 	"slices"
 	"strconv"
 	"strings"
@@ -20,7 +19,12 @@ import (
 // TestTimes measures what the real lvchange takes and what virtlvm adds. The hosts are
 // emulated: ratios say more than seconds.
 func TestTimes(t *testing.T) {
-	run(t, scenario{"times_start", timesStart, true}, scenario{"times_migrate", timesMigrate, true})
+	run(t,
+		scenario{"times_start", timesStart, false},
+		scenario{"times_storm", timesStorm, false},
+		scenario{"times_create", timesCreate, false},
+		scenario{"times_migrate", timesMigrate, true},
+	)
 }
 
 // rounds of each measurement; the median counts.
@@ -28,33 +32,6 @@ const rounds = 3
 
 // migrations that are measured. The first one also connects the hosts.
 const migrations = 5
-
-// timed measures commands, each "name: command", in turn, and prints "name value unit".
-func (e *env) timed(h *cluster.Host, commands ...string) map[string]time.Duration {
-	e.Helper()
-	var script strings.Builder
-	script.WriteString("set -e; export LC_ALL=C LVM_SUPPRESS_FD_WARNINGS=1\n")
-	fmt.Fprintf(&script, "for round in $(seq %d); do\n", rounds)
-	for i, c := range commands {
-		_, command, _ := strings.Cut(c, ": ")
-		fmt.Fprintf(&script, "t=$(date +%%s%%N); { %s; } >/dev/null; echo \"%d $(( ($(date +%%s%%N) - t) / 1000000 ))\"\n", command, i)
-	}
-	script.WriteString("done")
-	all := map[int][]time.Duration{}
-	for line := range strings.Lines(e.must(h, script.String())) {
-		var i, ms int
-		_, err := fmt.Sscan(line, &i, &ms)
-		require.NoError(e, err, line)
-		all[i] = append(all[i], time.Duration(ms)*time.Millisecond)
-	}
-	medians := map[string]time.Duration{}
-	for i, c := range commands {
-		name, _, _ := strings.Cut(c, ": ")
-		medians[name] = median(all[i])
-		e.value(name, medians[name])
-	}
-	return medians
-}
 
 func median(d []time.Duration) time.Duration {
 	slices.Sort(d)
@@ -76,97 +53,104 @@ func (e *env) ratio(name string, value, most float64) {
 	e.Logf("%s %.2f, at most %.2f: %s", name, value, most, verdict)
 }
 
-// timesStart: the real lvchange for one volume and for eight, and our share of a start.
+// settle keeps the background work of one measurement (udev, reconciliation) out of the next.
+func settle() { time.Sleep(4 * time.Second) }
+
+// compare prints the medians of virtlvm and of bare LVM, and their ratio beside its target.
+func (e *env) compare(name string, ours, bare []time.Duration, most float64) {
+	e.Helper()
+	e.value(name+"_virtlvm", median(ours))
+	e.value(name+"_lvm", median(bare))
+	e.ratio(name+"_ratio", median(ours).Seconds()/median(bare).Seconds(), most)
+}
+
 func timesStart(e *env) {
-	names := []string{}
-	for i := range 8 {
-		names = append(names, "t"+strconv.Itoa(i+1))
+	ours, bare := e.timePrepare(1, 8, rounds)
+	e.compare("prepare_8_volumes", ours, bare, 1.2)
+}
+
+func timesStorm(e *env) {
+	ours, bare := e.timePrepare(30, 1, 1)
+	e.compare("prepare_30_guests", ours, bare, 1.5)
+}
+
+// timePrepare alternates one lvchange of all volumes with simultaneous prepare calls of all
+// guests. A refused call fails the scenario.
+func (e *env) timePrepare(guests, disksEach, repeats int) (ours, bare []time.Duration) {
+	var names, full []string
+	for i := range guests * disksEach {
+		names = append(names, fmt.Sprint("timed", i))
 	}
 	volumes, err := e.c.CreateVolumes(e.ctx, 4, names...)
 	require.NoError(e, err)
 	defer func() { require.NoError(e, e.c.RemoveVolumes(e.ctx, volumes...)) }()
-	for _, n := range []int{1, 8} {
-		var full []string
-		g := cluster.Guest{Name: fmt.Sprintf("disks%d", n)}
-		for _, v := range volumes[:n] {
-			full = append(full, v.Full())
-			g.Disks = append(g.Disks, cluster.Disk{Source: v.Path()})
+	dir := e.must(e.a, "mktemp -d")
+	defer e.must(e.a, "rm -r "+dir)
+	for i, name := range names[:guests] {
+		g := cluster.Guest{Name: name}
+		for _, v := range volumes[i*disksEach:][:disksEach] {
+			g.Disks, full = append(g.Disks, cluster.Disk{Source: v.Path()}), append(full, v.Full())
 		}
-		list := strings.Join(full, " ")
-		label := func(what string) string { return fmt.Sprintf("lvchange_%s_%d_volumes: lvchange ", what, n) }
-		e.timed(e.a,
-			label("off_to_ex")+"-aey "+list, label("ex_to_sh")+"-asy "+list, label("sh_to_ex")+"-aey "+list,
-			label("ex_to_off")+"-an "+list, label("off_to_sh")+"-asy "+list, label("sh_to_off")+"-an "+list)
-
-		e.define(g, e.a)
-		var total, hooks, lvm []time.Duration
-		for range rounds {
-			r, err := e.a.Virsh(e.ctx, "start", g.Name)
-			require.NoError(e, err)
-			require.Zero(e, r.Exit, r.Output())
-			h, l := e.spent(e.a, g.Name, "prepare", "start", "started")
-			total, hooks, lvm = append(total, r.Duration), append(hooks, h), append(lvm, l)
-			e.destroy(e.a, g.Name)
-		}
-		own := median(hooks) - median(lvm)
-		prefix := fmt.Sprintf("start_%d_volumes_", n)
-		e.value(prefix+"virsh", median(total))
-		e.value(prefix+"hooks", median(hooks))
-		e.value(prefix+"lvchange", median(lvm))
-		e.value(prefix+"own", own)
-		e.Logf("%sown_share %.2f of virsh start", prefix, own.Seconds()/median(total).Seconds())
-		if n > 1 {
-			e.besideBash(g.Name, list)
-		}
-		e.released(volumes[:n]...)
+		xml, err := g.XML()
+		require.NoError(e, err)
+		require.NoError(e, e.a.WriteFile(e.ctx, dir+"/"+name, []byte(xml)))
 	}
+	hooks := func(args string) string {
+		return "cd " + dir + "; for g in *; do /etc/libvirt/hooks/qemu $g " + args + " <$g 2>>.refused || echo $g >>.refused & done; wait"
+	}
+	for range repeats {
+		settle()
+		bare = append(bare, e.took(e.a, "lvchange -aey "+strings.Join(full, " ")))
+		e.must(e.a, "lvchange -an "+strings.Join(full, " "))
+		settle()
+		ours = append(ours, e.took(e.a, hooks("prepare begin -")))
+		state, err := e.a.State(e.ctx)
+		e.must(e.a, hooks("release end failed"))
+		require.NoError(e, err)
+		require.Empty(e, e.must(e.a, "cat "+dir+"/.refused"))
+		for _, v := range volumes {
+			require.Equal(e, cluster.ModeEX, state.Mode(v), v.Full())
+		}
+	}
+	return ours, bare
 }
 
-// besideBash calls the hook by hand for a guest's start, in turns with the plain bash hook of
-// `make bench`. Neither can do without one lvchange of all volumes; what comes on top is its own.
-func (e *env) besideBash(guest, volumes string) {
-	e.Helper()
-	bash, err := os.ReadFile("../bench/plain-hook.sh")
-	require.NoError(e, err)
-	require.NoError(e, e.a.WriteFile(e.ctx, "/root/plain-hook", bash))
-	e.must(e.a, "virsh dumpxml "+guest+" >/root/guest.xml")
-	prepare, release := guest+" prepare begin - </root/guest.xml", guest+" release end destroyed </root/guest.xml"
-	took := e.timed(e.a,
-		"hook_prepare: /etc/libvirt/hooks/qemu "+prepare, "hook_release: /etc/libvirt/hooks/qemu "+release,
-		"bash_prepare: PLAIN_HOOK_READER=sed bash /root/plain-hook "+prepare, "bash_release: PLAIN_HOOK_READER=sed bash /root/plain-hook "+release,
-		"lvchange_prepare: lvchange -aey "+volumes, "lvchange_release: lvchange -an "+volumes)
-	// The noise may be larger than what is looked for: our journal knows how long the lvchange took.
-	call, change := e.spent(e.a, guest, "prepare")
-	hook, plain := max(took["hook_prepare"]-took["lvchange_prepare"], call-change), took["bash_prepare"]-took["lvchange_prepare"]
-	e.value("hook_own", hook)
-	e.value("bash_own", plain)
-	e.ratio("hook_own_per_bash_own", hook.Seconds()/plain.Seconds(), 0.25)
+// timesCreate alternates `virtlvm volume create` with lvcreate.
+func timesCreate(e *env) {
+	var names []string
+	defer func() {
+		volumes, err := e.c.Volumes(e.ctx, names...)
+		require.NoError(e, err)
+		require.NoError(e, e.c.RemoveVolumes(e.ctx, volumes...))
+	}()
+	create := func(format string) time.Duration {
+		name := fmt.Sprint("created", len(names))
+		settle()
+		took := e.took(e.a, fmt.Sprintf(format, cluster.VG, name))
+		names = append(names, name)
+		return took
+	}
+	var ours, bare []time.Duration
+	for range rounds {
+		ours = append(ours, create("virtlvm volume create %s/%s --size 4M"))
+		bare = append(bare, create("lvcreate -qq -y -aey -L 4M %s -n %s"))
+	}
+	e.compare("create", ours, bare, 3)
 }
 
-// spent is how long the last hook calls of a guest took on a host, and the changing LVM
-// commands in them.
-func (e *env) spent(h *cluster.Host, guest string, ops ...string) (hooks, changes time.Duration) {
+// hookDuration is how long a guest's latest hook call of an operation took on a host.
+func (e *env) hookDuration(h *cluster.Host, guest, op string) time.Duration {
 	e.Helper()
 	var records []api.HookRecord
 	require.NoError(e, h.Ask(e.ctx, &records, "hooks", "--guest", guest, "--limit", "20"))
-	var commands []api.Command
-	require.NoError(e, h.Ask(e.ctx, &commands, "commands", "--limit", "100"))
-	for _, op := range ops {
-		var last api.HookRecord
-		for _, r := range records {
-			if r.Op == op && r.ID > last.ID {
-				last = r
-			}
-		}
-		require.NotZero(e, last.ID, "no hook call %s of %s", op, guest)
-		hooks += last.Duration
-		for _, c := range commands {
-			if c.HookCall == last.ID && c.Kind != "query" {
-				changes += c.Finished.Sub(c.Created)
-			}
+	var last api.HookRecord
+	for _, r := range records {
+		if r.Op == op && r.ID > last.ID {
+			last = r
 		}
 	}
-	return hooks, changes
+	require.NotZero(e, last.ID, "no hook call %s of %s", op, guest)
+	return last.Duration
 }
 
 // timesMigrate: the handoff beside the bare commands that it needs, on another volume and with
@@ -192,8 +176,7 @@ func timesMigrate(e *env) {
 		add("bare_lend_and_take", e.took(e.b, "ssh kvm-a lvchange -asy "+other+"; lvchange -asy "+other))
 		require.Zero(e, e.migrate(e.a, e.b, guest).Exit)
 		e.alone(e.b, v)
-		hook, _ := e.spent(e.b, guest, "migrate")
-		add("hook_migrate", hook)
+		add("hook_migrate", e.hookDuration(e.b, guest, "migrate"))
 		add("release_to_exclusive", e.promoted(guest, v))
 		add("bare_release_and_promote", e.took(e.b, "ssh kvm-a lvchange -an "+other+"; lvchange -aey "+other))
 		e.must(e.b, "lvchange -an "+other+"; ssh kvm-a lvchange -aey "+other)
@@ -208,7 +191,7 @@ func timesMigrate(e *env) {
 	}
 	e.ratio("hook_migrate_per_bare", medians["hook_migrate"].Seconds()/medians["bare_lend_and_take"].Seconds(), 1.3)
 	promote, bare := medians["release_to_exclusive"].Seconds(), medians["bare_release_and_promote"].Seconds()
-	e.ratio("release_to_exclusive_per_bare", promote/bare, 1.3+1/bare) // and one second
+	e.ratio("release_to_exclusive_per_bare", promote/bare, 1.3)
 }
 
 // took is how long commands took on a host, without the way to it.
