@@ -8,10 +8,11 @@
 #   SUITE=trixie|bookworm  Debian release of the hosts
 #   E2E_RUN=REGEX          only scenarios whose name matches
 #   E2E_LOGS=DIR           evidence of failures (default test/e2e/logs)
-#   E2E_PACKAGES=DIR       with old.deb and new.deb, to use in place of `make packages`
+#   E2E_PACKAGES=DIR       with new.deb, to use in place of `make packages`
 #   E2E_TIMEOUT=DURATION   bound of the whole run, as Go writes it
 #   E2E_HOLD=1             keep the hosts up afterwards until an interrupt
 #   E2E_ATTACH=DIR         run on the hosts that another run holds, with the build installed there
+#                          (the package suite installs this tree's package on both)
 set -euo pipefail
 here=$(cd "$(dirname "$0")" && pwd)
 repo=$(cd "$here/../.." && pwd)
@@ -82,22 +83,21 @@ trap 'exit 143' TERM HUP
 
 mkdir "$scratch/run"
 export E2E_DIR=$scratch/run
+E2E_OLD_DEB=
+if [[ $tests == *Package* ]]; then
+    E2E_OLD_DEB=$("$here/old-package.sh")
+fi
 E2E_IMAGE=$("$here/image/build.sh")
 export E2E_IMAGE
-if [ -z "${E2E_PACKAGES:-}${E2E_ATTACH:-}" ]; then
-    E2E_PACKAGES=$scratch/packages
-    mkdir "$E2E_PACKAGES"
-    # Two versions, for the upgrade from one to the other.
-    for version in old:VERSION=0.0.1 new:; do
-        make -C "$repo" --no-print-directory packages BUILD="$scratch/build" LINTIAN=true ${version#*:} >"$scratch/make.log" 2>&1 || {
-            cat "$scratch/make.log" >&2
-            exit 1
-        }
-        mv "$scratch"/build/packages/*.deb "$E2E_PACKAGES/${version%%:*}.deb"
-    done
+export E2E_OLD_DEB E2E_NEW_DEB=${E2E_PACKAGES:-$scratch}/new.deb
+if [[ -z ${E2E_PACKAGES:-} && (-z ${E2E_ATTACH:-} || -n $E2E_OLD_DEB) ]]; then
+    make -C "$repo" --no-print-directory packages BUILD="$scratch/build" LINTIAN=true >"$scratch/make.log" 2>&1 || {
+        cat "$scratch/make.log" >&2
+        exit 1
+    }
+    mv "$scratch"/build/packages/*.deb "$E2E_NEW_DEB"
     rm -rf "$scratch/build"
 fi
-export E2E_PACKAGES
 go -C "$repo" test -c -tags e2e -o "$scratch/scenarios" ./test/e2e/scenario
 
 # In the background, so that a signal to this script is handled at once.

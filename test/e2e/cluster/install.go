@@ -5,7 +5,6 @@ import (
 	"encoding/json"
 	"fmt"
 	"os"
-	"path/filepath"
 	"strings"
 	"time"
 
@@ -14,11 +13,6 @@ import (
 
 // Debs are the packages of two versions of virtlvm.
 type Debs struct{ Old, New string }
-
-// DebsIn finds them in a folder.
-func DebsIn(dir string) Debs {
-	return Debs{Old: filepath.Join(dir, "old.deb"), New: filepath.Join(dir, "new.deb")}
-}
 
 // Install puts the package on both hosts and proves that libvirt calls its hook. What the
 // package said on each host is in Host.InstallLog.
@@ -45,7 +39,8 @@ systemctl reload virtlvmd libvirtd; systemctl stop e2e-client`); err != nil {
 	})
 }
 
-// InstallDeb installs or upgrades to a package and returns what dpkg printed.
+// InstallDeb installs or upgrades to a package and returns what dpkg printed. It keeps an
+// edited configuration file, where dpkg would otherwise prompt.
 func (h *Host) InstallDeb(ctx context.Context, deb string) (string, error) {
 	f, err := os.Open(deb)
 	if err != nil {
@@ -56,7 +51,7 @@ func (h *Host) InstallDeb(ctx context.Context, deb string) (string, error) {
 	if r, err := h.RunInput(ctx, "cat >"+to, f); err != nil || r.Exit != 0 {
 		return "", fmt.Errorf("cannot copy the package to %s: %s: %w", h.Name, r.Output(), err)
 	}
-	return h.Must(ctx, "DEBIAN_FRONTEND=noninteractive dpkg -i "+to+" 2>&1")
+	return h.Must(ctx, "DEBIAN_FRONTEND=noninteractive dpkg --force-confold -i "+to+" 2>&1")
 }
 
 // ProveHook starts and ends a guest without disks and looks for its calls in the daemon's

@@ -39,7 +39,7 @@ func (d disks) all() []cluster.Volume {
 
 // TestMain boots the cluster once, installs virtlvm and takes everything down at the end,
 // also after an interrupt. Environment: E2E_IMAGE, a folder made by image/build.sh;
-// E2E_PACKAGES, with old.deb and new.deb; E2E_DIR, the run folder, which the caller
+// E2E_OLD_DEB and E2E_NEW_DEB, the packages; E2E_DIR, the run folder, which the caller
 // removes; E2E_LOGS, where evidence of failures goes; E2E_HOLD=1 keeps the cluster up
 // after the scenarios until an interrupt.
 func TestMain(m *testing.M) {
@@ -62,7 +62,8 @@ func runSuite(ctx context.Context, m *testing.M) (code int, err error) {
 		ctx, cancel = context.WithTimeoutCause(ctx, d-3*time.Minute, errors.New("the suite's time is over"))
 		defer cancel()
 	}
-	suite.ctx, suite.logs, suite.debs = ctx, os.Getenv("E2E_LOGS"), cluster.DebsIn(os.Getenv("E2E_PACKAGES"))
+	suite.ctx, suite.logs = ctx, os.Getenv("E2E_LOGS")
+	suite.debs = cluster.Debs{Old: os.Getenv("E2E_OLD_DEB"), New: os.Getenv("E2E_NEW_DEB")}
 	begin := time.Now()
 	say := func(format string, args ...any) {
 		fmt.Printf("e2e %4.0fs  %s\n", time.Since(begin).Seconds(), fmt.Sprintf(format, args...))

@@ -3,16 +3,27 @@
 package scenario
 
 import (
+	"fmt"
+	"os"
+	"slices"
 	"strings"
+	"sync"
 	"testing"
 
 	"github.com/stretchr/testify/require"
 
+	"virtlvm/internal/api"
 	"virtlvm/test/e2e/cluster"
 )
 
 // TestPackage is the life of the package on a host whose guests go on running.
 func TestPackage(t *testing.T) {
+	if os.Getenv("E2E_ATTACH") != "" { // held hosts may run any build
+		require.NoError(t, suite.cluster.Both(func(h *cluster.Host) error {
+			_, err := h.InstallDeb(suite.ctx, suite.debs.New)
+			return err
+		}))
+	}
 	run(t,
 		scenario{"install_adopts", installAdopts, false},
 		scenario{"upgrade_running", upgradeRunning, false},
@@ -75,25 +86,71 @@ func installAdopts(e *env) {
 	e.released(v)
 }
 
-// upgradeRunning: an older version, and an upgrade under a running guest.
+// oldVersion is the version that old-package.sh gives the previous release.
+const oldVersion = "0.0.1"
+
+// installOld gives A the previous release with a journal that this release has created. The
+// returned function upgrades A again, once; defer it so that a failure also ends on the new build.
+func (e *env) installOld() (upgrade func()) {
+	e.Helper()
+	e.must(e.a, "systemctl stop virtlvmd.socket virtlvmd-ro.socket virtlvmd-peer.socket virtlvmd.service && rm -f /var/lib/virtlvm/virtlvm.db*")
+	e.install(suite.debs.Old)
+	e.must(e.a, "systemctl start virtlvmd.socket virtlvmd-ro.socket virtlvmd-peer.socket virtlvmd.service")
+	require.Equal(e, oldVersion, e.daemonVersion(e.a))
+	var once sync.Once
+	return func() {
+		once.Do(func() {
+			e.install(suite.debs.New)
+			require.NotEqual(e, oldVersion, e.daemonVersion(e.a))
+		})
+	}
+}
+
+func (e *env) daemonVersion(h *cluster.Host) string {
+	e.Helper()
+	var status api.Status
+	require.NoError(e, h.Ask(e.ctx, &status, "status"))
+	require.NotEmpty(e, status.Version.Version)
+	return status.Version.Version
+}
+
+// history returns a guest's hook calls on A, and the commands that changed its volume there.
+func (e *env) history(guest string, v cluster.Volume) (calls []api.HookRecord, changes []string) {
+	e.Helper()
+	var commands []api.Command
+	require.NoError(e, e.a.Ask(e.ctx, &calls, "hooks", "--guest", guest))
+	require.NoError(e, e.a.Ask(e.ctx, &commands, "commands", "--limit", "1000"))
+	for _, c := range commands {
+		if c.Kind != "query" && slices.Contains(c.Targets, v.Full()) {
+			changes = append(changes, fmt.Sprint(c.ID, c.Argv, c.State))
+		}
+	}
+	require.NotEmpty(e, calls)
+	require.NotEmpty(e, changes)
+	return calls, changes
+}
+
+// upgradeRunning: an upgrade from the previous release keeps a running guest, its lock and the journal.
 func upgradeRunning(e *env) {
 	v := e.one
-	e.install(suite.debs.Old) // a downgrade, in fact: both have the same schema
-	require.Contains(e, e.must(e.a, "virtlvm version"), "0.0.1")
+	upgrade := e.installOld()
+	defer upgrade()
 	e.define(disk("kept", v), e.a)
 	e.start(e.a, "kept")
 	was := e.processes("kept")
 	e.must(e.a, "echo '# a line of the administrator' >>/etc/virtlvm/virtlvm.toml")
+	defer e.must(e.a, "sed -i '/^# a line of the administrator$/d' /etc/virtlvm/virtlvm.toml")
 	hook := e.must(e.a, "stat -c %i /etc/libvirt/hooks/qemu")
-	rows := e.must(e.a, "virtlvm hooks --guest kept | wc -l")
+	calls, changes := e.history("kept", v)
 
-	e.install(suite.debs.New)
-	require.NotContains(e, e.must(e.a, "virtlvm version"), "0.0.1")
+	upgrade()
 	require.Equal(e, was, e.processes("kept"))
 	require.NotEqual(e, hook, e.must(e.a, "stat -c %i /etc/libvirt/hooks/qemu"), "the hook was not replaced by another file")
 	require.Contains(e, e.must(e.a, "tail -n 1 /etc/virtlvm/virtlvm.toml"), "administrator")
-	require.Equal(e, rows, e.must(e.a, "virtlvm hooks --guest kept | wc -l"), "the journal is not what it was")
 	e.keeps(v, "kept")
+	callsAfter, changesAfter := e.history("kept", v)
+	require.Equal(e, calls, callsAfter, "the upgrade changed the journal")
+	require.Equal(e, changes, changesAfter, "the upgrade lost a command or changed the volume's lock")
 	e.destroy(e.a, "kept")
 	e.released(v)
 }
@@ -101,10 +158,9 @@ func upgradeRunning(e *env) {
 // twoVersions: hosts are upgraded one after the other, and guests migrate between them meanwhile.
 func twoVersions(e *env) {
 	guest, v := "mixed", e.one
-	e.install(suite.debs.Old)
-	defer e.install(suite.debs.New)
-	require.Contains(e, e.must(e.a, "virtlvm version"), "0.0.1")
-	require.NotContains(e, e.must(e.b, "virtlvm version"), "0.0.1")
+	upgrade := e.installOld()
+	defer upgrade()
+	require.NotEqual(e, oldVersion, e.daemonVersion(e.b))
 	e.define(disk(guest, v), e.a, e.b)
 	e.start(e.a, guest)
 	require.Zero(e, e.migrate(e.a, e.b, guest).Exit)

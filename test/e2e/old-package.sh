@@ -1,0 +1,25 @@
+#!/bin/bash
+# Prints the path of the .deb of the previous release, which the package suite upgrades from.
+# It is built from the git history once and cached under XDG_CACHE_HOME.
+set -euo pipefail
+commit=553d5dd66884915f6d4733a0817ad6158abafbc7
+version=0.0.1 # older than every other build; the scenarios recognize the package by it
+repo=$(cd "$(dirname "$0")/../.." && pwd)
+cache=${XDG_CACHE_HOME:-$HOME/.cache}/virtlvm-e2e
+deb=$cache/virtlvm-$commit.deb
+
+if [ ! -s "$deb" ]; then
+    git -C "$repo" cat-file -e "$commit^{commit}" 2>/dev/null || {
+        echo "e2e: cannot build the previous release: commit ${commit:0:7} is not in the git history of $repo;" \
+            "in a shallow clone, run 'git fetch --unshallow'" >&2
+        exit 1
+    }
+    echo "e2e: building the package of ${commit:0:7}" >&2
+    mkdir -p "$cache"
+    source=$(mktemp -d "$cache/source.XXXXXX")
+    trap 'rm -rf "$source"' EXIT
+    git -C "$repo" archive "$commit" | tar -x -C "$source"
+    make -s -C "$source" packages BUILD=build LINTIAN=true VERSION=$version COMMIT="${commit:0:12}" >&2
+    mv "$source"/build/packages/*.deb "$deb"
+fi
+echo "$deb"
