@@ -11,8 +11,8 @@ import (
 	"slices"
 	"strings"
 
-	"virtlvm/internal/activation"
 	"virtlvm/internal/api"
+	"virtlvm/internal/engine/activation"
 )
 
 // Check is one line.

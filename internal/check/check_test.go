@@ -9,8 +9,9 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
-	"virtlvm/internal/activation"
 	"virtlvm/internal/api"
+	"virtlvm/internal/engine/locking"
+	"virtlvm/internal/engine/status"
 	"virtlvm/internal/lease"
 	"virtlvm/internal/lvm"
 	"virtlvm/internal/model"
@@ -73,7 +74,7 @@ func rows() []row {
 		{"lvm.managed", "unreadable", func(f *Facts) { f.san().Err = errBroken }, f, "broken", ""},
 		{"lvm.managed", "stuck", func(f *Facts) { f.san().Stuck, f.san().Err = true, errBroken }, f, "an LVM command hangs on vg_san", "storage"},
 		{"lvm.managed", "dlm", func(f *Facts) {
-			f.VGs.Value = append(f.VGs.Value, activation.Condition{VG: lvm.VG{Name: "vg_dlm", LockType: "dlm"}})
+			f.VGs.Value = append(f.VGs.Value, status.Condition{VG: lvm.VG{Name: "vg_dlm", LockType: "dlm"}})
 		}, w, "vg_dlm uses dlm", "exclude"},
 		{"lvm.managed", "not seen", func(f *Facts) { f.Scope = []string{"vg_san", "vg_lost"} }, w, "vg_lost is named in virtlvm.toml", ""},
 
@@ -89,7 +90,7 @@ func rows() []row {
 
 		{"lvm.claims", "agree", claims, p, "vg_old (kvm-a, kvm-b)", ""},
 		{"lvm.claims", "silent", func(f *Facts) { claims(f); f.Claims["vg_old"]["kvm-b"] = errBroken }, f, "kvm-b of vg_old: broken", "virtlvm host fenced kvm-b"},
-		{"lvm.claims", "fenced", func(f *Facts) { claims(f); f.Claims["vg_old"]["kvm-b"] = activation.ErrFenced }, w, "kvm-b of vg_old does not answer and counts as off", "virtlvm host fenced kvm-b --withdraw"},
+		{"lvm.claims", "fenced", func(f *Facts) { claims(f); f.Claims["vg_old"]["kvm-b"] = locking.ErrFenced }, w, "kvm-b of vg_old does not answer and counts as off", "virtlvm host fenced kvm-b --withdraw"},
 		{"lvm.claims", "not a member", func(f *Facts) { claims(f); f.Members["vg_old"] = []string{"kvm-b", "kvm-c"} }, f, "kvm-a is not among the members of vg_old (kvm-b, kvm-c)", "virtlvm.toml"},
 		{"lvm.claims", "not seen", func(f *Facts) { claims(f); f.VGs.Value = f.VGs.Value[:2] }, w, "this host does not see it", ""},
 		{"lvm.claims", "converted", func(f *Facts) { claims(f); f.VGs.Value[2].VG.LockType = "sanlock" }, w, "has been converted", "take [vg.vg_old] out"},

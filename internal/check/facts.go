@@ -3,8 +3,8 @@ package check
 import (
 	"time"
 
-	"virtlvm/internal/activation"
 	"virtlvm/internal/api"
+	"virtlvm/internal/engine/status"
 	"virtlvm/internal/guests"
 	"virtlvm/internal/lease"
 	"virtlvm/internal/lvm"
@@ -29,7 +29,7 @@ type Facts struct {
 	LVMVersion Got[string]
 	LVMConfig  Got[map[string]string]
 	KillFound  bool // the program of lvmlockctl_kill_command can be run
-	VGs        Got[[]activation.Condition]
+	VGs        Got[[]status.Condition]
 	// Known has every volume of the managed VGs, internal ones too; Unlocked are VGs that
 	// were read without a lock for it.
 	Known        Got[map[model.VolumeID]bool]

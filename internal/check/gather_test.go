@@ -14,9 +14,10 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
-	"virtlvm/internal/activation"
 	"virtlvm/internal/api"
 	"virtlvm/internal/domain"
+	"virtlvm/internal/engine/activation"
+	"virtlvm/internal/engine/status"
 	"virtlvm/internal/guests"
 	"virtlvm/internal/lease"
 	"virtlvm/internal/lvm"
@@ -171,7 +172,7 @@ func (h *host) Close() error { return nil }
 
 type engine struct{ h *host }
 
-func (e engine) Conditions(context.Context) ([]activation.Condition, error) {
+func (e engine) Conditions(context.Context) ([]status.Condition, error) {
 	return e.h.f.VGs.Value, e.h.f.VGs.Err
 }
 func (e engine) Status(context.Context) api.Status                   { return e.h.f.Status }

@@ -4,8 +4,8 @@ import (
 	"io/fs"
 	"time"
 
-	"virtlvm/internal/activation"
 	"virtlvm/internal/api"
+	"virtlvm/internal/engine/status"
 	"virtlvm/internal/guests"
 	"virtlvm/internal/lease"
 	"virtlvm/internal/lvm"
@@ -28,8 +28,8 @@ var (
 
 func id(lv string) model.VolumeID { return model.VolumeID{VG: sanUUID, LV: lv} }
 
-func volume(name, uuid string, offset int64, actual model.Actual, held bool) activation.VolumeCondition {
-	return activation.VolumeCondition{
+func volume(name, uuid string, offset int64, actual model.Actual, held bool) status.VolumeCondition {
+	return status.VolumeCondition{
 		Volume: model.Volume{ID: id(uuid), VG: "vg_san", LV: name, LockType: "sanlock", SegType: "linear", LeaseOffset: offset, LockLV: uuid},
 		Actual: actual, Held: held,
 	}
@@ -45,10 +45,10 @@ func good() *Facts {
 		LVMConfig: Got[map[string]string]{Value: map[string]string{
 			"use_lvmlockd": "1", "host_id": "1", "scan_lvs": "0", "sanlock_lv_extend": "256", "lvmlockctl_kill_command": "",
 		}},
-		VGs: Got[[]activation.Condition]{Value: []activation.Condition{{
+		VGs: Got[[]status.Condition]{Value: []status.Condition{{
 			VG:      lvm.VG{Name: "vg_san", UUID: sanUUID, LockType: "sanlock", Free: 1024 * mib},
 			Managed: true, Started: true,
-			Volumes: []activation.VolumeCondition{
+			Volumes: []status.VolumeCondition{
 				volume("vm1", lv1UUID, 70254592, on, true),
 				volume("vm2", topUUID, 71303168, model.Actual{Lock: model.ModeOff}, false),
 			},
@@ -98,9 +98,9 @@ func good() *Facts {
 
 // claims adds a VG without lvmlockd whose two members agree.
 func claims(f *Facts) {
-	f.VGs.Value = append(f.VGs.Value, activation.Condition{
+	f.VGs.Value = append(f.VGs.Value, status.Condition{
 		VG: lvm.VG{Name: "vg_old", UUID: "o", LockType: "none"}, Managed: true, Claimed: true, Started: true,
-		Volumes: []activation.VolumeCondition{{
+		Volumes: []status.VolumeCondition{{
 			Volume: model.Volume{ID: model.VolumeID{VG: "o", LV: "o1"}, VG: "vg_old", LV: "vm9", LockType: "none", SegType: "linear", LeaseOffset: -1, LockLV: "o1"},
 			Actual: model.Actual{Lock: model.ModeEX, Active: true}, Held: true,
 		}},
@@ -124,14 +124,14 @@ func lockless(f *Facts) {
 }
 
 // old is the condition of vg_old where claims has added it.
-func (f *Facts) old() *activation.Condition { return &f.VGs.Value[len(f.VGs.Value)-1] }
+func (f *Facts) old() *status.Condition { return &f.VGs.Value[len(f.VGs.Value)-1] }
 
 // san is the condition of vg_san.
-func (f *Facts) san() *activation.Condition { return &f.VGs.Value[0] }
+func (f *Facts) san() *status.Condition { return &f.VGs.Value[0] }
 
 // vm1 and vm2 are the conditions of its volumes.
-func (f *Facts) vm1() *activation.VolumeCondition { return &f.san().Volumes[0] }
-func (f *Facts) vm2() *activation.VolumeCondition { return &f.san().Volumes[1] }
+func (f *Facts) vm1() *status.VolumeCondition { return &f.san().Volumes[0] }
+func (f *Facts) vm2() *status.VolumeCondition { return &f.san().Volumes[1] }
 
 func (f *Facts) hook() *HookFile { return &f.Hook.Ours[0] }
 

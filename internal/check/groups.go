@@ -5,14 +5,16 @@ import (
 	"slices"
 	"strings"
 
-	"virtlvm/internal/activation"
 	"virtlvm/internal/api"
+	"virtlvm/internal/engine/activation"
+	"virtlvm/internal/engine/locking"
+	"virtlvm/internal/engine/status"
 	"virtlvm/internal/lvm"
 	"virtlvm/internal/model"
 )
 
-func (f *Facts) managed() []activation.Condition {
-	var all []activation.Condition
+func (f *Facts) managed() []status.Condition {
+	var all []status.Condition
 	for _, c := range f.VGs.Value {
 		if c.Managed {
 			all = append(all, c)
@@ -36,7 +38,7 @@ func (f *Facts) needVGs() (Result, bool) {
 // nothing needs lvmlockd and sanlock.
 func (f *Facts) claimsOnly() bool {
 	all := f.managed()
-	return len(all) > 0 && !slices.ContainsFunc(all, func(c activation.Condition) bool { return !c.Claimed })
+	return len(all) > 0 && !slices.ContainsFunc(all, func(c status.Condition) bool { return !c.Claimed })
 }
 
 // lockless is a result of what LVM's locks need, which is no FAIL where there are none.
@@ -110,7 +112,7 @@ func checkClaims(f *Facts) Result {
 	var names []string
 	for _, vg := range sortedKeys(f.Members) {
 		members := f.Members[vg]
-		i := slices.IndexFunc(f.VGs.Value, func(c activation.Condition) bool { return c.VG.Name == vg })
+		i := slices.IndexFunc(f.VGs.Value, func(c status.Condition) bool { return c.VG.Name == vg })
 		switch {
 		case !slices.Contains(members, f.Host):
 			found.fail("name it in [vg."+vg+"] of virtlvm.toml, on all members", "%s is not among the members of %s (%s): its guests cannot start here", f.Host, vg, join(members, ", "))
@@ -124,7 +126,7 @@ func checkClaims(f *Facts) Result {
 		names = append(names, vg+" ("+join(members, ", ")+")")
 		for _, host := range sortedKeys(f.Claims[vg]) {
 			switch err := f.Claims[vg][host]; {
-			case errors.Is(err, activation.ErrFenced):
+			case errors.Is(err, locking.ErrFenced):
 				found.warn("bring it back, which ends that by itself; if it is not off, 'virtlvm host fenced "+host+" --withdraw'", "%s of %s does not answer and counts as off, so that guests start here without its word", host, vg)
 			case err != nil:
 				found.fail("bring it back or, if it is off for sure, 'virtlvm host fenced "+host+"'; the members must be the same on all hosts", "%s of %s: %s", host, vg, oneLine(err.Error()))

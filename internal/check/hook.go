@@ -6,7 +6,7 @@ import (
 	"strings"
 	"time"
 
-	"virtlvm/internal/activation"
+	"virtlvm/internal/engine/activation"
 	"virtlvm/internal/guests"
 	"virtlvm/internal/run"
 )

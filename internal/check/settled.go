@@ -1,17 +1,17 @@
 package check
 
 import (
-	"virtlvm/internal/activation"
+	"virtlvm/internal/engine/status"
 	"virtlvm/internal/model"
 )
 
 // isOdd: lock, device and need of a volume do not fit together, as they do not for a moment
 // while it is activated or deactivated.
-func isOdd(v activation.VolumeCondition) bool {
+func isOdd(v status.VolumeCondition) bool {
 	return v.Actual.Active != (v.Actual.Lock != model.ModeOff) || v.Actual.Active && !v.Held
 }
 
-func odd(all []activation.Condition) bool {
+func odd(all []status.Condition) bool {
 	for _, c := range all {
 		for _, v := range c.Volumes {
 			if c.Managed && isOdd(v) {
@@ -24,8 +24,8 @@ func odd(all []activation.Condition) bool {
 
 // settled is the second of two looks, where a volume that was not odd in the first one is
 // as it was then.
-func settled(first, second []activation.Condition) []activation.Condition {
-	before := map[model.VolumeID]activation.VolumeCondition{}
+func settled(first, second []status.Condition) []status.Condition {
+	before := map[model.VolumeID]status.VolumeCondition{}
 	for _, c := range first {
 		for _, v := range c.Volumes {
 			before[v.ID] = v

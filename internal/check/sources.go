@@ -5,9 +5,10 @@ import (
 	"io/fs"
 	"time"
 
-	"virtlvm/internal/activation"
 	"virtlvm/internal/api"
 	"virtlvm/internal/domain"
+	"virtlvm/internal/engine/activation"
+	"virtlvm/internal/engine/status"
 	"virtlvm/internal/guests"
 	"virtlvm/internal/lease"
 	"virtlvm/internal/lvm"
@@ -38,7 +39,7 @@ type Leases interface {
 
 // Engine is what is asked of the engine.
 type Engine interface {
-	Conditions(context.Context) ([]activation.Condition, error)
+	Conditions(context.Context) ([]status.Condition, error)
 	Status(context.Context) api.Status
 	AskMembers(ctx context.Context, vg string) map[string]error
 	Repair(ctx context.Context, r activation.Repair, by string, verify func(context.Context) error) (api.Command, error)

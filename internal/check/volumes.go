@@ -4,19 +4,20 @@ import (
 	"slices"
 	"strings"
 
-	"virtlvm/internal/activation"
+	"virtlvm/internal/engine/activation"
+	"virtlvm/internal/engine/status"
 	"virtlvm/internal/lvm"
 	"virtlvm/internal/model"
 )
 
 // eachVolume calls fn for the volumes of the managed VGs that could be judged; none is the
 // result where there are no such.
-func (f *Facts) eachVolume(fn func(activation.VolumeCondition)) (none Result, ok bool) {
-	return f.eachVolumeOf(func(activation.Condition) bool { return true }, fn)
+func (f *Facts) eachVolume(fn func(status.VolumeCondition)) (none Result, ok bool) {
+	return f.eachVolumeOf(func(status.Condition) bool { return true }, fn)
 }
 
 // eachVolumeOf is eachVolume for some of the VGs.
-func (f *Facts) eachVolumeOf(which func(activation.Condition) bool, fn func(activation.VolumeCondition)) (none Result, ok bool) {
+func (f *Facts) eachVolumeOf(which func(status.Condition) bool, fn func(status.VolumeCondition)) (none Result, ok bool) {
 	if none, ok = f.needVGs(); !ok {
 		return none, false
 	}
@@ -43,8 +44,8 @@ func (f *Facts) eachVolumeOf(which func(activation.Condition) bool, fn func(acti
 
 func checkDMWithoutLock(f *Facts) Result {
 	var found findings
-	unlocked := func(v activation.VolumeCondition) bool { return v.Actual.Active && v.Actual.Lock == model.ModeOff }
-	none, ok := f.eachVolumeOf(locked, func(v activation.VolumeCondition) {
+	unlocked := func(v status.VolumeCondition) bool { return v.Actual.Active && v.Actual.Lock == model.ModeOff }
+	none, ok := f.eachVolumeOf(locked, func(v status.VolumeCondition) {
 		if unlocked(v) {
 			found.fail("end what uses it here and 'lvchange -an "+v.Name()+"', or take the lock with 'lvchange -aey "+v.Name()+"', which is refused where another host has it",
 				"%s is active on this host without a lock: another host may write it too", v.Name())
@@ -60,7 +61,7 @@ func checkDMWithoutLock(f *Facts) Result {
 		return found.result("")
 	}
 	// Nobody else's is activated while it is active here, but by hand.
-	_, _ = f.eachVolumeOf(claimed, func(v activation.VolumeCondition) {
+	_, _ = f.eachVolumeOf(claimed, func(v status.VolumeCondition) {
 		if unlocked(v) {
 			found.warn("'lvchange -an "+v.Name()+"' where nothing uses it, or 'virtlvm activate "+v.Name()+"', which is refused where another host claims it",
 				"%s is active on this host without a claim: no guest on it starts elsewhere, and who activates it elsewhere by hand writes it too", v.Name())
@@ -69,14 +70,14 @@ func checkDMWithoutLock(f *Facts) Result {
 	return found.result("")
 }
 
-func locked(c activation.Condition) bool  { return !c.Claimed }
-func claimed(c activation.Condition) bool { return c.Claimed }
+func locked(c status.Condition) bool  { return !c.Claimed }
+func claimed(c status.Condition) bool { return c.Claimed }
 
 // checkLockWithoutDM: a claim without its device is for virtlvmd to put right; see
 // checkPending.
 func checkLockWithoutDM(f *Facts) Result {
 	var found findings
-	none, ok := f.eachVolumeOf(locked, func(v activation.VolumeCondition) {
+	none, ok := f.eachVolumeOf(locked, func(v status.VolumeCondition) {
 		if v.Actual.Active || v.Actual.Lock == model.ModeOff || v.Actual.Orphan {
 			return
 		}
@@ -95,7 +96,7 @@ func checkStrangers(f *Facts) Result {
 		return skip("virtlvmd does not run")
 	}
 	var found findings
-	none, ok := f.eachVolume(func(v activation.VolumeCondition) {
+	none, ok := f.eachVolume(func(v status.VolumeCondition) {
 		if v.Actual.Active && !v.Held {
 			found.warn("'lvchange -an "+v.Name()+"' where nothing uses it", "%s is active here (%s), and no guest or operator that virtlvm knows of needs it", v.Name(), v.Actual)
 		}

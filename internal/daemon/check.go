@@ -72,7 +72,7 @@ func Check(configPath string, out io.Writer) error {
 func (d *Daemon) newChecker(alone bool) *check.Checker {
 	cfg := d.config.Load()
 	return check.New(check.Sources{
-		LVM: d.parts.lvm, Leases: d.parts.leases, Engine: d.engine, Guests: d.observer, Resolver: d.parts.resolver,
+		LVM: d.parts.lvm, Leases: d.parts.leases, Engine: checkAPI(d.engine), Guests: d.observer, Resolver: d.parts.resolver,
 		Peers: d.peers, Runner: d.parts.looks,
 		Journal: func() (check.Journal, error) {
 			return store.Inspect(filepath.Join(cfg.Paths.StateDir, "virtlvm.db"))

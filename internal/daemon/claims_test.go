@@ -17,9 +17,10 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
-	"virtlvm/internal/activation"
 	"virtlvm/internal/api"
 	"virtlvm/internal/config"
+	"virtlvm/internal/engine"
+	"virtlvm/internal/engine/env"
 	"virtlvm/internal/metrics"
 	"virtlvm/internal/model"
 	"virtlvm/internal/server"
@@ -83,14 +84,14 @@ func TestFenceStatus(t *testing.T) {
 				require.ErrorContains(t, err, tt.err)
 			}
 			// What the engine makes of it.
-			m := activation.New(activation.Deps{
+			m := engine.New(engine.Deps{
 				Host: "kvm-a", Peers: silent{}, Now: time.Now, Log: slog.New(slog.DiscardHandler),
 				FenceStatus: func(context.Context, string) (bool, error) { return off, err },
-				Settings: func() activation.Settings {
-					return activation.Settings{Claims: map[string][]string{"vg_old": {"kvm-a", "kvm-b"}}}
+				Settings: func() env.Settings {
+					return env.Settings{Claims: map[string][]string{"vg_old": {"kvm-a", "kvm-b"}}}
 				},
 			})
-			said := m.AskMembers(t.Context(), "vg_old")["kvm-b"]
+			said := m.ClaimBackend.AskMembers(t.Context(), "vg_old")["kvm-b"]
 			if tt.off {
 				require.EqualError(t, said, "it does not answer, and counts as off")
 				return
@@ -198,13 +199,13 @@ func TestAnswersEndADeclaration(t *testing.T) {
 	require.NoError(t, d.store.Open(t.Context()))
 	t.Cleanup(func() { _ = d.store.Close() })
 	require.NoError(t, d.store.PutFenced(t.Context(), model.Fenced{Host: "kvm-b", Here: "boot", By: "tester", At: 1}))
-	d.engine = activation.New(activation.Deps{
-		Journal: d.store, BootID: "boot", Now: time.Now, Log: d.log, Settings: func() activation.Settings { return activation.Settings{} },
+	d.engine = engine.New(engine.Deps{
+		Journal: d.store, BootID: "boot", Now: time.Now, Log: d.log, Settings: func() env.Settings { return env.Settings{} },
 	})
 	d.engine.Load(t.Context())
-	require.Len(t, d.engine.FencedHosts(), 1)
+	require.Len(t, d.engine.Fencing.FencedHosts(), 1)
 	require.ErrorContains(t, caller{d}.Call(t.Context(), "kvm-b", api.RoutePeerHello, struct{}{}, nil), "no such route")
-	assert.Empty(t, d.engine.FencedHosts())
+	assert.Empty(t, d.engine.Fencing.FencedHosts())
 	left, err := d.store.Fenced(t.Context())
 	require.NoError(t, err)
 	assert.Empty(t, left)

@@ -10,8 +10,8 @@ import (
 	"strings"
 	"time"
 
-	"virtlvm/internal/activation"
 	"virtlvm/internal/command"
+	"virtlvm/internal/engine/locking"
 	"virtlvm/internal/kinds/kit"
 	"virtlvm/internal/model"
 	"virtlvm/internal/watch"
@@ -25,19 +25,19 @@ func (d *Daemon) kinds() map[string]command.Kind {
 
 func (d *Daemon) newCommands() *command.Manager {
 	return command.New(command.Options{
-		Journal: d.store, Peers: caller{d}, Hosts: lockspaces{d.engine}, Kinds: d.kinds(),
-		Holds: kit.Holds{Engine: d.engine, Jobs: d.jobs},
+		Journal: d.store, Peers: caller{d}, Hosts: lockspaces{d.engine.Cluster}, Kinds: d.kinds(),
+		Holds: kit.Holds{Engine: commandAPI(d.engine), Jobs: d.jobs},
 		Host:  d.host, BootID: d.engine.BootID, Log: d.log, Now: time.Now, Interval: d.config.Load().Reconcile.Interval,
 	})
 }
 
 // lockspaces tells from sanlock whether another host is dead.
-type lockspaces struct{ engine *activation.Manager }
+type lockspaces struct{ cluster *locking.Cluster }
 
 // Generation implements command.Hosts: "VG=GENERATION" of each lockspace that the host is in.
 func (l lockspaces) Generation(ctx context.Context, host string) string {
 	// A lockspace that cannot be read says nothing, now and later.
-	hosts, _ := l.engine.Hosts(ctx)
+	hosts, _ := l.cluster.Hosts(ctx)
 	var all []string
 	for _, vg := range slices.Sorted(maps.Keys(hosts[host])) {
 		if h := hosts[host][vg]; h.State != model.HostDead {
@@ -51,9 +51,9 @@ func (l lockspaces) Generation(ctx context.Context, host string) string {
 // and it has not joined one again. One that was in none is dead when it counts as fenced.
 func (l lockspaces) Dead(ctx context.Context, host, generation string) bool {
 	if generation == "" {
-		return l.engine.Off(ctx, host)
+		return l.cluster.Off(ctx, host)
 	}
-	hosts, err := l.engine.Hosts(ctx)
+	hosts, err := l.cluster.Hosts(ctx)
 	if err != nil {
 		return false
 	}

@@ -19,11 +19,11 @@ import (
 
 	sd "github.com/coreos/go-systemd/v22/daemon"
 
-	"virtlvm/internal/activation"
 	"virtlvm/internal/api"
 	"virtlvm/internal/backend"
 	"virtlvm/internal/command"
 	"virtlvm/internal/config"
+	"virtlvm/internal/engine"
 	"virtlvm/internal/guests"
 	"virtlvm/internal/kinds"
 	"virtlvm/internal/locks"
@@ -51,7 +51,7 @@ type Daemon struct {
 	level      slog.LevelVar
 	log        *slog.Logger
 	store      *store.Store
-	engine     *activation.Manager
+	engine     *engine.Engine
 	locks      *locks.Locks
 	exec       *run.Exec
 	counters   *counters
@@ -157,12 +157,12 @@ func (d *Daemon) start(ctx context.Context, listeners map[net.Listener]string) (
 
 func (d *Daemon) serve(listeners map[net.Listener]string) {
 	srv := server.New(server.Options{
-		Engine: meteredEngine{d.engine, d.counters}, Metrics: d.writeMetrics, Commands: d.commands, Journal: d.store, Log: d.log, Spool: d.countSpool,
+		Engine: meteredEngine{serverAPI(d.engine), d.counters}, Metrics: d.writeMetrics, Commands: d.commands, Journal: d.store, Log: d.log, Spool: d.countSpool,
 		Version: api.Version{
 			Version: version.Version, Commit: version.Commit, Schema: store.SchemaVersion(),
 			ProtocolMajor: api.ProtocolMajor, ProtocolMinor: api.ProtocolMinor, Host: d.host,
 		},
-		BootID: d.parts.bootID, Handoff: d.engine, Locks: d.locks, Peers: d.listPeers, PeerAllowed: d.peerAllowed, PeerConns: d.peerConns,
+		BootID: d.parts.bootID, Handoff: peerAPI(d.engine), Locks: d.locks, Peers: d.listPeers, PeerAllowed: d.peerAllowed, PeerConns: d.peerConns,
 		Checker: d.newChecker(false),
 	})
 	srv.HandlePeers(kinds.PeerRoutes(d.kindDeps(d.jobs))...)
@@ -211,7 +211,7 @@ func (d *Daemon) background(ctx context.Context) {
 		for {
 			select {
 			case <-changed:
-				d.engine.Kick()
+				d.engine.Signals.Kick()
 			case <-ctx.Done():
 				return
 			}
@@ -242,7 +242,7 @@ func (d *Daemon) stop(cancel context.CancelFunc, patience time.Duration) error {
 		defer done()
 		d.engine.Shutdown(down)
 	}
-	d.engine.Drain(ctx)
+	d.engine.Queues.Drain(ctx)
 	d.peers.Close()
 	return errors.Join(err, d.store.Close())
 }
@@ -266,7 +266,7 @@ func (d *Daemon) reload() {
 	if err := d.writeHookSettings(); err != nil {
 		d.log.Error("cannot tell the hook its settings", "err", err)
 	}
-	d.engine.Kick()
+	d.engine.Signals.Kick()
 	d.log.Info("configuration reloaded", "file", d.configPath)
 }
 

@@ -10,9 +10,11 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"virtlvm/internal/activation"
 	"virtlvm/internal/api"
 	"virtlvm/internal/domain"
+	"virtlvm/internal/engine"
+	"virtlvm/internal/engine/env"
+	"virtlvm/internal/engine/executor"
 	"virtlvm/internal/guests"
 	"virtlvm/internal/lease"
 	"virtlvm/internal/locks"
@@ -23,7 +25,7 @@ import (
 )
 
 // newEngine wires the engine to this host.
-func (d *Daemon) newEngine() (*activation.Manager, error) {
+func (d *Daemon) newEngine() (*engine.Engine, error) {
 	cfg := d.config.Load()
 	bootID, err := os.ReadFile(filepath.Join(cfg.Paths.Proc, "sys/kernel/random/boot_id"))
 	if err != nil {
@@ -40,7 +42,7 @@ func (d *Daemon) newEngine() (*activation.Manager, error) {
 	}
 	boot := strings.TrimSpace(string(bootID))
 	runner := meteredRunner{d.exec, d.counters}
-	looks := activation.Recorder{
+	looks := executor.Recorder{
 		Runner: runner, Now: time.Now, BootID: boot,
 		Timeout: func() time.Duration { return d.config.Load().LVM.Timeout },
 	}
@@ -50,7 +52,7 @@ func (d *Daemon) newEngine() (*activation.Manager, error) {
 	leases := lease.New(looks, cfg.Paths.Dev, monotonic)
 	volumes := lvm.New(looks, cfg.Paths.Sys)
 	d.parts = checkParts{volumes, leases, resolver, looks, boot}
-	engine := activation.New(activation.Deps{
+	e := engine.New(engine.Deps{
 		Journal: d.store,
 		LVM:     volumes,
 		Leases:  leases,
@@ -82,15 +84,16 @@ func (d *Daemon) newEngine() (*activation.Manager, error) {
 		FenceStatus:   d.fenceStatus,
 	})
 	d.locks = locks.New(locks.Options{
-		Engine: engine, Leases: engine.Leases, Peers: caller{d}, Hints: d.store, Attr: volumes.Attr,
+		Catalog: e.Catalog, Scope: e.Scope, Fencing: e.Fencing, Local: e.Reporter, Transfers: e.Transfers,
+		Journal: e.Executor, Events: e.Health, Leases: e.Leases, Peers: caller{d}, Hints: d.store, Attr: volumes.Attr,
 		Log: d.log, Host: d.host, Version: version.Version, Now: time.Now, Monotonic: monotonic,
 	})
-	return engine, nil
+	return e, nil
 }
 
-func (d *Daemon) settings() activation.Settings {
+func (d *Daemon) settings() env.Settings {
 	cfg := d.config.Load()
-	return activation.Settings{
+	return env.Settings{
 		Scope:            cfg.Scope.Includes,
 		CommandTimeout:   cfg.LVM.Timeout,
 		BootWait:         cfg.Boot.Wait,
@@ -118,7 +121,7 @@ func (d *Daemon) spoolDir() string { return filepath.Join(d.config.Load().Paths.
 // drainSpool takes the events that waited on disk.
 func (d *Daemon) drainSpool(ctx context.Context) {
 	taken, broken, err := spool.Drain(d.spoolDir(), func(call api.HookCall) error {
-		d.engine.ReplaySpool(ctx, call)
+		d.engine.Hooks.ReplaySpool(ctx, call)
 		return nil
 	})
 	if err != nil {
@@ -126,7 +129,7 @@ func (d *Daemon) drainSpool(ctx context.Context) {
 	}
 	if taken+broken > 0 {
 		d.log.Info("took spooled hook events", "taken", taken, "set_aside_as_broken", broken)
-		d.engine.Kick()
+		d.engine.Signals.Kick()
 	}
 }
 

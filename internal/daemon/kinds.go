@@ -34,7 +34,7 @@ func (d *Daemon) kindDeps(jobs *backend.Jobs) kit.Deps {
 	cfg := d.config.Load()
 	runner := meteredRunner{d.exec, d.counters}
 	return kit.Deps{
-		Engine:      d.engine,
+		Engine:      commandAPI(d.engine),
 		Jobs:        jobs,
 		Virt:        d.newVirt(),
 		Guests:      d.observer,

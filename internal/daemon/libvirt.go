@@ -5,8 +5,8 @@ import (
 	"path/filepath"
 	"time"
 
-	"virtlvm/internal/activation"
 	"virtlvm/internal/domain"
+	"virtlvm/internal/engine/status"
 	"virtlvm/internal/virt"
 )
 
@@ -14,7 +14,7 @@ import (
 // changed; the status files, which are watched as well, say how.
 func (d *Daemon) watchLibvirt(ctx context.Context) {
 	const pause = 5 * time.Second
-	d.newVirt().Watch(ctx, d.guestsRun, pause, d.engine.Kick)
+	d.newVirt().Watch(ctx, d.guestsRun, pause, d.engine.Signals.Kick)
 }
 
 // newVirt makes the way to libvirt: the status files are in a folder beside its sockets.
@@ -34,11 +34,11 @@ func (d *Daemon) guestsRun() bool {
 }
 
 // unopened are the paths that libvirt could not open.
-func (d *Daemon) unopened(ctx context.Context, since time.Time) ([]activation.Unopened, error) {
+func (d *Daemon) unopened(ctx context.Context, since time.Time) ([]status.Unopened, error) {
 	found, err := virt.UnopenedSince(ctx, d.exec, since)
-	all := make([]activation.Unopened, 0, len(found))
+	all := make([]status.Unopened, 0, len(found))
 	for _, u := range found {
-		all = append(all, activation.Unopened(u))
+		all = append(all, status.Unopened(u))
 	}
 	return all, err
 }

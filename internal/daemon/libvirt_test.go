@@ -9,8 +9,8 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
-	"virtlvm/internal/activation"
 	"virtlvm/internal/config"
+	"virtlvm/internal/engine/status"
 	"virtlvm/internal/run"
 )
 
@@ -31,7 +31,7 @@ echo '{"__REALTIME_TIMESTAMP":"1800000020000000","MESSAGE":"Cannot access storag
 	require.NoError(t, os.WriteFile(filepath.Join(dir, "journalctl"), []byte(script), 0o700))
 	found, err := d.unopened(t.Context(), since)
 	require.NoError(t, err)
-	assert.Equal(t, []activation.Unopened{{At: since.Add(20 * time.Second), Path: "/dev/vg_two/data"}}, found)
+	assert.Equal(t, []status.Unopened{{At: since.Add(20 * time.Second), Path: "/dev/vg_two/data"}}, found)
 
 	assert.False(t, d.guestsRun())
 	require.NoError(t, os.WriteFile(filepath.Join(dir, "vm1.xml"), nil, 0o600))

@@ -10,11 +10,11 @@ import (
 	"strings"
 	"time"
 
-	"virtlvm/internal/activation"
 	"virtlvm/internal/api"
 	"virtlvm/internal/lvm"
 	"virtlvm/internal/metrics"
 	"virtlvm/internal/run"
+	"virtlvm/internal/server"
 	"virtlvm/internal/version"
 )
 
@@ -85,14 +85,14 @@ func classOf(err error) string {
 
 // meteredEngine counts hook calls.
 type meteredEngine struct {
-	*activation.Manager
+	server.Engine
 	c *counters
 }
 
 // Hook implements server.Engine.
 func (e meteredEngine) Hook(ctx context.Context, call api.HookCall) api.HookVerdict {
 	began := time.Now()
-	v := e.Manager.Hook(ctx, call)
+	v := e.Engine.Hook(ctx, call)
 	verdict := "allowed"
 	switch {
 	case call.Bypassed:
@@ -129,7 +129,7 @@ func (c *counters) called(host string, took time.Duration, err error) {
 func (d *Daemon) writeMetrics(ctx context.Context, w io.Writer) error {
 	return d.counters.set.Write(w, func(s *metrics.Scrape) {
 		s.Gauge("virtlvm_info", "Versions.", "version", "host").Set(1, version.Version, d.host)
-		now := d.engine.Summary()
+		now := d.engine.Reporter.Summary()
 		s.Gauge("virtlvm_ready", "1: the first look at this host is done.").Set(flag(now.Ready))
 		holds := s.Gauge("virtlvm_holds", "Holds of guests, operators and nobody on this host, by wanted mode; retained: of the exclusive ones.", "mode")
 		holds.Set(float64(now.Holds.Exclusive), "ex")

@@ -12,10 +12,11 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
-	"virtlvm/internal/activation"
 	"virtlvm/internal/api"
 	"virtlvm/internal/command"
 	"virtlvm/internal/config"
+	"virtlvm/internal/engine"
+	"virtlvm/internal/engine/env"
 	"virtlvm/internal/metrics"
 	"virtlvm/internal/run"
 	"virtlvm/internal/run/runtest"
@@ -55,7 +56,7 @@ func TestTextfile(t *testing.T) {
 	cfg.Paths.StateDir = dir
 	d := &Daemon{
 		host: "kvm-a", counters: newCounters(), store: store.New(store.Options{Path: filepath.Join(dir, "virtlvm.db")}),
-		engine: activation.New(activation.Deps{Now: time.Now, Settings: func() activation.Settings { return activation.Settings{} }}),
+		engine: engine.New(engine.Deps{Now: time.Now, Settings: func() env.Settings { return env.Settings{} }}),
 	}
 	d.config.Store(cfg)
 	d.commands = command.New(command.Options{Journal: d.store})

@@ -53,7 +53,7 @@ func (d *Daemon) newPeers() *peer.Peers {
 	return peer.New(peer.Options{
 		Self: func() string { return d.host },
 		Discover: func(ctx context.Context) ([]string, error) {
-			live, err := d.engine.LiveHosts(ctx)
+			live, err := d.engine.Cluster.LiveHosts(ctx)
 			if len(live) > 0 {
 				err = nil // 'virtlvm status' tells which lockspace cannot be read
 			}
@@ -95,7 +95,7 @@ func (c caller) Call(ctx context.Context, host, path string, in, out any) error 
 	var said *peer.RemoteError
 	// Of claims the engine hears by itself, with the boot that they come from.
 	if path != api.RoutePeerClaims && (err == nil || errors.As(err, &said)) {
-		if herr := c.d.engine.Heard(ctx, host); herr != nil {
+		if herr := c.d.engine.Fencing.Heard(ctx, host); herr != nil {
 			c.d.log.Error("a host has answered that was declared fenced", "host", host, "err", herr)
 		}
 	}
@@ -128,7 +128,7 @@ func (d *Daemon) peerAllowed(ctx context.Context, name string) error {
 	}
 	live, err := d.liveHosts(ctx, liveFor)
 	// It may have just joined, or this daemon have just been started.
-	if !slices.Contains(live, name) && (err == nil || d.engine.AwaitReady(ctx) == nil) {
+	if !slices.Contains(live, name) && (err == nil || d.engine.Signals.AwaitReady(ctx) == nil) {
 		live, err = d.liveHosts(ctx, strangerFor)
 	}
 	switch {
@@ -177,7 +177,7 @@ func (d *Daemon) liveHosts(ctx context.Context, age time.Duration) ([]string, er
 	if time.Since(d.live.at) < age {
 		return d.live.names, d.live.more
 	}
-	names, err := d.engine.LiveHosts(ctx)
+	names, err := d.engine.Cluster.LiveHosts(ctx)
 	if err == nil || len(names) > 0 {
 		d.live.names, d.live.more, d.live.at = names, err, time.Now()
 	}

@@ -12,9 +12,10 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
-	"virtlvm/internal/activation"
 	"virtlvm/internal/api"
 	"virtlvm/internal/config"
+	"virtlvm/internal/engine"
+	"virtlvm/internal/engine/env"
 	"virtlvm/internal/guests"
 	"virtlvm/internal/lease"
 	"virtlvm/internal/lvm"
@@ -55,7 +56,7 @@ func TestWhoIsAPeer(t *testing.T) {
 func TestListPeersTellsOfDiscovery(t *testing.T) {
 	for _, discover := range []bool{true, false} {
 		d := host(t, discover, nil, "kvm-c")
-		d.engine = activation.New(activation.Deps{Now: time.Now})
+		d.engine = engine.New(engine.Deps{Now: time.Now})
 		d.peers = d.newPeers()
 		ctx, done := context.WithTimeout(t.Context(), 10*time.Millisecond)
 		defer done()
@@ -70,7 +71,7 @@ func TestListPeersTellsOfDiscovery(t *testing.T) {
 func TestWhoIsAPeerIsNotKnownYet(t *testing.T) {
 	d := host(t, true, nil)
 	d.live.at = time.Time{}
-	d.engine = activation.New(activation.Deps{Now: time.Now})
+	d.engine = engine.New(engine.Deps{Now: time.Now})
 	ctx, done := context.WithTimeout(t.Context(), 10*time.Millisecond)
 	defer done()
 	err := d.peerAllowed(ctx, "kvm-b")
@@ -84,7 +85,7 @@ func TestWhoIsAPeerIsNotKnownYet(t *testing.T) {
 // A host of a lockspace that cannot be read is no stranger: it is not known.
 func TestWhoIsAPeerIsKnownInPart(t *testing.T) {
 	d := host(t, true, []string{"kvm-a", "kvm-b"})
-	d.engine = activation.New(activation.Deps{Now: time.Now})
+	d.engine = engine.New(engine.Deps{Now: time.Now})
 	d.live.more = api.NewError(api.KindLocking, "cannot read the hosts of volume group vg_two")
 	require.NoError(t, d.peerAllowed(t.Context(), "kvm-b"))
 	ctx, done := context.WithTimeout(t.Context(), 10*time.Millisecond)
@@ -97,7 +98,7 @@ func TestWhoIsAPeerIsKnownInPart(t *testing.T) {
 
 // lockspace is that of vg_san as sanlock tells it.
 type lockspace struct {
-	activation.Leases
+	env.Leases
 	hosts []string
 	read  int
 }
@@ -113,7 +114,7 @@ func (l *lockspace) Hosts(context.Context, string) (map[int]lease.Host, error) {
 	return hosts, nil
 }
 
-type oneVG struct{ activation.LVM }
+type oneVG struct{ env.LVM }
 
 func (oneVG) VGs(context.Context, ...string) ([]lvm.VG, error) {
 	return []lvm.VG{{Name: "vg_san", LockType: "sanlock"}}, nil
@@ -130,15 +131,15 @@ func TestPeerThatHasJustJoined(t *testing.T) {
 		san := &lockspace{hosts: []string{"kvm-a"}}
 		d.store = store.New(store.Options{Path: filepath.Join(t.TempDir(), "virtlvm.db")})
 		defer func() { _ = d.store.Close() }()
-		d.engine = activation.New(activation.Deps{
+		d.engine = engine.New(engine.Deps{
 			Journal: d.store, LVM: oneVG{}, Leases: san, Guests: guests.New(t.TempDir(), t.TempDir()), Log: d.log, Host: "kvm-a",
 			Now: time.Now, Uptime: func() time.Duration { return time.Hour },
-			Settings: func() activation.Settings { return activation.Settings{Scope: func(string) bool { return true }} },
+			Settings: func() env.Settings { return env.Settings{Scope: func(string) bool { return true }} },
 		})
 		ctx, done := context.WithCancel(t.Context())
 		defer done()
 		go d.engine.Run(ctx, time.Hour)
-		require.NoError(t, d.engine.AwaitReady(ctx))
+		require.NoError(t, d.engine.Signals.AwaitReady(ctx))
 		san.read = 0
 		for range 100 {
 			require.ErrorContains(t, d.peerAllowed(ctx, "kvm-x"), "no live host of a lockspace")

@@ -39,7 +39,7 @@ func (d *Daemon) watchdog(ctx context.Context) {
 	for {
 		select {
 		case <-ticks.C:
-			d.engine.Pulse()
+			d.engine.Holds.Pulse()
 			d.notify(sd.SdNotifyWatchdog)
 		case <-ctx.Done():
 			return
@@ -59,7 +59,7 @@ func (d *Daemon) hostGoesDown() bool {
 // startLockspaces starts the lockspaces that the boot did not, also of storage that comes late. Until
 // it is done the hook is told to be patient: guests that start with the host wait for theirs.
 func (d *Daemon) startLockspaces(ctx context.Context) {
-	d.engine.StartLockspaces(ctx)
+	d.engine.Lockspaces.StartLockspaces(ctx)
 	if ctx.Err() != nil {
 		return
 	}

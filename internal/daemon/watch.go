@@ -16,7 +16,7 @@ func (d *Daemon) watchDevices(ctx context.Context) {
 		for {
 			select {
 			case <-changed:
-				d.engine.DevicesChanged(ctx)
+				d.engine.Drift.DevicesChanged(ctx)
 			case <-ctx.Done():
 				return
 			}
@@ -33,7 +33,7 @@ func (d *Daemon) watchDevices(ctx context.Context) {
 		d.log.Error("cannot watch devices; they are looked at periodically", "err", err)
 		select {
 		case <-time.After(pause):
-			d.engine.DevicesChanged(ctx) // what was missed
+			d.engine.Drift.DevicesChanged(ctx) // what was missed
 		case <-ctx.Done():
 			return
 		}

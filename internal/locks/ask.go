@@ -52,7 +52,7 @@ func (r *round) self(ctx context.Context) said {
 	if s, done := r.said[""]; done {
 		return s
 	}
-	answer, err := r.l.Engine.LocksHere(ctx, api.LocksQuery{VG: r.vg})
+	answer, err := r.l.Local.LocksHere(ctx, api.LocksQuery{VG: r.vg})
 	r.said[""] = index(answer, err)
 	return r.said[""]
 }
@@ -84,7 +84,7 @@ func (r *round) askAll(ctx context.Context) {
 		return
 	}
 	r.everybody = true
-	names := r.l.Engine.Members(r.vg)
+	names := r.l.Scope.Members(r.vg)
 	if names != nil {
 		// One that is fenced and silent is not asked: it has nothing.
 		r.readHosts(ctx)

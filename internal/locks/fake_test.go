@@ -63,7 +63,8 @@ func newWorld(volumes, hosts int) *world {
 func (w *world) locks(t testing.TB) *Locks {
 	t.Helper()
 	return New(Options{
-		Engine: w, Leases: w, Peers: w, Hints: w, Attr: func(context.Context, string) (string, error) { return "-wi-a-----", nil },
+		Catalog: w, Scope: w, Transfers: w, Local: w, Journal: w, Fencing: w, Events: w,
+		Leases: w, Peers: w, Hints: w, Attr: func(context.Context, string) (string, error) { return "-wi-a-----", nil },
 		Log: slog.New(slog.DiscardHandler), Host: "kvm-a", Version: "1.2.3", Now: func() time.Time { return w.now },
 		Monotonic: func() time.Duration { return time.Hour },
 		After: func(time.Duration) <-chan time.Time {
@@ -99,7 +100,7 @@ func (w *world) GiveUp(context.Context, api.ReleaseRequest) (api.ReleaseAnswer, 
 	return api.ReleaseAnswer{}, nil
 }
 
-func (w *world) VolumeNamed(_ context.Context, name string) (model.Volume, error) {
+func (w *world) Lookup(_ context.Context, name string) (model.Volume, error) {
 	for _, v := range w.vols {
 		if v.Name() == name {
 			return v, nil

@@ -18,14 +18,14 @@ import (
 // thinks of each, what it holds, and what its daemon says of itself. A host that is
 // another thing in one lockspace than in the next has a row for each.
 func (l *Locks) HostList(ctx context.Context) ([]api.Host, error) {
-	vgs, err := l.Engine.ManagedVGs(ctx, "")
+	vgs, err := l.Catalog.ManagedVGs(ctx, "")
 	if err != nil {
 		return nil, err
 	}
 	rows := map[rowKey]*api.Host{}
 	unread := map[string]error{}
 	for _, vg := range vgs {
-		if l.Engine.Members(vg) != nil {
+		if l.Scope.Members(vg) != nil {
 			continue
 		}
 		hosts, err := l.Leases.Hosts(ctx, vg)
@@ -70,7 +70,7 @@ type count struct{ exclusive, shared int }
 
 // heldBy counts the locks of each host in a VG.
 func (l *Locks) heldBy(ctx context.Context, vg string) (map[int]count, error) {
-	vols, err := l.Engine.Inventory(ctx, vg)
+	vols, err := l.Catalog.Inventory(ctx, vg)
 	if err != nil {
 		return nil, err
 	}
@@ -159,7 +159,7 @@ func (l *Locks) addMembers(ctx context.Context, rows map[rowKey]*api.Host, vgs [
 		return found
 	}
 	for _, vg := range vgs {
-		members := l.Engine.Members(vg)
+		members := l.Scope.Members(vg)
 		if len(members) == 0 {
 			continue
 		}
@@ -174,7 +174,7 @@ func (l *Locks) addMembers(ctx context.Context, rows map[rowKey]*api.Host, vgs [
 			}
 		}
 	}
-	for _, f := range l.Engine.FencedHosts() {
+	for _, f := range l.Fencing.FencedHosts() {
 		for _, row := range named(f.Host) {
 			row.Problem = fmt.Sprintf("declared fenced by %s at %s: while it is silent, it keeps nobody here from its volume groups without lvmlockd", f.By, time.UnixMilli(f.At).Local().Format(time.DateTime))
 		}
@@ -205,7 +205,7 @@ func (l *Locks) addUnread(rows map[rowKey]*api.Host, vg string, err error) {
 func (l *Locks) claims(ctx context.Context, vg string, members []string) map[string]said {
 	others := slices.DeleteFunc(slices.Clone(members), func(name string) bool { return name == l.Host })
 	all := l.askEach(ctx, vg, others)
-	all[l.Host] = index(l.Engine.LocksHere(ctx, api.LocksQuery{VG: vg}))
+	all[l.Host] = index(l.Local.LocksHere(ctx, api.LocksQuery{VG: vg}))
 	return all
 }
 

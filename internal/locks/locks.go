@@ -22,20 +22,34 @@ import (
 	"virtlvm/internal/model"
 )
 
-// Engine is this host.
-type Engine interface {
+// Catalog lists the managed VGs and their volumes.
+type Catalog interface {
 	ManagedVGs(ctx context.Context, only string) ([]string, error)
-	KnownVGs() []string // of the last full look
 	Inventory(ctx context.Context, vg string) ([]model.Volume, error)
-	// Members of a VG without lvmlockd, where volumes are claimed; nil: it has leases.
+	Lookup(ctx context.Context, name string) (model.Volume, error)
+}
+
+// Scope describes the managed VGs without running LVM.
+type Scope interface {
+	KnownVGs() []string
+	// Members returns the members of a VG that uses claims, and nil for any other VG.
 	Members(vg string) []string
-	FencedHosts() []model.Fenced
-	VolumeNamed(ctx context.Context, name string) (model.Volume, error)
-	LocksHere(context.Context, api.LocksQuery) (api.LocksAnswer, error)
+}
+
+// Transfers performs this host's side of a lock transfer.
+type Transfers interface {
 	GiveUp(context.Context, api.ReleaseRequest) (api.ReleaseAnswer, error)
 	Keep(context.Context, api.RetainRequest) error
+}
+
+// Local reports the locks of this host.
+type Local interface {
+	LocksHere(context.Context, api.LocksQuery) (api.LocksAnswer, error)
+}
+
+// Journal records an administrator's request.
+type Journal interface {
 	Record(ctx context.Context, by, kind string, argv []string, vols []model.Volume, do func(context.Context) (string, error)) (api.Command, error)
-	Event(kind, subject, text string)
 }
 
 // Leases reads the leases on the shared storage; see package lease.
@@ -62,7 +76,15 @@ type Hints interface {
 
 // Options are what Locks are given.
 type Options struct {
-	Engine Engine
+	Catalog   Catalog
+	Scope     Scope
+	Transfers Transfers
+	Local     Local
+	Journal   Journal
+	Fencing   interface{ FencedHosts() []model.Fenced }
+	Events    interface {
+		Event(kind, subject, text string)
+	}
 	Leases Leases
 	Peers  Peers // nil: this host has none
 	Hints  Hints

@@ -24,7 +24,7 @@ const (
 // Show tells who holds one volume: one look at its lease, and a question to each live
 // holder. A lock that is changing hands is looked at again for a moment.
 func (l *Locks) Show(ctx context.Context, name string) (api.Lock, error) {
-	v, err := l.Engine.VolumeNamed(ctx, name)
+	v, err := l.Catalog.Lookup(ctx, name)
 	if err != nil {
 		return api.Lock{}, err
 	}
@@ -44,7 +44,7 @@ func (l *Locks) Show(ctx context.Context, name string) (api.Lock, error) {
 // List tells who holds each volume of a VG, or of all that are managed: one look at the
 // used part of each lease area. cluster: every host is asked as well.
 func (l *Locks) List(ctx context.Context, vg string, cluster bool) ([]api.Lock, error) {
-	vgs, err := l.Engine.ManagedVGs(ctx, vg)
+	vgs, err := l.Catalog.ManagedVGs(ctx, vg)
 	if err != nil {
 		return nil, err
 	}
@@ -54,7 +54,7 @@ func (l *Locks) List(ctx context.Context, vg string, cluster bool) ([]api.Lock, 
 	}
 	all := []api.Lock{}
 	for _, name := range vgs {
-		vols, err := l.Engine.Inventory(ctx, name)
+		vols, err := l.Catalog.Inventory(ctx, name)
 		if err != nil {
 			return nil, err
 		}
@@ -80,7 +80,7 @@ func (l *Locks) look(ctx context.Context, vg string, vols []model.Volume, ask as
 	}
 	var leases map[string][]model.Holder
 	var leaseErr error
-	claimed := l.Engine.Members(vg) != nil
+	claimed := l.Scope.Members(vg) != nil
 	if !claimed {
 		leases, leaseErr = l.leases(ctx, vg, vols)
 	}

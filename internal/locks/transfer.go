@@ -44,7 +44,7 @@ func (l *Locks) Transfer(ctx context.Context, req api.TransferRequest, by string
 		argv = append(argv, req.Volumes...)
 	}
 	argv = append(argv, "--to", req.To)
-	command, err := l.Engine.Record(ctx, by, "lock transfer", argv, vols, func(ctx context.Context) (string, error) {
+	command, err := l.Journal.Record(ctx, by, "lock transfer", argv, vols, func(ctx context.Context) (string, error) {
 		result.Volumes = l.moveAll(ctx, vols, req)
 		return outcome(result)
 	})
@@ -67,7 +67,7 @@ func (l *Locks) wanted(ctx context.Context, req api.TransferRequest) ([]model.Vo
 	}
 	var vols []model.Volume
 	for _, name := range req.Volumes {
-		v, err := l.Engine.VolumeNamed(ctx, name)
+		v, err := l.Catalog.Lookup(ctx, name)
 		if err != nil {
 			return nil, err
 		}
@@ -80,13 +80,13 @@ func (l *Locks) wanted(ctx context.Context, req api.TransferRequest) ([]model.Vo
 
 // ofGuest finds what is held for a guest on whatever host.
 func (l *Locks) ofGuest(ctx context.Context, guest string) ([]model.Volume, error) {
-	vgs, err := l.Engine.ManagedVGs(ctx, "")
+	vgs, err := l.Catalog.ManagedVGs(ctx, "")
 	if err != nil {
 		return nil, err
 	}
 	var found []model.Volume
 	for _, vg := range vgs {
-		if l.Engine.Members(vg) != nil {
+		if l.Scope.Members(vg) != nil {
 			continue // what is claimed there is not kept for nobody
 		}
 		r := l.newRound(vg)
@@ -102,7 +102,7 @@ func (l *Locks) ofGuest(ctx context.Context, guest string) ([]model.Volume, erro
 				held[uuid] = held[uuid] || slices.Contains(local.Guests, guest)
 			}
 		}
-		vols, err := l.Engine.Inventory(ctx, vg)
+		vols, err := l.Catalog.Inventory(ctx, vg)
 		if err != nil {
 			return nil, err
 		}
@@ -279,7 +279,7 @@ func (l *Locks) release(ctx context.Context, v model.Volume, h model.Holder) (an
 	req := api.ReleaseRequest{Volume: v.Name(), VGUUID: v.ID.VG, LVUUID: v.ID.LV, Transfer: true}
 	switch {
 	case h.Self:
-		answer, err = l.Engine.GiveUp(ctx, req)
+		answer, err = l.Transfers.GiveUp(ctx, req)
 	case h.Host == "":
 		return answer, refused(api.KindUnknown, "%s is held by host_id %d, which has no name to be asked by; set our_host_name in /etc/sanlock/sanlock.conf there", v.Name(), h.HostID)
 	case l.Peers == nil:
@@ -301,7 +301,7 @@ func (l *Locks) take(ctx context.Context, v model.Volume, host string, req api.R
 	var err error
 	switch {
 	case host == l.Host:
-		err = l.Engine.Keep(asked, req)
+		err = l.Transfers.Keep(asked, req)
 	case l.Peers == nil:
 		err = refused(api.KindUnreachable, "%s is no peer of this host; see 'virtlvm peer authorize'", host)
 	default:

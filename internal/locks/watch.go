@@ -41,7 +41,7 @@ func (l *Locks) WatchHosts(ctx context.Context) {
 
 // lookAtHosts compares the hosts with those seen before; true: one of them is silent.
 func (l *Locks) lookAtHosts(ctx context.Context, seen map[hostKey]lease.Host) (silent bool) {
-	for _, vg := range l.Engine.KnownVGs() {
+	for _, vg := range l.Scope.KnownVGs() {
 		hosts, err := l.Leases.Hosts(ctx, vg)
 		if err != nil {
 			continue // this host's own trouble, which the status shows
@@ -55,7 +55,7 @@ func (l *Locks) lookAtHosts(ctx context.Context, seen map[hostKey]lease.Host) (s
 			seen[k] = h
 			silent = silent || h.State == model.HostFail
 			if text := change(vg, was, h, known); text != "" {
-				l.Engine.Event(api.EventHost, label(h), text)
+				l.Events.Event(api.EventHost, label(h), text)
 			}
 		}
 	}

@@ -24,7 +24,7 @@ func (l *Locks) Where(ctx context.Context, name, op, on string) (api.Endpoint, e
 	default:
 		return api.Endpoint{}, refused(api.KindBadRequest, "there is no operation %q; known: read, write, resize, snapshot, delete", op)
 	}
-	v, err := l.Engine.VolumeNamed(ctx, name)
+	v, err := l.Catalog.Lookup(ctx, name)
 	if err != nil {
 		return api.Endpoint{}, err
 	}
@@ -35,7 +35,7 @@ func (l *Locks) Where(ctx context.Context, name, op, on string) (api.Endpoint, e
 	e := api.Endpoint{Volume: v.Name(), Op: op}
 	if on != "" {
 		find := up
-		if l.Engine.Members(v.VG) != nil {
+		if l.Scope.Members(v.VG) != nil {
 			find = member
 		}
 		h, err := find(v.VG, hosts, on)

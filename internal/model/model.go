@@ -313,3 +313,24 @@ const (
 	HostDead    HostState = "dead"
 	HostUnknown HostState = "unknown" // not seen long enough to tell
 )
+
+// VG returns the name of the volume group of the held volume.
+func (h Hold) VG() string {
+	vg, _, _ := strings.Cut(h.Name, "/")
+	return vg
+}
+
+// Target returns what the hold records of its volume: identity, names and lock.
+func (h Hold) Target() Volume {
+	vg, lv, _ := strings.Cut(h.Name, "/")
+	return Volume{ID: h.Volume, VG: vg, LV: lv, LockLV: h.LockLV}
+}
+
+// Names returns the "vg/lv" name of each volume.
+func Names(vols []Volume) []string {
+	all := make([]string, 0, len(vols))
+	for _, v := range vols {
+		all = append(all, v.Name())
+	}
+	return all
+}

@@ -10,7 +10,7 @@ import (
 
 // Handoff is what other hosts may ask of the engine; peer is the caller's name.
 type Handoff interface {
-	Lend(ctx context.Context, peer string, req api.LendRequest) (api.LendAnswer, error)
+	Share(ctx context.Context, peer string, req api.LendRequest) (api.LendAnswer, error)
 	GrantGood(ctx context.Context, peer string, q api.GrantQuery) (api.GrantAnswer, error)
 	Writers(ctx context.Context, peer string, q api.WritersQuery) (api.WritersAnswer, error)
 	Named(ctx context.Context, peer string, q api.WritersQuery) (api.WritersAnswer, error)
@@ -32,7 +32,7 @@ func (s *Server) handoffRoutes() []route {
 		return nil
 	}
 	return []route{
-		{"POST " + api.RoutePeerLend, AccessPeer, asked(h.Lend)},
+		{"POST " + api.RoutePeerLend, AccessPeer, asked(h.Share)},
 		{"POST " + api.RoutePeerGrant, AccessPeer, asked(h.GrantGood)},
 		{"POST " + api.RoutePeerWriters, AccessPeer, asked(h.Writers)},
 		{"POST " + api.RoutePeerNamed, AccessPeer, asked(h.Named)},

@@ -29,7 +29,7 @@ type fakeHandoff struct {
 
 func (f *fakeHandoff) note(peer, what string) { f.asked = append(f.asked, peer+" "+what) }
 
-func (f *fakeHandoff) Lend(_ context.Context, peer string, req api.LendRequest) (api.LendAnswer, error) {
+func (f *fakeHandoff) Share(_ context.Context, peer string, req api.LendRequest) (api.LendAnswer, error) {
 	f.note(peer, "lend "+req.UUID)
 	return api.LendAnswer{Migrating: true, Grant: "G"}, nil
 }

@@ -77,7 +77,7 @@ func TestGrantOfAnother(t *testing.T) {
 		assert.False(t, ask("kvm-b", UUID(2), grant).Good, "another guest's")
 		assert.False(t, ask("kvm-b", UUID(1), grant+"A").Good)
 		assert.False(t, ask("kvm-b", UUID(1), "").Good)
-		_, err = a.Engine().Lend(ctx, "kvm-c", api.LendRequest{UUID: UUID(1), Guest: "vm1"})
+		_, err = a.Engine().Share(ctx, "kvm-c", api.LendRequest{UUID: UUID(1), Guest: "vm1"})
 		require.ErrorContains(t, err, "guest vm1 is being migrated to kvm-b already")
 		assert.True(t, ask("kvm-b", UUID(1), grant).Good, "and nothing has become of it")
 		return nil
@@ -149,7 +149,7 @@ func TestOlderPeer(t *testing.T) {
 	assert.Equal(t, api.HandoffUnknown, m.Source.State)
 	assert.Contains(t, m.Source.Problem, "does not know POST /v1/peer/handoff")
 	// It does not name the migration either.
-	answer, err := b.Engine().Lend(ctx, "kvm-a", api.LendRequest{UUID: UUID(1), Guest: "vm1"})
+	answer, err := b.Engine().Share(ctx, "kvm-a", api.LendRequest{UUID: UUID(1), Guest: "vm1"})
 	require.NoError(t, err)
 	assert.False(t, answer.Migrating)
 }

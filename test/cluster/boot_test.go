@@ -12,8 +12,9 @@ import (
 	"github.com/stretchr/testify/require"
 	"golang.org/x/sys/unix"
 
-	"virtlvm/internal/activation"
 	"virtlvm/internal/config"
+	"virtlvm/internal/engine"
+	"virtlvm/internal/engine/env"
 	"virtlvm/test/san"
 )
 
@@ -21,14 +22,14 @@ import (
 var bootWait = config.Default().Boot.Wait
 
 // bootedAt lets the daemon of a host, which has booted then, wait as it does where nothing else is configured.
-func bootedAt(host string, at *time.Time) func(*Daemon, *activation.Deps) {
-	return func(d *Daemon, deps *activation.Deps) {
+func bootedAt(host string, at *time.Time) func(*Daemon, *engine.Deps) {
+	return func(d *Daemon, deps *engine.Deps) {
 		if d.Host.Name != host {
 			return
 		}
 		settings := deps.Settings
 		deps.Uptime = func() time.Duration { return time.Since(*at) }
-		deps.Settings = func() activation.Settings {
+		deps.Settings = func() env.Settings {
 			s := settings()
 			s.BootWait, s.LockstartRetry = bootWait, 5*time.Second
 			return s

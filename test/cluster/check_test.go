@@ -9,20 +9,21 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
-	"virtlvm/internal/activation"
 	"virtlvm/internal/api"
+	"virtlvm/internal/engine/activation"
+	"virtlvm/internal/engine/status"
 	"virtlvm/internal/lvm"
 	"virtlvm/internal/model"
 	"virtlvm/test/san"
 )
 
-func conditionOf(t *testing.T, h *Host, vg string) (activation.Condition, map[string]activation.VolumeCondition) {
+func conditionOf(t *testing.T, h *Host, vg string) (status.Condition, map[string]status.VolumeCondition) {
 	t.Helper()
 	all, err := h.Engine().Conditions(t.Context())
 	require.NoError(t, err)
 	for _, c := range all {
 		if c.VG.Name == vg {
-			volumes := map[string]activation.VolumeCondition{}
+			volumes := map[string]status.VolumeCondition{}
 			for _, v := range c.Volumes {
 				volumes[v.LV] = v
 			}
@@ -30,7 +31,7 @@ func conditionOf(t *testing.T, h *Host, vg string) (activation.Condition, map[st
 		}
 	}
 	t.Fatalf("no condition of %s", vg)
-	return activation.Condition{}, nil
+	return status.Condition{}, nil
 }
 
 func TestConditions(t *testing.T) {

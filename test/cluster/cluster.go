@@ -16,8 +16,9 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"virtlvm/internal/activation"
 	"virtlvm/internal/api"
+	"virtlvm/internal/engine"
+	"virtlvm/internal/engine/env"
 	"virtlvm/internal/locks"
 	"virtlvm/internal/run"
 	"virtlvm/internal/store"
@@ -93,7 +94,7 @@ type Options struct {
 	After func(d *Daemon, pause time.Duration) <-chan time.Time
 	// Break replaces what an engine is given, and Tamper what a hook tells it, to see that
 	// the tests notice; may be nil.
-	Break  func(d *Daemon, deps *activation.Deps)
+	Break  func(d *Daemon, deps *engine.Deps)
 	Tamper func(h *Host, call *api.HookCall)
 }
 
@@ -235,7 +236,7 @@ func (c *Cluster) newHost(name string) *Host {
 func (h *Host) now() time.Time { return h.c.Now().Add(h.Skew) }
 
 // Engine of the running daemon.
-func (h *Host) Engine() *activation.Manager {
+func (h *Host) Engine() *Engine {
 	d := h.Daemon()
 	require.NotNil(h.c.T, d, "the daemon of %s is down", h.Name)
 	return d.engine
@@ -316,7 +317,7 @@ func (h *Host) Mode(lv string) string { return h.LVM.LockMode("vg_san", lv) }
 // mortal wraps what a daemon changes things by.
 type mortal interface {
 	runner(run.Runner) run.Runner
-	journal(activation.Journal) activation.Journal
+	journal(env.Journal) env.Journal
 }
 
 // lockedBuffer takes the log of a host.

@@ -10,8 +10,11 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"virtlvm/internal/activation"
 	"virtlvm/internal/domain"
+	"virtlvm/internal/engine"
+	"virtlvm/internal/engine/env"
+	"virtlvm/internal/engine/executor"
+	"virtlvm/internal/engine/status"
 	"virtlvm/internal/guests"
 	"virtlvm/internal/locks"
 	"virtlvm/internal/lvm"
@@ -26,7 +29,7 @@ type Daemon struct {
 	Host *Host
 
 	c       *Cluster
-	engine  *activation.Manager
+	engine  *Engine
 	locks   *locks.Locks // nil where the journal is in memory
 	store   *store.Store // nil: the journal is in memory
 	stop    context.CancelFunc
@@ -51,10 +54,12 @@ func (h *Host) Launch() *Daemon {
 	if h.c.o.Break != nil {
 		h.c.o.Break(d, &deps)
 	}
-	d.engine = activation.New(deps)
+	d.engine = newEngine(deps)
+	e := d.engine.Engine
 	if d.store != nil {
 		d.locks = locks.New(locks.Options{
-			Engine: d.engine, Leases: d.engine.Leases, Peers: peers{d}, Hints: d.store, Attr: deps.LVM.(*lvm.LVM).Attr,
+			Catalog: e.Catalog, Scope: e.Scope, Fencing: e.Fencing, Local: e.Reporter, Transfers: e.Transfers,
+			Journal: e.Executor, Events: e.Health, Leases: e.Leases, Peers: peers{d}, Hints: d.store, Attr: deps.LVM.(*lvm.LVM).Attr,
 			Log: slog.New(slog.NewTextHandler(h.log, nil)), Host: h.Name, Version: "1.2.3", Now: h.c.Now, Monotonic: h.uptime,
 		})
 	}
@@ -68,7 +73,7 @@ func (h *Host) Launch() *Daemon {
 func (d *Daemon) run(ctx context.Context) {
 	defer close(d.done)
 	ctx = d.c.named(ctx, d.Host.Name+" daemon")
-	d.engine.Load(ctx)
+	d.engine.Engine.Load(ctx)
 	d.drainSpool(ctx)
 	close(d.serving)
 	go d.watchSpool(d.c.named(ctx, d.Host.Name+" spool"))
@@ -112,12 +117,12 @@ func (d *Daemon) drainSpool(ctx context.Context) (any bool) {
 }
 
 // deps are the engine's, each bound to this life.
-func (d *Daemon) deps() activation.Deps {
+func (d *Daemon) deps() engine.Deps {
 	h := d.Host
-	looks := activation.Recorder{
+	looks := executor.Recorder{
 		Runner: runner{d, "look"}, Now: h.now, BootID: h.bootID(), Timeout: func() time.Duration { return h.timeout },
 	}
-	deps := activation.Deps{
+	deps := engine.Deps{
 		Journal: journal{d.openJournal(), d},
 		Peers:   peers{d}, Alone: func(context.Context) string { return h.alone },
 		LVM:    lvm.New(looks, h.LVM.SysDir()),
@@ -147,8 +152,8 @@ func (d *Daemon) deps() activation.Deps {
 		AbortBlockJob: func(ctx context.Context, uuid, target string) error { return h.abortBlockJob(ctx, uuid, target) },
 		Snapshots:     func(guest string) (int, error) { return domain.CountSnapshots(filepath.Join(h.dir, "snapshot"), guest) },
 		FenceStatus:   func(_ context.Context, host string) (bool, error) { return h.fenceStatus(host) },
-		Settings: func() activation.Settings {
-			return activation.Settings{
+		Settings: func() env.Settings {
+			return env.Settings{
 				Scope: h.scope, CommandTimeout: h.timeout, LockstartRetry: 50 * time.Millisecond,
 				JournalKeep: time.Hour, BreakGlass: h.glass.Load, IsolateLeftovers: h.isolate.Load(), Retain: h.retain.Load(),
 				Claims: h.claims(),
@@ -165,11 +170,11 @@ func (d *Daemon) deps() activation.Deps {
 }
 
 // unopened reads libvirt's journal as the daemon does, with the real code.
-func (h *Host) unopened(ctx context.Context, since time.Time) ([]activation.Unopened, error) {
+func (h *Host) unopened(ctx context.Context, since time.Time) ([]status.Unopened, error) {
 	found, err := virt.UnopenedSince(ctx, journalctl{h}, since)
-	all := make([]activation.Unopened, 0, len(found))
+	all := make([]status.Unopened, 0, len(found))
 	for _, u := range found {
-		all = append(all, activation.Unopened(u))
+		all = append(all, status.Unopened(u))
 	}
 	return all, err
 }
@@ -182,7 +187,7 @@ func (j journalctl) Run(context.Context, run.Cmd) (run.Result, error) {
 	return run.Result{Stdout: []byte(lines)}, err
 }
 
-func (d *Daemon) openJournal() activation.Journal {
+func (d *Daemon) openJournal() env.Journal {
 	h := d.Host
 	if h.c.o.Memory {
 		return h.memory

@@ -10,8 +10,9 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
-	"virtlvm/internal/activation"
 	"virtlvm/internal/api"
+	"virtlvm/internal/engine"
+	"virtlvm/internal/engine/env"
 	"virtlvm/internal/guests"
 	"virtlvm/test/fakevirt"
 	"virtlvm/test/san"
@@ -21,7 +22,7 @@ import (
 // random schedules are tested so by make mutants.
 
 // alwaysGood answers every question for a grant with yes.
-type alwaysGood struct{ activation.Peers }
+type alwaysGood struct{ env.Peers }
 
 func (p alwaysGood) Call(ctx context.Context, host, path string, in, out any) error {
 	if answer, ok := out.(*api.GrantAnswer); ok {
@@ -57,7 +58,7 @@ func whenBroken(t *testing.T, o Options, test func(c *Cluster)) (unsettled []str
 }
 
 func TestSharedForEverIsSeen(t *testing.T) {
-	o := Options{Break: func(_ *Daemon, deps *activation.Deps) { deps.Peers = alwaysGood{deps.Peers} }}
+	o := Options{Break: func(_ *Daemon, deps *engine.Deps) { deps.Peers = alwaysGood{deps.Peers} }}
 	bad := whenBroken(t, o, func(c *Cluster) {
 		require.Error(t, migrate(c, "kvm-a", "kvm-b", fakevirt.MigrateOptions{Step: failAt(fakevirt.StepMigrateHook, errors.New("refused"))}))
 	})
@@ -78,7 +79,7 @@ func TestLockLostUnderAGuestIsSeen(t *testing.T) {
 }
 
 func TestGuestThatIsNotSeenIsSeenToBeMissing(t *testing.T) {
-	o := Options{Break: func(_ *Daemon, deps *activation.Deps) { deps.Guests = blind{} }}
+	o := Options{Break: func(_ *Daemon, deps *engine.Deps) { deps.Guests = blind{} }}
 	bad := whenBroken(t, o, func(*Cluster) { time.Sleep(2 * time.Minute) })
 	require.NotEmpty(t, bad)
 	assert.Contains(t, bad[0], "pending: vg_san/vm1 wanted off is ex: it is open on this host")

@@ -21,12 +21,13 @@ import (
 	"github.com/stretchr/testify/require"
 	"libvirt.org/go/libvirtxml"
 
-	"virtlvm/internal/activation"
 	"virtlvm/internal/api"
 	"virtlvm/internal/backend"
 	"virtlvm/internal/backend/backendtest"
 	"virtlvm/internal/command"
 	"virtlvm/internal/domain"
+	"virtlvm/internal/engine/activation"
+	"virtlvm/internal/engine/env"
 	"virtlvm/internal/guests"
 	"virtlvm/internal/kinds"
 	"virtlvm/internal/kinds/kit"
@@ -443,7 +444,7 @@ func guardedErr(k *killer, what string, f func() error) error {
 // runner and journal make killer a mortal: a dead daemon runs and writes nothing.
 func (k *killer) runner(r run.Runner) run.Runner { return mortalRunner{r, k} }
 
-func (k *killer) journal(j activation.Journal) activation.Journal { return mortalJournal{j, k} }
+func (k *killer) journal(j env.Journal) env.Journal { return mortalJournal{j, k} }
 
 type mortalRunner struct {
 	run.Runner
@@ -467,7 +468,7 @@ func (m mortalRunner) Run(ctx context.Context, cmd run.Cmd) (res run.Result, err
 }
 
 type mortalJournal struct {
-	activation.Journal
+	env.Journal
 	k *killer
 }
 
@@ -500,40 +501,40 @@ func (m mortalJournal) ReplaceHolds(ctx context.Context, all []model.Hold) error
 }
 
 type mortalEngine struct {
-	*activation.Manager
+	*Engine
 	k *killer
 }
 
 func (m mortalEngine) Take(ctx context.Context, w activation.Work, name string, role model.Role) (model.Volume, error) {
-	return guarded(m.k, "Take "+name, func() (model.Volume, error) { return m.Manager.Take(ctx, w, name, role) })
+	return guarded(m.k, "Take "+name, func() (model.Volume, error) { return m.Engine.Take(ctx, w, name, role) })
 }
 
 func (m mortalEngine) GiveBack(ctx context.Context, key string) error {
-	return guardedErr(m.k, "GiveBack", func() error { return m.Manager.GiveBack(ctx, key) })
+	return guardedErr(m.k, "GiveBack", func() error { return m.Engine.GiveBack(ctx, key) })
 }
 
 func (m mortalEngine) Create(ctx context.Context, w activation.Work, name string, size int64, tags ...string) (model.Volume, error) {
-	return guarded(m.k, "Create", func() (model.Volume, error) { return m.Manager.Create(ctx, w, name, size, tags...) })
+	return guarded(m.k, "Create", func() (model.Volume, error) { return m.Engine.Create(ctx, w, name, size, tags...) })
 }
 
 func (m mortalEngine) LeaveHere(ctx context.Context, w activation.Work, v model.Volume) {
-	_ = guardedErr(m.k, "LeaveHere", func() error { m.Manager.LeaveHere(ctx, w, v); return nil })
+	_ = guardedErr(m.k, "LeaveHere", func() error { m.Engine.LeaveHere(ctx, w, v); return nil })
 }
 
 func (m mortalEngine) Retag(ctx context.Context, w activation.Work, v model.Volume, add, del []string) error {
-	return guardedErr(m.k, fmt.Sprint("Retag ", v.Name(), add, del), func() error { return m.Manager.Retag(ctx, w, v, add, del) })
+	return guardedErr(m.k, fmt.Sprint("Retag ", v.Name(), add, del), func() error { return m.Engine.Retag(ctx, w, v, add, del) })
 }
 
 func (m mortalEngine) RemoveMade(ctx context.Context, w activation.Work, name string, wipe func(model.Volume) error) error {
-	return guardedErr(m.k, "RemoveMade", func() error { return m.Manager.RemoveMade(ctx, w, name, wipe) })
+	return guardedErr(m.k, "RemoveMade", func() error { return m.Engine.RemoveMade(ctx, w, name, wipe) })
 }
 
 func (m mortalEngine) Resize(ctx context.Context, w activation.Work, v model.Volume, size int64) error {
-	return guardedErr(m.k, "Resize", func() error { return m.Manager.Resize(ctx, w, v, size) })
+	return guardedErr(m.k, "Resize", func() error { return m.Engine.Resize(ctx, w, v, size) })
 }
 
 func (m mortalEngine) Settle(ctx context.Context, uuid string) error {
-	return guardedErr(m.k, "Settle", func() error { return m.Manager.Settle(ctx, uuid) })
+	return guardedErr(m.k, "Settle", func() error { return m.Engine.Settle(ctx, uuid) })
 }
 
 type mortalLocks struct {
@@ -546,7 +547,7 @@ func (m mortalLocks) Transfer(ctx context.Context, req api.TransferRequest, by s
 }
 
 func (m mortalEngine) Remove(ctx context.Context, w activation.Work, v model.Volume) error {
-	return guardedErr(m.k, "Remove", func() error { return m.Manager.Remove(ctx, w, v) })
+	return guardedErr(m.k, "Remove", func() error { return m.Engine.Remove(ctx, w, v) })
 }
 
 type mortalJobs struct {

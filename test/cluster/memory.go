@@ -23,7 +23,7 @@ type devices struct {
 	host *san.Host
 }
 
-// Devices implements activation.LVM.
+// Devices implements env.LVM.
 func (d devices) Devices() (map[string]lvm.Device, error) {
 	all, err := d.host.Devices()
 	byUUID := make(map[string]lvm.Device, len(all))
@@ -71,7 +71,7 @@ func (m *Memory) do(holds store.HoldChange, fn func() error) error {
 	return nil
 }
 
-// Begin implements activation.Journal, as do the methods that follow.
+// Begin implements env.Journal, as do the methods that follow.
 func (m *Memory) Begin(_ context.Context, in store.Intent, holds store.HoldChange) (id int64, err error) {
 	err = m.do(holds, func() error {
 		m.last++

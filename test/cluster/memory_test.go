@@ -11,8 +11,8 @@ import (
 	"github.com/stretchr/testify/require"
 	"pgregory.net/rapid"
 
-	"virtlvm/internal/activation"
 	"virtlvm/internal/api"
+	"virtlvm/internal/engine/env"
 	"virtlvm/internal/lvm"
 	"virtlvm/internal/model"
 	"virtlvm/internal/store"
@@ -28,9 +28,9 @@ func TestMemoryIsAsTheDatabase(t *testing.T) {
 		runs++
 		db := store.New(store.Options{Path: filepath.Join(dir, fmt.Sprintf("%d.db", runs)), Now: time.Now})
 		defer func() { _ = db.Close() }()
-		both := []activation.Journal{db, &Memory{now: time.Now}}
+		both := []env.Journal{db, &Memory{now: time.Now}}
 		var commands, calls [2][]int64
-		same := func(what string, do func(i int, j activation.Journal) error) {
+		same := func(what string, do func(i int, j env.Journal) error) {
 			var errs [2]error
 			for i, j := range both {
 				errs[i] = do(i, j)
@@ -64,7 +64,7 @@ func TestMemoryIsAsTheDatabase(t *testing.T) {
 		rt.Repeat(map[string]func(*rapid.T){
 			"begin": func(*rapid.T) {
 				c := change()
-				same("begin", func(i int, j activation.Journal) error {
+				same("begin", func(i int, j env.Journal) error {
 					id, err := j.Begin(ctx, store.Intent{
 						Kind: "activate", Argv: []string{"lvchange"}, BootID: "boot",
 						Targets: []model.Volume{{ID: model.VolumeID{VG: "vg", LV: "lv"}, VG: "vg", LV: "name"}},
@@ -75,7 +75,7 @@ func TestMemoryIsAsTheDatabase(t *testing.T) {
 			},
 			"running": func(*rapid.T) {
 				if n, ok := pick(commands); ok {
-					same("running", func(i int, j activation.Journal) error { return j.Running(ctx, commands[i][n], 7, 8) })
+					same("running", func(i int, j env.Journal) error { return j.Running(ctx, commands[i][n], 7, 8) })
 				}
 			},
 			"finish": func(*rapid.T) {
@@ -84,21 +84,21 @@ func TestMemoryIsAsTheDatabase(t *testing.T) {
 					model.StateCompleted, model.StateFailed, model.StateTimedOut, model.StateInterrupted, model.StateProcessing,
 				}).Draw(rt, "state")
 				if n, ok := pick(commands); ok {
-					same("finish as "+string(state), func(i int, j activation.Journal) error {
+					same("finish as "+string(state), func(i int, j env.Journal) error {
 						return j.Finish(ctx, commands[i][n], store.Result{State: state}, c)
 					})
 				}
 			},
 			"holds": func(*rapid.T) {
 				c := change()
-				same("holds", func(_ int, j activation.Journal) error { return j.ChangeHolds(ctx, c) })
+				same("holds", func(_ int, j env.Journal) error { return j.ChangeHolds(ctx, c) })
 			},
 			"replace": func(*rapid.T) {
 				h := hold()
-				same("replace", func(_ int, j activation.Journal) error { return j.ReplaceHolds(ctx, []model.Hold{h}) })
+				same("replace", func(_ int, j env.Journal) error { return j.ReplaceHolds(ctx, []model.Hold{h}) })
 			},
 			"hook": func(*rapid.T) {
-				same("hook", func(i int, j activation.Journal) error {
+				same("hook", func(i int, j env.Journal) error {
 					id, err := j.AddHookCall(ctx, api.HookCall{Guest: "vm", Op: "prepare"})
 					calls[i] = append(calls[i], id)
 					return err
@@ -107,7 +107,7 @@ func TestMemoryIsAsTheDatabase(t *testing.T) {
 			"verdict": func(*rapid.T) {
 				c := change()
 				if n, ok := pick(calls); ok {
-					same("verdict", func(i int, j activation.Journal) error {
+					same("verdict", func(i int, j env.Journal) error {
 						return j.FinishHookCall(ctx, calls[i][n], store.HookVerdict{Verdict: store.VerdictAllowed}, nil, c)
 					})
 				}

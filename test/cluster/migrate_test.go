@@ -638,11 +638,11 @@ func guestEndsAt(t *testing.T, n int) bool {
 
 func TestLendRefusesWithoutAMigration(t *testing.T) {
 	_, a, _ := two(t)
-	answer, err := a.Engine().Lend(ctx, "kvm-b", api.LendRequest{UUID: UUID(1), Guest: "vm1"})
+	answer, err := a.Engine().Share(ctx, "kvm-b", api.LendRequest{UUID: UUID(1), Guest: "vm1"})
 	require.NoError(t, err)
 	assert.False(t, answer.Migrating, "no job, no lending: a stranger's word is not enough")
 	assert.Equal(t, "ex", a.Mode("vm1"))
-	answer, err = a.Engine().Lend(ctx, "kvm-b", api.LendRequest{UUID: UUID(9)})
+	answer, err = a.Engine().Share(ctx, "kvm-b", api.LendRequest{UUID: UUID(9)})
 	require.NoError(t, err)
 	assert.False(t, answer.Migrating)
 }

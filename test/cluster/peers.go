@@ -21,7 +21,7 @@ type Net interface {
 // peers are the other hosts as one life of a daemon reaches them, under its host's name.
 type peers struct{ d *Daemon }
 
-// Call implements activation.Peers.
+// Call implements env.Peers.
 func (p peers) Call(ctx context.Context, host, path string, in, out any) error {
 	body, err := json.Marshal(in)
 	if err != nil {
@@ -166,25 +166,10 @@ func (p peers) Each(ctx context.Context, names []string, fn func(context.Context
 	return results
 }
 
-// engine is what peers call.
-type engine interface {
-	Lend(ctx context.Context, peer string, req api.LendRequest) (api.LendAnswer, error)
-	GrantGood(ctx context.Context, peer string, q api.GrantQuery) (api.GrantAnswer, error)
-	Writers(ctx context.Context, peer string, q api.WritersQuery) (api.WritersAnswer, error)
-	Named(ctx context.Context, peer string, q api.WritersQuery) (api.WritersAnswer, error)
-	GuestState(ctx context.Context, peer string, q api.GuestQuery) (api.GuestAnswer, error)
-	HandoffSides(ctx context.Context, peer string, q api.HandoffQuery) (api.HandoffAnswer, error)
-	Notice(peer string, n api.PeerNotice)
-	PeerLocks(ctx context.Context, peer string, q api.LocksQuery) (api.LocksAnswer, error)
-	Release(ctx context.Context, peer string, req api.ReleaseRequest) (api.ReleaseAnswer, error)
-	Retain(ctx context.Context, peer string, req api.RetainRequest) (struct{}, error)
-	Claims(ctx context.Context, peer string, q api.ClaimsQuery) (api.ClaimsAnswer, error)
-}
-
-func dispatch(ctx context.Context, m engine, from, path string, body []byte) (any, error) {
+func dispatch(ctx context.Context, m *Engine, from, path string, body []byte) (any, error) {
 	switch path {
 	case api.RoutePeerLend:
-		return handle(ctx, from, body, m.Lend)
+		return handle(ctx, from, body, m.Share)
 	case api.RoutePeerGrant:
 		return handle(ctx, from, body, m.GrantGood)
 	case api.RoutePeerWriters:

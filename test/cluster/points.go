@@ -6,8 +6,8 @@ import (
 	"slices"
 	"strings"
 
-	"virtlvm/internal/activation"
 	"virtlvm/internal/api"
+	"virtlvm/internal/engine/env"
 	"virtlvm/internal/guests"
 	"virtlvm/internal/model"
 	"virtlvm/internal/run"
@@ -50,7 +50,7 @@ func around[A any](ctx context.Context, d *Daemon, kind, what string, do func() 
 // journal is a Journal of one life of a daemon. Each method that writes is one
 // transaction.
 type journal struct {
-	activation.Journal
+	env.Journal
 	d *Daemon
 }
 

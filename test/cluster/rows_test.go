@@ -279,7 +279,7 @@ func TestStrangerAsksForTheGuest(t *testing.T) {
 		a := c.Hosts["kvm-a"]
 		var granted api.LendAnswer
 		err := migrate(c, "kvm-a", "kvm-b", fakevirt.MigrateOptions{Step: safely(c, fakevirt.StepPerforming, func() error {
-			_, err := a.Engine().Lend(ctx, "kvm-c", api.LendRequest{UUID: UUID(1), Guest: vm1})
+			_, err := a.Engine().Share(ctx, "kvm-c", api.LendRequest{UUID: UUID(1), Guest: vm1})
 			assert.ErrorContains(t, err, "guest vm1 is being migrated to kvm-b already")
 			holds, err := a.Store().Holds(ctx)
 			require.NoError(t, err)
@@ -294,7 +294,7 @@ func TestStrangerAsksForTheGuest(t *testing.T) {
 		c.awaitSettled(time.Minute)
 		// And earlier than the destination: then the destination is refused.
 		err = migrate(c, "kvm-b", "kvm-a", fakevirt.MigrateOptions{Step: safely(c, fakevirt.StepBegun, func() error {
-			granted, err = c.Hosts["kvm-b"].Engine().Lend(ctx, "kvm-c", api.LendRequest{UUID: UUID(1), Guest: vm1})
+			granted, err = c.Hosts["kvm-b"].Engine().Share(ctx, "kvm-c", api.LendRequest{UUID: UUID(1), Guest: vm1})
 			return err
 		})})
 		require.True(t, granted.Migrating)

@@ -13,8 +13,10 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
-	"virtlvm/internal/activation"
 	"virtlvm/internal/api"
+	"virtlvm/internal/engine"
+	"virtlvm/internal/engine/activation"
+	"virtlvm/internal/engine/env"
 	"virtlvm/internal/model"
 	"virtlvm/internal/store"
 	"virtlvm/test/fakevirt"
@@ -597,7 +599,7 @@ func TestSafetyRemoveAsksTheHostsOfTheVolume(t *testing.T) {
 
 // opens counts how often it was asked which commands have not ended.
 type opens struct {
-	activation.Journal
+	env.Journal
 	asked *atomic.Int64
 }
 
@@ -610,7 +612,7 @@ func (o opens) OpenCommands(ctx context.Context) ([]store.OpenCommand, error) {
 // an earlier daemon has left, and write that it has ended: after kill -9 nobody would wait for it.
 func TestSafetyCommandThatBeginsIsNoLeftover(t *testing.T) {
 	var asked atomic.Int64
-	c := NewWith(t, Options{Hosts: []string{"kvm-a"}, Break: func(_ *Daemon, deps *activation.Deps) { deps.Journal = opens{deps.Journal, &asked} }})
+	c := NewWith(t, Options{Hosts: []string{"kvm-a"}, Break: func(_ *Daemon, deps *engine.Deps) { deps.Journal = opens{deps.Journal, &asked} }})
 	a := c.Hosts["kvm-a"]
 	a.StartDaemon()
 	seen := ""

@@ -11,8 +11,8 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
-	"virtlvm/internal/activation"
 	"virtlvm/internal/api"
+	"virtlvm/internal/engine/activation"
 	"virtlvm/internal/model"
 	"virtlvm/internal/store"
 	"virtlvm/test/fakevirt"

@@ -14,7 +14,6 @@ import (
 	"github.com/stretchr/testify/require"
 	"pgregory.net/rapid"
 
-	"virtlvm/internal/activation"
 	"virtlvm/internal/api"
 	"virtlvm/test/fakevirt"
 	"virtlvm/test/san"
@@ -487,7 +486,7 @@ func (s *sim) activate() {
 
 // operate makes an operator's request of the daemon.
 func (h *Host) operate(ctx context.Context, req api.VolumeRequest, on bool) error {
-	return h.request(ctx, func(ctx context.Context, m *activation.Manager) error {
+	return h.request(ctx, func(ctx context.Context, m *Engine) error {
 		do := m.Deactivate
 		if on {
 			do = m.Activate
@@ -498,7 +497,7 @@ func (h *Host) operate(ctx context.Context, req api.VolumeRequest, on bool) erro
 }
 
 // request asks the daemon for something.
-func (h *Host) request(ctx context.Context, do func(context.Context, *activation.Manager) error) error {
+func (h *Host) request(ctx context.Context, do func(context.Context, *Engine) error) error {
 	d := h.Daemon()
 	if d == nil {
 		return errors.New("virtlvmd is down")
@@ -680,7 +679,7 @@ func (s *sim) declareFenced(on, dead *Host) {
 		return
 	}
 	s.begin("host fenced "+dead.Name+" on "+on.Name, []*Host{on, dead}, func(ctx context.Context) error {
-		return on.request(ctx, func(ctx context.Context, m *activation.Manager) error {
+		return on.request(ctx, func(ctx context.Context, m *Engine) error {
 			_, err := m.DeclareFenced(ctx, api.FencedRequest{Host: dead.Name}, "operator")
 			return err
 		})
@@ -802,7 +801,7 @@ func (s *sim) goDown(h *Host) {
 				_ = h.Virt.KillQEMU(ctx, q.guest.Name) // it may just have ended
 			}
 		}
-		return h.request(ctx, func(ctx context.Context, m *activation.Manager) error { m.Shutdown(ctx); return nil })
+		return h.request(ctx, func(ctx context.Context, m *Engine) error { m.Shutdown(ctx); return nil })
 	})
 	s.run(2*time.Minute, func() bool { return o.done })
 	s.powerCut(h)

@@ -7,7 +7,7 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
-	"virtlvm/internal/activation"
+	"virtlvm/internal/engine/health"
 )
 
 // What metrics tell is what has happened.
@@ -16,9 +16,9 @@ func TestSummary(t *testing.T) {
 	s := a.Engine().Summary()
 	assert.True(t, s.Ready)
 	assert.Equal(t, 1, s.Holds.Exclusive)
-	assert.Equal(t, 1, s.Changes[activation.Change{Kind: "activate", Cause: "hook", State: "COMPLETED"}])
+	assert.Equal(t, 1, s.Changes[health.Change{Kind: "activate", Cause: "hook", State: "COMPLETED"}])
 	require.Error(t, b.Virt.Start(ctx, "vm1"))
-	assert.Equal(t, 1, b.Engine().Summary().Changes[activation.Change{Kind: "activate", Cause: "hook", State: "FAILED"}])
+	assert.Equal(t, 1, b.Engine().Summary().Changes[health.Change{Kind: "activate", Cause: "hook", State: "FAILED"}])
 	require.NoError(t, a.Virt.Destroy(ctx, "vm1"))
 	require.Eventually(t, func() bool {
 		a.Engine().Kick()

@@ -12,9 +12,9 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"virtlvm/internal/activation"
 	"virtlvm/internal/api"
 	"virtlvm/internal/command"
+	"virtlvm/internal/engine/activation"
 	"virtlvm/internal/guests"
 	"virtlvm/internal/jobstep"
 	"virtlvm/internal/kinds/kit"

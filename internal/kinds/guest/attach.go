@@ -6,10 +6,10 @@ import (
 	"fmt"
 	"regexp"
 
-	"virtlvm/internal/activation"
 	"virtlvm/internal/api"
 	"virtlvm/internal/command"
 	"virtlvm/internal/domain"
+	"virtlvm/internal/engine/activation"
 	"virtlvm/internal/kinds/kit"
 	"virtlvm/internal/model"
 	"virtlvm/internal/storage"

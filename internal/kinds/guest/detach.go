@@ -7,10 +7,10 @@ import (
 	"strings"
 	"time"
 
-	"virtlvm/internal/activation"
 	"virtlvm/internal/api"
 	"virtlvm/internal/command"
 	"virtlvm/internal/domain"
+	"virtlvm/internal/engine/activation"
 	"virtlvm/internal/guests"
 	"virtlvm/internal/kinds/kit"
 	"virtlvm/internal/model"

@@ -7,8 +7,8 @@ import (
 	"slices"
 	"strings"
 
-	"virtlvm/internal/activation"
 	"virtlvm/internal/api"
+	"virtlvm/internal/engine/activation"
 	"virtlvm/internal/model"
 	"virtlvm/internal/qemuimg"
 	"virtlvm/internal/storage"

@@ -5,8 +5,8 @@ import (
 	"context"
 	"strconv"
 
-	"virtlvm/internal/activation"
 	"virtlvm/internal/api"
+	"virtlvm/internal/engine/activation"
 	"virtlvm/internal/model"
 	"virtlvm/internal/qemuimg"
 )

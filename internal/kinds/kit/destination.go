@@ -3,7 +3,7 @@ package kit
 import (
 	"context"
 
-	"virtlvm/internal/activation"
+	"virtlvm/internal/engine/activation"
 	"virtlvm/internal/model"
 )
 

@@ -4,8 +4,8 @@ import (
 	"context"
 	"fmt"
 
-	"virtlvm/internal/activation"
 	"virtlvm/internal/api"
+	"virtlvm/internal/engine/inventory"
 )
 
 func NoSpace(vg string, need, free int64) error {
@@ -43,7 +43,7 @@ func KeptNote(volume string, err error) (note string, again error) {
 }
 
 // IsNotFound: there is no such volume or guest. One whose volume group is not to be seen is not gone.
-func IsNotFound(err error) bool { return activation.IsGone(err) }
+func IsNotFound(err error) bool { return inventory.IsGone(err) }
 
 // Retryable reports whether an error leaves the outcome open or is due to an unreachable daemon.
 func Retryable(ctx context.Context, err error) bool {

@@ -4,9 +4,9 @@ import (
 	"context"
 	"slices"
 
-	"virtlvm/internal/activation"
 	"virtlvm/internal/api"
 	"virtlvm/internal/command"
+	"virtlvm/internal/engine/activation"
 	"virtlvm/internal/model"
 )
 

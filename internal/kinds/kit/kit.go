@@ -8,11 +8,11 @@ import (
 	"strings"
 	"time"
 
-	"virtlvm/internal/activation"
 	"virtlvm/internal/api"
 	"virtlvm/internal/backend"
 	"virtlvm/internal/command"
 	"virtlvm/internal/domain"
+	"virtlvm/internal/engine/activation"
 	"virtlvm/internal/guests"
 	"virtlvm/internal/lease"
 	"virtlvm/internal/model"

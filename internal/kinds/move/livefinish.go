@@ -5,8 +5,8 @@ import (
 	"fmt"
 	"strings"
 
-	"virtlvm/internal/activation"
 	"virtlvm/internal/command"
+	"virtlvm/internal/engine/activation"
 	"virtlvm/internal/kinds/kit"
 	"virtlvm/internal/model"
 )

@@ -6,10 +6,10 @@ import (
 	"slices"
 	"strings"
 
-	"virtlvm/internal/activation"
 	"virtlvm/internal/api"
 	"virtlvm/internal/backend"
 	"virtlvm/internal/command"
+	"virtlvm/internal/engine/activation"
 	"virtlvm/internal/jobstep"
 	"virtlvm/internal/kinds/kit"
 	"virtlvm/internal/model"

@@ -5,10 +5,10 @@ import (
 	"fmt"
 	"slices"
 
-	"virtlvm/internal/activation"
 	"virtlvm/internal/api"
 	"virtlvm/internal/backend"
 	"virtlvm/internal/command"
+	"virtlvm/internal/engine/activation"
 	"virtlvm/internal/kinds/kit"
 	"virtlvm/internal/model"
 )

@@ -5,10 +5,10 @@ import (
 	"errors"
 	"fmt"
 
-	"virtlvm/internal/activation"
 	"virtlvm/internal/api"
 	"virtlvm/internal/command"
 	"virtlvm/internal/domain"
+	"virtlvm/internal/engine/activation"
 	"virtlvm/internal/kinds/kit"
 	"virtlvm/internal/model"
 	"virtlvm/internal/qemuimg"

@@ -7,9 +7,9 @@ import (
 	"fmt"
 	"strings"
 
-	"virtlvm/internal/activation"
 	"virtlvm/internal/api"
 	"virtlvm/internal/command"
+	"virtlvm/internal/engine/activation"
 	"virtlvm/internal/kinds/kit"
 	"virtlvm/internal/model"
 	"virtlvm/internal/qemuimg"

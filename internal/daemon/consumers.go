@@ -1,0 +1,65 @@
+package daemon
+
+import (
+	"virtlvm/internal/check"
+	"virtlvm/internal/engine"
+	"virtlvm/internal/engine/activation"
+	"virtlvm/internal/engine/handoff"
+	"virtlvm/internal/engine/hold"
+	"virtlvm/internal/engine/inventory"
+	"virtlvm/internal/engine/lifecycle"
+	"virtlvm/internal/engine/locking"
+	"virtlvm/internal/engine/migration"
+	"virtlvm/internal/engine/status"
+	"virtlvm/internal/engine/volume"
+	"virtlvm/internal/kinds/kit"
+	"virtlvm/internal/server"
+)
+
+// Each consumer declares an interface. These functions select the components that implement it.
+
+func serverAPI(e *engine.Engine) server.Engine {
+	return struct {
+		*lifecycle.Hooks
+		*status.Reporter
+		*handoff.History
+		*activation.Operator
+		*locking.Fencing
+	}{e.Hooks, e.Reporter, e.History, e.Operator, e.Fencing}
+}
+
+func peerAPI(e *engine.Engine) server.Handoff {
+	return struct {
+		*migration.Source
+		*migration.Responder
+		*volume.Inspector
+		*handoff.History
+		*status.Reporter
+		*activation.Transfers
+		*locking.ClaimBackend
+		*locking.Fencing
+	}{e.Source, e.Responder, e.Inspector, e.History, e.Reporter, e.Transfers, e.ClaimBackend, e.Fencing}
+}
+
+func checkAPI(e *engine.Engine) check.Engine {
+	return struct {
+		*status.Reporter
+		*locking.ClaimBackend
+		*activation.Operator
+	}{e.Reporter, e.ClaimBackend, e.Operator}
+}
+
+func commandAPI(e *engine.Engine) kit.Engine {
+	return struct {
+		*hold.Table
+		*locking.Cluster
+		*inventory.Observer
+		*inventory.Catalog
+		*activation.Commands
+		*lifecycle.Adopter
+		*migration.Preflight
+		*volume.Inspector
+		*volume.Editor
+		*status.Reporter
+	}{e.Holds, e.Cluster, e.Observer, e.Catalog, e.Commands, e.Adopter, e.Preflight, e.Inspector, e.Editor, e.Reporter}
+}

@@ -1,0 +1,137 @@
+package activation
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"strings"
+	"time"
+
+	"virtlvm/internal/api"
+	"virtlvm/internal/engine/executor"
+	"virtlvm/internal/engine/inventory"
+	"virtlvm/internal/lvm"
+	"virtlvm/internal/model"
+)
+
+// usedBy names what holds an open volume, or says how to find out.
+func (vf *Verifier) usedBy(v model.Volume) string {
+	if users := vf.LVM.Users(v.ID.DMUUID()); len(users) > 0 {
+		return "in use by " + strings.Join(users, ", ")
+	}
+	return fmt.Sprintf("run 'lsof /dev/%s' and 'lsblk /dev/%[1]s' on %s to find what uses it", v.Name(), vf.Host)
+}
+
+// refuseReadOnly refuses active volumes that a guest must write and whose device is read-only.
+// QEMU would fail on them without naming the cause.
+func (vf *Verifier) refuseReadOnly(ctx context.Context, vols []model.Volume, now inventory.Observation) error {
+	written := map[model.VolumeID]bool{}
+	for h := range vf.Holds.All() {
+		if model.IsGuest(h.Owner) && h.Phase != model.PhaseEnding && (h.Role == model.RoleWritable || h.Role == model.RoleShareable) {
+			written[h.Volume] = true
+		}
+	}
+	for _, v := range vols {
+		if !written[v.ID] {
+			continue
+		}
+		if why := vf.LVM.WhyReadOnly(ctx, v.Name(), now.Devices[v.ID.DMUUID()]); why != "" {
+			return api.NewError(api.KindUnsupported, fmt.Sprintf("%s is not writable on %s: %s, or mark the disk <readonly/>", v.Name(), vf.Host, why))
+		}
+	}
+	return nil
+}
+
+// refuseUnmanagedUsers refuses volumes that something on this host has open although no hold of ours
+// says who: a mount, a backup, a QEMU that we could not make out. To share the volume
+// with it, or to convert its lock, would be as bad as on two hosts.
+func (vf *Verifier) refuseUnmanagedUsers(ctx context.Context, needs []model.Need, before inventory.Observation) error {
+	for try := 0; ; try++ {
+		open, err := vf.openUnheld(ctx, needs, before)
+		if err != nil || open.LV == "" {
+			return err
+		}
+		// udev reads a device whenever a writer has closed it, also that of a guest which has just ended.
+		if try == 12 {
+			return api.NewError(api.KindInUse, fmt.Sprintf("%s is open on this host (%s) by something that is no guest virtlvm knows of: %s", open.Name(), vf.Host, vf.usedBy(open)))
+		}
+		<-vf.After(250 * time.Millisecond)
+	}
+}
+
+func (vf *Verifier) openUnheld(ctx context.Context, needs []model.Need, before inventory.Observation) (model.Volume, error) {
+	held := map[model.VolumeID]bool{}
+	for h := range vf.Holds.All() {
+		// A retained volume is used by nobody, nor is one whose guest has ended: whoever has it open is a
+		// stranger, or the QEMU of that guest, which libvirt has forgotten.
+		held[h.Volume] = held[h.Volume] || h.Owner != model.OwnerRetained && h.Phase != model.PhaseEnding
+	}
+	var counts map[string]int
+	for _, n := range needs {
+		if held[n.Volume.ID] || !before.OfVolume(n.Volume).Active {
+			continue
+		}
+		if counts == nil {
+			var err error
+			if counts, err = vf.LVM.OpenCounts(ctx); err != nil {
+				return model.Volume{}, api.NewError(executor.KindOf(err), fmt.Sprintf("cannot tell whether %s is open: %v", n.Volume.Name(), err))
+			}
+		}
+		if counts[n.Volume.ID.DMUUID()] > 0 {
+			return n.Volume, nil
+		}
+	}
+	return model.Volume{}, nil
+}
+
+// MustBeClosed waits a moment, since udev opens a device whenever it changes.
+func (vf *Verifier) MustBeClosed(ctx context.Context, v model.Volume) error {
+	for try := 0; ; try++ {
+		open, err := vf.LVM.OpenCounts(ctx)
+		if err != nil {
+			return api.NewError(executor.KindOf(err), fmt.Sprintf("cannot tell whether %s is open on %s: %v", v.Name(), vf.Host, err))
+		}
+		if open[v.ID.DMUUID()] == 0 {
+			return nil
+		}
+		if try == 4 {
+			return api.NewError(api.KindInUse, fmt.Sprintf("%s is open on %s; %s", v.Name(), vf.Host, vf.usedBy(v)))
+		}
+		<-vf.After(250 * time.Millisecond)
+	}
+}
+
+// TableOf reads the table and the name of a volume's device, found by its uuid.
+func (vf *Verifier) TableOf(ctx context.Context, h model.Hold) (lvm.Table, string, error) {
+	devices, err := vf.LVM.Devices()
+	if err != nil {
+		return nil, "", fmt.Errorf("cannot read this host's devices: %w", err)
+	}
+	dev, active := devices[h.Volume.DMUUID()]
+	if !active {
+		return nil, "", errors.New("it has no device here")
+	}
+	table, err := vf.LVM.Table(ctx, dev.Name)
+	if err != nil {
+		return nil, "", fmt.Errorf("cannot read the table of its device: %w", err)
+	}
+	return table, dev.Name, nil
+}
+
+// refuseIsolated refuses volumes that are active here on an error table: a guest could read
+// and write nothing.
+func (vf *Verifier) refuseIsolated(ctx context.Context, needs []model.Need, before inventory.Observation) error {
+	for _, n := range needs {
+		if !before.OfVolume(n.Volume).Active {
+			continue
+		}
+		table, _, err := vf.TableOf(ctx, model.Hold{Volume: n.Volume.ID})
+		if err != nil {
+			return api.NewError(api.KindLocking, fmt.Sprintf("cannot tell whether %s can be used: %v", n.Volume.Name(), err))
+		}
+		if table.All(lvm.TargetError) {
+			return api.NewError(api.KindInUse, fmt.Sprintf("%s is cut off on this host (its device has an error table), as is done for what a migration leaves over; it comes back when it is deactivated: see 'virtlvm status', or run 'lvchange -an %s'", n.Volume.Name(), n.Volume.Name()))
+		}
+	}
+	return nil
+}

@@ -1,0 +1,160 @@
+package activation
+
+import (
+	"context"
+	"fmt"
+	"maps"
+	"slices"
+	"time"
+
+	"virtlvm/internal/api"
+	"virtlvm/internal/engine/inventory"
+	"virtlvm/internal/engine/message"
+	"virtlvm/internal/model"
+)
+
+// AcquireDomain takes everything a guest needs, chain level by chain level, or nothing.
+func (aq *Acquirer) AcquireDomain(ctx context.Context, t Request, walks []inventory.Walk) ([]inventory.Image, error) {
+	var (
+		all    []Acquired
+		placed []inventory.Image
+	)
+	err := func() error {
+		for {
+			found, err := aq.Resolver.Next(ctx, walks)
+			if err == nil {
+				err = aq.Resolver.AwaitStorage(ctx, found)
+			}
+			if err != nil || len(found) == 0 {
+				return err
+			}
+			placed = append(placed, found...)
+			// Over all levels: a volume must not turn up twice in two of them either.
+			needs, err := inventory.MergeNeeds(placed)
+			if err != nil {
+				return err
+			}
+			got, err := aq.acquireMissing(ctx, t, needs, all)
+			all = append(all, got...)
+			if err == nil {
+				err = aq.checkSharers(ctx, got)
+			}
+			if err != nil {
+				return err
+			}
+		}
+	}()
+	if err != nil {
+		aq.Rollback(context.WithoutCancel(ctx), all)
+		placed = nil
+	}
+	return placed, err
+}
+
+// acquireMissing acquires the needs that are not among those taken already, VG by VG.
+func (aq *Acquirer) acquireMissing(ctx context.Context, t Request, needs []model.Need, have []Acquired) ([]Acquired, error) {
+	t.listed = aq.Now()
+	done := map[model.VolumeID]bool{}
+	for _, h := range have {
+		done[h.volume.ID] = true
+	}
+	for _, h := range aq.Holds.HoldsBy(t.Owner) {
+		// What came with a migration is shared until that ends.
+		done[h.Volume] = done[h.Volume] || h.Phase == model.PhaseIncoming
+	}
+	byVG := map[string][]model.Need{}
+	for _, n := range needs {
+		if done[n.Volume.ID] {
+			continue
+		}
+		if err := checkContent(n.Volume); err != nil {
+			return nil, err
+		}
+		byVG[n.Volume.VG] = append(byVG[n.Volume.VG], n)
+	}
+	var all []Acquired
+	for _, vg := range slices.Sorted(maps.Keys(byVG)) {
+		got, err := aq.acquireContended(ctx, t, vg, byVG[vg])
+		all = append(all, got...)
+		if err != nil {
+			return all, err
+		}
+	}
+	return all, nil
+}
+
+// checkContent refuses to start a guest from a volume whose content a long-running command has
+// not completed, or has moved elsewhere.
+func checkContent(v model.Volume) error {
+	if key, ok := v.HasTagOf(model.TagIncomplete); ok {
+		return api.NewError(api.KindHeld, fmt.Sprintf(
+			"the content of %s is not complete: command %s is at it, or has failed; wait for its end, see 'virtlvm commands' (to use it all the same: lvchange --deltag %s%s %s)",
+			v.Name(), key, model.TagIncomplete, key, v.Name()))
+	}
+	if v.HasTag(model.TagSuperseded) {
+		return api.NewError(api.KindHeld, fmt.Sprintf(
+			"%s is tagged %s: its content has been moved to another volume, and is old; change the disk in the guest's definition (to use it all the same: lvchange --deltag %s %s)",
+			v.Name(), model.TagSuperseded, model.TagSuperseded, v.Name()))
+	}
+	return nil
+}
+
+// listingMaxAge is how long what LVM has said of a volume that nobody here holds is good for the start of a guest.
+const listingMaxAge = 5 * time.Second
+
+// recheckContent is current of volumes that another host may have had until now, and moved away.
+func (aq *Acquirer) recheckContent(ctx context.Context, vg string, needs []model.Need) error {
+	return aq.recheck(ctx, vg, needs, func(_, now model.Volume) error { return checkContent(now) })
+}
+
+// recheckIdentity refuses volumes whose names are other volumes' by now: LVM is told names.
+func (aq *Acquirer) recheckIdentity(ctx context.Context, vg string, needs []model.Need) error {
+	return aq.recheck(ctx, vg, needs, func(was, now model.Volume) error {
+		if now.ID != was.ID {
+			return api.NewError(api.KindInUse, fmt.Sprintf("%s is another volume now than when this start began, or has been removed; try again", was.Name()))
+		}
+		return nil
+	})
+}
+
+// recheck compares volumes of a VG with what LVM says of their names now.
+func (aq *Acquirer) recheck(ctx context.Context, vg string, needs []model.Need, same func(was, now model.Volume) error) error {
+	inv, err := aq.Catalog.List(ctx, vg)
+	if err != nil {
+		return err
+	}
+	if inv == nil {
+		return inventory.MissingVG(vg)
+	}
+	for _, n := range needs {
+		if err := same(n.Volume, inv.ByName[n.Volume.LV]); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// checkUnchangedSinceSave refuses volumes that another host has had since the guest was saved here. Who only read them cannot be
+// told from who wrote them. Volumes that share a lock are not judged, nor those without a lease.
+func (aq *Acquirer) checkUnchangedSinceSave(ctx context.Context, t Request, needs []model.Need) error {
+	for _, n := range needs {
+		v := n.Volume
+		if n.Role != model.RoleWritable || v.LeaseOffset <= 0 || v.LockLV != v.ID.LV {
+			continue
+		}
+		last, self, err := aq.Leases.LastOwner(ctx, v.VG, v.LeaseOffset, v.LockLV)
+		if err != nil {
+			return api.NewError(api.KindLocking, fmt.Sprintf("cannot tell who has had %s since the guest was saved: %v; try again, or run 'virsh managedsave-remove %s' and start it anew", v.Name(), err, message.Quote(t.Guest)))
+		}
+		if !self {
+			holders, err := aq.Leases.Holders(ctx, v.VG, v.LeaseOffset, v.LockLV)
+			if err == nil && slices.ContainsFunc(holders, func(h model.Holder) bool { return !h.Self }) {
+				return aq.Locks.ExplainHeld(ctx, v)
+			}
+			return api.NewError(api.KindInUse, fmt.Sprintf(
+				"it was saved here, and %s has had %s since and may have written it: what the saved guest remembers would destroy that. Run 'virsh managedsave-remove %s' and start it anew (if %s was only read there, or only lent for a migration that failed before the guest was saved: 'virtlvm activate %s' and 'virtlvm deactivate %s', then start it)",
+				last, v.Name(), message.Quote(t.Guest), v.Name(), v.Name(), v.Name()))
+		}
+	}
+	return nil
+}

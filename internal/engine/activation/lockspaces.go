@@ -1,0 +1,191 @@
+package activation
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"time"
+
+	"virtlvm/internal/api"
+	"virtlvm/internal/engine/env"
+	"virtlvm/internal/engine/executor"
+	"virtlvm/internal/engine/health"
+	"virtlvm/internal/engine/inventory"
+	"virtlvm/internal/engine/locking"
+	"virtlvm/internal/engine/message"
+	"virtlvm/internal/lvm"
+	"virtlvm/internal/model"
+	"virtlvm/internal/store"
+)
+
+// Lockspaces starts, checks and stops the lockspaces of the managed VGs.
+type Lockspaces struct {
+	*env.Env
+	Signals  *env.Signals
+	Health   *health.Board
+	Queues   *executor.Queues
+	Executor *executor.Executor
+	Scope    *locking.Scope
+	Cluster  *locking.Cluster
+	Observer *inventory.Observer
+	Catalog  *inventory.Catalog
+}
+
+// lateStorage is the pause between two looks for VGs that were not there before, in that time.
+const lateStorage = 30 * time.Second
+
+// StartLockspaces starts the lockspaces of our VGs after a boot, trying until the boot window has
+// passed: storage may come late, and a VG is seen only with it. What was started once and is stopped
+// in the window is left alone.
+func (ls *Lockspaces) StartLockspaces(ctx context.Context) {
+	started := map[string]bool{}
+	for ls.Uptime() < inventory.BootWindow {
+		pause := ls.Settings().LockstartRetry
+		if ls.startLockspaces(ctx, started) && len(started) > 0 {
+			pause = max(pause, lateStorage)
+		}
+		select {
+		case <-ls.After(pause):
+		case <-ctx.Done():
+			return
+		}
+	}
+}
+
+// startLockspaces starts those of our VGs that are not in started, by uuid, and adds them. One without
+// lvmlockd has nothing to start.
+func (ls *Lockspaces) startLockspaces(ctx context.Context, started map[string]bool) (all bool) {
+	vgs, err := ls.Catalog.Groups(ctx)
+	if err != nil {
+		return false
+	}
+	all = true
+	before := len(started)
+	for _, vg := range vgs {
+		if ours, _ := ls.Scope.Manages(vg.Name, vg.LockType); !ours || started[vg.UUID] {
+			continue
+		}
+		if err := ls.startLockspace(ctx, vg.Name); err != nil {
+			all = false
+			ls.Health.SetVG(vg.Name, err)
+			continue
+		}
+		started[vg.UUID] = true
+		ls.Health.SetVG(vg.Name, nil)
+	}
+	if all && len(started) > before {
+		ls.Signals.Kick()
+	}
+	return all
+}
+
+func (ls *Lockspaces) startLockspace(ctx context.Context, vg string) error {
+	unlock, err := ls.Queues.Lock(ctx, vg)
+	if err != nil {
+		return err
+	}
+	defer unlock()
+	ctx = executor.WithCause(context.WithoutCancel(ctx), &executor.Cause{Text: "lockspace not started after boot"})
+	now, err := ls.Observer.Observe(ctx)
+	if err != nil {
+		return err
+	}
+	if now.Started(vg) {
+		return nil
+	}
+	if !now.Locks.LockdRunning {
+		return now.Usable(vg)
+	}
+	e, err := ls.Executor.Begin(ctx, "lockstart", lvm.LockStartCmd(vg), []model.Volume{{VG: vg}}, store.HoldChange{}, executor.BestEffort)
+	if err != nil {
+		return err
+	}
+	// Exit code 0 is no proof here either.
+	now, err = ls.Observer.Observe(ctx)
+	started := err == nil && now.Started(vg)
+	outcome := "lockspace not started"
+	if started {
+		outcome = "lockspace started"
+	}
+	ls.Executor.Finish(ctx, e, started, outcome)
+	if started {
+		return nil
+	}
+	if err == nil {
+		err = errors.Join(now.Usable(vg), e.Err)
+	}
+	return api.NewError(api.KindLocking, message.OneLine(fmt.Sprintf("%v", err)))
+}
+
+// Survey refreshes what is known of the volume groups and starts lockspaces that the
+// boot did not.
+func (ls *Lockspaces) Survey(ctx context.Context) {
+	vgs, err := ls.Catalog.Groups(ctx)
+	if err != nil {
+		return
+	}
+	ls.Scope.SetVGs(vgs)
+	inScope := map[string]bool{}
+	for _, vg := range vgs {
+		inScope[vg.Name] = ls.Settings().Scope(vg.Name)
+	}
+	ls.Health.PruneVGs(inScope)
+	now, err := ls.Observer.Observe(ctx)
+	ls.Health.Set("locks", err)
+	if err != nil {
+		return
+	}
+	var lockd error
+	for _, vg := range vgs {
+		if ours, _ := ls.Scope.Manages(vg.Name, vg.LockType); !ours {
+			continue
+		}
+		if !now.Locks.LockdRunning && !now.Claimed[vg.Name] {
+			lockd = now.Usable(vg.Name)
+		} else {
+			ls.Health.SetVG(vg.Name, now.Usable(vg.Name))
+		}
+	}
+	ls.Health.Set("lvmlockd", lockd)
+	ls.Cluster.CheckHostNames(ctx)
+}
+
+// Stop stops the lockspace of a VG, if it has one. LVM refuses by itself where volumes
+// are active.
+func (ls *Lockspaces) Stop(ctx context.Context, vg string) error {
+	unlock, err := ls.Queues.Lock(ctx, vg)
+	if err != nil {
+		return err
+	}
+	defer unlock()
+	ctx = executor.WithCause(ctx, &executor.Cause{Text: "the host goes down"})
+	now, err := ls.Observer.Observe(ctx)
+	if err != nil {
+		return err
+	}
+	there := now.Locks.VGs[vg]
+	if ours, _ := ls.Scope.Manages(vg, there.LockType); !ours || !there.Started {
+		return nil
+	}
+	if left := now.ActiveIn(vg, there.UUID); left != "" {
+		return errors.New(left)
+	}
+	e, err := ls.Executor.Begin(ctx, "lockstop", lvm.LockStopCmd(vg), []model.Volume{{VG: vg}}, store.HoldChange{}, executor.BestEffort)
+	if err != nil {
+		return err
+	}
+	if now, err = ls.Observer.Observe(ctx); err != nil {
+		ls.Executor.Finish(ctx, e, false, "not seen")
+		return err
+	}
+	stopped := !now.Started(vg)
+	outcome := "lockspace stopped"
+	if !stopped {
+		outcome = "lockspace not stopped"
+	}
+	ls.Executor.Finish(ctx, e, stopped, outcome)
+	if !stopped && e.Err == nil {
+		return fmt.Errorf("'vgchange --lockstop %s' did not stop it", vg)
+	}
+	return e.Err
+}

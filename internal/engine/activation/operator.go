@@ -1,0 +1,168 @@
+package activation
+
+import (
+	"context"
+	"fmt"
+	"strings"
+
+	"virtlvm/internal/api"
+	"virtlvm/internal/engine/env"
+	"virtlvm/internal/engine/executor"
+	"virtlvm/internal/engine/hold"
+	"virtlvm/internal/engine/inventory"
+	"virtlvm/internal/engine/locking"
+	"virtlvm/internal/engine/message"
+	"virtlvm/internal/model"
+)
+
+// Operator serves an administrator's requests to activate, deactivate and repair.
+type Operator struct {
+	*env.Env
+	Signals    *env.Signals
+	Holds      *hold.Table
+	Queues     *executor.Queues
+	Executor   *executor.Executor
+	Locks      *locking.Locks
+	Observer   *inventory.Observer
+	Catalog    *inventory.Catalog
+	Reconciler *Reconciler
+	Acquirer   *Acquirer
+	Journal    env.Journal
+}
+
+// Activate takes a hold for an operator on one volume and activates it. Asking again is
+// no error. The answer is the journal row of the request.
+func (op *Operator) Activate(ctx context.Context, req api.VolumeRequest, by string) (api.Command, error) {
+	mode := model.ModeEX
+	switch req.Mode {
+	case "", string(model.ModeEX):
+	case string(model.ModeSH):
+		mode = model.ModeSH
+	default:
+		return api.Command{}, api.NewError(api.KindBadRequest, fmt.Sprintf("mode %q is neither ex nor sh", req.Mode))
+	}
+	argv := []string{"virtlvm", "activate", req.Volume}
+	role := model.RoleWritable
+	if mode == model.ModeSH {
+		argv, role = append(argv, "--shared"), model.RoleShareable
+	}
+	return op.operate(ctx, req.Volume, by, argv, func(ctx context.Context, v model.Volume) (string, error) {
+		if mode == model.ModeEX && v.HasTag(model.TagShared) {
+			return "", api.NewError(api.KindUnsupported, fmt.Sprintf("%s is tagged %s: activate it with --shared", v.Name(), model.TagShared))
+		}
+		if mode == model.ModeSH && v.Alone() {
+			return "", cannotShare(v.Name(), v.SegType)
+		}
+		if err := op.Acquirer.acquireOne(ctx, Request{Owner: model.OwnerOperator}, v, role); err != nil {
+			return "", err
+		}
+		return fmt.Sprintf("%s %s", v.Name(), mode), nil
+	})
+}
+
+// Deactivate gives up an operator's hold and deactivates the volume. A volume that a
+// guest uses here, or that somebody else activated, is refused; one that is not active
+// here is left alone.
+func (op *Operator) Deactivate(ctx context.Context, req api.VolumeRequest, by string) (api.Command, error) {
+	argv := []string{"virtlvm", "deactivate", req.Volume}
+	return op.operate(ctx, req.Volume, by, argv, func(ctx context.Context, v model.Volume) (string, error) {
+		if err := op.deactivatable(ctx, v); err != nil {
+			return "", err
+		}
+		if v.HasTag(model.TagShared) {
+			if err := op.noOverlayInUse(ctx, v); err != nil {
+				return "", err
+			}
+		}
+		op.Holds.ApplyWhere(ctx, hold.Release, func(h model.Hold) bool { return h.Volume == v.ID && hold.Idle(h) })
+		op.Reconciler.ReconcileVG(ctx, v.VG)
+		now, err := op.Observer.Observe(ctx)
+		if err != nil {
+			return "", err
+		}
+		if !now.OfVolume(v).Is(model.ModeOff) {
+			return "", op.Reconciler.stillActiveError(v, now)
+		}
+		return v.Name() + " off", nil
+	})
+}
+
+func (op *Operator) deactivatable(ctx context.Context, v model.Volume) error {
+	mine := false
+	var user string
+	for h := range op.Holds.All() {
+		if h.Volume != v.ID {
+			continue
+		}
+		switch _, _, command := model.CommandOf(h.Owner); {
+		case hold.Idle(h), h.Phase == model.PhaseEnding:
+			mine = true
+		case command:
+			user = h.Subject() + "; wait for its end, or cancel it"
+		default:
+			user = "guest " + message.Quote(h.Guest) + "; stop that guest, which releases it"
+		}
+	}
+	if user != "" {
+		return api.NewError(api.KindInUse, fmt.Sprintf("%s is used on this host by %s", v.Name(), user))
+	}
+	now, err := op.Observer.Observe(ctx)
+	if err != nil {
+		return err
+	}
+	if a := now.OfVolume(v); !mine && !a.Is(model.ModeOff) {
+		return api.NewError(api.KindInUse, fmt.Sprintf("%s was not activated by virtlvm (%s); whoever did can run 'lvchange -an %s'", v.Name(), a, v.Name()))
+	}
+	return nil
+}
+
+// operate wraps an operator's request into a row of the journal.
+func (op *Operator) operate(ctx context.Context, name, by string, argv []string, do func(context.Context, model.Volume) (string, error)) (api.Command, error) {
+	if err := op.Signals.AwaitReady(ctx); err != nil {
+		return api.Command{}, err
+	}
+	c := &executor.Cause{Text: by, Record: true}
+	v, err := op.Catalog.ResolveName(executor.WithCause(ctx, c), name)
+	if err != nil {
+		return api.Command{}, err
+	}
+	return op.Executor.RecordFor(ctx, c, argv[1]+" request", argv, []model.Volume{v}, func(ctx context.Context) (string, error) { return do(ctx, v) })
+}
+
+// noOverlayInUse is nil if no image above a volume is in use on any host, or says which is and
+// where. Of images that virtlvm has not made nothing is known here; the lease of the volume
+// itself tells of those, since each host that uses one shares it.
+func (op *Operator) noOverlayInUse(ctx context.Context, v model.Volume) error {
+	children, err := op.Catalog.Children(ctx, v)
+	if err != nil {
+		return api.NewError(api.KindOf(err), fmt.Sprintf("cannot tell which volumes have %s below them: %v", v.Name(), err))
+	}
+	for _, child := range children {
+		holders, err := op.Locks.HoldersOf(ctx, child.VG, []model.Volume{child})
+		if err != nil {
+			return err
+		}
+		var texts []string
+		for _, h := range holders[child.LockLV] {
+			if h.Self && op.onlyRetained(child.ID) {
+				continue
+			}
+			texts = append(texts, h.Text(op.Now()))
+		}
+		if len(texts) > 0 {
+			return api.NewError(api.KindInUse, fmt.Sprintf("%s is the template below %s, which is held %s; stop its guest first", v.Name(), child.Name(), strings.Join(texts, " and ")))
+		}
+	}
+	return nil
+}
+
+// onlyRetained: this host has the volume for nobody.
+func (op *Operator) onlyRetained(id model.VolumeID) bool {
+	holds := op.Holds.HoldsOf(id)
+	for _, h := range holds {
+		if h.Owner != model.OwnerRetained {
+			return false
+		}
+	}
+	return len(holds) > 0
+}

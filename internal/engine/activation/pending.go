@@ -1,0 +1,76 @@
+package activation
+
+import (
+	"cmp"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+	"time"
+
+	"virtlvm/internal/api"
+	"virtlvm/internal/engine/hold"
+	"virtlvm/internal/engine/inventory"
+	"virtlvm/internal/model"
+)
+
+// reportPending makes the list of volumes that are not in their wanted mode.
+func (rc *Reconciler) reportPending(jobs []target, err error) {
+	for _, j := range jobs {
+		if !j.done() {
+			rc.Health.SetPending(j.volume.ID, rc.pending(j, j.have.String()), err)
+		}
+	}
+	rc.Holds.View(func(holds hold.Set) {
+		keep := map[model.VolumeID]bool{}
+		for h := range holds.All() {
+			keep[h.Volume] = true
+		}
+		for _, j := range jobs {
+			keep[j.volume.ID] = keep[j.volume.ID] && !j.done()
+		}
+		rc.Health.PruneVolumes(keep)
+	})
+}
+
+// pendingSince is since when a volume has not been as wanted that is found so for the first time: since
+// its guest has ended or its migration has, which the journal knows, else since now. It must be
+// called with rc.mu held.
+func (rc *Reconciler) pendingSince(j target) time.Time {
+	since := rc.Now()
+	for _, h := range j.holds {
+		ended := h.Phase == model.PhaseHeld && j.have.Is(model.ModeSH) && rc.History.Reached(h.Owner, model.StepSwitched, model.StepTakenBack)
+		if at := time.UnixMilli(h.Since); h.Since > 0 && at.Before(since) && (ended || j.want == model.ModeOff) {
+			since = at
+		}
+	}
+	return since
+}
+
+// reportUnobservable reports a VG that cannot be looked at or worked on: what should be off there is
+// not known to be. What was not as wanted before is still reported.
+func (rc *Reconciler) reportUnobservable(vg string, err error) {
+	rc.Health.SetVG(vg, err)
+	for _, j := range rc.targets(vg, inventory.Observation{}) {
+		if j.want == model.ModeOff && rc.Health.Volume(j.volume.ID).Pending.Volume == "" {
+			rc.Health.SetPending(j.volume.ID, rc.pending(j, "unknown"), err)
+		}
+	}
+}
+
+func guestsOf(holds []model.Hold) string {
+	seen := map[string]bool{}
+	for _, h := range holds {
+		seen[h.Guest] = true
+	}
+	return strings.Join(slices.Sorted(maps.Keys(seen)), ", ")
+}
+
+func (rc *Reconciler) pending(j target, actual string) api.Unwanted {
+	return api.Unwanted{Volume: j.volume.Name(), Guest: guestsOf(j.holds), Wanted: string(j.want), Actual: actual, Since: rc.pendingSince(j), Next: j.next()}
+}
+
+func (rc *Reconciler) stillActiveError(v model.Volume, now inventory.Observation) error {
+	reason := cmp.Or(rc.Health.Failure(v), now.OfVolume(v).String())
+	return api.NewError(api.KindInUse, fmt.Sprintf("%s cannot be deactivated yet: %s; it is tried again by itself", v.Name(), reason))
+}

@@ -1,0 +1,70 @@
+package activation
+
+import (
+	"context"
+	"fmt"
+	"strings"
+
+	"virtlvm/internal/api"
+	"virtlvm/internal/engine/executor"
+	"virtlvm/internal/engine/message"
+	"virtlvm/internal/lvm"
+	"virtlvm/internal/model"
+	"virtlvm/internal/run"
+	"virtlvm/internal/store"
+)
+
+// Repair is a command that `virtlvm check --fix` found to be needed.
+type Repair struct {
+	Cmd    run.Cmd
+	Target model.Volume // what it is about: a VG alone, a volume, or neither
+}
+
+// Repair runs one command for an operator, as any that changes something: its intent and
+// result journalled, alone on its VG. verify looks afterwards whether it has done what it
+// was for: exit code 0 is no proof.
+func (op *Operator) Repair(ctx context.Context, r Repair, by string, verify func(context.Context) error) (api.Command, error) {
+	if err := op.Signals.AwaitReady(ctx); err != nil {
+		return api.Command{}, err
+	}
+	unlock, targets := func() {}, []model.Volume(nil)
+	if r.Target.VG != "" {
+		var err error
+		if unlock, err = op.Queues.Lock(ctx, r.Target.VG); err != nil {
+			return api.Command{}, err
+		}
+		targets = append(targets, r.Target)
+	}
+	ctx = executor.WithCause(context.WithoutCancel(ctx), &executor.Cause{Text: "check --fix, " + by})
+	e, err := op.Executor.Begin(ctx, "repair", r.Cmd, targets, store.HoldChange{}, executor.Journalled)
+	unlock() // to verify is to look at everything, which takes a while
+	if err != nil {
+		return api.Command{}, err
+	}
+	err = e.Err
+	if err != nil && !e.TimedOut() {
+		err = api.WrapError(executor.KindOf(err), fmt.Sprintf("'%s' failed: %s", strings.Join(r.Cmd.Argv(), " "), lastLine(lvm.Messages(string(e.Res.Stderr)), err)), err)
+	}
+	if verr := verify(ctx); err == nil {
+		err = verr
+	}
+	outcome := "verified"
+	if err != nil {
+		outcome = message.OneLine(err.Error())
+	}
+	op.Executor.Finish(ctx, e, err == nil, outcome)
+	op.Signals.Kick()
+	if err != nil {
+		return api.Command{}, api.WrapError(executor.KindOf(err), message.OneLine(err.Error()), err)
+	}
+	return op.Journal.Command(ctx, e.Id)
+}
+
+// lastLine is what a program said last, or else the error.
+func lastLine(stderr string, err error) string {
+	lines := strings.Split(strings.TrimSpace(stderr), "\n")
+	if last := strings.TrimSpace(lines[len(lines)-1]); last != "" {
+		return last
+	}
+	return err.Error()
+}

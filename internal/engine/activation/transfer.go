@@ -1,0 +1,156 @@
+package activation
+
+import (
+	"context"
+	"fmt"
+
+	"virtlvm/internal/api"
+	"virtlvm/internal/engine/env"
+	"virtlvm/internal/engine/executor"
+	"virtlvm/internal/engine/hold"
+	"virtlvm/internal/engine/inventory"
+	"virtlvm/internal/engine/message"
+	"virtlvm/internal/model"
+)
+
+// Transfers hands unused locks from one host to another.
+type Transfers struct {
+	*env.Env
+	Holds      *hold.Table
+	Queues     *executor.Queues
+	Executor   *executor.Executor
+	Observer   *inventory.Observer
+	Catalog    *inventory.Catalog
+	Verifier   *Verifier
+	Reconciler *Reconciler
+	Acquirer   *Acquirer
+}
+
+// Release lets go of a volume that nobody uses here, because peer wants it.
+func (tf *Transfers) Release(ctx context.Context, peer string, req api.ReleaseRequest) (api.ReleaseAnswer, error) {
+	return executor.PeerRequest(ctx, tf.Executor, peer, "release "+req.Volume, func(ctx context.Context) (api.ReleaseAnswer, error) {
+		return tf.GiveUp(ctx, req)
+	})
+}
+
+// GiveUp lets go of a volume that virtlvm itself has activated and that nobody uses here:
+// no guest has it, nothing has it open and, unless an operator asks (req.Transfer), no
+// operator has activated it. One that is off is no error.
+func (tf *Transfers) GiveUp(ctx context.Context, req api.ReleaseRequest) (api.ReleaseAnswer, error) {
+	v, err := tf.Catalog.FindByID(ctx, req.Volume, req.VGUUID, req.LVUUID)
+	if err != nil {
+		return api.ReleaseAnswer{}, err
+	}
+	unlock, err := tf.Queues.Lock(ctx, v.VG)
+	if err != nil {
+		return api.ReleaseAnswer{}, err
+	}
+	defer unlock()
+	ctx = context.WithoutCancel(ctx)
+	now, err := tf.Observer.Observe(ctx)
+	if err == nil {
+		err = now.Usable(v.VG)
+	}
+	if err != nil {
+		return api.ReleaseAnswer{}, err
+	}
+	was := now.OfVolume(v)
+	held, err := tf.releasable(v, was, req.Transfer)
+	// Others of its thin pool that are kept here for nobody keep the lock of all.
+	given := func(h model.Hold) bool {
+		return h.Volume == v.ID && hold.Idle(h) || h.Owner == model.OwnerRetained && h.LockLV == v.LockLV
+	}
+	if err == nil && was.Is(model.ModeOff) && v.LockLV != v.ID.LV {
+		tf.Holds.ApplyWhere(ctx, hold.Release, given)
+		tf.Reconciler.reconcileLocked(ctx, v.VG)
+	}
+	if err != nil || was.Is(model.ModeOff) {
+		return api.ReleaseAnswer{Mode: string(model.ModeOff)}, err
+	}
+	if err := tf.Verifier.MustBeClosed(ctx, v); err != nil {
+		return api.ReleaseAnswer{}, err
+	}
+	tf.Holds.ApplyWhere(ctx, hold.Release, given)
+	tf.Reconciler.reconcileLocked(ctx, v.VG)
+	if now, err = tf.Observer.Observe(ctx); err == nil && !now.OfVolume(v).Is(model.ModeOff) {
+		err = tf.Reconciler.stillActiveError(v, now)
+	}
+	if err != nil {
+		tf.restoreHold(ctx, held)
+		return api.ReleaseAnswer{}, err
+	}
+	tf.Log.Info("gave up a volume that nobody uses here", "volume", v.Name(), "cause", executor.CauseOf(ctx).Text)
+	return api.ReleaseAnswer{Mode: string(was.Lock), Use: hold.UseOf(held), Guest: held.Guest}, nil
+}
+
+// releasable is the hold under which a volume may be given up, or why it may not.
+func (tf *Transfers) releasable(v model.Volume, a model.Actual, operator bool) (held model.Hold, err error) {
+	ours := false
+	for h := range tf.Holds.All() {
+		switch {
+		case h.Volume != v.ID:
+			continue
+		case h.Phase == model.PhaseEnding, h.Owner == model.OwnerRetained:
+		case h.Owner == model.OwnerOperator && operator:
+		case h.Owner == model.OwnerOperator:
+			return h, api.NewError(api.KindHeld, fmt.Sprintf("%s was activated on %s by an operator; 'virtlvm deactivate %s' there, or 'virtlvm lock transfer', gives it up", v.Name(), tf.Host, v.Name()))
+		default:
+			if !model.IsGuest(h.Owner) {
+				return h, api.NewError(api.KindInUse, fmt.Sprintf("%s is used on %s by %s", v.Name(), tf.Host, h.Subject()))
+			}
+			if h.Phase == model.PhaseIncoming {
+				return h, api.NewError(api.KindInUse, fmt.Sprintf("guest %s is being migrated to %s; if that has just ended, try again in a moment", message.Quote(h.Guest), tf.Host))
+			}
+			return h, api.NewError(api.KindInUse, fmt.Sprintf("%s is used on %s by guest %s; stop or migrate that guest", v.Name(), tf.Host, message.Quote(h.Guest)))
+		}
+		ours, held = true, h
+	}
+	if !ours && !a.Is(model.ModeOff) {
+		return held, api.NewError(api.KindInUse, fmt.Sprintf("%s was not activated by virtlvm on %s (%s); whoever did can run 'lvchange -an %s' there", v.Name(), tf.Host, a, v.Name()))
+	}
+	return held, nil
+}
+
+// restoreHold brings back a hold that could not be ended.
+func (tf *Transfers) restoreHold(ctx context.Context, h model.Hold) {
+	tf.Holds.Commit(ctx, func(tx *hold.Tx) {
+		if _, ok := tx.Get(h.Owner, h.Volume); ok {
+			tx.Apply(hold.Rollback, h)
+		}
+	})
+}
+
+// Retain takes a volume that nobody holds, because peer hands it over.
+func (tf *Transfers) Retain(ctx context.Context, peer string, req api.RetainRequest) (struct{}, error) {
+	return executor.PeerRequest(ctx, tf.Executor, peer, "retain "+req.Volume, func(ctx context.Context) (struct{}, error) {
+		return struct{}{}, tf.Keep(ctx, req)
+	})
+}
+
+// Keep takes a volume for nobody, or back for the operator from whom a transfer took it.
+// A volume that this host holds so already is no error.
+func (tf *Transfers) Keep(ctx context.Context, req api.RetainRequest) error {
+	v, err := tf.Catalog.FindByID(ctx, req.Volume, req.VGUUID, req.LVUUID)
+	if err != nil {
+		return err
+	}
+	t, role := Request{Owner: model.OwnerRetained, Guest: req.Guest}, model.RoleWritable
+	if req.Use == api.UseOperator {
+		t = Request{Owner: model.OwnerOperator}
+		if req.Mode == string(model.ModeSH) {
+			role = model.RoleShareable
+		}
+	}
+	if role.Mode() == model.ModeEX && v.HasTag(model.TagShared) {
+		return api.NewError(api.KindUnsupported, fmt.Sprintf("%s is tagged %s and never exclusive to a host", v.Name(), model.TagShared))
+	}
+	now, err := tf.Observer.Observe(ctx)
+	if err != nil {
+		return err
+	}
+	if tf.Holds.Any(func(h model.Hold) bool { return h.Volume == v.ID && h.Phase != model.PhaseEnding }) && now.OfVolume(v).Is(role.Mode()) {
+		return nil
+	}
+	_, err = tf.Acquirer.Acquire(ctx, t, v.VG, []model.Need{{Volume: v, Role: role}})
+	return err
+}

@@ -1,0 +1,149 @@
+package activation
+
+import (
+	"context"
+	"errors"
+	"fmt"
+
+	"virtlvm/internal/api"
+	"virtlvm/internal/engine/env"
+	"virtlvm/internal/engine/executor"
+	"virtlvm/internal/engine/hold"
+	"virtlvm/internal/engine/inventory"
+	"virtlvm/internal/engine/locking"
+	"virtlvm/internal/lvm"
+	"virtlvm/internal/model"
+	"virtlvm/internal/store"
+)
+
+// Verifier checks the state of volumes before and after LVM commands, and explains failures.
+type Verifier struct {
+	*env.Env
+	Holds    *hold.Table
+	Executor *executor.Executor
+	Locks    *locking.Locks
+	Observer *inventory.Observer
+	LVM      env.LVM
+	Leases   env.Leases
+}
+
+// verify looks whether every volume is as the command should have made it, and concludes
+// the command. Exit code 0 is no proof, and a failure may have changed some of them.
+func (vf *Verifier) verify(ctx context.Context, e *executor.Effect, want model.LockMode, vols []model.Volume) error {
+	after, wrong, err := vf.compare(ctx, e, want, vols)
+	if err != nil {
+		return err
+	}
+	if len(wrong) > 0 {
+		return vf.explain(ctx, e, wrong, *after)
+	}
+	return vf.refuseReadOnly(ctx, vols, *after)
+}
+
+// compare is verify that tells what there is, and which volumes are not as wanted. An error
+// means that it cannot be told.
+func (vf *Verifier) compare(ctx context.Context, e *executor.Effect, want model.LockMode, vols []model.Volume) (after *inventory.Observation, wrong []model.Volume, err error) {
+	if e.TimedOut() {
+		vf.Executor.Finish(ctx, e, false, "unknown until the command ends")
+		return nil, nil, api.NewError(api.KindUnknown, fmt.Sprintf("%v; what became of it is looked at when it ends", e.Err))
+	}
+	now, err := vf.Observer.Observe(ctx)
+	if err != nil {
+		vf.Executor.Finish(ctx, e, false, "could not be observed: "+err.Error())
+		return nil, nil, err
+	}
+	for _, v := range vols {
+		if !now.OfVolume(v).Is(want) {
+			wrong = append(wrong, v)
+		}
+	}
+	vf.Executor.Finish(ctx, e, len(wrong) == 0, now.Describe(vols))
+	return &now, wrong, nil
+}
+
+// refresh loads the devices of active volumes anew, which another host may have changed since. It is called with the
+// VG's turn, and when nobody else can change them any more.
+func (vf *Verifier) refresh(ctx context.Context, mode model.LockMode, vols []model.Volume, need executor.Journalling) error {
+	e, err := vf.Executor.Begin(ctx, "refresh", lvm.RefreshCmd(model.Names(vols)...), vols, store.HoldChange{}, need)
+	if err != nil {
+		return err
+	}
+	if err := vf.verify(ctx, e, mode, vols); err != nil {
+		return err
+	}
+	if e.Err != nil {
+		return api.NewError(executor.KindOf(e.Err), fmt.Sprintf("%s is active here and cannot be refreshed: %v", vols[0].Name(), e.Err))
+	}
+	return nil
+}
+
+// explain turns a failed command into the one line an administrator reads.
+func (vf *Verifier) explain(ctx context.Context, e *executor.Effect, wrong []model.Volume, after inventory.Observation) error {
+	var le *lvm.Error
+	if errors.As(e.Err, &le) {
+		for _, v := range wrong {
+			if f, ok := le.Of(v.Name()); ok {
+				return vf.explainFailure(ctx, v, f, le)
+			}
+		}
+		return api.NewError(le.Kind(), fmt.Sprintf("%s: %v", wrong[0].Name(), le))
+	}
+	if e.Err != nil {
+		return api.NewError(executor.KindOf(e.Err), fmt.Sprintf("%s: %v", wrong[0].Name(), e.Err))
+	}
+	return vf.explainSkipped(ctx, e, wrong[0], after.OfVolume(wrong[0]))
+}
+
+// explainFailure reads who holds a volume where LVM only says that somebody does.
+func (vf *Verifier) explainFailure(ctx context.Context, v model.Volume, f lvm.Failure, le *lvm.Error) error {
+	switch f.Kind {
+	case lvm.HeldElsewhere:
+		return vf.Locks.ExplainHeld(ctx, v)
+	case lvm.InUse:
+		return api.NewError(api.KindInUse, fmt.Sprintf("cannot deactivate %s: it is open on this host: %s", v.Name(), vf.usedBy(v)))
+	case lvm.SharedNotPossible:
+		return cannotShare(v.Name(), f.Type)
+	case lvm.LockdDown:
+		return api.NewError(api.KindLocking, fmt.Sprintf("%s: lvmlockd is not running on this host; start it, with '--adopt 1' if it left orphaned locks", v.Name()))
+	default:
+	}
+	return api.NewError(le.Kind(), le.Error())
+}
+
+func cannotShare(name, segType string) error {
+	return api.NewError(api.KindUnsupported, fmt.Sprintf("%s cannot be activated shared: LVM does not share volumes of type %s", name, segType))
+}
+
+// explainSkipped explains an lvchange that reported success and left a volume in the wrong state.
+func (vf *Verifier) explainSkipped(ctx context.Context, e *executor.Effect, v model.Volume, state model.Actual) error {
+	activating := e.Kind != "deactivate"
+	if why := vf.LVM.WhySkipped(ctx, activating && !state.Active); why != "" {
+		return api.NewError(api.KindLocking, fmt.Sprintf("cannot %s %s on %s: %s", e.Kind, v.Name(), vf.Host, why))
+	}
+	return api.NewError(api.KindLocking, fmt.Sprintf("cannot %s %s: lvchange reported success, but its state is: %s; see 'virtlvm command %d'", e.Kind, v.Name(), state, e.Id))
+}
+
+// confirmLeases is nil if the leases on disk say that this host holds what lvmlockd lists.
+func (vf *Verifier) confirmLeases(ctx context.Context, all []Acquired) error {
+	if len(all) == 0 {
+		return nil
+	}
+	offsets := map[string]int64{}
+	for _, t := range all {
+		offsets[t.volume.LockLV] = t.volume.LeaseOffset
+	}
+	holders, err := vf.Leases.HoldersAll(ctx, all[0].vg, offsets)
+	if err != nil {
+		return api.NewError(api.KindLocking, fmt.Sprintf("lvmlockd lists the locks, but sanlock cannot confirm them: %v", err))
+	}
+	for _, t := range all {
+		confirmed := false
+		for _, h := range holders[t.volume.LockLV] {
+			confirmed = confirmed || h.Self && h.Mode.Covers(t.hold.Wanted())
+		}
+		if !confirmed {
+			return api.NewError(api.KindLocking, fmt.Sprintf("lvmlockd lists a lock of %s that its lease on disk does not have; see 'sanlock client status' and 'lvmlockctl --info'", t.volume.Name()))
+		}
+	}
+	return nil
+}

@@ -1,0 +1,267 @@
+package engine
+
+import (
+	"context"
+	"log/slog"
+	"time"
+
+	"virtlvm/internal/domain"
+	"virtlvm/internal/engine/activation"
+	"virtlvm/internal/engine/env"
+	"virtlvm/internal/engine/executor"
+	"virtlvm/internal/engine/handoff"
+	"virtlvm/internal/engine/health"
+	"virtlvm/internal/engine/hold"
+	"virtlvm/internal/engine/inventory"
+	"virtlvm/internal/engine/lifecycle"
+	"virtlvm/internal/engine/locking"
+	"virtlvm/internal/engine/migration"
+	"virtlvm/internal/engine/status"
+	"virtlvm/internal/engine/volume"
+	"virtlvm/internal/run"
+)
+
+// Deps are everything the engine is given.
+type Deps struct {
+	Journal env.Journal
+	Peers   env.Peers // nil: this host has none
+	// Alone says why no other host could take a guest of this one, "" if one could; nil: it cannot be told.
+	Alone  func(context.Context) string
+	LVM    env.LVM
+	Leases env.Leases
+	Guests env.Guests
+	Disks  *domain.Walker // finds the volumes of a guest's disks
+	// Definitions reads the guests that are defined on this host, running or not.
+	Definitions func() ([]*domain.Domain, error)
+	// Saved reports whether a guest of this host has a managed-save image; nil: none has.
+	Saved  func(guest string) (bool, error)
+	Runner run.Runner // runs what changes something; LVM and Leases read on their own
+	Log    *slog.Logger
+
+	Host   string // this host's name
+	BootID string
+	Now    func() time.Time
+	Uptime func() time.Duration                 // since boot
+	Alive  func(pid int, start uint64) bool     // is that process still there?
+	Find   func(argv []string) []run.Process    // processes that run a command line
+	After  func(time.Duration) <-chan time.Time // default time.After
+	// Branch tells, in its context, what goes on beside something else; nil: nobody asks.
+	Branch func(ctx context.Context, what string) context.Context
+	// Unopened are the paths that libvirt could not open since a moment because they were not
+	// there, newest first; nil: it cannot be told.
+	Unopened func(ctx context.Context, since time.Time) ([]status.Unopened, error)
+	// AbortJob lets libvirt end what it is doing with a guest of this host, such as migrating it.
+	AbortJob func(ctx context.Context, uuid string) error
+	// AbortBlockJob cancels the block job on a disk of a guest.
+	AbortBlockJob func(ctx context.Context, uuid, target string) error
+	// Snapshots counts the libvirt snapshots of a guest.
+	Snapshots func(guest string) (int, error)
+	// FenceStatus asks the site whether a host is off; nil: it cannot be asked.
+	FenceStatus func(ctx context.Context, host string) (off bool, err error)
+
+	Settings func() env.Settings // read at each use, so that a reload takes effect
+}
+
+// Engine contains the components of one host. All of them are safe for concurrent use.
+type Engine struct {
+	*env.Env
+	Journal      env.Journal
+	Leases       env.Leases
+	Signals      *env.Signals
+	Holds        *hold.Table
+	Health       *health.Board
+	Activity     *executor.Activity
+	Queues       *executor.Queues
+	Executor     *executor.Executor
+	Remote       *executor.Remote
+	Scope        *locking.Scope
+	Fencing      *locking.Fencing
+	ClaimBackend *locking.ClaimBackend
+	Locks        *locking.Locks
+	Cluster      *locking.Cluster
+	Observer     *inventory.Observer
+	Boot         *inventory.Boot
+	Catalog      *inventory.Catalog
+	Resolver     *inventory.Resolver
+	History      *handoff.History
+	Verifier     *activation.Verifier
+	Reconciler   *activation.Reconciler
+	Acquirer     *activation.Acquirer
+	Claimer      *activation.Claimer
+	Commands     *activation.Commands
+	Operator     *activation.Operator
+	Transfers    *activation.Transfers
+	Lockspaces   *activation.Lockspaces
+	Recovery     *activation.Recovery
+	Tracker      *lifecycle.Tracker
+	JobGuard     *lifecycle.JobGuard
+	Adopter      *lifecycle.Adopter
+	Preflight    *migration.Preflight
+	Destination  *migration.Destination
+	Monitor      *migration.Monitor
+	Source       *migration.Source
+	Responder    *migration.Responder
+	Hooks        *lifecycle.Hooks
+	Inspector    *volume.Inspector
+	Editor       *volume.Editor
+	Drift        *status.Drift
+	Reporter     *status.Reporter
+}
+
+// New wires the components, each after its dependencies. Call Load before using them.
+func New(d Deps) *Engine {
+	if d.After == nil {
+		d.After = time.After
+	}
+	if d.Branch == nil {
+		d.Branch = func(ctx context.Context, _ string) context.Context { return ctx }
+	}
+	e := &Engine{Journal: d.Journal, Signals: env.NewSignals(), Activity: executor.NewActivity()}
+	e.Env = &env.Env{Host: d.Host, BootID: d.BootID, Log: d.Log, Now: d.Now, Uptime: d.Uptime, After: d.After, Branch: d.Branch, Settings: d.Settings}
+	e.Holds = hold.NewTable(e.Env, d.Journal)
+	e.Health = health.NewBoard(e.Env)
+	e.Queues = executor.NewQueues(executor.QueuesDeps{Env: e.Env, Signals: e.Signals})
+	e.Executor = executor.NewExecutor(executor.ExecutorDeps{
+		Env: e.Env, Signals: e.Signals, Holds: e.Holds, Health: e.Health, Activity: e.Activity,
+		Queues: e.Queues, Journal: d.Journal, Runner: d.Runner, Alive: d.Alive, Find: d.Find,
+	})
+	e.Remote = &executor.Remote{Env: e.Env, Peers: d.Peers}
+	e.Scope = locking.NewScope(locking.ScopeDeps{Env: e.Env})
+	e.Fencing = locking.NewFencing(locking.FencingDeps{
+		Env: e.Env, Signals: e.Signals, Health: e.Health, Executor: e.Executor, Remote: e.Remote,
+		Journal: d.Journal, FenceStatus: d.FenceStatus,
+	})
+	e.ClaimBackend = &locking.ClaimBackend{
+		Env: e.Env, Holds: e.Holds, Queues: e.Queues, Executor: e.Executor, Remote: e.Remote,
+		Scope: e.Scope, Fencing: e.Fencing, LVM: d.LVM,
+	}
+	e.Leases = locking.ClaimLeases{Leases: d.Leases, Cb: e.ClaimBackend}
+	e.Locks = &locking.Locks{Env: e.Env, Scope: e.Scope, Leases: e.Leases}
+	e.Cluster = &locking.Cluster{
+		Env: e.Env, Health: e.Health, Scope: e.Scope, Fencing: e.Fencing, Leases: e.Leases,
+	}
+	e.Observer = inventory.NewObserver(inventory.ObserverDeps{
+		Env: e.Env, Holds: e.Holds, Health: e.Health, Queues: e.Queues, Scope: e.Scope,
+		LVM: d.LVM, Leases: e.Leases,
+	})
+	e.Boot = &inventory.Boot{Env: e.Env, Observer: e.Observer}
+	e.Catalog = inventory.NewCatalog(inventory.CatalogDeps{
+		Env: e.Env, Signals: e.Signals, Holds: e.Holds, Health: e.Health, Queues: e.Queues,
+		Scope: e.Scope, Observer: e.Observer, LVM: d.LVM,
+	})
+	e.Resolver = &inventory.Resolver{
+		Env: e.Env, Scope: e.Scope, Boot: e.Boot, Catalog: e.Catalog, LVM: d.LVM,
+		Disks: d.Disks,
+	}
+	e.History = handoff.NewHistory(handoff.HistoryDeps{
+		Env: e.Env, Holds: e.Holds, Executor: e.Executor, Remote: e.Remote, Observer: e.Observer,
+		Journal: d.Journal, Guests: d.Guests,
+	})
+	e.Verifier = &activation.Verifier{
+		Env: e.Env, Holds: e.Holds, Executor: e.Executor, Locks: e.Locks, Observer: e.Observer,
+		LVM: d.LVM, Leases: e.Leases,
+	}
+	e.Reconciler = &activation.Reconciler{
+		Env: e.Env, Holds: e.Holds, Health: e.Health, Queues: e.Queues, Executor: e.Executor,
+		Scope: e.Scope, Locks: e.Locks, Observer: e.Observer, Catalog: e.Catalog, History: e.History,
+		Verifier: e.Verifier, LVM: d.LVM, Leases: e.Leases,
+	}
+	e.Acquirer = &activation.Acquirer{
+		Env: e.Env, Signals: e.Signals, Holds: e.Holds, Queues: e.Queues, Executor: e.Executor,
+		Remote: e.Remote, Scope: e.Scope, Locks: e.Locks, Observer: e.Observer, Boot: e.Boot,
+		Catalog: e.Catalog, Resolver: e.Resolver, Verifier: e.Verifier, Reconciler: e.Reconciler, Leases: e.Leases,
+	}
+	e.Claimer = activation.NewClaimer(activation.ClaimerDeps{
+		Env: e.Env, Holds: e.Holds, Health: e.Health, Queues: e.Queues, Executor: e.Executor,
+		Scope: e.Scope, ClaimBackend: e.ClaimBackend, Observer: e.Observer, Boot: e.Boot, Verifier: e.Verifier,
+		Reconciler: e.Reconciler, Acquirer: e.Acquirer,
+	})
+	e.Commands = &activation.Commands{
+		Signals: e.Signals, Holds: e.Holds, Scope: e.Scope, Locks: e.Locks, Observer: e.Observer,
+		Catalog: e.Catalog, Verifier: e.Verifier, Reconciler: e.Reconciler, Acquirer: e.Acquirer, Leases: e.Leases,
+	}
+	e.Operator = &activation.Operator{
+		Env: e.Env, Signals: e.Signals, Holds: e.Holds, Queues: e.Queues, Executor: e.Executor,
+		Locks: e.Locks, Observer: e.Observer, Catalog: e.Catalog, Reconciler: e.Reconciler, Acquirer: e.Acquirer,
+		Journal: d.Journal,
+	}
+	e.Transfers = &activation.Transfers{
+		Env: e.Env, Holds: e.Holds, Queues: e.Queues, Executor: e.Executor, Observer: e.Observer,
+		Catalog: e.Catalog, Verifier: e.Verifier, Reconciler: e.Reconciler, Acquirer: e.Acquirer,
+	}
+	e.Lockspaces = &activation.Lockspaces{
+		Env: e.Env, Signals: e.Signals, Health: e.Health, Queues: e.Queues, Executor: e.Executor,
+		Scope: e.Scope, Cluster: e.Cluster, Observer: e.Observer, Catalog: e.Catalog,
+	}
+	e.Recovery = &activation.Recovery{
+		Env: e.Env, Holds: e.Holds, Executor: e.Executor, Observer: e.Observer, Journal: d.Journal,
+	}
+	e.Tracker = lifecycle.NewTracker(lifecycle.TrackerDeps{
+		Env: e.Env, Signals: e.Signals, Holds: e.Holds, Health: e.Health, Scope: e.Scope,
+		History: e.History, Reconciler: e.Reconciler, Guests: d.Guests, Alive: d.Alive,
+	})
+	e.JobGuard = lifecycle.NewJobGuard(lifecycle.JobGuardDeps{
+		Env: e.Env, Signals: e.Signals, Holds: e.Holds, Health: e.Health, Executor: e.Executor,
+		Scope: e.Scope, Observer: e.Observer, Catalog: e.Catalog, Resolver: e.Resolver, Reconciler: e.Reconciler,
+		Claimer: e.Claimer, Tracker: e.Tracker, Journal: d.Journal, Guests: d.Guests, Disks: d.Disks,
+		AbortJob: d.AbortJob, AbortBlockJob: d.AbortBlockJob,
+	})
+	e.Adopter = &lifecycle.Adopter{
+		Env: e.Env, Signals: e.Signals, Holds: e.Holds, Health: e.Health, Locks: e.Locks,
+		Observer: e.Observer, Resolver: e.Resolver, Reconciler: e.Reconciler, Tracker: e.Tracker, JobGuard: e.JobGuard,
+		LVM: d.LVM,
+	}
+	e.Preflight = &migration.Preflight{
+		Env: e.Env, Holds: e.Holds, Health: e.Health, Catalog: e.Catalog, Tracker: e.Tracker,
+		Alone: d.Alone, Disks: d.Disks, Snapshots: d.Snapshots,
+	}
+	e.Destination = migration.NewDestination(migration.DestinationDeps{
+		Env: e.Env, Signals: e.Signals, Holds: e.Holds, Remote: e.Remote, Locks: e.Locks,
+		Cluster: e.Cluster, Observer: e.Observer, Catalog: e.Catalog, Resolver: e.Resolver, History: e.History,
+		Reconciler: e.Reconciler, Acquirer: e.Acquirer, Tracker: e.Tracker, Leases: e.Leases, Guests: d.Guests,
+		Saved: d.Saved,
+	})
+	e.Monitor = &migration.Monitor{
+		Env: e.Env, Signals: e.Signals, Holds: e.Holds, Health: e.Health, Queues: e.Queues,
+		Executor: e.Executor, Remote: e.Remote, Fencing: e.Fencing, Cluster: e.Cluster, History: e.History,
+		Verifier: e.Verifier, Acquirer: e.Acquirer, Claimer: e.Claimer, Destination: e.Destination, Journal: d.Journal,
+		Guests: d.Guests, AbortJob: d.AbortJob,
+	}
+	e.Source = &migration.Source{
+		Env: e.Env, Holds: e.Holds, Executor: e.Executor, Observer: e.Observer, Catalog: e.Catalog,
+		History: e.History, Reconciler: e.Reconciler, Acquirer: e.Acquirer, Claimer: e.Claimer, Tracker: e.Tracker,
+		Adopter: e.Adopter, Preflight: e.Preflight, Monitor: e.Monitor, Guests: d.Guests,
+	}
+	e.Responder = &migration.Responder{
+		Env: e.Env, Signals: e.Signals, Holds: e.Holds, Executor: e.Executor, History: e.History,
+		Guests: d.Guests, Definitions: d.Definitions,
+	}
+	e.Hooks = &lifecycle.Hooks{
+		Env: e.Env, Signals: e.Signals, Holds: e.Holds, Observer: e.Observer, Resolver: e.Resolver,
+		History: e.History, Reconciler: e.Reconciler, Acquirer: e.Acquirer, Tracker: e.Tracker, Migrations: e.Destination,
+		Journal: d.Journal, Guests: d.Guests, Disks: d.Disks, Saved: d.Saved,
+	}
+	e.Inspector = &volume.Inspector{
+		Env: e.Env, Signals: e.Signals, Holds: e.Holds, Executor: e.Executor, Remote: e.Remote,
+		Cluster: e.Cluster, Catalog: e.Catalog, Commands: e.Commands, LVM: d.LVM, Guests: d.Guests,
+		Disks: d.Disks, Definitions: d.Definitions,
+	}
+	e.Editor = &volume.Editor{
+		Env: e.Env, Signals: e.Signals, Holds: e.Holds, Queues: e.Queues, Executor: e.Executor,
+		Scope: e.Scope, Observer: e.Observer, Catalog: e.Catalog, Verifier: e.Verifier, Commands: e.Commands,
+		Inspector: e.Inspector,
+	}
+	e.Drift = &status.Drift{
+		Env: e.Env, Signals: e.Signals, Holds: e.Holds, Health: e.Health, Activity: e.Activity,
+		Scope: e.Scope, Observer: e.Observer, LVM: d.LVM,
+	}
+	e.Reporter = &status.Reporter{
+		Env: e.Env, Signals: e.Signals, Holds: e.Holds, Health: e.Health, Queues: e.Queues,
+		Executor: e.Executor, Scope: e.Scope, Observer: e.Observer, Catalog: e.Catalog, Preflight: e.Preflight,
+		Inspector: e.Inspector, Started: d.Now(), Journal: d.Journal, LVM: d.LVM, Leases: e.Leases,
+		Guests: d.Guests, Disks: d.Disks, Unopened: d.Unopened,
+	}
+	e.Reconciler.Claimer = e.Claimer
+	e.Acquirer.Claimer = e.Claimer
+	return e
+}

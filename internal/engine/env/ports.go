@@ -1,0 +1,82 @@
+package env
+
+import (
+	"context"
+	"time"
+
+	"virtlvm/internal/api"
+	"virtlvm/internal/guests"
+	"virtlvm/internal/lease"
+	"virtlvm/internal/lvm"
+	"virtlvm/internal/model"
+	"virtlvm/internal/store"
+)
+
+// Journal is what the engine needs of the database.
+type Journal interface {
+	Begin(context.Context, store.Intent, store.HoldChange) (int64, error)
+	Running(ctx context.Context, id int64, pid int, start uint64) error
+	Finish(context.Context, int64, store.Result, store.HoldChange, ...store.Query) error
+	OpenCommands(context.Context) ([]store.OpenCommand, error)
+	Command(context.Context, int64) (api.Command, error)
+	AddQueries(context.Context, []store.Query) error
+
+	// Fenced hosts are those that an operator has declared off; a change is on the disk at
+	// once.
+	Fenced(context.Context) ([]model.Fenced, error)
+	PutFenced(context.Context, model.Fenced) error
+	DropFenced(ctx context.Context, host string) error
+
+	HandoffSteps(ctx context.Context, guest string, limit int) ([]model.HandoffStep, error)
+
+	Holds(context.Context) ([]model.Hold, error)
+	ChangeHolds(context.Context, store.HoldChange) error
+	ReplaceHolds(context.Context, []model.Hold) error
+
+	AddHookCall(context.Context, api.HookCall) (int64, error)
+	FinishHookCall(context.Context, int64, store.HookVerdict, []store.Query, store.HoldChange) error
+	InterruptHookCalls(context.Context) error
+	HookCalls(ctx context.Context, limit int, guest string) ([]api.HookRecord, error)
+	Prune(ctx context.Context, before time.Time) (more bool, err error)
+	Health(context.Context) error
+	Generation() int
+}
+
+// LVM reads volume groups, volumes and devices.
+type LVM interface {
+	Diagnoser
+	VGs(ctx context.Context, names ...string) ([]lvm.VG, error)
+	Inventory(ctx context.Context, vgs ...string) (vols []model.Volume, missing, unlocked []string, err error)
+	Devices() (map[string]lvm.Device, error)
+	FirstExtents(ctx context.Context, vg string) (map[string]lvm.Extent, error)
+	OpenCounts(context.Context) (map[string]int, error)
+	Table(ctx context.Context, device string) (lvm.Table, error)
+}
+
+// Diagnoser finds the causes of failures that LVM does not explain.
+type Diagnoser interface {
+	Users(dmUUID string) []string
+	WhySkipped(ctx context.Context, activating bool) string
+	WhyReadOnly(ctx context.Context, name string, d lvm.Device) string
+}
+
+// Leases reads who holds locks.
+type Leases interface {
+	Hosts(ctx context.Context, vg string) (map[int]lease.Host, error)
+	Local(context.Context) (lease.Local, error)
+	Holders(ctx context.Context, vg string, offset int64, lvUUID string) ([]model.Holder, error)
+	HoldersAll(ctx context.Context, vg string, offsets map[string]int64) (map[string][]model.Holder, error)
+	Sharers(ctx context.Context, vg string, offsets map[string]int64) (map[string][]model.Holder, error)
+	LastOwner(ctx context.Context, vg string, offset int64, lvUUID string) (host string, self bool, err error)
+	HoldersKnown(ctx context.Context, vg string, offsets map[string]int64, age time.Duration) (map[string][]model.Holder, error)
+}
+
+// Guests observes what runs here.
+type Guests interface {
+	Observe() (guests.Snapshot, error)
+}
+
+// Peers reaches the daemons of other hosts. A failed call is an *api.Error.
+type Peers interface {
+	Call(ctx context.Context, host, path string, in, out any) error
+}

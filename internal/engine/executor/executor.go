@@ -1,0 +1,200 @@
+package executor
+
+import (
+	"context"
+	"errors"
+	"strings"
+	"sync"
+
+	"virtlvm/internal/api"
+	"virtlvm/internal/engine/env"
+	"virtlvm/internal/engine/health"
+	"virtlvm/internal/engine/hold"
+	"virtlvm/internal/engine/message"
+	"virtlvm/internal/lvm"
+	"virtlvm/internal/model"
+	"virtlvm/internal/run"
+	"virtlvm/internal/store"
+)
+
+// Executor runs commands and requests, and journals their intent and result.
+type Executor struct {
+	ExecutorDeps
+
+	mu        sync.Mutex
+	own       map[int64]bool // unfinished journal rows of this daemon
+	beginning int            // rows that are being written and are not in own yet
+}
+
+// ExecutorDeps lists the dependencies of Executor.
+type ExecutorDeps struct {
+	*env.Env
+	Signals  *env.Signals
+	Holds    *hold.Table
+	Health   *health.Board
+	Activity *Activity
+	Queues   *Queues
+	Journal  env.Journal
+	Runner   run.Runner
+	Alive    func(pid int, start uint64) bool
+	Find     func(argv []string) []run.Process
+}
+
+// NewExecutor returns an initialized Executor.
+func NewExecutor(d ExecutorDeps) *Executor {
+	return &Executor{ExecutorDeps: d, own: map[int64]bool{}}
+}
+
+// Effect is a command that changes something, from its intent to its result.
+type Effect struct {
+	Id      int64 // 0: the journal could not take it
+	Kind    string
+	cause   string
+	vg      string
+	targets []model.Volume
+	Res     run.Result
+	Err     error // typed, see lvm.Classify
+}
+
+// Journalling says whether an effect may go on without a journal: a release may, a start not.
+type Journalling bool
+
+const (
+	Journalled Journalling = true
+	BestEffort Journalling = false
+)
+
+// Begin writes the intent (with the holds it serves), runs the command and classifies its
+// answer. The caller verifies and then calls conclude. A non-nil error means that nothing
+// has run.
+func (ex *Executor) Begin(ctx context.Context, kind string, cmd run.Cmd, targets []model.Volume, change store.HoldChange, need Journalling) (*Effect, error) {
+	c := CauseOf(ctx)
+	e := &Effect{Kind: kind, cause: c.Text, targets: targets}
+	if len(targets) > 0 {
+		e.vg = targets[0].VG
+	}
+	var err error
+	err = ex.Holds.WriteWith(change, func(change store.HoldChange) error {
+		e.Id, err = ex.OpenRow(ctx, store.Intent{
+			Kind: kind, Argv: cmd.Argv(), Targets: targets, HookCall: c.HookCall, Cause: c.Text, BootID: ex.BootID,
+		}, change)
+		return err
+	})
+	if err != nil {
+		if need == Journalled {
+			return nil, err
+		}
+		ex.Holds.MarkDirty()
+		ex.Log.Error("cannot journal a command; it runs all the same", "command", strings.Join(cmd.Argv(), " "), "err", err)
+	}
+	cmd.Timeout = ex.Settings().CommandTimeout
+	if id := e.Id; id != 0 {
+		cmd.OnStart = func(pid int, start uint64) {
+			if err := ex.Journal.Running(ctx, id, pid, start); err != nil {
+				ex.Log.Warn("cannot journal the pid of a command", "command_id", id, "err", err)
+			}
+		}
+	}
+	ex.Activity.begin(targets)
+	began := ex.Now()
+	ex.Queues.touch(e.vg)
+	res, rerr := ex.Runner.Run(ctx, cmd)
+	ex.Queues.touch(e.vg)
+	e.Res, e.Err = res, lvm.Classify(cmd, res, rerr)
+	var te *run.TimeoutError
+	if errors.As(rerr, &te) {
+		ex.Queues.MarkStuck(e.vg, te, began)
+		go func() { // then its row is resolved by looking
+			<-te.Done
+			ex.Activity.end(targets)
+			ex.CloseRow(e.Id)
+			ex.Signals.Kick()
+		}()
+	}
+	ex.Log.Info("ran", "command", strings.Join(cmd.Argv(), " "), "command_id", e.Id, "cause", c.Text,
+		"exit_code", res.ExitCode, "duration", res.Duration, "err", e.Err)
+	return e, nil
+}
+
+// TimedOut reports whether the command's outcome is unknown.
+func (e *Effect) TimedOut() bool {
+	var te *run.TimeoutError
+	return errors.As(e.Err, &te)
+}
+
+// Finish writes what came of an effect. done: the volumes are as wanted, whatever the
+// exit code said.
+func (ex *Executor) Finish(ctx context.Context, e *Effect, done bool, outcome string) {
+	if !e.TimedOut() {
+		ex.Activity.end(e.targets)
+	}
+	r := store.Result{State: model.StateFailed, ExitCode: e.Res.ExitCode, Stderr: message.Clip(lvm.Messages(string(e.Res.Stderr))), Outcome: outcome}
+	if e.Err != nil {
+		r.Error = e.Err.Error()
+	}
+	switch {
+	case done:
+		r.State = model.StateCompleted
+	case e.TimedOut():
+		r.State, r.ExitCode = model.StateTimedOut, -1
+	case e.Err == nil:
+		r.Error = "exit code 0, but the volumes are not as wanted"
+	}
+	ex.Health.CountChange(e.Kind, e.cause, r.State)
+	if e.Id == 0 {
+		return
+	}
+	if !e.TimedOut() {
+		defer ex.CloseRow(e.Id)
+	}
+	if err := ex.Journal.Finish(ctx, e.Id, r, store.HoldChange{}); err != nil {
+		ex.Holds.MarkDirty()
+		ex.Log.Error("cannot journal the result of a command", "command_id", e.Id, "err", err)
+	}
+}
+
+// OpenRow writes the row of a command of this daemon, which nobody must take for a left-over
+// from then on until disown.
+func (ex *Executor) OpenRow(ctx context.Context, in store.Intent, change store.HoldChange) (id int64, err error) {
+	ex.mu.Lock()
+	ex.beginning++
+	ex.mu.Unlock()
+	id, err = ex.Journal.Begin(ctx, in, change)
+	ex.mu.Lock()
+	defer ex.mu.Unlock()
+	ex.beginning--
+	if err == nil {
+		ex.own[id] = true
+	}
+	return id, err
+}
+
+func (ex *Executor) CloseRow(id int64) {
+	ex.mu.Lock()
+	defer ex.mu.Unlock()
+	delete(ex.own, id)
+}
+
+// KindOf finds the error kind of anything the lower packages return.
+func KindOf(err error) api.Kind {
+	var k interface{ Kind() api.Kind }
+	if errors.As(err, &k) {
+		return k.Kind()
+	}
+	var te *run.TimeoutError
+	if errors.As(err, &te) {
+		return api.KindUnknown
+	}
+	var nf *run.NotFoundError
+	if errors.As(err, &nf) {
+		return api.KindLocking
+	}
+	return api.KindOf(err)
+}
+
+func AbortResult(err error) store.Result {
+	if err != nil {
+		return store.Result{State: model.StateFailed, ExitCode: -1, Error: message.OneLine(err.Error())}
+	}
+	return store.Result{State: model.StateCompleted}
+}

@@ -1,0 +1,87 @@
+package executor
+
+import (
+	"context"
+	"maps"
+	"time"
+
+	"virtlvm/internal/run"
+)
+
+// AwaitOrphans waits for LVM commands that an earlier daemon started and that still
+// run: what is observed before they end means nothing. One that does not end in time
+// makes its VG stuck. only: those of one VG, or "" for all.
+func (ex *Executor) AwaitOrphans(ctx context.Context, only string) {
+	open, err := ex.Journal.OpenCommands(ctx)
+	if err != nil {
+		ex.Log.Error("cannot read the commands of the last daemon", "err", err)
+		return
+	}
+	deadline := ex.Now().Add(ex.Settings().CommandTimeout)
+	for _, c := range open {
+		if c.BootID != ex.BootID || only != "" && (len(c.Targets) == 0 || c.Targets[0].VG != only) {
+			continue
+		}
+		if c.PID == 0 { // it may have been started a moment before the last daemon died
+			found := ex.Find(c.Argv)
+			if len(found) == 0 {
+				continue
+			}
+			c.PID, c.PIDStart = found[0].PID, found[0].Start
+			// Else it would be taken for ended, by the next daemon as well.
+			if err := ex.Journal.Running(ctx, c.ID, c.PID, c.PIDStart); err != nil {
+				ex.Log.Warn("cannot journal the pid of a command of the last daemon", "command_id", c.ID, "err", err)
+			}
+		}
+		for ex.Alive(c.PID, c.PIDStart) && ex.Now().Before(deadline) {
+			select {
+			case <-ex.After(100 * time.Millisecond):
+			case <-ctx.Done():
+				return
+			}
+		}
+		if ex.Alive(c.PID, c.PIDStart) && len(c.Targets) > 0 {
+			ended := ex.pidDone(c.PID, c.PIDStart)
+			ex.Queues.MarkStuck(c.Targets[0].VG, &run.TimeoutError{Argv: c.Argv, PID: c.PID, Done: ended}, ex.Now())
+			ex.Activity.begin(c.Targets)
+			go func() {
+				<-ended
+				ex.Activity.end(c.Targets)
+			}()
+		}
+	}
+}
+
+// pidDone is closed when a process that is not our child has ended.
+func (ex *Executor) pidDone(pid int, start uint64) <-chan struct{} {
+	done := make(chan struct{})
+	go func() {
+		for ex.Alive(pid, start) {
+			<-ex.After(time.Second)
+		}
+		close(done)
+	}()
+	return done
+}
+
+// Orphans are the commands in the journal, by id, that nobody runs or waits for; none is told
+// while one of this daemon begins.
+func (ex *Executor) Orphans(ctx context.Context) (map[int64]bool, error) {
+	open, err := ex.Journal.OpenCommands(ctx)
+	if err != nil {
+		return nil, err
+	}
+	left := map[int64]bool{}
+	for _, c := range open {
+		if c.BootID != ex.BootID || c.PID == 0 || !ex.Alive(c.PID, c.PIDStart) {
+			left[c.ID] = true
+		}
+	}
+	ex.mu.Lock()
+	defer ex.mu.Unlock()
+	if ex.beginning > 0 {
+		return nil, nil //nolint:nilnil // the next look tells
+	}
+	maps.DeleteFunc(left, func(id int64, _ bool) bool { return ex.own[id] })
+	return left, nil
+}

@@ -1,0 +1,195 @@
+package executor
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+
+	"virtlvm/internal/api"
+	"virtlvm/internal/engine/env"
+	"virtlvm/internal/run"
+)
+
+// Queues serializes the changes to each VG and tracks LVM commands that hang.
+type Queues struct {
+	QueuesDeps
+
+	mu  sync.Mutex
+	vgs map[string]*vgQueue
+}
+
+// QueuesDeps lists the dependencies of Queues.
+type QueuesDeps struct {
+	*env.Env
+	Signals *env.Signals
+}
+
+// NewQueues returns an initialized Queues.
+func NewQueues(d QueuesDeps) *Queues {
+	return &Queues{QueuesDeps: d, vgs: map[string]*vgQueue{}}
+}
+
+// vgQueue lets one change at a time into a VG: LVM takes the VG lock anyway, and what is
+// read before a change must still be true when it is made.
+type vgQueue struct {
+	lock  chan struct{} // holds one token
+	stuck []*stuck      // each until it ends, oldest first; guarded by Manager.mu
+	// version is of the turns and of what has begun and ended to change the VG; guarded by Manager.mu.
+	version uint64
+}
+
+// stuck is an LVM command that passed its deadline and has not ended.
+type stuck struct {
+	command string
+	pid     int
+	since   time.Time
+}
+
+// queue must be called with qs.mu held.
+func (qs *Queues) queue(vg string) *vgQueue {
+	q := qs.vgs[vg]
+	if q == nil {
+		q = &vgQueue{lock: make(chan struct{}, 1)}
+		q.lock <- struct{}{}
+		qs.vgs[vg] = q
+	}
+	return q
+}
+
+// Lock waits for the VG's turn. It fails at once where an LVM command hangs on the VG:
+// the next one would hang behind it.
+func (qs *Queues) Lock(ctx context.Context, vg string) (unlock func(), err error) {
+	qs.mu.Lock()
+	q := qs.queue(vg)
+	qs.mu.Unlock()
+	if err := qs.Check(vg); err != nil {
+		return nil, err
+	}
+	select {
+	case <-q.lock: // is free, whether or not somebody waits for us still
+		return qs.locked(vg, q)
+	default:
+	}
+	select {
+	case <-q.lock:
+		return qs.locked(vg, q)
+	case <-ctx.Done():
+		return nil, api.NewError(api.KindUnknown, fmt.Sprintf("%s is busy: another operation on it has not ended in time; see 'virtlvm commands' and try again", vg))
+	}
+}
+
+// locked has the turn, which is given back where the VG has become stuck meanwhile.
+func (qs *Queues) locked(vg string, q *vgQueue) (unlock func(), err error) {
+	unlock = func() { q.lock <- struct{}{} }
+	q.version++
+	if err := qs.Check(vg); err != nil {
+		unlock()
+		return nil, err
+	}
+	return unlock, nil
+}
+
+// Versions are the VGs' counts, of those whose turn nobody has. It must be called with qs.mu held.
+func (qs *Queues) Versions() map[string]uint64 {
+	qs.mu.Lock()
+	defer qs.mu.Unlock()
+	all := make(map[string]uint64, len(qs.vgs))
+	for vg, q := range qs.vgs {
+		if len(q.lock) == 1 {
+			all[vg] = q.version
+		}
+	}
+	return all
+}
+
+// touch notes that a command which changes the VG begins or has ended.
+func (qs *Queues) touch(vg string) {
+	if vg == "" {
+		return
+	}
+	qs.mu.Lock()
+	defer qs.mu.Unlock()
+	qs.queue(vg).version++
+}
+
+// Check fails if an LVM command hangs on a VG.
+func (qs *Queues) Check(vg string) error {
+	if text := qs.Stuck(vg); text != "" {
+		return api.NewError(api.KindStuck, fmt.Sprintf("%s is stuck: %s", vg, text))
+	}
+	return nil
+}
+
+func (s *stuck) text(now time.Time) string {
+	return fmt.Sprintf("'%s' (pid %d) has not ended for %s; the storage, sanlock or lvmlockd hangs: check them, virtlvm goes on by itself when the command ends",
+		s.command, s.pid, now.Sub(s.since).Round(time.Second))
+}
+
+// MarkStuck notes a command that goes on beyond its deadline, until it ends; then
+// what it did is looked at.
+func (qs *Queues) MarkStuck(vg string, te *run.TimeoutError, since time.Time) {
+	select {
+	case <-te.Done:
+		return // SIGTERM ended it
+	default:
+	}
+	s := &stuck{command: strings.Join(te.Argv, " "), pid: te.PID, since: since}
+	qs.mu.Lock()
+	q := qs.queue(vg)
+	q.stuck = append(q.stuck, s)
+	qs.mu.Unlock()
+	qs.Log.Error("an LVM command hangs; starts on its volume group are refused until it ends", "vg", vg, "command", s.command, "pid", s.pid)
+	go func() {
+		<-te.Done
+		qs.mu.Lock()
+		q.version++
+		q.stuck = slices.DeleteFunc(q.stuck, func(other *stuck) bool { return other == s })
+		qs.mu.Unlock()
+		qs.Log.Info("the LVM command that hung has ended", "vg", vg, "command", s.command, "pid", s.pid)
+		qs.Signals.Kick()
+	}()
+}
+
+// Stuck describes the oldest LVM command that hangs on a VG, if any.
+func (qs *Queues) Stuck(vg string) string {
+	qs.mu.Lock()
+	defer qs.mu.Unlock()
+	if q := qs.queue(vg); len(q.stuck) > 0 {
+		return q.stuck[0].text(qs.Now())
+	}
+	return ""
+}
+
+// Version returns a counter that increases whenever a VG is locked or changed.
+func (qs *Queues) Version(vg string) uint64 {
+	qs.mu.Lock()
+	defer qs.mu.Unlock()
+	return qs.queue(vg).version
+}
+
+// Drain waits until no LVM command of ours runs, or ctx ends; what still runs then is in
+// the journal and goes on.
+func (qs *Queues) Drain(ctx context.Context) {
+	for {
+		qs.mu.Lock()
+		busy := 0
+		for _, q := range qs.vgs {
+			if len(q.lock) == 0 {
+				busy++
+			}
+		}
+		qs.mu.Unlock()
+		if busy == 0 {
+			return
+		}
+		select {
+		case <-ctx.Done():
+			qs.Log.Warn("LVM commands still run; they go on and are looked at by the next daemon", "volume_groups", busy)
+			return
+		case <-qs.After(20 * time.Millisecond):
+		}
+	}
+}

@@ -1,0 +1,104 @@
+package handoff
+
+import (
+	"context"
+	"strings"
+
+	"virtlvm/internal/engine/inventory"
+	"virtlvm/internal/guests"
+	"virtlvm/internal/model"
+)
+
+// Refresh tells what can be seen of the migrations under way: holds that have
+// changed, jobs of libvirt that have got on.
+func (hs *History) Refresh(ctx context.Context) {
+	hs.mu.Lock()
+	var open []Record
+	for _, s := range hs.open {
+		if !s.busy {
+			open = append(open, *s)
+		}
+	}
+	hs.mu.Unlock()
+	if len(open) == 0 {
+		return
+	}
+	snap, err := hs.Guests.Observe()
+	if err != nil {
+		return
+	}
+	now, err := hs.Observer.Recent(ctx)
+	if err != nil {
+		return
+	}
+	for _, s := range open {
+		hs.follow(ctx, s, snap.ByUUID[s.UUID], now)
+	}
+}
+
+// progress is where the holds of a migration stand.
+type progress struct {
+	shared     int64 // when those lent or incoming became so, 0: there are none
+	seen       bool  // QEMU has been seen with one of these
+	held       int64
+	ending     int64
+	unfinished bool // some volume is not as its hold wants it
+}
+
+func (hs *History) progressOf(uuid string, now inventory.Observation) progress {
+	var at progress
+	for _, h := range hs.Holds.HoldsBy(uuid) {
+		switch h.Phase {
+		case model.PhaseLent, model.PhaseIncoming:
+			at.shared, at.seen = max(at.shared, h.Since), at.seen || h.Attempt.Seen
+		case model.PhaseEnding:
+			at.ending = max(at.ending, h.Since)
+		case model.PhaseHeld:
+			if h.Mode == model.ModeEX {
+				at.held = max(at.held, h.Since)
+			}
+		}
+		at.unfinished = at.unfinished || !now.OfHold(h).Is(h.Wanted())
+	}
+	return at
+}
+
+// follow tells the steps that a look shows. A daemon that was killed may have missed some.
+func (hs *History) follow(ctx context.Context, s Record, g guests.Guest, now inventory.Observation) {
+	tell := func(step model.Step, at int64) {
+		if at == 0 {
+			at = hs.Now().UnixMilli()
+		}
+		hs.addStepAt(ctx, s.UUID, s.Attempt, step, "", at)
+	}
+	at := hs.progressOf(s.UUID, now)
+	began, kept, lost := model.StepLent, model.StepTakenBack, model.StepGone
+	if s.Side == model.SideDestination {
+		began, kept, lost = model.StepTaken, model.StepSwitched, model.StepFailed
+	}
+	switch {
+	case at.shared > 0:
+		tell(began, at.shared)
+		moves := strings.HasPrefix(g.Job.Phase, "perform")
+		if s.Side == model.SideDestination {
+			moves = at.seen && g.Job.Async == JobIn
+		}
+		if moves {
+			tell(model.StepMoving, 0)
+		}
+	case !s.has(began):
+		tell(model.StepInterrupted, 0)
+	case at.held > 0:
+		tell(kept, at.held)
+		if !at.unfinished {
+			tell(model.StepExclusive, 0)
+		}
+	default:
+		if s.Side == model.SideSource || !s.has(kept) {
+			tell(lost, at.ending)
+		}
+		if at.ending == 0 {
+			tell(model.StepReleased, 0)
+		}
+	}
+}

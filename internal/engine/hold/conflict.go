@@ -1,0 +1,33 @@
+package hold
+
+import (
+	"fmt"
+
+	"virtlvm/internal/api"
+	"virtlvm/internal/engine/message"
+	"virtlvm/internal/model"
+)
+
+// conflict must be called with m.mu held. An ending hold counts until its volume is off:
+// something may have it open still.
+func (s Set) Conflict(owner string, n model.Need, a model.Actual) error {
+	for h := range s.All() {
+		if h.Volume != n.Volume.ID || h.Owner == owner || model.Together(h.Owner, owner) || h.Owner == model.OwnerRetained && h.Phase == model.PhaseHeld || h.Phase == model.PhaseEnding && a.Is(model.ModeOff) {
+			continue
+		}
+		if n.Role.Mode() != model.ModeEX && h.Role.Mode() != model.ModeEX {
+			continue
+		}
+		if h.Owner == model.OwnerOperator {
+			return api.NewError(api.KindHeld, fmt.Sprintf("%s is held on this host by an operator (virtlvm activate); run 'virtlvm deactivate %s' first", h.Name, h.Name))
+		}
+		if key, _, ok := model.CommandOf(h.Owner); ok {
+			return api.NewError(api.KindHeld, fmt.Sprintf("%s is held on this host (%s) by command %s; wait for its end, or cancel it: see 'virtlvm commands'", h.Name, s.env.Host, key))
+		}
+		if h.Phase == model.PhaseEnding {
+			return api.NewError(api.KindInUse, fmt.Sprintf("%s of guest %s, which has ended, is not released yet on this host; see 'virtlvm status' and try again", h.Name, message.Quote(h.Guest)))
+		}
+		return api.NewError(api.KindHeld, fmt.Sprintf("%s is used on this host (%s) by guest %s as a %s disk; stop that guest, or take the disk out of one of the two", h.Name, s.env.Host, message.Quote(h.Guest), h.Role))
+	}
+	return nil
+}

@@ -1,0 +1,273 @@
+package inventory
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+	"sync"
+
+	"virtlvm/internal/api"
+	"virtlvm/internal/engine/env"
+	"virtlvm/internal/engine/executor"
+	"virtlvm/internal/engine/health"
+	"virtlvm/internal/engine/hold"
+	"virtlvm/internal/engine/locking"
+	"virtlvm/internal/lvm"
+	"virtlvm/internal/model"
+	"virtlvm/internal/run"
+)
+
+// Catalog lists and caches VGs and their volumes.
+type Catalog struct {
+	CatalogDeps
+
+	mu      sync.Mutex
+	listed  map[string]*Listing // latest listing of each VG
+	memory  map[string]cacheEntry
+	offsets map[string]map[string]int64
+	listing *run.TimeoutError // set while a listing of all VGs hangs
+}
+
+// CatalogDeps lists the dependencies of Catalog.
+type CatalogDeps struct {
+	*env.Env
+	Signals  *env.Signals
+	Holds    *hold.Table
+	Health   *health.Board
+	Queues   *executor.Queues
+	Scope    *locking.Scope
+	Observer *Observer
+	LVM      env.LVM
+}
+
+// NewCatalog returns an initialized Catalog.
+func NewCatalog(d CatalogDeps) *Catalog {
+	return &Catalog{CatalogDeps: d, listed: map[string]*Listing{}, memory: map[string]cacheEntry{}, offsets: map[string]map[string]int64{}}
+}
+
+// Listing of one VG by volume name; nil if there is no such VG.
+type Listing struct {
+	VG       string
+	ByName   map[string]model.Volume // by LV name
+	lockType string                  // of the VG
+	Unlocked bool                    // read without a lock: may be out of date
+	// active are the devices by dm uuid where the inventory is remembered: it is good for
+	// their volumes alone. nil: it has just been read.
+	active map[string]lvm.Device
+}
+
+// knows reports whether the inventory can be relied on for a volume.
+func (inv *Listing) knows(lv string) bool {
+	v, found := inv.ByName[lv]
+	if !found || inv.active == nil {
+		return found
+	}
+	_, found = inv.active[v.ID.DMUUID()]
+	return found
+}
+
+// Unshareable names the type of a volume that cannot be active on two hosts, "" if it can
+// (measured with LVM 2.03.31; writecache is refused by later versions).
+func (inv *Listing) Unshareable(v model.Volume) string {
+	switch v.SegType {
+	case "linear", "striped":
+	default:
+		return "of type " + v.SegType
+	}
+	if v.Moving { // each host would copy by itself, to the same place
+		return "being moved by pvmove (try again when that has ended)"
+	}
+	if v.Origin != "" {
+		return "a snapshot"
+	}
+	for _, other := range inv.ByName {
+		if other.Origin == v.LV {
+			return "the origin of snapshot " + other.Name()
+		}
+	}
+	return ""
+}
+
+func (ct *Catalog) List(ctx context.Context, vg string) (*Listing, error) {
+	err := ct.Queues.Check(vg)
+	if err != nil {
+		return nil, err
+	}
+	began := ct.Now()
+	vols, missing, unlocked, err := ct.LVM.Inventory(ctx, vg)
+	var te *run.TimeoutError
+	if errors.As(err, &te) {
+		ct.Queues.MarkStuck(vg, te, began)
+	}
+	if err != nil {
+		return nil, api.NewError(executor.KindOf(err), fmt.Sprintf("cannot read volume group %s: %v", vg, err))
+	}
+	if len(missing) > 0 {
+		return nil, nil //nolint:nilnil // no such VG is an answer, not an error
+	}
+	inv := &Listing{VG: vg, ByName: map[string]model.Volume{}, Unlocked: len(unlocked) > 0}
+	for _, v := range vols {
+		inv.ByName[v.LV], inv.lockType = v, v.LockType
+	}
+	if len(vols) == 0 { // lvs says nothing of a VG without volumes
+		if inv.lockType, err = ct.lockTypeOf(ctx, vg); err != nil {
+			return nil, err
+		}
+	}
+	ct.Scope.SetLockType(vg, inv.lockType)
+	for name, v := range inv.ByName {
+		v.LockLV = v.ID.LV
+		// A thin volume is protected by its pool's lock, a snapshot by its origin's.
+		for _, other := range []string{v.Pool, v.Origin} {
+			if o, ok := inv.ByName[other]; ok && v.LeaseOffset < 0 {
+				v.LockLV, v.LeaseOffset = o.ID.LV, o.LeaseOffset
+			}
+		}
+		inv.ByName[name] = v
+	}
+	ct.keepLeases(inv)
+	return inv, nil
+}
+
+func (ct *Catalog) lockTypeOf(ctx context.Context, name string) (string, error) {
+	vgs, err := ct.Groups(ctx)
+	if err != nil {
+		return "", api.NewError(executor.KindOf(err), fmt.Sprintf("cannot read volume group %s: %v", name, err))
+	}
+	for _, vg := range vgs {
+		if vg.Name == name {
+			return vg.LockType, nil
+		}
+	}
+	return "", nil
+}
+
+// Inventory lists the volumes of a managed VG by name. LockLV and LeaseOffset are those of
+// the lock that protects each.
+func (ct *Catalog) Inventory(ctx context.Context, vg string) ([]model.Volume, error) {
+	inv, err := ct.List(ctx, vg)
+	if err != nil || inv == nil {
+		return nil, err
+	}
+	all := make([]model.Volume, 0, len(inv.ByName))
+	for _, name := range slices.Sorted(maps.Keys(inv.ByName)) {
+		all = append(all, inv.ByName[name])
+	}
+	return all, nil
+}
+
+// Lookup finds a managed volume by "vg/lv".
+func (ct *Catalog) Lookup(ctx context.Context, name string) (model.Volume, error) {
+	if err := ct.Signals.AwaitReady(ctx); err != nil {
+		return model.Volume{}, err
+	}
+	return ct.ResolveName(ctx, name)
+}
+
+// ResolveName finds a managed volume by "vg/lv".
+func (ct *Catalog) ResolveName(ctx context.Context, name string) (model.Volume, error) {
+	vg, lv, err := lvm.SplitName(strings.TrimPrefix(name, "/dev/"))
+	if err != nil {
+		return model.Volume{}, err
+	}
+	inv, err := ct.List(ctx, vg)
+	if err != nil {
+		return model.Volume{}, err
+	}
+	if inv == nil {
+		return model.Volume{}, MissingVG(vg)
+	}
+	ours, err := ct.Scope.Manages(vg, inv.lockType)
+	if err != nil {
+		return model.Volume{}, err
+	}
+	v, found := inv.ByName[lv]
+	if !ours && (found || inv.lockType == "none") {
+		return model.Volume{}, api.NewError(api.KindOutOfScope, fmt.Sprintf("volume group %s is not managed by virtlvm (lock type %s); see [scope] in virtlvm.toml", vg, inv.lockType))
+	}
+	if !found {
+		return model.Volume{}, api.NewError(api.KindNotFound, fmt.Sprintf("there is no volume %s in volume group %s", lv, vg))
+	}
+	return v, nil
+}
+
+// FindByID finds a volume by its name here, and makes sure that it is the one that was
+// meant.
+func (ct *Catalog) FindByID(ctx context.Context, name, vgUUID, lvUUID string) (model.Volume, error) {
+	v, err := ct.ResolveName(ctx, name)
+	if err == nil && v.ID != (model.VolumeID{VG: vgUUID, LV: lvUUID}) {
+		err = api.NewError(api.KindLocking, fmt.Sprintf("%s is another volume on %s (uuid %s) than the one meant (uuid %s)", v.Name(), ct.Host, v.ID.LV, lvUUID))
+	}
+	return v, err
+}
+
+// FindLocked finds a volume of a VG by its name now.
+func (ct *Catalog) FindLocked(ctx context.Context, vg, lv string) (model.Volume, bool, error) {
+	inv, err := ct.List(ctx, vg)
+	if err != nil {
+		return model.Volume{}, false, err
+	}
+	if inv == nil {
+		return model.Volume{}, false, MissingVG(vg)
+	}
+	if inv.Unlocked {
+		return model.Volume{}, false, api.NewError(api.KindLocking, fmt.Sprintf("volume group %s could only be read without its lock; what it says may be out of date", vg))
+	}
+	v, found := inv.ByName[lv]
+	return v, found, nil
+}
+
+// MissingVGError is an *api.Error of kind not-found: LVM on this host does not see the volume group.
+// What is in it cannot be told from here.
+type MissingVGError struct{ err *api.Error }
+
+func (e *MissingVGError) Error() string { return e.err.Error() }
+
+func (e *MissingVGError) Unwrap() error { return e.err }
+
+func MissingVG(vg string) error {
+	return &MissingVGError{api.NewError(api.KindNotFound, fmt.Sprintf("there is no volume group %s on this host", vg))}
+}
+
+// IsGone reports whether err says that a volume is not there, in a volume group that LVM sees.
+func IsGone(err error) bool {
+	var unseen *MissingVGError
+	return api.KindOf(err) == api.KindNotFound && !errors.As(err, &unseen)
+}
+
+func BackingOf(v model.Volume) string {
+	uuid, _ := v.HasTagOf(model.TagBacking)
+	return uuid
+}
+
+// Children are the volumes with images above a volume, in all VGs in scope, as their tags
+// say. Not knowing is an error.
+func (ct *Catalog) Children(ctx context.Context, v model.Volume) ([]model.Volume, error) {
+	all, err := ct.ManagedVolumes(ctx)
+	return slices.DeleteFunc(all, func(child model.Volume) bool { return BackingOf(child) != v.ID.LV }), err
+}
+
+// ManagedVolumes lists the volumes of all VGs in scope.
+func (ct *Catalog) ManagedVolumes(ctx context.Context) ([]model.Volume, error) {
+	vgs, err := ct.ScopedVGs(ctx, "")
+	if err != nil {
+		return nil, err
+	}
+	var all []model.Volume
+	for _, vg := range vgs {
+		inv, err := ct.List(ctx, vg)
+		if err != nil {
+			return nil, err
+		}
+		if inv == nil {
+			continue
+		}
+		for _, name := range slices.Sorted(maps.Keys(inv.ByName)) {
+			all = append(all, inv.ByName[name])
+		}
+	}
+	return all, nil
+}

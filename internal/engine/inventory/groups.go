@@ -1,0 +1,132 @@
+package inventory
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+
+	"virtlvm/internal/api"
+	"virtlvm/internal/engine/executor"
+	"virtlvm/internal/lvm"
+	"virtlvm/internal/run"
+)
+
+// Groups lists the volume groups that this host sees. To list all of them LVM takes its
+// global lock. Where another host keeps that, as one does whose vgremove hangs, it lists
+// those whose lockspace is started here: no guest needs others, and none waits for it.
+//
+// One that hangs is not joined by others: nothing is listed until it has ended.
+func (ct *Catalog) Groups(ctx context.Context) ([]lvm.VG, error) {
+	ct.mu.Lock()
+	hangs := ct.listing
+	ct.mu.Unlock()
+	if hangs != nil {
+		select {
+		case <-hangs.Done:
+		default:
+			return nil, hangs
+		}
+	}
+	all, err := ct.LVM.VGs(ctx)
+	ct.Health.Set("volume groups", err)
+	var timeout *run.TimeoutError
+	_ = errors.As(err, &timeout) // else there is none
+	ct.mu.Lock()
+	ct.listing = timeout
+	ct.mu.Unlock()
+	if !withoutGlobalLock(err) {
+		return all, err
+	}
+	now, observeErr := ct.Observer.Observe(ctx)
+	if observeErr != nil {
+		return nil, err
+	}
+	var started []string
+	for _, vg := range slices.Sorted(maps.Keys(now.Locks.VGs)) {
+		if now.Started(vg) && !now.Claimed[vg] { // a claimed one may not be seen here
+			started = append(started, vg)
+		}
+	}
+	if len(started) == 0 {
+		return nil, err
+	}
+	return ct.LVM.VGs(ctx, started...)
+}
+
+// withoutGlobalLock: LVM has failed for want of its global lock.
+func withoutGlobalLock(err error) bool {
+	var e *lvm.Error
+	return errors.As(err, &e) && slices.ContainsFunc(e.Failures, func(f lvm.Failure) bool {
+		return f.Kind == lvm.GlobalLockHeld || f.Kind == lvm.GlobalLockFailed
+	})
+}
+
+// ManagedVGs lists the volume groups that virtlvm manages on this host, or makes sure of
+// one.
+func (ct *Catalog) ManagedVGs(ctx context.Context, only string) ([]string, error) {
+	if err := ct.Signals.AwaitReady(ctx); err != nil {
+		return nil, err
+	}
+	return ct.ScopedVGs(ctx, only)
+}
+
+func (ct *Catalog) ScopedVGs(ctx context.Context, only string) ([]string, error) {
+	vgs, err := ct.Groups(ctx)
+	if err != nil {
+		return nil, api.NewError(executor.KindOf(err), fmt.Sprintf("cannot list the volume groups: %v", err))
+	}
+	var all []string
+	for _, vg := range vgs {
+		ours, _ := ct.Scope.Manages(vg.Name, vg.LockType)
+		if only != "" && vg.Name == only && !ours {
+			return nil, api.NewError(api.KindOutOfScope, fmt.Sprintf("volume group %s is not managed by virtlvm (lock type %s)", only, vg.LockType))
+		}
+		if ours && (only == "" || vg.Name == only) {
+			all = append(all, vg.Name)
+		}
+	}
+	if only != "" && len(all) == 0 {
+		return nil, api.NewError(api.KindNotFound, fmt.Sprintf("there is no volume group %s on this host", only))
+	}
+	return all, nil
+}
+
+func (ct *Catalog) UUIDOf(ctx context.Context, vg string) (string, error) {
+	known := ct.Scope.VGs()
+	for range 2 {
+		for _, g := range known {
+			if ours, _ := ct.Scope.Manages(g.Name, g.LockType); ours && g.Name == vg {
+				return g.UUID, nil
+			}
+		}
+		var err error
+		if known, err = ct.Groups(ctx); err != nil { // it may be new
+			return "", api.NewError(executor.KindOf(err), fmt.Sprintf("cannot list the volume groups of %s: %v", ct.Host, err))
+		}
+	}
+	return "", api.NewError(api.KindNotFound, fmt.Sprintf("%s has no volume group %s that virtlvm manages", ct.Host, vg))
+}
+
+// ExtentSize of a managed VG in which volumes can be made, and its free space, in bytes.
+func (ct *Catalog) ExtentSize(ctx context.Context, vg string) (extent, free int64, err error) {
+	vgs, err := ct.Groups(ctx)
+	if err != nil {
+		return 0, 0, api.NewError(executor.KindOf(err), fmt.Sprintf("cannot read volume group %s: %v", vg, err))
+	}
+	for _, g := range vgs {
+		if g.Name != vg {
+			continue
+		}
+		ours, err := ct.Scope.Manages(vg, g.LockType)
+		if err == nil && !ours {
+			err = api.NewError(api.KindOutOfScope, fmt.Sprintf("volume group %s is not managed by virtlvm (lock type %s); see [scope] in virtlvm.toml", vg, g.LockType))
+		}
+		if err == nil {
+			err = ct.Scope.CheckMutable(vg)
+		}
+		return g.ExtentSize, g.Free, err
+	}
+	return 0, 0, api.NewError(api.KindNotFound, fmt.Sprintf("there is no volume group %s on this host", vg))
+}

@@ -1,0 +1,288 @@
+package inventory
+
+import (
+	"context"
+	"fmt"
+	"maps"
+	"slices"
+	"sort"
+	"strings"
+	"time"
+
+	"virtlvm/internal/api"
+	"virtlvm/internal/domain"
+	"virtlvm/internal/engine/env"
+	"virtlvm/internal/engine/locking"
+	"virtlvm/internal/lvm"
+	"virtlvm/internal/model"
+)
+
+// Resolver maps the disks of a guest to managed volumes.
+type Resolver struct {
+	*env.Env
+	Scope   *locking.Scope
+	Boot    *Boot
+	Catalog *Catalog
+	LVM     env.LVM
+	Disks   *domain.Walker
+}
+
+// Image is an image of a disk and, where it is managed, the volume it is on.
+type Image struct {
+	domain.Found
+	Disk      string // target name
+	Managed   bool   // on an LV of a VG in scope
+	missingVG bool   // named as an LV of a VG that LVM does not see
+	Absent    bool   // does not exist, and libvirt applies the startupPolicy
+	Need      model.Need
+}
+
+// Walk is the walk of a disk's chain, which names more images each time those it has
+// named are active.
+type Walk struct {
+	Disk string
+	*domain.Walk
+}
+
+func (rs *Resolver) Walks(d *domain.Domain) []Walk {
+	all := make([]Walk, 0, len(d.Disks))
+	for _, disk := range d.Disks {
+		w := rs.Disks.Start(disk)
+		w.Managed = rs.inManagedVG
+		all = append(all, Walk{disk.Target, w})
+	}
+	return all
+}
+
+// Next asks each walk for the images it can name now, and finds their volumes.
+func (rs *Resolver) Next(ctx context.Context, walks []Walk) ([]Image, error) {
+	var all []Image
+	for _, w := range walks {
+		found, err := w.Next(ctx)
+		if err != nil {
+			return nil, api.NewError(api.KindBadRequest, err.Error())
+		}
+		for _, f := range found {
+			if f.Err != nil && rs.mayBeManaged(ctx, f) {
+				return nil, api.NewError(api.KindBadRequest, fmt.Sprintf("disk %q: %v", w.Disk, f.Err))
+			}
+			all = append(all, Image{Found: f, Disk: w.Disk})
+		}
+	}
+	return all, rs.Locate(ctx, all)
+}
+
+// Locate finds the volumes of images. It reads each VG once, one lvs per VG so that a
+// hanging one spares the others.
+func (rs *Resolver) Locate(ctx context.Context, images []Image) error {
+	byVG := map[string][]*Image{}
+	for i := range images {
+		im := &images[i]
+		if !im.LV {
+			continue
+		}
+		var err error
+		if im.Ref, err = rs.WithNames(im.Ref); err != nil && rs.inManagedVG(im.Ref) {
+			return err
+		}
+		if err == nil && rs.Settings().Scope(im.Ref.VG) {
+			byVG[im.Ref.VG] = append(byVG[im.Ref.VG], im)
+		}
+	}
+	for _, vg := range slices.Sorted(maps.Keys(byVG)) {
+		inv, err := rs.Catalog.ListFor(ctx, vg, byVG[vg])
+		if err != nil && rs.Scope.KnownLocal(vg) {
+			continue
+		}
+		if err != nil {
+			return err
+		}
+		if inv != nil && inv.Unlocked {
+			// While the host boots: what was read without a lock may be out of date.
+			if err := rs.Boot.awaitLockspace(ctx, vg); err != nil {
+				return err
+			}
+			if inv, err = rs.Catalog.List(ctx, vg); err != nil {
+				return err
+			}
+		}
+		if inv == nil { // no such VG: the path is something else, unless there was one
+			if err := rs.checkVanished(byVG[vg][0].Ref); err != nil {
+				return err
+			}
+		}
+		for _, im := range byVG[vg] {
+			if im.missingVG = inv == nil; im.missingVG {
+				continue
+			}
+			if im.Need, im.Managed, err = rs.needFor(inv, im); err != nil {
+				return err
+			}
+		}
+	}
+	return nil
+}
+
+// WithNames turns a reference by device-mapper uuid into names, from the active device.
+func (rs *Resolver) WithNames(ref domain.Ref) (domain.Ref, error) {
+	if ref.VG != "" || ref.DMUUID == "" {
+		return ref, nil
+	}
+	devices, err := rs.LVM.Devices()
+	if err != nil {
+		return ref, err
+	}
+	dev, ok := devices[ref.DMUUID]
+	if !ok {
+		return ref, api.NewError(api.KindBadRequest, fmt.Sprintf(
+			"a disk names its volume by the device uuid %s, which is not active here; name it as /dev/VG/LV", ref.DMUUID))
+	}
+	vg, lv, ok := lvm.SplitMapperName(dev.Name)
+	if !ok {
+		return ref, api.NewError(api.KindBadRequest, fmt.Sprintf("the device %s of a disk is no ordinary logical volume", dev.Name))
+	}
+	return domain.Ref{VG: vg, LV: lv, DMUUID: ref.DMUUID}, nil
+}
+
+// needFor decides whether an image's volume is ours to manage, and how it is needed.
+func (rs *Resolver) needFor(inv *Listing, im *Image) (model.Need, bool, error) {
+	ref := im.Ref
+	if managed, err := rs.Scope.Manages(inv.VG, inv.lockType); !managed || err != nil {
+		return model.Need{}, false, err
+	}
+	v, ok := inv.ByName[ref.LV]
+	// Only current metadata proves absence, and libvirt would open a stale device.
+	if im.Absent = !ok && im.Droppable && !inv.Unlocked && !rs.mayBeActive(ref); im.Absent {
+		return model.Need{}, false, nil
+	}
+	if !ok {
+		return model.Need{}, false, api.NewError(api.KindNotFound, fmt.Sprintf("volume %s/%s (disk %s) does not exist", ref.VG, ref.LV, im.Disk))
+	}
+	if ref.DMUUID != "" && v.ID.DMUUID() != ref.DMUUID {
+		return model.Need{}, false, api.NewError(api.KindLocking, fmt.Sprintf(
+			"the device of %s belongs to another volume than the one LVM names so now; compare 'dmsetup info' and 'lvs -o+lv_uuid' before the next start", v.Name()))
+	}
+	if rs.Scope.Claimed(inv.VG) {
+		if err := claimTypes(inv, v); err != nil {
+			return model.Need{}, false, err
+		}
+	} else if v.LockLV == v.ID.LV && v.LeaseOffset < 0 {
+		return model.Need{}, false, api.NewError(api.KindUnsupported, fmt.Sprintf("%s has no lock of its own (type %s); virtlvm cannot protect it", v.Name(), v.SegType))
+	}
+	if im.Role.Mode() == model.ModeEX && v.HasTag(model.TagShared) {
+		return model.Need{}, false, api.NewError(api.KindUnsupported, fmt.Sprintf(
+			"%s is tagged %s (a template or cluster disk), but disk %s would write it; make the disk read-only or shareable, or remove the tag", v.Name(), model.TagShared, im.Disk))
+	}
+	return model.Need{Volume: v, Role: im.Role, Disk: im.Disk}, true, nil
+}
+
+// MergeNeeds joins the needs of one guest for the same volume, keeping the strongest. A
+// volume that one guest would write through two disks is refused: nothing could keep
+// them apart.
+func MergeNeeds(found []Image) ([]model.Need, error) {
+	merged := map[model.VolumeID]model.Need{}
+	for _, f := range found {
+		if !f.Managed {
+			continue
+		}
+		old, duplicate := merged[f.Need.Volume.ID]
+		if !duplicate {
+			merged[f.Need.Volume.ID] = f.Need
+			continue
+		}
+		if old.Role == model.RoleMirror || f.Need.Role == model.RoleMirror {
+			// A job may write an image that the guest already uses; guardJobs decides whether that is safe.
+			if old.Role != model.RoleWritable && f.Need.Role.Mode() == model.ModeEX {
+				merged[f.Need.Volume.ID] = f.Need
+			}
+			continue
+		}
+		if old.Role.Mode() == model.ModeEX || f.Need.Role.Mode() == model.ModeEX {
+			return nil, api.NewError(api.KindBadRequest, fmt.Sprintf(
+				"%s is named twice (disk %s %s, disk %s %s) and would be written under itself; remove one", f.Need.Volume.Name(), old.Disk, old.Role, f.Need.Disk, f.Need.Role))
+		}
+	}
+	needs := make([]model.Need, 0, len(merged))
+	for _, n := range merged {
+		needs = append(needs, n)
+	}
+	sort.Slice(needs, func(i, j int) bool { return needs[i].Volume.Name() < needs[j].Volume.Name() })
+	return needs, nil
+}
+
+// LocateCached finds the volume of an image as LVM has listed it last.
+func (rs *Resolver) LocateCached(im *Image) bool {
+	var err error
+	if im.Ref, err = rs.WithNames(im.Ref); err != nil {
+		return false
+	}
+	if !rs.Settings().Scope(im.Ref.VG) {
+		return true
+	}
+	inv := rs.Catalog.cached(im.Ref.VG)
+	if inv == nil || inv.Unlocked || rs.Scope.Claimed(im.Ref.VG) {
+		return false
+	}
+	im.Need, im.Managed, err = rs.needFor(inv, im)
+	return err == nil
+}
+
+// AwaitStorage waits, while this host boots, for VGs that LVM does not see yet: libvirt tries a guest
+// that starts with its host once.
+func (rs *Resolver) AwaitStorage(ctx context.Context, found []Image) error {
+	late := func(im Image) bool { return im.missingVG && rs.Settings().Scope(im.Ref.VG) }
+	deadline := rs.Boot.deadline(ctx)
+	for rs.Uptime() < BootWindow && rs.Now().Before(deadline) && slices.ContainsFunc(found, late) {
+		if rs.Sleep(ctx, 5*time.Second) != nil {
+			return nil
+		}
+		for i := range found {
+			im := &found[i]
+			if !late(*im) {
+				continue
+			}
+			// By its form alone a multipath or LUKS device was taken for a volume. Now it is there.
+			var err error
+			if im.Ref, im.LV, err = rs.Disks.Resolver.Resolve(im.Source); err != nil {
+				return api.NewError(api.KindBadRequest, err.Error())
+			}
+			im.missingVG = im.LV
+		}
+		if err := rs.Locate(ctx, found); err != nil {
+			return err
+		}
+	}
+	return nil // libvirt says that the disk is not there
+}
+
+// claimTypes refuses what one host may have at most that is not just a table of the
+// kernel's: nothing here keeps two hosts from changing its metadata.
+func claimTypes(inv *Listing, v model.Volume) error {
+	if is := inv.Unshareable(v); is != "" {
+		return api.NewError(api.KindUnsupported, fmt.Sprintf("%s is %s, which virtlvm does not protect in a volume group without lvmlockd; convert it while nothing in it is active on any host: 'vgchange --lock-type sanlock %s'", v.Name(), is, v.VG))
+	}
+	return nil
+}
+
+// checkVanished refuses a path whose volume group LVM does not see although there is, or was,
+// one: unknown is not unmanaged.
+func (rs *Resolver) checkVanished(ref domain.Ref) error {
+	devices, err := rs.LVM.Devices()
+	if err != nil {
+		return api.NewError(api.KindLocking, fmt.Sprintf("cannot read this host's devices: %v", err))
+	}
+	known := false
+	for _, d := range devices {
+		if vg, _, ok := lvm.SplitMapperName(d.Name); ok && vg == ref.VG && strings.HasPrefix(d.UUID, "LVM-") {
+			known = true
+		}
+	}
+	known = known || len(rs.Settings().Claims[ref.VG]) > 0
+	for _, vg := range rs.Scope.VGs() {
+		known = known || vg.Name == ref.VG && vg.LockType != "none"
+	}
+	if !known {
+		return nil
+	}
+	return api.NewError(api.KindLocking, fmt.Sprintf("LVM does not see volume group %s, although this host has devices of it or had it before; check its paths, and the devices file or filter of lvm.conf ('vgs %s')", ref.VG, ref.VG))
+}

@@ -1,0 +1,327 @@
+package lifecycle
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+
+	"virtlvm/internal/api"
+	"virtlvm/internal/domain"
+	"virtlvm/internal/engine/activation"
+	"virtlvm/internal/engine/env"
+	"virtlvm/internal/engine/handoff"
+	"virtlvm/internal/engine/health"
+	"virtlvm/internal/engine/hold"
+	"virtlvm/internal/engine/inventory"
+	"virtlvm/internal/engine/locking"
+	"virtlvm/internal/engine/message"
+	"virtlvm/internal/guests"
+	"virtlvm/internal/model"
+)
+
+// Adopter keeps the holds of running guests consistent with their disks.
+type Adopter struct {
+	*env.Env
+	Signals    *env.Signals
+	Holds      *hold.Table
+	Health     *health.Board
+	Locks      *locking.Locks
+	Observer   *inventory.Observer
+	Resolver   *inventory.Resolver
+	Reconciler *activation.Reconciler
+	Tracker    *Tracker
+	JobGuard   *JobGuard
+	LVM        env.LVM
+}
+
+// Adopt gives holds to guests that run without them - they ran before virtlvm did, passed
+// by break-glass, or were given a disk while running - and ends the holds of disks that
+// were taken away. The ensure loop then takes what locks are missing; a refusal there is an
+// alarm. all: also look at guests whose disks have not changed.
+func (ad *Adopter) Adopt(ctx context.Context, s Snapshot, all bool) {
+	ctx = inventory.WithCache(ctx)
+	for _, uuid := range slices.Sorted(maps.Keys(s.ByUUID)) {
+		g := s.ByUUID[uuid]
+		if g.Alive != guests.Alive {
+			continue
+		}
+		topic := "guest " + g.Name
+		doc, err := ad.Tracker.ReadStatus(g)
+		if err != nil {
+			ad.Health.Set(topic, err)
+			continue
+		}
+		jobsDue := ad.JobGuard.jobs.due(uuid, doc.key, doc.Domain.HasJobs())
+		if last := ad.Tracker.guest(uuid).adopted; last != nil && *last == doc.key && !all && !jobsDue {
+			continue
+		}
+		err = ad.adoptGuest(ctx, s, g, doc)
+		ad.Health.Set(topic, err)
+		if err == nil {
+			ad.Tracker.update(uuid, func(r *guestRecord) { r.adopted = &doc.key })
+		}
+		if jobsDue {
+			ad.JobGuard.guardJobs(ctx, g, doc, err)
+		}
+	}
+	for _, topic := range ad.JobGuard.jobs.prune(s.ByUUID, ad.Now()) {
+		ad.Health.Set(topic, nil)
+	}
+	running := map[string]bool{}
+	for _, g := range s.ByUUID {
+		running["guest "+g.Name] = true
+	}
+	ad.Health.ClearExcept("guest ", running)
+}
+
+// AdoptNow adopts one running guest; see withInventories.
+func (ad *Adopter) AdoptNow(ctx context.Context, s Snapshot, g guests.Guest) error {
+	doc, err := ad.Tracker.ReadStatus(g)
+	if err != nil {
+		return err
+	}
+	return ad.adoptGuest(ctx, s, g, doc)
+}
+
+// adoptGuest adopts what can be adopted, disk by disk: one that cannot be judged must not
+// leave the others without protection.
+func (ad *Adopter) adoptGuest(ctx context.Context, s Snapshot, g guests.Guest, doc document) error {
+	needs, unresolved, failed := ad.needsOf(ctx, doc)
+	var lacks bool
+	ad.Holds.View(func(holds hold.Set) { lacks = len(lacking(holds, g.UUID, needs)) > 0 })
+	a := adoption{guest: g, unresolved: unresolved}
+	var err error
+	if a.open, err = ad.openUnnamed(ctx, g, needs); err == nil && lacks {
+		if a.now, err = ad.Observer.Observe(ctx); err == nil {
+			a.grant, err = ad.recoverGrant(ctx, g, needs, a.now)
+		}
+	}
+	if err != nil {
+		return fmt.Errorf("running guest %s is not protected: %w", message.Quote(g.Name), err)
+	}
+	ad.Holds.Commit(ctx, func(tx *hold.Tx) {
+		missing, r := lacking(tx.Set, g.UUID, needs), ad.Tracker.recordOf(tx.Set, g.UUID)
+		if r.deciding || r.newerThan(s) || !lacks && len(missing) > 0 {
+			failed = nil // deferred to the next pass
+			ad.Signals.Kick()
+			return
+		}
+		a.sameDisks = r.adopted == nil || *r.adopted == doc.key
+		failed = errors.Join(failed, ad.addMissing(tx, &a, missing))
+		if failed == nil {
+			restoreRoles(tx, g.UUID, needs)
+		}
+		// Only a quiet guest's XML says what it has: jobs add and remove images on the way.
+		if quiet(g) && failed == nil {
+			ad.releaseUnused(tx, &a, needs)
+		}
+	})
+	if failed != nil {
+		return fmt.Errorf("ALARM: running guest %s is not fully protected: %w", message.Quote(g.Name), failed)
+	}
+	return nil
+}
+
+// needsOf returns the volumes that a running guest uses, and whether any of its paths could not be resolved.
+func (ad *Adopter) needsOf(ctx context.Context, doc document) (needs []model.Need, unresolved bool, failed error) {
+	var placed []inventory.Image
+	for i, w := range ad.Resolver.Walks(doc.Domain) {
+		disk := doc.Domain.Disks[i]
+		if disk.Job.Type == domain.JobBackup && len(ad.JobGuard.jobTargets(doc.Domain.UUID, disk)) == 0 {
+			continue // unmanaged, or a command holds the target and releases it
+		}
+		// libvirt lists the chains that it knows, and their headers may change, so only other chains are read.
+		for more := true; more; {
+			found, err := ad.Resolver.Next(ctx, []inventory.Walk{w})
+			if err != nil {
+				failed = errors.Join(failed, err)
+				break
+			}
+			placed = append(placed, found...)
+			more = len(found) > 0 && disk.Device == domain.DeviceQEMUArg
+		}
+	}
+	needs, err := inventory.MergeNeeds(placed)
+	unresolved = slices.ContainsFunc(placed, func(im inventory.Image) bool { return im.Err != nil || im.Absent })
+	return needs, unresolved, errors.Join(failed, err)
+}
+
+// adoption is what is known of a running guest when its holds are brought in line with its disks.
+type adoption struct {
+	guest      guests.Guest
+	open       []model.Hold          // see openUnnamed
+	unresolved bool                  // a path could not be resolved, and could be any volume in open
+	sameDisks  bool                  // as at the last look, or that is not known
+	now        inventory.Observation // where it lacks a hold
+	grant      model.Grant           // see lentUnknown
+}
+
+// addMissing gives a running guest the holds that it lacks. It must be called with ad.mu held.
+func (ad *Adopter) addMissing(tx *hold.Tx, a *adoption, missing []model.Need) (failed error) {
+	for _, n := range missing {
+		err := renamedUnder(tx.Set, n, a.open, a.sameDisks)
+		if err == nil {
+			err = adoptionConflict(tx.Set, a.guest.UUID, n)
+		}
+		if err != nil {
+			failed = errors.Join(failed, err)
+			continue
+		}
+		h := tx.New(a.guest.UUID, a.guest.Name, n)
+		h.Attempt = model.Attempt{Seen: true, AnsweredMillis: ad.UptimeMillis()}
+		if old, _ := tx.Get(h.Owner, h.Volume); old.Phase == model.PhaseHeld {
+			h.Claim = old.Claim
+		}
+		h = tx.Apply(hold.Acquire, h)
+		if a.grant.Peer != "" && h.Mode == model.ModeEX && a.now.OfVolume(n.Volume).Lock == model.ModeSH {
+			h.Grant = a.grant
+			tx.Apply(hold.Share, h)
+		}
+		ad.Log.Info("adopted a volume of a running guest", "guest", h.Guest, "volume", h.Name, "mode", h.Mode, "shared_with", a.grant.Peer)
+	}
+	return failed
+}
+
+// releaseUnused ends the holds of a running guest on volumes that it needs no more. It must be called with ad.mu held.
+func (ad *Adopter) releaseUnused(tx *hold.Tx, a *adoption, needs []model.Need) {
+	for h := range tx.All() {
+		needed := slices.ContainsFunc(needs, func(n model.Need) bool { return n.Volume.ID == h.Volume }) ||
+			a.unresolved && slices.ContainsFunc(a.open, func(o model.Hold) bool { return o.Volume == h.Volume })
+		if h.Owner != a.guest.UUID || needed || hold.StateOf(h) != hold.Active || !ad.Settings().Scope(h.VG()) {
+			continue
+		}
+		ad.Log.Info("a running guest no longer has a volume", "guest", h.Guest, "volume", h.Name)
+		tx.Apply(hold.Release, h)
+	}
+}
+
+// recoverGrant is for a guest that a migration has paused, and that shares with another host a volume which
+// it should have for itself: what was left over here, and the journal has lost. Its volumes count as lent to that host,
+// so that it is asked before this guest has them again; see checkLeftover.
+func (ad *Adopter) recoverGrant(ctx context.Context, g guests.Guest, needs []model.Need, now inventory.Observation) (model.Grant, error) {
+	shared := map[string][]model.Volume{}
+	byMigration := g.State == "paused" && slices.Contains([]string{"migration", "post-copy", "post-copy failed"}, g.Reason)
+	for _, n := range needs {
+		if v := n.Volume; byMigration && quiet(g) && n.Mode() == model.ModeEX && !now.Claimed[v.VG] && now.OfVolume(v).Lock == model.ModeSH {
+			shared[v.VG] = append(shared[v.VG], v)
+		}
+	}
+	for _, vg := range slices.Sorted(maps.Keys(shared)) {
+		holders, err := ad.Locks.HoldersOf(ctx, vg, shared[vg])
+		if err != nil {
+			return model.Grant{}, err
+		}
+		for _, v := range shared[vg] {
+			for _, h := range holders[v.LockLV] {
+				if !h.Self {
+					return handoff.NewGrant(g.Job, h.Label()), nil
+				}
+			}
+		}
+	}
+	return model.Grant{}, nil
+}
+
+// openUnnamed are the holds of a running guest on volumes that its disks name no more, and that are open.
+func (ad *Adopter) openUnnamed(ctx context.Context, g guests.Guest, needs []model.Need) ([]model.Hold, error) {
+	left := slices.DeleteFunc(ad.Holds.HoldsBy(g.UUID), func(h model.Hold) bool {
+		named := slices.ContainsFunc(needs, func(n model.Need) bool { return n.Volume.ID == h.Volume })
+		return named || h.Phase == model.PhaseEnding || !h.Attempt.Seen || !ad.Settings().Scope(h.VG())
+	})
+	if len(left) == 0 {
+		return nil, nil
+	}
+	counts, err := ad.LVM.OpenCounts(ctx)
+	return slices.DeleteFunc(left, func(h model.Hold) bool { return counts[h.Volume.DMUUID()] == 0 }), err
+}
+
+// quiet: libvirt is doing nothing with the guest that could change its disks.
+func quiet(g guests.Guest) bool {
+	return (g.Job.Async == "" || g.Job.Async == "none") && (g.Job.Type == "" || g.Job.Type == "none") && !g.BlockJobs
+}
+
+// restoreRoles gives the targets of finished jobs the role that they now have, so that the base of a commit becomes
+// shared again. It must be called with ad.mu held.
+func restoreRoles(tx *hold.Tx, uuid string, needs []model.Need) {
+	for _, n := range needs {
+		h, _ := tx.Get(uuid, n.Volume.ID)
+		if h.Phase != model.PhaseHeld || h.Role != model.RoleMirror || n.Role == h.Role {
+			continue
+		}
+		h.Role, h.Mode = n.Role, n.Mode()
+		tx.Amend(h)
+		// After a pivot, the hold of the operator who prepared the target would block migration and restart.
+		if prepared, ok := tx.Get(model.OwnerOperator, n.Volume.ID); ok && prepared.Role.Mode() == model.ModeEX {
+			tx.Delete(prepared)
+		}
+	}
+}
+
+// renamedUnder refuses to take a volume for a disk of a running guest that has another one open in its place:
+// somebody has renamed that, and the guest goes on with it. open are those that its disks name no more; a disk
+// was not exchanged if the disks are the same as ever, or that is not known. What another has as well is open
+// in any case, and says nothing. It must be called with ad.mu held.
+func renamedUnder(holds hold.Set, n model.Need, open []model.Hold, same bool) error {
+	for _, h := range open {
+		others := false
+		for o := range holds.All() {
+			others = others || o.Volume == h.Volume && o.Owner != h.Owner && o.Phase != model.PhaseEnding
+		}
+		if !others && h.Volume.VG == n.Volume.ID.VG && (same || h.Name == n.Volume.Name()) {
+			return api.NewError(api.KindLocking, fmt.Sprintf("%s is not the volume that it was started with (uuid %s), which somebody has renamed; give that its name back, or shut the guest down", n.Volume.Name(), h.Volume.LV))
+		}
+	}
+	return nil
+}
+
+// lacking are the needs of a guest for which it has no hold. It must be called with ad.mu held.
+func lacking(holds hold.Set, owner string, needs []model.Need) (missing []model.Need) {
+	for _, n := range needs {
+		h, ok := holds.Get(owner, n.Volume.ID)
+		if !ok || h.Phase == model.PhaseEnding || !h.Mode.Covers(n.Mode()) || !h.Role.Mode().Covers(n.Role.Mode()) {
+			missing = append(missing, n)
+		}
+	}
+	return missing
+}
+
+// Settle looks at one guest's disks at once, as the ensure loop would soon: a disk that
+// has moved to another volume moves the guest's hold.
+func (ad *Adopter) Settle(ctx context.Context, uuid string) error {
+	if err := ad.Signals.AwaitReady(ctx); err != nil {
+		return err
+	}
+	s, err := ad.Tracker.Snapshot()
+	if err != nil {
+		return err
+	}
+	if g, ok := s.ByUUID[uuid]; ok {
+		if err := ad.AdoptNow(ctx, s, g); err != nil {
+			return err
+		}
+		// The ensure loop has not seen these disks: the next ones may be those that it has.
+		ad.Tracker.update(uuid, func(r *guestRecord) { r.adopted = nil })
+	}
+	ad.Tracker.syncWith(ctx, s, uuid)
+	ad.Reconciler.ReconcileOwner(ctx, uuid)
+	return nil
+}
+
+// adoptionConflict is conflict, except that a job may write a volume that an operator has activated exclusively,
+// which is how the target of a copy or backup is prepared. It must be called with ad.mu held.
+func adoptionConflict(holds hold.Set, uuid string, n model.Need) error {
+	operator, _ := holds.Get(model.OwnerOperator, n.Volume.ID)
+	prepared := n.Role == model.RoleMirror && operator.Wanted() == model.ModeEX
+	for h := range holds.All() {
+		if h.Volume == n.Volume.ID && h.Owner != uuid && h.Owner != model.OwnerOperator && h.Phase != model.PhaseEnding {
+			prepared = false
+		}
+	}
+	if prepared {
+		return nil
+	}
+	// Ending holds do not count: it is this guest that has the volume open.
+	return holds.Conflict(uuid, n, model.Actual{Lock: model.ModeOff})
+}

@@ -1,0 +1,304 @@
+package lifecycle
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"time"
+
+	"virtlvm/internal/api"
+	"virtlvm/internal/domain"
+	"virtlvm/internal/engine/activation"
+	"virtlvm/internal/engine/env"
+	"virtlvm/internal/engine/executor"
+	"virtlvm/internal/engine/handoff"
+	"virtlvm/internal/engine/hold"
+	"virtlvm/internal/engine/inventory"
+	"virtlvm/internal/engine/message"
+	"virtlvm/internal/guests"
+	"virtlvm/internal/model"
+	"virtlvm/internal/store"
+)
+
+// Hooks decides the calls of the libvirt hook.
+type Hooks struct {
+	*env.Env
+	Signals    *env.Signals
+	Holds      *hold.Table
+	Observer   *inventory.Observer
+	Resolver   *inventory.Resolver
+	History    *handoff.History
+	Reconciler *activation.Reconciler
+	Acquirer   *activation.Acquirer
+	Tracker    *Tracker
+	Migrations Migrations
+	Journal    env.Journal
+	Guests     env.Guests
+	Disks      *domain.Walker
+	Saved      func(guest string) (bool, error)
+}
+
+// Hook decides one call of the libvirt hook. ctx ends when the hook has gone: what was
+// done for a start is then undone, because the verdict cannot reach libvirt.
+func (hk *Hooks) Hook(ctx context.Context, call api.HookCall) api.HookVerdict {
+	judged := api.Verdicting(call.Op) && !call.Bypassed && !call.Spooled
+	d, parseErr := parseCall(&call, judged)
+	id, journalErr := hk.Journal.AddHookCall(ctx, call)
+	c := &executor.Cause{Text: fmt.Sprintf("hook %s %s", call.Op, message.Quote(call.Guest)), HookCall: id, Record: id != 0}
+	work := executor.WithCause(ctx, c)
+	if !judged {
+		hk.handleEvent(work, call)
+		v := store.HookVerdict{Verdict: store.VerdictNoted}
+		if call.Bypassed {
+			v.Verdict = store.VerdictBypassed
+			hk.Log.Warn("BREAK GLASS: a guest passes without virtlvm", "guest", call.Guest, "op", call.Op)
+		}
+		hk.finishCall(ctx, id, v, c, store.HoldChange{})
+		return api.HookVerdict{Allow: true}
+	}
+	err := parseErr
+	if err == nil && journalErr != nil && hk.Resolver.UsesManaged(work, d) {
+		err = journalErr
+	}
+	xml, answered, err := hk.verdict(work, call, d, err)
+	v := store.HookVerdict{Verdict: store.VerdictAllowed}
+	answer := api.HookVerdict{Allow: true, XML: xml}
+	if err != nil {
+		answer = api.HookVerdict{Message: refusal(call.Op, call.Guest, err)}
+		v = store.HookVerdict{Verdict: store.VerdictRefused, Message: answer.Message}
+		hk.Log.Warn("refused", "op", call.Op, "guest", call.Guest, "reason", answer.Message, "hook_call", id)
+	}
+	if err == nil && ctx.Err() != nil {
+		hk.Tracker.Abandon(context.WithoutCancel(work), d.UUID)
+		answered = store.HoldChange{} // what abandon wrote is newer
+		v = store.HookVerdict{Verdict: store.VerdictGone, Message: "the hook had gone before the verdict; what was done for it is undone"}
+	}
+	hk.finishCall(ctx, id, v, c, answered)
+	if call.Op == "started" {
+		hk.Signals.Kick() // its QEMU is there to be seen
+	}
+	return answer
+}
+
+// parseCall reads the domain where there is one, and completes the call's uuid. Of a call that
+// is only noted nothing else is of interest.
+func parseCall(call *api.HookCall, judged bool) (*domain.Domain, error) {
+	if !judged {
+		if uuid, err := domain.UUID(call.XML); err == nil {
+			call.UUID = uuid
+		}
+		return nil, nil //nolint:nilnil // nobody asks for it
+	}
+	if len(call.XML) == 0 && call.UUID != "" {
+		return nil, api.NewError(api.KindBadRequest, "the domain XML is empty")
+	}
+	d, err := domain.Parse(call.XML)
+	if err != nil {
+		return nil, api.NewError(api.KindBadRequest, err.Error())
+	}
+	call.UUID = d.UUID
+	return d, nil
+}
+
+func (hk *Hooks) finishCall(ctx context.Context, id int64, v store.HookVerdict, c *executor.Cause, holds store.HoldChange) {
+	if id == 0 {
+		return
+	}
+	holds.Steps = append(holds.Steps, c.TakeSteps()...)
+	err := hk.Holds.WriteWith(holds, func(holds store.HoldChange) error {
+		return hk.Journal.FinishHookCall(context.WithoutCancel(ctx), id, v, c.TakeQueries(), holds)
+	})
+	if err != nil {
+		hk.Holds.MarkDirty()
+		hk.Log.Error("cannot journal the end of a hook call", "hook_call", id, "err", err)
+	}
+}
+
+// verdict decides one start of a guest at a time, and notes that it is being decided.
+func (hk *Hooks) verdict(ctx context.Context, call api.HookCall, d *domain.Domain, refused error) (xml []byte, answered store.HoldChange, err error) {
+	if refused != nil {
+		return nil, answered, refused
+	}
+	unlock, err := hk.Tracker.lockStart(ctx, d.UUID)
+	if err != nil {
+		return nil, answered, err
+	}
+	defer unlock()
+	hk.Tracker.recordCall(d.UUID)
+	hk.Tracker.beginDecision(d.UUID)
+	defer func() { answered = hk.Tracker.endDecision(d.UUID, err == nil) }()
+	xml, err = hk.decide(ctx, call, d)
+	return xml, answered, err
+}
+
+// mustBeGone refuses to start a guest that has a QEMU here already, or may have one:
+// libvirt forgets a QEMU that it could not kill.
+func (hk *Hooks) mustBeGone(d *domain.Domain) error {
+	snap, err := hk.Guests.Observe()
+	if err != nil {
+		return api.NewError(api.KindUnknown, fmt.Sprintf("cannot tell whether it runs here already: %v", err))
+	}
+	switch snap.Liveness(d.UUID, d.Name) {
+	case guests.Gone:
+		return nil
+	case guests.Alive:
+		return api.NewError(api.KindHeld, fmt.Sprintf("it has a QEMU on this host already (pid %d); that must end first", snap.ByUUID[d.UUID].PID))
+	case guests.Unknown:
+	}
+	return api.NewError(api.KindUnknown, "it cannot be told whether it has a QEMU on this host already: its status file in /run/libvirt/qemu, or its process, is not understood")
+}
+
+// decide makes the verdict on a call that libvirt waits for. xml replaces the domain
+// document where it is not empty.
+func (hk *Hooks) decide(ctx context.Context, call api.HookCall, d *domain.Domain) (xml []byte, err error) {
+	if err := hk.Signals.AwaitReady(ctx); err != nil {
+		return nil, err
+	}
+	t := activation.Request{Owner: d.UUID, Guest: call.Guest, Attempt: model.Attempt{LibvirtdPID: call.Stamp.LibvirtdPID, LibvirtdStart: call.Stamp.LibvirtdStart}}
+	switch call.Op {
+	case "migrate":
+		return hk.Migrations.Incoming(ctx, t, call, d)
+	case "restore":
+		return nil, nil // `prepare` follows and takes the volumes
+	case "prepare":
+		hk.Tracker.setUnmanaged(d.UUID, nil)
+		if err := hk.mustBeGone(d); err != nil {
+			return nil, err
+		}
+		isMigration, err := hk.Migrations.Prepare(ctx, t, call)
+		if isMigration || err != nil {
+			return nil, err
+		}
+		if hk.Saved != nil {
+			if t.Saved, err = hk.Saved(call.Guest); err != nil {
+				return nil, api.NewError(api.KindUnknown, err.Error())
+			}
+		}
+	default:
+		if hk.holdsAll(ctx, d) {
+			return nil, nil
+		}
+	}
+	placed, err := hk.Acquirer.AcquireDomain(ctx, t, hk.Resolver.Walks(d))
+	hk.Tracker.setUnmanaged(d.UUID, placed)
+	return nil, err
+}
+
+// holdsAll reports whether every volume the XML names is held for the guest as wanted:
+// so it is at `start` and `started` after a good `prepare`, and nothing needs to be run.
+func (hk *Hooks) holdsAll(ctx context.Context, d *domain.Domain) bool {
+	held, all := hk.heldFor(d)
+	if !all || len(held) == 0 {
+		return all
+	}
+	now, err := hk.Observer.Observe(ctx)
+	if err != nil {
+		return false
+	}
+	for _, h := range held {
+		if !now.OfHold(h).Is(h.Wanted()) {
+			return false
+		}
+	}
+	return true
+}
+
+// heldFor lists the guest's holds on the volumes that the XML names. all: there is none
+// without a hold, but those that its `prepare` found to be none of ours.
+func (hk *Hooks) heldFor(d *domain.Domain) (held []model.Hold, all bool) {
+	byName := map[string]model.Hold{}
+	for _, h := range hk.Holds.HoldsBy(d.UUID) {
+		if h.Phase != model.PhaseEnding {
+			byName[h.Name] = h
+		}
+	}
+	passed := hk.Tracker.guest(d.UUID).unmanaged
+	for _, disk := range d.Disks {
+		for _, im := range disk.Images() {
+			ref, isLV, err := hk.Disks.Resolver.Resolve(im.Source)
+			if err != nil {
+				return nil, false
+			}
+			name := ref.VG + "/" + ref.LV
+			if !isLV || slices.Contains(passed, name) {
+				continue
+			}
+			h, ok := byName[name]
+			if !ok || !h.Mode.Covers(im.Role.Mode()) {
+				return nil, false
+			}
+			held = append(held, h)
+		}
+	}
+	return held, true
+}
+
+// Migrations decides the hook calls of an incoming live migration.
+type Migrations interface {
+	Incoming(context.Context, activation.Request, api.HookCall, *domain.Domain) (xml []byte, err error)
+	Prepare(context.Context, activation.Request, api.HookCall) (isMigration bool, err error)
+}
+
+// handleEvent takes a call that must never fail: it only makes us look.
+func (hk *Hooks) handleEvent(ctx context.Context, call api.HookCall) {
+	uuid := call.UUID
+	if uuid == "" {
+		uuid = hk.uuidOf(call.Guest)
+	}
+	sameBoot := call.Stamp.BootID == hk.BootID
+	hk.Tracker.recordCall(uuid)
+	switch {
+	case uuid == "" || !sameBoot:
+	case call.Op == "stopped" && !call.Spooled:
+		// libvirt still restores ownership of the disks before it calls `release`.
+		hk.Tracker.update(uuid, func(r *guestRecord) { r.stoppedAt = hk.Now() })
+		return
+	case call.Op == "release" || call.Op == "stopped":
+		hk.Tracker.update(uuid, func(r *guestRecord) {
+			r.releasedAt, r.stoppedAt, r.unmanaged = max(r.releasedAt, call.Stamp.UptimeMillis), time.Time{}, nil
+		})
+		if call.Op == "release" && !call.Spooled {
+			// Wait, so that the volumes are free when virsh returns; go on even if the hook
+			// does not.
+			ctx, done := context.WithTimeout(context.WithoutCancel(ctx), 2*StartGrace)
+			defer done()
+			hk.Tracker.Sync(ctx, uuid)
+			// Not before commands of the last daemon have ended: one that still runs may activate
+			// what is off now.
+			if hk.Signals.AwaitReady(ctx) == nil {
+				hk.Reconciler.ReconcileOwner(ctx, uuid)
+			}
+			if hk.History.InProgress(uuid) {
+				hk.Signals.Kick()
+			}
+			return
+		}
+	}
+	hk.Signals.Kick()
+}
+
+// uuidOf finds a guest's uuid from its holds, where an event came without a readable XML.
+func (hk *Hooks) uuidOf(guest string) string {
+	for h := range hk.Holds.All() {
+		if h.Guest == guest && model.IsGuest(h.Owner) {
+			return h.Owner
+		}
+	}
+	return ""
+}
+
+// refusal is the line libvirt shows: which operation, on which guest, and why not.
+func refusal(op, guest string, err error) string {
+	verb := map[string]string{"migrate": "migrate", "restore": "restore", "attach": "attach"}[op]
+	if verb == "" {
+		verb = "start"
+	}
+	return fmt.Sprintf("cannot %s %s: %s", verb, message.Quote(guest), message.OneLine(err.Error()))
+}
+
+// ReplaySpool takes events that the hook had to leave on disk. It must be called after
+// Load and before the socket is served, so that an old event is never taken for a new one.
+func (hk *Hooks) ReplaySpool(ctx context.Context, call api.HookCall) {
+	call.Spooled = true
+	hk.Hook(ctx, call)
+}

@@ -1,0 +1,206 @@
+package lifecycle
+
+import (
+	"context"
+	"time"
+
+	"virtlvm/internal/api"
+	"virtlvm/internal/engine/activation"
+	"virtlvm/internal/engine/env"
+	"virtlvm/internal/engine/handoff"
+	"virtlvm/internal/engine/health"
+	"virtlvm/internal/engine/hold"
+	"virtlvm/internal/engine/inventory"
+	"virtlvm/internal/engine/locking"
+	"virtlvm/internal/guests"
+	"virtlvm/internal/model"
+	"virtlvm/internal/store"
+)
+
+// Tracker follows each guest from start to release and ends the holds of guests that are gone.
+type Tracker struct {
+	TrackerDeps
+
+	// The state mutex of Holds guards these fields.
+	records map[string]*guestRecord // by UUID
+	calls   uint64                  // sequence number of the latest hook call
+	pruned  uint64                  // highest lastCall of any dropped record
+}
+
+// TrackerDeps lists the dependencies of Tracker.
+type TrackerDeps struct {
+	*env.Env
+	Signals    *env.Signals
+	Holds      *hold.Table
+	Health     *health.Board
+	Scope      *locking.Scope
+	History    *handoff.History
+	Reconciler *activation.Reconciler
+	Guests     env.Guests
+	Alive      func(pid int, start uint64) bool
+}
+
+// NewTracker returns an initialized Tracker.
+func NewTracker(d TrackerDeps) *Tracker {
+	return &Tracker{TrackerDeps: d, records: map[string]*guestRecord{}}
+}
+
+// guestRecord is all that the engine remembers of a guest besides its holds. The state mutex guards it, so that it
+// is consistent with them.
+type guestRecord struct {
+	lastCall   uint64        // sequence number of the latest hook call
+	calledAt   time.Time     // time of that call
+	startLock  chan struct{} // serializes starts
+	starts     int           // calls that hold or await startLock
+	deciding   bool          // a start is being decided
+	stoppedAt  time.Time     // set between the stopped and release hooks
+	releasedAt int64         // uptime of the latest release hook, in ms
+	exitedAt   time.Time     // when the status file was first found without its QEMU
+	unmanaged  []string      // volumes that the prepare hook found to be unmanaged
+	adopted    *string       // disksKey at the last adoption
+	status     document
+}
+
+// newerThan reports whether a hook call has made a snapshot obsolete for this guest.
+func (r *guestRecord) newerThan(s Snapshot) bool { return r.lastCall > s.calls }
+
+// recordOf returns the record of a guest, creating it if necessary. The Set proves that the state mutex is held.
+func (tr *Tracker) recordOf(_ hold.Set, uuid string) *guestRecord {
+	if tr.records[uuid] == nil {
+		tr.records[uuid] = &guestRecord{lastCall: tr.pruned, startLock: make(chan struct{}, 1)}
+	}
+	return tr.records[uuid]
+}
+
+func (tr *Tracker) update(uuid string, change func(*guestRecord)) {
+	tr.Holds.View(func(holds hold.Set) { change(tr.recordOf(holds, uuid)) })
+}
+
+// guest returns a copy of a guest's record.
+func (tr *Tracker) guest(uuid string) (record guestRecord) {
+	tr.update(uuid, func(r *guestRecord) { record = *r })
+	return record
+}
+
+// Stopping reports whether a guest is between its stopped and release hooks, when libvirt still accesses its disks.
+func (tr *Tracker) Stopping(uuid string) bool { return !tr.guest(uuid).stoppedAt.IsZero() }
+
+// InTransition reports whether a start, stop or release is in progress whose end only polling may detect.
+func (tr *Tracker) InTransition() (busy bool) {
+	tr.Holds.View(func(holds hold.Set) {
+		for _, r := range tr.records {
+			busy = busy || !r.stoppedAt.IsZero() || !r.exitedAt.IsZero()
+		}
+		for h := range holds.All() {
+			busy = busy || h.Phase == model.PhaseEnding || model.IsGuest(h.Owner) && !h.Attempt.Seen
+		}
+	})
+	return busy
+}
+
+// Snapshot is one look at the guests, with the number of hook calls each guest had had
+// before it. What a guest did since makes what was seen of it worthless.
+type Snapshot struct {
+	guests.Snapshot
+	calls uint64
+}
+
+func (tr *Tracker) Snapshot() (Snapshot, error) {
+	var calls uint64
+	tr.Holds.View(func(hold.Set) { calls = tr.calls })
+	snap, err := tr.Guests.Observe()
+	tr.Health.Set("guests", err)
+	return Snapshot{snap, calls}, err
+}
+
+// recordCall notes a hook call for a guest.
+func (tr *Tracker) recordCall(uuid string) {
+	tr.update(uuid, func(r *guestRecord) {
+		tr.calls++
+		r.lastCall, r.calledAt = tr.calls, tr.Now()
+	})
+}
+
+// Prune drops the records of guests that have no status file, no holds and no start or stop in progress.
+func (tr *Tracker) Prune(s Snapshot) {
+	tr.Holds.View(func(holds hold.Set) {
+		owners := map[string]bool{}
+		for h := range holds.All() {
+			owners[h.Owner] = true
+		}
+		for uuid, r := range tr.records {
+			if tr.Now().Sub(r.stoppedAt) > StartGrace {
+				r.stoppedAt = time.Time{}
+			}
+			if !owners[uuid] {
+				r.exitedAt = time.Time{}
+			}
+			if _, listed := s.ByUUID[uuid]; listed {
+				continue
+			}
+			r.adopted, r.status = nil, document{}
+			starting := r.starts > 0 || len(r.unmanaged) > 0 && tr.Now().Sub(r.calledAt) < StartGrace
+			if !owners[uuid] && !starting && r.stoppedAt.IsZero() && !r.newerThan(s) {
+				tr.pruned = max(tr.pruned, r.lastCall)
+				delete(tr.records, uuid)
+			}
+		}
+	})
+}
+
+// lockStart waits until no other start of the guest is being decided: libvirt makes them
+// one after another, but one that hangs can outlive its libvirtd.
+func (tr *Tracker) lockStart(ctx context.Context, uuid string) (unlock func(), err error) {
+	var lock chan struct{}
+	tr.update(uuid, func(r *guestRecord) { lock, r.starts = r.startLock, r.starts+1 })
+	done := func() { tr.update(uuid, func(r *guestRecord) { r.starts-- }) }
+	unlock = func() {
+		<-lock
+		done()
+	}
+	select {
+	case lock <- struct{}{}: // is free, whether or not somebody waits for us still
+		return unlock, nil
+	default:
+	}
+	select {
+	case lock <- struct{}{}:
+		return unlock, nil
+	case <-ctx.Done():
+		done()
+		return nil, api.NewError(api.KindUnknown, "an earlier start of it is still being decided; see 'virtlvm hooks' and try again")
+	}
+}
+
+// beginDecision marks a start as being decided: its holds are not judged meanwhile, nor by how the
+// guest has ended before.
+func (tr *Tracker) beginDecision(uuid string) {
+	tr.update(uuid, func(r *guestRecord) {
+		r.deciding, r.stoppedAt, r.exitedAt, r.releasedAt = true, time.Time{}, time.Time{}, 0
+	})
+}
+
+// endDecision ends arrive. An allowed start has startGrace from now to become a QEMU; its
+// holds are to be written together with the verdict.
+func (tr *Tracker) endDecision(uuid string, allowed bool) store.HoldChange {
+	return tr.Holds.Update(func(tx *hold.Tx) {
+		tr.recordOf(tx.Set, uuid).deciding = false
+		for h := range tx.All() {
+			if allowed && h.Owner == uuid {
+				tx.Apply(hold.Allow, h)
+			}
+		}
+	})
+}
+
+// setUnmanaged remembers the volumes of a guest that are none of ours, from its `prepare` to its
+// end: `start` and `started` need not look again.
+func (tr *Tracker) setUnmanaged(uuid string, placed []inventory.Image) {
+	var names []string
+	for _, im := range placed {
+		if im.LV && !im.Managed && !im.Absent && im.Ref.VG != "" {
+			names = append(names, im.Ref.VG+"/"+im.Ref.LV)
+		}
+	}
+	tr.update(uuid, func(r *guestRecord) { r.unmanaged = names })
+}

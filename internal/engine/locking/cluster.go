@@ -1,0 +1,191 @@
+package locking
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+
+	"virtlvm/internal/api"
+	"virtlvm/internal/engine/env"
+	"virtlvm/internal/engine/health"
+	"virtlvm/internal/lease"
+	"virtlvm/internal/model"
+)
+
+// Cluster reports the hosts in the lockspaces of the managed VGs.
+type Cluster struct {
+	*env.Env
+	Health  *health.Board
+	Scope   *Scope
+	Fencing *Fencing
+	Leases  env.Leases
+}
+
+// LiveHosts lists the names of the live hosts in the lockspaces of our VGs, this one
+// included, as sanlock knows them. With an error it lists those that it could find out, and
+// there may be more. vgs: whose hosts must all be known; none: those of every VG.
+func (cl *Cluster) LiveHosts(ctx context.Context, vgs ...string) ([]string, error) {
+	byVG, failed := cl.lockspaces(ctx)
+	if len(vgs) > 0 {
+		failed = nil
+	}
+	for _, vg := range vgs {
+		if byVG[vg] == nil && !cl.Scope.Claimed(vg) {
+			failed = errors.Join(failed, fmt.Errorf("cannot read the hosts of volume group %s; see 'virtlvm status'", vg))
+		}
+	}
+	names := map[string]bool{}
+	for vg, hosts := range byVG {
+		for _, h := range hosts {
+			switch {
+			case h.State == model.HostDead:
+			case h.Name != "":
+				names[h.Name] = true
+			case len(vgs) == 0 || slices.Contains(vgs, vg):
+				failed = errors.Join(failed, fmt.Errorf("the name of host_id %d in the lockspace of %s is not known", h.ID, vg))
+			}
+		}
+	}
+	return slices.Sorted(maps.Keys(names)), failed
+}
+
+// Off reports whether a host is certainly off: sanlock calls it dead in each lockspace of our
+// VGs in which it knows it, or it is silent and counts as fenced.
+func (cl *Cluster) Off(ctx context.Context, host string) bool {
+	hosts, err := cl.Hosts(ctx)
+	if err != nil {
+		return false
+	}
+	for _, h := range hosts[host] {
+		if h.State != model.HostDead {
+			return false
+		}
+	}
+	return len(hosts[host]) > 0 || cl.Fencing.isFenced(ctx, host)
+}
+
+// lockspaces are the hosts of the lockspaces of our VGs, by VG and host id. With an error those
+// that are known.
+func (cl *Cluster) lockspaces(ctx context.Context) (map[string]map[int]lease.Host, error) {
+	known := cl.Scope.VGs()
+	byVG := map[string]map[int]lease.Host{}
+	var failed error
+	if known == nil { // that is not nobody
+		failed = api.NewError(api.KindUnknown, "this host has not listed its volume groups yet; see 'virtlvm status'")
+	}
+	for _, vg := range known {
+		if ours, err := cl.Scope.Manages(vg.Name, vg.LockType); !ours || err != nil || cl.Scope.Claimed(vg.Name) {
+			continue
+		}
+		hosts, err := cl.Leases.Hosts(ctx, vg.Name)
+		if err != nil {
+			failed = errors.Join(failed, err)
+			continue
+		}
+		byVG[vg.Name] = hosts
+	}
+	return byVG, failed
+}
+
+// Hosts lists the hosts in the lockspaces of our VGs that have a name, by it and by the VG. With
+// an error those of the lockspaces that could be read.
+func (cl *Cluster) Hosts(ctx context.Context) (map[string]map[string]lease.Host, error) {
+	byVG, failed := cl.lockspaces(ctx)
+	all := map[string]map[string]lease.Host{}
+	for vg, hosts := range byVG {
+		for _, h := range hosts {
+			if h.Name == "" {
+				continue
+			}
+			if all[h.Name] == nil {
+				all[h.Name] = map[string]lease.Host{}
+			}
+			if _, there := all[h.Name][vg]; there && h.State == model.HostDead {
+				continue // the name's host has another id now; sanlock goes on listing the old one
+			}
+			all[h.Name][vg] = h
+		}
+	}
+	return all, failed
+}
+
+// generatedName: a name that sanlock makes where our_host_name is not set: a uuid, a dot and the
+// start of the host's name (sanlock(8)).
+func generatedName(name string) bool {
+	const uuid = 36
+	return len(name) > uuid && name[uuid] == '.' && strings.Count(name[:uuid], "-") == 4
+}
+
+// CheckHostNames reports hosts that cannot be told apart. What cannot be read is reported
+// elsewhere.
+func (cl *Cluster) CheckHostNames(ctx context.Context) {
+	byVG, _ := cl.lockspaces(ctx)
+	cl.Health.Set("host names", ambiguousHosts(byVG, cl.Host))
+}
+
+// ambiguousHosts says which hosts share a name, or a host id in two lockspaces, nil if none do:
+// a host that holds a volume could not be asked then.
+func ambiguousHosts(byVG map[string]map[int]lease.Host, self string) error {
+	var wrong error
+	ids, names := map[int]string{}, map[string]int{}
+	told := map[string]bool{}
+	complain := func(format string, args ...any) {
+		text := fmt.Sprintf(format, args...)
+		if !told[text] {
+			told[text] = true
+			wrong = errors.Join(wrong, errors.New(text))
+		}
+	}
+	for _, vg := range slices.Sorted(maps.Keys(byVG)) {
+		byID := map[string]lease.Host{}
+		for id, h := range byVG[vg] {
+			byID[fmt.Sprintf("%05d", id)] = h
+		}
+		for _, key := range slices.Sorted(maps.Keys(byID)) {
+			h := byID[key]
+			if h.State == model.HostDead || h.Name == "" {
+				continue
+			}
+			if id, ok := names[h.Name]; ok && id != h.ID {
+				complain("two hosts have the name %s (host_id %d and %d): set our_host_name in /etc/sanlock/sanlock.conf of each; guests cannot be migrated from or to them", h.Name, id, h.ID)
+			}
+			if name, ok := ids[h.ID]; ok && name != h.Name {
+				complain("host_id %d is %s in one lockspace and %s in another (%s): give each host a host_id of its own in /etc/lvm/lvmlocal.conf, or sanlock cannot tell which of them is dead", h.ID, name, h.Name, vg)
+			}
+			names[h.Name], ids[h.ID] = h.ID, h.Name
+			if h.Self && h.Name != self && !generatedName(h.Name) {
+				complain("this host is %s to virtlvm and %s to sanlock (host_id %d): virtlvmd must be restarted after a change of our_host_name, and so must sanlock", self, h.Name, h.ID)
+			}
+		}
+	}
+	return wrong
+}
+
+// HostsWith are the other live hosts, all of those that have a VG among them: where one of these
+// is not known it is an error.
+func (cl *Cluster) HostsWith(ctx context.Context, vg string) ([]string, error) {
+	byVG, _ := cl.lockspaces(ctx)
+	if byVG[vg] == nil { // new since the last full look, or it could not be read
+		there, err := cl.Leases.Hosts(ctx, vg)
+		if err != nil {
+			return nil, err
+		}
+		byVG[vg] = there
+	}
+	names := map[string]bool{}
+	for in, hosts := range byVG {
+		for _, h := range hosts {
+			switch {
+			case h.Self, h.State == model.HostDead, h.Name == cl.Host:
+			case h.Name != "":
+				names[h.Name] = true
+			case in == vg:
+				return nil, fmt.Errorf("the name of the one with host_id %d is not known", h.ID)
+			}
+		}
+	}
+	return slices.Sorted(maps.Keys(names)), nil
+}

@@ -1,0 +1,268 @@
+package locking
+
+import (
+	"context"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+
+	"virtlvm/internal/api"
+	"virtlvm/internal/engine/env"
+	"virtlvm/internal/engine/executor"
+	"virtlvm/internal/engine/health"
+	"virtlvm/internal/model"
+)
+
+// Fencing tracks the hosts that are declared powered off.
+type Fencing struct {
+	FencingDeps
+
+	mu     sync.Mutex
+	fenced map[string]model.Fenced
+	heard  map[string]int    // number of contacts with each host
+	boots  map[string]string // last known boot ID of each host
+}
+
+// FencingDeps lists the dependencies of Fencing.
+type FencingDeps struct {
+	*env.Env
+	Signals     *env.Signals
+	Health      *health.Board
+	Executor    *executor.Executor
+	Remote      *executor.Remote
+	Journal     env.Journal
+	FenceStatus func(ctx context.Context, host string) (off bool, err error)
+}
+
+// NewFencing returns an initialized Fencing.
+func NewFencing(d FencingDeps) *Fencing {
+	return &Fencing{FencingDeps: d, fenced: map[string]model.Fenced{}, heard: map[string]int{}, boots: map[string]string{}}
+}
+
+// DeclareFenced takes an operator's word that a member of a VG without lvmlockd is off and
+// writes no more: its silence then keeps nobody here from using the volumes there. It ends
+// when that host is heard of again. A host that answers is not off.
+func (fe *Fencing) DeclareFenced(ctx context.Context, req api.FencedRequest, by string) (api.Command, error) {
+	argv := []string{"virtlvm", "host", "fenced", req.Host}
+	if req.Withdraw {
+		argv = append(argv, "--withdraw")
+	}
+	return fe.Executor.Record(ctx, by, "host fenced", argv, nil, func(ctx context.Context) (string, error) {
+		if req.Withdraw {
+			return req.Host + " is not declared fenced any more", fe.withdrawFenced(ctx, req.Host)
+		}
+		heard := fe.contacts(req.Host)
+		if err := fe.mayBeFenced(ctx, req.Host); err != nil {
+			return "", err
+		}
+		return req.Host + " is declared fenced", fe.putFenced(ctx, req.Host, by, heard)
+	})
+}
+
+func (fe *Fencing) contacts(host string) int {
+	fe.mu.Lock()
+	defer fe.mu.Unlock()
+	return fe.heard[host]
+}
+
+// putFenced writes a declaration, unless the host was heard of since it had been so often: it
+// may go by what it was told.
+func (fe *Fencing) putFenced(ctx context.Context, host, by string, heard int) error {
+	fe.mu.Lock()
+	f := model.Fenced{Host: host, BootID: fe.boots[host], Here: fe.BootID, By: by, At: fe.Now().UnixMilli()}
+	fe.mu.Unlock()
+	if err := fe.Journal.PutFenced(ctx, f); err != nil {
+		return err
+	}
+	fe.mu.Lock()
+	silent := fe.heard[host] == heard
+	if silent {
+		fe.fenced[host] = f
+	}
+	fe.mu.Unlock()
+	if !silent {
+		if err := fe.Journal.DropFenced(context.WithoutCancel(ctx), host); err != nil {
+			return err
+		}
+		return api.NewError(api.KindInUse, host+" has asked something just now, so that it is not off: nothing is declared")
+	}
+	fe.Log.Warn("a host is declared fenced", "host", host, "by", by, "boot_id", f.BootID)
+	fe.Signals.Kick()
+	return nil
+}
+
+// withdrawFenced refuses a host that is not declared: it is another one that is meant, and
+// that one would go on counting as off.
+func (fe *Fencing) withdrawFenced(ctx context.Context, host string) error {
+	fe.mu.Lock()
+	f, declared := fe.fenced[host]
+	names := strings.Join(slices.Sorted(maps.Keys(fe.fenced)), ", ")
+	fe.mu.Unlock()
+	switch {
+	case declared:
+		return fe.dropFenced(ctx, f)
+	case names == "":
+		names = "none"
+	}
+	return api.NewError(api.KindNotFound, fmt.Sprintf("%s is not declared fenced on %s; those that are: %s", host, fe.Host, names))
+}
+
+// mayBeFenced refuses what cannot be meant.
+func (fe *Fencing) mayBeFenced(ctx context.Context, host string) error {
+	if host == fe.Host {
+		return api.NewError(api.KindBadRequest, host+" is this host, which is not off")
+	}
+	member := false
+	for _, members := range fe.Settings().Claims {
+		member = member || slices.Contains(members, host)
+	}
+	if !member {
+		return api.NewError(api.KindNotFound, host+" is no member of a volume group with unsafe_claims in virtlvm.toml; that of others is known to sanlock, and need not be told")
+	}
+	if !fe.Unreachable(ctx, host) {
+		return api.NewError(api.KindInUse, host+" answers, so that it is not off: nothing is declared; stop what it runs there, or switch it off first")
+	}
+	return nil
+}
+
+// Unreachable: the daemon of a host does not answer.
+func (fe *Fencing) Unreachable(ctx context.Context, host string) bool {
+	short, cancel := context.WithTimeout(ctx, claimTimeout)
+	defer cancel()
+	var answer api.Hello
+	err := fe.Remote.Call(short, host, api.RoutePeerHello, struct{}{}, &answer)
+	return err != nil && !executor.Answered(err) && executor.Unreachable(err)
+}
+
+// FencedHosts lists the hosts that are declared off here.
+func (fe *Fencing) FencedHosts() []model.Fenced {
+	fe.mu.Lock()
+	defer fe.mu.Unlock()
+	var all []model.Fenced
+	for _, host := range slices.Sorted(maps.Keys(fe.fenced)) {
+		all = append(all, fe.fenced[host])
+	}
+	return all
+}
+
+// isFenced: an operator or the site's command says that a silent host is off.
+func (fe *Fencing) isFenced(ctx context.Context, host string) bool {
+	fe.mu.Lock()
+	_, declared := fe.fenced[host]
+	fe.mu.Unlock()
+	if declared || fe.FenceStatus == nil {
+		return declared
+	}
+	off, err := fe.FenceStatus(ctx, host)
+	if err != nil {
+		fe.Log.Warn("fence_status does not tell whether a host is off; it counts as running", "host", host, "err", err)
+		return false
+	}
+	return off
+}
+
+// Heard ends a declaration that a host is off: it has asked or answered something, whatever
+// it was.
+func (fe *Fencing) Heard(ctx context.Context, host string) error {
+	return fe.recordContact(ctx, host, "")
+}
+
+// recordContact ends a declaration that a host is off, on the disk before anything is made of what
+// it has asked or answered; bootID "": its boot is not known.
+func (fe *Fencing) recordContact(ctx context.Context, host, bootID string) error {
+	fe.mu.Lock()
+	fe.heard[host]++
+	f, declared := fe.fenced[host]
+	fe.mu.Unlock()
+	if !declared {
+		return nil
+	}
+	// Whether whoever asks still waits does not matter.
+	if err := fe.dropFenced(context.WithoutCancel(ctx), f); err != nil {
+		return api.NewError(api.KindOf(err), fmt.Sprintf("%s was declared fenced and is back, which cannot be written down: %v", host, err))
+	}
+	said := fmt.Sprintf("%s was declared fenced (by %s, at %s)", host, f.By, time.UnixMilli(f.At).Format("15:04:05"))
+	text := host + " is back: it does not count as fenced any more"
+	switch {
+	case bootID == "":
+		text = said + " and is heard of, so that it does not count as fenced any more; unless it was switched off meanwhile, look for guests that run twice"
+	case f.BootID == bootID:
+		text = said + " and has not been: it runs since before; look for guests that run twice"
+	}
+	fe.Health.Event(api.EventHost, host, text)
+	return nil
+}
+
+// recordBoot notes of which boot the host is that is reached under a name.
+func (fe *Fencing) recordBoot(host, bootID string) {
+	fe.mu.Lock()
+	defer fe.mu.Unlock()
+	fe.boots[host] = bootID
+}
+
+// sameHost refuses a host that asks from another boot than was last heard of, unless what
+// is reached under its name is of that boot, too. Two hosts with one name would both be
+// answered here, and neither asks the other.
+func (fe *Fencing) sameHost(ctx context.Context, host, bootID string) error {
+	fe.mu.Lock()
+	known := fe.boots[host] == bootID
+	fe.mu.Unlock()
+	if known {
+		return nil
+	}
+	short, cancel := context.WithTimeout(ctx, helloTimeout)
+	defer cancel()
+	var there api.Hello
+	err := fe.Remote.Call(short, host, api.RoutePeerHello, struct{}{}, &there)
+	switch {
+	case err != nil:
+		return api.NewError(api.KindUnknown, fmt.Sprintf("%s cannot ask %s back whether there is one host of that name alone (%s); see `virtlvm peer test %s` on %s", fe.Host, host, executor.PeerMessage(err), host, fe.Host))
+	case there.BootID != "" && there.BootID != bootID: // "": an older version, which does not say
+		return api.NewError(api.KindLocking, fmt.Sprintf("two hosts are called %s: one asks %s, and another one is reached from there under that name; give each host an our_host_name of its own in /etc/sanlock/sanlock.conf", host, fe.Host))
+	}
+	fe.recordBoot(host, bootID)
+	return nil
+}
+
+// helloTimeout bounds the question back to a host that waits for our answer.
+const helloTimeout = 10 * time.Second
+
+// dropFenced ends a declaration; one that was made meanwhile stays.
+func (fe *Fencing) dropFenced(ctx context.Context, f model.Fenced) error {
+	if err := fe.Journal.DropFenced(ctx, f.Host); err != nil {
+		return err
+	}
+	fe.mu.Lock()
+	defer fe.mu.Unlock()
+	if fe.fenced[f.Host] == f {
+		delete(fe.fenced, f.Host)
+	}
+	return nil
+}
+
+// Restore reads what has been declared since this host booted; what cannot be read is not.
+func (fe *Fencing) Restore(ctx context.Context) {
+	all, err := fe.Journal.Fenced(ctx)
+	if err != nil {
+		fe.Log.Error("cannot read which hosts are declared fenced; none is", "err", err)
+		return
+	}
+	for _, f := range all {
+		if f.Here == fe.BootID {
+			fe.mu.Lock()
+			fe.fenced[f.Host] = f
+			fe.mu.Unlock()
+			continue
+		}
+		// While this host was down that one may have come back, and the others may have taken
+		// this one for off, as it was.
+		if err := fe.Journal.DropFenced(ctx, f.Host); err != nil {
+			fe.Log.Error("cannot forget a declaration of an earlier boot; it does not count", "host", f.Host, "err", err)
+		}
+		fe.Health.Event(api.EventHost, f.Host, fmt.Sprintf("%s was declared fenced (by %s, at %s) before this host was down itself, and does not count as fenced any more: if it still is off, run 'virtlvm host fenced %s' again",
+			f.Host, f.By, time.UnixMilli(f.At).Local().Format(time.DateTime), f.Host))
+	}
+}

@@ -1,0 +1,130 @@
+package locking
+
+import (
+	"fmt"
+	"sync"
+
+	"virtlvm/internal/api"
+	"virtlvm/internal/engine/env"
+	"virtlvm/internal/lvm"
+)
+
+// Scope determines which VGs are managed, and by which lock type.
+type Scope struct {
+	ScopeDeps
+
+	mu        sync.Mutex
+	vgs       []lvm.VG
+	lockTypes map[string]string // as LVM last reported them
+}
+
+// ScopeDeps lists the dependencies of Scope.
+type ScopeDeps struct {
+	*env.Env
+}
+
+// NewScope returns an initialized Scope.
+func NewScope(d ScopeDeps) *Scope {
+	return &Scope{ScopeDeps: d, lockTypes: map[string]string{}}
+}
+
+// VGs returns the VGs of the last full pass, or nil before the first one.
+func (sc *Scope) VGs() []lvm.VG {
+	sc.mu.Lock()
+	defer sc.mu.Unlock()
+	return sc.vgs
+}
+
+// SetVGs records the VGs that LVM has listed.
+func (sc *Scope) SetVGs(vgs []lvm.VG) {
+	sc.mu.Lock()
+	defer sc.mu.Unlock()
+	sc.vgs = append([]lvm.VG{}, vgs...)
+	for _, vg := range vgs {
+		sc.lockTypes[vg.Name] = vg.LockType
+	}
+}
+
+func (sc *Scope) SetLockType(vg, lockType string) {
+	if lockType == "" {
+		return
+	}
+	sc.mu.Lock()
+	defer sc.mu.Unlock()
+	sc.lockTypes[vg] = lockType
+}
+
+// Manages: a VG without lvmlockd is out of scope unless it is opted in; one with a lock manager we do not know
+// must not be used as if it were protected.
+func (sc *Scope) Manages(vg, lockType string) (bool, error) {
+	if !sc.Settings().Scope(vg) {
+		return false, nil
+	}
+	switch lockType {
+	case "sanlock":
+		return true, nil
+	case "none":
+		return len(sc.Settings().Claims[vg]) > 0, nil
+	case "": // gone since it was listed
+		return false, nil
+	}
+	return false, api.NewError(api.KindUnsupported, fmt.Sprintf(
+		"volume group %s uses lock type %s, which virtlvm does not support yet; put it under [scope] exclude in virtlvm.toml to start guests on it unprotected", vg, lockType))
+}
+
+// IsManaged reports whether a VG is managed, as of the last full look.
+func (sc *Scope) IsManaged(name string) bool {
+	sc.mu.Lock()
+	lockType := sc.lockTypes[name]
+	sc.mu.Unlock()
+	ours, err := sc.Manages(name, lockType)
+	return ours && err == nil
+}
+
+// KnownLocal reports whether LVM last listed a VG without a lock manager, and claims are not configured for it.
+func (sc *Scope) KnownLocal(vg string) bool {
+	sc.mu.Lock()
+	defer sc.mu.Unlock()
+	return sc.lockTypes[vg] == "none" && len(sc.Settings().Claims[vg]) == 0
+}
+
+// Claimed: the volumes of a VG are claimed among its members. Where LVM has since said
+// that the VG has locks, those count and not the configuration.
+func (sc *Scope) Claimed(vg string) bool {
+	sc.mu.Lock()
+	defer sc.mu.Unlock()
+	return len(sc.Settings().Claims[vg]) > 0 && unlocked(sc.lockTypes[vg])
+}
+
+// Members lists the members of a VG without lvmlockd whose volumes are claimed among them; nil
+// for any other VG.
+func (sc *Scope) Members(vg string) []string {
+	if !sc.Claimed(vg) {
+		return nil
+	}
+	return sc.Settings().Claims[vg]
+}
+
+// unlocked: a VG without lvmlockd, or one of which LVM has said nothing yet.
+func unlocked(lockType string) bool { return lockType == "" || lockType == "none" }
+
+// CheckMutable refuses to change the metadata of a VG that nothing locks.
+func (sc *Scope) CheckMutable(vg string) error {
+	if !sc.Claimed(vg) {
+		return nil
+	}
+	return api.NewError(api.KindUnsupported, fmt.Sprintf("volume group %s has no lvmlockd, so that no volume in it is made, resized, tagged or removed by virtlvm: two hosts could change its metadata at once; convert it while nothing in it is active on any host: 'vgchange --lock-type sanlock %s'", vg, vg))
+}
+
+// KnownVGs lists the managed volume groups that have a lockspace as of the last full look;
+// it runs nothing.
+func (sc *Scope) KnownVGs() []string {
+	known := sc.VGs()
+	var all []string
+	for _, vg := range known {
+		if ours, err := sc.Manages(vg.Name, vg.LockType); ours && err == nil && !sc.Claimed(vg.Name) {
+			all = append(all, vg.Name)
+		}
+	}
+	return all
+}

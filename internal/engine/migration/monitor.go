@@ -1,0 +1,129 @@
+package migration
+
+import (
+	"context"
+	"fmt"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"virtlvm/internal/engine/activation"
+	"virtlvm/internal/engine/env"
+	"virtlvm/internal/engine/executor"
+	"virtlvm/internal/engine/handoff"
+	"virtlvm/internal/engine/health"
+	"virtlvm/internal/engine/hold"
+	"virtlvm/internal/engine/locking"
+	"virtlvm/internal/engine/message"
+	"virtlvm/internal/model"
+	"virtlvm/internal/store"
+)
+
+// Monitor detects failed migrations, stale source domains and split brain.
+type Monitor struct {
+	*env.Env
+	Signals     *env.Signals
+	Holds       *hold.Table
+	Health      *health.Board
+	Queues      *executor.Queues
+	Executor    *executor.Executor
+	Remote      *executor.Remote
+	Fencing     *locking.Fencing
+	Cluster     *locking.Cluster
+	History     *handoff.History
+	Verifier    *activation.Verifier
+	Acquirer    *activation.Acquirer
+	Claimer     *activation.Claimer
+	Destination *Destination
+	Journal     env.Journal
+	Guests      env.Guests
+	AbortJob    func(ctx context.Context, uuid string) error
+
+	running    atomic.Bool
+	background sync.WaitGroup
+}
+
+// Start asks the other ends of migrations what cannot be seen from here. It does
+// so beside the looks: a host that does not answer holds up nobody else's guest. No lock
+// is held meanwhile.
+func (mo *Monitor) Start(ctx context.Context) {
+	if mo.running.Swap(true) {
+		return
+	}
+	mo.background.Go(func() {
+		mo.checkAll(mo.Branch(ctx, "asks others"))
+		mo.running.Store(false)
+	})
+}
+
+// Wait waits for the background checks.
+func (mo *Monitor) Wait() { mo.background.Wait() }
+
+func (mo *Monitor) checkAll(ctx context.Context) {
+	incoming, lent := map[string]bool{}, map[string]model.Hold{}
+	for h := range mo.Holds.All() {
+		switch {
+		case h.Phase == model.PhaseIncoming && !h.Attempt.Seen:
+			incoming[h.Owner] = true
+		case h.Phase == model.PhaseLent:
+			lent[h.Owner] = h
+		}
+	}
+	mo.Destination.pruneConfirmed(incoming)
+	found := map[string]bool{}
+	for uuid := range lent {
+		found[topicStaleSource+uuid] = true
+	}
+	mo.Health.ClearExcept(topicStaleSource, found)
+	var all sync.WaitGroup
+	for uuid := range incoming {
+		all.Go(func() { mo.Destination.checkIncoming(mo.Branch(ctx, "incoming "+uuid), uuid) })
+	}
+	for uuid, h := range lent {
+		all.Go(func() { mo.checkStaleSource(mo.Branch(ctx, "left over "+uuid), uuid, h) })
+	}
+	all.Go(func() { mo.checkSplitBrain(mo.Branch(ctx, "twice")) })
+	for _, vg := range mo.Claimer.ClaimVGs() {
+		all.Go(func() { mo.Claimer.ClaimDue(mo.Branch(ctx, "claims of "+vg), vg) })
+	}
+	all.Wait()
+}
+
+// abortIfDestinationFailed ends a migration whose destination is dead. libvirt would go on with it until TCP gives up, a
+// quarter of an hour later, and the guest's volumes stay shared meanwhile. The error says what is wrong until
+// the migration has ended.
+func (mo *Monitor) abortIfDestinationFailed(ctx context.Context, h model.Hold) error {
+	if mo.Now().Sub(time.UnixMilli(h.Since)) < time.Minute || !mo.Cluster.Off(ctx, h.Grant.Peer) {
+		return nil // sanlock needs longer than that to call a host dead
+	}
+	if !mo.Fencing.Unreachable(ctx, h.Grant.Peer) {
+		return nil // it has left the lockspaces in order
+	}
+	// Only where the guest's CPUs run here can they never have run there.
+	snap, err := mo.Guests.Observe()
+	if g := snap.ByUUID[h.Owner]; err != nil || g.State != "running" || !handoff.Granted(h.Grant, g.Job) {
+		return nil
+	}
+	dead := fmt.Sprintf("%s is dead, to which guest %s is being migrated", h.Grant.Peer, message.Quote(h.Guest))
+	if err := mo.abortJob(ctx, h); err != nil {
+		return fmt.Errorf("%s, and libvirt does not end that (%w): run 'virsh domjobabort %s' on %s", dead, err, h.Guest, mo.Host)
+	}
+	return fmt.Errorf("%s: libvirt has been told to end that", dead)
+}
+
+// abortJob lets libvirt end the migration of a guest of this host, and journals that.
+func (mo *Monitor) abortJob(ctx context.Context, h model.Hold) error {
+	id, err := mo.Executor.OpenRow(ctx, store.Intent{
+		Kind: "abort", Argv: []string{"virDomainAbortJob", h.Guest}, Cause: h.Grant.Peer + " is dead", BootID: mo.BootID,
+	}, store.HoldChange{})
+	if err != nil {
+		return err
+	}
+	defer mo.Executor.CloseRow(id)
+	err = mo.AbortJob(ctx, h.Owner)
+	if jerr := mo.Journal.Finish(ctx, id, executor.AbortResult(err), store.HoldChange{}); jerr != nil {
+		mo.Log.Error("cannot journal the result of a command", "command_id", id, "err", jerr)
+	}
+	mo.Log.Warn("told libvirt to end a migration to a dead host", "guest", h.Guest, "to", h.Grant.Peer, "err", err)
+	return err
+}

@@ -1,0 +1,184 @@
+package migration
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+
+	"virtlvm/internal/api"
+	"virtlvm/internal/domain"
+	"virtlvm/internal/engine/env"
+	"virtlvm/internal/engine/handoff"
+	"virtlvm/internal/engine/health"
+	"virtlvm/internal/engine/hold"
+	"virtlvm/internal/engine/inventory"
+	"virtlvm/internal/engine/lifecycle"
+	"virtlvm/internal/guests"
+	"virtlvm/internal/model"
+)
+
+// Preflight determines what prevents the live migration of a guest.
+type Preflight struct {
+	*env.Env
+	Holds     *hold.Table
+	Health    *health.Board
+	Catalog   *inventory.Catalog
+	Tracker   *lifecycle.Tracker
+	Alone     func(context.Context) string
+	Disks     *domain.Walker
+	Snapshots func(guest string) (int, error)
+}
+
+// Blockers says why a guest could not be migrated live now; none: it could, as far as
+// this host can tell. It asks no other host, and LVM only where the devices of a VG have
+// changed since it was read: a volume whose lock is held here can change its type, or get
+// a snapshot, on this host alone, and not without a device that comes or goes.
+func (pf *Preflight) Blockers(ctx context.Context, g guests.Guest, now inventory.Observation) []string {
+	switch g.Alive {
+	case guests.Gone:
+		return []string{"it does not run here"}
+	case guests.Unknown:
+		return []string{"it cannot be told whether it runs here"}
+	case guests.Alive:
+	}
+	var why []string
+	if busy := pf.occupied(g); busy != "" {
+		why = append(why, busy)
+	}
+	if note := pf.Health.Problem("guest " + g.Name); note != "" {
+		why = append(why, note)
+	}
+	holds, exclusive := pf.Holds.HoldsBy(g.UUID), false
+	for _, h := range holds {
+		exclusive = exclusive || h.Mode == model.ModeEX
+		if no := pf.unmanaged(h); no != "" {
+			why = append(why, no)
+		}
+		if a := now.OfHold(h); !a.Is(h.Wanted()) {
+			why = append(why, fmt.Sprintf("%s should be %s and is %s", h.Name, h.Wanted(), a))
+		}
+	}
+	fixed, err := cannotBeShared(holds, func(vg, uuid string) (*inventory.Listing, error) { return pf.Catalog.ListIfChanged(ctx, vg, uuid, now) })
+	if err != nil {
+		fixed = []string{fmt.Sprintf("it cannot be told whether LVM can share its volumes: %v", err)}
+	}
+	why = append(why, fixed...)
+	why = append(why, pf.libvirtBlockers(g)...)
+	if exclusive && pf.Alone != nil {
+		if lonely := pf.Alone(ctx); lonely != "" {
+			why = append(why, lonely)
+		}
+	}
+	return why
+}
+
+// occupied says what is being done with a guest that a migration would have to wait for.
+func (pf *Preflight) occupied(g guests.Guest) string {
+	for _, h := range pf.Holds.HoldsBy(g.UUID) {
+		switch h.Phase {
+		case model.PhaseLent:
+			if g.Job.Async != handoff.JobOut {
+				return "it may have been left over from its migration to " + h.Grant.Peer + "; see 'virtlvm status'"
+			}
+			return "it is being migrated to " + h.Grant.Peer
+		case model.PhaseIncoming:
+			return "it is being migrated to here from " + h.Grant.Peer
+		case model.PhaseHeld, model.PhaseEnding:
+		}
+	}
+	switch {
+	case g.Job.Async != "" && g.Job.Async != "none":
+		return "libvirt is busy with it (" + g.Job.Async + ")"
+	case g.BlockJobs:
+		return "a block job runs on one of its disks, and libvirt migrates it only when that has ended"
+	}
+	return ""
+}
+
+// cannotBeShared names the volumes that LVM would not share for the time of a migration.
+func cannotBeShared(holds []model.Hold, read func(vg, uuid string) (*inventory.Listing, error)) ([]string, error) {
+	var why []string
+	for _, h := range holds {
+		if h.Mode != model.ModeEX {
+			continue
+		}
+		vg, lv, _ := strings.Cut(h.Name, "/")
+		inv, err := read(vg, h.Volume.VG)
+		switch {
+		case err != nil:
+			return nil, err
+		case inv == nil || inv.ByName[lv].ID != h.Volume:
+			why = append(why, "LVM does not list "+h.Name+" any more")
+		default:
+			if is := inv.Unshareable(inv.ByName[lv]); is != "" {
+				why = append(why, h.Name+" is "+is+", which LVM cannot share between two hosts")
+			}
+		}
+	}
+	return why, nil
+}
+
+// Shareable refuses before anything has changed where LVM cannot share a volume of a guest.
+func (pf *Preflight) Shareable(ctx context.Context, uuid string) error {
+	why, err := cannotBeShared(pf.Holds.HoldsBy(uuid), func(vg, _ string) (*inventory.Listing, error) {
+		return pf.Catalog.ListFor(ctx, vg, nil)
+	})
+	if err != nil || len(why) == 0 {
+		return err
+	}
+	return api.NewError(api.KindUnsupported, why[0]+"; shut the guest down to move it")
+}
+
+// libvirtBlockers lists the reasons for which libvirt or QEMU would refuse a live migration.
+func (pf *Preflight) libvirtBlockers(g guests.Guest) []string {
+	doc, err := pf.Tracker.ReadStatus(g)
+	if err != nil {
+		return []string{err.Error()}
+	}
+	why := slices.Concat(doc.Domain.MigrationBlockers, pf.unsafeDisks(g, doc.Domain))
+	switch n, err := pf.Snapshots(g.Name); {
+	case err != nil:
+		why = append(why, err.Error())
+	case n > 0:
+		why = append(why, fmt.Sprintf("libvirt does not migrate a guest with snapshots (%d found); remove them, or only their metadata, with 'virsh snapshot-delete'", n))
+	}
+	return why
+}
+
+// unsafeDisks are those for whose file system or page cache libvirt refuses a migration unless
+// it is told --unsafe (its qemuMigrationSrcIsSafe). That the volumes are shared is no matter: what
+// the source's host has cached of them would be stale on the way back.
+func (pf *Preflight) unsafeDisks(g guests.Guest, d *domain.Domain) []string {
+	var why []string
+	for _, disk := range d.Disks {
+		if s, err := pf.Disks.Resolver.Locate(disk.Source); err == nil && disk.Source.Pool != "" && s.Path != "" {
+			disk.Source, disk.File = s, !strings.HasPrefix(s.Path, "/dev/")
+		}
+		switch {
+		case disk.Role == model.RoleReadOnly || !disk.Drive() || disk.Source.Empty():
+		case disk.File && strings.HasPrefix(disk.Source.Path, "/dev/"):
+			if _, _, err := pf.Disks.Resolver.Resolve(disk.Source); err != nil {
+				why = append(why, fmt.Sprintf("disk %s: %v", disk.Target, err))
+				continue
+			}
+			why = append(why, fmt.Sprintf("disk %s is declared as a file, which libvirt takes for local and migrates only with --unsafe; declare it as <disk type='block'>", disk.Target))
+		case disk.File && !pf.Disks.Resolver.Shared(disk.Source.Path):
+			why = append(why, fmt.Sprintf("disk %s is in a file of this host, %s; to migrate it live, have that on storage that both hosts share", disk.Target, disk.Source.Path))
+		case disk.Role == model.RoleShareable || disk.Cache == "none" || disk.Cache == "directsync" || g.DropsCache:
+		default:
+			why = append(why, fmt.Sprintf("disk %s has cache mode %s, with which libvirt migrates only with --unsafe; use none or directsync", disk.Target, cmp.Or(disk.Cache, "default")))
+		}
+	}
+	return why
+}
+
+// unmanaged says why a volume cannot be lent that this host would never give up again, "" if it can.
+func (pf *Preflight) unmanaged(h model.Hold) string {
+	if h.Phase == model.PhaseEnding || pf.Settings().Scope(h.VG()) {
+		return ""
+	}
+	vg := h.VG()
+	return fmt.Sprintf("volume group %s is no longer managed on %s; see [scope] in virtlvm.toml there", vg, pf.Host)
+}

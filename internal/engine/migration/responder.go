@@ -1,0 +1,104 @@
+package migration
+
+import (
+	"context"
+
+	"virtlvm/internal/api"
+	"virtlvm/internal/domain"
+	"virtlvm/internal/engine/env"
+	"virtlvm/internal/engine/executor"
+	"virtlvm/internal/engine/handoff"
+	"virtlvm/internal/engine/hold"
+	"virtlvm/internal/guests"
+	"virtlvm/internal/model"
+)
+
+// Responder answers the queries of other hosts about local guests.
+type Responder struct {
+	*env.Env
+	Signals     *env.Signals
+	Holds       *hold.Table
+	Executor    *executor.Executor
+	History     *handoff.History
+	Guests      env.Guests
+	Definitions func() ([]*domain.Domain, error)
+}
+
+// Writers answers whether a hold here writes one of the volumes exclusively.
+func (re *Responder) Writers(ctx context.Context, peer string, q api.WritersQuery) (api.WritersAnswer, error) {
+	return executor.PeerQuery(ctx, re.Executor, peer, "writers", func(context.Context) (api.WritersAnswer, error) { return re.writers(q), nil })
+}
+
+func (re *Responder) writers(q api.WritersQuery) api.WritersAnswer {
+	for _, v := range q.Volumes {
+		for h := range re.Holds.All() {
+			if h.Volume == (model.VolumeID{VG: v.VGUUID, LV: v.LVUUID}) && h.Mode == model.ModeEX {
+				return api.WritersAnswer{Volume: h.Name, Guest: h.Guest}
+			}
+		}
+	}
+	return api.WritersAnswer{}
+}
+
+// GuestState answers what a guest is doing here.
+func (re *Responder) GuestState(ctx context.Context, peer string, q api.GuestQuery) (api.GuestAnswer, error) {
+	return executor.PeerQuery(ctx, re.Executor, peer, "guest "+q.UUID+q.Name, func(ctx context.Context) (api.GuestAnswer, error) {
+		defined := re.defined(q)
+		if q.UUID == "" && defined != nil {
+			q.UUID = defined.UUID
+		}
+		a := re.guestState(q)
+		if !a.Present && len(re.Holds.HoldsBy(q.UUID)) > 0 {
+			re.Signals.Kick() // who asks sees that a migration has ended, which has left something here
+		}
+		a.Defined, a.Saved, a.Ran = defined != nil, defined != nil && defined.Saved, re.History.RanSince(ctx, q)
+		return a, nil
+	})
+}
+
+// defined finds a guest among those that are defined here; nil: it is not, as far as that can be told.
+func (re *Responder) defined(q api.GuestQuery) *domain.Domain {
+	if re.Definitions == nil {
+		return nil
+	}
+	all, err := re.Definitions()
+	for _, d := range all {
+		if err == nil && (q.UUID != "" && d.UUID == q.UUID || (q.UUID == "" || d.Err != nil) && d.Name == q.Name) {
+			return d
+		}
+	}
+	return nil
+}
+
+func (re *Responder) guestState(q api.GuestQuery) api.GuestAnswer {
+	snap, err := re.Guests.Observe()
+	if err != nil {
+		return api.GuestAnswer{Present: true, State: handoff.StateUnknown}
+	}
+	for uuid, g := range snap.ByUUID {
+		if q.UUID == "" && q.Name != "" && g.Name == q.Name {
+			q.UUID = uuid
+		}
+	}
+	if q.UUID == "" && snap.Liveness("", q.Name) != guests.Unknown { // a name that no guest has here
+		return api.GuestAnswer{State: "gone"}
+	}
+	switch snap.Liveness(q.UUID, "") {
+	case guests.Gone:
+		return api.GuestAnswer{State: "gone"}
+	case guests.Alive:
+		if g, ok := snap.ByUUID[q.UUID]; ok {
+			return api.GuestAnswer{Present: true, State: g.State, Runs: g.State == "running" && g.Job.Async != handoff.JobIn}
+		}
+	case guests.Unknown:
+	}
+	return api.GuestAnswer{Present: true, State: handoff.StateUnknown}
+}
+
+// Notice takes a peer's hint: look, now. It has let go of what a guest here waits for.
+func (re *Responder) Notice(peer string, n api.PeerNotice) {
+	re.Signals.Urgent.Set()
+	re.Signals.Kick()
+	c := &executor.Cause{Text: "peer " + peer, Record: true}
+	re.Executor.RecordPeer(context.Background(), c, "notice "+n.UUID, re.Now(), struct{}{}, nil)
+}

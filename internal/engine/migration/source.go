@@ -1,0 +1,258 @@
+package migration
+
+import (
+	"context"
+	"fmt"
+	"strings"
+	"time"
+
+	"virtlvm/internal/api"
+	"virtlvm/internal/engine/activation"
+	"virtlvm/internal/engine/env"
+	"virtlvm/internal/engine/executor"
+	"virtlvm/internal/engine/handoff"
+	"virtlvm/internal/engine/hold"
+	"virtlvm/internal/engine/inventory"
+	"virtlvm/internal/engine/lifecycle"
+	"virtlvm/internal/engine/message"
+	"virtlvm/internal/guests"
+	"virtlvm/internal/model"
+)
+
+// Source handles outgoing live migrations.
+type Source struct {
+	*env.Env
+	Holds      *hold.Table
+	Executor   *executor.Executor
+	Observer   *inventory.Observer
+	Catalog    *inventory.Catalog
+	History    *handoff.History
+	Reconciler *activation.Reconciler
+	Acquirer   *activation.Acquirer
+	Claimer    *activation.Claimer
+	Tracker    *lifecycle.Tracker
+	Adopter    *lifecycle.Adopter
+	Preflight  *Preflight
+	Monitor    *Monitor
+	Guests     env.Guests
+}
+
+// Flags of a migration (libvirt's virDomainMigrateFlags) that copy the disks, and that
+// copy the definition alone.
+const (
+	flagsCopyDisks = 0x40 | 0x80
+	flagOffline    = 0x400
+)
+
+// Share shares a guest's volumes with peer for the one live migration that libvirt is
+// making of it from here to there: ex becomes sh, in place, under the running guest. The
+// status file of the guest is the proof that there is one. Lending ends when that job or
+// the guest's QEMU does: nobody has to say so.
+func (src *Source) Share(ctx context.Context, peer string, req api.LendRequest) (api.LendAnswer, error) {
+	return executor.PeerRequest(ctx, src.Executor, peer, "lend "+req.UUID, func(ctx context.Context) (api.LendAnswer, error) {
+		src.History.Refresh(ctx)
+		// Before anything is told: the question must not take the place of another migration's story.
+		if err := src.settlePrevious(ctx, req.UUID, peer); err != nil {
+			return api.LendAnswer{}, err
+		}
+		s := src.History.Begin(model.SideSource, req.UUID, src.nameOf(req.UUID, req.Guest), peer, req.Attempt)
+		defer src.History.EndRequest(s)
+		src.History.AddStep(ctx, req.UUID, model.StepAsked, "by "+peer)
+		answer, err := src.share(ctx, peer, req)
+		switch {
+		case err != nil:
+			src.History.AddStep(ctx, req.UUID, model.StepRefused, err.Error())
+		case !answer.Migrating:
+			src.History.AddStep(ctx, req.UUID, model.StepNothingLent, "no live migration of it is under way here")
+		default:
+			src.History.AddStep(ctx, req.UUID, model.StepLent, volumeNames(answer.Volumes))
+		}
+		return answer, err
+	})
+}
+
+// settlePrevious settles what is lent of a guest for an earlier migration. An error: that goes on, and
+// to another host than peer, or it may have left a guest over here that is out of date.
+func (src *Source) settlePrevious(ctx context.Context, uuid, peer string) error {
+	src.Tracker.Sync(ctx, uuid) // it may just have ended
+	for _, h := range src.Holds.HoldsBy(uuid) {
+		if h.Phase != model.PhaseLent {
+			continue
+		}
+		if src.Monitor.mayBeStale(h) {
+			src.Monitor.checkStaleSource(ctx, uuid, h)
+			if src.Holds.Unchanged(h) {
+				return api.NewError(api.KindHeld, fmt.Sprintf("guest %s is paused on %s, left there by its migration to %s; 'virtlvm status' there says what to do", message.Quote(h.Guest), src.Host, h.Grant.Peer))
+			}
+			return nil // all of its volumes were lent together
+		}
+		if h.Grant.Peer != peer {
+			return activation.AlreadyMigrating(h)
+		}
+	}
+	return nil
+}
+
+func (src *Source) share(ctx context.Context, peer string, req api.LendRequest) (api.LendAnswer, error) {
+	s, err := src.Tracker.Snapshot()
+	if err != nil {
+		return api.LendAnswer{}, err
+	}
+	g, err := src.migratingOut(ctx, req)
+	if err != nil || g == nil {
+		return api.LendAnswer{}, err
+	}
+	for _, h := range src.Holds.HoldsBy(req.UUID) {
+		if why := src.Preflight.unmanaged(h); why != "" {
+			return api.LendAnswer{}, api.NewError(api.KindUnsupported, why)
+		}
+	}
+	// What was plugged in while it ran has no hold yet, and what came by an earlier
+	// migration may still be shared.
+	timeout := settleTimeout
+	if req.Patience > 0 {
+		timeout = min(timeout, req.Patience)
+	}
+	seen, err := src.awaitShareable(ctx, s, *g, timeout)
+	if err != nil {
+		return api.LendAnswer{}, err
+	}
+	grant := handoff.NewGrant(g.Job, peer)
+	if err := src.Acquirer.ShareGuest(context.WithoutCancel(ctx), req.UUID, grant, seen); err != nil {
+		return api.LendAnswer{}, err
+	}
+	src.Log.Info("lent a guest's volumes for its live migration", "guest", g.Name, "to", peer, "grant", grant.ID)
+	return api.LendAnswer{Migrating: true, Grant: grant.ID, Volumes: src.sharedVolumes(req.UUID)}, nil
+}
+
+// migratingOut is the guest if a live migration of it is under way, nil if there is none.
+func (src *Source) migratingOut(ctx context.Context, req api.LendRequest) (*guests.Guest, error) {
+	for {
+		snap, err := src.Guests.Observe()
+		if err != nil {
+			return nil, api.NewError(api.KindUnknown, fmt.Sprintf("cannot tell whether guest %s is migrating: %v", message.Quote(req.Guest), err))
+		}
+		g, listed := snap.ByUUID[req.UUID]
+		switch snap.Liveness(req.UUID, "") {
+		case guests.Gone:
+			return nil, nil //nolint:nilnil // no migration is an answer, not an error
+		case guests.Unknown:
+			return nil, api.NewError(api.KindUnknown, fmt.Sprintf("cannot tell whether guest %s is migrating: its status file is not understood", message.Quote(req.Guest)))
+		case guests.Alive:
+		}
+		if !listed || g.Job.Async != handoff.JobOut || g.Job.Flags&flagOffline != 0 {
+			return nil, nil //nolint:nilnil // as above
+		}
+		if g.Job.Flags&flagsCopyDisks != 0 {
+			return nil, api.NewError(api.KindUnsupported, fmt.Sprintf("guest %s is migrated with --copy-storage, which would copy its volumes onto themselves; leave that option out, and have its other disks on storage that both hosts share", message.Quote(g.Name)))
+		}
+		if g.Job.Phase != "" {
+			return &g, nil
+		}
+		// libvirt writes the flags a moment after the job.
+		if err := src.Sleep(ctx, 100*time.Millisecond); err != nil {
+			return nil, err
+		}
+	}
+}
+
+// awaitShareable waits until every volume of the guest has its hold and is as wanted - straight
+// back after a migration the promotion may still be under way - and can be shared. It returns
+// the look that has shown so.
+func (src *Source) awaitShareable(ctx context.Context, s lifecycle.Snapshot, g guests.Guest, timeout time.Duration) (*inventory.Observation, error) {
+	for end := src.Now().Add(timeout); ; {
+		read := inventory.WithCache(ctx)
+		src.Catalog.PreloadHeld(read, g.UUID)
+		if err := src.Adopter.AdoptNow(read, s, g); err != nil {
+			return nil, api.NewError(executor.KindOf(err), err.Error())
+		}
+		src.Tracker.Sync(ctx, g.UUID)
+		seen, waiting, err := src.pendingVolume(ctx, g.UUID)
+		if err == nil && waiting != "" {
+			src.Reconciler.ReconcileOwner(ctx, g.UUID)
+			for _, vg := range src.Claimer.ClaimVGs() {
+				src.Claimer.ClaimDue(ctx, vg)
+			}
+			seen, waiting, err = src.pendingVolume(ctx, g.UUID)
+		}
+		if err != nil {
+			return nil, err
+		}
+		if waiting == "" {
+			return seen, src.Preflight.Shareable(read, g.UUID)
+		}
+		if !src.Retry(ctx, end, time.Second) {
+			return nil, api.NewError(api.KindLocking, fmt.Sprintf("%s of guest %s is not yet held exclusively on %s; try again in a moment, and see 'virtlvm status' there", waiting, message.Quote(g.Name), src.Host))
+		}
+	}
+}
+
+// pendingVolume names a volume that a guest does not have as it should before it is lent, ""
+// if there is none, and the look that it is seen by. An error: waiting would not help.
+func (src *Source) pendingVolume(ctx context.Context, uuid string) (*inventory.Observation, string, error) {
+	now, err := src.Observer.Observe(ctx)
+	if err != nil {
+		return nil, "", err
+	}
+	for _, h := range src.Holds.HoldsBy(uuid) {
+		if h.Phase == model.PhaseIncoming || h.Phase != model.PhaseEnding && !now.OfHold(h).Is(h.Wanted()) {
+			vg := h.VG()
+			return &now, h.Name, now.UsableOn(src.Host, vg)
+		}
+	}
+	return &now, "", nil
+}
+
+func (src *Source) sharedVolumes(uuid string) []api.LentVolume {
+	var all []api.LentVolume
+	for _, h := range src.Holds.HoldsBy(uuid) {
+		if h.Phase != model.PhaseEnding {
+			all = append(all, api.LentVolume{VGUUID: h.Volume.VG, LVUUID: h.Volume.LV, Name: h.Name, Role: string(h.Role)})
+		}
+	}
+	return all
+}
+
+func volumeNames(vols []api.LentVolume) string {
+	names := make([]string, 0, len(vols))
+	for _, v := range vols {
+		names = append(names, v.Name)
+	}
+	return strings.Join(names, " ")
+}
+
+// nameOf is a guest's name on this host where it is known.
+func (src *Source) nameOf(uuid, otherwise string) string {
+	for _, h := range src.Holds.HoldsBy(uuid) {
+		return h.Guest
+	}
+	return otherwise
+}
+
+// GrantGood answers the destination: is the migration the grant was given for under way?
+func (src *Source) GrantGood(ctx context.Context, peer string, q api.GrantQuery) (api.GrantAnswer, error) {
+	return executor.PeerRequest(ctx, src.Executor, peer, "grant "+q.UUID, func(ctx context.Context) (api.GrantAnswer, error) {
+		return src.grantGood(ctx, peer, q)
+	})
+}
+
+func (src *Source) grantGood(ctx context.Context, peer string, q api.GrantQuery) (api.GrantAnswer, error) {
+	grant, ours := model.Grant{ID: q.Grant, Peer: peer}, false
+	for _, h := range src.Holds.HoldsBy(q.UUID) {
+		ours = ours || h.Phase == model.PhaseLent && h.Grant == grant
+	}
+	if !ours {
+		return api.GrantAnswer{Reason: src.Host + " has not lent it, or taken it back"}, nil
+	}
+	g, err := src.migratingOut(ctx, api.LendRequest{UUID: q.UUID, Guest: q.UUID})
+	if err != nil {
+		return api.GrantAnswer{}, err
+	}
+	if g == nil || !handoff.Granted(grant, g.Job) {
+		return api.GrantAnswer{Reason: "the migration has ended on " + src.Host}, nil
+	}
+	if q.Prepare {
+		src.History.AddStep(ctx, q.UUID, model.StepConfirmed, "")
+	}
+	return api.GrantAnswer{Good: true}, nil
+}

@@ -1,0 +1,76 @@
+package migration
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"sync"
+	"time"
+
+	"virtlvm/internal/api"
+	"virtlvm/internal/engine/executor"
+	"virtlvm/internal/engine/lifecycle"
+	"virtlvm/internal/engine/message"
+	"virtlvm/internal/guests"
+	"virtlvm/internal/model"
+)
+
+const topicSplitBrain = "twice "
+
+// conflictGrace is how long the source of a migration may take to let go before it is asked
+// whether the guest runs there too.
+const conflictGrace = 2 * time.Second
+
+// checkSplitBrain looks for guests that run on two hosts at once: libvirt lets that happen when
+// the connection between the two libvirtds breaks after the guest has begun to run on the
+// destination and before the source hears of it. LVM lets neither have the volumes alone
+// then, and more than telling cannot be done: both run. No lock is held meanwhile.
+func (mo *Monitor) checkSplitBrain(ctx context.Context) {
+	type pair struct{ uuid, guest, host string }
+	since := map[pair]time.Time{}
+	found := map[string]bool{}
+	for h := range mo.Holds.All() {
+		v := mo.Health.Volume(h.Volume)
+		if v.Conflict.State == model.HostLive && model.IsGuest(h.Owner) && h.Phase == model.PhaseHeld {
+			since[pair{h.Owner, h.Guest, v.Conflict.Label()}] = v.Pending.Since
+		}
+	}
+	var all sync.WaitGroup
+	for p, since := range since {
+		lasts := mo.Now().Sub(since) // less than nothing where the clock was set back
+		if 0 <= lasts && lasts < conflictGrace || !mo.guestRuns(p.uuid) {
+			continue
+		}
+		topic := topicSplitBrain + p.uuid + " " + p.host
+		found[topic] = true
+		all.Go(func() {
+			mo.Health.Set(topic, mo.splitBrainError(mo.Branch(ctx, topic), p.uuid, p.guest, p.host, since))
+		})
+	}
+	all.Wait()
+	mo.Health.ClearExcept(topicSplitBrain, found)
+}
+
+func (mo *Monitor) guestRuns(uuid string) bool {
+	snap, err := mo.Guests.Observe()
+	g := snap.ByUUID[uuid]
+	return err == nil && g.Alive == guests.Alive && g.State == "running"
+}
+
+// splitBrainError is what is wrong with a guest that runs here and shares its volumes with a
+// host; nil if it does not run there.
+func (mo *Monitor) splitBrainError(ctx context.Context, uuid, guest, host string, since time.Time) error {
+	ctx, cancel := context.WithTimeout(ctx, 10*time.Second)
+	defer cancel()
+	var there api.GuestAnswer
+	err := mo.Remote.Call(ctx, host, api.RoutePeerGuest, api.GuestQuery{UUID: uuid}, &there)
+	switch {
+	case err == nil && there.Runs && mo.isolated(ctx, uuid):
+		return fmt.Errorf("guest %s runs on %s, and what its migration left over here has been resumed; it is cut off from its volumes and writes nothing: run 'virsh destroy %s' on %s", message.Quote(guest), host, message.Quote(guest), mo.Host)
+	case err == nil && there.Runs:
+		return fmt.Errorf("ALARM: guest %s runs here and on %s at once, and both write to its volumes: run 'virsh destroy %s' on one of the two hosts now, and check its file systems", message.Quote(guest), host, message.Quote(guest))
+	case err != nil && mo.Now().Sub(since) > lifecycle.StartGrace && !errors.Is(err, executor.ErrNoPeers):
+		return fmt.Errorf("guest %s runs here, and %s, which shares its volumes, cannot be asked whether it runs there too: %w", message.Quote(guest), host, err)
+	}
+	return nil
+}

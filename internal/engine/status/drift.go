@@ -1,0 +1,197 @@
+package status
+
+import (
+	"context"
+	"fmt"
+	"maps"
+	"slices"
+	"sort"
+	"strings"
+	"sync"
+
+	"virtlvm/internal/api"
+	"virtlvm/internal/engine/env"
+	"virtlvm/internal/engine/executor"
+	"virtlvm/internal/engine/health"
+	"virtlvm/internal/engine/hold"
+	"virtlvm/internal/engine/inventory"
+	"virtlvm/internal/engine/locking"
+	"virtlvm/internal/engine/message"
+	"virtlvm/internal/lvm"
+	"virtlvm/internal/model"
+)
+
+// Drift reports out-of-band changes: differences between two scans that no command of this daemon explains.
+type Drift struct {
+	*env.Env
+	Signals  *env.Signals
+	Holds    *hold.Table
+	Health   *health.Board
+	Activity *executor.Activity
+	Scope    *locking.Scope
+	Observer *inventory.Observer
+	LVM      env.LVM
+
+	scan sync.Mutex
+	last *deviceScan // guarded by scan
+}
+
+// deviceScan is one look at the volumes of our VGs that are active on this host.
+type deviceScan struct {
+	at     int64 // before it was taken, see ownCommands.clock
+	vgs    map[string]string
+	active map[model.VolumeID]string // name by volume
+	// modes are of this look, or of the last one that has read them, which is modesAt.
+	modes   map[model.VolumeID]model.LockMode
+	modesAt int64
+}
+
+// DevicesChanged looks whether somebody else has activated or deactivated a volume of
+// ours, as the kernel's uevents suggest. It is cheap where nobody has.
+func (dr *Drift) DevicesChanged(ctx context.Context) { dr.Detect(ctx, false) }
+
+// Detect reports what others have done to our volumes since it last looked; it
+// touches nothing. modes: also whether lock modes have changed.
+func (dr *Drift) Detect(ctx context.Context, modes bool) {
+	dr.scan.Lock()
+	defer dr.scan.Unlock()
+	old := dr.last
+	if old == nil && !modes {
+		return // the first full look makes the beginning
+	}
+	now, err := dr.scanDevices()
+	if err != nil {
+		dr.Log.Debug("cannot look for changes of others", "err", err)
+		return
+	}
+	on, off := dr.changed(old, now)
+	if modes || len(on)+len(off) > 0 {
+		if err := dr.addModes(ctx, now); err != nil {
+			dr.Log.Debug("cannot look for changes of others", "err", err)
+			return
+		}
+	}
+	dr.last = now
+	if old == nil {
+		return
+	}
+	if now.modes == nil {
+		now.modes, now.modesAt = old.modes, old.modesAt
+	}
+	dr.report(api.EventActivated, now, on)
+	dr.report(api.EventDeactivated, old, off)
+	dr.reportModes(old, now)
+	dr.Activity.Forget(now.modesAt)
+	if len(on)+len(off) > 0 {
+		dr.Signals.Kick() // a guest may need one of them
+	}
+}
+
+func (dr *Drift) scanDevices() (*deviceScan, error) {
+	s := &deviceScan{at: dr.Activity.Tick(), vgs: map[string]string{}, active: map[model.VolumeID]string{}}
+	known := dr.Scope.VGs()
+	for _, vg := range known {
+		if ours, err := dr.Scope.Manages(vg.Name, vg.LockType); ours && err == nil {
+			s.vgs[vg.UUID] = vg.Name
+		}
+	}
+	devices, err := dr.LVM.Devices()
+	if err != nil {
+		return nil, err
+	}
+	for uuid, dev := range devices {
+		id, ok := model.ParseDMUUID(uuid)
+		vg, ours := s.vgs[id.VG]
+		_, lv, named := lvm.SplitMapperName(dev.Name)
+		if ok && ours && named && lvm.CheckName(vg+"/"+lv) == nil {
+			s.active[id] = vg + "/" + lv
+		}
+	}
+	return s, nil
+}
+
+func (dr *Drift) addModes(ctx context.Context, s *deviceScan) error {
+	now, err := dr.Observer.Observe(ctx)
+	if err != nil {
+		return err
+	}
+	s.modes, s.modesAt = map[model.VolumeID]model.LockMode{}, s.at
+	for vgUUID, vg := range s.vgs {
+		if now.Claimed[vg] {
+			continue // a claim is changed by virtlvm alone
+		}
+		for lv, mode := range now.Locks.VGs[vg].Locks {
+			s.modes[model.VolumeID{VG: vgUUID, LV: lv}] = mode
+		}
+	}
+	return nil
+}
+
+// changed lists what others have activated and deactivated.
+func (dr *Drift) changed(old, now *deviceScan) (on, off []model.VolumeID) {
+	if old == nil {
+		return nil, nil
+	}
+	differ := func(a, b *deviceScan) (ids []model.VolumeID) {
+		for id, name := range a.active {
+			_, both := b.active[id]
+			_, sameVGs := b.vgs[id.VG]
+			if !both && sameVGs && !dr.Activity.TouchedSince(name, old.at) {
+				ids = append(ids, id)
+			}
+		}
+		return ids
+	}
+	return differ(now, old), differ(old, now)
+}
+
+// report makes one event for a VG: whole volume groups are activated by one
+// command.
+func (dr *Drift) report(kind string, s *deviceScan, ids []model.VolumeID) {
+	byVG := map[string][]string{}
+	for _, id := range ids {
+		text := s.active[id]
+		if kind == api.EventActivated {
+			text += " (lock " + string(modeOr(s.modes, id)) + ")"
+		} else if who := dr.neededBy(id); who != "" {
+			text += " (needed by " + who + ")"
+		}
+		byVG[s.vgs[id.VG]] = append(byVG[s.vgs[id.VG]], text)
+	}
+	for _, vg := range slices.Sorted(maps.Keys(byVG)) {
+		names := byVG[vg]
+		sort.Strings(names)
+		subject, _, _ := strings.Cut(names[0], " ")
+		if len(names) > 1 {
+			subject = vg
+		}
+		dr.Health.Event(kind, subject, fmt.Sprintf("%s on this host, not by virtlvm: %s", kind, message.List(names)))
+	}
+}
+
+func (dr *Drift) reportModes(old, now *deviceScan) {
+	for id, name := range now.active {
+		was, is := modeOr(old.modes, id), modeOr(now.modes, id)
+		if _, both := old.active[id]; both && was != is && !dr.Activity.TouchedSince(name, old.modesAt) {
+			dr.Health.Event(api.EventMode, name, fmt.Sprintf("the lock of %s on this host has gone from %s to %s, not by virtlvm", name, was, is))
+		}
+	}
+}
+
+func modeOr(modes map[model.VolumeID]model.LockMode, id model.VolumeID) model.LockMode {
+	if mode, ok := modes[id]; ok {
+		return mode
+	}
+	return model.ModeOff
+}
+
+// neededBy names the guests that need a volume here.
+func (dr *Drift) neededBy(id model.VolumeID) string {
+	seen := map[string]bool{}
+	for h := range dr.Holds.All() {
+		if h.Volume == id && model.IsGuest(h.Owner) && h.Phase != model.PhaseEnding {
+			seen["guest "+message.Quote(h.Guest)] = true
+		}
+	}
+	return strings.Join(slices.Sorted(maps.Keys(seen)), ", ")
+}

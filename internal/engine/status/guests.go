@@ -1,0 +1,66 @@
+package status
+
+import (
+	"context"
+	"fmt"
+	"sort"
+
+	"virtlvm/internal/api"
+	"virtlvm/internal/engine/message"
+	"virtlvm/internal/guests"
+	"virtlvm/internal/model"
+)
+
+// ListGuests lists the guests that run or have holds here.
+func (rp *Reporter) ListGuests(ctx context.Context) ([]api.Guest, error) {
+	snap, err := rp.Guests.Observe()
+	if err != nil {
+		return nil, api.NewError(api.KindInternal, fmt.Sprintf("cannot observe the guests: %v", err))
+	}
+	now, observeErr := rp.Observer.Observe(ctx)
+	byUUID := map[string]*api.Guest{}
+	for uuid, g := range snap.ByUUID {
+		v := &api.Guest{Name: g.Name, UUID: uuid, State: g.State, PID: g.PID, Job: g.Job.Async, Volumes: []api.GuestDisk{}, Note: g.Note}
+		switch g.Alive {
+		case guests.Gone:
+			v.State = "gone"
+		case guests.Unknown:
+			v.State = "unknown"
+		}
+		if observeErr == nil {
+			v.CannotMigrate = rp.Preflight.Blockers(ctx, g, now)
+		} else {
+			v.CannotMigrate = []string{message.OneLine(observeErr.Error())}
+		}
+		v.CanMigrate = len(v.CannotMigrate) == 0
+		byUUID[uuid] = v
+	}
+	for h := range rp.Holds.All() {
+		if !model.IsGuest(h.Owner) {
+			continue
+		}
+		g := byUUID[h.Owner]
+		if g == nil {
+			g = &api.Guest{Name: h.Guest, UUID: h.Owner, State: "gone", Volumes: []api.GuestDisk{}, CannotMigrate: []string{"it does not run here"}}
+			if !h.Attempt.Seen && h.Phase == model.PhaseHeld {
+				g.State = "starting"
+			}
+			byUUID[h.Owner] = g
+		}
+		actual := "unknown"
+		if observeErr == nil {
+			actual = now.OfHold(h).String()
+		}
+		g.Volumes = append(g.Volumes, api.GuestDisk{Volume: h.Name, Role: string(h.Role), Phase: string(h.Phase), Wanted: string(h.Wanted()), Actual: actual})
+	}
+	all := make([]api.Guest, 0, len(byUUID))
+	for _, g := range byUUID {
+		sort.Slice(g.Volumes, func(i, j int) bool { return g.Volumes[i].Volume < g.Volumes[j].Volume })
+		if note := rp.Health.Problem("guest " + g.Name); note != "" {
+			g.Note = note
+		}
+		all = append(all, *g)
+	}
+	sort.Slice(all, func(i, j int) bool { return all[i].Name < all[j].Name })
+	return all, nil
+}

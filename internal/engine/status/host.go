@@ -1,0 +1,146 @@
+package status
+
+import (
+	"context"
+	"slices"
+	"time"
+
+	"virtlvm/internal/api"
+	"virtlvm/internal/domain"
+	"virtlvm/internal/engine/env"
+	"virtlvm/internal/engine/executor"
+	"virtlvm/internal/engine/health"
+	"virtlvm/internal/engine/hold"
+	"virtlvm/internal/engine/inventory"
+	"virtlvm/internal/engine/locking"
+	"virtlvm/internal/engine/message"
+	"virtlvm/internal/engine/migration"
+	"virtlvm/internal/engine/volume"
+	"virtlvm/internal/guests"
+	"virtlvm/internal/lvm"
+	"virtlvm/internal/model"
+)
+
+// Reporter builds the read-only views of this host.
+type Reporter struct {
+	*env.Env
+	Signals   *env.Signals
+	Holds     *hold.Table
+	Health    *health.Board
+	Queues    *executor.Queues
+	Executor  *executor.Executor
+	Scope     *locking.Scope
+	Observer  *inventory.Observer
+	Catalog   *inventory.Catalog
+	Preflight *migration.Preflight
+	Inspector *volume.Inspector
+	Started   time.Time
+	Journal   env.Journal
+	LVM       env.LVM
+	Leases    env.Leases
+	Guests    env.Guests
+	Disks     *domain.Walker
+	Unopened  func(ctx context.Context, since time.Time) ([]Unopened, error)
+}
+
+// Status is this host at a glance. It runs at most one LVM-side program (lvmlockctl), and
+// where guests run journalctl.
+func (rp *Reporter) Status(ctx context.Context) api.Status {
+	s := api.Status{
+		Host: rp.Host, BootID: rp.BootID, Started: rp.Started, Ready: rp.Signals.Ready(), BreakGlass: rp.Settings().BreakGlass(),
+		Database: "ok", Lockd: "ok", VGs: []api.VG{},
+	}
+	if err := rp.Journal.Health(ctx); err != nil {
+		s.Database = message.OneLine(err.Error())
+	}
+	now, observeErr := rp.Observer.Observe(ctx)
+	switch {
+	case observeErr != nil:
+		s.Lockd = message.OneLine(observeErr.Error())
+	case !now.Locks.LockdRunning:
+		s.Lockd = "lvmlockd is not running"
+	}
+	if snap, err := rp.Guests.Observe(); err == nil {
+		for _, g := range snap.ByUUID {
+			if g.Alive != guests.Gone {
+				s.Guests++
+			}
+		}
+	}
+	if s.Guests > 0 {
+		s.Events = rp.unopened(ctx)
+	}
+	s.Pending = rp.Health.Pending()
+	s.Holds = rp.countHolds()
+	s.Events = append(s.Events, rp.Health.Events()...)
+	slices.SortStableFunc(s.Events, func(a, b api.Incident) int { return b.At.Compare(a.At) })
+	for _, vg := range rp.Scope.VGs() {
+		s.VGs = append(s.VGs, rp.vgView(vg, now, observeErr))
+	}
+	s.Problems = rp.Health.Problems()
+	return s
+}
+
+// countHolds must be called with rp.mu held.
+func (rp *Reporter) countHolds() (n api.HoldCounts) {
+	for h := range rp.Holds.All() {
+		if h.Owner == model.OwnerRetained && h.Phase == model.PhaseHeld {
+			n.Retained++
+		}
+		switch h.Wanted() {
+		case model.ModeEX:
+			n.Exclusive++
+		case model.ModeSH:
+			n.Shared++
+		default:
+			n.Ending++
+		}
+	}
+	return n
+}
+
+// vgView must be called with rp.mu held.
+func (rp *Reporter) vgView(vg lvm.VG, now inventory.Observation, observeErr error) api.VG {
+	inScope, err := rp.Scope.Manages(vg.Name, vg.LockType)
+	v := api.VG{Name: vg.Name, UUID: vg.UUID, LockType: vg.LockType, InScope: inScope && err == nil, Lockspace: "unknown", Volumes: vg.Volumes}
+	if observeErr == nil {
+		v.Lockspace = "stopped"
+		if now.Started(vg.Name) {
+			v.Lockspace = "started"
+		}
+	}
+	if vg.LockType == "none" {
+		v.Lockspace = "-"
+	}
+	if now.Claimed[vg.Name] {
+		v.Lockspace = "claims"
+	}
+	held := map[model.VolumeID]bool{}
+	for h := range rp.Holds.All() {
+		if h.Volume.VG == vg.UUID {
+			held[h.Volume] = true
+		}
+	}
+	v.Held = len(held)
+	v.Stuck = rp.Queues.Stuck(vg.Name)
+	return v
+}
+
+// Summary is what is known without looking, for metrics.
+type Summary struct {
+	Ready    bool // the first full look is done
+	Holds    api.HoldCounts
+	Pending  []api.Unwanted
+	Problems int
+	Passes   map[string]int // looks by outcome: "ok", "pending", "problems"
+	Changes  map[health.Change]int
+}
+
+// Summary runs no program and waits for none.
+func (rp *Reporter) Summary() Summary {
+	s := Summary{Ready: rp.Signals.Ready(), Pending: rp.Health.Pending()}
+	s.Holds = rp.countHolds()
+	s.Problems = len(rp.Health.Problems())
+	s.Passes, s.Changes = rp.Health.Counters()
+	return s
+}

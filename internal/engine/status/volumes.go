@@ -1,0 +1,161 @@
+package status
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"maps"
+	"slices"
+	"sort"
+
+	"virtlvm/internal/api"
+	"virtlvm/internal/engine/executor"
+	"virtlvm/internal/engine/inventory"
+	"virtlvm/internal/engine/message"
+	"virtlvm/internal/model"
+	"virtlvm/internal/storage"
+)
+
+// Volumes lists the volumes of the VGs in scope, or of one VG, with their holders read
+// from the leases on disk.
+func (rp *Reporter) Volumes(ctx context.Context, vg string) ([]api.Volume, error) {
+	vgs, err := rp.Catalog.ScopedVGs(ctx, vg)
+	if err != nil {
+		return nil, err
+	}
+	all := []api.Volume{}
+	for _, name := range vgs {
+		vols, err := rp.volumesOf(ctx, name)
+		if err != nil {
+			return nil, err
+		}
+		all = append(all, vols...)
+	}
+	return link(all), nil
+}
+
+func (rp *Reporter) volumesOf(ctx context.Context, vg string) ([]api.Volume, error) {
+	inv, err := rp.Catalog.List(ctx, vg)
+	if err != nil {
+		return nil, err
+	}
+	now, err := rp.Observer.Observe(ctx)
+	if err != nil {
+		return nil, err
+	}
+	open, err := rp.LVM.OpenCounts(ctx)
+	if err != nil {
+		return nil, api.NewError(executor.KindOf(err), fmt.Sprintf("cannot read which volumes are open: %v", err))
+	}
+	all := []api.Volume{}
+	if inv == nil {
+		return all, nil
+	}
+	offsets := map[string]int64{}
+	for _, v := range inv.ByName {
+		offsets[v.LockLV] = v.LeaseOffset
+	}
+	holders, holdersErr := rp.Leases.HoldersAll(ctx, vg, offsets)
+	known := api.KnownLease
+	if now.Claimed[vg] {
+		known = api.KnownPeers
+	}
+	for _, name := range slices.Sorted(maps.Keys(inv.ByName)) {
+		v := inv.ByName[name]
+		a := now.OfVolume(v)
+		view := api.Volume{
+			Name: v.Name(), UUID: v.ID.LV, Type: v.SegType, Size: v.Size, Wanted: string(model.ModeOff), Actual: a.String(),
+			Open: open[v.ID.DMUUID()] > 0, Holders: []api.Holder{}, Known: known, Guests: []string{},
+			Tags: v.Tags, Format: v.Format(), Backing: inventory.BackingOf(v),
+		}
+		held, ok := holders[v.LockLV]
+		if !ok {
+			view.Known = api.KnownUnknown
+		}
+		if holdersErr != nil {
+			view.Note = message.OneLine(holdersErr.Error())
+		}
+		for _, h := range held {
+			view.Holders = append(view.Holders, api.Holder{Host: h.Label(), HostID: h.HostID, Mode: string(h.Mode), State: string(h.State), FreeIn: h.FreeIn})
+		}
+		rp.addHolds(&view, v, a)
+		all = append(all, view)
+	}
+	return all, nil
+}
+
+// addHolds tells what this host's holds want of a volume, and what nobody wants.
+func (rp *Reporter) addHolds(view *api.Volume, v model.Volume, a model.Actual) {
+	want, held := model.ModeOff, false
+	for h := range rp.Holds.All() {
+		if h.Volume != v.ID {
+			continue
+		}
+		held = true
+		want = want.Max(h.Wanted())
+		switch {
+		case h.Owner == model.OwnerOperator:
+			view.Note = "activated by an operator"
+		case h.Owner == model.OwnerRetained:
+			view.Note = "retained, used by nobody"
+		case !model.IsGuest(h.Owner):
+			view.Note = "held by " + h.Subject()
+		default:
+			view.Guests = append(view.Guests, h.Guest)
+		}
+	}
+	sort.Strings(view.Guests)
+	view.Wanted = string(want)
+	if !held && a.Active {
+		view.Note = "active here, but not by virtlvm"
+	}
+	if u := rp.Health.Volume(v.ID).Pending; u.Reason != "" {
+		view.Note = u.Reason
+	}
+}
+
+// ShowVolume returns one volume with its storage model.
+func (rp *Reporter) ShowVolume(ctx context.Context, name string) (api.Volume, error) {
+	v, err := rp.Catalog.ResolveName(ctx, name)
+	if err != nil {
+		return api.Volume{}, err
+	}
+	all, err := rp.volumesOf(ctx, v.VG)
+	if err != nil {
+		return api.Volume{}, err
+	}
+	i := slices.IndexFunc(link(all), func(view api.Volume) bool { return view.UUID == v.ID.LV })
+	if i < 0 {
+		return api.Volume{}, api.NewError(api.KindNotFound, fmt.Sprintf("%s no longer exists", v.Name()))
+	}
+	view, content := all[i], rp.Inspector.Inspect(ctx, v, "", true)
+	view.Children, view.VirtualSize, view.Encrypted = content.Overlays, content.VirtualSize(), content.Image.Encrypted()
+	if content.Image.Format != storage.Raw {
+		view.Format = content.Image.Format
+	}
+	if len(content.Backing) > 0 {
+		view.Backing = cmp.Or(content.Backing[0].Volume, content.Backing[0].Path)
+	}
+	for _, u := range content.Uses {
+		view.UsedBy = append(view.UsedBy, storage.Describe(u))
+	}
+	if err := cmp.Or(content.Incomplete, content.FormatErr, content.HeaderErr); err != nil && view.Note == "" {
+		view.Note = message.OneLine(err.Error())
+	}
+	return view, nil
+}
+
+// link names the volumes above and below each other, which tags know by their uuids.
+func link(all []api.Volume) []api.Volume {
+	byUUID := map[string]*api.Volume{}
+	for i := range all {
+		byUUID[all[i].UUID] = &all[i]
+	}
+	for i := range all {
+		if below := byUUID[all[i].Backing]; below != nil {
+			all[i].Backing = below.Name
+			below.Children = append(below.Children, all[i].Name)
+		}
+	}
+	return all
+}

@@ -1,0 +1,144 @@
+package volume
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+
+	"virtlvm/internal/api"
+	"virtlvm/internal/engine/activation"
+	"virtlvm/internal/engine/executor"
+	"virtlvm/internal/engine/message"
+	"virtlvm/internal/lvm"
+	"virtlvm/internal/model"
+	"virtlvm/internal/store"
+)
+
+// lockForChange takes the turn of a volume's VG, whose metadata may be changed, and finds the volume
+// as it is now.
+func (ed *Editor) lockForChange(ctx context.Context, v model.Volume) (now model.Volume, unlock func(), err error) {
+	if err := ed.Scope.CheckMutable(v.VG); err != nil {
+		return now, nil, err
+	}
+	if unlock, err = ed.Queues.Lock(ctx, v.VG); err != nil {
+		return now, nil, err
+	}
+	now, found, err := ed.Catalog.FindLocked(context.WithoutCancel(ctx), v.VG, v.LV)
+	if err == nil && (!found || now.ID != v.ID) {
+		err = api.NewError(api.KindNotFound, fmt.Sprintf("volume %s (uuid %s) is no longer there", v.Name(), v.ID.LV))
+	}
+	if err != nil {
+		unlock()
+		return now, nil, err
+	}
+	return now, unlock, nil
+}
+
+// Retag adds and deletes tags of a volume for a command; what is so already is no error.
+func (ed *Editor) Retag(ctx context.Context, w activation.Work, v model.Volume, add, del []string) error {
+	ctx = w.Context(ctx)
+	now, unlock, err := ed.lockForChange(ctx, v)
+	if err != nil {
+		return err
+	}
+	defer unlock()
+	ctx = context.WithoutCancel(ctx)
+	tagged := func(v model.Volume) bool {
+		missing := func(tag string) bool { return !v.HasTag(tag) }
+		return !slices.ContainsFunc(add, missing) && !slices.ContainsFunc(del, v.HasTag)
+	}
+	if tagged(now) {
+		return nil
+	}
+	e, err := ed.Executor.Begin(ctx, "tag", lvm.TagCmd(v.Name(), add, del), []model.Volume{v}, store.HoldChange{}, executor.Journalled)
+	if err != nil {
+		return err
+	}
+	now, _, err = ed.Catalog.FindLocked(ctx, v.VG, v.LV)
+	done := err == nil && tagged(now)
+	ed.Executor.Finish(ctx, e, done, strings.TrimSpace(v.Name()+" tagged "+strings.Join(now.Tags, ",")))
+	switch {
+	case done:
+		return nil
+	case e.Err != nil:
+		return api.NewError(executor.KindOf(e.Err), fmt.Sprintf("cannot tag %s: %v", v.Name(), e.Err))
+	case err == nil:
+		err = errors.New("LVM said that it is done, and it is not")
+	}
+	return api.NewError(executor.KindOf(err), fmt.Sprintf("cannot tag %s: %v", v.Name(), err))
+}
+
+// Resize changes the size of a volume, in whole extents, for a command. The volume must be
+// exclusive here, held by the command or by the guest that uses it; it is made smaller only
+// where the command alone holds it and nothing has it open. One that has the size is no error. An error of
+// kind unknown: it has not that of v any more, by which the command has judged, or LVM goes on.
+func (ed *Editor) Resize(ctx context.Context, w activation.Work, v model.Volume, size int64) error {
+	ctx = w.Context(ctx)
+	now, unlock, err := ed.lockForChange(ctx, v)
+	if err != nil {
+		return err
+	}
+	defer unlock()
+	ctx = context.WithoutCancel(ctx)
+	if now.Size == size {
+		return nil
+	}
+	if now.Size != v.Size { // or what was to grow might be cut
+		return api.NewError(api.KindUnknown, fmt.Sprintf("the size of %s has changed meanwhile", v.Name()))
+	}
+	if err := ed.resizable(ctx, w, now, size < now.Size); err != nil {
+		return err
+	}
+	e, err := ed.Executor.Begin(ctx, "resize", lvm.ResizeCmd(v.Name(), size, size < now.Size), []model.Volume{v}, store.HoldChange{}, executor.Journalled)
+	if err != nil {
+		return err
+	}
+	if e.TimedOut() {
+		ed.Executor.Finish(ctx, e, false, "unknown until the command ends")
+		return api.NewError(api.KindUnknown, fmt.Sprintf("%v; what became of it is looked at when it ends", e.Err))
+	}
+	now, found, err := ed.Catalog.FindLocked(ctx, v.VG, v.LV)
+	if err != nil {
+		ed.Executor.Finish(ctx, e, false, "could not be observed: "+err.Error())
+		return api.NewError(api.KindUnknown, fmt.Sprintf("cannot tell whether %s was resized: %v", v.Name(), err))
+	}
+	done := found && now.Size == size
+	ed.Executor.Finish(ctx, e, done, fmt.Sprintf("%s has %d bytes", v.Name(), now.Size))
+	switch {
+	case done:
+		return nil
+	case e.Err != nil:
+		return api.NewError(executor.KindOf(e.Err), message.OneLine(e.Err.Error()))
+	}
+	return api.NewError(api.KindInternal, fmt.Sprintf("cannot resize %s: LVM said that it is done, and it is not", v.Name()))
+}
+
+// resizable must be called with the VG's turn.
+func (ed *Editor) resizable(ctx context.Context, w activation.Work, v model.Volume, shrink bool) error {
+	now, err := ed.Observer.Observe(ctx)
+	if err != nil {
+		return err
+	}
+	if a := now.OfVolume(v); !a.Is(model.ModeEX) {
+		return api.NewError(api.KindInUse, fmt.Sprintf("%s is not exclusive on this host (%s), and so is not resized here", v.Name(), a))
+	}
+	holds := ed.Holds.HoldsOf(v.ID)
+	ours := func(h model.Hold) bool { return h.Owner == w.Owner() }
+	users := func(h model.Hold) bool {
+		return ours(h) || model.IsGuest(h.Owner) && h.Phase == model.PhaseHeld && h.Mode == model.ModeEX
+	}
+	if !slices.ContainsFunc(holds, users) {
+		return api.NewError(api.KindInUse, fmt.Sprintf("%s is held neither by command %s nor by a guest on this host, and is left alone", v.Name(), w.Key))
+	}
+	if !shrink {
+		return nil
+	}
+	for _, h := range holds {
+		if !ours(h) {
+			return api.NewError(api.KindInUse, fmt.Sprintf("%s is used on this host by %s, and is not made smaller under it", v.Name(), h.Subject()))
+		}
+	}
+	return ed.Verifier.MustBeClosed(ctx, v)
+}

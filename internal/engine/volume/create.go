@@ -1,0 +1,155 @@
+package volume
+
+import (
+	"context"
+	"fmt"
+	"strings"
+
+	"virtlvm/internal/api"
+	"virtlvm/internal/engine/activation"
+	"virtlvm/internal/engine/env"
+	"virtlvm/internal/engine/executor"
+	"virtlvm/internal/engine/hold"
+	"virtlvm/internal/engine/inventory"
+	"virtlvm/internal/engine/locking"
+	"virtlvm/internal/lvm"
+	"virtlvm/internal/model"
+	"virtlvm/internal/store"
+)
+
+// Editor creates, resizes, tags and removes volumes for commands.
+type Editor struct {
+	*env.Env
+	Signals   *env.Signals
+	Holds     *hold.Table
+	Queues    *executor.Queues
+	Executor  *executor.Executor
+	Scope     *locking.Scope
+	Observer  *inventory.Observer
+	Catalog   *inventory.Catalog
+	Verifier  *activation.Verifier
+	Commands  *activation.Commands
+	Inspector *Inspector
+}
+
+// Create makes a volume for a command, active exclusively here and held by the command,
+// and tagged as incomplete, and with tags. One that this command has made before is taken
+// again; another one of that name is refused.
+func (ed *Editor) Create(ctx context.Context, w activation.Work, name string, size int64, tags ...string) (model.Volume, error) {
+	if err := ed.Signals.AwaitReady(ctx); err != nil {
+		return model.Volume{}, err
+	}
+	ctx = w.Context(ctx)
+	vg, lv, err := lvm.SplitName(name)
+	if err != nil {
+		return model.Volume{}, err
+	}
+	if _, _, err := ed.Catalog.ExtentSize(ctx, vg); err != nil {
+		return model.Volume{}, err
+	}
+	if err := ed.create(ctx, w, vg, lv, size, tags); err != nil {
+		return model.Volume{}, err
+	}
+	return ed.Commands.Take(ctx, w, name, model.RoleMirror)
+}
+
+func (ed *Editor) create(ctx context.Context, w activation.Work, vg, lv string, size int64, tags []string) error {
+	unlock, err := ed.Queues.Lock(ctx, vg)
+	if err != nil {
+		return err
+	}
+	defer unlock()
+	ctx = context.WithoutCancel(ctx)
+	now, err := ed.Observer.Observe(ctx)
+	if err == nil {
+		err = now.Usable(vg)
+	}
+	if err != nil {
+		return err
+	}
+	v, found, err := ed.Catalog.FindLocked(ctx, vg, lv)
+	if err != nil {
+		return err
+	}
+	name, made := vg+"/"+lv, !found
+	if made {
+		cmd := lvm.CreateCmd(name, size, append([]string{model.TagCommand + w.Key, model.TagIncomplete + w.Key}, tags...)...)
+		e, err := ed.Executor.Begin(ctx, "create", cmd, []model.Volume{{VG: vg, LV: lv}}, store.HoldChange{}, executor.Journalled)
+		if err != nil {
+			return err
+		}
+		v, found, err = ed.Catalog.FindLocked(ctx, vg, lv)
+		if err != nil {
+			ed.Executor.Finish(ctx, e, false, "could not be observed: "+err.Error())
+			return err
+		}
+		ed.Executor.Finish(ctx, e, found, outcome(name, found))
+		if !found {
+			return ed.createError(e, name)
+		}
+	}
+	if !createdBy(v, w.Key) {
+		return api.NewError(api.KindInUse, fmt.Sprintf("%s exists already; name another volume, or remove that one", name))
+	}
+	if made || !now.OfVolume(v).Is(model.ModeOff) {
+		ed.holdCreated(ctx, w, v)
+	}
+	if v.Size != size {
+		return api.NewError(api.KindInternal, fmt.Sprintf("%s was to be made with %d bytes and has %d", name, size, v.Size))
+	}
+	return nil
+}
+
+func (ed *Editor) createError(e *executor.Effect, name string) error {
+	if e.TimedOut() {
+		return api.NewError(api.KindUnknown, fmt.Sprintf("%v; what became of it is looked at when it ends", e.Err))
+	}
+	if e.Err == nil {
+		return api.NewError(api.KindInternal, fmt.Sprintf("LVM said that %s is made, but it is not there; see 'virtlvm command %d'", name, e.Id))
+	}
+	vg, _, _ := strings.Cut(name, "/")
+	if strings.Contains(string(e.Res.Stderr), "xtend sanlock LV") {
+		return api.NewError(api.KindLocking, fmt.Sprintf("%s: the volume group's leases fill their area (%s/lvmlock), and LVM could not extend it: free some space in %s, or remove volumes (%v)", name, vg, vg, e.Err))
+	}
+	return api.NewError(executor.KindOf(e.Err), fmt.Sprintf("%s: %v", name, e.Err))
+}
+
+func outcome(name string, there bool) string {
+	if there {
+		return name + " is there"
+	}
+	return name + " is not there"
+}
+
+// holdCreated holds for a command what it has made and is active here, if nobody does: should it be
+// neither taken nor removed, it is off when the command gives back what it holds, and not active
+// for nobody. It must be called with the VG's turn.
+func (ed *Editor) holdCreated(ctx context.Context, w activation.Work, v model.Volume) {
+	ed.Holds.Commit(ctx, func(tx *hold.Tx) {
+		for other := range tx.All() {
+			if other.Volume == v.ID {
+				return
+			}
+		}
+		tx.Apply(hold.Acquire, tx.New(w.Owner(), "", model.Need{Volume: v, Role: model.RoleMirror}))
+	})
+}
+
+// recoverHold is holdMade where the daemon may have died between the making and the hold.
+func (ed *Editor) recoverHold(ctx context.Context, w activation.Work, v model.Volume) error {
+	unlock, err := ed.Queues.Lock(ctx, v.VG)
+	if err != nil {
+		return err
+	}
+	defer unlock()
+	now, err := ed.Observer.Observe(ctx)
+	if err == nil && !now.OfVolume(v).Is(model.ModeOff) {
+		ed.holdCreated(context.WithoutCancel(ctx), w, v)
+	}
+	return err
+}
+
+// createdBy: a command has made the volume, and its content is not complete.
+func createdBy(v model.Volume, key string) bool {
+	return v.HasTag(model.TagCommand+key) && v.HasTag(model.TagIncomplete+key)
+}

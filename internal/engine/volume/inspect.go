@@ -1,0 +1,204 @@
+package volume
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+
+	"virtlvm/internal/api"
+	"virtlvm/internal/domain"
+	"virtlvm/internal/engine/activation"
+	"virtlvm/internal/engine/env"
+	"virtlvm/internal/engine/executor"
+	"virtlvm/internal/engine/hold"
+	"virtlvm/internal/engine/inventory"
+	"virtlvm/internal/engine/locking"
+	"virtlvm/internal/guests"
+	"virtlvm/internal/model"
+	"virtlvm/internal/storage"
+)
+
+// Inspector determines the content and the dependents of a volume.
+type Inspector struct {
+	*env.Env
+	Signals     *env.Signals
+	Holds       *hold.Table
+	Executor    *executor.Executor
+	Remote      *executor.Remote
+	Cluster     *locking.Cluster
+	Catalog     *inventory.Catalog
+	Commands    *activation.Commands
+	LVM         env.LVM
+	Guests      env.Guests
+	Disks       *domain.Walker
+	Definitions func() ([]*domain.Domain, error)
+}
+
+// Describe returns the storage model of a volume: its content, and its dependents on all live hosts. format is the
+// administrator's --format, if any. What cannot be determined is recorded in the result; see storage.Volume.Check.
+func (ins *Inspector) Describe(ctx context.Context, v model.Volume, format string) storage.Volume {
+	return ins.Inspect(ctx, v, format, false)
+}
+
+// Inspect activates no volume on any host if passive is set.
+func (ins *Inspector) Inspect(ctx context.Context, v model.Volume, format string, passive bool) storage.Volume {
+	s := ins.scanner(passive)
+	out := ins.clusterUses(ctx, s, v, passive)
+	s.Resolve(ctx, &out, format)
+	all, err := ins.Catalog.ManagedVolumes(ctx)
+	if err != nil && out.Incomplete == nil {
+		out.Incomplete = api.NewError(api.KindOf(err), fmt.Sprintf("cannot determine which volumes depend on %s: %v", v.Name(), err))
+	}
+	out.Overlays = s.Overlays(ctx, all, v)
+	return out
+}
+
+// Sources lists every image of a disk; see storage.Scanner.Sources.
+func (ins *Inspector) Sources(ctx context.Context, disk domain.Disk) ([]domain.Source, error) {
+	return ins.scanner(false).Sources(ctx, disk)
+}
+
+func (ins *Inspector) scanner(passive bool) *storage.Scanner {
+	s := &storage.Scanner{Resolver: ins.Disks.Resolver, FirstExtents: ins.LVM.FirstExtents, WhileActive: ins.whileActive}
+	if passive {
+		s.WhileActive = func(context.Context, string, func() error) error { return errors.New("the volume is not active") }
+	}
+	return s
+}
+
+// whileActive holds a volume for the duration of read. The key belongs to no journalled command, so a hold that a
+// crash leaves behind is released as abandoned.
+func (ins *Inspector) whileActive(ctx context.Context, volume string, read func() error) error {
+	w := activation.Work{Key: fmt.Sprint("read.header-", ins.Now().UnixNano())}
+	if _, err := ins.Commands.Take(ctx, w, volume, model.RoleWritable); err != nil { // these types cannot be shared
+		return err
+	}
+	defer func() { _ = ins.Commands.GiveBack(context.WithoutCancel(ctx), w.Key) }() // reconciliation retries a failed release
+	return read()
+}
+
+// clusterUses fills in the Uses of a volume.
+func (ins *Inspector) clusterUses(ctx context.Context, s *storage.Scanner, v model.Volume, passive bool) storage.Volume {
+	out := storage.Volume{Volume: v}
+	if out.Uses, out.Incomplete = ins.localUses(ctx, s, v); !ins.Remote.Configured() {
+		return out
+	}
+	unknown := func(format string, args ...any) {
+		out.Incomplete = cmp.Or(out.Incomplete, error(api.NewError(api.KindUnknown, fmt.Sprintf(format, args...))))
+	}
+	hosts, err := ins.Cluster.HostsWith(ctx, v.VG)
+	if err != nil {
+		unknown("cannot determine which hosts may have a guest that uses %s: %v", v.Name(), err)
+	}
+	q := api.WritersQuery{Volumes: []api.LentVolume{{VGUUID: v.ID.VG, LVUUID: v.ID.LV, Name: v.Name()}}, Passive: passive}
+	for _, host := range hosts {
+		var a api.WritersAnswer
+		if err := ins.Remote.Call(ctx, host, api.RoutePeerNamed, q, &a); err != nil {
+			unknown("cannot determine whether a guest on %s uses %s: %s", host, v.Name(), executor.PeerMessage(err))
+			continue
+		}
+		if len(a.Uses) == 0 && a.Guest != "" { // an older release reports one guest and no details
+			a.Uses = []api.VolumeUse{{Host: host, Guest: a.Guest, Part: api.PartDisk, Saved: a.Saved, Image: api.Image{Format: a.Format}}}
+		}
+		out.Uses = append(out.Uses, a.Uses...)
+	}
+	// Where a guest runs, libvirt has reported the chain that other hosts cannot read.
+	for _, u := range slices.Clone(out.Uses) {
+		if u.Part == api.PartUnreadableChain && ins.runsOnOtherHost(ctx, u, hosts) {
+			out.Uses = slices.DeleteFunc(out.Uses, func(o api.VolumeUse) bool { return o.Part == u.Part && o.UUID == u.UUID })
+		}
+	}
+	return out
+}
+
+func (ins *Inspector) runsOnOtherHost(ctx context.Context, u api.VolumeUse, peers []string) bool {
+	if u.Host != ins.Host && len(ins.Holds.HoldsBy(u.UUID)) > 0 {
+		return true
+	}
+	return slices.ContainsFunc(peers, func(host string) bool {
+		var a api.GuestAnswer
+		return host != u.Host && ins.Remote.Call(ctx, host, api.RoutePeerGuest, api.GuestQuery{UUID: u.UUID}, &a) == nil && a.Present && a.State != "unknown"
+	})
+}
+
+// localUses lists the uses by the guests that are defined on this host, then by those that run here.
+func (ins *Inspector) localUses(ctx context.Context, s *storage.Scanner, v model.Volume) ([]api.VolumeUse, error) {
+	defined, err := ins.Definitions()
+	running, observeErr := ins.Guests.Observe()
+	if err = cmp.Or(err, observeErr); err != nil {
+		return nil, api.NewError(api.KindUnknown, fmt.Sprintf("the guests that are defined on %s cannot be read: %v", ins.Host, err))
+	}
+	var uses []api.VolumeUse
+	for _, d := range defined {
+		uses = append(uses, s.Uses(ctx, d, v, api.VolumeUse{Host: ins.Host})...)
+	}
+	for _, uuid := range slices.Sorted(maps.Keys(running.ByUUID)) {
+		g := running.ByUUID[uuid]
+		// The locks of a guest protect its volumes even if its status file is unreadable.
+		if d, err := domain.ParseStatus(g.XML); err == nil && g.Alive != guests.Gone {
+			uses = append(uses, s.Uses(ctx, d, v, api.VolumeUse{Host: ins.Host, Running: true})...)
+		}
+	}
+	return uses, nil
+}
+
+// Named answers a host that asks which guests of this host depend on some volumes.
+func (ins *Inspector) Named(ctx context.Context, peer string, q api.WritersQuery) (api.WritersAnswer, error) {
+	return executor.PeerQuery(ctx, ins.Executor, peer, "named", func(ctx context.Context) (a api.WritersAnswer, err error) {
+		s := ins.scanner(q.Passive)
+		for _, asked := range q.Volumes {
+			v := model.Volume{ID: model.VolumeID{VG: asked.VGUUID, LV: asked.LVUUID}}
+			v.VG, v.LV, _ = strings.Cut(asked.Name, "/")
+			uses, err := ins.localUses(ctx, s, v)
+			if err != nil {
+				return a, err
+			}
+			a.Uses = append(a.Uses, uses...)
+			for _, u := range uses { // the summary that older releases read
+				if u.Part != api.PartUnreadableChain && (a.Guest == "" || u.Saved) {
+					a.Volume, a.Guest, a.Saved, a.Format = asked.Name, u.Guest, u.Saved, u.Format
+				}
+			}
+		}
+		return a, nil
+	})
+}
+
+// Expendable is nil if a volume may lose its content, and itself where it is removed, as far
+// as this can be told without taking it: it has a lock of its own, it is no template and
+// nothing else is made of it, and no guest counts on it. Erased, that is one with a
+// managed-save image; removed, any that is defined on this host or on another live one. Not
+// knowing is an error as well.
+func (ins *Inspector) Expendable(ctx context.Context, v model.Volume, removed bool) error {
+	if err := ins.Signals.AwaitReady(ctx); err != nil {
+		return err
+	}
+	refuse := func(why string) error { return api.NewError(api.KindUnsupported, v.Name()+" "+why) }
+	if v.HasTag(model.TagShared) {
+		return refuse(fmt.Sprintf("is tagged %s (a template or cluster disk); what uses it on another host may not be seen here. If nothing does: lvchange --deltag %s %s", model.TagShared, model.TagShared, v.Name()))
+	}
+	inv, err := ins.Catalog.List(ctx, v.VG)
+	switch {
+	case err != nil:
+		return err
+	case inv == nil || inv.Unlocked:
+		return api.NewError(api.KindLocking, fmt.Sprintf("volume group %s cannot be read with its lock now", v.VG))
+	}
+	if v.LeaseOffset < 0 || v.LockLV != v.ID.LV || v.Pool != "" || v.Origin != "" {
+		return refuse(fmt.Sprintf("has no lock of its own (type %s): its pool's or origin's protects it; use LVM's own tools", v.SegType))
+	}
+	for _, other := range inv.ByName {
+		if other.Origin == v.LV || other.Pool == v.LV {
+			return refuse(fmt.Sprintf("is what %s is made of, a snapshot or thin volume; remove that first", other.Name()))
+		}
+	}
+	op := storage.Overwrite
+	if removed {
+		op = storage.Delete
+	}
+	return ins.Describe(ctx, v, "").Check(op)
+}

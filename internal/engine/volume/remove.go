@@ -1,0 +1,153 @@
+package volume
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+
+	"virtlvm/internal/api"
+	"virtlvm/internal/engine/activation"
+	"virtlvm/internal/engine/executor"
+	"virtlvm/internal/engine/inventory"
+	"virtlvm/internal/lvm"
+	"virtlvm/internal/model"
+	"virtlvm/internal/store"
+)
+
+// Remove removes a volume for a command that may have it: Expendable, held by nobody else and
+// closed. Everything is looked at again. An error of kind not-found: it is not there any more; of
+// kind unknown: its tags are not those of v any more, by which the command has judged.
+func (ed *Editor) Remove(ctx context.Context, w activation.Work, v model.Volume) error {
+	ctx = w.Context(ctx)
+	now, err := ed.Catalog.Lookup(ctx, v.Name())
+	if err == nil && now.ID != v.ID {
+		err = api.NewError(api.KindNotFound, fmt.Sprintf("%s is another volume now", v.Name()))
+	}
+	if err != nil {
+		return err
+	}
+	if err := ed.Inspector.Expendable(ctx, now, true); err != nil {
+		return err
+	}
+	// Nobody else has it where this succeeds, and nobody takes it until it is gone.
+	if now, err = ed.Commands.Take(ctx, w, v.Name(), model.RoleWritable); err != nil {
+		return err
+	}
+	if !slices.Equal(now.Tags, v.Tags) {
+		return api.NewError(api.KindUnknown, fmt.Sprintf("the tags of %s have changed meanwhile", v.Name()))
+	}
+	if err := ed.remove(context.WithoutCancel(ctx), w, now, func(now model.Volume) bool { return now.ID == v.ID }); err != nil {
+		return err
+	}
+	ed.Log.Info("removed a volume", "volume", v.Name(), "uuid", v.ID.LV, "command", w.Key)
+	return ed.removed(ctx, w)
+}
+
+// RemoveMade removes a volume that a command has made and not completed. Every condition
+// is looked at again: its own tags, nobody else's hold, closed here, locked nowhere else
+// (it is taken exclusively), named by no guest that is defined on this host or another.
+// Where one is not met, or cannot be told, it stays and the error says why. A volume that
+// is not there is no error. wipe, if not nil, is called once the conditions are met.
+func (ed *Editor) RemoveMade(ctx context.Context, w activation.Work, name string, wipe func(model.Volume) error) error {
+	if err := ed.Signals.AwaitReady(ctx); err != nil {
+		return err
+	}
+	ctx = w.Context(ctx)
+	v, err := ed.Catalog.Lookup(ctx, name)
+	if inventory.IsGone(err) {
+		return ed.removed(ctx, w)
+	}
+	if err != nil {
+		return err
+	}
+	if !createdBy(v, w.Key) {
+		return api.NewError(api.KindForbidden, fmt.Sprintf("%s does not carry the tags of command %s and is left alone", name, w.Key))
+	}
+	if err := ed.Scope.CheckMutable(v.VG); err != nil {
+		return err
+	}
+	if err := ed.recoverHold(ctx, w, v); err != nil {
+		return err
+	}
+	if err := ed.Inspector.clusterUses(ctx, ed.Inspector.scanner(true), v, true).Unreferenced(); err != nil {
+		return err
+	}
+	// Nobody else has it where this succeeds, and nobody takes it until it is gone.
+	if v, err = ed.Commands.Take(ctx, w, name, model.RoleMirror); err != nil {
+		return err
+	}
+	if wipe != nil && createdBy(v, w.Key) {
+		if err = ed.soleUser(ctx, w, v); err == nil {
+			err = wipe(v)
+		}
+		if err != nil {
+			return err
+		}
+	}
+	if err := ed.remove(context.WithoutCancel(ctx), w, v, func(v model.Volume) bool { return createdBy(v, w.Key) }); err != nil {
+		return err
+	}
+	ed.Log.Info("removed a volume that a command had half made", "volume", v.Name(), "command", w.Key)
+	return ed.removed(ctx, w)
+}
+
+// removed gives back what a command has when its volume is gone. What this host still has of anything is then no
+// reason to say that the volume is there: the ensure loop goes on with it.
+func (ed *Editor) removed(ctx context.Context, w activation.Work) error {
+	err := ed.Commands.GiveBack(ctx, w.Key)
+	if api.KindOf(err) != api.KindInUse {
+		return err
+	}
+	ed.Log.Warn("a command has removed its volume, and not given back all yet", "command", w.Key, "err", err)
+	return nil
+}
+
+// remove removes a volume that the command holds exclusively, if it is still the one that may
+// go.
+func (ed *Editor) remove(ctx context.Context, w activation.Work, v model.Volume, may func(model.Volume) bool) error {
+	if err := ed.Scope.CheckMutable(v.VG); err != nil {
+		return err
+	}
+	unlock, err := ed.Queues.Lock(ctx, v.VG)
+	if err != nil {
+		return err
+	}
+	defer unlock()
+	now, found, err := ed.Catalog.FindLocked(ctx, v.VG, v.LV)
+	if err != nil || !found {
+		return err
+	}
+	if now.ID != v.ID || !may(now) {
+		return api.NewError(api.KindInUse, fmt.Sprintf("%s has changed meanwhile and is left alone", v.Name()))
+	}
+	if err := ed.soleUser(ctx, w, v); err != nil {
+		return err
+	}
+	e, err := ed.Executor.Begin(ctx, "remove", lvm.RemoveCmd(v.Name()), []model.Volume{v}, store.HoldChange{}, executor.Journalled)
+	if err != nil {
+		return err
+	}
+	_, found, err = ed.Catalog.FindLocked(ctx, v.VG, v.LV)
+	ed.Executor.Finish(ctx, e, err == nil && !found, outcome(v.Name(), found))
+	if err == nil && found {
+		err = e.Err
+		if err == nil {
+			err = errors.New("LVM said that it is removed, and it is there")
+		}
+	}
+	if err != nil {
+		return api.NewError(executor.KindOf(err), fmt.Sprintf("cannot remove %s: %v", v.Name(), err))
+	}
+	return nil
+}
+
+// soleUser returns nil if only the command holds the volume and nothing has it open.
+func (ed *Editor) soleUser(ctx context.Context, w activation.Work, v model.Volume) error {
+	for _, h := range ed.Holds.HoldsOf(v.ID) {
+		if h.Owner != w.Owner() {
+			return api.NewError(api.KindInUse, fmt.Sprintf("%s is held on this host by %s as well; it is left alone", v.Name(), h.Subject()))
+		}
+	}
+	return ed.Verifier.MustBeClosed(ctx, v)
+}

@@ -1,0 +1,50 @@
+package cluster
+
+import (
+	"virtlvm/internal/engine"
+	"virtlvm/internal/engine/activation"
+	"virtlvm/internal/engine/env"
+	"virtlvm/internal/engine/handoff"
+	"virtlvm/internal/engine/hold"
+	"virtlvm/internal/engine/inventory"
+	"virtlvm/internal/engine/lifecycle"
+	"virtlvm/internal/engine/locking"
+	"virtlvm/internal/engine/migration"
+	"virtlvm/internal/engine/status"
+	"virtlvm/internal/engine/volume"
+)
+
+// Engine lets a test call any entry point of an engine without naming its component.
+type Engine struct {
+	*engine.Engine
+	*env.Signals
+	*hold.Table
+	*locking.Scope
+	*locking.Fencing
+	*locking.ClaimBackend
+	*locking.Cluster
+	*inventory.Observer
+	*inventory.Catalog
+	*handoff.History
+	*activation.Commands
+	*activation.Operator
+	*activation.Transfers
+	*activation.Lockspaces
+	*lifecycle.Adopter
+	*migration.Preflight
+	*migration.Source
+	*migration.Responder
+	*lifecycle.Hooks
+	*volume.Inspector
+	*volume.Editor
+	*status.Drift
+	*status.Reporter
+}
+
+func newEngine(deps engine.Deps) *Engine {
+	e := engine.New(deps)
+	return &Engine{
+		e, e.Signals, e.Holds, e.Scope, e.Fencing, e.ClaimBackend, e.Cluster, e.Observer, e.Catalog, e.History, e.Commands,
+		e.Operator, e.Transfers, e.Lockspaces, e.Adopter, e.Preflight, e.Source, e.Responder, e.Hooks, e.Inspector, e.Editor, e.Drift, e.Reporter,
+	}
+}
