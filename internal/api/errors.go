@@ -27,8 +27,24 @@ const (
 // crosses package borders.
 type Error struct {
 	Kind    Kind   `json:"kind"`
-	Message string `json:"message"` // one line: what happened, to which volume, who holds it, what to do
+	Message string `json:"message"`         // one line: what happened, to which volume, who holds it, what to do
+	Usage   *Usage `json:"usage,omitempty"` // set when a host refuses to release a volume
 	cause   error  // not on the wire; see WrapError
+}
+
+// Usage explains why a host keeps a volume, without naming either. Older releases do not send it.
+type Usage struct {
+	State  string `json:"state"`            // predicate of the volume, such as "is used by guest vm1"
+	Advice string `json:"advice,omitempty"` // what an administrator can do
+}
+
+// UsageOf returns the Usage of the first Error in the chain of err, or nil.
+func UsageOf(err error) *Usage {
+	var e *Error
+	if errors.As(err, &e) {
+		return e.Usage
+	}
+	return nil
 }
 
 // Error returns the one-line message.

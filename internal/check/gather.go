@@ -1,10 +1,8 @@
 package check
 
 import (
-	"cmp"
 	"context"
 	"io/fs"
-	"maps"
 	"slices"
 	"sync"
 
@@ -47,10 +45,6 @@ func (s *Sources) gather(ctx context.Context, ask peersAsked) *Facts {
 }
 
 func got[T any](value T, err error) Got[T] { return Got[T]{value, err} }
-
-func sortedKeys[K cmp.Ordered, V any](in map[K]V) []K {
-	return slices.Sorted(maps.Keys(in))
-}
 
 func (s *Sources) gatherVGs(ctx context.Context, f *Facts) {
 	f.VGs = got(s.Engine.Conditions(ctx))

@@ -5,7 +5,9 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
+	"maps"
 	"path"
+	"slices"
 	"strconv"
 	"strings"
 
@@ -52,7 +54,7 @@ func (s *Sources) gatherDefinitions(f *Facts) {
 	for _, u := range f.Running.Value.Unknown {
 		f.Unreadable = append(f.Unreadable, u.Path+": "+u.Reason)
 	}
-	for _, uuid := range sortedKeys(f.Running.Value.ByUUID) {
+	for _, uuid := range slices.Sorted(maps.Keys(f.Running.Value.ByUUID)) {
 		g := f.Running.Value.ByUUID[uuid]
 		if g.Alive == guests.Gone || len(g.XML) == 0 {
 			continue
@@ -146,7 +148,7 @@ type backingXML struct {
 }
 
 func (s *Sources) gatherJobs(f *Facts) {
-	for _, uuid := range sortedKeys(f.Running.Value.ByUUID) {
+	for _, uuid := range slices.Sorted(maps.Keys(f.Running.Value.ByUUID)) {
 		g := f.Running.Value.ByUUID[uuid]
 		if !g.BlockJobs || g.Alive == guests.Gone {
 			continue

@@ -5,7 +5,9 @@ import (
 	"encoding/xml"
 	"errors"
 	"io/fs"
+	"maps"
 	"path"
+	"slices"
 )
 
 func (s *Sources) gatherLibvirt(_ context.Context, f *Facts) {
@@ -86,7 +88,7 @@ func (s *Sources) pools() ([]Pool, error) {
 		}
 	}
 	var all []Pool
-	for _, name := range sortedKeys(found) {
+	for _, name := range slices.Sorted(maps.Keys(found)) {
 		all = append(all, *found[name])
 	}
 	return all, failed

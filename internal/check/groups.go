@@ -2,6 +2,7 @@ package check
 
 import (
 	"errors"
+	"maps"
 	"slices"
 	"strings"
 
@@ -97,7 +98,7 @@ func checkUnshared(f *Facts) Result {
 			}
 		}
 	}
-	for _, vg := range sortedKeys(guests) {
+	for _, vg := range slices.Sorted(maps.Keys(guests)) {
 		found.warn("where other hosts see it too, convert it while nothing in it is active: 'vgchange --lock-type sanlock "+vg+"', or see unsafe_claims in virtlvm.toml(5)",
 			"%s is no shared volume group: nothing keeps its guests (%s) from running on two hosts", vg, join(guests[vg], ", "))
 	}
@@ -110,7 +111,7 @@ func checkClaims(f *Facts) Result {
 	}
 	var found findings
 	var names []string
-	for _, vg := range sortedKeys(f.Members) {
+	for _, vg := range slices.Sorted(maps.Keys(f.Members)) {
 		members := f.Members[vg]
 		i := slices.IndexFunc(f.VGs.Value, func(c status.Condition) bool { return c.VG.Name == vg })
 		switch {
@@ -124,7 +125,7 @@ func checkClaims(f *Facts) Result {
 			continue
 		}
 		names = append(names, vg+" ("+join(members, ", ")+")")
-		for _, host := range sortedKeys(f.Claims[vg]) {
+		for _, host := range slices.Sorted(maps.Keys(f.Claims[vg])) {
 			switch err := f.Claims[vg][host]; {
 			case errors.Is(err, locking.ErrFenced):
 				found.warn("bring it back, which ends that by itself; if it is not off, 'virtlvm host fenced "+host+" --withdraw'", "%s of %s does not answer and counts as off, so that guests start here without its word", host, vg)

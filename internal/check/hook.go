@@ -3,6 +3,8 @@ package check
 import (
 	"fmt"
 	"io/fs"
+	"maps"
+	"slices"
 	"strings"
 	"time"
 
@@ -171,7 +173,7 @@ func (f *Facts) startedUnseen(p Process) string {
 	if f.HookCalls[p.PID].Err != nil || f.Running.Err != nil {
 		return ""
 	}
-	for _, uuid := range sortedKeys(f.Running.Value.ByUUID) {
+	for _, uuid := range slices.Sorted(maps.Keys(f.Running.Value.ByUUID)) {
 		g := f.Running.Value.ByUUID[uuid]
 		if g.Alive != guests.Alive || g.Start <= p.Start {
 			continue

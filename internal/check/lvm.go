@@ -2,6 +2,7 @@ package check
 
 import (
 	"fmt"
+	"maps"
 	"slices"
 	"strconv"
 	"strings"
@@ -134,12 +135,12 @@ func checkHostIDUnique(f *Facts) Result {
 			found.fail("give this host another host_id in /etc/lvm/lvmlocal.conf", "in %s host_id %d belongs to %s", vg, id, name)
 		}
 	}
-	for _, vg := range sortedKeys(f.HostTables) {
+	for _, vg := range slices.Sorted(maps.Keys(f.HostTables)) {
 		if t := f.HostTables[vg]; t.Err == nil {
 			see(vg, t.Value[id].Name)
 		}
 	}
-	for _, vg := range sortedKeys(f.DiskHosts) {
+	for _, vg := range slices.Sorted(maps.Keys(f.DiskHosts)) {
 		if t := f.DiskHosts[vg]; t.Err == nil {
 			see(vg, t.Value[id])
 		}

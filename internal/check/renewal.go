@@ -1,6 +1,8 @@
 package check
 
 import (
+	"maps"
+	"slices"
 	"time"
 
 	"virtlvm/internal/lease"
@@ -23,7 +25,7 @@ func checkRenewal(f *Facts) Result {
 			found.fail("end the guests on it, then 'lvmlockctl --drop "+l.VG+"'", "access to the leases of %s was lost: nothing on it is locked here any more", l.VG)
 		}
 	}
-	for _, vg := range sortedKeys(d.Spaces) {
+	for _, vg := range slices.Sorted(maps.Keys(d.Spaces)) {
 		s := d.Spaces[vg]
 		late := d.Monotonic - s.LastSuccess
 		switch {

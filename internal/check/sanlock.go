@@ -1,6 +1,7 @@
 package check
 
 import (
+	"maps"
 	"slices"
 	"strings"
 
@@ -139,13 +140,13 @@ func checkOrphans(f *Facts) Result {
 func checkNames(f *Facts) Result {
 	looked := 0
 	var found findings
-	for _, vg := range sortedKeys(f.HostTables) {
+	for _, vg := range slices.Sorted(maps.Keys(f.HostTables)) {
 		t := f.HostTables[vg]
 		if t.Err != nil {
 			continue
 		}
 		looked++
-		for _, id := range sortedKeys(t.Value) {
+		for _, id := range slices.Sorted(maps.Keys(t.Value)) {
 			h := t.Value[id]
 			if h.State == model.HostDead || h.Self {
 				continue

@@ -1,6 +1,7 @@
 package check
 
 import (
+	"maps"
 	"slices"
 	"strings"
 
@@ -133,7 +134,7 @@ func (f *Facts) leftovers() []leftover {
 			continue
 		}
 		prefix := model.VolumeID{VG: c.VG.UUID}.DMUUID()
-		for _, uuid := range sortedKeys(f.Devices.Value) {
+		for _, uuid := range slices.Sorted(maps.Keys(f.Devices.Value)) {
 			rest, ours := strings.CutPrefix(uuid, prefix)
 			const length = 32 // of a uuid without dashes; a layer such as "-tpool" may follow
 			if !ours || len(rest) < length {

@@ -85,7 +85,7 @@ func (d *Daemon) newEngine() (*engine.Engine, error) {
 	})
 	d.locks = locks.New(locks.Options{
 		Catalog: e.Catalog, Scope: e.Scope, Fencing: e.Fencing, Local: e.Reporter, Transfers: e.Transfers,
-		Journal: e.Executor, Events: e.Health, Leases: e.Leases, Peers: caller{d}, Hints: d.store, Attr: volumes.Attr,
+		Journal: e.Executor, Events: e.Health, Leases: e.Locks, Peers: caller{d}, Hints: d.store, Attr: volumes.Attr,
 		Log: d.log, Host: d.host, Version: version.Version, Now: time.Now, Monotonic: monotonic,
 	})
 	return e, nil

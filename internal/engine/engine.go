@@ -1,3 +1,6 @@
+// Package engine wires the components that decide which volumes this host needs and make it so, and runs their
+// reconciliation loop. Requests and observed guests change holds; volumes then follow their holds. ARCHITECTURE.md
+// describes the layers.
 package engine
 
 import (
@@ -21,11 +24,11 @@ import (
 	"virtlvm/internal/run"
 )
 
-// Deps are everything the engine is given.
+// Deps are the engine's external dependencies.
 type Deps struct {
 	Journal env.Journal
-	Peers   env.Peers // nil: this host has none
-	// Alone says why no other host could take a guest of this one, "" if one could; nil: it cannot be told.
+	Peers   env.Peers // nil on a host without peers
+	// Alone returns the reason, if any, why no other host could receive a guest. It is optional.
 	Alone  func(context.Context) string
 	LVM    env.LVM
 	Leases env.Leases
@@ -33,30 +36,29 @@ type Deps struct {
 	Disks  *domain.Walker // finds the volumes of a guest's disks
 	// Definitions reads the guests that are defined on this host, running or not.
 	Definitions func() ([]*domain.Domain, error)
-	// Saved reports whether a guest of this host has a managed-save image; nil: none has.
+	// Saved reports whether a guest has a managed save image. It is optional.
 	Saved  func(guest string) (bool, error)
-	Runner run.Runner // runs what changes something; LVM and Leases read on their own
+	Runner run.Runner // runs the commands that change state
 	Log    *slog.Logger
 
 	Host   string // this host's name
 	BootID string
 	Now    func() time.Time
 	Uptime func() time.Duration                 // since boot
-	Alive  func(pid int, start uint64) bool     // is that process still there?
+	Alive  func(pid int, start uint64) bool     // whether a process still exists
 	Find   func(argv []string) []run.Process    // processes that run a command line
 	After  func(time.Duration) <-chan time.Time // default time.After
-	// Branch tells, in its context, what goes on beside something else; nil: nobody asks.
+	// Branch is optional; see env.Env.
 	Branch func(ctx context.Context, what string) context.Context
-	// Unopened are the paths that libvirt could not open since a moment because they were not
-	// there, newest first; nil: it cannot be told.
+	// Unopened returns the missing paths that libvirt failed to open, newest first. It is optional.
 	Unopened func(ctx context.Context, since time.Time) ([]status.Unopened, error)
-	// AbortJob lets libvirt end what it is doing with a guest of this host, such as migrating it.
+	// AbortJob cancels the current job of a guest, such as a migration.
 	AbortJob func(ctx context.Context, uuid string) error
 	// AbortBlockJob cancels the block job on a disk of a guest.
 	AbortBlockJob func(ctx context.Context, uuid, target string) error
 	// Snapshots counts the libvirt snapshots of a guest.
 	Snapshots func(guest string) (int, error)
-	// FenceStatus asks the site whether a host is off; nil: it cannot be asked.
+	// FenceStatus runs the site's check of whether a host is powered off. It is optional.
 	FenceStatus func(ctx context.Context, host string) (off bool, err error)
 
 	Settings func() env.Settings // read at each use, so that a reload takes effect
@@ -65,47 +67,49 @@ type Deps struct {
 // Engine contains the components of one host. All of them are safe for concurrent use.
 type Engine struct {
 	*env.Env
-	Journal      env.Journal
-	Leases       env.Leases
-	Signals      *env.Signals
-	Holds        *hold.Table
-	Health       *health.Board
-	Activity     *executor.Activity
-	Queues       *executor.Queues
-	Executor     *executor.Executor
-	Remote       *executor.Remote
-	Scope        *locking.Scope
-	Fencing      *locking.Fencing
-	ClaimBackend *locking.ClaimBackend
-	Locks        *locking.Locks
-	Cluster      *locking.Cluster
-	Observer     *inventory.Observer
-	Boot         *inventory.Boot
-	Catalog      *inventory.Catalog
-	Resolver     *inventory.Resolver
-	History      *handoff.History
-	Verifier     *activation.Verifier
-	Reconciler   *activation.Reconciler
-	Acquirer     *activation.Acquirer
-	Claimer      *activation.Claimer
-	Commands     *activation.Commands
-	Operator     *activation.Operator
-	Transfers    *activation.Transfers
-	Lockspaces   *activation.Lockspaces
-	Recovery     *activation.Recovery
-	Tracker      *lifecycle.Tracker
-	JobGuard     *lifecycle.JobGuard
-	Adopter      *lifecycle.Adopter
-	Preflight    *migration.Preflight
-	Destination  *migration.Destination
-	Monitor      *migration.Monitor
-	Source       *migration.Source
-	Responder    *migration.Responder
-	Hooks        *lifecycle.Hooks
-	Inspector    *volume.Inspector
-	Editor       *volume.Editor
-	Drift        *status.Drift
-	Reporter     *status.Reporter
+	Journal       env.Journal
+	Signals       *env.Signals
+	Holds         *hold.Table
+	Health        *health.Board
+	Activity      *executor.Activity
+	Queues        *executor.Queues
+	Executor      *executor.Executor
+	Remote        *executor.Remote
+	Scope         *locking.Scope
+	Fencing       *locking.Fencing
+	ClaimBackend  *locking.ClaimBackend
+	Sanlock       *locking.Sanlock
+	Locks         *locking.Locks
+	Cluster       *locking.Cluster
+	Observer      *inventory.Observer
+	Boot          *inventory.Boot
+	Catalog       *inventory.Catalog
+	Resolver      *inventory.Resolver
+	History       *handoff.History
+	Verifier      *activation.Verifier
+	Protocols     *activation.Protocols
+	LockdProtocol *activation.LockdProtocol
+	Reconciler    *activation.Reconciler
+	Acquirer      *activation.Acquirer
+	ClaimProtocol *activation.ClaimProtocol
+	Commands      *activation.Commands
+	Operator      *activation.Operator
+	Transfers     *activation.Transfers
+	Lockspaces    *activation.Lockspaces
+	Recovery      *activation.Recovery
+	Tracker       *lifecycle.Tracker
+	JobGuard      *lifecycle.JobGuard
+	Adopter       *lifecycle.Adopter
+	Preflight     *migration.Preflight
+	Destination   *migration.Destination
+	Monitor       *migration.Monitor
+	Source        *migration.Source
+	Responder     *migration.Responder
+	Hooks         *lifecycle.Hooks
+	Inspector     *volume.Inspector
+	Editor        *volume.Editor
+	Drift         *status.Drift
+	Reporter      *status.Reporter
 }
 
 // New wires the components, each after its dependencies. Call Load before using them.
@@ -120,8 +124,17 @@ func New(d Deps) *Engine {
 	e.Env = &env.Env{Host: d.Host, BootID: d.BootID, Log: d.Log, Now: d.Now, Uptime: d.Uptime, After: d.After, Branch: d.Branch, Settings: d.Settings}
 	e.Holds = hold.NewTable(e.Env, d.Journal)
 	e.Health = health.NewBoard(e.Env)
+	e.wireLocking(d)
+	e.wireInventory(d)
+	e.wireActivation(d)
+	e.wireGuests(d)
+	e.wireVolumes(d)
+	return e
+}
+
+func (e *Engine) wireLocking(d Deps) {
 	e.Queues = executor.NewQueues(executor.QueuesDeps{Env: e.Env, Signals: e.Signals})
-	e.Executor = executor.NewExecutor(executor.ExecutorDeps{
+	e.Executor = executor.NewExecutor(executor.Deps{
 		Env: e.Env, Signals: e.Signals, Holds: e.Holds, Health: e.Health, Activity: e.Activity,
 		Queues: e.Queues, Journal: d.Journal, Runner: d.Runner, Alive: d.Alive, Find: d.Find,
 	})
@@ -135,14 +148,15 @@ func New(d Deps) *Engine {
 		Env: e.Env, Holds: e.Holds, Queues: e.Queues, Executor: e.Executor, Remote: e.Remote,
 		Scope: e.Scope, Fencing: e.Fencing, LVM: d.LVM,
 	}
-	e.Leases = locking.ClaimLeases{Leases: d.Leases, Cb: e.ClaimBackend}
-	e.Locks = &locking.Locks{Env: e.Env, Scope: e.Scope, Leases: e.Leases}
-	e.Cluster = &locking.Cluster{
-		Env: e.Env, Health: e.Health, Scope: e.Scope, Fencing: e.Fencing, Leases: e.Leases,
-	}
+	e.Sanlock = &locking.Sanlock{Leases: d.Leases}
+	e.Locks = &locking.Locks{Env: e.Env, Scope: e.Scope, ClaimBackend: e.ClaimBackend, Sanlock: e.Sanlock}
+	e.Cluster = &locking.Cluster{Env: e.Env, Health: e.Health, Scope: e.Scope, Fencing: e.Fencing, Locks: e.Locks}
+}
+
+func (e *Engine) wireInventory(d Deps) {
 	e.Observer = inventory.NewObserver(inventory.ObserverDeps{
-		Env: e.Env, Holds: e.Holds, Health: e.Health, Queues: e.Queues, Scope: e.Scope,
-		LVM: d.LVM, Leases: e.Leases,
+		Env: e.Env, Health: e.Health, Queues: e.Queues, ClaimBackend: e.ClaimBackend, LVM: d.LVM,
+		Leases: d.Leases,
 	})
 	e.Boot = &inventory.Boot{Env: e.Env, Observer: e.Observer}
 	e.Catalog = inventory.NewCatalog(inventory.CatalogDeps{
@@ -150,35 +164,45 @@ func New(d Deps) *Engine {
 		Scope: e.Scope, Observer: e.Observer, LVM: d.LVM,
 	})
 	e.Resolver = &inventory.Resolver{
-		Env: e.Env, Scope: e.Scope, Boot: e.Boot, Catalog: e.Catalog, LVM: d.LVM,
-		Disks: d.Disks,
+		Env: e.Env, Scope: e.Scope, Locks: e.Locks, Boot: e.Boot, Catalog: e.Catalog,
+		LVM: d.LVM, Disks: d.Disks,
 	}
 	e.History = handoff.NewHistory(handoff.HistoryDeps{
 		Env: e.Env, Holds: e.Holds, Executor: e.Executor, Remote: e.Remote, Observer: e.Observer,
 		Journal: d.Journal, Guests: d.Guests,
 	})
+}
+
+func (e *Engine) wireActivation(d Deps) {
 	e.Verifier = &activation.Verifier{
 		Env: e.Env, Holds: e.Holds, Executor: e.Executor, Locks: e.Locks, Observer: e.Observer,
-		LVM: d.LVM, Leases: e.Leases,
+		LVM: d.LVM,
 	}
+	e.Protocols = &activation.Protocols{Locks: e.Locks}
 	e.Reconciler = &activation.Reconciler{
 		Env: e.Env, Holds: e.Holds, Health: e.Health, Queues: e.Queues, Executor: e.Executor,
-		Scope: e.Scope, Locks: e.Locks, Observer: e.Observer, Catalog: e.Catalog, History: e.History,
-		Verifier: e.Verifier, LVM: d.LVM, Leases: e.Leases,
+		Locks: e.Locks, Observer: e.Observer, Catalog: e.Catalog, History: e.History, Verifier: e.Verifier,
+		Protocols: e.Protocols, LVM: d.LVM,
 	}
 	e.Acquirer = &activation.Acquirer{
-		Env: e.Env, Signals: e.Signals, Holds: e.Holds, Queues: e.Queues, Executor: e.Executor,
-		Remote: e.Remote, Scope: e.Scope, Locks: e.Locks, Observer: e.Observer, Boot: e.Boot,
-		Catalog: e.Catalog, Resolver: e.Resolver, Verifier: e.Verifier, Reconciler: e.Reconciler, Leases: e.Leases,
+		Env: e.Env, Signals: e.Signals, Holds: e.Holds, Queues: e.Queues, Remote: e.Remote,
+		Locks: e.Locks, Boot: e.Boot, Catalog: e.Catalog, Resolver: e.Resolver, Verifier: e.Verifier,
+		Protocols: e.Protocols, Reconciler: e.Reconciler,
 	}
-	e.Claimer = activation.NewClaimer(activation.ClaimerDeps{
+	e.ClaimProtocol = activation.NewClaimProtocol(activation.ClaimProtocolDeps{
 		Env: e.Env, Holds: e.Holds, Health: e.Health, Queues: e.Queues, Executor: e.Executor,
-		Scope: e.Scope, ClaimBackend: e.ClaimBackend, Observer: e.Observer, Boot: e.Boot, Verifier: e.Verifier,
-		Reconciler: e.Reconciler, Acquirer: e.Acquirer,
+		ClaimBackend: e.ClaimBackend, Observer: e.Observer, Boot: e.Boot, Verifier: e.Verifier, Reconciler: e.Reconciler,
+		Acquirer: e.Acquirer,
 	})
+	e.LockdProtocol = &activation.LockdProtocol{
+		Env: e.Env, Holds: e.Holds, Health: e.Health, Queues: e.Queues, Executor: e.Executor,
+		Locks: e.Locks, Observer: e.Observer, Catalog: e.Catalog, Verifier: e.Verifier, Reconciler: e.Reconciler,
+		Acquirer: e.Acquirer,
+	}
+	e.Protocols.Lockd, e.Protocols.Claims = e.LockdProtocol, e.ClaimProtocol
 	e.Commands = &activation.Commands{
-		Signals: e.Signals, Holds: e.Holds, Scope: e.Scope, Locks: e.Locks, Observer: e.Observer,
-		Catalog: e.Catalog, Verifier: e.Verifier, Reconciler: e.Reconciler, Acquirer: e.Acquirer, Leases: e.Leases,
+		Signals: e.Signals, Holds: e.Holds, Locks: e.Locks, Observer: e.Observer, Catalog: e.Catalog,
+		Verifier: e.Verifier, Reconciler: e.Reconciler, Acquirer: e.Acquirer,
 	}
 	e.Operator = &activation.Operator{
 		Env: e.Env, Signals: e.Signals, Holds: e.Holds, Queues: e.Queues, Executor: e.Executor,
@@ -193,17 +217,18 @@ func New(d Deps) *Engine {
 		Env: e.Env, Signals: e.Signals, Health: e.Health, Queues: e.Queues, Executor: e.Executor,
 		Scope: e.Scope, Cluster: e.Cluster, Observer: e.Observer, Catalog: e.Catalog,
 	}
-	e.Recovery = &activation.Recovery{
-		Env: e.Env, Holds: e.Holds, Executor: e.Executor, Observer: e.Observer, Journal: d.Journal,
-	}
+	e.Recovery = &activation.Recovery{Env: e.Env, Holds: e.Holds, Executor: e.Executor, Observer: e.Observer, Journal: d.Journal}
+}
+
+func (e *Engine) wireGuests(d Deps) {
 	e.Tracker = lifecycle.NewTracker(lifecycle.TrackerDeps{
-		Env: e.Env, Signals: e.Signals, Holds: e.Holds, Health: e.Health, Scope: e.Scope,
+		Env: e.Env, Signals: e.Signals, Holds: e.Holds, Health: e.Health, Locks: e.Locks,
 		History: e.History, Reconciler: e.Reconciler, Guests: d.Guests, Alive: d.Alive,
 	})
 	e.JobGuard = lifecycle.NewJobGuard(lifecycle.JobGuardDeps{
 		Env: e.Env, Signals: e.Signals, Holds: e.Holds, Health: e.Health, Executor: e.Executor,
-		Scope: e.Scope, Observer: e.Observer, Catalog: e.Catalog, Resolver: e.Resolver, Reconciler: e.Reconciler,
-		Claimer: e.Claimer, Tracker: e.Tracker, Journal: d.Journal, Guests: d.Guests, Disks: d.Disks,
+		Scope: e.Scope, Observer: e.Observer, Catalog: e.Catalog, Resolver: e.Resolver, Protocols: e.Protocols,
+		Reconciler: e.Reconciler, Tracker: e.Tracker, Journal: d.Journal, Guests: d.Guests, Disks: d.Disks,
 		AbortJob: d.AbortJob, AbortBlockJob: d.AbortBlockJob,
 	})
 	e.Adopter = &lifecycle.Adopter{
@@ -218,18 +243,17 @@ func New(d Deps) *Engine {
 	e.Destination = migration.NewDestination(migration.DestinationDeps{
 		Env: e.Env, Signals: e.Signals, Holds: e.Holds, Remote: e.Remote, Locks: e.Locks,
 		Cluster: e.Cluster, Observer: e.Observer, Catalog: e.Catalog, Resolver: e.Resolver, History: e.History,
-		Reconciler: e.Reconciler, Acquirer: e.Acquirer, Tracker: e.Tracker, Leases: e.Leases, Guests: d.Guests,
-		Saved: d.Saved,
+		Reconciler: e.Reconciler, Acquirer: e.Acquirer, Tracker: e.Tracker, Guests: d.Guests, Saved: d.Saved,
 	})
 	e.Monitor = &migration.Monitor{
 		Env: e.Env, Signals: e.Signals, Holds: e.Holds, Health: e.Health, Queues: e.Queues,
 		Executor: e.Executor, Remote: e.Remote, Fencing: e.Fencing, Cluster: e.Cluster, History: e.History,
-		Verifier: e.Verifier, Acquirer: e.Acquirer, Claimer: e.Claimer, Destination: e.Destination, Journal: d.Journal,
+		Verifier: e.Verifier, Protocols: e.Protocols, Acquirer: e.Acquirer, Destination: e.Destination, Journal: d.Journal,
 		Guests: d.Guests, AbortJob: d.AbortJob,
 	}
 	e.Source = &migration.Source{
 		Env: e.Env, Holds: e.Holds, Executor: e.Executor, Observer: e.Observer, Catalog: e.Catalog,
-		History: e.History, Reconciler: e.Reconciler, Acquirer: e.Acquirer, Claimer: e.Claimer, Tracker: e.Tracker,
+		History: e.History, Protocols: e.Protocols, Reconciler: e.Reconciler, Acquirer: e.Acquirer, Tracker: e.Tracker,
 		Adopter: e.Adopter, Preflight: e.Preflight, Monitor: e.Monitor, Guests: d.Guests,
 	}
 	e.Responder = &migration.Responder{
@@ -241,6 +265,9 @@ func New(d Deps) *Engine {
 		History: e.History, Reconciler: e.Reconciler, Acquirer: e.Acquirer, Tracker: e.Tracker, Migrations: e.Destination,
 		Journal: d.Journal, Guests: d.Guests, Disks: d.Disks, Saved: d.Saved,
 	}
+}
+
+func (e *Engine) wireVolumes(d Deps) {
 	e.Inspector = &volume.Inspector{
 		Env: e.Env, Signals: e.Signals, Holds: e.Holds, Executor: e.Executor, Remote: e.Remote,
 		Cluster: e.Cluster, Catalog: e.Catalog, Commands: e.Commands, LVM: d.LVM, Guests: d.Guests,
@@ -257,11 +284,8 @@ func New(d Deps) *Engine {
 	}
 	e.Reporter = &status.Reporter{
 		Env: e.Env, Signals: e.Signals, Holds: e.Holds, Health: e.Health, Queues: e.Queues,
-		Executor: e.Executor, Scope: e.Scope, Observer: e.Observer, Catalog: e.Catalog, Preflight: e.Preflight,
-		Inspector: e.Inspector, Started: d.Now(), Journal: d.Journal, LVM: d.LVM, Leases: e.Leases,
+		Executor: e.Executor, Scope: e.Scope, Locks: e.Locks, Observer: e.Observer, Catalog: e.Catalog,
+		Preflight: e.Preflight, Inspector: e.Inspector, Started: d.Now(), Journal: d.Journal, LVM: d.LVM,
 		Guests: d.Guests, Disks: d.Disks, Unopened: d.Unopened,
 	}
-	e.Reconciler.Claimer = e.Claimer
-	e.Acquirer.Claimer = e.Claimer
-	return e
 }

@@ -7,14 +7,12 @@ import (
 	"time"
 )
 
-// retryPauses are the waits between looks while something is not as wanted; the last one
-// repeats.
+// retryPauses are the intervals between passes while work is pending. The last one repeats.
 var retryPauses = []time.Duration{
 	200 * time.Millisecond, 500 * time.Millisecond, time.Second, 2 * time.Second, 5 * time.Second, 10 * time.Second,
 }
 
-// Load reads the holds; those of an earlier boot are dropped, because a reboot deactivates
-// everything. Without a usable database it starts empty: Run finds out by looking.
+// Load restores the state from the journal. If that fails, the engine starts empty and each pass retries.
 func (e *Engine) Load(ctx context.Context) {
 	all, err := e.Holds.Load(ctx)
 	if err != nil {
@@ -28,25 +26,24 @@ func (e *Engine) Load(ctx context.Context) {
 	}
 }
 
-// Run looks and ensures until ctx ends: at once, when kicked, at every interval, and
-// sooner while something is not as wanted.
+// Run reconciles until ctx ends: at startup, on request, at every interval, and more often while work is pending.
 func (e *Engine) Run(ctx context.Context, interval time.Duration) {
 	defer e.Monitor.Wait()
 	defer e.JobGuard.Wait()
 	e.Executor.AwaitOrphans(ctx, "")
 	if ctx.Err() != nil {
-		return // they may run still: what is seen now means nothing
+		return // orphaned commands may still be running
 	}
 	e.pass(ctx, true)
 	e.Recovery.ResolveOrphans(ctx)
 	if ctx.Err() != nil {
-		return // not everything was looked at
+		return // the pass is incomplete
 	}
 	e.Signals.SetReady()
 	e.Log.Info("first look done")
 	tries, lastFull := 0, e.Now()
 	for {
-		awaited := false
+		urgent := false
 		pause := max(0, interval-e.Now().Sub(lastFull))
 		if len(e.Health.Pending()) > 0 || e.Tracker.InTransition() {
 			pause = min(pause, retryPauses[min(tries, len(retryPauses)-1)])
@@ -60,14 +57,13 @@ func (e *Engine) Run(ctx context.Context, interval time.Duration) {
 			return
 		case <-e.Signals.Kicked:
 			tries = 0
-			awaited = e.debounce(ctx)
+			urgent = e.debounce(ctx)
 		case <-e.After(pause):
 		}
 		e.Health.SetNextPass(time.Time{})
-		// What costs LVM commands without a reason is not for a look that somebody waits for, as
-		// long as another one comes soon.
+		// Postpone the periodic LVM commands while a migration is waiting, but by one interval at most.
 		since := e.Now().Sub(lastFull)
-		full := since >= interval && !awaited || since >= 2*interval
+		full := since >= interval && !urgent || since >= 2*interval
 		if full {
 			lastFull = e.Now()
 		}
@@ -76,24 +72,24 @@ func (e *Engine) Run(ctx context.Context, interval time.Duration) {
 	}
 }
 
-// How long a look waits for more hints after one, and after one that another host waits for.
+// How long a pass waits for further requests after an ordinary and an urgent one.
 const (
 	hintPause   = 50 * time.Millisecond
 	urgentPause = time.Millisecond
 )
 
-// debounce lets hints that come in a bunch become one look; awaited: another host waits for it.
-func (e *Engine) debounce(ctx context.Context) (awaited bool) {
-	awaited = e.Signals.Urgent.Clear()
-	if !awaited {
+// debounce merges a burst of requests into one pass and reports whether any was urgent.
+func (e *Engine) debounce(ctx context.Context) (urgent bool) {
+	urgent = e.Signals.Urgent.Clear()
+	if !urgent {
 		select {
 		case <-e.After(hintPause):
 		case <-e.Signals.Urgent:
-			awaited = true
+			urgent = true
 		case <-ctx.Done():
 		}
 	}
-	if awaited {
+	if urgent {
 		select {
 		case <-e.After(urgentPause):
 		case <-ctx.Done():
@@ -101,10 +97,10 @@ func (e *Engine) debounce(ctx context.Context) (awaited bool) {
 	}
 	e.Signals.Urgent.Clear()
 	e.Signals.Kicked.Clear()
-	return awaited
+	return urgent
 }
 
-// pass is one look at everything. full: also what costs LVM commands without a reason.
+// pass reconciles the host once. A full pass includes the periodic checks that run LVM.
 func (e *Engine) pass(ctx context.Context, full bool) {
 	if !e.Holds.Loaded() {
 		e.Load(ctx)
@@ -124,7 +120,7 @@ func (e *Engine) pass(ctx context.Context, full bool) {
 		}
 		e.Health.Set("status files", unread)
 		e.Adopter.Adopt(ctx, s, full)
-		e.Tracker.Sync(ctx, "") // looks again: adopting may have taken long
+		e.Tracker.Sync(ctx, "") // with a new snapshot, because adoption can be slow
 		e.Monitor.Start(ctx)
 		e.Tracker.Prune(s)
 	}
@@ -135,7 +131,7 @@ func (e *Engine) pass(ctx context.Context, full bool) {
 	e.Health.CountPass()
 }
 
-// prune forgets old rows, a little at a time.
+// prune deletes a bounded number of expired journal rows.
 func (e *Engine) prune(ctx context.Context) {
 	keep := e.Settings().JournalKeep
 	for i := 0; i < 10 && keep > 0; i++ {

@@ -13,33 +13,27 @@ import (
 	"virtlvm/internal/model"
 )
 
-// shutdownGrace is how long Shutdown waits for guests that systemd is ending, endPause the time
-// between two looks.
+// How long, and at what interval, Shutdown waits for guests that systemd is stopping.
 const (
 	shutdownGrace = 30 * time.Second
 	shutdownPoll  = 500 * time.Millisecond
 )
 
-// Shutdown gives up, while the host goes down, what no guest uses any more, and stops the
-// lockspaces of our VGs in which nothing is left. It must be called when hook calls are no
-// longer taken and libvirt has ended. ctx bounds it.
-//
-// Without it a lease outlives the host until sanlock declares the host dead: systemd kills
-// a guest that did not shut down in time, libvirt ends before it could call `release`, and
-// sanlock and lvmlockd do not stop while a lockspace is there. The distribution's unit
-// stops only lockspaces that it has started itself.
+// Shutdown releases unused volumes and stops empty lockspaces while the host shuts down. Call it after libvirt has
+// exited and hook calls have ceased. Without it, leases would remain until sanlock declares the host dead: libvirt
+// calls no release hook for guests that systemd kills, and the distribution's unit stops only the lockspaces that it
+// started.
 func (e *Engine) Shutdown(ctx context.Context) {
 	e.Signals.ShuttingDown.Store(true)
 	e.Log.Info("the host goes down: giving up what no guest uses")
-	// What is retained here, or was activated by an operator or for a command, would keep the
-	// lockspaces from stopping. What became of the command is found out after the boot.
+	// These holds would keep the lockspaces running. The outcome of a command is determined after the next boot.
 	e.Holds.ApplyWhere(ctx, hold.Release, func(h model.Hold) bool { return hold.Idle(h) || hold.IsCommand(h) })
 	e.Tracker.Sync(ctx, "")
 	now, err := e.Observer.Observe(ctx)
 	e.Health.Set("locks", err)
 	vgs := slices.Concat(e.Holds.VGs(""), slices.Sorted(maps.Keys(now.Locks.VGs)), e.Scope.KnownVGs())
 	slices.Sort(vgs)
-	// Each by itself: one whose storage hangs, or whose guest still runs, keeps no other waiting.
+	// A VG with hanging storage or a running guest must not delay the others.
 	var all sync.WaitGroup
 	for _, vg := range slices.Compact(vgs) {
 		if !e.Settings().Scope(vg) {
@@ -54,7 +48,7 @@ func (e *Engine) Shutdown(ctx context.Context) {
 	all.Wait()
 }
 
-// releaseInTime is giveUpVG, but waits no longer than ctx for an LVM command that hangs.
+// releaseInTime is releaseVG, but returns when ctx ends even if LVM hangs.
 func (e *Engine) releaseInTime(ctx context.Context, vg string) error {
 	done := make(chan error, 1)
 	go func() { done <- e.releaseVG(ctx, vg) }()
@@ -66,13 +60,11 @@ func (e *Engine) releaseInTime(ctx context.Context, vg string) error {
 	}
 }
 
-// releaseVG deactivates what guests used of a VG that are gone, and stops its lockspace. Not
-// everywhere does systemd end the guests before libvirt, and so before us: a guest that still
-// runs is waited for a while, and so is a command that still ends.
+// releaseVG deactivates the unused volumes of a VG and stops its lockspace. It waits a while for guests and commands,
+// which systemd may stop after this daemon.
 func (e *Engine) releaseVG(ctx context.Context, vg string) error {
 	if !e.Signals.Ready() {
-		// A command of the last daemon that still runs may activate what is off now, and would
-		// keep its lockspace.
+		// An orphaned command could still activate a volume and keep the lockspace busy.
 		e.Executor.AwaitOrphans(ctx, vg)
 		if ctx.Err() != nil {
 			return ctx.Err()
@@ -91,7 +83,7 @@ func (e *Engine) releaseVG(ctx context.Context, vg string) error {
 	}
 }
 
-// inUse: guests, or commands, that systemd is ending still have volumes of a VG.
+// inUse reports whether guests or commands still hold volumes of a VG.
 func (e *Engine) inUse(vg string) bool {
 	for h := range e.Holds.All() {
 		if (model.IsGuest(h.Owner) || hold.IsCommand(h)) && strings.HasPrefix(h.Name, vg+"/") {

@@ -118,20 +118,20 @@ func (w *world) Record(ctx context.Context, _, _ string, _ []string, _ []model.V
 	return api.Command{ID: 7}, err
 }
 
-func (w *world) Holders(_ context.Context, _ string, _ int64, lv string) ([]model.Holder, error) {
+func (w *world) Holders(_ context.Context, v model.Volume) ([]model.Holder, error) {
 	if !w.leaseOK {
 		return nil, api.NewError(api.KindLocking, "cannot read the lease")
 	}
-	return w.holders[lv], nil
+	return w.holders[v.LockLV], nil
 }
 
-func (w *world) HoldersAll(_ context.Context, _ string, offsets map[string]int64) (map[string][]model.Holder, error) {
+func (w *world) HoldersAll(_ context.Context, _ string, vols []model.Volume) (map[string][]model.Holder, error) {
 	if !w.leaseOK {
 		return nil, api.NewError(api.KindLocking, "cannot read the leases")
 	}
-	all := make(map[string][]model.Holder, len(offsets))
-	for lv := range offsets {
-		all[lv] = w.holders[lv]
+	all := make(map[string][]model.Holder, len(vols))
+	for _, v := range vols {
+		all[v.LockLV] = w.holders[v.LockLV]
 	}
 	return all, nil
 }

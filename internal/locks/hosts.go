@@ -74,11 +74,7 @@ func (l *Locks) heldBy(ctx context.Context, vg string) (map[int]count, error) {
 	if err != nil {
 		return nil, err
 	}
-	offsets := map[string]int64{}
-	for _, v := range vols {
-		offsets[v.LockLV] = v.LeaseOffset
-	}
-	leases, err := l.Leases.HoldersAll(ctx, vg, offsets)
+	leases, err := l.Leases.HoldersAll(ctx, vg, vols)
 	if err != nil {
 		return nil, err
 	}

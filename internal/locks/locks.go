@@ -52,11 +52,11 @@ type Journal interface {
 	Record(ctx context.Context, by, kind string, argv []string, vols []model.Volume, do func(context.Context) (string, error)) (api.Command, error)
 }
 
-// Leases reads the leases on the shared storage; see package lease.
+// Leases reads hosts and holders from the lock backend of a VG.
 type Leases interface {
 	Hosts(ctx context.Context, vg string) (map[int]lease.Host, error)
-	Holders(ctx context.Context, vg string, offset int64, lvUUID string) ([]model.Holder, error)
-	HoldersAll(ctx context.Context, vg string, offsets map[string]int64) (map[string][]model.Holder, error)
+	Holders(ctx context.Context, v model.Volume) ([]model.Holder, error)
+	HoldersAll(ctx context.Context, vg string, vols []model.Volume) (map[string][]model.Holder, error)
 }
 
 // Peers reaches the daemons of other hosts. A failed call is an *api.Error.

@@ -122,17 +122,13 @@ func (l *Locks) look(ctx context.Context, vg string, vols []model.Volume, ask as
 func (l *Locks) leases(ctx context.Context, vg string, vols []model.Volume) (map[string][]model.Holder, error) {
 	if len(vols) == 1 {
 		v := vols[0]
-		holders, err := l.Leases.Holders(ctx, vg, v.LeaseOffset, v.LockLV)
+		holders, err := l.Leases.Holders(ctx, v)
 		if err != nil {
 			return nil, err
 		}
 		return map[string][]model.Holder{v.LockLV: holders}, nil
 	}
-	offsets := make(map[string]int64, len(vols))
-	for _, v := range vols {
-		offsets[v.LockLV] = v.LeaseOffset
-	}
-	return l.Leases.HoldersAll(ctx, vg, offsets)
+	return l.Leases.HoldersAll(ctx, vg, vols)
 }
 
 func liveNames(leases map[string][]model.Holder) []string {

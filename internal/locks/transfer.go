@@ -6,8 +6,9 @@ import (
 	"fmt"
 	"slices"
 	"strings"
-	"sync"
 	"time"
+
+	"golang.org/x/sync/errgroup"
 
 	"virtlvm/internal/api"
 	"virtlvm/internal/model"
@@ -120,12 +121,10 @@ func (l *Locks) ofGuest(ctx context.Context, guest string) ([]model.Volume, erro
 
 func (l *Locks) moveAll(ctx context.Context, vols []model.Volume, req api.TransferRequest) []api.Transfer {
 	results := make([]api.Transfer, len(vols))
-	turns := make(chan struct{}, parallel)
-	var all sync.WaitGroup
+	var all errgroup.Group
+	all.SetLimit(parallel)
 	for i, v := range vols {
-		all.Go(func() {
-			turns <- struct{}{}
-			defer func() { <-turns }()
+		all.Go(func() error {
 			t, err := l.move(ctx, v, req)
 			t.Volume = v.Name()
 			if err != nil {
@@ -133,9 +132,10 @@ func (l *Locks) moveAll(ctx context.Context, vols []model.Volume, req api.Transf
 			}
 			l.Log.Info("transfer", "volume", t.Volume, "from", t.From, "to", req.To, "moved", t.Moved, "err", err)
 			results[i] = t
+			return nil
 		})
 	}
-	all.Wait()
+	_ = all.Wait() // errors are part of the results
 	return results
 }
 
@@ -219,7 +219,7 @@ func transferable(v model.Volume) error {
 	switch {
 	case v.LockType == "none":
 		return refused(api.KindUnsupported, "%s is in a volume group without lvmlockd, where a claim is a guest's or an operator's and moves with it: migrate the guest, or 'virtlvm deactivate %s' on one host and 'virtlvm activate' it on the other", v.Name(), v.Name())
-	case v.LockLV != v.ID.LV || v.LeaseOffset <= 0:
+	case v.LockLV != v.ID.LV || !v.HasLock():
 		return refused(api.KindUnsupported, "%s has no lock of its own (type %s): its pool's or origin's protects it", v.Name(), v.SegType)
 	case v.HasTag(model.TagShared):
 		return refused(api.KindUnsupported, "%s is tagged %s and never exclusive to a host: 'virtlvm activate %s --shared' there", v.Name(), model.TagShared, v.Name())
@@ -311,7 +311,7 @@ func (l *Locks) take(ctx context.Context, v model.Volume, host string, req api.R
 	if err != nil && api.KindOf(err) != api.KindUnknown {
 		return err
 	}
-	holders, readErr := l.Leases.Holders(ctx, v.VG, v.LeaseOffset, v.LockLV)
+	holders, readErr := l.Leases.Holders(ctx, v)
 	there := slices.ContainsFunc(holders, func(h model.Holder) bool { return h.Host == host })
 	switch {
 	case readErr != nil:

@@ -20,7 +20,7 @@ const (
 // its mode, and no holder is silent. A silent holder is waited for only if wait says so.
 func (l *Locks) reliable(ctx context.Context, v model.Volume, wait bool) ([]model.Holder, error) {
 	for try := 1; ; {
-		holders, err := l.Leases.Holders(ctx, v.VG, v.LeaseOffset, v.LockLV)
+		holders, err := l.Leases.Holders(ctx, v)
 		if err != nil {
 			return nil, refused(api.KindLocking, "%s stays where it is, since it cannot be told who holds it: %v", v.Name(), err)
 		}
@@ -51,6 +51,6 @@ func (l *Locks) reliable(ctx context.Context, v model.Volume, wait bool) ([]mode
 
 // holds reports whether a lease names a host, or cannot be read.
 func (l *Locks) holds(ctx context.Context, v model.Volume, hostID int) bool {
-	holders, err := l.Leases.Holders(ctx, v.VG, v.LeaseOffset, v.LockLV)
+	holders, err := l.Leases.Holders(ctx, v)
 	return err != nil || slices.ContainsFunc(holders, func(h model.Holder) bool { return h.HostID == hostID })
 }

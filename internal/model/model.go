@@ -334,3 +334,9 @@ func Names(vols []Volume) []string {
 	}
 	return all
 }
+
+// HasLock reports whether lvmlockd has a lock for the volume.
+func (v Volume) HasLock() bool { return v.LeaseOffset >= 0 }
+
+// ShareLockOf records that the lock of another volume, such as a thin pool, protects this one.
+func (v *Volume) ShareLockOf(other Volume) { v.LockLV, v.LeaseOffset = other.ID.LV, other.LeaseOffset }

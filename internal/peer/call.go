@@ -144,7 +144,11 @@ func (w where) refusal(status int, data []byte) error {
 	if !kindForm.MatchString(string(e.Kind)) {
 		e.Kind = api.KindInternal
 	}
-	return &RemoteError{Peer: w.name, Err: api.NewError(e.Kind, tidy(e.Message))}
+	e.Message = tidy(e.Message)
+	if u := e.Usage; u != nil {
+		u.State, u.Advice = tidy(u.State), tidy(u.Advice)
+	}
+	return &RemoteError{Peer: w.name, Err: &e}
 }
 
 // kindForm is how kinds are written; a newer host may have one we do not know.

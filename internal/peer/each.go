@@ -4,6 +4,8 @@ import (
 	"context"
 	"sync"
 	"time"
+
+	"golang.org/x/sync/errgroup"
 )
 
 // Each calls fn for every host of names, at most [peers] parallel at the same time, each
@@ -16,37 +18,24 @@ func (p *Peers) Each(ctx context.Context, names []string, fn func(ctx context.Co
 
 // EachWithin is Each with another deadline for each host.
 func (p *Peers) EachWithin(ctx context.Context, limit time.Duration, names []string, fn func(ctx context.Context, name string) error) map[string]error {
-	cfg := p.Config()
-	turns := make(chan struct{}, max(1, cfg.Parallel))
 	results := make(map[string]error, len(names))
 	var mu sync.Mutex
-	var all sync.WaitGroup
+	var all errgroup.Group
+	all.SetLimit(max(1, p.Config().Parallel))
 	for _, name := range names {
-		all.Go(func() {
-			err := turn(ctx, turns, func() error {
+		all.Go(func() error {
+			err := ctx.Err()
+			if err == nil {
 				ctx, cancel := context.WithTimeout(ctx, limit)
 				defer cancel()
-				return fn(ctx, name)
-			})
+				err = fn(ctx, name)
+			}
 			mu.Lock()
 			defer mu.Unlock()
 			results[name] = err
+			return nil
 		})
 	}
-	all.Wait()
+	_ = all.Wait() // errors are kept per host
 	return results
-}
-
-// turn runs f when there is room.
-func turn(ctx context.Context, turns chan struct{}, f func() error) error {
-	select {
-	case turns <- struct{}{}:
-		defer func() { <-turns }()
-	case <-ctx.Done():
-		return ctx.Err()
-	}
-	if err := ctx.Err(); err != nil {
-		return err
-	}
-	return f()
 }

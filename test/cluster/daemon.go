@@ -59,7 +59,7 @@ func (h *Host) Launch() *Daemon {
 	if d.store != nil {
 		d.locks = locks.New(locks.Options{
 			Catalog: e.Catalog, Scope: e.Scope, Fencing: e.Fencing, Local: e.Reporter, Transfers: e.Transfers,
-			Journal: e.Executor, Events: e.Health, Leases: e.Leases, Peers: peers{d}, Hints: d.store, Attr: deps.LVM.(*lvm.LVM).Attr,
+			Journal: e.Executor, Events: e.Health, Leases: e.Locks, Peers: peers{d}, Hints: d.store, Attr: deps.LVM.(*lvm.LVM).Attr,
 			Log: slog.New(slog.NewTextHandler(h.log, nil)), Host: h.Name, Version: "1.2.3", Now: h.c.Now, Monotonic: h.uptime,
 		})
 	}

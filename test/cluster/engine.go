@@ -1,6 +1,9 @@
 package cluster
 
 import (
+	"context"
+
+	"virtlvm/internal/api"
 	"virtlvm/internal/engine"
 	"virtlvm/internal/engine/activation"
 	"virtlvm/internal/engine/env"
@@ -21,7 +24,7 @@ type Engine struct {
 	*hold.Table
 	*locking.Scope
 	*locking.Fencing
-	*locking.ClaimBackend
+	claimQueries
 	*locking.Cluster
 	*inventory.Observer
 	*inventory.Catalog
@@ -47,4 +50,10 @@ func newEngine(deps engine.Deps) *Engine {
 		e, e.Signals, e.Holds, e.Scope, e.Fencing, e.ClaimBackend, e.Cluster, e.Observer, e.Catalog, e.History, e.Commands,
 		e.Operator, e.Transfers, e.Lockspaces, e.Adopter, e.Preflight, e.Source, e.Responder, e.Hooks, e.Inspector, e.Editor, e.Drift, e.Reporter,
 	}
+}
+
+// claimQueries omits the methods of locking.ClaimBackend whose names other components also use.
+type claimQueries interface {
+	Claims(context.Context, string, api.ClaimsQuery) (api.ClaimsAnswer, error)
+	AskMembers(context.Context, string) map[string]error
 }

@@ -26,107 +26,107 @@ type mutant struct{ name, file, old, new string }
 // that no point of a schedule lies in.
 var mutants = []mutant{
 	{
-		"promotes without looking for other shared holders", "ensure.go",
-		"func (m *Manager) convertible(ctx context.Context, vols []model.Volume, now *local) []model.Volume {\n", "if true {\nreturn vols\n}\n",
+		"promotes without looking for other shared holders", "activation/promote.go",
+		"func (lp *LockdProtocol) convertible(ctx context.Context, vols []model.Volume, now *inventory.Observation) []model.Volume {\n", "if true {\nreturn vols\n}\n",
 	},
 	{
-		"a prepare without the migration's grant passes", "incoming.go",
+		"a prepare without the migration's grant passes", "migration/destination.go",
 		"if !ok || carried.ID != grant.ID {", "if false && (!ok || carried.ID != grant.ID) {",
 	},
 	{
-		"prepare does not ask whether the grant is good", "incoming.go",
-		"if !answer.Good {\n\t\tm.tell", "if false {\n\t\tm.tell",
+		"prepare does not ask whether the grant is good", "migration/destination.go",
+		"if !answer.Good {\n\t\tdst.History", "if false {\n\t\tdst.History",
 	},
 	{
-		"lends without a migration under way", "lend.go",
-		"if !listed || g.Job.Async != jobOut", "if listed && g.Job.Async != jobOut {\nreturn &g, nil\n}\nif !listed",
+		"lends without a migration under way", "migration/source.go",
+		"if !listed || g.Job.Async != handoff.JobOut", "if listed && g.Job.Async != handoff.JobOut {\nreturn &g, nil\n}\nif !listed",
 	},
 	{
-		"incoming volumes that no prepare follows are kept", "incoming.go",
-		"func (m *Manager) checkIncoming(ctx context.Context, uuid string) {\n", "if true {\nreturn\n}\n",
+		"incoming volumes that no prepare follows are kept", "migration/destination.go",
+		"func (dst *Destination) checkIncoming(ctx context.Context, uuid string) {\n", "if true {\nreturn\n}\n",
 	},
 	{
-		"a migrate hook whose daemon died leaves its hold", "guests.go",
+		"a migrate hook whose daemon died leaves its hold", "lifecycle/sync.go",
 		"if h.Attempt.AnsweredMillis == 0 {", "if false {",
 	},
 	{
-		"a reader does not ask whether a writer is lent", "sharers.go",
-		"if m.Peers == nil {\n\t\treturn nil // without peers", "if true {\n\t\treturn nil // without peers",
+		"a reader does not ask whether a writer is lent", "activation/contention.go",
+		"if !aq.Remote.Configured() {\n\t\treturn nil // without peers", "if true {\n\t\treturn nil // without peers",
 	},
 	{
-		"promotes while the migration is under way", "incoming.go",
-		"return g.Job.Async != jobIn && h.Attempt.Seen", "return h.Attempt.Seen",
+		"promotes while the migration is under way", "handoff/grant.go",
+		"return g.Job.Async != JobIn && h.Attempt.Seen", "return h.Attempt.Seen",
 	},
 	{
-		"takes a lent volume back while the migration is under way", "incoming.go",
-		"return !granted(h.Grant, g.Job) && !halted(g.State)", "return true",
+		"takes a lent volume back while the migration is under way", "handoff/grant.go",
+		"return !Granted(h.Grant, g.Job) && !Halted(g.State)", "return true",
 	},
 	{
-		"does not wait for commands of the last daemon", "leftover.go",
-		"func (m *Manager) awaitLeftovers(ctx context.Context, only string) {\n", "if true {\nreturn\n}\n",
+		"does not wait for commands of the last daemon", "executor/orphans.go",
+		"func (ex *Executor) AwaitOrphans(ctx context.Context, only string) {\n", "if true {\nreturn\n}\n",
 	},
 	{
-		"does not undo a failed start", "acquire.go",
-		"func (m *Manager) undo(ctx context.Context, vg string, all []taken) {\n", "if true {\nreturn\n}\n",
+		"does not undo a failed start", "activation/acquire.go",
+		"func (aq *Acquirer) undo(ctx context.Context, vg string, all []Acquired) {\n", "if true {\nreturn\n}\n",
 	},
 	{
-		"a second guest on the same host may have the volume too", "acquire.go",
-		"func (m *Manager) conflict(owner string, n model.Need, a model.Actual) error {\n", "if true {\nreturn nil\n}\n",
+		"a second guest on the same host may have the volume too", "hold/conflict.go",
+		"func (s Set) Conflict(owner string, n model.Need, a model.Actual) error {\n", "if true {\nreturn nil\n}\n",
 	},
 	{
-		"ends a hold though its guest runs", "guests.go",
-		"\tcase guests.Alive:\n\t\treturn seen\n", "\tcase guests.Alive:\n\t\treturn ending\n",
+		"ends a hold though its guest runs", "lifecycle/sync.go",
+		"\tcase guests.Alive:\n\t\treturn guestRunning\n", "\tcase guests.Alive:\n\t\treturn guestGone\n",
 	},
 	{
-		"an old release ends the hold of a new start", "guests.go",
-		"answered > 0 && at >= answered", "true || at >= answered",
+		"an old release ends the hold of a new start", "lifecycle/sync.go",
+		"answered > 0 && r.releasedAt >= answered", "true || r.releasedAt >= answered",
 	},
 	{
-		"a stale look counts", "guests.go",
-		"return m.calls[uuid] != s.calls[uuid]", "return false",
+		"a stale look counts", "lifecycle/tracker.go",
+		"return r.lastCall > s.calls", "return false",
 	},
 	{
-		"a start whose verdict came too late keeps its volumes", "hook.go",
+		"a start whose verdict came too late keeps its volumes", "lifecycle/hooks.go",
 		"if err == nil && ctx.Err() != nil {", "if false {",
 	},
 	{
-		"lends what is not yet promoted here", "lend.go",
-		"if h.Phase == model.PhaseIncoming || h.Phase != model.PhaseEnding && !now.ofHold(h).Is(h.Wanted()) {", "if false && !now.ofHold(h).Is(h.Wanted()) {",
+		"lends what is not yet promoted here", "migration/source.go",
+		"if h.Phase == model.PhaseIncoming || h.Phase != model.PhaseEnding && !now.OfHold(h).Is(h.Wanted()) {", "if false && !now.OfHold(h).Is(h.Wanted()) {",
 	},
 	{
-		"a reader asks only hosts that are known to live", "sharers.go",
-		"if h.Self { // a dead host", "if h.Self || h.State != model.HostLive { // a dead host",
+		"a reader asks only hosts that are known to live", "activation/contention.go",
+		"if h.Self { // dead hosts", "if h.Self || h.State != model.HostLive { // dead hosts",
 	},
 	{
-		"sharers are asked once", "sharers.go",
-		"for range 2 {", "for range 1 {",
+		"sharers are asked once", "activation/contention.go",
+		"for range 2 {\n\t\tholders", "for range 1 {\n\t\tholders",
 	},
 	{
-		"holds of an earlier boot count", "reconcile.go",
-		"if h.BootID != m.BootID {\n\t\t\tchange.Delete", "if false {\n\t\t\tchange.Delete",
+		"holds of an earlier boot count", "hold/journal.go",
+		"if h.BootID != t.env.BootID {", "if false {",
 	},
 }
 
 // claimMutants are those of VGs without lvmlockd, which TestSimClaims must notice.
 var claimMutants = []mutant{
 	{
-		"an intent is not told to who asks", "claims.go",
+		"an intent is not told to who asks", "locking/claims.go",
 		"if !slices.Contains(lvs, h.Volume.LV) {", "if !slices.Contains(lvs, h.Volume.LV) || h.Claim == \"\" {",
 	},
 	{
-		"the first of two does not wait for the other's intent to go", "claimask.go",
-		"c.LV != w.volume.ID.LV || compatible(w.mode, c) {", "c.LV != w.volume.ID.LV || compatible(w.mode, c) || intent(c) && m.Host < host {",
+		"the first of two does not wait for the other's intent to go", "locking/claimrequest.go",
+		"c.LV != w.Volume.ID.LV || compatible(w.Mode, c) {", "c.LV != w.Volume.ID.LV || compatible(w.Mode, c) || onlyIntent(c) && cb.Host < host {",
 	},
 	{
-		"a member that does not answer does not count", "claimask.go",
-		"case m.isFenced(ctx, host):", "case true:",
+		"a member that does not answer does not count", "locking/claimrequest.go",
+		"case cb.Fencing.isFenced(ctx, host):", "case true:",
 	},
 	{
-		"a claim is made exclusive while another shares it", "claimask.go",
+		"a claim is made exclusive while another shares it", "locking/claimrequest.go",
 		"func compatible(mode model.LockMode, c api.Claim) bool {\n", "if c.Claimed == string(model.ModeSH) {\nreturn true\n}\n",
 	},
 	{
-		"members need not be the same", "claims.go",
+		"members need not be the same", "locking/claims.go",
 		"case !slices.Equal(members, q.Members):", "case false:",
 	},
 }
@@ -136,17 +136,17 @@ var seldom = map[string]string{
 	"does not wait for commands of the last daemon":         "TestSafetyLeftoverWithoutPid$",
 	"does not undo a failed start":                          "TestRetainedSurvivesAFailedStart$",
 	"holds of an earlier boot count":                        "TestRebootDropsTheHolds$",
-	"a stale look counts":                                   "TestLookBeforeACallDoesNotCount$",
+	"a stale look counts":                                   "TestSnapshotBeforeHookCallIsIgnored$",
 	"a start whose verdict came too late keeps its volumes": "TestHookGoneBeforeTheVerdict$",
-	"lends what is not yet promoted here":                   "TestIncomingIsNotLent$",
+	"lends what is not yet promoted here":                   "TestIncomingVolumeIsNotShareable$",
 	"a reader asks only hosts that are known to live":       "TestReaderDuringAMigration$",
-	"sharers are asked once":                                "TestWriterOnTheMoveIsFound$",
+	"sharers are asked once":                                "TestMigratingWriterIsFound$",
 }
 
 // broken is the file of a mutant, and its code without the rule.
 func (m mutant) broken(t *testing.T) (file, code string) {
 	t.Helper()
-	file, err := filepath.Abs(filepath.Join("../../internal/activation", m.file))
+	file, err := filepath.Abs(filepath.Join("../../internal/engine", m.file))
 	require.NoError(t, err)
 	whole, err := os.ReadFile(file)
 	require.NoError(t, err)
@@ -180,7 +180,7 @@ func TestMutants(t *testing.T) {
 		t.Run(m.name, func(t *testing.T) {
 			dir := t.TempDir()
 			file, code := m.broken(t)
-			mutant := filepath.Join(dir, m.file)
+			mutant := filepath.Join(dir, filepath.Base(m.file))
 			require.NoError(t, os.WriteFile(mutant, []byte(code), 0o600))
 			overlay, err := json.Marshal(map[string]map[string]string{"Replace": {file: mutant}})
 			require.NoError(t, err)
@@ -195,7 +195,7 @@ func TestMutants(t *testing.T) {
 			out, err := "", error(nil)
 			noticed := "--- FAIL: Test"
 			if test := seldom[m.name]; test != "" {
-				out, err = run("-run="+test, ".", "../../internal/activation")
+				out, err = run("-run="+test, ".", "../../internal/engine/...")
 			} else {
 				noticed = "[rapid] failed after"
 				out, err = run(".", sim, "-rapid.nofailfile", "-rapid.shrinktime=1ms", "-rapid.checks="+*withMutants)

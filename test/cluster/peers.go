@@ -131,7 +131,7 @@ func (h *Host) answer(path string) func(any, error) ([]byte, error) {
 			answer, err = h.c.Tamper(path, answer)
 		}
 		if err != nil {
-			return nil, &peer.RemoteError{Peer: h.Name, Err: api.NewError(api.KindOf(err), err.Error())}
+			return nil, &peer.RemoteError{Peer: h.Name, Err: &api.Error{Kind: api.KindOf(err), Message: err.Error(), Usage: api.UsageOf(err)}}
 		}
 		return json.Marshal(answer)
 	}
@@ -205,7 +205,7 @@ func handle[Q, A any](ctx context.Context, from string, body []byte, do func(con
 	}
 	answer, err := do(ctx, from, q)
 	if err != nil {
-		return nil, api.NewError(api.KindOf(err), err.Error())
+		return nil, &api.Error{Kind: api.KindOf(err), Message: err.Error(), Usage: api.UsageOf(err)}
 	}
 	return answer, nil
 }

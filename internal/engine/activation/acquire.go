@@ -1,3 +1,5 @@
+// Package activation acquires, converts and releases volume locks. It verifies every change, rolls back failed
+// acquisitions, and deactivates only volumes that have a hold.
 package activation
 
 import (
@@ -13,7 +15,6 @@ import (
 	"virtlvm/internal/engine/hold"
 	"virtlvm/internal/engine/inventory"
 	"virtlvm/internal/engine/locking"
-	"virtlvm/internal/lvm"
 	"virtlvm/internal/model"
 	"virtlvm/internal/store"
 )
@@ -24,93 +25,50 @@ type Acquirer struct {
 	Signals    *env.Signals
 	Holds      *hold.Table
 	Queues     *executor.Queues
-	Executor   *executor.Executor
 	Remote     *executor.Remote
-	Scope      *locking.Scope
 	Locks      *locking.Locks
-	Observer   *inventory.Observer
 	Boot       *inventory.Boot
 	Catalog    *inventory.Catalog
 	Resolver   *inventory.Resolver
 	Verifier   *Verifier
+	Protocols  *Protocols
 	Reconciler *Reconciler
-	Claimer    *Claimer
-	Leases     env.Leases
 }
 
-// Request is on whose behalf volumes are acquired.
+// Request describes on whose behalf volumes are acquired.
 type Request struct {
 	Owner   string // see model.Hold
 	Guest   string // guest name
 	Attempt model.Attempt
-	// Incoming: the volumes are shared with the source of a live migration.
+	// Incoming is set if the volumes are shared with the source of a live migration.
 	Incoming bool
 	Grant    model.Grant
-	Saved    bool                   // the guest goes on from its managed-save image
-	Observed *inventory.Observation // a look from before, nil where there is none
-	listed   time.Time              // when its volumes had just been read from LVM
+	Saved    bool                   // the guest resumes from a managed save image
+	Observed *inventory.Observation // an earlier observation, or nil
+	listed   time.Time              // when the volumes were read from LVM
 }
 
-// Acquired is what one acquire changed on one volume, so that it can be undone.
+// Acquired records what an acquisition changed on one volume, for rollback.
 type Acquired struct {
 	vg      string
 	volume  model.Volume
 	before  model.Actual
 	hold    model.Hold
-	oldHold *model.Hold // nil: there was none
-	// retained is the hold for nobody that gave way to this one.
+	oldHold *model.Hold // nil if the hold is new
+	// retained is the retained hold that this one replaced.
 	retained *model.Hold
-	// coHeld: others held it here as well. They may have ended since, and left it to this one.
+	// coHeld is set if other local owners held the volume. They may since have left its release to this hold.
 	coHeld bool
 }
 
-// Acquire takes holds for needs in one VG and brings their volumes to the wanted mode,
-// verified. On any failure everything this call changed is undone, and the error says
-// why, naming the holder. The caller undoes what it took in other VGs.
-func (aq *Acquirer) Acquire(ctx context.Context, t Request, vg string, needs []model.Need) (all []Acquired, err error) {
-	if aq.Scope.Claimed(vg) {
-		return aq.Claimer.acquire(ctx, t, vg, needs)
-	}
-	unlock, err := aq.Queues.Lock(ctx, vg)
-	if err != nil {
-		return nil, err
-	}
-	defer unlock()
-	// From here on the operation runs to its end, even if the hook has gone: the caller
-	// then undoes it as a whole.
-	ctx = context.WithoutCancel(ctx)
-
-	before, err := aq.Observer.Reuse(ctx, vg, t.Observed)
-	if err != nil {
-		return nil, err
-	}
-	if err := before.Usable(vg); err != nil {
-		return nil, err
-	}
-	// What is lent to us its source has open: it keeps its name.
-	if model.IsGuest(t.Owner) && !t.Incoming && aq.Now().Sub(t.listed) > listingMaxAge {
-		if err := aq.recheckIdentity(ctx, vg, needs); err != nil {
-			return nil, err
-		}
-	}
-	if t.Saved {
-		if err := aq.checkUnchangedSinceSave(ctx, t, needs); err != nil {
-			return nil, err
-		}
-	}
-	all, change, err := aq.admit(ctx, t, vg, needs, before)
-	if err != nil {
-		return nil, err
-	}
-	if err := aq.activate(ctx, all, change, before); err != nil {
-		aq.undo(ctx, vg, all)
-		return nil, err
-	}
-	return all, nil
+// Acquire creates holds for needs in one VG and brings their volumes to the wanted mode. On failure it rolls back
+// its changes; the caller rolls back those in other VGs.
+func (aq *Acquirer) Acquire(ctx context.Context, t Request, vg string, needs []model.Need) ([]Acquired, error) {
+	return aq.Protocols.For(vg).acquire(ctx, t, vg, needs)
 }
 
-// admit puts holds for the needs into memory where nothing on this host speaks against them;
-// change is what the journal must have before anything is activated for them.
+// admit creates the holds in memory unless something on this host conflicts. The caller must journal change before it
+// activates a volume.
 func (aq *Acquirer) admit(ctx context.Context, t Request, vg string, needs []model.Need, before inventory.Observation) (all []Acquired, change store.HoldChange, err error) {
 	if err := aq.Verifier.refuseUnmanagedUsers(ctx, needs, before); err != nil {
 		return nil, change, err
@@ -125,88 +83,13 @@ func (aq *Acquirer) admit(ctx context.Context, t Request, vg string, needs []mod
 	return all, change, err
 }
 
-// activate runs what is missing: one lvchange per mode, each verified.
-func (aq *Acquirer) activate(ctx context.Context, all []Acquired, change store.HoldChange, before inventory.Observation) error {
-	wanting := map[model.LockMode][]model.Volume{}
-	var ready []model.Volume
-	for _, t := range all {
-		if want := t.hold.Wanted(); !before.OfVolume(t.volume).Is(want) {
-			wanting[want] = append(wanting[want], t.volume)
-		} else {
-			ready = append(ready, t.volume)
-		}
-	}
-	if err := aq.Verifier.refuseReadOnly(ctx, ready, before); err != nil {
-		return err
-	}
-	if len(wanting) == 0 {
-		// Nothing to run, but the intent must be on disk before the guest starts, and the
-		// locks that lvmlockd lists must be worth something: with sanlock dead they are not.
-		if err := aq.Verifier.confirmLeases(ctx, all); err != nil {
-			return err
-		}
-		return aq.Holds.Write(ctx, change)
-	}
-	for _, mode := range []model.LockMode{model.ModeEX, model.ModeSH} {
-		vols := wanting[mode]
-		if len(vols) == 0 {
-			continue
-		}
-		if mode == model.ModeEX {
-			if err := aq.soleSharers(ctx, vols, before); err != nil {
-				return err
-			}
-		}
-		e, err := aq.Executor.Begin(ctx, "activate", lvm.ActivateCmd(mode, model.Names(vols)...), vols, change, executor.Journalled)
-		if err != nil {
-			return err
-		}
-		change = store.HoldChange{}
-		if err := aq.Verifier.verify(ctx, e, mode, vols); err != nil {
-			return err
-		}
-		// Until now another host could change what was active here without its lock, and LVM leaves a device
-		// that is there as it is.
-		if stale := slices.DeleteFunc(slices.Clone(vols), func(v model.Volume) bool { return !activeWithoutLock(before.OfVolume(v)) }); len(stale) > 0 {
-			if err := aq.Verifier.refresh(ctx, mode, stale, executor.Journalled); err != nil {
-				return err
-			}
-		}
-	}
-	return nil
-}
-
-// activeWithoutLock: active here without a lock, by hand or since a lockspace was lost.
+// activeWithoutLock is the state after a manual activation or the loss of a lockspace.
 func activeWithoutLock(a model.Actual) bool { return a.Active && a.Lock == model.ModeOff && !a.Orphan }
 
-// soleSharers refuses to make a volume exclusive that is shared here and by another host,
-// too: a convert that must fail disturbs the others' lease (rule 6).
-func (aq *Acquirer) soleSharers(ctx context.Context, vols []model.Volume, before inventory.Observation) error {
-	var shared []model.Volume
-	for _, v := range vols {
-		if before.OfVolume(v).Lock == model.ModeSH {
-			shared = append(shared, v)
-		}
-	}
-	if len(shared) == 0 {
-		return nil
-	}
-	holders, err := aq.Locks.HoldersOf(ctx, shared[0].VG, shared)
-	if err != nil {
-		return err
-	}
-	for _, v := range shared {
-		if slices.ContainsFunc(holders[v.LockLV], func(h model.Holder) bool { return !h.Self }) {
-			return aq.Locks.HeldBy(v, holders[v.LockLV])
-		}
-	}
-	return nil
-}
-
-// undo brings back what an acquire found, newest first. It is called with the VG's turn.
+// undo rolls back an acquisition. The caller holds the VG lock.
 func (aq *Acquirer) undo(ctx context.Context, vg string, all []Acquired) {
 	aq.undoHolds(ctx, all)
-	aq.restoreModes(ctx, all)
+	aq.Protocols.For(vg).restoreModes(ctx, all)
 	aq.Reconciler.reconcileLocked(ctx, vg)
 }
 
@@ -219,7 +102,7 @@ func (aq *Acquirer) undoHolds(ctx context.Context, all []Acquired) {
 			switch {
 			case t.oldHold != nil:
 				tx.Apply(hold.Rollback, *t.oldHold)
-			case t.before.Is(model.ModeOff) || t.coHeld || activeWithoutLock(t.before) && !aq.Scope.Claimed(t.vg):
+			case t.before.Is(model.ModeOff) || t.coHeld || activeWithoutLock(t.before) && aq.Locks.For(t.vg).Capabilities().Lockd:
 				// Reconciliation deactivates the volume, and retries if that fails.
 				tx.Apply(hold.Release, tx.Apply(hold.Rollback, t.hold))
 			default:
@@ -229,34 +112,7 @@ func (aq *Acquirer) undoHolds(ctx context.Context, all []Acquired) {
 	})
 }
 
-// restoreModes converts back volumes that were active in another mode before.
-func (aq *Acquirer) restoreModes(ctx context.Context, all []Acquired) {
-	if len(all) > 0 && aq.Scope.Claimed(all[0].vg) {
-		return // a claim is that of the holds
-	}
-	now, err := aq.Observer.Observe(ctx)
-	if err != nil {
-		aq.Log.Error("cannot look at volumes to undo an activation", "err", err)
-		return
-	}
-	for _, t := range all {
-		back := t.before.Lock
-		if !t.before.Active || t.before.Orphan || back == model.ModeOff || now.OfVolume(t.volume) == t.before {
-			continue
-		}
-		vols := []model.Volume{t.volume}
-		e, err := aq.Executor.Begin(ctx, "activate", lvm.ActivateCmd(back, model.Names(vols)...), vols, store.HoldChange{}, executor.BestEffort)
-		if err != nil {
-			continue
-		}
-		if err := aq.Verifier.verify(ctx, e, back, vols); err != nil {
-			aq.Log.Error("cannot undo a conversion", "volume", t.volume.Name(), "back_to", back, "err", err)
-		}
-	}
-}
-
-// claim checks the needs against the holds of other guests on this host (rule 1: a volume
-// that is written belongs to one guest) and puts the holds into memory.
+// addHolds creates a hold for every need, or none if one conflicts with another local owner.
 func addHolds(tx *hold.Tx, t Request, vg string, needs []model.Need, before inventory.Observation) ([]Acquired, error) {
 	for _, n := range needs {
 		a := before.OfVolume(n.Volume)
@@ -278,7 +134,7 @@ func addHolds(tx *hold.Tx, t Request, vg string, needs []model.Need, before inve
 		}
 		if old, ok := tx.Get(t.Owner, n.Volume.ID); ok {
 			tk.oldHold = &old
-			h.Claim = old.Claim // it has been published all the while
+			h.Claim = old.Claim // it has remained published
 			if old.Phase == model.PhaseHeld {
 				h.Since = old.Since
 			}
@@ -296,7 +152,7 @@ func addHolds(tx *hold.Tx, t Request, vg string, needs []model.Need, before inve
 	return all, nil
 }
 
-// Rollback undoes what a failed start took in each VG.
+// Rollback undoes acquisitions in any number of VGs.
 func (aq *Acquirer) Rollback(ctx context.Context, all []Acquired) {
 	byVG := map[string][]Acquired{}
 	for _, t := range all {
@@ -305,7 +161,7 @@ func (aq *Acquirer) Rollback(ctx context.Context, all []Acquired) {
 	for _, vg := range slices.Sorted(maps.Keys(byVG)) {
 		unlock, err := aq.Queues.Lock(ctx, vg)
 		if err != nil {
-			aq.undoHolds(ctx, byVG[vg]) // the VG is stuck: the ensure loop goes on when it is not
+			aq.undoHolds(ctx, byVG[vg]) // the VG is stuck; reconciliation finishes the rollback later
 			aq.Signals.Kick()
 			continue
 		}
@@ -316,8 +172,8 @@ func (aq *Acquirer) Rollback(ctx context.Context, all []Acquired) {
 	}
 }
 
-// acquireOne takes a volume for a command or an operator. Who would only read it is refused while a
-// guest writes it that migrates.
+// acquireOne acquires a volume for a command or an operator. Shared access is refused while a migrating guest writes
+// the volume.
 func (aq *Acquirer) acquireOne(ctx context.Context, t Request, v model.Volume, role model.Role) error {
 	got, err := aq.acquireContended(ctx, t, v.VG, []model.Need{{Volume: v, Role: role}})
 	if err != nil {

@@ -18,22 +18,21 @@ import (
 	"virtlvm/internal/store"
 )
 
-// Claimer activates and converts volumes in VGs that use claims.
-type Claimer struct {
-	ClaimerDeps
+// ClaimProtocol activates and converts volumes in VGs that use claims.
+type ClaimProtocol struct {
+	ClaimProtocolDeps
 
 	mu       sync.Mutex
 	claiming map[hold.Key]bool // holds for which the members are being queried
 }
 
-// ClaimerDeps lists the dependencies of Claimer.
-type ClaimerDeps struct {
+// ClaimProtocolDeps lists the dependencies of ClaimProtocol.
+type ClaimProtocolDeps struct {
 	*env.Env
 	Holds        *hold.Table
 	Health       *health.Board
 	Queues       *executor.Queues
 	Executor     *executor.Executor
-	Scope        *locking.Scope
 	ClaimBackend *locking.ClaimBackend
 	Observer     *inventory.Observer
 	Boot         *inventory.Boot
@@ -42,15 +41,14 @@ type ClaimerDeps struct {
 	Acquirer     *Acquirer
 }
 
-// NewClaimer returns an initialized Claimer.
-func NewClaimer(d ClaimerDeps) *Claimer {
-	return &Claimer{ClaimerDeps: d, claiming: map[hold.Key]bool{}}
+// NewClaimProtocol returns an initialized ClaimProtocol.
+func NewClaimProtocol(d ClaimProtocolDeps) *ClaimProtocol {
+	return &ClaimProtocol{ClaimProtocolDeps: d, claiming: map[hold.Key]bool{}}
 }
 
-// acquire is acquire in a VG without lvmlockd: the intent is published, the other
-// members are asked, and only then is anything activated. The VG's turn is not held while
-// they are asked; what they say stays true as long as the holds stay published.
-func (cm *Claimer) acquire(ctx context.Context, t Request, vg string, needs []model.Need) ([]Acquired, error) {
+// acquire publishes the intent, queries the other members, and only then activates. The VG lock is not held during the
+// query; the answers remain valid while the holds are published.
+func (cm *ClaimProtocol) acquire(ctx context.Context, t Request, vg string, needs []model.Need) ([]Acquired, error) {
 	unlock, err := cm.beginClaim(t.Owner, needs)
 	if err != nil {
 		return nil, err
@@ -83,10 +81,9 @@ func (cm *Claimer) acquire(ctx context.Context, t Request, vg string, needs []mo
 	return all, nil
 }
 
-// beginClaim refuses to claim a volume a second time for the same owner while the others
-// are asked for the first time: each would take the other's hold for one that was there
-// before, and bring it back when it is refused itself.
-func (cm *Claimer) beginClaim(owner string, needs []model.Need) (unlock func(), err error) {
+// beginClaim refuses a concurrent claim of the same owner on the same volume. Each would treat the other's hold as
+// pre-existing and restore it on rollback.
+func (cm *ClaimProtocol) beginClaim(owner string, needs []model.Need) (unlock func(), err error) {
 	cm.mu.Lock()
 	defer cm.mu.Unlock()
 	for _, n := range needs {
@@ -106,15 +103,15 @@ func (cm *Claimer) beginClaim(owner string, needs []model.Need) (unlock func(), 
 	}, nil
 }
 
-// beingClaimed: the others are being asked for one of the holds.
-func (cm *Claimer) beingClaimed(holds []model.Hold) bool {
+// beingClaimed reports whether the members are being queried for one of the holds.
+func (cm *ClaimProtocol) beingClaimed(holds []model.Hold) bool {
 	cm.mu.Lock()
 	defer cm.mu.Unlock()
 	return slices.ContainsFunc(holds, func(h model.Hold) bool { return cm.claiming[hold.KeyOf(h)] })
 }
 
-// publish writes the intents: from here on who asks this host is told of them.
-func (cm *Claimer) publish(ctx context.Context, t Request, vg string, needs []model.Need) ([]Acquired, error) {
+// publish journals the intents, which makes them visible to other members.
+func (cm *ClaimProtocol) publish(ctx context.Context, t Request, vg string, needs []model.Need) ([]Acquired, error) {
 	unlock, err := cm.Queues.Lock(ctx, vg)
 	if err != nil {
 		return nil, err
@@ -136,8 +133,8 @@ func (cm *Claimer) publish(ctx context.Context, t Request, vg string, needs []mo
 	return all, nil
 }
 
-// activateGranted activates what the others have granted, refreshed and verified.
-func (cm *Claimer) activateGranted(ctx context.Context, vg string, all []Acquired) error {
+// activateGranted activates, refreshes and verifies the volumes that the members have granted.
+func (cm *ClaimProtocol) activateGranted(ctx context.Context, vg string, all []Acquired) error {
 	unlock, err := cm.Queues.Lock(ctx, vg)
 	if err != nil {
 		return err
@@ -170,9 +167,8 @@ func (cm *Claimer) activateGranted(ctx context.Context, vg string, all []Acquire
 	return nil
 }
 
-// recordClaims notes what the others have granted. Each hold must still be the one that they were
-// asked for.
-func (cm *Claimer) recordClaims(asked []model.Hold) (change store.HoldChange, err error) {
+// recordClaims stores the granted modes. It fails if a hold has changed since the query.
+func (cm *ClaimProtocol) recordClaims(asked []model.Hold) (change store.HoldChange, err error) {
 	change = cm.Holds.Update(func(tx *hold.Tx) {
 		for _, h := range asked {
 			now, ok := tx.Get(h.Owner, h.Volume)
@@ -191,9 +187,9 @@ func (cm *Claimer) recordClaims(asked []model.Hold) (change store.HoldChange, er
 	return change, err
 }
 
-// activateClaimed activates volumes whose claim is written, or refreshes those that are
-// active: their devices may be older than the metadata. It is called with the VG's turn.
-func (cm *Claimer) activateClaimed(ctx context.Context, mode model.LockMode, vols []model.Volume, before inventory.Observation, need executor.Journalling) error {
+// activateClaimed activates volumes whose claim is journalled, and refreshes those that are already active, because
+// their devices may predate the metadata. The caller holds the VG lock.
+func (cm *ClaimProtocol) activateClaimed(ctx context.Context, mode model.LockMode, vols []model.Volume, before inventory.Observation, need executor.Journalling) error {
 	var off, on []model.Volume
 	for _, v := range vols {
 		if before.OfVolume(v).Active {
@@ -217,13 +213,12 @@ func (cm *Claimer) activateClaimed(ctx context.Context, mode model.LockMode, vol
 	return nil
 }
 
-// converge is what ensureOn is for VGs with locks. What needs no word of the others is
-// done: a claim is weakened, or a device that has gone under a claim is made again. The rest
-// waits for claimDue, which asks without the VG's turn.
-func (cm *Claimer) converge(ctx context.Context, jobs []target, now *inventory.Observation) *inventory.Observation {
+// converge does what needs no consent: it downgrades claims and recreates missing devices. Upgrades are left to
+// Negotiate.
+func (cm *ClaimProtocol) converge(ctx context.Context, _ model.LockMode, targets []target, now *inventory.Observation) *inventory.Observation {
 	var weak []model.Hold
 	var off []target
-	for _, j := range jobs {
+	for _, j := range targets {
 		if !j.have.Lock.Covers(j.want) {
 			continue
 		}
@@ -243,7 +238,7 @@ func (cm *Claimer) converge(ctx context.Context, jobs []target, now *inventory.O
 		now = nil
 	}
 	if vols := cm.Reconciler.currentNames(ctx, off); len(vols) > 0 {
-		// For the row alone: the look after it tells.
+		// The mode affects only the journal row; the next observation decides.
 		if err := cm.activateClaimed(ctx, off[0].want, vols, inventory.Observation{}, executor.BestEffort); err != nil {
 			cm.Health.SetFailure(vols, err)
 		}
@@ -252,25 +247,22 @@ func (cm *Claimer) converge(ctx context.Context, jobs []target, now *inventory.O
 	return now
 }
 
-// overclaimed are the holds that claim more than they want.
+// overclaimed returns the holds that claim a stronger mode than they want.
 func overclaimed(holds []model.Hold) []model.Hold {
 	return slices.DeleteFunc(slices.Clone(holds), func(h model.Hold) bool {
 		return h.Phase == model.PhaseEnding || h.Wanted().Covers(h.Claim)
 	})
 }
 
-// ClaimVGs are the VGs without lvmlockd in which something is held.
-func (cm *Claimer) ClaimVGs() []string {
-	return slices.DeleteFunc(cm.Holds.VGs(""), func(vg string) bool { return !cm.Scope.Claimed(vg) || !cm.Settings().Scope(vg) })
-}
-
-// ClaimDue asks for what running guests need in a VG without lvmlockd and have not: what
-// came by a migration is wanted exclusively when that has ended, and a guest may run that
-// had not asked. No lock is held meanwhile.
-func (cm *Claimer) ClaimDue(ctx context.Context, vg string) {
+// Negotiate claims what running guests still lack: exclusive access after a migration, and the volumes of adopted
+// guests.
+func (cm *ClaimProtocol) Negotiate(ctx context.Context, vg string) {
+	if !cm.Settings().Scope(vg) {
+		return
+	}
 	now, err := cm.Observer.Observe(ctx)
 	if err != nil {
-		return // the ensure loop reports it
+		return // reconciliation reports it
 	}
 	var due []target
 	var intents []locking.Intent
@@ -304,17 +296,16 @@ func (cm *Claimer) ClaimDue(ctx context.Context, vg string) {
 		}
 		change, err := cm.recordClaims(slices.DeleteFunc(j.holds, func(h model.Hold) bool { return h.Phase == model.PhaseEnding }))
 		if err != nil {
-			continue // the next look asks again
+			continue // the next pass retries
 		}
 		cm.Holds.Persist(ctx, change)
 	}
 	cm.Reconciler.reconcileLocked(ctx, vg)
 }
 
-// withdraw ends an operator's intent that a daemon which has died left behind, when it is
-// refused: nobody waits for it any more, and those of two hosts would refuse each other for
-// ever.
-func (cm *Claimer) withdraw(ctx context.Context, j target) {
+// withdraw releases a refused operator intent that a crashed daemon left behind. Such intents on two hosts would
+// otherwise block each other indefinitely.
+func (cm *ClaimProtocol) withdraw(ctx context.Context, j target) {
 	if j.have.Active {
 		return
 	}
@@ -323,9 +314,13 @@ func (cm *Claimer) withdraw(ctx context.Context, j target) {
 	})
 }
 
-// share is share in a VG without lvmlockd: what is lent is claimed shared.
-func (cm *Claimer) share(ctx context.Context, lent []model.Hold) error {
-	change, err := cm.recordClaims(lent)
+// share downgrades the claims of a migrating guest to shared.
+func (cm *ClaimProtocol) share(ctx context.Context, _ string, holds []model.Hold, _ *inventory.Observation, pending *store.HoldChange) error {
+	if err := cm.Holds.Write(ctx, *pending); err != nil {
+		return err
+	}
+	*pending = store.HoldChange{}
+	change, err := cm.recordClaims(holds)
 	if err != nil {
 		return err
 	}
@@ -338,10 +333,13 @@ func (cm *Claimer) share(ctx context.Context, lent []model.Hold) error {
 	if err != nil {
 		return err
 	}
-	for _, h := range lent {
+	for _, h := range holds {
 		if a := now.OfHold(h); !a.Is(model.ModeSH) {
 			return api.NewError(api.KindLocking, fmt.Sprintf("%s cannot be lent: it is %s on %s", h.Name, a, cm.Host))
 		}
 	}
 	return nil
 }
+
+// restoreModes has nothing to do, because a claim is restored with its hold.
+func (cm *ClaimProtocol) restoreModes(context.Context, []Acquired) {}

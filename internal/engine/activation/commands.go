@@ -20,22 +20,18 @@ import (
 type Commands struct {
 	Signals    *env.Signals
 	Holds      *hold.Table
-	Scope      *locking.Scope
 	Locks      *locking.Locks
 	Observer   *inventory.Observer
 	Catalog    *inventory.Catalog
 	Verifier   *Verifier
 	Reconciler *Reconciler
 	Acquirer   *Acquirer
-	Leases     env.Leases
 }
 
-// Work is a long-running command, on whose behalf the engine holds, makes and removes
-// volumes. What is done for it is journalled as steps with its key as their cause.
+// Work identifies a long-running command. Its key is the cause of the journal rows written on its behalf.
 type Work struct {
 	Key string
-	// Guest is the uuid of the guest whose disk the command moves: that guest may have the
-	// same volumes. "": none may.
+	// Guest is the UUID of the guest, if any, that may hold the same volumes because the command moves its disk.
 	Guest string
 }
 
@@ -45,7 +41,7 @@ func (w Work) Context(ctx context.Context) context.Context {
 	return executor.WithCause(ctx, &executor.Cause{Text: "command " + w.Key})
 }
 
-// Holding names the commands that hold volumes on this host, by their keys.
+// Holding returns the keys of the commands that hold volumes on this host.
 func (co *Commands) Holding() []string {
 	keys := map[string]bool{}
 	for _, h := range co.Holds.Where(func(h model.Hold) bool { return h.Phase != model.PhaseEnding }) {
@@ -56,8 +52,7 @@ func (co *Commands) Holding() []string {
 	return slices.Sorted(maps.Keys(keys))
 }
 
-// Free is nil if the command could take the volume now in the role's mode; else it says
-// who has it. It changes nothing, and promises nothing.
+// Free returns nil if the command could acquire the volume now, or an error that names the holder. It reserves nothing.
 func (co *Commands) Free(ctx context.Context, w Work, v model.Volume, role model.Role) error {
 	now, err := co.Observer.Observe(ctx)
 	if err != nil {
@@ -71,10 +66,10 @@ func (co *Commands) Free(ctx context.Context, w Work, v model.Volume, role model
 		return err
 	}
 	co.Holds.View(func(holds hold.Set) { err = holds.Conflict(w.Owner(), need, now.OfVolume(v)) })
-	if err != nil || v.LeaseOffset < 0 && !co.Scope.Claimed(v.VG) {
+	if err != nil || !co.Locks.For(v.VG).Protects(v) {
 		return err
 	}
-	holders, err := co.Leases.Holders(ctx, v.VG, v.LeaseOffset, v.LockLV)
+	holders, err := co.Locks.Holders(ctx, v)
 	if err != nil {
 		return api.NewError(api.KindLocking, fmt.Sprintf("cannot tell who holds %s: %v", v.Name(), err))
 	}
@@ -86,9 +81,8 @@ func (co *Commands) Free(ctx context.Context, w Work, v model.Volume, role model
 	return nil
 }
 
-// Take holds a volume for a command and brings it to the role's mode. Another host that only
-// retains it is asked to let go. Again is no error. The volume is returned as it is once it is held:
-// others may have changed it until then.
+// Take acquires a volume for a command, requesting it from a host that merely retains it. It is idempotent, and returns
+// the metadata as read under the lock.
 func (co *Commands) Take(ctx context.Context, w Work, name string, role model.Role) (model.Volume, error) {
 	ctx = w.Context(ctx)
 	v, err := co.Catalog.Lookup(ctx, name)
@@ -101,8 +95,8 @@ func (co *Commands) Take(ctx context.Context, w Work, name string, role model.Ro
 	return co.Catalog.Lookup(ctx, name)
 }
 
-// GiveBack ends what a command holds, and waits until that is off, or somebody else's. An
-// error says what is not; the ensure loop goes on with it.
+// GiveBack releases the holds of a command and waits for the deactivation. After an error, reconciliation continues to
+// retry.
 func (co *Commands) GiveBack(ctx context.Context, key string) error {
 	if err := co.Signals.AwaitReady(ctx); err != nil {
 		return err
@@ -118,7 +112,7 @@ func (co *Commands) GiveBack(ctx context.Context, key string) error {
 	return nil
 }
 
-// commandVGs are the volumes that a command holds, by VG.
+// commandVGs returns the names of the volumes that a command holds, by VG.
 func (co *Commands) commandVGs(key string) map[string][]string {
 	all := map[string][]string{}
 	for h := range co.Holds.All() {
@@ -130,8 +124,8 @@ func (co *Commands) commandVGs(key string) map[string][]string {
 	return all
 }
 
-// LeaveHere turns a command's hold on a volume into one for nobody: it stays exclusive on
-// this host until a guest here or another host needs it. Again is no error.
+// LeaveHere converts a command's hold into a retained one: the volume stays exclusive here until it is needed. It is
+// idempotent.
 func (co *Commands) LeaveHere(ctx context.Context, w Work, v model.Volume) {
 	co.Holds.Commit(ctx, func(tx *hold.Tx) {
 		h, ok := tx.Get(w.Owner(), v.ID)

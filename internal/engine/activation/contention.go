@@ -5,47 +5,46 @@ import (
 	"fmt"
 	"maps"
 	"slices"
-	"strings"
 	"time"
 
 	"virtlvm/internal/api"
 	"virtlvm/internal/engine/executor"
+	"virtlvm/internal/engine/locking"
 	"virtlvm/internal/engine/message"
 	"virtlvm/internal/model"
 )
 
-// releaseTimeout bounds the question to a holder, which runs one LVM command.
+// releaseTimeout bounds a release request, for which the holder runs one LVM command.
 const releaseTimeout = 20 * time.Second
 
-// acquireContended is acquire, but where other hosts hold a volume they are asked, once, to
-// let go of what they only retain. No turn is held meanwhile. What was taken is returned with an
-// error as well.
+// acquireContended is Acquire with one retry after asking other hosts to release retained locks. It returns what it
+// acquired even on error.
 func (aq *Acquirer) acquireContended(ctx context.Context, t Request, vg string, needs []model.Need) ([]Acquired, error) {
 	got, err := aq.Acquire(ctx, t, vg, needs)
-	// Whether the host that has a volume lives, or has come back without it, is known soon.
+	// After boot, it takes a while to learn whether the holder is alive.
 	for api.KindOf(err) == api.KindHeld && aq.Boot.IsAutostart(ctx) && aq.Locks.HeldByUnresponsive(ctx, needs) && aq.Boot.RetryAutostart(ctx) {
 		got, err = aq.Acquire(ctx, t, vg, needs)
 	}
-	another := aq.Remote.Configured() && api.KindOf(err) == api.KindHeld && !aq.Scope.Claimed(vg)
-	if another {
+	contended := aq.Remote.Configured() && api.KindOf(err) == api.KindHeld && aq.Locks.For(vg).Capabilities().Retention
+	if contended {
 		if err := aq.requestRelease(ctx, needs, err); err != nil {
 			return nil, err
 		}
 		got, err = aq.Acquire(ctx, t, vg, needs)
 	}
-	if err == nil && model.IsGuest(t.Owner) && (another || aq.Now().Sub(t.listed) > listingMaxAge) {
+	if err == nil && model.IsGuest(t.Owner) && (contended || aq.Now().Sub(t.listed) > listingMaxAge) {
 		err = aq.recheckContent(ctx, vg, needs)
 	}
 	return got, err
 }
 
-// requestRelease returns nil where a second try makes sense, or why the volumes were refused
-// and what the holder says of it.
+// requestRelease asks the holders to release the volumes. It returns nil if a retry may succeed, and otherwise the
+// refusal with the holder's reason.
 func (aq *Acquirer) requestRelease(ctx context.Context, needs []model.Need, refused error) error {
 	asked := false
 	for _, n := range needs {
 		v := n.Volume
-		holders, err := aq.Leases.Holders(ctx, v.VG, v.LeaseOffset, v.LockLV)
+		holders, err := aq.Locks.Holders(ctx, v)
 		if err != nil {
 			return refused
 		}
@@ -61,12 +60,7 @@ func (aq *Acquirer) requestRelease(ctx context.Context, needs []model.Need, refu
 			err := aq.Remote.Call(short, h.Host, api.RoutePeerRelease, api.ReleaseRequest{Volume: v.Name(), VGUUID: v.ID.VG, LVUUID: v.ID.LV}, &answer)
 			cancel()
 			if err != nil {
-				why := executor.PeerMessage(err)
-				// The holder itself says what uses it and what to do: nothing is left to be guessed.
-				if is, ok := strings.CutPrefix(why, v.Name()+" "); ok && executor.Answered(err) {
-					return api.NewError(api.KindHeld, fmt.Sprintf("%s is held %s, where it %s", v.Name(), h.Text(aq.Now()), strings.Replace(is, " on "+h.Host, "", 1)))
-				}
-				return api.NewError(api.KindHeld, fmt.Sprintf("%v (%s was asked for it: %s)", refused, h.Host, why))
+				return keptByPeer(v, h.Host, h.Text(aq.Now()), refused, err)
 			}
 			asked = true
 		}
@@ -77,13 +71,11 @@ func (aq *Acquirer) requestRelease(ctx context.Context, needs []model.Need, refu
 	return nil
 }
 
-// checkSharers asks the other hosts that share a volume whether one of their guests
-// writes it (rule 5): a reader must not slip in while a writer is lent between two hosts. A
-// volume tagged as shared is never written exclusively and needs no question. A host of which
-// is not known whether it lives is asked like any other.
+// checkSharers refuses shared access to a volume that a guest on another host writes, which is possible while that
+// guest migrates. Volumes tagged as shared have no exclusive writer. Hosts of unknown liveness are queried too.
 func (aq *Acquirer) checkSharers(ctx context.Context, all []Acquired) error {
 	if !aq.Remote.Configured() {
-		return nil // without peers nothing can be lent
+		return nil // without peers, no guest migrates
 	}
 	byVG := map[string][]model.Volume{}
 	for _, t := range all {
@@ -99,18 +91,17 @@ func (aq *Acquirer) checkSharers(ctx context.Context, all []Acquired) error {
 	return nil
 }
 
-// askSharers asks them all twice: the first time the destination of a migration may say no before the
-// writer has come to it, and the source when the writer has left. It moves no further while this host shares
-// the volume, since the destination cannot take it exclusively.
+// askSharers makes two rounds, because a single one could reach the destination before the writer arrives and the
+// source after it leaves. The writer cannot migrate again while this host shares the volume.
 func (aq *Acquirer) askSharers(ctx context.Context, vg string, vols []model.Volume) error {
 	for range 2 {
-		holders, err := aq.Locks.HoldersOf(ctx, vg, vols)
+		holders, err := aq.Locks.HoldersOf(ctx, vg, vols, locking.Hints{})
 		if err != nil {
 			return err
 		}
 		for _, v := range vols {
 			for _, h := range holders[v.LockLV] {
-				if h.Self { // a dead host is not among them
+				if h.Self { // dead hosts are not listed
 					continue
 				}
 				if err := aq.askWriter(ctx, h.Label(), v); err != nil {

@@ -42,16 +42,15 @@ func (vf *Verifier) refuseReadOnly(ctx context.Context, vols []model.Volume, now
 	return nil
 }
 
-// refuseUnmanagedUsers refuses volumes that something on this host has open although no hold of ours
-// says who: a mount, a backup, a QEMU that we could not make out. To share the volume
-// with it, or to convert its lock, would be as bad as on two hosts.
+// refuseUnmanagedUsers refuses volumes that an unmanaged process or mount has open. Sharing a volume with it is as
+// dangerous as sharing it with another host.
 func (vf *Verifier) refuseUnmanagedUsers(ctx context.Context, needs []model.Need, before inventory.Observation) error {
 	for try := 0; ; try++ {
 		open, err := vf.openUnheld(ctx, needs, before)
 		if err != nil || open.LV == "" {
 			return err
 		}
-		// udev reads a device whenever a writer has closed it, also that of a guest which has just ended.
+		// udev briefly opens a device after a writer, such as a stopping guest, closes it.
 		if try == 12 {
 			return api.NewError(api.KindInUse, fmt.Sprintf("%s is open on this host (%s) by something that is no guest virtlvm knows of: %s", open.Name(), vf.Host, vf.usedBy(open)))
 		}
@@ -62,8 +61,8 @@ func (vf *Verifier) refuseUnmanagedUsers(ctx context.Context, needs []model.Need
 func (vf *Verifier) openUnheld(ctx context.Context, needs []model.Need, before inventory.Observation) (model.Volume, error) {
 	held := map[model.VolumeID]bool{}
 	for h := range vf.Holds.All() {
-		// A retained volume is used by nobody, nor is one whose guest has ended: whoever has it open is a
-		// stranger, or the QEMU of that guest, which libvirt has forgotten.
+		// Retained and releasing holds have no legitimate user. The opener may be a QEMU that libvirt has lost track
+		// of.
 		held[h.Volume] = held[h.Volume] || h.Owner != model.OwnerRetained && h.Phase != model.PhaseEnding
 	}
 	var counts map[string]int
@@ -84,7 +83,7 @@ func (vf *Verifier) openUnheld(ctx context.Context, needs []model.Need, before i
 	return model.Volume{}, nil
 }
 
-// MustBeClosed waits a moment, since udev opens a device whenever it changes.
+// MustBeClosed fails if a volume is open. It retries briefly, because udev opens a device after each change.
 func (vf *Verifier) MustBeClosed(ctx context.Context, v model.Volume) error {
 	for try := 0; ; try++ {
 		open, err := vf.LVM.OpenCounts(ctx)
@@ -95,13 +94,13 @@ func (vf *Verifier) MustBeClosed(ctx context.Context, v model.Volume) error {
 			return nil
 		}
 		if try == 4 {
-			return api.NewError(api.KindInUse, fmt.Sprintf("%s is open on %s; %s", v.Name(), vf.Host, vf.usedBy(v)))
+			return usageError(api.KindInUse, v, "is open", vf.Host, "", vf.usedBy(v))
 		}
 		<-vf.After(250 * time.Millisecond)
 	}
 }
 
-// TableOf reads the table and the name of a volume's device, found by its uuid.
+// TableOf returns the device-mapper table and device name of a held volume.
 func (vf *Verifier) TableOf(ctx context.Context, h model.Hold) (lvm.Table, string, error) {
 	devices, err := vf.LVM.Devices()
 	if err != nil {
@@ -118,8 +117,7 @@ func (vf *Verifier) TableOf(ctx context.Context, h model.Hold) (lvm.Table, strin
 	return table, dev.Name, nil
 }
 
-// refuseIsolated refuses volumes that are active here on an error table: a guest could read
-// and write nothing.
+// refuseIsolated refuses volumes whose device has an error table, on which all I/O fails.
 func (vf *Verifier) refuseIsolated(ctx context.Context, needs []model.Need, before inventory.Observation) error {
 	for _, n := range needs {
 		if !before.OfVolume(n.Volume).Active {

@@ -9,11 +9,13 @@ import (
 
 	"virtlvm/internal/api"
 	"virtlvm/internal/engine/inventory"
+	"virtlvm/internal/engine/locking"
 	"virtlvm/internal/engine/message"
 	"virtlvm/internal/model"
 )
 
-// AcquireDomain takes everything a guest needs, chain level by chain level, or nothing.
+// AcquireDomain acquires all volumes of a guest or none, one backing chain level at a time. It returns the images that
+// it found.
 func (aq *Acquirer) AcquireDomain(ctx context.Context, t Request, walks []inventory.Walk) ([]inventory.Image, error) {
 	var (
 		all    []Acquired
@@ -29,7 +31,7 @@ func (aq *Acquirer) AcquireDomain(ctx context.Context, t Request, walks []invent
 				return err
 			}
 			placed = append(placed, found...)
-			// Over all levels: a volume must not turn up twice in two of them either.
+			// Merge all levels to detect a volume that appears in two of them.
 			needs, err := inventory.MergeNeeds(placed)
 			if err != nil {
 				return err
@@ -51,7 +53,7 @@ func (aq *Acquirer) AcquireDomain(ctx context.Context, t Request, walks []invent
 	return placed, err
 }
 
-// acquireMissing acquires the needs that are not among those taken already, VG by VG.
+// acquireMissing acquires the needs that are not in have, one VG at a time.
 func (aq *Acquirer) acquireMissing(ctx context.Context, t Request, needs []model.Need, have []Acquired) ([]Acquired, error) {
 	t.listed = aq.Now()
 	done := map[model.VolumeID]bool{}
@@ -59,7 +61,7 @@ func (aq *Acquirer) acquireMissing(ctx context.Context, t Request, needs []model
 		done[h.volume.ID] = true
 	}
 	for _, h := range aq.Holds.HoldsBy(t.Owner) {
-		// What came with a migration is shared until that ends.
+		// Incoming volumes remain shared until the migration ends.
 		done[h.Volume] = done[h.Volume] || h.Phase == model.PhaseIncoming
 	}
 	byVG := map[string][]model.Need{}
@@ -83,8 +85,7 @@ func (aq *Acquirer) acquireMissing(ctx context.Context, t Request, needs []model
 	return all, nil
 }
 
-// checkContent refuses to start a guest from a volume whose content a long-running command has
-// not completed, or has moved elsewhere.
+// checkContent refuses to start a guest from an incomplete or superseded volume.
 func checkContent(v model.Volume) error {
 	if key, ok := v.HasTagOf(model.TagIncomplete); ok {
 		return api.NewError(api.KindHeld, fmt.Sprintf(
@@ -99,15 +100,15 @@ func checkContent(v model.Volume) error {
 	return nil
 }
 
-// listingMaxAge is how long what LVM has said of a volume that nobody here holds is good for the start of a guest.
+// listingMaxAge is how long a start trusts the metadata of a volume that is not locked here.
 const listingMaxAge = 5 * time.Second
 
-// recheckContent is current of volumes that another host may have had until now, and moved away.
+// recheckContent repeats checkContent, because the previous holder may have moved the content.
 func (aq *Acquirer) recheckContent(ctx context.Context, vg string, needs []model.Need) error {
 	return aq.recheck(ctx, vg, needs, func(_, now model.Volume) error { return checkContent(now) })
 }
 
-// recheckIdentity refuses volumes whose names are other volumes' by now: LVM is told names.
+// recheckIdentity fails if a name now refers to another volume. LVM commands take names, not UUIDs.
 func (aq *Acquirer) recheckIdentity(ctx context.Context, vg string, needs []model.Need) error {
 	return aq.recheck(ctx, vg, needs, func(was, now model.Volume) error {
 		if now.ID != was.ID {
@@ -117,7 +118,7 @@ func (aq *Acquirer) recheckIdentity(ctx context.Context, vg string, needs []mode
 	})
 }
 
-// recheck compares volumes of a VG with what LVM says of their names now.
+// recheck compares volumes with the current metadata of the same names.
 func (aq *Acquirer) recheck(ctx context.Context, vg string, needs []model.Need, same func(was, now model.Volume) error) error {
 	inv, err := aq.Catalog.List(ctx, vg)
 	if err != nil {
@@ -134,20 +135,22 @@ func (aq *Acquirer) recheck(ctx context.Context, vg string, needs []model.Need, 
 	return nil
 }
 
-// checkUnchangedSinceSave refuses volumes that another host has had since the guest was saved here. Who only read them cannot be
-// told from who wrote them. Volumes that share a lock are not judged, nor those without a lease.
+// checkUnchangedSinceSave refuses volumes that another host has locked since the guest was saved, because resuming with
+// stale caches would corrupt them. Readers cannot be distinguished from writers. Volumes without a lock of their own
+// are not checked.
 func (aq *Acquirer) checkUnchangedSinceSave(ctx context.Context, t Request, needs []model.Need) error {
 	for _, n := range needs {
 		v := n.Volume
-		if n.Role != model.RoleWritable || v.LeaseOffset <= 0 || v.LockLV != v.ID.LV {
+		history, ok := aq.Locks.For(v.VG).(locking.OwnerHistory)
+		if !ok || n.Role != model.RoleWritable || !v.HasLock() || v.LockLV != v.ID.LV {
 			continue
 		}
-		last, self, err := aq.Leases.LastOwner(ctx, v.VG, v.LeaseOffset, v.LockLV)
+		last, self, err := history.LastOwner(ctx, v)
 		if err != nil {
 			return api.NewError(api.KindLocking, fmt.Sprintf("cannot tell who has had %s since the guest was saved: %v; try again, or run 'virsh managedsave-remove %s' and start it anew", v.Name(), err, message.Quote(t.Guest)))
 		}
 		if !self {
-			holders, err := aq.Leases.Holders(ctx, v.VG, v.LeaseOffset, v.LockLV)
+			holders, err := aq.Locks.Holders(ctx, v)
 			if err == nil && slices.ContainsFunc(holders, func(h model.Holder) bool { return !h.Self }) {
 				return aq.Locks.ExplainHeld(ctx, v)
 			}

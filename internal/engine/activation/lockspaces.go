@@ -31,12 +31,11 @@ type Lockspaces struct {
 	Catalog  *inventory.Catalog
 }
 
-// lateStorage is the pause between two looks for VGs that were not there before, in that time.
+// lateStorage is the interval at which new VGs are searched for during the boot window.
 const lateStorage = 30 * time.Second
 
-// StartLockspaces starts the lockspaces of our VGs after a boot, trying until the boot window has
-// passed: storage may come late, and a VG is seen only with it. What was started once and is stopped
-// in the window is left alone.
+// StartLockspaces starts the lockspaces of the managed VGs. It retries throughout the boot window, because storage may
+// appear late, but starts each lockspace only once.
 func (ls *Lockspaces) StartLockspaces(ctx context.Context) {
 	started := map[string]bool{}
 	for ls.Uptime() < inventory.BootWindow {
@@ -52,8 +51,7 @@ func (ls *Lockspaces) StartLockspaces(ctx context.Context) {
 	}
 }
 
-// startLockspaces starts those of our VGs that are not in started, by uuid, and adds them. One without
-// lvmlockd has nothing to start.
+// startLockspaces starts the managed VGs whose UUID is not in started, and adds them.
 func (ls *Lockspaces) startLockspaces(ctx context.Context, started map[string]bool) (all bool) {
 	vgs, err := ls.Catalog.Groups(ctx)
 	if err != nil {
@@ -100,7 +98,7 @@ func (ls *Lockspaces) startLockspace(ctx context.Context, vg string) error {
 	if err != nil {
 		return err
 	}
-	// Exit code 0 is no proof here either.
+	// Verify regardless of the exit code.
 	now, err = ls.Observer.Observe(ctx)
 	started := err == nil && now.Started(vg)
 	outcome := "lockspace not started"
@@ -117,8 +115,7 @@ func (ls *Lockspaces) startLockspace(ctx context.Context, vg string) error {
 	return api.NewError(api.KindLocking, message.OneLine(fmt.Sprintf("%v", err)))
 }
 
-// Survey refreshes what is known of the volume groups and starts lockspaces that the
-// boot did not.
+// Survey refreshes the list of VGs and reports problems with their lockspaces.
 func (ls *Lockspaces) Survey(ctx context.Context) {
 	vgs, err := ls.Catalog.Groups(ctx)
 	if err != nil {
@@ -150,8 +147,7 @@ func (ls *Lockspaces) Survey(ctx context.Context) {
 	ls.Cluster.CheckHostNames(ctx)
 }
 
-// Stop stops the lockspace of a VG, if it has one. LVM refuses by itself where volumes
-// are active.
+// Stop stops the lockspace of a VG unless a volume is still active or locked.
 func (ls *Lockspaces) Stop(ctx context.Context, vg string) error {
 	unlock, err := ls.Queues.Lock(ctx, vg)
 	if err != nil {

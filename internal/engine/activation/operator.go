@@ -30,8 +30,7 @@ type Operator struct {
 	Journal    env.Journal
 }
 
-// Activate takes a hold for an operator on one volume and activates it. Asking again is
-// no error. The answer is the journal row of the request.
+// Activate holds and activates a volume for an operator and returns the journal row of the request. It is idempotent.
 func (op *Operator) Activate(ctx context.Context, req api.VolumeRequest, by string) (api.Command, error) {
 	mode := model.ModeEX
 	switch req.Mode {
@@ -60,9 +59,8 @@ func (op *Operator) Activate(ctx context.Context, req api.VolumeRequest, by stri
 	})
 }
 
-// Deactivate gives up an operator's hold and deactivates the volume. A volume that a
-// guest uses here, or that somebody else activated, is refused; one that is not active
-// here is left alone.
+// Deactivate releases an operator's hold and deactivates the volume. It refuses a volume that is in use or that virtlvm
+// did not activate.
 func (op *Operator) Deactivate(ctx context.Context, req api.VolumeRequest, by string) (api.Command, error) {
 	argv := []string{"virtlvm", "deactivate", req.Volume}
 	return op.operate(ctx, req.Volume, by, argv, func(ctx context.Context, v model.Volume) (string, error) {
@@ -116,7 +114,7 @@ func (op *Operator) deactivatable(ctx context.Context, v model.Volume) error {
 	return nil
 }
 
-// operate wraps an operator's request into a row of the journal.
+// operate resolves a volume name and journals the request.
 func (op *Operator) operate(ctx context.Context, name, by string, argv []string, do func(context.Context, model.Volume) (string, error)) (api.Command, error) {
 	if err := op.Signals.AwaitReady(ctx); err != nil {
 		return api.Command{}, err
@@ -129,16 +127,15 @@ func (op *Operator) operate(ctx context.Context, name, by string, argv []string,
 	return op.Executor.RecordFor(ctx, c, argv[1]+" request", argv, []model.Volume{v}, func(ctx context.Context) (string, error) { return do(ctx, v) })
 }
 
-// noOverlayInUse is nil if no image above a volume is in use on any host, or says which is and
-// where. Of images that virtlvm has not made nothing is known here; the lease of the volume
-// itself tells of those, since each host that uses one shares it.
+// noOverlayInUse fails if an overlay of a volume is in use on any host. It knows only overlays that virtlvm created;
+// the users of others appear as holders of the volume itself.
 func (op *Operator) noOverlayInUse(ctx context.Context, v model.Volume) error {
 	children, err := op.Catalog.Children(ctx, v)
 	if err != nil {
 		return api.NewError(api.KindOf(err), fmt.Sprintf("cannot tell which volumes have %s below them: %v", v.Name(), err))
 	}
 	for _, child := range children {
-		holders, err := op.Locks.HoldersOf(ctx, child.VG, []model.Volume{child})
+		holders, err := op.Locks.HoldersOf(ctx, child.VG, []model.Volume{child}, locking.Hints{})
 		if err != nil {
 			return err
 		}
@@ -156,7 +153,7 @@ func (op *Operator) noOverlayInUse(ctx context.Context, v model.Volume) error {
 	return nil
 }
 
-// onlyRetained: this host has the volume for nobody.
+// onlyRetained reports whether this host holds a volume without using it.
 func (op *Operator) onlyRetained(id model.VolumeID) bool {
 	holds := op.Holds.HoldsOf(id)
 	for _, h := range holds {

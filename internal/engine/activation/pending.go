@@ -14,9 +14,9 @@ import (
 	"virtlvm/internal/model"
 )
 
-// reportPending makes the list of volumes that are not in their wanted mode.
-func (rc *Reconciler) reportPending(jobs []target, err error) {
-	for _, j := range jobs {
+// reportPending updates the list of volumes that are not in their wanted mode.
+func (rc *Reconciler) reportPending(targets []target, err error) {
+	for _, j := range targets {
 		if !j.done() {
 			rc.Health.SetPending(j.volume.ID, rc.pending(j, j.have.String()), err)
 		}
@@ -26,16 +26,14 @@ func (rc *Reconciler) reportPending(jobs []target, err error) {
 		for h := range holds.All() {
 			keep[h.Volume] = true
 		}
-		for _, j := range jobs {
+		for _, j := range targets {
 			keep[j.volume.ID] = keep[j.volume.ID] && !j.done()
 		}
 		rc.Health.PruneVolumes(keep)
 	})
 }
 
-// pendingSince is since when a volume has not been as wanted that is found so for the first time: since
-// its guest has ended or its migration has, which the journal knows, else since now. It must be
-// called with rc.mu held.
+// pendingSince returns when a volume became pending: when its guest or migration ended, or else now.
 func (rc *Reconciler) pendingSince(j target) time.Time {
 	since := rc.Now()
 	for _, h := range j.holds {
@@ -47,8 +45,7 @@ func (rc *Reconciler) pendingSince(j target) time.Time {
 	return since
 }
 
-// reportUnobservable reports a VG that cannot be looked at or worked on: what should be off there is
-// not known to be. What was not as wanted before is still reported.
+// reportUnobservable reports an inaccessible VG, and its releasing volumes as pending.
 func (rc *Reconciler) reportUnobservable(vg string, err error) {
 	rc.Health.SetVG(vg, err)
 	for _, j := range rc.targets(vg, inventory.Observation{}) {

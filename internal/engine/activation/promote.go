@@ -10,21 +10,19 @@ import (
 
 	"virtlvm/internal/engine/inventory"
 	"virtlvm/internal/engine/locking"
+	"virtlvm/internal/lvm"
 	"virtlvm/internal/model"
 )
 
-// promotionMaxAge is how long a look is good enough while another host is waited for.
+// promotionMaxAge is how long an observation is reused while another host's release is awaited.
 const promotionMaxAge = 20 * time.Second
 
-// holderMaxAge is how long it counts that the host which is waited for lives.
+// holderMaxAge is how long the liveness of that host is cached.
 const holderMaxAge = 5 * time.Second
 
-// observe is a look for the ensure loop, which has a VG's turn. Where all that is missing in
-// the VG is that another host lets go of what it shares, the last look is enough for a while:
-// whether it has, its lease says, which must name no host any more but this one (see sharersOf).
-// A look at lvmlockd would cost a program each time, on the way to the exclusive lock that a
-// guest waits for. Where nothing is missing it is looked anew: what somebody changes by hand just
-// after the last look would be found a whole interval later.
+// observe returns an observation for reconciliation, under the VG lock. While the VG only awaits another host's
+// release, which the lease shows, it reuses the previous one to keep lvmlockctl off the migration's critical path.
+// Otherwise it observes again, so that out-of-band changes are detected promptly.
 func (rc *Reconciler) observe(ctx context.Context, vg string) (inventory.Observation, error) {
 	last := rc.Observer.TakeKept(vg)
 	if last == nil || !rc.Observer.IsCurrent(vg, last) {
@@ -39,7 +37,7 @@ func (rc *Reconciler) observe(ctx context.Context, vg string) (inventory.Observa
 	return kept, nil
 }
 
-// maxAge is how old a look at a VG may be that shows what this one does; 0: it is no good.
+// maxAge returns how long an observation may be reused, or 0.
 func (rc *Reconciler) maxAge(vg string, now inventory.Observation) time.Duration {
 	if now.Claimed[vg] || now.Usable(vg) != nil {
 		return 0
@@ -62,14 +60,32 @@ func (rc *Reconciler) maxAge(vg string, now inventory.Observation) time.Duration
 	return age
 }
 
-// convertible keeps the volumes whose lock can become exclusive now: a shared one only
-// without another live shared holder. A convert that must fail disturbs the others' lease
-// for a moment.
-func (rc *Reconciler) convertible(ctx context.Context, vols []model.Volume, now *inventory.Observation) []model.Volume {
+// converge acquires missing locks with one command; LVM continues after a refused volume. Volumes that fail without a
+// diagnostic are retried individually, so that one cannot block the rest.
+func (lp *LockdProtocol) converge(ctx context.Context, mode model.LockMode, targets []target, now *inventory.Observation) *inventory.Observation {
+	vols := lp.Reconciler.currentNames(ctx, targets)
+	if mode == model.ModeEX {
+		vols = lp.convertible(ctx, vols, now)
+	}
+	if len(vols) == 0 {
+		return now
+	}
+	now, unreported := lp.Reconciler.apply(ctx, "activate", lvm.ActivateCmd(mode, model.Names(vols)...), mode, vols, now, nil)
+	if len(vols) == 1 {
+		return now
+	}
+	for _, v := range unreported {
+		now, _ = lp.Reconciler.apply(ctx, "activate", lvm.ActivateCmd(mode, v.Name()), mode, []model.Volume{v}, now, nil)
+	}
+	return now
+}
+
+// convertible returns the volumes that no other host shares. A failing conversion would disturb that host's lease.
+func (lp *LockdProtocol) convertible(ctx context.Context, vols []model.Volume, now *inventory.Observation) []model.Volume {
 	if now == nil && len(vols) > 0 {
-		seen, err := rc.Observer.Observe(ctx)
+		seen, err := lp.Observer.Observe(ctx)
 		if err != nil {
-			rc.Health.SetFailure(vols, err)
+			lp.Health.SetFailure(vols, err)
 			return nil
 		}
 		now = &seen
@@ -85,19 +101,19 @@ func (rc *Reconciler) convertible(ctx context.Context, vols []model.Volume, now 
 	if len(shared) == 0 {
 		return can
 	}
-	holders, err := rc.sharersOf(ctx, shared, now.Reused)
+	holders, err := lp.sharersOf(ctx, shared, now.Reused)
 	if err != nil {
-		rc.Health.SetFailure(shared, err)
+		lp.Health.SetFailure(shared, err)
 		return can
 	}
 	for _, v := range shared {
 		leased, ok := holders[v.LockLV]
 		switch i := slices.IndexFunc(leased, func(h model.Holder) bool { return !h.Self }); {
 		case !ok:
-			rc.Health.SetFailure([]model.Volume{v}, errors.New("its lease is not where LVM says, or LVM does not list it any more"))
+			lp.Health.SetFailure([]model.Volume{v}, errors.New("its lease is not where LVM says, or LVM does not list it any more"))
 		case i >= 0:
-			rc.Health.SetConflict(v.ID, leased[i])
-			rc.Health.SetFailure([]model.Volume{v}, errors.New("held "+leased[i].Text(rc.Now())+"; taken exclusively when that ends"))
+			lp.Health.SetConflict(v.ID, leased[i])
+			lp.Health.SetFailure([]model.Volume{v}, errors.New("held "+leased[i].Text(lp.Now())+"; taken exclusively when that ends"))
 		default:
 			can = append(can, v)
 		}
@@ -106,27 +122,29 @@ func (rc *Reconciler) convertible(ctx context.Context, vols []model.Volume, now 
 	return can
 }
 
-// sharersOf reads who else has volumes of a VG that are shared here, by the uuid of the
-// volume whose lock it is. Where the leases lie LVM has said before, and each says whose it is:
-// LVM is asked again only if one is not there. kept: that they are shared here is no new
-// knowledge, so whoever a lease names must be known by id and generation.
-func (rc *Reconciler) sharersOf(ctx context.Context, vols []model.Volume, kept bool) (map[string][]model.Holder, error) {
+// sharersOf returns the holders of locally shared volumes, by LockLV. It runs LVM only if the cached listing does not
+// locate every lock. If the observation was reused (kept), a sole holder is not assumed to be this host.
+func (lp *LockdProtocol) sharersOf(ctx context.Context, vols []model.Volume, kept bool) (map[string][]model.Holder, error) {
 	vg := vols[0].VG
-	if offsets := rc.Catalog.LeasesAt(vg, vols); len(offsets) == len(vols) {
-		read := locking.Reader(rc.Leases.Sharers)
+	backend := lp.Locks.For(vg)
+	if cached := lp.Catalog.CachedLocks(vg, vols); len(cached) == len(vols) {
+		hints := locking.Hints{SharedHere: true}
 		if kept {
-			read = rc.Locks.ReadKnown(holderMaxAge)
+			hints = locking.Hints{HostsMaxAge: holderMaxAge}
 		}
-		if holders, err := read(ctx, vg, offsets); err == nil && len(holders) == len(vols) {
+		if holders, err := backend.Query(ctx, vg, cached, hints); err == nil && len(holders) == len(vols) {
 			return holders, nil
 		}
 	}
-	if _, err := rc.Catalog.List(ctx, vg); err != nil {
+	if _, err := lp.Catalog.List(ctx, vg); err != nil {
 		return nil, err
 	}
-	holders, err := rc.Leases.Sharers(ctx, vg, rc.Catalog.LeasesAt(vg, vols))
+	holders, err := backend.Query(ctx, vg, lp.Catalog.CachedLocks(vg, vols), locking.Hints{SharedHere: true})
 	if err != nil {
 		return nil, fmt.Errorf("cannot read its lease: %w", err)
 	}
 	return holders, nil
 }
+
+// Negotiate implements Protocol. lvmlockd needs no consent from other hosts.
+func (lp *LockdProtocol) Negotiate(context.Context, string) {}

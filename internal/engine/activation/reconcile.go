@@ -23,23 +23,21 @@ import (
 // Reconciler brings held volumes to the modes that their holds want.
 type Reconciler struct {
 	*env.Env
-	Holds    *hold.Table
-	Health   *health.Board
-	Queues   *executor.Queues
-	Executor *executor.Executor
-	Scope    *locking.Scope
-	Locks    *locking.Locks
-	Observer *inventory.Observer
-	Catalog  *inventory.Catalog
-	History  *handoff.History
-	Verifier *Verifier
-	Claimer  *Claimer
-	LVM      env.LVM
-	Leases   env.Leases
+	Holds     *hold.Table
+	Health    *health.Board
+	Queues    *executor.Queues
+	Executor  *executor.Executor
+	Locks     *locking.Locks
+	Observer  *inventory.Observer
+	Catalog   *inventory.Catalog
+	History   *handoff.History
+	Verifier  *Verifier
+	Protocols *Protocols
+	LVM       env.LVM
 }
 
-// ReconcileVG brings the held volumes of one VG to what their holds want. What cannot be
-// done now is reported and tried again at the next look.
+// ReconcileVG brings the held volumes of a VG to their wanted modes. Failures are reported, and the next pass retries
+// them.
 func (rc *Reconciler) ReconcileVG(ctx context.Context, vg string) {
 	if !rc.Settings().Scope(vg) {
 		rc.forgetEnding(ctx, vg)
@@ -54,7 +52,7 @@ func (rc *Reconciler) ReconcileVG(ctx context.Context, vg string) {
 	rc.reconcileLocked(context.WithoutCancel(ctx), vg)
 }
 
-// forgetEnding forgets what is ending in a VG that was taken out of scope while guests ran: it is no longer ours to touch.
+// forgetEnding drops the releasing holds of a VG that has left the scope, without touching its volumes.
 func (rc *Reconciler) forgetEnding(ctx context.Context, vg string) {
 	change := rc.Holds.Commit(ctx, func(tx *hold.Tx) {
 		for h := range tx.All() {
@@ -69,7 +67,7 @@ func (rc *Reconciler) forgetEnding(ctx context.Context, vg string) {
 	}
 }
 
-// reconcileLocked is ensureVG with the VG's turn taken.
+// reconcileLocked is ReconcileVG for a caller that holds the VG lock.
 func (rc *Reconciler) reconcileLocked(ctx context.Context, vg string) {
 	stuckErr := rc.Queues.Check(vg)
 	if stuckErr != nil {
@@ -81,30 +79,29 @@ func (rc *Reconciler) reconcileLocked(ctx context.Context, vg string) {
 		rc.reportUnobservable(vg, err)
 		return
 	}
-	jobs := rc.targets(vg, now)
+	targets := rc.targets(vg, now)
 	due := map[model.LockMode][]target{}
-	for _, j := range jobs {
+	for _, j := range targets {
 		if !j.done() && j.due() {
 			due[j.want] = append(due[j.want], j)
 		}
 	}
 	if err := now.Usable(vg); err != nil {
-		if now.Locks.LockdRunning && rc.dropInactive(ctx, vg, jobs, now) {
+		if now.Locks.LockdRunning && rc.dropInactive(ctx, vg, targets, now) {
 			return
 		}
-		// Deactivating now would lose the device and keep the lease: wait.
+		// Deactivating now would remove the device but keep the lease.
 		rc.Health.SetVG(vg, err)
-		rc.reportPending(jobs, err)
+		rc.reportPending(targets, err)
 		return
 	}
 	rc.Health.SetVG(vg, nil)
-	told := map[model.Grant]bool{}
-	rc.settle(ctx, jobs, told)
-	// The newest look is enough: nobody else changes the VG from here meanwhile. nil: what
-	// there is now is not known.
-	last := rc.deactivate(ctx, due[model.ModeOff], &now, told)
-	last = rc.activate(ctx, model.ModeEX, due[model.ModeEX], last)
-	last = rc.activate(ctx, model.ModeSH, due[model.ModeSH], last)
+	notified := map[model.Grant]bool{}
+	rc.settle(ctx, targets, notified)
+	// Under the VG lock, the latest observation stays valid. nil means that there is none.
+	last := rc.deactivate(ctx, due[model.ModeOff], &now, notified)
+	last = rc.Protocols.For(vg).converge(ctx, model.ModeEX, due[model.ModeEX], last)
+	last = rc.Protocols.For(vg).converge(ctx, model.ModeSH, due[model.ModeSH], last)
 	if last == nil {
 		if now, err = rc.Observer.Observe(ctx); err != nil {
 			rc.Health.SetVG(vg, err)
@@ -114,18 +111,18 @@ func (rc *Reconciler) reconcileLocked(ctx context.Context, vg string) {
 	}
 	now = *last
 	rc.Observer.Store(vg, now)
-	jobs = rc.targets(vg, now)
-	rc.settle(ctx, jobs, told)
+	targets = rc.targets(vg, now)
+	rc.settle(ctx, targets, notified)
 	rc.reportPending(rc.targets(vg, now), nil)
 }
 
-// dropInactive ends what ends by itself where the lockspace of a VG is not started: without a device nothing is
-// held. An operator's hold ends with the VG, which somebody has removed. It reports whether none is left.
-func (rc *Reconciler) dropInactive(ctx context.Context, vg string, jobs []target, now inventory.Observation) bool {
-	if slices.ContainsFunc(jobs, func(j target) bool { return !j.have.Is(model.ModeOff) }) {
+// dropInactive drops holds in a VG that has no lockspace and no active volumes. Operator holds are dropped only if the
+// VG was removed. It reports whether no hold remains.
+func (rc *Reconciler) dropInactive(ctx context.Context, vg string, targets []target, now inventory.Observation) bool {
+	if slices.ContainsFunc(targets, func(j target) bool { return !j.have.Is(model.ModeOff) }) {
 		return false
 	}
-	if slices.ContainsFunc(jobs, func(j target) bool { return slices.ContainsFunc(j.holds, hold.Idle) }) {
+	if slices.ContainsFunc(targets, func(j target) bool { return slices.ContainsFunc(j.holds, hold.Idle) }) {
 		if inv, err := rc.Catalog.List(ctx, vg); err == nil && inv == nil {
 			rc.Holds.ApplyWhere(ctx, hold.Release, func(h model.Hold) bool { return hold.Idle(h) && strings.HasPrefix(h.Name, vg+"/") })
 		}
@@ -135,12 +132,12 @@ func (rc *Reconciler) dropInactive(ctx context.Context, vg string, jobs []target
 	return len(rc.targets(vg, now)) == 0
 }
 
-// settle forgets the ending holds of volumes that are off, or that another hold needs, and those that were
-// taken from a command. The other ends of migrations that have been told already hear nothing.
-func (rc *Reconciler) settle(ctx context.Context, jobs []target, told map[model.Grant]bool) {
+// settle deletes releasing holds whose volume is inactive or needed by another owner, and ends command holds that lost
+// their lock. Each migration peer is notified once.
+func (rc *Reconciler) settle(ctx context.Context, targets []target, notified map[model.Grant]bool) {
 	change := rc.Holds.Commit(ctx, func(tx *hold.Tx) {
-		settleRetained(tx, jobs)
-		for _, j := range jobs {
+		settleRetained(tx, targets)
+		for _, j := range targets {
 			if j.want == model.ModeOff && !j.done() {
 				continue
 			}
@@ -156,28 +153,26 @@ func (rc *Reconciler) settle(ctx context.Context, jobs []target, told map[model.
 			}
 		}
 	})
-	rc.History.NotifyEnded(change.Delete, told)
+	rc.History.NotifyEnded(change.Delete, notified)
 }
 
-// deactivate deactivates with one command, and knows that exit code 0 is no proof. It takes
-// and returns the newest look, nil where there is none. Who waits for the volumes on the other
-// end of a migration is told before the volumes are looked at: he reads the lease himself.
-func (rc *Reconciler) deactivate(ctx context.Context, jobs []target, now *inventory.Observation, told map[model.Grant]bool) *inventory.Observation {
-	vols := rc.closed(ctx, rc.currentNames(ctx, jobs))
+// deactivate deactivates closed volumes with one command and returns the latest observation, or nil. Migration peers
+// are notified before verification, because they read the lease themselves.
+func (rc *Reconciler) deactivate(ctx context.Context, targets []target, now *inventory.Observation, notified map[model.Grant]bool) *inventory.Observation {
+	vols := rc.closed(ctx, rc.currentNames(ctx, targets))
 	if len(vols) == 0 {
 		return now
 	}
 	var waited []model.Hold
-	for _, j := range jobs {
+	for _, j := range targets {
 		waited = append(waited, j.holds...)
 	}
-	after, _ := rc.apply(ctx, "deactivate", lvm.DeactivateCmd(model.Names(vols)...), model.ModeOff, vols, now, func() { rc.History.NotifyEnded(waited, told) })
+	after, _ := rc.apply(ctx, "deactivate", lvm.DeactivateCmd(model.Names(vols)...), model.ModeOff, vols, now, func() { rc.History.NotifyEnded(waited, notified) })
 	return after
 }
 
-// apply runs one command that brings volumes to a mode, and notes for each that is not in
-// it why. It takes and returns the newest look. untold are those that are not as wanted
-// although LVM said nothing of them. ran, if not nil, is called when the command says that it is done.
+// apply runs one command and records why any volume did not reach the mode. It returns the latest observation and the
+// volumes that failed without a diagnostic. The optional ran is called as soon as the command reports success.
 func (rc *Reconciler) apply(ctx context.Context, kind string, cmd run.Cmd, want model.LockMode, vols []model.Volume, now *inventory.Observation, ran func()) (after *inventory.Observation, unreported []model.Volume) {
 	e, err := rc.Executor.Begin(ctx, kind, cmd, vols, store.HoldChange{}, executor.BestEffort)
 	if err != nil {
@@ -191,12 +186,12 @@ func (rc *Reconciler) apply(ctx context.Context, kind string, cmd run.Cmd, want 
 		rc.Health.SetFailure(vols, err)
 		return nil, nil
 	}
-	var said *lvm.Error
-	_ = errors.As(e.Err, &said) // else it said nothing of any
+	var lvmErr *lvm.Error
+	_ = errors.As(e.Err, &lvmErr) // nil if LVM named no volume
 	for _, v := range wrong {
 		rc.Health.SetFailure([]model.Volume{v}, rc.Verifier.explain(ctx, e, []model.Volume{v}, *after))
-		if said != nil {
-			if _, told := said.Of(v.Name()); told {
+		if lvmErr != nil {
+			if _, notified := lvmErr.Of(v.Name()); notified {
 				continue
 			}
 		}
@@ -205,8 +200,7 @@ func (rc *Reconciler) apply(ctx context.Context, kind string, cmd run.Cmd, want 
 	return after, unreported
 }
 
-// closed keeps the volumes that nothing has open: lvchange would try for seconds, and
-// fail.
+// closed returns the volumes that are not open. lvchange would retry an open one for seconds and then fail.
 func (rc *Reconciler) closed(ctx context.Context, vols []model.Volume) []model.Volume {
 	if len(vols) == 0 {
 		return nil
@@ -227,10 +221,10 @@ func (rc *Reconciler) closed(ctx context.Context, vols []model.Volume) []model.V
 	return all
 }
 
-// currentNames keeps the volumes whose device still carries the name we know: after a rename the
-// old name may belong to somebody else's volume.
-func (rc *Reconciler) currentNames(ctx context.Context, jobs []target) []model.Volume {
-	if len(jobs) == 0 {
+// currentNames returns the volumes under their current names. After a rename, the old name may belong to an unrelated
+// volume.
+func (rc *Reconciler) currentNames(ctx context.Context, targets []target) []model.Volume {
+	if len(targets) == 0 {
 		return nil
 	}
 	devices, err := rc.LVM.Devices()
@@ -239,7 +233,7 @@ func (rc *Reconciler) currentNames(ctx context.Context, jobs []target) []model.V
 		return nil
 	}
 	var vols []model.Volume
-	for _, j := range jobs {
+	for _, j := range targets {
 		v := j.volume
 		dev, active := devices[v.ID.DMUUID()]
 		if active && dev.Name != lvm.MapperName(v.VG, v.LV) || !active {
@@ -253,7 +247,7 @@ func (rc *Reconciler) currentNames(ctx context.Context, jobs []target) []model.V
 	return vols
 }
 
-// renamed finds a volume's name now by its uuid and corrects its holds.
+// renamed finds a volume by UUID and updates the name in its holds.
 func (rc *Reconciler) renamed(ctx context.Context, v model.Volume) (model.Volume, error) {
 	inv, err := rc.Catalog.List(ctx, v.VG)
 	if err != nil {
@@ -266,7 +260,7 @@ func (rc *Reconciler) renamed(ctx context.Context, v model.Volume) (model.Volume
 				return now, nil
 			}
 		}
-		if !inv.Unlocked { // somebody has removed it, which nobody's hold can undo
+		if !inv.Unlocked { // the volume was removed
 			rc.Holds.ApplyWhere(ctx, hold.Release, func(h model.Hold) bool { return h.Volume == v.ID && hold.Idle(h) })
 		}
 	}
@@ -284,43 +278,17 @@ func (rc *Reconciler) rename(ctx context.Context, id model.VolumeID, name string
 	})
 }
 
-// activate takes the locks that running guests need and do not have, with one command: LVM
-// goes on to the next volume where one is refused, and each refusal is an alarm. What LVM
-// said nothing of is tried alone, so that a volume it chokes on keeps no other waiting. It
-// takes and returns the newest look.
-func (rc *Reconciler) activate(ctx context.Context, mode model.LockMode, jobs []target, now *inventory.Observation) *inventory.Observation {
-	if len(jobs) > 0 && rc.Scope.Claimed(jobs[0].volume.VG) {
-		return rc.Claimer.converge(ctx, jobs, now)
-	}
-	vols := rc.currentNames(ctx, jobs)
-	if mode == model.ModeEX {
-		vols = rc.convertible(ctx, vols, now)
-	}
-	if len(vols) == 0 {
-		return now
-	}
-	now, unreported := rc.apply(ctx, "activate", lvm.ActivateCmd(mode, model.Names(vols)...), mode, vols, now, nil)
-	if len(vols) == 1 {
-		return now
-	}
-	for _, v := range unreported {
-		now, _ = rc.apply(ctx, "activate", lvm.ActivateCmd(mode, v.Name()), mode, []model.Volume{v}, now, nil)
-	}
-	return now
-}
-
-// ReconcileOwner brings the VGs of a guest's holds to what is wanted.
+// ReconcileOwner reconciles the VGs in which an owner has holds.
 func (rc *Reconciler) ReconcileOwner(ctx context.Context, uuid string) {
 	for _, vg := range rc.Holds.VGs(uuid) {
 		rc.ReconcileVG(ctx, vg)
 	}
 }
 
-// settleRetained drops the holds for nobody of volumes that somebody needs, or that
-// somebody else has deactivated: those are never taken again. A volume that is neither
-// exclusive nor off is given up. It must be called with rc.mu held.
-func settleRetained(tx *hold.Tx, jobs []target) {
-	for _, j := range jobs {
+// settleRetained drops retained holds whose volume is needed locally or was deactivated out of band, and releases those
+// whose mode has changed.
+func settleRetained(tx *hold.Tx, targets []target) {
+	for _, j := range targets {
 		h, ok := tx.Get(model.OwnerRetained, j.volume.ID)
 		if !ok || h.Phase != model.PhaseHeld {
 			continue

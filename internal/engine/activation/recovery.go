@@ -22,8 +22,7 @@ type Recovery struct {
 	Journal  env.Journal
 }
 
-// ResolveOrphans finds out by looking what became of commands whose end is not in the
-// journal: those of an earlier daemon, and those that passed their deadline.
+// ResolveOrphans determines the outcome of commands that an earlier daemon started or that timed out.
 func (rv *Recovery) ResolveOrphans(ctx context.Context) {
 	left, err := rv.Executor.Orphans(ctx)
 	if err != nil || len(left) == 0 {
@@ -33,7 +32,7 @@ func (rv *Recovery) ResolveOrphans(ctx context.Context) {
 	if err != nil {
 		return
 	}
-	// One of this daemon that was begun when they were read the first time has ended since.
+	// A command of this daemon may have finished between the two reads.
 	open = slices.DeleteFunc(open, func(c store.OpenCommand) bool { return !left[c.ID] })
 	if len(open) == 0 {
 		return
@@ -59,7 +58,7 @@ func (rv *Recovery) resolve(ctx context.Context, c store.OpenCommand, now invent
 	}
 	r := store.Result{State: model.StateFailed, ExitCode: -1, Error: "interrupted; not as wanted"}
 	want, known := wantOf(c.Argv)
-	// What a command was to make has no uuid in its row, and cannot be looked at by it.
+	// The row of a create command has no UUID by which to observe the volume.
 	known = known && !slices.ContainsFunc(c.Targets, func(v model.Volume) bool { return v.ID.LV == "" })
 	local := slices.Contains(c.Argv, "-ay")
 	switch {
@@ -72,7 +71,7 @@ func (rv *Recovery) resolve(ctx context.Context, c store.OpenCommand, now invent
 		for i, v := range c.Targets {
 			c.Targets[i].LockLV = rv.lockOf(v)
 			a := now.OfVolume(c.Targets[i])
-			// Without lvmlockd there is a device, and the claim is the hold's.
+			// Without lvmlockd, only the device shows the result.
 			done = done && (a.Is(want) || local && a.Active)
 		}
 		r.Outcome = "found out by looking: " + now.Describe(c.Targets)
@@ -87,7 +86,7 @@ func (rv *Recovery) resolve(ctx context.Context, c store.OpenCommand, now invent
 	rv.Log.Info("found out what became of an interrupted command", "command_id", c.ID, "command", strings.Join(c.Argv, " "), "state", r.State, "outcome", r.Outcome)
 }
 
-// wantOf is the mode an lvchange asked for.
+// wantOf returns the mode that an lvchange command requested.
 func wantOf(argv []string) (model.LockMode, bool) {
 	for arg, mode := range map[string]model.LockMode{"-aey": model.ModeEX, "-asy": model.ModeSH, "-an": model.ModeOff} {
 		if slices.Contains(argv, arg) {
@@ -97,7 +96,7 @@ func wantOf(argv []string) (model.LockMode, bool) {
 	return "", false
 }
 
-// lockOf is the LV whose lock protects a volume, as far as a hold tells; else its own.
+// lockOf returns the LockLV of a volume according to its holds, or else its own UUID.
 func (rv *Recovery) lockOf(v model.Volume) string {
 	for h := range rv.Holds.All() {
 		if h.Volume == v.ID {

@@ -14,15 +14,13 @@ import (
 	"virtlvm/internal/store"
 )
 
-// Repair is a command that `virtlvm check --fix` found to be needed.
+// Repair is a command that `virtlvm check --fix` runs.
 type Repair struct {
 	Cmd    run.Cmd
-	Target model.Volume // what it is about: a VG alone, a volume, or neither
+	Target model.Volume // a VG, a volume, or zero
 }
 
-// Repair runs one command for an operator, as any that changes something: its intent and
-// result journalled, alone on its VG. verify looks afterwards whether it has done what it
-// was for: exit code 0 is no proof.
+// Repair runs a journalled command under the VG lock. verify must confirm the result.
 func (op *Operator) Repair(ctx context.Context, r Repair, by string, verify func(context.Context) error) (api.Command, error) {
 	if err := op.Signals.AwaitReady(ctx); err != nil {
 		return api.Command{}, err
@@ -37,7 +35,7 @@ func (op *Operator) Repair(ctx context.Context, r Repair, by string, verify func
 	}
 	ctx = executor.WithCause(context.WithoutCancel(ctx), &executor.Cause{Text: "check --fix, " + by})
 	e, err := op.Executor.Begin(ctx, "repair", r.Cmd, targets, store.HoldChange{}, executor.Journalled)
-	unlock() // to verify is to look at everything, which takes a while
+	unlock() // verification is slow
 	if err != nil {
 		return api.Command{}, err
 	}
@@ -60,7 +58,7 @@ func (op *Operator) Repair(ctx context.Context, r Repair, by string, verify func
 	return op.Journal.Command(ctx, e.Id)
 }
 
-// lastLine is what a program said last, or else the error.
+// lastLine returns the last line of stderr, or else the error text.
 func lastLine(stderr string, err error) string {
 	lines := strings.Split(strings.TrimSpace(stderr), "\n")
 	if last := strings.TrimSpace(lines[len(lines)-1]); last != "" {

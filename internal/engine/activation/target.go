@@ -7,14 +7,13 @@ import (
 	"virtlvm/internal/model"
 )
 
-// target is one held volume, what its holds want together, and what there is.
+// target is a held volume with its wanted and actual state.
 type target struct {
-	volume model.Volume // from the holds: ids, names, lock
+	volume model.Volume // see model.Hold.Target
 	holds  []model.Hold
 	want   model.LockMode
 	have   model.Actual
-	// claimed: of a VG without lvmlockd, see Members.
-	claimed bool
+	lockd  bool // see locking.Capabilities
 }
 
 // targets groups the holds of a VG by volume.
@@ -26,7 +25,7 @@ func (rc *Reconciler) targets(vg string, now inventory.Observation) []target {
 		}
 		j := byVolume[h.Volume]
 		if j == nil {
-			j = &target{volume: h.Target(), want: model.ModeOff, claimed: rc.Scope.Claimed(vg)}
+			j = &target{volume: h.Target(), want: model.ModeOff, lockd: rc.Locks.For(vg).Capabilities().Lockd}
 			byVolume[h.Volume] = j
 		}
 		j.holds = append(j.holds, h)
@@ -41,11 +40,10 @@ func (rc *Reconciler) targets(vg string, now inventory.Observation) []target {
 	return all
 }
 
-// done: as wanted. An orphaned lock is never done.
+// done reports whether the volume is in its wanted mode. An orphaned lock never is.
 func (j target) done() bool { return j.have.Is(j.want) }
 
-// next is what is tried next to bring the volume to its wanted mode; "": nothing, as long as
-// a start that takes its locks by itself is being decided.
+// next returns the command that reconciliation tries next, if any.
 func (j target) next() string {
 	switch {
 	case !j.due():
@@ -58,15 +56,15 @@ func (j target) next() string {
 	return "lvchange -an"
 }
 
-// due: a start that is still being decided takes its locks by itself, and one that never
-// became a QEMU gets none, nor does a hold for nobody.
+// due reports whether reconciliation may change the volume. It does not activate for a retained hold or for a guest
+// whose QEMU has not been observed.
 func (j target) due() bool {
 	if j.want == model.ModeOff {
 		return true
 	}
 	for _, h := range j.holds {
 		if h.Owner == model.OwnerRetained || j.lost(h) {
-			continue // never taken again
+			continue // never reacquired
 		}
 		if h.Phase != model.PhaseEnding && (h.Attempt.Seen || !model.IsGuest(h.Owner)) {
 			return true
@@ -75,9 +73,9 @@ func (j target) due() bool {
 	return false
 }
 
-// lost: somebody has deactivated a volume that a command held, or its lock was lost. Others may have written it
-// since, so that the command must not have it again and think that it always had.
+// lost reports whether a command's volume was deactivated or lost its lock. Others may have written it since, so it
+// must not be reacquired silently.
 func (j target) lost(h model.Hold) bool {
 	_, _, isCommand := model.CommandOf(h.Owner)
-	return isCommand && h.Phase == model.PhaseHeld && !j.claimed && (j.have.Is(model.ModeOff) || activeWithoutLock(j.have))
+	return isCommand && h.Phase == model.PhaseHeld && j.lockd && (j.have.Is(model.ModeOff) || activeWithoutLock(j.have))
 }

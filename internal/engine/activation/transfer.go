@@ -26,16 +26,15 @@ type Transfers struct {
 	Acquirer   *Acquirer
 }
 
-// Release lets go of a volume that nobody uses here, because peer wants it.
+// Release serves a peer's request to release an unused volume.
 func (tf *Transfers) Release(ctx context.Context, peer string, req api.ReleaseRequest) (api.ReleaseAnswer, error) {
 	return executor.PeerRequest(ctx, tf.Executor, peer, "release "+req.Volume, func(ctx context.Context) (api.ReleaseAnswer, error) {
 		return tf.GiveUp(ctx, req)
 	})
 }
 
-// GiveUp lets go of a volume that virtlvm itself has activated and that nobody uses here:
-// no guest has it, nothing has it open and, unless an operator asks (req.Transfer), no
-// operator has activated it. One that is off is no error.
+// GiveUp releases a volume that virtlvm activated and that is unused and closed. An operator's hold is released only
+// for req.Transfer. An inactive volume is not an error.
 func (tf *Transfers) GiveUp(ctx context.Context, req api.ReleaseRequest) (api.ReleaseAnswer, error) {
 	v, err := tf.Catalog.FindByID(ctx, req.Volume, req.VGUUID, req.LVUUID)
 	if err != nil {
@@ -56,7 +55,7 @@ func (tf *Transfers) GiveUp(ctx context.Context, req api.ReleaseRequest) (api.Re
 	}
 	was := now.OfVolume(v)
 	held, err := tf.releasable(v, was, req.Transfer)
-	// Others of its thin pool that are kept here for nobody keep the lock of all.
+	// Retained volumes in the same thin pool would keep the common lock.
 	given := func(h model.Hold) bool {
 		return h.Volume == v.ID && hold.Idle(h) || h.Owner == model.OwnerRetained && h.LockLV == v.LockLV
 	}
@@ -83,7 +82,7 @@ func (tf *Transfers) GiveUp(ctx context.Context, req api.ReleaseRequest) (api.Re
 	return api.ReleaseAnswer{Mode: string(was.Lock), Use: hold.UseOf(held), Guest: held.Guest}, nil
 }
 
-// releasable is the hold under which a volume may be given up, or why it may not.
+// releasable returns the hold that may be released, or the reason why the volume is in use.
 func (tf *Transfers) releasable(v model.Volume, a model.Actual, operator bool) (held model.Hold, err error) {
 	ours := false
 	for h := range tf.Holds.All() {
@@ -93,25 +92,25 @@ func (tf *Transfers) releasable(v model.Volume, a model.Actual, operator bool) (
 		case h.Phase == model.PhaseEnding, h.Owner == model.OwnerRetained:
 		case h.Owner == model.OwnerOperator && operator:
 		case h.Owner == model.OwnerOperator:
-			return h, api.NewError(api.KindHeld, fmt.Sprintf("%s was activated on %s by an operator; 'virtlvm deactivate %s' there, or 'virtlvm lock transfer', gives it up", v.Name(), tf.Host, v.Name()))
+			return h, usageError(api.KindHeld, v, "was activated", tf.Host, "by an operator", fmt.Sprintf("'virtlvm deactivate %s' there, or 'virtlvm lock transfer', gives it up", v.Name()))
 		default:
 			if !model.IsGuest(h.Owner) {
-				return h, api.NewError(api.KindInUse, fmt.Sprintf("%s is used on %s by %s", v.Name(), tf.Host, h.Subject()))
+				return h, usageError(api.KindInUse, v, "is used", tf.Host, "by "+h.Subject(), "")
 			}
 			if h.Phase == model.PhaseIncoming {
 				return h, api.NewError(api.KindInUse, fmt.Sprintf("guest %s is being migrated to %s; if that has just ended, try again in a moment", message.Quote(h.Guest), tf.Host))
 			}
-			return h, api.NewError(api.KindInUse, fmt.Sprintf("%s is used on %s by guest %s; stop or migrate that guest", v.Name(), tf.Host, message.Quote(h.Guest)))
+			return h, usageError(api.KindInUse, v, "is used", tf.Host, "by guest "+message.Quote(h.Guest), "stop or migrate that guest")
 		}
 		ours, held = true, h
 	}
 	if !ours && !a.Is(model.ModeOff) {
-		return held, api.NewError(api.KindInUse, fmt.Sprintf("%s was not activated by virtlvm on %s (%s); whoever did can run 'lvchange -an %s' there", v.Name(), tf.Host, a, v.Name()))
+		return held, usageError(api.KindInUse, v, "was not activated by virtlvm", tf.Host, "("+a.String()+")", fmt.Sprintf("whoever did can run 'lvchange -an %s' there", v.Name()))
 	}
 	return held, nil
 }
 
-// restoreHold brings back a hold that could not be ended.
+// restoreHold restores a hold whose release failed.
 func (tf *Transfers) restoreHold(ctx context.Context, h model.Hold) {
 	tf.Holds.Commit(ctx, func(tx *hold.Tx) {
 		if _, ok := tx.Get(h.Owner, h.Volume); ok {
@@ -120,15 +119,14 @@ func (tf *Transfers) restoreHold(ctx context.Context, h model.Hold) {
 	})
 }
 
-// Retain takes a volume that nobody holds, because peer hands it over.
+// Retain serves a peer's request to take over a lock.
 func (tf *Transfers) Retain(ctx context.Context, peer string, req api.RetainRequest) (struct{}, error) {
 	return executor.PeerRequest(ctx, tf.Executor, peer, "retain "+req.Volume, func(ctx context.Context) (struct{}, error) {
 		return struct{}{}, tf.Keep(ctx, req)
 	})
 }
 
-// Keep takes a volume for nobody, or back for the operator from whom a transfer took it.
-// A volume that this host holds so already is no error.
+// Keep acquires a volume as retained, or for the operator who held it before a failed transfer. It is idempotent.
 func (tf *Transfers) Keep(ctx context.Context, req api.RetainRequest) error {
 	v, err := tf.Catalog.FindByID(ctx, req.Volume, req.VGUUID, req.LVUUID)
 	if err != nil {

@@ -24,11 +24,9 @@ type Verifier struct {
 	Locks    *locking.Locks
 	Observer *inventory.Observer
 	LVM      env.LVM
-	Leases   env.Leases
 }
 
-// verify looks whether every volume is as the command should have made it, and concludes
-// the command. Exit code 0 is no proof, and a failure may have changed some of them.
+// verify checks the volumes after a command and journals its result. The exit code is not reliable in either direction.
 func (vf *Verifier) verify(ctx context.Context, e *executor.Effect, want model.LockMode, vols []model.Volume) error {
 	after, wrong, err := vf.compare(ctx, e, want, vols)
 	if err != nil {
@@ -40,8 +38,8 @@ func (vf *Verifier) verify(ctx context.Context, e *executor.Effect, want model.L
 	return vf.refuseReadOnly(ctx, vols, *after)
 }
 
-// compare is verify that tells what there is, and which volumes are not as wanted. An error
-// means that it cannot be told.
+// compare journals a command's result and returns the volumes that are not in the wanted mode. An error means that the
+// outcome is unknown.
 func (vf *Verifier) compare(ctx context.Context, e *executor.Effect, want model.LockMode, vols []model.Volume) (after *inventory.Observation, wrong []model.Volume, err error) {
 	if e.TimedOut() {
 		vf.Executor.Finish(ctx, e, false, "unknown until the command ends")
@@ -61,8 +59,8 @@ func (vf *Verifier) compare(ctx context.Context, e *executor.Effect, want model.
 	return &now, wrong, nil
 }
 
-// refresh loads the devices of active volumes anew, which another host may have changed since. It is called with the
-// VG's turn, and when nobody else can change them any more.
+// refresh reloads the devices of active volumes that another host may have changed. The caller holds the VG lock and
+// the volume locks.
 func (vf *Verifier) refresh(ctx context.Context, mode model.LockMode, vols []model.Volume, need executor.Journalling) error {
 	e, err := vf.Executor.Begin(ctx, "refresh", lvm.RefreshCmd(model.Names(vols)...), vols, store.HoldChange{}, need)
 	if err != nil {
@@ -77,7 +75,7 @@ func (vf *Verifier) refresh(ctx context.Context, mode model.LockMode, vols []mod
 	return nil
 }
 
-// explain turns a failed command into the one line an administrator reads.
+// explain returns a one-line explanation of a failed command.
 func (vf *Verifier) explain(ctx context.Context, e *executor.Effect, wrong []model.Volume, after inventory.Observation) error {
 	var le *lvm.Error
 	if errors.As(e.Err, &le) {
@@ -94,7 +92,7 @@ func (vf *Verifier) explain(ctx context.Context, e *executor.Effect, wrong []mod
 	return vf.explainSkipped(ctx, e, wrong[0], after.OfVolume(wrong[0]))
 }
 
-// explainFailure reads who holds a volume where LVM only says that somebody does.
+// explainFailure adds the details, such as the holder, that LVM's message lacks.
 func (vf *Verifier) explainFailure(ctx context.Context, v model.Volume, f lvm.Failure, le *lvm.Error) error {
 	switch f.Kind {
 	case lvm.HeldElsewhere:
@@ -123,16 +121,16 @@ func (vf *Verifier) explainSkipped(ctx context.Context, e *executor.Effect, v mo
 	return api.NewError(api.KindLocking, fmt.Sprintf("cannot %s %s: lvchange reported success, but its state is: %s; see 'virtlvm command %d'", e.Kind, v.Name(), state, e.Id))
 }
 
-// confirmLeases is nil if the leases on disk say that this host holds what lvmlockd lists.
+// confirmLeases verifies that the backend confirms the locks that lvmlockd lists for this host.
 func (vf *Verifier) confirmLeases(ctx context.Context, all []Acquired) error {
 	if len(all) == 0 {
 		return nil
 	}
-	offsets := map[string]int64{}
+	vols := make([]model.Volume, 0, len(all))
 	for _, t := range all {
-		offsets[t.volume.LockLV] = t.volume.LeaseOffset
+		vols = append(vols, t.volume)
 	}
-	holders, err := vf.Leases.HoldersAll(ctx, all[0].vg, offsets)
+	holders, err := vf.Locks.HoldersAll(ctx, all[0].vg, vols)
 	if err != nil {
 		return api.NewError(api.KindLocking, fmt.Sprintf("lvmlockd lists the locks, but sanlock cannot confirm them: %v", err))
 	}

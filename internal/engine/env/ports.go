@@ -12,7 +12,7 @@ import (
 	"virtlvm/internal/store"
 )
 
-// Journal is what the engine needs of the database.
+// Journal is the engine's view of the database.
 type Journal interface {
 	Begin(context.Context, store.Intent, store.HoldChange) (int64, error)
 	Running(ctx context.Context, id int64, pid int, start uint64) error
@@ -21,8 +21,7 @@ type Journal interface {
 	Command(context.Context, int64) (api.Command, error)
 	AddQueries(context.Context, []store.Query) error
 
-	// Fenced hosts are those that an operator has declared off; a change is on the disk at
-	// once.
+	// Fenced returns the hosts that are declared powered off. Changes to them are synchronous.
 	Fenced(context.Context) ([]model.Fenced, error)
 	PutFenced(context.Context, model.Fenced) error
 	DropFenced(ctx context.Context, host string) error
@@ -60,7 +59,7 @@ type Diagnoser interface {
 	WhyReadOnly(ctx context.Context, name string, d lvm.Device) string
 }
 
-// Leases reads who holds locks.
+// Leases reads the state of lvmlockd and sanlock.
 type Leases interface {
 	Hosts(ctx context.Context, vg string) (map[int]lease.Host, error)
 	Local(context.Context) (lease.Local, error)
@@ -71,7 +70,7 @@ type Leases interface {
 	HoldersKnown(ctx context.Context, vg string, offsets map[string]int64, age time.Duration) (map[string][]model.Holder, error)
 }
 
-// Guests observes what runs here.
+// Guests observes the guests on this host.
 type Guests interface {
 	Observe() (guests.Snapshot, error)
 }

@@ -6,8 +6,8 @@ import (
 	"virtlvm/internal/model"
 )
 
-// Activity counts looks and commands in the order in which they begin and end. Volumes go by
-// their names: one that is being made has no uuid that we know.
+// Activity orders this daemon's commands and device scans on a logical clock. Volumes are tracked by name, because a
+// new one has no known UUID.
 type Activity struct {
 	mu      sync.Mutex
 	clock   int64
@@ -37,6 +37,7 @@ func (o *Activity) count(vols []model.Volume, n int) {
 	}
 }
 
+// Tick advances and returns the logical clock.
 func (o *Activity) Tick() int64 {
 	o.mu.Lock()
 	defer o.mu.Unlock()
@@ -44,14 +45,14 @@ func (o *Activity) Tick() int64 {
 	return o.clock
 }
 
-// TouchedSince reports whether a command of ours has been at work on a volume since a moment.
+// TouchedSince reports whether a command has worked on a volume since a tick.
 func (o *Activity) TouchedSince(name string, since int64) bool {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	return o.running[name] > 0 || o.touched[name] > since
 }
 
-// Forget drops what no later look asks for.
+// Forget drops the entries that precede a tick.
 func (o *Activity) Forget(before int64) {
 	o.mu.Lock()
 	defer o.mu.Unlock()

@@ -12,26 +12,28 @@ import (
 	"virtlvm/internal/store"
 )
 
-// Cause says on whose behalf something is run; it collects the looks made for it.
+// Cause identifies the request for which work is done, and collects its queries and migration steps for the journal.
 type Cause struct {
 	Text     string
-	HookCall int64 // 0: none
-	Record   bool  // looks made for it become rows
+	HookCall int64 // 0 outside of a hook call
+	Record   bool  // whether queries are journalled
 
 	mu      sync.Mutex
 	queries []store.Query
-	steps   []model.HandoffStep // see Manager.tell
-	// See Manager.bootDeadline and byItself. Both are set at the first question.
+	steps   []model.HandoffStep // not journalled yet
+	// See BootWait.
 	bootDeadline time.Time
 	autostart    bool
 }
 
 type causeKey struct{}
 
+// WithCause returns a context that carries a Cause.
 func WithCause(ctx context.Context, c *Cause) context.Context {
 	return context.WithValue(ctx, causeKey{}, c)
 }
 
+// CauseOf returns the Cause of a context, which defaults to reconciliation.
 func CauseOf(ctx context.Context) *Cause {
 	c, _ := ctx.Value(causeKey{}).(*Cause)
 	if c == nil {
@@ -51,6 +53,7 @@ func (c *Cause) BootWait(deadline time.Time, earlyBoot bool) (time.Time, bool) {
 	return c.bootDeadline, c.autostart
 }
 
+// TakeQueries returns and clears the queries that are not journalled yet.
 func (c *Cause) TakeQueries() []store.Query {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -59,13 +62,14 @@ func (c *Cause) TakeQueries() []store.Query {
 	return q
 }
 
+// AddStep queues a migration step for the journal.
 func (c *Cause) AddStep(s model.HandoffStep) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.steps = append(c.steps, s)
 }
 
-// TakeSteps are the steps that have not been written yet.
+// TakeSteps returns and clears the migration steps that are not journalled yet.
 func (c *Cause) TakeSteps() []model.HandoffStep {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -74,14 +78,13 @@ func (c *Cause) TakeSteps() []model.HandoffStep {
 	return s
 }
 
-// Recorder is a Runner for commands that only look: each run on behalf of a hook call or
-// an operator becomes a row of the journal when that call ends. The periodic looks are
-// not recorded, they would drown it.
+// Recorder is a Runner for read-only commands. It journals those that serve a request when the request ends; periodic
+// ones would flood the journal.
 type Recorder struct {
 	Runner run.Runner
 	Now    func() time.Time
 	BootID string
-	// Timeout of one look; nil: the runner's default.
+	// Timeout overrides the runner's default if it is not nil.
 	Timeout func() time.Duration
 }
 

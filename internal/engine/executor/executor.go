@@ -1,3 +1,5 @@
+// Package executor runs LVM commands and peer calls. It serializes changes per VG and journals each intent before its
+// effect.
 package executor
 
 import (
@@ -19,15 +21,15 @@ import (
 
 // Executor runs commands and requests, and journals their intent and result.
 type Executor struct {
-	ExecutorDeps
+	Deps
 
 	mu        sync.Mutex
 	own       map[int64]bool // unfinished journal rows of this daemon
 	beginning int            // rows that are being written and are not in own yet
 }
 
-// ExecutorDeps lists the dependencies of Executor.
-type ExecutorDeps struct {
+// Deps lists the dependencies of Executor.
+type Deps struct {
 	*env.Env
 	Signals  *env.Signals
 	Holds    *hold.Table
@@ -41,13 +43,13 @@ type ExecutorDeps struct {
 }
 
 // NewExecutor returns an initialized Executor.
-func NewExecutor(d ExecutorDeps) *Executor {
-	return &Executor{ExecutorDeps: d, own: map[int64]bool{}}
+func NewExecutor(d Deps) *Executor {
+	return &Executor{Deps: d, own: map[int64]bool{}}
 }
 
-// Effect is a command that changes something, from its intent to its result.
+// Effect is one run of a command that changes state.
 type Effect struct {
-	Id      int64 // 0: the journal could not take it
+	Id      int64 // 0 if it could not be journalled
 	Kind    string
 	cause   string
 	vg      string
@@ -56,17 +58,17 @@ type Effect struct {
 	Err     error // typed, see lvm.Classify
 }
 
-// Journalling says whether an effect may go on without a journal: a release may, a start not.
+// Journalling selects whether a command may run when the journal fails: a release may, a start may not.
 type Journalling bool
 
+// The values of Journalling.
 const (
 	Journalled Journalling = true
 	BestEffort Journalling = false
 )
 
-// Begin writes the intent (with the holds it serves), runs the command and classifies its
-// answer. The caller verifies and then calls conclude. A non-nil error means that nothing
-// has run.
+// Begin journals the intent together with change, runs the command and classifies its output. The caller verifies the
+// result and calls Finish. An error means that nothing was run.
 func (ex *Executor) Begin(ctx context.Context, kind string, cmd run.Cmd, targets []model.Volume, change store.HoldChange, need Journalling) (*Effect, error) {
 	c := CauseOf(ctx)
 	e := &Effect{Kind: kind, cause: c.Text, targets: targets}
@@ -104,7 +106,7 @@ func (ex *Executor) Begin(ctx context.Context, kind string, cmd run.Cmd, targets
 	var te *run.TimeoutError
 	if errors.As(rerr, &te) {
 		ex.Queues.MarkStuck(e.vg, te, began)
-		go func() { // then its row is resolved by looking
+		go func() { // once it exits, its row is resolved as an orphan
 			<-te.Done
 			ex.Activity.end(targets)
 			ex.CloseRow(e.Id)
@@ -122,8 +124,7 @@ func (e *Effect) TimedOut() bool {
 	return errors.As(e.Err, &te)
 }
 
-// Finish writes what came of an effect. done: the volumes are as wanted, whatever the
-// exit code said.
+// Finish journals the result of an effect. done is the verified outcome, regardless of the exit code.
 func (ex *Executor) Finish(ctx context.Context, e *Effect, done bool, outcome string) {
 	if !e.TimedOut() {
 		ex.Activity.end(e.targets)
@@ -153,8 +154,7 @@ func (ex *Executor) Finish(ctx context.Context, e *Effect, done bool, outcome st
 	}
 }
 
-// OpenRow writes the row of a command of this daemon, which nobody must take for a left-over
-// from then on until disown.
+// OpenRow journals an intent. The row is not treated as an orphan until CloseRow.
 func (ex *Executor) OpenRow(ctx context.Context, in store.Intent, change store.HoldChange) (id int64, err error) {
 	ex.mu.Lock()
 	ex.beginning++
@@ -169,13 +169,14 @@ func (ex *Executor) OpenRow(ctx context.Context, in store.Intent, change store.H
 	return id, err
 }
 
+// CloseRow ends the ownership that OpenRow began.
 func (ex *Executor) CloseRow(id int64) {
 	ex.mu.Lock()
 	defer ex.mu.Unlock()
 	delete(ex.own, id)
 }
 
-// KindOf finds the error kind of anything the lower packages return.
+// KindOf returns the kind of any error from the lower layers.
 func KindOf(err error) api.Kind {
 	var k interface{ Kind() api.Kind }
 	if errors.As(err, &k) {
@@ -192,6 +193,7 @@ func KindOf(err error) api.Kind {
 	return api.KindOf(err)
 }
 
+// AbortResult returns the journal result of a libvirt abort call.
 func AbortResult(err error) store.Result {
 	if err != nil {
 		return store.Result{State: model.StateFailed, ExitCode: -1, Error: message.OneLine(err.Error())}

@@ -8,9 +8,8 @@ import (
 	"virtlvm/internal/run"
 )
 
-// AwaitOrphans waits for LVM commands that an earlier daemon started and that still
-// run: what is observed before they end means nothing. One that does not end in time
-// makes its VG stuck. only: those of one VG, or "" for all.
+// AwaitOrphans waits for LVM commands of an earlier daemon, because observations are unreliable while they run. One
+// that exceeds its timeout marks its VG as stuck. only selects a VG, or all if empty.
 func (ex *Executor) AwaitOrphans(ctx context.Context, only string) {
 	open, err := ex.Journal.OpenCommands(ctx)
 	if err != nil {
@@ -22,13 +21,13 @@ func (ex *Executor) AwaitOrphans(ctx context.Context, only string) {
 		if c.BootID != ex.BootID || only != "" && (len(c.Targets) == 0 || c.Targets[0].VG != only) {
 			continue
 		}
-		if c.PID == 0 { // it may have been started a moment before the last daemon died
+		if c.PID == 0 { // the daemon may have died before it journalled the PID
 			found := ex.Find(c.Argv)
 			if len(found) == 0 {
 				continue
 			}
 			c.PID, c.PIDStart = found[0].PID, found[0].Start
-			// Else it would be taken for ended, by the next daemon as well.
+			// Without the PID, the command would be considered finished.
 			if err := ex.Journal.Running(ctx, c.ID, c.PID, c.PIDStart); err != nil {
 				ex.Log.Warn("cannot journal the pid of a command of the last daemon", "command_id", c.ID, "err", err)
 			}
@@ -52,7 +51,7 @@ func (ex *Executor) AwaitOrphans(ctx context.Context, only string) {
 	}
 }
 
-// pidDone is closed when a process that is not our child has ended.
+// pidDone returns a channel that is closed when an unrelated process exits.
 func (ex *Executor) pidDone(pid int, start uint64) <-chan struct{} {
 	done := make(chan struct{})
 	go func() {
@@ -64,8 +63,8 @@ func (ex *Executor) pidDone(pid int, start uint64) <-chan struct{} {
 	return done
 }
 
-// Orphans are the commands in the journal, by id, that nobody runs or waits for; none is told
-// while one of this daemon begins.
+// Orphans returns the IDs of the unfinished journal rows that have no process and no owner. It returns none while a row
+// is being opened.
 func (ex *Executor) Orphans(ctx context.Context) (map[int64]bool, error) {
 	open, err := ex.Journal.OpenCommands(ctx)
 	if err != nil {
@@ -80,7 +79,7 @@ func (ex *Executor) Orphans(ctx context.Context) (map[int64]bool, error) {
 	ex.mu.Lock()
 	defer ex.mu.Unlock()
 	if ex.beginning > 0 {
-		return nil, nil //nolint:nilnil // the next look tells
+		return nil, nil //nolint:nilnil // the next pass retries
 	}
 	maps.DeleteFunc(left, func(id int64, _ bool) bool { return ex.own[id] })
 	return left, nil

@@ -22,8 +22,7 @@ type Remote struct {
 // Configured reports whether this host can call other hosts.
 func (rm *Remote) Configured() bool { return rm.Peers != nil }
 
-// Call asks another host something. Asked for a hook call or another host, it becomes a
-// row of the journal, as all other looks made for that.
+// Call sends a request to another host, and records it with the current Cause.
 func (rm *Remote) Call(ctx context.Context, host, path string, in, out any) error {
 	if !rm.Configured() {
 		return ErrNoPeers
@@ -50,8 +49,7 @@ func (rm *Remote) Call(ctx context.Context, host, path string, in, out any) erro
 	return err
 }
 
-// CallIdempotent is call for what may be asked twice: a daemon that ends in the midst of it is started again, and goes
-// on from what it has journalled.
+// CallIdempotent is Call with one retry if the outcome is unknown, for example because the other daemon restarted.
 func (rm *Remote) CallIdempotent(ctx context.Context, host, path string, in, out any) error {
 	err := rm.Call(ctx, host, path, in, out)
 	if api.KindOf(err) == api.KindUnknown && !Answered(err) && ctx.Err() == nil {
@@ -60,25 +58,25 @@ func (rm *Remote) CallIdempotent(ctx context.Context, host, path string, in, out
 	return err
 }
 
+// ErrNoPeers is returned for a call on a host without peers.
 var ErrNoPeers = errors.New("no other host is set up to be asked; see 'virtlvm peer authorize'")
 
-// Answered: that is what the daemon of the other host has said, which is therefore not off.
+// Answered reports whether an error came from the other daemon, which proves that its host is up.
 func Answered(err error) bool {
-	var said interface{ Answered() }
-	return errors.As(err, &said)
+	var remote interface{ Answered() }
+	return errors.As(err, &remote)
 }
 
-// PeerMessage is what went wrong with a question to another host without that host's name before
-// its answer, for a message that names it anyway.
+// PeerMessage returns the text of a failed call without the host name prefix.
 func PeerMessage(err error) string {
-	var said *api.Error
-	if errors.As(err, &said) {
-		return said.Message
+	var remote *api.Error
+	if errors.As(err, &remote) {
+		return remote.Message
 	}
 	return err.Error()
 }
 
-// Unreachable: the other host may be down, or booting.
+// Unreachable reports whether the other host may be down or booting.
 func Unreachable(err error) bool {
 	kind := api.KindOf(err)
 	return kind == api.KindUnreachable || kind == api.KindUnknown

@@ -12,19 +12,17 @@ import (
 	"virtlvm/internal/store"
 )
 
-// Record runs an operator's request with a row of the journal about it; argv is what the
-// operator typed. The row's outcome is what do returns. The answer has the row's id also
-// where do fails.
+// Record runs and journals an operator's request; argv is the command as typed, and do returns the outcome. The result
+// contains the row ID even if do fails.
 func (ex *Executor) Record(ctx context.Context, by, kind string, argv []string, vols []model.Volume, do func(context.Context) (string, error)) (api.Command, error) {
 	return ex.RecordFor(ctx, &Cause{Text: by, Record: true}, kind, argv, vols, do)
 }
 
-// RecordFor runs an operator's request with a row of the journal about it. The answer has
-// the row's id also where the request has failed.
+// RecordFor is Record for an existing Cause.
 func (ex *Executor) RecordFor(ctx context.Context, c *Cause, kind string, argv []string, vols []model.Volume, do func(context.Context) (string, error)) (api.Command, error) {
 	by := c.Text
 	id, err := ex.OpenRow(ctx, store.Intent{Kind: kind, Argv: argv, Targets: vols, Cause: by, BootID: ex.BootID}, store.HoldChange{})
-	if err != nil && argv[1] != "deactivate" { // giving up never needs the journal
+	if err != nil && argv[1] != "deactivate" { // a release does not require the journal
 		return api.Command{}, err
 	}
 	defer ex.CloseRow(id)
@@ -47,7 +45,7 @@ func (ex *Executor) RecordFor(ctx context.Context, c *Cause, kind string, argv [
 	return ex.Journal.Command(ctx, id)
 }
 
-// PeerRequest journals what another host asked us to do, from its arrival to its answer.
+// PeerRequest serves a peer's request that changes state, and journals its intent and result.
 func PeerRequest[A any](ctx context.Context, ex *Executor, peer, what string, do func(context.Context) (A, error)) (A, error) {
 	var none A
 	if err := ex.Signals.AwaitReady(ctx); err != nil {
@@ -72,7 +70,7 @@ func PeerRequest[A any](ctx context.Context, ex *Executor, peer, what string, do
 	return answer, err
 }
 
-// PeerQuery journals a question of another host when it is answered: it changes nothing.
+// PeerQuery serves a peer's read-only request and journals it afterwards.
 func PeerQuery[A any](ctx context.Context, ex *Executor, peer, what string, do func(context.Context) (A, error)) (A, error) {
 	if err := ex.Signals.AwaitReady(ctx); err != nil {
 		var none A
@@ -85,7 +83,7 @@ func PeerQuery[A any](ctx context.Context, ex *Executor, peer, what string, do f
 	return answer, err
 }
 
-// RecordPeer writes what was asked and answered, and the looks made for it.
+// RecordPeer journals a peer's request with its answer and queries.
 func (ex *Executor) RecordPeer(ctx context.Context, c *Cause, what string, began time.Time, answer any, err error) {
 	q := store.Query{
 		Intent:  store.Intent{Kind: "peer request", Argv: strings.Fields(what), Cause: c.Text, BootID: ex.BootID},

@@ -32,23 +32,23 @@ func NewQueues(d QueuesDeps) *Queues {
 	return &Queues{QueuesDeps: d, vgs: map[string]*vgQueue{}}
 }
 
-// vgQueue lets one change at a time into a VG: LVM takes the VG lock anyway, and what is
-// read before a change must still be true when it is made.
+// vgQueue admits one change to a VG at a time, so that what was observed before a change still holds when it is
+// applied.
 type vgQueue struct {
-	lock  chan struct{} // holds one token
-	stuck []*stuck      // each until it ends, oldest first; guarded by Manager.mu
-	// version is of the turns and of what has begun and ended to change the VG; guarded by Manager.mu.
+	lock  chan struct{} // contains a token while the VG is unlocked
+	stuck []*stuck      // oldest first; guarded by Queues.mu
+	// version counts lock acquisitions and the starts and ends of commands. It is guarded by Queues.mu.
 	version uint64
 }
 
-// stuck is an LVM command that passed its deadline and has not ended.
+// stuck is an LVM command that is still running after its deadline.
 type stuck struct {
 	command string
 	pid     int
 	since   time.Time
 }
 
-// queue must be called with qs.mu held.
+// queue returns the queue of a VG. The caller holds qs.mu.
 func (qs *Queues) queue(vg string) *vgQueue {
 	q := qs.vgs[vg]
 	if q == nil {
@@ -59,8 +59,7 @@ func (qs *Queues) queue(vg string) *vgQueue {
 	return q
 }
 
-// Lock waits for the VG's turn. It fails at once where an LVM command hangs on the VG:
-// the next one would hang behind it.
+// Lock acquires the VG lock. It fails immediately if the VG is stuck, because the next command would hang too.
 func (qs *Queues) Lock(ctx context.Context, vg string) (unlock func(), err error) {
 	qs.mu.Lock()
 	q := qs.queue(vg)
@@ -69,7 +68,7 @@ func (qs *Queues) Lock(ctx context.Context, vg string) (unlock func(), err error
 		return nil, err
 	}
 	select {
-	case <-q.lock: // is free, whether or not somebody waits for us still
+	case <-q.lock: // a free lock is acquired even if ctx has ended
 		return qs.locked(vg, q)
 	default:
 	}
@@ -81,7 +80,7 @@ func (qs *Queues) Lock(ctx context.Context, vg string) (unlock func(), err error
 	}
 }
 
-// locked has the turn, which is given back where the VG has become stuck meanwhile.
+// locked completes Lock, unless the VG became stuck during the wait.
 func (qs *Queues) locked(vg string, q *vgQueue) (unlock func(), err error) {
 	unlock = func() { q.lock <- struct{}{} }
 	q.version++
@@ -92,7 +91,7 @@ func (qs *Queues) locked(vg string, q *vgQueue) (unlock func(), err error) {
 	return unlock, nil
 }
 
-// Versions are the VGs' counts, of those whose turn nobody has. It must be called with qs.mu held.
+// Versions returns the versions of the VGs that are not locked.
 func (qs *Queues) Versions() map[string]uint64 {
 	qs.mu.Lock()
 	defer qs.mu.Unlock()
@@ -105,7 +104,7 @@ func (qs *Queues) Versions() map[string]uint64 {
 	return all
 }
 
-// touch notes that a command which changes the VG begins or has ended.
+// touch invalidates earlier observations of a VG.
 func (qs *Queues) touch(vg string) {
 	if vg == "" {
 		return
@@ -128,8 +127,7 @@ func (s *stuck) text(now time.Time) string {
 		s.command, s.pid, now.Sub(s.since).Round(time.Second))
 }
 
-// MarkStuck notes a command that goes on beyond its deadline, until it ends; then
-// what it did is looked at.
+// MarkStuck marks a VG as stuck until a timed-out command exits, and then requests a pass.
 func (qs *Queues) MarkStuck(vg string, te *run.TimeoutError, since time.Time) {
 	select {
 	case <-te.Done:
@@ -170,8 +168,7 @@ func (qs *Queues) Version(vg string) uint64 {
 	return qs.queue(vg).version
 }
 
-// Drain waits until no LVM command of ours runs, or ctx ends; what still runs then is in
-// the journal and goes on.
+// Drain waits until no VG is locked or ctx ends. Commands that are still running are journalled and outlive the daemon.
 func (qs *Queues) Drain(ctx context.Context) {
 	for {
 		qs.mu.Lock()

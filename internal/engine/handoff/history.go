@@ -1,3 +1,4 @@
+// Package handoff defines the grants of live migrations and records their progress.
 package handoff
 
 import (
@@ -42,13 +43,12 @@ func NewHistory(d HistoryDeps) *History {
 	return &History{HistoryDeps: d, open: map[string]*Record{}}
 }
 
-// Record is a live migration under way, as far as this host takes part: it is told, step by
-// step, for those who want to know how it went. One decision is made by it: whether a guest has run
-// on the destination, see checkLeftover.
+// Record is this host's side of one migration attempt. It is informational, except that it determines whether a guest
+// has run on the destination.
 type Record struct {
-	model.HandoffStep // what all its steps have in common
+	model.HandoffStep // the fields that all steps share
 	steps             []model.HandoffStep
-	busy              bool // the request or the hook call that asks is not answered yet
+	busy              bool // the initial request is still being served
 }
 
 func (s *Record) has(step model.Step) bool {
@@ -60,8 +60,8 @@ func (s *Record) has(step model.Step) bool {
 	return false
 }
 
-// Begin begins the story of a migration, which the destination gives its name. An older
-// one of the guest has ended.
+// Begin opens the record of an attempt and replaces any earlier one of the guest. The destination assigns the attempt
+// ID.
 func (hs *History) Begin(side model.HandoffSide, uuid, guest, peer, attempt string) *Record {
 	if !ValidID(attempt) {
 		attempt = rand.Text()
@@ -73,19 +73,18 @@ func (hs *History) Begin(side model.HandoffSide, uuid, guest, peer, attempt stri
 	return s
 }
 
-// ValidID: a name as hosts give them to grants and tries (rand.Text).
+// ValidID reports whether s has the form of a grant or attempt ID (rand.Text).
 func ValidID(s string) bool {
 	return len(s) >= 16 && len(s) <= 64 && strings.Trim(s, "ABCDEFGHIJKLMNOPQRSTUVWXYZ234567") == ""
 }
 
-// AddStep adds a step to the story of a guest, once. It is written together with whatever
-// is done next for the same cause, or at its end; at once where there is none.
+// AddStep adds a step to a guest's record once. It is journalled with the next write of the current Cause, or
+// immediately if there is none.
 func (hs *History) AddStep(ctx context.Context, uuid string, step model.Step, detail string) {
 	hs.addStepAt(ctx, uuid, "", step, detail, hs.Now().UnixMilli())
 }
 
-// addStepAt is tell with a time, for one try alone if it is named: what was seen of an older
-// one must not be told of the next.
+// addStepAt is AddStep with a time. A non-empty attempt keeps an old observation out of the next attempt's record.
 func (hs *History) addStepAt(ctx context.Context, uuid, attempt string, step model.Step, detail string, at int64) {
 	hs.mu.Lock()
 	s := hs.open[uuid]
@@ -108,13 +107,12 @@ func (hs *History) addStepAt(ctx context.Context, uuid, attempt string, step mod
 	hs.Holds.Persist(ctx, store.HoldChange{Steps: []model.HandoffStep{t}})
 }
 
-// EndRequest ends the question of a story; what the rest of it brings is seen by looking.
+// EndRequest hands a record over to Refresh, which derives the remaining steps.
 func (hs *History) EndRequest(s *Record) {
 	s.busy = false
 }
 
-// AttemptOf is the name of the migration of a guest that is under way or not told to its end, "" if
-// there is none.
+// AttemptOf returns the ID of a guest's open migration attempt, if any.
 func (hs *History) AttemptOf(uuid string) string {
 	hs.mu.Lock()
 	defer hs.mu.Unlock()
@@ -124,26 +122,25 @@ func (hs *History) AttemptOf(uuid string) string {
 	return ""
 }
 
-// RanSince answers whether a guest has run here since a migration that its source asks about. No look
-// need have seen it run: that it has not is sure only where it never came to `prepare`, or by libvirt's
-// word, which is "failed" in the `release` of a guest that has not arrived.
+// RanSince reports whether a guest has run here since a migration attempt. Polling can miss a short run, so "never"
+// requires proof: no prepare hook, or a release hook with the reason "failed".
 func (hs *History) RanSince(ctx context.Context, q api.GuestQuery) api.Ran {
 	if q.Attempt == "" {
 		return api.RanUnknown
 	}
-	tries, err := hs.attempts(ctx, q.UUID)
-	at := slices.IndexFunc(tries, func(s *Record) bool { return s.Attempt == q.Attempt && s.Side == model.SideDestination })
+	attempts, err := hs.attempts(ctx, q.UUID)
+	at := slices.IndexFunc(attempts, func(s *Record) bool { return s.Attempt == q.Attempt && s.Side == model.SideDestination })
 	if err != nil || at < 0 {
 		return api.RanUnknown
 	}
-	s := tries[at]
+	s := attempts[at]
 	confirmed := slices.IndexFunc(s.steps, func(t model.HandoffStep) bool { return t.Step == model.StepConfirmed })
 	if s.has(model.StepSwitched) {
 		return api.RanThere
 	}
-	calls, err := hs.Journal.HookCalls(ctx, 100, s.Guest) // the newest first
+	calls, err := hs.Journal.HookCalls(ctx, 100, s.Guest) // newest first
 	if confirmed < 0 {
-		// What became of its `prepare` may not have been written.
+		// The verdict on its prepare hook may not have been journalled.
 		if err != nil || slices.ContainsFunc(calls, func(c api.HookRecord) bool {
 			return c.UUID == q.UUID && c.Op == "prepare" && c.Verdict != store.VerdictRefused && c.Received.UnixMilli() >= s.steps[0].AtMillis
 		}) {
@@ -151,14 +148,14 @@ func (hs *History) RanSince(ctx context.Context, q api.GuestQuery) api.Ran {
 		}
 		return api.RanNever
 	}
-	// Its own was allowed. Another start is not while the source has its share, whatever the clock said then.
+	// No other start is allowed while the source shares the volumes, even if the clock was changed.
 	own := slices.IndexFunc(calls, func(c api.HookRecord) bool {
 		return c.UUID == q.UUID && c.Op == "prepare" && c.Verdict == store.VerdictAllowed && c.Received.UnixMilli() <= s.steps[confirmed].AtMillis
 	})
 	for i := own - 1; err == nil && i >= 0; i-- {
 		switch c := calls[i]; {
 		case c.UUID != q.UUID:
-		case c.Op == "prepare": // a start after a power cut, whose `release` says nothing of the migration
+		case c.Op == "prepare": // a later start, whose release hook is unrelated
 			return api.RanUnknown
 		case c.Op == "release" && c.Extra == "failed":
 			return api.RanNever
@@ -169,15 +166,15 @@ func (hs *History) RanSince(ctx context.Context, q api.GuestQuery) api.Ran {
 	return api.RanUnknown
 }
 
-// InProgress: a live migration of the guest is under way or not told to its end.
+// InProgress reports whether a guest has an open migration record.
 func (hs *History) InProgress(uuid string) bool {
 	hs.mu.Lock()
 	defer hs.mu.Unlock()
 	return hs.open[uuid] != nil
 }
 
-// Restore goes on with the stories that have not ended: those of guests with holds, and
-// of late those whose last hold may just have gone.
+// Restore reopens the unfinished records of guests with holds, and recent ones whose last hold may just have been
+// released.
 func (hs *History) Restore(ctx context.Context, holds []model.Hold) {
 	const late, enough = 500, 50 // steps; a migration has up to ten
 	guests := map[string]bool{"": true}
@@ -212,7 +209,7 @@ func (hs *History) Restore(ctx context.Context, holds []model.Hold) {
 	}
 }
 
-// groupAttempts sorts steps by the try they belong to, oldest first.
+// groupAttempts groups steps into records, oldest first.
 func groupAttempts(steps []model.HandoffStep) []*Record {
 	type key struct {
 		attempt string

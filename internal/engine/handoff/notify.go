@@ -8,8 +8,7 @@ import (
 	"virtlvm/internal/model"
 )
 
-// notifyPeer tells the other end of a migration that something has ended here. It is a
-// hint: nothing depends on it.
+// notifyPeer sends the other host of a migration a best-effort hint to reconcile.
 func (hs *History) notifyPeer(uuid string, grant model.Grant) {
 	if !hs.Remote.Configured() || grant.Peer == "" {
 		return
@@ -24,11 +23,11 @@ func (hs *History) notifyPeer(uuid string, grant model.Grant) {
 	}()
 }
 
-// NotifyEnded tells the other ends of migrations whose holds have ended here, each once.
-func (hs *History) NotifyEnded(ended []model.Hold, told map[model.Grant]bool) {
+// NotifyEnded notifies the peers of ended holds, once per grant.
+func (hs *History) NotifyEnded(ended []model.Hold, notified map[model.Grant]bool) {
 	for _, h := range ended {
-		if !told[h.Grant] {
-			told[h.Grant] = true
+		if !notified[h.Grant] {
+			notified[h.Grant] = true
 			hs.notifyPeer(h.Owner, h.Grant)
 		}
 	}

@@ -9,8 +9,7 @@ import (
 	"virtlvm/internal/model"
 )
 
-// Refresh tells what can be seen of the migrations under way: holds that have
-// changed, jobs of libvirt that have got on.
+// Refresh derives new steps of the open migrations from the holds and libvirt's jobs.
 func (hs *History) Refresh(ctx context.Context) {
 	hs.mu.Lock()
 	var open []Record
@@ -36,13 +35,13 @@ func (hs *History) Refresh(ctx context.Context) {
 	}
 }
 
-// progress is where the holds of a migration stand.
+// progress summarizes the holds of a migrating guest.
 type progress struct {
-	shared     int64 // when those lent or incoming became so, 0: there are none
-	seen       bool  // QEMU has been seen with one of these
+	shared     int64 // when they became shared, or 0
+	seen       bool  // QEMU has been observed
 	held       int64
 	ending     int64
-	unfinished bool // some volume is not as its hold wants it
+	unfinished bool // a volume is not in its wanted mode
 }
 
 func (hs *History) progressOf(uuid string, now inventory.Observation) progress {
@@ -63,9 +62,9 @@ func (hs *History) progressOf(uuid string, now inventory.Observation) progress {
 	return at
 }
 
-// follow tells the steps that a look shows. A daemon that was killed may have missed some.
+// follow adds the steps that an observation implies, including any that a killed daemon missed.
 func (hs *History) follow(ctx context.Context, s Record, g guests.Guest, now inventory.Observation) {
-	tell := func(step model.Step, at int64) {
+	add := func(step model.Step, at int64) {
 		if at == 0 {
 			at = hs.Now().UnixMilli()
 		}
@@ -78,27 +77,27 @@ func (hs *History) follow(ctx context.Context, s Record, g guests.Guest, now inv
 	}
 	switch {
 	case at.shared > 0:
-		tell(began, at.shared)
+		add(began, at.shared)
 		moves := strings.HasPrefix(g.Job.Phase, "perform")
 		if s.Side == model.SideDestination {
 			moves = at.seen && g.Job.Async == JobIn
 		}
 		if moves {
-			tell(model.StepMoving, 0)
+			add(model.StepMoving, 0)
 		}
 	case !s.has(began):
-		tell(model.StepInterrupted, 0)
+		add(model.StepInterrupted, 0)
 	case at.held > 0:
-		tell(kept, at.held)
+		add(kept, at.held)
 		if !at.unfinished {
-			tell(model.StepExclusive, 0)
+			add(model.StepExclusive, 0)
 		}
 	default:
 		if s.Side == model.SideSource || !s.has(kept) {
-			tell(lost, at.ending)
+			add(lost, at.ending)
 		}
 		if at.ending == 0 {
-			tell(model.StepReleased, 0)
+			add(model.StepReleased, 0)
 		}
 	}
 }

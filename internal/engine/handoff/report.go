@@ -10,23 +10,22 @@ import (
 	"virtlvm/internal/model"
 )
 
-// Handoff tells how the migrations of a guest went, the one under way and the one before,
-// on both hosts.
+// Handoff reports the current and the previous migration of a guest from both hosts.
 func (hs *History) Handoff(ctx context.Context, guest string) (api.GuestHandoff, error) {
-	tries, err := hs.attempts(ctx, guest)
+	attempts, err := hs.attempts(ctx, guest)
 	if err != nil {
 		return api.GuestHandoff{}, err
 	}
-	if len(tries) == 0 {
+	if len(attempts) == 0 {
 		return api.GuestHandoff{}, api.NewError(api.KindNotFound, "no live migration of guest "+message.Quote(guest)+" from or to this host is known; a migration between two others is told there")
 	}
-	newest := tries[len(tries)-1]
+	newest := attempts[len(attempts)-1]
 	answer := api.GuestHandoff{Guest: newest.Guest, UUID: newest.UUID, Migrations: []api.Migration{}}
 	there := map[string]api.HandoffAnswer{}
 	failed := map[string]error{}
-	for i := len(tries) - 1; i >= 0; i-- {
-		s := tries[i]
-		if s.UUID != newest.UUID { // the name belonged to another guest once
+	for i := len(attempts) - 1; i >= 0; i-- {
+		s := attempts[i]
+		if s.UUID != newest.UUID { // an earlier guest of the same name
 			continue
 		}
 		if _, asked := there[s.Peer]; !asked && failed[s.Peer] == nil {
@@ -44,15 +43,15 @@ func (hs *History) Handoff(ctx context.Context, guest string) (api.GuestHandoff,
 	return answer, nil
 }
 
-// HandoffSides answers another host: this host's side of the migrations from or to there.
+// HandoffSides returns this host's side of the migrations with a peer.
 func (hs *History) HandoffSides(ctx context.Context, peer string, q api.HandoffQuery) (api.HandoffAnswer, error) {
 	return executor.PeerQuery(ctx, hs.Executor, peer, "handoff "+q.UUID, func(ctx context.Context) (api.HandoffAnswer, error) {
-		tries, err := hs.attempts(ctx, q.UUID)
+		attempts, err := hs.attempts(ctx, q.UUID)
 		if err != nil {
 			return api.HandoffAnswer{}, err
 		}
 		answer := api.HandoffAnswer{Now: hs.Now(), Sides: map[string]api.HandoffSide{}}
-		for _, s := range tries {
+		for _, s := range attempts {
 			if s.Peer == peer && s.UUID == q.UUID {
 				answer.Sides[s.Attempt] = hs.sideOf(s)
 			}
@@ -61,15 +60,15 @@ func (hs *History) HandoffSides(ctx context.Context, peer string, q api.HandoffQ
 	})
 }
 
-// attempts are the newest migrations of a guest, by its name or uuid, oldest first: from the
-// database and, where that lags behind, from memory.
+// attempts returns the recent records of a guest, by name or UUID, oldest first. Memory takes precedence over the
+// journal.
 func (hs *History) attempts(ctx context.Context, guest string) ([]*Record, error) {
 	const enough = 100
 	steps, err := hs.Journal.HandoffSteps(ctx, guest, enough)
 	if err != nil {
 		return nil, err
 	}
-	tries := groupAttempts(steps)
+	attempts := groupAttempts(steps)
 	hs.mu.Lock()
 	defer hs.mu.Unlock()
 	for _, s := range hs.open {
@@ -77,12 +76,12 @@ func (hs *History) attempts(ctx context.Context, guest string) ([]*Record, error
 			continue
 		}
 		now := &Record{HandoffStep: s.HandoffStep, steps: append([]model.HandoffStep{}, s.steps...)}
-		if n := len(tries); n > 0 && tries[n-1].Attempt == s.Attempt && tries[n-1].Side == s.Side {
-			tries = tries[:n-1]
+		if n := len(attempts); n > 0 && attempts[n-1].Attempt == s.Attempt && attempts[n-1].Side == s.Side {
+			attempts = attempts[:n-1]
 		}
-		tries = append(tries, now)
+		attempts = append(attempts, now)
 	}
-	return tries, nil
+	return attempts, nil
 }
 
 func (hs *History) sideOf(s *Record) api.HandoffSide {
@@ -102,7 +101,7 @@ func (hs *History) sideOf(s *Record) api.HandoffSide {
 	return side
 }
 
-// otherSide is what the host at the other end has answered about a migration.
+// otherSide extracts the peer's side of a migration from its answer.
 func otherSide(s *Record, answer api.HandoffAnswer, err error) api.HandoffSide {
 	side, known := answer.Sides[s.Attempt]
 	switch {

@@ -8,8 +8,8 @@ import (
 	"virtlvm/internal/model"
 )
 
-// conflict must be called with m.mu held. An ending hold counts until its volume is off:
-// something may have it open still.
+// Conflict returns an error if another local owner prevents a need: a writable volume has one owner. A releasing hold
+// counts until its volume is inactive, because it may still be open.
 func (s Set) Conflict(owner string, n model.Need, a model.Actual) error {
 	for h := range s.All() {
 		if h.Volume != n.Volume.ID || h.Owner == owner || model.Together(h.Owner, owner) || h.Owner == model.OwnerRetained && h.Phase == model.PhaseHeld || h.Phase == model.PhaseEnding && a.Is(model.ModeOff) {

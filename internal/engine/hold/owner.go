@@ -5,16 +5,18 @@ import (
 	"virtlvm/internal/model"
 )
 
-// Idle: an operator's hold, or one for nobody; both end when an operator says so.
+// Idle reports whether a hold has no running user: it is an operator's or a retained one.
 func Idle(h model.Hold) bool {
 	return h.Owner == model.OwnerOperator || h.Owner == model.OwnerRetained
 }
 
+// IsCommand reports whether a long-running command owns a hold.
 func IsCommand(h model.Hold) bool {
 	_, _, ok := model.CommandOf(h.Owner)
 	return ok
 }
 
+// UseOf returns the api.Use value that describes a hold.
 func UseOf(h model.Hold) string {
 	switch {
 	case h.Phase == model.PhaseEnding:

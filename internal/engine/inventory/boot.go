@@ -14,23 +14,20 @@ type Boot struct {
 	Observer *Observer
 }
 
-// BootWindow is how long after boot a lockspace that is not started is started by us: the
-// distribution's own unit is known to fail then and not to try again. Later a stopped
-// lockspace is somebody's will.
+// BootWindow is how long after boot virtlvm starts lockspaces, because the distribution's unit can fail and does not
+// retry. Later, a stopped lockspace is considered intentional.
 const BootWindow = 10 * time.Minute
 
-// autostartWindow is how long after a boot libvirt may still be starting the guests that start with the host.
+// autostartWindow is how long after boot libvirt may still be autostarting guests.
 const autostartWindow = 4 * time.Minute
 
-// deadline is until when the start of a guest waits for what the boot has not brought yet:
-// Settings.BootWait in all, which the hook waits in addition to its deadline.
+// deadline returns the end of a start's total Settings.BootWait, which the hook adds to its own deadline.
 func (bt *Boot) deadline(ctx context.Context) time.Time {
 	deadline, _ := bt.wait(ctx)
 	return deadline
 }
 
-// IsAutostart: the start came while libvirt may have made it by itself, which it does only once. Whoever types
-// a start later is told at once what is wrong.
+// IsAutostart reports whether a start may be an autostart, which libvirt does not retry. Later starts fail immediately.
 func (bt *Boot) IsAutostart(ctx context.Context) bool {
 	_, autostart := bt.wait(ctx)
 	return autostart
@@ -40,8 +37,8 @@ func (bt *Boot) wait(ctx context.Context) (deadline time.Time, autostart bool) {
 	return executor.CauseOf(ctx).BootWait(bt.Now().Add(bt.Settings().BootWait), bt.Uptime() < autostartWindow)
 }
 
-// RetryAutostart waits a moment for such a start, until the deadline of that: another host that boots as well, or the
-// network, may be there then.
+// RetryAutostart waits briefly and returns true if an autostart should retry, because the network or a peer may still
+// be coming up.
 func (bt *Boot) RetryAutostart(ctx context.Context) bool {
 	return bt.IsAutostart(ctx) && bt.Retry(ctx, bt.deadline(ctx), time.Second)
 }
@@ -63,5 +60,5 @@ func (bt *Boot) awaitLockspace(ctx context.Context, vg string) error {
 			return now.Usable(vg)
 		}
 	}
-	return nil // acquire looks again and says what is wrong
+	return nil // the acquisition reports the problem
 }

@@ -16,45 +16,32 @@ func (ct *Catalog) cached(vg string) *Listing {
 	return ct.listed[vg]
 }
 
-// keepLeases remembers what LVM has listed, and where the leases of a VG lie; see leasesAt.
-func (ct *Catalog) keepLeases(inv *Listing) {
-	at := make(map[string]int64, len(inv.ByName))
+// CachedLocks returns the volumes that own the locks of vols, as far as the most recent listing contains them.
+func (ct *Catalog) CachedLocks(vg string, vols []model.Volume) (owners []model.Volume) {
+	inv := ct.cached(vg)
+	if inv == nil {
+		return nil
+	}
 	for _, v := range inv.ByName {
-		if v.LeaseOffset > 0 {
-			at[v.LockLV] = v.LeaseOffset
+		if v.HasLock() && slices.ContainsFunc(vols, func(o model.Volume) bool { return o.LockLV == v.ID.LV }) {
+			owners = append(owners, v)
 		}
 	}
-	ct.mu.Lock()
-	defer ct.mu.Unlock()
-	ct.offsets[inv.VG], ct.listed[inv.VG] = at, inv
+	return owners
 }
 
-// LeasesAt are the byte offsets of the leases of volumes as LVM has said last, by the uuid of
-// the volume whose lock it is; those that it has not named are missing.
-func (ct *Catalog) LeasesAt(vg string, vols []model.Volume) map[string]int64 {
-	ct.mu.Lock()
-	defer ct.mu.Unlock()
-	offsets := map[string]int64{}
-	for _, v := range vols {
-		if at, known := ct.offsets[vg][v.LockLV]; known {
-			offsets[v.LockLV] = at
-		}
-	}
-	return offsets
-}
-
-// listings keeps what one adoption has read, which asks disk by disk and guest by guest.
+// listings caches the VGs that one adoption has read.
 type listings map[string]*Listing
 
 type listingsKey struct{}
 
-// WithCache lets everything under ctx read each VG once, unless it misses a volume.
-// Not for what runs side by side.
+// WithCache returns a context in which each VG is read once, unless a volume is missing. It is not safe for concurrent
+// use.
 func WithCache(ctx context.Context) context.Context {
 	return context.WithValue(ctx, listingsKey{}, listings{})
 }
 
-// ListFor is the inventory of a VG in which to find the volumes of images.
+// ListFor returns a listing in which to find images, from the context's cache if possible.
 func (ct *Catalog) ListFor(ctx context.Context, vg string, images []*Image) (*Listing, error) {
 	kept, keep := ctx.Value(listingsKey{}).(listings)
 	if inv := kept[vg]; inv != nil && !inv.Unlocked && !slices.ContainsFunc(images, func(im *Image) bool { return !inv.knows(im.Ref.LV) }) {
@@ -74,13 +61,13 @@ func (ct *Catalog) ListFor(ctx context.Context, vg string, images []*Image) (*Li
 	return inv, err
 }
 
-// cacheEntry is what LVM has said of a VG, and the devices it had then.
+// cacheEntry is a listing together with the devices that the VG had at the time.
 type cacheEntry struct {
 	inv     *Listing
 	devices []string // see devicesOf
 }
 
-// devicesOf are the devices of a VG, as dm uuids and names, sorted.
+// devicesOf returns the sorted UUIDs and names of a VG's devices.
 func devicesOf(uuid string, devices map[string]lvm.Device) []string {
 	var all []string
 	for _, d := range devices {
@@ -92,7 +79,7 @@ func devicesOf(uuid string, devices map[string]lvm.Device) []string {
 	return all
 }
 
-// remember keeps what LVM has just said of a VG; devices are those from before it was asked.
+// remember caches a listing. devices must have been read before it.
 func (ct *Catalog) remember(inv *Listing, devices map[string]lvm.Device) {
 	if inv == nil || inv.Unlocked {
 		return
@@ -105,7 +92,7 @@ func (ct *Catalog) remember(inv *Listing, devices map[string]lvm.Device) {
 	}
 }
 
-// recall is what LVM has said of a VG while it had the devices that it has now; nil: nothing.
+// recall returns the cached listing if the VG's devices are unchanged, or else nil.
 func (ct *Catalog) recall(vg, uuid string, devices map[string]lvm.Device) *Listing {
 	ct.mu.Lock()
 	known, ok := ct.memory[vg]
@@ -116,7 +103,7 @@ func (ct *Catalog) recall(vg, uuid string, devices map[string]lvm.Device) *Listi
 	return nil
 }
 
-// ListIfChanged is the inventory of a VG, read anew only if its devices have changed.
+// ListIfChanged lists a VG, running LVM only if its devices have changed.
 func (ct *Catalog) ListIfChanged(ctx context.Context, vg, uuid string, now Observation) (*Listing, error) {
 	if inv := ct.recall(vg, uuid, now.Devices); inv != nil {
 		return inv, nil
@@ -128,9 +115,8 @@ func (ct *Catalog) ListIfChanged(ctx context.Context, vg, uuid string, now Obser
 	return inv, err
 }
 
-// PreloadHeld lets everything under ctx, which is withInventories, use what is remembered of the
-// VGs in which a guest has holds: of their volumes that are active here. Where a lock is held
-// here nobody elsewhere can change, rename or remove its volume; see obstacles.
+// PreloadHeld fills a WithCache context with the cached listings of a guest's VGs. They are valid for locally active
+// volumes, which no other host can change.
 func (ct *Catalog) PreloadHeld(ctx context.Context, uuid string) {
 	kept, _ := ctx.Value(listingsKey{}).(listings)
 	devices, err := ct.LVM.Devices()

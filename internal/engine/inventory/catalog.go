@@ -1,3 +1,5 @@
+// Package inventory reads VGs, volumes, local locks and devices, and resolves guest disks to volumes. It changes
+// nothing.
 package inventory
 
 import (
@@ -27,7 +29,6 @@ type Catalog struct {
 	mu      sync.Mutex
 	listed  map[string]*Listing // latest listing of each VG
 	memory  map[string]cacheEntry
-	offsets map[string]map[string]int64
 	listing *run.TimeoutError // set while a listing of all VGs hangs
 }
 
@@ -45,21 +46,20 @@ type CatalogDeps struct {
 
 // NewCatalog returns an initialized Catalog.
 func NewCatalog(d CatalogDeps) *Catalog {
-	return &Catalog{CatalogDeps: d, listed: map[string]*Listing{}, memory: map[string]cacheEntry{}, offsets: map[string]map[string]int64{}}
+	return &Catalog{CatalogDeps: d, listed: map[string]*Listing{}, memory: map[string]cacheEntry{}}
 }
 
-// Listing of one VG by volume name; nil if there is no such VG.
+// Listing contains the volumes of one VG.
 type Listing struct {
 	VG       string
 	ByName   map[string]model.Volume // by LV name
 	lockType string                  // of the VG
-	Unlocked bool                    // read without a lock: may be out of date
-	// active are the devices by dm uuid where the inventory is remembered: it is good for
-	// their volumes alone. nil: it has just been read.
+	Unlocked bool                    // read without a lock, so possibly out of date
+	// active restricts a cached listing to the volumes of these devices. It is nil in a fresh listing.
 	active map[string]lvm.Device
 }
 
-// knows reports whether the inventory can be relied on for a volume.
+// knows reports whether the listing is reliable for a volume.
 func (inv *Listing) knows(lv string) bool {
 	v, found := inv.ByName[lv]
 	if !found || inv.active == nil {
@@ -69,15 +69,15 @@ func (inv *Listing) knows(lv string) bool {
 	return found
 }
 
-// Unshareable names the type of a volume that cannot be active on two hosts, "" if it can
-// (measured with LVM 2.03.31; writecache is refused by later versions).
+// Unshareable returns why a volume cannot be active on two hosts, if so (measured with LVM 2.03.31; later versions
+// refuse writecache).
 func (inv *Listing) Unshareable(v model.Volume) string {
 	switch v.SegType {
 	case "linear", "striped":
 	default:
 		return "of type " + v.SegType
 	}
-	if v.Moving { // each host would copy by itself, to the same place
+	if v.Moving { // both hosts would copy to the same extents
 		return "being moved by pvmove (try again when that has ended)"
 	}
 	if v.Origin != "" {
@@ -91,6 +91,7 @@ func (inv *Listing) Unshareable(v model.Volume) string {
 	return ""
 }
 
+// List reads the volumes of a VG. It returns nil if LVM does not see the VG.
 func (ct *Catalog) List(ctx context.Context, vg string) (*Listing, error) {
 	err := ct.Queues.Check(vg)
 	if err != nil {
@@ -112,7 +113,7 @@ func (ct *Catalog) List(ctx context.Context, vg string) (*Listing, error) {
 	for _, v := range vols {
 		inv.ByName[v.LV], inv.lockType = v, v.LockType
 	}
-	if len(vols) == 0 { // lvs says nothing of a VG without volumes
+	if len(vols) == 0 { // lvs prints nothing for an empty VG
 		if inv.lockType, err = ct.lockTypeOf(ctx, vg); err != nil {
 			return nil, err
 		}
@@ -122,13 +123,15 @@ func (ct *Catalog) List(ctx context.Context, vg string) (*Listing, error) {
 		v.LockLV = v.ID.LV
 		// A thin volume is protected by its pool's lock, a snapshot by its origin's.
 		for _, other := range []string{v.Pool, v.Origin} {
-			if o, ok := inv.ByName[other]; ok && v.LeaseOffset < 0 {
-				v.LockLV, v.LeaseOffset = o.ID.LV, o.LeaseOffset
+			if o, ok := inv.ByName[other]; ok && !v.HasLock() {
+				v.ShareLockOf(o)
 			}
 		}
 		inv.ByName[name] = v
 	}
-	ct.keepLeases(inv)
+	ct.mu.Lock()
+	defer ct.mu.Unlock()
+	ct.listed[vg] = inv
 	return inv, nil
 }
 
@@ -145,8 +148,7 @@ func (ct *Catalog) lockTypeOf(ctx context.Context, name string) (string, error) 
 	return "", nil
 }
 
-// Inventory lists the volumes of a managed VG by name. LockLV and LeaseOffset are those of
-// the lock that protects each.
+// Inventory returns the volumes of a managed VG, sorted by name.
 func (ct *Catalog) Inventory(ctx context.Context, vg string) ([]model.Volume, error) {
 	inv, err := ct.List(ctx, vg)
 	if err != nil || inv == nil {
@@ -167,7 +169,7 @@ func (ct *Catalog) Lookup(ctx context.Context, name string) (model.Volume, error
 	return ct.ResolveName(ctx, name)
 }
 
-// ResolveName finds a managed volume by "vg/lv".
+// ResolveName is Lookup without waiting for the first pass.
 func (ct *Catalog) ResolveName(ctx context.Context, name string) (model.Volume, error) {
 	vg, lv, err := lvm.SplitName(strings.TrimPrefix(name, "/dev/"))
 	if err != nil {
@@ -194,8 +196,7 @@ func (ct *Catalog) ResolveName(ctx context.Context, name string) (model.Volume, 
 	return v, nil
 }
 
-// FindByID finds a volume by its name here, and makes sure that it is the one that was
-// meant.
+// FindByID finds a volume by name and verifies its UUIDs.
 func (ct *Catalog) FindByID(ctx context.Context, name, vgUUID, lvUUID string) (model.Volume, error) {
 	v, err := ct.ResolveName(ctx, name)
 	if err == nil && v.ID != (model.VolumeID{VG: vgUUID, LV: lvUUID}) {
@@ -204,7 +205,7 @@ func (ct *Catalog) FindByID(ctx context.Context, name, vgUUID, lvUUID string) (m
 	return v, err
 }
 
-// FindLocked finds a volume of a VG by its name now.
+// FindLocked finds a volume in metadata that was read under LVM's lock.
 func (ct *Catalog) FindLocked(ctx context.Context, vg, lv string) (model.Volume, bool, error) {
 	inv, err := ct.List(ctx, vg)
 	if err != nil {
@@ -220,31 +221,31 @@ func (ct *Catalog) FindLocked(ctx context.Context, vg, lv string) (model.Volume,
 	return v, found, nil
 }
 
-// MissingVGError is an *api.Error of kind not-found: LVM on this host does not see the volume group.
-// What is in it cannot be told from here.
+// MissingVGError is a not-found error for a VG that LVM does not see on this host. Its volumes may still exist.
 type MissingVGError struct{ err *api.Error }
 
 func (e *MissingVGError) Error() string { return e.err.Error() }
 
 func (e *MissingVGError) Unwrap() error { return e.err }
 
+// MissingVG returns a MissingVGError.
 func MissingVG(vg string) error {
 	return &MissingVGError{api.NewError(api.KindNotFound, fmt.Sprintf("there is no volume group %s on this host", vg))}
 }
 
-// IsGone reports whether err says that a volume is not there, in a volume group that LVM sees.
+// IsGone reports whether err proves that a volume does not exist.
 func IsGone(err error) bool {
 	var unseen *MissingVGError
 	return api.KindOf(err) == api.KindNotFound && !errors.As(err, &unseen)
 }
 
+// BackingOf returns the UUID of a volume's backing image according to its tags.
 func BackingOf(v model.Volume) string {
 	uuid, _ := v.HasTagOf(model.TagBacking)
 	return uuid
 }
 
-// Children are the volumes with images above a volume, in all VGs in scope, as their tags
-// say. Not knowing is an error.
+// Children returns the overlays of a volume in all managed VGs, according to their tags.
 func (ct *Catalog) Children(ctx context.Context, v model.Volume) ([]model.Volume, error) {
 	all, err := ct.ManagedVolumes(ctx)
 	return slices.DeleteFunc(all, func(child model.Volume) bool { return BackingOf(child) != v.ID.LV }), err

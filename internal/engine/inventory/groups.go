@@ -13,11 +13,8 @@ import (
 	"virtlvm/internal/run"
 )
 
-// Groups lists the volume groups that this host sees. To list all of them LVM takes its
-// global lock. Where another host keeps that, as one does whose vgremove hangs, it lists
-// those whose lockspace is started here: no guest needs others, and none waits for it.
-//
-// One that hangs is not joined by others: nothing is listed until it has ended.
+// Groups lists the VGs of this host. If LVM's global lock is unavailable, for example because a vgremove hangs
+// elsewhere, it lists those with a started lockspace. While a listing hangs, further calls fail immediately.
 func (ct *Catalog) Groups(ctx context.Context) ([]lvm.VG, error) {
 	ct.mu.Lock()
 	hangs := ct.listing
@@ -32,7 +29,7 @@ func (ct *Catalog) Groups(ctx context.Context) ([]lvm.VG, error) {
 	all, err := ct.LVM.VGs(ctx)
 	ct.Health.Set("volume groups", err)
 	var timeout *run.TimeoutError
-	_ = errors.As(err, &timeout) // else there is none
+	_ = errors.As(err, &timeout) // nil for other errors
 	ct.mu.Lock()
 	ct.listing = timeout
 	ct.mu.Unlock()
@@ -45,7 +42,7 @@ func (ct *Catalog) Groups(ctx context.Context) ([]lvm.VG, error) {
 	}
 	var started []string
 	for _, vg := range slices.Sorted(maps.Keys(now.Locks.VGs)) {
-		if now.Started(vg) && !now.Claimed[vg] { // a claimed one may not be seen here
+		if now.Started(vg) && !now.Claimed[vg] { // a VG with claims may be invisible here
 			started = append(started, vg)
 		}
 	}
@@ -55,7 +52,7 @@ func (ct *Catalog) Groups(ctx context.Context) ([]lvm.VG, error) {
 	return ct.LVM.VGs(ctx, started...)
 }
 
-// withoutGlobalLock: LVM has failed for want of its global lock.
+// withoutGlobalLock reports whether LVM failed to acquire its global lock.
 func withoutGlobalLock(err error) bool {
 	var e *lvm.Error
 	return errors.As(err, &e) && slices.ContainsFunc(e.Failures, func(f lvm.Failure) bool {
@@ -63,8 +60,7 @@ func withoutGlobalLock(err error) bool {
 	})
 }
 
-// ManagedVGs lists the volume groups that virtlvm manages on this host, or makes sure of
-// one.
+// ManagedVGs lists the managed VGs. If only is set, it verifies that this VG is managed.
 func (ct *Catalog) ManagedVGs(ctx context.Context, only string) ([]string, error) {
 	if err := ct.Signals.AwaitReady(ctx); err != nil {
 		return nil, err
@@ -72,6 +68,7 @@ func (ct *Catalog) ManagedVGs(ctx context.Context, only string) ([]string, error
 	return ct.ScopedVGs(ctx, only)
 }
 
+// ScopedVGs is ManagedVGs without waiting for the first pass.
 func (ct *Catalog) ScopedVGs(ctx context.Context, only string) ([]string, error) {
 	vgs, err := ct.Groups(ctx)
 	if err != nil {
@@ -93,6 +90,7 @@ func (ct *Catalog) ScopedVGs(ctx context.Context, only string) ([]string, error)
 	return all, nil
 }
 
+// UUIDOf returns the UUID of a managed VG.
 func (ct *Catalog) UUIDOf(ctx context.Context, vg string) (string, error) {
 	known := ct.Scope.VGs()
 	for range 2 {
@@ -109,7 +107,7 @@ func (ct *Catalog) UUIDOf(ctx context.Context, vg string) (string, error) {
 	return "", api.NewError(api.KindNotFound, fmt.Sprintf("%s has no volume group %s that virtlvm manages", ct.Host, vg))
 }
 
-// ExtentSize of a managed VG in which volumes can be made, and its free space, in bytes.
+// ExtentSize returns the extent size and free space, in bytes, of a VG in which volumes may be created.
 func (ct *Catalog) ExtentSize(ctx context.Context, vg string) (extent, free int64, err error) {
 	vgs, err := ct.Groups(ctx)
 	if err != nil {

@@ -13,7 +13,6 @@ import (
 	"virtlvm/internal/engine/env"
 	"virtlvm/internal/engine/executor"
 	"virtlvm/internal/engine/health"
-	"virtlvm/internal/engine/hold"
 	"virtlvm/internal/engine/locking"
 	"virtlvm/internal/lease"
 	"virtlvm/internal/lvm"
@@ -32,12 +31,11 @@ type Observer struct {
 // ObserverDeps lists the dependencies of Observer.
 type ObserverDeps struct {
 	*env.Env
-	Holds  *hold.Table
-	Health *health.Board
-	Queues *executor.Queues
-	Scope  *locking.Scope
-	LVM    env.LVM
-	Leases env.Leases
+	Health       *health.Board
+	Queues       *executor.Queues
+	ClaimBackend *locking.ClaimBackend
+	LVM          env.LVM
+	Leases       env.Leases
 }
 
 // NewObserver returns an initialized Observer.
@@ -45,18 +43,19 @@ func NewObserver(d ObserverDeps) *Observer {
 	return &Observer{ObserverDeps: d, kept: map[string]*Observation{}}
 }
 
-// Observation is one look at this host's locks and devices.
+// Observation is a snapshot of this host's locks and devices.
 type Observation struct {
 	Locks   lease.Local
 	Devices map[string]lvm.Device // by dm uuid
-	// Claimed VGs have no lvmlockd: their locks are the claims of this host's holds.
+	// Claimed contains the VGs whose entries in Locks are claims rather than lvmlockd locks.
 	Claimed map[string]bool
-	// versions are the VGs' from before the look, see goodFor.
+	// versions were read before the snapshot; see IsCurrent.
 	versions map[string]uint64
-	At       time.Duration // uptime before the look
-	Reused   bool          // it is from an earlier turn, see lookAwaiting
+	At       time.Duration // uptime before the snapshot
+	Reused   bool          // it dates from an earlier reconciliation
 }
 
+// Observe reads the current locks and devices.
 func (ob *Observer) Observe(ctx context.Context) (Observation, error) {
 	counts := ob.Queues.Versions()
 	at := ob.Uptime()
@@ -68,20 +67,20 @@ func (ob *Observer) Observe(ctx context.Context) (Observation, error) {
 	if err != nil {
 		return Observation{}, api.NewError(api.KindLocking, fmt.Sprintf("cannot read this host's devices: %v", err))
 	}
-	// What lookAtVGs has found wrong is over; its next turn may be a whole interval away.
+	// Clear these problems now; the next full pass may be an interval away.
 	ob.Health.Set("locks", nil)
 	if locks.LockdRunning {
 		ob.Health.Set("lvmlockd", nil)
 	}
 	l := Observation{Locks: locks, Devices: devices, versions: counts, At: at}
-	ob.addClaims(&l)
+	l.Claimed = ob.ClaimBackend.Overlay(&l.Locks, devices)
 	return l, nil
 }
 
-// Usable is nil where locks of a VG can be taken and given up now.
+// Usable returns nil if the locks of a VG can be acquired and released.
 func (l Observation) Usable(vg string) error { return l.UsableOn("this host", vg) }
 
-// UsableOn is usable in words for another host.
+// UsableOn is Usable with a message that names the host.
 func (l Observation) UsableOn(host, vg string) error {
 	if l.Claimed[vg] {
 		return nil
@@ -99,10 +98,11 @@ func (l Observation) UsableOn(host, vg string) error {
 	return nil
 }
 
+// Started reports whether a VG is usable.
 func (l Observation) Started(vg string) bool { return l.Usable(vg) == nil }
 
-// actual state of one volume. A volume that shares its pool's lock does not count as
-// locked while it is off and a sister is active: the lock is the sister's.
+// actual returns the state of a volume. An inactive volume is not considered locked while a sibling uses their common
+// lock.
 func (l Observation) actual(vg string, id model.VolumeID, lockLV string) model.Actual {
 	a := model.Actual{Lock: model.ModeOff}
 	_, a.Active = l.Devices[id.DMUUID()]
@@ -117,7 +117,7 @@ func (l Observation) actual(vg string, id model.VolumeID, lockLV string) model.A
 	return a
 }
 
-// inUse: some volume is active on a pool or an origin.
+// inUse reports whether a pool or an origin has an active device.
 func (l Observation) inUse(id model.VolumeID) bool {
 	prefix := id.DMUUID()
 	for uuid := range l.Devices {
@@ -128,14 +128,16 @@ func (l Observation) inUse(id model.VolumeID) bool {
 	return false
 }
 
+// OfVolume returns the state of a volume.
 func (l Observation) OfVolume(v model.Volume) model.Actual { return l.actual(v.VG, v.ID, v.LockLV) }
 
+// OfHold returns the state of a held volume.
 func (l Observation) OfHold(h model.Hold) model.Actual {
 	vg := h.VG()
 	return l.actual(vg, h.Volume, h.LockLV)
 }
 
-// Describe tells what was observed of some volumes, for the journal.
+// Describe formats the state of volumes for the journal.
 func (l Observation) Describe(vols []model.Volume) string {
 	parts := make([]string, 0, len(vols))
 	for _, v := range vols {
@@ -144,42 +146,14 @@ func (l Observation) Describe(vols []model.Volume) string {
 	return strings.Join(parts, ", ")
 }
 
-// addClaims puts the claims of this host where the locks of other VGs are. An ending hold
-// claims nothing more than its device.
-func (ob *Observer) addClaims(l *Observation) {
-	members := ob.Settings().Claims
-	if len(members) == 0 {
-		return
-	}
-	l.Claimed = map[string]bool{}
-	vgs := maps.Clone(l.Locks.VGs)
-	if vgs == nil {
-		vgs = map[string]lease.LocalVG{}
-	}
-	for vg := range members {
-		if ob.Scope.Claimed(vg) && !vgs[vg].Started {
-			l.Claimed[vg] = true
-			vgs[vg] = lease.LocalVG{Name: vg, Started: true, Locks: map[string]model.LockMode{}}
-		}
-	}
-	l.Locks.VGs = vgs
-	for h := range ob.Holds.All() {
-		vg := h.VG()
-		if _, active := l.Devices[h.Volume.DMUUID()]; l.Claimed[vg] && (active || h.Phase != model.PhaseEnding) && h.Claim != "" {
-			locks := vgs[vg].Locks
-			locks[h.LockLV] = locks[h.LockLV].Max(h.Claim)
-		}
-	}
-}
-
-// IsCurrent reports, to who has a VG's turn, whether a look from before is as good as a new one:
-// nobody else has had the turn since it began, and nothing was changed.
+// IsCurrent reports whether a VG has been neither locked by others nor changed since an observation. The caller holds
+// the VG lock.
 func (ob *Observer) IsCurrent(vg string, seen *Observation) bool {
 	at, free := seen.versions[vg]
 	return free && ob.Queues.Version(vg) == at+1
 }
 
-// Reuse is a look for who has a VG's turn; seen is one from before, nil where there is none.
+// Reuse returns seen if it is current, or else a new observation. The caller holds the VG lock.
 func (ob *Observer) Reuse(ctx context.Context, vg string, seen *Observation) (Observation, error) {
 	if seen != nil && ob.IsCurrent(vg, seen) {
 		return *seen, nil
@@ -187,7 +161,7 @@ func (ob *Observer) Reuse(ctx context.Context, vg string, seen *Observation) (Ob
 	return ob.Observe(ctx)
 }
 
-// Store keeps the look with which a VG's turn ends: nothing has been changed since.
+// Store saves the final observation of a reconciliation. The caller holds the VG lock.
 func (ob *Observer) Store(vg string, now Observation) {
 	ob.mu.Lock()
 	defer ob.mu.Unlock()
@@ -206,10 +180,10 @@ func (ob *Observer) TakeKept(vg string) *Observation {
 	return last
 }
 
-// recentMaxAge is how old a look may be that only tells how things stand.
+// recentMaxAge is the maximum age of an informational observation.
 const recentMaxAge = 2 * time.Second
 
-// Recent is a look for who decides nothing by it.
+// Recent returns a possibly cached observation. It must not be used for decisions.
 func (ob *Observer) Recent(ctx context.Context) (Observation, error) {
 	ob.mu.Lock()
 	newest := ob.newest
@@ -221,7 +195,7 @@ func (ob *Observer) Recent(ctx context.Context) (Observation, error) {
 	return ob.Observe(ctx)
 }
 
-// StateOf is what this host has of a volume.
+// StateOf returns the local state of a volume.
 func (ob *Observer) StateOf(ctx context.Context, v model.Volume) (model.Actual, error) {
 	now, err := ob.Observe(ctx)
 	if err != nil {
@@ -230,8 +204,7 @@ func (ob *Observer) StateOf(ctx context.Context, v model.Volume) (model.Actual, 
 	return now.OfVolume(v), nil
 }
 
-// ActiveIn says what of a VG is active or locked here, apart from the volume of the leases;
-// "" when nothing is.
+// ActiveIn describes the active devices and held locks of a VG, except its lease volume.
 func (l Observation) ActiveIn(vg, uuid string) string {
 	var left []string
 	prefix := "LVM-" + strings.ReplaceAll(uuid, "-", "")

@@ -21,13 +21,14 @@ import (
 type Resolver struct {
 	*env.Env
 	Scope   *locking.Scope
+	Locks   *locking.Locks
 	Boot    *Boot
 	Catalog *Catalog
 	LVM     env.LVM
 	Disks   *domain.Walker
 }
 
-// Image is an image of a disk and, where it is managed, the volume it is on.
+// Image is an image of a disk and, if it is managed, its volume.
 type Image struct {
 	domain.Found
 	Disk      string // target name
@@ -37,13 +38,13 @@ type Image struct {
 	Need      model.Need
 }
 
-// Walk is the walk of a disk's chain, which names more images each time those it has
-// named are active.
+// Walk traverses the backing chain of a disk. Each level can be read once the previous one is active.
 type Walk struct {
 	Disk string
 	*domain.Walk
 }
 
+// Walks starts a Walk for each disk of a domain.
 func (rs *Resolver) Walks(d *domain.Domain) []Walk {
 	all := make([]Walk, 0, len(d.Disks))
 	for _, disk := range d.Disks {
@@ -54,7 +55,7 @@ func (rs *Resolver) Walks(d *domain.Domain) []Walk {
 	return all
 }
 
-// Next asks each walk for the images it can name now, and finds their volumes.
+// Next returns the next level of each chain, with its volumes.
 func (rs *Resolver) Next(ctx context.Context, walks []Walk) ([]Image, error) {
 	var all []Image
 	for _, w := range walks {
@@ -72,8 +73,7 @@ func (rs *Resolver) Next(ctx context.Context, walks []Walk) ([]Image, error) {
 	return all, rs.Locate(ctx, all)
 }
 
-// Locate finds the volumes of images. It reads each VG once, one lvs per VG so that a
-// hanging one spares the others.
+// Locate finds the volumes of images. It runs one lvs per VG, so that a hanging VG does not affect others.
 func (rs *Resolver) Locate(ctx context.Context, images []Image) error {
 	byVG := map[string][]*Image{}
 	for i := range images {
@@ -98,7 +98,7 @@ func (rs *Resolver) Locate(ctx context.Context, images []Image) error {
 			return err
 		}
 		if inv != nil && inv.Unlocked {
-			// While the host boots: what was read without a lock may be out of date.
+			// During boot, metadata that was read without a lock may be out of date.
 			if err := rs.Boot.awaitLockspace(ctx, vg); err != nil {
 				return err
 			}
@@ -106,7 +106,7 @@ func (rs *Resolver) Locate(ctx context.Context, images []Image) error {
 				return err
 			}
 		}
-		if inv == nil { // no such VG: the path is something else, unless there was one
+		if inv == nil { // the path is not an LV, unless its VG has vanished
 			if err := rs.checkVanished(byVG[vg][0].Ref); err != nil {
 				return err
 			}
@@ -123,7 +123,7 @@ func (rs *Resolver) Locate(ctx context.Context, images []Image) error {
 	return nil
 }
 
-// WithNames turns a reference by device-mapper uuid into names, from the active device.
+// WithNames resolves a reference by device-mapper UUID to names, using the active device.
 func (rs *Resolver) WithNames(ref domain.Ref) (domain.Ref, error) {
 	if ref.VG != "" || ref.DMUUID == "" {
 		return ref, nil
@@ -144,7 +144,7 @@ func (rs *Resolver) WithNames(ref domain.Ref) (domain.Ref, error) {
 	return domain.Ref{VG: vg, LV: lv, DMUUID: ref.DMUUID}, nil
 }
 
-// needFor decides whether an image's volume is ours to manage, and how it is needed.
+// needFor returns the need for an image's volume, and whether that volume is managed.
 func (rs *Resolver) needFor(inv *Listing, im *Image) (model.Need, bool, error) {
 	ref := im.Ref
 	if managed, err := rs.Scope.Manages(inv.VG, inv.lockType); !managed || err != nil {
@@ -162,11 +162,11 @@ func (rs *Resolver) needFor(inv *Listing, im *Image) (model.Need, bool, error) {
 		return model.Need{}, false, api.NewError(api.KindLocking, fmt.Sprintf(
 			"the device of %s belongs to another volume than the one LVM names so now; compare 'dmsetup info' and 'lvs -o+lv_uuid' before the next start", v.Name()))
 	}
-	if rs.Scope.Claimed(inv.VG) {
+	if backend := rs.Locks.For(inv.VG); !backend.Capabilities().Lockd {
 		if err := claimTypes(inv, v); err != nil {
 			return model.Need{}, false, err
 		}
-	} else if v.LockLV == v.ID.LV && v.LeaseOffset < 0 {
+	} else if v.LockLV == v.ID.LV && !backend.Protects(v) {
 		return model.Need{}, false, api.NewError(api.KindUnsupported, fmt.Sprintf("%s has no lock of its own (type %s); virtlvm cannot protect it", v.Name(), v.SegType))
 	}
 	if im.Role.Mode() == model.ModeEX && v.HasTag(model.TagShared) {
@@ -176,9 +176,7 @@ func (rs *Resolver) needFor(inv *Listing, im *Image) (model.Need, bool, error) {
 	return model.Need{Volume: v, Role: im.Role, Disk: im.Disk}, true, nil
 }
 
-// MergeNeeds joins the needs of one guest for the same volume, keeping the strongest. A
-// volume that one guest would write through two disks is refused: nothing could keep
-// them apart.
+// MergeNeeds merges a guest's needs per volume, keeping the strongest. It refuses a writable volume that two disks use.
 func MergeNeeds(found []Image) ([]model.Need, error) {
 	merged := map[model.VolumeID]model.Need{}
 	for _, f := range found {
@@ -210,7 +208,7 @@ func MergeNeeds(found []Image) ([]model.Need, error) {
 	return needs, nil
 }
 
-// LocateCached finds the volume of an image as LVM has listed it last.
+// LocateCached finds the volume of an image in the most recent listing.
 func (rs *Resolver) LocateCached(im *Image) bool {
 	var err error
 	if im.Ref, err = rs.WithNames(im.Ref); err != nil {
@@ -220,15 +218,14 @@ func (rs *Resolver) LocateCached(im *Image) bool {
 		return true
 	}
 	inv := rs.Catalog.cached(im.Ref.VG)
-	if inv == nil || inv.Unlocked || rs.Scope.Claimed(im.Ref.VG) {
+	if inv == nil || inv.Unlocked || rs.Locks.For(im.Ref.VG).Capabilities().Source != api.KnownLease {
 		return false
 	}
 	im.Need, im.Managed, err = rs.needFor(inv, im)
 	return err == nil
 }
 
-// AwaitStorage waits, while this host boots, for VGs that LVM does not see yet: libvirt tries a guest
-// that starts with its host once.
+// AwaitStorage waits during boot for VGs that LVM does not see yet, because libvirt attempts an autostart only once.
 func (rs *Resolver) AwaitStorage(ctx context.Context, found []Image) error {
 	late := func(im Image) bool { return im.missingVG && rs.Settings().Scope(im.Ref.VG) }
 	deadline := rs.Boot.deadline(ctx)
@@ -241,7 +238,7 @@ func (rs *Resolver) AwaitStorage(ctx context.Context, found []Image) error {
 			if !late(*im) {
 				continue
 			}
-			// By its form alone a multipath or LUKS device was taken for a volume. Now it is there.
+			// A multipath or LUKS path that resembled an LV may exist by now.
 			var err error
 			if im.Ref, im.LV, err = rs.Disks.Resolver.Resolve(im.Source); err != nil {
 				return api.NewError(api.KindBadRequest, err.Error())
@@ -252,11 +249,10 @@ func (rs *Resolver) AwaitStorage(ctx context.Context, found []Image) error {
 			return err
 		}
 	}
-	return nil // libvirt says that the disk is not there
+	return nil // libvirt reports the missing disk
 }
 
-// claimTypes refuses what one host may have at most that is not just a table of the
-// kernel's: nothing here keeps two hosts from changing its metadata.
+// claimTypes refuses volume types with on-disk metadata of their own, which claims cannot protect.
 func claimTypes(inv *Listing, v model.Volume) error {
 	if is := inv.Unshareable(v); is != "" {
 		return api.NewError(api.KindUnsupported, fmt.Sprintf("%s is %s, which virtlvm does not protect in a volume group without lvmlockd; convert it while nothing in it is active on any host: 'vgchange --lock-type sanlock %s'", v.Name(), is, v.VG))
@@ -264,8 +260,7 @@ func claimTypes(inv *Listing, v model.Volume) error {
 	return nil
 }
 
-// checkVanished refuses a path whose volume group LVM does not see although there is, or was,
-// one: unknown is not unmanaged.
+// checkVanished refuses a path in a known VG that LVM no longer sees. Unknown does not mean unmanaged.
 func (rs *Resolver) checkVanished(ref domain.Ref) error {
 	devices, err := rs.LVM.Devices()
 	if err != nil {

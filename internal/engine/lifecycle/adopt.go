@@ -36,10 +36,8 @@ type Adopter struct {
 	LVM        env.LVM
 }
 
-// Adopt gives holds to guests that run without them - they ran before virtlvm did, passed
-// by break-glass, or were given a disk while running - and ends the holds of disks that
-// were taken away. The ensure loop then takes what locks are missing; a refusal there is an
-// alarm. all: also look at guests whose disks have not changed.
+// Adopt creates the holds that running guests lack, for example after break-glass or a hot plug, and releases those of
+// removed disks. Reconciliation then acquires the locks. all includes guests whose disks are unchanged.
 func (ad *Adopter) Adopt(ctx context.Context, s Snapshot, all bool) {
 	ctx = inventory.WithCache(ctx)
 	for _, uuid := range slices.Sorted(maps.Keys(s.ByUUID)) {
@@ -76,7 +74,7 @@ func (ad *Adopter) Adopt(ctx context.Context, s Snapshot, all bool) {
 	ad.Health.ClearExcept("guest ", running)
 }
 
-// AdoptNow adopts one running guest; see withInventories.
+// AdoptNow adopts one running guest; see inventory.WithCache.
 func (ad *Adopter) AdoptNow(ctx context.Context, s Snapshot, g guests.Guest) error {
 	doc, err := ad.Tracker.ReadStatus(g)
 	if err != nil {
@@ -85,9 +83,8 @@ func (ad *Adopter) AdoptNow(ctx context.Context, s Snapshot, g guests.Guest) err
 	return ad.adoptGuest(ctx, s, g, doc)
 }
 
-// adoptGuest adopts what can be adopted, disk by disk: one that cannot be judged must not
-// leave the others without protection.
-func (ad *Adopter) adoptGuest(ctx context.Context, s Snapshot, g guests.Guest, doc document) error {
+// adoptGuest handles each disk separately, so that one failure does not leave the others unprotected.
+func (ad *Adopter) adoptGuest(ctx context.Context, s Snapshot, g guests.Guest, doc Document) error {
 	needs, unresolved, failed := ad.needsOf(ctx, doc)
 	var lacks bool
 	ad.Holds.View(func(holds hold.Set) { lacks = len(lacking(holds, g.UUID, needs)) > 0 })
@@ -113,7 +110,7 @@ func (ad *Adopter) adoptGuest(ctx context.Context, s Snapshot, g guests.Guest, d
 		if failed == nil {
 			restoreRoles(tx, g.UUID, needs)
 		}
-		// Only a quiet guest's XML says what it has: jobs add and remove images on the way.
+		// Jobs add and remove images, so the XML is complete only while none is running.
 		if quiet(g) && failed == nil {
 			ad.releaseUnused(tx, &a, needs)
 		}
@@ -125,7 +122,7 @@ func (ad *Adopter) adoptGuest(ctx context.Context, s Snapshot, g guests.Guest, d
 }
 
 // needsOf returns the volumes that a running guest uses, and whether any of its paths could not be resolved.
-func (ad *Adopter) needsOf(ctx context.Context, doc document) (needs []model.Need, unresolved bool, failed error) {
+func (ad *Adopter) needsOf(ctx context.Context, doc Document) (needs []model.Need, unresolved bool, failed error) {
 	var placed []inventory.Image
 	for i, w := range ad.Resolver.Walks(doc.Domain) {
 		disk := doc.Domain.Disks[i]
@@ -148,17 +145,17 @@ func (ad *Adopter) needsOf(ctx context.Context, doc document) (needs []model.Nee
 	return needs, unresolved, errors.Join(failed, err)
 }
 
-// adoption is what is known of a running guest when its holds are brought in line with its disks.
+// adoption is the input for updating the holds of one guest.
 type adoption struct {
 	guest      guests.Guest
 	open       []model.Hold          // see openUnnamed
 	unresolved bool                  // a path could not be resolved, and could be any volume in open
-	sameDisks  bool                  // as at the last look, or that is not known
-	now        inventory.Observation // where it lacks a hold
-	grant      model.Grant           // see lentUnknown
+	sameDisks  bool                  // unchanged since the last adoption, or unknown
+	now        inventory.Observation // set only if a hold is missing
+	grant      model.Grant           // see recoverGrant
 }
 
-// addMissing gives a running guest the holds that it lacks. It must be called with ad.mu held.
+// addMissing creates the holds that a running guest lacks.
 func (ad *Adopter) addMissing(tx *hold.Tx, a *adoption, missing []model.Need) (failed error) {
 	for _, n := range missing {
 		err := renamedUnder(tx.Set, n, a.open, a.sameDisks)
@@ -184,7 +181,7 @@ func (ad *Adopter) addMissing(tx *hold.Tx, a *adoption, missing []model.Need) (f
 	return failed
 }
 
-// releaseUnused ends the holds of a running guest on volumes that it needs no more. It must be called with ad.mu held.
+// releaseUnused releases the holds that a running guest no longer needs.
 func (ad *Adopter) releaseUnused(tx *hold.Tx, a *adoption, needs []model.Need) {
 	for h := range tx.All() {
 		needed := slices.ContainsFunc(needs, func(n model.Need) bool { return n.Volume.ID == h.Volume }) ||
@@ -197,9 +194,8 @@ func (ad *Adopter) releaseUnused(tx *hold.Tx, a *adoption, needs []model.Need) {
 	}
 }
 
-// recoverGrant is for a guest that a migration has paused, and that shares with another host a volume which
-// it should have for itself: what was left over here, and the journal has lost. Its volumes count as lent to that host,
-// so that it is asked before this guest has them again; see checkLeftover.
+// recoverGrant reconstructs a grant that the journal has lost: the guest is paused by a migration and shares a writable
+// volume with another host. That host is then queried before the volume becomes exclusive again.
 func (ad *Adopter) recoverGrant(ctx context.Context, g guests.Guest, needs []model.Need, now inventory.Observation) (model.Grant, error) {
 	shared := map[string][]model.Volume{}
 	byMigration := g.State == "paused" && slices.Contains([]string{"migration", "post-copy", "post-copy failed"}, g.Reason)
@@ -209,7 +205,7 @@ func (ad *Adopter) recoverGrant(ctx context.Context, g guests.Guest, needs []mod
 		}
 	}
 	for _, vg := range slices.Sorted(maps.Keys(shared)) {
-		holders, err := ad.Locks.HoldersOf(ctx, vg, shared[vg])
+		holders, err := ad.Locks.HoldersOf(ctx, vg, shared[vg], locking.Hints{})
 		if err != nil {
 			return model.Grant{}, err
 		}
@@ -224,7 +220,7 @@ func (ad *Adopter) recoverGrant(ctx context.Context, g guests.Guest, needs []mod
 	return model.Grant{}, nil
 }
 
-// openUnnamed are the holds of a running guest on volumes that its disks name no more, and that are open.
+// openUnnamed returns a guest's holds on open volumes that its disks no longer name.
 func (ad *Adopter) openUnnamed(ctx context.Context, g guests.Guest, needs []model.Need) ([]model.Hold, error) {
 	left := slices.DeleteFunc(ad.Holds.HoldsBy(g.UUID), func(h model.Hold) bool {
 		named := slices.ContainsFunc(needs, func(n model.Need) bool { return n.Volume.ID == h.Volume })
@@ -237,13 +233,12 @@ func (ad *Adopter) openUnnamed(ctx context.Context, g guests.Guest, needs []mode
 	return slices.DeleteFunc(left, func(h model.Hold) bool { return counts[h.Volume.DMUUID()] == 0 }), err
 }
 
-// quiet: libvirt is doing nothing with the guest that could change its disks.
+// quiet reports whether no libvirt job could be changing a guest's disks.
 func quiet(g guests.Guest) bool {
 	return (g.Job.Async == "" || g.Job.Async == "none") && (g.Job.Type == "" || g.Job.Type == "none") && !g.BlockJobs
 }
 
-// restoreRoles gives the targets of finished jobs the role that they now have, so that the base of a commit becomes
-// shared again. It must be called with ad.mu held.
+// restoreRoles gives the targets of finished jobs their new role, so that the base of a commit becomes shared again.
 func restoreRoles(tx *hold.Tx, uuid string, needs []model.Need) {
 	for _, n := range needs {
 		h, _ := tx.Get(uuid, n.Volume.ID)
@@ -259,10 +254,8 @@ func restoreRoles(tx *hold.Tx, uuid string, needs []model.Need) {
 	}
 }
 
-// renamedUnder refuses to take a volume for a disk of a running guest that has another one open in its place:
-// somebody has renamed that, and the guest goes on with it. open are those that its disks name no more; a disk
-// was not exchanged if the disks are the same as ever, or that is not known. What another has as well is open
-// in any case, and says nothing. It must be called with ad.mu held.
+// renamedUnder refuses to adopt a volume if the guest still has its renamed predecessor open. open and same are as in
+// adoption. A volume with other owners is open anyway and proves nothing.
 func renamedUnder(holds hold.Set, n model.Need, open []model.Hold, same bool) error {
 	for _, h := range open {
 		others := false
@@ -276,7 +269,7 @@ func renamedUnder(holds hold.Set, n model.Need, open []model.Hold, same bool) er
 	return nil
 }
 
-// lacking are the needs of a guest for which it has no hold. It must be called with ad.mu held.
+// lacking returns the needs that an owner's holds do not cover.
 func lacking(holds hold.Set, owner string, needs []model.Need) (missing []model.Need) {
 	for _, n := range needs {
 		h, ok := holds.Get(owner, n.Volume.ID)
@@ -287,8 +280,7 @@ func lacking(holds hold.Set, owner string, needs []model.Need) (missing []model.
 	return missing
 }
 
-// Settle looks at one guest's disks at once, as the ensure loop would soon: a disk that
-// has moved to another volume moves the guest's hold.
+// Settle reconciles one guest immediately, so that its holds follow a disk that has moved.
 func (ad *Adopter) Settle(ctx context.Context, uuid string) error {
 	if err := ad.Signals.AwaitReady(ctx); err != nil {
 		return err
@@ -301,7 +293,7 @@ func (ad *Adopter) Settle(ctx context.Context, uuid string) error {
 		if err := ad.AdoptNow(ctx, s, g); err != nil {
 			return err
 		}
-		// The ensure loop has not seen these disks: the next ones may be those that it has.
+		// The pass has not seen these disks, and the next change may restore the ones that it has.
 		ad.Tracker.update(uuid, func(r *guestRecord) { r.adopted = nil })
 	}
 	ad.Tracker.syncWith(ctx, s, uuid)
@@ -309,8 +301,8 @@ func (ad *Adopter) Settle(ctx context.Context, uuid string) error {
 	return nil
 }
 
-// adoptionConflict is conflict, except that a job may write a volume that an operator has activated exclusively,
-// which is how the target of a copy or backup is prepared. It must be called with ad.mu held.
+// adoptionConflict is hold.Set.Conflict, except that a job may write a volume that an operator has activated
+// exclusively, which is how the target of a copy or backup is prepared.
 func adoptionConflict(holds hold.Set, uuid string, n model.Need) error {
 	operator, _ := holds.Get(model.OwnerOperator, n.Volume.ID)
 	prepared := n.Role == model.RoleMirror && operator.Wanted() == model.ModeEX

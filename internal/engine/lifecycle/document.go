@@ -11,15 +11,15 @@ import (
 	"virtlvm/internal/guests"
 )
 
-// document is what the status file of a running guest says of its domain. Most are the same at
-// every look, and to read one takes a hundred times as long as its checksum.
-type document struct {
+// Document is a parsed status file. It is cached, because parsing costs a hundred times as much as the checksum.
+type Document struct {
 	sum    [sha256.Size]byte // see ofDomain
-	Domain *domain.Domain    // nobody changes it
+	Domain *domain.Domain    // read-only
 	key    string            // see disksKey
 }
 
-func (tr *Tracker) ReadStatus(g guests.Guest) (document, error) {
+// ReadStatus returns the parsed status file of a guest.
+func (tr *Tracker) ReadStatus(g guests.Guest) (Document, error) {
 	sum := sha256.Sum256(ofDomain(g.XML))
 	doc := tr.guest(g.UUID).status
 	if doc.sum == sum {
@@ -27,9 +27,9 @@ func (tr *Tracker) ReadStatus(g guests.Guest) (document, error) {
 	}
 	d, err := domain.ParseStatus(g.XML)
 	if err != nil {
-		return document{}, fmt.Errorf("cannot read the disks of running guest %s: %w", message.Quote(g.Name), err)
+		return Document{}, fmt.Errorf("cannot read the disks of running guest %s: %w", message.Quote(g.Name), err)
 	}
-	doc = document{sum: sum, Domain: d, key: disksKey(d)}
+	doc = Document{sum: sum, Domain: d, key: disksKey(d)}
 	tr.update(g.UUID, func(r *guestRecord) { r.status = doc })
 	return doc, nil
 }
@@ -46,7 +46,7 @@ func ofDomain(status []byte) []byte {
 	return status[start:]
 }
 
-// disksKey tells whether the disks of a guest have changed.
+// disksKey returns a value that changes whenever a guest's disks do.
 func disksKey(d *domain.Domain) string {
 	var b strings.Builder
 	for _, disk := range d.Disks {

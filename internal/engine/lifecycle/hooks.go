@@ -1,3 +1,4 @@
+// Package lifecycle derives holds from the life cycle of guests: hook calls, status files and block jobs.
 package lifecycle
 
 import (
@@ -38,8 +39,8 @@ type Hooks struct {
 	Saved      func(guest string) (bool, error)
 }
 
-// Hook decides one call of the libvirt hook. ctx ends when the hook has gone: what was
-// done for a start is then undone, because the verdict cannot reach libvirt.
+// Hook decides one call of the libvirt hook. If ctx ends first, the verdict cannot reach libvirt and the start is
+// rolled back.
 func (hk *Hooks) Hook(ctx context.Context, call api.HookCall) api.HookVerdict {
 	judged := api.Verdicting(call.Op) && !call.Bypassed && !call.Spooled
 	d, parseErr := parseCall(&call, judged)
@@ -70,24 +71,23 @@ func (hk *Hooks) Hook(ctx context.Context, call api.HookCall) api.HookVerdict {
 	}
 	if err == nil && ctx.Err() != nil {
 		hk.Tracker.Abandon(context.WithoutCancel(work), d.UUID)
-		answered = store.HoldChange{} // what abandon wrote is newer
+		answered = store.HoldChange{} // Abandon has written newer holds
 		v = store.HookVerdict{Verdict: store.VerdictGone, Message: "the hook had gone before the verdict; what was done for it is undone"}
 	}
 	hk.finishCall(ctx, id, v, c, answered)
 	if call.Op == "started" {
-		hk.Signals.Kick() // its QEMU is there to be seen
+		hk.Signals.Kick() // QEMU can be observed now
 	}
 	return answer
 }
 
-// parseCall reads the domain where there is one, and completes the call's uuid. Of a call that
-// is only noted nothing else is of interest.
+// parseCall sets the call's UUID, and parses the domain if the call needs a verdict.
 func parseCall(call *api.HookCall, judged bool) (*domain.Domain, error) {
 	if !judged {
 		if uuid, err := domain.UUID(call.XML); err == nil {
 			call.UUID = uuid
 		}
-		return nil, nil //nolint:nilnil // nobody asks for it
+		return nil, nil //nolint:nilnil // an event needs no domain
 	}
 	if len(call.XML) == 0 && call.UUID != "" {
 		return nil, api.NewError(api.KindBadRequest, "the domain XML is empty")
@@ -114,7 +114,7 @@ func (hk *Hooks) finishCall(ctx context.Context, id int64, v store.HookVerdict, 
 	}
 }
 
-// verdict decides one start of a guest at a time, and notes that it is being decided.
+// verdict serializes the decisions for a guest.
 func (hk *Hooks) verdict(ctx context.Context, call api.HookCall, d *domain.Domain, refused error) (xml []byte, answered store.HoldChange, err error) {
 	if refused != nil {
 		return nil, answered, refused
@@ -131,8 +131,8 @@ func (hk *Hooks) verdict(ctx context.Context, call api.HookCall, d *domain.Domai
 	return xml, answered, err
 }
 
-// mustBeGone refuses to start a guest that has a QEMU here already, or may have one:
-// libvirt forgets a QEMU that it could not kill.
+// mustBeGone refuses to start a guest that may already have a QEMU here. libvirt loses track of a QEMU that it cannot
+// kill.
 func (hk *Hooks) mustBeGone(d *domain.Domain) error {
 	snap, err := hk.Guests.Observe()
 	if err != nil {
@@ -148,8 +148,7 @@ func (hk *Hooks) mustBeGone(d *domain.Domain) error {
 	return api.NewError(api.KindUnknown, "it cannot be told whether it has a QEMU on this host already: its status file in /run/libvirt/qemu, or its process, is not understood")
 }
 
-// decide makes the verdict on a call that libvirt waits for. xml replaces the domain
-// document where it is not empty.
+// decide returns the verdict on a call. A non-empty xml replaces the domain definition.
 func (hk *Hooks) decide(ctx context.Context, call api.HookCall, d *domain.Domain) (xml []byte, err error) {
 	if err := hk.Signals.AwaitReady(ctx); err != nil {
 		return nil, err
@@ -159,7 +158,7 @@ func (hk *Hooks) decide(ctx context.Context, call api.HookCall, d *domain.Domain
 	case "migrate":
 		return hk.Migrations.Incoming(ctx, t, call, d)
 	case "restore":
-		return nil, nil // `prepare` follows and takes the volumes
+		return nil, nil // the prepare hook follows
 	case "prepare":
 		hk.Tracker.setUnmanaged(d.UUID, nil)
 		if err := hk.mustBeGone(d); err != nil {
@@ -184,8 +183,8 @@ func (hk *Hooks) decide(ctx context.Context, call api.HookCall, d *domain.Domain
 	return nil, err
 }
 
-// holdsAll reports whether every volume the XML names is held for the guest as wanted:
-// so it is at `start` and `started` after a good `prepare`, and nothing needs to be run.
+// holdsAll reports whether all volumes of a domain are already held in their wanted mode, as they are after the prepare
+// hook.
 func (hk *Hooks) holdsAll(ctx context.Context, d *domain.Domain) bool {
 	held, all := hk.heldFor(d)
 	if !all || len(held) == 0 {
@@ -203,8 +202,7 @@ func (hk *Hooks) holdsAll(ctx context.Context, d *domain.Domain) bool {
 	return true
 }
 
-// heldFor lists the guest's holds on the volumes that the XML names. all: there is none
-// without a hold, but those that its `prepare` found to be none of ours.
+// heldFor returns a guest's holds on the volumes of its domain, and whether they cover every managed one.
 func (hk *Hooks) heldFor(d *domain.Domain) (held []model.Hold, all bool) {
 	byName := map[string]model.Hold{}
 	for _, h := range hk.Holds.HoldsBy(d.UUID) {
@@ -239,7 +237,7 @@ type Migrations interface {
 	Prepare(context.Context, activation.Request, api.HookCall) (isMigration bool, err error)
 }
 
-// handleEvent takes a call that must never fail: it only makes us look.
+// handleEvent handles a call that must never fail. The call is only a hint to observe.
 func (hk *Hooks) handleEvent(ctx context.Context, call api.HookCall) {
 	uuid := call.UUID
 	if uuid == "" {
@@ -258,13 +256,11 @@ func (hk *Hooks) handleEvent(ctx context.Context, call api.HookCall) {
 			r.releasedAt, r.stoppedAt, r.unmanaged = max(r.releasedAt, call.Stamp.UptimeMillis), time.Time{}, nil
 		})
 		if call.Op == "release" && !call.Spooled {
-			// Wait, so that the volumes are free when virsh returns; go on even if the hook
-			// does not.
+			// Release synchronously, so that the volumes are free when virsh returns. Continue even if the hook exits.
 			ctx, done := context.WithTimeout(context.WithoutCancel(ctx), 2*StartGrace)
 			defer done()
 			hk.Tracker.Sync(ctx, uuid)
-			// Not before commands of the last daemon have ended: one that still runs may activate
-			// what is off now.
+			// An orphaned command could still activate a volume until the engine is ready.
 			if hk.Signals.AwaitReady(ctx) == nil {
 				hk.Reconciler.ReconcileOwner(ctx, uuid)
 			}
@@ -277,7 +273,7 @@ func (hk *Hooks) handleEvent(ctx context.Context, call api.HookCall) {
 	hk.Signals.Kick()
 }
 
-// uuidOf finds a guest's uuid from its holds, where an event came without a readable XML.
+// uuidOf finds a guest's UUID in its holds, for an event without readable XML.
 func (hk *Hooks) uuidOf(guest string) string {
 	for h := range hk.Holds.All() {
 		if h.Guest == guest && model.IsGuest(h.Owner) {
@@ -287,7 +283,7 @@ func (hk *Hooks) uuidOf(guest string) string {
 	return ""
 }
 
-// refusal is the line libvirt shows: which operation, on which guest, and why not.
+// refusal formats the message that libvirt shows.
 func refusal(op, guest string, err error) string {
 	verb := map[string]string{"migrate": "migrate", "restore": "restore", "attach": "attach"}[op]
 	if verb == "" {
@@ -296,8 +292,8 @@ func refusal(op, guest string, err error) string {
 	return fmt.Sprintf("cannot %s %s: %s", verb, message.Quote(guest), message.OneLine(err.Error()))
 }
 
-// ReplaySpool takes events that the hook had to leave on disk. It must be called after
-// Load and before the socket is served, so that an old event is never taken for a new one.
+// ReplaySpool handles an event that the hook has spooled. At startup, call it after loading and before serving the
+// socket, so that old events precede new ones.
 func (hk *Hooks) ReplaySpool(ctx context.Context, call api.HookCall) {
 	call.Spooled = true
 	hk.Hook(ctx, call)

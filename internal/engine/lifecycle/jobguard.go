@@ -40,8 +40,8 @@ type JobGuardDeps struct {
 	Observer      *inventory.Observer
 	Catalog       *inventory.Catalog
 	Resolver      *inventory.Resolver
+	Protocols     *activation.Protocols
 	Reconciler    *activation.Reconciler
-	Claimer       *activation.Claimer
 	Tracker       *Tracker
 	Journal       env.Journal
 	Guests        env.Guests
@@ -60,7 +60,7 @@ var errNotAdopted = errors.New("the guest has no hold on the volume")
 
 // guardJobs verifies that a guest has exclusive access to every managed volume that its jobs write, and cancels the
 // jobs for which it does not. libvirt calls no hook for a job, so this follows adoption, whose result is adoptErr.
-func (jg *JobGuard) guardJobs(ctx context.Context, g guests.Guest, doc document, adoptErr error) {
+func (jg *JobGuard) guardJobs(ctx context.Context, g guests.Guest, doc Document, adoptErr error) {
 	if !doc.Domain.HasJobs() {
 		if quiet(g) {
 			jg.jobs.forget(g.UUID)
@@ -153,9 +153,7 @@ func (jg *JobGuard) lockTarget(ctx context.Context, uuid string, n model.Need) e
 		return err
 	}
 	v := n.Volume
-	if jg.Scope.Claimed(v.VG) {
-		jg.Claimer.ClaimDue(ctx, v.VG)
-	}
+	jg.Protocols.For(v.VG).Negotiate(ctx, v.VG)
 	jg.Reconciler.ReconcileVG(ctx, v.VG)
 	actual, err := jg.Observer.StateOf(ctx, v)
 	if err != nil || actual.Is(model.ModeEX) {

@@ -13,21 +13,20 @@ import (
 	"virtlvm/internal/model"
 )
 
-// StartGrace is how long a start that was answered may take to become a QEMU, and a QEMU
-// that is gone may keep its status file, before the hold ends by itself.
+// StartGrace is how long an allowed start may take to produce a QEMU, and how long a status file may outlive its QEMU,
+// before the holds are released.
 const StartGrace = 60 * time.Second
 
-// assessment is what becomes of a hold after a look at the guests.
+// assessment is what a snapshot proves about the guest of a hold.
 type assessment int
 
 const (
-	undecided    assessment = iota
-	guestRunning            // its QEMU runs
-	guestGone               // its guest is gone
+	undecided assessment = iota
+	guestRunning
+	guestGone
 )
 
-// Sync looks which guests run and ends the holds of those that do not; only: one
-// guest's uuid, or "" for all.
+// Sync updates holds from a new snapshot of the guests. only selects a guest by UUID, or all if empty.
 func (tr *Tracker) Sync(ctx context.Context, only string) {
 	s, err := tr.Snapshot()
 	if err != nil {
@@ -65,21 +64,21 @@ func (tr *Tracker) syncWith(ctx context.Context, s Snapshot, only string) {
 		}
 	})
 	slices.SortFunc(back, func(a, b model.Hold) int { return strings.Compare(a.Owner, b.Owner) })
-	tr.History.NotifyEnded(back, map[model.Grant]bool{}) // the destination may still have its share
+	tr.History.NotifyEnded(back, map[model.Grant]bool{}) // the destination may still hold its shared locks
 }
 
-// assess must be called with tr.mu held. A hold ends only on evidence: its QEMU was there
-// and is gone, its start was ended by libvirt or never became a QEMU.
+// assess considers a guest gone only on evidence: its QEMU has exited, libvirt has ended the start, or the start never
+// produced a QEMU.
 func (tr *Tracker) assess(h model.Hold, r *guestRecord, snap guests.Snapshot) assessment {
 	if tr.Signals.ShuttingDown.Load() && snap.Liveness(h.Owner, h.Guest) == guests.Gone {
-		return guestGone // libvirt has ended: no call for it comes any more
+		return guestGone // libvirt has exited and calls no more hooks
 	}
 	if hold.StateOf(h) == hold.IncomingReserved && snap.Liveness(h.Owner, h.Guest) == guests.Gone {
 		if h.Attempt.AnsweredMillis == 0 {
 			return guestGone // the daemon died before the verdict
 		}
-		// Its migration has only called `migrate`. A `release` now is that of a plain start
-		// which was refused meanwhile; checkIncoming asks the source how it stands.
+		// A release hook in this state belongs to a refused ordinary start. migration.Destination queries the source
+		// instead.
 		return undecided
 	}
 	_, listed := snap.ByUUID[h.Owner]
@@ -97,7 +96,7 @@ func (tr *Tracker) assess(h model.Hold, r *guestRecord, snap guests.Snapshot) as
 	if answered > 0 && r.releasedAt >= answered {
 		return guestGone
 	}
-	if listed { // QEMU gone, status file not: libvirtd is down, or about to call us
+	if listed { // only the status file remains: libvirtd is down, or about to call the hook
 		r.exitedAt = cmp.Or(r.exitedAt, tr.Now())
 		if tr.Now().Sub(r.exitedAt) > StartGrace {
 			return guestGone
@@ -115,12 +114,10 @@ func (tr *Tracker) assess(h model.Hold, r *guestRecord, snap guests.Snapshot) as
 	return undecided
 }
 
-// retain turns the hold of a guest that has ended into one for nobody, where the
-// configuration says so, the guest has run with the volume exclusively here and the host
-// stays up; false: the hold ends. A claim is not kept for nobody. It must be called with tr.mu held.
+// retain keeps the exclusive lock of a stopped guest if retention is configured and possible, and reports whether it
+// did.
 func (tr *Tracker) retain(tx *hold.Tx, h model.Hold) bool {
-	vg := h.VG()
-	if !tr.Settings().Retain || tr.Scope.Claimed(vg) || tr.Signals.ShuttingDown.Load() || hold.StateOf(h) != hold.Active || h.Role != model.RoleWritable || h.Mode != model.ModeEX {
+	if !tr.Settings().Retain || !tr.Locks.For(h.VG()).Capabilities().Retention || tr.Signals.ShuttingDown.Load() || hold.StateOf(h) != hold.Active || h.Role != model.RoleWritable || h.Mode != model.ModeEX {
 		return false
 	}
 	tx.Retain(h)
@@ -128,7 +125,7 @@ func (tr *Tracker) retain(tx *hold.Tx, h model.Hold) bool {
 	return true
 }
 
-// Abandon ends the holds of a start whose verdict nobody received.
+// Abandon releases the holds of a start that will not take place.
 func (tr *Tracker) Abandon(ctx context.Context, uuid string) {
 	tr.Holds.ApplyWhere(ctx, hold.Release, func(h model.Hold) bool { return h.Owner == uuid && !h.Attempt.Seen })
 	tr.Reconciler.ReconcileOwner(ctx, uuid)

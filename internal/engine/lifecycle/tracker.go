@@ -33,7 +33,7 @@ type TrackerDeps struct {
 	Signals    *env.Signals
 	Holds      *hold.Table
 	Health     *health.Board
-	Scope      *locking.Scope
+	Locks      *locking.Locks
 	History    *handoff.History
 	Reconciler *activation.Reconciler
 	Guests     env.Guests
@@ -58,7 +58,7 @@ type guestRecord struct {
 	exitedAt   time.Time     // when the status file was first found without its QEMU
 	unmanaged  []string      // volumes that the prepare hook found to be unmanaged
 	adopted    *string       // disksKey at the last adoption
-	status     document
+	status     Document
 }
 
 // newerThan reports whether a hook call has made a snapshot obsolete for this guest.
@@ -98,13 +98,13 @@ func (tr *Tracker) InTransition() (busy bool) {
 	return busy
 }
 
-// Snapshot is one look at the guests, with the number of hook calls each guest had had
-// before it. What a guest did since makes what was seen of it worthless.
+// Snapshot is an observation of the guests. A later hook call invalidates it for that guest.
 type Snapshot struct {
 	guests.Snapshot
 	calls uint64
 }
 
+// Snapshot observes the guests.
 func (tr *Tracker) Snapshot() (Snapshot, error) {
 	var calls uint64
 	tr.Holds.View(func(hold.Set) { calls = tr.calls })
@@ -113,7 +113,7 @@ func (tr *Tracker) Snapshot() (Snapshot, error) {
 	return Snapshot{snap, calls}, err
 }
 
-// recordCall notes a hook call for a guest.
+// recordCall invalidates earlier snapshots for a guest.
 func (tr *Tracker) recordCall(uuid string) {
 	tr.update(uuid, func(r *guestRecord) {
 		tr.calls++
@@ -138,7 +138,7 @@ func (tr *Tracker) Prune(s Snapshot) {
 			if _, listed := s.ByUUID[uuid]; listed {
 				continue
 			}
-			r.adopted, r.status = nil, document{}
+			r.adopted, r.status = nil, Document{}
 			starting := r.starts > 0 || len(r.unmanaged) > 0 && tr.Now().Sub(r.calledAt) < StartGrace
 			if !owners[uuid] && !starting && r.stoppedAt.IsZero() && !r.newerThan(s) {
 				tr.pruned = max(tr.pruned, r.lastCall)
@@ -148,8 +148,7 @@ func (tr *Tracker) Prune(s Snapshot) {
 	})
 }
 
-// lockStart waits until no other start of the guest is being decided: libvirt makes them
-// one after another, but one that hangs can outlive its libvirtd.
+// lockStart serializes the starts of a guest. libvirt does so too, but a hanging call can outlive its libvirtd.
 func (tr *Tracker) lockStart(ctx context.Context, uuid string) (unlock func(), err error) {
 	var lock chan struct{}
 	tr.update(uuid, func(r *guestRecord) { lock, r.starts = r.startLock, r.starts+1 })
@@ -159,7 +158,7 @@ func (tr *Tracker) lockStart(ctx context.Context, uuid string) (unlock func(), e
 		done()
 	}
 	select {
-	case lock <- struct{}{}: // is free, whether or not somebody waits for us still
+	case lock <- struct{}{}: // a free lock is acquired even if ctx has ended
 		return unlock, nil
 	default:
 	}
@@ -172,16 +171,14 @@ func (tr *Tracker) lockStart(ctx context.Context, uuid string) (unlock func(), e
 	}
 }
 
-// beginDecision marks a start as being decided: its holds are not judged meanwhile, nor by how the
-// guest has ended before.
+// beginDecision protects a guest's holds from Sync and discards the evidence of its previous stop.
 func (tr *Tracker) beginDecision(uuid string) {
 	tr.update(uuid, func(r *guestRecord) {
 		r.deciding, r.stoppedAt, r.exitedAt, r.releasedAt = true, time.Time{}, time.Time{}, 0
 	})
 }
 
-// endDecision ends arrive. An allowed start has startGrace from now to become a QEMU; its
-// holds are to be written together with the verdict.
+// endDecision begins StartGrace for an allowed start. The caller journals the change with the verdict.
 func (tr *Tracker) endDecision(uuid string, allowed bool) store.HoldChange {
 	return tr.Holds.Update(func(tx *hold.Tx) {
 		tr.recordOf(tx.Set, uuid).deciding = false
@@ -193,8 +190,7 @@ func (tr *Tracker) endDecision(uuid string, allowed bool) store.HoldChange {
 	})
 }
 
-// setUnmanaged remembers the volumes of a guest that are none of ours, from its `prepare` to its
-// end: `start` and `started` need not look again.
+// setUnmanaged records the unmanaged volumes of a guest, so that the start and started hooks need not run LVM.
 func (tr *Tracker) setUnmanaged(uuid string, placed []inventory.Image) {
 	var names []string
 	for _, im := range placed {

@@ -2,43 +2,43 @@ package locking
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"maps"
 	"slices"
 	"strings"
-	"sync"
 	"time"
 
 	"virtlvm/internal/api"
+	"virtlvm/internal/engine/env"
 	"virtlvm/internal/engine/executor"
 	"virtlvm/internal/model"
 )
 
-// claimTimeout bounds one member's answer, which may have to wait for a connection.
+// claimTimeout bounds the query of one member, including connection setup.
 const claimTimeout = 15 * time.Second
 
-// A host waits so long for the intent of a member that comes after it to be withdrawn.
+// How long, and at what interval, the winner of a tie waits for the loser to withdraw.
 const (
 	tieTimeout = 10 * time.Second
 	tiePause   = 200 * time.Millisecond
 )
 
-// maxQueryVolumes volumes are asked about at a time: a question between hosts is small.
+// maxQueryVolumes limits the size of one query.
 const maxQueryVolumes = 500
 
-// queryAll asks all other members of a VG at once; those that are fenced are left out
-// where they do not answer. Any other silence is an error.
+// queryAll queries all other members of a VG. An unreachable member is an error unless it is fenced.
 func (cb *ClaimBackend) queryAll(ctx context.Context, vg string, lvs []string) (map[string][]api.Claim, error) {
-	said, err := cb.queryChunk(ctx, vg, lvs[:min(len(lvs), maxQueryVolumes)])
+	replies, err := cb.queryChunk(ctx, vg, lvs[:min(len(lvs), maxQueryVolumes)])
 	for rest := lvs; err == nil && len(rest) > maxQueryVolumes; {
 		rest = rest[maxQueryVolumes:]
 		var more map[string][]api.Claim
 		more, err = cb.queryChunk(ctx, vg, rest[:min(len(rest), maxQueryVolumes)])
 		for host, claims := range more {
-			said[host] = append(said[host], claims...)
+			replies[host] = append(replies[host], claims...)
 		}
 	}
-	return said, err
+	return replies, err
 }
 
 func (cb *ClaimBackend) queryChunk(ctx context.Context, vg string, lvs []string) (map[string][]api.Claim, error) {
@@ -47,65 +47,54 @@ func (cb *ClaimBackend) queryChunk(ctx context.Context, vg string, lvs []string)
 		return nil, api.NewError(api.KindLocking, fmt.Sprintf("this host (%s) is not among the members of %s in virtlvm.toml (%s)", cb.Host, vg, strings.Join(members, ", ")))
 	}
 	q := api.ClaimsQuery{VG: vg, Members: members, BootID: cb.BootID, LVs: lvs}
-	var mu sync.Mutex
-	var all sync.WaitGroup
-	said, failed := map[string][]api.Claim{}, map[string]error{}
-	for _, host := range members {
-		if host == cb.Host {
-			continue
-		}
-		all.Go(func() {
-			ctx := cb.Branch(ctx, "asks "+host+" about "+vg)
-			claims, counts, err := cb.queryMember(ctx, host, q)
-			mu.Lock()
-			defer mu.Unlock()
-			switch {
-			case err != nil:
-				failed[host] = err
-			case counts:
-				said[host] = claims
-			}
-		})
+	type answer struct {
+		claims []api.Claim
+		err    error
 	}
-	all.Wait()
-	for _, host := range members {
-		if err := failed[host]; err != nil {
-			return nil, err
+	others := cb.others(members)
+	answers := env.Map(others, func(host string) (a answer) {
+		a.claims, a.err = cb.queryMember(cb.Branch(ctx, "asks "+host+" about "+vg), host, q)
+		return a
+	})
+	replies := map[string][]api.Claim{}
+	for i, a := range answers {
+		if a.err != nil && !errors.Is(a.err, ErrFenced) {
+			return nil, a.err
 		}
+		replies[others[i]] = a.claims
 	}
-	return said, nil
+	return replies, nil
 }
 
-// queryMember asks one; counts false: it is fenced, and silent.
-func (cb *ClaimBackend) queryMember(ctx context.Context, host string, q api.ClaimsQuery) (claims []api.Claim, counts bool, err error) {
+// queryMember queries one member. It returns ErrFenced if the member is unreachable and fenced.
+func (cb *ClaimBackend) queryMember(ctx context.Context, host string, q api.ClaimsQuery) (claims []api.Claim, err error) {
 	short, cancel := context.WithTimeout(ctx, claimTimeout)
 	defer cancel()
 	var answer api.ClaimsAnswer
 	err = cb.Remote.Call(short, host, api.RoutePeerClaims, q, &answer)
 	if err == nil || executor.Answered(err) {
 		if err := cb.Fencing.recordContact(ctx, host, answer.BootID); err != nil {
-			return nil, false, err
+			return nil, err
 		}
 	}
 	switch kind := api.KindOf(err); {
 	case err == nil:
 	case executor.Answered(err), kind != api.KindUnreachable && kind != api.KindUnknown:
-		return nil, false, api.NewError(kind, fmt.Sprintf("%s is a member of %s and refuses: %s", host, q.VG, executor.PeerMessage(err)))
+		return nil, api.NewError(kind, fmt.Sprintf("%s is a member of %s and refuses: %s", host, q.VG, executor.PeerMessage(err)))
 	case cb.Fencing.isFenced(ctx, host):
-		return nil, false, nil
+		return nil, ErrFenced
 	default:
-		return nil, false, api.NewError(api.KindUnknown, fmt.Sprintf(
+		return nil, api.NewError(api.KindUnknown, fmt.Sprintf(
 			"%s is a member of %s and does not say what it has of it (%v), so that nothing of it is activated here; bring that host back or, if it is surely off, run 'virtlvm host fenced %s' on %s", host, q.VG, err, host, cb.Host))
 	}
 	if !validAnswer(answer) {
-		return nil, false, api.NewError(api.KindUnknown, fmt.Sprintf("%s is a member of %s, and what it says it has of it makes no sense; compare `virtlvm version` on both hosts", host, q.VG))
+		return nil, api.NewError(api.KindUnknown, fmt.Sprintf("%s is a member of %s, and what it says it has of it makes no sense; compare `virtlvm version` on both hosts", host, q.VG))
 	}
 	cb.Fencing.recordBoot(host, answer.BootID)
-	return answer.Claims, true, nil
+	return answer.Claims, nil
 }
 
-// validAnswer: an answer that names its boot, and modes that there are. Nothing else is an
-// answer: one that is empty would say that all is free.
+// validAnswer requires a boot ID and known modes. An empty answer must not mean that everything is free.
 func validAnswer(a api.ClaimsAnswer) bool {
 	known := func(mode string) bool {
 		switch model.LockMode(mode) {
@@ -123,21 +112,19 @@ type Intent struct {
 	Mode   model.LockMode
 }
 
-// Request asks the other members whether this host, whose intents are published, may have
-// volumes; refused says why not, by volume. Where two hosts want the same and neither has
-// it, the one that comes first in the order of their names waits for the other to
-// withdraw, patient, and the other is refused. An error is about all of them.
+// Request asks the other members to grant published intents, and returns the refusals by volume. In a tie, the host
+// whose name sorts first waits for the other to withdraw, if waitForTie is set.
 func (cb *ClaimBackend) Request(ctx context.Context, vg string, intents []Intent, waitForTie bool) (refused map[model.VolumeID]error, err error) {
 	lvs := make([]string, 0, len(intents))
 	for _, w := range intents {
 		lvs = append(lvs, w.Volume.ID.LV)
 	}
 	for deadline := cb.Now().Add(tieTimeout); ; {
-		said, err := cb.queryAll(ctx, vg, lvs)
+		replies, err := cb.queryAll(ctx, vg, lvs)
 		if err != nil {
 			return nil, err
 		}
-		refused, waits := cb.evaluate(intents, said)
+		refused, waits := cb.evaluate(intents, replies)
 		if !waitForTie || !waits || cb.Now().After(deadline) {
 			return refused, nil
 		}
@@ -147,14 +134,13 @@ func (cb *ClaimBackend) Request(ctx context.Context, vg string, intents []Intent
 	}
 }
 
-// evaluate decides by what the others have said; waits: all that refuses are intents that
-// will be withdrawn.
-func (cb *ClaimBackend) evaluate(intents []Intent, said map[string][]api.Claim) (refused map[model.VolumeID]error, waits bool) {
+// evaluate returns the refusals that follow from the answers, and whether all of them are ties that this host wins.
+func (cb *ClaimBackend) evaluate(intents []Intent, replies map[string][]api.Claim) (refused map[model.VolumeID]error, waits bool) {
 	refused = map[model.VolumeID]error{}
 	waits = true
 	for _, w := range intents {
-		for _, host := range slices.Sorted(maps.Keys(said)) {
-			for _, c := range said[host] {
+		for _, host := range slices.Sorted(maps.Keys(replies)) {
+			for _, c := range replies[host] {
 				if c.LV != w.Volume.ID.LV || compatible(w.Mode, c) {
 					continue
 				}
@@ -168,10 +154,10 @@ func (cb *ClaimBackend) evaluate(intents []Intent, said map[string][]api.Claim) 
 	return refused, waits && len(refused) > 0
 }
 
-// onlyIntent: that host asks the others, too, and has nothing yet.
+// onlyIntent reports whether the other host has neither claimed nor activated the volume yet.
 func onlyIntent(c api.Claim) bool { return c.Claimed == string(model.ModeOff) && !c.Active }
 
-// compatible: both hosts share the volume, with what the other has of it claimed.
+// compatible reports whether both hosts want only shared access, and the other has claimed what it uses.
 func compatible(mode model.LockMode, c api.Claim) bool {
 	ex := string(model.ModeEX)
 	return mode == model.ModeSH && c.Wanted != ex && c.Claimed != ex && (!c.Active || c.Claimed == string(model.ModeSH))

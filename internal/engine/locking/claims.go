@@ -7,14 +7,13 @@ import (
 	"maps"
 	"slices"
 	"strings"
-	"sync"
-	"time"
 
 	"virtlvm/internal/api"
 	"virtlvm/internal/engine/env"
 	"virtlvm/internal/engine/executor"
 	"virtlvm/internal/engine/hold"
 	"virtlvm/internal/lease"
+	"virtlvm/internal/lvm"
 	"virtlvm/internal/model"
 )
 
@@ -31,10 +30,10 @@ type ClaimBackend struct {
 	LVM      env.LVM
 }
 
-// Claims answers another member of a VG what this host has of its volumes.
+// Claims reports this host's claims to another member.
 func (cb *ClaimBackend) Claims(ctx context.Context, peer string, q api.ClaimsQuery) (api.ClaimsAnswer, error) {
 	return executor.PeerQuery(ctx, cb.Executor, peer, "claims "+q.VG, func(ctx context.Context) (api.ClaimsAnswer, error) {
-		// Before anything else comes of it: from now on its silence counts again.
+		// The peer must stop counting as fenced before it can act on the answer.
 		if err := cb.Fencing.recordContact(ctx, peer, q.BootID); err != nil {
 			return api.ClaimsAnswer{}, err
 		}
@@ -55,7 +54,7 @@ func (cb *ClaimBackend) Claims(ctx context.Context, peer string, q api.ClaimsQue
 func (cb *ClaimBackend) sameMembers(peer string, q api.ClaimsQuery) error {
 	members := cb.Settings().Claims[q.VG]
 	switch {
-	case !cb.Scope.Claimed(q.VG):
+	case !cb.Scope.claimed(q.VG):
 		return api.NewError(api.KindLocking, fmt.Sprintf("%s has no volume group %s without lvmlockd with unsafe_claims in virtlvm.toml", cb.Host, q.VG))
 	case !slices.Equal(members, q.Members):
 		return api.NewError(api.KindLocking, fmt.Sprintf("the members of %s are %s on %s, and %s on %s; make them the same in virtlvm.toml on all hosts",
@@ -66,8 +65,8 @@ func (cb *ClaimBackend) sameMembers(peer string, q api.ClaimsQuery) error {
 	return nil
 }
 
-// localClaims reads the devices before the holds: what becomes active meanwhile has its hold
-// already. All holds count, whatever their phase: one goes only when its volume is off.
+// localClaims reads devices before holds, because a volume has its hold before it becomes active. Holds count in every
+// state.
 func (cb *ClaimBackend) localClaims(vg string, lvs []string) ([]api.Claim, error) {
 	devices, err := cb.LVM.Devices()
 	if err != nil {
@@ -108,59 +107,41 @@ func (cb *ClaimBackend) localClaims(vg string, lvs []string) ([]api.Claim, error
 	return claims, nil
 }
 
-// ClaimLeases answers for VGs without lvmlockd what leases answer for others: the members
-// are asked. One that is silent makes it unknown.
-type ClaimLeases struct {
-	env.Leases
-	Cb *ClaimBackend
+// Capabilities implements Backend.
+func (cb *ClaimBackend) Capabilities() Capabilities { return Capabilities{Source: api.KnownPeers} }
+
+// Protects implements Backend. Any volume can be claimed.
+func (cb *ClaimBackend) Protects(model.Volume) bool { return true }
+
+// Holders implements Backend.
+func (cb *ClaimBackend) Holders(ctx context.Context, v model.Volume) ([]model.Holder, error) {
+	all, err := cb.Query(ctx, v.VG, []model.Volume{v}, Hints{})
+	return all[v.LockLV], err
 }
 
-// Hosts implements Leases. State and Gen are not sanlock's: whether the host has answered.
-func (c ClaimLeases) Hosts(ctx context.Context, vg string) (map[int]lease.Host, error) {
-	if !c.Cb.Scope.Claimed(vg) {
-		return c.Leases.Hosts(ctx, vg)
+// Query implements Backend. It fails if a member is unreachable and not fenced.
+func (cb *ClaimBackend) Query(ctx context.Context, vg string, vols []model.Volume, _ Hints) (map[string][]model.Holder, error) {
+	lvs := make([]string, 0, len(vols))
+	for _, v := range vols {
+		lvs = append(lvs, v.LockLV)
 	}
-	return c.Cb.memberHosts(ctx, vg), nil
-}
-
-// Holders implements Leases.
-func (c ClaimLeases) Holders(ctx context.Context, vg string, offset int64, lvUUID string) ([]model.Holder, error) {
-	if !c.Cb.Scope.Claimed(vg) {
-		return c.Leases.Holders(ctx, vg, offset, lvUUID)
-	}
-	all, err := c.HoldersAll(ctx, vg, map[string]int64{lvUUID: offset})
-	return all[lvUUID], err
-}
-
-// HoldersKnown implements Leases: of members nothing is remembered.
-func (c ClaimLeases) HoldersKnown(ctx context.Context, vg string, offsets map[string]int64, age time.Duration) (map[string][]model.Holder, error) {
-	if !c.Cb.Scope.Claimed(vg) {
-		return c.Leases.HoldersKnown(ctx, vg, offsets, age)
-	}
-	return c.HoldersAll(ctx, vg, offsets)
-}
-
-// HoldersAll implements Leases.
-func (c ClaimLeases) HoldersAll(ctx context.Context, vg string, offsets map[string]int64) (map[string][]model.Holder, error) {
-	if !c.Cb.Scope.Claimed(vg) {
-		return c.Leases.HoldersAll(ctx, vg, offsets)
-	}
-	lvs := slices.Sorted(maps.Keys(offsets))
-	said, err := c.Cb.queryAll(ctx, vg, lvs)
+	slices.Sort(lvs)
+	lvs = slices.Compact(lvs)
+	replies, err := cb.queryAll(ctx, vg, lvs)
 	if err != nil {
 		return nil, err
 	}
-	if said[c.Cb.Host], err = c.Cb.localClaims(vg, lvs); err != nil {
+	if replies[cb.Host], err = cb.localClaims(vg, lvs); err != nil {
 		return nil, err
 	}
 	all := map[string][]model.Holder{}
 	for _, lv := range lvs {
 		all[lv] = []model.Holder{}
 	}
-	for _, host := range slices.Sorted(maps.Keys(said)) {
-		for _, claim := range said[host] {
-			h := model.Holder{Host: host, Mode: model.LockMode(claim.Claimed), State: model.HostLive, Self: host == c.Cb.Host}
-			if h.Mode == model.ModeOff { // an intent, or active for who knows whom: in doubt alone
+	for _, host := range slices.Sorted(maps.Keys(replies)) {
+		for _, claim := range replies[host] {
+			h := model.Holder{Host: host, Mode: model.LockMode(claim.Claimed), State: model.HostLive, Self: host == cb.Host}
+			if h.Mode == model.ModeOff { // an intent or an unmanaged activation: assume exclusive
 				h.Mode = model.ModeEX
 			}
 			all[claim.LV] = append(all[claim.LV], h)
@@ -169,45 +150,36 @@ func (c ClaimLeases) HoldersAll(ctx context.Context, vg string, offsets map[stri
 	return all, nil
 }
 
-// AskMembers asks each other member of a VG without lvmlockd whether it is there and means
-// the same members; nil: it does.
+// AskMembers checks that each other member of a VG is reachable and has the same member list.
 func (cb *ClaimBackend) AskMembers(ctx context.Context, vg string) map[string]error {
 	members := cb.Settings().Claims[vg]
 	q := api.ClaimsQuery{VG: vg, Members: members, BootID: cb.BootID, LVs: []string{}}
-	said := make([]error, len(members))
-	var all sync.WaitGroup
-	for i, host := range members {
-		if host == cb.Host {
-			continue
-		}
-		all.Go(func() {
-			_, counts, err := cb.queryMember(cb.Branch(ctx, "asks "+host+" whether it is there"), host, q)
-			if said[i] = err; err == nil && !counts {
-				said[i] = ErrFenced
-			}
-		})
-	}
-	all.Wait()
+	others := cb.others(members)
+	errs := env.Map(others, func(host string) error {
+		_, err := cb.queryMember(cb.Branch(ctx, "asks "+host+" whether it is there"), host, q)
+		return err
+	})
 	answers := map[string]error{}
-	for i, host := range members {
-		if host != cb.Host {
-			answers[host] = said[i]
-		}
+	for i, host := range others {
+		answers[host] = errs[i]
 	}
 	return answers
 }
 
-// ErrFenced is what AskMembers says of a member that is silent and counts as off.
+func (cb *ClaimBackend) others(members []string) []string {
+	return slices.DeleteFunc(slices.Clone(members), func(host string) bool { return host == cb.Host })
+}
+
+// ErrFenced is the result for a member that is unreachable and fenced.
 var ErrFenced = errors.New("it does not answer, and counts as off")
 
-// memberHosts lists the members of a VG: live is who answers, fail who does not, dead who is
-// fenced and does not.
-func (cb *ClaimBackend) memberHosts(ctx context.Context, vg string) map[int]lease.Host {
-	said := cb.AskMembers(ctx, vg)
+// Hosts implements Backend. An unreachable member is failed, or dead if it is fenced.
+func (cb *ClaimBackend) Hosts(ctx context.Context, vg string) (map[int]lease.Host, error) {
+	replies := cb.AskMembers(ctx, vg)
 	hosts := map[int]lease.Host{}
 	for i, host := range cb.Settings().Claims[vg] {
 		h := lease.Host{ID: i + 1, Name: host, Self: host == cb.Host, State: model.HostLive}
-		switch err := said[host]; {
+		switch err := replies[host]; {
 		case errors.Is(err, ErrFenced):
 			h.State = model.HostDead
 		case err != nil:
@@ -215,5 +187,34 @@ func (cb *ClaimBackend) memberHosts(ctx context.Context, vg string) map[int]leas
 		}
 		hosts[h.ID] = h
 	}
-	return hosts
+	return hosts, nil
+}
+
+// Overlay adds this host's claims to lvmlockd's locks and returns the VGs that use claims. A releasing hold counts only
+// while its device exists.
+func (cb *ClaimBackend) Overlay(local *lease.Local, devices map[string]lvm.Device) (claimed map[string]bool) {
+	members := cb.Settings().Claims
+	if len(members) == 0 {
+		return nil
+	}
+	claimed = map[string]bool{}
+	vgs := maps.Clone(local.VGs)
+	if vgs == nil {
+		vgs = map[string]lease.LocalVG{}
+	}
+	for vg := range members {
+		if cb.Scope.claimed(vg) && !vgs[vg].Started {
+			claimed[vg] = true
+			vgs[vg] = lease.LocalVG{Name: vg, Started: true, Locks: map[string]model.LockMode{}}
+		}
+	}
+	local.VGs = vgs
+	for h := range cb.Holds.All() {
+		vg := h.VG()
+		if _, active := devices[h.Volume.DMUUID()]; claimed[vg] && (active || h.Phase != model.PhaseEnding) && h.Claim != "" {
+			locks := vgs[vg].Locks
+			locks[h.LockLV] = locks[h.LockLV].Max(h.Claim)
+		}
+	}
+	return claimed
 }

@@ -21,19 +21,18 @@ type Cluster struct {
 	Health  *health.Board
 	Scope   *Scope
 	Fencing *Fencing
-	Leases  env.Leases
+	Locks   *Locks
 }
 
-// LiveHosts lists the names of the live hosts in the lockspaces of our VGs, this one
-// included, as sanlock knows them. With an error it lists those that it could find out, and
-// there may be more. vgs: whose hosts must all be known; none: those of every VG.
+// LiveHosts returns the live hosts of all lockspaces, including this one. With an error, the list may be incomplete.
+// vgs limits the VGs whose hosts must be known.
 func (cl *Cluster) LiveHosts(ctx context.Context, vgs ...string) ([]string, error) {
 	byVG, failed := cl.lockspaces(ctx)
 	if len(vgs) > 0 {
 		failed = nil
 	}
 	for _, vg := range vgs {
-		if byVG[vg] == nil && !cl.Scope.Claimed(vg) {
+		if byVG[vg] == nil && !cl.Scope.claimed(vg) {
 			failed = errors.Join(failed, fmt.Errorf("cannot read the hosts of volume group %s; see 'virtlvm status'", vg))
 		}
 	}
@@ -52,8 +51,7 @@ func (cl *Cluster) LiveHosts(ctx context.Context, vgs ...string) ([]string, erro
 	return slices.Sorted(maps.Keys(names)), failed
 }
 
-// Off reports whether a host is certainly off: sanlock calls it dead in each lockspace of our
-// VGs in which it knows it, or it is silent and counts as fenced.
+// Off reports whether a host is certainly down: dead in every lockspace that lists it, or in none and fenced.
 func (cl *Cluster) Off(ctx context.Context, host string) bool {
 	hosts, err := cl.Hosts(ctx)
 	if err != nil {
@@ -67,20 +65,19 @@ func (cl *Cluster) Off(ctx context.Context, host string) bool {
 	return len(hosts[host]) > 0 || cl.Fencing.isFenced(ctx, host)
 }
 
-// lockspaces are the hosts of the lockspaces of our VGs, by VG and host id. With an error those
-// that are known.
+// lockspaces returns the hosts by VG and host ID. With an error, the result is partial.
 func (cl *Cluster) lockspaces(ctx context.Context) (map[string]map[int]lease.Host, error) {
 	known := cl.Scope.VGs()
 	byVG := map[string]map[int]lease.Host{}
 	var failed error
-	if known == nil { // that is not nobody
+	if known == nil { // unknown is not empty
 		failed = api.NewError(api.KindUnknown, "this host has not listed its volume groups yet; see 'virtlvm status'")
 	}
 	for _, vg := range known {
-		if ours, err := cl.Scope.Manages(vg.Name, vg.LockType); !ours || err != nil || cl.Scope.Claimed(vg.Name) {
+		if ours, err := cl.Scope.Manages(vg.Name, vg.LockType); !ours || err != nil || cl.Scope.claimed(vg.Name) {
 			continue
 		}
-		hosts, err := cl.Leases.Hosts(ctx, vg.Name)
+		hosts, err := cl.Locks.Hosts(ctx, vg.Name)
 		if err != nil {
 			failed = errors.Join(failed, err)
 			continue
@@ -90,8 +87,7 @@ func (cl *Cluster) lockspaces(ctx context.Context) (map[string]map[int]lease.Hos
 	return byVG, failed
 }
 
-// Hosts lists the hosts in the lockspaces of our VGs that have a name, by it and by the VG. With
-// an error those of the lockspaces that could be read.
+// Hosts returns the named hosts by name and VG. With an error, the result is partial.
 func (cl *Cluster) Hosts(ctx context.Context) (map[string]map[string]lease.Host, error) {
 	byVG, failed := cl.lockspaces(ctx)
 	all := map[string]map[string]lease.Host{}
@@ -104,7 +100,7 @@ func (cl *Cluster) Hosts(ctx context.Context) (map[string]map[string]lease.Host,
 				all[h.Name] = map[string]lease.Host{}
 			}
 			if _, there := all[h.Name][vg]; there && h.State == model.HostDead {
-				continue // the name's host has another id now; sanlock goes on listing the old one
+				continue // sanlock still lists the host's previous ID
 			}
 			all[h.Name][vg] = h
 		}
@@ -112,30 +108,27 @@ func (cl *Cluster) Hosts(ctx context.Context) (map[string]map[string]lease.Host,
 	return all, failed
 }
 
-// generatedName: a name that sanlock makes where our_host_name is not set: a uuid, a dot and the
-// start of the host's name (sanlock(8)).
+// generatedName reports whether a name is sanlock's default: a UUID, a dot and the start of the host name (sanlock(8)).
 func generatedName(name string) bool {
 	const uuid = 36
 	return len(name) > uuid && name[uuid] == '.' && strings.Count(name[:uuid], "-") == 4
 }
 
-// CheckHostNames reports hosts that cannot be told apart. What cannot be read is reported
-// elsewhere.
+// CheckHostNames reports hosts that cannot be distinguished. Read errors are reported elsewhere.
 func (cl *Cluster) CheckHostNames(ctx context.Context) {
 	byVG, _ := cl.lockspaces(ctx)
 	cl.Health.Set("host names", ambiguousHosts(byVG, cl.Host))
 }
 
-// ambiguousHosts says which hosts share a name, or a host id in two lockspaces, nil if none do:
-// a host that holds a volume could not be asked then.
+// ambiguousHosts returns an error for duplicate host names or IDs, which prevent contacting a holder.
 func ambiguousHosts(byVG map[string]map[int]lease.Host, self string) error {
 	var wrong error
 	ids, names := map[int]string{}, map[string]int{}
-	told := map[string]bool{}
+	reported := map[string]bool{}
 	complain := func(format string, args ...any) {
 		text := fmt.Sprintf(format, args...)
-		if !told[text] {
-			told[text] = true
+		if !reported[text] {
+			reported[text] = true
 			wrong = errors.Join(wrong, errors.New(text))
 		}
 	}
@@ -164,12 +157,11 @@ func ambiguousHosts(byVG map[string]map[int]lease.Host, self string) error {
 	return wrong
 }
 
-// HostsWith are the other live hosts, all of those that have a VG among them: where one of these
-// is not known it is an error.
+// HostsWith returns the other live hosts. It fails if a host of the VG cannot be identified.
 func (cl *Cluster) HostsWith(ctx context.Context, vg string) ([]string, error) {
 	byVG, _ := cl.lockspaces(ctx)
-	if byVG[vg] == nil { // new since the last full look, or it could not be read
-		there, err := cl.Leases.Hosts(ctx, vg)
+	if byVG[vg] == nil { // new since the last full pass, or unreadable
+		there, err := cl.Locks.Hosts(ctx, vg)
 		if err != nil {
 			return nil, err
 		}

@@ -42,9 +42,8 @@ func NewFencing(d FencingDeps) *Fencing {
 	return &Fencing{FencingDeps: d, fenced: map[string]model.Fenced{}, heard: map[string]int{}, boots: map[string]string{}}
 }
 
-// DeclareFenced takes an operator's word that a member of a VG without lvmlockd is off and
-// writes no more: its silence then keeps nobody here from using the volumes there. It ends
-// when that host is heard of again. A host that answers is not off.
+// DeclareFenced records an operator's assertion that a member is powered off, so that it no longer blocks claims. Any
+// contact with the host ends the declaration.
 func (fe *Fencing) DeclareFenced(ctx context.Context, req api.FencedRequest, by string) (api.Command, error) {
 	argv := []string{"virtlvm", "host", "fenced", req.Host}
 	if req.Withdraw {
@@ -68,8 +67,8 @@ func (fe *Fencing) contacts(host string) int {
 	return fe.heard[host]
 }
 
-// putFenced writes a declaration, unless the host was heard of since it had been so often: it
-// may go by what it was told.
+// putFenced stores a declaration unless the host's contact count has changed, in which case it may be acting on an
+// answer.
 func (fe *Fencing) putFenced(ctx context.Context, host, by string, heard int) error {
 	fe.mu.Lock()
 	f := model.Fenced{Host: host, BootID: fe.boots[host], Here: fe.BootID, By: by, At: fe.Now().UnixMilli()}
@@ -78,12 +77,12 @@ func (fe *Fencing) putFenced(ctx context.Context, host, by string, heard int) er
 		return err
 	}
 	fe.mu.Lock()
-	silent := fe.heard[host] == heard
-	if silent {
+	noContact := fe.heard[host] == heard
+	if noContact {
 		fe.fenced[host] = f
 	}
 	fe.mu.Unlock()
-	if !silent {
+	if !noContact {
 		if err := fe.Journal.DropFenced(context.WithoutCancel(ctx), host); err != nil {
 			return err
 		}
@@ -94,8 +93,7 @@ func (fe *Fencing) putFenced(ctx context.Context, host, by string, heard int) er
 	return nil
 }
 
-// withdrawFenced refuses a host that is not declared: it is another one that is meant, and
-// that one would go on counting as off.
+// withdrawFenced fails for a host that is not declared, because a mistyped name would leave the intended host fenced.
 func (fe *Fencing) withdrawFenced(ctx context.Context, host string) error {
 	fe.mu.Lock()
 	f, declared := fe.fenced[host]
@@ -110,7 +108,7 @@ func (fe *Fencing) withdrawFenced(ctx context.Context, host string) error {
 	return api.NewError(api.KindNotFound, fmt.Sprintf("%s is not declared fenced on %s; those that are: %s", host, fe.Host, names))
 }
 
-// mayBeFenced refuses what cannot be meant.
+// mayBeFenced refuses this host, non-members and reachable hosts.
 func (fe *Fencing) mayBeFenced(ctx context.Context, host string) error {
 	if host == fe.Host {
 		return api.NewError(api.KindBadRequest, host+" is this host, which is not off")
@@ -128,7 +126,7 @@ func (fe *Fencing) mayBeFenced(ctx context.Context, host string) error {
 	return nil
 }
 
-// Unreachable: the daemon of a host does not answer.
+// Unreachable reports whether the daemon of a host does not answer.
 func (fe *Fencing) Unreachable(ctx context.Context, host string) bool {
 	short, cancel := context.WithTimeout(ctx, claimTimeout)
 	defer cancel()
@@ -137,7 +135,7 @@ func (fe *Fencing) Unreachable(ctx context.Context, host string) bool {
 	return err != nil && !executor.Answered(err) && executor.Unreachable(err)
 }
 
-// FencedHosts lists the hosts that are declared off here.
+// FencedHosts lists the hosts that are declared powered off.
 func (fe *Fencing) FencedHosts() []model.Fenced {
 	fe.mu.Lock()
 	defer fe.mu.Unlock()
@@ -148,7 +146,7 @@ func (fe *Fencing) FencedHosts() []model.Fenced {
 	return all
 }
 
-// isFenced: an operator or the site's command says that a silent host is off.
+// isFenced reports whether an operator or the fence_status command declares a host powered off.
 func (fe *Fencing) isFenced(ctx context.Context, host string) bool {
 	fe.mu.Lock()
 	_, declared := fe.fenced[host]
@@ -164,14 +162,12 @@ func (fe *Fencing) isFenced(ctx context.Context, host string) bool {
 	return off
 }
 
-// Heard ends a declaration that a host is off: it has asked or answered something, whatever
-// it was.
+// Heard records a request or response from a host, which ends its fenced status.
 func (fe *Fencing) Heard(ctx context.Context, host string) error {
 	return fe.recordContact(ctx, host, "")
 }
 
-// recordContact ends a declaration that a host is off, on the disk before anything is made of what
-// it has asked or answered; bootID "": its boot is not known.
+// recordContact ends a host's fenced status durably, before its message is acted on. bootID may be empty.
 func (fe *Fencing) recordContact(ctx context.Context, host, bootID string) error {
 	fe.mu.Lock()
 	fe.heard[host]++
@@ -180,32 +176,30 @@ func (fe *Fencing) recordContact(ctx context.Context, host, bootID string) error
 	if !declared {
 		return nil
 	}
-	// Whether whoever asks still waits does not matter.
+	// Complete the write even if the caller has gone.
 	if err := fe.dropFenced(context.WithoutCancel(ctx), f); err != nil {
 		return api.NewError(api.KindOf(err), fmt.Sprintf("%s was declared fenced and is back, which cannot be written down: %v", host, err))
 	}
-	said := fmt.Sprintf("%s was declared fenced (by %s, at %s)", host, f.By, time.UnixMilli(f.At).Format("15:04:05"))
+	declaration := fmt.Sprintf("%s was declared fenced (by %s, at %s)", host, f.By, time.UnixMilli(f.At).Format("15:04:05"))
 	text := host + " is back: it does not count as fenced any more"
 	switch {
 	case bootID == "":
-		text = said + " and is heard of, so that it does not count as fenced any more; unless it was switched off meanwhile, look for guests that run twice"
+		text = declaration + " and is heard of, so that it does not count as fenced any more; unless it was switched off meanwhile, look for guests that run twice"
 	case f.BootID == bootID:
-		text = said + " and has not been: it runs since before; look for guests that run twice"
+		text = declaration + " and has not been: it runs since before; look for guests that run twice"
 	}
 	fe.Health.Event(api.EventHost, host, text)
 	return nil
 }
 
-// recordBoot notes of which boot the host is that is reached under a name.
+// recordBoot records the boot ID of the host that answers under a name.
 func (fe *Fencing) recordBoot(host, bootID string) {
 	fe.mu.Lock()
 	defer fe.mu.Unlock()
 	fe.boots[host] = bootID
 }
 
-// sameHost refuses a host that asks from another boot than was last heard of, unless what
-// is reached under its name is of that boot, too. Two hosts with one name would both be
-// answered here, and neither asks the other.
+// sameHost verifies a new boot ID by calling the host back. Two hosts with one name would never query each other.
 func (fe *Fencing) sameHost(ctx context.Context, host, bootID string) error {
 	fe.mu.Lock()
 	known := fe.boots[host] == bootID
@@ -220,17 +214,17 @@ func (fe *Fencing) sameHost(ctx context.Context, host, bootID string) error {
 	switch {
 	case err != nil:
 		return api.NewError(api.KindUnknown, fmt.Sprintf("%s cannot ask %s back whether there is one host of that name alone (%s); see `virtlvm peer test %s` on %s", fe.Host, host, executor.PeerMessage(err), host, fe.Host))
-	case there.BootID != "" && there.BootID != bootID: // "": an older version, which does not say
+	case there.BootID != "" && there.BootID != bootID: // older versions send none
 		return api.NewError(api.KindLocking, fmt.Sprintf("two hosts are called %s: one asks %s, and another one is reached from there under that name; give each host an our_host_name of its own in /etc/sanlock/sanlock.conf", host, fe.Host))
 	}
 	fe.recordBoot(host, bootID)
 	return nil
 }
 
-// helloTimeout bounds the question back to a host that waits for our answer.
+// helloTimeout bounds the call back to a host that is waiting for an answer.
 const helloTimeout = 10 * time.Second
 
-// dropFenced ends a declaration; one that was made meanwhile stays.
+// dropFenced removes a declaration, but not a newer one.
 func (fe *Fencing) dropFenced(ctx context.Context, f model.Fenced) error {
 	if err := fe.Journal.DropFenced(ctx, f.Host); err != nil {
 		return err
@@ -243,7 +237,7 @@ func (fe *Fencing) dropFenced(ctx context.Context, f model.Fenced) error {
 	return nil
 }
 
-// Restore reads what has been declared since this host booted; what cannot be read is not.
+// Restore loads the declarations of this boot. If they are unreadable, no host is fenced.
 func (fe *Fencing) Restore(ctx context.Context) {
 	all, err := fe.Journal.Fenced(ctx)
 	if err != nil {
@@ -257,8 +251,7 @@ func (fe *Fencing) Restore(ctx context.Context) {
 			fe.mu.Unlock()
 			continue
 		}
-		// While this host was down that one may have come back, and the others may have taken
-		// this one for off, as it was.
+		// The other host may have returned while this one was down.
 		if err := fe.Journal.DropFenced(ctx, f.Host); err != nil {
 			fe.Log.Error("cannot forget a declaration of an earlier boot; it does not count", "host", f.Host, "err", err)
 		}

@@ -9,40 +9,13 @@ import (
 	"time"
 
 	"virtlvm/internal/api"
-	"virtlvm/internal/engine/env"
 	"virtlvm/internal/model"
 )
 
-// Locks reports which hosts hold a volume.
-type Locks struct {
-	*env.Env
-	Scope  *Scope
-	Leases env.Leases
-}
-
-// HoldersOf reads who holds each of some volumes of a VG, by the uuid of the volume whose
-// lock it is. One that cannot be told is an error.
-func (lk *Locks) HoldersOf(ctx context.Context, vg string, vols []model.Volume) (map[string][]model.Holder, error) {
-	return lk.HoldersBy(ctx, vg, vols, lk.Leases.HoldersAll)
-}
-
-// Reader reads leases, as Leases.HoldersAll does.
-type Reader func(ctx context.Context, vg string, offsets map[string]int64) (map[string][]model.Holder, error)
-
-// ReadKnown reads leases with what is known of the hosts, see Leases.HoldersKnown.
-func (lk *Locks) ReadKnown(age time.Duration) Reader {
-	return func(ctx context.Context, vg string, offsets map[string]int64) (map[string][]model.Holder, error) {
-		return lk.Leases.HoldersKnown(ctx, vg, offsets, age)
-	}
-}
-
-// HoldersBy is holdersOf by one way to read the leases.
-func (lk *Locks) HoldersBy(ctx context.Context, vg string, vols []model.Volume, read Reader) (map[string][]model.Holder, error) {
-	offsets := map[string]int64{}
-	for _, v := range vols {
-		offsets[v.LockLV] = v.LeaseOffset
-	}
-	all, err := read(ctx, vg, offsets)
+// HoldersOf returns the holders of volumes of one VG, by LockLV. It fails unless all of them are known.
+func (lk *Locks) HoldersOf(ctx context.Context, vg string, vols []model.Volume, hints Hints) (map[string][]model.Holder, error) {
+	backend := lk.For(vg)
+	all, err := backend.Query(ctx, vg, vols, hints)
 	unknown := vols[0]
 	for _, v := range vols {
 		if _, known := all[v.LockLV]; err == nil && !known {
@@ -50,25 +23,26 @@ func (lk *Locks) HoldersBy(ctx context.Context, vg string, vols []model.Volume, 
 		}
 	}
 	if err != nil {
-		why := ErrUnreadable
-		if lk.Scope.Claimed(vg) { // a member that does not say
-			why = err
+		why := err
+		if backend.Capabilities().Source == api.KnownLease {
+			why = ErrUnreadable
 		}
 		return nil, api.WrapError(api.KindLocking, fmt.Sprintf("cannot tell who holds %s: %v", unknown.Name(), err), why)
 	}
 	return all, nil
 }
 
-// ErrUnreadable: a lease cannot be read here. LVM makes the volume with the leases larger on the host that needs more of
-// them; another one has its old size until it takes the lock of such a volume.
+// ErrUnreadable means that a lease cannot be read here. After another host extends the lease volume, this host sees the
+// old size until it locks a volume in the new area.
 var ErrUnreadable = errors.New("a lease cannot be read")
 
-// A lease is written within two or three disk reads and writes of the host that wins it.
+// The winner of a lease writes it within two or three disk operations.
 const (
 	winnerPolls = 10
 	winnerPause = 300 * time.Millisecond
 )
 
+// ExplainHeld returns the refusal for a volume that another host has locked.
 func (lk *Locks) ExplainHeld(ctx context.Context, v model.Volume) error {
 	holders, err := lk.winner(ctx, v)
 	if err != nil {
@@ -77,7 +51,7 @@ func (lk *Locks) ExplainHeld(ctx context.Context, v model.Volume) error {
 	return lk.HeldBy(v, holders)
 }
 
-// HeldBy says who else holds a volume, so that it cannot be had.
+// HeldBy returns the refusal for a volume with the given holders.
 func (lk *Locks) HeldBy(v model.Volume, holders []model.Holder) error {
 	var others []string
 	for _, h := range holders {
@@ -96,7 +70,7 @@ func (lk *Locks) HeldBy(v model.Volume, holders []model.Holder) error {
 	for _, h := range holders {
 		if h.State == model.HostLive && !h.Self {
 			vols := v.Name()
-			if v.Pool != "" && v.LockLV != v.ID.LV { // the lock is the pool's, which can be active by itself
+			if v.Pool != "" && v.LockLV != v.ID.LV { // the pool owns the lock and can be active on its own
 				vols += " " + v.VG + "/" + v.Pool
 			}
 			return api.NewError(api.KindHeld, fmt.Sprintf("%s; stop the guest that uses it there, or run 'lvchange -an %s' on %s if nothing does", text, vols, h.Label()))
@@ -105,12 +79,10 @@ func (lk *Locks) HeldBy(v model.Volume, holders []model.Holder) error {
 	return api.NewError(api.KindHeld, text+"; never force the lock")
 }
 
-// winner reads who holds a volume that LVM says somebody does. While another host takes a
-// lease, sanlock refuses it to us before that host's name stands on the disk: then we look
-// again for a moment.
+// winner polls for the holder of a refused lock. sanlock refuses a contended lease before the winner's name is on disk.
 func (lk *Locks) winner(ctx context.Context, v model.Volume) (holders []model.Holder, err error) {
 	for range winnerPolls {
-		holders, err = lk.Leases.Holders(ctx, v.VG, v.LeaseOffset, v.LockLV)
+		holders, err = lk.Holders(ctx, v)
 		if err != nil || len(holders) > 0 {
 			break
 		}
@@ -119,10 +91,10 @@ func (lk *Locks) winner(ctx context.Context, v model.Volume) (holders []model.Ho
 	return holders, err
 }
 
-// HeldByUnresponsive: a volume is held by a host of which sanlock cannot say that it lives.
+// HeldByUnresponsive reports whether a host that is not known to be alive holds one of the volumes.
 func (lk *Locks) HeldByUnresponsive(ctx context.Context, needs []model.Need) bool {
 	for _, n := range needs {
-		holders, err := lk.Leases.Holders(ctx, n.Volume.VG, n.Volume.LeaseOffset, n.Volume.LockLV)
+		holders, err := lk.Holders(ctx, n.Volume)
 		if err == nil && slices.ContainsFunc(holders, func(h model.Holder) bool { return !h.Self && h.State != model.HostLive }) {
 			return true
 		}

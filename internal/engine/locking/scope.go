@@ -45,6 +45,7 @@ func (sc *Scope) SetVGs(vgs []lvm.VG) {
 	}
 }
 
+// SetLockType records the lock type that LVM has reported for a VG.
 func (sc *Scope) SetLockType(vg, lockType string) {
 	if lockType == "" {
 		return
@@ -54,8 +55,8 @@ func (sc *Scope) SetLockType(vg, lockType string) {
 	sc.lockTypes[vg] = lockType
 }
 
-// Manages: a VG without lvmlockd is out of scope unless it is opted in; one with a lock manager we do not know
-// must not be used as if it were protected.
+// Manages reports whether a VG with a lock type is managed. One without lvmlockd must be opted in, and an unsupported
+// lock manager is an error.
 func (sc *Scope) Manages(vg, lockType string) (bool, error) {
 	if !sc.Settings().Scope(vg) {
 		return false, nil
@@ -72,7 +73,7 @@ func (sc *Scope) Manages(vg, lockType string) (bool, error) {
 		"volume group %s uses lock type %s, which virtlvm does not support yet; put it under [scope] exclude in virtlvm.toml to start guests on it unprotected", vg, lockType))
 }
 
-// IsManaged reports whether a VG is managed, as of the last full look.
+// IsManaged is Manages with the lock type that LVM last reported.
 func (sc *Scope) IsManaged(name string) bool {
 	sc.mu.Lock()
 	lockType := sc.lockTypes[name]
@@ -88,41 +89,38 @@ func (sc *Scope) KnownLocal(vg string) bool {
 	return sc.lockTypes[vg] == "none" && len(sc.Settings().Claims[vg]) == 0
 }
 
-// Claimed: the volumes of a VG are claimed among its members. Where LVM has since said
-// that the VG has locks, those count and not the configuration.
-func (sc *Scope) Claimed(vg string) bool {
+// claimed reports whether a VG uses claims. A lock type reported by LVM overrides the configuration.
+func (sc *Scope) claimed(vg string) bool {
 	sc.mu.Lock()
 	defer sc.mu.Unlock()
 	return len(sc.Settings().Claims[vg]) > 0 && unlocked(sc.lockTypes[vg])
 }
 
-// Members lists the members of a VG without lvmlockd whose volumes are claimed among them; nil
-// for any other VG.
+// Members returns the members of a VG that uses claims, and nil for any other VG.
 func (sc *Scope) Members(vg string) []string {
-	if !sc.Claimed(vg) {
+	if !sc.claimed(vg) {
 		return nil
 	}
 	return sc.Settings().Claims[vg]
 }
 
-// unlocked: a VG without lvmlockd, or one of which LVM has said nothing yet.
+// unlocked reports whether a lock type is none or not known yet.
 func unlocked(lockType string) bool { return lockType == "" || lockType == "none" }
 
-// CheckMutable refuses to change the metadata of a VG that nothing locks.
+// CheckMutable refuses metadata changes in a VG without lvmlockd.
 func (sc *Scope) CheckMutable(vg string) error {
-	if !sc.Claimed(vg) {
+	if !sc.claimed(vg) {
 		return nil
 	}
 	return api.NewError(api.KindUnsupported, fmt.Sprintf("volume group %s has no lvmlockd, so that no volume in it is made, resized, tagged or removed by virtlvm: two hosts could change its metadata at once; convert it while nothing in it is active on any host: 'vgchange --lock-type sanlock %s'", vg, vg))
 }
 
-// KnownVGs lists the managed volume groups that have a lockspace as of the last full look;
-// it runs nothing.
+// KnownVGs returns the managed VGs with a lockspace, as of the last full pass.
 func (sc *Scope) KnownVGs() []string {
 	known := sc.VGs()
 	var all []string
 	for _, vg := range known {
-		if ours, err := sc.Manages(vg.Name, vg.LockType); ours && err == nil && !sc.Claimed(vg.Name) {
+		if ours, err := sc.Manages(vg.Name, vg.LockType); ours && err == nil && !sc.claimed(vg.Name) {
 			all = append(all, vg.Name)
 		}
 	}

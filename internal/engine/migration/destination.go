@@ -47,7 +47,6 @@ type DestinationDeps struct {
 	Reconciler *activation.Reconciler
 	Acquirer   *activation.Acquirer
 	Tracker    *lifecycle.Tracker
-	Leases     env.Leases
 	Guests     env.Guests
 	Saved      func(guest string) (bool, error)
 }
@@ -57,11 +56,9 @@ func NewDestination(d DestinationDeps) *Destination {
 	return &Destination{DestinationDeps: d, confirmed: map[string]int64{}}
 }
 
-// Incoming decides the `migrate` hook, which libvirt calls on the destination alone. Where
-// another host holds the guest's volumes it is asked to lend them; then they are taken
-// shared, and the domain gets the grant, by which the `prepare` of this migration is told
-// from that of a plain start. Where nobody holds them, or the source says that no live
-// migration is under way, only a definition is being copied: nothing is taken.
+// Incoming decides the migrate hook. It asks the source to share the guest's volumes, acquires them shared, and adds
+// the grant to the domain XML, which identifies the migration's prepare hook. For an offline migration it acquires
+// nothing.
 func (dst *Destination) Incoming(ctx context.Context, t activation.Request, call api.HookCall, d *domain.Domain) (xml []byte, err error) {
 	began := dst.Now()
 	var found []inventory.Image
@@ -74,7 +71,7 @@ func (dst *Destination) Incoming(ctx context.Context, t activation.Request, call
 			return nil, err
 		}
 		if dst.Uptime() < inventory.BootWindow {
-			began = dst.Now() // it may have waited for minutes, and the hook waits as much longer
+			began = dst.Now() // the hook extends its deadline by the boot wait too
 		}
 	}
 	asking, done := context.WithTimeout(ctx, shareTimeout-dst.Now().Sub(began))
@@ -106,12 +103,12 @@ func (dst *Destination) Incoming(ctx context.Context, t activation.Request, call
 			dst.History.AddStep(ctx, t.Owner, model.StepRefused, err.Error())
 		}
 	}()
-	var lent api.LendAnswer
+	var shared api.LendAnswer
 	wait := dst.resolveAsync(ctx, t, d, source, found)
 	err = dst.Remote.CallIdempotent(asking, source, api.RoutePeerLend, api.LendRequest{
 		UUID: t.Owner, Guest: call.Guest, Attempt: s.Attempt,
 		Patience: max(time.Second, shareTimeout-dst.Now().Sub(began)-shareReserve),
-	}, &lent)
+	}, &shared)
 	here := wait()
 	if here.err != nil {
 		return nil, here.err
@@ -119,22 +116,22 @@ func (dst *Destination) Incoming(ctx context.Context, t activation.Request, call
 	if err != nil {
 		return nil, api.NewError(api.KindOf(err), fmt.Sprintf("%s holds its volumes and does not lend them: %s", source, executor.PeerMessage(err)))
 	}
-	if !lent.Migrating {
+	if !shared.Migrating {
 		dst.History.AddStep(ctx, t.Owner, model.StepNothingLent, source+" says that no live migration of it is under way")
 		return nil, nil
 	}
 	if err := dst.notSaved(call.Guest); err != nil {
 		return nil, err
 	}
-	if !handoff.ValidID(lent.Grant) {
-		return nil, api.NewError(api.KindInternal, fmt.Sprintf("%s lends its volumes without a grant that could be used (%q); compare `virtlvm version` on both hosts", source, message.Clip(lent.Grant)))
+	if !handoff.ValidID(shared.Grant) {
+		return nil, api.NewError(api.KindInternal, fmt.Sprintf("%s lends its volumes without a grant that could be used (%q); compare `virtlvm version` on both hosts", source, message.Clip(shared.Grant)))
 	}
-	t.Incoming, t.Grant, t.Observed = true, model.Grant{ID: lent.Grant, Peer: source}, here.seen
-	if err := dst.acquireShared(ctx, t, here.found, lent); err != nil {
+	t.Incoming, t.Grant, t.Observed = true, model.Grant{ID: shared.Grant, Peer: source}, here.seen
+	if err := dst.acquireShared(ctx, t, here.found, shared); err != nil {
 		return nil, err
 	}
-	dst.History.AddStep(ctx, t.Owner, model.StepTaken, volumeNames(lent.Volumes))
-	xml, err = domain.WithGrant(call.XML, domain.Grant{ID: lent.Grant, From: source})
+	dst.History.AddStep(ctx, t.Owner, model.StepTaken, volumeNames(shared.Volumes))
+	xml, err = domain.WithGrant(call.XML, domain.Grant{ID: shared.Grant, From: source})
 	if err != nil {
 		dst.Tracker.Abandon(context.WithoutCancel(ctx), t.Owner)
 		return nil, err
@@ -142,21 +139,18 @@ func (dst *Destination) Incoming(ctx context.Context, t activation.Request, call
 	return xml, nil
 }
 
-// Patience of a migration's beginning: who knows what is in its way says so before the one who
-// waits for that gives up, at last libvirt's hook after a minute.
+// The timeouts are nested within the hook's minute, so that the side that knows the obstacle reports it first.
 const (
-	// settleTimeout is for what an earlier migration has left to do, on either host.
+	// settleTimeout bounds the wait for the cleanup of an earlier migration.
 	settleTimeout = 30 * time.Second
-	// shareTimeout is how long after its beginning the source may answer, which runs LVM commands
-	// before; it leaves the hook time to take the volumes.
+	// shareTimeout bounds the source's answer and leaves time to acquire the volumes.
 	shareTimeout = 45 * time.Second
-	// shareReserve is the part of it that the source has to refuse, and to say why.
+	// shareReserve is the part of shareTimeout that is reserved for delivering a refusal.
 	shareReserve = 5 * time.Second
 )
 
-// awaitEnded waits while older holds of the guest are ending here: the straight way back
-// after a migration, or a second try after a failed one. A guest that is incoming already
-// has one migration, and there can be no other.
+// awaitEnded waits for the release of a guest's earlier holds, after a migration in the other direction or a failed
+// attempt.
 func (dst *Destination) awaitEnded(ctx context.Context, t activation.Request) error {
 	for end := dst.Now().Add(settleTimeout); ; {
 		dst.Tracker.Sync(ctx, t.Owner)
@@ -174,8 +168,7 @@ func (dst *Destination) awaitEnded(ctx context.Context, t activation.Request) er
 	}
 }
 
-// endGone ends the holds of a guest whose QEMU was here and has gone. judge leaves them alone while a start of
-// the guest is being decided, and here it is that start which waits for their end.
+// endGone releases the holds of a guest whose QEMU has exited. Tracker.Sync skips them during the current decision.
 func (dst *Destination) endGone(ctx context.Context, uuid string) {
 	snap, err := dst.Guests.Observe()
 	if err != nil || snap.Liveness(uuid, "") != guests.Gone {
@@ -186,8 +179,8 @@ func (dst *Destination) endGone(ctx context.Context, uuid string) {
 	}
 }
 
-// endUnprepared ends what an earlier `migrate` of the guest has taken and no `prepare` has followed: libvirt makes
-// the two one after the other, so that the one which asks now has not had the answer of that.
+// endUnprepared releases the holds of an earlier migrate hook without a prepare hook. libvirt calls them in sequence,
+// so that migration was abandoned.
 func (dst *Destination) endUnprepared(ctx context.Context, uuid string) {
 	if snap, err := dst.Guests.Observe(); err != nil || snap.Liveness(uuid, "") != guests.Gone {
 		return
@@ -197,18 +190,18 @@ func (dst *Destination) endUnprepared(ctx context.Context, uuid string) {
 	})
 }
 
-// acquireShared takes what the source lends, shared and verified, or nothing.
-func (dst *Destination) acquireShared(ctx context.Context, t activation.Request, found []inventory.Image, lent api.LendAnswer) error {
+// acquireShared acquires all volumes that the source shares, or none.
+func (dst *Destination) acquireShared(ctx context.Context, t activation.Request, found []inventory.Image, shared api.LendAnswer) error {
 	needs := map[string][]model.Need{}
 	offered := map[model.VolumeID]bool{}
-	// Those that the domain names have just been looked up.
+	// The volumes in the domain XML are already resolved.
 	byName := map[string]model.Volume{}
 	for _, f := range found {
 		if f.Managed {
 			byName[f.Need.Volume.Name()] = f.Need.Volume
 		}
 	}
-	for _, l := range lent.Volumes {
+	for _, l := range shared.Volumes {
 		v, known := byName[l.Name]
 		if !known {
 			var err error
@@ -240,8 +233,7 @@ func (dst *Destination) acquireShared(ctx context.Context, t activation.Request,
 	return nil
 }
 
-// sharedNeed is how a lent volume is needed on this host, where v has its name: it must have
-// the same uuids.
+// sharedNeed returns the need for a volume that the source shares, after verifying its UUIDs and role.
 func sharedNeed(v model.Volume, l api.LentVolume) (model.Need, error) {
 	if v.ID != (model.VolumeID{VG: l.VGUUID, LV: l.LVUUID}) {
 		return model.Need{}, api.NewError(api.KindLocking, fmt.Sprintf("%s is another volume on this host than on the source (uuid %s, there %s)", l.Name, v.ID.LV, l.LVUUID))
@@ -255,10 +247,9 @@ func sharedNeed(v model.Volume, l api.LentVolume) (model.Need, error) {
 	return model.Need{Volume: v, Role: role}, nil
 }
 
-// Prepare decides a `prepare` while the guest's volumes are incoming. It is the
-// migration's own only if its domain carries the grant, and good only if the source says
-// so now; any other start is refused, because it would run the guest twice. A grant that
-// is no longer good drops the volumes, and the call is a plain start.
+// Prepare decides the prepare hook of a guest with incoming holds. The domain must carry the grant, because any other
+// start would run the guest on two hosts. If the source no longer confirms the grant, the holds are released and the
+// call is an ordinary start.
 func (dst *Destination) Prepare(ctx context.Context, t activation.Request, call api.HookCall) (isMigration bool, err error) {
 	grant := model.Grant{}
 	for _, h := range dst.Holds.HoldsBy(t.Owner) {
@@ -276,7 +267,7 @@ func (dst *Destination) Prepare(ctx context.Context, t activation.Request, call 
 	if !ok || carried.ID != grant.ID {
 		return false, api.NewError(api.KindHeld, fmt.Sprintf("guest %s is being migrated to this host from %s; wait for that to end; if it is the migration that is refused, another hook, see /etc/libvirt/hooks/qemu.d, has taken virtlvm's grant out of the domain", message.Quote(t.Guest), grant.Peer))
 	}
-	// A busy host may take longer than other questions are given.
+	// Allow a busy source more than the default timeout.
 	asking, done := context.WithTimeout(ctx, settleTimeout)
 	defer done()
 	answer, err := dst.askGrant(asking, t.Owner, grant, true)
@@ -295,14 +286,14 @@ func (dst *Destination) Prepare(ctx context.Context, t activation.Request, call 
 	return true, nil
 }
 
-// askGrant asks the source of a migration whether it goes on. prepare: for the hook.
+// askGrant asks the source whether a migration is still in progress. prepare is set for the hook.
 func (dst *Destination) askGrant(ctx context.Context, uuid string, grant model.Grant, prepare bool) (api.GrantAnswer, error) {
 	var answer api.GrantAnswer
 	err := dst.Remote.CallIdempotent(ctx, grant.Peer, api.RoutePeerGrant, api.GrantQuery{UUID: uuid, Grant: grant.ID, Prepare: prepare}, &answer)
 	return answer, err
 }
 
-// setAttempt ties incoming holds to the `prepare` that became of them.
+// setAttempt binds the incoming holds to their prepare hook.
 func (dst *Destination) setAttempt(t activation.Request) {
 	dst.Holds.Update(func(tx *hold.Tx) { // journalled with the verdict
 		for h := range tx.All() {
@@ -314,12 +305,10 @@ func (dst *Destination) setAttempt(t activation.Request) {
 	})
 }
 
-// incomingTimeout is how long volumes that came with `migrate` wait for their `prepare`
-// after the source's last sign of life.
+// incomingTimeout is how long reserved holds await the prepare hook after the source's last confirmation.
 const incomingTimeout = 60 * time.Second
 
-// checkIncoming ends incoming holds that no `prepare` has followed, when the source says
-// that the migration has ended, or says nothing for too long.
+// checkIncoming releases reserved holds if the source reports the end of the migration or stays unreachable.
 func (dst *Destination) checkIncoming(ctx context.Context, uuid string) {
 	var held *model.Hold
 	for h := range dst.Holds.All() {
@@ -371,8 +360,8 @@ func (dst *Destination) pruneConfirmed(incoming map[string]bool) {
 	maps.DeleteFunc(dst.confirmed, func(uuid string, _ int64) bool { return !incoming[uuid] })
 }
 
-// notSaved refuses a guest that comes here running while an older self of it is saved here: libvirt keeps that image,
-// and would go on with it at the next start, when this host is the last that has had the volumes.
+// notSaved refuses an incoming guest that has a managed save image here. libvirt would resume that stale image at the
+// next start, and the last-owner check would not detect it.
 func (dst *Destination) notSaved(guest string) error {
 	if dst.Saved == nil {
 		return nil

@@ -12,6 +12,7 @@ import (
 	"virtlvm/internal/api"
 	"virtlvm/internal/domain"
 	"virtlvm/internal/engine/activation"
+	"virtlvm/internal/engine/env"
 	"virtlvm/internal/engine/handoff"
 	"virtlvm/internal/engine/inventory"
 	"virtlvm/internal/engine/locking"
@@ -20,12 +21,10 @@ import (
 	"virtlvm/internal/model"
 )
 
-// hostsMaxAge is how long what is known of the other hosts is enough to ask one of them.
+// hostsMaxAge is how long cached host information suffices to guess the source.
 const hostsMaxAge = 3 * time.Minute
 
-// guessSource is the host that holds the volumes a migrating guest writes, by what LVM has said of
-// them last, what their leases say now, and the hosts as they were known last; "" where that is
-// not known. It only tells whom to ask while all that is looked up anew, see lookWhile.
+// guessSource returns the probable source, if any, from cached metadata and current leases. resolveAsync verifies it.
 func (dst *Destination) guessSource(ctx context.Context, t activation.Request, d *domain.Domain) string {
 	var found []inventory.Image
 	for _, w := range dst.Resolver.Walks(d) {
@@ -41,22 +40,22 @@ func (dst *Destination) guessSource(ctx context.Context, t activation.Request, d
 			found = append(found, im)
 		}
 	}
-	source, err := dst.sourceOf(ctx, t, found, dst.Locks.ReadKnown(hostsMaxAge))
+	source, err := dst.sourceOf(ctx, t, found, locking.Hints{HostsMaxAge: hostsMaxAge})
 	if err != nil {
 		return ""
 	}
 	return source
 }
 
-// localVolumes is what this host knows of a guest's volumes.
+// localVolumes is the result of resolveAsync.
 type localVolumes struct {
 	found []inventory.Image
-	seen  *inventory.Observation // nil: there was no look
+	seen  *inventory.Observation // nil if the observation failed
 	err   error
 }
 
-// resolveAsync looks at this host while the source is asked, and first for the guest's volumes and who
-// holds them where the source was guessed; wait returns when it has. Nothing is taken before.
+// resolveAsync observes this host while the source is being called. If the source was guessed, it first resolves the
+// volumes and verifies the guess.
 func (dst *Destination) resolveAsync(ctx context.Context, t activation.Request, d *domain.Domain, source string, found []inventory.Image) (wait func() localVolumes) {
 	here := localVolumes{found: found, err: api.NewError(api.KindUnknown, "this host was not looked at")}
 	ctx = dst.Branch(ctx, "looks for "+t.Owner)
@@ -67,7 +66,7 @@ func (dst *Destination) resolveAsync(ctx context.Context, t activation.Request, 
 				return
 			}
 		}
-		if seen, err := dst.Observer.Observe(ctx); err == nil { // else it is looked again
+		if seen, err := dst.Observer.Observe(ctx); err == nil { // otherwise the acquisition observes again
 			here.seen = &seen
 		}
 		here.err = nil
@@ -78,37 +77,35 @@ func (dst *Destination) resolveAsync(ctx context.Context, t activation.Request, 
 	}
 }
 
-// confirmSource finds a guest's volumes, and makes sure of a source that was guessed. A lease that is
-// being converted may name nobody for a moment.
+// confirmSource resolves a guest's volumes and verifies a guessed source. A lease may briefly have no holder during
+// conversion.
 func (dst *Destination) confirmSource(ctx context.Context, t activation.Request, d *domain.Domain, guessed string) ([]inventory.Image, error) {
 	found, err := dst.Resolver.Next(ctx, dst.Resolver.Walks(d))
 	if err != nil {
 		return nil, err
 	}
-	source, err := dst.sourceOf(ctx, t, found, dst.Leases.HoldersAll)
+	source, err := dst.sourceOf(ctx, t, found, locking.Hints{})
 	if err == nil && source != "" && source != guessed {
 		err = api.NewError(api.KindHeld, fmt.Sprintf("its volumes are held by %s, and a moment ago they were by %s; try again", source, guessed))
 	}
 	return found, err
 }
 
-// errTwoHolders: the volumes of a guest are held by more than one other host.
+// errTwoHolders means that several other hosts hold a guest's volumes.
 var errTwoHolders = errors.New("held by two hosts")
 
-// awaitSource is sourceOf, with some seconds for a host that gives up its share of a migration that
-// has just failed: a script tries the next host at once.
+// awaitSource retries sourceOf while the destination of a failed attempt may still be releasing its locks.
 func (dst *Destination) awaitSource(ctx context.Context, t activation.Request, found []inventory.Image) (string, error) {
 	for end := dst.Now().Add(10 * time.Second); ; {
-		source, err := dst.sourceOf(ctx, t, found, dst.Leases.HoldersAll)
+		source, err := dst.sourceOf(ctx, t, found, locking.Hints{})
 		if !errors.Is(err, errTwoHolders) || !dst.Retry(ctx, end, 500*time.Millisecond) {
 			return source, err
 		}
 	}
 }
 
-// runsElsewhere is the host on which a guest runs although nobody holds the volumes that it writes by its domain: the
-// volume was renamed under it, or it runs there unprotected. A host that does not answer, or does not know, is
-// passed over, as at a plain start.
+// runsElsewhere finds the host of a guest whose volumes have no holder, because they were renamed or are unprotected.
+// Unreachable hosts are skipped, as in an ordinary start.
 func (dst *Destination) runsElsewhere(ctx context.Context, uuid string, found []inventory.Image) string {
 	if !dst.Remote.Configured() {
 		return ""
@@ -128,29 +125,21 @@ func (dst *Destination) runsElsewhere(ctx context.Context, uuid string, found []
 			names[h] = true
 		}
 	}
-	var all sync.WaitGroup
-	answers := make([]api.GuestAnswer, len(names))
 	hosts := slices.Sorted(maps.Keys(names))
-	turns := make(chan struct{}, 64) // each may be an ssh to be started
-	for i, host := range hosts {
-		all.Go(func() {
-			turns <- struct{}{}
-			defer func() { <-turns }()
-			if err := dst.Remote.Call(dst.Branch(ctx, "asks "+host), host, api.RoutePeerGuest, api.GuestQuery{UUID: uuid}, &answers[i]); err != nil {
-				dst.Log.Warn("cannot tell whether a guest runs elsewhere", "guest", uuid, "host", host, "err", err)
-			}
-		})
-	}
-	all.Wait()
+	answers := env.Map(hosts, func(host string) (a api.GuestAnswer) {
+		if err := dst.Remote.Call(dst.Branch(ctx, "asks "+host), host, api.RoutePeerGuest, api.GuestQuery{UUID: uuid}, &a); err != nil {
+			dst.Log.Warn("cannot tell whether a guest runs elsewhere", "guest", uuid, "host", host, "err", err)
+		}
+		return a
+	})
 	if i := slices.IndexFunc(answers, func(a api.GuestAnswer) bool { return a.Present && a.State != handoff.StateUnknown }); i >= 0 {
 		return hosts[i]
 	}
 	return ""
 }
 
-// sourceOf is the one other host that holds the volumes the guest writes, "" if nobody
-// does; read reads the leases.
-func (dst *Destination) sourceOf(ctx context.Context, t activation.Request, found []inventory.Image, read locking.Reader) (string, error) {
+// sourceOf returns the other host, if any, that holds a guest's writable volumes.
+func (dst *Destination) sourceOf(ctx context.Context, t activation.Request, found []inventory.Image, hints locking.Hints) (string, error) {
 	byVG := map[string][]model.Volume{}
 	for _, f := range found {
 		if f.Managed && f.Role.Mode() == model.ModeEX {
@@ -159,7 +148,7 @@ func (dst *Destination) sourceOf(ctx context.Context, t activation.Request, foun
 	}
 	source := ""
 	for _, vg := range slices.Sorted(maps.Keys(byVG)) {
-		holders, err := dst.Locks.HoldersBy(ctx, vg, byVG[vg], read)
+		holders, err := dst.Locks.HoldersOf(ctx, vg, byVG[vg], hints)
 		if err != nil {
 			return "", err
 		}
@@ -172,16 +161,15 @@ func (dst *Destination) sourceOf(ctx context.Context, t activation.Request, foun
 	return source, nil
 }
 
-// sourceAmong finds the source among the holders of one volume; source: that of the others.
+// sourceAmong finds the source among the holders of one volume. source is the result for the previous volumes.
 func (dst *Destination) sourceAmong(ctx context.Context, t activation.Request, v model.Volume, holders []model.Holder, source string) (string, error) {
 	for _, h := range holders {
 		switch {
 		case h.Self && dst.runsHere(t.Owner):
 			return "", api.NewError(api.KindHeld, fmt.Sprintf("guest %s already runs on this host", message.Quote(t.Guest)))
 		case h.Self:
-			// An earlier migration to here is still being undone, or an operator's hold:
-			// what follows waits for the one and refuses the other.
-		case h.State != model.HostLive && h.State != model.HostUnknown: // one that answers lives
+			// Later steps wait for an earlier migration's release and refuse an operator's hold.
+		case h.State != model.HostLive && h.State != model.HostUnknown: // an answer will prove that it is alive
 			return "", dst.Locks.ExplainHeld(ctx, v)
 		case h.Twin:
 			return "", api.NewError(api.KindLocking, fmt.Sprintf("its volumes are held by %s, and another host has the same name, so that the right one cannot be asked; give each host an our_host_name of its own in /etc/sanlock/sanlock.conf", h.Label()))
@@ -194,11 +182,11 @@ func (dst *Destination) sourceAmong(ctx context.Context, t activation.Request, v
 	return source, nil
 }
 
-// runsHere: the guest has a QEMU on this host that is no migration's.
+// runsHere reports whether a guest may have a local QEMU other than an incoming one.
 func (dst *Destination) runsHere(uuid string) bool {
 	snap, err := dst.Guests.Observe()
 	if err != nil {
-		return true // cannot be told
+		return true // unknown counts as running
 	}
 	g, listed := snap.ByUUID[uuid]
 	return snap.Liveness(uuid, "") != guests.Gone && (!listed || g.Job.Async != handoff.JobIn)

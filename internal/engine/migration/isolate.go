@@ -12,13 +12,9 @@ import (
 	"virtlvm/internal/store"
 )
 
-// isolate cuts a left-over guest off from the volumes that it could write: the devices
-// get an error table, so that a `virsh resume` here writes nothing while the guest runs on
-// the other host. The kernel keeps the table, whatever becomes of this daemon; it goes
-// with the device when the left-over has gone and the volume is deactivated.
-//
-// Only volumes that a hold of ours has lent are touched, and only those that are linear:
-// others have devices below them that LVM looks at.
+// isolate loads an error table into the writable devices of a stale source domain, so that resuming it cannot corrupt
+// them. The table outlives the daemon and disappears on deactivation. Only linear volumes are isolated, because LVM
+// inspects the underlying devices of other types.
 func (mo *Monitor) isolate(ctx context.Context, uuid string, grant model.Grant) error {
 	var failed error
 	for _, h := range mo.Holds.HoldsBy(uuid) {
@@ -40,7 +36,7 @@ func (mo *Monitor) isolateOne(ctx context.Context, h model.Hold) error {
 	}
 	defer unlock()
 	ctx = context.WithoutCancel(ctx)
-	// What was true when the other host was asked may not be any more.
+	// The state may have changed since the destination was queried.
 	if !mo.mayBeStale(h) || !mo.Holds.Unchanged(h) {
 		return nil
 	}
@@ -68,7 +64,7 @@ func (mo *Monitor) isolateOne(ctx context.Context, h model.Hold) error {
 	return nil
 }
 
-// isolated: every volume that the guest could write here has been cut off.
+// isolated reports whether all writable volumes of a guest have an error table.
 func (mo *Monitor) isolated(ctx context.Context, uuid string) bool {
 	all := false
 	for _, h := range mo.Holds.HoldsBy(uuid) {

@@ -32,8 +32,8 @@ type Monitor struct {
 	Cluster     *locking.Cluster
 	History     *handoff.History
 	Verifier    *activation.Verifier
+	Protocols   *activation.Protocols
 	Acquirer    *activation.Acquirer
-	Claimer     *activation.Claimer
 	Destination *Destination
 	Journal     env.Journal
 	Guests      env.Guests
@@ -43,9 +43,8 @@ type Monitor struct {
 	background sync.WaitGroup
 }
 
-// Start asks the other ends of migrations what cannot be seen from here. It does
-// so beside the looks: a host that does not answer holds up nobody else's guest. No lock
-// is held meanwhile.
+// Start runs the checks that query other hosts, unless they are already running. They run in the background without
+// locks, so that an unreachable host delays no guest.
 func (mo *Monitor) Start(ctx context.Context) {
 	if mo.running.Swap(true) {
 		return
@@ -60,18 +59,18 @@ func (mo *Monitor) Start(ctx context.Context) {
 func (mo *Monitor) Wait() { mo.background.Wait() }
 
 func (mo *Monitor) checkAll(ctx context.Context) {
-	incoming, lent := map[string]bool{}, map[string]model.Hold{}
+	incoming, shared := map[string]bool{}, map[string]model.Hold{}
 	for h := range mo.Holds.All() {
 		switch {
 		case h.Phase == model.PhaseIncoming && !h.Attempt.Seen:
 			incoming[h.Owner] = true
 		case h.Phase == model.PhaseLent:
-			lent[h.Owner] = h
+			shared[h.Owner] = h
 		}
 	}
 	mo.Destination.pruneConfirmed(incoming)
 	found := map[string]bool{}
-	for uuid := range lent {
+	for uuid := range shared {
 		found[topicStaleSource+uuid] = true
 	}
 	mo.Health.ClearExcept(topicStaleSource, found)
@@ -79,27 +78,26 @@ func (mo *Monitor) checkAll(ctx context.Context) {
 	for uuid := range incoming {
 		all.Go(func() { mo.Destination.checkIncoming(mo.Branch(ctx, "incoming "+uuid), uuid) })
 	}
-	for uuid, h := range lent {
+	for uuid, h := range shared {
 		all.Go(func() { mo.checkStaleSource(mo.Branch(ctx, "left over "+uuid), uuid, h) })
 	}
 	all.Go(func() { mo.checkSplitBrain(mo.Branch(ctx, "twice")) })
-	for _, vg := range mo.Claimer.ClaimVGs() {
-		all.Go(func() { mo.Claimer.ClaimDue(mo.Branch(ctx, "claims of "+vg), vg) })
+	for _, vg := range mo.Holds.VGs("") {
+		all.Go(func() { mo.Protocols.For(vg).Negotiate(mo.Branch(ctx, "claims of "+vg), vg) })
 	}
 	all.Wait()
 }
 
-// abortIfDestinationFailed ends a migration whose destination is dead. libvirt would go on with it until TCP gives up, a
-// quarter of an hour later, and the guest's volumes stay shared meanwhile. The error says what is wrong until
-// the migration has ended.
+// abortIfDestinationFailed aborts a migration to a dead host. libvirt would keep the volumes shared until TCP times out
+// after about 15 minutes. It returns the problem to report.
 func (mo *Monitor) abortIfDestinationFailed(ctx context.Context, h model.Hold) error {
 	if mo.Now().Sub(time.UnixMilli(h.Since)) < time.Minute || !mo.Cluster.Off(ctx, h.Grant.Peer) {
-		return nil // sanlock needs longer than that to call a host dead
+		return nil // sanlock takes longer to declare a host dead
 	}
 	if !mo.Fencing.Unreachable(ctx, h.Grant.Peer) {
-		return nil // it has left the lockspaces in order
+		return nil // it left the lockspaces cleanly
 	}
-	// Only where the guest's CPUs run here can they never have run there.
+	// Only a guest that is running here has certainly never run there.
 	snap, err := mo.Guests.Observe()
 	if g := snap.ByUUID[h.Owner]; err != nil || g.State != "running" || !handoff.Granted(h.Grant, g.Job) {
 		return nil
@@ -111,7 +109,7 @@ func (mo *Monitor) abortIfDestinationFailed(ctx context.Context, h model.Hold) e
 	return fmt.Errorf("%s: libvirt has been told to end that", dead)
 }
 
-// abortJob lets libvirt end the migration of a guest of this host, and journals that.
+// abortJob aborts a migration through libvirt and journals the call.
 func (mo *Monitor) abortJob(ctx context.Context, h model.Hold) error {
 	id, err := mo.Executor.OpenRow(ctx, store.Intent{
 		Kind: "abort", Argv: []string{"virDomainAbortJob", h.Guest}, Cause: h.Grant.Peer + " is dead", BootID: mo.BootID,

@@ -31,10 +31,8 @@ type Preflight struct {
 	Snapshots func(guest string) (int, error)
 }
 
-// Blockers says why a guest could not be migrated live now; none: it could, as far as
-// this host can tell. It asks no other host, and LVM only where the devices of a VG have
-// changed since it was read: a volume whose lock is held here can change its type, or get
-// a snapshot, on this host alone, and not without a device that comes or goes.
+// Blockers returns the locally known reasons why a guest cannot migrate live. It runs LVM only if a VG's devices have
+// changed, as any change of type or new snapshot of a held volume does.
 func (pf *Preflight) Blockers(ctx context.Context, g guests.Guest, now inventory.Observation) []string {
 	switch g.Alive {
 	case guests.Gone:
@@ -67,14 +65,14 @@ func (pf *Preflight) Blockers(ctx context.Context, g guests.Guest, now inventory
 	why = append(why, fixed...)
 	why = append(why, pf.libvirtBlockers(g)...)
 	if exclusive && pf.Alone != nil {
-		if lonely := pf.Alone(ctx); lonely != "" {
-			why = append(why, lonely)
+		if reason := pf.Alone(ctx); reason != "" {
+			why = append(why, reason)
 		}
 	}
 	return why
 }
 
-// occupied says what is being done with a guest that a migration would have to wait for.
+// occupied describes the operation, if any, that a migration would have to wait for.
 func (pf *Preflight) occupied(g guests.Guest) string {
 	for _, h := range pf.Holds.HoldsBy(g.UUID) {
 		switch h.Phase {
@@ -97,7 +95,7 @@ func (pf *Preflight) occupied(g guests.Guest) string {
 	return ""
 }
 
-// cannotBeShared names the volumes that LVM would not share for the time of a migration.
+// cannotBeShared describes the held volumes that LVM cannot activate in shared mode.
 func cannotBeShared(holds []model.Hold, read func(vg, uuid string) (*inventory.Listing, error)) ([]string, error) {
 	var why []string
 	for _, h := range holds {
@@ -120,7 +118,7 @@ func cannotBeShared(holds []model.Hold, read func(vg, uuid string) (*inventory.L
 	return why, nil
 }
 
-// Shareable refuses before anything has changed where LVM cannot share a volume of a guest.
+// Shareable fails if LVM cannot share one of a guest's volumes.
 func (pf *Preflight) Shareable(ctx context.Context, uuid string) error {
 	why, err := cannotBeShared(pf.Holds.HoldsBy(uuid), func(vg, _ string) (*inventory.Listing, error) {
 		return pf.Catalog.ListFor(ctx, vg, nil)
@@ -147,9 +145,8 @@ func (pf *Preflight) libvirtBlockers(g guests.Guest) []string {
 	return why
 }
 
-// unsafeDisks are those for whose file system or page cache libvirt refuses a migration unless
-// it is told --unsafe (its qemuMigrationSrcIsSafe). That the volumes are shared is no matter: what
-// the source's host has cached of them would be stale on the way back.
+// unsafeDisks describes the disks for which libvirt requires --unsafe because of their file system or cache mode
+// (qemuMigrationSrcIsSafe).
 func (pf *Preflight) unsafeDisks(g guests.Guest, d *domain.Domain) []string {
 	var why []string
 	for _, disk := range d.Disks {
@@ -174,7 +171,7 @@ func (pf *Preflight) unsafeDisks(g guests.Guest, d *domain.Domain) []string {
 	return why
 }
 
-// unmanaged says why a volume cannot be lent that this host would never give up again, "" if it can.
+// unmanaged describes a hold whose VG has left the scope. This host would never release it after a migration.
 func (pf *Preflight) unmanaged(h model.Hold) string {
 	if h.Phase == model.PhaseEnding || pf.Settings().Scope(h.VG()) {
 		return ""

@@ -24,7 +24,7 @@ type Responder struct {
 	Definitions func() ([]*domain.Domain, error)
 }
 
-// Writers answers whether a hold here writes one of the volumes exclusively.
+// Writers reports whether a local owner needs one of the volumes exclusively.
 func (re *Responder) Writers(ctx context.Context, peer string, q api.WritersQuery) (api.WritersAnswer, error) {
 	return executor.PeerQuery(ctx, re.Executor, peer, "writers", func(context.Context) (api.WritersAnswer, error) { return re.writers(q), nil })
 }
@@ -40,7 +40,7 @@ func (re *Responder) writers(q api.WritersQuery) api.WritersAnswer {
 	return api.WritersAnswer{}
 }
 
-// GuestState answers what a guest is doing here.
+// GuestState reports the local state of a guest.
 func (re *Responder) GuestState(ctx context.Context, peer string, q api.GuestQuery) (api.GuestAnswer, error) {
 	return executor.PeerQuery(ctx, re.Executor, peer, "guest "+q.UUID+q.Name, func(ctx context.Context) (api.GuestAnswer, error) {
 		defined := re.defined(q)
@@ -49,14 +49,14 @@ func (re *Responder) GuestState(ctx context.Context, peer string, q api.GuestQue
 		}
 		a := re.guestState(q)
 		if !a.Present && len(re.Holds.HoldsBy(q.UUID)) > 0 {
-			re.Signals.Kick() // who asks sees that a migration has ended, which has left something here
+			re.Signals.Kick() // a finished migration has left holds here
 		}
 		a.Defined, a.Saved, a.Ran = defined != nil, defined != nil && defined.Saved, re.History.RanSince(ctx, q)
 		return a, nil
 	})
 }
 
-// defined finds a guest among those that are defined here; nil: it is not, as far as that can be told.
+// defined returns the local definition of a guest, or nil if none can be found.
 func (re *Responder) defined(q api.GuestQuery) *domain.Domain {
 	if re.Definitions == nil {
 		return nil
@@ -80,7 +80,7 @@ func (re *Responder) guestState(q api.GuestQuery) api.GuestAnswer {
 			q.UUID = uuid
 		}
 	}
-	if q.UUID == "" && snap.Liveness("", q.Name) != guests.Unknown { // a name that no guest has here
+	if q.UUID == "" && snap.Liveness("", q.Name) != guests.Unknown { // no local guest has this name
 		return api.GuestAnswer{State: "gone"}
 	}
 	switch snap.Liveness(q.UUID, "") {
@@ -95,7 +95,7 @@ func (re *Responder) guestState(q api.GuestQuery) api.GuestAnswer {
 	return api.GuestAnswer{Present: true, State: handoff.StateUnknown}
 }
 
-// Notice takes a peer's hint: look, now. It has let go of what a guest here waits for.
+// Notice handles a peer's hint that it has released locks which a local guest awaits.
 func (re *Responder) Notice(peer string, n api.PeerNotice) {
 	re.Signals.Urgent.Set()
 	re.Signals.Kick()

@@ -1,3 +1,4 @@
+// Package migration hands a guest's locks from the source to the destination of a live migration. See docs/handoff.md.
 package migration
 
 import (
@@ -27,9 +28,9 @@ type Source struct {
 	Observer   *inventory.Observer
 	Catalog    *inventory.Catalog
 	History    *handoff.History
+	Protocols  *activation.Protocols
 	Reconciler *activation.Reconciler
 	Acquirer   *activation.Acquirer
-	Claimer    *activation.Claimer
 	Tracker    *lifecycle.Tracker
 	Adopter    *lifecycle.Adopter
 	Preflight  *Preflight
@@ -37,21 +38,18 @@ type Source struct {
 	Guests     env.Guests
 }
 
-// Flags of a migration (libvirt's virDomainMigrateFlags) that copy the disks, and that
-// copy the definition alone.
+// The virDomainMigrateFlags for copying storage and for offline migration.
 const (
 	flagsCopyDisks = 0x40 | 0x80
 	flagOffline    = 0x400
 )
 
-// Share shares a guest's volumes with peer for the one live migration that libvirt is
-// making of it from here to there: ex becomes sh, in place, under the running guest. The
-// status file of the guest is the proof that there is one. Lending ends when that job or
-// the guest's QEMU does: nobody has to say so.
+// Share converts a running guest's locks to shared mode for its migration to peer. The status file must show the
+// migration. Sharing ends with that job or with QEMU, and needs no further message.
 func (src *Source) Share(ctx context.Context, peer string, req api.LendRequest) (api.LendAnswer, error) {
 	return executor.PeerRequest(ctx, src.Executor, peer, "lend "+req.UUID, func(ctx context.Context) (api.LendAnswer, error) {
 		src.History.Refresh(ctx)
-		// Before anything is told: the question must not take the place of another migration's story.
+		// Check first, so that the request cannot replace the record of another migration.
 		if err := src.settlePrevious(ctx, req.UUID, peer); err != nil {
 			return api.LendAnswer{}, err
 		}
@@ -71,8 +69,8 @@ func (src *Source) Share(ctx context.Context, peer string, req api.LendRequest) 
 	})
 }
 
-// settlePrevious settles what is lent of a guest for an earlier migration. An error: that goes on, and
-// to another host than peer, or it may have left a guest over here that is out of date.
+// settlePrevious resolves an earlier outgoing migration. It fails if that is still running to another host or may have
+// left a stale source domain.
 func (src *Source) settlePrevious(ctx context.Context, uuid, peer string) error {
 	src.Tracker.Sync(ctx, uuid) // it may just have ended
 	for _, h := range src.Holds.HoldsBy(uuid) {
@@ -84,7 +82,7 @@ func (src *Source) settlePrevious(ctx context.Context, uuid, peer string) error 
 			if src.Holds.Unchanged(h) {
 				return api.NewError(api.KindHeld, fmt.Sprintf("guest %s is paused on %s, left there by its migration to %s; 'virtlvm status' there says what to do", message.Quote(h.Guest), src.Host, h.Grant.Peer))
 			}
-			return nil // all of its volumes were lent together
+			return nil // all holds of a guest have the same grant
 		}
 		if h.Grant.Peer != peer {
 			return activation.AlreadyMigrating(h)
@@ -107,8 +105,7 @@ func (src *Source) share(ctx context.Context, peer string, req api.LendRequest) 
 			return api.LendAnswer{}, api.NewError(api.KindUnsupported, why)
 		}
 	}
-	// What was plugged in while it ran has no hold yet, and what came by an earlier
-	// migration may still be shared.
+	// Hot-plugged disks may lack holds, and the volumes of a recent arrival may still be shared.
 	timeout := settleTimeout
 	if req.Patience > 0 {
 		timeout = min(timeout, req.Patience)
@@ -125,7 +122,7 @@ func (src *Source) share(ctx context.Context, peer string, req api.LendRequest) 
 	return api.LendAnswer{Migrating: true, Grant: grant.ID, Volumes: src.sharedVolumes(req.UUID)}, nil
 }
 
-// migratingOut is the guest if a live migration of it is under way, nil if there is none.
+// migratingOut returns the guest if it is migrating live from this host, or else nil.
 func (src *Source) migratingOut(ctx context.Context, req api.LendRequest) (*guests.Guest, error) {
 	for {
 		snap, err := src.Guests.Observe()
@@ -156,9 +153,8 @@ func (src *Source) migratingOut(ctx context.Context, req api.LendRequest) (*gues
 	}
 }
 
-// awaitShareable waits until every volume of the guest has its hold and is as wanted - straight
-// back after a migration the promotion may still be under way - and can be shared. It returns
-// the look that has shown so.
+// awaitShareable waits until all volumes of a guest are held in their wanted mode, verifies that they can be shared,
+// and returns the observation.
 func (src *Source) awaitShareable(ctx context.Context, s lifecycle.Snapshot, g guests.Guest, timeout time.Duration) (*inventory.Observation, error) {
 	for end := src.Now().Add(timeout); ; {
 		read := inventory.WithCache(ctx)
@@ -170,8 +166,8 @@ func (src *Source) awaitShareable(ctx context.Context, s lifecycle.Snapshot, g g
 		seen, waiting, err := src.pendingVolume(ctx, g.UUID)
 		if err == nil && waiting != "" {
 			src.Reconciler.ReconcileOwner(ctx, g.UUID)
-			for _, vg := range src.Claimer.ClaimVGs() {
-				src.Claimer.ClaimDue(ctx, vg)
+			for _, vg := range src.Holds.VGs("") {
+				src.Protocols.For(vg).Negotiate(ctx, vg)
 			}
 			seen, waiting, err = src.pendingVolume(ctx, g.UUID)
 		}
@@ -187,8 +183,7 @@ func (src *Source) awaitShareable(ctx context.Context, s lifecycle.Snapshot, g g
 	}
 }
 
-// pendingVolume names a volume that a guest does not have as it should before it is lent, ""
-// if there is none, and the look that it is seen by. An error: waiting would not help.
+// pendingVolume names a volume, if any, that is not ready to be shared. An error means that waiting would not help.
 func (src *Source) pendingVolume(ctx context.Context, uuid string) (*inventory.Observation, string, error) {
 	now, err := src.Observer.Observe(ctx)
 	if err != nil {
@@ -221,7 +216,7 @@ func volumeNames(vols []api.LentVolume) string {
 	return strings.Join(names, " ")
 }
 
-// nameOf is a guest's name on this host where it is known.
+// nameOf returns the local name of a guest, if it is known.
 func (src *Source) nameOf(uuid, otherwise string) string {
 	for _, h := range src.Holds.HoldsBy(uuid) {
 		return h.Guest
@@ -229,7 +224,7 @@ func (src *Source) nameOf(uuid, otherwise string) string {
 	return otherwise
 }
 
-// GrantGood answers the destination: is the migration the grant was given for under way?
+// GrantGood reports to the destination whether the migration of a grant is still in progress.
 func (src *Source) GrantGood(ctx context.Context, peer string, q api.GrantQuery) (api.GrantAnswer, error) {
 	return executor.PeerRequest(ctx, src.Executor, peer, "grant "+q.UUID, func(ctx context.Context) (api.GrantAnswer, error) {
 		return src.grantGood(ctx, peer, q)

@@ -17,14 +17,11 @@ import (
 
 const topicSplitBrain = "twice "
 
-// conflictGrace is how long the source of a migration may take to let go before it is asked
-// whether the guest runs there too.
+// conflictGrace is how long the source may keep its shared locks before split brain is suspected.
 const conflictGrace = 2 * time.Second
 
-// checkSplitBrain looks for guests that run on two hosts at once: libvirt lets that happen when
-// the connection between the two libvirtds breaks after the guest has begun to run on the
-// destination and before the source hears of it. LVM lets neither have the volumes alone
-// then, and more than telling cannot be done: both run. No lock is held meanwhile.
+// checkSplitBrain reports guests that run on two hosts. libvirt allows this if the connection breaks after the
+// destination resumes the guest and before the source learns of it. Only an administrator can choose which to stop.
 func (mo *Monitor) checkSplitBrain(ctx context.Context) {
 	type pair struct{ uuid, guest, host string }
 	since := map[pair]time.Time{}
@@ -37,7 +34,7 @@ func (mo *Monitor) checkSplitBrain(ctx context.Context) {
 	}
 	var all sync.WaitGroup
 	for p, since := range since {
-		lasts := mo.Now().Sub(since) // less than nothing where the clock was set back
+		lasts := mo.Now().Sub(since) // negative if the clock was set back
 		if 0 <= lasts && lasts < conflictGrace || !mo.guestRuns(p.uuid) {
 			continue
 		}
@@ -57,8 +54,7 @@ func (mo *Monitor) guestRuns(uuid string) bool {
 	return err == nil && g.Alive == guests.Alive && g.State == "running"
 }
 
-// splitBrainError is what is wrong with a guest that runs here and shares its volumes with a
-// host; nil if it does not run there.
+// splitBrainError returns the problem to report if a local guest also runs, or may run, on host.
 func (mo *Monitor) splitBrainError(ctx context.Context, uuid, guest, host string, since time.Time) error {
 	ctx, cancel := context.WithTimeout(ctx, 10*time.Second)
 	defer cancel()

@@ -14,11 +14,9 @@ import (
 
 const topicStaleSource = "left-over "
 
-// checkStaleSource settles a guest that is paused here while its volumes are lent for a migration that
-// has ended. If its CPUs run at the destination, or did, it is a left-over of the migration: it is
-// reported and stays shared, and is cut off from its volumes where that is asked for. If
-// it surely never ran there it is this host's guest again. If that cannot be told nothing is
-// touched: who resumes it here says so.
+// checkStaleSource examines a guest that is still paused after its outgoing migration has ended. If it has run on the
+// destination, it is reported as stale, stays shared and is optionally isolated. If it certainly has not, its locks
+// become exclusive again. Otherwise nothing changes.
 func (mo *Monitor) checkStaleSource(ctx context.Context, uuid string, h model.Hold) {
 	topic := topicStaleSource + uuid
 	if !mo.mayBeStale(h) {
@@ -31,9 +29,9 @@ func (mo *Monitor) checkStaleSource(ctx context.Context, uuid string, h model.Ho
 	defer cancel()
 	err := mo.Remote.Call(short, peer, api.RoutePeerGuest, api.GuestQuery{UUID: uuid, Attempt: mo.History.AttemptOf(uuid)}, &there)
 	if !mo.Holds.Unchanged(h) {
-		return // the next migration has begun meanwhile
+		return // another migration has begun
 	}
-	isolated := mo.isolated(ctx, uuid) // done only where it ran there
+	isolated := mo.isolated(ctx, uuid) // implies that it ran on the destination
 	switch {
 	case err != nil:
 		mo.Health.Set(topic, fmt.Errorf("guest %s is paused here after a migration to %s that cannot be asked about: find out where it runs before resuming it here (%w)", guest, peer, err))
@@ -41,7 +39,7 @@ func (mo *Monitor) checkStaleSource(ctx context.Context, uuid string, h model.Ho
 		mo.History.AddStep(ctx, uuid, model.StepLeftOver, "it runs on "+peer)
 		mo.Health.Set(topic, mo.runsThere(ctx, uuid, h))
 	case there.Ran == api.RanThere || isolated || mo.History.Reached(uuid, model.StepLeftOver):
-		// What is left here is out of date for ever.
+		// The local domain is permanently out of date.
 		mo.History.AddStep(ctx, uuid, model.StepLeftOver, "it ran on "+peer)
 		cutOff := ""
 		if isolated {
@@ -59,7 +57,7 @@ func (mo *Monitor) checkStaleSource(ctx context.Context, uuid string, h model.Ho
 	}
 }
 
-// runsThere is what is wrong with a left-over whose guest runs on the other host.
+// runsThere isolates a stale source domain if configured, and returns the problem to report.
 func (mo *Monitor) runsThere(ctx context.Context, uuid string, h model.Hold) error {
 	guest, peer := message.Quote(h.Guest), h.Grant.Peer
 	text := fmt.Sprintf("guest %s runs on %s, and a paused left-over of it is here", guest, peer)
@@ -78,8 +76,7 @@ func (mo *Monitor) runsThere(ctx context.Context, uuid string, h model.Hold) err
 	return fmt.Errorf("%s: %s", text, fix)
 }
 
-// mayBeStale: the guest of a lent hold is paused here, and the migration it is lent for has ended.
-// Whether it runs elsewhere is not told by that.
+// mayBeStale reports whether a guest is paused here although the migration of its hold has ended.
 func (mo *Monitor) mayBeStale(h model.Hold) bool {
 	snap, err := mo.Guests.Observe()
 	g, listed := snap.ByUUID[h.Owner]

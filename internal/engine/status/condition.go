@@ -13,34 +13,32 @@ import (
 	"virtlvm/internal/model"
 )
 
-// Condition is what there is of one VG on this host, for `virtlvm check`.
+// Condition is the local state of a VG, for `virtlvm check`.
 type Condition struct {
 	VG      lvm.VG
 	Managed bool
-	// Claimed: it has no lvmlockd, and its volumes are claimed among its hosts.
+	// Claimed is set if the VG uses claims instead of lvmlockd.
 	Claimed bool
-	// Stuck and Err say why nothing more is known; Stuck: an LVM command hangs.
+	// Stuck is set if an LVM command hangs. Err explains missing information.
 	Stuck bool
 	Err   error
-	// Unlocked: read without a lock, so that it may be out of date.
+	// Unlocked is set if the metadata was read without a lock and may be out of date.
 	Unlocked bool
 	Started  bool // its lockspace
 	Volumes  []VolumeCondition
 }
 
-// VolumeCondition is a volume and what this host has of it.
+// VolumeCondition is a volume with its local state.
 type VolumeCondition struct {
 	model.Volume
 	Actual model.Actual
-	// Held: a hold wants it, or one that is protected by the same lock.
+	// Held is set if a hold exists on any volume with the same lock.
 	Held bool
-	// Unshareable says why it cannot be active on two hosts, as a live migration needs it;
-	// "" if it can.
+	// Unshareable is the reason, if any, why the volume cannot be active on two hosts.
 	Unshareable string
 }
 
-// Conditions looks at every VG that this host sees. It reads no lease and changes nothing.
-// VGs that are not managed come with their volumes and without locks.
+// Conditions returns the state of all VGs, including unmanaged ones. It reads no leases.
 func (rp *Reporter) Conditions(ctx context.Context) ([]Condition, error) {
 	vgs, err := rp.Catalog.Groups(ctx)
 	if err != nil {
@@ -63,7 +61,7 @@ func (rp *Reporter) Conditions(ctx context.Context) ([]Condition, error) {
 			c.Volumes = rp.conditionsOf(inv, now)
 		}
 		if c.Err == nil && c.Managed {
-			c.Err = observeErr // without the locks its volumes say nothing
+			c.Err = observeErr // volume states are meaningless without the locks
 		}
 		all = append(all, c)
 	}

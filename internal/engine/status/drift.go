@@ -36,28 +36,26 @@ type Drift struct {
 	last *deviceScan // guarded by scan
 }
 
-// deviceScan is one look at the volumes of our VGs that are active on this host.
+// deviceScan is a snapshot of the active managed volumes.
 type deviceScan struct {
-	at     int64 // before it was taken, see ownCommands.clock
+	at     int64 // Activity tick before the scan
 	vgs    map[string]string
 	active map[model.VolumeID]string // name by volume
-	// modes are of this look, or of the last one that has read them, which is modesAt.
+	// modes come from the latest scan that read them, at tick modesAt.
 	modes   map[model.VolumeID]model.LockMode
 	modesAt int64
 }
 
-// DevicesChanged looks whether somebody else has activated or deactivated a volume of
-// ours, as the kernel's uevents suggest. It is cheap where nobody has.
+// DevicesChanged checks for out-of-band activations and deactivations after a uevent. It is cheap if there are none.
 func (dr *Drift) DevicesChanged(ctx context.Context) { dr.Detect(ctx, false) }
 
-// Detect reports what others have done to our volumes since it last looked; it
-// touches nothing. modes: also whether lock modes have changed.
+// Detect reports out-of-band changes since the last scan, including those of lock modes if modes is set.
 func (dr *Drift) Detect(ctx context.Context, modes bool) {
 	dr.scan.Lock()
 	defer dr.scan.Unlock()
 	old := dr.last
 	if old == nil && !modes {
-		return // the first full look makes the beginning
+		return // the first full pass sets the baseline
 	}
 	now, err := dr.scanDevices()
 	if err != nil {
@@ -118,7 +116,7 @@ func (dr *Drift) addModes(ctx context.Context, s *deviceScan) error {
 	s.modes, s.modesAt = map[model.VolumeID]model.LockMode{}, s.at
 	for vgUUID, vg := range s.vgs {
 		if now.Claimed[vg] {
-			continue // a claim is changed by virtlvm alone
+			continue // only virtlvm changes claims
 		}
 		for lv, mode := range now.Locks.VGs[vg].Locks {
 			s.modes[model.VolumeID{VG: vgUUID, LV: lv}] = mode
@@ -127,7 +125,7 @@ func (dr *Drift) addModes(ctx context.Context, s *deviceScan) error {
 	return nil
 }
 
-// changed lists what others have activated and deactivated.
+// changed returns the volumes that were activated and deactivated out of band.
 func (dr *Drift) changed(old, now *deviceScan) (on, off []model.VolumeID) {
 	if old == nil {
 		return nil, nil
@@ -145,8 +143,7 @@ func (dr *Drift) changed(old, now *deviceScan) (on, off []model.VolumeID) {
 	return differ(now, old), differ(old, now)
 }
 
-// report makes one event for a VG: whole volume groups are activated by one
-// command.
+// report records one event per VG, because a single command can activate all of its volumes.
 func (dr *Drift) report(kind string, s *deviceScan, ids []model.VolumeID) {
 	byVG := map[string][]string{}
 	for _, id := range ids {

@@ -1,3 +1,4 @@
+// Package status provides read-only views of the engine and reports out-of-band changes.
 package status
 
 import (
@@ -30,6 +31,7 @@ type Reporter struct {
 	Queues    *executor.Queues
 	Executor  *executor.Executor
 	Scope     *locking.Scope
+	Locks     *locking.Locks
 	Observer  *inventory.Observer
 	Catalog   *inventory.Catalog
 	Preflight *migration.Preflight
@@ -37,14 +39,12 @@ type Reporter struct {
 	Started   time.Time
 	Journal   env.Journal
 	LVM       env.LVM
-	Leases    env.Leases
 	Guests    env.Guests
 	Disks     *domain.Walker
 	Unopened  func(ctx context.Context, since time.Time) ([]Unopened, error)
 }
 
-// Status is this host at a glance. It runs at most one LVM-side program (lvmlockctl), and
-// where guests run journalctl.
+// Status returns an overview of this host. It runs only lvmlockctl and, if guests are running, journalctl.
 func (rp *Reporter) Status(ctx context.Context) api.Status {
 	s := api.Status{
 		Host: rp.Host, BootID: rp.BootID, Started: rp.Started, Ready: rp.Signals.Ready(), BreakGlass: rp.Settings().BreakGlass(),
@@ -81,7 +81,7 @@ func (rp *Reporter) Status(ctx context.Context) api.Status {
 	return s
 }
 
-// countHolds must be called with rp.mu held.
+// countHolds counts the holds by wanted mode.
 func (rp *Reporter) countHolds() (n api.HoldCounts) {
 	for h := range rp.Holds.All() {
 		if h.Owner == model.OwnerRetained && h.Phase == model.PhaseHeld {
@@ -99,7 +99,7 @@ func (rp *Reporter) countHolds() (n api.HoldCounts) {
 	return n
 }
 
-// vgView must be called with rp.mu held.
+// vgView returns the status of one VG.
 func (rp *Reporter) vgView(vg lvm.VG, now inventory.Observation, observeErr error) api.VG {
 	inScope, err := rp.Scope.Manages(vg.Name, vg.LockType)
 	v := api.VG{Name: vg.Name, UUID: vg.UUID, LockType: vg.LockType, InScope: inScope && err == nil, Lockspace: "unknown", Volumes: vg.Volumes}
@@ -126,17 +126,17 @@ func (rp *Reporter) vgView(vg lvm.VG, now inventory.Observation, observeErr erro
 	return v
 }
 
-// Summary is what is known without looking, for metrics.
+// Summary is the in-memory state that metrics export.
 type Summary struct {
-	Ready    bool // the first full look is done
+	Ready    bool // the first pass has finished
 	Holds    api.HoldCounts
 	Pending  []api.Unwanted
 	Problems int
-	Passes   map[string]int // looks by outcome: "ok", "pending", "problems"
+	Passes   map[string]int // by outcome: "ok", "pending" or "problems"
 	Changes  map[health.Change]int
 }
 
-// Summary runs no program and waits for none.
+// Summary returns the current Summary without any I/O.
 func (rp *Reporter) Summary() Summary {
 	s := Summary{Ready: rp.Signals.Ready(), Pending: rp.Health.Pending()}
 	s.Holds = rp.countHolds()

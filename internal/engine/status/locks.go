@@ -14,8 +14,7 @@ import (
 	"virtlvm/internal/model"
 )
 
-// LocksHere lists what this host has of a VG's volumes: locks, devices, guests. An error
-// means that it cannot be told; a volume that is not listed is off.
+// LocksHere lists the local locks, devices and users in a VG. Unlisted volumes are inactive.
 func (rp *Reporter) LocksHere(ctx context.Context, q api.LocksQuery) (api.LocksAnswer, error) {
 	if err := rp.Signals.AwaitReady(ctx); err != nil {
 		return api.LocksAnswer{}, err
@@ -40,7 +39,7 @@ func (rp *Reporter) LocksHere(ctx context.Context, q api.LocksQuery) (api.LocksA
 		answer.HostID = slices.Index(rp.Settings().Claims[q.VG], rp.Host) + 1
 		return answer, nil
 	}
-	if hosts, err := rp.Leases.Hosts(ctx, q.VG); err == nil {
+	if hosts, err := rp.Locks.Hosts(ctx, q.VG); err == nil {
 		for _, h := range hosts {
 			if h.Self {
 				answer.HostID = h.ID

@@ -10,17 +10,17 @@ import (
 	"virtlvm/internal/lvm"
 )
 
-// Unopened is a path that libvirt could not open because it was not there.
+// Unopened is a missing path that libvirt failed to open.
 type Unopened struct {
 	At   time.Time
 	Path string
 }
 
-// unopenedFor is how long `virtlvm status` tells of a disk that libvirt could not open.
+// unopenedFor is how long `virtlvm status` reports such a path.
 const unopenedFor = 15 * time.Minute
 
-// unopened tells of our volumes that libvirt could not open, and that are still not active here:
-// libvirt calls no hook for a disk that is attached to a running guest.
+// unopened reports managed volumes that libvirt failed to open and that are still inactive. libvirt calls no hook for a
+// hot plug.
 func (rp *Reporter) unopened(ctx context.Context) []api.Incident {
 	if rp.Unopened == nil {
 		return nil
@@ -36,17 +36,17 @@ func (rp *Reporter) unopened(ctx context.Context) []api.Incident {
 	if err != nil {
 		return nil
 	}
-	told := map[string]bool{}
+	reported := map[string]bool{}
 	for _, d := range devices {
-		told[d.Name] = true // it is there by now
+		reported[d.Name] = true // active by now
 	}
 	var found []api.Incident
 	for _, u := range all {
 		ref, isLV, err := rp.Disks.Resolver.Resolve(domain.Source{Path: u.Path})
-		if err != nil || !isLV || ref.VG == "" || !rp.Scope.IsManaged(ref.VG) || told[lvm.MapperName(ref.VG, ref.LV)] {
+		if err != nil || !isLV || ref.VG == "" || !rp.Scope.IsManaged(ref.VG) || reported[lvm.MapperName(ref.VG, ref.LV)] {
 			continue
 		}
-		told[lvm.MapperName(ref.VG, ref.LV)] = true
+		reported[lvm.MapperName(ref.VG, ref.LV)] = true
 		found = append(found, api.Incident{At: u.At, Kind: api.EventUnopened, Subject: ref.String(), Text: fmt.Sprintf(
 			"libvirt could not open %s, which is not active on this host: 'virsh attach-disk' activates no volume, 'virtlvm guest attach GUEST %s' does", ref, ref)})
 	}

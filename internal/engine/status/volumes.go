@@ -16,8 +16,7 @@ import (
 	"virtlvm/internal/storage"
 )
 
-// Volumes lists the volumes of the VGs in scope, or of one VG, with their holders read
-// from the leases on disk.
+// Volumes lists the volumes of one or all managed VGs with their holders.
 func (rp *Reporter) Volumes(ctx context.Context, vg string) ([]api.Volume, error) {
 	vgs, err := rp.Catalog.ScopedVGs(ctx, vg)
 	if err != nil {
@@ -51,15 +50,8 @@ func (rp *Reporter) volumesOf(ctx context.Context, vg string) ([]api.Volume, err
 	if inv == nil {
 		return all, nil
 	}
-	offsets := map[string]int64{}
-	for _, v := range inv.ByName {
-		offsets[v.LockLV] = v.LeaseOffset
-	}
-	holders, holdersErr := rp.Leases.HoldersAll(ctx, vg, offsets)
-	known := api.KnownLease
-	if now.Claimed[vg] {
-		known = api.KnownPeers
-	}
+	holders, holdersErr := rp.Locks.HoldersAll(ctx, vg, slices.Collect(maps.Values(inv.ByName)))
+	known := rp.Locks.For(vg).Capabilities().Source
 	for _, name := range slices.Sorted(maps.Keys(inv.ByName)) {
 		v := inv.ByName[name]
 		a := now.OfVolume(v)
@@ -84,7 +76,7 @@ func (rp *Reporter) volumesOf(ctx context.Context, vg string) ([]api.Volume, err
 	return all, nil
 }
 
-// addHolds tells what this host's holds want of a volume, and what nobody wants.
+// addHolds adds the wanted mode and the local owners to a view.
 func (rp *Reporter) addHolds(view *api.Volume, v model.Volume, a model.Actual) {
 	want, held := model.ModeOff, false
 	for h := range rp.Holds.All() {
@@ -145,7 +137,7 @@ func (rp *Reporter) ShowVolume(ctx context.Context, name string) (api.Volume, er
 	return view, nil
 }
 
-// link names the volumes above and below each other, which tags know by their uuids.
+// link replaces the UUIDs of backing images with names and fills in their overlays.
 func link(all []api.Volume) []api.Volume {
 	byUUID := map[string]*api.Volume{}
 	for i := range all {

@@ -16,8 +16,7 @@ import (
 	"virtlvm/internal/store"
 )
 
-// lockForChange takes the turn of a volume's VG, whose metadata may be changed, and finds the volume
-// as it is now.
+// lockForChange acquires the VG lock for a metadata change and rereads the volume.
 func (ed *Editor) lockForChange(ctx context.Context, v model.Volume) (now model.Volume, unlock func(), err error) {
 	if err := ed.Scope.CheckMutable(v.VG); err != nil {
 		return now, nil, err
@@ -36,7 +35,7 @@ func (ed *Editor) lockForChange(ctx context.Context, v model.Volume) (now model.
 	return now, unlock, nil
 }
 
-// Retag adds and deletes tags of a volume for a command; what is so already is no error.
+// Retag adds and deletes tags of a volume. It is idempotent.
 func (ed *Editor) Retag(ctx context.Context, w activation.Work, v model.Volume, add, del []string) error {
 	ctx = w.Context(ctx)
 	now, unlock, err := ed.lockForChange(ctx, v)
@@ -70,10 +69,9 @@ func (ed *Editor) Retag(ctx context.Context, w activation.Work, v model.Volume, 
 	return api.NewError(executor.KindOf(err), fmt.Sprintf("cannot tag %s: %v", v.Name(), err))
 }
 
-// Resize changes the size of a volume, in whole extents, for a command. The volume must be
-// exclusive here, held by the command or by the guest that uses it; it is made smaller only
-// where the command alone holds it and nothing has it open. One that has the size is no error. An error of
-// kind unknown: it has not that of v any more, by which the command has judged, or LVM goes on.
+// Resize sets the size of a volume that the command or a guest holds exclusively. Shrinking requires that only the
+// command holds it and that it is closed. An error of kind unknown means that the size no longer matches v or that LVM
+// is still running.
 func (ed *Editor) Resize(ctx context.Context, w activation.Work, v model.Volume, size int64) error {
 	ctx = w.Context(ctx)
 	now, unlock, err := ed.lockForChange(ctx, v)
@@ -85,7 +83,7 @@ func (ed *Editor) Resize(ctx context.Context, w activation.Work, v model.Volume,
 	if now.Size == size {
 		return nil
 	}
-	if now.Size != v.Size { // or what was to grow might be cut
+	if now.Size != v.Size { // an intended extension could truncate it
 		return api.NewError(api.KindUnknown, fmt.Sprintf("the size of %s has changed meanwhile", v.Name()))
 	}
 	if err := ed.resizable(ctx, w, now, size < now.Size); err != nil {
@@ -115,7 +113,7 @@ func (ed *Editor) Resize(ctx context.Context, w activation.Work, v model.Volume,
 	return api.NewError(api.KindInternal, fmt.Sprintf("cannot resize %s: LVM said that it is done, and it is not", v.Name()))
 }
 
-// resizable must be called with the VG's turn.
+// resizable checks the preconditions of Resize. The caller holds the VG lock.
 func (ed *Editor) resizable(ctx context.Context, w activation.Work, v model.Volume, shrink bool) error {
 	now, err := ed.Observer.Observe(ctx)
 	if err != nil {

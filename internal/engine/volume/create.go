@@ -1,3 +1,4 @@
+// Package volume inspects, creates, changes and removes volumes for long-running commands.
 package volume
 
 import (
@@ -32,9 +33,8 @@ type Editor struct {
 	Inspector *Inspector
 }
 
-// Create makes a volume for a command, active exclusively here and held by the command,
-// and tagged as incomplete, and with tags. One that this command has made before is taken
-// again; another one of that name is refused.
+// Create creates a volume that is tagged as incomplete and held exclusively by the command. It reuses a volume that the
+// same command created, and refuses any other of that name.
 func (ed *Editor) Create(ctx context.Context, w activation.Work, name string, size int64, tags ...string) (model.Volume, error) {
 	if err := ed.Signals.AwaitReady(ctx); err != nil {
 		return model.Volume{}, err
@@ -71,8 +71,8 @@ func (ed *Editor) create(ctx context.Context, w activation.Work, vg, lv string, 
 	if err != nil {
 		return err
 	}
-	name, made := vg+"/"+lv, !found
-	if made {
+	name, created := vg+"/"+lv, !found
+	if created {
 		cmd := lvm.CreateCmd(name, size, append([]string{model.TagCommand + w.Key, model.TagIncomplete + w.Key}, tags...)...)
 		e, err := ed.Executor.Begin(ctx, "create", cmd, []model.Volume{{VG: vg, LV: lv}}, store.HoldChange{}, executor.Journalled)
 		if err != nil {
@@ -91,7 +91,7 @@ func (ed *Editor) create(ctx context.Context, w activation.Work, vg, lv string, 
 	if !createdBy(v, w.Key) {
 		return api.NewError(api.KindInUse, fmt.Sprintf("%s exists already; name another volume, or remove that one", name))
 	}
-	if made || !now.OfVolume(v).Is(model.ModeOff) {
+	if created || !now.OfVolume(v).Is(model.ModeOff) {
 		ed.holdCreated(ctx, w, v)
 	}
 	if v.Size != size {
@@ -121,9 +121,8 @@ func outcome(name string, there bool) string {
 	return name + " is not there"
 }
 
-// holdCreated holds for a command what it has made and is active here, if nobody does: should it be
-// neither taken nor removed, it is off when the command gives back what it holds, and not active
-// for nobody. It must be called with the VG's turn.
+// holdCreated holds a new, active volume unless it has an owner, so that it is deactivated when the command ends. The
+// caller holds the VG lock.
 func (ed *Editor) holdCreated(ctx context.Context, w activation.Work, v model.Volume) {
 	ed.Holds.Commit(ctx, func(tx *hold.Tx) {
 		for other := range tx.All() {
@@ -135,7 +134,7 @@ func (ed *Editor) holdCreated(ctx context.Context, w activation.Work, v model.Vo
 	})
 }
 
-// recoverHold is holdMade where the daemon may have died between the making and the hold.
+// recoverHold repeats holdCreated in case the daemon died after lvcreate.
 func (ed *Editor) recoverHold(ctx context.Context, w activation.Work, v model.Volume) error {
 	unlock, err := ed.Queues.Lock(ctx, v.VG)
 	if err != nil {
@@ -149,7 +148,7 @@ func (ed *Editor) recoverHold(ctx context.Context, w activation.Work, v model.Vo
 	return err
 }
 
-// createdBy: a command has made the volume, and its content is not complete.
+// createdBy reports whether a volume is an incomplete one that a command created.
 func createdBy(v model.Volume, key string) bool {
 	return v.HasTag(model.TagCommand+key) && v.HasTag(model.TagIncomplete+key)
 }

@@ -44,7 +44,7 @@ func (ins *Inspector) Describe(ctx context.Context, v model.Volume, format strin
 	return ins.Inspect(ctx, v, format, false)
 }
 
-// Inspect activates no volume on any host if passive is set.
+// Inspect is Describe, but activates no volume on any host if passive is set.
 func (ins *Inspector) Inspect(ctx context.Context, v model.Volume, format string, passive bool) storage.Volume {
 	s := ins.scanner(passive)
 	out := ins.clusterUses(ctx, s, v, passive)
@@ -168,11 +168,8 @@ func (ins *Inspector) Named(ctx context.Context, peer string, q api.WritersQuery
 	})
 }
 
-// Expendable is nil if a volume may lose its content, and itself where it is removed, as far
-// as this can be told without taking it: it has a lock of its own, it is no template and
-// nothing else is made of it, and no guest counts on it. Erased, that is one with a
-// managed-save image; removed, any that is defined on this host or on another live one. Not
-// knowing is an error as well.
+// Expendable checks, without acquiring a volume, that it may be erased or removed: it has its own lock, is not a
+// template, and nothing depends on it. It fails if that cannot be determined.
 func (ins *Inspector) Expendable(ctx context.Context, v model.Volume, removed bool) error {
 	if err := ins.Signals.AwaitReady(ctx); err != nil {
 		return err
@@ -188,7 +185,7 @@ func (ins *Inspector) Expendable(ctx context.Context, v model.Volume, removed bo
 	case inv == nil || inv.Unlocked:
 		return api.NewError(api.KindLocking, fmt.Sprintf("volume group %s cannot be read with its lock now", v.VG))
 	}
-	if v.LeaseOffset < 0 || v.LockLV != v.ID.LV || v.Pool != "" || v.Origin != "" {
+	if !v.HasLock() || v.LockLV != v.ID.LV || v.Pool != "" || v.Origin != "" {
 		return refuse(fmt.Sprintf("has no lock of its own (type %s): its pool's or origin's protects it; use LVM's own tools", v.SegType))
 	}
 	for _, other := range inv.ByName {

@@ -15,9 +15,8 @@ import (
 	"virtlvm/internal/store"
 )
 
-// Remove removes a volume for a command that may have it: Expendable, held by nobody else and
-// closed. Everything is looked at again. An error of kind not-found: it is not there any more; of
-// kind unknown: its tags are not those of v any more, by which the command has judged.
+// Remove removes a volume after rechecking that it is expendable, closed and has no other owner. An error of kind
+// not-found means that it is gone, and one of kind unknown that its tags no longer match v.
 func (ed *Editor) Remove(ctx context.Context, w activation.Work, v model.Volume) error {
 	ctx = w.Context(ctx)
 	now, err := ed.Catalog.Lookup(ctx, v.Name())
@@ -30,7 +29,7 @@ func (ed *Editor) Remove(ctx context.Context, w activation.Work, v model.Volume)
 	if err := ed.Inspector.Expendable(ctx, now, true); err != nil {
 		return err
 	}
-	// Nobody else has it where this succeeds, and nobody takes it until it is gone.
+	// The exclusive lock keeps others out until the volume is gone.
 	if now, err = ed.Commands.Take(ctx, w, v.Name(), model.RoleWritable); err != nil {
 		return err
 	}
@@ -44,11 +43,9 @@ func (ed *Editor) Remove(ctx context.Context, w activation.Work, v model.Volume)
 	return ed.removed(ctx, w)
 }
 
-// RemoveMade removes a volume that a command has made and not completed. Every condition
-// is looked at again: its own tags, nobody else's hold, closed here, locked nowhere else
-// (it is taken exclusively), named by no guest that is defined on this host or another.
-// Where one is not met, or cannot be told, it stays and the error says why. A volume that
-// is not there is no error. wipe, if not nil, is called once the conditions are met.
+// RemoveMade removes an incomplete volume that the command created, if it exists. The volume must carry the command's
+// tags, be closed, have no other owner and be unreferenced on all hosts. The optional wipe is called once these
+// conditions are met.
 func (ed *Editor) RemoveMade(ctx context.Context, w activation.Work, name string, wipe func(model.Volume) error) error {
 	if err := ed.Signals.AwaitReady(ctx); err != nil {
 		return err
@@ -73,7 +70,7 @@ func (ed *Editor) RemoveMade(ctx context.Context, w activation.Work, name string
 	if err := ed.Inspector.clusterUses(ctx, ed.Inspector.scanner(true), v, true).Unreferenced(); err != nil {
 		return err
 	}
-	// Nobody else has it where this succeeds, and nobody takes it until it is gone.
+	// The exclusive lock keeps others out until the volume is gone.
 	if v, err = ed.Commands.Take(ctx, w, name, model.RoleMirror); err != nil {
 		return err
 	}
@@ -92,8 +89,7 @@ func (ed *Editor) RemoveMade(ctx context.Context, w activation.Work, name string
 	return ed.removed(ctx, w)
 }
 
-// removed gives back what a command has when its volume is gone. What this host still has of anything is then no
-// reason to say that the volume is there: the ensure loop goes on with it.
+// removed releases a command's holds after a removal. A delayed release is left to reconciliation and is not an error.
 func (ed *Editor) removed(ctx context.Context, w activation.Work) error {
 	err := ed.Commands.GiveBack(ctx, w.Key)
 	if api.KindOf(err) != api.KindInUse {
@@ -103,8 +99,7 @@ func (ed *Editor) removed(ctx context.Context, w activation.Work) error {
 	return nil
 }
 
-// remove removes a volume that the command holds exclusively, if it is still the one that may
-// go.
+// remove removes an exclusively held volume if it still satisfies may.
 func (ed *Editor) remove(ctx context.Context, w activation.Work, v model.Volume, may func(model.Volume) bool) error {
 	if err := ed.Scope.CheckMutable(v.VG); err != nil {
 		return err

@@ -1,0 +1,34 @@
+package activation
+
+import (
+	"fmt"
+	"strings"
+
+	"virtlvm/internal/api"
+	"virtlvm/internal/engine/executor"
+	"virtlvm/internal/model"
+)
+
+// usageError refuses to release a volume. Its message has the form "VOLUME VERB on HOST[ DETAIL][; ADVICE]", which
+// callers of older releases parse. Current ones read api.Usage.
+func usageError(kind api.Kind, v model.Volume, verb, host, detail, advice string) error {
+	err := api.NewError(kind, withAdvice(strings.TrimSpace(fmt.Sprintf("%s %s on %s %s", v.Name(), verb, host, detail)), advice))
+	err.Usage = &api.Usage{State: strings.TrimSpace(verb + " " + detail), Advice: advice}
+	return err
+}
+
+// keptByPeer combines a local refusal with the failure of the release request to the holder.
+func keptByPeer(v model.Volume, host, holder string, refused, answer error) error {
+	text := fmt.Sprintf("%v (%s was asked for it: %s)", refused, host, executor.PeerMessage(answer))
+	if u := api.UsageOf(answer); u != nil && u.State != "" {
+		text = withAdvice(fmt.Sprintf("%s is held %s, where it %s", v.Name(), holder, u.State), u.Advice)
+	}
+	return api.NewError(api.KindHeld, text)
+}
+
+func withAdvice(text, advice string) string {
+	if advice == "" {
+		return text
+	}
+	return text + "; " + advice
+}
