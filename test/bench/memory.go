@@ -28,19 +28,12 @@ func (b *bench) runningGuests(ctx context.Context) (err error) {
 	if _, err := b.a.direct(ctx, [][]string{append([]string{"lvchange", "-aey"}, all.lvs...)}); err != nil {
 		return err
 	}
-	running := map[string]*fakevirt.Host{}
-	defer func() {
-		err = errors.Join(err, b.stopDaemons())
-		for name, virt := range running {
-			err = errors.Join(err, virt.Destroy(context.WithoutCancel(ctx), name))
-		}
-	}()
+	qemus := &launcher{Processes: fakevirt.Processes{Exe: b.program("fakevirt"), Life: limit}, uuids: map[int]string{}}
+	defer func() { err = errors.Join(err, b.stopDaemons(), qemus.killAll()) }()
 	for _, g := range guests {
-		virt, err := b.startWithoutHook(ctx, g)
-		if err != nil {
+		if err := b.startWithoutHook(ctx, g, qemus); err != nil {
 			return err
 		}
-		running[g.name] = virt
 	}
 	if err := b.freshDaemon(ctx); err != nil {
 		return err
@@ -52,19 +45,41 @@ func (b *bench) runningGuests(ctx context.Context) (err error) {
 	return err
 }
 
+// launcher remembers its processes: killing them is much faster than destroying each guest.
+type launcher struct {
+	fakevirt.Processes
+	uuids map[int]string // by pid
+}
+
+// Launch implements fakevirt.Launcher.
+func (l *launcher) Launch(spec fakevirt.Spec) (fakevirt.QEMU, error) {
+	qemu, err := l.Processes.Launch(spec)
+	if err == nil {
+		l.uuids[qemu.PID()] = spec.UUID
+	}
+	return qemu, err
+}
+
+func (l *launcher) killAll() (err error) {
+	for pid, uuid := range l.uuids {
+		err = errors.Join(err, l.End(pid, uuid, true))
+	}
+	return err
+}
+
 // startWithoutHook gives each guest its own definitions directory, because Define reads all of it.
-func (s *stage) startWithoutHook(ctx context.Context, g *guest) (*fakevirt.Host, error) {
+func (s *stage) startWithoutHook(ctx context.Context, g *guest, qemus fakevirt.Launcher) error {
 	virt, err := fakevirt.New(fakevirt.Options{
 		Name: s.a.san.Name(), Dir: s.a.path("virt/" + g.name), Root: s.a.dir, RunDir: s.a.path("run/libvirt/qemu"),
-		Launcher: fakevirt.Processes{Exe: s.program("fakevirt"), Life: limit},
+		Launcher: qemus,
 	})
 	if err != nil {
-		return nil, err
+		return err
 	}
 	if _, err := virt.Define(ctx, g.xml); err != nil {
-		return nil, err
+		return err
 	}
-	return virt, virt.Start(ctx, g.name)
+	return virt.Start(ctx, g.name)
 }
 
 // memoryInUse returns the highest resident memory over several starts, stops and listings.
