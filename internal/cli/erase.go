@@ -15,7 +15,7 @@ func (p *program) volumeEndCommands() []*cli.Command {
 	return []*cli.Command{p.volumeSnapshotCommand(), {
 		Name: "erase", Usage: "fill a volume that nobody uses with zeros",
 		UsageText:   "virtlvm volume erase VG/LV [--throttle MIB] [--discard] [--deadline DURATION] [--on-disconnect continue|cancel] [--detach]",
-		Description: description("Real zeros, by `blkdiscard --zeroout` in steps, outside of the daemon. The volume is held by the\ncommand meanwhile. What is done is noted in its tags, so that one that was cancelled or has\nfailed goes on from there when it is asked for again, on any host; until then no guest is\nstarted from it. A guest with a managed-save image keeps its volumes.", "virtlvm volume erase vg_san/vm1 --throttle 200"),
+		Description: description("Writes zeros in a job that runs outside the daemon. The volume is held by the\ncommand meanwhile. What is done is noted in its tags, so that one that was cancelled or has\nfailed goes on from there when it is asked for again, on any host; until then no guest is\nstarted from it. A guest with a managed-save image keeps its volumes.", "virtlvm volume erase vg_san/vm1 --throttle 200"),
 		Flags:       zeroFlags,
 		Action: func(c *cli.Context) error {
 			volume, err := volumeArg(c)
