@@ -49,7 +49,7 @@ type plan struct {
 	compare   int // rounds with an empty and a large journal
 
 	migrations int // for each size
-	mib        int // of the volume that is erased and copied
+	mib        int // of the volume that is copied
 
 	storm, running, transient int // guests
 

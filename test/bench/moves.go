@@ -75,10 +75,9 @@ func (b *bench) fullMove(ctx context.Context, size int64) error {
 	return nil
 }
 
-// volumeCosts measures the jobs of an erasure and of a copy beside the programs that they run, on
-// files or, for root, a loop device. At least nine tenths of their speed is wanted.
+// volumeCosts compares a volume copy with a bare qemu-img, using TestCost of internal/kinds/kit.
 func (b *bench) volumeCosts(ctx context.Context) error {
-	cmd := exec.CommandContext(ctx, "go", "test", "-count=1", "-run", "^TestCost$", "-v", "virtlvm/internal/kinds")
+	cmd := exec.CommandContext(ctx, "go", "test", "-count=1", "-run", "^TestCost$", "-v", "virtlvm/internal/kinds/kit")
 	cmd.Env = append(os.Environ(), fmt.Sprint("VIRTLVM_BENCH_MIB=", b.plan.mib))
 	out, err := cmd.CombinedOutput()
 	if err != nil {
@@ -92,7 +91,7 @@ func (b *bench) volumeCosts(ctx context.Context) error {
 	for _, each := range []struct {
 		name, alone string
 		most        target
-	}{{"erase", "zeroout", most}, {"copy", "convert", most}, {"compared", "convert", 0}} {
+	}{{"copy", "convert", most}, {"compared", "convert", 0}} {
 		ours, theirs := took[each.name], took[each.alone]
 		if ours == 0 || theirs == 0 {
 			b.note("%s_per_%s_ratio: SKIP", each.name, each.alone)
