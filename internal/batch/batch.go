@@ -12,9 +12,6 @@ import (
 
 // Queue has one line of waiting requests for each key. The zero value is ready for use.
 type Queue[R any] struct {
-	// Resumed, if set, is called by a caller that has had to wait. A simulation schedules goroutines there.
-	Resumed func(context.Context)
-
 	mu    sync.Mutex
 	lines map[string][]*waiter[R] // the first waiter serves the current batch
 }
@@ -31,8 +28,9 @@ type waiter[R any] struct {
 type Take[R any] func(accept func(batch []R, next R) bool) []R
 
 // Do returns when the request has been served, by this caller's serve or by that of an earlier one. The error of serve
-// goes to every request that it has taken. A request that has been taken is no longer cancelled by ctx.
-func (q *Queue[R]) Do(ctx context.Context, key string, request R, serve func(Take[R]) error) (err error) {
+// goes to every request that it has taken. A request that has been taken is no longer cancelled by ctx. resumed, if not nil,
+// is called by a caller that has had to wait: a simulation schedules goroutines there.
+func (q *Queue[R]) Do(ctx context.Context, resumed func(context.Context), key string, request R, serve func(Take[R]) error) (err error) {
 	w := &waiter[R]{request: request, wake: make(chan struct{})}
 	first := q.join(key, w)
 	if !first && !q.await(ctx, key, w) {
@@ -42,8 +40,8 @@ func (q *Queue[R]) Do(ctx context.Context, key string, request R, serve func(Tak
 		err = api.NewError(api.KindUnknown, "an operation on "+key+" was interrupted") // if serve does not return
 		defer func() { q.finish(key, err) }()
 	}
-	if !first && q.Resumed != nil {
-		q.Resumed(ctx)
+	if !first && resumed != nil {
+		resumed(ctx)
 	}
 	if w.taken {
 		return w.err
@@ -115,8 +113,8 @@ func (q *Queue[R]) finish(key string, err error) {
 
 // Read shares one read among the callers that wait for it. Unlike with singleflight, the read starts after each of
 // them has called, so that the result is as fresh as a read of their own. They must not modify it.
-func Read[T any](ctx context.Context, q *Queue[*T], key string, read func(context.Context) (T, error)) (result T, err error) {
-	err = q.Do(ctx, key, &result, func(take Take[*T]) error {
+func Read[T any](ctx context.Context, resumed func(context.Context), q *Queue[*T], key string, read func(context.Context) (T, error)) (result T, err error) {
+	err = q.Do(ctx, resumed, key, &result, func(take Take[*T]) error {
 		batch := take(nil)
 		if len(batch) > 1 {
 			ctx = context.WithoutCancel(ctx)

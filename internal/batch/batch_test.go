@@ -23,7 +23,7 @@ func submit(t *testing.T, timeout time.Duration, serve func(Take[int]) ([]int, e
 		defer cancel()
 		for i := range errs {
 			wg.Go(func() {
-				errs[i] = q.Do(ctx, "vg", i, func(take Take[int]) error {
+				errs[i] = q.Do(ctx, nil, "vg", i, func(take Take[int]) error {
 					batch, err := serve(take)
 					batches = append(batches, batch)
 					time.Sleep(time.Second)
@@ -75,7 +75,7 @@ func TestReadIsNeverOlderThanTheCall(t *testing.T) {
 		for range 20 {
 			wg.Go(func() {
 				called := time.Now()
-				started, err := Read(t.Context(), &q, "vg", func(context.Context) (time.Time, error) {
+				started, err := Read(t.Context(), nil, &q, "vg", func(context.Context) (time.Time, error) {
 					reads++
 					defer time.Sleep(time.Second)
 					return time.Now(), nil

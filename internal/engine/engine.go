@@ -49,7 +49,8 @@ type Deps struct {
 	Find   func(argv []string) []run.Process    // processes that run a command line
 	After  func(time.Duration) <-chan time.Time // default time.After
 	// Branch is optional; see env.Env.
-	Branch func(ctx context.Context, what string) context.Context
+	Branch  func(ctx context.Context, what string) context.Context
+	Resumed func(context.Context) // see env.Env
 	// Unopened returns the missing paths that libvirt failed to open, newest first. It is optional.
 	Unopened func(ctx context.Context, since time.Time) ([]status.Unopened, error)
 	// AbortJob cancels the current job of a guest, such as a migration.
@@ -121,7 +122,7 @@ func New(d Deps) *Engine {
 		d.Branch = func(ctx context.Context, _ string) context.Context { return ctx }
 	}
 	e := &Engine{Journal: d.Journal, Signals: env.NewSignals(), Activity: executor.NewActivity()}
-	e.Env = &env.Env{Host: d.Host, BootID: d.BootID, Log: d.Log, Now: d.Now, Uptime: d.Uptime, After: d.After, Branch: d.Branch, Settings: d.Settings}
+	e.Env = &env.Env{Host: d.Host, BootID: d.BootID, Log: d.Log, Now: d.Now, Uptime: d.Uptime, After: d.After, Branch: d.Branch, Resumed: d.Resumed, Settings: d.Settings}
 	e.Holds = hold.NewTable(e.Env, d.Journal)
 	e.Health = health.NewBoard(e.Env)
 	e.wireLocking(d)

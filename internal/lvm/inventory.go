@@ -31,7 +31,7 @@ type VG struct {
 // Fields of the two reports, see vgs(8) and lvs(8).
 const (
 	vgFields = "vg_name,vg_uuid,vg_lock_type,vg_autoactivation,vg_extent_size,vg_free,vg_attr,vg_tags,lv_count"
-	lvFields = "vg_name,vg_uuid,vg_lock_type,lv_name,lv_uuid,lv_lockargs,segtype,lv_tags,origin,pool_lv,lv_size,lv_allocation_locked"
+	lvFields = "vg_name,vg_uuid,vg_lock_type,lv_name,lv_uuid,lv_lockargs,segtype,lv_tags,origin,pool_lv,lv_size,lv_allocation_locked,vg_extent_size,vg_free"
 )
 
 // VGs lists the volume groups that this host sees, or the named ones of them, with one
@@ -100,6 +100,8 @@ func parseVolumes(res run.Result) ([]model.Volume, error) {
 			if err != nil {
 				return nil, badRow("lvs", err)
 			}
+			vol.VGExtentSize, _ = r.bytes("vg_extent_size") // a start does not depend on these
+			vol.VGFree, _ = r.bytes("vg_free")
 			// The segment type makes LVM print a row for each segment of a volume.
 			if !seen[vol.ID] {
 				seen[vol.ID] = true

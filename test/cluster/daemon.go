@@ -144,6 +144,7 @@ func (d *Daemon) deps() engine.Deps {
 		Log:    slog.New(slog.NewTextHandler(h.log, &slog.HandlerOptions{Level: slog.LevelDebug})),
 		Host:   h.Name, BootID: h.bootID(), Now: h.now, Uptime: h.uptime,
 		Alive: d.isAlive, Find: d.find, After: d.after,
+		Resumed: func(ctx context.Context) { d.at(ctx, Point{Kind: "look", What: "resumed"}) },
 		Branch: func(ctx context.Context, what string) context.Context {
 			return h.c.named(ctx, h.Name+" "+what)
 		},

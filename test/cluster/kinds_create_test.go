@@ -1,6 +1,7 @@
 package cluster
 
 import (
+	"context"
 	"errors"
 	"os"
 	"strings"
@@ -159,9 +160,13 @@ func TestVolumeCreateLeavesNothingActive(t *testing.T) {
 		why    string
 	}{
 		"killed when it was made": {func(r *rig) { r.kill.arm(0, made, true) }, "it was cancelled: operator uid 1"},
-		"its lease cannot be read": {func(r *rig) {
-			fault(t, r.c, san.Fault{Kind: san.FaultExit, Host: "kvm-a", Tool: "sanlock", Match: "direct dump", Times: 1})
-		}, "lvmlockd lists the locks, but sanlock cannot confirm them"},
+		"its lock cannot be verified": {func(r *rig) {
+			r.c.At = func(_ context.Context, _ *Daemon, p Point) {
+				if p.After && p.What == made {
+					fault(t, r.c, san.Fault{Kind: san.FaultExit, Host: "kvm-a", Tool: "lvmlockctl", Times: 1})
+				}
+			}
+		}, "cannot read this host's locks"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			r := newRig(t)

@@ -324,6 +324,30 @@ func (s *sim) start(h *Host, guest string) *op {
 	return s.begin("virsh start "+guest+" on "+h.Name, []*Host{h}, func(ctx context.Context) error { return h.Virt.Start(ctx, guest) })
 }
 
+// startAll starts every guest on one host at the same time. Those that run elsewhere are refused within the batch.
+func (s *sim) startAll(h *Host) {
+	var tasks []*task
+	for _, g := range s.all {
+		s.start(h, g.Name)
+		s.come()
+		for _, w := range s.parked {
+			if strings.Contains(w.task.name, "virsh start "+g.Name+" on "+h.Name) {
+				tasks = append(tasks, w.task)
+			}
+		}
+	}
+	// In lockstep, so that they meet in the queue.
+	for range s.draw(24, "lockstep") {
+		for _, t := range tasks {
+			if i := slices.IndexFunc(s.parked, func(w *waiter) bool { return strings.HasPrefix(w.task.name, t.name) }); i >= 0 {
+				s.parked[i].task.budget = 0
+				s.release(s.parked[i])
+				s.come()
+			}
+		}
+	}
+}
+
 func (s *sim) destroy(h *Host, guest string) *op {
 	return s.begin("virsh destroy "+guest+" on "+h.Name, []*Host{h}, func(ctx context.Context) error { return h.Virt.Destroy(ctx, guest) })
 }
@@ -353,6 +377,7 @@ func (s *sim) operate() {
 			s.migrate(g, src, s.other(src))
 		}},
 		choice{when(!running, 40) + 4, func() { s.start(s.host(), g.Name) }},
+		choice{6, func() { s.startAll(s.host()) }},
 		choice{when(running, 4), func() { s.destroy(s.place(g), g.Name) }},
 		choice{when(running, 2), func() { h := s.place(g); virsh("shutdown", h, h.Virt.Shutdown) }},
 		choice{when(running, 2), func() { h := s.place(g); virsh("save", h, h.Virt.Save) }},

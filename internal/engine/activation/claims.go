@@ -315,7 +315,12 @@ func (cm *ClaimProtocol) withdraw(ctx context.Context, j target) {
 }
 
 // share downgrades the claims of a migrating guest to shared.
-func (cm *ClaimProtocol) share(ctx context.Context, _ string, holds []model.Hold, _ *inventory.Observation, pending *store.HoldChange) error {
+func (cm *ClaimProtocol) share(ctx context.Context, vg string, holds []model.Hold, _ *inventory.Observation, pending *store.HoldChange) error {
+	unlock, err := cm.Queues.Lock(ctx, vg)
+	if err != nil {
+		return err
+	}
+	defer unlock()
 	if err := cm.Holds.Write(ctx, *pending); err != nil {
 		return err
 	}

@@ -1,12 +1,13 @@
 package activation
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"slices"
-	"sort"
 
 	"virtlvm/internal/api"
+	"virtlvm/internal/batch"
 	"virtlvm/internal/engine/env"
 	"virtlvm/internal/engine/executor"
 	"virtlvm/internal/engine/health"
@@ -32,96 +33,97 @@ type LockdProtocol struct {
 	Verifier   *Verifier
 	Reconciler *Reconciler
 	Acquirer   *Acquirer
+
+	acquisitions, conversions batch.Queue[*member]
 }
 
 // acquire implements Protocol.
-func (lp *LockdProtocol) acquire(ctx context.Context, t Request, vg string, needs []model.Need) (all []Acquired, err error) {
-	unlock, err := lp.Queues.Lock(ctx, vg)
-	if err != nil {
+func (lp *LockdProtocol) acquire(ctx context.Context, t Request, vg string, needs []model.Need) ([]Acquired, error) {
+	m := newMember(ctx, t)
+	m.needs = needs
+	if err := lp.submit(ctx, &lp.acquisitions, vg, m, lp.acquireBatch); err != nil {
 		return nil, err
 	}
-	defer unlock()
-	// Run to completion even if the hook has exited; the caller then rolls everything back.
-	ctx = context.WithoutCancel(ctx)
-
-	before, err := lp.Observer.Reuse(ctx, vg, t.Observed)
-	if err != nil {
-		return nil, err
-	}
-	if err := before.Usable(vg); err != nil {
-		return nil, err
-	}
-	// An incoming volume is open on the source and keeps its name.
-	if model.IsGuest(t.Owner) && !t.Incoming && lp.Now().Sub(t.listed) > listingMaxAge {
-		if err := lp.Acquirer.recheckIdentity(ctx, vg, needs); err != nil {
-			return nil, err
-		}
-	}
-	if t.Saved {
-		if err := lp.Acquirer.checkUnchangedSinceSave(ctx, t, needs); err != nil {
-			return nil, err
-		}
-	}
-	all, change, err := lp.Acquirer.admit(ctx, t, vg, needs, before)
-	if err != nil {
-		return nil, err
-	}
-	if err := lp.activate(ctx, all, change, before); err != nil {
-		lp.Acquirer.undo(ctx, vg, all)
-		return nil, err
-	}
-	return all, nil
+	return m.acquired, nil
 }
 
-// activate runs and verifies one lvchange per mode for the volumes that need it.
-func (lp *LockdProtocol) activate(ctx context.Context, all []Acquired, change store.HoldChange, before inventory.Observation) error {
-	wanting := map[model.LockMode][]model.Volume{}
+// acquireBatch runs one lvchange per mode for all members, and then rolls back those that have failed.
+func (lp *LockdProtocol) acquireBatch(ctx context.Context, vg string, members []*member, before inventory.Observation) {
+	each(inventory.Reusing(ctx), members, func(ctx context.Context, m *member) error { return lp.admit(ctx, vg, m, before) })
+	lp.confirmActive(ctx, members)
+	for _, mode := range []model.LockMode{model.ModeEX, model.ModeSH} {
+		lp.lvchange(ctx, "activate", mode, members)
+		// Another host may have changed a volume that was active without its lock, and LVM does not reload an existing
+		// device.
+		each(ctx, members, func(ctx context.Context, m *member) error {
+			stale := slices.DeleteFunc(slices.Clone(m.wanting[mode]), func(v model.Volume) bool { return !activeWithoutLock(before.OfVolume(v)) })
+			if len(stale) == 0 {
+				return nil
+			}
+			return lp.Verifier.refresh(ctx, mode, stale, executor.Journalled)
+		})
+	}
+	var failed []Acquired
+	for _, m := range members {
+		if m.err != nil {
+			failed = append(failed, m.acquired...)
+		}
+	}
+	if len(failed) > 0 {
+		lp.Acquirer.undo(ctx, vg, failed)
+	}
+}
+
+// admit checks a member, creates its holds and determines which of its volumes need an lvchange.
+func (lp *LockdProtocol) admit(ctx context.Context, vg string, m *member, before inventory.Observation) (err error) {
+	if err := before.Usable(vg); err != nil {
+		return err
+	}
+	// An incoming volume is open on the source and keeps its name.
+	if model.IsGuest(m.Owner) && !m.Incoming && lp.Now().Sub(m.listed) > listingMaxAge {
+		if err := lp.Acquirer.recheckIdentity(ctx, vg, m.needs); err != nil {
+			return err
+		}
+	}
+	if m.Saved {
+		if err := lp.Acquirer.checkUnchangedSinceSave(ctx, m.Request, m.needs); err != nil {
+			return err
+		}
+	}
+	if m.acquired, m.change, err = lp.Acquirer.admit(ctx, m.Request, vg, m.needs, before); err != nil {
+		return err
+	}
 	var ready []model.Volume
-	for _, t := range all {
-		if want := t.hold.Wanted(); !before.OfVolume(t.volume).Is(want) {
-			wanting[want] = append(wanting[want], t.volume)
-		} else {
+	for _, t := range m.acquired {
+		if want := t.hold.Wanted(); before.OfVolume(t.volume).Is(want) {
 			ready = append(ready, t.volume)
+		} else {
+			m.wanting[want] = append(m.wanting[want], t.volume)
 		}
 	}
 	if err := lp.Verifier.refuseReadOnly(ctx, ready, before); err != nil {
 		return err
 	}
-	if len(wanting) == 0 {
-		// The holds must still be journalled before the guest starts, and lvmlockd's list is unreliable if sanlock has
-		// died.
-		if err := lp.Verifier.confirmLeases(ctx, all); err != nil {
-			return err
-		}
-		return lp.Holds.Write(ctx, change)
+	return lp.soleSharers(ctx, m.wanting[model.ModeEX], before)
+}
+
+// confirmActive completes the members that need no lvchange. Their holds must still be journalled before a guest
+// starts, and lvmlockd's list is unreliable if sanlock has died.
+func (lp *LockdProtocol) confirmActive(ctx context.Context, members []*member) {
+	members = slices.DeleteFunc(slices.Clone(members), func(m *member) bool { return m.err != nil || len(m.wanting) > 0 })
+	var all []Acquired
+	for _, m := range members {
+		all = append(all, m.acquired...)
 	}
-	for _, mode := range []model.LockMode{model.ModeEX, model.ModeSH} {
-		vols := wanting[mode]
-		if len(vols) == 0 {
-			continue
-		}
-		if mode == model.ModeEX {
-			if err := lp.soleSharers(ctx, vols, before); err != nil {
+	confirmed := len(members) > 1 && lp.Verifier.confirmLeases(ctx, all) == nil
+	each(ctx, members, func(ctx context.Context, m *member) error {
+		if !confirmed {
+			if err := lp.Verifier.confirmLeases(ctx, m.acquired); err != nil {
 				return err
 			}
 		}
-		e, err := lp.Executor.Begin(ctx, "activate", lvm.ActivateCmd(mode, model.Names(vols)...), vols, change, executor.Journalled)
-		if err != nil {
-			return err
-		}
-		change = store.HoldChange{}
-		if err := lp.Verifier.verify(ctx, e, mode, vols); err != nil {
-			return err
-		}
-		// Another host may have changed a volume that was active without its lock, and LVM does not reload an existing
-		// device.
-		if stale := slices.DeleteFunc(slices.Clone(vols), func(v model.Volume) bool { return !activeWithoutLock(before.OfVolume(v)) }); len(stale) > 0 {
-			if err := lp.Verifier.refresh(ctx, mode, stale, executor.Journalled); err != nil {
-				return err
-			}
-		}
-	}
-	return nil
+		return lp.Holds.Write(ctx, m.change)
+	})
 }
 
 // soleSharers refuses an exclusive conversion while another host shares the volume. A failing conversion disturbs that
@@ -171,33 +173,31 @@ func (lp *LockdProtocol) restoreModes(ctx context.Context, all []Acquired) {
 	}
 }
 
+// share implements Protocol. If the guest stops while it waits, its volumes stay inactive.
 func (lp *LockdProtocol) share(ctx context.Context, vg string, holds []model.Hold, seen *inventory.Observation, change *store.HoldChange) error {
-	now, err := lp.Observer.Reuse(ctx, vg, seen)
-	if err != nil {
-		return err
-	}
-	if err := now.UsableOn(lp.Host, vg); err != nil {
-		return err
-	}
-	var convert []model.Volume
-	for _, h := range holds {
-		if !lp.Holds.Unchanged(h) {
-			return api.NewError(api.KindInUse, fmt.Sprintf("%s is not there to be lent any more: guest %s has ended on %s", h.Name, message.Quote(h.Guest), lp.Host))
+	m := newMember(ctx, Request{Owner: holds[0].Owner, Observed: seen})
+	m.holds, m.change = holds, *change
+	err := lp.submit(ctx, &lp.conversions, vg, m, lp.shareBatch)
+	*change = m.change
+	return err
+}
+
+func (lp *LockdProtocol) shareBatch(ctx context.Context, vg string, members []*member, before inventory.Observation) {
+	each(ctx, members, func(_ context.Context, m *member) error {
+		if err := before.UsableOn(lp.Host, vg); err != nil {
+			return err
 		}
-		v := h.Target()
-		if !now.OfVolume(v).Is(model.ModeSH) {
-			convert = append(convert, v)
+		slices.SortFunc(m.holds, func(a, b model.Hold) int { return cmp.Compare(a.Name, b.Name) })
+		for _, h := range m.holds {
+			if !lp.Holds.Unchanged(h) {
+				return api.NewError(api.KindInUse, fmt.Sprintf("%s is not there to be lent any more: guest %s has ended on %s", h.Name, message.Quote(h.Guest), lp.Host))
+			}
+			if v := h.Target(); !before.OfVolume(v).Is(model.ModeSH) {
+				m.wanting[model.ModeSH] = append(m.wanting[model.ModeSH], v)
+				m.change.Steps = append(m.change.Steps, m.cause.TakeSteps()...)
+			}
 		}
-	}
-	if len(convert) == 0 {
 		return nil
-	}
-	sort.Slice(convert, func(i, j int) bool { return convert[i].LV < convert[j].LV })
-	change.Steps = executor.CauseOf(ctx).TakeSteps()
-	e, err := lp.Executor.Begin(ctx, "convert", lvm.ActivateCmd(model.ModeSH, model.Names(convert)...), convert, *change, executor.Journalled)
-	if err != nil {
-		return err
-	}
-	*change = store.HoldChange{}
-	return lp.Verifier.verify(ctx, e, model.ModeSH, convert)
+	})
+	lp.lvchange(ctx, "convert", model.ModeSH, members)
 }

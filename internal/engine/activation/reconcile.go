@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strings"
 
+	"virtlvm/internal/batch"
 	"virtlvm/internal/engine/env"
 	"virtlvm/internal/engine/executor"
 	"virtlvm/internal/engine/handoff"
@@ -34,6 +35,8 @@ type Reconciler struct {
 	Verifier  *Verifier
 	Protocols *Protocols
 	LVM       env.LVM
+
+	waiting batch.Queue[struct{}]
 }
 
 // ReconcileVG brings the held volumes of a VG to their wanted modes. Failures are reported, and the next pass retries
@@ -43,13 +46,20 @@ func (rc *Reconciler) ReconcileVG(ctx context.Context, vg string) {
 		rc.forgetEnding(ctx, vg)
 		return
 	}
-	unlock, err := rc.Queues.Lock(ctx, vg)
+	// One pass serves every caller that has changed its holds by then.
+	err := rc.waiting.Do(ctx, rc.Resumed, vg, struct{}{}, func(take batch.Take[struct{}]) error {
+		unlock, err := rc.Queues.Lock(ctx, vg)
+		if err != nil {
+			return err
+		}
+		defer unlock()
+		take(nil)
+		rc.reconcileLocked(context.WithoutCancel(ctx), vg)
+		return nil
+	})
 	if err != nil {
 		rc.reportUnobservable(vg, err)
-		return
 	}
-	defer unlock()
-	rc.reconcileLocked(context.WithoutCancel(ctx), vg)
 }
 
 // forgetEnding drops the releasing holds of a VG that has left the scope, without touching its volumes.

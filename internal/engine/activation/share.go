@@ -11,7 +11,6 @@ import (
 	"virtlvm/internal/engine/inventory"
 	"virtlvm/internal/engine/message"
 	"virtlvm/internal/model"
-	"virtlvm/internal/store"
 )
 
 // ShareGuest converts a guest's exclusive volumes to shared mode for a migration. After a failure, reconciliation makes
@@ -44,7 +43,7 @@ func (aq *Acquirer) ShareGuest(ctx context.Context, uuid string, grant model.Gra
 	}
 	for _, vg := range slices.Sorted(maps.Keys(byVG)) {
 		if err == nil {
-			err = aq.shareVG(ctx, vg, byVG[vg], seen, &change)
+			err = aq.Protocols.For(vg).share(ctx, vg, byVG[vg], seen, &change)
 		}
 	}
 	if err == nil && !change.Empty() {
@@ -65,14 +64,4 @@ func AlreadyMigrating(h model.Hold) error {
 // Reclaim ends an outgoing migration, so that the guest's holds want exclusive locks again.
 func (aq *Acquirer) Reclaim(ctx context.Context, uuid string) {
 	aq.Holds.ApplyWhere(ctx, hold.EndMigration, func(h model.Hold) bool { return h.Owner == uuid && hold.StateOf(h) == hold.MigratingOut })
-}
-
-// shareVG converts the volumes of one VG. If the guest stops while the VG lock is awaited, its volumes stay inactive.
-func (aq *Acquirer) shareVG(ctx context.Context, vg string, holds []model.Hold, seen *inventory.Observation, change *store.HoldChange) error {
-	unlock, err := aq.Queues.Lock(ctx, vg)
-	if err != nil {
-		return err
-	}
-	defer unlock()
-	return aq.Protocols.For(vg).share(ctx, vg, holds, seen, change)
 }

@@ -7,6 +7,7 @@ import (
 	"errors"
 	"strings"
 	"sync"
+	"time"
 
 	"virtlvm/internal/api"
 	"virtlvm/internal/engine/env"
@@ -67,6 +68,9 @@ const (
 	BestEffort Journalling = false
 )
 
+// volumesPerTimeout is the number of volumes for which a command is given one more command timeout.
+const volumesPerTimeout = 16
+
 // Begin journals the intent together with change, runs the command and classifies its output. The caller verifies the
 // result and calls Finish. An error means that nothing was run.
 func (ex *Executor) Begin(ctx context.Context, kind string, cmd run.Cmd, targets []model.Volume, change store.HoldChange, need Journalling) (*Effect, error) {
@@ -89,7 +93,7 @@ func (ex *Executor) Begin(ctx context.Context, kind string, cmd run.Cmd, targets
 		ex.Holds.MarkDirty()
 		ex.Log.Error("cannot journal a command; it runs all the same", "command", strings.Join(cmd.Argv(), " "), "err", err)
 	}
-	cmd.Timeout = ex.Settings().CommandTimeout
+	cmd.Timeout = ex.Settings().CommandTimeout * time.Duration(1+len(targets)/volumesPerTimeout)
 	if id := e.Id; id != 0 {
 		cmd.OnStart = func(pid int, start uint64) {
 			if err := ex.Journal.Running(ctx, id, pid, start); err != nil {

@@ -38,7 +38,9 @@ type vgQueue struct {
 	lock  chan struct{} // contains a token while the VG is unlocked
 	stuck []*stuck      // oldest first; guarded by Queues.mu
 	// version counts lock acquisitions and the starts and ends of commands. It is guarded by Queues.mu.
-	version uint64
+	version  uint64
+	changes  uint64           // counts the starts and ends of commands only
+	watchers map[*func()]bool // see Watch
 }
 
 // stuck is an LVM command that is still running after its deadline.
@@ -52,7 +54,7 @@ type stuck struct {
 func (qs *Queues) queue(vg string) *vgQueue {
 	q := qs.vgs[vg]
 	if q == nil {
-		q = &vgQueue{lock: make(chan struct{}, 1)}
+		q = &vgQueue{lock: make(chan struct{}, 1), watchers: map[*func()]bool{}}
 		q.lock <- struct{}{}
 		qs.vgs[vg] = q
 	}
@@ -72,6 +74,7 @@ func (qs *Queues) Lock(ctx context.Context, vg string) (unlock func(), err error
 		return qs.locked(vg, q)
 	default:
 	}
+	defer qs.Watch(ctx, vg)()
 	select {
 	case <-q.lock:
 		return qs.locked(vg, q)
@@ -83,7 +86,9 @@ func (qs *Queues) Lock(ctx context.Context, vg string) (unlock func(), err error
 // locked completes Lock, unless the VG became stuck during the wait.
 func (qs *Queues) locked(vg string, q *vgQueue) (unlock func(), err error) {
 	unlock = func() { q.lock <- struct{}{} }
+	qs.mu.Lock()
 	q.version++
+	qs.mu.Unlock()
 	if err := qs.Check(vg); err != nil {
 		unlock()
 		return nil, err
@@ -111,7 +116,35 @@ func (qs *Queues) touch(vg string) {
 	}
 	qs.mu.Lock()
 	defer qs.mu.Unlock()
-	qs.queue(vg).version++
+	q := qs.queue(vg)
+	q.version++
+	q.changes++
+	for report := range q.watchers {
+		(*report)()
+	}
+}
+
+// Watch reports progress to a waiting hook call whenever a command on the VG starts or ends, until stop is called.
+func (qs *Queues) Watch(ctx context.Context, vg string) (stop func()) {
+	report := func() { api.ReportProgress(ctx) }
+	qs.mu.Lock()
+	defer qs.mu.Unlock()
+	qs.queue(vg).watchers[&report] = true
+	return func() {
+		qs.mu.Lock()
+		defer qs.mu.Unlock()
+		delete(qs.queue(vg).watchers, &report)
+	}
+}
+
+// Changes returns a counter that increases whenever a command on a VG starts or ends.
+func (qs *Queues) Changes(vg string) uint64 {
+	qs.mu.Lock()
+	defer qs.mu.Unlock()
+	if q := qs.vgs[vg]; q != nil {
+		return q.changes
+	}
+	return 0
 }
 
 // Check fails if an LVM command hangs on a VG.
@@ -144,6 +177,7 @@ func (qs *Queues) MarkStuck(vg string, te *run.TimeoutError, since time.Time) {
 		<-te.Done
 		qs.mu.Lock()
 		q.version++
+		q.changes++
 		q.stuck = slices.DeleteFunc(q.stuck, func(other *stuck) bool { return other == s })
 		qs.mu.Unlock()
 		qs.Log.Info("the LVM command that hung has ended", "vg", vg, "command", s.command, "pid", s.pid)

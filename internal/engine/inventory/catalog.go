@@ -12,6 +12,7 @@ import (
 	"sync"
 
 	"virtlvm/internal/api"
+	"virtlvm/internal/batch"
 	"virtlvm/internal/engine/env"
 	"virtlvm/internal/engine/executor"
 	"virtlvm/internal/engine/health"
@@ -25,6 +26,8 @@ import (
 // Catalog lists and caches VGs and their volumes.
 type Catalog struct {
 	CatalogDeps
+
+	readers batch.Queue[**Listing]
 
 	mu      sync.Mutex
 	listed  map[string]*Listing // latest listing of each VG
@@ -93,6 +96,12 @@ func (inv *Listing) Unshareable(v model.Volume) string {
 
 // List reads the volumes of a VG. It returns nil if LVM does not see the VG.
 func (ct *Catalog) List(ctx context.Context, vg string) (*Listing, error) {
+	return reuse(ctx, ct, "volumes", vg, func() (*Listing, error) {
+		return batch.Read(ctx, ct.Resumed, &ct.readers, vg, func(ctx context.Context) (*Listing, error) { return ct.list(ctx, vg) })
+	})
+}
+
+func (ct *Catalog) list(ctx context.Context, vg string) (*Listing, error) {
 	err := ct.Queues.Check(vg)
 	if err != nil {
 		return nil, err

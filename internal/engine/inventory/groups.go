@@ -16,6 +16,10 @@ import (
 // Groups lists the VGs of this host. If LVM's global lock is unavailable, for example because a vgremove hangs
 // elsewhere, it lists those with a started lockspace. While a listing hangs, further calls fail immediately.
 func (ct *Catalog) Groups(ctx context.Context) ([]lvm.VG, error) {
+	return reuse(ctx, ct, "groups", "", func() ([]lvm.VG, error) { return ct.groups(ctx) })
+}
+
+func (ct *Catalog) groups(ctx context.Context) ([]lvm.VG, error) {
 	ct.mu.Lock()
 	hangs := ct.listing
 	ct.mu.Unlock()
@@ -109,7 +113,7 @@ func (ct *Catalog) UUIDOf(ctx context.Context, vg string) (string, error) {
 
 // ExtentSize returns the extent size and free space, in bytes, of a VG in which volumes may be created.
 func (ct *Catalog) ExtentSize(ctx context.Context, vg string) (extent, free int64, err error) {
-	vgs, err := ct.Groups(ctx)
+	vgs, err := ct.groupOf(ctx, vg)
 	if err != nil {
 		return 0, 0, api.NewError(executor.KindOf(err), fmt.Sprintf("cannot read volume group %s: %v", vg, err))
 	}
@@ -127,4 +131,15 @@ func (ct *Catalog) ExtentSize(ctx context.Context, vg string) (extent, free int6
 		return g.ExtentSize, g.Free, err
 	}
 	return 0, 0, api.NewError(api.KindNotFound, fmt.Sprintf("there is no volume group %s on this host", vg))
+}
+
+// groupOf returns a list that contains the VG if it exists. A listing of its volumes, which callers need anyway,
+// spares a vgs.
+func (ct *Catalog) groupOf(ctx context.Context, vg string) ([]lvm.VG, error) {
+	if inv, err := ct.List(ctx, vg); err == nil && inv != nil {
+		for _, v := range inv.ByName {
+			return []lvm.VG{{Name: vg, LockType: v.LockType, ExtentSize: v.VGExtentSize, Free: v.VGFree}}, nil
+		}
+	}
+	return ct.Groups(ctx)
 }

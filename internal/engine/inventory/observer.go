@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"virtlvm/internal/api"
+	"virtlvm/internal/batch"
 	"virtlvm/internal/engine/env"
 	"virtlvm/internal/engine/executor"
 	"virtlvm/internal/engine/health"
@@ -22,6 +23,8 @@ import (
 // Observer reads the locks and devices of this host.
 type Observer struct {
 	ObserverDeps
+
+	readers batch.Queue[*Observation]
 
 	mu     sync.Mutex
 	kept   map[string]*Observation // by VG
@@ -57,6 +60,10 @@ type Observation struct {
 
 // Observe reads the current locks and devices.
 func (ob *Observer) Observe(ctx context.Context) (Observation, error) {
+	return batch.Read(ctx, ob.Resumed, &ob.readers, "lvmlockd", ob.observe)
+}
+
+func (ob *Observer) observe(ctx context.Context) (Observation, error) {
 	counts := ob.Queues.Versions()
 	at := ob.Uptime()
 	locks, err := ob.Leases.Local(ctx)

@@ -10,6 +10,7 @@ import (
 	"virtlvm/internal/api"
 	"virtlvm/internal/engine/activation"
 	"virtlvm/internal/engine/executor"
+	"virtlvm/internal/engine/inventory"
 	"virtlvm/internal/engine/message"
 	"virtlvm/internal/lvm"
 	"virtlvm/internal/model"
@@ -73,6 +74,7 @@ func (ed *Editor) Retag(ctx context.Context, w activation.Work, v model.Volume, 
 // command holds it and that it is closed. An error of kind unknown means that the size no longer matches v or that LVM
 // is still running.
 func (ed *Editor) Resize(ctx context.Context, w activation.Work, v model.Volume, size int64) error {
+	inventory.Reread(ctx)
 	ctx = w.Context(ctx)
 	now, unlock, err := ed.lockForChange(ctx, v)
 	if err != nil {

@@ -2,6 +2,7 @@
 package volume
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"strings"
@@ -47,57 +48,55 @@ func (ed *Editor) Create(ctx context.Context, w activation.Work, name string, si
 	if _, _, err := ed.Catalog.ExtentSize(ctx, vg); err != nil {
 		return model.Volume{}, err
 	}
-	if err := ed.create(ctx, w, vg, lv, size, tags); err != nil {
-		return model.Volume{}, err
+	v, created, err := ed.create(ctx, w, vg, lv, size, tags)
+	if err == nil && v.Size != size {
+		err = api.NewError(api.KindInternal, fmt.Sprintf("%s was to be made with %d bytes and has %d", name, size, v.Size))
+	}
+	if err != nil || created {
+		return v, err
 	}
 	return ed.Commands.Take(ctx, w, name, model.RoleMirror)
 }
 
-func (ed *Editor) create(ctx context.Context, w activation.Work, vg, lv string, size int64, tags []string) error {
+// create reports whether lvcreate has just activated the volume exclusively; otherwise it must still be acquired.
+func (ed *Editor) create(ctx context.Context, w activation.Work, vg, lv string, size int64, tags []string) (model.Volume, bool, error) {
 	unlock, err := ed.Queues.Lock(ctx, vg)
 	if err != nil {
-		return err
+		return model.Volume{}, false, err
 	}
 	defer unlock()
 	ctx = context.WithoutCancel(ctx)
-	now, err := ed.Observer.Observe(ctx)
-	if err == nil {
-		err = now.Usable(vg)
+	v, existed, err := ed.Catalog.FindLocked(ctx, vg, lv)
+	if err == nil && !existed {
+		v, err = ed.lvcreate(ctx, model.Volume{VG: vg, LV: lv, Size: size}, append([]string{model.TagCommand + w.Key, model.TagIncomplete + w.Key}, tags...))
 	}
-	if err != nil {
-		return err
+	if err == nil && !createdBy(v, w.Key) {
+		return v, false, api.NewError(api.KindInUse, fmt.Sprintf("%s exists already; name another volume, or remove that one", v.Name()))
 	}
-	v, found, err := ed.Catalog.FindLocked(ctx, vg, lv)
-	if err != nil {
-		return err
+	now, unusable := ed.Observer.Observe(ctx)
+	if unusable == nil {
+		unusable = now.Usable(vg)
 	}
-	name, created := vg+"/"+lv, !found
-	if created {
-		cmd := lvm.CreateCmd(name, size, append([]string{model.TagCommand + w.Key, model.TagIncomplete + w.Key}, tags...)...)
-		e, err := ed.Executor.Begin(ctx, "create", cmd, []model.Volume{{VG: vg, LV: lv}}, store.HoldChange{}, executor.Journalled)
-		if err != nil {
-			return err
-		}
-		v, found, err = ed.Catalog.FindLocked(ctx, vg, lv)
-		if err != nil {
-			ed.Executor.Finish(ctx, e, false, "could not be observed: "+err.Error())
-			return err
-		}
-		ed.Executor.Finish(ctx, e, found, outcome(name, found))
-		if !found {
-			return ed.createError(e, name)
-		}
-	}
-	if !createdBy(v, w.Key) {
-		return api.NewError(api.KindInUse, fmt.Sprintf("%s exists already; name another volume, or remove that one", name))
-	}
-	if created || !now.OfVolume(v).Is(model.ModeOff) {
+	if err == nil && (!existed || !now.OfVolume(v).Is(model.ModeOff)) {
 		ed.holdCreated(ctx, w, v)
 	}
-	if v.Size != size {
-		return api.NewError(api.KindInternal, fmt.Sprintf("%s was to be made with %d bytes and has %d", name, size, v.Size))
+	return v, !existed && now.OfVolume(v).Is(model.ModeEX), cmp.Or(unusable, err)
+}
+
+func (ed *Editor) lvcreate(ctx context.Context, want model.Volume, tags []string) (model.Volume, error) {
+	e, err := ed.Executor.Begin(ctx, "create", lvm.CreateCmd(want.Name(), want.Size, tags...), []model.Volume{want}, store.HoldChange{}, executor.Journalled)
+	if err != nil {
+		return model.Volume{}, err
 	}
-	return nil
+	v, found, err := ed.Catalog.FindLocked(ctx, want.VG, want.LV)
+	if err != nil {
+		ed.Executor.Finish(ctx, e, false, "could not be observed: "+err.Error())
+		return v, err
+	}
+	if ed.Executor.Finish(ctx, e, found, outcome(want.Name(), found)); !found {
+		return v, ed.createError(e, want.Name())
+	}
+	return v, nil
 }
 
 func (ed *Editor) createError(e *executor.Effect, name string) error {

@@ -63,7 +63,7 @@ func (ins *Inspector) Sources(ctx context.Context, disk domain.Disk) ([]domain.S
 }
 
 func (ins *Inspector) scanner(passive bool) *storage.Scanner {
-	s := &storage.Scanner{Resolver: ins.Disks.Resolver, FirstExtents: ins.LVM.FirstExtents, WhileActive: ins.whileActive}
+	s := &storage.Scanner{Resolver: ins.Disks.Resolver, FirstExtents: ins.Catalog.FirstExtents, WhileActive: ins.whileActive}
 	if passive {
 		s.WhileActive = func(context.Context, string, func() error) error { return errors.New("the volume is not active") }
 	}

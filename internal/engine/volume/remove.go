@@ -29,6 +29,7 @@ func (ed *Editor) Remove(ctx context.Context, w activation.Work, v model.Volume)
 	if err := ed.Inspector.Expendable(ctx, now, true); err != nil {
 		return err
 	}
+	inventory.Reread(ctx)
 	// The exclusive lock keeps others out until the volume is gone.
 	if now, err = ed.Commands.Take(ctx, w, v.Name(), model.RoleWritable); err != nil {
 		return err
@@ -70,6 +71,7 @@ func (ed *Editor) RemoveMade(ctx context.Context, w activation.Work, name string
 	if err := ed.Inspector.clusterUses(ctx, ed.Inspector.scanner(true), v, true).Unreferenced(); err != nil {
 		return err
 	}
+	inventory.Reread(ctx)
 	// The exclusive lock keeps others out until the volume is gone.
 	if v, err = ed.Commands.Take(ctx, w, name, model.RoleMirror); err != nil {
 		return err

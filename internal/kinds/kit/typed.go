@@ -8,6 +8,7 @@ import (
 
 	"virtlvm/internal/api"
 	"virtlvm/internal/command"
+	"virtlvm/internal/engine/inventory"
 )
 
 // Command is command.Kind and command.Placer with decoded arguments A and a decoded plan P. Investigate decodes for
@@ -22,7 +23,7 @@ type Command[A, P any] interface {
 	Investigate(ctx context.Context, c command.Command) (command.Verdict, error)
 }
 
-// Typed adapts a Command to the command framework.
+// Typed adapts a Command to the command framework. Each call reads from LVM only what may have changed.
 func Typed[A, P any](c Command[A, P]) command.Kind { return typed[A, P]{c} }
 
 type typed[A, P any] struct{ Command[A, P] }
@@ -32,7 +33,7 @@ func (t typed[A, P]) Place(ctx context.Context, args json.RawMessage) (string, e
 	if DecodeArgs(args, &a) != nil {
 		return "", nil // Plan reports it
 	}
-	return t.Command.Place(ctx, a)
+	return t.Command.Place(inventory.Reusing(ctx), a)
 }
 
 func (t typed[A, P]) Plan(ctx context.Context, args json.RawMessage) (command.Plan, error) {
@@ -40,7 +41,7 @@ func (t typed[A, P]) Plan(ctx context.Context, args json.RawMessage) (command.Pl
 	if err := DecodeArgs(args, &a); err != nil {
 		return command.Plan{}, err
 	}
-	return t.Command.Plan(ctx, a)
+	return t.Command.Plan(inventory.Reusing(ctx), a)
 }
 
 func (t typed[A, P]) Start(ctx context.Context, c command.Command) error {
@@ -48,7 +49,7 @@ func (t typed[A, P]) Start(ctx context.Context, c command.Command) error {
 	if err := DecodePlan(c, &p); err != nil {
 		return err
 	}
-	return t.Command.Start(ctx, c, p)
+	return t.Command.Start(inventory.Reusing(ctx), c, p)
 }
 
 func (t typed[A, P]) Look(ctx context.Context, c command.Command) (command.Sight, error) {
@@ -64,7 +65,7 @@ func (t typed[A, P]) Finish(ctx context.Context, c command.Command, s command.Si
 	if err := DecodePlan(c, &p); err != nil {
 		return command.Verdict{}, err
 	}
-	return t.Command.Finish(ctx, c, p, s)
+	return t.Command.Finish(inventory.Reusing(ctx), c, p, s)
 }
 
 // Cancel also stops the job of a command whose plan was lost with the journal.

@@ -15,8 +15,8 @@ import (
 	"virtlvm/internal/storage"
 )
 
-// volumeCreate is volume.create. Start does it all, unless a job has to zero the volume,
-// and after a crash Finish does what is missing. The volume is complete from the moment it
+// volumeCreate is volume.create. Finish does what is missing, and waits if a job has to zero the volume.
+// The volume is complete from the moment it
 // loses its tag; until then it goes again if anything fails.
 type volumeCreate struct{ kit.Deps }
 
@@ -124,13 +124,8 @@ func template(below model.Volume) error {
 	return nil
 }
 
-// Start implements kit.Command.
-func (k volumeCreate) Start(ctx context.Context, c command.Command, p createPlan) error {
-	if err := k.create(ctx, c, p); !errors.Is(err, kit.ErrZeroing) {
-		return err
-	}
-	return nil
-}
+// Start implements kit.Command: Finish does it all.
+func (volumeCreate) Start(context.Context, command.Command, createPlan) error { return nil }
 
 // create does what is missing of the volume.
 func (k volumeCreate) create(ctx context.Context, c command.Command, p createPlan) error {
