@@ -76,7 +76,7 @@ func (d *Daemon) writeHookSettings() error {
 	if !d.booted.Load() {
 		deadline += cfg.Boot.Wait
 	}
-	data, err := json.Marshal(api.HookSettings{DeadlineSeconds: int(deadline.Seconds())})
+	data, err := json.Marshal(api.HookSettings{DeadlineSeconds: int(deadline.Seconds()), MaxWaitSeconds: int(cfg.Hook.MaxWait.Seconds())})
 	if err != nil {
 		return err
 	}
