@@ -23,7 +23,7 @@ linters:
       #   hooks/qemu                -> spool -> api
       #   cmd/virtlvm  -> cli       -> client, config, leaselost (-> lvm), peer, relay -> run -> api, model, version
       #   cmd/virtlvmd -> daemon    -> check, server -> locks, kinds -> command, activation (the engine)
-      #     -> backend, virt, lvm, lease, domain, guests, store, spool, config, peer (-> relay), watch, metrics
+      #     -> backend, virt, lvm, lease, domain, guests, store, spool, config, peer (-> relay), watch
       #     -> run -> api, model, version
       # In lax mode the longest prefix wins, so `allow` opens holes in `deny`.
       rules:
@@ -176,10 +176,6 @@ linters:
             - virtlvm/internal/peer
             - virtlvm/internal/run
             - virtlvm/internal/version
-        metrics:
-          files: ["**/internal/metrics/*.go", "!$test"]
-          list-mode: strict
-          allow: [$gostd]
         server:
           files: ["**/internal/server/*.go", "!$test"]
           list-mode: lax

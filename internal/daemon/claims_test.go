@@ -21,7 +21,6 @@ import (
 	"virtlvm/internal/config"
 	"virtlvm/internal/engine"
 	"virtlvm/internal/engine/env"
-	"virtlvm/internal/metrics"
 	"virtlvm/internal/model"
 	"virtlvm/internal/server"
 	"virtlvm/internal/store"
@@ -168,7 +167,7 @@ func TestRequestsToHostsAreCounted(t *testing.T) {
 	require.Error(t, d.peers.Do(t.Context(), "kvm-b", "GET", api.RoutePeerCheck, nil, nil)) // check --cluster
 	require.Error(t, caller{d}.Call(t.Context(), "kvm-b", api.RoutePeerHello, struct{}{}, nil))
 	var b strings.Builder
-	require.NoError(t, d.counters.set.Write(&b, func(*metrics.Scrape) {}))
+	require.NoError(t, writeText(&b, d.counters.registry))
 	assert.Contains(t, b.String(), `virtlvm_peer_errors_total{host="kvm-b",kind="unreachable"} 3`+"\n")
 	assert.Contains(t, b.String(), `virtlvm_peer_call_duration_seconds_count{host="kvm-b"} 3`+"\n")
 }

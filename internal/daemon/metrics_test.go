@@ -9,6 +9,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/prometheus/client_golang/prometheus"
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
@@ -17,7 +18,6 @@ import (
 	"virtlvm/internal/config"
 	"virtlvm/internal/engine"
 	"virtlvm/internal/engine/env"
-	"virtlvm/internal/metrics"
 	"virtlvm/internal/run"
 	"virtlvm/internal/run/runtest"
 	"virtlvm/internal/store"
@@ -33,20 +33,22 @@ func TestProgramsAreCounted(t *testing.T) {
 	require.Error(t, err, "what a program says goes on")
 	_, err = r.Run(t.Context(), run.Cmd{Name: "lvs", Args: []string{"-o", "lv_name"}})
 	require.NoError(t, err)
+	c.called("kvm-\xff", time.Second, nil)
 	c.called("kvm-b", time.Second, nil)
 	c.called("kvm-b", time.Second, api.NewError(api.KindUnreachable, "kvm-b cannot be reached"))
 	var b strings.Builder
-	require.NoError(t, c.set.Write(&b, func(*metrics.Scrape) {}))
+	require.NoError(t, writeText(&b, c.registry))
 	for _, want := range []string{
 		`virtlvm_program_duration_seconds_count{program="lvchange -aey"} 1`,
 		`virtlvm_program_duration_seconds_count{program="lvs"} 1`,
-		`virtlvm_program_failures_total{program="lvchange -aey",class="held"} 1`,
+		`virtlvm_program_failures_total{class="held",program="lvchange -aey"} 1`,
 		`virtlvm_peer_call_duration_seconds_count{host="kvm-b"} 2`,
+		`virtlvm_peer_call_duration_seconds_bucket{host="kvm-?",le="1"} 1`,
 		`virtlvm_peer_errors_total{host="kvm-b",kind="unreachable"} 1`,
 	} {
 		assert.Contains(t, b.String(), want+"\n")
 	}
-	assert.NotContains(t, b.String(), `program="lvs",class`)
+	assert.NotContains(t, b.String(), `,program="lvs"`)
 	assert.Equal(t, "other", opLabel("--x"))
 }
 
@@ -94,17 +96,16 @@ func TestTextfile(t *testing.T) {
 
 func TestPendingVolumes(t *testing.T) {
 	now := time.Now()
-	var c counters
+	s := scrape{prometheus.NewRegistry()}
 	var b strings.Builder
-	require.NoError(t, c.set.Write(&b, func(s *metrics.Scrape) {
-		pending(s, []api.Unwanted{
-			{Wanted: "ex", Actual: "sh", Since: now.Add(-time.Minute)},
-			{Wanted: "ex", Actual: "sh", Since: now.Add(-time.Hour)},
-			{Wanted: "off", Actual: "ex", Since: now},
-		}, now)
-	}))
+	s.pending([]api.Unwanted{
+		{Wanted: "ex", Actual: "sh", Since: now.Add(-time.Minute)},
+		{Wanted: "ex", Actual: "sh", Since: now.Add(-time.Hour)},
+		{Wanted: "off", Actual: "ex", Since: now},
+	}, now)
+	require.NoError(t, writeText(&b, s))
 	for _, want := range []string{
-		`virtlvm_pending_volumes{wanted="ex",actual="sh"} 2`, `virtlvm_pending_volumes{wanted="off",actual="ex"} 1`,
+		`virtlvm_pending_volumes{actual="sh",wanted="ex"} 2`, `virtlvm_pending_volumes{actual="ex",wanted="off"} 1`,
 		"virtlvm_pending_oldest_seconds 3600", "virtlvm_promotions_pending 2",
 	} {
 		assert.Contains(t, b.String(), want+"\n")
