@@ -5,6 +5,8 @@ import (
 	"context"
 	"errors"
 	"time"
+
+	"virtlvm/internal/engine/env"
 )
 
 // retryPauses are the intervals between passes while work is pending. The last one repeats.
@@ -30,35 +32,27 @@ func (e *Engine) Load(ctx context.Context) {
 func (e *Engine) Run(ctx context.Context, interval time.Duration) {
 	defer e.Monitor.Wait()
 	defer e.JobGuard.Wait()
+	workers := env.NewWorkers(e.Env)
+	defer workers.Wait()
 	e.Executor.AwaitOrphans(ctx, "")
 	if ctx.Err() != nil {
 		return // orphaned commands may still be running
 	}
-	e.pass(ctx, true)
-	e.Recovery.ResolveOrphans(ctx)
+	e.pass(ctx, workers, true)
 	if ctx.Err() != nil {
 		return // the pass is incomplete
 	}
 	e.Signals.SetReady()
 	e.Log.Info("first look done")
-	tries, lastFull := 0, e.Now()
+	retries, lastFull := 0, e.Now()
 	for {
-		urgent := false
-		pause := max(0, interval-e.Now().Sub(lastFull))
-		if len(e.Health.Pending()) > 0 || e.Tracker.InTransition() {
-			pause = min(pause, retryPauses[min(tries, len(retryPauses)-1)])
-			tries++
-		} else {
-			tries = 0
-		}
-		e.Health.SetNextPass(e.Now().Add(pause))
-		select {
-		case <-ctx.Done():
+		kicked, pending := e.wait(ctx, workers, lastFull.Add(interval), retryPauses[min(retries, len(retryPauses)-1)])
+		urgent := kicked && e.debounce(ctx)
+		if ctx.Err() != nil {
 			return
-		case <-e.Signals.Kicked:
-			tries = 0
-			urgent = e.debounce(ctx)
-		case <-e.After(pause):
+		}
+		if retries++; kicked || !pending {
+			retries = 0
 		}
 		e.Health.SetNextPass(time.Time{})
 		// Postpone the periodic LVM commands while a migration is waiting, but by one interval at most.
@@ -67,8 +61,33 @@ func (e *Engine) Run(ctx context.Context, interval time.Duration) {
 		if full {
 			lastFull = e.Now()
 		}
-		e.pass(ctx, full)
-		e.Recovery.ResolveOrphans(ctx)
+		e.pass(ctx, workers, full)
+	}
+}
+
+// wait returns when the next pass is due: on request, at nextFull, or after retry if work is pending. Whether work is
+// pending can change each time a worker finishes.
+func (e *Engine) wait(ctx context.Context, workers *env.Workers, nextFull time.Time, retry time.Duration) (kicked, pending bool) {
+	var timer <-chan time.Time
+	for {
+		workers.Finished.Clear()
+		if now := len(e.Health.Pending()) > 0 || e.Tracker.InTransition(); timer == nil || now != pending {
+			pause := max(0, nextFull.Sub(e.Now()))
+			if pending = now; pending {
+				pause = min(pause, retry)
+			}
+			e.Health.SetNextPass(e.Now().Add(pause))
+			timer = e.After(pause)
+		}
+		select {
+		case <-workers.Finished:
+			continue
+		case <-e.Signals.Kicked:
+			kicked = true
+		case <-timer:
+		case <-ctx.Done():
+		}
+		return kicked, pending
 	}
 }
 
@@ -100,17 +119,26 @@ func (e *Engine) debounce(ctx context.Context) (urgent bool) {
 	return urgent
 }
 
-// pass reconciles the host once. A full pass includes the periodic checks that run LVM.
-func (e *Engine) pass(ctx context.Context, full bool) {
+// pass reconciles the host once. A full pass includes the periodic checks that run LVM. Everything that can
+// block on a VG runs in a worker, so that a slow VG delays neither other VGs nor the next pass.
+func (e *Engine) pass(ctx context.Context, workers *env.Workers, full bool) {
+	// The first pass establishes the state on which requests are decided, so each of its stages must complete.
+	endStage := workers.Wait
+	if e.Signals.Ready() {
+		endStage = func() {}
+	}
 	if !e.Holds.Loaded() {
 		e.Load(ctx)
 	}
 	flushErr := e.Holds.Flush(ctx)
 	e.Health.Set("database", cmp.Or(e.Journal.Health(ctx), flushErr))
 	if full {
-		e.Lockspaces.Survey(ctx)
-		e.Drift.Detect(ctx, true)
-		e.prune(ctx)
+		workers.Go(ctx, "survey", func(ctx context.Context) {
+			e.Lockspaces.Survey(ctx)
+			e.Drift.Detect(ctx, true)
+			e.prune(ctx)
+		})
+		endStage()
 	}
 	s, err := e.Tracker.Snapshot()
 	if err == nil {
@@ -119,15 +147,24 @@ func (e *Engine) pass(ctx context.Context, full bool) {
 			unread = errors.Join(unread, errors.New("status file "+u.Path+" is not understood ("+u.Reason+"): its guest counts as running"))
 		}
 		e.Health.Set("status files", unread)
-		e.Adopter.Adopt(ctx, s, full)
-		e.Tracker.Sync(ctx, "") // with a new snapshot, because adoption can be slow
+		e.Adopter.Adopt(ctx, workers, s, full)
+		endStage()
+		e.Tracker.Sync(ctx, "")
 		e.Monitor.Start(ctx)
 		e.Tracker.Prune(s)
 	}
-	for _, vg := range e.Holds.VGs("") {
-		e.Reconciler.ReconcileVG(ctx, vg)
+	vgs := e.Holds.VGs("")
+	for _, vg := range vgs {
+		workers.Go(ctx, "reconcile "+vg, func(ctx context.Context) {
+			e.Reconciler.ReconcileVG(ctx, vg)
+			e.History.Refresh(ctx)
+		})
 	}
-	e.History.Refresh(ctx)
+	if len(vgs) == 0 {
+		e.History.Refresh(ctx)
+	}
+	endStage()
+	e.Recovery.ResolveOrphans(ctx)
 	e.Health.CountPass()
 }
 
@@ -136,6 +173,9 @@ func (e *Engine) prune(ctx context.Context) {
 	keep := e.Settings().JournalKeep
 	for i := 0; i < 10 && keep > 0; i++ {
 		more, err := e.Journal.Prune(ctx, e.Now().Add(-keep))
+		if err != nil && ctx.Err() == nil {
+			e.Log.Error("cannot prune the journal", "err", err)
+		}
 		if err != nil || !more {
 			return
 		}

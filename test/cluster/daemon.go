@@ -6,6 +6,7 @@ import (
 	"os"
 	"path/filepath"
 	"runtime"
+	"strings"
 	"time"
 
 	"github.com/stretchr/testify/require"
@@ -146,7 +147,12 @@ func (d *Daemon) deps() engine.Deps {
 		Alive: d.isAlive, Find: d.find, After: d.after,
 		Resumed: func(ctx context.Context) { d.at(ctx, Point{Kind: "look", What: "resumed"}) },
 		Branch: func(ctx context.Context, what string) context.Context {
-			return h.c.named(ctx, h.Name+" "+what)
+			ctx = h.c.named(ctx, h.Name+" "+what)
+			if strings.HasPrefix(what, env.WorkerLabel) {
+				h.c.pause(ctx, "starts") // the schedule decides the order of workers
+				d.alive()
+			}
+			return ctx
 		},
 		Unopened:      h.unopened,
 		AbortJob:      func(ctx context.Context, uuid string) error { return h.abortJob(ctx, uuid) },

@@ -53,6 +53,7 @@ func (rv *Recovery) resolve(ctx context.Context, c store.OpenCommand, now invent
 			r.Error = "the host went down while it ran"
 		}
 		if err := rv.Journal.Finish(ctx, c.ID, r, store.HoldChange{}); err != nil {
+			rv.Log.Error("cannot journal the interruption of a command", "command_id", c.ID, "err", err)
 			return
 		}
 	}

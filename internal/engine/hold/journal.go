@@ -59,7 +59,6 @@ func (t *Table) Persist(ctx context.Context, change store.HoldChange) {
 		return
 	}
 	if err := t.Write(ctx, change); err != nil {
-		t.MarkDirty()
 		t.env.Log.Error("cannot write the holds", "err", err)
 	}
 }
@@ -86,7 +85,11 @@ func (t *Table) WriteWith(change store.HoldChange, write func(store.HoldChange) 
 			}
 		}
 	})
-	return write(current)
+	err := write(current)
+	if err != nil {
+		t.MarkDirty()
+	}
+	return err
 }
 
 // MarkDirty records that the journal has missed a change.

@@ -1,11 +1,13 @@
 package lifecycle
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"maps"
 	"slices"
+	"strings"
 
 	"virtlvm/internal/api"
 	"virtlvm/internal/domain"
@@ -38,31 +40,20 @@ type Adopter struct {
 
 // Adopt creates the holds that running guests lack, for example after break-glass or a hot plug, and releases those of
 // removed disks. Reconciliation then acquires the locks. all includes guests whose disks are unchanged.
-func (ad *Adopter) Adopt(ctx context.Context, s Snapshot, all bool) {
-	ctx = inventory.WithCache(ctx)
+// Guests that use the same VGs share a worker, which reads each VG once.
+func (ad *Adopter) Adopt(ctx context.Context, workers *env.Workers, s Snapshot, all bool) {
+	groups := map[string][]string{}
 	for _, uuid := range slices.Sorted(maps.Keys(s.ByUUID)) {
-		g := s.ByUUID[uuid]
-		if g.Alive != guests.Alive {
-			continue
+		doc, due := ad.due(s.ByUUID[uuid], all)
+		group := ""
+		if due { // a guest keeps its worker until it is adopted, so that two never handle it at once
+			group = cmp.Or(ad.Tracker.guest(uuid).worker, "adopt "+strings.Join(ad.vgsOf(doc), ","))
+			groups[group] = append(groups[group], uuid)
 		}
-		topic := "guest " + g.Name
-		doc, err := ad.Tracker.ReadStatus(g)
-		if err != nil {
-			ad.Health.Set(topic, err)
-			continue
-		}
-		jobsDue := ad.JobGuard.jobs.due(uuid, doc.key, doc.Domain.HasJobs())
-		if last := ad.Tracker.guest(uuid).adopted; last != nil && *last == doc.key && !all && !jobsDue {
-			continue
-		}
-		err = ad.adoptGuest(ctx, s, g, doc)
-		ad.Health.Set(topic, err)
-		if err == nil {
-			ad.Tracker.update(uuid, func(r *guestRecord) { r.adopted = &doc.key })
-		}
-		if jobsDue {
-			ad.JobGuard.guardJobs(ctx, g, doc, err)
-		}
+		ad.Tracker.update(uuid, func(r *guestRecord) { r.worker, r.recheck = group, due && (r.recheck || all) })
+	}
+	for group, uuids := range groups {
+		workers.Go(ctx, group, func(ctx context.Context) { ad.adoptGroup(ctx, uuids) })
 	}
 	for _, topic := range ad.JobGuard.jobs.prune(s.ByUUID, ad.Now()) {
 		ad.Health.Set(topic, nil)
@@ -72,6 +63,61 @@ func (ad *Adopter) Adopt(ctx context.Context, s Snapshot, all bool) {
 		running["guest "+g.Name] = true
 	}
 	ad.Health.ClearExcept("guest ", running)
+}
+
+// due returns the status of a guest and whether it needs adoption.
+func (ad *Adopter) due(g guests.Guest, always bool) (Document, bool) {
+	if g.Alive != guests.Alive {
+		return Document{}, false
+	}
+	doc, err := ad.Tracker.ReadStatus(g)
+	if err != nil {
+		ad.Health.Set("guest "+g.Name, err)
+		return doc, false
+	}
+	r := ad.Tracker.guest(g.UUID)
+	return doc, always || r.recheck || r.adopted == nil || *r.adopted != doc.key || ad.JobGuard.jobs.due(g.UUID, doc.key, doc.Domain.HasJobs())
+}
+
+// vgsOf returns the managed VGs that a guest's disks name, without running LVM.
+func (ad *Adopter) vgsOf(doc Document) []string {
+	vgs := map[string]bool{}
+	for _, disk := range doc.Domain.Disks {
+		for _, im := range ad.JobGuard.managedImages(disk) {
+			vgs[im.Ref.VG] = true
+		}
+	}
+	return slices.Sorted(maps.Keys(vgs))
+}
+
+// adoptGroup takes a new snapshot, because it may have waited for its worker.
+func (ad *Adopter) adoptGroup(ctx context.Context, uuids []string) {
+	s, err := ad.Tracker.Snapshot()
+	if err != nil {
+		return // Snapshot has reported it
+	}
+	ctx = inventory.WithCache(ctx)
+	for _, uuid := range uuids {
+		g, listed := s.ByUUID[uuid]
+		if !listed {
+			continue
+		}
+		doc, due := ad.due(g, false)
+		if !due {
+			continue
+		}
+		jobsDue := ad.JobGuard.jobs.due(uuid, doc.key, doc.Domain.HasJobs())
+		err := ad.adoptGuest(ctx, s, g, doc)
+		ad.Health.Set("guest "+g.Name, err)
+		ad.Tracker.update(uuid, func(r *guestRecord) {
+			if r.recheck = false; err == nil {
+				r.adopted = &doc.key
+			}
+		})
+		if jobsDue {
+			ad.JobGuard.guardJobs(ctx, g, doc, err)
+		}
+	}
 }
 
 // AdoptNow adopts one running guest; see inventory.WithCache.
@@ -98,7 +144,7 @@ func (ad *Adopter) adoptGuest(ctx context.Context, s Snapshot, g guests.Guest, d
 	if err != nil {
 		return fmt.Errorf("running guest %s is not protected: %w", message.Quote(g.Name), err)
 	}
-	ad.Holds.Commit(ctx, func(tx *hold.Tx) {
+	change := ad.Holds.Commit(ctx, func(tx *hold.Tx) {
 		missing, r := lacking(tx.Set, g.UUID, needs), ad.Tracker.recordOf(tx.Set, g.UUID)
 		if r.deciding || r.newerThan(s) || !lacks && len(missing) > 0 {
 			failed = nil // deferred to the next pass
@@ -115,6 +161,9 @@ func (ad *Adopter) adoptGuest(ctx context.Context, s Snapshot, g guests.Guest, d
 			ad.releaseUnused(tx, &a, needs)
 		}
 	})
+	if !change.Empty() {
+		ad.Signals.Kick()
+	}
 	if failed != nil {
 		return fmt.Errorf("ALARM: running guest %s is not fully protected: %w", message.Quote(g.Name), failed)
 	}

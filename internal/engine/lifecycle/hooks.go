@@ -102,6 +102,7 @@ func parseCall(call *api.HookCall, judged bool) (*domain.Domain, error) {
 
 func (hk *Hooks) finishCall(ctx context.Context, id int64, v store.HookVerdict, c *executor.Cause, holds store.HoldChange) {
 	if id == 0 {
+		hk.Holds.Persist(context.WithoutCancel(ctx), holds)
 		return
 	}
 	holds.Steps = append(holds.Steps, c.TakeSteps()...)
@@ -260,6 +261,9 @@ func (hk *Hooks) handleEvent(ctx context.Context, call api.HookCall) {
 			ctx, done := context.WithTimeout(context.WithoutCancel(ctx), 2*StartGrace)
 			defer done()
 			hk.Tracker.Sync(ctx, uuid)
+			if len(hk.Holds.VGs(uuid)) > 1 {
+				hk.Signals.Kick() // if one VG is slow, the workers release the others
+			}
 			// An orphaned command could still activate a volume until the engine is ready.
 			if hk.Signals.AwaitReady(ctx) == nil {
 				hk.Reconciler.ReconcileOwner(ctx, uuid)

@@ -58,6 +58,8 @@ type guestRecord struct {
 	exitedAt   time.Time     // when the status file was first found without its QEMU
 	unmanaged  []string      // volumes that the prepare hook found to be unmanaged
 	adopted    *string       // disksKey at the last adoption
+	recheck    bool          // a full pass requests adoption even if the disks are unchanged
+	worker     string        // key of the worker that is adopting the guest
 	status     Document
 }
 
