@@ -291,3 +291,8 @@ func TestSealedConnections(t *testing.T) {
 		assert.Equal(t, fails != nil, c.seal(0))
 	}
 }
+
+func TestRefusalCarriesSanitizedUsage(t *testing.T) {
+	err := where{name: "kvm-b"}.refusal(409, []byte(`{"kind":"in_use","message":"m","usage":{"state":"is\nopen","advice":"close\u001bit"}}`))
+	assert.Equal(t, &api.Usage{State: "is open", Advice: "close it"}, api.UsageOf(err))
+}

@@ -20,9 +20,11 @@ func NewActivity() *Activity {
 	return &Activity{running: map[string]int{}, touched: map[string]int64{}}
 }
 
-func (o *Activity) begin(vols []model.Volume) { o.count(vols, 1) }
+// Begin records the start of a command on volumes.
+func (o *Activity) Begin(vols []model.Volume) { o.count(vols, 1) }
 
-func (o *Activity) end(vols []model.Volume) { o.count(vols, -1) }
+// End records the end of that command.
+func (o *Activity) End(vols []model.Volume) { o.count(vols, -1) }
 
 func (o *Activity) count(vols []model.Volume, n int) {
 	o.mu.Lock()

@@ -101,7 +101,7 @@ func (ex *Executor) Begin(ctx context.Context, kind string, cmd run.Cmd, targets
 			}
 		}
 	}
-	ex.Activity.begin(targets)
+	ex.Activity.Begin(targets)
 	began := ex.Now()
 	ex.Queues.touch(e.vg)
 	res, rerr := ex.Runner.Run(ctx, cmd)
@@ -112,7 +112,7 @@ func (ex *Executor) Begin(ctx context.Context, kind string, cmd run.Cmd, targets
 		ex.Queues.MarkStuck(e.vg, te, began)
 		go func() { // once it exits, its row is resolved as an orphan
 			<-te.Done
-			ex.Activity.end(targets)
+			ex.Activity.End(targets)
 			ex.CloseRow(e.Id)
 			ex.Signals.Kick()
 		}()
@@ -131,7 +131,7 @@ func (e *Effect) TimedOut() bool {
 // Finish journals the result of an effect. done is the verified outcome, regardless of the exit code.
 func (ex *Executor) Finish(ctx context.Context, e *Effect, done bool, outcome string) {
 	if !e.TimedOut() {
-		ex.Activity.end(e.targets)
+		ex.Activity.End(e.targets)
 	}
 	r := store.Result{State: model.StateFailed, ExitCode: e.Res.ExitCode, Stderr: message.Clip(lvm.Messages(string(e.Res.Stderr))), Outcome: outcome}
 	if e.Err != nil {

@@ -42,10 +42,10 @@ func (ex *Executor) AwaitOrphans(ctx context.Context, only string) {
 		if ex.Alive(c.PID, c.PIDStart) && len(c.Targets) > 0 {
 			ended := ex.pidDone(c.PID, c.PIDStart)
 			ex.Queues.MarkStuck(c.Targets[0].VG, &run.TimeoutError{Argv: c.Argv, PID: c.PID, Done: ended}, ex.Now())
-			ex.Activity.begin(c.Targets)
+			ex.Activity.Begin(c.Targets)
 			go func() {
 				<-ended
-				ex.Activity.end(c.Targets)
+				ex.Activity.End(c.Targets)
 			}()
 		}
 	}

@@ -1,0 +1,57 @@
+package handoff
+
+import (
+	"testing"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
+	"virtlvm/internal/engine/enginetest"
+	"virtlvm/internal/engine/hold"
+	"virtlvm/internal/engine/inventory"
+	"virtlvm/internal/guests"
+	"virtlvm/internal/model"
+)
+
+func TestGrantCoversOneJob(t *testing.T) {
+	job := guests.Job{Async: JobOut, Started: 1234567890}
+	grant := NewGrant(job, "kvm-b")
+	assert.True(t, ValidID(grant.ID))
+	assert.True(t, Granted(grant, job))
+	job.Started++
+	assert.False(t, Granted(grant, job))
+	job.Phase = "postcopy_failed"
+	assert.True(t, Granted(grant, job))
+}
+
+func TestMigrationOver(t *testing.T) {
+	for _, tt := range []struct {
+		guest               guests.Guest
+		source, destination bool
+	}{
+		{guests.Guest{State: "running"}, true, true},
+		{guests.Guest{State: StateUnknown}, false, false},
+		{guests.Guest{State: "paused", Reason: "migration"}, false, false},
+		{guests.Guest{State: "paused", Reason: "user"}, false, true},
+		{guests.Guest{State: "running", Job: guests.Job{Async: JobIn}}, true, false},
+	} {
+		assert.Equal(t, tt.source, MigrationOver(enginetest.Hold("vm1", "a", model.PhaseLent), tt.guest), "%+v", tt)
+		assert.Equal(t, tt.destination, MigrationOver(enginetest.Hold("vm1", "a", model.PhaseIncoming), tt.guest), "%+v", tt)
+	}
+}
+
+func TestRecordSurvivesRestartAndEndsWithGuest(t *testing.T) {
+	h := enginetest.NewHost()
+	j := h.Journal(t)
+	deps := HistoryDeps{Env: h.Env, Journal: j, Holds: hold.NewTable(h.Env, j)}
+	hs := NewHistory(deps)
+	attempt := hs.Begin(model.SideSource, "uuid", "vm1", "kvm-b", "").Attempt
+	hs.AddStep(t.Context(), "uuid", model.StepLent, "")
+	hs.AddStep(t.Context(), "uuid", model.StepLent, "")
+	hs = NewHistory(deps)
+	hs.Restore(t.Context(), nil)
+	require.Equal(t, attempt, hs.AttemptOf("uuid"))
+	require.Len(t, hs.open["uuid"].steps, 1)
+	hs.follow(t.Context(), *hs.open["uuid"], guests.Guest{}, inventory.Observation{})
+	assert.Empty(t, hs.open)
+}

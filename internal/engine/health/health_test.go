@@ -1,0 +1,53 @@
+package health
+
+import (
+	"errors"
+	"fmt"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
+	"virtlvm/internal/api"
+	"virtlvm/internal/engine/enginetest"
+	"virtlvm/internal/model"
+)
+
+func TestProblemsAreClearedByTopic(t *testing.T) {
+	b := NewBoard(enginetest.NewHost().Env)
+	b.SetVG("a", errors.New("stuck"))
+	for _, topic := range []string{"guest b", "guest a", "database"} {
+		b.Set(topic, errors.New(topic))
+	}
+	b.ClearExcept("guest ", map[string]bool{"guest b": true})
+	assert.Equal(t, []string{"database", "guest b", "stuck"}, b.Problems())
+	b.PruneVGs(nil)
+	b.Set("database", nil)
+	assert.Equal(t, []string{"guest b"}, b.Problems())
+}
+
+func TestPendingVolumeKeepsItsStartTime(t *testing.T) {
+	b, v := NewBoard(enginetest.NewHost().Env), enginetest.Volume("a")
+	b.SetFailure([]model.Volume{v}, errors.New("open"))
+	assert.Empty(t, b.Pending())
+	for _, at := range []int64{1, 2} {
+		b.SetPending(v.ID, api.Unwanted{Volume: v.Name(), Since: time.Unix(at, 0)}, nil)
+	}
+	assert.Equal(t, []api.Unwanted{{Volume: "vg/a", Since: time.Unix(1, 0), Reason: "open", Failed: b.env.Now()}}, b.Pending())
+	b.CountPass()
+	b.PruneVolumes(nil)
+	assert.Empty(t, b.volumes)
+	b.CountPass()
+	passes, _ := b.Counters()
+	assert.Equal(t, map[string]int{"pending": 1, "ok": 1}, passes)
+}
+
+func TestOnlyRecentEventsAreKept(t *testing.T) {
+	b := NewBoard(enginetest.NewHost().Env)
+	for i := range 50 {
+		b.Event(api.EventHost, fmt.Sprint(i), "")
+	}
+	require.Len(t, b.Events(), maxEvents)
+	assert.Equal(t, "49", b.Events()[0].Subject)
+}
