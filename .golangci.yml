@@ -22,7 +22,7 @@ linters:
       # A package may import what stands to the right of it, never back:
       #   hooks/qemu                -> spool -> api
       #   cmd/virtlvm  -> cli       -> client, config, leaselost (-> lvm), peer, relay -> run -> api, model, version
-      #   cmd/virtlvmd -> daemon    -> check, server -> locks, kinds -> command, activation (the engine)
+      #   cmd/virtlvmd -> daemon    -> check, server -> locks, kinds -> command, engine
       #     -> backend, virt, lvm, lease, domain, guests, store, spool, config, peer (-> relay), watch
       #     -> run -> api, model, version
       # In lax mode the longest prefix wins, so `allow` opens holes in `deny`.
@@ -102,7 +102,7 @@ linters:
           deny: *layers
           allow: [virtlvm/internal/api, virtlvm/internal/model, virtlvm/internal/run, virtlvm/sql]
         engine:
-          files: ["**/internal/activation/*.go", "!$test"]
+          files: ["**/internal/engine/**", "!$test"]
           list-mode: lax
           deny: *layers
           allow:
@@ -115,6 +115,147 @@ linters:
             - virtlvm/internal/run
             - virtlvm/internal/storage
             - virtlvm/internal/store
+            - virtlvm/internal/engine
+        engine-message:
+          files: ["**/internal/engine/message/*.go", "!$test"]
+          list-mode: lax
+          deny: [{pkg: virtlvm/internal/engine, desc: "only lower layers; see ARCHITECTURE.md"}]
+        engine-env:
+          files: ["**/internal/engine/env/*.go", "!$test"]
+          list-mode: lax
+          deny: [{pkg: virtlvm/internal/engine, desc: "only lower layers; see ARCHITECTURE.md"}]
+          allow:
+            - virtlvm/internal/engine/message
+        engine-health:
+          files: ["**/internal/engine/health/*.go", "!$test"]
+          list-mode: lax
+          deny: [{pkg: virtlvm/internal/engine, desc: "only lower layers; see ARCHITECTURE.md"}]
+          allow:
+            - virtlvm/internal/engine/message
+            - virtlvm/internal/engine/env
+        engine-hold:
+          files: ["**/internal/engine/hold/*.go", "!$test"]
+          list-mode: lax
+          deny: [{pkg: virtlvm/internal/engine, desc: "only lower layers; see ARCHITECTURE.md"}]
+          allow:
+            - virtlvm/internal/engine/message
+            - virtlvm/internal/engine/env
+            - virtlvm/internal/engine/health
+        engine-executor:
+          files: ["**/internal/engine/executor/*.go", "!$test"]
+          list-mode: lax
+          deny: [{pkg: virtlvm/internal/engine, desc: "only lower layers; see ARCHITECTURE.md"}]
+          allow:
+            - virtlvm/internal/engine/message
+            - virtlvm/internal/engine/env
+            - virtlvm/internal/engine/health
+            - virtlvm/internal/engine/hold
+        engine-locking:
+          files: ["**/internal/engine/locking/*.go", "!$test"]
+          list-mode: lax
+          deny: [{pkg: virtlvm/internal/engine, desc: "only lower layers; see ARCHITECTURE.md"}]
+          allow:
+            - virtlvm/internal/engine/message
+            - virtlvm/internal/engine/env
+            - virtlvm/internal/engine/health
+            - virtlvm/internal/engine/hold
+            - virtlvm/internal/engine/executor
+        engine-inventory:
+          files: ["**/internal/engine/inventory/*.go", "!$test"]
+          list-mode: lax
+          deny: [{pkg: virtlvm/internal/engine, desc: "only lower layers; see ARCHITECTURE.md"}]
+          allow:
+            - virtlvm/internal/engine/message
+            - virtlvm/internal/engine/env
+            - virtlvm/internal/engine/health
+            - virtlvm/internal/engine/hold
+            - virtlvm/internal/engine/executor
+            - virtlvm/internal/engine/locking
+        engine-handoff:
+          files: ["**/internal/engine/handoff/*.go", "!$test"]
+          list-mode: lax
+          deny: [{pkg: virtlvm/internal/engine, desc: "only lower layers; see ARCHITECTURE.md"}]
+          allow:
+            - virtlvm/internal/engine/message
+            - virtlvm/internal/engine/env
+            - virtlvm/internal/engine/health
+            - virtlvm/internal/engine/hold
+            - virtlvm/internal/engine/executor
+            - virtlvm/internal/engine/locking
+            - virtlvm/internal/engine/inventory
+        engine-activation:
+          files: ["**/internal/engine/activation/*.go", "!$test"]
+          list-mode: lax
+          deny: [{pkg: virtlvm/internal/engine, desc: "only lower layers; see ARCHITECTURE.md"}]
+          allow:
+            - virtlvm/internal/engine/message
+            - virtlvm/internal/engine/env
+            - virtlvm/internal/engine/health
+            - virtlvm/internal/engine/hold
+            - virtlvm/internal/engine/executor
+            - virtlvm/internal/engine/locking
+            - virtlvm/internal/engine/inventory
+            - virtlvm/internal/engine/handoff
+        engine-lifecycle:
+          files: ["**/internal/engine/lifecycle/*.go", "!$test"]
+          list-mode: lax
+          deny: [{pkg: virtlvm/internal/engine, desc: "only lower layers; see ARCHITECTURE.md"}]
+          allow:
+            - virtlvm/internal/engine/message
+            - virtlvm/internal/engine/env
+            - virtlvm/internal/engine/health
+            - virtlvm/internal/engine/hold
+            - virtlvm/internal/engine/executor
+            - virtlvm/internal/engine/locking
+            - virtlvm/internal/engine/inventory
+            - virtlvm/internal/engine/handoff
+            - virtlvm/internal/engine/activation
+        engine-migration:
+          files: ["**/internal/engine/migration/*.go", "!$test"]
+          list-mode: lax
+          deny: [{pkg: virtlvm/internal/engine, desc: "only lower layers; see ARCHITECTURE.md"}]
+          allow:
+            - virtlvm/internal/engine/message
+            - virtlvm/internal/engine/env
+            - virtlvm/internal/engine/health
+            - virtlvm/internal/engine/hold
+            - virtlvm/internal/engine/executor
+            - virtlvm/internal/engine/locking
+            - virtlvm/internal/engine/inventory
+            - virtlvm/internal/engine/handoff
+            - virtlvm/internal/engine/activation
+            - virtlvm/internal/engine/lifecycle
+        engine-volume:
+          files: ["**/internal/engine/volume/*.go", "!$test"]
+          list-mode: lax
+          deny: [{pkg: virtlvm/internal/engine, desc: "only lower layers; see ARCHITECTURE.md"}]
+          allow:
+            - virtlvm/internal/engine/message
+            - virtlvm/internal/engine/env
+            - virtlvm/internal/engine/health
+            - virtlvm/internal/engine/hold
+            - virtlvm/internal/engine/executor
+            - virtlvm/internal/engine/locking
+            - virtlvm/internal/engine/inventory
+            - virtlvm/internal/engine/handoff
+            - virtlvm/internal/engine/activation
+        engine-status:
+          files: ["**/internal/engine/status/*.go", "!$test"]
+          list-mode: lax
+          deny: [{pkg: virtlvm/internal/engine, desc: "only lower layers; see ARCHITECTURE.md"}]
+          allow:
+            - virtlvm/internal/engine/message
+            - virtlvm/internal/engine/env
+            - virtlvm/internal/engine/health
+            - virtlvm/internal/engine/hold
+            - virtlvm/internal/engine/executor
+            - virtlvm/internal/engine/locking
+            - virtlvm/internal/engine/inventory
+            - virtlvm/internal/engine/handoff
+            - virtlvm/internal/engine/activation
+            - virtlvm/internal/engine/lifecycle
+            - virtlvm/internal/engine/migration
+            - virtlvm/internal/engine/volume
         migration:
           files: ["**/internal/gueststate/*.go", "**/internal/prereq/*.go", "!$test"]
           list-mode: lax
@@ -130,7 +271,8 @@ linters:
           list-mode: lax
           deny: *layers
           allow:
-            - virtlvm/internal/activation
+            - virtlvm/internal/engine/activation
+            - virtlvm/internal/engine/inventory
             - virtlvm/internal/api
             - virtlvm/internal/backend
             - virtlvm/internal/command
@@ -146,6 +288,53 @@ linters:
             - virtlvm/internal/run
             - virtlvm/internal/lease
             - virtlvm/internal/storage
+            - virtlvm/internal/virt
+        kinds-kit:
+          files: ["**/internal/kinds/kit/*.go", "!$test"]
+          list-mode: lax
+          deny: [{pkg: virtlvm/internal/kinds, desc: "only lower layers; see ARCHITECTURE.md"}]
+        kinds-volume:
+          files: ["**/internal/kinds/volume/*.go", "!$test"]
+          list-mode: lax
+          deny: [{pkg: virtlvm/internal/kinds, desc: "only lower layers; see ARCHITECTURE.md"}]
+          allow:
+            - virtlvm/internal/kinds/kit
+        kinds-backup:
+          files: ["**/internal/kinds/backup/*.go", "!$test"]
+          list-mode: lax
+          deny: [{pkg: virtlvm/internal/kinds, desc: "only lower layers; see ARCHITECTURE.md"}]
+          allow:
+            - virtlvm/internal/kinds/kit
+        kinds-guest:
+          files: ["**/internal/kinds/guest/*.go", "!$test"]
+          list-mode: lax
+          deny: [{pkg: virtlvm/internal/kinds, desc: "only lower layers; see ARCHITECTURE.md"}]
+          allow:
+            - virtlvm/internal/kinds/kit
+        kinds-move:
+          files: ["**/internal/kinds/move/*.go", "!$test"]
+          list-mode: lax
+          deny: [{pkg: virtlvm/internal/kinds, desc: "only lower layers; see ARCHITECTURE.md"}]
+          allow:
+            - virtlvm/internal/kinds/kit
+            - virtlvm/internal/kinds/guest
+        qemuimg:
+          files: ["**/internal/qemuimg/*.go", "!$test"]
+          list-mode: lax
+          deny: *layers
+          allow:
+            - virtlvm/internal/api
+            - virtlvm/internal/domain
+            - virtlvm/internal/run
+            - virtlvm/internal/storage
+        jobstep:
+          files: ["**/internal/jobstep/*.go", "!$test"]
+          list-mode: lax
+          deny: *layers
+          allow:
+            - virtlvm/internal/api
+            - virtlvm/internal/backend
+            - virtlvm/internal/model
             - virtlvm/internal/virt
         locks:
           files: ["**/internal/locks/*.go", "!$test"]
@@ -166,7 +355,9 @@ linters:
           list-mode: lax
           deny: *layers
           allow:
-            - virtlvm/internal/activation
+            - virtlvm/internal/engine/activation
+            - virtlvm/internal/engine/locking
+            - virtlvm/internal/engine/status
             - virtlvm/internal/api
             - virtlvm/internal/domain
             - virtlvm/internal/guests
@@ -191,6 +382,7 @@ linters:
           files: ["$all", "!$test", "!**/test/**/*.go", "!**/runtest/*.go", "!**/backendtest/*.go"]
           list-mode: lax
           deny:
+            - {pkg: virtlvm/internal/engine/enginetest, desc: "test code stays in tests"}
             - {pkg: virtlvm/test, desc: "test code stays in tests"}
             - {pkg: github.com/stretchr/testify, desc: "test code stays in tests"}
             - {pkg: github.com/rogpeppe/go-internal, desc: "test code stays in tests"}
