@@ -115,6 +115,7 @@ linters:
             - virtlvm/internal/run
             - virtlvm/internal/storage
             - virtlvm/internal/store
+            - virtlvm/internal/batch
             - virtlvm/internal/engine
         engine-message:
           files: ["**/internal/engine/message/*.go", "!$test"]

@@ -55,7 +55,7 @@ func (op *Operator) Repair(ctx context.Context, r Repair, by string, verify func
 	if err != nil {
 		return api.Command{}, api.WrapError(executor.KindOf(err), message.OneLine(err.Error()), err)
 	}
-	return op.Journal.Command(ctx, e.Id)
+	return op.Journal.Command(ctx, e.ID)
 }
 
 // lastLine returns the last line of stderr, or else the error text.

@@ -118,7 +118,7 @@ func (vf *Verifier) explainSkipped(ctx context.Context, e *executor.Effect, v mo
 	if why := vf.LVM.WhySkipped(ctx, activating && !state.Active); why != "" {
 		return api.NewError(api.KindLocking, fmt.Sprintf("cannot %s %s on %s: %s", e.Kind, v.Name(), vf.Host, why))
 	}
-	return api.NewError(api.KindLocking, fmt.Sprintf("cannot %s %s: lvchange reported success, but its state is: %s; see 'virtlvm command %d'", e.Kind, v.Name(), state, e.Id))
+	return api.NewError(api.KindLocking, fmt.Sprintf("cannot %s %s: lvchange reported success, but its state is: %s; see 'virtlvm command %d'", e.Kind, v.Name(), state, e.ID))
 }
 
 // confirmLeases verifies that the backend confirms the locks that lvmlockd lists for this host.

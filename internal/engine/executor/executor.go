@@ -50,7 +50,7 @@ func NewExecutor(d Deps) *Executor {
 
 // Effect is one run of a command that changes state.
 type Effect struct {
-	Id      int64 // 0 if it could not be journalled
+	ID      int64 // 0 if it could not be journalled
 	Kind    string
 	cause   string
 	vg      string
@@ -81,7 +81,7 @@ func (ex *Executor) Begin(ctx context.Context, kind string, cmd run.Cmd, targets
 	}
 	var err error
 	err = ex.Holds.WriteWith(change, func(change store.HoldChange) error {
-		e.Id, err = ex.OpenRow(ctx, store.Intent{
+		e.ID, err = ex.OpenRow(ctx, store.Intent{
 			Kind: kind, Argv: cmd.Argv(), Targets: targets, HookCall: c.HookCall, Cause: c.Text, BootID: ex.BootID,
 		}, change)
 		return err
@@ -94,7 +94,7 @@ func (ex *Executor) Begin(ctx context.Context, kind string, cmd run.Cmd, targets
 		ex.Log.Error("cannot journal a command; it runs all the same", "command", strings.Join(cmd.Argv(), " "), "err", err)
 	}
 	cmd.Timeout = ex.Settings().CommandTimeout * time.Duration(1+len(targets)/volumesPerTimeout)
-	if id := e.Id; id != 0 {
+	if id := e.ID; id != 0 {
 		cmd.OnStart = func(pid int, start uint64) {
 			if err := ex.Journal.Running(ctx, id, pid, start); err != nil {
 				ex.Log.Warn("cannot journal the pid of a command", "command_id", id, "err", err)
@@ -113,11 +113,11 @@ func (ex *Executor) Begin(ctx context.Context, kind string, cmd run.Cmd, targets
 		go func() { // once it exits, its row is resolved as an orphan
 			<-te.Done
 			ex.Activity.End(targets)
-			ex.CloseRow(e.Id)
+			ex.CloseRow(e.ID)
 			ex.Signals.Kick()
 		}()
 	}
-	ex.Log.Info("ran", "command", strings.Join(cmd.Argv(), " "), "command_id", e.Id, "cause", c.Text,
+	ex.Log.Info("ran", "command", strings.Join(cmd.Argv(), " "), "command_id", e.ID, "cause", c.Text,
 		"exit_code", res.ExitCode, "duration", res.Duration, "err", e.Err)
 	return e, nil
 }
@@ -146,15 +146,15 @@ func (ex *Executor) Finish(ctx context.Context, e *Effect, done bool, outcome st
 		r.Error = "exit code 0, but the volumes are not as wanted"
 	}
 	ex.Health.CountChange(e.Kind, e.cause, r.State)
-	if e.Id == 0 {
+	if e.ID == 0 {
 		return
 	}
 	if !e.TimedOut() {
-		defer ex.CloseRow(e.Id)
+		defer ex.CloseRow(e.ID)
 	}
-	if err := ex.Journal.Finish(ctx, e.Id, r, store.HoldChange{}); err != nil {
+	if err := ex.Journal.Finish(ctx, e.ID, r, store.HoldChange{}); err != nil {
 		ex.Holds.MarkDirty()
-		ex.Log.Error("cannot journal the result of a command", "command_id", e.Id, "err", err)
+		ex.Log.Error("cannot journal the result of a command", "command_id", e.ID, "err", err)
 	}
 }
 

@@ -44,7 +44,7 @@ func TestIntentPrecedesEffect(t *testing.T) {
 	require.NoError(t, err)
 	assert.Empty(t, orphans)
 	ex.Finish(t.Context(), e, false, "still active")
-	row, err := ex.Journal.Command(t.Context(), e.Id)
+	row, err := ex.Journal.Command(t.Context(), e.ID)
 	require.NoError(t, err)
 	assert.Equal(t, string(model.StateFailed), row.State, "verification overrides exit code 0")
 	assert.Empty(t, ex.own)

@@ -109,6 +109,8 @@ func (hs *History) addStepAt(ctx context.Context, uuid, attempt string, step mod
 
 // EndRequest hands a record over to Refresh, which derives the remaining steps.
 func (hs *History) EndRequest(s *Record) {
+	hs.mu.Lock()
+	defer hs.mu.Unlock()
 	s.busy = false
 }
 

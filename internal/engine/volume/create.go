@@ -104,7 +104,7 @@ func (ed *Editor) createError(e *executor.Effect, name string) error {
 		return api.NewError(api.KindUnknown, fmt.Sprintf("%v; what became of it is looked at when it ends", e.Err))
 	}
 	if e.Err == nil {
-		return api.NewError(api.KindInternal, fmt.Sprintf("LVM said that %s is made, but it is not there; see 'virtlvm command %d'", name, e.Id))
+		return api.NewError(api.KindInternal, fmt.Sprintf("LVM said that %s is made, but it is not there; see 'virtlvm command %d'", name, e.ID))
 	}
 	vg, _, _ := strings.Cut(name, "/")
 	if strings.Contains(string(e.Res.Stderr), "xtend sanlock LV") {
