@@ -2,6 +2,7 @@ package activation
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"maps"
 	"slices"
@@ -22,7 +23,7 @@ const releaseTimeout = 20 * time.Second
 func (aq *Acquirer) acquireContended(ctx context.Context, t Request, vg string, needs []model.Need) ([]Acquired, error) {
 	got, err := aq.Acquire(ctx, t, vg, needs)
 	// After boot, it takes a while to learn whether the holder is alive.
-	for api.KindOf(err) == api.KindHeld && aq.Boot.IsAutostart(ctx) && aq.Locks.HeldByUnresponsive(ctx, needs) && aq.Boot.RetryAutostart(ctx) {
+	for errors.Is(err, locking.ErrUnsettled) && aq.Boot.RetryAutostart(ctx) {
 		got, err = aq.Acquire(ctx, t, vg, needs)
 	}
 	contended := aq.Remote.Configured() && api.KindOf(err) == api.KindHeld && aq.Locks.For(vg).Capabilities().Retention

@@ -27,8 +27,8 @@ func (bt *Boot) deadline(ctx context.Context) time.Time {
 	return deadline
 }
 
-// IsAutostart reports whether a start may be an autostart, which libvirt does not retry. Later starts fail immediately.
-func (bt *Boot) IsAutostart(ctx context.Context) bool {
+// isAutostart reports whether a start may be an autostart, which libvirt does not retry. Later starts fail immediately.
+func (bt *Boot) isAutostart(ctx context.Context) bool {
 	_, autostart := bt.wait(ctx)
 	return autostart
 }
@@ -40,7 +40,7 @@ func (bt *Boot) wait(ctx context.Context) (deadline time.Time, autostart bool) {
 // RetryAutostart waits briefly and returns true if an autostart should retry, because the network or a peer may still
 // be coming up.
 func (bt *Boot) RetryAutostart(ctx context.Context) bool {
-	return bt.IsAutostart(ctx) && bt.Retry(ctx, bt.deadline(ctx), time.Second)
+	return bt.isAutostart(ctx) && bt.Retry(ctx, bt.deadline(ctx), time.Second)
 }
 
 // awaitLockspace waits for a VG's lockspace while this host boots.

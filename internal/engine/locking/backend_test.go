@@ -72,3 +72,10 @@ func TestWinnerNamedWhileItTakesTheLease(t *testing.T) {
 		require.ErrorContains(t, testLocks(h).ExplainHeld(t.Context(), enginetest.Volume("a")), want)
 	}
 }
+
+func TestOnlyLiveHolderSettlesRefusal(t *testing.T) {
+	lk, v := testLocks(enginetest.NewHost()), enginetest.Volume("a")
+	require.ErrorIs(t, lk.HeldBy(v, nil), ErrUnsettled)
+	require.ErrorIs(t, lk.HeldBy(v, []model.Holder{{State: model.HostFail}}), ErrUnsettled)
+	require.NotErrorIs(t, lk.HeldBy(v, []model.Holder{{State: model.HostLive}}), ErrUnsettled)
+}

@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"slices"
 	"strings"
 	"time"
 
@@ -51,20 +50,28 @@ func (lk *Locks) ExplainHeld(ctx context.Context, v model.Volume) error {
 	return lk.HeldBy(v, holders)
 }
 
+// ErrUnsettled marks a refusal that may soon resolve itself: the lock has just been released, or a holder is not known
+// to be alive.
+var ErrUnsettled = errors.New("the holder of the lock is not settled")
+
 // HeldBy returns the refusal for a volume with the given holders.
 func (lk *Locks) HeldBy(v model.Volume, holders []model.Holder) error {
 	var others []string
+	var cause error
 	for _, h := range holders {
 		if h.Self {
 			continue
 		}
 		others = append(others, h.Text(lk.Now()))
+		if h.State != model.HostLive {
+			cause = ErrUnsettled
+		}
 	}
 	if len(others) == 0 && len(holders) > 0 {
 		return api.NewError(api.KindLocking, fmt.Sprintf("%s has a lease of this host itself, left over from an lvmlockd that is gone; start lvmlockd with '--adopt 1', or reboot this host", v.Name()))
 	}
 	if len(others) == 0 {
-		return api.NewError(api.KindHeld, fmt.Sprintf("%s was locked by another host a moment ago, and its lease is free now; try again", v.Name()))
+		return api.WrapError(api.KindHeld, fmt.Sprintf("%s was locked by another host a moment ago, and its lease is free now; try again", v.Name()), ErrUnsettled)
 	}
 	text := fmt.Sprintf("%s is held %s", v.Name(), strings.Join(others, " and "))
 	for _, h := range holders {
@@ -73,10 +80,10 @@ func (lk *Locks) HeldBy(v model.Volume, holders []model.Holder) error {
 			if v.Pool != "" && v.LockLV != v.ID.LV { // the pool owns the lock and can be active on its own
 				vols += " " + v.VG + "/" + v.Pool
 			}
-			return api.NewError(api.KindHeld, fmt.Sprintf("%s; stop the guest that uses it there, or run 'lvchange -an %s' on %s if nothing does", text, vols, h.Label()))
+			return api.WrapError(api.KindHeld, fmt.Sprintf("%s; stop the guest that uses it there, or run 'lvchange -an %s' on %s if nothing does", text, vols, h.Label()), cause)
 		}
 	}
-	return api.NewError(api.KindHeld, text+"; never force the lock")
+	return api.WrapError(api.KindHeld, text+"; never force the lock", cause)
 }
 
 // winner polls for the holder of a refused lock. sanlock refuses a contended lease before the winner's name is on disk.
@@ -89,15 +96,4 @@ func (lk *Locks) winner(ctx context.Context, v model.Volume) (holders []model.Ho
 		<-lk.After(winnerPause)
 	}
 	return holders, err
-}
-
-// HeldByUnresponsive reports whether a host that is not known to be alive holds one of the volumes.
-func (lk *Locks) HeldByUnresponsive(ctx context.Context, needs []model.Need) bool {
-	for _, n := range needs {
-		holders, err := lk.Holders(ctx, n.Volume)
-		if err == nil && slices.ContainsFunc(holders, func(h model.Holder) bool { return !h.Self && h.State != model.HostLive }) {
-			return true
-		}
-	}
-	return false
 }
