@@ -226,11 +226,16 @@ func (e *Engine) wireGuests(d Deps) {
 		Env: e.Env, Signals: e.Signals, Holds: e.Holds, Health: e.Health, Locks: e.Locks,
 		History: e.History, Reconciler: e.Reconciler, Guests: d.Guests, Alive: d.Alive,
 	})
+	e.Inspector = &volume.Inspector{
+		Env: e.Env, Signals: e.Signals, Holds: e.Holds, Executor: e.Executor, Remote: e.Remote,
+		Cluster: e.Cluster, Catalog: e.Catalog, Commands: e.Commands, LVM: d.LVM, Guests: d.Guests,
+		Disks: d.Disks, Definitions: d.Definitions,
+	}
 	e.JobGuard = lifecycle.NewJobGuard(lifecycle.JobGuardDeps{
 		Env: e.Env, Signals: e.Signals, Holds: e.Holds, Health: e.Health, Executor: e.Executor,
 		Scope: e.Scope, Observer: e.Observer, Catalog: e.Catalog, Resolver: e.Resolver, Protocols: e.Protocols,
 		Reconciler: e.Reconciler, Tracker: e.Tracker, Journal: d.Journal, Guests: d.Guests, Disks: d.Disks,
-		AbortJob: d.AbortJob, AbortBlockJob: d.AbortBlockJob,
+		AbortJob: d.AbortJob, AbortBlockJob: d.AbortBlockJob, CheckNotBacking: e.Inspector.CheckNotBacking,
 	})
 	e.Adopter = &lifecycle.Adopter{
 		Env: e.Env, Signals: e.Signals, Holds: e.Holds, Health: e.Health, Locks: e.Locks,
@@ -269,11 +274,6 @@ func (e *Engine) wireGuests(d Deps) {
 }
 
 func (e *Engine) wireVolumes(d Deps) {
-	e.Inspector = &volume.Inspector{
-		Env: e.Env, Signals: e.Signals, Holds: e.Holds, Executor: e.Executor, Remote: e.Remote,
-		Cluster: e.Cluster, Catalog: e.Catalog, Commands: e.Commands, LVM: d.LVM, Guests: d.Guests,
-		Disks: d.Disks, Definitions: d.Definitions,
-	}
 	e.Editor = &volume.Editor{
 		Env: e.Env, Signals: e.Signals, Holds: e.Holds, Queues: e.Queues, Executor: e.Executor,
 		Scope: e.Scope, Observer: e.Observer, Catalog: e.Catalog, Verifier: e.Verifier, Commands: e.Commands,

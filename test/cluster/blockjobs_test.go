@@ -188,11 +188,12 @@ func TestJobTargetIsExclusive(t *testing.T) {
 
 func TestUnsafeJobIsCancelled(t *testing.T) {
 	for reason, prepare := range map[string]func(*jobRig){
-		"shared by kvm-b":                 func(r *jobRig) { r.startSharer(r.b) },
-		"by guest vm2":                    func(r *jobRig) { r.startSharer(r.a) },
-		"tagged virtlvm.shared":           func(r *jobRig) { r.lvchange(r.a, "--addtag", model.TagShared, "vg_san/base") },
-		"base is also the backing image ": func(r *jobRig) { r.tagOverlay("other", "base") },
-		"mid is also the backing image ":  func(r *jobRig) { r.tagOverlay("other", "mid") },
+		"shared by kvm-b":                      func(r *jobRig) { r.startSharer(r.b) },
+		"by guest vm2":                         func(r *jobRig) { r.startSharer(r.a) },
+		"guest vm2, which is defined on kvm-b": func(r *jobRig) { define(r.T, r.b, "vm2", 2, Disk{Path: "other", Format: "qcow2"}) },
+		"tagged virtlvm.shared":                func(r *jobRig) { r.lvchange(r.a, "--addtag", model.TagShared, "vg_san/base") },
+		"base is also the backing image ":      func(r *jobRig) { r.tagOverlay("other", "base") },
+		"mid is also the backing image ":       func(r *jobRig) { r.tagOverlay("other", "mid") },
 	} {
 		withJobRig(t, reason, func(r *jobRig) {
 			prepare(r)

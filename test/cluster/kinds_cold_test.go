@@ -317,7 +317,7 @@ func TestMigrationPrerequisites(t *testing.T) {
 		if _, err := r.ask(r.a, api.KindGuestMove, coldMove); want == "" {
 			assert.NoError(t, err)
 		} else {
-			assert.ErrorContains(t, err, want)
+			assert.ErrorContains(t, err, want, want)
 		}
 	}
 	cases := []struct{ firmware, device, want string }{

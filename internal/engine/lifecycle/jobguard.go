@@ -32,22 +32,24 @@ type JobGuard struct {
 // JobGuardDeps lists the dependencies of JobGuard.
 type JobGuardDeps struct {
 	*env.Env
-	Signals       *env.Signals
-	Holds         *hold.Table
-	Health        *health.Board
-	Executor      *executor.Executor
-	Scope         *locking.Scope
-	Observer      *inventory.Observer
-	Catalog       *inventory.Catalog
-	Resolver      *inventory.Resolver
-	Protocols     *activation.Protocols
-	Reconciler    *activation.Reconciler
-	Tracker       *Tracker
-	Journal       env.Journal
-	Guests        env.Guests
-	Disks         *domain.Walker
-	AbortJob      func(ctx context.Context, uuid string) error
-	AbortBlockJob func(ctx context.Context, uuid, target string) error
+	// CheckNotBacking fails if a guest other than the given one is known to use a volume as a backing image.
+	CheckNotBacking func(ctx context.Context, v model.Volume, guest string) error
+	Signals         *env.Signals
+	Holds           *hold.Table
+	Health          *health.Board
+	Executor        *executor.Executor
+	Scope           *locking.Scope
+	Observer        *inventory.Observer
+	Catalog         *inventory.Catalog
+	Resolver        *inventory.Resolver
+	Protocols       *activation.Protocols
+	Reconciler      *activation.Reconciler
+	Tracker         *Tracker
+	Journal         env.Journal
+	Guests          env.Guests
+	Disks           *domain.Walker
+	AbortJob        func(ctx context.Context, uuid string) error
+	AbortBlockJob   func(ctx context.Context, uuid, target string) error
 }
 
 // NewJobGuard returns an initialized JobGuard.
@@ -137,7 +139,7 @@ func (jg *JobGuard) secureTarget(ctx context.Context, uuid string, d *domain.Dom
 	if err := jg.lockTarget(ctx, uuid, need); err != nil {
 		return err
 	}
-	return jg.noOtherOverlays(ctx, disk, need.Volume)
+	return jg.noOtherOverlays(ctx, uuid, disk, need.Volume)
 }
 
 // lockTarget applies the exclusive hold that adoption has created, and verifies the lock.
@@ -164,7 +166,7 @@ func (jg *JobGuard) lockTarget(ctx context.Context, uuid string, n model.Need) e
 
 // noOtherOverlays fails if writing target would change an overlay outside of the disk's chain. That includes
 // overlays of the backing images between the disk and target.
-func (jg *JobGuard) noOtherOverlays(ctx context.Context, disk domain.Disk, target model.Volume) error {
+func (jg *JobGuard) noOtherOverlays(ctx context.Context, uuid string, disk domain.Disk, target model.Volume) error {
 	disk.Mirror = nil
 	chain := jg.managedImages(disk)
 	if err := jg.Resolver.Locate(ctx, chain); err != nil {
@@ -186,6 +188,9 @@ func (jg *JobGuard) noOtherOverlays(ctx context.Context, disk domain.Disk, targe
 		}
 		if others := slices.DeleteFunc(overlays, func(o model.Volume) bool { return position(o) >= 0 }); len(others) > 0 {
 			return fmt.Errorf("%s is also the backing image of %s", v.Name(), message.List(model.Names(others)))
+		}
+		if err := jg.CheckNotBacking(ctx, v, uuid); err != nil {
+			return err
 		}
 	}
 	return nil

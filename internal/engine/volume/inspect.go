@@ -199,3 +199,14 @@ func (ins *Inspector) Expendable(ctx context.Context, v model.Volume, removed bo
 	}
 	return ins.Describe(ctx, v, "").Check(op)
 }
+
+// CheckNotBacking fails if a guest other than the given one is known to use a volume as a backing image. A stopped
+// guest holds no lock that would show this.
+func (ins *Inspector) CheckNotBacking(ctx context.Context, v model.Volume, guest string) error {
+	for _, u := range ins.clusterUses(ctx, ins.scanner(true), v, true).Uses {
+		if u.Part == api.PartBacking && u.UUID != guest {
+			return fmt.Errorf("%s %s", v.Name(), storage.Describe(u))
+		}
+	}
+	return nil
+}
