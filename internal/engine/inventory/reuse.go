@@ -14,7 +14,12 @@ const reuseFor = 3 * time.Second
 // reads are the results of LVM reports within one step.
 type reads struct {
 	mu      sync.Mutex
-	results map[string]read
+	results map[source]read
+}
+
+type source struct {
+	catalog    *Catalog
+	report, vg string
 }
 
 type read struct {
@@ -28,7 +33,7 @@ type readsKey struct{}
 // Reusing returns a context for one step of an operation. Within it, an LVM report is repeated only if it is no longer
 // recent, or if this host has run a command on the VG since. Acquiring a lock is such a command.
 func Reusing(ctx context.Context) context.Context {
-	return context.WithValue(ctx, readsKey{}, &reads{results: map[string]read{}})
+	return context.WithValue(ctx, readsKey{}, &reads{results: map[source]read{}})
 }
 
 // Reread discards the reports of a Reusing context, before a change that cannot be undone.
@@ -46,7 +51,7 @@ func reuse[T any](ctx context.Context, ct *Catalog, report, vg string, run func(
 	if !ok {
 		return run()
 	}
-	key, changes := report+" "+vg, ct.Queues.Changes(vg)
+	key, changes := source{ct, report, vg}, ct.Queues.Changes(vg)
 	r.mu.Lock()
 	last, found := r.results[key]
 	r.mu.Unlock()
