@@ -95,8 +95,9 @@ func (e *env) timePrepare(guests, disksEach, repeats int) (ours, bare []time.Dur
 		require.NoError(e, err)
 		require.NoError(e, e.a.WriteFile(e.ctx, dir+"/"+name, []byte(xml)))
 	}
+	// The hooks' parent stands for libvirtd and must outlive them, or the daemon abandons the starts.
 	hooks := func(args string) string {
-		return "cd " + dir + "; for g in *; do /etc/libvirt/hooks/qemu $g " + args + " <$g 2>>.refused || echo $g >>.refused & done; wait"
+		return "cd " + dir + "; { { for g in *; do /etc/libvirt/hooks/qemu $g " + args + " <$g & done; wait; exec sleep 60 >/dev/null; } 2>>.refused & } | cat"
 	}
 	for range repeats {
 		settle()
