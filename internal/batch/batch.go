@@ -29,9 +29,12 @@ type Take[R any] func(accept func(batch []R, next R) bool) []R
 
 // Do returns when the request has been served, by this caller's serve or by that of an earlier one. The error of serve
 // goes to every request that it has taken. A request that has been taken is no longer cancelled by ctx. resumed, if not nil,
-// is called by a caller that has had to wait: a simulation schedules goroutines there.
+// is called before the caller joins the line and after it has waited: a simulation schedules goroutines there.
 func (q *Queue[R]) Do(ctx context.Context, resumed func(context.Context), key string, request R, serve func(Take[R]) error) (err error) {
 	w := &waiter[R]{request: request, wake: make(chan struct{})}
+	if resumed != nil {
+		resumed(ctx)
+	}
 	first := q.join(key, w)
 	if !first && !q.await(ctx, key, w) {
 		return api.NewError(api.KindUnknown, key+" is busy: earlier operations have not completed in time; see 'virtlvm commands' and try again")

@@ -45,7 +45,7 @@ func TestSlowVGDoesNotDelayOthers(t *testing.T) {
 
 				for range 3 {
 					downgrade("vg_two/data")
-					h.Engine().Table.Update(func(tx *hold.Tx) { // only adoption brings the hold back
+					h.Engine().Update(func(tx *hold.Tx) { // only adoption brings the hold back
 						for held := range tx.All() {
 							if held.VG() == "vg_two" {
 								tx.Delete(held)

@@ -177,7 +177,7 @@ func (w *onTheWay) at(ctx context.Context, d *Daemon, p Point) {
 func (w *onTheWay) count(ctx context.Context, host string, p Point) {
 	what, _, _ := strings.Cut(p.What, " ")
 	switch {
-	case p.After, p.Kind == "look" && p.What == "locks": // before lvmlockctl
+	case p.After, p.Kind == "look" && (p.What == "locks" || p.What == "resumed"): // scheduling points, not programs
 		return
 	case p.Kind == "journal":
 		what = p.Kind

@@ -35,8 +35,10 @@ type Work struct {
 	Guest string
 }
 
+// Owner returns the owner of the command's holds.
 func (w Work) Owner() string { return model.CommandOwner(w.Key, w.Guest) }
 
+// Context attributes the work done under ctx to the command.
 func (w Work) Context(ctx context.Context) context.Context {
 	return executor.WithCause(ctx, &executor.Cause{Text: "command " + w.Key})
 }

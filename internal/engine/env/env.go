@@ -20,7 +20,7 @@ type Env struct {
 	After  func(time.Duration) <-chan time.Time
 	// Branch labels the context of a new goroutine, so that the simulation can schedule it deterministically.
 	Branch func(ctx context.Context, label string) context.Context
-	// Resumed, if set, is called by a goroutine that has waited in a batch, for the same purpose.
+	// Resumed, if set, is called by a goroutine before it joins a batch and after it has waited, for the same purpose.
 	Resumed func(context.Context)
 	// Settings is called at each use, so that a reload takes effect.
 	Settings func() Settings
