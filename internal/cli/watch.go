@@ -26,9 +26,6 @@ const patientWatch = 2 * time.Minute
 // stalled is how long nothing may move before it is said.
 const stalled = 30 * time.Second
 
-// quickestPoll is the first interval between two polls. It grows with the age of the command.
-const quickestPoll = 150 * time.Millisecond
-
 // everyLine is the longest time without a line where the output is no terminal.
 const everyLine = time.Minute
 
@@ -36,9 +33,10 @@ const everyLine = time.Minute
 // knows it by that id, "" for this host's.
 func (p *program) watch(c *cli.Context, conn *client.Client, id int64, host string) error {
 	w := watcher{p: p, json: c.Bool("json"), host: host}
-	began, heard := time.Now(), time.Now()
-	for {
-		command, err := limited(c, quick, func(ctx context.Context) (api.Command, error) { return conn.FreshCommand(ctx, id) })
+	heard := time.Now()
+	for poll, pause := conn.FreshCommand, time.Duration(0); ; poll, pause = conn.AwaitCommand, p.pause {
+		next := time.After(pause)
+		command, err := limited(c, quick, func(ctx context.Context) (api.Command, error) { return poll(ctx, id) })
 		switch {
 		case c.Err() != nil:
 			return w.leave(id)
@@ -55,7 +53,7 @@ func (p *program) watch(c *cli.Context, conn *client.Client, id int64, host stri
 			return err
 		}
 		select {
-		case <-time.After(min(p.pause, max(quickestPoll, time.Since(began)/10))):
+		case <-next:
 		case <-c.Done():
 			return w.leave(id)
 		}

@@ -41,6 +41,11 @@ func (c *Client) FreshCommand(ctx context.Context, id int64) (api.Command, error
 	return get[api.Command](ctx, c, commandRoute(api.RouteCommand, id), url.Values{"fresh": {"1"}})
 }
 
+// AwaitCommand is FreshCommand after waiting up to a second for the command to end. An older daemon does not wait.
+func (c *Client) AwaitCommand(ctx context.Context, id int64) (api.Command, error) {
+	return get[api.Command](ctx, c, commandRoute(api.RouteCommand, id), url.Values{"fresh": {"1"}, "wait": {"1"}})
+}
+
 // Run asks for a command, and returns when it is in the journal.
 func (c *Client) Run(ctx context.Context, req api.CommandRequest) (api.Command, error) {
 	return post[api.Command](ctx, c, api.RouteCommands, req)

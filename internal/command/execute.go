@@ -237,6 +237,7 @@ func (m *Manager) end(ctx context.Context, e store.Entry, v Verdict) (time.Durat
 		return lookPause, true
 	}
 	m.Log.Info("command ended", "command_id", e.ID, "kind", e.Kind, "state", ended.State, "outcome", ended.Outcome, "err", ended.Error)
+	m.announceEnd()
 	m.changed(ctx, ended)
 	return 0, !ended.Acknowledged
 }

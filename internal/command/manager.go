@@ -95,6 +95,7 @@ type Manager struct {
 	origins  map[string]*contact
 	notices  map[string][]int64 // to be sent, by host; present while a sender runs
 	entered  map[string]bool    // commands whose turn somebody has, by key
+	ended    chan struct{}      // closed and replaced whenever a command ends
 	work     sync.WaitGroup
 }
 
@@ -119,6 +120,7 @@ func New(o Options) *Manager {
 	}
 	o.Journal = gentle{o.Journal, make(chan struct{}, 1)}
 	return &Manager{
+		ended:   make(chan struct{}),
 		Options: o, wake: make(chan struct{}, 1), looks: make(chan struct{}, parallel), asks: make(chan struct{}, parallel), watch: make(chan time.Duration, 1),
 		tasks: map[int64]*task{}, progress: map[int64]model.Progress{}, deaf: map[string]time.Time{},
 		origins: map[string]*contact{}, notices: map[string][]int64{}, entered: map[string]bool{},

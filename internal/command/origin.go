@@ -209,6 +209,7 @@ func (m *Manager) heard(ctx context.Context, e store.Entry, r api.PeerReport) (s
 	}
 	if e.State.Final() && !before.State.Final() {
 		m.Log.Info("command ended", "command_id", e.ID, "kind", e.Kind, "host", e.Executor, "state", e.State, "outcome", e.Outcome, "err", e.Error)
+		m.announceEnd()
 	}
 	return e, nil
 }

@@ -14,6 +14,7 @@ import (
 // Commands runs and finds out commands, and lists the journal; peer is the caller's name.
 type Commands interface {
 	List(context.Context, api.CommandFilter) ([]api.Command, error)
+	AwaitEnd(ctx context.Context, id int64)
 	View(ctx context.Context, id int64, fresh bool) (api.Command, error)
 	Summary(context.Context) (summary api.CommandSummary, problems []string, err error)
 
@@ -69,6 +70,11 @@ func (s *Server) command(r *http.Request) (any, error) {
 	id, err := commandID(r)
 	if err != nil {
 		return nil, err
+	}
+	if r.URL.Query().Get("wait") != "" {
+		ctx, cancel := context.WithTimeout(r.Context(), time.Second)
+		defer cancel()
+		s.Commands.AwaitEnd(ctx, id)
 	}
 	return s.Commands.View(r.Context(), id, r.URL.Query().Get("fresh") != "")
 }

@@ -33,6 +33,8 @@ func (c *fakeCommands) List(_ context.Context, f api.CommandFilter) ([]api.Comma
 	return []api.Command{}, nil
 }
 
+func (*fakeCommands) AwaitEnd(ctx context.Context, _ int64) { <-ctx.Done() }
+
 func (*fakeCommands) View(_ context.Context, id int64, fresh bool) (api.Command, error) {
 	return api.Command{ID: id, Why: map[bool]string{true: "asked"}[fresh]}, nil
 }

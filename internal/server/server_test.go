@@ -139,6 +139,7 @@ func TestRoutes(t *testing.T) {
 		{"GET", "/v1/handoff?guest=a%20b", "", 200, `{"guest":"a b"`},
 		{"GET", "/v1/handoff", "", 400, "no guest is named"},
 		{"GET", "/v1/commands/12", "", 200, `"id":12`},
+		{"GET", "/v1/commands/12?wait=1", "", 200, `"id":12`},
 		{"GET", "/v1/commands/12?fresh=1", "", 200, `"why":"asked"`},
 		{"GET", "/v1/commands?since=yesterday", "", 400, "is not a time such as"},
 		{"POST", "/v1/commands", `{"kind":"copy","args":{"volume":"v"},"executor":"kvm-b"}`, 202, `"id":8`},
