@@ -23,7 +23,7 @@ func TestProgramsOfCommands(t *testing.T) {
 		args             any
 		reports, changes int
 	}{
-		"create":         {idle, api.KindVolumeCreate, api.CreateArgs{Volume: "vg_san/new", Size: rigSize}, 4, 2},
+		"create":         {idle, api.KindVolumeCreate, api.CreateArgs{Volume: "vg_san/new", Size: rigSize}, 3, 2},
 		"resize":         {idle, api.KindVolumeResize, grow, 9, 3},
 		"resize live":    {(*rig).startVM1, api.KindVolumeResize, grow, 8, 1},
 		"copy":           {idle, api.KindVolumeCopy, copyArgs, 9, 5},

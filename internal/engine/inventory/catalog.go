@@ -10,6 +10,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 
 	"virtlvm/internal/api"
 	"virtlvm/internal/batch"
@@ -28,6 +29,7 @@ type Catalog struct {
 	CatalogDeps
 
 	readers batch.Queue[**Listing]
+	saved   atomic.Pointer[reads]
 
 	mu      sync.Mutex
 	listed  map[string]*Listing // latest listing of each VG

@@ -45,6 +45,20 @@ func Reread(ctx context.Context) {
 	}
 }
 
+// SaveReports keeps the reports of a Reusing context for a later step, where the same rules for reuse apply.
+func (ct *Catalog) SaveReports(ctx context.Context) {
+	r, _ := ctx.Value(readsKey{}).(*reads)
+	ct.saved.Store(r)
+}
+
+// WithSavedReports returns a context with the saved reports, if there are any. They are handed out once.
+func (ct *Catalog) WithSavedReports(ctx context.Context) context.Context {
+	if r := ct.saved.Swap(nil); r != nil {
+		return context.WithValue(ctx, readsKey{}, r)
+	}
+	return ctx
+}
+
 // reuse runs a report on a VG, or on all VGs if vg is empty, unless the context has its result.
 func reuse[T any](ctx context.Context, ct *Catalog, report, vg string, run func() (T, error)) (T, error) {
 	r, ok := ctx.Value(readsKey{}).(*reads)

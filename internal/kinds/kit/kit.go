@@ -34,6 +34,8 @@ type Engine interface {
 	Free(ctx context.Context, w activation.Work, v model.Volume, role model.Role) error
 	Take(ctx context.Context, w activation.Work, name string, role model.Role) (model.Volume, error)
 	GiveBack(ctx context.Context, key string) error
+	SaveReports(ctx context.Context)
+	WithSavedReports(ctx context.Context) context.Context
 	ExtentSize(ctx context.Context, vg string) (extent, free int64, err error)
 	Create(ctx context.Context, w activation.Work, name string, size int64, tags ...string) (model.Volume, error)
 	Resize(ctx context.Context, w activation.Work, v model.Volume, size int64) error

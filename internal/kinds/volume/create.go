@@ -65,6 +65,9 @@ func (k volumeCreate) Plan(ctx context.Context, a api.CreateArgs) (command.Plan,
 			return command.Plan{}, kit.NoSpace(vg, p.Room, free)
 		}
 	}
+	if p.Backing == "" {
+		k.Engine.SaveReports(ctx) // if another host takes the name meanwhile, lvcreate refuses it
+	}
 	rec, err := kit.EncodePlan(p)
 	return command.Plan{Targets: targets, Record: rec}, err
 }

@@ -13,6 +13,7 @@ import (
 
 // Finish implements kit.Command. After a crash it goes on; what has failed it undoes.
 func (k volumeCreate) Finish(ctx context.Context, c command.Command, p createPlan, s command.Sight) (command.Verdict, error) {
+	ctx = k.Engine.WithSavedReports(ctx)
 	w := activation.Work{Key: c.Key}
 	v, state, err := k.find(ctx, w, p)
 	if err != nil {
