@@ -32,6 +32,7 @@ type Tool struct {
 // Node is a block node in QEMU's json: notation.
 type Node map[string]any
 
+// JSONName returns the file name that opens a node.
 func JSONName(n Node) string {
 	text, _ := json.Marshal(n) // strings, numbers and maps only
 	return "json:" + string(text)

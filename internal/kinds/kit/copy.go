@@ -28,10 +28,12 @@ type CopyPlan struct {
 	Chain   string `json:"-"`
 }
 
+// Bytewise reports whether the copy needs no format conversion.
 func (p CopyPlan) Bytewise() bool { return p.Format == FormatRaw && p.ToFormat == FormatRaw }
 
 func (p CopyPlan) sourceName() string { return cmp.Or(p.Chain, Device(p.Source)) }
 
+// CreatesDestination reports whether the destination did not exist at planning.
 func (p CopyPlan) CreatesDestination() bool { return p.Existed == model.VolumeID{} }
 
 // Role of the source: exclusive, so that nobody writes it meanwhile, unless the operator

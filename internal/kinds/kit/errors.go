@@ -8,14 +8,17 @@ import (
 	"virtlvm/internal/engine/inventory"
 )
 
+// NoSpace returns the error for a VG with too little free space.
 func NoSpace(vg string, need, free int64) error {
 	return BadRequest("volume group %s has too little room: %d bytes are needed and %d are free", vg, need, free)
 }
 
+// BadRequest returns an error for invalid arguments.
 func BadRequest(format string, args ...any) error {
 	return api.NewError(api.KindBadRequest, fmt.Sprintf(format, args...))
 }
 
+// InUse returns an error for an object that is in use.
 func InUse(format string, args ...any) error {
 	return api.NewError(api.KindInUse, fmt.Sprintf(format, args...))
 }
@@ -42,7 +45,7 @@ func KeptNote(volume string, err error) (note string, again error) {
 	return "", err
 }
 
-// IsNotFound: there is no such volume or guest. One whose volume group is not to be seen is not gone.
+// IsNotFound reports whether a volume or guest does not exist. It is false if the volume group is unavailable.
 func IsNotFound(err error) bool { return inventory.IsGone(err) }
 
 // Retryable reports whether an error leaves the outcome open or is due to an unreachable daemon.
@@ -63,6 +66,7 @@ func OutcomeUnknown(ctx context.Context, err error) bool {
 	return err != nil && (ctx.Err() != nil || kind == api.KindUnknown || kind == api.KindStuck)
 }
 
+// Unsupported returns an error for a request that virtlvm cannot serve.
 func Unsupported(format string, args ...any) error {
 	return api.NewError(api.KindUnsupported, fmt.Sprintf(format, args...))
 }

@@ -134,6 +134,7 @@ type Deps struct {
 	Log  *slog.Logger
 }
 
+// OneLine replaces each run of white space with one space.
 func OneLine(s string) string { return strings.Join(strings.Fields(s), " ") }
 
 // GuestTarget is a guest as a target of a command.
@@ -141,6 +142,7 @@ func GuestTarget(uuid, name string) command.Target {
 	return command.Target{Volume: model.VolumeID{LV: uuid}, Name: name}
 }
 
+// VolumeTarget is a volume as a target of a command.
 func VolumeTarget(v model.Volume, shared bool) command.Target {
 	return command.Target{Volume: v.ID, Name: v.Name(), Shared: shared}
 }
@@ -154,6 +156,7 @@ func PlannedTarget(name string) command.Target {
 // Mebibyte is the unit of --bandwidth.
 const Mebibyte = 1 << 20
 
+// CheckBandwidth validates a limit in MiB/s.
 func CheckBandwidth(n int64) error {
 	if n < 0 || n > 1<<30 {
 		return BadRequest("a bandwidth of %d MiB/s makes no sense", n)

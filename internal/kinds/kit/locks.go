@@ -41,6 +41,7 @@ func TransferReason(lock api.Lock, to string) (string, error) {
 	return fmt.Sprintf("same volume group; only its lock goes from %s to %s", strings.Join(from, ", "), to), nil
 }
 
+// TransferLock moves a volume's lock to another host on behalf of a command.
 func (d Deps) TransferLock(ctx context.Context, c command.Command, volume, to string) error {
 	r, err := d.Locks.Transfer(ctx, api.TransferRequest{Volumes: []string{volume}, To: to}, fmt.Sprintf("command %s, %s", c.Key, c.Cause))
 	if err == nil && len(r.Volumes) == 1 && r.Volumes[0].Error != nil {

@@ -14,8 +14,13 @@ func KeySpace(image storage.Layer) int64 {
 	return 0
 }
 
-const FormatRaw, FormatQcow2 = storage.Raw, storage.Qcow2
+// Image formats that commands create.
+const (
+	FormatRaw   = storage.Raw
+	FormatQcow2 = storage.Qcow2
+)
 
+// CheckFormat validates an image format, and sets an empty one to otherwise.
 func CheckFormat(format *string, otherwise string) error {
 	switch *format {
 	case "":
@@ -27,6 +32,7 @@ func CheckFormat(format *string, otherwise string) error {
 	return nil
 }
 
+// RoundUp rounds n up to a multiple of unit.
 func RoundUp(n, unit int64) int64 {
 	if unit <= 0 {
 		return n

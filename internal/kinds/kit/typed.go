@@ -111,6 +111,7 @@ func DecodePlanOrArgs(c command.Command, plan, args any) error {
 	return DecodePlan(c, plan)
 }
 
+// EncodePlan serializes a plan for the journal.
 func EncodePlan(plan any) (json.RawMessage, error) {
 	doc, err := json.Marshal(plan)
 	if err != nil {

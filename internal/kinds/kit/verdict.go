@@ -6,14 +6,17 @@ import (
 	"virtlvm/internal/command"
 )
 
+// Done is the verdict on a command that has succeeded.
 func Done(format string, args ...any) command.Verdict {
 	return command.Verdict{Outcome: command.Done, Reason: fmt.Sprintf(format, args...)}
 }
 
+// NotDone is the verdict on a command that has failed.
 func NotDone(format string, args ...any) command.Verdict {
 	return command.Verdict{Outcome: command.NotDone, Reason: OneLine(fmt.Sprintf(format, args...))}
 }
 
+// NotYet is the verdict on a command whose outcome is still open.
 func NotYet(format string, args ...any) command.Verdict {
 	return command.Verdict{Outcome: command.NotYet, Reason: OneLine(fmt.Sprintf(format, args...))}
 }

@@ -59,6 +59,7 @@ func VolumeOf(h model.Hold) model.Volume {
 // Device is a volume's path.
 func Device(name string) string { return "/dev/" + name }
 
+// VGOf returns the VG part of a VG/LV name.
 func VGOf(volume string) string {
 	vg, _, _ := strings.Cut(volume, "/")
 	return vg

@@ -39,6 +39,7 @@ func (d Deps) WantsZeros(v model.Volume, z api.Zeroing) (wanted bool, warning st
 		" (--zero writes the zeros, --no-zero suppresses this warning)"
 }
 
+// CheckZeroing refuses contradictory zeroing options.
 func CheckZeroing(z api.Zeroing) error {
 	if z.Zero && z.NoZero {
 		return BadRequest("--zero and --no-zero cannot be used together")
