@@ -157,7 +157,7 @@ func All() []Check {
 		}, {
 			"volumes.strangers", groupVolumes, "for active volumes that nobody needs",
 			"Activated by hand, by a boot or by a storage pool: guests on them do not start elsewhere. virtlvm does not touch what it has not activated.",
-			"`lvchange -an VG/LV` where nothing uses it.", checkStrangers,
+			"`lvchange -an VG/LV` where nothing uses it.", checkUnowned,
 		}, {
 			"volumes.leftovers", groupVolumes, "for devices of removed volumes",
 			"A device whose volume is no longer in the metadata points at blocks that may be another volume's by now. FAIL: it is open.",

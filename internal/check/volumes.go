@@ -90,9 +90,9 @@ func checkLockWithoutDM(f *Facts) Result {
 	return found.result("")
 }
 
-// checkStrangers names what is active without a hold. It is nothing of ours: reported, not
+// checkUnowned names what is active without a hold. It is nothing of ours: reported, not
 // touched.
-func checkStrangers(f *Facts) Result {
+func checkUnowned(f *Facts) Result {
 	if f.Alone {
 		return skip("virtlvmd does not run")
 	}

@@ -93,18 +93,18 @@ func (m *Manager) lookAfter(ctx context.Context, e store.Entry, began error) (ti
 }
 
 // judge looks where the work stands and lets the kind finish what has ended.
-func (m *Manager) judge(ctx context.Context, e store.Entry, began error) (Verdict, Sight, error) {
+func (m *Manager) judge(ctx context.Context, e store.Entry, began error) (Verdict, Status, error) {
 	kind, known := m.Kinds[e.Kind]
 	if !known {
-		return Verdict{}, Sight{Where: Unknown}, fmt.Errorf("this virtlvmd does not know the kind %s", e.Kind)
+		return Verdict{}, Status{Where: Unknown}, fmt.Errorf("this virtlvmd does not know the kind %s", e.Kind)
 	}
 	e, err := m.planAgain(ctx, kind, e)
 	if err != nil {
-		return Verdict{}, Sight{Where: Unknown}, err
+		return Verdict{}, Status{Where: Unknown}, err
 	}
 	s, err := m.look(ctx, kind, e)
 	if err != nil {
-		return Verdict{}, Sight{Where: Unknown}, err
+		return Verdict{}, Status{Where: Unknown}, err
 	}
 	s.Began = began
 	switch s.Where {
@@ -122,10 +122,10 @@ func (m *Manager) judge(ctx context.Context, e store.Entry, began error) (Verdic
 	return Verdict{Outcome: NotYet, Reason: s.Reason}, s, nil
 }
 
-func (m *Manager) look(ctx context.Context, kind Kind, e store.Entry) (Sight, error) {
+func (m *Manager) look(ctx context.Context, kind Kind, e store.Entry) (Status, error) {
 	leave, err := turn(ctx, m.looks)
 	if err != nil {
-		return Sight{}, err
+		return Status{}, err
 	}
 	defer leave()
 	ctx, cancel := context.WithTimeout(ctx, lookTimeout)
@@ -134,7 +134,7 @@ func (m *Manager) look(ctx context.Context, kind Kind, e store.Entry) (Sight, er
 }
 
 // tend lets the kind write down how far its work has come.
-func (m *Manager) tend(ctx context.Context, kind Kind, e store.Entry, s Sight) {
+func (m *Manager) tend(ctx context.Context, kind Kind, e store.Entry, s Status) {
 	tender, ok := kind.(Tender)
 	if !ok {
 		return
@@ -169,7 +169,7 @@ func (m *Manager) planAgain(ctx context.Context, kind Kind, e store.Entry) (stor
 }
 
 // goesOn: the backend works.
-func (m *Manager) goesOn(ctx context.Context, e store.Entry, s Sight) (time.Duration, bool) {
+func (m *Manager) goesOn(ctx context.Context, e store.Entry, s Status) (time.Duration, bool) {
 	switch {
 	case m.overdue(e) && e.State == model.StateBackend:
 		_, _ = m.move(ctx, e, model.StateDangled, "its deadline has passed; it still runs and is looked at until it ends", nil)

@@ -12,8 +12,8 @@ import (
 type Holds interface {
 	// Holding names the commands that hold any, by their keys.
 	Holding() []string
-	// GiveBack ends what a command holds. An error of kind unknown: its backend may still run.
-	GiveBack(ctx context.Context, key string) error
+	// ReleaseHolds ends what a command holds. An error of kind unknown: its backend may still run.
+	ReleaseHolds(ctx context.Context, key string) error
 }
 
 // watchHolds gives back from time to time what is held for nobody.
@@ -45,7 +45,7 @@ func (m *Manager) giveBackOf(ctx context.Context, key string) {
 	if !m.abandoned(ctx, key) {
 		return
 	}
-	switch err := m.Holds.GiveBack(ctx, key); {
+	switch err := m.Holds.ReleaseHolds(ctx, key); {
 	case err == nil:
 		m.Log.Info("ended what was held for a command that nobody looks after any more", "command", key)
 	case api.KindOf(err) != api.KindUnknown && ctx.Err() == nil:

@@ -40,7 +40,7 @@ type Kind interface {
 	// Look says where the work stands, from the backend itself (the unit's exit record, the
 	// job of libvirt) and never from what this process remembers. It changes nothing. Called
 	// every second or so while a backend runs, so it should be cheap.
-	Look(ctx context.Context, c Command) (Sight, error)
+	Look(ctx context.Context, c Command) (Status, error)
 
 	// Finish does what remains once the work has ended or is gone (verify, give back locks,
 	// remove what is half made and ours) and judges. Called until the verdict is Done or
@@ -49,7 +49,7 @@ type Kind interface {
 	// s.Where is Ended or Gone. Gone is no failure: a migration that is gone may have
 	// succeeded; what can be observed decides. For a kind without a backend Finish may do the
 	// rest of the work.
-	Finish(ctx context.Context, c Command, s Sight) (Verdict, error)
+	Finish(ctx context.Context, c Command, s Status) (Verdict, error)
 
 	// Cancel asks the backend to end and returns; Look sees it end. Also called when a
 	// connection is lost or the daemon stops, under a deadline of a few seconds. Cancelling
@@ -68,7 +68,7 @@ type Kind interface {
 type Tender interface {
 	// Tend is called after each Look that has found the backend running, and never at the same
 	// time as another method, but for Cancel. It must be quick as a rule. An error is logged.
-	Tend(ctx context.Context, c Command, s Sight) error
+	Tend(ctx context.Context, c Command, s Status) error
 }
 
 // Plan is a request that was checked.
@@ -133,8 +133,8 @@ const (
 	Unknown Where = "unknown" // cannot be told now, such as while libvirt restarts
 )
 
-// Sight is what Look has seen.
-type Sight struct {
+// Status is the state of a command's work as Look observed it.
+type Status struct {
 	Where    Where
 	Progress model.Progress
 	// Record is the exit record as the kind understands it; it is given to Finish.

@@ -146,23 +146,23 @@ func (k fakeKind) Start(_ context.Context, c Command) error {
 	return nil
 }
 
-func (k fakeKind) Look(_ context.Context, c Command) (Sight, error) {
+func (k fakeKind) Look(_ context.Context, c Command) (Status, error) {
 	k.d.lives()
 	k.w.mu.Lock()
 	defer k.w.mu.Unlock()
 	b := k.w.backends[c.Key]
 	switch {
 	case k.w.blind:
-		return Sight{Where: Unknown, Reason: "libvirt does not answer"}, nil
+		return Status{Where: Unknown, Reason: "libvirt does not answer"}, nil
 	case b == nil || b.gone:
-		return Sight{Where: Gone}, nil
+		return Status{Where: Gone}, nil
 	case b.running:
-		return Sight{Where: Running, Progress: model.Progress{Done: b.done, Total: total}}, nil
+		return Status{Where: Running, Progress: model.Progress{Done: b.done, Total: total}}, nil
 	}
-	return Sight{Where: Ended, Record: json.RawMessage(`{"exit":0}`)}, nil
+	return Status{Where: Ended, Record: json.RawMessage(`{"exit":0}`)}, nil
 }
 
-func (k fakeKind) Finish(_ context.Context, c Command, s Sight) (v Verdict, err error) {
+func (k fakeKind) Finish(_ context.Context, c Command, s Status) (v Verdict, err error) {
 	k.d.lives()
 	k.w.mu.Lock()
 	defer k.w.mu.Unlock()
@@ -204,8 +204,8 @@ func (d *daemon) Holding() (keys []string) {
 	return keys
 }
 
-// GiveBack implements Holds.
-func (d *daemon) GiveBack(_ context.Context, key string) (err error) {
+// ReleaseHolds implements Holds.
+func (d *daemon) ReleaseHolds(_ context.Context, key string) (err error) {
 	d.lives()
 	d.h.s.w.set(func(w *world) {
 		if w.finishes[key] {

@@ -129,7 +129,7 @@ func (d *Daemon) peerAllowed(ctx context.Context, name string) error {
 	live, err := d.liveHosts(ctx, liveFor)
 	// It may have just joined, or this daemon have just been started.
 	if !slices.Contains(live, name) && (err == nil || d.engine.Signals.AwaitReady(ctx) == nil) {
-		live, err = d.liveHosts(ctx, strangerFor)
+		live, err = d.liveHosts(ctx, unknownHostFor)
 	}
 	switch {
 	case slices.Contains(live, name):
@@ -163,10 +163,10 @@ func (d *Daemon) alone(ctx context.Context) string {
 }
 
 // liveFor is how long a list of live hosts is good for: asking sanlock takes a while, and
-// a host asks several things in a row. strangerFor is for a host that is not in it.
+// a host asks several things in a row. unknownHostFor is for a host that is not in it.
 const (
-	liveFor     = 10 * time.Second
-	strangerFor = time.Second
+	liveFor        = 10 * time.Second
+	unknownHostFor = time.Second
 )
 
 // liveHosts are the live hosts of the lockspaces, as read at most age ago; with an error there may

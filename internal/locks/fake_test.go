@@ -96,7 +96,7 @@ func (w *world) Hosts(context.Context, string) (map[int]lease.Host, error) {
 	return maps.Clone(w.hosts), w.hostErr
 }
 
-func (w *world) GiveUp(context.Context, api.ReleaseRequest) (api.ReleaseAnswer, error) {
+func (w *world) ReleaseIdle(context.Context, api.ReleaseRequest) (api.ReleaseAnswer, error) {
 	return api.ReleaseAnswer{}, nil
 }
 

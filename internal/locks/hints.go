@@ -26,7 +26,7 @@ func (l *Locks) hints(ctx context.Context, vgUUID string) map[model.VolumeID]mod
 
 // correct records what a look has found, where something else is recorded, and tells
 // when it was first found so.
-func (l *Locks) correct(ctx context.Context, all []sighting, hints map[model.VolumeID]model.LockHint) {
+func (l *Locks) correct(ctx context.Context, all []observedLock, hints map[model.VolumeID]model.LockHint) {
 	now := l.Now()
 	var put []model.LockHint
 	for i := range all {

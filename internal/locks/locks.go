@@ -38,7 +38,7 @@ type Scope interface {
 
 // Transfers performs this host's side of a lock transfer.
 type Transfers interface {
-	GiveUp(context.Context, api.ReleaseRequest) (api.ReleaseAnswer, error)
+	ReleaseIdle(context.Context, api.ReleaseRequest) (api.ReleaseAnswer, error)
 	Keep(context.Context, api.RetainRequest) error
 }
 

@@ -66,15 +66,15 @@ func (l *Locks) List(ctx context.Context, vg string, cluster bool) ([]api.Lock, 
 	return all, nil
 }
 
-// sighting is a Lock with what its hint needs.
-type sighting struct {
+// observedLock is a Lock with what its hint needs.
+type observedLock struct {
 	api.Lock
 	volume model.Volume
 	odd    bool // a lease and its holder contradict each other
 }
 
 // look looks at some volumes of one VG, in their order, and corrects their hints.
-func (l *Locks) look(ctx context.Context, vg string, vols []model.Volume, ask asking) []sighting {
+func (l *Locks) look(ctx context.Context, vg string, vols []model.Volume, ask asking) []observedLock {
 	if len(vols) == 0 {
 		return nil
 	}
@@ -99,9 +99,9 @@ func (l *Locks) look(ctx context.Context, vg string, vols []model.Volume, ask as
 	} else {
 		r.fallBack(ctx, vols, leases, hints)
 	}
-	all := make([]sighting, len(vols))
+	all := make([]observedLock, len(vols))
 	for i, v := range vols {
-		s := sighting{volume: v, Lock: api.Lock{Volume: v.Name(), UUID: v.ID.LV, Hosts: []api.LockHost{}}}
+		s := observedLock{volume: v, Lock: api.Lock{Volume: v.Name(), UUID: v.ID.LV, Hosts: []api.LockHost{}}}
 		holders, known := leases[v.LockLV]
 		switch {
 		case known:
@@ -181,7 +181,7 @@ func (r *round) exclusive(v model.Volume) string {
 }
 
 // byLease fills in what a lease tells and adds what the hosts say.
-func (r *round) byLease(s *sighting, holders []model.Holder) {
+func (r *round) byLease(s *observedLock, holders []model.Holder) {
 	s.Known = api.KnownLease
 	s.Converting = converting(holders)
 	seen := map[string]bool{}
@@ -224,7 +224,7 @@ func (r *round) byLease(s *sighting, holders []model.Holder) {
 }
 
 // byWord fills in what the hosts say, where the lease cannot be read.
-func (r *round) byWord(s *sighting, hint model.LockHint, leaseErr error) {
+func (r *round) byWord(s *observedLock, hint model.LockHint, leaseErr error) {
 	exclusive := r.addSaid(s)
 	s.Problem = "its lease was not found where LVM says it is"
 	if leaseErr != nil {
@@ -247,7 +247,7 @@ func (r *round) byWord(s *sighting, hint model.LockHint, leaseErr error) {
 
 // byClaims fills in what the members of a VG without lvmlockd say. Nobody's claim is worth
 // more than another's: all must have answered.
-func (r *round) byClaims(s *sighting) {
+func (r *round) byClaims(s *observedLock) {
 	exclusive := r.addSaid(s)
 	switch {
 	case len(exclusive) > 1:
@@ -260,7 +260,7 @@ func (r *round) byClaims(s *sighting) {
 }
 
 // addSaid adds what the hosts say, and lists those that have the volume exclusively.
-func (r *round) addSaid(s *sighting) (exclusive []string) {
+func (r *round) addSaid(s *observedLock) (exclusive []string) {
 	for name, answer := range r.said {
 		lock, local := answer.locks[s.volume.LockLV], answer.locks[s.volume.ID.LV]
 		if answer.err != nil || modeOf(lock) == model.ModeOff && !local.Active {
@@ -302,7 +302,7 @@ func (r *round) label(name string) string {
 }
 
 // order puts the holders before those that only have it active, and else goes by name.
-func (s *sighting) order() {
+func (s *observedLock) order() {
 	off := func(h api.LockHost) int {
 		if h.Mode == string(model.ModeOff) {
 			return 1

@@ -279,7 +279,7 @@ func (l *Locks) release(ctx context.Context, v model.Volume, h model.Holder) (an
 	req := api.ReleaseRequest{Volume: v.Name(), VGUUID: v.ID.VG, LVUUID: v.ID.LV, Transfer: true}
 	switch {
 	case h.Self:
-		answer, err = l.Transfers.GiveUp(ctx, req)
+		answer, err = l.Transfers.ReleaseIdle(ctx, req)
 	case h.Host == "":
 		return answer, refused(api.KindUnknown, "%s is held by host_id %d, which has no name to be asked by; set our_host_name in /etc/sanlock/sanlock.conf there", v.Name(), h.HostID)
 	case l.Peers == nil:

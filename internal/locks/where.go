@@ -59,7 +59,7 @@ func (l *Locks) Where(ctx context.Context, name, op, on string) (api.Endpoint, e
 }
 
 // holderFor is the holder that the operation runs on; without a host: nobody holds it.
-func (l *Locks) holderFor(e api.Endpoint, seen sighting, hosts map[int]lease.Host) (api.Endpoint, error) {
+func (l *Locks) holderFor(e api.Endpoint, seen observedLock, hosts map[int]lease.Host) (api.Endpoint, error) {
 	var sharing []api.LockHost
 	for _, h := range seen.Hosts {
 		switch {

@@ -161,12 +161,12 @@ func TestJobTargetIsExclusive(t *testing.T) {
 	}
 	for name, guest := range map[string]string{"command for the guest": UUID(1), "command without guest": ""} {
 		withJobRig(t, name, func(r *jobRig) {
-			_, err := r.a.Engine().Take(ctx, activation.Work{Key: "k", Guest: guest}, "vg_san/other", model.RoleMirror)
+			_, err := r.a.Engine().Acquire(ctx, activation.Work{Key: "k", Guest: guest}, "vg_san/other", model.RoleMirror)
 			require.NoError(r, err)
 			r.run(backupJob, "")
 			r.allowed("ex sh sh ex")
 			r.write("", "")
-			require.NoError(r, r.a.Engine().GiveBack(ctx, "k"))
+			require.NoError(r, r.a.Engine().ReleaseHolds(ctx, "k"))
 			r.allowed("ex sh sh un")
 		})
 	}

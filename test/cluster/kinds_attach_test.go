@@ -213,7 +213,7 @@ func TestGuestDetachUnseen(t *testing.T) {
 	w := r.mustAsk(r.a, api.KindGuestDetach, api.DetachArgs{Guest: "vm1", Disk: "vdb", Live: true, Config: true})
 	r.detached = func() { r.unreadable.Store(true) }
 	tries := 0
-	w.tick = func(command.Sight) { tries++; r.unreadable.Store(false) }
+	w.tick = func(command.Status) { tries++; r.unreadable.Store(false) }
 	assert.Equal(t, command.Verdict{Outcome: command.Done, Reason: "guest vm1 has given up disk vdb (vg_two/data), now and in its definition"}, w.end())
 	assert.Equal(t, 1, tries)
 	r.notAttached()

@@ -248,7 +248,7 @@ func TestColdMoveCancelledWhileUnreachable(t *testing.T) {
 	r := coldRig(t)
 	r.c.Cut = func(_, _, path string) bool { return path == api.RoutePeerState }
 	w := r.mustAsk(r.a, api.KindGuestMove, coldMove)
-	w.tick = func(s command.Sight) {
+	w.tick = func(s command.Status) {
 		if s.Where == command.Ended {
 			w.cancel("operator uid 0")
 		}

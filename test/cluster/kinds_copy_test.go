@@ -101,7 +101,7 @@ func TestVolumeCopyCancelled(t *testing.T) {
 	eachCrash(t, func(*rig) {}, func(t *testing.T, r *rig) {
 		fault(t, r.c, san.Fault{Kind: san.FaultHang, Tool: "qemu-img", Match: "convert"})
 		w := r.mustAsk(r.a, api.KindVolumeCopy, copyArgs)
-		w.tick = func(command.Sight) { w.cancel("operator uid 0") }
+		w.tick = func(command.Status) { w.cancel("operator uid 0") }
 		v := w.end()
 		require.Equal(t, command.NotDone, v.Outcome)
 		if r.jobs["kvm-a"].Begun() == 1 {
@@ -140,14 +140,14 @@ func TestVolumeCopyVanishes(t *testing.T) {
 			r := newRig(t)
 			fault(t, r.c, san.Fault{Kind: san.FaultHang, Tool: "qemu-img", Match: "convert"})
 			w := r.mustAsk(r.a, api.KindVolumeCopy, copyArgs)
-			sights := 0
-			w.tick = func(s command.Sight) {
-				if sights++; sights < 3 {
+			polls := 0
+			w.tick = func(s command.Status) {
+				if polls++; polls < 3 {
 					assert.Equal(t, command.Running, s.Where)
 					return
 				}
 				r.jobs["kvm-a"].Lose("kvm-a-7", why)
-				if why == backend.Rebooted && sights == 3 {
+				if why == backend.Rebooted && polls == 3 {
 					r.jobs["kvm-a"].Wait()
 					r.a.PowerCut()
 					r.boot()
@@ -380,7 +380,7 @@ func TestHalfMadeVolumeStays(t *testing.T) {
 		r.c.Cut = func(_, to, path string) bool { return silent.Load() && to == "kvm-b" && path == api.RoutePeerNamed }
 		w := r.mustAsk(r.a, api.KindVolumeCopy, copyArgs)
 		tries := 0
-		w.tick = func(s command.Sight) {
+		w.tick = func(s command.Status) {
 			if s.Where == command.Running {
 				return
 			}

@@ -233,7 +233,7 @@ func TestVolumeEraseCancelled(t *testing.T) {
 	eachCrash(t, eraseRig, func(t *testing.T, r *rig) {
 		fault(t, r.c, san.Fault{Kind: san.FaultHang, Tool: "blkdiscard", Match: fmt.Sprint("--offset ", 2*step)})
 		w := r.mustAsk(r.a, api.KindVolumeDelete, deleteArgs)
-		w.tick = func(s command.Sight) {
+		w.tick = func(s command.Status) {
 			if s.Where != command.Running || s.Progress.Done == 2*step {
 				w.cancel("operator uid 1000")
 			}
@@ -257,7 +257,7 @@ func TestVolumeEraseRebooted(t *testing.T) {
 	eraseRig(r)
 	fault(t, r.c, san.Fault{Kind: san.FaultHang, Tool: "blkdiscard", Match: fmt.Sprint("--offset ", 2*step)})
 	w := r.mustAsk(r.a, api.KindVolumeErase, eraseArgs)
-	w.tick = func(s command.Sight) {
+	w.tick = func(s command.Status) {
 		if s.Where != command.Running || s.Progress.Done < 2*step {
 			return
 		}
@@ -319,7 +319,7 @@ func TestVolumeEraseMarks(t *testing.T) {
 	fault(t, r.c, san.Fault{Kind: san.FaultHang, Tool: "blkdiscard", Match: fmt.Sprint("--offset ", 4*step)})
 	require.NoError(t, k.Start(ctx, w.c))
 	at := func(n int64) string {
-		require.NoError(t, k.Tend(ctx, w.c, command.Sight{Where: command.Running, Progress: model.Progress{Done: n}}))
+		require.NoError(t, k.Tend(ctx, w.c, command.Status{Where: command.Running, Progress: model.Progress{Done: n}}))
 		for _, tag := range r.tags("vg_san/old") {
 			if rest, ok := strings.CutPrefix(tag, "virtlvm.erased=kvm-a-7:"); ok {
 				return rest
@@ -336,7 +336,7 @@ func TestVolumeEraseMarks(t *testing.T) {
 	assert.Equal(t, "1048576", at(step))
 	next, ok := r.kind(r.a, api.KindVolumeErase).(command.Tender)
 	require.True(t, ok)
-	require.NoError(t, next.Tend(ctx, w.c, command.Sight{Where: command.Running, Progress: model.Progress{Done: 2 * step}}))
+	require.NoError(t, next.Tend(ctx, w.c, command.Status{Where: command.Running, Progress: model.Progress{Done: 2 * step}}))
 	assert.Contains(t, r.tags("vg_san/old"), "virtlvm.erased=kvm-a-7:2097152")
 	assert.Len(t, r.tags("vg_san/old"), 2)
 	r.jobs["kvm-a"].Lose("kvm-a-7", backend.Lost)

@@ -68,7 +68,7 @@ func (r *rig) allMoved(moved bool) {
 	r.released(r.a)
 }
 
-func (r *rig) allCatchUp(s command.Sight) {
+func (r *rig) allCatchUp(s command.Status) {
 	if s.Where == command.Running {
 		_ = r.a.Virt.CatchUp(ctx, "vm1", "vda")
 		_ = r.a.Virt.CatchUp(ctx, "vm1", "vdb")
@@ -139,8 +139,8 @@ func TestGuestMoveRunning(t *testing.T) {
 	r.threeDisks()
 	r.startVM1()
 	w := r.mustAsk(r.a, api.KindGuestMove, guestMoveArgs)
-	var seen []command.Sight
-	w.tick = func(s command.Sight) {
+	var seen []command.Status
+	w.tick = func(s command.Status) {
 		seen = append(seen, s)
 		if len(seen) == 2 {
 			// Only one has caught up: nothing pivots.
@@ -178,7 +178,7 @@ func TestGuestMoveRunningCrashes(t *testing.T) {
 func TestGuestMoveRunningCancelled(t *testing.T) {
 	eachCrash(t, func(r *rig) { r.threeDisks(); r.startVM1() }, func(t *testing.T, r *rig) {
 		w := r.mustAsk(r.a, api.KindGuestMove, guestMoveArgs)
-		w.tick = func(command.Sight) { w.cancel("operator uid 0") }
+		w.tick = func(command.Status) { w.cancel("operator uid 0") }
 		v := w.end()
 		require.Equal(t, command.NotDone, v.Outcome)
 		r.allMoved(false)
@@ -192,7 +192,7 @@ func TestGuestMoveRunningAborted(t *testing.T) {
 	r.startVM1()
 	w := r.mustAsk(r.a, api.KindGuestMove, guestMoveArgs)
 	done := false
-	w.tick = func(s command.Sight) {
+	w.tick = func(s command.Status) {
 		if s.Where == command.Running && !done {
 			done = true
 			require.NoError(t, r.a.Virt.CatchUp(ctx, "vm1", "vda"))

@@ -47,7 +47,7 @@ func TestVolumeMoveAndLibvirtRestarts(t *testing.T) {
 	r.startVM1()
 	w := r.mustAsk(r.a, api.KindVolumeMove, moveArgs)
 	restarts := 0
-	w.tick = func(s command.Sight) {
+	w.tick = func(s command.Status) {
 		if s.Where != command.Running {
 			return
 		}

@@ -246,7 +246,7 @@ func TestGuestMigrateLeavesBoth(t *testing.T) {
 	w := r.mustAsk(r.a, api.KindGuestMigrate, migrateArgs)
 	var last command.Verdict
 	require.Eventually(t, func() bool {
-		var s command.Sight
+		var s command.Status
 		last, s = w.once()
 		return s.Where == command.Ended
 	}, patience, time.Millisecond)
@@ -279,7 +279,7 @@ func TestGuestMigratePaused(t *testing.T) {
 	}
 	var last command.Verdict
 	require.Eventually(t, func() bool {
-		var s command.Sight
+		var s command.Status
 		last, s = w.once()
 		return s.Where == command.Ended && last.Outcome != ""
 	}, patience, time.Millisecond)
@@ -345,7 +345,7 @@ func TestGuestMigrateAndTheDestinationIsSilent(t *testing.T) {
 		}
 		return nil
 	}
-	w.tick = func(command.Sight) { r.a.Engine().Kick() } // the guest's status file has changed
+	w.tick = func(command.Status) { r.a.Engine().Kick() } // the guest's status file has changed
 	v := w.end()
 	assert.Equal(t, command.NotDone, v.Outcome)
 	assert.Contains(t, v.Reason, "vm1 is still on kvm-a, which has its volumes exclusively")

@@ -29,7 +29,7 @@ func (r *rig) definedAt() string {
 }
 
 // catchUp is a tick: it lets the copy catch up when it is under way.
-func (r *rig) catchUp(s command.Sight) {
+func (r *rig) catchUp(s command.Status) {
 	if s.Where == command.Running {
 		_ = r.a.Virt.CatchUp(ctx, "vm1", "vda") // it may be aborted meanwhile
 	}
@@ -83,7 +83,7 @@ func TestVolumeMove(t *testing.T) {
 	}
 	assert.Equal(t, []string{"vg_san/vm1", "vg_two/vm1", "vm1"}, names)
 	var seen []string
-	w.tick = func(s command.Sight) {
+	w.tick = func(s command.Status) {
 		seen = append(seen, string(s.Where)+" "+s.Progress.Phase)
 		if len(seen) < 3 {
 			// Both volumes are the guest's alone meanwhile.
@@ -126,7 +126,7 @@ func TestVolumeMoveCrashes(t *testing.T) {
 func TestVolumeMoveCancelled(t *testing.T) {
 	eachCrash(t, (*rig).startVM1, func(t *testing.T, r *rig) {
 		w := r.mustAsk(r.a, api.KindVolumeMove, moveArgs)
-		w.tick = func(command.Sight) { w.cancel("operator uid 0") }
+		w.tick = func(command.Status) { w.cancel("operator uid 0") }
 		v := w.end()
 		require.Equal(t, command.NotDone, v.Outcome)
 		if w.c.Cancelled != "" {
@@ -141,7 +141,7 @@ func TestVolumeMoveAborted(t *testing.T) {
 	r := newRig(t)
 	r.startVM1()
 	w := r.mustAsk(r.a, api.KindVolumeMove, moveArgs)
-	w.tick = func(s command.Sight) {
+	w.tick = func(s command.Status) {
 		if s.Where == command.Running {
 			require.NoError(t, r.a.Virt.AbortCopy(ctx, "vm1", "vda"))
 		}
@@ -158,7 +158,7 @@ func TestVolumeMoveWhileLibvirtIsDown(t *testing.T) {
 	r.startVM1()
 	w := r.mustAsk(r.a, api.KindVolumeMove, moveArgs)
 	tries := 0
-	w.tick = func(s command.Sight) {
+	w.tick = func(s command.Status) {
 		if s.Where == command.Running {
 			r.catchUp(s)
 			r.deaf.Store(true)
@@ -216,7 +216,7 @@ func TestVolumeMoveAndTheGuestEnds(t *testing.T) {
 		r := newRig(t)
 		r.startVM1()
 		w := r.mustAsk(r.a, api.KindVolumeMove, moveArgs)
-		w.tick = func(s command.Sight) {
+		w.tick = func(s command.Status) {
 			if s.Where == command.Running {
 				require.NoError(t, r.a.Virt.Crash(ctx, "vm1"))
 			}
@@ -331,7 +331,7 @@ func TestVolumeMoveQcow2(t *testing.T) {
 	require.NoError(t, err)
 	r.startVM1()
 	w := r.mustAsk(r.a, api.KindVolumeMove, moveArgs)
-	w.tick = func(s command.Sight) {
+	w.tick = func(s command.Status) {
 		assert.Equal(t, "QFI\xfb", string(r.content("vg_two/vm1")[:4]), "made before the copy begins")
 		r.catchUp(s)
 	}

@@ -99,7 +99,7 @@ func TestVolumeMoveOffCancelled(t *testing.T) {
 	eachCrash(t, func(*rig) {}, func(t *testing.T, r *rig) {
 		fault(t, r.c, san.Fault{Kind: san.FaultHang, Tool: "qemu-img", Match: "convert"})
 		w := r.mustAsk(r.a, api.KindVolumeMove, moveArgs)
-		w.tick = func(command.Sight) { w.cancel("operator uid 0") }
+		w.tick = func(command.Status) { w.cancel("operator uid 0") }
 		v := w.end()
 		require.Equal(t, command.NotDone, v.Outcome)
 		if r.jobs["kvm-a"].Begun() == 1 {
@@ -242,7 +242,7 @@ func TestVolumeMoveOffWhileLibvirtIsDown(t *testing.T) {
 	r.deaf.Store(true)
 	w := r.mustAsk(r.a, api.KindVolumeMove, moveArgs)
 	tries := 0
-	w.tick = func(s command.Sight) {
+	w.tick = func(s command.Status) {
 		if s.Where == command.Ended {
 			tries++
 		}
@@ -281,7 +281,7 @@ func TestVolumeMoveToQcow2(t *testing.T) {
 	args := moveArgs
 	args.Format = "qcow2"
 	w := r.mustAsk(r.a, api.KindVolumeMove, args)
-	w.tick = func(s command.Sight) {
+	w.tick = func(s command.Status) {
 		assert.Equal(t, "QFI\xfb", string(r.content("vg_two/vm1")[:4]))
 		r.catchUp(s)
 	}

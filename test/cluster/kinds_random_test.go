@@ -67,7 +67,7 @@ func live(t *testing.T, k lostKind, story []mishap) {
 	k.before(r)
 	w := r.mustAsk(r.a, k.kind, k.args)
 	ticks := 0
-	happen := func(s command.Sight) {
+	happen := func(s command.Status) {
 		r.catchUp(s)
 		for _, m := range story {
 			if m.tick != ticks {
@@ -88,7 +88,7 @@ func live(t *testing.T, k lostKind, story []mishap) {
 		}
 		ticks++
 	}
-	happen(command.Sight{})
+	happen(command.Status{})
 	w.tick = happen
 	var v command.Verdict
 	for i := 0; ; i++ {

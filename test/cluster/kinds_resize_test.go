@@ -153,7 +153,7 @@ func TestVolumeResizeQcow2Crashes(t *testing.T) {
 				w.restart = func() { w.h.StartDaemon(); w.cancel("operator uid 1: not any more") }
 			}
 			v := w.end()
-			_, err := r.a.Engine().Take(ctx, activation.Work{Key: "kvm-a-9"}, "vg_two/q", model.RoleWritable)
+			_, err := r.a.Engine().Acquire(ctx, activation.Work{Key: "kvm-a-9"}, "vg_two/q", model.RoleWritable)
 			require.NoError(t, err)
 			want := map[command.Outcome]int64{command.Done: 4 * mib, command.NotDone: 8 * mib}[v.Outcome]
 			require.Equal(t, want, r.sees(), "killed at %s: %s", r.kill.hit, v.Reason)
@@ -180,7 +180,7 @@ func TestVolumeResizeFails(t *testing.T) {
 		r.deaf.Store(true)
 		w := r.mustAsk(r.a, api.KindVolumeResize, grow)
 		tries := 0
-		w.tick = func(command.Sight) {
+		w.tick = func(command.Status) {
 			if tries++; tries == 3 {
 				r.deaf.Store(false)
 			}
@@ -202,7 +202,7 @@ func TestVolumeResizeFails(t *testing.T) {
 func TestVolumeResizeOfAnotherSize(t *testing.T) {
 	r := newRig(t)
 	w := activation.Work{Key: "kvm-a-7"}
-	v, err := r.a.Engine().Take(ctx, w, "vg_san/vm1", model.RoleWritable)
+	v, err := r.a.Engine().Acquire(ctx, w, "vg_san/vm1", model.RoleWritable)
 	require.NoError(t, err)
 	out, err := r.a.Run("lvextend", "-L", "24m", "vg_san/vm1")
 	require.NoError(t, err, out)

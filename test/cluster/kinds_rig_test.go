@@ -505,28 +505,28 @@ type mortalEngine struct {
 	k *killer
 }
 
-func (m mortalEngine) Take(ctx context.Context, w activation.Work, name string, role model.Role) (model.Volume, error) {
-	return guarded(m.k, "Take "+name, func() (model.Volume, error) { return m.Engine.Take(ctx, w, name, role) })
+func (m mortalEngine) Acquire(ctx context.Context, w activation.Work, name string, role model.Role) (model.Volume, error) {
+	return guarded(m.k, "Acquire "+name, func() (model.Volume, error) { return m.Engine.Acquire(ctx, w, name, role) })
 }
 
-func (m mortalEngine) GiveBack(ctx context.Context, key string) error {
-	return guardedErr(m.k, "GiveBack", func() error { return m.Engine.GiveBack(ctx, key) })
+func (m mortalEngine) ReleaseHolds(ctx context.Context, key string) error {
+	return guardedErr(m.k, "ReleaseHolds", func() error { return m.Engine.ReleaseHolds(ctx, key) })
 }
 
 func (m mortalEngine) Create(ctx context.Context, w activation.Work, name string, size int64, tags ...string) (model.Volume, error) {
 	return guarded(m.k, "Create", func() (model.Volume, error) { return m.Engine.Create(ctx, w, name, size, tags...) })
 }
 
-func (m mortalEngine) LeaveHere(ctx context.Context, w activation.Work, v model.Volume) {
-	_ = guardedErr(m.k, "LeaveHere", func() error { m.Engine.LeaveHere(ctx, w, v); return nil })
+func (m mortalEngine) RetainVolume(ctx context.Context, w activation.Work, v model.Volume) {
+	_ = guardedErr(m.k, "RetainVolume", func() error { m.Engine.RetainVolume(ctx, w, v); return nil })
 }
 
 func (m mortalEngine) Retag(ctx context.Context, w activation.Work, v model.Volume, add, del []string) error {
 	return guardedErr(m.k, fmt.Sprint("Retag ", v.Name(), add, del), func() error { return m.Engine.Retag(ctx, w, v, add, del) })
 }
 
-func (m mortalEngine) RemoveMade(ctx context.Context, w activation.Work, name string, wipe func(model.Volume) error) error {
-	return guardedErr(m.k, "RemoveMade", func() error { return m.Engine.RemoveMade(ctx, w, name, wipe) })
+func (m mortalEngine) RemoveIncomplete(ctx context.Context, w activation.Work, name string, wipe func(model.Volume) error) error {
+	return guardedErr(m.k, "RemoveIncomplete", func() error { return m.Engine.RemoveIncomplete(ctx, w, name, wipe) })
 }
 
 func (m mortalEngine) Resize(ctx context.Context, w activation.Work, v model.Volume, size int64) error {
@@ -623,7 +623,7 @@ type work struct {
 	c     command.Command
 	begun bool
 	// tick is called each time that nothing is decided yet.
-	tick func(command.Sight)
+	tick func(command.Status)
 	// restart is what happens to the host when its daemon has died; nil: it is started.
 	restart func()
 }
@@ -676,7 +676,7 @@ func (w *work) end() command.Verdict {
 // tries calls what the framework would for so many times.
 func (w *work) tries(n int) (v command.Verdict) {
 	for range n {
-		var s command.Sight
+		var s command.Status
 		if v, s = w.once(); w.tick != nil {
 			w.tick(s)
 		}
@@ -686,7 +686,7 @@ func (w *work) tries(n int) (v command.Verdict) {
 
 // once calls what the framework would call next. An error of a method is a verdict that
 // nothing is decided yet.
-func (w *work) once() (v command.Verdict, s command.Sight) {
+func (w *work) once() (v command.Verdict, s command.Status) {
 	defer func() {
 		if p := recover(); p != nil {
 			if p != any(errKilled) {

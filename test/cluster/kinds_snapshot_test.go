@@ -149,7 +149,7 @@ func TestVolumeSnapshotCrashes(t *testing.T) {
 		}
 		eachCrash(t, hangs, func(t *testing.T, r *rig) {
 			w := r.mustAsk(r.a, api.KindVolumeSnapshot, snapshotArgs)
-			w.tick = func(command.Sight) { w.cancel("operator uid 0") }
+			w.tick = func(command.Status) { w.cancel("operator uid 0") }
 			v := w.end()
 			require.Equal(t, command.NotDone, v.Outcome)
 			require.False(t, r.exists("vg_two/snap"))

@@ -279,7 +279,7 @@ func (c cell) run(op operation, refused bool) {
 	}
 	require.NoError(c.t, err)
 	assert.NotContains(c.t, string(w.c.Plan), diskPassphrase)
-	w.tick = func(command.Sight) { _ = c.a.Virt.CatchUp(ctx, "vm1", "vda") } // if there is a block copy
+	w.tick = func(command.Status) { _ = c.a.Virt.CatchUp(ctx, "vm1", "vda") } // if there is a block copy
 	v := w.end()
 	require.Equal(c.t, command.Done, v.Outcome, v.Reason)
 	op.verify()

@@ -247,7 +247,7 @@ func TestHostGoesDownWithALookThatFails(t *testing.T) {
 func TestHostGoesDownUnderACommand(t *testing.T) {
 	goingDown(t, func(t *testing.T, c *Cluster, a, _ *Host) {
 		lvs(t, c, "copy")
-		_, err := a.Engine().Take(ctx, activation.Work{Key: "1"}, "vg_san/copy", model.RoleWritable)
+		_, err := a.Engine().Acquire(ctx, activation.Work{Key: "1"}, "vg_san/copy", model.RoleWritable)
 		require.NoError(t, err)
 		require.NoError(t, a.LVM.Open("vg_san", "copy", 4711))
 		require.NoError(t, a.Virt.KillQEMU(ctx, vm1))

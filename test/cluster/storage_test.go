@@ -22,7 +22,7 @@ func alsoOnB(volume string) string {
 func (r *rig) completes(kind string, args any) string {
 	r.t.Helper()
 	w := r.mustAsk(r.a, kind, args)
-	w.tick = func(command.Sight) { _ = r.a.Virt.CatchUp(ctx, "vm1", "vda") } // if there is a block copy
+	w.tick = func(command.Status) { _ = r.a.Virt.CatchUp(ctx, "vm1", "vda") } // if there is a block copy
 	v := w.end()
 	require.Equal(r.t, command.Done, v.Outcome, v.Reason)
 	return v.Reason

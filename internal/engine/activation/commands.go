@@ -83,9 +83,9 @@ func (co *Commands) Free(ctx context.Context, w Work, v model.Volume, role model
 	return nil
 }
 
-// Take acquires a volume for a command, requesting it from a host that merely retains it. It is idempotent, and returns
+// Acquire acquires a volume for a command, requesting it from a host that merely retains it. It is idempotent, and returns
 // the metadata as read under the lock.
-func (co *Commands) Take(ctx context.Context, w Work, name string, role model.Role) (model.Volume, error) {
+func (co *Commands) Acquire(ctx context.Context, w Work, name string, role model.Role) (model.Volume, error) {
 	ctx = w.Context(ctx)
 	v, err := co.Catalog.Lookup(ctx, name)
 	if err != nil {
@@ -97,9 +97,9 @@ func (co *Commands) Take(ctx context.Context, w Work, name string, role model.Ro
 	return co.Catalog.Lookup(ctx, name)
 }
 
-// GiveBack releases the holds of a command and waits for the deactivation. After an error, reconciliation continues to
+// ReleaseHolds releases the holds of a command and waits for the deactivation. After an error, reconciliation continues to
 // retry.
-func (co *Commands) GiveBack(ctx context.Context, key string) error {
+func (co *Commands) ReleaseHolds(ctx context.Context, key string) error {
 	if err := co.Signals.AwaitReady(ctx); err != nil {
 		return err
 	}
@@ -126,9 +126,9 @@ func (co *Commands) commandVGs(key string) map[string][]string {
 	return all
 }
 
-// LeaveHere converts a command's hold into a retained one: the volume stays exclusive here until it is needed. It is
+// RetainVolume converts a command's hold into a retained one: the volume stays exclusive here until it is needed. It is
 // idempotent.
-func (co *Commands) LeaveHere(ctx context.Context, w Work, v model.Volume) {
+func (co *Commands) RetainVolume(ctx context.Context, w Work, v model.Volume) {
 	co.Holds.Commit(ctx, func(tx *hold.Tx) {
 		h, ok := tx.Get(w.Owner(), v.ID)
 		if ok && h.Phase == model.PhaseHeld && h.Mode == model.ModeEX && !co.Signals.ShuttingDown.Load() {

@@ -29,13 +29,13 @@ type Transfers struct {
 // Release serves a peer's request to release an unused volume.
 func (tf *Transfers) Release(ctx context.Context, peer string, req api.ReleaseRequest) (api.ReleaseAnswer, error) {
 	return executor.PeerRequest(ctx, tf.Executor, peer, "release "+req.Volume, func(ctx context.Context) (api.ReleaseAnswer, error) {
-		return tf.GiveUp(ctx, req)
+		return tf.ReleaseIdle(ctx, req)
 	})
 }
 
-// GiveUp releases a volume that virtlvm activated and that is unused and closed. An operator's hold is released only
+// ReleaseIdle releases a volume that virtlvm activated and that is unused and closed. An operator's hold is released only
 // for req.Transfer. An inactive volume is not an error.
-func (tf *Transfers) GiveUp(ctx context.Context, req api.ReleaseRequest) (api.ReleaseAnswer, error) {
+func (tf *Transfers) ReleaseIdle(ctx context.Context, req api.ReleaseRequest) (api.ReleaseAnswer, error) {
 	v, err := tf.Catalog.FindByID(ctx, req.Volume, req.VGUUID, req.LVUUID)
 	if err != nil {
 		return api.ReleaseAnswer{}, err

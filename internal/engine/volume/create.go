@@ -55,7 +55,7 @@ func (ed *Editor) Create(ctx context.Context, w activation.Work, name string, si
 	if err != nil || created {
 		return v, err
 	}
-	return ed.Commands.Take(ctx, w, name, model.RoleMirror)
+	return ed.Commands.Acquire(ctx, w, name, model.RoleMirror)
 }
 
 // create reports whether lvcreate has just activated the volume exclusively; otherwise it must still be acquired.

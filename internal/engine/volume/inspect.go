@@ -74,10 +74,10 @@ func (ins *Inspector) scanner(passive bool) *storage.Scanner {
 // crash leaves behind is released as abandoned.
 func (ins *Inspector) whileActive(ctx context.Context, volume string, read func() error) error {
 	w := activation.Work{Key: fmt.Sprint("read.header-", ins.Now().UnixNano())}
-	if _, err := ins.Commands.Take(ctx, w, volume, model.RoleWritable); err != nil { // these types cannot be shared
+	if _, err := ins.Commands.Acquire(ctx, w, volume, model.RoleWritable); err != nil { // these types cannot be shared
 		return err
 	}
-	defer func() { _ = ins.Commands.GiveBack(context.WithoutCancel(ctx), w.Key) }() // reconciliation retries a failed release
+	defer func() { _ = ins.Commands.ReleaseHolds(context.WithoutCancel(ctx), w.Key) }() // reconciliation retries a failed release
 	return read()
 }
 

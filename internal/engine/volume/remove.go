@@ -31,7 +31,7 @@ func (ed *Editor) Remove(ctx context.Context, w activation.Work, v model.Volume)
 	}
 	inventory.Reread(ctx)
 	// The exclusive lock keeps others out until the volume is gone.
-	if now, err = ed.Commands.Take(ctx, w, v.Name(), model.RoleWritable); err != nil {
+	if now, err = ed.Commands.Acquire(ctx, w, v.Name(), model.RoleWritable); err != nil {
 		return err
 	}
 	if !slices.Equal(now.Tags, v.Tags) {
@@ -44,10 +44,10 @@ func (ed *Editor) Remove(ctx context.Context, w activation.Work, v model.Volume)
 	return ed.removed(ctx, w)
 }
 
-// RemoveMade removes an incomplete volume that the command created, if it exists. The volume must carry the command's
+// RemoveIncomplete removes an incomplete volume that the command created, if it exists. The volume must carry the command's
 // tags, be closed, have no other owner and be unreferenced on all hosts. The optional wipe is called once these
 // conditions are met.
-func (ed *Editor) RemoveMade(ctx context.Context, w activation.Work, name string, wipe func(model.Volume) error) error {
+func (ed *Editor) RemoveIncomplete(ctx context.Context, w activation.Work, name string, wipe func(model.Volume) error) error {
 	if err := ed.Signals.AwaitReady(ctx); err != nil {
 		return err
 	}
@@ -73,7 +73,7 @@ func (ed *Editor) RemoveMade(ctx context.Context, w activation.Work, name string
 	}
 	inventory.Reread(ctx)
 	// The exclusive lock keeps others out until the volume is gone.
-	if v, err = ed.Commands.Take(ctx, w, name, model.RoleMirror); err != nil {
+	if v, err = ed.Commands.Acquire(ctx, w, name, model.RoleMirror); err != nil {
 		return err
 	}
 	if wipe != nil && createdBy(v, w.Key) {
@@ -93,7 +93,7 @@ func (ed *Editor) RemoveMade(ctx context.Context, w activation.Work, name string
 
 // removed releases a command's holds after a removal. A delayed release is left to reconciliation and is not an error.
 func (ed *Editor) removed(ctx context.Context, w activation.Work) error {
-	err := ed.Commands.GiveBack(ctx, w.Key)
+	err := ed.Commands.ReleaseHolds(ctx, w.Key)
 	if api.KindOf(err) != api.KindInUse {
 		return err
 	}

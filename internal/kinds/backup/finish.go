@@ -22,7 +22,7 @@ import (
 )
 
 // Finish implements kit.Command.
-func (k volumeSnapshot) Finish(ctx context.Context, c command.Command, p snapshotPlan, s command.Sight) (command.Verdict, error) {
+func (k volumeSnapshot) Finish(ctx context.Context, c command.Command, p snapshotPlan, s command.Status) (command.Verdict, error) {
 	r, err := kit.JobResult(ctx, k.Jobs, c.Key)
 	if err != nil {
 		return command.Verdict{}, err

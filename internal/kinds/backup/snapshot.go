@@ -239,7 +239,7 @@ func (k volumeSnapshot) Start(ctx context.Context, c command.Command, p snapshot
 
 // prepareIdle acquires the source, creates the destination and returns the steps of the job.
 func (k volumeSnapshot) prepareIdle(ctx context.Context, w activation.Work, p snapshotPlan) ([][]string, error) {
-	src, err := k.Engine.Take(ctx, w, p.Volume, model.RoleWritable)
+	src, err := k.Engine.Acquire(ctx, w, p.Volume, model.RoleWritable)
 	if err = cmp.Or(err, kit.Unreplaced(src, p.SourceID), kit.CheckCurrent(src)); err != nil {
 		return nil, err
 	}
@@ -305,7 +305,7 @@ func (k volumeSnapshot) createDestination(ctx context.Context, w activation.Work
 }
 
 // Look implements kit.Command.
-func (k volumeSnapshot) Look(ctx context.Context, c command.Command, p snapshotPlan) (command.Sight, error) {
+func (k volumeSnapshot) Look(ctx context.Context, c command.Command, p snapshotPlan) (command.Status, error) {
 	s, _ := kit.JobStatus(ctx, k.Jobs, c.Key)
 	if s.Where != command.Running {
 		return s, nil

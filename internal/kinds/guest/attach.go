@@ -181,15 +181,15 @@ func (k guestAttach) planTarget(p *attachPlan, s subject) error {
 func (guestAttach) Start(context.Context, command.Command, attachPlan) error { return nil }
 
 // Look implements kit.Command.
-func (guestAttach) Look(context.Context, command.Command, attachPlan) (command.Sight, error) {
-	return command.Sight{Where: command.Gone}, nil
+func (guestAttach) Look(context.Context, command.Command, attachPlan) (command.Status, error) {
+	return command.Status{Where: command.Gone}, nil
 }
 
 // Cancel implements kit.Command. It is seen by Finish.
 func (guestAttach) Cancel(context.Context, command.Command, attachPlan) error { return nil }
 
 // Finish implements kit.Command.
-func (k guestAttach) Finish(ctx context.Context, c command.Command, p attachPlan, _ command.Sight) (command.Verdict, error) {
+func (k guestAttach) Finish(ctx context.Context, c command.Command, p attachPlan, _ command.Status) (command.Verdict, error) {
 	err := k.attach(ctx, c, p)
 	if kit.OutcomeUnknown(ctx, err) {
 		return command.Verdict{}, err
@@ -249,7 +249,7 @@ func (k guestAttach) attach(ctx context.Context, c command.Command, p attachPlan
 // take takes the volume for the guest, and what is below the image on it.
 func (k guestAttach) take(ctx context.Context, c command.Command, p attachPlan) error {
 	w := p.work(c.Key)
-	v, err := k.Engine.Take(ctx, w, p.Volume, p.role())
+	v, err := k.Engine.Acquire(ctx, w, p.Volume, p.role())
 	switch {
 	case err != nil:
 		return err

@@ -118,8 +118,8 @@ func (k guestDetach) planDisk(ctx context.Context, p *detachPlan, doc *domain.Do
 func (guestDetach) Start(context.Context, command.Command, detachPlan) error { return nil }
 
 // Look implements kit.Command.
-func (guestDetach) Look(context.Context, command.Command, detachPlan) (command.Sight, error) {
-	return command.Sight{Where: command.Gone}, nil
+func (guestDetach) Look(context.Context, command.Command, detachPlan) (command.Status, error) {
+	return command.Status{Where: command.Gone}, nil
 }
 
 // Cancel implements kit.Command. It is seen by Finish.
@@ -127,7 +127,7 @@ func (guestDetach) Cancel(context.Context, command.Command, detachPlan) error { 
 
 // Finish implements kit.Command. The running guest comes first: while it has the disk its
 // definition keeps it, too.
-func (k guestDetach) Finish(ctx context.Context, c command.Command, p detachPlan, _ command.Sight) (command.Verdict, error) {
+func (k guestDetach) Finish(ctx context.Context, c command.Command, p detachPlan, _ command.Status) (command.Verdict, error) {
 	live, config, err := observeDisk(k.Deps, p.Guest, p.UUID, p.Target, p.Volume, p.ID)
 	if err != nil {
 		return command.Verdict{}, err

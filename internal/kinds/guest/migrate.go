@@ -184,7 +184,7 @@ func migrateStep(p MigrationPlan) []string {
 }
 
 // Look implements kit.Command.
-func (k Migration) Look(ctx context.Context, c command.Command, p MigrationPlan) (command.Sight, error) {
+func (k Migration) Look(ctx context.Context, c command.Command, p MigrationPlan) (command.Status, error) {
 	s, _ := kit.JobStatus(ctx, k.Jobs, c.Key)
 	if s.Where != command.Running {
 		return s, nil
@@ -211,7 +211,7 @@ func (k Migration) Cancel(ctx context.Context, c command.Command, _ MigrationPla
 
 // Finish implements kit.Command. What counts is where the guest is, unless it has arrived and left again before
 // anybody looked.
-func (k Migration) Finish(ctx context.Context, c command.Command, p MigrationPlan, s command.Sight) (command.Verdict, error) {
+func (k Migration) Finish(ctx context.Context, c command.Command, p MigrationPlan, s command.Status) (command.Verdict, error) {
 	r, err := kit.JobResult(ctx, k.Jobs, c.Key)
 	if err != nil {
 		return command.Verdict{}, err

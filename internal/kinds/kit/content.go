@@ -89,7 +89,7 @@ func (d Deps) AcquireLayers(ctx context.Context, w activation.Work, chain []stor
 		if l.Volume == "" {
 			continue
 		}
-		if _, err := d.Engine.Take(ctx, w, l.Volume, model.RoleBacking); err != nil {
+		if _, err := d.Engine.Acquire(ctx, w, l.Volume, model.RoleBacking); err != nil {
 			return api.NewError(api.KindOf(err), fmt.Sprintf("backing image %s: %v", l.Volume, err))
 		}
 	}

@@ -30,5 +30,5 @@ func (d Deps) DiscardCopy(ctx context.Context, w activation.Work, name string) (
 			return err
 		}
 	}
-	return KeptNote(name, d.Engine.RemoveMade(ctx, w, name, wipe))
+	return KeptNote(name, d.Engine.RemoveIncomplete(ctx, w, name, wipe))
 }

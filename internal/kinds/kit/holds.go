@@ -37,7 +37,7 @@ func (d Deps) HeldExclusively(ctx context.Context, w activation.Work, v model.Vo
 // ReleaseHolds ends what a command holds. What is open still is noted: the engine goes on by
 // itself until it is off.
 func ReleaseHolds(ctx context.Context, e Engine, key string) (note string, again error) {
-	err := e.GiveBack(ctx, key)
+	err := e.ReleaseHolds(ctx, key)
 	if api.KindOf(err) == api.KindInUse {
 		return "; " + err.Error(), nil
 	}
@@ -53,9 +53,9 @@ type Holds struct {
 // Holding implements command.Holds.
 func (h Holds) Holding() []string { return h.Engine.Holding() }
 
-// GiveBack implements command.Holds. A copy that libvirt makes for a running guest has no job, but
+// ReleaseHolds implements command.Holds. A copy that libvirt makes for a running guest has no job, but
 // that guest holds both volumes itself; and what is open stays as it is until it is closed.
-func (h Holds) GiveBack(ctx context.Context, key string) error {
+func (h Holds) ReleaseHolds(ctx context.Context, key string) error {
 	if _, err := JobResult(ctx, h.Jobs, key); err != nil {
 		return err
 	}

@@ -11,13 +11,13 @@ import (
 	"virtlvm/internal/command"
 )
 
-// JobStatus turns the state of a job into a sight, without progress.
-func JobStatus(ctx context.Context, jobs Jobs, key string) (command.Sight, backend.Report) {
+// JobStatus turns the state of a job into a Status, without progress.
+func JobStatus(ctx context.Context, jobs Jobs, key string) (command.Status, backend.Report) {
 	r, err := jobs.Look(ctx, key)
 	if err != nil {
-		return command.Sight{Where: command.Unknown, Reason: OneLine(err.Error())}, r
+		return command.Status{Where: command.Unknown, Reason: OneLine(err.Error())}, r
 	}
-	s := command.Sight{Where: command.Running}
+	s := command.Status{Where: command.Running}
 	switch r.State {
 	case backend.Exited:
 		s.Where, s.Reason = command.Ended, r.String()

@@ -32,17 +32,17 @@ type Engine interface {
 	Holding() []string
 	StateOf(ctx context.Context, v model.Volume) (model.Actual, error)
 	Free(ctx context.Context, w activation.Work, v model.Volume, role model.Role) error
-	Take(ctx context.Context, w activation.Work, name string, role model.Role) (model.Volume, error)
-	GiveBack(ctx context.Context, key string) error
+	Acquire(ctx context.Context, w activation.Work, name string, role model.Role) (model.Volume, error)
+	ReleaseHolds(ctx context.Context, key string) error
 	SaveReports(ctx context.Context)
 	WithSavedReports(ctx context.Context) context.Context
 	ExtentSize(ctx context.Context, vg string) (extent, free int64, err error)
 	Create(ctx context.Context, w activation.Work, name string, size int64, tags ...string) (model.Volume, error)
 	Resize(ctx context.Context, w activation.Work, v model.Volume, size int64) error
 	Describe(ctx context.Context, v model.Volume, format string) storage.Volume
-	LeaveHere(ctx context.Context, w activation.Work, v model.Volume)
+	RetainVolume(ctx context.Context, w activation.Work, v model.Volume)
 	Retag(ctx context.Context, w activation.Work, v model.Volume, add, del []string) error
-	RemoveMade(ctx context.Context, w activation.Work, name string, wipe func(model.Volume) error) error
+	RemoveIncomplete(ctx context.Context, w activation.Work, name string, wipe func(model.Volume) error) error
 	Expendable(ctx context.Context, v model.Volume, removed bool) error
 	Remove(ctx context.Context, w activation.Work, v model.Volume) error
 	Settle(ctx context.Context, uuid string) error

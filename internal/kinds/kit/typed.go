@@ -17,8 +17,8 @@ type Command[A, P any] interface {
 	Place(ctx context.Context, args A) (host string, err error)
 	Plan(ctx context.Context, args A) (command.Plan, error)
 	Start(ctx context.Context, c command.Command, p P) error
-	Look(ctx context.Context, c command.Command, p P) (command.Sight, error)
-	Finish(ctx context.Context, c command.Command, p P, s command.Sight) (command.Verdict, error)
+	Look(ctx context.Context, c command.Command, p P) (command.Status, error)
+	Finish(ctx context.Context, c command.Command, p P, s command.Status) (command.Verdict, error)
 	Cancel(ctx context.Context, c command.Command, p P) error
 	Investigate(ctx context.Context, c command.Command) (command.Verdict, error)
 }
@@ -52,15 +52,15 @@ func (t typed[A, P]) Start(ctx context.Context, c command.Command) error {
 	return t.Command.Start(inventory.Reusing(ctx), c, p)
 }
 
-func (t typed[A, P]) Look(ctx context.Context, c command.Command) (command.Sight, error) {
+func (t typed[A, P]) Look(ctx context.Context, c command.Command) (command.Status, error) {
 	var p P
 	if err := DecodePlan(c, &p); err != nil {
-		return command.Sight{}, err
+		return command.Status{}, err
 	}
 	return t.Command.Look(ctx, c, p)
 }
 
-func (t typed[A, P]) Finish(ctx context.Context, c command.Command, s command.Sight) (command.Verdict, error) {
+func (t typed[A, P]) Finish(ctx context.Context, c command.Command, s command.Status) (command.Verdict, error) {
 	var p P
 	if err := DecodePlan(c, &p); err != nil {
 		return command.Verdict{}, err
@@ -77,7 +77,7 @@ func (t typed[A, P]) Cancel(ctx context.Context, c command.Command) error {
 	return t.Command.Cancel(ctx, c, p)
 }
 
-func (t typed[A, P]) Tend(ctx context.Context, c command.Command, s command.Sight) error {
+func (t typed[A, P]) Tend(ctx context.Context, c command.Command, s command.Status) error {
 	if tender, ok := t.Command.(command.Tender); ok {
 		return tender.Tend(ctx, c, s)
 	}

@@ -96,7 +96,7 @@ func (d Deps) ZeroTail(ctx context.Context, c command.Command, v model.Volume, f
 }
 
 // ZeroingStatus is Look for a command whose only job zeroes the range from..to.
-func (d Deps) ZeroingStatus(ctx context.Context, key string, from, to int64) command.Sight {
+func (d Deps) ZeroingStatus(ctx context.Context, key string, from, to int64) command.Status {
 	if to-from > jobstep.ZeroUnit {
 		if s, _ := JobStatus(ctx, d.Jobs, key); s.Where == command.Running {
 			out, _, _ := d.Jobs.Output(key) // without it only the progress is missing
@@ -104,7 +104,7 @@ func (d Deps) ZeroingStatus(ctx context.Context, key string, from, to int64) com
 			return s
 		}
 	}
-	return command.Sight{Where: command.Gone}
+	return command.Status{Where: command.Gone}
 }
 
 // zeroRange zeroes a volume from an offset to its end and waits for that.

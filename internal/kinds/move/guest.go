@@ -130,7 +130,7 @@ func (k guestMove) Start(ctx context.Context, c command.Command, p guestMovePlan
 }
 
 // Look implements kit.Command.
-func (k guestMove) Look(ctx context.Context, c command.Command, p guestMovePlan) (command.Sight, error) {
+func (k guestMove) Look(ctx context.Context, c command.Command, p guestMovePlan) (command.Status, error) {
 	if p.Migration != nil {
 		return guest.Migration(k.mover).Look(ctx, c, *p.Migration)
 	}
@@ -138,7 +138,7 @@ func (k guestMove) Look(ctx context.Context, c command.Command, p guestMovePlan)
 }
 
 // Finish implements kit.Command.
-func (k guestMove) Finish(ctx context.Context, c command.Command, p guestMovePlan, s command.Sight) (command.Verdict, error) {
+func (k guestMove) Finish(ctx context.Context, c command.Command, p guestMovePlan, s command.Status) (command.Verdict, error) {
 	if p.Migration != nil {
 		return guest.Migration(k.mover).Finish(ctx, c, *p.Migration, s)
 	}

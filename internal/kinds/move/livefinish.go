@@ -20,7 +20,7 @@ type observedDisk struct {
 
 // finishRunning: the disks of the running guest decide; where the guest has ended, its
 // definition does, which libvirt changes with the pivot. Nothing pivots until all disks can.
-func (k mover) finishRunning(ctx context.Context, c command.Command, p movePlan, s command.Sight) (command.Verdict, error) {
+func (k mover) finishRunning(ctx context.Context, c command.Command, p movePlan, s command.Status) (command.Verdict, error) {
 	var disks []observedDisk
 	copies, behind, ended, pivoted := 0, 0, 0, 0
 	for _, d := range p.Disks {
@@ -65,7 +65,7 @@ func names(disks []moveDisk) string {
 
 // settleDisks brings each disk to its end: pivots, then makes everybody follow, or takes
 // the destination away again.
-func (k mover) settleDisks(ctx context.Context, c command.Command, p movePlan, disks []observedDisk, s command.Sight) (command.Verdict, error) {
+func (k mover) settleDisks(ctx context.Context, c command.Command, p movePlan, disks []observedDisk, s command.Status) (command.Verdict, error) {
 	var moved, notes []string
 	var failed []moveDisk
 	var defined redefinition

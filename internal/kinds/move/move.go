@@ -250,10 +250,10 @@ func (k mover) Start(ctx context.Context, c command.Command, p movePlan) error {
 }
 
 // Look implements kit.Command.
-func (k mover) Look(ctx context.Context, c command.Command, p movePlan) (command.Sight, error) {
+func (k mover) Look(ctx context.Context, c command.Command, p movePlan) (command.Status, error) {
 	switch {
 	case p.Tier != api.TierFull:
-		return command.Sight{Where: command.Ended}, nil
+		return command.Status{Where: command.Ended}, nil
 	case p.running():
 		return k.liveStatus(ctx, p), nil
 	}
@@ -261,7 +261,7 @@ func (k mover) Look(ctx context.Context, c command.Command, p movePlan) (command
 }
 
 // Finish implements kit.Command.
-func (k mover) Finish(ctx context.Context, c command.Command, p movePlan, s command.Sight) (command.Verdict, error) {
+func (k mover) Finish(ctx context.Context, c command.Command, p movePlan, s command.Status) (command.Verdict, error) {
 	switch {
 	case p.Tier == api.TierTransfer:
 		return k.transferred(ctx, p, s.Began)

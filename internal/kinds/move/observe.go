@@ -81,14 +81,14 @@ func (k mover) observeDisk(dom *domain.Domain, d moveDisk, target string, destID
 
 // liveStatus: copies that have caught up are at their end as far as libvirt goes. By the
 // names of the volumes alone: this is called often, and must not ask LVM.
-func (k mover) liveStatus(ctx context.Context, p movePlan) command.Sight {
+func (k mover) liveStatus(ctx context.Context, p movePlan) command.Status {
 	total := model.Progress{Phase: "pivoting"}
 	copying, mirrors, gone := false, false, true
 	where := onSource
 	for _, d := range p.Disks {
 		at, err := k.observe(p, d, model.VolumeID{})
 		if err != nil {
-			return command.Sight{Where: command.Unknown, Reason: kit.OneLine(err.Error())}
+			return command.Status{Where: command.Unknown, Reason: kit.OneLine(err.Error())}
 		}
 		gone = gone && (at.disk == noGuest || at.disk == noDisk)
 		where, mirrors = at.disk, mirrors || at.mirror
@@ -103,14 +103,14 @@ func (k mover) liveStatus(ctx context.Context, p movePlan) command.Sight {
 	}
 	switch {
 	case gone:
-		return command.Sight{Where: command.Gone, Reason: string(where)}
+		return command.Status{Where: command.Gone, Reason: string(where)}
 	case copying && !k.broken(p):
 		total.Phase = "copying"
-		return command.Sight{Where: command.Running, Progress: total}
+		return command.Status{Where: command.Running, Progress: total}
 	case mirrors:
-		return command.Sight{Where: command.Ended, Reason: "the copy has caught up", Progress: total}
+		return command.Status{Where: command.Ended, Reason: "the copy has caught up", Progress: total}
 	}
-	return command.Sight{Where: command.Ended, Reason: "the disk is on the " + string(where)}
+	return command.Status{Where: command.Ended, Reason: "the disk is on the " + string(where)}
 }
 
 // broken: a copy has ended before it had caught up, and so those of the other disks have no

@@ -35,7 +35,7 @@ func (k mover) startOffline(ctx context.Context, c command.Command, p movePlan) 
 	w := p.work(c.Key)
 	var steps [][]string
 	for _, d := range p.Disks {
-		src, err := k.Engine.Take(ctx, w, d.Volume, model.RoleWritable)
+		src, err := k.Engine.Acquire(ctx, w, d.Volume, model.RoleWritable)
 		if err != nil {
 			return err
 		}
@@ -73,7 +73,7 @@ func (k mover) startOffline(ctx context.Context, c command.Command, p movePlan) 
 }
 
 // offlineStatus: the progress is that of the disks that are done and of the one that is copied.
-func (k mover) offlineStatus(ctx context.Context, c command.Command, p movePlan) command.Sight {
+func (k mover) offlineStatus(ctx context.Context, c command.Command, p movePlan) command.Status {
 	s, r := kit.JobStatus(ctx, k.Jobs, c.Key)
 	if s.Where != command.Running {
 		return s
@@ -109,7 +109,7 @@ type offlineDisk struct {
 // taken to its end, whatever happens: from that moment no guest starts from it. Before,
 // both volumes of each disk must have been this command's alone since before the copy. Both say
 // with a tag that it was this move: another one may have tagged the source.
-func (k mover) finishOffline(ctx context.Context, c command.Command, p movePlan, s command.Sight) (command.Verdict, error) {
+func (k mover) finishOffline(ctx context.Context, c command.Command, p movePlan, s command.Status) (command.Verdict, error) {
 	r, err := kit.JobResult(ctx, k.Jobs, c.Key)
 	if err != nil {
 		return command.Verdict{}, err

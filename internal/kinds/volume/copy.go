@@ -98,7 +98,7 @@ func (k volumeCopy) planNew(ctx context.Context, p *kit.CopyPlan) (command.Targe
 // Start implements kit.Command.
 func (k volumeCopy) Start(ctx context.Context, c command.Command, p kit.CopyPlan) error {
 	w := activation.Work{Key: c.Key}
-	src, err := k.Engine.Take(ctx, w, p.Source, p.Role())
+	src, err := k.Engine.Acquire(ctx, w, p.Source, p.Role())
 	if err != nil {
 		return err
 	}
@@ -136,7 +136,7 @@ func (k volumeCopy) destination(ctx context.Context, w activation.Work, p kit.Co
 		}
 		return k.CreateCopy(ctx, w, p.Destination, p.ToFormat, need, extent)
 	}
-	dst, err := k.Engine.Take(ctx, w, p.Destination, model.RoleWritable)
+	dst, err := k.Engine.Acquire(ctx, w, p.Destination, model.RoleWritable)
 	switch {
 	case err != nil:
 		return dst, err
@@ -161,7 +161,7 @@ func (k volumeCopy) destination(ctx context.Context, w activation.Work, p kit.Co
 }
 
 // Look implements kit.Command.
-func (k volumeCopy) Look(ctx context.Context, c command.Command, p kit.CopyPlan) (command.Sight, error) {
+func (k volumeCopy) Look(ctx context.Context, c command.Command, p kit.CopyPlan) (command.Status, error) {
 	s, r := kit.JobStatus(ctx, k.Jobs, c.Key)
 	if s.Where != command.Running {
 		return s, nil

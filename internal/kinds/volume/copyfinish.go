@@ -14,7 +14,7 @@ import (
 )
 
 // Finish implements kit.Command.
-func (k volumeCopy) Finish(ctx context.Context, c command.Command, p kit.CopyPlan, s command.Sight) (command.Verdict, error) {
+func (k volumeCopy) Finish(ctx context.Context, c command.Command, p kit.CopyPlan, s command.Status) (command.Verdict, error) {
 	r, err := kit.JobResult(ctx, k.Jobs, c.Key)
 	if err != nil {
 		return command.Verdict{}, err

@@ -195,7 +195,7 @@ func (k volumeCreate) format(ctx context.Context, p createPlan) error {
 // takeBelow takes the template and what is below that shared, so that none of it changes,
 // and returns the template. A size that was not asked for is the template's.
 func (k volumeCreate) takeBelow(ctx context.Context, w activation.Work, p *createPlan) (model.Volume, error) {
-	below, err := k.Engine.Take(ctx, w, p.Backing, model.RoleBacking)
+	below, err := k.Engine.Acquire(ctx, w, p.Backing, model.RoleBacking)
 	if err != nil {
 		return below, err
 	}
@@ -214,7 +214,7 @@ func (k volumeCreate) takeBelow(ctx context.Context, w activation.Work, p *creat
 }
 
 // Look implements kit.Command.
-func (k volumeCreate) Look(ctx context.Context, c command.Command, p createPlan) (command.Sight, error) {
+func (k volumeCreate) Look(ctx context.Context, c command.Command, p createPlan) (command.Status, error) {
 	return k.ZeroingStatus(ctx, c.Key, 0, p.Room), nil
 }
 

@@ -12,7 +12,7 @@ import (
 )
 
 // Finish implements kit.Command. After a crash it goes on; what has failed it undoes.
-func (k volumeCreate) Finish(ctx context.Context, c command.Command, p createPlan, s command.Sight) (command.Verdict, error) {
+func (k volumeCreate) Finish(ctx context.Context, c command.Command, p createPlan, s command.Status) (command.Verdict, error) {
 	ctx = k.Engine.WithSavedReports(ctx)
 	w := activation.Work{Key: c.Key}
 	v, state, err := k.find(ctx, w, p)
@@ -36,7 +36,7 @@ func (k volumeCreate) Finish(ctx context.Context, c command.Command, p createPla
 	}
 	note := ""
 	if state == incomplete {
-		if note, err = kit.KeptNote(p.Volume, k.Engine.RemoveMade(ctx, w, p.Volume, nil)); err != nil {
+		if note, err = kit.KeptNote(p.Volume, k.Engine.RemoveIncomplete(ctx, w, p.Volume, nil)); err != nil {
 			return command.Verdict{}, err
 		}
 	}
@@ -77,7 +77,7 @@ func (k volumeCreate) find(ctx context.Context, w activation.Work, p createPlan)
 
 // complete leaves the volume exclusive here, and gives back the rest.
 func (k volumeCreate) complete(ctx context.Context, w activation.Work, p createPlan, v model.Volume) (command.Verdict, error) {
-	k.Engine.LeaveHere(ctx, w, v)
+	k.Engine.RetainVolume(ctx, w, v)
 	note, err := kit.ReleaseHolds(ctx, k.Engine, w.Key)
 	if err != nil {
 		return command.Verdict{}, err

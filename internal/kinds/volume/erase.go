@@ -127,7 +127,7 @@ func (k volumeErase) mark(ctx context.Context, key string, v model.Volume, at in
 
 // Start implements kit.Command.
 func (k volumeErase) Start(ctx context.Context, c command.Command, p erasePlan) error {
-	v, err := k.Engine.Take(ctx, activation.Work{Key: c.Key}, p.Volume, model.RoleWritable)
+	v, err := k.Engine.Acquire(ctx, activation.Work{Key: c.Key}, p.Volume, model.RoleWritable)
 	if err == nil && p.Zero {
 		err = k.Engine.Expendable(ctx, v, k.remove)
 	}
@@ -149,9 +149,9 @@ func (k volumeErase) Start(ctx context.Context, c command.Command, p erasePlan) 
 }
 
 // Look implements kit.Command.
-func (k volumeErase) Look(ctx context.Context, c command.Command, p erasePlan) (command.Sight, error) {
+func (k volumeErase) Look(ctx context.Context, c command.Command, p erasePlan) (command.Status, error) {
 	if !p.Zero {
-		return command.Sight{Where: command.Ended}, nil
+		return command.Status{Where: command.Ended}, nil
 	}
 	s, _ := kit.JobStatus(ctx, k.Jobs, c.Key)
 	if s.Where == command.Running {
@@ -173,7 +173,7 @@ func (k volumeErase) reached(key string, p erasePlan) int64 {
 }
 
 // Tend implements command.Tender: now and then the offset goes into the volume's tag.
-func (k volumeErase) Tend(ctx context.Context, c command.Command, s command.Sight) error {
+func (k volumeErase) Tend(ctx context.Context, c command.Command, s command.Status) error {
 	if !k.marks.due(c.Key, s.Progress.Done, k.Now()) {
 		return nil
 	}

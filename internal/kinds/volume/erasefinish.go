@@ -14,7 +14,7 @@ import (
 
 // Finish implements kit.Command. A volume is removed only where the job says that every zero
 // has been written.
-func (k volumeErase) Finish(ctx context.Context, c command.Command, p erasePlan, s command.Sight) (command.Verdict, error) {
+func (k volumeErase) Finish(ctx context.Context, c command.Command, p erasePlan, s command.Status) (command.Verdict, error) {
 	v, there, err := k.find(ctx, p)
 	if err != nil {
 		return command.Verdict{}, err

@@ -169,12 +169,12 @@ func (k volumeResize) Start(ctx context.Context, c command.Command, p resizePlan
 	if !p.Shrink {
 		return nil
 	}
-	_, err := k.Engine.Take(ctx, activation.Work{Key: c.Key}, p.Volume, model.RoleWritable)
+	_, err := k.Engine.Acquire(ctx, activation.Work{Key: c.Key}, p.Volume, model.RoleWritable)
 	return err
 }
 
 // Look implements kit.Command.
-func (k volumeResize) Look(ctx context.Context, c command.Command, p resizePlan) (command.Sight, error) {
+func (k volumeResize) Look(ctx context.Context, c command.Command, p resizePlan) (command.Status, error) {
 	return k.ZeroingStatus(ctx, c.Key, p.Old, p.Room), nil
 }
 

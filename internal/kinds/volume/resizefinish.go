@@ -17,7 +17,7 @@ import (
 )
 
 // Finish implements kit.Command.
-func (k volumeResize) Finish(ctx context.Context, c command.Command, p resizePlan, s command.Sight) (command.Verdict, error) {
+func (k volumeResize) Finish(ctx context.Context, c command.Command, p resizePlan, s command.Status) (command.Verdict, error) {
 	w := activation.Work{Key: c.Key}
 	v, err := k.Engine.Lookup(ctx, p.Volume)
 	if err != nil && !kit.IsNotFound(err) {
@@ -40,7 +40,7 @@ func (k volumeResize) Finish(ctx context.Context, c command.Command, p resizePla
 		return command.Verdict{}, err
 	}
 	if p.Retained {
-		k.Engine.LeaveHere(ctx, w, v)
+		k.Engine.RetainVolume(ctx, w, v)
 	}
 	note, backErr := kit.ReleaseHolds(ctx, k.Engine, c.Key)
 	if backErr != nil {
@@ -103,7 +103,7 @@ func (k volumeResize) resize(ctx context.Context, c command.Command, p resizePla
 			}
 			return "", err
 		}
-		v, err = k.Engine.Take(ctx, w, p.Volume, model.RoleWritable)
+		v, err = k.Engine.Acquire(ctx, w, p.Volume, model.RoleWritable)
 		if err = cmp.Or(err, kit.Unreplaced(v, p.ID), kit.CheckCurrent(v)); err != nil {
 			return "", err
 		}
