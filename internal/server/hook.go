@@ -63,7 +63,7 @@ func (s *Server) superviseHook(ctx context.Context, w http.ResponseWriter, call 
 func awaitStall(ctx context.Context, w http.ResponseWriter, progress <-chan struct{}, timeout time.Duration) bool {
 	stall := time.NewTimer(timeout)
 	defer stall.Stop()
-	heartbeat := time.NewTicker(min(timeout/10, time.Second))
+	heartbeat := time.NewTicker(timeout / 10)
 	defer heartbeat.Stop()
 	for {
 		select {
