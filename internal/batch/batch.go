@@ -52,6 +52,13 @@ func (q *Queue[R]) Do(ctx context.Context, resumed func(context.Context), key st
 	return serve(func(accept func([]R, R) bool) []R { return q.take(key, accept) })
 }
 
+// Len returns the number of requests that are waiting or being served.
+func (q *Queue[R]) Len(key string) int {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	return len(q.lines[key])
+}
+
 func (q *Queue[R]) join(key string, w *waiter[R]) (first bool) {
 	q.mu.Lock()
 	defer q.mu.Unlock()

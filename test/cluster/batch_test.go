@@ -10,6 +10,7 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
+	"virtlvm/internal/lvm"
 	"virtlvm/internal/model"
 	"virtlvm/test/fakevirt"
 	"virtlvm/test/san"
@@ -68,6 +69,22 @@ func TestSimultaneousOperationsAreBatched(t *testing.T) {
 
 		require.Empty(t, all(func(guest string) error { return b.Virt.Destroy(ctx, guest) }))
 		assert.LessOrEqual(t, b.programs.take()["lvchange"], 2)
+	})
+}
+
+func TestBatchRechecksContent(t *testing.T) {
+	crowd(t, 4, func(t *testing.T, a, b *Host, all func(func(string) error) map[string]error) {
+		r := &rig{t: t}
+		tagged := make(chan error)
+		go func() { // takes effect after the guests' listing, and before their lvchange
+			_, err := b.LVM.Runner().Run(ctx, lvm.TagCmd("vg_san/g2", []string{model.TagSuperseded}, nil))
+			tagged <- err
+		}()
+		failed := all(func(guest string) error { return a.Virt.Start(ctx, guest) })
+		require.NoError(t, <-tagged)
+		require.Len(t, failed, 1)
+		require.ErrorContains(t, failed["g2"], model.TagSuperseded)
+		assert.Equal(t, "off", r.state(a, "vg_san/g2data"))
 	})
 }
 

@@ -59,6 +59,8 @@ type Acquired struct {
 	retained *model.Hold
 	// coHeld is set if other local owners held the volume. They may since have left its release to this hold.
 	coHeld bool
+	// rechecked is set if checkContent has passed on metadata that was read after the activation.
+	rechecked bool
 }
 
 // Acquire creates holds for needs in one VG and brings their volumes to the wanted mode. On failure it rolls back

@@ -41,6 +41,7 @@ func newMember(ctx context.Context, r Request) *member {
 func (lp *LockdProtocol) submit(ctx context.Context, q *batch.Queue[*member], vg string, m *member, run func(context.Context, string, []*member, inventory.Observation)) error {
 	defer lp.Queues.Watch(ctx, vg)()
 	err := q.Do(ctx, lp.Resumed, vg, m, func(take batch.Take[*member]) error {
+		lp.Catalog.AwaitReaders(ctx, vg) // they are about to join
 		unlock, err := lp.Queues.Lock(ctx, vg)
 		if err != nil {
 			return err

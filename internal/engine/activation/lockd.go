@@ -72,6 +72,23 @@ func (lp *LockdProtocol) acquireBatch(ctx context.Context, vg string, members []
 	if len(failed) > 0 {
 		lp.Acquirer.undo(ctx, vg, failed)
 	}
+	if len(members) > 1 {
+		lp.recheckBatch(ctx, vg, members)
+	}
+}
+
+// recheckBatch does the content check of acquireContended for all members with one listing. A member that does not pass
+// is refused there.
+func (lp *LockdProtocol) recheckBatch(ctx context.Context, vg string, members []*member) {
+	each(inventory.Reusing(ctx), members, func(ctx context.Context, m *member) error {
+		due := !m.listed.IsZero() && lp.Now().Sub(m.listed) > listingMaxAge
+		if due && lp.Acquirer.recheckContent(ctx, vg, m.needs) == nil {
+			for i := range m.acquired {
+				m.acquired[i].rechecked = true
+			}
+		}
+		return nil
+	})
 }
 
 // admit checks a member, creates its holds and determines which of its volumes need an lvchange.

@@ -103,6 +103,14 @@ func (ct *Catalog) List(ctx context.Context, vg string) (*Listing, error) {
 	})
 }
 
+// AwaitReaders waits for the pending List calls on a VG if there are several, as there are when guests start together.
+func (ct *Catalog) AwaitReaders(ctx context.Context, vg string) {
+	const maxRounds = 3 // a steady stream of readers must not hold up the caller
+	for round := 0; round < maxRounds && ct.readers.Len(vg) > 1; round++ {
+		_ = ct.readers.Do(ctx, ct.Resumed, vg, new(*Listing), func(batch.Take[**Listing]) error { return nil }) // each reader gets its own error
+	}
+}
+
 func (ct *Catalog) list(ctx context.Context, vg string) (*Listing, error) {
 	err := ct.Queues.Check(vg)
 	if err != nil {
