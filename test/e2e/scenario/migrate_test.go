@@ -154,10 +154,10 @@ func rowB(e *env) {
 // rowC: QEMU cannot start on the destination, where a disk of no concern to us is missing.
 func rowC(e *env) {
 	v := e.one
-	e.must(e.a, "truncate -s 1M /root/here-only.img")
-	defer e.must(e.a, "rm -f /root/here-only.img")
+	e.must(e.a, "truncate -s 1M /srv/here-only.img")
+	defer e.must(e.a, "rm -f /srv/here-only.img")
 	e.define(cluster.Guest{Name: "vm1", Disks: []cluster.Disk{
-		{Source: v.Path()}, {Type: "file", Source: "/root/here-only.img", ReadOnly: true},
+		{Source: v.Path()}, {Type: "file", Source: "/srv/here-only.img", ReadOnly: true},
 	}}, e.a, e.b)
 	e.start(e.a, "vm1")
 	r := e.migrate(e.a, e.b, "vm1")
@@ -188,8 +188,8 @@ func rowD(e *env) {
 func rowK(e *env) {
 	e.second()
 	for _, h := range e.hosts {
-		require.NoError(e, h.WriteFile(e.ctx, "/root/none.img", make([]byte, 1<<20)))
-		defer e.must(h, "rm -f /root/none.img")
+		require.NoError(e, h.WriteFile(e.ctx, "/srv/none.img", make([]byte, 1<<20)))
+		defer e.must(h, "rm -f /srv/none.img")
 	}
 	for _, name := range []string{"data", "plugged"} {
 		e.must(e.a, "lvcreate -qq -y -an -Wn -Zn -L 16m -n "+name+" "+cluster.Second)
@@ -201,7 +201,7 @@ func rowK(e *env) {
 		{Source: e.top.Path(), Format: "qcow2"},
 		{Source: e.two.Path(), Shareable: true},
 		{Source: there.Path()},
-		{Type: "file", Source: "/root/none.img", ReadOnly: true},
+		{Type: "file", Source: "/srv/none.img", ReadOnly: true},
 	}}
 	e.define(g, e.a, e.b)
 	e.start(e.a, "chain")
