@@ -63,9 +63,9 @@ func TestHookTimeoutCountsFromLastProgress(t *testing.T) {
 		seconds, heartbeats int
 	}{
 		"immediate":       {"60000", nil, 200, 0, 0},
-		"advancing queue": {"60000", []int{50, 50, 50}, 200, 150, 150},
-		"no progress":     {"60000", []int{500}, 503, 60, 60},
-		"progress stops":  {"60000", []int{50, 500, 1, 1}, 503, 110, 110},
+		"advancing queue": {"60000", []int{50, 50, 50}, 200, 150, 25},
+		"no progress":     {"60000", []int{500}, 503, 60, 10},
+		"progress stops":  {"60000", []int{50, 500, 1, 1}, 503, 110, 18},
 		"older hook":      {"", []int{500}, 200, 500, 0},
 		"zero timeout":    {"0", nil, 400, 0, 0},
 		"invalid timeout": {"soon", nil, 400, 0, 0},

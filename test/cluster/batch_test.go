@@ -33,6 +33,7 @@ func crowd(t *testing.T, n int, test func(t *testing.T, a, b *Host, all func(fun
 		b.StartDaemon()
 		fault(t, c, san.Fault{Kind: san.FaultHang, Tool: "lvchange", For: 3 * time.Second})
 		fault(t, c, san.Fault{Kind: san.FaultHang, Tool: "lvs", For: 100 * time.Millisecond})
+		fault(t, c, san.Fault{Kind: san.FaultHang, Tool: "lvmlockctl", For: 30 * time.Millisecond})
 		test(t, a, b, func(do func(string) error) map[string]error {
 			a.programs.take()
 			var wg sync.WaitGroup
@@ -57,7 +58,7 @@ func TestSimultaneousOperationsAreBatched(t *testing.T) {
 	crowd(t, 12, func(t *testing.T, a, b *Host, all func(func(string) error) map[string]error) {
 		require.Empty(t, all(func(guest string) error { return a.Virt.Start(ctx, guest) }))
 		ran := a.programs.take()
-		assert.Equal(t, 3, ran["lvchange"], "two for the first guest, one for all others")
+		assert.Equal(t, 2, ran["lvchange"], "one for each lock mode")
 		assert.Less(t, ran["lvs"], 12)
 
 		require.Empty(t, all(func(guest string) error {
