@@ -48,6 +48,9 @@ func (s *sim) settleAll() {
 func (s *sim) settle() {
 	ctx := withTask(context.Background(), &task{name: "test", free: true})
 	s.run(10*time.Minute, func() bool { return len(s.Unsettled(ctx)) == 0 })
+	if s.bad != "" {
+		return // tasks may still be parked, and a status query would queue behind them
+	}
 	if bad := s.Unsettled(ctx); len(bad) > 0 {
 		s.fail("does not settle: %s", strings.Join(bad, "; "))
 	}
