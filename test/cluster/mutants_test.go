@@ -133,6 +133,7 @@ var claimMutants = []mutant{
 
 // seldom are tests that notice mutants for which 200 schedules are too few.
 var seldom = map[string]string{
+	"members need not be the same":                          "TestClaimsNeedTheSameMembers$",
 	"promotes while the migration is under way":             "TestMigrationOver$",
 	"does not wait for commands of the last daemon":         "TestSafetyLeftoverWithoutPid$",
 	"does not undo a failed start":                          "TestRetainedSurvivesAFailedStart$",
