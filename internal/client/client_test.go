@@ -185,11 +185,11 @@ func TestErrorsOfTheDaemonArriveTyped(t *testing.T) {
 	_, err := c.Activate(t.Context(), api.VolumeRequest{Volume: "vg/a"})
 	assert.Equal(t, api.NewError(api.KindHeld, "vg/a is held by kvm-b"), err)
 	_, err = c.Status(t.Context())
-	assert.EqualError(t, err, "virtlvmd answered 404 Not Found to GET /v1/status: another version runs there; compare `virtlvm version`")
+	assert.EqualError(t, err, "virtlvmd responded with 404 Not Found to GET /v1/status: the daemon may be a different version; see `virtlvm version`")
 	_, err = c.Guests(t.Context())
-	assert.EqualError(t, err, "virtlvmd answered 500 Internal Server Error to GET /v1/guests without a reason; see `journalctl -u virtlvmd`")
+	assert.EqualError(t, err, "virtlvmd responded with 500 Internal Server Error to GET /v1/guests without an error message; see `journalctl -u virtlvmd`")
 	_, err = c.Volumes(t.Context(), "")
-	assert.ErrorContains(t, err, "cannot understand the answer of virtlvmd to GET /v1/volumes")
+	assert.ErrorContains(t, err, "cannot decode the response of virtlvmd to GET /v1/volumes")
 	_, err = c.Commands(t.Context(), api.CommandFilter{})
 	assert.ErrorContains(t, err, "302 Found")
 	assert.Equal(t, api.KindInternal, api.KindOf(err))
@@ -209,7 +209,7 @@ func TestUnreachable(t *testing.T) {
 	require.NoError(t, l.Close())
 	_, err = c.Activate(t.Context(), api.VolumeRequest{})
 	assert.Equal(t, api.KindUnreachable, api.KindOf(err))
-	assert.ErrorContains(t, err, "nobody listens on "+rw)
+	assert.ErrorContains(t, err, "connection refused on "+rw)
 
 	c = New(Options{Socket: filepath.Join(t.TempDir(), strings.Repeat("x", 120))})
 	_, err = c.Status(t.Context())
@@ -234,7 +234,7 @@ func TestSilentDaemon(t *testing.T) {
 	defer cancel()
 	_, err := c.Status(ctx)
 	assert.Equal(t, api.KindUnreachable, api.KindOf(err))
-	assert.EqualError(t, err, "virtlvmd did not answer in time; see `systemctl status virtlvmd`")
+	assert.EqualError(t, err, "virtlvmd did not respond in time; see `systemctl status virtlvmd`")
 
 	_, err = c.Status(ctx)
 	assert.Equal(t, api.KindUnreachable, api.KindOf(err), "deadline passed before the connection")
@@ -243,13 +243,13 @@ func TestSilentDaemon(t *testing.T) {
 	defer cancel()
 	_, err = c.Activate(ctx, api.VolumeRequest{Volume: "vg/a"})
 	assert.Equal(t, api.KindUnknown, api.KindOf(err))
-	assert.ErrorContains(t, err, "virtlvmd did not answer in time, so the outcome is not known")
+	assert.ErrorContains(t, err, "virtlvmd did not respond in time, so the outcome is not known")
 
 	ctx, cancel = context.WithCancel(t.Context())
 	time.AfterFunc(20*time.Millisecond, cancel)
 	_, err = c.Deactivate(ctx, api.VolumeRequest{Volume: "vg/a"})
 	assert.Equal(t, api.KindUnknown, api.KindOf(err))
-	assert.ErrorContains(t, err, "was not waited for")
+	assert.ErrorContains(t, err, "had not responded when the request was interrupted")
 }
 
 // dead is a connection that takes nothing any more once it is cut.
@@ -287,7 +287,7 @@ func TestNotSent(t *testing.T) {
 		defer cancel()
 		_, err = c.Activate(ctx, api.VolumeRequest{Volume: "vg/a"})
 		assert.Equal(t, api.KindUnreachable, api.KindOf(err), connections)
-		assert.EqualError(t, err, "virtlvmd on kvm-b did not answer in time; see `systemctl status virtlvmd` on kvm-b", connections)
+		assert.EqualError(t, err, "virtlvmd on kvm-b did not respond in time; see `systemctl status virtlvmd` on kvm-b", connections)
 	}
 }
 
@@ -310,7 +310,7 @@ func TestDaemonKilledMidCall(t *testing.T) {
 	t.Cleanup(c.Close)
 	_, err := c.Guests(t.Context())
 	assert.Equal(t, api.KindUnreachable, api.KindOf(err))
-	assert.ErrorContains(t, err, "broke off the connection")
+	assert.ErrorContains(t, err, "closed the connection")
 	_, err = c.Activate(t.Context(), api.VolumeRequest{Volume: "vg/a"})
 	assert.Equal(t, api.KindUnknown, api.KindOf(err))
 }
@@ -328,7 +328,7 @@ func TestFollow(t *testing.T) {
 	t.Cleanup(c.Close)
 	var got []api.Event
 	err := c.Follow(t.Context(), 7, func(e api.Event) error { got = append(got, e); return nil })
-	assert.ErrorContains(t, err, "broke off the connection")
+	assert.ErrorContains(t, err, "closed the connection")
 	assert.Equal(t, api.KindUnreachable, api.KindOf(err))
 	assert.Equal(t, []api.Event{{ID: 8, To: "FAILED"}, {ID: 9}}, got)
 	assert.Equal(t, "/v1/events?after=7&follow=1", asked)

@@ -85,7 +85,7 @@ func (c *Client) Follow(ctx context.Context, after int64, each func(api.Event) e
 	}
 	req, err := newRequest(ctx, http.MethodGet, api.RouteEvents, query, nil)
 	if err != nil {
-		return api.NewError(api.KindInternal, fmt.Sprintf("cannot ask virtlvmd: %v", err))
+		return api.NewError(api.KindInternal, fmt.Sprintf("cannot build the request: %v", err))
 	}
 	resp, err := c.look.http.Do(req)
 	if err != nil {
@@ -108,7 +108,7 @@ func (c *Client) Follow(ctx context.Context, after int64, each func(api.Event) e
 		}
 		var e api.Event
 		if err := json.Unmarshal([]byte(data), &e); err != nil {
-			return api.NewError(api.KindInternal, fmt.Sprintf("cannot understand an event of virtlvmd: %v", err))
+			return api.NewError(api.KindInternal, fmt.Sprintf("cannot decode an event from virtlvmd: %v", err))
 		}
 		if err := each(e); err != nil {
 			return err

@@ -21,17 +21,17 @@ func (d *door) explain(ctx context.Context, changed bool, err error) error {
 	if errors.As(err, &dial) && ctx.Err() == nil {
 		return dial.explain()
 	}
-	why := "broke off the connection"
+	why := "closed the connection"
 	switch {
 	case errors.Is(ctx.Err(), context.DeadlineExceeded), errors.Is(err, os.ErrDeadlineExceeded):
-		why = "did not answer in time"
+		why = "did not respond in time"
 	case errors.Is(ctx.Err(), context.Canceled):
-		why = "was not waited for"
+		why = "had not responded when the request was interrupted"
 	}
 	if !changed {
 		return api.NewError(api.KindUnreachable, fmt.Sprintf("virtlvmd%s %s; see `systemctl status virtlvmd`%s", d.where, why, d.where))
 	}
-	return api.NewError(api.KindUnknown, fmt.Sprintf("virtlvmd%s %s, so the outcome is not known: it may still go on; look with `virtlvm commands`", d.where, why))
+	return api.NewError(api.KindUnknown, fmt.Sprintf("virtlvmd%s %s, so the outcome is unknown and the operation may still be running; see `virtlvm command list`", d.where, why))
 }
 
 func (e *dialError) explain() error {
@@ -40,11 +40,11 @@ func (e *dialError) explain() error {
 	case errors.As(e.err, &typed):
 		return typed
 	case errors.Is(e.err, fs.ErrPermission):
-		return api.NewError(api.KindForbidden, fmt.Sprintf("may not open %s: run as root or as a member of its group", e.socket))
+		return api.NewError(api.KindForbidden, fmt.Sprintf("permission denied on %s: run as root or as a member of its group", e.socket))
 	case errors.Is(e.err, fs.ErrNotExist):
-		return api.NewError(api.KindUnreachable, fmt.Sprintf("virtlvmd cannot be reached: there is no %s; run `systemctl start virtlvmd.socket virtlvmd.service`", e.socket))
+		return api.NewError(api.KindUnreachable, fmt.Sprintf("virtlvmd cannot be reached: %s does not exist; run `systemctl start virtlvmd.socket virtlvmd.service`", e.socket))
 	case errors.Is(e.err, syscall.ECONNREFUSED):
-		return api.NewError(api.KindUnreachable, fmt.Sprintf("virtlvmd cannot be reached: nobody listens on %s; run `systemctl restart virtlvmd.socket virtlvmd.service`", e.socket))
+		return api.NewError(api.KindUnreachable, fmt.Sprintf("virtlvmd cannot be reached: connection refused on %s; run `systemctl restart virtlvmd.socket virtlvmd.service`", e.socket))
 	}
 	return api.NewError(api.KindUnreachable, fmt.Sprintf("virtlvmd cannot be reached: %v; see `systemctl status virtlvmd.socket virtlvmd.service`", e.Error()))
 }

@@ -164,7 +164,7 @@ func TestOneCommandForATarget(t *testing.T) {
 		c := a.run(copyOf("v1", ""))
 		_, err := a.request(copyOf("v1", ""))
 		assert.Equal(t, api.KindInUse, api.KindOf(err))
-		assert.ErrorContains(t, err, "vg/v1 belongs to command "+itoa(c.ID)+" (copy, ")
+		assert.ErrorContains(t, err, "vg/v1 is in use by command "+itoa(c.ID)+" (copy, ")
 		a.run(copyOf("v2", ""))
 		time.Sleep(2 * time.Second)
 		s.w.finish(true)
@@ -181,7 +181,7 @@ func TestBadRequests(t *testing.T) {
 			kind api.Kind
 			want string
 		}{
-			"unknown kind":      {api.CommandRequest{Kind: "format"}, api.KindBadRequest, `does not know commands of kind "format"`},
+			"unknown kind":      {api.CommandRequest{Kind: "format"}, api.KindBadRequest, `does not support the command type "format"`},
 			"no arguments":      {api.CommandRequest{Kind: "copy"}, api.KindBadRequest, "no volume"},
 			"not an object":     {api.CommandRequest{Kind: "copy", Args: json.RawMessage(`[1]`)}, api.KindBadRequest, "JSON object"},
 			"null":              {api.CommandRequest{Kind: "copy", Args: json.RawMessage(`null`)}, api.KindBadRequest, "JSON object"},
@@ -282,7 +282,7 @@ func TestAcceptedLongAgo(t *testing.T) {
 			a.restart()
 			c := a.until(a.only().ID, time.Minute, want)
 			if want == model.StateFailed {
-				assert.Equal(t, "not begun in time, since virtlvmd was down; nothing was done", c.Error)
+				assert.Equal(t, "the command expired before it started because virtlvmd was not running; nothing was changed", c.Error)
 				assert.Empty(t, s.w.backends)
 			}
 		}, "a")

@@ -32,7 +32,7 @@ func (m *Manager) OriginMayBeLost(host string, network bool) {
 	if network {
 		patience = shortPatience
 	}
-	m.Log.Debug("an origin may be lost", "host", host, "network", network)
+	m.Log.Debug("an origin may have disconnected", "host", host, "network", network)
 	select {
 	case m.watch <- patience:
 	default:
@@ -157,10 +157,10 @@ func (m *Manager) silence(ctx context.Context, host string, patience time.Durati
 func (m *Manager) Stop(ctx context.Context) {
 	all, err := m.Journal.Disconnectable(ctx)
 	if err != nil {
-		m.Log.Error("cannot tell which commands shall be cancelled when virtlvmd stops", "err", err)
+		m.Log.Error("cannot list the commands to cancel at shutdown", "err", err)
 		return
 	}
-	m.disconnect(ctx, all, "virtlvmd stops")
+	m.disconnect(ctx, all, "virtlvmd is stopping")
 }
 
 // disconnect runs the hooks of some commands in parallel, under one deadline. One that fails

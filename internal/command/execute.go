@@ -24,9 +24,9 @@ func (m *Manager) execute(ctx context.Context, e store.Entry) (pause time.Durati
 	switch {
 	case e.State == model.StateStarted && wasDown:
 		// Somebody else may have found out by now, and have told, that it has failed.
-		return m.end(ctx, e, Verdict{Outcome: NotDone, Reason: "not begun before this host went down; nothing was done"})
+		return m.end(ctx, e, Verdict{Outcome: NotDone, Reason: "the host shut down before the command started; nothing was changed"})
 	case e.State == model.StateDangled && wasDown && !e.Backend: // see mustWait
-		_, _ = m.move(ctx, e, model.StateInterrupted, "this host went down", func(e *store.Entry) { e.Attempts, e.Next = 0, time.Time{} })
+		_, _ = m.move(ctx, e, model.StateInterrupted, "this host was restarted", func(e *store.Entry) { e.Attempts, e.Next = 0, time.Time{} })
 		return 0, true
 	}
 	switch e.State {
@@ -47,11 +47,11 @@ func (m *Manager) begin(ctx context.Context, e store.Entry) (time.Duration, bool
 	now := m.Now()
 	switch {
 	case !known:
-		return m.end(ctx, e, Verdict{Outcome: NotDone, Reason: "this virtlvmd does not know the kind " + e.Kind + "; nothing was done"})
+		return m.end(ctx, e, Verdict{Outcome: NotDone, Reason: "this virtlvmd does not support the command type " + e.Kind + "; nothing was changed"})
 	case e.Cancelled != "":
-		return m.end(ctx, e, Verdict{Outcome: NotDone, Reason: "nothing had begun"})
+		return m.end(ctx, e, Verdict{Outcome: NotDone, Reason: "the command had not started"})
 	case now.Sub(e.Created) > beginWithin || m.overdue(e):
-		return m.end(ctx, e, Verdict{Outcome: NotDone, Reason: "not begun in time, since virtlvmd was down; nothing was done"})
+		return m.end(ctx, e, Verdict{Outcome: NotDone, Reason: "the command expired before it started because virtlvmd was not running; nothing was changed"})
 	}
 	next := model.StateProcessing
 	if e.Backend {
@@ -62,7 +62,7 @@ func (m *Manager) begin(ctx context.Context, e store.Entry) (time.Duration, bool
 		return lookPause, true
 	}
 	if e.Cancelled != "" { // in the last moment
-		return m.end(ctx, e, Verdict{Outcome: NotDone, Reason: "nothing had begun"})
+		return m.end(ctx, e, Verdict{Outcome: NotDone, Reason: "the command had not started"})
 	}
 	within, cancel := context.WithTimeout(ctx, e.Deadline.Sub(now))
 	defer cancel()
@@ -72,7 +72,7 @@ func (m *Manager) begin(ctx context.Context, e store.Entry) (time.Duration, bool
 		return 0, true // the next daemon looks
 	}
 	if err != nil {
-		m.Log.Warn("a command did not begin well", "command_id", e.ID, "kind", e.Kind, "err", err)
+		m.Log.Warn("cannot start a command", "command_id", e.ID, "kind", e.Kind, "err", err)
 	}
 	return m.lookAfter(ctx, e, err)
 }
@@ -96,7 +96,7 @@ func (m *Manager) lookAfter(ctx context.Context, e store.Entry, began error) (ti
 func (m *Manager) judge(ctx context.Context, e store.Entry, began error) (Verdict, Status, error) {
 	kind, known := m.Kinds[e.Kind]
 	if !known {
-		return Verdict{}, Status{Where: Unknown}, fmt.Errorf("this virtlvmd does not know the kind %s", e.Kind)
+		return Verdict{}, Status{Where: Unknown}, fmt.Errorf("this virtlvmd does not support the command type %s", e.Kind)
 	}
 	e, err := m.planAgain(ctx, kind, e)
 	if err != nil {
@@ -111,7 +111,7 @@ func (m *Manager) judge(ctx context.Context, e store.Entry, began error) (Verdic
 	case Running:
 		m.note(ctx, e, s.Progress)
 		m.tend(ctx, kind, e, s)
-		return Verdict{Outcome: NotYet, Reason: "it still runs", Running: true}, s, nil
+		return Verdict{Outcome: NotYet, Reason: "still running", Running: true}, s, nil
 	case Ended, Gone:
 		v, err := kind.Finish(ctx, m.command(e), s)
 		if err == nil && v.Outcome == NotDone && v.Reason == "" {
@@ -140,7 +140,7 @@ func (m *Manager) tend(ctx context.Context, kind Kind, e store.Entry, s Status) 
 		return
 	}
 	if err := tender.Tend(ctx, m.command(e), s); err != nil && ctx.Err() == nil {
-		m.Log.Warn("cannot write down how far a command has come; tried again", "command_id", e.ID, "kind", e.Kind, "err", err)
+		m.Log.Warn("cannot record a command's checkpoint; will retry", "command_id", e.ID, "kind", e.Kind, "err", err)
 	}
 }
 
@@ -157,12 +157,12 @@ func (m *Manager) planAgain(ctx context.Context, kind Kind, e store.Entry) (stor
 		return e, err
 	}
 	if plan.Once {
-		return e, api.NewError(api.KindUnknown, "this journal does not know what was there before, and cannot tell what has been done")
+		return e, api.NewError(api.KindUnknown, "cannot determine the outcome: the journal has no record of the initial state")
 	}
 	return m.Journal.Change(ctx, e.ID, func(e *store.Entry) error {
 		e.Planned, e.Plan, e.Targets, e.Backend = true, plan.Record, plan.Targets, plan.Backend
 		if !e.Backend && e.Cancelled == "" {
-			e.Cancelled = "not known here when " + e.Origin + " asked about it"
+			e.Cancelled = "missing from this journal when " + e.Origin + " requested its status"
 		}
 		return nil
 	})
@@ -172,9 +172,9 @@ func (m *Manager) planAgain(ctx context.Context, kind Kind, e store.Entry) (stor
 func (m *Manager) goesOn(ctx context.Context, e store.Entry, s Status) (time.Duration, bool) {
 	switch {
 	case m.overdue(e) && e.State == model.StateBackend:
-		_, _ = m.move(ctx, e, model.StateDangled, "its deadline has passed; it still runs and is looked at until it ends", nil)
+		_, _ = m.move(ctx, e, model.StateDangled, "deadline exceeded; the job is still running and remains monitored", nil)
 	case m.overdue(e) && e.State == model.StateProcessing:
-		_, _ = m.move(ctx, e, model.StateTimedOut, "its deadline has passed; it still runs", nil)
+		_, _ = m.move(ctx, e, model.StateTimedOut, "deadline exceeded; the command is still running", nil)
 	case e.State == model.StateDangled && !m.overdue(e):
 		_, _ = m.move(ctx, e, model.StateBackend, "found running"+colon(s.Reason), func(e *store.Entry) { e.Attempts = 0 })
 	}
@@ -191,11 +191,11 @@ func (m *Manager) cannotTell(ctx context.Context, e store.Entry, reason string) 
 	tries := m.setTries(e.ID, 1)
 	switch {
 	case e.State == model.StateBackend && m.overdue(e):
-		_, _ = m.move(ctx, e, model.StateDangled, "its deadline has passed"+colon(reason), nil)
+		_, _ = m.move(ctx, e, model.StateDangled, "deadline exceeded"+colon(reason), nil)
 	case e.State == model.StateProcessing && m.overdue(e):
-		_, _ = m.move(ctx, e, model.StateTimedOut, "its deadline has passed"+colon(reason), nil)
+		_, _ = m.move(ctx, e, model.StateTimedOut, "deadline exceeded"+colon(reason), nil)
 	case e.State == model.StateDangled && (!e.Planned || e.Attempts+1 >= adoptAttempts):
-		_, _ = m.move(ctx, e, model.StateInterrupted, "what became of it cannot be told here"+colon(reason), func(e *store.Entry) { e.Attempts = 0 })
+		_, _ = m.move(ctx, e, model.StateInterrupted, "the outcome cannot be determined on this host"+colon(reason), func(e *store.Entry) { e.Attempts = 0 })
 	case e.State == model.StateDangled:
 		return m.attempted(ctx, e, reason)
 	default:
@@ -216,7 +216,7 @@ func (m *Manager) attempted(ctx context.Context, e store.Entry, reason string) (
 		return nil
 	})
 	if err != nil {
-		m.Log.Error("cannot journal an attempt", "command_id", e.ID, "err", err)
+		m.Log.Error("cannot record an attempt", "command_id", e.ID, "err", err)
 	}
 	return pause, true
 }
@@ -262,7 +262,7 @@ func conclude(e *store.Entry, v Verdict) error {
 		next = model.StateReconciled
 	case model.StateStarted:
 		if next == model.StateCompleted { // nothing can be done that has not begun
-			return api.NewError(api.KindInternal, fmt.Sprintf("command %d has not begun and cannot be done", e.ID))
+			return api.NewError(api.KindInternal, fmt.Sprintf("command %d cannot complete because it has not started", e.ID))
 		}
 	}
 	e.Next, e.Acknowledged = time.Time{}, e.Side == model.SideLocal
@@ -270,7 +270,7 @@ func conclude(e *store.Entry, v Verdict) error {
 }
 
 // errMoved: somebody else has changed the state meanwhile.
-var errMoved = errors.New("its state has changed meanwhile")
+var errMoved = errors.New("the command's state changed concurrently")
 
 // move writes one transition, if the state is still the one that was seen.
 func (m *Manager) move(ctx context.Context, e store.Entry, to model.CommandState, why string, with func(*store.Entry)) (store.Entry, error) {
@@ -294,7 +294,7 @@ func (m *Manager) move(ctx context.Context, e store.Entry, to model.CommandState
 
 func (m *Manager) notWritten(e store.Entry, err error) {
 	if !errors.Is(err, errMoved) {
-		m.Log.Error("cannot journal a command; tried again", "command_id", e.ID, "err", err)
+		m.Log.Error("cannot record a command; will retry", "command_id", e.ID, "err", err)
 	}
 }
 
@@ -318,7 +318,7 @@ func (m *Manager) remark(ctx context.Context, e store.Entry, text string) {
 		return
 	}
 	if _, err := m.Journal.Change(ctx, e.ID, func(e *store.Entry) error { e.Remark(text); return nil }); err != nil {
-		m.Log.Error("cannot journal a remark", "command_id", e.ID, "remark", text, "err", err)
+		m.Log.Error("cannot record a remark", "command_id", e.ID, "remark", text, "err", err)
 	}
 }
 

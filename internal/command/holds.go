@@ -47,9 +47,9 @@ func (m *Manager) giveBackOf(ctx context.Context, key string) {
 	}
 	switch err := m.Holds.ReleaseHolds(ctx, key); {
 	case err == nil:
-		m.Log.Info("ended what was held for a command that nobody looks after any more", "command", key)
+		m.Log.Info("released the holds of an orphaned command", "command", key)
 	case api.KindOf(err) != api.KindUnknown && ctx.Err() == nil:
-		m.Log.Warn("cannot end what is held for a command that nobody looks after any more; tried again", "command", key, "err", err)
+		m.Log.Warn("cannot release the holds of an orphaned command; will retry", "command", key, "err", err)
 	}
 }
 

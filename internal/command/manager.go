@@ -169,7 +169,7 @@ func (m *Manager) Resume(ctx context.Context) error {
 		return err
 	}
 	if len(all) > 0 {
-		m.Log.Info("commands taken up again", "open", len(all), "were_running", n)
+		m.Log.Info("resumed commands", "open", len(all), "were_running", n)
 	}
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -191,7 +191,7 @@ func (m *Manager) Run(ctx context.Context) {
 	for {
 		if !m.resumed() {
 			if err := m.Resume(ctx); err != nil {
-				m.Log.Error("cannot read the commands; tried again", "err", err)
+				m.Log.Error("cannot read the commands; will retry", "err", err)
 			}
 		}
 		pause := m.launch(ctx)
@@ -271,7 +271,7 @@ func (m *Manager) step(ctx context.Context, id int64) (pause time.Duration, keep
 	case e.State.Final():
 		return m.tell(ctx, e)
 	case e.State == model.StateReconciling: // the journal could not take what came of it
-		_, _ = m.move(ctx, e, model.StateReconcileRetry, "what came of the attempt was not journalled", nil)
+		_, _ = m.move(ctx, e, model.StateReconcileRetry, "the result of the attempt was not recorded", nil)
 		return lookPause, true
 	case e.Side == model.SideOrigin:
 		return m.follow(ctx, e)

@@ -113,7 +113,7 @@ func (m *Manager) newEntry(req api.CommandRequest, by string) (store.Entry, Kind
 		req.Args = json.RawMessage(`{}`)
 	}
 	if !isObject(req.Args) {
-		return store.Entry{}, nil, api.NewError(api.KindBadRequest, fmt.Sprintf("the arguments of a command are a JSON object of at most %d bytes", maxArgs))
+		return store.Entry{}, nil, api.NewError(api.KindBadRequest, fmt.Sprintf("args must be a JSON object of at most %d bytes", maxArgs))
 	}
 	on, err := disconnect(req.OnDisconnect)
 	if err != nil {
@@ -124,10 +124,10 @@ func (m *Manager) newEntry(req api.CommandRequest, by string) (store.Entry, Kind
 		timeout = time.Duration(req.Timeout) * time.Second
 	}
 	if req.Timeout < 0 || req.Timeout > int64(longestTimeout.Seconds()) {
-		return store.Entry{}, nil, api.NewError(api.KindBadRequest, fmt.Sprintf("the timeout of a command is at most %s", longestTimeout))
+		return store.Entry{}, nil, api.NewError(api.KindBadRequest, fmt.Sprintf("timeout must be between 0 and %s", longestTimeout))
 	}
 	if !m.resumed() {
-		return store.Entry{}, nil, api.NewError(api.KindDatabase, "virtlvmd could not read its journal yet, and so takes no command; see 'virtlvm status'")
+		return store.Entry{}, nil, api.NewError(api.KindDatabase, "virtlvmd cannot accept commands until it can read its journal; see 'virtlvm status'")
 	}
 	executor := req.Executor
 	if executor == "" {
@@ -146,7 +146,7 @@ func disconnect(word string) (model.Disconnect, error) {
 	case model.DisconnectContinue, model.DisconnectCancel:
 		return d, nil
 	}
-	return "", api.NewError(api.KindBadRequest, fmt.Sprintf("on-disconnect %q is neither %s nor %s", word, model.DisconnectContinue, model.DisconnectCancel))
+	return "", api.NewError(api.KindBadRequest, fmt.Sprintf("invalid on-disconnect value %q: use %s or %s", word, model.DisconnectContinue, model.DisconnectCancel))
 }
 
 // runElsewhere hands a command to another host. What may or may not have arrived is no
@@ -161,7 +161,7 @@ func (m *Manager) runElsewhere(ctx context.Context, e store.Entry) (api.Command,
 	if m.Hosts != nil {
 		e.PeerGeneration = m.Hosts.Generation(ctx, e.Executor)
 	}
-	e.Side, e.State, e.Why = model.SideOrigin, model.StateCreated, "asked for"
+	e.Side, e.State, e.Why = model.SideOrigin, model.StateCreated, "submitted"
 	e, _, err := m.Journal.AddEntry(ctx, e)
 	if err != nil {
 		return api.Command{}, err
@@ -207,11 +207,11 @@ func (m *Manager) cancel(ctx context.Context, e store.Entry, why string) (store.
 		case e.State.Final():
 			return api.NewError(api.KindBadRequest, fmt.Sprintf("command %d has ended (%s); there is nothing to cancel", e.ID, e.State))
 		case lost(e.State):
-			return api.NewError(api.KindBadRequest, fmt.Sprintf("command %d does not run any more as far as is known (%s), and so cannot be cancelled; see 'virtlvm command %d'", e.ID, e.State, e.ID))
+			return api.NewError(api.KindBadRequest, fmt.Sprintf("cannot cancel command %d: it is not known to be running (%s); see 'virtlvm command show %d'", e.ID, e.State, e.ID))
 		}
 		if e.Cancelled == "" {
 			e.Cancelled = why
-			e.Remark("asked to end: " + why)
+			e.Remark("cancellation requested: " + why)
 		}
 		return nil
 	})
@@ -234,7 +234,7 @@ func (m *Manager) cancelElsewhere(ctx context.Context, e store.Entry) error {
 		_, err = m.heard(ctx, e, report)
 		return err
 	}
-	return api.NewError(api.KindUnknown, fmt.Sprintf("command %d will be asked to end as soon as %s can be reached: %s", e.ID, e.Executor, oneLine(err.Error())))
+	return api.NewError(api.KindUnknown, fmt.Sprintf("command %d will be cancelled as soon as %s can be reached: %s", e.ID, e.Executor, oneLine(err.Error())))
 }
 
 // tellBackend passes the wish on to the kind.
@@ -244,7 +244,7 @@ func (m *Manager) tellBackend(ctx context.Context, e store.Entry) error {
 		return unknownKind(e.Kind, m.Host)
 	}
 	if err := kind.Cancel(ctx, m.command(e)); err != nil {
-		m.remark(context.WithoutCancel(ctx), e, "cannot be asked to end: "+oneLine(err.Error()))
+		m.remark(context.WithoutCancel(ctx), e, "cannot cancel: "+oneLine(err.Error()))
 		return err
 	}
 	m.mu.Lock()
@@ -277,7 +277,7 @@ func (m *Manager) repeatCancel(ctx context.Context, e store.Entry) {
 	ctx, cancel := context.WithTimeout(ctx, lookTimeout)
 	defer cancel()
 	if err := m.tellBackend(ctx, e); err != nil {
-		m.Log.Warn("cannot cancel a command; tried again", "command_id", e.ID, "err", err)
+		m.Log.Warn("cannot cancel a command; will retry", "command_id", e.ID, "err", err)
 	}
 }
 
@@ -304,7 +304,7 @@ func (m *Manager) Resolve(ctx context.Context, id int64, req api.ResolveRequest,
 		return api.Command{}, err
 	}
 	if why == "" {
-		return api.Command{}, api.NewError(api.KindBadRequest, "say why: it is kept in the journal")
+		return api.Command{}, api.NewError(api.KindBadRequest, "a reason (--why) is required; it is recorded in the journal")
 	}
 	e, err := m.Journal.Entry(ctx, id)
 	if err != nil {
@@ -327,7 +327,7 @@ func (m *Manager) settle(ctx context.Context, e store.Entry, as ResolveAs, why s
 			return api.NewError(api.KindBadRequest, fmt.Sprintf("command %d is %s: only a command whose outcome is not known can be resolved", e.ID, e.State))
 		}
 		if e.State == model.StateReconciling {
-			return api.NewError(api.KindBadRequest, fmt.Sprintf("command %d is being found out this moment; try again", e.ID))
+			return api.NewError(api.KindBadRequest, fmt.Sprintf("command %d is being reconciled; try again", e.ID))
 		}
 		if isReconcile(e.State) {
 			if err := e.Become(model.StateReconcileSkip, why); err != nil {
@@ -403,7 +403,7 @@ func (m *Manager) Summary(ctx context.Context) (api.CommandSummary, []string, er
 		}
 	}
 	if s.Skipped > named {
-		problems = append(problems, fmt.Sprintf("the outcome of %d more commands could not be found out; see 'virtlvm commands --state %s'", s.Skipped-named, model.StateReconcileSkip))
+		problems = append(problems, fmt.Sprintf("the outcome of %d more commands could not be determined; see 'virtlvm command list --state %s'", s.Skipped-named, model.StateReconcileSkip))
 	}
 	return s, problems, err
 }
@@ -411,7 +411,7 @@ func (m *Manager) Summary(ctx context.Context) (api.CommandSummary, []string, er
 func (m *Manager) problem(ctx context.Context, id int64) string {
 	e, err := m.Journal.Entry(ctx, id)
 	if err != nil {
-		return fmt.Sprintf("command %d needs a person: %v", id, err)
+		return fmt.Sprintf("command %d must be resolved manually: %v", id, err)
 	}
 	about := ""
 	for i, t := range e.Targets {
@@ -419,5 +419,5 @@ func (m *Manager) problem(ctx context.Context, id int64) string {
 			about += " " + t.Name
 		}
 	}
-	return fmt.Sprintf("command %d (%s%s): its outcome could not be found out (%s); look, then 'virtlvm command resolve %d --as completed|failed --why ...'", id, e.Kind, about, e.Why, id)
+	return fmt.Sprintf("command %d (%s%s): its outcome could not be determined (%s); inspect its targets, then run 'virtlvm command resolve %d --as completed|failed --why ...'", id, e.Kind, about, e.Why, id)
 }

@@ -50,10 +50,10 @@ func (m *Manager) waitFor(ctx context.Context, e store.Entry, why string, asked 
 		_, _ = m.move(ctx, e, model.StateInterrupted, e.Executor+" is dead", nil)
 		return 0, true
 	case lost(e.PeerState):
-		_, _ = m.move(ctx, e, model.StateInterrupted, fmt.Sprintf("%s says %s%s", e.Executor, e.PeerState, colon(why)), nil)
+		_, _ = m.move(ctx, e, model.StateInterrupted, fmt.Sprintf("%s reports %s%s", e.Executor, e.PeerState, colon(why)), nil)
 		return 0, true
 	case m.overdue(e):
-		why := "no answer from " + e.Executor + " in time"
+		why := "no result from " + e.Executor + " before the deadline"
 		if asked != nil {
 			why += colon(oneLine(asked.Error()))
 		}
@@ -88,13 +88,13 @@ func (m *Manager) investigate(ctx context.Context, e store.Entry, report api.Pee
 	kind, known := m.Kinds[e.Kind]
 	switch {
 	case !known:
-		return Verdict{}, fmt.Errorf("this virtlvmd does not know the kind %s", e.Kind)
+		return Verdict{}, fmt.Errorf("this virtlvmd does not support the command type %s", e.Kind)
 	case asked != nil && !m.dead(ctx, e.Executor, e.PeerGeneration):
 		return Verdict{}, asked
 	case asked == nil && !lost(e.PeerState):
-		return Verdict{Outcome: NotYet, Reason: fmt.Sprintf("it is %s on %s", e.PeerState, e.Executor)}, nil
+		return Verdict{Outcome: NotYet, Reason: fmt.Sprintf("the command is %s on %s", e.PeerState, e.Executor)}, nil
 	case asked == nil && goesOnThere(report):
-		return Verdict{Outcome: NotYet, Reason: fmt.Sprintf("it is %s on %s, which goes on with it by itself%s", e.PeerState, e.Executor, colon(report.Why))}, nil
+		return Verdict{Outcome: NotYet, Reason: fmt.Sprintf("the command is %s on %s, which is still processing it%s", e.PeerState, e.Executor, colon(report.Why))}, nil
 	}
 	leave, err := turn(ctx, m.looks)
 	if err != nil {
@@ -122,7 +122,7 @@ func (m *Manager) call(ctx context.Context, host, route string, in, out any) err
 	deaf := m.Now().Sub(m.deaf[host]) < deafFor
 	m.mu.Unlock()
 	if deaf {
-		return api.NewError(api.KindUnreachable, host+" could not be reached a moment ago")
+		return api.NewError(api.KindUnreachable, host+" was unreachable at the last attempt")
 	}
 	leave, err := turn(ctx, m.asks)
 	if err != nil {
@@ -181,10 +181,10 @@ func (m *Manager) heard(ctx context.Context, e store.Entry, r api.PeerReport) (s
 		}
 		state := model.CommandState(r.State)
 		if !state.Known() {
-			return api.NewError(api.KindInternal, fmt.Sprintf("%s says that command %d is %q, which is no state", e.Executor, r.ID, r.State))
+			return api.NewError(api.KindInternal, fmt.Sprintf("%s reports command %d in the unknown state %q", e.Executor, r.ID, r.State))
 		}
 		if r.Final != state.Final() {
-			return api.NewError(api.KindInternal, fmt.Sprintf("%s says that command %d is %s, and whether it has ended contradicts that", e.Executor, r.ID, state))
+			return api.NewError(api.KindInternal, fmt.Sprintf("%s reports command %d as %s with a contradictory final flag", e.Executor, r.ID, state))
 		}
 		if e.PeerState == "" {
 			// The executor's clock decides; this one waits a little longer.
@@ -204,7 +204,7 @@ func (m *Manager) heard(ctx context.Context, e store.Entry, r api.PeerReport) (s
 		return conclude(e, v)
 	})
 	if err != nil {
-		m.Log.Error("cannot journal what the executor of a command says", "command_id", e.ID, "host", e.Executor, "err", err)
+		m.Log.Error("cannot record the executor's report", "command_id", e.ID, "host", e.Executor, "err", err)
 		return before, err
 	}
 	if e.State.Final() && !before.State.Final() {
@@ -222,7 +222,7 @@ func (m *Manager) tell(ctx context.Context, e store.Entry) (time.Duration, bool)
 		var answer api.PeerCommandNoticeAnswer
 		err = m.call(ctx, e.Origin, api.RoutePeerCommandNotice, api.PeerCommandNotice{Sequences: []int64{e.Sequence}}, &answer)
 		if err == nil && len(answer.Gone) == 0 {
-			err = errors.New("it will ask for the answer")
+			err = errors.New("the origin has not fetched the result yet")
 		}
 	} else {
 		ack := api.PeerAck{Sequence: e.Sequence}

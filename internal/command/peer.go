@@ -44,7 +44,7 @@ func (m *Manager) peerRun(ctx context.Context, peer string, q api.PeerCommand) (
 		}
 	}
 	if q.Cancelled != "" {
-		return api.PeerReport{}, api.NewError(api.KindBadRequest, "cancelled before it had begun: "+q.Cancelled)
+		return api.PeerReport{}, api.NewError(api.KindBadRequest, "cancelled before it started: "+q.Cancelled)
 	}
 	plan, err := kind.Plan(ctx, q.Args)
 	if err != nil {
@@ -67,7 +67,7 @@ func (m *Manager) notePeer(ctx context.Context, peer string, argv []string, bega
 		q.State, q.Outcome, q.Error = model.StateFailed, "", oneLine(err.Error())
 	}
 	if err := m.Journal.AddQueries(context.WithoutCancel(ctx), []store.Query{q}); err != nil {
-		m.Log.Error("cannot journal a peer's request", "request", argv[0], "host", peer, "err", err)
+		m.Log.Error("cannot record a peer's request", "request", argv[0], "host", peer, "err", err)
 	}
 }
 
@@ -83,7 +83,7 @@ func (m *Manager) PeerAsk(ctx context.Context, peer string, q api.PeerCommand) (
 		return m.again(ctx, e, q, err)
 	}
 	e := m.peerEntry(ctx, peer, q)
-	e.State, e.Why = model.StateDangled, peer+" asks about it and this journal does not know it: lost, or never arrived"
+	e.State, e.Why = model.StateDangled, peer+" requested its status, but the command never arrived or its record was lost"
 	e.Cancelled = q.Cancelled
 	return m.accept(ctx, e, q)
 }
@@ -94,7 +94,7 @@ func (m *Manager) checkPeer(q api.PeerCommand) (Kind, error) {
 	case !known:
 		return nil, unknownKind(q.Kind, m.Host)
 	case q.Sequence <= 0 || !isObject(q.Args):
-		return nil, api.NewError(api.KindBadRequest, "a command needs a sequence and arguments")
+		return nil, api.NewError(api.KindBadRequest, "a command requires a sequence number and arguments")
 	}
 	_, err := disconnect(q.OnDisconnect)
 	return kind, err
@@ -120,7 +120,7 @@ func (m *Manager) accept(ctx context.Context, e store.Entry, q api.PeerCommand) 
 	if err != nil || existed {
 		return m.again(ctx, e, q, err)
 	}
-	m.Log.Info("accepted a command of another host", "command_id", e.ID, "kind", e.Kind, "host", e.Origin, "state", e.State)
+	m.Log.Info("accepted a command from a peer", "command_id", e.ID, "kind", e.Kind, "host", e.Origin, "state", e.State)
 	m.adopt(e)
 	return m.report(e), nil
 }
@@ -131,7 +131,7 @@ func (m *Manager) again(ctx context.Context, e store.Entry, q api.PeerCommand, e
 		return api.PeerReport{}, err
 	}
 	if e.Side != model.SideExecutor || e.Kind != q.Kind || !sameJSON(e.Args, q.Args) {
-		return api.PeerReport{}, api.NewError(api.KindBadRequest, fmt.Sprintf("command %d of this journal has the same origin and sequence, and is another one (%s)", e.ID, e.Kind))
+		return api.PeerReport{}, api.NewError(api.KindBadRequest, fmt.Sprintf("a different command, %d, has the same origin and sequence number (%s)", e.ID, e.Kind))
 	}
 	if q.Cancelled != "" && e.Cancelled == "" && !e.State.Final() {
 		if e, err = m.cancel(ctx, e, q.Cancelled); err != nil {
@@ -177,7 +177,7 @@ func (m *Manager) PeerAck(ctx context.Context, peer string, q api.PeerAck) error
 		if q.Found == "" {
 			return api.NewError(api.KindBadRequest, fmt.Sprintf("command %d has not ended on %s (%s)", e.ID, m.Host, e.State))
 		}
-		if e, err = m.settle(ctx, e, ResolveAs(q.Found), peer+" has found out"+colon(q.Why)); err != nil {
+		if e, err = m.settle(ctx, e, ResolveAs(q.Found), peer+" determined the outcome"+colon(q.Why)); err != nil {
 			return err
 		}
 	}
@@ -194,8 +194,8 @@ func (m *Manager) contradicted(ctx context.Context, e store.Entry, q api.PeerAck
 	if !e.State.Final() || e.Acknowledged || q.Found == "" || (ResolveAs(q.Found) == FailedWord) == (e.Error != "") {
 		return
 	}
-	m.Log.Warn("two hosts do not agree on how a command has ended", "command_id", e.ID, "kind", e.Kind, "host", e.Origin, "state", e.State, "err", e.Error, "there", q.Found, "why", q.Why)
-	m.remark(ctx, e, fmt.Sprintf("%s takes it for %s%s, which it is not here: look at both journals", e.Origin, q.Found, brackets(oneLine(q.Why))))
+	m.Log.Warn("origin and executor disagree about a command's outcome", "command_id", e.ID, "kind", e.Kind, "host", e.Origin, "state", e.State, "err", e.Error, "there", q.Found, "why", q.Why)
+	m.remark(ctx, e, fmt.Sprintf("%s recorded the command as %s%s, which differs from the result on this host; compare both journals", e.Origin, q.Found, brackets(oneLine(q.Why))))
 }
 
 func brackets(s string) string {
@@ -267,5 +267,5 @@ func sameJSON(a, b json.RawMessage) bool {
 }
 
 func unknownKind(kind, host string) error {
-	return api.NewError(api.KindBadRequest, fmt.Sprintf("virtlvmd on %s does not know commands of kind %q", host, kind))
+	return api.NewError(api.KindBadRequest, fmt.Sprintf("virtlvmd on %s does not support the command type %q", host, kind))
 }

@@ -28,7 +28,7 @@ func (m *Manager) note(ctx context.Context, e store.Entry, p model.Progress) {
 		return
 	}
 	if _, err := m.Journal.Change(ctx, e.ID, func(e *store.Entry) error { e.Progress = p; return nil }); err != nil {
-		m.Log.Warn("cannot journal the progress of a command", "command_id", e.ID, "err", err)
+		m.Log.Warn("cannot record the progress of a command", "command_id", e.ID, "err", err)
 	}
 }
 

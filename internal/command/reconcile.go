@@ -65,7 +65,7 @@ func (m *Manager) mustWait(ctx context.Context, e store.Entry, dead bool) (store
 	if e.Backend || e.BootID == m.BootID {
 		return e, ""
 	}
-	const down = "this host was down meanwhile, and "
+	const down = "this host was restarted, and "
 	nobody := e.Origin + " is dead"
 	if !dead {
 		var answer api.PeerCommandNoticeAnswer
@@ -74,13 +74,13 @@ func (m *Manager) mustWait(ctx context.Context, e store.Entry, dead bool) (store
 		case err != nil && m.awaited(e):
 			return e, ""
 		case err != nil:
-			return e, fmt.Sprintf(down+"%s cannot say whether it still waits for it: %s", e.Origin, oneLine(err.Error()))
+			return e, fmt.Sprintf(down+"%s has not confirmed that the command should resume: %s", e.Origin, oneLine(err.Error()))
 		case slices.Contains(answer.Ended, e.Sequence):
-			return e, fmt.Sprintf(down+"%s finds out by itself what became of it", e.Origin)
+			return e, fmt.Sprintf(down+"%s is determining the outcome", e.Origin)
 		case !slices.Contains(answer.Gone, e.Sequence):
 			return e, ""
 		}
-		nobody = e.Origin + " does not wait for it any more"
+		nobody = e.Origin + " is no longer waiting for the command"
 	}
 	if e.Cancelled != "" {
 		return e, ""
@@ -160,11 +160,11 @@ func (m *Manager) reconcile(ctx context.Context, e store.Entry, look func(store.
 // giveUp leaves a command to a person. One of another host goes on being asked for now and
 // then: its answer may come after all.
 func (m *Manager) giveUp(ctx context.Context, e store.Entry, why string) (time.Duration, bool) {
-	e, err := m.move(ctx, e, model.StateReconcileSkip, fmt.Sprintf("given up after %d attempts%s", e.Attempts, colon(why)), func(e *store.Entry) { e.Next = time.Time{} })
+	e, err := m.move(ctx, e, model.StateReconcileSkip, fmt.Sprintf("gave up after %d attempts%s", e.Attempts, colon(why)), func(e *store.Entry) { e.Next = time.Time{} })
 	if err != nil {
 		return lookPause, true
 	}
-	m.Log.Error("what became of a command cannot be found out: a person must look", "command_id", e.ID, "kind", e.Kind, "why", e.Why)
+	m.Log.Error("cannot determine a command's outcome; use 'virtlvm command resolve'", "command_id", e.ID, "kind", e.Kind, "why", e.Why)
 	return longestPause, e.Side == model.SideOrigin
 }
 

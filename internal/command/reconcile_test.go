@@ -30,7 +30,7 @@ func TestGivenUp(t *testing.T) {
 		c := skipped(s)
 		assert.Greater(t, time.Since(began), 12*time.Hour, "the pauses grow")
 		assert.Equal(t, maxAttempts, c.Attempts)
-		assert.Equal(t, "given up after 30 attempts: libvirt does not answer", c.Why)
+		assert.Equal(t, "gave up after 30 attempts: libvirt does not answer", c.Why)
 		attempts := 0
 		for _, state := range path(c) {
 			if state == "RECONCILING" {
@@ -42,7 +42,7 @@ func TestGivenUp(t *testing.T) {
 		require.NoError(t, err)
 		assert.Equal(t, api.CommandSummary{Skipped: 1}, summary)
 		require.Len(t, problems, 1)
-		assert.Equal(t, "command "+itoa(c.ID)+" (copy vg/v1): its outcome could not be found out (given up after 30 attempts: libvirt does not answer); look, then 'virtlvm command resolve "+itoa(c.ID)+" --as completed|failed --why ...'", problems[0])
+		assert.Equal(t, "command "+itoa(c.ID)+" (copy vg/v1): its outcome could not be determined (gave up after 30 attempts: libvirt does not answer); inspect its targets, then run 'virtlvm command resolve "+itoa(c.ID)+" --as completed|failed --why ...'", problems[0])
 
 		_, err = a.request(copyOf("v1", ""))
 		assert.Equal(t, api.KindInUse, api.KindOf(err), "its volume is not to be touched until somebody decides")

@@ -162,7 +162,7 @@ func TestRestartedWhileInsideAndGoesOn(t *testing.T) {
 				assert.Equal(t, "INTERRUPTED", b.get(e.ID).State)
 				c = a.get(c.ID)
 				assert.Equal(t, "RECONCILE_RETRY", c.State, "%v %s", path(c), c.Error)
-				assert.Equal(t, "it is INTERRUPTED on b, which goes on with it by itself: virtlvmd was restarted", c.Why)
+				assert.Equal(t, "it is INTERRUPTED on b, which is still processing it: virtlvmd was restarted", c.Why)
 				s.w.set(func(w *world) { w.shy = 0 })
 				want := map[bool]model.CommandState{false: model.StateCompleted, true: model.StateFailed}[cancelled]
 				b.until(e.ID, 2*time.Hour, want)
@@ -206,7 +206,7 @@ func TestRebootedWhileInside(t *testing.T) {
 		s.boot("b")
 		time.Sleep(time.Hour)
 		assert.Equal(t, "INTERRUPTED", b.get(e.ID).State)
-		assert.Contains(t, b.get(e.ID).History[len(b.get(e.ID).History)-1].Cause, "this host was down meanwhile, and a cannot say whether it still waits for it")
+		assert.Contains(t, b.get(e.ID).History[len(b.get(e.ID).History)-1].Cause, "this host was restarted, and a has not confirmed that the command should resume")
 		s.relay("a", "b", false)
 		e = b.until(e.ID, 2*time.Hour, model.StateFailed, model.StateCompleted)
 		assert.Equal(t, "a has found out: nothing was copied", e.Error)
@@ -250,7 +250,7 @@ func TestRebootedWhileInside(t *testing.T) {
 		s.w.set(func(w *world) { w.shy = 0 })
 		s.boot("b")
 		e = b.until(e.ID, 72*time.Hour, model.StateReconcileSkip)
-		assert.Contains(t, e.Why, "a cannot say whether it still waits for it")
+		assert.Contains(t, e.Why, "a has not confirmed that the command should resume")
 		assert.False(t, s.w.applied["a-"+itoa(c.Sequence)])
 		_, problems, err := b.m().Summary(ctx)
 		require.NoError(t, err)
@@ -262,7 +262,7 @@ func TestRebootedWhileInside(t *testing.T) {
 // dead: it may have told somebody before that it has failed, and nobody waits for it.
 func TestRebootedWhileInsideAndNobodyWaits(t *testing.T) {
 	for why, happens := range map[string]func(s *sim){
-		"a does not wait for it any more": func(s *sim) { s.hosts["a"].loseJournal() },
+		"a is no longer waiting for the command": func(s *sim) { s.hosts["a"].loseJournal() },
 		"a is dead":                       func(s *sim) { s.die("a") },
 	} {
 		simulate(t, func(s *sim) {
@@ -275,7 +275,7 @@ func TestRebootedWhileInsideAndNobodyWaits(t *testing.T) {
 			s.w.set(func(w *world) { w.shy = 0 })
 			s.boot("b")
 			e = b.until(e.ID, time.Hour, model.StateFailed, model.StateReconciled, model.StateCompleted)
-			assert.Equal(t, "cancelled (this host was down meanwhile, and "+why+"): not copied; the half-made destination is removed", e.Error)
+			assert.Equal(t, "cancelled (this host was restarted, and "+why+"): not copied; the half-made destination is removed", e.Error)
 			assert.False(t, s.w.applied["a-"+itoa(c.Sequence)])
 		}, "a", "b")
 	}
@@ -320,7 +320,7 @@ func TestRebootedBeforeItBegan(t *testing.T) {
 		time.Sleep(time.Minute)
 		e := b.get(b.only().ID)
 		assert.Equal(t, "FAILED", e.State, "%v", path(e))
-		assert.Equal(t, "not begun before this host went down; nothing was done", e.Error)
+		assert.Equal(t, "the host shut down before the command started; nothing was changed", e.Error)
 		assert.Empty(t, s.w.backends)
 	}, "a", "b")
 }
@@ -446,7 +446,7 @@ func TestExecutorThatCannotTell(t *testing.T) {
 		s.w.set(func(w *world) { w.shy = 1 << 30 })
 		b.restart()
 		c = a.until(c.ID, 2*time.Hour, model.StateReconciled)
-		assert.Equal(t, "b says INTERRUPTED: what became of it cannot be told here: paused on both hosts", c.History[0].Cause)
+		assert.Equal(t, "b says INTERRUPTED: the outcome cannot be determined on this host: paused on both hosts", c.History[0].Cause)
 		assert.Equal(t, "nothing was copied", c.Error, "the origin has asked around")
 		e = b.until(e.ID, 2*time.Minute, model.StateFailed)
 		assert.Equal(t, []string{"STARTED", "PROCESSING_IN_BACKEND", "DANGLED_IN_BACKEND", "INTERRUPTED", "FAILED"}, path(e))

@@ -196,7 +196,7 @@ func TestBadPeerRequests(t *testing.T) {
 		cancelled := good
 		cancelled.Cancelled = "operator uid 0"
 		_, err := b.PeerRun(ctx, "a", cancelled)
-		assert.ErrorContains(t, err, "cancelled before it had begun")
+		assert.ErrorContains(t, err, "cancelled before it started")
 		require.NoError(t, b.PeerAck(ctx, "a", api.PeerAck{Sequence: 99}), "an answer for a row that is gone")
 		r, err := b.PeerRun(ctx, "a", good)
 		require.NoError(t, err)
@@ -355,7 +355,7 @@ func TestRemoteCancel(t *testing.T) {
 		s.relay("a", "b", true)
 		_, err := a.m().Cancel(ctx, c.ID, api.CancelRequest{}, "operator uid 0")
 		assert.Equal(t, api.KindUnknown, api.KindOf(err))
-		assert.ErrorContains(t, err, "will be asked to end as soon as b can be reached")
+		assert.ErrorContains(t, err, "will be cancelled as soon as b can be reached")
 		time.Sleep(time.Hour)
 		assert.Equal(t, 1, s.w.running())
 		s.relay("a", "b", false)

@@ -118,7 +118,7 @@ func (d *Daemon) start(ctx context.Context, listeners map[net.Listener]string) (
 	for _, dir := range []string{cfg.Paths.StateDir, cfg.Paths.RunDir, d.outDir()} {
 		if err := os.MkdirAll(dir, 0o755); err != nil { //nolint:gosec // sockets in it are for everybody; files in it have their own modes
 			// A full or read-only disk must not keep guests from being released.
-			d.log.Error("cannot make a directory", "err", err)
+			d.log.Error("cannot create a directory", "err", err)
 		}
 	}
 	if len(listeners) == 0 {
@@ -135,19 +135,19 @@ func (d *Daemon) start(ctx context.Context, listeners map[net.Listener]string) (
 		if errors.As(err, &newer) {
 			return err
 		}
-		d.log.Error("no database: starts are refused until it works, guests that stop are released", "err", err)
+		d.log.Error("cannot open the journal: guest starts are refused, but volumes of stopped guests are still released", "err", err)
 	}
 	if d.engine, err = d.newEngine(); err != nil {
 		return err
 	}
 	if err := d.writeHookSettings(); err != nil {
-		d.log.Error("cannot tell the hook its settings; it uses its defaults", "err", err)
+		d.log.Error("cannot write the hook settings; the hook uses its defaults", "err", err)
 	}
 	d.engine.Load(ctx)
 	d.jobs = d.newJobs()
 	d.commands = d.newCommands()
 	if err := d.commands.Resume(ctx); err != nil {
-		d.log.Error("cannot read the commands; none is taken until it works", "err", err)
+		d.log.Error("cannot read the commands; new commands are refused until the journal is readable", "err", err)
 	}
 	d.drainSpool(ctx)
 	d.serve(listeners)
@@ -204,7 +204,7 @@ func (d *Daemon) background(ctx context.Context) {
 	changed := make(chan struct{}, 1)
 	go func() {
 		if err := d.observer.Watch(ctx, changed); err != nil && ctx.Err() == nil {
-			d.log.Error("cannot watch the guests; they are looked at periodically", "err", err)
+			d.log.Error("cannot watch the guests; falling back to polling", "err", err)
 		}
 	}()
 	go func() {
@@ -253,18 +253,18 @@ func (d *Daemon) reload() {
 	defer d.notify(sd.SdNotifyReady)
 	cfg, err := config.Load(d.configPath)
 	if err != nil {
-		d.log.Error("the configuration is refused; the old one stays", "err", err)
+		d.log.Error("invalid configuration; keeping the previous one", "err", err)
 		return
 	}
 	old := d.config.Load()
 	if fmt.Sprint(cfg.Paths) != fmt.Sprint(old.Paths) || cfg.Reconcile != old.Reconcile {
-		d.log.Warn("changes of [paths] and [reconcile] take effect at the next restart")
+		d.log.Warn("changes to [paths] and [reconcile] take effect at the next restart")
 		cfg.Paths = old.Paths
 	}
 	d.config.Store(cfg)
 	d.level.Set(cfg.Log.Level)
 	if err := d.writeHookSettings(); err != nil {
-		d.log.Error("cannot tell the hook its settings", "err", err)
+		d.log.Error("cannot write the hook settings", "err", err)
 	}
 	d.engine.Signals.Kick()
 	d.log.Info("configuration reloaded", "file", d.configPath)

@@ -33,7 +33,7 @@ const (
 func passedSockets() (map[net.Listener]string, error) {
 	byName, err := activation.ListenersWithNames()
 	if err != nil {
-		return nil, fmt.Errorf("cannot take the sockets from systemd: %w", err)
+		return nil, fmt.Errorf("cannot receive the sockets from systemd: %w", err)
 	}
 	listeners := map[net.Listener]string{}
 	for name, ls := range byName {
@@ -42,7 +42,7 @@ func passedSockets() (map[net.Listener]string, error) {
 		}
 		for _, l := range ls {
 			if l == nil {
-				return nil, fmt.Errorf("systemd passed a descriptor named %q that is no listening socket", name)
+				return nil, fmt.Errorf("systemd passed a descriptor named %q that is not a listening socket", name)
 			}
 			listeners[l] = name
 		}
@@ -100,7 +100,7 @@ func listenAt(path string, mode os.FileMode, group string) (net.Listener, error)
 	}
 	l, err := net.Listen("unix", path)
 	if err != nil {
-		return nil, fmt.Errorf("cannot make the socket: %w", err)
+		return nil, fmt.Errorf("cannot create the socket: %w", err)
 	}
 	if err := os.Chmod(path, mode); err != nil {
 		return nil, errors.Join(fmt.Errorf("cannot set the mode of the socket: %w", err), l.Close())
@@ -108,7 +108,7 @@ func listenAt(path string, mode os.FileMode, group string) (net.Listener, error)
 	if g, err := user.LookupGroup(group); err == nil && os.Geteuid() == 0 {
 		if gid, err := strconv.Atoi(g.Gid); err == nil {
 			if err := os.Chown(path, -1, gid); err != nil {
-				return nil, errors.Join(fmt.Errorf("cannot give the socket to its group: %w", err), l.Close())
+				return nil, errors.Join(fmt.Errorf("cannot set the group of the socket: %w", err), l.Close())
 			}
 		}
 	}

@@ -41,7 +41,7 @@ func callerOf(ctx context.Context) caller {
 func peerCredentials(conn net.Conn) (*unix.Ucred, error) {
 	uc, ok := conn.(*net.UnixConn)
 	if !ok {
-		return nil, fmt.Errorf("cannot tell who calls over %s", conn.RemoteAddr().Network())
+		return nil, fmt.Errorf("cannot identify the caller on %s", conn.RemoteAddr().Network())
 	}
 	raw, err := uc.SyscallConn()
 	if err != nil {
@@ -64,13 +64,13 @@ func (c caller) may(need Access) error {
 	case need == AccessAny, need == AccessRead:
 		return nil
 	case need == AccessPeer:
-		return api.NewError(api.KindForbidden, "only another host may ask this, by its relay to "+api.PeerSocketPath)
+		return api.NewError(api.KindForbidden, "this route is only available to peers, through "+api.PeerSocketPath)
 	case !c.writable:
-		return api.NewError(api.KindForbidden, "this socket only answers questions; use "+api.SocketPath+" as root or as a member of the group virtlvm")
+		return api.NewError(api.KindForbidden, "this socket is read-only; use "+api.SocketPath+" as root or as a member of the group virtlvm")
 	case !c.known:
-		return api.NewError(api.KindForbidden, "the kernel does not say who calls; refused")
+		return api.NewError(api.KindForbidden, "permission denied: cannot read the caller's credentials")
 	case need == AccessRoot && !c.isRoot():
-		return api.NewError(api.KindForbidden, fmt.Sprintf("only root may do this, you are uid %d", c.uid))
+		return api.NewError(api.KindForbidden, fmt.Sprintf("permission denied for uid %d: this operation requires root", c.uid))
 	}
 	return nil
 }

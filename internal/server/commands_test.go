@@ -135,7 +135,7 @@ func TestCommandsBetweenHosts(t *testing.T) {
 	assert.Equal(t, []string{"run kvm-a 1", "ask kvm-a 2", "ack kvm-a 3", "notice kvm-a 4"}, c.peers)
 	status, body := request(t, second, bufio.NewReader(second), "POST", api.RouteCommands)
 	assert.Equal(t, http.StatusForbidden, status, body)
-	assert.Contains(t, body, "no request that hosts make of each other")
+	assert.Contains(t, body, "not available to peers")
 	require.NoError(t, first.Close())
 	require.NoError(t, second.Close())
 	require.Eventually(t, func() bool {

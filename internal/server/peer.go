@@ -103,7 +103,7 @@ func readPreamble(conn net.Conn) (string, error) {
 	for len(line) < maxPreamble {
 		var b [1]byte
 		if _, err := conn.Read(b[:]); err != nil {
-			return "", fmt.Errorf("cannot read the name of the host that calls: %w", err)
+			return "", fmt.Errorf("cannot read the peer's host name: %w", err)
 		}
 		if b[0] == '\n' {
 			break
@@ -112,7 +112,7 @@ func readPreamble(conn net.Conn) (string, error) {
 	}
 	name, ok := strings.CutPrefix(string(line), api.PeerPreamble)
 	if !ok {
-		return "", fmt.Errorf("%s is for the relays of other hosts alone; use %s", api.PeerSocketPath, api.SocketPath)
+		return "", fmt.Errorf("%s only accepts relayed connections from peers; use %s", api.PeerSocketPath, api.SocketPath)
 	}
 	return name, api.CheckHostName(name)
 }
@@ -197,9 +197,9 @@ func (s *Server) mayPeer(ctx context.Context, c caller, need Access) error {
 	case need == AccessAny:
 		return nil
 	case need != AccessPeer:
-		return api.NewError(api.KindForbidden, "this is no request that hosts make of each other; use "+api.SocketPath+" here, or `virtlvm --host` from elsewhere")
+		return api.NewError(api.KindForbidden, "this route is not available to peers; use "+api.SocketPath+" locally, or `virtlvm --host` remotely")
 	case !c.isRoot():
-		return api.NewError(api.KindForbidden, "the peer socket is root's alone")
+		return api.NewError(api.KindForbidden, "the peer socket requires root")
 	case s.PeerAllowed == nil:
 		return nil
 	}

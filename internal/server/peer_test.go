@@ -103,7 +103,7 @@ func TestPeerInPieces(t *testing.T) {
 
 func TestBadFirstLines(t *testing.T) {
 	for name, tt := range map[string]struct{ line, want string }{
-		"none, as curl":     {"GET /v1/version HTTP/1.1\r\nHost: x\r\n\r\n", "/run/virtlvm/peer.sock is for the relays of other hosts alone; use /run/virtlvm/virtlvm.sock"},
+		"none, as curl":     {"GET /v1/version HTTP/1.1\r\nHost: x\r\n\r\n", "/run/virtlvm/peer.sock only accepts relayed connections from peers; use /run/virtlvm/virtlvm.sock"},
 		"lower case":        {"peer kvm-a\n", "for the relays of other hosts alone"},
 		"no name":           {"PEER \n", "is not a name of a host"},
 		"option":            {"PEER -oProxyCommand=id\n", "is not a name of a host"},

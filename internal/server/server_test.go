@@ -162,8 +162,8 @@ func TestRoutes(t *testing.T) {
 		{"POST", "/v1/volumes/deactivate", `{}`, 500, `"kind":"internal"`},
 		{"POST", "/v1/hook", `garbage`, 400, "cannot read the request"},
 		{"POST", "/v1/hook", `{"guest":"vm1","op":"prepare"}`, 200, `{"allow":false,"message":"no: vm1"}`},
-		{"GET", "/v9/other", "", 404, "does not know GET"},
-		{"DELETE", "/v1/guests", "", 404, "does not know DELETE"},
+		{"GET", "/v9/other", "", 404, "unknown route GET"},
+		{"DELETE", "/v1/guests", "", 404, "unknown route DELETE"},
 	} {
 		client, _, _ := dial(t, true)
 		status, body := ask(t, client, c.method, c.path, c.body)

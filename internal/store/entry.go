@@ -146,7 +146,7 @@ func (s *Store) Change(ctx context.Context, id int64, fn func(*Entry) error) (ch
 }
 
 func noEntry(id int64) error {
-	return api.NewError(api.KindNotFound, fmt.Sprintf("there is no command %d that goes on by itself; 'virtlvm commands' lists the journal", id))
+	return api.NewError(api.KindNotFound, fmt.Sprintf("there is no background command %d; see 'virtlvm command list'", id))
 }
 
 func (s *Store) writeEntry(ctx context.Context, tx *sql.Tx, e *Entry, targets bool) error {
@@ -211,7 +211,7 @@ func taken(ctx context.Context, tx *sql.Tx, targets []model.Target) error {
 		if err != nil {
 			return err
 		}
-		return api.NewError(api.KindInUse, fmt.Sprintf("%s belongs to command %d (%s, %s), which has not ended; wait for it, or see 'virtlvm command %d'", t.Name, id, kind, state, id))
+		return api.NewError(api.KindInUse, fmt.Sprintf("%s is in use by command %d (%s, %s), which has not ended; wait for it, or see 'virtlvm command show %d'", t.Name, id, kind, state, id))
 	}
 	return nil
 }

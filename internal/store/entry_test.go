@@ -185,7 +185,7 @@ func TestTargetsAreTaken(t *testing.T) {
 		assert.Equal(t, tt.taken, err != nil, "%v", tt.t)
 		if tt.taken {
 			assert.Equal(t, api.KindInUse, api.KindOf(err))
-			assert.ErrorContains(t, err, fmt.Sprintf("%s belongs to command %d (copy, STARTED)", tt.t.Name, reads.ID))
+			assert.ErrorContains(t, err, fmt.Sprintf("%s is in use by command %d (copy, STARTED)", tt.t.Name, reads.ID))
 		}
 	}
 	_, err := s.Change(ctx, reads.ID, func(e *Entry) error { return e.Become(model.StateFailed, "") })

@@ -121,7 +121,7 @@ func TestUpgradeOnAFullDisk(t *testing.T) {
 	s := New(Options{Path: path, Now: func() time.Time { return now }, Notice: func(n string) { t.Errorf("taken for corrupt: %s", n) }})
 	err = s.Open(ctx)
 	require.Equal(t, api.KindDatabase, api.KindOf(err))
-	require.ErrorContains(t, err, "cannot copy the journal of schema 1 before it is changed")
+	require.ErrorContains(t, err, "cannot back up the journal of schema 1 before the upgrade")
 	var version int
 	db, err := sql.Open("sqlite3", dsn(path, readerParams))
 	require.NoError(t, err)

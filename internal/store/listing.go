@@ -49,7 +49,7 @@ func statesOf(names []string) (string, error) {
 		case state.Known():
 			wanted[state] = true
 		default:
-			return "", api.NewError(api.KindBadRequest, fmt.Sprintf("%q is not a state of a command; there are %s, and %q for all that have not ended", name, listOf(model.CommandStates()), api.StateOpen))
+			return "", api.NewError(api.KindBadRequest, fmt.Sprintf("unknown command state %q: use %s, or %q for all unfinished commands", name, listOf(model.CommandStates()), api.StateOpen))
 		}
 	}
 	condition := `state IN (` + quoted(func(s model.CommandState) bool { return wanted[s] }) + `)`
@@ -74,7 +74,7 @@ func (s *Store) Command(ctx context.Context, id int64) (api.Command, error) {
 		return api.Command{}, err
 	}
 	if len(all) == 0 {
-		return api.Command{}, api.NewError(api.KindNotFound, fmt.Sprintf("there is no command %d in the journal; 'virtlvm commands' lists them", id))
+		return api.Command{}, api.NewError(api.KindNotFound, fmt.Sprintf("there is no command %d in the journal; see 'virtlvm command list'", id))
 	}
 	all[0].History, err = s.history(ctx, id)
 	return all[0], err

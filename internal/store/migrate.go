@@ -20,7 +20,7 @@ type NewerSchemaError struct {
 }
 
 func (e *NewerSchemaError) Error() string {
-	return fmt.Sprintf("the journal %s has schema %d, this virtlvm knows %d: it was written by a newer version; install that version again, or move the file away (running guests are found again by looking)",
+	return fmt.Sprintf("the journal %s has schema %d, but this virtlvm supports up to %d: it was written by a newer version; install that version again, or move the file away (running guests are detected automatically)",
 		e.Path, e.Have, e.Know)
 }
 
@@ -78,7 +78,7 @@ func migrate(ctx context.Context, db *sql.DB, path string) error {
 	}
 	if have > 0 && have < know {
 		if err := backup(ctx, db, fmt.Sprintf("%s.schema-%d", path, have)); err != nil {
-			return fmt.Errorf("cannot copy the journal of schema %d before it is changed: %w", have, err)
+			return fmt.Errorf("cannot back up the journal of schema %d before the upgrade: %w", have, err)
 		}
 	}
 	for _, m := range all {

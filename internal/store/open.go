@@ -37,7 +37,7 @@ func openDatabase(ctx context.Context, opts Options, corrupt error) (p *pools, a
 		if rerr := setAside(opts.Path, aside); rerr != nil {
 			return nil, false, unusable(opts.Path, rerr)
 		}
-		opts.Notice(fmt.Sprintf("the journal %s is corrupt (%v): set aside as %s and begun anew; what runs is found out by looking", opts.Path, err, aside))
+		opts.Notice(fmt.Sprintf("the journal %s is corrupt (%v): it was renamed to %s and recreated; running guests are detected automatically", opts.Path, err, aside))
 		if p, err = connect(ctx, opts); err == nil {
 			return p, true, nil
 		}
@@ -115,7 +115,7 @@ func setAside(path, aside string) error {
 	for _, suffix := range []string{"", "-wal", "-shm"} {
 		err := os.Rename(path+suffix, aside+suffix)
 		if err != nil && !errors.Is(err, os.ErrNotExist) {
-			return fmt.Errorf("cannot set the corrupt journal aside: %w", err)
+			return fmt.Errorf("cannot rename the corrupt journal: %w", err)
 		}
 	}
 	return nil

@@ -156,13 +156,13 @@ func (s *Store) failed(p *pools, err error) error {
 		return err
 	}
 	if errors.Is(err, context.Canceled) || errors.Is(err, context.DeadlineExceeded) {
-		return &api.Error{Kind: api.KindDatabase, Message: fmt.Sprintf("the journal %s did not answer in time", s.opts.Path)}
+		return &api.Error{Kind: api.KindDatabase, Message: fmt.Sprintf("the journal %s did not respond in time", s.opts.Path)}
 	}
 	if isCorrupt(err) {
 		s.discard(p, err)
 	}
 	return &api.Error{Kind: api.KindDatabase, Message: fmt.Sprintf(
-		"cannot use the journal %s: %v; free or mount its disk, then see 'virtlvm status'", s.opts.Path, err)}
+		"cannot use the journal %s: %v; check that its file system is mounted and not full, then see 'virtlvm status'", s.opts.Path, err)}
 }
 
 // discard closes a database that was found corrupt, unless another one has taken its place.

@@ -161,21 +161,21 @@ func TestIllegalTransitionsOverTheAPI(t *testing.T) {
 		d.refused(http.StatusBadRequest, fmt.Sprintf(runs, there.ID), ack(as))
 	}
 	d.refused(http.StatusBadRequest, `a command can be resolved as completed or as failed, not as "RECONCILED"`, operator(here.ID, "resolve", `{"as":"RECONCILED","why":"x"}`))
-	d.refused(http.StatusBadRequest, "say why: it is kept in the journal", operator(here.ID, "resolve", `{"as":"failed","why":" \n"}`))
+	d.refused(http.StatusBadRequest, "a reason (--why) is required; it is recorded in the journal", operator(here.ID, "resolve", `{"as":"failed","why":" \n"}`))
 	d.refused(http.StatusBadRequest, fmt.Sprintf("command %d has not ended on kvm-a (PROCESSING_IN_BACKEND)", there.ID), ack(""))
 	d.refused(http.StatusBadRequest, `a command can be resolved as completed or as failed, not as "RECONCILE_SKIPPED"`, ack("RECONCILE_SKIPPED"))
-	d.refused(http.StatusNotFound, "there is no command 4711 that goes on by itself; 'virtlvm commands' lists the journal", operator(4711, "cancel", `{}`))
-	d.refused(http.StatusNotFound, "there is no command 4711 that goes on by itself; 'virtlvm commands' lists the journal", operator(4711, "resolve", `{"as":"failed","why":"x"}`))
+	d.refused(http.StatusNotFound, "there is no background command 4711; see 'virtlvm command list'", operator(4711, "cancel", `{}`))
+	d.refused(http.StatusNotFound, "there is no background command 4711; see 'virtlvm command list'", operator(4711, "resolve", `{"as":"failed","why":"x"}`))
 	// The same request, and it is another one.
 	other := q
 	other.Args = json.RawMessage(`{"volume":"vg_san/vm1"}`)
-	taken := fmt.Sprintf("command %d of this journal has the same origin and sequence, and is another one (volume.erase)", there.ID)
+	taken := fmt.Sprintf("a different command, %d, has the same origin and sequence number (volume.erase)", there.ID)
 	for _, route := range []string{api.RoutePeerCommand, api.RoutePeerCommandAsk} {
 		d.refused(http.StatusBadRequest, taken, func() (int, string) { return d.peer(route, other) })
 	}
 	other = q
 	other.Sequence, other.Kind = 6, "rm"
-	d.refused(http.StatusBadRequest, `virtlvmd on kvm-a does not know commands of kind "rm"`, func() (int, string) { return d.peer(api.RoutePeerCommand, other) })
+	d.refused(http.StatusBadRequest, `virtlvmd on kvm-a does not support the command type "rm"`, func() (int, string) { return d.peer(api.RoutePeerCommand, other) })
 
 	// Both have ended.
 	open()
@@ -198,7 +198,7 @@ func TestIllegalTransitionsOverTheAPI(t *testing.T) {
 	c := m.until(t, there.ID, model.StateCompleted)
 	assert.Empty(t, c.Error)
 	assert.False(t, c.Unacknowledged)
-	assert.Equal(t, "kvm-b takes it for failed (I say so), which it is not here: look at both journals", c.History[len(c.History)-1].Cause)
+	assert.Equal(t, "kvm-b recorded the command as failed (I say so), which differs from the result on this host; compare both journals", c.History[len(c.History)-1].Cause)
 	for _, found := range []string{"failed", "", "completed"} {
 		d.refused(http.StatusOK, "", ack(found))
 	}
