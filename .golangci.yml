@@ -21,7 +21,7 @@ linters:
     depguard:
       # A package may import what stands to the right of it, never back:
       #   hooks/qemu                -> spool -> api
-      #   cmd/virtlvm  -> cli       -> client, config, leaselost (-> lvm), peer, relay -> run -> api, model, version
+      #   cmd/virtlvm  -> cli       -> client, config, leaselost, setup (-> lvm, lease), peer, relay -> run -> api, model, version
       #   cmd/virtlvmd -> daemon    -> check, server -> locks, kinds -> command, engine
       #     -> backend, virt, lvm, lease, domain, guests, store, spool, config, peer (-> relay), watch
       #     -> run -> api, model, version
@@ -62,7 +62,13 @@ linters:
             - virtlvm/internal/peer
             - virtlvm/internal/relay
             - virtlvm/internal/run
+            - virtlvm/internal/setup
             - virtlvm/internal/version
+        setup:
+          files: ["**/internal/setup/*.go", "!$test"]
+          list-mode: lax
+          deny: *layers
+          allow: [virtlvm/internal/api, virtlvm/internal/lease, virtlvm/internal/lvm, virtlvm/internal/peer, virtlvm/internal/run]
         relay:
           files: ["**/internal/relay/*.go", "!$test"]
           list-mode: lax

@@ -1,16 +1,16 @@
-# make build      hook, daemon and CLI into build/
-# make demo       two simulated hosts: see a guest's volumes change hands (needs no root)
-# make test       everything that needs neither root nor virtual machines
-# make sim        2,000 random schedules of simulated hosts, and 500 with commands and claims;
-#                 make mutants: that it can fail
-# make check      formatting, linters, scripts, known vulnerabilities, modules, man pages
-# make bench      overhead, simultaneous starts and memory, on fakes
-# make e2e        two real hosts in QEMU (as root): install, start, migrate, upgrade, reboot;
-#                 also one suite of it: e2e-smoke, e2e-migrate, e2e-locks, e2e-package, e2e-reboot
-# make e2e-full   all that, each way in which a migration can fail, and e2e-conformance
-# make packages   .deb and .rpm into build/packages
-# make docs       man page and completions that follow from the command line
-# make install    as root, or into DESTDIR
+# make build      Build the hook, the daemon and the CLI in build/
+# make demo       Start and migrate a guest on two simulated hosts (no root needed)
+# make test       Run the tests that need neither root nor virtual machines
+# make sim        Run 2,500 random schedules on simulated hosts
+# make mutants    Verify that the simulation detects removed safety rules
+# make check      Check formatting, linters, scripts, vulnerabilities, modules and man pages
+# make bench      Measure overhead, concurrent starts and memory on fakes
+# make e2e        Test setup, starts, migration, upgrades and reboots on two QEMU hosts (as root)
+# make e2e-SUITE  Run one end-to-end suite, such as e2e-smoke or e2e-setup
+# make e2e-full   Run all end-to-end suites
+# make packages   Build the .deb and the .rpm in build/packages
+# make docs       Regenerate the man page and the shell completions
+# make install    Install as root, or into DESTDIR
 
 SHELL := /bin/bash
 .DELETE_ON_ERROR:
@@ -29,7 +29,7 @@ zshdir     ?= /usr/share/zsh/vendor-completions
 unitdir    ?= /usr/lib/systemd/system
 hooksdir   ?= $(sysconfdir)/libvirt/hooks
 
-# Before the first tag the number of commits tells a newer package from an older one.
+# Until the first tag, the commit count orders the package versions.
 UNTAGGED = 0.1.0-dev$(shell n=$$(git rev-list --count HEAD 2>/dev/null) && echo "-$$n-g$$(git describe --always --exclude '*' --dirty)")
 VERSION ?= $(or $(patsubst v%,%,$(shell git describe --tags --match 'v*' --dirty 2>/dev/null)),$(UNTAGGED))
 COMMIT  ?= $(or $(shell git rev-parse --short=12 HEAD 2>/dev/null),unknown)
@@ -49,22 +49,22 @@ build: setup
 	CGO_ENABLED=0 $(GOBUILD) -o $(BUILD)/virtlvm ./cmd/virtlvm
 	CGO_ENABLED=1 $(GOBUILD) -o $(BUILD)/virtlvmd ./cmd/virtlvmd
 
-# What a build or a test needs and cannot bring itself, named before it fails obscurely.
+# Report missing prerequisites before they cause an obscure build failure.
 .PHONY: setup
 setup:
-	@command -v $(GO) >/dev/null || { echo "go is missing: install Go $$(sed -n 's/^go //p' go.mod) or later, or say make GO=/path/to/go" >&2; exit 1; }
-	@command -v gcc >/dev/null || { echo "gcc is missing (the daemon's SQLite is C): apt-get install gcc libc6-dev" >&2; exit 1; }
-	@$(GO) mod download || { echo "some Go modules are not on this machine and cannot be fetched: see the message above; GOPROXY is $$($(GO) env GOPROXY)" >&2; exit 1; }
+	@tools/check-go.sh '$(GO)'
+	@command -v gcc >/dev/null || { echo "gcc is required to build SQLite for the daemon; run: apt-get install gcc libc6-dev" >&2; exit 1; }
+	@$(GO) mod download || { echo "cannot download the Go modules; check the network and GOPROXY ($$($(GO) env GOPROXY))" >&2; exit 1; }
 
-# Both parts at once: they mostly wait, for real time.
+# The two parts run in parallel because they spend most of their time waiting.
 .PHONY: test
 test: setup
 	@tools/need.sh qemu-img:qemu-utils qemu-io:qemu-utils
 	@$(MAKE) --no-print-directory -j2 test-race test-whole
 
-# The longest package comes first. make check does the vetting.
-# GORACE: else each program run by a test waits a second at its end. Under the race detector
-# the long tests of test/cluster do only a part of what they do; test-whole does all of most.
+# The slowest package is listed first. go vet runs in make check.
+# Without the GORACE setting, every program that a test runs sleeps for a second at exit.
+# The race detector runs a sample of the long cluster tests; test-whole runs these in full.
 WHOLE := StorageMatrix|(Claims)?BothAtOnce|CrashAtEveryLine|Sim(Claims)?|Scenarios(Inside)?|GuestMigrateCrashes|Guest(Attach|Detach)Crashes
 WHOLE := $(WHOLE)|Volume(Create|Delete|Erase|Resize|ResizeZeroed|Snapshot|MoveOff)Crashes|VolumeCopy(Crashes|Fails|Cancelled)|VolumeMove(Crashes|Cancelled)
 .PHONY: test-race test-whole
@@ -73,9 +73,9 @@ test-race: setup
 test-whole: setup
 	$(GO) test -vet=off -timeout 20m -run '^Test($(WHOLE))$$' ./test/cluster -rapid.seed=1
 
-# SCHEDULES of two hosts and as many of more, side by side; a fourth with claims and with commands
-# that go on by themselves. Where one fails it says how to run that schedule again:
-# make sim SIMFLAGS=-rapid.seed=N, or -rapid.failfile=FILE.
+# Runs SCHEDULES schedules with two hosts and as many with more hosts, then a quarter as many
+# with claims and with long-running commands. To replay a failure, use
+# make sim SIMFLAGS=-rapid.seed=N or SIMFLAGS=-rapid.failfile=FILE.
 SCHEDULES ?= 1000
 SIM := $(GO) test -count=1 -vet=off -timeout 25m -v ./test/cluster $(SIMFLAGS)
 .PHONY: sim
@@ -83,12 +83,13 @@ sim: setup
 	$(SIM) -run '^Test(Sim|Scenarios(Inside)?)$$' -rapid.checks=$(SCHEDULES)
 	$(SIM) -run '^Test(SimClaims|RandomKinds)$$' -rapid.checks=$$((($(SCHEDULES) + 3) / 4))
 
-# Takes some 20 minutes: each rule of the engine that is taken away is a build of its own.
+# Takes about 20 minutes, because each mutant is a separate build.
 .PHONY: mutants
 mutants: setup
 	$(GO) test -count=1 -timeout 2h -run '^TestMutants$$' -v ./test/cluster -mutants 200
 
-# BENCHFLAGS=-short measures less, -only=PART one part. Without xmllint the bash hook reads XML with sed.
+# BENCHFLAGS=-short runs fewer rounds, and -only=PART runs one part.
+# Without xmllint, the baseline bash hook parses XML with sed.
 .PHONY: bench
 bench: setup
 	@tools/need.sh xmllint:libxml2-utils || true
@@ -106,24 +107,24 @@ demo:
 	@flock $(BUILD)/.demo.lock $(MAKE) --no-print-directory build fakes
 	@test/demo/demo.sh $(BUILD)
 
-# What stands in for libvirt, QEMU, LVM and sanlock in the demo.
+# The fake libvirt, QEMU, LVM and sanlock that the demo uses.
 .PHONY: fakes
 fakes: setup
 	CGO_ENABLED=0 $(GOBUILD) -o $(BUILD)/sanfake ./test/san/sanfake
 	CGO_ENABLED=0 $(GOBUILD) -o $(BUILD)/fakevirt ./test/fakevirt/fakevirt
 
-# smoke: the main job, for every change. migrate: live migration, rows: each of its rows.
-# package: install, upgrade, remove. reboot: hosts that go down and come back. conformance:
-# the list of LVM commands that the fake SAN is held to. times: what it costs.
+# The setup suite needs unconfigured hosts, so it boots its own pair.
 .PHONY: e2e e2e-full
-e2e:
+e2e: setup
+	test/e2e/run.sh setup
 	test/e2e/run.sh smoke migrate commands locks package reboot times
-e2e-full:
+e2e-full: setup
+	test/e2e/run.sh setup
 	test/e2e/run.sh smoke migrate rows locks commands volumes package reboot times conformance
 
-E2E_SUITES := $(addprefix e2e-,smoke migrate rows locks commands volumes package reboot times conformance)
+E2E_SUITES := $(addprefix e2e-,setup smoke migrate rows locks commands volumes package reboot times conformance)
 .PHONY: $(E2E_SUITES)
-$(E2E_SUITES): e2e-%:
+$(E2E_SUITES): e2e-%: setup
 	test/e2e/run.sh $*
 
 .PHONY: check
@@ -145,7 +146,7 @@ check-lint: setup
 
 .PHONY: check-scripts
 check-scripts:
-	@command -v shellcheck >/dev/null || { echo "shellcheck is missing: apt-get install shellcheck" >&2; exit 1; }
+	@command -v shellcheck >/dev/null || { echo "shellcheck is not installed; run: apt-get install shellcheck" >&2; exit 1; }
 	@find . \( -path ./.git -o -path './$(BUILD)' \) -prune -o -type f -size -256k \
 		-exec awk 'FNR == 1 && (/^#!.*[\/ ](ba|da)?sh/ || FILENAME ~ /\.(ba)?sh$$/) { print FILENAME } { nextfile }' {} + | \
 		xargs -r shellcheck --external-sources --source-path=SCRIPTDIR
@@ -156,11 +157,11 @@ check-modules: setup
 	$(GO) mod verify
 	$(GO) mod tidy -diff
 
-# A unit is only complete with what it runs, so it is checked where it is installed.
+# systemd-analyze needs the programs that the units run, so this checks a scratch installation.
 .PHONY: check-units
 check-units: build
 	@if command -v systemd-analyze >/dev/null; then tools/check-units.sh '$(BUILD)/root'; \
-	else echo "check-units: skipped: no systemd-analyze on this machine"; fi
+	else echo "check-units: skipped: systemd-analyze is not installed"; fi
 
 .PHONY: docs
 docs: setup
@@ -175,13 +176,13 @@ check-man:
 	@if command -v groff >/dev/null; then \
 		for page in packaging/man/*.[58]; do out=$$(groff -man -Tutf8 -ww -z "$$page" 2>&1); \
 		[ -z "$$out" ] || { echo "$$out" >&2; exit 1; }; done; \
-	else echo "check-man: skipped: no groff on this machine"; fi
+	else echo "check-man: skipped: groff is not installed"; fi
 
 .PHONY: check-vulnerabilities
 check-vulnerabilities: setup
 	@tools/vulncheck.sh $(TOOL) govulncheck
 
-# VERSION may be given; MAINTAINER names who makes the packages, see tools/packages.sh.
+# VERSION and MAINTAINER can be overridden; see tools/packages.sh.
 .PHONY: packages
 packages: build
 	@tools/need.sh objdump:binutils gzip:gzip
@@ -207,8 +208,7 @@ install-files:
 	install -D -m 0644 packaging/tmpfiles.d/virtlvm.conf $(DESTDIR)/usr/lib/tmpfiles.d/virtlvm.conf
 	install -D -m 0644 -t $(DESTDIR)$(mandir)/man8 packaging/man/virtlvm.8 packaging/man/virtlvmd.8
 	install -D -m 0644 -t $(DESTDIR)$(mandir)/man5 packaging/man/virtlvm.toml.5
-	install -D -m 0644 -t $(DESTDIR)$(docdir) docs/check.md docs/commands.md docs/handoff.md docs/locks.md docs/metrics.md \
-		docs/operations.md docs/storage.md docs/devices.md docs/volumes.md packaging/doc/README.AppArmor packaging/doc/README.SELinux
+	tools/install-docs.sh $(DESTDIR)$(docdir)
 	install -D -m 0644 packaging/completion/virtlvm.bash $(DESTDIR)$(bashdir)/virtlvm
 	install -D -m 0644 packaging/completion/_virtlvm $(DESTDIR)$(zshdir)/_virtlvm
 	test -e $(DESTDIR)$(sysconfdir)/virtlvm/virtlvm.toml || \

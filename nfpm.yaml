@@ -1,5 +1,5 @@
-# The packages, made by `make packages` (tools/packages.sh), which sets the variables and
-# prepares what is not in the tree: programs, compressed texts.
+# Package definition for `make packages`. tools/packages.sh sets the variables and stages the
+# generated files.
 name: virtlvm
 arch: ${ARCH}
 platform: linux
@@ -13,13 +13,16 @@ vendor: virtlvm
 license: Apache-2.0
 description: |
   exclusive LVM volumes for KVM guests on a shared SAN
-  Makes a guest's logical volumes exclusive to the host where libvirt starts
-  the guest, with LVM's own locks (lvmlockd and sanlock), so that no guest runs
-  on two hosts at once.
+  virtlvm locks a guest's logical volumes on the host where libvirt starts the
+  guest, so that the guest cannot run on two hosts at once. It uses LVM's own
+  locks (lvmlockd and sanlock) and transfers them during live migration.
 
-  A libvirt hook, the daemon virtlvmd, and the command line virtlvm.
+  This package contains a libvirt hook, the virtlvmd daemon and the virtlvm
+  command. Run "virtlvm setup" to configure a host.
 
-# The package can be installed before libvirt and lvmlockd are; it says what is missing.
+# apt and dnf install the recommended packages by default, which gives a complete KVM host.
+# They are not hard dependencies, because a workstation that only runs `virtlvm --host` needs
+# none of the daemons, and unsafe_claims needs no sanlock. `virtlvm setup` lists missing packages.
 overrides:
   deb:
     depends:
@@ -28,11 +31,15 @@ overrides:
       - init-system-helpers (>= 1.54)
     recommends:
       - libvirt-daemon-system
+      - libvirt-clients
+      - qemu-kvm | qemu-system
+      - kmod
       - lvm2
       - lvm2-lockd
       - sanlock
       - qemu-utils
       - openssh-client
+      - openssh-server
     scripts:
       postinstall: packaging/deb/postinst
       preremove: packaging/deb/prerm
@@ -46,12 +53,15 @@ overrides:
       - findutils
       - grep
     recommends:
-      - libvirt-daemon-driver-qemu
+      - libvirt-daemon-kvm
+      - libvirt-client
+      - kmod
       - lvm2
       - lvm2-lockd
       - sanlock
       - qemu-img
       - openssh-clients
+      - openssh-server
     scripts:
       postinstall: packaging/rpm/post
       preremove: packaging/rpm/preun
@@ -64,8 +74,7 @@ contents:
   - {src: "${BUILD}/virtlvmd", dst: /usr/sbin/virtlvmd, file_info: {mode: 0755}, expand: true}
   - {src: "${BUILD}/virtlvm", dst: /usr/bin/virtlvm, file_info: {mode: 0755}, expand: true}
 
-  # The hook is installed from here into /etc/libvirt/hooks by the package's scripts, since
-  # that place may be taken.
+  # The package scripts copy the hook to /etc/libvirt/hooks, where another hook may already exist.
   - {src: "${BUILD}/hook/qemu", dst: /usr/lib/virtlvm/qemu, file_info: {mode: 0755}, expand: true}
   - {src: packaging/install-hook.sh, dst: /usr/lib/virtlvm/install-hook, file_info: {mode: 0755}}
   - {src: packaging/notes.sh, dst: /usr/lib/virtlvm/notes, file_info: {mode: 0755}}
@@ -97,17 +106,6 @@ contents:
   - {src: "${STAGE}/third-party-notices.gz", dst: /usr/share/doc/virtlvm/third-party-notices.gz, file_info: {mode: 0644}, expand: true}
   - {src: "${STAGE}/changelog.gz", dst: /usr/share/doc/virtlvm/changelog.Debian.gz, packager: deb, file_info: {mode: 0644}, expand: true}
   - {src: "${STAGE}/changelog.gz", dst: /usr/share/doc/virtlvm/changelog.gz, packager: rpm, file_info: {mode: 0644}, expand: true}
-  - {src: docs/check.md, dst: /usr/share/doc/virtlvm/check.md, file_info: {mode: 0644}}
-  - {src: docs/locks.md, dst: /usr/share/doc/virtlvm/locks.md, file_info: {mode: 0644}}
-  - {src: docs/commands.md, dst: /usr/share/doc/virtlvm/commands.md, file_info: {mode: 0644}}
-  - {src: docs/volumes.md, dst: /usr/share/doc/virtlvm/volumes.md, file_info: {mode: 0644}}
-  - {src: docs/guests.md, dst: /usr/share/doc/virtlvm/guests.md, file_info: {mode: 0644}}
-  - {src: docs/storage.md, dst: /usr/share/doc/virtlvm/storage.md, file_info: {mode: 0644}}
-  - {src: docs/devices.md, dst: /usr/share/doc/virtlvm/devices.md, file_info: {mode: 0644}}
-  - {src: docs/handoff.md, dst: /usr/share/doc/virtlvm/handoff.md, file_info: {mode: 0644}}
-  - {src: docs/operations.md, dst: /usr/share/doc/virtlvm/operations.md, file_info: {mode: 0644}}
-  - {src: docs/metrics.md, dst: /usr/share/doc/virtlvm/metrics.md, file_info: {mode: 0644}}
-  - {src: packaging/doc/README.AppArmor, dst: /usr/share/doc/virtlvm/README.AppArmor, file_info: {mode: 0644}}
-  - {src: packaging/doc/README.SELinux, dst: /usr/share/doc/virtlvm/README.SELinux, file_info: {mode: 0644}}
+  - {src: "${STAGE}/doc/", dst: /usr/share/doc/virtlvm, file_info: {mode: 0644}, expand: true}
   - {src: packaging/selinux/virtlvm.cil, dst: /usr/share/virtlvm/selinux/virtlvm.cil, packager: rpm, file_info: {mode: 0644}}
   - {src: packaging/deb/lintian-overrides, dst: /usr/share/lintian/overrides/virtlvm, packager: deb, file_info: {mode: 0644}}

@@ -1,14 +1,14 @@
 #!/bin/bash
-# Prints the changelog of the Debian package from changelog/: what is not released yet as
-# the version at hand, then each release.
+# Prints the Debian changelog from changelog/: unreleased changes under the current version,
+# followed by each release.
 # usage: changelog.sh PACKAGE-VERSION MAINTAINER SECONDS
-#        SECONDS: when the version at hand was made, since 1970
+#        SECONDS: Unix time of the current version
 set -euo pipefail
 
 version=$1 maintainer=$2 now=$3
 cd "$(dirname "$0")/../changelog"
 
-# entry VERSION FOLDER SECONDS
+# entry VERSION DIRECTORY SECONDS
 entry() {
 	local file kind
 	printf 'virtlvm (%s-1) unstable; urgency=medium\n\n' "$1"
@@ -25,10 +25,10 @@ if compgen -G 'unreleased/*-*' >/dev/null; then
 	entry "$version" unreleased "$now"
 	first=0
 fi
-while IFS= read -r folder; do
+while IFS= read -r release; do
 	[ "$first" = 1 ] || echo
 	first=0
-	# The commit that moved the files there; a tree without history has only this moment.
-	released=$(git log -1 --format=%ct -- "$folder" 2>/dev/null) || released=
-	entry "$folder" "$folder" "${released:-$now}"
+	# Use the date of the release commit, or the current version's date without git history.
+	released=$(git log -1 --format=%ct -- "$release" 2>/dev/null) || released=
+	entry "$release" "$release" "${released:-$now}"
 done < <(find . -mindepth 1 -maxdepth 1 -type d ! -name unreleased -printf '%f\n' | sort -rV)

@@ -1,5 +1,5 @@
 #!/bin/bash
-# Installs into a scratch root and lets systemd read the units there.
+# Installs into a scratch root and verifies the systemd units.
 # usage: check-units.sh ROOT
 set -euo pipefail
 
@@ -7,7 +7,7 @@ root=$1
 rm -rf "$root"
 make -s install-files DESTDIR="$root" >/dev/null
 
-# Units that ours refer to and that a scratch root lacks.
+# Placeholders for the units that virtlvm depends on.
 units=$root/usr/lib/systemd/system
 for target in sysinit basic sockets multi-user shutdown; do
 	printf '[Unit]\nDescription=%s\nDefaultDependencies=no\n' "$target" >"$units/$target.target"

@@ -1,7 +1,6 @@
 #!/bin/bash
-# Installs the Debian packages of what is missing on this machine; where it may not, says
-# which they are and fails.
-# usage: need.sh WHAT:PACKAGE...     WHAT is a program, or a file with its whole path
+# Installs missing Debian packages. Without root or apt-get, lists them and fails.
+# usage: need.sh WHAT:PACKAGE...     WHAT is a program name or an absolute path
 set -euo pipefail
 
 missing=()
@@ -15,7 +14,7 @@ done
 [ "${#missing[@]}" -gt 0 ] || exit 0
 
 if [ "$(id -u)" -ne 0 ] || ! command -v apt-get >/dev/null; then
-	echo "missing: ${missing[*]}; as root: apt-get install ${missing[*]}" >&2
+	echo "required packages are not installed; run as root: apt-get install ${missing[*]}" >&2
 	exit 1
 fi
 echo "installing ${missing[*]}"

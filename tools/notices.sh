@@ -1,5 +1,5 @@
 #!/bin/bash
-# Prints the licenses of what the programs are linked with: each Go module, and Go itself.
+# Prints the licenses of the Go standard library and of every module linked into the programs.
 # usage: notices.sh GO PACKAGE...
 set -euo pipefail
 

@@ -1,8 +1,7 @@
 #!/bin/bash
-# Looks for known vulnerabilities in what the programs really call.
+# Checks the code that the programs call for known vulnerabilities.
 # usage: vulncheck.sh GOVULNCHECK [ARGUMENTS]
-# A finding fails. A database that cannot be reached is told and passes: whether a
-# machine has a way out says nothing about the code.
+# A finding fails the check. If the database is unreachable, the check is reported as skipped.
 set -uo pipefail
 
 out=$("$@" ./... 2>&1)

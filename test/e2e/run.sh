@@ -1,10 +1,10 @@
 #!/bin/bash
 # run.sh [SUITE...] - runs end-to-end suites ("smoke" by default) on two emulated KVM hosts.
 #
-# Suites: smoke, migrate, locks, commands, volumes, package, reboot, times, rows, conformance. As root on a
-# Debian machine with Go. Makes the guest image when there is none yet, builds the packages in a scratch
-# folder, boots the hosts, installs the .deb there, runs the scenarios and takes everything
-# down, whatever happens. Environment:
+# Suites: smoke, migrate, locks, commands, volumes, package, reboot, times, rows, conformance, and
+# setup, which must run alone. Run as root on a Debian machine with Go. The script builds the host
+# image if needed, builds the packages, boots the hosts, installs the .deb, runs the scenarios and
+# always cleans up. Environment:
 #   SUITE=trixie|bookworm  Debian release of the hosts
 #   E2E_RUN=REGEX          only scenarios whose name matches
 #   E2E_LOGS=DIR           evidence of failures (default test/e2e/logs)
@@ -23,6 +23,14 @@ for suite; do
     case $suite in
     smoke | migrate | commands | volumes | package | reboot | rows | times | conformance) tests+=${tests:+|}${suite^} ;;
     locks) tests+=${tests:+|}${suite^} minutes=$((minutes + 30)) ;; # it waits for dead hosts, and boots them
+    setup)
+        (($# == 1)) || {
+            echo "run.sh: the setup suite needs unconfigured hosts; run it alone" >&2
+            exit 2
+        }
+        tests=Setup minutes=45
+        export E2E_STOCK=1
+        ;;
     *)
         echo "run.sh: there is no suite $suite" >&2
         exit 2

@@ -83,6 +83,9 @@ func runSuite(ctx context.Context, m *testing.M) (code int, err error) {
 		}
 		err = errors.Join(err, c.Close())
 	}()
+	if stockHosts() {
+		return m.Run(), nil
+	}
 	// Neither needs the other, and both mostly wait.
 	err = cluster.Together(
 		func() error {
@@ -107,9 +110,12 @@ func runSuite(ctx context.Context, m *testing.M) (code int, err error) {
 	return code, err
 }
 
+// stockHosts reports whether the suite itself installs virtlvm and creates the volume group.
+func stockHosts() bool { return os.Getenv("E2E_STOCK") != "" }
+
 // runAttached runs the scenarios on held hosts, with the build that is installed there.
 func runAttached(ctx context.Context, m *testing.M, opts cluster.Options) (code int, err error) {
-	if suite.cluster, err = cluster.Attach(ctx, opts); err == nil {
+	if suite.cluster, err = cluster.Attach(ctx, opts); err == nil && !stockHosts() {
 		err = makeDisks(ctx, suite.cluster)
 	}
 	if err != nil {
