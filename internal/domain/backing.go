@@ -16,7 +16,7 @@ func ParseReference(ref, format, image string) (*Source, error) {
 	if text, ok := strings.CutPrefix(ref, "json:"); ok {
 		s, err := parseJSON(text, format, image)
 		if err != nil {
-			return nil, fmt.Errorf("cannot tell what %q names: %w", ref, err)
+			return nil, fmt.Errorf("cannot resolve image reference %q: %w", ref, err)
 		}
 		return s, nil
 	}
@@ -32,7 +32,7 @@ func ParseReference(ref, format, image string) (*Source, error) {
 	case networkDriver(protocol):
 		return &Source{Format: format}, nil
 	}
-	return nil, fmt.Errorf("cannot tell what %q names", ref)
+	return nil, fmt.Errorf("cannot resolve image reference %q", ref)
 }
 
 // beside joins a relative name to the directory of the image that contains it. The
@@ -81,7 +81,7 @@ func parseJSON(text, format, image string) (*Source, error) {
 		return nil, err
 	}
 	if driver != "" && format != "" && driver != format {
-		return nil, fmt.Errorf("the header says format %q, the reference %q", format, driver)
+		return nil, fmt.Errorf("the header specifies format %q, but the reference specifies %q", format, driver)
 	}
 	if driver != "" {
 		format = driver
@@ -97,7 +97,7 @@ func parseJSON(text, format, image string) (*Source, error) {
 			s.Sliced = true
 		default:
 			if !harmless(key) && !strings.HasPrefix(key, "file.") {
-				return nil, fmt.Errorf("option %q is not known", key)
+				return nil, fmt.Errorf("unknown option %q", key)
 			}
 		}
 	}
@@ -116,7 +116,7 @@ func (n node) child(key string) (node, error) {
 	for k, v := range n {
 		if rest, ok := strings.CutPrefix(k, key+"."); ok {
 			if nested {
-				return nil, fmt.Errorf("option %q stands beside %q", k, key)
+				return nil, fmt.Errorf("option %q conflicts with %q", k, key)
 			}
 			if c == nil {
 				c = node{}
@@ -142,19 +142,19 @@ func (n node) protocol(format, image string) (*Source, error) {
 	}
 	switch {
 	case driver != "" && !localDriver(driver):
-		return nil, fmt.Errorf("driver %q is not known", driver)
+		return nil, fmt.Errorf("unknown driver %q", driver)
 	case name == "":
-		return nil, fmt.Errorf("it has no file name")
+		return nil, fmt.Errorf("the file name is missing")
 	case driver == "":
 		// A bare file name is parsed once more, as one on the command line.
 		if strings.HasPrefix(name, "json:") {
-			return nil, fmt.Errorf("it is nested")
+			return nil, fmt.Errorf("nested json: references are not supported")
 		}
 		return ParseReference(name, format, image)
 	}
 	for key := range n {
 		if key != "driver" && key != "filename" && !harmless(key) {
-			return nil, fmt.Errorf("option %q is not known", key)
+			return nil, fmt.Errorf("unknown option %q", key)
 		}
 	}
 	return &Source{Path: beside(image, name), Format: format}, nil

@@ -18,7 +18,7 @@ func ReadDefinitions(dir string) ([]*Domain, error) {
 		return nil, nil
 	}
 	if err != nil {
-		return nil, fmt.Errorf("cannot list the guests that are defined: %w", err)
+		return nil, fmt.Errorf("cannot list the guest definitions: %w", err)
 	}
 	var all []*Domain
 	for _, e := range entries {

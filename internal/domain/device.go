@@ -51,7 +51,7 @@ func (r *Resolver) node(path string) (device, error) {
 	case missing(err):
 		return device{}, nil
 	case err != nil:
-		return device{}, fmt.Errorf("cannot look at %q: %w", path, err)
+		return device{}, fmt.Errorf("cannot access %q: %w", path, err)
 	case st.Mode&unix.S_IFMT != unix.S_IFBLK:
 		return device{exists: true, file: st.Mode&unix.S_IFMT == unix.S_IFREG && strings.HasPrefix(path, "/dev/")}, nil
 	}

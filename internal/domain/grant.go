@@ -84,7 +84,7 @@ type metadataLayout struct {
 func locateMetadata(doc []byte) (metadataLayout, error) {
 	var m metadataLayout
 	if bytes.Contains(doc, []byte("<!DOCTYPE")) || bytes.Contains(doc, []byte("<!ENTITY")) {
-		return m, errors.New("cannot read the domain's metadata: it declares entities")
+		return m, errors.New("cannot read the domain's metadata: XML entities are not supported")
 	}
 	dec := xml.NewDecoder(bytes.NewReader(doc))
 	var path []string
@@ -119,7 +119,7 @@ func locateMetadata(doc []byte) (metadataLayout, error) {
 		}
 	}
 	if m.afterName == 0 {
-		return m, errors.New("cannot read the domain's metadata: it has no name")
+		return m, errors.New("cannot read the domain's metadata: missing <name> element")
 	}
 	return m, nil
 }

@@ -57,7 +57,7 @@ func (i *Inspector) Inspect(ctx context.Context, s Source) (Header, error) {
 		return Header{}, fmt.Errorf("cannot read the image header of %s: not an absolute path", s)
 	}
 	if s.Sliced {
-		return Header{}, fmt.Errorf("cannot read the image header of %s: it lies in a slice; declare the <backingStore> of the disk", s)
+		return Header{}, fmt.Errorf("cannot read the image header of %s: the image is inside a slice; declare the <backingStore> of the disk", s)
 	}
 	res, err := i.Runner.Run(ctx, run.Cmd{
 		Name: "prlimit",
@@ -107,7 +107,7 @@ func parseInfo(out []byte, s Source) (Header, error) {
 		} `json:"format-specific"`
 	}
 	if err := json.Unmarshal(object(out), &info); err != nil {
-		return Header{}, fmt.Errorf("qemu-img printed no usable JSON: %w", err)
+		return Header{}, fmt.Errorf("qemu-img returned invalid JSON: %w", err)
 	}
 	if info.Format != s.Format {
 		return Header{}, fmt.Errorf("qemu-img reports format %q", info.Format)

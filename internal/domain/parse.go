@@ -20,7 +20,7 @@ func Parse(doc []byte) (*Domain, error) {
 }
 
 // errEnough ends the reading of a document.
-var errEnough = errors.New("enough has been read")
+var errEnough = errors.New("parsing stopped early")
 
 // UUID reads a <domain> document no further than its <uuid>, and returns that in lower case.
 func UUID(doc []byte) (string, error) {
@@ -40,7 +40,7 @@ func UUID(doc []byte) (string, error) {
 		return normal, nil
 	}
 	if err == nil || errors.Is(err, errEnough) {
-		err = errors.New("it has none")
+		err = errors.New("the element is missing")
 	}
 	return "", fmt.Errorf("cannot read the <uuid> of a document: %w", err)
 }
@@ -62,7 +62,7 @@ func (p *parser) status() error {
 			return p.collect(status, e)
 		case "domain":
 			if dom != nil {
-				return errors.New("it has more than one <domain>")
+				return errors.New("more than one <domain> element")
 			}
 			dom, err = p.domain()
 			return err
@@ -73,7 +73,7 @@ func (p *parser) status() error {
 		return err
 	}
 	if dom == nil {
-		return errors.New("it has no <domain>")
+		return errors.New("missing <domain> element")
 	}
 	p.written = writtenNodes(status)
 	p.out.MigrationBlockers = migrationBlockers(dom)
@@ -99,7 +99,7 @@ func parse(doc []byte, root string, read func(*parser) error) (*Domain, error) {
 	p := &parser{doc: d}
 	err = d.root(func(e xml.StartElement) error {
 		if e.Name.Space != "" || e.Name.Local != root {
-			return fmt.Errorf("its root is <%s>", e.Name.Local)
+			return fmt.Errorf("unexpected root element <%s>", e.Name.Local)
 		}
 		return read(p)
 	})
@@ -118,14 +118,14 @@ func parse(doc []byte, root string, read func(*parser) error) (*Domain, error) {
 // check refuses a domain without identity: a hold must belong to somebody.
 func (p *parser) check() error {
 	if p.out.Name == "" {
-		return errors.New("it has no <name>")
+		return errors.New("missing <name> element")
 	}
 	if p.out.UUID == "" {
-		return errors.New("it has no <uuid>")
+		return errors.New("missing <uuid> element")
 	}
 	uuid, ok := normalUUID(p.out.UUID)
 	if !ok {
-		return fmt.Errorf("its <uuid> %q is not a UUID", p.out.UUID)
+		return fmt.Errorf("invalid <uuid> %q", p.out.UUID)
 	}
 	p.out.UUID = uuid
 	return nil
@@ -163,7 +163,7 @@ func (p *parser) once(e xml.StartElement, into *string) error {
 		return err
 	}
 	if *into != "" {
-		return fmt.Errorf("it has more than one <%s>", e.Name.Local)
+		return fmt.Errorf("more than one <%s> element", e.Name.Local)
 	}
 	*into = text
 	return nil

@@ -37,7 +37,7 @@ func (r *Resolver) poolPath(name, vol string) (string, error) {
 		return vol, nil
 	}
 	if vol == "" || vol == "." || vol == ".." || strings.Contains(vol, "/") {
-		return "", errors.New("not the name of a volume")
+		return "", errors.New("invalid volume name")
 	}
 	pool, err := r.pool(name)
 	if err != nil {
@@ -50,12 +50,12 @@ func (r *Resolver) poolPath(name, vol string) (string, error) {
 			vg = pool.Source.Name
 		}
 		if !validName(vg) || !validName(vol) {
-			return "", fmt.Errorf("%q cannot be a logical volume in LVM", vg+"/"+vol)
+			return "", fmt.Errorf("%q is not a valid logical volume name", vg+"/"+vol)
 		}
 		return "/dev/" + vg + "/" + vol, nil
 	case "dir", "fs", "netfs", "vstorage", "disk":
 		if pool.Target == nil || !strings.HasPrefix(pool.Target.Path, "/") {
-			return "", fmt.Errorf("the pool, of type %q, has no target path", pool.Type)
+			return "", fmt.Errorf("the pool (type %q) has no target path", pool.Type)
 		}
 		return pool.Target.Path + "/" + vol, nil
 	case "scsi", "iscsi", "iscsi-direct", "mpath", "rbd", "sheepdog", "gluster", "zfs":
@@ -63,13 +63,13 @@ func (r *Resolver) poolPath(name, vol string) (string, error) {
 		// not those of files in the target path.
 		return "", nil
 	}
-	return "", fmt.Errorf("the pool is of unknown type %q", pool.Type)
+	return "", fmt.Errorf("unknown pool type %q", pool.Type)
 }
 
 // pool reads a pool's definition: <pool>, inside <poolstate> for a running one.
 func (r *Resolver) pool(name string) (*libvirtxml.StoragePool, error) {
 	if name == "." || name == ".." || strings.ContainsAny(name, "/\x00") {
-		return nil, errors.New("not the name of a storage pool")
+		return nil, errors.New("invalid storage pool name")
 	}
 	dirs := r.PoolDirs
 	if dirs == nil {
@@ -92,7 +92,7 @@ func (r *Resolver) pool(name string) (*libvirtxml.StoragePool, error) {
 		}
 		return pool, nil
 	}
-	return nil, errors.New("the pool is not defined on this host; define it with `virsh pool-define`")
+	return nil, errors.New("the pool is not defined on this host; define it with 'virsh pool-define'")
 }
 
 func parsePool(doc []byte) (*libvirtxml.StoragePool, error) {
@@ -115,7 +115,7 @@ func parsePool(doc []byte) (*libvirtxml.StoragePool, error) {
 		return read(e)
 	})
 	if err == nil && pool == nil {
-		err = errors.New("it has no <pool>")
+		err = errors.New("missing <pool> element")
 	}
 	return pool, err
 }

@@ -41,7 +41,7 @@ func (r *Resolver) Resolve(s Source) (Ref, bool, error) {
 		return Ref{}, false, err
 	}
 	if len(s.Path) > maxPath {
-		return Ref{}, false, fmt.Errorf("cannot tell what disk path %.40q... is: it is longer than %d bytes", s.Path, maxPath)
+		return Ref{}, false, fmt.Errorf("cannot resolve disk path %.40q...: it is longer than %d bytes", s.Path, maxPath)
 	}
 	t := newTrail(r, s.Path)
 	for {
@@ -90,7 +90,7 @@ func (r *Resolver) judge(path string) (Ref, verdict, error) {
 	if kernel, ok := dmNode(path); ok {
 		d, err := r.dmDevice("/sys/block/" + kernel)
 		if err == nil && !d.exists {
-			err = fmt.Errorf("cannot tell what %q is: there is no such device; name the disk as /dev/VG/LV", path)
+			err = fmt.Errorf("cannot resolve %q: no such device; specify the disk as /dev/VG/LV", path)
 		}
 		if err != nil {
 			return Ref{}, unclear, err
@@ -145,7 +145,7 @@ func (r *Resolver) judgeNamed(path string, ref Ref) (Ref, verdict, error) {
 	case !d.exists:
 		return ref, volume, nil
 	case d.file:
-		return ref, unclear, fmt.Errorf("%q is a file in this host's memory, not the volume %s, which was not active when something was copied there; it is lost when this host goes down: copy it to a volume, and remove it", path, ref)
+		return ref, unclear, fmt.Errorf("%q is a regular file in memory, created by writing to that path while volume %s was inactive; the file will be lost at the next reboot, so copy it to a volume and remove it", path, ref)
 	}
 	return r.judgeDevice(path, d, ref)
 }
@@ -171,11 +171,11 @@ func (r *Resolver) judgeDevice(path string, d device, named Ref) (Ref, verdict, 
 func byUUID(path, uuid string) (Ref, error) {
 	if _, ok := SplitDMUUID(uuid); !ok {
 		owner, _, _ := strings.Cut(strings.TrimPrefix(uuid, lvmPrefix), "-")
-		return Ref{DMUUID: lvmPrefix + owner}, internalDevice(path, fmt.Sprintf("dm uuid %q", uuid))
+		return Ref{DMUUID: lvmPrefix + owner}, internalDevice(path, fmt.Sprintf("dm UUID %q", uuid))
 	}
 	return Ref{DMUUID: uuid}, nil
 }
 
 func internalDevice(path, what string) error {
-	return fmt.Errorf("cannot use %q as a disk: it is an internal device of LVM (%s); name the logical volume itself", path, what)
+	return fmt.Errorf("cannot use %q as a disk: it is an internal LVM device (%s); specify the logical volume itself", path, what)
 }

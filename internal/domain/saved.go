@@ -14,7 +14,7 @@ import (
 func IsSaved(dir, guest string) (bool, error) {
 	_, err := os.Lstat(filepath.Join(dir, guest+".save"))
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
-		return false, fmt.Errorf("cannot tell whether guest %s has a managed-save image: %w", guest, err)
+		return false, fmt.Errorf("cannot determine whether guest %s has a managed-save image: %w", guest, err)
 	}
 	return err == nil, nil
 }

@@ -171,7 +171,7 @@ func (k *Walk) take(n int, s *Source, role model.Role) ([]Found, error) {
 		key = filepath.Clean(s.Path)
 	}
 	if key != "" && k.seen[n][key] {
-		return nil, fmt.Errorf("its backing chain has a cycle: %q comes twice", key)
+		return nil, fmt.Errorf("its backing chain has a cycle: %q appears twice", key)
 	}
 	k.seen[n][key] = true
 	found := []Found{f}

@@ -27,11 +27,11 @@ type document struct {
 func newDocument(doc []byte) (*document, error) {
 	switch {
 	case len(doc) > maxBytes:
-		return nil, fmt.Errorf("the document has %d bytes, more than %d", len(doc), maxBytes)
+		return nil, fmt.Errorf("the document is too large (%d bytes, limit %d)", len(doc), maxBytes)
 	case len(bytes.TrimSpace(doc)) == 0:
 		return nil, errors.New("the document is empty")
 	case !utf8.Valid(doc):
-		return nil, errors.New("the document is not UTF-8")
+		return nil, errors.New("the document is not valid UTF-8")
 	}
 	d := &document{raw: xml.NewDecoder(bytes.NewReader(doc))}
 	d.dec = xml.NewTokenDecoder(d)
@@ -45,7 +45,7 @@ func (d *document) Token() (xml.Token, error) {
 	switch t.(type) {
 	case xml.StartElement:
 		if d.nesting++; d.nesting > maxNesting {
-			return nil, fmt.Errorf("elements are nested deeper than %d", maxNesting)
+			return nil, fmt.Errorf("elements are nested more than %d levels deep", maxNesting)
 		}
 	case xml.EndElement:
 		d.nesting--
@@ -65,14 +65,14 @@ func (d *document) root(read func(xml.StartElement) error) error {
 		case errors.Is(err, io.EOF) && seen:
 			return nil
 		case errors.Is(err, io.EOF):
-			return errors.New("the document has no element")
+			return errors.New("the document has no root element")
 		case err != nil:
 			return d.at(err)
 		}
 		switch t := t.(type) {
 		case xml.StartElement:
 			if seen {
-				return fmt.Errorf("the document has a second root, <%s>", t.Name.Local)
+				return fmt.Errorf("the document has a second root element, <%s>", t.Name.Local)
 			}
 			seen = true
 			if err := read(t); err != nil {
@@ -80,7 +80,7 @@ func (d *document) root(read func(xml.StartElement) error) error {
 			}
 		case xml.CharData:
 			if len(bytes.TrimSpace(bytes.TrimPrefix(t, []byte("\ufeff")))) > 0 {
-				return errors.New("the document has text outside of its root")
+				return errors.New("the document has text outside the root element")
 			}
 		}
 	}

@@ -18,13 +18,13 @@ var retryPauses = []time.Duration{
 func (e *Engine) Load(ctx context.Context) {
 	all, err := e.Holds.Load(ctx)
 	if err != nil {
-		e.Log.Error("cannot read the holds; what runs is found out by looking, and they are read when the database works", "err", err)
+		e.Log.Error("cannot read the holds; using the observed guests until the database is available", "err", err)
 		return
 	}
 	e.History.Restore(ctx, all)
 	e.Fencing.Restore(ctx)
 	if err := e.Journal.InterruptHookCalls(ctx); err != nil {
-		e.Log.Error("cannot close the hook calls of the last daemon", "err", err)
+		e.Log.Error("cannot close the hook calls of the previous daemon", "err", err)
 	}
 }
 
@@ -43,7 +43,7 @@ func (e *Engine) Run(ctx context.Context, interval time.Duration) {
 		return // the pass is incomplete
 	}
 	e.Signals.SetReady()
-	e.Log.Info("first look done")
+	e.Log.Info("initial scan complete")
 	retries, lastFull := 0, e.Now()
 	for {
 		kicked, pending := e.wait(ctx, workers, lastFull.Add(interval), retryPauses[min(retries, len(retryPauses)-1)])
@@ -144,7 +144,7 @@ func (e *Engine) pass(ctx context.Context, workers *env.Workers, full bool) {
 	if err == nil {
 		var unread error
 		for _, u := range s.Unknown {
-			unread = errors.Join(unread, errors.New("status file "+u.Path+" is not understood ("+u.Reason+"): its guest counts as running"))
+			unread = errors.Join(unread, errors.New("status file "+u.Path+" cannot be parsed ("+u.Reason+"); its guest is assumed to be running"))
 		}
 		e.Health.Set("status files", unread)
 		e.Adopter.Adopt(ctx, workers, s, full)

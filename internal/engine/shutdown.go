@@ -25,7 +25,7 @@ const (
 // started.
 func (e *Engine) Shutdown(ctx context.Context) {
 	e.Signals.ShuttingDown.Store(true)
-	e.Log.Info("the host goes down: giving up what no guest uses")
+	e.Log.Info("host is shutting down; releasing volumes that no guest uses")
 	// These holds would keep the lockspaces running. The outcome of a command is determined after the next boot.
 	e.Holds.ApplyWhere(ctx, hold.Release, func(h model.Hold) bool { return hold.Idle(h) || hold.IsCommand(h) })
 	e.Tracker.Sync(ctx, "")
@@ -41,7 +41,7 @@ func (e *Engine) Shutdown(ctx context.Context) {
 		}
 		all.Go(func() {
 			if err := e.releaseInTime(e.Branch(ctx, "gives up "+vg), vg); err != nil {
-				e.Log.Error("the lockspace stays; other hosts wait until this one is declared dead for what it holds", "vg", vg, "err", err)
+				e.Log.Error("cannot stop the lockspace; other hosts must wait for this host's leases to expire", "vg", vg, "err", err)
 			}
 		})
 	}
@@ -56,7 +56,7 @@ func (e *Engine) releaseInTime(ctx context.Context, vg string) error {
 	case err := <-done:
 		return err
 	case <-ctx.Done():
-		return errors.New("an LVM command on it, or a guest, has not ended in time")
+		return errors.New("timed out waiting for an LVM command or a guest in the volume group")
 	}
 }
 

@@ -41,7 +41,7 @@ func (o *Observer) Observe() (Snapshot, error) {
 			g, err = o.parsed(name, doc)
 		}
 		if err == nil && g.Name != name {
-			err = fmt.Errorf("%w: the guest in it has another name", errShape)
+			err = fmt.Errorf("%w: the guest name does not match the file name", errShape)
 		}
 		if err != nil {
 			s.Unknown = append(s.Unknown, UnknownFile{Path: path, Name: name, UUID: g.UUID, Reason: err.Error()})
@@ -64,7 +64,7 @@ func (o *Observer) Observe() (Snapshot, error) {
 
 // add puts a guest into the snapshot. Of two files with one uuid neither is believed.
 func (s *Snapshot) add(g Guest, path string) {
-	const reason = "two status files have the same uuid"
+	const reason = "two status files have the same UUID"
 	unknown := func(name, path string) {
 		s.Unknown = append(s.Unknown, UnknownFile{Path: path, Name: name, UUID: g.UUID, Reason: reason})
 	}
@@ -153,7 +153,7 @@ func readStatus(path string) ([]byte, error) {
 		return nil, fmt.Errorf("cannot read status file: %w", err)
 	}
 	if !info.Mode().IsRegular() {
-		return nil, errors.New("it is no plain file")
+		return nil, errors.New("it is not a regular file")
 	}
 	if info.Size() > maxStatus {
 		return nil, fmt.Errorf("it is larger than %d MiB", maxStatus>>20)

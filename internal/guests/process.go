@@ -32,7 +32,7 @@ func (o *Observer) checkProcess(g *Guest, was Guest) {
 	hasFile := g.State != ""
 	if !hasFile {
 		// Only the process speaks for it now.
-		g.State, g.Note = "unknown", "libvirt has removed its status file, but its process is still there"
+		g.State, g.Note = "unknown", "libvirt has removed its status file, but its process still exists"
 	}
 	starting := g.PID == 0
 	if starting {
@@ -48,7 +48,7 @@ func (o *Observer) checkProcess(g *Guest, was Guest) {
 	case !hasFile:
 		g.State = ""
 	case starting && g.State != "shutoff": // its start goes on
-		g.Alive, g.PID, g.Note = Unknown, 0, "libvirt names no process"
+		g.Alive, g.PID, g.Note = Unknown, 0, "libvirt reports no process ID"
 	}
 }
 
@@ -61,13 +61,13 @@ func (o *Observer) checkPID(g *Guest, was Guest, hasFile bool) {
 	case noProcess(err):
 		g.Alive = Gone
 	case err != nil:
-		g.Note = "its process cannot be looked at: " + err.Error()
+		g.Note = "cannot inspect its process: " + err.Error()
 	case !hasFile && !same:
 		g.Alive = Gone
 	case stat.state == 'Z' || stat.state == 'X':
 		// The first thread can be dead while others hang in the kernel, disks open.
 		if g.Alive = o.threads(dir, g.PID); g.Alive == Unknown {
-			g.seen, g.Note = stat.start, "its process has ended, but not all of its threads have"
+			g.seen, g.Note = stat.start, "its process has exited, but some threads remain"
 		}
 	case same && was.Start == stat.start:
 		g.Alive, g.Start, g.seen = Alive, stat.start, stat.start
@@ -84,17 +84,17 @@ func (o *Observer) checkCommand(g *Guest, dir string, stat procStat) {
 	case noProcess(err):
 		g.Alive = Gone
 	case err != nil:
-		g.Note = "its command line cannot be read: " + err.Error()
+		g.Note = "cannot read its command line: " + err.Error()
 	case isQEMU(cmdline, g.UUID, g.Name):
 		g.Alive, g.Start = Alive, stat.start
 	case len(cmdline) == 0 && stat.flags&pfKthread == 0:
 		// Memory goes first when a process ends, its open files last.
-		g.Note = "its process is ending"
+		g.Note = "its process is exiting"
 	case g.Reason == "starting up":
 		// libvirt writes the file between fork and exec: the command line is its own.
-		g.Note = "its process is being started"
+		g.Note = "its process is starting"
 	default:
-		g.Alive, g.Note = Gone, "its pid is another process's by now"
+		g.Alive, g.Note = Gone, "its pid was reused by another process"
 	}
 }
 
@@ -146,7 +146,7 @@ func readStat(path string) (procStat, error) {
 	// Field 2, the command in brackets, may hold spaces and brackets itself.
 	fields := strings.Fields(string(line[bytes.LastIndexByte(line, ')')+1:]))
 	if len(fields) < 20 || len(fields[0]) != 1 {
-		return s, errors.New("its stat file is of an unknown shape")
+		return s, errors.New("its stat file has an unknown format")
 	}
 	s.state = fields[0][0]
 	var errFlags, errStart error

@@ -11,7 +11,7 @@ import (
 )
 
 // errShape is a document that is no status file as we know them.
-var errShape = errors.New("not a libvirt status file of a known shape")
+var errShape = errors.New("unrecognized libvirt status file format")
 
 // parseStatus reads a status document. On error the guest holds what could be read, its
 // uuid if nothing else.
@@ -67,11 +67,11 @@ func parseStatus(doc []byte) (Guest, error) {
 	case pidErr != nil:
 		err = fmt.Errorf("%w: no valid pid", errShape)
 	case domains != 1:
-		err = fmt.Errorf("%w: %d domains in it", errShape, domains)
+		err = fmt.Errorf("%w: found %d domains", errShape, domains)
 	case g.Name == "":
 		err = fmt.Errorf("%w: the domain has no name", errShape)
 	case g.UUID == "":
-		err = fmt.Errorf("%w: the domain has no valid uuid", errShape)
+		err = fmt.Errorf("%w: the domain has no valid UUID", errShape)
 	case jobErr != nil:
 		err = jobErr
 	}
@@ -87,7 +87,7 @@ func (g *Guest) parseJob(e *xml.StartElement) error {
 	}
 	var err error
 	if g.Job.Flags, err = strconv.ParseUint(flags, 0, 64); err != nil {
-		return fmt.Errorf("%w: flags of the job", errShape)
+		return fmt.Errorf("%w: invalid job flags", errShape)
 	}
 	return nil
 }
@@ -143,7 +143,7 @@ func nextElement(dec *xml.Decoder) (*xml.StartElement, error) {
 	for {
 		token, err := dec.Token()
 		if errors.Is(err, io.EOF) {
-			return nil, fmt.Errorf("%w: it is empty", errShape)
+			return nil, fmt.Errorf("%w: the file is empty", errShape)
 		}
 		if err != nil {
 			return nil, wellFormed(err)
@@ -189,7 +189,7 @@ func text(dec *xml.Decoder) (string, error) {
 		case xml.CharData:
 			s.Write(t)
 		case xml.StartElement:
-			return "", fmt.Errorf("%w: elements where text should be", errShape)
+			return "", fmt.Errorf("%w: expected text, found an element", errShape)
 		case xml.EndElement:
 			return s.String(), nil
 		}
@@ -204,9 +204,9 @@ func wellFormed(err error) error {
 	case errors.Is(err, errShape):
 		return err
 	case errors.As(err, &syntax):
-		return fmt.Errorf("it is no well-formed XML (line %d)", syntax.Line)
+		return fmt.Errorf("malformed XML (line %d)", syntax.Line)
 	}
-	return errors.New("it is no well-formed XML")
+	return errors.New("malformed XML")
 }
 
 func attr(e *xml.StartElement, name string) string {

@@ -153,7 +153,7 @@ func (w *watcher) close() {
 }
 
 // errReused is a pid that has become another process's since the guest was looked at.
-var errReused = errors.New("the process is another one by now")
+var errReused = errors.New("the pid was reused by another process")
 
 // openPidfd refers to the guest's process as it was looked at.
 func openPidfd(proc string, g Guest) (*os.File, error) {

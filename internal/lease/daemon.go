@@ -39,7 +39,7 @@ func (r *Reader) Daemon(ctx context.Context) (Daemon, error) {
 		return Daemon{}, nil
 	}
 	if err != nil {
-		return Daemon{}, about(err, "cannot ask sanlock how it is")
+		return Daemon{}, about(err, "cannot query the sanlock status")
 	}
 	return parseDaemon(out)
 }
@@ -76,7 +76,7 @@ func parseDaemon(out string) (Daemon, error) {
 				text, _, _ := strings.Cut(rest, ":")
 				id, err := number(text)
 				if err != nil || id <= 0 {
-					return Daemon{}, unclear("cannot understand a lockspace of sanlock: %s", quoted(line))
+					return Daemon{}, unclear("cannot parse a sanlock lockspace: %s", quoted(line))
 				}
 				d.Spaces[vg] = Space{HostID: int(id), Lost: f[len(f)-1] == "REM"}
 			}
@@ -93,7 +93,7 @@ func parseDaemon(out string) (Daemon, error) {
 		}
 	}
 	if !d.Running {
-		return Daemon{}, unclear("cannot understand the answer of sanlock client status: %s", quoted(firstLine(out)))
+		return Daemon{}, unclear("cannot parse the output of sanlock client status: %s", quoted(firstLine(out)))
 	}
 	return d, nil
 }
@@ -137,7 +137,7 @@ type Renewal struct {
 func (r *Reader) Renewals(ctx context.Context, vg string) ([]Renewal, error) {
 	out, err := r.sanlock(ctx, "client", "renewal", "-s", lockspacePrefix+vg)
 	if err != nil {
-		return nil, about(err, "cannot read how the lease of %s was renewed", vg)
+		return nil, about(err, "cannot read the lease renewal history of %s", vg)
 	}
 	var all []Renewal
 	for line := range strings.Lines(out) {
@@ -146,7 +146,7 @@ func (r *Reader) Renewals(ctx context.Context, vg string) ([]Renewal, error) {
 			key, value, _ := strings.Cut(word, "=")
 			v, err := number(value)
 			if err != nil {
-				return nil, unclear("cannot understand a renewal of sanlock: %s", quoted(line))
+				return nil, unclear("cannot parse a sanlock renewal record: %s", quoted(line))
 			}
 			switch key {
 			case "timestamp":
@@ -201,7 +201,7 @@ func (r *Reader) Lockspaces(ctx context.Context) (all []Lockspace, down bool, er
 			case "host_id":
 				id, err := number(value)
 				if err != nil {
-					return nil, false, unclear("cannot understand a lockspace of lvmlockd: %s", quoted(line))
+					return nil, false, unclear("cannot parse an lvmlockd lockspace: %s", quoted(line))
 				}
 				l.HostID = int(id)
 			case "kill_vg":
@@ -222,11 +222,11 @@ func (r *Reader) Lockspaces(ctx context.Context) (all []Lockspace, down bool, er
 func (r *Reader) DiskHosts(ctx context.Context, vg string) (map[int]string, error) {
 	out, err := r.dump(ctx, vg, 0, leaseSize)
 	if err != nil {
-		return nil, about(err, "cannot read the hosts of %s from its disk", vg)
+		return nil, about(err, "cannot read the hosts of %s from disk", vg)
 	}
 	rows, err := parseDump(out, lockspacePrefix+vg)
 	if err != nil {
-		return nil, about(err, "cannot read the hosts of %s from its disk", vg)
+		return nil, about(err, "cannot read the hosts of %s from disk", vg)
 	}
 	names := map[int]string{}
 	for _, row := range rows {

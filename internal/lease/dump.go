@@ -52,25 +52,25 @@ func parseDump(out, lockspace string) ([]leaseRow, error) {
 		case header && len(f) == 3 && f[2] == "SH" && len(rows) > 0 && !rows[len(rows)-1].delta:
 			var host, gen int64
 			if err := numbers(f, map[int]*int64{0: &host, 1: &gen}); err != nil || host <= 0 {
-				return nil, unclear("cannot understand a shared holder: %s", quoted(line))
+				return nil, unclear("cannot parse a shared holder: %s", quoted(line))
 			}
 			last := &rows[len(rows)-1]
 			last.shared = append(last.shared, sharedRow{host: int(host), gen: gen})
 		case header && (len(f) == 6 || len(f) == 7):
 			row, err := parseRow(f)
 			if err != nil {
-				return nil, unclear("cannot understand a lease: %s", quoted(line))
+				return nil, unclear("cannot parse a lease: %s", quoted(line))
 			}
 			if f[1] != lockspace {
 				return nil, unclear("a lease belongs to %q, not to %q", f[1], lockspace)
 			}
 			rows = append(rows, row)
 		default:
-			return nil, unclear("cannot understand the dump of a lease: %s", quoted(line))
+			return nil, unclear("cannot parse the lease dump: %s", quoted(line))
 		}
 	}
 	if !header {
-		return nil, unclear("the dump of a lease is empty")
+		return nil, unclear("the lease dump is empty")
 	}
 	return rows, nil
 }
@@ -88,7 +88,7 @@ func parseRow(f []string) (leaseRow, error) {
 	}
 	row.owner = int(owner)
 	if row.timestamp != 0 && row.owner == 0 {
-		return leaseRow{}, fmt.Errorf("an owner without a host id")
+		return leaseRow{}, fmt.Errorf("the lease owner has no host ID")
 	}
 	return row, nil
 }

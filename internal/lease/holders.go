@@ -28,7 +28,7 @@ import (
 func (r *Reader) Holders(ctx context.Context, vg string, offset int64, lvUUID string) ([]model.Holder, error) {
 	row, err := r.lease(ctx, vg, offset, lvUUID)
 	if err != nil {
-		return nil, about(err, "cannot read who holds volume %s of %s", lvUUID, vg)
+		return nil, about(err, "cannot read the holders of volume %s in %s", lvUUID, vg)
 	}
 	named := candidates(row)
 	if len(named) == 0 {
@@ -38,7 +38,7 @@ func (r *Reader) Holders(ctx context.Context, vg string, offset int64, lvUUID st
 	// generation that is newer.
 	hosts, err := r.hosts(ctx, vg)
 	if err != nil {
-		return nil, about(err, "cannot read whether the holders of volume %s of %s live", lvUUID, vg)
+		return nil, about(err, "cannot determine whether the holders of volume %s in %s are alive", lvUUID, vg)
 	}
 	return living(named, hosts), nil
 }
@@ -75,7 +75,7 @@ func (r *Reader) lease(ctx context.Context, vg string, offset int64, lvUUID stri
 		return leaseRow{}, unclear("the disk has %d leases at offset %d", len(rows), offset)
 	}
 	if row := rows[0]; row.delta || row.offset != offset || row.resource != lvUUID {
-		return leaseRow{}, unclear("the lease at offset %d is that of %q at %d", offset, row.resource, row.offset)
+		return leaseRow{}, unclear("the lease at offset %d belongs to %q at %d", offset, row.resource, row.offset)
 	}
 	return r.settled(vg, rows[0]), nil
 }
@@ -165,7 +165,7 @@ func (r *Reader) leases(ctx context.Context, vg string, offsets map[string]int64
 func (r *Reader) judged(ctx context.Context, vg string, rows []leaseRow) (map[string][]model.Holder, error) {
 	hosts, err := r.hosts(ctx, vg)
 	if err != nil {
-		return nil, about(err, "cannot read whether the holders of volumes of %s live", vg)
+		return nil, about(err, "cannot determine whether the lock holders in %s are alive", vg)
 	}
 	found := map[string][]model.Holder{}
 	for _, row := range rows {

@@ -37,15 +37,15 @@ func parseHostStatus(out, lockspace string) ([]hostStatus, error) {
 		case len(f) == 3 && f[1] == "timestamp":
 			var h hostStatus
 			if err := numbers(f, map[int]*int64{0: &h.id, 2: &h.timestamp}); err != nil || h.id <= 0 {
-				return nil, unclear("cannot understand the answer of sanlock client host_status: %s", quoted(line))
+				return nil, unclear("cannot parse the output of sanlock client host_status: %s", quoted(line))
 			}
 			all = append(all, h)
 		case len(all) > 0 && line[0] == ' ':
 			if err := all[len(all)-1].field(f[0]); err != nil {
-				return nil, unclear("cannot understand the answer of sanlock client host_status: %s", quoted(line))
+				return nil, unclear("cannot parse the output of sanlock client host_status: %s", quoted(line))
 			}
 		default:
-			return nil, unclear("cannot understand the answer of sanlock client host_status: %s", quoted(line))
+			return nil, unclear("cannot parse the output of sanlock client host_status: %s", quoted(line))
 		}
 	}
 	if !found {
@@ -117,7 +117,7 @@ func parseGets(out, lockspace string) (gets, error) {
 			found = true
 			id, err := number(parts[min(1, len(parts)-1)])
 			if err != nil || id <= 0 {
-				return gets{}, unclear("cannot understand the answer of sanlock client gets: %s", quoted(line))
+				return gets{}, unclear("cannot parse the output of sanlock client gets: %s", quoted(line))
 			}
 			g.self, g.ready = int(id), true
 		case !inside:
@@ -126,11 +126,11 @@ func parseGets(out, lockspace string) (gets, error) {
 		case f[0] == "h" && len(f) == 7 && f[2] == "gen":
 			var id, gen int64
 			if err := numbers(f, map[int]*int64{1: &id, 3: &gen}); err != nil || id <= 0 {
-				return gets{}, unclear("cannot understand the answer of sanlock client gets: %s", quoted(line))
+				return gets{}, unclear("cannot parse the output of sanlock client gets: %s", quoted(line))
 			}
 			g.hosts[int(id)] = seenHost{gen: gen, state: hostState(f[6])}
 		default:
-			return gets{}, unclear("cannot understand the answer of sanlock client gets: %s", quoted(line))
+			return gets{}, unclear("cannot parse the output of sanlock client gets: %s", quoted(line))
 		}
 	}
 	if !found {

@@ -80,7 +80,7 @@ func (r *Reader) sanlock(ctx context.Context, args ...string) (string, error) {
 func asked(program string, res run.Result, err error) error {
 	var late *run.TimeoutError
 	if errors.As(err, &late) {
-		return api.WrapError(api.KindStuck, fmt.Sprintf("%v: is the storage there?", err), err)
+		return api.WrapError(api.KindStuck, fmt.Sprintf("%v; check that the storage is reachable", err), err)
 	}
 	var exit *run.ExitError
 	if !errors.As(err, &exit) {
@@ -91,7 +91,7 @@ func asked(program string, res run.Result, err error) error {
 		said = firstLine(exit.Stderr)
 	}
 	if said == "" {
-		said = "no answer: does its daemon run?"
+		said = "no output; check that its daemon is running"
 	}
 	return api.WrapError(api.KindLocking, fmt.Sprintf("%s failed with exit code %d: %s", program, exit.ExitCode, said), err)
 }

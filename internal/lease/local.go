@@ -131,7 +131,7 @@ func parseInfo(out string) (Local, error) {
 		case f[0] == "VG" && len(f) == 4 && strings.HasPrefix(f[2], "lock_type="):
 			current = f[1]
 			if _, known := local.VGs[current]; known {
-				return Local{}, unclear("lvmlockctl --info names VG %s twice", current)
+				return Local{}, unclear("lvmlockctl --info lists VG %s twice", current)
 			}
 			if current == noVG {
 				continue
@@ -148,7 +148,7 @@ func parseInfo(out string) (Local, error) {
 		case f[0] == "LK" && len(f) == 4 && f[1] == "LV" && current != "" && current != noVG:
 			mode, ok := lockMode(f[2])
 			if !ok {
-				return Local{}, unclear("lvmlockctl --info has a lock in an unknown mode: %s", quoted(line))
+				return Local{}, unclear("lvmlockctl --info reports a lock in an unknown mode: %s", quoted(line))
 			}
 			locks := local.VGs[current].Locks
 			locks[f[3]] = mode.Max(locks[f[3]])
@@ -156,7 +156,7 @@ func parseInfo(out string) (Local, error) {
 		case f[0] == "LW", f[0] == "OP", f[0] == "PR", f[0] == "UN", strings.HasPrefix(f[0], "info="):
 			// Waiting requests, operations, fencing, and the raw form (--dump).
 		default:
-			return Local{}, unclear("cannot understand the answer of lvmlockctl --info: %s", quoted(line))
+			return Local{}, unclear("cannot parse the output of lvmlockctl --info: %s", quoted(line))
 		}
 	}
 	return local, nil
@@ -211,7 +211,7 @@ func (r *Reader) mayHaveOrphans(local Local) bool {
 // where VERSION is SH for a shared one.
 func parseOrphans(out string) ([]Orphan, error) {
 	if !strings.HasPrefix(out, "daemon ") {
-		return nil, unclear("cannot understand the answer of sanlock client status: %s", quoted(firstLine(out)))
+		return nil, unclear("cannot parse the output of sanlock client status: %s", quoted(firstLine(out)))
 	}
 	var orphans []Orphan
 	for line := range strings.Lines(out) {
@@ -225,7 +225,7 @@ func parseOrphans(out string) ([]Orphan, error) {
 			continue // of another user of sanlock
 		}
 		if len(parts) < 5 {
-			return nil, unclear("cannot understand an orphaned lock of sanlock: %s", quoted(line))
+			return nil, unclear("cannot parse an orphaned sanlock lock: %s", quoted(line))
 		}
 		if parts[1] == "VGLK" || parts[1] == "GLLK" {
 			continue // locks of metadata, not of volumes

@@ -59,7 +59,7 @@ func released(read func(at int64) ([]byte, error), owner int) (bool, error) {
 	}
 	size := int64(binary.LittleEndian.Uint32(leader[atSectorSize:]))
 	if binary.LittleEndian.Uint32(leader) != leaderMagic || size != 512 && size != block {
-		return false, errors.New("no lease")
+		return false, errors.New("no lease record found")
 	}
 	id, writer := binary.LittleEndian.Uint16(leader[atOwner:]), binary.LittleEndian.Uint16(leader[atWriter:])
 	if int(id) != owner || writer == id {
@@ -68,7 +68,7 @@ func released(read func(at int64) ([]byte, error), owner int) (bool, error) {
 	at := int64(owner+1) * size
 	host, err := read(at / block * block)
 	if err != nil {
-		return false, fmt.Errorf("the sector of host_id %d: %w", owner, err)
+		return false, fmt.Errorf("cannot read the sector of host_id %d: %w", owner, err)
 	}
 	return binary.LittleEndian.Uint32(host[at%block+atFlags:])&flagReleased != 0, nil
 }

@@ -101,7 +101,7 @@ func (l *Locks) askEach(ctx context.Context, vg string, names []string) map[stri
 	all := make(map[string]said, len(names))
 	if l.Peers == nil {
 		for _, name := range names {
-			all[name] = said{err: refused(api.KindUnreachable, "%s is no peer of this host; see 'virtlvm peer authorize'", name)}
+			all[name] = said{err: refused(api.KindUnreachable, "%s is not a peer of this host; see 'virtlvm peer authorize'", name)}
 		}
 		return all
 	}
@@ -131,7 +131,7 @@ func index(answer api.LocksAnswer, err error) said {
 		case model.ModeOff, model.ModeSH, model.ModeEX:
 			s.locks[v.UUID] = v
 		default:
-			s.err = errors.Join(err, fmt.Errorf("it names a lock mode %q", v.Mode))
+			s.err = errors.Join(err, fmt.Errorf("the response has an unknown lock mode %q", v.Mode))
 		}
 	}
 	return s
@@ -158,9 +158,9 @@ func whichHost(vg string, hosts map[int]lease.Host, name string, hostID int) err
 	slices.Sort(ids)
 	switch {
 	case len(ids) > 1:
-		return refused(api.KindLocking, "two hosts in the lockspace of %s are called %s (host_id %d and %d); give each its own our_host_name in /etc/sanlock/sanlock.conf", vg, name, ids[0], ids[1])
+		return refused(api.KindLocking, "two hosts in the lockspace of %s are named %s (host_id %d and %d); set a unique our_host_name in /etc/sanlock/sanlock.conf on each host", vg, name, ids[0], ids[1])
 	case len(ids) == 1 && hostID != 0 && hostID != ids[0]:
-		return refused(api.KindLocking, "what answers as %s has host_id %d in the lockspace of %s, but %s is host_id %d; correct [peers] hosts in virtlvm.toml, or our_host_name in /etc/sanlock/sanlock.conf there", name, hostID, vg, name, ids[0])
+		return refused(api.KindLocking, "the host that responds as %s has host_id %d in the lockspace of %s, but %s is host_id %d; correct [peers] hosts in virtlvm.toml, or our_host_name in /etc/sanlock/sanlock.conf on that host", name, hostID, vg, name, ids[0])
 	}
 	return nil
 }

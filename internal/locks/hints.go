@@ -15,7 +15,7 @@ import (
 func (l *Locks) hints(ctx context.Context, vgUUID string) map[model.VolumeID]model.LockHint {
 	all, err := l.Hints.LockHints(ctx, vgUUID)
 	if err != nil {
-		l.Log.Debug("cannot read where volumes were", "err", err)
+		l.Log.Debug("cannot read the last known lock holders", "err", err)
 	}
 	byVolume := make(map[model.VolumeID]model.LockHint, len(all))
 	for _, h := range all {
@@ -90,7 +90,7 @@ func (l *Locks) forget(ctx context.Context, vols []model.Volume) {
 
 func (l *Locks) change(ctx context.Context, put []model.LockHint, gone []model.VolumeID) {
 	if err := l.Hints.ChangeLockHints(context.WithoutCancel(ctx), put, gone); err != nil {
-		l.Log.Debug("cannot record where volumes are", "err", err)
+		l.Log.Debug("cannot record the lock holders", "err", err)
 	}
 }
 

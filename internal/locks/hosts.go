@@ -115,7 +115,7 @@ func (l *Locks) addHost(rows map[rowKey]*api.Host, vg string, h lease.Host, held
 	}
 	if heldErr != nil {
 		row.Exclusive, row.Shared = -1, -1
-		row.Problem = "its volumes are not known: " + heldErr.Error()
+		row.Problem = "cannot list its volumes: " + heldErr.Error()
 	}
 	if row.Exclusive >= 0 {
 		row.Exclusive += n.exclusive
@@ -130,7 +130,7 @@ func (l *Locks) addPeers(ctx context.Context, rows map[rowKey]*api.Host) {
 	}
 	names, err := l.Peers.Names(ctx)
 	if err != nil {
-		l.Log.Debug("not all peers are known", "err", err)
+		l.Log.Debug("cannot list all peers", "err", err)
 	}
 	known := map[string]bool{}
 	for k := range rows {
@@ -172,7 +172,7 @@ func (l *Locks) addMembers(ctx context.Context, rows map[rowKey]*api.Host, vgs [
 	}
 	for _, f := range l.Fencing.FencedHosts() {
 		for _, row := range named(f.Host) {
-			row.Problem = fmt.Sprintf("declared fenced by %s at %s: while it is silent, it keeps nobody here from its volume groups without lvmlockd", f.By, time.UnixMilli(f.At).Local().Format(time.DateTime))
+			row.Problem = fmt.Sprintf("declared fenced by %s at %s; while unreachable, it does not block this host from using volume groups without lvmlockd", f.By, time.UnixMilli(f.At).Local().Format(time.DateTime))
 		}
 	}
 }
@@ -194,7 +194,7 @@ func (l *Locks) addUnread(rows map[rowKey]*api.Host, vg string, err error) {
 	if row.Problem != "" {
 		row.Problem += "; "
 	}
-	row.Problem += fmt.Sprintf("cannot tell who is in the lockspace of %s: %v", vg, err)
+	row.Problem += fmt.Sprintf("cannot list the hosts in the lockspace of %s: %v", vg, err)
 }
 
 // claims asks the members of a VG without lvmlockd what they have.
@@ -237,7 +237,7 @@ func clashes(all []api.Host) {
 	}
 	for i := range all {
 		if two := slices.Sorted(maps.Keys(ids[all[i].Name])); len(two) > 1 {
-			all[i].Problem = fmt.Sprintf("host_id %d and %d have this name; give each its own our_host_name in /etc/sanlock/sanlock.conf", two[0], two[1])
+			all[i].Problem = fmt.Sprintf("host_id %d and %d have the same name; set a unique our_host_name in /etc/sanlock/sanlock.conf on each host", two[0], two[1])
 		}
 	}
 }

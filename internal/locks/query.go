@@ -201,7 +201,7 @@ func (r *round) byLease(s *observedLock, holders []model.Holder) {
 			s.Silent = append(s.Silent, h.Label())
 		case answer.locks[s.volume.LockLV].Mode != string(h.Mode) && !s.Converting:
 			s.odd = true
-			s.Problem = fmt.Sprintf("its lease names %s (%s), whose lvmlockd has it %s: it has just changed, or the lock is orphaned there", h.Label(), h.Mode, modeOf(answer.locks[s.volume.LockLV]))
+			s.Problem = fmt.Sprintf("the lease shows %s (%s), but lvmlockd on that host reports %s; the lock has just changed or is orphaned", h.Label(), h.Mode, modeOf(answer.locks[s.volume.LockLV]))
 		}
 	}
 	for _, name := range slices.Sorted(maps.Keys(r.said)) {
@@ -212,7 +212,7 @@ func (r *round) byLease(s *observedLock, holders []model.Holder) {
 		}
 		if mode := answer.locks[s.volume.LockLV].Mode; mode != "" && mode != string(model.ModeOff) {
 			s.odd = true
-			s.Problem = fmt.Sprintf("%s says that it holds it (%s), which its lease does not say: it has just changed, or sanlock there has died", r.label(name), mode)
+			s.Problem = fmt.Sprintf("%s reports a lock (%s) that the lease does not confirm; the lock has just changed, or sanlock has failed on that host", r.label(name), mode)
 		} else if !local.Active {
 			continue
 		}
@@ -226,13 +226,13 @@ func (r *round) byLease(s *observedLock, holders []model.Holder) {
 // byWord fills in what the hosts say, where the lease cannot be read.
 func (r *round) byWord(s *observedLock, hint model.LockHint, leaseErr error) {
 	exclusive := r.addSaid(s)
-	s.Problem = "its lease was not found where LVM says it is"
+	s.Problem = "its lease is not at the offset that LVM reports"
 	if leaseErr != nil {
 		s.Problem = leaseErr.Error()
 	}
 	switch {
 	case len(exclusive) > 1:
-		s.Known, s.Problem = api.KnownUnknown, fmt.Sprintf("%s say that they hold it exclusively, and its lease cannot be read", strings.Join(exclusive, " and "))
+		s.Known, s.Problem = api.KnownUnknown, fmt.Sprintf("%s each report an exclusive lock, and the lease cannot be read", strings.Join(exclusive, " and "))
 	case len(exclusive) == 1 && !r.everybody:
 		s.Known = api.KnownHint
 	case len(exclusive) == 1 || r.complete():
@@ -251,11 +251,11 @@ func (r *round) byClaims(s *observedLock) {
 	exclusive := r.addSaid(s)
 	switch {
 	case len(exclusive) > 1:
-		s.Known, s.Problem = api.KnownUnknown, fmt.Sprintf("ALARM: %s all claim it exclusively: one of them was declared fenced and was not; stop the guest on all but one, and check its file systems", strings.Join(exclusive, " and "))
+		s.Known, s.Problem = api.KnownUnknown, fmt.Sprintf("ALARM: %s each claim the volume exclusively because a running host was declared fenced; stop the guest on all but one host, then check its file systems", strings.Join(exclusive, " and "))
 	case r.complete():
 		s.Known = api.KnownPeers
 	default:
-		s.Known, s.Problem = api.KnownUnknown, "not every member of "+r.vg+" has answered"
+		s.Known, s.Problem = api.KnownUnknown, "not every member of "+r.vg+" responded"
 	}
 }
 

@@ -44,7 +44,7 @@ func (l *Locks) Transfer(ctx context.Context, req api.TransferRequest, by string
 	} else {
 		argv = append(argv, req.Volumes...)
 	}
-	argv = append(argv, "--to", req.To)
+	argv = append(argv, "--to-host", req.To)
 	command, err := l.Journal.Record(ctx, by, "lock transfer", argv, vols, func(ctx context.Context) (string, error) {
 		result.Volumes = l.moveAll(ctx, vols, req)
 		return outcome(result)
@@ -60,11 +60,11 @@ func (l *Locks) Transfer(ctx context.Context, req api.TransferRequest, by string
 func (l *Locks) wanted(ctx context.Context, req api.TransferRequest) ([]model.Volume, error) {
 	switch {
 	case req.Guest != "" && len(req.Volumes) > 0:
-		return nil, refused(api.KindBadRequest, "name volumes or a guest, not both")
+		return nil, refused(api.KindBadRequest, "specify either volumes or a guest, not both")
 	case req.Guest != "":
 		return l.ofGuest(ctx, req.Guest)
 	case len(req.Volumes) == 0:
-		return nil, refused(api.KindBadRequest, "name the volumes to transfer, or a guest")
+		return nil, refused(api.KindBadRequest, "specify the volumes to transfer, or a guest")
 	}
 	var vols []model.Volume
 	for _, name := range req.Volumes {
@@ -95,7 +95,7 @@ func (l *Locks) ofGuest(ctx context.Context, guest string) ([]model.Volume, erro
 		r.self(ctx)
 		r.askAll(ctx)
 		if !r.complete() {
-			return nil, refused(api.KindUnknown, "cannot find all that is held for guest %s in %s: not every host has answered%s; name its volumes", guest, vg, unheard(r.silent()))
+			return nil, refused(api.KindUnknown, "cannot find all volumes held for guest %s in %s: not every host responded%s; specify the volumes instead", guest, vg, unheard(r.silent()))
 		}
 		held := map[string]bool{} // LV uuids
 		for _, answer := range r.said {
@@ -114,7 +114,7 @@ func (l *Locks) ofGuest(ctx context.Context, guest string) ([]model.Volume, erro
 		}
 	}
 	if len(found) == 0 {
-		return nil, refused(api.KindNotFound, "no host holds a volume for guest %s; name its volumes", guest)
+		return nil, refused(api.KindNotFound, "no host holds a volume for guest %s; specify the volumes instead", guest)
 	}
 	return found, nil
 }
@@ -152,7 +152,7 @@ func outcome(r api.TransferResult) (string, error) {
 		case t.Moved:
 			done = append(done, fmt.Sprintf("%s to %s", t.Volume, r.To))
 		default:
-			done = append(done, fmt.Sprintf("%s is on %s already", t.Volume, r.To))
+			done = append(done, fmt.Sprintf("%s is already on %s", t.Volume, r.To))
 		}
 	}
 	return strings.Join(done, ", "), failed
@@ -171,7 +171,7 @@ func (l *Locks) enter(ctx context.Context, v model.Volume) (leave func(), err er
 	case turn <- struct{}{}:
 		return func() { <-turn }, nil
 	case <-ctx.Done():
-		return nil, refused(api.KindUnknown, "another transfer of %s has not ended in time; nothing was done", v.Name())
+		return nil, refused(api.KindUnknown, "timed out waiting for another transfer of %s; nothing was changed", v.Name())
 	}
 }
 
@@ -218,11 +218,11 @@ func (l *Locks) move(ctx context.Context, v model.Volume, req api.TransferReques
 func transferable(v model.Volume) error {
 	switch {
 	case v.LockType == "none":
-		return refused(api.KindUnsupported, "%s is in a volume group without lvmlockd, where a claim is a guest's or an operator's and moves with it: migrate the guest, or 'virtlvm deactivate %s' on one host and 'virtlvm activate' it on the other", v.Name(), v.Name())
+		return refused(api.KindUnsupported, "%s is in a volume group without lvmlockd, and claims cannot be transferred; migrate the guest, or run 'virtlvm volume deactivate %s' on one host and 'virtlvm volume activate' on the other", v.Name(), v.Name())
 	case v.LockLV != v.ID.LV || !v.HasLock():
-		return refused(api.KindUnsupported, "%s has no lock of its own (type %s): its pool's or origin's protects it", v.Name(), v.SegType)
+		return refused(api.KindUnsupported, "%s has no lock of its own (type %s) and is protected by the lock of its pool or origin", v.Name(), v.SegType)
 	case v.HasTag(model.TagShared):
-		return refused(api.KindUnsupported, "%s is tagged %s and never exclusive to a host: 'virtlvm activate %s --shared' there", v.Name(), model.TagShared, v.Name())
+		return refused(api.KindUnsupported, "%s is tagged %s and cannot be locked exclusively; run 'virtlvm volume activate %s --shared' on the destination host", v.Name(), model.TagShared, v.Name())
 	}
 	return nil
 }
@@ -248,9 +248,9 @@ func (l *Locks) ready(ctx context.Context, v model.Volume, to string) error {
 	}
 	switch {
 	case answer.err != nil:
-		return api.NewError(api.KindOf(answer.err), fmt.Sprintf("%s stays where it is: %v", v.Name(), answer.err))
+		return api.NewError(api.KindOf(answer.err), fmt.Sprintf("%s was not transferred: %v", v.Name(), answer.err))
 	case !answer.Started:
-		return refused(api.KindLocking, "%s stays where it is: the lockspace of %s is not started on %s; run 'vgchange --lockstart %s' there", v.Name(), v.VG, to, v.VG)
+		return refused(api.KindLocking, "%s was not transferred: the lockspace of %s is not started on %s; run 'vgchange --lockstart %s' on that host", v.Name(), v.VG, to, v.VG)
 	}
 	return nil
 }
@@ -281,9 +281,9 @@ func (l *Locks) release(ctx context.Context, v model.Volume, h model.Holder) (an
 	case h.Self:
 		answer, err = l.Transfers.ReleaseIdle(ctx, req)
 	case h.Host == "":
-		return answer, refused(api.KindUnknown, "%s is held by host_id %d, which has no name to be asked by; set our_host_name in /etc/sanlock/sanlock.conf there", v.Name(), h.HostID)
+		return answer, refused(api.KindUnknown, "%s is held by host_id %d, which has no name and cannot be contacted; set our_host_name in /etc/sanlock/sanlock.conf on that host", v.Name(), h.HostID)
 	case l.Peers == nil:
-		return answer, refused(api.KindUnreachable, "%s is held by %s, which is no peer of this host; see 'virtlvm peer authorize'", v.Name(), h.Host)
+		return answer, refused(api.KindUnreachable, "%s is held by %s, which is not a peer of this host; see 'virtlvm peer authorize'", v.Name(), h.Host)
 	default:
 		err = l.Peers.Call(ctx, h.Host, api.RoutePeerRelease, req, &answer)
 	}
@@ -303,7 +303,7 @@ func (l *Locks) take(ctx context.Context, v model.Volume, host string, req api.R
 	case host == l.Host:
 		err = l.Transfers.Keep(asked, req)
 	case l.Peers == nil:
-		err = refused(api.KindUnreachable, "%s is no peer of this host; see 'virtlvm peer authorize'", host)
+		err = refused(api.KindUnreachable, "%s is not a peer of this host; see 'virtlvm peer authorize'", host)
 	default:
 		var none struct{}
 		err = l.Peers.Call(asked, host, api.RoutePeerRetain, req, &none)
@@ -319,7 +319,7 @@ func (l *Locks) take(ctx context.Context, v model.Volume, host string, req api.R
 	case there:
 		return nil
 	case err == nil:
-		return refused(api.KindLocking, "%s says that it holds %s, but its lease does not say so; see 'sanlock client status' there", host, v.Name())
+		return refused(api.KindLocking, "%s reports that it holds %s, but the lease does not confirm it; run 'sanlock client status' on that host", host, v.Name())
 	}
 	return err
 }
@@ -338,11 +338,11 @@ func (l *Locks) takeBack(ctx context.Context, v model.Volume, all []given, why e
 			use = api.UseRetained
 		}
 		if err := l.take(ctx, v, g.host.Host, api.RetainRequest{Mode: g.Mode, Use: use, Guest: g.Guest}); err != nil {
-			l.Log.Error("a volume could not be given back", "volume", v.Name(), "host", g.host.Label(), "err", err)
-			text = append(text, fmt.Sprintf("%s could not take it back: %v", g.host.Label(), err))
+			l.Log.Error("cannot return a lock to its previous holder", "volume", v.Name(), "host", g.host.Label(), "err", err)
+			text = append(text, fmt.Sprintf("%s could not reacquire the lock: %v", g.host.Label(), err))
 			continue
 		}
-		text = append(text, g.host.Label()+" has taken it back")
+		text = append(text, g.host.Label()+" has reacquired the lock")
 	}
 	if len(text) == 0 {
 		return why

@@ -22,7 +22,7 @@ func (l *Locks) reliable(ctx context.Context, v model.Volume, wait bool) ([]mode
 	for try := 1; ; {
 		holders, err := l.Leases.Holders(ctx, v)
 		if err != nil {
-			return nil, refused(api.KindLocking, "%s stays where it is, since it cannot be told who holds it: %v", v.Name(), err)
+			return nil, refused(api.KindLocking, "%s was not transferred: cannot determine who holds it: %v", v.Name(), err)
 		}
 		silent := slices.IndexFunc(holders, func(h model.Holder) bool { return h.State != model.HostLive })
 		pause := convertPause
@@ -33,18 +33,18 @@ func (l *Locks) reliable(ctx context.Context, v model.Volume, wait bool) ([]mode
 			h := holders[silent]
 			text := v.Name() + " is held " + h.Text(l.Now())
 			if !wait {
-				return nil, refused(api.KindHeld, "%s; 'virtlvm lock transfer --wait' waits for that, and nothing forces it", text)
+				return nil, refused(api.KindHeld, "%s; locks are never forced, so use 'virtlvm lock transfer --wait' to wait for it", text)
 			}
 			if pause = silentPause; h.FreeIn > 0 {
 				pause = min(pause, time.Duration(h.FreeIn)*time.Second)
 			}
 			if l.pause(ctx, pause) != nil {
-				return nil, refused(api.KindHeld, "%s; it was not waited for any longer", text)
+				return nil, refused(api.KindHeld, "%s; stopped waiting for the lock", text)
 			}
 			continue
 		}
 		if try++; try > convertTries || l.pause(ctx, pause) != nil {
-			return nil, refused(api.KindHeld, "%s is being taken exclusively at this moment by one of %s: try again", v.Name(), labels(holders))
+			return nil, refused(api.KindHeld, "%s is being converted to exclusive mode by one of %s; try again", v.Name(), labels(holders))
 		}
 	}
 }

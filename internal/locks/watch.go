@@ -71,19 +71,19 @@ func change(vg string, was, is lease.Host, known bool) string {
 	case is.State == model.HostFail:
 		text := fmt.Sprintf("%s has stopped renewing its leases in %s", label(is), vg)
 		if is.FreeIn > 0 {
-			text += fmt.Sprintf("; sanlock frees them in about %s", time.Duration(is.FreeIn)*time.Second)
+			text += fmt.Sprintf("; they expire in about %s", time.Duration(is.FreeIn)*time.Second)
 		}
 		return text
 	case !known:
 		return ""
 	case is.State == model.HostDead && was.State == model.HostFail:
-		return fmt.Sprintf("%s is dead to sanlock in %s: what it held is free", label(is), vg)
+		return fmt.Sprintf("sanlock has declared %s dead in %s; its leases have expired", label(is), vg)
 	case is.State == model.HostDead:
 		return fmt.Sprintf("%s has left the lockspace of %s", label(is), vg)
 	case is.State == model.HostLive && (was.State == model.HostDead || was.Gen != is.Gen):
 		return fmt.Sprintf("%s has joined the lockspace of %s", label(is), vg)
 	case is.State == model.HostLive && was.State == model.HostFail:
-		return fmt.Sprintf("%s renews its leases in %s again", label(is), vg)
+		return fmt.Sprintf("%s is renewing its leases in %s again", label(is), vg)
 	}
 	return ""
 }

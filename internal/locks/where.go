@@ -22,7 +22,7 @@ func (l *Locks) Where(ctx context.Context, name, op, on string) (api.Endpoint, e
 	switch op {
 	case api.OpRead, api.OpWrite, api.OpResize, api.OpSnapshot, api.OpDelete:
 	default:
-		return api.Endpoint{}, refused(api.KindBadRequest, "there is no operation %q; known: read, write, resize, snapshot, delete", op)
+		return api.Endpoint{}, refused(api.KindBadRequest, "unknown operation %q; use read, write, resize, snapshot or delete", op)
 	}
 	v, err := l.Catalog.Lookup(ctx, name)
 	if err != nil {
@@ -42,14 +42,14 @@ func (l *Locks) Where(ctx context.Context, name, op, on string) (api.Endpoint, e
 		if err != nil {
 			return api.Endpoint{}, err
 		}
-		return endpoint(e, h, api.ReasonExplicit, on+" was asked for"), nil
+		return endpoint(e, h, api.ReasonExplicit, on+" was requested"), nil
 	}
 	seen := l.look(ctx, v.VG, []model.Volume{v}, askNobody)[0]
 	switch {
 	case seen.Known == api.KnownUnknown:
-		return api.Endpoint{}, refused(api.KindUnknown, "it is not known who holds %s: %s%s", v.Name(), seen.Problem, unheard(seen.Silent))
+		return api.Endpoint{}, refused(api.KindUnknown, "cannot determine who holds %s: %s%s", v.Name(), seen.Problem, unheard(seen.Silent))
 	case seen.Converting:
-		return api.Endpoint{}, refused(api.KindUnknown, "the lock of %s is changing hands at this moment: ask again", v.Name())
+		return api.Endpoint{}, refused(api.KindUnknown, "the lock of %s is being converted; try again", v.Name())
 	}
 	found, err := l.holderFor(e, seen, hosts)
 	if err != nil || found.Host != "" {
@@ -85,9 +85,9 @@ func (l *Locks) holderFor(e api.Endpoint, seen observedLock, hosts map[int]lease
 		}
 	}
 	if len(sharing) > 1 && e.Op != api.OpRead {
-		return e, refused(api.KindHeld, "%s is shared by %s: to %s it one host must have it alone", e.Volume, strings.Join(names, ", "), e.Op)
+		return e, refused(api.KindHeld, "%s is shared by %s; the %s operation requires exclusive access", e.Volume, strings.Join(names, ", "), e.Op)
 	}
-	return endpoint(e, hosts[chosen.HostID], api.ReasonHolder, chosen.Host+" holds it shared"), nil
+	return endpoint(e, hosts[chosen.HostID], api.ReasonHolder, chosen.Host+" holds it in shared mode"), nil
 }
 
 // idleHost is where a volume that nobody holds is worked on.
@@ -107,15 +107,15 @@ func (l *Locks) idleHost(ctx context.Context, e api.Endpoint, v model.Volume, ho
 			continue
 		}
 		if local := answer.locks[v.ID.LV]; local.Use == api.UseGuest {
-			return endpoint(e, h, api.ReasonGuest, fmt.Sprintf("guest %s uses it on %s, though nobody holds its lock", strings.Join(local.Guests, ", "), h.Name)), nil
+			return endpoint(e, h, api.ReasonGuest, fmt.Sprintf("guest %s uses it on %s, although no host holds its lock", strings.Join(local.Guests, ", "), h.Name)), nil
 		}
 	}
 	for _, id := range slices.Sorted(maps.Keys(hosts)) {
 		if h := hosts[id]; h.State == model.HostLive && h.Name != "" {
-			return endpoint(e, h, api.ReasonUp, "nobody holds it; "+h.Name+" is the first host that is up in "+v.VG+unheard(r.silent())), nil
+			return endpoint(e, h, api.ReasonUp, "no host holds it; "+h.Name+" is the first live host in "+v.VG+unheard(r.silent())), nil
 		}
 	}
-	return e, refused(api.KindLocking, "no host is up in the lockspace of %s", v.VG)
+	return e, refused(api.KindLocking, "the lockspace of %s has no live host", v.VG)
 }
 
 func endpoint(e api.Endpoint, h lease.Host, reason, text string) api.Endpoint {
@@ -127,7 +127,7 @@ func unheard(silent []string) string {
 	if len(silent) == 0 {
 		return ""
 	}
-	return fmt.Sprintf(" (no answer from %s)", strings.Join(silent, ", "))
+	return fmt.Sprintf(" (no response from %s)", strings.Join(silent, ", "))
 }
 
 // member finds a member of a VG without lvmlockd that answers.
@@ -137,10 +137,10 @@ func member(vg string, hosts map[int]lease.Host, name string) (lease.Host, error
 		case h.Name == name && h.State == model.HostLive:
 			return h, nil
 		case h.Name == name:
-			return h, refused(api.KindUnreachable, "%s is a member of %s and does not answer", name, vg)
+			return h, refused(api.KindUnreachable, "%s is a member of %s but is not responding", name, vg)
 		}
 	}
-	return lease.Host{}, refused(api.KindNotFound, "%s is no member of %s", name, vg)
+	return lease.Host{}, refused(api.KindNotFound, "%s is not a member of %s", name, vg)
 }
 
 // up finds the one live host of that name in a lockspace.
@@ -163,11 +163,11 @@ func up(vg string, hosts map[int]lease.Host, name string) (lease.Host, error) {
 	case model.HostLive:
 		return found, nil
 	case model.HostDead:
-		return found, refused(api.KindLocking, "%s is not up in the lockspace of %s: it is down, or the lockspace is not started there ('vgchange --lockstart %s')", name, vg, vg)
+		return found, refused(api.KindLocking, "%s is not active in the lockspace of %s: the host is down or has not started the lockspace ('vgchange --lockstart %s')", name, vg, vg)
 	case model.HostFail:
-		return found, refused(api.KindLocking, "%s does not renew its leases in the lockspace of %s (sanlock: fail)", name, vg)
+		return found, refused(api.KindLocking, "%s is not renewing its leases in the lockspace of %s (sanlock: fail)", name, vg)
 	case model.HostUnknown:
-		return found, refused(api.KindLocking, "sanlock on this host has not watched %s for long enough to know whether it lives: try again in a minute", name)
+		return found, refused(api.KindLocking, "sanlock on this host has not yet determined whether %s is alive; try again in a minute", name)
 	}
-	return found, refused(api.KindNotFound, "there is no host %s in the lockspace of %s; those that are up: %s", name, vg, strings.Join(names, ", "))
+	return found, refused(api.KindNotFound, "host %s is not in the lockspace of %s; live hosts: %s", name, vg, strings.Join(names, ", "))
 }

@@ -26,7 +26,7 @@ func Classify(cmd run.Cmd, res run.Result, err error) error {
 	case errors.As(err, &late):
 		return lateError(late, err)
 	case errors.As(err, &missing):
-		return api.WrapError(api.KindLocking, fmt.Sprintf("%v; are lvm2 and lvm2-lockd installed?", err), err)
+		return api.WrapError(api.KindLocking, fmt.Sprintf("%v; check that lvm2 and lvm2-lockd are installed", err), err)
 	case errors.As(err, &exit):
 		return classifyExit(cmd, res, exit)
 	}
@@ -37,9 +37,9 @@ func lateError(late *run.TimeoutError, err error) error {
 	line := strings.Join(late.Argv, " ")
 	select {
 	case <-late.Done:
-		return api.WrapError(api.KindUnknown, fmt.Sprintf("%s was ended by its deadline: what it did is not known", line), err)
+		return api.WrapError(api.KindUnknown, fmt.Sprintf("%s timed out and was terminated; its result is unknown", line), err)
 	default:
-		return api.WrapError(api.KindStuck, fmt.Sprintf("%s (pid %d) has passed its deadline and still runs: is the storage there?", line, late.PID), err)
+		return api.WrapError(api.KindStuck, fmt.Sprintf("%s (pid %d) timed out and is still running; check that the storage is reachable", line, late.PID), err)
 	}
 }
 
@@ -74,7 +74,7 @@ func lastWords(stderr string, code int) string {
 		}
 	}
 	if words == "" {
-		return fmt.Sprintf("it exited with code %d and said nothing", code)
+		return fmt.Sprintf("the command exited with code %d and no error message", code)
 	}
 	return words
 }

@@ -20,7 +20,7 @@ func ActivateCmd(mode model.LockMode, names ...string) run.Cmd {
 		return onVolumes("-asy", names)
 	}
 	cmd := onVolumes("-aey", names)
-	cmd.Err = api.NewError(api.KindBadRequest, fmt.Sprintf("cannot activate a volume in mode %q: it is neither ex nor sh", mode))
+	cmd.Err = api.NewError(api.KindBadRequest, fmt.Sprintf("cannot activate a volume in mode %q; use ex or sh", mode))
 	return cmd
 }
 
@@ -51,7 +51,7 @@ func LockStopCmd(vg string) run.Cmd {
 func onVolumes(action string, names []string) run.Cmd {
 	cmd := run.Cmd{Name: "lvchange", Args: append([]string{action}, names...)}
 	if len(names) == 0 {
-		cmd.Err = api.NewError(api.KindBadRequest, "no volume is named")
+		cmd.Err = api.NewError(api.KindBadRequest, "no volume specified")
 	}
 	for _, name := range names {
 		if err := CheckName(name); err != nil {

@@ -73,29 +73,29 @@ func (f Failure) text() string {
 	case LockMismatch:
 		return "it is already locked on this host in another mode"
 	case SharedNotPossible:
-		return fmt.Sprintf("LVM does not share a volume of type %s between hosts", f.Type)
+		return fmt.Sprintf("LVM does not support shared activation of type %s", f.Type)
 	case SnapshotRefused:
-		return "it is a snapshot, and LVM would change its origin too: activate it by hand"
+		return "it is a snapshot, and LVM would also change its origin; activate it manually"
 	case NoSuchVolume:
-		return "there is no such logical volume"
+		return "no such logical volume"
 	case NoSuchVG:
-		return "there is no such volume group on this host"
+		return "no such volume group on this host"
 	case LockspaceInactive:
-		return "its lockspace is not active on this host: run 'vgchange --lockstart " + f.VG + "'"
+		return "its lockspace is not active on this host; run 'vgchange --lockstart " + f.VG + "'"
 	case LockdDown:
-		return "lvmlockd does not run on this host"
+		return "lvmlockd is not running on this host"
 	case VGLockFailed:
-		return "the lock of its metadata failed" + f.because() + ": is its lockspace started? 'vgchange --lockstart " + f.VG + "' starts it"
+		return "locking the metadata failed" + f.because() + "; if the lockspace is not started, run 'vgchange --lockstart " + f.VG + "'"
 	case LockFailed:
-		return "its lock failed" + f.because()
+		return "locking failed" + f.because()
 	case UnlockFailed:
-		return "its lock could not be dropped and is still held" + f.because()
+		return "its lock could not be released and is still held" + f.because()
 	case StartFailed:
 		return "its lockspace did not start" + f.because()
 	case GlobalLockHeld:
-		return f.holder() + " holds LVM's global lock: try again"
+		return f.holder() + " holds the LVM global lock; try again"
 	case GlobalLockFailed:
-		return "LVM's global lock failed" + f.because()
+		return "the LVM global lock could not be acquired" + f.because()
 	case Other:
 	}
 	return f.Reason
@@ -184,11 +184,11 @@ func purpose(argv []string) string {
 		case "-aey", "-ay":
 			return "activate"
 		case "-asy":
-			return "activate shared"
+			return "activate (shared)"
 		case "-an":
 			return "deactivate"
 		case "--lockstart":
-			return "start the locks of"
+			return "start the lockspace of"
 		}
 	}
 	switch argv[0] {

@@ -160,7 +160,7 @@ func distinct(names []string) []string {
 }
 
 func badRow(program string, err error) error {
-	return api.WrapError(api.KindInternal, fmt.Sprintf("cannot understand the answer of %s: %v", program, err), err)
+	return api.WrapError(api.KindInternal, fmt.Sprintf("cannot parse the output of %s: %v", program, err), err)
 }
 
 func parseVG(r row) (VG, error) {

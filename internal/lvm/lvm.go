@@ -57,7 +57,7 @@ func (l *LVM) Version(ctx context.Context) (string, error) {
 			}
 		}
 	}
-	return "", api.NewError(api.KindInternal, fmt.Sprintf("cannot read LVM's version: lvs --version printed %q", head(res.Stdout)))
+	return "", api.NewError(api.KindInternal, fmt.Sprintf("cannot read the LVM version: lvs --version printed %q", head(res.Stdout)))
 }
 
 func (l *LVM) do(ctx context.Context, cmd run.Cmd) error {

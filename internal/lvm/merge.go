@@ -57,7 +57,7 @@ func (r *reader) explain() {
 		case r.down && f.Kind == VGLockFailed:
 			f.Kind = LockdDown
 		case r.down && f.Kind == UnlockFailed && f.Reason == "":
-			f.Reason = "lvmlockd does not run on this host"
+			f.Reason = "lvmlockd is not running on this host"
 		case f.Kind == VGLockFailed && f.Reason == "":
 			f.Reason = r.reasons[f.VG]
 		}

@@ -28,13 +28,13 @@ func CheckName(name string) error {
 		return refuse(name, `it is not of the form "vg/lv"`)
 	}
 	if why := wrong(vg); why != "" {
-		return refuse(name, "the volume group's name "+why)
+		return refuse(name, "the volume group name "+why)
 	}
 	if why := wrong(lv); why != "" {
-		return refuse(name, "the volume's name "+why)
+		return refuse(name, "the volume name "+why)
 	}
 	if internal(lv) {
-		return refuse(name, "it is one of LVM's own internal volumes")
+		return refuse(name, "the name is reserved for internal LVM volumes")
 	}
 	return nil
 }
@@ -42,13 +42,13 @@ func CheckName(name string) error {
 // CheckVG refuses, with kind bad_request, what cannot be the name of a volume group.
 func CheckVG(vg string) error {
 	if why := wrong(vg); why != "" {
-		return api.NewError(api.KindBadRequest, fmt.Sprintf("%q cannot be a volume group: its name %s", short(vg), why))
+		return api.NewError(api.KindBadRequest, fmt.Sprintf("invalid volume group %q: the name %s", short(vg), why))
 	}
 	return nil
 }
 
 func refuse(name, why string) error {
-	return api.NewError(api.KindBadRequest, fmt.Sprintf("%q cannot be a logical volume: %s", short(name), why))
+	return api.NewError(api.KindBadRequest, fmt.Sprintf("invalid logical volume %q: %s", short(name), why))
 }
 
 func short(name string) string {
@@ -67,14 +67,14 @@ func wrong(name string) string {
 	case name[0] == '-':
 		return "begins with a dash"
 	case name == "." || name == "..":
-		return "is a folder"
+		return "is reserved"
 	case len(name) > maxName:
 		return fmt.Sprintf("is longer than %d characters", maxName)
 	}
 	for _, c := range []byte(name) {
 		letter := c >= 'a' && c <= 'z' || c >= 'A' && c <= 'Z' || c >= '0' && c <= '9'
 		if !letter && !strings.ContainsRune("._-+", rune(c)) {
-			return "has characters other than letters, digits and . _ - +"
+			return "contains characters other than letters, digits and . _ - +"
 		}
 	}
 	return ""

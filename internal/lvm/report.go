@@ -67,14 +67,14 @@ func (v *value) UnmarshalJSON(data []byte) error {
 func parseReport(program string, out []byte) (report, error) {
 	rep, err := findReport(out, func(r report) bool { return r.Report != nil })
 	if err != nil {
-		return rep, api.WrapError(api.KindInternal, fmt.Sprintf("cannot understand the answer of %s: %v: %q", program, err, head(out)), err)
+		return rep, api.WrapError(api.KindInternal, fmt.Sprintf("cannot parse the output of %s: %v: %q", program, err, head(out)), err)
 	}
 	return rep, nil
 }
 
 func findReport[R any](out []byte, complete func(R) bool) (R, error) {
 	var none R
-	err := errors.New("it has no JSON")
+	err := errors.New("no JSON found")
 	for rest := out; ; {
 		at := bytes.IndexByte(rest, '{')
 		if at < 0 {
@@ -141,7 +141,7 @@ func (r row) bytes(field string) (int64, error) {
 	}
 	n, err := strconv.ParseInt(strings.TrimSuffix(strings.TrimSuffix(s, "B"), "b"), 10, 64)
 	if err != nil || n < 0 {
-		return 0, fmt.Errorf("%s is %q, which is no size in bytes", field, s)
+		return 0, fmt.Errorf("%s is %q, which is not a size in bytes", field, s)
 	}
 	return n, nil
 }

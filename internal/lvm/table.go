@@ -45,7 +45,7 @@ func (l *LVM) Table(ctx context.Context, name string) (Table, error) {
 		}
 		// START LENGTH TARGET ARGUMENTS..., in sectors
 		if len(f) < 3 || !isNumber(f[0]) || !isNumber(f[1]) {
-			return nil, api.NewError(api.KindInternal, fmt.Sprintf("cannot understand the answer of dmsetup table: %q", head([]byte(line))))
+			return nil, api.NewError(api.KindInternal, fmt.Sprintf("cannot parse the output of dmsetup table: %q", head([]byte(line))))
 		}
 		table = append(table, f[2])
 	}
@@ -75,7 +75,7 @@ func WipeCmd(name string) run.Cmd {
 func (l *LVM) Suspended(d Device) (bool, error) {
 	value, err := attribute(filepath.Join(l.sysRoot, "block"), d.Kernel, "suspended")
 	if err != nil {
-		return false, fmt.Errorf("cannot tell whether %s is suspended: %w", d.Name, err)
+		return false, fmt.Errorf("cannot determine whether %s is suspended: %w", d.Name, err)
 	}
 	return value != "0", nil
 }

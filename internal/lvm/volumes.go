@@ -43,7 +43,7 @@ func TagCmd(name string, add, del []string) run.Cmd {
 		cmd.Args = append(cmd.Args, "--deltag", tag)
 	}
 	if cmd.Err == nil && len(cmd.Args) == 0 {
-		cmd.Err = api.NewError(api.KindBadRequest, "no tag is named")
+		cmd.Err = api.NewError(api.KindBadRequest, "no tag specified")
 	}
 	cmd.Args = append(cmd.Args, name)
 	return cmd

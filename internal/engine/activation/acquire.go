@@ -123,7 +123,7 @@ func addHolds(tx *hold.Tx, t Request, vg string, needs []model.Need, before inve
 		}
 		if a.Orphan {
 			return nil, api.NewError(api.KindLocking, fmt.Sprintf(
-				"the lock of %s is orphaned on this host (lvmlockd died under it); start lvmlockd with '--adopt 1', or reboot this host", n.Volume.Name()))
+				"the lock of %s is orphaned on this host (lvmlockd exited while holding it); start lvmlockd with '--adopt 1', or reboot this host", n.Volume.Name()))
 		}
 	}
 	all := make([]Acquired, 0, len(needs))

@@ -88,7 +88,7 @@ func (cm *ClaimProtocol) beginClaim(owner string, needs []model.Need) (unlock fu
 	defer cm.mu.Unlock()
 	for _, n := range needs {
 		if cm.claiming[hold.Key{Owner: owner, Volume: n.Volume.ID}] {
-			return nil, api.NewError(api.KindInUse, fmt.Sprintf("%s is being claimed on this host already, and the others have not answered yet; try again", n.Volume.Name()))
+			return nil, api.NewError(api.KindInUse, fmt.Sprintf("another claim for %s on this host is still waiting for the other members; try again", n.Volume.Name()))
 		}
 	}
 	for _, n := range needs {
@@ -173,7 +173,7 @@ func (cm *ClaimProtocol) recordClaims(asked []model.Hold) (change store.HoldChan
 		for _, h := range asked {
 			now, ok := tx.Get(h.Owner, h.Volume)
 			if !ok || now.Phase != h.Phase || now.Since != h.Since || now.Wanted() != h.Wanted() {
-				err = api.NewError(api.KindInUse, fmt.Sprintf("%s was given up on this host while the others were asked; try again", h.Name))
+				err = api.NewError(api.KindInUse, fmt.Sprintf("%s was released on this host while its claim was pending; try again", h.Name))
 				return
 			}
 		}
@@ -233,7 +233,7 @@ func (cm *ClaimProtocol) converge(ctx context.Context, _ model.LockMode, targets
 			err = cm.Holds.Write(ctx, change)
 		}
 		if err != nil {
-			cm.Log.Error("cannot weaken a claim", "err", err)
+			cm.Log.Error("cannot downgrade a claim", "err", err)
 		}
 		now = nil
 	}
@@ -340,7 +340,7 @@ func (cm *ClaimProtocol) share(ctx context.Context, vg string, holds []model.Hol
 	}
 	for _, h := range holds {
 		if a := now.OfHold(h); !a.Is(model.ModeSH) {
-			return api.NewError(api.KindLocking, fmt.Sprintf("%s cannot be lent: it is %s on %s", h.Name, a, cm.Host))
+			return api.NewError(api.KindLocking, fmt.Sprintf("cannot convert %s to shared mode: its state is %s on %s", h.Name, a, cm.Host))
 		}
 	}
 	return nil

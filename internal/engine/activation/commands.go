@@ -73,7 +73,7 @@ func (co *Commands) Free(ctx context.Context, w Work, v model.Volume, role model
 	}
 	holders, err := co.Locks.Holders(ctx, v)
 	if err != nil {
-		return api.NewError(api.KindLocking, fmt.Sprintf("cannot tell who holds %s: %v", v.Name(), err))
+		return api.NewError(api.KindLocking, fmt.Sprintf("cannot determine who holds %s: %v", v.Name(), err))
 	}
 	for _, h := range holders {
 		if !h.Self && (h.Mode == model.ModeEX || role.Mode() == model.ModeEX) {
@@ -109,7 +109,7 @@ func (co *Commands) ReleaseHolds(ctx context.Context, key string) error {
 		co.Reconciler.ReconcileVG(ctx, vg)
 	}
 	for _, names := range co.commandVGs(key) {
-		return api.NewError(api.KindInUse, fmt.Sprintf("%s cannot be deactivated yet on this host; see 'virtlvm status'", strings.Join(names, ", ")))
+		return api.NewError(api.KindInUse, fmt.Sprintf("cannot deactivate %s on this host yet; see 'virtlvm status'", strings.Join(names, ", ")))
 	}
 	return nil
 }

@@ -52,7 +52,7 @@ func (vf *Verifier) refuseUnmanagedUsers(ctx context.Context, needs []model.Need
 		}
 		// udev briefly opens a device after a writer, such as a stopping guest, closes it.
 		if try == 12 {
-			return api.NewError(api.KindInUse, fmt.Sprintf("%s is open on this host (%s) by something that is no guest virtlvm knows of: %s", open.Name(), vf.Host, vf.usedBy(open)))
+			return api.NewError(api.KindInUse, fmt.Sprintf("%s is open on this host (%s), but not by a known guest: %s", open.Name(), vf.Host, vf.usedBy(open)))
 		}
 		<-vf.After(250 * time.Millisecond)
 	}
@@ -73,7 +73,7 @@ func (vf *Verifier) openUnheld(ctx context.Context, needs []model.Need, before i
 		if counts == nil {
 			var err error
 			if counts, err = vf.LVM.OpenCounts(ctx); err != nil {
-				return model.Volume{}, api.NewError(executor.KindOf(err), fmt.Sprintf("cannot tell whether %s is open: %v", n.Volume.Name(), err))
+				return model.Volume{}, api.NewError(executor.KindOf(err), fmt.Sprintf("cannot determine whether %s is open: %v", n.Volume.Name(), err))
 			}
 		}
 		if counts[n.Volume.ID.DMUUID()] > 0 {
@@ -88,7 +88,7 @@ func (vf *Verifier) MustBeClosed(ctx context.Context, v model.Volume) error {
 	for try := 0; ; try++ {
 		open, err := vf.LVM.OpenCounts(ctx)
 		if err != nil {
-			return api.NewError(executor.KindOf(err), fmt.Sprintf("cannot tell whether %s is open on %s: %v", v.Name(), vf.Host, err))
+			return api.NewError(executor.KindOf(err), fmt.Sprintf("cannot determine whether %s is open on %s: %v", v.Name(), vf.Host, err))
 		}
 		if open[v.ID.DMUUID()] == 0 {
 			return nil
@@ -108,11 +108,11 @@ func (vf *Verifier) TableOf(ctx context.Context, h model.Hold) (lvm.Table, strin
 	}
 	dev, active := devices[h.Volume.DMUUID()]
 	if !active {
-		return nil, "", errors.New("it has no device here")
+		return nil, "", errors.New("it has no device on this host")
 	}
 	table, err := vf.LVM.Table(ctx, dev.Name)
 	if err != nil {
-		return nil, "", fmt.Errorf("cannot read the table of its device: %w", err)
+		return nil, "", fmt.Errorf("cannot read its device-mapper table: %w", err)
 	}
 	return table, dev.Name, nil
 }
@@ -125,10 +125,10 @@ func (vf *Verifier) refuseIsolated(ctx context.Context, needs []model.Need, befo
 		}
 		table, _, err := vf.TableOf(ctx, model.Hold{Volume: n.Volume.ID})
 		if err != nil {
-			return api.NewError(api.KindLocking, fmt.Sprintf("cannot tell whether %s can be used: %v", n.Volume.Name(), err))
+			return api.NewError(api.KindLocking, fmt.Sprintf("cannot determine whether %s can be used: %v", n.Volume.Name(), err))
 		}
 		if table.All(lvm.TargetError) {
-			return api.NewError(api.KindInUse, fmt.Sprintf("%s is cut off on this host (its device has an error table), as is done for what a migration leaves over; it comes back when it is deactivated: see 'virtlvm status', or run 'lvchange -an %s'", n.Volume.Name(), n.Volume.Name()))
+			return api.NewError(api.KindInUse, fmt.Sprintf("%s is isolated on this host (its device has an error table, which blocks I/O from a stale source domain after a migration); to clear this state, see 'virtlvm status' or deactivate it with 'lvchange -an %s'", n.Volume.Name(), n.Volume.Name()))
 		}
 	}
 	return nil

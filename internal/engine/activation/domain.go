@@ -89,12 +89,12 @@ func (aq *Acquirer) acquireMissing(ctx context.Context, t Request, needs []model
 func checkContent(v model.Volume) error {
 	if key, ok := v.HasTagOf(model.TagIncomplete); ok {
 		return api.NewError(api.KindHeld, fmt.Sprintf(
-			"the content of %s is not complete: command %s is at it, or has failed; wait for its end, see 'virtlvm commands' (to use it all the same: lvchange --deltag %s%s %s)",
+			"%s is incomplete: command %s is still writing to it or has failed; check the command with 'virtlvm command list' (to use the volume anyway, run 'lvchange --deltag %s%s %s')",
 			v.Name(), key, model.TagIncomplete, key, v.Name()))
 	}
 	if v.HasTag(model.TagSuperseded) {
 		return api.NewError(api.KindHeld, fmt.Sprintf(
-			"%s is tagged %s: its content has been moved to another volume, and is old; change the disk in the guest's definition (to use it all the same: lvchange --deltag %s %s)",
+			"%s is tagged %s: its data was moved to another volume and this copy is out of date; update the disk in the guest definition (to use the volume anyway, run 'lvchange --deltag %s %s')",
 			v.Name(), model.TagSuperseded, model.TagSuperseded, v.Name()))
 	}
 	return nil
@@ -112,7 +112,7 @@ func (aq *Acquirer) recheckContent(ctx context.Context, vg string, needs []model
 func (aq *Acquirer) recheckIdentity(ctx context.Context, vg string, needs []model.Need) error {
 	return aq.recheck(ctx, vg, needs, func(was, now model.Volume) error {
 		if now.ID != was.ID {
-			return api.NewError(api.KindInUse, fmt.Sprintf("%s is another volume now than when this start began, or has been removed; try again", was.Name()))
+			return api.NewError(api.KindInUse, fmt.Sprintf("%s was replaced or removed while the guest was starting; try again", was.Name()))
 		}
 		return nil
 	})
@@ -147,7 +147,7 @@ func (aq *Acquirer) checkUnchangedSinceSave(ctx context.Context, t Request, need
 		}
 		last, self, err := history.LastOwner(ctx, v)
 		if err != nil {
-			return api.NewError(api.KindLocking, fmt.Sprintf("cannot tell who has had %s since the guest was saved: %v; try again, or run 'virsh managedsave-remove %s' and start it anew", v.Name(), err, message.Quote(t.Guest)))
+			return api.NewError(api.KindLocking, fmt.Sprintf("cannot determine whether another host has used %s since the guest was saved: %v; try again, or discard the saved state with 'virsh managedsave-remove %s' and start the guest", v.Name(), err, message.Quote(t.Guest)))
 		}
 		if !self {
 			holders, err := aq.Locks.Holders(ctx, v)
@@ -155,7 +155,7 @@ func (aq *Acquirer) checkUnchangedSinceSave(ctx context.Context, t Request, need
 				return aq.Locks.ExplainHeld(ctx, v)
 			}
 			return api.NewError(api.KindInUse, fmt.Sprintf(
-				"it was saved here, and %s has had %s since and may have written it: what the saved guest remembers would destroy that. Run 'virsh managedsave-remove %s' and start it anew (if %s was only read there, or only lent for a migration that failed before the guest was saved: 'virtlvm activate %s' and 'virtlvm deactivate %s', then start it)",
+				"%s has held %s since the guest was saved on this host and may have modified it, so restoring the saved state could corrupt the volume; run 'virsh managedsave-remove %s' and start the guest again (if %s was only read there, or only shared for a migration that failed before the save, run 'virtlvm volume activate %s' and 'virtlvm volume deactivate %s' instead)",
 				last, v.Name(), message.Quote(t.Guest), v.Name(), v.Name(), v.Name()))
 		}
 	}

@@ -171,7 +171,7 @@ func (lp *LockdProtocol) soleSharers(ctx context.Context, vols []model.Volume, b
 func (lp *LockdProtocol) restoreModes(ctx context.Context, all []Acquired) {
 	now, err := lp.Observer.Observe(ctx)
 	if err != nil {
-		lp.Log.Error("cannot look at volumes to undo an activation", "err", err)
+		lp.Log.Error("cannot read volume states to roll back an activation", "err", err)
 		return
 	}
 	for _, t := range all {
@@ -185,7 +185,7 @@ func (lp *LockdProtocol) restoreModes(ctx context.Context, all []Acquired) {
 			continue
 		}
 		if err := lp.Verifier.verify(ctx, e, back, vols); err != nil {
-			lp.Log.Error("cannot undo a conversion", "volume", t.volume.Name(), "back_to", back, "err", err)
+			lp.Log.Error("cannot roll back a lock conversion", "volume", t.volume.Name(), "mode", back, "err", err)
 		}
 	}
 }
@@ -207,7 +207,7 @@ func (lp *LockdProtocol) shareBatch(ctx context.Context, vg string, members []*m
 		slices.SortFunc(m.holds, func(a, b model.Hold) int { return cmp.Compare(a.Name, b.Name) })
 		for _, h := range m.holds {
 			if !lp.Holds.Unchanged(h) {
-				return api.NewError(api.KindInUse, fmt.Sprintf("%s is not there to be lent any more: guest %s has ended on %s", h.Name, message.Quote(h.Guest), lp.Host))
+				return api.NewError(api.KindInUse, fmt.Sprintf("cannot convert %s to shared mode: guest %s has stopped on %s", h.Name, message.Quote(h.Guest), lp.Host))
 			}
 			if v := h.Target(); !before.OfVolume(v).Is(model.ModeSH) {
 				m.wanting[model.ModeSH] = append(m.wanting[model.ModeSH], v)

@@ -154,7 +154,7 @@ func (ls *Lockspaces) Stop(ctx context.Context, vg string) error {
 		return err
 	}
 	defer unlock()
-	ctx = executor.WithCause(ctx, &executor.Cause{Text: "the host goes down"})
+	ctx = executor.WithCause(ctx, &executor.Cause{Text: "host shutdown"})
 	now, err := ls.Observer.Observe(ctx)
 	if err != nil {
 		return err
@@ -171,7 +171,7 @@ func (ls *Lockspaces) Stop(ctx context.Context, vg string) error {
 		return err
 	}
 	if now, err = ls.Observer.Observe(ctx); err != nil {
-		ls.Executor.Finish(ctx, e, false, "not seen")
+		ls.Executor.Finish(ctx, e, false, "result not verified")
 		return err
 	}
 	stopped := !now.Started(vg)
@@ -181,7 +181,7 @@ func (ls *Lockspaces) Stop(ctx context.Context, vg string) error {
 	}
 	ls.Executor.Finish(ctx, e, stopped, outcome)
 	if !stopped && e.Err == nil {
-		return fmt.Errorf("'vgchange --lockstop %s' did not stop it", vg)
+		return fmt.Errorf("'vgchange --lockstop %s' did not stop the lockspace", vg)
 	}
 	return e.Err
 }

@@ -38,7 +38,7 @@ func (op *Operator) Activate(ctx context.Context, req api.VolumeRequest, by stri
 	case string(model.ModeSH):
 		mode = model.ModeSH
 	default:
-		return api.Command{}, api.NewError(api.KindBadRequest, fmt.Sprintf("mode %q is neither ex nor sh", req.Mode))
+		return api.Command{}, api.NewError(api.KindBadRequest, fmt.Sprintf("invalid mode %q; use ex or sh", req.Mode))
 	}
 	argv := []string{"virtlvm", "activate", req.Volume}
 	role := model.RoleWritable
@@ -81,7 +81,7 @@ func (op *Operator) Deactivate(ctx context.Context, req api.VolumeRequest, by st
 		if !now.OfVolume(v).Is(model.ModeOff) {
 			return "", op.Reconciler.stillActiveError(v, now)
 		}
-		return v.Name() + " off", nil
+		return v.Name() + " inactive", nil
 	})
 }
 
@@ -96,9 +96,9 @@ func (op *Operator) deactivatable(ctx context.Context, v model.Volume) error {
 		case hold.Idle(h), h.Phase == model.PhaseEnding:
 			mine = true
 		case command:
-			user = h.Subject() + "; wait for its end, or cancel it"
+			user = h.Subject() + "; wait for the command to finish, or cancel it"
 		default:
-			user = "guest " + message.Quote(h.Guest) + "; stop that guest, which releases it"
+			user = "guest " + message.Quote(h.Guest) + "; stop that guest to release the volume"
 		}
 	}
 	if user != "" {
@@ -109,7 +109,7 @@ func (op *Operator) deactivatable(ctx context.Context, v model.Volume) error {
 		return err
 	}
 	if a := now.OfVolume(v); !mine && !a.Is(model.ModeOff) {
-		return api.NewError(api.KindInUse, fmt.Sprintf("%s was not activated by virtlvm (%s); whoever did can run 'lvchange -an %s'", v.Name(), a, v.Name()))
+		return api.NewError(api.KindInUse, fmt.Sprintf("%s was not activated by virtlvm (%s); to deactivate it, run 'lvchange -an %s'", v.Name(), a, v.Name()))
 	}
 	return nil
 }
@@ -132,7 +132,7 @@ func (op *Operator) operate(ctx context.Context, name, by string, argv []string,
 func (op *Operator) noOverlayInUse(ctx context.Context, v model.Volume) error {
 	children, err := op.Catalog.Children(ctx, v)
 	if err != nil {
-		return api.NewError(api.KindOf(err), fmt.Sprintf("cannot tell which volumes have %s below them: %v", v.Name(), err))
+		return api.NewError(api.KindOf(err), fmt.Sprintf("cannot list the overlays of %s: %v", v.Name(), err))
 	}
 	for _, child := range children {
 		holders, err := op.Locks.HoldersOf(ctx, child.VG, []model.Volume{child}, locking.Hints{})
@@ -147,7 +147,7 @@ func (op *Operator) noOverlayInUse(ctx context.Context, v model.Volume) error {
 			texts = append(texts, h.Text(op.Now()))
 		}
 		if len(texts) > 0 {
-			return api.NewError(api.KindInUse, fmt.Sprintf("%s is the template below %s, which is held %s; stop its guest first", v.Name(), child.Name(), strings.Join(texts, " and ")))
+			return api.NewError(api.KindInUse, fmt.Sprintf("%s is the backing image of %s, which is held %s; stop the guest that uses the overlay first", v.Name(), child.Name(), strings.Join(texts, " and ")))
 		}
 	}
 	return nil

@@ -69,5 +69,5 @@ func (rc *Reconciler) pending(j target, actual string) api.Unwanted {
 
 func (rc *Reconciler) stillActiveError(v model.Volume, now inventory.Observation) error {
 	reason := cmp.Or(rc.Health.Failure(v), now.OfVolume(v).String())
-	return api.NewError(api.KindInUse, fmt.Sprintf("%s cannot be deactivated yet: %s; it is tried again by itself", v.Name(), reason))
+	return api.NewError(api.KindInUse, fmt.Sprintf("cannot deactivate %s yet: %s; virtlvm retries automatically", v.Name(), reason))
 }

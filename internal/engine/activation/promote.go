@@ -110,10 +110,10 @@ func (lp *LockdProtocol) convertible(ctx context.Context, vols []model.Volume, n
 		leased, ok := holders[v.LockLV]
 		switch i := slices.IndexFunc(leased, func(h model.Holder) bool { return !h.Self }); {
 		case !ok:
-			lp.Health.SetFailure([]model.Volume{v}, errors.New("its lease is not where LVM says, or LVM does not list it any more"))
+			lp.Health.SetFailure([]model.Volume{v}, errors.New("its lease is not at the offset that LVM reports, or LVM no longer lists the volume"))
 		case i >= 0:
 			lp.Health.SetConflict(v.ID, leased[i])
-			lp.Health.SetFailure([]model.Volume{v}, errors.New("held "+leased[i].Text(lp.Now())+"; taken exclusively when that ends"))
+			lp.Health.SetFailure([]model.Volume{v}, errors.New("held "+leased[i].Text(lp.Now())+"; the exclusive lock will be acquired when that host releases it"))
 		default:
 			can = append(can, v)
 		}

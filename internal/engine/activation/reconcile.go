@@ -68,7 +68,7 @@ func (rc *Reconciler) forgetEnding(ctx context.Context, vg string) {
 		for h := range tx.All() {
 			if h.VG() == vg && h.Phase == model.PhaseEnding {
 				tx.Delete(h)
-				rc.Log.Warn("a volume is left as it is, with its lock: its volume group is not managed any more; 'lvchange -an' gives it up", "volume", h.Name, "guest", h.Guest)
+				rc.Log.Warn("volume remains active and locked because its volume group is no longer managed; release it with 'lvchange -an'", "volume", h.Name, "guest", h.Guest)
 			}
 		}
 	})
@@ -217,7 +217,7 @@ func (rc *Reconciler) closed(ctx context.Context, vols []model.Volume) []model.V
 	}
 	open, err := rc.LVM.OpenCounts(ctx)
 	if err != nil {
-		rc.Health.SetFailure(vols, fmt.Errorf("cannot tell whether it is open: %w", err))
+		rc.Health.SetFailure(vols, fmt.Errorf("cannot determine whether it is open: %w", err))
 		return nil
 	}
 	var all []model.Volume
@@ -274,7 +274,7 @@ func (rc *Reconciler) renamed(ctx context.Context, v model.Volume) (model.Volume
 			rc.Holds.ApplyWhere(ctx, hold.Release, func(h model.Hold) bool { return h.Volume == v.ID && hold.Idle(h) })
 		}
 	}
-	return v, fmt.Errorf("volume %s (uuid %s) is no longer there", v.Name(), v.ID.LV)
+	return v, fmt.Errorf("volume %s (UUID %s) no longer exists", v.Name(), v.ID.LV)
 }
 
 func (rc *Reconciler) rename(ctx context.Context, id model.VolumeID, name string) {

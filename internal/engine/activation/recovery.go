@@ -48,25 +48,25 @@ func (rv *Recovery) ResolveOrphans(ctx context.Context) {
 
 func (rv *Recovery) resolve(ctx context.Context, c store.OpenCommand, now inventory.Observation, sameBoot bool) {
 	if c.State == model.StateStarted || c.State == model.StateProcessing {
-		r := store.Result{State: model.StateInterrupted, ExitCode: -1, Error: "the daemon ended while it ran"}
+		r := store.Result{State: model.StateInterrupted, ExitCode: -1, Error: "the daemon stopped while the command was running"}
 		if !sameBoot {
-			r.Error = "the host went down while it ran"
+			r.Error = "the host went down while the command was running"
 		}
 		if err := rv.Journal.Finish(ctx, c.ID, r, store.HoldChange{}); err != nil {
-			rv.Log.Error("cannot journal the interruption of a command", "command_id", c.ID, "err", err)
+			rv.Log.Error("cannot record the interruption of a command", "command_id", c.ID, "err", err)
 			return
 		}
 	}
-	r := store.Result{State: model.StateFailed, ExitCode: -1, Error: "interrupted; not as wanted"}
+	r := store.Result{State: model.StateFailed, ExitCode: -1, Error: "interrupted before the requested state was reached"}
 	want, known := wantOf(c.Argv)
 	// The row of a create command has no UUID by which to observe the volume.
 	known = known && !slices.ContainsFunc(c.Targets, func(v model.Volume) bool { return v.ID.LV == "" })
 	local := slices.Contains(c.Argv, "-ay")
 	switch {
 	case !sameBoot:
-		r.Outcome = "the host was rebooted: nothing of it is left"
+		r.Outcome = "the host was rebooted, which reset all activations and locks"
 	case !known && !local:
-		r.Error, r.Outcome = "interrupted", "its end was not seen"
+		r.Error, r.Outcome = "interrupted", "result unknown"
 	default:
 		done := true
 		for i, v := range c.Targets {
@@ -75,16 +75,16 @@ func (rv *Recovery) resolve(ctx context.Context, c store.OpenCommand, now invent
 			// Without lvmlockd, only the device shows the result.
 			done = done && (a.Is(want) || local && a.Active)
 		}
-		r.Outcome = "found out by looking: " + now.Describe(c.Targets)
+		r.Outcome = "state after recovery: " + now.Describe(c.Targets)
 		if done {
 			r.State, r.Error = model.StateCompleted, ""
 		}
 	}
 	if err := rv.Journal.Finish(ctx, c.ID, r, store.HoldChange{}); err != nil {
-		rv.Log.Error("cannot journal what became of a command", "command_id", c.ID, "err", err)
+		rv.Log.Error("cannot record the result of an interrupted command", "command_id", c.ID, "err", err)
 		return
 	}
-	rv.Log.Info("found out what became of an interrupted command", "command_id", c.ID, "command", strings.Join(c.Argv, " "), "state", r.State, "outcome", r.Outcome)
+	rv.Log.Info("determined the result of an interrupted command", "command_id", c.ID, "command", strings.Join(c.Argv, " "), "state", r.State, "outcome", r.Outcome)
 }
 
 // wantOf returns the mode that an lvchange command requested.

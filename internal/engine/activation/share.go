@@ -58,7 +58,7 @@ func (aq *Acquirer) ShareGuest(ctx context.Context, uuid string, grant model.Gra
 
 // AlreadyMigrating returns the refusal for a second migration of a guest.
 func AlreadyMigrating(h model.Hold) error {
-	return api.NewError(api.KindInUse, fmt.Sprintf("guest %s is being migrated to %s already", message.Quote(h.Guest), h.Grant.Peer))
+	return api.NewError(api.KindInUse, fmt.Sprintf("guest %s is already being migrated to %s", message.Quote(h.Guest), h.Grant.Peer))
 }
 
 // Reclaim ends an outgoing migration, so that the guest's holds want exclusive locks again.

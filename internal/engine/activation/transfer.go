@@ -78,7 +78,7 @@ func (tf *Transfers) ReleaseIdle(ctx context.Context, req api.ReleaseRequest) (a
 		tf.restoreHold(ctx, held)
 		return api.ReleaseAnswer{}, err
 	}
-	tf.Log.Info("gave up a volume that nobody uses here", "volume", v.Name(), "cause", executor.CauseOf(ctx).Text)
+	tf.Log.Info("released an unused volume", "volume", v.Name(), "cause", executor.CauseOf(ctx).Text)
 	return api.ReleaseAnswer{Mode: string(was.Lock), Use: hold.UseOf(held), Guest: held.Guest}, nil
 }
 
@@ -92,20 +92,20 @@ func (tf *Transfers) releasable(v model.Volume, a model.Actual, operator bool) (
 		case h.Phase == model.PhaseEnding, h.Owner == model.OwnerRetained:
 		case h.Owner == model.OwnerOperator && operator:
 		case h.Owner == model.OwnerOperator:
-			return h, usageError(api.KindHeld, v, "was activated", tf.Host, "by an operator", fmt.Sprintf("'virtlvm deactivate %s' there, or 'virtlvm lock transfer', gives it up", v.Name()))
+			return h, usageError(api.KindHeld, v, "was activated", tf.Host, "by an operator", fmt.Sprintf("release it with 'virtlvm volume deactivate %s' on that host, or use 'virtlvm lock transfer'", v.Name()))
 		default:
 			if !model.IsGuest(h.Owner) {
 				return h, usageError(api.KindInUse, v, "is used", tf.Host, "by "+h.Subject(), "")
 			}
 			if h.Phase == model.PhaseIncoming {
-				return h, api.NewError(api.KindInUse, fmt.Sprintf("guest %s is being migrated to %s; if that has just ended, try again in a moment", message.Quote(h.Guest), tf.Host))
+				return h, api.NewError(api.KindInUse, fmt.Sprintf("guest %s is being migrated to %s; if the migration has just finished, try again in a moment", message.Quote(h.Guest), tf.Host))
 			}
 			return h, usageError(api.KindInUse, v, "is used", tf.Host, "by guest "+message.Quote(h.Guest), "stop or migrate that guest")
 		}
 		ours, held = true, h
 	}
 	if !ours && !a.Is(model.ModeOff) {
-		return held, usageError(api.KindInUse, v, "was not activated by virtlvm", tf.Host, "("+a.String()+")", fmt.Sprintf("whoever did can run 'lvchange -an %s' there", v.Name()))
+		return held, usageError(api.KindInUse, v, "was not activated by virtlvm", tf.Host, "("+a.String()+")", fmt.Sprintf("to deactivate it, run 'lvchange -an %s' on that host", v.Name()))
 	}
 	return held, nil
 }
@@ -140,7 +140,7 @@ func (tf *Transfers) Keep(ctx context.Context, req api.RetainRequest) error {
 		}
 	}
 	if role.Mode() == model.ModeEX && v.HasTag(model.TagShared) {
-		return api.NewError(api.KindUnsupported, fmt.Sprintf("%s is tagged %s and never exclusive to a host", v.Name(), model.TagShared))
+		return api.NewError(api.KindUnsupported, fmt.Sprintf("%s is tagged %s and cannot be locked exclusively", v.Name(), model.TagShared))
 	}
 	now, err := tf.Observer.Observe(ctx)
 	if err != nil {

@@ -19,7 +19,7 @@ func usageError(kind api.Kind, v model.Volume, verb, host, detail, advice string
 
 // keptByPeer combines a local refusal with the failure of the release request to the holder.
 func keptByPeer(v model.Volume, host, holder string, refused, answer error) error {
-	text := fmt.Sprintf("%v (%s was asked for it: %s)", refused, host, executor.PeerMessage(answer))
+	text := fmt.Sprintf("%v (release request to %s failed: %s)", refused, host, executor.PeerMessage(answer))
 	if u := api.UsageOf(answer); u != nil && u.State != "" {
 		text = withAdvice(fmt.Sprintf("%s is held %s, where it %s", v.Name(), holder, u.State), u.Advice)
 	}

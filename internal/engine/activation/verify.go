@@ -42,12 +42,12 @@ func (vf *Verifier) verify(ctx context.Context, e *executor.Effect, want model.L
 // outcome is unknown.
 func (vf *Verifier) compare(ctx context.Context, e *executor.Effect, want model.LockMode, vols []model.Volume) (after *inventory.Observation, wrong []model.Volume, err error) {
 	if e.TimedOut() {
-		vf.Executor.Finish(ctx, e, false, "unknown until the command ends")
-		return nil, nil, api.NewError(api.KindUnknown, fmt.Sprintf("%v; what became of it is looked at when it ends", e.Err))
+		vf.Executor.Finish(ctx, e, false, "unknown until the command exits")
+		return nil, nil, api.NewError(api.KindUnknown, fmt.Sprintf("%v; virtlvm checks the result when the command exits", e.Err))
 	}
 	now, err := vf.Observer.Observe(ctx)
 	if err != nil {
-		vf.Executor.Finish(ctx, e, false, "could not be observed: "+err.Error())
+		vf.Executor.Finish(ctx, e, false, "cannot verify the result: "+err.Error())
 		return nil, nil, err
 	}
 	for _, v := range vols {
@@ -70,7 +70,7 @@ func (vf *Verifier) refresh(ctx context.Context, mode model.LockMode, vols []mod
 		return err
 	}
 	if e.Err != nil {
-		return api.NewError(executor.KindOf(e.Err), fmt.Sprintf("%s is active here and cannot be refreshed: %v", vols[0].Name(), e.Err))
+		return api.NewError(executor.KindOf(e.Err), fmt.Sprintf("cannot refresh active volume %s: %v", vols[0].Name(), e.Err))
 	}
 	return nil
 }
@@ -109,7 +109,7 @@ func (vf *Verifier) explainFailure(ctx context.Context, v model.Volume, f lvm.Fa
 }
 
 func cannotShare(name, segType string) error {
-	return api.NewError(api.KindUnsupported, fmt.Sprintf("%s cannot be activated shared: LVM does not share volumes of type %s", name, segType))
+	return api.NewError(api.KindUnsupported, fmt.Sprintf("cannot activate %s in shared mode: LVM does not support shared activation of type %s", name, segType))
 }
 
 // explainSkipped explains an lvchange that reported success and left a volume in the wrong state.
@@ -118,7 +118,7 @@ func (vf *Verifier) explainSkipped(ctx context.Context, e *executor.Effect, v mo
 	if why := vf.LVM.WhySkipped(ctx, activating && !state.Active); why != "" {
 		return api.NewError(api.KindLocking, fmt.Sprintf("cannot %s %s on %s: %s", e.Kind, v.Name(), vf.Host, why))
 	}
-	return api.NewError(api.KindLocking, fmt.Sprintf("cannot %s %s: lvchange reported success, but its state is: %s; see 'virtlvm command %d'", e.Kind, v.Name(), state, e.ID))
+	return api.NewError(api.KindLocking, fmt.Sprintf("cannot %s %s: lvchange reported success, but its state is: %s; see 'virtlvm command show %d'", e.Kind, v.Name(), state, e.ID))
 }
 
 // confirmLeases verifies that the backend confirms the locks that lvmlockd lists for this host.
@@ -140,7 +140,7 @@ func (vf *Verifier) confirmLeases(ctx context.Context, all []Acquired) error {
 			confirmed = confirmed || h.Self && h.Mode.Covers(t.hold.Wanted())
 		}
 		if !confirmed {
-			return api.NewError(api.KindLocking, fmt.Sprintf("lvmlockd lists a lock of %s that its lease on disk does not have; see 'sanlock client status' and 'lvmlockctl --info'", t.volume.Name()))
+			return api.NewError(api.KindLocking, fmt.Sprintf("lvmlockd reports a lock on %s that the on-disk lease does not confirm; see 'sanlock client status' and 'lvmlockctl --info'", t.volume.Name()))
 		}
 	}
 	return nil

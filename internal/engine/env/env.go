@@ -50,7 +50,7 @@ func (e *Env) Sleep(ctx context.Context, d time.Duration) error {
 	case <-e.After(d):
 		return nil
 	case <-ctx.Done():
-		return api.NewError(api.KindUnknown, "no answer in time")
+		return api.NewError(api.KindUnknown, "the operation timed out")
 	}
 }
 

@@ -68,5 +68,5 @@ func (s *Signals) AwaitReady(ctx context.Context) error {
 	if s.Ready() {
 		return nil
 	}
-	return api.NewError(api.KindUnknown, "virtlvmd has not finished its first look at this host; see 'virtlvm status' and try again")
+	return api.NewError(api.KindUnknown, "virtlvmd has not finished its initial scan of this host; see 'virtlvm status' and try again")
 }

@@ -91,13 +91,13 @@ func (ex *Executor) Begin(ctx context.Context, kind string, cmd run.Cmd, targets
 			return nil, err
 		}
 		ex.Holds.MarkDirty()
-		ex.Log.Error("cannot journal a command; it runs all the same", "command", strings.Join(cmd.Argv(), " "), "err", err)
+		ex.Log.Error("cannot record a command in the journal; running it anyway", "command", strings.Join(cmd.Argv(), " "), "err", err)
 	}
 	cmd.Timeout = ex.Settings().CommandTimeout * time.Duration(1+len(targets)/volumesPerTimeout)
 	if id := e.ID; id != 0 {
 		cmd.OnStart = func(pid int, start uint64) {
 			if err := ex.Journal.Running(ctx, id, pid, start); err != nil {
-				ex.Log.Warn("cannot journal the pid of a command", "command_id", id, "err", err)
+				ex.Log.Warn("cannot record the pid of a command", "command_id", id, "err", err)
 			}
 		}
 	}
@@ -143,7 +143,7 @@ func (ex *Executor) Finish(ctx context.Context, e *Effect, done bool, outcome st
 	case e.TimedOut():
 		r.State, r.ExitCode = model.StateTimedOut, -1
 	case e.Err == nil:
-		r.Error = "exit code 0, but the volumes are not as wanted"
+		r.Error = "exit code 0, but the volumes are not in the requested state"
 	}
 	ex.Health.CountChange(e.Kind, e.cause, r.State)
 	if e.ID == 0 {
@@ -154,7 +154,7 @@ func (ex *Executor) Finish(ctx context.Context, e *Effect, done bool, outcome st
 	}
 	if err := ex.Journal.Finish(ctx, e.ID, r, store.HoldChange{}); err != nil {
 		ex.Holds.MarkDirty()
-		ex.Log.Error("cannot journal the result of a command", "command_id", e.ID, "err", err)
+		ex.Log.Error("cannot record the result of a command", "command_id", e.ID, "err", err)
 	}
 }
 

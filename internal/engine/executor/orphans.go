@@ -13,7 +13,7 @@ import (
 func (ex *Executor) AwaitOrphans(ctx context.Context, only string) {
 	open, err := ex.Journal.OpenCommands(ctx)
 	if err != nil {
-		ex.Log.Error("cannot read the commands of the last daemon", "err", err)
+		ex.Log.Error("cannot read the commands of the previous daemon", "err", err)
 		return
 	}
 	deadline := ex.Now().Add(ex.Settings().CommandTimeout)
@@ -29,7 +29,7 @@ func (ex *Executor) AwaitOrphans(ctx context.Context, only string) {
 			c.PID, c.PIDStart = found[0].PID, found[0].Start
 			// Without the PID, the command would be considered finished.
 			if err := ex.Journal.Running(ctx, c.ID, c.PID, c.PIDStart); err != nil {
-				ex.Log.Warn("cannot journal the pid of a command of the last daemon", "command_id", c.ID, "err", err)
+				ex.Log.Warn("cannot record the pid of a command of the previous daemon", "command_id", c.ID, "err", err)
 			}
 		}
 		for ex.Alive(c.PID, c.PIDStart) && ex.Now().Before(deadline) {

@@ -59,7 +59,7 @@ func (rm *Remote) CallIdempotent(ctx context.Context, host, path string, in, out
 }
 
 // ErrNoPeers is returned for a call on a host without peers.
-var ErrNoPeers = errors.New("no other host is set up to be asked; see 'virtlvm peer authorize'")
+var ErrNoPeers = errors.New("no peers are configured; see 'virtlvm peer authorize'")
 
 // Answered reports whether an error came from the other daemon, which proves that its host is up.
 func Answered(err error) bool {

@@ -37,7 +37,7 @@ func (ex *Executor) RecordFor(ctx context.Context, c *Cause, kind string, argv [
 		return api.Command{Kind: kind, State: string(r.State), Argv: argv, Targets: model.Names(vols), Cause: by, Created: ex.Now(), Finished: ex.Now(), Outcome: outcome}, derr
 	}
 	if err := ex.Journal.Finish(ctx, id, r, store.HoldChange{}, c.TakeQueries()...); err != nil {
-		ex.Log.Error("cannot journal an operator's command", "command_id", id, "err", err)
+		ex.Log.Error("cannot record an operator's command", "command_id", id, "err", err)
 	}
 	if derr != nil {
 		return api.Command{ID: id}, derr
@@ -65,7 +65,7 @@ func PeerRequest[A any](ctx context.Context, ex *Executor, peer, what string, do
 	}
 	ctx = context.WithoutCancel(ctx)
 	if jerr := ex.Journal.Finish(ctx, id, r, store.HoldChange{Steps: c.TakeSteps()}, c.TakeQueries()...); jerr != nil {
-		ex.Log.Error("cannot journal a peer's request", "command_id", id, "err", jerr)
+		ex.Log.Error("cannot record a peer's request", "command_id", id, "err", jerr)
 	}
 	return answer, err
 }
@@ -94,6 +94,6 @@ func (ex *Executor) RecordPeer(ctx context.Context, c *Cause, what string, began
 		q.State, q.Outcome, q.Error = model.StateFailed, "", message.OneLine(err.Error())
 	}
 	if jerr := ex.Journal.AddQueries(ctx, append(c.TakeQueries(), q)); jerr != nil {
-		ex.Log.Error("cannot journal a peer's request", "request", what, "err", jerr)
+		ex.Log.Error("cannot record a peer's request", "request", what, "err", jerr)
 	}
 }

@@ -79,7 +79,7 @@ func (qs *Queues) Lock(ctx context.Context, vg string) (unlock func(), err error
 	case <-q.lock:
 		return qs.locked(vg, q)
 	case <-ctx.Done():
-		return nil, api.NewError(api.KindUnknown, fmt.Sprintf("%s is busy: another operation on it has not ended in time; see 'virtlvm commands' and try again", vg))
+		return nil, api.NewError(api.KindUnknown, fmt.Sprintf("%s is busy: timed out waiting for another operation on the volume group; see 'virtlvm command list' and try again", vg))
 	}
 }
 
@@ -156,7 +156,7 @@ func (qs *Queues) Check(vg string) error {
 }
 
 func (s *stuck) text(now time.Time) string {
-	return fmt.Sprintf("'%s' (pid %d) has not ended for %s; the storage, sanlock or lvmlockd hangs: check them, virtlvm goes on by itself when the command ends",
+	return fmt.Sprintf("'%s' (pid %d) has been running for %s; check the storage, sanlock and lvmlockd (virtlvm resumes automatically when the command exits)",
 		s.command, s.pid, now.Sub(s.since).Round(time.Second))
 }
 
@@ -172,7 +172,7 @@ func (qs *Queues) MarkStuck(vg string, te *run.TimeoutError, since time.Time) {
 	q := qs.queue(vg)
 	q.stuck = append(q.stuck, s)
 	qs.mu.Unlock()
-	qs.Log.Error("an LVM command hangs; starts on its volume group are refused until it ends", "vg", vg, "command", s.command, "pid", s.pid)
+	qs.Log.Error("LVM command is hung; guest starts in its volume group are refused until it exits", "vg", vg, "command", s.command, "pid", s.pid)
 	go func() {
 		<-te.Done
 		qs.mu.Lock()
@@ -180,7 +180,7 @@ func (qs *Queues) MarkStuck(vg string, te *run.TimeoutError, since time.Time) {
 		q.changes++
 		q.stuck = slices.DeleteFunc(q.stuck, func(other *stuck) bool { return other == s })
 		qs.mu.Unlock()
-		qs.Log.Info("the LVM command that hung has ended", "vg", vg, "command", s.command, "pid", s.pid)
+		qs.Log.Info("hung LVM command has exited", "vg", vg, "command", s.command, "pid", s.pid)
 		qs.Signals.Kick()
 	}()
 }
@@ -218,7 +218,7 @@ func (qs *Queues) Drain(ctx context.Context) {
 		}
 		select {
 		case <-ctx.Done():
-			qs.Log.Warn("LVM commands still run; they go on and are looked at by the next daemon", "volume_groups", busy)
+			qs.Log.Warn("LVM commands are still running; their results will be checked when the daemon restarts", "volume_groups", busy)
 			return
 		case <-qs.After(20 * time.Millisecond):
 		}

@@ -193,7 +193,7 @@ func (hs *History) Restore(ctx context.Context, holds []model.Hold) {
 		}
 		steps, err := hs.Journal.HandoffSteps(ctx, guest, limit)
 		if err != nil {
-			hs.Log.Error("cannot read how the last migrations went", "err", err)
+			hs.Log.Error("cannot read the migration history", "err", err)
 			return
 		}
 		for _, s := range groupAttempts(steps) {

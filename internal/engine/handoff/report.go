@@ -17,7 +17,7 @@ func (hs *History) Handoff(ctx context.Context, guest string) (api.GuestHandoff,
 		return api.GuestHandoff{}, err
 	}
 	if len(attempts) == 0 {
-		return api.GuestHandoff{}, api.NewError(api.KindNotFound, "no live migration of guest "+message.Quote(guest)+" from or to this host is known; a migration between two others is told there")
+		return api.GuestHandoff{}, api.NewError(api.KindNotFound, "no live migration of guest "+message.Quote(guest)+" is recorded on this host; run this command on the source or destination host")
 	}
 	newest := attempts[len(attempts)-1]
 	answer := api.GuestHandoff{Guest: newest.Guest, UUID: newest.UUID, Migrations: []api.Migration{}}
@@ -108,7 +108,7 @@ func otherSide(s *Record, answer api.HandoffAnswer, err error) api.HandoffSide {
 	case err != nil:
 		return api.HandoffSide{Host: s.Peer, State: api.HandoffUnknown, Steps: []api.HandoffStep{}, Problem: message.OneLine(err.Error())}
 	case !known:
-		return api.HandoffSide{Host: s.Peer, State: api.HandoffUnknown, Steps: []api.HandoffStep{}, Problem: s.Peer + " knows nothing of it"}
+		return api.HandoffSide{Host: s.Peer, State: api.HandoffUnknown, Steps: []api.HandoffStep{}, Problem: s.Peer + " has no record of this migration"}
 	}
 	side.Host = s.Peer
 	return side

@@ -55,7 +55,7 @@ func (b *Board) Set(topic string, err error) {
 	switch before, after := b.set(b.problems, topic, err); after {
 	case before:
 	case "":
-		b.env.Log.Info("problem solved", "topic", topic)
+		b.env.Log.Info("problem resolved", "topic", topic)
 	default:
 		b.env.Log.Warn("problem", "topic", topic, "problem", after)
 	}

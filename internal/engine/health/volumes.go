@@ -40,7 +40,7 @@ func (b *Board) SetFailure(vols []model.Volume, err error) {
 	text := message.OneLine(err.Error())
 	for _, v := range vols {
 		if b.Volume(v.ID).failure != text {
-			b.env.Log.Warn("a volume is not as wanted", "volume", v.Name(), "reason", text)
+			b.env.Log.Warn("volume is not in the required state", "volume", v.Name(), "reason", text)
 		}
 		b.update(v.ID, func(v *Volume) { v.failure, v.failedAt = text, b.env.Now() })
 	}

@@ -19,15 +19,15 @@ func (s Set) Conflict(owner string, n model.Need, a model.Actual) error {
 			continue
 		}
 		if h.Owner == model.OwnerOperator {
-			return api.NewError(api.KindHeld, fmt.Sprintf("%s is held on this host by an operator (virtlvm activate); run 'virtlvm deactivate %s' first", h.Name, h.Name))
+			return api.NewError(api.KindHeld, fmt.Sprintf("%s is held on this host by an operator (virtlvm volume activate); run 'virtlvm volume deactivate %s' first", h.Name, h.Name))
 		}
 		if key, _, ok := model.CommandOf(h.Owner); ok {
-			return api.NewError(api.KindHeld, fmt.Sprintf("%s is held on this host (%s) by command %s; wait for its end, or cancel it: see 'virtlvm commands'", h.Name, s.env.Host, key))
+			return api.NewError(api.KindHeld, fmt.Sprintf("%s is held on this host (%s) by command %s; wait for the command to finish, or cancel it (see 'virtlvm command list')", h.Name, s.env.Host, key))
 		}
 		if h.Phase == model.PhaseEnding {
-			return api.NewError(api.KindInUse, fmt.Sprintf("%s of guest %s, which has ended, is not released yet on this host; see 'virtlvm status' and try again", h.Name, message.Quote(h.Guest)))
+			return api.NewError(api.KindInUse, fmt.Sprintf("%s of stopped guest %s has not been released on this host yet; see 'virtlvm status' and try again", h.Name, message.Quote(h.Guest)))
 		}
-		return api.NewError(api.KindHeld, fmt.Sprintf("%s is used on this host (%s) by guest %s as a %s disk; stop that guest, or take the disk out of one of the two", h.Name, s.env.Host, message.Quote(h.Guest), h.Role))
+		return api.NewError(api.KindHeld, fmt.Sprintf("%s is used on this host (%s) by guest %s as a %s disk; stop that guest, or detach the disk from one of the two guests", h.Name, s.env.Host, message.Quote(h.Guest), h.Role))
 	}
 	return nil
 }

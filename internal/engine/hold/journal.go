@@ -39,7 +39,7 @@ func (t *Table) Load(ctx context.Context) ([]model.Hold, error) {
 	unlock()
 	t.loaded.Store(true)
 	if len(expired) > 0 {
-		t.env.Log.Info("dropped holds of an earlier boot", "count", len(expired))
+		t.env.Log.Info("discarded holds from a previous boot", "count", len(expired))
 	}
 	t.Persist(ctx, store.HoldChange{Delete: expired})
 	return all, nil
@@ -59,7 +59,7 @@ func (t *Table) Persist(ctx context.Context, change store.HoldChange) {
 		return
 	}
 	if err := t.Write(ctx, change); err != nil {
-		t.env.Log.Error("cannot write the holds", "err", err)
+		t.env.Log.Error("cannot write the holds to the journal", "err", err)
 	}
 }
 

@@ -83,7 +83,7 @@ func (inv *Listing) Unshareable(v model.Volume) string {
 		return "of type " + v.SegType
 	}
 	if v.Moving { // both hosts would copy to the same extents
-		return "being moved by pvmove (try again when that has ended)"
+		return "being moved by pvmove (try again when pvmove has finished)"
 	}
 	if v.Origin != "" {
 		return "a snapshot"
@@ -210,7 +210,7 @@ func (ct *Catalog) ResolveName(ctx context.Context, name string) (model.Volume, 
 		return model.Volume{}, api.NewError(api.KindOutOfScope, fmt.Sprintf("volume group %s is not managed by virtlvm (lock type %s); see [scope] in virtlvm.toml", vg, inv.lockType))
 	}
 	if !found {
-		return model.Volume{}, api.NewError(api.KindNotFound, fmt.Sprintf("there is no volume %s in volume group %s", lv, vg))
+		return model.Volume{}, api.NewError(api.KindNotFound, fmt.Sprintf("volume %s does not exist in volume group %s", lv, vg))
 	}
 	return v, nil
 }
@@ -219,7 +219,7 @@ func (ct *Catalog) ResolveName(ctx context.Context, name string) (model.Volume, 
 func (ct *Catalog) FindByID(ctx context.Context, name, vgUUID, lvUUID string) (model.Volume, error) {
 	v, err := ct.ResolveName(ctx, name)
 	if err == nil && v.ID != (model.VolumeID{VG: vgUUID, LV: lvUUID}) {
-		err = api.NewError(api.KindLocking, fmt.Sprintf("%s is another volume on %s (uuid %s) than the one meant (uuid %s)", v.Name(), ct.Host, v.ID.LV, lvUUID))
+		err = api.NewError(api.KindLocking, fmt.Sprintf("%s is a different volume on %s (UUID %s, expected %s)", v.Name(), ct.Host, v.ID.LV, lvUUID))
 	}
 	return v, err
 }
@@ -234,7 +234,7 @@ func (ct *Catalog) FindLocked(ctx context.Context, vg, lv string) (model.Volume,
 		return model.Volume{}, false, MissingVG(vg)
 	}
 	if inv.Unlocked {
-		return model.Volume{}, false, api.NewError(api.KindLocking, fmt.Sprintf("volume group %s could only be read without its lock; what it says may be out of date", vg))
+		return model.Volume{}, false, api.NewError(api.KindLocking, fmt.Sprintf("volume group %s could only be read without its lock; its metadata may be out of date", vg))
 	}
 	v, found := inv.ByName[lv]
 	return v, found, nil
@@ -249,7 +249,7 @@ func (e *MissingVGError) Unwrap() error { return e.err }
 
 // MissingVG returns a MissingVGError.
 func MissingVG(vg string) error {
-	return &MissingVGError{api.NewError(api.KindNotFound, fmt.Sprintf("there is no volume group %s on this host", vg))}
+	return &MissingVGError{api.NewError(api.KindNotFound, fmt.Sprintf("volume group %s was not found on this host", vg))}
 }
 
 // IsGone reports whether err proves that a volume does not exist.

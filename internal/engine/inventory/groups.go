@@ -89,7 +89,7 @@ func (ct *Catalog) ScopedVGs(ctx context.Context, only string) ([]string, error)
 		}
 	}
 	if only != "" && len(all) == 0 {
-		return nil, api.NewError(api.KindNotFound, fmt.Sprintf("there is no volume group %s on this host", only))
+		return nil, api.NewError(api.KindNotFound, fmt.Sprintf("volume group %s was not found on this host", only))
 	}
 	return all, nil
 }
@@ -108,7 +108,7 @@ func (ct *Catalog) UUIDOf(ctx context.Context, vg string) (string, error) {
 			return "", api.NewError(executor.KindOf(err), fmt.Sprintf("cannot list the volume groups of %s: %v", ct.Host, err))
 		}
 	}
-	return "", api.NewError(api.KindNotFound, fmt.Sprintf("%s has no volume group %s that virtlvm manages", ct.Host, vg))
+	return "", api.NewError(api.KindNotFound, fmt.Sprintf("%s has no managed volume group %s", ct.Host, vg))
 }
 
 // ExtentSize returns the extent size and free space, in bytes, of a VG in which volumes may be created.
@@ -130,7 +130,7 @@ func (ct *Catalog) ExtentSize(ctx context.Context, vg string) (extent, free int6
 		}
 		return g.ExtentSize, g.Free, err
 	}
-	return 0, 0, api.NewError(api.KindNotFound, fmt.Sprintf("there is no volume group %s on this host", vg))
+	return 0, 0, api.NewError(api.KindNotFound, fmt.Sprintf("volume group %s was not found on this host", vg))
 }
 
 // groupOf returns a list that contains the VG if it exists. A listing of its volumes, which callers need anyway,

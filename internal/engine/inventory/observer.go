@@ -95,12 +95,12 @@ func (l Observation) UsableOn(host, vg string) error {
 	if !l.Locks.LockdRunning {
 		advice := "start lvmlockd"
 		if len(l.Locks.Orphans) > 0 {
-			advice = "its locks are orphaned and go on protecting: start it again with 'lvmlockd --adopt 1', or reboot " + host
+			advice = "its orphaned locks still protect their volumes: restart it with 'lvmlockd --adopt 1', or reboot " + host
 		}
 		return api.NewError(api.KindLocking, fmt.Sprintf("lvmlockd is not running on %s; %s", host, advice))
 	}
 	if g, ok := l.Locks.VGs[vg]; !ok || !g.Started {
-		return api.NewError(api.KindLocking, fmt.Sprintf("the lockspace of %s is not started on %s; run 'vgchange --lockstart %s' and look for 'LS sanlock lvm_%s' in 'lvmlockctl --info'", vg, host, vg, vg))
+		return api.NewError(api.KindLocking, fmt.Sprintf("the lockspace of %s is not started on %s; run 'vgchange --lockstart %s' and check for 'LS sanlock lvm_%s' in 'lvmlockctl --info'", vg, host, vg, vg))
 	}
 	return nil
 }

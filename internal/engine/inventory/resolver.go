@@ -135,11 +135,11 @@ func (rs *Resolver) WithNames(ref domain.Ref) (domain.Ref, error) {
 	dev, ok := devices[ref.DMUUID]
 	if !ok {
 		return ref, api.NewError(api.KindBadRequest, fmt.Sprintf(
-			"a disk names its volume by the device uuid %s, which is not active here; name it as /dev/VG/LV", ref.DMUUID))
+			"a disk refers to device UUID %s, which is not active on this host; specify the disk as /dev/VG/LV", ref.DMUUID))
 	}
 	vg, lv, ok := lvm.SplitMapperName(dev.Name)
 	if !ok {
-		return ref, api.NewError(api.KindBadRequest, fmt.Sprintf("the device %s of a disk is no ordinary logical volume", dev.Name))
+		return ref, api.NewError(api.KindBadRequest, fmt.Sprintf("disk device %s is not a regular logical volume", dev.Name))
 	}
 	return domain.Ref{VG: vg, LV: lv, DMUUID: ref.DMUUID}, nil
 }
@@ -160,7 +160,7 @@ func (rs *Resolver) needFor(inv *Listing, im *Image) (model.Need, bool, error) {
 	}
 	if ref.DMUUID != "" && v.ID.DMUUID() != ref.DMUUID {
 		return model.Need{}, false, api.NewError(api.KindLocking, fmt.Sprintf(
-			"the device of %s belongs to another volume than the one LVM names so now; compare 'dmsetup info' and 'lvs -o+lv_uuid' before the next start", v.Name()))
+			"the active device of %s belongs to a different volume than LVM reports under that name; compare 'dmsetup info' and 'lvs -o+lv_uuid' before you start the guest again", v.Name()))
 	}
 	if backend := rs.Locks.For(inv.VG); !backend.Capabilities().Lockd {
 		if err := claimTypes(inv, v); err != nil {
@@ -171,7 +171,7 @@ func (rs *Resolver) needFor(inv *Listing, im *Image) (model.Need, bool, error) {
 	}
 	if im.Role.Mode() == model.ModeEX && v.HasTag(model.TagShared) {
 		return model.Need{}, false, api.NewError(api.KindUnsupported, fmt.Sprintf(
-			"%s is tagged %s (a template or cluster disk), but disk %s would write it; make the disk read-only or shareable, or remove the tag", v.Name(), model.TagShared, im.Disk))
+			"%s is tagged %s (a template or cluster disk), but disk %s is writable; mark the disk read-only or shareable, or remove the tag", v.Name(), model.TagShared, im.Disk))
 	}
 	return model.Need{Volume: v, Role: im.Role, Disk: im.Disk}, true, nil
 }
@@ -197,7 +197,7 @@ func MergeNeeds(found []Image) ([]model.Need, error) {
 		}
 		if old.Role.Mode() == model.ModeEX || f.Need.Role.Mode() == model.ModeEX {
 			return nil, api.NewError(api.KindBadRequest, fmt.Sprintf(
-				"%s is named twice (disk %s %s, disk %s %s) and would be written under itself; remove one", f.Need.Volume.Name(), old.Disk, old.Role, f.Need.Disk, f.Need.Role))
+				"%s is used twice (disk %s as %s, disk %s as %s), and writing to one would corrupt the other; remove one of the disks", f.Need.Volume.Name(), old.Disk, old.Role, f.Need.Disk, f.Need.Role))
 		}
 	}
 	needs := make([]model.Need, 0, len(merged))
@@ -255,7 +255,7 @@ func (rs *Resolver) AwaitStorage(ctx context.Context, found []Image) error {
 // claimTypes refuses volume types with on-disk metadata of their own, which claims cannot protect.
 func claimTypes(inv *Listing, v model.Volume) error {
 	if is := inv.Unshareable(v); is != "" {
-		return api.NewError(api.KindUnsupported, fmt.Sprintf("%s is %s, which virtlvm does not protect in a volume group without lvmlockd; convert it while nothing in it is active on any host: 'vgchange --lock-type sanlock %s'", v.Name(), is, v.VG))
+		return api.NewError(api.KindUnsupported, fmt.Sprintf("%s is %s, which virtlvm does not protect in a volume group without lvmlockd; to convert the volume group, deactivate its volumes on all hosts and run 'vgchange --lock-type sanlock %s'", v.Name(), is, v.VG))
 	}
 	return nil
 }
@@ -279,5 +279,5 @@ func (rs *Resolver) checkVanished(ref domain.Ref) error {
 	if !known {
 		return nil
 	}
-	return api.NewError(api.KindLocking, fmt.Sprintf("LVM does not see volume group %s, although this host has devices of it or had it before; check its paths, and the devices file or filter of lvm.conf ('vgs %s')", ref.VG, ref.VG))
+	return api.NewError(api.KindLocking, fmt.Sprintf("LVM cannot find volume group %s, although it has active devices or was previously visible on this host; check its storage paths and the devices file or filter in lvm.conf ('vgs %s')", ref.VG, ref.VG))
 }

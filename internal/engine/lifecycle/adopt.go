@@ -238,7 +238,7 @@ func (ad *Adopter) releaseUnused(tx *hold.Tx, a *adoption, needs []model.Need) {
 		if h.Owner != a.guest.UUID || needed || hold.StateOf(h) != hold.Active || !ad.Settings().Scope(h.VG()) {
 			continue
 		}
-		ad.Log.Info("a running guest no longer has a volume", "guest", h.Guest, "volume", h.Name)
+		ad.Log.Info("running guest no longer uses a volume", "guest", h.Guest, "volume", h.Name)
 		tx.Apply(hold.Release, h)
 	}
 }
@@ -312,7 +312,7 @@ func renamedUnder(holds hold.Set, n model.Need, open []model.Hold, same bool) er
 			others = others || o.Volume == h.Volume && o.Owner != h.Owner && o.Phase != model.PhaseEnding
 		}
 		if !others && h.Volume.VG == n.Volume.ID.VG && (same || h.Name == n.Volume.Name()) {
-			return api.NewError(api.KindLocking, fmt.Sprintf("%s is not the volume that it was started with (uuid %s), which somebody has renamed; give that its name back, or shut the guest down", n.Volume.Name(), h.Volume.LV))
+			return api.NewError(api.KindLocking, fmt.Sprintf("%s is not the volume that the guest was started with (UUID %s), which has been renamed; restore the original name, or shut down the guest", n.Volume.Name(), h.Volume.LV))
 		}
 	}
 	return nil

@@ -52,7 +52,7 @@ func (hk *Hooks) Hook(ctx context.Context, call api.HookCall) api.HookVerdict {
 		v := store.HookVerdict{Verdict: store.VerdictNoted}
 		if call.Bypassed {
 			v.Verdict = store.VerdictBypassed
-			hk.Log.Warn("BREAK GLASS: a guest passes without virtlvm", "guest", call.Guest, "op", call.Op)
+			hk.Log.Warn("BREAK GLASS: guest allowed without protection", "guest", call.Guest, "op", call.Op)
 		}
 		hk.finishCall(ctx, id, v, c, store.HoldChange{})
 		return api.HookVerdict{Allow: true}
@@ -72,7 +72,7 @@ func (hk *Hooks) Hook(ctx context.Context, call api.HookCall) api.HookVerdict {
 	if err == nil && ctx.Err() != nil {
 		hk.Tracker.Abandon(context.WithoutCancel(work), d.UUID)
 		answered = store.HoldChange{} // Abandon has written newer holds
-		v = store.HookVerdict{Verdict: store.VerdictGone, Message: "the hook had gone before the verdict; what was done for it is undone"}
+		v = store.HookVerdict{Verdict: store.VerdictGone, Message: "the hook exited before the verdict; its changes were rolled back"}
 	}
 	hk.finishCall(ctx, id, v, c, answered)
 	if call.Op == "started" {
@@ -111,7 +111,7 @@ func (hk *Hooks) finishCall(ctx context.Context, id int64, v store.HookVerdict, 
 	})
 	if err != nil {
 		hk.Holds.MarkDirty()
-		hk.Log.Error("cannot journal the end of a hook call", "hook_call", id, "err", err)
+		hk.Log.Error("cannot record the end of a hook call", "hook_call", id, "err", err)
 	}
 }
 
@@ -137,16 +137,16 @@ func (hk *Hooks) verdict(ctx context.Context, call api.HookCall, d *domain.Domai
 func (hk *Hooks) mustBeGone(d *domain.Domain) error {
 	snap, err := hk.Guests.Observe()
 	if err != nil {
-		return api.NewError(api.KindUnknown, fmt.Sprintf("cannot tell whether it runs here already: %v", err))
+		return api.NewError(api.KindUnknown, fmt.Sprintf("cannot determine whether the guest is already running on this host: %v", err))
 	}
 	switch snap.Liveness(d.UUID, d.Name) {
 	case guests.Gone:
 		return nil
 	case guests.Alive:
-		return api.NewError(api.KindHeld, fmt.Sprintf("it has a QEMU on this host already (pid %d); that must end first", snap.ByUUID[d.UUID].PID))
+		return api.NewError(api.KindHeld, fmt.Sprintf("the guest already has a QEMU process on this host (pid %d); that process must exit first", snap.ByUUID[d.UUID].PID))
 	case guests.Unknown:
 	}
-	return api.NewError(api.KindUnknown, "it cannot be told whether it has a QEMU on this host already: its status file in /run/libvirt/qemu, or its process, is not understood")
+	return api.NewError(api.KindUnknown, "cannot determine whether the guest already has a QEMU process on this host; check its status file in /run/libvirt/qemu and its process")
 }
 
 // decide returns the verdict on a call. A non-empty xml replaces the domain definition.

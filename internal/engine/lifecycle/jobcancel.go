@@ -88,7 +88,7 @@ func (jg *JobGuard) abortBlockJob(ctx context.Context, g guests.Guest, job domai
 		journalErr = jg.Journal.Finish(ctx, id, executor.AbortResult(err), store.HoldChange{})
 	}
 	if journalErr != nil {
-		jg.Log.Error("cannot journal the cancellation of a job", "guest", g.Name, "err", errors.Join(journalErr, err))
+		jg.Log.Error("cannot record the cancellation of a job", "guest", g.Name, "err", errors.Join(journalErr, err))
 	}
 	return err
 }

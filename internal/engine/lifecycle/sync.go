@@ -121,7 +121,7 @@ func (tr *Tracker) retain(tx *hold.Tx, h model.Hold) bool {
 		return false
 	}
 	tx.Retain(h)
-	tr.Log.Info("retained a volume of a guest that has ended", "guest", h.Guest, "volume", h.Name)
+	tr.Log.Info("retained a volume of a stopped guest", "guest", h.Guest, "volume", h.Name)
 	return true
 }
 

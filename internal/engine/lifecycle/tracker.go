@@ -169,7 +169,7 @@ func (tr *Tracker) lockStart(ctx context.Context, uuid string) (unlock func(), e
 		return unlock, nil
 	case <-ctx.Done():
 		done()
-		return nil, api.NewError(api.KindUnknown, "an earlier start of it is still being decided; see 'virtlvm hooks' and try again")
+		return nil, api.NewError(api.KindUnknown, "an earlier start of the guest is still in progress; see 'virtlvm hooks' and try again")
 	}
 }
 

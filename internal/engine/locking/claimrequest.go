@@ -80,15 +80,15 @@ func (cb *ClaimBackend) queryMember(ctx context.Context, host string, q api.Clai
 	switch kind := api.KindOf(err); {
 	case err == nil:
 	case executor.Answered(err), kind != api.KindUnreachable && kind != api.KindUnknown:
-		return nil, api.NewError(kind, fmt.Sprintf("%s is a member of %s and refuses: %s", host, q.VG, executor.PeerMessage(err)))
+		return nil, api.NewError(kind, fmt.Sprintf("%s, a member of %s, refused the request: %s", host, q.VG, executor.PeerMessage(err)))
 	case cb.Fencing.isFenced(ctx, host):
 		return nil, ErrFenced
 	default:
 		return nil, api.NewError(api.KindUnknown, fmt.Sprintf(
-			"%s is a member of %s and does not say what it has of it (%v), so that nothing of it is activated here; bring that host back or, if it is surely off, run 'virtlvm host fenced %s' on %s", host, q.VG, err, host, cb.Host))
+			"%s, a member of %s, did not report its claims (%v), so no volume in the group can be activated; bring that host back online or, if you are certain that it is powered off, run 'virtlvm host fenced %s' on %s", host, q.VG, err, host, cb.Host))
 	}
 	if !validAnswer(answer) {
-		return nil, api.NewError(api.KindUnknown, fmt.Sprintf("%s is a member of %s, and what it says it has of it makes no sense; compare `virtlvm version` on both hosts", host, q.VG))
+		return nil, api.NewError(api.KindUnknown, fmt.Sprintf("%s, a member of %s, reported invalid claims; compare 'virtlvm version' on both hosts", host, q.VG))
 	}
 	cb.Fencing.recordBoot(host, answer.BootID)
 	return answer.Claims, nil
@@ -170,11 +170,11 @@ func claimRefusal(v model.Volume, host string, c api.Claim) error {
 	}
 	switch {
 	case c.Claimed == string(model.ModeOff) && c.Active && c.By == "":
-		return api.NewError(api.KindHeld, fmt.Sprintf("%s is active on %s, and virtlvm has not activated it there; whoever did can run 'lvchange -an %s' on %s", v.Name(), host, v.Name(), host))
+		return api.NewError(api.KindHeld, fmt.Sprintf("%s is active on %s but was not activated by virtlvm; to deactivate it, run 'lvchange -an %s' on %s", v.Name(), host, v.Name(), host))
 	case onlyIntent(c):
-		return api.NewError(api.KindHeld, fmt.Sprintf("%s is about to be activated on %s%s; try again if that comes to nothing", v.Name(), host, by))
+		return api.NewError(api.KindHeld, fmt.Sprintf("%s is about to be activated on %s%s; try again if that activation fails", v.Name(), host, by))
 	case c.Claimed == string(model.ModeSH):
-		return api.NewError(api.KindHeld, fmt.Sprintf("%s is claimed shared by %s%s; stop what uses it there", v.Name(), host, by))
+		return api.NewError(api.KindHeld, fmt.Sprintf("%s is claimed in shared mode by %s%s; stop the guest or command that uses it there", v.Name(), host, by))
 	}
 	return api.NewError(api.KindHeld, fmt.Sprintf("%s is claimed exclusively by %s%s; stop the guest that uses it there, or migrate it", v.Name(), host, by))
 }

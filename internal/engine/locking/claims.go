@@ -41,7 +41,7 @@ func (cb *ClaimBackend) Claims(ctx context.Context, peer string, q api.ClaimsQue
 			return api.ClaimsAnswer{}, err
 		}
 		if q.BootID == "" {
-			return api.ClaimsAnswer{}, api.NewError(api.KindBadRequest, peer+" does not say from which boot it asks")
+			return api.ClaimsAnswer{}, api.NewError(api.KindBadRequest, peer+" did not send its boot ID")
 		}
 		if err := cb.Fencing.sameHost(ctx, peer, q.BootID); err != nil {
 			return api.ClaimsAnswer{}, err
@@ -55,12 +55,12 @@ func (cb *ClaimBackend) sameMembers(peer string, q api.ClaimsQuery) error {
 	members := cb.Settings().Claims[q.VG]
 	switch {
 	case !cb.Scope.claimed(q.VG):
-		return api.NewError(api.KindLocking, fmt.Sprintf("%s has no volume group %s without lvmlockd with unsafe_claims in virtlvm.toml", cb.Host, q.VG))
+		return api.NewError(api.KindLocking, fmt.Sprintf("%s does not manage volume group %s with claims; this requires unsafe_claims in virtlvm.toml and a volume group without lvmlockd", cb.Host, q.VG))
 	case !slices.Equal(members, q.Members):
-		return api.NewError(api.KindLocking, fmt.Sprintf("the members of %s are %s on %s, and %s on %s; make them the same in virtlvm.toml on all hosts",
+		return api.NewError(api.KindLocking, fmt.Sprintf("the members of %s are %s on %s, but %s on %s; configure the same members in virtlvm.toml on all hosts",
 			q.VG, strings.Join(q.Members, ", "), peer, strings.Join(members, ", "), cb.Host))
 	case !slices.Contains(members, peer):
-		return api.NewError(api.KindForbidden, fmt.Sprintf("%s is no member of %s (%s)", peer, q.VG, strings.Join(members, ", ")))
+		return api.NewError(api.KindForbidden, fmt.Sprintf("%s is not a member of %s (%s)", peer, q.VG, strings.Join(members, ", ")))
 	}
 	return nil
 }
@@ -171,7 +171,7 @@ func (cb *ClaimBackend) others(members []string) []string {
 }
 
 // ErrFenced is the result for a member that is unreachable and fenced.
-var ErrFenced = errors.New("it does not answer, and counts as off")
+var ErrFenced = errors.New("the host is unreachable and considered powered off")
 
 // Hosts implements Backend. An unreachable member is failed, or dead if it is fenced.
 func (cb *ClaimBackend) Hosts(ctx context.Context, vg string) (map[int]lease.Host, error) {

@@ -44,7 +44,7 @@ func (cl *Cluster) LiveHosts(ctx context.Context, vgs ...string) ([]string, erro
 			case h.Name != "":
 				names[h.Name] = true
 			case len(vgs) == 0 || slices.Contains(vgs, vg):
-				failed = errors.Join(failed, fmt.Errorf("the name of host_id %d in the lockspace of %s is not known", h.ID, vg))
+				failed = errors.Join(failed, fmt.Errorf("the name of host_id %d in the lockspace of %s is unknown", h.ID, vg))
 			}
 		}
 	}
@@ -143,14 +143,14 @@ func ambiguousHosts(byVG map[string]map[int]lease.Host, self string) error {
 				continue
 			}
 			if id, ok := names[h.Name]; ok && id != h.ID {
-				complain("two hosts have the name %s (host_id %d and %d): set our_host_name in /etc/sanlock/sanlock.conf of each; guests cannot be migrated from or to them", h.Name, id, h.ID)
+				complain("two hosts are named %s (host_id %d and %d), so guests cannot be migrated from or to them; set a unique our_host_name in /etc/sanlock/sanlock.conf on each host", h.Name, id, h.ID)
 			}
 			if name, ok := ids[h.ID]; ok && name != h.Name {
-				complain("host_id %d is %s in one lockspace and %s in another (%s): give each host a host_id of its own in /etc/lvm/lvmlocal.conf, or sanlock cannot tell which of them is dead", h.ID, name, h.Name, vg)
+				complain("host_id %d is %s in one lockspace and %s in another (%s), so sanlock cannot detect which host has failed; set a unique host_id in /etc/lvm/lvmlocal.conf on each host", h.ID, name, h.Name, vg)
 			}
 			names[h.Name], ids[h.ID] = h.ID, h.Name
 			if h.Self && h.Name != self && !generatedName(h.Name) {
-				complain("this host is %s to virtlvm and %s to sanlock (host_id %d): virtlvmd must be restarted after a change of our_host_name, and so must sanlock", self, h.Name, h.ID)
+				complain("this host is named %s in virtlvm but %s in sanlock (host_id %d); restart both virtlvmd and sanlock after changing our_host_name", self, h.Name, h.ID)
 			}
 		}
 	}
@@ -175,7 +175,7 @@ func (cl *Cluster) HostsWith(ctx context.Context, vg string) ([]string, error) {
 			case h.Name != "":
 				names[h.Name] = true
 			case in == vg:
-				return nil, fmt.Errorf("the name of the one with host_id %d is not known", h.ID)
+				return nil, fmt.Errorf("the name of host_id %d is unknown", h.ID)
 			}
 		}
 	}

@@ -51,7 +51,7 @@ func (fe *Fencing) DeclareFenced(ctx context.Context, req api.FencedRequest, by 
 	}
 	return fe.Executor.Record(ctx, by, "host fenced", argv, nil, func(ctx context.Context) (string, error) {
 		if req.Withdraw {
-			return req.Host + " is not declared fenced any more", fe.withdrawFenced(ctx, req.Host)
+			return req.Host + " is no longer declared fenced", fe.withdrawFenced(ctx, req.Host)
 		}
 		heard := fe.contacts(req.Host)
 		if err := fe.mayBeFenced(ctx, req.Host); err != nil {
@@ -86,9 +86,9 @@ func (fe *Fencing) putFenced(ctx context.Context, host, by string, heard int) er
 		if err := fe.Journal.DropFenced(context.WithoutCancel(ctx), host); err != nil {
 			return err
 		}
-		return api.NewError(api.KindInUse, host+" has asked something just now, so that it is not off: nothing is declared")
+		return api.NewError(api.KindInUse, host+" has just sent a request, so it is running and cannot be declared fenced")
 	}
-	fe.Log.Warn("a host is declared fenced", "host", host, "by", by, "boot_id", f.BootID)
+	fe.Log.Warn("host declared fenced", "host", host, "by", by, "boot_id", f.BootID)
 	fe.Signals.Kick()
 	return nil
 }
@@ -105,23 +105,23 @@ func (fe *Fencing) withdrawFenced(ctx context.Context, host string) error {
 	case names == "":
 		names = "none"
 	}
-	return api.NewError(api.KindNotFound, fmt.Sprintf("%s is not declared fenced on %s; those that are: %s", host, fe.Host, names))
+	return api.NewError(api.KindNotFound, fmt.Sprintf("%s is not declared fenced on %s; fenced hosts: %s", host, fe.Host, names))
 }
 
 // mayBeFenced refuses this host, non-members and reachable hosts.
 func (fe *Fencing) mayBeFenced(ctx context.Context, host string) error {
 	if host == fe.Host {
-		return api.NewError(api.KindBadRequest, host+" is this host, which is not off")
+		return api.NewError(api.KindBadRequest, host+" is the local host and cannot be declared fenced")
 	}
 	member := false
 	for _, members := range fe.Settings().Claims {
 		member = member || slices.Contains(members, host)
 	}
 	if !member {
-		return api.NewError(api.KindNotFound, host+" is no member of a volume group with unsafe_claims in virtlvm.toml; that of others is known to sanlock, and need not be told")
+		return api.NewError(api.KindNotFound, host+" is not a member of a volume group with unsafe_claims in virtlvm.toml; in other volume groups, sanlock detects failed hosts automatically")
 	}
 	if !fe.Unreachable(ctx, host) {
-		return api.NewError(api.KindInUse, host+" answers, so that it is not off: nothing is declared; stop what it runs there, or switch it off first")
+		return api.NewError(api.KindInUse, host+" is responding and cannot be declared fenced; stop its guests, or power it off first")
 	}
 	return nil
 }
@@ -156,7 +156,7 @@ func (fe *Fencing) isFenced(ctx context.Context, host string) bool {
 	}
 	off, err := fe.FenceStatus(ctx, host)
 	if err != nil {
-		fe.Log.Warn("fence_status does not tell whether a host is off; it counts as running", "host", host, "err", err)
+		fe.Log.Warn("fence_status did not report the power state; assuming that the host is running", "host", host, "err", err)
 		return false
 	}
 	return off
@@ -178,15 +178,15 @@ func (fe *Fencing) recordContact(ctx context.Context, host, bootID string) error
 	}
 	// Complete the write even if the caller has gone.
 	if err := fe.dropFenced(context.WithoutCancel(ctx), f); err != nil {
-		return api.NewError(api.KindOf(err), fmt.Sprintf("%s was declared fenced and is back, which cannot be written down: %v", host, err))
+		return api.NewError(api.KindOf(err), fmt.Sprintf("%s is back online, but its fenced status cannot be cleared in the journal: %v", host, err))
 	}
 	declaration := fmt.Sprintf("%s was declared fenced (by %s, at %s)", host, f.By, time.UnixMilli(f.At).Format("15:04:05"))
-	text := host + " is back: it does not count as fenced any more"
+	text := host + " is back online and no longer considered fenced"
 	switch {
 	case bootID == "":
-		text = declaration + " and is heard of, so that it does not count as fenced any more; unless it was switched off meanwhile, look for guests that run twice"
+		text = declaration + " but is responding and no longer considered fenced; unless it was powered off in the meantime, check for guests that are running on two hosts"
 	case f.BootID == bootID:
-		text = declaration + " and has not been: it runs since before; look for guests that run twice"
+		text = declaration + " but was never powered off; check for guests that are running on two hosts"
 	}
 	fe.Health.Event(api.EventHost, host, text)
 	return nil
@@ -213,9 +213,9 @@ func (fe *Fencing) sameHost(ctx context.Context, host, bootID string) error {
 	err := fe.Remote.Call(short, host, api.RoutePeerHello, struct{}{}, &there)
 	switch {
 	case err != nil:
-		return api.NewError(api.KindUnknown, fmt.Sprintf("%s cannot ask %s back whether there is one host of that name alone (%s); see `virtlvm peer test %s` on %s", fe.Host, host, executor.PeerMessage(err), host, fe.Host))
+		return api.NewError(api.KindUnknown, fmt.Sprintf("%s cannot connect back to %s to verify that the host name is unique (%s); run 'virtlvm peer test %s' on %s", fe.Host, host, executor.PeerMessage(err), host, fe.Host))
 	case there.BootID != "" && there.BootID != bootID: // older versions send none
-		return api.NewError(api.KindLocking, fmt.Sprintf("two hosts are called %s: one asks %s, and another one is reached from there under that name; give each host an our_host_name of its own in /etc/sanlock/sanlock.conf", host, fe.Host))
+		return api.NewError(api.KindLocking, fmt.Sprintf("two hosts are named %s: the one that contacted %s is not the one reachable under that name; set a unique our_host_name in /etc/sanlock/sanlock.conf on each host", host, fe.Host))
 	}
 	fe.recordBoot(host, bootID)
 	return nil
@@ -241,7 +241,7 @@ func (fe *Fencing) dropFenced(ctx context.Context, f model.Fenced) error {
 func (fe *Fencing) Restore(ctx context.Context) {
 	all, err := fe.Journal.Fenced(ctx)
 	if err != nil {
-		fe.Log.Error("cannot read which hosts are declared fenced; none is", "err", err)
+		fe.Log.Error("cannot read the fenced hosts; treating no host as fenced", "err", err)
 		return
 	}
 	for _, f := range all {
@@ -253,9 +253,9 @@ func (fe *Fencing) Restore(ctx context.Context) {
 		}
 		// The other host may have returned while this one was down.
 		if err := fe.Journal.DropFenced(ctx, f.Host); err != nil {
-			fe.Log.Error("cannot forget a declaration of an earlier boot; it does not count", "host", f.Host, "err", err)
+			fe.Log.Error("cannot delete a fencing declaration from a previous boot; ignoring it", "host", f.Host, "err", err)
 		}
-		fe.Health.Event(api.EventHost, f.Host, fmt.Sprintf("%s was declared fenced (by %s, at %s) before this host was down itself, and does not count as fenced any more: if it still is off, run 'virtlvm host fenced %s' again",
+		fe.Health.Event(api.EventHost, f.Host, fmt.Sprintf("%s was declared fenced (by %s, at %s) before this host rebooted and is no longer considered fenced; if it is still powered off, run 'virtlvm host fenced %s' again",
 			f.Host, f.By, time.UnixMilli(f.At).Local().Format(time.DateTime), f.Host))
 	}
 }

@@ -18,7 +18,7 @@ func (lk *Locks) HoldersOf(ctx context.Context, vg string, vols []model.Volume, 
 	unknown := vols[0]
 	for _, v := range vols {
 		if _, known := all[v.LockLV]; err == nil && !known {
-			unknown, err = v, errors.New("its lease is not where LVM says")
+			unknown, err = v, errors.New("its lease is not at the offset that LVM reports")
 		}
 	}
 	if err != nil {
@@ -26,7 +26,7 @@ func (lk *Locks) HoldersOf(ctx context.Context, vg string, vols []model.Volume, 
 		if backend.Capabilities().Source == api.KnownLease {
 			why = ErrUnreadable
 		}
-		return nil, api.WrapError(api.KindLocking, fmt.Sprintf("cannot tell who holds %s: %v", unknown.Name(), err), why)
+		return nil, api.WrapError(api.KindLocking, fmt.Sprintf("cannot determine who holds %s: %v", unknown.Name(), err), why)
 	}
 	return all, nil
 }
@@ -45,14 +45,14 @@ const (
 func (lk *Locks) ExplainHeld(ctx context.Context, v model.Volume) error {
 	holders, err := lk.winner(ctx, v)
 	if err != nil {
-		return api.NewError(api.KindHeld, fmt.Sprintf("%s is locked by another host, and its lease cannot be read to tell which (%v)", v.Name(), err))
+		return api.NewError(api.KindHeld, fmt.Sprintf("%s is locked by another host, and its lease cannot be read to identify the host (%v)", v.Name(), err))
 	}
 	return lk.HeldBy(v, holders)
 }
 
 // ErrUnsettled marks a refusal that may soon resolve itself: the lock has just been released, or a holder is not known
 // to be alive.
-var ErrUnsettled = errors.New("the holder of the lock is not settled")
+var ErrUnsettled = errors.New("the lock holder is changing")
 
 // HeldBy returns the refusal for a volume with the given holders.
 func (lk *Locks) HeldBy(v model.Volume, holders []model.Holder) error {
@@ -68,10 +68,10 @@ func (lk *Locks) HeldBy(v model.Volume, holders []model.Holder) error {
 		}
 	}
 	if len(others) == 0 && len(holders) > 0 {
-		return api.NewError(api.KindLocking, fmt.Sprintf("%s has a lease of this host itself, left over from an lvmlockd that is gone; start lvmlockd with '--adopt 1', or reboot this host", v.Name()))
+		return api.NewError(api.KindLocking, fmt.Sprintf("%s has an orphaned lease from a previous lvmlockd process on this host; start lvmlockd with '--adopt 1', or reboot this host", v.Name()))
 	}
 	if len(others) == 0 {
-		return api.WrapError(api.KindHeld, fmt.Sprintf("%s was locked by another host a moment ago, and its lease is free now; try again", v.Name()), ErrUnsettled)
+		return api.WrapError(api.KindHeld, fmt.Sprintf("%s was locked by another host a moment ago, but its lease is now free; try again", v.Name()), ErrUnsettled)
 	}
 	text := fmt.Sprintf("%s is held %s", v.Name(), strings.Join(others, " and "))
 	for _, h := range holders {
@@ -80,10 +80,10 @@ func (lk *Locks) HeldBy(v model.Volume, holders []model.Holder) error {
 			if v.Pool != "" && v.LockLV != v.ID.LV { // the pool owns the lock and can be active on its own
 				vols += " " + v.VG + "/" + v.Pool
 			}
-			return api.WrapError(api.KindHeld, fmt.Sprintf("%s; stop the guest that uses it there, or run 'lvchange -an %s' on %s if nothing does", text, vols, h.Label()), cause)
+			return api.WrapError(api.KindHeld, fmt.Sprintf("%s; stop the guest that uses it there, or run 'lvchange -an %s' on %s if it is unused", text, vols, h.Label()), cause)
 		}
 	}
-	return api.WrapError(api.KindHeld, text+"; never force the lock", cause)
+	return api.WrapError(api.KindHeld, text+"; do not force the lock", cause)
 }
 
 // winner polls for the holder of a refused lock. sanlock refuses a contended lease before the winner's name is on disk.

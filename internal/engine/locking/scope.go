@@ -70,7 +70,7 @@ func (sc *Scope) Manages(vg, lockType string) (bool, error) {
 		return false, nil
 	}
 	return false, api.NewError(api.KindUnsupported, fmt.Sprintf(
-		"volume group %s uses lock type %s, which virtlvm does not support yet; put it under [scope] exclude in virtlvm.toml to start guests on it unprotected", vg, lockType))
+		"volume group %s uses lock type %s, which virtlvm does not support yet; add it to [scope] exclude in virtlvm.toml to start guests on it unprotected", vg, lockType))
 }
 
 // IsManaged is Manages with the lock type that LVM last reported.
@@ -112,7 +112,7 @@ func (sc *Scope) CheckMutable(vg string) error {
 	if !sc.claimed(vg) {
 		return nil
 	}
-	return api.NewError(api.KindUnsupported, fmt.Sprintf("volume group %s has no lvmlockd, so that no volume in it is made, resized, tagged or removed by virtlvm: two hosts could change its metadata at once; convert it while nothing in it is active on any host: 'vgchange --lock-type sanlock %s'", vg, vg))
+	return api.NewError(api.KindUnsupported, fmt.Sprintf("volume group %s does not use lvmlockd, so virtlvm cannot create, resize, tag or remove its volumes: two hosts could modify the metadata concurrently; to convert the volume group, deactivate its volumes on all hosts and run 'vgchange --lock-type sanlock %s'", vg, vg))
 }
 
 // KnownVGs returns the managed VGs with a lockspace, as of the last full pass.

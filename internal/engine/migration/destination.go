@@ -89,7 +89,7 @@ func (dst *Destination) Incoming(ctx context.Context, t activation.Request, call
 		}
 	}
 	if !dst.Remote.Configured() {
-		return nil, api.NewError(api.KindUnsupported, fmt.Sprintf("its volumes are held by %s, and %s", source, executor.ErrNoPeers))
+		return nil, api.NewError(api.KindUnsupported, fmt.Sprintf("its volumes are held by %s, but %s", source, executor.ErrNoPeers))
 	}
 	if err := dst.awaitEnded(ctx, t); err != nil {
 		return nil, err
@@ -114,17 +114,17 @@ func (dst *Destination) Incoming(ctx context.Context, t activation.Request, call
 		return nil, here.err
 	}
 	if err != nil {
-		return nil, api.NewError(api.KindOf(err), fmt.Sprintf("%s holds its volumes and does not lend them: %s", source, executor.PeerMessage(err)))
+		return nil, api.NewError(api.KindOf(err), fmt.Sprintf("%s holds its volumes and did not share them: %s", source, executor.PeerMessage(err)))
 	}
 	if !shared.Migrating {
-		dst.History.AddStep(ctx, t.Owner, model.StepNothingLent, source+" says that no live migration of it is under way")
+		dst.History.AddStep(ctx, t.Owner, model.StepNothingLent, source+" reports no live migration of the guest in progress")
 		return nil, nil
 	}
 	if err := dst.notSaved(call.Guest); err != nil {
 		return nil, err
 	}
 	if !handoff.ValidID(shared.Grant) {
-		return nil, api.NewError(api.KindInternal, fmt.Sprintf("%s lends its volumes without a grant that could be used (%q); compare `virtlvm version` on both hosts", source, message.Clip(shared.Grant)))
+		return nil, api.NewError(api.KindInternal, fmt.Sprintf("%s returned an invalid migration grant (%q); compare 'virtlvm version' on both hosts", source, message.Clip(shared.Grant)))
 	}
 	t.Incoming, t.Grant, t.Observed = true, model.Grant{ID: shared.Grant, Peer: source}, here.seen
 	if err := dst.acquireShared(ctx, t, here.found, shared); err != nil {
@@ -163,7 +163,7 @@ func (dst *Destination) awaitEnded(ctx context.Context, t activation.Request) er
 			return nil
 		}
 		if !dst.Retry(ctx, end, time.Second) {
-			return api.NewError(api.KindInUse, fmt.Sprintf("%s is still %s on this host from before; see 'virtlvm status' and try again", left[0].Name, left[0].Phase))
+			return api.NewError(api.KindInUse, fmt.Sprintf("%s still has an earlier hold (%s) on this host; see 'virtlvm status' and try again", left[0].Name, left[0].Phase))
 		}
 	}
 }
@@ -206,7 +206,7 @@ func (dst *Destination) acquireShared(ctx context.Context, t activation.Request,
 		if !known {
 			var err error
 			if v, err = dst.Catalog.ResolveName(ctx, l.Name); err != nil {
-				return api.NewError(api.KindOf(err), fmt.Sprintf("the source has a volume that this host has not: %v", err))
+				return api.NewError(api.KindOf(err), fmt.Sprintf("a volume of the guest is unavailable on the destination host: %v", err))
 			}
 		}
 		need, err := sharedNeed(v, l)
@@ -218,7 +218,7 @@ func (dst *Destination) acquireShared(ctx context.Context, t activation.Request,
 	}
 	for _, f := range found {
 		if f.Managed && !offered[f.Need.Volume.ID] {
-			return api.NewError(api.KindHeld, fmt.Sprintf("%s names %s, but the guest does not have it on %s", message.Quote(t.Guest), f.Need.Volume.Name(), t.Grant.Peer))
+			return api.NewError(api.KindHeld, fmt.Sprintf("the definition of %s refers to %s, but the guest does not use that volume on %s", message.Quote(t.Guest), f.Need.Volume.Name(), t.Grant.Peer))
 		}
 	}
 	var all []activation.Acquired
@@ -236,13 +236,13 @@ func (dst *Destination) acquireShared(ctx context.Context, t activation.Request,
 // sharedNeed returns the need for a volume that the source shares, after verifying its UUIDs and role.
 func sharedNeed(v model.Volume, l api.LentVolume) (model.Need, error) {
 	if v.ID != (model.VolumeID{VG: l.VGUUID, LV: l.LVUUID}) {
-		return model.Need{}, api.NewError(api.KindLocking, fmt.Sprintf("%s is another volume on this host than on the source (uuid %s, there %s)", l.Name, v.ID.LV, l.LVUUID))
+		return model.Need{}, api.NewError(api.KindLocking, fmt.Sprintf("%s is a different volume on this host (UUID %s) than on the source host (UUID %s)", l.Name, v.ID.LV, l.LVUUID))
 	}
 	role := model.Role(l.Role)
 	switch role {
 	case model.RoleWritable, model.RoleShareable, model.RoleReadOnly, model.RoleBacking, model.RoleMirror:
 	default:
-		return model.Need{}, api.NewError(api.KindUnsupported, fmt.Sprintf("the source uses %s as %q, which this version does not know", l.Name, l.Role))
+		return model.Need{}, api.NewError(api.KindUnsupported, fmt.Sprintf("the source host uses %s in role %q, which this version does not support", l.Name, l.Role))
 	}
 	return model.Need{Volume: v, Role: role}, nil
 }
@@ -265,14 +265,14 @@ func (dst *Destination) Prepare(ctx context.Context, t activation.Request, call 
 		return false, err
 	}
 	if !ok || carried.ID != grant.ID {
-		return false, api.NewError(api.KindHeld, fmt.Sprintf("guest %s is being migrated to this host from %s; wait for that to end; if it is the migration that is refused, another hook, see /etc/libvirt/hooks/qemu.d, has taken virtlvm's grant out of the domain", message.Quote(t.Guest), grant.Peer))
+		return false, api.NewError(api.KindHeld, fmt.Sprintf("guest %s is being migrated to this host from %s; wait for the migration to finish (if the migration itself fails with this error, another hook in /etc/libvirt/hooks/qemu.d removed the virtlvm grant from the domain XML)", message.Quote(t.Guest), grant.Peer))
 	}
 	// Allow a busy source more than the default timeout.
 	asking, done := context.WithTimeout(ctx, settleTimeout)
 	defer done()
 	answer, err := dst.askGrant(asking, t.Owner, grant, true)
 	if err != nil {
-		err = api.NewError(api.KindUnknown, fmt.Sprintf("%s cannot say whether the migration goes on: %v", grant.Peer, err))
+		err = api.NewError(api.KindUnknown, fmt.Sprintf("%s did not confirm that the migration is still in progress: %v", grant.Peer, err))
 		dst.History.AddStep(ctx, t.Owner, model.StepFailed, err.Error())
 		return false, err
 	}
@@ -329,10 +329,10 @@ func (dst *Destination) checkIncoming(ctx context.Context, uuid string) {
 	if err != nil && dst.UptimeMillis()-max(held.Attempt.AnsweredMillis, dst.confirmedAt(uuid)) < incomingTimeout.Milliseconds() {
 		return
 	}
-	dst.Log.Info("gave up volumes of a migration that did not come", "guest", held.Guest, "from", held.Grant.Peer, "source_says", answer.Reason, "err", err)
-	why := "libvirt did not go on with it: " + answer.Reason
+	dst.Log.Info("released the volumes of an abandoned migration", "guest", held.Guest, "from", held.Grant.Peer, "source_reason", answer.Reason, "err", err)
+	why := "libvirt did not continue the migration: " + answer.Reason
 	if err != nil {
-		why = fmt.Sprintf("libvirt did not go on with it: %v", err)
+		why = fmt.Sprintf("libvirt did not continue the migration: %v", err)
 	}
 	dst.History.AddStep(ctx, uuid, model.StepFailed, why)
 	dst.Holds.ApplyWhere(ctx, hold.Release, func(h model.Hold) bool {
@@ -372,7 +372,7 @@ func (dst *Destination) notSaved(guest string) error {
 	}
 	if saved {
 		return api.NewError(api.KindInUse, fmt.Sprintf(
-			"it was saved on %s before it ran elsewhere, and would go on from there at its next start, over what it has written since: run 'virsh managedsave-remove %s' on %s first",
+			"the guest has an outdated managed save image on %s, and restoring it at the next start would corrupt its disks; run 'virsh managedsave-remove %s' on %s first",
 			dst.Host, message.Quote(guest), dst.Host))
 	}
 	return nil

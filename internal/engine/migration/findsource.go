@@ -57,7 +57,7 @@ type localVolumes struct {
 // resolveAsync observes this host while the source is being called. If the source was guessed, it first resolves the
 // volumes and verifies the guess.
 func (dst *Destination) resolveAsync(ctx context.Context, t activation.Request, d *domain.Domain, source string, found []inventory.Image) (wait func() localVolumes) {
-	here := localVolumes{found: found, err: api.NewError(api.KindUnknown, "this host was not looked at")}
+	here := localVolumes{found: found, err: api.NewError(api.KindUnknown, "the state of this host was not read")}
 	ctx = dst.Branch(ctx, "looks for "+t.Owner)
 	var done sync.WaitGroup
 	done.Go(func() {
@@ -86,7 +86,7 @@ func (dst *Destination) confirmSource(ctx context.Context, t activation.Request,
 	}
 	source, err := dst.sourceOf(ctx, t, found, locking.Hints{})
 	if err == nil && source != "" && source != guessed {
-		err = api.NewError(api.KindHeld, fmt.Sprintf("its volumes are held by %s, and a moment ago they were by %s; try again", source, guessed))
+		err = api.NewError(api.KindHeld, fmt.Sprintf("its volumes are now held by %s instead of %s; try again", source, guessed))
 	}
 	return found, err
 }
@@ -119,7 +119,7 @@ func (dst *Destination) runsElsewhere(ctx context.Context, uuid string, found []
 		}
 		hosts, err := dst.Cluster.HostsWith(ctx, f.Need.Volume.VG)
 		if err != nil {
-			dst.Log.Warn("cannot tell whether a guest runs elsewhere", "guest", uuid, "err", err)
+			dst.Log.Warn("cannot determine whether a guest is running on another host", "guest", uuid, "err", err)
 		}
 		for _, h := range hosts {
 			names[h] = true
@@ -128,7 +128,7 @@ func (dst *Destination) runsElsewhere(ctx context.Context, uuid string, found []
 	hosts := slices.Sorted(maps.Keys(names))
 	answers := env.Map(hosts, func(host string) (a api.GuestAnswer) {
 		if err := dst.Remote.Call(dst.Branch(ctx, "asks "+host), host, api.RoutePeerGuest, api.GuestQuery{UUID: uuid}, &a); err != nil {
-			dst.Log.Warn("cannot tell whether a guest runs elsewhere", "guest", uuid, "host", host, "err", err)
+			dst.Log.Warn("cannot determine whether a guest is running on another host", "guest", uuid, "host", host, "err", err)
 		}
 		return a
 	})
@@ -166,15 +166,15 @@ func (dst *Destination) sourceAmong(ctx context.Context, t activation.Request, v
 	for _, h := range holders {
 		switch {
 		case h.Self && dst.runsHere(t.Owner):
-			return "", api.NewError(api.KindHeld, fmt.Sprintf("guest %s already runs on this host", message.Quote(t.Guest)))
+			return "", api.NewError(api.KindHeld, fmt.Sprintf("guest %s is already running on this host", message.Quote(t.Guest)))
 		case h.Self:
 			// Later steps wait for an earlier migration's release and refuse an operator's hold.
 		case h.State != model.HostLive && h.State != model.HostUnknown: // an answer will prove that it is alive
 			return "", dst.Locks.ExplainHeld(ctx, v)
 		case h.Twin:
-			return "", api.NewError(api.KindLocking, fmt.Sprintf("its volumes are held by %s, and another host has the same name, so that the right one cannot be asked; give each host an our_host_name of its own in /etc/sanlock/sanlock.conf", h.Label()))
+			return "", api.NewError(api.KindLocking, fmt.Sprintf("its volumes are held by %s, but two hosts have that name; set a unique our_host_name in /etc/sanlock/sanlock.conf on each host", h.Label()))
 		case source != "" && source != h.Label():
-			return "", api.WrapError(api.KindHeld, fmt.Sprintf("its volumes are held by two hosts, %s and %s; find out where it runs, and whether virtlvmd runs on both", source, h.Label()), errTwoHolders)
+			return "", api.WrapError(api.KindHeld, fmt.Sprintf("its volumes are held by two hosts, %s and %s; check where the guest is running and that virtlvmd is running on both hosts", source, h.Label()), errTwoHolders)
 		default:
 			source = h.Label()
 		}

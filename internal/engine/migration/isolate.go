@@ -22,7 +22,7 @@ func (mo *Monitor) isolate(ctx context.Context, uuid string, grant model.Grant) 
 			continue
 		}
 		if err := mo.isolateOne(ctx, h); err != nil {
-			failed = errors.Join(failed, fmt.Errorf("%s is not cut off: %w", h.Name, err))
+			failed = errors.Join(failed, fmt.Errorf("cannot isolate %s: %w", h.Name, err))
 		}
 	}
 	return failed
@@ -45,10 +45,10 @@ func (mo *Monitor) isolateOne(ctx context.Context, h model.Hold) error {
 		return err
 	}
 	if name != lvm.MapperName(vg, lv) {
-		return fmt.Errorf("its device is called %s", name)
+		return fmt.Errorf("its device has the unexpected name %s", name)
 	}
 	if !table.All(lvm.TargetLinear) {
-		return fmt.Errorf("its device is not linear but %s", strings.Join(table, ", "))
+		return fmt.Errorf("its device is not linear (targets: %s)", strings.Join(table, ", "))
 	}
 	vols := []model.Volume{{ID: h.Volume, VG: vg, LV: lv, LockLV: h.LockLV}}
 	e, err := mo.Executor.Begin(ctx, "cut off", lvm.CutOffCmd(vg, lv), vols, store.HoldChange{}, executor.Journalled)
@@ -59,7 +59,7 @@ func (mo *Monitor) isolateOne(ctx context.Context, h model.Hold) error {
 	done := err == nil && table.All(lvm.TargetError)
 	mo.Executor.Finish(ctx, e, done, h.Name+" table: "+strings.Join(table, ", "))
 	if !done {
-		return errors.Join(e.Err, err, errors.New("see 'virtlvm commands'"))
+		return errors.Join(e.Err, err, errors.New("see 'virtlvm command list'"))
 	}
 	return nil
 }

@@ -102,17 +102,17 @@ func (mo *Monitor) abortIfDestinationFailed(ctx context.Context, h model.Hold) e
 	if g := snap.ByUUID[h.Owner]; err != nil || g.State != "running" || !handoff.Granted(h.Grant, g.Job) {
 		return nil
 	}
-	dead := fmt.Sprintf("%s is dead, to which guest %s is being migrated", h.Grant.Peer, message.Quote(h.Guest))
+	dead := fmt.Sprintf("destination host %s failed during the migration of guest %s", h.Grant.Peer, message.Quote(h.Guest))
 	if err := mo.abortJob(ctx, h); err != nil {
-		return fmt.Errorf("%s, and libvirt does not end that (%w): run 'virsh domjobabort %s' on %s", dead, err, h.Guest, mo.Host)
+		return fmt.Errorf("%s, and libvirt could not abort the migration (%w); run 'virsh domjobabort %s' on %s", dead, err, h.Guest, mo.Host)
 	}
-	return fmt.Errorf("%s: libvirt has been told to end that", dead)
+	return fmt.Errorf("%s; the migration is being aborted", dead)
 }
 
 // abortJob aborts a migration through libvirt and journals the call.
 func (mo *Monitor) abortJob(ctx context.Context, h model.Hold) error {
 	id, err := mo.Executor.OpenRow(ctx, store.Intent{
-		Kind: "abort", Argv: []string{"virDomainAbortJob", h.Guest}, Cause: h.Grant.Peer + " is dead", BootID: mo.BootID,
+		Kind: "abort", Argv: []string{"virDomainAbortJob", h.Guest}, Cause: h.Grant.Peer + " has failed", BootID: mo.BootID,
 	}, store.HoldChange{})
 	if err != nil {
 		return err
@@ -120,8 +120,8 @@ func (mo *Monitor) abortJob(ctx context.Context, h model.Hold) error {
 	defer mo.Executor.CloseRow(id)
 	err = mo.AbortJob(ctx, h.Owner)
 	if jerr := mo.Journal.Finish(ctx, id, executor.AbortResult(err), store.HoldChange{}); jerr != nil {
-		mo.Log.Error("cannot journal the result of a command", "command_id", id, "err", jerr)
+		mo.Log.Error("cannot record the result of a command", "command_id", id, "err", jerr)
 	}
-	mo.Log.Warn("told libvirt to end a migration to a dead host", "guest", h.Guest, "to", h.Grant.Peer, "err", err)
+	mo.Log.Warn("requested the abort of a migration to a failed host", "guest", h.Guest, "to", h.Grant.Peer, "err", err)
 	return err
 }

@@ -36,9 +36,9 @@ type Preflight struct {
 func (pf *Preflight) Blockers(ctx context.Context, g guests.Guest, now inventory.Observation) []string {
 	switch g.Alive {
 	case guests.Gone:
-		return []string{"it does not run here"}
+		return []string{"the guest is not running on this host"}
 	case guests.Unknown:
-		return []string{"it cannot be told whether it runs here"}
+		return []string{"cannot determine whether the guest is running on this host"}
 	case guests.Alive:
 	}
 	var why []string
@@ -55,12 +55,12 @@ func (pf *Preflight) Blockers(ctx context.Context, g guests.Guest, now inventory
 			why = append(why, no)
 		}
 		if a := now.OfHold(h); !a.Is(h.Wanted()) {
-			why = append(why, fmt.Sprintf("%s should be %s and is %s", h.Name, h.Wanted(), a))
+			why = append(why, fmt.Sprintf("%s should be %s but is %s", h.Name, h.Wanted(), a))
 		}
 	}
 	fixed, err := cannotBeShared(holds, func(vg, uuid string) (*inventory.Listing, error) { return pf.Catalog.ListIfChanged(ctx, vg, uuid, now) })
 	if err != nil {
-		fixed = []string{fmt.Sprintf("it cannot be told whether LVM can share its volumes: %v", err)}
+		fixed = []string{fmt.Sprintf("cannot determine whether LVM can share its volumes: %v", err)}
 	}
 	why = append(why, fixed...)
 	why = append(why, pf.libvirtBlockers(g)...)
@@ -78,19 +78,19 @@ func (pf *Preflight) occupied(g guests.Guest) string {
 		switch h.Phase {
 		case model.PhaseLent:
 			if g.Job.Async != handoff.JobOut {
-				return "it may have been left over from its migration to " + h.Grant.Peer + "; see 'virtlvm status'"
+				return "the guest may be a stale source domain from its migration to " + h.Grant.Peer + "; see 'virtlvm status'"
 			}
-			return "it is being migrated to " + h.Grant.Peer
+			return "the guest is being migrated to " + h.Grant.Peer
 		case model.PhaseIncoming:
-			return "it is being migrated to here from " + h.Grant.Peer
+			return "the guest is being migrated to this host from " + h.Grant.Peer
 		case model.PhaseHeld, model.PhaseEnding:
 		}
 	}
 	switch {
 	case g.Job.Async != "" && g.Job.Async != "none":
-		return "libvirt is busy with it (" + g.Job.Async + ")"
+		return "a libvirt job is in progress (" + g.Job.Async + ")"
 	case g.BlockJobs:
-		return "a block job runs on one of its disks, and libvirt migrates it only when that has ended"
+		return "a block job is running on one of its disks; wait for the job to finish"
 	}
 	return ""
 }
@@ -108,7 +108,7 @@ func cannotBeShared(holds []model.Hold, read func(vg, uuid string) (*inventory.L
 		case err != nil:
 			return nil, err
 		case inv == nil || inv.ByName[lv].ID != h.Volume:
-			why = append(why, "LVM does not list "+h.Name+" any more")
+			why = append(why, "volume "+h.Name+" is no longer listed by LVM")
 		default:
 			if is := inv.Unshareable(inv.ByName[lv]); is != "" {
 				why = append(why, h.Name+" is "+is+", which LVM cannot share between two hosts")
@@ -126,7 +126,7 @@ func (pf *Preflight) Shareable(ctx context.Context, uuid string) error {
 	if err != nil || len(why) == 0 {
 		return err
 	}
-	return api.NewError(api.KindUnsupported, why[0]+"; shut the guest down to move it")
+	return api.NewError(api.KindUnsupported, why[0]+"; shut down the guest to move it")
 }
 
 // libvirtBlockers lists the reasons for which libvirt or QEMU would refuse a live migration.
@@ -160,12 +160,12 @@ func (pf *Preflight) unsafeDisks(g guests.Guest, d *domain.Domain) []string {
 				why = append(why, fmt.Sprintf("disk %s: %v", disk.Target, err))
 				continue
 			}
-			why = append(why, fmt.Sprintf("disk %s is declared as a file, which libvirt takes for local and migrates only with --unsafe; declare it as <disk type='block'>", disk.Target))
+			why = append(why, fmt.Sprintf("disk %s is declared as a file, which libvirt treats as local and migrates only with --unsafe; declare it as <disk type='block'>", disk.Target))
 		case disk.File && !pf.Disks.Resolver.Shared(disk.Source.Path):
-			why = append(why, fmt.Sprintf("disk %s is in a file of this host, %s; to migrate it live, have that on storage that both hosts share", disk.Target, disk.Source.Path))
+			why = append(why, fmt.Sprintf("disk %s is a local file (%s); for live migration, move it to shared storage", disk.Target, disk.Source.Path))
 		case disk.Role == model.RoleShareable || disk.Cache == "none" || disk.Cache == "directsync" || g.DropsCache:
 		default:
-			why = append(why, fmt.Sprintf("disk %s has cache mode %s, with which libvirt migrates only with --unsafe; use none or directsync", disk.Target, cmp.Or(disk.Cache, "default")))
+			why = append(why, fmt.Sprintf("disk %s has cache mode %s, which libvirt migrates only with --unsafe; use none or directsync", disk.Target, cmp.Or(disk.Cache, "default")))
 		}
 	}
 	return why
@@ -177,5 +177,5 @@ func (pf *Preflight) unmanaged(h model.Hold) string {
 		return ""
 	}
 	vg := h.VG()
-	return fmt.Sprintf("volume group %s is no longer managed on %s; see [scope] in virtlvm.toml there", vg, pf.Host)
+	return fmt.Sprintf("volume group %s is no longer managed on %s; see [scope] in virtlvm.toml on that host", vg, pf.Host)
 }

@@ -61,7 +61,7 @@ func (src *Source) Share(ctx context.Context, peer string, req api.LendRequest) 
 		case err != nil:
 			src.History.AddStep(ctx, req.UUID, model.StepRefused, err.Error())
 		case !answer.Migrating:
-			src.History.AddStep(ctx, req.UUID, model.StepNothingLent, "no live migration of it is under way here")
+			src.History.AddStep(ctx, req.UUID, model.StepNothingLent, "no live migration of the guest is in progress on this host")
 		default:
 			src.History.AddStep(ctx, req.UUID, model.StepLent, volumeNames(answer.Volumes))
 		}
@@ -80,7 +80,7 @@ func (src *Source) settlePrevious(ctx context.Context, uuid, peer string) error 
 		if src.Monitor.mayBeStale(h) {
 			src.Monitor.checkStaleSource(ctx, uuid, h)
 			if src.Holds.Unchanged(h) {
-				return api.NewError(api.KindHeld, fmt.Sprintf("guest %s is paused on %s, left there by its migration to %s; 'virtlvm status' there says what to do", message.Quote(h.Guest), src.Host, h.Grant.Peer))
+				return api.NewError(api.KindHeld, fmt.Sprintf("guest %s was left paused on %s by its migration to %s; run 'virtlvm status' on the source host for instructions", message.Quote(h.Guest), src.Host, h.Grant.Peer))
 			}
 			return nil // all holds of a guest have the same grant
 		}
@@ -118,7 +118,7 @@ func (src *Source) share(ctx context.Context, peer string, req api.LendRequest) 
 	if err := src.Acquirer.ShareGuest(context.WithoutCancel(ctx), req.UUID, grant, seen); err != nil {
 		return api.LendAnswer{}, err
 	}
-	src.Log.Info("lent a guest's volumes for its live migration", "guest", g.Name, "to", peer, "grant", grant.ID)
+	src.Log.Info("converted volumes to shared mode for a live migration", "guest", g.Name, "to", peer, "grant", grant.ID)
 	return api.LendAnswer{Migrating: true, Grant: grant.ID, Volumes: src.sharedVolumes(req.UUID)}, nil
 }
 
@@ -127,21 +127,21 @@ func (src *Source) migratingOut(ctx context.Context, req api.LendRequest) (*gues
 	for {
 		snap, err := src.Guests.Observe()
 		if err != nil {
-			return nil, api.NewError(api.KindUnknown, fmt.Sprintf("cannot tell whether guest %s is migrating: %v", message.Quote(req.Guest), err))
+			return nil, api.NewError(api.KindUnknown, fmt.Sprintf("cannot determine whether guest %s is migrating: %v", message.Quote(req.Guest), err))
 		}
 		g, listed := snap.ByUUID[req.UUID]
 		switch snap.Liveness(req.UUID, "") {
 		case guests.Gone:
 			return nil, nil //nolint:nilnil // no migration is an answer, not an error
 		case guests.Unknown:
-			return nil, api.NewError(api.KindUnknown, fmt.Sprintf("cannot tell whether guest %s is migrating: its status file is not understood", message.Quote(req.Guest)))
+			return nil, api.NewError(api.KindUnknown, fmt.Sprintf("cannot determine whether guest %s is migrating: its status file cannot be parsed", message.Quote(req.Guest)))
 		case guests.Alive:
 		}
 		if !listed || g.Job.Async != handoff.JobOut || g.Job.Flags&flagOffline != 0 {
 			return nil, nil //nolint:nilnil // as above
 		}
 		if g.Job.Flags&flagsCopyDisks != 0 {
-			return nil, api.NewError(api.KindUnsupported, fmt.Sprintf("guest %s is migrated with --copy-storage, which would copy its volumes onto themselves; leave that option out, and have its other disks on storage that both hosts share", message.Quote(g.Name)))
+			return nil, api.NewError(api.KindUnsupported, fmt.Sprintf("guest %s is being migrated with --copy-storage, which would copy its volumes onto themselves; omit that option and move its other disks to shared storage", message.Quote(g.Name)))
 		}
 		if g.Job.Phase != "" {
 			return &g, nil
@@ -178,7 +178,7 @@ func (src *Source) awaitShareable(ctx context.Context, s lifecycle.Snapshot, g g
 			return seen, src.Preflight.Shareable(read, g.UUID)
 		}
 		if !src.Retry(ctx, end, time.Second) {
-			return nil, api.NewError(api.KindLocking, fmt.Sprintf("%s of guest %s is not yet held exclusively on %s; try again in a moment, and see 'virtlvm status' there", waiting, message.Quote(g.Name), src.Host))
+			return nil, api.NewError(api.KindLocking, fmt.Sprintf("%s of guest %s is not yet held exclusively on %s; try again in a moment, or run 'virtlvm status' on that host", waiting, message.Quote(g.Name), src.Host))
 		}
 	}
 }
@@ -237,7 +237,7 @@ func (src *Source) grantGood(ctx context.Context, peer string, q api.GrantQuery)
 		ours = ours || h.Phase == model.PhaseLent && h.Grant == grant
 	}
 	if !ours {
-		return api.GrantAnswer{Reason: src.Host + " has not lent it, or taken it back"}, nil
+		return api.GrantAnswer{Reason: src.Host + " did not issue the grant or has revoked it"}, nil
 	}
 	g, err := src.migratingOut(ctx, api.LendRequest{UUID: q.UUID, Guest: q.UUID})
 	if err != nil {

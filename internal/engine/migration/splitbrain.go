@@ -15,7 +15,7 @@ import (
 	"virtlvm/internal/model"
 )
 
-const topicSplitBrain = "twice "
+const topicSplitBrain = "split brain "
 
 // conflictGrace is how long the source may keep its shared locks before split brain is suspected.
 const conflictGrace = 2 * time.Second
@@ -62,11 +62,11 @@ func (mo *Monitor) splitBrainError(ctx context.Context, uuid, guest, host string
 	err := mo.Remote.Call(ctx, host, api.RoutePeerGuest, api.GuestQuery{UUID: uuid}, &there)
 	switch {
 	case err == nil && there.Runs && mo.isolated(ctx, uuid):
-		return fmt.Errorf("guest %s runs on %s, and what its migration left over here has been resumed; it is cut off from its volumes and writes nothing: run 'virsh destroy %s' on %s", message.Quote(guest), host, message.Quote(guest), mo.Host)
+		return fmt.Errorf("guest %s is running on %s, and its stale source domain on this host was resumed; the stale domain is isolated from its volumes and cannot write: run 'virsh destroy %s' on %s", message.Quote(guest), host, message.Quote(guest), mo.Host)
 	case err == nil && there.Runs:
-		return fmt.Errorf("ALARM: guest %s runs here and on %s at once, and both write to its volumes: run 'virsh destroy %s' on one of the two hosts now, and check its file systems", message.Quote(guest), host, message.Quote(guest))
+		return fmt.Errorf("ALARM: guest %s is running on both this host and %s, and both write to its volumes; run 'virsh destroy %s' on one of the hosts immediately, then check its file systems", message.Quote(guest), host, message.Quote(guest))
 	case err != nil && mo.Now().Sub(since) > lifecycle.StartGrace && !errors.Is(err, executor.ErrNoPeers):
-		return fmt.Errorf("guest %s runs here, and %s, which shares its volumes, cannot be asked whether it runs there too: %w", message.Quote(guest), host, err)
+		return fmt.Errorf("cannot determine whether guest %s is also running on %s, which shares its volumes: %w", message.Quote(guest), host, err)
 	}
 	return nil
 }

@@ -59,13 +59,13 @@ func (dr *Drift) Detect(ctx context.Context, modes bool) {
 	}
 	now, err := dr.scanDevices()
 	if err != nil {
-		dr.Log.Debug("cannot look for changes of others", "err", err)
+		dr.Log.Debug("cannot scan for out-of-band changes", "err", err)
 		return
 	}
 	on, off := dr.changed(old, now)
 	if modes || len(on)+len(off) > 0 {
 		if err := dr.addModes(ctx, now); err != nil {
-			dr.Log.Debug("cannot look for changes of others", "err", err)
+			dr.Log.Debug("cannot scan for out-of-band changes", "err", err)
 			return
 		}
 	}
@@ -162,7 +162,7 @@ func (dr *Drift) report(kind string, s *deviceScan, ids []model.VolumeID) {
 		if len(names) > 1 {
 			subject = vg
 		}
-		dr.Health.Event(kind, subject, fmt.Sprintf("%s on this host, not by virtlvm: %s", kind, message.List(names)))
+		dr.Health.Event(kind, subject, fmt.Sprintf("%s on this host outside virtlvm: %s", kind, message.List(names)))
 	}
 }
 
@@ -170,7 +170,7 @@ func (dr *Drift) reportModes(old, now *deviceScan) {
 	for id, name := range now.active {
 		was, is := modeOr(old.modes, id), modeOr(now.modes, id)
 		if _, both := old.active[id]; both && was != is && !dr.Activity.TouchedSince(name, old.modesAt) {
-			dr.Health.Event(api.EventMode, name, fmt.Sprintf("the lock of %s on this host has gone from %s to %s, not by virtlvm", name, was, is))
+			dr.Health.Event(api.EventMode, name, fmt.Sprintf("the lock of %s on this host was changed from %s to %s outside virtlvm", name, was, is))
 		}
 	}
 }

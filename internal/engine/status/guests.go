@@ -15,7 +15,7 @@ import (
 func (rp *Reporter) ListGuests(ctx context.Context) ([]api.Guest, error) {
 	snap, err := rp.Guests.Observe()
 	if err != nil {
-		return nil, api.NewError(api.KindInternal, fmt.Sprintf("cannot observe the guests: %v", err))
+		return nil, api.NewError(api.KindInternal, fmt.Sprintf("cannot read the state of the guests: %v", err))
 	}
 	now, observeErr := rp.Observer.Observe(ctx)
 	byUUID := map[string]*api.Guest{}
@@ -41,7 +41,7 @@ func (rp *Reporter) ListGuests(ctx context.Context) ([]api.Guest, error) {
 		}
 		g := byUUID[h.Owner]
 		if g == nil {
-			g = &api.Guest{Name: h.Guest, UUID: h.Owner, State: "gone", Volumes: []api.GuestDisk{}, CannotMigrate: []string{"it does not run here"}}
+			g = &api.Guest{Name: h.Guest, UUID: h.Owner, State: "gone", Volumes: []api.GuestDisk{}, CannotMigrate: []string{"the guest is not running on this host"}}
 			if !h.Attempt.Seen && h.Phase == model.PhaseHeld {
 				g.State = "starting"
 			}

@@ -28,7 +28,7 @@ func (rp *Reporter) unopened(ctx context.Context) []api.Incident {
 	all, err := rp.Unopened(ctx, rp.Now().Add(-unopenedFor))
 	if err != nil || len(all) == 0 {
 		if err != nil {
-			rp.Log.Debug("cannot tell what libvirt could not open", "err", err)
+			rp.Log.Debug("cannot determine which volumes libvirt failed to open", "err", err)
 		}
 		return nil
 	}
@@ -48,7 +48,7 @@ func (rp *Reporter) unopened(ctx context.Context) []api.Incident {
 		}
 		reported[lvm.MapperName(ref.VG, ref.LV)] = true
 		found = append(found, api.Incident{At: u.At, Kind: api.EventUnopened, Subject: ref.String(), Text: fmt.Sprintf(
-			"libvirt could not open %s, which is not active on this host: 'virsh attach-disk' activates no volume, 'virtlvm guest attach GUEST %s' does", ref, ref)})
+			"libvirt could not open %s, which is not active on this host; 'virsh attach-disk' does not activate volumes, so use 'virtlvm guest attach GUEST %s'", ref, ref)})
 	}
 	return found
 }

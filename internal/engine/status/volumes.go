@@ -44,7 +44,7 @@ func (rp *Reporter) volumesOf(ctx context.Context, vg string) ([]api.Volume, err
 	}
 	open, err := rp.LVM.OpenCounts(ctx)
 	if err != nil {
-		return nil, api.NewError(executor.KindOf(err), fmt.Sprintf("cannot read which volumes are open: %v", err))
+		return nil, api.NewError(executor.KindOf(err), fmt.Sprintf("cannot determine which volumes are open: %v", err))
 	}
 	all := []api.Volume{}
 	if inv == nil {
@@ -89,7 +89,7 @@ func (rp *Reporter) addHolds(view *api.Volume, v model.Volume, a model.Actual) {
 		case h.Owner == model.OwnerOperator:
 			view.Note = "activated by an operator"
 		case h.Owner == model.OwnerRetained:
-			view.Note = "retained, used by nobody"
+			view.Note = "retained, not in use"
 		case !model.IsGuest(h.Owner):
 			view.Note = "held by " + h.Subject()
 		default:
@@ -99,7 +99,7 @@ func (rp *Reporter) addHolds(view *api.Volume, v model.Volume, a model.Actual) {
 	sort.Strings(view.Guests)
 	view.Wanted = string(want)
 	if !held && a.Active {
-		view.Note = "active here, but not by virtlvm"
+		view.Note = "activated outside virtlvm"
 	}
 	if u := rp.Health.Volume(v.ID).Pending; u.Reason != "" {
 		view.Note = u.Reason

@@ -27,7 +27,7 @@ func (ed *Editor) lockForChange(ctx context.Context, v model.Volume) (now model.
 	}
 	now, found, err := ed.Catalog.FindLocked(context.WithoutCancel(ctx), v.VG, v.LV)
 	if err == nil && (!found || now.ID != v.ID) {
-		err = api.NewError(api.KindNotFound, fmt.Sprintf("volume %s (uuid %s) is no longer there", v.Name(), v.ID.LV))
+		err = api.NewError(api.KindNotFound, fmt.Sprintf("volume %s (UUID %s) no longer exists", v.Name(), v.ID.LV))
 	}
 	if err != nil {
 		unlock()
@@ -65,7 +65,7 @@ func (ed *Editor) Retag(ctx context.Context, w activation.Work, v model.Volume, 
 	case e.Err != nil:
 		return api.NewError(executor.KindOf(e.Err), fmt.Sprintf("cannot tag %s: %v", v.Name(), e.Err))
 	case err == nil:
-		err = errors.New("LVM said that it is done, and it is not")
+		err = errors.New("LVM reported success, but the tags were not updated")
 	}
 	return api.NewError(executor.KindOf(err), fmt.Sprintf("cannot tag %s: %v", v.Name(), err))
 }
@@ -86,7 +86,7 @@ func (ed *Editor) Resize(ctx context.Context, w activation.Work, v model.Volume,
 		return nil
 	}
 	if now.Size != v.Size { // an intended extension could truncate it
-		return api.NewError(api.KindUnknown, fmt.Sprintf("the size of %s has changed meanwhile", v.Name()))
+		return api.NewError(api.KindUnknown, fmt.Sprintf("the size of %s changed during the operation", v.Name()))
 	}
 	if err := ed.resizable(ctx, w, now, size < now.Size); err != nil {
 		return err
@@ -96,13 +96,13 @@ func (ed *Editor) Resize(ctx context.Context, w activation.Work, v model.Volume,
 		return err
 	}
 	if e.TimedOut() {
-		ed.Executor.Finish(ctx, e, false, "unknown until the command ends")
-		return api.NewError(api.KindUnknown, fmt.Sprintf("%v; what became of it is looked at when it ends", e.Err))
+		ed.Executor.Finish(ctx, e, false, "unknown until the command exits")
+		return api.NewError(api.KindUnknown, fmt.Sprintf("%v; virtlvm checks the result when the command exits", e.Err))
 	}
 	now, found, err := ed.Catalog.FindLocked(ctx, v.VG, v.LV)
 	if err != nil {
-		ed.Executor.Finish(ctx, e, false, "could not be observed: "+err.Error())
-		return api.NewError(api.KindUnknown, fmt.Sprintf("cannot tell whether %s was resized: %v", v.Name(), err))
+		ed.Executor.Finish(ctx, e, false, "cannot verify the result: "+err.Error())
+		return api.NewError(api.KindUnknown, fmt.Sprintf("cannot determine whether %s was resized: %v", v.Name(), err))
 	}
 	done := found && now.Size == size
 	ed.Executor.Finish(ctx, e, done, fmt.Sprintf("%s has %d bytes", v.Name(), now.Size))
@@ -112,7 +112,7 @@ func (ed *Editor) Resize(ctx context.Context, w activation.Work, v model.Volume,
 	case e.Err != nil:
 		return api.NewError(executor.KindOf(e.Err), message.OneLine(e.Err.Error()))
 	}
-	return api.NewError(api.KindInternal, fmt.Sprintf("cannot resize %s: LVM said that it is done, and it is not", v.Name()))
+	return api.NewError(api.KindInternal, fmt.Sprintf("cannot resize %s: LVM reported success, but the volume does not have the requested size", v.Name()))
 }
 
 // resizable checks the preconditions of Resize. The caller holds the VG lock.
@@ -122,7 +122,7 @@ func (ed *Editor) resizable(ctx context.Context, w activation.Work, v model.Volu
 		return err
 	}
 	if a := now.OfVolume(v); !a.Is(model.ModeEX) {
-		return api.NewError(api.KindInUse, fmt.Sprintf("%s is not exclusive on this host (%s), and so is not resized here", v.Name(), a))
+		return api.NewError(api.KindInUse, fmt.Sprintf("cannot resize %s: it is not held exclusively on this host (%s)", v.Name(), a))
 	}
 	holds := ed.Holds.HoldsOf(v.ID)
 	ours := func(h model.Hold) bool { return h.Owner == w.Owner() }
@@ -130,14 +130,14 @@ func (ed *Editor) resizable(ctx context.Context, w activation.Work, v model.Volu
 		return ours(h) || model.IsGuest(h.Owner) && h.Phase == model.PhaseHeld && h.Mode == model.ModeEX
 	}
 	if !slices.ContainsFunc(holds, users) {
-		return api.NewError(api.KindInUse, fmt.Sprintf("%s is held neither by command %s nor by a guest on this host, and is left alone", v.Name(), w.Key))
+		return api.NewError(api.KindInUse, fmt.Sprintf("cannot resize %s: it is not held by command %s or by a guest on this host", v.Name(), w.Key))
 	}
 	if !shrink {
 		return nil
 	}
 	for _, h := range holds {
 		if !ours(h) {
-			return api.NewError(api.KindInUse, fmt.Sprintf("%s is used on this host by %s, and is not made smaller under it", v.Name(), h.Subject()))
+			return api.NewError(api.KindInUse, fmt.Sprintf("cannot shrink %s while it is used on this host by %s", v.Name(), h.Subject()))
 		}
 	}
 	return ed.Verifier.MustBeClosed(ctx, v)

@@ -50,7 +50,7 @@ func (ed *Editor) Create(ctx context.Context, w activation.Work, name string, si
 	}
 	v, created, err := ed.create(ctx, w, vg, lv, size, tags)
 	if err == nil && v.Size != size {
-		err = api.NewError(api.KindInternal, fmt.Sprintf("%s was to be made with %d bytes and has %d", name, size, v.Size))
+		err = api.NewError(api.KindInternal, fmt.Sprintf("%s was created with the wrong size: expected %d bytes, found %d", name, size, v.Size))
 	}
 	if err != nil || created {
 		return v, err
@@ -71,7 +71,7 @@ func (ed *Editor) create(ctx context.Context, w activation.Work, vg, lv string, 
 		v, err = ed.lvcreate(ctx, model.Volume{VG: vg, LV: lv, Size: size}, append([]string{model.TagCommand + w.Key, model.TagIncomplete + w.Key}, tags...))
 	}
 	if err == nil && !createdBy(v, w.Key) {
-		return v, false, api.NewError(api.KindInUse, fmt.Sprintf("%s exists already; name another volume, or remove that one", v.Name()))
+		return v, false, api.NewError(api.KindInUse, fmt.Sprintf("%s already exists; choose another name, or delete the existing volume", v.Name()))
 	}
 	now, unusable := ed.Observer.Observe(ctx)
 	if unusable == nil {
@@ -90,7 +90,7 @@ func (ed *Editor) lvcreate(ctx context.Context, want model.Volume, tags []string
 	}
 	v, found, err := ed.Catalog.FindLocked(ctx, want.VG, want.LV)
 	if err != nil {
-		ed.Executor.Finish(ctx, e, false, "could not be observed: "+err.Error())
+		ed.Executor.Finish(ctx, e, false, "cannot verify the result: "+err.Error())
 		return v, err
 	}
 	if ed.Executor.Finish(ctx, e, found, outcome(want.Name(), found)); !found {
@@ -101,23 +101,23 @@ func (ed *Editor) lvcreate(ctx context.Context, want model.Volume, tags []string
 
 func (ed *Editor) createError(e *executor.Effect, name string) error {
 	if e.TimedOut() {
-		return api.NewError(api.KindUnknown, fmt.Sprintf("%v; what became of it is looked at when it ends", e.Err))
+		return api.NewError(api.KindUnknown, fmt.Sprintf("%v; virtlvm checks the result when the command exits", e.Err))
 	}
 	if e.Err == nil {
-		return api.NewError(api.KindInternal, fmt.Sprintf("LVM said that %s is made, but it is not there; see 'virtlvm command %d'", name, e.ID))
+		return api.NewError(api.KindInternal, fmt.Sprintf("LVM reported that %s was created, but the volume does not exist; see 'virtlvm command show %d'", name, e.ID))
 	}
 	vg, _, _ := strings.Cut(name, "/")
 	if strings.Contains(string(e.Res.Stderr), "xtend sanlock LV") {
-		return api.NewError(api.KindLocking, fmt.Sprintf("%s: the volume group's leases fill their area (%s/lvmlock), and LVM could not extend it: free some space in %s, or remove volumes (%v)", name, vg, vg, e.Err))
+		return api.NewError(api.KindLocking, fmt.Sprintf("%s: the lease area (%s/lvmlock) is full and LVM could not extend it; free some space in %s, or delete volumes (%v)", name, vg, vg, e.Err))
 	}
 	return api.NewError(executor.KindOf(e.Err), fmt.Sprintf("%s: %v", name, e.Err))
 }
 
 func outcome(name string, there bool) string {
 	if there {
-		return name + " is there"
+		return name + " exists"
 	}
-	return name + " is not there"
+	return name + " does not exist"
 }
 
 // holdCreated holds a new, active volume unless it has an owner, so that it is deactivated when the command ends. The

@@ -130,7 +130,7 @@ func (ins *Inspector) localUses(ctx context.Context, s *storage.Scanner, v model
 	defined, err := ins.Definitions()
 	running, observeErr := ins.Guests.Observe()
 	if err = cmp.Or(err, observeErr); err != nil {
-		return nil, api.NewError(api.KindUnknown, fmt.Sprintf("the guests that are defined on %s cannot be read: %v", ins.Host, err))
+		return nil, api.NewError(api.KindUnknown, fmt.Sprintf("cannot read the guest definitions on %s: %v", ins.Host, err))
 	}
 	var uses []api.VolumeUse
 	for _, d := range defined {
@@ -176,21 +176,21 @@ func (ins *Inspector) Expendable(ctx context.Context, v model.Volume, removed bo
 	}
 	refuse := func(why string) error { return api.NewError(api.KindUnsupported, v.Name()+" "+why) }
 	if v.HasTag(model.TagShared) {
-		return refuse(fmt.Sprintf("is tagged %s (a template or cluster disk); what uses it on another host may not be seen here. If nothing does: lvchange --deltag %s %s", model.TagShared, model.TagShared, v.Name()))
+		return refuse(fmt.Sprintf("is tagged %s (a template or cluster disk) and may be in use on another host; if it is unused, run 'lvchange --deltag %s %s'", model.TagShared, model.TagShared, v.Name()))
 	}
 	inv, err := ins.Catalog.List(ctx, v.VG)
 	switch {
 	case err != nil:
 		return err
 	case inv == nil || inv.Unlocked:
-		return api.NewError(api.KindLocking, fmt.Sprintf("volume group %s cannot be read with its lock now", v.VG))
+		return api.NewError(api.KindLocking, fmt.Sprintf("cannot lock volume group %s to read its metadata", v.VG))
 	}
 	if !v.HasLock() || v.LockLV != v.ID.LV || v.Pool != "" || v.Origin != "" {
-		return refuse(fmt.Sprintf("has no lock of its own (type %s): its pool's or origin's protects it; use LVM's own tools", v.SegType))
+		return refuse(fmt.Sprintf("has no lock of its own (type %s) and is protected by the lock of its pool or origin; use the LVM commands directly", v.SegType))
 	}
 	for _, other := range inv.ByName {
 		if other.Origin == v.LV || other.Pool == v.LV {
-			return refuse(fmt.Sprintf("is what %s is made of, a snapshot or thin volume; remove that first", other.Name()))
+			return refuse(fmt.Sprintf("is the origin or thin pool of %s; remove that volume first", other.Name()))
 		}
 	}
 	op := storage.Overwrite

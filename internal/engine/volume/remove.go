@@ -21,7 +21,7 @@ func (ed *Editor) Remove(ctx context.Context, w activation.Work, v model.Volume)
 	ctx = w.Context(ctx)
 	now, err := ed.Catalog.Lookup(ctx, v.Name())
 	if err == nil && now.ID != v.ID {
-		err = api.NewError(api.KindNotFound, fmt.Sprintf("%s is another volume now", v.Name()))
+		err = api.NewError(api.KindNotFound, fmt.Sprintf("%s was replaced by a different volume", v.Name()))
 	}
 	if err != nil {
 		return err
@@ -35,7 +35,7 @@ func (ed *Editor) Remove(ctx context.Context, w activation.Work, v model.Volume)
 		return err
 	}
 	if !slices.Equal(now.Tags, v.Tags) {
-		return api.NewError(api.KindUnknown, fmt.Sprintf("the tags of %s have changed meanwhile", v.Name()))
+		return api.NewError(api.KindUnknown, fmt.Sprintf("the tags of %s changed during the operation", v.Name()))
 	}
 	if err := ed.remove(context.WithoutCancel(ctx), w, now, func(now model.Volume) bool { return now.ID == v.ID }); err != nil {
 		return err
@@ -60,7 +60,7 @@ func (ed *Editor) RemoveIncomplete(ctx context.Context, w activation.Work, name 
 		return err
 	}
 	if !createdBy(v, w.Key) {
-		return api.NewError(api.KindForbidden, fmt.Sprintf("%s does not carry the tags of command %s and is left alone", name, w.Key))
+		return api.NewError(api.KindForbidden, fmt.Sprintf("%s does not have the tags of command %s and was not removed", name, w.Key))
 	}
 	if err := ed.Scope.CheckMutable(v.VG); err != nil {
 		return err
@@ -87,7 +87,7 @@ func (ed *Editor) RemoveIncomplete(ctx context.Context, w activation.Work, name 
 	if err := ed.remove(context.WithoutCancel(ctx), w, v, func(v model.Volume) bool { return createdBy(v, w.Key) }); err != nil {
 		return err
 	}
-	ed.Log.Info("removed a volume that a command had half made", "volume", v.Name(), "command", w.Key)
+	ed.Log.Info("removed an incomplete volume", "volume", v.Name(), "command", w.Key)
 	return ed.removed(ctx, w)
 }
 
@@ -97,7 +97,7 @@ func (ed *Editor) removed(ctx context.Context, w activation.Work) error {
 	if api.KindOf(err) != api.KindInUse {
 		return err
 	}
-	ed.Log.Warn("a command has removed its volume, and not given back all yet", "command", w.Key, "err", err)
+	ed.Log.Warn("command removed its volume but has not released all holds yet", "command", w.Key, "err", err)
 	return nil
 }
 
@@ -116,7 +116,7 @@ func (ed *Editor) remove(ctx context.Context, w activation.Work, v model.Volume,
 		return err
 	}
 	if now.ID != v.ID || !may(now) {
-		return api.NewError(api.KindInUse, fmt.Sprintf("%s has changed meanwhile and is left alone", v.Name()))
+		return api.NewError(api.KindInUse, fmt.Sprintf("%s changed during the operation and was not removed", v.Name()))
 	}
 	if err := ed.soleUser(ctx, w, v); err != nil {
 		return err
@@ -130,7 +130,7 @@ func (ed *Editor) remove(ctx context.Context, w activation.Work, v model.Volume,
 	if err == nil && found {
 		err = e.Err
 		if err == nil {
-			err = errors.New("LVM said that it is removed, and it is there")
+			err = errors.New("LVM reported success, but the volume still exists")
 		}
 	}
 	if err != nil {
@@ -143,7 +143,7 @@ func (ed *Editor) remove(ctx context.Context, w activation.Work, v model.Volume,
 func (ed *Editor) soleUser(ctx context.Context, w activation.Work, v model.Volume) error {
 	for _, h := range ed.Holds.HoldsOf(v.ID) {
 		if h.Owner != w.Owner() {
-			return api.NewError(api.KindInUse, fmt.Sprintf("%s is held on this host by %s as well; it is left alone", v.Name(), h.Subject()))
+			return api.NewError(api.KindInUse, fmt.Sprintf("%s is also held on this host by %s and was not removed", v.Name(), h.Subject()))
 		}
 	}
 	return ed.Verifier.MustBeClosed(ctx, v)
