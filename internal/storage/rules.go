@@ -42,7 +42,7 @@ type rule struct {
 	remedy string
 }
 
-// rules is the table in docs/storage.md. The first refusal is reported.
+// rules is the table in docs/reference/storage.md. The first refusal is reported.
 func rules() []rule {
 	const inUse, unsupported = api.KindInUse, api.KindUnsupported
 	return []rule{

@@ -287,7 +287,7 @@ func (c cell) run(op operation, refused bool) {
 
 // documentedMatrix reads the table in the manual: the cells of each row by its first cell.
 func documentedMatrix(t *testing.T) map[string][]string {
-	doc, err := os.ReadFile("../../docs/storage.md")
+	doc, err := os.ReadFile("../../docs/reference/storage.md")
 	require.NoError(t, err)
 	rows := map[string][]string{}
 	for line := range strings.Lines(string(doc)) {

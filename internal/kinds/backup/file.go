@@ -13,7 +13,7 @@ import (
 // planFile checks the name of a new file, and returns it without symbolic links: where they lead may change.
 func (k volumeSnapshot) planFile(path string) (string, error) {
 	if path != filepath.Clean(path) || strings.HasPrefix(path, "/dev/") || strings.ContainsFunc(path, func(r rune) bool { return r < ' ' || r == 0x7f }) {
-		return "", kit.BadRequest("%q is not the absolute path of a file; a volume is named VG/LV", path)
+		return "", kit.BadRequest("invalid destination %q: specify the absolute path of a file, or a volume as VG/LV", path)
 	}
 	dir := filepath.Dir(path)
 	if at, err := filepath.EvalSymlinks(dir); err == nil { // else there is no such folder
@@ -24,14 +24,14 @@ func (k volumeSnapshot) planFile(path string) (string, error) {
 	}
 	info, err := os.Stat(dir)
 	if err != nil || !info.IsDir() {
-		return "", kit.BadRequest("there is no folder %s on %s", dir, k.Host)
+		return "", kit.BadRequest("directory %s does not exist on %s", dir, k.Host)
 	}
 	path = filepath.Join(dir, filepath.Base(path))
 	switch _, err := os.Lstat(path); {
 	case err == nil:
-		return "", kit.InUse("%s exists already on %s; name another file for the snapshot", path, k.Host)
+		return "", kit.InUse("%s already exists on %s; specify another file", path, k.Host)
 	case !errors.Is(err, fs.ErrNotExist):
-		return "", kit.BadRequest("cannot look at %s: %v", path, err)
+		return "", kit.BadRequest("cannot access %s: %v", path, err)
 	}
 	return path, nil
 }

@@ -28,7 +28,7 @@ func (k volumeSnapshot) Finish(ctx context.Context, c command.Command, p snapsho
 		return command.Verdict{}, err
 	}
 	frozen := ""
-	if p.Agent && r.Step > 0 && !k.said(c.Key, jobstep.ThawedWord) {
+	if p.Agent && r.Step > 0 && !k.printed(c.Key, jobstep.ThawedWord) {
 		since := r.Ended
 		if since.IsZero() { // nobody knows any more when
 			since = c.Deadline
@@ -73,19 +73,19 @@ func (k volumeSnapshot) thaw(ctx context.Context, key string, p snapshotPlan, en
 	}
 	err = k.Virt.Thaw(ctx, p.UUID)
 	// An agent that cannot freeze says no to this as well, each time.
-	mayPass := kit.OutcomeUnknown(ctx, err) || api.KindOf(err) == api.KindUnreachable || k.said(key, jobstep.FrozenWord)
+	mayPass := kit.OutcomeUnknown(ctx, err) || api.KindOf(err) == api.KindUnreachable || k.printed(key, jobstep.FrozenWord)
 	if err != nil && mayPass && (ctx.Err() != nil || k.Now().Sub(ended) < thawTimeout) {
 		return "", err
 	}
 	if err != nil {
-		k.Log.Warn("cannot make sure that the file systems of a guest are thawed", "guest", p.Guest, "err", err)
+		k.Log.Warn("cannot confirm that the guest's file systems are thawed", "guest", p.Guest, "err", err)
 		note = fmt.Sprintf("; its file systems may still be frozen: run 'virsh domfsthaw %s' (%s)", p.Guest, kit.OneLine(err.Error()))
 	}
 	return note, nil
 }
 
-// said reports whether the job has printed a word on a line of its own.
-func (k volumeSnapshot) said(key, word string) bool {
+// printed reports whether the job has printed a word on a line of its own.
+func (k volumeSnapshot) printed(key, word string) bool {
 	out, _, err := k.Jobs.Output(key)
 	return err == nil && strings.Contains("\n"+out, "\n"+word+"\n")
 }
@@ -96,12 +96,12 @@ func (k volumeSnapshot) how(key string, p snapshotPlan) string {
 		return "compared"
 	}
 	switch {
-	case k.said(key, jobstep.FrozenWord):
-		return fmt.Sprintf("taken while guest %s ran, its file systems frozen for the moment", p.Guest)
+	case k.printed(key, jobstep.FrozenWord):
+		return fmt.Sprintf("taken while guest %s was running, with its file systems frozen", p.Guest)
 	case p.Agent:
-		return fmt.Sprintf("taken while guest %s ran; its agent could not freeze the file systems, so it is as after a power cut", p.Guest)
+		return fmt.Sprintf("taken while guest %s was running; the guest agent could not freeze the file systems, so the snapshot is crash-consistent", p.Guest)
 	}
-	return fmt.Sprintf("taken while guest %s ran; it has no agent that answers, so the snapshot is as after a power cut", p.Guest)
+	return fmt.Sprintf("taken while guest %s was running; the guest agent is unavailable, so the snapshot is crash-consistent", p.Guest)
 }
 
 // completeVolume: the snapshot is complete from the moment that its volume loses its tag. lost
@@ -109,13 +109,13 @@ func (k volumeSnapshot) how(key string, p snapshotPlan) string {
 func (k volumeSnapshot) completeVolume(ctx context.Context, w activation.Work, p snapshotPlan) (lost string, err error) {
 	dst, err := k.Engine.Lookup(ctx, p.To)
 	if kit.IsNotFound(err) || err == nil && !dst.HasTag(model.TagCommand+w.Key) {
-		return "somebody has removed or replaced it meanwhile", nil
+		return "the destination was removed or replaced", nil
 	}
 	if err != nil || !dst.HasTag(model.TagIncomplete+w.Key) { // it is complete already
 		return "", err
 	}
 	if kit.IncompleteByOther(dst, w.Key) && !k.Holds(w, dst) {
-		return "this host went down, and another command has been at it since", nil
+		return "this host went down, and another command has since modified the destination", nil
 	}
 	return "", k.Engine.Retag(ctx, w, dst, p.Tags, []string{model.TagIncomplete + w.Key})
 }
@@ -129,10 +129,10 @@ func (k volumeSnapshot) completeFile(_ context.Context, w activation.Work, p sna
 		if _, err := os.Lstat(p.To); err == nil {
 			return "", nil
 		}
-		return "somebody has removed it meanwhile", nil
+		return "the destination was removed", nil
 	}
 	if err != nil {
-		return "", kit.Undetermined("cannot look at %s: %v", part, err)
+		return "", kit.Undetermined("cannot access %s: %v", part, err)
 	}
 	// With its name it is complete, after a power cut as well. The kernel tells an error once.
 	if err := kit.SyncPath(part); err != nil {
@@ -149,19 +149,19 @@ func (k volumeSnapshot) completeFile(_ context.Context, w activation.Work, p sna
 		there, statErr := os.Lstat(p.To)
 		switch {
 		case statErr == nil && !os.SameFile(made, there):
-			return "somebody has made another file of that name meanwhile", nil
+			return "another file with that name was created during the copy", nil
 		case statErr != nil && oneName(err):
 			// Where that is not known either, trying again would hold the volume for ever.
 			if err := unix.Renameat2(unix.AT_FDCWD, part, unix.AT_FDCWD, p.To, unix.RENAME_NOREPLACE); err != nil {
-				return fmt.Sprintf("cannot give the file its name: %v", err), nil
+				return fmt.Sprintf("cannot rename the temporary file: %v", err), nil
 			}
 			return "", kit.SyncPath(filepath.Dir(p.To))
 		case statErr != nil:
-			return "", kit.Undetermined("cannot name the snapshot %s: %v", p.To, err)
+			return "", kit.Undetermined("cannot create %s: %v", p.To, err)
 		}
 	}
 	if err := os.Remove(part); err != nil {
-		return "", kit.Undetermined("cannot remove the other name of %s: %v", p.To, err)
+		return "", kit.Undetermined("cannot remove the temporary link to %s: %v", p.To, err)
 	}
 	return "", kit.SyncPath(filepath.Dir(p.To))
 }
@@ -177,14 +177,14 @@ func (k volumeSnapshot) failed(ctx context.Context, w activation.Work, p snapsho
 	note := ""
 	if p.toFile() {
 		if err := os.Remove(p.path(w.Key)); err != nil && !errors.Is(err, fs.ErrNotExist) {
-			note = fmt.Sprintf("; %s is left half made: %v", p.path(w.Key), err)
+			note = fmt.Sprintf("; the incomplete copy %s remains: %v", p.path(w.Key), err)
 		}
 	} else if dst, err := k.Engine.Lookup(ctx, p.To); err == nil && kit.IncompleteByOther(dst, w.Key) {
-		note = "; that stays"
+		note = "; the destination was kept"
 	} else if note, err = k.DiscardCopy(ctx, w, p.To); err != nil {
 		return command.Verdict{}, err
 	}
-	return k.Conclude(ctx, w.Key, kit.NotDone("cannot make the snapshot %s of %s: %s%s", p.To, p.Volume, reason, note))
+	return k.Conclude(ctx, w.Key, kit.NotDone("cannot create snapshot %s of %s: %s%s", p.To, p.Volume, reason, note))
 }
 
 // Investigate implements kit.Command. The tags of the volume tell, as those of a copy do; of a
@@ -195,19 +195,24 @@ func (k volumeSnapshot) Investigate(ctx context.Context, c command.Command) (com
 		return command.Verdict{}, err
 	}
 	if p.toFile() {
-		return kit.NotYet("%s is gone, and only there it can be told whether %s is complete: it is if it has that name. Look there, and tell with 'virtlvm command resolve'", c.Executor, p.To), nil
+		return kit.NotYet("%s is unavailable; the snapshot is complete if %s exists there: check it, then run 'virtlvm command resolve'", c.Executor, p.To), nil
 	}
 	dst, err := k.Engine.Lookup(ctx, p.To)
 	switch {
 	case err != nil && !kit.IsNotFound(err):
 		return command.Verdict{}, err
 	case err != nil || !dst.HasTag(model.TagCommand+c.Key):
-		return kit.NotDone("cannot make the snapshot %s of %s: %s is gone, and has made nothing", p.To, p.Volume, c.Executor), nil
+		return kit.NotDone("cannot create snapshot %s of %s: %s became unavailable before it created anything", p.To, p.Volume, c.Executor), nil
 	case !dst.HasTag(model.TagIncomplete + c.Key):
 		return kit.Done("%s is a snapshot of %s", p.To, p.Volume), nil
 	}
 	if err := k.Engine.Free(ctx, activation.Work{Key: c.Key}, dst, model.RoleWritable); err != nil {
-		return kit.NotYet("it may go on: %v", err), nil
+		return kit.NotYet("the command may still be running: %v", err), nil
 	}
-	return kit.NotDone("cannot make the snapshot %s of %s: %s is gone; %s is left incomplete: remove it with 'virtlvm volume delete %s'", p.To, p.Volume, c.Executor, p.To, p.To), nil
+	return kit.NotDone("cannot create snapshot %s of %s: %s is unavailable; %s is incomplete: remove it with 'virtlvm volume delete %s'", p.To, p.Volume, c.Executor, p.To, p.To), nil
+}
+
+// Result implements kit.Command.
+func (k volumeSnapshot) Result(_ context.Context, c command.Command, p snapshotPlan) any {
+	return api.SnapshotResult{Volume: p.Volume, To: p.To, Guest: p.Guest, Frozen: k.printed(c.Key, jobstep.FrozenWord)}
 }

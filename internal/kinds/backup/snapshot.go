@@ -196,7 +196,7 @@ func (k volumeSnapshot) planVolume(ctx context.Context, p *snapshotPlan) (comman
 	p.To = vg + "/" + lv
 	switch _, err := k.Engine.Lookup(ctx, p.To); {
 	case err == nil:
-		return command.Target{}, kit.InUse("%s exists already; name another volume for the snapshot", p.To)
+		return command.Target{}, kit.InUse("%s already exists; specify another volume", p.To)
 	case !kit.IsNotFound(err):
 		return command.Target{}, err
 	}
@@ -219,7 +219,7 @@ func (k volumeSnapshot) planVolume(ctx context.Context, p *snapshotPlan) (comman
 // fits: QEMU backs a disk up to one of the same size alone.
 func (p snapshotPlan) fits(virtual, extent int64) error {
 	if p.running() && p.ToFormat == kit.FormatRaw && kit.RoundUp(virtual, extent) != virtual {
-		return kit.BadRequest("the disk has %d bytes, which is no multiple of the extents there (%d bytes), and while guest %s runs a raw snapshot must be as large as the disk; say --to-format qcow2, or name a file", virtual, extent, p.Guest)
+		return kit.BadRequest("the disk size (%d bytes) is not a multiple of the destination's extent size (%d bytes), which a raw snapshot requires while guest %s is running; specify --to-format qcow2 or --to-file", virtual, extent, p.Guest)
 	}
 	return nil
 }

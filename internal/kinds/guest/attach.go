@@ -75,7 +75,7 @@ func (p attachPlan) fit(v model.Volume) error {
 		return err
 	}
 	if v.HasTag(model.TagShared) && !p.ReadOnly {
-		return kit.Unsupported("%s is tagged %s (a template or cluster disk) and is not written by one guest; say --read-only", v.Name(), model.TagShared)
+		return kit.Unsupported("%s is tagged %s (a template or cluster disk) and cannot be attached as a writable disk; specify --read-only", v.Name(), model.TagShared)
 	}
 	return nil
 }
@@ -87,7 +87,7 @@ func (k guestAttach) planVolume(ctx context.Context, p *attachPlan, v model.Volu
 	}
 	for _, h := range k.Engine.HoldsOf(v.ID) {
 		if h.Owner != p.UUID && model.IsGuest(h.Owner) && (!p.ReadOnly || h.Mode == model.ModeEX) {
-			return api.NewError(api.KindHeld, fmt.Sprintf("%s is used on this host (%s) by %s as a %s disk", v.Name(), k.Host, h.Subject(), h.Role))
+			return api.NewError(api.KindHeld, fmt.Sprintf("%s is in use on this host (%s) by %s as a %s disk", v.Name(), k.Host, h.Subject(), h.Role))
 		}
 	}
 	content, err := k.attachable(ctx, *p, v)
@@ -158,7 +158,7 @@ func (k guestAttach) planTarget(p *attachPlan, s subject) error {
 				return err
 			}
 			if at {
-				return kit.InUse("guest %s has %s already, as disk %s", p.Guest, p.Volume, disk.Target)
+				return kit.InUse("guest %s already uses %s as disk %s", p.Guest, p.Volume, disk.Target)
 			}
 		}
 	}
@@ -170,9 +170,9 @@ func (k guestAttach) planTarget(p *attachPlan, s subject) error {
 	switch {
 	case p.CDROM:
 	case !target.MatchString(p.Target):
-		return kit.BadRequest("%q cannot be the name of a disk; write it as vdb or sdb", p.Target)
+		return kit.BadRequest("invalid disk target %q; specify a name such as vdb or sdb", p.Target)
 	case taken[p.Target]:
-		return kit.InUse("guest %s has a disk %s already; name another with --target", p.Guest, p.Target)
+		return kit.InUse("guest %s already has a disk %s; specify another --target", p.Guest, p.Target)
 	}
 	return nil
 }
@@ -204,7 +204,7 @@ func (k guestAttach) Finish(ctx context.Context, c command.Command, p attachPlan
 	if p.CDROM {
 		return kit.Done("inserted %s into CD drive %s of guest %s%s%s", p.Volume, p.Target, p.Guest, places(p.Live, p.Config), note), nil
 	}
-	return kit.Done("guest %s has %s as disk %s%s%s", p.Guest, p.Volume, p.Target, places(p.Live, p.Config), note), nil
+	return kit.Done("guest %s now uses %s as disk %s%s%s", p.Guest, p.Volume, p.Target, places(p.Live, p.Config), note), nil
 }
 
 // attach does what is missing. The definition comes first: it is the easier one to undo.
@@ -241,9 +241,9 @@ func (k guestAttach) attach(ctx context.Context, c command.Command, p attachPlan
 		}
 	}
 	if live, _, err := observeDisk(k.Deps, p.Guest, p.UUID, p.Target, p.Volume, p.ID); err == nil && !live {
-		return fmt.Errorf("guest %s has ended, or has lost the disk again", p.Guest)
+		return fmt.Errorf("guest %s has stopped, or the disk was detached again", p.Guest)
 	}
-	return kit.Undetermined("guest %s has no lock of its own on %s yet", p.Guest, p.Volume)
+	return kit.Undetermined("guest %s does not hold the lock on %s yet", p.Guest, p.Volume)
 }
 
 // take takes the volume for the guest, and what is below the image on it.
@@ -254,7 +254,7 @@ func (k guestAttach) take(ctx context.Context, c command.Command, p attachPlan) 
 	case err != nil:
 		return err
 	case v.ID != p.ID:
-		return kit.InUse("%s is another volume now than when it was asked for", p.Volume)
+		return kit.InUse("%s was replaced by another volume after the command was submitted; repeat the command", p.Volume)
 	}
 	if err := p.fit(v); err != nil || p.Format != kit.FormatQcow2 { // nobody changes it any more
 		return err
@@ -273,14 +273,14 @@ func (k guestAttach) undo(ctx context.Context, c command.Command, p attachPlan, 
 		return command.Verdict{}, err
 	}
 	if (live || !p.Live && c.Cancelled == "") && (config || !p.Config) {
-		return command.Verdict{}, kit.Undetermined("guest %s has disk %s since libvirt was asked once more: %v", p.Guest, p.Target, why)
+		return command.Verdict{}, kit.Undetermined("guest %s has disk %s although libvirt reported an error: %v", p.Guest, p.Target, why)
 	}
 	note := ""
 	if p.Config && config && !live {
 		if err := k.restoreDefinition(ctx, p); kit.OutcomeUnknown(ctx, err) {
 			return command.Verdict{}, err
 		} else if err != nil {
-			note = fmt.Sprintf("; it is left in the definition: %v", err)
+			note = fmt.Sprintf("; the disk remains in the definition: %v", err)
 		}
 	}
 	return k.Conclude(ctx, c.Key, kit.NotDone("cannot attach %s to guest %s: %v%s", p.Volume, p.Guest, why, note))
@@ -298,4 +298,9 @@ func (k guestAttach) Investigate(ctx context.Context, c command.Command) (comman
 // Place implements kit.Command.
 func (k guestAttach) Place(ctx context.Context, a api.AttachArgs) (string, error) {
 	return k.HostOf(ctx, a.Guest)
+}
+
+// Result implements kit.Command.
+func (guestAttach) Result(_ context.Context, _ command.Command, p attachPlan) any {
+	return api.DiskResult{Guest: p.Guest, Volume: p.Volume, Target: p.Target, Live: p.Live, Config: p.Config}
 }

@@ -98,7 +98,7 @@ func (k guestDetach) planDisk(ctx context.Context, p *detachPlan, doc *domain.Do
 			return p.notDetachable(disk)
 		}
 		if ref.DMUUID != "" && !strings.Contains(p.Disk, "/") {
-			return kit.Unsupported("disk %s of guest %s is named as %s; say which volume that is in place of %s", p.Disk, p.Guest, disk.Source, p.Disk)
+			return kit.Unsupported("disk %s of guest %s refers to %s; specify its volume as VG/LV instead of %s", p.Disk, p.Guest, disk.Source, p.Disk)
 		}
 		v, err := k.Engine.Lookup(ctx, name)
 		if err != nil {
@@ -109,7 +109,7 @@ func (k guestDetach) planDisk(ctx context.Context, p *detachPlan, doc *domain.Do
 		return nil
 	}
 	if driveOf(doc, p.Disk).Target != "" {
-		return kit.Unsupported("disk %s of guest %s is on no volume; detach it with 'virsh detach-disk'", p.Disk, p.Guest)
+		return kit.Unsupported("disk %s of guest %s is not a logical volume; detach it with 'virsh detach-disk'", p.Disk, p.Guest)
 	}
 	return api.NewError(api.KindNotFound, fmt.Sprintf("guest %s has no disk %s on %s", p.Guest, p.Disk, k.Host))
 }
@@ -160,9 +160,9 @@ func (k guestDetach) Finish(ctx context.Context, c command.Command, p detachPlan
 		}
 		switch {
 		case live && k.Now().Sub(c.Created) > unplugTimeout:
-			return kit.NotDone("guest %s has not let go of disk %s (%s) within %s; it may still do so, and its lock follows then", p.Guest, p.Target, p.Volume, unplugTimeout), nil
+			return kit.NotDone("guest %s did not release disk %s (%s) within %s; if it does so later, the lock is released automatically", p.Guest, p.Target, p.Volume, unplugTimeout), nil
 		case live:
-			return kit.NotYet("guest %s has not let go of disk %s yet", p.Guest, p.Target), nil
+			return kit.NotYet("waiting for guest %s to release disk %s", p.Guest, p.Target), nil
 		}
 	}
 	if p.Config && config {
@@ -180,7 +180,7 @@ func (k guestDetach) Finish(ctx context.Context, c command.Command, p detachPlan
 	if p.Eject {
 		return kit.Done("ejected the medium from CD drive %s of guest %s%s%s", p.Target, p.Guest, places(p.Live, p.Config), note), nil
 	}
-	return kit.Done("guest %s has given up disk %s (%s)%s%s", p.Guest, p.Target, p.Volume, places(p.Live, p.Config), note), nil
+	return kit.Done("guest %s no longer uses disk %s (%s)%s%s", p.Guest, p.Target, p.Volume, places(p.Live, p.Config), note), nil
 }
 
 // leftWith is a verdict where the guest may have migrated with the disk: it does not run here, and somebody else has
@@ -188,7 +188,7 @@ func (k guestDetach) Finish(ctx context.Context, c command.Command, p detachPlan
 func (k guestDetach) leftWith(ctx context.Context, key string, p detachPlan) (*command.Verdict, error) {
 	snap, err := k.Guests.Observe()
 	if err != nil {
-		return nil, kit.Undetermined("cannot tell whether guest %s runs on %s: %v", p.Guest, k.Host, err)
+		return nil, kit.Undetermined("cannot determine whether guest %s is running on %s: %v", p.Guest, k.Host, err)
 	}
 	if snap.Liveness(p.UUID, p.Guest) == guests.Alive {
 		return nil, nil //nolint:nilnil // it has let go of it
@@ -203,9 +203,9 @@ func (k guestDetach) leftWith(ctx context.Context, key string, p detachPlan) (*c
 	verdict := command.Verdict{}
 	switch api.KindOf(err) {
 	case api.KindHeld:
-		verdict = kit.NotDone("guest %s does not run on %s any more, and has perhaps migrated with disk %s: %v", p.Guest, k.Host, p.Target, err)
+		verdict = kit.NotDone("guest %s is no longer running on %s and may have migrated with disk %s: %v", p.Guest, k.Host, p.Target, err)
 	case api.KindInUse:
-		verdict = kit.NotYet("guest %s has ended: %v", p.Guest, err)
+		verdict = kit.NotYet("guest %s has stopped: %v", p.Guest, err)
 	default:
 		return nil, err
 	}
@@ -268,4 +268,9 @@ func (k guestDetach) Investigate(ctx context.Context, c command.Command) (comman
 // Place implements kit.Command.
 func (k guestDetach) Place(ctx context.Context, a api.DetachArgs) (string, error) {
 	return k.HostOf(ctx, a.Guest)
+}
+
+// Result implements kit.Command.
+func (guestDetach) Result(_ context.Context, _ command.Command, p detachPlan) any {
+	return api.DiskResult{Guest: p.Guest, Volume: p.Volume, Target: p.Target, Live: p.Live, Config: p.Config}
 }

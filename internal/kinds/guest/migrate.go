@@ -62,7 +62,7 @@ func (k Migration) Plan(ctx context.Context, a api.MigrateArgs) (command.Plan, e
 		return command.Plan{}, kit.BadRequest("--undefine-source without --persistent would leave no definition of %s anywhere", p.Guest)
 	}
 	if p.To == k.Host {
-		return command.Plan{}, kit.BadRequest("guest %s is on %s already", p.Guest, p.To)
+		return command.Plan{}, kit.BadRequest("guest %s is already on %s", p.Guest, p.To)
 	}
 	if p.Offline {
 		return k.planOffline(ctx, p)
@@ -116,7 +116,7 @@ func checkURI(uri string) error {
 		}
 	}
 	if err != nil || !slices.Contains([]string{"qemu", "qemu+ssh", "qemu+tls", "qemu+tcp"}, u.Scheme) || u.Path != "/system" || u.RawQuery != "" || strings.HasPrefix(u.User.Username(), "-") {
-		return kit.BadRequest("%q is not taken for the libvirt of another host: it must be like qemu+ssh://HOST/system, or with tls or tcp, and no parameters", uri)
+		return kit.BadRequest("invalid destination URI %q; use the form qemu+ssh://HOST/system (or qemu+tls, qemu+tcp) without parameters", uri)
 	}
 	return nil
 }
@@ -127,7 +127,7 @@ func (k Migration) goWith(p MigrationPlan) []api.PlannedVolume {
 	for _, h := range k.Engine.HoldsBy(p.UUID) {
 		all = append(all, api.PlannedVolume{
 			Volume: h.Name, Guest: p.Guest, Tier: api.TierTransfer, To: p.To,
-			Reason: "same volume group; the guest runs: its locks are shared while its memory moves, then go with it",
+			Reason: "shared volume group; the lock is handed over during the live migration",
 		})
 	}
 	return all
@@ -140,10 +140,10 @@ func (k Migration) destinationFree(ctx context.Context, p *MigrationPlan) error 
 		return api.NewError(api.KindOf(err), fmt.Sprintf("cannot migrate %s to %s: %v", p.Guest, p.To, err))
 	}
 	if there.Present {
-		return kit.InUse("guest %s has a QEMU on %s already (%s); that must end first", p.Guest, p.To, there.State)
+		return kit.InUse("guest %s already has a QEMU process on %s (%s); stop it first", p.Guest, p.To, there.State)
 	}
 	if there.Saved {
-		return kit.InUse("guest %s was saved on %s before it ran here, and would go on from there at its next start: run 'virsh managedsave-remove %s' on %s first", p.Guest, p.To, p.Guest, p.To)
+		return kit.InUse("guest %s has an outdated managed-save image on %s, which its next start would restore; run 'virsh managedsave-remove %s' on %s first", p.Guest, p.To, p.Guest, p.To)
 	}
 	p.Defined = there.Defined
 	return nil
@@ -222,7 +222,7 @@ func (k Migration) Finish(ctx context.Context, c command.Command, p MigrationPla
 	v, err := k.Judge(ctx, p)
 	if err == nil && v.Outcome == command.NotDone {
 		if r.OK() { // virsh has seen it arrive; what became of it since is no failure
-			return kit.Done("%s was migrated to %s, and does not run there any more", p.Guest, p.To), nil
+			return kit.Done("%s was migrated to %s, but is no longer running there", p.Guest, p.To), nil
 		}
 		v.Reason = fmt.Sprintf("%s: %s", v.Reason, kit.FailureReason(k.Jobs, c, r, s.Began))
 	}
@@ -247,4 +247,9 @@ func (k Migration) Investigate(ctx context.Context, c command.Command) (command.
 // Place implements kit.Command.
 func (k Migration) Place(ctx context.Context, a api.MigrateArgs) (string, error) {
 	return k.HostOf(ctx, a.Guest)
+}
+
+// Result implements kit.Command.
+func (Migration) Result(_ context.Context, _ command.Command, p MigrationPlan) any {
+	return api.MoveResult{Guest: p.Guest, Host: p.To}
 }

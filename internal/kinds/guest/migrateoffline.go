@@ -22,13 +22,13 @@ func (k Migration) planOffline(ctx context.Context, p MigrationPlan) (command.Pl
 	}
 	switch {
 	case running:
-		return command.Plan{}, kit.InUse("guest %s runs on %s; a cold migration is for one that is off", p.Guest, k.Host)
+		return command.Plan{}, kit.InUse("guest %s is running on %s; shut it down, or omit --offline", p.Guest, k.Host)
 	case dom.Err != nil:
 		return command.Plan{}, kit.Unsupported("cannot migrate %s: %v", p.Guest, dom.Err)
 	case dom.Saved:
 		return command.Plan{}, kit.SavedImage(p.Guest, "its disks")
 	case p.AutoConverge:
-		return command.Plan{}, kit.BadRequest("guest %s is off: there is nothing to slow down", p.Guest)
+		return command.Plan{}, kit.BadRequest("guest %s is shut off; --auto-converge applies only to live migration", p.Guest)
 	}
 	p.UUID, p.Persistent = dom.UUID, true
 	if err := k.destinationFree(ctx, &p); err != nil {
@@ -59,7 +59,7 @@ func (k Migration) planOffline(ctx context.Context, p MigrationPlan) (command.Pl
 			return command.Plan{}, err
 		}
 		if len(holdersBut(lock, "")) == 0 {
-			reason = "same volume group; nobody holds it: it is taken when the guest starts"
+			reason = "shared volume group; the lock is free and is acquired when the guest starts"
 		}
 		p.Volumes = append(p.Volumes, v.Name())
 		targets = append(targets, kit.VolumeTarget(v, false))
@@ -126,7 +126,7 @@ func (k Migration) transferLocks(ctx context.Context, c command.Command, p Migra
 			return command.Verdict{}, err
 		}
 		if lock.Known == api.KnownUnknown || lock.Converting {
-			return kit.NotYet("it is not known who holds %s: %s", volume, lock.Problem), nil
+			return kit.NotYet("cannot determine which host holds %s: %s", volume, lock.Problem), nil
 		}
 		if len(holdersBut(lock, p.To)) == 0 {
 			if len(holdersBut(lock, "")) > 0 {
@@ -141,7 +141,7 @@ func (k Migration) transferLocks(ctx context.Context, c command.Command, p Migra
 		case api.KindOf(err) == api.KindUnknown:
 			return command.Verdict{}, err
 		default:
-			notes += fmt.Sprintf("; the lock of %s stays with %s: %v", volume, strings.Join(holdersBut(lock, p.To), ", "), err)
+			notes += fmt.Sprintf("; the lock of %s remains on %s: %v", volume, strings.Join(holdersBut(lock, p.To), ", "), err)
 		}
 	}
 	text := fmt.Sprintf("guest %s is defined on %s", p.Guest, p.To)
@@ -149,7 +149,7 @@ func (k Migration) transferLocks(ctx context.Context, c command.Command, p Migra
 		text += ", and no longer on " + p.From
 	}
 	if len(moved) > 0 {
-		text += "; the lock of " + strings.Join(moved, ", ") + " is there"
+		text += "; the lock of " + strings.Join(moved, ", ") + " was transferred"
 	}
 	return kit.Done("%s%s", text, notes), nil
 }
@@ -166,7 +166,7 @@ func (k Migration) isDefined(ctx context.Context, p MigrationPlan) (bool, error)
 	}
 	all, err := k.Definitions()
 	if err != nil {
-		return false, kit.Undetermined("cannot read which guests are defined on %s: %v", k.Host, err)
+		return false, kit.Undetermined("cannot read the guest definitions on %s: %v", k.Host, err)
 	}
 	for _, d := range all {
 		if d.UUID == p.UUID {
@@ -187,15 +187,15 @@ func (k Migration) investigateOffline(ctx context.Context, c command.Command, p 
 		}
 		there.Defined = err == nil && (p.UUID == "" || dom.UUID == p.UUID)
 	} else if err := k.Peers.Call(ctx, p.To, api.RoutePeerGuest, p.query(), &there); err != nil {
-		return kit.NotYet("%s cannot say whether %s is defined there: %v", p.To, p.Guest, err), nil
+		return kit.NotYet("cannot ask %s whether %s is defined there: %v", p.To, p.Guest, err), nil
 	}
 	switch {
 	case there.Defined && (p.Defined || len(c.Plan) == 0):
-		return kit.NotYet("%s is gone; guest %s is defined on %s, and may have been before: look whether that is the definition that %s had, and tell with 'virtlvm command resolve'", c.Executor, p.Guest, p.To, c.Executor), nil
+		return kit.NotYet("%s is unavailable; guest %s is defined on %s, but that definition may be an older one: compare it with the one on %s, then run 'virtlvm command resolve'", c.Executor, p.Guest, p.To, c.Executor), nil
 	case there.Defined && len(p.State) > 0:
 		return kit.NotYet("%s is down; guest %s is defined on %s, but its TPM or NVRAM state may not have arrived: wait for %s, or check the state and run 'virtlvm command resolve'", c.Executor, p.Guest, p.To, c.Executor), nil
 	case there.Defined:
-		return kit.Done("guest %s is defined on %s; %s is gone, and its locks free themselves with it", p.Guest, p.To, c.Executor), nil
+		return kit.Done("guest %s is defined on %s; %s is unavailable, and its locks expire if it is down", p.Guest, p.To, c.Executor), nil
 	}
-	return kit.NotDone("cannot migrate %s to %s: %s is gone, and it is not defined on %s", p.Guest, p.To, c.Executor, p.To), nil
+	return kit.NotDone("cannot migrate %s to %s: %s is unavailable, and the guest is not defined on %s", p.Guest, p.To, c.Executor, p.To), nil
 }

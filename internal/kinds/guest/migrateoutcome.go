@@ -40,14 +40,14 @@ func (k Migration) Judge(ctx context.Context, p MigrationPlan) (command.Verdict,
 	case fromErr == nil && from.migrating:
 		return kit.NotYet("libvirt is still migrating %s", p.Guest), nil
 	case fromErr == nil && toErr == nil && from.Present && to.Present:
-		return kit.NotYet("%s has a QEMU on both %s (%s) and %s (%s)", p.Guest, p.From, from.State, p.To, to.State), nil
+		return kit.NotYet("%s has a QEMU process on both %s (%s) and %s (%s)", p.Guest, p.From, from.State, p.To, to.State), nil
 	case fromErr == nil && toErr == nil && to.as(p):
-		return kit.Done("%s runs on %s", p.Guest, p.To), nil
+		return kit.Done("%s is running on %s", p.Guest, p.To), nil
 	case fromErr == nil && toErr == nil && from.as(p):
 		return kit.NotDone("%s is still on %s", p.Guest, p.From), nil
 	case fromErr == nil && from.as(p) && k.exclusive(ctx, p):
 		// The destination does not answer, but LVM would not let both have them.
-		return kit.NotDone("%s is still on %s, which has its volumes exclusively", p.Guest, p.From), nil
+		return kit.NotDone("%s is still on %s, which holds its volumes exclusively", p.Guest, p.From), nil
 	case fromErr == nil && from.Present:
 		return kit.NotYet("%s is %s on %s", p.Guest, from.State, p.From), nil
 	case fromErr == nil && toErr == nil && to.Present:
@@ -86,7 +86,7 @@ func (k Migration) here(q api.GuestQuery) (place, error) {
 		}
 	case guests.Unknown:
 	}
-	return place{}, kit.Undetermined("cannot tell whether the guest runs on %s", k.Host)
+	return place{}, kit.Undetermined("cannot determine whether the guest is running on %s", k.Host)
 }
 
 // exclusive: every volume that the guest writes is held exclusively by this host, on which
@@ -116,7 +116,7 @@ func (k Migration) exclusive(ctx context.Context, p MigrationPlan) bool {
 func (k Migration) search(ctx context.Context, p MigrationPlan) (command.Verdict, error) {
 	live, unread := k.Engine.LiveHosts(ctx, p.VGs...)
 	if unread != nil && len(live) == 0 {
-		return command.Verdict{}, kit.Undetermined("cannot tell which hosts are alive: %v", unread)
+		return command.Verdict{}, kit.Undetermined("cannot determine which hosts are alive: %v", unread)
 	}
 	for _, host := range []string{p.From, p.To} {
 		if !slices.Contains(live, host) && !k.Engine.Off(ctx, host) {
@@ -127,25 +127,25 @@ func (k Migration) search(ctx context.Context, p MigrationPlan) (command.Verdict
 	for _, host := range live {
 		g, err := k.ask(ctx, host, p.query())
 		if err != nil {
-			return kit.NotYet("%s, which is not known to be off, cannot say whether %s runs there: %v", host, p.Guest, err), nil
+			return kit.NotYet("%s may be up, but did not report whether %s is running there: %v", host, p.Guest, err), nil
 		}
 		if !g.Present {
 			continue
 		}
 		if found != "" {
-			return kit.NotYet("%s has a QEMU on both %s and %s", p.Guest, found, host), nil
+			return kit.NotYet("%s has a QEMU process on both %s and %s", p.Guest, found, host), nil
 		}
 		found, at = host, g
 	}
 	switch {
 	case found == "" && unread != nil:
-		return kit.NotYet("%s runs on none of %s, and there may be other hosts: %v", p.Guest, strings.Join(live, ", "), unread), nil
+		return kit.NotYet("%s is not running on %s, but the list of hosts is incomplete: %v", p.Guest, strings.Join(live, ", "), unread), nil
 	case found == "":
-		return kit.NotDone("%s has stopped: it runs on no host", p.Guest), nil
+		return kit.NotDone("%s has stopped: it is not running on any host", p.Guest), nil
 	case !at.as(p):
 		return kit.NotYet("%s is %s on %s", p.Guest, at.State, found), nil
 	case found == p.To:
-		return kit.Done("%s runs on %s", p.Guest, p.To), nil
+		return kit.Done("%s is running on %s", p.Guest, p.To), nil
 	}
-	return kit.NotDone("%s runs on %s", p.Guest, found), nil
+	return kit.NotDone("%s is running on %s", p.Guest, found), nil
 }

@@ -29,7 +29,7 @@ func subjectOf(d kit.Deps, name string, live, config *bool) (subject, error) {
 	}
 	snap, err := d.Guests.Observe()
 	if err != nil {
-		return s, kit.Undetermined("cannot tell which guests run on %s: %v", d.Host, err)
+		return s, kit.Undetermined("cannot determine which guests are running on %s: %v", d.Host, err)
 	}
 	if snap.Liveness("", name) != guests.Gone {
 		g, err := kit.RunningGuest(d.Guests, name, d.Host)
@@ -43,7 +43,7 @@ func subjectOf(d kit.Deps, name string, live, config *bool) (subject, error) {
 	}
 	switch {
 	case s.running == nil && s.defined == nil:
-		return s, api.NewError(api.KindNotFound, fmt.Sprintf("guest %s neither runs on %s nor is defined there; name its host with --host", name, d.Host))
+		return s, api.NewError(api.KindNotFound, fmt.Sprintf("guest %s is neither running nor defined on %s; check the name, or select its host with --host", name, d.Host))
 	case s.running == nil:
 		s.uuid = s.defined.UUID
 	}
@@ -56,9 +56,9 @@ func (s subject) where(name, host string, live, config *bool) error {
 	case !*live && !*config:
 		*live, *config = s.running != nil, s.running == nil
 	case *live && s.running == nil:
-		return kit.BadRequest("guest %s does not run on %s; say --config to change its definition", name, host)
+		return kit.BadRequest("guest %s is not running on %s; specify --config to change its definition", name, host)
 	case *config && s.defined == nil:
-		return kit.BadRequest("guest %s has no definition on %s; say --live to change it as it runs", name, host)
+		return kit.BadRequest("guest %s is not defined on %s; specify --live to change the running guest", name, host)
 	}
 	return nil
 }
@@ -68,7 +68,7 @@ func (s subject) where(name, host string, live, config *bool) error {
 func observeDisk(d kit.Deps, guest, uuid, name, volume string, id model.VolumeID) (live, config bool, err error) {
 	snap, err := d.Guests.Observe()
 	if err != nil {
-		return false, false, kit.Undetermined("cannot tell what guest %s does: %v", guest, err)
+		return false, false, kit.Undetermined("cannot determine the state of guest %s: %v", guest, err)
 	}
 	has := func(doc *domain.Domain) (bool, error) {
 		if drive := driveOf(doc, name); volume == "" {
@@ -83,7 +83,7 @@ func observeDisk(d kit.Deps, guest, uuid, name, volume string, id model.VolumeID
 	}
 	switch snap.Liveness(uuid, guest) {
 	case guests.Unknown:
-		return false, false, kit.Undetermined("cannot tell whether guest %s runs on %s", guest, d.Host)
+		return false, false, kit.Undetermined("cannot determine whether guest %s is running on %s", guest, d.Host)
 	case guests.Alive:
 		doc, err := domain.ParseStatus(snap.ByUUID[uuid].XML)
 		if err != nil {
@@ -105,7 +105,7 @@ func observeDisk(d kit.Deps, guest, uuid, name, volume string, id model.VolumeID
 func places(live, config bool) string {
 	switch {
 	case live && config:
-		return ", now and in its definition"
+		return ", both live and in its definition"
 	case config:
 		return " in its definition"
 	}
@@ -116,9 +116,9 @@ func places(live, config bool) string {
 // What its definition says is to be looked up there, unless it was not to be touched.
 func gone(ctx context.Context, d kit.Deps, c command.Command, guest string, liveOnly bool) (command.Verdict, error) {
 	if !liveOnly || !d.Engine.Off(ctx, c.Executor) {
-		return kit.NotYet("only on %s it can be told what has become of the disk: look at guest %s there ('virsh dumpxml'), and tell with 'virtlvm command resolve'", c.Executor, guest), nil
+		return kit.NotYet("the result can be determined only on %s; check guest %s there with 'virsh dumpxml', then run 'virtlvm command resolve'", c.Executor, guest), nil
 	}
-	return kit.NotDone("%s is off, and guest %s has ended with it", c.Executor, guest), nil
+	return kit.NotDone("%s is powered off, so guest %s has stopped", c.Executor, guest), nil
 }
 
 // affected lists the documents that --live and --config select.

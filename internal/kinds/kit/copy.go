@@ -52,7 +52,7 @@ func (d Deps) Readable(ctx context.Context, src model.Volume, shared bool) error
 	}
 	for _, h := range d.Engine.HoldsOf(src.ID) {
 		if model.IsGuest(h.Owner) && (!shared || h.Role != model.RoleReadOnly && h.Role != model.RoleBacking) {
-			return InUse("%s is used on this host (%s) by %s as a %s disk; stop that guest first, or copy a running guest's disk with 'virtlvm volume snapshot'", src.Name(), d.Host, h.Subject(), h.Role)
+			return InUse("%s is in use on this host (%s) by %s as a %s disk; stop the guest, or copy the disk with 'virtlvm volume snapshot'", src.Name(), d.Host, h.Subject(), h.Role)
 		}
 	}
 	return d.Engine.Free(ctx, activation.Work{}, src, CopyPlan{CopyArgs: api.CopyArgs{Shared: shared}}.Role())

@@ -10,7 +10,7 @@ import (
 
 // NoSpace returns the error for a VG with too little free space.
 func NoSpace(vg string, need, free int64) error {
-	return BadRequest("volume group %s has too little room: %d bytes are needed and %d are free", vg, need, free)
+	return BadRequest("not enough free space in volume group %s: %s required, %s free; delete volumes or extend the volume group", vg, api.FormatSize(need), api.FormatSize(free))
 }
 
 // BadRequest returns an error for invalid arguments.
@@ -36,9 +36,9 @@ func KeptNote(volume string, err error) (note string, again error) {
 	}
 	switch api.KindOf(err) {
 	case api.KindInUse, api.KindHeld:
-		return fmt.Sprintf("; %s is left half made: %v; remove it with 'virtlvm volume delete %s' when nothing needs it", volume, err, volume), nil
+		return fmt.Sprintf("; the incomplete volume %s remains: %v; remove it with 'virtlvm volume delete %s' once it is no longer in use", volume, err, volume), nil
 	case api.KindOutOfScope:
-		return fmt.Sprintf("; %s is left half made: %v", volume, err), nil
+		return fmt.Sprintf("; the incomplete copy %s remains: %v", volume, err), nil
 	case api.KindForbidden: // it is somebody else's
 		return fmt.Sprintf("; %v", err), nil
 	}
@@ -56,7 +56,7 @@ func Retryable(ctx context.Context, err error) bool {
 // SavedImage refuses to touch the disks of a guest with a managed-save image: its memory
 // names them, and goes on with their content.
 func SavedImage(guest, volume string) error {
-	return InUse("guest %s has a managed-save image, which goes on with %s as it is: start the guest, or give the image up with 'virsh managedsave-remove %s'", guest, volume, guest)
+	return InUse("guest %s has a managed-save image that depends on the current content of %s; start the guest, or discard the image with 'virsh managedsave-remove %s'", guest, volume, guest)
 }
 
 // OutcomeUnknown reports whether an error says nothing of what became of an attempt: it is made once

@@ -15,7 +15,7 @@ import (
 func (d Deps) FindGuest(name string) (dom *domain.Domain, running bool, err error) {
 	snap, err := d.Guests.Observe()
 	if err != nil {
-		return nil, false, Undetermined("cannot tell which guests run on %s: %v", d.Host, err)
+		return nil, false, Undetermined("cannot determine which guests are running on %s: %v", d.Host, err)
 	}
 	for _, g := range snap.ByUUID {
 		if g.Name != name || g.Alive == guests.Gone {
@@ -29,13 +29,13 @@ func (d Deps) FindGuest(name string) (dom *domain.Domain, running bool, err erro
 	}
 	for _, u := range snap.Unknown {
 		if u.Name == name {
-			return nil, false, Undetermined("cannot tell whether guest %s runs on %s: its status file is not understood (%s)", name, d.Host, u.Reason)
+			return nil, false, Undetermined("cannot determine whether guest %s is running on %s: its status file cannot be parsed (%s)", name, d.Host, u.Reason)
 		}
 	}
 	if dom, err = d.Defined(name); dom != nil || err != nil {
 		return dom, false, err
 	}
-	return nil, false, api.NewError(api.KindNotFound, fmt.Sprintf("guest %s neither runs on %s nor is defined there; --host HOST asks another host", name, d.Host))
+	return nil, false, api.NewError(api.KindNotFound, fmt.Sprintf("guest %s is neither running nor defined on %s; check the name, or select its host with --host", name, d.Host))
 }
 
 // VolumeOf is the managed volume that a disk is itself on; ours is false where it is on none.
@@ -55,7 +55,7 @@ func (d Deps) VolumeOf(ctx context.Context, dom *domain.Domain, disk domain.Disk
 			}
 		}
 		if name == "/" {
-			return v, false, Undetermined("disk %s of guest %s is named by its uuid, which tells no volume now; name it as /dev/VG/LV", disk.Target, dom.Name)
+			return v, false, Undetermined("disk %s of guest %s refers to an inactive volume by UUID; change its path to /dev/VG/LV with 'virsh edit'", disk.Target, dom.Name)
 		}
 	}
 	v, err = d.Engine.Lookup(ctx, name)
@@ -77,11 +77,11 @@ const (
 func RunningGuest(look Guests, name, host string) (guests.Guest, error) {
 	snap, err := look.Observe()
 	if err != nil {
-		return guests.Guest{}, Undetermined("cannot tell which guests run on %s: %v", host, err)
+		return guests.Guest{}, Undetermined("cannot determine which guests are running on %s: %v", host, err)
 	}
 	for _, u := range snap.Unknown {
 		if u.Name == name {
-			return guests.Guest{}, Undetermined("cannot tell whether guest %s runs on %s: its status file is not understood (%s)", name, host, u.Reason)
+			return guests.Guest{}, Undetermined("cannot determine whether guest %s is running on %s: its status file cannot be parsed (%s)", name, host, u.Reason)
 		}
 	}
 	for _, g := range snap.ByUUID {
@@ -91,18 +91,18 @@ func RunningGuest(look Guests, name, host string) (guests.Guest, error) {
 		switch {
 		case g.Alive == guests.Gone:
 		case g.Alive == guests.Unknown:
-			return g, Undetermined("cannot tell whether guest %s runs on %s: %s", name, host, g.Note)
+			return g, Undetermined("cannot determine whether guest %s is running on %s: %s", name, host, g.Note)
 		case g.Job.Async != "" && g.Job.Async != "none":
-			return g, InUse("libvirt is busy with guest %s (%s); try again when that has ended", name, g.Job.Async)
+			return g, InUse("guest %s has an active libvirt job (%s); retry when it has finished", name, g.Job.Async)
 		case g.BlockJobs:
-			return g, InUse("a block job is under way on a disk of guest %s; try again when that has ended ('virsh blockjob %s DISK' shows it)", name, name)
+			return g, InUse("guest %s has an active block job; retry when it has finished (see 'virsh blockjob %s DISK')", name, name)
 		case g.State != StateRunning && g.State != StatePaused:
 			return g, InUse("guest %s is %s", name, g.State)
 		default:
 			return g, nil
 		}
 	}
-	return guests.Guest{}, api.NewError(api.KindNotFound, fmt.Sprintf("guest %s does not run on %s; 'virtlvm guests' lists those that do, --host HOST asks another host", name, host))
+	return guests.Guest{}, api.NewError(api.KindNotFound, fmt.Sprintf("guest %s is not running on %s; see 'virtlvm guest list', or select its host with --host", name, host))
 }
 
 // User is a guest that runs here, and the disk by which it has a volume for itself.
@@ -122,9 +122,9 @@ func (d Deps) UserOf(v model.Volume) (*User, error) {
 		case !model.IsGuest(h.Owner):
 			continue
 		case owner != nil, h.Phase == model.PhaseLent, h.Phase == model.PhaseIncoming:
-			return nil, InUse("%s is held on this host (%s) by %s, which shares it; try again later", v.Name(), d.Host, h.Subject())
+			return nil, InUse("%s is held in shared mode on this host (%s) by %s; retry later", v.Name(), d.Host, h.Subject())
 		case h.Phase == model.PhaseEnding:
-			return nil, InUse("%s of %s, which has ended, is not released yet on this host; try again", v.Name(), h.Subject())
+			return nil, InUse("%s is still being released after %s stopped; retry in a few seconds", v.Name(), h.Subject())
 		}
 		owner = &h
 	}
@@ -148,7 +148,7 @@ func (d Deps) UserOf(v model.Volume) (*User, error) {
 			return &User{g.Name, g.UUID, disk.Target}, nil
 		}
 	}
-	return nil, InUse("%s is used by guest %s as a %s volume, and not as a disk of its own", v.Name(), g.Name, owner.Role)
+	return nil, InUse("%s is in use by guest %s as a %s volume, not as the top image of a writable disk; stop the guest first", v.Name(), g.Name, owner.Role)
 }
 
 // FormatOf is a source's format; libvirt takes one that is not declared for raw.
@@ -173,7 +173,7 @@ func (d Deps) IsAt(s domain.Source, name string, id model.VolumeID) (bool, error
 func (d Deps) Defined(name string) (*domain.Domain, error) {
 	all, err := d.Definitions()
 	if err != nil {
-		return nil, Undetermined("the guests that are defined on %s cannot be read: %v", d.Host, err)
+		return nil, Undetermined("cannot read the guest definitions on %s: %v", d.Host, err)
 	}
 	for _, g := range all {
 		if g.Name == name && g.Err != nil {

@@ -16,7 +16,7 @@ func (d Deps) WrittenSinceNote(w activation.Work, v model.Volume) string {
 	if d.Holds(w, v) {
 		return ""
 	}
-	return "; others may have written it since then"
+	return "; it may have been modified since"
 }
 
 // Holds reports whether the command has a volume, which it has then had ever since it took it: its

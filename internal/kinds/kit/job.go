@@ -35,7 +35,7 @@ func JobResult(ctx context.Context, jobs Jobs, key string) (backend.Report, erro
 		return r, err
 	}
 	if r.State == backend.Running {
-		return r, Undetermined("job %s still runs", key)
+		return r, Undetermined("job %s is still running", key)
 	}
 	if r.OK() {
 		return r, nil
@@ -46,7 +46,7 @@ func JobResult(ctx context.Context, jobs Jobs, key string) (backend.Report, erro
 		return r, err
 	}
 	if begun && r.State == backend.Gone && r.Why == backend.NeverRan {
-		return r, Undetermined("job %s has begun only now", key)
+		return r, Undetermined("job %s has only just started", key)
 	}
 	return r, nil
 }
@@ -97,7 +97,7 @@ func FailureReason(jobs Jobs, c command.Command, r backend.Report, began error) 
 	case began != nil && (r.State == backend.Gone || r.Step == 0):
 		return began.Error()
 	case r.State == backend.Gone && (r.Why == backend.NeverRan || r.Why == backend.Missing):
-		return "the daemon ended before it began"
+		return "the daemon stopped before the job started"
 	}
 	stdout, stderr, err := jobs.Output(c.Key)
 	if err != nil {

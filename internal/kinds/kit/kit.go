@@ -159,7 +159,7 @@ const Mebibyte = 1 << 20
 // CheckBandwidth validates a limit in MiB/s.
 func CheckBandwidth(n int64) error {
 	if n < 0 || n > 1<<30 {
-		return BadRequest("a bandwidth of %d MiB/s makes no sense", n)
+		return BadRequest("invalid bandwidth %d MiB/s; specify a positive limit, or 0 for no limit", n)
 	}
 	return nil
 }

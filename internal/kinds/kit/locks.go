@@ -20,7 +20,7 @@ type Locks interface {
 // TransferReason is why the lock alone moves; an error: it cannot, or not now.
 func TransferReason(lock api.Lock, to string) (string, error) {
 	if lock.Known == api.KnownUnknown {
-		return "", Undetermined("it is not known who holds %s: %s", lock.Volume, lock.Problem)
+		return "", Undetermined("cannot determine which host holds %s: %s", lock.Volume, lock.Problem)
 	}
 	var from []string
 	for _, h := range lock.Hosts {
@@ -28,17 +28,17 @@ func TransferReason(lock api.Lock, to string) (string, error) {
 			continue
 		}
 		if h.Use == api.UseGuest && h.Host != to {
-			return "", InUse("guest %s runs with %s on %s; move the guest: 'virtlvm guest move %s --to-host %s'", strings.Join(h.Guests, ", "), lock.Volume, h.Host, h.Guests[0], to)
+			return "", InUse("guest %s is running with %s on %s; move the guest instead: 'virtlvm guest move %s --to-host %s'", strings.Join(h.Guests, ", "), lock.Volume, h.Host, h.Guests[0], to)
 		}
 		from = append(from, h.Host)
 	}
 	switch {
 	case len(from) == 0:
-		return fmt.Sprintf("same volume group; nobody holds it, %s takes its lock", to), nil
+		return fmt.Sprintf("same volume group; the lock is free and %s acquires it", to), nil
 	case len(from) == 1 && from[0] == to:
-		return fmt.Sprintf("same volume group; %s has its lock already", to), nil
+		return fmt.Sprintf("same volume group; %s already holds the lock", to), nil
 	}
-	return fmt.Sprintf("same volume group; only its lock goes from %s to %s", strings.Join(from, ", "), to), nil
+	return fmt.Sprintf("same volume group; only the lock is transferred from %s to %s", strings.Join(from, ", "), to), nil
 }
 
 // TransferLock moves a volume's lock to another host on behalf of a command.

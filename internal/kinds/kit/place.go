@@ -56,7 +56,7 @@ func (d Deps) HostOf(ctx context.Context, guest string) (string, error) {
 	case here || len(defined) == 0:
 		return "", nil
 	case len(defined) > 1:
-		return "", BadRequest("guest %s is off, and defined on %s: say with --host which of them", guest, strings.Join(defined, " and "))
+		return "", BadRequest("guest %s is shut off and defined on %s; select one of the hosts with --host", guest, strings.Join(defined, " and "))
 	}
 	return defined[0], nil
 }

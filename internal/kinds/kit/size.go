@@ -27,7 +27,7 @@ func CheckFormat(format *string, otherwise string) error {
 		*format = otherwise
 	case FormatRaw, FormatQcow2:
 	default:
-		return BadRequest("format %q is neither raw nor qcow2", *format)
+		return BadRequest("unsupported format %q; specify raw or qcow2", *format)
 	}
 	return nil
 }

@@ -21,6 +21,8 @@ type Command[A, P any] interface {
 	Finish(ctx context.Context, c command.Command, p P, s command.Status) (command.Verdict, error)
 	Cancel(ctx context.Context, c command.Command, p P) error
 	Investigate(ctx context.Context, c command.Command) (command.Verdict, error)
+	// Result returns the typed result of a command that has succeeded.
+	Result(ctx context.Context, c command.Command, p P) any
 }
 
 // Typed adapts a Command to the command framework. Each call reads from LVM only what may have changed.
@@ -65,7 +67,28 @@ func (t typed[A, P]) Finish(ctx context.Context, c command.Command, s command.St
 	if err := DecodePlan(c, &p); err != nil {
 		return command.Verdict{}, err
 	}
-	return t.Command.Finish(inventory.Reusing(ctx), c, p, s)
+	ctx = inventory.Reusing(ctx)
+	v, err := t.Command.Finish(ctx, c, p, s)
+	if err != nil {
+		return v, err
+	}
+	return t.withResult(ctx, c, p, v)
+}
+
+func (t typed[A, P]) Investigate(ctx context.Context, c command.Command) (command.Verdict, error) {
+	v, err := t.Command.Investigate(ctx, c)
+	var p P
+	if err != nil || DecodePlan(c, &p) != nil {
+		return v, err
+	}
+	return t.withResult(ctx, c, p, v)
+}
+
+func (t typed[A, P]) withResult(ctx context.Context, c command.Command, p P, v command.Verdict) (_ command.Verdict, err error) {
+	if v.Outcome == command.Done {
+		v.Answer, err = json.Marshal(t.Result(ctx, c, p))
+	}
+	return v, err
 }
 
 // Cancel also stops the job of a command whose plan was lost with the journal.
@@ -89,7 +112,7 @@ func DecodeArgs(args json.RawMessage, into any) error {
 	dec := json.NewDecoder(bytes.NewReader(args))
 	dec.DisallowUnknownFields()
 	if err := dec.Decode(into); err != nil {
-		return BadRequest("cannot read the arguments: %v", err)
+		return BadRequest("invalid arguments: %v", err)
 	}
 	return nil
 }

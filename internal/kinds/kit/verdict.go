@@ -24,5 +24,5 @@ func NotYet(format string, args ...any) command.Verdict {
 // NeverAcknowledged is the verdict on a command whose executor is gone and may have accepted it, and
 // of which nothing is seen from elsewhere.
 func NeverAcknowledged(c command.Command, about string) command.Verdict {
-	return NotYet("%s never said whether it accepted this, and what it has done cannot be told from here: look at %s, and tell with 'virtlvm command resolve'", c.Executor, about)
+	return NotYet("%s did not acknowledge the command, and the result cannot be determined from this host; check %s, then run 'virtlvm command resolve'", c.Executor, about)
 }

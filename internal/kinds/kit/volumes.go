@@ -12,7 +12,7 @@ import (
 // Unreplaced returns nil if a name still belongs to the volume that the command was planned for.
 func Unreplaced(v model.Volume, planned model.VolumeID) error {
 	if v.ID != planned {
-		return InUse("%s is another volume now than when it was asked for", v.Name())
+		return InUse("%s was replaced by another volume after the command was submitted; repeat the command", v.Name())
 	}
 	return nil
 }
@@ -73,7 +73,7 @@ func SplitName(name string) (vg, lv string, err error) {
 // CheckComplete is nil for a volume with content that is complete.
 func CheckComplete(v model.Volume) error {
 	if key, ok := v.HasTagOf(model.TagIncomplete); ok {
-		return InUse("the content of %s is not complete: command %s is at it, or has failed; see 'virtlvm commands'", v.Name(), key)
+		return InUse("%s is incomplete: command %s is still writing it or has failed; see 'virtlvm command list'", v.Name(), key)
 	}
 	return nil
 }
@@ -84,7 +84,7 @@ func CheckCurrent(v model.Volume) error {
 		return err
 	}
 	if v.HasTag(model.TagSuperseded) {
-		return InUse("%s is tagged %s: its content has been moved to another volume, and is old", v.Name(), model.TagSuperseded)
+		return InUse("%s is tagged %s: it is outdated because its data was moved to another volume", v.Name(), model.TagSuperseded)
 	}
 	return nil
 }

@@ -36,7 +36,7 @@ func (k mover) rewrite(ctx context.Context, d moveDisk, u diskUser, from domain.
 	err = k.Virt.RedefineDisk(ctx, u.UUID, u.Target, diskSource(from), to)
 	var refused *api.Error
 	if errors.As(err, &refused) && refused.Kind == api.KindInUse {
-		return fmt.Sprintf("; the definition of guest %s still names %s: change it with 'virsh edit %s' (%v)", u.Guest, d.Volume, u.Guest, err), nil
+		return fmt.Sprintf("; the definition of guest %s still refers to %s: change it with 'virsh edit %s' (%v)", u.Guest, d.Volume, u.Guest, err), nil
 	}
 	return "", err
 }

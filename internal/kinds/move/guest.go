@@ -31,7 +31,7 @@ func (k guestMove) Plan(ctx context.Context, a api.GuestMoveArgs) (command.Plan,
 	}
 	switch {
 	case (a.ToVG == "") == (a.ToHost == ""):
-		return command.Plan{}, kit.BadRequest("say whether guest %s shall go to another volume group or to another host; to both, one after the other", a.Guest)
+		return command.Plan{}, kit.BadRequest("specify either --to-vg or --to-host for guest %s", a.Guest)
 	case a.ToHost != "":
 		return k.toHost(ctx, a)
 	}
@@ -51,16 +51,16 @@ func (k guestMove) Plan(ctx context.Context, a api.GuestMoveArgs) (command.Plan,
 	}
 	switch {
 	case len(p.Disks) == 0:
-		return command.Plan{}, kit.BadRequest("guest %s has no disk to move to %s: each is there already, or is no volume of its own", a.Guest, a.ToVG)
+		return command.Plan{}, kit.BadRequest("guest %s has no disk to move to %s: each disk is already there or is not a writable managed volume", a.Guest, a.ToVG)
 	case p.running() != running:
-		return command.Plan{}, kit.InUse("guest %s runs, and not all of its disks are what its definition says; move its volumes one by one", a.Guest)
+		return command.Plan{}, kit.InUse("the disks of the running guest %s differ from its definition; move them individually with 'virtlvm volume move'", a.Guest)
 	}
 	return k.full(ctx, p, a.ToVG, stays)
 }
 
 func (k guestMove) toHost(ctx context.Context, a api.GuestMoveArgs) (command.Plan, error) {
 	if len(a.Disks) > 0 || a.Format != "" {
-		return command.Plan{}, kit.BadRequest("to another host a guest goes with all its disks as they are: disks and a format say nothing")
+		return command.Plan{}, kit.BadRequest("--disk and --format cannot be used with --to-host")
 	}
 	_, running, err := k.FindGuest(a.Guest)
 	if err != nil {
@@ -88,18 +88,18 @@ func (k guestMove) planDisks(ctx context.Context, p *movePlan, dom *domain.Domai
 		asked = slices.DeleteFunc(asked, wanted)
 		if !ours {
 			if named {
-				return nil, kit.BadRequest("disk %s of guest %s is on no volume that virtlvm manages", disk.Target, dom.Name)
+				return nil, kit.BadRequest("disk %s of guest %s is not on a managed volume", disk.Target, dom.Name)
 			}
 			continue
 		}
 		why := ""
 		switch {
 		case len(a.Disks) > 0 && !named:
-			why = "it was not named"
+			why = "not selected with --disk"
 		case v.VG == a.ToVG:
-			why = "it is in that volume group already"
+			why = "already in that volume group"
 		case !named && !disk.Drive():
-			why = "it is not a disk"
+			why = "not a disk"
 		case !named && disk.Role != model.RoleWritable:
 			why = fmt.Sprintf("it is %s", disk.Role)
 		}
@@ -180,4 +180,12 @@ func (k guestMove) Investigate(ctx context.Context, c command.Command) (command.
 // Place implements kit.Command.
 func (k guestMove) Place(ctx context.Context, a api.GuestMoveArgs) (string, error) {
 	return k.HostOf(ctx, a.Guest)
+}
+
+// Result implements kit.Command.
+func (k guestMove) Result(ctx context.Context, c command.Command, p guestMovePlan) any {
+	if p.Migration != nil {
+		return guest.Migration(k.mover).Result(ctx, c, *p.Migration)
+	}
+	return k.mover.Result(ctx, c, p.movePlan)
 }

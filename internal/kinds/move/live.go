@@ -60,7 +60,7 @@ func (k mover) newSize(ctx context.Context, d moveDisk, virtual int64) (int64, e
 	case d.ToFormat == kit.FormatQcow2:
 		return k.VolumeSize(ctx, kit.FormatQcow2, virtual, extent)
 	case extent <= 0 || virtual%extent != 0:
-		return 0, kit.BadRequest("the disk on %s has %d bytes, which is no multiple of the extents of %s (%d bytes): as a raw volume it would change its size; extend it first", d.Volume, virtual, kit.VGOf(d.Dest), extent)
+		return 0, kit.BadRequest("the size of the disk on %s (%d bytes) is not a multiple of the extent size of %s (%d bytes), so a raw volume would change it; resize the disk first", d.Volume, virtual, kit.VGOf(d.Dest), extent)
 	default:
 		size = virtual
 	}

@@ -35,7 +35,7 @@ func (k mover) finishRunning(ctx context.Context, c command.Command, p movePlan,
 		disks = append(disks, observedDisk{d, at, dst})
 		switch {
 		case at.foreign:
-			return kit.NotYet("another block job is under way on disk %s of guest %s; it must end first", d.target(), p.Guest), nil
+			return kit.NotYet("waiting for another block job on disk %s of guest %s to finish", d.target(), p.Guest), nil
 		case at.mirror && !at.ready:
 			copies, behind = copies+1, behind+1
 		case at.mirror:
@@ -50,7 +50,7 @@ func (k mover) finishRunning(ctx context.Context, c command.Command, p movePlan,
 	case copies > 0 && pivoted == 0 && (c.Cancelled != "" || ended > 0):
 		return kit.NotYet("the copy of %s is being aborted", names(p.Disks)), k.abort(ctx, p)
 	case behind > 0:
-		return kit.NotYet("the copy of %s has not caught up yet", names(p.Disks)), nil
+		return kit.NotYet("the copy of %s is not synchronized yet", names(p.Disks)), nil
 	}
 	return k.settleDisks(ctx, c, p, disks, s)
 }
@@ -91,12 +91,12 @@ func (k mover) settleDisks(ctx context.Context, c command.Command, p movePlan, d
 			if err != nil || wait != "" {
 				return kit.NotYet("%s", wait), err
 			}
-			moved = append(moved, fmt.Sprintf("disk %s of guest %s is on %s; %s is off and tagged %s: remove it when it is not needed any more", d.target(), p.Guest, d.Dest, d.Volume, model.TagSuperseded))
+			moved = append(moved, fmt.Sprintf("disk %s of guest %s is on %s; %s is inactive and tagged %s: delete it when you no longer need it", d.target(), p.Guest, d.Dest, d.Volume, model.TagSuperseded))
 		case reason == "":
-			return kit.NotYet("%s, and it cannot be told whether %s or %s is the real one. Look at both, and at the guest's definition, and tell with 'virtlvm command resolve'", d.disk, d.Volume, d.Dest), nil
+			return kit.NotYet("%s, and it cannot be determined whether %s or %s has the current data; check both and the guest's definition, then run 'virtlvm command resolve'", d.disk, d.Volume, d.Dest), nil
 		default:
 			if late, err := k.beginsLate(ctx, p, d); err != nil || late {
-				return kit.NotYet("libvirt has begun to copy %s only now", d.Volume), err
+				return kit.NotYet("libvirt has only just started to copy %s", d.Volume), err
 			}
 			note, err := k.rollBack(ctx, c, p, d.moveDisk)
 			if err != nil {
@@ -119,9 +119,9 @@ func (k mover) settleDisks(ctx context.Context, c command.Command, p movePlan, d
 		why = s.Began.Error()
 	}
 	if len(moved) > 0 {
-		held += "; but " + strings.Join(moved, "; ") + defined.notes
+		held += "; however, " + strings.Join(moved, "; ") + defined.notes
 	}
-	return kit.NotDone("cannot move %s: %s; guest %s goes on with %s%s%s", fromTo(failed), why, p.Guest, names(failed), strings.Join(notes, ""), held), nil
+	return kit.NotDone("cannot move %s: %s; guest %s continues to use %s%s%s", fromTo(failed), why, p.Guest, names(failed), strings.Join(notes, ""), held), nil
 }
 
 func fromTo(disks []moveDisk) string {
@@ -140,7 +140,7 @@ func (k mover) onDest(ctx context.Context, d observedDisk, key string) (is bool,
 	case d.disk == onDest:
 		return true, "", nil
 	case d.disk == onSource:
-		return false, "the copy ended before it had caught up", nil
+		return false, "the block copy ended before it was synchronized", nil
 	case made && !d.dst.HasTag(model.TagIncomplete+key):
 		return true, "", nil // it was there when complete took the tag off; the guest has ended or left since
 	case !made:
@@ -158,7 +158,7 @@ func (k mover) onDest(ctx context.Context, d observedDisk, key string) (is bool,
 		// Somebody else has let it pivot, or the definition has named that path before, or since.
 		return false, "", nil
 	}
-	return false, fmt.Sprintf("%s, and the copy had not caught up before", d.disk), nil
+	return false, fmt.Sprintf("%s, and the copy was never synchronized", d.disk), nil
 }
 
 // beginsLate reports whether libvirt copies a disk although its status file does not show it yet.
@@ -189,7 +189,7 @@ func (k mover) pivot(ctx context.Context, c command.Command, p movePlan, d obser
 	}
 	at, err := k.observe(p, d.moveDisk, d.dst.ID)
 	if err == nil && (at.disk != onDest || at.mirror) {
-		wait = fmt.Sprintf("libvirt says that disk %s has pivoted, and does not show it there yet", d.target())
+		wait = fmt.Sprintf("waiting for libvirt to record the pivot of disk %s", d.target())
 	}
 	return wait, err
 }
@@ -211,7 +211,7 @@ func (k mover) complete(ctx context.Context, c command.Command, p movePlan, d ob
 		return "", err
 	}
 	if at.disk == onDest && !k.heldBy(d.dst.ID, p.UUID) {
-		return fmt.Sprintf("guest %s has no lock of its own on %s yet", p.Guest, d.Dest), nil
+		return fmt.Sprintf("guest %s does not hold the lock on %s yet", p.Guest, d.Dest), nil
 	}
 	if err := k.Engine.Retag(ctx, w, d.dst, nil, []string{model.TagIncomplete + c.Key, tagPivot + c.Key}); err != nil {
 		return "", err
@@ -225,7 +225,7 @@ func (k mover) complete(ctx context.Context, c command.Command, p movePlan, d ob
 	}
 	a, err := k.Engine.StateOf(ctx, src)
 	if err == nil && !a.Is(model.ModeOff) {
-		wait = fmt.Sprintf("%s, which the disk has left, is still %s on %s", d.Volume, a, k.Host)
+		wait = fmt.Sprintf("the source %s is still %s on %s", d.Volume, a, k.Host)
 	}
 	return wait, err
 }
@@ -292,16 +292,16 @@ func (k mover) investigate(ctx context.Context, c command.Command, p movePlan, d
 	case err != nil:
 		return command.Verdict{}, err
 	case !dst.HasTag(model.TagCommand + c.Key):
-		return kit.NotDone("cannot move %s to %s: %s is gone, and has made nothing", d.Volume, d.Dest, c.Executor), nil
+		return kit.NotDone("cannot move %s to %s: %s became unavailable before it created anything", d.Volume, d.Dest, c.Executor), nil
 	case !p.running():
 		return k.investigateOffline(ctx, c, d, dst)
 	case !dst.HasTag(model.TagIncomplete + c.Key):
 		return kit.Done("disk %s of guest %s is on %s", d.target(), p.Guest, d.Dest), nil
 	case !dst.HasTag(tagPivot + c.Key):
 		if err := k.Engine.Free(ctx, p.work(c.Key), dst, model.RoleMirror); err != nil {
-			return kit.NotYet("the copy may go on: %v", err), nil
+			return kit.NotYet("the copy may still be running: %v", err), nil
 		}
-		return kit.NotDone("cannot move %s to %s: %s is gone, and never let the guest go on there; %s is left half made: remove it with 'virtlvm volume delete %s'", d.Volume, d.Dest, c.Executor, d.Dest, d.Dest), nil
+		return kit.NotDone("cannot move %s to %s: %s became unavailable before the pivot; %s is incomplete: remove it with 'virtlvm volume delete %s'", d.Volume, d.Dest, c.Executor, d.Dest, d.Dest), nil
 	}
-	return kit.NotYet("%s is gone since the pivot was asked for; it cannot be told from here whether %s or %s is the real one. Look at both, and tell with 'virtlvm command resolve'", c.Executor, d.Volume, d.Dest), nil
+	return kit.NotYet("%s became unavailable during the pivot, so it cannot be determined whether %s or %s has the current data; check both, then run 'virtlvm command resolve'", c.Executor, d.Volume, d.Dest), nil
 }

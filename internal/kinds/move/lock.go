@@ -42,7 +42,7 @@ func (k mover) transferred(ctx context.Context, p movePlan, began error) (comman
 		return command.Verdict{}, err
 	}
 	if lock.Known == api.KnownUnknown || lock.Converting {
-		return kit.NotYet("it is not known who holds %s: %s", volume, lock.Problem), nil
+		return kit.NotYet("cannot determine which host holds %s: %s", volume, lock.Problem), nil
 	}
 	var others []string
 	for _, h := range lock.Hosts {
@@ -54,12 +54,12 @@ func (k mover) transferred(ctx context.Context, p movePlan, began error) (comman
 			others = append(others, h.Host)
 		}
 	}
-	has := "nobody holds it"
+	has := "the lock is free"
 	if len(others) > 0 {
-		has = strings.Join(others, ", ") + " has it"
+		has = strings.Join(others, ", ") + " holds it"
 	}
 	if began != nil {
-		return kit.NotDone("cannot move the lock of %s to %s: %v; %s", volume, p.ToHost, began, has), nil
+		return kit.NotDone("cannot transfer the lock of %s to %s: %v; %s", volume, p.ToHost, began, has), nil
 	}
 	return kit.NotDone("the lock of %s is not on %s: %s", volume, p.ToHost, has), nil
 }
@@ -71,7 +71,7 @@ func (k mover) poolVG(pool string) (string, error) {
 	case err != nil:
 		return "", kit.BadRequest("%v", err)
 	case !isLV || ref.VG == "":
-		return "", kit.BadRequest("storage pool %s is no volume group", pool)
+		return "", kit.BadRequest("storage pool %s is not a logical pool", pool)
 	}
 	return ref.VG, nil
 }
@@ -80,14 +80,14 @@ func (k mover) poolVG(pool string) (string, error) {
 // on; with ToHost its lock moves as well.
 func (k mover) planLightweight(ctx context.Context, p movePlan, src model.Volume) (command.Plan, error) {
 	if p.ToHost != "" {
-		return command.Plan{}, kit.BadRequest("name a storage pool or a host to move to, one after the other: a guest's definition is on one host")
+		return command.Plan{}, kit.BadRequest("--to-pool and --to-host cannot be used together; run two moves")
 	}
 	d := moveDisk{Volume: src.Name(), SourceID: src.ID, Size: src.Size}
 	if err := k.planUsers(p, &d, k.Engine.Describe(ctx, src, "")); err != nil {
 		return command.Plan{}, err
 	}
 	if len(d.Users) == 0 {
-		return command.Plan{}, kit.InUse("no guest that is defined on %s has %s as a disk: there is nothing to change", k.Host, src.Name())
+		return command.Plan{}, kit.InUse("no guest defined on %s uses %s as a disk, so there is no definition to change", k.Host, src.Name())
 	}
 	p.Disks = []moveDisk{d}
 	targets := []command.Target{kit.VolumeTarget(src, true)}
@@ -96,7 +96,7 @@ func (k mover) planLightweight(ctx context.Context, p movePlan, src model.Volume
 		targets = append(targets, kit.GuestTarget(u.UUID, u.Guest))
 		volumes = append(volumes, api.PlannedVolume{
 			Volume: src.Name(), Guest: u.Guest, Disk: u.Target, Tier: p.Tier, To: p.ToPool,
-			Reason: fmt.Sprintf("storage pool %s is volume group %s as well: only the name in the guest's definition changes", p.ToPool, src.VG),
+			Reason: fmt.Sprintf("storage pool %s refers to the same volume group, %s; only the guest's definition changes", p.ToPool, src.VG),
 		})
 	}
 	rec, err := kit.EncodePlan(p)
@@ -114,7 +114,7 @@ func (k mover) rename(ctx context.Context, c command.Command, p movePlan) (comma
 		case err != nil:
 			return command.Verdict{}, err
 		case at != onSource:
-			return kit.NotDone("disk %s of guest %s is not on %s any more", u.Target, u.Guest, d.Volume), nil
+			return kit.NotDone("disk %s of guest %s is no longer on %s", u.Target, u.Guest, d.Volume), nil
 		case from.Pool != to.Pool || from.Volume != to.Volume:
 			if c.Cancelled != "" {
 				return kit.NotDone("cannot rename disk %s of guest %s: it was cancelled: %s", u.Target, u.Guest, c.Cancelled), nil

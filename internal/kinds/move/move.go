@@ -94,7 +94,7 @@ func (k volumeMove) Plan(ctx context.Context, a api.MoveArgs) (command.Plan, err
 	toVG := a.ToVG
 	if a.ToPool != "" {
 		if toVG != "" {
-			return command.Plan{}, kit.BadRequest("name a volume group or a storage pool to move to, not both")
+			return command.Plan{}, kit.BadRequest("--to-vg and --to-pool cannot be used together")
 		}
 		if toVG, err = k.poolVG(a.ToPool); err != nil {
 			return command.Plan{}, err
@@ -102,16 +102,16 @@ func (k volumeMove) Plan(ctx context.Context, a api.MoveArgs) (command.Plan, err
 	}
 	switch {
 	case toVG == "" && a.ToHost == "":
-		return command.Plan{}, kit.BadRequest("say where %s shall go: another volume group, another host, or another storage pool", src.Name())
+		return command.Plan{}, kit.BadRequest("no destination for %s; specify --to-vg, --to-host or --to-pool", src.Name())
 	case a.ToHost != "" && toVG != "" && toVG != src.VG:
-		return command.Plan{}, kit.BadRequest("%s goes to volume group %s first, and then its lock to %s: ask for one after the other", src.Name(), toVG, a.ToHost)
+		return command.Plan{}, kit.BadRequest("cannot move %s to volume group %s and transfer its lock to %s in one command; run two moves", src.Name(), toVG, a.ToHost)
 	case a.ToPool != "" && toVG == src.VG:
 		p.Tier = api.TierLightweight
 	case a.ToHost != "":
 		p.Tier = api.TierTransfer
 	}
 	if p.Tier != api.TierFull && (a.Name != "" || a.Format != "" || a.FromFormat != "") {
-		return command.Plan{}, kit.BadRequest("%s stays the same volume in this move (tier %s): a name or a format says nothing", src.Name(), p.Tier)
+		return command.Plan{}, kit.BadRequest("this move does not copy %s (tier %s); omit the name and format options", src.Name(), p.Tier)
 	}
 	switch p.Tier {
 	case api.TierTransfer:
@@ -160,9 +160,9 @@ func (k volumeMove) Investigate(ctx context.Context, c command.Command) (command
 	case err != nil:
 		return command.Verdict{}, err
 	case !dst.HasTag(model.TagCommand + c.Key):
-		return kit.NotDone("cannot move %s to %s: %s is gone, and has made nothing", d.Volume, d.Dest, c.Executor), nil
+		return kit.NotDone("cannot move %s to %s: %s became unavailable before it created anything", d.Volume, d.Dest, c.Executor), nil
 	case !dst.HasTag(model.TagIncomplete + c.Key):
-		return kit.Done("%s has the content of %s", d.Dest, d.Volume), nil
+		return kit.Done("%s contains the data of %s", d.Dest, d.Volume), nil
 	}
 	return kit.NeverAcknowledged(c, d.Volume+" and "+d.Dest), nil
 }
@@ -174,9 +174,9 @@ func movableVolume(v model.Volume) error {
 	}
 	switch {
 	case v.HasTag(model.TagSuperseded):
-		return kit.InUse("%s is tagged %s: its content has been moved elsewhere already, and is old", v.Name(), model.TagSuperseded)
+		return kit.InUse("%s is tagged %s: it is outdated because its data was moved to another volume", v.Name(), model.TagSuperseded)
 	case v.HasTag(model.TagShared):
-		return api.NewError(api.KindUnsupported, fmt.Sprintf("%s is tagged %s (a template or cluster disk), which many guests name; copy it with 'virtlvm volume copy'", v.Name(), model.TagShared))
+		return api.NewError(api.KindUnsupported, fmt.Sprintf("%s is tagged %s (a template or cluster disk) and cannot be moved; copy it with 'virtlvm volume copy'", v.Name(), model.TagShared))
 	}
 	return nil
 }
@@ -223,12 +223,12 @@ func (p movePlan) users() []diskUser {
 }
 
 func (p movePlan) reason(d moveDisk) string {
-	how := "no guest runs with it: qemu-img copies and compares"
+	how := "the guest is shut off: qemu-img copies and verifies the data"
 	switch {
 	case p.running():
-		how = fmt.Sprintf("guest %s runs: libvirt copies, then the guest goes on there", p.Guest)
+		how = fmt.Sprintf("guest %s is running: libvirt mirrors the disk and then pivots", p.Guest)
 	case len(d.Users) == 0:
-		how = "no guest that is defined here has it: qemu-img copies and compares"
+		how = "no guest on this host uses the volume: qemu-img copies and verifies the data"
 	}
 	if d.Format != d.ToFormat {
 		how += fmt.Sprintf(", from %s to %s", d.Format, d.ToFormat)
@@ -325,4 +325,18 @@ func (k volumeMove) Place(ctx context.Context, a api.MoveArgs) (string, error) {
 		return "", nil // Plan says what is wrong; the lock alone is moved from anywhere
 	}
 	return k.HomeOf(ctx, a.Volume), nil
+}
+
+// Result implements kit.Command.
+func (mover) Result(_ context.Context, _ command.Command, p movePlan) any {
+	r := api.MoveResult{Host: p.ToHost}
+	if users := p.users(); len(users) == 1 {
+		r.Guest = users[0].Guest
+	}
+	for _, d := range p.Disks {
+		if d.Dest != "" {
+			r.Disks = append(r.Disks, api.MovedDisk{From: d.Volume, To: d.Dest, Target: d.target(), Format: d.ToFormat})
+		}
+	}
+	return r
 }

@@ -17,7 +17,7 @@ const (
 	onSource diskAt = "source"
 	onDest   diskAt = "destination"
 	onOther  diskAt = "another volume"
-	noGuest  diskAt = "the guest does not run here"
+	noGuest  diskAt = "the guest is not running on this host"
 	noDisk   diskAt = "the guest has no such disk"
 )
 
@@ -32,13 +32,13 @@ type diskStatus struct {
 func (k mover) observe(p movePlan, d moveDisk, destID model.VolumeID) (diskStatus, error) {
 	snap, err := k.Guests.Observe()
 	if err != nil {
-		return diskStatus{}, kit.Undetermined("cannot tell what guest %s does: %v", p.Guest, err)
+		return diskStatus{}, kit.Undetermined("cannot determine the state of guest %s: %v", p.Guest, err)
 	}
 	switch snap.Liveness(p.UUID, p.Guest) {
 	case guests.Gone:
 		return diskStatus{disk: noGuest}, nil
 	case guests.Unknown:
-		return diskStatus{}, kit.Undetermined("cannot tell whether guest %s runs on %s", p.Guest, k.Host)
+		return diskStatus{}, kit.Undetermined("cannot determine whether guest %s is running on %s", p.Guest, k.Host)
 	case guests.Alive:
 	}
 	dom, err := domain.ParseStatus(snap.ByUUID[p.UUID].XML)
@@ -108,7 +108,7 @@ func (k mover) liveStatus(ctx context.Context, p movePlan) command.Status {
 		total.Phase = "copying"
 		return command.Status{Where: command.Running, Progress: total}
 	case mirrors:
-		return command.Status{Where: command.Ended, Reason: "the copy has caught up", Progress: total}
+		return command.Status{Where: command.Ended, Reason: "the copy is synchronized", Progress: total}
 	}
 	return command.Status{Where: command.Ended, Reason: "the disk is on the " + string(where)}
 }

@@ -40,7 +40,7 @@ func (k mover) startOffline(ctx context.Context, c command.Command, p movePlan) 
 			return err
 		}
 		if src.ID != d.SourceID || src.Size != d.Size {
-			return kit.InUse("%s is another volume now, or of another size, than when it was asked for", d.Volume)
+			return kit.InUse("%s was replaced or resized after the command was submitted; repeat the command", d.Volume)
 		}
 		// Others may have been at it until now.
 		if err := movableVolume(src); err != nil {
@@ -162,7 +162,7 @@ func copied(dst model.Volume, key string) bool {
 // kept tells of a copy that was found complete, in a move of which nobody knows whether it was decided:
 // who was told so may have removed the source since, or written over it, and its tag went with that.
 func (d moveDisk) kept() string {
-	return fmt.Sprintf("; %s has what was on %s when that was copied, and may be all there is of it: it stays, look at both before you remove one", d.Dest, d.Volume)
+	return fmt.Sprintf("; %s was kept because it may be the only complete copy of %s: check both before you delete either", d.Dest, d.Volume)
 }
 
 // lostHold says why a source may have been written since it was copied, or the copy.
@@ -171,14 +171,14 @@ func (k mover) lostHold(ctx context.Context, key string, p movePlan, disks []off
 		for i, name := range []string{d.Volume, d.Dest} {
 			v := []model.Volume{d.src, d.dst}[i]
 			if v.ID == (model.VolumeID{}) {
-				return name + " has been removed or replaced meanwhile", nil
+				return name + " was removed or replaced", nil
 			}
 			alone, err := k.HeldExclusively(ctx, p.work(key), v)
 			if err != nil {
 				return "", err
 			}
 			if !alone {
-				return fmt.Sprintf("%s was copied, but has not been the command's alone ever since (this host was restarted, or its lock was taken away), and may have been written", name), nil
+				return fmt.Sprintf("%s may have been modified after the copy because the command lost its exclusive lock (this host restarted, or the lock was released manually)", name), nil
 			}
 		}
 	}
@@ -203,7 +203,7 @@ func (k mover) followDecided(ctx context.Context, c command.Command, p movePlan,
 		return command.Verdict{}, err
 	}
 	if reason != "" {
-		return kit.NotYet("a part of the disks has moved, and %s. Look at all volumes, and at the definitions of the guests, and tell with 'virtlvm command resolve'", reason), nil
+		return kit.NotYet("only some of the disks have moved, and %s; check all volumes and the guest definitions, then run 'virtlvm command resolve'", reason), nil
 	}
 	return k.commitOffline(ctx, c, p, disks)
 }
@@ -243,14 +243,14 @@ func (k mover) commitOffline(ctx context.Context, c command.Command, p movePlan,
 				return command.Verdict{}, err
 			}
 		}
-		text := fmt.Sprintf("%s has the content of %s, compared", d.Dest, d.Volume)
+		text := fmt.Sprintf("%s is a verified copy of %s", d.Dest, d.Volume)
 		if err := k.redefineAll(ctx, d.moveDisk, &defined); err != nil {
 			return command.Verdict{}, err
 		}
 		for _, u := range d.Users {
 			text += fmt.Sprintf(", and is disk %s of guest %s", u.Target, u.Guest)
 		}
-		moved = append(moved, fmt.Sprintf("%s; %s is tagged %s: remove it when it is not needed any more", text, d.Volume, model.TagSuperseded))
+		moved = append(moved, fmt.Sprintf("%s; %s is tagged %s: delete it when you no longer need it", text, d.Volume, model.TagSuperseded))
 	}
 	held, err := kit.ReleaseHolds(ctx, k.Engine, c.Key)
 	return defined.verdict(strings.Join(moved, "; ") + held), err
@@ -281,17 +281,17 @@ func (k mover) investigateOffline(ctx context.Context, c command.Command, d move
 	}
 	incomplete := dst.HasTag(model.TagIncomplete + c.Key)
 	if (offlineDisk{d, src, dst}).decided(c.Key) {
-		text := fmt.Sprintf("%s has the content of %s, compared", d.Dest, d.Volume)
+		text := fmt.Sprintf("%s is a verified copy of %s", d.Dest, d.Volume)
 		if incomplete {
-			text += fmt.Sprintf("; %s is gone and has left a tag on it: 'lvchange --deltag %s%s %s'", c.Executor, model.TagIncomplete, c.Key, d.Dest)
+			text += fmt.Sprintf("; %s became unavailable before it removed a tag: run 'lvchange --deltag %s%s %s'", c.Executor, model.TagIncomplete, c.Key, d.Dest)
 		}
-		return kit.Done("%s; look at the definitions of its guests on %s", text, c.Executor), nil
+		return kit.Done("%s; check the definitions of its guests on %s", text, c.Executor), nil
 	}
 	if err := k.Engine.Free(ctx, activation.Work{Key: c.Key}, dst, model.RoleWritable); err != nil {
-		return kit.NotYet("the copy may go on: %v", err), nil
+		return kit.NotYet("the copy may still be running: %v", err), nil
 	}
 	if copied(dst, c.Key) {
-		return kit.NotDone("cannot move %s to %s: %s is gone%s", d.Volume, d.Dest, c.Executor, d.kept()), nil
+		return kit.NotDone("cannot move %s to %s: %s is unavailable%s", d.Volume, d.Dest, c.Executor, d.kept()), nil
 	}
-	return kit.NotDone("cannot move %s to %s: %s is gone; %s is left half made: remove it with 'virtlvm volume delete %s'", d.Volume, d.Dest, c.Executor, d.Dest, d.Dest), nil
+	return kit.NotDone("cannot move %s to %s: %s is unavailable; %s is incomplete: remove it with 'virtlvm volume delete %s'", d.Volume, d.Dest, c.Executor, d.Dest, d.Dest), nil
 }

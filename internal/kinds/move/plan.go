@@ -47,7 +47,7 @@ func (k mover) planHolder(ctx context.Context, p *movePlan, src model.Volume) er
 			continue // gives way
 		}
 		if !model.IsGuest(h.Owner) || owner != nil || h.Phase != model.PhaseHeld {
-			return kit.InUse("%s is held on this host (%s) by %s; only a volume that nobody, or one running guest alone, has can be moved", src.Name(), k.Host, h.Subject())
+			return kit.InUse("%s is held on this host (%s) by %s; a volume can be moved only if it is idle or used by a single running guest", src.Name(), k.Host, h.Subject())
 		}
 		owner = &h
 	}
@@ -102,7 +102,7 @@ func (k mover) planUsers(p movePlan, d *moveDisk, src storage.Volume) error {
 // planDestination checks the volume that is to be made.
 func (k mover) planDestination(ctx context.Context, d *moveDisk, src model.Volume, toVG, name string) error {
 	if toVG == src.VG {
-		return kit.BadRequest("%s is in volume group %s already; within one volume group only the lock moves, with the guest", src.Name(), toVG)
+		return kit.BadRequest("%s is already in volume group %s; to transfer its lock, specify --to-host", src.Name(), toVG)
 	}
 	vg, lv, err := kit.SplitName(toVG + "/" + name)
 	if err != nil {
@@ -121,13 +121,13 @@ func (k mover) planDestination(ctx context.Context, d *moveDisk, src model.Volum
 	case err != nil:
 		return err
 	case d.ToFormat == kit.FormatRaw && d.Format == kit.FormatRaw && (extent <= 0 || src.Size%extent != 0):
-		return kit.BadRequest("%s has %d bytes, which is no multiple of the extents of %s (%d bytes): the disk would change its size; extend it first, with 'virsh blockresize' for the guest", src.Name(), src.Size, vg, extent)
+		return kit.BadRequest("the size of %s (%d bytes) is not a multiple of the extent size of %s (%d bytes), so the move would change it; extend it first with 'virtlvm volume resize'", src.Name(), src.Size, vg, extent)
 	case need > free:
 		return kit.NoSpace(vg, need, free)
 	}
 	switch _, err := k.Engine.Lookup(ctx, d.Dest); {
 	case err == nil:
-		return kit.InUse("%s exists already; name another volume with --name, or remove that one", d.Dest)
+		return kit.InUse("%s already exists; delete it, or specify another name with 'virtlvm volume move --name'", d.Dest)
 	case !kit.IsNotFound(err):
 		return err
 	}

@@ -59,7 +59,7 @@ func (k volumeCopy) planDestination(ctx context.Context, p *kit.CopyPlan, src st
 	case dst.ID == src.ID:
 		return command.Target{}, kit.BadRequest("%s cannot be copied onto itself", src.Name())
 	case !p.Overwrite:
-		return command.Target{}, kit.InUse("%s exists already; name another destination, or say --overwrite to lose what is on it", dst.Name())
+		return command.Target{}, kit.InUse("%s already exists; specify another destination, or --overwrite to replace its data", dst.Name())
 	case dst.HasTag(model.TagShared):
 		return command.Target{}, sharedDestination(dst)
 	}
@@ -103,7 +103,7 @@ func (k volumeCopy) Start(ctx context.Context, c command.Command, p kit.CopyPlan
 		return err
 	}
 	if src.ID != p.SourceID {
-		return kit.InUse("%s is another volume now than when it was asked for", p.Source)
+		return kit.InUse("%s was replaced by another volume after the command was submitted; repeat the command", p.Source)
 	}
 	if err := kit.CheckComplete(src); err != nil { // it may have been written over until now
 		return err
@@ -141,7 +141,7 @@ func (k volumeCopy) destination(ctx context.Context, w activation.Work, p kit.Co
 	case err != nil:
 		return dst, err
 	case dst.ID != p.Existed:
-		return dst, kit.InUse("%s is another volume now than when it was asked for", p.Destination)
+		return dst, kit.InUse("%s was replaced by another volume after the command was submitted; repeat the command", p.Destination)
 	case dst.HasTag(model.TagShared):
 		return dst, sharedDestination(dst)
 	case dst.Size < need:

@@ -36,9 +36,9 @@ func (k volumeCopy) succeeded(ctx context.Context, w activation.Work, p kit.Copy
 	lost, since := "", ""
 	switch {
 	case err != nil || p.CreatesDestination() && !dst.HasTag(model.TagCommand+w.Key) || !p.CreatesDestination() && dst.ID != p.Existed:
-		lost = "somebody has removed or replaced that meanwhile"
+		lost = "the destination was removed or replaced"
 	case kit.IncompleteByOther(dst, w.Key) && !k.Holds(w, dst):
-		lost = "this host went down, and another command has been at that since"
+		lost = "this host went down, and another command has since modified the destination"
 	case dst.HasTag(model.TagIncomplete + w.Key):
 		if err := k.complete(ctx, w, dst, p.Tags); err != nil {
 			return command.Verdict{}, err
@@ -53,7 +53,7 @@ func (k volumeCopy) succeeded(ctx context.Context, w activation.Work, p kit.Copy
 	if lost != "" {
 		return kit.NotDone("%s was copied to %s, but %s", p.Source, p.Destination, lost), nil
 	}
-	return kit.Done("%s is a copy of %s, compared%s%s", p.Destination, p.Source, since, note), nil
+	return kit.Done("%s is a verified copy of %s%s%s", p.Destination, p.Source, since, note), nil
 }
 
 // complete takes off what says that the content is not complete, of earlier commands as well:
@@ -91,7 +91,7 @@ func (k volumeCopy) failed(ctx context.Context, w activation.Work, p kit.CopyPla
 func (k volumeCopy) spoiled(ctx context.Context, w activation.Work, p kit.CopyPlan, r backend.Report) (note string, err error) {
 	dst, err := k.Engine.Lookup(ctx, p.Destination)
 	if kit.IsNotFound(err) || err == nil && dst.ID != p.Existed {
-		return "; " + p.Destination + " has been removed or replaced meanwhile", nil
+		return "; " + p.Destination + " was removed or replaced", nil
 	}
 	if err != nil {
 		return "", err
@@ -101,7 +101,7 @@ func (k volumeCopy) spoiled(ctx context.Context, w activation.Work, p kit.CopyPl
 		return "", nil
 	}
 	if kit.MayHaveWritten(r) || slices.Contains(p.Was, tag) {
-		return fmt.Sprintf("; the old content of %s is lost and the new one not complete: it stays tagged %s, and no guest is started from it; copy once more with --overwrite, or remove it", p.Destination, tag), nil
+		return fmt.Sprintf("; %s is partially overwritten and remains tagged %s, so no guest can start from it: repeat the copy with --overwrite, or delete the volume", p.Destination, tag), nil
 	}
 	return "", k.Engine.Retag(ctx, w, dst, nil, []string{tag})
 }
@@ -116,7 +116,7 @@ func (k volumeCopy) Investigate(ctx context.Context, c command.Command) (command
 	}
 	dst, err := k.Engine.Lookup(ctx, args.Destination)
 	if kit.IsNotFound(err) {
-		return kit.NotDone("cannot copy %s to %s: %s is gone, and has made nothing", args.Source, args.Destination, c.Executor), nil
+		return kit.NotDone("cannot copy %s to %s: %s became unavailable before it created anything", args.Source, args.Destination, c.Executor), nil
 	}
 	if err != nil {
 		return command.Verdict{}, err
@@ -125,15 +125,20 @@ func (k volumeCopy) Investigate(ctx context.Context, c command.Command) (command
 	if !incomplete {
 		switch {
 		case made:
-			return kit.Done("%s is a copy of %s, compared", args.Destination, args.Source), nil
+			return kit.Done("%s is a verified copy of %s", args.Destination, args.Source), nil
 		case !args.Overwrite:
-			return kit.NotDone("cannot copy %s to %s: %s never began", args.Source, args.Destination, c.Executor), nil
+			return kit.NotDone("cannot copy %s to %s: %s did not start the copy", args.Source, args.Destination, c.Executor), nil
 		}
-		return kit.NotYet("%s was to be written over, and it cannot be told from here whether it was; ask %s", args.Destination, c.Executor), nil
+		return kit.NotYet("cannot determine from this host whether %s was overwritten; check the command on %s", args.Destination, c.Executor), nil
 	}
 	if err := k.Engine.Free(ctx, activation.Work{Key: c.Key}, dst, model.RoleWritable); err != nil {
-		return kit.NotYet("the copy may go on: %v", err), nil
+		return kit.NotYet("the copy may still be running: %v", err), nil
 	}
-	return kit.NotDone("cannot copy %s to %s: %s is gone; %s is left with incomplete content, tagged %s%s: remove it, or copy once more",
+	return kit.NotDone("cannot copy %s to %s: %s is unavailable; %s is incomplete and tagged %s%s: delete it, or repeat the copy with --overwrite",
 		args.Source, args.Destination, c.Executor, args.Destination, model.TagIncomplete, c.Key), nil
+}
+
+// Result implements kit.Command.
+func (k volumeCopy) Result(ctx context.Context, _ command.Command, p kit.CopyPlan) any {
+	return k.VolumeResult(ctx, p.Destination, "", 0)
 }

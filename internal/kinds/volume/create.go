@@ -45,7 +45,7 @@ func (k volumeCreate) Plan(ctx context.Context, a api.CreateArgs) (command.Plan,
 	}
 	switch there, err := k.Engine.Lookup(ctx, p.Volume); {
 	case err == nil:
-		return command.Plan{}, kit.InUse("%s exists already; name another volume, or remove that one", there.Name())
+		return command.Plan{}, kit.InUse("%s already exists; specify another name, or delete that volume", there.Name())
 	case !kit.IsNotFound(err):
 		return command.Plan{}, err
 	}
@@ -82,15 +82,15 @@ func (k volumeCreate) planBacking(ctx context.Context, p *createPlan) (model.Vol
 	case err != nil:
 		return model.Volume{}, err
 	case p.Size < 0, p.Size == 0 && p.Backing == "":
-		return model.Volume{}, kit.BadRequest("a size of %d bytes makes no sense; a volume has one extent at least", p.Size)
+		return model.Volume{}, kit.BadRequest("invalid size of %d bytes; the size must be positive", p.Size)
 	case p.Size > kit.MaxSize:
-		return model.Volume{}, kit.BadRequest("a size of %d bytes makes no sense; the largest is %d", p.Size, int64(kit.MaxSize))
+		return model.Volume{}, kit.BadRequest("invalid size of %d bytes; the maximum is %s", p.Size, api.FormatSize(kit.MaxSize))
 	case p.Backing == "" && p.BackingFormat != "":
-		return model.Volume{}, kit.BadRequest("a backing format says nothing without a backing volume")
+		return model.Volume{}, kit.BadRequest("--backing-format requires --backing")
 	case p.Backing == "":
 		return model.Volume{}, nil
 	case p.Format != kit.FormatQcow2:
-		return model.Volume{}, kit.BadRequest("a %s volume has nothing below it; only a qcow2 image has a backing volume", p.Format)
+		return model.Volume{}, kit.BadRequest("a %s volume cannot have a backing image; specify --format qcow2", p.Format)
 	}
 	below, err := k.Engine.Lookup(ctx, p.Backing)
 	if err != nil {
@@ -122,7 +122,7 @@ func template(below model.Volume) error {
 		return err
 	}
 	if !below.HasTag(model.TagShared) {
-		return kit.BadRequest("%s is no template: a guest might write it, and spoil every volume above it; make it one with 'lvchange --addtag %s %s'", below.Name(), model.TagShared, below.Name())
+		return kit.BadRequest("%s is not a template, so a guest could modify it and corrupt its overlays; mark it with 'lvchange --addtag %s %s'", below.Name(), model.TagShared, below.Name())
 	}
 	return nil
 }
@@ -187,7 +187,7 @@ func (k volumeCreate) format(ctx context.Context, p createPlan) error {
 		return api.NewError(api.KindInternal, kit.OneLine(err.Error()))
 	}
 	if h.Size != virtual || (h.Backing != nil) != (p.Backing != "") {
-		return api.NewError(api.KindInternal, fmt.Sprintf("qemu-img said that the image on %s is made, but it has %d bytes in place of %d, or another image below it", p.Volume, h.Size, virtual))
+		return api.NewError(api.KindInternal, fmt.Sprintf("the image that qemu-img created on %s has the wrong size (%d bytes instead of %d) or the wrong backing image", p.Volume, h.Size, virtual))
 	}
 	return nil
 }
@@ -208,7 +208,7 @@ func (k volumeCreate) takeBelow(ctx context.Context, w activation.Work, p *creat
 	case p.Size == 0:
 		p.Size = size
 	case p.Size < size:
-		return model.Volume{}, kit.BadRequest("%s would be smaller than its template %s (%d bytes, and %d): a guest would not see all of it", p.Volume, p.Backing, p.Size, size)
+		return model.Volume{}, kit.BadRequest("%s cannot be smaller than its template %s (%s requested, %s required)", p.Volume, p.Backing, api.FormatSize(p.Size), api.FormatSize(size))
 	}
 	return below, k.AcquireLayers(ctx, w, content.Backing)
 }

@@ -55,8 +55,8 @@ func (k volumeCreate) Finish(ctx context.Context, c command.Command, p createPla
 type creationState string
 
 const (
-	absent     creationState = "not made" // or another one of that name
-	incomplete creationState = "half made"
+	absent     creationState = "absent" // or another one of that name
+	incomplete creationState = "incomplete"
 	complete   creationState = "complete"
 )
 
@@ -85,20 +85,20 @@ func (k volumeCreate) complete(ctx context.Context, w activation.Work, p createP
 	if _, warning := k.WantsZeros(v, p.Zeroing); p.Format == kit.FormatRaw {
 		note += warning
 	}
-	return kit.Done("%s%s%s", k.summary(p, v), " is exclusive on "+k.Host, note), nil
+	return kit.Done("%s, locked exclusively on %s%s", k.summary(p, v), k.Host, note), nil
 }
 
 // summary is the volume in a few words, with what has been rounded.
 func (k volumeCreate) summary(p createPlan, v model.Volume) string {
 	switch {
 	case p.Backing != "":
-		return fmt.Sprintf("%s, %d bytes, qcow2 above %s,", v.Name(), v.Size, p.Backing)
+		return fmt.Sprintf("created %s (%s, qcow2 overlay on %s)", v.Name(), api.FormatSize(v.Size), p.Backing)
 	case p.Format == kit.FormatQcow2:
-		return fmt.Sprintf("%s, %d bytes with a qcow2 image of %d,", v.Name(), v.Size, kit.RoundUp(p.Size, kit.Sector))
+		return fmt.Sprintf("created %s (%s allocated for a qcow2 image of %s)", v.Name(), api.FormatSize(v.Size), api.FormatSize(kit.RoundUp(p.Size, kit.Sector)))
 	case v.Size != p.Size:
-		return fmt.Sprintf("%s, %d bytes (%d rounded up to whole extents),", v.Name(), v.Size, p.Size)
+		return fmt.Sprintf("created %s (%s, rounded up from %s to whole extents)", v.Name(), api.FormatSize(v.Size), api.FormatSize(p.Size))
 	}
-	return fmt.Sprintf("%s, %d bytes,", v.Name(), v.Size)
+	return fmt.Sprintf("created %s (%s)", v.Name(), api.FormatSize(v.Size))
 }
 
 // Investigate implements kit.Command. The tags tell, on every host.
@@ -113,13 +113,22 @@ func (k volumeCreate) Investigate(ctx context.Context, c command.Command) (comma
 	}
 	switch state {
 	case complete:
-		return kit.Done("%s is made", v.Name()), nil
+		return kit.Done("created %s", v.Name()), nil
 	case absent:
-		return kit.NotDone("cannot create %s: %s is gone, and has made nothing", args.Volume, c.Executor), nil
+		return kit.NotDone("cannot create %s: %s became unavailable before it created anything", args.Volume, c.Executor), nil
 	case incomplete:
 	}
 	if err := k.Engine.Free(ctx, activation.Work{Key: c.Key}, v, model.RoleWritable); err != nil {
-		return kit.NotYet("it may go on: %v", err), nil
+		return kit.NotYet("the command may still be running: %v", err), nil
 	}
-	return kit.NotDone("cannot create %s: %s is gone; it is left half made, tagged %s%s: remove it with 'virtlvm volume delete %s'", v.Name(), c.Executor, model.TagIncomplete, c.Key, v.Name()), nil
+	return kit.NotDone("cannot create %s: %s is unavailable; the volume is incomplete and tagged %s%s: remove it with 'virtlvm volume delete %s'", v.Name(), c.Executor, model.TagIncomplete, c.Key, v.Name()), nil
+}
+
+// Result implements kit.Command.
+func (k volumeCreate) Result(ctx context.Context, _ command.Command, p createPlan) any {
+	r := k.VolumeResult(ctx, p.Volume, p.Format, kit.RoundUp(p.Size, kit.Sector))
+	if p.Format == kit.FormatRaw {
+		r.VirtualSize = p.Room
+	}
+	return r
 }

@@ -61,7 +61,7 @@ func (k volumeErase) Plan(ctx context.Context, args json.RawMessage) (command.Pl
 	p.Volume, p.ID, p.Size = v.Name(), v.ID, v.Size
 	p.Zero = p.Zero || !k.remove || k.ZeroFirst(v.VG)
 	if p.Discard && !p.Zero {
-		return command.Plan{}, kit.BadRequest("--discard is for what has been zeroed; say --zero as well")
+		return command.Plan{}, kit.BadRequest("--discard requires --zero")
 	}
 	p.From, p.Was = zeroedTo(v)
 	if err := k.Engine.Expendable(ctx, v, k.remove); err != nil {
@@ -69,7 +69,7 @@ func (k volumeErase) Plan(ctx context.Context, args json.RawMessage) (command.Pl
 	}
 	for _, h := range k.Engine.HoldsOf(v.ID) {
 		if model.IsGuest(h.Owner) {
-			return command.Plan{}, kit.InUse("%s is used on this host (%s) by %s as a %s disk; stop that guest first", v.Name(), k.Host, h.Subject(), h.Role)
+			return command.Plan{}, kit.InUse("%s is in use on this host (%s) by %s as a %s disk; stop the guest first", v.Name(), k.Host, h.Subject(), h.Role)
 		}
 	}
 	if err := k.Engine.Free(ctx, activation.Work{}, v, model.RoleWritable); err != nil {
@@ -90,7 +90,7 @@ func (k volumeErase) arguments(args json.RawMessage) (erasePlan, error) {
 		a = api.DeleteArgs{Volume: e.Volume, Throttle: e.Throttle, Discard: e.Discard}
 	}
 	if err == nil && (a.Throttle < 0 || a.Throttle > 1<<20) {
-		err = kit.BadRequest("a throttle of %d MiB/s makes no sense", a.Throttle)
+		err = kit.BadRequest("invalid throttle %d MiB/s; specify a positive limit, or 0 for no limit", a.Throttle)
 	}
 	return erasePlan{Volume: a.Volume, Zero: a.Zero, Throttle: a.Throttle, Discard: a.Discard}, err
 }
@@ -136,7 +136,7 @@ func (k volumeErase) Start(ctx context.Context, c command.Command, p erasePlan) 
 	}
 	// What has changed since it was asked for: nobody has it now, and nobody gets it.
 	if from, _ := zeroedTo(v); v.ID != p.ID || v.Size != p.Size || from < p.From && !v.HasTag(model.TagIncomplete+c.Key) {
-		return kit.InUse("%s is another volume, or has changed, since this was asked for", p.Volume)
+		return kit.InUse("%s was replaced or modified after the command was submitted; repeat the command", p.Volume)
 	}
 	if !p.Zero {
 		return nil // Finish removes it

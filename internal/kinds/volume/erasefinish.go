@@ -30,11 +30,11 @@ func (k volumeErase) Finish(ctx context.Context, c command.Command, p erasePlan,
 	k.marks.forget(c.Key)
 	switch {
 	case r.OK() && there && v.Size > p.Size:
-		return k.failed(ctx, w, p, v, there, r, "somebody has extended it meanwhile")
+		return k.failed(ctx, w, p, v, there, r, "it was extended during the command")
 	case there && kit.IncompleteByOther(v, c.Key):
-		return k.refused(ctx, w, p, "another command has been at it since: it is left as it is")
+		return k.refused(ctx, w, p, "another command has since modified it, so it was left unchanged")
 	case r.OK() && k.remove && there && !v.HasTag(model.TagIncomplete+c.Key):
-		return k.refused(ctx, w, p, "it was zeroed, and another command or an operator has been at it since: it is kept")
+		return k.refused(ctx, w, p, "it was modified after it had been zeroed, so it was kept")
 	case r.OK() && k.remove:
 		return k.removed(ctx, w, p, v, there, nil)
 	case r.OK() && there:
@@ -55,7 +55,7 @@ func (k volumeErase) removeOnly(ctx context.Context, w activation.Work, c comman
 			return command.Verdict{}, err
 		}
 		if !alone {
-			return k.refused(ctx, w, p, "it has not been the command's alone ever since (this host was restarted, or its lock was taken away), and may have been written: ask again if it shall go all the same")
+			return k.refused(ctx, w, p, "it may have been modified because the command lost its exclusive lock (this host restarted, or the lock was released manually); repeat the command to delete it anyway")
 		}
 	}
 	return k.removed(ctx, w, p, v, there, began)
@@ -91,14 +91,14 @@ func (k volumeErase) erased(ctx context.Context, w activation.Work, p erasePlan,
 			return command.Verdict{}, err
 		}
 	}
-	return k.Conclude(ctx, w.Key, kit.Done("%s is zeros, %d bytes%s%s", p.Volume, p.Size, p.how(), since))
+	return k.Conclude(ctx, w.Key, kit.Done("erased %s (%s)%s%s", p.Volume, api.FormatSize(p.Size), p.how(), since))
 }
 
 // how says what was more, or less, than writing zeros from one end to the other.
 func (p erasePlan) how() string {
 	text := ""
 	if p.From > 0 {
-		text = fmt.Sprintf(" (the first %d by an earlier command)", p.From)
+		text = fmt.Sprintf(", resuming at %s", api.FormatSize(p.From))
 	}
 	if p.Discard {
 		text += ", discarded"
@@ -124,10 +124,10 @@ func (k volumeErase) untag(ctx context.Context, w activation.Work, v model.Volum
 func (k volumeErase) removed(ctx context.Context, w activation.Work, p erasePlan, v model.Volume, there bool, began error) (command.Verdict, error) {
 	zeroed := ""
 	if p.Zero {
-		zeroed = ", zeroed before" + p.how()
+		zeroed = " after zeroing it" + p.how()
 	}
 	if !there {
-		return k.Conclude(ctx, w.Key, kit.Done("%s is removed%s", p.Volume, zeroed))
+		return k.Conclude(ctx, w.Key, kit.Done("deleted %s%s", p.Volume, zeroed))
 	}
 	if began != nil {
 		return k.refused(ctx, w, p, began.Error())
@@ -140,20 +140,20 @@ func (k volumeErase) removed(ctx context.Context, w activation.Work, p erasePlan
 			if err := k.complete(ctx, w, v); err != nil {
 				return command.Verdict{}, err
 			}
-			return k.refused(ctx, w, p, fmt.Sprintf("%v; it is zeros, and still there", err))
+			return k.refused(ctx, w, p, fmt.Sprintf("%v; the volume was zeroed but still exists", err))
 		}
 		return k.refused(ctx, w, p, err.Error())
 	}
 	if err != nil {
 		return command.Verdict{}, err
 	}
-	return kit.Done("%s is removed%s", p.Volume, zeroed), nil
+	return kit.Done("deleted %s%s", p.Volume, zeroed), nil
 }
 
 // failed keeps the volume, with what is known of its content.
 func (k volumeErase) failed(ctx context.Context, w activation.Work, p erasePlan, v model.Volume, there bool, r backend.Report, reason string) (command.Verdict, error) {
 	if !there {
-		return k.refused(ctx, w, p, reason+"; it has been removed or replaced meanwhile")
+		return k.refused(ctx, w, p, reason+"; it was removed or replaced")
 	}
 	if !v.HasTag(model.TagIncomplete + w.Key) {
 		return k.refused(ctx, w, p, reason) // as it was, or somebody has been at it since
@@ -169,7 +169,7 @@ func (k volumeErase) failed(ctx context.Context, w activation.Work, p erasePlan,
 	if err := k.mark(ctx, w.Key, v, at); err != nil {
 		return command.Verdict{}, err
 	}
-	return k.refused(ctx, w, p, fmt.Sprintf("%s; %d of its %d bytes are zeros, the others may be old: it is kept, tagged %s%s, and no guest is started from it; ask for it again, on any host, to go on from there", reason, at, p.Size, model.TagIncomplete, w.Key))
+	return k.refused(ctx, w, p, fmt.Sprintf("%s; %s of %s were zeroed; the volume remains tagged %s%s, so no guest can start from it: repeat the command on any host to resume", reason, api.FormatSize(at), api.FormatSize(p.Size), model.TagIncomplete, w.Key))
 }
 
 // Investigate implements kit.Command. The volume, or its absence, and its tags tell, since
@@ -188,19 +188,24 @@ func (k volumeErase) Investigate(ctx context.Context, c command.Command) (comman
 	case err != nil:
 		return command.Verdict{}, err
 	case !there && k.remove:
-		return kit.Done("%s is removed", p.Volume), nil
+		return kit.Done("deleted %s", p.Volume), nil
 	case !there:
-		return kit.NotDone("cannot %s %s: it has been removed or replaced meanwhile", k.verb(), p.Volume), nil
+		return kit.NotDone("cannot %s %s: it was removed or replaced", k.verb(), p.Volume), nil
 	}
 	if err := k.Engine.Free(ctx, activation.Work{Key: c.Key}, v, model.RoleWritable); err != nil {
-		return kit.NotYet("it may go on: %v", err), nil
+		return kit.NotYet("the command may still be running: %v", err), nil
 	}
 	from, incomplete := zeroedTo(v)
 	switch {
 	case incomplete && v.HasTag(model.TagIncomplete+c.Key):
-		return kit.NotDone("cannot %s %s: %s is gone; %d of its %d bytes are zeros, and no guest is started from it; ask for it again, on any host, to go on from there", k.verb(), p.Volume, c.Executor, from, v.Size), nil
+		return kit.NotDone("cannot %s %s: %s is unavailable; %s of %s were zeroed, and no guest can start from the volume: repeat the command on any host to resume", k.verb(), p.Volume, c.Executor, api.FormatSize(from), api.FormatSize(v.Size)), nil
 	case k.remove:
-		return kit.NotDone("cannot %s %s: %s is gone, and the volume is still there", k.verb(), p.Volume, c.Executor), nil
+		return kit.NotDone("cannot %s %s: %s is unavailable, and the volume still exists", k.verb(), p.Volume, c.Executor), nil
 	}
-	return kit.NotYet("%s is gone, and it cannot be told from here whether %s was zeroed or never begun with; look at it, or erase it again, and tell with 'virtlvm command resolve'", c.Executor, p.Volume), nil
+	return kit.NotYet("%s is unavailable, and it cannot be determined whether %s was zeroed; check or erase it again, then run 'virtlvm command resolve'", c.Executor, p.Volume), nil
+}
+
+// Result implements kit.Command.
+func (k volumeErase) Result(_ context.Context, _ command.Command, p erasePlan) any {
+	return api.EraseResult{Volume: p.Volume, Size: p.Size, Zeroed: p.Zero, Deleted: k.remove}
 }

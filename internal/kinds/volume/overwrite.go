@@ -69,9 +69,9 @@ func (k volumeCopy) overwritable(ctx context.Context, dst model.Volume) (storage
 }
 
 func sharedDestination(dst model.Volume) error {
-	return kit.Unsupported("%s is tagged %s (a template or cluster disk) and is not written over", dst.Name(), model.TagShared)
+	return kit.Unsupported("%s is tagged %s (a template or cluster disk) and cannot be overwritten", dst.Name(), model.TagShared)
 }
 
 func tooSmall(dst model.Volume, need int64) error {
-	return kit.BadRequest("%s is too small: it has %d bytes and needs %d; make it larger with 'lvextend -L %db %s'", dst.Name(), dst.Size, need, need, dst.Name())
+	return kit.BadRequest("%s is too small (%s, but %s required); extend it with 'lvextend -L %db %s'", dst.Name(), api.FormatSize(dst.Size), api.FormatSize(need), need, dst.Name())
 }

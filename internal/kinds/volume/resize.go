@@ -78,7 +78,7 @@ func (k volumeResize) Plan(ctx context.Context, a api.ResizeArgs) (command.Plan,
 func (k volumeResize) resizable(ctx context.Context, v model.Volume, format string) (storage.Volume, error) {
 	content, err := k.Describe(ctx, v, format, storage.Grow)
 	if err == nil && v.HasTag(model.TagShared) {
-		err = kit.Unsupported("%s is tagged %s: several hosts may have it, and LVM resizes only what one host has; take the tag off first", v.Name(), model.TagShared)
+		err = kit.Unsupported("%s is tagged %s and may be active on several hosts, but resizing requires an exclusive lock; remove the tag first", v.Name(), model.TagShared)
 	}
 	return content, err
 }
@@ -103,7 +103,7 @@ func (k volumeResize) key(ctx context.Context, v storage.Volume) ([]byte, error)
 func (k volumeResize) planSize(ctx context.Context, p *resizePlan, v storage.Volume, user *kit.User) error {
 	sees := v.VirtualSize()
 	if p.Size <= 0 || p.Size > kit.MaxSize || p.Add && p.Size > kit.MaxSize-sees {
-		return kit.BadRequest("a size of %d bytes makes no sense", p.Size)
+		return kit.BadRequest("invalid size of %d bytes; the size must be positive and at most 4 EiB", p.Size)
 	}
 	if p.Add {
 		p.Size, p.Add = p.Size+sees, false
@@ -120,7 +120,7 @@ func (k volumeResize) planSize(ctx context.Context, p *resizePlan, v storage.Vol
 	p.Shrink = p.Shrink && sees > p.Size // else it only grows, whatever its size is by then
 	switch {
 	case sees == p.Size:
-		return kit.BadRequest("%s has %d bytes already", v.Name(), sees)
+		return kit.BadRequest("the size of %s is already %s", v.Name(), api.FormatSize(sees))
 	case p.Room-v.Size > free:
 		return kit.NoSpace(v.VG, p.Room-v.Size, free)
 	}
@@ -157,9 +157,9 @@ func checkDirection(p resizePlan, v storage.Volume, user *kit.User) error {
 		}
 		return nil
 	case !p.Shrink:
-		return kit.BadRequest("%s has %d bytes, and %d are fewer: what is beyond them would be lost; say --shrink if its guest has given that up", v.Name(), sees, p.Size)
+		return kit.BadRequest("shrinking %s from %s to %s discards the data at its end; specify --shrink if the guest no longer uses that space", v.Name(), api.FormatSize(sees), api.FormatSize(p.Size))
 	case user != nil:
-		return kit.InUse("%s is a disk of guest %s, which runs: a disk is made smaller only while its guest is off", v.Name(), user.Guest)
+		return kit.InUse("cannot shrink %s while guest %s is running; shut down the guest first", v.Name(), user.Guest)
 	}
 	return v.Check(storage.Shrink)
 }

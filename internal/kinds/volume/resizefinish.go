@@ -24,7 +24,7 @@ func (k volumeResize) Finish(ctx context.Context, c command.Command, p resizePla
 		return command.Verdict{}, err
 	}
 	if err == nil && v.ID != p.ID {
-		err = kit.InUse("%s is another volume now than when it was asked for", p.Volume)
+		err = kit.InUse("%s was replaced by another volume after the command was submitted; repeat the command", p.Volume)
 	}
 	if err == nil && v.HasTag(model.TagIncomplete+c.Key) {
 		err = k.zeroAdded(ctx, c, p, v)
@@ -66,7 +66,7 @@ func (k volumeResize) untouched(ctx context.Context, w activation.Work, p resize
 	case began != nil:
 		return errors.New(began.Error()) // of no kind that is tried again
 	}
-	return kit.InUse("it has not been the command's alone ever since (this host was restarted, or its lock was taken away), and may have been written: ask again if it shall get smaller all the same")
+	return kit.InUse("it may have been modified because the command lost its exclusive lock (this host restarted, or the lock was released manually); repeat the command to shrink it anyway")
 }
 
 // resized reports whether the image has its new size: the daemon may have stopped between that and the verdict.
@@ -83,7 +83,7 @@ func (k volumeResize) grown(ctx context.Context, p resizePlan) string {
 	if err != nil || v.ID != p.ID || v.Size == p.Old || p.Shrink {
 		return ""
 	}
-	return fmt.Sprintf("; the volume itself has %d bytes now, and its data is intact: correct the cause, then repeat the command with --size %d", v.Size, p.Size)
+	return fmt.Sprintf("; the volume itself was extended to %s, and its data is intact: correct the cause, then repeat the command with --size %dB", api.FormatSize(v.Size), p.Size)
 }
 
 // resize does what is missing, and says what there is at the end.
@@ -122,7 +122,7 @@ func (k volumeResize) resize(ctx context.Context, c command.Command, p resizePla
 func (k volumeResize) apply(ctx context.Context, c command.Command, p resizePlan, v storage.Volume, user *kit.User) (string, error) {
 	w, smaller := activation.Work{Key: c.Key}, p.Size < v.VirtualSize()
 	if smaller && v.Size != p.Old && v.Size != p.Room {
-		return "", kit.InUse("somebody else has resized it meanwhile")
+		return "", kit.InUse("it was resized by another command")
 	}
 	if err := checkDirection(p, v, user); err != nil {
 		return "", err
@@ -153,12 +153,12 @@ func (k volumeResize) apply(ctx context.Context, c command.Command, p resizePlan
 }
 
 func (k volumeResize) summary(p resizePlan, user *kit.User, room int64) string {
-	text := fmt.Sprintf("%s has %d bytes", p.Volume, room)
+	text := fmt.Sprintf("resized %s to %s", p.Volume, api.FormatSize(room))
 	if p.Format == kit.FormatQcow2 {
-		text += fmt.Sprintf(", its image %d", kit.RoundUp(p.Size, kit.Sector))
+		text += fmt.Sprintf(" (virtual size %s)", api.FormatSize(kit.RoundUp(p.Size, kit.Sector)))
 	}
 	if user != nil {
-		text += fmt.Sprintf("; guest %s sees them as disk %s", user.Guest, user.Target)
+		text += fmt.Sprintf("; guest %s sees the new size on disk %s", user.Guest, user.Target)
 	}
 	return text
 }
@@ -173,7 +173,7 @@ func (k volumeResize) Investigate(ctx context.Context, c command.Command) (comma
 	v, err := k.Engine.Lookup(ctx, p.Volume)
 	switch {
 	case kit.IsNotFound(err), err == nil && len(c.Plan) > 0 && v.ID != p.ID:
-		return kit.NotDone("cannot resize %s: it has been removed or replaced meanwhile", p.Volume), nil
+		return kit.NotDone("cannot resize %s: it was removed or replaced", p.Volume), nil
 	case err != nil:
 		return command.Verdict{}, err
 	case p.Add: // to what size, only a plan says
@@ -192,17 +192,22 @@ func (k volumeResize) Investigate(ctx context.Context, c command.Command) (comma
 	case err != nil:
 		return command.Verdict{}, err
 	case p.Format != kit.FormatQcow2 && v.Size == room && !zeroing:
-		return kit.Done("%s has %d bytes", v.Name(), v.Size), nil
+		return kit.Done("resized %s to %s", v.Name(), api.FormatSize(v.Size)), nil
 	}
 	// Its executor may live and have lost its journal alone.
 	if err := k.Engine.Free(ctx, activation.Work{Key: c.Key}, v, model.RoleWritable); err != nil {
-		return kit.NotYet("it may go on: %v", err), nil
+		return kit.NotYet("the command may still be running: %v", err), nil
 	}
 	switch {
 	case zeroing:
 		return kit.NotDone("cannot resize %s: %s went down while the added space was being zeroed; the guest's data is intact, but the added space may contain data of deleted volumes: to start the guest, run 'lvchange --deltag %s%s %s'", v.Name(), c.Executor, model.TagIncomplete, c.Key, v.Name()), nil
 	case p.Format != kit.FormatQcow2, !p.Shrink && v.Size < room: // the volume grows before its image
-		return kit.NotDone("cannot resize %s: it has %d bytes, and %s is gone", v.Name(), v.Size, c.Executor), nil
+		return kit.NotDone("cannot resize %s: its size is still %s, and %s is unavailable", v.Name(), api.FormatSize(v.Size), c.Executor), nil
 	}
-	return kit.NotYet("%s is gone, and the size of the image on %s (%d bytes) can be read only where that is active; look at it, and tell with 'virtlvm command resolve'", c.Executor, v.Name(), v.Size), nil
+	return kit.NotYet("%s is unavailable, and the virtual size of the image on %s (%s allocated) cannot be determined; check it, then run 'virtlvm command resolve'", c.Executor, v.Name(), api.FormatSize(v.Size)), nil
+}
+
+// Result implements kit.Command.
+func (k volumeResize) Result(ctx context.Context, _ command.Command, p resizePlan) any {
+	return k.VolumeResult(ctx, p.Volume, p.Format, p.Size)
 }
