@@ -1,0 +1,27 @@
+package api
+
+// Routes that list guests by name, whether they run or not.
+const (
+	RouteGuestDirectory     = "/v1/guests/directory"     // GET -> GuestDirectory
+	RoutePeerGuestDirectory = "/v1/peer/guest-directory" // POST {} -> []GuestEntry
+)
+
+// GuestDirectory lists the guests that run or are defined on the hosts of the cluster.
+type GuestDirectory struct {
+	Host   string       `json:"host"`   // the host that answers
+	Guests []GuestEntry `json:"guests"` // sorted by name and host
+	// Unreachable lists the hosts whose guests are missing: they did not answer, or run an older release.
+	Unreachable []string `json:"unreachable,omitempty"`
+}
+
+// GuestEntry identifies a guest on one host.
+type GuestEntry struct {
+	Name  string `json:"name"`
+	UUID  string `json:"uuid"` // empty if the definition cannot be read
+	Host  string `json:"host"`
+	ID    int    `json:"id,omitempty"` // libvirt's ID of a running guest on Host
+	State string `json:"state"`        // libvirt's state, GuestShutOff or Unknown
+}
+
+// GuestShutOff is the state of a guest that is defined but not running.
+const GuestShutOff = "shut off"
