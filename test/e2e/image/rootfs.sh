@@ -21,6 +21,9 @@ configure_root() {
     echo '/dev/vda / ext4 noatime 0 1' >"$root/etc/fstab"
     printf 'dm-mod\ndm-snapshot\ndm-thin-pool\ndm-mirror\nsoftdog\n' >"$root/etc/modules-load.d/e2e.conf"
 
+    # The setup suite restores the distribution's configuration from this archive.
+    (cd "$root" && tar -cf root/stock-config.tar --ignore-failed-read etc/lvm etc/sanlock etc/default 2>/dev/null)
+
     # LVM sees the SAN and nothing else, and always asks lvmlockd.
     cat >"$root/etc/lvm/lvm.conf" <<'C'
 devices {
@@ -54,6 +57,8 @@ C
         systemd-networkd-wait-online.service systemd-pstore.service; do
         ln -sf /dev/null "$root/etc/systemd/system/$unit"
     done
+    # Scenarios that need NFS start it themselves.
+    chroot "$root" systemctl disable nfs-server.service nfs-client.target nfs-blkmap.service rpcbind.service >/dev/null 2>&1
     chroot "$root" systemctl enable sanlock.service lvmlockd.service ssh.service \
         libvirtd.socket libvirtd.service >/dev/null 2>&1
     rm -f "$root/etc/machine-id" "$root/etc/hostname" "$root/etc/resolv.conf"
