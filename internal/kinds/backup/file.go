@@ -10,13 +10,13 @@ import (
 	"virtlvm/internal/kinds/kit"
 )
 
-// planFile checks the name of a new file, and returns it without symbolic links: where they lead may change.
+// planFile validates the name of a new file and resolves its symbolic links, whose targets may change later.
 func (k volumeSnapshot) planFile(path string) (string, error) {
 	if path != filepath.Clean(path) || strings.HasPrefix(path, "/dev/") || strings.ContainsFunc(path, func(r rune) bool { return r < ' ' || r == 0x7f }) {
 		return "", kit.BadRequest("invalid destination %q: specify the absolute path of a file, or a volume as VG/LV", path)
 	}
 	dir := filepath.Dir(path)
-	if at, err := filepath.EvalSymlinks(dir); err == nil { // else there is no such folder
+	if at, err := filepath.EvalSymlinks(dir); err == nil { // a missing directory is reported below
 		dir = at
 	}
 	if err := k.writable(dir); err != nil {
@@ -36,7 +36,7 @@ func (k volumeSnapshot) planFile(path string) (string, error) {
 	return path, nil
 }
 
-// writable is nil for a folder that a snapshot may be made in now.
+// writable returns nil if snapshots may be created in a directory.
 func (k volumeSnapshot) writable(dir string) error {
 	if k.Writable == nil {
 		return nil

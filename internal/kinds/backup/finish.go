@@ -30,7 +30,7 @@ func (k volumeSnapshot) Finish(ctx context.Context, c command.Command, p snapsho
 	frozen := ""
 	if p.Agent && r.Step > 0 && !k.printed(c.Key, jobstep.ThawedWord) {
 		since := r.Ended
-		if since.IsZero() { // nobody knows any more when
+		if since.IsZero() { // the end time was lost
 			since = c.Deadline
 		}
 		if frozen, err = k.thaw(ctx, c.Key, p, since); err != nil {
@@ -60,19 +60,18 @@ func (k volumeSnapshot) Finish(ctx context.Context, c command.Command, p snapsho
 	return k.Conclude(ctx, w.Key, kit.Done("%s is a snapshot of %s, %s%s", p.To, p.Volume, k.how(c.Key, p)+p.Note, frozen))
 }
 
-// thawTimeout is how long after the end of a job its guest's agent is asked again and again.
+// thawTimeout is how long after the end of a job a thaw is retried.
 const thawTimeout = 5 * time.Minute
 
-// thaw makes sure that a guest does not stay frozen where the script could not do it: it was
-// killed, or libvirt was away. Thawing what is not frozen is no harm. Where it cannot be done for too
-// long, the note says so to whom the command is told to have ended.
+// thaw thaws a guest that the job could not, because it was killed or libvirt was down. Thawing twice is harmless.
+// After thawTimeout it returns a note for the result instead of an error.
 func (k volumeSnapshot) thaw(ctx context.Context, key string, p snapshotPlan, ended time.Time) (note string, err error) {
 	snap, err := k.Guests.Observe()
 	if err == nil && snap.Liveness(p.UUID, p.Guest) == guests.Gone {
 		return "", nil // and libvirt need not be asked
 	}
 	err = k.Virt.Thaw(ctx, p.UUID)
-	// An agent that cannot freeze says no to this as well, each time.
+	// An agent that cannot freeze also rejects every thaw.
 	mayPass := kit.OutcomeUnknown(ctx, err) || api.KindOf(err) == api.KindUnreachable || k.printed(key, jobstep.FrozenWord)
 	if err != nil && mayPass && (ctx.Err() != nil || k.Now().Sub(ended) < thawTimeout) {
 		return "", err
@@ -90,7 +89,7 @@ func (k volumeSnapshot) printed(key, word string) bool {
 	return err == nil && strings.Contains("\n"+out, "\n"+word+"\n")
 }
 
-// how says what the snapshot is worth.
+// how describes the consistency of the snapshot.
 func (k volumeSnapshot) how(key string, p snapshotPlan) string {
 	if !p.running() {
 		return "compared"
@@ -104,8 +103,7 @@ func (k volumeSnapshot) how(key string, p snapshotPlan) string {
 	return fmt.Sprintf("taken while guest %s was running; the guest agent is unavailable, so the snapshot is crash-consistent", p.Guest)
 }
 
-// completeVolume: the snapshot is complete from the moment that its volume loses its tag. lost
-// says why it is not there.
+// completeVolume commits the snapshot by removing the incomplete tag. lost is the reason if that is impossible.
 func (k volumeSnapshot) completeVolume(ctx context.Context, w activation.Work, p snapshotPlan) (lost string, err error) {
 	dst, err := k.Engine.Lookup(ctx, p.To)
 	if kit.IsNotFound(err) || err == nil && !dst.HasTag(model.TagCommand+w.Key) {
@@ -120,12 +118,12 @@ func (k volumeSnapshot) completeVolume(ctx context.Context, w activation.Work, p
 	return "", k.Engine.Retag(ctx, w, dst, p.Tags, []string{model.TagIncomplete + w.Key})
 }
 
-// completeFile gives the file its name, if nobody else has taken it meanwhile.
+// completeFile commits the temporary file under its final name, unless that name has been taken.
 func (k volumeSnapshot) completeFile(_ context.Context, w activation.Work, p snapshotPlan) (lost string, err error) {
 	part := p.path(w.Key)
 	made, err := os.Lstat(part)
 	if errors.Is(err, fs.ErrNotExist) {
-		// It has its name already, or is gone.
+		// Already committed, or removed.
 		if _, err := os.Lstat(p.To); err == nil {
 			return "", nil
 		}
@@ -134,7 +132,7 @@ func (k volumeSnapshot) completeFile(_ context.Context, w activation.Work, p sna
 	if err != nil {
 		return "", kit.Undetermined("cannot access %s: %v", part, err)
 	}
-	// With its name it is complete, after a power cut as well. The kernel tells an error once.
+	// A file with the final name must be complete even after a power failure. The kernel reports a write error only once.
 	if err := kit.SyncPath(part); err != nil {
 		return err.Error(), nil
 	}
@@ -151,7 +149,7 @@ func (k volumeSnapshot) completeFile(_ context.Context, w activation.Work, p sna
 		case statErr == nil && !os.SameFile(made, there):
 			return "another file with that name was created during the copy", nil
 		case statErr != nil && oneName(err):
-			// Where that is not known either, trying again would hold the volume for ever.
+			// If that is unsupported too, retrying would hold the volume forever.
 			if err := unix.Renameat2(unix.AT_FDCWD, part, unix.AT_FDCWD, p.To, unix.RENAME_NOREPLACE); err != nil {
 				return fmt.Sprintf("cannot rename the temporary file: %v", err), nil
 			}
@@ -166,13 +164,12 @@ func (k volumeSnapshot) completeFile(_ context.Context, w activation.Work, p sna
 	return "", kit.SyncPath(filepath.Dir(p.To))
 }
 
-// oneName reports whether a file has no second name because its file system knows none, such as
-// vfat and exFAT.
+// oneName reports whether the file system does not support hard links, as with vfat and exFAT.
 func oneName(err error) bool {
 	return errors.Is(err, unix.EPERM) || errors.Is(err, unix.ENOTSUP) || errors.Is(err, unix.ENOSYS) || errors.Is(err, unix.EMLINK)
 }
 
-// failed removes what was made, and nothing else.
+// failed removes what the command has created, and nothing else.
 func (k volumeSnapshot) failed(ctx context.Context, w activation.Work, p snapshotPlan, reason string) (command.Verdict, error) {
 	note := ""
 	if p.toFile() {
@@ -187,8 +184,8 @@ func (k volumeSnapshot) failed(ctx context.Context, w activation.Work, p snapsho
 	return k.Conclude(ctx, w.Key, kit.NotDone("cannot create snapshot %s of %s: %s%s", p.To, p.Volume, reason, note))
 }
 
-// Investigate implements kit.Command. The tags of the volume tell, as those of a copy do; of a
-// file nothing is known elsewhere.
+// Investigate implements kit.Command. It reads the tags of a destination volume. A file cannot be checked from
+// another host.
 func (k volumeSnapshot) Investigate(ctx context.Context, c command.Command) (command.Verdict, error) {
 	var p snapshotPlan
 	if err := kit.DecodePlanOrArgs(c, &p, &p.SnapshotArgs); err != nil {

@@ -19,8 +19,7 @@ import (
 	"virtlvm/internal/storage"
 )
 
-// hasAgent reports whether a guest agent is connected, from a status file of libvirt's: there
-// the channel has its state.
+// hasAgent reports whether libvirt's status file shows a connected guest agent.
 func hasAgent(doc []byte) bool {
 	dec := xml.NewDecoder(bytes.NewReader(doc))
 	for {
@@ -42,8 +41,8 @@ func hasAgent(doc []byte) bool {
 	}
 }
 
-// Place implements kit.Command: a snapshot is made where the volume is held. A file is made
-// where it was asked for, or nowhere.
+// Place implements kit.Command. A volume is copied on the host that holds it, but a file is created only on the host
+// that was asked.
 func (k volumeSnapshot) Place(ctx context.Context, a api.SnapshotArgs) (string, error) {
 	if strings.HasPrefix(a.To, "/") {
 		return "", nil
@@ -51,22 +50,21 @@ func (k volumeSnapshot) Place(ctx context.Context, a api.SnapshotArgs) (string, 
 	return k.HolderOf(ctx, a.Volume), nil
 }
 
-// volumeSnapshot is volume.snapshot: a full copy of a volume as it is at one moment, to a new
-// volume or a new file. Of a disk that a running guest writes libvirt makes it (a backup in
-// push mode, driven by a job); of one that nobody uses qemu-img does, and it is compared.
+// volumeSnapshot implements volume.snapshot: a full point-in-time copy to a new volume or file. The disk of a running
+// guest is copied by a libvirt push backup; an idle volume is copied and verified by qemu-img.
 type volumeSnapshot struct{ kit.Deps }
 
-// snapshotPlan is what Plan keeps.
+// snapshotPlan is the stored plan.
 type snapshotPlan struct {
 	api.SnapshotArgs
 	SourceID model.VolumeID `json:"source_id"`
 	Size     int64          `json:"size"` // of the volume, bytes
-	// Of a running guest; UUID is empty where there is none.
+	// The running guest; UUID is empty if there is none.
 	Guest  string `json:"guest,omitempty"`
 	UUID   string `json:"uuid,omitempty"`
 	Target string `json:"target,omitempty"` // "vda"
 	Agent  bool   `json:"agent,omitempty"`  // its agent is connected
-	// Tags say what image will be on the snapshot.
+	// Tags describe the image on the snapshot.
 	Tags []string `json:"tags,omitempty"`
 	// Note says what the snapshot lacks or depends on.
 	Note string `json:"note,omitempty"`
@@ -82,7 +80,7 @@ func (p snapshotPlan) running() bool { return p.UUID != "" }
 
 func (p snapshotPlan) toFile() bool { return strings.HasPrefix(p.To, "/") }
 
-// path of what is written until it is complete; a file has a name that is this command's alone.
+// path returns the device that the job writes, or a temporary file name that is unique to the command.
 func (p snapshotPlan) path(key string) string {
 	if p.toFile() {
 		return p.To + "." + key + ".part"
@@ -90,7 +88,7 @@ func (p snapshotPlan) path(key string) string {
 	return kit.Device(p.To)
 }
 
-// copy is the plan of a copy with the same ends.
+// copy returns the equivalent copy plan.
 func (p snapshotPlan) copy() kit.CopyPlan {
 	return kit.CopyPlan{
 		CopyArgs: api.CopyArgs{Source: p.Volume, Destination: p.To, Format: p.Format, ToFormat: p.ToFormat, Bandwidth: p.Bandwidth},
@@ -130,8 +128,7 @@ func (k volumeSnapshot) Plan(ctx context.Context, a api.SnapshotArgs) (command.P
 	return command.Plan{Targets: targets, Record: rec, Backend: true}, err
 }
 
-// planSource finds out who uses the volume: one running guest of this host, which writes it, or
-// nobody.
+// planSource requires that the volume is idle, or is written by one running guest on this host.
 func (k volumeSnapshot) planSource(ctx context.Context, p *snapshotPlan, src model.Volume) error {
 	for _, h := range k.Engine.HoldsOf(src.ID) {
 		if model.IsGuest(h.Owner) && h.Role == model.RoleWritable {
@@ -216,7 +213,7 @@ func (k volumeSnapshot) planVolume(ctx context.Context, p *snapshotPlan) (comman
 	return kit.PlannedTarget(p.To), nil
 }
 
-// fits: QEMU backs a disk up to one of the same size alone.
+// fits checks the size of a raw target, which QEMU requires to equal that of the disk.
 func (p snapshotPlan) fits(virtual, extent int64) error {
 	if p.running() && p.ToFormat == kit.FormatRaw && kit.RoundUp(virtual, extent) != virtual {
 		return kit.BadRequest("the disk size (%d bytes) is not a multiple of the destination's extent size (%d bytes), which a raw snapshot requires while guest %s is running; specify --to-format qcow2 or --to-file", virtual, extent, p.Guest)

@@ -16,13 +16,12 @@ import (
 	"virtlvm/internal/virt"
 )
 
-// guestAttach is guest.attach: the volume is taken for the guest, then libvirt attaches it,
-// then the guest holds it itself. libvirt calls no hook for that. Finish does it all, and does
-// only what is missing: whether the guest has the disk is read in its status file and its
-// definition.
+// guestAttach implements guest.attach. libvirt calls no hook for hotplug, so the command acquires the volume,
+// attaches it and then passes the hold to the guest. Finish does all the work, and skips the steps that the status
+// file and the definition show as done.
 type guestAttach struct{ kit.Deps }
 
-// attachPlan is what Plan keeps.
+// attachPlan is the stored plan.
 type attachPlan struct {
 	api.AttachArgs
 	UUID string
@@ -69,7 +68,7 @@ func (k guestAttach) Plan(ctx context.Context, a api.AttachArgs) (command.Plan, 
 	return command.Plan{Targets: []command.Target{kit.VolumeTarget(v, p.ReadOnly), kit.GuestTarget(p.UUID, p.Guest)}, Record: rec}, err
 }
 
-// fit is nil for a volume whose content a guest may have in that way.
+// fit returns nil if the volume's tags permit the requested access.
 func (p attachPlan) fit(v model.Volume) error {
 	if err := kit.CheckCurrent(v); err != nil {
 		return err
@@ -80,7 +79,7 @@ func (p attachPlan) fit(v model.Volume) error {
 	return nil
 }
 
-// planVolume is nil if a guest may have the volume.
+// planVolume checks that the guest can use the volume.
 func (k guestAttach) planVolume(ctx context.Context, p *attachPlan, v model.Volume) error {
 	if err := p.fit(v); err != nil {
 		return err
@@ -137,8 +136,7 @@ func (k guestAttach) planSecret(ctx context.Context, p *attachPlan, v storage.Vo
 // target is the name of a disk in a guest.
 var target = regexp.MustCompile(`^(vd|sd|hd|xvd)[a-z]{1,2}$`)
 
-// planTarget chooses a name for the disk, and sees to it that neither the name nor the volume
-// is there already.
+// planTarget chooses the disk's target and checks that the guest uses neither it nor the volume.
 func (k guestAttach) planTarget(p *attachPlan, s subject) error {
 	taken := map[string]bool{}
 	for _, doc := range []*domain.Domain{s.running, s.defined} {
@@ -185,7 +183,7 @@ func (guestAttach) Look(context.Context, command.Command, attachPlan) (command.S
 	return command.Status{Where: command.Gone}, nil
 }
 
-// Cancel implements kit.Command. It is seen by Finish.
+// Cancel implements kit.Command. Finish handles the cancellation.
 func (guestAttach) Cancel(context.Context, command.Command, attachPlan) error { return nil }
 
 // Finish implements kit.Command.
@@ -207,7 +205,7 @@ func (k guestAttach) Finish(ctx context.Context, c command.Command, p attachPlan
 	return kit.Done("guest %s now uses %s as disk %s%s%s", p.Guest, p.Volume, p.Target, places(p.Live, p.Config), note), nil
 }
 
-// attach does what is missing. The definition comes first: it is the easier one to undo.
+// attach runs the remaining steps. It changes the definition first, because that is easier to undo.
 func (k guestAttach) attach(ctx context.Context, c command.Command, p attachPlan) error {
 	live, config, err := observeDisk(k.Deps, p.Guest, p.UUID, p.Target, p.Volume, p.ID)
 	if err != nil {
@@ -246,7 +244,7 @@ func (k guestAttach) attach(ctx context.Context, c command.Command, p attachPlan
 	return kit.Undetermined("guest %s does not hold the lock on %s yet", p.Guest, p.Volume)
 }
 
-// take takes the volume for the guest, and what is below the image on it.
+// take acquires the volume and its backing chain for the guest.
 func (k guestAttach) take(ctx context.Context, c command.Command, p attachPlan) error {
 	w := p.work(c.Key)
 	v, err := k.Engine.Acquire(ctx, w, p.Volume, p.role())
@@ -256,7 +254,7 @@ func (k guestAttach) take(ctx context.Context, c command.Command, p attachPlan) 
 	case v.ID != p.ID:
 		return kit.InUse("%s was replaced by another volume after the command was submitted; repeat the command", p.Volume)
 	}
-	if err := p.fit(v); err != nil || p.Format != kit.FormatQcow2 { // nobody changes it any more
+	if err := p.fit(v); err != nil || p.Format != kit.FormatQcow2 { // checked again under the lock
 		return err
 	}
 	content, err := k.attachable(ctx, p, v)
@@ -266,7 +264,7 @@ func (k guestAttach) take(ctx context.Context, c command.Command, p attachPlan) 
 	return k.AcquireLayers(ctx, w, content.Backing)
 }
 
-// undo takes the disk out of the definition again, and gives the volume back.
+// undo removes the disk from the definition and releases the volume.
 func (k guestAttach) undo(ctx context.Context, c command.Command, p attachPlan, why error) (command.Verdict, error) {
 	live, config, err := observeDisk(k.Deps, p.Guest, p.UUID, p.Target, p.Volume, p.ID)
 	if err != nil {

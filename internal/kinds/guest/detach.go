@@ -18,11 +18,11 @@ import (
 	"virtlvm/internal/virt"
 )
 
-// guestDetach is guest.detach: libvirt detaches a disk, and the guest's hold follows what its
-// status file shows. A guest that runs lets go of a disk when it likes.
+// guestDetach implements guest.detach. libvirt detaches the disk, and the guest's hold follows its status file.
+// Unplugging is asynchronous and needs the guest's cooperation.
 type guestDetach struct{ kit.Deps }
 
-// detachPlan is what Plan keeps.
+// detachPlan is the stored plan.
 type detachPlan struct {
 	api.DetachArgs
 	UUID   string
@@ -40,7 +40,7 @@ func (p detachPlan) disk() virt.Disk {
 	return virt.Disk{Device: kit.Device(p.Volume), Target: p.Target, Format: p.Format}
 }
 
-// unplugTimeout is how long a guest may take to let go of a disk.
+// unplugTimeout is how long a guest may take to release a disk.
 const unplugTimeout = time.Minute
 
 // Plan implements kit.Command.
@@ -122,11 +122,10 @@ func (guestDetach) Look(context.Context, command.Command, detachPlan) (command.S
 	return command.Status{Where: command.Gone}, nil
 }
 
-// Cancel implements kit.Command. It is seen by Finish.
+// Cancel implements kit.Command. Finish handles the cancellation.
 func (guestDetach) Cancel(context.Context, command.Command, detachPlan) error { return nil }
 
-// Finish implements kit.Command. The running guest comes first: while it has the disk its
-// definition keeps it, too.
+// Finish implements kit.Command. The disk remains in the definition until the running guest has released it.
 func (k guestDetach) Finish(ctx context.Context, c command.Command, p detachPlan, _ command.Status) (command.Verdict, error) {
 	live, config, err := observeDisk(k.Deps, p.Guest, p.UUID, p.Target, p.Volume, p.ID)
 	if err != nil {
@@ -154,7 +153,7 @@ func (k guestDetach) Finish(ctx context.Context, c command.Command, p detachPlan
 			return command.Verdict{}, err
 		}
 		if live, config, err = k.still(ctx, p, err); kit.OutcomeUnknown(ctx, err) {
-			return command.Verdict{}, err // the guest may have let go of it
+			return command.Verdict{}, err // the guest may have released the disk
 		} else if err != nil {
 			return kit.NotDone("cannot detach disk %s of guest %s: %v", p.Target, p.Guest, err), nil
 		}
@@ -183,15 +182,15 @@ func (k guestDetach) Finish(ctx context.Context, c command.Command, p detachPlan
 	return kit.Done("guest %s no longer uses disk %s (%s)%s%s", p.Guest, p.Target, p.Volume, places(p.Live, p.Config), note), nil
 }
 
-// leftWith is a verdict where the guest may have migrated with the disk: it does not run here, and somebody else has
-// the volume.
+// leftWith returns a verdict if the guest may have migrated with the disk: it is not running here, and the volume is
+// held.
 func (k guestDetach) leftWith(ctx context.Context, key string, p detachPlan) (*command.Verdict, error) {
 	snap, err := k.Guests.Observe()
 	if err != nil {
 		return nil, kit.Undetermined("cannot determine whether guest %s is running on %s: %v", p.Guest, k.Host, err)
 	}
 	if snap.Liveness(p.UUID, p.Guest) == guests.Alive {
-		return nil, nil //nolint:nilnil // it has let go of it
+		return nil, nil //nolint:nilnil // the guest has released the disk
 	}
 	v, err := k.Engine.Lookup(ctx, p.Volume)
 	if kit.IsNotFound(err) {
@@ -246,8 +245,8 @@ func (k guestDetach) remember(ctx context.Context, key string, p detachPlan) (no
 	return ""
 }
 
-// still looks at the disk after libvirt was asked to detach it: its refusal counts only where
-// the guest has the disk, and is not about to lose it.
+// still observes the disk after a detach request. libvirt's error counts only if the disk is present and is not being
+// unplugged.
 func (k guestDetach) still(_ context.Context, p detachPlan, refused error) (live, config bool, err error) {
 	live, config, err = observeDisk(k.Deps, p.Guest, p.UUID, p.Target, p.Volume, p.ID)
 	if err == nil && live && refused != nil && !strings.Contains(refused.Error(), "in the process of unplug") {

@@ -18,22 +18,21 @@ import (
 	"virtlvm/internal/kinds/kit"
 )
 
-// Migration is guest.migrate: virsh in a job. The hooks do the locking, as for any other
-// migration; the command only sees to it that somebody knows how it ended. Of a guest that
-// is off the definition goes, and the locks follow.
+// Migration implements guest.migrate by running virsh in a job. The hooks hand over the locks as in any migration;
+// the command determines the outcome. A cold migration moves the definition and then the locks.
 type Migration struct{ kit.Deps }
 
-// MigrationPlan is what Plan keeps.
+// MigrationPlan is the stored plan.
 type MigrationPlan struct {
 	api.MigrateArgs
 	UUID   string `json:"uuid"`
 	From   string `json:"from"`             // host
-	Paused bool   `json:"paused,omitempty"` // it did not run before, and will not there
-	// VGs are those of the volumes of a guest that runs: it can run on their hosts alone.
+	Paused bool   `json:"paused,omitempty"` // the guest was paused and remains so
+	// VGs contain the running guest's volumes; only their hosts can run it.
 	VGs []string `json:"vgs,omitempty"`
-	// Volumes are those whose locks follow a guest that is off.
+	// Volumes are those whose locks a cold migration transfers.
 	Volumes []string `json:"volumes,omitempty"`
-	// Defined: the destination had a definition of the guest before.
+	// Defined is set if the guest was already defined on the destination.
 	Defined bool `json:"defined,omitempty"`
 	// Stateful is set if the guest has a TPM or state files. In a cold migration, virsh then only copies the
 	// definition, because its --undefinesource deletes the TPM state.
@@ -102,8 +101,8 @@ func (k Migration) Plan(ctx context.Context, a api.MigrateArgs) (command.Plan, e
 	}, err
 }
 
-// checkURI takes libvirt's address of another host, or none. virsh runs as root, and in a URI libvirt takes
-// programs to run and files to read (https://libvirt.org/uri.html): nothing but the way to a host may be said.
+// checkURI accepts an empty URI or a plain remote one. virsh runs as root, and URI parameters can name programs to
+// run and files to read (https://libvirt.org/uri.html).
 func checkURI(uri string) error {
 	if uri == "" {
 		return nil
@@ -121,7 +120,7 @@ func checkURI(uri string) error {
 	return nil
 }
 
-// goWith tells of the volumes that go with a guest that runs.
+// goWith lists the volumes that are handed over with a running guest.
 func (k Migration) goWith(p MigrationPlan) []api.PlannedVolume {
 	var all []api.PlannedVolume
 	for _, h := range k.Engine.HoldsBy(p.UUID) {
@@ -133,7 +132,7 @@ func (k Migration) goWith(p MigrationPlan) []api.PlannedVolume {
 	return all
 }
 
-// destinationFree asks the destination, which the hook there will need anyway.
+// destinationFree checks that the destination is reachable and has no other instance of the guest.
 func (k Migration) destinationFree(ctx context.Context, p *MigrationPlan) error {
 	var there api.GuestAnswer
 	if err := k.Peers.Call(ctx, p.To, api.RoutePeerGuest, api.GuestQuery{UUID: p.UUID}, &there); err != nil {
@@ -164,8 +163,8 @@ func (k Migration) Start(ctx context.Context, c command.Command, p MigrationPlan
 	})
 }
 
-// migrateStep is the command line, see virsh(1). By its uuid the guest is certainly the one
-// meant. On SIGINT virsh aborts the migration and waits for its end.
+// migrateStep returns the virsh command. The UUID identifies the guest unambiguously. On SIGINT, virsh aborts the
+// migration and waits for it to end.
 func migrateStep(p MigrationPlan) []string {
 	argv := []string{"virsh", "-c", "qemu:///system", "migrate", "--live"}
 	if p.Persistent {
@@ -193,7 +192,7 @@ func (k Migration) Look(ctx context.Context, c command.Command, p MigrationPlan)
 	if p.Offline {
 		return s, nil
 	}
-	// libvirt does not answer while a hook runs, and may be restarted: the work goes on.
+	// libvirt does not respond during a hook or a restart, but the migration continues.
 	if j, err := k.Virt.JobStats(ctx, p.UUID); err == nil && j.Active {
 		s.Progress.Done, s.Progress.Total, s.Progress.Speed = j.Done, j.Done+j.Remaining, j.Speed
 		if j.Iteration > 1 {
@@ -203,14 +202,12 @@ func (k Migration) Look(ctx context.Context, c command.Command, p MigrationPlan)
 	return s, nil
 }
 
-// Cancel implements kit.Command: virsh aborts the migration, or lets it end where it is
-// too late for that.
+// Cancel implements kit.Command. virsh aborts the migration unless it is too late.
 func (k Migration) Cancel(ctx context.Context, c command.Command, _ MigrationPlan) error {
 	return k.Jobs.Stop(ctx, c.Key)
 }
 
-// Finish implements kit.Command. What counts is where the guest is, unless it has arrived and left again before
-// anybody looked.
+// Finish implements kit.Command. The guest's location decides, unless it arrived and has already left again.
 func (k Migration) Finish(ctx context.Context, c command.Command, p MigrationPlan, s command.Status) (command.Verdict, error) {
 	r, err := kit.JobResult(ctx, k.Jobs, c.Key)
 	if err != nil {
@@ -221,7 +218,7 @@ func (k Migration) Finish(ctx context.Context, c command.Command, p MigrationPla
 	}
 	v, err := k.Judge(ctx, p)
 	if err == nil && v.Outcome == command.NotDone {
-		if r.OK() { // virsh has seen it arrive; what became of it since is no failure
+		if r.OK() { // virsh reported success; later events are not a failure
 			return kit.Done("%s was migrated to %s, but is no longer running there", p.Guest, p.To), nil
 		}
 		v.Reason = fmt.Sprintf("%s: %s", v.Reason, kit.FailureReason(k.Jobs, c, r, s.Began))
@@ -232,7 +229,7 @@ func (k Migration) Finish(ctx context.Context, c command.Command, p MigrationPla
 	return v, err
 }
 
-// Investigate implements kit.Command. Without a plan the guest is looked for by its name.
+// Investigate implements kit.Command. Without a plan, the guest is identified by name.
 func (k Migration) Investigate(ctx context.Context, c command.Command) (command.Verdict, error) {
 	p := MigrationPlan{From: c.Executor}
 	if err := kit.DecodePlanOrArgs(c, &p, &p.MigrateArgs); err != nil {

@@ -12,9 +12,8 @@ import (
 	"virtlvm/internal/model"
 )
 
-// planOffline checks the migration of a guest that is off: its definition goes to another
-// host, and with it the locks that some host keeps on its volumes. A volume that nobody
-// holds needs none before the guest starts.
+// planOffline plans a cold migration, which moves the definition and any retained locks. A free volume needs no lock
+// until the guest starts.
 func (k Migration) planOffline(ctx context.Context, p MigrationPlan) (command.Plan, error) {
 	dom, running, err := k.FindGuest(p.Guest)
 	if err != nil {
@@ -74,7 +73,7 @@ func (k Migration) planOffline(ctx context.Context, p MigrationPlan) (command.Pl
 	return command.Plan{Targets: targets, Record: rec, Backend: true, Volumes: append(volumes, state...)}, err
 }
 
-// holdersBut are the hosts that hold a volume, but for one.
+// holdersBut lists the holders of a volume other than host.
 func holdersBut(lock api.Lock, host string) []string {
 	var all []string
 	for _, h := range lock.Hosts {
@@ -94,8 +93,8 @@ func offlineStep(p MigrationPlan) []string {
 	return append(argv, p.UUID, p.URI)
 }
 
-// finishOffline: the definitions on both hosts tell, where virsh has not said that it is
-// done; then the locks follow.
+// finishOffline checks the definitions on both hosts unless virsh reported success, then moves the state and the
+// locks.
 func (k Migration) finishOffline(ctx context.Context, c command.Command, p MigrationPlan, r backend.Report, began error) (command.Verdict, error) {
 	arrived, notes := r.OK(), ""
 	var err error
@@ -154,8 +153,7 @@ func (k Migration) transferLocks(ctx context.Context, c command.Command, p Migra
 	return kit.Done("%s%s", text, notes), nil
 }
 
-// isDefined says whether the definition has certainly arrived, though virsh has not said so:
-// it is there, and gone here.
+// isDefined reports whether the definition has certainly moved although virsh did not report success.
 func (k Migration) isDefined(ctx context.Context, p MigrationPlan) (bool, error) {
 	var there api.GuestAnswer
 	if err := k.Peers.Call(ctx, p.To, api.RoutePeerGuest, api.GuestQuery{UUID: p.UUID}, &there); err != nil {
@@ -176,8 +174,7 @@ func (k Migration) isDefined(ctx context.Context, p MigrationPlan) (bool, error)
 	return there.Defined, nil
 }
 
-// investigateOffline: a definition that is on the destination is what was asked for, if it
-// certainly was not there before.
+// investigateOffline accepts a definition on the destination as success only if there was none before.
 func (k Migration) investigateOffline(ctx context.Context, c command.Command, p MigrationPlan) (command.Verdict, error) {
 	var there api.GuestAnswer
 	if p.To == k.Host {

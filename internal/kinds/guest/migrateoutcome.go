@@ -12,14 +12,13 @@ import (
 	"virtlvm/internal/model"
 )
 
-// place is where the guest may be.
+// place is the state of the guest on one host.
 type place struct {
 	api.GuestAnswer
-	migrating bool // libvirt is at it, as far as this host sees
+	migrating bool // libvirt on this host has a migration job
 }
 
-// as reports whether the guest is as it was, or is to be: running, or paused where it was
-// paused before.
+// as reports whether the guest is in its expected state: running, or paused if it was paused before.
 func (g place) as(p MigrationPlan) bool {
 	return g.Present && (g.Runs || p.Paused && g.State == kit.StatePaused) && !g.migrating
 }
@@ -32,7 +31,7 @@ func (p MigrationPlan) query() api.GuestQuery {
 	return api.GuestQuery{UUID: p.UUID}
 }
 
-// Judge looks where the guest is: on the source, on the destination, then on all hosts.
+// Judge locates the guest on the source or the destination, or else on any host.
 func (k Migration) Judge(ctx context.Context, p MigrationPlan) (command.Verdict, error) {
 	from, fromErr := k.ask(ctx, p.From, p.query())
 	to, toErr := k.ask(ctx, p.To, p.query())
@@ -46,7 +45,7 @@ func (k Migration) Judge(ctx context.Context, p MigrationPlan) (command.Verdict,
 	case fromErr == nil && toErr == nil && from.as(p):
 		return kit.NotDone("%s is still on %s", p.Guest, p.From), nil
 	case fromErr == nil && from.as(p) && k.exclusive(ctx, p):
-		// The destination does not answer, but LVM would not let both have them.
+		// The destination is unreachable, but the exclusive locks rule it out.
 		return kit.NotDone("%s is still on %s, which holds its volumes exclusively", p.Guest, p.From), nil
 	case fromErr == nil && from.Present:
 		return kit.NotYet("%s is %s on %s", p.Guest, from.State, p.From), nil
@@ -56,7 +55,7 @@ func (k Migration) Judge(ctx context.Context, p MigrationPlan) (command.Verdict,
 	return k.search(ctx, p)
 }
 
-// ask asks one host, this one without a connection.
+// ask queries the state of the guest on one host.
 func (k Migration) ask(ctx context.Context, host string, q api.GuestQuery) (place, error) {
 	if host == k.Host {
 		return k.here(q)
@@ -89,8 +88,7 @@ func (k Migration) here(q api.GuestQuery) (place, error) {
 	return place{}, kit.Undetermined("cannot determine whether the guest is running on %s", k.Host)
 }
 
-// exclusive: every volume that the guest writes is held exclusively by this host, on which
-// it runs.
+// exclusive reports whether this host is the source and holds all writable volumes of the guest exclusively.
 func (k Migration) exclusive(ctx context.Context, p MigrationPlan) bool {
 	if p.From != k.Host {
 		return false
@@ -109,10 +107,9 @@ func (k Migration) exclusive(ctx context.Context, p MigrationPlan) bool {
 	return all > 0
 }
 
-// search asks every host that is alive, and the two of the migration unless they are
-// certainly off: without lvmlockd nobody tells which hosts are alive. One that is off runs
-// nothing; one that does not answer may, and so may one of a lockspace of the guest's
-// volumes that cannot be read.
+// search queries every live host. It includes the source and the destination unless they are known to be powered off,
+// because liveness is unknown without lvmlockd. An unreachable host may be running the guest, and so may a member of
+// an unreadable lockspace.
 func (k Migration) search(ctx context.Context, p MigrationPlan) (command.Verdict, error) {
 	live, unread := k.Engine.LiveHosts(ctx, p.VGs...)
 	if unread != nil && len(live) == 0 {

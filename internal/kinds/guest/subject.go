@@ -12,15 +12,14 @@ import (
 	"virtlvm/internal/model"
 )
 
-// subject is a guest as this host has it.
+// subject is the live and the persistent configuration of a guest on this host.
 type subject struct {
 	running *domain.Domain // nil: it does not run here
 	defined *domain.Domain // nil: it is not defined here
 	uuid    string
 }
 
-// subjectOf finds a guest by its name, and settles what --live and --config mean for it. One
-// that libvirt is busy with is refused.
+// subjectOf finds a guest by name and resolves --live and --config. It refuses a guest with an active libvirt job.
 func subjectOf(d kit.Deps, name string, live, config *bool) (subject, error) {
 	var s subject
 	var err error
@@ -50,7 +49,7 @@ func subjectOf(d kit.Deps, name string, live, config *bool) (subject, error) {
 	return s, s.where(name, d.Host, live, config)
 }
 
-// where settles what --live and --config mean for a guest.
+// where applies the default of --live and --config, and validates them.
 func (s subject) where(name, host string, live, config *bool) error {
 	switch {
 	case !*live && !*config:
@@ -63,8 +62,8 @@ func (s subject) where(name, host string, live, config *bool) error {
 	return nil
 }
 
-// observeDisk is where a guest has a disk of that name with that volume now. A guest that has
-// ended or is defined no more has none. An empty volume matches any medium in a CD drive.
+// observeDisk reports whether the running guest and its definition have the volume at a target. An empty volume
+// matches any medium in a CD drive.
 func observeDisk(d kit.Deps, guest, uuid, name, volume string, id model.VolumeID) (live, config bool, err error) {
 	snap, err := d.Guests.Observe()
 	if err != nil {
@@ -112,8 +111,8 @@ func places(live, config bool) string {
 	return ""
 }
 
-// gone is the verdict on a change to a guest of a host that is off: the guest has ended with it.
-// What its definition says is to be looked up there, unless it was not to be touched.
+// gone returns the verdict for an unavailable executor. A live-only change ended with the host; a definition must be
+// checked there.
 func gone(ctx context.Context, d kit.Deps, c command.Command, guest string, liveOnly bool) (command.Verdict, error) {
 	if !liveOnly || !d.Engine.Off(ctx, c.Executor) {
 		return kit.NotYet("the result can be determined only on %s; check guest %s there with 'virsh dumpxml', then run 'virtlvm command resolve'", c.Executor, guest), nil

@@ -11,17 +11,17 @@ import (
 	"virtlvm/internal/qemuimg"
 )
 
-// CopyPlan is what Plan keeps.
+// CopyPlan is the stored plan.
 type CopyPlan struct {
 	api.CopyArgs
 	SourceID model.VolumeID `json:"source_id"`
-	// Existed is the destination where it was there before.
+	// Existed identifies a destination that is overwritten.
 	Existed model.VolumeID `json:"existed,omitzero"`
-	// Was are its tags when this was asked for. A host that has lost its state is asked again: then this very
-	// command's may be among them.
+	// Was contains its tags at planning. They can include this command's own if the executor lost its journal and
+	// received the request again.
 	Was  []string `json:"was,omitempty"`
 	Size int64    `json:"size"` // of the source, bytes
-	// Tags say what image will be on the destination.
+	// Tags describe the image on the destination.
 	Tags []string `json:"tags,omitempty"`
 	// Flatten allows a backing chain to be merged into the copy; chain is then the source's chainName.
 	Flatten bool   `json:"-"`
@@ -36,8 +36,7 @@ func (p CopyPlan) sourceName() string { return cmp.Or(p.Chain, Device(p.Source))
 // CreatesDestination reports whether the destination did not exist at planning.
 func (p CopyPlan) CreatesDestination() bool { return p.Existed == model.VolumeID{} }
 
-// Role of the source: exclusive, so that nobody writes it meanwhile, unless the operator
-// says that others only read it.
+// Role returns the role of the source: exclusive, unless the request allows other readers.
 func (p CopyPlan) Role() model.Role {
 	if p.Shared {
 		return model.RoleReadOnly
@@ -45,7 +44,7 @@ func (p CopyPlan) Role() model.Role {
 	return model.RoleWritable
 }
 
-// Readable is nil if the source can be copied now: no guest may write it.
+// Readable returns nil if no guest can write the source, so that it can be copied.
 func (d Deps) Readable(ctx context.Context, src model.Volume, shared bool) error {
 	if err := CheckComplete(src); err != nil {
 		return err
@@ -61,10 +60,9 @@ func (d Deps) Readable(ctx context.Context, src model.Volume, shared bool) error
 // HostDevice is QEMU's driver for block devices.
 const HostDevice = "host_device"
 
-// CopySteps are the command lines of a copy, see qemu-img(1). Formats are always said,
-// never looked for: the content of a raw disk is its guest's. The page cache is left out,
-// so that what is compared has been on the disk. A destination may be larger than what a
-// guest sees of the source: no more than that is compared.
+// CopySteps returns the qemu-img commands that copy and verify a volume. Formats are never probed, because a guest
+// controls the content of a raw disk. The page cache is bypassed, so that verification reads the storage. Only the
+// virtual size is compared, since the destination may be larger.
 func CopySteps(p CopyPlan, virtual, room int64, driver string) [][]string {
 	src, dst := p.sourceName(), Device(p.Destination)
 	var steps [][]string
@@ -95,8 +93,7 @@ func CompareStep(p CopyPlan) int {
 	return 2
 }
 
-// imageOpts names an image by options; size, where not 0, is how much of it counts. Names
-// of volumes have no comma.
+// imageOpts returns the argument for --image-opts, limited to size unless that is 0. Volume names contain no comma.
 func imageOpts(format string, size int64, driver, path string) string {
 	opts := "driver=" + format
 	if size > 0 {

@@ -28,8 +28,7 @@ func Undetermined(format string, args ...any) error {
 	return api.NewError(api.KindUnknown, fmt.Sprintf(format, args...))
 }
 
-// KeptNote says why a volume that was half made is still there: nobody else's use of it
-// ends by trying again. Another error is tried again.
+// KeptNote explains why an incomplete volume could not be removed. It returns the error instead if a retry may help.
 func KeptNote(volume string, err error) (note string, again error) {
 	if err == nil {
 		return "", nil
@@ -39,7 +38,7 @@ func KeptNote(volume string, err error) (note string, again error) {
 		return fmt.Sprintf("; the incomplete volume %s remains: %v; remove it with 'virtlvm volume delete %s' once it is no longer in use", volume, err, volume), nil
 	case api.KindOutOfScope:
 		return fmt.Sprintf("; the incomplete copy %s remains: %v", volume, err), nil
-	case api.KindForbidden: // it is somebody else's
+	case api.KindForbidden: // another command created it
 		return fmt.Sprintf("; %v", err), nil
 	}
 	return "", err
@@ -53,14 +52,12 @@ func Retryable(ctx context.Context, err error) bool {
 	return OutcomeUnknown(ctx, err) || api.KindOf(err) == api.KindUnreachable
 }
 
-// SavedImage refuses to touch the disks of a guest with a managed-save image: its memory
-// names them, and goes on with their content.
+// SavedImage returns the error for a disk that a managed-save image depends on.
 func SavedImage(guest, volume string) error {
 	return InUse("guest %s has a managed-save image that depends on the current content of %s; start the guest, or discard the image with 'virsh managedsave-remove %s'", guest, volume, guest)
 }
 
-// OutcomeUnknown reports whether an error says nothing of what became of an attempt: it is made once
-// more, later.
+// OutcomeUnknown reports whether an error leaves the outcome of an attempt open, so that it must be retried.
 func OutcomeUnknown(ctx context.Context, err error) bool {
 	kind := api.KindOf(err)
 	return err != nil && (ctx.Err() != nil || kind == api.KindUnknown || kind == api.KindStuck)

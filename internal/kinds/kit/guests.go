@@ -11,7 +11,7 @@ import (
 	"virtlvm/internal/model"
 )
 
-// FindGuest finds a guest of this host: as it runs, else as it is defined.
+// FindGuest returns the live configuration of a guest on this host, or else its definition.
 func (d Deps) FindGuest(name string) (dom *domain.Domain, running bool, err error) {
 	snap, err := d.Guests.Observe()
 	if err != nil {
@@ -38,7 +38,7 @@ func (d Deps) FindGuest(name string) (dom *domain.Domain, running bool, err erro
 	return nil, false, api.NewError(api.KindNotFound, fmt.Sprintf("guest %s is neither running nor defined on %s; check the name, or select its host with --host", name, d.Host))
 }
 
-// VolumeOf is the managed volume that a disk is itself on; ours is false where it is on none.
+// VolumeOf returns the managed volume of a disk's top image; ours is false if there is none.
 func (d Deps) VolumeOf(ctx context.Context, dom *domain.Domain, disk domain.Disk) (v model.Volume, ours bool, err error) {
 	ref, isLV, err := d.Resolver.Resolve(disk.Source)
 	if _, candidate := domain.Candidate(err); candidate && !disk.Source.Optional {
@@ -65,7 +65,7 @@ func (d Deps) VolumeOf(ctx context.Context, dom *domain.Domain, disk domain.Disk
 	return v, err == nil, err
 }
 
-// libvirt's words in its status files.
+// States and job names in libvirt's status files.
 const (
 	StatePaused  = "paused"
 	StateRunning = "running"
@@ -73,7 +73,7 @@ const (
 	JobIn        = "migration in"
 )
 
-// RunningGuest finds a guest of this host that runs and with which libvirt does nothing.
+// RunningGuest finds a running guest on this host. It refuses one with an active job.
 func RunningGuest(look Guests, name, host string) (guests.Guest, error) {
 	snap, err := look.Observe()
 	if err != nil {
@@ -105,16 +105,15 @@ func RunningGuest(look Guests, name, host string) (guests.Guest, error) {
 	return guests.Guest{}, api.NewError(api.KindNotFound, fmt.Sprintf("guest %s is not running on %s; see 'virtlvm guest list', or select its host with --host", name, host))
 }
 
-// User is a guest that runs here, and the disk by which it has a volume for itself.
+// User is a running guest and the disk through which it writes a volume.
 type User struct {
 	Guest  string
 	UUID   string
 	Target string
 }
 
-// UserOf finds the running guest that writes a volume; nil: no guest of this host has it.
-// Others than that are refused: a guest that is on its way, or one that has the volume below
-// an image.
+// UserOf returns the running guest that writes a volume, or nil if no guest on this host holds it. It refuses any
+// other use, such as by a migrating guest or as a backing image.
 func (d Deps) UserOf(v model.Volume) (*User, error) {
 	var owner *model.Hold
 	for _, h := range d.Engine.HoldsOf(v.ID) {
@@ -151,7 +150,7 @@ func (d Deps) UserOf(v model.Volume) (*User, error) {
 	return nil, InUse("%s is in use by guest %s as a %s volume, not as the top image of a writable disk; stop the guest first", v.Name(), g.Name, owner.Role)
 }
 
-// FormatOf is a source's format; libvirt takes one that is not declared for raw.
+// FormatOf returns the format of a source. libvirt treats an undeclared format as raw.
 func FormatOf(s domain.Source) string {
 	if s.Format == "" {
 		return FormatRaw

@@ -10,8 +10,7 @@ import (
 	"virtlvm/internal/model"
 )
 
-// WrittenSinceNote tells of a volume that was complete before the command could say so: after the end of this host others
-// may have had it.
+// WrittenSinceNote returns a warning if the command no longer holds a volume that it completed before a reboot.
 func (d Deps) WrittenSinceNote(w activation.Work, v model.Volume) string {
 	if d.Holds(w, v) {
 		return ""
@@ -19,23 +18,20 @@ func (d Deps) WrittenSinceNote(w activation.Work, v model.Volume) string {
 	return "; it may have been modified since"
 }
 
-// Holds reports whether the command has a volume, which it has then had ever since it took it: its
-// holds do not survive the host.
+// Holds reports whether the command has held a volume without interruption. Holds do not survive a reboot.
 func (d Deps) Holds(w activation.Work, v model.Volume) bool {
 	return slices.ContainsFunc(d.Engine.HoldsBy(model.CommandOwner(w.Key, w.Guest)), func(h model.Hold) bool {
 		return h.Volume == v.ID && h.Phase == model.PhaseHeld
 	})
 }
 
-// HeldExclusively reports whether a volume has been the command's alone ever since it took it: its lock has not been taken away
-// either.
+// HeldExclusively is like Holds, and also verifies that the exclusive lock is still in place.
 func (d Deps) HeldExclusively(ctx context.Context, w activation.Work, v model.Volume) (bool, error) {
 	a, err := d.Engine.StateOf(ctx, v)
 	return err == nil && d.Holds(w, v) && a.Is(model.ModeEX), err
 }
 
-// ReleaseHolds ends what a command holds. What is open still is noted: the engine goes on by
-// itself until it is off.
+// ReleaseHolds releases a command's holds. The note names open volumes, which the engine deactivates later.
 func ReleaseHolds(ctx context.Context, e Engine, key string) (note string, again error) {
 	err := e.ReleaseHolds(ctx, key)
 	if api.KindOf(err) == api.KindInUse {
@@ -53,8 +49,8 @@ type Holds struct {
 // Holding implements command.Holds.
 func (h Holds) Holding() []string { return h.Engine.Holding() }
 
-// ReleaseHolds implements command.Holds. A copy that libvirt makes for a running guest has no job, but
-// that guest holds both volumes itself; and what is open stays as it is until it is closed.
+// ReleaseHolds implements command.Holds. A block copy has no job, but its guest holds both volumes, and an open
+// volume remains active until it is closed.
 func (h Holds) ReleaseHolds(ctx context.Context, key string) error {
 	if _, err := JobResult(ctx, h.Jobs, key); err != nil {
 		return err

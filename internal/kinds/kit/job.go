@@ -28,7 +28,7 @@ func JobStatus(ctx context.Context, jobs Jobs, key string) (command.Status, back
 	return s, r
 }
 
-// JobResult makes sure that a job does nothing any more, and returns how it ended.
+// JobResult ensures that a job can no longer run, and returns how it ended.
 func JobResult(ctx context.Context, jobs Jobs, key string) (backend.Report, error) {
 	r, err := jobs.Look(ctx, key)
 	if err != nil {
@@ -51,13 +51,12 @@ func JobResult(ctx context.Context, jobs Jobs, key string) (backend.Report, erro
 	return r, nil
 }
 
-// MayHaveWritten reports whether a job that has not ended well may have written something. How far it
-// had come need not be on the disk after a power cut.
+// MayHaveWritten reports whether a failed job may have written data. Its progress can be lost in a power failure.
 func MayHaveWritten(r backend.Report) bool {
 	return r.Step > 0 || r.State == backend.Gone && (r.Why == backend.Rebooted || r.Why == backend.Lost)
 }
 
-// percent is what qemu-img -p prints, again and again on one line: "    (12.34/100%)".
+// percent matches the progress output of qemu-img -p, such as "(12.34/100%)".
 var percent = regexp.MustCompile(`\(([0-9]+(?:\.[0-9]+)?)/100%\)`)
 
 // permille is the last progress in the output of qemu-img, 0 where there is none.
@@ -76,7 +75,7 @@ func permille(out string) int64 {
 // offset is a line of progress of the zero step.
 var offset = regexp.MustCompile(`(?m)^[0-9]+$`)
 
-// lastMessage are the last line a job has written that is no progress, standard error first.
+// lastMessage returns the last line of output other than progress, preferring standard error.
 func lastMessage(stdout, stderr string) string {
 	for _, text := range []string{stderr, offset.ReplaceAllString(percent.ReplaceAllString(stdout, ""), "")} {
 		lines := strings.FieldsFunc(text, func(r rune) bool { return r == '\n' || r == '\r' })
@@ -89,7 +88,7 @@ func lastMessage(stdout, stderr string) string {
 	return ""
 }
 
-// FailureReason says how a job ended: its last words and its exit code.
+// FailureReason describes a failed job by its last message and exit code.
 func FailureReason(jobs Jobs, c command.Command, r backend.Report, began error) string {
 	switch {
 	case c.Cancelled != "":
@@ -109,6 +108,5 @@ func FailureReason(jobs Jobs, c command.Command, r backend.Report, began error) 
 	return r.String()
 }
 
-// StepProgress is the progress of the step that runs, in thousandths: each ends its own with a
-// new line.
+// StepProgress returns the progress of the current step in thousandths. Each step ends its output with a newline.
 func StepProgress(out string) int64 { return permille(out[strings.LastIndexByte(out, '\n')+1:]) }

@@ -23,7 +23,7 @@ import (
 	"virtlvm/internal/virt"
 )
 
-// Engine is what the kinds need of the activation engine.
+// Engine is the part of the engine that commands use.
 type Engine interface {
 	prereq.Engine
 	Lookup(ctx context.Context, name string) (model.Volume, error)
@@ -61,7 +61,7 @@ type Jobs interface {
 	Stop(ctx context.Context, id string) error
 }
 
-// Virt is libvirt by RPC. It may be slow, and down.
+// Virt is the libvirt RPC client. libvirt may be slow or down.
 type Virt interface {
 	prereq.Libvirt
 	Active(ctx context.Context, uuid string) (bool, error)
@@ -94,7 +94,7 @@ type Peers interface {
 	Call(ctx context.Context, host, path string, in, out any) error
 }
 
-// Images looks at disk images and makes them, for a moment.
+// Images provides the image operations that are too short for a job.
 type Images interface {
 	// Inspect reads the header of an image.
 	Inspect(context.Context, domain.Source) (domain.Header, error)
@@ -108,7 +108,7 @@ type Images interface {
 	Zero(ctx context.Context, device string, offset, length int64) error
 }
 
-// Deps are everything the kinds are given.
+// Deps are the dependencies of all command types.
 type Deps struct {
 	Engine      Engine
 	Jobs        Jobs
@@ -127,9 +127,9 @@ type Deps struct {
 	// ZeroFirst reports whether volumes of a volume group are zeroed before they are removed.
 	ZeroFirst func(vg string) bool
 	Now       func() time.Time
-	// Writable is nil if snapshots may be written to a folder, named by its real path, or says why not; nil: to all.
+	// Writable returns nil if snapshots may be written to a resolved directory. A nil function allows all.
 	Writable func(dir string) error
-	// Link gives a file a second name; nil: os.Link.
+	// Link creates a hard link; the default is os.Link.
 	Link func(from, to string) error
 	Log  *slog.Logger
 }
@@ -147,7 +147,7 @@ func VolumeTarget(v model.Volume, shared bool) command.Target {
 	return command.Target{Volume: v.ID, Name: v.Name(), Shared: shared}
 }
 
-// PlannedTarget is a volume that is still to be made: names stand for its uuids.
+// PlannedTarget is the target for a volume that does not exist yet. Its names take the place of UUIDs.
 func PlannedTarget(name string) command.Target {
 	vg, lv, _ := strings.Cut(name, "/")
 	return command.Target{Volume: model.VolumeID{VG: vg, LV: "name " + lv}, Name: name}

@@ -17,7 +17,7 @@ type Locks interface {
 	Transfer(ctx context.Context, req api.TransferRequest, by string) (api.TransferResult, error)
 }
 
-// TransferReason is why the lock alone moves; an error: it cannot, or not now.
+// TransferReason describes a lock transfer for a plan, or returns why it is not possible.
 func TransferReason(lock api.Lock, to string) (string, error) {
 	if lock.Known == api.KnownUnknown {
 		return "", Undetermined("cannot determine which host holds %s: %s", lock.Volume, lock.Problem)

@@ -22,7 +22,7 @@ func (d Deps) HomeOf(ctx context.Context, volume string) string {
 	return ""
 }
 
-// HolderOf is the host that holds a volume, or whose guest uses it; "": none that is known.
+// HolderOf returns the host that holds or uses a volume, or "" if none is known.
 func (d Deps) HolderOf(ctx context.Context, volume string) string {
 	where, err := d.Locks.Where(ctx, volume, api.OpWrite, "")
 	if err != nil || where.Reason != api.ReasonHolder && where.Reason != api.ReasonGuest {
@@ -31,14 +31,14 @@ func (d Deps) HolderOf(ctx context.Context, volume string) string {
 	return where.Host
 }
 
-// HostOf is where a guest runs, else where it is defined; "": here, or nowhere that is known.
+// HostOf returns the host that runs a guest, or else defines it. It returns "" for this host or an unknown guest.
 func (d Deps) HostOf(ctx context.Context, guest string) (string, error) {
 	_, running, err := d.FindGuest(guest)
 	if running || err != nil && api.KindOf(err) != api.KindNotFound {
 		return "", nil //nolint:nilerr // Plan finds the same
 	}
 	here := err == nil
-	hosts, _ := d.Engine.LiveHosts(ctx) // without others it is done here
+	hosts, _ := d.Engine.LiveHosts(ctx) // on error, the command runs here
 	var defined []string
 	for _, host := range hosts {
 		var g api.GuestAnswer

@@ -40,17 +40,16 @@ func RoundUp(n, unit int64) int64 {
 	return (n + unit - 1) / unit * unit
 }
 
-// MaxSize is QEMU's largest image, less than a byte count can be.
+// MaxSize is the largest image that QEMU supports.
 const MaxSize = 1 << 62
 
-// Room for what a qcow2 image keeps beside the guest's data and its tables: the dirty
-// bitmaps of backups (one takes a 524,288th of the size).
+// Headroom of a qcow2 image for dirty bitmaps, each of which takes 1/524,288 of the virtual size.
 const (
 	headroom      = 1 << 20
 	headroomShare = 4096
 )
 
-// VolumeSize is the size of the volume for a guest's disk of so many bytes, in whole extents.
+// VolumeSize returns the volume size for a virtual disk size, in whole extents.
 func (d Deps) VolumeSize(ctx context.Context, format string, size, extent int64, options ...string) (int64, error) {
 	if format == FormatQcow2 {
 		full, err := d.Images.Measure(ctx, RoundUp(size, Sector), options...)

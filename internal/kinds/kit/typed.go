@@ -85,7 +85,7 @@ func (t typed[A, P]) Investigate(ctx context.Context, c command.Command) (comman
 }
 
 func (t typed[A, P]) withResult(ctx context.Context, c command.Command, p P, v command.Verdict) (_ command.Verdict, err error) {
-	if v.Outcome == command.Done {
+	if v.Outcome == command.Done && v.Answer == nil {
 		v.Answer, err = json.Marshal(t.Result(ctx, c, p))
 	}
 	return v, err
@@ -117,7 +117,7 @@ func DecodeArgs(args json.RawMessage, into any) error {
 	return nil
 }
 
-// DecodePlan reads what Plan has found out.
+// DecodePlan decodes the stored plan of a command.
 func DecodePlan(c command.Command, into any) error {
 	if err := json.Unmarshal(c.Plan, into); err != nil {
 		return api.NewError(api.KindInternal, fmt.Sprintf("cannot read the plan of command %s: %v", c.Key, err))
@@ -125,8 +125,8 @@ func DecodePlan(c command.Command, into any) error {
 	return nil
 }
 
-// DecodePlanOrArgs is recall for an origin: where the executor was never heard of there is no plan. It
-// may have accepted the request all the same, and then only what was asked for is known.
+// DecodePlanOrArgs decodes the plan, or the arguments if the executor never replied. It may still have accepted the
+// request.
 func DecodePlanOrArgs(c command.Command, plan, args any) error {
 	if len(c.Plan) == 0 {
 		return DecodeArgs(c.Args, args)

@@ -21,8 +21,7 @@ func NotYet(format string, args ...any) command.Verdict {
 	return command.Verdict{Outcome: command.NotYet, Reason: OneLine(fmt.Sprintf(format, args...))}
 }
 
-// NeverAcknowledged is the verdict on a command whose executor is gone and may have accepted it, and
-// of which nothing is seen from elsewhere.
+// NeverAcknowledged is the verdict when an unavailable executor may have accepted a command that left no evidence.
 func NeverAcknowledged(c command.Command, about string) command.Verdict {
 	return NotYet("%s did not acknowledge the command, and the result cannot be determined from this host; check %s, then run 'virtlvm command resolve'", c.Executor, about)
 }

@@ -17,7 +17,7 @@ func Unreplaced(v model.Volume, planned model.VolumeID) error {
 	return nil
 }
 
-// EraseTags are the tags of a volume that end with a complete content, without some.
+// EraseTags returns the volume's incomplete and erase-progress tags, except those in but.
 func EraseTags(v model.Volume, but ...string) []string {
 	var all []string
 	for _, tag := range v.Tags {
@@ -32,14 +32,14 @@ func EraseTags(v model.Volume, but ...string) []string {
 	return all
 }
 
-// IncompleteByOther reports whether a command other than key says that the content of a volume is not complete.
+// IncompleteByOther reports whether another command has tagged the volume as incomplete.
 func IncompleteByOther(v model.Volume, key string) bool {
 	return slices.ContainsFunc(v.Tags, func(tag string) bool {
 		return strings.HasPrefix(tag, model.TagIncomplete) && tag != model.TagIncomplete+key
 	})
 }
 
-// ContentTags are the tags of a volume that say what image is on it.
+// ContentTags returns the tags that describe the image on a volume.
 func ContentTags(v model.Volume) []string {
 	var all []string
 	for _, tag := range v.Tags {
@@ -50,7 +50,7 @@ func ContentTags(v model.Volume) []string {
 	return all
 }
 
-// VolumeOf is the volume of a hold, as far as the hold knows it.
+// VolumeOf returns the volume of a hold, without size or tags.
 func VolumeOf(h model.Hold) model.Volume {
 	vg, lv, _ := strings.Cut(h.Name, "/")
 	return model.Volume{ID: h.Volume, VG: vg, LV: lv, LockLV: h.LockLV}
@@ -65,12 +65,12 @@ func VGOf(volume string) string {
 	return vg
 }
 
-// SplitName takes "vg/lv", or its path, apart.
+// SplitName splits "vg/lv" or "/dev/vg/lv".
 func SplitName(name string) (vg, lv string, err error) {
 	return lvm.SplitName(strings.TrimPrefix(name, "/dev/"))
 }
 
-// CheckComplete is nil for a volume with content that is complete.
+// CheckComplete refuses an incomplete volume.
 func CheckComplete(v model.Volume) error {
 	if key, ok := v.HasTagOf(model.TagIncomplete); ok {
 		return InUse("%s is incomplete: command %s is still writing it or has failed; see 'virtlvm command list'", v.Name(), key)
@@ -78,7 +78,7 @@ func CheckComplete(v model.Volume) error {
 	return nil
 }
 
-// CheckCurrent is nil for a volume with content that is complete and is the latest.
+// CheckCurrent refuses an incomplete or superseded volume.
 func CheckCurrent(v model.Volume) error {
 	if err := CheckComplete(v); err != nil {
 		return err

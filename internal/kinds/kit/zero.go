@@ -15,7 +15,7 @@ import (
 	"virtlvm/internal/model"
 )
 
-// SyncPath brings a file, or the names in a folder, to the disk.
+// SyncPath flushes a file or directory to storage.
 func SyncPath(path string) error {
 	file, err := os.Open(path)
 	if err != nil {

@@ -12,8 +12,7 @@ import (
 	"virtlvm/internal/virt"
 )
 
-// definedAt says on which volume a guest's disk is in its definition on this host, and how
-// that names it; noGuest where there is none.
+// definedAt returns the location and source of a disk in the guest's definition on this host, or noGuest.
 func (k mover) definedAt(d moveDisk, u diskUser, destID model.VolumeID) (at diskAt, s domain.Source, err error) {
 	all, err := k.Definitions()
 	if err != nil {
@@ -31,7 +30,7 @@ func (k mover) definedAt(d moveDisk, u diskUser, destID model.VolumeID) (at disk
 	return noGuest, s, nil
 }
 
-// rewrite changes the definition of a guest. What libvirt refuses is left to a person.
+// rewrite changes a disk in the guest's definition. If libvirt refuses, the note asks the operator to do so.
 func (k mover) rewrite(ctx context.Context, d moveDisk, u diskUser, from domain.Source, to virt.DiskSource) (note string, err error) {
 	err = k.Virt.RedefineDisk(ctx, u.UUID, u.Target, diskSource(from), to)
 	var refused *api.Error

@@ -14,8 +14,7 @@ import (
 	"virtlvm/internal/model"
 )
 
-// guestMove is guest.move: the disks of a guest go to another volume group, all of them or
-// none; or the guest goes to another host, as guest.migrate does it.
+// guestMove implements guest.move: it moves a guest's disks to another VG, all or none, or migrates the guest.
 type guestMove struct{ mover }
 
 // guestMovePlan is the plan of a move to another VG, or that of a migration.
@@ -75,7 +74,7 @@ func (k guestMove) toHost(ctx context.Context, a api.GuestMoveArgs) (command.Pla
 	return plan, err
 }
 
-// planDisks plans the disks that shall move, and tells of those that stay.
+// planDisks adds the disks that move to the plan and returns those that stay.
 func (k guestMove) planDisks(ctx context.Context, p *movePlan, dom *domain.Domain, a api.GuestMoveArgs) (stays []api.PlannedVolume, err error) {
 	asked := slices.Clone(a.Disks)
 	for _, disk := range dom.Disks {
@@ -153,8 +152,8 @@ func (k guestMove) Cancel(ctx context.Context, c command.Command, p guestMovePla
 	return k.mover.Cancel(ctx, c, p.movePlan)
 }
 
-// Investigate implements kit.Command. Where the executor has never said what it plans, only a
-// guest that runs where it was to go is evidence.
+// Investigate implements kit.Command. Without a plan, the only evidence is a guest that is running on the
+// destination.
 func (k guestMove) Investigate(ctx context.Context, c command.Command) (command.Verdict, error) {
 	var p struct{ Migration json.RawMessage }
 	if kit.DecodePlan(c, &p) == nil && p.Migration != nil {

@@ -10,8 +10,7 @@ import (
 	"virtlvm/internal/storage"
 )
 
-// startRunning makes the new volumes and begins to copy to each. What was begun before is
-// not begun again.
+// startRunning creates the destinations and starts the block copies that are not running yet.
 func (k mover) startRunning(ctx context.Context, c command.Command, p movePlan) error {
 	sources := make([]storage.Volume, len(p.Disks)) // all are checked before the first copy begins
 	for i, d := range p.Disks {
@@ -49,7 +48,7 @@ func (k mover) startRunning(ctx context.Context, c command.Command, p movePlan) 
 	return nil
 }
 
-// newSize is that of the new volume. An image that stays in its format keeps its room.
+// newSize returns the size of the destination. Without a conversion it is that of the source.
 func (k mover) newSize(ctx context.Context, d moveDisk, virtual int64) (int64, error) {
 	extent, _, err := k.Engine.ExtentSize(ctx, kit.VGOf(d.Dest))
 	size := d.Size
@@ -67,7 +66,7 @@ func (k mover) newSize(ctx context.Context, d moveDisk, virtual int64) (int64, e
 	return kit.RoundUp(size, extent), nil
 }
 
-// dest is a disk's destination; its zero value where it is not there.
+// dest returns the destination of a disk, or the zero value if it does not exist.
 func (k mover) dest(ctx context.Context, d moveDisk) (model.Volume, error) {
 	dst, err := k.Engine.Lookup(ctx, d.Dest)
 	if kit.IsNotFound(err) {
@@ -76,7 +75,7 @@ func (k mover) dest(ctx context.Context, d moveDisk) (model.Volume, error) {
 	return dst, err
 }
 
-// abort ends the copies that are under way.
+// abort cancels the active block copies.
 func (k mover) abort(ctx context.Context, p movePlan) error {
 	for _, d := range p.Disks {
 		at, err := k.observe(p, d, model.VolumeID{})

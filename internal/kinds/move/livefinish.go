@@ -11,15 +11,15 @@ import (
 	"virtlvm/internal/model"
 )
 
-// observedDisk is a disk with what there is of it.
+// observedDisk is a disk with its current state and destination.
 type observedDisk struct {
 	moveDisk
 	diskStatus
 	dst model.Volume
 }
 
-// finishRunning: the disks of the running guest decide; where the guest has ended, its
-// definition does, which libvirt changes with the pivot. Nothing pivots until all disks can.
+// finishRunning concludes a live move. The running guest's disks decide the outcome or, if it has stopped, its
+// definition, which libvirt updates at the pivot. No disk pivots until all are synchronized.
 func (k mover) finishRunning(ctx context.Context, c command.Command, p movePlan, s command.Status) (command.Verdict, error) {
 	var disks []observedDisk
 	copies, behind, ended, pivoted := 0, 0, 0, 0
@@ -63,14 +63,13 @@ func names(disks []moveDisk) string {
 	return strings.Join(all, ", ")
 }
 
-// settleDisks brings each disk to its end: pivots, then makes everybody follow, or takes
-// the destination away again.
+// settleDisks pivots the synchronized disks, then completes or rolls back each disk.
 func (k mover) settleDisks(ctx context.Context, c command.Command, p movePlan, disks []observedDisk, s command.Status) (command.Verdict, error) {
 	var moved, notes []string
 	var failed []moveDisk
 	var defined redefinition
 	why := ""
-	// All of them first: no lock of the guest is given back while it has a block job.
+	// Pivot all disks first: a guest's locks are not released while it has a block job.
 	for i, d := range disks {
 		if !d.mirror {
 			continue
@@ -132,8 +131,8 @@ func fromTo(disks []moveDisk) string {
 	return strings.Join(all, ", ")
 }
 
-// onDest says whether a disk without a copy under way is on its destination; else why not,
-// or "" where nobody can tell.
+// onDest reports whether a disk without a block copy is on its destination. If not, why is the reason, or "" if the
+// location cannot be determined.
 func (k mover) onDest(ctx context.Context, d observedDisk, key string) (is bool, why string, err error) {
 	made := d.dst.HasTag(model.TagCommand + key)
 	switch {
@@ -142,9 +141,9 @@ func (k mover) onDest(ctx context.Context, d observedDisk, key string) (is bool,
 	case d.disk == onSource:
 		return false, "the block copy ended before it was synchronized", nil
 	case made && !d.dst.HasTag(model.TagIncomplete+key):
-		return true, "", nil // it was there when complete took the tag off; the guest has ended or left since
+		return true, "", nil // complete removed the tag; the guest has since stopped or migrated
 	case !made:
-		// The source is tagged from the pivot on: then the destination was the real one, and went later.
+		// The source is tagged at the pivot, so the destination was current and was removed later.
 		src, there, err := k.source(ctx, d.moveDisk)
 		if err != nil || there && src.HasTag(model.TagSuperseded) {
 			return false, "", err
@@ -155,14 +154,14 @@ func (k mover) onDest(ctx context.Context, d observedDisk, key string) (is bool,
 	case err != nil || d.dst.HasTag(tagPivot+key):
 		return err == nil && at == onDest, "", err
 	case made && at == onDest:
-		// Somebody else has let it pivot, or the definition has named that path before, or since.
+		// An operator has pivoted the disk, or changed the definition.
 		return false, "", nil
 	}
 	return false, fmt.Sprintf("%s, and the copy was never synchronized", d.disk), nil
 }
 
-// beginsLate reports whether libvirt copies a disk although its status file does not show it yet.
-// It may have been asked and not have answered in time; it answers this only when that is done.
+// beginsLate reports whether libvirt has a block copy that the status file does not show yet. libvirt answers the
+// query only after an earlier request that timed out has finished.
 func (k mover) beginsLate(ctx context.Context, p movePlan, d observedDisk) (bool, error) {
 	if d.disk != onSource {
 		return false, nil
@@ -174,9 +173,8 @@ func (k mover) beginsLate(ctx context.Context, p movePlan, d observedDisk) (bool
 	return err == nil && job.Found && job.Copy, nil
 }
 
-// pivot says on disk that it will be asked for, and asks. From here on the guest is started
-// from neither volume until it is known on which it is: the source is free as soon as the
-// guest has left it, whatever becomes of this host.
+// pivot records the intent in tags and then pivots. Until the outcome is known, neither volume can start a guest,
+// because the source becomes free as soon as the guest leaves it, even if this host fails.
 func (k mover) pivot(ctx context.Context, c command.Command, p movePlan, d observedDisk) (wait string, err error) {
 	if err := k.Engine.Retag(ctx, p.work(c.Key), d.dst, []string{tagPivot + c.Key}, nil); err != nil {
 		return "", err
@@ -194,10 +192,10 @@ func (k mover) pivot(ctx context.Context, c command.Command, p movePlan, d obser
 	return wait, err
 }
 
-// complete makes everybody follow the disk: the definition, the locks, the tags.
+// complete updates the tags, locks and definitions after a pivot.
 func (k mover) complete(ctx context.Context, c command.Command, p movePlan, d observedDisk, defined *redefinition) (wait string, err error) {
 	w := p.work(c.Key)
-	// Somebody else may have pivoted. Once the new volume is complete the old one may be in use again.
+	// An operator may have pivoted. Once the destination is complete, the source may have been reused.
 	if d.dst.HasTag(model.TagIncomplete + c.Key) {
 		if err := k.supersede(ctx, w, d.moveDisk); err != nil {
 			return "", err
@@ -230,7 +228,7 @@ func (k mover) complete(ctx context.Context, c command.Command, p movePlan, d ob
 	return wait, err
 }
 
-// source is the volume that a disk is moved from, unless it is not there any more.
+// source returns the source volume of a disk if it still exists.
 func (k mover) source(ctx context.Context, d moveDisk) (src model.Volume, there bool, err error) {
 	src, err = k.Engine.Lookup(ctx, d.Volume)
 	if kit.IsNotFound(err) || err == nil && src.ID != d.SourceID {
@@ -239,7 +237,7 @@ func (k mover) source(ctx context.Context, d moveDisk) (src model.Volume, there 
 	return src, err == nil, err
 }
 
-// supersede tags the source, with more tags at the same moment.
+// supersede tags the source as superseded, atomically with any further tags.
 func (k mover) supersede(ctx context.Context, w activation.Work, d moveDisk, more ...string) error {
 	src, there, err := k.source(ctx, d)
 	if err != nil || !there {
@@ -248,8 +246,8 @@ func (k mover) supersede(ctx context.Context, w activation.Work, d moveDisk, mor
 	return k.Engine.Retag(ctx, w, src, append([]string{model.TagSuperseded}, more...), nil)
 }
 
-// keep takes the tag off a source that the running guest has not left, and that this command has tagged
-// before the pivot. Another move may have tagged it since, while this host was down.
+// keep removes the superseded tag after a failed pivot. The caller checks that this command set it, because another
+// move may have done so while this host was down.
 func (k mover) keep(ctx context.Context, w activation.Work, d moveDisk) error {
 	src, there, err := k.source(ctx, d)
 	if err != nil || !there {
@@ -277,7 +275,7 @@ func (k mover) rollBack(ctx context.Context, c command.Command, p movePlan, d mo
 		if err != nil {
 			return "", err
 		}
-		// The guest's own hold on a destination that it has no more ends.
+		// End the guest's hold on the destination.
 		if err := k.Engine.Settle(ctx, p.UUID); err != nil {
 			return "", err
 		}

@@ -13,7 +13,7 @@ import (
 	"virtlvm/internal/virt"
 )
 
-// planTransfer: the lock of a volume goes to another host.
+// planTransfer plans the transfer of a volume's lock to another host.
 func (k mover) planTransfer(ctx context.Context, p movePlan, src model.Volume) (command.Plan, error) {
 	if err := api.CheckHostName(p.ToHost); err != nil {
 		return command.Plan{}, kit.BadRequest("%v", err)
@@ -34,7 +34,7 @@ func (k mover) planTransfer(ctx context.Context, p movePlan, src model.Volume) (
 	}, err
 }
 
-// transferred: the lease says who has the lock.
+// transferred determines the outcome of a transfer from the lease.
 func (k mover) transferred(ctx context.Context, p movePlan, began error) (command.Verdict, error) {
 	volume := p.Disks[0].Volume
 	lock, err := k.Locks.Show(ctx, volume)
@@ -76,8 +76,7 @@ func (k mover) poolVG(pool string) (string, error) {
 	return ref.VG, nil
 }
 
-// planLightweight: the guests that have the volume name it by another storage pool from now
-// on; with ToHost its lock moves as well.
+// planLightweight plans a move between two storage pools of the same VG, which changes only definitions.
 func (k mover) planLightweight(ctx context.Context, p movePlan, src model.Volume) (command.Plan, error) {
 	if p.ToHost != "" {
 		return command.Plan{}, kit.BadRequest("--to-pool and --to-host cannot be used together; run two moves")

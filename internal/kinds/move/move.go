@@ -12,25 +12,21 @@ import (
 	"virtlvm/internal/model"
 )
 
-// mover is what volume.move and guest.move have in common. A move is of one of three tiers.
+// mover is the common part of volume.move and guest.move. A move has one of three tiers.
 //
-// Full: the data goes to new volumes. Of a running guest libvirt copies the disks, follows
-// the guest's writes, and at last lets the guest go on there (pivot): a job of libvirt's and
-// QEMU's, which do not need us for it; only the pivot is asked for by Finish, once all the
-// guest's disks that move have caught up. Where a disk is, is read in libvirt's status file
-// of the guest. Where no guest runs, qemu-img in a job copies and compares, and the move is
-// decided when the sources are tagged as superseded.
+// A full move copies the data. For a running guest, libvirt mirrors the disks independently of the daemon, and Finish
+// pivots them once all are synchronized; the status file shows where each disk is. Otherwise a job copies and
+// verifies with qemu-img, and the move commits when the sources are tagged as superseded.
 //
-// Transfer: the lock moves. Lightweight: the guest's definition names the volume otherwise.
+// A transfer moves only the lock. A lightweight move changes only the definition.
 type mover struct{ kit.Deps }
 
-// movePlan is what Plan keeps.
+// movePlan is the stored plan.
 type movePlan struct {
 	Tier  string `json:"tier"`            // see api.TierFull
-	Guest string `json:"guest,omitempty"` // that runs with all the disks
+	Guest string `json:"guest,omitempty"` // the running guest
 	UUID  string `json:"uuid,omitempty"`  // empty: none runs
-	// Disks move, of UUID or of their own users. Of a transfer or a lightweight move there
-	// is one.
+	// Disks are the disks that move. A transfer or a lightweight move has exactly one.
 	Disks     []moveDisk `json:"disks,omitempty"`
 	ToHost    string     `json:"to_host,omitempty"`
 	ToPool    string     `json:"to_pool,omitempty"`
@@ -43,7 +39,7 @@ type moveDisk struct {
 	SourceID model.VolumeID `json:"source_id"`
 	Dest     string         `json:"dest,omitempty"` // "vg/lv"
 	Size     int64          `json:"size"`           // bytes of the source
-	// Users are the guest that runs with it, or those that are defined here with it.
+	// Users is the running guest, or else the guests that are defined with the disk on this host.
 	Users []diskUser `json:"users,omitempty"`
 	// Formats of the images: "raw", "qcow2".
 	Format   string `json:"format"`
@@ -62,7 +58,7 @@ func (p movePlan) work(key string) activation.Work { return activation.Work{Key:
 
 func (p movePlan) running() bool { return p.UUID != "" }
 
-// target of the disk in the guest that runs.
+// target returns the disk's target in its first guest.
 func (d moveDisk) target() string {
 	if len(d.Users) == 0 {
 		return ""
@@ -70,9 +66,8 @@ func (d moveDisk) target() string {
 	return d.Users[0].Target
 }
 
-// tagPivot + KEY is on the destination from before the pivot is asked for until the move is
-// complete: without it the source is certainly the real one. Of a guest that is off, from before
-// the source is tagged as superseded.
+// tagPivot + KEY marks the destination from before the pivot (or, offline, before the source is superseded) until the
+// move is complete. Without it, the source of an incomplete move is certainly current.
 const tagPivot = "virtlvm.pivot="
 
 // volumeMove is volume.move.
@@ -130,8 +125,8 @@ func (k volumeMove) Plan(ctx context.Context, a api.MoveArgs) (command.Plan, err
 	return k.full(ctx, p, toVG, nil)
 }
 
-// Investigate implements kit.Command. Where the executor has never said what it plans, a new
-// volume has the tag of its command from its first moment on.
+// Investigate implements kit.Command. Without a plan it relies on the command's tag, which a new volume has from its
+// creation.
 func (k volumeMove) Investigate(ctx context.Context, c command.Command) (command.Verdict, error) {
 	if len(c.Plan) > 0 {
 		return k.mover.Investigate(ctx, c)
@@ -167,7 +162,7 @@ func (k volumeMove) Investigate(ctx context.Context, c command.Command) (command
 	return kit.NeverAcknowledged(c, d.Volume+" and "+d.Dest), nil
 }
 
-// movableVolume is nil for a volume whose content is somebody's own and whole.
+// movableVolume refuses an incomplete, superseded or shared volume.
 func movableVolume(v model.Volume) error {
 	if err := kit.CheckComplete(v); err != nil {
 		return err
@@ -181,7 +176,7 @@ func movableVolume(v model.Volume) error {
 	return nil
 }
 
-// full makes the plan of a full move out of its disks; stays are told of as well.
+// full builds the plan of a full move. stays lists the disks that do not move.
 func (k mover) full(ctx context.Context, p movePlan, toVG string, stays []api.PlannedVolume) (command.Plan, error) {
 	_, free, err := k.Engine.ExtentSize(ctx, toVG)
 	if err != nil {
@@ -277,15 +272,14 @@ func (k mover) Finish(ctx context.Context, c command.Command, p movePlan, s comm
 func (k mover) Cancel(ctx context.Context, c command.Command, p movePlan) error {
 	switch {
 	case p.Tier != api.TierFull:
-		return nil // it is a matter of seconds
+		return nil // it takes only seconds
 	case p.running():
 		return k.abort(ctx, p)
 	}
 	return k.Jobs.Stop(ctx, c.Key)
 }
 
-// Investigate implements kit.Command. The tags of the volumes and the leases tell, since
-// they are the same on all hosts.
+// Investigate implements kit.Command. It uses tags and leases, which are the same on every host.
 func (k mover) Investigate(ctx context.Context, c command.Command) (command.Verdict, error) {
 	var p movePlan
 	if err := kit.DecodePlan(c, &p); err != nil {
@@ -300,7 +294,7 @@ func (k mover) Investigate(ctx context.Context, c command.Command) (command.Verd
 	return eachDisk(p, func(d moveDisk) (command.Verdict, error) { return k.investigate(ctx, c, p, d) })
 }
 
-// eachDisk judges each disk and puts the verdicts together: done is what is done with all.
+// eachDisk combines the verdicts of all disks. The move has succeeded only if each disk has.
 func eachDisk(p movePlan, judge func(moveDisk) (command.Verdict, error)) (command.Verdict, error) {
 	all := command.Verdict{Outcome: command.Done}
 	var texts []string
@@ -318,11 +312,10 @@ func eachDisk(p movePlan, judge func(moveDisk) (command.Verdict, error)) (comman
 	return all, nil
 }
 
-// Place implements kit.Command: a volume moves where it is held; one that nobody holds,
-// where a guest that has it as a disk is defined.
+// Place implements kit.Command. A volume is moved by the host that holds it, or else by one that defines its guest.
 func (k volumeMove) Place(ctx context.Context, a api.MoveArgs) (string, error) {
 	if a.Volume == "" || a.ToVG == "" && a.ToPool == "" {
-		return "", nil // Plan says what is wrong; the lock alone is moved from anywhere
+		return "", nil // Plan reports bad arguments; any host can transfer a lock
 	}
 	return k.HomeOf(ctx, a.Volume), nil
 }

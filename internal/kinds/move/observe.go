@@ -24,11 +24,11 @@ const (
 // diskStatus of the disk in libvirt's status file.
 type diskStatus struct {
 	disk          diskAt
-	mirror, ready bool // a copy to the destination is under way; it has caught up
-	foreign       bool // another block job is
+	mirror, ready bool // a block copy to the destination is active; it is synchronized
+	foreign       bool // another block job is active
 }
 
-// observe reads where the disk is. An error: it cannot be told.
+// observe reads the state of a disk from the status file.
 func (k mover) observe(p movePlan, d moveDisk, destID model.VolumeID) (diskStatus, error) {
 	snap, err := k.Guests.Observe()
 	if err != nil {
@@ -79,8 +79,7 @@ func (k mover) observeDisk(dom *domain.Domain, d moveDisk, target string, destID
 	return diskStatus{disk: noDisk}, domain.Source{}, nil
 }
 
-// liveStatus: copies that have caught up are at their end as far as libvirt goes. By the
-// names of the volumes alone: this is called often, and must not ask LVM.
+// liveStatus reports synchronized copies as ended. It is called often, so it compares names and does not query LVM.
 func (k mover) liveStatus(ctx context.Context, p movePlan) command.Status {
 	total := model.Progress{Phase: "pivoting"}
 	copying, mirrors, gone := false, false, true
@@ -113,8 +112,7 @@ func (k mover) liveStatus(ctx context.Context, p movePlan) command.Status {
 	return command.Status{Where: command.Ended, Reason: "the disk is on the " + string(where)}
 }
 
-// broken: a copy has ended before it had caught up, and so those of the other disks have no
-// use any more.
+// broken reports whether a block copy has failed, which makes the others useless.
 func (k mover) broken(p movePlan) bool {
 	for _, d := range p.Disks {
 		if at, err := k.observe(p, d, model.VolumeID{}); err == nil && at.disk == onSource && !at.mirror {

@@ -16,8 +16,7 @@ import (
 	"virtlvm/internal/qemuimg"
 )
 
-// copyOf is how the content of a disk is copied: as it is, whatever image is on it, unless
-// the move crosses formats.
+// copyOf returns the copy plan of a disk: byte for byte unless the format changes.
 func (p movePlan) copyOf(d moveDisk) kit.CopyPlan {
 	from, to := d.Format, d.ToFormat
 	if from == to {
@@ -29,8 +28,7 @@ func (p movePlan) copyOf(d moveDisk) kit.CopyPlan {
 	}
 }
 
-// startOffline takes the sources, makes the destinations, and has qemu-img copy one disk after
-// the other.
+// startOffline acquires the sources, creates the destinations and starts a job that copies the disks in sequence.
 func (k mover) startOffline(ctx context.Context, c command.Command, p movePlan) error {
 	w := p.work(c.Key)
 	var steps [][]string
@@ -42,7 +40,7 @@ func (k mover) startOffline(ctx context.Context, c command.Command, p movePlan) 
 		if src.ID != d.SourceID || src.Size != d.Size {
 			return kit.InUse("%s was replaced or resized after the command was submitted; repeat the command", d.Volume)
 		}
-		// Others may have been at it until now.
+		// Check again under the lock.
 		if err := movableVolume(src); err != nil {
 			return err
 		}
@@ -72,7 +70,7 @@ func (k mover) startOffline(ctx context.Context, c command.Command, p movePlan) 
 	})
 }
 
-// offlineStatus: the progress is that of the disks that are done and of the one that is copied.
+// offlineStatus adds the progress of the current disk to the size of the finished ones.
 func (k mover) offlineStatus(ctx context.Context, c command.Command, p movePlan) command.Status {
 	s, r := kit.JobStatus(ctx, k.Jobs, c.Key)
 	if s.Where != command.Running {
@@ -99,16 +97,15 @@ func (k mover) offlineStatus(ctx context.Context, c command.Command, p movePlan)
 	return s
 }
 
-// offlineDisk is a disk with its volumes as they are.
+// offlineDisk is a disk with the current state of its volumes.
 type offlineDisk struct {
 	moveDisk
-	src, dst model.Volume // zero where they are not there
+	src, dst model.Volume // zero if the volume does not exist
 }
 
-// finishOffline: the move is decided when the first source is tagged as superseded, and then is
-// taken to its end, whatever happens: from that moment no guest starts from it. Before,
-// both volumes of each disk must have been this command's alone since before the copy. Both say
-// with a tag that it was this move: another one may have tagged the source.
+// finishOffline commits or aborts an offline move. The commit point is the superseded tag on the first source: no
+// guest can start from it afterwards, so the move must be completed. Until then, the command must have held all
+// volumes exclusively without interruption. tagPivot distinguishes this move from another that tagged the source.
 func (k mover) finishOffline(ctx context.Context, c command.Command, p movePlan, s command.Status) (command.Verdict, error) {
 	r, err := kit.JobResult(ctx, k.Jobs, c.Key)
 	if err != nil {
@@ -145,8 +142,8 @@ func (k mover) finishOffline(ctx context.Context, c command.Command, p movePlan,
 	return k.commitOffline(ctx, c, p, disks)
 }
 
-// decided reports whether the source was given up for the copy. When all sources were, the copy lost its
-// tag: by now they may be in use again, or gone.
+// decided reports whether the move of this disk is committed. Once the copy is complete, the source may have been
+// reused or deleted.
 func (o offlineDisk) decided(key string) bool {
 	if !copied(o.dst, key) {
 		return false
@@ -154,18 +151,18 @@ func (o offlineDisk) decided(key string) bool {
 	return !o.dst.HasTag(model.TagIncomplete+key) || o.src.HasTag(model.TagSuperseded) && o.src.HasTag(tagPivot+key)
 }
 
-// copied reports whether a command has found that its destination has the content of the source.
+// copied reports whether the command has verified the destination.
 func copied(dst model.Volume, key string) bool {
 	return dst.HasTag(model.TagCommand+key) && (dst.HasTag(tagPivot+key) || !dst.HasTag(model.TagIncomplete+key))
 }
 
-// kept tells of a copy that was found complete, in a move of which nobody knows whether it was decided:
-// who was told so may have removed the source since, or written over it, and its tag went with that.
+// kept returns the note for a verified copy whose move may have been committed. The evidence is lost if the operator
+// has since deleted or overwritten the source.
 func (d moveDisk) kept() string {
 	return fmt.Sprintf("; %s was kept because it may be the only complete copy of %s: check both before you delete either", d.Dest, d.Volume)
 }
 
-// lostHold says why a source may have been written since it was copied, or the copy.
+// lostHold returns a reason if a source or its copy may have been modified since the copy.
 func (k mover) lostHold(ctx context.Context, key string, p movePlan, disks []offlineDisk) (reason string, err error) {
 	for _, d := range disks {
 		for i, name := range []string{d.Volume, d.Dest} {
@@ -185,10 +182,9 @@ func (k mover) lostHold(ctx context.Context, key string, p movePlan, disks []off
 	return "", nil
 }
 
-// followDecided takes a decided move to its end, if nobody has been at the disks whose sources were not
-// given up yet when this host or its daemon went down.
+// followDecided completes a committed move after a crash, provided that the remaining disks are unchanged.
 func (k mover) followDecided(ctx context.Context, c command.Command, p movePlan, disks []offlineDisk) (command.Verdict, error) {
-	// A copy is called complete when all sources have been given up: some may have been removed since.
+	// A copy becomes complete only after all sources are superseded; some may have been deleted since.
 	all := slices.ContainsFunc(disks, func(o offlineDisk) bool {
 		return copied(o.dst, c.Key) && !o.dst.HasTag(model.TagIncomplete+c.Key)
 	})
@@ -208,8 +204,8 @@ func (k mover) followDecided(ctx context.Context, c command.Command, p movePlan,
 	return k.commitOffline(ctx, c, p, disks)
 }
 
-// commitOffline makes everybody follow: first no guest starts from a source any more, and before that
-// all destinations say that they are complete.
+// commitOffline marks all copies as verified, supersedes all sources, and then completes each copy and updates the
+// definitions.
 func (k mover) commitOffline(ctx context.Context, c command.Command, p movePlan, disks []offlineDisk) (command.Verdict, error) {
 	w := p.work(c.Key)
 	for _, d := range disks {
@@ -256,7 +252,7 @@ func (k mover) commitOffline(ctx context.Context, c command.Command, p movePlan,
 	return defined.verdict(strings.Join(moved, "; ") + held), err
 }
 
-// abortOffline gives back what was taken; the destinations go where they were not complete.
+// abortOffline removes the unverified copies and releases the holds.
 func (k mover) abortOffline(ctx context.Context, c command.Command, p movePlan, disks []offlineDisk, reason string) (command.Verdict, error) {
 	notes := ""
 	for _, d := range disks {
@@ -273,7 +269,7 @@ func (k mover) abortOffline(ctx context.Context, c command.Command, p movePlan, 
 	return k.Conclude(ctx, c.Key, kit.NotDone("cannot move %s: %s%s", fromTo(p.Disks), reason, notes))
 }
 
-// investigateOffline judges a disk whose host is gone, and whose destination it has made.
+// investigateOffline determines the outcome for a disk whose destination was created by an unavailable executor.
 func (k mover) investigateOffline(ctx context.Context, c command.Command, d moveDisk, dst model.Volume) (command.Verdict, error) {
 	src, _, err := k.source(ctx, d)
 	if err != nil {

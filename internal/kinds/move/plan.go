@@ -11,8 +11,7 @@ import (
 	"virtlvm/internal/storage"
 )
 
-// planFull finds out who has the volume, and whether it can go to another volume group; the
-// disk becomes one of the plan's.
+// planFull checks that a volume can be copied to another VG and adds it to the plan.
 func (k mover) planFull(ctx context.Context, p *movePlan, d *moveDisk, src model.Volume, toVG, name string) error {
 	if err := k.planHolder(ctx, p, src); err != nil {
 		return err
@@ -99,7 +98,7 @@ func (k mover) planUsers(p movePlan, d *moveDisk, src storage.Volume) error {
 	return err
 }
 
-// planDestination checks the volume that is to be made.
+// planDestination checks the volume to be created.
 func (k mover) planDestination(ctx context.Context, d *moveDisk, src model.Volume, toVG, name string) error {
 	if toVG == src.VG {
 		return kit.BadRequest("%s is already in volume group %s; to transfer its lock, specify --to-host", src.Name(), toVG)
@@ -110,7 +109,7 @@ func (k mover) planDestination(ctx context.Context, d *moveDisk, src model.Volum
 	}
 	d.Dest = vg + "/" + lv
 	if _, _, err := k.Engine.ExtentSize(ctx, src.VG); err != nil {
-		return err // its tags could not be changed when it has moved
+		return err // the source could not be tagged after the copy
 	}
 	extent, free, err := k.Engine.ExtentSize(ctx, vg)
 	if err != nil {
@@ -134,8 +133,7 @@ func (k mover) planDestination(ctx context.Context, d *moveDisk, src model.Volum
 	return nil
 }
 
-// destRoom is the size of the new volume as far as it is known before the source can be read: a
-// raw copy of an image may need less.
+// destRoom estimates the size of the destination. A conversion to raw may need less.
 func (k mover) destRoom(ctx context.Context, d moveDisk, extent int64) (int64, error) {
 	if d.Format == kit.FormatRaw && d.ToFormat == kit.FormatQcow2 {
 		return k.VolumeSize(ctx, kit.FormatQcow2, d.Size, extent)

@@ -15,9 +15,8 @@ import (
 	"virtlvm/internal/storage"
 )
 
-// volumeCopy is volume.copy: qemu-img in a job copies and compares, both volumes held by
-// the command. A destination that it has made goes again if it fails; one that was there
-// keeps its tag.
+// volumeCopy implements volume.copy. A job copies and verifies with qemu-img while the command holds both volumes.
+// After a failure, a new destination is removed and an overwritten one remains tagged as incomplete.
 type volumeCopy struct{ kit.Deps }
 
 // Plan implements kit.Command.
@@ -47,8 +46,8 @@ func (k volumeCopy) Plan(ctx context.Context, a api.CopyArgs) (command.Plan, err
 	return command.Plan{Targets: []command.Target{kit.VolumeTarget(src, true), dst}, Record: rec, Backend: true}, err
 }
 
-// planDestination checks the destination. asIs: nobody has said how the content is copied; it
-// stays what the destination's guest expects.
+// planDestination checks the destination. With asIs no format was requested, and the destination keeps the format
+// that its guest expects.
 func (k volumeCopy) planDestination(ctx context.Context, p *kit.CopyPlan, src storage.Volume, asIs bool) (command.Target, error) {
 	dst, err := k.Engine.Lookup(ctx, p.Destination)
 	switch {
@@ -77,8 +76,8 @@ func (k volumeCopy) planDestination(ctx context.Context, p *kit.CopyPlan, src st
 	return kit.VolumeTarget(dst, false), cmp.Or(err, replaceable(*p, src, old))
 }
 
-// planNew checks a destination that is to be made. Its size is known where both are raw;
-// for qcow2 it comes out of the image's header, which is read under the lock.
+// planNew checks a destination to be created. The size of a conversion is known only once the header is read under
+// the lock.
 func (k volumeCopy) planNew(ctx context.Context, p *kit.CopyPlan) (command.Target, error) {
 	vg, lv, err := kit.SplitName(p.Destination)
 	if err != nil {
@@ -105,7 +104,7 @@ func (k volumeCopy) Start(ctx context.Context, c command.Command, p kit.CopyPlan
 	if src.ID != p.SourceID {
 		return kit.InUse("%s was replaced by another volume after the command was submitted; repeat the command", p.Source)
 	}
-	if err := kit.CheckComplete(src); err != nil { // it may have been written over until now
+	if err := kit.CheckComplete(src); err != nil { // checked again under the lock
 		return err
 	}
 	virtual, need, err := k.OpenSource(ctx, w, &p, src)
@@ -122,8 +121,7 @@ func (k volumeCopy) Start(ctx context.Context, c command.Command, p kit.CopyPlan
 	})
 }
 
-// destination makes the destination or takes the one that is there, large enough, held,
-// and tagged before anything is written.
+// destination creates or acquires the destination, and tags it as incomplete before anything is written.
 func (k volumeCopy) destination(ctx context.Context, w activation.Work, p kit.CopyPlan, need int64) (model.Volume, error) {
 	if p.CreatesDestination() {
 		vg, _, err := kit.SplitName(p.Destination)
@@ -147,10 +145,10 @@ func (k volumeCopy) destination(ctx context.Context, w activation.Work, p kit.Co
 	case dst.Size < need:
 		return dst, tooSmall(dst, need)
 	}
-	if _, err := k.overwritable(ctx, dst); err != nil { // nobody takes it any more
+	if _, err := k.overwritable(ctx, dst); err != nil { // checked again under the lock
 		return dst, err
 	}
-	// How far it was erased counts no more.
+	// The copy invalidates any erase progress.
 	var erased []string
 	for _, tag := range dst.Tags {
 		if strings.HasPrefix(tag, model.TagErased) {
@@ -172,7 +170,7 @@ func (k volumeCopy) Look(ctx context.Context, c command.Command, p kit.CopyPlan)
 	}
 	out, _, err := k.Jobs.Output(c.Key)
 	if err != nil {
-		return s, nil //nolint:nilerr // the work goes on, only its progress is not known
+		return s, nil //nolint:nilerr // only the progress is unknown
 	}
 	s.Progress.Done = p.Size / 1000 * kit.StepProgress(out)
 	return s, nil
@@ -183,7 +181,7 @@ func (k volumeCopy) Cancel(ctx context.Context, c command.Command, _ kit.CopyPla
 	return k.Jobs.Stop(ctx, c.Key)
 }
 
-// Place implements kit.Command: where the source is held, else where what is written over is.
+// Place implements kit.Command. It selects the holder of the source, or else that of the destination.
 func (k volumeCopy) Place(ctx context.Context, a api.CopyArgs) (string, error) {
 	if host := k.HolderOf(ctx, a.Source); host != "" {
 		return host, nil

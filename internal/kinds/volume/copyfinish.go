@@ -26,8 +26,7 @@ func (k volumeCopy) Finish(ctx context.Context, c command.Command, p kit.CopyPla
 	return k.failed(ctx, w, p, r, kit.FailureReason(k.Jobs, c, r, s.Began))
 }
 
-// succeeded: both were compared. The destination is complete from the moment it loses its
-// tag.
+// succeeded commits a verified copy by removing the incomplete tag.
 func (k volumeCopy) succeeded(ctx context.Context, w activation.Work, p kit.CopyPlan) (command.Verdict, error) {
 	dst, err := k.Engine.Lookup(ctx, p.Destination)
 	if err != nil && !kit.IsNotFound(err) {
@@ -43,7 +42,7 @@ func (k volumeCopy) succeeded(ctx context.Context, w activation.Work, p kit.Copy
 		if err := k.complete(ctx, w, dst, p.Tags); err != nil {
 			return command.Verdict{}, err
 		}
-	default: // it is complete, and says itself what is on it
+	default: // already committed
 		since = k.WrittenSinceNote(w, dst)
 	}
 	note, err := kit.ReleaseHolds(ctx, k.Engine, w.Key)
@@ -56,9 +55,8 @@ func (k volumeCopy) succeeded(ctx context.Context, w activation.Work, p kit.Copy
 	return kit.Done("%s is a verified copy of %s%s%s", p.Destination, p.Source, since, note), nil
 }
 
-// complete takes off what says that the content is not complete, of earlier commands as well:
-// all of it is new, so that a volume which was moved away is not old any more. What image is on
-// it the tags say.
+// complete replaces the content tags. All data is new, so it also removes the incomplete and superseded tags of
+// earlier commands.
 func (k volumeCopy) complete(ctx context.Context, w activation.Work, dst model.Volume, tags []string) error {
 	var old []string
 	for _, tag := range kit.ContentTags(dst) {
@@ -72,7 +70,7 @@ func (k volumeCopy) complete(ctx context.Context, w activation.Work, dst model.V
 	return k.Engine.Retag(ctx, w, dst, tags, append(old, kit.EraseTags(dst)...))
 }
 
-// failed gives back what was taken; a destination that was made goes.
+// failed removes a new destination and releases the holds.
 func (k volumeCopy) failed(ctx context.Context, w activation.Work, p kit.CopyPlan, r backend.Report, reason string) (command.Verdict, error) {
 	note := ""
 	var err error
@@ -86,8 +84,7 @@ func (k volumeCopy) failed(ctx context.Context, w activation.Work, p kit.CopyPla
 	return k.Conclude(ctx, w.Key, kit.NotDone("cannot copy %s to %s: %s%s", p.Source, p.Destination, reason, note))
 }
 
-// spoiled says what has become of a destination that was there before: where qemu-img has
-// begun, its content is neither the old nor the new one, and the tag stays.
+// spoiled reports on an existing destination after a failure. It remains tagged if qemu-img may have written to it.
 func (k volumeCopy) spoiled(ctx context.Context, w activation.Work, p kit.CopyPlan, r backend.Report) (note string, err error) {
 	dst, err := k.Engine.Lookup(ctx, p.Destination)
 	if kit.IsNotFound(err) || err == nil && dst.ID != p.Existed {
@@ -106,9 +103,8 @@ func (k volumeCopy) spoiled(ctx context.Context, w activation.Work, p kit.CopyPl
 	return "", k.Engine.Retag(ctx, w, dst, nil, []string{tag})
 }
 
-// Investigate implements kit.Command. The tags of the destination tell, since LVM's
-// metadata is the same on all hosts: it is made with the tag of its command and complete
-// without the tag that says that it is not.
+// Investigate implements kit.Command. It uses the destination's command and incomplete tags, which are the same on
+// every host.
 func (k volumeCopy) Investigate(ctx context.Context, c command.Command) (command.Verdict, error) {
 	var args api.CopyArgs
 	if err := kit.DecodeArgs(c.Args, &args); err != nil {

@@ -15,16 +15,14 @@ import (
 	"virtlvm/internal/storage"
 )
 
-// volumeCreate is volume.create. Finish does what is missing, and waits if a job has to zero the volume.
-// The volume is complete from the moment it
-// loses its tag; until then it goes again if anything fails.
+// volumeCreate implements volume.create. Finish runs the remaining steps, and waits if a job has to zero the volume.
+// Removing the incomplete tag commits the volume; any failure before that removes it.
 type volumeCreate struct{ kit.Deps }
 
-// createPlan is what Plan keeps.
+// createPlan is the stored plan.
 type createPlan struct {
 	api.CreateArgs
-	// Room is the size of the volume in bytes; 0: it comes out of the template's header,
-	// which is read under the lock.
+	// Room is the size of the volume in bytes, or 0 if it depends on the template's header, which is read under the lock.
 	Room int64 `json:"room,omitempty"`
 }
 
@@ -72,7 +70,7 @@ func (k volumeCreate) Plan(ctx context.Context, a api.CreateArgs) (command.Plan,
 	return command.Plan{Targets: targets, Record: rec}, err
 }
 
-// planBacking checks the template and what goes with it.
+// planBacking validates the size, the formats and the template.
 func (k volumeCreate) planBacking(ctx context.Context, p *createPlan) (model.Volume, error) {
 	otherwise := kit.FormatRaw
 	if p.Backing != "" {
@@ -116,7 +114,7 @@ func (k volumeCreate) describeTemplate(ctx context.Context, p *createPlan, below
 	return content, err
 }
 
-// template is nil for a volume that others may be made above.
+// template returns nil if a volume may be used as a backing image.
 func template(below model.Volume) error {
 	if err := kit.CheckCurrent(below); err != nil {
 		return err
@@ -130,7 +128,7 @@ func template(below model.Volume) error {
 // Start implements kit.Command: Finish does it all.
 func (volumeCreate) Start(context.Context, command.Command, createPlan) error { return nil }
 
-// create does what is missing of the volume.
+// create runs the remaining steps.
 func (k volumeCreate) create(ctx context.Context, c command.Command, p createPlan) error {
 	w := activation.Work{Key: c.Key}
 	var tags []string
@@ -172,7 +170,7 @@ func (k volumeCreate) create(ctx context.Context, c command.Command, p createPla
 	return k.Engine.Retag(ctx, w, v, nil, []string{model.TagIncomplete + w.Key})
 }
 
-// format makes the image, and reads it back.
+// format creates the qcow2 image and verifies its header.
 func (k volumeCreate) format(ctx context.Context, p createPlan) error {
 	virtual := kit.RoundUp(p.Size, kit.Sector)
 	spec := qemuimg.ImageSpec{Size: virtual}
@@ -192,8 +190,7 @@ func (k volumeCreate) format(ctx context.Context, p createPlan) error {
 	return nil
 }
 
-// takeBelow takes the template and what is below that shared, so that none of it changes,
-// and returns the template. A size that was not asked for is the template's.
+// takeBelow acquires the template and its backing chain in shared mode. The size defaults to that of the template.
 func (k volumeCreate) takeBelow(ctx context.Context, w activation.Work, p *createPlan) (model.Volume, error) {
 	below, err := k.Engine.Acquire(ctx, w, p.Backing, model.RoleBacking)
 	if err != nil {

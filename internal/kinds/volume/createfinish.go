@@ -2,6 +2,7 @@ package volume
 
 import (
 	"context"
+	"encoding/json"
 	"fmt"
 
 	"virtlvm/internal/api"
@@ -11,7 +12,7 @@ import (
 	"virtlvm/internal/model"
 )
 
-// Finish implements kit.Command. After a crash it goes on; what has failed it undoes.
+// Finish implements kit.Command. It resumes after a crash and rolls back after a failure.
 func (k volumeCreate) Finish(ctx context.Context, c command.Command, p createPlan, s command.Status) (command.Verdict, error) {
 	ctx = k.Engine.WithSavedReports(ctx)
 	w := activation.Work{Key: c.Key}
@@ -29,7 +30,7 @@ func (k volumeCreate) Finish(ctx context.Context, c command.Command, p createPla
 		}
 	}
 	if state == complete {
-		return k.complete(ctx, w, p, v)
+		return k.complete(ctx, c, p, v)
 	}
 	if kind := api.KindOf(failed); failed != nil && c.Cancelled == "" && (kind == api.KindUnknown || kind == api.KindStuck) {
 		return command.Verdict{}, failed
@@ -51,11 +52,11 @@ func (k volumeCreate) Finish(ctx context.Context, c command.Command, p createPla
 	return kit.NotDone("cannot create %s: %s%s%s", p.Volume, why, note, held), nil
 }
 
-// creationState is how far a volume has come.
+// creationState is the progress of a creation.
 type creationState string
 
 const (
-	absent     creationState = "absent" // or another one of that name
+	absent     creationState = "absent" // or another volume has the name
 	incomplete creationState = "incomplete"
 	complete   creationState = "complete"
 )
@@ -75,8 +76,9 @@ func (k volumeCreate) find(ctx context.Context, w activation.Work, p createPlan)
 	return v, complete, nil
 }
 
-// complete leaves the volume exclusive here, and gives back the rest.
-func (k volumeCreate) complete(ctx context.Context, w activation.Work, p createPlan, v model.Volume) (command.Verdict, error) {
+// complete retains the volume's exclusive lock and releases the other holds.
+func (k volumeCreate) complete(ctx context.Context, c command.Command, p createPlan, v model.Volume) (command.Verdict, error) {
+	w, result := activation.Work{Key: c.Key}, k.Result(ctx, c, p) // while the LVM report can be reused
 	k.Engine.RetainVolume(ctx, w, v)
 	note, err := kit.ReleaseHolds(ctx, k.Engine, w.Key)
 	if err != nil {
@@ -85,10 +87,12 @@ func (k volumeCreate) complete(ctx context.Context, w activation.Work, p createP
 	if _, warning := k.WantsZeros(v, p.Zeroing); p.Format == kit.FormatRaw {
 		note += warning
 	}
-	return kit.Done("%s, locked exclusively on %s%s", k.summary(p, v), k.Host, note), nil
+	verdict := kit.Done("%s, locked exclusively on %s%s", k.summary(p, v), k.Host, note)
+	verdict.Answer, err = json.Marshal(result)
+	return verdict, err
 }
 
-// summary is the volume in a few words, with what has been rounded.
+// summary describes the new volume, including any rounding.
 func (k volumeCreate) summary(p createPlan, v model.Volume) string {
 	switch {
 	case p.Backing != "":
@@ -101,7 +105,7 @@ func (k volumeCreate) summary(p createPlan, v model.Volume) string {
 	return fmt.Sprintf("created %s (%s)", v.Name(), api.FormatSize(v.Size))
 }
 
-// Investigate implements kit.Command. The tags tell, on every host.
+// Investigate implements kit.Command. It uses the tags, which are the same on every host.
 func (k volumeCreate) Investigate(ctx context.Context, c command.Command) (command.Verdict, error) {
 	var args api.CreateArgs
 	if err := kit.DecodeArgs(c.Args, &args); err != nil {

@@ -18,17 +18,16 @@ import (
 	"virtlvm/internal/model"
 )
 
-// volumeErase is volume.erase, and volume.delete: a job fills the volume, which
-// the command holds exclusively, with zeros; then it is given back, or removed. From before the
-// first zero until after the last it carries a tag with the offset up to which it is zeroed, so
-// that another command, on any host, goes on from there.
+// volumeErase implements volume.erase and volume.delete. A job zeroes the volume under an exclusive lock, and the
+// command then releases or removes it. Meanwhile a tag records the offset reached, so that another command on any
+// host can resume.
 type volumeErase struct {
 	kit.Deps
 	remove bool // it is volume.delete
 	marks  *marks
 }
 
-// erasePlan is what Plan keeps.
+// erasePlan is the stored plan.
 type erasePlan struct {
 	Volume   string         `json:"volume"` // "vg/lv"
 	ID       model.VolumeID `json:"id"`
@@ -36,14 +35,12 @@ type erasePlan struct {
 	Zero     bool           `json:"zero"`
 	Discard  bool           `json:"discard"`
 	Throttle int64          `json:"throttle"` // MiB/s
-	// Was: its content was not complete when this was asked for, and From bytes of it had been
-	// zeroed.
+	// Was is set if the volume was already incomplete at planning; From bytes had been zeroed by then.
 	Was  bool  `json:"was"`
 	From int64 `json:"from"`
 }
 
-// steps of the job, where there is something to zero. What is all zeros already has one, too: so
-// it is judged like any other, by its tags.
+// steps returns the steps of the job. A fully zeroed volume also gets one, so that it needs no special case.
 func (p erasePlan) steps() [][]string {
 	return jobstep.ZeroSteps(kit.Device(p.Volume), p.ID.DMUUID(), p.From, p.Size, p.Throttle, p.Discard)
 }
@@ -95,9 +92,8 @@ func (k volumeErase) arguments(args json.RawMessage) (erasePlan, error) {
 	return erasePlan{Volume: a.Volume, Zero: a.Zero, Throttle: a.Throttle, Discard: a.Discard}, err
 }
 
-// zeroedTo is how far an earlier command has come with a volume: that counts only where nobody
-// else has been at its content since, or somebody has said that it is complete by taking the
-// tag off.
+// zeroedTo returns the offset that an earlier erase has reached. It is valid only while that command's incomplete tag
+// is the only one.
 func zeroedTo(v model.Volume) (from int64, incomplete bool) {
 	var keys []string
 	for _, tag := range v.Tags {
@@ -118,8 +114,7 @@ func zeroedTo(v model.Volume) (from int64, incomplete bool) {
 	return from, true
 }
 
-// mark says in the volume's tags how far the command has come, and that its content is not
-// complete until then.
+// mark tags the volume as incomplete and records the offset reached.
 func (k volumeErase) mark(ctx context.Context, key string, v model.Volume, at int64) error {
 	add := []string{model.TagIncomplete + key, fmt.Sprintf("%s%s:%d", model.TagErased, key, at)}
 	return k.Engine.Retag(ctx, activation.Work{Key: key}, v, add, kit.EraseTags(v, add...))
@@ -134,7 +129,7 @@ func (k volumeErase) Start(ctx context.Context, c command.Command, p erasePlan) 
 	if err != nil {
 		return err
 	}
-	// What has changed since it was asked for: nobody has it now, and nobody gets it.
+	// Check again under the lock.
 	if from, _ := zeroedTo(v); v.ID != p.ID || v.Size != p.Size || from < p.From && !v.HasTag(model.TagIncomplete+c.Key) {
 		return kit.InUse("%s was replaced or modified after the command was submitted; repeat the command", p.Volume)
 	}
@@ -163,7 +158,7 @@ func (k volumeErase) Look(ctx context.Context, c command.Command, p erasePlan) (
 	return s, nil
 }
 
-// reached is how much of the volume is zeroed, as far as the job has said.
+// reached returns the last offset that the job has reported.
 func (k volumeErase) reached(key string, p erasePlan) int64 {
 	out, _, err := k.Jobs.Output(key)
 	if err != nil {
@@ -172,7 +167,7 @@ func (k volumeErase) reached(key string, p erasePlan) int64 {
 	return max(p.From, jobstep.LastOffset(out, p.Size))
 }
 
-// Tend implements command.Tender: now and then the offset goes into the volume's tag.
+// Tend implements command.Tender. It periodically records the offset in a tag.
 func (k volumeErase) Tend(ctx context.Context, c command.Command, s command.Status) error {
 	if !k.marks.due(c.Key, s.Progress.Done, k.Now()) {
 		return nil
@@ -200,12 +195,10 @@ func (k volumeErase) Cancel(ctx context.Context, c command.Command, _ erasePlan)
 	return k.Jobs.Stop(ctx, c.Key)
 }
 
-// markPause is the least time between two tags of an offset: each takes the lock of the whole
-// volume group, on all hosts.
+// markPause is the minimum interval between offset tags, each of which takes the cluster-wide VG lock.
 const markPause = 30 * time.Second
 
-// marks remembers when an offset was written last. It is a courtesy: a daemon that knows
-// nothing yet writes at once.
+// marks rate-limits offset tags. After a restart, the first one is written immediately.
 type marks struct {
 	mu   sync.Mutex
 	last map[string]lastMark // by the command's key
@@ -241,7 +234,7 @@ func (m *marks) forget(key string) {
 func (k volumeErase) Place(ctx context.Context, args json.RawMessage) (string, error) {
 	p, err := k.arguments(args)
 	if err != nil {
-		return "", nil //nolint:nilerr // Plan says what is wrong
+		return "", nil //nolint:nilerr // Plan reports it
 	}
 	return k.HolderOf(ctx, p.Volume), nil
 }

@@ -12,8 +12,7 @@ import (
 	"virtlvm/internal/model"
 )
 
-// Finish implements kit.Command. A volume is removed only where the job says that every zero
-// has been written.
+// Finish implements kit.Command. A volume to be zeroed is removed only if the job has succeeded.
 func (k volumeErase) Finish(ctx context.Context, c command.Command, p erasePlan, s command.Status) (command.Verdict, error) {
 	v, there, err := k.find(ctx, p)
 	if err != nil {
@@ -43,8 +42,8 @@ func (k volumeErase) Finish(ctx context.Context, c command.Command, p erasePlan,
 	return k.failed(ctx, w, p, v, there, r, kit.FailureReason(k.Jobs, c, r, s.Began))
 }
 
-// removeOnly removes a volume that needs no zeros. That may be tried for hours: only what the
-// command has held since it began is as it was when somebody gave it up.
+// removeOnly removes a volume without zeroing it. Retries can continue for hours, so the command must have held the
+// volume without interruption.
 func (k volumeErase) removeOnly(ctx context.Context, w activation.Work, c command.Command, p erasePlan, v model.Volume, there bool, began error) (command.Verdict, error) {
 	if there && c.Cancelled != "" {
 		return k.refused(ctx, w, p, "it was cancelled: "+c.Cancelled)
@@ -82,10 +81,10 @@ func (k volumeErase) refused(ctx context.Context, w activation.Work, p erasePlan
 	return k.Conclude(ctx, w.Key, kit.NotDone("cannot %s %s: %s", k.verb(), p.Volume, why))
 }
 
-// erased: the content is complete from the moment that the volume loses its tags.
+// erased commits the erase by removing the tags.
 func (k volumeErase) erased(ctx context.Context, w activation.Work, p erasePlan, v model.Volume) (command.Verdict, error) {
 	since := k.WrittenSinceNote(w, v)
-	if v.HasTag(model.TagIncomplete + w.Key) { // else it is complete, and says itself what is on it
+	if v.HasTag(model.TagIncomplete + w.Key) { // otherwise already committed
 		since = ""
 		if err := k.complete(ctx, w, v); err != nil {
 			return command.Verdict{}, err
@@ -94,7 +93,7 @@ func (k volumeErase) erased(ctx context.Context, w activation.Work, p erasePlan,
 	return k.Conclude(ctx, w.Key, kit.Done("erased %s (%s)%s%s", p.Volume, api.FormatSize(p.Size), p.how(), since))
 }
 
-// how says what was more, or less, than writing zeros from one end to the other.
+// how mentions a resumed erase and a discard.
 func (p erasePlan) how() string {
 	text := ""
 	if p.From > 0 {
@@ -106,9 +105,8 @@ func (p erasePlan) how() string {
 	return text
 }
 
-// complete takes off the tags that say that the content is not complete, and those of what was
-// on the volume. One that was moved away stays tagged: a definition on another host may name it,
-// and its guest shall not start from zeros.
+// complete removes the incomplete and content tags. The superseded tag remains, because a definition on another host
+// may still refer to the volume.
 func (k volumeErase) complete(ctx context.Context, w activation.Work, v model.Volume) error {
 	return k.untag(ctx, w, v, append(kit.EraseTags(v), kit.ContentTags(v)...))
 }
@@ -120,7 +118,7 @@ func (k volumeErase) untag(ctx context.Context, w activation.Work, v model.Volum
 	return k.Engine.Retag(ctx, w, v, nil, del)
 }
 
-// removed removes the volume, or finds that it is gone. began is why nothing could be begun.
+// removed removes the volume if it still exists. began is the error of Start.
 func (k volumeErase) removed(ctx context.Context, w activation.Work, p erasePlan, v model.Volume, there bool, began error) (command.Verdict, error) {
 	zeroed := ""
 	if p.Zero {
@@ -135,7 +133,7 @@ func (k volumeErase) removed(ctx context.Context, w activation.Work, p erasePlan
 	err := k.Engine.Remove(ctx, w, v)
 	switch api.KindOf(err) {
 	case api.KindInUse, api.KindHeld, api.KindUnsupported, api.KindOutOfScope:
-		// That does not end by trying again. What is complete again says so.
+		// Retrying does not help. A zeroed volume is complete.
 		if p.Zero {
 			if err := k.complete(ctx, w, v); err != nil {
 				return command.Verdict{}, err
@@ -150,13 +148,13 @@ func (k volumeErase) removed(ctx context.Context, w activation.Work, p erasePlan
 	return kit.Done("deleted %s%s", p.Volume, zeroed), nil
 }
 
-// failed keeps the volume, with what is known of its content.
+// failed keeps the volume and records how much of it was zeroed.
 func (k volumeErase) failed(ctx context.Context, w activation.Work, p erasePlan, v model.Volume, there bool, r backend.Report, reason string) (command.Verdict, error) {
 	if !there {
 		return k.refused(ctx, w, p, reason+"; it was removed or replaced")
 	}
 	if !v.HasTag(model.TagIncomplete + w.Key) {
-		return k.refused(ctx, w, p, reason) // as it was, or somebody has been at it since
+		return k.refused(ctx, w, p, reason) // untouched, or modified by another command
 	}
 	if !kit.MayHaveWritten(r) && !p.Was {
 		if err := k.untag(ctx, w, v, kit.EraseTags(v)); err != nil {
@@ -172,8 +170,7 @@ func (k volumeErase) failed(ctx context.Context, w activation.Work, p erasePlan,
 	return k.refused(ctx, w, p, fmt.Sprintf("%s; %s of %s were zeroed; the volume remains tagged %s%s, so no guest can start from it: repeat the command on any host to resume", reason, api.FormatSize(at), api.FormatSize(p.Size), model.TagIncomplete, w.Key))
 }
 
-// Investigate implements kit.Command. The volume, or its absence, and its tags tell, since
-// LVM's metadata is the same on all hosts.
+// Investigate implements kit.Command. It uses the volume's existence and tags, which are the same on every host.
 func (k volumeErase) Investigate(ctx context.Context, c command.Command) (command.Verdict, error) {
 	p, err := k.arguments(c.Args)
 	if len(c.Plan) > 0 {

@@ -18,19 +18,18 @@ func (k volumeResize) Place(ctx context.Context, a api.ResizeArgs) (string, erro
 	return k.HomeOf(ctx, a.Volume), nil // that host has the guest's secrets and backing files
 }
 
-// volumeResize is volume.resize. Apart from a job that may zero the added space, Finish does it all,
-// step by step, and does only what is missing, so that it may be called again. What grows,
-// grows from below: volume, image, guest; what shrinks, from above, and only while the volume is the command's alone
-// since it began: it may be tried for days, and who had it in between may have written to what would be cut off.
+// volumeResize implements volume.resize. Apart from a job that may zero the added space, Finish does all the work and
+// can be repeated. It grows the volume first, then the image, then the guest's disk. It shrinks only while the
+// command has held the volume without interruption, because another user may have written to the end.
 type volumeResize struct{ kit.Deps }
 
-// resizePlan is what Plan keeps.
+// resizePlan is the stored plan.
 type resizePlan struct {
-	api.ResizeArgs // Size is what a guest shall see, in bytes; Add is done with
+	api.ResizeArgs // Size is the absolute virtual size in bytes; Add is resolved
 	ID             model.VolumeID
 	Old            int64 // size of the volume before
 	Room           int64 // size that the volume needs; 0 in the plans of older releases
-	Retained       bool  // it was exclusive on this host for nobody
+	Retained       bool  // this host retained the lock without a user
 }
 
 // Plan implements kit.Command.
@@ -117,7 +116,7 @@ func (k volumeResize) planSize(ctx context.Context, p *resizePlan, v storage.Vol
 			sees = capacity
 		}
 	}
-	p.Shrink = p.Shrink && sees > p.Size // else it only grows, whatever its size is by then
+	p.Shrink = p.Shrink && sees > p.Size // a planned extension never turns into a shrink
 	switch {
 	case sees == p.Size:
 		return kit.BadRequest("the size of %s is already %s", v.Name(), api.FormatSize(sees))
@@ -164,7 +163,7 @@ func checkDirection(p resizePlan, v storage.Volume, user *kit.User) error {
 	return v.Check(storage.Shrink)
 }
 
-// Start implements kit.Command. It takes what may get smaller; Finish does the rest.
+// Start implements kit.Command. It acquires a volume that may shrink; Finish does the rest.
 func (k volumeResize) Start(ctx context.Context, c command.Command, p resizePlan) error {
 	if !p.Shrink {
 		return nil

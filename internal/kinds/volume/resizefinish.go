@@ -53,8 +53,7 @@ func (k volumeResize) Finish(ctx context.Context, c command.Command, p resizePla
 	return kit.Done("%s%s", how, note), nil
 }
 
-// untouched is nil where nobody but the command has had a volume that may get smaller. began is why Start could not
-// take it.
+// untouched returns nil if only this command has held a volume that is to shrink. began is the error of Start.
 func (k volumeResize) untouched(ctx context.Context, w activation.Work, p resizePlan, v model.Volume, began error) error {
 	if !p.Shrink {
 		return nil
@@ -64,7 +63,7 @@ func (k volumeResize) untouched(ctx context.Context, w activation.Work, p resize
 	case err != nil || alone:
 		return err
 	case began != nil:
-		return errors.New(began.Error()) // of no kind that is tried again
+		return errors.New(began.Error()) // drops the error kind, so that it is not retried
 	}
 	return kit.InUse("it may have been modified because the command lost its exclusive lock (this host restarted, or the lock was released manually); repeat the command to shrink it anyway")
 }
@@ -77,7 +76,7 @@ func (k volumeResize) resized(ctx context.Context, p resizePlan, v model.Volume)
 	return k.Engine.Describe(ctx, v, p.Format).VirtualSize() == kit.RoundUp(p.Size, kit.Sector)
 }
 
-// grown tells of a volume that has grown, and whose image or guest has not.
+// grown returns a note if the volume was extended but its image or guest was not.
 func (k volumeResize) grown(ctx context.Context, p resizePlan) string {
 	v, err := k.Engine.Lookup(ctx, p.Volume)
 	if err != nil || v.ID != p.ID || v.Size == p.Old || p.Shrink {
@@ -86,7 +85,7 @@ func (k volumeResize) grown(ctx context.Context, p resizePlan) string {
 	return fmt.Sprintf("; the volume itself was extended to %s, and its data is intact: correct the cause, then repeat the command with --size %dB", api.FormatSize(v.Size), p.Size)
 }
 
-// resize does what is missing, and says what there is at the end.
+// resize runs the remaining steps and describes the result.
 func (k volumeResize) resize(ctx context.Context, c command.Command, p resizePlan, v model.Volume, began error) (string, error) {
 	w := activation.Work{Key: c.Key}
 	user, err := k.UserOf(v)
@@ -95,7 +94,7 @@ func (k volumeResize) resize(ctx context.Context, c command.Command, p resizePla
 	}
 	if user == nil {
 		if p.Format == kit.FormatRaw && k.resized(ctx, p, v) {
-			return k.summary(p, nil, v.Size), nil // before a crash; others may have it by now
+			return k.summary(p, nil, v.Size), nil // done before a crash; another host may hold it now
 		}
 		if err := k.untouched(ctx, w, p, v, began); err != nil {
 			if !kit.OutcomeUnknown(ctx, err) && k.resized(ctx, p, v) {
@@ -108,7 +107,7 @@ func (k volumeResize) resize(ctx context.Context, c command.Command, p resizePla
 			return "", err
 		}
 	}
-	content, err := k.resizable(ctx, v, p.Format) // as it is now that nobody else can change it
+	content, err := k.resizable(ctx, v, p.Format) // checked again under the lock
 	if err == nil && p.Room == 0 {
 		_, err = k.planRoom(ctx, &p, content)
 	}
@@ -163,8 +162,8 @@ func (k volumeResize) summary(p resizePlan, user *kit.User, room int64) string {
 	return text
 }
 
-// Investigate implements kit.Command. The size of the volume is the same on all hosts, and of
-// a raw one it is all there is; what size an image on it has is not known elsewhere.
+// Investigate implements kit.Command. Every host sees the size of the volume, which decides the outcome for a raw
+// disk but not for an image.
 func (k volumeResize) Investigate(ctx context.Context, c command.Command) (command.Verdict, error) {
 	var p resizePlan
 	if err := kit.DecodePlanOrArgs(c, &p, &p.ResizeArgs); err != nil {
@@ -176,7 +175,7 @@ func (k volumeResize) Investigate(ctx context.Context, c command.Command) (comma
 		return kit.NotDone("cannot resize %s: it was removed or replaced", p.Volume), nil
 	case err != nil:
 		return command.Verdict{}, err
-	case p.Add: // to what size, only a plan says
+	case p.Add: // only the plan has the absolute size
 		return kit.NeverAcknowledged(c, v.Name()), nil
 	}
 	if known := v.Format(); p.Format == "" && known != "" {
@@ -194,7 +193,7 @@ func (k volumeResize) Investigate(ctx context.Context, c command.Command) (comma
 	case p.Format != kit.FormatQcow2 && v.Size == room && !zeroing:
 		return kit.Done("resized %s to %s", v.Name(), api.FormatSize(v.Size)), nil
 	}
-	// Its executor may live and have lost its journal alone.
+	// The executor may be alive and have lost only its journal.
 	if err := k.Engine.Free(ctx, activation.Work{Key: c.Key}, v, model.RoleWritable); err != nil {
 		return kit.NotYet("the command may still be running: %v", err), nil
 	}
