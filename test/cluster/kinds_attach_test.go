@@ -65,14 +65,14 @@ func TestGuestAttach(t *testing.T) {
 	// Another host only retains it.
 	require.NoError(t, r.b.Engine().Keep(ctx, r.retain("vg_two/data")))
 	v := r.mustAsk(r.a, api.KindGuestAttach, attachArgs).end()
-	require.Equal(t, command.Verdict{Outcome: command.Done, Reason: "guest vm1 has vg_two/data as disk vdb, now and in its definition"}, v)
+	require.Equal(t, command.Verdict{Outcome: command.Done, Reason: "guest vm1 now uses vg_two/data as disk vdb, both live and in its definition"}, v)
 	r.attached()
 	assert.Equal(t, "off", r.state(r.b, "vg_two/data"))
 	_, err := r.ask(r.a, api.KindGuestAttach, attachArgs)
-	require.EqualError(t, err, "guest vm1 has vg_two/data already, as disk vdb")
+	require.EqualError(t, err, "guest vm1 already uses vg_two/data as disk vdb")
 
 	v = r.mustAsk(r.a, api.KindGuestDetach, api.DetachArgs{Guest: "vm1", Disk: "vg_two/data", Live: true, Config: true}).end()
-	require.Equal(t, command.Verdict{Outcome: command.Done, Reason: "guest vm1 has given up disk vdb (vg_two/data), now and in its definition"}, v)
+	require.Equal(t, command.Verdict{Outcome: command.Done, Reason: "guest vm1 no longer uses disk vdb (vg_two/data), both live and in its definition"}, v)
 	r.notAttached()
 	assert.Equal(t, command.Done, r.mustAsk(r.a, api.KindGuestAttach, api.AttachArgs{Guest: "vm1", Volume: "vg_two/data", Target: "vdc", ReadOnly: true}).end().Outcome)
 	assert.Equal(t, "sh", r.state(r.a, "vg_two/data"))
@@ -112,7 +112,7 @@ func TestGuestAttachLate(t *testing.T) {
 	withData(r)
 	r.slow = true
 	v := r.mustAsk(r.a, api.KindGuestAttach, api.AttachArgs{Guest: "vm1", Volume: "vg_two/data", Live: true}).end()
-	require.Equal(t, command.Verdict{Outcome: command.Done, Reason: "guest vm1 has vg_two/data as disk vdb"}, v)
+	require.Equal(t, command.Verdict{Outcome: command.Done, Reason: "guest vm1 now uses vg_two/data as disk vdb"}, v)
 }
 
 // What fails is undone, in the definition as well.
@@ -194,9 +194,9 @@ func TestGuestDetachClings(t *testing.T) {
 	r.clings = true
 	w := r.mustAsk(r.a, api.KindGuestDetach, api.DetachArgs{Guest: "vm1", Disk: "vdb", Live: true, Config: true})
 	w.c.Created = r.a.now()
-	assert.Equal(t, "guest vm1 has not let go of disk vdb yet", w.tries(3).Reason)
+	assert.Equal(t, "waiting for guest vm1 to release disk vdb", w.tries(3).Reason)
 	w.c.Created = r.a.now().Add(-time.Hour)
-	assert.Equal(t, command.Verdict{Outcome: command.NotDone, Reason: "guest vm1 has not let go of disk vdb (vg_two/data) within 1m0s; it may still do so, and its lock follows then"}, w.end())
+	assert.Equal(t, command.Verdict{Outcome: command.NotDone, Reason: "guest vm1 did not release disk vdb (vg_two/data) within 1m0s; if it does so later, the lock is released automatically"}, w.end())
 	r.attached()
 	// It does so after all.
 	require.NoError(t, r.a.Virt.Detach(ctx, "vm1", "vdb", false))
@@ -214,7 +214,7 @@ func TestGuestDetachUnseen(t *testing.T) {
 	r.detached = func() { r.unreadable.Store(true) }
 	tries := 0
 	w.tick = func(command.Status) { tries++; r.unreadable.Store(false) }
-	assert.Equal(t, command.Verdict{Outcome: command.Done, Reason: "guest vm1 has given up disk vdb (vg_two/data), now and in its definition"}, w.end())
+	assert.Equal(t, command.Verdict{Outcome: command.Done, Reason: "guest vm1 no longer uses disk vdb (vg_two/data), both live and in its definition"}, w.end())
 	assert.Equal(t, 1, tries)
 	r.notAttached()
 }
@@ -234,21 +234,21 @@ func TestGuestAttachRefuses(t *testing.T) {
 		args api.AttachArgs
 		want string
 	}{
-		{with(func(a *api.AttachArgs) { a.Guest = "vm9" }), "guest vm9 neither runs on kvm-a nor is defined there; name its host with --host"},
-		{with(func(a *api.AttachArgs) { a.Guest, a.Live = "vm2", true }), "guest vm2 does not run on kvm-a; say --config to change its definition"},
-		{with(func(a *api.AttachArgs) { a.Volume = "vg_two/none" }), "there is no volume none in volume group vg_two"},
-		{with(func(a *api.AttachArgs) { a.Volume = "vg_san/vm1" }), "guest vm1 has vg_san/vm1 already, as disk vda"},
-		{with(func(a *api.AttachArgs) { a.Volume = "vg_san/base" }), "vg_san/base is tagged virtlvm.shared (a template or cluster disk) and is not written by one guest; say --read-only"},
-		{with(func(a *api.AttachArgs) { a.Target = "vda" }), "guest vm1 has a disk vda already; name another with --target"},
-		{with(func(a *api.AttachArgs) { a.Target = "../x" }), `"../x" cannot be the name of a disk; write it as vdb or sdb`},
-		{with(func(a *api.AttachArgs) { a.Format = "vmdk" }), `format "vmdk" is neither raw nor qcow2`},
+		{with(func(a *api.AttachArgs) { a.Guest = "vm9" }), "guest vm9 is neither running nor defined on kvm-a; check the name, or select its host with --host"},
+		{with(func(a *api.AttachArgs) { a.Guest, a.Live = "vm2", true }), "guest vm2 is not running on kvm-a; specify --config to change its definition"},
+		{with(func(a *api.AttachArgs) { a.Volume = "vg_two/none" }), "volume none does not exist in volume group vg_two"},
+		{with(func(a *api.AttachArgs) { a.Volume = "vg_san/vm1" }), "guest vm1 already uses vg_san/vm1 as disk vda"},
+		{with(func(a *api.AttachArgs) { a.Volume = "vg_san/base" }), "vg_san/base is tagged virtlvm.shared (a template or cluster disk) and cannot be attached as a writable disk; specify --read-only"},
+		{with(func(a *api.AttachArgs) { a.Target = "vda" }), "guest vm1 already has a disk vda; specify another --target"},
+		{with(func(a *api.AttachArgs) { a.Target = "../x" }), `invalid disk target "../x"; specify a name such as vdb or sdb`},
+		{with(func(a *api.AttachArgs) { a.Format = "vmdk" }), `unsupported format "vmdk"; specify raw or qcow2`},
 	} {
 		_, err := r.ask(r.a, api.KindGuestAttach, tt.args)
 		assert.EqualError(t, err, tt.want, "%+v", tt.args)
 	}
 	require.NoError(t, r.a.Virt.Start(ctx, "vm2"))
 	_, err := r.ask(r.a, api.KindGuestAttach, api.AttachArgs{Guest: "vm1", Volume: "vg_san/other"})
-	require.EqualError(t, err, "vg_san/other is used on this host (kvm-a) by guest vm2 as a writable disk")
+	require.EqualError(t, err, "vg_san/other is in use on this host (kvm-a) by guest vm2 as a writable disk")
 	_, err = r.ask(r.a, api.KindGuestDetach, api.DetachArgs{Guest: "vm1", Disk: "vdz"})
 	require.EqualError(t, err, "guest vm1 has no disk vdz on kvm-a")
 }
@@ -278,7 +278,7 @@ func TestPlainAttachDisk(t *testing.T) {
 		}
 		return texts
 	}
-	assert.Equal(t, []string{"libvirt could not open vg_san/data, which is not active on this host: 'virsh attach-disk' activates no volume, 'virtlvm guest attach GUEST vg_san/data' does"}, unopened())
+	assert.Equal(t, []string{"libvirt could not open vg_san/data, which is not active on this host; 'virsh attach-disk' does not activate volumes, so use 'virtlvm guest attach GUEST vg_san/data'"}, unopened())
 	_, err := r.a.Run("lvchange", "-aey", "vg_san/data")
 	require.NoError(t, err)
 	assert.Empty(t, unopened())

@@ -55,7 +55,7 @@ func TestALookFails(t *testing.T) {
 					}
 					if v.Outcome == command.NotDone && tt.made != "" && r.exists(tt.made) {
 						assert.Equal(t, "off", r.state(r.a, tt.made), "look %d: %s", nth, v.Reason)
-						assert.Contains(t, v.Reason, tt.made+" is left half made", "look %d", nth)
+						assert.Contains(t, v.Reason, tt.made+" remains", "look %d", nth)
 					}
 					r.released(r.a)
 				}

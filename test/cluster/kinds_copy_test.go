@@ -52,10 +52,10 @@ func TestVolumeCopy(t *testing.T) {
 		err = r.a.Virt.Start(ctx, "vm1")
 		assert.ErrorContains(t, err, "vg_san/vm1 is held on this host (kvm-a) by command kvm-a-7")
 		_, err = r.a.Engine().Deactivate(ctx, api.VolumeRequest{Volume: "vg_san/vm1"}, "operator")
-		assert.ErrorContains(t, err, "vg_san/vm1 is used on this host by command kvm-a-7; wait for its end, or cancel it")
+		assert.ErrorContains(t, err, "vg_san/vm1 is used on this host by command kvm-a-7; wait for the command to finish, or cancel it")
 	}
 	v := w.end()
-	assert.Equal(t, command.Verdict{Outcome: command.Done, Reason: "vg_two/copy is a copy of vg_san/vm1, compared"}, v)
+	assert.Equal(t, command.Verdict{Outcome: command.Done, Reason: "vg_two/copy is a verified copy of vg_san/vm1"}, v)
 	assert.True(t, held)
 	r.copied("vg_two/copy")
 	r.sourceIntact()
@@ -199,20 +199,20 @@ func TestVolumeCopyOverwrites(t *testing.T) {
 	t.Run("too small", func(t *testing.T) {
 		r := rig(t, rigSize/2)
 		_, err := r.ask(r.a, api.KindVolumeCopy, args)
-		require.EqualError(t, err, "vg_san/vm2 is too small: it has 4194304 bytes and needs 8388608; make it larger with 'lvextend -L 8388608b vg_san/vm2'")
+		require.EqualError(t, err, "vg_san/vm2 is too small (4.00 MiB, but 8.00 MiB required); extend it with 'lvextend -L 8388608b vg_san/vm2'")
 	})
 	t.Run("fails half-way", func(t *testing.T) {
 		r := rig(t, rigSize)
 		fault(t, r.c, san.Fault{Kind: san.FaultExit, Tool: "qemu-img", Match: "convert", ExitCode: 1, Stderr: "qemu-img: Input/output error\n"})
 		v := r.mustAsk(r.a, api.KindVolumeCopy, args).end()
 		assert.Equal(t, command.NotDone, v.Outcome)
-		assert.Contains(t, v.Reason, "Input/output error (exit code 1); the old content of vg_san/vm2 is lost and the new one not complete: it stays tagged virtlvm.incomplete=kvm-a-7")
+		assert.Contains(t, v.Reason, "Input/output error (exit code 1); vg_san/vm2 is partially overwritten and remains tagged virtlvm.incomplete=kvm-a-7")
 		assert.Equal(t, []string{"virtlvm.incomplete=kvm-a-7"}, r.tags("vg_san/vm2"))
 		err := r.a.Virt.Start(ctx, "vm2")
-		require.ErrorContains(t, err, "the content of vg_san/vm2 is not complete: command kvm-a-7 is at it, or has failed")
+		require.ErrorContains(t, err, "vg_san/vm2 is incomplete: command kvm-a-7")
 		assert.Equal(t, "off", r.state(r.a, "vg_san/vm2"))
 		_, err = r.ask(r.a, api.KindVolumeCopy, api.CopyArgs{Source: "vg_san/vm2", Destination: "vg_two/x"})
-		require.ErrorContains(t, err, "the content of vg_san/vm2 is not complete")
+		require.ErrorContains(t, err, "vg_san/vm2 is incomplete")
 
 		// Once more, as it says.
 		require.NoError(t, r.c.SAN.ClearFaults())
@@ -228,9 +228,9 @@ func TestVolumeCopyOverwrites(t *testing.T) {
 		r.jobs["kvm-a"].Gate = func(id string, _ int) { r.jobs["kvm-a"].Lose(id, backend.Rebooted) }
 		v := w.end()
 		assert.Equal(t, command.NotDone, v.Outcome)
-		assert.Contains(t, v.Reason, "the old content of vg_san/vm2 is lost and the new one not complete")
+		assert.Contains(t, v.Reason, "vg_san/vm2 is partially overwritten")
 		assert.Equal(t, []string{"virtlvm.incomplete=kvm-a-7"}, r.tags("vg_san/vm2"))
-		require.ErrorContains(t, r.a.Virt.Start(ctx, "vm2"), "the content of vg_san/vm2 is not complete")
+		require.ErrorContains(t, r.a.Virt.Start(ctx, "vm2"), "vg_san/vm2 is incomplete")
 	})
 	t.Run("asked again", func(t *testing.T) {
 		r := rig(t, rigSize)
@@ -240,8 +240,8 @@ func TestVolumeCopyOverwrites(t *testing.T) {
 		r.jobs["kvm-a"].StartError = func(string) (bool, error) { return false, api.NewError(api.KindInternal, "no bus") }
 		v := r.mustAsk(r.a, api.KindVolumeCopy, args).end()
 		assert.Equal(t, command.NotDone, v.Outcome)
-		assert.Contains(t, v.Reason, "the old content of vg_san/vm2 is lost and the new one not complete")
-		require.ErrorContains(t, r.a.Virt.Start(ctx, "vm2"), "the content of vg_san/vm2 is not complete")
+		assert.Contains(t, v.Reason, "vg_san/vm2 is partially overwritten")
+		require.ErrorContains(t, r.a.Virt.Start(ctx, "vm2"), "vg_san/vm2 is incomplete")
 	})
 	t.Run("never begins", func(t *testing.T) {
 		r := rig(t, rigSize)
@@ -283,35 +283,35 @@ func TestVolumeCopyRefuses(t *testing.T) {
 		args api.CopyArgs
 		want string
 	}{
-		{api.CopyArgs{Source: "vg_san/none", Destination: "vg_two/x"}, "there is no volume none in volume group vg_san"},
-		{api.CopyArgs{Source: "vg_san/vm1", Destination: "vg_none/x"}, "there is no volume group vg_none on this host"},
+		{api.CopyArgs{Source: "vg_san/none", Destination: "vg_two/x"}, "volume none does not exist in volume group vg_san"},
+		{api.CopyArgs{Source: "vg_san/vm1", Destination: "vg_none/x"}, "volume group vg_none was not found on this host"},
 		{api.CopyArgs{Source: "vg_san/vm1", Destination: "vg_plain/x"}, "volume group vg_plain is not managed by virtlvm (lock type none); see [scope] in virtlvm.toml"},
 		{api.CopyArgs{Source: "vg_san/vm1", Destination: "vg_san/vm1", Overwrite: true}, "vg_san/vm1 cannot be copied onto itself"},
-		{api.CopyArgs{Source: "vg_san/vm1", Destination: "vg_san/vm2"}, "vg_san/vm2 exists already; name another destination, or say --overwrite to lose what is on it"},
-		{api.CopyArgs{Source: "vg_san/vm1", Destination: "vg_two/x", Format: "vmdk"}, `format "vmdk" is neither raw nor qcow2`},
-		{api.CopyArgs{Source: "vg_san/vm1", Destination: "vg_two/x", Bandwidth: -1}, "a bandwidth of -1 MiB/s makes no sense"},
-		{api.CopyArgs{Source: "vm1", Destination: "vg_two/x"}, `"vm1" cannot be a logical volume: it is not of the form "vg/lv"`},
+		{api.CopyArgs{Source: "vg_san/vm1", Destination: "vg_san/vm2"}, "vg_san/vm2 already exists; specify another destination, or --overwrite to replace its data"},
+		{api.CopyArgs{Source: "vg_san/vm1", Destination: "vg_two/x", Format: "vmdk"}, `unsupported format "vmdk"; specify raw or qcow2`},
+		{api.CopyArgs{Source: "vg_san/vm1", Destination: "vg_two/x", Bandwidth: -1}, "invalid bandwidth -1 MiB/s; specify a positive limit, or 0 for no limit"},
+		{api.CopyArgs{Source: "vm1", Destination: "vg_two/x"}, `invalid logical volume "vm1": it is not of the form "vg/lv"`},
 	} {
 		_, err := r.ask(r.a, api.KindVolumeCopy, tt.args)
 		require.EqualError(t, err, tt.want)
 	}
 	_, err := r.kind(r.a, api.KindVolumeCopy).Plan(ctx, []byte(`{"source":"vg_san/vm1","from":"x"}`))
-	require.ErrorContains(t, err, `cannot read the arguments: json: unknown field "from"`)
+	require.ErrorContains(t, err, `invalid arguments: json: unknown field "from"`)
 
 	_, err = r.a.Engine().Activate(ctx, api.VolumeRequest{Volume: "vg_san/vm1"}, "operator")
 	require.NoError(t, err)
 	_, err = r.ask(r.a, api.KindVolumeCopy, copyArgs)
-	require.EqualError(t, err, "vg_san/vm1 is held on this host by an operator (virtlvm activate); run 'virtlvm deactivate vg_san/vm1' first")
+	require.EqualError(t, err, "vg_san/vm1 is held on this host by an operator (virtlvm volume activate); run 'virtlvm volume deactivate vg_san/vm1' first")
 	_, err = r.ask(r.b, api.KindVolumeCopy, copyArgs)
-	require.EqualError(t, err, "vg_san/vm1 is held exclusively by kvm-a; stop the guest that uses it there, or run 'lvchange -an vg_san/vm1' on kvm-a if nothing does")
+	require.EqualError(t, err, "vg_san/vm1 is held exclusively by kvm-a; stop the guest that uses it there, or run 'lvchange -an vg_san/vm1' on kvm-a if it is unused")
 	_, err = r.a.Engine().Deactivate(ctx, api.VolumeRequest{Volume: "vg_san/vm1"}, "operator")
 	require.NoError(t, err)
 
 	require.NoError(t, r.a.Virt.Start(ctx, "vm1"))
 	_, err = r.ask(r.a, api.KindVolumeCopy, copyArgs)
-	require.EqualError(t, err, "vg_san/vm1 is used on this host (kvm-a) by guest vm1 as a writable disk; stop that guest first, or copy a running guest's disk with 'virtlvm volume snapshot'")
+	require.EqualError(t, err, "vg_san/vm1 is in use on this host (kvm-a) by guest vm1 as a writable disk; stop the guest, or copy the disk with 'virtlvm volume snapshot'")
 	_, err = r.ask(r.a, api.KindVolumeCopy, api.CopyArgs{Source: "vg_san/vm2", Destination: "vg_san/vm1", Overwrite: true})
-	require.ErrorContains(t, err, "vg_san/vm1 is used on this host (kvm-a) by guest vm1 as a writable disk")
+	require.ErrorContains(t, err, "vg_san/vm1 is in use on this host (kvm-a) by guest vm1 as a writable disk")
 
 	fault(t, r.c, san.Fault{Kind: san.FaultExit, Tool: "lvcreate", Stderr: "  Volume group \"vg_two\" has insufficient free space (1 extents): 2 required.\n"})
 	v := r.mustAsk(r.a, api.KindVolumeCopy, api.CopyArgs{Source: "vg_san/vm2", Destination: "vg_two/x"}).end()
@@ -339,7 +339,7 @@ func TestVolumeCopyShared(t *testing.T) {
 	define(t, r.a, "vm2", 2, Disk{Path: "shared", Extra: "<shareable/>"})
 	require.NoError(t, r.a.Virt.Start(ctx, "vm2"))
 	_, err = r.ask(r.a, api.KindVolumeCopy, api.CopyArgs{Source: "vg_san/shared", Destination: "vg_two/x", Shared: true})
-	require.ErrorContains(t, err, "vg_san/shared is used on this host (kvm-a) by guest vm2 as a shareable disk")
+	require.ErrorContains(t, err, "vg_san/shared is in use on this host (kvm-a) by guest vm2 as a shareable disk")
 }
 
 // What was made is not removed where somebody else may need it.
@@ -351,16 +351,16 @@ func TestHalfMadeVolumeStays(t *testing.T) {
 		"named by a guest here": {func(r *rig) {
 			_, err := r.a.Virt.Define(ctx, XML("vm9", UUID(9), Disk{Path: "/dev/vg_two/copy"}))
 			assert.NoError(r.t, err)
-		}, "vg_two/copy is left half made: vg_two/copy is a disk of guest vm9, which is defined on kvm-a"},
+		}, "the incomplete volume vg_two/copy remains: vg_two/copy is a disk of guest vm9, which is defined on kvm-a"},
 		"named by a guest elsewhere": {func(r *rig) {
 			_, err := r.b.Virt.Define(ctx, XML("vm9", UUID(9), Disk{Path: "/dev/mapper/vg_two-copy"}))
 			assert.NoError(r.t, err)
-		}, "vg_two/copy is left half made: vg_two/copy is a disk of guest vm9, which is defined on kvm-b"},
-		"open here": {func(r *rig) { assert.NoError(r.t, r.a.LVM.Open("vg_two", "copy", 4711)) }, "vg_two/copy is left half made: vg_two/copy is open on kvm-a; run 'lsof /dev/vg_two/copy'"},
+		}, "the incomplete volume vg_two/copy remains: vg_two/copy is a disk of guest vm9, which is defined on kvm-b"},
+		"open here": {func(r *rig) { assert.NoError(r.t, r.a.LVM.Open("vg_two", "copy", 4711)) }, "the incomplete volume vg_two/copy remains: vg_two/copy is open on kvm-a; run 'lsof /dev/vg_two/copy'"},
 		"somebody has taken the tag off": {func(r *rig) {
 			_, err := r.a.Run("lvchange", "--deltag", "virtlvm.incomplete=kvm-a-7", "vg_two/copy")
 			assert.NoError(r.t, err)
-		}, "vg_two/copy does not carry the tags of command kvm-a-7 and is left alone"},
+		}, "vg_two/copy does not have the tags of command kvm-a-7 and was not removed"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			r := newRig(t)
@@ -427,7 +427,7 @@ func TestVolumeCopyInvestigated(t *testing.T) {
 		r.expire()
 		v = investigate(r, w)
 		assert.Equal(t, command.NotDone, v.Outcome, v.Reason)
-		assert.Contains(t, v.Reason, "vg_two/copy is left with incomplete content")
+		assert.Contains(t, v.Reason, "vg_two/copy is incomplete and tagged")
 	})
 }
 

@@ -40,7 +40,7 @@ func (r *rig) leftHere(name string) {
 func TestVolumeCreate(t *testing.T) {
 	r := newRig(t)
 	v := r.mustAsk(r.a, api.KindVolumeCreate, api.CreateArgs{Volume: "vg_two/new", Size: rigSize}).end()
-	require.Equal(t, command.Verdict{Outcome: command.Done, Reason: "vg_two/new, 8388608 bytes, is exclusive on kvm-a" + notZeroed}, v)
+	require.Equal(t, command.Verdict{Outcome: command.Done, Reason: "created vg_two/new (8.00 MiB), locked exclusively on kvm-a" + notZeroed}, v)
 	r.leftHere("vg_two/new")
 	assert.Equal(t, []string{"virtlvm.command=kvm-a-7"}, r.tags("vg_two/new"))
 	out, err := r.b.Run("lvs", "--noheadings", "-o", "lv_autoactivation", "vg_two/new")
@@ -48,7 +48,7 @@ func TestVolumeCreate(t *testing.T) {
 	assert.NotContains(t, out, "enabled")
 
 	v = r.mustAsk(r.a, api.KindVolumeCreate, api.CreateArgs{Volume: "vg_two/odd", Size: rigSize + 1}).end()
-	assert.Equal(t, "vg_two/odd, 12582912 bytes (8388609 rounded up to whole extents), is exclusive on kvm-a"+notZeroed, v.Reason)
+	assert.Equal(t, "created vg_two/odd (12.00 MiB, rounded up from 8.00 MiB to whole extents), locked exclusively on kvm-a"+notZeroed, v.Reason)
 
 	// A guest elsewhere that needs it gets it.
 	define(t, r.b, "vm2", 2, Disk{Path: "/dev/vg_two/new"})
@@ -64,7 +64,7 @@ func TestVolumeCreateOnTemplate(t *testing.T) {
 	assert.True(t, w.c.Targets[1].Shared, "others may be made above it at the same time")
 	v := w.end()
 	require.Equal(t, command.Done, v.Outcome, v.Reason)
-	assert.Equal(t, "vg_two/child, 8388608 bytes, qcow2 above vg_san/base, is exclusive on kvm-a", v.Reason)
+	assert.Equal(t, "created vg_two/child (8.00 MiB, qcow2 overlay on vg_san/base), locked exclusively on kvm-a", v.Reason)
 	r.leftHere("vg_two/child")
 	base, err := r.a.Engine().Lookup(ctx, "vg_san/base")
 	require.NoError(t, err)
@@ -89,7 +89,7 @@ func TestVolumeCreateOnTemplate(t *testing.T) {
 	_, err = r.a.Engine().Activate(ctx, api.VolumeRequest{Volume: "vg_san/base", Mode: "sh"}, "operator")
 	require.NoError(t, err)
 	_, err = r.a.Engine().Deactivate(ctx, api.VolumeRequest{Volume: "vg_san/base"}, "operator")
-	require.EqualError(t, err, "vg_san/base is the template below vg_two/child, which is held exclusively by kvm-b; stop its guest first")
+	require.EqualError(t, err, "vg_san/base is the backing image of vg_two/child, which is held exclusively by kvm-b; stop the guest that uses the overlay first")
 	assert.Equal(t, "sh", r.state(r.a, "vg_san/base"))
 	require.NoError(t, r.b.Virt.Destroy(ctx, "vm2"))
 	_, err = r.a.Engine().Deactivate(ctx, api.VolumeRequest{Volume: "vg_san/base"}, "operator")
@@ -98,7 +98,7 @@ func TestVolumeCreateOnTemplate(t *testing.T) {
 	v = r.mustAsk(r.a, api.KindVolumeCreate, api.CreateArgs{Volume: "vg_two/bigger", Backing: "vg_san/base", Size: 20 << 20}).end()
 	require.Equal(t, command.Done, v.Outcome, v.Reason)
 	v = r.mustAsk(r.a, api.KindVolumeCreate, api.CreateArgs{Volume: "vg_two/plain", Format: "qcow2", Size: 20 << 20}).end()
-	assert.Equal(t, "vg_two/plain, 25165824 bytes with a qcow2 image of 20971520, is exclusive on kvm-a", v.Reason)
+	assert.Equal(t, "created vg_two/plain (24.00 MiB allocated for a qcow2 image of 20.00 MiB), locked exclusively on kvm-a", v.Reason)
 }
 
 // Killed wherever it may be: the next daemon makes what is missing, or nothing is there.
@@ -178,7 +178,7 @@ func TestVolumeCreateLeavesNothingActive(t *testing.T) {
 			v := w.end()
 			assert.Equal(t, command.NotDone, v.Outcome)
 			assert.Contains(t, v.Reason, tt.why)
-			assert.Contains(t, v.Reason, "; vg_two/new is left half made: vg_two/new is a disk of guest vm2, which is defined on kvm-b")
+			assert.Contains(t, v.Reason, "; the incomplete volume vg_two/new remains: vg_two/new is a disk of guest vm2, which is defined on kvm-b")
 			assert.Equal(t, "off", r.state(r.a, "vg_two/new"))
 			r.released(r.a)
 			rows, err := r.a.Store().Commands(ctx, api.CommandFilter{Limit: 100})
@@ -197,23 +197,23 @@ func TestVolumeCreateRefuses(t *testing.T) {
 		args api.CreateArgs
 		want string
 	}{
-		{api.CreateArgs{Volume: "vg_two/new"}, "a size of 0 bytes makes no sense; a volume has one extent at least"},
-		{api.CreateArgs{Volume: "vg_two/new", Size: -1}, "a size of -1 bytes makes no sense"},
-		{api.CreateArgs{Volume: "vg_two/new", Size: 1 << 62}, "volume group vg_two has too little room"},
-		{api.CreateArgs{Volume: "vg_two/new", Size: 1<<62 + 1}, "makes no sense; the largest is"},
-		{api.CreateArgs{Volume: "new", Size: 1}, `"new" cannot be a logical volume`},
-		{api.CreateArgs{Volume: "vg_two/a b", Size: 1}, "the volume's name has characters other than letters, digits and . _ - +"},
-		{api.CreateArgs{Volume: "vg_two/lvmlock", Size: 1}, "it is one of LVM's own internal volumes"},
-		{api.CreateArgs{Volume: "vg_two/x_tdata", Size: 1}, "it is one of LVM's own internal volumes"},
-		{api.CreateArgs{Volume: "vg_none/new", Size: 1}, "there is no volume group vg_none on this host"},
+		{api.CreateArgs{Volume: "vg_two/new"}, "invalid size of 0 bytes; the size must be positive"},
+		{api.CreateArgs{Volume: "vg_two/new", Size: -1}, "invalid size of -1 bytes; the size must be positive"},
+		{api.CreateArgs{Volume: "vg_two/new", Size: 1 << 62}, "not enough free space in volume group vg_two"},
+		{api.CreateArgs{Volume: "vg_two/new", Size: 1<<62 + 1}, "the maximum is 4.00 EiB"},
+		{api.CreateArgs{Volume: "new", Size: 1}, `invalid logical volume "new"`},
+		{api.CreateArgs{Volume: "vg_two/a b", Size: 1}, "the volume name contains characters other than letters, digits and . _ - +"},
+		{api.CreateArgs{Volume: "vg_two/lvmlock", Size: 1}, "the name is reserved for internal LVM volumes"},
+		{api.CreateArgs{Volume: "vg_two/x_tdata", Size: 1}, "the name is reserved for internal LVM volumes"},
+		{api.CreateArgs{Volume: "vg_none/new", Size: 1}, "volume group vg_none was not found on this host"},
 		{api.CreateArgs{Volume: "vg_plain/new", Size: 1}, "volume group vg_plain is not managed by virtlvm (lock type none)"},
-		{api.CreateArgs{Volume: "vg_san/vm1", Size: 1}, "vg_san/vm1 exists already; name another volume, or remove that one"},
-		{api.CreateArgs{Volume: "vg_two/new", Size: 1 << 50}, "volume group vg_two has too little room"},
-		{api.CreateArgs{Volume: "vg_two/new", Size: 1, Format: "vmdk"}, `format "vmdk" is neither raw nor qcow2`},
-		{api.CreateArgs{Volume: "vg_two/new", Size: 1, BackingFormat: "raw"}, "a backing format says nothing without a backing volume"},
-		{api.CreateArgs{Volume: "vg_two/new", Format: "raw", Backing: "vg_san/base"}, "a raw volume has nothing below it; only a qcow2 image has a backing volume"},
-		{api.CreateArgs{Volume: "vg_two/new", Backing: "vg_san/none"}, "there is no volume none in volume group vg_san"},
-		{api.CreateArgs{Volume: "vg_two/new", Backing: "vg_san/vm1"}, "vg_san/vm1 is no template: a guest might write it, and spoil every volume above it; make it one with 'lvchange --addtag virtlvm.shared vg_san/vm1'"},
+		{api.CreateArgs{Volume: "vg_san/vm1", Size: 1}, "vg_san/vm1 already exists; specify another name, or delete that volume"},
+		{api.CreateArgs{Volume: "vg_two/new", Size: 1 << 50}, "not enough free space in volume group vg_two"},
+		{api.CreateArgs{Volume: "vg_two/new", Size: 1, Format: "vmdk"}, `unsupported format "vmdk"; specify raw or qcow2`},
+		{api.CreateArgs{Volume: "vg_two/new", Size: 1, BackingFormat: "raw"}, "--backing-format requires --backing"},
+		{api.CreateArgs{Volume: "vg_two/new", Format: "raw", Backing: "vg_san/base"}, "a raw volume cannot have a backing image; specify --format qcow2"},
+		{api.CreateArgs{Volume: "vg_two/new", Backing: "vg_san/none"}, "volume none does not exist in volume group vg_san"},
+		{api.CreateArgs{Volume: "vg_two/new", Backing: "vg_san/vm1"}, "vg_san/vm1 is not a template, so a guest could modify it and corrupt its overlays; mark it with 'lvchange --addtag virtlvm.shared vg_san/vm1'"},
 	} {
 		_, err := r.ask(r.a, api.KindVolumeCreate, tt.args)
 		assert.ErrorContains(t, err, tt.want, "%+v", tt.args)
@@ -233,23 +233,23 @@ func TestVolumeCreateRefuses(t *testing.T) {
 	child := api.CreateArgs{Volume: "vg_two/new", Backing: "vg_san/base"}
 	small := child
 	small.Size = 1 << 20
-	refused(small, "vg_two/new would be smaller than its template vg_san/base (1048576 bytes, and 3145728): a guest would not see all of it")
+	refused(small, "vg_two/new cannot be smaller than its template vg_san/base (1.00 MiB requested, 3.00 MiB required)")
 	require.NoError(t, os.WriteFile(r.data("vg_san/base"), san.Qcow2Image(3<<20, "/dev/vg_san/gone", "raw"), 0o600))
-	refused(child, "cannot create vg_two/new: backing image vg_san/gone: there is no volume gone in volume group vg_san")
+	refused(child, "cannot create vg_two/new: backing image vg_san/gone: volume gone does not exist in volume group vg_san")
 	require.NoError(t, os.WriteFile(r.data("vg_san/base"), san.Qcow2Image(3<<20, "/dev/vg_two/new", "raw"), 0o600))
-	refused(child, "there is no volume new in volume group vg_two")
+	refused(child, "volume new does not exist in volume group vg_two")
 	require.NoError(t, os.WriteFile(r.data("vg_san/base"), san.Qcow2Image(3<<20, "/dev/vg_san/base", "qcow2"), 0o600))
 	refused(child, "the backing chain of /dev/vg_san/base has no end")
 	require.NoError(t, os.WriteFile(r.data("vg_san/base"), make([]byte, 4096), 0o600))
 	refused(child, "specify --backing-format raw")
 	fault(t, r.c, san.Fault{Kind: san.FaultExit, Tool: "lvcreate", Stderr: "  Insufficient free space: 64 extents needed, but only 3 available\n  Extend sanlock LV vg_two/lvmlock to size 512.00 MiB failed.\n"})
-	refused(api.CreateArgs{Volume: "vg_two/new", Size: 1}, "vg_two/new: the volume group's leases fill their area (vg_two/lvmlock), and LVM could not extend it")
+	refused(api.CreateArgs{Volume: "vg_two/new", Size: 1}, "vg_two/new: the lease area (vg_two/lvmlock) is full and LVM could not extend it")
 
 	// Somebody else makes one of that name in the last moment: it is left alone.
 	w := r.mustAsk(r.a, api.KindVolumeCreate, api.CreateArgs{Volume: "vg_two/late", Size: rigSize})
 	r.volume("vg_two", "late", rigSize)
 	v := w.end()
-	assert.Equal(t, "cannot create vg_two/late: vg_two/late exists already; name another volume, or remove that one", v.Reason)
+	assert.Equal(t, "cannot create vg_two/late: vg_two/late already exists; specify another name, or delete that volume", v.Reason)
 	assert.True(t, r.exists("vg_two/late"))
 }
 
@@ -262,7 +262,7 @@ func TestVolumeCreateInvestigated(t *testing.T) {
 		require.NoError(t, err)
 		return v
 	}
-	assert.Equal(t, "cannot create vg_two/new: kvm-a is gone, and has made nothing", investigate().Reason)
+	assert.Equal(t, "cannot create vg_two/new: kvm-a became unavailable before it created anything", investigate().Reason)
 	w.end()
 	assert.Equal(t, command.Verdict{Outcome: command.Done, Reason: "vg_two/new is made"}, investigate())
 	_, err := r.a.Run("lvchange", "--addtag", "virtlvm.incomplete=kvm-a-7", "vg_two/new")

@@ -63,7 +63,7 @@ func TestVolumeErase(t *testing.T) {
 		assert.Equal(t, []string{"virtlvm.erased=kvm-a-7:0", "virtlvm.incomplete=kvm-a-7"}, sorted(r.tags("vg_san/old")))
 	}
 	v := w.end()
-	assert.Equal(t, command.Verdict{Outcome: command.Done, Reason: "vg_san/old is zeros, 8388608 bytes"}, v)
+	assert.Equal(t, command.Verdict{Outcome: command.Done, Reason: "erased vg_san/old (8.00 MiB)"}, v)
 	r.zeros(rigSize)
 	assert.Equal(t, data, r.data("vg_san/old"), "the same volume")
 	assert.Empty(t, r.tags("vg_san/old"))
@@ -82,9 +82,9 @@ func TestVolumeDelete(t *testing.T) {
 		want      string
 		jobs      int
 	}{
-		"as it is":       {api.DeleteArgs{Volume: "vg_san/old"}, "vg_two", "vg_san/old is removed", 0},
-		"zeroed":         {deleteArgs, "", "vg_san/old is removed, zeroed before", 1},
-		"zero_on_delete": {api.DeleteArgs{Volume: "vg_san/old", Discard: true}, "vg_san", "vg_san/old is removed, zeroed before, discarded", 1},
+		"as it is":       {api.DeleteArgs{Volume: "vg_san/old"}, "vg_two", "deleted vg_san/old", 0},
+		"zeroed":         {deleteArgs, "", "deleted vg_san/old after zeroing it", 1},
+		"zero_on_delete": {api.DeleteArgs{Volume: "vg_san/old", Discard: true}, "vg_san", "deleted vg_san/old after zeroing it, discarded", 1},
 	} {
 		t.Run(name, func(t *testing.T) {
 			r := newRig(t)
@@ -167,7 +167,7 @@ func TestVolumeDeleteFails(t *testing.T) {
 			require.Empty(t, r.tags("vg_san/old"))
 			return
 		}
-		require.Equal(t, "cannot delete vg_san/old: blkdiscard: /dev/vg_san/old: BLKZEROOUT ioctl failed: Input/output error (exit code 1); 3145728 of its 8388608 bytes are zeros, the others may be old: it is kept, tagged virtlvm.incomplete=kvm-a-7, and no guest is started from it; ask for it again, on any host, to go on from there", v.Reason)
+		require.Equal(t, "cannot delete vg_san/old: blkdiscard: /dev/vg_san/old: BLKZEROOUT ioctl failed: Input/output error (exit code 1); 3.00 MiB of 8.00 MiB were zeroed; the volume remains tagged virtlvm.incomplete=kvm-a-7, so no guest can start from it: repeat the command on any host to resume", v.Reason)
 		require.Equal(t, []string{"virtlvm.erased=kvm-a-7:3145728", "virtlvm.incomplete=kvm-a-7"}, sorted(r.tags("vg_san/old")))
 		r.zeros(3 * step)
 	})
@@ -199,7 +199,7 @@ func TestVolumeEraseResumes(t *testing.T) {
 			assert.Equal(t, []string{"virtlvm.erased=kvm-b-8:5242880", "virtlvm.incomplete=kvm-b-8"}, sorted(r.tags("vg_san/old")))
 			assert.Equal(t, "new", string(r.content("vg_san/old")[:3]))
 		}
-		assert.Equal(t, command.Verdict{Outcome: command.Done, Reason: "vg_san/old is removed, zeroed before (the first 5242880 by an earlier command)"}, v.end())
+		assert.Equal(t, command.Verdict{Outcome: command.Done, Reason: "deleted vg_san/old after zeroing it, resuming at 5.00 MiB"}, v.end())
 		assert.Equal(t, 1, gate)
 		assert.False(t, r.exists("vg_san/old"))
 	})
@@ -220,14 +220,14 @@ func TestVolumeEraseResumes(t *testing.T) {
 			}
 			v := r.mustAsk(r.b, api.KindVolumeErase, eraseArgs).end()
 			require.Equal(t, command.Done, v.Outcome, v.Reason)
-			assert.Equal(t, "vg_san/old is zeros, 8388608 bytes", v.Reason)
+			assert.Equal(t, "erased vg_san/old (8.00 MiB)", v.Reason)
 			r.zeros(rigSize)
 			assert.Empty(t, r.tags("vg_san/old"))
 		})
 	}
 }
 
-var cancelledErase = regexp.MustCompile(`^cannot delete vg_san/old: it was cancelled: operator uid 1000; (0|1048576|2097152) of its 8388608 bytes are zeros`)
+var cancelledErase = regexp.MustCompile(`^cannot delete vg_san/old: it was cancelled: operator uid 1000; (0 B|[12].00 MiB) of 8.00 MiB were zeroed`)
 
 func TestVolumeEraseCancelled(t *testing.T) {
 	eachCrash(t, eraseRig, func(t *testing.T, r *rig) {
@@ -267,7 +267,7 @@ func TestVolumeEraseRebooted(t *testing.T) {
 		v, err := r.kind(r.b, api.KindVolumeErase).Investigate(ctx, w.c)
 		require.NoError(t, err)
 		assert.Equal(t, command.NotYet, v.Outcome, v.Reason)
-		assert.Contains(t, v.Reason, "it may go on: vg_san/old is held exclusively by kvm-a")
+		assert.Contains(t, v.Reason, "the command may still be running: vg_san/old is held exclusively by kvm-a")
 		r.expire()
 		v, err = r.kind(r.b, api.KindVolumeErase).Investigate(ctx, w.c)
 		require.NoError(t, err)
@@ -276,10 +276,10 @@ func TestVolumeEraseRebooted(t *testing.T) {
 	}
 	v := w.end()
 	assert.Equal(t, command.NotDone, v.Outcome)
-	assert.Contains(t, v.Reason, "cannot erase vg_san/old: the host rebooted; 2097152 of its 8388608 bytes are zeros")
+	assert.Contains(t, v.Reason, "cannot erase vg_san/old: the host rebooted; 2.00 MiB of 8.00 MiB were zeroed")
 	require.NoError(t, r.c.SAN.ClearFaults())
 	v = r.mustAsk(r.b, api.KindVolumeErase, eraseArgs).end()
-	assert.Equal(t, "vg_san/old is zeros, 8388608 bytes (the first 2097152 by an earlier command)", v.Reason)
+	assert.Equal(t, "erased vg_san/old (8.00 MiB), resuming at 2.00 MiB", v.Reason)
 	r.zeros(rigSize)
 }
 
@@ -299,7 +299,7 @@ func TestVolumeDeleteComesTooLate(t *testing.T) {
 	r.a.Boot()
 	v = w.end()
 	assert.Equal(t, command.NotDone, v.Outcome, v.Reason)
-	assert.Contains(t, v.Reason, "cannot delete vg_san/old: it was zeroed, and another command or an operator has been at it since: it is kept")
+	assert.Contains(t, v.Reason, "cannot delete vg_san/old: it was modified after it had been zeroed, so it was kept")
 	require.True(t, r.exists("vg_san/old"))
 	assert.Equal(t, pattern(), r.content("vg_san/old"))
 	assert.Empty(t, r.tags("vg_san/old"))
@@ -352,40 +352,40 @@ func TestVolumeEraseRefuses(t *testing.T) {
 		_, err = r.ask(r.a, api.KindVolumeDelete, api.DeleteArgs{Volume: volume})
 		require.EqualError(t, err, want)
 	}
-	both("there is no volume none in volume group vg_san", "vg_san/none")
-	both(`"old" cannot be a logical volume: it is not of the form "vg/lv"`, "old")
+	both("volume none does not exist in volume group vg_san", "vg_san/none")
+	both(`invalid logical volume "old": it is not of the form "vg/lv"`, "old")
 	_, err := r.c.SAN.AddLV("vg_plain", san.LVSpec{Name: "x", Size: rigSize})
 	require.NoError(t, err)
 	both("volume group vg_plain is not managed by virtlvm (lock type none); see [scope] in virtlvm.toml", "vg_plain/x")
 	_, err = r.ask(r.a, api.KindVolumeErase, api.EraseArgs{Volume: "vg_san/old", Throttle: -1})
-	require.EqualError(t, err, "a throttle of -1 MiB/s makes no sense")
+	require.EqualError(t, err, "invalid throttle -1 MiB/s; specify a positive limit, or 0 for no limit")
 	_, err = r.ask(r.a, api.KindVolumeDelete, api.DeleteArgs{Volume: "vg_san/old", Discard: true})
-	require.EqualError(t, err, "--discard is for what has been zeroed; say --zero as well")
+	require.EqualError(t, err, "--discard requires --zero")
 
 	// Held here, there, and open here by a stranger.
 	_, err = r.a.Engine().Activate(ctx, api.VolumeRequest{Volume: "vg_san/old"}, "operator")
 	require.NoError(t, err)
-	both("vg_san/old is held on this host by an operator (virtlvm activate); run 'virtlvm deactivate vg_san/old' first", "vg_san/old")
+	both("vg_san/old is held on this host by an operator (virtlvm volume activate); run 'virtlvm volume deactivate vg_san/old' first", "vg_san/old")
 	_, err = r.ask(r.b, api.KindVolumeErase, eraseArgs)
-	require.EqualError(t, err, "vg_san/old is held exclusively by kvm-a; stop the guest that uses it there, or run 'lvchange -an vg_san/old' on kvm-a if nothing does")
+	require.EqualError(t, err, "vg_san/old is held exclusively by kvm-a; stop the guest that uses it there, or run 'lvchange -an vg_san/old' on kvm-a if it is unused")
 	_, err = r.a.Engine().Deactivate(ctx, api.VolumeRequest{Volume: "vg_san/old"}, "operator")
 	require.NoError(t, err)
 	_, err = r.b.Engine().Activate(ctx, api.VolumeRequest{Volume: "vg_san/old", Mode: "sh"}, "operator")
 	require.NoError(t, err)
-	both("vg_san/old is held shared by kvm-b; stop the guest that uses it there, or run 'lvchange -an vg_san/old' on kvm-b if nothing does", "vg_san/old")
+	both("vg_san/old is held shared by kvm-b; stop the guest that uses it there, or run 'lvchange -an vg_san/old' on kvm-b if it is unused", "vg_san/old")
 	_, err = r.b.Engine().Deactivate(ctx, api.VolumeRequest{Volume: "vg_san/old"}, "operator")
 	require.NoError(t, err)
 
 	// A template, the origin of a snapshot.
 	_, err = r.a.Run("lvchange", "--addtag", "virtlvm.shared", "vg_san/old")
 	require.NoError(t, err)
-	both("vg_san/old is tagged virtlvm.shared (a template or cluster disk); what uses it on another host may not be seen here. If nothing does: lvchange --deltag virtlvm.shared vg_san/old", "vg_san/old")
+	both("vg_san/old is tagged virtlvm.shared (a template or cluster disk) and may be in use on another host; if it is unused, run 'lvchange --deltag virtlvm.shared vg_san/old'", "vg_san/old")
 	_, err = r.a.Run("lvchange", "--deltag", "virtlvm.shared", "vg_san/old")
 	require.NoError(t, err)
 	_, err = r.c.SAN.AddLV("vg_san", san.LVSpec{Name: "snap", Type: "snapshot", Origin: "old", Size: 4 << 20})
 	require.NoError(t, err)
-	both("vg_san/old is what vg_san/snap is made of, a snapshot or thin volume; remove that first", "vg_san/old")
-	both("vg_san/snap has no lock of its own (type linear): its pool's or origin's protects it; use LVM's own tools", "vg_san/snap")
+	both("vg_san/old is the origin or thin pool of vg_san/snap; remove that volume first", "vg_san/old")
+	both("vg_san/snap has no lock of its own (type linear) and is protected by the lock of its pool or origin; use the LVM commands directly", "vg_san/snap")
 
 	_, err = r.a.Run("lvremove", "-y", "vg_san/snap")
 	require.NoError(t, err)
@@ -411,7 +411,7 @@ func TestVolumeEraseRefuses(t *testing.T) {
 	}
 	require.NoError(t, r.b.Virt.Start(ctx, "vm1"))
 	_, err = r.ask(r.b, api.KindVolumeErase, api.EraseArgs{Volume: "vg_san/vm1"})
-	require.EqualError(t, err, "vg_san/vm1 is used on this host (kvm-b) by guest vm1 as a writable disk; stop that guest first")
+	require.EqualError(t, err, "vg_san/vm1 is in use on this host (kvm-b) by guest vm1 as a writable disk; stop the guest first")
 	require.NoError(t, r.b.Virt.Destroy(ctx, "vm1"))
 
 	// One that runs is used; one that is off is not in the way.
@@ -433,15 +433,15 @@ func TestVolumeDeleteIsOvertaken(t *testing.T) {
 		"a guest is defined with it": {func(r *rig) error {
 			_, err := r.b.Virt.Define(ctx, XML("vm9", UUID(9), Disk{Path: "/dev/vg_san/old"}))
 			return err
-		}, "cannot delete vg_san/old: vg_san/old is a disk of guest vm9, which is defined on kvm-b; detach the disk or undefine the guest first; it is zeros, and still there", 0},
+		}, "cannot delete vg_san/old: vg_san/old is a disk of guest vm9, which is defined on kvm-b; detach the disk or undefine the guest first; the volume was zeroed but still exists", 0},
 		"it grows": {func(r *rig) error {
 			_, err := r.a.Run("lvextend", "-L", "+4M", "vg_san/old")
 			return err
-		}, "cannot delete vg_san/old: somebody has extended it meanwhile; 8388608 of its 8388608 bytes are zeros", 2},
+		}, "cannot delete vg_san/old: it was extended during the command; 8.00 MiB of 8.00 MiB were zeroed", 2},
 		"a snapshot is made of it": {func(r *rig) error {
 			_, err := r.c.SAN.AddLV("vg_san", san.LVSpec{Name: "snap", Type: "snapshot", Origin: "old", Size: 4 << 20})
 			return err
-		}, "vg_san/old is what vg_san/snap is made of", 0},
+		}, "vg_san/old is the origin or thin pool of vg_san/snap", 0},
 		"it is open": {func(r *rig) error { return r.a.LVM.Open("vg_san", "old", 4711) }, "cannot delete vg_san/old: vg_san/old is open on kvm-a", 0},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -478,7 +478,7 @@ func TestVolumeDeleteIsOvertaken(t *testing.T) {
 		v := r.mustAsk(r.a, api.KindVolumeDelete, deleteArgs).end()
 		assert.True(t, used.Load())
 		assert.Equal(t, command.NotDone, v.Outcome)
-		assert.Contains(t, v.Reason, "it was zeroed, and another command or an operator has been at it since: it is kept")
+		assert.Contains(t, v.Reason, "it was modified after it had been zeroed, so it was kept")
 		assert.True(t, r.exists("vg_san/old"))
 		r.released(r.a)
 	})
@@ -490,7 +490,7 @@ func TestVolumeDeleteIsOvertaken(t *testing.T) {
 		require.NoError(t, err)
 		v := w.end()
 		assert.Equal(t, command.NotDone, v.Outcome)
-		assert.Contains(t, v.Reason, "there is no volume old in volume group vg_san")
+		assert.Contains(t, v.Reason, "volume old does not exist in volume group vg_san")
 		r.released(r.a)
 	})
 }
@@ -503,7 +503,7 @@ func TestVolumeDeleteAndNobodyCanLook(t *testing.T) {
 	v := r.mustAsk(r.a, api.KindVolumeDelete, api.DeleteArgs{Volume: "vg_san/old"}).endWhile(san.Fault{Tool: "lvremove", After: true}, func() {
 		blind = fault(t, r.c, san.Fault{Kind: san.FaultExit, Host: "kvm-a", Tool: "lvmlockctl"})
 	})
-	assert.Equal(t, command.Verdict{Outcome: command.Done, Reason: "vg_san/old is removed"}, v)
+	assert.Equal(t, command.Verdict{Outcome: command.Done, Reason: "deleted vg_san/old"}, v)
 	require.NoError(t, r.c.SAN.ClearFaults(blind))
 	settled(t, r.a)
 	r.released(r.a)

@@ -137,7 +137,7 @@ func TestSnapshotOfASuperseded(t *testing.T) {
 	r := newRig(t)
 	require.Equal(t, command.Done, r.mustAsk(r.a, api.KindVolumeMove, moveArgs).end().Outcome)
 	_, err := r.ask(r.a, api.KindVolumeSnapshot, api.SnapshotArgs{Volume: "vg_san/vm1", To: "vg_san/snap"})
-	require.ErrorContains(t, err, "its content has been moved to another volume, and is old")
+	require.ErrorContains(t, err, "moved to another volume")
 }
 
 // A guest that does not let go of a disk migrates with it.
@@ -152,7 +152,7 @@ func TestGuestDetachAndItMigrates(t *testing.T) {
 	require.NoError(t, fakevirt.Migrate(ctx, r.a.Virt, r.b.Virt, "vm1", fakevirt.MigrateOptions{}))
 	v := w.end()
 	assert.Equal(t, command.NotDone, v.Outcome, v.Reason)
-	assert.Contains(t, v.Reason, "guest vm1 does not run on kvm-a any more, and has perhaps migrated with disk vdb: vg_two/data is held")
+	assert.Contains(t, v.Reason, "guest vm1 is no longer running on kvm-a and may have migrated with disk vdb: vg_two/data is held")
 }
 
 // It is shut down, since it does not let go: its definition follows.

@@ -81,8 +81,8 @@ func TestGuestMoveOff(t *testing.T) {
 	w := r.mustAsk(r.a, api.KindGuestMove, guestMoveArgs)
 	v := w.end()
 	require.Equal(t, command.Done, v.Outcome, v.Reason)
-	assert.Equal(t, "vg_two/vm1 has the content of vg_san/vm1, compared, and is disk vda of guest vm1; vg_san/vm1 is tagged virtlvm.superseded: remove it when it is not needed any more; "+
-		"vg_two/data has the content of vg_san/data, compared, and is disk vdb of guest vm1; vg_san/data is tagged virtlvm.superseded: remove it when it is not needed any more"+alsoOnB("vg_two/vm1")+alsoOnB("vg_two/data"), v.Reason)
+	assert.Equal(t, "vg_two/vm1 is a verified copy of vg_san/vm1, and is disk vda of guest vm1; vg_san/vm1 is tagged virtlvm.superseded: delete it when you no longer need it; "+
+		"vg_two/data is a verified copy of vg_san/data, and is disk vdb of guest vm1; vg_san/data is tagged virtlvm.superseded: delete it when you no longer need it"+alsoOnB("vg_two/vm1")+alsoOnB("vg_two/data"), v.Reason)
 	r.allMoved(true)
 	require.True(t, bytes.Equal(pattern(), r.content("vg_two/vm1")))
 	require.True(t, bytes.Equal(r.content("vg_san/data"), r.content("vg_two/data")))
@@ -130,7 +130,7 @@ func TestGuestMoveOffToANameThatHasChanged(t *testing.T) {
 	}
 	v := r.mustAsk(r.a, api.KindGuestMove, guestMoveArgs).end()
 	assert.Equal(t, command.NotDone, v.Outcome)
-	assert.Contains(t, v.Reason, "is another volume now")
+	assert.Contains(t, v.Reason, "was replaced")
 	assert.True(t, bytes.Equal(pattern(), r.content("vg_two/data")))
 }
 
@@ -167,7 +167,7 @@ func TestGuestMoveRunningCrashes(t *testing.T) {
 		v := w.end()
 		if v.Outcome != command.Done {
 			require.Less(t, r.copies, 2, "killed at %s: %s", r.kill.hit, v.Reason)
-			require.Contains(t, v.Reason, "guest vm1 goes on with vg_san/vm1, vg_san/data")
+			require.Contains(t, v.Reason, "guest vm1 continues to use vg_san/vm1, vg_san/data")
 		}
 		r.allMoved(v.Outcome == command.Done)
 		require.NoError(t, r.a.Virt.Destroy(ctx, "vm1"))
@@ -202,7 +202,7 @@ func TestGuestMoveRunningAborted(t *testing.T) {
 	v := w.end()
 	assert.Equal(t, command.Verdict{
 		Outcome: command.NotDone,
-		Reason:  "cannot move vg_san/vm1 to vg_two/vm1, vg_san/data to vg_two/data: the copy ended before it had caught up; guest vm1 goes on with vg_san/vm1, vg_san/data",
+		Reason:  "cannot move vg_san/vm1 to vg_two/vm1, vg_san/data to vg_two/data: the block copy ended before it was synchronized; guest vm1 continues to use vg_san/vm1, vg_san/data",
 	}, v)
 	r.allMoved(false)
 }
@@ -220,32 +220,32 @@ func (r *rig) plan(h *Host, kind string, args any) []api.PlannedVolume {
 func TestPlans(t *testing.T) {
 	r := newRig(t)
 	r.threeDisks()
-	off := "another volume group; no guest runs with it: qemu-img copies and compares"
+	off := "another volume group; the guest is shut off: qemu-img copies and verifies the data"
 	assert.Equal(t, []api.PlannedVolume{
-		{Volume: "vg_two/there", Guest: "vm1", Disk: "vdc", Tier: "stays", Reason: "it is in that volume group already"},
+		{Volume: "vg_two/there", Guest: "vm1", Disk: "vdc", Tier: "stays", Reason: "already in that volume group"},
 		{Volume: "vg_san/vm1", Disk: "vda", Tier: "full", To: "vg_two/vm1", Bytes: rigSize, Reason: off},
 		{Volume: "vg_san/data", Disk: "vdb", Tier: "full", To: "vg_two/data", Bytes: rigSize, Reason: off},
 	}, r.plan(r.a, api.KindGuestMove, guestMoveArgs))
 	some := guestMoveArgs
 	some.Disks, some.Format = []string{"vg_san/data"}, "qcow2"
 	assert.Equal(t, []api.PlannedVolume{
-		{Volume: "vg_san/vm1", Guest: "vm1", Disk: "vda", Tier: "stays", Reason: "it was not named"},
-		{Volume: "vg_two/there", Guest: "vm1", Disk: "vdc", Tier: "stays", Reason: "it was not named"},
+		{Volume: "vg_san/vm1", Guest: "vm1", Disk: "vda", Tier: "stays", Reason: "not selected with --disk"},
+		{Volume: "vg_two/there", Guest: "vm1", Disk: "vdc", Tier: "stays", Reason: "not selected with --disk"},
 		{Volume: "vg_san/data", Disk: "vdb", Tier: "full", To: "vg_two/data", Bytes: rigSize, Reason: off + ", from raw to qcow2"},
 	}, r.plan(r.a, api.KindGuestMove, some))
 	require.Equal(t, command.Done, r.mustAsk(r.a, api.KindVolumeMove, api.MoveArgs{Volume: "vg_san/data", ToHost: "kvm-a"}).end().Outcome)
-	free := "same volume group; nobody holds it: it is taken when the guest starts"
+	free := "shared volume group; the lock is free and is acquired when the guest starts"
 	assert.Equal(t, []api.PlannedVolume{
 		{Volume: "vg_san/vm1", Guest: "vm1", Disk: "vda", Tier: "transfer", To: "kvm-b", Reason: free},
-		{Volume: "vg_san/data", Guest: "vm1", Disk: "vdb", Tier: "transfer", To: "kvm-b", Reason: "same volume group; only its lock goes from kvm-a to kvm-b"},
+		{Volume: "vg_san/data", Guest: "vm1", Disk: "vdb", Tier: "transfer", To: "kvm-b", Reason: "same volume group; only the lock is transferred from kvm-a to kvm-b"},
 		{Volume: "vg_two/there", Guest: "vm1", Disk: "vdc", Tier: "transfer", To: "kvm-b", Reason: free},
 	}, r.plan(r.a, api.KindGuestMove, api.GuestMoveArgs{Guest: "vm1", ToHost: "kvm-b"}))
 	r.startVM1()
 	assert.Equal(t, []api.PlannedVolume{
-		{Volume: "vg_san/vm1", Guest: "vm1", Disk: "vda", Tier: "full", To: "vg_two/vm1", Bytes: rigSize, Reason: "another volume group; guest vm1 runs: libvirt copies, then the guest goes on there"},
+		{Volume: "vg_san/vm1", Guest: "vm1", Disk: "vda", Tier: "full", To: "vg_two/vm1", Bytes: rigSize, Reason: "another volume group; guest vm1 is running: libvirt mirrors the disk and then pivots"},
 	}, r.plan(r.a, api.KindVolumeMove, moveArgs))
 	for _, v := range r.plan(r.a, api.KindGuestMove, api.GuestMoveArgs{Guest: "vm1", ToHost: "kvm-b"}) {
-		assert.Equal(t, "same volume group; the guest runs: its locks are shared while its memory moves, then go with it", v.Reason)
+		assert.Equal(t, "shared volume group; the lock is handed over during the live migration", v.Reason)
 	}
 	assert.False(t, r.exists("vg_two/vm1"))
 }
@@ -257,14 +257,14 @@ func TestGuestMoveRefuses(t *testing.T) {
 		args api.GuestMoveArgs
 		want string
 	}{
-		{api.GuestMoveArgs{Guest: "vm1"}, "say whether guest vm1 shall go to another volume group or to another host; to both, one after the other"},
-		{api.GuestMoveArgs{Guest: "vm1", ToVG: "a", ToHost: "b"}, "say whether guest vm1 shall go to another volume group or to another host; to both, one after the other"},
-		{api.GuestMoveArgs{Guest: "vm9", ToVG: "vg_two"}, "guest vm9 neither runs on kvm-a nor is defined there; --host HOST asks another host"},
-		{api.GuestMoveArgs{Guest: "vm1", ToVG: "vg_none"}, "there is no volume group vg_none on this host"},
+		{api.GuestMoveArgs{Guest: "vm1"}, "specify either --to-vg or --to-host for guest vm1"},
+		{api.GuestMoveArgs{Guest: "vm1", ToVG: "a", ToHost: "b"}, "specify either --to-vg or --to-host for guest vm1"},
+		{api.GuestMoveArgs{Guest: "vm9", ToVG: "vg_two"}, "guest vm9 is neither running nor defined on kvm-a; check the name, or select its host with --host"},
+		{api.GuestMoveArgs{Guest: "vm1", ToVG: "vg_none"}, "volume group vg_none was not found on this host"},
 		{api.GuestMoveArgs{Guest: "vm1", ToVG: "vg_two", Disks: []string{"vdx"}}, "guest vm1 has no disk vdx"},
-		{api.GuestMoveArgs{Guest: "vm1", ToVG: "vg_two", Disks: []string{"vdc"}}, "guest vm1 has no disk to move to vg_two: each is there already, or is no volume of its own"},
-		{api.GuestMoveArgs{Guest: "vm1", ToHost: "kvm-a"}, "guest vm1 is on kvm-a already"},
-		{api.GuestMoveArgs{Guest: "vm1", ToHost: "kvm-b", Format: "raw"}, "to another host a guest goes with all its disks as they are: disks and a format say nothing"},
+		{api.GuestMoveArgs{Guest: "vm1", ToVG: "vg_two", Disks: []string{"vdc"}}, "guest vm1 has no disk to move to vg_two: each disk is already there or is not a writable managed volume"},
+		{api.GuestMoveArgs{Guest: "vm1", ToHost: "kvm-a"}, "guest vm1 is already on kvm-a"},
+		{api.GuestMoveArgs{Guest: "vm1", ToHost: "kvm-b", Format: "raw"}, "--disk and --format cannot be used with --to-host"},
 	} {
 		_, err := r.ask(r.a, api.KindGuestMove, tt.args)
 		require.EqualError(t, err, tt.want)
@@ -315,7 +315,7 @@ func TestGuestMoveOffHalfDecided(t *testing.T) {
 			require.NotEmpty(t, r.kill.hit)
 			v := w.tries(2)
 			assert.Equal(t, command.NotYet, v.Outcome, v.Reason)
-			assert.Contains(t, v.Reason, "a part of the disks has moved, and vg_san/data was copied, but has not been the command's alone ever since")
+			assert.Contains(t, v.Reason, "only some of the disks have moved, and vg_san/data may have been modified after the copy")
 			assert.Empty(t, r.tags("vg_san/data"))
 			assert.NoError(t, r.b.Virt.Start(ctx, "vm2"))
 		})
@@ -393,9 +393,9 @@ func TestGuestMigrateOffline(t *testing.T) {
 	assert.Equal(t, "off", r.state(r.b, "vg_san/vm1"), "nobody held it")
 	require.NoError(t, r.b.Virt.Start(ctx, "vm1"))
 	_, err := r.ask(r.a, api.KindGuestMigrate, offline)
-	require.EqualError(t, err, "guest vm1 has a QEMU on kvm-b already (running); that must end first")
+	require.EqualError(t, err, "guest vm1 already has a QEMU process on kvm-b (running); stop it first")
 	_, err = r.ask(r.b, api.KindGuestMigrate, api.MigrateArgs{Guest: "vm1", To: "kvm-a", Offline: true})
-	require.EqualError(t, err, "guest vm1 runs on kvm-b; a cold migration is for one that is off")
+	require.EqualError(t, err, "guest vm1 is running on kvm-b; shut it down, or omit --offline")
 	require.NoError(t, r.b.Virt.Destroy(ctx, "vm1"))
 	// A volume that is used elsewhere.
 	r.volume("vg_san", "data", rigSize)
@@ -405,6 +405,6 @@ func TestGuestMigrateOffline(t *testing.T) {
 	require.NoError(t, err)
 	require.NoError(t, r.b.Virt.Start(ctx, "vm2"))
 	_, err = r.ask(r.a, api.KindGuestMigrate, offline)
-	require.NoError(t, err, "it is on the destination already")
+	require.NoError(t, err, "it is already on the destination")
 	require.NoError(t, r.b.Virt.Destroy(ctx, "vm2"))
 }

@@ -85,7 +85,7 @@ func TestHoldsOfAResolvedCommand(t *testing.T) {
 			c, err = m.View(ctx, c.ID, false)
 			return err == nil && c.State == string(model.StateReconcileSkip)
 		}, 72*time.Hour, time.Minute, "%+v", &c)
-		require.Contains(t, c.Why, "it cannot be told whether vg_san/vm1 or vg_two/vm1 is the real one")
+		require.Contains(t, c.Why, "it cannot be determined whether vg_san/vm1 or vg_two/vm1 has the current data")
 		require.Equal(t, "ex", r.state(r.a, "vg_two/vm1"))
 		_, err := m.Resolve(ctx, c.ID, api.ResolveRequest{As: string(command.DoneWord), Why: "it is on vg_two"}, "operator uid 0")
 		require.NoError(t, err)

@@ -156,7 +156,7 @@ func TestInvestigatedOfAHostThatLives(t *testing.T) {
 		v, err := r.kind(r.b, kind).Investigate(ctx, c)
 		require.NoError(t, err)
 		assert.Equal(t, notYet, v.Outcome, v.Reason)
-		assert.Contains(t, v.Reason, "only on kvm-a it can be told")
+		assert.Contains(t, v.Reason, "can be determined only on kvm-a")
 	}
 	r.a.PowerCut()
 	r.expire()
@@ -164,7 +164,7 @@ func TestInvestigatedOfAHostThatLives(t *testing.T) {
 	require.NoError(t, err)
 	v, err := r.kind(r.b, api.KindGuestAttach).Investigate(ctx, command.Command{Key: "kvm-b-7", Kind: api.KindGuestAttach, Args: doc, Executor: "kvm-a"})
 	require.NoError(t, err)
-	assert.Equal(t, command.Verdict{Outcome: notDone, Reason: "kvm-a is off, and guest vm1 has ended with it"}, v)
+	assert.Equal(t, command.Verdict{Outcome: notDone, Reason: "kvm-a is powered off, so guest vm1 has stopped"}, v)
 }
 
 // The same of a resize, which may be under way for as long as that host has the volume.
@@ -204,11 +204,11 @@ func TestMigrationInvestigatedWithoutLockspaces(t *testing.T) {
 		require.NoError(t, err)
 		return v
 	}
-	assert.Equal(t, command.Verdict{Outcome: notDone, Reason: "vm1 has stopped: it runs on no host"}, investigate())
+	assert.Equal(t, command.Verdict{Outcome: notDone, Reason: "vm1 has stopped: it is not running on any host"}, investigate())
 	silent.Store(true)
 	v := investigate()
 	assert.Equal(t, notYet, v.Outcome, v.Reason)
-	assert.Contains(t, v.Reason, "kvm-b, which is not known to be off, cannot say whether vm1 runs there")
+	assert.Contains(t, v.Reason, "kvm-b may be up, but did not report whether vm1 is running there")
 	_, err := r.a.Engine().DeclareFenced(ctx, api.FencedRequest{Host: "kvm-b"}, "operator uid 0")
 	require.NoError(t, err)
 	assert.Equal(t, notDone, investigate().Outcome)
@@ -224,7 +224,7 @@ func TestMigrationInvestigatedWhereNotAllHostsAreKnown(t *testing.T) {
 		require.NoError(t, err)
 		return v
 	}
-	require.Equal(t, command.Verdict{Outcome: notDone, Reason: "vm1 has stopped: it runs on no host"}, investigate())
+	require.Equal(t, command.Verdict{Outcome: notDone, Reason: "vm1 has stopped: it is not running on any host"}, investigate())
 	r.c.Advance(61 * time.Second) // a look at everything is due
 	require.Eventually(t, func() bool {
 		r.a.Engine().Kick()
@@ -234,7 +234,7 @@ func TestMigrationInvestigatedWhereNotAllHostsAreKnown(t *testing.T) {
 	require.NoError(t, err)
 	v := investigate()
 	assert.Equal(t, notYet, v.Outcome)
-	assert.Contains(t, v.Reason, "vm1 runs on none of kvm-a, kvm-b, and there may be other hosts: cannot read the hosts of volume group vg_two")
+	assert.Contains(t, v.Reason, "vm1 is not running on kvm-a, kvm-b, but the list of hosts is incomplete: cannot read the hosts of volume group vg_two")
 	_, err = r.a.Run("vgchange", "--lockstart", "vg_two")
 	require.NoError(t, err)
 	assert.Equal(t, notDone, investigate().Outcome)

@@ -36,7 +36,7 @@ func (d stepDevice) Verify(path, uuid string) error {
 	devices, err := d.h.LVM.Devices()
 	name := strings.NewReplacer("-", "--", "/", "-").Replace(strings.TrimPrefix(path, "/dev/"))
 	if err == nil && !slices.ContainsFunc(devices, func(d san.Device) bool { return d.Name == name && d.UUID == uuid }) {
-		err = fmt.Errorf("%s is another volume now", path)
+		err = fmt.Errorf("%s was replaced by a different volume", path)
 	}
 	return err
 }

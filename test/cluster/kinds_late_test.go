@@ -47,14 +47,14 @@ func TestVolumeCopyComesTooLate(t *testing.T) {
 				t.Cleanup(func() { r.jobs["kvm-b"].Lose("kvm-b-8", backend.Lost) })
 			})
 			assert.Equal(t, command.NotDone, v.Outcome)
-			assert.Contains(t, v.Reason, "vg_san/vm1 was copied to vg_san/copy, but this host went down, and another command has been at that since")
+			assert.Contains(t, v.Reason, "vg_san/vm1 was copied to vg_san/copy, but this host went down, and another command has since modified the destination")
 			require.Contains(t, r.tags("vg_san/copy"), "virtlvm.incomplete=kvm-b-8")
 			r.jobs["kvm-b"].Lose("kvm-b-8", backend.Lost)
 			r.jobs["kvm-b"].Wait()
 			require.Equal(t, command.NotDone, next.end().Outcome)
 			assert.Contains(t, r.tags("vg_san/copy"), "virtlvm.incomplete=kvm-b-8")
 			define(t, r.b, "vm2", 2, Disk{Path: "copy"})
-			require.ErrorContains(t, r.b.Virt.Start(ctx, "vm2"), "the content of vg_san/copy is not complete")
+			require.ErrorContains(t, r.b.Virt.Start(ctx, "vm2"), "vg_san/copy is incomplete")
 		})
 	}
 	t.Run("nobody has been at it", func(t *testing.T) {
@@ -87,7 +87,7 @@ func TestVolumeSnapshotComesTooLate(t *testing.T) {
 		t.Cleanup(func() { r.jobs["kvm-b"].Lose("kvm-b-8", backend.Lost) })
 	})
 	assert.Equal(t, command.NotDone, v.Outcome, v.Reason)
-	assert.Contains(t, v.Reason, "another command has been at it since; that stays")
+	assert.Contains(t, v.Reason, "another command has since modified the destination; the destination was kept")
 	assert.Contains(t, r.tags("vg_san/copy"), "virtlvm.incomplete=kvm-b-8")
 }
 
@@ -104,7 +104,7 @@ func TestVolumeEraseComesTooLate(t *testing.T) {
 			v := r.mustAsk(r.b, api.KindVolumeCopy, toQcow2).end()
 			require.Equal(t, command.Done, v.Outcome, v.Reason)
 		})
-		assert.Contains(t, v.Reason, "others may have written it since then")
+		assert.Contains(t, v.Reason, "it may have been modified since")
 		assert.Equal(t, []string{"virtlvm.format=qcow2"}, r.tags("vg_san/old"))
 	})
 	t.Run("being used anew", func(t *testing.T) {
@@ -115,7 +115,7 @@ func TestVolumeEraseComesTooLate(t *testing.T) {
 			r.mustAsk(r.b, api.KindVolumeCopy, toQcow2).once()
 			t.Cleanup(func() { r.jobs["kvm-b"].Lose("kvm-b-8", backend.Lost) })
 		})
-		assert.Equal(t, "cannot erase vg_san/old: another command has been at it since: it is left as it is", v.Reason)
+		assert.Equal(t, "cannot erase vg_san/old: another command has since modified it, so it was left unchanged", v.Reason)
 		assert.Contains(t, r.tags("vg_san/old"), "virtlvm.incomplete=kvm-b-8")
 	})
 	for name, half := range map[string]bool{"failed, used anew": false, "failed, half of something else on it": true} {
@@ -141,7 +141,7 @@ func TestVolumeEraseComesTooLate(t *testing.T) {
 			// Whoever erases it now begins at its beginning.
 			assert.Contains(t, r.tags("vg_san/old"), "virtlvm.incomplete=kvm-b-8")
 			v = r.mustAsk(r.b, api.KindVolumeErase, eraseArgs).end()
-			assert.Equal(t, "vg_san/old is zeros, 16777216 bytes", v.Reason)
+			assert.Equal(t, "erased vg_san/old (16.00 MiB)", v.Reason)
 		})
 	}
 }
@@ -156,10 +156,10 @@ func TestVolumeResizeComesTooLate(t *testing.T) {
 		want      command.Outcome
 		text      string
 	}{
-		"larger":           {half, 3 * rigSize, command.NotDone, "cannot resize vg_san/vm1: it has not been the command's alone ever since"},
-		"as large":         {half, rigSize, command.NotDone, "cannot resize vg_san/vm1: it has not been the command's alone ever since"},
-		"small already":    {half, rigSize / 2, command.Done, "vg_san/vm1 has 4194304 bytes"},
-		"had to grow less": {api.ResizeArgs{Volume: "vg_san/vm1", Size: 2 * rigSize, Shrink: true}, 3 * rigSize, command.NotDone, "cannot resize vg_san/vm1: somebody else has resized it meanwhile"},
+		"larger":           {half, 3 * rigSize, command.NotDone, "cannot resize vg_san/vm1: it may have been modified because the command lost its exclusive lock"},
+		"as large":         {half, rigSize, command.NotDone, "cannot resize vg_san/vm1: it may have been modified because the command lost its exclusive lock"},
+		"small already":    {half, rigSize / 2, command.Done, "resized vg_san/vm1 to 4.00 MiB"},
+		"had to grow less": {api.ResizeArgs{Volume: "vg_san/vm1", Size: 2 * rigSize, Shrink: true}, 3 * rigSize, command.NotDone, "cannot resize vg_san/vm1: it was resized by another command"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			r := newRig(t)
@@ -188,9 +188,9 @@ func TestVolumeDeleteOfAnErased(t *testing.T) {
 	w := r.mustAsk(r.a, api.KindVolumeDelete, deleteArgs)
 	require.Equal(t, command.Done, r.mustAsk(r.b, api.KindVolumeCopy, api.CopyArgs{Source: "vg_san/vm1", Destination: "vg_san/old", Overwrite: true}).end().Outcome)
 	v := w.end()
-	assert.Equal(t, "cannot delete vg_san/old: vg_san/old is another volume, or has changed, since this was asked for", v.Reason)
+	assert.Equal(t, "cannot delete vg_san/old: vg_san/old was replaced or modified after the command was submitted; repeat the command", v.Reason)
 	assert.True(t, r.exists("vg_san/old"))
-	assert.Equal(t, command.Verdict{Outcome: command.Done, Reason: "vg_san/old is removed, zeroed before"}, r.mustAsk(r.a, api.KindVolumeDelete, deleteArgs).end())
+	assert.Equal(t, command.Verdict{Outcome: command.Done, Reason: "deleted vg_san/old after zeroing it"}, r.mustAsk(r.a, api.KindVolumeDelete, deleteArgs).end())
 }
 
 // A volume that is all zeros already only loses its tags when it is erased.
@@ -201,7 +201,7 @@ func TestVolumeEraseOfAnErased(t *testing.T) {
 	require.Equal(t, command.NotDone, r.mustAsk(r.a, api.KindVolumeErase, api.EraseArgs{Volume: "vg_san/old", Throttle: 1, Discard: true}).end().Outcome)
 	require.Contains(t, r.tags("vg_san/old"), "virtlvm.erased=kvm-a-7:8388608")
 	v := r.mustAsk(r.a, api.KindVolumeErase, eraseArgs).end()
-	assert.Equal(t, command.Verdict{Outcome: command.Done, Reason: "vg_san/old is zeros, 8388608 bytes (the first 8388608 by an earlier command)"}, v)
+	assert.Equal(t, command.Verdict{Outcome: command.Done, Reason: "erased vg_san/old (8.00 MiB), resuming at 8.00 MiB"}, v)
 	require.True(t, r.exists("vg_san/old"))
 	r.zeros(rigSize)
 	assert.Empty(t, r.tags("vg_san/old"))
@@ -224,7 +224,7 @@ func TestVolumeDeleteKeepsOthersOut(t *testing.T) {
 		_, err := r.ask(r.b, api.KindVolumeCopy, over)
 		require.ErrorContains(t, err, "vg_san/old is held exclusively by kvm-a")
 		silent.Store(false)
-		assert.Equal(t, command.Verdict{Outcome: command.Done, Reason: "vg_san/old is removed"}, w.end())
+		assert.Equal(t, command.Verdict{Outcome: command.Done, Reason: "deleted vg_san/old"}, w.end())
 		assert.False(t, r.exists("vg_san/old"))
 	})
 	t.Run("its host went down", func(t *testing.T) {
@@ -234,7 +234,7 @@ func TestVolumeDeleteKeepsOthersOut(t *testing.T) {
 			require.Equal(t, command.Done, r.mustAsk(r.b, api.KindVolumeCopy, over).end().Outcome)
 		})
 		assert.Equal(t, command.NotDone, v.Outcome, v.Reason)
-		assert.Contains(t, v.Reason, "cannot delete vg_san/old: it has not been the command's alone ever since")
+		assert.Contains(t, v.Reason, "cannot delete vg_san/old: it may have been modified because the command lost its exclusive lock")
 		require.True(t, r.exists("vg_san/old"))
 		assert.Equal(t, pattern(), r.content("vg_san/old"))
 		r.released(r.a)

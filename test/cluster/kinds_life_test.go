@@ -21,10 +21,10 @@ func TestVolumeLife(t *testing.T) {
 		args any
 		want string
 	}{
-		{api.KindVolumeCreate, api.CreateArgs{Volume: "vg_two/data", Size: rigSize}, "vg_two/data, 8388608 bytes, is exclusive on kvm-a" + notZeroed},
-		{api.KindGuestAttach, attachArgs, "guest vm1 has vg_two/data as disk vdb, now and in its definition"},
-		{api.KindVolumeResize, api.ResizeArgs{Volume: "vg_two/data", Size: rigSize, Add: true}, "vg_two/data has 16777216 bytes; guest vm1 sees them as disk vdb" + notZeroed},
-		{api.KindGuestDetach, api.DetachArgs{Guest: "vm1", Disk: "vdb", Live: true, Config: true}, "guest vm1 has given up disk vdb (vg_two/data), now and in its definition"},
+		{api.KindVolumeCreate, api.CreateArgs{Volume: "vg_two/data", Size: rigSize}, "created vg_two/data (8.00 MiB), locked exclusively on kvm-a" + notZeroed},
+		{api.KindGuestAttach, attachArgs, "guest vm1 now uses vg_two/data as disk vdb, both live and in its definition"},
+		{api.KindVolumeResize, api.ResizeArgs{Volume: "vg_two/data", Size: rigSize, Add: true}, "resized vg_two/data to 16.00 MiB; guest vm1 sees the new size on disk vdb" + notZeroed},
+		{api.KindGuestDetach, api.DetachArgs{Guest: "vm1", Disk: "vdb", Live: true, Config: true}, "guest vm1 no longer uses disk vdb (vg_two/data), both live and in its definition"},
 	} {
 		c := m.until(t, m.ask(t, step.kind, step.args).ID, model.StateCompleted)
 		assert.Equal(t, step.want, c.Outcome)

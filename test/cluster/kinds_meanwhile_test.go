@@ -44,7 +44,7 @@ func TestVolumeMoveOffMovedMeanwhile(t *testing.T) {
 	fault(t, r.c, san.Fault{Kind: san.FaultExit, Tool: "qemu-img", Match: "convert", ExitCode: 1, Stderr: "qemu-img: Input/output error\n"})
 	v := w.end()
 	r.notMovedToX(v)
-	assert.Contains(t, v.Reason, "its content has been moved elsewhere already")
+	assert.Contains(t, v.Reason, "moved to another volume")
 	assert.Zero(t, r.jobs["kvm-a"].Begun())
 }
 
@@ -84,9 +84,9 @@ func TestVolumeMoveMovedWhileRebooting(t *testing.T) {
 
 func TestGuestAttachMeanwhile(t *testing.T) {
 	for want, change := range map[string]func(r *rig){
-		"its content has been moved to another volume": func(r *rig) { r.movesAway("vg_san/data") },
-		"is tagged virtlvm.shared":                     func(r *rig) { r.tag("vg_san/data", model.TagShared) },
-		"is not complete: command kvm-b-3 is at it":    func(r *rig) { r.tag("vg_san/data", model.TagIncomplete+"kvm-b-3") },
+		"moved to another volume":                   func(r *rig) { r.movesAway("vg_san/data") },
+		"is tagged virtlvm.shared":                  func(r *rig) { r.tag("vg_san/data", model.TagShared) },
+		"is not complete: command kvm-b-3 is at it": func(r *rig) { r.tag("vg_san/data", model.TagIncomplete+"kvm-b-3") },
 	} {
 		t.Run(want, func(t *testing.T) {
 			r := newRig(t)
@@ -168,7 +168,7 @@ func TestMovedAwayWhileTaken(t *testing.T) {
 	w := r.mustAsk(r.a, api.KindGuestAttach, api.AttachArgs{Guest: "vm1", Volume: "vg_san/data", Live: true})
 	v := w.endWhile(san.Fault{Tool: "lvchange", Match: "vg_san/data"}, func() { r.movesAway("vg_san/data") })
 	assert.Equal(t, command.NotDone, v.Outcome, v.Reason)
-	assert.Contains(t, v.Reason, "its content has been moved to another volume")
+	assert.Contains(t, v.Reason, "moved to another volume")
 	assert.Equal(t, "off", r.state(r.a, "vg_san/data"))
 	r.released(r.a)
 }
@@ -189,7 +189,7 @@ func TestStartWhileMovedAway(t *testing.T) {
 	}
 	err := r.a.Virt.Start(ctx, "vm1")
 	require.Equal(t, command.Done, v.Outcome, v.Reason)
-	require.ErrorContains(t, err, "vg_san/vm1 is tagged virtlvm.superseded: its content has been moved to another volume")
+	require.ErrorContains(t, err, "vg_san/vm1 is tagged virtlvm.superseded: it is outdated")
 	require.Equal(t, "off", r.state(r.a, "vg_san/vm1"))
 }
 

@@ -57,7 +57,7 @@ func TestMediumInsertAndEject(t *testing.T) {
 	r := newRig(t)
 	withCDDrives(r)
 	v := r.mustAsk(r.a, api.KindGuestAttach, api.AttachArgs{Guest: "vm1", Volume: "vg_two/iso", CDROM: true, Live: true, Config: true}).end()
-	require.Equal(t, "inserted vg_two/iso into CD drive hdd of guest vm1, now and in its definition", v.Reason)
+	require.Equal(t, "inserted vg_two/iso into CD drive hdd of guest vm1, both live and in its definition", v.Reason)
 	assert.Equal(t, "sh", r.state(r.a, "vg_two/iso"))
 	_, err := r.ask(r.a, api.KindGuestAttach, api.AttachArgs{Guest: "vm1", Volume: "vg_two/old", CDROM: true})
 	require.ErrorContains(t, err, "no empty CD drive")

@@ -66,13 +66,13 @@ func TestGuestMigrate(t *testing.T) {
 				assert.Equal(t, command.Running, s.Where)
 				assert.Equal(t, int64(3), s.Progress.Total)
 				_, err = r.ask(r.a, api.KindGuestMigrate, migrateArgs)
-				assert.ErrorContains(t, err, "libvirt is busy with guest vm1 (migration out)")
+				assert.ErrorContains(t, err, "guest vm1 has an active libvirt job (migration out)")
 			})
 		}
 		return nil
 	}
 	v := w.end()
-	assert.Equal(t, command.Verdict{Outcome: command.Done, Reason: "vm1 runs on kvm-b"}, v)
+	assert.Equal(t, command.Verdict{Outcome: command.Done, Reason: "vm1 is running on kvm-b"}, v)
 	r.runsOn(r.b)
 	v, err := r.kind(r.b, api.KindGuestMigrate).Investigate(ctx, w.c)
 	require.NoError(t, err)
@@ -175,7 +175,7 @@ func TestGuestMigrateAndLeavesAgain(t *testing.T) {
 			r.jobs["kvm-a"].Wait()
 			r.runsOn(r.b)
 			require.NoError(t, leave(r))
-			assert.Equal(t, command.Verdict{Outcome: command.Done, Reason: "vm1 was migrated to kvm-b, and does not run there any more"}, w.end())
+			assert.Equal(t, command.Verdict{Outcome: command.Done, Reason: "vm1 was migrated to kvm-b, but is no longer running there"}, w.end())
 		})
 	}
 }
@@ -251,7 +251,7 @@ func TestGuestMigrateLeavesBoth(t *testing.T) {
 		return s.Where == command.Ended
 	}, patience, time.Millisecond)
 	assert.Equal(t, command.NotYet, last.Outcome)
-	assert.Equal(t, "vm1 has a QEMU on both kvm-a (paused) and kvm-b (running)", last.Reason)
+	assert.Equal(t, "vm1 has a QEMU process on both kvm-a (paused) and kvm-b (running)", last.Reason)
 	require.NoError(t, r.a.Virt.Destroy(ctx, "vm1"))
 	assert.Equal(t, command.Done, w.end().Outcome)
 	r.runsOn(r.b)
@@ -298,8 +298,8 @@ func TestGuestMigrateAndTheSourceDies(t *testing.T) {
 		want command.Outcome
 		text string
 	}{
-		"while memory moves":            {fakevirt.StepPerforming, command.NotDone, "vm1 has stopped: it runs on no host"},
-		"after the guest has gone over": {fakevirt.StepSwitched, command.Done, "vm1 runs on kvm-b"},
+		"while memory moves":            {fakevirt.StepPerforming, command.NotDone, "vm1 has stopped: it is not running on any host"},
+		"after the guest has gone over": {fakevirt.StepSwitched, command.Done, "vm1 is running on kvm-b"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			r := newRig(t)
@@ -348,7 +348,7 @@ func TestGuestMigrateAndTheDestinationIsSilent(t *testing.T) {
 	w.tick = func(command.Status) { r.a.Engine().Kick() } // the guest's status file has changed
 	v := w.end()
 	assert.Equal(t, command.NotDone, v.Outcome)
-	assert.Contains(t, v.Reason, "vm1 is still on kvm-a, which has its volumes exclusively")
+	assert.Contains(t, v.Reason, "vm1 is still on kvm-a, which holds its volumes exclusively")
 	silent.Store(false)
 	r.runsOn(r.a)
 }
@@ -361,8 +361,8 @@ func TestGuestMigrateRefuses(t *testing.T) {
 		args api.MigrateArgs
 		want string
 	}{
-		{api.MigrateArgs{Guest: "vm1", To: "kvm-b"}, "guest vm1 does not run on kvm-a; 'virtlvm guests' lists those that do, --host HOST asks another host"},
-		{api.MigrateArgs{Guest: "vm1", To: "kvm-a"}, "guest vm1 is on kvm-a already"},
+		{api.MigrateArgs{Guest: "vm1", To: "kvm-b"}, "guest vm1 is not running on kvm-a; see 'virtlvm guest list', or select its host with --host"},
+		{api.MigrateArgs{Guest: "vm1", To: "kvm-a"}, "guest vm1 is already on kvm-a"},
 		{api.MigrateArgs{Guest: "vm1", To: "-x"}, `"-x" is not a name of a host`},
 		{api.MigrateArgs{Guest: "vm1", To: "kvm-b", UndefineSource: true}, "--undefine-source without --persistent would leave no definition of vm1 anywhere"},
 	} {
@@ -380,7 +380,7 @@ func TestGuestMigrateRefuses(t *testing.T) {
 	require.NoError(t, os.MkdirAll(r.b.savedDir(), 0o700))
 	require.NoError(t, os.WriteFile(image, nil, 0o600))
 	_, err = r.ask(r.a, api.KindGuestMigrate, migrateArgs)
-	require.ErrorContains(t, err, "guest vm1 was saved on kvm-b before it ran here")
+	require.ErrorContains(t, err, "guest vm1 has an outdated managed-save image on kvm-b")
 	require.NoError(t, os.Remove(image))
 
 	_, err = r.c.SAN.AddLV("vg_san", san.LVSpec{Name: "r1", Type: "raid1"})
@@ -388,7 +388,7 @@ func TestGuestMigrateRefuses(t *testing.T) {
 	define(t, r.a, "vm2", 2, Disk{Path: "r1"})
 	require.NoError(t, r.a.Virt.Start(ctx, "vm2"))
 	_, err = r.ask(r.a, api.KindGuestMigrate, api.MigrateArgs{Guest: "vm2", To: "kvm-b"})
-	require.EqualError(t, err, "cannot migrate vm2 live: vg_san/r1 is of type raid1, which LVM cannot share between two hosts; shut the guest down to move it")
+	require.EqualError(t, err, "cannot migrate vm2 live: vg_san/r1 is of type raid1, which LVM cannot share between two hosts; shut down the guest to move it")
 }
 
 // The unit has vanished without a trace, and the migration has succeeded all the same.

@@ -52,7 +52,7 @@ func (r *rig) moved(tags ...string) {
 	require.Equal(r.t, "ex", r.state(r.a, "vg_two/vm1"))
 	define(r.t, r.b, "vm1", 1, Disk{Path: "vm1"}) // an outdated definition
 	err := r.b.Virt.Start(ctx, "vm1")
-	require.ErrorContains(r.t, err, "vg_san/vm1 is tagged virtlvm.superseded: its content has been moved to another volume")
+	require.ErrorContains(r.t, err, "vg_san/vm1 is tagged virtlvm.superseded: it is outdated")
 }
 
 // notMoved: nothing has happened to vm1.
@@ -95,7 +95,7 @@ func TestVolumeMove(t *testing.T) {
 		r.catchUp(s)
 	}
 	v := w.end()
-	assert.Equal(t, command.Verdict{Outcome: command.Done, Reason: "disk vda of guest vm1 is on vg_two/vm1; vg_san/vm1 is off and tagged virtlvm.superseded: remove it when it is not needed any more" + alsoOnB("vg_two/vm1")}, v)
+	assert.Equal(t, command.Verdict{Outcome: command.Done, Reason: "disk vda of guest vm1 is on vg_two/vm1; vg_san/vm1 is inactive and tagged virtlvm.superseded: delete it when you no longer need it" + alsoOnB("vg_two/vm1")}, v)
 	assert.Equal(t, "running copying", seen[0])
 	assert.Equal(t, command.Done, w.end().Outcome, "asked again")
 	r.moved()
@@ -130,7 +130,7 @@ func TestVolumeMoveCancelled(t *testing.T) {
 		v := w.end()
 		require.Equal(t, command.NotDone, v.Outcome)
 		if w.c.Cancelled != "" {
-			require.Equal(t, "cannot move vg_san/vm1 to vg_two/vm1: it was cancelled: operator uid 0; guest vm1 goes on with vg_san/vm1", v.Reason)
+			require.Equal(t, "cannot move vg_san/vm1 to vg_two/vm1: it was cancelled: operator uid 0; guest vm1 continues to use vg_san/vm1", v.Reason)
 		}
 		r.notMoved()
 	})
@@ -148,7 +148,7 @@ func TestVolumeMoveAborted(t *testing.T) {
 	}
 	v := w.end()
 	assert.Equal(t, command.NotDone, v.Outcome)
-	assert.Equal(t, "cannot move vg_san/vm1 to vg_two/vm1: the copy ended before it had caught up; guest vm1 goes on with vg_san/vm1", v.Reason)
+	assert.Equal(t, "cannot move vg_san/vm1 to vg_two/vm1: the block copy ended before it was synchronized; guest vm1 continues to use vg_san/vm1", v.Reason)
 	r.notMoved()
 }
 
@@ -180,7 +180,7 @@ func TestVolumeMoveRefusedByLibvirt(t *testing.T) {
 	r.deaf.Store(true)
 	v := r.mustAsk(r.a, api.KindVolumeMove, moveArgs).end()
 	assert.Equal(t, command.NotDone, v.Outcome)
-	assert.Equal(t, "cannot move vg_san/vm1 to vg_two/vm1: libvirt cannot be reached; guest vm1 goes on with vg_san/vm1", v.Reason)
+	assert.Equal(t, "cannot move vg_san/vm1 to vg_two/vm1: libvirt cannot be reached; guest vm1 continues to use vg_san/vm1", v.Reason)
 	r.notMoved()
 }
 
@@ -223,7 +223,7 @@ func TestVolumeMoveAndTheGuestEnds(t *testing.T) {
 		}
 		v := w.end()
 		assert.Equal(t, command.NotDone, v.Outcome)
-		assert.Contains(t, v.Reason, "the guest does not run here, and the copy had not caught up before")
+		assert.Contains(t, v.Reason, "the guest is not running on this host, and the copy was never synchronized")
 		assert.False(t, r.exists("vg_two/vm1"))
 		assert.Equal(t, "/dev/vg_san/vm1", r.definedAt())
 		settled(t, r.a)
@@ -263,7 +263,7 @@ func TestVolumeMoveAndTheGuestEnds(t *testing.T) {
 		r, w := pivoting(t, false, nil)
 		v := w.tries(20)
 		assert.Equal(t, command.NotYet, v.Outcome)
-		assert.Contains(t, v.Reason, "it cannot be told whether vg_san/vm1 or vg_two/vm1 is the real one")
+		assert.Contains(t, v.Reason, "it cannot be determined whether vg_san/vm1 or vg_two/vm1 has the current data")
 		assert.True(t, r.exists("vg_two/vm1"))
 		assert.Contains(t, r.tags("vg_two/vm1"), "virtlvm.pivot=kvm-a-7")
 	})
@@ -278,7 +278,7 @@ func TestVolumeMoveAndTheGuestEnds(t *testing.T) {
 			r.kill.arm(0, "Retag vg_two/vm1[virtlvm.pivot=kvm-a-7] []", false)
 			v := w.tries(20)
 			assert.Equal(t, command.NotYet, v.Outcome, v.Reason)
-			assert.Contains(t, v.Reason, "it cannot be told whether vg_san/vm1 or vg_two/vm1 is the real one")
+			assert.Contains(t, v.Reason, "it cannot be determined whether vg_san/vm1 or vg_two/vm1 has the current data")
 			assert.Equal(t, "/dev/vg_two/vm1", r.definedAt())
 			assert.Empty(t, r.tags("vg_san/vm1"))
 			assert.ErrorContains(t, r.a.Virt.Start(ctx, "vm1"), "vg_two/vm1")
@@ -355,15 +355,15 @@ func TestVolumeMoveRefuses(t *testing.T) {
 		args api.MoveArgs
 		want string
 	}{
-		{r.a, api.MoveArgs{Volume: "vg_san/vm1", ToVG: "vg_san"}, "vg_san/vm1 is in volume group vg_san already; within one volume group only the lock moves, with the guest"},
-		{r.a, api.MoveArgs{Volume: "vg_san/vm1", ToVG: "vg_none"}, "there is no volume group vg_none on this host"},
-		{r.a, api.MoveArgs{Volume: "vg_san/vm1", ToVG: "vg_two", Name: "taken"}, "vg_two/taken exists already; name another volume with --name, or remove that one"},
-		{r.a, api.MoveArgs{Volume: "vg_san/vm1", ToVG: "-f"}, `"-f/vm1" cannot be a logical volume: the volume group's name begins with a dash`},
-		{r.a, api.MoveArgs{Volume: "vg_san/vm1"}, "say where vg_san/vm1 shall go: another volume group, another host, or another storage pool"},
-		{r.a, api.MoveArgs{Volume: "vg_san/vm1", ToVG: "vg_two", ToHost: "kvm-b"}, "vg_san/vm1 goes to volume group vg_two first, and then its lock to kvm-b: ask for one after the other"},
-		{r.a, api.MoveArgs{Volume: "vg_san/vm1", ToHost: "kvm-b"}, "guest vm1 runs with vg_san/vm1 on kvm-a; move the guest: 'virtlvm guest move vm1 --to-host kvm-b'"},
-		{r.a, api.MoveArgs{Volume: "vg_san/vm1", ToVG: "vg_two", Format: "vmdk"}, `format "vmdk" is neither raw nor qcow2`},
-		{r.b, api.MoveArgs{Volume: "vg_san/vm1", ToVG: "vg_two"}, "vg_san/vm1 is held exclusively by kvm-a; stop the guest that uses it there, or run 'lvchange -an vg_san/vm1' on kvm-a if nothing does"},
+		{r.a, api.MoveArgs{Volume: "vg_san/vm1", ToVG: "vg_san"}, "vg_san/vm1 is already in volume group vg_san; to transfer its lock, specify --to-host"},
+		{r.a, api.MoveArgs{Volume: "vg_san/vm1", ToVG: "vg_none"}, "volume group vg_none was not found on this host"},
+		{r.a, api.MoveArgs{Volume: "vg_san/vm1", ToVG: "vg_two", Name: "taken"}, "vg_two/taken already exists; delete it, or specify another name with 'virtlvm volume move --name'"},
+		{r.a, api.MoveArgs{Volume: "vg_san/vm1", ToVG: "-f"}, `invalid logical volume "-f/vm1": the volume group name begins with a dash`},
+		{r.a, api.MoveArgs{Volume: "vg_san/vm1"}, "no destination for vg_san/vm1; specify --to-vg, --to-host or --to-pool"},
+		{r.a, api.MoveArgs{Volume: "vg_san/vm1", ToVG: "vg_two", ToHost: "kvm-b"}, "cannot move vg_san/vm1 to volume group vg_two and transfer its lock to kvm-b in one command; run two moves"},
+		{r.a, api.MoveArgs{Volume: "vg_san/vm1", ToHost: "kvm-b"}, "guest vm1 is running with vg_san/vm1 on kvm-a; move the guest instead: 'virtlvm guest move vm1 --to-host kvm-b'"},
+		{r.a, api.MoveArgs{Volume: "vg_san/vm1", ToVG: "vg_two", Format: "vmdk"}, `unsupported format "vmdk"; specify raw or qcow2`},
+		{r.b, api.MoveArgs{Volume: "vg_san/vm1", ToVG: "vg_two"}, "vg_san/vm1 is held exclusively by kvm-a; stop the guest that uses it there, or run 'lvchange -an vg_san/vm1' on kvm-a if it is unused"},
 		{r.a, api.MoveArgs{Volume: "vg_san/top", ToVG: "vg_two", Format: "raw"}, "vg_san/top has the backing image /dev/vg_san/base; keep its format, or flatten it first with 'virsh blockpull'"},
 		{r.a, api.MoveArgs{Volume: "vg_san/base", ToVG: "vg_two"}, "vg_san/base is a backing image of disk vdb of guest vm1, which is defined on kvm-a; flatten that disk ('virsh blockpull') or remove it from the guest first"},
 		{r.a, api.MoveArgs{Volume: "vg_san/cd", ToVG: "vg_two"}, "disk vdc of guest vm1 (vg_san/cd) cannot be moved: it is readonly"},
@@ -373,7 +373,7 @@ func TestVolumeMoveRefuses(t *testing.T) {
 	}
 	require.NoError(t, r.a.Virt.BlockCopy(ctx, "vm1", "vda", "/dev/vg_san/cd", "raw"))
 	_, err = r.ask(r.a, api.KindVolumeMove, moveArgs)
-	require.ErrorContains(t, err, "a block job is under way on a disk of guest vm1")
+	require.ErrorContains(t, err, "guest vm1 has an active block job")
 }
 
 // A guest that has ended, or gone elsewhere, after its disk had moved has moved all the same:
@@ -420,7 +420,7 @@ func TestVolumeMoveFinishedAgain(t *testing.T) {
 		require.NoError(t, err)
 		v := w.tries(2)
 		assert.Equal(t, command.NotYet, v.Outcome, v.Reason)
-		assert.Contains(t, v.Reason, "it cannot be told whether vg_san/vm1 or vg_two/vm1 is the real one")
+		assert.Contains(t, v.Reason, "it cannot be determined whether vg_san/vm1 or vg_two/vm1 has the current data")
 		assert.Equal(t, []string{"virtlvm.superseded"}, r.tags("vg_san/vm1"), "it is old")
 	})
 }
@@ -454,7 +454,7 @@ func TestVolumeMoveAndTheHostDies(t *testing.T) {
 	v, err := r.kind(r.b, api.KindVolumeMove).Investigate(ctx, w.c)
 	require.NoError(t, err)
 	assert.Equal(t, command.NotDone, v.Outcome)
-	assert.Contains(t, v.Reason, "vg_two/vm1 is left half made")
+	assert.Contains(t, v.Reason, "vg_two/vm1 is incomplete")
 	require.NoError(t, r.b.Virt.Start(ctx, "vm1"))
 	require.NoError(t, r.b.Virt.Destroy(ctx, "vm1"))
 

@@ -63,7 +63,7 @@ func TestVolumeMoveOff(t *testing.T) {
 	v := w.end()
 	assert.Equal(t, command.Verdict{
 		Outcome: command.Done,
-		Reason:  "vg_two/vm1 has the content of vg_san/vm1, compared, and is disk vda of guest vm1; vg_san/vm1 is tagged virtlvm.superseded: remove it when it is not needed any more" + alsoOnB("vg_two/vm1"),
+		Reason:  "vg_two/vm1 is a verified copy of vg_san/vm1, and is disk vda of guest vm1; vg_san/vm1 is tagged virtlvm.superseded: delete it when you no longer need it" + alsoOnB("vg_two/vm1"),
 	}, v)
 	assert.Equal(t, 3, gated)
 	assert.Equal(t, command.Done, w.end().Outcome, "asked again")
@@ -140,7 +140,7 @@ func TestVolumeMoveOffAndTheHostDies(t *testing.T) {
 		v, err := r.kind(r.b, api.KindVolumeMove).Investigate(ctx, w.c)
 		require.NoError(t, err)
 		assert.Equal(t, command.NotDone, v.Outcome)
-		assert.Contains(t, v.Reason, "may be all there is of it")
+		assert.Contains(t, v.Reason, "may be the only complete copy")
 		require.NoError(t, r.b.Virt.Start(ctx, "vm1"))
 		require.NoError(t, r.b.Virt.Destroy(ctx, "vm1"))
 		r.boot()
@@ -148,8 +148,8 @@ func TestVolumeMoveOffAndTheHostDies(t *testing.T) {
 	v := w.end()
 	assert.Equal(t, "Retag vg_san/vm1[virtlvm.superseded virtlvm.pivot=kvm-a-7] []", r.kill.hit)
 	assert.Equal(t, command.NotDone, v.Outcome)
-	assert.Contains(t, v.Reason, "has not been the command's alone ever since")
-	assert.Contains(t, v.Reason, "may be all there is of it")
+	assert.Contains(t, v.Reason, "the command lost its exclusive lock")
+	assert.Contains(t, v.Reason, "may be the only complete copy")
 	assert.True(t, r.exists("vg_two/vm1"), "the source might as well have been written over")
 	assert.Equal(t, "/dev/vg_san/vm1", r.definedAt())
 	assert.Empty(t, r.tags("vg_san/vm1"))
@@ -200,9 +200,9 @@ func TestVolumeMoveOffAndTheSourceGoes(t *testing.T) {
 		disk  string
 		words string
 	}{
-		"removed":                      {tagged, remove, false, "/dev/vg_san/vm1", "may be all there is of it"},
-		"written over":                 {tagged, overwrite, false, "/dev/vg_san/vm1", "may be all there is of it"},
-		"removed after the copy's tag": {"Retag vg_two/vm1[] [virtlvm.incomplete=kvm-a-7 virtlvm.pivot=kvm-a-7]", remove, true, "/dev/vg_two/vm1", "vg_two/vm1 has the content of vg_san/vm1"},
+		"removed":                      {tagged, remove, false, "/dev/vg_san/vm1", "may be the only complete copy"},
+		"written over":                 {tagged, overwrite, false, "/dev/vg_san/vm1", "may be the only complete copy"},
+		"removed after the copy's tag": {"Retag vg_two/vm1[] [virtlvm.incomplete=kvm-a-7 virtlvm.pivot=kvm-a-7]", remove, true, "/dev/vg_two/vm1", "vg_two/vm1 contains the data of vg_san/vm1"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			r := newRig(t)
@@ -314,11 +314,11 @@ func TestVolumeMoveOfNobody(t *testing.T) {
 	v := r.mustAsk(r.a, api.KindVolumeMove, api.MoveArgs{Volume: "vg_san/idle", ToVG: "vg_two", Name: "else"}).end()
 	assert.Equal(t, command.Verdict{
 		Outcome: command.Done,
-		Reason:  "vg_two/else has the content of vg_san/idle, compared; vg_san/idle is tagged virtlvm.superseded: remove it when it is not needed any more",
+		Reason:  "vg_two/else is a verified copy of vg_san/idle; vg_san/idle is tagged virtlvm.superseded: delete it when you no longer need it",
 	}, v)
 	assert.Equal(t, pattern(), r.content("vg_two/else"))
 	_, err := r.ask(r.a, api.KindVolumeMove, api.MoveArgs{Volume: "vg_san/idle", ToVG: "vg_two"})
-	require.EqualError(t, err, "vg_san/idle is tagged virtlvm.superseded: its content has been moved elsewhere already, and is old")
+	require.EqualError(t, err, "vg_san/idle is tagged virtlvm.superseded: it is outdated because its data was moved to another volume")
 }
 
 func TestVolumeMoveToHost(t *testing.T) {
@@ -335,7 +335,7 @@ func TestVolumeMoveToHost(t *testing.T) {
 		assert.Equal(t, "ex", r.state(r.a, "vg_san/vm1"))
 		assert.Equal(t, "off", r.state(r.b, "vg_san/vm1"))
 	})
-	t.Run("a host that is not there", func(t *testing.T) {
+	t.Run("a host that does not exist", func(t *testing.T) {
 		r := newRig(t)
 		v := r.mustAsk(r.a, api.KindVolumeMove, api.MoveArgs{Volume: "vg_san/vm1", ToHost: "kvm-z"}).end()
 		assert.Equal(t, command.NotDone, v.Outcome)
@@ -364,8 +364,8 @@ func TestVolumeMoveToHost(t *testing.T) {
 func TestVolumeMoveRefusesContent(t *testing.T) {
 	r := newRig(t)
 	for tag, want := range map[string]string{
-		model.TagShared:                 "vg_san/vm1 is tagged virtlvm.shared (a template or cluster disk), which many guests name; copy it with 'virtlvm volume copy'",
-		model.TagIncomplete + "kvm-b-3": "the content of vg_san/vm1 is not complete: command kvm-b-3 is at it, or has failed; see 'virtlvm commands'",
+		model.TagShared:                 "vg_san/vm1 is tagged virtlvm.shared (a template or cluster disk) and cannot be moved; copy it with 'virtlvm volume copy'",
+		model.TagIncomplete + "kvm-b-3": "vg_san/vm1 is incomplete: command kvm-b-3 is still writing it or has failed; see 'virtlvm command list'",
 	} {
 		out, err := r.a.Run("lvchange", "--addtag", tag, "vg_san/vm1")
 		require.NoError(t, err, out)
@@ -408,7 +408,7 @@ func TestVolumeMoveOffAndTheLocksAreTaken(t *testing.T) {
 			v := w.end()
 			require.NotEmpty(t, r.kill.hit)
 			assert.Equal(t, command.NotDone, v.Outcome, v.Reason)
-			assert.Contains(t, v.Reason, "has not been the command's alone ever since")
+			assert.Contains(t, v.Reason, "the command lost its exclusive lock")
 			assert.Empty(t, r.tags("vg_san/vm1"))
 			require.NoError(t, r.a.Virt.Start(ctx, "vm1"))
 			assert.Equal(t, "ex", r.state(r.a, "vg_san/vm1"))

@@ -76,7 +76,7 @@ func TestPlace(t *testing.T) {
 	r.undefine(c)
 	for kind, args := range guest {
 		_, err := r.place(c, kind, args)
-		require.EqualError(t, err, "guest vm1 is off, and defined on kvm-a and kvm-b: say with --host which of them", kind)
+		require.EqualError(t, err, "guest vm1 is shut off and defined on kvm-a and kvm-b; select one of the hosts with --host", kind)
 	}
 	r.undefine(r.a)
 	each(c, guest, "kvm-b")
@@ -158,7 +158,7 @@ func TestVolumeMoveToPoolRunning(t *testing.T) {
 	r.startVM1()
 	assert.Equal(t, []api.PlannedVolume{{
 		Volume: "vg_san/vm1", Guest: "vm1", Disk: "vda", Tier: "lightweight", To: "fast",
-		Reason: "storage pool fast is volume group vg_san as well: only the name in the guest's definition changes",
+		Reason: "storage pool fast refers to the same volume group, vg_san; only the guest's definition changes",
 	}}, r.plan(r.a, api.KindVolumeMove, poolArgs))
 	require.Equal(t, "/dev/vg_san/vm1", r.definedAt(), "a plan changes nothing")
 	for range 2 { // again is no error
@@ -180,11 +180,11 @@ func TestVolumeMoveToPoolRefuses(t *testing.T) {
 		want string
 	}{
 		{api.MoveArgs{Volume: "vg_san/vm1", ToPool: "none"}, "cannot find"},
-		{api.MoveArgs{Volume: "vg_san/vm1", ToPool: "home"}, "storage pool home is no volume group"},
-		{api.MoveArgs{Volume: "vg_san/vm1", ToPool: "fast", ToVG: "vg_two"}, "name a volume group or a storage pool to move to, not both"},
-		{api.MoveArgs{Volume: "vg_san/vm1", ToPool: "fast", ToHost: "kvm-b"}, "name a storage pool or a host to move to, one after the other: a guest's definition is on one host"},
-		{api.MoveArgs{Volume: "vg_san/vm1", ToPool: "fast", Format: "qcow2"}, "vg_san/vm1 stays the same volume in this move (tier lightweight): a name or a format says nothing"},
-		{api.MoveArgs{Volume: "vg_san/idle", ToPool: "fast"}, "no guest that is defined on kvm-a has vg_san/idle as a disk: there is nothing to change"},
+		{api.MoveArgs{Volume: "vg_san/vm1", ToPool: "home"}, "storage pool home is not a logical pool"},
+		{api.MoveArgs{Volume: "vg_san/vm1", ToPool: "fast", ToVG: "vg_two"}, "--to-vg and --to-pool cannot be used together"},
+		{api.MoveArgs{Volume: "vg_san/vm1", ToPool: "fast", ToHost: "kvm-b"}, "--to-pool and --to-host cannot be used together; run two moves"},
+		{api.MoveArgs{Volume: "vg_san/vm1", ToPool: "fast", Format: "qcow2"}, "this move does not copy vg_san/vm1 (tier lightweight); omit the name and format options"},
+		{api.MoveArgs{Volume: "vg_san/idle", ToPool: "fast"}, "no guest defined on kvm-a uses vg_san/idle as a disk, so there is no definition to change"},
 	} {
 		_, err := r.ask(r.a, api.KindVolumeMove, tt.args)
 		require.ErrorContains(t, err, tt.want)
@@ -215,7 +215,7 @@ func TestVolumeMoveIntoAFullGroup(t *testing.T) {
 			}
 			fill("most", 4<<20)
 			_, err := r.ask(r.a, api.KindVolumeMove, moveArgs)
-			require.EqualError(t, err, "volume group vg_two has too little room: 8388608 bytes are needed and 4194304 are free")
+			require.EqualError(t, err, "not enough free space in volume group vg_two: 8.00 MiB required, 4.00 MiB free; delete volumes or extend the volume group")
 			_, err = r.b.Run("lvremove", "-y", "vg_two/most")
 			require.NoError(t, err)
 			fill("most", rigSize)

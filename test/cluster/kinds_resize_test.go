@@ -36,12 +36,12 @@ func (r *rig) sees() int64 {
 func TestVolumeResize(t *testing.T) {
 	r := newRig(t)
 	v := r.mustAsk(r.a, api.KindVolumeResize, api.ResizeArgs{Volume: "vg_san/vm1", Size: 4*mib + 1, Add: true}).end()
-	assert.Equal(t, command.Verdict{Outcome: command.Done, Reason: "vg_san/vm1 has 16777216 bytes" + notZeroed}, v)
+	assert.Equal(t, command.Verdict{Outcome: command.Done, Reason: "resized vg_san/vm1 to 16.00 MiB" + notZeroed}, v)
 	assert.EqualValues(t, 16*mib, r.size("vg_san/vm1"))
 	assert.Equal(t, "off", r.state(r.a, "vg_san/vm1"), "as before")
 
 	v = r.mustAsk(r.a, api.KindVolumeResize, api.ResizeArgs{Volume: "vg_san/vm1", Size: rigSize, Shrink: true}).end()
-	assert.Equal(t, command.Verdict{Outcome: command.Done, Reason: "vg_san/vm1 has 8388608 bytes"}, v)
+	assert.Equal(t, command.Verdict{Outcome: command.Done, Reason: "resized vg_san/vm1 to 8.00 MiB"}, v)
 	r.sourceIntact()
 }
 
@@ -51,10 +51,10 @@ func TestVolumeResizeRunning(t *testing.T) {
 	w := r.mustAsk(r.a, api.KindVolumeResize, api.ResizeArgs{Volume: "vg_san/vm1", Size: 3 * rigSize})
 	assert.Equal(t, "vm1", w.c.Targets[1].Name)
 	v := w.end()
-	assert.Equal(t, command.Verdict{Outcome: command.Done, Reason: "vg_san/vm1 has 25165824 bytes; guest vm1 sees them as disk vda" + notZeroed}, v)
+	assert.Equal(t, command.Verdict{Outcome: command.Done, Reason: "resized vg_san/vm1 to 24.00 MiB; guest vm1 sees the new size on disk vda" + notZeroed}, v)
 	assert.EqualValues(t, 3*rigSize, r.size("vg_san/vm1"))
 	_, err := r.ask(r.a, api.KindVolumeResize, api.ResizeArgs{Volume: "vg_san/vm1", Size: rigSize, Shrink: true})
-	require.EqualError(t, err, "vg_san/vm1 is a disk of guest vm1, which runs: a disk is made smaller only while its guest is off")
+	require.EqualError(t, err, "cannot shrink vg_san/vm1 while guest vm1 is running; shut down the guest first")
 	assert.Equal(t, "ex", r.state(r.a, "vg_san/vm1"))
 	r.released(r.a)
 
@@ -73,14 +73,14 @@ func TestVolumeResizeQcow2(t *testing.T) {
 	}
 	// Off, and retained here.
 	v := resize(api.ResizeArgs{Size: 10 * mib, Add: true})
-	assert.Equal(t, "vg_two/q has 20971520 bytes, its image 16777216", v.Reason)
+	assert.Equal(t, "resized vg_two/q to 20.00 MiB (virtual size 16.00 MiB)", v.Reason)
 	assert.EqualValues(t, 16*mib, r.sees())
 	assert.Equal(t, "ex", r.state(r.a, "vg_two/q"), "still")
 	_, err := r.ask(r.a, api.KindVolumeResize, api.ResizeArgs{Volume: "vg_two/q", Size: 8 * mib})
-	require.EqualError(t, err, "vg_two/q has 16777216 bytes, and 8388608 are fewer: what is beyond them would be lost; say --shrink if its guest has given that up")
+	require.EqualError(t, err, "shrinking vg_two/q from 16.00 MiB to 8.00 MiB discards the data at its end; specify --shrink if the guest no longer uses that space")
 	v = resize(api.ResizeArgs{Size: 8 * mib, Shrink: true})
 	// What the guest keeps may lie anywhere on the volume, also at its end.
-	assert.Equal(t, "vg_two/q has 20971520 bytes, its image 8388608", v.Reason)
+	assert.Equal(t, "resized vg_two/q to 20.00 MiB (virtual size 8.00 MiB)", v.Reason)
 	assert.EqualValues(t, 20*mib, r.size("vg_two/q"))
 	assert.EqualValues(t, 8*mib, r.sees())
 
@@ -89,9 +89,9 @@ func TestVolumeResizeQcow2(t *testing.T) {
 	require.NoError(t, r.a.Virt.Start(ctx, "vm2"))
 	settled(t, r.a)
 	v = resize(api.ResizeArgs{Size: 1, Add: true})
-	assert.Equal(t, "vg_two/q has 20971520 bytes, its image 8389120; guest vm2 sees them as disk vda", v.Reason)
+	assert.Equal(t, "resized vg_two/q to 20.00 MiB (virtual size 8.00 MiB); guest vm2 sees the new size on disk vda", v.Reason)
 	v = resize(api.ResizeArgs{Size: 32 * mib})
-	assert.Equal(t, "vg_two/q has 37748736 bytes, its image 33554432; guest vm2 sees them as disk vda", v.Reason)
+	assert.Equal(t, "resized vg_two/q to 36.00 MiB (virtual size 32.00 MiB); guest vm2 sees the new size on disk vda", v.Reason)
 	assert.EqualValues(t, 32*mib, r.sees())
 
 	// Inactive: the header is read without activating the volume.
@@ -99,7 +99,7 @@ func TestVolumeResizeQcow2(t *testing.T) {
 	_, err = r.ask(r.a, api.KindVolumeResize, api.ResizeArgs{Volume: "vg_two/q", Size: mib, Add: true})
 	require.NoError(t, err)
 	_, err = r.ask(r.a, api.KindVolumeResize, api.ResizeArgs{Volume: "vg_two/q", Size: mib})
-	require.ErrorContains(t, err, "vg_two/q has 33554432 bytes, and 1048576 are fewer")
+	require.ErrorContains(t, err, "shrinking vg_two/q from 32.00 MiB to 1.00 MiB")
 	assert.EqualValues(t, 36*mib, r.size("vg_two/q"))
 	assert.Equal(t, "off", r.state(r.a, "vg_two/q"))
 }
@@ -109,7 +109,7 @@ func TestVolumeResizeCrashes(t *testing.T) {
 	t.Run("running", func(t *testing.T) {
 		eachCrash(t, (*rig).startVM1, func(t *testing.T, r *rig) {
 			v := r.mustAsk(r.a, api.KindVolumeResize, grow).end()
-			require.Equal(t, command.Verdict{Outcome: command.Done, Reason: "vg_san/vm1 has 16777216 bytes; guest vm1 sees them as disk vda" + notZeroed}, v)
+			require.Equal(t, command.Verdict{Outcome: command.Done, Reason: "resized vg_san/vm1 to 16.00 MiB; guest vm1 sees the new size on disk vda" + notZeroed}, v)
 			require.EqualValues(t, 2*rigSize, r.size("vg_san/vm1"))
 			require.Equal(t, "ex", r.state(r.a, "vg_san/vm1"))
 			r.released(r.a)
@@ -193,7 +193,7 @@ func TestVolumeResizeFails(t *testing.T) {
 		r.startVM1()
 		w := r.mustAsk(r.a, api.KindVolumeResize, grow)
 		require.NoError(t, r.a.Virt.Destroy(ctx, "vm1"))
-		assert.Equal(t, "vg_san/vm1 has 16777216 bytes"+notZeroed, w.end().Reason)
+		assert.Equal(t, "resized vg_san/vm1 to 16.00 MiB"+notZeroed, w.end().Reason)
 		assert.Equal(t, "off", r.state(r.a, "vg_san/vm1"))
 	})
 }
@@ -222,14 +222,14 @@ func TestVolumeResizeRefuses(t *testing.T) {
 		args api.ResizeArgs
 		want string
 	}{
-		{api.ResizeArgs{Volume: "vg_san/none", Size: 1}, "there is no volume none in volume group vg_san"},
+		{api.ResizeArgs{Volume: "vg_san/none", Size: 1}, "volume none does not exist in volume group vg_san"},
 		{api.ResizeArgs{Volume: "vg_plain/plain", Size: 1}, "volume group vg_plain is not managed by virtlvm (lock type none)"},
-		{api.ResizeArgs{Volume: "vg_san/vm1"}, "a size of 0 bytes makes no sense"},
-		{api.ResizeArgs{Volume: "vg_san/vm1", Size: -1, Add: true}, "a size of -1 bytes makes no sense"},
-		{api.ResizeArgs{Volume: "vg_san/vm1", Size: 1 << 62, Add: true}, "a size of 4611686018427387904 bytes makes no sense"},
-		{api.ResizeArgs{Volume: "vg_san/vm1", Size: rigSize - 1}, "vg_san/vm1 has 8388608 bytes already"},
-		{api.ResizeArgs{Volume: "vg_san/vm1", Size: 1}, "vg_san/vm1 has 8388608 bytes, and 4194304 are fewer: what is beyond them would be lost; say --shrink if its guest has given that up"},
-		{api.ResizeArgs{Volume: "vg_san/vm1", Size: 1 << 50}, "volume group vg_san has too little room"},
+		{api.ResizeArgs{Volume: "vg_san/vm1"}, "invalid size of 0 bytes; the size must be positive and at most 4 EiB"},
+		{api.ResizeArgs{Volume: "vg_san/vm1", Size: -1, Add: true}, "invalid size of -1 bytes; the size must be positive"},
+		{api.ResizeArgs{Volume: "vg_san/vm1", Size: 1 << 62, Add: true}, "invalid size of 4611686018427387904 bytes; the size must be positive and at most 4 EiB"},
+		{api.ResizeArgs{Volume: "vg_san/vm1", Size: rigSize - 1}, "the size of vg_san/vm1 is already 8.00 MiB"},
+		{api.ResizeArgs{Volume: "vg_san/vm1", Size: 1}, "shrinking vg_san/vm1 from 8.00 MiB to 4.00 MiB discards the data at its end; specify --shrink if the guest no longer uses that space"},
+		{api.ResizeArgs{Volume: "vg_san/vm1", Size: 1 << 50}, "not enough free space in volume group vg_san"},
 		{api.ResizeArgs{Volume: "vg_san/base", Size: 2 * rigSize}, "vg_san/base is a backing image of vg_two/child"},
 		{api.ResizeArgs{Volume: "vg_san/old", Size: 2 * rigSize}, "vg_san/old is tagged virtlvm.superseded"},
 		{api.ResizeArgs{Volume: "vg_two/child", Size: 2 * rigSize, Format: "raw"}, "vg_two/child is qcow2, not raw"},

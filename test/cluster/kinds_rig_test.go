@@ -622,6 +622,8 @@ type work struct {
 	kind  string
 	c     command.Command
 	begun bool
+	// result is the typed result, which once takes out of the verdict.
+	result json.RawMessage
 	// tick is called each time that nothing is decided yet.
 	tick func(command.Status)
 	// restart is what happens to the host when its daemon has died; nil: it is started.
@@ -706,6 +708,7 @@ func (w *work) once() (v command.Verdict, s command.Status) {
 	if err == nil && (s.Where == command.Ended || s.Where == command.Gone) {
 		s.Began = began
 		v, err = k.Finish(ctx, w.c, s)
+		w.result, v.Answer = v.Answer, nil
 	}
 	if tender, ok := k.(command.Tender); ok && err == nil && s.Where == command.Running {
 		err = tender.Tend(ctx, w.c, s)

@@ -96,7 +96,7 @@ func TestVolumeCopyTags(t *testing.T) {
 	r.sourceIntact()
 	require.NoError(t, r.b.Virt.Destroy(ctx, "vm1"))
 	v := r.mustAsk(r.a, api.KindVolumeErase, api.EraseArgs{Volume: "vg_san/vm1"}).end()
-	require.Equal(t, command.Verdict{Outcome: command.Done, Reason: "vg_san/vm1 is zeros, 8388608 bytes"}, v)
+	require.Equal(t, command.Verdict{Outcome: command.Done, Reason: "erased vg_san/vm1 (8.00 MiB)"}, v)
 
 	// As it is said, it is done.
 	run(api.CopyArgs{Source: "vg_san/vm1", Destination: "vg_two/q", Overwrite: true, Format: "raw"})
@@ -112,10 +112,10 @@ func TestVolumeCopyOfAnErasedFails(t *testing.T) {
 	r.jobs["kvm-a"].StartError = func(string) (bool, error) { return false, api.NewError(api.KindInternal, "no bus") }
 	v := r.mustAsk(r.a, api.KindVolumeCopy, api.CopyArgs{Source: "vg_san/vm1", Destination: "vg_san/old", Overwrite: true}).end()
 	require.Equal(t, command.NotDone, v.Outcome, v.Reason)
-	assert.Equal(t, []string{"virtlvm.incomplete=kvm-b-3"}, r.tags("vg_san/old"), "no guest is started from it")
+	assert.Equal(t, []string{"virtlvm.incomplete=kvm-b-3"}, r.tags("vg_san/old"), "no guest can start from it")
 	r.jobs["kvm-a"].StartError = nil
 	v = r.mustAsk(r.a, api.KindVolumeErase, eraseArgs).end()
-	require.Equal(t, command.Verdict{Outcome: command.Done, Reason: "vg_san/old is zeros, 8388608 bytes"}, v)
+	require.Equal(t, command.Verdict{Outcome: command.Done, Reason: "erased vg_san/old (8.00 MiB)"}, v)
 	r.zeros(rigSize)
 }
 

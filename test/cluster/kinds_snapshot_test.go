@@ -74,7 +74,7 @@ func TestVolumeSnapshotOfARunningGuest(t *testing.T) {
 			}
 			w := r.mustAsk(r.a, api.KindVolumeSnapshot, to.args)
 			v := w.end()
-			require.Equal(t, command.Verdict{Outcome: command.Done, Reason: to.args.To + " is a snapshot of vg_san/vm1, taken while guest vm1 ran; it has no agent that answers, so the snapshot is as after a power cut"}, v)
+			require.Equal(t, command.Verdict{Outcome: command.Done, Reason: to.args.To + " is a snapshot of vg_san/vm1, taken while guest vm1 was running; the guest agent is unavailable, so the snapshot is crash-consistent"}, v)
 			var have []byte
 			if file {
 				var err error
@@ -120,7 +120,7 @@ func TestVolumeSnapshotCrashes(t *testing.T) {
 		eachCrash(t, func(*rig) {}, func(t *testing.T, r *rig) {
 			v := r.mustAsk(r.a, api.KindVolumeSnapshot, snapshotArgs).end()
 			if v.Outcome == command.Done {
-				require.Equal(t, "vg_two/snap is a snapshot of vg_san/vm1, compared", v.Reason)
+				require.Equal(t, "vg_two/snap is a snapshot of vg_san/vm1, verified", v.Reason)
 				require.Equal(t, pattern(), r.content("vg_two/snap"))
 			} else {
 				require.Zero(t, r.jobs["kvm-a"].Begun(), v.Reason)
@@ -164,7 +164,7 @@ func TestVolumeSnapshotToAFileFails(t *testing.T) {
 	args := api.SnapshotArgs{Volume: "vg_san/vm1", To: filepath.Join(dir, "snap.img")}
 	fault(t, r.c, san.Fault{Kind: san.FaultExit, Tool: "qemu-img", Match: "compare", ExitCode: 1, Stderr: "Content mismatch at offset 4096!\n"})
 	v := r.mustAsk(r.a, api.KindVolumeSnapshot, args).end()
-	assert.Equal(t, command.Verdict{Outcome: command.NotDone, Reason: "cannot make the snapshot " + args.To + " of vg_san/vm1: Content mismatch at offset 4096! (exit code 1)"}, v)
+	assert.Equal(t, command.Verdict{Outcome: command.NotDone, Reason: "cannot create snapshot " + args.To + " of vg_san/vm1: Content mismatch at offset 4096! (exit code 1)"}, v)
 	all, err := os.ReadDir(dir)
 	require.NoError(t, err)
 	assert.Empty(t, all)
@@ -174,7 +174,7 @@ func TestVolumeSnapshotToAFileFails(t *testing.T) {
 	r.jobs["kvm-a"].Gate = func(string, int) { assert.NoError(t, os.WriteFile(args.To, []byte("mine"), 0o600)) }
 	v = r.mustAsk(r.a, api.KindVolumeSnapshot, args).end()
 	assert.Equal(t, command.NotDone, v.Outcome)
-	assert.Contains(t, v.Reason, "somebody has made another file of that name meanwhile")
+	assert.Contains(t, v.Reason, "another file with that name was created during the copy")
 	all, err = os.ReadDir(dir)
 	require.NoError(t, err)
 	require.Len(t, all, 1)
@@ -200,7 +200,7 @@ func TestVolumeSnapshotThaws(t *testing.T) {
 	w := r.mustAsk(r.a, api.KindVolumeSnapshot, snapshotArgs)
 	v := w.end()
 	require.Equal(t, command.Done, v.Outcome, v.Reason)
-	assert.Contains(t, v.Reason, "taken while guest vm1 ran, its file systems frozen for the moment")
+	assert.Contains(t, v.Reason, "taken while guest vm1 was running, with its file systems frozen")
 	assert.Zero(t, r.thawed)
 
 	r.staysFrozen = true
@@ -223,15 +223,15 @@ func TestVolumeSnapshotRefuses(t *testing.T) {
 	dir := t.TempDir()
 	require.NoError(t, os.WriteFile(filepath.Join(dir, "there"), nil, 0o600))
 	for want, args := range map[string]api.SnapshotArgs{
-		"there is no volume none in volume group vg_san":                                                {Volume: "vg_san/none", To: "vg_two/x"},
-		"vg_two/there exists already; name another volume for the snapshot":                             {Volume: "vg_san/vm1", To: "vg_two/there"},
-		filepath.Join(dir, "there") + " exists already on kvm-a; name another file for the snapshot":    {Volume: "vg_san/vm1", To: filepath.Join(dir, "there")},
-		"there is no folder " + filepath.Join(dir, "none") + " on kvm-a":                                {Volume: "vg_san/vm1", To: filepath.Join(dir, "none/x")},
-		`"/dev/vg_two/x" is not the absolute path of a file; a volume is named VG/LV`:                   {Volume: "vg_san/vm1", To: "/dev/vg_two/x"},
-		`"snap" cannot be a logical volume: it is not of the form "vg/lv"`:                              {Volume: "vg_san/vm1", To: "snap"},
-		`format "vmdk" is neither raw nor qcow2`:                                                        {Volume: "vg_san/vm1", To: "vg_two/x", ToFormat: "vmdk"},
-		"volume group vg_plain is not managed by virtlvm (lock type none); see [scope] in virtlvm.toml": {Volume: "vg_san/vm1", To: "vg_plain/x"},
-		"a bandwidth of -1 MiB/s makes no sense":                                                        {Volume: "vg_san/vm1", To: "vg_two/x", Bandwidth: -1},
+		"volume none does not exist in volume group vg_san":                                              {Volume: "vg_san/none", To: "vg_two/x"},
+		"vg_two/there already exists; specify another volume":                                            {Volume: "vg_san/vm1", To: "vg_two/there"},
+		filepath.Join(dir, "there") + " already exists on kvm-a; specify another file":                   {Volume: "vg_san/vm1", To: filepath.Join(dir, "there")},
+		"directory " + filepath.Join(dir, "none") + " does not exist on kvm-a":                           {Volume: "vg_san/vm1", To: filepath.Join(dir, "none/x")},
+		`invalid destination "/dev/vg_two/x": specify the absolute path of a file, or a volume as VG/LV`: {Volume: "vg_san/vm1", To: "/dev/vg_two/x"},
+		`invalid logical volume "snap": it is not of the form "vg/lv"`:                                   {Volume: "vg_san/vm1", To: "snap"},
+		`unsupported format "vmdk"; specify raw or qcow2`:                                                {Volume: "vg_san/vm1", To: "vg_two/x", ToFormat: "vmdk"},
+		"volume group vg_plain is not managed by virtlvm (lock type none); see [scope] in virtlvm.toml":  {Volume: "vg_san/vm1", To: "vg_plain/x"},
+		"invalid bandwidth -1 MiB/s; specify a positive limit, or 0 for no limit":                        {Volume: "vg_san/vm1", To: "vg_two/x", Bandwidth: -1},
 	} {
 		_, err := r.ask(r.a, api.KindVolumeSnapshot, args)
 		require.EqualError(t, err, want)
@@ -245,7 +245,7 @@ func TestVolumeSnapshotRefuses(t *testing.T) {
 		require.EqualError(t, err, want)
 	}
 	_, err := r.ask(r.b, api.KindVolumeSnapshot, snapshotArgs)
-	require.EqualError(t, err, "vg_san/vm1 is held exclusively by kvm-a; stop the guest that uses it there, or run 'lvchange -an vg_san/vm1' on kvm-a if nothing does")
+	require.EqualError(t, err, "vg_san/vm1 is held exclusively by kvm-a; stop the guest that uses it there, or run 'lvchange -an vg_san/vm1' on kvm-a if it is unused")
 	require.NoError(t, r.a.Virt.Destroy(ctx, "vm1"))
 }
 
@@ -311,7 +311,7 @@ func TestVolumeSnapshotWithoutLinks(t *testing.T) {
 	r.duringBackup = func(context.Context) error { return os.WriteFile(args.To, []byte("mine"), 0o600) }
 	v = r.mustAsk(r.a, api.KindVolumeSnapshot, args).end()
 	assert.Equal(t, command.NotDone, v.Outcome)
-	assert.Contains(t, v.Reason, "somebody has made another file of that name meanwhile")
+	assert.Contains(t, v.Reason, "another file with that name was created during the copy")
 	content, err = os.ReadFile(args.To)
 	require.NoError(t, err)
 	assert.Equal(t, "mine", string(content))
@@ -343,7 +343,7 @@ func TestVolumeSnapshotFolder(t *testing.T) {
 		}
 		v := r.mustAsk(r.a, api.KindVolumeSnapshot, args).end()
 		if refusedAt == 0 {
-			require.Equal(t, command.Verdict{Outcome: command.Done, Reason: filepath.Join(dir, "snap.img") + " is a snapshot of vg_san/vm1, compared"}, v)
+			require.Equal(t, command.Verdict{Outcome: command.Done, Reason: filepath.Join(dir, "snap.img") + " is a snapshot of vg_san/vm1, verified"}, v)
 			assert.Equal(t, 3, asked)
 			require.NoError(t, os.Remove(filepath.Join(dir, "snap.img")))
 			continue

@@ -92,7 +92,7 @@ func (k volumeSnapshot) printed(key, word string) bool {
 // how describes the consistency of the snapshot.
 func (k volumeSnapshot) how(key string, p snapshotPlan) string {
 	if !p.running() {
-		return "compared"
+		return "verified"
 	}
 	switch {
 	case k.printed(key, jobstep.FrozenWord):

@@ -1,0 +1,46 @@
+package cluster
+
+import (
+	"testing"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
+	"virtlvm/internal/api"
+	"virtlvm/internal/command"
+	"virtlvm/internal/kinds/kit"
+)
+
+// resultOf runs a command on host a and decodes its typed result.
+func resultOf[T any](r *rig, kind string, args any) (result T) {
+	r.t.Helper()
+	w := r.mustAsk(r.a, kind, args)
+	v := w.end()
+	require.Equal(r.t, command.Done, v.Outcome, v.Reason)
+	require.NoError(r.t, kit.DecodeArgs(w.result, &result))
+	return result
+}
+
+func TestCommandResults(t *testing.T) {
+	r := newRig(t)
+	const name = "vg_san/new"
+	created := resultOf[api.VolumeResult](r, api.KindVolumeCreate, api.CreateArgs{Volume: name, Size: rigSize - 1})
+	v, err := r.a.Engine().Lookup(ctx, name)
+	require.NoError(t, err)
+	want := api.VolumeResult{Volume: name, Path: "/dev/" + name, Format: "raw", UUID: v.ID.LV, Size: rigSize, VirtualSize: rigSize}
+	assert.Equal(t, want, created)
+
+	want.Size, want.VirtualSize = 2*rigSize, 2*rigSize
+	assert.Equal(t, want, resultOf[api.VolumeResult](r, api.KindVolumeResize, api.ResizeArgs{Volume: name, Size: rigSize, Add: true}))
+	assert.Equal(t, "qcow2", resultOf[api.VolumeResult](r, api.KindVolumeCopy, api.CopyArgs{Source: name, Destination: "vg_two/q", ToFormat: "qcow2"}).Format)
+	assert.Equal(t, api.SnapshotResult{Volume: name, To: "vg_two/s"}, resultOf[api.SnapshotResult](r, api.KindVolumeSnapshot, api.SnapshotArgs{Volume: name, To: "vg_two/s"}))
+
+	disk := api.DiskResult{Guest: "vm1", Volume: name, Target: "vdb", Config: true}
+	assert.Equal(t, disk, resultOf[api.DiskResult](r, api.KindGuestAttach, api.AttachArgs{Guest: "vm1", Volume: name}))
+	assert.Equal(t, disk, resultOf[api.DiskResult](r, api.KindGuestDetach, api.DetachArgs{Guest: "vm1", Disk: "vdb"}))
+	assert.Equal(t, api.EraseResult{Volume: name, Size: 2 * rigSize, Deleted: true}, resultOf[api.EraseResult](r, api.KindVolumeDelete, api.DeleteArgs{Volume: name}))
+
+	moved := api.MoveResult{Guest: "vm1", Disks: []api.MovedDisk{{From: "vg_san/vm1", To: "vg_two/vm1", Target: "vda", Format: "raw"}}}
+	assert.Equal(t, moved, resultOf[api.MoveResult](r, api.KindGuestMove, api.GuestMoveArgs{Guest: "vm1", ToVG: "vg_two"}))
+	assert.Equal(t, api.MoveResult{Guest: "vm1", Host: "kvm-b"}, resultOf[api.MoveResult](r, api.KindGuestMove, api.GuestMoveArgs{Guest: "vm1", ToHost: "kvm-b"}))
+}
