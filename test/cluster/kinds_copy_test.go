@@ -311,7 +311,7 @@ func TestVolumeCopyRefuses(t *testing.T) {
 	_, err = r.ask(r.a, api.KindVolumeCopy, copyArgs)
 	require.EqualError(t, err, "vg_san/vm1 is in use on this host (kvm-a) by guest vm1 as a writable disk; stop the guest, or copy the disk with 'virtlvm volume snapshot'")
 	_, err = r.ask(r.a, api.KindVolumeCopy, api.CopyArgs{Source: "vg_san/vm2", Destination: "vg_san/vm1", Overwrite: true})
-	require.ErrorContains(t, err, "vg_san/vm1 is in use on this host (kvm-a) by guest vm1 as a writable disk")
+	require.ErrorContains(t, err, "vg_san/vm1 is used on this host (kvm-a) by guest vm1 as a writable disk")
 
 	fault(t, r.c, san.Fault{Kind: san.FaultExit, Tool: "lvcreate", Stderr: "  Volume group \"vg_two\" has insufficient free space (1 extents): 2 required.\n"})
 	v := r.mustAsk(r.a, api.KindVolumeCopy, api.CopyArgs{Source: "vg_san/vm2", Destination: "vg_two/x"}).end()

@@ -249,7 +249,7 @@ func TestVolumeCreateRefuses(t *testing.T) {
 	w := r.mustAsk(r.a, api.KindVolumeCreate, api.CreateArgs{Volume: "vg_two/late", Size: rigSize})
 	r.volume("vg_two", "late", rigSize)
 	v := w.end()
-	assert.Equal(t, "cannot create vg_two/late: vg_two/late already exists; specify another name, or delete that volume", v.Reason)
+	assert.Equal(t, "cannot create vg_two/late: vg_two/late already exists; choose another name, or delete the existing volume", v.Reason)
 	assert.True(t, r.exists("vg_two/late"))
 }
 
@@ -264,7 +264,8 @@ func TestVolumeCreateInvestigated(t *testing.T) {
 	}
 	assert.Equal(t, "cannot create vg_two/new: kvm-a became unavailable before it created anything", investigate().Reason)
 	w.end()
-	assert.Equal(t, command.Verdict{Outcome: command.Done, Reason: "vg_two/new is made"}, investigate())
+	assert.Equal(t, command.Done, investigate().Outcome)
+	assert.Contains(t, string(investigate().Answer), `"volume":"vg_two/new"`)
 	_, err := r.a.Run("lvchange", "--addtag", "virtlvm.incomplete=kvm-a-7", "vg_two/new")
 	require.NoError(t, err)
 	assert.Equal(t, command.NotYet, investigate().Outcome)

@@ -375,7 +375,7 @@ func TestGuestMoveToHostOff(t *testing.T) {
 		require.Equal(t, "off", r.state(r.a, "vg_san/vm1"))
 		// Killed in the midst of the transfer, its host may have let go without the other's taking.
 		if r.kill.hit == "" {
-			require.Equal(t, "guest vm1 is defined on kvm-b, and no longer on kvm-a; the lock of vg_san/vm1 is there", v.Reason)
+			require.Equal(t, "guest vm1 is defined on kvm-b, and no longer on kvm-a; the lock of vg_san/vm1 was transferred", v.Reason)
 			require.Equal(t, "ex", r.state(r.b, "vg_san/vm1"))
 		}
 		require.NoError(t, r.b.Virt.Start(ctx, "vm1"))

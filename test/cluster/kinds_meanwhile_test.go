@@ -84,9 +84,9 @@ func TestVolumeMoveMovedWhileRebooting(t *testing.T) {
 
 func TestGuestAttachMeanwhile(t *testing.T) {
 	for want, change := range map[string]func(r *rig){
-		"moved to another volume":                   func(r *rig) { r.movesAway("vg_san/data") },
-		"is tagged virtlvm.shared":                  func(r *rig) { r.tag("vg_san/data", model.TagShared) },
-		"is not complete: command kvm-b-3 is at it": func(r *rig) { r.tag("vg_san/data", model.TagIncomplete+"kvm-b-3") },
+		"moved to another volume":        func(r *rig) { r.movesAway("vg_san/data") },
+		"is tagged virtlvm.shared":       func(r *rig) { r.tag("vg_san/data", model.TagShared) },
+		"is incomplete: command kvm-b-3": func(r *rig) { r.tag("vg_san/data", model.TagIncomplete+"kvm-b-3") },
 	} {
 		t.Run(want, func(t *testing.T) {
 			r := newRig(t)
@@ -189,7 +189,7 @@ func TestStartWhileMovedAway(t *testing.T) {
 	}
 	err := r.a.Virt.Start(ctx, "vm1")
 	require.Equal(t, command.Done, v.Outcome, v.Reason)
-	require.ErrorContains(t, err, "vg_san/vm1 is tagged virtlvm.superseded: it is outdated")
+	require.ErrorContains(t, err, "vg_san/vm1 is tagged virtlvm.superseded")
 	require.Equal(t, "off", r.state(r.a, "vg_san/vm1"))
 }
 

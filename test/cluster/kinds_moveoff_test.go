@@ -202,7 +202,7 @@ func TestVolumeMoveOffAndTheSourceGoes(t *testing.T) {
 	}{
 		"removed":                      {tagged, remove, false, "/dev/vg_san/vm1", "may be the only complete copy"},
 		"written over":                 {tagged, overwrite, false, "/dev/vg_san/vm1", "may be the only complete copy"},
-		"removed after the copy's tag": {"Retag vg_two/vm1[] [virtlvm.incomplete=kvm-a-7 virtlvm.pivot=kvm-a-7]", remove, true, "/dev/vg_two/vm1", "vg_two/vm1 contains the data of vg_san/vm1"},
+		"removed after the copy's tag": {"Retag vg_two/vm1[] [virtlvm.incomplete=kvm-a-7 virtlvm.pivot=kvm-a-7]", remove, true, "/dev/vg_two/vm1", "vg_two/vm1 is a verified copy of vg_san/vm1"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			r := newRig(t)
@@ -339,7 +339,7 @@ func TestVolumeMoveToHost(t *testing.T) {
 		r := newRig(t)
 		v := r.mustAsk(r.a, api.KindVolumeMove, api.MoveArgs{Volume: "vg_san/vm1", ToHost: "kvm-z"}).end()
 		assert.Equal(t, command.NotDone, v.Outcome)
-		assert.Contains(t, v.Reason, "there is no host kvm-z in the lockspace of vg_san")
+		assert.Contains(t, v.Reason, "host kvm-z is not in the lockspace of vg_san")
 	})
 	for _, after := range []bool{false, true} {
 		for _, at := range []string{"transfer", "lvchange -an vg_san/vm1"} {

@@ -69,26 +69,19 @@ func (t typed[A, P]) Finish(ctx context.Context, c command.Command, s command.St
 	}
 	ctx = inventory.Reusing(ctx)
 	v, err := t.Command.Finish(ctx, c, p, s)
-	if err != nil {
+	if err != nil || v.Outcome != command.Done || v.Answer != nil {
 		return v, err
 	}
-	return t.withResult(ctx, c, p, v)
+	return WithResult(v, t.Result(ctx, c, p))
 }
 
 func (t typed[A, P]) Investigate(ctx context.Context, c command.Command) (command.Verdict, error) {
 	v, err := t.Command.Investigate(ctx, c)
 	var p P
-	if err != nil || DecodePlan(c, &p) != nil {
+	if err != nil || v.Outcome != command.Done || DecodePlan(c, &p) != nil {
 		return v, err
 	}
-	return t.withResult(ctx, c, p, v)
-}
-
-func (t typed[A, P]) withResult(ctx context.Context, c command.Command, p P, v command.Verdict) (_ command.Verdict, err error) {
-	if v.Outcome == command.Done && v.Answer == nil {
-		v.Answer, err = json.Marshal(t.Result(ctx, c, p))
-	}
-	return v, err
+	return WithResult(v, t.Result(ctx, c, p))
 }
 
 // Cancel also stops the job of a command whose plan was lost with the journal.

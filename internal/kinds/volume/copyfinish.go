@@ -52,7 +52,7 @@ func (k volumeCopy) succeeded(ctx context.Context, w activation.Work, p kit.Copy
 	if lost != "" {
 		return kit.NotDone("%s was copied to %s, but %s", p.Source, p.Destination, lost), nil
 	}
-	return kit.Done("%s is a verified copy of %s%s%s", p.Destination, p.Source, since, note), nil
+	return kit.WithResult(kit.Done("%s is a verified copy of %s%s%s", p.Destination, p.Source, since, note), copyResult(p, dst))
 }
 
 // complete replaces the content tags. All data is new, so it also removes the incomplete and superseded tags of
@@ -136,5 +136,10 @@ func (k volumeCopy) Investigate(ctx context.Context, c command.Command) (command
 
 // Result implements kit.Command.
 func (k volumeCopy) Result(ctx context.Context, _ command.Command, p kit.CopyPlan) any {
-	return k.VolumeResult(ctx, p.Destination, "", 0)
+	dst, _ := k.Engine.Lookup(ctx, p.Destination) // the command has succeeded regardless
+	return copyResult(p, dst)
+}
+
+func copyResult(p kit.CopyPlan, dst model.Volume) api.VolumeResult {
+	return kit.VolumeResult(p.Destination, dst, model.Volume{Tags: p.Tags}.Format(), 0)
 }

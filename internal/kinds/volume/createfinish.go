@@ -2,7 +2,6 @@ package volume
 
 import (
 	"context"
-	"encoding/json"
 	"fmt"
 
 	"virtlvm/internal/api"
@@ -30,7 +29,7 @@ func (k volumeCreate) Finish(ctx context.Context, c command.Command, p createPla
 		}
 	}
 	if state == complete {
-		return k.complete(ctx, c, p, v)
+		return k.complete(ctx, w, p, v)
 	}
 	if kind := api.KindOf(failed); failed != nil && c.Cancelled == "" && (kind == api.KindUnknown || kind == api.KindStuck) {
 		return command.Verdict{}, failed
@@ -77,8 +76,7 @@ func (k volumeCreate) find(ctx context.Context, w activation.Work, p createPlan)
 }
 
 // complete retains the volume's exclusive lock and releases the other holds.
-func (k volumeCreate) complete(ctx context.Context, c command.Command, p createPlan, v model.Volume) (command.Verdict, error) {
-	w, result := activation.Work{Key: c.Key}, k.Result(ctx, c, p) // while the LVM report can be reused
+func (k volumeCreate) complete(ctx context.Context, w activation.Work, p createPlan, v model.Volume) (command.Verdict, error) {
 	k.Engine.RetainVolume(ctx, w, v)
 	note, err := kit.ReleaseHolds(ctx, k.Engine, w.Key)
 	if err != nil {
@@ -87,9 +85,7 @@ func (k volumeCreate) complete(ctx context.Context, c command.Command, p createP
 	if _, warning := k.WantsZeros(v, p.Zeroing); p.Format == kit.FormatRaw {
 		note += warning
 	}
-	verdict := kit.Done("%s, locked exclusively on %s%s", k.summary(p, v), k.Host, note)
-	verdict.Answer, err = json.Marshal(result)
-	return verdict, err
+	return kit.WithResult(kit.Done("%s, locked exclusively on %s%s", k.summary(p, v), k.Host, note), p.result(v))
 }
 
 // summary describes the new volume, including any rounding.
@@ -130,7 +126,12 @@ func (k volumeCreate) Investigate(ctx context.Context, c command.Command) (comma
 
 // Result implements kit.Command.
 func (k volumeCreate) Result(ctx context.Context, _ command.Command, p createPlan) any {
-	r := k.VolumeResult(ctx, p.Volume, p.Format, kit.RoundUp(p.Size, kit.Sector))
+	v, _ := k.Engine.Lookup(ctx, p.Volume) // the command has succeeded regardless
+	return p.result(v)
+}
+
+func (p createPlan) result(v model.Volume) api.VolumeResult {
+	r := kit.VolumeResult(p.Volume, v, p.Format, kit.RoundUp(p.Size, kit.Sector))
 	if p.Format == kit.FormatRaw {
 		r.VirtualSize = p.Room
 	}

@@ -207,6 +207,10 @@ func (k volumeResize) Investigate(ctx context.Context, c command.Command) (comma
 }
 
 // Result implements kit.Command.
-func (k volumeResize) Result(ctx context.Context, _ command.Command, p resizePlan) any {
-	return k.VolumeResult(ctx, p.Volume, p.Format, p.Size)
+func (volumeResize) Result(_ context.Context, _ command.Command, p resizePlan) any {
+	v := model.Volume{ID: p.ID, Size: p.Room}
+	if p.Format == kit.FormatQcow2 { // its volume never shrinks
+		v.Size = max(p.Room, p.Old)
+	}
+	return kit.VolumeResult(p.Volume, v, p.Format, p.Size)
 }
