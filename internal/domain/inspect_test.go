@@ -116,14 +116,14 @@ func TestInspectRefuses(t *testing.T) {
 		err  error
 		want string
 	}{
-		"empty":         {out: " ", want: "no usable JSON"},
-		"garbage":       {out: "segfault", want: "no usable JSON"},
-		"truncated":     {out: header("a", "raw")[:60], want: "no usable JSON"},
-		"garbage after": {out: header("a", "raw") + "x", want: "no usable JSON"},
-		"wrong type":    {out: `{"format": "qcow2", "backing-filename": 7}`, want: "no usable JSON"},
+		"empty":         {out: " ", want: "invalid JSON"},
+		"garbage":       {out: "segfault", want: "invalid JSON"},
+		"truncated":     {out: header("a", "raw")[:60], want: "invalid JSON"},
+		"garbage after": {out: header("a", "raw") + "x", want: "invalid JSON"},
+		"wrong type":    {out: `{"format": "qcow2", "backing-filename": 7}`, want: "invalid JSON"},
 		"other format":  {out: `{"format": "raw"}`, want: `reports format "raw"`},
 		"no format":     {out: `{}`, want: `reports format ""`},
-		"unknown ref":   {out: header("fat:/dev/vg/x", "raw"), want: `cannot tell what "fat:/dev/vg/x" names`},
+		"unknown ref":   {out: header("fat:/dev/vg/x", "raw"), want: `cannot resolve image reference "fat:/dev/vg/x"`},
 		"json data":     {out: `{"format": "qcow2", "format-specific": {"data": {"data-file": "json:{}"}}}`, want: "data file: cannot tell"},
 		"not installed": {err: &run.NotFoundError{Name: "prlimit", Err: exec.ErrNotFound}, want: "cannot run prlimit"},
 		"hangs":         {err: &run.TimeoutError{Argv: []string{"prlimit"}, PID: 7}, want: "has not answered in time"},

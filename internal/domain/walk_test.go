@@ -154,11 +154,11 @@ func TestWalkRefuses(t *testing.T) {
 	}{
 		"cycle": {
 			map[string]string{"/dev/vg/a": header("/dev/vg/b", "qcow2"), "/dev/vg/b": header("/dev/mapper/vg-a", "qcow2")},
-			disk("/dev/vg/a", "qcow2"), `a cycle: "vg/a" comes twice`,
+			disk("/dev/vg/a", "qcow2"), `a cycle: "vg/a" appears twice`,
 		},
 		"on itself": {
 			map[string]string{"/dev/vg/a": header("../vg/a", "qcow2")},
-			disk("/dev/vg/a", "qcow2"), `a cycle: "vg/a" comes twice`,
+			disk("/dev/vg/a", "qcow2"), `a cycle: "vg/a" appears twice`,
 		},
 		"cycle of files": {
 			map[string]string{"/srv/disk.qcow2": header("./disk.qcow2", "qcow2")},
@@ -167,12 +167,12 @@ func TestWalkRefuses(t *testing.T) {
 		"declared cycle": {
 			nil,
 			Disk{Target: "vda", Source: Source{Path: "/dev/vg/a"}, Backing: []Source{{Path: "/dev/mapper/vg-a"}}},
-			`a cycle: "vg/a" comes twice`,
+			`a cycle: "vg/a" appears twice`,
 		},
 		"cycle back into the declared": {
 			map[string]string{"/dev/vg/b": header("a", "qcow2")},
 			Disk{Target: "vda", Source: Source{Path: "/dev/vg/a", Format: "qcow2"}, Backing: []Source{{Path: "/dev/vg/b", Format: "qcow2"}}},
-			`a cycle: "vg/a" comes twice`,
+			`a cycle: "vg/a" appears twice`,
 		},
 		"no end":            {long, disk("/dev/vg/l0", "qcow2"), "more than 200 images"},
 		"not qcow2":         {nil, disk("/dev/vg/a", "qcow2"), "Image is not in qcow2 format"},
@@ -185,7 +185,7 @@ func TestWalkRefuses(t *testing.T) {
 		},
 		"data file in LVM's inside": {
 			map[string]string{"/dev/vg/a": `{"format": "qcow2", "format-specific": {"data": {"data-file": "/dev/mapper/vg-a-real"}}}`},
-			disk("/dev/vg/a", "qcow2"), "internal device",
+			disk("/dev/vg/a", "qcow2"), "internal LVM device",
 		},
 		"declared data file": {
 			nil,

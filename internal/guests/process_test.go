@@ -109,7 +109,7 @@ func TestEndOfAGuest(t *testing.T) {
 	g := s.ByUUID[uuid1]
 	assert.Equal(t, Alive, g.Alive)
 	assert.Equal(t, "unknown", g.State)
-	assert.Contains(t, g.Note, "its process is still there")
+	assert.Contains(t, g.Note, "its process still exists")
 
 	h.end()
 	s = h.look()

@@ -194,32 +194,32 @@ func TestHoldersDeviceName(t *testing.T) {
 func TestHoldersUnclear(t *testing.T) {
 	whole := row(lv1Offset, lv1, 327, 2, 5)
 	tests := map[string]struct{ dump, text string }{
-		"no output":            {"", "the dump of a lease is empty"},
+		"no output":            {"", "the lease dump is empty"},
 		"disk not read":        {header, "the disk has 0 leases at offset 70254592"},
-		"no lease there":       {"Cannot find sector_size and align_size, set with -A and -Z.\n", "cannot understand the dump"},
-		"another volume's":     {header + row(lv1Offset, base, 327, 2, 5), "the lease at offset 70254592 is that of \"" + base},
+		"no lease there":       {"Cannot find sector_size and align_size, set with -A and -Z.\n", "cannot parse the dump"},
+		"another volume's":     {header + row(lv1Offset, base, 327, 2, 5), "the lease at offset 70254592 belongs to \"" + base},
 		"another offset":       {header + row(baseOffset, lv1, 327, 2, 5), "at 71303168"},
-		"removed volume":       {header + row(lv1Offset, "#unused", 0, 0, 0), `is that of "#unused"`},
+		"removed volume":       {header + row(lv1Offset, "#unused", 0, 0, 0), `belongs to "#unused"`},
 		"another lockspace":    {header + strings.ReplaceAll(whole, "lvm_vg_san", "lvm_x"), `a lease belongs to "lvm_x", not to "lvm_vg_san"`},
 		"two leases":           {header + whole + row(baseOffset, base, 0, 0, 0), "the disk has 2 leases"},
-		"a host's own lease":   {header + "00000512 lvm_vg_san " + lv1 + " 0000000456 0002 0001\n", "is that of"},
-		"cut in the row":       {header + whole[:60] + "\n", "cannot understand the dump"},
-		"cut in a shared row":  {header + whole + "    0002\n", "cannot understand the dump"},
-		"no header":            {whole, "cannot understand the dump"},
-		"shared row first":     {header + sh(2, 5) + whole, "cannot understand the dump"},
-		"shared row of host 0": {header + whole + sh(0, 5), "cannot understand a shared holder"},
-		"shared row garbled":   {header + whole + "  x 1 SH\n", "cannot understand a shared holder"},
-		"owner is no number":   {header + strings.ReplaceAll(whole, " 0002 ", " 00x2 "), "cannot understand a lease"},
-		"owner without an id":  {header + row(lv1Offset, lv1, 327, 0, 5), "cannot understand a lease"},
-		"binary":               {header + "\x00\xfe\n", "cannot understand the dump"},
-		"trailing words":       {header + strings.TrimSpace(whole) + " more\n", "cannot understand the dump"},
+		"a host's own lease":   {header + "00000512 lvm_vg_san " + lv1 + " 0000000456 0002 0001\n", "belongs to"},
+		"cut in the row":       {header + whole[:60] + "\n", "cannot parse the dump"},
+		"cut in a shared row":  {header + whole + "    0002\n", "cannot parse the dump"},
+		"no header":            {whole, "cannot parse the dump"},
+		"shared row first":     {header + sh(2, 5) + whole, "cannot parse the dump"},
+		"shared row of host 0": {header + whole + sh(0, 5), "cannot parse a shared holder"},
+		"shared row garbled":   {header + whole + "  x 1 SH\n", "cannot parse a shared holder"},
+		"owner is no number":   {header + strings.ReplaceAll(whole, " 0002 ", " 00x2 "), "cannot parse a lease"},
+		"owner without an id":  {header + row(lv1Offset, lv1, 327, 0, 5), "cannot parse a lease"},
+		"binary":               {header + "\x00\xfe\n", "cannot parse the dump"},
+		"trailing words":       {header + strings.TrimSpace(whole) + " more\n", "cannot parse the dump"},
 	}
 	for name, tt := range tests {
 		t.Run(name, func(t *testing.T) {
 			f := runtest.New(t)
 			f.ExpectLine(dumpLine(lv1Offset)).Stdout(tt.dump)
 			_, err := at(f, 2000).Holders(context.Background(), "vg_san", lv1Offset, lv1)
-			require.ErrorContains(t, err, "cannot read who holds volume "+lv1+" of vg_san: ")
+			require.ErrorContains(t, err, "cannot read the holders of volume "+lv1+" of vg_san: ")
 			require.ErrorContains(t, err, tt.text)
 			assert.Equal(t, api.KindLocking, api.KindOf(err))
 			assert.NotContains(t, err.Error(), "\n")
@@ -237,7 +237,7 @@ func TestHoldersUnreadable(t *testing.T) {
 	}{
 		"no device": {&run.ExitError{Argv: []string{"sanlock"}, ExitCode: 1}, "Device /dev/mapper/vg_san-lvmlock not found.\n", api.KindLocking, "sanlock failed with exit code 1: Device /dev/mapper/vg_san-lvmlock not found."},
 		"missing":   {&run.NotFoundError{Name: "sanlock", Err: errors.New("not installed")}, "", api.KindLocking, "cannot run sanlock: not installed"},
-		"hangs":     {&run.TimeoutError{Argv: []string{"sanlock", "direct"}, PID: 3, Done: open}, "", api.KindStuck, "sanlock direct (pid 3) has not answered in time: is the storage there?"},
+		"hangs":     {&run.TimeoutError{Argv: []string{"sanlock", "direct"}, PID: 3, Done: open}, "", api.KindStuck, "sanlock direct (pid 3) has not answered in time; check that the storage is reachable"},
 	}
 	for name, tt := range tests {
 		t.Run(name, func(t *testing.T) {
@@ -263,7 +263,7 @@ func TestHoldersUnreadable(t *testing.T) {
 	f.ExpectLine(dumpLine(lv1Offset)).Stdout(header + row(lv1Offset, lv1, 327, 2, 5))
 	f.ExpectLine(hostStatusLine).Exit(1)
 	_, err = at(f, 0).Holders(context.Background(), "vg_san", lv1Offset, lv1)
-	require.ErrorContains(t, err, "cannot read whether the holders of volume "+lv1+" of vg_san live: sanlock failed")
+	require.ErrorContains(t, err, "cannot determine whether the holders of volume "+lv1+" of vg_san live: sanlock failed")
 	assert.Equal(t, api.KindLocking, api.KindOf(err))
 }
 

@@ -178,12 +178,12 @@ func TestHostsUnclear(t *testing.T) {
 		"no lockspace":            {"", "", "its lockspace is not started on this host; run 'vgchange --lockstart vg_san'"},
 		"other lockspaces":        {"lockspace lvm_x\n", "", "its lockspace is not started"},
 		"gone for the second":     {good, "s lvm_x:1:/dev/x:0 \n", "its lockspace is not started"},
-		"garbage":                 {"lockspace lvm_vg_san\nwhat is this\n", "", `cannot understand the answer of sanlock client host_status: "what is this"`},
+		"garbage":                 {"lockspace lvm_vg_san\nwhat is this\n", "", `cannot parse the output of sanlock client host_status: "what is this"`},
 		"garbage id":              {"lockspace lvm_vg_san\nx timestamp 4\n", "", "host_status"},
 		"host 0":                  {"lockspace lvm_vg_san\n0 timestamp 4\n", "", "host_status"},
 		"negative generation":     {strings.ReplaceAll(good, "owner_generation=1", "owner_generation=-1"), "", "host_status"},
 		"field without a host":    {"lockspace lvm_vg_san\n    last_check=1\n", "", "host_status"},
-		"gets without an id":      {good, "s lvm_vg_san\n", "cannot understand the answer of sanlock client gets"},
+		"gets without an id":      {good, "s lvm_vg_san\n", "cannot parse the output of sanlock client gets"},
 		"gets with garbage":       {good, goodGets + "h 2 gen ? timestamp 4 LIVE\n", "gets"},
 		"gets with a short row":   {good, goodGets + "h 2 gen 1\n", "gets"},
 		"gets with a strange row": {good, goodGets + "z\n", "gets"},
@@ -207,7 +207,7 @@ func TestHostsSanlockDown(t *testing.T) {
 	f := runtest.New(t)
 	f.ExpectLine(hostStatusLine).Exit(1)
 	_, err := at(f, 0).Hosts(context.Background(), "vg_san")
-	require.EqualError(t, err, "cannot read the hosts of volume group vg_san: sanlock failed with exit code 1: no answer: does its daemon run?")
+	require.EqualError(t, err, "cannot read the hosts of volume group vg_san: sanlock failed with exit code 1: no output; check that its daemon is running")
 	assert.Equal(t, api.KindLocking, api.KindOf(err))
 
 	f.ExpectLine(hostStatusLine).Stdout("lockspace lvm_vg_san\n")

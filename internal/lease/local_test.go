@@ -171,19 +171,19 @@ func TestLocalUnclear(t *testing.T) {
 		text   string
 		kind   api.Kind
 	}{
-		"garbage":            {info: "\x00\x01\xff\n", text: "cannot understand the answer of lvmlockctl --info"},
+		"garbage":            {info: "\x00\x01\xff\n", text: "cannot parse the output of lvmlockctl --info"},
 		"unknown word":       {info: startedVG + "ZZ LV ex " + lv1 + "\n", text: `"ZZ LV ex`},
 		"unknown mode":       {info: startedVG + "LK LV xx " + lv1 + "\n", text: "a lock in an unknown mode"},
-		"lock without VG":    {info: "LK LV ex " + lv1 + "\n", text: "cannot understand"},
-		"lock in no VG":      {info: "VG . lock_type=dlm .\nLK LV ex " + lv1 + "\n", text: "cannot understand"},
-		"cut off":            {info: startedVG + "LK LV ex\n", text: "cannot understand"},
-		"foreign lockspace":  {info: "VG vg_san lock_type=sanlock X\nLS sanlock lvm_other\n", text: "cannot understand"},
-		"VG twice":           {info: startedVG + startedVG, text: "names VG vg_san twice"},
+		"lock without VG":    {info: "LK LV ex " + lv1 + "\n", text: "cannot parse"},
+		"lock in no VG":      {info: "VG . lock_type=dlm .\nLK LV ex " + lv1 + "\n", text: "cannot parse"},
+		"cut off":            {info: startedVG + "LK LV ex\n", text: "cannot parse"},
+		"foreign lockspace":  {info: "VG vg_san lock_type=sanlock X\nLS sanlock lvm_other\n", text: "cannot parse"},
+		"VG twice":           {info: startedVG + startedVG, text: "lists VG vg_san twice"},
 		"lvmlockctl fails":   {err: &run.ExitError{Argv: []string{"lvmlockctl"}, ExitCode: 1, Stderr: "oops\n"}, text: "lvmlockctl failed with exit code 1: oops"},
 		"lvmlockctl hangs":   {err: &run.TimeoutError{Argv: []string{"lvmlockctl"}, PID: 7, Done: open}, text: "(pid 7) has not answered in time", kind: api.KindStuck},
-		"orphan not clear":   {info: "\n", status: "daemon x\nr lvm_vg_san:" + lv1 + " p 1 ORPHAN\n", text: "cannot understand an orphaned lock"},
-		"status not clear":   {info: "\n", status: "what?\n", text: "cannot understand the answer of sanlock client status"},
-		"status is empty":    {info: "\n", status: " ", text: "cannot understand the answer of sanlock client status"},
+		"orphan not clear":   {info: "\n", status: "daemon x\nr lvm_vg_san:" + lv1 + " p 1 ORPHAN\n", text: "cannot parse an orphaned sanlock lock"},
+		"status not clear":   {info: "\n", status: "what?\n", text: "cannot parse the output of sanlock client status"},
+		"status is empty":    {info: "\n", status: " ", text: "cannot parse the output of sanlock client status"},
 		"very long nonsense": {info: strings.Repeat("x", 10000), text: "..."},
 	}
 	for name, tt := range tests {

@@ -78,7 +78,7 @@ func TestClaimsAreKnownFromTheMembers(t *testing.T) {
 	w.said["kvm-a"], w.said["kvm-b"] = answer(1, ex), answer(2, ex)
 	k = show(w)
 	assert.Equal(t, api.KnownUnknown, k.Known)
-	assert.Contains(t, k.Problem, "ALARM: kvm-a and kvm-b all claim it exclusively")
+	assert.Contains(t, k.Problem, "ALARM: kvm-a and kvm-b each claim the volume exclusively")
 }
 
 func TestContradictions(t *testing.T) {
@@ -90,11 +90,11 @@ func TestContradictions(t *testing.T) {
 		"the holder does not know of it": {func(w *world) {
 			w.held(0, 2, ex)
 			w.said["kvm-b"] = api.LocksAnswer{HostID: 2}
-		}, "lease kvm-b(ex,no)", "its lease names kvm-b (ex), whose lvmlockd has it off: it has just changed, or the lock is orphaned there"},
+		}, "lease kvm-b(ex,no)", "the lease shows kvm-b (ex), but lvmlockd on that host reports off; the lock has just changed or is orphaned"},
 		"this host says that it holds it": {func(w *world) {
 			w.held(0, 1, ex)
 			w.holders = map[string][]model.Holder{}
-		}, "lease kvm-a(off,yes)", "kvm-a says that it holds it (ex), which its lease does not say"},
+		}, "lease kvm-a(off,yes)", "kvm-a reports a lock (ex) that the lease does not confirm"},
 		"a host with two ids": {func(w *world) {
 			w.held(0, 2, ex)
 			w.hosts[9] = lease.Host{ID: 9, Name: "kvm-b", State: model.HostLive}
@@ -236,14 +236,14 @@ func TestHostNames(t *testing.T) {
 			problems = append(problems, fmt.Sprintf("%d %s", h.HostID, h.Problem))
 		}
 	}
-	clash := "host_id 2 and 3 have this name; give each its own our_host_name in /etc/sanlock/sanlock.conf"
+	clash := "host_id 2 and 3 have the same name; set a unique our_host_name in /etc/sanlock/sanlock.conf on each host"
 	assert.Equal(t, []string{"2 " + clash, "3 " + clash}, problems)
 	assert.Equal(t, "kvm-c", all[0].Name, "a peer of the configuration alone")
 
 	r, err := w.locks(t).Transfer(t.Context(), api.TransferRequest{Volumes: []string{"vg/lv0"}, To: "kvm-b"}, "test")
 	require.NoError(t, err)
 	require.NotNil(t, r.Volumes[0].Error)
-	assert.Contains(t, r.Volumes[0].Error.Message, "two hosts in the lockspace of vg are called kvm-b (host_id 2 and 3)")
+	assert.Contains(t, r.Volumes[0].Error.Message, "two hosts in the lockspace of vg are named kvm-b (host_id 2 and 3)")
 	assert.EqualValues(t, 7, r.Command)
 }
 
@@ -276,7 +276,7 @@ func TestHostsOfALockspaceThatCannotBeRead(t *testing.T) {
 	for _, h := range all {
 		problems[h.Name] = h.Problem
 	}
-	assert.Equal(t, "cannot tell who is in the lockspace of vg: sanlock does not answer", problems["kvm-a"])
+	assert.Equal(t, "cannot list the hosts in the lockspace of vg: sanlock does not answer", problems["kvm-a"])
 	assert.Contains(t, problems, "kvm-b", "a peer")
 }
 
@@ -288,7 +288,7 @@ func TestUnreadLockspacesAreToldOnce(t *testing.T) {
 	l.addUnread(rows, "vg_one", errors.New("no answer"))
 	l.addUnread(rows, "vg_two", errors.New("no name"))
 	require.Len(t, rows, 1)
-	assert.Equal(t, "cannot tell who is in the lockspace of vg_one: no answer; cannot tell who is in the lockspace of vg_two: no name", rows[rowKey{1, "", model.HostLive}].Problem)
+	assert.Equal(t, "cannot list the hosts in the lockspace of vg_one: no answer; cannot list the hosts in the lockspace of vg_two: no name", rows[rowKey{1, "", model.HostLive}].Problem)
 }
 
 func TestWatchHosts(t *testing.T) {
@@ -302,11 +302,11 @@ func TestWatchHosts(t *testing.T) {
 		silent bool
 	}{
 		{model.HostLive, 1, 0, "", false},
-		{model.HostFail, 1, 58, "kvm-b: kvm-b has stopped renewing its leases in vg; sanlock frees them in about 58s", true},
+		{model.HostFail, 1, 58, "kvm-b: kvm-b has stopped renewing its leases in vg; they expire in about 58s", true},
 		{model.HostFail, 1, 40, "", true},
-		{model.HostLive, 1, 0, "kvm-b: kvm-b renews its leases in vg again", false},
-		{model.HostFail, 1, 58, "kvm-b: kvm-b has stopped renewing its leases in vg; sanlock frees them in about 58s", true},
-		{model.HostDead, 1, 0, "kvm-b: kvm-b is dead to sanlock in vg: what it held is free", false},
+		{model.HostLive, 1, 0, "kvm-b: kvm-b is renewing its leases in vg again", false},
+		{model.HostFail, 1, 58, "kvm-b: kvm-b has stopped renewing its leases in vg; they expire in about 58s", true},
+		{model.HostDead, 1, 0, "kvm-b: sanlock has declared kvm-b dead in vg; its leases have expired", false},
 		{model.HostUnknown, 2, 0, "", false},
 		{model.HostLive, 2, 0, "kvm-b: kvm-b has joined the lockspace of vg", false},
 		{model.HostDead, 2, 0, "kvm-b: kvm-b has left the lockspace of vg", false},

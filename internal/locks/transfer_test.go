@@ -20,20 +20,20 @@ func TestTransferRefusedFirst(t *testing.T) {
 		kind   api.Kind
 		says   string
 	}{
-		"changing hands":            {func(w *world) { w.held(0, 3, sh) }, api.KindHeld, "vg/lv0 is being taken exclusively at this moment by one of kvm-b, kvm-c: try again"},
-		"the lease cannot be read":  {func(w *world) { w.leaseOK = false }, api.KindLocking, "vg/lv0 stays where it is, since it cannot be told who holds it"},
-		"the target is silent":      {func(w *world) { delete(w.said, "kvm-c") }, api.KindUnreachable, "vg/lv0 stays where it is: kvm-c cannot be reached"},
-		"the target is another one": {func(w *world) { w.said["kvm-c"] = w.said["kvm-d"] }, api.KindLocking, "what answers as kvm-c has host_id 4 in the lockspace of vg, but kvm-c is host_id 3"},
+		"changing hands":            {func(w *world) { w.held(0, 3, sh) }, api.KindHeld, "vg/lv0 is being converted to exclusive mode by one of kvm-b, kvm-c; try again"},
+		"the lease cannot be read":  {func(w *world) { w.leaseOK = false }, api.KindLocking, "vg/lv0 was not transferred: cannot determine who holds it"},
+		"the target is silent":      {func(w *world) { delete(w.said, "kvm-c") }, api.KindUnreachable, "vg/lv0 was not transferred: kvm-c cannot be reached"},
+		"the target is another one": {func(w *world) { w.said["kvm-c"] = w.said["kvm-d"] }, api.KindLocking, "the host that responds as kvm-c has host_id 4 in the lockspace of vg, but kvm-c is host_id 3"},
 		"the target has no lockspace": {
 			func(w *world) { w.said["kvm-c"] = api.LocksAnswer{HostID: 3} }, api.KindLocking,
 			"the lockspace of vg is not started on kvm-c; run 'vgchange --lockstart vg' there",
 		},
-		"the target fails":           {func(w *world) { w.state(3, model.HostFail) }, api.KindLocking, "kvm-c does not renew its leases in the lockspace of vg (sanlock: fail)"},
-		"the target is dead":         {func(w *world) { w.state(3, model.HostDead) }, api.KindLocking, "kvm-c is not up in the lockspace of vg"},
-		"the target has just joined": {func(w *world) { w.state(3, model.HostUnknown) }, api.KindLocking, "has not watched kvm-c for long enough"},
+		"the target fails":           {func(w *world) { w.state(3, model.HostFail) }, api.KindLocking, "kvm-c is not renewing its leases in the lockspace of vg (sanlock: fail)"},
+		"the target is dead":         {func(w *world) { w.state(3, model.HostDead) }, api.KindLocking, "kvm-c is not active in the lockspace of vg"},
+		"the target has just joined": {func(w *world) { w.state(3, model.HostUnknown) }, api.KindLocking, "has not yet determined whether kvm-c is alive"},
 		"the holder has no name": {
 			func(w *world) { w.holders["lv0"][0].Host = "" }, api.KindUnknown,
-			"vg/lv0 is held by host_id 2, which has no name to be asked by; set our_host_name in /etc/sanlock/sanlock.conf there",
+			"vg/lv0 is held by host_id 2, which has no name and cannot be contacted; set our_host_name in /etc/sanlock/sanlock.conf on that host",
 		},
 		"the holder is silent": {
 			func(w *world) { w.holders["lv0"][0].State, w.holders["lv0"][0].FreeIn = model.HostFail, 58 }, api.KindHeld,
@@ -72,5 +72,5 @@ func TestTransferWaitEnds(t *testing.T) {
 	r, err := l.Transfer(ctx, api.TransferRequest{Volumes: []string{"vg/lv0"}, To: "kvm-c", Wait: true}, "test")
 	require.NoError(t, err)
 	require.NotNil(t, r.Volumes[0].Error)
-	assert.Contains(t, r.Volumes[0].Error.Message, "it was not waited for any longer")
+	assert.Contains(t, r.Volumes[0].Error.Message, "stopped waiting for the lock")
 }

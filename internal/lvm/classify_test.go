@@ -104,79 +104,79 @@ func TestClassify(t *testing.T) {
 		},
 		"shared raid1": {
 			[]Failure{{Kind: SharedNotPossible, Volume: "vg_san/r1", VG: "vg_san", Type: "raid1"}},
-			api.KindUnsupported, "cannot activate shared vg_san/r1: LVM does not share a volume of type raid1 between hosts",
+			api.KindUnsupported, "cannot activate shared vg_san/r1: LVM does not support shared activation of type raid1",
 		},
 		"shared thin": {
 			[]Failure{{Kind: SharedNotPossible, Volume: "vg_san/th1", VG: "vg_san", LockVolume: "vg_san/tp", Type: "thin-pool"}},
-			api.KindUnsupported, "cannot activate shared vg_san/th1: LVM does not share a volume of type thin-pool between hosts",
+			api.KindUnsupported, "cannot activate shared vg_san/th1: LVM does not support shared activation of type thin-pool",
 		},
 		"shared origin": {
 			[]Failure{{Kind: SharedNotPossible, Volume: "vg_san/o1", VG: "vg_san", Type: "linear"}},
-			api.KindUnsupported, "cannot activate shared vg_san/o1: LVM does not share a volume of type linear between hosts",
+			api.KindUnsupported, "cannot activate shared vg_san/o1: LVM does not support shared activation of type linear",
 		},
 		"shared snapshot": {
 			[]Failure{{Kind: SharedNotPossible, Volume: "vg_san/s1", VG: "vg_san", Type: "snapshot"}},
-			api.KindUnsupported, "cannot activate shared vg_san/s1: LVM does not share a volume of type snapshot between hosts",
+			api.KindUnsupported, "cannot activate shared vg_san/s1: LVM does not support shared activation of type snapshot",
 		},
 		"exclusive snapshot": {
 			[]Failure{{Kind: SnapshotRefused, Volume: "vg_san/s1", VG: "vg_san"}},
-			api.KindUnsupported, "cannot activate vg_san/s1: it is a snapshot, and LVM would change its origin too: activate it by hand",
+			api.KindUnsupported, "cannot activate vg_san/s1: it is a snapshot, and LVM would also change its origin; activate it manually",
 		},
 		"no such volume": {
 			[]Failure{{Kind: NoSuchVolume, Volume: "vg_san/nosuch", VG: "vg_san"}},
-			api.KindNotFound, "cannot activate vg_san/nosuch: there is no such logical volume",
+			api.KindNotFound, "cannot activate vg_san/nosuch: no such logical volume",
 		},
 		"no such vg": {
 			[]Failure{{Kind: NoSuchVG, VG: "nosuch"}},
-			api.KindNotFound, "cannot activate nosuch/lv: volume group nosuch: there is no such volume group on this host",
+			api.KindNotFound, "cannot activate nosuch/lv: volume group nosuch: no such volume group on this host",
 		},
 		"lockspace not started": {
 			[]Failure{{Kind: VGLockFailed, VG: "vg_san"}},
-			api.KindLocking, "cannot activate vg_san/m8: volume group vg_san: the lock of its metadata failed: is its lockspace started? 'vgchange --lockstart vg_san' starts it",
+			api.KindLocking, "cannot activate vg_san/m8: volume group vg_san: locking the metadata failed; if the lockspace is not started, run 'vgchange --lockstart vg_san' starts it",
 		},
 		"lockspace starting": {
 			[]Failure{{Kind: VGLockFailed, VG: "vg_san", Reason: "lock start in progress"}},
-			api.KindLocking, "cannot activate vg_san/m8: volume group vg_san: the lock of its metadata failed (lock start in progress): is its lockspace started? 'vgchange --lockstart vg_san' starts it",
+			api.KindLocking, "cannot activate vg_san/m8: volume group vg_san: locking the metadata failed (lock start in progress); if the lockspace is not started, run 'vgchange --lockstart vg_san' starts it",
 		},
 		"sanlock killed": {
 			[]Failure{{Kind: VGLockFailed, VG: "vg_san", Reason: "error -221"}},
-			api.KindLocking, "cannot activate shared vg_san/m1: volume group vg_san: the lock of its metadata failed (error -221): is its lockspace started? 'vgchange --lockstart vg_san' starts it",
+			api.KindLocking, "cannot activate shared vg_san/m1: volume group vg_san: locking the metadata failed (error -221); if the lockspace is not started, run 'vgchange --lockstart vg_san' starts it",
 		},
 		"lvmlockd killed, activate": {
 			[]Failure{{Kind: LockdDown, VG: "vg_san"}},
-			api.KindLocking, "cannot activate vg_san/m6: volume group vg_san: lvmlockd does not run on this host",
+			api.KindLocking, "cannot activate vg_san/m6: volume group vg_san: lvmlockd is not running on this host",
 		},
 		"lvmlockd killed, deactivate": {
-			[]Failure{{Kind: UnlockFailed, Volume: "vg_san/m8", VG: "vg_san", Reason: "lvmlockd does not run on this host"}},
-			api.KindLocking, "cannot deactivate vg_san/m8: its lock could not be dropped and is still held (lvmlockd does not run on this host)",
+			[]Failure{{Kind: UnlockFailed, Volume: "vg_san/m8", VG: "vg_san", Reason: "lvmlockd is not running on this host"}},
+			api.KindLocking, "cannot deactivate vg_san/m8: its lock could not be released and is still held (lvmlockd is not running on this host)",
 		},
 		"lvmlockd restarted, deactivate": {
 			[]Failure{{Kind: UnlockFailed, Volume: "vg_san/m8", VG: "vg_san", Reason: "lockspace is inactive"}},
-			api.KindLocking, "cannot deactivate vg_san/m8: its lock could not be dropped and is still held (lockspace is inactive)",
+			api.KindLocking, "cannot deactivate vg_san/m8: its lock could not be released and is still held (lockspace is inactive)",
 		},
 		"one unlock of two failed": {
 			[]Failure{{Kind: UnlockFailed, Volume: "vg_san/m8", VG: "vg_san", Reason: "error -3"}},
-			api.KindLocking, "cannot deactivate vg_san/m8: its lock could not be dropped and is still held (error -3)",
+			api.KindLocking, "cannot deactivate vg_san/m8: its lock could not be released and is still held (error -3)",
 		},
 		"lockspace inactive, activate": {
 			[]Failure{{Kind: LockspaceInactive, Volume: "vg_san/m8", VG: "vg_san", Reason: "lockspace is inactive"}},
-			api.KindLocking, "cannot activate vg_san/m8: its lockspace is not active on this host: run 'vgchange --lockstart vg_san'",
+			api.KindLocking, "cannot activate vg_san/m8: its lockspace is not active on this host; run 'vgchange --lockstart vg_san'",
 		},
 		"orphan": {
 			[]Failure{{Kind: LockFailed, Volume: "vg_san/m8", VG: "vg_san", Reason: "orphan lock needs to be adopted"}},
-			api.KindLocking, "cannot activate vg_san/m8: its lock failed (orphan lock needs to be adopted)",
+			api.KindLocking, "cannot activate vg_san/m8: locking failed (orphan lock needs to be adopted)",
 		},
 		"no connection to lvmlockd": {
 			[]Failure{{Kind: LockdDown, Volume: "vg_san/m8", VG: "vg_san", Reason: "lvmlockd connection is required"}},
-			api.KindLocking, "cannot activate vg_san/m8: lvmlockd does not run on this host",
+			api.KindLocking, "cannot activate vg_san/m8: lvmlockd is not running on this host",
 		},
 		"lvmlockd without an answer": {
 			[]Failure{{Kind: LockdDown, Volume: "vg_san/m8", VG: "vg_san"}},
-			api.KindLocking, "cannot activate vg_san/m8: lvmlockd does not run on this host",
+			api.KindLocking, "cannot activate vg_san/m8: lvmlockd is not running on this host",
 		},
 		"lvmlockd not used": {
 			[]Failure{{Kind: LockdDown, VG: "vg_san"}},
-			api.KindLocking, "cannot read vg_san: lvmlockd does not run on this host",
+			api.KindLocking, "cannot read vg_san: lvmlockd is not running on this host",
 		},
 		"extend own shared": {
 			[]Failure{{Kind: LockMismatch, Volume: "vg_san/lv1", VG: "vg_san"}},
@@ -184,20 +184,20 @@ func TestClassify(t *testing.T) {
 		},
 		"lockstart too early": {
 			[]Failure{{Kind: StartFailed, VG: "vg_san", Reason: "invalid parameters for sanlock"}},
-			api.KindLocking, "cannot start the locks of vg_san: its lockspace did not start (invalid parameters for sanlock)",
+			api.KindLocking, "cannot start the lockspace of vg_san: its lockspace did not start (invalid parameters for sanlock)",
 		},
 		"lockstart without lvmlockd": {
 			[]Failure{{Kind: LockdDown, VG: "vg_san", Reason: "lvmlockd is not running"}},
-			api.KindLocking, "cannot start the locks of vg_san: lvmlockd does not run on this host",
+			api.KindLocking, "cannot start the lockspace of vg_san: lvmlockd is not running on this host",
 		},
 		"lockstart that only seems to work": {},
 		"global lock held": {
 			[]Failure{{Kind: GlobalLockHeld, HostID: 3, Reason: "held by other host (host_id 3)"}},
-			api.KindLocking, "cannot read vg_san: another host (host_id 3) holds LVM's global lock: try again",
+			api.KindLocking, "cannot read vg_san: another host (host_id 3) holds the LVM global lock; try again",
 		},
 		"global lock failed": {
 			[]Failure{{Kind: GlobalLockFailed, Reason: "check that global lockspace is started"}},
-			api.KindLocking, "cannot read vg_san: LVM's global lock failed (check that global lockspace is started)",
+			api.KindLocking, "cannot read vg_san: the LVM global lock could not be acquired (check that global lockspace is started)",
 		},
 		"partial volume beside a held one": {
 			[]Failure{
@@ -208,7 +208,7 @@ func TestClassify(t *testing.T) {
 		},
 		"lock failed with no cause": {
 			[]Failure{{Kind: LockFailed, Volume: "vg_san/a", VG: "vg_san"}},
-			api.KindLocking, "cannot activate vg_san/a: its lock failed",
+			api.KindLocking, "cannot activate vg_san/a: locking failed",
 		},
 		"something new": {
 			[]Failure{{Kind: Other, Reason: "Internal error: the moon is full"}},
@@ -219,8 +219,8 @@ func TestClassify(t *testing.T) {
 			api.KindInternal, "cannot activate vg_san/a: WARNING: be careful",
 		},
 		"silence": {
-			[]Failure{{Kind: Other, Reason: "it exited with code 5 and said nothing"}},
-			api.KindInternal, "cannot activate vg_san/a: it exited with code 5 and said nothing",
+			[]Failure{{Kind: Other, Reason: "the command exited with code 5 and no error message"}},
+			api.KindInternal, "cannot activate vg_san/a: the command exited with code 5 and no error message",
 		},
 		"success with warnings": {},
 	}
@@ -268,15 +268,15 @@ func TestClassifyOtherErrors(t *testing.T) {
 	}{
 		"missing": {
 			&run.NotFoundError{Name: "lvchange", Err: errors.New("not installed in /sbin")},
-			api.KindLocking, "cannot run lvchange: not installed in /sbin; are lvm2 and lvm2-lockd installed?",
+			api.KindLocking, "cannot run lvchange: not installed in /sbin; check that lvm2 and lvm2-lockd are installed",
 		},
 		"stuck": {
 			&run.TimeoutError{Argv: cmd.Argv(), PID: 77, Done: open},
-			api.KindStuck, "lvchange -an vg_san/lv1 (pid 77) has passed its deadline and still runs: is the storage there?",
+			api.KindStuck, "lvchange -an vg_san/lv1 (pid 77) timed out and is still running; check that the storage is reachable",
 		},
 		"ended by its deadline": {
 			&run.TimeoutError{Argv: cmd.Argv(), PID: 77, Done: closed},
-			api.KindUnknown, "lvchange -an vg_san/lv1 was ended by its deadline: what it did is not known",
+			api.KindUnknown, "lvchange -an vg_san/lv1 timed out and was terminated; its result is unknown",
 		},
 		"cancelled":     {fmt.Errorf("cannot run lvchange: %w", context.Canceled), api.KindInternal, "cannot run lvchange: context canceled"},
 		"refused by us": {api.NewError(api.KindBadRequest, "no"), api.KindBadRequest, "no"},

@@ -44,16 +44,16 @@ func TestNames(t *testing.T) {
 	tests := map[string]string{
 		"":                         `it is not of the form "vg/lv"`,
 		"vg":                       `it is not of the form "vg/lv"`,
-		"/":                        "the volume group's name is empty",
-		"/lv":                      "the volume group's name is empty",
-		"vg/":                      "the volume's name is empty",
-		"-vg/lv":                   "the volume group's name begins with a dash",
-		"vg/-lv":                   "the volume's name begins with a dash",
-		"--config=x/lv":            "the volume group's name begins with a dash",
-		"../lv":                    "the volume group's name is a folder",
-		"vg/.":                     "the volume's name is a folder",
+		"/":                        "the volume group name is empty",
+		"/lv":                      "the volume group name is empty",
+		"vg/":                      "the volume name is empty",
+		"-vg/lv":                   "the volume group name begins with a dash",
+		"vg/-lv":                   "the volume name begins with a dash",
+		"--config=x/lv":            "the volume group name begins with a dash",
+		"../lv":                    "the volume group name is reserved",
+		"vg/.":                     "the volume name is reserved",
 		"vg/lv/x":                  "other than letters",
-		"/dev/vg/lv":               "the volume group's name is empty",
+		"/dev/vg/lv":               "the volume group name is empty",
 		"vg/l v":                   "other than letters",
 		"vg/lv\n":                  "other than letters",
 		"vg/lv\x00":                "other than letters",
@@ -62,11 +62,11 @@ func TestNames(t *testing.T) {
 		"v:g/lv":                   "other than letters",
 		long + "n/lv":              "longer than 127",
 		"vg/" + long + "n":         "longer than 127",
-		"vg/lvmlock":               "LVM's own internal volumes",
-		"vg/lv_rimage_0":           "LVM's own internal volumes",
-		"vg/lvol0_pmspare":         "LVM's own internal volumes",
-		"vg/snapshot0":             "LVM's own internal volumes",
-		"vg/pvmove0":               "LVM's own internal volumes",
+		"vg/lvmlock":               "reserved for internal LVM volumes",
+		"vg/lv_rimage_0":           "reserved for internal LVM volumes",
+		"vg/lvol0_pmspare":         "reserved for internal LVM volumes",
+		"vg/snapshot0":             "reserved for internal LVM volumes",
+		"vg/pvmove0":               "reserved for internal LVM volumes",
 		strings.Repeat("x", 1<<20): `it is not of the form "vg/lv"`,
 	}
 	for name, why := range tests {
@@ -79,7 +79,7 @@ func TestNames(t *testing.T) {
 		require.Error(t, err)
 	}
 	require.NoError(t, lvm.CheckVG("vg_san"))
-	require.ErrorContains(t, lvm.CheckVG("-x"), `"-x" cannot be a volume group: its name begins with a dash`)
+	require.ErrorContains(t, lvm.CheckVG("-x"), `invalid volume group "-x": the name begins with a dash`)
 }
 
 func TestRefusedCommands(t *testing.T) {
@@ -131,7 +131,7 @@ func TestVersion(t *testing.T) {
 			f.ExpectLine("lvs --version").Stdout(tt.out)
 			version, err := lvm.New(f, "/sys").Version(context.Background())
 			if tt.want == "" {
-				require.ErrorContains(t, err, "cannot read LVM's version")
+				require.ErrorContains(t, err, "cannot read the LVM version")
 				return
 			}
 			require.NoError(t, err)

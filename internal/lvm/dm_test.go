@@ -89,7 +89,7 @@ func TestOpenCounts(t *testing.T) {
 			f.ExpectLine(line).Stdout(tt.out)
 			counts, err := lvm.New(f, "/sys").OpenCounts(context.Background())
 			if tt.err {
-				require.ErrorContains(t, err, "cannot understand the answer of dmsetup info")
+				require.ErrorContains(t, err, "cannot parse the output of dmsetup info")
 				assert.Equal(t, api.KindInternal, api.KindOf(err))
 				return
 			}
@@ -122,7 +122,7 @@ func TestTable(t *testing.T) {
 			f.ExpectLine("dmsetup table vg-lv").Stdout(tt.out)
 			table, err := lvm.New(f, "/sys").Table(context.Background(), "vg-lv")
 			if tt.err {
-				require.ErrorContains(t, err, "cannot understand the answer of dmsetup table")
+				require.ErrorContains(t, err, "cannot parse the output of dmsetup table")
 				return
 			}
 			require.NoError(t, err)

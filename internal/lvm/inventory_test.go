@@ -164,13 +164,13 @@ func TestInventoryOfNothing(t *testing.T) {
 func TestBrokenReports(t *testing.T) {
 	whole := testdata(t, "lvs-2.03.31.json")
 	tests := map[string]struct{ out, text string }{
-		"empty":             {"", `cannot understand the answer of lvs: it has no JSON: ""`},
-		"only a warning":    {"  WARNING: {oops}\n", `cannot understand the answer of lvs: it has no JSON: "WARNING: {oops}"`},
+		"empty":             {"", `cannot parse the output of lvs: no JSON found: ""`},
+		"only a warning":    {"  WARNING: {oops}\n", `cannot parse the output of lvs: no JSON found: "WARNING: {oops}"`},
 		"cut off":           {whole[:len(whole)/2], "unexpected EOF"},
 		"another object":    {`{"x": 1}`, `it has no "report"`},
 		"wrong shape":       {`{"report": {}}`, "cannot unmarshal"},
-		"row without uuid":  {strings.ReplaceAll(whole, "lv_uuid", "x"), "cannot understand the answer of lvs: a row has no lv_uuid"},
-		"size in megabytes": {strings.ReplaceAll(whole, "33554432", "32.00m"), `lv_size is "32.00m", which is no size in bytes`},
+		"row without uuid":  {strings.ReplaceAll(whole, "lv_uuid", "x"), "cannot parse the output of lvs: a row has no lv_uuid"},
+		"size in megabytes": {strings.ReplaceAll(whole, "33554432", "32.00m"), `lv_size is "32.00m", which is not a size in bytes`},
 		"negative size":     {strings.ReplaceAll(whole, "33554432", "-1"), `lv_size is "-1"`},
 		"a list as a field": {strings.ReplaceAll(whole, `"lv_tags":""`, `"lv_tags":[]`), "cannot unmarshal"},
 		"binary":            {"{\x00\xff" + strings.Repeat("x", 1000), "invalid character"},
@@ -189,14 +189,14 @@ func TestBrokenReports(t *testing.T) {
 	f := runtest.New(t)
 	f.ExpectLine(vgsLine).Stdout(strings.ReplaceAll(testdata(t, "vgs.json"), "4194304", "many"))
 	_, err := lvm.New(f, "/sys").VGs(context.Background())
-	require.ErrorContains(t, err, `cannot understand the answer of vgs: vg_extent_size is "many"`)
+	require.ErrorContains(t, err, `cannot parse the output of vgs: vg_extent_size is "many"`)
 }
 
 func TestReadsThatFail(t *testing.T) {
 	f := runtest.New(t)
 	f.ExpectLine(vgsLine).Exit(5).Stderr("  Global lock failed: check that lvmlockd is running.\n")
 	_, err := lvm.New(f, "/sys").VGs(context.Background())
-	require.ErrorContains(t, err, "cannot read this host: LVM's global lock failed (check that lvmlockd is running)")
+	require.ErrorContains(t, err, "cannot read this host: the LVM global lock could not be acquired (check that lvmlockd is running)")
 	assert.Equal(t, api.KindLocking, api.KindOf(err))
 
 	_, _, _, err = lvm.New(f, "/sys").Inventory(context.Background(), "vg_san", "--config=x")

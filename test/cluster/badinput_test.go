@@ -19,17 +19,17 @@ func TestLentVolumesThatDoNotMatch(t *testing.T) {
 		change func(*api.LendAnswer)
 		want   string
 	}{
-		"another volume of that name": {func(a *api.LendAnswer) { a.Volumes[0].LVUUID = strings.Repeat("x", 32) }, "vg_san/vm1 is another volume on this host than on the source"},
-		"another VG of that name":     {func(a *api.LendAnswer) { a.Volumes[0].VGUUID = "" }, "vg_san/vm1 is another volume on this host than on the source"},
-		"no such volume here":         {func(a *api.LendAnswer) { a.Volumes[0].Name = "vg_san/none" }, "the source has a volume that this host has not: there is no volume none in volume group vg_san"},
-		"no such VG here":             {func(a *api.LendAnswer) { a.Volumes[0].Name = "vg_none/vm1" }, "the source has a volume that this host has not: there is no volume group vg_none"},
-		"not shared here":             {func(a *api.LendAnswer) { a.Volumes[0].Name = "vg_plain/vm1" }, "the source has a volume that this host has not"},
-		"no name":                     {func(a *api.LendAnswer) { a.Volumes[0].Name = "-an" }, "\"-an\" cannot be a logical volume"},
-		"a role of a later release":   {func(a *api.LendAnswer) { a.Volumes[0].Role = "witness" }, `the source uses vg_san/vm1 as "witness", which this version does not know`},
-		"not the guest's":             {func(a *api.LendAnswer) { a.Volumes = nil }, "vm1 names vg_san/vm1, but the guest does not have it on kvm-a"},
-		"no grant":                    {func(a *api.LendAnswer) { a.Grant = "" }, "kvm-a lends its volumes without a grant that could be used"},
-		"a grant that is markup":      {func(a *api.LendAnswer) { a.Grant = "'/><disk/>" }, "kvm-a lends its volumes without a grant that could be used"},
-		"a huge grant":                {func(a *api.LendAnswer) { a.Grant = strings.Repeat("A", 65) }, "kvm-a lends its volumes without a grant that could be used"},
+		"another volume of that name": {func(a *api.LendAnswer) { a.Volumes[0].LVUUID = strings.Repeat("x", 32) }, "vg_san/vm1 is a different volume on this host"},
+		"another VG of that name":     {func(a *api.LendAnswer) { a.Volumes[0].VGUUID = "" }, "vg_san/vm1 is a different volume on this host"},
+		"no such volume here":         {func(a *api.LendAnswer) { a.Volumes[0].Name = "vg_san/none" }, "a volume of the guest is unavailable on the destination host: volume none does not exist in volume group vg_san"},
+		"no such VG here":             {func(a *api.LendAnswer) { a.Volumes[0].Name = "vg_none/vm1" }, "a volume of the guest is unavailable on the destination host: volume group vg_none was not found"},
+		"not shared here":             {func(a *api.LendAnswer) { a.Volumes[0].Name = "vg_plain/vm1" }, "a volume of the guest is unavailable on the destination host"},
+		"no name":                     {func(a *api.LendAnswer) { a.Volumes[0].Name = "-an" }, "invalid logical volume \"-an\""},
+		"a role of a later release":   {func(a *api.LendAnswer) { a.Volumes[0].Role = "witness" }, `the source host uses vg_san/vm1 in role "witness", which this version does not support`},
+		"not the guest's":             {func(a *api.LendAnswer) { a.Volumes = nil }, "the definition of vm1 refers to vg_san/vm1, but the guest does not use that volume on kvm-a"},
+		"no grant":                    {func(a *api.LendAnswer) { a.Grant = "" }, "kvm-a returned an invalid migration grant"},
+		"a grant that is markup":      {func(a *api.LendAnswer) { a.Grant = "'/><disk/>" }, "kvm-a returned an invalid migration grant"},
+		"a huge grant":                {func(a *api.LendAnswer) { a.Grant = strings.Repeat("A", 65) }, "kvm-a returned an invalid migration grant"},
 		"twice":                       {func(a *api.LendAnswer) { a.Volumes = append(a.Volumes, a.Volumes[0]) }, ""},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -73,12 +73,12 @@ func TestGrantOfAnother(t *testing.T) {
 		require.NoError(t, err)
 		grant = holds[0].Grant.ID
 		assert.True(t, ask("kvm-b", UUID(1), grant).Good)
-		assert.Equal(t, api.GrantAnswer{Reason: "kvm-a has not lent it, or taken it back"}, ask("kvm-c", UUID(1), grant), "a stranger's")
+		assert.Equal(t, api.GrantAnswer{Reason: "kvm-a did not issue the grant or has revoked it"}, ask("kvm-c", UUID(1), grant), "a stranger's")
 		assert.False(t, ask("kvm-b", UUID(2), grant).Good, "another guest's")
 		assert.False(t, ask("kvm-b", UUID(1), grant+"A").Good)
 		assert.False(t, ask("kvm-b", UUID(1), "").Good)
 		_, err = a.Engine().Share(ctx, "kvm-c", api.LendRequest{UUID: UUID(1), Guest: "vm1"})
-		require.ErrorContains(t, err, "guest vm1 is being migrated to kvm-b already")
+		require.ErrorContains(t, err, "guest vm1 is already being migrated to kvm-b")
 		assert.True(t, ask("kvm-b", UUID(1), grant).Good, "and nothing has become of it")
 		return nil
 	}}))
@@ -125,10 +125,10 @@ func TestTwoHostsWithOneName(t *testing.T) {
 	id := fault(t, c, san.Fault{Kind: san.FaultGarbage, Host: "kvm-b", Tool: "sanlock", Match: "host_status", Stdout: strings.ReplaceAll(names, "owner_name=kvm-c", "owner_name=kvm-a")})
 	err = fakevirt.Migrate(ctx, a.Virt, b.Virt, "vm1", fakevirt.MigrateOptions{})
 	require.Error(t, err)
-	assert.Contains(t, err.Error(), "cannot migrate vm1: its volumes are held by kvm-a (host_id 1), and another host has the same name")
+	assert.Contains(t, err.Error(), "cannot migrate vm1: its volumes are held by kvm-a (host_id 1), but two hosts have that name")
 	assert.Equal(t, "ex", a.Mode("vm1"))
 	c.Advance(61 * time.Second) // a look at everything is due
-	problem(t, b, "two hosts have the name kvm-a (host_id 1 and 3): set our_host_name in /etc/sanlock/sanlock.conf of each")
+	problem(t, b, "two hosts are named kvm-a (host_id 1 and 3), so guests cannot be migrated from or to them; set a unique our_host_name in /etc/sanlock/sanlock.conf on each host")
 	require.NoError(t, c.SAN.ClearFaults(id))
 	require.NoError(t, fakevirt.Migrate(ctx, a.Virt, b.Virt, "vm1", fakevirt.MigrateOptions{}))
 }

@@ -32,7 +32,7 @@ func stillCounts(t *testing.T, b *Host, cut func()) {
 	t.Helper()
 	assert.Empty(t, b.Engine().FencedHosts(), "it was heard of")
 	cut()
-	startFails(t, b, "kvm-a is a member of vg_plain and does not say")
+	startFails(t, b, "kvm-a, a member of vg_plain, did not report its claims")
 }
 
 // A refusal is an answer, too: that host is not off.
@@ -49,12 +49,12 @@ func TestClaimsOfAFencedHostThatCannotTell(t *testing.T) {
 	_, b, heal, cut := fencedInError(t)
 	b.c.Tamper = func(path string, answer any) (any, error) {
 		if path == api.RoutePeerClaims {
-			return nil, api.NewError(api.KindUnknown, "virtlvmd has not finished its first look at this host")
+			return nil, api.NewError(api.KindUnknown, "virtlvmd has not finished its initial scan of this host")
 		}
 		return answer, nil
 	}
 	heal()
-	startFails(t, b, "kvm-a is a member of vg_plain and refuses: virtlvmd has not finished its first look")
+	startFails(t, b, "kvm-a, a member of vg_plain, refused the request: virtlvmd has not finished its initial scan")
 	stillCounts(t, b, cut)
 }
 
@@ -80,7 +80,7 @@ func TestClaimsOfAHostThatAsksMeanwhile(t *testing.T) {
 		return to == "kvm-a"
 	}
 	_, err := b.Engine().DeclareFenced(ctx, api.FencedRequest{Host: "kvm-a"}, "tester")
-	require.ErrorContains(t, err, "kvm-a has asked something just now, so that it is not off")
+	require.ErrorContains(t, err, "kvm-a has just sent a request, so it is running")
 	assert.Empty(t, b.Engine().FencedHosts())
 	left, err := b.Store().Fenced(ctx)
 	require.NoError(t, err)
@@ -113,12 +113,12 @@ func TestClaimsDeclaredBeforeAReboot(t *testing.T) {
 	assert.Len(t, a.Engine().FencedHosts(), 1, "a restart of the daemon changes nothing")
 	a.PowerCut()
 	b.Boot()
-	startFails(t, b, "kvm-a is a member of vg_plain and does not say")
+	startFails(t, b, "kvm-a, a member of vg_plain, did not report its claims")
 	declare(b, "kvm-a")
 	require.NoError(t, b.Virt.Start(ctx, "vm1"))
 	cutOff(c, "kvm-b")
 	a.Boot()
-	startFails(t, a, "kvm-b is a member of vg_plain and does not say")
+	startFails(t, a, "kvm-b, a member of vg_plain, did not report its claims")
 	assert.Equal(t, []string{"kvm-b"}, active(hosts))
 	assert.Contains(t, a.Engine().Status(ctx).Events[0].Text, "kvm-b was declared fenced (by tester, at ")
 	left, err := a.Store().Fenced(ctx)
@@ -144,7 +144,7 @@ func TestClaimsThatMakeNoSense(t *testing.T) {
 				}
 				return answer, nil
 			}
-			startFails(t, hosts[1], "kvm-a is a member of vg_plain, and what it says it has of it makes no sense")
+			startFails(t, hosts[1], "kvm-a, a member of vg_plain, reported invalid claims")
 			assert.Equal(t, []string{"kvm-a"}, active(hosts))
 		})
 	}
@@ -158,18 +158,18 @@ func TestClaimsOfTwoHostsWithOneName(t *testing.T) {
 	require.NoError(t, a.Virt.Destroy(ctx, "vm1"))
 	q := api.ClaimsQuery{VG: "vg_plain", Members: []string{"kvm-a", "kvm-b"}, BootID: "copy-boot-1", LVs: []string{}}
 	_, err := b.Engine().Claims(ctx, "kvm-a", q)
-	require.ErrorContains(t, err, "two hosts are called kvm-a: one asks kvm-b, and another one is reached from there under that name")
+	require.ErrorContains(t, err, "two hosts are named kvm-a: the one that contacted kvm-b is not the one reachable under that name")
 	require.NoError(t, a.Virt.Start(ctx, "vm1"), "the one that is meant is still answered")
 	require.NoError(t, a.Virt.Destroy(ctx, "vm1"))
 
 	nameless := q
 	nameless.BootID = ""
 	_, err = b.Engine().Claims(ctx, "kvm-a", nameless)
-	require.ErrorContains(t, err, "kvm-a does not say from which boot it asks")
+	require.ErrorContains(t, err, "kvm-a did not send its boot ID")
 
 	cut := cutOff(c, "kvm-a")
 	_, err = b.Engine().Claims(ctx, "kvm-a", q)
-	require.ErrorContains(t, err, "kvm-b cannot ask kvm-a back whether there is one host of that name alone")
+	require.ErrorContains(t, err, "kvm-b cannot connect back to kvm-a to verify that the host name is unique")
 	assert.Equal(t, api.KindUnknown, api.KindOf(err))
 
 	cut("")

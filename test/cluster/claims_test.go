@@ -100,7 +100,7 @@ func TestClaimsSeeWhatIsActive(t *testing.T) {
 	a, b := hosts[0], hosts[1]
 	_, err := b.Run("lvchange", "-ay", "vg_plain/vm1")
 	require.NoError(t, err)
-	startFails(t, a, "vg_plain/vm1 is active on kvm-b, and virtlvm has not activated it there; whoever did can run 'lvchange -an vg_plain/vm1' on kvm-b")
+	startFails(t, a, "vg_plain/vm1 is active on kvm-b but was not activated by virtlvm; to deactivate it, run 'lvchange -an vg_plain/vm1' on kvm-b")
 
 	// There it may be used; its device is refreshed, it may be old.
 	require.NoError(t, b.Virt.Start(ctx, "vm1"))
@@ -115,7 +115,7 @@ func TestClaimsNeedTheSameMembers(t *testing.T) {
 	_, hosts := claiming(t, "kvm-a", "kvm-b", "kvm-c")
 	a, b := hosts[0], hosts[1]
 	b.setMembers("vg_plain", "kvm-a", "kvm-b")
-	startFails(t, a, "the members of vg_plain are kvm-a, kvm-b, kvm-c on kvm-a, and kvm-a, kvm-b on kvm-b; make them the same in virtlvm.toml on all hosts")
+	startFails(t, a, "the members of vg_plain are kvm-a, kvm-b, kvm-c on kvm-a, but kvm-a, kvm-b on kvm-b; configure the same members in virtlvm.toml on all hosts")
 	startFails(t, b, "the members of vg_plain are")
 	startFails(t, hosts[2], "the members of vg_plain are")
 	b.setMembers("vg_plain", "kvm-a", "kvm-b", "kvm-c")
@@ -132,24 +132,24 @@ func TestClaimsSilenceAndFencing(t *testing.T) {
 	a, b, other := hosts[0], hosts[1], hosts[2]
 	require.NoError(t, a.Virt.Start(ctx, "vm1"))
 	_, err := b.Engine().DeclareFenced(ctx, api.FencedRequest{Host: "kvm-a"}, "tester")
-	require.ErrorContains(t, err, "kvm-a answers, so that it is not off")
+	require.ErrorContains(t, err, "kvm-a is responding and cannot be declared fenced")
 	_, err = b.Engine().DeclareFenced(ctx, api.FencedRequest{Host: "kvm-x"}, "tester")
-	require.ErrorContains(t, err, "kvm-x is no member")
+	require.ErrorContains(t, err, "kvm-x is not a member")
 	_, err = b.Engine().DeclareFenced(ctx, api.FencedRequest{Host: "kvm-b"}, "tester")
-	require.ErrorContains(t, err, "kvm-b is this host, which is not off")
+	require.ErrorContains(t, err, "kvm-b is the local host and cannot be declared fenced")
 	_, err = b.Engine().DeclareFenced(ctx, api.FencedRequest{Host: "kvm-a", Withdraw: true}, "tester")
-	require.ErrorContains(t, err, "kvm-a is not declared fenced on kvm-b; those that are: none")
+	require.ErrorContains(t, err, "kvm-a is not declared fenced on kvm-b; fenced hosts: none")
 
 	a.PowerCut()
-	startFails(t, b, "kvm-a is a member of vg_plain and does not say what it has of it (cannot reach kvm-a: no answer), so that nothing of it is activated here; bring that host back or, if it is surely off, run 'virtlvm host fenced kvm-a' on kvm-b")
+	startFails(t, b, "kvm-a, a member of vg_plain, did not report its claims (cannot reach kvm-a: no answer), so no volume in the group can be activated; bring that host back online or, if you are certain that it is powered off, run 'virtlvm host fenced kvm-a' on kvm-b")
 	_, err = b.Engine().DeclareFenced(ctx, api.FencedRequest{Host: "kvm-a"}, "tester")
 	require.NoError(t, err)
-	startFails(t, other, "kvm-a is a member of vg_plain and does not say") // it has not been told
+	startFails(t, other, "kvm-a, a member of vg_plain, did not report its claims") // it has not been told
 	_, err = b.Engine().DeclareFenced(ctx, api.FencedRequest{Host: "kvm-aa", Withdraw: true}, "tester")
-	require.ErrorContains(t, err, "kvm-aa is not declared fenced on kvm-b; those that are: kvm-a")
+	require.ErrorContains(t, err, "kvm-aa is not declared fenced on kvm-b; fenced hosts: kvm-a")
 	_, err = b.Engine().DeclareFenced(ctx, api.FencedRequest{Host: "kvm-a", Withdraw: true}, "tester")
 	require.NoError(t, err)
-	startFails(t, b, "kvm-a is a member of vg_plain and does not say")
+	startFails(t, b, "kvm-a, a member of vg_plain, did not report its claims")
 	_, err = b.Engine().DeclareFenced(ctx, api.FencedRequest{Host: "kvm-a"}, "tester")
 	require.NoError(t, err)
 	b.StopDaemon()
@@ -163,15 +163,15 @@ func TestClaimsSilenceAndFencing(t *testing.T) {
 	assert.Empty(t, b.Engine().FencedHosts())
 	require.NoError(t, b.Virt.Destroy(ctx, "vm1"))
 	cutOff(c, "kvm-a")
-	startFails(t, b, "kvm-a is a member of vg_plain and does not say")
-	startFails(t, a, "kvm-b is a member of vg_plain and does not say")
+	startFails(t, b, "kvm-a, a member of vg_plain, did not report its claims")
+	startFails(t, a, "kvm-b, a member of vg_plain, did not report its claims")
 
 	// The site's own word.
 	b.fenceStatus = func(string) (bool, error) { return false, errors.New("no answer from the power switch") }
-	startFails(t, b, "kvm-a is a member of vg_plain and does not say")
+	startFails(t, b, "kvm-a, a member of vg_plain, did not report its claims")
 	b.fenceStatus = func(host string) (bool, error) { return host == "kvm-a", nil }
 	require.NoError(t, b.Virt.Start(ctx, "vm1"))
-	startFails(t, a, "kvm-b is a member of vg_plain and does not say")
+	startFails(t, a, "kvm-b, a member of vg_plain, did not report its claims")
 }
 
 // Declared off by mistake: that it is heard of is enough.
@@ -186,7 +186,7 @@ func TestClaimsOfAHostFencedInError(t *testing.T) {
 	cut("") // before anything was started
 	startFails(t, b, "is claimed exclusively by kvm-a")
 	cut("kvm-a")
-	startFails(t, b, "kvm-a is a member of vg_plain and does not say")
+	startFails(t, b, "kvm-a, a member of vg_plain, did not report its claims")
 	assert.Contains(t, b.Engine().Status(ctx).Events[0].Text, "kvm-a was declared fenced (by tester, at ")
 }
 
@@ -234,7 +234,7 @@ func TestClaimsMigrate(t *testing.T) {
 	require.NoError(t, fakevirt.Migrate(ctx, a.Virt, b.Virt, "vm1", fakevirt.MigrateOptions{Step: func(s fakevirt.Step) error {
 		if s == fakevirt.StepPerforming {
 			during = mode(a) + " " + mode(b)
-			startFails(t, other, "vg_plain/vm1 is claimed shared by kvm-a for guest vm1")
+			startFails(t, other, "vg_plain/vm1 is claimed in shared mode by kvm-a for guest vm1")
 		}
 		return nil
 	}}))
@@ -263,7 +263,7 @@ func TestClaimsOutliveTheDaemon(t *testing.T) {
 	require.NoError(t, a.Virt.Start(ctx, "vm1"))
 	settled(t, a)
 	a.StopDaemon()
-	startFails(t, b, "kvm-a is a member of vg_plain and does not say")
+	startFails(t, b, "kvm-a, a member of vg_plain, did not report its claims")
 	a.StartDaemon()
 	startFails(t, b, "is claimed exclusively by kvm-a for guest vm1")
 	settled(t, a)
@@ -288,7 +288,7 @@ func TestClaimsChangeNoMetadata(t *testing.T) {
 	_, hosts := claiming(t, "kvm-a", "kvm-b")
 	a := hosts[0]
 	_, err := a.Engine().Create(ctx, activation.Work{Key: "one"}, "vg_plain/new", 4<<20)
-	require.ErrorContains(t, err, "volume group vg_plain has no lvmlockd, so that no volume in it is made")
+	require.ErrorContains(t, err, "volume group vg_plain does not use lvmlockd, so virtlvm cannot create")
 }
 
 // measured is a network that notes how many volumes one question is about.
@@ -369,7 +369,7 @@ func TestClaimsMigrateBesideASilentMember(t *testing.T) {
 	settled(t, a)
 	cut := cutOff(c, "kvm-c")
 	err := fakevirt.Migrate(ctx, a.Virt, b.Virt, "vm1", fakevirt.MigrateOptions{})
-	require.ErrorContains(t, err, "kvm-c is a member of vg_plain and does not say")
+	require.ErrorContains(t, err, "kvm-c, a member of vg_plain, did not report its claims")
 	assert.Equal(t, []string{"kvm-a"}, active(hosts))
 	settled(t, a)
 	assert.Equal(t, 1, a.Engine().Status(ctx).Holds.Exclusive)

@@ -46,7 +46,7 @@ func TestToolsMisbehave(t *testing.T) {
 		left string // lock mode afterwards, while the fault is there
 	}{
 		"lvs missing":                {san.Fault{Kind: san.FaultMissing, Tool: "lvs"}, "cannot run lvs", "un"},
-		"lvs garbage":                {san.Fault{Kind: san.FaultGarbage, Tool: "lvs"}, "cannot understand the answer of lvs", "un"},
+		"lvs garbage":                {san.Fault{Kind: san.FaultGarbage, Tool: "lvs"}, "cannot parse the output of lvs", "un"},
 		"lvs warns":                  {san.Fault{Kind: san.FaultWarnings, Tool: "lvs"}, "", "ex"},
 		"lvs hangs":                  {san.Fault{Kind: san.FaultHang, Tool: "lvs"}, "cannot read volume group vg_san", "un"},
 		"lvchange missing":           {san.Fault{Kind: san.FaultMissing, Tool: "lvchange", Times: 1}, "cannot run lvchange", "un"},
@@ -54,8 +54,8 @@ func TestToolsMisbehave(t *testing.T) {
 		"lock but no device":         {san.Fault{Kind: san.FaultActivate, Tool: "lvchange", Times: 1}, "vg_san/vm1", "un"},
 		"lvmlockctl garbage":         {san.Fault{Kind: san.FaultGarbage, Tool: "lvmlockctl", Stdout: "what?\n", Times: 1}, "locks", "un"},
 		"lvmlockctl missing":         {san.Fault{Kind: san.FaultMissing, Tool: "lvmlockctl"}, "lvmlock", "un"},
-		"killed by SIGTERM mid-way":  {san.Fault{Kind: san.FaultHang, Tool: "lvchange", Match: "-aey", Times: 1}, "was ended by its deadline", "un"},
-		"done, but the answer hangs": {san.Fault{Kind: san.FaultHang, After: true, Tool: "lvchange", Match: "-aey", Times: 1}, "was ended by its deadline", "un"},
+		"killed by SIGTERM mid-way":  {san.Fault{Kind: san.FaultHang, Tool: "lvchange", Match: "-aey", Times: 1}, "timed out and was terminated", "un"},
+		"done, but the answer hangs": {san.Fault{Kind: san.FaultHang, After: true, Tool: "lvchange", Match: "-aey", Times: 1}, "timed out and was terminated", "un"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
@@ -103,7 +103,7 @@ func TestStuckCommandStopsItsGroupAlone(t *testing.T) {
 		require.NoError(t, h.Virt.Start(ctx, "vm3"))
 		id := fault(t, c, san.Fault{Kind: san.FaultHang, Stuck: true, Tool: "lvchange", Match: "vg_san/vm1", Times: 1})
 
-		refused(t, h, "has passed its deadline and still runs")
+		refused(t, h, "timed out and is still running")
 		began := time.Now()
 		refused(t, h, "vg_san is stuck: 'lvchange -aey vg_san/vm1'")
 		assert.Less(t, time.Since(began), time.Second, "at once")
@@ -164,7 +164,7 @@ func TestFailedUnlockIsNotCalledReleased(t *testing.T) {
 	require.Len(t, s.Pending, 1)
 	assert.Equal(t, "vg_san/vm1", s.Pending[0].Volume)
 	assert.Equal(t, "lock without dm", s.Pending[0].Actual)
-	assert.Contains(t, s.Pending[0].Reason, "could not be dropped")
+	assert.Contains(t, s.Pending[0].Reason, "could not be released")
 	require.NoError(t, c.SAN.ClearFaults(id))
 	settled(t, h)
 	assert.Equal(t, "un", h.Mode("vm1"))
@@ -249,7 +249,7 @@ func TestUnknownStatusFileKeepsEverything(t *testing.T) {
 	h.c.Advance(10 * time.Minute)
 	h.Engine().Kick()
 	require.Eventually(t, func() bool { return len(h.Engine().Status(ctx).Problems) > 0 }, patience, 5*time.Millisecond)
-	assert.Contains(t, h.Engine().Status(ctx).Problems[0], "its guest counts as running")
+	assert.Contains(t, h.Engine().Status(ctx).Problems[0], "its guest is assumed to be running")
 	assert.Equal(t, "ex", h.Mode("vm1"), "unknown is never gone")
 	require.NoError(t, os.WriteFile(path, good, 0o600))
 }

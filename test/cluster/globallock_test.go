@@ -25,7 +25,7 @@ func TestGlobalLockHeldElsewhere(t *testing.T) {
 	ends(t, b, "un")
 	require.NoError(t, a.Virt.Start(ctx, "vm1"))
 	ends(t, a, "ex")
-	problem := "cannot read this host: another host holds LVM's global lock: try again"
+	problem := "cannot read this host: another host holds the LVM global lock; try again"
 	assert.Contains(t, a.Engine().Status(ctx).Problems, problem)
 	require.NoError(t, c.SAN.ClearFaults(id))
 	_, err := a.Engine().ManagedVGs(ctx, "")

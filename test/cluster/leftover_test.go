@@ -87,9 +87,9 @@ func cutOffs(t *testing.T, h *Host) int {
 	return n
 }
 
-const mayHaveRun = "guest vm1 is paused here after a migration to kvm-b, and may have run there since: if it has, run 'virsh destroy vm1' on kvm-a and start it anew, else 'virsh resume vm1'"
+const mayHaveRun = "guest vm1 is paused on this host after a migration to kvm-b and may have run there since; if it has, run 'virsh destroy vm1' on kvm-a and start it again, otherwise run 'virsh resume vm1'"
 
-const isHere = "guest vm1 runs on kvm-b, and a paused left-over of it is here"
+const isHere = "guest vm1 is running on kvm-b, and this host has a paused stale source domain"
 
 func TestLeftOverIsIsolated(t *testing.T) {
 	c, a, b := two(t)
@@ -98,7 +98,7 @@ func TestLeftOverIsIsolated(t *testing.T) {
 	define(t, a, "vm2", 2, Disk{Path: "vm2"})
 	require.NoError(t, a.Virt.Start(ctx, "vm2"))
 	leftOver(t, a, b)
-	problem(t, a, isHere+", cut off from its volumes: run 'virsh destroy vm1' on kvm-a, never 'virsh resume'")
+	problem(t, a, isHere+", isolated from its volumes: run 'virsh destroy vm1' on kvm-a, never 'virsh resume'")
 	assert.Equal(t, "error", target(t, a))
 	assert.False(t, canWrite(a, "vm1"))
 	assert.Equal(t, "linear", target(t, b))
@@ -110,12 +110,12 @@ func TestLeftOverIsIsolated(t *testing.T) {
 	a.StopDaemon()
 	assert.Equal(t, "error", target(t, a))
 	a.StartDaemon()
-	problem(t, a, isHere+", cut off from its volumes")
+	problem(t, a, isHere+", isolated from its volumes")
 	assert.Equal(t, 1, cutOffs(t, a))
 
 	// Somebody resumes it all the same.
 	require.NoError(t, a.Virt.Resume(ctx, "vm1"))
-	problem(t, a, "guest vm1 runs on kvm-b, and what its migration left over here has been resumed; it is cut off from its volumes and writes nothing: run 'virsh destroy vm1' on kvm-a")
+	problem(t, a, "guest vm1 is running on kvm-b, and its stale source domain on this host was resumed; the stale domain is isolated from its volumes and cannot write: run 'virsh destroy vm1' on kvm-a")
 	assert.False(t, canWrite(a, "vm1"))
 	assert.Equal(t, "sh sh", a.Mode("vm1")+" "+b.Mode("vm1"))
 
@@ -140,10 +140,10 @@ func TestIsolatedLeftOverStaysSo(t *testing.T) {
 	_, a, b := two(t)
 	a.isolate.Store(true)
 	leftOver(t, a, b)
-	problem(t, a, "cut off from its volumes")
+	problem(t, a, "isolated from its volumes")
 	require.NoError(t, b.Virt.Destroy(ctx, "vm1"))
 	ends(t, b, "un")
-	problem(t, a, "guest vm1 ran on kvm-b and does not now; what its migration left over here is out of date and cut off from its volumes: run 'virsh destroy vm1' on kvm-a, never 'virsh resume'")
+	problem(t, a, "guest vm1 ran on kvm-b and is no longer running there; its source domain on this host is stale and isolated from its volumes: run 'virsh destroy vm1' on kvm-a, never 'virsh resume'")
 	assert.Equal(t, "error", target(t, a))
 
 	// Long after, when the journal has forgotten how it came, its table still tells.
@@ -151,7 +151,7 @@ func TestIsolatedLeftOverStaysSo(t *testing.T) {
 	require.NoError(t, err)
 	a.StopDaemon()
 	a.StartDaemon()
-	problem(t, a, "is out of date and cut off from its volumes")
+	problem(t, a, "is out of date and isolated from its volumes")
 	require.NoError(t, a.Virt.Destroy(ctx, "vm1"))
 	ends(t, a, "un")
 	require.NoError(t, a.Virt.Start(ctx, "vm1"))
@@ -162,13 +162,13 @@ func TestIsolatedLeftOverStaysSo(t *testing.T) {
 // Without that it keeps its share, and is told of until somebody ends it: who resumes it would write
 // old memory over what the guest has written since.
 func TestLeftOverIsOutOfDate(t *testing.T) {
-	const outOfDate = "guest vm1 ran on kvm-b and does not now; what its migration left over here is out of date: run 'virsh destroy vm1' on kvm-a, never 'virsh resume'"
+	const outOfDate = "guest vm1 ran on kvm-b and is no longer running there; its source domain on this host is stale: run 'virsh destroy vm1' on kvm-a, never 'virsh resume'"
 	stays := func(t *testing.T, a, b *Host) {
 		t.Helper()
 		problem(t, a, outOfDate)
 		assert.Equal(t, "sh", a.Mode("vm1"))
 		err := fakevirt.Migrate(ctx, a.Virt, b.Virt, "vm1", fakevirt.MigrateOptions{})
-		require.ErrorContains(t, err, "guest vm1 is paused on kvm-a, left there by its migration to kvm-b")
+		require.ErrorContains(t, err, "guest vm1 was left paused on kvm-a by its migration to kvm-b")
 		require.NoError(t, a.Virt.Destroy(ctx, "vm1"))
 		ends(t, a, "un")
 		require.NoError(t, b.Virt.Start(ctx, "vm1"))
@@ -208,7 +208,7 @@ func TestLeftOverIsLeftAlone(t *testing.T) {
 		a.isolate.Store(true)
 		c.Cut = func(from, to, _ string) bool { return from == "kvm-a" && to == "kvm-b" }
 		leftOver(t, a, b)
-		problem(t, a, "guest vm1 is paused here after a migration to kvm-b that cannot be asked about: find out where it runs before resuming it here (cannot reach kvm-b: no answer)")
+		problem(t, a, "guest vm1 is paused on this host after a migration to kvm-b, which cannot be queried; check where the guest is running before you resume it (cannot reach kvm-b: no answer)")
 		assert.True(t, canWrite(a, "vm1"))
 		assert.Zero(t, cutOffs(t, a))
 	})
@@ -234,7 +234,7 @@ func TestLeftOverIsLeftAlone(t *testing.T) {
 		define(t, a, "vm1", 1, Disk{Path: "vm1"})
 		require.NoError(t, a.Virt.Start(ctx, "vm1"))
 		leftOver(t, a, b)
-		problem(t, a, isHere+" that cannot be cut off from its volumes (vg_san/vm1 is not cut off: its device is not linear but striped): run 'virsh destroy vm1'")
+		problem(t, a, isHere+" that cannot be isolated from its volumes (cannot isolate vg_san/vm1: its device is not linear (targets: striped)): run 'virsh destroy vm1'")
 		assert.Equal(t, "striped", target(t, a))
 	})
 	t.Run("where dmsetup fails", func(t *testing.T) {
@@ -242,10 +242,10 @@ func TestLeftOverIsLeftAlone(t *testing.T) {
 		a.isolate.Store(true)
 		id := fault(t, c, san.Fault{Kind: san.FaultExit, Tool: "dmsetup", Match: "wipe_table", Stderr: "device-mapper: reload ioctl on vg_san-vm1 (253:0) failed: Device or resource busy\nCommand failed.\n"})
 		leftOver(t, a, b)
-		problem(t, a, "that cannot be cut off from its volumes (vg_san/vm1 is not cut off: ")
+		problem(t, a, "that cannot be isolated from its volumes (cannot isolate vg_san/vm1: ")
 		assert.Equal(t, "linear", target(t, a))
 		require.NoError(t, c.SAN.ClearFaults(id))
-		problem(t, a, isHere+", cut off from its volumes")
+		problem(t, a, isHere+", isolated from its volumes")
 		assert.Equal(t, "error", target(t, a))
 	})
 }
@@ -257,7 +257,7 @@ func TestStartOnAVolumeThatIsCutOff(t *testing.T) {
 	require.NoError(t, err)
 	_, err = a.Run("dmsetup", "wipe_table", "vg_san-vm1")
 	require.NoError(t, err)
-	refused(t, a, "vg_san/vm1 is cut off on this host (its device has an error table)")
+	refused(t, a, "vg_san/vm1 is isolated on this host (its device has an error table")
 	_, err = a.Run("lvchange", "-an", "vg_san/vm1")
 	require.NoError(t, err)
 	require.NoError(t, a.Virt.Start(ctx, "vm1"))

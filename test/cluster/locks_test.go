@@ -258,7 +258,7 @@ func TestTransferRefused(t *testing.T) {
 
 	_, err := a.Run("lvchange", "-aey", "vg_san/hand")
 	require.NoError(t, err)
-	refusedMove(t, o, "kvm-b", "vg_san/hand", api.KindInUse, "was not activated by virtlvm on kvm-a (ex); whoever did can run 'lvchange -an vg_san/hand' there")
+	refusedMove(t, o, "kvm-b", "vg_san/hand", api.KindInUse, "was not activated by virtlvm on kvm-a (ex); to deactivate it, run 'lvchange -an vg_san/hand' on that host")
 	assert.Equal(t, "ex", a.Mode("hand"))
 
 	move(t, o, "kvm-a", "vg_san/open")
@@ -271,12 +271,12 @@ func TestTransferRefused(t *testing.T) {
 	require.NoError(t, err)
 	refusedMove(t, o, "kvm-b", "vg_san/tagged", api.KindUnsupported, "is tagged virtlvm.shared")
 
-	refusedMove(t, o, "kvm-x", "vg_san/open", api.KindNotFound, "there is no host kvm-x in the lockspace of vg_san; those that are up: kvm-a, kvm-b, kvm-c")
+	refusedMove(t, o, "kvm-x", "vg_san/open", api.KindNotFound, "host kvm-x is not in the lockspace of vg_san; live hosts: kvm-a, kvm-b, kvm-c")
 	refusedMove(t, o, "kvm-a", "vg_san/none", api.KindNotFound, "there is no volume none")
-	refusedMove(t, o, "kvm-a", "vg_none/x", api.KindNotFound, "there is no volume group vg_none")
+	refusedMove(t, o, "kvm-a", "vg_none/x", api.KindNotFound, "volume group vg_none was not found")
 	refusedMove(t, o, "kvm-a", "vg_plain/x", api.KindOutOfScope, "not managed by virtlvm")
 	refusedMove(t, o, "-oProxyCommand=x", "vg_san/open", api.KindBadRequest, "is not a name of a host")
-	refusedMove(t, o, "kvm-a", "../x", api.KindBadRequest, "cannot be a logical volume")
+	refusedMove(t, o, "kvm-a", "../x", api.KindBadRequest, "invalid logical volume")
 	for _, req := range []api.TransferRequest{{To: "kvm-a"}, {To: "kvm-a", Guest: "vm1", Volumes: []string{"vg_san/open"}}} {
 		_, err = o.Locks().Transfer(ctx, req, "test")
 		assert.Equal(t, api.KindBadRequest, api.KindOf(err))
@@ -285,13 +285,13 @@ func TestTransferRefused(t *testing.T) {
 	// To a host whose daemon does not answer, whose lockspace is not started, or that is
 	// not the one it says: refused before anything changes.
 	a.StopDaemon()
-	refusedMove(t, o, "kvm-a", "vg_san/open", api.KindUnreachable, "vg_san/open stays where it is: cannot reach kvm-a: no answer")
+	refusedMove(t, o, "kvm-a", "vg_san/open", api.KindUnreachable, "vg_san/open was not transferred: cannot reach kvm-a: no answer")
 	a.StartDaemon()
 	require.NoError(t, a.Virt.Destroy(ctx, "vm1"))
 	_, err = a.Run("lvchange", "-an", "vg_san/hand")
 	require.NoError(t, err)
 	require.NoError(t, a.LVM.LockStop("vg_san"))
-	refusedMove(t, o, "kvm-a", "vg_san/open", api.KindLocking, "kvm-a is not up in the lockspace of vg_san: it is down, or the lockspace is not started there ('vgchange --lockstart vg_san')")
+	refusedMove(t, o, "kvm-a", "vg_san/open", api.KindLocking, "kvm-a is not active in the lockspace of vg_san: the host is down or has not started the lockspace ('vgchange --lockstart vg_san')")
 	assert.Equal(t, "ex", b.Mode("open"))
 	_ = c
 }
@@ -302,7 +302,7 @@ func TestTransferDeadHolderAndTarget(t *testing.T) {
 	a.PowerCut()
 	c.Advance(20 * time.Second)
 	refusedMove(t, o, "kvm-b", "vg_san/vm1", api.KindHeld, "vg_san/vm1 is held exclusively by kvm-a, a host that is not renewing its leases (sanlock: fail); sanlock frees it in about ")
-	refusedMove(t, o, "kvm-a", "vg_san/vm1", api.KindLocking, "kvm-a does not renew its leases")
+	refusedMove(t, o, "kvm-a", "vg_san/vm1", api.KindLocking, "kvm-a is not renewing its leases")
 	assert.Contains(t, shown(t, o, "vg_san/vm1"), "lease: kvm-a(ex,fail,active unknown,open unknown)")
 
 	done := make(chan api.TransferResult, 1)
@@ -344,7 +344,7 @@ func TestTransferTakenBack(t *testing.T) {
 			before := shown(t, o, "vg_san/vm1")
 			assert.Contains(t, before, use)
 			id := fault(t, c, san.Fault{Kind: san.FaultExit, Host: "kvm-b", Tool: "lvchange", Match: "-aey", Stderr: "  device-mapper: reload ioctl failed"})
-			refusedMove(t, o, "kvm-b", "vg_san/vm1", api.KindInternal, "kvm-a has taken it back")
+			refusedMove(t, o, "kvm-b", "vg_san/vm1", api.KindInternal, "kvm-a has reacquired the lock")
 			assert.Equal(t, before, shown(t, o, "vg_san/vm1"))
 			assert.NotEqual(t, "ex", b.Mode("vm1"))
 			require.NoError(t, c.SAN.ClearFaults(id))

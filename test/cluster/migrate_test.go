@@ -136,7 +136,7 @@ func TestRowBTypeThatCannotBeShared(t *testing.T) {
 	require.NoError(t, a.Virt.Start(ctx, "vm1"))
 	err = fakevirt.Migrate(ctx, a.Virt, b.Virt, "vm1", fakevirt.MigrateOptions{})
 	require.Error(t, err)
-	assert.Contains(t, err.Error(), "virtlvm: cannot migrate vm1: kvm-a holds its volumes and does not lend them: vg_san/vm1 is of type raid1, which LVM cannot share between two hosts")
+	assert.Contains(t, err.Error(), "virtlvm: cannot migrate vm1: kvm-a holds its volumes and did not share them: vg_san/vm1 is of type raid1, which LVM cannot share between two hosts")
 	ends(t, b, "un")
 	ends(t, a, "ex")
 }
@@ -260,7 +260,7 @@ func TestRowGIsEnded(t *testing.T) {
 		time.Sleep(50 * time.Millisecond)
 		assert.Empty(t, aborts(t, a), "sanlock does not know yet")
 		c.Advance(5 * time.Minute)
-		problem(t, a, "kvm-b is dead, to which guest vm1 is being migrated: libvirt has been told to end that")
+		problem(t, a, "destination host kvm-b failed during the migration of guest vm1; the migration is being aborted")
 		return nil
 	}})
 	require.ErrorIs(t, err, fakevirt.ErrAborted)
@@ -279,7 +279,7 @@ func TestRowGIsReported(t *testing.T) {
 		a.abortJob = func(context.Context, string) error { return errors.New("libvirt does not answer") }
 		b.PowerCut()
 		c.Advance(5 * time.Minute)
-		problem(t, a, "kvm-b is dead, to which guest vm1 is being migrated, and libvirt does not end that (libvirt does not answer): run 'virsh domjobabort vm1' on kvm-a")
+		problem(t, a, "destination host kvm-b failed during the migration of guest vm1, and libvirt could not abort the migration (libvirt does not answer); run 'virsh domjobabort vm1' on kvm-a")
 		return fakevirt.ErrHostGone
 	}})
 	require.Error(t, err)
@@ -340,13 +340,13 @@ func TestSavedAndRunElsewhere(t *testing.T) {
 	require.ErrorContains(t, startSaved(a), "vg_san/vm1 is held exclusively by kvm-b")
 	// libvirt would take the guest in and keep the image, for its next start.
 	require.ErrorContains(t, fakevirt.Migrate(ctx, b.Virt, a.Virt, "vm1", fakevirt.MigrateOptions{}),
-		"it was saved on kvm-a before it ran elsewhere")
+		"the guest has an outdated managed save image on kvm-a")
 	ends(t, a, "un")
 	ends(t, b, "ex")
 	require.NoError(t, b.Virt.Destroy(ctx, "vm1"))
 	ends(t, b, "un")
 	for range 2 {
-		require.ErrorContains(t, startSaved(a), "it was saved here, and kvm-b has had vg_san/vm1 since and may have written it")
+		require.ErrorContains(t, startSaved(a), "kvm-b has held vg_san/vm1 since the guest was saved on this host and may have modified it")
 		assert.Equal(t, "un", a.Mode("vm1"))
 	}
 	// Who knows better takes it once.
@@ -438,13 +438,13 @@ func TestRowJ(t *testing.T) {
 		_, a, b := two(t)
 		err := fakevirt.Migrate(ctx, a.Virt, b.Virt, "vm1", fakevirt.MigrateOptions{CopyStorageAll: true})
 		require.Error(t, err)
-		assert.Contains(t, err.Error(), "would copy its volumes onto themselves; leave that option out, and have its other disks on storage that both hosts share")
+		assert.Contains(t, err.Error(), "would copy its volumes onto themselves; omit that option and move its other disks to shared storage")
 		ends(t, b, "un")
 		ends(t, a, "ex")
 	})
 	t.Run("to itself", func(t *testing.T) {
 		_, a, _ := two(t)
-		require.ErrorContains(t, fakevirt.Migrate(ctx, a.Virt, a.Virt, "vm1", fakevirt.MigrateOptions{}), "guest vm1 already runs on this host")
+		require.ErrorContains(t, fakevirt.Migrate(ctx, a.Virt, a.Virt, "vm1", fakevirt.MigrateOptions{}), "guest vm1 is already running on this host")
 		ends(t, a, "ex")
 	})
 	t.Run("offline", func(t *testing.T) {
@@ -490,7 +490,7 @@ func TestRowN(t *testing.T) {
 	a.Engine().Kick()
 	require.Eventually(t, func() bool {
 		p := a.Engine().Status(ctx).Problems
-		return len(p) == 1 && assert.ObjectsAreEqual("guest vm1 runs on kvm-b, and a paused left-over of it is here: run 'virsh destroy vm1' on kvm-a, never 'virsh resume'", p[0])
+		return len(p) == 1 && assert.ObjectsAreEqual("guest vm1 is running on kvm-b, and this host has a paused stale source domain: run 'virsh destroy vm1' on kvm-a, never 'virsh resume'", p[0])
 	}, patience, 10*time.Millisecond, "%v", a.Engine().Status(ctx).Problems)
 	assert.Equal(t, "sh", a.Mode("vm1"), "never two writers: neither has it alone")
 	assert.Equal(t, "sh", b.Mode("vm1"))
@@ -577,7 +577,7 @@ func TestReaderDuringAMigration(t *testing.T) {
 					}
 					err := other.Virt.Start(ctx, "reader")
 					require.Error(t, err)
-					assert.Contains(t, err.Error(), "vg_san/vm1 is written by guest vm1")
+					assert.Contains(t, err.Error(), "vg_san/vm1 is in use for writing by guest vm1")
 					assert.Equal(t, "un", other.Mode("vm1"))
 				}
 				return nil
@@ -656,9 +656,8 @@ func TestGuestRunsTwice(t *testing.T) {
 	alarm := func(h *Host, other string) bool {
 		h.Engine().Kick()
 		s := h.Engine().Status(ctx)
-		return len(s.Problems) == 1 && s.Problems[0] == "ALARM: guest vm1 runs here and on "+other+" at once, and both write to its volumes: "+
-			"run 'virsh destroy vm1' on one of the two hosts now, and check its file systems" &&
-			len(s.Pending) == 1 && s.Pending[0].Reason == "held shared by "+other+"; taken exclusively when that ends"
+		return len(s.Problems) == 1 && s.Problems[0] == "ALARM: guest vm1 is running on both this host and "+other+", and both write to its volumes; run 'virsh destroy vm1' on one of the hosts immediately, then check its file systems" &&
+			len(s.Pending) == 1 && s.Pending[0].Reason == "held shared by "+other+"; the exclusive lock will be acquired when that host releases it"
 	}
 	require.Eventually(t, func() bool { return alarm(a, "kvm-b") && alarm(b, "kvm-a") }, time.Minute, 20*time.Millisecond,
 		"%v %v", a.Engine().Status(ctx), b.Engine().Status(ctx))
@@ -681,7 +680,7 @@ func TestGuestRunsTwice(t *testing.T) {
 	require.Eventually(t, func() bool {
 		a.Engine().Kick()
 		p := a.Engine().Status(ctx).Problems
-		return len(p) == 1 && p[0] == "guest vm1 runs here, and kvm-b, which shares its volumes, cannot be asked whether it runs there too: cannot reach kvm-b: no answer"
+		return len(p) == 1 && p[0] == "cannot determine whether guest vm1 is also running on kvm-b, which shares its volumes: cannot reach kvm-b: no answer"
 	}, time.Minute, 20*time.Millisecond, "%v", a.Engine().Status(ctx).Problems)
 	c.Cut = nil
 	require.Eventually(t, func() bool { return alarm(a, "kvm-b") }, time.Minute, 20*time.Millisecond)

@@ -51,7 +51,7 @@ func TestCanMigrate(t *testing.T) {
 		"raid1":   {lvs: []san.LVSpec{{Name: "vm1", Type: "raid1"}}, want: "vg_san/vm1 is of type raid1, which LVM cannot share between two hosts"},
 		"mirror":  {lvs: []san.LVSpec{{Name: "vm1", Type: "mirror"}}, want: "vg_san/vm1 is of type mirror, which LVM cannot share between two hosts"},
 		"cache":   {lvs: []san.LVSpec{{Name: "vm1", Type: "cache"}}, want: "vg_san/vm1 is of type cache, which LVM cannot share between two hosts"},
-		"pvmove":  {lvs: []san.LVSpec{{Name: "vm1", Moving: true}}, want: "vg_san/vm1 is being moved by pvmove (try again when that has ended), which LVM cannot share between two hosts"},
+		"pvmove":  {lvs: []san.LVSpec{{Name: "vm1", Moving: true}}, want: "vg_san/vm1 is being moved by pvmove (try again when pvmove has finished), which LVM cannot share between two hosts"},
 		"writecache": {
 			lvs: []san.LVSpec{{Name: "vm1", Type: "writecache"}}, want: "vg_san/vm1 is of type writecache, which LVM cannot share between two hosts",
 		},
@@ -66,12 +66,12 @@ func TestCanMigrate(t *testing.T) {
 		"cached, QEMU of today": {disk: block("vm1", "", "")},
 		"cached, old QEMU": {
 			disk: block("vm1", "", ""), old: true, unsafe: true,
-			want:  "disk vda has cache mode default, with which libvirt migrates only with --unsafe; use none or directsync",
+			want:  "disk vda has cache mode default, which libvirt migrates only with --unsafe; use none or directsync",
 			virsh: "Migration may lead to data corruption if disks use cache other than none or directsync",
 		},
 		"writeback, old QEMU": {
 			disk: block("vm1", " cache='writeback'", ""), old: true, unsafe: true,
-			want:  "disk vda has cache mode writeback, with which libvirt migrates only with --unsafe; use none or directsync",
+			want:  "disk vda has cache mode writeback, which libvirt migrates only with --unsafe; use none or directsync",
 			virsh: "Migration may lead to data corruption if disks use cache other than none or directsync",
 		},
 		"directsync, old QEMU": {disk: block("vm1", " cache='directsync'", ""), old: true},
@@ -79,12 +79,12 @@ func TestCanMigrate(t *testing.T) {
 		"shareable, old QEMU":  {disk: block("vm1", "", "<shareable/>"), old: true},
 		"as a file": {
 			disk: "<disk type='file' device='disk'><driver name='qemu' type='raw' cache='none'/><source file='/dev/vg_san/vm1'/><target dev='vda' bus='virtio'/></disk>",
-			want: "disk vda is declared as a file, which libvirt takes for local and migrates only with --unsafe; declare it as <disk type='block'>", unsafe: true,
+			want: "disk vda is declared as a file, which libvirt treats as local and migrates only with --unsafe; declare it as <disk type='block'>", unsafe: true,
 			virsh: "Migration without shared storage is unsafe",
 		},
 		"beside a file": {
 			disk:  block("vm1", " cache='none'", "") + "<disk type='file' device='disk'><driver name='qemu' type='raw' cache='none'/><source file='/images/data.raw'/><target dev='vdb' bus='virtio'/></disk>",
-			want:  "disk vdb is in a file of this host, /images/data.raw; to migrate it live, have that on storage that both hosts share",
+			want:  "disk vdb is a local file (/images/data.raw); for live migration, move it to shared storage",
 			virsh: "Migration without shared storage is unsafe",
 		},
 		"beside a file that is only read": {
@@ -148,8 +148,8 @@ func TestCannotMigrateMeanwhile(t *testing.T) {
 		_, a, b := two(t)
 		require.NoError(t, fakevirt.Migrate(ctx, a.Virt, b.Virt, "vm1", fakevirt.MigrateOptions{Step: func(s fakevirt.Step) error {
 			if s == fakevirt.StepPerforming {
-				assert.Equal(t, []string{"it is being migrated to kvm-b"}, guestOf(t, a).CannotMigrate)
-				assert.Equal(t, []string{"it is being migrated to here from kvm-a"}, guestOf(t, b).CannotMigrate)
+				assert.Equal(t, []string{"the guest is being migrated to kvm-b"}, guestOf(t, a).CannotMigrate)
+				assert.Equal(t, []string{"the guest is being migrated to this host from kvm-a"}, guestOf(t, b).CannotMigrate)
 			}
 			return nil
 		}}))
@@ -163,7 +163,7 @@ func TestCannotMigrateMeanwhile(t *testing.T) {
 		synctest.Wait() // no look is under way, and none begins before time passes
 		_, err := b.Run("lvchange", "-asy", "vg_san/vm1")
 		require.NoError(t, err)
-		assert.Equal(t, []string{"vg_san/vm1 should be ex and is sh"}, guestOf(t, b).CannotMigrate)
+		assert.Equal(t, []string{"vg_san/vm1 should be ex but is sh"}, guestOf(t, b).CannotMigrate)
 		require.NoError(t, b.Virt.Destroy(ctx, "vm1"))
 		g, err := b.Engine().ListGuests(ctx)
 		require.NoError(t, err)
@@ -191,7 +191,7 @@ func TestPreflightAsksLVMOnce(t *testing.T) {
 	// A look in the background may have found that lvs is missing, too.
 	why := guestOf(t, a).CannotMigrate
 	require.NotEmpty(t, why, "unknown is not yes")
-	assert.Contains(t, strings.Join(why, "; "), "it cannot be told whether LVM can share its volumes: cannot read volume group vg_san")
+	assert.Contains(t, strings.Join(why, "; "), "cannot determine whether LVM can share its volumes: cannot read volume group vg_san")
 	require.NoError(t, c.SAN.ClearFaults(id))
 	require.Eventually(t, func() bool {
 		a.Engine().Kick()

@@ -28,7 +28,7 @@ func TestMigrateBackWhileItIsOpenThere(t *testing.T) {
 		a := c.Hosts["kvm-a"]
 		require.NoError(t, a.LVM.Open("vg_san", "vm1", 1))
 		require.NoError(t, migrate(c, "kvm-a", "kvm-b", fakevirt.MigrateOptions{}))
-		refusedIn(t, c, "kvm-b", "kvm-a", 40*time.Second, "vg_san/vm1 is still ending on this host from before")
+		refusedIn(t, c, "kvm-b", "kvm-a", 40*time.Second, "vg_san/vm1 still has an earlier hold (ending) on this host")
 		require.NoError(t, a.LVM.CloseVolume("vg_san", "vm1", 1))
 	})
 }
@@ -98,7 +98,7 @@ func TestReaderBesideAMigration(t *testing.T) {
 		}
 		require.NoError(t, migrate(c, "kvm-a", "kvm-c", fakevirt.MigrateOptions{}))
 		close(moved)
-		require.ErrorContains(t, <-read, "vg_san/vm1 is written by guest vm1, which is being migrated from or to kvm-c")
+		require.ErrorContains(t, <-read, "vg_san/vm1 is in use for writing by guest vm1, which is being migrated from or to kvm-c")
 	})
 }
 
@@ -112,8 +112,7 @@ func TestAnotherHookDropsTheGrant(t *testing.T) {
 			}
 		}
 		err := migrate(c, "kvm-a", "kvm-b", fakevirt.MigrateOptions{})
-		require.ErrorContains(t, err, "guest vm1 is being migrated to this host from kvm-a; wait for that to end; "+
-			"if it is the migration that is refused, another hook, see /etc/libvirt/hooks/qemu.d, has taken virtlvm's grant out of the domain")
+		require.ErrorContains(t, err, "guest vm1 is being migrated to this host from kvm-a; wait for the migration to finish (if the migration itself fails with this error, another hook in /etc/libvirt/hooks/qemu.d removed the virtlvm grant from the domain XML)")
 		c.awaitSettled(time.Minute)
 		assert.Equal(t, []string{"ex", "un"}, []string{c.Hosts["kvm-a"].Mode(vm1), c.Hosts["kvm-b"].Mode(vm1)})
 	})
@@ -170,7 +169,7 @@ func TestANameThatChangesDuringAStart(t *testing.T) {
 		lvs(t, c, "vm1")
 		c.Advance(10 * time.Second)
 	}))
-	require.ErrorContains(t, <-waits, "vg_san/vm1 is another volume now")
+	require.ErrorContains(t, <-waits, "vg_san/vm1 was replaced by a different volume")
 	assert.Equal(t, "un", a.Mode("vm1"))
 	require.NoError(t, a.Virt.Start(ctx, "vm1"))
 }

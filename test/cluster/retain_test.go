@@ -72,7 +72,7 @@ func TestRetain(t *testing.T) {
 	assert.Equal(t, "lease: kvm-a(ex,live,active yes,open no,retained vm1)", shown(t, b, "vg_san/vm1"))
 	vols, err := a.Engine().Volumes(ctx, "vg_san")
 	require.NoError(t, err)
-	assert.Equal(t, "retained, used by nobody", vols[0].Note)
+	assert.Equal(t, "retained, not in use", vols[0].Note)
 	assert.Empty(t, vols[0].Guests)
 	guests, err := a.Engine().ListGuests(ctx)
 	require.NoError(t, err)
@@ -112,14 +112,14 @@ func TestRetainedIsGivenUpOnlyWhenClosed(t *testing.T) {
 	assert.Equal(t, "ex", a.Mode("vm1"))
 	err = a.Virt.Start(ctx, "vm1")
 	require.Error(t, err, "nor is it shared with a stranger on the same host")
-	assert.Contains(t, err.Error(), "vg_san/vm1 is open on this host (kvm-a) by something that is no guest")
+	assert.Contains(t, err.Error(), "vg_san/vm1 is open on this host (kvm-a), but not by a known guest")
 	assert.Contains(t, shown(t, b, "vg_san/vm1"), "retained vm1", "it goes on being retained")
 	require.NoError(t, a.LVM.CloseVolume("vg_san", "vm1", 0))
 
 	c.Cut = func(string, string, string) bool { return true }
 	err = b.Virt.Start(ctx, "vm1")
 	require.Error(t, err)
-	assert.Contains(t, err.Error(), "(kvm-a was asked for it: cannot reach kvm-a: no answer)")
+	assert.Contains(t, err.Error(), "(release request to kvm-a failed: cannot reach kvm-a: no answer)")
 	c.Cut = nil
 
 	id := fault(t, c, san.Fault{Kind: san.FaultUnlock, Host: "kvm-a", Tool: "lvchange", Match: "-an"})

@@ -280,7 +280,7 @@ func TestStrangerAsksForTheGuest(t *testing.T) {
 		var granted api.LendAnswer
 		err := migrate(c, "kvm-a", "kvm-b", fakevirt.MigrateOptions{Step: safely(c, fakevirt.StepPerforming, func() error {
 			_, err := a.Engine().Share(ctx, "kvm-c", api.LendRequest{UUID: UUID(1), Guest: vm1})
-			assert.ErrorContains(t, err, "guest vm1 is being migrated to kvm-b already")
+			assert.ErrorContains(t, err, "guest vm1 is already being migrated to kvm-b")
 			holds, err := a.Store().Holds(ctx)
 			require.NoError(t, err)
 			for _, h := range holds {
@@ -298,7 +298,7 @@ func TestStrangerAsksForTheGuest(t *testing.T) {
 			return err
 		})})
 		require.True(t, granted.Migrating)
-		require.ErrorContains(t, err, "guest vm1 is being migrated to kvm-c already")
+		require.ErrorContains(t, err, "guest vm1 is already being migrated to kvm-c")
 		c.awaitSettled(time.Minute)
 		assert.Equal(t, "ex", c.Hosts["kvm-b"].Mode(vm1))
 	})
@@ -315,7 +315,7 @@ func TestTwoHostsWithOneID(t *testing.T) {
 		require.Error(t, b.LVM.LockStart("vg_san"))
 		b.StartDaemon()
 		err := migrate(c, "kvm-a", "kvm-b", fakevirt.MigrateOptions{Step: safely(c, "", nil)})
-		require.ErrorContains(t, err, "cannot tell who holds vg_san/vm1")
+		require.ErrorContains(t, err, "cannot determine who holds vg_san/vm1")
 		require.ErrorContains(t, b.Virt.Start(ctx, vm1), "the lockspace of vg_san is not started on this host")
 		assert.Equal(t, "ex", c.Hosts["kvm-a"].Mode(vm1))
 		require.NoError(t, b.LVM.SetID(2))

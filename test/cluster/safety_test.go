@@ -66,7 +66,7 @@ func TestSafetySharedByAnOperatorWhileItMoves(t *testing.T) {
 	require.NoError(t, fakevirt.Migrate(ctx, a.Virt, b.Virt, "vm1", fakevirt.MigrateOptions{Step: func(s fakevirt.Step) error {
 		if s == fakevirt.StepPerforming {
 			_, err := other.Engine().Activate(ctx, api.VolumeRequest{Volume: "vg_san/vm1", Mode: "sh"}, "operator")
-			require.ErrorContains(t, err, "vg_san/vm1 is written by guest vm1, which is being migrated from or to kvm-")
+			require.ErrorContains(t, err, "vg_san/vm1 is in use for writing by guest vm1, which is being migrated from or to kvm-")
 			assert.Equal(t, "un", other.Mode("vm1"))
 		}
 		return nil
@@ -469,7 +469,7 @@ func TestSafetyLeftoverWithoutPid(t *testing.T) {
 			a.Launch()
 		})
 	})
-	t.Run("the host goes down", func(t *testing.T) {
+	t.Run("host shutdown", func(t *testing.T) {
 		leftoverWithoutPid(t, func(a *Host, end func()) {
 			d := a.Daemon()
 			d.stop()
@@ -699,7 +699,7 @@ func TestSafetyStartBesideAForgottenQEMU(t *testing.T) {
 	require.Eventually(t, func() bool { a.Engine().Kick(); return a.Engine().Status(ctx).Holds.Ending == 1 }, patience, 20*time.Millisecond)
 	v := a.Engine().Hook(ctx, hookCall(a, "prepare", Disk{Path: "vm1"}))
 	assert.False(t, v.Allow)
-	assert.Contains(t, v.Message, "vg_san/vm1 is open on this host (kvm-a) by something that is no guest virtlvm knows of")
+	assert.Contains(t, v.Message, "vg_san/vm1 is open on this host (kvm-a), but not by a known guest")
 }
 
 // A volume group whose look hangs costs the others no time, and no more than one process.
@@ -740,7 +740,7 @@ func TestSafetyRenamedUnderAGuest(t *testing.T) {
 			a.StartDaemon()
 		}
 		c.Advance(2 * time.Minute) // the next look is a full one
-		const text = "vg_san/vm1 is not the volume that it was started with"
+		const text = "vg_san/vm1 is not the volume that the guest was started with"
 		require.Eventually(t, func() bool {
 			a.Engine().Kick()
 			return strings.Contains(strings.Join(a.Engine().Status(ctx).Problems, " "), text)

@@ -275,7 +275,7 @@ func TestSameVolumeTwice(t *testing.T) {
 	define(t, a, "vm1", 1, Disk{Path: "disk"}, Disk{Path: "/dev/mapper/vg_san-disk"})
 	err := a.Virt.Start(ctx, "vm1")
 	require.Error(t, err)
-	assert.Contains(t, err.Error(), "vg_san/disk is named twice (disk vda writable, disk vdb writable)")
+	assert.Contains(t, err.Error(), "vg_san/disk is used twice (disk vda as writable, disk vdb as writable)")
 	define(t, a, "vm2", 2, Disk{Path: "disk", Extra: "<readonly/>"}, Disk{Path: "disk", Extra: "<readonly/>"})
 	require.NoError(t, a.Virt.Start(ctx, "vm2"), "reading it twice harms nobody")
 	assert.Equal(t, "sh", a.Mode("disk"))
@@ -342,11 +342,11 @@ func TestReaderOfWhatCannotBeShared(t *testing.T) {
 	// The pool stays active where it was made, and with it the lock.
 	err = b.Virt.Start(ctx, "vm1")
 	require.Error(t, err)
-	assert.Contains(t, err.Error(), "run 'lvchange -an vg_san/cd vg_san/pool' on kvm-a if nothing does")
+	assert.Contains(t, err.Error(), "run 'lvchange -an vg_san/cd vg_san/pool' on kvm-a if it is unused")
 	_, err = a.Run("lvchange", "-an", "vg_san/cd", "vg_san/pool")
 	require.NoError(t, err)
 	require.NoError(t, b.Virt.Start(ctx, "vm1"))
 
 	_, err = b.Engine().Activate(ctx, api.VolumeRequest{Volume: "vg_san/cd", Mode: "sh"}, "operator uid 0")
-	assert.ErrorContains(t, err, "vg_san/cd cannot be activated shared: LVM does not share volumes of type thin")
+	assert.ErrorContains(t, err, "cannot activate vg_san/cd in shared mode: LVM does not support shared activation of type thin")
 }

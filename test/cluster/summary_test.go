@@ -7,10 +7,11 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
+	"virtlvm/internal/api"
 	"virtlvm/internal/engine/health"
 )
 
-// What metrics tell is what has happened.
+// The metrics summary counts holds, changes and passes.
 func TestSummary(t *testing.T) {
 	_, a, b := two(t) // vm1 runs on A
 	s := a.Engine().Summary()
@@ -27,4 +28,19 @@ func TestSummary(t *testing.T) {
 	}, patience, 20*time.Millisecond)
 	assert.Empty(t, s.Pending)
 	assert.Zero(t, s.Problems)
+}
+
+func TestStatusCountsVolumesImmediately(t *testing.T) {
+	r := newRig(t)
+	count := func() (n int) {
+		for _, vg := range r.a.Engine().Status(ctx).VGs {
+			n += vg.Volumes
+		}
+		return n
+	}
+	before := count()
+	r.mustAsk(r.a, api.KindVolumeCreate, api.CreateArgs{Volume: "vg_two/new", Size: rigSize}).end()
+	assert.Equal(t, before+1, count())
+	r.mustAsk(r.a, api.KindVolumeDelete, api.DeleteArgs{Volume: "vg_two/new"}).end()
+	assert.Equal(t, before, count())
 }

@@ -30,20 +30,20 @@ func TestWhere(t *testing.T) {
 	for _, tt := range []struct{ volume, op, on, want string }{
 		{"vg_san/vm1", "", "", "kvm-b, holder, kvm-b holds it exclusively"},
 		{"vg_san/vm1", "resize", "", "kvm-b, holder, kvm-b holds it exclusively"},
-		{"vg_san/vm1", "read", "kvm-c", "kvm-c, explicit, kvm-c was asked for"},
-		{"vg_san/vm1", "read", "kvm-x", "not_found: there is no host kvm-x in the lockspace of vg_san; those that are up: kvm-a, kvm-b, kvm-c"},
-		{"vg_san/vm1", "format", "", "bad_request: there is no operation \"format\"; known: read, write, resize, snapshot, delete"},
-		{"vg_san/base", "read", "", "kvm-c, holder, kvm-c holds it shared"},
-		{"vg_san/base", "resize", "", "held: vg_san/base is shared by kvm-b, kvm-c: to resize it one host must have it alone"},
-		{"vg_san/free", "", "", "kvm-a, up, nobody holds it; kvm-a is the first host that is up in vg_san"},
-		{"vg_san/none", "", "", "not_found: there is no volume none in volume group vg_san"},
+		{"vg_san/vm1", "read", "kvm-c", "kvm-c, explicit, kvm-c was requested"},
+		{"vg_san/vm1", "read", "kvm-x", "not_found: host kvm-x is not in the lockspace of vg_san; live hosts: kvm-a, kvm-b, kvm-c"},
+		{"vg_san/vm1", "format", "", "bad_request: unknown operation \"format\"; use read, write, resize, snapshot or delete"},
+		{"vg_san/base", "read", "", "kvm-c, holder, kvm-c holds it in shared mode"},
+		{"vg_san/base", "resize", "", "held: vg_san/base is shared by kvm-b, kvm-c; the resize operation requires exclusive access"},
+		{"vg_san/free", "", "", "kvm-a, up, no host holds it; kvm-a is the first live host in vg_san"},
+		{"vg_san/none", "", "", "not_found: volume none does not exist in volume group vg_san"},
 	} {
 		assert.Equal(t, tt.want, where(o, tt.volume, tt.op, tt.on), "%s %s", tt.volume, tt.op)
 	}
-	assert.Equal(t, "kvm-b, holder, kvm-b holds it shared", where(a, "vg_san/base", "read", ""), "the first of those that share it")
+	assert.Equal(t, "kvm-b, holder, kvm-b holds it in shared mode", where(a, "vg_san/base", "read", ""), "the first of those that share it")
 
 	a.StopDaemon()
-	assert.Equal(t, "kvm-a, up, nobody holds it; kvm-a is the first host that is up in vg_san (no answer from kvm-a)", where(o, "vg_san/free", "", ""))
+	assert.Equal(t, "kvm-a, up, no host holds it; kvm-a is the first live host in vg_san (no response from kvm-a)", where(o, "vg_san/free", "", ""))
 	id := fault(t, c, san.Fault{Kind: san.FaultExit, Host: "kvm-c", Tool: "sanlock", Match: "direct", ExitCode: 1})
 	assert.Contains(t, where(o, "vg_san/free", "", ""), "unknown: it is not known who holds vg_san/free: ")
 	require.NoError(t, c.SAN.ClearFaults(id))
@@ -54,9 +54,9 @@ func TestWhere(t *testing.T) {
 	b.PowerCut()
 	c.Advance(20 * time.Second)
 	assert.Contains(t, where(o, "vg_san/vm1", "", ""), "held: vg_san/vm1 is held exclusively by kvm-b, a host that is not renewing its leases (sanlock: fail)")
-	assert.Contains(t, where(o, "vg_san/vm1", "", "kvm-b"), "locking: kvm-b does not renew its leases")
+	assert.Contains(t, where(o, "vg_san/vm1", "", "kvm-b"), "locking: kvm-b is not renewing its leases")
 	c.Advance(90 * time.Second)
-	assert.Equal(t, "kvm-a, up, nobody holds it; kvm-a is the first host that is up in vg_san (no answer from kvm-b)", where(o, "vg_san/vm1", "", ""))
+	assert.Equal(t, "kvm-a, up, no host holds it; kvm-a is the first live host in vg_san (no response from kvm-b)", where(o, "vg_san/vm1", "", ""))
 }
 
 func TestHostList(t *testing.T) {
@@ -101,7 +101,7 @@ func TestHostList(t *testing.T) {
 	all, err = o.Locks().HostList(ctx)
 	require.NoError(t, err)
 	assert.Equal(t, -1, all[0].Exclusive)
-	assert.Contains(t, all[0].Problem, "its volumes are not known: cannot read the leases of vg_san")
+	assert.Contains(t, all[0].Problem, "cannot list its volumes: cannot read the leases of vg_san")
 	require.NoError(t, c.SAN.ClearFaults(id))
 }
 
@@ -144,15 +144,15 @@ func TestHandmadeChanges(t *testing.T) {
 	require.NoError(t, err)
 	look()
 	look()
-	events(t, h, "activated vg_san/x: activated on this host, not by virtlvm: vg_san/x (lock sh)")
+	events(t, h, "activated vg_san/x: activated on this host outside virtlvm: vg_san/x (lock sh)")
 	_, err = h.Run("lvchange", "-an", "vg_san/x")
 	require.NoError(t, err)
 	look()
-	events(t, h, "deactivated vg_san/x: deactivated on this host, not by virtlvm: vg_san/x", "activated")
+	events(t, h, "deactivated vg_san/x: deactivated on this host outside virtlvm: vg_san/x", "activated")
 	_, err = h.Run("lvchange", "-aey", "vg_san/x", "vg_san/y", "vg_san/z")
 	require.NoError(t, err)
 	look()
-	events(t, h, "activated vg_san: activated on this host, not by virtlvm: vg_san/x (lock ex), vg_san/y (lock ex), vg_san/z (lock ex)", "deactivated", "activated")
+	events(t, h, "activated vg_san: activated on this host outside virtlvm: vg_san/x (lock ex), vg_san/y (lock ex), vg_san/z (lock ex)", "deactivated", "activated")
 
 	// Its mode: the periodic look finds it.
 	_, err = h.Run("lvchange", "-asy", "vg_san/y")
@@ -160,7 +160,7 @@ func TestHandmadeChanges(t *testing.T) {
 	look()
 	h.c.Advance(2 * time.Minute)
 	h.Engine().Kick()
-	events(t, h, "mode vg_san/y: the lock of vg_san/y on this host has gone from ex to sh, not by virtlvm", "activated", "deactivated", "activated")
+	events(t, h, "mode vg_san/y: the lock of vg_san/y on this host was changed from ex to sh outside virtlvm", "activated", "deactivated", "activated")
 	for _, lv := range []string{"x", "y", "z"} {
 		assert.NotEqual(t, "un", h.Mode(lv), "not touched")
 	}
@@ -177,7 +177,7 @@ func TestHandmadeUnderAGuest(t *testing.T) {
 	_, err := h.Run("lvchange", "-an", "vg_san/vm1")
 	require.NoError(t, err)
 	h.Engine().DevicesChanged(ctx)
-	events(t, h, "deactivated vg_san/vm1: deactivated on this host, not by virtlvm: vg_san/vm1 (needed by guest vm1)")
+	events(t, h, "deactivated vg_san/vm1: deactivated on this host outside virtlvm: vg_san/vm1 (needed by guest vm1)")
 	require.Eventually(t, func() bool { return h.Mode("vm1") == "ex" }, patience, 10*time.Millisecond, "and it is taken again")
 	h.Engine().DevicesChanged(ctx)
 	assert.Len(t, h.Engine().Status(ctx).Events, 1)
@@ -204,5 +204,5 @@ func TestMadeIsNotHandmade(t *testing.T) {
 	_, err = h.Run("lvchange", "-an", "vg_san/new")
 	require.NoError(t, err)
 	h.Engine().DevicesChanged(ctx)
-	events(t, h, "deactivated vg_san/new: deactivated on this host, not by virtlvm: vg_san/new")
+	events(t, h, "deactivated vg_san/new: deactivated on this host outside virtlvm: vg_san/new")
 }

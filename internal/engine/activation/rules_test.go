@@ -21,7 +21,7 @@ func TestGuestIsSharedWithOneHostOnly(t *testing.T) {
 	shared.Grant.Peer = "kvm-b"
 	for range 50 { // in any map order
 		aq := &Acquirer{Holds: enginetest.NewHost().Holds(held, shared)}
-		require.ErrorContains(t, aq.ShareGuest(t.Context(), "vm1", model.Grant{Peer: "kvm-c"}, nil), "to kvm-b already")
+		require.ErrorContains(t, aq.ShareGuest(t.Context(), "vm1", model.Grant{Peer: "kvm-c"}, nil), "already being migrated to kvm-b")
 		assert.Equal(t, []model.Hold{held, shared}, aq.Holds.HoldsBy("vm1"))
 	}
 }
@@ -49,7 +49,7 @@ func TestMigratingWriterIsFound(t *testing.T) {
 	}
 	for arrives := range 4 {
 		for leaves := arrives; leaves < 4; leaves++ {
-			require.ErrorContains(t, check(arrives, leaves), "vg/a is written by", "arrives %d, leaves %d", arrives, leaves)
+			require.ErrorContains(t, check(arrives, leaves), "vg/a is in use for writing by", "arrives %d, leaves %d", arrives, leaves)
 		}
 	}
 	require.NoError(t, check(100, -1))
@@ -89,5 +89,5 @@ func TestReleaseRefusalAcrossVersions(t *testing.T) {
 	require.EqualError(t, answer, legacy, "older callers parse this text")
 	reworded := &api.Error{Message: "any text", Usage: api.UsageOf(answer)}
 	require.EqualError(t, keptByPeer(v, "kvm-a", "by kvm-a", refused, reworded), "vg/a is held by kvm-a, where it is used by guest vm1; stop or migrate that guest")
-	require.EqualError(t, keptByPeer(v, "kvm-a", "by kvm-a", refused, api.NewError(api.KindInUse, legacy)), "vg/a is held (kvm-a was asked for it: "+legacy+")")
+	require.EqualError(t, keptByPeer(v, "kvm-a", "by kvm-a", refused, api.NewError(api.KindInUse, legacy)), "vg/a is held (release request to kvm-a failed: "+legacy+")")
 }

@@ -138,6 +138,7 @@ func (ct *Catalog) list(ctx context.Context, vg string) (*Listing, error) {
 		}
 	}
 	ct.Scope.SetLockType(vg, inv.lockType)
+	ct.Scope.SetVolumeCount(vg, len(inv.ByName))
 	for name, v := range inv.ByName {
 		v.LockLV = v.ID.LV
 		// A thin volume is protected by its pool's lock, a snapshot by its origin's.

@@ -61,7 +61,7 @@ func TestFirstNameWinsClaimTie(t *testing.T) {
 }
 
 func TestWinnerNamedWhileItTakesTheLease(t *testing.T) {
-	for empty, want := range map[int]string{0: "exclusively by kvm-b", 3: "exclusively by kvm-b", 1000: "its lease is free now"} {
+	for empty, want := range map[int]string{0: "exclusively by kvm-b", 3: "exclusively by kvm-b", 1000: "its lease is now free"} {
 		h := enginetest.NewHost()
 		h.HoldersOf = func(string) []model.Holder {
 			if empty--; empty >= 0 {

@@ -2,6 +2,7 @@ package locking
 
 import (
 	"fmt"
+	"slices"
 	"sync"
 
 	"virtlvm/internal/api"
@@ -42,6 +43,16 @@ func (sc *Scope) SetVGs(vgs []lvm.VG) {
 	sc.vgs = append([]lvm.VG{}, vgs...)
 	for _, vg := range vgs {
 		sc.lockTypes[vg.Name] = vg.LockType
+	}
+}
+
+// SetVolumeCount updates the number of volumes in a VG between full passes.
+func (sc *Scope) SetVolumeCount(vg string, n int) {
+	sc.mu.Lock()
+	defer sc.mu.Unlock()
+	if i := slices.IndexFunc(sc.vgs, func(g lvm.VG) bool { return g.Name == vg && g.Volumes != n }); i >= 0 {
+		sc.vgs = slices.Clone(sc.vgs) // callers of VGs read the old slice without the mutex
+		sc.vgs[i].Volumes = n
 	}
 }
 

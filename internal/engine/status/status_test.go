@@ -40,5 +40,5 @@ func TestViewsOfHolds(t *testing.T) {
 	rp.addHolds(&held, enginetest.Volume("a"), model.Actual{Active: true})
 	assert.Equal(t, api.Volume{Wanted: "sh", Guests: []string{"vm1", "vm2"}}, held)
 	rp.addHolds(&foreign, enginetest.Volume("c"), model.Actual{Active: true})
-	assert.Contains(t, foreign.Note, "not by virtlvm")
+	assert.Contains(t, foreign.Note, "outside virtlvm")
 }
