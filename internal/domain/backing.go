@@ -7,11 +7,11 @@ import (
 	"strings"
 )
 
-// ParseReference reads a reference to another image as QEMU's block layer does: a path,
-// PROTOCOL:REST, or json:{...} with the options of -blockdev. Format is what the header
-// says the other image is, "" if it says nothing; image is the path of the header.
+// ParseReference parses a reference to another image as QEMU's block layer does: a path, PROTOCOL:REST, or json:{...}
+// with -blockdev options. format is the format that the header declares for it, if any, and image is the path of the
+// image with that header.
 //
-// What is not understood is refused: it might name a volume.
+// An unrecognized reference is an error, because it might refer to a volume.
 func ParseReference(ref, format, image string) (*Source, error) {
 	if text, ok := strings.CutPrefix(ref, "json:"); ok {
 		s, err := parseJSON(text, format, image)
@@ -20,7 +20,7 @@ func ParseReference(ref, format, image string) (*Source, error) {
 		}
 		return s, nil
 	}
-	// As in QEMU, a colon before any slash makes a protocol.
+	// As in QEMU, a colon before the first slash indicates a protocol.
 	first := strings.IndexAny(ref, ":/")
 	if first < 0 || ref[first] == '/' {
 		return &Source{Path: beside(image, ref), Format: format}, nil
@@ -35,8 +35,8 @@ func ParseReference(ref, format, image string) (*Source, error) {
 	return nil, fmt.Errorf("cannot resolve image reference %q", ref)
 }
 
-// beside joins a relative name to the directory of the image that contains it. The
-// result is not cleaned: what ".." means depends on links.
+// beside resolves a relative name against the directory of the referring image. The result is not cleaned, because the
+// meaning of ".." depends on symbolic links.
 func beside(image, name string) string {
 	if strings.HasPrefix(name, "/") {
 		return name
@@ -44,8 +44,8 @@ func beside(image, name string) string {
 	return strings.TrimSuffix(filepath.Dir(image), "/") + "/" + name
 }
 
-// localDriver and networkDriver: QEMU's protocol drivers (BlockdevDriver in
-// qapi/block-core.json) and the URI schemes that select them.
+// localDriver and networkDriver match QEMU's protocol drivers (BlockdevDriver in qapi/block-core.json) and their URI
+// schemes.
 func localDriver(name string) bool {
 	return name == "file" || name == "host_device" || name == "host_cdrom"
 }
@@ -127,7 +127,7 @@ func (n node) child(key string) (node, error) {
 	return c, nil
 }
 
-// protocol reads a node that ends the reference.
+// protocol parses the leaf node of a reference.
 func (n node) protocol(format, image string) (*Source, error) {
 	driver, err := n.text("driver")
 	if err != nil {
@@ -146,7 +146,7 @@ func (n node) protocol(format, image string) (*Source, error) {
 	case name == "":
 		return nil, fmt.Errorf("the file name is missing")
 	case driver == "":
-		// A bare file name is parsed once more, as one on the command line.
+		// A bare file name is parsed again, as on the command line.
 		if strings.HasPrefix(name, "json:") {
 			return nil, fmt.Errorf("nested json: references are not supported")
 		}
@@ -172,7 +172,7 @@ func (n node) text(key string) (string, error) {
 	return s, nil
 }
 
-// harmless options say how an image is opened, not which.
+// harmless reports whether an option affects only how an image is opened, not which image.
 func harmless(key string) bool {
 	switch key {
 	case "node-name", "read-only", "auto-read-only", "discard", "detect-zeroes", "aio", "locking", "cache",

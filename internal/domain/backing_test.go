@@ -76,7 +76,7 @@ func TestParseBackingRefuses(t *testing.T) {
 		`json:{"driver":"raw","file":{"driver":"file","filename":"/dev/vg/b"}}`:                                         `the header specifies format "qcow2"`,
 		`json:{"driver":"quorum","children":[{"driver":"file","filename":"/dev/vg/b"}]}`:                                `unknown driver "quorum"`,
 		`json:{"driver":"throttle","throttle-group":"g","file":{"driver":"file","filename":"/dev/vg/b"},"inject":"x"}`:  "the header specifies format",
-		`json:{"driver":"qcow2","file":{"driver":"copy-before-write","file":{"driver":"file","filename":"/dev/vg/b"}}}`: `"copy-before-write" is not known`,
+		`json:{"driver":"qcow2","file":{"driver":"copy-before-write","file":{"driver":"file","filename":"/dev/vg/b"}}}`: `unknown driver "copy-before-write"`,
 		`json:{"driver":"qcow2","file.driver":"file","file.filename":"/dev/vg/b","file.x":"y"}`:                         `unknown option "x"`,
 		`json:{"driver":"qcow2","file.driver":"raw","file.file.filename":"/dev/vg/b","file.file.driver":"host_device"}`: `unknown driver "raw"`,
 	} {

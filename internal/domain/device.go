@@ -8,16 +8,16 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// device is what stands at the end of a path.
+// device describes the file that a path resolves to.
 type device struct {
 	exists bool
 	dm     bool   // a device-mapper device
-	uuid   string // dm uuid, "" if it has none
+	uuid   string // dm UUID, "" if it has none
 	name   string // dm name
-	file   bool   // a plain file in /dev: libvirt has made it where a volume was not active
+	file   bool   // a regular file in /dev, which libvirt created in place of an inactive volume
 }
 
-// lookUp finds the device at the end of a path, which it follows through all links.
+// lookUp follows all links in a path and returns the device.
 func (r *Resolver) lookUp(path string) (device, error) {
 	end, err := newTrail(r, path).end()
 	if err != nil {
@@ -39,8 +39,8 @@ func dmNode(path string) (string, bool) {
 	return kernel, true
 }
 
-// node looks at a file that is no link. A block device is told by its number: it may
-// have been made with mknod, or stand in a chroot.
+// node inspects a file that is not a link. A block device is identified by number, because its node may come from
+// mknod or be in a chroot.
 func (r *Resolver) node(path string) (device, error) {
 	st, err := withTimeout(&r.blocked, path, func() (unix.Stat_t, error) {
 		var st unix.Stat_t
@@ -82,7 +82,7 @@ func (r *Resolver) dmDevice(sys string) (device, error) {
 	}, nil
 }
 
-// exists reports whether anything is at the end of a path, or cannot be ruled out.
+// exists reports whether a path exists or may exist.
 func (r *Resolver) exists(path string) bool {
 	end, err := newTrail(r, path).end()
 	if err != nil {

@@ -8,7 +8,7 @@ import (
 	"virtlvm/internal/model"
 )
 
-// maxChain is the number of images in one chain; libvirt stops at 200 as well.
+// maxChain limits the images in one chain. libvirt has the same limit of 200.
 const maxChain = 200
 
 // disk reads a <disk> element.
@@ -48,8 +48,8 @@ func (p *parser) chains(d *Disk, top, mirror *element) (err error) {
 	return err
 }
 
-// diskRole: a CD-ROM is always read-only; a floppy is not. QEMU opens the image of a transient disk for writing
-// until libvirt adds the overlay, unless shareBacking is set.
+// diskRole returns the role of a disk. A CD-ROM is always read-only; a floppy is not. QEMU opens the image of a
+// transient disk for writing until libvirt adds the overlay, unless shareBacking is set.
 func diskRole(x *element) model.Role {
 	switch {
 	case x.first("readonly") != nil || x.get("@device") == "cdrom":

@@ -1,6 +1,5 @@
-// Package domain turns what libvirt says about a guest into the logical volumes the
-// guest needs: it reads domain XML, tells which paths are logical volumes, and follows
-// the backing chains of disk images. It asks LVM nothing and changes nothing.
+// Package domain determines the logical volumes that a libvirt guest needs. It parses domain XML, resolves paths to
+// logical volumes and follows backing chains. It is read-only and does not run LVM.
 package domain
 
 import (
@@ -13,12 +12,12 @@ import (
 
 // Domain is a guest as a <domain> document describes it.
 type Domain struct {
-	Name string // as libvirt has it: any characters, never empty
+	Name string // verbatim; any characters, never empty
 	UUID string // lower case, with dashes
-	// Disks are those that may lie on a logical volume. Empty drives and disks of
-	// another kind (network, NVMe, vhost-user, directory) are left out.
+	// Disks lists the storage that may be on a logical volume. It omits empty drives and network, NVMe, vhost-user and
+	// directory disks.
 	Disks []Disk
-	// Saved: it has a managed-save image, as far as MarkSaved has been asked.
+	// Saved is set by MarkSaved if the guest has a managed save image.
 	Saved bool
 	// Drives lists every <disk> element, including empty and network drives.
 	Drives []Drive
@@ -74,18 +73,17 @@ type Disk struct {
 
 	Role  model.Role
 	Cache string // the driver's cache mode, "" when not declared
-	File  bool   // declared as a file, whatever its path is
+	File  bool   // declared as a file, regardless of its path
 
 	Source Source // the image the guest writes to
 	// Backing is the declared chain below Source, nearest first.
 	Backing []Source
-	// ChainEnd is set where the document says that nothing follows the last image, so
-	// that no header need be read.
+	// ChainEnd is set if the document terminates the chain explicitly, so no header needs to be read.
 	ChainEnd bool
 
 	// Mirror is the target of a running block job, nil without one.
 	Mirror         *Source
-	MirrorReady    bool // it has caught up with the disk
+	MirrorReady    bool // the mirror is synchronized with the disk
 	MirrorBacking  []Source
 	MirrorChainEnd bool
 }
@@ -104,16 +102,15 @@ func (d Disk) droppable() bool {
 // Firmware reports whether the disk is a flash image or the variable store of the guest's firmware.
 func (d Disk) Firmware() bool { return listed("loader nvram varstore", d.Target) }
 
-// Source says where an image lies: a path, or a volume of a libvirt storage pool, or,
-// with both empty, somewhere that is no business of LVM.
+// Source is the location of an image: a path or a volume in a libvirt storage pool. If both are empty, the image is
+// outside LVM.
 type Source struct {
 	Path         string
 	Pool, Volume string
-	Format       string // "raw", "qcow2", ...; "" when not declared, which libvirt takes for raw
-	// Sliced is set where the image is a part of what Path names, so that its header
-	// cannot be read at offset 0.
+	Format       string // "raw", "qcow2", ...; "" if undeclared, which libvirt treats as raw
+	// Sliced is set if the image occupies only part of Path, so its header is not at offset 0.
 	Sliced bool
-	// Data is the external data file of a qcow2 image; the guest's data is there.
+	// Data is the external data file of a qcow2 image, which contains the guest's data.
 	Data *Source
 	// Encryption is nil unless the document declares it.
 	Encryption *Encryption `json:",omitempty"`
@@ -123,7 +120,7 @@ type Source struct {
 	written bool // by a block job
 }
 
-// Empty reports whether the source names neither a path nor a pool's volume.
+// Empty reports whether the source has neither a path nor a pool volume.
 func (s Source) Empty() bool { return s.Path == "" && s.Pool == "" }
 
 // String names the source in messages.
@@ -134,14 +131,14 @@ func (s Source) String() string {
 	return fmt.Sprintf("%q", s.Path)
 }
 
-// Image is one image of a disk and what the guest does with it.
+// Image is one image of a disk, with its role.
 type Image struct {
 	Source Source
 	Role   model.Role
 }
 
-// Images lists every image the document declares for the disk, those outside LVM too:
-// the disk with its backing chain first, then the mirror with its own.
+// Images lists all declared images of the disk, including those outside LVM: first the disk and its backing chain,
+// then the mirror and its chain.
 func (d Disk) Images() []Image {
 	var images []Image
 	for _, l := range d.lines() {
@@ -193,5 +190,5 @@ func (d Disk) local() bool {
 	return slices.ContainsFunc(d.Images(), func(i Image) bool { return !i.Source.Empty() })
 }
 
-// oneLine keeps a message of another program or library on one line.
+// oneLine collapses an external message into one line.
 func oneLine(s string) string { return strings.Join(strings.Fields(s), " ") }

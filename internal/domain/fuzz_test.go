@@ -10,7 +10,7 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// A document of any content gives a domain that can be held for, or a one-line error.
+// Any input yields either a domain that can own holds or a one-line error.
 func FuzzParse(f *testing.F) {
 	files, err := filepath.Glob(testdata + "/hooks/*/*/*.xml")
 	require.NoError(f, err)
@@ -53,7 +53,7 @@ func FuzzParse(f *testing.F) {
 	})
 }
 
-// Whatever a path is, what comes out can be given to LVM's commands.
+// For any path, the result is a safe argument for LVM commands.
 func FuzzResolve(f *testing.F) {
 	for _, path := range []string{
 		"/dev/vg_san/lv1", "/dev/mapper/vg--a-lv", "/dev/mapper/vg-lv-real", "/dev/dm-0", "/dev/dm-1", "/srv/loop",
@@ -83,7 +83,7 @@ func FuzzResolve(f *testing.F) {
 	})
 }
 
-// A reference in a header names an absolute path, something elsewhere, or is refused.
+// A reference resolves to an absolute path or to remote storage, or is rejected.
 func FuzzParseBacking(f *testing.F) {
 	f.Add("base", "raw")
 	f.Add("nbd://h/x", "")

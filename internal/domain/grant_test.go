@@ -63,7 +63,7 @@ func TestGrantRefuses(t *testing.T) {
 	}
 }
 
-// What libvirt really sends stays a domain with the same disks.
+// Adding a grant to a real libvirt document preserves its disks.
 func TestGrantInRealDocuments(t *testing.T) {
 	files, err := filepath.Glob("../../test/testdata/hooks/libvirt-11.3/*/*.xml")
 	require.NoError(t, err)

@@ -12,32 +12,30 @@ import (
 	"virtlvm/internal/run"
 )
 
-// Bounds of one qemu-img run. An image may come from anybody, and a crafted header makes
-// qemu-img allocate without end.
+// Resource limits for qemu-img. Images are untrusted, and a crafted header can cause unbounded allocation.
 const (
 	inspectMemory  = "1073741824" // bytes of address space
 	inspectCPU     = "10"         // seconds
 	inspectTimeout = 30 * time.Second
 )
 
-// Inspector reads image headers with qemu-img. Rule: the format always comes from the
-// XML or from the parent's header, never from looking at the image. A guest can write a
-// qcow2 header that names somebody else's volume into its own raw disk.
+// Inspector reads image headers with qemu-img. The format always comes from the XML or the parent's header and is
+// never probed, because a guest can write a qcow2 header that refers to another guest's volume into its own raw disk.
 type Inspector struct {
 	Runner run.Runner // must find prlimit (util-linux) and qemu-img
 }
 
-// Header is what an image's header says about other images.
+// Header contains the information read from an image header.
 type Header struct {
-	Backing *Source // nil: none. Without path: not on this host's devices or files
-	Data    *Source // external data file, nil: none
-	Size    int64   // bytes that a guest sees
-	// Snapshots is how many are kept in the image itself.
+	Backing *Source // nil if none; has no path if it is not a local device or file
+	Data    *Source // external data file, or nil
+	Size    int64   // virtual size in bytes
+	// Snapshots is the number of internal snapshots.
 	Snapshots int
 }
 
-// HasHeader reports whether images of a format are followed. VMDK can name others too,
-// but is not a format to put on a block device, and ends the chain here.
+// HasHeader reports whether backing references are followed for a format. VMDK can have them too, but is unsuitable
+// for block devices and ends the chain.
 func HasHeader(format string) bool {
 	switch format {
 	case "qcow2", "qcow", "qed":
@@ -46,9 +44,8 @@ func HasHeader(format string) bool {
 	return false
 }
 
-// Inspect reads the header of one image, which must be readable: its volume active and
-// locked. Images of a format without backing files, raw ones above all, are not opened.
-// The paths returned are absolute; a backing file without declared format is raw.
+// Inspect reads the header of one image, whose volume must be active and locked. It does not open formats without
+// backing files, such as raw. Returned paths are absolute, and a backing file without a declared format is raw.
 func (i *Inspector) Inspect(ctx context.Context, s Source) (Header, error) {
 	if !HasHeader(s.Format) || s.Empty() {
 		return Header{}, nil
@@ -77,8 +74,7 @@ func (i *Inspector) Inspect(ctx context.Context, s Source) (Header, error) {
 	return h, nil
 }
 
-// reason keeps the last line of qemu-img's stderr, which is its own message, in place of
-// the command line.
+// reason replaces the command line in an error with qemu-img's message, the last line of its stderr.
 func reason(err error) error {
 	var exit *run.ExitError
 	if !errors.As(err, &exit) {

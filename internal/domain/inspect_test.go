@@ -17,7 +17,7 @@ import (
 	"virtlvm/internal/run"
 )
 
-// fakeQemu answers qemu-img from a table of headers by path, and keeps the commands.
+// fakeQemu fakes qemu-img with a table of headers by path, and records the commands.
 type fakeQemu struct {
 	out  map[string]string
 	err  error
@@ -74,7 +74,7 @@ func TestInspectCommand(t *testing.T) {
 	}}, f.cmds)
 }
 
-// What a disk is declared to be decides, whatever its content says.
+// The declared format applies regardless of the content.
 func TestInspectNeverProbes(t *testing.T) {
 	for _, format := range []string{"raw", "", "luks", "vmdk", "vdi", "host_device", "--help", "qcow3"} {
 		f := &fakeQemu{out: map[string]string{"/dev/vg/lv": header("/dev/vg/other", "raw")}}
@@ -124,7 +124,7 @@ func TestInspectRefuses(t *testing.T) {
 		"other format":  {out: `{"format": "raw"}`, want: `reports format "raw"`},
 		"no format":     {out: `{}`, want: `reports format ""`},
 		"unknown ref":   {out: header("fat:/dev/vg/x", "raw"), want: `cannot resolve image reference "fat:/dev/vg/x"`},
-		"json data":     {out: `{"format": "qcow2", "format-specific": {"data": {"data-file": "json:{}"}}}`, want: "data file: cannot tell"},
+		"json data":     {out: `{"format": "qcow2", "format-specific": {"data": {"data-file": "json:{}"}}}`, want: "data file: cannot resolve"},
 		"not installed": {err: &run.NotFoundError{Name: "prlimit", Err: exec.ErrNotFound}, want: "cannot run prlimit"},
 		"hangs":         {err: &run.TimeoutError{Argv: []string{"prlimit"}, PID: 7}, want: "has not answered in time"},
 		"killed":        {err: &run.ExitError{Argv: []string{"prlimit"}, ExitCode: -1}, want: "exit code -1"},
@@ -154,7 +154,7 @@ func TestInspectRefuses(t *testing.T) {
 	assert.Empty(t, f.cmds)
 }
 
-// execRunner runs commands for real.
+// execRunner runs real commands.
 type execRunner struct{}
 
 func (execRunner) Run(ctx context.Context, cmd run.Cmd) (run.Result, error) {
@@ -169,7 +169,7 @@ func (execRunner) Run(ctx context.Context, cmd run.Cmd) (run.Result, error) {
 	return run.Result{Stdout: out.Bytes(), Stderr: errOut.Bytes()}, err
 }
 
-// The real qemu-img, where there is one, must print what the fake does.
+// If qemu-img is installed, its output must match the fake.
 func TestInspectRealImages(t *testing.T) {
 	for _, tool := range []string{"prlimit", "qemu-img"} {
 		if _, err := exec.LookPath(tool); err != nil {

@@ -12,14 +12,14 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// Limits of the kernel: symbolic links followed in one path, bytes in one path.
+// Kernel limits on the symbolic links and bytes in one path.
 const (
 	maxLinks = 40
 	maxPath  = 4096
 )
 
-// trail follows a path one symbolic link at a time, as the kernel would, but without
-// stopping where something is missing: a volume that is not active has no device yet.
+// trail resolves a path one symbolic link at a time. Unlike the kernel, it continues past missing components, because
+// an inactive volume has no device.
 type trail struct {
 	files *Resolver
 	start string // for messages
@@ -32,16 +32,16 @@ func newTrail(files *Resolver, path string) *trail {
 	return &trail{files: files, start: path, rest: strings.Split(path, "/")}
 }
 
-// path is where the trail stands: certain up to the first component not yet looked at.
+// path returns the current path, which is resolved up to the first unexamined component.
 func (t *trail) path() string {
 	return filepath.Clean("/" + strings.Join(append(slices.Clone(t.done), t.rest...), "/"))
 }
 
-// certain reports whether path() may be judged by its form: with ".." still ahead it may
-// not, since /a/../b is not /b where a is a link.
+// certain reports whether path() can be classified by its form. It cannot while ".." remains, because /a/../b is not
+// /b if a is a link.
 func (t *trail) certain() bool { return !slices.Contains(t.rest, "..") }
 
-// next goes on until path() has changed its form; false at the end.
+// next advances until path() changes. It returns false at the end.
 func (t *trail) next() (bool, error) {
 	for len(t.rest) > 0 {
 		c := t.rest[0]
@@ -79,7 +79,7 @@ func (t *trail) next() (bool, error) {
 	return false, nil
 }
 
-// end follows the trail to its end and returns the path there, which may not exist.
+// end returns the fully resolved path, which may not exist.
 func (t *trail) end() (string, error) {
 	for {
 		more, err := t.next()
@@ -89,22 +89,22 @@ func (t *trail) end() (string, error) {
 	}
 }
 
-// readLink returns the target of a symbolic link, "" for anything else and for nothing.
+// readLink returns the target of a symbolic link, or "" if the path is missing or not a link.
 func (r *Resolver) readLink(path string) (string, error) {
 	target, err := withTimeout(&r.blocked, path, func() (string, error) { return os.Readlink(r.Root + path) })
-	if missing(err) || errors.Is(err, unix.EINVAL) { // it is no link
+	if missing(err) || errors.Is(err, unix.EINVAL) { // not a link
 		return "", nil
 	}
 	return target, err
 }
 
-// missing reports whether err says that there is no such file. A path through something
-// that is no directory counts: /dev/vg/lv where /dev/vg is a file names nothing.
+// missing reports whether err means that a file does not exist. That includes a path through a non-directory, such as
+// /dev/vg/lv if /dev/vg is a file.
 func missing(err error) bool {
 	return errors.Is(err, fs.ErrNotExist) || errors.Is(err, unix.ENOTDIR)
 }
 
-// pathReason drops the path from an error: unlike ours it is not quoted.
+// pathReason removes the unquoted path from an error.
 func pathReason(err error) error {
 	var path *fs.PathError
 	if errors.As(err, &path) {

@@ -6,12 +6,11 @@ import (
 	"virtlvm/internal/model"
 )
 
-// maxName is the longest name LVM and device-mapper take, in bytes.
+// maxName is the maximum name length in LVM and device-mapper, in bytes.
 const maxName = 127
 
-// validName tells whether LVM accepts s as the name of a VG or LV (lvm(8), VALID NAMES).
-// A name that starts with a dash is none, so nothing that passes can be mistaken for an
-// option of a command.
+// validName reports whether s is a valid VG or LV name (lvm(8), VALID NAMES). A valid name never starts with a dash,
+// so it cannot be mistaken for an option.
 func validName(s string) bool {
 	if s == "" || s == "." || s == ".." || s[0] == '-' || len(s) > maxName {
 		return false
@@ -28,9 +27,8 @@ func alphanumeric(c byte) bool {
 	return c >= '0' && c <= '9' || c >= 'a' && c <= 'z' || c >= 'A' && c <= 'Z'
 }
 
-// splitMapper splits a device-mapper name as LVM composes it: VG-LV, or VG-LV-LAYER for
-// LVM's internal devices, with the dashes of the names themselves doubled. It is false
-// for what cannot be an LV's name.
+// splitMapper splits a device-mapper name of the form VG-LV, or VG-LV-LAYER for internal devices, in which dashes
+// within names are doubled. It returns false if the name cannot belong to an LV.
 func splitMapper(name string) (ref Ref, layer string, ok bool) {
 	var parts [3]strings.Builder
 	n := 0
@@ -58,12 +56,12 @@ func mapperName(ref Ref) string {
 	return strings.ReplaceAll(ref.VG, "-", "--") + "-" + strings.ReplaceAll(ref.LV, "-", "--")
 }
 
-// lvmPrefix starts the dm uuid of every device that LVM makes.
+// lvmPrefix starts the dm UUID of every LVM device.
 const lvmPrefix = "LVM-"
 
-// SplitDMUUID reads the dm uuid of a logical volume: "LVM-", then the uuids of VG and LV
-// without dashes, 32 characters each. It is false for other devices, LVM's internal ones
-// (with a suffix such as "-real" or "-tpool") included.
+// SplitDMUUID parses the dm UUID of a logical volume: "LVM-" followed by the VG and LV UUIDs, each 32 characters
+// without dashes. It returns false for other devices, including internal LVM devices with a suffix such as "-real" or
+// "-tpool".
 func SplitDMUUID(s string) (model.VolumeID, bool) {
 	ids, ok := strings.CutPrefix(s, lvmPrefix)
 	if !ok || len(ids) != 64 {
@@ -78,13 +76,12 @@ func SplitDMUUID(s string) (model.VolumeID, bool) {
 	return model.VolumeID{VG: dashed(ids[:32]), LV: dashed(ids[32:])}, true
 }
 
-// dashed is LVM's printed form of a uuid, 6-4-4-4-4-4-6.
+// dashed is LVM's printed form of a UUID, 6-4-4-4-4-4-6.
 func dashed(id string) string {
 	return strings.Join([]string{id[:6], id[6:10], id[10:14], id[14:18], id[18:22], id[22:26], id[26:]}, "-")
 }
 
-// notVG reports whether /dev/NAME is a directory of the kernel or of udev, which LVM
-// would not take as the name of a VG either.
+// notVG reports whether /dev/NAME is a kernel or udev directory, which LVM also rejects as a VG name.
 func notVG(name string) bool {
 	switch name {
 	case "accel", "bcache", "block", "bsg", "bus", "cciss", "char", "cpu", "disk", "dma_heap", "drbd", "dri",

@@ -57,7 +57,7 @@ func TestSplitMapper(t *testing.T) {
 	}
 }
 
-// Whatever LVM may call a volume, its device-mapper name leads back to it.
+// Every valid volume name survives a round trip through its device-mapper name.
 func TestSplitMapperInvertsMapperName(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		name := rapid.StringMatching(`[a-z0-9+_.][a-z0-9+_.-]{0,12}`).Filter(validName)

@@ -7,8 +7,8 @@ import (
 	"strings"
 )
 
-// Parse reads a <domain> document, as a hook gets it on stdin (libvirt's formatdomain).
-// Errors are one line and name the guest where its name could be read.
+// Parse parses a <domain> document, as passed to a hook on stdin (libvirt's formatdomain). Errors are one line and
+// include the guest name if it is available.
 func Parse(doc []byte) (*Domain, error) {
 	return parse(doc, "domain", func(p *parser) error {
 		dom, err := p.domain()
@@ -19,10 +19,10 @@ func Parse(doc []byte) (*Domain, error) {
 	})
 }
 
-// errEnough ends the reading of a document.
+// errEnough stops parsing early.
 var errEnough = errors.New("parsing stopped early")
 
-// UUID reads a <domain> document no further than its <uuid>, and returns that in lower case.
+// UUID parses a <domain> document up to its <uuid> and returns the UUID in lower case.
 func UUID(doc []byte) (string, error) {
 	uuid := ""
 	d, err := newDocument(doc)
@@ -83,8 +83,8 @@ func (p *parser) status() error {
 	return p.jobs(status)
 }
 
-// parser fills a Domain while it goes through a document once. Only the elements of
-// interest are decoded: an unknown shape elsewhere must not keep a guest from starting.
+// parser fills in a Domain in a single pass. It decodes only relevant elements, so unknown content elsewhere cannot
+// prevent a guest from starting.
 type parser struct {
 	doc     *document
 	out     Domain
@@ -115,7 +115,7 @@ func parse(doc []byte, root string, read func(*parser) error) (*Domain, error) {
 	return &p.out, nil
 }
 
-// check refuses a domain without identity: a hold must belong to somebody.
+// check rejects a domain without an identity, because a hold needs an owner.
 func (p *parser) check() error {
 	if p.out.Name == "" {
 		return errors.New("missing <name> element")
@@ -155,8 +155,7 @@ func (p *parser) collect(parent *element, e xml.StartElement) error {
 	return err
 }
 
-// once decodes an element's text as it stands, white space and all: a guest's name may
-// consist of anything.
+// once decodes an element's text verbatim, including white space, because a guest name may contain any character.
 func (p *parser) once(e xml.StartElement, into *string) error {
 	var text string
 	if err := p.doc.dec.DecodeElement(&text, &e); err != nil {
@@ -184,7 +183,7 @@ func (p *parser) add(d Disk) {
 	}
 }
 
-// normalUUID returns a uuid in lower case; false if s is none.
+// normalUUID returns a UUID in lower case, or false if s is invalid.
 func normalUUID(s string) (string, bool) {
 	s = strings.ToLower(strings.TrimSpace(s))
 	if len(s) != 36 {

@@ -73,7 +73,7 @@ func TestParseFixtures(t *testing.T) {
 	})
 }
 
-// Every captured document must be readable, whatever the call.
+// The captured documents of all hook calls must parse.
 func TestParseAllFixtures(t *testing.T) {
 	files, err := filepath.Glob(testdata + "/hooks/*/*/*.xml")
 	require.NoError(t, err)
@@ -116,7 +116,7 @@ func TestParseRefuses(t *testing.T) {
 	bomb := func(n int) string {
 		return strings.Replace(good, "<devices>", strings.Repeat("<a>", n)+strings.Repeat("</a>", n)+"<devices>", 1)
 	}
-	// Far deeper than any stack would take, were it not refused.
+	// Deep enough to overflow the stack without the nesting limit.
 	flood := strings.Repeat("<a>", 1<<17)
 	for name, c := range map[string]struct{ doc, want string }{
 		"empty":             {"", "empty"},
@@ -126,7 +126,7 @@ func TestParseRefuses(t *testing.T) {
 		"truncated in tag":  {good[:len(good)-4], "unexpected EOF"},
 		"truncated in name": {good[:25], "unexpected EOF"},
 		"truncated half":    {good[:len(good)/2], "unexpected EOF"},
-		"too large":         {good + strings.Repeat(" ", maxBytes), "more than 33554432"},
+		"too large":         {good + strings.Repeat(" ", maxBytes), "limit 33554432"},
 		"not UTF-8":         {strings.Replace(good, "vm1", "vm\xff", 1), "not valid UTF-8"},
 		"UTF-16":            {"\xff\xfe<\x00d\x00", "not valid UTF-8"},
 		"latin-1 declared":  {"<?xml version='1.0' encoding='ISO-8859-1'?>" + good, "encoding"},
@@ -144,8 +144,8 @@ func TestParseRefuses(t *testing.T) {
 		"two roots":         {good + good, "second root"},
 		"text behind":       {good + "x", "outside the root element"},
 		"wrong end":         {strings.Replace(good, "</devices>", "</device>", 1), "closed by"},
-		"no name":           {strings.Replace(good, "<name>vm1</name>", "", 1), "no <name>"},
-		"empty name":        {strings.Replace(good, "vm1", "", 1), "no <name>"},
+		"no name":           {strings.Replace(good, "<name>vm1</name>", "", 1), "missing <name>"},
+		"empty name":        {strings.Replace(good, "vm1", "", 1), "missing <name>"},
 		"two names":         {strings.Replace(good, "<devices>", "<name>b</name><devices>", 1), "more than one <name>"},
 		"no uuid":           {strings.Replace(good, "<uuid>"+uuid+"</uuid>", "", 1), "missing <uuid>"},
 		"bad uuid":          {strings.Replace(good, "cc05", "cg05", 1), "invalid <uuid>"},
@@ -170,7 +170,7 @@ func TestParseStatusRefuses(t *testing.T) {
 		"no domain":   {"<domstatus state='running'/>", "missing <domain>"},
 		"two domains": {"<domstatus>" + good + good + "</domstatus>", "more than one <domain>"},
 		"unfinished":  {"<domstatus>" + good, "unexpected EOF"},
-		"nameless":    {"<domstatus><domain/></domstatus>", "no <name>"},
+		"nameless":    {"<domstatus><domain/></domstatus>", "missing <name>"},
 		"deeper":      {"<domstatus><job>" + good + "</job></domstatus>", "missing <domain>"},
 	} {
 		t.Run(name, func(t *testing.T) {

@@ -10,13 +10,12 @@ import (
 	"libvirt.org/go/libvirtxml"
 )
 
-// DefaultPoolDirs is where libvirt's storage driver keeps its pools: the running ones,
-// which it uses for a guest that starts, and the permanent definitions.
+// DefaultPoolDirs lists libvirt's storage pool directories: the running pools, which apply when a guest starts, and
+// the persistent definitions.
 func DefaultPoolDirs() []string { return []string{"/run/libvirt/storage", "/etc/libvirt/storage"} }
 
-// Locate turns a volume of a storage pool into a path, as libvirt does when a guest
-// starts. A volume of a pool that is not on this host's devices or files (rbd, gluster,
-// SCSI and iSCSI disks, ...) gives an empty source; a relative path becomes absolute.
+// Locate converts a storage pool volume to a path, as libvirt does when a guest starts. Pools outside this host's
+// devices and files (rbd, gluster, SCSI and iSCSI disks, ...) yield an empty source. A relative path becomes absolute.
 func (r *Resolver) Locate(s Source) (Source, error) {
 	if s.Path != "" && !strings.HasPrefix(s.Path, "/") {
 		s.Path = "/" + s.Path // the working directory of libvirt and QEMU
@@ -59,8 +58,8 @@ func (r *Resolver) poolPath(name, vol string) (string, error) {
 		}
 		return pool.Target.Path + "/" + vol, nil
 	case "scsi", "iscsi", "iscsi-direct", "mpath", "rbd", "sheepdog", "gluster", "zfs":
-		// Their volumes are whole disks or lie elsewhere; the names of the first three are
-		// not those of files in the target path.
+		// These volumes are whole disks or remote. In the first three types, volume names are not file names in the
+		// target path.
 		return "", nil
 	}
 	return "", fmt.Errorf("unknown pool type %q", pool.Type)

@@ -75,7 +75,7 @@ func TestPools(t *testing.T) {
 		"volume like -x":    {"san", "-x", `"vg_san/-x" is not a valid logical volume name`},
 		"VG like -x":        {"bad", "lv", `"-x/lv" is not a valid logical volume name`},
 		"no target":         {"nopath", "v", "has no target path"},
-		"type":              {"future", "v", `unknown type "holographic"`},
+		"type":              {"future", "v", `unknown pool type "holographic"`},
 		"other name inside": {"alias", "v", `it defines pool "other"`},
 		"truncated":         {"broken", "v", "unexpected EOF"},
 		"empty":             {"empty", "v", "document is empty"},

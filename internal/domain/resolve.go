@@ -5,23 +5,22 @@ import (
 	"strings"
 )
 
-// Resolver tells which sources are logical volumes. It looks at links, sysfs and the
-// definitions of storage pools, and needs neither LVM nor libvirt.
+// Resolver determines which sources are logical volumes. It reads links, sysfs and storage pool definitions, and needs
+// neither LVM nor libvirt.
 type Resolver struct {
-	Root     string   // prefix of every file looked at; "" in production
+	Root     string   // prefix of every path accessed; "" in production
 	PoolDirs []string // where storage pools are defined, first match wins; nil: DefaultPoolDirs
 
 	blocked blockedPaths
 }
 
-// Ref is what a source names in LVM's terms: VG and LV where the path gives names, else
-// DMUUID (see SplitDMUUID).
+// Ref identifies a logical volume by VG and LV if the path contains them, or else by DMUUID (see SplitDMUUID).
 type Ref struct {
 	VG, LV string
 	DMUUID string
 }
 
-// String is "vg/lv", or the dm uuid where names are not known.
+// String returns "vg/lv", or the dm UUID if the names are unknown.
 func (r Ref) String() string {
 	if r.DMUUID != "" {
 		return r.DMUUID
@@ -29,12 +28,11 @@ func (r Ref) String() string {
 	return r.VG + "/" + r.LV
 }
 
-// Resolve returns the logical volume a source names, active or not. It is false if the
-// source is certainly something else: a file, another device, or nothing. A path of an
-// LV's form counts as one while no device is there, whether the volume exists or not.
+// Resolve returns the logical volume of a source, whether active or not. It returns false if the source is definitely
+// a file, another device or empty. A path that has the form of an LV but no device is treated as an LV, even if the
+// volume does not exist.
 //
-// Errors: a path that cannot be followed, a /dev/dm-N that is not there, an internal
-// device of LVM, a storage pool that is not defined here.
+// It fails for an unresolvable path, a missing /dev/dm-N, an internal LVM device or an undefined storage pool.
 func (r *Resolver) Resolve(s Source) (Ref, bool, error) {
 	s, err := r.Locate(s)
 	if err != nil || s.Path == "" {
@@ -45,8 +43,8 @@ func (r *Resolver) Resolve(s Source) (Ref, bool, error) {
 	}
 	t := newTrail(r, s.Path)
 	for {
-		// Each form is judged before its link is followed: /dev/vg/lv says more than the
-		// /dev/dm-3 it leads to today.
+		// Classify each path before following its link: /dev/vg/lv is more informative than its current target, such
+		// as /dev/dm-3.
 		if t.certain() {
 			ref, v, err := r.judge(t.path())
 			if err != nil {
@@ -75,17 +73,16 @@ func (r *Resolver) Resolve(s Source) (Ref, bool, error) {
 	return ref, true, nil
 }
 
-// verdict on a path's form.
+// verdict classifies the form of a path.
 type verdict int
 
 const (
-	unclear verdict = iota // no form of LVM's: follow the path
+	unclear verdict = iota // not an LVM path: follow it
 	volume
 	other
 )
 
-// judge looks at the form of an absolute, clean path, and at the device behind it. With an error, the Ref is the
-// candidate.
+// judge classifies a clean absolute path by its form and its device. On error, the Ref is the candidate.
 func (r *Resolver) judge(path string) (Ref, verdict, error) {
 	if kernel, ok := dmNode(path); ok {
 		d, err := r.dmDevice("/sys/block/" + kernel)
@@ -104,7 +101,7 @@ func (r *Resolver) judge(path string) (Ref, verdict, error) {
 		return r.judgeMapper(path, name)
 	}
 	if uuid, ok := strings.CutPrefix(path, "/dev/disk/by-id/dm-uuid-"); ok {
-		// udev makes this link from the dm uuid itself: no need to look.
+		// udev derives this link from the dm UUID, so no lookup is needed.
 		return r.judgeDevice(path, device{exists: true, dm: true, uuid: uuid}, Ref{})
 	}
 	name, ok := strings.CutPrefix(path, "/dev/")
@@ -115,7 +112,7 @@ func (r *Resolver) judge(path string) (Ref, verdict, error) {
 	return r.judgeNamed(path, Ref{VG: vg, LV: lv})
 }
 
-// judgeMapper judges a device-mapper name.
+// judgeMapper classifies a device-mapper name.
 func (r *Resolver) judgeMapper(path, name string) (Ref, verdict, error) {
 	ref, layer, ok := splitMapper(name)
 	if !ok {
@@ -134,9 +131,8 @@ func (r *Resolver) judgeMapper(path, name string) (Ref, verdict, error) {
 	return r.judgeDevice(path, d, Ref{})
 }
 
-// judgeNamed judges a path whose form names a volume. Where a device is there, its dm
-// uuid decides, not the form: luks-x in /dev/mapper is no LV, and a link of somebody's
-// own may be called anything.
+// judgeNamed classifies a path that has the form of a volume. If the device exists, its dm UUID takes precedence:
+// /dev/mapper/luks-x is not an LV, and a custom link can have any name.
 func (r *Resolver) judgeNamed(path string, ref Ref) (Ref, verdict, error) {
 	d, err := r.lookUp(path)
 	switch {
@@ -150,7 +146,7 @@ func (r *Resolver) judgeNamed(path string, ref Ref) (Ref, verdict, error) {
 	return r.judgeDevice(path, d, ref)
 }
 
-// judgeDevice judges a device that is there; named is what its path says.
+// judgeDevice classifies an existing device. named is the volume that its path suggests.
 func (r *Resolver) judgeDevice(path string, d device, named Ref) (Ref, verdict, error) {
 	switch {
 	case !d.dm:

@@ -33,7 +33,7 @@ func (h *host) file(path, content string) {
 	require.NoError(h.t, os.WriteFile(h.root+path, []byte(content), 0o644))
 }
 
-// node makes a fifo, which stands for a device and needs no root.
+// node creates a FIFO, which substitutes for a device without requiring root.
 func (h *host) node(path string) {
 	h.t.Helper()
 	require.NoError(h.t, os.MkdirAll(filepath.Dir(h.root+path), 0o755))
@@ -46,7 +46,7 @@ func (h *host) link(path, target string) {
 	require.NoError(h.t, os.Symlink(target, h.root+path))
 }
 
-// dm makes a device-mapper device with the links that udev makes.
+// dm creates a device-mapper device with its udev links.
 func (h *host) dm(kernel, name, uuid string) {
 	h.t.Helper()
 	h.file("/dev/"+kernel, "")
@@ -237,7 +237,7 @@ func TestResolveRefuses(t *testing.T) {
 	}
 }
 
-// A block device is told by its number wherever its node is, as after mknod.
+// A block device is identified by number wherever its node is, as after mknod.
 func TestResolveDeviceNode(t *testing.T) {
 	h := newHost(t)
 	for path, minor := range map[string]uint32{"/srv/node": 77, "/dev/mapper/vg_san-lv1": 77, "/srv/disk": 78} {

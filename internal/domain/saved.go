@@ -8,9 +8,9 @@ import (
 	"path/filepath"
 )
 
-// IsSaved reports whether a guest has a managed-save image: a file NAME.save in libvirt's folder of them
-// ("/var/lib/libvirt/qemu/save"). Such a guest goes on at its next start where it was, with what its memory knows of
-// its disks' content; the file goes when it runs.
+// IsSaved reports whether a guest has a managed save image, NAME.save in libvirt's save directory
+// ("/var/lib/libvirt/qemu/save"). At its next start such a guest resumes with the disk content that it has cached in
+// memory, and libvirt deletes the file.
 func IsSaved(dir, guest string) (bool, error) {
 	_, err := os.Lstat(filepath.Join(dir, guest+".save"))
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
@@ -19,7 +19,7 @@ func IsSaved(dir, guest string) (bool, error) {
 	return err == nil, nil
 }
 
-// MarkSaved notes which guests have one.
+// MarkSaved marks the guests that have a managed save image.
 func MarkSaved(guests []*Domain, dir string) (err error) {
 	for _, d := range guests {
 		if d.Saved, err = IsSaved(dir, d.Name); err != nil {

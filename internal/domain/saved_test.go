@@ -18,5 +18,5 @@ func TestMarkSaved(t *testing.T) {
 	assert.False(t, guests[1].Saved)
 	require.NoError(t, MarkSaved(guests, filepath.Join(dir, "none")), "libvirt makes the folder with the first image")
 	assert.False(t, guests[0].Saved)
-	require.ErrorContains(t, MarkSaved(guests, filepath.Join(dir, "vm1.save")), "cannot tell whether guest vm1 has a managed-save image")
+	require.ErrorContains(t, MarkSaved(guests, filepath.Join(dir, "vm1.save")), "cannot determine whether guest vm1 has a managed-save image")
 }

@@ -50,7 +50,7 @@ func withTimeout[T any](b *blockedPaths, path string, access func() (T, error)) 
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	select {
-	case a := <-done: // just now
+	case a := <-done: // finished at the deadline
 		return a.value, a.err
 	default:
 	}

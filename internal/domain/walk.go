@@ -8,16 +8,15 @@ import (
 	"virtlvm/internal/model"
 )
 
-// Walker finds every volume of a disk: those the document declares, then those that the
-// headers of the images name.
+// Walker finds all volumes of a disk: first those in the document, then those that image headers refer to.
 type Walker struct {
 	Resolver  *Resolver
 	Inspector *Inspector
 }
 
-// Found is an image of a disk, and the volume it lies on.
+// Found is an image of a disk, with its volume.
 type Found struct {
-	Source Source // with a path, also for a pool's volume; empty if outside this host
+	Source Source // has a path even for a pool volume; empty if remote
 	Role   model.Role
 	Ref    Ref
 	LV     bool // Ref is set
@@ -46,7 +45,7 @@ func (w *Walker) Start(d Disk) *Walk {
 	for _, l := range walk.lines {
 		walk.seen = append(walk.seen, map[string]bool{})
 		for i := range l.images {
-			if l.images[i].Data != nil { // the walk fills in paths, the caller's disk stays
+			if l.images[i].Data != nil { // copy, because the walk fills in paths
 				data := *l.images[i].Data
 				l.images[i].Data = &data
 			}
@@ -55,13 +54,12 @@ func (w *Walker) Start(d Disk) *Walk {
 	return walk
 }
 
-// Next returns images not returned before, none when the disk is complete: first those
-// the document declares, then with each call those that one more header of each chain
-// names. The volumes returned must be active and locked before the call after: only
-// then may a header be read. So the volumes of many disks can be activated in one step.
+// Next returns the next images of the disk, or none when it is complete. The first call returns the declared images,
+// and each later call reads one more header per chain. The returned volumes must be active and locked before the next
+// call reads their headers. This lets the caller activate the volumes of many disks in one step.
 //
-// Errors name the disk: a path that cannot be judged (Resolver.Resolve), a header that
-// cannot be read or understood, a chain that leads back to itself or has no end.
+// Errors identify the disk. They report an unresolvable path (Resolver.Resolve), an unreadable or invalid header, or a
+// cyclic or overlong chain.
 func (k *Walk) Next(ctx context.Context) ([]Found, error) {
 	var found []Found
 	var err error
@@ -104,16 +102,15 @@ func (k *Walk) follow(ctx context.Context) ([]Found, error) {
 		}
 		h, err := k.w.Inspector.Inspect(ctx, l.images[last])
 		if err != nil && !k.required(l.images[last]) {
-			// A file that root may not read, as on NFS with root_squash. libvirt reads it as
-			// another user and names the chain it found in the XML of `start`, so that a
-			// volume below is missed for no longer than until QEMU would open it.
+			// Root cannot read the file, as on NFS with root_squash. libvirt reads it as another user and includes the
+			// chain in the XML of the `start` hook, so a backing volume is still found before QEMU opens it.
 			l.ended = true
 			continue
 		}
 		if err != nil {
 			return nil, err
 		}
-		// A data file the document declares is known already, and is the one QEMU uses.
+		// QEMU uses the data file that the document declares, which is already known.
 		if h.Data != nil && l.images[last].Data == nil {
 			f, err := k.resolve(h.Data, l.role(last))
 			if err != nil {
@@ -137,9 +134,8 @@ func (k *Walk) follow(ctx context.Context) ([]Found, error) {
 	return found, nil
 }
 
-// readable reports whether the chain can go on below an image. A file that is missing
-// names nothing: libvirt drops an optional disk, creates what a migration copies, and
-// otherwise refuses the start by itself.
+// readable reports whether the chain can continue below an image. A missing file ends it: libvirt drops an optional
+// disk, creates the target of a migration copy, and otherwise refuses the start.
 func (k *Walk) readable(s Source) bool {
 	if s.Empty() || !HasHeader(s.Format) {
 		return false
@@ -156,8 +152,8 @@ func (k *Walk) required(s Source) bool {
 	return lv && (k.Managed == nil || k.Managed(ref)) && (!k.disk.droppable() || k.w.Resolver.exists(s.Path))
 }
 
-// take resolves an image of chain n and its data file. It leaves the path of a pool's
-// volume in s, and refuses an image that the chain already has.
+// take resolves an image of chain n and its data file. It stores the path of a pool volume in s, and rejects an image
+// that is already in the chain.
 func (k *Walk) take(n int, s *Source, role model.Role) ([]Found, error) {
 	f, err := k.resolve(s, role)
 	if err != nil {

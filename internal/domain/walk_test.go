@@ -162,7 +162,7 @@ func TestWalkRefuses(t *testing.T) {
 		},
 		"cycle of files": {
 			map[string]string{"/srv/disk.qcow2": header("./disk.qcow2", "qcow2")},
-			disk("/srv/disk.qcow2", "qcow2"), `a cycle: "/srv/disk.qcow2" comes twice`,
+			disk("/srv/disk.qcow2", "qcow2"), `a cycle: "/srv/disk.qcow2" appears twice`,
 		},
 		"declared cycle": {
 			nil,
@@ -177,7 +177,7 @@ func TestWalkRefuses(t *testing.T) {
 		"no end":            {long, disk("/dev/vg/l0", "qcow2"), "more than 200 images"},
 		"not qcow2":         {nil, disk("/dev/vg/a", "qcow2"), "Image is not in qcow2 format"},
 		"unreadable volume": {nil, disk("/dev/vg/a-missing", "qcow2"), "Could not open '/dev/vg/a-missing'"},
-		"unknown reference": {map[string]string{"/dev/vg/a": header("fat:x", "raw")}, disk("/dev/vg/a", "qcow2"), `what "fat:x" names`},
+		"unknown reference": {map[string]string{"/dev/vg/a": header("fat:x", "raw")}, disk("/dev/vg/a", "qcow2"), `cannot resolve image reference "fat:x"`},
 		"no such pool":      {nil, Disk{Target: "vda", Source: Source{Pool: "p", Volume: "v"}}, `storage pool "p"`},
 		"dm that is not there": {
 			map[string]string{"/dev/vg/a": header("/dev/dm-9", "raw")},

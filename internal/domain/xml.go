@@ -9,8 +9,7 @@ import (
 	"unicode/utf8"
 )
 
-// Limits of a document. Domains with hundreds of disks stay far below them; what is
-// above is refused before it can cost memory or stack.
+// Document limits, which bound memory and stack use. Domains with hundreds of disks stay far below them.
 const (
 	maxBytes   = 32 << 20
 	maxNesting = 512
@@ -19,7 +18,7 @@ const (
 // document reads one XML document. Libvirt writes UTF-8 without a document type; a
 // document with one could define entities, and is refused.
 type document struct {
-	raw     *xml.Decoder // lexical; knows the position
+	raw     *xml.Decoder // tokenizer; tracks the position
 	dec     *xml.Decoder // matches tags, fed by Token below
 	nesting int
 }
@@ -38,8 +37,7 @@ func newDocument(doc []byte) (*document, error) {
 	return d, nil
 }
 
-// Token is the lexical layer of dec: every token passes here, also those that a
-// library decodes, so that limits hold everywhere.
+// Token supplies the tokens of dec. It also sees those that a library decodes, so the limits apply everywhere.
 func (d *document) Token() (xml.Token, error) {
 	t, err := d.raw.RawToken()
 	switch t.(type) {
@@ -55,8 +53,7 @@ func (d *document) Token() (xml.Token, error) {
 	return t, err
 }
 
-// root calls read for the document's only element. Nothing but white space, comments
-// and processing instructions may stand beside it.
+// root calls read for the root element. Only white space, comments and processing instructions may surround it.
 func (d *document) root(read func(xml.StartElement) error) error {
 	seen := false
 	for {
@@ -86,8 +83,7 @@ func (d *document) root(read func(xml.StartElement) error) error {
 	}
 }
 
-// children calls read for each child element of the one just opened, up to its end. An
-// element that belongs to a namespace is somebody's extension and is skipped, except for
+// children calls read for each child of the current element. It skips namespaced extensions, except for
 // <qemu:commandline>.
 func (d *document) children(read func(xml.StartElement) error) error {
 	for {
@@ -111,7 +107,7 @@ func (d *document) children(read func(xml.StartElement) error) error {
 	}
 }
 
-// at adds the line to a syntax error: the matching layer does not know it.
+// at adds the line number, which dec does not track, to a syntax error.
 func (d *document) at(err error) error {
 	var syntax *xml.SyntaxError
 	if !errors.As(err, &syntax) {

@@ -1,5 +1,5 @@
-// Package guests tells what runs on this host: from libvirt's status files and the
-// processes they name, never by calling libvirt, which may be waiting for our hook.
+// Package guests determines which guests run on this host from libvirt's status files and their processes. It never
+// calls libvirt, which may be waiting for the hook.
 //
 // libvirt keeps one file NAME.xml in /run/libvirt/qemu for every guest that has a QEMU:
 //
@@ -12,8 +12,7 @@
 // rename whenever something changes, and removes it after `stopped` and before `release`
 // (libvirt's qemu_process.c: qemuProcessLaunch, qemuProcessStop).
 //
-// What is not understood is unknown, and unknown is never gone: somebody's disks may
-// depend on it.
+// A guest whose state cannot be interpreted is unknown. It is never treated as gone, because its disks may be in use.
 package guests
 
 import (
@@ -22,17 +21,17 @@ import (
 	"time"
 )
 
-// Liveness says whether a guest's QEMU exists.
+// Liveness indicates whether a guest's QEMU process exists.
 type Liveness int
 
-// Liveness values. Only Gone allows to take anything away from a guest.
+// Liveness values. Only Gone permits releasing a guest's volumes.
 const (
-	Unknown Liveness = iota // cannot be told; treat it as running
-	Alive                   // its QEMU exists, even if it is ending
+	Unknown Liveness = iota // cannot be determined; treat as running
+	Alive                   // its QEMU exists, even if it is exiting
 	Gone                    // no process has its disks open
 )
 
-// String is the word for messages.
+// String returns the name used in messages.
 func (l Liveness) String() string {
 	switch l {
 	case Alive:
@@ -43,60 +42,58 @@ func (l Liveness) String() string {
 	return "unknown"
 }
 
-// Guest is a guest with a status file, or one whose file has gone while its QEMU has not.
+// Guest is a guest that has a status file, or whose QEMU has outlived that file.
 type Guest struct {
-	Name, UUID string // the uuid in lower case with dashes
-	// State and Reason are libvirt's words, such as "paused" and "starting up".
+	Name, UUID string // the UUID in lower case with dashes
+	// State and Reason are libvirt's values, such as "paused" and "starting up".
 	State, Reason string
-	PID           int // of its QEMU; 0 where libvirt names none
-	// Start is the start time of that process in clock ticks since boot, 0 where it was
-	// never confirmed to be this guest's.
+	PID           int // of its QEMU; 0 if libvirt reports none
+	// Start is the start time of that process in clock ticks since boot, or 0 if it was never confirmed to belong to
+	// this guest.
 	Start uint64
 	Alive Liveness
 	Job   Job
 	// XML is the whole status document. It can hold secrets: never log it.
 	XML []byte
-	// DropsCache: libvirt lets a guest move whose disks use the host's page cache, because its
-	// QEMU forgets what is cached of them (libvirt's capability migration-file-drop-cache).
+	// DropsCache is set if QEMU drops the host's page cache on migration, so libvirt can migrate disks that use it
+	// (capability migration-file-drop-cache).
 	DropsCache bool
 	// BlockJobs is set while libvirt runs a block job on one of its disks.
 	BlockJobs bool
-	// Note says in a few words why Alive is not what the status file suggests.
+	// Note explains why Alive differs from what the status file suggests.
 	Note string
 
-	// seen is the start time of the process PID when it was looked at and could be this
-	// guest's, confirmed or not.
+	// seen is the observed start time of process PID if it could belong to this guest, whether confirmed or not.
 	seen uint64
 }
 
-// Job is what libvirt is doing with a guest (its virDomainJobObj). Words are libvirt's;
-// "none" where there is no such job.
+// Job is libvirt's current job for a guest (virDomainJobObj). The values are libvirt's, and "none" means no job.
 type Job struct {
-	Type  string // short job: "none", "destroy", "modify", ...
-	Async string // long one: "none", "start", "migration out", "migration in", ...
-	Phase string // of the long one: "", "begin3", "perform3", "prepare", ...
-	// Started is when the long one began, in ms since 1970; 0 where libvirt does not say.
+	Type  string // synchronous job: "none", "destroy", "modify", ...
+	Async string // asynchronous job: "none", "start", "migration out", "migration in", ...
+	Phase string // of the asynchronous job: "", "begin3", "perform3", "prepare", ...
+	// Started is the start of the asynchronous job in Unix milliseconds, or 0 if libvirt omits it.
 	Started uint64
 	// Flags are those of the API call, such as VIR_MIGRATE_LIVE (1).
 	Flags uint64
 }
 
-// UnknownFile is a status file that is not understood.
+// UnknownFile is a status file that cannot be interpreted.
 type UnknownFile struct {
 	Path   string
-	Name   string // the guest's, from the name of the file
-	UUID   string // where at least that could be read
+	Name   string // guest name, from the file name
+	UUID   string // if it could be read
 	Reason string // one line for the administrator
 }
 
-// Snapshot is one look at all guests.
+// Snapshot is one observation of all guests.
 type Snapshot struct {
 	ByUUID  map[string]Guest
 	Unknown []UnknownFile
 }
 
-// Liveness tells whether the guest of that uuid and name runs here; either may be empty.
-// A status file that is not understood makes the guest of its name or uuid unknown.
+// Liveness returns the liveness of the guest with a UUID and name, either of which may be empty. It is Unknown if an
+// UnknownFile matches either.
 func (s Snapshot) Liveness(uuid, name string) Liveness {
 	for _, u := range s.Unknown {
 		if (uuid != "" && u.UUID == uuid) || (name != "" && u.Name == name) {
@@ -116,39 +113,38 @@ func (s Snapshot) Liveness(uuid, name string) Liveness {
 	return Gone
 }
 
-// Observer looks at the guests of this host. Its methods may be called at the same time.
+// Observer observes the guests of this host. It is safe for concurrent use.
 type Observer struct {
 	dir, proc string
-	// fallback is the time between hints of Watch when nothing is seen to happen.
+	// fallback is the interval at which Watch signals in the absence of events.
 	fallback time.Duration
 
 	mu sync.Mutex
-	// last holds the guests of the latest look that are not known to be gone: a process
-	// can outlive its file, and a listing can miss a file that is being replaced.
+	// last contains the guests of the latest observation that are not known to be gone. A process can outlive its
+	// file, and a listing can miss a file that is being replaced.
 	last map[string]Guest
-	// said is what the status file of each guest said when it was last read, by the guest's name.
-	said map[string]said
-	// watchers are told when last has changed.
+	// cachedStatus caches the parsed status files by guest name.
+	cachedStatus map[string]cachedStatus
+	// watchers are notified when last changes.
 	watchers map[chan struct{}]struct{}
 }
 
-// New makes an observer of the status files in runDir ("/run/libvirt/qemu") and the
-// processes in procRoot ("/proc").
+// New returns an observer of the status files in runDir ("/run/libvirt/qemu") and the processes in procRoot ("/proc").
 func New(runDir, procRoot string) *Observer {
 	return &Observer{
 		dir: runDir, proc: procRoot, fallback: 10 * time.Second,
-		last: map[string]Guest{}, said: map[string]said{}, watchers: map[chan struct{}]struct{}{},
+		last: map[string]Guest{}, cachedStatus: map[string]cachedStatus{}, watchers: map[chan struct{}]struct{}{},
 	}
 }
 
-// known are the guests of the latest look that were not gone.
+// known returns the guests of the latest observation that were not gone.
 func (o *Observer) known() map[string]Guest {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	return maps.Clone(o.last)
 }
 
-// remember keeps what a look has found for the next one and for Watch.
+// remember stores an observation for the next one and for Watch.
 func (o *Observer) remember(s Snapshot) {
 	o.mu.Lock()
 	defer o.mu.Unlock()

@@ -20,7 +20,7 @@ const (
 	uuid2   = "aaaaaaaa-2222-3333-4444-555555555555"
 )
 
-// host is a folder with status files and one with processes.
+// host has a directory of status files and a directory of processes.
 type host struct {
 	t         *testing.T
 	run, proc string
@@ -59,7 +59,7 @@ func (h *host) remove() {
 	require.NoError(h.t, os.Remove(filepath.Join(h.run, "vm1.xml")))
 }
 
-// process makes a process of the given state ("S", "Z", ...) and start time.
+// process creates a process with the given state ("S", "Z", ...) and start time.
 func (h *host) process(pid int, state string, start uint64, args ...string) {
 	h.t.Helper()
 	dir := filepath.Join(h.proc, strconv.Itoa(pid))
@@ -137,8 +137,7 @@ func TestRunningGuest(t *testing.T) {
 	assert.Equal(t, Gone, s.Liveness(uuid2, "vm2"))
 }
 
-// The lines libvirt wrote while guests started, migrated and ended, each on the real
-// document.
+// Applies the lines that libvirt wrote during starts, migrations and stops to the real document.
 func TestRecordedStatesAndJobs(t *testing.T) {
 	data, err := os.ReadFile("../../test/testdata/status/libvirt-11.3-jobs-during-events.txt")
 	require.NoError(t, err)
@@ -329,7 +328,7 @@ func TestNoDirectory(t *testing.T) {
 	require.Error(t, err)
 }
 
-// What a listing may have missed is asked for by name all the same.
+// Files that a listing may have missed are still opened by name.
 func TestNamesBeyondTheListing(t *testing.T) {
 	h := newHost(t)
 	h.write("listed", h.status())
@@ -350,7 +349,7 @@ func TestManyGuestsWhileFilesAreReplaced(t *testing.T) {
 		h.write(name, docs[name])
 		h.process(5000+i, "S", 1, qemuArgs(name, uuid)...)
 	}
-	// Enough for the kernel to hand the listing over in several parts.
+	// Enough files for the kernel to return the listing in several parts.
 	for i := range 1000 {
 		require.NoError(t, os.WriteFile(filepath.Join(h.run, fmt.Sprintf("some-other-guest-%d.pid", i)), nil, 0o600))
 	}
@@ -380,8 +379,7 @@ func TestManyGuestsWhileFilesAreReplaced(t *testing.T) {
 	<-done
 }
 
-// What a status file says is read again only where its text has changed; nothing else of
-// the file tells that it has not.
+// A status file is parsed again only if its content changes. File metadata is not trusted.
 func TestTextOfAStatusFileCounts(t *testing.T) {
 	h := newHost(t)
 	path := filepath.Join(h.run, "vm1.xml")
@@ -403,8 +401,8 @@ func TestTextOfAStatusFileCounts(t *testing.T) {
 		assert.Equal(t, Unknown, h.look().Liveness(uuid1, "vm1"))
 	}
 	require.NoError(t, os.Remove(path))
-	h.look() // its process is known of
+	h.look() // records its process
 	require.NoError(t, os.RemoveAll(h.proc))
 	h.look()
-	assert.Empty(t, h.said)
+	assert.Empty(t, h.cachedStatus)
 }

@@ -20,8 +20,8 @@ const maxStatus = 64 << 20
 
 const statusSuffix = ".xml"
 
-// Observe looks at all guests now. The error is about the directory as a whole; then
-// nothing is known of any guest. What is wrong with a single file is in Snapshot.Unknown.
+// Observe returns the current state of all guests. An error applies to the whole directory and leaves every guest
+// unknown. Problems with individual files are in Snapshot.Unknown.
 func (o *Observer) Observe() (Snapshot, error) {
 	s := Snapshot{ByUUID: map[string]Guest{}}
 	known := o.known()
@@ -62,7 +62,7 @@ func (o *Observer) Observe() (Snapshot, error) {
 	return s, nil
 }
 
-// add puts a guest into the snapshot. Of two files with one uuid neither is believed.
+// add adds a guest to the snapshot. If two files have the same UUID, neither is trusted.
 func (s *Snapshot) add(g Guest, path string) {
 	const reason = "two status files have the same UUID"
 	unknown := func(name, path string) {
@@ -83,9 +83,8 @@ func (s *Snapshot) add(g Guest, path string) {
 	s.ByUUID[g.UUID] = g
 }
 
-// outlived adds the guests that had a status file at the last look and have none now, to
-// see whether their QEMU is really gone: libvirt removes the file even if it could not
-// kill the process. Their State is empty.
+// outlived adds, with an empty State, the guests whose status file has disappeared since the last observation. Their
+// QEMU must be checked, because libvirt removes the file even if it could not kill the process.
 func (o *Observer) outlived(s *Snapshot, known map[string]Guest) {
 	for uuid, g := range known {
 		_, found := s.ByUUID[uuid]
@@ -97,18 +96,17 @@ func (o *Observer) outlived(s *Snapshot, known map[string]Guest) {
 	}
 }
 
-// names are the guests that may have a status file, sorted. Whoever asks opens each file
-// by its name, which libvirt's rename never makes fail.
+// names returns the sorted names of the guests that may have a status file. Callers open each file by name, which is
+// safe against libvirt's rename.
 func (o *Observer) names(known map[string]Guest) ([]string, error) {
 	set := map[string]struct{}{}
 	for _, g := range known {
 		set[g.Name] = struct{}{}
 	}
-	// A listing made while a file is replaced can miss both its old and its new entry.
-	// So list twice, take a file on its way in (NAME.xml.new) for the file itself, and
-	// ask for those of the last look anyway.
+	// A listing during a rename can miss both the old and the new entry. So list twice, count NAME.xml.new as
+	// NAME.xml, and include the guests of the last observation.
 	entries, err := listTwice(o.dir)
-	if err != nil && !errors.Is(err, fs.ErrNotExist) { // the folder comes with the first guest after boot
+	if err != nil && !errors.Is(err, fs.ErrNotExist) { // the directory is created for the first guest after boot
 		return nil, fmt.Errorf("cannot list guests: %w", err)
 	}
 	for _, name := range entries {
@@ -120,7 +118,7 @@ func (o *Observer) names(known map[string]Guest) ([]string, error) {
 	return slices.Sorted(maps.Keys(set)), nil
 }
 
-// listTwice is what a folder holds at one moment or the next, in no order.
+// listTwice returns the entries of two consecutive directory listings, unsorted.
 func listTwice(dir string) ([]string, error) {
 	f, err := os.Open(dir)
 	if err != nil {
@@ -138,7 +136,7 @@ func listTwice(dir string) ([]string, error) {
 	return append(first, second...), err
 }
 
-// readStatus reads one file whole. A link is refused: libvirt makes none.
+// readStatus reads a whole file. It rejects links, which libvirt never creates.
 func readStatus(path string) ([]byte, error) {
 	f, err := os.OpenFile(path, os.O_RDONLY|unix.O_NOFOLLOW|unix.O_NONBLOCK, 0)
 	if errors.Is(err, unix.ELOOP) {
@@ -158,7 +156,7 @@ func readStatus(path string) ([]byte, error) {
 	if info.Size() > maxStatus {
 		return nil, fmt.Errorf("it is larger than %d MiB", maxStatus>>20)
 	}
-	// Replaced, never written to: its size stays.
+	// The file is replaced rather than modified, so its size is stable.
 	doc := bytes.NewBuffer(make([]byte, 0, info.Size()+bytes.MinRead))
 	if _, err := doc.ReadFrom(io.LimitReader(f, maxStatus)); err != nil {
 		return nil, fmt.Errorf("cannot read status file: %w", err)

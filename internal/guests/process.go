@@ -13,25 +13,25 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// maxCmdline is the most of a command line that is read, in bytes.
+// maxCmdline limits how much of a command line is read, in bytes.
 const maxCmdline = 4 << 20
 
 // pfKthread marks a kernel thread in the flags of /proc/PID/stat (linux/sched.h).
 const pfKthread = 0x00200000
 
-// procStat is what is needed of /proc/PID/stat (proc_pid_stat(5)).
+// procStat contains the relevant fields of /proc/PID/stat (proc_pid_stat(5)).
 type procStat struct {
 	state byte   // field 3: 'R', 'S', 'D', 'Z', 'X', ...
 	flags uint64 // field 9
 	start uint64 // field 22, clock ticks since boot
 }
 
-// checkProcess fills in Alive, Start and Note: whether the process the status file names
-// exists and is this guest's QEMU. was is what the last look found of the guest.
+// checkProcess sets Alive, Start and Note according to whether the process in the status file exists and is this
+// guest's QEMU. was is the previous observation of the guest.
 func (o *Observer) checkProcess(g *Guest, was Guest) {
 	hasFile := g.State != ""
 	if !hasFile {
-		// Only the process speaks for it now.
+		// Only the process remains.
 		g.State, g.Note = "unknown", "libvirt has removed its status file, but its process still exists"
 	}
 	starting := g.PID == 0
@@ -47,12 +47,12 @@ func (o *Observer) checkProcess(g *Guest, was Guest) {
 	case g.Alive != Gone:
 	case !hasFile:
 		g.State = ""
-	case starting && g.State != "shutoff": // its start goes on
+	case starting && g.State != "shutoff": // still starting
 		g.Alive, g.PID, g.Note = Unknown, 0, "libvirt reports no process ID"
 	}
 }
 
-// checkPID fills in the same from the process with the guest's pid.
+// checkPID sets the same fields from the process with the guest's PID.
 func (o *Observer) checkPID(g *Guest, was Guest, hasFile bool) {
 	dir := filepath.Join(o.proc, strconv.Itoa(g.PID))
 	stat, err := readStat(filepath.Join(dir, "stat"))
@@ -65,7 +65,7 @@ func (o *Observer) checkPID(g *Guest, was Guest, hasFile bool) {
 	case !hasFile && !same:
 		g.Alive = Gone
 	case stat.state == 'Z' || stat.state == 'X':
-		// The first thread can be dead while others hang in the kernel, disks open.
+		// The main thread can be dead while others hang in the kernel with the disks open.
 		if g.Alive = o.threads(dir, g.PID); g.Alive == Unknown {
 			g.seen, g.Note = stat.start, "its process has exited, but some threads remain"
 		}
@@ -76,7 +76,7 @@ func (o *Observer) checkPID(g *Guest, was Guest, hasFile bool) {
 	}
 }
 
-// checkCommand tells from the command line whether a process is the guest's QEMU.
+// checkCommand determines from the command line whether a process is the guest's QEMU.
 func (o *Observer) checkCommand(g *Guest, dir string, stat procStat) {
 	g.seen = stat.start
 	cmdline, err := readLimited(filepath.Join(dir, "cmdline"), maxCmdline)
@@ -88,17 +88,17 @@ func (o *Observer) checkCommand(g *Guest, dir string, stat procStat) {
 	case isQEMU(cmdline, g.UUID, g.Name):
 		g.Alive, g.Start = Alive, stat.start
 	case len(cmdline) == 0 && stat.flags&pfKthread == 0:
-		// Memory goes first when a process ends, its open files last.
+		// An exiting process releases its memory before it closes its files.
 		g.Note = "its process is exiting"
 	case g.Reason == "starting up":
-		// libvirt writes the file between fork and exec: the command line is its own.
+		// libvirt writes the file between fork and exec, when the command line is still libvirt's.
 		g.Note = "its process is starting"
 	default:
 		g.Alive, g.Note = Gone, "its pid was reused by another process"
 	}
 }
 
-// threads is Gone where no thread but the dead first one exists, else Unknown.
+// threads returns Gone if only the dead main thread exists, and otherwise Unknown.
 func (o *Observer) threads(dir string, pid int) Liveness {
 	entries, err := os.ReadDir(filepath.Join(dir, "task"))
 	if noProcess(err) {
@@ -143,7 +143,7 @@ func readStat(path string) (procStat, error) {
 	if err != nil {
 		return s, err
 	}
-	// Field 2, the command in brackets, may hold spaces and brackets itself.
+	// Field 2, the command in parentheses, may itself contain spaces and parentheses.
 	fields := strings.Fields(string(line[bytes.LastIndexByte(line, ')')+1:]))
 	if len(fields) < 20 || len(fields[0]) != 1 {
 		return s, errors.New("its stat file has an unknown format")
@@ -164,7 +164,7 @@ func readLimited(path string, limit int64) ([]byte, error) {
 	return io.ReadAll(io.LimitReader(f, limit))
 }
 
-// noProcess reports whether an error under /proc says that the process is not there.
+// noProcess reports whether an error under /proc means that the process does not exist.
 func noProcess(err error) bool {
 	return errors.Is(err, fs.ErrNotExist) || errors.Is(err, unix.ESRCH)
 }

@@ -35,8 +35,7 @@ func TestProcessOfAGuest(t *testing.T) {
 			h.process(3600, "S", 1)
 			h.rewriteStat(3600, statLine(3600, "S", 0x208040, 1))
 		}, Gone},
-		// A process that ends gives up its memory, and with it the command line, before its
-		// open files.
+		// An exiting process releases its memory, including the command line, before it closes its files.
 		"ending": {nil, func(h *host) { h.process(3600, "D", 1) }, Unknown},
 		"zombie with a thread in the kernel": {nil, func(h *host) {
 			h.process(3600, "Z", 1)
@@ -80,8 +79,7 @@ func (h *host) rewriteStat(pid int, line string) {
 	require.NoError(h.t, os.WriteFile(filepath.Join(h.proc, strconv.Itoa(pid), "stat"), []byte(line), 0o600))
 }
 
-// blockCmdline makes reading the command line fail for another reason than its absence:
-// also for root, who runs the tests at times.
+// blockCmdline makes the command line exist but be unreadable, even when the tests run as root.
 func (h *host) blockCmdline(pid int) {
 	h.t.Helper()
 	path := filepath.Join(h.proc, strconv.Itoa(pid), "cmdline")
@@ -94,17 +92,17 @@ func (h *host) blockStat(pid int) {
 	require.NoError(h.t, os.MkdirAll(filepath.Join(h.proc, strconv.Itoa(pid), "stat"), 0o755))
 }
 
-// A QEMU that ends is followed by its start time once it has been recognised.
+// Once recognized, an exiting QEMU is tracked by its start time.
 func TestEndOfAGuest(t *testing.T) {
 	h := newHost(t)
 	h.write("vm1", h.status())
 	h.process(3600, "S", 777, qemuArgs("vm1", uuid1)...)
 	assert.Equal(t, Alive, h.look().Liveness(uuid1, "vm1"))
 
-	h.process(3600, "D", 777) // ending: no command line any more
+	h.process(3600, "D", 777) // exiting: the command line is gone
 	assert.Equal(t, Alive, h.look().Liveness(uuid1, "vm1"))
 
-	h.remove() // libvirt gives up on it
+	h.remove() // libvirt abandons the process
 	s := h.look()
 	g := s.ByUUID[uuid1]
 	assert.Equal(t, Alive, g.Alive)
@@ -144,7 +142,7 @@ func TestFileGoneBeforeTheProcess(t *testing.T) {
 			tt.before(h)
 			h.look()
 			h.remove()
-			for range 3 { // as long as it takes
+			for range 3 { // the state persists
 				tt.after(h)
 				assert.Equal(t, tt.want, h.look().Liveness(uuid1, "vm1"))
 			}
@@ -160,12 +158,12 @@ func TestRestartedGuest(t *testing.T) {
 	h.process(3600, "S", 777, qemuArgs("vm1", uuid1)...)
 	h.look()
 	h.end()
-	// The same pid once more, for the guest's next QEMU.
+	// The guest's next QEMU reuses the PID.
 	h.process(3600, "S", 888, qemuArgs("vm1", uuid1)...)
 	g := h.look().ByUUID[uuid1]
 	assert.Equal(t, Alive, g.Alive)
 	assert.EqualValues(t, 888, g.Start)
-	// Or another one.
+	// It gets a different PID.
 	h.write("vm1", h.status("pid='3600'", "pid='3700'"))
 	h.process(3700, "S", 999, qemuArgs("vm1", uuid1)...)
 	g = h.look().ByUUID[uuid1]
@@ -174,8 +172,7 @@ func TestRestartedGuest(t *testing.T) {
 	assert.EqualValues(t, 999, g.Start)
 }
 
-// A file that becomes unreadable does not make its guest gone, nor does the memory of it
-// hide that the file is not understood.
+// If a file becomes unreadable, its guest is not considered gone, and the cache does not hide the problem.
 func TestFileSpoiledWhileRunning(t *testing.T) {
 	h := newHost(t)
 	h.write("vm1", h.status())
@@ -189,8 +186,8 @@ func TestFileSpoiledWhileRunning(t *testing.T) {
 	assert.Equal(t, Alive, h.look().Liveness(uuid1, "vm1"))
 }
 
-// A guest that ignored `virsh reboot`: at its next start libvirt writes the file before the `prepare` hook,
-// with the state that it had and no process (qemuProcessInit); and with a taint between `start` and the fork.
+// After a guest has ignored `virsh reboot`, its next start writes the file before the `prepare` hook, with the
+// previous state and no process (qemuProcessInit). A taint does the same between `start` and the fork.
 func TestNoProcessYet(t *testing.T) {
 	starting := func(h *host) string { return h.status("pid='3600'", "pid='0'") }
 	before := func(h *host) string { return h.status("pid='3600'", "pid='0'", "state='running'", "state='shutoff'") }

@@ -10,11 +10,11 @@ import (
 	"strings"
 )
 
-// errShape is a document that is no status file as we know them.
+// errShape indicates an unrecognized status file format.
 var errShape = errors.New("unrecognized libvirt status file format")
 
-// parseStatus reads a status document. On error the guest holds what could be read, its
-// uuid if nothing else.
+// parseStatus parses a status document. On error, the guest contains the fields that could be read, possibly only the
+// UUID.
 func parseStatus(doc []byte) (Guest, error) {
 	g := Guest{XML: doc, Job: Job{Type: "none", Async: "none"}}
 	dec := xml.NewDecoder(bytes.NewReader(doc))
@@ -92,7 +92,7 @@ func (g *Guest) parseJob(e *xml.StartElement) error {
 	return nil
 }
 
-// hasFlag looks for <flag name='...'/> in the element that is open, and goes past its end.
+// hasFlag consumes the current element and reports whether it contains <flag name='...'/>.
 func hasFlag(dec *xml.Decoder, name string) (found bool, err error) {
 	for {
 		flag, err := nextElement(dec)
@@ -106,8 +106,7 @@ func hasFlag(dec *xml.Decoder, name string) (found bool, err error) {
 	}
 }
 
-// parseDomain reads name and uuid, which stand directly below <domain>, and goes past
-// its end.
+// parseDomain consumes a <domain> element and reads its direct children <name> and <uuid>.
 func (g *Guest) parseDomain(dec *xml.Decoder) error {
 	for {
 		child, err := nextElement(dec)
@@ -138,7 +137,7 @@ func (g *Guest) parseDomain(dec *xml.Decoder) error {
 	}
 }
 
-// nextElement is the next child of the element that is open, nil at its end.
+// nextElement returns the next child of the current element, or nil at its end.
 func nextElement(dec *xml.Decoder) (*xml.StartElement, error) {
 	for {
 		token, err := dec.Token()
@@ -157,7 +156,7 @@ func nextElement(dec *xml.Decoder) (*xml.StartElement, error) {
 	}
 }
 
-// atEnd makes sure that nothing follows the root: two documents in one file are none.
+// atEnd verifies that no second document follows the root element.
 func atEnd(dec *xml.Decoder) error {
 	for {
 		token, err := dec.Token()
@@ -177,7 +176,7 @@ func atEnd(dec *xml.Decoder) error {
 	}
 }
 
-// text is the content of the element that is open, up to and with its end.
+// text consumes the current element and returns its text.
 func text(dec *xml.Decoder) (string, error) {
 	var s strings.Builder
 	for {
@@ -196,8 +195,7 @@ func text(dec *xml.Decoder) (string, error) {
 	}
 }
 
-// wellFormed is a decoder's error without its words: they quote the document, which may
-// hold secrets.
+// wellFormed replaces a decoder's error message, which may quote secrets from the document.
 func wellFormed(err error) error {
 	var syntax *xml.SyntaxError
 	switch {
@@ -218,7 +216,7 @@ func attr(e *xml.StartElement, name string) string {
 	return ""
 }
 
-// canonicalUUID is the uuid in lower case, empty where it is none.
+// canonicalUUID returns a UUID in lower case, or "" if it is invalid.
 func canonicalUUID(s string) string {
 	s = strings.ToLower(strings.TrimSpace(s))
 	if len(s) != 36 {

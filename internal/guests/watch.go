@@ -14,14 +14,11 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// Watch sends on changed when it is worth looking again: a status file came, changed or
-// went, or the QEMU of a guest of the latest Observe has ended. It says no more than
-// that, joins hints that come faster than they are taken, and loses none, whether changed
-// has a buffer or not. It also sends every 10 s, for what cannot be watched: a directory
-// that is not there yet, a kernel without pidfd.
+// Watch signals on changed when a status file is created, modified or removed, or when the QEMU of a guest from the
+// latest Observe exits. Signals carry no details and are coalesced but never lost, whether or not changed is buffered.
+// Watch also signals every 10 s to cover a directory that does not exist yet and kernels without pidfd.
 //
-// It returns when ctx ends, with ctx's error, or at once where the kernel gives no
-// inotify instance.
+// It returns ctx's error when ctx is done, and fails immediately if no inotify instance is available.
 func (o *Observer) Watch(ctx context.Context, changed chan<- struct{}) error {
 	notify, err := fsnotify.NewWatcher()
 	if err != nil {
@@ -41,7 +38,7 @@ func (o *Observer) Watch(ctx context.Context, changed chan<- struct{}) error {
 
 	w.addDir()
 	w.follow(ctx)
-	// What happened before the watch was there is news as well.
+	// Cover changes from before the watch started.
 	pending := true
 	for {
 		var hint chan<- struct{}
@@ -56,7 +53,7 @@ func (o *Observer) Watch(ctx context.Context, changed chan<- struct{}) error {
 		case e := <-notify.Events:
 			pending = w.event(e) || pending
 		case err := <-notify.Errors:
-			// The queue has overflown, or worse: anything may have happened.
+			// Events may have been lost, for example in a queue overflow.
 			pending = err != nil || pending
 		case pid := <-w.ended:
 			w.forget(pid)
@@ -70,7 +67,7 @@ func (o *Observer) Watch(ctx context.Context, changed chan<- struct{}) error {
 	}
 }
 
-// subscribe registers for news of Observe.
+// subscribe registers for notifications from Observe.
 func (o *Observer) subscribe() (news <-chan struct{}, unsubscribe func()) {
 	c := make(chan struct{}, 1)
 	o.mu.Lock()
@@ -87,23 +84,23 @@ func (o *Observer) subscribe() (news <-chan struct{}, unsubscribe func()) {
 type watcher struct {
 	observer *Observer
 	notify   *fsnotify.Watcher
-	watching bool             // the directory
-	ended    chan int         // pids whose process has ended
+	watching bool             // the directory is being watched
+	ended    chan int         // PIDs of exited processes
 	qemus    map[int]*os.File // pidfds by pid
 }
 
-// addDir watches the directory if that is not done yet and it is there.
+// addDir starts watching the directory if it exists and is not watched yet.
 func (w *watcher) addDir() {
 	if !w.watching {
 		w.watching = w.notify.Add(w.observer.dir) == nil
 	}
 }
 
-// event reports whether an event of the file system is about guests.
+// event reports whether a file system event concerns guests.
 func (w *watcher) event(e fsnotify.Event) bool {
 	if filepath.Clean(e.Name) == filepath.Clean(w.observer.dir) {
 		if e.Has(fsnotify.Remove) || e.Has(fsnotify.Rename) {
-			// The watch has gone with it; a new one comes with the next tick.
+			// The watch disappeared with the directory. The next tick adds a new one.
 			_ = w.notify.Remove(w.observer.dir)
 			w.watching = false
 		}
@@ -112,7 +109,7 @@ func (w *watcher) event(e fsnotify.Event) bool {
 	return strings.HasSuffix(e.Name, statusSuffix)
 }
 
-// follow opens a pidfd for every guest of the latest look and closes those of others.
+// follow opens a pidfd for each guest of the latest observation and closes all others.
 func (w *watcher) follow(ctx context.Context) {
 	wanted := map[int]bool{}
 	for _, g := range w.observer.known() {
@@ -125,7 +122,7 @@ func (w *watcher) follow(ctx context.Context) {
 		}
 		f, err := openPidfd(w.observer.proc, g)
 		if err != nil {
-			// Left to the regular look.
+			// Rely on polling.
 			continue
 		}
 		w.qemus[g.PID] = f
@@ -152,14 +149,14 @@ func (w *watcher) close() {
 	_ = w.notify.Close()
 }
 
-// errReused is a pid that has become another process's since the guest was looked at.
+// errReused indicates that the PID was reused after the guest was observed.
 var errReused = errors.New("the pid was reused by another process")
 
-// openPidfd refers to the guest's process as it was looked at.
+// openPidfd opens a pidfd for the observed process of a guest.
 func openPidfd(proc string, g Guest) (*os.File, error) {
 	fd, err := unix.PidfdOpen(g.PID, unix.PIDFD_NONBLOCK)
 	if errors.Is(err, unix.EINVAL) {
-		// Before Linux 5.10 the flag is not known.
+		// The flag requires Linux 5.10.
 		if fd, err = unix.PidfdOpen(g.PID, 0); err == nil {
 			err = unix.SetNonblock(fd, true)
 		}
@@ -168,7 +165,7 @@ func openPidfd(proc string, g Guest) (*os.File, error) {
 		return nil, fmt.Errorf("cannot watch process %d: %w", g.PID, err)
 	}
 	f := os.NewFile(uintptr(fd), "pidfd")
-	// The pid could have been given to another process before the pidfd was there.
+	// The PID may have been reused before the pidfd was opened.
 	stat, err := readStat(filepath.Join(proc, strconv.Itoa(g.PID), "stat"))
 	if err == nil && stat.start != g.seen {
 		err = errReused
@@ -180,8 +177,8 @@ func openPidfd(proc string, g Guest) (*os.File, error) {
 	return f, nil
 }
 
-// wait reports pid when its process has ended, which makes a pidfd readable
-// (pidfd_open(2)). It ends when f is closed.
+// wait reports pid when its process exits, which makes the pidfd readable (pidfd_open(2)). It returns when f is
+// closed.
 func wait(ctx context.Context, f *os.File, pid int, ended chan<- int) {
 	conn, err := f.SyscallConn()
 	if err != nil {

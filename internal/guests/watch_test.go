@@ -15,7 +15,7 @@ import (
 
 const patience = 5 * time.Second
 
-// watching starts Watch with an unbuffered channel and takes its first hint.
+// watching starts Watch with an unbuffered channel and consumes the first signal.
 func watching(t *testing.T, o *Observer) <-chan struct{} {
 	t.Helper()
 	ctx, cancel := context.WithCancel(context.Background())
@@ -69,7 +69,7 @@ func TestWatchJoinsHints(t *testing.T) {
 	for range 50 {
 		h.write("vm1", h.status())
 	}
-	time.Sleep(50 * time.Millisecond) // nobody takes the hints meanwhile
+	time.Sleep(50 * time.Millisecond) // no receiver during this time
 	hint(t, changed)
 	quiet(t, changed)
 }
@@ -87,7 +87,7 @@ func TestWatchDirectoryThatComesAndGoes(t *testing.T) {
 		require.NoError(t, os.RemoveAll(h.run))
 		hint(t, changed)
 	}
-	// Found again by its own events, not only by the regular hint.
+	// The recreated directory produces events again, not only periodic signals.
 	require.NoError(t, os.Mkdir(h.run, 0o755))
 	time.Sleep(3 * h.fallback)
 	h.write("vm1", h.status())
@@ -103,7 +103,7 @@ func TestWatchRegularHint(t *testing.T) {
 	hint(t, changed)
 }
 
-// A QEMU that is killed is noticed at once, without any file being touched.
+// A killed QEMU is detected immediately, without any file change.
 func TestWatchEndOfQEMU(t *testing.T) {
 	h := newHost(t)
 	h.Observer = New(h.run, "/proc")
@@ -127,11 +127,10 @@ func TestWatchEndOfQEMU(t *testing.T) {
 	hint(t, changed)
 }
 
-// startQEMU runs a process with the command line of a guest's QEMU, a zombie once killed
-// until it is waited for.
+// startQEMU starts a process with the command line of a guest's QEMU. Once killed, it is a zombie until it is reaped.
 func startQEMU(t *testing.T, name, uuid string) *exec.Cmd {
 	t.Helper()
-	// A shell keeps the arguments behind its script as they are.
+	// A shell preserves the arguments that follow its script.
 	cmd := exec.Command("sh", append([]string{"-c", "read x", "qemu"}, qemuArgs(name, uuid)...)...)
 	in, err := cmd.StdinPipe()
 	require.NoError(t, err)

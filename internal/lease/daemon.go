@@ -8,30 +8,29 @@ import (
 	"virtlvm/internal/run"
 )
 
-// Daemon is what sanlock says of itself and of its lockspaces.
+// Daemon is the status of the sanlock daemon and its lockspaces.
 type Daemon struct {
 	Running     bool
-	HostName    string // our_host_name that it runs with
+	HostName    string // the effective our_host_name
 	UseWatchdog bool
 	Version     string
 	Monotonic   int64            // its clock, seconds of CLOCK_MONOTONIC
-	Spaces      map[string]Space // those of LVM, by VG
+	Spaces      map[string]Space // LVM lockspaces, by VG
 }
 
-// Space is a lockspace as this host's sanlock keeps it alive. Times are in seconds of
-// CLOCK_MONOTONIC.
+// Space is the renewal state of a lockspace on this host. Times are in seconds of CLOCK_MONOTONIC.
 type Space struct {
 	HostID      int
-	IOTimeout   int // seconds; renewals come every 2 x
+	IOTimeout   int // seconds; half the renewal interval
 	AlignSize   int64
 	LastOK      bool // the last renewal succeeded
 	LastSuccess int64
-	// Lost: sanlock has given the lockspace up, and ends who uses it.
+	// Lost is set if sanlock has abandoned the lockspace and is terminating its users.
 	Lost bool
 }
 
-// Daemon asks sanlock with `sanlock client status -D` (print_state_daemon and
-// print_state_lockspace in sanlock's cmd.c). That it does not run is an answer.
+// Daemon runs `sanlock client status -D` (print_state_daemon and print_state_lockspace in sanlock's cmd.c). A stopped
+// daemon is not an error.
 func (r *Reader) Daemon(ctx context.Context) (Daemon, error) {
 	out, err := r.sanlock(ctx, "client", "status", "-D")
 	var exit *run.ExitError
@@ -39,7 +38,7 @@ func (r *Reader) Daemon(ctx context.Context) (Daemon, error) {
 		return Daemon{}, nil
 	}
 	if err != nil {
-		return Daemon{}, about(err, "cannot query the sanlock status")
+		return Daemon{}, wrapError(err, "cannot query the sanlock status")
 	}
 	return parseDaemon(out)
 }
@@ -76,7 +75,7 @@ func parseDaemon(out string) (Daemon, error) {
 				text, _, _ := strings.Cut(rest, ":")
 				id, err := number(text)
 				if err != nil || id <= 0 {
-					return Daemon{}, unclear("cannot parse a sanlock lockspace: %s", quoted(line))
+					return Daemon{}, parseError("cannot parse a sanlock lockspace: %s", quoted(line))
 				}
 				d.Spaces[vg] = Space{HostID: int(id), Lost: f[len(f)-1] == "REM"}
 			}
@@ -93,7 +92,7 @@ func parseDaemon(out string) (Daemon, error) {
 		}
 	}
 	if !d.Running {
-		return Daemon{}, unclear("cannot parse the output of sanlock client status: %s", quoted(firstLine(out)))
+		return Daemon{}, parseError("cannot parse the output of sanlock client status: %s", quoted(firstLine(out)))
 	}
 	return d, nil
 }
@@ -105,7 +104,7 @@ func (d *Daemon) set(key, value string) {
 	case "version_str":
 		d.Version = value
 	case "monotime":
-		d.Monotonic, _ = number(value) // 0: not known
+		d.Monotonic, _ = number(value) // 0 if unknown
 	}
 }
 
@@ -125,19 +124,19 @@ func (s *Space) set(key, value string) {
 	}
 }
 
-// Renewal is one renewal of a host's lease, and what went wrong until the next one.
+// Renewal is one renewal of a host lease, with the failures up to the next renewal.
 type Renewal struct {
 	At               int64 // seconds of CLOCK_MONOTONIC
 	Read, Write      int   // milliseconds
-	Timeouts, Errors int   // of tries before the next one
+	Timeouts, Errors int   // failed attempts before the next renewal
 }
 
-// Renewals lists the renewals that sanlock remembers, an hour of them by default, oldest
-// first, with `sanlock client renewal` (print_state_renewal in sanlock's cmd.c).
+// Renewals returns sanlock's renewal history, one hour by default, oldest first. It runs `sanlock client renewal`
+// (print_state_renewal in sanlock's cmd.c).
 func (r *Reader) Renewals(ctx context.Context, vg string) ([]Renewal, error) {
 	out, err := r.sanlock(ctx, "client", "renewal", "-s", lockspacePrefix+vg)
 	if err != nil {
-		return nil, about(err, "cannot read the lease renewal history of %s", vg)
+		return nil, wrapError(err, "cannot read the lease renewal history of %s", vg)
 	}
 	var all []Renewal
 	for line := range strings.Lines(out) {
@@ -146,7 +145,7 @@ func (r *Reader) Renewals(ctx context.Context, vg string) ([]Renewal, error) {
 			key, value, _ := strings.Cut(word, "=")
 			v, err := number(value)
 			if err != nil {
-				return nil, unclear("cannot parse a sanlock renewal record: %s", quoted(line))
+				return nil, parseError("cannot parse a sanlock renewal record: %s", quoted(line))
 			}
 			switch key {
 			case "timestamp":
@@ -168,22 +167,22 @@ func (r *Reader) Renewals(ctx context.Context, vg string) ([]Renewal, error) {
 	return all, nil
 }
 
-// Lockspace is one that lvmlockd has joined.
+// Lockspace is a lockspace that lvmlockd has joined.
 type Lockspace struct {
 	VG, Type string
 	HostID   int
-	// GlobalLock: the VG's lease area has LVM's global lock.
+	// GlobalLock is set if the VG's lease area contains the LVM global lock.
 	GlobalLock bool
-	// Killed: access to the leases was lost, and nothing is locked here any more.
+	// Killed is set if access to the leases was lost, so this host can no longer lock anything in the VG.
 	Killed bool
 }
 
-// Lockspaces lists the lockspaces with `lvmlockctl --info --dump` (print_lockspace in
-// lvmlockd-core.c). down: lvmlockd does not run.
+// Lockspaces runs `lvmlockctl --info --dump` (print_lockspace in lvmlockd-core.c). down is set if lvmlockd is not
+// running.
 func (r *Reader) Lockspaces(ctx context.Context) (all []Lockspace, down bool, err error) {
 	out, down, err := r.lvmlockctl(ctx, "--info", "--dump")
 	if err != nil {
-		return nil, down, about(err, "cannot read this host's lockspaces")
+		return nil, down, wrapError(err, "cannot read this host's lockspaces")
 	}
 	for line := range strings.Lines(out) {
 		f := strings.Fields(line)
@@ -201,7 +200,7 @@ func (r *Reader) Lockspaces(ctx context.Context) (all []Lockspace, down bool, er
 			case "host_id":
 				id, err := number(value)
 				if err != nil {
-					return nil, false, unclear("cannot parse an lvmlockd lockspace: %s", quoted(line))
+					return nil, false, parseError("cannot parse an lvmlockd lockspace: %s", quoted(line))
 				}
 				l.HostID = int(id)
 			case "kill_vg":
@@ -217,16 +216,16 @@ func (r *Reader) Lockspaces(ctx context.Context) (all []Lockspace, down bool, er
 	return all, down, nil
 }
 
-// DiskHosts names the hosts that have a lease of their own on the disk of a VG, by host id,
-// whether they live or not. It needs the device of the lease volume, not the lockspace.
+// DiskHosts returns the names of all hosts, live or not, that have a host lease in a VG, by host ID. It needs the
+// device of the lease volume but not a started lockspace.
 func (r *Reader) DiskHosts(ctx context.Context, vg string) (map[int]string, error) {
 	out, err := r.dump(ctx, vg, 0, leaseSize)
 	if err != nil {
-		return nil, about(err, "cannot read the hosts of %s from disk", vg)
+		return nil, wrapError(err, "cannot read the hosts of %s from disk", vg)
 	}
 	rows, err := parseDump(out, lockspacePrefix+vg)
 	if err != nil {
-		return nil, about(err, "cannot read the hosts of %s from disk", vg)
+		return nil, wrapError(err, "cannot read the hosts of %s from disk", vg)
 	}
 	names := map[int]string{}
 	for _, row := range rows {

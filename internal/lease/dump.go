@@ -6,18 +6,18 @@ import (
 	"strings"
 )
 
-// leaseSize is the distance between two leases, and enough of the disk to read one.
-// With 4096-byte sectors sanlock rounds it up by itself.
+// leaseSize is the distance between leases and the read size for one lease. sanlock rounds it up for 4096-byte
+// sectors.
 const leaseSize = 1 << 20
 
 // leaseRow is a lease in `sanlock direct dump`, with its shared holders.
 type leaseRow struct {
 	offset    int64
-	resource  string // LV uuid, "VGLK", "GLLK", "#unused"; of a delta lease the host's name
+	resource  string // LV UUID, "VGLK", "GLLK" or "#unused"; the host name in a delta lease
 	timestamp int64  // 0: no exclusive owner
-	owner     int    // host id of the owner, or of the last one
+	owner     int    // host ID of the current or last owner
 	gen       int64
-	delta     bool // a host's own lease: says that the host lives
+	delta     bool // a host lease, which shows that the host is alive
 	shared    []sharedRow
 }
 
@@ -38,8 +38,8 @@ func (r *Reader) dump(ctx context.Context, vg string, offset, size int64) (strin
 //	71303168  lvm_vg_san    LV-UUID 0000000000 0002 0001 1
 //	                                           0002 0001 SH
 //
-// A disk that cannot be read gives no row and exit code 0, and a partial row may be
-// garbage: what is not understood, or belongs to another lockspace, is an error.
+// An unreadable disk yields no rows and exit code 0, and a partial row may be garbage. A row that is invalid or belongs
+// to another lockspace is an error.
 func parseDump(out, lockspace string) ([]leaseRow, error) {
 	var rows []leaseRow
 	header := false
@@ -52,25 +52,25 @@ func parseDump(out, lockspace string) ([]leaseRow, error) {
 		case header && len(f) == 3 && f[2] == "SH" && len(rows) > 0 && !rows[len(rows)-1].delta:
 			var host, gen int64
 			if err := numbers(f, map[int]*int64{0: &host, 1: &gen}); err != nil || host <= 0 {
-				return nil, unclear("cannot parse a shared holder: %s", quoted(line))
+				return nil, parseError("cannot parse a shared holder: %s", quoted(line))
 			}
 			last := &rows[len(rows)-1]
 			last.shared = append(last.shared, sharedRow{host: int(host), gen: gen})
 		case header && (len(f) == 6 || len(f) == 7):
 			row, err := parseRow(f)
 			if err != nil {
-				return nil, unclear("cannot parse a lease: %s", quoted(line))
+				return nil, parseError("cannot parse a lease: %s", quoted(line))
 			}
 			if f[1] != lockspace {
-				return nil, unclear("a lease belongs to %q, not to %q", f[1], lockspace)
+				return nil, parseError("a lease belongs to %q, not to %q", f[1], lockspace)
 			}
 			rows = append(rows, row)
 		default:
-			return nil, unclear("cannot parse the lease dump: %s", quoted(line))
+			return nil, parseError("cannot parse the lease dump: %s", quoted(line))
 		}
 	}
 	if !header {
-		return nil, unclear("the lease dump is empty")
+		return nil, parseError("the lease dump is empty")
 	}
 	return rows, nil
 }

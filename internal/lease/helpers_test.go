@@ -28,8 +28,8 @@ const (
 	header = "  offset                            lockspace                                         resource  timestamp  own  gen lver\n"
 )
 
-// capture plays back a file of testdata: command lines after "$ ", what they printed, and
-// their exit code where it was not 0. Every command may be run any number of times.
+// capture replays a testdata file of command lines (after "$ "), their output and any nonzero exit code. Each command
+// may run any number of times.
 func capture(t *testing.T, f *runtest.Fake, name string) {
 	t.Helper()
 	data, err := os.ReadFile(filepath.Join("testdata", name+".txt"))
@@ -46,7 +46,7 @@ func capture(t *testing.T, f *runtest.Fake, name string) {
 	}
 }
 
-// at makes a Reader at so many seconds of CLOCK_MONOTONIC.
+// at returns a Reader whose CLOCK_MONOTONIC is fixed at the given seconds.
 func at(f *runtest.Fake, seconds int) *lease.Reader {
 	return lease.New(f, "/dev", func() time.Duration { return time.Duration(seconds)*time.Second + 600*time.Millisecond })
 }

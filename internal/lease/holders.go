@@ -11,40 +11,36 @@ import (
 	"virtlvm/internal/model"
 )
 
-// Holders tells which hosts hold the lease of a volume, this one included: lvUUID is the
-// volume whose lock it is (of a thin volume the pool), offset its LeaseOffset. No holder
-// means that the lease is free: whatever cannot be read or understood, or is another
-// volume's lease, is an error of kind locking.
+// Holders returns the hosts, including this one, that hold the lease of a volume. lvUUID identifies the volume that
+// owns the lock (the pool, for a thin volume), and offset is its LeaseOffset. An empty result means that the lease is
+// free. A lease that is unreadable, invalid or belongs to another volume is an error of kind locking.
 //
-// An exclusive owner comes first. A host that has a shared row of its own and is the
-// owner too is in the middle of taking or converting the lock, which one look cannot
-// tell apart: it is listed once, as shared and converting. An owner without a shared row of its own is
-// listed as exclusive even while others still have shared rows.
+// An exclusive owner comes first. An owner that also has a shared row is either acquiring or converting the lock,
+// which a single read cannot distinguish; it is listed once, as shared and converting. An owner without a shared row
+// is listed as exclusive even if other hosts still have shared rows.
 //
-// Left out are leftovers: of hosts that sanlock calls dead, and of generations older than
-// the host's present one. A lease of a newer generation than the host table's is real:
-// the table may be one renewal old. A holder that the table does not know is kept, with
-// state unknown.
+// Stale entries are omitted: those of dead hosts and those older than the host's current generation. A generation
+// newer than the host table's is valid, because the table may lag by one renewal. A holder that is missing from the
+// table has state unknown.
 func (r *Reader) Holders(ctx context.Context, vg string, offset int64, lvUUID string) ([]model.Holder, error) {
 	row, err := r.lease(ctx, vg, offset, lvUUID)
 	if err != nil {
-		return nil, about(err, "cannot read the holders of volume %s in %s", lvUUID, vg)
+		return nil, wrapError(err, "cannot read the holders of volume %s in %s", lvUUID, vg)
 	}
 	named := candidates(row)
 	if len(named) == 0 {
 		return nil, nil
 	}
-	// The lease first and the hosts afterwards: a host that joins in between only gets a
-	// generation that is newer.
+	// Read the lease before the hosts: a host that joins in between can only get a newer generation.
 	hosts, err := r.hosts(ctx, vg)
 	if err != nil {
-		return nil, about(err, "cannot determine whether the holders of volume %s in %s are alive", lvUUID, vg)
+		return nil, wrapError(err, "cannot determine whether the holders of volume %s in %s are alive", lvUUID, vg)
 	}
 	return living(named, hosts), nil
 }
 
-// LastOwner is the host that had a volume last, exclusively or shared, and may have it still: sanlock leaves that in
-// a lease which is free. self: it was this host, or nobody.
+// LastOwner returns the most recent exclusive or shared holder of a volume, which may still hold it. sanlock keeps
+// this information in a free lease. self is set if it was this host or there was none.
 func (r *Reader) LastOwner(ctx context.Context, vg string, offset int64, lvUUID string) (host string, self bool, err error) {
 	row, err := r.lease(ctx, vg, offset, lvUUID)
 	if err != nil || row.owner == 0 {
@@ -58,10 +54,10 @@ func (r *Reader) LastOwner(ctx context.Context, vg string, offset int64, lvUUID 
 	return cmp.Or(h.Name, fmt.Sprintf("the host with host_id %d", row.owner)), h.Self, nil
 }
 
-// lease reads one lease and makes sure that it is the volume's.
+// lease reads one lease and verifies that it belongs to the volume.
 func (r *Reader) lease(ctx context.Context, vg string, offset int64, lvUUID string) (leaseRow, error) {
 	if offset <= 0 || lvUUID == "" {
-		return leaseRow{}, unclear("it has no lease of its own")
+		return leaseRow{}, parseError("it has no lease of its own")
 	}
 	out, err := r.dump(ctx, vg, offset, leaseSize)
 	if err != nil {
@@ -72,18 +68,17 @@ func (r *Reader) lease(ctx context.Context, vg string, offset int64, lvUUID stri
 		return leaseRow{}, err
 	}
 	if len(rows) != 1 {
-		return leaseRow{}, unclear("the disk has %d leases at offset %d", len(rows), offset)
+		return leaseRow{}, parseError("the disk has %d leases at offset %d", len(rows), offset)
 	}
 	if row := rows[0]; row.delta || row.offset != offset || row.resource != lvUUID {
-		return leaseRow{}, unclear("the lease at offset %d belongs to %q at %d", offset, row.resource, row.offset)
+		return leaseRow{}, parseError("the lease at offset %d belongs to %q at %d", offset, row.resource, row.offset)
 	}
 	return r.settled(vg, rows[0]), nil
 }
 
-// HoldersAll reads the leases of several volumes of a VG at once; offsets are their
-// LeaseOffsets by the uuid of the volume whose lock it is. A volume whose lease was not
-// found where it should be is not in the answer: unknown, not free. Leases that lie close
-// together are read at once, with what lies between them.
+// HoldersAll reads the leases of several volumes in a VG. offsets maps the UUID of each lock-owning volume to its
+// LeaseOffset. A volume whose lease is not at that offset is omitted, which means unknown rather than free. Nearby
+// leases are read as one range.
 func (r *Reader) HoldersAll(ctx context.Context, vg string, offsets map[string]int64) (map[string][]model.Holder, error) {
 	rows, err := r.leases(ctx, vg, offsets)
 	switch {
@@ -92,12 +87,11 @@ func (r *Reader) HoldersAll(ctx context.Context, vg string, offsets map[string]i
 	case len(rows) == 0:
 		return map[string][]model.Holder{}, nil
 	}
-	return r.judged(ctx, vg, rows)
+	return r.liveHolders(ctx, vg, rows)
 }
 
-// Sharers is HoldersAll for locks that lvmlockd says this host has shared. A lease that names
-// one shared holder alone names this host then, and where that is so of all of them sanlock is not
-// asked which hosts live: the holder comes without its name.
+// Sharers is HoldersAll for locks that lvmlockd reports as shared on this host. A sole shared holder must then be this
+// host. If that applies to every lease, Sharers skips the host query and returns holders without names.
 func (r *Reader) Sharers(ctx context.Context, vg string, offsets map[string]int64) (map[string][]model.Holder, error) {
 	rows, err := r.leases(ctx, vg, offsets)
 	if err != nil {
@@ -107,7 +101,7 @@ func (r *Reader) Sharers(ctx context.Context, vg string, offsets map[string]int6
 	for _, row := range rows {
 		named := candidates(row)
 		if len(named) != 1 || named[0].Mode != model.ModeSH || named[0].Converting {
-			return r.judged(ctx, vg, rows)
+			return r.liveHolders(ctx, vg, rows)
 		}
 		named[0].Self, named[0].State = true, model.HostLive
 		found[row.resource] = named
@@ -115,10 +109,9 @@ func (r *Reader) Sharers(ctx context.Context, vg string, offsets map[string]int6
 	return found, nil
 }
 
-// HoldersKnown is HoldersAll that does not ask sanlock for the hosts where it has said before who
-// the holders are, in the very generations that the leases name, and, not longer ago than age, that
-// those which are not this host live. So it is right about who a holder is, and may be late about
-// whether it lives.
+// HoldersKnown is HoldersAll with a cached host table. It uses the cache if that contains every holder in the
+// generation of its lease, and showed the remote holders alive no longer than age ago. Holder identities are therefore
+// exact, but liveness may be out of date.
 func (r *Reader) HoldersKnown(ctx context.Context, vg string, offsets map[string]int64, age time.Duration) (map[string][]model.Holder, error) {
 	rows, err := r.leases(ctx, vg, offsets)
 	if err != nil {
@@ -132,7 +125,7 @@ func (r *Reader) HoldersKnown(ctx context.Context, vg string, offsets map[string
 		named := candidates(row)
 		for _, h := range named {
 			if !known.names(h, r.monotonic(), age) {
-				return r.judged(ctx, vg, rows)
+				return r.liveHolders(ctx, vg, rows)
 			}
 		}
 		found[row.resource] = living(named, known.hosts)
@@ -140,17 +133,17 @@ func (r *Reader) HoldersKnown(ctx context.Context, vg string, offsets map[string
 	return found, nil
 }
 
-// leases reads the leases that are where offsets says.
+// leases reads the leases at the given offsets.
 func (r *Reader) leases(ctx context.Context, vg string, offsets map[string]int64) ([]leaseRow, error) {
 	var rows []leaseRow
 	for _, part := range together(offsets) {
 		out, err := r.dump(ctx, vg, part.first, part.last-part.first+leaseSize)
 		if err != nil {
-			return nil, about(err, "cannot read the leases of %s", vg)
+			return nil, wrapError(err, "cannot read the leases of %s", vg)
 		}
 		some, err := parseDump(out, lockspacePrefix+vg)
 		if err != nil {
-			return nil, about(err, "cannot read the leases of %s", vg)
+			return nil, wrapError(err, "cannot read the leases of %s", vg)
 		}
 		for _, row := range some {
 			if offset, wanted := offsets[row.resource]; wanted && !row.delta && row.offset == offset {
@@ -161,11 +154,11 @@ func (r *Reader) leases(ctx context.Context, vg string, offsets map[string]int64
 	return rows, nil
 }
 
-// judged are the holders of leases, after their hosts.
-func (r *Reader) judged(ctx context.Context, vg string, rows []leaseRow) (map[string][]model.Holder, error) {
+// liveHolders returns the holders of leases, checked against the host table.
+func (r *Reader) liveHolders(ctx context.Context, vg string, rows []leaseRow) (map[string][]model.Holder, error) {
 	hosts, err := r.hosts(ctx, vg)
 	if err != nil {
-		return nil, about(err, "cannot determine whether the lock holders in %s are alive", vg)
+		return nil, wrapError(err, "cannot determine whether the lock holders in %s are alive", vg)
 	}
 	found := map[string][]model.Holder{}
 	for _, row := range rows {
@@ -174,20 +167,20 @@ func (r *Reader) judged(ctx context.Context, vg string, rows []leaseRow) (map[st
 	return found, nil
 }
 
-// maxGap is how far apart two leases may lie to be read at once, in bytes: to read more of
-// the disk takes longer than to start another sanlock.
+// maxGap is the largest distance in bytes between leases that are read together. Beyond it, starting another sanlock
+// process is faster.
 const maxGap = 32 * leaseSize
 
-// part of the disk from its first lease to its last one.
+// part is a disk range from its first lease to its last.
 type part struct{ first, last int64 }
 
-// together groups the offsets that are known into parts, in order.
+// together groups the known offsets into ordered ranges.
 func together(offsets map[string]int64) []part {
 	var parts []part
 	for _, offset := range slices.Sorted(maps.Values(offsets)) {
 		n := len(parts)
 		switch {
-		case offset <= 0: // not known
+		case offset <= 0: // unknown
 		case n > 0 && offset-parts[n-1].last <= maxGap:
 			parts[n-1].last = offset
 		default:
@@ -207,7 +200,7 @@ func twins(h Host, hosts map[int]Host) bool {
 	return false
 }
 
-// candidates are the holders that a lease names.
+// candidates returns the holders recorded in a lease.
 func candidates(row leaseRow) []model.Holder {
 	var named []model.Holder
 	owner := sharedRow{host: row.owner, gen: row.gen}
@@ -220,7 +213,7 @@ func candidates(row leaseRow) []model.Holder {
 	return named
 }
 
-// living keeps the holders that are none of the leftovers that Holders speaks of.
+// living removes stale holders, as defined by Holders.
 func living(named []model.Holder, hosts map[int]Host) []model.Holder {
 	var holders []model.Holder
 	for _, h := range named {

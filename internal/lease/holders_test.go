@@ -93,7 +93,7 @@ func TestHoldersNotReady(t *testing.T) {
 	assert.Equal(t, []model.Holder{{HostID: 2, Host: "kvm-b", Mode: model.ModeEX, Gen: 1, State: model.HostUnknown}}, holders)
 }
 
-// hostsABC: kvm-a (1, this host) and kvm-b (2) live in generation 5, kvm-c (3) is dead.
+// hostsABC has kvm-a (1, this host) and kvm-b (2) alive in generation 5, and kvm-c (3) dead.
 func hostsABC(f *runtest.Fake) {
 	f.ExpectLine(hostStatusLine).Always().Stdout("lockspace lvm_vg_san\n" +
 		table("1", "5", "1990", "1995", "1995", "10", "kvm-a") +
@@ -148,7 +148,7 @@ func TestHolders(t *testing.T) {
 	}
 }
 
-// Two live hosts with one name: neither could be asked by it.
+// If two live hosts have the same name, neither can be contacted by name.
 func TestHoldersWithOneName(t *testing.T) {
 	for name, tt := range map[string]struct {
 		state string // of the third host
@@ -196,30 +196,30 @@ func TestHoldersUnclear(t *testing.T) {
 	tests := map[string]struct{ dump, text string }{
 		"no output":            {"", "the lease dump is empty"},
 		"disk not read":        {header, "the disk has 0 leases at offset 70254592"},
-		"no lease there":       {"Cannot find sector_size and align_size, set with -A and -Z.\n", "cannot parse the dump"},
+		"no lease there":       {"Cannot find sector_size and align_size, set with -A and -Z.\n", "cannot parse the lease dump"},
 		"another volume's":     {header + row(lv1Offset, base, 327, 2, 5), "the lease at offset 70254592 belongs to \"" + base},
 		"another offset":       {header + row(baseOffset, lv1, 327, 2, 5), "at 71303168"},
 		"removed volume":       {header + row(lv1Offset, "#unused", 0, 0, 0), `belongs to "#unused"`},
 		"another lockspace":    {header + strings.ReplaceAll(whole, "lvm_vg_san", "lvm_x"), `a lease belongs to "lvm_x", not to "lvm_vg_san"`},
 		"two leases":           {header + whole + row(baseOffset, base, 0, 0, 0), "the disk has 2 leases"},
 		"a host's own lease":   {header + "00000512 lvm_vg_san " + lv1 + " 0000000456 0002 0001\n", "belongs to"},
-		"cut in the row":       {header + whole[:60] + "\n", "cannot parse the dump"},
-		"cut in a shared row":  {header + whole + "    0002\n", "cannot parse the dump"},
-		"no header":            {whole, "cannot parse the dump"},
-		"shared row first":     {header + sh(2, 5) + whole, "cannot parse the dump"},
+		"cut in the row":       {header + whole[:60] + "\n", "cannot parse the lease dump"},
+		"cut in a shared row":  {header + whole + "    0002\n", "cannot parse the lease dump"},
+		"no header":            {whole, "cannot parse the lease dump"},
+		"shared row first":     {header + sh(2, 5) + whole, "cannot parse the lease dump"},
 		"shared row of host 0": {header + whole + sh(0, 5), "cannot parse a shared holder"},
 		"shared row garbled":   {header + whole + "  x 1 SH\n", "cannot parse a shared holder"},
 		"owner is no number":   {header + strings.ReplaceAll(whole, " 0002 ", " 00x2 "), "cannot parse a lease"},
 		"owner without an id":  {header + row(lv1Offset, lv1, 327, 0, 5), "cannot parse a lease"},
-		"binary":               {header + "\x00\xfe\n", "cannot parse the dump"},
-		"trailing words":       {header + strings.TrimSpace(whole) + " more\n", "cannot parse the dump"},
+		"binary":               {header + "\x00\xfe\n", "cannot parse the lease dump"},
+		"trailing words":       {header + strings.TrimSpace(whole) + " more\n", "cannot parse the lease dump"},
 	}
 	for name, tt := range tests {
 		t.Run(name, func(t *testing.T) {
 			f := runtest.New(t)
 			f.ExpectLine(dumpLine(lv1Offset)).Stdout(tt.dump)
 			_, err := at(f, 2000).Holders(context.Background(), "vg_san", lv1Offset, lv1)
-			require.ErrorContains(t, err, "cannot read the holders of volume "+lv1+" of vg_san: ")
+			require.ErrorContains(t, err, "cannot read the holders of volume "+lv1+" in vg_san: ")
 			require.ErrorContains(t, err, tt.text)
 			assert.Equal(t, api.KindLocking, api.KindOf(err))
 			assert.NotContains(t, err.Error(), "\n")
@@ -259,11 +259,11 @@ func TestHoldersUnreadable(t *testing.T) {
 	_, err := at(f, 0).Holders(context.Background(), "vg_san", lv1Offset, "")
 	require.Error(t, err)
 
-	// Held, and nobody can say whether the holder lives.
+	// The lease is held, and the holder's liveness cannot be determined.
 	f.ExpectLine(dumpLine(lv1Offset)).Stdout(header + row(lv1Offset, lv1, 327, 2, 5))
 	f.ExpectLine(hostStatusLine).Exit(1)
 	_, err = at(f, 0).Holders(context.Background(), "vg_san", lv1Offset, lv1)
-	require.ErrorContains(t, err, "cannot determine whether the holders of volume "+lv1+" of vg_san live: sanlock failed")
+	require.ErrorContains(t, err, "cannot determine whether the holders of volume "+lv1+" in vg_san are alive: sanlock failed")
 	assert.Equal(t, api.KindLocking, api.KindOf(err))
 }
 
@@ -281,7 +281,7 @@ func TestHoldersAll(t *testing.T) {
 		base: nil,
 	}, all, "what was not found is unknown, not free")
 
-	// What lies far away is read by itself, and not all that is in between.
+	// A distant lease is read separately, without the range in between.
 	const far = topOffset + 1000<<20
 	f.ExpectLine("sanlock direct dump /dev/mapper/vg_san-lvmlock:70254592:2097152").Stdout(header +
 		row(lv1Offset, lv1, 327, 2, 5) + row(baseOffset, base, 0, 0, 0))
@@ -300,7 +300,7 @@ func TestHoldersAll(t *testing.T) {
 	require.ErrorContains(t, err, "cannot read the leases of vg_san")
 }
 
-// What this host has shared and nobody else has is told by the lease alone.
+// The lease alone shows that this host is the only shared holder.
 func TestSharers(t *testing.T) {
 	ctx := context.Background()
 	offsets := map[string]int64{lv1: lv1Offset, base: baseOffset}
@@ -357,7 +357,7 @@ func FuzzHolders(f *testing.F) {
 			require.Equal(t, api.KindLocking, api.KindOf(err))
 			return
 		}
-		// An answer needs the volume's own lease.
+		// A result requires the volume's own lease.
 		require.Contains(t, dump, lv1)
 		for _, h := range holders {
 			require.Positive(t, h.HostID)
@@ -370,7 +370,7 @@ var _ interface {
 	Holders(ctx context.Context, vg string, offset int64, lvUUID string) ([]model.Holder, error)
 } = (*lease.Reader)(nil)
 
-// counting counts what it runs, by the first two words.
+// counting counts commands by their first two words.
 type counting struct {
 	run.Runner
 	ran map[string]int
@@ -381,13 +381,13 @@ func (c counting) Run(ctx context.Context, cmd run.Cmd) (run.Result, error) {
 	return c.Runner.Run(ctx, cmd)
 }
 
-// Who a holder is, is remembered; whether another host lives only for a while.
+// Holder identities are cached indefinitely, and remote liveness for a limited time.
 func TestHoldersKnown(t *testing.T) {
 	tests := map[string]struct {
 		capture string
 		lease   string // of lv1, in place of the capture's
 		later   time.Duration
-		read    bool // the hosts are read anew
+		read    bool // the host table is read again
 	}{
 		"another host":                     {"live", "", time.Second, false},
 		"another host, long ago":           {"live", "", 10 * time.Second, true},

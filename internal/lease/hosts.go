@@ -11,24 +11,22 @@ import (
 // Host is a host of a lockspace as this host's sanlock sees it.
 type Host struct {
 	ID int
-	// Name is sanlock's our_host_name of that host, or sanlock's default: a random uuid
-	// and the start of the host's name. Empty where it is not known.
+	// Name is the host's our_host_name, or sanlock's default of a random UUID followed by the start of the host name.
+	// It is empty if unknown.
 	Name string
-	Gen  int64 // generation: counts the times the host has joined
-	// State is sanlock's, with two additions: a host that has left in good order is dead
-	// (it holds nothing), and one that has missed more than one renewal is called failing
-	// before sanlock does so.
+	Gen  int64 // generation; incremented each time the host joins
+	// State is sanlock's state, with two differences: a host that left cleanly is dead (it holds nothing), and one
+	// that missed more than one renewal is failing before sanlock reports it.
 	State     model.HostState
-	LastLive  int // when it was last seen renewing, seconds of CLOCK_MONOTONIC here; 0: never
+	LastLive  int // last observed renewal, in seconds of the local CLOCK_MONOTONIC; 0 if never
 	IOTimeout int // its io_timeout, seconds
-	// FreeIn is when sanlock will free a failing host's leases, in seconds, at least 1; 0
-	// for all others.
+	// FreeIn is the time until a failing host's leases expire, in seconds and at least 1. It is 0 for other hosts.
 	FreeIn int
 	Self   bool // this host
 }
 
-// Timing of sanlock (timeouts.c): a host is dead deadFactor x io_timeout plus the time
-// its watchdog needs after its last renewal, which comes every 2 x io_timeout.
+// sanlock timing (timeouts.c). A host renews every 2 x io_timeout, and is dead once deadFactor x io_timeout plus its
+// watchdog timeout have passed since the last renewal.
 const (
 	deadFactor      = 8
 	watchdogSeconds = 60
@@ -36,16 +34,15 @@ const (
 	defaultIO       = 10
 )
 
-// Hosts lists the hosts of a VG's lockspace by host id, with `sanlock client
-// host_status -D` and `sanlock client gets -h 1`; names and generations that sanlock does
-// not know yet, just after the lockspace was started, are read from the disk. The table
-// in sanlock's memory may be one renewal old (2 x io_timeout).
+// Hosts lists the hosts in a VG's lockspace by host ID, using `sanlock client host_status -D` and `sanlock client gets
+// -h 1`. Right after the lockspace starts, names and generations that sanlock lacks are read from disk. sanlock's
+// in-memory table may lag by one renewal (2 x io_timeout).
 //
-// An error of kind locking: the lockspace is not started here, or sanlock does not run.
+// It returns an error of kind locking if the lockspace is not started or sanlock is not running.
 func (r *Reader) Hosts(ctx context.Context, vg string) (map[int]Host, error) {
 	hosts, err := r.hosts(ctx, vg)
 	if err != nil {
-		return nil, about(err, "cannot read the hosts of volume group %s", vg)
+		return nil, wrapError(err, "cannot read the hosts of volume group %s", vg)
 	}
 	return hosts, nil
 }
@@ -62,14 +59,14 @@ func (r *Reader) hosts(ctx context.Context, vg string) (map[int]Host, error) {
 	return hosts, err
 }
 
-// knownHosts are those of a lockspace, and when they were read.
+// knownHosts is the cached host table of a lockspace, with the time it was read.
 type knownHosts struct {
 	hosts map[int]Host
 	at    time.Duration // monotonic
 }
 
-// names reports whether a holder that a lease names is one of them for sure, in that very
-// generation. Whether another host lives is known for a while only.
+// names reports whether the cache identifies a holder in exactly its generation. The liveness of a remote host
+// expires.
 func (k knownHosts) names(h model.Holder, now, age time.Duration) bool {
 	host, ok := k.hosts[h.HostID]
 	return ok && host.Gen == h.Gen && host.Name != "" && (host.Self || host.State == model.HostLive && now-k.at <= age)
@@ -101,8 +98,8 @@ func (r *Reader) readHosts(ctx context.Context, vg string) (map[int]Host, error)
 	return hosts, nil
 }
 
-// merge makes the hosts of both answers. They were not given at the same moment: of two
-// generations the newer one counts, and a state goes only with its generation.
+// merge combines the output of both commands. They ran at different times, so the newer generation wins and a state
+// applies only to its own generation.
 func merge(table []hostStatus, seen gets, now time.Duration) map[int]Host {
 	hosts := map[int]Host{}
 	for _, s := range table {
@@ -118,10 +115,10 @@ func merge(table []hostStatus, seen gets, now time.Duration) map[int]Host {
 		case ok && other.gen > h.Gen:
 			h.Gen, h.State = other.gen, other.state
 		case s.timestamp == 0 && s.gen > 0:
-			h.State = model.HostDead // it has left: sanlock sets its timestamp to 0
+			h.State = model.HostDead // sanlock resets the timestamp of a host that has left
 		case ok && other.gen == h.Gen:
 			h.State = other.state
-			h.mind(s, now)
+			h.checkRenewal(s, now)
 		}
 		hosts[h.ID] = h
 	}
@@ -133,8 +130,8 @@ func merge(table []hostStatus, seen gets, now time.Duration) map[int]Host {
 	return hosts
 }
 
-// mind looks how long a host has been silent.
-func (h *Host) mind(s hostStatus, now time.Duration) {
+// checkRenewal evaluates the time since a host's last renewal.
+func (h *Host) checkRenewal(s hostStatus, now time.Duration) {
 	if h.Self {
 		return
 	}
@@ -156,8 +153,8 @@ func complete(hosts map[int]Host) bool {
 	return len(hosts) > 0
 }
 
-// fromDisk adds what the hosts themselves have written: names, and generations newer than
-// those sanlock here knows. Whether such a host lives is not told by one look.
+// fromDisk adds names and newer generations from the on-disk host leases. A single read does not show whether such a
+// host is alive.
 func (r *Reader) fromDisk(ctx context.Context, vg string, hosts map[int]Host, self int) error {
 	out, err := r.dump(ctx, vg, 0, leaseSize)
 	if err != nil {

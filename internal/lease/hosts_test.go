@@ -215,7 +215,7 @@ func TestHostsSanlockDown(t *testing.T) {
 	_, err = at(f, 0).Hosts(context.Background(), "vg_san")
 	require.ErrorContains(t, err, "sanlock failed with exit code 1: gets error -2")
 
-	// Not ready, and the disk cannot be read either: nothing is known of anybody.
+	// sanlock is not ready and the disk is unreadable, so all hosts are unknown.
 	f.ExpectLine(hostStatusLine).Stdout("lockspace lvm_vg_san\n")
 	f.ExpectLine(getsLine).Stdout("s lvm_vg_san:1:/dev/mapper/vg_san-lvmlock:0 \nhosts not ready\n")
 	f.ExpectLine(dumpLine(0)).Stdout("Device /dev/mapper/vg_san-lvmlock not found.\n").Exit(1)

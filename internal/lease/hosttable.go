@@ -37,15 +37,15 @@ func parseHostStatus(out, lockspace string) ([]hostStatus, error) {
 		case len(f) == 3 && f[1] == "timestamp":
 			var h hostStatus
 			if err := numbers(f, map[int]*int64{0: &h.id, 2: &h.timestamp}); err != nil || h.id <= 0 {
-				return nil, unclear("cannot parse the output of sanlock client host_status: %s", quoted(line))
+				return nil, parseError("cannot parse the output of sanlock client host_status: %s", quoted(line))
 			}
 			all = append(all, h)
 		case len(all) > 0 && line[0] == ' ':
 			if err := all[len(all)-1].field(f[0]); err != nil {
-				return nil, unclear("cannot parse the output of sanlock client host_status: %s", quoted(line))
+				return nil, parseError("cannot parse the output of sanlock client host_status: %s", quoted(line))
 			}
 		default:
-			return nil, unclear("cannot parse the output of sanlock client host_status: %s", quoted(line))
+			return nil, parseError("cannot parse the output of sanlock client host_status: %s", quoted(line))
 		}
 	}
 	if !found {
@@ -59,7 +59,7 @@ func notStarted(lockspace string) error {
 	return api.NewError(api.KindLocking, fmt.Sprintf("its lockspace is not started on this host; run 'vgchange --lockstart %s'", vg))
 }
 
-// field takes a "key=value" of a host; keys that are not needed are skipped.
+// field parses one "key=value" of a host and skips irrelevant keys.
 func (h *hostStatus) field(s string) error {
 	key, value, _ := strings.Cut(s, "=")
 	var target *int64
@@ -83,10 +83,10 @@ func (h *hostStatus) field(s string) error {
 	return err
 }
 
-// gets is the part of one lockspace in `sanlock client gets -h 1`.
+// gets is one lockspace's section in `sanlock client gets -h 1`.
 type gets struct {
-	self  int  // host id of this host
-	ready bool // sanlock has looked at the other hosts at least once
+	self  int  // host ID of this host
+	ready bool // sanlock has checked the other hosts at least once
 	hosts map[int]seenHost
 }
 
@@ -117,7 +117,7 @@ func parseGets(out, lockspace string) (gets, error) {
 			found = true
 			id, err := number(parts[min(1, len(parts)-1)])
 			if err != nil || id <= 0 {
-				return gets{}, unclear("cannot parse the output of sanlock client gets: %s", quoted(line))
+				return gets{}, parseError("cannot parse the output of sanlock client gets: %s", quoted(line))
 			}
 			g.self, g.ready = int(id), true
 		case !inside:
@@ -126,11 +126,11 @@ func parseGets(out, lockspace string) (gets, error) {
 		case f[0] == "h" && len(f) == 7 && f[2] == "gen":
 			var id, gen int64
 			if err := numbers(f, map[int]*int64{1: &id, 3: &gen}); err != nil || id <= 0 {
-				return gets{}, unclear("cannot parse the output of sanlock client gets: %s", quoted(line))
+				return gets{}, parseError("cannot parse the output of sanlock client gets: %s", quoted(line))
 			}
 			g.hosts[int(id)] = seenHost{gen: gen, state: hostState(f[6])}
 		default:
-			return gets{}, unclear("cannot parse the output of sanlock client gets: %s", quoted(line))
+			return gets{}, parseError("cannot parse the output of sanlock client gets: %s", quoted(line))
 		}
 	}
 	if !found {
@@ -163,7 +163,7 @@ func numbers(f []string, into map[int]*int64) error {
 	return nil
 }
 
-// number is a count that sanlock prints; all of them fit and none is negative.
+// number parses a sanlock counter, which is never negative or out of range.
 func number(s string) (int64, error) {
 	n, err := strconv.ParseUint(s, 10, 63)
 	return int64(n), err

@@ -1,10 +1,8 @@
-// Package lease reads who holds the lock of a volume: on this host from lvmlockd, on
-// all hosts from the leases that sanlock keeps on the shared storage. It never changes
-// anything, and it never takes "could not be read" for "free".
+// Package lease reads lock holders: local locks from lvmlockd, and those of all hosts from the sanlock leases on
+// shared storage. It is read-only and never treats an unreadable lock as free.
 //
-// The formats are those of lvmlockctl (LVM 2.03.16 to 2.03.40) and sanlock 3.8.5 and
-// 3.9.5: daemons/lvmlockd/lvmlockctl.c in LVM, direct.c, client_cmd.c and lockspace.c in
-// sanlock.
+// The formats are those of lvmlockctl (LVM 2.03.16 to 2.03.40) and sanlock 3.8.5 and 3.9.5:
+// daemons/lvmlockd/lvmlockctl.c in LVM, direct.c, client_cmd.c and lockspace.c in sanlock.
 package lease
 
 import (
@@ -23,26 +21,23 @@ import (
 
 // Reader reads locks and leases. Safe for concurrent use.
 type Reader struct {
-	// Mapper lists the names of this host's device-mapper devices; New has it read the
-	// folder that udev keeps. Set before use.
+	// Mapper lists the local device-mapper names. By default it reads udev's directory. Set it before use.
 	Mapper func() ([]string, error)
 
 	runner    run.Runner
 	devRoot   string
 	monotonic func() time.Duration
 
-	// infoTurn holds one token while lvmlockctl runs: it binds one fixed socket name, and
-	// two at the same time fail.
-	infoTurn chan struct{}
+	// infoLock serializes lvmlockctl, which binds a fixed socket name and fails if run concurrently.
+	infoLock chan struct{}
 
 	mu    sync.Mutex
-	known map[string]knownHosts // by VG, as read last
+	known map[string]knownHosts // latest host table of each VG
 }
 
-// New makes a Reader. devRoot is "/dev" on a real host; monotonic is CLOCK_MONOTONIC,
-// the clock in which sanlock counts.
+// New returns a Reader. devRoot is "/dev" on a real host, and monotonic reads CLOCK_MONOTONIC, which sanlock uses.
 func New(r run.Runner, devRoot string, monotonic func() time.Duration) *Reader {
-	reader := &Reader{runner: r, devRoot: devRoot, monotonic: monotonic, infoTurn: make(chan struct{}, 1), known: map[string]knownHosts{}}
+	reader := &Reader{runner: r, devRoot: devRoot, monotonic: monotonic, infoLock: make(chan struct{}, 1), known: map[string]knownHosts{}}
 	reader.Mapper = reader.mapper
 	return reader
 }
@@ -55,7 +50,7 @@ func (r *Reader) mapper() (names []string, err error) {
 	return names, err
 }
 
-// lockspacePrefix comes before the VG's name in sanlock's name of its lockspace.
+// lockspacePrefix precedes the VG name in a sanlock lockspace name.
 const lockspacePrefix = "lvm_"
 
 // lockVolume is the device of the volume that holds the leases of a VG.
@@ -66,7 +61,7 @@ func (r *Reader) lockVolume(vg string) string {
 // lockSuffix ends the device-mapper name of a volume that holds leases.
 const lockSuffix = "-lvmlock"
 
-// sanlock runs one sanlock command and returns what it printed.
+// sanlock runs one sanlock command and returns its output.
 func (r *Reader) sanlock(ctx context.Context, args ...string) (string, error) {
 	res, err := r.runner.Run(ctx, run.Cmd{Name: "sanlock", Args: args})
 	if err != nil {
@@ -75,8 +70,7 @@ func (r *Reader) sanlock(ctx context.Context, args ...string) (string, error) {
 	return string(res.Stdout), nil
 }
 
-// asked makes the error of a program that did not answer. sanlock and lvmlockctl give
-// their reasons on stdout.
+// asked builds the error for a failed program. sanlock and lvmlockctl print their errors on stdout.
 func asked(program string, res run.Result, err error) error {
 	var late *run.TimeoutError
 	if errors.As(err, &late) {
@@ -101,17 +95,17 @@ func firstLine(s string) string {
 	return strings.TrimSpace(line)
 }
 
-// unclear is the error of an answer that cannot be understood.
-func unclear(format string, args ...any) error {
+// parseError returns an error for output that cannot be parsed.
+func parseError(format string, args ...any) error {
 	return api.NewError(api.KindLocking, fmt.Sprintf(format, args...))
 }
 
-// about puts in front what was to be found out, and keeps the kind.
-func about(err error, format string, args ...any) error {
+// wrapError adds context to an error and preserves its kind.
+func wrapError(err error, format string, args ...any) error {
 	return api.WrapError(api.KindOf(err), fmt.Sprintf(format, args...)+": "+err.Error(), err)
 }
 
-// quoted is enough of a line to recognise it.
+// quoted shortens and quotes a line for a message.
 func quoted(line string) string {
 	const limit = 120
 	line = strings.ToValidUTF8(strings.TrimSpace(line), "?")

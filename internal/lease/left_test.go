@@ -8,7 +8,7 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// lvmlockd has left a lockspace and not forgotten it yet: that is no reason to refuse guests of other VGs.
+// A stopped lockspace that lvmlockd still lists must not block guests in other VGs.
 func TestLocalJustStopped(t *testing.T) {
 	startedVG := "VG vg_san lock_type=sanlock X\nLS sanlock lvm_vg_san\nLK VG un ver 0\n"
 	left := "VG vg_two lock_type=sanlock jjUR4a\nLS sanlock REM:lvm_vg_two\nLK VG un ver 0\n\n"

@@ -12,43 +12,40 @@ import (
 	"virtlvm/internal/run"
 )
 
-// Local is what this host's lvmlockd holds, and what a lvmlockd that is gone has left.
+// Local contains the locks of this host's lvmlockd and the orphans of a previous one.
 type Local struct {
 	LockdRunning bool
 	VGs          map[string]LocalVG // by VG name
-	// Orphans are leases that nobody here can drop any more, and that go on protecting.
-	// They are asked for only where there may be some: lvmlockd is down, or a VG whose
-	// lease volume is active is not started in it.
+	// Orphans are leases that can no longer be released but still protect their volumes. They are queried only if
+	// lvmlockd is down or has not started a VG whose lease volume is active.
 	Orphans []Orphan
-	// SanlockDown is set when sanlock was asked for orphans and did not answer: there may
-	// be some.
+	// SanlockDown is set if sanlock did not respond to the orphan query, so orphans may exist.
 	SanlockDown bool
 }
 
 // LocalVG is a VG as lvmlockd knows it.
 type LocalVG struct {
 	Name, UUID, LockType string
-	Started              bool                      // "LS sanlock lvm_VG" is there
-	Locks                map[string]model.LockMode // by LV uuid; off: known and not held
+	Started              bool                      // "LS sanlock lvm_VG" is listed
+	Locks                map[string]model.LockMode // by LV UUID; off: known and not held
 }
 
-// Orphan is the lease of a volume held for a lvmlockd that no longer runs.
+// Orphan is a volume lease whose lvmlockd has exited.
 type Orphan struct {
 	VG   string // name
-	LV   string // uuid
+	LV   string // UUID
 	Mode model.LockMode
 }
 
-// Local reads this host's locks with one lvmlockctl, and with a sanlock client status
-// where there may be orphans. That lvmlockd does not run, or is not installed, is an
-// answer; that it cannot be asked or understood is an error of kind locking.
+// Local reads this host's locks with one lvmlockctl call, plus `sanlock client status` if orphans may exist. A stopped
+// or missing lvmlockd is not an error. A failed query or invalid output is an error of kind locking.
 //
-// With sanlock killed and lvmlockd alive the locks are still listed here, although no
-// other host respects them for long: Hosts fails then.
+// If sanlock was killed while lvmlockd runs, the locks are still listed although they will soon expire. Hosts fails in
+// that case.
 func (r *Reader) Local(ctx context.Context) (Local, error) {
 	local, err := r.info(ctx)
 	if err != nil {
-		return Local{}, about(err, "cannot read this host's locks")
+		return Local{}, wrapError(err, "cannot read this host's locks")
 	}
 	if !r.mayHaveOrphans(local) {
 		return local, nil
@@ -58,16 +55,16 @@ func (r *Reader) Local(ctx context.Context) (Local, error) {
 		var missing *run.NotFoundError
 		var exit *run.ExitError
 		switch {
-		case errors.As(err, &missing): // never installed: nothing was ever left
+		case errors.As(err, &missing): // not installed, so there are no orphans
 		case errors.As(err, &exit):
 			local.SanlockDown = true
 		default:
-			return Local{}, about(err, "cannot read this host's orphaned locks")
+			return Local{}, wrapError(err, "cannot read this host's orphaned locks")
 		}
 		return local, nil
 	}
 	if local.Orphans, err = parseOrphans(out); err != nil {
-		return Local{}, about(err, "cannot read this host's orphaned locks")
+		return Local{}, wrapError(err, "cannot read this host's orphaned locks")
 	}
 	return local, nil
 }
@@ -83,18 +80,18 @@ func (r *Reader) info(ctx context.Context) (Local, error) {
 	return parseInfo(out)
 }
 
-// lvmlockctl asks lvmlockd; down: it does not run, or is not installed. An lvmlockctl of
-// somebody else at the same moment makes ours fail ("socket error -98"): it is tried again.
+// lvmlockctl queries lvmlockd. down is set if it is stopped or not installed. It retries after "socket error -98",
+// which a concurrent lvmlockctl causes.
 func (r *Reader) lvmlockctl(ctx context.Context, args ...string) (out string, down bool, err error) {
 	if err := ctx.Err(); err != nil {
 		return "", false, err
 	}
 	select {
-	case r.infoTurn <- struct{}{}:
+	case r.infoLock <- struct{}{}:
 	case <-ctx.Done():
 		return "", false, ctx.Err()
 	}
-	defer func() { <-r.infoTurn }()
+	defer func() { <-r.infoLock }()
 	const tries, pause = 5, 100 * time.Millisecond
 	for try := 1; ; try++ {
 		res, err := r.runner.Run(ctx, run.Cmd{Name: "lvmlockctl", Args: args})
@@ -116,11 +113,11 @@ func (r *Reader) lvmlockctl(ctx context.Context, args ...string) (out string, do
 	}
 }
 
-// noVG stands in the place of the VG's name for dlm's global lockspace.
+// noVG replaces the VG name in dlm's global lockspace.
 const noVG = "."
 
-// parseInfo reads `lvmlockctl --info`. A line that is not understood is an error: a lock
-// that is overlooked would be taken for free.
+// parseInfo parses `lvmlockctl --info`. An unrecognized line is an error, because an overlooked lock would appear
+// free.
 func parseInfo(out string) (Local, error) {
 	local := Local{LockdRunning: true, VGs: map[string]LocalVG{}}
 	current := ""
@@ -131,7 +128,7 @@ func parseInfo(out string) (Local, error) {
 		case f[0] == "VG" && len(f) == 4 && strings.HasPrefix(f[2], "lock_type="):
 			current = f[1]
 			if _, known := local.VGs[current]; known {
-				return Local{}, unclear("lvmlockctl --info lists VG %s twice", current)
+				return Local{}, parseError("lvmlockctl --info lists VG %s twice", current)
 			}
 			if current == noVG {
 				continue
@@ -148,7 +145,7 @@ func parseInfo(out string) (Local, error) {
 		case f[0] == "LK" && len(f) == 4 && f[1] == "LV" && current != "" && current != noVG:
 			mode, ok := lockMode(f[2])
 			if !ok {
-				return Local{}, unclear("lvmlockctl --info reports a lock in an unknown mode: %s", quoted(line))
+				return Local{}, parseError("lvmlockctl --info reports a lock in an unknown mode: %s", quoted(line))
 			}
 			locks := local.VGs[current].Locks
 			locks[f[3]] = mode.Max(locks[f[3]])
@@ -156,14 +153,13 @@ func parseInfo(out string) (Local, error) {
 		case f[0] == "LW", f[0] == "OP", f[0] == "PR", f[0] == "UN", strings.HasPrefix(f[0], "info="):
 			// Waiting requests, operations, fencing, and the raw form (--dump).
 		default:
-			return Local{}, unclear("cannot parse the output of lvmlockctl --info: %s", quoted(line))
+			return Local{}, parseError("cannot parse the output of lvmlockctl --info: %s", quoted(line))
 		}
 	}
 	return local, nil
 }
 
-// withoutLeft takes out the lockspaces that lvmlockd has left and not forgotten yet, which is a matter of moments: it calls
-// them "REM:lvm_VG", beside one that was started again meanwhile.
+// withoutLeft removes stopped lockspaces. lvmlockd briefly lists them as "REM:lvm_VG", even next to a restarted one.
 func withoutLeft(out string) string {
 	const vg = "\nVG "
 	parts := strings.Split("\n"+out, vg)
@@ -182,8 +178,8 @@ func lockMode(s string) (model.LockMode, bool) {
 	return "", false
 }
 
-// mayHaveOrphans: orphans live in a lockspace that sanlock keeps open and lvmlockd does
-// not know, so the device of its lease volume is there.
+// mayHaveOrphans reports whether sanlock may keep a lockspace open that lvmlockd does not know. The lease volume of
+// such a lockspace is active.
 func (r *Reader) mayHaveOrphans(local Local) bool {
 	if !local.LockdRunning || len(local.VGs) == 0 {
 		return true
@@ -211,7 +207,7 @@ func (r *Reader) mayHaveOrphans(local Local) bool {
 // where VERSION is SH for a shared one.
 func parseOrphans(out string) ([]Orphan, error) {
 	if !strings.HasPrefix(out, "daemon ") {
-		return nil, unclear("cannot parse the output of sanlock client status: %s", quoted(firstLine(out)))
+		return nil, parseError("cannot parse the output of sanlock client status: %s", quoted(firstLine(out)))
 	}
 	var orphans []Orphan
 	for line := range strings.Lines(out) {
@@ -222,13 +218,13 @@ func parseOrphans(out string) ([]Orphan, error) {
 		parts := strings.Split(f[1], ":")
 		vg, ours := strings.CutPrefix(parts[0], lockspacePrefix)
 		if !ours {
-			continue // of another user of sanlock
+			continue // belongs to another sanlock client
 		}
 		if len(parts) < 5 {
-			return nil, unclear("cannot parse an orphaned sanlock lock: %s", quoted(line))
+			return nil, parseError("cannot parse an orphaned sanlock lock: %s", quoted(line))
 		}
 		if parts[1] == "VGLK" || parts[1] == "GLLK" {
-			continue // locks of metadata, not of volumes
+			continue // metadata locks, not volume locks
 		}
 		mode := model.ModeEX
 		if parts[len(parts)-1] == "SH" {

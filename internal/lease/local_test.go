@@ -26,7 +26,7 @@ const (
 	startedVG  = "VG vg_san lock_type=sanlock rzVnFw-xSeB-09td-ZB0l-XEew-JKuz-IwlU8M\nLS sanlock lvm_vg_san\nLK VG un ver 0\n"
 )
 
-// withDevices makes a Reader whose /dev/mapper has these names.
+// withDevices returns a Reader whose /dev/mapper contains the given names.
 func withDevices(t *testing.T, f *runtest.Fake, names ...string) *lease.Reader {
 	t.Helper()
 	dev := t.TempDir()
@@ -72,7 +72,7 @@ func TestLocalStates(t *testing.T) {
 	tests := map[string]struct {
 		info    string
 		devices []string
-		status  string // "": not asked
+		status  string // "" if not queried
 		want    lease.Local
 	}{
 		"two VGs": {

@@ -10,32 +10,32 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// A lease on the disk, little endian: sector 0 names its owner and who has written that, sector 1+N belongs to the
-// host with host_id N. See leader_record and paxos_dblock in sanlock's source.
+// On-disk lease layout, little endian. Sector 0 records the owner and the host that wrote it, and sector 1+N belongs
+// to host_id N. See leader_record and paxos_dblock in sanlock's source.
 const (
 	leaderMagic  = 0x06152010
-	atSectorSize = 12  // of sector 0: bytes of a sector, 32 bits
-	atOwner      = 32  // of sector 0: host_id, 64 bits, and at most 2000
-	atWriter     = 176 // of sector 0: the same of who has written it
-	atFlags      = 52  // of a host's sector, 32 bits
+	atSectorSize = 12  // in sector 0: sector size in bytes, 32 bits
+	atOwner      = 32  // in sector 0: the owner's host_id, 64 bits, at most 2000
+	atWriter     = 176 // in sector 0: the writer's host_id, same format
+	atFlags      = 52  // in a host's sector, 32 bits
 	flagReleased = 1
-	// block is what is read at once: a multiple of each size that a sector has.
+	// block is the read size, a multiple of every sector size.
 	block = 4096
 )
 
-// settled is a lease as sanlock takes it. Where two hosts want a lease at the same moment, the one that loses may write
-// down that the other owns it. When that one lets go it does not write over this: only its own sector says so, which
-// `sanlock direct dump` does not show. What cannot be read stays as it was dumped.
+// settled returns a lease as sanlock interprets it. When two hosts contend, the loser may record the winner as owner.
+// The winner then marks its release only in its own sector, which `sanlock direct dump` does not show. If the disk is
+// unreadable, the dumped row is returned unchanged.
 func (r *Reader) settled(vg string, row leaseRow) leaseRow {
 	if row.delta || row.timestamp == 0 {
 		return row
 	}
-	disk, err := os.OpenFile(r.lockVolume(vg), os.O_RDONLY|unix.O_DIRECT, 0) // another host writes it: no cache
+	disk, err := os.OpenFile(r.lockVolume(vg), os.O_RDONLY|unix.O_DIRECT, 0) // bypass the cache: other hosts write to it
 	if err != nil {
 		return row
 	}
 	defer func() { _ = disk.Close() }()
-	buf, err := unix.Mmap(-1, 0, block, unix.PROT_READ|unix.PROT_WRITE, unix.MAP_ANON|unix.MAP_PRIVATE) // aligned, as the disk wants it
+	buf, err := unix.Mmap(-1, 0, block, unix.PROT_READ|unix.PROT_WRITE, unix.MAP_ANON|unix.MAP_PRIVATE) // aligned for direct I/O
 	if err != nil {
 		return row
 	}
@@ -50,8 +50,8 @@ func (r *Reader) settled(vg string, row leaseRow) leaseRow {
 	return row
 }
 
-// released reports whether the owner of a lease has let go of what another host has written. read returns a block of
-// the lease at a multiple of its size. The owner's sector comes last: it is written before the lease names him.
+// released reports whether the owner has released a lease that another host recorded. read returns the block at an
+// aligned offset in the lease. The owner's sector is read last, because it is written before sector 0.
 func released(read func(at int64) ([]byte, error), owner int) (bool, error) {
 	leader, err := read(0)
 	if err != nil {

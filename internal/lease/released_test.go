@@ -9,7 +9,7 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// The lease of a volume that two hosts wanted at once, as it was found on a disk: written by host 2 for host 1.
+// A contended lease captured from disk, which host 2 wrote on behalf of host 1.
 func TestReleased(t *testing.T) {
 	for name, tt := range map[string]struct {
 		owner, writer uint64
@@ -18,7 +18,7 @@ func TestReleased(t *testing.T) {
 	}{
 		"written by the other host, and let go": {1, 2, 1, true},
 		"written by the other host, and held":   {1, 2, 0, false},
-		"written by its owner":                  {1, 1, 1, false}, // he is about to write that it is free
+		"written by its owner":                  {1, 1, 1, false}, // the owner is about to mark it free
 		"another host's by now":                 {2, 1, 1, false},
 	} {
 		for _, size := range []int{512, 4096} {

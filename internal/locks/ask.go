@@ -14,31 +14,30 @@ import (
 	"virtlvm/internal/model"
 )
 
-// askPatience bounds one host's answer to a question about its locks: somebody waits for
-// the table.
-const askPatience = 5 * time.Second
+// queryTimeout limits one host's lock query, because a user is waiting for the result.
+const queryTimeout = 5 * time.Second
 
-// round is what the hosts have said about one VG, asked as far as it was needed.
+// round caches the responses of the hosts about one VG. Hosts are queried on demand.
 type round struct {
-	l     *Locks
-	vg    string
-	said  map[string]said    // by name; this host's under ""
-	hosts map[int]lease.Host // of the lockspace; see readHosts
-	// hostsErr: sanlock could not tell which hosts there are.
+	l       *Locks
+	vg      string
+	replies map[string]reply   // by host name; "" is this host
+	hosts   map[int]lease.Host // of the lockspace; see readHosts
+	// hostsErr is set if sanlock could not list the hosts.
 	hostsErr error
-	// everybody: all hosts that are known have been asked; knownErr: they may not be all.
-	everybody bool
-	knownErr  error
+	// queriedAll is set once all known hosts have been queried, and knownErr if that list may be incomplete.
+	queriedAll bool
+	knownErr   error
 }
 
-// said is what one host has answered.
-type said struct {
+// reply is the result of querying one host.
+type reply struct {
 	api.LocksAnswer
-	locks map[string]api.LocalLock // by LV uuid
+	locks map[string]api.LocalLock // by LV UUID
 	err   error
 }
 
-func (l *Locks) newRound(vg string) *round { return &round{l: l, vg: vg, said: map[string]said{}} }
+func (l *Locks) newRound(vg string) *round { return &round{l: l, vg: vg, replies: map[string]reply{}} }
 
 // readHosts reads which hosts are in the lockspace, once.
 func (r *round) readHosts(ctx context.Context) {
@@ -47,21 +46,21 @@ func (r *round) readHosts(ctx context.Context) {
 	}
 }
 
-// self asks this host.
-func (r *round) self(ctx context.Context) said {
-	if s, done := r.said[""]; done {
+// self queries this host.
+func (r *round) self(ctx context.Context) reply {
+	if s, done := r.replies[""]; done {
 		return s
 	}
 	answer, err := r.l.Local.LocksHere(ctx, api.LocksQuery{VG: r.vg})
-	r.said[""] = index(answer, err)
-	return r.said[""]
+	r.replies[""] = index(answer, err)
+	return r.replies[""]
 }
 
-// ask asks other hosts that have not been asked yet, all at once.
+// ask concurrently queries those hosts that have not been queried yet.
 func (r *round) ask(ctx context.Context, names []string) {
 	var unasked []string
 	for _, name := range names {
-		if _, done := r.said[name]; !done && name != "" && name != r.l.Host && !slices.Contains(unasked, name) {
+		if _, done := r.replies[name]; !done && name != "" && name != r.l.Host && !slices.Contains(unasked, name) {
 			unasked = append(unasked, name)
 		}
 	}
@@ -72,21 +71,21 @@ func (r *round) ask(ctx context.Context, names []string) {
 	answers := r.l.askEach(ctx, r.vg, unasked)
 	for name, s := range answers {
 		if s.err == nil {
-			s.err = r.impostor(name, s.HostID)
+			s.err = r.checkIdentity(name, s.HostID)
 		}
-		r.said[name] = s
+		r.replies[name] = s
 	}
 }
 
-// askAll asks every host that is known.
+// askAll queries every known host.
 func (r *round) askAll(ctx context.Context) {
-	if r.everybody {
+	if r.queriedAll {
 		return
 	}
-	r.everybody = true
+	r.queriedAll = true
 	names := r.l.Scope.Members(r.vg)
 	if names != nil {
-		// One that is fenced and silent is not asked: it has nothing.
+		// Skip hosts that are fenced and unreachable: they hold nothing.
 		r.readHosts(ctx)
 		names = slices.DeleteFunc(slices.Clone(names), func(name string) bool {
 			return slices.ContainsFunc(slices.Collect(maps.Values(r.hosts)), func(h lease.Host) bool { return h.Name == name && h.State == model.HostDead })
@@ -97,17 +96,17 @@ func (r *round) askAll(ctx context.Context) {
 	r.ask(ctx, names)
 }
 
-func (l *Locks) askEach(ctx context.Context, vg string, names []string) map[string]said {
-	all := make(map[string]said, len(names))
+func (l *Locks) askEach(ctx context.Context, vg string, names []string) map[string]reply {
+	all := make(map[string]reply, len(names))
 	if l.Peers == nil {
 		for _, name := range names {
-			all[name] = said{err: refused(api.KindUnreachable, "%s is not a peer of this host; see 'virtlvm peer authorize'", name)}
+			all[name] = reply{err: refused(api.KindUnreachable, "%s is not a peer of this host; see 'virtlvm peer authorize'", name)}
 		}
 		return all
 	}
 	var mu sync.Mutex
 	failed := l.Peers.Each(ctx, names, func(ctx context.Context, name string) error {
-		ctx, cancel := context.WithTimeout(ctx, askPatience)
+		ctx, cancel := context.WithTimeout(ctx, queryTimeout)
 		defer cancel()
 		var answer api.LocksAnswer
 		err := l.Peers.Call(ctx, name, api.RoutePeerLocks, api.LocksQuery{VG: vg}, &answer)
@@ -117,15 +116,15 @@ func (l *Locks) askEach(ctx context.Context, vg string, names []string) map[stri
 		return err
 	})
 	for name, err := range failed {
-		if _, answered := all[name]; !answered { // its turn did not come
-			all[name] = said{err: errors.Join(err, ctx.Err())}
+		if _, answered := all[name]; !answered { // the query never started
+			all[name] = reply{err: errors.Join(err, ctx.Err())}
 		}
 	}
 	return all
 }
 
-func index(answer api.LocksAnswer, err error) said {
-	s := said{LocksAnswer: answer, locks: make(map[string]api.LocalLock, len(answer.Volumes)), err: err}
+func index(answer api.LocksAnswer, err error) reply {
+	s := reply{LocksAnswer: answer, locks: make(map[string]api.LocalLock, len(answer.Volumes)), err: err}
 	for _, v := range answer.Volumes {
 		switch model.LockMode(v.Mode) {
 		case model.ModeOff, model.ModeSH, model.ModeEX:
@@ -137,17 +136,17 @@ func index(answer api.LocksAnswer, err error) said {
 	return s
 }
 
-// impostor refuses the answer of a host that is not the one of that name in the lockspace:
-// two hosts have one name, or one has another host's address.
-func (r *round) impostor(name string, hostID int) error {
+// checkIdentity rejects a response that does not come from the lockspace member of that name. This happens if two hosts
+// have the same name, or one has the address of another.
+func (r *round) checkIdentity(name string, hostID int) error {
 	if r.hostsErr != nil {
-		return nil // then the name that its key has given it must do
+		return nil // rely on the name bound to its ssh key
 	}
 	return whichHost(r.vg, r.hosts, name, hostID)
 }
 
-// whichHost is nil if hostID is the one host called name that may be alive; hostID 0 is a
-// host that does not know its own.
+// whichHost verifies that hostID is the only possibly live host with the given name. A hostID of 0 means that the host
+// does not know its ID.
 func whichHost(vg string, hosts map[int]lease.Host, name string, hostID int) error {
 	var ids []int
 	for id, h := range hosts {
@@ -167,26 +166,26 @@ func whichHost(vg string, hosts map[int]lease.Host, name string, hostID int) err
 
 // complete reports whether every host that may hold a lock has answered.
 func (r *round) complete() bool {
-	if !r.everybody || r.knownErr != nil || r.hostsErr != nil || r.said[""].err != nil {
+	if !r.queriedAll || r.knownErr != nil || r.hostsErr != nil || r.replies[""].err != nil {
 		return false
 	}
-	for _, s := range r.said {
+	for _, s := range r.replies {
 		if s.err != nil {
 			return false
 		}
 	}
 	for _, h := range r.hosts {
-		if _, asked := r.said[h.Name]; !h.Self && h.State != model.HostDead && (!asked || h.Name == "") {
+		if _, asked := r.replies[h.Name]; !h.Self && h.State != model.HostDead && (!asked || h.Name == "") {
 			return false
 		}
 	}
 	return true
 }
 
-// silent lists the hosts that were asked and have not answered.
+// silent lists the queried hosts that did not respond.
 func (r *round) silent() []string {
 	var names []string
-	for name, s := range r.said {
+	for name, s := range r.replies {
 		if s.err == nil {
 			continue
 		}

@@ -16,18 +16,17 @@ import (
 	"virtlvm/internal/model"
 )
 
-// world is a cluster in which kvm-a is this host: what its lease area, sanlock and the
-// other hosts say.
+// world fakes the lease area, sanlock and the peers of a cluster in which kvm-a is the local host.
 type world struct {
 	mu      sync.Mutex
 	vols    []model.Volume
-	holders map[string][]model.Holder // by LV uuid
+	holders map[string][]model.Holder // by LV UUID
 	leaseOK bool
 	hosts   map[int]lease.Host
 	hostErr error
-	said    map[string]api.LocksAnswer // by host, kvm-a too; one that is not there is silent
+	replies map[string]api.LocksAnswer // by host, including kvm-a; a missing host is unreachable
 	names   []string
-	members []string // of a VG without lvmlockd; nil: it has leases
+	members []string // of a VG without lvmlockd; nil for sanlock
 	fenced  []model.Fenced
 	delay   time.Duration // of a peer's answer
 	asked   map[string]int
@@ -39,7 +38,7 @@ type world struct {
 
 func newWorld(volumes, hosts int) *world {
 	w := &world{
-		holders: map[string][]model.Holder{}, leaseOK: true, hosts: map[int]lease.Host{}, said: map[string]api.LocksAnswer{},
+		holders: map[string][]model.Holder{}, leaseOK: true, hosts: map[int]lease.Host{}, replies: map[string]api.LocksAnswer{},
 		asked: map[string]int{}, hints: map[model.VolumeID]model.LockHint{}, now: time.Unix(1_750_000_000, 0),
 	}
 	for i := range volumes {
@@ -52,7 +51,7 @@ func newWorld(volumes, hosts int) *world {
 			name = fmt.Sprintf("kvm-%d", i)
 		}
 		w.hosts[i+1] = lease.Host{ID: i + 1, Name: name, Gen: 1, State: model.HostLive, Self: i == 0}
-		w.said[name] = api.LocksAnswer{HostID: i + 1, Started: true}
+		w.replies[name] = api.LocksAnswer{HostID: i + 1, Started: true}
 		if i > 0 {
 			w.names = append(w.names, name)
 		}
@@ -75,13 +74,13 @@ func (w *world) locks(t testing.TB) *Locks {
 	})
 }
 
-// held makes a host hold a volume, on disk and by its own word.
+// held records a lock both in the lease and in the host's response.
 func (w *world) held(lv int, host int, mode model.LockMode) {
 	h, v := w.hosts[host], w.vols[lv]
 	w.holders[v.LockLV] = append(w.holders[v.LockLV], model.Holder{HostID: host, Host: h.Name, Mode: mode, Gen: 1, State: h.State, Self: h.Self})
-	a := w.said[h.Name]
+	a := w.replies[h.Name]
 	a.Volumes = append(a.Volumes, api.LocalLock{UUID: v.ID.LV, Mode: string(mode), Active: true})
-	w.said[h.Name] = a
+	w.replies[h.Name] = a
 }
 
 func (w *world) ManagedVGs(context.Context, string) ([]string, error)      { return []string{"vg"}, nil }
@@ -110,7 +109,7 @@ func (w *world) Lookup(_ context.Context, name string) (model.Volume, error) {
 }
 
 func (w *world) LocksHere(context.Context, api.LocksQuery) (api.LocksAnswer, error) {
-	return w.said["kvm-a"], nil
+	return w.replies["kvm-a"], nil
 }
 
 func (w *world) Record(ctx context.Context, _, _ string, _ []string, _ []model.Volume, do func(context.Context) (string, error)) (api.Command, error) {
@@ -139,7 +138,7 @@ func (w *world) HoldersAll(_ context.Context, _ string, vols []model.Volume) (ma
 func (w *world) Call(ctx context.Context, host, path string, _, out any) error {
 	w.mu.Lock()
 	w.asked[host]++
-	answer, up := w.said[host]
+	answer, up := w.replies[host]
 	w.mu.Unlock()
 	if w.delay > 0 {
 		select {

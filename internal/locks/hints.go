@@ -11,7 +11,7 @@ import (
 	"virtlvm/internal/model"
 )
 
-// hints reads what is recorded of a VG; without a database nothing is.
+// hints returns the recorded holders in a VG, or none if the database is unavailable.
 func (l *Locks) hints(ctx context.Context, vgUUID string) map[model.VolumeID]model.LockHint {
 	all, err := l.Hints.LockHints(ctx, vgUUID)
 	if err != nil {
@@ -24,8 +24,7 @@ func (l *Locks) hints(ctx context.Context, vgUUID string) map[model.VolumeID]mod
 	return byVolume
 }
 
-// correct records what a look has found, where something else is recorded, and tells
-// when it was first found so.
+// correct updates the hints that differ from an observation, and reports when each state was first observed.
 func (l *Locks) correct(ctx context.Context, all []observedLock, hints map[model.VolumeID]model.LockHint) {
 	now := l.Now()
 	var put []model.LockHint
@@ -42,7 +41,7 @@ func (l *Locks) correct(ctx context.Context, all []observedLock, hints map[model
 				continue
 			}
 			if found.Host = h.Host; found.Mode == model.ModeSH {
-				found.Host = "" // several
+				found.Host = "" // several holders
 			}
 			found.Mode = mode
 		}
@@ -63,14 +62,14 @@ func (l *Locks) correct(ctx context.Context, all []observedLock, hints map[model
 	l.change(ctx, put, nil)
 }
 
-// record notes where a transfer has put a volume: the hint before was not wrong.
+// record stores the new holder after a transfer, without marking the previous hint as stale.
 func (l *Locks) record(ctx context.Context, v model.Volume, host string) {
 	h := l.hints(ctx, v.ID.VG)[v.ID]
 	h.Volume, h.Name, h.Host, h.Mode, h.Since = v.ID, v.Name(), host, model.ModeEX, l.Now().UnixMilli()
 	l.change(ctx, []model.LockHint{h}, nil)
 }
 
-// forget drops the hints of volumes that a whole VG no longer has.
+// forget deletes the hints of volumes that are missing from a complete VG listing.
 func (l *Locks) forget(ctx context.Context, vols []model.Volume) {
 	if len(vols) == 0 {
 		return
@@ -94,7 +93,7 @@ func (l *Locks) change(ctx context.Context, put []model.LockHint, gone []model.V
 	}
 }
 
-// Stale lists the hints that a look has found wrong, the latest first; vg "" means all.
+// Stale lists the hints that an observation has contradicted, newest first. An empty vg selects all VGs.
 func (l *Locks) Stale(ctx context.Context, vg string) ([]api.StaleHint, error) {
 	hints, err := l.Hints.LockHints(ctx, "")
 	if err != nil {
@@ -110,7 +109,7 @@ func (l *Locks) Stale(ctx context.Context, vg string) ([]api.StaleHint, error) {
 	return all, nil
 }
 
-// hintText is a hint in a few words: "kvm-a(ex)", "several(sh)", "nobody".
+// hintText formats a hint as "kvm-a(ex)", "several(sh)" or "nobody".
 func hintText(h model.LockHint) string {
 	switch {
 	case h.Mode == model.ModeOff:

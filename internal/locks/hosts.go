@@ -14,9 +14,8 @@ import (
 	"virtlvm/internal/model"
 )
 
-// HostList lists the hosts of the lockspaces and the peers of the configuration: what sanlock
-// thinks of each, what it holds, and what its daemon says of itself. A host that is
-// another thing in one lockspace than in the next has a row for each.
+// HostList lists the lockspace members and the configured peers, with their sanlock state, locks and daemon
+// information. A host that differs between lockspaces has one row for each.
 func (l *Locks) HostList(ctx context.Context) ([]api.Host, error) {
 	vgs, err := l.Catalog.ManagedVGs(ctx, "")
 	if err != nil {
@@ -65,7 +64,7 @@ type rowKey struct {
 	state model.HostState
 }
 
-// count of volumes by mode.
+// count is the number of volumes in each mode.
 type count struct{ exclusive, shared int }
 
 // heldBy counts the locks of each host in a VG.
@@ -123,7 +122,7 @@ func (l *Locks) addHost(rows map[rowKey]*api.Host, vg string, h lease.Host, held
 	}
 }
 
-// addPeers adds the hosts of the configuration that are in no lockspace of ours.
+// addPeers adds the configured hosts that share no lockspace with this host.
 func (l *Locks) addPeers(ctx context.Context, rows map[rowKey]*api.Host) {
 	if l.Peers == nil {
 		return
@@ -143,8 +142,8 @@ func (l *Locks) addPeers(ctx context.Context, rows map[rowKey]*api.Host) {
 	}
 }
 
-// addMembers adds the members of VGs without lvmlockd, of which sanlock knows nothing, with
-// what they say that they have claimed, and which hosts are declared fenced here.
+// addMembers adds the members of VGs without lvmlockd, which are unknown to sanlock, with their reported claims and
+// their fenced status on this host.
 func (l *Locks) addMembers(ctx context.Context, rows map[rowKey]*api.Host, vgs []string) {
 	named := func(name string) (found []*api.Host) {
 		for k, row := range rows {
@@ -159,14 +158,14 @@ func (l *Locks) addMembers(ctx context.Context, rows map[rowKey]*api.Host, vgs [
 		if len(members) == 0 {
 			continue
 		}
-		said := l.claims(ctx, vg, members)
+		reply := l.claims(ctx, vg, members)
 		for _, name := range members {
 			if len(named(name)) == 0 {
 				rows[rowKey{0, name, ""}] = &api.Host{Name: name, Self: name == l.Host, VGs: []string{}, Age: -1}
 			}
 			for _, row := range named(name) {
 				row.VGs = append(row.VGs, vg)
-				addClaims(row, said[name])
+				addClaims(row, reply[name])
 			}
 		}
 	}
@@ -177,8 +176,7 @@ func (l *Locks) addMembers(ctx context.Context, rows map[rowKey]*api.Host, vgs [
 	}
 }
 
-// addUnread notes on this host a lockspace that it cannot read: who is in it is not known, nor
-// what anybody holds there.
+// addUnread reports an unreadable lockspace in the row of this host. Its members and their locks are unknown.
 func (l *Locks) addUnread(rows map[rowKey]*api.Host, vg string, err error) {
 	var row *api.Host
 	for k, other := range rows {
@@ -197,16 +195,16 @@ func (l *Locks) addUnread(rows map[rowKey]*api.Host, vg string, err error) {
 	row.Problem += fmt.Sprintf("cannot list the hosts in the lockspace of %s: %v", vg, err)
 }
 
-// claims asks the members of a VG without lvmlockd what they have.
-func (l *Locks) claims(ctx context.Context, vg string, members []string) map[string]said {
+// claims queries the members of a VG without lvmlockd for their claims.
+func (l *Locks) claims(ctx context.Context, vg string, members []string) map[string]reply {
 	others := slices.DeleteFunc(slices.Clone(members), func(name string) bool { return name == l.Host })
 	all := l.askEach(ctx, vg, others)
 	all[l.Host] = index(l.Local.LocksHere(ctx, api.LocksQuery{VG: vg}))
 	return all
 }
 
-// addClaims counts what a host has said; one that is silent may have anything.
-func addClaims(row *api.Host, s said) {
+// addClaims counts the claims that a host reported. Those of an unreachable host are unknown.
+func addClaims(row *api.Host, s reply) {
 	if s.err != nil {
 		row.Exclusive, row.Shared = -1, -1
 	}
@@ -224,7 +222,7 @@ func addClaims(row *api.Host, s said) {
 	}
 }
 
-// clashes notes hosts that cannot be told apart.
+// clashes flags hosts that have the same name.
 func clashes(all []api.Host) {
 	ids := map[string]map[int]bool{}
 	for _, h := range all {
@@ -242,7 +240,7 @@ func clashes(all []api.Host) {
 	}
 }
 
-// helloAll asks the daemons of all that may be up.
+// helloAll queries the daemon of every host that may be up.
 func (l *Locks) helloAll(ctx context.Context, all []api.Host) {
 	var mu sync.Mutex
 	heard := map[string]*api.HostDaemon{}
@@ -278,9 +276,9 @@ func (l *Locks) helloAll(ctx context.Context, all []api.Host) {
 	}
 }
 
-// hello asks twice: the first question may have to wait for a connection.
+// hello sends two requests, because the first may include connection setup.
 func (l *Locks) hello(ctx context.Context, name string) (*api.HostDaemon, error) {
-	ctx, cancel := context.WithTimeout(ctx, 2*askPatience)
+	ctx, cancel := context.WithTimeout(ctx, 2*queryTimeout)
 	defer cancel()
 	var d *api.HostDaemon
 	for range 2 {

@@ -1,13 +1,12 @@
-// Package locks is the cluster lock manager: who holds a volume on whatever host, moving
-// its lock from one host to another, where an operation on it should run, and which hosts
-// there are. The truth is the lease on the shared storage, which one look shows whatever
-// the number of hosts; other hosts are asked for what no lease tells, and where it cannot
-// be read. A host that does not answer makes a result unknown, never free. In a VG without
-// lvmlockd there are no leases, and its members are asked.
+// Package locks is the cluster lock manager. It reports the holders of volumes, transfers locks between hosts, selects
+// the host for an operation and lists the hosts.
 //
-// What happens on one host - which volumes may be given up there, how one is taken - is
-// decided by that host's engine. No lock here is held for longer than one volume's
-// transfer, and nothing is ever forced.
+// The lease on shared storage is authoritative and takes one read regardless of the number of hosts. Other hosts are
+// queried for details that a lease lacks, and when it is unreadable. If a host does not respond, the result is
+// unknown, never free. A VG without lvmlockd has no leases, so its members are queried.
+//
+// The engine of each host decides which volumes it may release and how it acquires them. This package holds no lock
+// for longer than the transfer of one volume, and never forces a lock.
 package locks
 
 import (
@@ -62,19 +61,19 @@ type Leases interface {
 // Peers reaches the daemons of other hosts. A failed call is an *api.Error.
 type Peers interface {
 	Call(ctx context.Context, host, path string, in, out any) error
-	// Names lists the other hosts; with an error, those that are known all the same.
+	// Names lists the other hosts. On error, the list is partial.
 	Names(context.Context) ([]string, error)
-	// Each calls fn for all names at once, bounded, each with a deadline of its own.
+	// Each calls fn for all names with bounded concurrency and a separate deadline for each.
 	Each(ctx context.Context, names []string, fn func(ctx context.Context, name string) error) map[string]error
 }
 
-// Hints keeps where volumes were.
+// Hints stores the last known holders of volumes.
 type Hints interface {
 	LockHints(ctx context.Context, vgUUID string) ([]model.LockHint, error)
 	ChangeLockHints(ctx context.Context, put []model.LockHint, gone []model.VolumeID) error
 }
 
-// Options are what Locks are given.
+// Options lists the dependencies and settings of Locks.
 type Options struct {
 	Catalog   Catalog
 	Scope     Scope
@@ -86,20 +85,20 @@ type Options struct {
 		Event(kind, subject, text string)
 	}
 	Leases Leases
-	Peers  Peers // nil: this host has none
+	Peers  Peers // nil if there are no peers
 	Hints  Hints
-	// Attr reads LVM's lv_attr of a volume, for show alone.
+	// Attr reads the lv_attr of a volume, for display only.
 	Attr    func(ctx context.Context, volume string) (string, error)
 	Log     *slog.Logger
 	Host    string // this host's name among its peers
 	Version string // of this daemon
 	Now     func() time.Time
-	// Monotonic is CLOCK_MONOTONIC, the clock in which sanlock counts.
+	// Monotonic reads CLOCK_MONOTONIC, which sanlock uses.
 	Monotonic func() time.Duration
 	After     func(time.Duration) <-chan time.Time // default time.After
 }
 
-// Locks is the lock manager as one host has it. Safe for concurrent use.
+// Locks is the lock manager of one host. It is safe for concurrent use.
 type Locks struct {
 	Options
 
@@ -107,7 +106,7 @@ type Locks struct {
 	turns map[model.VolumeID]chan struct{} // one transfer of a volume at a time
 }
 
-// New makes a lock manager.
+// New returns a lock manager.
 func New(o Options) *Locks {
 	if o.After == nil {
 		o.After = time.After

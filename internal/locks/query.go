@@ -12,17 +12,17 @@ import (
 	"virtlvm/internal/model"
 )
 
-// asking says which other hosts are asked for what no lease tells: devices and guests.
+// asking selects the hosts to query for devices and guests, which a lease does not record.
 type asking int
 
 const (
 	askNobody  asking = iota
-	askHolders        // the live ones
+	askHolders        // live holders only
 	askEverybody
 )
 
-// Show tells who holds one volume: one look at its lease, and a question to each live
-// holder. A lock that is changing hands is looked at again for a moment.
+// Show returns the holders of one volume. It reads the lease and queries each live holder, and retries briefly while
+// the lock is being converted.
 func (l *Locks) Show(ctx context.Context, name string) (api.Lock, error) {
 	v, err := l.Catalog.Lookup(ctx, name)
 	if err != nil {
@@ -30,7 +30,7 @@ func (l *Locks) Show(ctx context.Context, name string) (api.Lock, error) {
 	}
 	const tries, pause = 3, 300 * time.Millisecond
 	for try := 1; ; try++ {
-		one := l.look(ctx, v.VG, []model.Volume{v}, askHolders)[0]
+		one := l.observe(ctx, v.VG, []model.Volume{v}, askHolders)[0]
 		if (one.Converting || one.odd) && try < tries && l.pause(ctx, pause) == nil {
 			continue
 		}
@@ -41,8 +41,8 @@ func (l *Locks) Show(ctx context.Context, name string) (api.Lock, error) {
 	}
 }
 
-// List tells who holds each volume of a VG, or of all that are managed: one look at the
-// used part of each lease area. cluster: every host is asked as well.
+// List returns the holders of each volume in a VG, or in all managed VGs. It reads the used part of each lease area
+// once. If cluster is set, it also queries every host.
 func (l *Locks) List(ctx context.Context, vg string, cluster bool) ([]api.Lock, error) {
 	vgs, err := l.Catalog.ManagedVGs(ctx, vg)
 	if err != nil {
@@ -58,7 +58,7 @@ func (l *Locks) List(ctx context.Context, vg string, cluster bool) ([]api.Lock, 
 		if err != nil {
 			return nil, err
 		}
-		for _, seen := range l.look(ctx, name, vols, ask) {
+		for _, seen := range l.observe(ctx, name, vols, ask) {
 			all = append(all, seen.Lock)
 		}
 		l.forget(ctx, vols)
@@ -66,15 +66,15 @@ func (l *Locks) List(ctx context.Context, vg string, cluster bool) ([]api.Lock, 
 	return all, nil
 }
 
-// observedLock is a Lock with what its hint needs.
+// observedLock is a Lock with the data needed to update its hint.
 type observedLock struct {
 	api.Lock
 	volume model.Volume
 	odd    bool // a lease and its holder contradict each other
 }
 
-// look looks at some volumes of one VG, in their order, and corrects their hints.
-func (l *Locks) look(ctx context.Context, vg string, vols []model.Volume, ask asking) []observedLock {
+// observe returns the locks of volumes in one VG, in the same order, and corrects their hints.
+func (l *Locks) observe(ctx context.Context, vg string, vols []model.Volume, ask asking) []observedLock {
 	if len(vols) == 0 {
 		return nil
 	}
@@ -109,7 +109,7 @@ func (l *Locks) look(ctx context.Context, vg string, vols []model.Volume, ask as
 		case claimed:
 			r.byClaims(&s)
 		default:
-			r.byWord(&s, hints[v.ID], leaseErr)
+			r.byReplies(&s, hints[v.ID], leaseErr)
 		}
 		all[i] = s
 	}
@@ -117,8 +117,7 @@ func (l *Locks) look(ctx context.Context, vg string, vols []model.Volume, ask as
 	return all
 }
 
-// leases reads the leases of some volumes, by LockLV; one that is not there is not known.
-// The error says why some are not.
+// leases returns the holders of volumes by LockLV. A missing entry is unknown, and the error gives the reason.
 func (l *Locks) leases(ctx context.Context, vg string, vols []model.Volume) (map[string][]model.Holder, error) {
 	if len(vols) == 1 {
 		v := vols[0]
@@ -143,8 +142,8 @@ func liveNames(leases map[string][]model.Holder) []string {
 	return names
 }
 
-// fallBack asks other hosts where a lease cannot be read: first those recorded, and all of
-// them if a volume is then still in doubt.
+// fallBack queries other hosts about unreadable leases: first the recorded holders, then all hosts if a volume is
+// still undetermined.
 func (r *round) fallBack(ctx context.Context, vols []model.Volume, leases map[string][]model.Holder, hints map[model.VolumeID]model.LockHint) {
 	var doubtful []model.Volume
 	var recorded []string
@@ -166,10 +165,9 @@ func (r *round) fallBack(ctx context.Context, vols []model.Volume, leases map[st
 	}
 }
 
-// exclusive names the host that says it holds a volume exclusively, "" if none does; this
-// host by its name.
+// exclusive returns the name of the host, possibly this one, that reports an exclusive lock on a volume, or "".
 func (r *round) exclusive(v model.Volume) string {
-	for name, s := range r.said {
+	for name, s := range r.replies {
 		if s.err == nil && s.locks[v.LockLV].Mode == string(model.ModeEX) {
 			if name == "" {
 				return r.l.Host
@@ -180,7 +178,7 @@ func (r *round) exclusive(v model.Volume) string {
 	return ""
 }
 
-// byLease fills in what a lease tells and adds what the hosts say.
+// byLease fills in a lock from its lease and adds the responses of the hosts.
 func (r *round) byLease(s *observedLock, holders []model.Holder) {
 	s.Known = api.KnownLease
 	s.Converting = converting(holders)
@@ -194,7 +192,7 @@ func (r *round) byLease(s *observedLock, holders []model.Holder) {
 		host := r.host(s.volume, name, h.Self)
 		host.Holder = api.Holder{Host: h.Label(), HostID: h.HostID, Mode: string(h.Mode), State: string(h.State), FreeIn: h.FreeIn}
 		s.Hosts = append(s.Hosts, host)
-		answer, asked := r.said[name]
+		answer, asked := r.replies[name]
 		switch {
 		case !asked:
 		case answer.err != nil:
@@ -204,8 +202,8 @@ func (r *round) byLease(s *observedLock, holders []model.Holder) {
 			s.Problem = fmt.Sprintf("the lease shows %s (%s), but lvmlockd on that host reports %s; the lock has just changed or is orphaned", h.Label(), h.Mode, modeOf(answer.locks[s.volume.LockLV]))
 		}
 	}
-	for _, name := range slices.Sorted(maps.Keys(r.said)) {
-		answer := r.said[name]
+	for _, name := range slices.Sorted(maps.Keys(r.replies)) {
+		answer := r.replies[name]
 		local := answer.locks[s.volume.ID.LV]
 		if answer.err != nil || seen[name] {
 			continue
@@ -223,9 +221,9 @@ func (r *round) byLease(s *observedLock, holders []model.Holder) {
 	s.order()
 }
 
-// byWord fills in what the hosts say, where the lease cannot be read.
-func (r *round) byWord(s *observedLock, hint model.LockHint, leaseErr error) {
-	exclusive := r.addSaid(s)
+// byReplies fills in a lock from the responses of the hosts when the lease is unreadable.
+func (r *round) byReplies(s *observedLock, hint model.LockHint, leaseErr error) {
+	exclusive := r.addReplies(s)
 	s.Problem = "its lease is not at the offset that LVM reports"
 	if leaseErr != nil {
 		s.Problem = leaseErr.Error()
@@ -233,7 +231,7 @@ func (r *round) byWord(s *observedLock, hint model.LockHint, leaseErr error) {
 	switch {
 	case len(exclusive) > 1:
 		s.Known, s.Problem = api.KnownUnknown, fmt.Sprintf("%s each report an exclusive lock, and the lease cannot be read", strings.Join(exclusive, " and "))
-	case len(exclusive) == 1 && !r.everybody:
+	case len(exclusive) == 1 && !r.queriedAll:
 		s.Known = api.KnownHint
 	case len(exclusive) == 1 || r.complete():
 		s.Known = api.KnownPeers
@@ -245,10 +243,10 @@ func (r *round) byWord(s *observedLock, hint model.LockHint, leaseErr error) {
 	}
 }
 
-// byClaims fills in what the members of a VG without lvmlockd say. Nobody's claim is worth
-// more than another's: all must have answered.
+// byClaims fills in a lock from the claims in a VG without lvmlockd. No claim takes precedence, so all members must
+// have responded.
 func (r *round) byClaims(s *observedLock) {
-	exclusive := r.addSaid(s)
+	exclusive := r.addReplies(s)
 	switch {
 	case len(exclusive) > 1:
 		s.Known, s.Problem = api.KnownUnknown, fmt.Sprintf("ALARM: %s each claim the volume exclusively because a running host was declared fenced; stop the guest on all but one host, then check its file systems", strings.Join(exclusive, " and "))
@@ -259,9 +257,9 @@ func (r *round) byClaims(s *observedLock) {
 	}
 }
 
-// addSaid adds what the hosts say, and lists those that have the volume exclusively.
-func (r *round) addSaid(s *observedLock) (exclusive []string) {
-	for name, answer := range r.said {
+// addReplies adds the responses of the hosts and returns the exclusive holders.
+func (r *round) addReplies(s *observedLock) (exclusive []string) {
+	for name, answer := range r.replies {
 		lock, local := answer.locks[s.volume.LockLV], answer.locks[s.volume.ID.LV]
 		if answer.err != nil || modeOf(lock) == model.ModeOff && !local.Active {
 			continue
@@ -279,10 +277,10 @@ func (r *round) addSaid(s *observedLock) (exclusive []string) {
 	return exclusive
 }
 
-// host is what a host says of a volume.
+// host returns one host's view of a volume.
 func (r *round) host(v model.Volume, name string, self bool) api.LockHost {
 	h := api.LockHost{Self: self, Active: api.Unknown, Open: api.Unknown, Guests: []string{}}
-	answer, asked := r.said[name]
+	answer, asked := r.replies[name]
 	if !asked || answer.err != nil {
 		return h
 	}
@@ -293,7 +291,7 @@ func (r *round) host(v model.Volume, name string, self bool) api.LockHost {
 	return h
 }
 
-// label is a host's name in an answer.
+// label returns the display name of a host.
 func (r *round) label(name string) string {
 	if name == "" {
 		return r.l.Host
@@ -301,7 +299,7 @@ func (r *round) label(name string) string {
 	return name
 }
 
-// order puts the holders before those that only have it active, and else goes by name.
+// order sorts holders before hosts on which the volume is only active, then by name.
 func (s *observedLock) order() {
 	off := func(h api.LockHost) int {
 		if h.Mode == string(model.ModeOff) {
@@ -317,8 +315,8 @@ func (s *observedLock) order() {
 	})
 }
 
-// converting: an owner beside live shared holders is taking the lock exclusively at this
-// moment, or failing to.
+// converting reports whether a lease has both an owner and live shared holders. The owner is then attempting a
+// conversion to exclusive mode, which may fail.
 func converting(holders []model.Holder) bool {
 	ex, sh := false, false
 	for _, h := range holders {

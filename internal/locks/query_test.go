@@ -37,7 +37,7 @@ func TestShowAsksTheHoldersAlone(t *testing.T) {
 	assert.Equal(t, api.KindNotFound, api.KindOf(err))
 }
 
-// In a VG without lvmlockd the members are asked, and all must have answered.
+// In a VG without lvmlockd, every member must respond.
 func TestClaimsAreKnownFromTheMembers(t *testing.T) {
 	claiming := func() *world {
 		w := newWorld(1, 3)
@@ -53,7 +53,7 @@ func TestClaimsAreKnownFromTheMembers(t *testing.T) {
 		return k
 	}
 	w := claiming()
-	w.said["kvm-b"] = answer(2, ex)
+	w.replies["kvm-b"] = answer(2, ex)
 	k := show(w)
 	assert.Equal(t, "peers kvm-b(ex,yes)", brief(k))
 	assert.Equal(t, []string{"vm1"}, k.Hosts[0].Guests)
@@ -62,12 +62,12 @@ func TestClaimsAreKnownFromTheMembers(t *testing.T) {
 	assert.Equal(t, "peers", brief(show(claiming())), "nobody claims it")
 
 	w = claiming()
-	w.said["kvm-b"] = answer(2, ex)
-	delete(w.said, "kvm-c")
+	w.replies["kvm-b"] = answer(2, ex)
+	delete(w.replies, "kvm-c")
 	k = show(w)
 	assert.Equal(t, "unknown kvm-b(ex,yes)", brief(k))
 	assert.Equal(t, []string{"kvm-c"}, k.Silent)
-	assert.Equal(t, "not every member of vg has answered", k.Problem)
+	assert.Equal(t, "not every member of vg responded", k.Problem)
 
 	h := w.hosts[3]
 	h.State = model.HostDead // declared fenced
@@ -75,7 +75,7 @@ func TestClaimsAreKnownFromTheMembers(t *testing.T) {
 	assert.Equal(t, "peers kvm-b(ex,yes)", brief(show(w)))
 
 	w = claiming()
-	w.said["kvm-a"], w.said["kvm-b"] = answer(1, ex), answer(2, ex)
+	w.replies["kvm-a"], w.replies["kvm-b"] = answer(1, ex), answer(2, ex)
 	k = show(w)
 	assert.Equal(t, api.KnownUnknown, k.Known)
 	assert.Contains(t, k.Problem, "ALARM: kvm-a and kvm-b each claim the volume exclusively")
@@ -89,7 +89,7 @@ func TestContradictions(t *testing.T) {
 	}{
 		"the holder does not know of it": {func(w *world) {
 			w.held(0, 2, ex)
-			w.said["kvm-b"] = api.LocksAnswer{HostID: 2}
+			w.replies["kvm-b"] = api.LocksAnswer{HostID: 2}
 		}, "lease kvm-b(ex,no)", "the lease shows kvm-b (ex), but lvmlockd on that host reports off; the lock has just changed or is orphaned"},
 		"this host says that it holds it": {func(w *world) {
 			w.held(0, 1, ex)
@@ -101,7 +101,7 @@ func TestContradictions(t *testing.T) {
 		}, "lease kvm-b(ex,unknown)", ""},
 		"a host that answers for another": {func(w *world) {
 			w.held(0, 2, ex)
-			w.said["kvm-b"] = w.said["kvm-c"]
+			w.replies["kvm-b"] = w.replies["kvm-c"]
 		}, "lease kvm-b(ex,unknown)", ""},
 		"a host without a name": {func(w *world) {
 			w.hosts[2] = lease.Host{ID: 2, State: model.HostLive}
@@ -113,7 +113,7 @@ func TestContradictions(t *testing.T) {
 		}, "lease kvm-b(ex,unknown)", ""},
 		"a mode that nobody knows": {func(w *world) {
 			w.held(0, 2, ex)
-			w.said["kvm-b"] = api.LocksAnswer{HostID: 2, Volumes: []api.LocalLock{{UUID: "lv0", Mode: "sideways"}}}
+			w.replies["kvm-b"] = api.LocksAnswer{HostID: 2, Volumes: []api.LocalLock{{UUID: "lv0", Mode: "sideways"}}}
 		}, "lease kvm-b(ex,unknown)", ""},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -155,15 +155,15 @@ func TestWithoutLease(t *testing.T) {
 		"never seen":                {func(w *world) { w.held(0, 3, ex) }, "peers kvm-c(ex,yes)", 3},
 		"held here":                 {func(w *world) { w.held(0, 1, ex) }, "hint kvm-a(ex,yes)", 0},
 		"free":                      {func(*world) {}, "peers", 3},
-		"free, but one is silent":   {func(w *world) { delete(w.said, "kvm-d") }, "unknown", 3},
-		"shared, and one is silent": {func(w *world) { w.held(0, 3, sh); delete(w.said, "kvm-d") }, "unknown kvm-c(sh,yes)", 3},
-		"held, and one is silent":   {func(w *world) { w.held(0, 3, ex); delete(w.said, "kvm-d") }, "peers kvm-c(ex,yes)", 3},
+		"free, but one is silent":   {func(w *world) { delete(w.replies, "kvm-d") }, "unknown", 3},
+		"shared, and one is silent": {func(w *world) { w.held(0, 3, sh); delete(w.replies, "kvm-d") }, "unknown kvm-c(sh,yes)", 3},
+		"held, and one is silent":   {func(w *world) { w.held(0, 3, ex); delete(w.replies, "kvm-d") }, "peers kvm-c(ex,yes)", 3},
 		"two say they hold it":      {func(w *world) { w.held(0, 2, ex); w.held(0, 3, ex) }, "unknown kvm-b(ex,yes) kvm-c(ex,yes)", 3},
 		"a host that is no peer":    {func(w *world) { w.hosts[9] = lease.Host{ID: 9, Name: "kvm-z", State: model.HostLive} }, "unknown", 3},
 		"a dead host that is none":  {func(w *world) { w.hosts[9] = lease.Host{ID: 9, Name: "kvm-z", State: model.HostDead} }, "peers", 3},
 		"a host without a name":     {func(w *world) { w.hosts[9] = lease.Host{ID: 9, State: model.HostFail} }, "unknown", 3},
 		"which hosts is not known":  {func(w *world) { w.hostErr = api.NewError(api.KindLocking, "no sanlock") }, "unknown", 3},
-		"a liar is silent":          {func(w *world) { w.said["kvm-b"] = w.said["kvm-c"] }, "unknown", 3},
+		"a liar is silent":          {func(w *world) { w.replies["kvm-b"] = w.replies["kvm-c"] }, "unknown", 3},
 	} {
 		t.Run(name, func(t *testing.T) {
 			w := newWorld(1, 4)
@@ -216,7 +216,7 @@ func TestHints(t *testing.T) {
 	assert.True(t, list()[0].Hosts[0].Since.Equal(w.now.Add(-time.Minute)))
 	assert.Equal(t, before, w.writes, "a look that finds nothing new writes nothing")
 
-	w.holders, w.said["kvm-b"] = map[string][]model.Holder{}, api.LocksAnswer{HostID: 2}
+	w.holders, w.replies["kvm-b"] = map[string][]model.Holder{}, api.LocksAnswer{HostID: 2}
 	list()
 	assert.Equal(t, off, w.hints[w.vols[0].ID].Mode)
 	stale, err = l.Stale(t.Context(), "vg")
@@ -247,26 +247,26 @@ func TestHostNames(t *testing.T) {
 	assert.EqualValues(t, 7, r.Command)
 }
 
-// Of members of a VG without lvmlockd no lease tells what they hold: they do.
+// Members of a VG without lvmlockd report their own claims, because there are no leases.
 func TestHostsThatClaim(t *testing.T) {
 	w := newWorld(3, 3)
 	w.members = []string{"kvm-a", "kvm-b", "kvm-c"}
 	w.held(0, 1, ex)
 	w.held(1, 2, ex)
 	w.held(2, 2, sh)
-	delete(w.said, "kvm-c")
+	delete(w.replies, "kvm-c")
 	w.holders, w.leaseOK = nil, false
 	all, err := w.locks(t).HostList(t.Context())
 	require.NoError(t, err)
-	var said []string
+	var reply []string
 	for _, h := range all {
-		said = append(said, fmt.Sprintf("%s %v %d %d", h.Name, h.VGs, h.Exclusive, h.Shared))
+		reply = append(reply, fmt.Sprintf("%s %v %d %d", h.Name, h.VGs, h.Exclusive, h.Shared))
 	}
-	assert.Equal(t, []string{"kvm-a [vg] 1 0", "kvm-b [vg] 1 1", "kvm-c [vg] -1 -1"}, said)
+	assert.Equal(t, []string{"kvm-a [vg] 1 0", "kvm-b [vg] 1 1", "kvm-c [vg] -1 -1"}, reply)
 	assert.Contains(t, all[2].Problem, "kvm-c cannot be reached")
 }
 
-// A lockspace that cannot be read is no empty one, also where other rows are known.
+// An unreadable lockspace is not treated as empty, even if other rows are known.
 func TestHostsOfALockspaceThatCannotBeRead(t *testing.T) {
 	w := newWorld(1, 3)
 	w.hostErr = api.NewError(api.KindLocking, "sanlock does not answer")
@@ -280,8 +280,7 @@ func TestHostsOfALockspaceThatCannotBeRead(t *testing.T) {
 	assert.Contains(t, problems, "kvm-b", "a peer")
 }
 
-// Each lockspace that cannot be read is told on the one row of this host, also where that has no
-// name of its own.
+// All unreadable lockspaces are reported in a single row for this host, even if it has no name.
 func TestUnreadLockspacesAreToldOnce(t *testing.T) {
 	l := newWorld(0, 0).locks(t)
 	rows := map[rowKey]*api.Host{{1, "", model.HostLive}: {Name: "host_id 1", HostID: 1, Self: true, State: "live"}}
@@ -315,23 +314,23 @@ func TestWatchHosts(t *testing.T) {
 	} {
 		w.events = nil
 		w.hosts[2] = lease.Host{ID: 2, Name: "kvm-b", Gen: step.gen, State: step.state, FreeIn: step.freeIn}
-		assert.Equal(t, step.silent, l.lookAtHosts(t.Context(), seen))
+		assert.Equal(t, step.silent, l.pollHosts(t.Context(), seen))
 		if step.event == "" {
 			assert.Empty(t, w.events)
 		} else {
 			assert.Equal(t, []string{step.event}, w.events)
 		}
 	}
-	// A host that is in trouble when the daemon starts is told, one that is dead is not.
+	// At startup, a failing host is reported but a dead one is not.
 	w.events = nil
 	w.hosts[2] = lease.Host{ID: 2, Name: "kvm-b", Gen: 4, State: model.HostFail}
 	w.hosts[3] = lease.Host{ID: 3, Gen: 1, State: model.HostDead}
-	l.lookAtHosts(t.Context(), map[hostKey]lease.Host{})
+	l.pollHosts(t.Context(), map[hostKey]lease.Host{})
 	assert.Equal(t, []string{"kvm-b: kvm-b has stopped renewing its leases in vg"}, w.events)
 }
 
-// One look at a lease costs the same whatever the number of hosts; asking all of them at
-// 50 ms each takes a few times that.
+// The cost of reading a lease is independent of the number of hosts. Querying all hosts takes a small multiple of
+// their 50 ms latency.
 func BenchmarkShow(b *testing.B) {
 	for _, hosts := range []int{2, 20, 200, 2000} {
 		for name, lease := range map[string]bool{"lease": true, "fan-out": false} {

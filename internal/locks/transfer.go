@@ -14,21 +14,20 @@ import (
 	"virtlvm/internal/model"
 )
 
-// stepPatience bounds one step of a transfer on one host: one LVM command, which may have
-// to wait for a lease of sanlock.
-const stepPatience = 90 * time.Second
+// stepTimeout limits one step of a transfer on one host. A step is one LVM command, which may wait for a sanlock
+// lease.
+const stepTimeout = 90 * time.Second
 
-// parallel transfers: hosts work on one volume of a VG at a time in any case.
+// parallel limits concurrent transfers. Each host serializes the operations on a VG anyway.
 const parallel = 8
 
-// Transfer moves the locks of volumes to a host: what they are held for elsewhere is let
-// go there, the target takes them exclusively for nobody, and where it cannot the old
-// holder takes them back. A volume that a guest uses or that is open, and one that virtlvm
-// has not activated, is refused; a holder that is dead is never forced. Doing it again is
-// no error. Each volume has its own outcome; the error is about all of them.
+// Transfer moves the locks of volumes to a host. The current holders release each volume and the destination retains
+// it exclusively; if that fails, they reacquire it. Transfer refuses a volume that is used by a guest, open or not
+// activated by virtlvm, and never forces the lock of a dead host. It is idempotent. Each volume has its own result,
+// and the error applies to the whole request.
 //
-// Transfers of one volume never overlap on this host; those of two hosts are kept apart by
-// LVM: the one that comes second finds who holds it then.
+// Transfers of one volume are serialized on this host. LVM serializes those of different hosts, and the later one sees
+// the new holder.
 func (l *Locks) Transfer(ctx context.Context, req api.TransferRequest, by string) (api.TransferResult, error) {
 	result := api.TransferResult{To: req.To, Volumes: []api.Transfer{}}
 	if err := api.CheckHostName(req.To); err != nil {
@@ -51,7 +50,7 @@ func (l *Locks) Transfer(ctx context.Context, req api.TransferRequest, by string
 	})
 	result.Command = command.ID
 	if len(result.Volumes) == 0 {
-		return result, err // nothing has begun
+		return result, err // no transfer has started
 	}
 	return result, nil
 }
@@ -79,7 +78,7 @@ func (l *Locks) wanted(ctx context.Context, req api.TransferRequest) ([]model.Vo
 	return vols, nil
 }
 
-// ofGuest finds what is held for a guest on whatever host.
+// ofGuest finds the volumes that any host holds for a guest.
 func (l *Locks) ofGuest(ctx context.Context, guest string) ([]model.Volume, error) {
 	vgs, err := l.Catalog.ManagedVGs(ctx, "")
 	if err != nil {
@@ -88,17 +87,17 @@ func (l *Locks) ofGuest(ctx context.Context, guest string) ([]model.Volume, erro
 	var found []model.Volume
 	for _, vg := range vgs {
 		if l.Scope.Members(vg) != nil {
-			continue // what is claimed there is not kept for nobody
+			continue // claims cannot be retained
 		}
 		r := l.newRound(vg)
 		r.readHosts(ctx)
 		r.self(ctx)
 		r.askAll(ctx)
 		if !r.complete() {
-			return nil, refused(api.KindUnknown, "cannot find all volumes held for guest %s in %s: not every host responded%s; specify the volumes instead", guest, vg, unheard(r.silent()))
+			return nil, refused(api.KindUnknown, "cannot find all volumes held for guest %s in %s: not every host responded%s; specify the volumes instead", guest, vg, unreachableNote(r.silent()))
 		}
-		held := map[string]bool{} // LV uuids
-		for _, answer := range r.said {
+		held := map[string]bool{} // LV UUIDs
+		for _, answer := range r.replies {
 			for uuid, local := range answer.locks {
 				held[uuid] = held[uuid] || slices.Contains(local.Guests, guest)
 			}
@@ -139,7 +138,7 @@ func (l *Locks) moveAll(ctx context.Context, vols []model.Volume, req api.Transf
 	return results
 }
 
-// outcome is the journal's line about a transfer.
+// outcome summarizes a transfer for the journal.
 func outcome(r api.TransferResult) (string, error) {
 	var done []string
 	var failed error
@@ -158,7 +157,7 @@ func outcome(r api.TransferResult) (string, error) {
 	return strings.Join(done, ", "), failed
 }
 
-// enter waits for a volume's turn.
+// enter waits until no other transfer of the volume is running.
 func (l *Locks) enter(ctx context.Context, v model.Volume) (leave func(), err error) {
 	l.mu.Lock()
 	turn := l.turns[v.ID]
@@ -195,26 +194,26 @@ func (l *Locks) move(ctx context.Context, v model.Volume, req api.TransferReques
 	others := slices.DeleteFunc(slices.Clone(holders), func(h model.Holder) bool { return h.Host == req.To })
 	t.From = labels(others)
 	if len(others) == 0 && len(holders) == 1 && holders[0].Mode == model.ModeEX {
-		return t, nil // it is there already
+		return t, nil // already on the destination
 	}
 	if err := l.ready(ctx, v, req.To); err != nil {
 		return t, err
 	}
-	// From here on it runs to its end, even if nobody waits for it any more.
+	// Run to completion from here, even if the caller disconnects.
 	ctx = context.WithoutCancel(ctx)
 	given, err := l.releaseAll(ctx, v, others)
 	if err == nil {
 		err = l.take(ctx, v, req.To, api.RetainRequest{Guest: lastGuest(given)})
 	}
 	if err != nil {
-		return t, l.takeBack(ctx, v, given, err)
+		return t, l.rollBack(ctx, v, given, err)
 	}
 	l.record(ctx, v, req.To)
 	t.Moved = true
 	return t, nil
 }
 
-// transferable refuses volumes whose lock cannot be moved by itself.
+// transferable refuses volumes whose lock cannot be moved independently.
 func transferable(v model.Volume) error {
 	switch {
 	case v.LockType == "none":
@@ -227,7 +226,7 @@ func transferable(v model.Volume) error {
 	return nil
 }
 
-// checkTarget: sanlock must see the target alive, before anything changes.
+// checkTarget verifies, before any change, that sanlock considers the destination alive.
 func (l *Locks) checkTarget(ctx context.Context, v model.Volume, to string) error {
 	hosts, err := l.Leases.Hosts(ctx, v.VG)
 	if err != nil {
@@ -237,14 +236,14 @@ func (l *Locks) checkTarget(ctx context.Context, v model.Volume, to string) erro
 	return err
 }
 
-// ready: the target's daemon must answer, be the host that is meant, and have the
-// lockspace started, before anything changes.
+// ready verifies, before any change, that the destination responds, has the expected identity and has started the
+// lockspace.
 func (l *Locks) ready(ctx context.Context, v model.Volume, to string) error {
 	r := l.newRound(v.VG)
 	answer := r.self(ctx)
 	if to != l.Host {
 		r.ask(ctx, []string{to})
-		answer = r.said[to]
+		answer = r.replies[to]
 	}
 	switch {
 	case answer.err != nil:
@@ -255,7 +254,7 @@ func (l *Locks) ready(ctx context.Context, v model.Volume, to string) error {
 	return nil
 }
 
-// given is what one host has let go of.
+// given is a lock that one host has released.
 type given struct {
 	host model.Holder
 	api.ReleaseAnswer
@@ -272,9 +271,9 @@ func (l *Locks) releaseAll(ctx context.Context, v model.Volume, holders []model.
 	return all, nil
 }
 
-// release asks a holder to let go. Where its answer is lost, the lease tells.
+// release requests a release from a holder. If the response is lost, it checks the lease.
 func (l *Locks) release(ctx context.Context, v model.Volume, h model.Holder) (answer api.ReleaseAnswer, err error) {
-	ctx, cancel := context.WithTimeout(ctx, stepPatience)
+	ctx, cancel := context.WithTimeout(ctx, stepTimeout)
 	defer cancel()
 	req := api.ReleaseRequest{Volume: v.Name(), VGUUID: v.ID.VG, LVUUID: v.ID.LV, Transfer: true}
 	switch {
@@ -293,10 +292,10 @@ func (l *Locks) release(ctx context.Context, v model.Volume, h model.Holder) (an
 	return answer, err
 }
 
-// take makes a host take a volume and verifies it in the lease.
+// take acquires a volume on a host and verifies the lease.
 func (l *Locks) take(ctx context.Context, v model.Volume, host string, req api.RetainRequest) error {
 	req.Volume, req.VGUUID, req.LVUUID = v.Name(), v.ID.VG, v.ID.LV
-	asked, cancel := context.WithTimeout(ctx, stepPatience)
+	asked, cancel := context.WithTimeout(ctx, stepTimeout)
 	defer cancel()
 	var err error
 	switch {
@@ -315,7 +314,7 @@ func (l *Locks) take(ctx context.Context, v model.Volume, host string, req api.R
 	there := slices.ContainsFunc(holders, func(h model.Holder) bool { return h.Host == host })
 	switch {
 	case readErr != nil:
-		return err // the host has verified it by itself
+		return err // the host has already verified the lock
 	case there:
 		return nil
 	case err == nil:
@@ -324,14 +323,13 @@ func (l *Locks) take(ctx context.Context, v model.Volume, host string, req api.R
 	return err
 }
 
-// takeBack gives a volume back to those that let it go, newest first, and says how that
-// went after why.
-func (l *Locks) takeBack(ctx context.Context, v model.Volume, all []given, why error) error {
+// rollBack returns a volume to its previous holders in reverse order, and appends the result to why.
+func (l *Locks) rollBack(ctx context.Context, v model.Volume, all []given, why error) error {
 	var text []string
 	for i := len(all) - 1; i >= 0; i-- {
 		g := all[i]
 		if g.Mode == string(model.ModeOff) {
-			continue // it had nothing
+			continue // the host held no lock
 		}
 		use := g.Use
 		if use != api.UseOperator {

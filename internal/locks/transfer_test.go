@@ -13,7 +13,7 @@ import (
 	"virtlvm/internal/model"
 )
 
-// What a transfer refuses before anything changes: nobody is asked to let go.
+// These transfers are refused before any holder receives a release request.
 func TestTransferRefusedFirst(t *testing.T) {
 	for name, tt := range map[string]struct {
 		change func(*world)
@@ -22,11 +22,11 @@ func TestTransferRefusedFirst(t *testing.T) {
 	}{
 		"changing hands":            {func(w *world) { w.held(0, 3, sh) }, api.KindHeld, "vg/lv0 is being converted to exclusive mode by one of kvm-b, kvm-c; try again"},
 		"the lease cannot be read":  {func(w *world) { w.leaseOK = false }, api.KindLocking, "vg/lv0 was not transferred: cannot determine who holds it"},
-		"the target is silent":      {func(w *world) { delete(w.said, "kvm-c") }, api.KindUnreachable, "vg/lv0 was not transferred: kvm-c cannot be reached"},
-		"the target is another one": {func(w *world) { w.said["kvm-c"] = w.said["kvm-d"] }, api.KindLocking, "the host that responds as kvm-c has host_id 4 in the lockspace of vg, but kvm-c is host_id 3"},
+		"the target is silent":      {func(w *world) { delete(w.replies, "kvm-c") }, api.KindUnreachable, "vg/lv0 was not transferred: kvm-c cannot be reached"},
+		"the target is another one": {func(w *world) { w.replies["kvm-c"] = w.replies["kvm-d"] }, api.KindLocking, "the host that responds as kvm-c has host_id 4 in the lockspace of vg, but kvm-c is host_id 3"},
 		"the target has no lockspace": {
-			func(w *world) { w.said["kvm-c"] = api.LocksAnswer{HostID: 3} }, api.KindLocking,
-			"the lockspace of vg is not started on kvm-c; run 'vgchange --lockstart vg' there",
+			func(w *world) { w.replies["kvm-c"] = api.LocksAnswer{HostID: 3} }, api.KindLocking,
+			"the lockspace of vg is not started on kvm-c; run 'vgchange --lockstart vg' on that host",
 		},
 		"the target fails":           {func(w *world) { w.state(3, model.HostFail) }, api.KindLocking, "kvm-c is not renewing its leases in the lockspace of vg (sanlock: fail)"},
 		"the target is dead":         {func(w *world) { w.state(3, model.HostDead) }, api.KindLocking, "kvm-c is not active in the lockspace of vg"},
@@ -60,7 +60,7 @@ func (w *world) state(id int, s model.HostState) {
 	w.hosts[id] = lease.Host{ID: id, Name: w.hosts[id].Name, Gen: 1, State: s}
 }
 
-// It does not wait longer than whoever has asked.
+// Waiting stops at the caller's deadline.
 func TestTransferWaitEnds(t *testing.T) {
 	w := newWorld(1, 3)
 	w.held(0, 2, ex)

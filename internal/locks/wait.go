@@ -9,15 +9,15 @@ import (
 	"virtlvm/internal/model"
 )
 
-// Pauses between two looks at a lease.
+// Polling intervals for a lease.
 const (
 	convertPause = 300 * time.Millisecond
 	convertTries = 10
 	silentPause  = 5 * time.Second
 )
 
-// reliable reads who holds a volume until that can be acted on: no lock is just changing
-// its mode, and no holder is silent. A silent holder is waited for only if wait says so.
+// reliable polls the holders of a volume until no conversion is in progress and every holder is live. It waits for a
+// failing holder only if wait is set.
 func (l *Locks) reliable(ctx context.Context, v model.Volume, wait bool) ([]model.Holder, error) {
 	for try := 1; ; {
 		holders, err := l.Leases.Holders(ctx, v)
@@ -49,7 +49,7 @@ func (l *Locks) reliable(ctx context.Context, v model.Volume, wait bool) ([]mode
 	}
 }
 
-// holds reports whether a lease names a host, or cannot be read.
+// holds reports whether a lease lists a host or is unreadable.
 func (l *Locks) holds(ctx context.Context, v model.Volume, hostID int) bool {
 	holders, err := l.Leases.Holders(ctx, v)
 	return err != nil || slices.ContainsFunc(holders, func(h model.Holder) bool { return h.HostID == hostID })

@@ -10,11 +10,10 @@ import (
 	"virtlvm/internal/model"
 )
 
-// Pauses between two looks at the hosts of the lockspaces: sanlock takes more than a
-// minute to give a host up.
+// Polling intervals for the lockspace members. sanlock takes more than a minute to declare a host dead.
 const (
 	watchPause     = 20 * time.Second
-	watchPauseBusy = 5 * time.Second // while one is silent
+	watchPauseBusy = 5 * time.Second // while a host is failing
 )
 
 // hostKey is a host in one lockspace.
@@ -23,14 +22,13 @@ type hostKey struct {
 	id int
 }
 
-// WatchHosts notices, until ctx ends, that another host has become silent, has died, has
-// left or has come. sanlock knows it from the leases that all hosts renew: there is no
-// heartbeat of our own.
+// WatchHosts reports hosts that fail, die, leave or join, until ctx is done. It relies on sanlock's lease renewals;
+// there is no separate heartbeat.
 func (l *Locks) WatchHosts(ctx context.Context) {
 	seen := map[hostKey]lease.Host{}
 	for {
 		pause := watchPause
-		if l.lookAtHosts(ctx, seen) {
+		if l.pollHosts(ctx, seen) {
 			pause = watchPauseBusy
 		}
 		if l.pause(ctx, pause) != nil {
@@ -39,16 +37,16 @@ func (l *Locks) WatchHosts(ctx context.Context) {
 	}
 }
 
-// lookAtHosts compares the hosts with those seen before; true: one of them is silent.
-func (l *Locks) lookAtHosts(ctx context.Context, seen map[hostKey]lease.Host) (silent bool) {
+// pollHosts compares the hosts with the previous poll and reports whether one is failing.
+func (l *Locks) pollHosts(ctx context.Context, seen map[hostKey]lease.Host) (silent bool) {
 	for _, vg := range l.Scope.KnownVGs() {
 		hosts, err := l.Leases.Hosts(ctx, vg)
 		if err != nil {
-			continue // this host's own trouble, which the status shows
+			continue // a local problem, which status reports
 		}
 		for id, h := range hosts {
 			if h.Self || h.State == model.HostUnknown {
-				continue // sanlock has not watched it for long enough
+				continue // sanlock has not determined its state yet
 			}
 			k := hostKey{vg, id}
 			was, known := seen[k]
@@ -62,8 +60,8 @@ func (l *Locks) lookAtHosts(ctx context.Context, seen map[hostKey]lease.Host) (s
 	return silent
 }
 
-// change says what has become of a host, "" if nothing that is worth telling. known: it
-// has been seen before; else only trouble is told.
+// change describes a host's state change, or returns "" if there is nothing to report. Unless the host is known from
+// an earlier poll, only failures are reported.
 func change(vg string, was, is lease.Host, known bool) string {
 	switch {
 	case known && was.State == is.State && was.Gen == is.Gen:

@@ -12,9 +12,9 @@ import (
 	"virtlvm/internal/model"
 )
 
-// Where says on which host an operation on a volume should run, and why: the one that is
-// named (on), else the one that holds the volume, else one whose guest uses it, else the
-// first that is up in its VG. op "" means api.OpWrite.
+// Where selects the host for an operation on a volume and gives the reason. In order of preference, that is the
+// requested host (on), the holder, a host whose guest uses the volume, or the first live host in the VG. op defaults
+// to api.OpWrite.
 func (l *Locks) Where(ctx context.Context, name, op, on string) (api.Endpoint, error) {
 	if op == "" {
 		op = api.OpWrite
@@ -44,10 +44,10 @@ func (l *Locks) Where(ctx context.Context, name, op, on string) (api.Endpoint, e
 		}
 		return endpoint(e, h, api.ReasonExplicit, on+" was requested"), nil
 	}
-	seen := l.look(ctx, v.VG, []model.Volume{v}, askNobody)[0]
+	seen := l.observe(ctx, v.VG, []model.Volume{v}, askNobody)[0]
 	switch {
 	case seen.Known == api.KnownUnknown:
-		return api.Endpoint{}, refused(api.KindUnknown, "cannot determine who holds %s: %s%s", v.Name(), seen.Problem, unheard(seen.Silent))
+		return api.Endpoint{}, refused(api.KindUnknown, "cannot determine who holds %s: %s%s", v.Name(), seen.Problem, unreachableNote(seen.Silent))
 	case seen.Converting:
 		return api.Endpoint{}, refused(api.KindUnknown, "the lock of %s is being converted; try again", v.Name())
 	}
@@ -58,7 +58,7 @@ func (l *Locks) Where(ctx context.Context, name, op, on string) (api.Endpoint, e
 	return l.idleHost(ctx, e, v, hosts)
 }
 
-// holderFor is the holder that the operation runs on; without a host: nobody holds it.
+// holderFor selects the holder that runs the operation. Host is empty if the volume has no holder.
 func (l *Locks) holderFor(e api.Endpoint, seen observedLock, hosts map[int]lease.Host) (api.Endpoint, error) {
 	var sharing []api.LockHost
 	for _, h := range seen.Hosts {
@@ -90,7 +90,7 @@ func (l *Locks) holderFor(e api.Endpoint, seen observedLock, hosts map[int]lease
 	return endpoint(e, hosts[chosen.HostID], api.ReasonHolder, chosen.Host+" holds it in shared mode"), nil
 }
 
-// idleHost is where a volume that nobody holds is worked on.
+// idleHost selects the host for a volume that has no holder.
 func (l *Locks) idleHost(ctx context.Context, e api.Endpoint, v model.Volume, hosts map[int]lease.Host) (api.Endpoint, error) {
 	r := l.newRound(v.VG)
 	r.hosts = hosts
@@ -102,7 +102,7 @@ func (l *Locks) idleHost(ctx context.Context, e api.Endpoint, v model.Volume, ho
 		if h.Self {
 			name = ""
 		}
-		answer, asked := r.said[name]
+		answer, asked := r.replies[name]
 		if !asked || answer.err != nil || h.State != model.HostLive {
 			continue
 		}
@@ -112,7 +112,7 @@ func (l *Locks) idleHost(ctx context.Context, e api.Endpoint, v model.Volume, ho
 	}
 	for _, id := range slices.Sorted(maps.Keys(hosts)) {
 		if h := hosts[id]; h.State == model.HostLive && h.Name != "" {
-			return endpoint(e, h, api.ReasonUp, "no host holds it; "+h.Name+" is the first live host in "+v.VG+unheard(r.silent())), nil
+			return endpoint(e, h, api.ReasonUp, "no host holds it; "+h.Name+" is the first live host in "+v.VG+unreachableNote(r.silent())), nil
 		}
 	}
 	return e, refused(api.KindLocking, "the lockspace of %s has no live host", v.VG)
@@ -123,14 +123,14 @@ func endpoint(e api.Endpoint, h lease.Host, reason, text string) api.Endpoint {
 	return e
 }
 
-func unheard(silent []string) string {
+func unreachableNote(silent []string) string {
 	if len(silent) == 0 {
 		return ""
 	}
 	return fmt.Sprintf(" (no response from %s)", strings.Join(silent, ", "))
 }
 
-// member finds a member of a VG without lvmlockd that answers.
+// member finds a reachable member of a VG without lvmlockd.
 func member(vg string, hosts map[int]lease.Host, name string) (lease.Host, error) {
 	for _, h := range hosts {
 		switch {

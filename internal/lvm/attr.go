@@ -6,8 +6,8 @@ import (
 	"virtlvm/internal/run"
 )
 
-// Attr reads LVM's lv_attr of a volume "vg/lv" on this host (lvs(8), "lv_attr"), such as
-// "-wi-ao----". It is for show: it never tells who holds a volume elsewhere, nor how.
+// Attr reads the local lv_attr of volume "vg/lv", such as "-wi-ao----" (see lvs(8)). It is for display only and shows
+// neither remote holders nor their modes.
 func (l *LVM) Attr(ctx context.Context, name string) (string, error) {
 	cmd := run.Cmd{
 		Name: "lvs", Args: []string{"--reportformat", "json", "-o", "lv_attr", name},

@@ -11,11 +11,10 @@ import (
 	"virtlvm/internal/run"
 )
 
-// Classify turns what a Runner returned for a command of this package into a typed
-// error: *Error for what LVM says it did not do, also where it then exits with 0 (a lock
-// that could not be dropped); *api.Error, with the Runner's error behind it, where the
-// program is missing (locking), has not ended (stuck) or was ended by its deadline
-// (unknown). nil means that LVM reported success, which is no proof.
+// Classify converts the result of one of this package's commands to a typed error. It returns *Error for a failure
+// that LVM reports, even with exit code 0 (a failed unlock). It returns an *api.Error that wraps the Runner's error if
+// the program is missing (locking), still running (stuck) or terminated at its deadline (unknown). nil means only that
+// LVM reported success.
 func Classify(cmd run.Cmd, res run.Result, err error) error {
 	var exit *run.ExitError
 	var missing *run.NotFoundError
@@ -47,11 +46,11 @@ func lateError(late *run.TimeoutError, err error) error {
 func classifyExit(cmd run.Cmd, res run.Result, exit *run.ExitError) error {
 	stderr := Messages(string(res.Stderr))
 	if exit != nil && len(res.Stderr) == 0 {
-		stderr = exit.Stderr // how it was ended, where it said nothing itself
+		stderr = exit.Stderr // the termination reason, if the command printed nothing
 	}
 	e := &Error{Argv: cmd.Argv(), Stderr: cmp.Or(string(res.Stderr), stderr), Failures: parseStderr(cmd, stderr)}
 	if exit == nil {
-		// Success with complaints: only a lock that stays is a failure all the same.
+		// With exit code 0, only a failed unlock counts as a failure.
 		e.Failures = slices.DeleteFunc(e.Failures, func(f Failure) bool { return f.Kind != UnlockFailed })
 		if len(e.Failures) == 0 {
 			return nil
@@ -60,16 +59,16 @@ func classifyExit(cmd run.Cmd, res run.Result, exit *run.ExitError) error {
 	}
 	e.ExitCode, e.cause = exit.ExitCode, exit
 	if len(e.Failures) == 0 {
-		e.Failures = []Failure{{Kind: Other, Reason: lastWords(stderr, exit.ExitCode), Stderr: stderr}}
+		e.Failures = []Failure{{Kind: Other, Reason: lastMessage(stderr, exit.ExitCode), Stderr: stderr}}
 	}
 	return e
 }
 
-// lastWords is the last line that is no warning.
-func lastWords(stderr string, code int) string {
+// lastMessage returns the last line that is not a warning.
+func lastMessage(stderr string, code int) string {
 	words := ""
 	for line := range strings.Lines(stderr) {
-		if line = strings.TrimSpace(line); line != "" && (words == "" || !chatter(line)) {
+		if line = strings.TrimSpace(line); line != "" && (words == "" || !isNotice(line)) {
 			words = line
 		}
 	}
@@ -79,8 +78,8 @@ func lastWords(stderr string, code int) string {
 	return words
 }
 
-// chatter tells lines that explain or warn, and are no failure in themselves.
-func chatter(line string) bool {
+// isNotice reports whether a line is informational or a warning.
+func isNotice(line string) bool {
 	for _, prefix := range []string{"WARNING:", "Reading VG ", "Retrying ", "Skipping ", "File descriptor ", "Duplicate "} {
 		if strings.HasPrefix(line, prefix) {
 			return true

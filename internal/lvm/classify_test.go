@@ -68,7 +68,7 @@ func TestClassify(t *testing.T) {
 		},
 		"held, holder named": {
 			[]Failure{{Kind: HeldElsewhere, Volume: "vg_san/lv1", VG: "vg_san", HostID: 2}},
-			api.KindHeld, "cannot activate shared vg_san/lv1: another host (host_id 2) holds its lock",
+			api.KindHeld, "cannot activate (shared) vg_san/lv1: another host (host_id 2) holds its lock",
 		},
 		"two held": {
 			[]Failure{{Kind: HeldElsewhere, Volume: "vg_san/lv1", VG: "vg_san"}, {Kind: HeldElsewhere, Volume: "vg_san/hot", VG: "vg_san"}},
@@ -104,19 +104,19 @@ func TestClassify(t *testing.T) {
 		},
 		"shared raid1": {
 			[]Failure{{Kind: SharedNotPossible, Volume: "vg_san/r1", VG: "vg_san", Type: "raid1"}},
-			api.KindUnsupported, "cannot activate shared vg_san/r1: LVM does not support shared activation of type raid1",
+			api.KindUnsupported, "cannot activate (shared) vg_san/r1: LVM does not support shared activation of type raid1",
 		},
 		"shared thin": {
 			[]Failure{{Kind: SharedNotPossible, Volume: "vg_san/th1", VG: "vg_san", LockVolume: "vg_san/tp", Type: "thin-pool"}},
-			api.KindUnsupported, "cannot activate shared vg_san/th1: LVM does not support shared activation of type thin-pool",
+			api.KindUnsupported, "cannot activate (shared) vg_san/th1: LVM does not support shared activation of type thin-pool",
 		},
 		"shared origin": {
 			[]Failure{{Kind: SharedNotPossible, Volume: "vg_san/o1", VG: "vg_san", Type: "linear"}},
-			api.KindUnsupported, "cannot activate shared vg_san/o1: LVM does not support shared activation of type linear",
+			api.KindUnsupported, "cannot activate (shared) vg_san/o1: LVM does not support shared activation of type linear",
 		},
 		"shared snapshot": {
 			[]Failure{{Kind: SharedNotPossible, Volume: "vg_san/s1", VG: "vg_san", Type: "snapshot"}},
-			api.KindUnsupported, "cannot activate shared vg_san/s1: LVM does not support shared activation of type snapshot",
+			api.KindUnsupported, "cannot activate (shared) vg_san/s1: LVM does not support shared activation of type snapshot",
 		},
 		"exclusive snapshot": {
 			[]Failure{{Kind: SnapshotRefused, Volume: "vg_san/s1", VG: "vg_san"}},
@@ -132,15 +132,15 @@ func TestClassify(t *testing.T) {
 		},
 		"lockspace not started": {
 			[]Failure{{Kind: VGLockFailed, VG: "vg_san"}},
-			api.KindLocking, "cannot activate vg_san/m8: volume group vg_san: locking the metadata failed; if the lockspace is not started, run 'vgchange --lockstart vg_san' starts it",
+			api.KindLocking, "cannot activate vg_san/m8: volume group vg_san: locking the metadata failed; if the lockspace is not started, run 'vgchange --lockstart vg_san'",
 		},
 		"lockspace starting": {
 			[]Failure{{Kind: VGLockFailed, VG: "vg_san", Reason: "lock start in progress"}},
-			api.KindLocking, "cannot activate vg_san/m8: volume group vg_san: locking the metadata failed (lock start in progress); if the lockspace is not started, run 'vgchange --lockstart vg_san' starts it",
+			api.KindLocking, "cannot activate vg_san/m8: volume group vg_san: locking the metadata failed (lock start in progress); if the lockspace is not started, run 'vgchange --lockstart vg_san'",
 		},
 		"sanlock killed": {
 			[]Failure{{Kind: VGLockFailed, VG: "vg_san", Reason: "error -221"}},
-			api.KindLocking, "cannot activate shared vg_san/m1: volume group vg_san: locking the metadata failed (error -221); if the lockspace is not started, run 'vgchange --lockstart vg_san' starts it",
+			api.KindLocking, "cannot activate (shared) vg_san/m1: volume group vg_san: locking the metadata failed (error -221); if the lockspace is not started, run 'vgchange --lockstart vg_san'",
 		},
 		"lvmlockd killed, activate": {
 			[]Failure{{Kind: LockdDown, VG: "vg_san"}},

@@ -8,10 +8,9 @@ import (
 	"virtlvm/internal/run"
 )
 
-// ActivateCmd is the lvchange that activates volumes, each "vg/lv", in mode EX or SH.
-// It has no -y: LVM asks before it activates a snapshot, because that takes the origin's
-// lock too, and with no terminal the answer is no. Names that LVM could not have given
-// and modes that make no sense give a command whose Err is set.
+// ActivateCmd returns the lvchange that activates volumes, each "vg/lv", in mode EX or SH. It omits -y: LVM prompts
+// before activating a snapshot, which also locks the origin, and declines without a terminal. An invalid name or mode
+// sets Err in the command.
 func ActivateCmd(mode model.LockMode, names ...string) run.Cmd {
 	switch mode {
 	case model.ModeEX:
@@ -32,7 +31,7 @@ func ActivateLocalCmd(names ...string) run.Cmd { return onVolumes("-ay", names) 
 // which another host may have changed.
 func RefreshCmd(names ...string) run.Cmd { return onVolumes("--refresh", names) }
 
-// DeactivateCmd is the lvchange that deactivates volumes and drops their locks.
+// DeactivateCmd returns the lvchange that deactivates volumes and releases their locks.
 func DeactivateCmd(names ...string) run.Cmd { return onVolumes("-an", names) }
 
 // LockStartCmd is the vgchange that starts the lockspace of a VG on this host.
@@ -46,8 +45,8 @@ func LockStopCmd(vg string) run.Cmd {
 	return run.Cmd{Name: "vgchange", Args: []string{"--lockstop", vg}, Err: CheckVG(vg)}
 }
 
-// onVolumes names every volume as "vg/lv": a bare VG would mean all of its volumes, and
-// a selection reads every VG under the global lock.
+// onVolumes passes every volume as "vg/lv". A bare VG would select all its volumes, and a selection reads every VG
+// under the global lock.
 func onVolumes(action string, names []string) run.Cmd {
 	cmd := run.Cmd{Name: "lvchange", Args: append([]string{action}, names...)}
 	if len(names) == 0 {

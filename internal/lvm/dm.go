@@ -17,11 +17,11 @@ import (
 // Device is a device-mapper device of this host.
 type Device struct {
 	Name   string // as under /dev/mapper, see MapperName
-	UUID   string // "LVM-<vg uuid><lv uuid>" without dashes, perhaps with a suffix such as "-tpool"
+	UUID   string // "LVM-<vg UUID><lv UUID>" without dashes, perhaps with a suffix such as "-tpool"
 	Kernel string // "dm-3"
 }
 
-// Devices lists the device-mapper devices that have a uuid, by that uuid, from
+// Devices lists the device-mapper devices that have a UUID, by that UUID, from
 // /sys/block/dm-*/dm (Documentation/ABI/testing/sysfs-block-dm); it starts no program.
 func (l *LVM) Devices() (map[string]Device, error) {
 	block := filepath.Join(l.sysRoot, "block")
@@ -41,7 +41,7 @@ func (l *LVM) Devices() (map[string]Device, error) {
 		}
 		name, nameErr := attribute(block, kernel, "name")
 		if err = errors.Join(err, nameErr); err != nil {
-			if notThere(filepath.Join(block, kernel), err) {
+			if isAbsent(filepath.Join(block, kernel), err) {
 				continue
 			}
 			return nil, fmt.Errorf("cannot read device %s: %w", kernel, err)
@@ -51,15 +51,15 @@ func (l *LVM) Devices() (map[string]Device, error) {
 	return devices, nil
 }
 
-// notThere tells a device that has gone since the folder was listed, or is being made and has no table
-// yet: not there is then the truth. ENODEV is what sysfs says while it goes.
-func notThere(dir string, err error) bool {
+// isAbsent reports whether a device was removed after the directory listing, or is being created and has no table yet.
+// Both count as absent. sysfs returns ENODEV during removal.
+func isAbsent(dir string, err error) bool {
 	_, statErr := os.Stat(filepath.Join(dir, "dm"))
 	return errors.Is(statErr, os.ErrNotExist) || errors.Is(err, syscall.ENODEV)
 }
 
-// attribute reads a line of sysfs, which comes in one read. os.ReadFile takes twice as long, and
-// this is done for every device before and after each command.
+// attribute reads a sysfs attribute with a single read. os.ReadFile takes twice as long, and this runs for every
+// device before and after each command.
 func attribute(block, kernel, name string) (string, error) {
 	path := block + "/" + kernel + "/dm/" + name
 	f, err := uninterrupted(func() (int, error) { return syscall.Open(path, syscall.O_RDONLY|syscall.O_CLOEXEC, 0) })
@@ -75,7 +75,7 @@ func attribute(block, kernel, name string) (string, error) {
 	return strings.TrimSuffix(string(line[:n]), "\n"), nil
 }
 
-// uninterrupted makes a system call again that a signal has broken off, as package os does.
+// uninterrupted retries a system call that a signal interrupted, as package os does.
 func uninterrupted(call func() (int, error)) (int, error) {
 	for {
 		n, err := call()
@@ -85,9 +85,9 @@ func uninterrupted(call func() (int, error)) (int, error) {
 	}
 }
 
-// OpenCounts tells how often each device-mapper device is open on this host, by uuid.
+// OpenCounts returns the open count of each local device-mapper device, by UUID.
 func (l *LVM) OpenCounts(ctx context.Context) (map[string]int, error) {
-	// The number comes first: a uuid of another subsystem may contain the separator.
+	// The number comes first: a UUID of another subsystem may contain the separator.
 	cmd := run.Cmd{Name: "dmsetup", Args: []string{"info", "-c", "--noheadings", "--separator", ":", "-o", "open,uuid"}}
 	res, err := l.runner.Run(ctx, cmd)
 	if err := Classify(cmd, res, err); err != nil {

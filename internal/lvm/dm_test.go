@@ -50,18 +50,18 @@ func TestDevicesUnknown(t *testing.T) {
 	_, err := lvm.New(runtest.New(t), filepath.Join(t.TempDir(), "absent")).Devices()
 	require.ErrorContains(t, err, "cannot list block devices")
 
-	// There and not readable is not the same as not there.
+	// An unreadable device is not treated as absent.
 	root := sysfs(t, map[string]map[string]string{"dm-0": {"name": "x\n"}})
 	_, err = lvm.New(runtest.New(t), root).Devices()
 	require.ErrorContains(t, err, "cannot read device dm-0")
 
-	// Being made: the kernel shows the disk a moment before it shows what device-mapper says of it.
+	// During creation, the disk appears shortly before its device-mapper attributes.
 	require.NoError(t, os.RemoveAll(filepath.Join(root, "block", "dm-0", "dm")))
 	devices, err := lvm.New(runtest.New(t), root).Devices()
 	require.NoError(t, err)
 	assert.Empty(t, devices)
 
-	// Gone since it was listed.
+	// Removed after the listing.
 	require.NoError(t, os.RemoveAll(filepath.Join(root, "block", "dm-0")))
 	require.NoError(t, os.Symlink("nowhere", filepath.Join(root, "block", "dm-0")))
 	devices, err = lvm.New(runtest.New(t), root).Devices()

@@ -7,10 +7,10 @@ import (
 	"virtlvm/internal/api"
 )
 
-// FailureKind is why LVM did not do something to a volume or a VG.
+// FailureKind classifies the failure of an operation on a volume or VG.
 type FailureKind string
 
-// Failure kinds, each with LVM's words for it.
+// Failure kinds, with the corresponding LVM messages.
 const (
 	HeldElsewhere     FailureKind = "held_elsewhere"      // LV locked by other host
 	InUse             FailureKind = "in_use"              // open on this host
@@ -27,7 +27,7 @@ const (
 	StartFailed       FailureKind = "start_failed"        // VG start failed
 	GlobalLockHeld    FailureKind = "global_lock_held"    // Global lock failed: held by other host
 	GlobalLockFailed  FailureKind = "global_lock_failed"  // Global lock failed, for another reason
-	Other             FailureKind = "other"               // anything else, in LVM's own words
+	Other             FailureKind = "other"               // any other message, verbatim
 )
 
 // Kind is the api kind of a failure.
@@ -48,20 +48,19 @@ func (k FailureKind) Kind() api.Kind {
 	return api.KindInternal
 }
 
-// Failure is one thing that LVM did not do.
+// Failure is one failure that LVM reported.
 type Failure struct {
 	Kind FailureKind
-	// Volume is the "vg/lv" that was named in the command; "" when the failure is not of
-	// one volume, and then it concerns every volume of the VG, or all.
+	// Volume is the "vg/lv" from the command line. If it is empty, the failure applies to the whole VG or to all
+	// volumes.
 	Volume string
-	VG     string // "" where LVM names none
-	// LockVolume is the volume whose lock it is about, where that is not Volume: the pool
-	// of a thin volume.
+	VG     string // "" if LVM reports none
+	// LockVolume is the volume that owns the lock if that is not Volume, such as the pool of a thin volume.
 	LockVolume string
 	HostID     int    // of the holder, from LVM 2.03.33 on; else 0
 	Type       string // LVM's type of the volume, with SharedNotPossible
-	Reason     string // LVM's reason, where it gives one
-	Stderr     string // LVM's lines about it
+	Reason     string // LVM's reason, if any
+	Stderr     string // the relevant lines
 }
 
 func (f Failure) text() string {
@@ -122,20 +121,20 @@ func (f Failure) because() string {
 	return " (" + f.Reason + ")"
 }
 
-// Error is an LVM command that did not do all it was told. What it named and is not in
-// Failures may have been done: read the state back. It matches *api.Error with errors.As.
+// Error describes an LVM command that failed in whole or in part. Targets that are not in Failures may have been
+// changed, so read their state back. It matches *api.Error with errors.As.
 type Error struct {
 	Argv     []string
-	ExitCode int       // 0 where LVM reported a failure and success
-	Failures []Failure // at least one, in the order LVM met them
-	Stderr   string    // all of it
+	ExitCode int       // can be 0 despite a failure
+	Failures []Failure // at least one, in the order reported
+	Stderr   string    // complete output
 	cause    error     // *run.ExitError, nil with exit code 0
 }
 
-// Kind is that of the first failure.
+// Kind returns the kind of the first failure.
 func (e *Error) Kind() api.Kind { return e.Failures[0].Kind.Kind() }
 
-// Error is one line that names every volume and what is wrong with it.
+// Error lists each volume and its failure on one line.
 func (e *Error) Error() string {
 	all := targets(e.Argv)
 	parts := make([]string, 0, len(e.Failures))
@@ -152,7 +151,7 @@ func (e *Error) Error() string {
 	return "cannot " + purpose(e.Argv) + " " + strings.Join(parts, "; ")
 }
 
-// Unwrap gives the error for the wire, and the runner's.
+// Unwrap returns the API error and the runner's error.
 func (e *Error) Unwrap() []error {
 	wire := api.NewError(e.Kind(), e.Error())
 	if e.cause == nil {
@@ -161,7 +160,7 @@ func (e *Error) Unwrap() []error {
 	return []error{wire, e.cause}
 }
 
-// Of is the failure that concerns a volume "vg/lv": its own, or one of its VG or of all.
+// Of returns the failure that applies to volume "vg/lv": its own, its VG's or a global one.
 func (e *Error) Of(volume string) (Failure, bool) {
 	vg, _, _ := strings.Cut(volume, "/")
 	for _, f := range e.Failures {
@@ -177,7 +176,7 @@ func (e *Error) Of(volume string) (Failure, bool) {
 	return Failure{}, false
 }
 
-// purpose is what a command line was for, to be followed by what it was about.
+// purpose returns a verb phrase for a command line, to be followed by its targets.
 func purpose(argv []string) string {
 	if len(argv) > 1 {
 		switch argv[1] {
@@ -204,7 +203,7 @@ func purpose(argv []string) string {
 	return "run " + argv[0] + " on"
 }
 
-// targets is what a command line names: volumes, or VGs.
+// targets lists the volumes or VGs on a command line.
 func targets(argv []string) string {
 	const most = 4
 	var names []string

@@ -17,10 +17,9 @@ import (
 type VG struct {
 	Name string
 	UUID string
-	// LockType is "sanlock", "dlm" or "none" for a VG without lvmlockd; others are kept
-	// as LVM names them.
+	// LockType is "sanlock", "dlm", or "none" for a VG without lvmlockd. Other values are passed through.
 	LockType       string
-	Autoactivation bool  // hosts grab its volumes at boot
+	Autoactivation bool  // hosts activate its volumes at boot
 	ExtentSize     int64 // bytes
 	Free           int64 // bytes
 	Attr           string
@@ -34,8 +33,8 @@ const (
 	lvFields = "vg_name,vg_uuid,vg_lock_type,lv_name,lv_uuid,lv_lockargs,segtype,lv_tags,origin,pool_lv,lv_size,lv_allocation_locked,vg_extent_size,vg_free"
 )
 
-// VGs lists the volume groups that this host sees, or the named ones of them, with one
-// vgs. Only without names does LVM take its global lock.
+// VGs lists the given volume groups, or all visible ones, with one vgs call. LVM acquires its global lock only if no
+// names are given.
 func (l *LVM) VGs(ctx context.Context, names ...string) ([]VG, error) {
 	cmd := reportCmd("vgs", vgFields, names...)
 	res, err := l.runner.Run(ctx, cmd)
@@ -61,10 +60,9 @@ func (l *LVM) VGs(ctx context.Context, names ...string) ([]VG, error) {
 	return vgs, nil
 }
 
-// Inventory reads the named VGs with one lvs. VGs that do not exist come back in
-// missing, not as an error; unlocked are VGs that LVM read "without a lock", because
-// their lockspace is not started here or lvmlockd does not run: what it says of them may
-// be out of date. Without names it reads nothing.
+// Inventory reads the given VGs with one lvs call, and reads nothing if there are none. VGs that do not exist are
+// returned in missing rather than as an error. unlocked lists those that LVM read "without a lock" because the
+// lockspace or lvmlockd is stopped; their data may be out of date.
 func (l *LVM) Inventory(ctx context.Context, vgs ...string) (vols []model.Volume, missing, unlocked []string, err error) {
 	if len(vgs) == 0 {
 		return nil, nil, nil, nil
@@ -113,7 +111,7 @@ func parseVolumes(res run.Result) ([]model.Volume, error) {
 	return vols, nil
 }
 
-// lockedByPool names the pool's lock for volumes that have none of their own.
+// lockedByPool assigns the pool's lock to volumes that have none of their own.
 func lockedByPool(vols []model.Volume) {
 	uuids := map[string]string{}
 	for _, v := range vols {
@@ -126,7 +124,7 @@ func lockedByPool(vols []model.Volume) {
 	}
 }
 
-// absent turns an error that says nothing but "no such VG" into the names of those VGs.
+// absent returns the names of the missing VGs if an error reports nothing else.
 func absent(err error) ([]string, error) {
 	var e *Error
 	if !errors.As(err, &e) {
@@ -176,7 +174,7 @@ func parseVG(r row) (VG, error) {
 	vg.UUID, errs[1] = r.need("vg_uuid")
 	vg.ExtentSize, errs[2] = r.bytes("vg_extent_size")
 	vg.Free, errs[3] = r.bytes("vg_free")
-	vg.Volumes, _ = strconv.Atoi(r.text("lv_count")) // for show alone: nothing is decided by it
+	vg.Volumes, _ = strconv.Atoi(r.text("lv_count")) // for display only
 	return vg, errors.Join(errs[:]...)
 }
 
@@ -208,8 +206,8 @@ func lockType(r row) string {
 	return "none"
 }
 
-// leaseOffset reads lv_lockargs, "1.0.0:OFFSET": the byte offset of the lease in the
-// VG's lvmlock volume. Anything else, also a later format, is -1: not known.
+// leaseOffset parses lv_lockargs, "1.0.0:OFFSET", and returns the byte offset of the lease in the VG's lvmlock volume.
+// Any other format, including a newer one, yields -1 for unknown.
 func leaseOffset(args string) int64 {
 	version, offset, _ := strings.Cut(args, ":")
 	if !strings.HasPrefix(version, "1.") {

@@ -35,7 +35,7 @@ func TestMessagesInTheReport(t *testing.T) {
 	assert.Equal(t, []string{"vg_san"}, unlocked)
 }
 
-// A value is what encoding/json would make of it, however it is written.
+// Every encoding of a value decodes as it does with encoding/json.
 func TestValues(t *testing.T) {
 	for _, text := range []string{`"vg_san"`, `""`, `"a b"`, `"a\"b"`, `"\u00e9"`, `"é"`, `"\\"`, "\"\xff\"", `7`, `-1.5e3`} {
 		var got map[string]value

@@ -1,6 +1,5 @@
-// Package lvm knows LVM's command lines: what to run, what the JSON reports and the
-// messages on stderr mean, and which device-mapper devices are there. It decides
-// nothing. All texts and formats are those of LVM 2.03.16 to 2.03.40 in the C locale.
+// Package lvm builds LVM command lines, parses their JSON reports and error messages, and lists device-mapper devices.
+// It contains no policy. Messages and formats are those of LVM 2.03.16 to 2.03.40 in the C locale.
 package lvm
 
 import (
@@ -19,24 +18,21 @@ type LVM struct {
 	sysRoot string
 }
 
-// New makes an LVM; sysRoot is where sysfs is mounted, "/sys" on a real host.
+// New returns an LVM. sysRoot is the sysfs mount point, "/sys" on a real host.
 func New(r run.Runner, sysRoot string) *LVM { return &LVM{runner: r, sysRoot: sysRoot} }
 
-// Activate activates volumes, each "vg/lv", in mode EX or SH; on an active volume it
-// converts the lock in place. With several volumes some may be activated though an
-// *Error comes back: see Error.
+// Activate activates volumes, each "vg/lv", in mode EX or SH, and converts the locks of active ones in place. Some
+// volumes may be activated even if it returns an *Error.
 func (l *LVM) Activate(ctx context.Context, mode model.LockMode, names ...string) error {
 	return l.do(ctx, ActivateCmd(mode, names...))
 }
 
-// Deactivate deactivates volumes and drops their locks. Volumes that were not active are
-// no error.
+// Deactivate deactivates volumes and releases their locks. An inactive volume is not an error.
 func (l *LVM) Deactivate(ctx context.Context, names ...string) error {
 	return l.do(ctx, DeactivateCmd(names...))
 }
 
-// LockStart starts the lockspace of a VG. Success is no proof: look for it afterwards
-// with lease.Reader.Local.
+// LockStart starts the lockspace of a VG. Verify the result with lease.Reader.Local, even on success.
 func (l *LVM) LockStart(ctx context.Context, vg string) error {
 	return l.do(ctx, LockStartCmd(vg))
 }
@@ -65,7 +61,7 @@ func (l *LVM) do(ctx context.Context, cmd run.Cmd) error {
 	return Classify(cmd, res, err)
 }
 
-// head is enough of a program's output to recognise it in a message.
+// head shortens program output for a message.
 func head(out []byte) string {
 	const limit = 200
 	s := strings.ToValidUTF8(strings.TrimSpace(string(out)), "?")

@@ -5,8 +5,7 @@ import (
 	"strings"
 )
 
-// add keeps a failure, once for each volume or VG. waits: a line that names the volume
-// of the command may follow.
+// add records a failure, once per volume or VG. waits means that a following line may identify the volume.
 func (r *reader) add(f Failure, waits bool) {
 	if f.VG == "" && f.Volume != "" {
 		f.VG, _, _ = strings.Cut(f.Volume, "/")
@@ -26,9 +25,8 @@ func (r *reader) add(f Failure, waits bool) {
 	r.failures = append(r.failures, f)
 }
 
-// belongs ends the failure before it: kind says what did not work in the end, and volume
-// is the one that the command named. Only a failed unlock is worse than its cause: the
-// lock is still there.
+// belongs completes the preceding failure with the operation that failed (kind) and the volume from the command line.
+// Only a failed unlock overrides its cause, because the lock is still held.
 func (r *reader) belongs(kind FailureKind, volume, line string) {
 	if !r.pending {
 		r.add(Failure{Kind: kind, Volume: volume, Stderr: line}, false)
@@ -49,7 +47,7 @@ func (r *reader) belongs(kind FailureKind, volume, line string) {
 	f.Stderr += "\n" + line
 }
 
-// explain adds what only the whole of stderr tells.
+// explain adds the details that depend on the complete stderr.
 func (r *reader) explain() {
 	for i := range r.failures {
 		f := &r.failures[i]

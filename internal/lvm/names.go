@@ -10,7 +10,7 @@ import (
 // maxName is the longest name of a VG or an LV (NAME_LEN in LVM, less the final zero).
 const maxName = 127
 
-// SplitName takes "vg/lv" apart. An error is of kind bad_request.
+// SplitName splits "vg/lv". Errors are of kind bad_request.
 func SplitName(name string) (vg, lv string, err error) {
 	if err := CheckName(name); err != nil {
 		return "", "", err
@@ -19,18 +19,18 @@ func SplitName(name string) (vg, lv string, err error) {
 	return vg, lv, nil
 }
 
-// CheckName refuses, with kind bad_request, what cannot be a "vg/lv" that a user owns:
-// names outside LVM's rules, which could be read as an option or as another place, and
-// LVM's own internal volumes, the volume that holds the leases among them.
+// CheckName returns an error of kind bad_request unless name is a valid "vg/lv" for a user volume. It rejects names
+// that break LVM's rules, which could be read as an option or another path, and internal volumes, including the lease
+// volume.
 func CheckName(name string) error {
 	vg, lv, found := strings.Cut(name, "/")
 	if !found {
 		return refuse(name, `it is not of the form "vg/lv"`)
 	}
-	if why := wrong(vg); why != "" {
+	if why := nameProblem(vg); why != "" {
 		return refuse(name, "the volume group name "+why)
 	}
-	if why := wrong(lv); why != "" {
+	if why := nameProblem(lv); why != "" {
 		return refuse(name, "the volume name "+why)
 	}
 	if internal(lv) {
@@ -39,9 +39,9 @@ func CheckName(name string) error {
 	return nil
 }
 
-// CheckVG refuses, with kind bad_request, what cannot be the name of a volume group.
+// CheckVG returns an error of kind bad_request for an invalid VG name.
 func CheckVG(vg string) error {
-	if why := wrong(vg); why != "" {
+	if why := nameProblem(vg); why != "" {
 		return api.NewError(api.KindBadRequest, fmt.Sprintf("invalid volume group %q: the name %s", short(vg), why))
 	}
 	return nil
@@ -58,9 +58,8 @@ func short(name string) string {
 	return name
 }
 
-// wrong says what is wrong with a name by LVM's rules (validate_name in lvm-string.c),
-// "" when nothing is.
-func wrong(name string) string {
+// nameProblem returns why a name breaks LVM's rules (validate_name in lvm-string.c), or "".
+func nameProblem(name string) string {
 	switch {
 	case name == "":
 		return "is empty"
@@ -80,8 +79,8 @@ func wrong(name string) string {
 	return ""
 }
 
-// internal tells names that LVM reserves for the parts of volumes (is_reserved_lvname in
-// lvm-string.c), and the volume of the leases.
+// internal reports whether a name is reserved for sub-volumes (is_reserved_lvname in lvm-string.c) or the lease
+// volume.
 func internal(lv string) bool {
 	if lv == lockVolume || strings.HasPrefix(lv, "pvmove") || strings.HasPrefix(lv, "snapshot") {
 		return true

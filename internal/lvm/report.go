@@ -13,9 +13,8 @@ import (
 	"virtlvm/internal/run"
 )
 
-// report is what `--reportformat json` prints (lvmreport(7)). An old LVM prints it
-// without "log" and its messages on stderr; a newer one (seen: 2.03.31) prints them here,
-// and nothing on stderr.
+// report is the output of `--reportformat json` (lvmreport(7)). Older LVM versions omit "log" and print messages on
+// stderr. Newer ones, such as 2.03.31, print them only here.
 type report struct {
 	Report []struct {
 		VG []row `json:"vg"`
@@ -39,10 +38,10 @@ type row map[string]value
 // value is a field: text, or a bare number (format json_std).
 type value string
 
-// UnmarshalJSON takes numbers as they are written.
+// UnmarshalJSON keeps numbers verbatim.
 func (v *value) UnmarshalJSON(data []byte) error {
 	if len(data) > 0 && data[0] == '"' {
-		// Nothing but a backslash or what is no UTF-8 makes a string other than it stands there.
+		// A string needs decoding only if it contains a backslash or invalid UTF-8.
 		if text := data[1 : len(data)-1]; bytes.IndexByte(text, '\\') < 0 && utf8.Valid(text) {
 			*v = value(text)
 			return nil
@@ -81,8 +80,8 @@ func findReport[R any](out []byte, complete func(R) bool) (R, error) {
 			break
 		}
 		var one R
-		// A warning may have a brace too: only an object with a report counts. The first
-		// error is about what most probably is the report.
+		// A warning may also contain a brace, so accept only an object with a report. Keep the first error, which most
+		// likely refers to the report.
 		failed := json.NewDecoder(bytes.NewReader(rest[at:])).Decode(&one)
 		if failed == nil && complete(one) {
 			return one, nil
@@ -99,11 +98,11 @@ func findReport[R any](out []byte, complete func(R) bool) (R, error) {
 	return none, err
 }
 
-// withLog adds the messages in a report's log to stderr, where all else looks for them.
+// withLog appends the messages in a report's log to stderr, where the parsers expect them.
 func withLog(res run.Result) run.Result {
 	rep, err := findReport(res.Stdout, func(r reportLog) bool { return r.Report != nil })
 	if err != nil {
-		return res // whoever needs the report says what is wrong with it
+		return res // the caller that parses the report returns the error
 	}
 	text := string(res.Stderr)
 	for _, l := range rep.Log {
@@ -115,7 +114,7 @@ func withLog(res run.Result) run.Result {
 	return res
 }
 
-// lineStart reports whether only blanks stand before position at on its line.
+// lineStart reports whether only blanks precede position at on its line.
 func lineStart(data []byte, at int) bool {
 	begin := bytes.LastIndexByte(data[:at], '\n') + 1
 	return len(bytes.TrimSpace(data[begin:at])) == 0
@@ -124,7 +123,7 @@ func lineStart(data []byte, at int) bool {
 // text is a field's text; absent fields are empty.
 func (r row) text(field string) string { return strings.TrimSpace(string(r[field])) }
 
-// need is a field that must be there and not empty.
+// need returns a required, non-empty field.
 func (r row) need(field string) (string, error) {
 	s := r.text(field)
 	if s == "" {
@@ -133,7 +132,7 @@ func (r row) need(field string) (string, error) {
 	return s, nil
 }
 
-// bytes is a size in bytes; a trailing B is what an LVM without --nosuffix adds.
+// bytes parses a size in bytes. It accepts the trailing B that LVM prints without --nosuffix.
 func (r row) bytes(field string) (int64, error) {
 	s, err := r.need(field)
 	if err != nil {
@@ -157,7 +156,7 @@ func (r row) list(field string) []string {
 	return all
 }
 
-// hidden tells an internal volume: LVM shows its name in brackets.
+// hidden reports whether a name is in brackets, which marks an internal volume.
 func hidden(name string) bool { return strings.HasPrefix(name, "[") }
 
 // bare is a name without the brackets of an internal volume.

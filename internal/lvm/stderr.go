@@ -7,16 +7,15 @@ import (
 	"virtlvm/internal/run"
 )
 
-// reader collects the failures that LVM's stderr tells, line by line. LVM works on one
-// volume after the other and says the cause first: a line such as "Failed to lock logical
-// volume vg/lv." belongs to the line before it.
+// reader collects failures from LVM's stderr, line by line. LVM processes volumes in sequence and prints the cause
+// first, so a line such as "Failed to lock logical volume vg/lv." belongs to the preceding one.
 type reader struct {
 	failures   []Failure
-	down       bool              // lvmlockd does not run
+	down       bool              // lvmlockd is not running
 	reasons    map[string]string // why the lock of a VG failed, by VG
 	missingPVs []string          // UUID and last device of each
-	pending    bool              // the failure at last waits for the volume it was for
-	last       int               // index of the failure that was told last
+	pending    bool              // the last failure still needs its volume
+	last       int               // index of the most recent failure
 }
 
 // parseStderr reads LVM's messages. The texts are in lib/locking/lvmlockd.c,
@@ -89,7 +88,7 @@ func (r *reader) volume(cmd run.Cmd, line string) bool {
 		volume, _, _ := strings.Cut(rest, " ")
 		f := Failure{Kind: SnapshotRefused, Volume: volume, Stderr: line}
 		if len(cmd.Args) > 0 && cmd.Args[0] == "-asy" {
-			// It would be refused after a yes, too.
+			// LVM would refuse it even after confirmation.
 			f.Kind, f.Type = SharedNotPossible, "snapshot"
 		}
 		r.add(f, false)
@@ -136,7 +135,7 @@ func (r *reader) group(line string) bool {
 		r.down = true
 		return true
 	}
-	return chatter(line)
+	return isNotice(line)
 }
 
 // vg reads messages that begin with "VG NAME".
@@ -162,8 +161,8 @@ func (r *reader) vg(rest, line string) bool {
 	return false
 }
 
-// unknown keeps a line that nothing above understands, where it names a volume of the
-// command or of the VG's: it must not be lost beside failures that are understood.
+// unknown records an unrecognized line that mentions a volume of the command or VG, so that recognized failures do not
+// hide it.
 func (r *reader) unknown(cmd run.Cmd, line string) {
 	r.pending = false
 	for _, word := range strings.Fields(line) {
@@ -188,7 +187,7 @@ func lockKind(reason string) FailureKind {
 	return LockFailed
 }
 
-// hostID takes " (host_id N)" off the end; 0 when it is not there.
+// hostID strips a trailing " (host_id N)". The ID is 0 if there is none.
 func hostID(s string) (string, int) {
 	rest, id, ok := strings.Cut(s, " (host_id ")
 	if !ok {
@@ -201,7 +200,7 @@ func hostID(s string) (string, int) {
 	return rest, n
 }
 
-// between is what stands between a prefix and a suffix that must both be there.
+// between returns the text between a required prefix and suffix.
 func between(s, prefix, suffix string) (string, bool) {
 	rest, ok := strings.CutPrefix(s, prefix)
 	if !ok {

@@ -8,10 +8,9 @@ import (
 	"virtlvm/internal/run"
 )
 
-// Config reads settings such as "global/use_lvmlockd" with one lvmconfig: what lvm.conf
-// and lvmlocal.conf say, or LVM's default. The answer is by the last part of the name, each
-// value as it would stand in lvm.conf but without quotes. A setting that this LVM does not
-// know, or that has no default and is not set, is not in it.
+// Config reads settings such as "global/use_lvmlockd" from lvm.conf, lvmlocal.conf or LVM's defaults with one
+// lvmconfig call. The result is keyed by the last name component, with values in lvm.conf syntax but unquoted. It
+// omits unknown settings, and unset ones that have no default.
 func (l *LVM) Config(ctx context.Context, names ...string) (map[string]string, error) {
 	cmd := run.Cmd{Name: "lvmconfig", Args: append([]string{"--typeconfig", "full"}, names...)}
 	res, err := l.runner.Run(ctx, cmd)
@@ -30,7 +29,7 @@ func (l *LVM) Config(ctx context.Context, names ...string) (map[string]string, e
 // PV is a physical volume that this host sees.
 type PV struct {
 	Name string // path of its device
-	VG   string // "" when it is in none
+	VG   string // "" if it is not in a VG
 }
 
 // PVs lists the physical volumes that this host sees, with one pvs.
@@ -58,8 +57,8 @@ func (l *LVM) PVs(ctx context.Context) ([]PV, error) {
 	return pvs, nil
 }
 
-// Known is every volume that the metadata of some VGs names, LVM's own internal ones too,
-// with one lvs. unlocked is as in Inventory: a volume that is not in the answer may exist.
+// Known lists all volumes of the given VGs, including internal ones, with one lvs call. unlocked is as in Inventory:
+// such a VG may have unlisted volumes.
 func (l *LVM) Known(ctx context.Context, vgs ...string) (all map[model.VolumeID]bool, unlocked []string, err error) {
 	all = map[model.VolumeID]bool{}
 	if len(vgs) == 0 {
@@ -92,14 +91,13 @@ func (l *LVM) Known(ctx context.Context, vgs ...string) (all map[model.VolumeID]
 	return all, readUnlocked(string(res.Stderr)), nil
 }
 
-// NoAutoactivationCmd is the vgchange that keeps hosts from grabbing the volumes of a VG
-// when they boot.
+// NoAutoactivationCmd returns the vgchange that disables autoactivation of a VG at boot.
 func NoAutoactivationCmd(vg string) run.Cmd {
 	return run.Cmd{Name: "vgchange", Args: []string{"--setautoactivation", "n", vg}, Err: CheckVG(vg)}
 }
 
-// RemoveDeviceCmd is the dmsetup that removes one device, named by its dm uuid so that it
-// can be no other. The kernel refuses where it is open.
+// RemoveDeviceCmd returns the dmsetup that removes one device, identified unambiguously by its dm UUID. The kernel
+// refuses to remove an open device.
 func RemoveDeviceCmd(uuid string) run.Cmd {
 	return run.Cmd{Name: "dmsetup", Args: []string{"remove", "--uuid", uuid}}
 }

@@ -11,7 +11,7 @@ import (
 	"virtlvm/internal/run/runtest"
 )
 
-// What lvmconfig of LVM 2.03.16 printed; it complains about settings without default.
+// Output of lvmconfig 2.03.16, which warns about settings without a default.
 func TestConfig(t *testing.T) {
 	f := runtest.New(t)
 	f.ExpectLine("lvmconfig --typeconfig full global/use_lvmlockd local/host_id").Stdout(`use_lvmlockd=1

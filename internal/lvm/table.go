@@ -20,7 +20,7 @@ const (
 // Table is the live table of a device: the targets of its segments, in order.
 type Table []string
 
-// All reports whether the device has a table, and one of this target alone.
+// All reports whether the table is non-empty and uses only the given target.
 func (t Table) All(target string) bool {
 	for _, s := range t {
 		if s != target {
@@ -57,21 +57,19 @@ func isNumber(s string) bool {
 	return err == nil
 }
 
-// CutOffCmd is the dmsetup that lets every read and write of an LV's device fail, also for
-// those who have it open: it loads an error table and makes it the live one in one go, so
-// that the device is never left suspended. What is under way is neither flushed nor are
-// file systems frozen. lvchange -an removes the device, lvchange --refresh brings it back.
+// CutOffCmd returns the dmsetup that fails all I/O on an LV's device, including through open descriptors. It loads and
+// activates an error table in one step, so the device is never left suspended. It neither flushes pending I/O nor
+// freezes file systems. lvchange -an removes the device, and lvchange --refresh restores it.
 func CutOffCmd(vg, lv string) run.Cmd {
 	return run.Cmd{Name: "dmsetup", Args: []string{"wipe_table", "--noflush", "--nolockfs", MapperName(vg, lv)}, Err: CheckName(vg + "/" + lv)}
 }
 
-// WipeCmd is CutOffCmd for any device by its name under /dev/mapper, without waiting for
-// udev, which may look at the device.
+// WipeCmd is CutOffCmd for any name under /dev/mapper. It does not wait for udev, which may probe the device.
 func WipeCmd(name string) run.Cmd {
 	return run.Cmd{Name: "dmsetup", Args: []string{"wipe_table", "--noflush", "--nolockfs", "--noudevsync", name}}
 }
 
-// Suspended reports whether a device is suspended: what is written to it waits.
+// Suspended reports whether a device is suspended, which blocks writes.
 func (l *LVM) Suspended(d Device) (bool, error) {
 	value, err := attribute(filepath.Join(l.sysRoot, "block"), d.Kernel, "suspended")
 	if err != nil {

@@ -8,10 +8,9 @@ import (
 	"virtlvm/internal/run"
 )
 
-// CreateCmd is the lvcreate that makes a plain volume "vg/lv" of size bytes, a multiple of
-// the VG's extent size, with tags, active exclusively on this host and never activated by
-// a boot. Its beginning is zeroed and what an earlier volume has left there is wiped, whatever
-// lvm.conf says; -y answers the question whether it may be.
+// CreateCmd returns the lvcreate for a plain, tagged volume "vg/lv". size is in bytes and a multiple of the extent
+// size. The volume is activated exclusively on this host and has autoactivation disabled. Its start is zeroed and old
+// signatures are wiped regardless of lvm.conf; -y confirms the wipe.
 func CreateCmd(name string, size int64, tags ...string) run.Cmd {
 	vg, lv, err := SplitName(name)
 	args := []string{"-y", "-aey", "-Zy", "-Wy", "--setautoactivation", "n", "-L", strconv.FormatInt(size, 10) + "b", "-n", lv}
@@ -31,9 +30,8 @@ func RemoveCmd(name string) run.Cmd {
 	return run.Cmd{Name: "lvremove", Args: []string{"-y", name}, Err: CheckName(name)}
 }
 
-// TagCmd is the lvchange that adds and deletes tags of a volume "vg/lv". It changes
-// metadata alone, and needs no lock of the volume. A tag that is there, or not there,
-// already is no error.
+// TagCmd returns the lvchange that adds and deletes tags of volume "vg/lv". It changes only metadata, needs no volume
+// lock and is idempotent.
 func TagCmd(name string, add, del []string) run.Cmd {
 	cmd := run.Cmd{Name: "lvchange", Err: CheckName(name)}
 	for _, tag := range add {
@@ -49,10 +47,9 @@ func TagCmd(name string, add, del []string) run.Cmd {
 	return cmd
 }
 
-// ResizeCmd is the lvextend, or where it gets smaller the lvreduce, that gives a volume
-// "vg/lv" so many bytes, a multiple of the VG's extent size. It must be active exclusively
-// here, or nowhere. What lvreduce would cut off is lost; a file system that it finds there it
-// refuses to cut (since 2.03.17).
+// ResizeCmd returns the lvextend or lvreduce that resizes volume "vg/lv". size is in bytes and a multiple of the
+// extent size. The volume must be active exclusively on this host or inactive everywhere. lvreduce discards the data
+// beyond the new size, but since 2.03.17 refuses to truncate a file system that it detects.
 func ResizeCmd(name string, size int64, smaller bool) run.Cmd {
 	cmd := run.Cmd{Name: "lvextend", Args: []string{"-L", strconv.FormatInt(size, 10) + "b", name}, Err: CheckName(name)}
 	if smaller {
