@@ -1,4 +1,4 @@
-// Command virtlvm shows and steers virtlvmd on this host. See virtlvm(8).
+// Command virtlvm is the command-line client of virtlvmd. See virtlvm(8).
 package main
 
 import (

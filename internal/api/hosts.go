@@ -5,15 +5,14 @@ import (
 	"time"
 )
 
-// PeerSocketPath is the socket for the relays of other hosts, root's alone. The first
-// line on a connection to it is PeerPreamble, the name of the host that calls and a
-// newline; HTTP follows.
+// PeerSocketPath is the root-only socket for the relays of other hosts. A connection starts with PeerPreamble, the
+// calling host's name and a newline; HTTP follows.
 const PeerSocketPath = "/run/virtlvm/peer.sock"
 
 // PeerPreamble begins the first line on a connection to the peer socket.
 const PeerPreamble = "PEER "
 
-// RouteMetrics is where Prometheus' text format is had: on all sockets of this host.
+// RouteMetrics serves metrics in the Prometheus text format to local clients.
 const RouteMetrics = "/metrics" // GET -> text
 
 // RoutePeers lists the other hosts that this daemon knows.
@@ -22,13 +21,13 @@ const RoutePeers = "/v1/peers" // GET -> Peers
 // Peers answers RoutePeers.
 type Peers struct {
 	Host   string `json:"host"`    // this host's name among its peers
-	SSHDir string `json:"ssh_dir"` // folder of the key and the known hosts, see virtlvm.toml(5)
+	SSHDir string `json:"ssh_dir"` // directory of the key and the known hosts, see virtlvm.toml(5)
 	// ConnectTimeout and CallTimeout are the daemon's, in nanoseconds.
 	ConnectTimeout time.Duration `json:"connect_timeout"`
 	CallTimeout    time.Duration `json:"call_timeout"`
 	Discover       bool          `json:"discover"` // a host that is not listed is reached by its name
 	Peers          []Peer        `json:"peers"`
-	// Problem says why the hosts of the lockspace could not be listed, else empty.
+	// Problem is set if the hosts of the lockspace could not be listed.
 	Problem string `json:"problem,omitempty"`
 }
 
@@ -39,21 +38,20 @@ type Peer struct {
 	From string `json:"from"` // how it is known: "config" or "sanlock"
 }
 
-// maxHostName is the longest name of a host, in bytes: a label of DNS, and more than
-// sanlock's 48.
+// maxHostName is the length limit of a DNS label, in bytes. sanlock's limit is 48.
 const maxHostName = 63
 
-// CheckHostName is nil for a name that a host may have: sanlock's names of hosts and those
-// of DNS are of this kind, and none is an option of ssh or two words in a shell.
+// CheckHostName accepts sanlock and DNS host names. ssh and shells cannot interpret such a name as an option or as
+// several words.
 func CheckHostName(name string) error {
 	if len(name) > maxHostName || !isName(name) {
-		return fmt.Errorf("%q is not a name of a host", name)
+		return fmt.Errorf("%q is not a valid host name", name)
 	}
 	return nil
 }
 
-// isName reports whether s is of letters, digits and "._-", and begins with one of the
-// first two. By hand: the hook, whose start libvirt waits for, has this package too.
+// isName reports whether s consists of letters, digits and "._-", and starts with a letter or digit. It avoids
+// package regexp, which would slow down the start of the hook.
 func isName(s string) bool {
 	for i := range len(s) {
 		c := s[i]
@@ -71,11 +69,11 @@ func Compatible(major, minor int) bool {
 	return major == ProtocolMajor && minor >= ProtocolMinor-1 && minor <= ProtocolMinor+1
 }
 
-// RouteFenced declares a member of a VG without lvmlockd off, for this host.
+// RouteFenced declares to this host that a member of a VG without lvmlockd is powered off.
 const RouteFenced = "/v1/hosts/fenced" // POST FencedRequest -> Command
 
-// FencedRequest says that a host is off: that it does not answer keeps nobody on the host
-// that is asked from using the volumes of VGs without lvmlockd.
+// FencedRequest declares that a host is powered off, so that its failure to respond no longer blocks volumes of
+// VGs without lvmlockd.
 type FencedRequest struct {
 	Host     string `json:"host"`
 	Withdraw bool   `json:"withdraw,omitempty"`

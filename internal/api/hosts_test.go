@@ -79,7 +79,7 @@ func TestParseTargetRefuses(t *testing.T) {
 		assert.NotContains(t, err.Error(), "\n")
 	}
 	_, err := ParseTarget("ssh://root:hunter2@kvm-b")
-	require.ErrorContains(t, err, "must not hold a password")
+	require.ErrorContains(t, err, "must not contain a password")
 	assert.NotContains(t, err.Error(), "hunter2")
 }
 

@@ -8,23 +8,22 @@ import (
 	"strings"
 )
 
-// Target says how a daemon is reached: by a unix socket of this host, or by ssh.
+// Target is the address of a daemon: a local Unix socket or an SSH destination.
 type Target struct {
-	Socket string // absolute path; empty: by ssh
-	User   string // empty: whom ssh takes
+	Socket string // absolute path; empty for SSH
+	User   string // empty: the SSH default
 	Host   string // name or address
-	Port   int    // 0: the one ssh takes
+	Port   int    // 0: the SSH default
 }
 
-// What the two kinds of addresses begin with.
+// Address schemes.
 const (
 	sshScheme  = "ssh://"
 	unixScheme = "unix://"
 )
 
-// ParseTarget reads "ssh://USER@HOST:PORT" (user and port may be left out),
-// "unix:///PATH", or a bare HOST or USER@HOST. Every part is checked: it comes to stand
-// on the command line of ssh.
+// ParseTarget reads "ssh://[USER@]HOST[:PORT]", "unix:///PATH" or "[USER@]HOST". It validates every part, because
+// they become arguments of ssh.
 func ParseTarget(s string) (Target, error) {
 	if path, ok := strings.CutPrefix(s, unixScheme); ok {
 		if !filepath.IsAbs(path) || strings.ContainsFunc(path, unprintable) {
@@ -40,11 +39,11 @@ func ParseTarget(s string) (Target, error) {
 	if at := strings.LastIndexByte(rest, '@'); at >= 0 {
 		t.User, rest = rest[:at], rest[at+1:]
 		if strings.Contains(t.User, ":") {
-			// Not quoted: the message would show it.
-			return Target{}, errors.New("an address must not hold a password; ssh is let in by a key")
+			// The message must not repeat the password.
+			return Target{}, errors.New("an address must not contain a password; use SSH key authentication")
 		}
 		if !isUser(t.User) {
-			return Target{}, fmt.Errorf("%q is not a name of a user", t.User)
+			return Target{}, fmt.Errorf("%q is not a valid user name", t.User)
 		}
 	}
 	var err error
@@ -89,19 +88,19 @@ func parseAddress(s string) (host string, port int, err error) {
 	return host, int(n), nil
 }
 
-// isIPv6 reports whether s can be an IPv6 address without a zone; ssh says the rest. By
-// hand, because the hook has this package too: net would cost each of its starts.
+// isIPv6 reports whether s resembles an IPv6 address without a zone. It avoids package net, which would slow down
+// the start of the hook.
 func isIPv6(s string) bool {
 	const longest = len("0000:0000:0000:0000:0000:ffff:255.255.255.255")
 	return len(s) <= longest && strings.Count(s, ":") >= 2 && strings.Trim(s, "0123456789abcdefABCDEF:.") == ""
 }
 
-// isUser reports whether ssh may be told s as a user.
+// isUser reports whether s is safe to pass to ssh as a user name.
 func isUser(s string) bool {
 	return len(s) <= maxHostName && isName(strings.TrimPrefix(s, "_"))
 }
 
-// unprintable finds what has no place in a path of a socket: messages and logs show it.
+// unprintable matches characters that must not reach messages and logs.
 func unprintable(r rune) bool { return !strconv.IsPrint(r) }
 
 // String is the target as a URL that ParseTarget reads.

@@ -17,34 +17,35 @@ import (
 )
 
 func (p *program) checkCommand() *cli.Command {
-	return &cli.Command{
-		Name: "check", Usage: "check whether this host is set up right", UsageText: "virtlvm check [--cluster] [--quiet] [--fix [--yes]]",
-		Description: description("Prints a line for each thing that must be right for guests to be safe and to migrate,\nwith what to do where it is not: PASS, WARN, FAIL, or SKIP where it does not apply or its\ncause is the FAIL of another line. /usr/share/doc/virtlvm/check.md explains every line.\nExits with 9 when there is a FAIL. Needs root or the group virtlvm; as root it works\nwithout virtlvmd, too.",
-			"virtlvm check --cluster --quiet"),
-		Flags: []cli.Flag{
-			&cli.BoolFlag{Name: "cluster", Usage: "check all hosts, at the same time"},
-			&cli.BoolFlag{Name: "quiet", Usage: "print only what is WARN or FAIL"},
-			&cli.BoolFlag{Name: "fix", Usage: "repair what can be repaired safely, after a question for each command"},
-			&cli.BoolFlag{Name: "yes", Usage: "with --fix: do not ask"},
+	return spec{
+		name:    "check",
+		summary: "Check the configuration and health of this host",
+		text: "Checks the requirements for running and migrating guests safely, and suggests a remedy for each problem. A " +
+			"result is PASS, WARN, FAIL, or SKIP if the check does not apply or depends on one that failed. Exits with " +
+			"status 9 if any check fails. All checks are described in /usr/share/doc/virtlvm/reference/check.md.\n\n" +
+			"Requires root or membership in the virtlvm group. For root, it also works while virtlvmd is stopped.",
+		example: "virtlvm check --cluster --quiet",
+		flags: []cli.Flag{
+			boolFlag("cluster", "Check all hosts in parallel"),
+			boolFlag("quiet", "Show only warnings and failures"),
+			boolFlag("fix", "Apply safe repairs, asking before each one"),
+			yesFlag(),
 		},
-		Action: p.check,
-	}
+		run: p.check,
+	}.command()
 }
 
-func (p *program) check(c *cli.Context) error {
+func (p *program) check(c *cli.Context, _ []string) error {
 	fix, yes := c.Bool("fix"), c.Bool("yes")
 	switch {
 	case yes && !fix:
-		return usageError("--yes goes with --fix")
+		return usageError("--yes requires --fix")
 	case fix && c.Bool("cluster"):
-		return usageError("--fix works on one host: run it there, or with --host")
+		return usageError("--fix and --cluster are mutually exclusive; repair one host at a time with --host")
 	case fix && c.Bool("json"):
-		return usageError("--fix prints no JSON: run `virtlvm check --json` after it")
-	case fix && !yes && !terminal(os.Stdin):
-		return usageError("--fix asks before each command, and there is no terminal; --yes runs them without a question")
-	}
-	if err := args(c, 0, 0); err != nil {
-		return err
+		return usageError("--fix does not support --json; run `virtlvm check --json` afterwards")
+	case fix && !yes && !terminal(p.in):
+		return usageError("--fix requires a terminal to confirm each repair; specify --yes to apply all repairs")
 	}
 	reports, err := p.reports(c)
 	if err != nil {
@@ -62,32 +63,31 @@ func (p *program) check(c *cli.Context) error {
 	return nil
 }
 
-// reports asks the daemon, or where it does not run looks without it.
+// reports runs the checks in the daemon, or without it if it is stopped.
 func (p *program) reports(c *cli.Context) ([]api.CheckReport, error) {
 	reports, err := ask(c, slow, func(d *client.Client, ctx context.Context) ([]api.CheckReport, error) {
 		return d.Check(ctx, c.Bool("cluster"))
 	})
 	if err == nil && len(reports) == 0 {
-		return nil, api.NewError(api.KindInternal, "virtlvmd answered without a report; compare `virtlvm version`")
+		return nil, api.NewError(api.KindInternal, "virtlvmd returned no report; check for a mismatch with `virtlvm version`")
 	}
 	if api.KindOf(err) != api.KindUnreachable || c.String("host") != "" || c.Bool("cluster") || c.Bool("fix") {
 		return reports, err
 	}
-	alone, aloneErr := checkAlone(c.Context)
+	alone, aloneErr := checkStandalone(c.Context)
 	if aloneErr != nil {
-		return nil, api.NewError(api.KindUnreachable, fmt.Sprintf("%v; without it nothing can be checked, either: %v", err, aloneErr))
+		return nil, api.NewError(api.KindUnreachable, fmt.Sprintf("%v; checking without the daemon also failed: %v", err, aloneErr))
 	}
 	return alone, nil
 }
 
-// checkAlone runs `virtlvmd -check`: the program that lies beside this one, or is found as
-// usual.
-func checkAlone(ctx context.Context) ([]api.CheckReport, error) {
+// checkStandalone runs `virtlvmd -check`, preferring the virtlvmd in this program's directory.
+func checkStandalone(ctx context.Context) ([]api.CheckReport, error) {
 	dir, err := os.MkdirTemp("", "virtlvm-")
 	if err != nil {
-		return nil, fmt.Errorf("cannot make a folder for the output of virtlvmd: %w", err)
+		return nil, fmt.Errorf("cannot create a directory for the output of virtlvmd: %w", err)
 	}
-	defer func() { _ = os.RemoveAll(dir) }() // ours alone, and temporary
+	defer func() { _ = os.RemoveAll(dir) }()
 	dirs := append(filepath.SplitList(os.Getenv("PATH")), "/usr/sbin", "/usr/bin")
 	if self, err := os.Executable(); err == nil {
 		dirs = append([]string{filepath.Dir(self)}, dirs...)
@@ -110,7 +110,7 @@ func checkAlone(ctx context.Context) ([]api.CheckReport, error) {
 	return reports, nil
 }
 
-// audible leaves out what is right, where that is asked for.
+// audible omits passed and skipped checks if quiet is set.
 func audible(reports []api.CheckReport, quiet bool) []api.CheckReport {
 	if !quiet {
 		return reports
@@ -128,7 +128,7 @@ func audible(reports []api.CheckReport, quiet bool) []api.CheckReport {
 	return out
 }
 
-// failed reports whether anything is not right. A state that is not known is not.
+// failed reports whether any check has failed. An unknown state counts as a failure.
 func failed(reports []api.CheckReport) bool {
 	for _, r := range reports {
 		for _, line := range r.Results {
@@ -142,7 +142,7 @@ func failed(reports []api.CheckReport) bool {
 	return false
 }
 
-// checks prints reports, with the name of the host before each where there are several.
+// checks prints reports, with a heading for each host if there are several.
 func (p *program) checks(reports []api.CheckReport) error {
 	first := true
 	for _, r := range reports {
@@ -160,14 +160,19 @@ func (p *program) checks(reports []api.CheckReport) error {
 	return nil
 }
 
-// checkLine prints one check as virt-host-validate does, and what to do below it.
+// checkLine prints a result and its remedy. Redirected output has the format of virt-host-validate.
 func (p *program) checkLine(r api.CheckResult) {
-	p.printf("%8s: Checking %-54s: %s", line(r.Group), line(r.Title), line(r.State))
+	detail := ""
 	if r.Detail != "" {
-		p.printf(" (%s)", line(r.Detail))
+		detail = " (" + line(r.Detail) + ")"
 	}
-	p.printf("\n")
+	prefix := fmt.Sprintf("%8s: ", line(r.Group))
+	text := fmt.Sprintf("Checking %-33s: %s", line(r.Title), line(r.State))
+	if p.width > 0 {
+		prefix, text = fmt.Sprintf("%-4s %-8s ", line(r.State), line(r.Group)), line(r.Title)
+	}
+	p.paragraph(prefix, text+detail)
 	if r.Fix != "" {
-		p.printf("%8s  -> %s\n", "", line(r.Fix))
+		p.paragraph(strings.Repeat(" ", len(prefix))+"-> ", r.Fix)
 	}
 }

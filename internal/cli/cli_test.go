@@ -25,17 +25,18 @@ func TestReorder(t *testing.T) {
 		"argument named as command": {[]string{"volumes", "status"}, []string{"volumes", "status"}},
 		"unknown command":           {[]string{"frob", "status", "--json"}, []string{"--json", "frob", "status"}},
 		"unknown flag":              {[]string{"volumes", "vg", "--frob"}, []string{"volumes", "--frob", "vg"}},
-		"help":                      {[]string{"volumes", "vg", "-h"}, []string{"volumes", "-h", "vg"}},
+		"help":                      {[]string{"volumes", "vg", "-h"}, []string{"-h", "volumes", "vg"}},
 		"end of options":            {[]string{"config", "check", "--", "--json"}, []string{"config", "check", "--", "--json"}},
 		"a dash is an argument":     {[]string{"config", "check", "-"}, []string{"config", "check", "-"}},
 	} {
 		t.Run(name, func(t *testing.T) {
-			assert.Equal(t, tt.want, reorder((&program{}).app(io.Discard), tt.in))
+			typed := scan((&program{}).app(io.Discard), tt.in)
+			assert.Equal(t, tt.want, typed.ordered())
 		})
 	}
 }
 
-func TestHowAMigrationWent(t *testing.T) {
+func TestMigrationSummary(t *testing.T) {
 	side := func(state string, steps ...string) api.HandoffSide {
 		s := api.HandoffSide{State: state}
 		for _, step := range steps {
@@ -44,17 +45,17 @@ func TestHowAMigrationWent(t *testing.T) {
 		return s
 	}
 	for want, m := range map[string]api.Migration{
-		"under way":                           {Source: side(api.HandoffUnderWay), Destination: side(api.HandoffUnknown)},
-		"done":                                {Source: side(api.HandoffUnknown), Destination: side("exclusive", "switched", "exclusive")},
-		"done, and the guest has ended since": {Source: side("released", "gone", "released"), Destination: side("released", "taken", "switched", "released")},
-		"over, the guest has ended on both hosts": {Source: side("released", "gone", "released"), Destination: side("released", "taken", "failed", "released")},
-		"failed, the source has its volumes back": {Source: side("exclusive", "taken back", "exclusive"), Destination: side("released", "taken", "failed", "released")},
+		"in progress":                            {Source: side(api.HandoffUnderWay), Destination: side(api.HandoffUnknown)},
+		"completed":                              {Source: side(api.HandoffUnknown), Destination: side("exclusive", "switched", "exclusive")},
+		"completed; the guest has since stopped": {Source: side("released", "gone", "released"), Destination: side("released", "taken", "switched", "released")},
+		"ended; the guest has stopped on both hosts":             {Source: side("released", "gone", "released"), Destination: side("released", "taken", "failed", "released")},
+		"failed; the source holds the volumes exclusively again": {Source: side("exclusive", "taken back", "exclusive"), Destination: side("released", "taken", "failed", "released")},
 		"failed":                         {Source: side(api.HandoffUnknown), Destination: side("released", "taken", "failed", "released")},
-		"refused, nothing was changed":   {Source: side("refused", "refused"), Destination: side("refused", "refused")},
+		"refused; nothing was changed":   {Source: side("refused", "refused"), Destination: side("refused", "refused")},
 		"only the definition was copied": {Source: side("nothing lent"), Destination: side("nothing lent")},
-		"its end is not known here":      {Source: side("released", "gone", "released"), Destination: side(api.HandoffUnknown)},
+		"result unknown":                 {Source: side("released", "gone", "released"), Destination: side(api.HandoffUnknown)},
 	} {
-		assert.Equal(t, want, howItWent(m))
+		assert.Equal(t, want, migrationSummary(m))
 	}
 }
 
@@ -75,20 +76,12 @@ func TestCell(t *testing.T) {
 	}
 }
 
-func TestTook(t *testing.T) {
+func TestDurationFormat(t *testing.T) {
 	for in, want := range map[time.Duration]string{
 		0: "", -time.Second: "", time.Microsecond: "<1ms", 12400 * time.Microsecond: "12ms", 3449 * time.Millisecond: "3.4s",
 		59999 * time.Millisecond: "1m", 125400 * time.Millisecond: "2m5s", 2 * time.Hour: "2h",
 	} {
-		assert.Equal(t, want, took(in), in.String())
-	}
-}
-
-func TestSize(t *testing.T) {
-	for in, want := range map[int64]string{
-		0: "0 B", 1023: "1023 B", 1024: "1.00 KiB", 20 << 30: "20.00 GiB", 3 << 39: "1.50 TiB", 1<<63 - 1: "8.00 EiB",
-	} {
-		assert.Equal(t, want, size(in))
+		assert.Equal(t, want, duration(in), in.String())
 	}
 }
 

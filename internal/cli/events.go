@@ -3,7 +3,7 @@ package cli
 import (
 	"context"
 	"encoding/json"
-	"strconv"
+	"fmt"
 
 	"github.com/urfave/cli/v2"
 
@@ -12,46 +12,36 @@ import (
 )
 
 func (p *program) eventsCommand() *cli.Command {
-	return &cli.Command{
-		Name: "events", Usage: "list what has happened to commands, or follow it", UsageText: "virtlvm events [--follow] [--after ID] [--limit N]",
-		Description: description("Lists the changes of state of all commands in the journal, oldest first. With --follow it goes\non with what happens, until Ctrl-C; with --after it begins behind an event, so that nothing is\nmissed by who comes back. With --json each event is one line.", "virtlvm events --follow"),
-		Flags: []cli.Flag{
-			&cli.BoolFlag{Name: "follow", Usage: "go on with what happens from now on"},
-			&cli.Int64Flag{Name: "after", Usage: "begin behind the event `ID`", Value: -1, DefaultText: "the newest"},
+	return spec{
+		name:    "events",
+		summary: "List or follow state changes of commands",
+		text: "Lists the state changes of all commands, oldest first. To resume without missing events, pass the last event " +
+			"ID to --after. With --follow and --json, each event is one line.",
+		example: "virtlvm events --follow",
+		flags: []cli.Flag{
+			boolFlag("follow", "Print new events until interrupted"),
+			&cli.Int64Flag{Name: "after", Usage: "Start after the event with the ID `EVENT`", Value: -1, DefaultText: "the most recent events"},
 			limitFlag(),
 		},
-		Action: func(c *cli.Context) error {
-			if err := args(c, 0, 0); err != nil {
-				return err
-			}
-			n, err := limit(c)
-			if err != nil {
-				return err
-			}
+		run: func(c *cli.Context, _ []string) error {
 			if c.Bool("follow") {
 				return p.follow(c)
 			}
-			return lookMany(p, c, quick, "events", func(d *client.Client, ctx context.Context) ([]api.Event, error) {
-				return d.Events(ctx, c.Int64("after"), n)
-			}, p.events)
+			return requestList(p, c, quick, "events", func(d *client.Client, ctx context.Context) ([]api.Event, error) {
+				return d.Events(ctx, c.Int64("after"), c.Int("limit"))
+			}, func(events []api.Event) error {
+				return p.table("EVENT|TIME|COMMAND|KIND|TARGETS|FROM|TO|CAUSE", collect(events, eventRow))
+			})
 		},
-	}
-}
-
-func (p *program) events(events []api.Event) error {
-	rows := make([][]string, 0, len(events))
-	for _, e := range events {
-		rows = append(rows, eventRow(e))
-	}
-	return p.table("EVENT|TIME|COMMAND|KIND|TARGETS|FROM|TO|CAUSE", rows)
+	}.command()
 }
 
 func eventRow(e api.Event) []string {
 	from := e.From
 	if e.From == e.To {
-		from = "" // a remark
+		from = "" // a note without a state change
 	}
-	return []string{strconv.FormatInt(e.ID, 10), stamp(e.Time), strconv.FormatInt(e.Command, 10), e.Kind, list(e.Targets), from, e.To, e.Cause}
+	return []string{number(e.ID), stamp(e.Time), number(e.Command), e.Kind, list(e.Targets), from, e.To, e.Cause}
 }
 
 func (p *program) follow(c *cli.Context) error {
@@ -68,11 +58,11 @@ func (p *program) follow(c *cli.Context) error {
 			}
 			p.printf("%s\n", data)
 		} else {
-			p.printf("%-8d %s  command %d  %s  %s  %s -> %s%s\n", e.ID, stamp(e.Time), e.Command, cell(e.Kind), cell(list(e.Targets)), cell(e.From), cell(e.To), after("  ", cell(e.Cause)))
+			p.paragraph(fmt.Sprintf("%-8d ", e.ID), fmt.Sprintf("%s  command %d  %s  %s  %s -> %s%s", stamp(e.Time), e.Command, cell(e.Kind), cell(list(e.Targets)), cell(e.From), cell(e.To), after("  ", cell(e.Cause))))
 		}
 		return p.out.Flush()
 	})
-	if c.Err() != nil { // the user has had enough
+	if c.Err() != nil { // interrupted by the user
 		return nil
 	}
 	return err

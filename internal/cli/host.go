@@ -1,133 +1,139 @@
 package cli
 
 import (
+	"cmp"
 	"context"
-	"errors"
 	"fmt"
-	"net"
-	"os"
-	"sync"
+	"slices"
+	"strings"
 	"time"
 
 	"github.com/urfave/cli/v2"
 
 	"virtlvm/internal/api"
+	"virtlvm/internal/cli/parse"
 	"virtlvm/internal/client"
-	"virtlvm/internal/relay"
 )
 
-// How long another host may take: to answer at all, and until the relay there speaks.
-const (
-	connectTimeout = 10 * time.Second
-	loginTimeout   = 20 * time.Second
-	// partTimeout is how long the end of ssh is waited for.
-	partTimeout = 2 * time.Second
-)
-
-// hostVariable is the environment's --host.
-const hostVariable = "VIRTLVM_HOST"
-
-// connect makes the client of the daemon that a command is for: this host's, or with
-// --host another's. done drops its connections.
-func connect(c *cli.Context) (conn *client.Client, done func(), err error) {
-	host, socket := c.String("host"), c.String("socket")
-	if host == "" {
-		conn = client.New(client.Options{Socket: socket})
-		return conn, conn.Close, nil
-	}
-	if socket != "" {
-		return nil, nil, usageError("--host and --socket (or VIRTLVM_HOST and VIRTLVM_SOCKET) exclude each other")
-	}
-	return reach(host)
+func (p *program) hostCommand() *cli.Command {
+	return noun("host", "Manage cluster hosts", p.hostListCommand(), p.hostShowCommand(), p.hostFencedCommand())
 }
 
-// reach makes the client of another host's daemon.
-func reach(host string) (conn *client.Client, done func(), err error) {
-	target, err := api.ParseTarget(host)
-	if err != nil {
-		return nil, nil, usageError("--host: %v", err)
-	}
-	if target.Socket != "" {
-		conn = client.New(client.Options{Socket: target.Socket})
-		return conn, conn.Close, nil
-	}
-	r := &remote{target: target}
-	// A login goes on after the request that it was for; it ends with the client.
-	ctx, cancel := context.WithCancel(context.Background())
-	conn = client.New(client.Options{Dial: func(context.Context) (net.Conn, error) { return r.dial(ctx) }, Name: target.Host})
-	return conn, func() {
-		conn.Close()
-		cancel()
-		r.part()
-	}, nil
+func (p *program) hostListCommand() *cli.Command {
+	return spec{
+		name:    "host list",
+		summary: "List cluster hosts",
+		text: "Lists the members of all lockspaces and the configured peers. STATE is reported by sanlock: live, fail (not " +
+			"renewing its leases), dead (failed or left) or unknown. RENEWED is the time since the last observed lease " +
+			"renewal. LATENCY is the response time of the host's daemon, and CLOCK the offset of its clock. EX and SH " +
+			"count its exclusive and shared locks; `?` means that the leases cannot be read.",
+		example: "virtlvm host list",
+		run: func(c *cli.Context, _ []string) error {
+			return requestList(p, c, slow, "hosts", (*client.Client).Hosts, func(hosts []api.Host) error {
+				return p.table(hostHeadings, collect(hosts, hostRow))
+			})
+		},
+	}.command()
 }
 
-// remote opens connections to the daemon of another host with the user's own ssh: keys,
-// agent, known hosts and configuration are the user's, and so are the rights there.
-type remote struct {
-	target api.Target
-	logins sync.RWMutex // held for reading by each that is under way
-
-	mu    sync.Mutex
-	conns []*relay.Conn
+func (p *program) hostShowCommand() *cli.Command {
+	return spec{
+		name:    "host show",
+		args:    "[HOST]",
+		summary: "Show details of a host",
+		text:    "Shows the state of HOST, or of this host. See `virtlvm host list` for the meaning of the fields.",
+		example: "virtlvm host show kvm-b",
+		run: func(c *cli.Context, args []string) error {
+			hosts, err := ask(c, slow, (*client.Client).Hosts)
+			if err != nil {
+				return err
+			}
+			i := slices.IndexFunc(hosts, func(h api.Host) bool { return h.Name == optional(args) || h.Self && len(args) == 0 })
+			if i < 0 {
+				names := collect(hosts, func(h api.Host) string { return h.Name })
+				return notFound("host %q not found; known hosts: %s", cmp.Or(optional(args), parse.Localhost), cmp.Or(list(names), "none"))
+			}
+			return show(p, c, hosts[i], p.host)
+		},
+	}.command()
 }
 
-func (r *remote) dial(ctx context.Context) (net.Conn, error) {
-	cmd, err := relay.SSH(r.target, connectTimeout, nil, "virtlvm", "relay")
-	if err != nil {
-		return nil, usageError("%v", err)
+const hostHeadings = "HOST|ID|VGS|STATE|RENEWED|LATENCY|CLOCK|VERSION|EX|SH|PROBLEM"
+
+func (p *program) host(h api.Host) error {
+	values := hostRow(h)
+	for i, name := range strings.Split(strings.ToLower(hostHeadings), "|") {
+		p.field(name, values[i])
 	}
-	r.logins.RLock()
-	defer r.logins.RUnlock()
-	ctx, cancel := context.WithTimeout(ctx, loginTimeout)
-	defer cancel()
-	conn, err := relay.Dial(ctx, cmd)
-	if err != nil {
-		return nil, r.explain(err)
-	}
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	r.conns = append(r.conns, conn)
-	return conn, nil
+	return nil
 }
 
-func (r *remote) explain(err error) error {
-	var failed *relay.DialError
-	if !errors.As(err, &failed) {
-		return api.NewError(api.KindUnreachable, fmt.Sprintf("cannot reach %s: %v", r.target.Host, err))
+func hostRow(h api.Host) []string {
+	var age, latency, clock, version string
+	if h.Age >= 0 {
+		age = fmt.Sprintf("%ds ago", h.Age)
 	}
-	message := fmt.Sprintf("cannot reach %s: %v", r.target.Host, failed)
-	if fix := failed.Fix(r.target); fix != "" {
-		message += "; " + fix
-	}
-	return api.NewError(failed.ErrorKind(), message)
-}
-
-// part closes all connections and waits a moment for each ssh to end. Logins must have been
-// cancelled: those under way end at once, and later ones start no ssh.
-func (r *remote) part() {
-	timeout := time.After(partTimeout)
-	r.logins.Lock()
-	defer r.logins.Unlock()
-	for _, c := range r.conns {
-		_ = c.Close() // nothing more is read or written
-		select {
-		case <-c.Done():
-		case <-timeout:
-			return
+	if h.Daemon != nil {
+		version = h.Daemon.Version
+		if !h.Self {
+			latency, clock = duration(h.Daemon.Latency), clockOffset(h.Daemon.Clock)
 		}
 	}
+	return []string{
+		hostLabel(h.Name, h.Self), identifier(h.HostID), strings.Join(h.VGs, " "), hostState(h.State, h.FreeIn),
+		age, latency, clock, version, lockCount(h.Exclusive), lockCount(h.Shared), h.Problem,
+	}
 }
 
-// argsHere is args for a command that works on files of this host, where --host makes no
-// sense. The environment's is meant for the other commands and does not matter here.
-func argsHere(c *cli.Context, low, high int) error {
-	if host := c.String("host"); host != "" && host != os.Getenv(hostVariable) {
-		return usageError("`%s` works on this host alone: run it there, without --host", c.Command.HelpName)
-	} else if host != "" {
-		if err := c.Set("host", ""); err != nil { // the daemon of this host is asked
-			return usageError("%s: %v", hostVariable, err)
-		}
+func hostLabel(name string, self bool) string {
+	if self {
+		return name + " (this)"
 	}
-	return args(c, low, high)
+	return name
+}
+
+func hostState(state string, freeIn int) string {
+	if freeIn > 0 {
+		return fmt.Sprintf("%s, free in %ds", state, freeIn)
+	}
+	return state
+}
+
+// clockOffset formats a difference between clocks: "+3s", "-12ms" or "same".
+func clockOffset(d time.Duration) string {
+	sign := "+"
+	if d < 0 {
+		sign, d = "-", -d
+	}
+	if d < time.Millisecond {
+		return "same"
+	}
+	return sign + duration(d)
+}
+
+func lockCount(n int) string {
+	if n < 0 {
+		return "?"
+	}
+	return number(n)
+}
+
+func (p *program) hostFencedCommand() *cli.Command {
+	return spec{
+		name:    "host fenced",
+		args:    "HOST",
+		summary: "Declare that a host is powered off",
+		text: "Applies only to volume groups without lvmlockd (`unsafe_claims` in virtlvm.toml(5)), where an unreachable " +
+			"member prevents the others from starting guests. Declares, to this host only, that HOST is powered off or " +
+			"disconnected from the storage. Requires root. A host that still responds is refused.\n\n" +
+			"Warning: if HOST can still write to the storage, starting its guests here corrupts their disks.\n\n" +
+			"The declaration ends when HOST responds again, this host reboots, or you use --withdraw.",
+		example: "virtlvm host fenced kvm-b",
+		flags:   []cli.Flag{boolFlag("withdraw", "Clear the host's fenced status")},
+		run: func(c *cli.Context, args []string) error {
+			return request(p, c, slow, func(d *client.Client, ctx context.Context) (api.Command, error) {
+				return d.DeclareFenced(ctx, api.FencedRequest{Host: args[0], Withdraw: c.Bool("withdraw")})
+			}, p.outcome)
+		},
+	}.command()
 }

@@ -18,54 +18,54 @@ import (
 )
 
 func (p *program) leaseLostCommand() *cli.Command {
-	return &cli.Command{
-		Name: "lease-lost", Usage: "end what this host does to a volume group whose leases are lost", UsageText: "virtlvm lease-lost VG [--yes]",
-		Description: description(`For lvmlockctl_kill_command in lvm.conf(5); not for people. Kills the QEMUs of this host that
-have a volume of the volume group open, and only those, and puts error tables under its
-volumes. Uses neither the daemon nor LVM nor the storage. Exits with 0 only when it has seen
-that all of that is done: then lvmlockctl drops the locks, and other hosts get the volumes.
-Else the watchdog resets this host. As root; from a terminal only with --yes.`,
-			`lvmlockctl_kill_command = "/usr/bin/virtlvm lease-lost"`),
-		Flags:  []cli.Flag{&cli.BoolFlag{Name: "yes", Usage: "also from a terminal: the guests are killed"}},
-		Action: p.leaseLost,
-	}
+	return spec{
+		name:    "lease-lost",
+		args:    "VG",
+		summary: "Stop all I/O to a volume group after lease loss",
+		text: "Started by lvmlockctl if lvm.conf(5) contains `lvmlockctl_kill_command = \"/usr/bin/virtlvm lease-lost\"`. " +
+			"Kills the local QEMU processes that have a volume of VG open, and replaces the volumes' device-mapper tables " +
+			"with error targets. It does not depend on the daemon, LVM or the storage. Requires root.\n\n" +
+			"Exits with status 0 only after verifying the result. lvmlockctl then drops the locks so that other hosts can " +
+			"acquire them. Otherwise the watchdog resets this host.",
+		example: "virtlvm lease-lost vg_san --yes",
+		flags:   []cli.Flag{boolFlag("yes", "Kill the guests even when run from a terminal")},
+		local:   true,
+		run:     p.leaseLost,
+	}.command()
 }
 
-func (p *program) leaseLost(c *cli.Context) error {
-	if err := argsHere(c, 1, 1); err != nil {
-		return err
-	}
-	vg := c.Args().First()
+func (p *program) leaseLost(c *cli.Context, args []string) error {
+	vg := args[0]
 	switch {
 	case terminal(os.Stdin) && !c.Bool("yes"):
-		return usageError("this kills all guests on %s here, whether its leases are lost or not; it is run by lvmlockctl. Add --yes if that is what you want", cell(vg))
+		return usageError("lease-lost kills all local guests that use %s, even if its leases are intact; specify --yes to proceed", cell(vg))
 	case os.Geteuid() != 0:
 		return api.NewError(api.KindForbidden, "lease-lost must be run as root")
 	}
-	// Nobody may be reading what it prints.
+	// The caller may have closed the output.
 	signal.Ignore(syscall.SIGPIPE)
-	var told []string
-	say := func(format string, args ...any) {
-		told = append(told, fmt.Sprintf(format, args...))
+	var messages []string
+	logf := func(format string, args ...any) {
+		messages = append(messages, fmt.Sprintf(format, args...))
 		_, _ = fmt.Fprintf(c.App.ErrWriter, "virtlvm: "+format+"\n", args...)
 	}
 	dir, err := os.MkdirTemp("/run", "virtlvm-lease-lost-") // in memory
 	if err != nil {
-		return fmt.Errorf("cannot make a folder for the output of dmsetup: %w", err)
+		return fmt.Errorf("cannot create a directory for the output of dmsetup: %w", err)
 	}
 	defer func() { _ = os.RemoveAll(dir) }()
 	ctx, cancel := context.WithTimeout(c.Context, leaselost.Limit)
 	defer cancel()
-	if err = leaselost.New(dir, say).Stop(ctx, vg); err != nil {
+	if err = leaselost.New(dir, logf).Stop(ctx, vg); err != nil {
 		err = errors.New(strings.ReplaceAll(err.Error(), "\n", "; "))
-		told = append(told, err.Error())
+		messages = append(messages, err.Error())
 	}
-	toSyslog(vg, told)
+	toSyslog(vg, messages)
 	return err
 }
 
-// toSyslog notes what was done, if that can be had soon.
-func toSyslog(vg string, told []string) {
+// toSyslog logs messages, without waiting long for a blocked syslog.
+func toSyslog(vg string, messages []string) {
 	done := make(chan struct{})
 	go func() {
 		defer close(done)
@@ -73,7 +73,7 @@ func toSyslog(vg string, told []string) {
 		if err != nil {
 			return
 		}
-		for _, text := range told {
+		for _, text := range messages {
 			_, _ = fmt.Fprintf(log, "the leases of %s are lost: %s", vg, text)
 		}
 		_ = log.Close()

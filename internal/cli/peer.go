@@ -17,61 +17,64 @@ import (
 	"virtlvm/internal/run"
 )
 
-// maxPeers is the most hosts that a lockspace of sanlock can have.
-const maxPeers = 2000
-
-// hostKeyDir is where the ssh server keeps its keys (sshd_config(5), HostKey).
+// hostKeyDir contains the SSH server's keys; see HostKey in sshd_config(5).
 const hostKeyDir = "/etc/ssh"
 
 func (p *program) peerCommand() *cli.Command {
-	return &cli.Command{
-		Name: "peer", Usage: "let the daemons of other hosts in, and test the way to them", UsageText: "virtlvm peer authorize | virtlvm peer test [NAME...]",
-		Description: description("For a live migration the daemons of both hosts speak with each other by ssh.", "virtlvm peer test"),
-		Subcommands: []*cli.Command{{
-			Name: "authorize", Usage: "print what the other hosts need to let this one in", UsageText: "virtlvm peer authorize",
-			Description: description("Makes the key of this host's daemon where it is missing and prints the line for\nauthorized_keys and the lines for known_hosts of every other host. As root.",
-				"virtlvm peer authorize"),
-			Action: p.peerAuthorize,
-		}, {
-			Name: "test", Usage: "connect with the daemons of other hosts", UsageText: "virtlvm peer test [NAME...]",
-			Description: description("Connects as the daemon does, with all known hosts or those named, and says what works or\nwhat is wrong and what to do. Exits with 9 when a host cannot be reached. For a migration the\nhosts must reach each other both ways: run it on each. As root.",
-				"virtlvm peer test kvm-b"),
-			Action: p.peerTest,
-		}},
-		Action: func(c *cli.Context) error {
-			return usageError("usage: %s", c.Command.UsageText)
-		},
-	}
+	return noun("peer", "Manage the SSH connections between daemons", p.peerAuthorizeCommand(), p.peerTestCommand())
 }
 
-func (p *program) peerAuthorize(c *cli.Context) error {
-	if err := argsHere(c, 0, 0); err != nil {
-		return err
-	}
+func (p *program) peerAuthorizeCommand() *cli.Command {
+	return spec{
+		name:    "peer authorize",
+		summary: "Print the SSH entries that other hosts need",
+		text: "Creates the daemon's SSH key if it is missing, and prints the lines to add to `authorized_keys` and " +
+			"`known_hosts` on every other host. Requires root.",
+		example: "virtlvm peer authorize",
+		local:   true,
+		run:     p.peerAuthorize,
+	}.command()
+}
+
+func (p *program) peerAuthorize(c *cli.Context, _ []string) error {
 	known, err := ask(c, quick, (*client.Client).Peers)
 	if err != nil {
 		return err
 	}
 	dir, err := os.MkdirTemp("", "virtlvm-")
 	if err != nil {
-		return fmt.Errorf("cannot make a folder for the output of ssh-keygen: %w", err)
+		return fmt.Errorf("cannot create a directory for the output of ssh-keygen: %w", err)
 	}
-	defer func() { _ = os.RemoveAll(dir) }() // ours alone, and temporary
+	defer func() { _ = os.RemoveAll(dir) }()
 	a, err := peer.Authorize(c.Context, run.NewExec(run.ExecOptions{OutDir: dir}), known.Host, known.SSHDir, hostKeyDir)
 	if err != nil {
 		return err
 	}
 	return show(p, c, a, func(a peer.Authorization) error {
-		p.printf("# On every other host, into ~root/.ssh/authorized_keys:\n%s\n\n", a.AuthorizedKeys)
-		p.printf("# On every other host, into %s/known_hosts (where it is reached by another name or\n# port than %s, write that first: ADDRESS or [ADDRESS]:PORT):\n", known.SSHDir, a.Host)
+		p.printf("# On every other host, add to ~root/.ssh/authorized_keys:\n%s\n\n", a.AuthorizedKeys)
+		p.printf("# On every other host, add to %s/known_hosts (if this host is reached\n# at another address or port, replace %s with ADDRESS or [ADDRESS]:PORT):\n", known.SSHDir, a.Host)
 		for _, key := range a.KnownHosts {
 			p.printf("%s\n", key)
 		}
 		if len(a.KnownHosts) == 0 {
-			p.printf("# none: this host has no keys of an ssh server in %s; install openssh-server\n", hostKeyDir)
+			p.printf("# none: no SSH host keys found in %s; install openssh-server\n", hostKeyDir)
 		}
 		return nil
 	})
+}
+
+func (p *program) peerTestCommand() *cli.Command {
+	return spec{
+		name:    "peer test",
+		args:    "[HOST...]",
+		summary: "Test the connections to other hosts",
+		text: "Connects to the specified hosts, or to all known hosts, in the same way as the daemon. Live migration " +
+			"requires connections in both directions, so run the test on every host. Exits with status 9 if a host is " +
+			"unreachable. Requires root.",
+		example: "virtlvm peer test kvm-b",
+		local:   true,
+		run:     p.peerTest,
+	}.command()
 }
 
 // peerResult is one host in the JSON of `peer test`. Durations are in nanoseconds.
@@ -79,8 +82,8 @@ type peerResult struct {
 	Name    string        `json:"name"`
 	URL     string        `json:"url,omitempty"`
 	OK      bool          `json:"ok"`
-	Connect time.Duration `json:"connect"` // until the daemon there has told its version
-	Latency time.Duration `json:"latency"` // of a question after that
+	Connect time.Duration `json:"connect"` // until the peer has reported its version
+	Latency time.Duration `json:"latency"` // of a subsequent request
 	Version *api.Version  `json:"version"` // null when it is not known
 	Error   string        `json:"error,omitempty"`
 }
@@ -89,18 +92,14 @@ type peerResult struct {
 type peerReport struct {
 	Host    string       `json:"host"`
 	Peers   []peerResult `json:"peers"`
-	Problem string       `json:"problem,omitempty"` // why not all hosts are known
+	Problem string       `json:"problem,omitempty"` // why the list of hosts is incomplete
 }
 
-func (p *program) peerTest(c *cli.Context) error {
-	if err := argsHere(c, 0, maxPeers); err != nil {
-		return err
-	}
+func (p *program) peerTest(c *cli.Context, names []string) error {
 	known, err := ask(c, quick, (*client.Client).Peers)
 	if err != nil {
 		return err
 	}
-	names := c.Args().Slice()
 	report := peerReport{Host: known.Host, Peers: []peerResult{}}
 	if len(names) == 0 {
 		report.Problem = known.Problem
@@ -120,14 +119,14 @@ func (p *program) peerTest(c *cli.Context) error {
 			}
 		}
 		if os.Geteuid() != 0 && strings.HasPrefix(urls[name], "ssh://") {
-			return api.NewError(api.KindForbidden, "run this as root: the key of the daemon is root's")
+			return api.NewError(api.KindForbidden, "peer test must be run as root to read the daemon's SSH key")
 		}
 	}
 	report.Peers = probe(c.Context, known, urls, names)
 	if err := show(p, c, report, p.peerReport); err != nil {
 		return err
 	}
-	bad := report.Problem != "" && c.NArg() == 0 // those that were named are all tested
+	bad := report.Problem != "" && c.NArg() == 0 // an incomplete list does not affect named hosts
 	for _, r := range report.Peers {
 		bad = bad || !r.OK
 	}
@@ -137,7 +136,7 @@ func (p *program) peerTest(c *cli.Context) error {
 	return nil
 }
 
-// probe connects with each host as the daemon does.
+// probe connects to each host with the daemon's key and settings.
 func probe(ctx context.Context, known api.Peers, urls map[string]string, names []string) []peerResult {
 	const parallel = 16
 	peers := peer.New(peer.Options{
@@ -176,7 +175,7 @@ func probe(ctx context.Context, known api.Peers, urls map[string]string, names [
 
 func (p *program) peerReport(r peerReport) error {
 	if r.Problem != "" {
-		p.printf("not all hosts are known: %s\n", line(r.Problem))
+		p.paragraph("", "cannot list all hosts: "+line(r.Problem))
 	}
 	if len(r.Peers) == 0 {
 		p.printf("no peers\n")
@@ -186,7 +185,7 @@ func (p *program) peerReport(r peerReport) error {
 	for _, host := range r.Peers {
 		result := host.Error
 		if host.OK {
-			result = fmt.Sprintf("ok: virtlvm %s, answers in %s, connected in %s", host.Version.Version, took(host.Latency), took(host.Connect))
+			result = fmt.Sprintf("ok: virtlvm %s, latency %s, connected in %s", host.Version.Version, duration(host.Latency), duration(host.Connect))
 		}
 		rows = append(rows, []string{host.Name, host.URL, result})
 	}

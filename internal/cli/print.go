@@ -1,68 +1,65 @@
 package cli
 
 import (
+	"cmp"
 	"encoding/json"
 	"fmt"
+	"io"
 	"strconv"
 	"strings"
-	"text/tabwriter"
 	"time"
 	"unicode"
 	"unicode/utf8"
 
 	"github.com/urfave/cli/v2"
 
+	"virtlvm/internal/api"
+	"virtlvm/internal/cli/layout"
 	"virtlvm/internal/config"
 )
 
-// show prints an answer as JSON where --json is given, else with table.
-func show[T any](p *program, c *cli.Context, answer T, table func(T) error) error {
-	if c.Bool("json") {
-		return p.json(answer)
+// show prints a value as JSON if --json is specified, and otherwise with text.
+func show[T any](p *program, c *cli.Context, value T, text func(T) error) error {
+	if !c.Bool("json") {
+		return text(value)
 	}
-	return table(answer)
+	encoder := jsonEncoder(p.out)
+	encoder.SetIndent("", "  ")
+	return encoder.Encode(value)
 }
 
-func (p *program) json(v any) error {
-	enc := json.NewEncoder(p.out)
-	enc.SetIndent("", "  ")
-	enc.SetEscapeHTML(false)
-	return enc.Encode(v)
+func jsonEncoder(w io.Writer) *json.Encoder {
+	encoder := json.NewEncoder(w)
+	encoder.SetEscapeHTML(false)
+	return encoder
 }
 
-// printf prints to the output; a failed write shows when Main flushes it.
+// printf writes to the buffered output. A write error is reported when that is flushed.
 func (p *program) printf(format string, args ...any) {
 	_, _ = fmt.Fprintf(p.out, format, args...)
 }
 
-// table prints rows below a heading in columns as wide as they need.
-func (p *program) table(heading string, rows [][]string) error {
-	w := tabwriter.NewWriter(p.out, 0, 8, 2, ' ', 0)
-	for _, row := range append([][]string{strings.Split(heading, "|")}, rows...) {
-		cells := make([]string, len(row))
-		for i, s := range row {
-			cells[i] = cell(s)
-		}
-		if _, err := fmt.Fprintln(w, strings.Join(cells, "\t")); err != nil {
-			return err
-		}
-	}
-	return w.Flush()
+// paragraph prints text after prefix, wrapped to the terminal.
+func (p *program) paragraph(prefix, text string) {
+	p.printf("%s", layout.Paragraph(prefix, line(text), p.width))
 }
 
-// field prints one line of a record.
-func (p *program) field(name, value string) { p.printf("%-10s %s\n", name+":", cell(value)) }
-
-// cell makes a text fit a table: never empty, never with a control character. Names of
-// guests come from whoever defined them and must not steer the terminal.
-func cell(s string) string {
-	if s == "" {
-		return "-"
-	}
-	return line(s)
+// table prints rows below headings, which are separated by "|".
+func (p *program) table(headings string, rows [][]string) error {
+	cells := collect(rows, func(row []string) []string { return collect(row, cell) })
+	_, err := p.out.WriteString(layout.Table(strings.Split(headings, "|"), cells, p.width))
+	return err
 }
 
-// line quotes a text that would not print as one plain line.
+// field prints one property of an object.
+func (p *program) field(name, value string) {
+	p.paragraph(fmt.Sprintf("%-10s ", name+":"), cell(value))
+}
+
+// cell is line with a placeholder for empty text.
+func cell(s string) string { return cmp.Or(line(s), layout.Empty) }
+
+// line quotes text with unprintable characters, so that a guest's name cannot control the terminal.
 func line(s string) string {
 	if utf8.ValidString(s) && strings.IndexFunc(s, func(r rune) bool { return !unicode.IsPrint(r) }) < 0 {
 		return s
@@ -70,7 +67,7 @@ func line(s string) string {
 	return strconv.Quote(s)
 }
 
-// list joins some texts, the first few of a long list.
+// list joins the first few items.
 func list(items []string) string {
 	const most = 4
 	if len(items) > most {
@@ -79,7 +76,15 @@ func list(items []string) string {
 	return strings.Join(items, " ")
 }
 
-// stamp is a time in the zone of the reader, "" if there is none.
+// after returns mark and text, or "" if text is empty.
+func after(mark, text string) string {
+	if text == "" || text == "-" {
+		return ""
+	}
+	return mark + text
+}
+
+// stamp formats a time in the local zone, and the zero time as "".
 func stamp(t time.Time) string {
 	if t.IsZero() {
 		return ""
@@ -87,8 +92,8 @@ func stamp(t time.Time) string {
 	return t.Local().Format(time.DateTime)
 }
 
-// took is a duration as people read it: "12ms", "3.4s", "2m5s"; "" for none.
-func took(d time.Duration) string {
+// duration formats a positive duration, such as "12ms", "3.4s" or "2m5s".
+func duration(d time.Duration) string {
 	switch {
 	case d <= 0:
 		return ""
@@ -104,25 +109,31 @@ func took(d time.Duration) string {
 	return config.Short(d)
 }
 
-// size is a number of bytes in binary units as LVM prints it, but with the unit spelt out.
-func size(n int64) string {
-	const unit = 1024
-	if n < unit {
-		return strconv.FormatInt(n, 10) + " B"
-	}
-	value, prefix := float64(n), 0
-	for value >= unit && prefix < 6 {
-		value /= unit
-		prefix++
-	}
-	return fmt.Sprintf("%.2f %ciB", value, " KMGTPE"[prefix])
-}
+// exactSize formats a size in human units and in bytes.
+func exactSize(n int64) string { return fmt.Sprintf("%s (%d bytes)", api.FormatSize(n), n) }
 
-func number(n int) string { return strconv.Itoa(n) }
+func number[T int | int64](n T) string { return strconv.FormatInt(int64(n), 10) }
+
+// identifier formats an ID that is 0 if there is none.
+func identifier(id int) string {
+	if id <= 0 {
+		return ""
+	}
+	return number(id)
+}
 
 func yesNo(b bool) string {
 	if b {
 		return "yes"
 	}
 	return "no"
+}
+
+// collect applies f to each item.
+func collect[T, R any](items []T, f func(T) R) []R {
+	results := make([]R, len(items))
+	for i, item := range items {
+		results[i] = f(item)
+	}
+	return results
 }

@@ -15,6 +15,7 @@ import (
 	"strconv"
 	"strings"
 	"sync"
+	"syscall"
 	"testing"
 	"time"
 
@@ -31,16 +32,15 @@ func TestMain(m *testing.M) {
 	})
 }
 
-// The scripts compare what each command prints and how it exits, to the letter.
-// `UPDATE=1 go test ./internal/cli` writes what is printed now into them.
+// TestScripts compares output and exit codes. `UPDATE=1 go test ./internal/cli` updates the expected files.
 func TestScripts(t *testing.T) {
-	// urfave/cli keeps its help command in a global that each run sets up anew.
+	// urfave/cli modifies its global version flag on each run.
 	var oneAtATime sync.Mutex
 	testscript.Run(t, testscript.Params{
 		Dir: "testdata/script",
 		Setup: func(env *testscript.Env) error {
 			env.Setenv("VIRTLVM_SOCKET", filepath.Join(env.WorkDir, "sock"))
-			// Else each program waits a second at its end when the race detector is on.
+			// The race detector otherwise delays each exit by one second.
 			env.Setenv("GORACE", "atexit_sleep_ms=0")
 			return nil
 		},
@@ -66,19 +66,18 @@ func TestScripts(t *testing.T) {
 		},
 		RequireExplicitExec: true,
 		RequireUniqueNames:  true,
+		ContinueOnError:     true,
 		UpdateScripts:       os.Getenv("UPDATE") != "",
 	})
 }
 
-// runInside is `run CODE ARGS...`: virtlvm, in this process, with the exit code it must
-// have.
+// runInside implements `run CODE ARGS...`: it runs virtlvm in this process and checks the exit code.
 func runInside(ts *testscript.TestScript, args []string) {
 	argv := append([]string{"virtlvm", "--socket", ts.Getenv("VIRTLVM_SOCKET")}, args[1:]...)
 	checkExit(ts, args[0], Main(argv, ts.Stdout(), ts.Stderr()))
 }
 
-// runProgram is `start CODE ARGS...`: the same as a process of its own, with the
-// environment and the directory of the script.
+// runProgram implements `start CODE ARGS...`: like run, but in a process with the script's environment.
 func runProgram(ts *testscript.TestScript, _ bool, args []string) {
 	got := 0
 	var exit *exec.ExitError
@@ -96,11 +95,8 @@ func checkExit(ts *testscript.TestScript, want string, got int) {
 	}
 }
 
-// startDaemon is `daemon DIR [SOCKET]`: a daemon on the script's socket, or on a peer
-// socket of that name, that answers each route
-// with the file of that name below DIR and appends what it was asked to the file
-// `requests`. An answer with a kind and a message is an error; one that is not JSON at
-// all is sent as it is.
+// startDaemon implements `daemon DIR [PEER_SOCKET]`. It serves each route from the file of that name under DIR
+// and logs to the file `requests`. An api.Error is sent with its status, and invalid JSON unchanged.
 func startDaemon(ts *testscript.TestScript, _ bool, args []string) {
 	dir := ts.MkAbs(args[0])
 	socket := ts.Getenv("VIRTLVM_SOCKET")
@@ -133,8 +129,7 @@ func startDaemon(ts *testscript.TestScript, _ bool, args []string) {
 	})
 }
 
-// file is the file that answers a request: of what is asked for at the route of a list, "run"
-// below it.
+// file returns the name of the file with the response to a request.
 func file(r *http.Request) string {
 	if r.Method == http.MethodPost && r.URL.Path == api.RouteCommands {
 		return r.URL.Path + "/run"
@@ -143,8 +138,11 @@ func file(r *http.Request) string {
 }
 
 func canned(w http.ResponseWriter, dir, route string) error {
-	data, err := os.ReadFile(filepath.Join(dir, filepath.FromSlash(route)))
-	if errors.Is(err, fs.ErrNotExist) {
+	data, err := os.ReadFile(filepath.Join(dir, route))
+	if errors.Is(err, syscall.EISDIR) { // the route is also a prefix of others
+		data, err = os.ReadFile(filepath.Join(dir, route, "index"))
+	}
+	if errors.Is(err, fs.ErrNotExist) || errors.Is(err, syscall.ENOTDIR) {
 		http.NotFound(w, nil)
 		return nil
 	}
@@ -159,7 +157,7 @@ func canned(w http.ResponseWriter, dir, route string) error {
 	if strict(data, &refusal) == nil && refusal.Message != "" {
 		return send(w, refusal.Kind.HTTPStatus(), refusal)
 	}
-	// Through the type of the wire, so that an answer no daemon could send is noticed.
+	// Decoding rejects fixtures that a daemon could not send.
 	answer := answerOf(route)
 	if err := strict(data, answer); err != nil {
 		return err
@@ -179,6 +177,8 @@ func answerOf(route string) any {
 		return &api.Volume{}
 	case api.RouteGuests:
 		return &[]api.Guest{}
+	case api.RouteGuestDirectory:
+		return &api.GuestDirectory{}
 	case api.RouteHandoff:
 		return &api.GuestHandoff{}
 	case api.RouteCommands:

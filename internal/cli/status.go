@@ -2,6 +2,8 @@ package cli
 
 import (
 	"fmt"
+	"slices"
+	"strings"
 	"time"
 
 	"github.com/urfave/cli/v2"
@@ -10,89 +12,113 @@ import (
 	"virtlvm/internal/client"
 )
 
+// recentEvents is the number of events that status shows without --verbose.
+const recentEvents = 5
+
 func (p *program) statusCommand() *cli.Command {
-	return &cli.Command{
-		Name: "status", Usage: "show this host at a glance", UsageText: "virtlvm status",
-		Description: description("Shows the daemon, its database, the locks, every volume group, volumes that are not in\ntheir wanted mode (PENDING: since when, what is tried next and when, why the last try\nfailed) and problems. Exits with 9 when anything needs attention, so that it can serve as a\ncheck of a monitoring system. If break-glass is on, the first line says so.",
-			"virtlvm status || mail -s 'virtlvm needs you' root"),
-		Action: func(c *cli.Context) error {
-			if err := args(c, 0, 0); err != nil {
-				return err
-			}
+	return spec{
+		name:    "status",
+		summary: "Show the state of this host",
+		text: "Shows what needs attention, followed by the state of the daemon and the volume groups. PENDING lists volumes " +
+			"that are not in their wanted mode, with the reason and the next attempt. Exits with status 9 if anything " +
+			"needs attention, so it can serve as a monitoring check.",
+		example: "virtlvm status --verbose",
+		flags:   []cli.Flag{boolFlag("verbose", "List all recent events, including volume changes made outside virtlvm")},
+		run: func(c *cli.Context, _ []string) error {
 			status, err := ask(c, quick, (*client.Client).Status)
 			if err != nil {
 				return err
 			}
-			if err := show(p, c, status, p.status); err != nil {
-				return err
-			}
-			if needsAttention(status) {
+			err = show(p, c, status, func(s api.Status) error { return p.status(s, c.Bool("verbose")) })
+			if err == nil && needsAttention(status) {
 				return problemsFound{}
 			}
-			return nil
+			return err
 		},
-	}
+	}.command()
 }
 
-// needsAttention decides the exit code. Until the first look is done nothing is known,
-// and unknown is not good.
 func needsAttention(s api.Status) bool {
-	for _, vg := range s.VGs {
-		if vg.Stuck != "" {
-			return true
+	return s.BreakGlass || len(s.Pending) > 0 || len(statusProblems(s)) > 0
+}
+
+// statusProblems adds what other fields imply to the problems that the daemon reports.
+func statusProblems(s api.Status) []string {
+	var problems []string
+	add := func(applies bool, subject, text string) {
+		if applies && !slices.ContainsFunc(s.Problems, func(reported string) bool { return strings.Contains(reported, text) }) {
+			problems = append(problems, subject+": "+text)
 		}
 	}
-	return s.BreakGlass || !s.Ready || s.Database != "ok" || s.Lockd != "ok" ||
-		len(s.Pending) > 0 || len(s.Problems) > 0 || s.Spool.Broken > 0
+	add(!s.Ready, "daemon", "the initial scan of guests and volumes has not finished")
+	add(s.Database != "ok", "database", s.Database)
+	add(s.Lockd != "ok", "locks", s.Lockd)
+	add(s.Spool.Broken > 0, "spool", fmt.Sprintf("unreadable hook events (%d); run `virtlvm check`", s.Spool.Broken))
+	for _, vg := range s.VGs {
+		add(vg.Stuck != "", "volume group "+vg.Name, vg.Stuck)
+	}
+	return append(problems, s.Problems...)
 }
 
-func (p *program) status(s api.Status) error {
+func (p *program) status(s api.Status, verbose bool) error {
 	if s.BreakGlass {
-		p.printf("BREAK GLASS IS ON: GUESTS START UNPROTECTED UNTIL %s IS REMOVED\n", api.BreakGlassPath)
+		p.paragraph("", "BREAK GLASS IS ON: GUESTS START UNPROTECTED UNTIL "+api.BreakGlassPath+" IS REMOVED")
+		p.printf("\n")
 	}
+	p.bullets("PROBLEMS", statusProblems(s))
+	if len(s.Pending) > 0 {
+		p.printf("PENDING\n")
+		if err := p.pending(s.Pending); err != nil {
+			return err
+		}
+		p.printf("\n")
+	}
+	if !needsAttention(s) {
+		p.printf("No problems found on this host.\n\n")
+	}
+	var events []string
+	for _, e := range s.Events {
+		routine := e.Kind == api.EventActivated || e.Kind == api.EventDeactivated || e.Kind == api.EventMode
+		if verbose || !routine && len(events) < recentEvents {
+			events = append(events, stamp(e.At)+" "+line(e.Text))
+		}
+	}
+	p.bullets("RECENT EVENTS", events)
+	p.statusSummary(s)
+	if hidden := len(s.Events) - len(events); hidden > 0 {
+		p.field("events", fmt.Sprintf("%d not shown; see `virtlvm status --verbose`", hidden))
+	}
+	p.printf("\n")
+	return p.groups(s.VGs)
+}
+
+// bullets prints a list below a heading, unless it is empty.
+func (p *program) bullets(heading string, items []string) {
+	if len(items) == 0 {
+		return
+	}
+	p.printf("%s\n", heading)
+	for _, item := range items {
+		p.paragraph("- ", item)
+	}
+	p.printf("\n")
+}
+
+func (p *program) statusSummary(s api.Status) {
 	p.field("host", s.Host)
-	daemon := fmt.Sprintf("%s (%s), running since %s", s.Version.Version, s.Version.Commit, stamp(s.Started))
-	if !s.Ready {
-		daemon += ", still taking its first look"
-	}
-	p.field("daemon", daemon)
+	p.field("daemon", fmt.Sprintf("%s (%s), running since %s", s.Version.Version, s.Version.Commit, stamp(s.Started)))
 	p.field("database", s.Database)
 	p.field("locks", s.Lockd)
 	p.field("guests", fmt.Sprintf("%d running", s.Guests))
-	holds := fmt.Sprintf("%d exclusive, %d shared, %d ending", s.Holds.Exclusive, s.Holds.Shared, s.Holds.Ending)
+	holds := fmt.Sprintf("%d exclusive, %d shared, %d being released", s.Holds.Exclusive, s.Holds.Shared, s.Holds.Ending)
 	if s.Holds.Retained > 0 {
 		holds += fmt.Sprintf(" (%d retained)", s.Holds.Retained)
 	}
 	p.field("holds", holds)
-	p.field("spool", fmt.Sprintf("%d waiting, %d broken", s.Spool.Waiting, s.Spool.Broken))
-
-	if s.Commands != (api.CommandSummary{}) {
-		p.field("commands", fmt.Sprintf("%d running, %d being found out, %d given up, %d not yet told to the other host", s.Commands.Running, s.Commands.Unresolved, s.Commands.Skipped, s.Commands.Unsent))
+	p.field("spool", fmt.Sprintf("%d waiting, %d unreadable", s.Spool.Waiting, s.Spool.Broken))
+	if n := s.Commands; n != (api.CommandSummary{}) {
+		p.field("commands", fmt.Sprintf("%d running, %d reconciling, %d to resolve manually, %d unacknowledged", n.Running, n.Unresolved, n.Skipped, n.Unsent))
 	}
-
-	p.printf("\n")
-	if err := p.groups(s.VGs); err != nil {
-		return err
-	}
-	if len(s.Pending) > 0 {
-		p.printf("\nPENDING\n")
-		if err := p.pending(s.Pending); err != nil {
-			return err
-		}
-	}
-	if len(s.Problems) > 0 {
-		p.printf("\nPROBLEMS\n")
-		for _, problem := range s.Problems {
-			p.printf("- %s\n", line(problem))
-		}
-	}
-	if len(s.Events) > 0 {
-		p.printf("\nNOTICED (done by others, not by virtlvm)\n")
-		for _, e := range s.Events {
-			p.printf("- %s %s\n", stamp(e.At), line(e.Text))
-		}
-	}
-	return nil
 }
 
 func (p *program) groups(vgs []api.VG) error {
@@ -112,13 +138,13 @@ func (p *program) groups(vgs []api.VG) error {
 func (p *program) pending(pending []api.Unwanted) error {
 	rows := make([][]string, 0, len(pending))
 	for _, u := range pending {
-		rows = append(rows, []string{u.Volume, u.Guest, u.Wanted, u.Actual, stamp(u.Since), next(u), stamp(u.Failed), u.Reason})
+		rows = append(rows, []string{u.Volume, u.Guest, u.Wanted, u.Actual, stamp(u.Since), nextAttempt(u), stamp(u.Failed), u.Reason})
 	}
-	return p.table("VOLUME|GUEST|WANTED|ACTUAL|SINCE|NEXT|LAST TRY|REASON", rows)
+	return p.table("VOLUME|GUEST|WANTED|ACTUAL|SINCE|NEXT|LAST ATTEMPT|REASON", rows)
 }
 
-// next is what is tried next for a volume, and when.
-func next(u api.Unwanted) string {
+// nextAttempt describes the next attempt to bring a volume to its wanted mode.
+func nextAttempt(u api.Unwanted) string {
 	switch {
 	case u.Next == "":
 		return ""

@@ -1,57 +1,162 @@
 package cli
 
 import (
+	"cmp"
+	"context"
+	"fmt"
+	"strings"
+
 	"github.com/urfave/cli/v2"
 
 	"virtlvm/internal/api"
+	"virtlvm/internal/client"
+	"virtlvm/internal/model"
 )
 
 func (p *program) volumeCommand() *cli.Command {
-	return &cli.Command{
-		Name: "volume", Usage: "make, show and work on volumes", UsageText: "virtlvm volume COMMAND",
-		Description: description("What takes long goes on by itself: see `virtlvm command`. See also `virtlvm volumes`, which\ntells what this host wants of each volume.", "virtlvm volume create vg_san/vm1 --size 20G"),
-		Subcommands: append([]*cli.Command{
-			p.volumeListCommand(),
-			p.volumeShowCommand(),
-			p.volumeCreateCommand(),
-			p.volumeResizeCommand(),
-			p.volumeCopyCommand(),
-			p.volumeMoveCommand(),
-		}, p.volumeEndCommands()...),
-		Action: func(*cli.Context) error {
-			return usageError("wrong usage; `virtlvm volume --help` lists the commands")
-		},
-	}
+	return noun("volume", "Manage volumes",
+		p.volumeListCommand(false),
+		p.volumeShowCommand(),
+		p.volumeCreateCommand(),
+		p.volumeResizeCommand(),
+		p.volumeCopyCommand(),
+		p.volumeMoveCommand(),
+		p.volumeSnapshotCommand(),
+		p.volumeEraseCommand(),
+		p.volumeDeleteCommand(),
+		p.volumeActivateCommand(),
+		p.volumeDeactivateCommand(),
+	)
 }
 
-func (p *program) volumeCopyCommand() *cli.Command {
-	return &cli.Command{
-		Name: "copy", Usage: "copy a volume that no guest uses",
-		UsageText:   "virtlvm volume copy VG/SRC VG/DST [--format raw|qcow2] [--to-format raw|qcow2] [--overwrite] [--shared] [--bandwidth MIB] [--deadline DURATION] [--on-disconnect continue|cancel] [--detach]",
-		Description: description("Runs `qemu-img convert` and then `qemu-img compare` outside of the daemon. Both volumes are\nheld by the command meanwhile, so that no guest starts with them. DST is made, and removed\nagain if the copy fails; with --overwrite one that is there loses its content, and if it has\nanother format than SRC by their tags or guests, and none is said, it keeps that format.", "virtlvm volume copy vg_san/vm1 vg_two/vm1-copy"),
-		Flags: append([]cli.Flag{
-			&cli.StringFlag{Name: "format", Usage: "`FORMAT` of the source: raw or qcow2; never guessed", DefaultText: "as it is; with --to-format what its tag or its guests say, else raw"},
-			&cli.StringFlag{Name: "to-format", Usage: "`FORMAT` of the copy: raw or qcow2", DefaultText: "that of the source"},
-			&cli.BoolFlag{Name: "overwrite", Usage: "write over a destination that exists"},
-			&cli.BoolFlag{Name: "shared", Usage: "other hosts read the source as well, as a template: do not take it exclusively"},
-			&cli.Int64Flag{Name: "bandwidth", Usage: "use at most so many `MIB` per second", DefaultText: "no limit"},
-		}, runFlags()...),
-		Action: func(c *cli.Context) error {
-			if err := args(c, 2, 2); err != nil {
-				return err
+func (p *program) volumeListCommand(local bool) *cli.Command {
+	return spec{
+		name:    "volume list",
+		args:    "[VG]",
+		summary: "List volumes",
+		text: "Lists the volumes of all managed volume groups, or of VG. HOLDERS shows each host that holds the lock, its " +
+			"mode (ex or sh) and, for a failed host, when its lease expires. It is `-` for a free volume and `unknown` if " +
+			"the lease cannot be read. STATE marks templates and incomplete or superseded volumes.",
+		example: "virtlvm volume list vg_san",
+		flags:   []cli.Flag{&cli.BoolFlag{Name: "local", Usage: "Show the wanted and actual state of each volume on this host", Value: local}},
+		run: func(c *cli.Context, args []string) error {
+			table := p.volumeList
+			if c.Bool("local") {
+				table = p.localVolumes
 			}
-			source, err := volumeName(c.Args().Get(0))
-			if err != nil {
-				return err
-			}
-			destination, err := volumeName(c.Args().Get(1))
-			if err != nil {
-				return err
-			}
-			return p.run(c, api.KindVolumeCopy, api.CopyArgs{
-				Source: source, Destination: destination, Format: c.String("format"), ToFormat: c.String("to-format"),
-				Overwrite: c.Bool("overwrite"), Shared: c.Bool("shared"), Bandwidth: c.Int64("bandwidth"),
-			})
+			return requestList(p, c, slow, "volumes", func(d *client.Client, ctx context.Context) ([]api.Volume, error) {
+				return d.Volumes(ctx, optional(args))
+			}, table)
 		},
+	}.command()
+}
+
+func (p *program) volumeList(volumes []api.Volume) error {
+	rows := make([][]string, 0, len(volumes))
+	for _, v := range volumes {
+		rows = append(rows, []string{v.Name, api.FormatSize(v.Size), format(v), v.Backing, holders(v), volumeState(v)})
 	}
+	return p.table("VOLUME|SIZE|FORMAT|BACKING|HOLDERS|STATE", rows)
+}
+
+func (p *program) localVolumes(volumes []api.Volume) error {
+	rows := make([][]string, 0, len(volumes))
+	for _, v := range volumes {
+		rows = append(rows, []string{
+			v.Name, v.Type, api.FormatSize(v.Size), v.Wanted, v.Actual, yesNo(v.Open), holders(v), list(v.Guests), v.Note,
+		})
+	}
+	return p.table("VOLUME|TYPE|SIZE|WANTED|ACTUAL|OPEN|HOLDERS|GUESTS|NOTE", rows)
+}
+
+func (p *program) volumeShowCommand() *cli.Command {
+	return spec{
+		name:    "volume show",
+		args:    "VOLUME",
+		summary: "Show details of a volume",
+		text:    "Shows the size, format, backing image, overlays and lock holders of a volume, and its state on this host.",
+		example: "virtlvm volume show vg_san/vm1",
+		run: func(c *cli.Context, args []string) error {
+			return request(p, c, slow, getVolume(args[0]), p.showVolume)
+		},
+	}.command()
+}
+
+func getVolume(name string) call[api.Volume] {
+	return func(d *client.Client, ctx context.Context) (api.Volume, error) { return d.Volume(ctx, name) }
+}
+
+func (p *program) showVolume(v api.Volume) error {
+	p.field("volume", v.Name)
+	p.field("uuid", v.UUID)
+	p.field("type", v.Type)
+	p.field("size", exactSize(v.Size))
+	p.field("format", format(v))
+	if v.VirtualSize > 0 && v.VirtualSize != v.Size {
+		p.field("capacity", api.FormatSize(v.VirtualSize))
+	}
+	if v.Encrypted {
+		p.field("encrypted", "yes")
+	}
+	for _, use := range v.UsedBy {
+		p.field("use", use)
+	}
+	p.field("state", volumeState(v))
+	p.field("backing", v.Backing)
+	p.field("overlays", strings.Join(v.Children, " "))
+	p.field("creator", tagged(v, model.TagCommand))
+	p.field("tags", strings.Join(v.Tags, " "))
+	p.field("holders", holders(v))
+	p.field("wanted", v.Wanted)
+	p.field("actual", v.Actual)
+	p.field("open", yesNo(v.Open))
+	p.field("guests", strings.Join(v.Guests, " "))
+	p.field("note", v.Note)
+	return nil
+}
+
+func format(v api.Volume) string { return cmp.Or(v.Format, "raw") }
+
+// tagged returns the value of the tag with the given prefix, or "".
+func tagged(v api.Volume, prefix string) string {
+	rest, _ := model.Volume{Tags: v.Tags}.HasTagOf(prefix)
+	return rest
+}
+
+func volumeState(v api.Volume) string {
+	var all []string
+	t := model.Volume{Tags: v.Tags}
+	if key, ok := t.HasTagOf(model.TagIncomplete); ok {
+		all = append(all, "incomplete (command "+key+")")
+	}
+	if t.HasTag(model.TagSuperseded) {
+		all = append(all, "superseded")
+	}
+	if t.HasTag(model.TagShared) {
+		text := "template"
+		if n := len(v.Children); n > 0 {
+			text += " (overlays: " + number(n) + ")"
+		}
+		all = append(all, text)
+	}
+	return strings.Join(all, ", ")
+}
+
+// holders distinguishes an unknown holder from none.
+func holders(v api.Volume) string {
+	if v.Known == api.KnownUnknown {
+		return "unknown"
+	}
+	texts := make([]string, 0, len(v.Holders))
+	for _, h := range v.Holders {
+		text := h.Host + "(" + h.Mode
+		if h.State != "live" {
+			text += "," + h.State
+		}
+		if h.FreeIn > 0 {
+			text += fmt.Sprintf(",free in %ds", h.FreeIn)
+		}
+		texts = append(texts, text+")")
+	}
+	return list(texts)
 }

@@ -51,8 +51,7 @@ func TestBar(t *testing.T) {
 	assert.NotContains(t, bar(c, noon, 79), "\x1b")
 }
 
-// watching answers with one command after the other, the last one again and again. A nil one
-// breaks the connection off.
+// watching serves the commands in order and repeats the last one. For nil, it drops the connection.
 func watching(t *testing.T, answers ...*api.Command) (socket string, asked *atomic.Int64) {
 	t.Helper()
 	socket, asked = filepath.Join(t.TempDir(), "s"), &atomic.Int64{}
@@ -75,14 +74,12 @@ func watching(t *testing.T, answers ...*api.Command) (socket string, asked *atom
 	return socket, asked
 }
 
-func watchOf(t *testing.T, socket string, width int, args ...string) (string, error) {
+func watchOf(t *testing.T, socket string, width int, args ...string) string {
 	t.Helper()
 	var out bytes.Buffer
 	p := &program{out: bufio.NewWriter(&out), width: width, pause: time.Millisecond}
-	app := p.app(&out)
-	err := app.RunContext(t.Context(), append([]string{"virtlvm", "--socket", socket}, reorder(app, append([]string{"command", "watch", "7"}, args...))...))
-	require.NoError(t, p.out.Flush())
-	return out.String(), err
+	require.Zero(t, p.main(t.Context(), append([]string{"--socket", socket, "command", "watch", "7"}, args...), &out), out.String())
+	return out.String()
 }
 
 func at(state string, done int64) *api.Command {
@@ -95,8 +92,7 @@ func over() *api.Command {
 
 func TestWatchPrintsLines(t *testing.T) {
 	socket, _ := watching(t, at("STARTED", 0), at("PROCESSING_IN_BACKEND", 1), at("PROCESSING_IN_BACKEND", 2), at("PROCESSING_IN_BACKEND", 11), nil, nil, at("PROCESSING_IN_BACKEND", 12), over())
-	out, err := watchOf(t, socket, 0)
-	require.NoError(t, err)
+	out := watchOf(t, socket, 0)
 	lines := strings.Split(strings.TrimSpace(out), "\n")
 	require.Len(t, lines, 4, out)
 	assert.Contains(t, lines[0], "command 7  STARTED  0% of 100 B")
@@ -107,15 +103,13 @@ func TestWatchPrintsLines(t *testing.T) {
 
 func TestWatchDrawsABar(t *testing.T) {
 	socket, _ := watching(t, at("PROCESSING_IN_BACKEND", 10), at("PROCESSING_IN_BACKEND", 20), over())
-	out, err := watchOf(t, socket, 80)
-	require.NoError(t, err)
+	out := watchOf(t, socket, 80)
 	assert.Equal(t, "command 7  [##.......................]  10% of 100 B\r\x1b[Kcommand 7  [#####....................]  20% of 100 B\r\x1b[Kcopied (command 7)\n", out)
 }
 
 func TestWatchPrintsJSON(t *testing.T) {
 	socket, _ := watching(t, at("STARTED", 0), at("STARTED", 0), at("STARTED", 1), over())
-	out, err := watchOf(t, socket, 80, "--json")
-	require.NoError(t, err)
+	out := watchOf(t, socket, 80, "--json")
 	lines := strings.Split(strings.TrimSpace(out), "\n")
 	require.Len(t, lines, 3)
 	var c api.Command
@@ -129,14 +123,13 @@ func TestWatchIsLeft(t *testing.T) {
 	done := make(chan int, 1)
 	ctx, leave := context.WithCancel(t.Context())
 	p := &program{out: bufio.NewWriter(&out), pause: time.Millisecond}
-	app := p.app(&out)
 	go func() {
-		done <- exitCode(app.RunContext(ctx, []string{"virtlvm", "--socket", socket, "command", "watch", "7"}), &out)
+		done <- p.main(ctx, []string{"--socket", socket, "command", "watch", "7"}, &out)
 	}()
 	require.Eventually(t, func() bool { return asked.Load() > 2 }, 10*time.Second, time.Millisecond)
 	leave()
 	assert.Equal(t, api.ExitUnknown, <-done)
-	assert.Contains(t, out.String(), "command 7 goes on by itself; watch it again with `virtlvm command watch 7`")
-	// Another host's daemon has numbers of its own.
+	assert.Contains(t, out.String(), "command 7 continues in the background; follow it with `virtlvm command watch 7`")
+	// Command IDs are specific to a host.
 	require.ErrorContains(t, (&watcher{p: p, host: "kvm-b"}).leave(7), "`virtlvm command watch 7 --host kvm-b`")
 }

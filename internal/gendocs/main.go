@@ -1,11 +1,7 @@
-// Command gendocs writes what follows from the command line's own description: the man
-// page virtlvm(8) and the completions of bash and zsh.
+// Command gendocs generates virtlvm(8) and docs/reference/cli.md from internal/cli and manual.md.tmpl.
 //
-//	gendocs DIR          write them below DIR
-//	gendocs -check DIR   fail, naming the files, if any there is not as it would be written
-//
-// The man page's words that no command knows, such as its exit codes, are in
-// DIR/man/virtlvm.8.in.
+//	gendocs DIR          write the files; DIR is the packaging directory
+//	gendocs -check DIR   fail if a file is out of date
 package main
 
 import (
@@ -19,8 +15,14 @@ import (
 	"virtlvm/internal/cli"
 )
 
+// The generated files, relative to the packaging directory.
+const (
+	manPage   = "man/virtlvm.8"
+	reference = "../docs/reference/cli.md"
+)
+
 func main() {
-	check := flag.Bool("check", false, "compare, write nothing")
+	check := flag.Bool("check", false, "compare the files instead of writing them")
 	flag.Parse()
 	if flag.NArg() != 1 {
 		fmt.Fprintln(os.Stderr, "usage: gendocs [-check] DIR")
@@ -33,7 +35,7 @@ func main() {
 }
 
 func run(dir string, check bool) error {
-	files, err := generate(dir)
+	files, err := generate()
 	if err != nil {
 		return err
 	}
@@ -41,33 +43,21 @@ func run(dir string, check bool) error {
 	for name, want := range files {
 		path := filepath.Join(dir, name)
 		if !check {
-			// Ours to make, and for everybody to read.
 			if err := os.WriteFile(path, want, 0o644); err != nil { //nolint:gosec // public text
 				return fmt.Errorf("cannot write: %w", err)
 			}
 			continue
 		}
 		if have, err := os.ReadFile(path); err != nil || !bytes.Equal(have, want) {
-			stale = append(stale, fmt.Errorf("%s is not what the command line says now, run make docs", path))
+			stale = append(stale, fmt.Errorf("%s is out of date; run make docs", path))
 		}
 	}
 	return errors.Join(stale...)
 }
 
-// generate returns the content of each file by its name below dir.
-func generate(dir string) (map[string][]byte, error) {
-	template, err := os.ReadFile(filepath.Join(dir, "man", "virtlvm.8.in"))
-	if err != nil {
-		return nil, fmt.Errorf("cannot read the man page's template: %w", err)
-	}
-	tree := describe(cli.Describe())
-	page, err := manPage(string(template), tree)
-	if err != nil {
-		return nil, err
-	}
-	return map[string][]byte{
-		"man/virtlvm.8":           []byte(page),
-		"completion/virtlvm.bash": []byte(bash(tree)),
-		"completion/_virtlvm":     []byte(zsh(tree)),
-	}, nil
+// generate returns the contents of each file.
+func generate() (map[string][]byte, error) {
+	page, pageErr := markdown(cli.Describe(), true)
+	text, textErr := markdown(cli.Describe(), false)
+	return map[string][]byte{manPage: roff(page), reference: text}, errors.Join(pageErr, textErr)
 }

@@ -1,6 +1,6 @@
 package model
 
-// HandoffSide is what this host is in a live migration.
+// HandoffSide is this host's role in a live migration.
 type HandoffSide string
 
 // Sides.
@@ -9,29 +9,29 @@ const (
 	SideDestination HandoffSide = "destination"
 )
 
-// Step is something that has happened in a live migration on one of its two hosts.
+// Step is an event of a live migration on one of its two hosts.
 type Step string
 
-// Steps, in their order where all goes well.
+// Steps of a successful migration in order, followed by those of failures. The values are stored and sent to peers.
 const (
-	StepAsked     Step = "asked"     // the destination asks the source to lend; written on both
+	StepAsked     Step = "asked"     // the destination requests shared access; on both
 	StepLent      Step = "lent"      // source: the volumes are shared
-	StepTaken     Step = "taken"     // destination: it has them too
-	StepConfirmed Step = "confirmed" // the source has said at `prepare` that the grant is good; on both
-	StepMoving    Step = "moving"    // memory moves; on both
-	StepGone      Step = "gone"      // source: the guest's QEMU has gone
-	StepReleased  Step = "released"  // source, or a destination that failed: the volumes are off; last
+	StepTaken     Step = "taken"     // destination: shared locks acquired
+	StepConfirmed Step = "confirmed" // the source confirmed the grant at `prepare`; on both
+	StepMoving    Step = "moving"    // memory is being transferred; on both
+	StepGone      Step = "gone"      // source: the guest's QEMU has exited
+	StepReleased  Step = "released"  // source, or a destination that failed: the volumes are inactive; last
 	StepSwitched  Step = "switched"  // destination: the guest is here and its migration has ended
-	StepExclusive Step = "exclusive" // the volumes are this host's alone; last
+	StepExclusive Step = "exclusive" // this host holds the volumes exclusively; last
 
 	StepRefused     Step = "refused"      // nothing has been changed, or all of it undone; last
 	StepNothingLent Step = "nothing lent" // no live migration: a definition was copied; last
 	StepDenied      Step = "denied"       // the source has not confirmed the grant; last
 	StepTakenBack   Step = "taken back"   // source: the migration has failed and the guest runs here
-	StepFailed      Step = "failed"       // destination: the guest has not come, or not stayed
-	StepLeftOver    Step = "left over"    // source: the guest runs there, and a paused one was left here
-	StepIsolated    Step = "isolated"     // source: that one can write no more
-	StepInterrupted Step = "interrupted"  // the daemon ended before anything was lent or taken; last
+	StepFailed      Step = "failed"       // destination: the guest did not arrive, or has stopped
+	StepLeftOver    Step = "left over"    // source: a stale paused domain remains after the switch
+	StepIsolated    Step = "isolated"     // source: the stale domain can no longer write
+	StepInterrupted Step = "interrupted"  // the daemon stopped before any lock changed; last
 )
 
 // Last reports whether nothing follows a step on the same host.
@@ -43,9 +43,9 @@ func (s Step) Last() bool {
 	return false
 }
 
-// HandoffStep is a step of one try of a migration, as the host that took it tells it.
+// HandoffStep is one host's record of a step in a migration attempt.
 type HandoffStep struct {
-	Attempt  string // names the try, on both hosts alike
+	Attempt  string // the same on both hosts
 	UUID     string // of the guest
 	Guest    string // its name here
 	Side     HandoffSide

@@ -1,15 +1,14 @@
 package model
 
-// LockHint is where a volume was when it was last looked for. It says where to ask first
-// and when it was first found there; never that it is so, nor that it was between two looks.
+// LockHint records the last observed holder of a volume. It selects the host to query first, and never proves who
+// holds the lock.
 type LockHint struct {
 	Volume VolumeID
 	Name   string   // "vg/lv" then
 	Host   string   // name of the holder; "" where nobody held it or several shared it
 	Mode   LockMode // off: nobody
-	Since  int64    // unix milliseconds when it was first found so
-	// Was is what a look found wrong in the hint before this one, WrongAt when (unix
-	// milliseconds); 0: it was never wrong.
+	Since  int64    // unix milliseconds when it was first observed
+	// Was is the previous hint that proved wrong, and WrongAt the time (unix milliseconds), or 0.
 	Was     string
 	WrongAt int64
 }

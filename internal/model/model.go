@@ -1,4 +1,4 @@
-// Package model names the things virtlvm deals in: volumes, lock modes, roles, holds,
+// Package model defines volumes, lock modes, roles, holds,
 // guests and commands, with their states and legal transitions. No I/O.
 package model
 
@@ -15,7 +15,7 @@ type LockMode string
 const (
 	ModeOff LockMode = "off" // no lock
 	ModeSH  LockMode = "sh"  // shared with other hosts
-	ModeEX  LockMode = "ex"  // this host alone
+	ModeEX  LockMode = "ex"  // exclusive to this host
 )
 
 // Covers reports whether a lock held in mode m is enough for want.
@@ -74,7 +74,7 @@ type Volume struct {
 func (v Volume) Name() string { return v.VG + "/" + v.LV }
 
 // Alone reports that a volume can be active on one host only, by its type (measured with LVM 2.03.31).
-// The origin of a snapshot is not told here: older versions share it.
+// The origin of a snapshot is not included: older versions share it.
 func (v Volume) Alone() bool {
 	switch v.SegType {
 	case "", "linear", "striped", "writecache": // "": not known
@@ -125,8 +125,7 @@ type Need struct {
 	Disk   string // target name of the disk, such as "vda"
 }
 
-// Mode is how the volume's lock is held: exclusively also for who only reads it, where LVM cannot
-// share it.
+// Mode is how the lock is held. It is exclusive even for a reader if LVM cannot share the volume.
 func (n Need) Mode() LockMode {
 	if n.Volume.Alone() {
 		return ModeEX
@@ -134,22 +133,21 @@ func (n Need) Mode() LockMode {
 	return n.Role.Mode()
 }
 
-// Phase is where a hold stands (docs/handoff.md: Holds).
+// Phase is the stored state of a hold; see docs/explanation/handoff.md.
 type Phase string
 
 // Phases. "lent" and "incoming" belong to a live migration.
 const (
-	PhaseHeld     Phase = "held"     // wanted as the role says
+	PhaseHeld     Phase = "held"     // wanted in the role's mode
 	PhaseLent     Phase = "lent"     // wanted SH: this host is the source of a migration
 	PhaseIncoming Phase = "incoming" // wanted SH: this host is the destination
 	PhaseEnding   Phase = "ending"   // wanted off
 )
 
-// OwnerOperator is the owner of a hold that was taken for an operator's `virtlvm activate`, in place of a
-// guest's uuid.
+// OwnerOperator owns the holds that `virtlvm volume activate` creates.
 const OwnerOperator = "operator"
 
-// Hold says: Owner needs Volume on this host.
+// Hold records that Owner needs Volume on this host.
 type Hold struct {
 	Owner  string // guest uuid, OwnerOperator, OwnerRetained, or see CommandOwner
 	Guest  string // guest name, for messages; of a retained volume the last guest, or empty
@@ -159,27 +157,25 @@ type Hold struct {
 	Role   Role
 	Mode   LockMode // mode while held, from the role
 	Phase  Phase
-	// Claim is the mode that the other hosts have granted, in a VG without lvmlockd alone
-	// (docs/locks.md): a hold whose Claim is not its wanted mode is only an intent. "" and
-	// off: none.
+	// Claim is the mode that the other hosts have granted in a VG without lvmlockd; see docs/explanation/locking.md.
+	// Until it equals the wanted mode, the hold is only an intent. "" and off mean none.
 	Claim  LockMode
 	BootID string
-	// Attempt ties a hold to the start that made it.
+	// Attempt ties a hold to the start that created it.
 	Attempt Attempt
 	Grant   Grant // of the live migration the hold takes part in
-	// Prepared: the `prepare` of an incoming migration has come. Not kept in the database:
-	// after a restart of the daemon the guest's QEMU, or its absence, tells.
+	// Prepared is set by the `prepare` of an incoming migration. It is not stored: after a restart, it follows from
+	// the presence of the guest's QEMU.
 	Prepared bool
 	Since    int64 // unix milliseconds of the last change of phase
 }
 
-// Fenced says that an operator has declared a host to be off: that it does not answer
-// keeps nobody from using the volumes of a VG without lvmlockd. It ends when that host
-// is heard of again, and when the host on which it was made has been down itself.
+// Fenced records an operator's declaration that a host is powered off, so that it no longer blocks VGs without
+// lvmlockd. It ends when that host responds or the declaring host reboots.
 type Fenced struct {
 	Host   string
 	BootID string // of the boot that was declared off, as far as it was known
-	Here   string // boot id of the host on which it was made
+	Here   string // boot id of the declaring host
 	By     string
 	At     int64 // unix milliseconds
 }
@@ -191,10 +187,9 @@ type Grant struct {
 	Peer string // the host at the other end
 }
 
-// Attempt is the start of a guest that made a hold: it ends the hold when it never
-// becomes a QEMU.
+// Attempt is the guest start that created a hold. The hold ends if no QEMU process results from it.
 type Attempt struct {
-	LibvirtdPID    int    // who asked
+	LibvirtdPID    int    // the hook's caller
 	LibvirtdStart  uint64 // start time in clock ticks since boot
 	AnsweredMillis int64  // uptime when the last call of this start was answered; 0 while it runs
 	Seen           bool   // its QEMU has been seen
@@ -225,7 +220,7 @@ func (h Hold) Subject() string {
 	return "guest " + h.Guest
 }
 
-// Actual is what this host really has of a volume: the lock lvmlockd holds and whether
+// Actual is the observed local state of a volume: the lock lvmlockd holds and whether
 // the device-mapper device is there.
 type Actual struct {
 	Lock LockMode
@@ -264,15 +259,14 @@ type Holder struct {
 	Mode   LockMode
 	Gen    int64     // sanlock generation under which the lease was taken
 	State  HostState // of that host now
-	FreeIn int       // seconds until sanlock frees a silent host's lease; 0 if live or not known
+	FreeIn int       // seconds until sanlock frees a failed host's lease; 0 if live or not known
 	Self   bool      // this host
 	// Converting: the lease names this host as owner and as shared holder, so that it is
 	// taking the lock exclusively at this moment, or failing to.
 	Converting bool
 }
 
-// Label is the holder's name in messages. That of a twin is nobody's: a host could not be
-// called by it.
+// Label is the holder's name in messages. A duplicate name gets the host ID appended, so that it matches no peer.
 func (h Holder) Label() string {
 	switch {
 	case h.Host == "":
@@ -283,7 +277,7 @@ func (h Holder) Label() string {
 	return h.Host
 }
 
-// Text says how, by whom and until when a volume is held, as in "exclusively by kvm-a".
+// Text describes how, by whom and until when a volume is held, as in "exclusively by kvm-a".
 func (h Holder) Text(now time.Time) string {
 	mode := "exclusively"
 	if h.Mode == ModeSH {
@@ -294,7 +288,7 @@ func (h Holder) Text(now time.Time) string {
 	case HostLive:
 		return text
 	case HostUnknown:
-		return text + ", a host that sanlock here has not watched for long enough to know whether it lives: try again in a minute"
+		return text + ", a host whose state sanlock has not determined yet: try again in a minute"
 	case HostFail, HostDead:
 	}
 	text += fmt.Sprintf(", a host that is not renewing its leases (sanlock: %s)", h.State)
@@ -313,7 +307,7 @@ const (
 	HostLive    HostState = "live"
 	HostFail    HostState = "fail" // its lease was not renewed in time
 	HostDead    HostState = "dead"
-	HostUnknown HostState = "unknown" // not seen long enough to tell
+	HostUnknown HostState = "unknown" // not observed for long enough
 )
 
 // VG returns the name of the volume group of the held volume.

@@ -2,20 +2,17 @@ package model
 
 import "strings"
 
-// Tags that long-running commands leave on volumes. KEY is the command's, unique for ever.
+// Tags that long-running commands leave on volumes. KEY is the command's unique key.
 const (
-	// TagCommand + KEY: that command has made the volume.
+	// TagCommand + KEY: that command created the volume.
 	TagCommand = "virtlvm.command="
-	// TagIncomplete + KEY: the content of the volume is not complete, that command is at
-	// it or has failed. Such a volume is started from by no guest; with TagCommand and the
-	// same KEY it may be removed.
+	// TagIncomplete + KEY: that command is still writing the volume, or has failed. No guest can start from it. It may
+	// be removed if TagCommand has the same KEY.
 	TagIncomplete = "virtlvm.incomplete="
-	// TagErased + KEY:BYTES: so much of the volume, from its beginning, that command has written
-	// over with zeros. It means something only where TagIncomplete + KEY is the one tag of its
-	// sort.
+	// TagErased + KEY:BYTES: that command has zeroed the first BYTES. It is valid only if TagIncomplete + KEY is the
+	// only TagIncomplete.
 	TagErased = "virtlvm.erased="
-	// TagSuperseded: the volume has been moved elsewhere, its content is old. It is started
-	// from by no guest.
+	// TagSuperseded marks the outdated source of a move. No guest can start from it.
 	TagSuperseded = "virtlvm.superseded"
 )
 
@@ -30,7 +27,7 @@ func (v Volume) HasTagOf(prefix string) (rest string, found bool) {
 	return "", false
 }
 
-// ownerCommand begins the owner of a hold that a long-running command has.
+// ownerCommand is the prefix of owners that are long-running commands.
 const ownerCommand = "command "
 
 // CommandOwner is the owner of the holds of a long-running command. guest is the uuid of
@@ -42,17 +39,15 @@ func CommandOwner(key, guest string) string {
 	return ownerCommand + key
 }
 
-// CommandOf takes the owner of a command's hold apart; ok is false for another owner.
+// CommandOf parses the result of CommandOwner; ok is false for another owner.
 func CommandOf(owner string) (key, guest string, ok bool) {
 	rest, ok := strings.CutPrefix(owner, ownerCommand)
 	key, guest, _ = strings.Cut(rest, " for ")
 	return key, guest, ok
 }
 
-// OwnerRetained is the owner of a hold that nobody uses: the volume stays exclusive on this
-// host for a quick restart of its guest, or because its lock was transferred here. It gives
-// way to whoever needs the volume on this host, and to another host that asks for it while
-// it is closed. It is never taken again where somebody has taken it away.
+// OwnerRetained owns an unused exclusive lock that is kept for a quick restart or after a transfer. It yields to
+// any local user, and to another host while the volume is closed. It is never reacquired once lost.
 const OwnerRetained = "retained"
 
 // IsGuest reports whether the owner of a hold is a guest, by its uuid.

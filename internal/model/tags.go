@@ -1,15 +1,14 @@
 package model
 
-// Tags that say what a volume is. They stay for as long as it exists.
+// Tags that describe a volume's contents. They are permanent.
 const (
-	// TagFormat + "raw" or "qcow2": what is on the volume. A volume without it is raw as far
-	// as virtlvm knows: content is never looked at, since a guest writes it.
+	// TagFormat + "raw" or "qcow2" declares the format. It is never probed, because a guest controls the contents.
 	TagFormat = "virtlvm.format="
-	// TagBacking + LV uuid: the qcow2 image on the volume has that volume below it.
+	// TagBacking + LV uuid identifies the backing volume of a qcow2 image.
 	TagBacking = "virtlvm.backing="
 )
 
-// Format is what is known to be on a volume; "" where nothing says so.
+// Format returns the tagged format, or "".
 func (v Volume) Format() string {
 	format, _ := v.HasTagOf(TagFormat)
 	return format

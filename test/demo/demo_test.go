@@ -1,5 +1,5 @@
-// Package demo tests the demo: it ends well, it leaves nothing, and it tells when the
-// programs do not do what its text says.
+// Package demo tests the demo: it succeeds, cleans up, and fails when the
+// programs misbehave.
 package demo
 
 import (
@@ -55,7 +55,7 @@ func raceDetector() bool {
 type show struct {
 	code     int
 	out, err string
-	stage    string // its folder
+	stage    string // its directory
 }
 
 var stagePattern = regexp.MustCompile(`/tmp/virtlvm-demo\.\w+`)
@@ -80,7 +80,7 @@ func play(t *testing.T, programs, stopAt string) show {
 		}
 	}
 	assert.NoError(t, lines.Err())
-	_ = cmd.Wait() // the exit code tells
+	_ = cmd.Wait() // the exit code is checked
 	s := show{code: cmd.ProcessState.ExitCode(), out: text.String(), err: errs.String()}
 	s.stage = stagePattern.FindString(s.out + s.err)
 	return s
@@ -120,7 +120,7 @@ func TestDemo(t *testing.T) {
 			s := play(t, programs, "")
 			assert.Equal(t, 0, s.code, "%s%s", s.out, s.err)
 			assert.Empty(t, s.err)
-			assert.Contains(t, s.out, "demo: all steps went as told")
+			assert.Contains(t, s.out, "demo: all steps passed")
 			assert.Equal(t, 12, strings.Count(s.out, "    | VOLUME "), "the lock table after each step")
 			assert.Equal(t, 3, strings.Count(s.out, "    | performing     vg_san/vm1: kvm-a sh, kvm-b sh\n"), "and on the way")
 			for line := range strings.Lines(s.out) {
@@ -151,7 +151,7 @@ exec "$REAL" "$@"`), "")
 
 const hook, daemon, virsh = "hook/qemu", "virtlvmd", "fakevirt"
 
-// wrap makes a folder of the programs in which one is a bash script; the real one is $REAL
+// wrap makes a directory of the programs in which one is a bash script; the real one is $REAL
 // there.
 func wrap(t *testing.T, programs, program, script string) string {
 	t.Helper()
@@ -167,7 +167,7 @@ func wrap(t *testing.T, programs, program, script string) string {
 	return dir
 }
 
-// defects of any of the programs are not talked over.
+// defects checks that a defect in any program fails the demo.
 func defects(t *testing.T, programs string) {
 	tests := map[string]struct {
 		program, script string
@@ -179,16 +179,16 @@ func defects(t *testing.T, programs string) {
 		},
 		"a hook that does not name the holder": {
 			hook, `case $0 in *kvm-b*) echo "virtlvm: cannot start vm1" >&2; exit 1;; esac; exec "$REAL" "$@"`,
-			"FAILED at \"2. On kvm-b the same guest is refused, and the message says why\":\n" +
+			"FAILED at \"2. kvm-b refuses to start the same guest and names the lock holder\":\n" +
 				"'cannot start vm1: vg_san/vm1 is held exclusively by kvm-a, where it is used by guest vm1;' was expected in the output\n",
 		},
 		"a hook that lets migrations pass": {
 			hook, `[ "$2" != migrate ] || exec cat >/dev/null; exec "$REAL" "$@"`,
-			"FAILED at \"8. It moves to kvm-a while it runs: shared only while memory moves\":\nexit code 0 was expected, not 1\n",
+			"FAILED at \"8. vm1 migrates live to kvm-a: the lock is shared only during the migration\":\nexit code 0 was expected, not 1\n",
 		},
 		"a daemon that ends at once": {
 			daemon, "echo no >&2; exit 1",
-			"FAILED at \"start\":\nvirtlvmd on kvm-a is not well: virtlvm: ",
+			"FAILED at \"start\":\nvirtlvmd on kvm-a is not healthy: virtlvm: ",
 		},
 		"a start that is none": {
 			virsh, `[ "$1" = start ] || exec "$REAL" "$@"; echo "Domain '$2' started"`,
@@ -202,7 +202,7 @@ func defects(t *testing.T, programs string) {
 			s := play(t, wrap(t, programs, tt.program, tt.script), "")
 			assert.Equal(t, 1, s.code, "%s%s", s.out, s.err)
 			assert.Contains(t, s.err, tt.want)
-			assert.NotContains(t, s.out, "all steps went as told")
+			assert.NotContains(t, s.out, "all steps passed")
 			assertGone(t, s)
 		})
 	}

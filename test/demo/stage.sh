@@ -1,21 +1,21 @@
 # shellcheck shell=bash
-# The stage of demo.sh: two hosts on a fake SAN in a folder of their own, commands on them,
-# checks of what they did, and the end of it all. Sourced, not run.
+# Support for demo.sh: two hosts on a fake SAN in a directory of their own, commands on them,
+# assertions and cleanup. Sourced, not run.
 
 hosts=(kvm-a kvm-b)
-work=       # the folder; empty until it is there
+work=       # the directory; empty until it is created
 code=0      # exit code of the last command
 output=     # and what it printed
 scene=start # for messages
 width=92    # columns of long lines, without the indent
 declare -A daemon=()
 
-# build_stage BUILD makes the hosts with the programs in BUILD and starts their daemons.
+# build_stage BUILD creates the hosts with the programs in BUILD and starts their daemons.
 build_stage() {
 	# Short, and under /tmp: a socket's path has 107 bytes at most.
 	work=$(mktemp -d /tmp/virtlvm-demo.XXXXXX)
 	mkdir "$work/bin"
-	# Copies, so that a build going on beside this does not change a program under us.
+	# Copies, so that a concurrent build cannot replace a running program.
 	flock "$1/.demo.lock" cp "$1"/{virtlvm,virtlvmd,hook/qemu,sanfake,fakevirt} "$work/bin/"
 	# sanlock would need a minute and more to declare a host dead.
 	"$work/bin/sanfake" init -expiry 12s "$work/san" "${hosts[@]}"
@@ -34,7 +34,7 @@ build_stage() {
 	done
 }
 
-# build_host HOST fills the host's folder, which is a root file system in little.
+# build_host HOST fills the host's directory, which is a minimal root file system.
 build_host() {
 	local host=$1 root=$work/san/hosts/$1 tool other virsh
 	mkdir -p "$root"/{bin,run,state,etc/libvirt/hooks}
@@ -63,7 +63,7 @@ build_host() {
 		done
 		printf ' }\n'
 	} >>"$root/virtlvm.toml"
-	# virtlvmd gives the tools that it runs no environment of ours.
+	# virtlvmd does not pass its environment to the tools.
 	for tool in "$work"/tools/*; do
 		script "$root/bin/${tool##*/}" "SAN_DIR='$SAN_DIR' SAN_HOST='$host'" "$tool"
 	done
@@ -99,15 +99,15 @@ script() {
 	printf '#!/bin/sh\nexport %s\nexec %s "$@"\n' "${2//$'\n'/ }" "$3" >"$1"
 }
 
-# write_step makes what virsh runs after each step of a migration: it shows who has locked
-# vm1, and lets happen what the file `fate` says: STEP abort, or STEP crash HOST.
+# write_step creates the script that virsh runs after each step of a migration: it shows who has locked
+# vm1, and injects the failure in the file `fault`: STEP abort, or STEP crash HOST.
 write_step() {
 	cat >"$work/step" <<-END
 		#!/bin/bash
 		[ "\$1" != "done" ] || exit 0 # the table follows
 		holders=\$('$work/bin/sanfake' locks | sed -n 's|^vg_san/vm1 *\\([^ ]*\\) *\\([^ ]*\\) .*|\\1 \\2|p' | paste -sd,)
 		printf '    | %-14s vg_san/vm1: %s\n' "\$1" "\${holders//,/, }"
-		read -r step what host 2>/dev/null <'$work/fate' || exit 0
+		read -r step what host 2>/dev/null <'$work/fault' || exit 0
 		[ "\$step" = "\$1" ] || exit 0
 		case \$what in
 		abort) exit 1 ;;
@@ -115,7 +115,7 @@ write_step() {
 			root=$work/san/hosts/\$host
 			daemon=\$(<"$work/\$host.pid")
 			kill -9 "\$daemon"
-			# Until the demo has taken note of it, which it does in silence only while it waits for virsh.
+			# Wait until the demo has reaped it; bash is silent about that only while it waits for virsh.
 			for ((tries = 0; tries < 100; tries++)); do
 				[ -e "/proc/\$daemon" ] || break
 				sleep 0.05
@@ -128,10 +128,10 @@ write_step() {
 		esac
 	END
 	chmod +x "$work/step"
-	: >"$work/fate"
+	: >"$work/fault"
 }
 
-# start_daemon HOST starts virtlvmd and waits until all is well. It ends with this script
+# start_daemon HOST starts virtlvmd and waits until it is healthy. It ends with this script
 # even where that is killed.
 start_daemon() {
 	local host=$1 root=$work/san/hosts/$1 tries
@@ -144,7 +144,7 @@ start_daemon() {
 		kill -0 "${daemon[$host]}" 2>/dev/null || break
 		sleep 0.1
 	done
-	fail "virtlvmd on $host is not well: $(<"$work/out")"
+	fail "virtlvmd on $host is not healthy: $(<"$work/out")"
 }
 
 # headline TEXT begins a scene.
@@ -161,13 +161,13 @@ on() {
 	# In the background, so that a signal to this script does not wait for it.
 	timeout 40 "$work/san/hosts/$host/bin/$1" "${@:2}" >"$work/out" 2>&1 &
 	code=0
-	wait $! 2>/dev/null || code=$? # bash would tell there of a daemon that was killed
+	wait $! 2>/dev/null || code=$? # bash would report a killed daemon
 	output=$(<"$work/out")
 	[ -z "$output" ] || fold -s -w "$width" <<<"$output" | sed 's/ *$//'
 }
 
-# soon CODE on HOST COMMAND... is `on` once the command ends so: what it asks for may take a
-# moment to be noticed.
+# soon CODE on HOST COMMAND... is `on` once the command exits with CODE, which may take a
+# moment.
 soon() {
 	local want=$1
 	shift
@@ -175,18 +175,18 @@ soon() {
 	exits "$want"
 }
 
-# soon_says TEXT on HOST COMMAND... is `on` once the command prints that. A lock is on the
-# SAN before the daemon that took it has written so into its database.
-soon_says() {
+# soon_prints TEXT on HOST COMMAND... is `on` once the command prints that. A lock is on the
+# SAN before the daemon that took it has recorded it in its database.
+soon_prints() {
 	local want=$1
 	shift
-	after has_said "$want" "$@"
+	after has_printed "$want" "$@"
 	exits 0
-	says "$want"
+	prints "$want"
 }
 
-# after CHECK WANT on HOST COMMAND... tries the command in silence until the check holds or
-# ten seconds and more are over; then it is shown.
+# after CHECK WANT on HOST COMMAND... retries the command silently until the check holds or
+# at least ten seconds have passed; then it is shown.
 after() {
 	local check=$1 want=$2 host=$4 tries
 	shift 4
@@ -207,13 +207,13 @@ exits() {
 	[ "$code" = "$1" ] || fail "exit code $1 was expected, not $code"
 }
 
-# says TEXT checks what the last command printed.
-says() {
-	has_said "$1" || fail "'$1' was expected in the output"
+# prints TEXT checks what the last command printed.
+prints() {
+	has_printed "$1" || fail "'$1' was expected in the output"
 }
 
-# has_said TEXT tells if the last command printed that, whatever its line ends and columns.
-has_said() {
+# has_printed TEXT tests whether the last command printed TEXT, ignoring differences in white space.
+has_printed() {
 	local words
 	read -r -d '' -a words <<<"$output" || true # 1: there was no NUL
 	[[ ${words[*]} == *"$1"* ]]
@@ -240,8 +240,8 @@ runs_on() {
 	done
 }
 
-# comes_to_run_on HOST is runs_on after a while: locks change hands by themselves.
-comes_to_run_on() {
+# soon_runs_on HOST is runs_on after waiting for the lock to move.
+soon_runs_on() {
 	local tries
 	for ((tries = 0; tries < 300; tries++)); do
 		[ "$("$work/bin/sanfake" locks | sed -e 1d -e 's/  */ /g')" != "vg_san/vm1 $1 ex live" ] || break
@@ -250,12 +250,12 @@ comes_to_run_on() {
 	runs_on "$1"
 }
 
-# fate WORDS lets something happen in the migrations from here on, see write_step.
-fate() {
-	echo "$*" >"$work/fate"
+# fault WORDS injects a failure into subsequent migrations, see write_step.
+fault() {
+	echo "$*" >"$work/fault"
 }
 
-# is_down HOST takes note that a host has lost its power.
+# is_down HOST records that a host has lost power.
 is_down() {
 	local pid=${daemon[$1]}
 	unset "daemon[$1]"
@@ -268,7 +268,7 @@ lock_table() {
 	printf '\n    | %s\n' "${output//$'\n'/$'\n'    | }"
 }
 
-# kill_daemon HOST does to virtlvmd what a defect of its own would.
+# kill_daemon HOST simulates a crash of virtlvmd.
 kill_daemon() {
 	local pid=${daemon[$1]}
 	printf '\n%s# kill -9 %s    # virtlvmd\n' "$1" "$pid"
@@ -276,7 +276,7 @@ kill_daemon() {
 	{ kill -9 "$pid" && ! wait "$pid"; } 2>/dev/null || fail "virtlvmd could not be killed"
 }
 
-# restart_daemon HOST is start_daemon where a reader looks on.
+# restart_daemon HOST is start_daemon with visible output.
 restart_daemon() {
 	printf '\n%s# virtlvmd &\n' "$1"
 	start_daemon "$1"
@@ -294,7 +294,7 @@ stop_daemons() {
 	done
 }
 
-# fail TEXT ends the demo: something is not as it should be.
+# fail TEXT ends the demo with an error.
 fail() {
 	local host
 	printf '\ndemo: FAILED at "%s":\n%s\n' "$scene" "$1" >&2
@@ -304,15 +304,15 @@ fail() {
 	exit 1
 }
 
-# strike takes everything down that build_stage and the scenes have made, and only that.
-strike() {
+# clean_up removes what build_stage and the steps have created.
+clean_up() {
 	local status=$? host tries pids
 	trap - EXIT
 	trap '' INT TERM HUP
 	mapfile -t pids < <(jobs -p)
 	end_jobs TERM "${pids[@]}" || end_jobs KILL "${pids[@]}" || true
 	for host in "${hosts[@]}"; do
-		# Without its hook: nobody is there to answer.
+		# Without its hook: the daemon has stopped.
 		[ ! -e "$work/san/hosts/$host/run/libvirt/qemu/vm1.xml" ] ||
 			FAKEVIRT_DIR=$work/san/hosts/$host timeout 15 "$work/bin/fakevirt" destroy vm1 >/dev/null 2>&1 || true
 	done

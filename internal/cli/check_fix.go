@@ -1,10 +1,7 @@
 package cli
 
 import (
-	"bufio"
 	"context"
-	"io"
-	"os"
 	"strings"
 
 	"github.com/urfave/cli/v2"
@@ -13,16 +10,16 @@ import (
 	"virtlvm/internal/client"
 )
 
-// repair runs what the checks of a host offer, and shows what has become of it.
+// repair applies the repairs that a report offers and shows the new results of their checks.
 func (p *program) repair(c *cli.Context, before api.CheckReport) error {
 	p.printf("\n")
 	wanted, bad := map[string]bool{}, 0
 	for _, result := range before.Results {
 		for _, r := range result.Repairs {
 			wanted[result.ID] = true
-			p.printf("repair: %s\n", line(strings.Join(r.Argv, " ")))
-			if !c.Bool("yes") && !p.confirm(os.Stdin) {
-				p.printf("  left alone\n")
+			p.paragraph("repair: ", strings.Join(r.Argv, " "))
+			if !c.Bool("yes") && !p.confirm(c, "  Apply this repair?") {
+				p.printf("  skipped\n")
 				continue
 			}
 			if err := p.out.Flush(); err != nil {
@@ -31,14 +28,14 @@ func (p *program) repair(c *cli.Context, before api.CheckReport) error {
 			done, err := ask(c, slow, func(d *client.Client, ctx context.Context) (api.Command, error) { return d.Repair(ctx, r.ID) })
 			if err != nil {
 				bad++
-				p.printf("  failed: %s\n", line(err.Error()))
+				p.paragraph("  failed: ", err.Error())
 				continue
 			}
 			p.printf("  done (command %d)\n", done.ID)
 		}
 	}
 	if len(wanted) == 0 {
-		p.printf("nothing here can be repaired by --fix\n")
+		p.printf("no automatic repairs are available\n")
 		if failed([]api.CheckReport{before}) {
 			return problemsFound{}
 		}
@@ -48,7 +45,7 @@ func (p *program) repair(c *cli.Context, before api.CheckReport) error {
 	if err != nil {
 		return err
 	}
-	p.printf("\nafter:\n")
+	p.printf("\nafter the repairs:\n")
 	for _, result := range after[0].Results {
 		if wanted[result.ID] {
 			p.checkLine(result)
@@ -59,25 +56,3 @@ func (p *program) repair(c *cli.Context, before api.CheckReport) error {
 	}
 	return nil
 }
-
-// confirm asks whether to go on; anything but a yes is a no.
-func (p *program) confirm(in io.Reader) bool {
-	p.printf("  run it? [y/N] ")
-	if err := p.out.Flush(); err != nil {
-		return false
-	}
-	// Byte by byte: what follows answers the next question.
-	answer, err := bufio.NewReaderSize(oneByte{in}, 16).ReadString('\n')
-	if err != nil {
-		return false
-	}
-	switch strings.ToLower(strings.TrimSpace(answer)) {
-	case "y", "yes":
-		return true
-	}
-	return false
-}
-
-type oneByte struct{ in io.Reader }
-
-func (o oneByte) Read(b []byte) (int, error) { return o.in.Read(b[:min(1, len(b))]) }

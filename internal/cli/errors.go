@@ -1,0 +1,56 @@
+package cli
+
+import (
+	"errors"
+	"fmt"
+	"io"
+	"strings"
+
+	"github.com/urfave/cli/v2"
+
+	"virtlvm/internal/api"
+)
+
+// problemsFound ends a command that has already printed the problems it found.
+type problemsFound struct{}
+
+func (problemsFound) Error() string { return "problems found" }
+
+// reportError prints err as one line of text or JSON and returns its exit code.
+func reportError(err error, stderr io.Writer, asJSON bool) int {
+	switch {
+	case err == nil:
+		return api.ExitOK
+	case errors.Is(err, problemsFound{}):
+		return api.ExitProblems
+	case asJSON: // a failure to write to stderr cannot be reported
+		_ = jsonEncoder(stderr).Encode(api.Error{Kind: api.KindOf(err), Message: err.Error(), Usage: api.UsageOf(err)})
+	default:
+		_, _ = fmt.Fprintf(stderr, "virtlvm: %s\n", line(err.Error()))
+	}
+	return api.KindOf(err).ExitCode()
+}
+
+func usageError(format string, args ...any) error {
+	return api.NewError(api.KindBadRequest, fmt.Sprintf(format, args...))
+}
+
+// misuse is a usage error followed by the command's synopsis.
+func misuse(c *cli.Context, format string, args ...any) error {
+	return usageError("%s; usage: %s", fmt.Sprintf(format, args...), c.Command.UsageText)
+}
+
+func notFound(format string, args ...any) error {
+	return api.NewError(api.KindNotFound, fmt.Sprintf(format, args...))
+}
+
+// onUsageError rewords the errors of package flag, which writes long options with one hyphen.
+func onUsageError(c *cli.Context, err error, _ bool) error {
+	message := strings.NewReplacer("for flag -", "for --", ": parse error", "").Replace(err.Error())
+	if name, ok := strings.CutPrefix(message, "flag provided but not defined: -"); ok {
+		message = "unknown option " + dashed(name)
+	} else if name, ok := strings.CutPrefix(message, "flag needs an argument: -"); ok {
+		message = dashed(name) + " requires a value"
+	}
+	return usageError("%s; see `%s --help`", message, c.Command.HelpName)
+}

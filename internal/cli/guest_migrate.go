@@ -1,0 +1,88 @@
+package cli
+
+import (
+	"cmp"
+
+	"github.com/urfave/cli/v2"
+
+	"virtlvm/internal/api"
+	"virtlvm/internal/cli/parse"
+)
+
+func (p *program) guestMigrateCommand() *cli.Command {
+	return spec{
+		name:    "guest migrate",
+		args:    "GUEST",
+		summary: "Migrate a guest to another host",
+		text: "Runs `virsh migrate --live` in the background and verifies where the guest runs afterwards, even if virsh, a " +
+			"connection or a daemon fails. You can submit the command on any host. libvirt on the source must be able to " +
+			"log in to the destination as root over SSH without a password. The migration is refused if the destination " +
+			"lacks something that the guest requires.\n\n" +
+			"With --offline, transfers the definition, NVRAM, TPM state and retained locks of a guest that is shut off. " +
+			"This implies --persistent.",
+		example:     "virtlvm guest migrate vm1 --to-host kvm-b --persistent --undefine-source",
+		destination: "to-host",
+		flags: backgroundFlags(
+			valueFlag("to-host", "Destination `HOST`; a libvirt URI also sets --uri", "", "to"),
+			boolFlag("persistent", "Define the guest on the destination"),
+			boolFlag("undefine-source", "With --persistent, remove the definition from the source"),
+			boolFlag("auto-converge", "Throttle the guest if it changes memory faster than it can be transferred"),
+			bandwidthFlag("the migration"),
+			boolFlag("offline", "Migrate a guest that is shut off"),
+			valueFlag("uri", "libvirt `URI` of the destination", "qemu+ssh://HOST/system"),
+			planFlag(),
+		),
+		prepare: func(c *cli.Context) error {
+			if ref, err := parse.Host(c.String("to-host")); err == nil && ref.Host != parse.Localhost {
+				return c.Set("uri", cmp.Or(c.String("uri"), ref.URI))
+			}
+			return nil
+		},
+		run: func(c *cli.Context, args []string) error {
+			return p.submit(c, api.KindGuestMigrate, api.MigrateArgs{
+				Guest: args[0], To: c.String("to-host"), URI: c.String("uri"),
+				Persistent: c.Bool("persistent"), UndefineSource: c.Bool("undefine-source"),
+				AutoConverge: c.Bool("auto-converge"), Bandwidth: c.Int64("bandwidth"), Offline: c.Bool("offline"),
+			})
+		},
+	}.command()
+}
+
+func (p *program) guestMoveCommand() *cli.Command {
+	return spec{
+		name:    "guest move",
+		args:    "GUEST",
+		summary: "Move a guest to another volume group or host",
+		text: "With --to-vg, copies the guest's disks to new volumes with the same names. The guest switches to them only " +
+			"after all disks have been copied. See also `virtlvm volume move`.\n\n" +
+			"With --to-host, no disk data is copied. A running guest is migrated live; for a guest that is shut off, the " +
+			"retained locks are transferred. The definition moves to the destination.\n\n" +
+			"You can submit the command on any host.",
+		example: "virtlvm guest move vm1 --to-vg vg_two --plan",
+		needs:   "{--to-vg VG | --to-host HOST}",
+		flags: backgroundFlags(
+			valueFlag("to-vg", "Destination volume group `VG`", ""),
+			valueFlag("to-host", "Destination `HOST`", ""),
+			&cli.StringSliceFlag{Name: "disk", Usage: "Move only `DISK`, a target such as vda or a volume; can be repeated", DefaultText: "all writable disks outside VG"},
+			valueFlag("to-format", "`FORMAT` of the new volumes: raw or qcow2", "unchanged", "format"),
+			bandwidthFlag("each transfer"),
+			planFlag(),
+		),
+		run: func(c *cli.Context, args []string) error {
+			if given(c, "to-vg", "to-host") != 1 {
+				return misuse(c, "specify either --to-vg or --to-host")
+			}
+			move := api.GuestMoveArgs{
+				Guest: args[0], ToVG: c.String("to-vg"), ToHost: c.String("to-host"), Format: c.String("to-format"), Bandwidth: c.Int64("bandwidth"),
+			}
+			for _, text := range c.StringSlice("disk") {
+				disk, err := resolveDisk(c, text)
+				if err != nil {
+					return err
+				}
+				move.Disks = append(move.Disks, disk)
+			}
+			return p.submit(c, api.KindGuestMove, move)
+		},
+	}.command()
+}

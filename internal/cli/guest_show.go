@@ -1,0 +1,97 @@
+package cli
+
+import (
+	"cmp"
+	"context"
+	"slices"
+	"strings"
+
+	"github.com/urfave/cli/v2"
+
+	"virtlvm/internal/api"
+	"virtlvm/internal/client"
+)
+
+// guestDetails is the JSON of `guest show`.
+type guestDetails struct {
+	api.Guest
+	Hosts       []api.GuestEntry `json:"hosts"`
+	Unreachable []string         `json:"unreachable,omitempty"`
+
+	local bool // it runs or holds volumes on the host that answered
+}
+
+func (p *program) guestShowCommand() *cli.Command {
+	return spec{
+		name:    "guest show",
+		args:    "GUEST",
+		summary: "Show details of a guest",
+		text: "Shows the hosts on which a guest runs or is defined. For a guest that runs on this host, also shows its " +
+			"volumes and whether it can migrate.",
+		example: "virtlvm guest show vm1",
+		run: func(c *cli.Context, args []string) error {
+			return request(p, c, quick, func(d *client.Client, ctx context.Context) (guestDetails, error) {
+				return findGuest(ctx, d, args[0])
+			}, p.guest)
+		},
+	}.command()
+}
+
+func findGuest(ctx context.Context, d *client.Client, name string) (guestDetails, error) {
+	directory, err := guestDirectory(ctx, d)
+	if err != nil {
+		return guestDetails{}, err
+	}
+	local, err := d.Guests(ctx)
+	if err != nil {
+		return guestDetails{}, err
+	}
+	g := guestDetails{
+		Hosts:       slices.DeleteFunc(directory.Guests, func(e api.GuestEntry) bool { return e.Name != name }),
+		Unreachable: directory.Unreachable,
+	}
+	if i := slices.IndexFunc(local, func(g api.Guest) bool { return g.Name == name }); i >= 0 {
+		g.Guest, g.local = local[i], true
+		return g, nil
+	}
+	if len(g.Hosts) == 0 {
+		return g, notFound("guest %q not found%s; see `virtlvm guest list --all`", name, after("; cannot list the guests of ", list(g.Unreachable)))
+	}
+	g.Guest = api.Guest{Name: name, UUID: g.Hosts[0].UUID, State: api.GuestShutOff, Volumes: []api.GuestDisk{}}
+	if len(g.Unreachable) > 0 {
+		g.State = api.Unknown
+	}
+	for _, e := range g.Hosts {
+		if e.State != api.GuestShutOff {
+			g.UUID, g.State, g.Note = e.UUID, e.State, "add --host "+e.Host+" to show its volumes"
+		}
+	}
+	return g, nil
+}
+
+func (p *program) guest(g guestDetails) error {
+	p.field("guest", g.Name)
+	p.field("uuid", g.UUID)
+	p.field("state", g.State)
+	for _, e := range g.Hosts {
+		p.field("host", cell(e.Host)+" ("+e.State+after(", ID ", identifier(e.ID))+")")
+	}
+	for _, host := range g.Unreachable {
+		p.field("host", host+" (unknown)")
+	}
+	if g.local {
+		p.field("pid", identifier(g.PID))
+		p.field("job", g.Job)
+		p.field("migration", cmp.Or(after("not possible: ", strings.Join(g.CannotMigrate, "; ")), "possible"))
+	}
+	if g.Note != "" {
+		p.field("note", g.Note)
+	}
+	if len(g.Volumes) == 0 {
+		return nil
+	}
+	p.printf("\n")
+	return p.table("VOLUME|ROLE|PHASE|WANTED|ACTUAL", collect(g.Volumes, func(d api.GuestDisk) []string {
+		return []string{d.Volume, d.Role, d.Phase, d.Wanted, d.Actual}
+	}))
+}

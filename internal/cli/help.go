@@ -1,0 +1,126 @@
+package cli
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/urfave/cli/v2"
+
+	"virtlvm/internal/cli/layout"
+)
+
+const (
+	helpIndent   = "   "
+	maxHelpWidth = 100
+)
+
+// disableBuiltinHelp turns off the help of urfave/cli, which cannot list verbs by subject or hide an option's
+// alias, and whose help subcommand would shadow an argument of that name.
+func disableBuiltinHelp(commands []*cli.Command) {
+	for _, c := range commands {
+		c.HideHelp, c.OnUsageError = true, onUsageError
+		disableBuiltinHelp(c.Subcommands)
+	}
+}
+
+// noCommand handles `virtlvm`, `virtlvm help ...` and unknown commands.
+func (p *program) noCommand(c *cli.Context) error {
+	words := c.Args().Slice()
+	switch {
+	case len(words) == 0:
+		p.printHelp(Describe())
+		return usageError("no command specified")
+	case words[0] == "help":
+		return p.help(scan(c.App, words[1:]))
+	}
+	return unknownCommand(c.App.Commands, words[0])
+}
+
+func (p *program) help(typed commandLine) error {
+	switch word := optional(typed.args); {
+	case len(typed.path) == 0 && (word == "" || word == "help"):
+		p.printHelp(Describe())
+	case len(typed.path) == 0:
+		return unknownCommand(typed.command.Subcommands, word)
+	case word != "" && len(typed.command.Subcommands) > 0:
+		return unknownVerb(typed.command, word)
+	default:
+		p.printHelp(describeCommand(typed.path, typed.command))
+	}
+	return nil
+}
+
+func (p *program) printHelp(m Manual) {
+	width := min(cmp.Or(p.width, defaultWidth), maxHelpWidth)
+	entry := func(term string, column int, text string) {
+		p.printf("%s", layout.Paragraph(helpIndent+layout.Pad(term, column), strings.ReplaceAll(text, "\n", " "), width))
+	}
+	p.printf("%s\nUSAGE:\n", layout.Paragraph("", m.Summary, width))
+	entry("", 0, m.Synopsis)
+	for text := range strings.SplitSeq(m.Text, "\n\n") {
+		p.printf("\n")
+		entry("", 0, text)
+	}
+	p.printf("\n%sExample:\n", helpIndent)
+	for example := range strings.Lines(m.Example) {
+		entry("", 2, strings.TrimSpace(example))
+	}
+	column := 0
+	for _, c := range m.Commands {
+		column = max(column, len(c.Name)+2)
+	}
+	for _, o := range m.Options {
+		column = max(column, len(o.String())+2)
+	}
+	for i, c := range m.Commands {
+		if i == 0 {
+			p.printf("\nCOMMANDS:")
+		}
+		if i == 0 || c.Subject != m.Commands[i-1].Subject {
+			p.printf("\n")
+			if c.Subject != "" {
+				p.printf(" %s:\n", c.Subject)
+			}
+		}
+		entry(c.Name, column, c.Summary)
+	}
+	p.printf("\nOPTIONS:\n")
+	for _, o := range m.Options {
+		entry(o.String(), column, o.Text)
+	}
+	if m.Name != "" {
+		entry("", 0, "For --json, --host, --socket and --timeout, see `virtlvm --help`.")
+	}
+}
+
+func unknownCommand(commands []*cli.Command, name string) error {
+	var verbs []string
+	for _, c := range commands {
+		if c.Command(name) != nil {
+			verbs = append(verbs, fmt.Sprintf("`virtlvm %s %s`", c.Name, name))
+		}
+	}
+	if len(verbs) > 0 {
+		return usageError("unknown command %q; use %s", name, strings.Join(verbs, " or "))
+	}
+	visible := slices.DeleteFunc(slices.Clone(commands), func(c *cli.Command) bool { return c.Hidden })
+	// SuggestCommand always returns a sentence, however distant its suggestion is.
+	if near := cli.SuggestCommand(visible, name); name != "" && strings.Contains(near, `"`+name[:1]) {
+		return usageError("unknown command %q. %s See `virtlvm --help`", name, near)
+	}
+	return usageError("unknown command %q; see `virtlvm --help`", name)
+}
+
+func unknownVerb(noun *cli.Command, verb string) error {
+	verbs := strings.Join(commandNames(noun), ", ")
+	if verb == "" {
+		return usageError("`virtlvm %s` requires a command: %s", noun.Name, verbs)
+	}
+	return usageError("unknown command %q; specify one of: %s", noun.Name+" "+verb, verbs)
+}
+
+func commandNames(parent *cli.Command) []string {
+	return collect(parent.VisibleCommands(), func(c *cli.Command) string { return c.Name })
+}

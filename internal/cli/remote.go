@@ -1,0 +1,96 @@
+package cli
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"net"
+	"sync"
+	"time"
+
+	"virtlvm/internal/api"
+	"virtlvm/internal/client"
+	"virtlvm/internal/relay"
+)
+
+const (
+	connectTimeout = 10 * time.Second // until the SSH server responds
+	loginTimeout   = 20 * time.Second // until the relay responds
+	closeTimeout   = 2 * time.Second  // until ssh exits
+)
+
+// reach returns a client of another host's daemon.
+func reach(host string) (conn *client.Client, done func(), err error) {
+	target, err := api.ParseTarget(host)
+	if err != nil {
+		return nil, nil, usageError("--host: %v", err)
+	}
+	if target.Socket != "" {
+		conn = client.New(client.Options{Socket: target.Socket})
+		return conn, conn.Close, nil
+	}
+	r := &remote{target: target}
+	// A login outlives the request that started it, and ends with the client.
+	ctx, cancel := context.WithCancel(context.Background())
+	conn = client.New(client.Options{Dial: func(context.Context) (net.Conn, error) { return r.dial(ctx) }, Name: target.Host})
+	return conn, func() {
+		conn.Close()
+		cancel()
+		r.close()
+	}, nil
+}
+
+// remote connects to another host's daemon with the user's own SSH keys, configuration and permissions.
+type remote struct {
+	target api.Target
+	logins sync.RWMutex // read-locked by each login in progress
+
+	mu    sync.Mutex
+	conns []*relay.Conn
+}
+
+func (r *remote) dial(ctx context.Context) (net.Conn, error) {
+	cmd, err := relay.SSH(r.target, connectTimeout, nil, "virtlvm", "relay")
+	if err != nil {
+		return nil, usageError("%v", err)
+	}
+	r.logins.RLock()
+	defer r.logins.RUnlock()
+	ctx, cancel := context.WithTimeout(ctx, loginTimeout)
+	defer cancel()
+	conn, err := relay.Dial(ctx, cmd)
+	if err != nil {
+		return nil, r.explain(err)
+	}
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.conns = append(r.conns, conn)
+	return conn, nil
+}
+
+func (r *remote) explain(err error) error {
+	var failed *relay.DialError
+	if !errors.As(err, &failed) {
+		return api.NewError(api.KindUnreachable, fmt.Sprintf("cannot reach %s: %v", r.target.Host, err))
+	}
+	message := fmt.Sprintf("cannot reach %s: %v", r.target.Host, failed)
+	if fix := failed.Fix(r.target); fix != "" {
+		message += "; " + fix
+	}
+	return api.NewError(failed.ErrorKind(), message)
+}
+
+// close closes all connections and waits briefly for ssh to exit. Logins must have been cancelled before.
+func (r *remote) close() {
+	timeout := time.After(closeTimeout)
+	r.logins.Lock()
+	defer r.logins.Unlock()
+	for _, c := range r.conns {
+		_ = c.Close() // nothing more is read or written
+		select {
+		case <-c.Done():
+		case <-timeout:
+			return
+		}
+	}
+}

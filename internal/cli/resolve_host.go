@@ -1,0 +1,96 @@
+package cli
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/urfave/cli/v2"
+
+	"virtlvm/internal/api"
+	"virtlvm/internal/cli/parse"
+	"virtlvm/internal/client"
+)
+
+// resolveHost returns the name by which the cluster knows a host. An unknown name is left for the daemon to judge.
+func resolveHost(c *cli.Context, text string) (string, error) {
+	ref, err := parse.Host(text)
+	if err != nil {
+		return "", usageError("%v", err)
+	}
+	if ref.Socket != "" {
+		return "", usageError("invalid host %q; specify a name from `virtlvm host list`", text)
+	}
+	return askCluster(c, func(d *client.Client, ctx context.Context) (string, error) { return memberName(ctx, d, ref) })
+}
+
+// memberName ignores failed requests: the name may be correct as it is, and the next request reports the failure.
+func memberName(ctx context.Context, d *client.Client, ref parse.HostRef) (string, error) {
+	peers, _ := d.Peers(ctx)
+	members := peerMembers(peers)
+	if !slices.Contains(ref.Match(members), ref.Host) {
+		hosts, _ := d.Hosts(ctx) // slower, but includes IDs and hosts that are down
+		members = append(members, collect(hosts, func(h api.Host) parse.Member { return parse.Member{Name: h.Name, ID: h.HostID} })...)
+	}
+	names := ref.Match(members)
+	if len(names) > 1 {
+		return "", usageError("host %q is ambiguous; specify %s", ref.Host, strings.Join(names, " or "))
+	}
+	return cmp.Or(optional(names), ref.Host), nil
+}
+
+func peerMembers(peers api.Peers) []parse.Member {
+	return append(collect(peers.Peers, func(p api.Peer) parse.Member {
+		target, _ := api.ParseTarget(p.URL) // without an address, the name still matches
+		return parse.Member{Name: p.Name, Address: target.Host}
+	}), parse.Member{Name: peers.Host, Address: parse.Localhost})
+}
+
+// localMemberName is memberName on the local daemon, regardless of --host.
+func localMemberName(c *cli.Context, ref parse.HostRef) (string, error) {
+	local := client.New(client.Options{Socket: c.String("socket")})
+	defer local.Close()
+	return limited(c, quick, func(ctx context.Context) (string, error) { return memberName(ctx, local, ref) })
+}
+
+// resolveHostOption rewrites --host to a member's name or an address for api.ParseTarget. It never drops a
+// domain, user or port, because --host can select a host of another cluster.
+func resolveHostOption(c *cli.Context) error {
+	text := c.String("host")
+	if text == "" {
+		return nil
+	}
+	ref, err := parse.Host(text)
+	switch {
+	case err != nil:
+		return usageError("--host: %v", err)
+	case ref.URI != "" && ref.Target == api.Target{Host: parse.Localhost}:
+		return c.Set("host", "")
+	case ref.Target != api.Target{Host: ref.Host}, strings.HasPrefix(text, "ssh://"), strings.Contains(ref.Host, ":"):
+		return c.Set("host", ref.String())
+	case ref.ID == 0 && ref.Host == strings.ToLower(ref.Host):
+		return c.Set("host", ref.Host)
+	}
+	name, err := localMemberName(c, ref)
+	switch {
+	case ref.ID > 0 && err != nil:
+		return err
+	case ref.ID == 0 && !strings.EqualFold(name, ref.Host):
+		name = ref.Host
+	}
+	return c.Set("host", name)
+}
+
+// suggestHost extends the error of an unreachable --host with the name of a member that resembles it.
+func suggestHost(c *cli.Context, failure error) error {
+	ref, err := parse.Host(c.String("host"))
+	if err != nil || api.KindOf(failure) != api.KindUnreachable {
+		return failure
+	}
+	if name, err := localMemberName(c, ref); err == nil && name != ref.Host {
+		return fmt.Errorf("%w; to select the member of this cluster, use --host %s", failure, name)
+	}
+	return failure
+}

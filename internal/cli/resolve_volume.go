@@ -1,0 +1,104 @@
+package cli
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+
+	"github.com/urfave/cli/v2"
+	"golang.org/x/sys/unix"
+
+	"virtlvm/internal/api"
+	"virtlvm/internal/cli/parse"
+	"virtlvm/internal/client"
+	"virtlvm/internal/model"
+)
+
+// resolveVolume returns VG/LV. It queries the daemon only if text does not spell out both names.
+func resolveVolume(c *cli.Context, text string) (string, error) {
+	if name, ok := parse.Volume(text); ok {
+		return name, nil
+	}
+	word := strings.TrimPrefix(strings.TrimSpace(text), "/dev/disk/by-id/dm-uuid-")
+	if filepath.IsAbs(word) && c.String("host") == "" { // device numbers differ between hosts
+		word = cmp.Or(deviceUUID(word), word)
+	}
+	if id, ok := model.ParseDMUUID(word); ok {
+		return volumeByID(c, id)
+	}
+	if word == "" || strings.Contains(word, "/") {
+		return "", invalidVolume(text, nil)
+	}
+	return volumeByWord(c, word)
+}
+
+func invalidVolume(text string, similar []string) error {
+	return usageError("invalid volume %q; specify VG/LV or a device path, such as %s", text, cmp.Or(strings.Join(similar, " or "), "vg_san/vm1"))
+}
+
+// deviceUUID returns the device-mapper UUID of a block device such as /dev/dm-3, or "".
+func deviceUUID(path string) string {
+	var stat unix.Stat_t
+	if unix.Stat(path, &stat) != nil || stat.Mode&unix.S_IFMT != unix.S_IFBLK {
+		return ""
+	}
+	uuid, err := os.ReadFile(fmt.Sprintf("/sys/dev/block/%d:%d/dm/uuid", unix.Major(stat.Rdev), unix.Minor(stat.Rdev)))
+	if err != nil {
+		return ""
+	}
+	return strings.TrimSpace(string(uuid))
+}
+
+// volumeByID compares the UUID of the volume group too, because a cloned group keeps the UUIDs of its volumes.
+func volumeByID(c *cli.Context, id model.VolumeID) (string, error) {
+	return askCluster(c, func(d *client.Client, ctx context.Context) (string, error) {
+		status, err := d.Status(ctx)
+		if err != nil {
+			return "", err
+		}
+		var volumes []api.Volume
+		if i := slices.IndexFunc(status.VGs, func(vg api.VG) bool { return vg.UUID == id.VG }); i >= 0 {
+			if volumes, err = d.Volumes(ctx, status.VGs[i].Name); err != nil {
+				return "", err
+			}
+		}
+		if i := slices.IndexFunc(volumes, func(v api.Volume) bool { return v.UUID == id.LV }); i >= 0 {
+			return volumes[i].Name, nil
+		}
+		return "", notFound("no managed volume has the UUID %s; see `virtlvm volume list`", id.DMUUID())
+	})
+}
+
+// volumeByWord finds a volume by its LV UUID or device-mapper name. An LV name alone is only used for a
+// suggestion: it could be meant as a guest, or as a volume of a group that is not managed.
+func volumeByWord(c *cli.Context, word string) (string, error) {
+	volumes, err := askCluster(c, func(d *client.Client, ctx context.Context) ([]api.Volume, error) { return d.Volumes(ctx, "") })
+	if err != nil && strings.Contains(word, "-") { // other words are invalid in any case
+		return "", fmt.Errorf("cannot look up volume %q: %w", word, err)
+	}
+	mapped, _ := parse.MapperName(word)
+	var matches, similar []string
+	for _, v := range volumes {
+		if v.UUID == word || v.Name == mapped {
+			matches = append(matches, v.Name)
+		} else if strings.HasSuffix(v.Name, "/"+word) {
+			similar = append(similar, v.Name)
+		}
+	}
+	if len(matches) != 1 || len(similar) > 0 {
+		return "", invalidVolume(word, append(matches, similar...))
+	}
+	return matches[0], nil
+}
+
+// resolveDisk returns a target name such as vdb, or VG/LV.
+func resolveDisk(c *cli.Context, text string) (string, error) {
+	if target := strings.TrimPrefix(strings.TrimSpace(text), "/dev/"); !strings.ContainsAny(target, "/-") {
+		return target, nil
+	}
+	return resolveVolume(c, text)
+}

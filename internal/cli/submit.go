@@ -1,0 +1,93 @@
+package cli
+
+import (
+	"context"
+	"encoding/json"
+	"fmt"
+	"time"
+
+	"github.com/urfave/cli/v2"
+
+	"virtlvm/internal/api"
+	"virtlvm/internal/model"
+)
+
+// backgroundFlags adds the options that all background commands have.
+func backgroundFlags(flags ...cli.Flag) []cli.Flag {
+	return append(flags,
+		boolFlag("detach", "Print the command ID and return without waiting"),
+		valueFlag("deadline", "Treat the command as overdue after `DURATION`; it is investigated, not stopped", "24h"),
+		&cli.StringFlag{Name: "on-disconnect", Usage: "`ACTION` if the submitting host is lost or virtlvmd stops: continue or cancel", Value: "continue"},
+	)
+}
+
+// submit starts a background command and watches it, subject to --plan and --detach.
+func (p *program) submit(c *cli.Context, kind string, arguments any) error {
+	encoded, err := json.Marshal(arguments)
+	if err != nil {
+		return err
+	}
+	deadline := c.Duration("deadline")
+	if c.IsSet("deadline") && deadline < time.Second && !c.Bool("plan") {
+		return usageError("--deadline must be at least 1s")
+	}
+	conn, executor, done, err := connectOrigin(c)
+	if err != nil {
+		return err
+	}
+	defer done()
+	req := api.CommandRequest{Kind: kind, Args: encoded, Executor: executor, OnDisconnect: c.String("on-disconnect")}
+	if c.Bool("plan") {
+		plan, err := limited(c, slow, func(ctx context.Context) (api.CommandPlan, error) { return conn.Plan(ctx, req) })
+		if err != nil {
+			return err
+		}
+		return show(p, c, plan, p.plan)
+	}
+	req.Timeout = int64(deadline.Seconds())
+	command, err := limited(c, slow, func(ctx context.Context) (api.Command, error) { return conn.Run(ctx, req) })
+	switch {
+	case err != nil:
+		return err
+	case c.Bool("detach"):
+		return show(p, c, command, func(command api.Command) error {
+			p.printf("command %d\n", command.ID)
+			return nil
+		})
+	case executor != "": // the ID belongs to the local journal
+		return p.watch(c, conn, command.ID, "")
+	}
+	return p.watch(c, conn, command.ID, c.String("host"))
+}
+
+func (p *program) plan(plan api.CommandPlan) error {
+	p.field("runs on", plan.Host)
+	rows, total := [][]string{}, int64(0)
+	for _, v := range plan.Volumes {
+		total += v.Bytes
+		rows = append(rows, []string{v.Volume, v.Guest, v.Disk, v.Tier, v.To, api.FormatSize(v.Bytes), v.Reason})
+	}
+	p.field("to copy", exactSize(total))
+	p.printf("\n")
+	return p.table("VOLUME|GUEST|DISK|TIER|TO|COPY|REASON", rows)
+}
+
+// outcome prints the result of a finished command.
+func (p *program) outcome(c api.Command) error {
+	p.paragraph("", fmt.Sprintf("%s (command %d)", cell(result(c)), c.ID))
+	return nil
+}
+
+// verdict returns an error unless the command has succeeded.
+func verdict(c api.Command) error {
+	switch model.CommandState(c.State) {
+	case model.StateCompleted, model.StateReconciled:
+		if c.Error == "" {
+			return nil
+		}
+		fallthrough
+	case model.StateFailed:
+		return api.NewError(api.KindInternal, fmt.Sprintf("command %d failed: %s", c.ID, result(c)))
+	}
+	return api.NewError(api.KindUnknown, fmt.Sprintf("command %d has not finished (%s) and its result is unknown; see `virtlvm command show %d`", c.ID, c.State, c.ID))
+}

@@ -1,0 +1,129 @@
+package cli
+
+import (
+	"cmp"
+
+	"github.com/urfave/cli/v2"
+
+	"virtlvm/internal/api"
+	"virtlvm/internal/cli/parse"
+)
+
+// allocationFlags adds the options of commands that allocate space.
+func allocationFlags(flags ...cli.Flag) []cli.Flag {
+	return backgroundFlags(append(flags,
+		boolFlag("zero", "Zero the new space of a raw volume even if the storage does not offload zeroing"),
+		boolFlag("no-zero", "Do not zero the new space; a guest can then read data of deleted volumes"),
+	)...)
+}
+
+func zeroing(c *cli.Context) api.Zeroing {
+	return api.Zeroing{Zero: c.Bool("zero"), NoZero: c.Bool("no-zero")}
+}
+
+// sizeOption reads --size, which is required.
+func sizeOption(c *cli.Context) (parse.Amount, error) {
+	if err := required(c, "size"); err != nil {
+		return parse.Amount{}, err
+	}
+	size, err := parse.Size(c.String("size"))
+	if err != nil {
+		return size, usageError("%v", err)
+	}
+	return size, nil
+}
+
+func (p *program) volumeCreateCommand() *cli.Command {
+	return spec{
+		name:    "volume create",
+		args:    "VOLUME",
+		summary: "Create a volume",
+		text: "Creates a logical volume with autoactivation disabled and wipes its beginning. The creating host retains the " +
+			"lock until a guest on any host needs the volume. If creation fails, the incomplete volume is removed.\n\n" +
+			"A raw volume is rounded up to whole extents. A qcow2 volume is large enough for the fully allocated image. A " +
+			"template is a volume with the tag `virtlvm.shared`.",
+		example: "virtlvm volume create vg_san/vm1 --size 20G",
+		needs:   "--size SIZE",
+		flags: allocationFlags(
+			valueFlag("size", "Virtual `SIZE`, such as 20G", "with --backing, the size of the template"),
+			formatFlag("format", "the volume", "raw, or qcow2 with --backing"),
+			valueFlag("backing", "Use the template `VOLUME` as the backing image", ""),
+			formatFlag("backing-format", "the template", "as tagged, otherwise qcow2"),
+		),
+		run: func(c *cli.Context, args []string) error {
+			create := api.CreateArgs{Volume: args[0], Format: c.String("format"), Backing: c.String("backing"), BackingFormat: c.String("backing-format"), Zeroing: zeroing(c)}
+			if c.String("size") != "" || create.Backing == "" {
+				size, err := sizeOption(c)
+				if err != nil {
+					return err
+				}
+				if size.Sign < 0 {
+					return usageError("invalid size %q: it must be greater than zero", c.String("size"))
+				}
+				create.Size = size.Bytes
+			}
+			return p.submit(c, api.KindVolumeCreate, create)
+		},
+	}.command()
+}
+
+func (p *program) volumeResizeCommand() *cli.Command {
+	return spec{
+		name:    "volume resize",
+		args:    "VOLUME",
+		summary: "Grow or shrink a volume",
+		text: "Changes the virtual size of a volume. A running guest sees the new size immediately; its partitions and file " +
+			"systems are not resized. Unless --host is specified, the command runs on the host that holds the volume.\n\n" +
+			"Shrinking requires --shrink and a guest that is shut off. Data beyond the new size is lost. For qcow2, the " +
+			"image shrinks but the logical volume does not.",
+		example: "virtlvm volume resize vg_san/vm1 --size +10G",
+		needs:   "--size [+|-]SIZE",
+		flags: allocationFlags(
+			valueFlag("size", "New virtual `SIZE`, or with a sign the amount to add or remove", ""),
+			boolFlag("shrink", "Allow a smaller size"),
+			yesFlag(),
+			formatFlag("format", "the volume", declaredFormat),
+		),
+		run: func(c *cli.Context, args []string) error {
+			size, err := sizeOption(c)
+			if err != nil {
+				return err
+			}
+			if size.Sign < 0 || size.Sign == 0 && c.Bool("shrink") {
+				if size.Bytes, err = shrunkSize(c, args[0], size); err != nil {
+					return err
+				}
+				if err := p.confirmLoss(c, args[0], "Shrink volume %s to "+api.FormatSize(size.Bytes)+"? Data beyond that size will be lost."); err != nil {
+					return err
+				}
+			}
+			return p.submit(c, api.KindVolumeResize, api.ResizeArgs{
+				Volume: args[0], Size: size.Bytes, Add: size.Sign > 0, Shrink: c.Bool("shrink"), Format: c.String("format"), Zeroing: zeroing(c),
+			})
+		},
+	}.command()
+}
+
+// shrunkSize returns the absolute size after shrinking. It refuses sizes that mean something else to lvreduce.
+func shrunkSize(c *cli.Context, volume string, size parse.Amount) (int64, error) {
+	switch {
+	case !c.Bool("shrink"):
+		return 0, usageError("a negative size discards data at the end of %s; specify --shrink to allow this", volume)
+	case size.Unitless && size.Bytes < 1<<20:
+		return 0, usageError("refusing to shrink %s: --size has no unit; specify one, such as %[2]sM or %[2]sG", volume, c.String("size"))
+	case size.Sign == 0 && size.Decimal:
+		return 0, usageError("refusing to shrink %s to %s: virsh reads this unit as a power of 1000, and LVM as a power of 1024; specify a unit such as MiB or GiB, or %dB", volume, c.String("size"), size.Bytes)
+	case size.Sign == 0:
+		return size.Bytes, nil
+	}
+	v, err := askCluster(c, getVolume(volume))
+	switch {
+	case err != nil:
+		return 0, err
+	case v.VirtualSize == 0 || cmp.Or(c.String("format"), format(v)) != format(v):
+		return 0, usageError("cannot determine the virtual size of %s; specify an absolute --size", volume)
+	case size.Bytes >= v.VirtualSize:
+		return 0, usageError("cannot shrink %s by %s: its size is %s", volume, api.FormatSize(size.Bytes), api.FormatSize(v.VirtualSize))
+	}
+	return v.VirtualSize - size.Bytes, nil
+}
