@@ -37,6 +37,11 @@ func (l *Locks) Transfer(ctx context.Context, req api.TransferRequest, by string
 	if err != nil {
 		return result, err
 	}
+	if req.To != l.Host {
+		hosts, _ := l.Leases.Hosts(ctx, vols[0].VG) // checkTarget reports a failure for each volume
+		req.To = canonicalName(hosts, req.To)
+		result.To = req.To
+	}
 	argv := []string{"virtlvm", "lock", "transfer"}
 	if req.Guest != "" {
 		argv = append(argv, "--guest", req.Guest)

@@ -34,6 +34,7 @@ func (l *Locks) Where(ctx context.Context, name, op, on string) (api.Endpoint, e
 	}
 	e := api.Endpoint{Volume: v.Name(), Op: op}
 	if on != "" {
+		on = canonicalName(hosts, on)
 		find := up
 		if l.Scope.Members(v.VG) != nil {
 			find = member
@@ -132,7 +133,9 @@ func unreachableNote(silent []string) string {
 
 // member finds a reachable member of a VG without lvmlockd.
 func member(vg string, hosts map[int]lease.Host, name string) (lease.Host, error) {
+	var names []string
 	for _, h := range hosts {
+		names = append(names, h.Name)
 		switch {
 		case h.Name == name && h.State == model.HostLive:
 			return h, nil
@@ -140,7 +143,8 @@ func member(vg string, hosts map[int]lease.Host, name string) (lease.Host, error
 			return h, refused(api.KindUnreachable, "%s is a member of %s but is not responding", name, vg)
 		}
 	}
-	return lease.Host{}, refused(api.KindNotFound, "%s is not a member of %s", name, vg)
+	slices.Sort(names)
+	return lease.Host{}, refused(api.KindNotFound, "%s is not a member of %s; members: %s", name, vg, strings.Join(names, ", "))
 }
 
 // up finds the one live host of that name in a lockspace.

@@ -33,7 +33,7 @@ func TestFailureNamesItsCause(t *testing.T) {
 		f.ExpectLine("lvchange -aey vg/a").Stderr(tt.stderr).Exit(5)
 		err := lvm.New(f, "/sys").Activate(t.Context(), model.ModeEX, "vg/a")
 		require.ErrorContains(t, err, tt.want)
-		assert.NotRegexp(t, "activationmode|removemissing|#|does not run", err.Error()+lvm.Messages(tt.stderr))
+		assert.NotRegexp(t, "activationmode|removemissing|#|is not running", err.Error()+lvm.Messages(tt.stderr))
 	}
 }
 

@@ -108,7 +108,7 @@ func TestStuckCommandStopsItsGroupAlone(t *testing.T) {
 		refused(t, h, "vg_san is stuck: 'lvchange -aey vg_san/vm1'")
 		assert.Less(t, time.Since(began), time.Second, "at once")
 		require.NoError(t, h.Virt.Start(ctx, "vm2"), "other volume groups go on")
-		assert.Contains(t, h.Engine().Status(ctx).VGs[1].Stuck+h.Engine().Status(ctx).VGs[0].Stuck, "has not ended")
+		assert.Contains(t, h.Engine().Status(ctx).VGs[1].Stuck+h.Engine().Status(ctx).VGs[0].Stuck, "has been running for")
 
 		// Of what ends there meanwhile is not known that it is off.
 		before := h.now()

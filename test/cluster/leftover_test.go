@@ -151,7 +151,7 @@ func TestIsolatedLeftOverStaysSo(t *testing.T) {
 	require.NoError(t, err)
 	a.StopDaemon()
 	a.StartDaemon()
-	problem(t, a, "is out of date and isolated from its volumes")
+	problem(t, a, "is stale and isolated from its volumes")
 	require.NoError(t, a.Virt.Destroy(ctx, "vm1"))
 	ends(t, a, "un")
 	require.NoError(t, a.Virt.Start(ctx, "vm1"))

@@ -241,7 +241,7 @@ func TestTransferIdle(t *testing.T) {
 		require.NoError(t, err)
 		last := slices.IndexFunc(rows, func(c api.Command) bool { return c.Kind == "lock transfer" })
 		require.GreaterOrEqual(t, last, 0)
-		assert.Equal(t, []string{"virtlvm", "lock", "transfer", "vg_san/two", "--to", "kvm-a"}, rows[last].Argv)
+		assert.Equal(t, []string{"virtlvm", "lock", "transfer", "vg_san/two", "--to-host", "kvm-a"}, rows[last].Argv)
 		assert.Equal(t, "FAILED", rows[last].State)
 		for _, h := range []*Host{a, b, o} {
 			ended(t, h)
@@ -272,10 +272,10 @@ func TestTransferRefused(t *testing.T) {
 	refusedMove(t, o, "kvm-b", "vg_san/tagged", api.KindUnsupported, "is tagged virtlvm.shared")
 
 	refusedMove(t, o, "kvm-x", "vg_san/open", api.KindNotFound, "host kvm-x is not in the lockspace of vg_san; live hosts: kvm-a, kvm-b, kvm-c")
-	refusedMove(t, o, "kvm-a", "vg_san/none", api.KindNotFound, "there is no volume none")
+	refusedMove(t, o, "kvm-a", "vg_san/none", api.KindNotFound, "volume none does not exist")
 	refusedMove(t, o, "kvm-a", "vg_none/x", api.KindNotFound, "volume group vg_none was not found")
 	refusedMove(t, o, "kvm-a", "vg_plain/x", api.KindOutOfScope, "not managed by virtlvm")
-	refusedMove(t, o, "-oProxyCommand=x", "vg_san/open", api.KindBadRequest, "is not a name of a host")
+	refusedMove(t, o, "-oProxyCommand=x", "vg_san/open", api.KindBadRequest, "is not a valid host name")
 	refusedMove(t, o, "kvm-a", "../x", api.KindBadRequest, "invalid logical volume")
 	for _, req := range []api.TransferRequest{{To: "kvm-a"}, {To: "kvm-a", Guest: "vm1", Volumes: []string{"vg_san/open"}}} {
 		_, err = o.Locks().Transfer(ctx, req, "test")

@@ -169,7 +169,7 @@ func TestANameThatChangesDuringAStart(t *testing.T) {
 		lvs(t, c, "vm1")
 		c.Advance(10 * time.Second)
 	}))
-	require.ErrorContains(t, <-waits, "vg_san/vm1 was replaced by a different volume")
+	require.ErrorContains(t, <-waits, "vg_san/vm1 was replaced or removed while the guest was starting")
 	assert.Equal(t, "un", a.Mode("vm1"))
 	require.NoError(t, a.Virt.Start(ctx, "vm1"))
 }

@@ -45,7 +45,7 @@ func TestWhere(t *testing.T) {
 	a.StopDaemon()
 	assert.Equal(t, "kvm-a, up, no host holds it; kvm-a is the first live host in vg_san (no response from kvm-a)", where(o, "vg_san/free", "", ""))
 	id := fault(t, c, san.Fault{Kind: san.FaultExit, Host: "kvm-c", Tool: "sanlock", Match: "direct", ExitCode: 1})
-	assert.Contains(t, where(o, "vg_san/free", "", ""), "unknown: it is not known who holds vg_san/free: ")
+	assert.Contains(t, where(o, "vg_san/free", "", ""), "unknown: cannot determine who holds vg_san/free: ")
 	require.NoError(t, c.SAN.ClearFaults(id))
 	a.StartDaemon()
 
