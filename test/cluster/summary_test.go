@@ -38,9 +38,8 @@ func TestStatusCountsVolumesImmediately(t *testing.T) {
 		}
 		return n
 	}
-	before := count()
-	r.mustAsk(r.a, api.KindVolumeCreate, api.CreateArgs{Volume: "vg_two/new", Size: rigSize}).end()
-	assert.Equal(t, before+1, count())
-	r.mustAsk(r.a, api.KindVolumeDelete, api.DeleteArgs{Volume: "vg_two/new"}).end()
-	assert.Equal(t, before, count())
+	r.mustAsk(r.a, api.KindVolumeCreate, api.CreateArgs{Volume: "vg_san/new", Size: rigSize}).end()
+	assert.Equal(t, 2, count(), "vm1 and the new volume")
+	r.mustAsk(r.a, api.KindVolumeDelete, api.DeleteArgs{Volume: "vg_san/new"}).end()
+	assert.Equal(t, 1, count())
 }
