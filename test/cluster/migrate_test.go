@@ -340,7 +340,7 @@ func TestSavedAndRunElsewhere(t *testing.T) {
 	require.ErrorContains(t, startSaved(a), "vg_san/vm1 is held exclusively by kvm-b")
 	// libvirt would take the guest in and keep the image, for its next start.
 	require.ErrorContains(t, fakevirt.Migrate(ctx, b.Virt, a.Virt, "vm1", fakevirt.MigrateOptions{}),
-		"the guest has an outdated managed save image on kvm-a")
+		"the guest has an outdated managed-save image on kvm-a")
 	ends(t, a, "un")
 	ends(t, b, "ex")
 	require.NoError(t, b.Virt.Destroy(ctx, "vm1"))

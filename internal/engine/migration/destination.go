@@ -372,7 +372,7 @@ func (dst *Destination) notSaved(guest string) error {
 	}
 	if saved {
 		return api.NewError(api.KindInUse, fmt.Sprintf(
-			"the guest has an outdated managed save image on %s, and restoring it at the next start would corrupt its disks; run 'virsh managedsave-remove %s' on %s first",
+			"the guest has an outdated managed-save image on %s, and restoring it at the next start would corrupt its disks; run 'virsh managedsave-remove %s' on %s first",
 			dst.Host, message.Quote(guest), dst.Host))
 	}
 	return nil

@@ -47,7 +47,7 @@ func unsafeClaims(e *env) {
 	e.claimed(v, held{e.a.Name: cluster.ModeEX})
 
 	require.NoError(e, e.a.Kill())
-	e.refused(e.b, "claims", e.a.Name+" is a member of "+unclaimed+" and does not say", "virtlvm host fenced "+e.a.Name)
+	e.refused(e.b, "claims", e.a.Name+", a member of "+unclaimed+", did not report its claims", "virtlvm host fenced "+e.a.Name)
 	e.Logf("%s", e.must(e.b, "virtlvm host fenced "+e.a.Name))
 	require.Equal(e, api.CheckWarn, e.results(e.b)["lvm.claims"].State)
 	e.start(e.b, "claims")

@@ -126,7 +126,7 @@ func lockShow(e *env) {
 // moves runs `virtlvm lock transfer` on a host.
 func (e *env) moves(on *cluster.Host, v cluster.Volume, to *cluster.Host, options ...string) cluster.Result {
 	e.Helper()
-	line := strings.Join(append([]string{"virtlvm --json lock transfer", v.Full(), "--to", to.Name}, options...), " ")
+	line := strings.Join(append([]string{"virtlvm --json lock transfer", v.Full(), "--to-host", to.Name}, options...), " ")
 	r, err := on.Run(e.ctx, line)
 	require.NoError(e, err)
 	e.Logf("%s on %s: exit %d after %.1f s %s", line, on.Name, r.Exit, r.Duration.Seconds(), r.Output())

@@ -108,7 +108,7 @@ func snapshotRunning(e *env) {
 	guest, v := e.running()
 	require.NoError(e, e.a.WriteDisk(e.ctx, guest, 0, 0x51, 8<<20, length))
 	snap := cluster.Volume{Name: "monday"}
-	e.Log(e.must(e.b, "virtlvm volume snapshot "+v.Full()+" --to "+snap.Full()+" --host "+e.a.Name))
+	e.Log(e.must(e.b, "virtlvm volume snapshot "+v.Full()+" --to-volume "+snap.Full()+" --host "+e.a.Name))
 	made, err := e.c.Volumes(e.ctx, "monday")
 	require.NoError(e, err)
 	snap = made[0]

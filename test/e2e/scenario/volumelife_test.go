@@ -40,7 +40,7 @@ func (e *env) unmake(names ...string) {
 	for _, name := range names {
 		full := cluster.Volume{Name: name}.Full()
 		for _, h := range e.hosts {
-			e.must(h, "virtlvm deactivate "+full+" 2>/dev/null || true")
+			e.must(h, "virtlvm volume deactivate "+full+" 2>/dev/null || true")
 		}
 		e.must(e.a, fmt.Sprintf("! lvs %[1]s >/dev/null 2>&1 || lvremove -qq -y %[1]s", full))
 	}
@@ -66,7 +66,7 @@ func createFromElsewhere(e *env) {
 	require.Equal(e, "qcow2", shown.Format)
 
 	for options, want := range map[string]string{
-		"--size 900T": "too little room", "--size 8M --backing " + e.one.Full(): "is no template",
+		"--size 900T": "not enough free space", "--size 8M --backing " + e.one.Full(): "is not a template",
 	} {
 		r, err := e.b.Run(e.ctx, "virtlvm volume create vg_san/none "+options+" --host "+e.a.Name)
 		require.NoError(e, err)
@@ -115,7 +115,7 @@ func attachLive(e *env) {
 	require.Contains(e, r.Stderr, "Cannot access storage file")
 	require.NoError(e, cluster.Eventually(e.ctx, time.Minute, func() error {
 		r, err := e.a.Run(e.ctx, "virtlvm status")
-		if err == nil && !strings.Contains(r.Stdout, "'virtlvm guest attach GUEST "+data.Full()+"' does") {
+		if err == nil && !strings.Contains(r.Stdout, "'virtlvm guest attach GUEST "+data.Full()+"'") {
 			err = fmt.Errorf("the status explains nothing:\n%s", r.Output())
 		}
 		return err
@@ -144,7 +144,7 @@ func growRunning(e *env) {
 	r, err := e.b.Run(e.ctx, "virtlvm volume resize "+raw.Full()+" --size 8M --shrink")
 	require.NoError(e, err)
 	require.NotZero(e, r.Exit)
-	require.Contains(e, r.Stderr, "a disk is made smaller only while its guest is off")
+	require.Contains(e, r.Stderr, "cannot shrink "+raw.Full()+" while guest "+guest+" is running")
 	// Its content is frozen by a managed-save image.
 	e.must(e.a, "virsh -q managedsave "+guest)
 	e.released(raw, image)
@@ -162,7 +162,7 @@ func growRunning(e *env) {
 func template(e *env) {
 	defer e.unmake("kid1", "kid2", "tpl")
 	tpl := e.make(e.a, "tpl", "--size", "16M", "--format", "qcow2")
-	e.must(e.a, "virtlvm deactivate "+tpl.Full())
+	e.must(e.a, "virtlvm volume deactivate "+tpl.Full())
 	e.must(e.b, "lvchange --addtag virtlvm.shared "+tpl.Full())
 	kids := []cluster.Volume{e.make(e.a, "kid1", "--backing", tpl.Full()), e.make(e.b, "kid2", "--backing", tpl.Full(), "--size", "24M")}
 	e.released(tpl)
@@ -177,7 +177,7 @@ func template(e *env) {
 	var shown api.Volume
 	require.NoError(e, e.b.Ask(e.ctx, &shown, "volume", "show", tpl.Full()))
 	require.Equal(e, []string{kids[0].Full(), kids[1].Full()}, shown.Children)
-	for _, command := range []string{"virtlvm deactivate " + tpl.Full(), "lvremove -y " + tpl.Full(), "virtlvm volume resize " + tpl.Full() + " --size +16M"} {
+	for _, command := range []string{"virtlvm volume deactivate " + tpl.Full(), "lvremove -y " + tpl.Full(), "virtlvm volume resize " + tpl.Full() + " --size +16M"} {
 		r, err := e.a.Run(e.ctx, command)
 		require.NoError(e, err)
 		require.NotZero(e, r.Exit, command)
@@ -187,13 +187,13 @@ func template(e *env) {
 	require.NoError(e, cluster.Eventually(e.ctx, time.Minute, func() error { return e.check(e.a, tpl, cluster.ModeOff) }))
 	e.holds(e.b, tpl, cluster.ModeSH)
 	// An operator's own hold on it stays while a child runs on the other host.
-	e.must(e.a, "virtlvm activate --shared "+tpl.Full())
-	r, err := e.a.Run(e.ctx, "virtlvm deactivate "+tpl.Full())
+	e.must(e.a, "virtlvm volume activate --shared "+tpl.Full())
+	r, err := e.a.Run(e.ctx, "virtlvm volume deactivate "+tpl.Full())
 	require.NoError(e, err)
 	require.NotZero(e, r.Exit)
-	require.Contains(e, r.Stderr, "is the template below "+kids[1].Full())
+	require.Contains(e, r.Stderr, "is the backing image of "+kids[1].Full())
 	e.destroy(e.b, "kid2")
 	e.released(kids...)
-	e.must(e.a, "virtlvm deactivate "+tpl.Full())
+	e.must(e.a, "virtlvm volume deactivate "+tpl.Full())
 	e.released(tpl)
 }
