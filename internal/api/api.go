@@ -1,59 +1,53 @@
-// Package api is the wire between the hook, the CLI, other hosts and the daemon:
-// routes, request and answer structs, error kinds and their exit codes.
-// The wire is HTTP/1.1 with JSON bodies on a unix socket. Standard library only:
-// the hook is linked with nothing else.
+// Package api defines the routes, messages and errors that the hook, the CLI, peers and the daemon exchange as
+// JSON over HTTP. It uses only the standard library, because the hook links it. The comments on client messages
+// are published in docs/openapi.yaml; test/openapi describes the conventions.
 package api
 
-// Protocol version. A peer or client one minor version apart still works; another
-// major version does not.
+// Protocol version. Peers and clients are compatible within one minor version.
 const (
 	ProtocolMajor = 1
 	ProtocolMinor = 0
 )
 
-// Default places. Each can be changed for tests in the daemon's configuration.
+// Default paths.
 const (
 	// SocketPath is the socket for root and the group virtlvm.
-	SocketPath = "/run/virtlvm/virtlvm.sock"
-	// ReadOnlySocketPath answers GET requests only, for everybody.
-	ReadOnlySocketPath = "/run/virtlvm/virtlvm-ro.sock"
-	// SpoolDir keeps hook events that the daemon could not take, until it can.
-	SpoolDir = "/var/lib/virtlvm/spool"
+	SocketPath         = "/run/virtlvm/virtlvm.sock"
+	ReadOnlySocketPath = "/run/virtlvm/virtlvm-ro.sock" // queries from any user
+	SpoolDir           = "/var/lib/virtlvm/spool"       // hook events that wait for the daemon
 	// HookSettingsPath is written by the daemon for the hook: see HookSettings.
 	HookSettingsPath = "/run/virtlvm/hook.json"
-	// BreakGlassPath switches virtlvm off for starts while the file exists: the
-	// hook then allows every operation and only tells the daemon about it.
+	// While this file exists, the hook allows every operation and only notifies the daemon.
 	BreakGlassPath = "/etc/virtlvm/break-glass"
 )
 
-// Routes. {id} is a command id, a positive integer.
+// Client routes. docs/openapi.yaml describes their parameters.
 const (
 	RouteVersion    = "/v1/version"            // GET -> Version
+	RouteOpenAPI    = "/v1/openapi.yaml"       // GET -> the specification
 	RouteHook       = "/v1/hook"               // POST HookCall -> HookVerdict; root only
 	RouteStatus     = "/v1/status"             // GET -> Status
 	RouteVolumes    = "/v1/volumes"            // GET ?vg=NAME -> []Volume
 	RouteGuests     = "/v1/guests"             // GET -> []Guest
-	RouteCommands   = "/v1/commands"           // GET ?limit=N&before=ID&state=STATE&since=TIME -> []Command, newest first; POST: see command.go
-	RouteCommand    = "/v1/commands/{id}"      // GET ?fresh=1&wait=1 -> Command; fresh: the executor is asked first; wait: up to 1 s for the end
+	RouteCommands   = "/v1/commands"           // GET -> []Command; POST CommandRequest -> Command
+	RouteCommand    = "/v1/commands/{id}"      // GET -> Command
 	RouteHooks      = "/v1/hooks"              // GET ?limit=N&guest=NAME -> []HookRecord, newest first
 	RouteActivate   = "/v1/volumes/activate"   // POST VolumeRequest -> Command
 	RouteDeactivate = "/v1/volumes/deactivate" // POST VolumeRequest -> Command
 )
 
-// Version answers RouteVersion.
+// Version identifies a build and its protocol.
 type Version struct {
 	Version       string `json:"version"`        // release, such as "0.1.0"
-	Commit        string `json:"commit"`         // git commit it was built from, or "unknown"
-	Schema        int    `json:"schema"`         // database schema number
-	ProtocolMajor int    `json:"protocol_major"` // see ProtocolMajor
-	ProtocolMinor int    `json:"protocol_minor"`
-	// Host is the name of the daemon's host among its peers; empty from a client.
-	Host string `json:"host,omitempty"`
-	// Peer is the name under which the caller is known, on the peer socket only.
-	Peer string `json:"peer,omitempty"`
+	Commit        string `json:"commit"`         // Git commit, or "unknown"
+	Schema        int    `json:"schema"`         // journal schema version
+	ProtocolMajor int    `json:"protocol_major"` // incremented for incompatible changes
+	ProtocolMinor int    `json:"protocol_minor"` // adjacent minor versions are compatible
+	Host          string `json:"host,omitempty"` // name of the daemon's host in the cluster
+	Peer          string `json:"peer,omitempty"` // the caller's host name; only on the peer socket
 }
 
-// HookSettings is what the hook must know without the daemon.
+// HookSettings is the configuration that the hook reads without contacting the daemon.
 type HookSettings struct {
 	// DeadlineSeconds bounds the time that a hook call waits without progress.
 	DeadlineSeconds int `json:"deadline_seconds"`
@@ -67,8 +61,7 @@ const (
 	DefaultHookMaxWaitSeconds  = 600
 )
 
-// Stamp tells when an event happened and under which libvirtd, so that a stale or
-// replayed event is never taken for a fresh one.
+// Stamp records when an event occurred and under which libvirtd, so that stale events can be detected.
 type Stamp struct {
 	// BootID is /proc/sys/kernel/random/boot_id, trimmed.
 	BootID string `json:"boot_id"`
@@ -89,8 +82,7 @@ type HookCall struct {
 	Op    string `json:"op"`
 	SubOp string `json:"sub_op"`
 	Extra string `json:"extra"`
-	// UUID of the guest where the XML could be read, else empty. Spooled events
-	// carry it instead of the XML, so that no secret reaches the disk.
+	// guest UUID; spooled events store it instead of the XML, which can contain secrets
 	UUID string `json:"uuid,omitempty"`
 	// XML is the domain XML as it came on stdin; empty in spooled events.
 	XML []byte `json:"xml,omitempty"`
@@ -102,8 +94,8 @@ type HookCall struct {
 	Spooled bool `json:"spooled,omitempty"`
 }
 
-// Verdicting reports whether libvirt waits for our verdict on op and honours it.
-// All other operations (reconnect, stopped, release, unknown ones) must never fail.
+// Verdicting reports whether op may be refused. Other operations (reconnect, stopped, release, unknown ones) must
+// never fail.
 func Verdicting(op string) bool {
 	switch op {
 	case "prepare", "start", "started", "migrate", "restore", "attach":
@@ -112,19 +104,16 @@ func Verdicting(op string) bool {
 	return false
 }
 
-// HookVerdict answers RouteHook.
+// HookVerdict is the daemon's decision on a hook call.
 type HookVerdict struct {
 	Allow bool `json:"allow"`
 	// Message is one line for the administrator, present when Allow is false.
 	Message string `json:"message,omitempty"`
-	// XML replaces the domain XML on stdout (operations `migrate` and `restore`
-	// only); empty: print nothing.
-	XML []byte `json:"xml,omitempty"`
+	XML     []byte `json:"xml,omitempty"` // replacement domain XML, for migrate and restore only
 }
 
-// VolumeRequest asks to activate or deactivate one volume on this host for an
-// operator.
+// VolumeRequest activates or deactivates a volume on this host.
 type VolumeRequest struct {
 	Volume string `json:"volume"`         // "vg/lv"
-	Mode   string `json:"mode,omitempty"` // "ex" (default) or "sh"; activate only
+	Mode   string `json:"mode,omitempty"` // lock mode for activation, one of "ex", "sh"; exclusive by default
 }

@@ -7,42 +7,42 @@ const (
 	RoutePeerCheck = "/v1/peer/check" // GET -> CheckReport; for other hosts
 )
 
-// Outcomes of a check, as virt-host-validate(1) has them.
+// Check outcomes, as in virt-host-validate(1).
 const (
 	CheckPass = "PASS"
-	CheckWarn = "WARN" // works, with a limit or a risk that is named; or could not be judged
+	CheckWarn = "WARN" // works with a stated limit or risk, or could not be determined
 	CheckFail = "FAIL" // does not work, or is not safe
-	CheckSkip = "SKIP" // does not apply here, or what it needs is itself a FAIL
+	CheckSkip = "SKIP" // not applicable, or a prerequisite failed
 )
 
-// CheckReport is what the checks say of one host.
+// CheckReport contains the check results of one host.
 type CheckReport struct {
 	Host    string        `json:"host"`
-	HostID  int           `json:"host_id,omitempty"` // sanlock's, from lvmlocal.conf; 0: not set or not known
+	HostID  int           `json:"host_id,omitempty"` // sanlock host ID from lvmlocal.conf; absent if unset or unknown
 	Version string        `json:"version"`
-	Alone   bool          `json:"alone,omitempty"` // virtlvmd did not run; some checks need it
+	Alone   bool          `json:"alone,omitempty"` // virtlvmd was not running, so some checks were skipped
 	Results []CheckResult `json:"results"`
 }
 
-// CheckResult is one line.
+// CheckResult is the outcome of one check.
 type CheckResult struct {
 	ID      string   `json:"id"`    // such as "lvm.host_id"; stable
 	Group   string   `json:"group"` // "LVM", "sanlock", "libvirt", ...
-	Title   string   `json:"title"` // what follows "Checking"
-	State   string   `json:"state"` // CheckPass, ...
+	Title   string   `json:"title"` // what was checked
+	State   string   `json:"state"` // one of "PASS", "WARN", "FAIL", "SKIP"
 	Detail  string   `json:"detail,omitempty"`
-	Fix     string   `json:"fix,omitempty"`     // what an administrator can do
-	Repairs []Repair `json:"repairs,omitempty"` // what `check --fix` would run
+	Fix     string   `json:"fix,omitempty"`     // recommended action
+	Repairs []Repair `json:"repairs,omitempty"` // available automatic repairs
 }
 
-// Repair is a safe command that `check --fix` runs after asking.
+// Repair is a safe corrective command that a check offers.
 type Repair struct {
-	ID   string   `json:"id"` // names it in a RepairRequest, such as "lvm.autoactivation:vg_san"
+	ID   string   `json:"id"` // such as "lvm.autoactivation:vg_san"
 	Argv []string `json:"argv"`
 }
 
-// RepairRequest asks for one repair. What it runs is decided by the daemon, which looks
-// again first: a repair that is no longer needed is not_found.
+// RepairRequest selects a repair. The daemon repeats the check first and returns not_found if the repair is no
+// longer needed.
 type RepairRequest struct {
 	ID string `json:"id"`
 }

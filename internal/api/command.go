@@ -5,76 +5,72 @@ import (
 	"time"
 )
 
-// Routes of commands that go on by themselves, beside RouteCommands, which also takes POST
-// CommandRequest -> 202 Command. {id} is the id of a row in the journal of the host that is
-// asked.
+// Routes for background commands. {id} is a command ID in the journal of the responding host.
 const (
-	RouteCommandPlan    = "/v1/commands/plan"         // POST CommandRequest -> CommandPlan: what it would do
+	RouteCommandPlan    = "/v1/commands/plan"         // POST CommandRequest -> CommandPlan
 	RouteCommandCancel  = "/v1/commands/{id}/cancel"  // POST CancelRequest -> Command
 	RouteCommandResolve = "/v1/commands/{id}/resolve" // POST ResolveRequest -> Command
-	// RouteEvents is GET ?after=ID&limit=N -> []Event, oldest first: those after the event ID,
-	// or the newest. With ?follow=1 a stream of server-sent events (WHATWG HTML, 9.2) that goes
-	// on; `id` is the event's, `data` an Event. Last-Event-ID works as ?after does.
-	RouteEvents = "/v1/events"
+	RouteEvents         = "/v1/events"                // GET -> []Event, or server-sent events
 )
 
-// Command is a row of the journal: a step (one LVM command), or a command with an origin and
-// an executor, of which each has a row.
+// Command is a journal record: a background command, or a step such as one LVM call. A background command has a
+// record on its origin and on its executor. It has ended once `finished` is present, and it succeeded if `error`
+// is then absent.
 type Command struct {
-	ID       int64     `json:"id"`
-	Kind     string    `json:"kind"`  // "activate", "deactivate", "query", ...
-	State    string    `json:"state"` // see model.CommandState
-	Argv     []string  `json:"argv"`
-	Targets  []string  `json:"targets"` // "vg/lv", ..., or the name of a guest
-	HookCall int64     `json:"hook_call,omitempty"`
-	Cause    string    `json:"cause"` // why it was run: "hook prepare vm1", "reconcile", "operator uid 0"
+	ID   int64  `json:"id"`   // unique on this host
+	Kind string `json:"kind"` // command type such as "volume.create", or step type such as "activate"
+	// One of "CREATED", "STARTED", "PROCESSING", "PROCESSING_IN_BACKEND", "COMPLETED", "FAILED", "TIMED_OUT",
+	// "INTERRUPTED", "DANGLED_IN_BACKEND", "RECONCILING", "RECONCILED", "RECONCILE_FAILED", "RECONCILE_RETRY",
+	// "RECONCILE_SKIPPED". The final states are COMPLETED, FAILED and RECONCILED.
+	State    string    `json:"state"`
+	Argv     []string  `json:"argv"`                // command line of a step
+	Targets  []string  `json:"targets"`             // affected volumes ("vg/lv") and guests
+	HookCall int64     `json:"hook_call,omitempty"` // ID of the hook call that caused the step
+	Cause    string    `json:"cause"`               // initiator, such as "hook prepare vm1" or "operator uid 0"
 	Created  time.Time `json:"created"`
 	Finished time.Time `json:"finished,omitzero"`
-	ExitCode int       `json:"exit_code"` // of the program; -1 when it did not run or did not end
+	ExitCode int       `json:"exit_code"` // exit status of a step's program; -1 if there is none
 	Stderr   string    `json:"stderr,omitempty"`
-	Error    string    `json:"error,omitempty"`   // our reading of the failure; why it was not done
-	Outcome  string    `json:"outcome,omitempty"` // what was observed afterwards
-	PID      int       `json:"pid,omitempty"`
+	Error    string    `json:"error,omitempty"`   // why the command failed
+	Outcome  string    `json:"outcome,omitempty"` // human-readable result
+	PID      int       `json:"pid,omitempty"`     // process ID of a step's program
 
-	// What follows is empty for a step.
+	// The remaining fields are empty for a step.
 
-	Side     string `json:"side,omitempty"`   // of this row: "local", "origin", "executor"
-	Origin   string `json:"origin,omitempty"` // host that was asked
-	Executor string `json:"executor,omitempty"`
-	Sequence int64  `json:"sequence,omitempty"` // of the request at its origin
-	// PeerState is what the executor has last said, in a row of the origin; PeerID its row.
-	PeerState    string          `json:"peer_state,omitempty"`
-	PeerID       int64           `json:"peer_id,omitempty"`
-	Args         json.RawMessage `json:"args,omitempty"`
+	Side         string          `json:"side,omitempty"`       // role of this host, one of "local", "origin", "executor"
+	Origin       string          `json:"origin,omitempty"`     // host that received the submission
+	Executor     string          `json:"executor,omitempty"`   // host that runs the command
+	Sequence     int64           `json:"sequence,omitempty"`   // request number, unique on the origin
+	PeerState    string          `json:"peer_state,omitempty"` // on the origin, the state that the executor last reported
+	PeerID       int64           `json:"peer_id,omitempty"`    // on the origin, the command's ID on the executor
+	Args         json.RawMessage `json:"args,omitempty"`       // arguments as submitted
 	Deadline     time.Time       `json:"deadline,omitzero"`
 	OnDisconnect string          `json:"on_disconnect,omitempty"` // "continue", "cancel"
-	Cancelled    string          `json:"cancelled,omitempty"`     // why it was asked to end
-	Why          string          `json:"why,omitempty"`           // why it is in this state
-	Changed      time.Time       `json:"changed,omitzero"`        // since when
-	Attempts     int             `json:"attempts,omitempty"`      // to find out what became of it
-	Next         time.Time       `json:"next,omitzero"`           // when that is tried again
+	Cancelled    string          `json:"cancelled,omitempty"`     // who requested cancellation, and why
+	Why          string          `json:"why,omitempty"`           // reason for the current state
+	Changed      time.Time       `json:"changed,omitzero"`        // time of the last state change
+	Attempts     int             `json:"attempts,omitempty"`      // number of attempts to determine the outcome
+	Next         time.Time       `json:"next,omitzero"`           // time of the next attempt
 	Progress     *Progress       `json:"progress,omitempty"`
-	Answer       json.RawMessage `json:"answer,omitempty"`
-	// Unacknowledged: the host at the other end does not know the answer yet.
-	Unacknowledged bool `json:"unacknowledged,omitempty"`
-	// History is what has happened to it, oldest first; in the answer to RouteCommand alone.
-	History []Transition `json:"history,omitempty"`
+	// Result of a successful command; the request schema of each command type names its type. Absent if an operator
+	// resolved the command or the executor did not report a result.
+	Answer         json.RawMessage `json:"answer,omitempty"`
+	Unacknowledged bool            `json:"unacknowledged,omitempty"` // the other host has not confirmed the result yet
+	History        []Transition    `json:"history,omitempty"`        // oldest first; omitted from listings
 }
 
-// Progress is how far a command has come.
+// Progress is the progress of a running command.
 type Progress struct {
-	Done  int64  `json:"done"`            // bytes
-	Total int64  `json:"total,omitempty"` // bytes; 0: not known
-	Speed int64  `json:"speed,omitempty"` // bytes per second; 0: not known
-	Phase string `json:"phase,omitempty"` // what is done just now
-	// Left is the time until it is done at this speed, in seconds; 0: not known.
-	Left int64     `json:"left,omitempty"`
-	At   time.Time `json:"at,omitzero"`
-	// Moved is when it last moved on.
-	Moved time.Time `json:"moved,omitzero"`
+	Done  int64     `json:"done"`            // bytes
+	Total int64     `json:"total,omitempty"` // bytes; absent if unknown
+	Speed int64     `json:"speed,omitempty"` // bytes per second; absent if unknown
+	Phase string    `json:"phase,omitempty"` // current activity
+	Left  int64     `json:"left,omitempty"`  // estimated seconds remaining; absent if unknown
+	At    time.Time `json:"at,omitzero"`     // time of the measurement
+	Moved time.Time `json:"moved,omitzero"`  // when the command last advanced
 }
 
-// Transition is one change of state; From and To are the same for a remark.
+// Transition is a state change, or a remark if both states are equal.
 type Transition struct {
 	Time  time.Time `json:"time"`
 	From  string    `json:"from"`
@@ -82,20 +78,20 @@ type Transition struct {
 	Cause string    `json:"cause,omitempty"`
 }
 
-// Event is a transition of any command of the journal.
+// Event is a transition of any command in the journal.
 type Event struct {
-	ID      int64     `json:"id"` // counts up
+	ID      int64     `json:"id"` // increasing, with gaps
 	Time    time.Time `json:"time"`
-	Command int64     `json:"command"`
+	Command int64     `json:"command"` // command ID
 	Kind    string    `json:"kind"`
 	Side    string    `json:"side"`
 	Targets []string  `json:"targets"`
-	From    string    `json:"from"`
-	To      string    `json:"to"`
+	From    string    `json:"from"` // previous state
+	To      string    `json:"to"`   // new state; unchanged for a remark
 	Cause   string    `json:"cause,omitempty"`
 }
 
-// CommandFilter says which rows of the journal are listed; the zero value: the newest of all.
+// CommandFilter selects journal records.
 type CommandFilter struct {
 	Limit  int
 	Before int64     // only rows with a smaller id; 0: from the newest
@@ -103,75 +99,76 @@ type CommandFilter struct {
 	Since  time.Time // only rows created since
 }
 
-// StateOpen is a state of a CommandFilter that stands for all that have not ended. The filter's
-// parameters of RouteCommands: limit, before, state (may be repeated), since (RFC 3339).
+// StateOpen matches every unfinished state in a CommandFilter.
 const StateOpen = "open"
 
-// CommandRequest asks for a command.
+// CommandRequest submits a background command.
 type CommandRequest struct {
 	Kind string          `json:"kind"`
 	Args json.RawMessage `json:"args"`
-	// Executor is the host that shall run it; empty: where it can be done, as far as its kind
-	// finds that out, else this one.
+	// Host that runs the command. By default the command type selects a suitable host, or else this one.
 	Executor string `json:"executor,omitempty"`
-	// Timeout in seconds; 0: what the kind thinks fit. It kills nothing: see virtlvmd(8).
-	Timeout      int64  `json:"timeout,omitempty"`
-	OnDisconnect string `json:"on_disconnect,omitempty"` // "continue" (default), "cancel"
+	// Seconds until the command is reported as overdue, at most 30 days. Expiry does not stop the command.
+	Timeout int64 `json:"timeout,omitempty"`
+	// Action when the executor loses its connection to the origin or its daemon stops, one of "continue", "cancel".
+	// The default is to continue. The client's own connection has no effect.
+	OnDisconnect string `json:"on_disconnect,omitempty"`
+	// IdempotencyKey is set by the server from HeaderIdempotencyKey and the caller's user ID.
+	IdempotencyKey string `json:"-"`
 }
 
-// CancelRequest asks a running command to end.
+// HeaderIdempotencyKey makes a submission safe to repeat.
+const HeaderIdempotencyKey = "Idempotency-Key"
+
+// CancelRequest cancels a running command.
 type CancelRequest struct {
-	Why string `json:"why,omitempty"`
+	Why string `json:"why,omitempty"` // reason, recorded in the journal
 }
 
-// ResolveRequest is a person's word on how a command has ended.
+// ResolveRequest sets the outcome of a command that virtlvm could not determine.
 type ResolveRequest struct {
-	As  string `json:"as"` // "completed", "failed"
-	Why string `json:"why"`
+	As  string `json:"as"`  // one of "completed", "failed"
+	Why string `json:"why"` // reason, recorded in the journal
 }
 
-// CommandSummary counts the commands that have not ended, but for steps.
+// CommandSummary counts the background commands that are still open.
 type CommandSummary struct {
-	Running    int `json:"running"`    // asked for or under way
-	Unresolved int `json:"unresolved"` // being found out
-	Skipped    int `json:"skipped"`    // given up: need a person
-	Unsent     int `json:"unsent"`     // ended, and the other host does not know it yet
+	Running    int `json:"running"`    // submitted or in progress
+	Unresolved int `json:"unresolved"` // being reconciled
+	Skipped    int `json:"skipped"`    // must be resolved by an operator
+	Unsent     int `json:"unsent"`     // ended, but not yet acknowledged by the other host
 }
 
-// Routes between an origin and an executor, on the peer socket. The caller's name is that of
-// its key.
+// Peer routes between the origin and the executor of a command.
 const (
 	RoutePeerCommand       = "/v1/peer/command"        // POST PeerCommand -> PeerReport; run it
 	RoutePeerCommandPlan   = "/v1/peer/command/plan"   // POST PeerPlan -> CommandPlan; it is not run
-	RoutePeerCommandAsk    = "/v1/peer/command/ask"    // POST PeerCommand -> PeerReport; how is it?
+	RoutePeerCommandAsk    = "/v1/peer/command/ask"    // POST PeerCommand -> PeerReport; status only
 	RoutePeerCommandAck    = "/v1/peer/command/ack"    // POST PeerAck -> {}; the origin has the answer
 	RoutePeerCommandNotice = "/v1/peer/command/notice" // POST PeerCommandNotice -> PeerCommandNoticeAnswer
 )
 
-// PeerPlan asks what a command would do.
+// PeerPlan requests a dry run.
 type PeerPlan struct {
 	Kind string          `json:"kind"`
 	Args json.RawMessage `json:"args"`
 }
 
-// PeerCommand is a command as an origin tells it to an executor, in full each time. Sent
-// twice, it is answered from the same row.
+// PeerCommand is the complete command, which the origin includes in every request. Repeating it is safe.
 type PeerCommand struct {
 	Sequence     int64           `json:"sequence"`
 	Kind         string          `json:"kind"`
 	Args         json.RawMessage `json:"args"`
-	Cause        string          `json:"cause"`   // who asked
+	Cause        string          `json:"cause"`   // initiator
 	Created      time.Time       `json:"created"` // by the origin's clock
-	Timeout      int64           `json:"timeout"` // seconds from now; 0: what the kind thinks fit
+	Timeout      int64           `json:"timeout"` // seconds from now; 0 selects the default
 	OnDisconnect string          `json:"on_disconnect"`
-	// Cancelled is why it shall end; empty: it shall not.
-	Cancelled string `json:"cancelled,omitempty"`
-	// Waits: what the executor still does by itself is left to it; the origin does not find out without it as long as
-	// it lives.
+	Cancelled    string          `json:"cancelled,omitempty"` // reason for cancellation, if requested
+	// Waits promises that the origin leaves recovery to the executor as long as the executor is alive.
 	Waits bool `json:"waits,omitempty"`
 }
 
-// PeerReport is an executor's row.
+// PeerReport is the executor's record of a command.
 type PeerReport struct {
 	ID       int64           `json:"id"`
 	State    string          `json:"state"`
@@ -181,11 +178,10 @@ type PeerReport struct {
 	Backend  bool            `json:"backend,omitempty"` // it runs outside of the daemon
 	Deadline int64           `json:"deadline"`          // seconds from now; below 0: passed
 	Progress *Progress       `json:"progress,omitempty"`
-	// Of a command that has ended.
-	Final   bool            `json:"final"`
-	Answer  json.RawMessage `json:"answer,omitempty"`
-	Error   string          `json:"error,omitempty"`
-	Outcome string          `json:"outcome,omitempty"`
+	Final    bool            `json:"final"` // the command has ended and the remaining fields are valid
+	Answer   json.RawMessage `json:"answer,omitempty"`
+	Error    string          `json:"error,omitempty"`
+	Outcome  string          `json:"outcome,omitempty"`
 }
 
 // PeerTarget is a target; see model.Target.
@@ -196,25 +192,21 @@ type PeerTarget struct {
 	Shared bool   `json:"shared,omitempty"`
 }
 
-// PeerAck says that the origin has what the executor knows of a command.
+// PeerAck confirms that the origin has received the result.
 type PeerAck struct {
 	Sequence int64 `json:"sequence"`
-	// Found, where the executor did not know: "completed" or "failed", as the origin or a
-	// person has found out. Empty: the answer was taken.
+	// Found is "completed" or "failed" if the origin or an operator determined the outcome instead of the executor.
 	Found string `json:"found,omitempty"`
 	Why   string `json:"why,omitempty"`
 }
 
-// PeerCommandNotice says that something has changed for these commands of the host that is
-// told: ask. It is only ever a hint.
+// PeerCommandNotice prompts the origin to poll these commands. It may be lost.
 type PeerCommandNotice struct {
 	Sequences []int64 `json:"sequences"`
 }
 
-// PeerCommandNoticeAnswer names those that the origin has no row of, or that have ended and are
-// acknowledged: nobody waits for their answer any more. Ended are others that have ended for the
-// origin, or that it finds out by itself this moment.
+// PeerCommandNoticeAnswer lists the commands that the origin is no longer waiting for.
 type PeerCommandNoticeAnswer struct {
-	Gone  []int64 `json:"gone"`
-	Ended []int64 `json:"ended"`
+	Gone  []int64 `json:"gone"`  // unknown to the origin, or ended and acknowledged
+	Ended []int64 `json:"ended"` // ended on the origin, or being reconciled there
 }

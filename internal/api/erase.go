@@ -1,25 +1,22 @@
 package api
 
-// Kinds of commands at the end of a volume's life, for CommandRequest.Kind.
+// Command types that destroy data.
 const (
-	KindVolumeErase  = "volume.erase"  // EraseArgs
-	KindVolumeDelete = "volume.delete" // DeleteArgs
+	KindVolumeErase  = "volume.erase"  // EraseArgs -> EraseResult
+	KindVolumeDelete = "volume.delete" // DeleteArgs -> EraseResult
 )
 
-// EraseArgs are those of volume.erase: a volume that nobody uses is filled with zeros.
+// EraseArgs overwrites an unused volume with zeros.
 type EraseArgs struct {
 	Volume   string `json:"volume"`             // "vg/lv"
-	Throttle int64  `json:"throttle,omitempty"` // MiB/s; 0: no limit
-	// Discard tells the storage afterwards that the blocks are not needed any more.
-	Discard bool `json:"discard,omitempty"`
+	Throttle int64  `json:"throttle,omitempty"` // MiB/s; unlimited by default
+	Discard  bool   `json:"discard,omitempty"`  // discard the blocks afterwards
 }
 
-// DeleteArgs are those of volume.delete: a volume that nobody uses is removed.
+// DeleteArgs removes an unused volume.
 type DeleteArgs struct {
-	Volume string `json:"volume"` // "vg/lv"
-	// Zero fills it with zeros first, as the executor's zero_on_delete does for whole volume
-	// groups. Throttle and Discard go with it.
-	Zero     bool  `json:"zero,omitempty"`
-	Throttle int64 `json:"throttle,omitempty"` // MiB/s; 0: no limit
-	Discard  bool  `json:"discard,omitempty"`
+	Volume   string `json:"volume"`             // "vg/lv"
+	Zero     bool   `json:"zero,omitempty"`     // erase the volume first; implied by zero_on_delete on the executor
+	Throttle int64  `json:"throttle,omitempty"` // erase rate in MiB/s; unlimited by default
+	Discard  bool   `json:"discard,omitempty"`  // discard the blocks after erasing
 }

@@ -8,26 +8,27 @@ type Kind string
 
 // Error kinds.
 const (
-	KindInternal    Kind = "internal"     // a defect or an unexpected answer of a tool
-	KindBadRequest  Kind = "bad_request"  // the request makes no sense: wrong name, wrong mode
+	KindInternal    Kind = "internal"     // a defect, or unexpected output from a tool
+	KindBadRequest  Kind = "bad_request"  // the request is invalid
 	KindForbidden   Kind = "forbidden"    // the caller may not do this on this socket
 	KindNotFound    Kind = "not_found"    // no such volume, guest or command
 	KindHeld        Kind = "held"         // another host or guest holds the volume
 	KindInUse       Kind = "in_use"       // the volume is open or used by a guest here
-	KindUnsupported Kind = "unsupported"  // LVM or virtlvm cannot do this to such a volume
+	KindUnsupported Kind = "unsupported"  // the operation is not supported for this volume
 	KindLocking     Kind = "locking"      // lvmlockd, sanlock or the lockspace does not work
 	KindStuck       Kind = "stuck"        // an LVM command passed its deadline and has not ended
-	KindUnknown     Kind = "unknown"      // the outcome is not known; observe again
+	KindUnknown     Kind = "unknown"      // the outcome is unknown; query the state
 	KindDatabase    Kind = "database"     // the journal cannot be written
-	KindUnreachable Kind = "unreachable"  // the daemon cannot be reached
+	KindUnreachable Kind = "unreachable"  // the daemon or a peer cannot be reached
 	KindOutOfScope  Kind = "out_of_scope" // the volume group is not managed by virtlvm
+	KindBusy        Kind = "busy"         // a limit of the socket was reached; nothing was changed
+	KindKeyReused   Kind = "key_reused"   // the idempotency key belongs to a different request
 )
 
-// Error is the JSON body of every answer that is not 2xx, and the typed error that
-// crosses package borders.
+// Error is the body of an error response.
 type Error struct {
 	Kind    Kind   `json:"kind"`
-	Message string `json:"message"`         // one line: what happened, to which volume, who holds it, what to do
+	Message string `json:"message"`         // one human-readable line; the wording can change
 	Usage   *Usage `json:"usage,omitempty"` // set when a host refuses to release a volume
 	cause   error  // not on the wire; see WrapError
 }
@@ -47,15 +48,14 @@ func UsageOf(err error) *Usage {
 	return nil
 }
 
-// Error returns the one-line message.
+// Error is the body of an error response.
 func (e *Error) Error() string { return e.Message }
 
-// NewError makes an error of a kind.
+// NewError returns an error of the given kind.
 func NewError(kind Kind, message string) *Error { return &Error{Kind: kind, Message: message} }
 
-// WrapError makes an error of a kind that keeps its cause for errors.Is and errors.As
-// inside this process. The message must say all that an administrator needs: the cause
-// is neither shown nor sent.
+// WrapError returns an error that keeps its cause for errors.Is and errors.As. The cause is neither displayed nor
+// sent, so the message must be complete.
 func WrapError(kind Kind, message string, cause error) *Error {
 	return &Error{Kind: kind, Message: message, cause: cause}
 }
@@ -72,14 +72,14 @@ func KindOf(err error) Kind {
 	return KindInternal
 }
 
-// HTTP status codes (RFC 9110, section 15). They stand here because the hook is linked with
-// this package, and net/http would double it.
+// HTTP status codes. Importing net/http would double the size of the hook.
 const (
 	statusBadRequest          = 400
 	statusForbidden           = 403
 	statusNotFound            = 404
 	statusConflict            = 409
 	statusUnprocessableEntity = 422
+	statusTooManyRequests     = 429
 	statusInternalServerError = 500
 	statusBadGateway          = 502
 	statusServiceUnavailable  = 503
@@ -97,7 +97,9 @@ func (k Kind) HTTPStatus() int {
 		return statusNotFound
 	case KindHeld, KindInUse:
 		return statusConflict
-	case KindUnsupported:
+	case KindBusy:
+		return statusTooManyRequests
+	case KindUnsupported, KindKeyReused:
 		return statusUnprocessableEntity
 	case KindLocking, KindStuck, KindDatabase:
 		return statusServiceUnavailable
@@ -111,12 +113,12 @@ func (k Kind) HTTPStatus() int {
 
 // Exit codes of the CLI. Stable; listed in virtlvm(8).
 const (
-	ExitOK          = 0 // done
+	ExitOK          = 0 // success
 	ExitError       = 1 // internal error
-	ExitUsage       = 2 // wrong usage, or a request that makes no sense
+	ExitUsage       = 2 // invalid usage or request
 	ExitUnreachable = 3 // the daemon cannot be reached
 	ExitHeld        = 4 // another host or guest holds the volume, or it is in use
-	ExitNotFound    = 5 // no such thing, or the volume group is out of scope
+	ExitNotFound    = 5 // no such object, or the volume group is out of scope
 	ExitLocking     = 6 // locks, LVM or the database do not work
 	ExitUnknown     = 7 // the outcome is not known yet
 	ExitForbidden   = 8 // not allowed
@@ -126,7 +128,7 @@ const (
 // ExitCode is the exit code of the CLI for an error of this kind.
 func (k Kind) ExitCode() int {
 	switch k {
-	case KindBadRequest:
+	case KindBadRequest, KindKeyReused:
 		return ExitUsage
 	case KindUnreachable:
 		return ExitUnreachable
@@ -134,7 +136,7 @@ func (k Kind) ExitCode() int {
 		return ExitHeld
 	case KindNotFound, KindOutOfScope:
 		return ExitNotFound
-	case KindLocking, KindStuck, KindDatabase:
+	case KindLocking, KindStuck, KindDatabase, KindBusy:
 		return ExitLocking
 	case KindUnknown:
 		return ExitUnknown

@@ -2,25 +2,22 @@ package api
 
 import "time"
 
-// RouteHandoff tells how live migrations of a guest have gone.
+// RouteHandoff reports the live migrations of a guest.
 const RouteHandoff = "/v1/handoff" // GET ?guest=NAME or UUID -> GuestHandoff
 
-// RoutePeerHandoff asks another host for its side of them.
+// RoutePeerHandoff returns a peer's records of those migrations.
 const RoutePeerHandoff = "/v1/peer/handoff" // POST HandoffQuery -> HandoffAnswer
 
-// GuestHandoff answers RouteHandoff.
+// GuestHandoff lists the recent live migrations of a guest.
 type GuestHandoff struct {
-	Guest string `json:"guest"`
-	UUID  string `json:"uuid"`
-	// Migrations are the one under way, if there is one, and the last one that has ended
-	// before it.
-	Migrations []Migration `json:"migrations"`
+	Guest      string      `json:"guest"`
+	UUID       string      `json:"uuid"`
+	Migrations []Migration `json:"migrations"` // the current migration, if any, and the last finished one
 }
 
-// Migration is one try of a live migration.
+// Migration is one live migration attempt, as recorded by both hosts.
 type Migration struct {
-	Attempt string `json:"attempt"` // names it on both hosts
-	// Source and Destination are what each of the two hosts has seen.
+	Attempt     string      `json:"attempt"` // identifier shared by both hosts
 	Source      HandoffSide `json:"source"`
 	Destination HandoffSide `json:"destination"`
 }
@@ -28,32 +25,27 @@ type Migration struct {
 // States of one side of a migration.
 const (
 	HandoffUnderWay = "under way"
-	HandoffUnseen   = "end not seen" // the daemon did not run then
+	HandoffUnseen   = "end not seen" // the daemon was not running when it ended
 	HandoffUnknown  = "unknown"      // see HandoffSide.Problem
 )
 
-// HandoffSide is what one host has seen of a migration.
+// HandoffSide is one host's record of a migration.
 type HandoffSide struct {
-	Host string `json:"host"`
-	// State is HandoffUnderWay, the last step, HandoffUnseen or HandoffUnknown.
-	State string        `json:"state"`
-	Steps []HandoffStep `json:"steps"`
-	// Problem says why the host could not be asked.
-	Problem string `json:"problem,omitempty"`
-	// Ahead is how far that host's clock, which its times are of, is ahead of this host's, in
-	// nanoseconds, to the second.
-	Ahead time.Duration `json:"ahead,omitempty"`
+	Host    string        `json:"host"`
+	State   string        `json:"state"` // "under way", "end not seen", "unknown", or the name of the last step
+	Steps   []HandoffStep `json:"steps"`
+	Problem string        `json:"problem,omitempty"` // why the host could not be queried
+	Ahead   time.Duration `json:"ahead,omitempty"`   // clock offset from this host in nanoseconds, rounded to seconds
 }
 
-// HandoffStep is something that happened in a migration.
+// HandoffStep is one step of a migration.
 type HandoffStep struct {
-	Step   string    `json:"step"` // see model.Step
-	At     time.Time `json:"at"`   // by the clock of the host it happened on
+	Step   string    `json:"step"`
+	At     time.Time `json:"at"` // by the clock of the recording host
 	Detail string    `json:"detail,omitempty"`
 }
 
-// HandoffQuery asks for what a host has seen of the migrations of a guest from or to the
-// one that asks.
+// HandoffQuery requests a peer's records of a guest's migrations to or from the caller.
 type HandoffQuery struct {
 	UUID string `json:"uuid"`
 }

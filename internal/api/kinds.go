@@ -1,91 +1,81 @@
 package api
 
-// Kinds of long-running commands, for CommandRequest.Kind, each with its arguments.
+// Command types that copy or move data and guests.
 const (
-	KindGuestMigrate = "guest.migrate" // MigrateArgs
-	KindVolumeCopy   = "volume.copy"   // CopyArgs
-	KindVolumeMove   = "volume.move"   // MoveArgs
-	KindGuestMove    = "guest.move"    // GuestMoveArgs
+	KindGuestMigrate = "guest.migrate" // MigrateArgs -> MoveResult
+	KindVolumeCopy   = "volume.copy"   // CopyArgs -> VolumeResult
+	KindVolumeMove   = "volume.move"   // MoveArgs -> MoveResult
+	KindGuestMove    = "guest.move"    // GuestMoveArgs -> MoveResult
 )
 
-// MigrateArgs are those of guest.migrate: a guest of the executor goes to another host,
-// live, or with Offline one that is off, by its definition.
+// MigrateArgs migrates a guest from the executor to another host.
 type MigrateArgs struct {
-	Guest string `json:"guest"` // name
-	To    string `json:"to"`    // host
-	// URI is libvirt's address of the destination; empty: qemu+ssh://HOST/system.
-	URI            string `json:"uri,omitempty"`
-	Persistent     bool   `json:"persistent,omitempty"`      // define it there as well
-	UndefineSource bool   `json:"undefine_source,omitempty"` // and no longer here
-	Offline        bool   `json:"offline,omitempty"`
-	AutoConverge   bool   `json:"auto_converge,omitempty"` // slow the guest down where it outruns the copy
-	Bandwidth      int64  `json:"bandwidth,omitempty"`     // MiB/s; 0: no limit
+	Guest          string `json:"guest"`                     // name
+	To             string `json:"to"`                        // destination host
+	URI            string `json:"uri,omitempty"`             // libvirt URI of the destination; qemu+ssh://HOST/system by default
+	Persistent     bool   `json:"persistent,omitempty"`      // define the guest on the destination
+	UndefineSource bool   `json:"undefine_source,omitempty"` // undefine the guest on the source
+	Offline        bool   `json:"offline,omitempty"`         // migrate the definition of a guest that is shut off
+	AutoConverge   bool   `json:"auto_converge,omitempty"`   // throttle a guest that changes memory faster than it is copied
+	Bandwidth      int64  `json:"bandwidth,omitempty"`       // MiB/s; unlimited by default
 }
 
-// CopyArgs are those of volume.copy: the content of one volume goes to another, while no
-// guest uses either.
+// CopyArgs copies one volume to another. No running guest may use either.
 type CopyArgs struct {
 	Source      string `json:"source"`              // "vg/lv"
 	Destination string `json:"destination"`         // "vg/lv"
-	Format      string `json:"format,omitempty"`    // of the source: "raw" (default), "qcow2"
-	ToFormat    string `json:"to_format,omitempty"` // of the copy; empty: that of the source
-	// Overwrite writes over a destination that exists; else it is made.
-	Overwrite bool `json:"overwrite,omitempty"`
-	// Shared reads a source that other hosts read as well, such as a template.
-	Shared    bool  `json:"shared,omitempty"`
-	Bandwidth int64 `json:"bandwidth,omitempty"` // MiB/s; 0: no limit
+	Format      string `json:"format,omitempty"`    // source format, one of "raw", "qcow2"; by default the recorded format
+	ToFormat    string `json:"to_format,omitempty"` // destination format, one of "raw", "qcow2"; by default that of the source
+	Overwrite   bool   `json:"overwrite,omitempty"` // overwrite an existing destination instead of creating it
+	Shared      bool   `json:"shared,omitempty"`    // read the source under a shared lock, as for a template
+	Bandwidth   int64  `json:"bandwidth,omitempty"` // MiB/s; unlimited by default
 }
 
-// MoveArgs are those of volume.move: a volume goes to another volume group, with the guest
-// of the executor that has it as a disk, running or off; or its lock goes to another host;
-// or its guest's definition names it by another storage pool.
+// MoveArgs moves a volume to another volume group, host or storage pool.
 type MoveArgs struct {
-	Volume string `json:"volume"`            // "vg/lv"
-	ToVG   string `json:"to_vg,omitempty"`   // name
-	ToHost string `json:"to_host,omitempty"` // name
-	ToPool string `json:"to_pool,omitempty"` // of libvirt on the executor
-	Name   string `json:"name,omitempty"`    // of the new volume; empty: that of the old one
-	// Format of the new volume, "raw" or "qcow2"; empty: as it is.
-	Format string `json:"format,omitempty"`
-	// FromFormat is what is on the volume, for one that no guest has; empty: "raw".
-	FromFormat string `json:"from_format,omitempty"`
-	Bandwidth  int64  `json:"bandwidth,omitempty"` // MiB/s; 0: no limit
+	Volume     string `json:"volume"`                // "vg/lv"
+	ToVG       string `json:"to_vg,omitempty"`       // copy the data to this volume group and update the guest
+	ToHost     string `json:"to_host,omitempty"`     // transfer the lock to this host
+	ToPool     string `json:"to_pool,omitempty"`     // refer to the volume through this libvirt storage pool
+	Name       string `json:"name,omitempty"`        // name of the new logical volume; unchanged by default
+	Format     string `json:"format,omitempty"`      // new format, one of "raw", "qcow2"; unchanged by default
+	FromFormat string `json:"from_format,omitempty"` // current format if no guest declares it, one of "raw", "qcow2"
+	Bandwidth  int64  `json:"bandwidth,omitempty"`   // MiB/s; unlimited by default
 }
 
-// GuestMoveArgs are those of guest.move: the disks of a guest of the executor go to another
-// volume group, or the guest goes to another host.
+// GuestMoveArgs moves a guest's disks to another volume group, or the guest to another host.
 type GuestMoveArgs struct {
 	Guest     string   `json:"guest"`               // name
-	ToVG      string   `json:"to_vg,omitempty"`     // name
-	ToHost    string   `json:"to_host,omitempty"`   // name
-	Disks     []string `json:"disks,omitempty"`     // "vda", or "vg/lv"; none: all that are elsewhere
-	Format    string   `json:"format,omitempty"`    // of the new volumes; empty: as they are
-	Bandwidth int64    `json:"bandwidth,omitempty"` // MiB/s for each disk; 0: no limit
+	ToVG      string   `json:"to_vg,omitempty"`     // destination volume group
+	ToHost    string   `json:"to_host,omitempty"`   // destination host
+	Disks     []string `json:"disks,omitempty"`     // "vda" or "vg/lv"; by default all disks outside the destination
+	Format    string   `json:"format,omitempty"`    // new format, one of "raw", "qcow2"; unchanged by default
+	Bandwidth int64    `json:"bandwidth,omitempty"` // MiB/s per disk; unlimited by default
 }
 
-// Tiers of a move, from the cheapest.
+// Tiers of a move, cheapest first.
 const (
 	TierStays       = "stays"       // nothing is done
 	TierTransfer    = "transfer"    // same volume, other host: only its lock moves
-	TierLightweight = "lightweight" // same volume by the name of another storage pool: records and lock
+	TierLightweight = "lightweight" // same volume, other storage pool: the definition changes
 	TierFull        = "full"        // other volume group: its data is copied
 )
 
-// CommandPlan is what a command would do; it answers RouteCommandPlan.
+// CommandPlan is the result of a dry run.
 type CommandPlan struct {
 	Kind    string          `json:"kind"`
-	Host    string          `json:"host"` // that would run it
+	Host    string          `json:"host"` // host that would run the command
 	Targets []string        `json:"targets"`
-	Volumes []PlannedVolume `json:"volumes"` // empty for a kind that does not say
+	Volumes []PlannedVolume `json:"volumes"` // empty if the command type has no per-volume plan
 }
 
 // PlannedVolume is what a command would do with one volume.
 type PlannedVolume struct {
 	Volume string `json:"volume"` // "vg/lv"
 	Guest  string `json:"guest,omitempty"`
-	Disk   string `json:"disk,omitempty"` // of the guest, "vda"
-	Tier   string `json:"tier"`           // see TierFull
+	Disk   string `json:"disk,omitempty"` // target device, such as "vda"
+	Tier   string `json:"tier"`           // "stays", "transfer" (lock), "lightweight" (definition) or "full" (data copy)
 	To     string `json:"to"`             // volume, host or pool
-	Bytes  int64  `json:"bytes"`          // to be copied
-	Reason string `json:"reason"`         // why that tier, on one line
+	Bytes  int64  `json:"bytes"`          // bytes to copy
+	Reason string `json:"reason"`         // why this tier applies
 }

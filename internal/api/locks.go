@@ -12,7 +12,7 @@ const (
 	RouteHosts    = "/v1/hosts"          // GET -> []Host
 )
 
-// How it is known who holds a volume.
+// Sources of holder information.
 const (
 	KnownLease   = "lease"   // read from its lease on the shared storage
 	KnownHint    = "hint"    // the lease cannot be read; the recorded host was asked and holds it
@@ -20,68 +20,65 @@ const (
 	KnownUnknown = "unknown" // the lease cannot be read, and not every host has answered
 )
 
-// Yes, no, or a host that was not asked or has not answered.
+// Values of a condition on a host that may be unreachable.
 const (
 	Yes     = "yes"
 	No      = "no"
 	Unknown = "unknown"
 )
 
-// What a volume is held for on a host.
+// Purposes for which a host holds a volume.
 const (
 	UseGuest    = "guest"
-	UseOperator = "operator" // `virtlvm activate`
-	UseRetained = "retained" // by nobody: kept for a quick restart, or transferred there
-	UseCommand  = "command"  // a long-running one copies or moves it
-	UseEnding   = "ending"   // its guest has ended, it is about to be released
+	UseOperator = "operator" // `virtlvm volume activate`
+	UseRetained = "retained" // unused; kept for a quick restart or after a transfer
+	UseCommand  = "command"  // a background command
+	UseEnding   = "ending"   // about to be released
 )
 
-// Lock tells who holds a volume in the whole cluster.
+// Lock describes the holders of a volume across the cluster.
 type Lock struct {
 	Volume string `json:"volume"` // "vg/lv"
 	UUID   string `json:"uuid"`   // LV uuid
-	Known  string `json:"known"`  // see KnownLease
-	// Hosts are those that hold the lock, and those that were asked and have the volume
-	// active without it. None, and Known is not "unknown": it is free.
-	Hosts []LockHost `json:"hosts"`
-	// Converting: a host is changing its mode at this moment, look again.
-	Converting bool   `json:"converting,omitempty"`
-	Attr       string `json:"lv_attr,omitempty"` // LVM's lv_attr on this host; of one volume only
-	// Recorded is where an earlier look found it, where Known is "unknown".
-	Recorded *RecordedHost `json:"recorded,omitempty"`
-	Silent   []string      `json:"silent,omitempty"` // hosts that were asked and have not answered
-	Problem  string        `json:"problem,omitempty"`
+	Known  string `json:"known"`  // source of the information: "lease", "hint", "peers" or "unknown"
+	// Hosts that hold the lock or have the volume active. An empty list means free, unless `known` is "unknown".
+	Hosts      []LockHost    `json:"hosts"`
+	Converting bool          `json:"converting,omitempty"` // a host is changing the lock mode; repeat the query
+	Attr       string        `json:"lv_attr,omitempty"`    // LVM attributes on this host; omitted from listings
+	Recorded   *RecordedHost `json:"recorded,omitempty"`   // last known holder, if the current one is unknown
+	Silent     []string      `json:"silent,omitempty"`     // hosts that did not respond
+	Problem    string        `json:"problem,omitempty"`
 }
 
 // LockHost is a host that holds a volume, or has it active.
 type LockHost struct {
-	Holder           // Mode is "off" where it is only active
-	Self   bool      `json:"self,omitempty"`   // the host that answers
-	Since  time.Time `json:"since,omitzero"`   // when the host that answers first found it there; between two looks it may have been elsewhere
-	Active string    `json:"active"`           // Yes, No or Unknown
-	Open   string    `json:"open"`             // Yes, No or Unknown
-	Use    string    `json:"use,omitempty"`    // see UseGuest; empty: not virtlvm's, or not known
-	Orphan bool      `json:"orphan,omitempty"` // its lvmlockd has died; the lock protects still
-	Guests []string  `json:"guests"`           // that use it there, or of a retained one did so last
+	Holder
+	Self   bool      `json:"self,omitempty"`   // this is the responding host
+	Since  time.Time `json:"since,omitzero"`   // when the responding host first observed this holder
+	Active string    `json:"active"`           // "yes", "no" or "unknown"
+	Open   string    `json:"open"`             // "yes", "no" or "unknown"
+	Use    string    `json:"use,omitempty"`    // "guest", "operator", "retained", "command" or "ending", if known
+	Orphan bool      `json:"orphan,omitempty"` // lvmlockd has exited, but the lock remains in effect
+	Guests []string  `json:"guests"`           // guests that use the volume, or last used a retained one
 }
 
-// RecordedHost is a hint.
+// RecordedHost is the last observed holder of a volume.
 type RecordedHost struct {
-	Host string    `json:"host"` // empty: nobody, or several
+	Host string    `json:"host"` // empty if there was no holder or more than one
 	Mode string    `json:"mode"`
-	At   time.Time `json:"at"` // when it was first found so
+	At   time.Time `json:"at"` // time of the first such observation
 }
 
-// StaleHint is a recorded holder that a look has found wrong.
+// StaleHint is a recorded holder that a later observation contradicted.
 type StaleHint struct {
 	Volume string    `json:"volume"`
 	Was    string    `json:"was"`  // recorded: "kvm-a(ex)", "nobody"
-	Host   string    `json:"host"` // found: name, empty for nobody or several
+	Host   string    `json:"host"` // observed holder; empty if there is none or more than one
 	Mode   string    `json:"mode"`
 	At     time.Time `json:"at"`
 }
 
-// Operations that Endpoint knows. All but OpRead need the volume exclusively.
+// Values of Endpoint.Op. All except OpRead need exclusive access.
 const (
 	OpRead     = "read"
 	OpWrite    = "write"
@@ -90,12 +87,12 @@ const (
 	OpDelete   = "delete"
 )
 
-// Why an Endpoint is the one.
+// Values of Endpoint.Reason.
 const (
 	ReasonExplicit = "explicit" // the caller named it
 	ReasonHolder   = "holder"   // it holds the volume
 	ReasonGuest    = "guest"    // a guest there uses the volume
-	ReasonUp       = "up"       // nobody has it; the first host that is up in the volume group
+	ReasonUp       = "up"       // the volume is free and this is the first live host
 )
 
 // Endpoint is the host on which an operation on a volume should run.
@@ -103,75 +100,72 @@ type Endpoint struct {
 	Volume string `json:"volume"`
 	Op     string `json:"op"`
 	Host   string `json:"host"`
-	HostID int    `json:"host_id"`
-	Self   bool   `json:"self"`   // the host that answers
-	Reason string `json:"reason"` // see ReasonExplicit
-	Text   string `json:"text"`   // the reason for people, on one line
+	HostID int    `json:"host_id"` // sanlock host ID
+	Self   bool   `json:"self"`    // this is the responding host
+	Reason string `json:"reason"`  // "explicit", "holder", "guest" or "up" (first live host)
+	Text   string `json:"text"`    // human-readable reason
 }
 
 // TransferRequest moves the locks of volumes to a host.
 type TransferRequest struct {
 	Volumes []string `json:"volumes,omitempty"` // "vg/lv"
-	Guest   string   `json:"guest,omitempty"`   // or: all that is held for a guest
-	To      string   `json:"to"`
-	// Wait for the leases of silent holders to free themselves.
-	Wait bool `json:"wait,omitempty"`
+	Guest   string   `json:"guest,omitempty"`   // alternatively, all volumes held for this guest
+	To      string   `json:"to"`                // destination host
+	Wait    bool     `json:"wait,omitempty"`    // wait for the leases of unreachable holders to expire
 }
 
-// TransferResult answers TransferRequest, also where some have failed.
+// TransferResult reports each volume of a transfer, including those that failed.
 type TransferResult struct {
 	To      string     `json:"to"`
-	Command int64      `json:"command"` // its row of the journal
+	Command int64      `json:"command"` // ID of the journal record
 	Volumes []Transfer `json:"volumes"`
 }
 
-// Transfer is what became of one volume.
+// Transfer is the result for one volume.
 type Transfer struct {
 	Volume string `json:"volume"`
-	From   string `json:"from,omitempty"` // who held it; empty: nobody
-	Moved  bool   `json:"moved"`          // false without an error: it was there already
+	From   string `json:"from,omitempty"` // previous holder, if any
+	Moved  bool   `json:"moved"`          // false without an error if the destination already held it
 	Error  *Error `json:"error,omitempty"`
 }
 
-// Host is a host of a lockspace, or a peer of the configuration.
+// Host is a lockspace member or a configured peer.
 type Host struct {
-	Name   string   `json:"name"` // "host_id N" where it has none
-	HostID int      `json:"host_id"`
-	VGs    []string `json:"vgs"` // whose lockspaces it has been in
+	Name   string   `json:"name"`    // "host_id N" if the name is unknown
+	HostID int      `json:"host_id"` // sanlock host ID
+	VGs    []string `json:"vgs"`     // volume groups whose lockspaces it has joined
 	Self   bool     `json:"self,omitempty"`
-	// State is sanlock's, the worst where lockspaces differ: "live", "fail", "dead" (also
-	// one that has left), "unknown"; "" of a host in no lockspace of ours.
-	State  string `json:"state"`
-	Age    int    `json:"age"`               // seconds since its lease was last seen renewed; -1: not known
-	FreeIn int    `json:"free_in,omitempty"` // see Holder.FreeIn
-	// Exclusive and Shared count the volumes it holds; -1: the leases cannot be read.
-	Exclusive int `json:"exclusive"`
-	Shared    int `json:"shared"`
-	// Of its daemon, as it has answered; nil: it was not asked or has not answered.
-	Daemon  *HostDaemon `json:"daemon,omitempty"`
-	Problem string      `json:"problem,omitempty"`
+	// Worst sanlock state across lockspaces: "live", "fail", "dead" (also after leaving) or "unknown". Empty if the
+	// host shares no lockspace with this one.
+	State     string      `json:"state"`
+	Age       int         `json:"age"`               // seconds since the last observed lease renewal; -1 if unknown
+	FreeIn    int         `json:"free_in,omitempty"` // seconds until the leases of a failed host expire
+	Exclusive int         `json:"exclusive"`         // number of exclusive locks; -1 if unknown
+	Shared    int         `json:"shared"`            // number of shared locks; -1 if unknown
+	Daemon    *HostDaemon `json:"daemon,omitempty"`  // absent if the daemon was not queried or did not respond
+	Problem   string      `json:"problem,omitempty"`
 }
 
-// HostDaemon is what a host's daemon answers of itself. Durations are in nanoseconds.
+// HostDaemon describes the daemon of a host.
 type HostDaemon struct {
 	Version string        `json:"version"`
-	Latency time.Duration `json:"latency"`          // of one question; 0 of this host
-	Clock   time.Duration `json:"clock_difference"` // how far its clock is ahead, give or take half the latency
+	Latency time.Duration `json:"latency"`          // round-trip time in nanoseconds; 0 for this host
+	Clock   time.Duration `json:"clock_difference"` // nanoseconds by which its clock is ahead, within half the latency
 }
 
-// Incident is something that this host's daemon has noticed and not done.
+// Incident is a change that the daemon observed but did not cause.
 type Incident struct {
 	At      time.Time `json:"at"`
-	Kind    string    `json:"kind"`    // see EventActivated
+	Kind    string    `json:"kind"`    // such as "activated", "deactivated", "mode", "host" or "unsafe-job"
 	Subject string    `json:"subject"` // "vg/lv", a volume group, or a host
 	Text    string    `json:"text"`
 }
 
 // Kinds of incidents.
 const (
-	EventActivated   = "activated"   // a volume, by somebody else
-	EventDeactivated = "deactivated" // a volume, by somebody else
-	EventMode        = "mode"        // of a lock, changed by somebody else
-	EventHost        = "host"        // a host has become silent, died, left or come
-	EventUnopened    = "unopened"    // a volume, by libvirt: it was not active
+	EventActivated   = "activated"   // out-of-band activation
+	EventDeactivated = "deactivated" // out-of-band deactivation
+	EventMode        = "mode"        // out-of-band lock conversion
+	EventHost        = "host"        // a host joined, left or failed
+	EventUnopened    = "unopened"    // libvirt could not open an inactive volume
 )

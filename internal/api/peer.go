@@ -2,15 +2,14 @@ package api
 
 import "time"
 
-// Routes that only another host's daemon may call, on the peer socket. The caller's name
-// is that of its key, never one it gives itself.
+// Routes of the peer socket. The calling host is identified by its SSH key.
 const (
 	RoutePeerLend    = "/v1/peer/lend"    // POST LendRequest -> LendAnswer
 	RoutePeerGrant   = "/v1/peer/grant"   // POST GrantQuery -> GrantAnswer
 	RoutePeerNotice  = "/v1/peer/notice"  // POST PeerNotice -> {}
 	RoutePeerWriters = "/v1/peer/writers" // POST WritersQuery -> WritersAnswer
 	RoutePeerGuest   = "/v1/peer/guest"   // POST GuestQuery -> GuestAnswer
-	RoutePeerNamed   = "/v1/peer/named"   // POST WritersQuery -> WritersAnswer: who has it in its definition
+	RoutePeerNamed   = "/v1/peer/named"   // POST WritersQuery -> WritersAnswer; searches guest definitions
 )
 
 // Routes that the source of a migration calls on the destination; see kinds.PeerRoutes for their messages.
@@ -23,24 +22,17 @@ const (
 // LendRequest asks the source of a live migration to share a guest's volumes with the
 // caller until the migration ends.
 type LendRequest struct {
-	UUID  string `json:"uuid"`
-	Guest string `json:"guest"` // for messages
-	// Attempt names this try of the migration for those who ask how it went.
-	Attempt string `json:"attempt,omitempty"`
-	// Patience is how long the source may wait for what is in the way, in nanoseconds; after that it
-	// says what that is. 0, as from a peer that does not send it: as long as the source would wait.
-	Patience time.Duration `json:"patience,omitempty"`
+	UUID     string        `json:"uuid"`
+	Guest    string        `json:"guest"`              // for messages
+	Attempt  string        `json:"attempt,omitempty"`  // identifies the migration in both hosts' records
+	Patience time.Duration `json:"patience,omitempty"` // how long the source may wait, in nanoseconds; 0 selects its default
 }
 
 // LendAnswer is the source's answer; a refusal is an Error.
 type LendAnswer struct {
-	// Migrating is false where no live migration of the guest is under way at the source:
-	// then only a definition is being copied, and nothing is lent.
-	Migrating bool `json:"migrating"`
-	// Grant names this one migration.
-	Grant string `json:"grant,omitempty"`
-	// Volumes are all that the guest has there, chains and hot-plugged disks included.
-	Volumes []LentVolume `json:"volumes,omitempty"`
+	Migrating bool         `json:"migrating"`         // false for an offline migration, which shares no volumes
+	Grant     string       `json:"grant,omitempty"`   // identifies the source's consent to this migration
+	Volumes   []LentVolume `json:"volumes,omitempty"` // includes backing chains and hot-plugged disks
 }
 
 // LentVolume is one volume of a guest, by the uuids of its VG and LV.
@@ -51,8 +43,7 @@ type LentVolume struct {
 	Role   string `json:"role"` // see model.Role
 }
 
-// GrantQuery asks the source whether a grant is still good: the migration it was given
-// for is under way.
+// GrantQuery asks the source whether the migration of a grant is still in progress.
 type GrantQuery struct {
 	UUID  string `json:"uuid"`
 	Grant string `json:"grant"`
@@ -66,64 +57,58 @@ type GrantAnswer struct {
 	Reason string `json:"reason,omitempty"` // why not
 }
 
-// PeerNotice says that something has changed for a guest: look. It is only ever a hint.
+// PeerNotice prompts a peer to observe a guest again. It may be lost.
 type PeerNotice struct {
 	UUID string `json:"uuid"`
 }
 
-// WritersQuery asks whether a hold of that host writes one of these volumes exclusively,
-// outside or inside a migration.
+// WritersQuery asks whether the peer holds one of these volumes for exclusive writing, including during a
+// migration.
 type WritersQuery struct {
 	Volumes []LentVolume `json:"volumes"`
 	// Passive forbids RoutePeerNamed to activate a volume in order to read its header.
 	Passive bool `json:"passive,omitempty"`
 }
 
-// WritersAnswer names the first such volume and its guest; both empty: none.
+// WritersAnswer names the first matching volume and its guest, if any. Only RoutePeerNamed sets the other fields.
 type WritersAnswer struct {
-	Volume string `json:"volume,omitempty"` // "vg/lv"
-	Guest  string `json:"guest,omitempty"`
-	// Saved: that guest has a managed-save image; of RoutePeerNamed alone, which names such a
-	// guest before others.
-	Saved bool `json:"saved,omitempty"`
-	// Format of the image on the volume as that guest's definition has it; of RoutePeerNamed alone, "" by a
-	// host whose version does not tell.
-	Format string `json:"format,omitempty"`
-	// Uses lists every dependency; of RoutePeerNamed alone.
-	Uses []VolumeUse `json:"uses,omitempty"`
+	Volume string      `json:"volume,omitempty"` // "vg/lv"
+	Guest  string      `json:"guest,omitempty"`
+	Saved  bool        `json:"saved,omitempty"`  // the guest has a managed-save image; such guests are reported first
+	Format string      `json:"format,omitempty"` // image format in the definition; older releases omit it
+	Uses   []VolumeUse `json:"uses,omitempty"`   // every dependency
 }
 
-// GuestQuery asks what a guest is doing on that host.
+// GuestQuery requests the state of a guest on a peer.
 type GuestQuery struct {
 	UUID string `json:"uuid,omitempty"`
-	Name string `json:"name,omitempty"` // where the uuid is not known
+	Name string `json:"name,omitempty"` // used if the UUID is unknown
 	// Attempt names a migration to that host, see GuestAnswer.Ran.
 	Attempt string `json:"attempt,omitempty"`
 }
 
 // GuestAnswer answers GuestQuery.
 type GuestAnswer struct {
-	Runs    bool   `json:"runs"`            // its CPUs run there
-	Present bool   `json:"present"`         // it has a QEMU there, or that cannot be told
+	Runs    bool   `json:"runs"`            // its CPUs are running
+	Present bool   `json:"present"`         // a QEMU process exists or cannot be ruled out
 	State   string `json:"state"`           // libvirt's state, "gone" or "unknown"
-	Defined bool   `json:"defined"`         // it is defined there, as far as that can be told
+	Defined bool   `json:"defined"`         // a definition was found
 	Saved   bool   `json:"saved,omitempty"` // it has a managed-save image there
-	// Ran says whether it has run there since the migration that was asked about.
-	Ran Ran `json:"ran,omitempty"`
+	Ran     Ran    `json:"ran,omitempty"`   // whether it has run since GuestQuery.Attempt
 }
 
 // Ran answers whether a guest has run on a host.
 type Ran string
 
-// Answers.
+// Values of Ran.
 const (
 	RanUnknown Ran = ""
 	RanThere   Ran = "yes"
 	RanNever   Ran = "no"
 )
 
-// Routes of the lock manager between hosts. All but the first two change a lock, and only
-// of volumes that virtlvm itself has activated and nobody uses, or that nobody holds.
+// Peer routes of the lock manager. Release and retain affect only free volumes and unused ones that virtlvm
+// activated.
 const (
 	RoutePeerHello   = "/v1/peer/hello"   // POST {} -> Hello
 	RoutePeerLocks   = "/v1/peer/locks"   // POST LocksQuery -> LocksAnswer
@@ -131,29 +116,27 @@ const (
 	RoutePeerRetain  = "/v1/peer/retain"  // POST RetainRequest -> {}
 )
 
-// Hello is what a daemon says of itself.
+// Hello identifies a daemon.
 type Hello struct {
 	Version Version   `json:"version"`
 	Now     time.Time `json:"now"`
-	BootID  string    `json:"boot_id,omitempty"` // of the host; "" where it is not told
+	BootID  string    `json:"boot_id,omitempty"` // empty if not reported
 }
 
-// LocksQuery asks what that host has of the volumes of a VG.
+// LocksQuery requests the state of a VG's volumes on a peer.
 type LocksQuery struct {
 	VG string `json:"vg"`
 }
 
-// LocksAnswer lists the volumes that are locked, active or held there. One that is not
-// listed is off there.
+// LocksAnswer lists the volumes that are locked, active or held on the peer.
 type LocksAnswer struct {
-	// HostID is the host's in the VG's lockspace, 0 where that cannot be read; in a VG
-	// without lvmlockd its place among the members, from 1.
+	// HostID is 0 if unknown. In a VG without lvmlockd it is the position in the member list, starting at 1.
 	HostID  int         `json:"host_id"`
 	Started bool        `json:"started"` // the lockspace is started there
 	Volumes []LocalLock `json:"volumes"`
 }
 
-// LocalLock is a volume as one host has it.
+// LocalLock is the state of a volume on one host.
 type LocalLock struct {
 	UUID   string   `json:"uuid"` // LV uuid
 	Mode   string   `json:"mode"` // of its own lock: "off", "sh", "ex"
@@ -164,58 +147,55 @@ type LocalLock struct {
 	Guests []string `json:"guests,omitempty"`
 }
 
-// ReleaseRequest asks a host to let go of a volume that nobody uses there.
+// ReleaseRequest asks a peer to release an unused volume.
 type ReleaseRequest struct {
-	Volume string `json:"volume"` // "vg/lv"
-	VGUUID string `json:"vg_uuid"`
-	LVUUID string `json:"lv_uuid"`
-	// Transfer: an operator has asked for it, so that what another operator has activated
-	// goes as well.
-	Transfer bool `json:"transfer,omitempty"`
+	Volume   string `json:"volume"` // "vg/lv"
+	VGUUID   string `json:"vg_uuid"`
+	LVUUID   string `json:"lv_uuid"`
+	Transfer bool   `json:"transfer,omitempty"` // requested by an operator, so manual activations are released too
 }
 
-// ReleaseAnswer says what was let go; a refusal is an Error.
+// ReleaseAnswer describes the released hold.
 type ReleaseAnswer struct {
 	Mode  string `json:"mode"`            // "off": it was not held
 	Use   string `json:"use,omitempty"`   // see UseGuest
 	Guest string `json:"guest,omitempty"` // that used it last
 }
 
-// RetainRequest asks a host to take a volume that nobody holds, and to keep it for nobody.
+// RetainRequest asks a peer to acquire a free volume and retain its lock.
 type RetainRequest struct {
 	Volume string `json:"volume"`
 	VGUUID string `json:"vg_uuid"`
 	LVUUID string `json:"lv_uuid"`
-	// Of a volume that is taken back: what ReleaseAnswer said. Empty: exclusively, retained.
+	// A rollback passes the fields of the ReleaseAnswer. The default is an exclusive, retained lock.
 	Mode  string `json:"mode,omitempty"`
 	Use   string `json:"use,omitempty"`
 	Guest string `json:"guest,omitempty"`
 }
 
-// RoutePeerClaims asks a member of a VG without lvmlockd what it has of volumes there.
+// RoutePeerClaims returns a member's claims in a VG without lvmlockd.
 const RoutePeerClaims = "/v1/peer/claims" // POST ClaimsQuery -> ClaimsAnswer
 
-// ClaimsQuery asks about volumes of a VG without lvmlockd. It is refused where the host
-// that is asked has other members in its configuration than the one that asks.
+// ClaimsQuery requests the claims on some volumes. It is refused if the two hosts' member lists differ.
 type ClaimsQuery struct {
 	VG      string   `json:"vg"`
-	Members []string `json:"members"` // as the caller has them, sorted
+	Members []string `json:"members"` // the caller's list, sorted
 	BootID  string   `json:"boot_id"` // of the caller
 	LVs     []string `json:"lvs"`     // uuids
 }
 
-// ClaimsAnswer lists those of the volumes that the host has anything of.
+// ClaimsAnswer lists the requested volumes that the peer wants, has claimed or has active.
 type ClaimsAnswer struct {
 	BootID string  `json:"boot_id"`
 	Claims []Claim `json:"claims"`
 }
 
-// Claim is what one host has of a volume of a VG without lvmlockd. Wanted without Claimed and
-// Active is an intent: that host is asking the others, too.
+// Claim is one host's state for a volume in a VG without lvmlockd. If only Wanted is set, the host is still
+// querying the other members.
 type Claim struct {
 	LV      string `json:"lv"`      // uuid
 	Wanted  string `json:"wanted"`  // "off", "sh", "ex": what its guests need there
 	Claimed string `json:"claimed"` // what the others have granted
 	Active  bool   `json:"active"`
-	By      string `json:"by"` // whom it is for, for messages; "": nobody virtlvm knows of
+	By      string `json:"by"` // owner, for messages; empty if unknown
 }

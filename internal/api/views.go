@@ -2,25 +2,24 @@ package api
 
 import "time"
 
-// Status answers RouteStatus: this host at a glance.
+// Status summarizes the state of this host.
 type Status struct {
-	Host       string       `json:"host"`
-	BootID     string       `json:"boot_id"`
-	Version    Version      `json:"version"`
-	Started    time.Time    `json:"started"`     // when the daemon started
-	Ready      bool         `json:"ready"`       // the first full look is done
-	BreakGlass bool         `json:"break_glass"` // guests start unprotected
-	Database   string       `json:"database"`    // "ok", or what is wrong with it
-	Lockd      string       `json:"lockd"`       // "ok", or what is wrong with lvmlockd or sanlock
-	VGs        []VG         `json:"vgs"`
-	Guests     int          `json:"guests"`  // running here
-	Holds      HoldCounts   `json:"holds"`   // holds on this host by mode
-	Pending    []Unwanted   `json:"pending"` // volumes not in their wanted mode
-	Problems   []string     `json:"problems"`
-	Events     []Incident   `json:"events,omitempty"` // the latest, newest first; since the daemon started
-	Spool      SpoolSummary `json:"spool"`
-	// Commands that go on by themselves.
-	Commands CommandSummary `json:"commands"`
+	Host       string         `json:"host"`
+	BootID     string         `json:"boot_id"`
+	Version    Version        `json:"version"`
+	Started    time.Time      `json:"started"`     // when the daemon started
+	Ready      bool           `json:"ready"`       // the first reconciliation pass has finished
+	BreakGlass bool           `json:"break_glass"` // guests start unprotected
+	Database   string         `json:"database"`    // "ok", or a description of the journal's fault
+	Lockd      string         `json:"lockd"`       // "ok", or a description of the fault in lvmlockd or sanlock
+	VGs        []VG           `json:"vgs"`
+	Guests     int            `json:"guests"`           // number of running guests
+	Holds      HoldCounts     `json:"holds"`            // holds on this host by mode
+	Pending    []Unwanted     `json:"pending"`          // volumes not in their wanted mode
+	Problems   []string       `json:"problems"`         // conditions that need attention
+	Events     []Incident     `json:"events,omitempty"` // recent incidents since the daemon started, newest first
+	Spool      SpoolSummary   `json:"spool"`
+	Commands   CommandSummary `json:"commands"`
 }
 
 // EventUnsafeJob is the kind of incident in which a block job or backup wrote a volume without exclusive access.
@@ -28,33 +27,29 @@ const EventUnsafeJob = "unsafe-job"
 
 // SpoolSummary counts hook events waiting on disk.
 type SpoolSummary struct {
-	Waiting int `json:"waiting"` // not yet taken
-	Broken  int `json:"broken"`  // set aside because they could not be read
+	Waiting int `json:"waiting"` // not yet processed
+	Broken  int `json:"broken"`  // unreadable
 }
 
 // HoldCounts counts holds by the lock mode they want.
 type HoldCounts struct {
-	Exclusive int `json:"exclusive"`
-	Shared    int `json:"shared"`
-	Ending    int `json:"ending"`
-	Retained  int `json:"retained,omitempty"` // of the exclusive ones: used by nobody
+	Exclusive int `json:"exclusive"`          // holds that need an exclusive lock
+	Shared    int `json:"shared"`             // holds that need a shared lock
+	Ending    int `json:"ending"`             // holds being released
+	Retained  int `json:"retained,omitempty"` // exclusive holds without a user
 }
 
 // Unwanted is a volume whose actual state is not the wanted one.
 type Unwanted struct {
-	Volume string    `json:"volume"` // "vg/lv"
-	Guest  string    `json:"guest,omitempty"`
-	Wanted string    `json:"wanted"` // "off", "sh", "ex"
-	Actual string    `json:"actual"` // "off", "sh", "ex", "dm without lock", "lock without dm", "unknown"
-	Since  time.Time `json:"since"`
-	// Next is what is tried next, such as "lvchange -aey"; empty: nothing, while the start of
-	// its guest is being decided.
-	Next string `json:"next,omitempty"`
-	// NextTry is when, at the latest; zero: now. It is tried earlier when something is seen
-	// to happen.
-	NextTry time.Time `json:"next_try,omitzero"`
-	Failed  time.Time `json:"failed,omitzero"` // when Reason was found, the last time
-	Reason  string    `json:"reason"`          // why it is not as wanted
+	Volume  string    `json:"volume"` // "vg/lv"
+	Guest   string    `json:"guest,omitempty"`
+	Wanted  string    `json:"wanted"` // "off", "sh", "ex"
+	Actual  string    `json:"actual"` // "off", "sh", "ex", "dm without lock", "lock without dm", "unknown"
+	Since   time.Time `json:"since"`
+	Next    string    `json:"next,omitempty"`    // next action, such as "lvchange -aey"; absent during a guest's start
+	NextTry time.Time `json:"next_try,omitzero"` // latest time of the next attempt; absent if it is due
+	Failed  time.Time `json:"failed,omitzero"`   // time of the last failure
+	Reason  string    `json:"reason"`            // why the states differ
 }
 
 // VG is a volume group as this host sees it.
@@ -64,78 +59,71 @@ type VG struct {
 	LockType  string `json:"lock_type"`       // "sanlock", "dlm", "none"
 	InScope   bool   `json:"in_scope"`        // managed by virtlvm
 	Lockspace string `json:"lockspace"`       // "started", "stopped", "unknown"
-	Stuck     string `json:"stuck,omitempty"` // what has not answered, and since when
-	Volumes   int    `json:"volumes"`
-	Held      int    `json:"held"` // volumes with a hold on this host
+	Stuck     string `json:"stuck,omitempty"` // the operation that is not responding, and since when
+	Volumes   int    `json:"volumes"`         // number of volumes
+	Held      int    `json:"held"`            // volumes with a hold on this host
 }
 
-// Volume is one logical volume as this host sees it. Who holds it elsewhere comes from
-// the lease on disk.
+// Volume is a logical volume as seen from this host.
 type Volume struct {
-	Name    string   `json:"name"` // "vg/lv"
-	UUID    string   `json:"uuid"` // LV uuid
-	Type    string   `json:"type"` // LVM segment type, such as "linear"
-	Size    int64    `json:"size"` // bytes
-	Wanted  string   `json:"wanted"`
-	Actual  string   `json:"actual"` // see Unwanted.Actual
+	Name    string   `json:"name"`   // "vg/lv"
+	UUID    string   `json:"uuid"`   // LV uuid
+	Type    string   `json:"type"`   // LVM segment type, such as "linear"
+	Size    int64    `json:"size"`   // bytes
+	Wanted  string   `json:"wanted"` // mode that this host needs: "off", "sh" or "ex"
+	Actual  string   `json:"actual"` // "off", "sh", "ex", "dm without lock", "lock without dm" or "unknown"
 	Open    bool     `json:"open"`   // open on this host
 	Holders []Holder `json:"holders"`
-	Known   string   `json:"known"` // how holders are known, see KnownLease
+	Known   string   `json:"known"` // source of `holders`: "lease", "hint", "peers" or "unknown"
 	Guests  []string `json:"guests"`
-	Note    string   `json:"note,omitempty"` // something an administrator should know
+	Note    string   `json:"note,omitempty"` // warning for the administrator
 
-	Tags   []string `json:"tags,omitempty"`   // LVM's
-	Format string   `json:"format,omitempty"` // as it is tagged: "qcow2"; else empty
-	// Backing is the volume below the image on it, "vg/lv", or its uuid where that is in no
-	// volume group that was looked at; Children are those that have this one below them.
-	Backing  string   `json:"backing,omitempty"`
-	Children []string `json:"children,omitempty"`
+	Tags []string `json:"tags,omitempty"` // LVM tags
+	// Image format, absent for raw. Listings use only LVM tags for the format, backing image and overlays; a single
+	// volume is also resolved from definitions and image headers.
+	Format   string   `json:"format,omitempty"`
+	Backing  string   `json:"backing,omitempty"`  // backing image: "vg/lv", a path, or the UUID of a volume outside the listing
+	Children []string `json:"children,omitempty"` // overlays that use this volume as their backing image
 
-	// The remaining fields are set by RouteVolume only, which also resolves Format, Backing and Children from
-	// definitions and image headers.
-	VirtualSize int64    `json:"virtual_size,omitempty"` // bytes that a guest sees
-	Encrypted   bool     `json:"encrypted,omitempty"`
-	UsedBy      []string `json:"used_by,omitempty"` // one sentence for each guest that depends on it
+	VirtualSize int64    `json:"virtual_size,omitempty"` // bytes that a guest sees; omitted from listings
+	Encrypted   bool     `json:"encrypted,omitempty"`    // omitted from listings
+	UsedBy      []string `json:"used_by,omitempty"`      // one sentence per dependent guest; omitted from listings
 }
 
 // Holder is a host that holds a volume's lock.
 type Holder struct {
-	Host   string `json:"host"` // name, or "host_id N" where no name is known
-	HostID int    `json:"host_id"`
-	Mode   string `json:"mode"`  // "sh", "ex"
-	State  string `json:"state"` // "live", "fail", "dead", "unknown"
-	// FreeIn is the time until sanlock frees a silent host's lease, in seconds;
-	// 0 when the host is live or it is not known.
-	FreeIn int `json:"free_in,omitempty"`
+	Host   string `json:"host"`              // name, or "host_id N" if the name is unknown
+	HostID int    `json:"host_id"`           // sanlock host ID
+	Mode   string `json:"mode"`              // "sh", "ex", or "off" if the volume is active without a lock
+	State  string `json:"state"`             // "live", "fail", "dead", "unknown"
+	FreeIn int    `json:"free_in,omitempty"` // seconds until the lease of a failed host expires, if known
 }
 
 // Guest is a guest that runs here or has holds here.
 type Guest struct {
-	Name    string      `json:"name"`
-	UUID    string      `json:"uuid"`
-	State   string      `json:"state"` // libvirt's state, "gone", or "unknown"
-	PID     int         `json:"pid"`
-	Job     string      `json:"job,omitempty"` // libvirt's async job, such as "migration out"
-	Volumes []GuestDisk `json:"volumes"`
-	// CanMigrate: nothing that this host knows of is in the way of a live migration now.
-	CanMigrate bool `json:"can_migrate"`
-	// CannotMigrate says what is, each on one line.
-	CannotMigrate []string `json:"cannot_migrate,omitempty"`
-	Note          string   `json:"note,omitempty"`
+	Name          string      `json:"name"`
+	UUID          string      `json:"uuid"`
+	State         string      `json:"state"`         // libvirt's state, "gone", or "unknown"
+	PID           int         `json:"pid"`           // process ID of QEMU
+	Job           string      `json:"job,omitempty"` // libvirt's async job, such as "migration out"
+	Volumes       []GuestDisk `json:"volumes"`
+	CanMigrate    bool        `json:"can_migrate"`              // this host knows of no obstacle to a live migration
+	CannotMigrate []string    `json:"cannot_migrate,omitempty"` // one line per obstacle
+	Note          string      `json:"note,omitempty"`
 }
 
 // GuestDisk is a volume that a guest uses.
 type GuestDisk struct {
 	Volume string `json:"volume"` // "vg/lv"
 	Role   string `json:"role"`   // "writable", "shareable", "readonly", "backing", "mirror"
-	Phase  string `json:"phase"`  // hold phase: "held", "ending"
+	Phase  string `json:"phase"`  // hold phase: "held", "lent", "incoming" or "ending"
 	Wanted string `json:"wanted"`
 	Actual string `json:"actual"`
 }
 
-// HookRecord is one hook call as the daemon saw it.
+// HookRecord is the journal record of a hook call.
 type HookRecord struct {
-	ID       int64         `json:"id"`
+	ID       int64         `json:"id"` // unique on this host
 	Guest    string        `json:"guest"`
 	UUID     string        `json:"uuid"`
 	Op       string        `json:"op"`

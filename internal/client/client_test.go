@@ -200,7 +200,7 @@ func TestUnreachable(t *testing.T) {
 	c := New(Options{Socket: rw, ReadOnlySocket: ro})
 	_, err := c.Status(t.Context())
 	assert.Equal(t, api.KindUnreachable, api.KindOf(err))
-	assert.EqualError(t, err, "virtlvmd cannot be reached: there is no "+rw+"; run `systemctl start virtlvmd.socket virtlvmd.service`")
+	assert.EqualError(t, err, "virtlvmd cannot be reached: "+rw+" does not exist; run `systemctl start virtlvmd.socket virtlvmd.service`")
 
 	// A socket whose listener has gone without removing it.
 	l, err := net.ListenUnix("unix", &net.UnixAddr{Name: rw, Net: "unix"})
@@ -219,7 +219,7 @@ func TestUnreachable(t *testing.T) {
 func TestPermissionDeniedIsForbidden(t *testing.T) {
 	err := (&dialError{"/run/x.sock", &net.OpError{Op: "dial", Err: os.NewSyscallError("connect", os.ErrPermission)}}).explain()
 	assert.Equal(t, api.KindForbidden, api.KindOf(err))
-	assert.EqualError(t, err, "may not open /run/x.sock: run as root or as a member of its group")
+	assert.EqualError(t, err, "permission denied on /run/x.sock: run as root or as a member of its group")
 }
 
 func TestSilentDaemon(t *testing.T) {
@@ -243,7 +243,7 @@ func TestSilentDaemon(t *testing.T) {
 	defer cancel()
 	_, err = c.Activate(ctx, api.VolumeRequest{Volume: "vg/a"})
 	assert.Equal(t, api.KindUnknown, api.KindOf(err))
-	assert.ErrorContains(t, err, "virtlvmd did not respond in time, so the outcome is not known")
+	assert.ErrorContains(t, err, "virtlvmd did not respond in time, so the outcome is unknown")
 
 	ctx, cancel = context.WithCancel(t.Context())
 	time.AfterFunc(20*time.Millisecond, cancel)

@@ -2,8 +2,7 @@ package command
 
 import "context"
 
-// AwaitEnd returns when a command has ended, when it cannot be read, or when ctx ends. It can miss an end that an
-// operator declares, so ctx needs a deadline.
+// AwaitEnd returns when a command has ended, when it cannot be read, or when ctx ends.
 func (m *Manager) AwaitEnd(ctx context.Context, id int64) {
 	for {
 		m.mu.Lock()

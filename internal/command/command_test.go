@@ -186,10 +186,10 @@ func TestBadRequests(t *testing.T) {
 			"not an object":     {api.CommandRequest{Kind: "copy", Args: json.RawMessage(`[1]`)}, api.KindBadRequest, "JSON object"},
 			"null":              {api.CommandRequest{Kind: "copy", Args: json.RawMessage(`null`)}, api.KindBadRequest, "JSON object"},
 			"no JSON":           {api.CommandRequest{Kind: "copy", Args: json.RawMessage(`{`)}, api.KindBadRequest, "JSON object"},
-			"too large":         {api.CommandRequest{Kind: "copy", Args: json.RawMessage(`{"volume":"` + strings.Repeat("x", maxArgs) + `"}`)}, api.KindBadRequest, "at most"},
-			"on disconnect":     {api.CommandRequest{Kind: "copy", Args: json.RawMessage(`{"volume":"v"}`), OnDisconnect: "panic"}, api.KindBadRequest, `"panic" is neither continue nor cancel`},
-			"negative timeout":  {api.CommandRequest{Kind: "copy", Args: json.RawMessage(`{"volume":"v"}`), Timeout: -1}, api.KindBadRequest, "at most"},
-			"endless timeout":   {api.CommandRequest{Kind: "copy", Args: json.RawMessage(`{"volume":"v"}`), Timeout: 1 << 60}, api.KindBadRequest, "at most"},
+			"too large":         {api.CommandRequest{Kind: "copy", Args: json.RawMessage(`{"volume":"` + strings.Repeat("x", maxArgs) + `"}`)}, api.KindBadRequest, "must be between"},
+			"on disconnect":     {api.CommandRequest{Kind: "copy", Args: json.RawMessage(`{"volume":"v"}`), OnDisconnect: "panic"}, api.KindBadRequest, `"panic": use continue or cancel`},
+			"negative timeout":  {api.CommandRequest{Kind: "copy", Args: json.RawMessage(`{"volume":"v"}`), Timeout: -1}, api.KindBadRequest, "must be between"},
+			"endless timeout":   {api.CommandRequest{Kind: "copy", Args: json.RawMessage(`{"volume":"v"}`), Timeout: 1 << 60}, api.KindBadRequest, "must be between"},
 			"refused by Plan":   {api.CommandRequest{Kind: "copy", Args: json.RawMessage(`{"volume":"v","refuse":"in use"}`)}, api.KindUnsupported, "cannot copy v: in use"},
 			"refused elsewhere": {api.CommandRequest{Kind: "copy", Args: json.RawMessage(`{"volume":"v","refuse":"in use"}`), Executor: "b"}, api.KindUnsupported, "b: cannot copy v: in use"},
 			"no such host":      {api.CommandRequest{Kind: "copy", Args: json.RawMessage(`{"volume":"v"}`), Executor: "z"}, api.KindUnreachable, "z cannot be reached"},
@@ -262,7 +262,7 @@ func TestDiskIsFullAtTheStart(t *testing.T) {
 		a.full = true
 		a.start(nil)
 		_, err := a.request(copyOf("v2", ""))
-		assert.ErrorContains(t, err, "could not read its journal yet")
+		assert.ErrorContains(t, err, "until it can read its journal")
 		a.daemon().full.Store(false)
 		s.w.finish(true)
 		a.until(c.ID, time.Minute, model.StateCompleted)

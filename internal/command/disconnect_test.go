@@ -81,7 +81,7 @@ func TestDaemonStops(t *testing.T) {
 		a.m().Stop(ctx)
 		a.restart()
 		c := a.until(goes.ID, time.Minute, model.StateFailed)
-		assert.Contains(t, c.Error, "cancelled (virtlvmd stops)")
+		assert.Contains(t, c.Error, "cancelled (virtlvmd is stopping)")
 		assert.Equal(t, "PROCESSING_IN_BACKEND", a.get(stays.ID).State)
 	}, "a")
 }
@@ -126,8 +126,8 @@ func TestHooksRunInParallel(t *testing.T) {
 			}
 			return all
 		}
-		assert.Contains(t, said("fails"), "disconnect hook failed (virtlvmd stops): libvirt does not answer")
-		assert.Contains(t, said("hangs"), "disconnect hook failed (virtlvmd stops): context deadline exceeded")
+		assert.Contains(t, said("fails"), "disconnect hook failed (virtlvmd is stopping): libvirt does not answer")
+		assert.Contains(t, said("hangs"), "disconnect hook failed (virtlvmd is stopping): context deadline exceeded")
 		time.Sleep(2 * time.Minute)
 	}, "a")
 }

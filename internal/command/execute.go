@@ -57,7 +57,7 @@ func (m *Manager) begin(ctx context.Context, e store.Entry) (time.Duration, bool
 	if e.Backend {
 		next = model.StateBackend
 	}
-	e, err := m.move(ctx, e, next, "begun", nil)
+	e, err := m.move(ctx, e, next, "started", nil)
 	if err != nil {
 		return lookPause, true
 	}

@@ -20,6 +20,7 @@ type Journal interface {
 
 	Entry(ctx context.Context, id int64) (store.Entry, error)
 	EntryOf(ctx context.Context, origin string, sequence int64) (e store.Entry, found bool, err error)
+	EntryByKey(ctx context.Context, key string) (e store.Entry, found bool, err error)
 	Tasks(context.Context) ([]store.Task, error)
 	Disconnectable(context.Context) ([]store.Entry, error)
 	Age(context.Context) (time.Duration, error)
@@ -81,6 +82,7 @@ const (
 type Manager struct {
 	Options
 
+	submissions keyLocks
 	wake        chan struct{}
 	looks, asks chan struct{}      // places for those that do so now
 	watch       chan time.Duration // look after the origins, with this patience

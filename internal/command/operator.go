@@ -17,9 +17,8 @@ const maxArgs = 32 << 10
 // longestTimeout is as long as a row is kept at the least.
 const longestTimeout = 30 * 24 * time.Hour
 
-// Request accepts a command that an operator asks for. The answer comes after the commit, and for
-// another host after that one has answered or could not be reached.
-func (m *Manager) Request(ctx context.Context, req api.CommandRequest, by string) (api.Command, error) {
+// submit creates a new command. digest accompanies an idempotency key.
+func (m *Manager) submit(ctx context.Context, req api.CommandRequest, by, digest string) (api.Command, error) {
 	if err := m.place(ctx, &req); err != nil {
 		return api.Command{}, err
 	}
@@ -27,6 +26,7 @@ func (m *Manager) Request(ctx context.Context, req api.CommandRequest, by string
 	if err != nil {
 		return api.Command{}, err
 	}
+	e.IdempotencyKey, e.RequestDigest = req.IdempotencyKey, digest
 	if e.Executor != m.Host {
 		return m.runElsewhere(ctx, e)
 	}
@@ -342,6 +342,7 @@ func (m *Manager) settle(ctx context.Context, e store.Entry, as ResolveAs, why s
 	})
 	if err == nil {
 		m.giveBack(ctx)
+		m.announceEnd()
 	}
 	return e, err
 }

@@ -163,8 +163,10 @@ func (m *Manager) refusal(ctx context.Context, e store.Entry, why error) {
 			return err
 		}
 		now.Acknowledged = true
+		now.IdempotencyKey = "" // nothing ran, so the client may retry
 		return nil
 	})
+	m.announceEnd()
 	if err != nil { // it is asked for then
 		m.notWritten(e, err)
 		m.adopt(e)

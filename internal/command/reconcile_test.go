@@ -47,7 +47,7 @@ func TestGivenUp(t *testing.T) {
 		_, err = a.request(copyOf("v1", ""))
 		assert.Equal(t, api.KindInUse, api.KindOf(err), "its volume is not to be touched until somebody decides")
 		_, err = a.m().Cancel(ctx, c.ID, api.CancelRequest{}, "")
-		assert.ErrorContains(t, err, "does not run any more as far as is known")
+		assert.ErrorContains(t, err, "is not known to be running")
 
 		for _, bad := range []api.ResolveRequest{{As: "done", Why: "x"}, {As: "completed"}, {As: "completed", Why: " \n"}} {
 			_, err = a.m().Resolve(ctx, c.ID, bad, "operator uid 0")
@@ -114,7 +114,7 @@ func TestResolveAtTheOrigin(t *testing.T) {
 		_, err := a.m().Resolve(ctx, c.ID, api.ResolveRequest{As: "failed", Why: "looked"}, "operator uid 0")
 		require.NoError(t, err)
 		e = b.until(e.ID, time.Minute, model.StateFailed)
-		assert.Equal(t, "a has found out: operator uid 0: looked", e.Error)
+		assert.Equal(t, "a determined the outcome: operator uid 0: looked", e.Error)
 		time.Sleep(time.Minute)
 		assert.False(t, a.get(c.ID).Unacknowledged)
 		assert.False(t, b.get(e.ID).Unacknowledged)

@@ -162,7 +162,7 @@ func TestRestartedWhileInsideAndGoesOn(t *testing.T) {
 				assert.Equal(t, "INTERRUPTED", b.get(e.ID).State)
 				c = a.get(c.ID)
 				assert.Equal(t, "RECONCILE_RETRY", c.State, "%v %s", path(c), c.Error)
-				assert.Equal(t, "it is INTERRUPTED on b, which is still processing it: virtlvmd was restarted", c.Why)
+				assert.Equal(t, "the command is INTERRUPTED on b, which is still processing it: virtlvmd was restarted", c.Why)
 				s.w.set(func(w *world) { w.shy = 0 })
 				want := map[bool]model.CommandState{false: model.StateCompleted, true: model.StateFailed}[cancelled]
 				b.until(e.ID, 2*time.Hour, want)
@@ -209,7 +209,7 @@ func TestRebootedWhileInside(t *testing.T) {
 		assert.Contains(t, b.get(e.ID).History[len(b.get(e.ID).History)-1].Cause, "this host was restarted, and a has not confirmed that the command should resume")
 		s.relay("a", "b", false)
 		e = b.until(e.ID, 2*time.Hour, model.StateFailed, model.StateCompleted)
-		assert.Equal(t, "a has found out: nothing was copied", e.Error)
+		assert.Equal(t, "a determined the outcome: nothing was copied", e.Error)
 		assert.False(t, s.w.applied["a-"+itoa(c.Sequence)])
 	}, "a", "b")
 	// It is back before anybody has judged: then it goes on.
@@ -263,7 +263,7 @@ func TestRebootedWhileInside(t *testing.T) {
 func TestRebootedWhileInsideAndNobodyWaits(t *testing.T) {
 	for why, happens := range map[string]func(s *sim){
 		"a is no longer waiting for the command": func(s *sim) { s.hosts["a"].loseJournal() },
-		"a is dead":                       func(s *sim) { s.die("a") },
+		"a is dead":                              func(s *sim) { s.die("a") },
 	} {
 		simulate(t, func(s *sim) {
 			s.w.inside, s.w.resumes, s.w.shy, s.w.startErr = true, true, 1<<30, errors.New("libvirt does not answer")
@@ -301,7 +301,7 @@ func TestRebootedWhileFindingOut(t *testing.T) {
 		assert.False(t, s.w.applied["a-"+itoa(c.Sequence)])
 		s.relay("a", "b", false)
 		e = b.until(e.ID, 2*time.Hour, model.StateFailed, model.StateCompleted, model.StateReconciled)
-		assert.Equal(t, "a has found out: nothing was copied", e.Error)
+		assert.Equal(t, "a determined the outcome: nothing was copied", e.Error)
 	}, "a", "b")
 }
 
@@ -446,11 +446,11 @@ func TestExecutorThatCannotTell(t *testing.T) {
 		s.w.set(func(w *world) { w.shy = 1 << 30 })
 		b.restart()
 		c = a.until(c.ID, 2*time.Hour, model.StateReconciled)
-		assert.Equal(t, "b says INTERRUPTED: the outcome cannot be determined on this host: paused on both hosts", c.History[0].Cause)
+		assert.Equal(t, "b reports INTERRUPTED: the outcome cannot be determined on this host: paused on both hosts", c.History[0].Cause)
 		assert.Equal(t, "nothing was copied", c.Error, "the origin has asked around")
 		e = b.until(e.ID, 2*time.Minute, model.StateFailed)
 		assert.Equal(t, []string{"STARTED", "PROCESSING_IN_BACKEND", "DANGLED_IN_BACKEND", "INTERRUPTED", "FAILED"}, path(e))
-		assert.Equal(t, "a has found out: nothing was copied", e.Error)
+		assert.Equal(t, "a determined the outcome: nothing was copied", e.Error)
 		assert.False(t, b.get(e.ID).Unacknowledged)
 	}, "a", "b")
 }

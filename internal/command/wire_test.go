@@ -93,7 +93,7 @@ func TestRequestThatNeverArrivedInside(t *testing.T) {
 		a, b := s.hosts["a"], s.hosts["b"]
 		a.unsent("b")
 		c := a.until(a.only().ID, 2*time.Minute, model.StateFailed)
-		assert.Equal(t, "cancelled (not known here when a asked about it): not copied; the half-made destination is removed", c.Error)
+		assert.Equal(t, "cancelled (missing from this journal when a requested its status): not copied; the half-made destination is removed", c.Error)
 		assert.False(t, s.w.applied["a-"+itoa(c.Sequence)])
 		assert.Equal(t, []string{"DANGLED_IN_BACKEND", "FAILED"}, path(b.only()))
 	}, "a", "b")

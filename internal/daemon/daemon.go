@@ -163,16 +163,14 @@ func (d *Daemon) serve(listeners map[net.Listener]string) {
 			ProtocolMajor: api.ProtocolMajor, ProtocolMinor: api.ProtocolMinor, Host: d.host,
 		},
 		BootID: d.parts.bootID, Handoff: peerAPI(d.engine), Locks: d.locks, Peers: d.listPeers, PeerAllowed: d.peerAllowed, PeerConns: d.peerConns,
-		Checker: d.newChecker(false),
+		Checker: d.newChecker(false), Directory: d.guestDirectory,
 	})
+	srv.HandlePeers(api.NewPeerRoute(api.RoutePeerGuestDirectory, d.localGuests))
 	srv.HandlePeers(kinds.PeerRoutes(d.kindDeps(d.jobs))...)
 	for l, name := range listeners {
 		h := srv.HTTP(name == nameReadWrite)
-		switch name {
-		case namePeer:
+		if name == namePeer {
 			h, l = srv.HTTPPeer(), server.PeerListener(l)
-		case nameReadOnly:
-			l = server.ReadersListener(l)
 		}
 		d.servers = append(d.servers, h)
 		go func() {

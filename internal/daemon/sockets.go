@@ -61,7 +61,7 @@ func turnAway(passed map[net.Listener]string, why error) {
 		if name == namePeer {
 			l = server.PeerListener(l)
 		}
-		srv := &http.Server{ReadHeaderTimeout: moment, Handler: http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
+		srv := &http.Server{ReadHeaderTimeout: moment, MaxHeaderBytes: server.MaxHeaderBytes, Handler: http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
 			w.WriteHeader(http.StatusServiceUnavailable)
 			_ = json.NewEncoder(w).Encode(api.NewError(api.KindUnreachable, "virtlvmd cannot start: "+why.Error()))
 		})}

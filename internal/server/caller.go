@@ -3,6 +3,7 @@ package server
 import (
 	"context"
 	"fmt"
+	"math"
 	"net"
 	"os"
 
@@ -11,26 +12,24 @@ import (
 	"virtlvm/internal/api"
 )
 
-// caller is the process at the other end of a connection, as the kernel names it
-// (SO_PEERCRED, unix(7)).
+// caller identifies the process at the other end of a connection (SO_PEERCRED, unix(7)).
 type caller struct {
 	known    bool
 	uid      uint32
-	pid      int32
-	writable bool      // it came by the read-write socket
-	peer     *peerConn // it came by the peer socket; see peer.go
+	writable bool      // connected to the read-write socket, whose file mode controls access
+	peer     *peerConn // set on the peer socket
+	limits   *limits   // nil for peers, and for root on the read-write socket
+	refused  error     // set if the connection exceeds a limit
 }
 
 type callerKey struct{}
 
-func connContext(writable bool) func(context.Context, net.Conn) context.Context {
-	return func(ctx context.Context, conn net.Conn) context.Context {
-		c := caller{writable: writable}
-		if cred, err := peerCredentials(conn); err == nil {
-			c.known, c.uid, c.pid = true, cred.Uid, cred.Pid
-		}
-		return context.WithValue(ctx, callerKey{}, c)
+func identify(conn net.Conn) caller {
+	cred, err := peerCredentials(conn)
+	if err != nil {
+		return caller{uid: math.MaxUint32}
 	}
+	return caller{known: true, uid: cred.Uid}
 }
 
 func callerOf(ctx context.Context) caller {
@@ -57,8 +56,7 @@ func peerCredentials(conn net.Conn) (*unix.Ucred, error) {
 	return cred, credErr
 }
 
-// may is nil if the caller has the access. Who may open the read-write socket at all is
-// the mode of the socket file: root and the group virtlvm.
+// may returns an error unless the caller has the required access.
 func (c caller) may(need Access) error {
 	switch {
 	case need == AccessAny, need == AccessRead:
@@ -75,8 +73,7 @@ func (c caller) may(need Access) error {
 	return nil
 }
 
-// isRoot reports whether the caller is root. The daemon's own user differs from root only
-// where it is tried out unprivileged.
+// isRoot reports whether the caller is root or, for an unprivileged daemon, the daemon's own user.
 func (c caller) isRoot() bool {
 	return c.known && (c.uid == 0 || int(c.uid) == os.Geteuid())
 }

@@ -2,13 +2,12 @@ package server
 
 import (
 	"context"
-	"fmt"
 	"net/http"
 
 	"virtlvm/internal/api"
 )
 
-// Checker judges whether hosts are set up right.
+// Checker validates the configuration of hosts.
 type Checker interface {
 	Check(context.Context) (api.CheckReport, error)
 	CheckFor(ctx context.Context, peer string) (api.CheckReport, error)
@@ -17,8 +16,7 @@ type Checker interface {
 	ConfigProblems(api.Status) []string
 }
 
-// checkRoutes: a check starts a dozen programs and opens connections as root, which is not
-// for everybody to set off.
+// checkRoutes require write access, because a check runs many programs and contacts peers as root.
 func (s *Server) checkRoutes() []route {
 	if s.Checker == nil {
 		return nil
@@ -33,15 +31,15 @@ func (s *Server) checkRoutes() []route {
 }
 
 func (s *Server) check(r *http.Request) (any, error) {
-	switch q := r.URL.Query().Get("cluster"); q {
-	case "true":
-		return s.Checker.Cluster(r.Context())
-	case "", "false":
-		report, err := s.Checker.Check(r.Context())
-		return []api.CheckReport{report}, err
-	default:
-		return nil, api.NewError(api.KindBadRequest, fmt.Sprintf("cluster=%q is neither true nor false", q))
+	cluster, err := boolean(r, "cluster")
+	if err != nil {
+		return nil, err
 	}
+	if cluster {
+		return s.Checker.Cluster(r.Context())
+	}
+	report, err := s.Checker.Check(r.Context())
+	return []api.CheckReport{report}, err
 }
 
 func (s *Server) fix(r *http.Request) (any, error) {

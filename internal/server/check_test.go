@@ -76,7 +76,7 @@ func TestCheckRoutes(t *testing.T) {
 		{rw, "GET", "/v1/check?cluster=maybe", "", 400, "neither true nor false"},
 		{rw, "POST", "/v1/repair", `{"id":"lvm.x:vg"}`, 404, "not needed"},
 		{rw, "POST", "/v1/repair", `{`, 400, "cannot read"},
-		{rw, "GET", "/v1/peer/check", "", 403, "only another host"},
+		{rw, "GET", "/v1/peer/check", "", 403, "only available to peers"},
 		{ro, "GET", "/v1/check", "", 403, "forbidden"},
 		{ro, "POST", "/v1/repair", `{"id":"lvm.x:vg"}`, 403, "forbidden"},
 	} {

@@ -3,15 +3,17 @@ package server
 import (
 	"context"
 	"fmt"
+	"math"
 	"net/http"
 	"slices"
 	"strconv"
+	"strings"
 	"time"
 
 	"virtlvm/internal/api"
 )
 
-// Commands runs and finds out commands, and lists the journal; peer is the caller's name.
+// Commands manages background commands and lists the journal; peer is the calling host.
 type Commands interface {
 	List(context.Context, api.CommandFilter) ([]api.Command, error)
 	AwaitEnd(ctx context.Context, id int64)
@@ -30,20 +32,20 @@ type Commands interface {
 	PeerNotice(ctx context.Context, peer string, q api.PeerCommandNotice) (api.PeerCommandNoticeAnswer, error)
 }
 
-// peerCommandRoutes are the requests that an origin and an executor make of each other.
+// peerCommandRoutes connect the origin and the executor of a command.
 func (s *Server) peerCommandRoutes() []route {
 	c := s.Commands
 	if c == nil {
 		return nil
 	}
 	return []route{
-		{"POST " + api.RoutePeerCommand, AccessPeer, asked(c.PeerRun)},
-		{"POST " + api.RoutePeerCommandPlan, AccessPeer, asked(c.PeerPlan)},
-		{"POST " + api.RoutePeerCommandAsk, AccessPeer, asked(c.PeerAsk)},
-		{"POST " + api.RoutePeerCommandAck, AccessPeer, asked(func(ctx context.Context, peer string, q api.PeerAck) (struct{}, error) {
+		{"POST " + api.RoutePeerCommand, AccessPeer, peerHandler(c.PeerRun)},
+		{"POST " + api.RoutePeerCommandPlan, AccessPeer, peerHandler(c.PeerPlan)},
+		{"POST " + api.RoutePeerCommandAsk, AccessPeer, peerHandler(c.PeerAsk)},
+		{"POST " + api.RoutePeerCommandAck, AccessPeer, peerHandler(func(ctx context.Context, peer string, q api.PeerAck) (struct{}, error) {
 			return struct{}{}, c.PeerAck(ctx, peer, q)
 		})},
-		{"POST " + api.RoutePeerCommandNotice, AccessPeer, asked(c.PeerNotice)},
+		{"POST " + api.RoutePeerCommandNotice, AccessPeer, peerHandler(c.PeerNotice)},
 	}
 }
 
@@ -52,15 +54,16 @@ func (s *Server) commands(r *http.Request) (any, error) {
 	if err != nil {
 		return nil, err
 	}
-	before, err := number(r, "before", 0, 1<<62)
+	before, err := number(r, "before", 0, math.MaxInt64)
 	if err != nil {
 		return nil, err
 	}
 	query := r.URL.Query()
 	f := api.CommandFilter{Limit: int(limit), Before: before, States: slices.DeleteFunc(query["state"], func(s string) bool { return s == "" })}
-	if text := query.Get("since"); text != "" {
-		if f.Since, err = time.Parse(time.RFC3339, text); err != nil {
-			return nil, api.NewError(api.KindBadRequest, fmt.Sprintf("since=%q is not a time such as 2006-01-02T15:04:05Z", text))
+	if text := query.Get("since"); query.Has("since") {
+		// The unescaped "+" of a time zone arrives as a space.
+		if f.Since, err = time.Parse(time.RFC3339, strings.ReplaceAll(text, " ", "+")); err != nil {
+			return nil, badRequest("since=%q is not a time such as 2006-01-02T15:04:05Z", text)
 		}
 	}
 	return s.Commands.List(r.Context(), f)
@@ -71,12 +74,58 @@ func (s *Server) command(r *http.Request) (any, error) {
 	if err != nil {
 		return nil, err
 	}
-	if r.URL.Query().Get("wait") != "" {
-		ctx, cancel := context.WithTimeout(r.Context(), time.Second)
-		defer cancel()
-		s.Commands.AwaitEnd(ctx, id)
+	fresh, err := boolean(r, "fresh")
+	if err != nil {
+		return nil, err
 	}
-	return s.Commands.View(r.Context(), id, r.URL.Query().Get("fresh") != "")
+	return s.Commands.View(r.Context(), id, fresh)
+}
+
+// awaitCommand implements the wait parameter: a number of seconds, or true for one second.
+func (s *Server) awaitCommand(r *http.Request) error {
+	id, err := commandID(r)
+	if err != nil {
+		return err
+	}
+	if _, err := boolean(r, "fresh"); err != nil { // report it before waiting
+		return err
+	}
+	seconds := int64(1)
+	if wait, err := boolean(r, "wait"); err != nil {
+		if seconds, err = number(r, "wait", 0, maxWaitSeconds); err != nil {
+			return err
+		}
+	} else if !wait {
+		return nil
+	}
+	ctx, cancel := context.WithTimeout(r.Context(), time.Duration(seconds)*time.Second)
+	defer cancel()
+	go func() {
+		select {
+		case <-s.stopping:
+			cancel()
+		case <-ctx.Done():
+		}
+	}()
+	s.Commands.AwaitEnd(ctx, id)
+	return nil
+}
+
+// idempotencyKey returns the request's key, qualified by the caller's user ID, or "" if it has none.
+func idempotencyKey(r *http.Request) (string, error) {
+	const maxLength = 255
+	keys := r.Header.Values(api.HeaderIdempotencyKey)
+	if len(keys) == 0 {
+		return "", nil
+	}
+	key := keys[0]
+	if len(key) > 1 && key[0] == '"' && key[len(key)-1] == '"' { // a structured field string
+		key = key[1 : len(key)-1]
+	}
+	if len(keys) > 1 || key == "" || len(key) > maxLength || strings.ContainsFunc(key, func(c rune) bool { return c < ' ' || c > '~' }) {
+		return "", badRequest("%s must be a single value of 1 to %d printable ASCII characters, such as a UUID", api.HeaderIdempotencyKey, maxLength)
+	}
+	return fmt.Sprintf("%d:%s", callerOf(r.Context()).uid, key), nil
 }
 
 func (s *Server) runCommand(r *http.Request) (any, error) {
@@ -84,8 +133,13 @@ func (s *Server) runCommand(r *http.Request) (any, error) {
 	if err := decode(r, maxSmallBody, &req); err != nil {
 		return nil, err
 	}
+	key, err := idempotencyKey(r)
+	if err != nil {
+		return nil, err
+	}
+	req.IdempotencyKey = key
 	c, err := s.Commands.Request(r.Context(), req, callerOf(r.Context()).String())
-	return accepted{c}, err
+	return accepted(c), err
 }
 
 func (s *Server) planCommand(r *http.Request) (any, error) {
@@ -123,7 +177,7 @@ func (s *Server) resolveCommand(r *http.Request) (any, error) {
 func commandID(r *http.Request) (int64, error) {
 	id, err := strconv.ParseInt(r.PathValue("id"), 10, 64)
 	if err != nil || id <= 0 {
-		return 0, api.NewError(api.KindBadRequest, fmt.Sprintf("%q is not a command id", r.PathValue("id")))
+		return 0, badRequest("%q is not a command id", r.PathValue("id"))
 	}
 	return id, nil
 }

@@ -47,7 +47,7 @@ func (*fakeCommands) Request(_ context.Context, req api.CommandRequest, by strin
 	if req.Kind == "refused" {
 		return api.Command{}, api.NewError(api.KindBadRequest, "no such kind")
 	}
-	return api.Command{ID: 8, Cause: by}, nil
+	return api.Command{ID: 8, Cause: by, Why: req.IdempotencyKey}, nil
 }
 
 func (*fakeCommands) Preview(_ context.Context, req api.CommandRequest) (api.CommandPlan, error) {
@@ -153,7 +153,7 @@ func TestCommandsBetweenHosts(t *testing.T) {
 }
 
 // follower reads the stream of events of a server.
-func follower(t *testing.T, s *Server, header string) (srv *http.Server, lines *bufio.Scanner, status int, kind string) {
+func follower(t *testing.T, s *Server, header string) (srv *http.Server, lines *bufio.Scanner, kind string) {
 	t.Helper()
 	path := filepath.Join(t.TempDir(), "s")
 	l, err := net.Listen("unix", path)
@@ -173,7 +173,7 @@ func follower(t *testing.T, s *Server, header string) (srv *http.Server, lines *
 	resp, err := (&http.Client{Transport: transport}).Do(req)
 	require.NoError(t, err)
 	t.Cleanup(func() { _ = resp.Body.Close() })
-	return srv, bufio.NewScanner(resp.Body), resp.StatusCode, resp.Header.Get("Content-Type")
+	return srv, bufio.NewScanner(resp.Body), resp.Header.Get("Content-Type")
 }
 
 func nextEvent(t *testing.T, lines *bufio.Scanner) api.Event {
@@ -200,7 +200,7 @@ func streaming(j *fakeJournal) *Server {
 
 func TestEventsAreFollowed(t *testing.T) {
 	j := &fakeJournal{events: []api.Event{{ID: 4}, {ID: 5}}}
-	srv, lines, _, kind := follower(t, streaming(j), "")
+	srv, lines, kind := follower(t, streaming(j), "")
 	assert.Equal(t, "text/event-stream", kind)
 	require.True(t, lines.Scan())
 	assert.Equal(t, ":", lines.Text(), "it says at once that it has begun")
@@ -224,17 +224,8 @@ func TestEventsAreTakenUpAgain(t *testing.T) {
 	for i := range int64(2*eventBatch + 3) {
 		j.events = append(j.events, api.Event{ID: i + 1})
 	}
-	_, lines, _, _ := follower(t, streaming(j), "2")
+	_, lines, _ := follower(t, streaming(j), "2")
 	for i := range int64(2*eventBatch + 1) {
 		require.Equal(t, i+3, nextEvent(t, lines).ID)
 	}
-}
-
-func TestTooManyFollowers(t *testing.T) {
-	s := streaming(&fakeJournal{})
-	for range maxFollowers {
-		s.follow <- struct{}{}
-	}
-	_, _, status, _ := follower(t, s, "")
-	assert.Equal(t, http.StatusServiceUnavailable, status)
 }

@@ -3,21 +3,23 @@ package server
 import (
 	"encoding/json"
 	"errors"
-	"fmt"
 	"io"
 	"net/http"
+	"os"
 
 	"virtlvm/internal/api"
 )
 
-// decode reads the JSON body of a request. A client's request must be understood in full,
+// isStrict reports whether unknown input is an error. A client's request must be understood in full,
 // because an ignored "plan":true turns a dry run into a deletion. Peers and the hook can be
 // newer than this daemon during an upgrade, so their additions are ignored.
+func isStrict(r *http.Request) bool {
+	return callerOf(r.Context()).peer == nil && r.URL.Path != api.RouteHook
+}
+
+// decode reads the JSON body of a request.
 func decode(r *http.Request, limit int64, into any) error {
-	strict := callerOf(r.Context()).peer == nil && r.URL.Path != api.RouteHook
-	if strict && r.URL.RawQuery != "" {
-		return api.NewError(api.KindBadRequest, fmt.Sprintf("%s %s takes no query parameters, but the request has %q; nothing was changed", r.Method, r.URL.Path, r.URL.RawQuery))
-	}
+	strict := isStrict(r)
 	dec := json.NewDecoder(http.MaxBytesReader(nil, r.Body, limit))
 	if strict {
 		dec.DisallowUnknownFields()
@@ -31,9 +33,13 @@ func decode(r *http.Request, limit int64, into any) error {
 	var tooBig *http.MaxBytesError
 	switch {
 	case errors.As(err, &tooBig):
-		return api.NewError(api.KindBadRequest, fmt.Sprintf("the request is larger than %d bytes", limit))
+		return badRequest("the request is larger than %d bytes", limit)
+	case errors.Is(err, io.EOF):
+		return badRequest("cannot read the request: the body is empty; send a JSON object")
+	case errors.Is(err, os.ErrDeadlineExceeded):
+		return badRequest("timed out waiting for the request body; nothing was changed")
 	case err != nil:
-		return api.NewError(api.KindBadRequest, fmt.Sprintf("cannot read the request: %v; nothing was changed", err))
+		return badRequest("cannot read the request: %v; nothing was changed", err)
 	}
 	return nil
 }

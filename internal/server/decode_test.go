@@ -21,13 +21,12 @@ func TestClientRoutesRefuseUnknownInput(t *testing.T) {
 		if !isPost || route.access == AccessPeer {
 			continue
 		}
-		for _, c := range []struct{ query, body, want string }{
-			{"", `{"dry_run":true}`, `unknown field "dry_run"`},
-			{"", `{} {"plan":true}`, "after the JSON object"},
-			{"", `{},"plan":true}`, "after the JSON object"},
-			{"?plan=true", `{}`, "plan=true"},
+		for _, c := range []struct{ body, want string }{
+			{`{"dry_run":true}`, `unknown field "dry_run"`},
+			{`{} {"plan":true}`, "after the JSON object"},
+			{`{},"plan":true}`, "after the JSON object"},
 		} {
-			r := httptest.NewRequestWithContext(t.Context(), http.MethodPost, path+c.query, strings.NewReader(c.body))
+			r := httptest.NewRequestWithContext(t.Context(), http.MethodPost, path, strings.NewReader(c.body))
 			r.SetPathValue("id", "1")
 			_, err := route.handle(r)
 			if path == api.RouteHook {

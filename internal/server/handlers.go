@@ -1,10 +1,9 @@
 package server
 
 import (
-	"fmt"
 	"net/http"
-	"strconv"
 
+	"virtlvm/docs"
 	"virtlvm/internal/api"
 )
 
@@ -18,7 +17,7 @@ func (s *Server) status(r *http.Request) (any, error) {
 	st := s.Engine.Status(r.Context())
 	st.Version, st.Spool = s.Version, s.Spool()
 	summary, problems, err := s.Commands.Summary(r.Context())
-	if err != nil { // the database's own line says why
+	if err != nil { // Status.Database reports the cause
 		s.Log.Debug("cannot count the commands", "err", err)
 	}
 	st.Commands, st.Problems = summary, append(st.Problems, problems...)
@@ -39,11 +38,7 @@ func (s *Server) volume(r *http.Request) (any, error) {
 func (s *Server) guests(r *http.Request) (any, error) { return s.Engine.ListGuests(r.Context()) }
 
 func (s *Server) handoff(r *http.Request) (any, error) {
-	guest := r.URL.Query().Get("guest")
-	if guest == "" {
-		return nil, api.NewError(api.KindBadRequest, "no guest is named: ?guest=NAME or UUID")
-	}
-	return s.Engine.Handoff(r.Context(), guest)
+	return s.Engine.Handoff(r.Context(), r.URL.Query().Get("guest"))
 }
 
 func (s *Server) hooks(r *http.Request) (any, error) {
@@ -78,15 +73,6 @@ func (s *Server) fenced(r *http.Request) (any, error) {
 	return s.Engine.DeclareFenced(r.Context(), req, callerOf(r.Context()).String())
 }
 
-// number reads a query parameter between 0 and most.
-func number(r *http.Request, key string, otherwise, most int64) (int64, error) {
-	text := r.URL.Query().Get(key)
-	if text == "" {
-		return otherwise, nil
-	}
-	n, err := strconv.ParseInt(text, 10, 64)
-	if err != nil || n < 0 || n > most {
-		return 0, api.NewError(api.KindBadRequest, fmt.Sprintf("%s=%q is not a number from 0 to %d", key, text, most))
-	}
-	return n, nil
+func specification(*http.Request) (any, error) {
+	return document{"application/yaml", docs.OpenAPI}, nil
 }

@@ -8,7 +8,7 @@ import (
 	"virtlvm/internal/api"
 )
 
-// Handoff is what other hosts may ask of the engine; peer is the caller's name.
+// Handoff is the engine's interface for peers; peer is the calling host.
 type Handoff interface {
 	Share(ctx context.Context, peer string, req api.LendRequest) (api.LendAnswer, error)
 	GrantGood(ctx context.Context, peer string, q api.GrantQuery) (api.GrantAnswer, error)
@@ -21,42 +21,40 @@ type Handoff interface {
 	Release(ctx context.Context, peer string, req api.ReleaseRequest) (api.ReleaseAnswer, error)
 	Retain(ctx context.Context, peer string, req api.RetainRequest) (struct{}, error)
 	Claims(ctx context.Context, peer string, q api.ClaimsQuery) (api.ClaimsAnswer, error)
-	// Heard notes that a host has asked something; with an error it is not answered.
-	Heard(ctx context.Context, peer string) error
+	Heard(ctx context.Context, peer string) error // records contact with a peer; an error refuses the request
 }
 
-// handoffRoutes are the requests that hosts make of each other.
+// handoffRoutes are the engine's peer routes.
 func (s *Server) handoffRoutes() []route {
 	h := s.Handoff
 	if h == nil {
 		return nil
 	}
 	return []route{
-		{"POST " + api.RoutePeerLend, AccessPeer, asked(h.Share)},
-		{"POST " + api.RoutePeerGrant, AccessPeer, asked(h.GrantGood)},
-		{"POST " + api.RoutePeerWriters, AccessPeer, asked(h.Writers)},
-		{"POST " + api.RoutePeerNamed, AccessPeer, asked(h.Named)},
-		{"POST " + api.RoutePeerGuest, AccessPeer, asked(h.GuestState)},
-		{"POST " + api.RoutePeerHandoff, AccessPeer, asked(h.HandoffSides)},
-		{"POST " + api.RoutePeerNotice, AccessPeer, asked(func(_ context.Context, peer string, n api.PeerNotice) (struct{}, error) {
+		{"POST " + api.RoutePeerLend, AccessPeer, peerHandler(h.Share)},
+		{"POST " + api.RoutePeerGrant, AccessPeer, peerHandler(h.GrantGood)},
+		{"POST " + api.RoutePeerWriters, AccessPeer, peerHandler(h.Writers)},
+		{"POST " + api.RoutePeerNamed, AccessPeer, peerHandler(h.Named)},
+		{"POST " + api.RoutePeerGuest, AccessPeer, peerHandler(h.GuestState)},
+		{"POST " + api.RoutePeerHandoff, AccessPeer, peerHandler(h.HandoffSides)},
+		{"POST " + api.RoutePeerNotice, AccessPeer, peerHandler(func(_ context.Context, peer string, n api.PeerNotice) (struct{}, error) {
 			h.Notice(peer, n)
 			return struct{}{}, nil
 		})},
-		{"POST " + api.RoutePeerHello, AccessPeer, asked(func(context.Context, string, struct{}) (api.Hello, error) {
+		{"POST " + api.RoutePeerHello, AccessPeer, peerHandler(func(context.Context, string, struct{}) (api.Hello, error) {
 			return api.Hello{Version: s.Version, Now: time.Now(), BootID: s.BootID}, nil
 		})},
-		{"POST " + api.RoutePeerLocks, AccessPeer, asked(h.PeerLocks)},
-		{"POST " + api.RoutePeerRelease, AccessPeer, asked(h.Release)},
-		{"POST " + api.RoutePeerRetain, AccessPeer, asked(h.Retain)},
-		{routeClaims, AccessPeer, asked(h.Claims)},
+		{"POST " + api.RoutePeerLocks, AccessPeer, peerHandler(h.PeerLocks)},
+		{"POST " + api.RoutePeerRelease, AccessPeer, peerHandler(h.Release)},
+		{"POST " + api.RoutePeerRetain, AccessPeer, peerHandler(h.Retain)},
+		{routeClaims, AccessPeer, peerHandler(h.Claims)},
 	}
 }
 
-// routeClaims is the one whose handler hears by itself who asks, with the boot it comes from.
+// routeClaims records contact in its own handler, together with the caller's boot ID.
 const routeClaims = "POST " + api.RoutePeerClaims
 
-// heard is the handler of a route before which the engine is told which host asks, whatever it
-// asks, a version included.
+// heard wraps a handler so that every request from a peer is first reported to the engine.
 func (s *Server) heard(r route) func(*http.Request) (any, error) {
 	if s.Handoff == nil || r.pattern == routeClaims {
 		return r.handle
@@ -71,8 +69,8 @@ func (s *Server) heard(r route) func(*http.Request) (any, error) {
 	}
 }
 
-// asked makes a handler of a request from another host.
-func asked[Q, A any](answer func(context.Context, string, Q) (A, error)) func(*http.Request) (any, error) {
+// peerHandler adapts a typed peer operation to a handler.
+func peerHandler[Q, A any](answer func(context.Context, string, Q) (A, error)) func(*http.Request) (any, error) {
 	return func(r *http.Request) (any, error) {
 		var q Q
 		if err := decode(r, maxSmallBody, &q); err != nil {

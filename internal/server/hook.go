@@ -2,7 +2,6 @@ package server
 
 import (
 	"context"
-	"encoding/json"
 	"fmt"
 	"net/http"
 	"strconv"
@@ -48,14 +47,14 @@ func (s *Server) superviseHook(ctx context.Context, w http.ResponseWriter, call 
 		cancel()
 		busy := api.NewError(api.KindStuck, fmt.Sprintf("virtlvmd is busy: the request made no progress within hook.deadline (waited %v); %s",
 			timeout.Round(time.Second), api.BusyAdvice))
-		s.answerNow(w, busy.Kind.HTTPStatus(), busy)
+		s.sendJSON(w, busy.Kind.HTTPStatus(), busy)
 		s.Log.Warn("hook call timed out", "op", call.Op, "guest", call.Guest, "timeout", timeout)
 	})
 	verdict := s.Engine.Hook(ctx, call)
 	cancel()
 	supervisor.Wait()
 	if !stalled {
-		s.answerNow(w, http.StatusOK, verdict)
+		s.sendJSON(w, http.StatusOK, verdict)
 	}
 }
 
@@ -72,28 +71,12 @@ func awaitStall(ctx context.Context, w http.ResponseWriter, progress <-chan stru
 		case <-progress:
 			stall.Reset(timeout)
 		case <-heartbeat.C:
-			_ = http.NewResponseController(w).SetWriteDeadline(time.Now().Add(slowReader))
+			_ = http.NewResponseController(w).SetWriteDeadline(time.Now().Add(writeTimeout))
 			w.WriteHeader(http.StatusProcessing)
 		case <-stall.C:
 			if len(progress) == 0 {
 				return true
 			}
 		}
-	}
-}
-
-// answerNow sends a response that the client can read to its end before the handler returns.
-func (s *Server) answerNow(w http.ResponseWriter, status int, answer any) {
-	body, err := json.Marshal(answer)
-	if err == nil {
-		body = append(body, '\n')
-		w.Header().Set("Content-Type", "application/json")
-		w.Header().Set("Content-Length", strconv.Itoa(len(body)))
-		w.WriteHeader(status)
-		_, _ = w.Write(body) // Flush reports the error
-		err = http.NewResponseController(w).Flush()
-	}
-	if err != nil {
-		s.Log.Debug("cannot answer the hook", "err", err)
 	}
 }

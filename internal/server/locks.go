@@ -2,9 +2,7 @@ package server
 
 import (
 	"context"
-	"fmt"
 	"net/http"
-	"strconv"
 
 	"virtlvm/internal/api"
 )
@@ -51,16 +49,4 @@ func (s *Server) lockRoutes() []route {
 			return l.Transfer(r.Context(), req, callerOf(r.Context()).String())
 		}},
 	}
-}
-
-func boolean(r *http.Request, key string) (bool, error) {
-	text := r.URL.Query().Get(key)
-	if text == "" {
-		return false, nil
-	}
-	b, err := strconv.ParseBool(text)
-	if err != nil {
-		return false, api.NewError(api.KindBadRequest, fmt.Sprintf("%s=%q is neither true nor false", key, text))
-	}
-	return b, nil
 }

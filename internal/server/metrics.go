@@ -18,8 +18,5 @@ func (s *Server) metrics(r *http.Request) (any, error) {
 	if err := s.Metrics(r.Context(), &text); err != nil {
 		return nil, err
 	}
-	return stream(func(w http.ResponseWriter) {
-		w.Header().Set("Content-Type", metricsType)
-		_, _ = w.Write(text.Bytes()) // who has gone needs no answer
-	}), nil
+	return document{metricsType, text.Bytes()}, nil
 }

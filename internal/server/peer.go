@@ -2,11 +2,9 @@ package server
 
 import (
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
-	"log/slog"
 	"net"
 	"net/http"
 	"strings"
@@ -23,12 +21,8 @@ const preambleTimeout = 5 * time.Second
 // maxPreamble is "PEER ", the longest name of a host, and a newline.
 const maxPreamble = len(api.PeerPreamble) + 63 + 1
 
-// PeerListener wraps the listener of the peer socket: the first line of each connection
-// names the host that calls. HTTPPeer serves it.
-//
-// The name is only as good as who may write it. The socket is root's alone, and where a
-// host is let in by `command="virtlvm relay --peer NAME",restrict` in authorized_keys, the
-// name belongs to its key and not to what it says.
+// PeerListener wraps the peer socket, on which the first line of each connection names the calling host. The name
+// is trusted because only root can connect, and the forced command in authorized_keys binds it to the peer's key.
 func PeerListener(l net.Listener) net.Listener { return peerListener{l} }
 
 type peerListener struct{ net.Listener }
@@ -41,8 +35,7 @@ func (l peerListener) Accept() (net.Conn, error) {
 	return &peerConn{Conn: conn}, nil
 }
 
-// peerConn reads the first line before the first byte of HTTP, on the goroutine of its
-// connection: one that stays silent holds up nobody else.
+// peerConn reads the preamble on the connection's own goroutine, so that a stalled peer cannot block Accept.
 type peerConn struct {
 	net.Conn
 	once sync.Once
@@ -51,8 +44,7 @@ type peerConn struct {
 	read deadline
 }
 
-// deadline is the read deadline that the HTTP server has set, put back after the first
-// line.
+// deadline is the HTTP server's read deadline, which is restored after the preamble.
 type deadline struct {
 	mu sync.Mutex
 	at time.Time
@@ -81,15 +73,14 @@ func (c *peerConn) SetDeadline(t time.Time) error {
 	return errors.Join(c.SetReadDeadline(t), c.SetWriteDeadline(t))
 }
 
-// introduce reads the first line. What is wrong with it is told as HTTP, so that the
-// relay's other end, or an administrator with curl, can read it.
+// introduce reads the preamble and reports an invalid one as an HTTP error.
 func (c *peerConn) introduce() {
 	if c.bad = c.Conn.SetReadDeadline(time.Now().Add(preambleTimeout)); c.bad != nil {
 		return
 	}
 	c.name, c.bad = readPreamble(c.Conn)
 	if c.bad != nil {
-		refuse(c.Conn, c.bad)
+		refuse(c.Conn, badRequest("%v", c.bad))
 		return
 	}
 	c.read.mu.Lock()
@@ -117,38 +108,22 @@ func readPreamble(conn net.Conn) (string, error) {
 	return name, api.CheckHostName(name)
 }
 
-func refuse(conn net.Conn, why error) {
-	body, err := json.Marshal(api.NewError(api.KindBadRequest, why.Error()))
-	if err != nil {
-		return
-	}
-	// The connection is given up either way.
-	_ = conn.SetWriteDeadline(time.Now().Add(preambleTimeout))
-	_, _ = fmt.Fprintf(conn, "HTTP/1.1 %d %s\r\nContent-Type: application/json\r\nContent-Length: %d\r\nConnection: close\r\n\r\n%s",
-		http.StatusBadRequest, http.StatusText(http.StatusBadRequest), len(body), body)
-}
-
-// HTTPPeer makes the HTTP server of the peer socket; serve a PeerListener with it.
+// HTTPPeer returns the HTTP server for a PeerListener.
 func (s *Server) HTTPPeer() *http.Server {
-	return &http.Server{
-		Handler:           s.mux,
-		ReadHeaderTimeout: headerTimeout,
-		ConnContext: func(ctx context.Context, conn net.Conn) context.Context {
-			c := caller{}
-			if p, ok := conn.(*peerConn); ok {
-				c.peer = p
-				if cred, err := peerCredentials(p.Conn); err == nil {
-					c.known, c.uid, c.pid = true, cred.Uid, cred.Pid
-				}
-			}
-			return context.WithValue(ctx, callerKey{}, c)
-		},
-		ConnState: s.peerConnState,
-		ErrorLog:  slog.NewLogLogger(s.Log.Handler(), slog.LevelDebug),
+	srv := s.newHTTP(peerReadTimeout, -1) // peers keep idle connections open
+	srv.ConnState = s.peerConnState
+	srv.ConnContext = func(ctx context.Context, conn net.Conn) context.Context {
+		var c caller
+		if p, ok := conn.(*peerConn); ok {
+			c = s.identify(p.Conn)
+			c.peer = p
+		}
+		return context.WithValue(ctx, callerKey{}, c)
 	}
+	return srv
 }
 
-// peerConns counts the open connections by the host that has introduced itself on them.
+// peerConns counts the open connections of each peer.
 type peerConns struct {
 	mu   sync.Mutex
 	by   map[net.Conn]string
@@ -163,7 +138,7 @@ func (s *Server) peerConnState(conn net.Conn, state http.ConnState) {
 	}
 	c := &s.conns
 	c.mu.Lock()
-	defer c.mu.Unlock() // held while it is told, so that the last word is the latest
+	defer c.mu.Unlock() // held during the callback to keep the counts in order
 	if c.by == nil {
 		c.by, c.open = map[net.Conn]string{}, map[string]int{}
 	}
@@ -182,7 +157,7 @@ func (s *Server) peerConnState(conn net.Conn, state http.ConnState) {
 	s.PeerConns(name, c.open[name])
 }
 
-// peerName is the name of the host that calls; "" where it is no other host.
+// peerName returns the calling host, or "" for a local client.
 func (c caller) peerName() string {
 	if c.peer == nil {
 		return ""
@@ -190,8 +165,7 @@ func (c caller) peerName() string {
 	return c.peer.name
 }
 
-// mayPeer decides for callers on the peer socket: they take no other route than those made
-// for them.
+// mayPeer restricts callers on the peer socket to the peer routes.
 func (s *Server) mayPeer(ctx context.Context, c caller, need Access) error {
 	switch {
 	case need == AccessAny:

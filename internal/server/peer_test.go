@@ -8,10 +8,8 @@ import (
 	"log/slog"
 	"net"
 	"net/http"
-	"os"
 	"path/filepath"
 	"strings"
-	"sync/atomic"
 	"testing"
 	"time"
 
@@ -104,16 +102,16 @@ func TestPeerInPieces(t *testing.T) {
 func TestBadFirstLines(t *testing.T) {
 	for name, tt := range map[string]struct{ line, want string }{
 		"none, as curl":     {"GET /v1/version HTTP/1.1\r\nHost: x\r\n\r\n", "/run/virtlvm/peer.sock only accepts relayed connections from peers; use /run/virtlvm/virtlvm.sock"},
-		"lower case":        {"peer kvm-a\n", "for the relays of other hosts alone"},
-		"no name":           {"PEER \n", "is not a name of a host"},
-		"option":            {"PEER -oProxyCommand=id\n", "is not a name of a host"},
-		"carriage return":   {"PEER kvm-a\r\n", "is not a name of a host"},
-		"two words":         {"PEER kvm-a kvm-b\n", "is not a name of a host"},
-		"slash":             {"PEER ../kvm-a\n", "is not a name of a host"},
-		"too long":          {"PEER " + strings.Repeat("a", 64) + "\n", "is not a name of a host"},
-		"endless":           {strings.Repeat("PEER ", 100), "is not a name of a host"},
-		"NUL":               {"PEER kvm-a\x00\n", "is not a name of a host"},
-		"a proxy's, binary": {"\x16\x03\x01\n", "for the relays of other hosts alone"},
+		"lower case":        {"peer kvm-a\n", "only accepts relayed connections"},
+		"no name":           {"PEER \n", "is not a valid host name"},
+		"option":            {"PEER -oProxyCommand=id\n", "is not a valid host name"},
+		"carriage return":   {"PEER kvm-a\r\n", "is not a valid host name"},
+		"two words":         {"PEER kvm-a kvm-b\n", "is not a valid host name"},
+		"slash":             {"PEER ../kvm-a\n", "is not a valid host name"},
+		"too long":          {"PEER " + strings.Repeat("a", 64) + "\n", "is not a valid host name"},
+		"endless":           {strings.Repeat("PEER ", 100), "is not a valid host name"},
+		"NUL":               {"PEER kvm-a\x00\n", "is not a valid host name"},
+		"a proxy's, binary": {"\x16\x03\x01\n", "only accepts relayed connections"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			path, _ := peerSocket(t, nil)
@@ -232,73 +230,4 @@ func TestRefusedPeerIsLogged(t *testing.T) {
 	status, _ := request(t, conn, bufio.NewReader(conn), "POST", "/v1/peer/test")
 	assert.Equal(t, http.StatusForbidden, status)
 	assert.Contains(t, log.String(), `level=WARN msg="refused a request" caller="host kvm-x" method=POST path=/v1/peer/test reason="no host of this cluster"`)
-}
-
-// The read-only socket is for everybody: who fills it keeps others waiting there, and nowhere else.
-func TestReadersAreCounted(t *testing.T) {
-	l, err := net.Listen("unix", filepath.Join(t.TempDir(), "ro"))
-	require.NoError(t, err)
-	s := New(Options{Engine: &fakeEngine{}, Commands: &fakeCommands{}, Journal: &fakeJournal{}, Log: slog.New(slog.DiscardHandler)})
-	srv := s.HTTP(false)
-	go func() { _ = srv.Serve(ReadersListener(l)) }()
-	t.Cleanup(func() { _ = srv.Close() })
-	all := make([]net.Conn, 0, maxReaders)
-	for range maxReaders {
-		conn := open(t, l.Addr().String(), "")
-		all = append(all, conn)
-		status, _ := request(t, conn, bufio.NewReader(conn), "GET", "/v1/version")
-		require.Equal(t, http.StatusOK, status)
-	}
-	late := open(t, l.Addr().String(), "GET /v1/version HTTP/1.1\r\nHost: x\r\n\r\n")
-	require.NoError(t, late.SetReadDeadline(time.Now().Add(100*time.Millisecond)))
-	_, err = late.Read(make([]byte, 1))
-	require.ErrorIs(t, err, os.ErrDeadlineExceeded)
-	require.NoError(t, all[0].Close())
-	require.NoError(t, late.SetReadDeadline(time.Now().Add(20*time.Second)))
-	status, _ := response(t, bufio.NewReader(late))
-	assert.Equal(t, http.StatusOK, status)
-}
-
-// busyEngine's status takes as long as it is told.
-type busyEngine struct {
-	fakeEngine
-	goOn   chan struct{}
-	asking atomic.Int32
-	most   atomic.Int32
-}
-
-func (b *busyEngine) Status(context.Context) api.Status {
-	b.most.Store(max(b.most.Load(), b.asking.Add(1)))
-	defer b.asking.Add(-1)
-	<-b.goOn
-	return api.Status{Host: "kvm-a"}
-}
-
-// What everybody may ask takes what the starts of guests need: a few at a time are worked at.
-func TestReadersTakeTurns(t *testing.T) {
-	l, err := net.Listen("unix", filepath.Join(t.TempDir(), "ro"))
-	require.NoError(t, err)
-	b := &busyEngine{goOn: make(chan struct{})}
-	s := New(Options{
-		Engine: b, Commands: &fakeCommands{}, Journal: &fakeJournal{}, Log: slog.New(slog.DiscardHandler),
-		Spool: func() api.SpoolSummary { return api.SpoolSummary{} },
-	})
-	srv := s.HTTP(false)
-	go func() { _ = srv.Serve(ReadersListener(l)) }()
-	t.Cleanup(func() { _ = srv.Close() })
-	var all []net.Conn
-	for range 5 * maxReading {
-		all = append(all, open(t, l.Addr().String(), "GET /v1/status?follow=1 HTTP/1.1\r\nHost: x\r\n\r\n"))
-	}
-	require.Eventually(t, func() bool { return b.asking.Load() == maxReading }, 20*time.Second, time.Millisecond)
-	conn := open(t, l.Addr().String(), "")
-	status, _ := request(t, conn, bufio.NewReader(conn), "GET", "/v1/version")
-	assert.Equal(t, http.StatusOK, status, "who is there can be told at any time")
-	require.NoError(t, all[len(all)-1].Close(), "one gives up")
-	close(b.goOn)
-	for _, conn := range all[:len(all)-1] {
-		status, _ := response(t, bufio.NewReader(conn))
-		assert.Equal(t, http.StatusOK, status)
-	}
-	assert.EqualValues(t, maxReading, b.most.Load())
 }

@@ -117,3 +117,15 @@ func (s *Store) Disconnectable(ctx context.Context) (all []Entry, err error) {
 	})
 	return all, err
 }
+
+// EntryByKey returns the command that was submitted with an idempotency key.
+func (s *Store) EntryByKey(ctx context.Context, key string) (e Entry, found bool, err error) {
+	err = s.read(ctx, func(db *sql.DB) error {
+		all, err := entries(ctx, db, `idempotency_key = ? AND idempotency_key <> ''`, key)
+		if found = len(all) > 0; found {
+			e = all[0]
+		}
+		return err
+	})
+	return e, found, err
+}

@@ -369,7 +369,7 @@ func TestListings(t *testing.T) {
 	}
 	_, err := s.Commands(ctx, api.CommandFilter{Limit: 1, States: []string{"RUNNING"}})
 	assert.Equal(t, api.KindBadRequest, api.KindOf(err))
-	assert.ErrorContains(t, err, `"RUNNING" is not a state of a command; there are CREATED, STARTED, `)
+	assert.ErrorContains(t, err, `unknown command state "RUNNING": use CREATED, STARTED, `)
 }
 
 func TestEvents(t *testing.T) {

@@ -92,7 +92,7 @@ func (s *Store) InterruptHookCalls(ctx context.Context) error {
 // HookCalls lists the newest calls, at most limit; guest "" means all guests.
 func (s *Store) HookCalls(ctx context.Context, limit int, guest string) ([]api.HookRecord, error) {
 	all := []api.HookRecord{}
-	err := s.read(ctx, func(db *sql.DB) error {
+	err := s.list(ctx, func(db *sql.DB) error {
 		rows, err := db.QueryContext(ctx, `SELECT id, guest, uuid, op, sub_op, extra, received_ms, finished_ms, verdict, message, spooled
 			FROM hook_call WHERE ? = '' OR guest = ? ORDER BY id DESC LIMIT ?`, guest, guest, limit)
 		if err != nil {

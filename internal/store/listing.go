@@ -33,7 +33,7 @@ func (s *Store) Commands(ctx context.Context, f api.CommandFilter) ([]api.Comman
 		}
 		where = append(where, states)
 	}
-	return s.commands(ctx, `SELECT `+commandColumns+` FROM command WHERE `+strings.Join(where, " AND ")+` ORDER BY id DESC LIMIT ?`, append(args, f.Limit)...)
+	return queryCommands(ctx, s.list, `SELECT `+commandColumns+` FROM command WHERE `+strings.Join(where, " AND ")+` ORDER BY id DESC LIMIT ?`, append(args, f.Limit)...)
 }
 
 // statesOf makes a condition; where the one index of states knows all of them it says so.
@@ -69,7 +69,7 @@ func listOf(states []model.CommandState) string {
 
 // Command returns one row with its history; api.KindNotFound if there is none.
 func (s *Store) Command(ctx context.Context, id int64) (api.Command, error) {
-	all, err := s.commands(ctx, `SELECT `+commandColumns+` FROM command WHERE id = ?`, id)
+	all, err := queryCommands(ctx, s.read, `SELECT `+commandColumns+` FROM command WHERE id = ?`, id)
 	if err != nil {
 		return api.Command{}, err
 	}
@@ -80,9 +80,9 @@ func (s *Store) Command(ctx context.Context, id int64) (api.Command, error) {
 	return all[0], err
 }
 
-func (s *Store) commands(ctx context.Context, query string, args ...any) ([]api.Command, error) {
+func queryCommands(ctx context.Context, read func(context.Context, func(*sql.DB) error) error, query string, args ...any) ([]api.Command, error) {
 	all := []api.Command{}
-	err := s.read(ctx, func(db *sql.DB) error {
+	err := read(ctx, func(db *sql.DB) error {
 		rows, err := db.QueryContext(ctx, query, args...)
 		if err != nil {
 			return err
@@ -170,7 +170,7 @@ func (s *Store) history(ctx context.Context, id int64) ([]api.Transition, error)
 // first.
 func (s *Store) Events(ctx context.Context, after int64, limit int) ([]api.Event, error) {
 	all := []api.Event{}
-	err := s.read(ctx, func(db *sql.DB) error {
+	err := s.list(ctx, func(db *sql.DB) error {
 		from := `SELECT * FROM command_transition WHERE id > ? ORDER BY id LIMIT ?`
 		if after < 0 {
 			from = `SELECT * FROM command_transition WHERE id > ? ORDER BY id DESC LIMIT ?`

@@ -12,6 +12,8 @@ import (
 	"sync"
 	"time"
 
+	"golang.org/x/sync/semaphore"
+
 	"virtlvm/internal/api"
 )
 
@@ -29,8 +31,9 @@ type Options struct {
 
 // Store is the database. Safe for concurrent use.
 type Store struct {
-	opts Options
-	ids  *rowIDs
+	opts     Options
+	ids      *rowIDs
+	listings *semaphore.Weighted
 
 	mu      sync.Mutex
 	pools   *pools // nil: not open
@@ -57,7 +60,7 @@ func New(opts Options) *Store {
 	if opts.Notice == nil {
 		opts.Notice = func(string) {}
 	}
-	return &Store{opts: opts, ids: newRowIDs(opts.Path)}
+	return &Store{opts: opts, ids: newRowIDs(opts.Path), listings: semaphore.NewWeighted(readers / 2)}
 }
 
 // Open opens the database now. Errors: *NewerSchemaError, which must stop the daemon;
@@ -146,6 +149,18 @@ func (s *Store) read(ctx context.Context, fn func(*sql.DB) error) error {
 		return s.failed(p, err)
 	}
 	return nil
+}
+
+// list is read for listings of a size that clients choose. They leave half of the connections
+// free for hooks and commands.
+func (s *Store) list(ctx context.Context, fn func(*sql.DB) error) error {
+	return s.read(ctx, func(db *sql.DB) error {
+		if err := s.listings.Acquire(ctx, 1); err != nil {
+			return err
+		}
+		defer s.listings.Release(1)
+		return fn(db)
+	})
 }
 
 // failed types an error. A database found corrupt while in use is closed, so that the

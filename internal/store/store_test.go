@@ -190,7 +190,7 @@ func TestCorruptDatabaseIsSetAside(t *testing.T) {
 	s := New(Options{Path: path, Notice: func(n string) { notice = n }})
 	require.NoError(t, s.Open(ctx))
 	defer func() { _ = s.Close() }()
-	assert.Contains(t, notice, "set aside as "+path+".corrupt-")
+	assert.Contains(t, notice, "renamed to "+path+".corrupt-")
 	aside, err := filepath.Glob(path + ".corrupt-*")
 	require.NoError(t, err)
 	assert.Len(t, aside, 1, "nothing is thrown away")
@@ -273,7 +273,7 @@ func TestLargeCorruptDatabaseIsSetAside(t *testing.T) {
 	now = now.Add(reopenPause)
 	_, err = s.AddHookCall(ctx, api.HookCall{Guest: "vm1", Op: "prepare"})
 	require.NoError(t, err)
-	assert.Contains(t, notice, "set aside as "+path+".corrupt-")
+	assert.Contains(t, notice, "renamed to "+path+".corrupt-")
 	assert.Equal(t, 1, s.Generation())
 }
 

@@ -1,0 +1,2330 @@
+openapi: 3.0.3
+info:
+  title: virtlvm API
+  version: "1.0"
+  description: |
+    The client API of virtlvmd: JSON over HTTP/1.1 on Unix sockets. `/run/virtlvm/virtlvm.sock` is open to
+    root and the group `virtlvm`, and `/run/virtlvm/virtlvm-ro.sock` to every user. `x-access` states what an
+    operation requires: `read` (either socket), `write` (the first socket) or `root` (the first socket, as root).
+
+    Unknown request fields and query parameters are errors. Clients must accept new response fields and
+    enumeration values. The routes that only the libvirt hook and peer daemons use are internal.
+externalDocs:
+  description: Walkthrough, idempotency and limits
+  url: api.md
+servers:
+  - url: http://localhost
+    description: Connect to the Unix socket. The host name is ignored.
+paths:
+  /v1/version:
+    get:
+      operationId: getVersion
+      tags: [host]
+      summary: Show the daemon version
+      x-access: read
+      responses:
+        "200":
+          description: The version.
+          content:
+            application/json: {schema: {$ref: "#/components/schemas/Version"}}
+        default: {$ref: "#/components/responses/Failure"}
+  /v1/openapi.yaml:
+    get:
+      operationId: getSpecification
+      tags: [host]
+      summary: Download this specification
+      x-access: read
+      responses:
+        "200":
+          description: The specification of the running daemon.
+          content:
+            application/yaml: {}
+        default: {$ref: "#/components/responses/Failure"}
+  /v1/status:
+    get:
+      operationId: getStatus
+      tags: [host]
+      summary: Show the status of this host
+      x-access: read
+      responses:
+        "200":
+          description: The status, including any problems.
+          content:
+            application/json: {schema: {$ref: "#/components/schemas/Status"}}
+        default: {$ref: "#/components/responses/Failure"}
+  /metrics:
+    get:
+      operationId: getMetrics
+      tags: [host]
+      summary: Read the metrics
+      x-access: read
+      responses:
+        "200":
+          description: Prometheus text format.
+          content:
+            text/plain: {schema: {type: string}}
+        default: {$ref: "#/components/responses/Failure"}
+  /v1/check:
+    get:
+      operationId: check
+      tags: [host]
+      summary: Check the host configuration
+      x-access: write
+      parameters:
+        - name: cluster
+          in: query
+          description: Check every host.
+          schema: {type: boolean, default: false}
+      responses:
+        "200":
+          description: One report per host, starting with this one.
+          content:
+            application/json: {schema: {type: array, items: {$ref: "#/components/schemas/CheckReport"}}}
+        default: {$ref: "#/components/responses/Failure"}
+  /v1/repair:
+    post:
+      operationId: repair
+      tags: [host]
+      summary: Run a repair that a check offered
+      x-access: write
+      requestBody:
+        required: true
+        content: {application/json: {schema: {$ref: "#/components/schemas/RepairRequest"}}}
+      responses:
+        "200":
+          description: The journal record of the finished operation.
+          content:
+            application/json: {schema: {$ref: "#/components/schemas/Command"}}
+        default: {$ref: "#/components/responses/Failure"}
+  /v1/hosts:
+    get:
+      operationId: listHosts
+      tags: [host]
+      summary: List the hosts of the cluster
+      x-access: read
+      responses:
+        "200":
+          description: The hosts.
+          content:
+            application/json: {schema: {type: array, items: {$ref: "#/components/schemas/Host"}}}
+        default: {$ref: "#/components/responses/Failure"}
+  /v1/hosts/fenced:
+    post:
+      operationId: declareFenced
+      tags: [host]
+      summary: Set or clear a host's fenced status
+      description: >-
+        Applies to volume groups without lvmlockd. Declaring a running host fenced can corrupt its volumes.
+      x-access: root
+      requestBody:
+        required: true
+        content: {application/json: {schema: {$ref: "#/components/schemas/FencedRequest"}}}
+      responses:
+        "200":
+          description: The journal record of the finished operation.
+          content:
+            application/json: {schema: {$ref: "#/components/schemas/Command"}}
+        default: {$ref: "#/components/responses/Failure"}
+  /v1/peers:
+    get:
+      operationId: listPeers
+      tags: [host]
+      summary: List the peers and their addresses
+      x-access: read
+      responses:
+        "200":
+          description: The peer configuration.
+          content:
+            application/json: {schema: {$ref: "#/components/schemas/Peers"}}
+        default: {$ref: "#/components/responses/Failure"}
+  /v1/volumes:
+    get:
+      operationId: listVolumes
+      tags: [volume]
+      summary: List volumes
+      x-access: read
+      parameters:
+        - $ref: "#/components/parameters/VGFilter"
+      responses:
+        "200":
+          description: The volumes.
+          content:
+            application/json: {schema: {type: array, items: {$ref: "#/components/schemas/Volume"}}}
+        default: {$ref: "#/components/responses/Failure"}
+  /v1/volumes/show:
+    get:
+      operationId: getVolume
+      tags: [volume]
+      summary: Show a volume with its image format and dependents
+      x-access: read
+      parameters:
+        - $ref: "#/components/parameters/VolumeName"
+      responses:
+        "200":
+          description: The volume.
+          content:
+            application/json: {schema: {$ref: "#/components/schemas/Volume"}}
+        default: {$ref: "#/components/responses/Failure"}
+  /v1/volumes/activate:
+    post:
+      operationId: activateVolume
+      tags: [volume]
+      summary: Activate a volume on this host
+      x-access: write
+      requestBody:
+        required: true
+        content: {application/json: {schema: {$ref: "#/components/schemas/VolumeRequest"}}}
+      responses:
+        "200":
+          description: The journal record of the finished operation.
+          content:
+            application/json: {schema: {$ref: "#/components/schemas/Command"}}
+        default: {$ref: "#/components/responses/Failure"}
+  /v1/volumes/deactivate:
+    post:
+      operationId: deactivateVolume
+      tags: [volume]
+      summary: Deactivate a manually activated volume
+      x-access: write
+      requestBody:
+        required: true
+        content: {application/json: {schema: {$ref: "#/components/schemas/VolumeRequest"}}}
+      responses:
+        "200":
+          description: The journal record of the finished operation.
+          content:
+            application/json: {schema: {$ref: "#/components/schemas/Command"}}
+        default: {$ref: "#/components/responses/Failure"}
+  /v1/guests:
+    get:
+      operationId: listGuests
+      tags: [guest]
+      summary: List the guests that run or hold volumes on this host
+      x-access: read
+      responses:
+        "200":
+          description: The guests.
+          content:
+            application/json: {schema: {type: array, items: {$ref: "#/components/schemas/Guest"}}}
+        default: {$ref: "#/components/responses/Failure"}
+  /v1/guests/directory:
+    get:
+      operationId: getGuestDirectory
+      tags: [guest]
+      summary: List the running and defined guests of all hosts
+      x-access: read
+      responses:
+        "200":
+          description: The guests.
+          content:
+            application/json: {schema: {$ref: "#/components/schemas/GuestDirectory"}}
+        default: {$ref: "#/components/responses/Failure"}
+  /v1/handoff:
+    get:
+      operationId: getHandoff
+      tags: [guest]
+      summary: Show a guest's recent live migrations
+      x-access: read
+      parameters:
+        - name: guest
+          in: query
+          required: true
+          description: Name or UUID.
+          schema: {type: string}
+      responses:
+        "200":
+          description: The migration records.
+          content:
+            application/json: {schema: {$ref: "#/components/schemas/GuestHandoff"}}
+        default: {$ref: "#/components/responses/Failure"}
+  /v1/hooks:
+    get:
+      operationId: listHookCalls
+      tags: [guest]
+      summary: List libvirt hook calls
+      x-access: read
+      parameters:
+        - $ref: "#/components/parameters/Limit"
+        - name: guest
+          in: query
+          description: Only calls for the guest with this name.
+          schema: {type: string}
+      responses:
+        "200":
+          description: The calls, newest first.
+          content:
+            application/json: {schema: {type: array, items: {$ref: "#/components/schemas/HookRecord"}}}
+        default: {$ref: "#/components/responses/Failure"}
+  /v1/locks:
+    get:
+      operationId: listLocks
+      tags: [lock]
+      summary: List the holders of all volumes
+      x-access: read
+      parameters:
+        - $ref: "#/components/parameters/VGFilter"
+        - name: cluster
+          in: query
+          description: Also query every host for its active volumes.
+          schema: {type: boolean, default: false}
+      responses:
+        "200":
+          description: The locks.
+          content:
+            application/json: {schema: {type: array, items: {$ref: "#/components/schemas/Lock"}}}
+        default: {$ref: "#/components/responses/Failure"}
+  /v1/locks/show:
+    get:
+      operationId: getLock
+      tags: [lock]
+      summary: Show the holders of a volume
+      x-access: read
+      parameters:
+        - $ref: "#/components/parameters/VolumeName"
+      responses:
+        "200":
+          description: The lock.
+          content:
+            application/json: {schema: {$ref: "#/components/schemas/Lock"}}
+        default: {$ref: "#/components/responses/Failure"}
+  /v1/locks/stale:
+    get:
+      operationId: listStaleHints
+      tags: [lock]
+      summary: List recorded holders that were out of date
+      x-access: read
+      parameters:
+        - $ref: "#/components/parameters/VGFilter"
+      responses:
+        "200":
+          description: The corrected records.
+          content:
+            application/json: {schema: {type: array, items: {$ref: "#/components/schemas/StaleHint"}}}
+        default: {$ref: "#/components/responses/Failure"}
+  /v1/locks/where:
+    get:
+      operationId: getEndpoint
+      tags: [lock]
+      summary: Select the host for an operation on a volume
+      x-access: read
+      parameters:
+        - $ref: "#/components/parameters/VolumeName"
+        - name: op
+          in: query
+          description: The operation.
+          schema: {type: string, enum: [read, write, resize, snapshot, delete], default: write}
+        - name: on
+          in: query
+          description: Validate this host instead of selecting one.
+          schema: {type: string}
+      responses:
+        "200":
+          description: The host.
+          content:
+            application/json: {schema: {$ref: "#/components/schemas/Endpoint"}}
+        default: {$ref: "#/components/responses/Failure"}
+  /v1/locks/transfer:
+    post:
+      operationId: transferLocks
+      tags: [lock]
+      summary: Transfer the locks of unused volumes to a host
+      x-access: write
+      requestBody:
+        required: true
+        content: {application/json: {schema: {$ref: "#/components/schemas/TransferRequest"}}}
+      responses:
+        "200":
+          description: The result per volume. Check the `error` of each.
+          content:
+            application/json: {schema: {$ref: "#/components/schemas/TransferResult"}}
+        default: {$ref: "#/components/responses/Failure"}
+  /v1/commands:
+    get:
+      operationId: listCommands
+      tags: [command]
+      summary: List the journal
+      x-access: read
+      parameters:
+        - $ref: "#/components/parameters/Limit"
+        - name: before
+          in: query
+          description: Only records with a lower ID, for paging. 0 starts at the newest.
+          schema: {type: integer, format: int64, minimum: 0}
+        - name: state
+          in: query
+          description: Only records in these states. `open` matches every unfinished state.
+          schema: {type: array, items: {type: string}}
+        - name: since
+          in: query
+          description: Only records created at or after this time.
+          schema: {type: string, format: date-time}
+      responses:
+        "200":
+          description: The records, newest first.
+          content:
+            application/json: {schema: {type: array, items: {$ref: "#/components/schemas/Command"}}}
+        default: {$ref: "#/components/responses/Failure"}
+    post:
+      operationId: submitCommand
+      tags: [command]
+      summary: Submit a background command
+      x-access: write
+      parameters:
+        - name: Idempotency-Key
+          in: header
+          description: >-
+            A unique printable ASCII value, such as a UUID. Repeating the request returns the existing command in
+            its current state. A different request fails with `key_reused`. A key applies to one user on one host,
+            survives restarts, and expires `journal.keep` (30 days by default) after the command ends.
+          schema: {type: string, minLength: 1, maxLength: 255}
+      requestBody:
+        required: true
+        content: {application/json: {schema: {$ref: "#/components/schemas/CommandRequest"}}}
+      responses:
+        "202":
+          description: The command is recorded and continues after the client disconnects.
+          content:
+            application/json: {schema: {$ref: "#/components/schemas/Command"}}
+          headers:
+            Location: {description: Path of the command., required: true, schema: {type: string}}
+        default: {$ref: "#/components/responses/Failure"}
+  /v1/commands/plan:
+    post:
+      operationId: planCommand
+      tags: [command]
+      summary: Validate a command without running it
+      x-access: write
+      requestBody:
+        required: true
+        content: {application/json: {schema: {$ref: "#/components/schemas/CommandRequest"}}}
+      responses:
+        "200":
+          description: What the command would do.
+          content:
+            application/json: {schema: {$ref: "#/components/schemas/CommandPlan"}}
+        default: {$ref: "#/components/responses/Failure"}
+  /v1/commands/{id}:
+    get:
+      operationId: getCommand
+      tags: [command]
+      summary: Show a command or wait for it to end
+      x-access: read
+      parameters:
+        - $ref: "#/components/parameters/CommandID"
+        - name: wait
+          in: query
+          description: Maximum number of seconds to wait for the command to end.
+          schema: {type: integer, minimum: 0, maximum: 300, default: 0}
+        - name: fresh
+          in: query
+          description: Request the latest progress from a remote executor first.
+          schema: {type: boolean, default: false}
+      responses:
+        "200":
+          description: The command, whether or not it has ended.
+          content:
+            application/json: {schema: {$ref: "#/components/schemas/Command"}}
+        default: {$ref: "#/components/responses/Failure"}
+  /v1/commands/{id}/cancel:
+    post:
+      operationId: cancelCommand
+      tags: [command]
+      summary: Cancel a command
+      x-access: write
+      parameters:
+        - $ref: "#/components/parameters/CommandID"
+      requestBody:
+        required: true
+        content: {application/json: {schema: {$ref: "#/components/schemas/CancelRequest"}}}
+      responses:
+        "200":
+          description: Cancellation was requested. Poll the command for its outcome.
+          content:
+            application/json: {schema: {$ref: "#/components/schemas/Command"}}
+        default: {$ref: "#/components/responses/Failure"}
+  /v1/commands/{id}/resolve:
+    post:
+      operationId: resolveCommand
+      tags: [command]
+      summary: Set the result of an unresolved command
+      x-access: write
+      parameters:
+        - $ref: "#/components/parameters/CommandID"
+      requestBody:
+        required: true
+        content: {application/json: {schema: {$ref: "#/components/schemas/ResolveRequest"}}}
+      responses:
+        "200":
+          description: The resolved command.
+          content:
+            application/json: {schema: {$ref: "#/components/schemas/Command"}}
+        default: {$ref: "#/components/responses/Failure"}
+  /v1/events:
+    get:
+      operationId: listEvents
+      tags: [command]
+      summary: List or stream command events
+      x-access: read
+      parameters:
+        - name: after
+          in: query
+          description: >-
+            Only events with a higher ID. By default a list has the newest events and a stream only future ones.
+          schema: {type: integer, format: int64, minimum: 0}
+        - name: limit
+          in: query
+          description: Maximum number of events. By default a list has 100 and a stream does not end.
+          schema: {type: integer, minimum: 0, maximum: 10000}
+        - name: follow
+          in: query
+          description: Stream server-sent events.
+          schema: {type: boolean, default: false}
+        - name: Last-Event-ID
+          in: header
+          description: Resumes a stream. Overrides `after`.
+          schema: {type: integer, format: int64, minimum: 0}
+      responses:
+        "200":
+          description: The events, oldest first. In a stream, `id` is the event ID and `data` is an Event.
+          content:
+            application/json: {schema: {type: array, items: {$ref: "#/components/schemas/Event"}}}
+            text/event-stream: {}
+        default: {$ref: "#/components/responses/Failure"}
+components:
+  parameters:
+    CommandID:
+      name: id
+      in: path
+      required: true
+      description: Command ID on this host.
+      schema: {type: integer, format: int64, minimum: 1}
+    Limit:
+      name: limit
+      in: query
+      description: Maximum number of records.
+      schema: {type: integer, minimum: 0, maximum: 10000, default: 100}
+    VGFilter:
+      name: vg
+      in: query
+      description: Only this volume group.
+      schema: {type: string}
+    VolumeName:
+      name: volume
+      in: query
+      required: true
+      description: The volume, as `vg/lv`.
+      schema: {type: string}
+  responses:
+    Failure:
+      description: >-
+        The status follows from `kind`: 400 bad_request; 403 forbidden; 404 not_found, out_of_scope; 409 held,
+        in_use; 422 unsupported, key_reused; 429 busy; 500 internal; 502 unreachable; 503 locking, stuck,
+        database; 504 unknown. Invalid HTTP (400) and oversized headers (431) are reported as plain text.
+      content:
+        application/json: {schema: {$ref: "#/components/schemas/Error"}}
+  # Generated from internal/api by `UPDATE=1 go test ./test/openapi`. Do not edit below this line.
+  schemas:
+    AttachArgs:
+      description: AttachArgs attaches a volume to a guest.
+      type: object
+      required: [guest, volume]
+      additionalProperties: false
+      properties:
+        cdrom:
+          description: 'CDROM inserts the volume into a CD drive: Target, or the first empty one. A Target that is a CD drive implies it.'
+          type: boolean
+        config:
+          description: change the definition; the default if the guest is shut off
+          type: boolean
+        format:
+          description: one of "raw", "qcow2"; by default the recorded format
+          type: string
+          enum: [raw, qcow2]
+        guest:
+          description: name
+          type: string
+        live:
+          description: change the running guest; the default if it is running
+          type: boolean
+        read_only:
+          type: boolean
+        secret:
+          description: UUID of the libvirt secret of a LUKS volume; by default the recorded one
+          type: string
+        target:
+          description: target device, such as "vdb"; by default the first free one
+          type: string
+        volume:
+          description: '"vg/lv"'
+          type: string
+    CancelRequest:
+      description: CancelRequest cancels a running command.
+      type: object
+      additionalProperties: false
+      properties:
+        why:
+          description: reason, recorded in the journal
+          type: string
+    CheckReport:
+      description: CheckReport contains the check results of one host.
+      type: object
+      required: [host, version, results]
+      properties:
+        alone:
+          description: virtlvmd was not running, so some checks were skipped
+          type: boolean
+        host:
+          type: string
+        host_id:
+          description: sanlock host ID from lvmlocal.conf; absent if unset or unknown
+          type: integer
+          format: int64
+        results:
+          type: array
+          items: {$ref: '#/components/schemas/CheckResult'}
+        version:
+          type: string
+    CheckResult:
+      description: CheckResult is the outcome of one check.
+      type: object
+      required: [id, group, title, state]
+      properties:
+        detail:
+          type: string
+        fix:
+          description: recommended action
+          type: string
+        group:
+          description: '"LVM", "sanlock", "libvirt", ...'
+          type: string
+        id:
+          description: such as "lvm.host_id"; stable
+          type: string
+        repairs:
+          description: available automatic repairs
+          type: array
+          items: {$ref: '#/components/schemas/Repair'}
+        state:
+          description: one of "PASS", "WARN", "FAIL", "SKIP"
+          type: string
+          enum: [PASS, WARN, FAIL, SKIP]
+        title:
+          description: what was checked
+          type: string
+    Command:
+      description: 'Command is a journal record: a background command, or a step such as one LVM call. A background command has a record on its origin and on its executor. It has ended once `finished` is present, and it succeeded if `error` is then absent.'
+      type: object
+      required: [id, kind, state, argv, targets, cause, created, exit_code]
+      properties:
+        answer:
+          description: Result of a successful command; the request schema of each command type names its type. Absent if an operator resolved the command or the executor did not report a result.
+          type: object
+          anyOf:
+            - $ref: '#/components/schemas/DiskResult'
+            - $ref: '#/components/schemas/MoveResult'
+            - $ref: '#/components/schemas/VolumeResult'
+            - $ref: '#/components/schemas/EraseResult'
+            - $ref: '#/components/schemas/SnapshotResult'
+        args:
+          description: arguments as submitted
+          type: object
+        argv:
+          description: command line of a step
+          type: array
+          items: {type: string}
+        attempts:
+          description: number of attempts to determine the outcome
+          type: integer
+          format: int64
+        cancelled:
+          description: who requested cancellation, and why
+          type: string
+        cause:
+          description: initiator, such as "hook prepare vm1" or "operator uid 0"
+          type: string
+        changed:
+          description: time of the last state change
+          type: string
+          format: date-time
+        created:
+          type: string
+          format: date-time
+        deadline:
+          type: string
+          format: date-time
+        error:
+          description: why the command failed
+          type: string
+        executor:
+          description: host that runs the command
+          type: string
+        exit_code:
+          description: exit status of a step's program; -1 if there is none
+          type: integer
+          format: int64
+        finished:
+          type: string
+          format: date-time
+        history:
+          description: oldest first; omitted from listings
+          type: array
+          items: {$ref: '#/components/schemas/Transition'}
+        hook_call:
+          description: ID of the hook call that caused the step
+          type: integer
+          format: int64
+        id:
+          description: unique on this host
+          type: integer
+          format: int64
+        kind:
+          description: command type such as "volume.create", or step type such as "activate"
+          type: string
+        next:
+          description: time of the next attempt
+          type: string
+          format: date-time
+        on_disconnect:
+          description: '"continue", "cancel"'
+          type: string
+        origin:
+          description: host that received the submission
+          type: string
+        outcome:
+          description: human-readable result
+          type: string
+        peer_id:
+          description: on the origin, the command's ID on the executor
+          type: integer
+          format: int64
+        peer_state:
+          description: on the origin, the state that the executor last reported
+          type: string
+        pid:
+          description: process ID of a step's program
+          type: integer
+          format: int64
+        progress:
+          $ref: '#/components/schemas/Progress'
+        sequence:
+          description: request number, unique on the origin
+          type: integer
+          format: int64
+        side:
+          description: role of this host, one of "local", "origin", "executor"
+          type: string
+          enum: [local, origin, executor]
+        state:
+          description: One of "CREATED", "STARTED", "PROCESSING", "PROCESSING_IN_BACKEND", "COMPLETED", "FAILED", "TIMED_OUT", "INTERRUPTED", "DANGLED_IN_BACKEND", "RECONCILING", "RECONCILED", "RECONCILE_FAILED", "RECONCILE_RETRY", "RECONCILE_SKIPPED". The final states are COMPLETED, FAILED and RECONCILED.
+          type: string
+          enum: [CREATED, STARTED, PROCESSING, PROCESSING_IN_BACKEND, COMPLETED, FAILED, TIMED_OUT, INTERRUPTED, DANGLED_IN_BACKEND, RECONCILING, RECONCILED, RECONCILE_FAILED, RECONCILE_RETRY, RECONCILE_SKIPPED]
+        stderr:
+          type: string
+        targets:
+          description: affected volumes ("vg/lv") and guests
+          type: array
+          items: {type: string}
+        unacknowledged:
+          description: the other host has not confirmed the result yet
+          type: boolean
+        why:
+          description: reason for the current state
+          type: string
+    CommandPlan:
+      description: CommandPlan is the result of a dry run.
+      type: object
+      required: [kind, host, targets, volumes]
+      properties:
+        host:
+          description: host that would run the command
+          type: string
+        kind:
+          type: string
+        targets:
+          type: array
+          items: {type: string}
+        volumes:
+          description: empty if the command type has no per-volume plan
+          type: array
+          items: {$ref: '#/components/schemas/PlannedVolume'}
+    CommandRequest:
+      description: CommandRequest submits a background command.
+      oneOf:
+        - $ref: '#/components/schemas/GuestAttachRequest'
+        - $ref: '#/components/schemas/GuestDetachRequest'
+        - $ref: '#/components/schemas/GuestMigrateRequest'
+        - $ref: '#/components/schemas/GuestMoveRequest'
+        - $ref: '#/components/schemas/VolumeCopyRequest'
+        - $ref: '#/components/schemas/VolumeCreateRequest'
+        - $ref: '#/components/schemas/VolumeDeleteRequest'
+        - $ref: '#/components/schemas/VolumeEraseRequest'
+        - $ref: '#/components/schemas/VolumeMoveRequest'
+        - $ref: '#/components/schemas/VolumeResizeRequest'
+        - $ref: '#/components/schemas/VolumeSnapshotRequest'
+      discriminator:
+        mapping:
+          guest.attach: '#/components/schemas/GuestAttachRequest'
+          guest.detach: '#/components/schemas/GuestDetachRequest'
+          guest.migrate: '#/components/schemas/GuestMigrateRequest'
+          guest.move: '#/components/schemas/GuestMoveRequest'
+          volume.copy: '#/components/schemas/VolumeCopyRequest'
+          volume.create: '#/components/schemas/VolumeCreateRequest'
+          volume.delete: '#/components/schemas/VolumeDeleteRequest'
+          volume.erase: '#/components/schemas/VolumeEraseRequest'
+          volume.move: '#/components/schemas/VolumeMoveRequest'
+          volume.resize: '#/components/schemas/VolumeResizeRequest'
+          volume.snapshot: '#/components/schemas/VolumeSnapshotRequest'
+        propertyName: kind
+    CommandSummary:
+      description: CommandSummary counts the background commands that are still open.
+      type: object
+      required: [running, unresolved, skipped, unsent]
+      properties:
+        running:
+          description: submitted or in progress
+          type: integer
+          format: int64
+        skipped:
+          description: must be resolved by an operator
+          type: integer
+          format: int64
+        unresolved:
+          description: being reconciled
+          type: integer
+          format: int64
+        unsent:
+          description: ended, but not yet acknowledged by the other host
+          type: integer
+          format: int64
+    CopyArgs:
+      description: CopyArgs copies one volume to another. No running guest may use either.
+      type: object
+      required: [source, destination]
+      additionalProperties: false
+      properties:
+        bandwidth:
+          description: MiB/s; unlimited by default
+          type: integer
+          format: int64
+        destination:
+          description: '"vg/lv"'
+          type: string
+        format:
+          description: source format, one of "raw", "qcow2"; by default the recorded format
+          type: string
+          enum: [raw, qcow2]
+        overwrite:
+          description: overwrite an existing destination instead of creating it
+          type: boolean
+        shared:
+          description: read the source under a shared lock, as for a template
+          type: boolean
+        source:
+          description: '"vg/lv"'
+          type: string
+        to_format:
+          description: destination format, one of "raw", "qcow2"; by default that of the source
+          type: string
+          enum: [raw, qcow2]
+    CreateArgs:
+      description: CreateArgs creates a volume.
+      type: object
+      required: [volume]
+      additionalProperties: false
+      properties:
+        backing:
+          description: backing image, "vg/lv"
+          type: string
+        backing_format:
+          description: one of "raw", "qcow2"; by default the recorded format
+          type: string
+          enum: [raw, qcow2]
+        format:
+          description: one of "raw", "qcow2"; by default raw, or qcow2 with a backing image
+          type: string
+          enum: [raw, qcow2]
+        no_zero:
+          description: never zero the new space
+          type: boolean
+        size:
+          description: Virtual size in bytes, rounded up to whole extents for a raw volume. Required unless there is a backing image.
+          type: integer
+          format: int64
+        volume:
+          description: '"vg/lv"'
+          type: string
+        zero:
+          description: zero the new space of a raw volume even if the storage cannot offload it
+          type: boolean
+    DeleteArgs:
+      description: DeleteArgs removes an unused volume.
+      type: object
+      required: [volume]
+      additionalProperties: false
+      properties:
+        discard:
+          description: discard the blocks after erasing
+          type: boolean
+        throttle:
+          description: erase rate in MiB/s; unlimited by default
+          type: integer
+          format: int64
+        volume:
+          description: '"vg/lv"'
+          type: string
+        zero:
+          description: erase the volume first; implied by zero_on_delete on the executor
+          type: boolean
+    DetachArgs:
+      description: DetachArgs detaches a disk from a guest.
+      type: object
+      required: [guest, disk]
+      additionalProperties: false
+      properties:
+        config:
+          description: change the definition; the default if the guest is shut off
+          type: boolean
+        disk:
+          description: '"vg/lv", or the disk''s target'
+          type: string
+        guest:
+          description: name
+          type: string
+        live:
+          description: change the running guest; the default if it is running
+          type: boolean
+    DiskResult:
+      description: DiskResult is the result of guest.attach and guest.detach.
+      type: object
+      required: [guest, target, live, config]
+      properties:
+        config:
+          description: the definition was changed
+          type: boolean
+        guest:
+          type: string
+        live:
+          description: the running guest was changed
+          type: boolean
+        target:
+          description: '"vda"'
+          type: string
+        volume:
+          description: absent for an ejected medium that is not a managed volume
+          type: string
+    Endpoint:
+      description: Endpoint is the host on which an operation on a volume should run.
+      type: object
+      required: [volume, op, host, host_id, self, reason, text]
+      properties:
+        host:
+          type: string
+        host_id:
+          description: sanlock host ID
+          type: integer
+          format: int64
+        op:
+          type: string
+        reason:
+          description: '"explicit", "holder", "guest" or "up" (first live host)'
+          type: string
+        self:
+          description: this is the responding host
+          type: boolean
+        text:
+          description: human-readable reason
+          type: string
+        volume:
+          type: string
+    EraseArgs:
+      description: EraseArgs overwrites an unused volume with zeros.
+      type: object
+      required: [volume]
+      additionalProperties: false
+      properties:
+        discard:
+          description: discard the blocks afterwards
+          type: boolean
+        throttle:
+          description: MiB/s; unlimited by default
+          type: integer
+          format: int64
+        volume:
+          description: '"vg/lv"'
+          type: string
+    EraseResult:
+      description: EraseResult is the result of volume.erase and volume.delete.
+      type: object
+      required: [volume, size, zeroed, deleted]
+      properties:
+        deleted:
+          type: boolean
+        size:
+          description: bytes
+          type: integer
+          format: int64
+        volume:
+          type: string
+        zeroed:
+          type: boolean
+    Error:
+      description: Error is the body of an error response.
+      type: object
+      required: [kind, message]
+      properties:
+        kind:
+          $ref: '#/components/schemas/Kind'
+        message:
+          description: one human-readable line; the wording can change
+          type: string
+        usage:
+          description: set when a host refuses to release a volume
+          allOf: [{$ref: '#/components/schemas/Usage'}]
+    Event:
+      description: Event is a transition of any command in the journal.
+      type: object
+      required: [id, time, command, kind, side, targets, from, to]
+      properties:
+        cause:
+          type: string
+        command:
+          description: command ID
+          type: integer
+          format: int64
+        from:
+          description: previous state
+          type: string
+        id:
+          description: increasing, with gaps
+          type: integer
+          format: int64
+        kind:
+          type: string
+        side:
+          type: string
+        targets:
+          type: array
+          items: {type: string}
+        time:
+          type: string
+          format: date-time
+        to:
+          description: new state; unchanged for a remark
+          type: string
+    FencedRequest:
+      description: 'FencedRequest says that a host is off: that it does not answer keeps nobody on the host that is asked from using the volumes of VGs without lvmlockd.'
+      type: object
+      required: [host]
+      additionalProperties: false
+      properties:
+        host:
+          type: string
+        withdraw:
+          type: boolean
+    Guest:
+      description: Guest is a guest that runs here or has holds here.
+      type: object
+      required: [name, uuid, state, pid, volumes, can_migrate]
+      properties:
+        can_migrate:
+          description: this host knows of no obstacle to a live migration
+          type: boolean
+        cannot_migrate:
+          description: one line per obstacle
+          type: array
+          items: {type: string}
+        job:
+          description: libvirt's async job, such as "migration out"
+          type: string
+        name:
+          type: string
+        note:
+          type: string
+        pid:
+          description: process ID of QEMU
+          type: integer
+          format: int64
+        state:
+          description: libvirt's state, "gone", or "unknown"
+          type: string
+        uuid:
+          type: string
+        volumes:
+          type: array
+          items: {$ref: '#/components/schemas/GuestDisk'}
+    GuestAttachRequest:
+      description: Submits guest.attach. The type of the result is DiskResult.
+      x-result: DiskResult
+      type: object
+      required: [kind, args]
+      additionalProperties: false
+      properties:
+        args:
+          $ref: '#/components/schemas/AttachArgs'
+        executor:
+          description: Host that runs the command. By default the command type selects a suitable host, or else this one.
+          type: string
+        kind:
+          type: string
+          enum: [guest.attach]
+        on_disconnect:
+          description: Action when the executor loses its connection to the origin or its daemon stops, one of "continue", "cancel". The default is to continue. The client's own connection has no effect.
+          type: string
+          enum: [continue, cancel]
+        timeout:
+          description: Seconds until the command is reported as overdue, at most 30 days. Expiry does not stop the command.
+          type: integer
+          format: int64
+    GuestDetachRequest:
+      description: Submits guest.detach. The type of the result is DiskResult.
+      x-result: DiskResult
+      type: object
+      required: [kind, args]
+      additionalProperties: false
+      properties:
+        args:
+          $ref: '#/components/schemas/DetachArgs'
+        executor:
+          description: Host that runs the command. By default the command type selects a suitable host, or else this one.
+          type: string
+        kind:
+          type: string
+          enum: [guest.detach]
+        on_disconnect:
+          description: Action when the executor loses its connection to the origin or its daemon stops, one of "continue", "cancel". The default is to continue. The client's own connection has no effect.
+          type: string
+          enum: [continue, cancel]
+        timeout:
+          description: Seconds until the command is reported as overdue, at most 30 days. Expiry does not stop the command.
+          type: integer
+          format: int64
+    GuestDirectory:
+      description: GuestDirectory lists the guests that run or are defined on the hosts of the cluster.
+      type: object
+      required: [host, guests]
+      properties:
+        guests:
+          description: sorted by name and host
+          type: array
+          items: {$ref: '#/components/schemas/GuestEntry'}
+        host:
+          description: the host that answers
+          type: string
+        unreachable:
+          description: 'Unreachable lists the hosts whose guests are missing: they did not answer, or run an older release.'
+          type: array
+          items: {type: string}
+    GuestDisk:
+      description: GuestDisk is a volume that a guest uses.
+      type: object
+      required: [volume, role, phase, wanted, actual]
+      properties:
+        actual:
+          type: string
+        phase:
+          description: 'hold phase: "held", "lent", "incoming" or "ending"'
+          type: string
+        role:
+          description: '"writable", "shareable", "readonly", "backing", "mirror"'
+          type: string
+        volume:
+          description: '"vg/lv"'
+          type: string
+        wanted:
+          type: string
+    GuestEntry:
+      description: GuestEntry identifies a guest on one host.
+      type: object
+      required: [name, uuid, host, state]
+      properties:
+        host:
+          type: string
+        id:
+          description: libvirt's ID of a running guest on Host
+          type: integer
+          format: int64
+        name:
+          type: string
+        state:
+          description: libvirt's state, GuestShutOff or Unknown
+          type: string
+        uuid:
+          description: empty if the definition cannot be read
+          type: string
+    GuestHandoff:
+      description: GuestHandoff lists the recent live migrations of a guest.
+      type: object
+      required: [guest, uuid, migrations]
+      properties:
+        guest:
+          type: string
+        migrations:
+          description: the current migration, if any, and the last finished one
+          type: array
+          items: {$ref: '#/components/schemas/Migration'}
+        uuid:
+          type: string
+    GuestMigrateRequest:
+      description: Submits guest.migrate. The type of the result is MoveResult.
+      x-result: MoveResult
+      type: object
+      required: [kind, args]
+      additionalProperties: false
+      properties:
+        args:
+          $ref: '#/components/schemas/MigrateArgs'
+        executor:
+          description: Host that runs the command. By default the command type selects a suitable host, or else this one.
+          type: string
+        kind:
+          type: string
+          enum: [guest.migrate]
+        on_disconnect:
+          description: Action when the executor loses its connection to the origin or its daemon stops, one of "continue", "cancel". The default is to continue. The client's own connection has no effect.
+          type: string
+          enum: [continue, cancel]
+        timeout:
+          description: Seconds until the command is reported as overdue, at most 30 days. Expiry does not stop the command.
+          type: integer
+          format: int64
+    GuestMoveArgs:
+      description: GuestMoveArgs moves a guest's disks to another volume group, or the guest to another host.
+      type: object
+      required: [guest]
+      additionalProperties: false
+      properties:
+        bandwidth:
+          description: MiB/s per disk; unlimited by default
+          type: integer
+          format: int64
+        disks:
+          description: '"vda" or "vg/lv"; by default all disks outside the destination'
+          type: array
+          items: {type: string}
+        format:
+          description: new format, one of "raw", "qcow2"; unchanged by default
+          type: string
+          enum: [raw, qcow2]
+        guest:
+          description: name
+          type: string
+        to_host:
+          description: destination host
+          type: string
+        to_vg:
+          description: destination volume group
+          type: string
+    GuestMoveRequest:
+      description: Submits guest.move. The type of the result is MoveResult.
+      x-result: MoveResult
+      type: object
+      required: [kind, args]
+      additionalProperties: false
+      properties:
+        args:
+          $ref: '#/components/schemas/GuestMoveArgs'
+        executor:
+          description: Host that runs the command. By default the command type selects a suitable host, or else this one.
+          type: string
+        kind:
+          type: string
+          enum: [guest.move]
+        on_disconnect:
+          description: Action when the executor loses its connection to the origin or its daemon stops, one of "continue", "cancel". The default is to continue. The client's own connection has no effect.
+          type: string
+          enum: [continue, cancel]
+        timeout:
+          description: Seconds until the command is reported as overdue, at most 30 days. Expiry does not stop the command.
+          type: integer
+          format: int64
+    HandoffSide:
+      description: HandoffSide is one host's record of a migration.
+      type: object
+      required: [host, state, steps]
+      properties:
+        ahead:
+          description: clock offset from this host in nanoseconds, rounded to seconds
+          type: integer
+          format: int64
+        host:
+          type: string
+        problem:
+          description: why the host could not be queried
+          type: string
+        state:
+          description: '"under way", "end not seen", "unknown", or the name of the last step'
+          type: string
+        steps:
+          type: array
+          items: {$ref: '#/components/schemas/HandoffStep'}
+    HandoffStep:
+      description: HandoffStep is one step of a migration.
+      type: object
+      required: [step, at]
+      properties:
+        at:
+          description: by the clock of the recording host
+          type: string
+          format: date-time
+        detail:
+          type: string
+        step:
+          type: string
+    HoldCounts:
+      description: HoldCounts counts holds by the lock mode they want.
+      type: object
+      required: [exclusive, shared, ending]
+      properties:
+        ending:
+          description: holds being released
+          type: integer
+          format: int64
+        exclusive:
+          description: holds that need an exclusive lock
+          type: integer
+          format: int64
+        retained:
+          description: exclusive holds without a user
+          type: integer
+          format: int64
+        shared:
+          description: holds that need a shared lock
+          type: integer
+          format: int64
+    Holder:
+      description: Holder is a host that holds a volume's lock.
+      type: object
+      required: [host, host_id, mode, state]
+      properties:
+        free_in:
+          description: seconds until the lease of a failed host expires, if known
+          type: integer
+          format: int64
+        host:
+          description: name, or "host_id N" if the name is unknown
+          type: string
+        host_id:
+          description: sanlock host ID
+          type: integer
+          format: int64
+        mode:
+          description: '"sh", "ex", or "off" if the volume is active without a lock'
+          type: string
+        state:
+          description: '"live", "fail", "dead", "unknown"'
+          type: string
+    HookRecord:
+      description: HookRecord is the journal record of a hook call.
+      type: object
+      required: [id, guest, uuid, op, sub_op, extra, received, duration, verdict, spooled]
+      properties:
+        duration:
+          description: nanoseconds; 0 while it runs
+          type: integer
+          format: int64
+        extra:
+          type: string
+        guest:
+          type: string
+        id:
+          description: unique on this host
+          type: integer
+          format: int64
+        message:
+          type: string
+        op:
+          type: string
+        received:
+          type: string
+          format: date-time
+        spooled:
+          type: boolean
+        sub_op:
+          type: string
+        uuid:
+          type: string
+        verdict:
+          description: '"running", "allowed", "refused", "noted", "bypassed", "gone", "interrupted"'
+          type: string
+    Host:
+      description: Host is a lockspace member or a configured peer.
+      type: object
+      required: [name, host_id, vgs, state, age, exclusive, shared]
+      properties:
+        age:
+          description: seconds since the last observed lease renewal; -1 if unknown
+          type: integer
+          format: int64
+        daemon:
+          description: absent if the daemon was not queried or did not respond
+          allOf: [{$ref: '#/components/schemas/HostDaemon'}]
+        exclusive:
+          description: number of exclusive locks; -1 if unknown
+          type: integer
+          format: int64
+        free_in:
+          description: seconds until the leases of a failed host expire
+          type: integer
+          format: int64
+        host_id:
+          description: sanlock host ID
+          type: integer
+          format: int64
+        name:
+          description: '"host_id N" if the name is unknown'
+          type: string
+        problem:
+          type: string
+        self:
+          type: boolean
+        shared:
+          description: number of shared locks; -1 if unknown
+          type: integer
+          format: int64
+        state:
+          description: 'Worst sanlock state across lockspaces: "live", "fail", "dead" (also after leaving) or "unknown". Empty if the host shares no lockspace with this one.'
+          type: string
+        vgs:
+          description: volume groups whose lockspaces it has joined
+          type: array
+          items: {type: string}
+    HostDaemon:
+      description: HostDaemon describes the daemon of a host.
+      type: object
+      required: [version, latency, clock_difference]
+      properties:
+        clock_difference:
+          description: nanoseconds by which its clock is ahead, within half the latency
+          type: integer
+          format: int64
+        latency:
+          description: round-trip time in nanoseconds; 0 for this host
+          type: integer
+          format: int64
+        version:
+          type: string
+    Incident:
+      description: Incident is a change that the daemon observed but did not cause.
+      type: object
+      required: [at, kind, subject, text]
+      properties:
+        at:
+          type: string
+          format: date-time
+        kind:
+          description: such as "activated", "deactivated", "mode", "host" or "unsafe-job"
+          type: string
+        subject:
+          description: '"vg/lv", a volume group, or a host'
+          type: string
+        text:
+          type: string
+    Kind:
+      description: Kind classifies an error for programs. Each kind has one HTTP status and one exit code; both are stable.
+      type: string
+      enum: [internal, bad_request, forbidden, not_found, held, in_use, unsupported, locking, stuck, unknown, database, unreachable, out_of_scope, busy, key_reused]
+    Lock:
+      description: Lock describes the holders of a volume across the cluster.
+      type: object
+      required: [volume, uuid, known, hosts]
+      properties:
+        converting:
+          description: a host is changing the lock mode; repeat the query
+          type: boolean
+        hosts:
+          description: Hosts that hold the lock or have the volume active. An empty list means free, unless `known` is "unknown".
+          type: array
+          items: {$ref: '#/components/schemas/LockHost'}
+        known:
+          description: 'source of the information: "lease", "hint", "peers" or "unknown"'
+          type: string
+        lv_attr:
+          description: LVM attributes on this host; omitted from listings
+          type: string
+        problem:
+          type: string
+        recorded:
+          description: last known holder, if the current one is unknown
+          allOf: [{$ref: '#/components/schemas/RecordedHost'}]
+        silent:
+          description: hosts that did not respond
+          type: array
+          items: {type: string}
+        uuid:
+          description: LV uuid
+          type: string
+        volume:
+          description: '"vg/lv"'
+          type: string
+    LockHost:
+      description: LockHost is a host that holds a volume, or has it active.
+      type: object
+      required: [host, host_id, mode, state, active, open, guests]
+      properties:
+        active:
+          description: '"yes", "no" or "unknown"'
+          type: string
+        free_in:
+          description: seconds until the lease of a failed host expires, if known
+          type: integer
+          format: int64
+        guests:
+          description: guests that use the volume, or last used a retained one
+          type: array
+          items: {type: string}
+        host:
+          description: name, or "host_id N" if the name is unknown
+          type: string
+        host_id:
+          description: sanlock host ID
+          type: integer
+          format: int64
+        mode:
+          description: '"sh", "ex", or "off" if the volume is active without a lock'
+          type: string
+        open:
+          description: '"yes", "no" or "unknown"'
+          type: string
+        orphan:
+          description: lvmlockd has exited, but the lock remains in effect
+          type: boolean
+        self:
+          description: this is the responding host
+          type: boolean
+        since:
+          description: when the responding host first observed this holder
+          type: string
+          format: date-time
+        state:
+          description: '"live", "fail", "dead", "unknown"'
+          type: string
+        use:
+          description: '"guest", "operator", "retained", "command" or "ending", if known'
+          type: string
+    MigrateArgs:
+      description: MigrateArgs migrates a guest from the executor to another host.
+      type: object
+      required: [guest, to]
+      additionalProperties: false
+      properties:
+        auto_converge:
+          description: throttle a guest that changes memory faster than it is copied
+          type: boolean
+        bandwidth:
+          description: MiB/s; unlimited by default
+          type: integer
+          format: int64
+        guest:
+          description: name
+          type: string
+        offline:
+          description: migrate the definition of a guest that is shut off
+          type: boolean
+        persistent:
+          description: define the guest on the destination
+          type: boolean
+        to:
+          description: destination host
+          type: string
+        undefine_source:
+          description: undefine the guest on the source
+          type: boolean
+        uri:
+          description: libvirt URI of the destination; qemu+ssh://HOST/system by default
+          type: string
+    Migration:
+      description: Migration is one live migration attempt, as recorded by both hosts.
+      type: object
+      required: [attempt, source, destination]
+      properties:
+        attempt:
+          description: identifier shared by both hosts
+          type: string
+        destination:
+          $ref: '#/components/schemas/HandoffSide'
+        source:
+          $ref: '#/components/schemas/HandoffSide'
+    MoveArgs:
+      description: MoveArgs moves a volume to another volume group, host or storage pool.
+      type: object
+      required: [volume]
+      additionalProperties: false
+      properties:
+        bandwidth:
+          description: MiB/s; unlimited by default
+          type: integer
+          format: int64
+        format:
+          description: new format, one of "raw", "qcow2"; unchanged by default
+          type: string
+          enum: [raw, qcow2]
+        from_format:
+          description: current format if no guest declares it, one of "raw", "qcow2"
+          type: string
+          enum: [raw, qcow2]
+        name:
+          description: name of the new logical volume; unchanged by default
+          type: string
+        to_host:
+          description: transfer the lock to this host
+          type: string
+        to_pool:
+          description: refer to the volume through this libvirt storage pool
+          type: string
+        to_vg:
+          description: copy the data to this volume group and update the guest
+          type: string
+        volume:
+          description: '"vg/lv"'
+          type: string
+    MoveResult:
+      description: MoveResult is the result of guest.migrate, guest.move and volume.move.
+      type: object
+      properties:
+        disks:
+          type: array
+          items: {$ref: '#/components/schemas/MovedDisk'}
+        guest:
+          type: string
+        host:
+          description: Host is the new host of the guest or lock. It is absent if only data has moved.
+          type: string
+    MovedDisk:
+      description: MovedDisk is a disk whose data was copied.
+      type: object
+      required: [from, to, format]
+      properties:
+        format:
+          type: string
+        from:
+          description: '"vg/lv"'
+          type: string
+        target:
+          description: '"vda"'
+          type: string
+        to:
+          type: string
+    Peer:
+      description: Peer is another host.
+      type: object
+      required: [name, url, from]
+      properties:
+        from:
+          description: 'how it is known: "config" or "sanlock"'
+          type: string
+        name:
+          type: string
+        url:
+          description: see ParseTarget
+          type: string
+    Peers:
+      description: Peers answers RoutePeers.
+      type: object
+      required: [host, ssh_dir, connect_timeout, call_timeout, discover, peers]
+      properties:
+        call_timeout:
+          description: ConnectTimeout and CallTimeout are the daemon's, in nanoseconds.
+          type: integer
+          format: int64
+        connect_timeout:
+          description: ConnectTimeout and CallTimeout are the daemon's, in nanoseconds.
+          type: integer
+          format: int64
+        discover:
+          description: a host that is not listed is reached by its name
+          type: boolean
+        host:
+          description: this host's name among its peers
+          type: string
+        peers:
+          type: array
+          items: {$ref: '#/components/schemas/Peer'}
+        problem:
+          description: Problem says why the hosts of the lockspace could not be listed, else empty.
+          type: string
+        ssh_dir:
+          description: folder of the key and the known hosts, see virtlvm.toml(5)
+          type: string
+    PlannedVolume:
+      description: PlannedVolume is what a command would do with one volume.
+      type: object
+      required: [volume, tier, to, bytes, reason]
+      properties:
+        bytes:
+          description: bytes to copy
+          type: integer
+          format: int64
+        disk:
+          description: target device, such as "vda"
+          type: string
+        guest:
+          type: string
+        reason:
+          description: why this tier applies
+          type: string
+        tier:
+          description: '"stays", "transfer" (lock), "lightweight" (definition) or "full" (data copy)'
+          type: string
+        to:
+          description: volume, host or pool
+          type: string
+        volume:
+          description: '"vg/lv"'
+          type: string
+    Progress:
+      description: Progress is the progress of a running command.
+      type: object
+      required: [done]
+      properties:
+        at:
+          description: time of the measurement
+          type: string
+          format: date-time
+        done:
+          description: bytes
+          type: integer
+          format: int64
+        left:
+          description: estimated seconds remaining; absent if unknown
+          type: integer
+          format: int64
+        moved:
+          description: when the command last advanced
+          type: string
+          format: date-time
+        phase:
+          description: current activity
+          type: string
+        speed:
+          description: bytes per second; absent if unknown
+          type: integer
+          format: int64
+        total:
+          description: bytes; absent if unknown
+          type: integer
+          format: int64
+    RecordedHost:
+      description: RecordedHost is the last observed holder of a volume.
+      type: object
+      required: [host, mode, at]
+      properties:
+        at:
+          description: time of the first such observation
+          type: string
+          format: date-time
+        host:
+          description: empty if there was no holder or more than one
+          type: string
+        mode:
+          type: string
+    Repair:
+      description: Repair is a safe corrective command that a check offers.
+      type: object
+      required: [id, argv]
+      properties:
+        argv:
+          type: array
+          items: {type: string}
+        id:
+          description: such as "lvm.autoactivation:vg_san"
+          type: string
+    RepairRequest:
+      description: RepairRequest selects a repair. The daemon repeats the check first and returns not_found if the repair is no longer needed.
+      type: object
+      required: [id]
+      additionalProperties: false
+      properties:
+        id:
+          type: string
+    ResizeArgs:
+      description: ResizeArgs resizes a volume, which a running guest may be using.
+      type: object
+      required: [volume, size]
+      additionalProperties: false
+      properties:
+        add:
+          description: add `size` to the current size
+          type: boolean
+        format:
+          description: current format, one of "raw", "qcow2"; by default the recorded format
+          type: string
+          enum: [raw, qcow2]
+        no_zero:
+          description: never zero the new space
+          type: boolean
+        shrink:
+          description: allow a smaller size; data beyond it is lost
+          type: boolean
+        size:
+          description: new virtual size in bytes
+          type: integer
+          format: int64
+        volume:
+          description: '"vg/lv"'
+          type: string
+        zero:
+          description: zero the new space of a raw volume even if the storage cannot offload it
+          type: boolean
+    ResolveRequest:
+      description: ResolveRequest sets the outcome of a command that virtlvm could not determine.
+      type: object
+      required: [as, why]
+      additionalProperties: false
+      properties:
+        as:
+          description: one of "completed", "failed"
+          type: string
+          enum: [completed, failed]
+        why:
+          description: reason, recorded in the journal
+          type: string
+    SnapshotArgs:
+      description: SnapshotArgs creates a full point-in-time copy of a volume, which a running guest may be using.
+      type: object
+      required: [volume, to]
+      additionalProperties: false
+      properties:
+        bandwidth:
+          description: MiB/s, if no guest is using the volume; unlimited by default
+          type: integer
+          format: int64
+        format:
+          description: source format, one of "raw", "qcow2"; by default the recorded format
+          type: string
+          enum: [raw, qcow2]
+        to:
+          description: a new volume ("vg/lv"), or the absolute path of a new file on the executor
+          type: string
+        to_format:
+          description: destination format, one of "raw", "qcow2"; by default that of the source
+          type: string
+          enum: [raw, qcow2]
+        volume:
+          description: '"vg/lv"'
+          type: string
+    SnapshotResult:
+      description: SnapshotResult is the result of volume.snapshot.
+      type: object
+      required: [volume, to, frozen]
+      properties:
+        frozen:
+          description: Frozen is set if the guest agent is known to have frozen the file systems.
+          type: boolean
+        guest:
+          description: the guest that was running with the volume
+          type: string
+        to:
+          description: '"vg/lv" or a file'
+          type: string
+        volume:
+          type: string
+    SpoolSummary:
+      description: SpoolSummary counts hook events waiting on disk.
+      type: object
+      required: [waiting, broken]
+      properties:
+        broken:
+          description: unreadable
+          type: integer
+          format: int64
+        waiting:
+          description: not yet processed
+          type: integer
+          format: int64
+    StaleHint:
+      description: StaleHint is a recorded holder that a later observation contradicted.
+      type: object
+      required: [volume, was, host, mode, at]
+      properties:
+        at:
+          type: string
+          format: date-time
+        host:
+          description: observed holder; empty if there is none or more than one
+          type: string
+        mode:
+          type: string
+        volume:
+          type: string
+        was:
+          description: 'recorded: "kvm-a(ex)", "nobody"'
+          type: string
+    Status:
+      description: Status summarizes the state of this host.
+      type: object
+      required: [host, boot_id, version, started, ready, break_glass, database, lockd, vgs, guests, holds, pending, problems, spool, commands]
+      properties:
+        boot_id:
+          type: string
+        break_glass:
+          description: guests start unprotected
+          type: boolean
+        commands:
+          $ref: '#/components/schemas/CommandSummary'
+        database:
+          description: '"ok", or a description of the journal''s fault'
+          type: string
+        events:
+          description: recent incidents since the daemon started, newest first
+          type: array
+          items: {$ref: '#/components/schemas/Incident'}
+        guests:
+          description: number of running guests
+          type: integer
+          format: int64
+        holds:
+          description: holds on this host by mode
+          allOf: [{$ref: '#/components/schemas/HoldCounts'}]
+        host:
+          type: string
+        lockd:
+          description: '"ok", or a description of the fault in lvmlockd or sanlock'
+          type: string
+        pending:
+          description: volumes not in their wanted mode
+          type: array
+          items: {$ref: '#/components/schemas/Unwanted'}
+        problems:
+          description: conditions that need attention
+          type: array
+          items: {type: string}
+        ready:
+          description: the first reconciliation pass has finished
+          type: boolean
+        spool:
+          $ref: '#/components/schemas/SpoolSummary'
+        started:
+          description: when the daemon started
+          type: string
+          format: date-time
+        version:
+          $ref: '#/components/schemas/Version'
+        vgs:
+          type: array
+          items: {$ref: '#/components/schemas/VG'}
+    Transfer:
+      description: Transfer is the result for one volume.
+      type: object
+      required: [volume, moved]
+      properties:
+        error:
+          $ref: '#/components/schemas/Error'
+        from:
+          description: previous holder, if any
+          type: string
+        moved:
+          description: false without an error if the destination already held it
+          type: boolean
+        volume:
+          type: string
+    TransferRequest:
+      description: TransferRequest moves the locks of volumes to a host.
+      type: object
+      required: [to]
+      additionalProperties: false
+      properties:
+        guest:
+          description: alternatively, all volumes held for this guest
+          type: string
+        to:
+          description: destination host
+          type: string
+        volumes:
+          description: '"vg/lv"'
+          type: array
+          items: {type: string}
+        wait:
+          description: wait for the leases of unreachable holders to expire
+          type: boolean
+    TransferResult:
+      description: TransferResult reports each volume of a transfer, including those that failed.
+      type: object
+      required: [to, command, volumes]
+      properties:
+        command:
+          description: ID of the journal record
+          type: integer
+          format: int64
+        to:
+          type: string
+        volumes:
+          type: array
+          items: {$ref: '#/components/schemas/Transfer'}
+    Transition:
+      description: Transition is a state change, or a remark if both states are equal.
+      type: object
+      required: [time, from, to]
+      properties:
+        cause:
+          type: string
+        from:
+          type: string
+        time:
+          type: string
+          format: date-time
+        to:
+          type: string
+    Unwanted:
+      description: Unwanted is a volume whose actual state is not the wanted one.
+      type: object
+      required: [volume, wanted, actual, since, reason]
+      properties:
+        actual:
+          description: '"off", "sh", "ex", "dm without lock", "lock without dm", "unknown"'
+          type: string
+        failed:
+          description: time of the last failure
+          type: string
+          format: date-time
+        guest:
+          type: string
+        next:
+          description: next action, such as "lvchange -aey"; absent during a guest's start
+          type: string
+        next_try:
+          description: latest time of the next attempt; absent if it is due
+          type: string
+          format: date-time
+        reason:
+          description: why the states differ
+          type: string
+        since:
+          type: string
+          format: date-time
+        volume:
+          description: '"vg/lv"'
+          type: string
+        wanted:
+          description: '"off", "sh", "ex"'
+          type: string
+    Usage:
+      description: Usage explains why a host keeps a volume, without naming either. Older releases do not send it.
+      type: object
+      required: [state]
+      properties:
+        advice:
+          description: what an administrator can do
+          type: string
+        state:
+          description: predicate of the volume, such as "is used by guest vm1"
+          type: string
+    VG:
+      description: VG is a volume group as this host sees it.
+      type: object
+      required: [name, uuid, lock_type, in_scope, lockspace, volumes, held]
+      properties:
+        held:
+          description: volumes with a hold on this host
+          type: integer
+          format: int64
+        in_scope:
+          description: managed by virtlvm
+          type: boolean
+        lock_type:
+          description: '"sanlock", "dlm", "none"'
+          type: string
+        lockspace:
+          description: '"started", "stopped", "unknown"'
+          type: string
+        name:
+          type: string
+        stuck:
+          description: the operation that is not responding, and since when
+          type: string
+        uuid:
+          type: string
+        volumes:
+          description: number of volumes
+          type: integer
+          format: int64
+    Version:
+      description: Version identifies a build and its protocol.
+      type: object
+      required: [version, commit, schema, protocol_major, protocol_minor]
+      properties:
+        commit:
+          description: Git commit, or "unknown"
+          type: string
+        host:
+          description: name of the daemon's host in the cluster
+          type: string
+        peer:
+          description: the caller's host name; only on the peer socket
+          type: string
+        protocol_major:
+          description: incremented for incompatible changes
+          type: integer
+          format: int64
+        protocol_minor:
+          description: adjacent minor versions are compatible
+          type: integer
+          format: int64
+        schema:
+          description: journal schema version
+          type: integer
+          format: int64
+        version:
+          description: release, such as "0.1.0"
+          type: string
+    Volume:
+      description: Volume is a logical volume as seen from this host.
+      type: object
+      required: [name, uuid, type, size, wanted, actual, open, holders, known, guests]
+      properties:
+        actual:
+          description: '"off", "sh", "ex", "dm without lock", "lock without dm" or "unknown"'
+          type: string
+        backing:
+          description: 'backing image: "vg/lv", a path, or the UUID of a volume outside the listing'
+          type: string
+        children:
+          description: overlays that use this volume as their backing image
+          type: array
+          items: {type: string}
+        encrypted:
+          description: omitted from listings
+          type: boolean
+        format:
+          description: Image format, absent for raw. Listings use only LVM tags for the format, backing image and overlays; a single volume is also resolved from definitions and image headers.
+          type: string
+        guests:
+          type: array
+          items: {type: string}
+        holders:
+          type: array
+          items: {$ref: '#/components/schemas/Holder'}
+        known:
+          description: 'source of `holders`: "lease", "hint", "peers" or "unknown"'
+          type: string
+        name:
+          description: '"vg/lv"'
+          type: string
+        note:
+          description: warning for the administrator
+          type: string
+        open:
+          description: open on this host
+          type: boolean
+        size:
+          description: bytes
+          type: integer
+          format: int64
+        tags:
+          description: LVM tags
+          type: array
+          items: {type: string}
+        type:
+          description: LVM segment type, such as "linear"
+          type: string
+        used_by:
+          description: one sentence per dependent guest; omitted from listings
+          type: array
+          items: {type: string}
+        uuid:
+          description: LV uuid
+          type: string
+        virtual_size:
+          description: bytes that a guest sees; omitted from listings
+          type: integer
+          format: int64
+        wanted:
+          description: 'mode that this host needs: "off", "sh" or "ex"'
+          type: string
+    VolumeCopyRequest:
+      description: Submits volume.copy. The type of the result is VolumeResult.
+      x-result: VolumeResult
+      type: object
+      required: [kind, args]
+      additionalProperties: false
+      properties:
+        args:
+          $ref: '#/components/schemas/CopyArgs'
+        executor:
+          description: Host that runs the command. By default the command type selects a suitable host, or else this one.
+          type: string
+        kind:
+          type: string
+          enum: [volume.copy]
+        on_disconnect:
+          description: Action when the executor loses its connection to the origin or its daemon stops, one of "continue", "cancel". The default is to continue. The client's own connection has no effect.
+          type: string
+          enum: [continue, cancel]
+        timeout:
+          description: Seconds until the command is reported as overdue, at most 30 days. Expiry does not stop the command.
+          type: integer
+          format: int64
+    VolumeCreateRequest:
+      description: Submits volume.create. The type of the result is VolumeResult.
+      x-result: VolumeResult
+      type: object
+      required: [kind, args]
+      additionalProperties: false
+      properties:
+        args:
+          $ref: '#/components/schemas/CreateArgs'
+        executor:
+          description: Host that runs the command. By default the command type selects a suitable host, or else this one.
+          type: string
+        kind:
+          type: string
+          enum: [volume.create]
+        on_disconnect:
+          description: Action when the executor loses its connection to the origin or its daemon stops, one of "continue", "cancel". The default is to continue. The client's own connection has no effect.
+          type: string
+          enum: [continue, cancel]
+        timeout:
+          description: Seconds until the command is reported as overdue, at most 30 days. Expiry does not stop the command.
+          type: integer
+          format: int64
+    VolumeDeleteRequest:
+      description: Submits volume.delete. The type of the result is EraseResult.
+      x-result: EraseResult
+      type: object
+      required: [kind, args]
+      additionalProperties: false
+      properties:
+        args:
+          $ref: '#/components/schemas/DeleteArgs'
+        executor:
+          description: Host that runs the command. By default the command type selects a suitable host, or else this one.
+          type: string
+        kind:
+          type: string
+          enum: [volume.delete]
+        on_disconnect:
+          description: Action when the executor loses its connection to the origin or its daemon stops, one of "continue", "cancel". The default is to continue. The client's own connection has no effect.
+          type: string
+          enum: [continue, cancel]
+        timeout:
+          description: Seconds until the command is reported as overdue, at most 30 days. Expiry does not stop the command.
+          type: integer
+          format: int64
+    VolumeEraseRequest:
+      description: Submits volume.erase. The type of the result is EraseResult.
+      x-result: EraseResult
+      type: object
+      required: [kind, args]
+      additionalProperties: false
+      properties:
+        args:
+          $ref: '#/components/schemas/EraseArgs'
+        executor:
+          description: Host that runs the command. By default the command type selects a suitable host, or else this one.
+          type: string
+        kind:
+          type: string
+          enum: [volume.erase]
+        on_disconnect:
+          description: Action when the executor loses its connection to the origin or its daemon stops, one of "continue", "cancel". The default is to continue. The client's own connection has no effect.
+          type: string
+          enum: [continue, cancel]
+        timeout:
+          description: Seconds until the command is reported as overdue, at most 30 days. Expiry does not stop the command.
+          type: integer
+          format: int64
+    VolumeMoveRequest:
+      description: Submits volume.move. The type of the result is MoveResult.
+      x-result: MoveResult
+      type: object
+      required: [kind, args]
+      additionalProperties: false
+      properties:
+        args:
+          $ref: '#/components/schemas/MoveArgs'
+        executor:
+          description: Host that runs the command. By default the command type selects a suitable host, or else this one.
+          type: string
+        kind:
+          type: string
+          enum: [volume.move]
+        on_disconnect:
+          description: Action when the executor loses its connection to the origin or its daemon stops, one of "continue", "cancel". The default is to continue. The client's own connection has no effect.
+          type: string
+          enum: [continue, cancel]
+        timeout:
+          description: Seconds until the command is reported as overdue, at most 30 days. Expiry does not stop the command.
+          type: integer
+          format: int64
+    VolumeRequest:
+      description: VolumeRequest activates or deactivates a volume on this host.
+      type: object
+      required: [volume]
+      additionalProperties: false
+      properties:
+        mode:
+          description: lock mode for activation, one of "ex", "sh"; exclusive by default
+          type: string
+          enum: [ex, sh]
+        volume:
+          description: '"vg/lv"'
+          type: string
+    VolumeResizeRequest:
+      description: Submits volume.resize. The type of the result is VolumeResult.
+      x-result: VolumeResult
+      type: object
+      required: [kind, args]
+      additionalProperties: false
+      properties:
+        args:
+          $ref: '#/components/schemas/ResizeArgs'
+        executor:
+          description: Host that runs the command. By default the command type selects a suitable host, or else this one.
+          type: string
+        kind:
+          type: string
+          enum: [volume.resize]
+        on_disconnect:
+          description: Action when the executor loses its connection to the origin or its daemon stops, one of "continue", "cancel". The default is to continue. The client's own connection has no effect.
+          type: string
+          enum: [continue, cancel]
+        timeout:
+          description: Seconds until the command is reported as overdue, at most 30 days. Expiry does not stop the command.
+          type: integer
+          format: int64
+    VolumeResult:
+      description: VolumeResult is the result of volume.create, volume.resize and volume.copy.
+      type: object
+      required: [volume, path, format]
+      properties:
+        format:
+          description: '"raw", "qcow2"'
+          type: string
+        path:
+          type: string
+        size:
+          description: UUID and Size (bytes of the logical volume) are absent if LVM could not be queried.
+          type: integer
+          format: int64
+        uuid:
+          description: UUID and Size (bytes of the logical volume) are absent if LVM could not be queried.
+          type: string
+        virtual_size:
+          description: VirtualSize is what a guest sees, in bytes. It is absent if the command did not specify a size.
+          type: integer
+          format: int64
+        volume:
+          description: '"vg/lv"'
+          type: string
+    VolumeSnapshotRequest:
+      description: Submits volume.snapshot. The type of the result is SnapshotResult.
+      x-result: SnapshotResult
+      type: object
+      required: [kind, args]
+      additionalProperties: false
+      properties:
+        args:
+          $ref: '#/components/schemas/SnapshotArgs'
+        executor:
+          description: Host that runs the command. By default the command type selects a suitable host, or else this one.
+          type: string
+        kind:
+          type: string
+          enum: [volume.snapshot]
+        on_disconnect:
+          description: Action when the executor loses its connection to the origin or its daemon stops, one of "continue", "cancel". The default is to continue. The client's own connection has no effect.
+          type: string
+          enum: [continue, cancel]
+        timeout:
+          description: Seconds until the command is reported as overdue, at most 30 days. Expiry does not stop the command.
+          type: integer
+          format: int64
