@@ -333,7 +333,7 @@ func TestNamedPagesAreInstalled(t *testing.T) {
 	texts, err := filepath.Glob("man/*.[58]")
 	require.NoError(t, err)
 	named := map[string]bool{}
-	for _, path := range append(texts, "virtlvm.toml", "../docs/check.md", "../docs/metrics.md") {
+	for _, path := range append(texts, "virtlvm.toml", "../docs/reference/check.md", "../docs/reference/metrics.md") {
 		for _, found := range regexp.MustCompile(`doc(?:s|/virtlvm)/(\w+\.md)`).FindAllStringSubmatch(read(path), -1) {
 			named[found[1]] = true
 		}

@@ -19,7 +19,7 @@ func main() {
 	}
 	path := flag.String("config", config.DefaultPath, "configuration `file`")
 	showVersion := flag.Bool("version", false, "print the version and exit")
-	check := flag.Bool("check", false, "print what virtlvm check shows, as JSON, without being a daemon")
+	check := flag.Bool("check", false, "run the checks of 'virtlvm check', print the report as JSON and exit")
 	flag.Parse()
 	if *showVersion {
 		fmt.Printf("virtlvmd %s (%s)\n", version.Version, version.Commit)

@@ -56,10 +56,10 @@ type Why string
 
 // Reasons.
 const (
-	NeverRan Why = "never ran"              // nothing of it has been done
-	Rebooted Why = "the host rebooted"      // it ran, and the host went down
-	Lost     Why = "it left no trace"       // it ran, and was killed together with its record
-	Missing  Why = "nothing is known of it" // neither directory nor unit: never made, or collected
+	NeverRan Why = "never ran"                         // nothing of it has been done
+	Rebooted Why = "the host rebooted"                 // it ran, and the host went down
+	Lost     Why = "terminated without an exit record" // it ran, and was killed together with its record
+	Missing  Why = "no record of the job exists"       // neither directory nor unit: never made, or collected
 )
 
 // Report is what a look at a job finds.
@@ -90,7 +90,7 @@ func (r Report) String() string {
 	case r.Note != "":
 		return r.Note
 	case r.Code > 128:
-		return "ended by signal " + syscall.Signal(r.Code-128).String()
+		return "terminated by signal " + syscall.Signal(r.Code-128).String()
 	}
 	return fmt.Sprintf("exit code %d", r.Code)
 }
@@ -136,11 +136,11 @@ func checkID(id string) error {
 		c := id[i]
 		plain := 'a' <= c && c <= 'z' || 'A' <= c && c <= 'Z' || '0' <= c && c <= '9'
 		if !plain && (i == 0 || c != '-' && c != '.') {
-			return fmt.Errorf("%q is not an id of a job", id)
+			return fmt.Errorf("invalid job ID %q", id)
 		}
 	}
 	if id == "" || len(id) > 80 {
-		return fmt.Errorf("%q is not an id of a job", id)
+		return fmt.Errorf("invalid job ID %q", id)
 	}
 	return nil
 }
@@ -148,15 +148,15 @@ func checkID(id string) error {
 // checkSteps refuses what a shell script cannot hold.
 func checkSteps(steps [][]string) error {
 	if len(steps) == 0 {
-		return fmt.Errorf("a job without a step")
+		return fmt.Errorf("the job has no steps")
 	}
 	for _, argv := range steps {
 		if len(argv) == 0 || argv[0] == "" || strings.ContainsAny(argv[0], "/= \t\n'\"") {
-			return fmt.Errorf("%q does not begin with the plain name of a program", argv)
+			return fmt.Errorf("step %q must start with a program name without a path", argv)
 		}
 		for _, word := range argv {
 			if strings.ContainsRune(word, 0) {
-				return fmt.Errorf("%q has a zero byte", argv)
+				return fmt.Errorf("step %q contains a NUL byte", argv)
 			}
 		}
 	}

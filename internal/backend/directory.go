@@ -38,7 +38,7 @@ func (d directory) create(r record, found [][]string) error {
 	case err != nil:
 		return err
 	case !slices.EqualFunc(have.Steps, r.Steps, slices.Equal):
-		return fmt.Errorf("there is another job of that name in %s", d)
+		return fmt.Errorf("a different job with the same ID exists in %s", d)
 	default:
 		begun, err := d.begun()
 		if err != nil || begun || have.BootID == r.BootID {

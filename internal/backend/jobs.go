@@ -144,7 +144,7 @@ func (j *Jobs) Look(ctx context.Context, id string) (Report, error) {
 		r, err = j.look(ctx, id, d, job)
 	}
 	if err != nil {
-		return Report{}, fmt.Errorf("cannot tell how job %s stands: %w", id, err)
+		return Report{}, fmt.Errorf("cannot determine the state of job %s: %w", id, err)
 	}
 	r.Began, r.Step = job.Created, d.step()
 	return r, nil
@@ -199,11 +199,11 @@ func (j *Jobs) lookAtUnit(ctx context.Context, id string, gone Report) (Report, 
 func (u UnitState) note(begun bool) string {
 	switch {
 	case !begun:
-		return fmt.Sprintf("it could not begin (%s, exit code %d)", u.Result, u.Code)
+		return fmt.Sprintf("failed to start (%s, exit code %d)", u.Result, u.Code)
 	case u.Signal != 0:
 		return fmt.Sprintf("killed by signal %s (%s)", u.Signal, u.Result)
 	}
-	return fmt.Sprintf("it left no exit record (%s, exit code %d)", u.Result, u.Code)
+	return fmt.Sprintf("terminated without an exit record (%s, exit code %d)", u.Result, u.Code)
 }
 
 // Output is the end of what a job has written to standard output and error.
@@ -264,7 +264,7 @@ func (j *Jobs) Collect(ctx context.Context, id string) error {
 		return err
 	}
 	if r.State == Running {
-		return fmt.Errorf("cannot remove job %s: it runs", id)
+		return fmt.Errorf("cannot remove job %s: it is still running", id)
 	}
 	if err := j.o.Units.Forget(ctx, UnitName(id)); err != nil {
 		return fmt.Errorf("cannot remove job %s: %w", id, err)

@@ -191,8 +191,8 @@ func TestStopReachesTheNextStep(t *testing.T) {
 		code    int
 		text    string
 	}{
-		"dies":    {"echo >$UP; while :; do sleep 0.01; done", 143, "ended by signal terminated"},
-		"ignores": {"trap 'exit 0' TERM; echo >$UP; while :; do sleep 0.01; done", 143, "ended by signal terminated"},
+		"dies":    {"echo >$UP; while :; do sleep 0.01; done", 143, "terminated by signal terminated"},
+		"ignores": {"trap 'exit 0' TERM; echo >$UP; while :; do sleep 0.01; done", 143, "terminated by signal terminated"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			b := newBench(t)
@@ -220,7 +220,7 @@ func TestStopBeforeTheFirstStep(t *testing.T) {
 	b.await(up)
 	require.NoError(t, b.jobs().Stop(ctx, "1"))
 	r := b.end()
-	assert.Equal(t, "ended by signal terminated", r.String())
+	assert.Equal(t, "terminated by signal terminated", r.String())
 	assert.Equal(t, backend.Exited, r.State)
 	assert.Zero(t, r.Step)
 	assert.NoFileExists(t, ran)
@@ -354,7 +354,7 @@ func TestNoBus(t *testing.T) {
 	assert.True(t, b.look().OK())
 	require.NoError(t, os.Remove(b.file("end")))
 	_, err := b.jobs().Look(ctx, "1")
-	require.ErrorContains(t, err, "cannot tell how job 1 stands: no bus")
+	require.ErrorContains(t, err, "cannot determine the state of job 1: no bus")
 }
 
 func TestCollect(t *testing.T) {

@@ -35,7 +35,7 @@ func (s Systemd) call(ctx context.Context, do func(context.Context, *dbus.Conn) 
 	}
 	conn, err := dial(ctx)
 	if err != nil {
-		return fmt.Errorf("systemd cannot be reached: %w", err)
+		return fmt.Errorf("cannot connect to systemd: %w", err)
 	}
 	defer conn.Close()
 	return do(ctx, conn)
@@ -51,7 +51,7 @@ func (s Systemd) Start(ctx context.Context, u Unit) error {
 			return nil
 		}
 		if err != nil {
-			return fmt.Errorf("systemd does not start %s: %w", u.Name, err)
+			return fmt.Errorf("systemd refused to start %s: %w", u.Name, err)
 		}
 		select {
 		case word := <-result:
@@ -60,7 +60,7 @@ func (s Systemd) Start(ctx context.Context, u Unit) error {
 			}
 			return nil
 		case <-ctx.Done():
-			return fmt.Errorf("systemd has not said in time that %s is started: %w", u.Name, ctx.Err())
+			return fmt.Errorf("timed out waiting for systemd to start %s: %w", u.Name, ctx.Err())
 		}
 	})
 }
@@ -96,7 +96,7 @@ func (s Systemd) State(ctx context.Context, name string) (UnitState, error) {
 	err := s.call(ctx, func(ctx context.Context, conn *dbus.Conn) error {
 		props, err := conn.GetAllPropertiesContext(ctx, name)
 		if err != nil {
-			return fmt.Errorf("systemd does not tell the state of %s: %w", name, err)
+			return fmt.Errorf("cannot get the state of %s from systemd: %w", name, err)
 		}
 		u = stateOf(props)
 		return nil
@@ -158,7 +158,7 @@ func (s Systemd) Forget(ctx context.Context, name string) error {
 			return nil
 		}
 		if u.Running {
-			return fmt.Errorf("%s runs", name)
+			return fmt.Errorf("%s is still running", name)
 		}
 		result := make(chan string, 1)
 		if _, err := conn.StopUnitContext(ctx, name, "replace", result); err != nil {

@@ -61,7 +61,8 @@ func checkActivators(f *Facts) Result {
 			}
 		}
 		if ours || !others {
-			found.warn("take it out, or name other volume groups", "%s activates every free volume here ('%s'), so that guests elsewhere do not start", a.File, a.Line)
+			found.warn("remove the command, or restrict it to other volume groups", "%s activates every unlocked volume ('%s'), which blocks guests "+
+				"on other hosts", a.File, a.Line)
 		}
 	}
 	return found.result("")

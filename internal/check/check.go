@@ -20,7 +20,7 @@ type Check struct {
 	ID    string // "GROUP.NAME", stable
 	Group string // as it is printed before the title
 	Title string // what follows "Checking"
-	// Means and Fix are for docs/check.md: what is looked at and why it matters, and what to
+	// Means and Fix are for docs/reference/check.md: what is looked at and why it matters, and what to
 	// do about it.
 	Means, Fix string
 	judge      func(*Facts) Result
@@ -82,7 +82,7 @@ func skip(format string, args ...any) Result {
 
 // unknown is a result for what could not be found out and no other line is about.
 func unknown(err error) Result {
-	return Result{State: api.CheckWarn, Detail: "cannot be told: " + oneLine(err.Error())}
+	return Result{State: api.CheckWarn, Detail: "cannot be determined: " + oneLine(err.Error())}
 }
 
 // findings collects what a check finds of several things, such as volume groups; the worst

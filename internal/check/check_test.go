@@ -32,8 +32,8 @@ func rows() []row {
 	const p, w, f, s = api.CheckPass, api.CheckWarn, api.CheckFail, api.CheckSkip
 	return []row{
 		{"lvm.tools", "no sanlock", func(f *Facts) { f.Missing = []string{"sanlock"} }, f, "not installed: sanlock", "install sanlock"},
-		{"lvm.tools", "no qemu-img", func(f *Facts) { f.Missing = []string{"qemu-img"} }, w, "guests with image chains are refused", "qemu-utils"},
-		{"lvm.tools", "both", func(f *Facts) { f.Missing = []string{"ssh", "lvs"} }, f, "ssh is not installed: no live migration; not installed: lvs", "install openssh-client or openssh-clients; install lvm2"},
+		{"lvm.tools", "no qemu-img", func(f *Facts) { f.Missing = []string{"qemu-img"} }, w, "guests with backing chains cannot start", "qemu-utils"},
+		{"lvm.tools", "both", func(f *Facts) { f.Missing = []string{"ssh", "lvs"} }, f, "ssh is not installed: live migration is unavailable; not installed: lvs", "install openssh-client or openssh-clients; install lvm2"},
 
 		{"lvm.version", "tried, with limits", func(f *Facts) { f.LVMVersion.Value = "2.03.16" }, p, "2.03.16; it shares the origin of a snapshot", ""},
 		{"lvm.version", "writecache", func(f *Facts) { f.LVMVersion.Value = "2.03.31" }, p, "writecache", ""},
@@ -41,7 +41,7 @@ func rows() []row {
 		{"lvm.version", "too old", func(f *Facts) { f.LVMVersion.Value = "2.03.11" }, f, "no autoactivation property", "upgrade"},
 		{"lvm.version", "newer", func(f *Facts) { f.LVMVersion.Value = "2.04.1" }, w, "newer than 2.03.40", ""},
 		{"lvm.version", "odd", func(f *Facts) { f.LVMVersion.Value = "git" }, w, `"git" is no version`, ""},
-		{"lvm.version", "no answer", func(f *Facts) { f.LVMVersion.Err = errBroken }, w, "cannot be told: broken in two lines", ""},
+		{"lvm.version", "no answer", func(f *Facts) { f.LVMVersion.Err = errBroken }, w, "cannot be determined: broken in two lines", ""},
 		{"lvm.version", "no LVM", func(f *Facts) { f.LVMVersion.Err, f.Missing = errBroken, []string{"lvs"} }, s, "not installed", ""},
 
 		{"lvm.use_lvmlockd", "off", func(f *Facts) { f.LVMConfig.Value["use_lvmlockd"] = "0" }, f, "takes no locks", "use_lvmlockd = 1"},
@@ -54,7 +54,7 @@ func rows() []row {
 		{"lvm.host_id", "changed", func(f *Facts) { f.LVMConfig.Value["host_id"] = "7" }, w, "lockspace of vg_san was started with 1", ""},
 		{"lvm.host_id", "no answer", func(f *Facts) { f.LVMConfig.Err = errBroken }, w, "cannot be told", ""},
 
-		{"lvm.host_id_unique", "somebody else's, started", func(f *Facts) { f.LVMConfig.Value["host_id"] = "2" }, f, "in vg_san host_id 2 belongs to kvm-b", "another host_id"},
+		{"lvm.host_id_unique", "somebody else's, started", func(f *Facts) { f.LVMConfig.Value["host_id"] = "2" }, f, "in vg_san, host_id 2 belongs to kvm-b", "another host_id"},
 		{"lvm.host_id_unique", "somebody else's, not started", func(f *Facts) {
 			f.HostTables, f.DiskHosts = nil, map[string]Got[map[int]string]{"vg_san": {Value: map[int]string{1: "kvm-x"}}}
 		}, f, "belongs to kvm-x", ""},
@@ -72,7 +72,7 @@ func rows() []row {
 		{"lvm.managed", "unlisted", func(f *Facts) { f.VGs.Err = errBroken }, f, "broken", "vgs"},
 		{"lvm.managed", "none", func(f *Facts) { f.VGs.Value = f.VGs.Value[1:] }, w, "protects nothing", "vgcreate --shared"},
 		{"lvm.managed", "unreadable", func(f *Facts) { f.san().Err = errBroken }, f, "broken", ""},
-		{"lvm.managed", "stuck", func(f *Facts) { f.san().Stuck, f.san().Err = true, errBroken }, f, "an LVM command hangs on vg_san", "storage"},
+		{"lvm.managed", "stuck", func(f *Facts) { f.san().Stuck, f.san().Err = true, errBroken }, f, "an LVM command is stuck on vg_san", "storage"},
 		{"lvm.managed", "dlm", func(f *Facts) {
 			f.VGs.Value = append(f.VGs.Value, status.Condition{VG: lvm.VG{Name: "vg_dlm", LockType: "dlm"}})
 		}, w, "vg_dlm uses dlm", "exclude"},
@@ -122,7 +122,7 @@ func rows() []row {
 		{"lvm.global_lock", "lvmlockd down", func(f *Facts) { f.LockdDown = true }, s, "cannot be listed", ""},
 
 		{"lvm.autoactivation", "on", func(f *Facts) { f.san().VG.Autoactivation = true }, w, "it is on for vg_san", "vgchange --setautoactivation n vg_san"},
-		{"lvm.autoactivation", "on for a claimed one", func(f *Facts) { claims(f); f.old().VG.Autoactivation = true }, w, "it is on for vg_old", "on one host alone, while no other changes the volume group: 'vgchange --setautoactivation n vg_old'"},
+		{"lvm.autoactivation", "on for a claimed one", func(f *Facts) { claims(f); f.old().VG.Autoactivation = true }, w, "it is on for vg_old", "on one host only, while no other host modifies the volume group, 'vgchange --setautoactivation n vg_old'"},
 		{"lvm.autoactivation", "unlisted", func(f *Facts) { f.VGs.Err = errBroken }, s, "", ""},
 
 		{"lvm.activators", "all", activator("ExecStart=/sbin/vgchange -ay"), w, "/etc/systemd/system/x.service activates every free volume here", "take it out"},
@@ -170,12 +170,12 @@ func rows() []row {
 		{"sanlock.daemon", "old", func(f *Facts) { f.Sanlock.Value.Version = "3.7.0" }, w, "3.7.0 is older", "upgrade"},
 
 		{"sanlock.watchdog", "switched off", func(f *Facts) { f.Sanlock.Value.UseWatchdog = false }, f, "split brain is possible", "-w 0"},
-		{"sanlock.watchdog", "no wdmd", func(f *Facts) { f.Watchdog.Value.Daemon = 0 }, f, "wdmd does not run", "enable --now wdmd"},
-		{"sanlock.watchdog", "no device", func(f *Facts) { f.Watchdog.Value.Devices, f.Watchdog.Value.Open = nil, nil }, f, "the kernel has no watchdog", "softdog"},
+		{"sanlock.watchdog", "no wdmd", func(f *Facts) { f.Watchdog.Value.Daemon = 0 }, f, "wdmd is not running", "enable --now wdmd"},
+		{"sanlock.watchdog", "no device", func(f *Facts) { f.Watchdog.Value.Devices, f.Watchdog.Value.Open = nil, nil }, f, "no watchdog device found", "softdog"},
 		{"sanlock.watchdog", "not armed", func(f *Facts) { f.Watchdog.Value.Open = nil }, f, "no watchdog open", "journalctl -u wdmd"},
 		{"sanlock.watchdog", "nothing to guard yet", func(f *Facts) { f.Watchdog.Value.Open, f.Sanlock.Value.Spaces = nil, nil }, s, "no lockspace is started", ""},
 		{"sanlock.watchdog", "not known", func(f *Facts) { f.Watchdog.Err = errBroken }, w, "cannot be told", ""},
-		{"sanlock.watchdog", "no sanlock", func(f *Facts) { f.Sanlock.Value.Running = false }, s, "sanlock does not run", ""},
+		{"sanlock.watchdog", "no sanlock", func(f *Facts) { f.Sanlock.Value.Running = false }, s, "sanlock is not running", ""},
 
 		{"sanlock.host_name", "not set", func(f *Facts) { f.SanlockConf, f.Sanlock.Value.HostName = nil, "" }, f, "not set", "our_host_name"},
 		{"sanlock.host_name", "sanlock made one up", func(f *Facts) {
@@ -196,7 +196,7 @@ func rows() []row {
 		{"sanlock.renewal", "failed", space(func(s *lease.Space) { s.LastOK, s.LastSuccess = false, 953 }), f, "the last that did not is 47s ago, and the lease is lost 1m20s after it", "paths"},
 		{"sanlock.renewal", "lost", space(func(s *lease.Space) { s.Lost = true }), f, "given up the lockspace of vg_san", ""},
 		{"sanlock.renewal", "killed", func(f *Facts) { f.Lockspaces.Value[0].Killed = true }, f, "access to the leases of vg_san was lost", "--drop vg_san"},
-		{"sanlock.renewal", "failed lately", renewals(lease.Renewal{At: 900, Errors: 18}), w, "18 renewals in vg_san failed lately, the last about 1m40s ago", ""},
+		{"sanlock.renewal", "failed lately", renewals(lease.Renewal{At: 900, Errors: 18}), w, "18 recent renewals in vg_san failed, the last about 1m40s ago", ""},
 		{"sanlock.renewal", "slow", renewals(lease.Renewal{At: 900, Read: 5000, Write: 1}), w, "1 of the last 1 renewals in vg_san were slow, up to 5.0 s", ""},
 		{"sanlock.renewal", "unreadable", func(f *Facts) { f.Renewals["vg_san"] = Got[[]lease.Renewal]{Err: errBroken} }, w, "broken in two lines", ""},
 		{"sanlock.renewal", "nothing to renew", func(f *Facts) { f.Sanlock.Value.Spaces = nil }, s, "no lockspace", ""},
@@ -204,10 +204,10 @@ func rows() []row {
 
 		{"sanlock.orphans", "some", func(f *Facts) {
 			f.Local.Value.Orphans = []lease.Orphan{{VG: "vg_san", LV: lv1UUID, Mode: model.ModeEX}}
-		}, f, "vg_san/vm1 (ex) is held for a lvmlockd that is gone", "--adopt 1"},
+		}, f, "vg_san/vm1 (ex) is locked by a terminated lvmlockd", "--adopt 1"},
 		{"sanlock.orphans", "of an unknown volume", func(f *Facts) { f.Local.Value.Orphans = []lease.Orphan{{VG: "vg_x", LV: "u", Mode: model.ModeSH}} }, f, "vg_x, volume u (sh)", ""},
 		{"sanlock.orphans", "unreadable", func(f *Facts) { f.Local.Err = errBroken }, s, "", ""},
-		{"sanlock.orphans", "sanlock down", func(f *Facts) { f.Local.Value.SanlockDown = true }, s, "sanlock does not run", ""},
+		{"sanlock.orphans", "sanlock down", func(f *Facts) { f.Local.Value.SanlockDown = true }, s, "sanlock is not running", ""},
 	}
 }
 
@@ -379,9 +379,9 @@ func TestCompare(t *testing.T) {
 	assert.Equal(t, "broken in two lines", reports[3].Results[0].Detail)
 }
 
-// docs/check.md lists every line, made of the checks' own words.
+// docs/reference/check.md lists every line, made of the checks' own words.
 func TestDocs(t *testing.T) {
-	const path = "../../docs/check.md"
+	const path = "../../docs/reference/check.md"
 	want := docs()
 	if os.Getenv("UPDATE") != "" {
 		require.NoError(t, os.WriteFile(path, []byte(want), 0o600))
@@ -416,7 +416,7 @@ const docsHead = `# What virtlvm check looks at
 | FAIL | does not work or is not safe; the exit code is 9 |
 | SKIP | does not apply here, or its cause is the FAIL of another line |
 
-Where virtlvmd does not run, root may run it all the same: virtlvm starts ` + "`virtlvmd -check`" + `, which
+Where virtlvmd is not running, root may run it all the same: virtlvm starts ` + "`virtlvmd -check`" + `, which
 looks at everything but guests' holds. ` + "`--cluster`" + ` asks every host; one that does not answer within
 90 s is a FAIL. ` + "`--fix`" + ` runs what is marked so below, each command after a question; it is decided by
 the daemon after another look, journalled (` + "`virtlvm commands`" + `) and verified. Nothing else is ever

@@ -58,7 +58,7 @@ func (c *Checker) facts(ctx context.Context, ask peersAsked) (*Facts, error) {
 	case c.turn <- struct{}{}:
 		defer func() { <-c.turn }()
 	case <-ctx.Done():
-		return nil, api.NewError(api.KindUnknown, "another check has not ended in time; try again")
+		return nil, api.NewError(api.KindUnknown, "timed out waiting for another check to finish; try again")
 	}
 	return c.sources.gather(ctx, ask), nil
 }
@@ -111,7 +111,7 @@ func (c *Checker) Fix(ctx context.Context, id, by string) (api.Command, error) {
 	}
 	r, needed := find(f, id)
 	if !needed {
-		return api.Command{}, api.NewError(api.KindNotFound, fmt.Sprintf("%q needs no repair now; see 'virtlvm check'", id))
+		return api.Command{}, api.NewError(api.KindNotFound, fmt.Sprintf("repair %q is not currently needed; see 'virtlvm check'", id))
 	}
 	return c.sources.Engine.Repair(ctx, r.Repair, by, func(ctx context.Context) error {
 		f, err := c.facts(ctx, peersAsked{})
@@ -119,7 +119,7 @@ func (c *Checker) Fix(ctx context.Context, id, by string) (api.Command, error) {
 			return err
 		}
 		if _, still := find(f, id); still {
-			return api.NewError(api.KindLocking, "it ended well, and the check still finds what it found before")
+			return api.NewError(api.KindLocking, "the repair command succeeded, but the problem persists")
 		}
 		return nil
 	})

@@ -107,7 +107,7 @@ func (s *Sources) named(f *Facts, source domain.Source) (vg, lv string, ok bool,
 	if ref.VG == "" {
 		d, active := f.Devices.Value[ref.DMUUID]
 		if vg, lv, ok = lvm.SplitMapperName(d.Name); !active || !ok {
-			return "", "", false, fmt.Errorf("%s names a volume by a device that is not there", source)
+			return "", "", false, fmt.Errorf("%s refers to a device that does not exist", source)
 		}
 		return vg, lv, true, nil
 	}
@@ -155,7 +155,7 @@ func (s *Sources) gatherJobs(f *Facts) {
 		}
 		var x statusJobs
 		if err := xml.Unmarshal(g.XML, &x); err != nil {
-			f.Jobs = append(f.Jobs, BlockJob{Guest: g.Name, Type: "unknown", Disk: "unknown", Err: errors.New("its status file is not understood")})
+			f.Jobs = append(f.Jobs, BlockJob{Guest: g.Name, Type: "unknown", Disk: "unknown", Err: errors.New("cannot parse the status file")})
 			continue
 		}
 		for _, j := range x.Jobs {
@@ -180,7 +180,7 @@ func (s *Sources) base(f *Facts, x statusJobs, disk, node string) (Disk, error) 
 	index := strings.TrimPrefix(node, "libvirt-")
 	index, _, _ = strings.Cut(index, "-")
 	if _, err := strconv.Atoi(index); err != nil {
-		return Disk{}, fmt.Errorf("the node %q is not known", node)
+		return Disk{}, fmt.Errorf("unknown block node %q", node)
 	}
 	for _, d := range x.Disks {
 		if d.Target.Dev != disk {
@@ -198,5 +198,5 @@ func (s *Sources) base(f *Facts, x statusJobs, disk, node string) (Disk, error) 
 			return Disk{Target: disk, Path: sourcePath(source), VG: vg, LV: lv}, nil
 		}
 	}
-	return Disk{}, fmt.Errorf("there is no image of the node %q", node)
+	return Disk{}, fmt.Errorf("block node %q has no image", node)
 }

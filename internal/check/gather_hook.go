@@ -45,7 +45,7 @@ func (s *Sources) gatherHook(f *Facts) {
 	own, err := fs.ReadFile(s.Root, hookOwn)
 	switch {
 	case errors.Is(err, fs.ErrNotExist):
-		h.Unknown = "there is no /" + hookOwn + ": virtlvm was not installed from a package"
+		h.Unknown = "cannot find /" + hookOwn + ": virtlvm was not installed from a package"
 	case err != nil:
 		h.Unknown = err.Error()
 	default:

@@ -32,16 +32,16 @@ func (s *Sources) socket(ctx context.Context, p, mode string) Socket {
 	info, err := s.Stat(p)
 	switch {
 	case errors.Is(err, fs.ErrNotExist):
-		socket.Bad = "is not there"
+		socket.Bad = "does not exist"
 	case err != nil:
-		socket.Bad = "cannot be looked at: " + err.Error()
+		socket.Bad = "is not accessible: " + err.Error()
 	case info.Mode()&fs.ModeSocket == 0:
-		socket.Bad = "is no socket"
+		socket.Bad = "is not a socket"
 	case fmt.Sprintf("%04o", info.Mode().Perm()) != mode:
 		socket.Bad = fmt.Sprintf("has mode %04o, not %s", info.Mode().Perm(), mode)
 	default:
 		if err := s.Version(ctx, p); err != nil {
-			socket.Bad = "does not answer: " + err.Error()
+			socket.Bad = "does not respond: " + err.Error()
 		}
 	}
 	return socket
@@ -53,7 +53,7 @@ func (s *Sources) gatherJournal(ctx context.Context, f *Facts) {
 	j, err := s.Journal()
 	if errors.Is(err, fs.ErrNotExist) {
 		f.NoData = true
-		err = errors.New("there is no database")
+		err = errors.New("the database does not exist")
 	}
 	if err != nil {
 		f.Damage.Err = err

@@ -276,7 +276,7 @@ func TestGatherSockets(t *testing.T) {
 	}
 	h.Stat = func(string) (fs.FileInfo, error) { return socketInfo{0o660}, nil }
 	h.Sources.Version = func(context.Context, string) error { return errors.New("refused") }
-	assert.Equal(t, "does not answer: refused", h.gathered().Sockets[0].Bad)
+	assert.Equal(t, "does not respond: refused", h.gathered().Sockets[0].Bad)
 }
 
 func TestGatherJournal(t *testing.T) {

@@ -30,7 +30,7 @@ func (f *Facts) needVGs() (Result, bool) {
 	case f.VGs.Err != nil:
 		return skip("the volume groups cannot be listed"), false
 	case len(f.managed()) == 0:
-		return skip("there is no volume group to manage"), false
+		return skip("no managed volume groups"), false
 	}
 	return Result{}, true
 }
@@ -45,7 +45,7 @@ func (f *Facts) claimsOnly() bool {
 // lockless is a result of what LVM's locks need, which is no FAIL where there are none.
 func (f *Facts) lockless(r Result) Result {
 	if r.State == api.CheckFail && f.claimsOnly() {
-		return skip("no volume group here has LVM's locks (%s)", r.Detail)
+		return skip("no volume group uses lvmlockd (%s)", r.Detail)
 	}
 	return r
 }
@@ -61,13 +61,14 @@ func checkManaged(f *Facts) Result {
 		seen[c.VG.Name] = true
 		switch {
 		case c.Stuck:
-			found.fail("check the storage, sanlock and lvmlockd", "an LVM command hangs on %s", c.VG.Name)
+			found.fail("check the storage, sanlock and lvmlockd", "an LVM command is stuck on %s", c.VG.Name)
 		case c.Managed && c.Err != nil:
 			found.fail("see 'lvs "+c.VG.Name+"'", "%s", c.Err)
 		case c.Managed:
 			names = append(names, c.VG.Name)
 		case c.VG.LockType == "dlm":
-			found.warn("put it under [scope] exclude in virtlvm.toml, to start guests on it unprotected", "%s uses dlm, which virtlvm does not support yet: guests on it are refused", c.VG.Name)
+			found.warn("to start its guests unprotected, add it to scope.exclude in virtlvm.toml", "%s uses dlm, which is not "+
+				"supported; its guests cannot start", c.VG.Name)
 		}
 	}
 	for _, name := range f.Scope {
@@ -76,7 +77,8 @@ func checkManaged(f *Facts) Result {
 		}
 	}
 	if len(names) == 0 && found.state == "" {
-		found.warn("make shared volume groups with 'vgcreate --shared', see lvmlockd(8)", "there is none: virtlvm protects nothing on this host")
+		found.warn("run 'virtlvm setup' to create or join a shared volume group", "none found; no guest on this host is "+
+			"protected")
 	}
 	return found.result("%s", join(names, ", "))
 }
@@ -99,8 +101,8 @@ func checkUnshared(f *Facts) Result {
 		}
 	}
 	for _, vg := range slices.Sorted(maps.Keys(guests)) {
-		found.warn("where other hosts see it too, convert it while nothing in it is active: 'vgchange --lock-type sanlock "+vg+"', or see unsafe_claims in virtlvm.toml(5)",
-			"%s is no shared volume group: nothing keeps its guests (%s) from running on two hosts", vg, join(guests[vg], ", "))
+		found.warn("if other hosts can access it, deactivate its volumes everywhere and run 'vgchange --lock-type sanlock "+vg+"', or see unsafe_claims in virtlvm.toml(5)",
+			"%s is not a shared volume group; its guests (%s) could run on two hosts", vg, join(guests[vg], ", "))
 	}
 	return found.result("")
 }
@@ -116,26 +118,29 @@ func checkClaims(f *Facts) Result {
 		i := slices.IndexFunc(f.VGs.Value, func(c status.Condition) bool { return c.VG.Name == vg })
 		switch {
 		case !slices.Contains(members, f.Host):
-			found.fail("name it in [vg."+vg+"] of virtlvm.toml, on all members", "%s is not among the members of %s (%s): its guests cannot start here", f.Host, vg, join(members, ", "))
+			found.fail("add this host to members in [vg."+vg+"] of virtlvm.toml on all members", "%s is not a member of %s (%s); guests that use "+
+				"it cannot start on this host", f.Host, vg, join(members, ", "))
 			continue
 		case i < 0:
-			found.warn("check the paths to it and the devices file or filter of lvm.conf", "%s has unsafe_claims in virtlvm.toml, and this host does not see it", vg)
+			found.warn("check the storage paths and the devices file or filter in lvm.conf", "%s has unsafe_claims in virtlvm.toml "+
+				"but was not found on this host", vg)
 		case f.VGs.Value[i].VG.LockType != "none":
-			found.warn("take [vg."+vg+"] out of virtlvm.toml", "%s has unsafe_claims in virtlvm.toml and has been converted: LVM's locks (%s) count", vg, f.VGs.Value[i].VG.LockType)
+			found.warn("remove [vg."+vg+"] from virtlvm.toml", "unsafe_claims is ignored because %s now has lock type %s", vg, f.VGs.Value[i].VG.LockType)
 			continue
 		}
 		names = append(names, vg+" ("+join(members, ", ")+")")
 		for _, host := range slices.Sorted(maps.Keys(f.Claims[vg])) {
 			switch err := f.Claims[vg][host]; {
 			case errors.Is(err, locking.ErrFenced):
-				found.warn("bring it back, which ends that by itself; if it is not off, 'virtlvm host fenced "+host+" --withdraw'", "%s of %s does not answer and counts as off, so that guests start here without its word", host, vg)
+				found.warn("start the host to clear its fenced status; if it is not powered off, run 'virtlvm host fenced "+host+" --withdraw'", "member %s of %s is "+
+					"unreachable and marked as fenced; guests start without consulting it", host, vg)
 			case err != nil:
-				found.fail("bring it back or, if it is off for sure, 'virtlvm host fenced "+host+"'; the members must be the same on all hosts", "%s of %s: %s", host, vg, oneLine(err.Error()))
+				found.fail("restore the host or, if it is certainly powered off, run 'virtlvm host fenced "+host+"'; the members must be the same on all hosts", "member %s of %s: %s", host, vg, oneLine(err.Error()))
 			}
 		}
 	}
 	if len(f.Members) == 0 {
-		names = []string{"none has unsafe_claims"}
+		names = []string{"not used"}
 	}
 	return found.result("%s", join(names, "; "))
 }
@@ -149,7 +154,7 @@ func checkLockspaces(f *Facts) Result {
 		if c.Started {
 			continue
 		}
-		found.fail("'vgchange --lockstart "+c.VG.Name+"'", "the lockspace of %s is not started: its guests cannot start here", c.VG.Name)
+		found.fail("run 'vgchange --lockstart "+c.VG.Name+"'", "the lockspace of %s is not started; its guests cannot start on this host", c.VG.Name)
 		if f.Local.Err == nil && f.Local.Value.LockdRunning && f.Sanlock.Value.Running && !c.Stuck {
 			found.repair(Repair{c.VG.Name, activation.Repair{Cmd: lvm.LockStartCmd(c.VG.Name), Target: model.Volume{VG: c.VG.Name, ID: model.VolumeID{VG: c.VG.UUID}}}})
 		}
@@ -182,13 +187,14 @@ func checkGlobalLock(f *Facts) Result {
 	var found findings
 	switch {
 	case len(sanlock) == 0:
-		return skip("there is no volume group with sanlock")
+		return skip("no volume group uses sanlock")
 	case len(with) > 1:
-		found.fail("on one host: 'lvmlockctl --gl-disable VG' for all but one of them", "%s have one each: hosts may take different ones", strings.Join(with, " and "))
+		found.fail("on one host, run 'lvmlockctl --gl-disable VG' for all but one of them", "%s each have a global lock; hosts may "+
+			"use different ones", strings.Join(with, " and "))
 	case len(with) == 0 && len(stopped) > 0:
-		return skip("the lockspaces of %s are not started, one of them may have it", join(stopped, ", "))
+		return skip("it may be in a lockspace that is not started: %s", join(stopped, ", "))
 	case len(with) == 0:
-		found.fail("on one host: 'lvmlockctl --gl-enable "+sanlock[0]+"'", "none of %s has it: volume groups can neither be made nor removed", join(sanlock, ", "))
+		found.fail("on one host, run 'lvmlockctl --gl-enable "+sanlock[0]+"'", "not found in %s; volume groups cannot be created or removed", join(sanlock, ", "))
 	}
 	return found.result("in %s", strings.Join(with, ""))
 }
@@ -203,11 +209,11 @@ func checkAutoactivation(f *Facts) Result {
 			continue
 		}
 		cmd := lvm.NoAutoactivationCmd(c.VG.Name)
-		fix := "'" + strings.Join(cmd.Argv(), " ") + "'"
+		fix := "run '" + strings.Join(cmd.Argv(), " ") + "'"
 		if c.Claimed {
-			fix = "on one host alone, while no other changes the volume group: " + fix
+			fix = "on one host only, while no other host modifies the volume group, " + fix
 		}
-		found.warn(fix, "it is on for %s: a host that boots may grab every free volume, so that guests elsewhere do not start", c.VG.Name)
+		found.warn(fix, "enabled for %s; a booting host can activate every unlocked volume and block guests on other hosts", c.VG.Name)
 		// Without a lock on it two hosts could write the metadata at once.
 		if c.Started && !c.Stuck && !c.Claimed {
 			found.repair(Repair{c.VG.Name, activation.Repair{Cmd: cmd, Target: model.Volume{VG: c.VG.Name, ID: model.VolumeID{VG: c.VG.UUID}}}})

@@ -51,9 +51,9 @@ type volumeOf struct {
 func checkDefinitions(f *Facts) Result {
 	var found findings
 	for _, text := range f.Unreadable {
-		found.warn("correct it with 'virsh edit'", "%s", text)
+		found.warn("correct the definition with 'virsh edit'", "%s", text)
 	}
-	return found.result("%d guests", len(f.Guests))
+	return found.result("%d found", len(f.Guests))
 }
 
 func checkMigratable(f *Facts) Result {
@@ -64,7 +64,7 @@ func checkMigratable(f *Facts) Result {
 	for _, g := range f.Guests {
 		for _, d := range g.Disks {
 			if v, ok := f.volume(d); ok && v.unshareable != "" {
-				found.warn("shut such a guest down to move it, or copy the volume to a linear one", "guest %s cannot live-migrate: %s (%s) is %s", show(g.Name), v.name, d.Target, v.unshareable)
+				found.warn("shut down the guest to move it, or copy the volume to a linear volume", "guest %s cannot live-migrate: %s (%s) is %s", show(g.Name), v.name, d.Target, v.unshareable)
 			}
 		}
 	}
@@ -91,13 +91,15 @@ func checkCache(f *Facts) Result {
 			switch d.Cache {
 			case "none", "directsync":
 			case "unsafe":
-				found.fail("set cache='none' in the <driver> of that disk", "guest %s: %s (%s) has cache mode unsafe: what the guest has flushed is lost when this host dies", show(g.Name), v.name, d.Target)
+				found.fail("set cache='none' in the <driver> of that disk", "guest %s: %s (%s) has cache mode unsafe; flushed data "+
+					"can be lost if the host crashes", show(g.Name), v.name, d.Target)
 			default:
 				mode := d.Cache
 				if mode == "" || mode == "default" {
-					mode = "default, which is writeback"
+					mode = "default (writeback)"
 				}
-				found.warn("set cache='none' in the <driver> of that disk", "guest %s: %s (%s) has cache mode %s: the host's page cache stands between the guest and what other hosts see", show(g.Name), v.name, d.Target, mode)
+				found.warn("set cache='none' in the <driver> of that disk", "guest %s: %s (%s) has cache mode %s; other hosts cannot "+
+					"see data in the page cache", show(g.Name), v.name, d.Target, mode)
 			}
 		}
 	}
@@ -137,9 +139,10 @@ func checkTwice(f *Facts) Result {
 			same = same || slices.ContainsFunc(all[:i], func(o use) bool { return o.uuid == u.uuid })
 		}
 		if same {
-			found.fail("remove one of the disks", "one guest writes %s through two disks (%s), and would be refused", name, join(who, ", "))
+			found.fail("remove one of the disks", "a guest writes to %s through two disks (%s) and cannot start", name, join(who, ", "))
 		} else {
-			found.warn("remove one of the disks, or make both <shareable/> if the guests know of each other", "%s is written by more than one guest (%s): only one of them can run", name, join(who, ", "))
+			found.warn("remove one of the disks, or mark both <shareable/> if the guests coordinate their writes", "%s is writable in several "+
+				"guests (%s); only one of them can run at a time", name, join(who, ", "))
 		}
 	}
 	return found.result("")
@@ -160,14 +163,14 @@ func checkBlockJobs(f *Facts) Result {
 		return unknown(f.Running.Err)
 	}
 	var found findings
-	const fix = "see that no guest elsewhere uses it until the job has ended ('virtlvm volumes'); 'virsh blockjob GUEST DISK --abort' ends it"
+	const fix = "do not use the volume on other hosts until the job finishes, or run 'virsh blockjob GUEST DISK --abort'"
 	for _, j := range f.Jobs {
 		if j.Err != nil {
-			found.warn(fix, "guest %s: job %s on %s writes an image that cannot be told: %s", show(j.Guest), j.Type, j.Disk, j.Err)
+			found.warn(fix, "guest %s: cannot determine the target of the %s job on %s: %s", show(j.Guest), j.Type, j.Disk, j.Err)
 			continue
 		}
 		if v, ok := f.volume(j.Base); ok && v.actual.Lock != model.ModeEX {
-			found.fail(fix, "guest %s: job %s on %s writes %s, which this host holds shared only (%s)", show(j.Guest), j.Type, j.Disk, v.name, v.actual)
+			found.fail(fix, "guest %s: the %s job on %s writes to %s without an exclusive lock (%s)", show(j.Guest), j.Type, j.Disk, v.name, v.actual)
 		}
 	}
 	return found.result("")

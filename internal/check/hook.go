@@ -22,7 +22,7 @@ const (
 	hookOwn   = "usr/lib/virtlvm/qemu" // what the package brought
 )
 
-const installHook = "'/usr/lib/virtlvm/install-hook /usr/lib/virtlvm/qemu /etc/libvirt/hooks'"
+const installHook = "run '/usr/lib/virtlvm/install-hook /usr/lib/virtlvm/qemu /etc/libvirt/hooks'"
 
 // Hook is what lies in libvirt's folder of hooks.
 type Hook struct {
@@ -57,16 +57,16 @@ func checkLibvirt(f *Facts) Result {
 	}
 	for _, name := range []string{"virtqemud", "libvirtd"} {
 		if f.Units.Value[name+".socket"].Active == "active" {
-			return pass("%s starts when it is needed", name)
+			return pass("%s is socket-activated", name)
 		}
 	}
 	switch {
 	case f.Libvirt.Err != nil:
 		return unknown(f.Libvirt.Err)
 	case f.Units.Value["virtqemud.service"].Loaded || f.Units.Value["libvirtd.service"].Loaded:
-		found.warn("'systemctl enable --now libvirtd' (or virtqemud)", "it does not run")
+		found.warn("run 'systemctl enable --now libvirtd' (or virtqemud)", "not running")
 	default:
-		found.fail("install libvirt-daemon-system or libvirt-daemon-driver-qemu", "it is not installed: nothing calls the hook")
+		found.fail("install libvirt-daemon-system or libvirt-daemon-driver-qemu", "not installed")
 	}
 	return found.result("")
 }
@@ -79,17 +79,17 @@ func checkHook(f *Facts) Result {
 		return found.result("")
 	}
 	if len(h.Ours) == 0 {
-		found.fail(installHook, "there is none in /%s: guests start unprotected", hookDir)
+		found.fail(installHook, "not found in /%s; guests start unprotected", hookDir)
 		return found.result("")
 	}
 	for _, file := range h.Ours {
 		switch {
 		case !file.runs():
-			found.fail("'chmod 0755 "+file.Path+"'", "%s cannot be run: libvirt does without it, and guests start unprotected", file.Path)
+			found.fail("run 'chmod 0755 "+file.Path+"'", "%s is not executable; guests start unprotected", file.Path)
 		case file.UID != 0 || file.Mode.Perm()&0o022 != 0:
-			found.fail("'chown root: "+file.Path+"', 'chmod 0755 "+file.Path+"'", "%s can be changed by others than root", file.Path)
+			found.fail("run 'chown root: "+file.Path+"' and 'chmod 0755 "+file.Path+"'", "%s is writable by users other than root", file.Path)
 		case file.Mode&fs.ModeSymlink != 0:
-			found.warn(installHook, "%s is a link: libvirt's AppArmor profile lets only a file that lies there be run", file.Path)
+			found.warn(installHook, "%s is a symbolic link; libvirt's AppArmor profile requires a regular file", file.Path)
 		}
 	}
 	if len(h.Ours) > 1 {
@@ -101,13 +101,13 @@ func checkHook(f *Facts) Result {
 func checkHookCurrent(f *Facts) Result {
 	switch {
 	case len(f.Hook.Ours) == 0:
-		return skip("there is no hook")
+		return skip("the hook is not installed")
 	case f.Hook.Unknown != "":
 		return skip("%s", f.Hook.Unknown)
 	}
 	var found findings
 	if !f.Hook.Same {
-		found.fail(installHook, "%s is not what the package brought (/%s)", f.Hook.Ours[0].Path, hookOwn)
+		found.fail(installHook, "%s differs from the packaged hook /%s", f.Hook.Ours[0].Path, hookOwn)
 	}
 	return found.result("")
 }
@@ -117,31 +117,31 @@ func checkHookCurrent(f *Facts) Result {
 func checkHookSeen(f *Facts) Result {
 	switch {
 	case len(f.Hook.Ours) == 0 || !f.Hook.Ours[0].runs():
-		return skip("there is no hook that can be run")
+		return skip("the hook is missing or not executable")
 	case f.Libvirt.Err != nil:
 		return unknown(f.Libvirt.Err)
 	case len(f.Libvirt.Value) == 0:
-		return pass("libvirt does not run, and looks for it when it starts")
+		return pass("libvirt will load the hook when it starts")
 	}
 	var found findings
 	var how []string
 	for _, p := range f.Libvirt.Value {
 		unit := p.Name + ".service"
-		fix := "'systemctl reload " + unit + "'"
+		fix := "run 'systemctl reload " + unit + "'"
 		repair := Repair{p.Name, activation.Repair{Cmd: run.Cmd{Name: "systemctl", Args: []string{"reload", unit}}}}
 		if call := f.HookCalls[p.PID].Value; !call.IsZero() {
-			how = append(how, fmt.Sprintf("%s called it at %s", p.Name, call.Format(time.DateTime)))
+			how = append(how, fmt.Sprintf("%s called the hook at %s", p.Name, call.Format(time.DateTime)))
 			continue
 		}
 		guest := f.startedUnseen(p)
 		switch {
 		case guest != "":
-			found.fail(fix, "%s started guest %s since, and did not call it: its guests run unprotected", p.Name, show(guest))
+			found.fail(fix, "%s started guest %s without calling the hook; its guests run unprotected", p.Name, show(guest))
 			found.repair(repair)
 		case f.foundBy(p):
-			how = append(how, p.Name+" started or was reloaded after it was installed")
+			how = append(how, p.Name+" was started or reloaded after the hook was installed")
 		default:
-			found.warn(fix, "%s has been running since before there was a hook and may not call it: guests would start unprotected", p.Name)
+			found.warn(fix, "%s was started before the hook was installed; guests may start unprotected", p.Name)
 			found.repair(repair)
 		}
 	}

@@ -19,22 +19,22 @@ func checkPeers(f *Facts) Result {
 		case !p.Asked:
 			silent = append(silent, p.Name)
 		case p.Err != nil:
-			found.fail("'virtlvm peer test "+p.Name+"'", "%s", p.Err)
+			found.fail("run 'virtlvm peer test "+p.Name+"'", "%s", p.Err)
 		case v.ProtocolMajor != api.ProtocolMajor || v.ProtocolMinor != api.ProtocolMinor:
-			found.warn("upgrade the older one", "%s speaks protocol %d.%d, this host %d.%d", p.Name, v.ProtocolMajor, v.ProtocolMinor, api.ProtocolMajor, api.ProtocolMinor)
+			found.warn("upgrade virtlvm on the older host", "%s uses protocol %d.%d, but this host uses %d.%d", p.Name, v.ProtocolMajor, v.ProtocolMinor, api.ProtocolMajor, api.ProtocolMinor)
 		default:
 			good = append(good, fmt.Sprintf("%s (%s)", p.Name, v.Version))
 		}
 	}
 	switch {
 	case f.Peers.Err != nil:
-		found.warn("", "not all hosts are known: %s", f.Peers.Err)
+		found.warn("", "the host list is incomplete: %s", f.Peers.Err)
 	case len(f.Peers.Value) == 0 && f.Alone:
-		return skip("virtlvmd does not run, which knows them")
+		return skip("virtlvmd is not running")
 	case len(f.Peers.Value) == 0:
-		return skip("no other host is alive")
+		return skip("no other live hosts")
 	case found.state == "" && len(good) == 0:
-		return skip("%s not asked", join(silent, ", "))
+		return skip("not tested: %s", join(silent, ", "))
 	}
 	return found.result("%s", join(good, ", "))
 }
@@ -42,8 +42,8 @@ func checkPeers(f *Facts) Result {
 // Silent is the report of a host that did not answer.
 func Silent(host string, err error) api.CheckReport {
 	return api.CheckReport{Host: host, Results: []api.CheckResult{{
-		ID: "hosts.answers", Group: groupHosts, Title: "that it answers", State: api.CheckFail,
-		Detail: oneLine(err.Error()), Fix: "'virtlvm peer test " + host + "'",
+		ID: "hosts.answers", Group: groupHosts, Title: "host availability", State: api.CheckFail,
+		Detail: oneLine(err.Error()), Fix: "run 'virtlvm peer test " + host + "'",
 	}}}
 }
 
@@ -63,7 +63,7 @@ func Compare(reports []api.CheckReport) {
 			if line := &r.Results[i]; line.ID == "lvm.host_id_unique" {
 				line.State = api.CheckFail
 				line.Detail = fmt.Sprintf("%s have host_id %d", strings.Join(hosts[r.HostID], " and "), r.HostID)
-				line.Fix = "give each host a host_id of its own in /etc/lvm/lvmlocal.conf"
+				line.Fix = "give each host a unique host_id in /etc/lvm/lvmlocal.conf"
 			}
 		}
 	}

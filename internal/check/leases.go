@@ -22,7 +22,7 @@ func checkLeaseArea(f *Facts) Result {
 	}
 	extend, err := strconv.ParseInt(f.LVMConfig.Value["sanlock_lv_extend"], 10, 64)
 	if err != nil {
-		return skip("sanlock_lv_extend of lvm.conf is not known")
+		return skip("cannot read sanlock_lv_extend from lvm.conf")
 	}
 	var found findings
 	var full []string
@@ -39,20 +39,20 @@ func checkLeaseArea(f *Facts) Result {
 		}
 		room := int(size/align) - firstLease
 		left := room - len(used)
-		full = append(full, fmt.Sprintf("%s: %d of %d", c.VG.Name, len(used), room))
+		full = append(full, fmt.Sprintf("%s: %d of %d used", c.VG.Name, len(used), room))
 		if extend > 0 && c.VG.Free >= extend<<20 {
 			continue // it grows by itself
 		}
 		const few = 10
-		fix := fmt.Sprintf("free %d MiB in %s, by which LVM extends it", max(extend, 1), c.VG.Name)
+		fix := fmt.Sprintf("free %d MiB in %s so that LVM can extend the lease area", max(extend, 1), c.VG.Name)
 		if extend == 0 {
-			fix = "set sanlock_lv_extend in lvm.conf back to 256"
+			fix = "set sanlock_lv_extend = 256 in lvm.conf"
 		}
 		switch {
 		case left <= 0:
-			found.fail(fix, "%s has %d leases and room for no more: no volume can be made", c.VG.Name, len(used))
+			found.fail(fix, "the lease area of %s is full (%d leases); volumes cannot be created", c.VG.Name, len(used))
 		case left < few:
-			found.warn(fix, "%s has room for %d more volumes, and cannot be extended", c.VG.Name, left)
+			found.warn(fix, "the lease area of %s has space for %d more volumes and cannot be extended", c.VG.Name, left)
 		}
 	}
 	if len(full) == 0 {
@@ -69,9 +69,9 @@ func checkDevices(f *Facts) Result {
 	if !ok {
 		return none
 	}
-	const fix = "set scan_lvs = 0 in the section devices of /etc/lvm/lvm.conf, and list the host's own disks alone in its devices file (lvmdevices(8)) or filter"
+	const fix = "set devices/scan_lvs = 0 in lvm.conf, and list only host disks in the devices file or filter (see lvmdevices(8))"
 	if value != "0" {
-		found.warn(fix, "scan_lvs is %s: LVM on this host looks into the guests' volumes", value)
+		found.warn(fix, "scan_lvs is %s; LVM on this host scans guest volumes", value)
 	}
 	switch {
 	case f.PVs.Err != nil:
@@ -86,10 +86,10 @@ func checkDevices(f *Facts) Result {
 			continue
 		}
 		if pv.VG == "" {
-			found.fail(fix, "LVM on this host takes %s, a volume, for a physical volume", pv.Name)
+			found.fail(fix, "LVM on this host treats logical volume %s as a physical volume", pv.Name)
 			continue
 		}
-		found.fail(fix, "volume group %s lies inside the volume %s and is seen by this host", pv.VG, pv.Name)
+		found.fail(fix, "volume group %s inside logical volume %s is visible to this host", pv.VG, pv.Name)
 	}
 	return found.result("")
 }
@@ -123,20 +123,20 @@ func checkKillCommand(f *Facts) Result {
 	}
 	words := strings.Fields(value)
 	if len(words) == 0 {
-		return pass("not set: a host that loses its leases is reset by its watchdog")
+		return pass("not set; the watchdog resets this host if it loses its leases")
 	}
-	const fix = "set it to \"/usr/bin/virtlvm lease-lost\", or leave it empty"
+	const fix = "set lvmlockctl_kill_command = \"/usr/bin/virtlvm lease-lost\" in lvm.conf, or leave it empty"
 	var found findings
 	switch name := filepath.Base(words[0]); {
 	case !strings.HasPrefix(words[0], "/"):
-		found.warn(fix, "%q is no full path, and is not run", value)
+		found.warn(fix, "%q is not an absolute path and is ignored", value)
 	case !f.KillFound:
-		found.warn(fix, "%s cannot be run: the host is reset as if there were none", words[0])
+		found.warn(fix, "%s is missing or not executable; the host is reset if it loses its leases", words[0])
 	case name == "true" || name == "echo" || name == "logger" || name == "lvmlockctl":
-		found.fail(fix, "%q ends with exit code 0 and leaves the guests running: their locks are dropped while they write: split brain", value)
+		found.fail(fix, "%q succeeds without stopping the guests; they keep writing without locks (split brain)", value)
 	case name == "virtlvm" && len(words) == 2 && words[1] == "lease-lost":
 	default:
-		found.warn("make sure that it exits with 0 only when no guest of the VG runs any more, else it is split brain; or "+fix, "%q is not known to virtlvm", value)
+		found.warn("to prevent split brain, ensure that it succeeds only after all guests on the volume group have stopped, or "+fix, "cannot verify the custom command %q", value)
 	}
 	return found.result("%s", value)
 }

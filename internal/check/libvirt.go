@@ -25,30 +25,30 @@ type SELinux struct {
 // starting, since it fails closed; unless libvirt has called it already.
 func checkConfinement(f *Facts) Result {
 	if !f.AppArmor.Enabled && !f.SELinux.Enforcing && f.AppArmor.Err == nil {
-		return pass("neither is enforced")
+		return pass("not enforced")
 	}
 	for _, p := range f.Libvirt.Value {
 		if !f.HookCalls[p.PID].Value.IsZero() {
-			return pass("%s has run it", p.Name)
+			return pass("%s has run the hook", p.Name)
 		}
 	}
 	var found findings
 	switch {
 	case f.AppArmor.Err != nil:
-		found.warn("", "cannot tell what AppArmor does: %s", f.AppArmor.Err)
+		found.warn("", "cannot determine the AppArmor status: %s", f.AppArmor.Err)
 	case f.AppArmor.Enabled && len(f.AppArmor.Enforced) > 0 && !f.AppArmor.Allows:
-		found.fail("add '/etc/libvirt/hooks/** rmix,' to it, see /usr/share/doc/virtlvm/README.AppArmor",
-			"the profile of %s has no rule that lets the hook run", strings.Join(f.AppArmor.Enforced, ", "))
+		found.fail("add '/etc/libvirt/hooks/** rmix,' to the profile; see /usr/share/doc/virtlvm/README.AppArmor",
+			"the AppArmor profile of %s does not allow the hook to run", strings.Join(f.AppArmor.Enforced, ", "))
 	}
 	if f.SELinux.Enforcing {
 		types := []string{"virt_hook_t", "virt_etc_t", "virt_etc_rw_t"}
 		if parts := strings.Split(f.SELinux.Label, ":"); len(f.Hook.Ours) > 0 && len(parts) > 2 && !slices.Contains(types, parts[2]) {
-			found.warn("'restorecon -Rv /etc/libvirt/hooks'", "the hook has the SELinux type %s", parts[2])
+			found.warn("run 'restorecon -Rv /etc/libvirt/hooks'", "the hook has the SELinux type %s", parts[2])
 		}
 		// The policy has no rule that lets virtqemud run a hook; libvirtd is unconfined.
 		if f.Units.Value["virtqemud.socket"].Active == "active" || f.Units.Value["virtqemud.service"].Active == "active" {
 			found.warn("see /usr/share/doc/virtlvm/README.SELinux",
-				"SELinux may keep virtqemud from running the hook, and no call has come yet")
+				"SELinux may prevent virtqemud from running the hook; no call has been received yet")
 		}
 	}
 	return found.result("")
@@ -73,7 +73,7 @@ func checkPools(f *Facts) Result {
 	}
 	var found findings
 	if f.Pools.Err != nil {
-		found.warn("", "not all pools can be told: %s", f.Pools.Err)
+		found.warn("", "cannot read all pools: %s", f.Pools.Err)
 	}
 	for _, p := range f.Pools.Value {
 		if !managed[p.VG] {
@@ -82,13 +82,16 @@ func checkPools(f *Facts) Result {
 		name := show(p.Name)
 		switch {
 		case p.Autostart:
-			found.fail("'virsh pool-autostart --disable "+name+"'; name the guests' disks as /dev/"+p.VG+"/LV, and undefine the pool when it does not run",
-				"pool %s starts with libvirt and then activates every free volume of %s here: guests elsewhere do not start", name, p.VG)
+			found.fail("run 'virsh pool-autostart --disable "+name+"'; specify guest disks as /dev/"+p.VG+"/LV, and undefine the pool "+
+				"when it is inactive",
+				"pool %s autostarts and activates every unlocked volume in %s, which blocks guests on other hosts", name, p.VG)
 		case p.Running:
-			found.warn("do not stop it while guests run here, that deactivates what is free; name the guests' disks as /dev/"+p.VG+"/LV, and undefine the pool when it does not run",
-				"pool %s runs: starting it activated every free volume of %s", name, p.VG)
+			found.warn("do not stop the pool while guests are running, because that deactivates volumes; specify guest disks as /dev/"+p.VG+"/LV, and undefine the pool "+
+				"when it is inactive",
+				"pool %s is active; starting it activated every unlocked volume in %s", name, p.VG)
 		default:
-			found.warn("'virsh pool-undefine "+name+"', and name the guests' disks as /dev/"+p.VG+"/LV", "to start pool %s would activate every free volume of %s", name, p.VG)
+			found.warn("run 'virsh pool-undefine "+name+"' and specify guest disks as /dev/"+p.VG+"/LV", "starting pool %s would "+
+				"activate every unlocked volume in %s", name, p.VG)
 		}
 	}
 	return found.result("")

@@ -11,205 +11,228 @@ const (
 	groupVirtlvm = "virtlvm"
 )
 
-// All lists every check, in the order of the output. docs/check.md is made of it.
+// All lists every check, in the order of the output. docs/reference/check.md is made of it.
 func All() []Check {
 	return []Check{
 		{
-			"lvm.tools", groupLVM, "that the programs virtlvm runs are installed",
-			"LVM with lvmlockd, sanlock, dmsetup: without one of them no volume can be locked. Without qemu-img or prlimit guests with image chains are refused; without ssh no guest migrates.",
-			"Install the package that is named.", checkTools,
+			"lvm.tools", groupLVM, "required programs",
+			"Locking needs LVM, lvmlockd, sanlock and dmsetup. Backing chains need qemu-img and prlimit. Migration needs ssh.",
+			"Install the named package.", checkTools,
 		}, {
-			"lvm.version", groupLVM, "for a version of LVM that is known",
-			"virtlvm reads LVM's messages, and those of 2.03.16 to 2.03.40 are known. Older than 2.03.12 lacks what it needs. A PASS names what that version cannot do.",
+			"lvm.version", groupLVM, "LVM version",
+			"virtlvm parses the messages of LVM 2.03.16 to 2.03.40. FAIL: older than 2.03.12. PASS lists the limitations of the " +
+				"installed version.",
 			"Upgrade lvm2 and lvm2-lockd, or virtlvm.", checkLVMVersion,
 		}, {
-			"lvm.use_lvmlockd", groupLVM, "for use_lvmlockd in lvm.conf",
-			"Without it LVM takes no locks here.",
-			"`use_lvmlockd = 1` in the section `global` of /etc/lvm/lvm.conf.", checkUseLvmlockd,
+			"lvm.use_lvmlockd", groupLVM, "use_lvmlockd in lvm.conf",
+			"LVM acquires cluster locks only with `global/use_lvmlockd = 1`.",
+			"Run `virtlvm setup`.", checkUseLvmlockd,
 		}, {
-			"lvm.host_id", groupLVM, "for a host_id in lvmlocal.conf",
-			"sanlock knows hosts by this number, 1 to 2000. WARN: a lockspace was started with another one.",
-			"`host_id = N` in the section `local` of /etc/lvm/lvmlocal.conf.", checkHostID,
+			"lvm.host_id", groupLVM, "host_id in lvmlocal.conf",
+			"sanlock identifies a host by `local/host_id`, from 1 to 2000. WARN: a lockspace was started with a different ID.",
+			"Run `virtlvm setup`.", checkHostID,
 		}, {
-			"lvm.host_id_unique", groupLVM, "that no other host has this host_id",
-			"The name that stands at our host_id on the disk of each volume group must be ours. Of two hosts with one number only the first can lock anything. With --cluster the hosts are compared with each other, too.",
-			"Another number in lvmlocal.conf of one of them.", checkHostIDUnique,
+			"lvm.host_id_unique", groupLVM, "host_id uniqueness",
+			"Each lockspace must record this host's name under its ID. If two hosts share an ID, only the first can acquire locks. " +
+				"`--cluster` also compares the hosts' settings.",
+			"Change `host_id` in lvmlocal.conf on one host.", checkHostIDUnique,
 		}, {
-			"lvm.lvmlockd", groupLVM, "that lvmlockd runs",
-			"It takes the locks that LVM's commands ask for.",
-			"`systemctl enable --now lvmlockd`; where one has died and left locks behind, `lvmlockd --adopt 1` or a reboot.", checkLvmlockd,
+			"lvm.lvmlockd", groupLVM, "lvmlockd service",
+			"lvmlockd acquires locks for LVM commands.",
+			"Run `virtlvm setup`. If lvmlockd crashed and left locks, run `lvmlockd --adopt 1` or reboot.", checkLvmlockd,
 		}, {
-			"lvm.managed", groupLVM, "for volume groups to manage",
-			"Those with lock type sanlock in the scope of virtlvm.toml. FAIL: one cannot be read, or an LVM command hangs on it. WARN: there is none, one uses dlm, or one that virtlvm.toml names is not seen.",
-			"`vgcreate --shared`; check the paths to the storage, and the devices file or filter of lvm.conf.", checkManaged,
+			"lvm.managed", groupLVM, "managed volume groups",
+			"The sanlock volume groups in the configured scope. FAIL: one is unreadable or has a stuck LVM command. WARN: there " +
+				"are none, one uses dlm, or one named in virtlvm.toml is missing.",
+			"Run `virtlvm setup` to create or join one. Check the storage paths and the LVM devices file or filter.", checkManaged,
 		}, {
-			"lvm.unshared", groupLVM, "that guests' volumes are in shared volume groups",
-			"Nothing keeps a guest on a volume group without lvmlockd from running on two hosts. That is right for a host's own disk alone.",
-			"`vgchange --lock-type sanlock VG` while nothing in it is active on any host. Who cannot convert it can have virtlvm's hosts ask each other: `unsafe_claims` in virtlvm.toml, see docs/locks.md.", checkUnshared,
+			"lvm.unshared", groupLVM, "guests on unshared storage",
+			"A guest in a volume group without lvmlockd can run on two hosts. This is safe only on local disks.",
+			"Deactivate its volumes on all hosts and run `vgchange --lock-type sanlock VG`, or use " +
+				"[`unsafe_claims`](../how-to/manage-locks.md).", checkUnshared,
 		}, {
-			"lvm.claims", groupLVM, "that the members of claimed volume groups agree",
-			"There hosts ask each other in place of LVM's locks. FAIL: this host is not named as a member, or another one does not answer or names other members (no guest can start there then). WARN: one counts as fenced, or the volume group is not seen, or has LVM's locks by now. Where all volume groups are such, what only LVM's locks need is a SKIP if it is not there.",
-			"The same `members` in virtlvm.toml of all of them; bring a silent host back or, if it is off for sure, `virtlvm host fenced NAME`.", checkClaims,
+			"lvm.claims", groupLVM, "unsafe_claims members",
+			"FAIL: this host is not a member, or a member is unreachable or has a different list, so guests cannot start. WARN: a " +
+				"member is fenced, or the volume group is missing or now uses lvmlockd. If all volume groups use claims, missing " +
+				"lvmlockd prerequisites are skipped.",
+			"Configure the same `members` everywhere. Restore an unreachable host or, if it is certainly powered off, run `virtlvm " +
+				"host fenced NAME`.", checkClaims,
 		}, {
-			"lvm.lockspaces", groupLVM, "that the lockspaces are started",
-			"A host joins the locks of a volume group with `vgchange --lockstart`; at boot the distribution's lvmlocks.service is known to fail. Until then guests on it are refused here.",
-			"`vgchange --lockstart VG`. `check --fix` runs it where lvmlockd and sanlock run.", checkLockspaces,
+			"lvm.lockspaces", groupLVM, "lockspaces",
+			"Guests cannot start until this host has joined the lockspace. The distribution's lvmlocks.service is known to fail at boot.",
+			"Run `vgchange --lockstart VG`, or use `--fix` if lvmlockd and sanlock are running.", checkLockspaces,
 		}, {
-			"lvm.global_lock", groupLVM, "for exactly one global lock",
-			"One volume group with sanlock keeps LVM's global lock for all of them. With two, hosts may take different ones; with none, volume groups can neither be made nor removed.",
-			"`lvmlockctl --gl-disable VG` or `--gl-enable VG`, on one host.", checkGlobalLock,
+			"lvm.global_lock", groupLVM, "global lock",
+			"Exactly one sanlock volume group must contain LVM's global lock. With two, hosts may use different ones. With none, " +
+				"volume groups cannot be created or removed.",
+			"On one host, run `lvmlockctl --gl-disable VG` or `--gl-enable VG`.", checkGlobalLock,
 		}, {
-			"lvm.autoactivation", groupLVM, "that autoactivation is off",
-			"A host that boots may activate every free volume of a volume group, exclusively; its guests then do not start elsewhere.",
-			"`vgchange --setautoactivation n VG`. `check --fix` runs it.", checkAutoactivation,
+			"lvm.autoactivation", groupLVM, "autoactivation",
+			"Must be disabled. Otherwise a booting host can activate every unlocked volume exclusively and block guests on other hosts.",
+			"Run `vgchange --setautoactivation n VG` or `virtlvm setup`, or use `--fix`.", checkAutoactivation,
 		}, {
-			"lvm.activators", groupLVM, "that nothing here activates whole volume groups",
-			"A `vgchange -ay` in a unit, a cron table or rc.local below /etc has the same effect, whatever the property says.",
-			"Take it out, or name other volume groups.", checkActivators,
+			"lvm.activators", groupLVM, "activation scripts",
+			"`vgchange -ay` in a unit, crontab or rc.local under /etc activates all volumes, even with autoactivation disabled.",
+			"Remove the command, or restrict it to other volume groups.", checkActivators,
 		}, {
-			"lvm.lease_area", groupLVM, "for room in the lease area",
-			"Each volume has a lease in the hidden volume lvmlock. LVM extends that when it is full, if the volume group has room and sanlock_lv_extend is not 0.",
-			"Free some room in the volume group.", checkLeaseArea,
+			"lvm.lease_area", groupLVM, "lease area capacity",
+			"Each volume has a lease in the hidden volume lvmlock. LVM extends it if the volume group has free space and " +
+				"`sanlock_lv_extend` is not 0.",
+			"Free space in the volume group.", checkLeaseArea,
 		}, {
-			"lvm.devices", groupLVM, "that guests' own volume groups are not seen",
-			"A guest can make a volume group inside its disk. If the host's LVM sees it, it keeps the volume open, and may change what is the guest's.",
-			"`scan_lvs = 0`, and only the host's own disks in the devices file or filter.", checkDevices,
+			"lvm.devices", groupLVM, "nested volume groups",
+			"If the host's LVM detects a volume group inside a guest disk, it keeps the volume open and can modify guest data.",
+			"Set `scan_lvs = 0`, and list only host disks in the devices file or filter.", checkDevices,
 		}, {
-			"lvm.kill_command", groupLVM, "for a safe lvmlockctl_kill_command",
-			"lvmlockctl runs it when the leases of a volume group are lost, and drops the locks if it exits with 0. If guests run on after that, another host gets volumes that they still write. Not set is safe: the watchdog resets the host.",
-			"`lvmlockctl_kill_command = \"/usr/bin/virtlvm lease-lost\"` in lvm.conf, or none.", checkKillCommand,
+			"lvm.kill_command", groupLVM, "lease-loss command",
+			"When leases are lost, lvmlockctl runs `lvmlockctl_kill_command` and drops the locks if it succeeds, so it must stop " +
+				"the guests. An empty value is safe: the watchdog resets the host.",
+			"Set it to `/usr/bin/virtlvm lease-lost`, as `virtlvm setup` does, or leave it empty.", checkKillCommand,
 		}, {
-			"sanlock.daemon", groupSanlock, "that it runs",
-			"It keeps the leases on the disks. 3.8 or later has been tried.",
-			"`systemctl enable --now sanlock`.", checkSanlock,
+			"sanlock.daemon", groupSanlock, "sanlock service",
+			"sanlock maintains the leases on disk. WARN: older than 3.8, the oldest tested version.",
+			"Run `virtlvm setup`.", checkSanlock,
 		}, {
-			"sanlock.watchdog", groupSanlock, "for a watchdog that resets this host",
-			"sanlock must run with use_watchdog, wdmd must run, and have a watchdog of the kernel open. Without it a host whose sanlock dies goes on writing while another host gets the leases: split brain. softdog is one; it cannot reset a host whose kernel has stopped.",
-			"`use_watchdog = 1` in /etc/sanlock/sanlock.conf, no `-w 0` in /etc/default/sanlock (Debian 12 comes with one), `systemctl enable --now wdmd`, and the module of a watchdog.", checkWatchdog,
+			"sanlock.watchdog", groupSanlock, "watchdog",
+			"sanlock must use wdmd, and wdmd must have a watchdog open. Otherwise a host can keep writing after another has " +
+				"acquired its leases (split brain). softdog is accepted but cannot reset a hung kernel.",
+			"Run `virtlvm setup`. Alternatively, load a watchdog driver, enable wdmd, set `use_watchdog = 1` in sanlock.conf and " +
+				"remove `-w 0` (the Debian 12 default) from /etc/default/sanlock.", checkWatchdog,
 		}, {
-			"sanlock.host_name", groupSanlock, "for our_host_name in sanlock.conf",
-			"By this name other hosts name this one as a holder, and reach it. Without it sanlock makes up a new one at each start, and a host that comes back after a power cut must wait until its old leases have expired: its guests start nearly three minutes later.",
-			"`our_host_name = NAME` in /etc/sanlock/sanlock.conf; while no guest runs there `vgchange --lockstop`, `systemctl restart sanlock`, `vgchange --lockstart`.", checkHostName,
+			"sanlock.host_name", groupSanlock, "our_host_name in sanlock.conf",
+			"Other hosts identify and reach this host by this name. Without it, sanlock generates a name at each start, and after " +
+				"a power failure guests wait almost three minutes for the old leases to expire.",
+			"Run `virtlvm setup`. If lockspaces are started, stop the guests and run `vgchange --lockstop`, `systemctl restart " +
+				"sanlock` and `vgchange --lockstart`.", checkHostName,
 		}, {
-			"sanlock.names", groupSanlock, "that the other hosts have names",
-			"As above, for the other live hosts of the lockspaces.",
-			"our_host_name there.", checkNames,
+			"sanlock.names", groupSanlock, "names of other hosts",
+			"The other live hosts in the lockspaces also need `our_host_name`.",
+			"Run `virtlvm setup` on that host.", checkNames,
 		}, {
-			"sanlock.renewal", groupSanlock, "for trouble renewing the leases",
-			"FAIL: access to leases was lost, or the last renewal failed. WARN: renewals of the last hour failed or took more than half of io_timeout.",
-			"Check the storage and the paths to it.", checkRenewal,
+			"sanlock.renewal", groupSanlock, "lease renewal",
+			"FAIL: access to the leases was lost, or the last renewal failed. WARN: renewals in the last hour failed or took more " +
+				"than half of `io_timeout`.",
+			"Check the storage and its paths.", checkRenewal,
 		}, {
-			"sanlock.orphans", groupSanlock, "for orphaned locks",
-			"Leases that a lvmlockd which is gone held go on protecting the volumes, and nobody here can drop them.",
-			"`lvmlockd --adopt 1` where the last one ran so, else a reboot. Never drop one while a guest may use the volume.", checkOrphans,
+			"sanlock.orphans", groupSanlock, "orphaned locks",
+			"The leases of a terminated lvmlockd still protect their volumes but cannot be released through LVM.",
+			"Run `lvmlockd --adopt 1` if the previous instance used that option; otherwise reboot. Never drop a lock while a guest " +
+				"may use the volume.", checkOrphans,
 		}, {
-			"libvirt.daemon", groupLibvirt, "for libvirtd or virtqemud",
-			"Who calls the hook.",
-			"Install it, or start it.", checkLibvirt,
+			"libvirt.daemon", groupLibvirt, "libvirt service",
+			"libvirtd or virtqemud calls the hook.",
+			"Install or start the service.", checkLibvirt,
 		}, {
-			"libvirt.hook", groupLibvirt, "that the hook is installed",
-			"/etc/libvirt/hooks/qemu, or qemu.d/50-virtlvm beside somebody else's: a file that can be run, and changed by root alone. libvirt does without a hook that cannot be run.",
-			"`/usr/lib/virtlvm/install-hook /usr/lib/virtlvm/qemu /etc/libvirt/hooks`.", checkHook,
+			"libvirt.hook", groupLibvirt, "hook installation",
+			"/etc/libvirt/hooks/qemu (or qemu.d/50-virtlvm, if another hook exists) must be executable, and writable only by root. " +
+				"libvirt ignores a hook that is not executable.",
+			"Run `/usr/lib/virtlvm/install-hook /usr/lib/virtlvm/qemu /etc/libvirt/hooks`.", checkHook,
 		}, {
-			"libvirt.hook_current", groupLibvirt, "that the hook is the package's",
-			"To the byte. SKIP where virtlvm was not installed from a package.",
-			"As above.", checkHookCurrent,
+			"libvirt.hook_current", groupLibvirt, "hook version",
+			"The hook must be identical to the packaged one. SKIP: virtlvm was not installed from a package.",
+			"See `libvirt.hook`.", checkHookCurrent,
 		}, {
-			"libvirt.hook_seen", groupLibvirt, "that libvirt calls the hook",
-			"libvirt looks for a first hook only when it starts or reloads. PASS: the running one has called it, or by the times has found it. FAIL: it has started a guest without.",
-			"`systemctl reload libvirtd` (or virtqemud), which touches no guest. `check --fix` runs it.", checkHookSeen,
+			"libvirt.hook_seen", groupLibvirt, "hook detection",
+			"libvirt detects its first hook only on start or reload. PASS: it has called the hook, or started or reloaded since " +
+				"the installation. FAIL: it started a guest without the hook.",
+			"Run `systemctl reload libvirtd` (or virtqemud), or use `--fix`. Guests are not affected.", checkHookSeen,
 		}, {
-			"libvirt.confinement", groupLibvirt, "that AppArmor or SELinux lets the hook run",
-			"A profile that forbids it keeps every guest from starting. Once the running libvirt has called the hook it is a PASS.",
-			"/usr/share/doc/virtlvm/README.AppArmor and README.SELinux.", checkConfinement,
+			"libvirt.confinement", groupLibvirt, "AppArmor and SELinux",
+			"If the policy denies the hook, no guest can start. Passes once the running libvirt has called the hook.",
+			"See README.AppArmor and README.SELinux in /usr/share/doc/virtlvm.", checkConfinement,
 		}, {
-			"libvirt.pools", groupLibvirt, "for storage pools that activate whole volume groups",
-			"Starting a pool of type logical activates every free volume of its volume group here. FAIL: it starts with libvirt. WARN: it is defined, or runs.",
-			"Name the disks as /dev/VG/LV; `virsh pool-autostart --disable POOL`, and `virsh pool-undefine POOL` while it does not run. Do not stop it while guests run: that deactivates what is free.", checkPools,
+			"libvirt.pools", groupLibvirt, "logical storage pools",
+			"Starting a logical pool activates every unlocked volume in its volume group. FAIL: the pool autostarts. WARN: it is " +
+				"defined or active.",
+			"Specify disks as /dev/VG/LV, disable autostart and undefine the pool when it is inactive. Do not stop it while guests " +
+				"are running: that deactivates all volumes that are not open.", checkPools,
 		}, {
-			"guests.definitions", groupGuests, "that their definitions can be read",
-			"Of the guests that are defined or run here, from /etc/libvirt/qemu and libvirt's status files. The checks below do not know of one that cannot be read.",
-			"`virsh edit GUEST`.", checkDefinitions,
+			"guests.definitions", groupGuests, "guest definitions",
+			"The definitions in /etc/libvirt/qemu and libvirt's status files must be readable. The other checks ignore unreadable guests.",
+			"Run `virsh edit GUEST`.", checkDefinitions,
 		}, {
-			"guests.migratable", groupGuests, "for volumes that cannot live-migrate",
-			"LVM shares only linear and striped volumes between two hosts, and no snapshots and their origins.",
-			"Shut the guest down to move it, or copy the volume to a linear one.", checkMigratable,
+			"guests.migratable", groupGuests, "live migration support",
+			"LVM can share only linear and striped volumes between hosts, excluding snapshots and their origins.",
+			"Shut down the guest to move it, or copy the volume to a linear volume.", checkMigratable,
 		}, {
-			"guests.cache", groupGuests, "for cache modes that are not safe",
-			"FAIL: unsafe; flushes of the guest are ignored. WARN: writeback, writethrough or none given; data stays in the host's page cache, and a live migration depends on QEMU dropping it.",
-			"`cache='none'` in the disk's `<driver>`.", checkCache,
+			"guests.cache", groupGuests, "disk cache modes",
+			"FAIL: `unsafe`, which ignores flushes. WARN: `writeback`, `writethrough` or unset; live migration then relies on QEMU " +
+				"dropping the host's page cache.",
+			"Set `cache='none'` in the disk's `<driver>`.", checkCache,
 		}, {
-			"guests.twice", groupGuests, "for volumes that are written through two disks",
-			"Under the same path or another one. FAIL: of one guest, which will not start. WARN: of two guests, of which only one can run.",
-			"Remove one, or make both `<shareable/>` if the guests know of each other.", checkTwice,
+			"guests.twice", groupGuests, "volumes with several writers",
+			"Two writable disks refer to one volume, by any path. FAIL: in one guest, which cannot start. WARN: in two guests, of " +
+				"which only one can run.",
+			"Remove one disk, or mark both `<shareable/>` if the guests coordinate their writes.", checkTwice,
 		}, {
-			"guests.block_jobs", groupGuests, "for block jobs that write shared volumes",
-			"A block commit writes into a backing volume that this host holds shared: another host may use it at the same time.",
-			"See that none does until the job has ended, or abort it.", checkBlockJobs,
+			"guests.block_jobs", groupGuests, "block jobs on shared volumes",
+			"A block commit writes to a backing volume with a shared lock, which another host may be using.",
+			"Do not use the volume elsewhere until the job finishes, or abort the job.", checkBlockJobs,
 		}, {
-			"volumes.dm_without_lock", groupVolumes, "for volumes that are active without a lock",
-			"Nothing keeps another host from writing them too.",
-			"End what uses the volume and deactivate it, or take the lock.", checkDMWithoutLock,
+			"volumes.dm_without_lock", groupVolumes, "active volumes without a lock",
+			"Another host can write to the volume at the same time.",
+			"Stop using the volume and deactivate it, or acquire the lock.", checkDMWithoutLock,
 		}, {
-			"volumes.lock_without_dm", groupVolumes, "for locks of volumes that are not active",
-			"No other host gets the volume, and nobody uses it here.",
-			"`lvchange -an VG/LV`.", checkLockWithoutDM,
+			"volumes.lock_without_dm", groupVolumes, "locks on inactive volumes",
+			"An unused lock blocks other hosts.",
+			"Run `lvchange -an VG/LV`.", checkLockWithoutDM,
 		}, {
-			"volumes.strangers", groupVolumes, "for active volumes that nobody needs",
-			"Activated by hand, by a boot or by a storage pool: guests on them do not start elsewhere. virtlvm does not touch what it has not activated.",
-			"`lvchange -an VG/LV` where nothing uses it.", checkUnowned,
+			"volumes.strangers", groupVolumes, "unmanaged active volumes",
+			"Volumes activated manually, at boot or by a storage pool block guests on other hosts. virtlvm does not deactivate them.",
+			"Run `lvchange -an VG/LV` if the volume is unused.", checkUnowned,
 		}, {
-			"volumes.leftovers", groupVolumes, "for devices of removed volumes",
-			"A device whose volume is no longer in the metadata points at blocks that may be another volume's by now. FAIL: it is open.",
-			"`dmsetup remove --uuid UUID`. `check --fix` runs it where it is closed and virtlvm had activated the volume.", checkLeftovers,
+			"volumes.leftovers", groupVolumes, "stale devices",
+			"The device of a removed volume maps blocks that may now belong to another volume. FAIL: the device is open.",
+			"Run `dmsetup remove --uuid UUID`, or use `--fix` if the device is closed and virtlvm activated it.", checkLeftovers,
 		}, {
-			"volumes.pending", groupVolumes, "that every volume is as its guests need it",
-			"What virtlvm wants and could not have yet.",
-			"`virtlvm status` says what is tried next.", checkPending,
+			"volumes.pending", groupVolumes, "pending lock changes",
+			"A volume has not yet reached the required mode.",
+			"See `virtlvm status`.", checkPending,
 		}, {
-			"volumes.stuck", groupVolumes, "for LVM commands that hang",
-			"Starts on that volume group are refused until the command ends.",
-			"Check the storage, sanlock and lvmlockd; virtlvm goes on by itself.", checkStuck,
+			"volumes.stuck", groupVolumes, "stuck LVM commands",
+			"Guests in that volume group cannot start until the command exits.",
+			"Check the storage, sanlock and lvmlockd. virtlvm resumes automatically.", checkStuck,
 		}, {
-			"hosts.reach", groupHosts, "that the others can be reached",
-			"By ssh without a question, and that they speak the same protocol, as a live migration needs it. When another host asks (--cluster), only the way to that host is tried.",
-			"`virtlvm peer test HOST` says what to do.", checkPeers,
+			"hosts.reach", groupHosts, "peer connections",
+			"Live migration needs non-interactive SSH access and a compatible protocol. With `--cluster`, remote hosts test only " +
+				"their connection to the requesting host.",
+			"Run `virtlvm peer test HOST` for a diagnosis, or `virtlvm setup` to exchange keys.", checkPeers,
 		}, {
-			"virtlvm.daemon", groupVirtlvm, "that virtlvmd runs",
-			"Without it no guest starts here.",
-			"`systemctl enable --now virtlvmd.service`.", checkDaemon,
+			"virtlvm.daemon", groupVirtlvm, "virtlvmd service",
+			"No guest can start without virtlvmd.",
+			"Run `systemctl enable --now virtlvmd.service`.", checkDaemon,
 		}, {
-			"virtlvm.problems", groupVirtlvm, "for problems that it reports",
-			"What `virtlvm status` shows under PROBLEMS. FAIL: a running guest is not protected.",
-			"Each names what to do.", checkProblems,
+			"virtlvm.problems", groupVirtlvm, "reported problems",
+			"The problems that `virtlvm status` lists. FAIL: a running guest is unprotected.",
+			"See `virtlvm status`.", checkProblems,
 		}, {
-			"virtlvm.boot", groupVirtlvm, "that all starts at boot",
-			"virtlvmd, lvmlockd, sanlock and wdmd are enabled, and libvirt is ordered after virtlvmd.",
-			"`systemctl enable UNIT`.", checkBoot,
+			"virtlvm.boot", groupVirtlvm, "services at boot",
+			"virtlvmd, lvmlockd, sanlock and wdmd must be enabled, and libvirt must start after virtlvmd.",
+			"Run `virtlvm setup` or `systemctl enable UNIT`.", checkBoot,
 		}, {
-			"virtlvm.sockets", groupVirtlvm, "that its sockets answer",
-			"virtlvm.sock (0660), virtlvm-ro.sock (0666) and peer.sock (0600) in /run/virtlvm.",
+			"virtlvm.sockets", groupVirtlvm, "API sockets",
+			"virtlvm.sock (0660), virtlvm-ro.sock (0666) and peer.sock (0600) in /run/virtlvm must respond.",
 			"Restart the sockets and the daemon.", checkSockets,
 		}, {
-			"virtlvm.break_glass", groupVirtlvm, "for the break-glass switch",
-			"While the file exists guests start without virtlvm.",
-			"Remove it.", checkBreakGlass,
+			"virtlvm.break_glass", groupVirtlvm, "break-glass mode",
+			"Guests start unprotected while the break-glass file exists.",
+			"Remove the file.", checkBreakGlass,
 		}, {
-			"virtlvm.config", groupVirtlvm, "the configuration",
-			"/etc/virtlvm/virtlvm.toml as it is on disk now. A refused one keeps the daemon from starting.",
-			"`virtlvm config check` names each mistake.", checkConfig,
+			"virtlvm.config", groupVirtlvm, "configuration",
+			"virtlvmd cannot start if /etc/virtlvm/virtlvm.toml is invalid. The file on disk is checked.",
+			"Run `virtlvm config check` to list the errors.", checkConfig,
 		}, {
-			"virtlvm.database", groupVirtlvm, "the database",
-			"Every page is read (`PRAGMA quick_check`), on a connection that no hook waits for; and whether it can be written.",
-			"Free its disk. A damaged one is set aside and made anew when the daemon is restarted.", checkDatabase,
+			"virtlvm.database", groupVirtlvm, "database",
+			"The database must be writable and pass `PRAGMA quick_check`. The check does not delay hook calls.",
+			"Free disk space. Restart virtlvmd to rename a corrupt database and create a new one.", checkDatabase,
 		}, {
-			"virtlvm.space", groupVirtlvm, "for room for state",
+			"virtlvm.space", groupVirtlvm, "free disk space",
 			"FAIL below 32 MiB, WARN below 128 MiB, in the file systems of /var/lib/virtlvm and /run/virtlvm.",
-			"Free some room.", checkSpace,
+			"Free disk space.", checkSpace,
 		}, {
-			"virtlvm.spool", groupVirtlvm, "for hook events that wait on disk",
-			"Events that the daemon could not take when they happened.",
-			"They are taken by themselves; broken ones are set aside in /var/lib/virtlvm/spool.", checkSpool,
+			"virtlvm.spool", groupVirtlvm, "spooled hook events",
+			"Events that the hook could not deliver to virtlvmd.",
+			"They are processed automatically. Unreadable events remain in /var/lib/virtlvm/spool.", checkSpool,
 		},
 	}
 }

@@ -30,9 +30,9 @@ func programs() []program {
 		{"lvmlockd", "lvm2-lockd", "", true},
 		{"lvmlockctl", "lvm2-lockd", "", true},
 		{"sanlock", "sanlock", "", true},
-		{"qemu-img", "qemu-utils or qemu-img", "guests with image chains are refused", false},
-		{"prlimit", "util-linux", "guests with image chains are refused", false},
-		{"ssh", "openssh-client or openssh-clients", "no live migration", false},
+		{"qemu-img", "qemu-utils or qemu-img", "guests with backing chains cannot start", false},
+		{"prlimit", "util-linux", "guests with backing chains cannot start", false},
+		{"ssh", "openssh-client or openssh-clients", "live migration is unavailable", false},
 	}
 }
 
@@ -67,7 +67,7 @@ func (f *Facts) setting(name string) (value string, none Result, ok bool) {
 	}
 	value, ok = f.LVMConfig.Value[name]
 	if !ok {
-		return "", unknown(fmt.Errorf("lvmconfig does not know %s", name)), false
+		return "", unknown(fmt.Errorf("lvmconfig does not report %s", name)), false
 	}
 	return value, Result{}, true
 }
@@ -79,8 +79,8 @@ func checkUseLvmlockd(f *Facts) Result {
 	}
 	var found findings
 	if value != "1" {
-		found.fail("set use_lvmlockd = 1 in the section global of /etc/lvm/lvm.conf, then 'systemctl enable --now sanlock lvmlockd'",
-			"it is %s: LVM takes no locks on this host", value)
+		found.fail("run 'virtlvm setup' to set use_lvmlockd = 1 and start the lock services",
+			"set to %s; LVM acquires no cluster locks on this host", value)
 	}
 	return f.lockless(found.result(""))
 }
@@ -100,17 +100,17 @@ func checkHostID(f *Facts) Result {
 		return none
 	}
 	var found findings
-	const fix = "set host_id to a number of its own for each host, 1 to 2000, in the section local of /etc/lvm/lvmlocal.conf"
+	const fix = "run 'virtlvm setup', or set a unique local/host_id (1 to 2000) in /etc/lvm/lvmlocal.conf"
 	switch id := f.hostID(); {
 	case value == "0":
-		found.fail(fix, "it is not set: no lockspace can be started")
+		found.fail(fix, "not set; lockspaces cannot be started")
 	case id == 0:
-		found.fail(fix, "%q is no number from 1 to 2000", value)
+		found.fail(fix, "%q is not a number from 1 to 2000", value)
 	default:
 		for _, l := range f.Lockspaces.Value {
 			if l.Type == "sanlock" && l.HostID != id {
-				found.warn("set it back, or stop the lockspace and start it again ('vgchange --lockstop', '--lockstart')",
-					"it is %d, but the lockspace of %s was started with %d", id, l.VG, l.HostID)
+				found.warn("restore the previous value, or restart the lockspace with 'vgchange --lockstop' and 'vgchange --lockstart'",
+					"set to %d, but the lockspace of %s was started with %d", id, l.VG, l.HostID)
 			}
 		}
 	}
@@ -122,17 +122,17 @@ func checkHostID(f *Facts) Result {
 func checkHostIDUnique(f *Facts) Result {
 	id := f.hostID()
 	if id == 0 {
-		return skip("host_id is not set or not known")
+		return skip("host_id is unset or unknown")
 	}
 	ours := f.Sanlock.Value.HostName
 	if ours == "" {
-		return skip("sanlock does not run, so our name is not known")
+		return skip("sanlock is not running")
 	}
 	var found findings
 	looked := 0
 	see := func(vg, name string) {
 		if looked++; name != "" && name != ours {
-			found.fail("give this host another host_id in /etc/lvm/lvmlocal.conf", "in %s host_id %d belongs to %s", vg, id, name)
+			found.fail("give this host another host_id in /etc/lvm/lvmlocal.conf", "in %s, host_id %d belongs to %s", vg, id, name)
 		}
 	}
 	for _, vg := range slices.Sorted(maps.Keys(f.HostTables)) {

@@ -18,7 +18,7 @@ func moreRows() []row {
 		{"libvirt.daemon", "stopped", func(f *Facts) { f.Libvirt.Value = nil }, w, "does not run", ""},
 		{"libvirt.daemon", "on demand", func(f *Facts) {
 			f.Libvirt.Value, f.Units.Value["virtqemud.socket"] = nil, Unit{Active: "active"}
-		}, p, "virtqemud starts when it is needed", ""},
+		}, p, "virtqemud is socket-activated", ""},
 		{"libvirt.daemon", "not known", func(f *Facts) { f.Libvirt = Got[[]Process]{Err: errBroken} }, w, "cannot be told", ""},
 
 		{"libvirt.hook", "none", func(f *Facts) { f.Hook.Ours = nil }, f, "guests start unprotected", "install-hook"},
@@ -35,7 +35,7 @@ func moreRows() []row {
 		{"libvirt.hook_current", "no package", func(f *Facts) { f.Hook.Unknown = "not from a package" }, s, "not from a package", ""},
 		{"libvirt.hook_current", "no hook", func(f *Facts) { f.Hook.Ours = nil }, s, "no hook", ""},
 
-		{"libvirt.hook_seen", "never called, older than libvirt", func(f *Facts) { f.HookCalls = nil; f.Running.Value = guests.Snapshot{} }, p, "libvirtd started or was reloaded after it was installed", ""},
+		{"libvirt.hook_seen", "never called, older than libvirt", func(f *Facts) { f.HookCalls = nil; f.Running.Value = guests.Snapshot{} }, p, "libvirtd was started or reloaded after the hook was installed", ""},
 		{"libvirt.hook_seen", "newer than libvirt", func(f *Facts) { unseen(f); f.Running.Value = guests.Snapshot{} }, w, "running since before there was a hook", "systemctl reload libvirtd.service"},
 		{"libvirt.hook_seen", "newer, and a guest started without", unseen, f, "started guest vm1 since, and did not call it", "systemctl reload libvirtd.service"},
 		{"libvirt.hook_seen", "newer, guest older", func(f *Facts) { unseen(f); f.hook().Changed = now }, w, "may not call it", ""},
@@ -104,7 +104,7 @@ func moreRows() []row {
 
 		{"guests.cache", "unsafe", disk(func(d *Disk) { d.Cache = "unsafe" }), f, "what the guest has flushed is lost", "cache='none'"},
 		{"guests.cache", "writeback", disk(func(d *Disk) { d.Cache = "writeback" }), w, "cache mode writeback", ""},
-		{"guests.cache", "none given", disk(func(d *Disk) { d.Cache = "" }), w, "default, which is writeback", ""},
+		{"guests.cache", "none given", disk(func(d *Disk) { d.Cache = "" }), w, "default (writeback)", ""},
 		{"guests.cache", "directsync", disk(func(d *Disk) { d.Cache = "directsync" }), p, "", ""},
 		{"guests.cache", "read-only", disk(func(d *Disk) { d.Cache, d.Role = "", model.RoleReadOnly }), p, "", ""},
 		{"guests.cache", "not managed", disk(func(d *Disk) { d.Cache, d.VG = "unsafe", "vg_root" }), p, "", ""},
@@ -133,15 +133,15 @@ func moreRows() []row {
 			f.vm1().Actual = model.Actual{Lock: model.ModeEX, Orphan: true, Active: true}
 		}, p, "", ""},
 		{"volumes.dm_without_lock", "claimed", claims, p, "", ""},
-		{"volumes.dm_without_lock", "without a claim", func(f *Facts) { claims(f); f.old().Volumes[0].Actual.Lock = model.ModeOff }, w, "vg_old/vm9 is active on this host without a claim", "'virtlvm activate vg_old/vm9', which is refused where another host claims it"},
-		{"volumes.dm_without_lock", "claims not known", func(f *Facts) { claims(f); f.Alone, f.old().Volumes[0].Actual.Lock = true, model.ModeOff }, s, "virtlvmd does not run", ""},
+		{"volumes.dm_without_lock", "without a claim", func(f *Facts) { claims(f); f.old().Volumes[0].Actual.Lock = model.ModeOff }, w, "vg_old/vm9 is active on this host without a claim", "'virtlvm activate vg_old/vm9' (fails if another host claims it)"},
+		{"volumes.dm_without_lock", "claims not known", func(f *Facts) { claims(f); f.Alone, f.old().Volumes[0].Actual.Lock = true, model.ModeOff }, s, "virtlvmd is not running", ""},
 		{"volumes.lock_without_dm", "a claim alone", func(f *Facts) { claims(f); f.old().Volumes[0].Actual.Active = false }, p, "", ""},
 		{"volumes.dm_without_lock", "locks unreadable", func(f *Facts) { f.Local.Err = errBroken }, s, "locks cannot be read", ""},
 		{"volumes.dm_without_lock", "no VG readable", func(f *Facts) { f.san().Err = errBroken }, s, "no volume group can be read", ""},
 		{"volumes.lock_without_dm", "one", func(f *Facts) { f.vm2().Actual.Lock = model.ModeSH }, w, "a lock (sh) of vg_san/vm2, which is not active", "lvchange -an vg_san/vm2"},
 		{"volumes.lock_without_dm", "locks unreadable", func(f *Facts) { f.Local.Err = errBroken }, s, "", ""},
 		{"volumes.strangers", "one", func(f *Facts) { f.vm1().Held = false }, w, "vg_san/vm1 is active here (ex), and no guest or operator", "lvchange -an vg_san/vm1"},
-		{"volumes.strangers", "no daemon", func(f *Facts) { f.Alone = true }, s, "virtlvmd does not run", ""},
+		{"volumes.strangers", "no daemon", func(f *Facts) { f.Alone = true }, s, "virtlvmd is not running", ""},
 		{"volumes.strangers", "unlisted", func(f *Facts) { f.VGs.Err = errBroken }, s, "", ""},
 		{"volumes.leftovers", "closed, ours", leftoverDevice(0, true), w, "device vg_san-old is left over", "dmsetup remove --uuid LVM-"},
 		{"volumes.leftovers", "closed, somebody's", leftoverDevice(0, false), w, "not activated by virtlvm", "if you know"},
@@ -153,14 +153,14 @@ func moreRows() []row {
 		{"volumes.leftovers", "unlisted", func(f *Facts) { f.VGs.Err = errBroken }, s, "", ""},
 		{"volumes.pending", "one", func(f *Facts) {
 			f.Status.Pending = []api.Unwanted{{Volume: "vg_san/vm1", Wanted: "ex", Actual: "sh", Reason: "held by kvm-b"}}
-		}, w, "vg_san/vm1 should be ex and is sh: held by kvm-b", "virtlvm status"},
+		}, w, "vg_san/vm1 should be ex but is sh: held by kvm-b", "virtlvm status"},
 		{"volumes.pending", "no daemon", func(f *Facts) { f.Alone = true }, s, "", ""},
 		{"volumes.stuck", "one", func(f *Facts) { f.Status.VGs = []api.VG{{Name: "vg_san", Stuck: "'lvs' has not ended"}} }, f, "vg_san: 'lvs' has not ended", ""},
 		{"volumes.stuck", "no daemon", func(f *Facts) { f.Alone = true }, s, "", ""},
 
 		{"hosts.reach", "not reached", peers(Peer{Name: "kvm-b", Asked: true, Err: errBroken}), f, "broken in two lines", "peer test kvm-b"},
 		{"hosts.reach", "another protocol", peers(Peer{Name: "kvm-b", Asked: true, Version: api.Version{ProtocolMajor: api.ProtocolMajor, ProtocolMinor: api.ProtocolMinor + 1}}), w, "kvm-b speaks protocol", "upgrade"},
-		{"hosts.reach", "alone", peers(), s, "no other host is alive", ""},
+		{"hosts.reach", "alone", peers(), s, "no other live hosts", ""},
 		{"hosts.reach", "no daemon", func(f *Facts) { f.Alone, f.Peers.Value = true, nil }, s, "which knows them", ""},
 		{"hosts.reach", "not asked", peers(Peer{Name: "kvm-b"}), s, "kvm-b not asked", ""},
 		{"hosts.reach", "not all known", func(f *Facts) { f.Peers.Err = errBroken }, w, "not all hosts are known", ""},

@@ -13,16 +13,17 @@ import (
 func checkRenewal(f *Facts) Result {
 	d := f.Sanlock.Value
 	if f.Sanlock.Err != nil || !d.Running {
-		return skip("sanlock does not run")
+		return skip("sanlock is not running")
 	}
 	if len(d.Spaces) == 0 {
 		return skip("no lockspace is started")
 	}
-	const fix = "check the storage and the paths to it ('multipath -ll', 'journalctl -u sanlock')"
+	const fix = "check the storage and its paths ('multipath -ll', 'journalctl -u sanlock')"
 	var found findings
 	for _, l := range f.Lockspaces.Value {
 		if l.Killed {
-			found.fail("end the guests on it, then 'lvmlockctl --drop "+l.VG+"'", "access to the leases of %s was lost: nothing on it is locked here any more", l.VG)
+			found.fail("stop its guests, then run 'lvmlockctl --drop "+l.VG+"'", "access to the leases of %s was lost; this host "+
+				"no longer holds its locks", l.VG)
 		}
 	}
 	for _, vg := range slices.Sorted(maps.Keys(d.Spaces)) {
@@ -30,10 +31,10 @@ func checkRenewal(f *Facts) Result {
 		late := d.Monotonic - s.LastSuccess
 		switch {
 		case s.Lost:
-			found.fail(fix, "sanlock has given up the lockspace of %s and ends what uses it", vg)
+			found.fail(fix, "sanlock has lost the lockspace of %s and is terminating its users", vg)
 			continue
 		case !s.LastOK:
-			found.fail(fix, "the last renewal in %s failed; the last that did not is %s ago, and the lease is lost %s after it", vg, seconds(late), seconds(int64(8*s.IOTimeout)))
+			found.fail(fix, "the last renewal in %s failed; the lease was renewed %s ago and expires after %s", vg, seconds(late), seconds(int64(8*s.IOTimeout)))
 			continue
 		}
 		history := f.Renewals[vg]
@@ -61,10 +62,10 @@ func trouble(found *findings, vg string, s lease.Space, history []lease.Renewal,
 		}
 	}
 	if bad > 0 {
-		found.warn(fix, "%d renewals in %s failed lately, the last about %s ago", bad, vg, seconds(now-last))
+		found.warn(fix, "%d recent renewals in %s failed, the last about %s ago", bad, vg, seconds(now-last))
 	}
 	if slow > 0 {
-		found.warn(fix, "%d of the last %d renewals in %s were slow, up to %.1f s where %d s are the limit of each read and write", slow, len(history), vg, float64(slowest)/1000, s.IOTimeout)
+		found.warn(fix, "%d of the last %d renewals in %s were slow (up to %.1f s; the I/O timeout is %d s)", slow, len(history), vg, float64(slowest)/1000, s.IOTimeout)
 	}
 }
 

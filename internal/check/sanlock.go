@@ -15,9 +15,9 @@ func checkLvmlockd(f *Facts) Result {
 	case f.Local.Err != nil:
 		found.fail("see 'lvmlockctl --info'", "%s", f.Local.Err)
 	case !f.Local.Value.LockdRunning && len(f.Local.Value.Orphans) > 0:
-		found.fail("'lvmlockd --adopt 1', or reboot this host", "it does not run, and has left locks behind")
+		found.fail("run 'lvmlockd --adopt 1', or reboot this host", "not running, and its locks are orphaned")
 	case !f.Local.Value.LockdRunning:
-		found.fail("'systemctl enable --now lvmlockd'", "it does not run: no volume can be locked")
+		found.fail("run 'virtlvm setup' or 'systemctl enable --now lvmlockd'", "not running; volumes cannot be locked")
 	}
 	return f.lockless(found.result(""))
 }
@@ -29,40 +29,40 @@ func checkSanlock(f *Facts) Result {
 	case f.Sanlock.Err != nil:
 		found.fail("see 'sanlock client status'", "%s", f.Sanlock.Err)
 	case !d.Running:
-		found.fail("'systemctl enable --now sanlock'", "it does not run: no lease can be taken or kept")
+		found.fail("run 'virtlvm setup' or 'systemctl enable --now sanlock'", "not running; leases cannot be acquired or renewed")
 	case v != nil && slices.Compare(v, sanlockLeast) < 0:
-		found.warn("upgrade sanlock to 3.8 or later", "%s is older than any with which virtlvm has been tried", d.Version)
+		found.warn("upgrade sanlock to 3.8 or later", "%s is older than any tested version", d.Version)
 	}
 	return f.lockless(found.result("%s", d.Version))
 }
 
 // restartSanlock lets sanlock read its configuration again.
-const restartSanlock = "while no guest runs there 'vgchange --lockstop', 'systemctl restart sanlock', 'vgchange --lockstart'"
+const restartSanlock = "stop the guests and run 'vgchange --lockstop', 'systemctl restart sanlock' and 'vgchange --lockstart'"
 
 // checkWatchdog: a host whose sanlock dies, or loses its storage, must be reset before
 // another host gets its leases; only a watchdog does that for certain.
 func checkWatchdog(f *Facts) Result {
-	const danger = "a host that loses its leases then goes on writing while another host gets them: split brain is possible"
+	const danger = "split brain is possible if this host loses its leases"
 	d, w := f.Sanlock.Value, f.Watchdog.Value
 	var found findings
 	switch {
 	case f.Sanlock.Err != nil || !d.Running:
-		return skip("sanlock does not run")
+		return skip("sanlock is not running")
 	case !d.UseWatchdog:
-		found.fail("set use_watchdog = 1 in /etc/sanlock/sanlock.conf, take '-w 0' out of /etc/default/sanlock if it is there, 'systemctl enable --now wdmd', then "+restartSanlock, "sanlock runs without one")
+		found.fail("run 'virtlvm setup' to set use_watchdog = 1; if lockspaces are started, also "+restartSanlock, "disabled in sanlock")
 		found.add("", danger)
 		return found.result("")
 	case f.Watchdog.Err != nil:
 		return unknown(f.Watchdog.Err)
 	}
 	if w.Daemon == 0 {
-		found.fail("'systemctl enable --now wdmd'", "wdmd does not run")
+		found.fail("run 'virtlvm setup' or 'systemctl enable --now wdmd'", "wdmd is not running")
 	}
 	if len(w.Devices) == 0 {
-		found.fail("load the driver of the host's watchdog, or softdog ('modprobe softdog', and a file in /etc/modules-load.d)", "the kernel has no watchdog")
+		found.fail("run 'virtlvm setup', or load a watchdog driver (or softdog) and add it to /etc/modules-load.d", "no watchdog device found")
 	}
 	if found.state == "" && len(d.Spaces) > 0 && len(w.Open) == 0 {
-		found.fail("see 'journalctl -u wdmd'", "lockspaces are started and wdmd has no watchdog open: nothing resets this host")
+		found.fail("see 'journalctl -u wdmd'", "lockspaces are started, but wdmd has no watchdog open")
 	}
 	if found.state == api.CheckFail {
 		found.add("", danger)
@@ -89,7 +89,7 @@ func (w Watchdog) describe() string {
 }
 
 func checkHostName(f *Facts) Result {
-	const fix = "set our_host_name to this host's name in /etc/sanlock/sanlock.conf, then " + restartSanlock
+	const fix = "run 'virtlvm setup' to set our_host_name; if lockspaces are started, also " + restartSanlock
 	var found findings
 	want, has := f.SanlockConf["our_host_name"], f.Sanlock.Value.HostName
 	if want == "" && !isDefaultName(has) {
@@ -97,15 +97,16 @@ func checkHostName(f *Facts) Result {
 	}
 	switch {
 	case want == "":
-		found.fail(fix, "it is not set: after a power cut guests start minutes later than they could; other hosts can neither name this one as a holder nor reach it, and refuse live migrations from here")
+		found.fail(fix, "not set; other hosts cannot identify this host or accept its migrations, and recovery from a power "+
+			"failure takes minutes longer")
 	case api.CheckHostName(want) != nil:
-		found.fail(fix, "%v: other hosts cannot reach this one", api.CheckHostName(want))
+		found.fail(fix, "%v; other hosts cannot reach this host", api.CheckHostName(want))
 	case has == "":
-		return skip("sanlock does not run; sanlock.conf says %s", want)
+		return skip("sanlock is not running; the configured name is %s", want)
 	case has != want:
-		found.fail(restartSanlock, "sanlock runs with %s, and sanlock.conf says %s now", has, want)
+		found.fail(restartSanlock, "sanlock is running as %s, but sanlock.conf specifies %s", has, want)
 	case f.Host != "" && f.Host != want:
-		found.warn("'systemctl restart virtlvmd'", "virtlvmd calls itself %s, and sanlock %s", f.Host, want)
+		found.warn("run 'systemctl restart virtlvmd'", "virtlvmd uses the name %s, but sanlock uses %s", f.Host, want)
 	}
 	return f.lockless(found.result("%s", want))
 }
@@ -116,7 +117,7 @@ func checkOrphans(f *Facts) Result {
 		return skip("the locks cannot be read")
 	}
 	if f.Local.Value.SanlockDown {
-		return skip("sanlock does not run")
+		return skip("sanlock is not running")
 	}
 	names := map[string]string{}
 	for _, c := range f.VGs.Value {
@@ -130,8 +131,9 @@ func checkOrphans(f *Facts) Result {
 		if name == "" {
 			name = o.VG + ", volume " + o.LV
 		}
-		found.fail("'lvmlockd --adopt 1' where the last one ran so, or reboot this host; never drop such a lock while a guest may use the volume",
-			"%s (%s) is held for a lvmlockd that is gone", name, o.Mode)
+		found.fail("run 'lvmlockd --adopt 1' if the previous instance used that option, or reboot; never drop the lock while a "+
+			"guest may use the volume",
+			"%s (%s) is locked by a terminated lvmlockd", name, o.Mode)
 	}
 	return found.result("")
 }
@@ -152,8 +154,8 @@ func checkNames(f *Facts) Result {
 				continue
 			}
 			if h.Name == "" || api.CheckHostName(h.Name) != nil || isDefaultName(h.Name) {
-				found.warn("set our_host_name in /etc/sanlock/sanlock.conf there, then "+restartSanlock,
-					"the host with host_id %d has no name of its own in %s (%q)", id, vg, h.Name)
+				found.warn("on that host, run 'virtlvm setup' to set our_host_name, then "+restartSanlock,
+					"host_id %d has no usable host name in %s (%q)", id, vg, h.Name)
 			}
 		}
 	}

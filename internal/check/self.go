@@ -12,16 +12,17 @@ func checkDaemon(f *Facts) Result {
 	var found findings
 	switch {
 	case f.Alone:
-		found.fail("'systemctl enable --now virtlvmd.service', and see 'journalctl -u virtlvmd'", "it does not answer: no guest starts on this host")
+		found.fail("run 'systemctl enable --now virtlvmd.service' and see 'journalctl -u virtlvmd'", "not responding; guests cannot "+
+			"start on this host")
 	case !f.Status.Ready:
-		found.warn("wait, and see 'journalctl -u virtlvmd'", "it is still taking its first look at this host")
+		found.warn("wait, or see 'journalctl -u virtlvmd'", "still starting up")
 	}
 	return found.result("")
 }
 
 func checkProblems(f *Facts) Result {
 	if f.Alone {
-		return skip("virtlvmd does not run")
+		return skip("virtlvmd is not running")
 	}
 	var found findings
 	for _, p := range f.Status.Problems {
@@ -41,7 +42,7 @@ func bootUnits() []string {
 
 func checkBoot(f *Facts) Result {
 	if f.Units.Err != nil {
-		return skip("systemd does not answer: %s", f.Units.Err)
+		return skip("cannot query systemd: %s", f.Units.Err)
 	}
 	var found findings
 	for _, name := range bootUnits() {
@@ -50,18 +51,19 @@ func checkBoot(f *Facts) Result {
 			continue
 		}
 		if !u.Loaded {
-			found.fail("install it", "there is no %s", name)
+			found.fail("install the package that provides the unit", "%s is not installed", name)
 		} else if u.Enabled == "disabled" || u.Enabled == "masked" {
-			found.fail("'systemctl enable "+name+"'", "%s is %s: guests do not start after a reboot", name, u.Enabled)
+			found.fail("run 'virtlvm setup' or 'systemctl enable "+name+"'", "%s is %s; guests cannot start after a reboot", name, u.Enabled)
 		}
 	}
 	// sanlock's unit wants wdmd's on most distributions: it runs then, enabled or not.
 	if w := f.Units.Value["wdmd.service"]; w.Loaded && (w.Enabled == "masked" || w.Enabled == "disabled" && f.Watchdog.Value.Daemon == 0) {
-		found.warn("'systemctl enable wdmd.service'", "wdmd.service is %s: after a reboot this host may be without a watchdog", w.Enabled)
+		found.warn("run 'virtlvm setup' or 'systemctl enable wdmd.service'", "wdmd.service is %s; this host may have no watchdog after a reboot", w.Enabled)
 	}
 	for _, name := range []string{"virtqemud.service", "libvirtd.service"} {
 		if u := f.Units.Value[name]; u.Loaded && !slices.Contains(u.After, "virtlvmd.service") {
-			found.warn("reinstall the package: it brings "+name+".d/50-virtlvm.conf", "%s is not ordered after virtlvmd.service: guests that start with it may be refused at boot", name)
+			found.warn("reinstall virtlvm to restore "+name+".d/50-virtlvm.conf", "%s is not ordered after virtlvmd.service; "+
+				"guests may fail to autostart", name)
 		}
 	}
 	return found.result("")
@@ -71,7 +73,7 @@ func checkSockets(f *Facts) Result {
 	var found findings
 	for _, s := range f.Sockets {
 		if s.Bad != "" {
-			found.fail("'systemctl restart virtlvmd.socket virtlvmd-ro.socket virtlvmd-peer.socket virtlvmd.service'", "%s %s", s.Path, s.Bad)
+			found.fail("run 'systemctl restart virtlvmd.socket virtlvmd-ro.socket virtlvmd-peer.socket virtlvmd.service'", "%s %s", s.Path, s.Bad)
 		}
 	}
 	return found.result("")
@@ -80,7 +82,7 @@ func checkSockets(f *Facts) Result {
 func checkBreakGlass(f *Facts) Result {
 	var found findings
 	if f.BreakGlass != "" {
-		found.fail("'rm "+f.BreakGlass+"'", "IT IS ON: guests start unprotected while %s exists", f.BreakGlass)
+		found.fail("run 'rm "+f.BreakGlass+"'", "enabled; guests start unprotected while %s exists", f.BreakGlass)
 	}
 	return found.result("off")
 }
@@ -88,25 +90,25 @@ func checkBreakGlass(f *Facts) Result {
 func checkConfig(f *Facts) Result {
 	var found findings
 	if f.Config != nil {
-		found.fail("'virtlvm config check'", "it is refused: %s", f.Config)
+		found.fail("run 'virtlvm config check'", "invalid: %s", f.Config)
 	}
 	return found.result("")
 }
 
 func checkDatabase(f *Facts) Result {
-	const fix = "free its disk and see 'virtlvm status'"
+	const fix = "free disk space and see 'virtlvm status'"
 	var found findings
 	switch {
 	case f.NoData && f.Alone:
-		return skip("there is none yet")
+		return skip("not created yet")
 	case f.NoData:
-		found.fail(fix, "there is none: starts of guests are refused until it can be made")
+		found.fail(fix, "missing; guests cannot start until it can be created")
 	case errors.Is(f.Damage.Err, context.DeadlineExceeded):
-		found.warn("", "it is too large to be looked through in time; no fault so far")
+		found.warn("", "the integrity check timed out before finding any error")
 	case f.Damage.Err != nil:
 		found.fail(fix, "%s", f.Damage.Err)
 	case f.Damage.Value != "":
-		found.fail("'systemctl restart virtlvmd' sets it aside and begins anew; guests and locks stay", "it is damaged: %s", f.Damage.Value)
+		found.fail("run 'systemctl restart virtlvmd' to create a new database; guests and locks are not affected", "corrupt: %s", f.Damage.Value)
 	}
 	if s := f.Status.Database; !f.Alone && s != "ok" {
 		found.fail(fix, "%s", s)
@@ -124,14 +126,14 @@ func checkSpace(f *Facts) Result {
 	var found findings
 	var free []string
 	for _, s := range f.Spaces {
-		fix := "free room in the file system of " + s.Path
+		fix := "free space in the file system of " + s.Path
 		switch {
 		case s.Err != nil:
 			found.warn("", "%s", s.Err)
 		case s.Free < roomFail:
-			found.fail(fix, "%s has %d MiB free: starts of guests are refused when the journal cannot be written", s.Path, s.Free>>20)
+			found.fail(fix, "%s has %d MiB free; guests cannot start if the journal cannot be written", s.Path, s.Free>>20)
 		case s.Files < 100:
-			found.fail(fix, "%s has room for %d more files", s.Path, s.Files)
+			found.fail(fix, "%s has %d free inodes", s.Path, s.Files)
 		case s.Free < roomWarn:
 			found.warn(fix, "%s has %d MiB free", s.Path, s.Free>>20)
 		}
@@ -143,10 +145,10 @@ func checkSpace(f *Facts) Result {
 func checkSpool(f *Facts) Result {
 	var found findings
 	if n := f.Spool.Waiting; n > 0 {
-		found.warn("see 'virtlvm hooks' in a moment", "%d hook events wait on disk", n)
+		found.warn("wait a few seconds, then see 'virtlvm hooks'", "unprocessed events: %d", n)
 	}
 	if n := f.Spool.Broken; n > 0 {
-		found.warn("look at them and delete them", "%d hook events could not be read and were set aside", n)
+		found.warn("inspect and delete the *.broken files in the spool directory", "unreadable events: %d", n)
 	}
 	return found.result("")
 }

@@ -23,9 +23,9 @@ type limit struct {
 
 func lvmLimits() []limit {
 	return []limit{
-		{nil, []int{2, 3, 31}, "it shares the origin of a snapshot when told to by hand (virtlvm does not)"},
-		{[]int{2, 3, 31}, []int{2, 3, 32}, "it shares a volume with writecache when told to by hand (virtlvm does not)"},
-		{nil, []int{2, 3, 33}, "its messages do not name the host that holds a lock (virtlvm's do)"},
+		{nil, []int{2, 3, 31}, "lvchange does not refuse to share snapshot origins"},
+		{[]int{2, 3, 31}, []int{2, 3, 32}, "lvchange does not refuse to share writecache volumes"},
+		{nil, []int{2, 3, 33}, "LVM errors omit the lock holder"},
 	}
 }
 
@@ -50,16 +50,16 @@ func checkLVMVersion(f *Facts) Result {
 	case f.LVMVersion.Err != nil:
 		return unknown(f.LVMVersion.Err)
 	case v == nil:
-		return unknown(fmt.Errorf("%q is no version", f.LVMVersion.Value))
+		return unknown(fmt.Errorf("invalid version %q", f.LVMVersion.Value))
 	}
 	var found findings
 	switch {
 	case slices.Compare(v, lvmOldest) < 0:
 		found.fail("upgrade lvm2 and lvm2-lockd to 2.03.16 or later", "%s has no autoactivation property and no lvmlockctl_kill_command", f.LVMVersion.Value)
 	case slices.Compare(v, lvmTried) < 0:
-		found.warn("upgrade lvm2 and lvm2-lockd to 2.03.16 or later", "%s is older than 2.03.16, the oldest with which virtlvm has been tried", f.LVMVersion.Value)
+		found.warn("upgrade lvm2 and lvm2-lockd to 2.03.16 or later", "%s is older than 2.03.16, the oldest tested version", f.LVMVersion.Value)
 	case slices.Compare(v, lvmNewest) > 0:
-		found.warn("look for a newer virtlvm", "%s is newer than 2.03.40, the newest whose messages virtlvm is known to understand", f.LVMVersion.Value)
+		found.warn("check for a newer release of virtlvm", "%s is newer than 2.03.40; virtlvm may not recognize its messages", f.LVMVersion.Value)
 	}
 	detail := f.LVMVersion.Value
 	var limits []string

@@ -48,8 +48,8 @@ func checkDMWithoutLock(f *Facts) Result {
 	unlocked := func(v status.VolumeCondition) bool { return v.Actual.Active && v.Actual.Lock == model.ModeOff }
 	none, ok := f.eachVolumeOf(locked, func(v status.VolumeCondition) {
 		if unlocked(v) {
-			found.fail("end what uses it here and 'lvchange -an "+v.Name()+"', or take the lock with 'lvchange -aey "+v.Name()+"', which is refused where another host has it",
-				"%s is active on this host without a lock: another host may write it too", v.Name())
+			found.fail("stop using the volume and run 'lvchange -an "+v.Name()+"', or acquire the lock with 'lvchange -aey "+v.Name()+"' (fails if another host holds it)",
+				"%s is active without a lock; another host could write to it", v.Name())
 		}
 	})
 	if !ok {
@@ -57,15 +57,15 @@ func checkDMWithoutLock(f *Facts) Result {
 	}
 	if f.Alone && slices.ContainsFunc(f.managed(), claimed) {
 		if found.state == "" {
-			return skip("virtlvmd does not run, which knows what is claimed")
+			return skip("virtlvmd is not running")
 		}
 		return found.result("")
 	}
 	// Nobody else's is activated while it is active here, but by hand.
 	_, _ = f.eachVolumeOf(claimed, func(v status.VolumeCondition) {
 		if unlocked(v) {
-			found.warn("'lvchange -an "+v.Name()+"' where nothing uses it, or 'virtlvm activate "+v.Name()+"', which is refused where another host claims it",
-				"%s is active on this host without a claim: no guest on it starts elsewhere, and who activates it elsewhere by hand writes it too", v.Name())
+			found.warn("run 'lvchange -an "+v.Name()+"' if it is unused, or 'virtlvm volume activate "+v.Name()+"' (fails if another host claims it)",
+				"%s is active without a claim; it blocks guests on other hosts and is not protected from manual activation", v.Name())
 		}
 	})
 	return found.result("")
@@ -82,7 +82,7 @@ func checkLockWithoutDM(f *Facts) Result {
 		if v.Actual.Active || v.Actual.Lock == model.ModeOff || v.Actual.Orphan {
 			return
 		}
-		found.warn("'lvchange -an "+v.Name()+"' drops it", "this host has a lock (%s) of %s, which is not active: no other host gets it", v.Actual.Lock, v.Name())
+		found.warn("run 'lvchange -an "+v.Name()+"' to release the lock", "the lock (%s) on inactive volume %s blocks other hosts", v.Actual.Lock, v.Name())
 	})
 	if !ok {
 		return none
@@ -94,12 +94,12 @@ func checkLockWithoutDM(f *Facts) Result {
 // touched.
 func checkUnowned(f *Facts) Result {
 	if f.Alone {
-		return skip("virtlvmd does not run")
+		return skip("virtlvmd is not running")
 	}
 	var found findings
 	none, ok := f.eachVolume(func(v status.VolumeCondition) {
 		if v.Actual.Active && !v.Held {
-			found.warn("'lvchange -an "+v.Name()+"' where nothing uses it", "%s is active here (%s), and no guest or operator that virtlvm knows of needs it", v.Name(), v.Actual)
+			found.warn("run 'lvchange -an "+v.Name()+"' if it is unused", "%s is active (%s), but no guest or operator holds it", v.Name(), v.Actual)
 		}
 	})
 	if !ok {
@@ -110,11 +110,11 @@ func checkUnowned(f *Facts) Result {
 
 func checkPending(f *Facts) Result {
 	if f.Alone {
-		return skip("virtlvmd does not run")
+		return skip("virtlvmd is not running")
 	}
 	var found findings
 	for _, u := range f.Status.Pending {
-		found.warn("see 'virtlvm status'", "%s should be %s and is %s: %s", u.Volume, u.Wanted, u.Actual, u.Reason)
+		found.warn("see 'virtlvm status'", "%s should be %s but is %s: %s", u.Volume, u.Wanted, u.Actual, u.Reason)
 	}
 	return found.result("")
 }
@@ -174,16 +174,17 @@ func checkLeftovers(f *Facts) Result {
 	var found findings
 	for _, l := range f.leftovers() {
 		cmd := lvm.RemoveDeviceCmd(l.UUID)
-		text := "'" + strings.Join(cmd.Argv(), " ") + "'"
+		text := "run '" + strings.Join(cmd.Argv(), " ") + "'"
 		switch {
 		case f.Open.Value[l.UUID] > 0:
-			found.fail("end what has it open: 'lsof /dev/mapper/"+l.Name+"'", "the device %s is open, and its volume has been removed: what is written there may be another volume's", l.Name)
+			found.fail("stop the processes listed by 'lsof /dev/mapper/"+l.Name+"'", "device %s is open, but its volume was removed; "+
+				"writes can corrupt another volume", l.Name)
 		case f.Ours[l.id]:
-			found.warn(text, "the device %s is left over: its volume has been removed", l.Name)
+			found.warn(text, "device %s is stale; its volume was removed", l.Name)
 			_, lv, _ := lvm.SplitMapperName(l.Name)
 			found.repair(Repair{l.Name, activation.Repair{Cmd: cmd, Target: model.Volume{ID: l.id, VG: l.vg, LV: lv}}})
 		default:
-			found.warn(text+", if you know what made it", "the device %s is left over: its volume has been removed; it was not activated by virtlvm", l.Name)
+			found.warn(text+"after identifying what created the device", "device %s is stale; its volume was removed and was not activated by virtlvm", l.Name)
 		}
 	}
 	return found.result("")
@@ -191,7 +192,7 @@ func checkLeftovers(f *Facts) Result {
 
 func checkStuck(f *Facts) Result {
 	if f.Alone {
-		return skip("virtlvmd does not run")
+		return skip("virtlvmd is not running")
 	}
 	var found findings
 	for _, vg := range f.Status.VGs {

@@ -41,7 +41,7 @@ type Config struct {
 // VG is what is said of one volume group.
 type VG struct {
 	// UnsafeClaims manages a volume group without lvmlockd: its Members claim volumes among
-	// themselves; see docs/locks.md.
+	// themselves; see docs/how-to/manage-locks.md.
 	UnsafeClaims bool
 	Members      []string // all hosts that see it, sorted, by their names
 }

@@ -160,8 +160,8 @@ func TestParseRefuses(t *testing.T) {
 		{"unknown key at top", `deadline = "1s"`, []string{`c.toml:1: unknown section or key "deadline"; known sections: boot, hook, journal, locks, log, lvm, metrics, migration, paths, peers, reconcile, scope, vg, volumes`}},
 		{"unknown key", "[lvm]\n\ntime_out = \"1s\"", []string{`c.toml:3: unknown key "time_out" in [lvm]; known: timeout, lockstart_retry`}},
 		{"key with a newline", "[lvm]\n\"a\\nb\" = 1", []string{`c.toml:2: unknown key "a\nb" in [lvm]; known: timeout, lockstart_retry`}},
-		{"no section", "hook = 60", []string{`c.toml:1: hook must be a section: write [hook] on a line of its own`}},
-		{"array of sections", "[[hook]]", []string{`c.toml:1: hook must be a section: write [hook] on a line of its own`}},
+		{"no section", "hook = 60", []string{`c.toml:1: hook must be a section; write [hook] on a separate line`}},
+		{"array of sections", "[[hook]]", []string{`c.toml:1: hook must be a section; write [hook] on a separate line`}},
 		{"duration without quotes", "[hook]\ndeadline = 60", []string{`c.toml:2: hook.deadline: must be a duration in quotes such as "90s" or "1h30m"`}},
 		{"duration without unit", "[hook]\ndeadline = \"60\"", []string{`c.toml:2: hook.deadline: "60" is not a duration; write one such as "90s" or "1h30m"`}},
 		{"duration too short", "[hook]\ndeadline = \"999ms\"", []string{`c.toml:2: hook.deadline: 999ms is out of range; allowed are 1s to 10m`}},
@@ -169,21 +169,21 @@ func TestParseRefuses(t *testing.T) {
 		{"negative duration", "[boot]\nwait = \"-1s\"", []string{`c.toml:2: boot.wait: -1s is out of range; allowed are 0s to 10m`}},
 		{"level", "[log]\nlevel = \"loud\"", []string{`c.toml:2: log.level: must be "debug", "info", "warn" or "error"`}},
 		{"level no text", "[log]\nlevel = 3", []string{`c.toml:2: log.level: must be "debug", "info", "warn" or "error"`}},
-		{"list no list", "[scope]\nexclude = \"vg\"", []string{`c.toml:2: scope.exclude: must be a list of texts such as ["a", "b"]`}},
-		{"list of numbers", "[scope]\nexclude = [\n\"vg\",\n1]", []string{`c.toml:4: scope.exclude: must be a list of texts such as ["a", "b"]`}},
-		{"list of lists", "[scope]\nexclude = [\n[]]", []string{`c.toml:2: scope.exclude: must be a list of texts such as ["a", "b"]`}},
+		{"list no list", "[scope]\nexclude = \"vg\"", []string{`c.toml:2: scope.exclude: must be a list of strings such as ["a", "b"]`}},
+		{"list of numbers", "[scope]\nexclude = [\n\"vg\",\n1]", []string{`c.toml:4: scope.exclude: must be a list of strings such as ["a", "b"]`}},
+		{"list of lists", "[scope]\nexclude = [\n[]]", []string{`c.toml:2: scope.exclude: must be a list of strings such as ["a", "b"]`}},
 		{"element on its own line", "[scope]\nexclude = [\n \"vg\",\n \"-vg\"]", []string{`c.toml:4: scope.exclude: "-vg" is not a name of a volume group`}},
 		{"twice", "[scope]\nexclude = [\"vg\", \"vg\"]", []string{`c.toml:2: scope.exclude: "vg" is there twice`}},
-		{"in both lists", "[scope]\nexclude = [\"vg\"]\nvolume_groups = [\"a\",\n\"vg\"]", []string{`c.toml:4: scope.volume_groups: vg is in scope.exclude as well; keep it in one of the two`}},
+		{"in both lists", "[scope]\nexclude = [\"vg\"]\nvolume_groups = [\"a\",\n\"vg\"]", []string{`c.toml:4: scope.volume_groups: vg is also in scope.exclude; remove it from one list`}},
 		{"relative path", "[paths]\nproc = \"proc\"", []string{`c.toml:2: paths.proc: "proc" is not an absolute path`}},
 		{"relative root", "[paths]\nroot = \"x\"", []string{`c.toml:2: paths.root: "x" is not an absolute path`}},
-		{"path no text", "[paths]\nproc = true", []string{`c.toml:2: paths.proc: must be a text in quotes`}},
+		{"path no text", "[paths]\nproc = true", []string{`c.toml:2: paths.proc: must be a quoted string`}},
 		{"path with NUL", "[paths]\ntools = [\"/a\\u0000\"]", []string{`c.toml:2: paths.tools: "/a\x00" is not an absolute path`}},
 		{"group", "[paths]\nsocket_group = \"a b\"", []string{`c.toml:2: paths.socket_group: "a b" is not a name of a group`}},
 		{"discover no switch", "[peers]\ndiscover = \"yes\"", []string{`c.toml:2: peers.discover: must be true or false, without quotes`}},
 		{"release of no kind", "[locks]\nrelease = true", []string{`c.toml:2: locks.release: must be "deactivate" or "retain"`}},
 		{"leftover unknown", "[migration]\nleftover = \"kill\"", []string{`c.toml:2: migration.leftover: must be "report" or "isolate"`}},
-		{"textfile of another name", "[metrics]\ntextfile = \"/m/virtlvm.txt\"", []string{`c.toml:2: metrics.textfile: must end with .prom, or node_exporter does not read it`}},
+		{"textfile of another name", "[metrics]\ntextfile = \"/m/virtlvm.txt\"", []string{`c.toml:2: metrics.textfile: must end with .prom, because node_exporter ignores other files`}},
 		{"textfile without folder", "[metrics]\ntextfile = \"virtlvm.prom\"", []string{`c.toml:2: metrics.textfile: "virtlvm.prom" is not an absolute path`}},
 		{"leftover no text", "[migration]\nleftover = true", []string{`c.toml:2: migration.leftover: must be "report" or "isolate"`}},
 		{"parallel none", "[peers]\nparallel = 0", []string{`c.toml:2: peers.parallel: must be a number from 1 to 256, without quotes`}},
@@ -195,14 +195,14 @@ func TestParseRefuses(t *testing.T) {
 		{"host with an option", "[peers]\nhosts = {\"-oProxyCommand=id\" = \"ssh://kvm-b\"}", []string{`c.toml:2: peers.hosts: "-oProxyCommand=id" is not a name of a host`}},
 		{"host without a URL", "[peers.hosts]\n\nkvm-b = \"http://kvm-b\"", []string{`c.toml:3: peers.hosts: "http://kvm-b" is neither ssh://USER@HOST:PORT nor unix:///PATH`}},
 		{"host at an option", "[peers]\nhosts.kvm-b = \"ssh://-oProxyCommand=id\"", []string{`c.toml:2: peers.hosts: "-oProxyCommand=id" is not a name of a host`}},
-		{"vg no section", "vg = 1", []string{`c.toml:1: vg must hold sections: write [vg.NAME] on a line of its own`}},
-		{"vg without a name", "[vg]\nunsafe_claims = true", []string{`c.toml:2: vg.unsafe_claims must be a section: write [vg.unsafe_claims] on a line of its own`}},
+		{"vg no section", "vg = 1", []string{`c.toml:1: vg must contain sections; write [vg.NAME] on a separate line`}},
+		{"vg without a name", "[vg]\nunsafe_claims = true", []string{`c.toml:2: vg.unsafe_claims must be a section; write [vg.unsafe_claims] on a separate line`}},
 		{"vg of no name", "[vg.\"-a\"]", []string{`c.toml:1: vg.-a: "-a" is not a name of a volume group`}},
 		{"vg key", "[vg.a]\nclaims = true", []string{`c.toml:2: unknown key "claims" in [vg.a]; known: unsafe_claims, members`}},
 		{"claims no switch", "[vg.a]\nunsafe_claims = \"yes\"", []string{`c.toml:2: vg.a.unsafe_claims: must be true or false, without quotes`}},
 		{"member of no name", "[vg.a]\nmembers = [\"b\", \"-c\"]", []string{`c.toml:2: vg.a.members: "-c" is not a name of a host`}},
-		{"claims without members", "[vg.a]\nunsafe_claims = true", []string{`c.toml:2: vg.a: name all hosts that see a in members, this one included (0 are named)`}},
-		{"claims out of scope", "[scope]\nexclude = [\"a\"]\n[vg.a]\nunsafe_claims = true\nmembers = [\"x\", \"y\"]", []string{`c.toml:4: vg.a: a is not in [scope], so that nothing of it would be claimed; correct one of the two`}},
+		{"claims without members", "[vg.a]\nunsafe_claims = true", []string{`c.toml:2: vg.a: members must list all hosts that can access a, including this one (0 listed)`}},
+		{"claims out of scope", "[scope]\nexclude = [\"a\"]\n[vg.a]\nunsafe_claims = true\nmembers = [\"x\", \"y\"]", []string{`c.toml:4: vg.a: a has unsafe_claims but is outside [scope]; correct one of the two`}},
 		{"fence_status", "[peers]\nfence_status = \"stat\"", []string{`c.toml:2: peers.fence_status: "stat" is not an absolute path`}},
 		{"inline table", "hook = { deadline = 1 }", []string{`c.toml:1: hook.deadline: must be a duration in quotes such as "90s" or "1h30m"`}},
 		{
@@ -260,7 +260,7 @@ func TestErrorIsOneLine(t *testing.T) {
 	one := &Error{Problems: []Problem{{"f", 1, "bad"}}}
 	assert.Equal(t, "f:1: bad", one.Error())
 	three := &Error{Problems: []Problem{{"f", 1, "bad"}, {"f", 2, "worse"}, {"f", 3, "worst"}}}
-	assert.Equal(t, "f:1: bad (and 2 more: run `virtlvm config check`)", three.Error())
+	assert.Equal(t, "f:1: bad (and 2 more; run 'virtlvm config check')", three.Error())
 	assert.False(t, errors.Is(one, three))
 }
 

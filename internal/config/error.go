@@ -25,7 +25,7 @@ func (e *Error) Error() string {
 	if len(e.Problems) == 1 {
 		return e.Problems[0].String()
 	}
-	return fmt.Sprintf("%s (and %d more: run `virtlvm config check`)", e.Problems[0], len(e.Problems)-1)
+	return fmt.Sprintf("%s (and %d more; run 'virtlvm config check')", e.Problems[0], len(e.Problems)-1)
 }
 
 func newError(problems []Problem) *Error {

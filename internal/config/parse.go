@@ -56,7 +56,7 @@ func (p *parser) document(doc map[string]any) {
 		}
 		table, ok := value.(map[string]any)
 		if !ok {
-			p.report(name, "%s must be a section: write [%s] on a line of its own", name, name)
+			p.report(name, "%s must be a section; write [%s] on a separate line", name, name)
 			continue
 		}
 		p.section(name, table)
@@ -68,7 +68,7 @@ func (p *parser) section(section string, table map[string]any) {
 		path := section + "." + key
 		i := slices.IndexFunc(settings, func(s setting) bool { return s.section == section && s.key == key })
 		if i < 0 {
-			p.report(path, "unknown key %q in [%s]; known: %s", key, section, strings.Join(keys(section), ", "))
+			p.report(path, "unknown key %q in [%s]; known keys: %s", key, section, strings.Join(keys(section), ", "))
 			continue
 		}
 		err := settings[i].set(p.cfg, value)
@@ -85,7 +85,7 @@ func (p *parser) section(section string, table map[string]any) {
 func (p *parser) conflicts() {
 	for i, vg := range p.cfg.Scope.VolumeGroups {
 		if slices.Contains(p.cfg.Scope.Exclude, vg) {
-			p.report(elementPath("scope.volume_groups", i), "scope.volume_groups: %s is in scope.exclude as well; keep it in one of the two", vg)
+			p.report(elementPath("scope.volume_groups", i), "scope.volume_groups: %s is also in scope.exclude; remove it from one list", vg)
 		}
 	}
 	p.claimConflicts()
@@ -108,7 +108,7 @@ func syntaxProblem(name string, data []byte, err error) Problem {
 			p.Message = fmt.Sprintf("unexpected character %#U; replace no-break spaces and typographic quotes with their ASCII forms", c)
 		}
 	case !utf8.Valid(data):
-		p.Message = "not UTF-8 text"
+		p.Message = "the file is not valid UTF-8"
 	}
 	// Parts of the document can come back in the message: it must stay one line.
 	p.Message = strings.Join(strings.Fields(p.Message), " ")

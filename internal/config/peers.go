@@ -63,7 +63,7 @@ var plain = regexp.MustCompile(`^/[A-Za-z0-9._/@:+-]*$`)
 
 func plainPath(s string) error {
 	if !plain.MatchString(s) {
-		return fmt.Errorf("%q is not an absolute path of letters, digits and ._/@:+-", s)
+		return fmt.Errorf("%q must be an absolute path that contains only letters, digits and ._/@:+-", s)
 	}
 	return nil
 }

@@ -70,7 +70,7 @@ func text(field func(*Config) *string, check func(string) error) func(*Config, a
 	return func(c *Config, value any) error {
 		s, ok := value.(string)
 		if !ok {
-			return errors.New("must be a text in quotes")
+			return errors.New("must be a quoted string")
 		}
 		if err := check(s); err != nil {
 			return err
@@ -84,19 +84,19 @@ func list(field func(*Config) *[]string, check func(string) error) func(*Config,
 	return func(c *Config, value any) error {
 		items, ok := value.([]any)
 		if !ok {
-			return errors.New(`must be a list of texts such as ["a", "b"]`)
+			return errors.New(`must be a list of strings such as ["a", "b"]`)
 		}
 		out := make([]string, 0, len(items))
 		for i, item := range items {
 			s, ok := item.(string)
 			if !ok {
-				return element(i, errors.New(`must be a list of texts such as ["a", "b"]`))
+				return element(i, errors.New(`must be a list of strings such as ["a", "b"]`))
 			}
 			if err := check(s); err != nil {
 				return element(i, err)
 			}
 			if slices.Contains(out, s) {
-				return element(i, fmt.Errorf("%q is there twice", s))
+				return element(i, fmt.Errorf("duplicate entry %q", s))
 			}
 			out = append(out, s)
 		}
@@ -116,7 +116,7 @@ func duration(field func(*Config) *time.Duration, low, high time.Duration) func(
 			return fmt.Errorf(`%q is not a duration; write one such as "90s" or "1h30m"`, s)
 		}
 		if d < low || d > high {
-			return fmt.Errorf("%s is out of range; allowed are %s to %s", s, Short(low), Short(high))
+			return fmt.Errorf("%s is out of range (%s to %s)", s, Short(low), Short(high))
 		}
 		*field(c) = d
 		return nil
@@ -169,7 +169,7 @@ var (
 // vgName checks a name by lvm(8), VALID NAMES.
 func vgName(s string) error {
 	if !vgPattern.MatchString(s) || s == "." || s == ".." {
-		return fmt.Errorf("%q is not a name of a volume group", s)
+		return fmt.Errorf("invalid volume group name %q", s)
 	}
 	return nil
 }
@@ -185,7 +185,7 @@ func vgNameOrAll(s string) error {
 // groupName checks a name by systemd's rules for users and groups (sysusers.d(5)).
 func groupName(s string) error {
 	if s != "" && !groupPattern.MatchString(s) {
-		return fmt.Errorf("%q is not a name of a group", s)
+		return fmt.Errorf("invalid group name %q", s)
 	}
 	return nil
 }
@@ -207,7 +207,7 @@ func absoluteOrEmpty(s string) error {
 // promFile is a file that node_exporter's textfile collector reads.
 func promFile(s string) error {
 	if s != "" && filepath.Ext(s) != ".prom" {
-		return errors.New("must end with .prom, or node_exporter does not read it")
+		return errors.New("must end with .prom, because node_exporter ignores other files")
 	}
 	return absoluteOrEmpty(s)
 }

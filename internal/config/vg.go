@@ -22,7 +22,7 @@ func (c *Config) NamedVGs() []string {
 func (p *parser) volumeGroups(value any) {
 	table, ok := value.(map[string]any)
 	if !ok {
-		p.report(vgSection, "vg must hold sections: write [vg.NAME] on a line of its own")
+		p.report(vgSection, "vg must contain sections; write [vg.NAME] on a separate line")
 		return
 	}
 	for _, name := range slices.Sorted(maps.Keys(table)) {
@@ -33,7 +33,7 @@ func (p *parser) volumeGroups(value any) {
 		}
 		section, ok := table[name].(map[string]any)
 		if !ok {
-			p.report(at, "%s must be a section: write [%s] on a line of its own", at, at)
+			p.report(at, "%s must be a section; write [%s] on a separate line", at, at)
 			continue
 		}
 		p.volumeGroup(name, section)
@@ -57,7 +57,7 @@ func (p *parser) volumeGroup(name string, section map[string]any) {
 			err = list(func(*Config) *[]string { return &vg.Members }, api.CheckHostName)(&c, value)
 			slices.Sort(vg.Members)
 		default:
-			p.report(at, "unknown key %q in [%s.%s]; known: unsafe_claims, members", key, vgSection, name)
+			p.report(at, "unknown key %q in [%s.%s]; known keys: unsafe_claims, members", key, vgSection, name)
 			continue
 		}
 		var element *elementError
@@ -77,9 +77,9 @@ func (p *parser) claimConflicts() {
 		switch {
 		case !vg.UnsafeClaims:
 		case len(vg.Members) < 2:
-			p.report(at+".unsafe_claims", "%s: name all hosts that see %s in members, this one included (%d are named)", at, name, len(vg.Members))
+			p.report(at+".unsafe_claims", "%s: members must list all hosts that can access %s, including this one (%d listed)", at, name, len(vg.Members))
 		case !p.cfg.Scope.Includes(name):
-			p.report(at+".unsafe_claims", "%s: %s is not in [scope], so that nothing of it would be claimed; correct one of the two", at, name)
+			p.report(at+".unsafe_claims", "%s: %s has unsafe_claims but is outside [scope]; correct one of the two", at, name)
 		}
 	}
 }

@@ -43,7 +43,7 @@ type checkParts struct {
 // check` where virtlvmd cannot be reached. It changes nothing, the database included.
 func Check(configPath string, out io.Writer) error {
 	if os.Geteuid() != 0 {
-		return errors.New("-check looks at what only root may see: run it as root")
+		return errors.New("-check must be run as root")
 	}
 	d := &Daemon{configPath: configPath, log: slog.New(slog.DiscardHandler)}
 	cfg, err := config.Load(configPath)
@@ -52,7 +52,7 @@ func Check(configPath string, out io.Writer) error {
 	}
 	d.config.Store(cfg)
 	if d.scratch, err = os.MkdirTemp("", "virtlvmd-check-"); err != nil {
-		return fmt.Errorf("cannot make a folder for the output of programs: %w", err)
+		return fmt.Errorf("cannot create a directory for command output: %w", err)
 	}
 	defer func() { _ = os.RemoveAll(d.scratch) }() // ours alone, and temporary
 	if d.engine, err = d.newEngine(); err != nil {
@@ -150,7 +150,7 @@ func (d *Daemon) askSocket(ctx context.Context, path string) error {
 func space(path string) check.Space {
 	var st unix.Statfs_t
 	if err := unix.Statfs(path, &st); err != nil {
-		return check.Space{Path: path, Err: fmt.Errorf("cannot tell the room in %s: %w", path, err)}
+		return check.Space{Path: path, Err: fmt.Errorf("cannot determine the free space in %s: %w", path, err)}
 	}
 	s := check.Space{Path: path, Free: st.Bfree * uint64(st.Frsize), Files: st.Ffree} //nolint:gosec // sizes are not negative
 	if st.Files == 0 {

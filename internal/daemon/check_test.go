@@ -59,5 +59,5 @@ func TestAskSocket(t *testing.T) {
 	assert.ErrorContains(t, d.askSocket(t.Context(), serve("bad.sock", 500, plain)), "500")
 	assert.Error(t, d.askSocket(t.Context(), filepath.Join(dir, "none.sock")))
 	d.host = ""
-	assert.Error(t, d.askSocket(t.Context(), filepath.Join(dir, "peer.sock")), "a host without a name is no peer")
+	assert.Error(t, d.askSocket(t.Context(), filepath.Join(dir, "peer.sock")), "an unnamed host is no peer")
 }

@@ -45,7 +45,7 @@ func (s *site) ask(ctx context.Context, outDir, command, host string, timeout ti
 		select {
 		case <-hangs:
 		default:
-			return false, fmt.Errorf("%s %s has been asked before, and has not ended", command, host)
+			return false, fmt.Errorf("the previous call of %s %s is still running", command, host)
 		}
 	}
 	runner := run.NewExec(run.ExecOptions{Dirs: []string{filepath.Dir(command)}, OutDir: outDir, Grace: fenceGrace})

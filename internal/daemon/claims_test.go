@@ -30,7 +30,7 @@ import (
 type silent struct{}
 
 func (silent) Call(_ context.Context, host, _ string, _, _ any) error {
-	return api.NewError(api.KindUnreachable, "cannot reach "+host+": it does not answer")
+	return api.NewError(api.KindUnreachable, "cannot reach "+host+": the connection timed out")
 }
 
 // The site's own program, run as virtlvmd runs it: only its clear yes makes a silent member
@@ -92,10 +92,10 @@ func TestFenceStatus(t *testing.T) {
 			})
 			said := m.ClaimBackend.AskMembers(t.Context(), "vg_old")["kvm-b"]
 			if tt.off {
-				require.EqualError(t, said, "it does not answer, and counts as off")
+				require.EqualError(t, said, "the connection timed out, and counts as off")
 				return
 			}
-			require.ErrorContains(t, said, "does not say what it has of it (cannot reach kvm-b: it does not answer)")
+			require.ErrorContains(t, said, "does not say what it has of it (cannot reach kvm-b: the connection timed out)")
 			assert.Equal(t, api.KindUnknown, api.KindOf(said))
 		})
 	}

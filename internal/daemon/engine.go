@@ -29,7 +29,7 @@ func (d *Daemon) newEngine() (*engine.Engine, error) {
 	cfg := d.config.Load()
 	bootID, err := os.ReadFile(filepath.Join(cfg.Paths.Proc, "sys/kernel/random/boot_id"))
 	if err != nil {
-		return nil, fmt.Errorf("cannot tell this boot from the last: %w", err)
+		return nil, fmt.Errorf("cannot read the boot ID: %w", err)
 	}
 	if d.host, err = hostName(); err != nil {
 		return nil, err
@@ -128,7 +128,7 @@ func (d *Daemon) drainSpool(ctx context.Context) {
 		d.log.Error("cannot read all spooled hook events", "err", err)
 	}
 	if taken+broken > 0 {
-		d.log.Info("took spooled hook events", "taken", taken, "set_aside_as_broken", broken)
+		d.log.Info("processed spooled hook events", "processed", taken, "unreadable", broken)
 		d.engine.Signals.Kick()
 	}
 }

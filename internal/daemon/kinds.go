@@ -78,14 +78,15 @@ func (d *Daemon) libvirtURI(ctx context.Context, host string) (string, error) {
 		}
 		t, err := api.ParseTarget(p.URL)
 		if err != nil || t.Socket != "" {
-			return "", api.NewError(api.KindBadRequest, fmt.Sprintf("host %s is reached by %s, which is nothing to libvirt; name its libvirt with --uri", host, p.URL))
+			return "", api.NewError(api.KindBadRequest, fmt.Sprintf("the address of host %s (%s) cannot be used for libvirt; "+
+				"specify a libvirt URI with --uri", host, p.URL))
 		}
 		return "qemu+" + t.String() + "/system?no_tty=1", nil
 	}
 	if err != nil {
-		return "", api.NewError(api.KindLocking, fmt.Sprintf("cannot tell whether %s is a host of the cluster: %v", host, err))
+		return "", api.NewError(api.KindLocking, fmt.Sprintf("cannot determine whether %s is a cluster host: %v", host, err))
 	}
-	return "", api.NewError(api.KindNotFound, fmt.Sprintf("%s is no host that this one knows; 'virtlvm hosts' lists them", host))
+	return "", api.NewError(api.KindNotFound, fmt.Sprintf("unknown host %s; see 'virtlvm host list'", host))
 }
 
 // sweepJobs removes what is left of jobs whose command has ended and is known to have, from
@@ -94,7 +95,7 @@ func (d *Daemon) sweepJobs(ctx context.Context, jobs *backend.Jobs) {
 	const pause = 10 * time.Minute
 	for {
 		if err := d.collectJobs(ctx, jobs); err != nil && ctx.Err() == nil {
-			d.log.Warn("cannot remove what jobs have left; tried again", "err", err)
+			d.log.Warn("cannot clean up finished jobs; will retry", "err", err)
 		}
 		select {
 		case <-time.After(pause):

@@ -21,7 +21,7 @@ import (
 // textfilePause is how often the file for node_exporter is written.
 const textfilePause = 15 * time.Second
 
-// counters are what the daemon counts; docs/metrics.md lists them.
+// counters are what the daemon counts; docs/reference/metrics.md lists them.
 type counters struct {
 	registry               *prometheus.Registry
 	hooks, programs, peers *prometheus.HistogramVec
@@ -36,11 +36,12 @@ func newCounters() *counters {
 	local, remote := []float64{.005, .025, .1, .5, 1, 2.5, 5, 10, 30, 60}, []float64{.005, .025, .1, .5, 1, 5, 15}
 	return &counters{
 		registry: r,
-		hooks:    histogram("virtlvm_hook_duration_seconds", "Hook calls by operation and verdict.", local, "op", "verdict"),
-		programs: histogram("virtlvm_program_duration_seconds", "External programs: LVM, lvmlockctl, sanlock, dmsetup, qemu-img.", local, "program"),
-		peers:    histogram("virtlvm_peer_call_duration_seconds", "Requests to other hosts.", remote, "host"),
-		failures: newCounter(r, "virtlvm_program_failures_total", "Programs that failed, by class.", "program", "class"),
-		peerErrs: newCounter(r, "virtlvm_peer_errors_total", "Requests to other hosts that failed, by kind.", "host", "kind"),
+		hooks:    histogram("virtlvm_hook_duration_seconds", "Duration of hook calls by operation and verdict.", local, "op", "verdict"),
+		programs: histogram("virtlvm_program_duration_seconds", "Run time of external programs: LVM, lvmlockctl, sanlock, "+
+			"dmsetup, qemu-img.", local, "program"),
+		peers:    histogram("virtlvm_peer_call_duration_seconds", "Duration of requests to other hosts.", remote, "host"),
+		failures: newCounter(r, "virtlvm_program_failures_total", "Failed runs of external programs by error class.", "program", "class"),
+		peerErrs: newCounter(r, "virtlvm_peer_errors_total", "Failed requests to other hosts by error kind.", "host", "kind"),
 	}
 }
 

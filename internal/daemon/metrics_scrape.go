@@ -53,7 +53,7 @@ func (d *Daemon) writeMetrics(ctx context.Context, w io.Writer) error {
 	files.WithLabelValues("waiting").Set(float64(spool.Waiting))
 	files.WithLabelValues("broken").Set(float64(spool.Broken))
 	if rows, err := d.store.Rows(ctx); err == nil {
-		tables := s.gauges("virtlvm_journal_rows", "Rows of the journal.", "table")
+		tables := s.gauges("virtlvm_journal_rows", "Number of journal rows by table.", "table")
 		for table, n := range rows {
 			tables.WithLabelValues(table).Set(float64(n))
 		}

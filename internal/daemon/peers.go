@@ -96,7 +96,7 @@ func (c caller) Call(ctx context.Context, host, path string, in, out any) error 
 	// Of claims the engine hears by itself, with the boot that they come from.
 	if path != api.RoutePeerClaims && (err == nil || errors.As(err, &said)) {
 		if herr := c.d.engine.Fencing.Heard(ctx, host); herr != nil {
-			c.d.log.Error("a host has answered that was declared fenced", "host", host, "err", herr)
+			c.d.log.Error("cannot clear the fenced status of a host that responded", "host", host, "err", herr)
 		}
 	}
 	return err
@@ -120,7 +120,8 @@ func (d *Daemon) listPeers(ctx context.Context) (api.Peers, error) {
 // alive in a lockspace of ours. Its key alone is not enough once it has left.
 func (d *Daemon) peerAllowed(ctx context.Context, name string) error {
 	if name == d.host {
-		return api.NewError(api.KindForbidden, name+" is this host's own name; correct --peer in its authorized_keys, or the name of the host that calls")
+		return api.NewError(api.KindForbidden, name+" is this host's own name; correct --peer in authorized_keys, or rename the "+
+			"calling host")
 	}
 	cfg := d.config.Load()
 	if _, listed := cfg.Peers.Hosts[name]; listed || slices.Contains(members(cfg), name) {
@@ -135,9 +136,9 @@ func (d *Daemon) peerAllowed(ctx context.Context, name string) error {
 	case slices.Contains(live, name):
 		return nil
 	case err != nil:
-		return api.NewError(api.KindLocking, fmt.Sprintf("cannot tell whether %s is a host of the cluster: %v", name, err))
+		return api.NewError(api.KindLocking, fmt.Sprintf("cannot determine whether %s is a cluster host: %v", name, err))
 	}
-	return api.NewError(api.KindForbidden, fmt.Sprintf("%s is no live host of a lockspace of %s (%s)", name, d.host, strings.Join(live, ", ")))
+	return api.NewError(api.KindForbidden, fmt.Sprintf("%s is not a live host in any lockspace of %s (live hosts: %s)", name, d.host, strings.Join(live, ", ")))
 }
 
 // alone says why no other host could take a guest of this one, "" if one could: there is none, or none that
@@ -147,17 +148,18 @@ func (d *Daemon) alone(ctx context.Context) string {
 	cfg := d.config.Load()
 	live, err := d.liveHosts(ctx, liveFor)
 	if err != nil && len(live) == 0 {
-		d.log.Warn("not all peers are known", "err", err)
+		d.log.Warn("the peer list is incomplete", "err", err)
 	}
 	if len(live) > 0 && err == nil && !slices.Contains(live, d.host) {
-		return "sanlock does not know this host as " + d.host + ", and so no other host can ask it for the volumes; set our_host_name ('virtlvm check' tells more)"
+		return "this host is not registered in sanlock as " + d.host + ", so other hosts cannot request its volumes; set our_host_name " +
+			"(see 'virtlvm check')"
 	}
 	names := append(slices.Collect(maps.Keys(cfg.Peers.Hosts)), members(cfg)...)
 	if cfg.Peers.Discover {
 		names = append(names, live...)
 	}
 	if !slices.ContainsFunc(names, func(name string) bool { return name != d.host }) {
-		return "virtlvm knows no other host; see 'virtlvm peer test'"
+		return "no other hosts are known; see 'virtlvm peer test'"
 	}
 	return ""
 }

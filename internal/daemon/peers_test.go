@@ -49,7 +49,7 @@ func TestWhoIsAPeer(t *testing.T) {
 		assert.Equal(t, api.KindForbidden, api.KindOf(err), name)
 	}
 	require.ErrorContains(t, d.peerAllowed(t.Context(), "kvm-a"), "kvm-a is this host's own name")
-	assert.EqualError(t, d.peerAllowed(t.Context(), "kvm-x"), "kvm-x is no live host of a lockspace of kvm-a (kvm-a, kvm-b)")
+	assert.EqualError(t, d.peerAllowed(t.Context(), "kvm-x"), "kvm-x is not a live host in any lockspace of kvm-a (live hosts: kvm-a, kvm-b)")
 }
 
 // `virtlvm peer test` reaches a host that is not listed as the daemon would.
@@ -91,7 +91,7 @@ func TestWhoIsAPeerIsKnownInPart(t *testing.T) {
 	ctx, done := context.WithTimeout(t.Context(), 10*time.Millisecond)
 	defer done()
 	err := d.peerAllowed(ctx, "kvm-x")
-	require.EqualError(t, err, "cannot tell whether kvm-x is a host of the cluster: cannot read the hosts of volume group vg_two")
+	require.EqualError(t, err, "cannot determine whether kvm-x is a cluster host: cannot read the hosts of volume group vg_two")
 	assert.Equal(t, api.KindLocking, api.KindOf(err))
 	assert.Empty(t, d.alone(t.Context()))
 }
@@ -153,7 +153,7 @@ func TestPeerThatHasJustJoined(t *testing.T) {
 }
 
 func TestAlone(t *testing.T) {
-	const nobody = "virtlvm knows no other host; see 'virtlvm peer test'"
+	const nobody = "no other hosts are known; see 'virtlvm peer test'"
 	assert.Empty(t, host(t, true, []string{"kvm-a", "kvm-b"}).alone(t.Context()))
 	assert.Equal(t, nobody, host(t, false, []string{"kvm-a", "kvm-b"}).alone(t.Context()))
 	assert.Empty(t, host(t, false, []string{"kvm-a"}, "kvm-c").alone(t.Context()))
@@ -161,7 +161,7 @@ func TestAlone(t *testing.T) {
 	assert.Equal(t, nobody, host(t, true, []string{"kvm-a"}).alone(t.Context()))
 	for _, others := range [][]string{nil, {"kvm-b"}} {
 		d := host(t, true, append(others, "f0d4e1a2-0b1c-4d2e-8f3a-5b6c7d8e9f00.kvm-a"), "kvm-b")
-		assert.Contains(t, d.alone(t.Context()), "sanlock does not know this host as kvm-a")
+		assert.Contains(t, d.alone(t.Context()), "this host is not registered in sanlock as kvm-a")
 	}
 }
 

@@ -18,7 +18,7 @@ func (d *Daemon) writable(dir string) error {
 	}
 	for _, private := range []string{"/tmp", "/var/tmp"} {
 		if dir == private || strings.HasPrefix(dir, private+"/") {
-			return fmt.Errorf("virtlvmd has a %s of its own", private)
+			return fmt.Errorf("virtlvmd uses a private %s; choose another directory", private)
 		}
 	}
 	return unix.Access(dir, unix.W_OK)
@@ -27,9 +27,9 @@ func (d *Daemon) writable(dir string) error {
 // snapshotFolder is nil for a folder at or below one of those that root allows. What is in a snapshot a guest has
 // written, and who asks for it need not be root: in /etc/cron.d, say, it would be root's own command.
 func snapshotFolder(dir string, allowed []string) error {
-	err := fmt.Errorf("snapshots are written only below %s (snapshot_dirs in [volumes] of virtlvm.toml)", strings.Join(allowed, ", "))
+	err := fmt.Errorf("snapshot files are allowed only under %s (volumes.snapshot_dirs in virtlvm.toml)", strings.Join(allowed, ", "))
 	if len(allowed) == 0 {
-		err = errors.New("snapshots are written to no file (snapshot_dirs in [volumes] of virtlvm.toml)")
+		err = errors.New("snapshot files are disabled (volumes.snapshot_dirs in virtlvm.toml is empty)")
 	}
 	for _, top := range allowed {
 		top, topErr := filepath.EvalSymlinks(top)
@@ -55,9 +55,9 @@ func rootsAlone(dir, top string) error {
 		case err != nil:
 			return err
 		case s.Mode&unix.S_IFMT != unix.S_IFDIR:
-			return fmt.Errorf("%s is no folder", at)
+			return fmt.Errorf("%s is not a directory", at)
 		case int(s.Uid) != os.Geteuid() || s.Mode&0o022 != 0:
-			return fmt.Errorf("others than root can write to %s, and could lead the snapshot elsewhere", at)
+			return fmt.Errorf("%s is writable by users other than root, who could redirect the snapshot", at)
 		case at == top:
 			return nil
 		}

@@ -43,7 +43,7 @@ func TestSnapshotFolder(t *testing.T) {
 	} {
 		assert.ErrorContains(t, snapshotFolder(at(path), allowed), want, path)
 	}
-	assert.ErrorContains(t, snapshotFolder("/etc/cron.d", nil), "snapshots are written to no file (snapshot_dirs in [volumes] of virtlvm.toml)")
+	assert.ErrorContains(t, snapshotFolder("/etc/cron.d", nil), "snapshot files are disabled (volumes.snapshot_dirs in virtlvm.toml is empty)")
 
 	d := &Daemon{}
 	d.config.Store(config.Default())

@@ -65,7 +65,7 @@ func (d *Daemon) startLockspaces(ctx context.Context) {
 	}
 	d.booted.Store(true)
 	if err := d.writeHookSettings(); err != nil {
-		d.log.Error("cannot tell the hook its settings", "err", err)
+		d.log.Error("cannot write the hook settings", "err", err)
 	}
 }
 

@@ -30,7 +30,7 @@ func (d *Daemon) watchDevices(ctx context.Context) {
 		if ctx.Err() != nil {
 			return
 		}
-		d.log.Error("cannot watch devices; they are looked at periodically", "err", err)
+		d.log.Error("cannot watch devices; falling back to polling", "err", err)
 		select {
 		case <-time.After(pause):
 			d.engine.Drift.DevicesChanged(ctx) // what was missed

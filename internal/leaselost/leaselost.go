@@ -69,23 +69,23 @@ func (s *Stopper) Stop(ctx context.Context, vg string) error {
 			s.once(said, "killed %s", q)
 		}
 		for _, o := range others {
-			s.once(said, "left alone: %s; what it has open is cut off", o)
+			s.once(said, "not killing %s; its open volumes are being isolated", o)
 		}
 		failed := s.cutOff(ctx, devices, tried)
 		if len(alive) == 0 && failed == nil {
-			s.Say("%d QEMUs killed, %d volumes of %s cut off", len(killed), len(devices), vg)
+			s.Say("killed %d QEMU processes and isolated %d volumes of %s", len(killed), len(devices), vg)
 			return nil
 		}
 		select {
 		case <-time.After(s.Pause):
 		case <-ctx.Done():
 			for _, q := range s.alive(killed) {
-				failed = errors.Join(failed, fmt.Errorf("%s has not ended", q))
+				failed = errors.Join(failed, fmt.Errorf("%s is still running", q))
 			}
 			if failed == nil {
 				failed = ctx.Err()
 			}
-			return fmt.Errorf("%s may still be written by this host: %w", vg, failed)
+			return fmt.Errorf("this host may still write to %s: %w", vg, failed)
 		}
 	}
 }
@@ -132,7 +132,7 @@ func (s *Stopper) cutOff(ctx context.Context, devices []lvm.Device, tried map[st
 		all.Go(func() {
 			turns <- struct{}{}
 			defer func() { <-turns }()
-			err := errors.New("not looked at yet")
+			err := errors.New("not verified yet")
 			if again {
 				err = s.isCut(ctx, d)
 			}
@@ -143,7 +143,7 @@ func (s *Stopper) cutOff(ctx context.Context, devices []lvm.Device, tried map[st
 			_, _ = s.Runner.Run(ctx, s.wipe(ctx, d))
 			mu.Lock()
 			defer mu.Unlock()
-			failed = errors.Join(failed, fmt.Errorf("%s is not cut off: %w", d.Name, err))
+			failed = errors.Join(failed, fmt.Errorf("%s is not isolated: %w", d.Name, err))
 		})
 	}
 	all.Wait()
@@ -170,7 +170,7 @@ func (s *Stopper) isCut(ctx context.Context, d lvm.Device) error {
 	}
 	suspended, err := l.Suspended(d)
 	if err == nil && suspended {
-		err = errors.New("it is suspended: something is still under way")
+		err = errors.New("the device is suspended with I/O in progress")
 	}
 	return err
 }

@@ -172,8 +172,8 @@ func TestStop(t *testing.T) {
 	assert.Equal(t, []int{101, 102}, h.killed, "not those of other groups, nor who only reads")
 	assert.Equal(t, []string{"vg_san-vm1", "vg_san-vm2", "vg_san-vm2-real"}, h.wiped, "not the leases, nor what is not LVM's or another group's")
 	assert.Equal(t, []string{
-		"killed QEMU 101 of guest vm1", "killed QEMU 102 of guest vm2", "left alone: x (pid 105); what it has open is cut off",
-		"2 QEMUs killed, 3 volumes of vg_san cut off",
+		"killed QEMU 101 of guest vm1", "killed QEMU 102 of guest vm2", "not killing x (pid 105); its open volumes are being isolated",
+		"killed 2 QEMU processes and isolated 3 volumes of vg_san",
 	}, h.said)
 
 	h = busy(t)
@@ -196,7 +196,7 @@ func TestNotDone(t *testing.T) {
 		"a QEMU hangs":            {func(h *fakeHost) { h.undead[101] = true }, "QEMU 101 of guest vm1 has not ended"},
 		"only its first thread":   {func(h *fakeHost) { h.undead[101] = true; h.leaderDies(101, 199) }, "QEMU 101 of guest vm1 has not ended"},
 		"dmsetup hangs":           {func(h *fakeHost) { h.stuck["vg_san-vm2"] = true }, "vg_san-vm2 is not cut off"},
-		"it is suspended":         {func(h *fakeHost) { h.write("1\n", h.sys, "block", "dm-2", "dm", "suspended") }, "vg_san-vm1 is not cut off: it is suspended"},
+		"it is suspended":         {func(h *fakeHost) { h.write("1\n", h.sys, "block", "dm-2", "dm", "suspended") }, "vg_san-vm1 is not isolated: it is suspended"},
 		"devices cannot be told":  {func(h *fakeHost) { require.NoError(h.t, os.RemoveAll(filepath.Join(h.sys, "block"))) }, "cannot list block devices"},
 		"processes cannot either": {func(h *fakeHost) { require.NoError(h.t, os.RemoveAll(h.proc)) }, "cannot list processes"},
 		"a table comes back": {func(h *fakeHost) {

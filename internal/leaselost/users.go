@@ -36,7 +36,7 @@ func (s *Stopper) users(devices []lvm.Device) (qemus []qemu, others []string, er
 		switch {
 		case gone(err):
 		case err != nil:
-			return nil, nil, fmt.Errorf("cannot tell the number of %s: %w", d.Name, err)
+			return nil, nil, fmt.Errorf("cannot read the device number of %s: %w", d.Name, err)
 		default:
 			numbers[strings.TrimSpace(string(data))] = true
 		}
@@ -82,7 +82,7 @@ func (s *Stopper) opens(pid int, numbers map[string]bool) (bool, error) {
 			continue
 		}
 		if err != nil {
-			return false, fmt.Errorf("cannot tell what process %d has open: %w", pid, err)
+			return false, fmt.Errorf("cannot list the open files of process %d: %w", pid, err)
 		}
 		for _, l := range links {
 			link := filepath.Join(fds, l.Name())
@@ -94,7 +94,7 @@ func (s *Stopper) opens(pid int, numbers map[string]bool) (bool, error) {
 		return false, nil // threads share what they have open
 	}
 	if err != nil && !gone(err) {
-		return false, fmt.Errorf("cannot look at process %d: %w", pid, err)
+		return false, fmt.Errorf("cannot inspect process %d: %w", pid, err)
 	}
 	return false, nil
 }

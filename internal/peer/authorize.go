@@ -33,7 +33,7 @@ type Authorization struct {
 func Authorize(ctx context.Context, r run.Runner, self, sshDir, hostKeys string) (Authorization, error) {
 	a := Authorization{Host: self, KeyFile: filepath.Join(sshDir, keyFile), KnownHosts: []string{}}
 	if err := api.CheckHostName(self); err != nil {
-		return a, api.NewError(api.KindBadRequest, fmt.Sprintf("this host cannot be a peer: %v; set our_host_name in /etc/sanlock/sanlock.conf", err))
+		return a, api.NewError(api.KindBadRequest, fmt.Sprintf("this host cannot be a peer: %v; run 'virtlvm setup' to set our_host_name", err))
 	}
 	var err error
 	if a.Created, err = makeKey(ctx, r, a.KeyFile, "virtlvm@"+self); err != nil {
@@ -46,17 +46,17 @@ func Authorize(ctx context.Context, r run.Runner, self, sshDir, hostKeys string)
 	a.AuthorizedKeys = fmt.Sprintf(`command="virtlvm relay --peer %s",restrict %s virtlvm@%s`, self, public, self)
 	files, err := filepath.Glob(filepath.Join(hostKeys, "ssh_host_*_key.pub"))
 	if err != nil {
-		return a, fmt.Errorf("cannot look for the keys of this host: %w", err)
+		return a, fmt.Errorf("cannot list the SSH host keys: %w", err)
 	}
 	slices.Sort(files)
 	for _, file := range files {
 		data, err := os.ReadFile(file)
 		if err != nil {
-			return a, unreadable("cannot read a key of this host", err)
+			return a, unreadable("cannot read an SSH host key", err)
 		}
 		key, err := parsePublic(string(data))
 		if err != nil {
-			return a, fmt.Errorf("cannot read the key of this host in %s: %w", file, err)
+			return a, fmt.Errorf("cannot read the SSH host key %s: %w", file, err)
 		}
 		a.KnownHosts = append(a.KnownHosts, self+" "+key)
 	}
@@ -70,7 +70,7 @@ func makeKey(ctx context.Context, r run.Runner, file, comment string) (bool, err
 		return false, nil
 	}
 	if !errors.Is(err, fs.ErrNotExist) {
-		return false, unreadable("cannot look for the key", err)
+		return false, unreadable("cannot access the key", err)
 	}
 	dir := filepath.Dir(file)
 	// The folder above holds files that everybody may read.
@@ -79,10 +79,10 @@ func makeKey(ctx context.Context, r run.Runner, file, comment string) (bool, err
 		err = os.MkdirAll(dir, 0o700)
 	}
 	if err != nil {
-		return false, unreadable("cannot make the folder of the key", err)
+		return false, unreadable("cannot create the key directory", err)
 	}
 	_, err = r.Run(ctx, run.Cmd{Name: "ssh-keygen", Args: []string{"-q", "-t", "ed25519", "-N", "", "-C", comment, "-f", file}})
-	return err == nil, keygen("cannot make a key", err)
+	return err == nil, keygen("cannot generate a key", err)
 }
 
 // publicKey derives the public key: the file beside the private one may belong to another.
@@ -103,10 +103,10 @@ func publicKey(ctx context.Context, r run.Runner, file string) (string, error) {
 func parsePublic(line string) (string, error) {
 	f := strings.Fields(line)
 	if len(f) < 2 || strings.Contains(strings.TrimSpace(line), "\n") {
-		return "", errors.New("it is not one public key")
+		return "", errors.New("expected exactly one public key")
 	}
 	if _, err := base64.StdEncoding.DecodeString(f[1]); err != nil || strings.ContainsAny(f[0], `",`) {
-		return "", errors.New("it is not a public key")
+		return "", errors.New("invalid public key")
 	}
 	return f[0] + " " + f[1], nil
 }

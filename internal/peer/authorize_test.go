@@ -99,7 +99,7 @@ func TestAuthorizeRefuses(t *testing.T) {
 	fake := runtest.New(t)
 	fake.Expect("ssh-keygen", "-q", "-t", "ed25519", "-N", "", "-C", "virtlvm@kvm-a", "-f", key).Fail(&run.NotFoundError{Name: "ssh-keygen", Err: os.ErrNotExist})
 	_, err = Authorize(t.Context(), fake, "kvm-a", sshDir, hostKeys)
-	require.ErrorContains(t, err, "cannot make a key: install openssh-client")
+	require.ErrorContains(t, err, "cannot generate a key: install openssh-client")
 
 	require.NoError(t, os.WriteFile(key, nil, 0o600))
 	for _, out := range []string{"", "ssh-ed25519", "ssh-ed25519 not!base64", ourKey + "\n" + ourKey, `x",y AAAA`} {
@@ -117,8 +117,8 @@ func TestAuthorizeRefuses(t *testing.T) {
 
 	blocked := filepath.Join(hostKeys, "ssh_config", "ssh")
 	_, err = Authorize(t.Context(), runtest.New(t), "kvm-a", blocked, hostKeys)
-	require.ErrorContains(t, err, "cannot look for the key")
-	refusal(t, unreadable("cannot make the folder of the key", os.ErrPermission), api.KindForbidden, "run this as root")
+	require.ErrorContains(t, err, "cannot access the key")
+	refusal(t, unreadable("cannot create the key directory", os.ErrPermission), api.KindForbidden, "run this as root")
 }
 
 func TestKeysOfTheTestsAreKeys(t *testing.T) {

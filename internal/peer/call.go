@@ -57,7 +57,7 @@ func (p *Peers) Do(ctx context.Context, name, method, path string, in, out any) 
 	var body []byte
 	if in != nil {
 		if body, err = json.Marshal(in); err != nil {
-			return api.NewError(api.KindInternal, fmt.Sprintf("cannot ask %s: %v", name, err))
+			return api.NewError(api.KindInternal, fmt.Sprintf("cannot create the request to %s: %v", name, err))
 		}
 	}
 	answer, err := l.once(ctx, method, path, body)
@@ -73,7 +73,7 @@ func (p *Peers) Do(ctx context.Context, name, method, path string, in, out any) 
 		return nil
 	}
 	if err := json.Unmarshal(answer, out); err != nil {
-		return l.odd(method, fmt.Sprintf("its answer to %s cannot be understood", path))
+		return l.odd(method, fmt.Sprintf("invalid response to %s", path))
 	}
 	return nil
 }
@@ -103,7 +103,7 @@ func (l *link) once(ctx context.Context, method, path string, body []byte) ([]by
 	}
 	req, err := http.NewRequestWithContext(httptrace.WithClientTrace(ctx, trace), method, "http://virtlvmd"+path, content)
 	if err != nil {
-		return nil, api.NewError(api.KindInternal, fmt.Sprintf("cannot ask %s: %v", l.name, err))
+		return nil, api.NewError(api.KindInternal, fmt.Sprintf("cannot create the request to %s: %v", l.name, err))
 	}
 	req.ContentLength = int64(len(body))
 	req.Header.Set("Content-Type", "application/json")
@@ -119,14 +119,14 @@ func (l *link) once(ctx context.Context, method, path string, body []byte) ([]by
 		return nil, err
 	}
 	defer resp.Body.Close()
-	tooLarge := &oddError{fmt.Sprintf("its answer is larger than %d MiB", maxAnswer>>20)}
+	tooLarge := &oddError{fmt.Sprintf("the response is larger than %d MiB", maxAnswer>>20)}
 	if resp.ContentLength > maxAnswer {
 		return nil, tooLarge
 	}
 	data, err := io.ReadAll(io.LimitReader(resp.Body, maxAnswer+1))
 	switch {
 	case err != nil:
-		return nil, fmt.Errorf("its answer broke off: %w", err)
+		return nil, fmt.Errorf("incomplete response: %w", err)
 	case len(data) > maxAnswer:
 		return nil, tooLarge
 	case resp.StatusCode/100 != 2:
@@ -139,7 +139,7 @@ func (l *link) once(ctx context.Context, method, path string, body []byte) ([]by
 func (w where) refusal(status int, data []byte) error {
 	var e api.Error
 	if json.Unmarshal(data, &e) != nil || e.Kind == "" || e.Message == "" {
-		return &oddError{fmt.Sprintf("it answers %d without a reason", status)}
+		return &oddError{fmt.Sprintf("HTTP status %d without an error message", status)}
 	}
 	if !kindForm.MatchString(string(e.Kind)) {
 		e.Kind = api.KindInternal
@@ -176,16 +176,16 @@ func (l *link) explain(ctx context.Context, method string, err error) error {
 	case errors.As(err, &odd):
 		return l.odd(method, odd.what)
 	}
-	why := "the connection broke off"
+	why := "the connection was lost"
 	switch {
 	case errors.Is(ctx.Err(), context.DeadlineExceeded):
-		why = "no answer in time"
+		why = "timed out waiting for a response"
 	case ctx.Err() != nil:
-		why = "the answer was not waited for"
+		why = "the request was cancelled"
 	case strings.Contains(err.Error(), "malformed HTTP"):
-		why = "what answers is not virtlvmd"
+		why = "the remote service is not virtlvmd"
 	}
-	why += fmt.Sprintf("; try `virtlvm peer test %s`", l.name)
+	why += fmt.Sprintf("; run 'virtlvm peer test %s'", l.name)
 	if errors.Is(err, errUnsent) {
 		return api.WrapError(api.KindUnreachable, fmt.Sprintf("cannot reach %s: %s", l.name, why), err)
 	}
@@ -194,14 +194,14 @@ func (l *link) explain(ctx context.Context, method string, err error) error {
 
 // odd is an answer that tells nothing.
 func (l *link) odd(method, what string) error {
-	return l.lost(method, what+"; compare `virtlvm version` on both hosts", nil)
+	return l.lost(method, what+"; compare 'virtlvm version' on both hosts", nil)
 }
 
 // lost is a request that has left and whose answer is not known: a question can simply be
 // asked again, anything else may have been done.
 func (l *link) lost(method, why string, cause error) error {
 	if method == http.MethodGet {
-		return api.WrapError(api.KindUnreachable, fmt.Sprintf("%s cannot be asked: %s", l.name, why), cause)
+		return api.WrapError(api.KindUnreachable, fmt.Sprintf("cannot query %s: %s", l.name, why), cause)
 	}
-	return api.WrapError(api.KindUnknown, fmt.Sprintf("%s may or may not have done it: %s", l.name, why), cause)
+	return api.WrapError(api.KindUnknown, fmt.Sprintf("the outcome of the request to %s is unknown: %s", l.name, why), cause)
 }

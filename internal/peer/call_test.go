@@ -66,45 +66,45 @@ func TestCutConnections(t *testing.T) {
 		act  act
 		text string
 	}{
-		"in the headers": {func(_ net.Conn, r *bufio.Reader) { _, _ = r.ReadString('\n') }, "the connection broke off"},
+		"in the headers": {func(_ net.Conn, r *bufio.Reader) { _, _ = r.ReadString('\n') }, "the connection was lost"},
 		"in the body": {func(_ net.Conn, r *bufio.Reader) {
 			if req, err := http.ReadRequest(r); err == nil {
 				_, _ = req.Body.Read(make([]byte, 100))
 			}
-		}, "the connection broke off"},
-		"after the request": {func(_ net.Conn, r *bufio.Reader) { readAll(r) }, "the connection broke off"},
+		}, "the connection was lost"},
+		"after the request": {func(_ net.Conn, r *bufio.Reader) { readAll(r) }, "the connection was lost"},
 		"in the answer's headers": {func(conn net.Conn, r *bufio.Reader) {
 			readAll(r)
 			_, _ = io.WriteString(conn, "HTTP/1.1 200 OK\r\nContent-Le")
-		}, "the connection broke off"},
+		}, "the connection was lost"},
 		"in the answer's body": {func(conn net.Conn, r *bufio.Reader) {
 			readAll(r)
 			_, _ = io.WriteString(conn, "HTTP/1.1 200 OK\r\nContent-Length: 10\r\n\r\n{\"tex")
-		}, "the connection broke off"},
+		}, "the connection was lost"},
 		"in a chunk": {func(conn net.Conn, r *bufio.Reader) {
 			readAll(r)
 			_, _ = io.WriteString(conn, "HTTP/1.1 200 OK\r\nTransfer-Encoding: chunked\r\n\r\n5\r\n{\"tex\r\n")
-		}, "the connection broke off"},
+		}, "the connection was lost"},
 		"by garbage": {func(conn net.Conn, r *bufio.Reader) {
 			readAll(r)
 			_, _ = io.WriteString(conn, "kvm-b login: \r\n")
-		}, "what answers is not virtlvmd"},
+		}, "the remote service is not virtlvmd"},
 		"by a second relay's line": {func(conn net.Conn, r *bufio.Reader) {
 			readAll(r)
 			_, _ = io.WriteString(conn, "virtlvm-relay 1.0\nHTTP/1.1 200 OK\r\nContent-Length: 2\r\n\r\n{}")
-		}, "what answers is not virtlvmd"},
+		}, "the remote service is not virtlvmd"},
 		"by an answer without JSON": {func(conn net.Conn, r *bufio.Reader) {
 			readAll(r)
 			_, _ = io.WriteString(conn, "HTTP/1.1 200 OK\r\nContent-Length: 5\r\n\r\nhello")
-		}, "its answer to /v1/peer/x cannot be understood"},
+		}, "invalid response to /v1/peer/x"},
 		"by a refusal without a reason": {func(conn net.Conn, r *bufio.Reader) {
 			readAll(r)
 			_, _ = io.WriteString(conn, "HTTP/1.1 502 Bad Gateway\r\nContent-Length: 5\r\n\r\n<html")
-		}, "it answers 502 without a reason"},
+		}, "HTTP status 502 without an error message"},
 		"by a huge answer": {func(conn net.Conn, r *bufio.Reader) {
 			readAll(r)
 			_, _ = fmt.Fprintf(conn, "HTTP/1.1 200 OK\r\nContent-Length: %d\r\n\r\n{", 1<<40)
-		}, "its answer is larger than 4 MiB"},
+		}, "the response is larger than 4 MiB"},
 		"by an endless answer": {func(conn net.Conn, r *bufio.Reader) {
 			readAll(r)
 			_, _ = io.WriteString(conn, "HTTP/1.1 200 OK\r\nConnection: close\r\n\r\n")
@@ -114,7 +114,7 @@ func TestCutConnections(t *testing.T) {
 					return
 				}
 			}
-		}, "its answer is larger than 4 MiB"},
+		}, "the response is larger than 4 MiB"},
 		"by endless headers": {func(conn net.Conn, r *bufio.Reader) {
 			readAll(r)
 			_, _ = io.WriteString(conn, "HTTP/1.1 200 OK\r\n")
@@ -123,17 +123,17 @@ func TestCutConnections(t *testing.T) {
 					return
 				}
 			}
-		}, "the connection broke off"},
+		}, "the connection was lost"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			h := newHost(t, func(_ int, conn net.Conn, r *bufio.Reader) { tt.act(conn, r) })
 			p := knowing(t, h)
 			err := p.Do(t.Context(), "kvm-b", http.MethodPost, "/v1/peer/x", message{Text: strings.Repeat("x", 1<<20)}, &message{})
-			refusal(t, err, api.KindUnknown, "kvm-b may or may not have done it: "+tt.text)
+			refusal(t, err, api.KindUnknown, "the outcome of the request to kvm-b is unknown: "+tt.text)
 			assert.EqualValues(t, 1, h.opened.Load(), "it is not tried again")
 
 			err = p.Do(t.Context(), "kvm-b", http.MethodGet, "/v1/peer/x", nil, &message{})
-			refusal(t, err, api.KindUnreachable, "kvm-b cannot be asked: "+tt.text)
+			refusal(t, err, api.KindUnreachable, "cannot query kvm-b: "+tt.text)
 		})
 	}
 }
@@ -154,7 +154,7 @@ func TestNoAnswerInTime(t *testing.T) {
 	defer cancel()
 	began := time.Now()
 	err := p.Do(ctx, "kvm-b", http.MethodPost, "/v1/peer/x", message{}, nil)
-	refusal(t, err, api.KindUnknown, "kvm-b may or may not have done it: no answer in time; try `virtlvm peer test kvm-b`")
+	refusal(t, err, api.KindUnknown, "the outcome of the request to kvm-b is unknown: timed out waiting for a response; run 'virtlvm peer test kvm-b'")
 	require.ErrorIs(t, err, context.DeadlineExceeded)
 	assert.Less(t, time.Since(began), patience)
 	require.NoError(t, post(t, p), "the next call has a connection of its own")
@@ -162,14 +162,14 @@ func TestNoAnswerInTime(t *testing.T) {
 	ctx, cancel = context.WithCancel(t.Context())
 	cancel()
 	err = p.Do(ctx, "kvm-b", http.MethodPost, "/v1/peer/x", message{}, nil)
-	refusal(t, err, api.KindUnreachable, "cannot reach kvm-b: the answer was not waited for")
+	refusal(t, err, api.KindUnreachable, "cannot reach kvm-b: the request was cancelled")
 }
 
 func TestDeadlineOfTheConfiguration(t *testing.T) {
 	h := newHost(t, func(_ int, _ net.Conn, r *bufio.Reader) { _, _ = io.Copy(io.Discard, r) })
 	cfg := settings(map[string]string{"kvm-b": "unix://" + h.socket})
 	cfg.CallTimeout = time.Second
-	refusal(t, post(t, peersOf(t, cfg)), api.KindUnknown, "no answer in time")
+	refusal(t, post(t, peersOf(t, cfg)), api.KindUnknown, "timed out waiting for a response")
 }
 
 func TestTheOtherHostRefuses(t *testing.T) {
@@ -246,7 +246,7 @@ func TestUnsentIsTriedOnce(t *testing.T) {
 		if dead == 1 {
 			require.NoError(t, err)
 		} else {
-			refusal(t, err, api.KindUnreachable, "cannot reach kvm-b: the connection broke off; try `virtlvm peer test kvm-b`")
+			refusal(t, err, api.KindUnreachable, "cannot reach kvm-b: the connection was lost; run 'virtlvm peer test kvm-b'")
 		}
 	}
 }

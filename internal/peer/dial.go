@@ -38,7 +38,7 @@ func (w where) dial(ctx context.Context) (net.Conn, api.Version, error) {
 		err = w.noVersion(ctx, err)
 	}
 	if err == nil && !stop() {
-		err = w.unreachable("no answer in time", nil)
+		err = w.unreachable("timed out waiting for a response", nil)
 	}
 	if err != nil {
 		_ = conn.Close() // of no use
@@ -75,7 +75,7 @@ func (w where) openSocket(ctx context.Context) (net.Conn, error) {
 	case err == nil:
 		return conn, nil
 	case errors.Is(err, fs.ErrNotExist), errors.Is(err, syscall.ECONNREFUSED):
-		return nil, w.unreachable("virtlvmd does not run there", err)
+		return nil, w.unreachable("virtlvmd is not running on that host", err)
 	}
 	return nil, w.unreachable(err.Error(), err)
 }
@@ -104,10 +104,10 @@ func (w where) ask(conn net.Conn) (api.Version, error) {
 		return v, w.refusal(resp.StatusCode, data)
 	}
 	if err := json.Unmarshal(data, &v); err != nil {
-		return v, &oddError{"its version cannot be understood"}
+		return v, &oddError{"invalid version response"}
 	}
 	if r.Buffered() > 0 || resp.Close {
-		return v, &oddError{"it says more than it was asked, or hangs up"}
+		return v, &oddError{"unexpected data or disconnect after the version response"}
 	}
 	return v, nil
 }
@@ -117,29 +117,33 @@ func (w where) noVersion(ctx context.Context, err error) error {
 	var remote *RemoteError
 	switch {
 	case errors.As(err, &remote):
-		return api.WrapError(api.KindUnreachable, fmt.Sprintf("cannot reach %s: it refuses: %s", w.name, remote.Err.Message), nil)
+		return api.WrapError(api.KindUnreachable, fmt.Sprintf("cannot reach %s: request rejected: %s", w.name, remote.Err.Message), nil)
 	case ctx.Err() != nil:
-		return w.unreachable("no answer in time; see `systemctl status virtlvmd` there", err)
+		return w.unreachable("timed out waiting for a response; see 'systemctl status virtlvmd' on that host", err)
 	}
 	var odd *oddError
 	if errors.As(err, &odd) {
-		return w.unreachable(odd.what+"; what answers there is not virtlvmd", err)
+		return w.unreachable(odd.what+"; the remote service is not virtlvmd", err)
 	}
-	return w.unreachable("virtlvmd there does not answer; see `systemctl status virtlvmd` there", err)
+	return w.unreachable("virtlvmd is not responding; see 'systemctl status virtlvmd' on that host", err)
 }
 
 // judge compares versions and names.
 func (w where) judge(v api.Version) error {
 	switch {
 	case !api.Compatible(v.ProtocolMajor, v.ProtocolMinor):
-		return api.NewError(api.KindUnsupported, fmt.Sprintf("cannot speak with %s: virtlvmd there (%s) speaks protocol %d.%d, this host %d.%d; bring both to the same release",
+		return api.NewError(api.KindUnsupported, fmt.Sprintf("%s runs virtlvmd %s with protocol %d.%d, but this host uses "+
+			"%d.%d; install the same release on both hosts",
 			w.name, tidy(v.Version), v.ProtocolMajor, v.ProtocolMinor, api.ProtocolMajor, api.ProtocolMinor))
 	case v.Host != w.name:
-		return api.NewError(api.KindForbidden, fmt.Sprintf("refused: %s (%s) answers as %s; correct [peers] hosts in virtlvm.toml, or the name of that host", w.name, w.target, named(v.Host)))
+		return api.NewError(api.KindForbidden, fmt.Sprintf("%s (%s) identifies itself as %s; correct peers.hosts in "+
+			"virtlvm.toml, or the name of that host", w.name, w.target, named(v.Host)))
 	case v.Peer == "":
-		return api.NewError(api.KindForbidden, fmt.Sprintf("refused: %s does not take us for a peer; its authorized_keys must say command=\"virtlvm relay --peer %s\", see `virtlvm peer authorize`", w.name, w.self))
+		return api.NewError(api.KindForbidden, fmt.Sprintf("%s does not recognize this host as a peer; its authorized_keys must "+
+			"contain command=\"virtlvm relay --peer %s\" (see 'virtlvm peer authorize')", w.name, w.self))
 	case v.Peer != w.self:
-		return api.NewError(api.KindForbidden, fmt.Sprintf("refused: %s knows this host, %s, as %s; correct --peer in the authorized_keys there, see `virtlvm peer authorize`", w.name, w.self, named(v.Peer)))
+		return api.NewError(api.KindForbidden, fmt.Sprintf("%s identifies this host (%s) as %s; correct --peer in its "+
+			"authorized_keys (see 'virtlvm peer authorize')", w.name, w.self, named(v.Peer)))
 	}
 	return nil
 }
@@ -147,7 +151,7 @@ func (w where) judge(v api.Version) error {
 // named quotes a name that is none.
 func named(s string) string {
 	if s == "" {
-		return "a host without a name"
+		return "an unnamed host"
 	}
 	if api.CheckHostName(s) != nil {
 		return fmt.Sprintf("%q", tidy(s))

@@ -34,7 +34,7 @@ func TestVersionsAndNames(t *testing.T) {
 		"another host":   {func(v *api.Version) { v.Host = "kvm-c" }, api.KindForbidden, "refused: kvm-b (unix://"},
 		"says":           {func(v *api.Version) { v.Host = "kvm-c" }, api.KindForbidden, "answers as kvm-c; correct [peers] hosts"},
 		"odd host":       {func(v *api.Version) { v.Host = "a\nb" }, api.KindForbidden, `answers as "a b"`},
-		"no host":        {func(v *api.Version) { v.Host = "" }, api.KindForbidden, "answers as a host without a name"},
+		"no host":        {func(v *api.Version) { v.Host = "" }, api.KindForbidden, "answers as an unnamed host"},
 		"case differs":   {func(v *api.Version) { v.Host = "KVM-B" }, api.KindForbidden, "answers as KVM-B"},
 		"not as a peer":  {func(v *api.Version) { v.Peer = "" }, api.KindForbidden, `authorized_keys must say command="virtlvm relay --peer kvm-a"`},
 		"as another one": {func(v *api.Version) { v.Peer = "kvm-x" }, api.KindForbidden, "kvm-b knows this host, kvm-a, as kvm-x; correct --peer"},
@@ -91,13 +91,13 @@ func TestGarbageForAVersion(t *testing.T) {
 		hold   bool
 		text   string
 	}{
-		"hangs up":      {"", false, "virtlvmd there does not answer; see `systemctl status virtlvmd` there"},
-		"says nothing":  {"", true, "no answer in time"},
+		"hangs up":      {"", false, "virtlvmd is not responding; see 'systemctl status virtlvmd' on that host"},
+		"says nothing":  {"", true, "timed out waiting for a response"},
 		"not HTTP":      {"SSH-2.0-OpenSSH_9.2\r\n", true, "virtlvmd there does not answer"},
-		"not JSON":      {"HTTP/1.1 200 OK\r\nContent-Length: 2\r\n\r\nhi", true, "its version cannot be understood; what answers there is not virtlvmd"},
+		"not JSON":      {"HTTP/1.1 200 OK\r\nContent-Length: 2\r\n\r\nhi", true, "invalid version response; the remote service is not virtlvmd"},
 		"too much":      {"HTTP/1.1 200 OK\r\nContent-Length: 2\r\n\r\n{}HTTP/1.1 200 OK\r\n", true, "it says more than it was asked"},
 		"too large":     {fmt.Sprintf("HTTP/1.1 200 OK\r\nContent-Length: %d\r\n\r\n%070000d", 70_000, 0), true, "virtlvmd there does not answer"},
-		"a web server":  {"HTTP/1.1 400 Bad Request\r\nContent-Length: 5\r\n\r\nhello", true, "it answers 400 without a reason; what answers there is not virtlvmd"},
+		"a web server":  {"HTTP/1.1 400 Bad Request\r\nContent-Length: 5\r\n\r\nhello", true, "HTTP status 400 without an error message; the remote service is not virtlvmd"},
 		"refuses us":    {"HTTP/1.1 403 x\r\nContent-Length: 46\r\n\r\n" + `{"kind":"forbidden","message":"kvm-a, go\nno"}`, true, "it refuses: kvm-a, go no"},
 		"one and close": {"HTTP/1.1 200 OK\r\nConnection: close\r\nContent-Length: 2\r\n\r\n{}", true, "or hangs up"},
 	} {
@@ -115,13 +115,13 @@ func TestNoDaemonThere(t *testing.T) {
 	for name, socket := range map[string]string{"no socket": "/none", "no directory": "/none/x"} {
 		t.Run(name, func(t *testing.T) {
 			p := peersOf(t, settings(map[string]string{"kvm-b": "unix://" + dir + socket}))
-			refusal(t, post(t, p), api.KindUnreachable, "cannot reach kvm-b: virtlvmd does not run there")
+			refusal(t, post(t, p), api.KindUnreachable, "cannot reach kvm-b: virtlvmd is not running on that host")
 		})
 	}
 	plain := filepath.Join(dir, "plain")
 	require.NoError(t, os.WriteFile(plain, nil, 0o600))
 	p := peersOf(t, settings(map[string]string{"kvm-b": "unix://" + plain}))
-	refusal(t, post(t, p), api.KindUnreachable, "virtlvmd does not run there")
+	refusal(t, post(t, p), api.KindUnreachable, "virtlvmd is not running on that host")
 }
 
 // daemon is the real server of kvm-b on a peer socket.
@@ -166,5 +166,5 @@ func TestProbeFails(t *testing.T) {
 	ctx, cancel := context.WithTimeout(t.Context(), 100*time.Millisecond)
 	defer cancel()
 	_, err = knowing(t, hangs).Probe(ctx, "kvm-b")
-	refusal(t, err, api.KindUnreachable, "no answer in time")
+	refusal(t, err, api.KindUnreachable, "timed out waiting for a response")
 }

@@ -102,7 +102,7 @@ func (p *Peers) List(ctx context.Context) ([]api.Peer, error) {
 func (p *Peers) Names(ctx context.Context) []string {
 	peers, err := p.List(ctx)
 	if err != nil {
-		p.Log.Warn("not all peers are known", "err", err)
+		p.Log.Warn("the peer list is incomplete", "err", err)
 	}
 	names := make([]string, len(peers))
 	for i, peer := range peers {
@@ -131,20 +131,21 @@ func (p *Peers) target(name string, cfg Config) (api.Target, error) {
 	}
 	switch self := p.Self(); {
 	case self == "" || api.CheckHostName(self) != nil:
-		return api.Target{}, api.NewError(api.KindUnreachable, fmt.Sprintf("cannot reach %s: this host has no name of its own (%q); set our_host_name in /etc/sanlock/sanlock.conf", name, self))
+		return api.Target{}, api.NewError(api.KindUnreachable, fmt.Sprintf("cannot reach %s: this host has no valid name (%q); "+
+			"run 'virtlvm setup' to set our_host_name", name, self))
 	case self == name:
 		return api.Target{}, api.NewError(api.KindBadRequest, "cannot reach "+name+" as a peer: it is this host")
 	}
 	url, listed := cfg.Hosts[name]
 	if !listed {
 		if !cfg.Discover {
-			return api.Target{}, api.NewError(api.KindNotFound, fmt.Sprintf("%s is no peer: list it in [peers] hosts of virtlvm.toml", name))
+			return api.Target{}, api.NewError(api.KindNotFound, fmt.Sprintf("%s is not a peer; add it to peers.hosts in virtlvm.toml", name))
 		}
 		url = DiscoveredURL(name)
 	}
 	target, err := api.ParseTarget(url)
 	if err != nil {
-		return api.Target{}, api.NewError(api.KindBadRequest, fmt.Sprintf("cannot reach %s: %v; correct [peers] hosts in virtlvm.toml", name, err))
+		return api.Target{}, api.NewError(api.KindBadRequest, fmt.Sprintf("cannot reach %s: %v; correct peers.hosts in virtlvm.toml", name, err))
 	}
 	return target, nil
 }

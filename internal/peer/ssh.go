@@ -75,27 +75,27 @@ func (w where) fix(e *relay.DialError) string {
 	address := strings.TrimPrefix(w.target.String(), "ssh://")
 	switch e.Failure {
 	case relay.HostKeyUnknown:
-		return fmt.Sprintf("run `virtlvm peer authorize` on %s and put its host key into %s here", w.name, filepath.Join(w.sshDir, hostsFile))
+		return fmt.Sprintf("run 'virtlvm peer authorize' on %s and add its host key to %s on this host", w.name, filepath.Join(w.sshDir, hostsFile))
 	case relay.PermissionDenied:
-		return fmt.Sprintf("run `virtlvm peer authorize` here and put the key into the authorized_keys of %s", address)
+		return fmt.Sprintf("run 'virtlvm peer authorize' on this host and add the key to the authorized_keys of %s", address)
 	case relay.KeyUnprotected:
-		return "run `chmod 600 " + filepath.Join(w.sshDir, keyFile) + "`"
+		return "run 'chmod 600 " + filepath.Join(w.sshDir, keyFile) + "'"
 	case relay.NameUnknown:
 		if defaultName.MatchString(w.name) {
 			return "set our_host_name in /etc/sanlock/sanlock.conf on that host"
 		}
-		return "put it into DNS or /etc/hosts, or its address into [peers] hosts of virtlvm.toml"
+		return "add the name to DNS or /etc/hosts, or set its address in peers.hosts in virtlvm.toml"
 	case relay.ConnRefused:
-		return "start sshd there, or put its port into [peers] hosts of virtlvm.toml"
+		return "start sshd on that host, or set its port in peers.hosts in virtlvm.toml"
 	case relay.RelayRefused:
 		if e.Kind == api.KindForbidden {
 			root := w.target
 			root.User = "root"
-			return "log in there as root: " + root.String() + " in [peers] hosts of virtlvm.toml"
+			return "connect as root: set " + root.String() + " in peers.hosts in virtlvm.toml"
 		}
-		return "run `systemctl start virtlvmd-peer.socket virtlvmd.service` there"
+		return "run 'systemctl start virtlvmd-peer.socket virtlvmd.service' on that host"
 	case relay.Noise, relay.NoRelay, relay.TimedOut:
-		return "see what a login as " + address + " prints, and the forced command in its authorized_keys"
+		return "check the login output of " + address + " and the forced command in its authorized_keys"
 	}
 	return e.Fix(w.target)
 }

@@ -73,21 +73,21 @@ func TestForcedCommandWithoutPeer(t *testing.T) {
 func TestEachFailureOfSSHNamesTheFix(t *testing.T) {
 	const dir = "/nonexistent/ssh"
 	want := map[string]string{
-		"host key unknown":            "cannot reach kvm-b: no host key is known here for [kvm-b]:2222; run `virtlvm peer authorize` on kvm-b and put its host key into " + dir + "/known_hosts here",
-		"host key unknown, not asked": "cannot reach kvm-b: its host key is not known here; run `virtlvm peer authorize` on kvm-b and put its host key into " + dir + "/known_hosts here",
-		"host key changed":            "cannot reach kvm-b: its host key is not the one in /etc/virtlvm/ssh/known_hosts:1; if that host was installed anew, replace the old key; else somebody stands between",
-		"permission denied":           "cannot reach kvm-b: it does not let us in: no key of ours is accepted; run `virtlvm peer authorize` here and put the key into the authorized_keys of root@kvm-b",
-		"key unprotected":             "cannot reach kvm-b: the private key can be read by others, so ssh ignores it; run `chmod 600 " + dir + "/id_ed25519`",
-		"name unknown":                "cannot reach kvm-b: its name does not resolve; put it into DNS or /etc/hosts, or its address into [peers] hosts of virtlvm.toml",
-		"connection refused":          "cannot reach kvm-b: no ssh server listens there; start sshd there, or put its port into [peers] hosts of virtlvm.toml",
-		"no route":                    "cannot reach kvm-b: there is no route to it; see whether the host and the network between are up",
-		"connect timeout":             "cannot reach kvm-b: it does not answer; see whether the host and the network between are up",
-		"keepalive":                   "cannot reach kvm-b: it does not answer; see whether the host and the network between are up",
-		"closed":                      "cannot reach kvm-b: it broke off the connection: Connection closed by 10.0.0.2 port 22; see the journal of sshd there",
-		"not ssh":                     "cannot reach kvm-b: what listens there is no ssh server; check host and port",
-		"command missing":             "cannot reach kvm-b: virtlvm is not installed there; install it",
-		"command old":                 "cannot reach kvm-b: the virtlvm there is too old: it has no relay; bring both hosts to the same release",
-		"silent end":                  "cannot reach kvm-b: ssh ended without a word (exit code 1); see what a login as root@kvm-b prints, and the forced command in its authorized_keys",
+		"host key unknown":            "cannot reach kvm-b: no SSH host key is known for [kvm-b]:2222; run `virtlvm peer authorize` on kvm-b and put its host key into " + dir + "/known_hosts here",
+		"host key unknown, not asked": "cannot reach kvm-b: unknown SSH host key; run `virtlvm peer authorize` on kvm-b and put its host key into " + dir + "/known_hosts here",
+		"host key changed":            "cannot reach kvm-b: the SSH host key does not match /etc/virtlvm/ssh/known_hosts:1; if the host was reinstalled, replace the old key; otherwise the connection may be intercepted",
+		"permission denied":           "cannot reach kvm-b: SSH public key authentication failed; run 'virtlvm peer authorize' on this host and add the key to the authorized_keys of root@kvm-b",
+		"key unprotected":             "cannot reach kvm-b: ssh ignores the private key because other users can read it; run 'chmod 600 " + dir + "/id_ed25519`",
+		"name unknown":                "cannot reach kvm-b: cannot resolve the host name; add the name to DNS or /etc/hosts, or set its address in peers.hosts in virtlvm.toml",
+		"connection refused":          "cannot reach kvm-b: SSH connection refused; start sshd on that host, or set its port in peers.hosts in virtlvm.toml",
+		"no route":                    "cannot reach kvm-b: no route to host; check that the host and the network are up",
+		"connect timeout":             "cannot reach kvm-b: the connection timed out; check that the host and the network are up",
+		"keepalive":                   "cannot reach kvm-b: the connection timed out; check that the host and the network are up",
+		"closed":                      "cannot reach kvm-b: the remote host closed the connection: Connection closed by 10.0.0.2 port 22; see the sshd log on that host",
+		"not ssh":                     "cannot reach kvm-b: the remote service is not an SSH server; check the host name and port",
+		"command missing":             "cannot reach kvm-b: virtlvm is not installed on that host; install it",
+		"command old":                 "cannot reach kvm-b: virtlvm on that host is too old and has no relay command; install the same release on both hosts",
+		"silent end":                  "cannot reach kvm-b: ssh exited without output (exit code 1); check the login output of root@kvm-b and the forced command in its authorized_keys",
 	}
 	ssh := relaytest.FakeSSH(t, "exit 1")
 	for _, f := range relaytest.Failures() {
@@ -107,13 +107,13 @@ func TestEachFailureOfSSHNamesTheFix(t *testing.T) {
 	}
 	assert.Empty(t, want)
 
-	ssh.Becomes("echo 'virtlvm-relay-error unreachable virtlvmd does not run: there is no /run/virtlvm/peer.sock'; exit 3")
-	require.EqualError(t, post(t, peersOf(t, settings(nil))), "cannot reach kvm-b: virtlvmd does not run: there is no /run/virtlvm/peer.sock; run `systemctl start virtlvmd-peer.socket virtlvmd.service` there")
+	ssh.Becomes("echo 'virtlvm-relay-error unreachable virtlvmd is not running: cannot find /run/virtlvm/peer.sock'; exit 3")
+	require.EqualError(t, post(t, peersOf(t, settings(nil))), "cannot reach kvm-b: virtlvmd is not running: cannot find /run/virtlvm/peer.sock; run 'systemctl start virtlvmd-peer.socket virtlvmd.service' on that host")
 	ssh.Becomes("echo 'virtlvm-relay-error forbidden may not open /run/virtlvm/peer.sock'; exit 8")
 	err := post(t, peersOf(t, settings(map[string]string{"kvm-b": "ssh://admin@10.0.0.2:2222"})))
-	require.EqualError(t, err, "cannot reach kvm-b: may not open /run/virtlvm/peer.sock; log in there as root: ssh://root@10.0.0.2:2222 in [peers] hosts of virtlvm.toml")
+	require.EqualError(t, err, "cannot reach kvm-b: may not open /run/virtlvm/peer.sock; connect as root: set ssh://root@10.0.0.2:2222 in peers.hosts in virtlvm.toml")
 	ssh.Becomes("echo virtlvm-relay 3.0; sleep 60")
-	refusal(t, post(t, peersOf(t, settings(nil))), api.KindUnsupported, "virtlvm there speaks protocol 3.0, this one 1.0; bring both hosts to the same release")
+	refusal(t, post(t, peersOf(t, settings(nil))), api.KindUnsupported, "the remote host uses protocol 3.0, but this host uses 1.0; install the same release on both hosts")
 
 	ssh.Becomes("echo 'ssh: Could not resolve hostname x: Name or service not known' >&2; exit 255")
 	const random = "f0d4e1a2-0b1c-4d2e-8f3a-5b6c7d8e9f00.kvm-b"
@@ -145,7 +145,7 @@ func TestSSHDiesWhileAsked(t *testing.T) {
 	relaytest.FakeSSH(t, `echo virtlvm-relay 1.0; read -r line; read -r line; read -r line; read -r line
 body='{"version":"1","commit":"c","schema":1,"protocol_major":1,"protocol_minor":0,"host":"kvm-b","peer":"kvm-a"}'
 printf 'HTTP/1.1 200 OK\r\nContent-Length: %d\r\n\r\n%s' ${#body} "$body"; read -r line; kill -9 $$`)
-	refusal(t, post(t, peersOf(t, settings(nil))), api.KindUnknown, "kvm-b may or may not have done it: the connection broke off")
+	refusal(t, post(t, peersOf(t, settings(nil))), api.KindUnknown, "the outcome of the request to kvm-b is unknown: the connection was lost")
 }
 
 func TestNoSSHHere(t *testing.T) {

@@ -46,11 +46,11 @@ func Start(cmd Command) (*Conn, error) {
 	}
 	theirIn, in, err := os.Pipe()
 	if err != nil {
-		return nil, fmt.Errorf("cannot make a pipe: %w", err)
+		return nil, fmt.Errorf("cannot create a pipe: %w", err)
 	}
 	out, theirOut, err := os.Pipe()
 	if err != nil {
-		return nil, errors.Join(fmt.Errorf("cannot make a pipe: %w", err), theirIn.Close(), in.Close())
+		return nil, errors.Join(fmt.Errorf("cannot create a pipe: %w", err), theirIn.Close(), in.Close())
 	}
 	child := &exec.Cmd{
 		Path: path, Args: append([]string{cmd.Name}, cmd.Args...), Env: cmd.Env,

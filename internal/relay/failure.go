@@ -124,50 +124,50 @@ func (e *DialError) Error() string {
 		return e.Detail
 	case HostKeyUnknown:
 		if e.Detail != "" {
-			return "no host key is known here for " + e.Detail
+			return "no SSH host key is known for " + e.Detail
 		}
-		return "its host key is not known here"
+		return "unknown SSH host key"
 	case HostKeyChanged:
 		if e.Detail != "" {
-			return "its host key is not the one in " + e.Detail
+			return "the SSH host key does not match " + e.Detail
 		}
-		return "its host key is not the one known here"
+		return "the SSH host key has changed"
 	case PermissionDenied:
-		return "it does not let us in: no key of ours is accepted"
+		return "SSH public key authentication failed"
 	case KeyUnprotected:
-		return "the private key can be read by others, so ssh ignores it"
+		return "ssh ignores the private key because other users can read it"
 	case NameUnknown:
-		return "its name does not resolve"
+		return "cannot resolve the host name"
 	case ConnRefused:
-		return "no ssh server listens there"
+		return "SSH connection refused"
 	case NoRoute:
-		return "there is no route to it"
+		return "no route to host"
 	case Silent:
-		return "it does not answer"
+		return "the connection timed out"
 	case Lost:
-		return "it broke off the connection: " + oneLine(lastLine(e.Stderr))
+		return "the remote host closed the connection: " + oneLine(lastLine(e.Stderr))
 	case NotSSH:
-		return "what listens there is no ssh server"
+		return "the remote service is not an SSH server"
 	case CommandMissing:
-		return "virtlvm is not installed there"
+		return "virtlvm is not installed on that host"
 	case CommandOld:
-		return "the virtlvm there is too old: it has no relay"
+		return "virtlvm on that host is too old and has no relay command"
 	case RelayRefused:
 		return e.Detail
 	case WrongVersion:
-		return fmt.Sprintf("virtlvm there speaks protocol %s, this one %d.%d", e.Detail, api.ProtocolMajor, api.ProtocolMinor)
+		return fmt.Sprintf("the remote host uses protocol %s, but this host uses %d.%d", e.Detail, api.ProtocolMajor, api.ProtocolMinor)
 	case Noise:
-		return "something else than a relay answers: " + e.Detail
+		return "unexpected output instead of the relay greeting: " + e.Detail
 	case TimedOut:
 		if e.Detail != "" {
-			return "it logs in, but no relay answers in time, only " + e.Detail
+			return "timed out waiting for the relay after login; received " + e.Detail
 		}
-		return "no relay answers in time"
+		return "timed out waiting for the relay"
 	}
 	if e.Detail == "" {
-		return fmt.Sprintf("%s ended without a word (exit code %d)", e.Program, e.ExitCode)
+		return fmt.Sprintf("%s exited without output (exit code %d)", e.Program, e.ExitCode)
 	}
-	return fmt.Sprintf("no relay was started (exit code %d): %s", e.ExitCode, e.Detail)
+	return fmt.Sprintf("the relay did not start (exit code %d): %s", e.ExitCode, e.Detail)
 }
 
 // ErrorKind is the kind for programs: unreachable, but for a relay's own verdict and an

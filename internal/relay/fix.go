@@ -17,35 +17,35 @@ func (e *DialError) Fix(t api.Target) string {
 	case NotInstalled:
 		return "install openssh-client"
 	case HostKeyUnknown:
-		return "run `ssh " + host + "` once by hand and compare the key"
+		return "run 'ssh " + host + "' once and verify the fingerprint"
 	case HostKeyChanged:
-		return "if that host was installed anew, replace the old key; else somebody stands between"
+		return "if the host was reinstalled, replace the old key; otherwise the connection may be intercepted"
 	case PermissionDenied:
-		return "put your public key into the authorized_keys there (a key with a passphrase needs an agent)"
+		return "add your public key to authorized_keys on that host (a key with a passphrase needs ssh-agent)"
 	case KeyUnprotected:
-		return "take its permissions from group and others with chmod"
+		return "run 'chmod 600' on the key file"
 	case NameUnknown:
-		return "check the name, or put it into DNS or /etc/hosts"
+		return "check the name, or add it to DNS or /etc/hosts"
 	case ConnRefused:
 		t.Port = 0
-		return "start sshd there, or name its port: " + t.String() + ":PORT"
+		return "start sshd on that host, or specify its port: " + t.String() + ":PORT"
 	case NoRoute, Silent:
-		return "see whether the host and the network between are up"
+		return "check that the host and the network are up"
 	case Lost:
-		return "see the journal of sshd there"
+		return "see the sshd log on that host"
 	case NotSSH:
-		return "check host and port"
+		return "check the host name and port"
 	case CommandMissing:
 		return "install it"
 	case CommandOld, WrongVersion:
-		return "bring both hosts to the same release"
+		return "install the same release on both hosts"
 	case RelayRefused:
 		if e.Kind == api.KindForbidden {
-			return "log in there as root or as a member of the group virtlvm"
+			return "log in as root or as a member of the virtlvm group"
 		}
-		return "run `systemctl start virtlvmd.socket virtlvmd.service` there"
+		return "run 'systemctl start virtlvmd.socket virtlvmd.service' on that host"
 	case Noise, NoRelay, TimedOut:
-		return "see what `ssh " + host + " virtlvm relay` prints"
+		return "check the output of 'ssh " + host + " virtlvm relay'"
 	}
 	return ""
 }

@@ -64,18 +64,18 @@ func TestHandshakeRefuses(t *testing.T) {
 		want         Failure
 		text         string
 	}{
-		{"too many lines", `yes noise`, Noise, `something else than a relay answers: "noise"`},
-		{"too many bytes", `head -c 200000 /dev/zero | tr '\0' x; sleep 60`, Noise, `something else than a relay answers: "xxx`},
-		{"twice", `printf 'virtlvm-relay 1.0\nvirtlvm-relay 1.0\n'; sleep 60`, Noise, `something else than a relay answers: "virtlvm-relay 1.0"`},
+		{"too many lines", `yes noise`, Noise, `unexpected output instead of the relay greeting: "noise"`},
+		{"too many bytes", `head -c 200000 /dev/zero | tr '\0' x; sleep 60`, Noise, `unexpected output instead of the relay greeting: "xxx`},
+		{"twice", `printf 'virtlvm-relay 1.0\nvirtlvm-relay 1.0\n'; sleep 60`, Noise, `unexpected output instead of the relay greeting: "virtlvm-relay 1.0"`},
 		{"more than a line", `printf 'virtlvm-relay 1.0\nHTTP/1.1 200 OK\r\n'; sleep 60`, Noise, `"HTTP/1.1 200 OK"`},
-		{"cut short", `printf 'virtlvm-relay 1.0'`, NoRelay, `no relay was started (exit code 0): "virtlvm-relay 1.0"`},
-		{"next major", `echo virtlvm-relay 2.0; sleep 60`, WrongVersion, "virtlvm there speaks protocol 2.0, this one 1.0"},
+		{"cut short", `printf 'virtlvm-relay 1.0'`, NoRelay, `the relay did not start (exit code 0): "virtlvm-relay 1.0"`},
+		{"next major", `echo virtlvm-relay 2.0; sleep 60`, WrongVersion, "the remote host uses protocol 2.0, but this host uses 1.0"},
 		{"two minor on", `echo virtlvm-relay 1.2; sleep 60`, WrongVersion, "protocol 1.2"},
 		{"huge number", `echo virtlvm-relay 99999.99999; sleep 60`, WrongVersion, "protocol 99999.99999"},
 		{"daemon down", `echo 'virtlvm-relay-error unreachable virtlvmd does not run'; exit 3`, RelayRefused, "virtlvmd does not run"},
 		{"daemon down, after noise", `echo hi; printf 'x virtlvm-relay-error forbidden may not'; exit 8`, RelayRefused, "may not"},
 		{"nologin", `echo 'This account is currently not available.'; exit 1`, NoRelay, `(exit code 1): "This account is currently not available."`},
-		{"killed", `kill -9 $$`, NoRelay, "sh ended without a word (exit code -1)"},
+		{"killed", `kill -9 $$`, NoRelay, "sh exited without output (exit code -1)"},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
 			e := refused(t, limit, shell(tt.script))
@@ -92,13 +92,13 @@ func TestOneMinorVersionApartWorks(t *testing.T) {
 // A password prompt on a terminal that is not there, a hung login script.
 func TestNothingIsWaitedForForEver(t *testing.T) {
 	for name, tt := range map[string]struct{ script, text string }{
-		"hangs":            {"exec sleep 600", "no relay answers in time"},
-		"hangs after text": {"echo Welcome; exec sleep 600", `it logs in, but no relay answers in time, only "Welcome"`},
+		"hangs":            {"exec sleep 600", "timed out waiting for the relay"},
+		"hangs after text": {"echo Welcome; exec sleep 600", `timed out waiting for the relay after login; received "Welcome"`},
 		"asks": {
 			`printf 'password: ' 2>/dev/null >/dev/tty; read answer </dev/tty || { echo 'root@b: Permission denied (publickey,password).' >&2; exit 255; }`,
 			"no key of ours is accepted",
 		},
-		"ignores SIGTERM": {`trap '' TERM; while kill -0 $PPID; do sleep 0.1; done`, "no relay answers in time"},
+		"ignores SIGTERM": {`trap '' TERM; while kill -0 $PPID; do sleep 0.1; done`, "timed out waiting for the relay"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			began := time.Now()
@@ -131,30 +131,30 @@ func TestWhatSSHSays(t *testing.T) {
 		failure Failure
 		text    string
 	}{
-		"host key unknown":            {HostKeyUnknown, "no host key is known here for [kvm-b]:2222"},
-		"host key unknown, not asked": {HostKeyUnknown, "its host key is not known here"},
-		"host key changed":            {HostKeyChanged, "its host key is not the one in /etc/virtlvm/ssh/known_hosts:1"},
-		"permission denied":           {PermissionDenied, "it does not let us in: no key of ours is accepted"},
-		"permission denied, old":      {PermissionDenied, "it does not let us in: no key of ours is accepted"},
-		"too many keys":               {PermissionDenied, "it does not let us in: no key of ours is accepted"},
-		"key unprotected":             {KeyUnprotected, "the private key can be read by others, so ssh ignores it"},
-		"name unknown":                {NameUnknown, "its name does not resolve"},
-		"name server silent":          {NameUnknown, "its name does not resolve"},
-		"connection refused":          {ConnRefused, "no ssh server listens there"},
-		"no route":                    {NoRoute, "there is no route to it"},
-		"network unreachable":         {NoRoute, "there is no route to it"},
-		"connect timeout":             {Silent, "it does not answer"},
-		"banner timeout":              {Silent, "it does not answer"},
-		"keepalive":                   {Silent, "it does not answer"},
-		"closed while shaking hands":  {Lost, "it broke off the connection: Connection reset by 10.0.0.2 port 22"},
-		"closed":                      {Lost, "it broke off the connection: Connection closed by 10.0.0.2 port 22"},
-		"not ssh":                     {NotSSH, "what listens there is no ssh server"},
-		"no common cipher":            {NoRelay, `no relay was started (exit code 255): "Unable to negotiate with 10.0.0.2 port 22: no matching cipher found. Their offer: aes128-ctr"`},
-		"command missing":             {CommandMissing, "virtlvm is not installed there"},
-		"command missing, dash":       {CommandMissing, "virtlvm is not installed there"},
-		"command old":                 {CommandOld, "the virtlvm there is too old: it has no relay"},
-		"command not executable":      {NoRelay, `no relay was started (exit code 126): "bash: line 1: /usr/bin/virtlvm: Permission denied"`},
-		"silent end":                  {NoRelay, "ssh ended without a word (exit code 1)"},
+		"host key unknown":            {HostKeyUnknown, "no SSH host key is known for [kvm-b]:2222"},
+		"host key unknown, not asked": {HostKeyUnknown, "unknown SSH host key"},
+		"host key changed":            {HostKeyChanged, "the SSH host key does not match /etc/virtlvm/ssh/known_hosts:1"},
+		"permission denied":           {PermissionDenied, "SSH public key authentication failed"},
+		"permission denied, old":      {PermissionDenied, "SSH public key authentication failed"},
+		"too many keys":               {PermissionDenied, "SSH public key authentication failed"},
+		"key unprotected":             {KeyUnprotected, "ssh ignores the private key because other users can read it"},
+		"name unknown":                {NameUnknown, "cannot resolve the host name"},
+		"name server silent":          {NameUnknown, "cannot resolve the host name"},
+		"connection refused":          {ConnRefused, "SSH connection refused"},
+		"no route":                    {NoRoute, "no route to host"},
+		"network unreachable":         {NoRoute, "no route to host"},
+		"connect timeout":             {Silent, "the connection timed out"},
+		"banner timeout":              {Silent, "the connection timed out"},
+		"keepalive":                   {Silent, "the connection timed out"},
+		"closed while shaking hands":  {Lost, "the remote host closed the connection: Connection reset by 10.0.0.2 port 22"},
+		"closed":                      {Lost, "the remote host closed the connection: Connection closed by 10.0.0.2 port 22"},
+		"not ssh":                     {NotSSH, "the remote service is not an SSH server"},
+		"no common cipher":            {NoRelay, `the relay did not start (exit code 255): "Unable to negotiate with 10.0.0.2 port 22: no matching cipher found. Their offer: aes128-ctr"`},
+		"command missing":             {CommandMissing, "virtlvm is not installed on that host"},
+		"command missing, dash":       {CommandMissing, "virtlvm is not installed on that host"},
+		"command old":                 {CommandOld, "virtlvm on that host is too old and has no relay command"},
+		"command not executable":      {NoRelay, `the relay did not start (exit code 126): "bash: line 1: /usr/bin/virtlvm: Permission denied"`},
+		"silent end":                  {NoRelay, "ssh exited without output (exit code 1)"},
 	}
 	cases := relaytest.Failures()
 	require.Len(t, cases, len(want))

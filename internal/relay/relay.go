@@ -78,12 +78,12 @@ func Run(ctx context.Context, in io.Reader, out io.Writer, o Options) error {
 	}
 	switch {
 	case ctx.Err() != nil:
-		return fmt.Errorf("the relay was ended: %w", context.Cause(ctx))
+		return fmt.Errorf("the relay was interrupted: %w", context.Cause(ctx))
 	case errors.Is(err, syscall.ECONNRESET):
 		// A daemon that closes before it has read everything: all that it said has come.
 		return nil
 	case err != nil:
-		return fmt.Errorf("cannot carry the daemon's answer: %w", err)
+		return fmt.Errorf("cannot forward the daemon's response: %w", err)
 	}
 	return nil
 }
@@ -136,13 +136,13 @@ func Introduce(w io.Writer, name string) error {
 func explain(socket string, err error) *api.Error {
 	switch {
 	case errors.Is(err, fs.ErrPermission):
-		return api.WrapError(api.KindForbidden, "may not open "+socket, err)
+		return api.WrapError(api.KindForbidden, "permission denied on "+socket, err)
 	case errors.Is(err, fs.ErrNotExist):
-		return api.WrapError(api.KindUnreachable, "virtlvmd does not run: there is no "+socket, err)
+		return api.WrapError(api.KindUnreachable, "virtlvmd is not running: cannot find "+socket, err)
 	case errors.Is(err, syscall.ECONNREFUSED):
-		return api.WrapError(api.KindUnreachable, "virtlvmd does not run: nobody listens on "+socket, err)
+		return api.WrapError(api.KindUnreachable, "virtlvmd is not running: connection refused on "+socket, err)
 	case errors.Is(err, context.DeadlineExceeded):
-		return api.WrapError(api.KindUnreachable, "virtlvmd does not answer on "+socket, err)
+		return api.WrapError(api.KindUnreachable, "virtlvmd is not responding on "+socket, err)
 	}
 	return api.WrapError(api.KindUnreachable, fmt.Sprintf("cannot connect to %s: %v", socket, err), err)
 }

@@ -189,8 +189,8 @@ func TestRunWithoutDaemon(t *testing.T) {
 		kind api.Kind
 		want string
 	}{
-		{"no socket", Options{Socket: none}, api.KindUnreachable, "virtlvmd does not run: there is no " + none},
-		{"nobody listens", Options{Socket: dead}, api.KindUnreachable, "virtlvmd does not run: nobody listens on " + dead},
+		{"no socket", Options{Socket: none}, api.KindUnreachable, "virtlvmd is not running: cannot find " + none},
+		{"nobody listens", Options{Socket: dead}, api.KindUnreachable, "virtlvmd is not running: connection refused on " + dead},
 		{"bad name", Options{Socket: none, Peer: "a\nGET /"}, api.KindBadRequest, `"a\nGET /" is not a name of a host`},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
@@ -223,7 +223,7 @@ func TestExplainIsOneLineWithAKind(t *testing.T) {
 		want string
 	}{
 		{os.ErrPermission, api.KindForbidden, "may not open /s"},
-		{context.DeadlineExceeded, api.KindUnreachable, "virtlvmd does not answer on /s"},
+		{context.DeadlineExceeded, api.KindUnreachable, "virtlvmd is not responding on /s"},
 		{errors.New("odd"), api.KindUnreachable, "cannot connect to /s: odd"},
 	} {
 		e := explain("/s", tt.err)

@@ -51,15 +51,15 @@ func SSH(t api.Target, connect time.Duration, options []string, remote ...string
 // check goes over the target once more: it may not have come from ParseTarget.
 func check(t api.Target, remote []string) error {
 	if t.Host == "" {
-		return fmt.Errorf("cannot make a command: there is no host to reach by ssh")
+		return fmt.Errorf("cannot build the ssh command: no host specified")
 	}
 	again, err := api.ParseTarget(t.String())
 	if err != nil || again != t {
-		return fmt.Errorf("cannot make a command: %q is not a host to reach by ssh", t.String())
+		return fmt.Errorf("cannot build the ssh command: invalid host %q", t.String())
 	}
 	for _, w := range remote {
 		if !word.MatchString(w) {
-			return fmt.Errorf("cannot make a command: %q may not stand on it", w)
+			return fmt.Errorf("cannot build the ssh command: invalid argument %q", w)
 		}
 	}
 	return nil

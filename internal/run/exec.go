@@ -114,7 +114,7 @@ func (e *Exec) run(ctx context.Context, cmd Cmd) (Result, error) {
 	}
 	out, err := newOutput(e.outDir, &e.serial)
 	if err != nil {
-		return res, fmt.Errorf("cannot run %s: no place for its output: %w", cmd.Name, err)
+		return res, fmt.Errorf("cannot run %s: %w", cmd.Name, err)
 	}
 	child := &exec.Cmd{
 		Path:        path,
@@ -188,7 +188,7 @@ func finish(cmd Cmd, p *Child, out *output) (Result, error) {
 	}
 	stderr := string(res.Stderr)
 	if s := p.signal(); s != "" {
-		stderr = strings.TrimRight(stderr, "\n") + "\nended by signal: " + s + "\n"
+		stderr = strings.TrimRight(stderr, "\n") + "\nterminated by signal: " + s + "\n"
 	}
 	return res, also(&ExitError{Argv: cmd.Argv(), ExitCode: res.ExitCode, Stderr: stderr}, err)
 }

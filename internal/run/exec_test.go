@@ -122,7 +122,7 @@ func TestRunFailure(t *testing.T) {
 		message string
 	}{
 		"refuse": {exit: 5, stderr: "  LV locked by other host: vg/lv\n", message: "refuse x: exit code 5: LV locked by other host: vg/lv"},
-		"die":    {exit: -1, stderr: "half\nended by signal: killed\n", message: "die x: exit code -1: ended by signal: killed"},
+		"die":    {exit: -1, stderr: "half\nterminated by signal: killed\n", message: "die x: exit code -1: ended by signal: killed"},
 	}
 	for name, tt := range tests {
 		t.Run(name, func(t *testing.T) {

@@ -54,10 +54,10 @@ func newOutput(dir string, serial *atomic.Uint64) (*output, error) {
 func create(name string) (*os.File, error) {
 	f, err := os.OpenFile(name, os.O_RDWR|os.O_CREATE|os.O_EXCL|os.O_APPEND, 0o600)
 	if err != nil {
-		return nil, fmt.Errorf("cannot create it: %w", err)
+		return nil, fmt.Errorf("cannot create the output file: %w", err)
 	}
 	if err := reserve(f); err != nil {
-		return nil, errors.Join(fmt.Errorf("cannot reserve room in %s: %w", name, err), unlink(f))
+		return nil, errors.Join(fmt.Errorf("cannot reserve space for the output file %s: %w", name, err), unlink(f))
 	}
 	return f, nil
 }
@@ -88,7 +88,7 @@ func readAll(f *os.File) ([]byte, error) {
 		return nil, err
 	}
 	if len(data) > maxOutput {
-		return data[:maxOutput], fmt.Errorf("it wrote more than %d MiB", maxOutput>>20)
+		return data[:maxOutput], fmt.Errorf("the output exceeds %d MiB", maxOutput>>20)
 	}
 	return data, nil
 }
@@ -112,7 +112,7 @@ func unlink(f *os.File) error {
 func (e *Exec) Sweep() (int, error) {
 	entries, err := os.ReadDir(e.outDir)
 	if err != nil {
-		return 0, fmt.Errorf("cannot look for left-over output files: %w", err)
+		return 0, fmt.Errorf("cannot list stale output files: %w", err)
 	}
 	var errs []error
 	removed := 0

@@ -38,7 +38,7 @@ func ProcessAlive(pid int, start uint64) bool {
 }
 
 // errNoProcess is a pid that no process can have.
-var errNoProcess = errors.New("not a process id")
+var errNoProcess = errors.New("invalid process ID")
 
 // gone tells "there is no such process" from "it could not be looked at".
 func gone(err error) bool {
@@ -48,15 +48,15 @@ func gone(err error) bool {
 // processStat reads state and start time from /proc/PID/stat.
 func processStat(pid int) (state byte, start uint64, err error) {
 	if pid <= 0 {
-		return 0, 0, fmt.Errorf("cannot look at process %d: %w", pid, errNoProcess)
+		return 0, 0, fmt.Errorf("cannot inspect process %d: %w", pid, errNoProcess)
 	}
 	data, err := os.ReadFile("/proc/" + strconv.Itoa(pid) + "/stat")
 	if err != nil {
-		return 0, 0, fmt.Errorf("cannot look at process %d: %w", pid, err)
+		return 0, 0, fmt.Errorf("cannot inspect process %d: %w", pid, err)
 	}
 	state, start, err = parseStat(data)
 	if err != nil {
-		return 0, 0, fmt.Errorf("cannot look at process %d: %w", pid, err)
+		return 0, 0, fmt.Errorf("cannot inspect process %d: %w", pid, err)
 	}
 	return state, start, nil
 }
@@ -70,7 +70,7 @@ func parseStat(data []byte) (state byte, start uint64, err error) {
 	}
 	fields := bytes.Fields(data[end+1:])
 	if len(fields) <= statStart || len(fields[statState]) != 1 {
-		return 0, 0, errors.New("its stat file is cut short")
+		return 0, 0, errors.New("its stat file is truncated")
 	}
 	start, err = strconv.ParseUint(string(fields[statStart]), 10, 64)
 	if err != nil {

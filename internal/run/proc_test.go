@@ -74,7 +74,7 @@ func TestProcessAlive(t *testing.T) {
 func TestProcessNever(t *testing.T) {
 	for _, pid := range []int{0, -1} {
 		_, err := ProcessStart(pid)
-		require.ErrorContains(t, err, "not a process id")
+		require.ErrorContains(t, err, "invalid process ID")
 		assert.False(t, ProcessAlive(pid, 0))
 	}
 }

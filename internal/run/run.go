@@ -79,7 +79,7 @@ type TimeoutError struct {
 }
 
 func (e *TimeoutError) Error() string {
-	return fmt.Sprintf("%s (pid %d) has not answered in time", strings.Join(e.Argv, " "), e.PID)
+	return fmt.Sprintf("%s (pid %d) timed out", strings.Join(e.Argv, " "), e.PID)
 }
 
 func lastLine(s string) string {

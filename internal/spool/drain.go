@@ -66,12 +66,12 @@ func Drain(dir string, take func(api.HookCall) error) (taken, broken int, err er
 		case err != nil:
 			broken++
 			if err := os.Rename(path, path+brokenSuffix); err != nil {
-				failed = append(failed, fmt.Errorf("cannot set broken spool file aside: %w", err))
+				failed = append(failed, fmt.Errorf("cannot rename unreadable spool file: %w", err))
 			}
 			continue
 		}
 		if err := take(call); err != nil {
-			failed = append(failed, fmt.Errorf("cannot take spooled event %s: %w", path, err))
+			failed = append(failed, fmt.Errorf("cannot process spooled event %s: %w", path, err))
 			return taken, broken, errors.Join(failed...)
 		}
 		taken++

@@ -50,10 +50,10 @@ func Write(dir string, call api.HookCall) error {
 		return fmt.Errorf("cannot encode hook event: %w", err)
 	}
 	if len(data) > MaxFileSize {
-		return fmt.Errorf("cannot spool hook event: %d bytes are more than %d", len(data), MaxFileSize)
+		return fmt.Errorf("cannot spool hook event: %d bytes exceed the limit of %d", len(data), MaxFileSize)
 	}
 	if err := os.MkdirAll(dir, 0o700); err != nil {
-		return fmt.Errorf("cannot make spool: %w", err)
+		return fmt.Errorf("cannot create the spool directory: %w", err)
 	}
 	name := eventName(time.Now(), os.Getpid())
 	temp := filepath.Join(dir, tempPrefix+name)
@@ -86,7 +86,7 @@ func Read(path string) (api.HookCall, error) {
 		return call, fmt.Errorf("cannot read spooled event: %w", err)
 	}
 	if !info.Mode().IsRegular() {
-		return call, fmt.Errorf("cannot read spooled event %s: not a plain file", path)
+		return call, fmt.Errorf("cannot read spooled event %s: not a regular file", path)
 	}
 	data, err := io.ReadAll(io.LimitReader(f, MaxFileSize+1))
 	if err != nil {
@@ -100,7 +100,7 @@ func Read(path string) (api.HookCall, error) {
 	}
 	// Valid JSON that says nothing, such as {}, is garbage as well.
 	if call.Guest == "" && call.Op == "" {
-		return api.HookCall{}, fmt.Errorf("cannot read spooled event %s: neither guest nor operation", path)
+		return api.HookCall{}, fmt.Errorf("cannot read spooled event %s: guest and operation are missing", path)
 	}
 	call.Spooled = true
 	return call, nil

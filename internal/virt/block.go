@@ -18,7 +18,7 @@ type BlockJob struct {
 // BlockJob tells how far the block job on a disk has come; target is the disk's name in
 // the guest, such as "vda".
 func (v *Virt) BlockJob(ctx context.Context, uuid, target string) (BlockJob, error) {
-	return ask(ctx, v, "ask how far the copy of disk "+target+" has come", uuid, readSockets, func(l *libvirt.Libvirt, dom libvirt.Domain) (BlockJob, error) {
+	return ask(ctx, v, "query the block job on disk "+target, uuid, readSockets, func(l *libvirt.Libvirt, dom libvirt.Domain) (BlockJob, error) {
 		found, kind, _, cur, end, err := l.DomainGetBlockJobInfo(dom, target, 0)
 		return BlockJob{
 			Found: found != 0, Copy: libvirt.DomainBlockJobType(kind) == libvirt.DomainBlockJobTypeCopy,
@@ -60,7 +60,7 @@ func (v *Virt) BlockCopy(ctx context.Context, uuid, target, device, format strin
 	if bandwidth > 0 {
 		params = append(params, libvirt.TypedParam{Field: libvirt.DomainBlockCopyBandwidth, Value: *libvirt.NewTypedParamValueUllong(uint64(bandwidth))})
 	}
-	return tell(ctx, v, "begin to copy disk "+target, uuid, func(l *libvirt.Libvirt, dom libvirt.Domain) error {
+	return tell(ctx, v, "start copying disk "+target, uuid, func(l *libvirt.Libvirt, dom libvirt.Domain) error {
 		return l.DomainBlockCopy(dom, target, doc, params, flags)
 	})
 }
@@ -89,7 +89,7 @@ func (v *Virt) Definition(ctx context.Context, uuid string) ([]byte, error) {
 
 // Live is the document of a running guest as it is now.
 func (v *Virt) Live(ctx context.Context, uuid string) ([]byte, error) {
-	return v.document(ctx, "read the guest as it runs", uuid, readSockets, 0)
+	return v.document(ctx, "read the live XML of the guest", uuid, readSockets, 0)
 }
 
 func (v *Virt) document(ctx context.Context, what, uuid string, sockets []string, flags libvirt.DomainXMLFlags) ([]byte, error) {

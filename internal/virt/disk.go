@@ -105,7 +105,7 @@ func (e *diskElement) record(path []string, t startTag) {
 func (e *diskElement) replace(doc []byte, from, to DiskSource) ([]byte, error) {
 	current := DiskSource{Path: cmp.Or(e.source.get("dev"), e.source.get("file")), Pool: e.source.get("pool"), Volume: e.source.get("volume")}
 	if !current.at(from) || current == (DiskSource{}) {
-		return nil, fmt.Errorf("it has disk %s at %q, not at %q", e.target, current, from)
+		return nil, fmt.Errorf("the source of disk %s is %q, not %q", e.target, current, from)
 	}
 	source := e.source.without("dev", "file", "pool", "volume")
 	tags := []startTag{e.disk.with("type", "block"), source.with("dev", to.Path)}

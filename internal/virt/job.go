@@ -21,7 +21,7 @@ type Job struct {
 
 // JobStats tells how far the job of a guest has come (virDomainGetJobStats).
 func (v *Virt) JobStats(ctx context.Context, uuid string) (Job, error) {
-	return ask(ctx, v, "ask how far the job of the guest has come", uuid, readSockets, func(l *libvirt.Libvirt, dom libvirt.Domain) (Job, error) {
+	return ask(ctx, v, "query the progress of the guest's job", uuid, readSockets, func(l *libvirt.Libvirt, dom libvirt.Domain) (Job, error) {
 		kind, params, err := l.DomainGetJobStats(dom, 0)
 		return jobOf(libvirt.DomainJobType(kind), params), err
 	})
@@ -111,7 +111,7 @@ type State struct {
 
 // State tells what a guest is doing.
 func (v *Virt) State(ctx context.Context, uuid string) (State, error) {
-	return ask(ctx, v, "ask for the state of the guest", uuid, readSockets, func(l *libvirt.Libvirt, dom libvirt.Domain) (State, error) {
+	return ask(ctx, v, "query the state of the guest", uuid, readSockets, func(l *libvirt.Libvirt, dom libvirt.Domain) (State, error) {
 		state, _, err := l.DomainGetState(dom, 0)
 		return State{Running: state == int32(libvirt.DomainRunning), Off: state == int32(libvirt.DomainShutoff)}, err
 	})

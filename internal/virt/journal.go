@@ -35,7 +35,7 @@ func UnopenedSince(ctx context.Context, runner run.Runner, since time.Time) ([]U
 		"--priority=err", "--since=@" + strconv.FormatInt(since.Unix(), 10), "_UID=0", "_COMM=libvirtd", "_COMM=virtqemud",
 	}})
 	if err != nil {
-		return nil, fmt.Errorf("cannot read what libvirt has logged: %w", err)
+		return nil, fmt.Errorf("cannot read the libvirt log: %w", err)
 	}
 	return unopened(string(res.Stdout), since), nil
 }

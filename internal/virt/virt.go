@@ -119,7 +119,7 @@ func explain(what string, err error) error {
 	var remote libvirt.Error
 	switch {
 	case errors.Is(err, context.DeadlineExceeded), errors.Is(err, context.Canceled):
-		kind, text = api.KindUnknown, "libvirt has not answered in time; it may be waiting for a hook or for another operation on the guest"
+		kind, text = api.KindUnknown, "libvirt timed out; it may be waiting for a hook or for another operation on the guest"
 	case errors.As(err, &remote):
 		switch libvirt.ErrorNumber(remote.Code) { //nolint:gosec // libvirt's numbers are small
 		case libvirt.ErrNoDomain:
@@ -130,7 +130,7 @@ func explain(what string, err error) error {
 		}
 		text = strings.Join(strings.Fields(remote.Message), " ")
 	case errors.Is(err, libvirt.ErrInterrupted):
-		kind, text = api.KindUnknown, "the connection to libvirt broke before it answered"
+		kind, text = api.KindUnknown, "the connection to libvirt was lost before it responded"
 	}
 	return api.WrapError(kind, fmt.Sprintf("cannot %s: %s", what, text), err)
 }
@@ -163,7 +163,7 @@ func tell(ctx context.Context, v *Virt, what, uuid string, do func(*libvirt.Libv
 func parseUUID(what, uuid string) (id libvirt.UUID, err error) {
 	raw, err := hex.DecodeString(strings.ReplaceAll(uuid, "-", ""))
 	if err != nil || len(raw) != len(id) {
-		return id, api.NewError(api.KindBadRequest, fmt.Sprintf("cannot %s: %q is not a uuid", what, uuid))
+		return id, api.NewError(api.KindBadRequest, fmt.Sprintf("cannot %s: invalid UUID %q", what, uuid))
 	}
 	return libvirt.UUID(raw), nil
 }

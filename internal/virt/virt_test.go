@@ -156,7 +156,7 @@ func TestErrors(t *testing.T) {
 	v := New(Options{Dir: f.dir, Timeout: 20 * time.Second})
 	f.set(procLookupUUID, libvirtError{42, "Domain not found: no domain with matching uuid"})
 	_, err := v.JobStats(ctx, uuid)
-	require.EqualError(t, err, "cannot ask how far the job of the guest has come: Domain not found: no domain with matching uuid")
+	require.EqualError(t, err, "cannot query the progress of the guest's job: Domain not found: no domain with matching uuid")
 	assert.Equal(t, api.KindNotFound, api.KindOf(err))
 
 	f.set(procLookupUUID, xdr("vm1", [16]byte{}, uint32(5)))
@@ -165,7 +165,7 @@ func TestErrors(t *testing.T) {
 
 	f.set(procAbortJob, errBreak)
 	err = v.AbortJob(ctx, uuid)
-	require.EqualError(t, err, "cannot abort the job of the guest: the connection to libvirt broke before it answered")
+	require.EqualError(t, err, "cannot abort the job of the guest: the connection to libvirt was lost before it responded")
 	assert.Equal(t, api.KindUnknown, api.KindOf(err))
 
 	err = New(Options{Dir: f.dir + "/none"}).AbortJob(ctx, uuid)

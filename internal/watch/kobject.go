@@ -19,7 +19,7 @@ const bufferSize = 4 << 20
 func Open() (Socket, error) {
 	fd, err := unix.Socket(unix.AF_NETLINK, unix.SOCK_RAW|unix.SOCK_CLOEXEC|unix.SOCK_NONBLOCK, unix.NETLINK_KOBJECT_UEVENT)
 	if err != nil {
-		return nil, fmt.Errorf("cannot listen to the kernel's uevents: %w", err)
+		return nil, fmt.Errorf("cannot subscribe to kernel uevents: %w", err)
 	}
 	if unix.SetsockoptInt(fd, unix.SOL_SOCKET, unix.SO_RCVBUFFORCE, bufferSize) != nil {
 		// What does not fit is noticed as ENOBUFS.
@@ -27,7 +27,7 @@ func Open() (Socket, error) {
 	}
 	if err := unix.Bind(fd, &unix.SockaddrNetlink{Family: unix.AF_NETLINK, Groups: kernelGroup}); err != nil {
 		_ = unix.Close(fd)
-		return nil, fmt.Errorf("cannot listen to the kernel's uevents: %w", err)
+		return nil, fmt.Errorf("cannot subscribe to kernel uevents: %w", err)
 	}
 	return &uevents{os.NewFile(uintptr(fd), "uevents")}, nil
 }
@@ -55,7 +55,7 @@ func (s *uevents) Receive(buf []byte) (n int, sender, groups uint32, err error) 
 	}
 	address, ok := from.(*unix.SockaddrNetlink)
 	if !ok {
-		return 0, 0, 0, fmt.Errorf("a message without a sender")
+		return 0, 0, 0, fmt.Errorf("the message has no sender")
 	}
 	return n, address.Pid, address.Groups, nil
 }

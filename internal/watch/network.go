@@ -69,7 +69,7 @@ func (n *Network) Run(ctx context.Context) {
 	n.ways = map[string][]way{}
 	for ctx.Err() == nil {
 		if err := n.listen(ctx); err != nil {
-			n.Log.Warn("cannot listen to changes of the network; tried again", "err", err)
+			n.Log.Warn("cannot watch network changes; will retry", "err", err)
 			select {
 			case <-n.After(retryPause):
 			case <-ctx.Done():
@@ -93,7 +93,7 @@ func (n *Network) listen(ctx context.Context) error {
 		select {
 		case c, open := <-changes:
 			if !open {
-				n.Log.Debug("changes of the network may have been missed; looked at again")
+				n.Log.Debug("network changes may have been missed; rescanning")
 				return nil
 			}
 			n.take(c)

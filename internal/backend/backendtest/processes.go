@@ -156,7 +156,7 @@ func (p Processes) Forget(ctx context.Context, name string) error {
 	case err != nil:
 		return err
 	case u.Running:
-		return fmt.Errorf("%s runs", name)
+		return fmt.Errorf("%s is still running", name)
 	}
 	return os.RemoveAll(p.dir(name))
 }

@@ -16,7 +16,7 @@ const maxAnswer = maxXML/3*4 + 1<<20
 const maxHeaders = 100
 
 // errNoHTTP is an answer of something that is not virtlvmd.
-var errNoHTTP = errors.New("no HTTP")
+var errNoHTTP = errors.New("not an HTTP response")
 
 // statusProcessing is the interim response that virtlvmd sends as a heartbeat. It has no body.
 const statusProcessing = 102

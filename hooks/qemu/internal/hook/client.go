@@ -19,14 +19,14 @@ func (e *answerError) Error() string {
 	if e.message != "" {
 		return e.message
 	}
-	return fmt.Sprintf("virtlvmd answered HTTP status %d", e.status)
+	return fmt.Sprintf("virtlvmd returned HTTP status %d", e.status)
 }
 
 // garbageError is an answer with status 2xx that cannot be understood.
 type garbageError struct{ err error }
 
 func (e *garbageError) Error() string {
-	return fmt.Sprintf("virtlvmd gave an answer that cannot be understood (%v)", e.err)
+	return fmt.Sprintf("virtlvmd sent an invalid response (%v)", e.err)
 }
 
 // supervision asks virtlvmd for heartbeats; the zero value does not. See api.HeaderHookTimeout.

@@ -9,9 +9,9 @@ import (
 
 // Why a call is cut short.
 var (
-	errLate     = errors.New("no answer in time")
+	errLate     = errors.New("timed out waiting for a response")
 	errBusy     = errors.New("virtlvmd is busy")
-	errToldToGo = errors.New("the hook was told to end before virtlvmd answered")
+	errToldToGo = errors.New("the hook was terminated before virtlvmd responded")
 )
 
 // cut ends a call that waits for something that may never come, by the outcome of an

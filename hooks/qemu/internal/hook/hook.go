@@ -168,7 +168,7 @@ type outcome struct {
 func (r *run) guarded(do func() (outcome, error)) (o outcome, err error) {
 	defer func() {
 		if p := recover(); p != nil {
-			o = outcome{code: r.watchdog.expiry(), line: fmt.Sprintf("the hook failed at %s of %s (%v); please report this",
+			o = outcome{code: r.watchdog.expiry(), line: fmt.Sprintf("internal hook error during %s of %s (%v); please report this",
 				label(r.call.Op), label(r.call.Guest), p)}
 		}
 	}()
@@ -236,7 +236,7 @@ func (r *run) unanswered(err error) outcome {
 	whole := r.whole
 	r.mu.Unlock()
 	if !whole {
-		return r.refuse("its domain XML has not come in time")
+		return r.refuse("timed out reading the domain XML")
 	}
 	return r.refuse(r.explain(err))
 }
@@ -265,7 +265,7 @@ func (r *run) keep(err error) outcome {
 	r.mu.Unlock()
 	if spoolErr := spool.Write(r.env.Paths.Spool, event); spoolErr != nil {
 		return outcome{code: exitAllow, line: fmt.Sprintf(
-			"%s of %s is lost: %s; and %v; virtlvmd will notice by looking",
+			"the %s event of %s was not recorded: %s; %v; virtlvmd will detect the change by polling",
 			label(event.Op), label(event.Guest), cause(err), spoolErr)}
 	}
 	return outcome{code: exitAllow}
@@ -276,16 +276,16 @@ func (r *run) bypass() (outcome, error) {
 	call := r.event()
 	call.Bypassed = true
 	_, err := post(r.env.Paths.Socket, call, supervision{})
-	return r.unprotected("virtlvmd was told"), err
+	return r.unprotected("virtlvmd was notified"), err
 }
 
 func (r *run) warn(err error) outcome {
-	return r.unprotected("virtlvmd could not be told: " + cause(err))
+	return r.unprotected("virtlvmd could not be notified: " + cause(err))
 }
 
 func (r *run) unprotected(told string) outcome {
 	return outcome{code: exitAllow, line: fmt.Sprintf(
-		"warning: %s of %s goes on UNPROTECTED because %s exists (%s)",
+		"warning: %s of %s continues UNPROTECTED because %s exists (%s)",
 		label(r.call.Op), label(r.call.Guest), r.env.Paths.BreakGlass, told)}
 }
 

@@ -290,7 +290,7 @@ func failures() map[string]struct {
 				assert.NoError(b.t, err)
 				_ = conn.Close()
 			})
-		}, "virtlvmd ended before it answered"},
+		}, "virtlvmd exited before responding"},
 		"killed while it answers": {func(b *bench) {
 			b.serve(func(w http.ResponseWriter, r *http.Request) {
 				_, _ = io.Copy(io.Discard, r.Body)
@@ -298,7 +298,7 @@ func failures() map[string]struct {
 				_, _ = io.WriteString(w, `{"allow":true`)
 				panic(http.ErrAbortHandler)
 			})
-		}, "virtlvmd ended before it answered"},
+		}, "virtlvmd exited before responding"},
 		"no HTTP": {func(b *bench) {
 			l, err := net.Listen("unix", b.env.Paths.Socket)
 			require.NoError(b.t, err)
@@ -309,18 +309,18 @@ func failures() map[string]struct {
 					_, _ = io.Copy(io.Discard, conn)
 				}
 			}()
-		}, "virtlvmd gave no answer that can be understood"},
+		}, "virtlvmd sent an invalid response"},
 		"garbage":    {func(b *bench) { b.answer(http.StatusOK, "<html>hello") }, "cannot be understood"},
 		"wrong type": {func(b *bench) { b.answer(http.StatusOK, `{"allow":"yes"}`) }, "cannot be understood"},
 		"trailing":   {func(b *bench) { b.answer(http.StatusOK, `{"allow":true}{"allow":false}`) }, "cannot be understood"},
 		"empty":      {func(b *bench) { b.answer(http.StatusOK, "") }, "cannot be understood"},
 		"status 500 without words": {
-			func(b *bench) { b.answer(http.StatusInternalServerError, "oops") }, "virtlvmd answered HTTP status 500",
+			func(b *bench) { b.answer(http.StatusInternalServerError, "oops") }, "virtlvmd returned HTTP status 500",
 		},
 		"status 503 with words": {func(b *bench) {
 			b.answer(http.StatusServiceUnavailable, api.NewError(api.KindDatabase, "the journal cannot be written:\ndisk full"))
 		}, "the journal cannot be written: disk full"},
-		"redirect": {func(b *bench) { b.answer(http.StatusFound, `{"allow":true}`) }, "virtlvmd answered HTTP status 302"},
+		"redirect": {func(b *bench) { b.answer(http.StatusFound, `{"allow":true}`) }, "virtlvmd returned HTTP status 302"},
 	}
 }
 

@@ -21,7 +21,7 @@ func (r *run) readXML() error {
 		n, err := r.env.Stdin.Read(piece)
 		r.mu.Lock()
 		if room := maxXML - len(r.xml); n > room {
-			n, tooLarge = room, fmt.Errorf("its domain XML is larger than %d MiB", maxXML>>20)
+			n, tooLarge = room, fmt.Errorf("the domain XML is larger than %d MiB", maxXML>>20)
 		}
 		r.xml = append(r.xml, piece[:n]...)
 		r.whole = errors.Is(err, io.EOF)
@@ -30,7 +30,7 @@ func (r *run) readXML() error {
 		case errors.Is(err, io.EOF):
 			return tooLarge
 		case err != nil:
-			return fmt.Errorf("its domain XML cannot be read: %w", err)
+			return fmt.Errorf("cannot read the domain XML: %w", err)
 		}
 	}
 }

@@ -104,7 +104,7 @@ func TestInputOverTheLimit(t *testing.T) {
 		assert.Equal(t, code, b.run("vm1", op, "begin", "-"))
 		assert.EqualValues(t, maxXML+1, rest.n)
 		if code == 1 {
-			assert.Contains(t, b.line(), "cannot start vm1: its domain XML is larger than 32 MiB")
+			assert.Contains(t, b.line(), "cannot start vm1: the domain XML is larger than 32 MiB")
 			assert.Empty(t, b.received())
 			continue
 		}
@@ -208,7 +208,7 @@ func TestSignalIsLikeTheDeadline(t *testing.T) {
 		})
 		assert.Equal(t, code, b.run("vm1", op, "begin", "-"))
 		if code == 1 {
-			assert.Equal(t, "virtlvm: cannot start vm1: the hook was told to end before virtlvmd answered", b.line())
+			assert.Equal(t, "virtlvm: cannot start vm1: the hook was terminated before virtlvmd responded", b.line())
 		} else {
 			assert.Len(t, b.spooled(), 1)
 		}

@@ -62,10 +62,10 @@ func (r *run) explain(err error) string {
 	case errors.Is(err, errBusy):
 		return fmt.Sprintf("%v: the request was still waiting after hook.max_wait (%v); %s", err, r.maxWait, api.BusyAdvice)
 	case errors.Is(err, errLate):
-		return fmt.Sprintf("virtlvmd has not answered within %v; see 'virtlvm hooks' and 'journalctl -u virtlvmd'%s",
+		return fmt.Sprintf("virtlvmd did not respond within %v; see 'virtlvm hooks' and 'journalctl -u virtlvmd'%s",
 			r.patience, lastResort)
 	case brokenOff(err):
-		return "virtlvmd ended before it answered; see 'journalctl -u virtlvmd' and try again" + lastResort
+		return "virtlvmd exited before responding; see 'journalctl -u virtlvmd' and try again" + lastResort
 	}
 	if !unreachable(err) {
 		return cause(err) + "; see 'journalctl -u virtlvmd'" + lastResort
@@ -99,12 +99,12 @@ func cause(err error) string {
 	case errors.Is(err, fs.ErrNotExist):
 		return "no such file or directory"
 	case errors.Is(err, io.EOF), errors.Is(err, io.ErrUnexpectedEOF):
-		return "virtlvmd ended before it answered"
+		return "virtlvmd exited before responding"
 	case unreachable(err):
 		return err.Error()
 	}
 	// Other words are for programmers.
-	return "virtlvmd gave no answer that can be understood"
+	return "virtlvmd sent an invalid response"
 }
 
 // label is a guest's name or an operation as it stands in a message: quoted where it
