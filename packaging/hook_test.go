@@ -132,7 +132,7 @@ func TestHookThatDoesNotRunIsNotMadeVisible(t *testing.T) {
 		"another processor's":    {"\x7fELF\x02\x01\x01 virtlvm/hooks/qemu", "does not run on this host: 'prepare' ended with 12"},
 		"one that allows all":    {"#!/bin/sh\n", "'prepare' ended with 0, not 1"},
 		"one that refuses all":   {"#!/bin/sh\necho broken >&2; exit 1\n", "'release' ended with 1, not 0: broken"},
-		"one that keeps nothing": {"#!/bin/sh\n[ $2 = release ]\n", "does not keep what it cannot tell"},
+		"one that keeps nothing": {"#!/bin/sh\n[ $2 = release ]\n", "failed to spool a test event"},
 		"nothing at all":         {"", "'prepare' ended with 0, not 1"},
 	} {
 		for _, there := range []string{"", oldHook(t)} {
@@ -147,7 +147,7 @@ func TestHookThatDoesNotRunIsNotMadeVisible(t *testing.T) {
 				code, out := h.installHook()
 				assert.Equal(t, 1, code)
 				assert.Contains(t, out, tt.says)
-				assert.Equal(t, want, h.hooks(), "the folder is left as it was")
+				assert.Equal(t, want, h.hooks(), "the folder was not modified")
 			})
 		}
 	}

@@ -1,21 +1,21 @@
 #!/bin/sh
-# Puts virtlvm's libvirt hook in place, or takes it away. May be interrupted and repeated.
+# Installs or removes virtlvm's libvirt hook. Idempotent and safe to interrupt.
 #
 #   install-hook.sh BINARY HOOKS-DIR
 #   install-hook.sh --remove HOOKS-DIR
 #
-# The hook becomes the file HOOKS-DIR/qemu, or qemu.d/50-virtlvm where somebody else's hook
-# has that name; never both, since libvirt would call both. Somebody else's is never
-# touched. It is a real file, replaced by rename: the profile of libvirtd (AppArmor,
-# SELinux) allows no link to elsewhere, and libvirt may call the hook at any moment.
+# The hook is installed as HOOKS-DIR/qemu or, if another hook has that name, as
+# qemu.d/50-virtlvm; never as both, because libvirt would call it twice. Other hooks are not
+# modified. It is a regular file because AppArmor and SELinux deny links to other locations, and
+# it is replaced atomically because libvirt can call it at any time.
 set -eu
 
-# Ours is a program, so that a script which merely names it is not taken for it.
+# Require an ELF file, so that a script that mentions the hook is not mistaken for it.
 ours() {
 	[ -f "$1" ] && [ "$(od -An -tx1 -N4 "$1" | tr -d ' ')" = 7f454c46 ] && grep -aq 'virtlvm/hooks/qemu' "$1"
 }
 
-# A link that leads nowhere is there, too.
+# A dangling symbolic link also counts.
 there() { [ -e "$1" ] || [ -L "$1" ]; }
 
 say() { echo "virtlvm: $*"; }
@@ -42,10 +42,10 @@ binary=$1
 hooks=$2
 main=$hooks/qemu
 extra=$hooks/qemu.d/50-virtlvm
-# Not in qemu.d: libvirt runs whatever can be run there.
+# Not in qemu.d: libvirt runs every executable there.
 new=$hooks/.virtlvm-hook.new
 
-# call EXIT-CODE OPERATION: does the new file, on this host and without a daemon, end so?
+# call EXIT-CODE OPERATION runs the new hook without a daemon and checks its exit code.
 call() {
 	set +e
 	VIRTLVM_HOOK_SOCKET=$scratch/none VIRTLVM_HOOK_SPOOL=$scratch/spool \
@@ -53,17 +53,17 @@ call() {
 		timeout -k 5 30 "$new" self-test "$2" - - </dev/null >"$scratch/out" 2>&1
 	got=$?
 	set -e
-	[ "$got" = "$1" ] || fail "the hook $binary does not run on this host: '$2' ended with $got, not $1: $(head -c 500 "$scratch/out" | tr '\n' ' '); $hooks is left as it was"
+	[ "$got" = "$1" ] || fail "the hook $binary does not run on this host: '$2' exited with $got instead of $1: $(head -c 500 "$scratch/out" | tr '\n' ' '); $hooks was not modified"
 }
 
-# A guest must be refused when nobody answers, and an end must be kept for later.
+# Without a daemon, the hook must refuse a start and spool a release.
 prove() {
 	call 1 prepare
 	call 0 release
-	find "$scratch/spool" -name '*.json' | grep -q . || fail "the hook $binary does not keep what it cannot tell; $hooks is left as it was"
+	find "$scratch/spool" -name '*.json' | grep -q . || fail "the hook $binary failed to spool a test event; $hooks was not modified"
 }
 
-# SELinux: the type that the policy has for the name it will have.
+# Apply the SELinux type of the final path.
 label() {
 	if command -v selinuxenabled >/dev/null && selinuxenabled && command -v matchpathcon >/dev/null; then
 		chcon "$(matchpathcon -n "$1")" "$new" || say "the SELinux type of $1 cannot be set; see README.SELinux"
@@ -74,7 +74,7 @@ put() {
 	cp "$binary" "$new"
 	chmod 0755 "$new"
 	prove
-	# The time tells since when libvirt can have found a hook; see notes.sh.
+	# Preserve the time of the first installation, which notes.sh compares with libvirt's start.
 	for old in "$main" "$extra"; do
 		if ours "$old"; then
 			touch -r "$old" "$new"
@@ -96,7 +96,7 @@ trap 'exit 1' HUP INT TERM
 
 if there "$main" && ! ours "$main"; then
 	if there "$extra" && ! ours "$extra"; then
-		fail "both $main and $extra are somebody else's; move one of them away"
+		fail "both $main and $extra belong to other software; move one of them"
 	fi
 	mkdir -p "$hooks/qemu.d"
 	put "$extra"

@@ -154,7 +154,7 @@ func TestDaemonThatDoesNotStart(t *testing.T) {
 			for _, when := range [][][]string{m.install, m.upgrade} {
 				out := h.do(when)
 				assert.Contains(t, out, "NO GUEST STARTS on this host")
-				assert.Contains(t, out, "the last it said: "+why+"\n")
+				assert.Contains(t, out, "last error: "+why+"\n")
 				assert.NotContains(t, out, "older words")
 				assert.Equal(t, map[string]string{"qemu": "ours"}, h.hooks(), "in doubt no guest starts")
 			}
@@ -323,7 +323,7 @@ func TestEveryUnitIsPackaged(t *testing.T) {
 	}
 }
 
-// Where an installed text sends the reader to another one, that is installed as well.
+// Every page that an installed text refers to must be in docs/, which is installed as a whole.
 func TestNamedPagesAreInstalled(t *testing.T) {
 	read := func(name string) string {
 		data, err := os.ReadFile(name)
@@ -334,14 +334,13 @@ func TestNamedPagesAreInstalled(t *testing.T) {
 	require.NoError(t, err)
 	named := map[string]bool{}
 	for _, path := range append(texts, "virtlvm.toml", "../docs/reference/check.md", "../docs/reference/metrics.md") {
-		for _, found := range regexp.MustCompile(`doc(?:s|/virtlvm)/(\w+\.md)`).FindAllStringSubmatch(read(path), -1) {
+		for _, found := range regexp.MustCompile(`doc(?:s|/virtlvm)/([\w/-]+\.md)`).FindAllStringSubmatch(read(path), -1) {
 			named[found[1]] = true
 		}
 	}
 	require.NotEmpty(t, named)
 	for page := range named {
-		assert.Contains(t, read("../nfpm.yaml"), "/usr/share/doc/virtlvm/"+page)
-		assert.Regexp(t, `\$\(docdir\).* docs/`+page, read("../Makefile"))
+		assert.FileExists(t, "../docs/"+page)
 	}
 }
 

@@ -263,7 +263,7 @@ func TestTheProgramOutlivesItsShell(t *testing.T) {
 	r := b.end()
 	assert.Equal(t, backend.Exited, r.State)
 	assert.False(t, r.OK())
-	assert.Contains(t, r.String(), "it left no exit record")
+	assert.Contains(t, r.String(), "terminated without an exit record")
 }
 
 func TestKilledWhole(t *testing.T) {
@@ -362,7 +362,7 @@ func TestCollect(t *testing.T) {
 	gate := filepath.Join(t.TempDir(), "gate")
 	b.program("wait", "while [ ! -e "+gate+" ]; do sleep 0.01; done")
 	b.start([]string{"wait"})
-	require.ErrorContains(t, b.jobs().Collect(ctx, "1"), "it runs")
+	require.ErrorContains(t, b.jobs().Collect(ctx, "1"), "it is still running")
 	ids, err := b.jobs().List()
 	require.NoError(t, err)
 	assert.Equal(t, []string{"1"}, ids)
@@ -404,7 +404,7 @@ func TestCollectHalfDone(t *testing.T) {
 func TestRefuses(t *testing.T) {
 	b := newBench(t)
 	for _, id := range []string{"", "../x", "a/b", "-1", "a b", strings.Repeat("1", 81), ".."} {
-		require.ErrorContains(t, b.jobs().Start(ctx, backend.Job{ID: id, Steps: [][]string{{"true"}}}), "is not an id of a job", id)
+		require.ErrorContains(t, b.jobs().Start(ctx, backend.Job{ID: id, Steps: [][]string{{"true"}}}), "invalid job ID", id)
 		_, err := b.jobs().Look(ctx, id)
 		require.Error(t, err, id)
 	}

@@ -35,24 +35,24 @@ func rows() []row {
 		{"lvm.tools", "no qemu-img", func(f *Facts) { f.Missing = []string{"qemu-img"} }, w, "guests with backing chains cannot start", "qemu-utils"},
 		{"lvm.tools", "both", func(f *Facts) { f.Missing = []string{"ssh", "lvs"} }, f, "ssh is not installed: live migration is unavailable; not installed: lvs", "install openssh-client or openssh-clients; install lvm2"},
 
-		{"lvm.version", "tried, with limits", func(f *Facts) { f.LVMVersion.Value = "2.03.16" }, p, "2.03.16; it shares the origin of a snapshot", ""},
+		{"lvm.version", "tried, with limits", func(f *Facts) { f.LVMVersion.Value = "2.03.16" }, p, "2.03.16; lvchange does not refuse to share snapshot origins; LVM errors omit the lock holder", ""},
 		{"lvm.version", "writecache", func(f *Facts) { f.LVMVersion.Value = "2.03.31" }, p, "writecache", ""},
 		{"lvm.version", "not tried", func(f *Facts) { f.LVMVersion.Value = "2.03.12" }, w, "older than 2.03.16", "upgrade"},
 		{"lvm.version", "too old", func(f *Facts) { f.LVMVersion.Value = "2.03.11" }, f, "no autoactivation property", "upgrade"},
 		{"lvm.version", "newer", func(f *Facts) { f.LVMVersion.Value = "2.04.1" }, w, "newer than 2.03.40", ""},
-		{"lvm.version", "odd", func(f *Facts) { f.LVMVersion.Value = "git" }, w, `"git" is no version`, ""},
+		{"lvm.version", "odd", func(f *Facts) { f.LVMVersion.Value = "git" }, w, "cannot be determined: invalid version \"git\"", ""},
 		{"lvm.version", "no answer", func(f *Facts) { f.LVMVersion.Err = errBroken }, w, "cannot be determined: broken in two lines", ""},
 		{"lvm.version", "no LVM", func(f *Facts) { f.LVMVersion.Err, f.Missing = errBroken, []string{"lvs"} }, s, "not installed", ""},
 
-		{"lvm.use_lvmlockd", "off", func(f *Facts) { f.LVMConfig.Value["use_lvmlockd"] = "0" }, f, "takes no locks", "use_lvmlockd = 1"},
-		{"lvm.use_lvmlockd", "no answer", func(f *Facts) { f.LVMConfig.Err = errBroken }, w, "cannot be told", ""},
+		{"lvm.use_lvmlockd", "off", func(f *Facts) { f.LVMConfig.Value["use_lvmlockd"] = "0" }, f, "LVM acquires no cluster locks on this host", "use_lvmlockd = 1"},
+		{"lvm.use_lvmlockd", "no answer", func(f *Facts) { f.LVMConfig.Err = errBroken }, w, "cannot be determined: broken in two lines", ""},
 		{"lvm.use_lvmlockd", "no LVM", func(f *Facts) { f.LVMConfig.Err, f.Missing = errBroken, []string{"lvmconfig"} }, s, "not installed", ""},
-		{"lvm.use_lvmlockd", "unknown setting", func(f *Facts) { delete(f.LVMConfig.Value, "use_lvmlockd") }, w, "does not know use_lvmlockd", ""},
+		{"lvm.use_lvmlockd", "unknown setting", func(f *Facts) { delete(f.LVMConfig.Value, "use_lvmlockd") }, w, "cannot be determined: lvmconfig does not report use_lvmlockd", ""},
 
-		{"lvm.host_id", "not set", func(f *Facts) { f.LVMConfig.Value["host_id"] = "0" }, f, "not set", "lvmlocal.conf"},
-		{"lvm.host_id", "out of range", func(f *Facts) { f.LVMConfig.Value["host_id"] = "2001" }, f, "no number from 1 to 2000", ""},
+		{"lvm.host_id", "not set", func(f *Facts) { f.LVMConfig.Value["host_id"] = "0" }, f, "host_id is unset or unknown", "lvmlocal.conf"},
+		{"lvm.host_id", "out of range", func(f *Facts) { f.LVMConfig.Value["host_id"] = "2001" }, f, "\"2001\" is not a number from 1 to 2000", ""},
 		{"lvm.host_id", "changed", func(f *Facts) { f.LVMConfig.Value["host_id"] = "7" }, w, "lockspace of vg_san was started with 1", ""},
-		{"lvm.host_id", "no answer", func(f *Facts) { f.LVMConfig.Err = errBroken }, w, "cannot be told", ""},
+		{"lvm.host_id", "no answer", func(f *Facts) { f.LVMConfig.Err = errBroken }, w, "cannot be determined: broken in two lines", ""},
 
 		{"lvm.host_id_unique", "somebody else's, started", func(f *Facts) { f.LVMConfig.Value["host_id"] = "2" }, f, "in vg_san, host_id 2 belongs to kvm-b", "another host_id"},
 		{"lvm.host_id_unique", "somebody else's, not started", func(f *Facts) {
@@ -61,16 +61,16 @@ func rows() []row {
 		{"lvm.host_id_unique", "free", func(f *Facts) { f.LVMConfig.Value["host_id"] = "9" }, p, "", ""},
 		{"lvm.host_id_unique", "not set", func(f *Facts) { f.LVMConfig.Value["host_id"] = "0" }, s, "not set", ""},
 		{"lvm.host_id_unique", "unreadable", func(f *Facts) { f.HostTables["vg_san"] = Got[map[int]lease.Host]{Err: errBroken} }, s, "no lockspace can be read", ""},
-		{"lvm.host_id_unique", "no sanlock", func(f *Facts) { f.Sanlock.Value = lease.Daemon{} }, s, "our name is not known", ""},
+		{"lvm.host_id_unique", "no sanlock", func(f *Facts) { f.Sanlock.Value = lease.Daemon{} }, s, "sanlock is not running", ""},
 
-		{"lvm.lvmlockd", "down", func(f *Facts) { f.Local.Value.LockdRunning = false }, f, "does not run", "enable --now lvmlockd"},
+		{"lvm.lvmlockd", "down", func(f *Facts) { f.Local.Value.LockdRunning = false }, f, "not running", "enable --now lvmlockd"},
 		{"lvm.lvmlockd", "down with orphans", func(f *Facts) {
 			f.Local.Value = lease.Local{Orphans: []lease.Orphan{{VG: "vg_san", LV: lv1UUID, Mode: model.ModeEX}}}
-		}, f, "left locks behind", "--adopt 1"},
+		}, f, "not running, and its locks are orphaned", "--adopt 1"},
 		{"lvm.lvmlockd", "no answer", func(f *Facts) { f.Local.Err = errBroken }, f, "broken", ""},
 
 		{"lvm.managed", "unlisted", func(f *Facts) { f.VGs.Err = errBroken }, f, "broken", "vgs"},
-		{"lvm.managed", "none", func(f *Facts) { f.VGs.Value = f.VGs.Value[1:] }, w, "protects nothing", "vgcreate --shared"},
+		{"lvm.managed", "none", func(f *Facts) { f.VGs.Value = f.VGs.Value[1:] }, w, "no guest on this host is protected", "run 'virtlvm setup' to create or join a shared volume group"},
 		{"lvm.managed", "unreadable", func(f *Facts) { f.san().Err = errBroken }, f, "broken", ""},
 		{"lvm.managed", "stuck", func(f *Facts) { f.san().Stuck, f.san().Err = true, errBroken }, f, "an LVM command is stuck on vg_san", "storage"},
 		{"lvm.managed", "dlm", func(f *Facts) {
@@ -80,7 +80,7 @@ func rows() []row {
 
 		{"lvm.unshared", "a guest on a plain one", func(f *Facts) {
 			f.Guests[0].Disks = append(f.Guests[0].Disks, Disk{VG: "vg_root", LV: "x"}, Disk{VG: "vg_root", LV: "y"})
-		}, w, "vg_root is no shared volume group: nothing keeps its guests (vm1)", "--lock-type sanlock vg_root"},
+		}, w, "vg_root is not a shared volume group; its guests (vm1) could run on two hosts", "--lock-type sanlock vg_root"},
 		{"lvm.unshared", "unlisted", func(f *Facts) { f.VGs.Err = errBroken }, s, "cannot be listed", ""},
 
 		{"lvm.unshared", "a guest on a claimed one", func(f *Facts) {
@@ -90,52 +90,52 @@ func rows() []row {
 
 		{"lvm.claims", "agree", claims, p, "vg_old (kvm-a, kvm-b)", ""},
 		{"lvm.claims", "silent", func(f *Facts) { claims(f); f.Claims["vg_old"]["kvm-b"] = errBroken }, f, "kvm-b of vg_old: broken", "virtlvm host fenced kvm-b"},
-		{"lvm.claims", "fenced", func(f *Facts) { claims(f); f.Claims["vg_old"]["kvm-b"] = locking.ErrFenced }, w, "kvm-b of vg_old does not answer and counts as off", "virtlvm host fenced kvm-b --withdraw"},
-		{"lvm.claims", "not a member", func(f *Facts) { claims(f); f.Members["vg_old"] = []string{"kvm-b", "kvm-c"} }, f, "kvm-a is not among the members of vg_old (kvm-b, kvm-c)", "virtlvm.toml"},
-		{"lvm.claims", "not seen", func(f *Facts) { claims(f); f.VGs.Value = f.VGs.Value[:2] }, w, "this host does not see it", ""},
-		{"lvm.claims", "converted", func(f *Facts) { claims(f); f.VGs.Value[2].VG.LockType = "sanlock" }, w, "has been converted", "take [vg.vg_old] out"},
+		{"lvm.claims", "fenced", func(f *Facts) { claims(f); f.Claims["vg_old"]["kvm-b"] = locking.ErrFenced }, w, "member kvm-b of vg_old is unreachable and marked as fenced", "virtlvm host fenced kvm-b --withdraw"},
+		{"lvm.claims", "not a member", func(f *Facts) { claims(f); f.Members["vg_old"] = []string{"kvm-b", "kvm-c"} }, f, "kvm-a is not a member of vg_old (kvm-b, kvm-c)", "virtlvm.toml"},
+		{"lvm.claims", "not seen", func(f *Facts) { claims(f); f.VGs.Value = f.VGs.Value[:2] }, w, "vg_old has unsafe_claims in virtlvm.toml but was not found on this host", ""},
+		{"lvm.claims", "converted", func(f *Facts) { claims(f); f.VGs.Value[2].VG.LockType = "sanlock" }, w, "unsafe_claims is ignored because vg_old now has lock type sanlock", "remove [vg.vg_old] from virtlvm.toml"},
 		{"lvm.claims", "unlisted", func(f *Facts) { f.VGs.Err = errBroken }, s, "cannot be listed", ""},
 
 		// A host without lvmlockd and sanlock, all of whose volumes are claimed.
 		{"lvm.tools", "claims alone", lockless, p, "", ""},
 		{"lvm.tools", "claims alone, and no dmsetup", func(f *Facts) { lockless(f); f.Missing = append(f.Missing, "dmsetup") }, f, "not installed: dmsetup", ""},
-		{"lvm.use_lvmlockd", "claims alone", lockless, s, "no volume group here has LVM's locks", ""},
-		{"lvm.host_id", "claims alone", lockless, s, "no volume group here has LVM's locks", ""},
-		{"lvm.lvmlockd", "claims alone", lockless, s, "no volume group here has LVM's locks", ""},
+		{"lvm.use_lvmlockd", "claims alone", lockless, s, "no volume group uses lvmlockd", ""},
+		{"lvm.host_id", "claims alone", lockless, s, "no volume group uses lvmlockd", ""},
+		{"lvm.lvmlockd", "claims alone", lockless, s, "no volume group uses lvmlockd", ""},
 		{"lvm.managed", "claims alone", lockless, p, "vg_old", ""},
-		{"sanlock.daemon", "claims alone", lockless, s, "no volume group here has LVM's locks", ""},
-		{"sanlock.host_name", "claims alone", lockless, s, "no volume group here has LVM's locks", ""},
+		{"sanlock.daemon", "claims alone", lockless, s, "no volume group uses lvmlockd", ""},
+		{"sanlock.host_name", "claims alone", lockless, s, "no volume group uses lvmlockd", ""},
 		{"virtlvm.boot", "claims alone", lockless, p, "", ""},
-		{"virtlvm.boot", "claims alone, and no virtlvmd", func(f *Facts) { lockless(f); delete(f.Units.Value, "virtlvmd.service") }, f, "no virtlvmd.service", ""},
-		{"lvm.lvmlockd", "claims, and locks elsewhere", func(f *Facts) { claims(f); f.Local.Value.LockdRunning = false }, f, "does not run", ""},
+		{"virtlvm.boot", "claims alone, and no virtlvmd", func(f *Facts) { lockless(f); delete(f.Units.Value, "virtlvmd.service") }, f, "virtlvmd.service is not installed", ""},
+		{"lvm.lvmlockd", "claims, and locks elsewhere", func(f *Facts) { claims(f); f.Local.Value.LockdRunning = false }, f, "not running", ""},
 
 		{"lvm.lockspaces", "stopped", func(f *Facts) { f.san().Started = false }, f, "lockspace of vg_san is not started", "--lockstart vg_san"},
-		{"lvm.lockspaces", "nothing to manage", func(f *Facts) { f.VGs.Value = nil }, s, "no volume group", ""},
+		{"lvm.lockspaces", "nothing to manage", func(f *Facts) { f.VGs.Value = nil }, s, "no managed volume groups", ""},
 		{"lvm.lockspaces", "unlisted", func(f *Facts) { f.VGs.Err = errBroken }, s, "cannot be listed", ""},
 
 		{"lvm.global_lock", "two", func(f *Facts) {
 			f.Lockspaces.Value = append(f.Lockspaces.Value, lease.Lockspace{VG: "vg2", GlobalLock: true})
-		}, f, "vg_san and vg2 have one each", "--gl-disable"},
-		{"lvm.global_lock", "none", func(f *Facts) { f.Lockspaces.Value[0].GlobalLock = false }, f, "none of vg_san has it", "--gl-enable vg_san"},
+		}, f, "vg_san and vg2 each have a global lock", "--gl-disable"},
+		{"lvm.global_lock", "none", func(f *Facts) { f.Lockspaces.Value[0].GlobalLock = false }, f, "not found in vg_san", "--gl-enable vg_san"},
 		{"lvm.global_lock", "perhaps in a stopped one", func(f *Facts) { f.Lockspaces.Value = nil }, s, "not started", ""},
-		{"lvm.global_lock", "no sanlock VG", func(f *Facts) { f.VGs.Value, f.Lockspaces.Value = f.VGs.Value[1:], nil }, s, "no volume group with sanlock", ""},
+		{"lvm.global_lock", "no sanlock VG", func(f *Facts) { f.VGs.Value, f.Lockspaces.Value = f.VGs.Value[1:], nil }, s, "no volume group uses sanlock", ""},
 		{"lvm.global_lock", "lvmlockd down", func(f *Facts) { f.LockdDown = true }, s, "cannot be listed", ""},
 
-		{"lvm.autoactivation", "on", func(f *Facts) { f.san().VG.Autoactivation = true }, w, "it is on for vg_san", "vgchange --setautoactivation n vg_san"},
-		{"lvm.autoactivation", "on for a claimed one", func(f *Facts) { claims(f); f.old().VG.Autoactivation = true }, w, "it is on for vg_old", "on one host only, while no other host modifies the volume group, 'vgchange --setautoactivation n vg_old'"},
+		{"lvm.autoactivation", "on", func(f *Facts) { f.san().VG.Autoactivation = true }, w, "enabled for vg_san; a booting host can activate every unlocked volume and block guests on other hosts", "vgchange --setautoactivation n vg_san"},
+		{"lvm.autoactivation", "on for a claimed one", func(f *Facts) { claims(f); f.old().VG.Autoactivation = true }, w, "enabled for vg_old; a booting host can activate every unlocked volume and block guests on other hosts", "on one host only, while no other host modifies the volume group, run 'vgchange --setautoactivation n vg_old'"},
 		{"lvm.autoactivation", "unlisted", func(f *Facts) { f.VGs.Err = errBroken }, s, "", ""},
 
-		{"lvm.activators", "all", activator("ExecStart=/sbin/vgchange -ay"), w, "/etc/systemd/system/x.service activates every free volume here", "take it out"},
+		{"lvm.activators", "all", activator("ExecStart=/sbin/vgchange -ay"), w, "/etc/systemd/system/x.service activates every unlocked volume ('ExecStart=/sbin/vgchange -ay'), which blocks guests on other hosts", "remove the command, or restrict it to other volume groups"},
 		{"lvm.activators", "a managed one", activator("vgchange -aly vg_root vg_san"), w, "", ""},
 		{"lvm.activators", "the host's own", activator("vgchange -ay vg_root"), p, "", ""},
 		{"lvm.activators", "unlisted", func(f *Facts) { f.VGs.Err = errBroken }, s, "", ""},
 
-		{"lvm.lease_area", "full and cannot grow", func(f *Facts) { f.LeaseVolumes["vg_san"], f.san().VG.Free = 69*mib, 0 }, f, "vg_san has 2 leases and room for no more", "free 256 MiB"},
-		{"lvm.lease_area", "nearly full", func(f *Facts) { f.LeaseVolumes["vg_san"], f.san().VG.Free = 72*mib, 255*mib }, w, "room for 3 more", ""},
+		{"lvm.lease_area", "full and cannot grow", func(f *Facts) { f.LeaseVolumes["vg_san"], f.san().VG.Free = 69*mib, 0 }, f, "the lease area of vg_san is full (2 leases)", "free 256 MiB"},
+		{"lvm.lease_area", "nearly full", func(f *Facts) { f.LeaseVolumes["vg_san"], f.san().VG.Free = 72*mib, 255*mib }, w, "the lease area of vg_san has space for 3 more volumes and cannot be extended", ""},
 		{"lvm.lease_area", "full and grows", func(f *Facts) { f.LeaseVolumes["vg_san"] = 69 * mib }, p, "vg_san: 2 of 2", ""},
 		{"lvm.lease_area", "must not grow", func(f *Facts) {
 			f.LeaseVolumes["vg_san"], f.LVMConfig.Value["sanlock_lv_extend"] = 69*mib, "0"
-		}, f, "room for no more", "sanlock_lv_extend"},
+		}, f, "the lease area of vg_san is full (2 leases); volumes cannot be created", "sanlock_lv_extend"},
 		{"lvm.lease_area", "sectors of 4 KiB", func(f *Facts) {
 			f.Sanlock.Value.Spaces["vg_san"] = lease.Space{AlignSize: 8 * mib}
 			f.LeaseVolumes["vg_san"] = 1024 * mib
@@ -144,37 +144,37 @@ func rows() []row {
 		{"lvm.lease_area", "setting unknown", func(f *Facts) { f.LVMConfig.Value = nil }, s, "sanlock_lv_extend", ""},
 		{"lvm.lease_area", "unlisted", func(f *Facts) { f.VGs.Err = errBroken }, s, "", ""},
 
-		{"lvm.devices", "scan_lvs", func(f *Facts) { f.LVMConfig.Value["scan_lvs"] = "1" }, w, "looks into the guests' volumes", "scan_lvs = 0"},
+		{"lvm.devices", "scan_lvs", func(f *Facts) { f.LVMConfig.Value["scan_lvs"] = "1" }, w, "LVM on this host scans guest volumes", "scan_lvs = 0"},
 		{"lvm.devices", "a guest's VG", func(f *Facts) {
 			f.PVs.Value = append(f.PVs.Value, lvm.PV{Name: "/dev/vg_san/vm1", VG: "vg_guest"})
-		}, f, "vg_guest lies inside the volume /dev/vg_san/vm1", "devices file"},
+		}, f, "volume group vg_guest inside logical volume /dev/vg_san/vm1 is visible to this host", "devices file"},
 		{"lvm.devices", "in a partition", func(f *Facts) {
 			f.Devices.Value["part1-x"] = lvm.Device{Name: "vg_san-vm1p1", UUID: "part1-" + id(lv1UUID).DMUUID()}
 			f.PVs.Value = append(f.PVs.Value, lvm.PV{Name: "/dev/mapper/vg_san-vm1p1", VG: "vg_guest"})
-		}, f, "vg_guest lies inside", ""},
-		{"lvm.devices", "by its kernel name, in no VG", func(f *Facts) { f.PVs.Value = append(f.PVs.Value, lvm.PV{Name: "/dev/dm-1"}) }, f, "takes /dev/dm-1, a volume, for a physical volume", ""},
-		{"lvm.devices", "unknown", func(f *Facts) { f.PVs.Err = errBroken }, w, "cannot be told", ""},
-		{"lvm.devices", "devices unknown", func(f *Facts) { f.Devices.Err = errBroken }, w, "cannot be told", ""},
+		}, f, "volume group vg_guest inside logical volume /dev/mapper/vg_san-vm1p1 is visible to this host", ""},
+		{"lvm.devices", "by its kernel name, in no VG", func(f *Facts) { f.PVs.Value = append(f.PVs.Value, lvm.PV{Name: "/dev/dm-1"}) }, f, "LVM on this host treats logical volume /dev/dm-1 as a physical volume", ""},
+		{"lvm.devices", "unknown", func(f *Facts) { f.PVs.Err = errBroken }, w, "cannot be determined: broken in two lines", ""},
+		{"lvm.devices", "devices unknown", func(f *Facts) { f.Devices.Err = errBroken }, w, "cannot be determined: broken in two lines", ""},
 		{"lvm.devices", "no LVM", func(f *Facts) { f.LVMConfig.Err, f.Missing = errBroken, []string{"lvmconfig"} }, s, "", ""},
 
 		{"lvm.kill_command", "ours", kill("/usr/bin/virtlvm lease-lost", true), p, "lease-lost", ""},
 		{"lvm.kill_command", "does nothing", kill("/bin/true", true), f, "split brain", "lease-lost"},
 		{"lvm.kill_command", "drops the locks", kill("/sbin/lvmlockctl --drop", true), f, "split brain", ""},
-		{"lvm.kill_command", "unknown", kill("/usr/local/bin/killcmd", true), w, "is not known to virtlvm", "exits with 0 only when"},
-		{"lvm.kill_command", "missing", kill("/usr/local/bin/killcmd", false), w, "cannot be run", ""},
-		{"lvm.kill_command", "no path", kill("killcmd", false), w, "no full path", ""},
-		{"lvm.kill_command", "no answer", func(f *Facts) { f.LVMConfig.Err = errBroken }, w, "cannot be told", ""},
+		{"lvm.kill_command", "unknown", kill("/usr/local/bin/killcmd", true), w, "cannot verify the custom command \"/usr/local/bin/killcmd\"", "to prevent split brain, ensure that it succeeds only after all guests on the volume group have stopped, or set lvmlockctl_kill_command = \"/usr/bin/virtlvm lease-lost\" in lvm.conf, or leave it empty"},
+		{"lvm.kill_command", "missing", kill("/usr/local/bin/killcmd", false), w, "/usr/local/bin/killcmd is missing or not executable; the host is reset if it loses its leases", ""},
+		{"lvm.kill_command", "no path", kill("killcmd", false), w, "\"killcmd\" is not an absolute path and is ignored", ""},
+		{"lvm.kill_command", "no answer", func(f *Facts) { f.LVMConfig.Err = errBroken }, w, "cannot be determined: broken in two lines", ""},
 
-		{"sanlock.daemon", "down", func(f *Facts) { f.Sanlock.Value = lease.Daemon{} }, f, "does not run", "enable --now sanlock"},
+		{"sanlock.daemon", "down", func(f *Facts) { f.Sanlock.Value = lease.Daemon{} }, f, "not running", "enable --now sanlock"},
 		{"sanlock.daemon", "no answer", func(f *Facts) { f.Sanlock.Err = errBroken }, f, "broken", ""},
 		{"sanlock.daemon", "old", func(f *Facts) { f.Sanlock.Value.Version = "3.7.0" }, w, "3.7.0 is older", "upgrade"},
 
-		{"sanlock.watchdog", "switched off", func(f *Facts) { f.Sanlock.Value.UseWatchdog = false }, f, "split brain is possible", "-w 0"},
+		{"sanlock.watchdog", "switched off", func(f *Facts) { f.Sanlock.Value.UseWatchdog = false }, f, "split brain is possible", "run 'virtlvm setup' to set use_watchdog = 1; if lockspaces are started, also stop the guests and run 'vgchange --lockstop', 'systemctl restart sanlock' and 'vgchange --lockstart'"},
 		{"sanlock.watchdog", "no wdmd", func(f *Facts) { f.Watchdog.Value.Daemon = 0 }, f, "wdmd is not running", "enable --now wdmd"},
 		{"sanlock.watchdog", "no device", func(f *Facts) { f.Watchdog.Value.Devices, f.Watchdog.Value.Open = nil, nil }, f, "no watchdog device found", "softdog"},
 		{"sanlock.watchdog", "not armed", func(f *Facts) { f.Watchdog.Value.Open = nil }, f, "no watchdog open", "journalctl -u wdmd"},
 		{"sanlock.watchdog", "nothing to guard yet", func(f *Facts) { f.Watchdog.Value.Open, f.Sanlock.Value.Spaces = nil, nil }, s, "no lockspace is started", ""},
-		{"sanlock.watchdog", "not known", func(f *Facts) { f.Watchdog.Err = errBroken }, w, "cannot be told", ""},
+		{"sanlock.watchdog", "not known", func(f *Facts) { f.Watchdog.Err = errBroken }, w, "cannot be determined: broken in two lines", ""},
 		{"sanlock.watchdog", "no sanlock", func(f *Facts) { f.Sanlock.Value.Running = false }, s, "sanlock is not running", ""},
 
 		{"sanlock.host_name", "not set", func(f *Facts) { f.SanlockConf, f.Sanlock.Value.HostName = nil, "" }, f, "not set", "our_host_name"},
@@ -183,21 +183,21 @@ func rows() []row {
 		}, f, "not set", "our_host_name"},
 		{"sanlock.host_name", "from the command line", func(f *Facts) { f.SanlockConf = nil }, p, "kvm-a", ""},
 		{"sanlock.host_name", "no name", func(f *Facts) { f.SanlockConf["our_host_name"] = "-x" }, f, "is not a name of a host", ""},
-		{"sanlock.host_name", "not yet used", func(f *Facts) { f.Sanlock.Value.HostName = "old" }, f, "sanlock runs with old", "restart sanlock"},
-		{"sanlock.host_name", "virtlvmd's is another", func(f *Facts) { f.Host = "kvm-z" }, w, "virtlvmd calls itself kvm-z", ""},
-		{"sanlock.host_name", "no sanlock", func(f *Facts) { f.Sanlock.Value = lease.Daemon{} }, s, "sanlock.conf says kvm-a", ""},
+		{"sanlock.host_name", "not yet used", func(f *Facts) { f.Sanlock.Value.HostName = "old" }, f, "sanlock is running as old, but sanlock.conf specifies kvm-a", "restart sanlock"},
+		{"sanlock.host_name", "virtlvmd's is another", func(f *Facts) { f.Host = "kvm-z" }, w, "virtlvmd uses the name kvm-z, but sanlock uses kvm-a", ""},
+		{"sanlock.host_name", "no sanlock", func(f *Facts) { f.Sanlock.Value = lease.Daemon{} }, s, "sanlock is not running; the configured name is kvm-a", ""},
 
 		{"sanlock.names", "sanlock's own", func(f *Facts) {
 			f.HostTables["vg_san"].Value[2] = lease.Host{Name: "0439a4a8-db56-4933-9183-d8681d7b0746.kvm-b", State: model.HostLive}
-		}, w, "host_id 2 has no name", "our_host_name"},
+		}, w, "host_id 2 has no usable host name in vg_san (\"0439a4a8-db56-4933-9183-d8681d7b0746.kvm-b\")", "our_host_name"},
 		{"sanlock.names", "of a dead host", func(f *Facts) { f.HostTables["vg_san"].Value[3] = lease.Host{State: model.HostDead} }, p, "", ""},
 		{"sanlock.names", "unreadable", func(f *Facts) { f.HostTables = nil }, s, "no lockspace can be read", ""},
 
-		{"sanlock.renewal", "failed", space(func(s *lease.Space) { s.LastOK, s.LastSuccess = false, 953 }), f, "the last that did not is 47s ago, and the lease is lost 1m20s after it", "paths"},
-		{"sanlock.renewal", "lost", space(func(s *lease.Space) { s.Lost = true }), f, "given up the lockspace of vg_san", ""},
+		{"sanlock.renewal", "failed", space(func(s *lease.Space) { s.LastOK, s.LastSuccess = false, 953 }), f, "the last renewal in vg_san failed; the lease was renewed 47s ago and expires after 1m20s", "paths"},
+		{"sanlock.renewal", "lost", space(func(s *lease.Space) { s.Lost = true }), f, "sanlock has lost the lockspace of vg_san and is terminating its users", ""},
 		{"sanlock.renewal", "killed", func(f *Facts) { f.Lockspaces.Value[0].Killed = true }, f, "access to the leases of vg_san was lost", "--drop vg_san"},
 		{"sanlock.renewal", "failed lately", renewals(lease.Renewal{At: 900, Errors: 18}), w, "18 recent renewals in vg_san failed, the last about 1m40s ago", ""},
-		{"sanlock.renewal", "slow", renewals(lease.Renewal{At: 900, Read: 5000, Write: 1}), w, "1 of the last 1 renewals in vg_san were slow, up to 5.0 s", ""},
+		{"sanlock.renewal", "slow", renewals(lease.Renewal{At: 900, Read: 5000, Write: 1}), w, "1 of the last 1 renewals in vg_san were slow (up to 5.0 s", ""},
 		{"sanlock.renewal", "unreadable", func(f *Facts) { f.Renewals["vg_san"] = Got[[]lease.Renewal]{Err: errBroken} }, w, "broken in two lines", ""},
 		{"sanlock.renewal", "nothing to renew", func(f *Facts) { f.Sanlock.Value.Spaces = nil }, s, "no lockspace", ""},
 		{"sanlock.renewal", "no sanlock", func(f *Facts) { f.Sanlock.Value.Running = false }, s, "", ""},
@@ -398,29 +398,28 @@ func docs() string {
 	for _, c := range All() {
 		if c.Group != group {
 			group = c.Group
-			b.WriteString("\n## " + group + "\n\n| Checking | id | what it means | what to do |\n|---|---|---|---|\n")
+			b.WriteString("\n## " + group + "\n\n| Check | ID | Description | Remedy |\n|---|---|---|---|\n")
 		}
 		b.WriteString("| " + c.Title + " | `" + c.ID + "` | " + c.Means + " | " + c.Fix + " |\n")
 	}
 	return b.String()
 }
 
-const docsHead = `# What virtlvm check looks at
+const docsHead = `# Host checks
 
-` + "`virtlvm check`" + ` prints one line for each check, in the style of virt-host-validate(1).
+<!-- Generated from internal/check/list.go: UPDATE=1 go test ./internal/check -->
 
-| | |
+` + "`virtlvm check`" + ` verifies the configuration and state of a host. Scripts should use the IDs, which are stable.
+
+| Result | Meaning |
 |---|---|
-| PASS | right |
-| WARN | works, with a limit or a risk that is named; or it could not be told, and why |
-| FAIL | does not work or is not safe; the exit code is 9 |
-| SKIP | does not apply here, or its cause is the FAIL of another line |
+| PASS | No problem was found. |
+| WARN | There is a limitation or risk, or the result cannot be determined. |
+| FAIL | The host does not work correctly or is unsafe. The exit code is 9. |
+| SKIP | The check does not apply, or depends on a check that failed. |
 
-Where virtlvmd is not running, root may run it all the same: virtlvm starts ` + "`virtlvmd -check`" + `, which
-looks at everything but guests' holds. ` + "`--cluster`" + ` asks every host; one that does not answer within
-90 s is a FAIL. ` + "`--fix`" + ` runs what is marked so below, each command after a question; it is decided by
-the daemon after another look, journalled (` + "`virtlvm commands`" + `) and verified. Nothing else is ever
-changed, and never a lock or a volume that is not virtlvm's.
-
-This page is made of the checks' own words: ` + "`UPDATE=1 go test ./internal/check`" + `.
+- ` + "`--cluster`" + ` checks every host. A host that does not respond within 90 seconds fails ` + "`hosts.answers`" + `.
+- ` + "`--fix`" + ` offers the repairs marked below and asks before each. The daemon confirms that the repair is still
+  needed, records it in the journal and verifies it. It never changes a lock or volume that virtlvm does not own.
+- If virtlvmd is not running, root can still run all checks except those that need the daemon's holds.
 `

@@ -106,8 +106,8 @@ func TestGatherJobs(t *testing.T) {
 		"broken":              {kind: "broken' brokentype='commit", node: "libvirt-11-format", lv: "vm2"},
 		"broken copy":         {kind: "broken' brokentype='copy", node: "libvirt-11-format", none: true},
 		"backup":              {kind: "backup", node: "", none: true},
-		"node of another":     {kind: "commit", node: "libvirt-77-format", err: `no image of the node "libvirt-77-format"`},
-		"node not understood": {kind: "commit", node: "drive-virtio-disk0", err: "is not known"},
+		"node of another":     {kind: "commit", node: "libvirt-77-format", err: `block node "libvirt-77-format" has no image`},
+		"node not understood": {kind: "commit", node: "drive-virtio-disk0", err: "unknown block node"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			h := newHost(t)

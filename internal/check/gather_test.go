@@ -267,9 +267,9 @@ func TestOnlyWhatIsOddTwiceIs(t *testing.T) {
 func TestGatherSockets(t *testing.T) {
 	h := newHost(t)
 	for want, stat := range map[string]func(string) (fs.FileInfo, error){
-		"is not there":        func(string) (fs.FileInfo, error) { return nil, fs.ErrNotExist },
-		"cannot be looked at": func(string) (fs.FileInfo, error) { return nil, errors.New("x") },
-		"is no socket":        func(string) (fs.FileInfo, error) { return fs.Stat(fstest.MapFS{"a": file("")}, "a") },
+		"does not exist":        func(string) (fs.FileInfo, error) { return nil, fs.ErrNotExist },
+		"is not accessible": func(string) (fs.FileInfo, error) { return nil, errors.New("x") },
+		"is not a socket":        func(string) (fs.FileInfo, error) { return fs.Stat(fstest.MapFS{"a": file("")}, "a") },
 	} {
 		h.Stat = stat
 		assert.Contains(t, h.gathered().Sockets[0].Bad, want)
@@ -455,5 +455,5 @@ func TestFix(t *testing.T) {
 
 	h.f.san().Started = false
 	_, err = c.Fix(t.Context(), "lvm.lockspaces:vg_san", "x")
-	assert.ErrorContains(t, err, "still finds what it found before", "exit code 0 is no proof")
+	assert.ErrorContains(t, err, "the problem persists", "exit code 0 is no proof")
 }

@@ -32,7 +32,7 @@ func TestSpace(t *testing.T) {
 	require.NoError(t, s.Err)
 	assert.Positive(t, s.Free)
 	assert.Positive(t, s.Files)
-	assert.ErrorContains(t, space(filepath.Join(dir, "none")).Err, "cannot tell the room in")
+	assert.ErrorContains(t, space(filepath.Join(dir, "none")).Err, "cannot determine the free space in")
 }
 
 // A peer socket wants the name of a host first, the others do not.

@@ -54,11 +54,11 @@ func TestFenceStatus(t *testing.T) {
 		"does not know":       {write("two", "#!/bin/sh\necho no such plug >&2\nexit 2\n", 0o700), false, "exit code 2: no such plug"},
 		"garbage":             {write("bytes", "#!/bin/sh\nhead -c 100000 /dev/urandom\nexit 77\n", 0o700), false, "exit code 77"},
 		"a word it lacks":     {write("typo", "#!/bin/sh\nno-such-program-at-all \"$1\"\n", 0o700), false, "exit code 127"},
-		"ends by a signal":    {write("killed", "#!/bin/sh\nkill -9 $$\n", 0o700), false, "ended by signal: killed"},
-		"ends by SIGHUP (1)":  {write("hangup", "#!/bin/sh\nkill -1 $$\n", 0o700), false, "ended by signal: hangup"},
-		"hangs":               {write("hangs", "#!/bin/sh\nexec sleep 60\n", 0o700), false, "has not answered in time"},
-		"hangs, says off":     {write("says", "#!/bin/sh\ntrap 'exit 0' TERM\nsleep 60 & wait\n", 0o700), false, "has not answered in time"},
-		"hangs, says no":      {write("nope", "#!/bin/sh\ntrap 'exit 1' TERM\nsleep 60 & wait\n", 0o700), false, "has not answered in time"},
+		"ends by a signal":    {write("killed", "#!/bin/sh\nkill -9 $$\n", 0o700), false, "terminated by signal: killed"},
+		"ends by SIGHUP (1)":  {write("hangup", "#!/bin/sh\nkill -1 $$\n", 0o700), false, "terminated by signal: hangup"},
+		"hangs":               {write("hangs", "#!/bin/sh\nexec sleep 60\n", 0o700), false, ") timed out"},
+		"hangs, says off":     {write("says", "#!/bin/sh\ntrap 'exit 0' TERM\nsleep 60 & wait\n", 0o700), false, ") timed out"},
+		"hangs, says no":      {write("nope", "#!/bin/sh\ntrap 'exit 1' TERM\nsleep 60 & wait\n", 0o700), false, ") timed out"},
 		"is missing":          {filepath.Join(dir, "missing"), false, "not installed in " + dir},
 		"is not executable":   {write("plain", "#!/bin/sh\nexit 0\n", 0o600), false, "not installed in " + dir},
 		"is a folder":         {dir, false, "not installed in"},
@@ -118,10 +118,10 @@ func TestFenceStatusThatNeverEnds(t *testing.T) {
 		require.NoError(t, err)
 		return strings.Count(string(data), "\n")
 	}
-	require.ErrorContains(t, ask("kvm-b"), "has not answered in time")
+	require.ErrorContains(t, ask("kvm-b"), ") timed out")
 	require.ErrorContains(t, ask("kvm-b"), "kvm-b has been asked before, and has not ended")
 	assert.Equal(t, 1, asked())
-	require.ErrorContains(t, ask("kvm-c"), "has not answered in time", "about another host")
+	require.ErrorContains(t, ask("kvm-c"), ") timed out", "about another host")
 	require.NoError(t, os.WriteFile(filepath.Join(dir, "end"), nil, 0o600))
 	require.Eventually(t, func() bool {
 		off, _ := s.ask(t.Context(), dir, command, "kvm-b", time.Minute)
@@ -146,7 +146,7 @@ func TestFenceStatusOfTheConfiguration(t *testing.T) {
 	assert.True(t, off)
 	require.NoError(t, os.Remove(d.outDir())) // as a full /run would be
 	off, err = d.fenceStatus(t.Context(), "kvm-b")
-	require.ErrorContains(t, err, "no place for its output")
+	require.ErrorContains(t, err, "cannot create the output file")
 	assert.False(t, off)
 	ctx, cancel := context.WithCancel(t.Context())
 	cancel()

@@ -75,7 +75,7 @@ func TestWhoIsAPeerIsNotKnownYet(t *testing.T) {
 	ctx, done := context.WithTimeout(t.Context(), 10*time.Millisecond)
 	defer done()
 	err := d.peerAllowed(ctx, "kvm-b")
-	require.ErrorContains(t, err, "cannot tell whether kvm-b is a host of the cluster")
+	require.ErrorContains(t, err, "cannot determine whether kvm-b is a cluster host")
 	assert.Equal(t, api.KindLocking, api.KindOf(err))
 	require.Error(t, ctx.Err(), "it has waited")
 	d.live.names, d.live.at = []string{"kvm-a", "kvm-b"}, time.Now()
@@ -142,7 +142,7 @@ func TestPeerThatHasJustJoined(t *testing.T) {
 		require.NoError(t, d.engine.Signals.AwaitReady(ctx))
 		san.read = 0
 		for range 100 {
-			require.ErrorContains(t, d.peerAllowed(ctx, "kvm-x"), "no live host of a lockspace")
+			require.ErrorContains(t, d.peerAllowed(ctx, "kvm-x"), "not a live host in any lockspace")
 			time.Sleep(50 * time.Millisecond)
 		}
 		assert.LessOrEqual(t, san.read, 5)

@@ -31,15 +31,15 @@ func TestSnapshotFolder(t *testing.T) {
 		assert.NoError(t, snapshotFolder(at(path), allowed), path)
 	}
 	for path, want := range map[string]string{
-		"cron":      "snapshots are written only below " + at("none") + ", " + at("srv") + ", " + at("media") + ", " + at("srv/group/a") + " (snapshot_dirs in [volumes] of virtlvm.toml)",
-		"srv-2":     "snapshots are written only below ",
-		"":          "snapshots are written only below ",
-		"none/a":    "snapshots are written only below ",
+		"cron":      "snapshot files are allowed only under " + at("none") + ", " + at("srv") + ", " + at("media") + ", " + at("srv/group/a") + " (volumes.snapshot_dirs in virtlvm.toml)",
+		"srv-2":     "snapshot files are allowed only under ",
+		"":          "snapshot files are allowed only under ",
+		"none/a":    "snapshot files are allowed only under ",
 		"srv/none":  "no such file or directory",
-		"srv/link":  at("srv/link") + " is no folder",
-		"srv/file":  at("srv/file") + " is no folder",
-		"srv/group": "others than root can write to " + at("srv/group") + ", and could lead the snapshot elsewhere",
-		"srv/all":   "others than root can write to " + at("srv/all"),
+		"srv/link":  at("srv/link") + " is not a directory",
+		"srv/file":  at("srv/file") + " is not a directory",
+		"srv/group": at("srv/group") + " is writable by users other than root, who could redirect the snapshot",
+		"srv/all":   at("srv/all") + " is writable by users other than root, who could redirect the snapshot",
 	} {
 		assert.ErrorContains(t, snapshotFolder(at(path), allowed), want, path)
 	}
@@ -47,5 +47,5 @@ func TestSnapshotFolder(t *testing.T) {
 
 	d := &Daemon{}
 	d.config.Store(config.Default())
-	assert.ErrorContains(t, d.writable("/var/spool/cron/crontabs"), "snapshots are written only below /srv, /mnt, /media, /var/backups (")
+	assert.ErrorContains(t, d.writable("/var/spool/cron/crontabs"), "snapshot files are allowed only under /srv, /mnt, /media, /var/backups (")
 }

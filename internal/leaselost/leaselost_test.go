@@ -193,10 +193,10 @@ func TestNotDone(t *testing.T) {
 		spoil func(*fakeHost)
 		want  string
 	}{
-		"a QEMU hangs":            {func(h *fakeHost) { h.undead[101] = true }, "QEMU 101 of guest vm1 has not ended"},
-		"only its first thread":   {func(h *fakeHost) { h.undead[101] = true; h.leaderDies(101, 199) }, "QEMU 101 of guest vm1 has not ended"},
-		"dmsetup hangs":           {func(h *fakeHost) { h.stuck["vg_san-vm2"] = true }, "vg_san-vm2 is not cut off"},
-		"it is suspended":         {func(h *fakeHost) { h.write("1\n", h.sys, "block", "dm-2", "dm", "suspended") }, "vg_san-vm1 is not isolated: it is suspended"},
+		"a QEMU hangs":            {func(h *fakeHost) { h.undead[101] = true }, "QEMU 101 of guest vm1 is still running"},
+		"only its first thread":   {func(h *fakeHost) { h.undead[101] = true; h.leaderDies(101, 199) }, "QEMU 101 of guest vm1 is still running"},
+		"dmsetup hangs":           {func(h *fakeHost) { h.stuck["vg_san-vm2"] = true }, "vg_san-vm2 is not isolated"},
+		"it is suspended":         {func(h *fakeHost) { h.write("1\n", h.sys, "block", "dm-2", "dm", "suspended") }, "vg_san-vm1 is not isolated: the device is suspended"},
 		"devices cannot be told":  {func(h *fakeHost) { require.NoError(h.t, os.RemoveAll(filepath.Join(h.sys, "block"))) }, "cannot list block devices"},
 		"processes cannot either": {func(h *fakeHost) { require.NoError(h.t, os.RemoveAll(h.proc)) }, "cannot list processes"},
 		"a table comes back": {func(h *fakeHost) {
@@ -205,7 +205,7 @@ func TestNotDone(t *testing.T) {
 				defer h.mu.Unlock()
 				h.tables[name] = "0 65536 linear 8:16 2048"
 			}
-		}, "is not cut off: its table is linear"},
+		}, "is not isolated: its table is linear"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			h := busy(t)

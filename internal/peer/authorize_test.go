@@ -113,7 +113,7 @@ func TestAuthorizeRefuses(t *testing.T) {
 	fake = runtest.New(t)
 	fake.Expect("ssh-keygen", "-y", "-P", "", "-f", key).Stdout(ourKey)
 	_, err = Authorize(t.Context(), fake, "kvm-a", sshDir, hostKeys)
-	require.ErrorContains(t, err, "cannot read the key of this host in")
+	require.ErrorContains(t, err, "cannot read the SSH host key")
 
 	blocked := filepath.Join(hostKeys, "ssh_config", "ssh")
 	_, err = Authorize(t.Context(), runtest.New(t), "kvm-a", blocked, hostKeys)

@@ -28,16 +28,16 @@ func TestVersionsAndNames(t *testing.T) {
 	}{
 		"same":           {func(*api.Version) {}, "", ""},
 		"one minor on":   {func(v *api.Version) { v.ProtocolMinor = api.ProtocolMinor + 1 }, "", ""},
-		"two minor on":   {func(v *api.Version) { v.ProtocolMinor = api.ProtocolMinor + 2 }, api.KindUnsupported, "virtlvmd there (1.2.3) speaks protocol 1.2, this host 1.0; bring both to the same release"},
-		"next major":     {func(v *api.Version) { v.ProtocolMajor++ }, api.KindUnsupported, "speaks protocol 2.0, this host 1.0"},
-		"no version":     {func(v *api.Version) { *v = api.Version{} }, api.KindUnsupported, "speaks protocol 0.0"},
-		"another host":   {func(v *api.Version) { v.Host = "kvm-c" }, api.KindForbidden, "refused: kvm-b (unix://"},
-		"says":           {func(v *api.Version) { v.Host = "kvm-c" }, api.KindForbidden, "answers as kvm-c; correct [peers] hosts"},
-		"odd host":       {func(v *api.Version) { v.Host = "a\nb" }, api.KindForbidden, `answers as "a b"`},
-		"no host":        {func(v *api.Version) { v.Host = "" }, api.KindForbidden, "answers as an unnamed host"},
-		"case differs":   {func(v *api.Version) { v.Host = "KVM-B" }, api.KindForbidden, "answers as KVM-B"},
-		"not as a peer":  {func(v *api.Version) { v.Peer = "" }, api.KindForbidden, `authorized_keys must say command="virtlvm relay --peer kvm-a"`},
-		"as another one": {func(v *api.Version) { v.Peer = "kvm-x" }, api.KindForbidden, "kvm-b knows this host, kvm-a, as kvm-x; correct --peer"},
+		"two minor on":   {func(v *api.Version) { v.ProtocolMinor = api.ProtocolMinor + 2 }, api.KindUnsupported, "runs virtlvmd 1.2.3 with protocol 1.2, but this host uses 1.0; install the same release"},
+		"next major":     {func(v *api.Version) { v.ProtocolMajor++ }, api.KindUnsupported, "with protocol 2.0, but this host uses 1.0"},
+		"no version":     {func(v *api.Version) { *v = api.Version{} }, api.KindUnsupported, "with protocol 0.0"},
+		"another host":   {func(v *api.Version) { v.Host = "kvm-c" }, api.KindForbidden, "kvm-b (unix://"},
+		"says":           {func(v *api.Version) { v.Host = "kvm-c" }, api.KindForbidden, "identifies itself as kvm-c; correct peers.hosts"},
+		"odd host":       {func(v *api.Version) { v.Host = "a\nb" }, api.KindForbidden, `identifies itself as "a b"`},
+		"no host":        {func(v *api.Version) { v.Host = "" }, api.KindForbidden, "identifies itself as an unnamed host"},
+		"case differs":   {func(v *api.Version) { v.Host = "KVM-B" }, api.KindForbidden, "identifies itself as KVM-B"},
+		"not as a peer":  {func(v *api.Version) { v.Peer = "" }, api.KindForbidden, `authorized_keys must contain command="virtlvm relay --peer kvm-a"`},
+		"as another one": {func(v *api.Version) { v.Peer = "kvm-x" }, api.KindForbidden, "kvm-b identifies this host (kvm-a) as kvm-x; correct --peer"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			h := newHost(t, echo)
@@ -93,13 +93,13 @@ func TestGarbageForAVersion(t *testing.T) {
 	}{
 		"hangs up":      {"", false, "virtlvmd is not responding; see 'systemctl status virtlvmd' on that host"},
 		"says nothing":  {"", true, "timed out waiting for a response"},
-		"not HTTP":      {"SSH-2.0-OpenSSH_9.2\r\n", true, "virtlvmd there does not answer"},
+		"not HTTP":      {"SSH-2.0-OpenSSH_9.2\r\n", true, "virtlvmd is not responding"},
 		"not JSON":      {"HTTP/1.1 200 OK\r\nContent-Length: 2\r\n\r\nhi", true, "invalid version response; the remote service is not virtlvmd"},
-		"too much":      {"HTTP/1.1 200 OK\r\nContent-Length: 2\r\n\r\n{}HTTP/1.1 200 OK\r\n", true, "it says more than it was asked"},
-		"too large":     {fmt.Sprintf("HTTP/1.1 200 OK\r\nContent-Length: %d\r\n\r\n%070000d", 70_000, 0), true, "virtlvmd there does not answer"},
+		"too much":      {"HTTP/1.1 200 OK\r\nContent-Length: 2\r\n\r\n{}HTTP/1.1 200 OK\r\n", true, "unexpected data"},
+		"too large":     {fmt.Sprintf("HTTP/1.1 200 OK\r\nContent-Length: %d\r\n\r\n%070000d", 70_000, 0), true, "virtlvmd is not responding"},
 		"a web server":  {"HTTP/1.1 400 Bad Request\r\nContent-Length: 5\r\n\r\nhello", true, "HTTP status 400 without an error message; the remote service is not virtlvmd"},
-		"refuses us":    {"HTTP/1.1 403 x\r\nContent-Length: 46\r\n\r\n" + `{"kind":"forbidden","message":"kvm-a, go\nno"}`, true, "it refuses: kvm-a, go no"},
-		"one and close": {"HTTP/1.1 200 OK\r\nConnection: close\r\nContent-Length: 2\r\n\r\n{}", true, "or hangs up"},
+		"refuses us":    {"HTTP/1.1 403 x\r\nContent-Length: 46\r\n\r\n" + `{"kind":"forbidden","message":"kvm-a, go\nno"}`, true, "request rejected: kvm-a, go no"},
+		"one and close": {"HTTP/1.1 200 OK\r\nConnection: close\r\nContent-Length: 2\r\n\r\n{}", true, "or disconnect"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			began := time.Now()
@@ -158,7 +158,7 @@ func TestAgainstTheRealServer(t *testing.T) {
 func TestProbeFails(t *testing.T) {
 	h := newHost(t, func(_ int, _ net.Conn, r *bufio.Reader) { _, _ = http.ReadRequest(r) })
 	_, err := knowing(t, h).Probe(t.Context(), "kvm-b")
-	refusal(t, err, api.KindUnreachable, "virtlvmd there does not answer")
+	refusal(t, err, api.KindUnreachable, "virtlvmd is not responding")
 	_, err = knowing(t, h).Probe(t.Context(), "kvm-a")
 	refusal(t, err, api.KindBadRequest, "it is this host")
 

@@ -215,18 +215,18 @@ func TestNamesThatCannotBePeers(t *testing.T) {
 		"kvm-b\n-l":         {api.KindBadRequest, "is not a name of a host"},
 		"":                  {api.KindBadRequest, "is not a name of a host"},
 		"kvm-a":             {api.KindBadRequest, "it is this host"},
-		"bad":               {api.KindBadRequest, "correct [peers] hosts"},
+		"bad":               {api.KindBadRequest, "correct peers.hosts"},
 	} {
 		err := peersOf(t, cfg).Do(t.Context(), name, http.MethodPost, "/x", nil, nil)
 		refusal(t, err, want.kind, want.text)
 	}
 	cfg.Discover = false
-	refusal(t, post(t, peersOf(t, cfg)), api.KindNotFound, "kvm-b is no peer: list it in [peers] hosts")
+	refusal(t, post(t, peersOf(t, cfg)), api.KindNotFound, "kvm-b is not a peer; add it to peers.hosts")
 
 	p := peersOf(t, settings(nil))
 	for _, self := range []string{"", "a b"} {
 		p.Self = func() string { return self }
-		refusal(t, post(t, p), api.KindUnreachable, "this host has no name of its own")
+		refusal(t, post(t, p), api.KindUnreachable, "this host has no valid name")
 	}
 }
 

@@ -57,7 +57,7 @@ func TestKeyOfOurOwn(t *testing.T) {
 // The name that counts is the one of the forced command, not the one we ask for.
 func TestForcedCommandDecides(t *testing.T) {
 	relaytest.FakeSSH(t, login(daemon(t), "kvm-x"))
-	refusal(t, post(t, peersOf(t, settings(nil))), api.KindForbidden, "kvm-b knows this host, kvm-a, as kvm-x")
+	refusal(t, post(t, peersOf(t, settings(nil))), api.KindForbidden, "kvm-b identifies this host (kvm-a) as kvm-x")
 }
 
 // The forced command of an administrator's own key may lack --peer: a relay to the socket
@@ -67,7 +67,7 @@ func TestForcedCommandWithoutPeer(t *testing.T) {
 	v.Peer = ""
 	relaytest.FakeSSH(t, `echo virtlvm-relay 1.0; read -r line; printf 'HTTP/1.1 200 OK\r\nContent-Length: 95\r\n\r\n%-95s' '`+
 		`{"version":"1","commit":"c","schema":1,"protocol_major":1,"protocol_minor":0,"host":"kvm-b"}'; cat >/dev/null`)
-	refusal(t, post(t, peersOf(t, settings(nil))), api.KindForbidden, `must say command="virtlvm relay --peer kvm-a"`)
+	refusal(t, post(t, peersOf(t, settings(nil))), api.KindForbidden, `must contain command="virtlvm relay --peer kvm-a"`)
 }
 
 func TestEachFailureOfSSHNamesTheFix(t *testing.T) {

@@ -96,7 +96,7 @@ func TestNothingIsWaitedForForEver(t *testing.T) {
 		"hangs after text": {"echo Welcome; exec sleep 600", `timed out waiting for the relay after login; received "Welcome"`},
 		"asks": {
 			`printf 'password: ' 2>/dev/null >/dev/tty; read answer </dev/tty || { echo 'root@b: Permission denied (publickey,password).' >&2; exit 255; }`,
-			"no key of ours is accepted",
+			"SSH public key authentication failed",
 		},
 		"ignores SIGTERM": {`trap '' TERM; while kill -0 $PPID; do sleep 0.1; done`, "timed out waiting for the relay"},
 	} {

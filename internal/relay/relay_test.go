@@ -222,7 +222,7 @@ func TestExplainIsOneLineWithAKind(t *testing.T) {
 		kind api.Kind
 		want string
 	}{
-		{os.ErrPermission, api.KindForbidden, "may not open /s"},
+		{os.ErrPermission, api.KindForbidden, "permission denied on /s"},
 		{context.DeadlineExceeded, api.KindUnreachable, "virtlvmd is not responding on /s"},
 		{errors.New("odd"), api.KindUnreachable, "cannot connect to /s: odd"},
 	} {

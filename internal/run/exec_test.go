@@ -122,7 +122,7 @@ func TestRunFailure(t *testing.T) {
 		message string
 	}{
 		"refuse": {exit: 5, stderr: "  LV locked by other host: vg/lv\n", message: "refuse x: exit code 5: LV locked by other host: vg/lv"},
-		"die":    {exit: -1, stderr: "half\nterminated by signal: killed\n", message: "die x: exit code -1: ended by signal: killed"},
+		"die":    {exit: -1, stderr: "half\nterminated by signal: killed\n", message: "die x: exit code -1: terminated by signal: killed"},
 	}
 	for name, tt := range tests {
 		t.Run(name, func(t *testing.T) {
@@ -264,11 +264,11 @@ func TestOutputTooLarge(t *testing.T) {
 	b := newBench(t)
 	b.program("flood", "head -c 17000000 /dev/zero; exit $1")
 	res, err := b.run(Cmd{Name: "flood", Args: []string{"0"}})
-	require.ErrorContains(t, err, "more than 16 MiB")
+	require.ErrorContains(t, err, "exceeds 16 MiB")
 	assert.Zero(t, res.ExitCode)
 	assert.Len(t, res.Stdout, maxOutput)
 	_, err = b.run(Cmd{Name: "flood", Args: []string{"3"}})
-	require.ErrorContains(t, err, "more than 16 MiB")
+	require.ErrorContains(t, err, "exceeds 16 MiB")
 	var exit *ExitError
 	require.ErrorAs(t, err, &exit)
 	assert.NotContains(t, err.Error(), "\n")
@@ -282,7 +282,7 @@ func TestOutDirMissing(t *testing.T) {
 	b.opts.OutDir = filepath.Join(b.out, "absent")
 	_, err := b.run(Cmd{Name: "tool"})
 	require.ErrorIs(t, err, os.ErrNotExist)
-	require.ErrorContains(t, err, "cannot run tool: no place for its output")
+	require.ErrorContains(t, err, "cannot run tool: cannot create the output file")
 	assert.NoFileExists(t, ran)
 }
 

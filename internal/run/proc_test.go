@@ -25,7 +25,7 @@ func TestParseStat(t *testing.T) {
 		"start time of a year": {stat: "42 (x) Z 1 1 1 0 -1 0 0 0 0 0 0 0 0 0 20 0 1 0 18446744073709551615", state: 'Z', start: 1<<64 - 1},
 		"no name":              {stat: "42", err: "no name"},
 		"empty":                {stat: "", err: "no name"},
-		"cut short":            {stat: "42 (x) S 1 1", err: "cut short"},
+		"cut short":            {stat: "42 (x) S 1 1", err: "truncated"},
 		"not a number":         {stat: "42 (x) S 1 1 1 0 -1 0 0 0 0 0 0 0 0 0 20 0 1 0 soon", err: "no start time"},
 	}
 	for name, tt := range tests {

@@ -172,7 +172,7 @@ func TestErrors(t *testing.T) {
 	require.ErrorContains(t, err, "libvirt cannot be reached")
 	assert.Equal(t, api.KindUnreachable, api.KindOf(err))
 
-	require.ErrorContains(t, v.AbortJob(ctx, "vm1"), "not a uuid")
+	require.ErrorContains(t, v.AbortJob(ctx, "vm1"), "invalid UUID")
 }
 
 // libvirt does not answer while a hook runs: the call gives up, and the next one works.
@@ -183,7 +183,7 @@ func TestDeadline(t *testing.T) {
 		f.hang, f.hangOn = make(chan struct{}), proc
 		v := New(Options{Dir: f.dir, Timeout: 50 * time.Millisecond})
 		_, err := v.State(ctx, uuid)
-		require.ErrorContains(t, err, "libvirt has not answered in time", proc)
+		require.ErrorContains(t, err, "libvirt timed out", proc)
 		assert.Equal(t, api.KindUnknown, api.KindOf(err))
 		f.mu.Lock()
 		close(f.hang)

@@ -21,9 +21,9 @@ func TestHeartbeatsExtendTheDeadline(t *testing.T) {
 		want                string
 		breakGlass          bool
 	}{
-		"silent":               {0, 59, "has not answered within 1m0s", true},
-		"freezes":              {100, 159, "has not answered within 1m0s", true},
-		"freezes near the end": {560, 599, "has not answered within 1m0s", true},
+		"silent":               {0, 59, "did not respond within 1m0s", true},
+		"freezes":              {100, 159, "did not respond within 1m0s", true},
+		"freezes near the end": {560, 599, "did not respond within 1m0s", true},
 		"busy":                 {598, 599, "is busy: the request was still waiting after hook.max_wait (10m0s)", false},
 	} {
 		t.Run(name, func(t *testing.T) {

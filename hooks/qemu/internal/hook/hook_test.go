@@ -268,7 +268,7 @@ func failures() map[string]struct {
 		"hangs before it answers": {func(b *bench) {
 			b.hurry()
 			b.serve(func(_ http.ResponseWriter, r *http.Request) { <-r.Context().Done() })
-		}, "virtlvmd has not answered within 1s"},
+		}, "virtlvmd did not respond within 1s"},
 		"hangs while it answers": {func(b *bench) {
 			b.hurry()
 			b.serve(func(w http.ResponseWriter, r *http.Request) {
@@ -276,13 +276,13 @@ func failures() map[string]struct {
 				w.(http.Flusher).Flush()
 				<-r.Context().Done()
 			})
-		}, "virtlvmd has not answered within 1s"},
+		}, "virtlvmd did not respond within 1s"},
 		"never accepts": {func(b *bench) {
 			b.hurry()
 			l, err := net.Listen("unix", b.env.Paths.Socket)
 			require.NoError(b.t, err)
 			b.t.Cleanup(func() { _ = l.Close() })
-		}, "virtlvmd has not answered within 1s"},
+		}, "virtlvmd did not respond within 1s"},
 		"killed mid-call": {func(b *bench) {
 			b.serve(func(w http.ResponseWriter, r *http.Request) {
 				_, _ = io.Copy(io.Discard, r.Body)
@@ -310,10 +310,10 @@ func failures() map[string]struct {
 				}
 			}()
 		}, "virtlvmd sent an invalid response"},
-		"garbage":    {func(b *bench) { b.answer(http.StatusOK, "<html>hello") }, "cannot be understood"},
-		"wrong type": {func(b *bench) { b.answer(http.StatusOK, `{"allow":"yes"}`) }, "cannot be understood"},
-		"trailing":   {func(b *bench) { b.answer(http.StatusOK, `{"allow":true}{"allow":false}`) }, "cannot be understood"},
-		"empty":      {func(b *bench) { b.answer(http.StatusOK, "") }, "cannot be understood"},
+		"garbage":    {func(b *bench) { b.answer(http.StatusOK, "<html>hello") }, "sent an invalid response ("},
+		"wrong type": {func(b *bench) { b.answer(http.StatusOK, `{"allow":"yes"}`) }, "sent an invalid response ("},
+		"trailing":   {func(b *bench) { b.answer(http.StatusOK, `{"allow":true}{"allow":false}`) }, "sent an invalid response ("},
+		"empty":      {func(b *bench) { b.answer(http.StatusOK, "") }, "sent an invalid response ("},
 		"status 500 without words": {
 			func(b *bench) { b.answer(http.StatusInternalServerError, "oops") }, "virtlvmd returned HTTP status 500",
 		},
@@ -418,7 +418,7 @@ func TestSpoolThatFailsIsSaidAndStillNoFailure(t *testing.T) {
 	b := newBench(t)
 	require.NoError(t, os.WriteFile(b.env.Paths.Spool, nil, 0o600)) // a file where the directory should be
 	assert.Equal(t, 0, b.run("vm1", "release", "end", "-"))
-	assert.Contains(t, b.line(), "release of vm1 is lost: no such file or directory; and cannot")
+	assert.Contains(t, b.line(), "the release event of vm1 was not recorded: no such file or directory; cannot")
 }
 
 type writerFunc func([]byte) (int, error)

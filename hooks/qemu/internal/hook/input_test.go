@@ -132,7 +132,7 @@ func TestInputThatFailsOrNeverEnds(t *testing.T) {
 			b.hurry()
 			b.env.Stdin = open(t)
 			assert.Equal(t, 1, b.run("vm1", "prepare", "begin", "-"))
-			assert.Contains(t, b.line(), "its domain XML")
+			assert.Contains(t, b.line(), "the domain XML")
 
 			b = newBench(t)
 			b.hurry()
@@ -162,7 +162,7 @@ func TestBreakGlass(t *testing.T) {
 				began := time.Now()
 				assert.Equal(t, 0, b.run("vm1", op, "begin", "-"))
 				assert.Less(t, time.Since(began), 20*time.Second)
-				assert.Contains(t, b.line(), "warning: "+op+" of vm1 goes on UNPROTECTED because "+b.env.Paths.BreakGlass+" exists")
+				assert.Contains(t, b.line(), "warning: "+op+" of vm1 continues UNPROTECTED because "+b.env.Paths.BreakGlass+" exists")
 				assert.Empty(t, b.out.String())
 				for _, c := range b.received() {
 					assert.True(t, c.Bypassed)
@@ -187,7 +187,7 @@ func TestPanic(t *testing.T) {
 		b := newBench(t)
 		b.env.Stdin = readerFunc(func([]byte) (int, error) { panic("deliberate") })
 		assert.Equal(t, code, b.run("vm1", op, "begin", "-"))
-		assert.Contains(t, b.line(), "the hook failed at "+op+" of vm1 (deliberate)")
+		assert.Contains(t, b.line(), "internal hook error during "+op+" of vm1 (deliberate)")
 	}
 }
 
