@@ -106,7 +106,7 @@ func TestHookOfTheSameNameInQemuD(t *testing.T) {
 	h.write(extraHook, foreign, 0o755)
 	code, out := h.installHook()
 	assert.Equal(t, 1, code)
-	assert.Contains(t, out, "are somebody else's")
+	assert.Contains(t, out, "belong to other software")
 	assert.Equal(t, map[string]string{"qemu": "theirs", "qemu.d/50-virtlvm": "theirs"}, h.hooks())
 }
 
@@ -128,12 +128,12 @@ func TestHookIsReplacedByRenameAndKeepsItsTime(t *testing.T) {
 
 func TestHookThatDoesNotRunIsNotMadeVisible(t *testing.T) {
 	for name, tt := range map[string]struct{ content, says string }{
-		"half a program":         {string(ours(t)[:4096]), "does not run on this host: 'prepare' ended with"},
-		"another processor's":    {"\x7fELF\x02\x01\x01 virtlvm/hooks/qemu", "does not run on this host: 'prepare' ended with 12"},
-		"one that allows all":    {"#!/bin/sh\n", "'prepare' ended with 0, not 1"},
-		"one that refuses all":   {"#!/bin/sh\necho broken >&2; exit 1\n", "'release' ended with 1, not 0: broken"},
+		"half a program":         {string(ours(t)[:4096]), "does not run on this host: 'prepare' exited with"},
+		"another processor's":    {"\x7fELF\x02\x01\x01 virtlvm/hooks/qemu", "does not run on this host: 'prepare' exited with 12"},
+		"one that allows all":    {"#!/bin/sh\n", "'prepare' exited with 0 instead of 1"},
+		"one that refuses all":   {"#!/bin/sh\necho broken >&2; exit 1\n", "'release' exited with 1 instead of 0: broken"},
 		"one that keeps nothing": {"#!/bin/sh\n[ $2 = release ]\n", "failed to spool a test event"},
-		"nothing at all":         {"", "'prepare' ended with 0, not 1"},
+		"nothing at all":         {"", "'prepare' exited with 0 instead of 1"},
 	} {
 		for _, there := range []string{"", oldHook(t)} {
 			t.Run(name, func(t *testing.T) {

@@ -153,7 +153,7 @@ func TestDaemonThatDoesNotStart(t *testing.T) {
 			h.write("journal", "Starting\nvirtlvmd: older words\n"+why+"\nFailed\n", 0o644)
 			for _, when := range [][][]string{m.install, m.upgrade} {
 				out := h.do(when)
-				assert.Contains(t, out, "NO GUEST STARTS on this host")
+				assert.Contains(t, out, "GUESTS CANNOT START on this host")
 				assert.Contains(t, out, "last error: "+why+"\n")
 				assert.NotContains(t, out, "older words")
 				assert.Equal(t, map[string]string{"qemu": "ours"}, h.hooks(), "in doubt no guest starts")

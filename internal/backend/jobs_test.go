@@ -412,7 +412,7 @@ func TestRefuses(t *testing.T) {
 		require.Error(t, b.jobs().Start(ctx, backend.Job{ID: "1", Steps: steps}), "%q", steps)
 	}
 	b.start([]string{"true"})
-	require.ErrorContains(t, b.jobs().Start(ctx, backend.Job{ID: "1", Steps: [][]string{{"false"}}}), "another job of that name")
+	require.ErrorContains(t, b.jobs().Start(ctx, backend.Job{ID: "1", Steps: [][]string{{"false"}}}), "a different job with the same ID")
 }
 
 // A crash at any file of the directory leaves either no job or a whole one.

@@ -49,7 +49,7 @@ func rows() []row {
 		{"lvm.use_lvmlockd", "no LVM", func(f *Facts) { f.LVMConfig.Err, f.Missing = errBroken, []string{"lvmconfig"} }, s, "not installed", ""},
 		{"lvm.use_lvmlockd", "unknown setting", func(f *Facts) { delete(f.LVMConfig.Value, "use_lvmlockd") }, w, "cannot be determined: lvmconfig does not report use_lvmlockd", ""},
 
-		{"lvm.host_id", "not set", func(f *Facts) { f.LVMConfig.Value["host_id"] = "0" }, f, "host_id is unset or unknown", "lvmlocal.conf"},
+		{"lvm.host_id", "not set", func(f *Facts) { f.LVMConfig.Value["host_id"] = "0" }, f, "not set", "lvmlocal.conf"},
 		{"lvm.host_id", "out of range", func(f *Facts) { f.LVMConfig.Value["host_id"] = "2001" }, f, "\"2001\" is not a number from 1 to 2000", ""},
 		{"lvm.host_id", "changed", func(f *Facts) { f.LVMConfig.Value["host_id"] = "7" }, w, "lockspace of vg_san was started with 1", ""},
 		{"lvm.host_id", "no answer", func(f *Facts) { f.LVMConfig.Err = errBroken }, w, "cannot be determined: broken in two lines", ""},
@@ -59,7 +59,7 @@ func rows() []row {
 			f.HostTables, f.DiskHosts = nil, map[string]Got[map[int]string]{"vg_san": {Value: map[int]string{1: "kvm-x"}}}
 		}, f, "belongs to kvm-x", ""},
 		{"lvm.host_id_unique", "free", func(f *Facts) { f.LVMConfig.Value["host_id"] = "9" }, p, "", ""},
-		{"lvm.host_id_unique", "not set", func(f *Facts) { f.LVMConfig.Value["host_id"] = "0" }, s, "not set", ""},
+		{"lvm.host_id_unique", "not set", func(f *Facts) { f.LVMConfig.Value["host_id"] = "0" }, s, "host_id is unset", ""},
 		{"lvm.host_id_unique", "unreadable", func(f *Facts) { f.HostTables["vg_san"] = Got[map[int]lease.Host]{Err: errBroken} }, s, "no lockspace can be read", ""},
 		{"lvm.host_id_unique", "no sanlock", func(f *Facts) { f.Sanlock.Value = lease.Daemon{} }, s, "sanlock is not running", ""},
 
@@ -169,7 +169,7 @@ func rows() []row {
 		{"sanlock.daemon", "no answer", func(f *Facts) { f.Sanlock.Err = errBroken }, f, "broken", ""},
 		{"sanlock.daemon", "old", func(f *Facts) { f.Sanlock.Value.Version = "3.7.0" }, w, "3.7.0 is older", "upgrade"},
 
-		{"sanlock.watchdog", "switched off", func(f *Facts) { f.Sanlock.Value.UseWatchdog = false }, f, "split brain is possible", "run 'virtlvm setup' to set use_watchdog = 1; if lockspaces are started, also stop the guests and run 'vgchange --lockstop', 'systemctl restart sanlock' and 'vgchange --lockstart'"},
+		{"sanlock.watchdog", "switched off", func(f *Facts) { f.Sanlock.Value.UseWatchdog = false }, f, "split brain is possible", "-w 0"},
 		{"sanlock.watchdog", "no wdmd", func(f *Facts) { f.Watchdog.Value.Daemon = 0 }, f, "wdmd is not running", "enable --now wdmd"},
 		{"sanlock.watchdog", "no device", func(f *Facts) { f.Watchdog.Value.Devices, f.Watchdog.Value.Open = nil, nil }, f, "no watchdog device found", "softdog"},
 		{"sanlock.watchdog", "not armed", func(f *Facts) { f.Watchdog.Value.Open = nil }, f, "no watchdog open", "journalctl -u wdmd"},

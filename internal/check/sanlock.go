@@ -49,7 +49,7 @@ func checkWatchdog(f *Facts) Result {
 	case f.Sanlock.Err != nil || !d.Running:
 		return skip("sanlock is not running")
 	case !d.UseWatchdog:
-		found.fail("run 'virtlvm setup' to set use_watchdog = 1; if lockspaces are started, also "+restartSanlock, "disabled in sanlock")
+		found.fail("run 'virtlvm setup' (sets use_watchdog = 1, removes '-w 0'); if lockspaces are started, also "+restartSanlock, "disabled in sanlock")
 		found.add("", danger)
 		return found.result("")
 	case f.Watchdog.Err != nil:

@@ -184,7 +184,7 @@ func checkLeftovers(f *Facts) Result {
 			_, lv, _ := lvm.SplitMapperName(l.Name)
 			found.repair(Repair{l.Name, activation.Repair{Cmd: cmd, Target: model.Volume{ID: l.id, VG: l.vg, LV: lv}}})
 		default:
-			found.warn(text+"after identifying what created the device", "device %s is stale; its volume was removed and was not activated by virtlvm", l.Name)
+			found.warn(text+" after identifying what created the device", "device %s is stale; its volume was removed and was not activated by virtlvm", l.Name)
 		}
 	}
 	return found.result("")

@@ -92,10 +92,10 @@ func TestFenceStatus(t *testing.T) {
 			})
 			said := m.ClaimBackend.AskMembers(t.Context(), "vg_old")["kvm-b"]
 			if tt.off {
-				require.EqualError(t, said, "the connection timed out, and counts as off")
+				require.EqualError(t, said, "the host is unreachable and considered powered off")
 				return
 			}
-			require.ErrorContains(t, said, "does not say what it has of it (cannot reach kvm-b: the connection timed out)")
+			require.ErrorContains(t, said, "did not report its claims (cannot reach kvm-b: the connection timed out)")
 			assert.Equal(t, api.KindUnknown, api.KindOf(said))
 		})
 	}
@@ -119,7 +119,7 @@ func TestFenceStatusThatNeverEnds(t *testing.T) {
 		return strings.Count(string(data), "\n")
 	}
 	require.ErrorContains(t, ask("kvm-b"), ") timed out")
-	require.ErrorContains(t, ask("kvm-b"), "kvm-b has been asked before, and has not ended")
+	require.ErrorContains(t, ask("kvm-b"), "kvm-b is still running")
 	assert.Equal(t, 1, asked())
 	require.ErrorContains(t, ask("kvm-c"), ") timed out", "about another host")
 	require.NoError(t, os.WriteFile(filepath.Join(dir, "end"), nil, 0o600))

@@ -144,9 +144,9 @@ func TestAgainstTheRealServer(t *testing.T) {
 	require.NoError(t, p.Do(t.Context(), "kvm-b", http.MethodGet, api.RouteVersion, nil, &v))
 	assert.Equal(t, goodVersion(), v, "it knows us by our name")
 	err := p.Do(t.Context(), "kvm-b", http.MethodPost, api.RouteHook, api.HookCall{}, nil)
-	refusal(t, err, api.KindForbidden, "kvm-b: this is no request that hosts make of each other")
+	refusal(t, err, api.KindForbidden, "kvm-b: this route is not available to peers")
 	err = p.Do(t.Context(), "kvm-b", http.MethodPost, "/v1/peer/nothing", nil, nil)
-	refusal(t, err, api.KindNotFound, "kvm-b: this virtlvmd does not know POST")
+	refusal(t, err, api.KindNotFound, "kvm-b: unknown route POST")
 
 	r, err := p.Probe(t.Context(), "kvm-b")
 	require.NoError(t, err)

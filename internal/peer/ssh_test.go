@@ -73,8 +73,8 @@ func TestForcedCommandWithoutPeer(t *testing.T) {
 func TestEachFailureOfSSHNamesTheFix(t *testing.T) {
 	const dir = "/nonexistent/ssh"
 	want := map[string]string{
-		"host key unknown":            "cannot reach kvm-b: no SSH host key is known for [kvm-b]:2222; run `virtlvm peer authorize` on kvm-b and put its host key into " + dir + "/known_hosts here",
-		"host key unknown, not asked": "cannot reach kvm-b: unknown SSH host key; run `virtlvm peer authorize` on kvm-b and put its host key into " + dir + "/known_hosts here",
+		"host key unknown":            "cannot reach kvm-b: no SSH host key is known for [kvm-b]:2222; run 'virtlvm peer authorize' on kvm-b and add its host key to " + dir + "/known_hosts on this host",
+		"host key unknown, not asked": "cannot reach kvm-b: unknown SSH host key; run 'virtlvm peer authorize' on kvm-b and add its host key to " + dir + "/known_hosts on this host",
 		"host key changed":            "cannot reach kvm-b: the SSH host key does not match /etc/virtlvm/ssh/known_hosts:1; if the host was reinstalled, replace the old key; otherwise the connection may be intercepted",
 		"permission denied":           "cannot reach kvm-b: SSH public key authentication failed; run 'virtlvm peer authorize' on this host and add the key to the authorized_keys of root@kvm-b",
 		"key unprotected":             "cannot reach kvm-b: ssh ignores the private key because other users can read it; run 'chmod 600 " + dir + "/id_ed25519`",
