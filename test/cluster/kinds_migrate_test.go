@@ -363,7 +363,7 @@ func TestGuestMigrateRefuses(t *testing.T) {
 	}{
 		{api.MigrateArgs{Guest: "vm1", To: "kvm-b"}, "guest vm1 is not running on kvm-a; see 'virtlvm guest list', or select its host with --host"},
 		{api.MigrateArgs{Guest: "vm1", To: "kvm-a"}, "guest vm1 is already on kvm-a"},
-		{api.MigrateArgs{Guest: "vm1", To: "-x"}, `"-x" is not a name of a host`},
+		{api.MigrateArgs{Guest: "vm1", To: "-x"}, `"-x" is not a valid host name`},
 		{api.MigrateArgs{Guest: "vm1", To: "kvm-b", UndefineSource: true}, "--undefine-source without --persistent would leave no definition of vm1 anywhere"},
 	} {
 		_, err := r.ask(r.a, api.KindGuestMigrate, tt.args)
