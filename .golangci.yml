@@ -58,6 +58,7 @@ linters:
             - virtlvm/internal/client
             - virtlvm/internal/config
             - virtlvm/internal/leaselost
+            - virtlvm/internal/lvm
             - virtlvm/internal/model
             - virtlvm/internal/peer
             - virtlvm/internal/relay
@@ -68,7 +69,7 @@ linters:
           files: ["**/internal/setup/*.go", "!$test"]
           list-mode: lax
           deny: *layers
-          allow: [virtlvm/internal/api, virtlvm/internal/lease, virtlvm/internal/lvm, virtlvm/internal/peer, virtlvm/internal/run]
+          allow: [virtlvm/internal/api, virtlvm/internal/config, virtlvm/internal/lease, virtlvm/internal/lvm, virtlvm/internal/peer, virtlvm/internal/relay, virtlvm/internal/run]
         relay:
           files: ["**/internal/relay/*.go", "!$test"]
           list-mode: lax
@@ -386,7 +387,7 @@ linters:
             - {pkg: virtlvm/cmd, desc: "programs are not imported"}
             - {pkg: virtlvm/internal/daemon, desc: "only cmd/virtlvmd wires the daemon"}
         test-code-in-tests:
-          files: ["$all", "!$test", "!**/test/**/*.go", "!**/runtest/*.go", "!**/backendtest/*.go"]
+          files: ["$all", "!$test", "!**/setuptest/*.go", "!**/test/**/*.go", "!**/runtest/*.go", "!**/backendtest/*.go"]
           list-mode: lax
           deny:
             - {pkg: virtlvm/internal/engine/enginetest, desc: "test code stays in tests"}

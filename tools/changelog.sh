@@ -30,5 +30,5 @@ while IFS= read -r release; do
 	first=0
 	# Use the date of the release commit, or the current version's date without git history.
 	released=$(git log -1 --format=%ct -- "$release" 2>/dev/null) || released=
-	entry "$release" "$release" "${released:-$now}"
+	entry "$(../tools/package-version.sh "$release")" "$release" "${released:-$now}"
 done < <(find . -mindepth 1 -maxdepth 1 -type d ! -name unreleased -printf '%f\n' | sort -rV)

@@ -1,0 +1,189 @@
+package cli
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"os"
+	"strconv"
+	"time"
+
+	"github.com/urfave/cli/v2"
+
+	"virtlvm/internal/api"
+	"virtlvm/internal/config"
+	"virtlvm/internal/run"
+	"virtlvm/internal/setup"
+)
+
+// hostOpener returns the host to configure. dir is a temporary directory for the output of programs.
+type hostOpener func(c *cli.Context, dir string) (*setup.Host, error)
+
+func (p *program) setupCommand(open hostOpener) *cli.Command {
+	return spec{
+		name:    "setup",
+		summary: "Configure this host for shared volume groups",
+		text: "Configures sanlock, LVM, the watchdog and their services, creates or joins shared volume groups, and exchanges " +
+			"peer keys with the hosts that root can reach over SSH. Run it as root, on one host at a time. Setup prints its plan, " +
+			"asks for confirmation, backs up each file that it edits, and ends with `virtlvm check`. It is safe to run again. " +
+			"It never overwrites a device that has a signature and never restarts a lock daemon that holds locks.",
+		example: "virtlvm setup --vg vg_san --device /dev/mapper/mpatha",
+		flags: []cli.Flag{
+			valueFlag("vg", "Create or join the shared volume group `VG`", ""),
+			&cli.StringSliceFlag{Name: "device", Usage: "Create the volume group on the empty `DEVICE` (repeatable)"},
+			valueFlag("name", "Set the `NAME` at which other hosts reach this one", "the configured name, or the host name"),
+			valueFlag("host-id", "Set the sanlock host ID to `N`, from 1 to 2000", "the configured ID, or the lowest unused one"),
+			planFlag(),
+			yesFlag(),
+			&cli.StringFlag{Name: setup.ExchangeFlag, Hidden: true},
+		},
+		local:   true,
+		prepare: checkSetupUsage,
+		run: func(c *cli.Context, _ []string) error {
+			dir, err := os.MkdirTemp("", "virtlvm-")
+			if err != nil {
+				return fmt.Errorf("cannot create a temporary directory: %w", err)
+			}
+			defer func() { _ = os.RemoveAll(dir) }()
+			host, err := open(c, dir)
+			if err != nil {
+				return err
+			}
+			return p.runSetup(c, host)
+		},
+	}.command()
+}
+
+// setupReport is the JSON output of `setup`. Check is omitted with --plan.
+type setupReport struct {
+	setup.Plan
+	Log   []string          `json:"log,omitempty"`
+	Check []api.CheckReport `json:"check,omitempty"`
+}
+
+// hostIDOption returns --host-id, or 0 if it is not a number. sanlock prints IDs with leading zeros, which an
+// IntFlag would read as octal.
+func hostIDOption(c *cli.Context) int {
+	id, _ := strconv.Atoi(c.String("host-id"))
+	return id
+}
+
+func checkSetupUsage(c *cli.Context) error {
+	switch id := hostIDOption(c); {
+	case c.IsSet("host-id") && (id < 1 || id > setup.MaxHostID):
+		return usageError("--host-id must be a number between 1 and %d", setup.MaxHostID)
+	case c.IsSet("vg") && c.String("vg") == "":
+		return usageError("--vg requires the name of a volume group")
+	case c.Bool("json") && !c.Bool("plan") && !c.Bool("yes"):
+		return usageError("setup cannot ask for confirmation with --json; add --plan or --yes")
+	case c.String("socket") != "" && c.String("socket") != api.SocketPath:
+		return usageError("setup configures the local host and cannot be used with --socket or VIRTLVM_SOCKET")
+	}
+	return nil
+}
+
+func (p *program) localHost(c *cli.Context, dir string) (*setup.Host, error) {
+	if os.Geteuid() != 0 {
+		return nil, api.NewError(api.KindForbidden, "setup must be run as root")
+	}
+	cfg, err := config.Load(config.DefaultPath)
+	if err != nil {
+		return nil, err
+	}
+	hostname, err := os.Hostname()
+	if err != nil {
+		return nil, fmt.Errorf("cannot read the host name: %w", err)
+	}
+	return &setup.Host{
+		Root: "/", Hostname: hostname, Config: cfg, After: time.After,
+		Runner: run.NewExec(run.ExecOptions{OutDir: dir, Env: []string{"SSH_AUTH_SOCK=" + os.Getenv("SSH_AUTH_SOCK")}}),
+		Check:  func(context.Context) ([]api.CheckReport, error) { return p.reports(c) },
+	}, nil
+}
+
+func (p *program) runSetup(c *cli.Context, host *setup.Host) (err error) {
+	var report setupReport
+	text := !c.Bool("json")
+	host.Log = func(message string) {
+		report.Log = append(report.Log, message)
+		if text {
+			p.paragraph("", message)
+			_ = p.out.Flush() // Main reports write errors
+		}
+	}
+	if c.IsSet(setup.ExchangeFlag) {
+		reply, err := host.Exchange(c.Context, c.String(setup.ExchangeFlag))
+		p.printf("%s\n", reply)
+		return err
+	}
+	report.Plan, err = host.Plan(c.Context, setup.Options{
+		VG: c.String("vg"), Devices: c.StringSlice("device"), Name: c.String("name"), HostID: hostIDOption(c),
+	})
+	if err != nil {
+		return err
+	}
+	if c.Bool("plan") {
+		return show(p, c, report, p.setupPlan)
+	}
+	if text {
+		if err := p.confirmSetup(c, report); err != nil {
+			return err
+		}
+	}
+	if err := host.Apply(c.Context, report.Plan); err != nil {
+		return err
+	}
+	host.Log("Running 'virtlvm check'")
+	if report.Check, err = host.Check(c.Context); err != nil {
+		return err
+	}
+	if err := show(p, c, report, p.setupResult); err != nil || !failed(report.Check) {
+		return err
+	}
+	return problemsFound{}
+}
+
+func (p *program) confirmSetup(c *cli.Context, report setupReport) error {
+	if err := p.setupPlan(report); err != nil {
+		return err
+	}
+	p.printf("\n")
+	switch {
+	case len(report.Steps) == 0 || c.Bool("yes"):
+	case !terminal(p.in):
+		return usageError("nothing was changed because there is no terminal to ask for confirmation; add --yes to apply the plan")
+	case !p.confirm(c, "Apply this plan?"):
+		return errors.New("setup was cancelled; nothing was changed")
+	}
+	return nil
+}
+
+func (p *program) setupPlan(r setupReport) error {
+	if len(r.Steps) == 0 {
+		p.printf("Host %s (host_id %d) needs no changes.\n", r.Name, r.HostID)
+	} else {
+		p.printf("Plan for host %s (host_id %d):\n", r.Name, r.HostID)
+	}
+	for i, step := range r.Steps {
+		p.paragraph(fmt.Sprintf("%3d. ", i+1), step.Summary)
+		for _, detail := range step.Details {
+			p.paragraph("       ", detail)
+		}
+	}
+	for _, warning := range r.Warnings {
+		p.paragraph("Warning: ", warning)
+	}
+	return nil
+}
+
+func (p *program) setupResult(r setupReport) error {
+	if err := p.checks(audible(r.Check, true)); err != nil {
+		return err
+	}
+	if failed(r.Check) {
+		p.printf("Correct the failures above, then run 'virtlvm check'.\n")
+	} else {
+		p.printf("Host %s is ready: no check failed.\n", r.Name)
+	}
+	return nil
+}

@@ -1,0 +1,158 @@
+package setup
+
+import (
+	"bytes"
+	"cmp"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+
+	"virtlvm/internal/api"
+)
+
+// blockDevice is a row of lsblk. A device with several parents has one row for each.
+type blockDevice struct {
+	Name       string `json:"name"`
+	Kernel     string `json:"kname"`
+	Parent     string `json:"pkname"`
+	Type       string `json:"type"`
+	WWN        string `json:"wwn"`
+	FSType     string `json:"fstype"`
+	Mountpoint string `json:"mountpoint"`
+	ReadOnly   bool   `json:"ro"`
+	Size       int64  `json:"size"`
+	SectorSize int64  `json:"phy-sec"`
+}
+
+// resolve follows the symbolic links in a device path.
+func (h *Host) resolve(device string) string {
+	path, err := filepath.EvalSymlinks(h.path(device))
+	if err != nil {
+		return h.path(device)
+	}
+	return path
+}
+
+// requireBlank fails unless every device is known to be unused and free of signatures.
+func (h *Host) requireBlank(ctx context.Context, devices []string) error {
+	var listing struct{ BlockDevices []blockDevice }
+	out, err := h.output(ctx, "lsblk", "--json", "--list", "--paths", "--bytes", "--output", "NAME,KNAME,PKNAME,TYPE,WWN,FSTYPE,MOUNTPOINT,RO,SIZE,PHY-SEC")
+	if err == nil {
+		err = json.Unmarshal([]byte(out), &listing)
+	}
+	if err != nil {
+		return fmt.Errorf("cannot list the block devices: %w", err)
+	}
+	all, seen := listing.BlockDevices, map[int]bool{}
+	for _, device := range devices {
+		path := h.resolve(device)
+		i := slices.IndexFunc(all, func(d blockDevice) bool { return h.resolve(d.Kernel) == path || h.resolve(d.Name) == path })
+		switch {
+		case i < 0 || !filepath.IsAbs(device):
+			return refuse(api.KindNotFound, "%q is not a block device; specify a full path as listed by 'lsblk --paths'", device)
+		case seen[i]:
+			return refuse(api.KindBadRequest, "device %s is specified more than once", all[i].Name)
+		}
+		seen[i] = true
+		if err = cmp.Or(all[i].checkPaths(all), all[i].checkUnused(all)); err == nil {
+			err = cmp.Or(h.checkSignatures(ctx, device), checkHeader(path), all[i].checkSize())
+		}
+		if err != nil {
+			return api.WrapError(api.KindInUse, fmt.Sprintf("cannot create a volume group on %s: %v", device, err), err)
+		}
+	}
+	return nil
+}
+
+// checkPaths rejects a single path to a LUN that has several, and a partition on such a path.
+func (d blockDevice) checkPaths(all []blockDevice) error {
+	multipath := d.FSType == "mpath_member"
+	for _, other := range all {
+		switch {
+		case other.Type == "mpath" && other.Parent == d.Kernel:
+			return fmt.Errorf("it is one path of a multipath device; use %s", other.Name)
+		case d.Type == "part" && other.Kernel == d.Parent:
+			return other.checkPaths(all)
+		case d.Type == "disk" && other.Type == "disk" && d.WWN != "" && other.WWN == d.WWN && other.Kernel != d.Kernel:
+			multipath = true
+		}
+	}
+	if multipath {
+		return errors.New("it is one of several paths to the same LUN; configure multipathd and use the device in /dev/mapper")
+	}
+	return nil
+}
+
+func (d blockDevice) checkUnused(all []blockDevice) error {
+	for _, child := range all {
+		switch {
+		case child.Parent != d.Kernel:
+		case child.Type == "part":
+			return fmt.Errorf("it contains partition %s; choose an empty device", child.Name)
+		default:
+			return fmt.Errorf("it is in use by %s; choose an empty device", child.Name)
+		}
+	}
+	switch {
+	case d.Mountpoint != "":
+		return fmt.Errorf("it is mounted on %s; choose an empty device", d.Mountpoint)
+	case d.ReadOnly:
+		return errors.New("it is read-only; give this host write access to the LUN")
+	case !slices.Contains([]string{"disk", "mpath", "part", "crypt", "loop"}, d.Type):
+		return fmt.Errorf("a device of type %s cannot be shared between hosts; use the LUN or its multipath device", d.Type)
+	}
+	return nil
+}
+
+// checkSize prevents a vgcreate that would fail after writing its metadata.
+func (d blockDevice) checkSize() error {
+	const metadataMiB = 8
+	leaseMiB := int64(256)
+	if d.SectorSize == 4096 {
+		leaseMiB = 1024
+	}
+	if d.Size < (leaseMiB+metadataMiB)<<20 {
+		return fmt.Errorf("it is too small (%d MiB), because the leases alone need %d MiB; choose a larger device", d.Size>>20, leaseMiB)
+	}
+	return nil
+}
+
+// checkSignatures probes the device itself: the udev data that lsblk shows misses writes by other hosts.
+func (h *Host) checkSignatures(ctx context.Context, device string) error {
+	out, err := h.output(ctx, "wipefs", "--no-act", "--noheadings", "--output", "TYPE", device)
+	if err != nil {
+		return fmt.Errorf("cannot probe it for signatures: %w", err)
+	}
+	if types := slices.Compact(strings.Fields(out)); len(types) > 0 {
+		return fmt.Errorf("it has a signature (%s); choose an empty device or, if no host needs its contents, erase it with wipefs(8)", strings.Join(types, ", "))
+	}
+	return nil
+}
+
+// checkHeader detects formats that wipefs does not recognize. O_EXCL fails if the kernel has claimed the device.
+func checkHeader(path string) error {
+	f, err := os.OpenFile(path, os.O_RDONLY|os.O_EXCL, 0)
+	if err != nil {
+		return err
+	}
+	header := make([]byte, 512)
+	_, err = io.ReadFull(f, header)
+	if err := errors.Join(err, f.Close()); err != nil {
+		return fmt.Errorf("cannot read it: %w", err)
+	}
+	for magic, format := range map[string]string{
+		"QFI\xfb": "qcow2", "QED\x00": "QED", "KDMV": "VMDK", "vhdxfile": "VHDX", "conectix": "VHD", "<<< ": "VDI",
+		"\x10\x20\x21\x12": "sanlock lockspace", "\x10\x20\x15\x06": "sanlock lease", "SBD_SBD_": "SBD",
+	} {
+		if bytes.HasPrefix(header, []byte(magic)) {
+			return fmt.Errorf("it has a signature (%s); choose an empty device", format)
+		}
+	}
+	return nil
+}
