@@ -1,5 +1,5 @@
-// Command virtlvmd is the daemon of one host: it decides for the libvirt hook, runs every
-// LVM command and keeps the journal. See virtlvmd(8).
+// Command virtlvmd is the per-host daemon. It decides hook calls, runs all LVM commands and maintains
+// the journal. See virtlvmd(8).
 package main
 
 import (

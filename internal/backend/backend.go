@@ -1,21 +1,18 @@
-// Package backend runs work outside of the daemon, in transient systemd units, so that it
-// goes on while the daemon is restarted or has crashed, and its end can be found out
-// afterwards.
+// Package backend runs jobs in transient systemd units, so that they survive a restart or crash of
+// the daemon and their results can be read afterwards.
 //
-// A job is a unit virtlvm-job-ID.service and a directory DIR/ID that outlives the unit:
+// A job consists of the unit virtlvm-job-ID.service and the directory DIR/ID, which outlives it:
 //
-//	job.json   what the job is, and under which boot it was made; written before all else
-//	job.sh     what the unit runs: the steps, one after another
-//	ready/     is removed by job.sh when it begins: a job never begins twice. Renamed to
-//	           revoked/, it never begins at all
-//	lock       locked (flock) by job.sh and all it has started, as long as one of them lives
-//	step       number of the step that has begun last
-//	out, err   the output of the steps: files, so that nobody's end ends the job
-//	end        the exit record: exit code and time, written last
+//	job.json  the definition and boot ID; written before the job starts
+//	job.sh    runs the steps in order
+//	ready/    removed by job.sh, so that it runs at most once; renaming it to revoked/ prevents the start
+//	lock      held (flock) while job.sh or any of its children is alive
+//	step      number of the most recently started step
+//	out, err  output of the steps; files, so that the job does not depend on a reader
+//	end       the exit record with code and time; written last
 //
-// So three things tell how a job stands, in this order: its exit record, its lock, systemd.
-// A unit that systemd has forgotten is told from one that never was by the directory, and
-// from one that a reboot has ended by the boot id.
+// The state of a job comes from its exit record, its lock and systemd, in that order. The directory
+// distinguishes an unloaded unit from one that never existed, and the boot ID reveals a reboot.
 package backend
 
 import (
@@ -26,61 +23,61 @@ import (
 	"time"
 )
 
-// Self as the program of a step stands for the executable of this process, wherever it is installed.
+// Self, as the program of a step, refers to the executable of this process.
 const Self = "virtlvmd"
 
 // Job is work to be done once.
 type Job struct {
-	// ID names the job for ever: letters, digits, "." and "-", at most 80.
+	// ID is never reused. It consists of up to 80 letters, digits, dots and hyphens.
 	ID          string
 	Description string // of the unit
-	// Steps are command lines, programs by their plain name; each begins when the one
-	// before has exited with 0.
+	// Steps are command lines, with programs named without a path. Each runs only if the previous one
+	// succeeded.
 	Steps [][]string
-	// StopSignal asks the running step to end; 0: SIGTERM. Nothing is ever killed.
+	// StopSignal stops the running step; the default is SIGTERM. SIGKILL is never sent.
 	StopSignal syscall.Signal
 }
 
-// State says how a job stands.
+// State is the execution state of a job.
 type State string
 
 // States of a job.
 const (
 	Running State = "running" // or about to run
-	Exited  State = "exited"  // its end is known
-	Gone    State = "gone"    // it is not there and has left no exit record: see Why
+	Exited  State = "exited"  // the exit status is known
+	Gone    State = "gone"    // not running and no exit record; see Why
 )
 
-// Why says why a job is gone.
+// Why is the reason that a job is Gone.
 type Why string
 
 // Reasons.
 const (
-	NeverRan Why = "never ran"                         // nothing of it has been done
+	NeverRan Why = "never ran"                         // no step was started
 	Rebooted Why = "the host rebooted"                 // it ran, and the host went down
-	Lost     Why = "terminated without an exit record" // it ran, and was killed together with its record
-	Missing  Why = "no record of the job exists"       // neither directory nor unit: never made, or collected
+	Lost     Why = "terminated without an exit record" // killed before it wrote an exit record
+	Missing  Why = "no record of the job exists"       // no directory or unit: never created, or already collected
 )
 
-// Report is what a look at a job finds.
+// Report is the observed status of a job.
 type Report struct {
 	State State
 	Why   Why // with Gone
-	// Code is the exit code of the last step that ran, 128+N where signal N ended it;
-	// -1 where the job itself was killed. With Exited.
+	// Code is the exit code of the last step, 128+N after signal N, or -1 if the job itself was killed.
+	// It is valid in state Exited.
 	Code int
-	// Step is the step that has begun last, from 1; 0: none.
+	// Step is the most recently started step, counted from 1, or 0 if none has started.
 	Step  int
 	Began time.Time // of the job
-	Ended time.Time // zero where it is not known
-	// Note is what systemd says of an end that has no record of its own.
+	Ended time.Time // zero if unknown
+	// Note is systemd's description of an exit that left no record.
 	Note string
 }
 
 // OK reports whether every step has exited with 0.
 func (r Report) OK() bool { return r.State == Exited && r.Code == 0 }
 
-// String is for messages: "exit code 1", "ended by signal terminated", "running".
+// String formats the report for messages, such as "exit code 1" or "running".
 func (r Report) String() string {
 	switch {
 	case r.State == Running:
@@ -95,7 +92,7 @@ func (r Report) String() string {
 	return fmt.Sprintf("exit code %d", r.Code)
 }
 
-// Unit is what a service manager is asked to run.
+// Unit describes a transient unit to start.
 type Unit struct {
 	Name        string
 	Description string
@@ -104,33 +101,32 @@ type Unit struct {
 	StopSignal  syscall.Signal
 }
 
-// UnitState is what a service manager knows of a unit.
+// UnitState is the service manager's status of a unit.
 type UnitState struct {
-	Loaded  bool // it knows the unit
+	Loaded  bool // the unit exists
 	Running bool // or starting, or stopping
-	// Code and Signal are of the main process once it has ended: -1 and the signal where
-	// one ended it.
+	// Code and Signal describe how the main process exited. Code is -1 after a signal.
 	Code   int
 	Signal syscall.Signal
 	Ended  time.Time
-	Result string // the service manager's word, such as "oom-kill"
+	Result string // as reported by systemd, such as "oom-kill"
 }
 
 // Units is the service manager of the host.
 type Units interface {
-	// Start starts a unit. A unit of that name that is there already is no error.
+	// Start starts a unit. It succeeds if the unit already exists.
 	Start(context.Context, Unit) error
 	State(ctx context.Context, name string) (UnitState, error)
-	// Stop asks a unit to stop and does not wait for it; no such unit is no error.
+	// Stop requests a stop without waiting. A missing unit is not an error.
 	Stop(ctx context.Context, name string) error
-	// Forget drops what is known of a unit that has ended; no such unit is no error.
+	// Forget unloads a finished unit. A missing unit is not an error.
 	Forget(ctx context.Context, name string) error
 }
 
 // UnitName is the name of a job's unit.
 func UnitName(id string) string { return "virtlvm-job-" + id + ".service" }
 
-// checkID keeps a job's id a plain name for files and units.
+// checkID verifies that a job ID is safe in file and unit names.
 func checkID(id string) error {
 	for i := range len(id) {
 		c := id[i]
@@ -145,7 +141,7 @@ func checkID(id string) error {
 	return nil
 }
 
-// checkSteps refuses what a shell script cannot hold.
+// checkSteps rejects steps that cannot be written to a shell script.
 func checkSteps(steps [][]string) error {
 	if len(steps) == 0 {
 		return fmt.Errorf("the job has no steps")

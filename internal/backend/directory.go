@@ -29,8 +29,8 @@ type directory string
 
 func (d directory) path(name string) string { return filepath.Join(string(d), name) }
 
-// create writes the directory whole, on disk when it returns, or finds it there already: then
-// it must be of the same job. found are its steps with the paths of their programs.
+// create writes the directory atomically and durably. An existing directory must belong to the same
+// job. found contains the steps with resolved program paths.
 func (d directory) create(r record, found [][]string) error {
 	have, err := d.read()
 	switch {
@@ -44,7 +44,7 @@ func (d directory) create(r record, found [][]string) error {
 		if err != nil || begun || have.BootID == r.BootID {
 			return err
 		}
-		// Made before a reboot, and never begun.
+		// The job was created before a reboot and never started.
 		if err := os.RemoveAll(string(d)); err != nil {
 			return err
 		}
@@ -59,7 +59,7 @@ func (d directory) create(r record, found [][]string) error {
 	}
 	files := map[string]string{
 		"job.json": string(doc), "job.sh": script(string(d), found), "lock": "", "out": "", "err": "",
-		// Made now, so that a disk that is full then has room for them.
+		// Preallocate these files, in case the disk fills up later.
 		"step": "0\n", "end.new": strings.Repeat(" ", 64),
 	}
 	for name, content := range files {
@@ -105,7 +105,7 @@ func (d directory) read() (record, error) {
 	return r, nil
 }
 
-// begun: job.sh has begun once.
+// begun: reports whether job.sh has ever started.
 func (d directory) begun() (bool, error) {
 	for _, name := range []string{"ready", "revoked"} {
 		if _, err := os.Stat(d.path(name)); !errors.Is(err, fs.ErrNotExist) {
@@ -115,7 +115,7 @@ func (d directory) begun() (bool, error) {
 	return true, nil
 }
 
-// locked: a process of the job lives.
+// locked: reports whether a process of the job is running.
 func (d directory) locked() (bool, error) {
 	file, err := os.Open(d.path("lock"))
 	if err != nil {
@@ -126,7 +126,7 @@ func (d directory) locked() (bool, error) {
 	if errors.Is(err, unix.EWOULDBLOCK) {
 		return true, nil
 	}
-	return false, err // the lock goes with the file
+	return false, err // closing the file releases the lock
 }
 
 // end reads the exit record; found is false where there is none yet.
@@ -150,7 +150,7 @@ func (d directory) end() (code int, at time.Time, found bool, err error) {
 	return code, time.Unix(seconds, 0), true, nil
 }
 
-// step is the step that has begun last; 0 where none has, or it cannot be determined.
+// step returns the most recently started step, or 0 if there is none or it is unknown.
 func (d directory) step() int {
 	text, err := os.ReadFile(d.path("step"))
 	if err != nil {
@@ -176,5 +176,5 @@ func (d directory) tail(name string) (string, error) {
 	return string(data), err
 }
 
-// maxTail is how much of a job's output is read back, in bytes: its last words.
+// maxTail is the number of bytes read from the end of a job's output.
 const maxTail = 16 << 10

@@ -15,13 +15,12 @@ import (
 	"virtlvm/internal/run"
 )
 
-// Options are what New is given.
+// Options configure New.
 type Options struct {
-	// Dir is the parent of the job directories, on a disk that survives a reboot. It is
-	// made where it is missing.
+	// Dir contains the job directories and must persist across reboots. It is created if necessary.
 	Dir    string
 	BootID string
-	// Path are the directories that programs are looked for in; empty: the usual ones.
+	// Path lists directories to search for programs before the standard ones.
 	Path []string
 	// Env is added to the environment of jobs.
 	Env   []string
@@ -29,16 +28,15 @@ type Options struct {
 	Now   func() time.Time
 }
 
-// Jobs starts jobs and finds out about them. It keeps nothing in memory: another one with
-// the same options, in another process, finds the same. Safe for concurrent use for
-// different jobs.
+// Jobs starts and inspects jobs. All state is on disk, so another process with the same options sees
+// the same jobs. It is safe for concurrent use on different jobs.
 type Jobs struct {
 	o Options
 	// self is the path of the executable at startup. After an upgrade it names the new binary.
 	self string
 }
 
-// New makes a Jobs; it touches nothing.
+// New returns a Jobs without creating any files.
 func New(o Options) *Jobs {
 	self, _ := os.Executable() // on failure, lookPath uses the search path
 	return &Jobs{o, self}
@@ -51,8 +49,8 @@ func (j *Jobs) directory(id string) (directory, error) {
 	return directory(filepath.Join(j.o.Dir, id)), nil
 }
 
-// Start starts a job, or finds that it has been started. It can be called again after a
-// crash: the steps are never run twice. On an error the job may run all the same: look.
+// Start starts a job unless it has already started. It is safe to retry after a crash: steps never run
+// twice. After an error the job may still run; call Look.
 func (j *Jobs) Start(ctx context.Context, job Job) error {
 	d, err := j.directory(job.ID)
 	if err != nil {
@@ -86,7 +84,7 @@ func (j *Jobs) Start(ctx context.Context, job Job) error {
 	return nil
 }
 
-// path is where programs are looked for.
+// path returns the program search path.
 func (j *Jobs) path() []string {
 	return slices.Concat(j.o.Path, []string{"/usr/sbin", "/usr/bin", "/sbin", "/bin"})
 }
@@ -95,8 +93,8 @@ func (j *Jobs) env() []string {
 	return append([]string{"LC_ALL=C", "HOME=/root", "PATH=" + strings.Join(j.path(), ":")}, j.o.Env...)
 }
 
-// find replaces the programs of steps by their paths: the shell must not take one for a
-// word of its own, and one that is not installed is told before anything has begun.
+// find resolves programs to paths, so that the shell cannot mistake one for a builtin and a missing
+// program is reported before the job starts.
 func (j *Jobs) find(steps [][]string) ([][]string, error) {
 	if err := checkSteps(steps); err != nil {
 		return nil, err
@@ -129,8 +127,8 @@ func isExecutable(path string) bool {
 	return err == nil && info.Mode().IsRegular() && info.Mode().Perm()&0o111 != 0
 }
 
-// Look tells how a job stands. An error means that this could not be told, never that it
-// is gone.
+// Look returns the status of a job. An error means that the status is unknown, never that the job is
+// gone.
 func (j *Jobs) Look(ctx context.Context, id string) (Report, error) {
 	d, err := j.directory(id)
 	if err != nil {
@@ -168,7 +166,7 @@ func (j *Jobs) look(ctx context.Context, id string, d directory, job record) (Re
 		gone.Why = Rebooted
 	}
 	r, err := j.lookAtUnit(ctx, id, gone)
-	// It may have ended since: what it has written itself says more.
+	// The job may have finished meanwhile, and its own record is more precise.
 	if r, found, recErr := recorded(d); found || recErr != nil {
 		return r, recErr
 	}
@@ -180,8 +178,8 @@ func recorded(d directory) (Report, bool, error) {
 	return Report{State: Exited, Code: code, Ended: at}, found, err
 }
 
-// lookAtUnit asks systemd of a job that has no exit record; gone is the answer where
-// systemd does not know it.
+// lookAtUnit queries systemd for a job without an exit record. It returns gone if the unit is not
+// loaded.
 func (j *Jobs) lookAtUnit(ctx context.Context, id string, gone Report) (Report, error) {
 	u, err := j.o.Units.State(ctx, UnitName(id))
 	switch {
@@ -195,7 +193,7 @@ func (j *Jobs) lookAtUnit(ctx context.Context, id string, gone Report) (Report, 
 	return Report{State: Exited, Code: u.Code, Ended: u.Ended, Note: u.note(gone.Why != NeverRan)}, nil
 }
 
-// note says what systemd knows of a job that ended without a record of its own.
+// note describes a job that exited without writing a record.
 func (u UnitState) note(begun bool) string {
 	switch {
 	case !begun:
@@ -221,7 +219,7 @@ func (j *Jobs) Output(id string) (stdout, stderr string, err error) {
 	return stdout, stderr, nil
 }
 
-// Stop asks a job to end. It does not wait: look.
+// Stop signals a job without waiting for it; poll with Look.
 func (j *Jobs) Stop(ctx context.Context, id string) error {
 	if _, err := j.directory(id); err != nil {
 		return err
@@ -232,8 +230,8 @@ func (j *Jobs) Stop(ctx context.Context, id string) error {
 	return nil
 }
 
-// Revoke makes sure that a job that has not begun never will, though systemd may have been
-// asked to start it. begun: it has, look again.
+// Revoke prevents a job from starting, even if systemd has already received the request. If begun is
+// true, it is too late; call Look again.
 func (j *Jobs) Revoke(id string) (begun bool, err error) {
 	d, err := j.directory(id)
 	if err != nil {
@@ -242,7 +240,7 @@ func (j *Jobs) Revoke(id string) (begun bool, err error) {
 	err = os.Rename(d.path("ready"), d.path("revoked"))
 	if errors.Is(err, fs.ErrNotExist) {
 		if _, err := d.read(); errors.Is(err, fs.ErrNotExist) {
-			return false, nil // what the unit would run is not there
+			return false, nil // the job's script does not exist
 		}
 		return d.begun()
 	}
@@ -252,8 +250,7 @@ func (j *Jobs) Revoke(id string) (begun bool, err error) {
 	return false, nil
 }
 
-// Collect removes what is left of a job that has ended, once its answer is in the
-// journal. A job that runs is refused.
+// Collect removes a finished job after its result has been journalled. It fails for a running job.
 func (j *Jobs) Collect(ctx context.Context, id string) error {
 	d, err := j.directory(id)
 	if err != nil {
@@ -269,8 +266,8 @@ func (j *Jobs) Collect(ctx context.Context, id string) error {
 	if err := j.o.Units.Forget(ctx, UnitName(id)); err != nil {
 		return fmt.Errorf("cannot remove job %s: %w", id, err)
 	}
-	// At last job.json, without which the job counts as one that never ran, and the lock, without which nobody can tell
-	// whether one runs that has no end.
+	// Remove job.json and the lock last. Without the former the job appears never to have run, and
+	// without the latter a job that has no exit record cannot be inspected.
 	for _, name := range []string{"ready", "revoked", "step", "out", "err", "end.new", "end", "job.sh"} {
 		if err := os.Remove(d.path(name)); err != nil && !errors.Is(err, fs.ErrNotExist) {
 			return fmt.Errorf("cannot remove job %s: %w", id, err)

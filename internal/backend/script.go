@@ -5,18 +5,19 @@ import (
 	"strings"
 )
 
-// Exit codes of job.sh itself, from sysexits.h, where no step has begun.
+// Exit codes of job.sh before the first step, from sysexits.h.
 const (
 	exitCannotBegin = 74 // its files cannot be opened
 	exitRanAlready  = 75 // it runs, or has run
 )
 
-// script is job.sh. That it has begun is on the disk before a step does anything, so that a job
-// that never ran is known as such after a power cut, too; and no step begins without a word of
-// it. The lock is waited for: whoever looks at the job has it for a moment. A signal that asks the job to stop reaches
-// what the shell runs as well, since they share a control group: the shell must outlive it from the moment that the
-// job has begun, to write the exit record. dash and others run a trap only when the command in the foreground has
-// ended.
+// script generates job.sh. The start is synced to disk before the first step, so that a job that never
+// ran is recognizable after a power failure. Each step is recorded before it starts.
+//
+// The script waits for the lock because Look holds it briefly.
+//
+// A stop signal reaches the whole control group. Once the job has started, the shell must survive it to
+// write the exit record. dash and other shells run a trap only after the foreground command exits.
 func script(dir string, steps [][]string) string {
 	var b strings.Builder
 	fmt.Fprintf(&b, `#!/bin/sh
@@ -32,8 +33,7 @@ sync "$dir" || [ -n "$stopped" ] || exit %[2]d
 cd /
 exec </dev/null >>"$dir/out" 2>>"$dir/err" || exit %[2]d
 
-# Asked to end now, it writes its record all the same. That and the step are written in their place: a disk that is
-# full has room for them.
+# Ignore signals while writing the exit record. It and the step are overwritten in place, which works on a full disk.
 end() {
 	trap '' TERM HUP INT
 	printf '%%s %%s\n' "$1" "$(date +%%s)" 1<>"$dir/end.new" && sync "$dir/end.new" && mv "$dir/end.new" "$dir/end"
@@ -58,5 +58,5 @@ begin() {
 	return b.String()
 }
 
-// quote makes one word of the shell.
+// quote quotes s as one shell word.
 func quote(s string) string { return "'" + strings.ReplaceAll(s, "'", `'\''`) + "'" }

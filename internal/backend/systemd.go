@@ -11,18 +11,16 @@ import (
 	godbus "github.com/godbus/dbus/v5"
 )
 
-// slice is where jobs run, so that a site can bound them all: `systemctl edit
-// virtlvm.slice`.
+// slice contains all jobs, so that `systemctl edit virtlvm.slice` can limit their resources.
 const slice = "virtlvm.slice"
 
 // callTimeout bounds one call of systemd; after it the outcome is unknown.
 const callTimeout = 30 * time.Second
 
-// Systemd is the host's systemd, by D-Bus. Every call has a connection of its own: there
-// are few, and none must outlive a restart of the bus.
+// Systemd accesses systemd over D-Bus. Calls are rare, so each opens a connection and a bus restart
+// needs no handling.
 type Systemd struct {
-	// Dial opens a connection; nil: the system's bus, or systemd's own socket where there
-	// is no bus.
+	// Dial opens a connection. The default is the system bus, falling back to systemd's private socket.
 	Dial func(context.Context) (*dbus.Conn, error)
 }
 
@@ -74,16 +72,15 @@ func properties(u Unit) []dbus.Property {
 	return []dbus.Property{
 		dbus.PropDescription(u.Description),
 		dbus.PropExecStart(u.Argv, false),
-		dbus.PropType("exec"), // the start fails where the program cannot be executed
+		dbus.PropType("exec"), // fail the start if the program cannot be executed
 		dbus.PropRemainAfterExit(true),
 		dbus.PropSlice(slice),
-		// At shutdown it is asked to end before the daemon and the locks are stopped.
+		// At shutdown, stop the job before the daemon and the lock services.
 		dbus.PropAfter("virtlvmd.service", "lvmlocks.service", "lvmlockd.service", "sanlock.service"),
 		prop("Environment", u.Env),
 		prop("UMask", uint32(0o077)),
-		// Everything of the job gets the signal, and nothing is ever killed: a virsh that
-		// dies between the switch of a migration and its confirmation leaves both ends to
-		// themselves.
+		// Signal every process, but never send SIGKILL: killing virsh between the switchover and the
+		// confirmation of a migration leaves both sides unresolved.
 		prop("KillMode", "control-group"),
 		prop("KillSignal", int32(u.StopSignal)), //nolint:gosec // numbers of signals are small
 		prop("SendSIGKILL", false),
@@ -145,8 +142,7 @@ func (s Systemd) Stop(ctx context.Context, name string) error {
 	})
 }
 
-// Forget implements Units: a unit that has exited with 0 is active for systemd, another
-// one failed.
+// Forget implements Units. A finished unit remains active after exit code 0 and failed otherwise.
 func (s Systemd) Forget(ctx context.Context, name string) error {
 	return s.call(ctx, func(ctx context.Context, conn *dbus.Conn) error {
 		props, err := conn.GetAllPropertiesContext(ctx, name)
@@ -173,7 +169,7 @@ func (s Systemd) Forget(ctx context.Context, name string) error {
 	})
 }
 
-// unlessUnknown drops the error that says that there is no such unit.
+// unlessUnknown ignores NoSuchUnit errors.
 func unlessUnknown(err error) error {
 	var refused godbus.Error
 	if errors.As(err, &refused) && refused.Name == "org.freedesktop.systemd1.NoSuchUnit" {

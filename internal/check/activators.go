@@ -8,16 +8,14 @@ import (
 	"strings"
 )
 
-// Activator is a line of a script or a unit of this host's administrator that activates
-// volume groups.
+// Activator is a line in a local script or unit that activates volume groups.
 type Activator struct{ File, Line string }
 
-// activates is a vgchange that activates, but for -aay, which pays attention to the
-// autoactivation property.
+// activates matches an activating vgchange, except -aay, which honors the autoactivation property.
 var activates = regexp.MustCompile(`\bvgchange\b.*\s(?:-[b-zA-Z]*a|--activate)[ =]*[esl]?y\b`)
 
-// gatherActivators reads what an administrator has made to run by itself; what comes with
-// the distribution is below /usr.
+// gatherActivators scans the administrator's units and scripts. Distribution files under /usr are
+// ignored.
 func (s *Sources) gatherActivators(_ context.Context, f *Facts) {
 	for _, pattern := range []string{
 		"etc/systemd/system/*.service", "etc/systemd/system/*.service.d/*.conf", "etc/rc.local", "etc/rc.d/rc.local", "etc/crontab", "etc/cron.d/*",
@@ -46,7 +44,7 @@ func (s *Sources) gatherActivators(_ context.Context, f *Facts) {
 	}
 }
 
-// checkActivators looks for what activates a managed VG as a whole, or all VGs.
+// checkActivators reports commands that activate an entire managed VG, or all VGs.
 func checkActivators(f *Facts) Result {
 	if none, ok := f.needVGs(); !ok {
 		return none

@@ -1,9 +1,8 @@
-// Package check judges whether this host is set up right, line by line as
-// virt-host-validate(1) prints it, and says what to do where it is not.
+// Package check verifies the setup of a host, in the manner of virt-host-validate(1), and suggests
+// remedies.
 //
-// Facts are gathered once, by Gather, through what it is given; a check only judges them
-// (see All). What cannot be decided is never a PASS: it is a SKIP where its cause is the
-// FAIL of another line or it does not apply, else a WARN.
+// Facts are gathered once from Sources; the checks in All only evaluate them. An undetermined result is
+// never PASS. It is SKIP if the check does not apply or depends on a failed check, and WARN otherwise.
 package check
 
 import (
@@ -15,13 +14,12 @@ import (
 	"virtlvm/internal/engine/activation"
 )
 
-// Check is one line.
+// Check defines one line of the report.
 type Check struct {
 	ID    string // "GROUP.NAME", stable
 	Group string // as it is printed before the title
-	Title string // what follows "Checking"
-	// Means and Fix are for docs/reference/check.md: what is looked at and why it matters, and what to
-	// do about it.
+	Title string // a short noun phrase
+	// Means and Fix are the description and remedy in docs/reference/check.md.
 	Means, Fix string
 	judge      func(*Facts) Result
 }
@@ -34,14 +32,14 @@ type Result struct {
 	Repairs []Repair
 }
 
-// Repair is a safe command that puts right what a check found. Key tells it from others of
-// the same check, such as the name of the VG.
+// Repair is a safe command that corrects a finding. Key, such as a VG name, identifies it within its
+// check.
 type Repair struct {
 	Key string
 	activation.Repair
 }
 
-// Run judges facts with every check.
+// Run evaluates every check.
 func Run(f *Facts) []api.CheckResult {
 	var all []api.CheckResult
 	for _, c := range All() {
@@ -55,7 +53,7 @@ func Run(f *Facts) []api.CheckResult {
 	return all
 }
 
-// find is the repair of that id, if facts still ask for it.
+// find returns the repair with the given ID if it is still needed.
 func find(f *Facts, id string) (Repair, bool) {
 	for _, c := range All() {
 		if !strings.HasPrefix(id, c.ID+":") {
@@ -80,13 +78,12 @@ func skip(format string, args ...any) Result {
 	return Result{State: api.CheckSkip, Detail: oneLine(fmt.Sprintf(format, args...))}
 }
 
-// unknown is a result for what could not be found out and no other line is about.
+// unknown reports an undetermined result whose cause no other check covers.
 func unknown(err error) Result {
 	return Result{State: api.CheckWarn, Detail: "cannot be determined: " + oneLine(err.Error())}
 }
 
-// findings collects what a check finds of several things, such as volume groups; the worst
-// decides.
+// findings collects the results for several objects. The most severe one determines the state.
 type findings struct {
 	state   string
 	details []string
@@ -115,7 +112,7 @@ func (f *findings) add(fix, format string, args ...any) {
 
 func (f *findings) repair(r Repair) { f.repairs = append(f.repairs, r) }
 
-// result is the outcome; format is the detail where nothing was found.
+// result returns the combined result. format is the detail for a PASS.
 func (f *findings) result(format string, args ...any) Result {
 	if f.state == "" {
 		return pass(format, args...)
@@ -123,7 +120,7 @@ func (f *findings) result(format string, args ...any) Result {
 	return Result{State: f.state, Detail: join(f.details, "; "), Fix: join(f.fixes, "; "), Repairs: f.repairs}
 }
 
-// join joins the first few of many.
+// join joins items, truncating a long list.
 func join(items []string, separator string) string {
 	const most = 6
 	if len(items) > most {

@@ -11,11 +11,11 @@ import (
 	"virtlvm/internal/version"
 )
 
-// hostTime is how long another host may take for its checks. LVM's commands may hang for
-// 40 s there, one after the other.
+// hostTime is the timeout for a remote host's checks. Several LVM commands in sequence may each hang
+// for 40 s.
 const hostTime = 90 * time.Second
 
-// Caller makes requests of other hosts.
+// Caller sends requests to other hosts.
 type Caller interface {
 	Do(ctx context.Context, name, method, path string, in, out any) error
 	EachWithin(ctx context.Context, limit time.Duration, names []string, fn func(ctx context.Context, name string) error) map[string]error
@@ -29,18 +29,18 @@ type Checker struct {
 	turn    chan struct{}
 }
 
-// New makes a Checker. calls may be nil where virtlvmd does not run.
+// New returns a Checker. calls may be nil if virtlvmd is not running.
 func New(s Sources, calls Caller) *Checker {
 	return &Checker{s, calls, make(chan struct{}, 1)}
 }
 
-// Check judges this host.
+// Check checks this host.
 func (c *Checker) Check(ctx context.Context) (api.CheckReport, error) {
 	return c.report(ctx, peersAsked{all: true})
 }
 
-// CheckFor judges this host for another one, and tries the way to that alone: with all
-// ways tried from all hosts at once, their ssh servers would turn some away.
+// CheckFor checks this host for a peer and probes only that peer. If all hosts probed each other at
+// once, their SSH servers would reject some connections.
 func (c *Checker) CheckFor(ctx context.Context, peer string) (api.CheckReport, error) {
 	return c.report(ctx, peersAsked{only: peer})
 }
@@ -63,10 +63,10 @@ func (c *Checker) facts(ctx context.Context, ask peersAsked) (*Facts, error) {
 	return c.sources.gather(ctx, ask), nil
 }
 
-// Cluster judges all hosts at the same time, this one first. A host that does not answer
-// has a report that says so.
+// Cluster checks all hosts concurrently and lists this one first. An unreachable host gets a failed
+// report.
 func (c *Checker) Cluster(ctx context.Context) ([]api.CheckReport, error) {
-	// Not all are known: the check of this host says so.
+	// The local report covers an incomplete peer list.
 	peers, _ := c.sources.Peers.List(ctx)
 	names := make([]string, len(peers))
 	at := map[string]int{}
@@ -85,7 +85,7 @@ func (c *Checker) Cluster(ctx context.Context) ([]api.CheckReport, error) {
 		}
 		mu.Lock()
 		defer mu.Unlock()
-		r.Host = name // whatever it calls itself
+		r.Host = name // ignore the name that the peer reports
 		reports[at[name]] = r
 		return nil
 	})
@@ -102,8 +102,7 @@ func (c *Checker) Cluster(ctx context.Context) ([]api.CheckReport, error) {
 	return reports, nil
 }
 
-// Fix runs one repair that a check offers, if it still does, and looks whether it has
-// helped.
+// Fix runs a repair if it is still needed, and verifies the result.
 func (c *Checker) Fix(ctx context.Context, id, by string) (api.Command, error) {
 	f, err := c.facts(ctx, peersAsked{})
 	if err != nil {

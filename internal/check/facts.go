@@ -11,18 +11,18 @@ import (
 	"virtlvm/internal/model"
 )
 
-// Got is something that was found out, or why not.
+// Got is a gathered value or the error that prevented gathering it.
 type Got[T any] struct {
 	Value T
 	Err   error
 }
 
-// Facts is what there is on a host. Checks only read it.
+// Facts describes a host. Checks must not modify it.
 type Facts struct {
-	Alone   bool   // virtlvmd does not run: nobody knows of holds
+	Alone   bool   // virtlvmd is not running, so holds are unknown
 	Host    string // this host's name among its peers
 	Now     time.Time
-	BootAt  time.Time // when the host booted, by the clock of today
+	BootAt  time.Time // boot time according to the current clock
 	Scope   []string  // VGs that virtlvm.toml names
 	Missing []string  // programs that are not installed
 
@@ -40,10 +40,10 @@ type Facts struct {
 	Activators   []Activator
 	LeaseVolumes map[string]int64 // bytes, by VG; only of active ones
 
-	// Claims is what the other members of VGs with unsafe_claims say, by VG and host; nil:
-	// it is there, and means the same members.
+	// Claims contains the result of querying each unsafe_claims member, by VG and host. A nil error
+	// means that it is reachable and has the same member list.
 	Claims map[string]map[string]error
-	// Members are those of the configuration, by VG.
+	// Members lists the configured members by VG.
 	Members map[string][]string
 
 	Local       Got[lease.Local]
@@ -65,19 +65,19 @@ type Facts struct {
 	Pools     Got[[]Pool]
 
 	Guests     []Guest
-	Unreadable []string // definitions and status files that are not understood, and why
+	Unreadable []string // errors in definitions and status files
 	Running    Got[guests.Snapshot]
-	Keep       time.Duration // how long the journal keeps what is in it
+	Keep       time.Duration // journal retention
 	Jobs       []BlockJob
-	// Ours are the left-over devices (see leftovers) whose volume a hold of ours activated.
+	// Ours marks the stale devices (see leftovers) that virtlvm activated.
 	Ours map[model.VolumeID]bool
 
 	Peers Got[[]Peer]
 
 	Status     api.Status
 	Sockets    []Socket
-	BreakGlass string // the file that switches virtlvm off, "" while there is none
-	Config     error  // why virtlvm.toml is refused
+	BreakGlass string // path of the break-glass file, or "" if it does not exist
+	Config     error  // the error in virtlvm.toml
 	Damage     Got[string]
 	NoData     bool // there is no database
 	Spaces     []Space
@@ -91,8 +91,8 @@ type Unit struct {
 	Active  string // "active", "inactive", "failed", ...
 	Enabled string // "enabled", "disabled", "static", ...; "" if not known
 	After   []string
-	// Changed is when it was started, stopped or last reloaded; the zero time: not known. Unlike
-	// what systemd notes of the reload itself it outlives a daemon-reload.
+	// Changed is the time of the last start, stop or reload, or zero if unknown. Unlike the ExecReload
+	// timestamp, it survives daemon-reload.
 	Changed time.Time
 }
 
@@ -101,12 +101,12 @@ type Process struct {
 	Name  string
 	PID   int
 	Start uint64    // clock ticks since boot
-	Began time.Time // the same by the clock of today
+	Began time.Time // Start according to the current clock
 }
 
-// Watchdog is what resets a host whose leases are lost.
+// Watchdog is the state of wdmd and the watchdog devices.
 type Watchdog struct {
-	Daemon  int      // pid of wdmd, 0: it does not run
+	Daemon  int      // PID of wdmd, or 0 if it is not running
 	Open    []string // devices it has open, such as "watchdog0": they are armed
 	Devices []WatchdogDevice
 }
@@ -120,22 +120,22 @@ type WatchdogDevice struct {
 // Socket is a socket of virtlvmd.
 type Socket struct {
 	Path string
-	Mode string // as it should be, such as "0660"
-	Bad  string // what is wrong with it, "" if nothing
+	Mode string // expected mode, such as "0660"
+	Bad  string // the problem, or ""
 }
 
-// Space is the room in a folder's file system.
+// Space is the free space in a directory's file system.
 type Space struct {
 	Path  string
 	Free  uint64 // bytes for root
-	Files uint64 // more files that it can have; all ones where it has no limit
+	Files uint64 // free inodes; the maximum value if unlimited
 	Err   error
 }
 
 // Peer is another host.
 type Peer struct {
 	Name, URL string
-	Asked     bool // else nothing of the following is known
+	Asked     bool // if false, the following fields are unset
 	Version   api.Version
-	Err       error // it cannot be reached, or is not understood
+	Err       error // connection or protocol error
 }

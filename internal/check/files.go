@@ -25,7 +25,7 @@ func settings(root fs.FS, path string) map[string]string {
 	return values
 }
 
-// number reads a file with one number, 0 where it cannot.
+// number reads a file that contains one number. It returns 0 on error.
 func number(root fs.FS, path string) int64 {
 	data, err := fs.ReadFile(root, path)
 	if err != nil {
@@ -38,7 +38,7 @@ func number(root fs.FS, path string) int64 {
 	return n
 }
 
-// line reads a file with one line, "" where it cannot.
+// line reads a one-line file. It returns "" on error.
 func line(root fs.FS, path string) string {
 	data, err := fs.ReadFile(root, path)
 	if err != nil {
@@ -49,8 +49,7 @@ func line(root fs.FS, path string) string {
 
 func fields(s string) iter.Seq[string] { return strings.FieldsSeq(s) }
 
-// processes lists the running programs of some names, by what /proc/PID/comm and stat say
-// (proc_pid_stat(5)).
+// processes lists the processes with the given names, from /proc/PID/comm and stat (proc_pid_stat(5)).
 func processes(proc fs.FS, names ...string) ([]Process, error) {
 	entries, err := fs.ReadDir(proc, ".")
 	if err != nil {
@@ -69,7 +68,7 @@ func processes(proc fs.FS, names ...string) ([]Process, error) {
 			}
 			data, err := fs.ReadFile(proc, e.Name()+"/stat")
 			if err != nil {
-				continue // it has ended meanwhile
+				continue // the process has exited
 			}
 			all = append(all, Process{Name: name, PID: pid, Start: startOf(data)})
 		}

@@ -10,14 +10,13 @@ import (
 	"virtlvm/internal/lvm"
 )
 
-// peersAsked says which other hosts are probed.
+// peersAsked selects the peers to probe.
 type peersAsked struct {
 	all  bool
-	only string // this one, where not all are
+	only string // used if all is false
 }
 
-// gather finds out everything. It takes as long as the slowest program; what could not be
-// found out has an error in its place.
+// gather collects all facts concurrently. Failures are stored in the affected facts.
 func (s *Sources) gather(ctx context.Context, ask peersAsked) *Facts {
 	now := s.Now()
 	f := &Facts{Alone: s.Alone, Host: s.Host, Now: now, BootAt: now.Add(-s.Uptime()), Scope: s.Scope(), Keep: s.Keep()}
@@ -26,7 +25,7 @@ func (s *Sources) gather(ctx context.Context, ask peersAsked) *Facts {
 			f.Missing = append(f.Missing, p.name)
 		}
 	}
-	// Each writes facts of its own.
+	// Each function writes different fields.
 	var all sync.WaitGroup
 	for _, part := range []func(context.Context, *Facts){
 		s.gatherVGs, s.gatherLVM, s.gatherLeases, s.gatherActivators, s.gatherSystemd, s.gatherLibvirt, s.gatherWatchdog, s.gatherSelf,
@@ -49,12 +48,12 @@ func got[T any](value T, err error) Got[T] { return Got[T]{value, err} }
 func (s *Sources) gatherVGs(ctx context.Context, f *Facts) {
 	f.VGs = got(s.Engine.Conditions(ctx))
 	if s.Pause != nil && odd(f.VGs.Value) {
-		// A volume may be on its way: only what is odd twice is.
+		// A volume may be in transition, so report only inconsistencies that are observed twice.
 		s.Pause()
 		again, err := s.Engine.Conditions(ctx)
 		f.VGs = got(settled(f.VGs.Value, again), err)
 	}
-	// Devices before volumes: one that is made meanwhile is not taken for left over.
+	// List devices before volumes, so that a newly created volume does not appear stale.
 	f.Devices = got(s.LVM.Devices())
 	f.Open = got(s.LVM.OpenCounts(ctx))
 	var names []string
@@ -64,7 +63,7 @@ func (s *Sources) gatherVGs(ctx context.Context, f *Facts) {
 		}
 	}
 	f.Known.Value, f.Unlocked, f.Known.Err = s.LVM.Known(ctx, names...)
-	if !s.Alone { // it asks for the database, which is the daemon's alone to make
+	if !s.Alone { // Status opens the database, which only the daemon may create
 		f.Status = s.Engine.Status(ctx)
 	}
 }
@@ -76,7 +75,7 @@ func (s *Sources) gatherLVM(ctx context.Context, f *Facts) {
 	f.PVs = got(s.LVM.PVs(ctx))
 }
 
-// leaseVolumes finds how large the active lease volumes are.
+// leaseVolumes reads the sizes of the active lease volumes.
 func (s *Sources) leaseVolumes(f *Facts) {
 	f.LeaseVolumes = map[string]int64{}
 	for _, d := range f.Devices.Value {
@@ -84,7 +83,7 @@ func (s *Sources) leaseVolumes(f *Facts) {
 		if !ok || lv != "lvmlock" {
 			continue
 		}
-		// In sectors of 512 bytes, whatever the device's are.
+		// sysfs always counts 512-byte sectors.
 		if n := number(s.Sys, "block/"+d.Kernel+"/size"); n > 0 {
 			f.LeaseVolumes[vg] = n * 512
 		}
@@ -116,8 +115,8 @@ func (s *Sources) gatherLeases(ctx context.Context, f *Facts) {
 	f.SanlockConf = settings(s.Root, "etc/sanlock/sanlock.conf")
 }
 
-// gatherHosts reads who is in the lockspaces: from sanlock where they are started, from the
-// disk where at least the lease volume is there.
+// gatherHosts reads the hosts of each lockspace: from sanlock if it is started, otherwise from the
+// lease volume if that is active.
 func (s *Sources) gatherHosts(ctx context.Context, f *Facts) {
 	f.HostTables, f.DiskHosts = map[string]Got[map[int]lease.Host]{}, map[string]Got[map[int]string]{}
 	for _, c := range f.managed() {

@@ -19,7 +19,7 @@ import (
 // guestsDefined is where libvirt keeps the definitions of guests.
 const guestsDefined = "etc/libvirt/qemu"
 
-// gatherDefinitions reads what is defined, and what runs without a definition.
+// gatherDefinitions reads the persistent and transient guests.
 func (s *Sources) gatherDefinitions(f *Facts) {
 	known := map[string]bool{}
 	add := func(d *domain.Domain) {
@@ -114,9 +114,9 @@ func (s *Sources) named(f *Facts, source domain.Source) (vg, lv string, ok bool,
 	return ref.VG, ref.LV, true, nil
 }
 
-// statusJobs is what is needed of a status file to tell what its block jobs write to
-// (libvirt's qemu_domain.c, qemuDomainObjPrivateXMLFormatBlockjobs). The base of a commit is
-// named by a node such as "libvirt-11-format", whose number is the index of the image.
+// statusJobs is the part of a status file that identifies block job targets
+// (qemuDomainObjPrivateXMLFormatBlockjobs in libvirt's qemu_domain.c). The base of a commit is a node
+// such as "libvirt-11-format", whose number is the image index.
 type statusJobs struct {
 	Jobs []struct {
 		Type   string `xml:"type,attr"`

@@ -11,7 +11,7 @@ import (
 	"time"
 )
 
-// hookMark is in our hook's program and in no other (packaging/install-hook.sh).
+// hookMark identifies virtlvm's hook binary; see packaging/install-hook.sh.
 const hookMark = "virtlvm/hooks/qemu"
 
 func (s *Sources) gatherHook(f *Facts) {
@@ -53,7 +53,7 @@ func (s *Sources) gatherHook(f *Facts) {
 	}
 }
 
-// hookFile describes a file, or the one that a link leads to.
+// hookFile describes a file, following symbolic links.
 func (s *Sources) hookFile(p string) (HookFile, bool) {
 	link, err := fs.Lstat(s.Root, p)
 	if err != nil {
@@ -62,7 +62,7 @@ func (s *Sources) hookFile(p string) (HookFile, bool) {
 	file := HookFile{Path: "/" + p, Mode: link.Mode()}
 	info, err := fs.Stat(s.Root, p)
 	if err != nil {
-		return file, true // a link that leads nowhere is there, too
+		return file, true // a dangling link also counts
 	}
 	file.Mode = info.Mode() | link.Mode()&fs.ModeSymlink
 	file.Modified, file.Changed = info.ModTime(), info.ModTime()
@@ -73,8 +73,8 @@ func (s *Sources) hookFile(p string) (HookFile, bool) {
 	return file, true
 }
 
-// allowsHooks is the rule of AppArmor that lets what lies in libvirt's folder of hooks be
-// run, such as "/etc/libvirt/hooks/** rmix,".
+// allowsHooks matches an AppArmor rule that permits executing hooks, such as "/etc/libvirt/hooks/**
+// rmix,".
 var allowsHooks = regexp.MustCompile(`(?m)^\s*"?/etc/libvirt/hooks/\*\*"?\s+[a-zA-Z]*x\b`)
 
 func (s *Sources) gatherAppArmor(f *Facts) {

@@ -23,16 +23,15 @@ func (s *Sources) gatherLibvirt(_ context.Context, f *Facts) {
 	f.Running = got(s.Guests.Observe())
 }
 
-// Where libvirt keeps its storage pools: definitions, links to those that start with it,
-// and the running ones.
+// Directories of libvirt storage pools: definitions, autostart links and runtime state.
 const (
 	poolsDefined = "etc/libvirt/storage"
 	poolsAuto    = "etc/libvirt/storage/autostart"
 	poolsRunning = "run/libvirt/storage"
 )
 
-// poolXML is what is needed of a pool's definition (libvirt's formatstorage); a running
-// one stands inside <poolstate>.
+// poolXML is a subset of a pool definition (libvirt's formatstorage). An active pool is wrapped in
+// <poolstate>.
 type poolXML struct {
 	XMLName xml.Name
 	Type    string `xml:"type,attr"`

@@ -12,7 +12,7 @@ import (
 	"virtlvm/internal/model"
 )
 
-// damageTime bounds the look through the database.
+// damageTime limits the database integrity check.
 const damageTime = 15 * time.Second
 
 func (s *Sources) gatherSelf(ctx context.Context, f *Facts) {
@@ -47,7 +47,7 @@ func (s *Sources) socket(ctx context.Context, p, mode string) Socket {
 	return socket
 }
 
-// gatherJournal reads the database; what it is asked depends on other facts.
+// gatherJournal queries the database, using facts that were gathered earlier.
 func (s *Sources) gatherJournal(ctx context.Context, f *Facts) {
 	f.HookCalls, f.Ours = map[int]Got[time.Time]{}, map[model.VolumeID]bool{}
 	j, err := s.Journal()
@@ -76,8 +76,8 @@ func (s *Sources) gatherJournal(ctx context.Context, f *Facts) {
 	f.Damage = got(j.Damage(ctx))
 }
 
-// gatherWatchdog looks at wdmd and the kernel's watchdogs (watchdog-sysfs in the kernel's
-// documentation). It opens none: that would arm it.
+// gatherWatchdog inspects wdmd and the devices (watchdog-sysfs in the kernel documentation). It must
+// not open a device, because that would arm it.
 func (s *Sources) gatherWatchdog(_ context.Context, f *Facts) {
 	w := &f.Watchdog.Value
 	entries, err := fs.ReadDir(s.Sys, "class/watchdog")
@@ -104,7 +104,7 @@ func (s *Sources) gatherWatchdog(_ context.Context, f *Facts) {
 		target, err := fs.ReadLink(s.Proc, dir+"/"+fd.Name())
 		if name, ok := strings.CutPrefix(target, "/dev/"); err == nil && ok && strings.HasPrefix(name, "watchdog") {
 			if name == "watchdog" {
-				name = "watchdog0" // the old name of the first one
+				name = "watchdog0" // legacy alias
 			}
 			w.Open = append(w.Open, name)
 		}

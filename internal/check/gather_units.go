@@ -10,7 +10,7 @@ import (
 	"virtlvm/internal/run"
 )
 
-// unitNames are the units that are asked for.
+// unitNames lists the units to query.
 func unitNames() []string {
 	return append(bootUnits(), "wdmd.service", "libvirtd.service", "libvirtd.socket", "virtqemud.service", "virtqemud.socket")
 }
@@ -31,7 +31,7 @@ func (s *Sources) gatherSystemd(ctx context.Context, f *Facts) {
 	f.Units.Value = parseUnits(string(res.Stdout))
 }
 
-// parseUnits reads `systemctl show`: "Key=value" lines, units apart by an empty line.
+// parseUnits parses `systemctl show`: Key=value lines, with a blank line between units.
 func parseUnits(out string) map[string]Unit {
 	units := map[string]Unit{}
 	for block := range strings.SplitSeq(out, "\n\n") {
@@ -61,8 +61,8 @@ func parseUnits(out string) map[string]Unit {
 	return units
 }
 
-// unitTime reads "Mon 2026-11-30 00:49:12 UTC", "" where there is none. systemctl prints times
-// in the zone of this host.
+// unitTime parses a local time such as "Mon 2026-11-30 00:49:12 UTC". An empty value yields the zero
+// time.
 func unitTime(text string) time.Time {
 	at, err := time.ParseInLocation("Mon 2006-01-02 15:04:05 MST", text, time.Local)
 	if err != nil {

@@ -24,7 +24,7 @@ func (f *Facts) managed() []status.Condition {
 	return all
 }
 
-// needVGs is the result of a check of the managed VGs where there are none to judge.
+// needVGs returns a SKIP result and false if there are no managed VGs to check.
 func (f *Facts) needVGs() (Result, bool) {
 	switch {
 	case f.VGs.Err != nil:
@@ -35,14 +35,13 @@ func (f *Facts) needVGs() (Result, bool) {
 	return Result{}, true
 }
 
-// claimsOnly: the volumes of all that is managed here are claimed among hosts, so that
-// nothing needs lvmlockd and sanlock.
+// claimsOnly: reports whether all managed VGs use claims, so that lvmlockd and sanlock are not needed.
 func (f *Facts) claimsOnly() bool {
 	all := f.managed()
 	return len(all) > 0 && !slices.ContainsFunc(all, func(c status.Condition) bool { return !c.Claimed })
 }
 
-// lockless is a result of what LVM's locks need, which is no FAIL where there are none.
+// lockless downgrades a failed lvmlockd prerequisite to SKIP if no VG uses lvmlockd.
 func (f *Facts) lockless(r Result) Result {
 	if r.State == api.CheckFail && f.claimsOnly() {
 		return skip("no volume group uses lvmlockd (%s)", r.Detail)

@@ -23,7 +23,7 @@ type Disk struct {
 	Path   string // as the definition names it
 	Role   model.Role
 	Cache  string // "" when not declared
-	VG, LV string // names; what the path says
+	VG, LV string // derived from the path
 }
 
 // volume is the managed volume that a disk is on.
@@ -71,9 +71,9 @@ func checkMigratable(f *Facts) Result {
 	return found.result("")
 }
 
-// checkCache: with cache mode unsafe a flush of the guest is no flush. Of the others all but
-// none and directsync keep data in the host's page cache, where another host does not see
-// it; QEMU drops that at the end of a live migration if it can.
+// checkCache: checks cache modes. unsafe ignores guest flushes. All other modes except none and
+// directsync use the host's page cache, which other hosts cannot see; QEMU drops it after a live
+// migration if it can.
 func checkCache(f *Facts) Result {
 	if none, ok := f.needVGs(); !ok {
 		return none
@@ -112,8 +112,8 @@ type use struct {
 	disk        Disk
 }
 
-// checkTwice looks for a volume that is written through two disks. Two guests that are never
-// started together may be meant; one guest with both is never right.
+// checkTwice reports volumes that are writable through two disks. This can be intentional for two
+// guests that never run together, but never within one guest.
 func checkTwice(f *Facts) Result {
 	if none, ok := f.needVGs(); !ok {
 		return none
@@ -148,16 +148,16 @@ func checkTwice(f *Facts) Result {
 	return found.result("")
 }
 
-// BlockJob is a job of libvirt that writes into an image below a disk.
+// BlockJob is a libvirt job that writes to a backing image.
 type BlockJob struct {
 	Guest, Disk, Type string
-	// Base is the image it writes to, where that is a logical volume: names as in Disk.
+	// Base is the target image, if it is a logical volume.
 	Base Disk
 	Err  error // the image is not known
 }
 
-// checkBlockJobs: a block commit writes into a backing volume, which is held shared only:
-// another host may read it, or write it in the same way.
+// checkBlockJobs: reports commits into a backing volume with a shared lock, which another host may be
+// reading or also committing to.
 func checkBlockJobs(f *Facts) Result {
 	if f.Running.Err != nil {
 		return unknown(f.Running.Err)

@@ -13,24 +13,23 @@ import (
 	"virtlvm/internal/run"
 )
 
-// Places of the hook, below the root of the file system. The package's scripts put it
-// there, see packaging/install-hook.sh.
+// Hook paths, relative to the root directory. See packaging/install-hook.sh.
 const (
 	hookDir   = "etc/libvirt/hooks"
 	hookMain  = hookDir + "/qemu"
 	hookExtra = hookDir + "/qemu.d/50-virtlvm"
-	hookOwn   = "usr/lib/virtlvm/qemu" // what the package brought
+	hookOwn   = "usr/lib/virtlvm/qemu" // the packaged copy
 )
 
 const installHook = "run '/usr/lib/virtlvm/install-hook /usr/lib/virtlvm/qemu /etc/libvirt/hooks'"
 
-// Hook is what lies in libvirt's folder of hooks.
+// Hook describes libvirt's hook directory.
 type Hook struct {
-	Err    error      // the folder cannot be read
+	Err    error      // the directory is unreadable
 	Ours   []HookFile // main one first
-	Others []HookFile // somebody else's that libvirt would run for guests
-	// Same: Ours[0] is what the package brought, to the byte; Unknown says why that is not
-	// known.
+	Others []HookFile // third-party QEMU hooks
+	// Same is true if Ours[0] is identical to the packaged copy. Unknown explains why they could not be
+	// compared.
 	Same    bool
 	Unknown string
 }
@@ -41,7 +40,7 @@ type HookFile struct {
 	Mode     fs.FileMode
 	UID      uint32
 	Modified time.Time
-	Changed  time.Time // of its status, such as by a rename
+	Changed  time.Time // ctime, which a rename updates
 }
 
 func (h HookFile) runs() bool { return h.Mode.Perm()&0o111 != 0 && !h.Mode.IsDir() }
@@ -112,8 +111,8 @@ func checkHookCurrent(f *Facts) Result {
 	return found.result("")
 }
 
-// checkHookSeen: libvirt looks for a first hook only when it starts or reloads. A call of
-// the running libvirt proves that it has found ours; times are the second best.
+// checkHookSeen: verifies that libvirt has detected the hook, which it does only on start or reload. A
+// recorded call proves it; otherwise timestamps are compared.
 func checkHookSeen(f *Facts) Result {
 	switch {
 	case len(f.Hook.Ours) == 0 || !f.Hook.Ours[0].runs():
@@ -148,14 +147,13 @@ func checkHookSeen(f *Facts) Result {
 	return found.result("%s", strings.Join(how, ", "))
 }
 
-// foundBy: some hook was there when that libvirt last looked; then it runs all there are.
+// foundBy: reports whether any hook existed when p last started or reloaded. If so, p runs all hooks.
 func (f *Facts) foundBy(p Process) bool {
 	looked := p.Began
 	if u := f.Units.Value[p.Name+".service"]; u.Active == "active" && u.Changed.After(looked) {
 		looked = u.Changed
 	}
-	// Ours keeps the time of the first one through all upgrades. A change of somebody
-	// else's may have been a rename: its status tells.
+	// Our hook keeps its mtime across upgrades. Others may have been renamed, so use their ctime.
 	if f.Hook.Ours[0].Modified.Before(looked) {
 		return true
 	}
@@ -167,8 +165,8 @@ func (f *Facts) foundBy(p Process) bool {
 	return false
 }
 
-// startedUnseen is a guest that began after our hook was there, under a libvirt that has
-// never called it.
+// startedUnseen returns a guest that p started after the hook was installed, although p has never
+// called the hook.
 func (f *Facts) startedUnseen(p Process) string {
 	if f.HookCalls[p.PID].Err != nil || f.Running.Err != nil {
 		return ""
@@ -178,7 +176,7 @@ func (f *Facts) startedUnseen(p Process) string {
 		if g.Alive != guests.Alive || g.Start <= p.Start {
 			continue
 		}
-		// What is older than the journal keeps may have been called for.
+		// The call for an older guest may have expired from the journal.
 		if began := f.since(g.Start); began.After(f.Hook.Ours[0].Changed) && f.Now.Sub(began) < f.Keep {
 			return g.Name
 		}
@@ -186,10 +184,10 @@ func (f *Facts) startedUnseen(p Process) string {
 	return ""
 }
 
-// clockTicks is how many there are in a second, on every Linux (USER_HZ).
+// clockTicks is the number of ticks per second on Linux (USER_HZ).
 const clockTicks = 100
 
-// since is the time of so many clock ticks after boot.
+// since converts clock ticks since boot to a time.
 func (f *Facts) since(ticks uint64) time.Time {
 	return f.BootAt.Add(time.Duration(ticks) * time.Second / clockTicks) //nolint:gosec // ticks since boot fit
 }

@@ -7,7 +7,7 @@ import (
 	"virtlvm/internal/api"
 )
 
-// checkPeers: for a live migration the daemons of both hosts must reach each other.
+// checkPeers: verifies the daemon connections that live migration needs in both directions.
 func checkPeers(f *Facts) Result {
 	if f.Peers.Err != nil && len(f.Peers.Value) == 0 {
 		return skip("%s", f.Peers.Err)
@@ -39,7 +39,7 @@ func checkPeers(f *Facts) Result {
 	return found.result("%s", join(good, ", "))
 }
 
-// Silent is the report of a host that did not answer.
+// Silent returns the report for an unreachable host.
 func Silent(host string, err error) api.CheckReport {
 	return api.CheckReport{Host: host, Results: []api.CheckResult{{
 		ID: "hosts.answers", Group: groupHosts, Title: "host availability", State: api.CheckFail,
@@ -47,7 +47,7 @@ func Silent(host string, err error) api.CheckReport {
 	}}}
 }
 
-// Compare adds to the reports of several hosts what only shows between them.
+// Compare adds the findings that require the reports of several hosts.
 func Compare(reports []api.CheckReport) {
 	hosts := map[int][]string{}
 	for _, r := range reports {

@@ -9,13 +9,12 @@ import (
 	"virtlvm/internal/lvm"
 )
 
-// firstLease is the place of the first lease of a volume in the lease volume of a VG, in
-// leases: before it are the hosts, the global lock and the VG lock (LV_LOCK_BEGIN in LVM's
-// lvmlockd-sanlock.c).
+// firstLease is the slot of the first volume lease, after the host leases, the global lock and the VG
+// lock (LV_LOCK_BEGIN in LVM's lvmlockd-sanlock.c).
 const firstLease = 67
 
-// checkLeaseArea compares the leases of a VG with what its lease volume has room for. LVM
-// extends it by sanlock_lv_extend MiB when a volume is made and it is full.
+// checkLeaseArea checks the free slots in each lease volume. If it is full, lvcreate extends it by
+// sanlock_lv_extend MiB.
 func checkLeaseArea(f *Facts) Result {
 	if none, ok := f.needVGs(); !ok {
 		return none
@@ -41,7 +40,7 @@ func checkLeaseArea(f *Facts) Result {
 		left := room - len(used)
 		full = append(full, fmt.Sprintf("%s: %d of %d used", c.VG.Name, len(used), room))
 		if extend > 0 && c.VG.Free >= extend<<20 {
-			continue // it grows by itself
+			continue // LVM can extend it
 		}
 		const few = 10
 		fix := fmt.Sprintf("free %d MiB in %s so that LVM can extend the lease area", max(extend, 1), c.VG.Name)
@@ -61,8 +60,8 @@ func checkLeaseArea(f *Facts) Result {
 	return found.result("%s", join(full, ", "))
 }
 
-// checkDevices looks for volume groups that a guest has made inside its own volume: when
-// the host's LVM sees them it pins or even changes what is the guest's.
+// checkDevices reports VGs inside guest volumes. If the host's LVM detects them, it keeps the volume
+// open and can modify guest data.
 func checkDevices(f *Facts) Result {
 	var found findings
 	value, none, ok := f.setting("scan_lvs")
@@ -94,7 +93,7 @@ func checkDevices(f *Facts) Result {
 	return found.result("")
 }
 
-// dmUUID is the dm uuid of a device that LVM names, "" where it has none.
+// dmUUID returns the device-mapper UUID for a path reported by LVM, or "".
 func (f *Facts) dmUUID(path string) string {
 	name, kernel := "", ""
 	switch dir, base := filepath.Split(path); dir {
@@ -113,9 +112,9 @@ func (f *Facts) dmUUID(path string) string {
 	return ""
 }
 
-// checkKillCommand judges what lvmlockctl runs when the leases of a VG are lost. With exit
-// code 0 lvmlockctl drops the locks of the VG, and sanlock lets the host live on: where
-// the guests run on as well, another host gets their volumes while they still write.
+// checkKillCommand checks the command that lvmlockctl runs on lease loss. If it succeeds, the VG's
+// locks are dropped and the host is not reset, so a surviving guest would write to volumes that another
+// host can acquire.
 func checkKillCommand(f *Facts) Result {
 	value, none, ok := f.setting("lvmlockctl_kill_command")
 	if !ok {

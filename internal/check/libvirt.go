@@ -5,24 +5,24 @@ import (
 	"strings"
 )
 
-// AppArmor is what it does to libvirt.
+// AppArmor describes the confinement of libvirt.
 type AppArmor struct {
 	Enabled bool
 	Err     error
-	// Enforced are the profiles of libvirt's daemons that are loaded in enforce mode;
-	// Allows: each of their texts lets what lies in libvirt's folder of hooks be run.
+	// Enforced lists the libvirt daemon profiles in enforce mode. Allows is true if all of them permit
+	// executing hooks.
 	Enforced []string
 	Allows   bool
 }
 
-// SELinux is what it does to libvirt.
+// AppArmor describes the confinement of libvirt.
 type SELinux struct {
 	Enforcing bool
 	Label     string // context of the hook; "" if not known
 }
 
-// checkConfinement: a profile that does not let the hook run keeps every guest from
-// starting, since it fails closed; unless libvirt has called it already.
+// checkConfinement: reports a policy that denies the hook and so prevents all guest starts. A recorded
+// hook call proves that the policy allows it.
 func checkConfinement(f *Facts) Result {
 	if !f.AppArmor.Enabled && !f.SELinux.Enforcing && f.AppArmor.Err == nil {
 		return pass("not enforced")
@@ -61,8 +61,8 @@ type Pool struct {
 	Autostart bool
 }
 
-// checkPools: starting a pool of type logical runs `vgchange -aly VG`, which takes every
-// free volume of the VG, and stopping it `vgchange -aln VG`.
+// checkPools: reports logical pools. Starting one runs `vgchange -aly VG`, which locks every available
+// volume, and stopping it runs `vgchange -aln VG`.
 func checkPools(f *Facts) Result {
 	managed := map[string]bool{}
 	for _, c := range f.managed() {

@@ -11,7 +11,7 @@ const (
 	groupVirtlvm = "virtlvm"
 )
 
-// All lists every check, in the order of the output. docs/reference/check.md is made of it.
+// All lists the checks in output order. docs/reference/check.md is generated from it.
 func All() []Check {
 	return []Check{
 		{

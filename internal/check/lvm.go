@@ -11,11 +11,11 @@ import (
 // maxHostID is the largest host id of a lockspace of sanlock.
 const maxHostID = 2000
 
-// program is one that virtlvm runs, the package that brings it, and what does not work
-// without it; "" where nothing does.
+// program is an external program, its package, and the effect of its absence. An empty effect marks it
+// as essential.
 type program struct {
 	name, from, lost string
-	locks            bool // where volume groups have LVM's locks
+	locks            bool // needed only with lvmlockd
 }
 
 func programs() []program {
@@ -57,7 +57,7 @@ func checkTools(f *Facts) Result {
 	return found.result("")
 }
 
-// setting is a value of lvmconfig; skip is the result where there is none.
+// setting returns an lvmconfig value or, if it is unavailable, the result to report.
 func (f *Facts) setting(name string) (value string, none Result, ok bool) {
 	if f.LVMConfig.Err != nil {
 		if slices.Contains(f.Missing, "lvmconfig") {
@@ -85,7 +85,7 @@ func checkUseLvmlockd(f *Facts) Result {
 	return f.lockless(found.result(""))
 }
 
-// hostID is our host_id from lvmlocal.conf, 0 where there is none.
+// hostID returns the host_id from lvmlocal.conf, or 0 if it is unset or invalid.
 func (f *Facts) hostID() int {
 	n, err := strconv.Atoi(f.LVMConfig.Value["host_id"])
 	if err != nil || n < 1 || n > maxHostID {
@@ -117,8 +117,8 @@ func checkHostID(f *Facts) Result {
 	return f.lockless(found.result("%s", value))
 }
 
-// checkHostIDUnique compares the name that stands at our host_id on the disks with ours.
-// sanlock lets the first one in, and keeps the second waiting and then out.
+// checkHostIDUnique compares this host's name with the one recorded for its host_id. sanlock admits the
+// first host with an ID, and rejects the second after a delay.
 func checkHostIDUnique(f *Facts) Result {
 	id := f.hostID()
 	if id == 0 {

@@ -8,8 +8,8 @@ import (
 	"virtlvm/internal/lease"
 )
 
-// checkRenewal looks for trouble with the leases by which this host stays alive: they are
-// renewed each 2 x io_timeout, and lost after 8 x.
+// checkRenewal checks the host leases, which are renewed every 2 x io_timeout and expire after 8 x
+// io_timeout.
 func checkRenewal(f *Facts) Result {
 	d := f.Sanlock.Value
 	if f.Sanlock.Err != nil || !d.Running {
@@ -47,7 +47,7 @@ func checkRenewal(f *Facts) Result {
 	return found.result("")
 }
 
-// trouble judges the renewals of a lockspace that sanlock remembers.
+// trouble evaluates the renewal history of a lockspace.
 func trouble(found *findings, vg string, s lease.Space, history []lease.Renewal, now int64, fix string) {
 	bad, slow, last, slowest := 0, 0, int64(0), 0
 	for _, r := range history {

@@ -36,11 +36,11 @@ func checkSanlock(f *Facts) Result {
 	return f.lockless(found.result("%s", d.Version))
 }
 
-// restartSanlock lets sanlock read its configuration again.
+// restartSanlock describes how to apply a change to sanlock.conf.
 const restartSanlock = "stop the guests and run 'vgchange --lockstop', 'systemctl restart sanlock' and 'vgchange --lockstart'"
 
-// checkWatchdog: a host whose sanlock dies, or loses its storage, must be reset before
-// another host gets its leases; only a watchdog does that for certain.
+// checkWatchdog: verifies that a host that loses sanlock or its storage is reset before another host
+// acquires its leases. Only a watchdog guarantees this.
 func checkWatchdog(f *Facts) Result {
 	const danger = "split brain is possible if this host loses its leases"
 	d, w := f.Sanlock.Value, f.Watchdog.Value
@@ -111,7 +111,8 @@ func checkHostName(f *Facts) Result {
 	return f.lockless(found.result("%s", want))
 }
 
-// checkOrphans: leases that a lvmlockd has left protect on, and nobody here can drop them.
+// checkOrphans: reports the leases of a terminated lvmlockd. They remain in force and cannot be
+// released through LVM.
 func checkOrphans(f *Facts) Result {
 	if f.Local.Err != nil {
 		return skip("the locks cannot be read")
@@ -138,7 +139,7 @@ func checkOrphans(f *Facts) Result {
 	return found.result("")
 }
 
-// checkNames looks for hosts that cannot be named: their leases would have only a number.
+// checkNames reports hosts whose leases can be identified only by number.
 func checkNames(f *Facts) Result {
 	looked := 0
 	var found findings

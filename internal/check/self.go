@@ -35,7 +35,7 @@ func checkProblems(f *Facts) Result {
 	return found.result("")
 }
 
-// bootUnits are those that must start with the host.
+// bootUnits lists the units that must start at boot.
 func bootUnits() []string {
 	return []string{"virtlvmd.service", "lvmlockd.service", "sanlock.service"}
 }
@@ -56,7 +56,7 @@ func checkBoot(f *Facts) Result {
 			found.fail("run 'virtlvm setup' or 'systemctl enable "+name+"'", "%s is %s; guests cannot start after a reboot", name, u.Enabled)
 		}
 	}
-	// sanlock's unit wants wdmd's on most distributions: it runs then, enabled or not.
+	// On most distributions sanlock.service pulls in wdmd even if it is disabled.
 	if w := f.Units.Value["wdmd.service"]; w.Loaded && (w.Enabled == "masked" || w.Enabled == "disabled" && f.Watchdog.Value.Daemon == 0) {
 		found.warn("run 'virtlvm setup' or 'systemctl enable wdmd.service'", "wdmd.service is %s; this host may have no watchdog after a reboot", w.Enabled)
 	}
@@ -116,7 +116,7 @@ func checkDatabase(f *Facts) Result {
 	return found.result("")
 }
 
-// Room below which a host is in trouble soon, in bytes. A small host's /run has some 200 MiB.
+// Free space thresholds, in bytes. /run on a small host has about 200 MiB.
 const (
 	roomFail = 32 << 20
 	roomWarn = 128 << 20

@@ -5,8 +5,8 @@ import (
 	"virtlvm/internal/model"
 )
 
-// isOdd: lock, device and need of a volume do not fit together, as they do not for a moment
-// while it is activated or deactivated.
+// isOdd: reports whether a volume's lock, device and holds are inconsistent. This is briefly normal
+// during activation and deactivation.
 func isOdd(v status.VolumeCondition) bool {
 	return v.Actual.Active != (v.Actual.Lock != model.ModeOff) || v.Actual.Active && !v.Held
 }
@@ -22,8 +22,8 @@ func odd(all []status.Condition) bool {
 	return false
 }
 
-// settled is the second of two looks, where a volume that was not odd in the first one is
-// as it was then.
+// settled returns the second observation, using the first for volumes that became inconsistent in
+// between.
 func settled(first, second []status.Condition) []status.Condition {
 	before := map[model.VolumeID]status.VolumeCondition{}
 	for _, c := range first {

@@ -17,7 +17,7 @@ import (
 	"virtlvm/internal/run"
 )
 
-// LVM is what is asked of LVM and device-mapper.
+// LVM queries LVM and device-mapper.
 type LVM interface {
 	Version(context.Context) (string, error)
 	Config(ctx context.Context, names ...string) (map[string]string, error)
@@ -27,7 +27,7 @@ type LVM interface {
 	OpenCounts(context.Context) (map[string]int, error)
 }
 
-// Leases is what is asked of lvmlockd and sanlock.
+// Leases queries lvmlockd and sanlock.
 type Leases interface {
 	Local(context.Context) (lease.Local, error)
 	Lockspaces(context.Context) (all []lease.Lockspace, down bool, err error)
@@ -37,7 +37,7 @@ type Leases interface {
 	DiskHosts(ctx context.Context, vg string) (map[int]string, error)
 }
 
-// Engine is what is asked of the engine.
+// Engine is the part of the engine that the checks use.
 type Engine interface {
 	Conditions(context.Context) ([]status.Condition, error)
 	Status(context.Context) api.Status
@@ -45,12 +45,12 @@ type Engine interface {
 	Repair(ctx context.Context, r activation.Repair, by string, verify func(context.Context) error) (api.Command, error)
 }
 
-// Guests observes what runs here.
+// Guests observes the running guests.
 type Guests interface {
 	Observe() (guests.Snapshot, error)
 }
 
-// Resolver tells which disks are logical volumes.
+// Resolver maps disk sources to logical volumes.
 type Resolver interface {
 	Resolve(domain.Source) (domain.Ref, bool, error)
 }
@@ -62,7 +62,7 @@ type Peers interface {
 	Each(ctx context.Context, names []string, fn func(ctx context.Context, name string) error) map[string]error
 }
 
-// Journal is the database, read beside whoever writes it.
+// Journal reads the database concurrently with its writer.
 type Journal interface {
 	Damage(context.Context) (string, error)
 	LastHook(ctx context.Context, bootID string, pid int, start uint64) (time.Time, error)
@@ -70,7 +70,7 @@ type Journal interface {
 	Close() error
 }
 
-// Sources are all that a Checker looks at.
+// Sources are the inputs of a Checker.
 type Sources struct {
 	LVM      LVM
 	Leases   Leases
@@ -85,28 +85,28 @@ type Sources struct {
 	Root, Proc, Sys fs.FS // the file system, /proc and /sys
 	// Have reports whether a program is installed.
 	Have func(program string) bool
-	// Stat looks at a socket.
+	// Stat returns the file information of a socket.
 	Stat func(path string) (fs.FileInfo, error)
-	// Version asks virtlvmd on a socket, as another host where it is the peer socket.
+	// Version queries virtlvmd on a socket. On the peer socket it acts as a peer.
 	Version func(ctx context.Context, socket string) error
-	// Space is the room in a folder's file system.
+	// Space returns the free space in a directory's file system.
 	Space func(path string) Space
 	// Label is the SELinux context of a file, given without the leading slash.
 	Label func(path string) (string, error)
 
-	Alone    bool // virtlvmd does not run
+	Alone    bool // virtlvmd is not running
 	Host     string
 	BootID   string
 	Now      func() time.Time
-	Pause    func() // between two looks at what may be about to change; nil: one look
+	Pause    func() // waits between two observations; if nil, only one is made
 	Uptime   func() time.Duration
 	Scope    func() []string            // VGs that the configuration names
 	Members  func() map[string][]string // of VGs with unsafe_claims; nil: there are none
-	Keep     func() time.Duration       // of the journal
-	Config   func() error               // why the configuration on disk is refused
+	Keep     func() time.Duration       // journal retention
+	Config   func() error               // validates the configuration file
 	RunDir   string
 	StateDir string
-	// BreakGlass is the file that switches virtlvm off, "" while there is none.
+	// BreakGlass returns the path of the break-glass file, or "" if it does not exist.
 	BreakGlass func() string
 	Spool      func() api.SpoolSummary
 }

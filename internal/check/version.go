@@ -7,15 +7,15 @@ import (
 	"strings"
 )
 
-// Versions with which virtlvm has been tried, and the oldest that can do what it needs.
+// Minimum and tested versions.
 var (
 	lvmOldest    = []int{2, 3, 12} // vgchange --setautoactivation
 	lvmTried     = []int{2, 3, 16}
-	lvmNewest    = []int{2, 3, 40} // its messages are those that we read
+	lvmNewest    = []int{2, 3, 40} // the newest whose messages are known
 	sanlockLeast = []int{3, 8}
 )
 
-// limit is what versions from one up to, but not with, another cannot do.
+// limit is a limitation of the versions in the range [from, before).
 type limit struct {
 	from, before []int
 	what         string
@@ -29,7 +29,7 @@ func lvmLimits() []limit {
 	}
 }
 
-// parseVersion reads "2.03.31"; nil if it is none.
+// parseVersion parses a version such as "2.03.31". It returns nil for invalid input.
 func parseVersion(s string) []int {
 	var v []int
 	for _, part := range strings.Split(s, ".") {

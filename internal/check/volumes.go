@@ -11,8 +11,8 @@ import (
 	"virtlvm/internal/model"
 )
 
-// eachVolume calls fn for the volumes of the managed VGs that could be judged; none is the
-// result where there are no such.
+// eachVolume calls fn for each volume of the readable managed VGs. If there are no such VGs, it returns
+// a SKIP result and false.
 func (f *Facts) eachVolume(fn func(status.VolumeCondition)) (none Result, ok bool) {
 	return f.eachVolumeOf(func(status.Condition) bool { return true }, fn)
 }
@@ -61,7 +61,7 @@ func checkDMWithoutLock(f *Facts) Result {
 		}
 		return found.result("")
 	}
-	// Nobody else's is activated while it is active here, but by hand.
+	// While a volume is active here, other hosts can activate it only manually.
 	_, _ = f.eachVolumeOf(claimed, func(v status.VolumeCondition) {
 		if unlocked(v) {
 			found.warn("run 'lvchange -an "+v.Name()+"' if it is unused, or 'virtlvm volume activate "+v.Name()+"' (fails if another host claims it)",
@@ -74,8 +74,7 @@ func checkDMWithoutLock(f *Facts) Result {
 func locked(c status.Condition) bool  { return !c.Claimed }
 func claimed(c status.Condition) bool { return c.Claimed }
 
-// checkLockWithoutDM: a claim without its device is for virtlvmd to put right; see
-// checkPending.
+// checkLockWithoutDM: ignores claims without a device, which virtlvmd repairs; see checkPending.
 func checkLockWithoutDM(f *Facts) Result {
 	var found findings
 	none, ok := f.eachVolumeOf(locked, func(v status.VolumeCondition) {
@@ -90,8 +89,7 @@ func checkLockWithoutDM(f *Facts) Result {
 	return found.result("")
 }
 
-// checkUnowned names what is active without a hold. It is nothing of ours: reported, not
-// touched.
+// checkUnowned reports active volumes without a hold. virtlvm does not own them and offers no repair.
 func checkUnowned(f *Facts) Result {
 	if f.Alone {
 		return skip("virtlvmd is not running")
@@ -119,14 +117,14 @@ func checkPending(f *Facts) Result {
 	return found.result("")
 }
 
-// leftover is a device of LVM whose volume its VG does not name any more.
+// leftover is a stale device, whose volume is no longer in the VG metadata.
 type leftover struct {
 	lvm.Device
 	id model.VolumeID
 	vg string
 }
 
-// leftovers are those of the managed VGs that were read under their lock.
+// leftovers lists the stale devices of the managed VGs that were read under a lock.
 func (f *Facts) leftovers() []leftover {
 	var all []leftover
 	for _, c := range f.managed() {

@@ -13,7 +13,7 @@ import (
 	"time"
 )
 
-// DefaultPath is where the daemon and `virtlvm config check` look.
+// DefaultPath is the file that the daemon and `virtlvm config check` read by default.
 const DefaultPath = "/etc/virtlvm/virtlvm.toml"
 
 // maxSize is far above any sane configuration; it keeps a wrong path (a disk image, a
@@ -38,12 +38,12 @@ type Config struct {
 	VGs       map[string]VG // sections [vg.NAME], by NAME
 }
 
-// VG is what is said of one volume group.
+// VG contains the settings of one volume group.
 type VG struct {
 	// UnsafeClaims manages a volume group without lvmlockd: its Members claim volumes among
 	// themselves; see docs/how-to/manage-locks.md.
 	UnsafeClaims bool
-	Members      []string // all hosts that see it, sorted, by their names
+	Members      []string // sorted names of all hosts that can access it
 }
 
 // Claims are the members of each volume group with UnsafeClaims.
@@ -57,8 +57,8 @@ func (c *Config) Claims() map[string][]string {
 	return all
 }
 
-// Scope says which volume groups are managed. The caller adds LVM's own condition: only
-// a shared volume group (lock type sanlock) can be in scope, or one with VG.UnsafeClaims.
+// Scope selects the managed volume groups. The caller also requires lock type sanlock or
+// VG.UnsafeClaims.
 type Scope struct {
 	VolumeGroups []string // names; empty: every shared volume group
 	Exclude      []string // names, never managed
@@ -83,32 +83,32 @@ type Hook struct {
 // LVM bounds the LVM commands.
 type LVM struct {
 	Timeout        time.Duration // of one LVM command
-	LockstartRetry time.Duration // pause between tries to start a lockspace
+	LockstartRetry time.Duration // delay between attempts to start a lockspace
 }
 
-// Boot says how patient a start is while the host comes up.
+// Boot configures guest starts during boot.
 type Boot struct {
-	// Wait is how long `prepare` waits for a lockspace; 0: not at all. By default it is longer than
-	// sanlock keeps a host without a name of its own waiting after a power cut, 162 s.
+	// Wait is how long `prepare` waits for a lockspace; 0 disables waiting. The default exceeds the 162
+	// s for which sanlock delays a host without our_host_name after a power failure.
 	Wait time.Duration
 }
 
-// Reconcile paces the ensure loop.
+// Reconcile configures periodic reconciliation.
 type Reconcile struct {
 	Interval time.Duration
 }
 
-// Locks says what becomes of locks.
+// Locks configures the release of locks.
 type Locks struct {
-	// Retain keeps a guest's exclusive volumes so after it has ended, for a quick restart,
-	// until another host asks for them.
+	// Retain keeps the exclusive locks of a stopped guest for a fast restart, until another host
+	// requests them.
 	Retain bool
 }
 
-// Volumes says what is done with volumes.
+// Volumes configures volume commands.
 type Volumes struct {
 	ZeroOnDelete []string // names of VGs, or "*" for all: a volume is zeroed before it is removed
-	SnapshotDirs []string // folders below which snapshots may be written to files
+	SnapshotDirs []string // directories that may contain snapshot files
 }
 
 // allVGs stands for every volume group.
@@ -119,40 +119,40 @@ func (v Volumes) ZeroFirst(vg string) bool {
 	return slices.Contains(v.ZeroOnDelete, vg) || slices.Contains(v.ZeroOnDelete, allVGs)
 }
 
-// Metrics says where metrics go besides the socket.
+// Metrics configures additional metrics output.
 type Metrics struct {
 	Textfile string // for node_exporter's textfile collector; "": none
 }
 
 // Journal bounds the database.
 type Journal struct {
-	Keep time.Duration // age at which finished rows go
+	Keep time.Duration // retention of finished rows
 }
 
-// Log says how much is logged.
+// Log configures logging.
 type Log struct {
 	Level slog.Level
 }
 
-// Peers says which other hosts there are and how they are reached.
+// Peers configures connections to other hosts.
 type Peers struct {
-	// Discover takes the live hosts of the lockspaces for peers, each as ssh://root@NAME.
+	// Discover adds the live hosts of the lockspaces as peers, at ssh://root@NAME.
 	Discover       bool
-	Hosts          map[string]string // name -> URL, see api.ParseTarget; before discovered ones
-	SSHDir         string            // folder of id_ed25519 and known_hosts
-	ConnectTimeout time.Duration     // until a host answers; twice that until its daemon does
+	Hosts          map[string]string // name -> URL (see api.ParseTarget); overrides discovery
+	SSHDir         string            // directory of id_ed25519 and known_hosts
+	ConnectTimeout time.Duration     // for SSH; doubled for the daemon's first response
 	CallTimeout    time.Duration     // of a request that has no deadline of its own
-	Parallel       int               // hosts asked at the same time
-	// FenceStatus is the site's command that tells whether a host is off; "": there is none.
+	Parallel       int               // maximum number of hosts queried concurrently
+	// FenceStatus is an optional program that reports whether a host is powered off.
 	FenceStatus string
 }
 
-// Migration says what is done around live migrations.
+// Migration configures live migration.
 type Migration struct {
-	Isolate bool // a guest that a migration has left over is cut off from its volumes
+	Isolate bool // isolate a stale source domain from its volumes
 }
 
-// Paths move what the daemon reads and writes; for tests and unusual set-ups.
+// Paths overrides file locations, for tests and non-standard installations.
 type Paths struct {
 	StateDir    string   // database and spool
 	RunDir      string   // sockets and hook.json
@@ -163,7 +163,7 @@ type Paths struct {
 	Proc        string
 	Sys         string
 	Dev         string
-	Root        string   // put before every disk path of a guest; empty: none
+	Root        string   // optional prefix for guest disk paths
 	Tools       []string // directories searched for lvm, sanlock, ...; empty: the usual ones
 	BreakGlass  string
 	SocketGroup string // group that may use the read-write socket; empty: root alone
@@ -186,7 +186,7 @@ func Default() *Config {
 		},
 		Volumes: Volumes{
 			ZeroOnDelete: []string{},
-			// Where administrators keep copies, and a new file tells no program what to do.
+			// Common backup locations, from which no program loads code or configuration.
 			SnapshotDirs: []string{"/srv", "/mnt", "/media", "/var/backups"},
 		},
 		Paths: Paths{

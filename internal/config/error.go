@@ -5,7 +5,7 @@ import (
 	"slices"
 )
 
-// Problem is one mistake in a configuration file.
+// Problem is one error in a configuration file.
 type Problem struct {
 	File    string
 	Line    int // 1-based
@@ -15,12 +15,12 @@ type Problem struct {
 // String is "file:line: message", the form compilers and editors use.
 func (p Problem) String() string { return fmt.Sprintf("%s:%d: %s", p.File, p.Line, p.Message) }
 
-// Error is a refused configuration: every mistake found, in the order of the file.
+// Error lists all problems of an invalid configuration, in file order.
 type Error struct {
 	Problems []Problem
 }
 
-// Error returns the first mistake and how many more there are, on one line.
+// Error returns the first problem and the number of others, on one line.
 func (e *Error) Error() string {
 	if len(e.Problems) == 1 {
 		return e.Problems[0].String()

@@ -6,11 +6,11 @@ import (
 	"github.com/pelletier/go-toml/v2/unstable"
 )
 
-// lineIndex maps "section", "section.key" and "section.key[N]" to the line where they
-// stand. The decoder keeps no positions, so the document is scanned a second time.
+// lineIndex maps "section", "section.key" and "section.key[N]" to line numbers. The decoder keeps no
+// positions, so the document is scanned a second time.
 type lineIndex map[string]int
 
-// of finds the line of a path; 1 where it is not known.
+// of returns the line of a path, or 1 if it is unknown.
 func (l lineIndex) of(path string) int { return max(l[path], 1) }
 
 func elementPath(path string, index int) string { return fmt.Sprintf("%s[%d]", path, index) }
@@ -58,7 +58,7 @@ func (l lineIndex) keyValue(p *unstable.Parser, prefix string, node *unstable.No
 		}
 	case unstable.Array:
 		for i, it := 0, value.Children(); it.Next(); i++ {
-			// Only scalars carry their place; anything else stands where its key does.
+			// Only scalars have a position. Other values use that of their key.
 			l[elementPath(path, i)] = l[path]
 			if it.Node().Raw.Length > 0 {
 				l[elementPath(path, i)] = line(p, it.Node())

@@ -12,9 +12,8 @@ import (
 	"github.com/pelletier/go-toml/v2"
 )
 
-// Parse reads a configuration from memory; name stands for the file in messages. The
-// error is *Error with every mistake, except that nothing after a syntax error can be
-// judged.
+// Parse parses a configuration; name identifies it in messages. The error is an *Error with all
+// problems, or with only the first syntax error.
 func Parse(name string, data []byte) (*Config, error) {
 	data = bytes.TrimPrefix(data, []byte("\uFEFF")) // the byte order mark of Windows editors
 	doc := map[string]any{}
@@ -81,7 +80,7 @@ func (p *parser) section(section string, table map[string]any) {
 	}
 }
 
-// conflicts finds values that are good alone but not together.
+// conflicts reports individually valid values that contradict each other.
 func (p *parser) conflicts() {
 	for i, vg := range p.cfg.Scope.VolumeGroups {
 		if slices.Contains(p.cfg.Scope.Exclude, vg) {
@@ -110,7 +109,7 @@ func syntaxProblem(name string, data []byte, err error) Problem {
 	case !utf8.Valid(data):
 		p.Message = "the file is not valid UTF-8"
 	}
-	// Parts of the document can come back in the message: it must stay one line.
+	// The message can quote the document, but must remain one line.
 	p.Message = strings.Join(strings.Fields(p.Message), " ")
 	return p
 }

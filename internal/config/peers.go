@@ -38,7 +38,7 @@ func setHosts(c *Config, value any) error {
 		return errors.New(form)
 	}
 	hosts := map[string]string{}
-	// In order, so that the same mistake is reported each time.
+	// Sort for a deterministic error.
 	for _, name := range slices.Sorted(maps.Keys(table)) {
 		url, ok := table[name].(string)
 		err := api.CheckHostName(name)
@@ -57,8 +57,7 @@ func setHosts(c *Config, value any) error {
 	return nil
 }
 
-// plain is a path that means itself in the options of ssh, which splits at spaces, takes
-// quotes and expands %, $ and ~.
+// plain matches paths that are safe in ssh options, where spaces, quotes, %, $ and ~ are special.
 var plain = regexp.MustCompile(`^/[A-Za-z0-9._/@:+-]*$`)
 
 func plainPath(s string) error {

@@ -11,13 +11,13 @@ import (
 	"time"
 )
 
-// setting is one key of the file: where it stands and how its value gets into a Config.
+// setting defines a key and how its value is stored in a Config.
 type setting struct {
 	section, key string
 	set          func(c *Config, value any) error
 }
 
-// settings is every key there is. The example file and virtlvm.toml(5) list the same.
+// settings lists all keys. The default file, virtlvm.toml(5) and the reference page must match it.
 var settings = []setting{
 	{"scope", "volume_groups", list(func(c *Config) *[]string { return &c.Scope.VolumeGroups }, vgName)},
 	{"scope", "exclude", list(func(c *Config) *[]string { return &c.Scope.Exclude }, vgName)},
@@ -148,7 +148,7 @@ func setRelease(c *Config, value any) error {
 	return nil
 }
 
-// setLeftover reads what is done with a guest that a migration has left over.
+// setLeftover parses the policy for stale source domains.
 func setLeftover(c *Config, value any) error {
 	switch value {
 	case "report":
@@ -212,7 +212,7 @@ func promFile(s string) error {
 	return absoluteOrEmpty(s)
 }
 
-// Short is a duration without its zero tail: "10m" where Go says "10m0s".
+// Short formats a duration without trailing zero units: "10m" instead of "10m0s".
 func Short(d time.Duration) string {
 	s := d.String()
 	if strings.HasSuffix(s, "m0s") {

@@ -8,7 +8,7 @@ import (
 	"virtlvm/internal/api"
 )
 
-// vgSection holds a section for each volume group of which something is said.
+// vgSection is the parent of the per-VG sections.
 const vgSection = "vg"
 
 // NamedVGs lists every volume group that any key or section names, sorted.

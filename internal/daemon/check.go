@@ -30,7 +30,7 @@ import (
 // checkTime bounds the checks of one host without a daemon.
 const checkTime = 3 * time.Minute
 
-// checkParts are what the engine and the checks have in common.
+// checkParts are the dependencies that the engine and the checks share.
 type checkParts struct {
 	lvm      *lvm.LVM
 	leases   *lease.Reader
@@ -48,13 +48,13 @@ func Check(configPath string, out io.Writer) error {
 	d := &Daemon{configPath: configPath, log: slog.New(slog.DiscardHandler)}
 	cfg, err := config.Load(configPath)
 	if err != nil {
-		cfg = config.Default() // the report says why
+		cfg = config.Default() // the report includes the error
 	}
 	d.config.Store(cfg)
 	if d.scratch, err = os.MkdirTemp("", "virtlvmd-check-"); err != nil {
 		return fmt.Errorf("cannot create a directory for command output: %w", err)
 	}
-	defer func() { _ = os.RemoveAll(d.scratch) }() // ours alone, and temporary
+	defer func() { _ = os.RemoveAll(d.scratch) }() // a private temporary directory
 	if d.engine, err = d.newEngine(); err != nil {
 		return err
 	}
@@ -100,8 +100,7 @@ func (d *Daemon) newChecker(alone bool) *check.Checker {
 	}, d.peers)
 }
 
-// haveIn reports whether a program is in one of some folders, or those that run takes by
-// default.
+// haveIn returns a function that searches dirs, or the standard directories, for a program.
 func haveIn(dirs []string) func(string) bool {
 	if len(dirs) == 0 {
 		dirs = []string{"/usr/sbin", "/usr/bin", "/sbin", "/bin"}
@@ -154,7 +153,7 @@ func space(path string) check.Space {
 	}
 	s := check.Space{Path: path, Free: st.Bfree * uint64(st.Frsize), Files: st.Ffree} //nolint:gosec // sizes are not negative
 	if st.Files == 0 {
-		s.Files = ^uint64(0) // as btrfs says that there is no limit
+		s.Files = ^uint64(0) // btrfs reports 0 for unlimited inodes
 	}
 	return s
 }

@@ -13,15 +13,15 @@ import (
 	"virtlvm/internal/run"
 )
 
-// fenceTimeout bounds the site's fence_status: a start waits for it. fenceGrace is for one
-// that does not end when it is told to.
+// fenceTimeout limits the fence_status program, which delays a guest start. fenceGrace is the wait
+// after SIGTERM.
 const (
 	fenceTimeout = 10 * time.Second
 	fenceGrace   = time.Second
 )
 
-// fenceStatus runs the site's command, if there is one, with a host's name. Exit code 0 says
-// that the host is off, 1 that it is not; anything else says nothing.
+// fenceStatus runs the configured program, if any, for a host. Exit code 0 means powered off, 1 means
+// not powered off, and anything else is an error.
 func (d *Daemon) fenceStatus(ctx context.Context, host string) (off bool, err error) {
 	command := d.config.Load().Peers.FenceStatus
 	if command == "" {
@@ -30,8 +30,8 @@ func (d *Daemon) fenceStatus(ctx context.Context, host string) (off bool, err er
 	return d.site.ask(ctx, d.outDir(), command, host, fenceTimeout)
 }
 
-// site asks the site's command. One that has not ended after all is not joined by others,
-// of which each look would start one.
+// site runs the fence_status program. It starts no further instance for a host while one hangs, so that
+// polling cannot accumulate processes.
 type site struct {
 	mu    sync.Mutex
 	hangs map[string]<-chan struct{} // by host; closed when it has ended

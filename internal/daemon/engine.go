@@ -48,7 +48,7 @@ func (d *Daemon) newEngine() (*engine.Engine, error) {
 	}
 	d.observer = guests.New(cfg.Paths.LibvirtRun, cfg.Paths.Proc)
 	resolver := &domain.Resolver{Root: cfg.Paths.Root, PoolDirs: cfg.Paths.PoolDirs}
-	// lvmlockctl takes turns inside one Reader.
+	// Share one Reader, because it serializes lvmlockctl calls.
 	leases := lease.New(looks, cfg.Paths.Dev, monotonic)
 	volumes := lvm.New(looks, cfg.Paths.Sys)
 	d.parts = checkParts{volumes, leases, resolver, looks, boot}
@@ -118,7 +118,7 @@ func (d *Daemon) outDir() string {
 
 func (d *Daemon) spoolDir() string { return filepath.Join(d.config.Load().Paths.StateDir, "spool") }
 
-// drainSpool takes the events that waited on disk.
+// drainSpool processes the spooled hook events.
 func (d *Daemon) drainSpool(ctx context.Context) {
 	taken, broken, err := spool.Drain(d.spoolDir(), func(call api.HookCall) error {
 		d.engine.Hooks.ReplaySpool(ctx, call)
@@ -133,8 +133,7 @@ func (d *Daemon) drainSpool(ctx context.Context) {
 	}
 }
 
-// watchSpool takes events spooled while the daemon runs: a hook may give up on a daemon
-// that was only slow.
+// watchSpool processes events that are spooled at runtime, when a hook times out on a slow daemon.
 func (d *Daemon) watchSpool(ctx context.Context) {
 	const pause = 5 * time.Second
 	ticks := time.NewTicker(pause)

@@ -16,7 +16,7 @@ import (
 	"virtlvm/internal/qemuimg"
 )
 
-// newJobs makes what runs programs outside of the daemon.
+// newJobs creates the backend that runs programs outside the daemon.
 func (d *Daemon) newJobs() *backend.Jobs {
 	cfg := d.config.Load()
 	return backend.New(backend.Options{
@@ -25,7 +25,7 @@ func (d *Daemon) newJobs() *backend.Jobs {
 	})
 }
 
-// newKinds wires the kinds of long-running commands to this host. The engine must be there.
+// newKinds wires the long-running command types. The engine must already exist.
 func (d *Daemon) newKinds(jobs *backend.Jobs) map[string]command.Kind {
 	return kinds.All(d.kindDeps(jobs))
 }
@@ -67,9 +67,7 @@ func (d *Daemon) definitions() ([]*domain.Domain, error) {
 	return all, domain.MarkSaved(all, paths.ManagedSave)
 }
 
-// libvirtURI is where libvirt on another host is reached: by ssh, as this host's libvirt
-// does it for `virsh migrate`, at the address that the daemon has for the host. ssh must
-// not ask for anything: nobody would answer.
+// libvirtURI returns the non-interactive qemu+ssh URI for another host, based on its peer address.
 func (d *Daemon) libvirtURI(ctx context.Context, host string) (string, error) {
 	all, err := d.peers.List(ctx)
 	for _, p := range all {
@@ -89,8 +87,7 @@ func (d *Daemon) libvirtURI(ctx context.Context, host string) (string, error) {
 	return "", api.NewError(api.KindNotFound, fmt.Sprintf("unknown host %s; see 'virtlvm host list'", host))
 }
 
-// sweepJobs removes what is left of jobs whose command has ended and is known to have, from
-// time to time.
+// sweepJobs periodically removes the jobs of commands that have reached a final state.
 func (d *Daemon) sweepJobs(ctx context.Context, jobs *backend.Jobs) {
 	const pause = 10 * time.Minute
 	for {
@@ -112,7 +109,7 @@ func (d *Daemon) collectJobs(ctx context.Context, jobs *backend.Jobs) error {
 		if !ours {
 			continue
 		}
-		// A job without a row belongs to a journal that was begun anew: it is kept.
+		// Keep a job without a row: the journal may have been recreated.
 		e, found, entryErr := d.store.EntryOf(ctx, origin, sequence)
 		if entryErr != nil || !found || !e.State.Final() {
 			err = errors.Join(err, entryErr)

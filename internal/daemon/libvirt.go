@@ -10,14 +10,14 @@ import (
 	"virtlvm/internal/virt"
 )
 
-// watchLibvirt lets the engine look when libvirt says that a running guest's devices have
-// changed; the status files, which are watched as well, say how.
+// watchLibvirt requests reconciliation when libvirt reports a device change. The details come from the
+// status files, which are also watched.
 func (d *Daemon) watchLibvirt(ctx context.Context) {
 	const pause = 5 * time.Second
 	d.newVirt().Watch(ctx, d.guestsRun, pause, d.engine.Signals.Kick)
 }
 
-// newVirt makes the way to libvirt: the status files are in a folder beside its sockets.
+// newVirt creates a libvirt client. The sockets are in the parent of the status directory.
 func (d *Daemon) newVirt() *virt.Virt {
 	return virt.New(virt.Options{Dir: filepath.Dir(d.config.Load().Paths.LibvirtRun)})
 }

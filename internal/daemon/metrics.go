@@ -21,7 +21,7 @@ import (
 // textfilePause is how often the file for node_exporter is written.
 const textfilePause = 15 * time.Second
 
-// counters are what the daemon counts; docs/reference/metrics.md lists them.
+// counters are the daemon's cumulative metrics; see docs/reference/metrics.md.
 type counters struct {
 	registry               *prometheus.Registry
 	hooks, programs, peers *prometheus.HistogramVec
@@ -66,7 +66,7 @@ func (r meteredRunner) Run(ctx context.Context, cmd run.Cmd) (run.Result, error)
 	return res, err
 }
 
-// programLabel is a program, with what it is to do where it does several things.
+// programLabel returns the program name, with the first argument for multi-purpose programs.
 func programLabel(cmd run.Cmd) string {
 	switch cmd.Name {
 	case "lvchange", "vgchange", "dmsetup", "sanlock", "lvmlockctl":
@@ -102,7 +102,7 @@ func (e meteredEngine) Hook(ctx context.Context, call api.HookCall) api.HookVerd
 	case !api.Verdicting(call.Op):
 		verdict = "noted"
 	case ctx.Err() != nil:
-		verdict = "gone" // the hook has not waited for it
+		verdict = "gone" // the hook disconnected first
 	case !v.Allow:
 		verdict = "refused"
 	}
@@ -110,7 +110,7 @@ func (e meteredEngine) Hook(ctx context.Context, call api.HookCall) api.HookVerd
 	return v
 }
 
-// opLabel keeps unknown operations from making metrics without end.
+// opLabel groups unknown operations to limit label cardinality.
 func opLabel(op string) string {
 	switch op {
 	case "prepare", "start", "started", "stopped", "release", "migrate", "restore", "reconnect", "attach":
@@ -128,8 +128,7 @@ func (c *counters) called(host string, took time.Duration, err error) {
 	}
 }
 
-// writeTextfiles keeps the file for node_exporter's textfile collector, where one is
-// configured.
+// writeTextfiles periodically updates the node_exporter text file, if one is configured.
 func (d *Daemon) writeTextfiles(ctx context.Context) {
 	ticks := time.NewTicker(textfilePause)
 	defer ticks.Stop()
@@ -153,8 +152,8 @@ func (d *Daemon) writeTextfiles(ctx context.Context) {
 	}
 }
 
-// writeTextfile replaces the file in one step: node_exporter may read it at any time, and
-// takes only names that end with .prom.
+// writeTextfile replaces the file atomically. node_exporter ignores the temporary file because it does
+// not end with .prom.
 func (d *Daemon) writeTextfile(ctx context.Context, path string) error {
 	var b bytes.Buffer
 	if err := d.writeMetrics(ctx, &b); err != nil {
@@ -164,7 +163,7 @@ func (d *Daemon) writeTextfile(ctx context.Context, path string) error {
 	if err := os.WriteFile(temp, b.Bytes(), 0o600); err != nil {
 		return err
 	}
-	// node_exporter is another user, and the unit's umask lets nobody else read.
+	// Override the unit's umask, because node_exporter runs as another user.
 	if err := os.Chmod(temp, 0o644); err != nil { //nolint:gosec // see above
 		return err
 	}

@@ -48,14 +48,14 @@ func ourHostName(path string) string {
 	return ""
 }
 
-// newPeers makes the connections to other hosts; none is opened yet.
+// newPeers creates the peer client without opening connections.
 func (d *Daemon) newPeers() *peer.Peers {
 	return peer.New(peer.Options{
 		Self: func() string { return d.host },
 		Discover: func(ctx context.Context) ([]string, error) {
 			live, err := d.engine.Cluster.LiveHosts(ctx)
 			if len(live) > 0 {
-				err = nil // 'virtlvm status' tells which lockspace cannot be read
+				err = nil // 'virtlvm status' reports the unreadable lockspace
 			}
 			return append(live, members(d.config.Load())...), err
 		},
@@ -71,7 +71,7 @@ func (d *Daemon) newPeers() *peer.Peers {
 	})
 }
 
-// caller makes the calls of other hosts, for the engine and the lock manager.
+// caller sends peer requests for the engine and the lock manager.
 type caller struct{ d *Daemon }
 
 // Names implements locks.Peers.
@@ -93,7 +93,7 @@ func (c caller) Each(ctx context.Context, names []string, fn func(context.Contex
 func (c caller) Call(ctx context.Context, host, path string, in, out any) error {
 	err := c.d.peers.Do(ctx, host, http.MethodPost, path, in, out)
 	var said *peer.RemoteError
-	// Of claims the engine hears by itself, with the boot that they come from.
+	// The engine handles claim responses itself, because they include the boot ID.
 	if path != api.RoutePeerClaims && (err == nil || errors.As(err, &said)) {
 		if herr := c.d.engine.Fencing.Heard(ctx, host); herr != nil {
 			c.d.log.Error("cannot clear the fenced status of a host that responded", "host", host, "err", herr)
@@ -102,7 +102,7 @@ func (c caller) Call(ctx context.Context, host, path string, in, out any) error 
 	return err
 }
 
-// listPeers answers who the other hosts are.
+// listPeers lists the other hosts.
 func (d *Daemon) listPeers(ctx context.Context) (api.Peers, error) {
 	peers, err := d.peers.List(ctx)
 	cfg := d.config.Load().Peers
@@ -116,8 +116,8 @@ func (d *Daemon) listPeers(ctx context.Context) (api.Peers, error) {
 	return answer, nil
 }
 
-// peerAllowed is nil for a host that is one of the cluster: listed in the configuration, or
-// alive in a lockspace of ours. Its key alone is not enough once it has left.
+// peerAllowed accepts a host that is configured or is alive in a local lockspace. A key alone is not
+// sufficient after a host has left the cluster.
 func (d *Daemon) peerAllowed(ctx context.Context, name string) error {
 	if name == d.host {
 		return api.NewError(api.KindForbidden, name+" is this host's own name; correct --peer in authorized_keys, or rename the "+
@@ -128,7 +128,7 @@ func (d *Daemon) peerAllowed(ctx context.Context, name string) error {
 		return nil
 	}
 	live, err := d.liveHosts(ctx, liveFor)
-	// It may have just joined, or this daemon have just been started.
+	// The host may have just joined, or this daemon may have just started.
 	if !slices.Contains(live, name) && (err == nil || d.engine.Signals.AwaitReady(ctx) == nil) {
 		live, err = d.liveHosts(ctx, unknownHostFor)
 	}
@@ -141,9 +141,8 @@ func (d *Daemon) peerAllowed(ctx context.Context, name string) error {
 	return api.NewError(api.KindForbidden, fmt.Sprintf("%s is not a live host in any lockspace of %s (live hosts: %s)", name, d.host, strings.Join(live, ", ")))
 }
 
-// alone says why no other host could take a guest of this one, "" if one could: there is none, or none that
-// could ask this one for the volumes. The hosts are those of the configuration, and the live ones of the
-// lockspaces.
+// alone explains why no guest can migrate from this host: there are no configured or live peers, or
+// they cannot request its volumes. Otherwise it returns "".
 func (d *Daemon) alone(ctx context.Context) string {
 	cfg := d.config.Load()
 	live, err := d.liveHosts(ctx, liveFor)
@@ -164,15 +163,15 @@ func (d *Daemon) alone(ctx context.Context) string {
 	return ""
 }
 
-// liveFor is how long a list of live hosts is good for: asking sanlock takes a while, and
-// a host asks several things in a row. unknownHostFor is for a host that is not in it.
+// liveFor is the cache lifetime of the live host list; querying sanlock is slow and requests come in
+// bursts. unknownHostFor applies if the caller is not in the list.
 const (
 	liveFor        = 10 * time.Second
 	unknownHostFor = time.Second
 )
 
-// liveHosts are the live hosts of the lockspaces, as read at most age ago; with an error there may
-// be more.
+// liveHosts returns the live hosts of the lockspaces, cached for up to age. With an error, the list may
+// be incomplete.
 func (d *Daemon) liveHosts(ctx context.Context, age time.Duration) ([]string, error) {
 	d.live.mu.Lock()
 	defer d.live.mu.Unlock()

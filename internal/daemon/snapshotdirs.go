@@ -10,8 +10,8 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// writable is nil if a snapshot may be written to a folder, named by its real path, and what this daemon makes there
-// is there for a job of its, too: systemd keeps some from the daemon.
+// writable checks that a snapshot may be written to dir, a resolved path. It rejects directories that
+// systemd makes private to the daemon, because a job would not see the same files.
 func (d *Daemon) writable(dir string) error {
 	if err := snapshotFolder(dir, d.config.Load().Volumes.SnapshotDirs); err != nil {
 		return err
@@ -24,8 +24,9 @@ func (d *Daemon) writable(dir string) error {
 	return unix.Access(dir, unix.W_OK)
 }
 
-// snapshotFolder is nil for a folder at or below one of those that root allows. What is in a snapshot a guest has
-// written, and who asks for it need not be root: in /etc/cron.d, say, it would be root's own command.
+// snapshotFolder checks that dir is within an allowed directory. A guest controls the contents of a
+// snapshot and the requester need not be root, so a file in /etc/cron.d, for example, would grant root
+// access.
 func snapshotFolder(dir string, allowed []string) error {
 	err := fmt.Errorf("snapshot files are allowed only under %s (volumes.snapshot_dirs in virtlvm.toml)", strings.Join(allowed, ", "))
 	if len(allowed) == 0 {
@@ -34,7 +35,7 @@ func snapshotFolder(dir string, allowed []string) error {
 	for _, top := range allowed {
 		top, topErr := filepath.EvalSymlinks(top)
 		if topErr != nil {
-			continue // it is not there
+			continue // the directory does not exist
 		}
 		if rel, relErr := filepath.Rel(top, dir); relErr != nil || !filepath.IsLocal(rel) {
 			continue
@@ -46,8 +47,8 @@ func snapshotFolder(dir string, allowed []string) error {
 	return err
 }
 
-// rootsAlone is nil if from top down to dir nobody but root, as whom this runs, can put a link in the place of a folder
-// or of the file that is made there.
+// rootsAlone checks that only the daemon's user, root, can replace any component from top down to the
+// new file with a symbolic link.
 func rootsAlone(dir, top string) error {
 	for at := dir; ; at = filepath.Dir(at) {
 		var s unix.Stat_t

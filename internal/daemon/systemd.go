@@ -16,19 +16,19 @@ import (
 	"virtlvm/internal/run"
 )
 
-// notify tells systemd a state (sd_notify(3)); without systemd it does nothing.
+// notify sends a state to systemd (sd_notify(3)). Without systemd it does nothing.
 func (d *Daemon) notify(state string) {
 	if _, err := sd.SdNotify(false, state); err != nil {
 		d.log.Warn("cannot notify systemd", "state", state, "err", err)
 	}
 }
 
-// reloading is the state that Type=notify-reload wants, with the time it wants.
+// reloading returns the timestamped state that Type=notify-reload requires.
 func reloading() string {
 	return fmt.Sprintf("%s\nMONOTONIC_USEC=%d", sd.SdNotifyReloading, monotonic().Microseconds())
 }
 
-// watchdog tells systemd that the engine is not deadlocked: a pulse goes through its lock.
+// watchdog sends keep-alives to systemd. Each first acquires the engine's mutex, to detect deadlocks.
 func (d *Daemon) watchdog(ctx context.Context) {
 	interval, err := sd.SdWatchdogEnabled(false)
 	if err != nil || interval <= 0 {
@@ -47,17 +47,17 @@ func (d *Daemon) watchdog(ctx context.Context) {
 	}
 }
 
-// hostGoesDown reports whether systemd is shutting the host down, as opposed to stopping
-// this daemon alone (is-system-running in systemctl(1)). Unknown is no. It is asked however long
-// the stop has taken so far: slow storage must not cost the host its clean end.
+// hostGoesDown reports whether the whole host is shutting down (is-system-running in systemctl(1));
+// false if unknown. It has its own timeout, so that slow storage earlier in the stop cannot prevent a
+// clean shutdown.
 func (d *Daemon) hostGoesDown() bool {
-	// Its exit code is not 0 then.
+	// systemctl exits with a nonzero code during shutdown.
 	res, _ := d.exec.Run(context.Background(), run.Cmd{Name: "systemctl", Args: []string{"is-system-running"}, Timeout: 5 * time.Second})
 	return strings.TrimSpace(string(res.Stdout)) == "stopping"
 }
 
-// startLockspaces starts the lockspaces that the boot did not, also of storage that comes late. Until
-// it is done the hook is told to be patient: guests that start with the host wait for theirs.
+// startLockspaces starts the lockspaces that were not started at boot, including those on storage that
+// appears late. Until it finishes, the hook's deadline is extended so that autostart guests can wait.
 func (d *Daemon) startLockspaces(ctx context.Context) {
 	d.engine.Lockspaces.StartLockspaces(ctx)
 	if ctx.Err() != nil {
@@ -69,7 +69,7 @@ func (d *Daemon) startLockspaces(ctx context.Context) {
 	}
 }
 
-// writeHookSettings tells the hook what it must know without the daemon.
+// writeHookSettings writes the settings that the hook needs even if the daemon is unavailable.
 func (d *Daemon) writeHookSettings() error {
 	cfg := d.config.Load()
 	deadline := cfg.Hook.Deadline

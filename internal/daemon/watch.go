@@ -7,8 +7,8 @@ import (
 	"virtlvm/internal/watch"
 )
 
-// watchDevices lets the engine look whenever the kernel says that a device-mapper device
-// has come, changed or gone. Without the kernel's word it looks periodically.
+// watchDevices notifies the engine of device-mapper uevents, and falls back to polling if they are
+// unavailable.
 func (d *Daemon) watchDevices(ctx context.Context) {
 	const pause = 10 * time.Second
 	changed := make(chan struct{}, 1)
@@ -33,7 +33,7 @@ func (d *Daemon) watchDevices(ctx context.Context) {
 		d.log.Error("cannot watch devices; falling back to polling", "err", err)
 		select {
 		case <-time.After(pause):
-			d.engine.Drift.DevicesChanged(ctx) // what was missed
+			d.engine.Drift.DevicesChanged(ctx) // catch up on missed events
 		case <-ctx.Done():
 			return
 		}

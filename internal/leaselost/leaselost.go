@@ -1,10 +1,10 @@
-// Package leaselost ends everything that this host does to a volume group whose leases are
-// lost, for lvmlockctl_kill_command (lvmlockd(8)). lvmlockctl drops the locks of the volume
-// group when that command exits with 0, and other hosts get its volumes: so it must be true
-// by then that nothing here can write them any more. Else the watchdog resets the host.
+// Package leaselost stops all local access to a volume group whose leases are lost. It implements
+// lvmlockctl_kill_command; see lvmlockd(8). If the command succeeds, the locks are dropped and other
+// hosts can acquire the volumes, so no local writer may remain. If it fails, the watchdog resets the
+// host.
 //
-// Its storage does not answer at that time, and neither does LVM. What is used is the
-// kernel's: /sys, /proc, signals, and dmsetup without udev.
+// The storage and LVM are unresponsive at that point, so the package uses only /sys, /proc, signals and
+// dmsetup without udev.
 package leaselost
 
 import (
@@ -20,26 +20,24 @@ import (
 	"virtlvm/internal/run"
 )
 
-// Limit is how long it may take. sanlock has lost the leases by then, and gives the host
-// about 40 s more before its watchdog fires.
+// Limit is the total timeout. The watchdog fires about 40 s after sanlock loses the leases.
 const Limit = 25 * time.Second
 
-// parallel is how many devices are cut off at a time.
+// parallel is the number of devices isolated concurrently.
 const parallel = 16
 
-// Stopper ends what this host does to a volume group.
+// Stopper stops local access to a volume group.
 type Stopper struct {
 	Runner    run.Runner
 	Sys, Proc string               // where sysfs and procfs are mounted
 	Kill      func(pid int) error  // sends SIGKILL
 	DeviceOf  func(string) string  // "253:3" of an open block device, by its link below Proc; "": none
-	Pause     time.Duration        // between two looks
-	Say       func(string, ...any) // tells what is done, one line each
+	Pause     time.Duration        // polling interval
+	Say       func(string, ...any) // logs one line per action
 }
 
-// Stop kills the QEMUs of this host that have a volume of a volume group open, and no
-// others, and puts error tables under all its volumes but that of the leases. It returns nil
-// only after a look that has found all of that done. ctx bounds it.
+// Stop kills exactly the QEMU processes that have a volume of vg open, and loads error tables for all
+// its volumes except the lease volume. It returns nil only after verifying both. ctx limits the wait.
 func (s *Stopper) Stop(ctx context.Context, vg string) error {
 	if err := lvm.CheckName(vg + "/lv"); err != nil {
 		return err
@@ -97,8 +95,8 @@ func (s *Stopper) once(said map[string]bool, format string, what any) {
 	}
 }
 
-// devices lists the device-mapper devices of a VG, also those below its volumes, without
-// that of the leases: sanlock's is no use to a guest, and sanlock must let go of it.
+// devices lists the devices of a VG, including internal layers. It omits the lease volume, which guests
+// do not use and sanlock must release.
 func (s *Stopper) devices(vg string) ([]lvm.Device, error) {
 	all, err := lvm.New(s.Runner, s.Sys).Devices()
 	if err != nil {
@@ -108,7 +106,7 @@ func (s *Stopper) devices(vg string) ([]lvm.Device, error) {
 	var found []lvm.Device
 	for _, d := range all {
 		rest, ok := strings.CutPrefix(d.Name, prefix)
-		// A doubled dash is one within the name of another VG.
+		// A doubled dash belongs to the name of a different VG.
 		if ok && !strings.HasPrefix(rest, "-") && strings.HasPrefix(d.UUID, "LVM-") && d.Name != lvm.LeaseMapperName(vg) {
 			found = append(found, d)
 		}
@@ -117,8 +115,8 @@ func (s *Stopper) devices(vg string) ([]lvm.Device, error) {
 	return found, nil
 }
 
-// cutOff returns nil where all devices were seen to be cut off. Else it puts error tables
-// under them, side by side: the dmsetup of one may wait for what is under way on it.
+// cutOff returns nil if all devices are verified as isolated. Otherwise it loads error tables
+// concurrently, because dmsetup can block on a device's pending I/O.
 func (s *Stopper) cutOff(ctx context.Context, devices []lvm.Device, tried map[string]bool) error {
 	var (
 		mu     sync.Mutex
@@ -139,7 +137,7 @@ func (s *Stopper) cutOff(ctx context.Context, devices []lvm.Device, tried map[st
 			if err == nil {
 				return
 			}
-			// Its exit code is no matter: the next look tells.
+			// Ignore the exit code: the next pass verifies the result.
 			_, _ = s.Runner.Run(ctx, s.wipe(ctx, d))
 			mu.Lock()
 			defer mu.Unlock()

@@ -9,8 +9,7 @@ import (
 	"virtlvm/internal/run"
 )
 
-// New makes a Stopper for this host. outDir is a folder for the output of programs, in
-// memory.
+// New returns a Stopper for this host. outDir is a memory-backed directory for program output.
 func New(outDir string, say func(string, ...any)) *Stopper {
 	return &Stopper{
 		Runner: run.NewExec(run.ExecOptions{OutDir: outDir, Grace: time.Second}),

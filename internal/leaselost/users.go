@@ -16,8 +16,8 @@ import (
 // qemu is a process that runs a guest.
 type qemu struct {
 	pid   int
-	start string // when it began, see proc_pid_stat(5), field 22
-	guest string // "" where its command line does not tell
+	start string // start time; see proc_pid_stat(5), field 22
+	guest string // from the command line; may be empty
 }
 
 func (q qemu) String() string {
@@ -60,15 +60,15 @@ func (s *Stopper) users(devices []lvm.Device) (qemus []qemu, others []string, er
 		if q, ok := s.qemu(pid); ok {
 			qemus = append(qemus, q)
 		} else {
-			comm, _ := os.ReadFile(filepath.Join(s.Proc, e.Name(), "comm")) // only to be told
+			comm, _ := os.ReadFile(filepath.Join(s.Proc, e.Name(), "comm")) // only for the message
 			others = append(others, fmt.Sprintf("%s (pid %d)", strings.TrimSpace(string(comm)), pid))
 		}
 	}
 	return qemus, others, nil
 }
 
-// opens: a thread of the process has one of the devices open. The first thread can be dead
-// while another one hangs in the kernel.
+// opens: reports whether any thread of the process has one of the devices open. The main thread can be
+// dead while another is blocked in the kernel.
 func (s *Stopper) opens(pid int, numbers map[string]bool) (bool, error) {
 	dir := filepath.Join(s.Proc, strconv.Itoa(pid))
 	tasks, err := os.ReadDir(filepath.Join(dir, "task"))
@@ -86,12 +86,12 @@ func (s *Stopper) opens(pid int, numbers map[string]bool) (bool, error) {
 		}
 		for _, l := range links {
 			link := filepath.Join(fds, l.Name())
-			// Only devices are looked at: a file may lie on storage that does not answer.
+			// Stat only devices, because a regular file may be on unresponsive storage.
 			if to, err := os.Readlink(link); err == nil && strings.HasPrefix(to, "/dev/") && numbers[s.DeviceOf(link)] {
 				return true, nil
 			}
 		}
-		return false, nil // threads share what they have open
+		return false, nil // threads share their descriptors
 	}
 	if err != nil && !gone(err) {
 		return false, fmt.Errorf("cannot inspect process %d: %w", pid, err)
@@ -99,12 +99,12 @@ func (s *Stopper) opens(pid int, numbers map[string]bool) (bool, error) {
 	return false, nil
 }
 
-// qemu tells whether a process is a QEMU, by its program or by libvirt's way to call it.
+// qemu recognizes a QEMU process by its executable or by libvirt's arguments.
 func (s *Stopper) qemu(pid int) (qemu, bool) {
 	dir := filepath.Join(s.Proc, strconv.Itoa(pid))
 	q := qemu{pid: pid}
 	q.start, _ = stat(dir)
-	program, _ := os.Readlink(filepath.Join(dir, "exe")) // gone with the memory of a dying one
+	program, _ := os.Readlink(filepath.Join(dir, "exe")) // unavailable while the process exits
 	program = filepath.Base(strings.TrimSuffix(program, " (deleted)"))
 	is := strings.HasPrefix(program, "qemu-system-") || program == "qemu-kvm" || program == "kvm"
 	cmdline, _ := os.ReadFile(filepath.Join(dir, "cmdline"))
@@ -118,7 +118,7 @@ func (s *Stopper) qemu(pid int) (qemu, bool) {
 	return q, is
 }
 
-// alive keeps the processes of which any thread is left.
+// alive returns the processes that still have a live thread.
 func (s *Stopper) alive(all map[int]qemu) (left []qemu) {
 	for _, q := range all {
 		dir := filepath.Join(s.Proc, strconv.Itoa(q.pid))
@@ -139,8 +139,8 @@ func (s *Stopper) alive(all map[int]qemu) (left []qemu) {
 	return left
 }
 
-// stat reads when a process or thread began, and whether it has ended (proc_pid_stat(5),
-// fields 22 and 3). One that is not there has ended.
+// stat returns the start time of a process or thread and whether it has exited (proc_pid_stat(5),
+// fields 22 and 3). A missing process has exited.
 func stat(dir string) (start string, dead bool) {
 	const state, began = 0, 19 // after the name, which may contain anything
 	data, err := os.ReadFile(filepath.Join(dir, "stat"))
@@ -155,7 +155,7 @@ func stat(dir string) (start string, dead bool) {
 	return f[began], f[state] == "Z" || f[state] == "X"
 }
 
-// gone: what was listed is not there any more.
+// gone: reports whether a listed object has disappeared.
 func gone(err error) bool {
 	return errors.Is(err, os.ErrNotExist) || errors.Is(err, syscall.ESRCH) || errors.Is(err, syscall.ENODEV)
 }

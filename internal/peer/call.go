@@ -17,10 +17,10 @@ import (
 	"virtlvm/internal/api"
 )
 
-// maxAnswer bounds an answer: far above all volumes of a guest.
+// maxAnswer limits a response. It is far larger than the volume list of any guest.
 const maxAnswer = 4 << 20
 
-// RemoteError is what the daemon of another host has answered, with the kind it gave.
+// RemoteError is an error returned by a remote daemon, with its original kind.
 type RemoteError struct {
 	Peer string
 	Err  *api.Error
@@ -29,18 +29,17 @@ type RemoteError struct {
 // Error is the other host's message after its name.
 func (e *RemoteError) Error() string { return e.Peer + ": " + e.Err.Message }
 
-// Answered tells it from a host that cannot be asked: this one is there.
+// Answered marks the error as coming from a reachable host.
 func (e *RemoteError) Answered() {}
 
 // Unwrap returns the answer.
 func (e *RemoteError) Unwrap() error { return e.Err }
 
-// Do makes one request of the daemon on host name: in is sent as JSON (nil: no body), the
-// answer is decoded into out (nil: it is not looked at). The deadline is that of ctx, or
-// call_timeout where it has none.
+// Do sends in as JSON to the daemon on the named host and decodes the response into out. Either may be
+// nil. If ctx has no deadline, call_timeout applies.
 //
-// A request that was surely not sent is tried once more on a fresh connection. One that
-// may have been received is not; see the package for the kinds of errors.
+// A request is retried once, on a new connection, only if it was certainly not sent. The package
+// comment lists the error kinds.
 func (p *Peers) Do(ctx context.Context, name, method, path string, in, out any) (err error) {
 	began := time.Now()
 	defer func() { p.observe(name, began, err) }()
@@ -62,7 +61,7 @@ func (p *Peers) Do(ctx context.Context, name, method, path string, in, out any) 
 	}
 	answer, err := l.once(ctx, method, path, body)
 	if errors.Is(err, errUnsent) && ctx.Err() == nil {
-		// The other kept connections may be as dead as this one was.
+		// The other idle connections may also be dead.
 		l.transport.CloseIdleConnections()
 		answer, err = l.once(ctx, method, path, body)
 	}
@@ -81,13 +80,13 @@ func (p *Peers) Do(ctx context.Context, name, method, path string, in, out any) 
 // errUnsent marks a request that the other host has surely not received.
 var errUnsent = errors.New("not sent")
 
-// oddError is an answer that came and is of no use.
+// oddError is an unusable response.
 type oddError struct{ what string }
 
 func (e *oddError) Error() string { return e.what }
 
-// once makes one try. The error is errUnsent, an *api.Error or *RemoteError, an
-// *oddError, or that of a connection which broke after the request had left.
+// once makes one attempt. The error is errUnsent, *api.Error, *RemoteError, *oddError, or an I/O error
+// after the request was sent.
 func (l *link) once(ctx context.Context, method, path string, body []byte) ([]byte, error) {
 	var conn *countedConn
 	var mark int64
@@ -98,7 +97,7 @@ func (l *link) once(ctx context.Context, method, path string, body []byte) ([]by
 	}}
 	var content io.Reader
 	if body != nil {
-		// Without the type of the reader the transport cannot send it twice by itself.
+		// Hide the reader's type, so that the transport cannot replay the request.
 		content = io.NopCloser(bytes.NewReader(body))
 	}
 	req, err := http.NewRequestWithContext(httptrace.WithClientTrace(ctx, trace), method, "http://virtlvmd"+path, content)
@@ -151,10 +150,10 @@ func (w where) refusal(status int, data []byte) error {
 	return &RemoteError{Peer: w.name, Err: &e}
 }
 
-// kindForm is how kinds are written; a newer host may have one we do not know.
+// kindForm matches any well-formed error kind, including those of newer hosts.
 var kindForm = regexp.MustCompile(`^[a-z_]{1,32}$`)
 
-// tidy makes what another host says one line of bearable length.
+// tidy converts remote text to one line of limited length.
 func tidy(s string) string {
 	const most = 1000
 	s = strings.Join(strings.FieldsFunc(strings.ToValidUTF8(s, "?"), func(r rune) bool {
@@ -166,7 +165,7 @@ func tidy(s string) string {
 	return s
 }
 
-// explain makes the one line for an administrator.
+// explain converts err to a one-line message for the administrator.
 func (l *link) explain(ctx context.Context, method string, err error) error {
 	var typed *api.Error
 	var odd *oddError
@@ -192,13 +191,13 @@ func (l *link) explain(ctx context.Context, method string, err error) error {
 	return l.lost(method, why, err)
 }
 
-// odd is an answer that tells nothing.
+// odd reports an unusable response.
 func (l *link) odd(method, what string) error {
 	return l.lost(method, what+"; compare 'virtlvm version' on both hosts", nil)
 }
 
-// lost is a request that has left and whose answer is not known: a question can simply be
-// asked again, anything else may have been done.
+// lost reports a request that was sent but has no response. A GET can be retried; any other request may
+// have taken effect.
 func (l *link) lost(method, why string, cause error) error {
 	if method == http.MethodGet {
 		return api.WrapError(api.KindUnreachable, fmt.Sprintf("cannot query %s: %s", l.name, why), cause)

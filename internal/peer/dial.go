@@ -17,11 +17,11 @@ import (
 	"virtlvm/internal/relay"
 )
 
-// maxVersion bounds the answer to the question for the version.
+// maxVersion limits the version response.
 const maxVersion = 64 << 10
 
-// dial opens a connection and makes sure that the daemon behind it is the one meant and
-// can be understood. The error is an *api.Error: no request has been sent.
+// dial opens a connection and verifies the daemon's identity and protocol. On failure it returns an
+// *api.Error, and no request has been sent.
 func (w where) dial(ctx context.Context) (net.Conn, api.Version, error) {
 	ctx, cancel := context.WithTimeout(ctx, 2*w.connect)
 	defer cancel()
@@ -41,7 +41,7 @@ func (w where) dial(ctx context.Context) (net.Conn, api.Version, error) {
 		err = w.unreachable("timed out waiting for a response", nil)
 	}
 	if err != nil {
-		_ = conn.Close() // of no use
+		_ = conn.Close() // already failed
 		return nil, v, err
 	}
 	return conn, v, nil
@@ -80,7 +80,7 @@ func (w where) openSocket(ctx context.Context) (net.Conn, error) {
 	return nil, w.unreachable(err.Error(), err)
 }
 
-// ask asks for the version, byte for byte: nothing of what follows may be swallowed.
+// ask requests the version. It must not consume any data after the response.
 func (w where) ask(conn net.Conn) (api.Version, error) {
 	var v api.Version
 	req, err := http.NewRequest(http.MethodGet, "http://virtlvmd"+api.RouteVersion, nil)
@@ -112,7 +112,7 @@ func (w where) ask(conn net.Conn) (api.Version, error) {
 	return v, nil
 }
 
-// noVersion says why no version came.
+// noVersion explains a failed version request.
 func (w where) noVersion(ctx context.Context, err error) error {
 	var remote *RemoteError
 	switch {
@@ -148,7 +148,7 @@ func (w where) judge(v api.Version) error {
 	return nil
 }
 
-// named quotes a name that is none.
+// named formats a host name, quoting it if it is invalid.
 func named(s string) string {
 	if s == "" {
 		return "an unnamed host"

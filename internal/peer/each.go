@@ -8,10 +8,9 @@ import (
 	"golang.org/x/sync/errgroup"
 )
 
-// Each calls fn for every host of names, at most [peers] parallel at the same time, each
-// with a deadline of call_timeout of its own, and returns when all are done. The result
-// has an entry for every name; nil where fn succeeded. A host that was not begun when ctx
-// ended has the error of ctx.
+// Each calls fn for every host, limited by peers.parallel and with call_timeout for each, and waits for
+// all calls. The result has an entry for every name: nil on success, or the context's error if the call
+// was never started.
 func (p *Peers) Each(ctx context.Context, names []string, fn func(ctx context.Context, name string) error) map[string]error {
 	return p.EachWithin(ctx, p.Config().CallTimeout, names, fn)
 }

@@ -11,9 +11,8 @@ import (
 	"virtlvm/internal/api"
 )
 
-// Connections to one host. Each is an ssh and a relay of its own: a few are kept, so that
-// a migration need not wait for a login, and a burst of them does not meet sshd's
-// MaxStartups.
+// Connection limits per host. Each connection is an ssh process and a relay. Idle connections save a
+// migration the login, and the maximum keeps bursts below sshd's MaxStartups.
 const (
 	keepConnections = 2
 	maxConnections  = 8
@@ -21,7 +20,7 @@ const (
 	maxHeader = 64 << 10
 )
 
-// where is what makes a link the one that is wanted.
+// where contains the parameters that identify a link.
 type where struct {
 	name, self string
 	target     api.Target
@@ -29,7 +28,7 @@ type where struct {
 	connect    time.Duration
 }
 
-// link is the connections to one host.
+// link is the connection pool for one host.
 type link struct {
 	where
 	transport *http.Transport
@@ -54,7 +53,7 @@ func newLink(w where) *link {
 	return l
 }
 
-// retire closes what is idle now; what is in use is closed by rest.
+// retire closes the idle connections. rest closes the others after use.
 func (l *link) retire() {
 	l.retired.Store(true)
 	l.transport.CloseIdleConnections()
@@ -67,7 +66,7 @@ func (l *link) rest() {
 	}
 }
 
-// countedConn knows whether a request has left. It carries one request at a time.
+// countedConn tracks whether a request was sent. It carries one request at a time.
 type countedConn struct {
 	net.Conn
 
@@ -101,14 +100,14 @@ func (c *countedConn) mark() int64 {
 	return c.written
 }
 
-// seal ends the connection and reports whether nothing was written since mark, nor ever
-// will be: the other host has surely not got the request.
+// seal closes the connection and blocks further writes. It returns true if nothing was written since
+// mark, so that the peer cannot have received the request.
 func (c *countedConn) seal(mark int64) bool {
 	c.mu.Lock()
 	c.sealed = true
 	unsent := !c.writing && c.written == mark
 	c.mu.Unlock()
-	// It has failed already; this only makes sure.
+	// The connection has already failed.
 	_ = c.Close()
 	return unsent
 }

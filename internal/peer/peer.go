@@ -1,16 +1,13 @@
-// Package peer reaches the daemons of other hosts: by ssh and the relay there, or by a unix
-// socket in tests. It knows who there is, keeps connections open, agrees on the version of
-// the protocol, makes sure that the host that answers is the one that was meant, and tells
-// a request that was never sent from one whose outcome is not known.
+// Package peer calls the daemons of other hosts through ssh and the relay, or through a Unix socket
+// in tests. It discovers hosts, pools connections, verifies protocol versions and identities, and
+// distinguishes unsent requests from those with an unknown outcome.
 //
-// Every error is an *api.Error on one line. Its kind is
+// Errors from a remote daemon are wrapped in *RemoteError. Others are a one-line *api.Error:
 //
-//	unreachable   nothing was asked, or a question got no answer
-//	unknown       a request that changes something may have been received: ask again
-//	unsupported   the other host speaks another version of the protocol
-//	forbidden     the host that answers is another one, or knows us by another name
-//
-// or, inside a *RemoteError, whatever the daemon there has answered.
+//	unreachable  the request was not sent, or a query received no response
+//	unknown      a modifying request may have been received; query the host again
+//	unsupported  the protocol versions are incompatible
+//	forbidden    the host has an unexpected name, or knows this host by a different name
 package peer
 
 import (
@@ -25,13 +22,13 @@ import (
 	"virtlvm/internal/api"
 )
 
-// How a peer is known.
+// Sources of a peer entry.
 const (
 	FromConfig  = "config"
 	FromSanlock = "sanlock"
 )
 
-// Config is what may change while the daemon runs; see [peers] in virtlvm.toml(5).
+// Config contains the reloadable settings; see [peers] in virtlvm.toml(5).
 type Config struct {
 	Discover       bool
 	Hosts          map[string]string // name -> URL, see api.ParseTarget
@@ -41,16 +38,16 @@ type Config struct {
 	Parallel       int
 }
 
-// Options are what Peers are given.
+// Options configure New.
 type Options struct {
 	// Self is this host's name among its peers. Empty: not known, and no peer is called.
 	Self func() string
-	// Config is read anew for each call.
+	// Config is called for each request.
 	Config func() Config
 	// Discover lists the live hosts of the lockspaces by their names in sanlock; this host
 	// may be among them. May be nil.
 	Discover func(context.Context) ([]string, error)
-	// Observe is told of every request and every Probe when it ends. May be nil.
+	// Observe, if set, is called after each request and Probe.
 	Observe func(name string, took time.Duration, err error)
 	Log     *slog.Logger
 }
@@ -64,11 +61,11 @@ type Peers struct {
 	links  map[string]*link // by name
 }
 
-// New makes Peers. It opens no connection.
+// New returns a client without opening a connection.
 func New(o Options) *Peers { return &Peers{Options: o, links: map[string]*link{}} }
 
-// List lists the other hosts by name. With an error, of which each is of kind locking or
-// whatever Discover returns, it lists those of the configuration.
+// List returns the other hosts, sorted by name. If Discover fails, it returns the error along with the
+// configured hosts.
 func (p *Peers) List(ctx context.Context) ([]api.Peer, error) {
 	cfg, self := p.Config(), p.Self()
 	found := map[string]api.Peer{}
@@ -80,7 +77,7 @@ func (p *Peers) List(ctx context.Context) ([]api.Peer, error) {
 		var names []string
 		names, err = p.Discover(ctx)
 		for _, name := range names {
-			// sanlock takes any text for a name; one that ssh could not be given is no peer.
+			// sanlock accepts any name. Skip those that are not safe to pass to ssh.
 			if _, listed := found[name]; !listed && api.CheckHostName(name) == nil {
 				found[name] = api.Peer{Name: name, URL: DiscoveredURL(name), From: FromSanlock}
 			}
@@ -97,8 +94,8 @@ func (p *Peers) List(ctx context.Context) ([]api.Peer, error) {
 	return peers, err
 }
 
-// Names lists the names of the other hosts, sorted. Where they cannot all be found out it
-// logs why and lists those of the configuration.
+// Names returns the sorted names of the other hosts. If discovery fails, it logs the error and returns
+// the configured hosts.
 func (p *Peers) Names(ctx context.Context) []string {
 	peers, err := p.List(ctx)
 	if err != nil {
@@ -111,8 +108,7 @@ func (p *Peers) Names(ctx context.Context) []string {
 	return names
 }
 
-// Address is the name or address by which a host is reached; "" where it is by a socket of this
-// host, or not known.
+// Address returns a peer's network name or address, or "" if it is unknown or uses a local socket.
 func (p *Peers) Address(name string) string {
 	target, err := p.target(name, p.Config())
 	if err != nil {
@@ -124,7 +120,7 @@ func (p *Peers) Address(name string) string {
 // DiscoveredURL is where a host is reached that [peers] hosts does not list.
 func DiscoveredURL(name string) string { return api.Target{User: "root", Host: name}.String() }
 
-// target says where a host is reached.
+// target returns the address of a host.
 func (p *Peers) target(name string, cfg Config) (api.Target, error) {
 	if err := api.CheckHostName(name); err != nil {
 		return api.Target{}, api.NewError(api.KindBadRequest, "cannot reach a peer: "+err.Error())
@@ -150,8 +146,8 @@ func (p *Peers) target(name string, cfg Config) (api.Target, error) {
 	return target, nil
 }
 
-// link finds the connections to a host, or makes a place for them. One whose address or
-// settings have changed is replaced.
+// link returns or creates the connection pool for a host, replacing it if the address or settings have
+// changed.
 func (p *Peers) link(name string) (*link, error) {
 	cfg := p.Config()
 	target, err := p.target(name, cfg)
@@ -185,8 +181,8 @@ func (p *Peers) observe(name string, began time.Time, err error) {
 	}
 }
 
-// Close ends all connections and refuses further calls. Calls under way go on until they
-// end or their deadline; connections end in the background, at the latest after seconds.
+// Close rejects further calls. Calls in progress continue until they finish or time out. Connections
+// close in the background within seconds.
 func (p *Peers) Close() {
 	p.mu.Lock()
 	defer p.mu.Unlock()

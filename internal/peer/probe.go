@@ -7,14 +7,14 @@ import (
 	"virtlvm/internal/api"
 )
 
-// Report is what `virtlvm peer test` says of one host.
+// Report is the result of `virtlvm peer test` for one host.
 type Report struct {
 	Version api.Version
-	// Connect is how long a new connection took, Latency one question on it.
+	// Connect is the connection setup time, and Latency the time of one request.
 	Connect, Latency time.Duration
 }
 
-// Probe opens a new connection to a host, asks once more on it, and closes it.
+// Probe opens a new connection, times one request and closes it.
 func (p *Peers) Probe(ctx context.Context, name string) (r Report, err error) {
 	began := time.Now()
 	defer func() { p.observe(name, began, err) }()

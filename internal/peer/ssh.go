@@ -12,15 +12,14 @@ import (
 	"virtlvm/internal/relay"
 )
 
-// Files in the folder of [peers] ssh_dir.
+// Files in peers.ssh_dir.
 const (
 	keyFile   = "id_ed25519"
 	hostsFile = "known_hosts"
 )
 
-// sshOptions are what a daemon's ssh does otherwise than a person's: it takes its own key,
-// believes only host keys that are known, and shares no connection with anybody. Where it has no
-// key of its own, or the other host does not take that (yet), those of root are tried.
+// sshOptions returns the daemon's ssh options: its own key, strict host key checking and no connection
+// sharing. Root's keys are tried if that key is missing or rejected.
 func sshOptions(dir string) []string {
 	options := []string{
 		"StrictHostKeyChecking=yes",
@@ -35,14 +34,14 @@ func sshOptions(dir string) []string {
 	}
 	key := filepath.Join(dir, keyFile)
 	if _, err := os.Stat(key); err == nil {
-		// A key that is named takes the place of the usual ones, so these are named as well.
+		// IdentityFile replaces the default keys, so list those too.
 		options = append(options, "IdentitiesOnly=yes", "IdentityFile="+key,
 			"IdentityFile=~/.ssh/id_ed25519", "IdentityFile=~/.ssh/id_ecdsa", "IdentityFile=~/.ssh/id_rsa")
 	}
 	return options
 }
 
-// sshEnv is what ssh finds around it: not the daemon's own settings, and no agent.
+// sshEnv returns a minimal environment, without the daemon's variables or an agent.
 func sshEnv() []string {
 	env := []string{"LC_ALL=C", "SSH_ASKPASS_REQUIRE=never"}
 	for _, name := range []string{"PATH", "HOME"} {
@@ -57,7 +56,7 @@ func sshEnv() []string {
 // and the start of the host's name (sanlock.conf(5)).
 var defaultName = regexp.MustCompile(`^[0-9a-f]{8}-[0-9a-f]{4}-[0-9a-f]{4}-[0-9a-f]{4}-[0-9a-f]{12}\.`)
 
-// explainDial makes the one line for a relay that was not reached, with what to do.
+// explainDial describes a failed relay connection and its remedy on one line.
 func (w where) explainDial(err error) error {
 	var e *relay.DialError
 	if !errors.As(err, &e) {
@@ -70,7 +69,7 @@ func (w where) explainDial(err error) error {
 	return api.WrapError(e.ErrorKind(), message, err)
 }
 
-// fix knows what the daemon's own ssh needs, where that differs from what a person's does.
+// fix returns the remedy for the daemon's connection, which can differ from that for a user's.
 func (w where) fix(e *relay.DialError) string {
 	address := strings.TrimPrefix(w.target.String(), "ssh://")
 	switch e.Failure {

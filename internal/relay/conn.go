@@ -12,8 +12,8 @@ import (
 	"time"
 )
 
-// Patience with a command whose Conn is closed: until it is asked to end, and then until
-// it is made to. It is a way to talk, not an LVM command: nothing is lost with it.
+// Delays before SIGTERM and then SIGKILL after a Conn is closed. Unlike an LVM command, a transport is
+// safe to kill.
 const (
 	closeGrace = 500 * time.Millisecond
 	termGrace  = 5 * time.Second
@@ -26,9 +26,8 @@ type Command struct {
 	Env  []string // NAME=VALUE; nil: this process's own
 }
 
-// Conn is a connection over a command's standard input and output. It has deadlines as
-// any net.Conn. The command has a session of its own, so that it can ask nothing on our
-// terminal and gets no signal meant for us.
+// Conn is a net.Conn, with deadlines, over a command's standard input and output. The command runs in
+// its own session, so it cannot prompt on our terminal or receive our signals.
 type Conn struct {
 	*process
 	in  *os.File // the command's standard input
@@ -38,7 +37,7 @@ type Conn struct {
 	closeOnce, writeOnce sync.Once
 }
 
-// Start starts a command. Most callers want Dial, which also shakes hands.
+// Start starts a command. Most callers need Dial, which also performs the handshake.
 func Start(cmd Command) (*Conn, error) {
 	path, err := exec.LookPath(cmd.Name)
 	if err != nil {
@@ -58,7 +57,7 @@ func Start(cmd Command) (*Conn, error) {
 		SysProcAttr: &syscall.SysProcAttr{Setsid: true},
 	}
 	p, err := start(child)
-	// The command has them now, or nobody needs them.
+	// Close the child's ends, whether or not it started.
 	err = errors.Join(err, theirIn.Close(), theirOut.Close())
 	if err != nil {
 		return nil, errors.Join(fmt.Errorf("cannot run %s: %w", cmd.Name, err), in.Close(), out.Close())
@@ -69,8 +68,8 @@ func Start(cmd Command) (*Conn, error) {
 // Read reads from the command's standard output; io.EOF after its end.
 func (c *Conn) Read(b []byte) (int, error) { return c.buf.Read(b) }
 
-// Write writes to the command's standard input. What it has taken may be lost all the
-// same if the command or the network dies.
+// Write writes to the command's standard input. Written data can still be lost if the command or the
+// network fails.
 func (c *Conn) Write(b []byte) (int, error) { return c.in.Write(b) }
 
 // CloseWrite ends the command's standard input.
@@ -80,8 +79,8 @@ func (c *Conn) CloseWrite() error {
 	return err
 }
 
-// Close closes both directions at once and lets the command end in the background: by
-// itself, then by SIGTERM, at last by SIGKILL. Done tells when it has.
+// Close closes both directions and waits for the command in the background, escalating to SIGTERM and
+// SIGKILL. See Done.
 func (c *Conn) Close() error {
 	var err error
 	c.closeOnce.Do(func() {
@@ -91,10 +90,10 @@ func (c *Conn) Close() error {
 	return err
 }
 
-// abort closes and does not wait for the command to end by itself.
+// abort closes the connection and terminates the command immediately.
 func (c *Conn) abort() {
 	c.closeOnce.Do(func() {
-		// What is being closed is of no use to anybody any more.
+		// The connection is being discarded, so errors do not matter.
 		_ = errors.Join(c.CloseWrite(), c.out.Close())
 		c.terminate()
 	})
@@ -111,7 +110,7 @@ func (c *Conn) SetDeadline(t time.Time) error {
 // SetReadDeadline bounds reads.
 func (c *Conn) SetReadDeadline(t time.Time) error { return c.out.SetReadDeadline(t) }
 
-// SetWriteDeadline bounds writes, which wait where the command takes nothing.
+// SetWriteDeadline limits writes, which block if the command does not read.
 func (c *Conn) SetWriteDeadline(t time.Time) error { return c.in.SetWriteDeadline(t) }
 
 // LocalAddr names this end.

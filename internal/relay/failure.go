@@ -8,33 +8,33 @@ import (
 	"virtlvm/internal/api"
 )
 
-// Failure is why no relay was reached.
+// Failure classifies a failed relay connection.
 type Failure int
 
 // Failures. Those from HostKeyUnknown to Lost are ssh's.
 const (
-	NoRelay          Failure = iota // the command ended without a relay's line; see Detail
-	NotInstalled                    // there is no such program as ssh on this host
+	NoRelay          Failure = iota // the command exited without a greeting; see Detail
+	NotInstalled                    // ssh is not installed locally
 	CannotRun                       // it could not be started; see Detail
-	HostKeyUnknown                  // Detail: the name under which the key is looked for, where ssh tells
+	HostKeyUnknown                  // Detail: the name that ssh looked up, if reported
 	HostKeyChanged                  // Detail: FILE:LINE of the old key
-	PermissionDenied                // no key of ours lets us in
+	PermissionDenied                // no key was accepted
 	KeyUnprotected                  // the private key is ignored: others may read it
 	NameUnknown                     // the host's name does not resolve
-	ConnRefused                     // the host is there, ssh's server is not
-	NoRoute                         // no way to the host
-	Silent                          // the host does not answer
-	Lost                            // the connection broke off before the relay was reached
-	NotSSH                          // something else listens there
+	ConnRefused                     // the SSH port is closed
+	NoRoute                         // no route to the host
+	Silent                          // the connection timed out
+	Lost                            // disconnected before the greeting
+	NotSSH                          // the service is not SSH
 	CommandMissing                  // virtlvm is not installed there
-	CommandOld                      // virtlvm there knows no relay
+	CommandOld                      // the remote virtlvm has no relay command
 	RelayRefused                    // the relay could not reach its daemon: Kind, Detail
 	WrongVersion                    // Detail: the relay's version
-	Noise                           // something else speaks where the relay should; Detail: its beginning
-	TimedOut                        // no line of a relay in time
+	Noise                           // unexpected output; Detail: its beginning
+	TimedOut                        // no greeting before the deadline
 )
 
-// DialError is a connection that did not come about. Nothing has been asked yet.
+// DialError is a failure to connect. No request has been sent.
 type DialError struct {
 	Failure  Failure
 	Program  string // what was run, such as "ssh"
@@ -65,14 +65,13 @@ var sshSays = []struct {
 	{regexp.MustCompile(`(?m)^kex_exchange_identification|^Connection (reset|closed) by|^Connection to .* closed by remote|^client_loop: `), Lost},
 }
 
-// Exit codes that tell something: that of ssh for its own failures (ssh(1)), and those of
-// a shell for a command that is missing (POSIX) and of virtlvm for wrong usage.
+// Exit codes for a failure of ssh itself (ssh(1)) and for a missing command (POSIX).
 const (
 	exitSSH     = 255
 	exitMissing = 127
 )
 
-// failed makes the error of a command from what it has printed and how it has ended.
+// failed builds an error from the command's output and exit status.
 func (c *Conn) failed(otherwise Failure, noise string) *DialError {
 	e := &DialError{Failure: otherwise, ExitCode: -1, Stderr: c.stderr.String(), Detail: noise}
 	select {
@@ -115,7 +114,7 @@ func lastLine(s string) string {
 	return s[strings.LastIndexByte(s, '\n')+1:]
 }
 
-// Error says what happened on one line, not knowing which host it was.
+// Error describes the failure on one line, without the host name.
 func (e *DialError) Error() string {
 	switch e.Failure {
 	case NotInstalled:
@@ -170,8 +169,7 @@ func (e *DialError) Error() string {
 	return fmt.Sprintf("the relay did not start (exit code %d): %s", e.ExitCode, e.Detail)
 }
 
-// ErrorKind is the kind for programs: unreachable, but for a relay's own verdict and an
-// unfit version.
+// ErrorKind returns KindUnreachable, except for denied access and incompatible versions.
 func (e *DialError) ErrorKind() api.Kind {
 	switch e.Failure {
 	case RelayRefused:

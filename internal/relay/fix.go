@@ -6,10 +6,9 @@ import (
 	"virtlvm/internal/api"
 )
 
-// Fix says what an administrator can do, as the end of a sentence; "" where the error says
-// all. t is how the other host was to be reached.
+// Fix returns a remedy to append to the error for target t, or "" if there is none.
 func (e *DialError) Fix(t api.Target) string {
-	host := t.String() // as ssh takes it
+	host := t.String() // in ssh syntax
 	if t.Port == 0 {
 		host = strings.TrimPrefix(host, "ssh://")
 	}

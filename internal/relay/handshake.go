@@ -13,24 +13,23 @@ import (
 	"virtlvm/internal/api"
 )
 
-// What may come before the relay's line.
+// Limits for output before the relay's greeting.
 const (
 	maxNoise      = 64 << 10 // bytes
 	maxNoiseLines = 100
 )
 
-// endGrace is how long the exit code of a command is waited for whose output has ended.
+// endGrace is how long to wait for the exit code after the output closes.
 const endGrace = time.Second
 
-// A banner without a newline may stand before the relay's line, so both are looked for
-// at the end of a line as well.
+// A banner may lack a final newline, so these patterns are anchored only at the end.
 var (
 	helloLine = regexp.MustCompile(helloWord + `([0-9]{1,5})\.([0-9]{1,5})$`)
 	errorLine = regexp.MustCompile(errorWord + `([a-z_]{1,32}) (.*)$`)
 )
 
-// Dial starts a command and waits for the line of the relay at its other end, until ctx
-// ends. The error is a *DialError: nothing has been asked of any daemon then.
+// Dial starts a command and waits for the relay's greeting until ctx is done. On failure it returns a
+// *DialError, and no request has been sent.
 func Dial(ctx context.Context, cmd Command) (*Conn, error) {
 	if ctx.Err() != nil {
 		return nil, &DialError{Failure: TimedOut, Program: cmd.Name, ExitCode: -1}
@@ -56,7 +55,7 @@ func Dial(ctx context.Context, cmd Command) (*Conn, error) {
 	return nil, failed
 }
 
-// shake reads up to the relay's line and judges it.
+// shake reads and validates the relay's greeting.
 func (c *Conn) shake(ctx context.Context) *DialError {
 	noise, lines := "", 0
 	for total := 0; ; lines++ {
@@ -78,15 +77,15 @@ func (c *Conn) shake(ctx context.Context) *DialError {
 		case errors.Is(err, errTooMuch) || err == nil && lines+1 >= maxNoiseLines:
 			return c.failed(Noise, noise)
 		case err != nil:
-			// The output has ended; how the command ends says why.
+			// The output has closed. The exit status gives the reason.
 			c.EndsWithin(endGrace)
 			return c.failed(NoRelay, noise)
 		}
 	}
 }
 
-// judge looks at the version that a relay has told. What it has sent unasked after its
-// line is not HTTP: something else speaks there as well.
+// judge checks the relay's version. Unsolicited data after the greeting means that another program is
+// writing to the connection.
 func (c *Conn) judge(major, minor string) *DialError {
 	x, errX := strconv.Atoi(major)
 	y, errY := strconv.Atoi(minor)
@@ -117,7 +116,7 @@ func readLine(r *bufio.Reader, limit int) (string, error) {
 	}
 }
 
-// quoted is enough of a text to recognise it by, on one line; "" stays "".
+// quoted returns a quoted one-line excerpt, or "" for empty text.
 func quoted(s string) string {
 	const limit = 120
 	s = oneLine(s)

@@ -10,11 +10,11 @@ import (
 	"virtlvm/internal/run"
 )
 
-// pipeGrace is how long the standard error of an ended command is waited for: a master
-// connection of ssh that stays in the background keeps it open.
+// pipeGrace limits the wait for standard error after the command exits. A background ssh master
+// connection keeps it open.
 const pipeGrace = time.Second
 
-// process is a started command, with the end of what it says on standard error.
+// process is a started command and the tail of its standard error.
 type process struct {
 	*run.Child
 	name   string
@@ -32,15 +32,15 @@ func start(child *exec.Cmd) (*process, error) {
 	return p, nil
 }
 
-// end lets the command end by itself for a while, then ends it.
+// end terminates the command unless it exits within grace.
 func (p *process) end(grace time.Duration) {
 	if !p.EndsWithin(grace) {
 		p.terminate()
 	}
 }
 
-// terminate asks the command to end before it returns, since this program may end next, and
-// in the background makes it. It may have ended the moment that it is signalled.
+// terminate sends SIGTERM synchronously, because this program may exit next, and SIGKILL later if
+// necessary. The command may already have exited.
 func (p *process) terminate() {
 	_ = p.Signal(unix.SIGTERM)
 	go func() {

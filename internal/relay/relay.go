@@ -1,14 +1,13 @@
-// Package relay joins two ends of a connection that ssh stands between. Run is what
-// `virtlvm relay` does on the host that is called: standard input and output to the
-// daemon's socket and back. Conn is a net.Conn over a command such as `ssh HOST virtlvm
-// relay` on the host that calls.
+// Package relay tunnels daemon connections through ssh.
 //
-// Before the first byte of HTTP the relay writes one line to its standard output:
+// On the remote host, Run implements `virtlvm relay` and connects standard input and output to the
+// daemon's socket. On the calling host, Conn is a net.Conn over `ssh HOST virtlvm relay`.
 //
-//	virtlvm-relay MAJOR.MINOR          connected; the version of the protocol it speaks
-//	virtlvm-relay-error KIND MESSAGE   not connected; KIND is one of api.Kind
+// Before any HTTP data, the relay writes a greeting, so that the caller can skip the output of
+// login scripts and diagnose failures:
 //
-// so that the other end can skip what login scripts print, and tell what is missing.
+//	virtlvm-relay MAJOR.MINOR         connected, with this protocol version
+//	virtlvm-relay-error KIND MESSAGE  not connected; KIND is an api.Kind
 package relay
 
 import (
@@ -26,38 +25,36 @@ import (
 	"virtlvm/internal/api"
 )
 
-// What the first line of a relay begins with.
+// Prefixes of the relay's first line.
 const (
 	helloWord = "virtlvm-relay "
 	errorWord = "virtlvm-relay-error "
 )
 
-// connectTimeout bounds the connection to a socket of this host, which only waits where
-// the daemon hangs with a full queue.
+// connectTimeout limits a local connection attempt, which blocks only if the daemon hangs with a full
+// backlog.
 const connectTimeout = 5 * time.Second
 
-// Options say what Run connects with.
+// Options select the socket for Run.
 type Options struct {
 	Socket string
-	// ReadOnly is tried where this user may not open Socket. Empty: nothing is.
+	// ReadOnly is an optional fallback if access to Socket is denied.
 	ReadOnly string
-	// Peer, where not empty, is the name of the host that calls, told to the daemon in
-	// the first line (api.PeerPreamble). Socket must be the peer socket then.
+	// Peer, if set, is the calling host's name, sent in the first line (api.PeerPreamble). Socket must
+	// then be the peer socket.
 	Peer string
 }
 
-// Run carries bytes between in and out and a socket until the socket's end, or ctx,
-// ends it. The end of in is passed on at once as the end of what the daemon reads: an ssh that
-// has died shows by nothing else, and what it asked for is withdrawn then. The end of
-// the socket closes out, where it can be closed. A read of in that still waits is left
-// behind: the program is expected to exit.
+// Run copies data between in, out and a socket until the socket closes or ctx is done. EOF on in is
+// forwarded immediately: it is the only sign that ssh has died, and it cancels the request. EOF on the
+// socket closes out if possible. A blocked read of in is abandoned, so the program should exit
+// afterwards.
 //
-// The error is an *api.Error where the daemon could not be reached; it has been written
-// to out as well then.
+// If the daemon is unreachable, Run returns an *api.Error and also writes it to out.
 func Run(ctx context.Context, in io.Reader, out io.Writer, o Options) error {
 	conn, typed := connect(ctx, o)
 	if typed != nil {
-		// Whether the other end still listens makes no difference to the outcome.
+		// A write error would not change the result.
 		_, _ = fmt.Fprintf(out, "%s%s %s\n", errorWord, typed.Kind, oneLine(typed.Message))
 		return typed
 	}
@@ -68,7 +65,7 @@ func Run(ctx context.Context, in io.Reader, out io.Writer, o Options) error {
 		return fmt.Errorf("cannot write to standard output: %w", err)
 	}
 	go func() {
-		// Whatever ends it, a broken input or a socket that takes no more: nothing follows.
+		// After a read or write error, no more data follows either.
 		_, _ = io.Copy(conn, in)
 		_ = conn.CloseWrite()
 	}()
@@ -80,7 +77,7 @@ func Run(ctx context.Context, in io.Reader, out io.Writer, o Options) error {
 	case ctx.Err() != nil:
 		return fmt.Errorf("the relay was interrupted: %w", context.Cause(ctx))
 	case errors.Is(err, syscall.ECONNRESET):
-		// A daemon that closes before it has read everything: all that it said has come.
+		// The daemon closed without reading all input. Its response is complete.
 		return nil
 	case err != nil:
 		return fmt.Errorf("cannot forward the daemon's response: %w", err)
@@ -88,7 +85,7 @@ func Run(ctx context.Context, in io.Reader, out io.Writer, o Options) error {
 	return nil
 }
 
-// connect opens the socket and tells the daemon who calls.
+// connect opens the socket and identifies the caller.
 func connect(ctx context.Context, o Options) (*net.UnixConn, *api.Error) {
 	if o.Peer != "" {
 		if err := api.CheckHostName(o.Peer); err != nil {
@@ -132,7 +129,7 @@ func Introduce(w io.Writer, name string) error {
 	return err
 }
 
-// explain says why the daemon cannot be reached on its own host.
+// explain describes a failure to reach the local daemon.
 func explain(socket string, err error) *api.Error {
 	switch {
 	case errors.Is(err, fs.ErrPermission):
@@ -147,7 +144,7 @@ func explain(socket string, err error) *api.Error {
 	return api.WrapError(api.KindUnreachable, fmt.Sprintf("cannot connect to %s: %v", socket, err), err)
 }
 
-// oneLine makes a text one printable line.
+// oneLine converts text to one printable line.
 func oneLine(s string) string {
 	return strings.Join(strings.FieldsFunc(strings.ToValidUTF8(s, "?"), func(r rune) bool {
 		return r == ' ' || !unicode.IsPrint(r)

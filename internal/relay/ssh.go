@@ -10,16 +10,15 @@ import (
 	"virtlvm/internal/api"
 )
 
-// word is what may stand on a command line that a shell on the other host reads.
+// word matches arguments that need no quoting in the remote shell.
 var word = regexp.MustCompile(`^[A-Za-z0-9._/:=@+-]+$`)
 
-// SSH makes the command that runs remote on the host of t. ssh asks nothing: not for a
-// password, not for a passphrase, not whether a host key is right; it fails instead. A
-// host that has fallen silent is noticed after about 20 s: ssh gives up 5 s after the last of
-// three questions.
+// SSH builds the command that runs remote on t. ssh fails instead of prompting for a password,
+// passphrase or host key. It detects an unresponsive host after about 20 s, 5 s after the third
+// keep-alive.
 //
-// options are added as they stand in ssh_config(5), such as "IdentitiesOnly=yes"; the
-// first of two wins. An error: a target or a word that a shell could take for more.
+// options use ssh_config(5) syntax, such as "IdentitiesOnly=yes"; the first occurrence wins. SSH
+// rejects a target or argument that a shell could interpret.
 func SSH(t api.Target, connect time.Duration, options []string, remote ...string) (Command, error) {
 	if err := check(t, remote); err != nil {
 		return Command{}, err
@@ -31,8 +30,7 @@ func SSH(t api.Target, connect time.Duration, options []string, remote ...string
 		"ConnectTimeout=" + strconv.Itoa(seconds),
 		"ServerAliveInterval=5",
 		"ServerAliveCountMax=3",
-		// What a configuration for people sets for this host must not replace our command
-		// or drop the reason of a failure.
+		// The user's configuration must not replace the command or suppress errors.
 		"RemoteCommand=none",
 		"LogLevel=INFO",
 	}) {
@@ -48,7 +46,7 @@ func SSH(t api.Target, connect time.Duration, options []string, remote ...string
 	return Command{Name: "ssh", Args: append(append(args, "--", t.Host), remote...)}, nil
 }
 
-// check goes over the target once more: it may not have come from ParseTarget.
+// check validates the target again, because it may not come from ParseTarget.
 func check(t api.Target, remote []string) error {
 	if t.Host == "" {
 		return fmt.Errorf("cannot build the ssh command: no host specified")

@@ -11,7 +11,7 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// Child is a started program whose end somebody waits for. It leads its own session.
+// Child is a started program that is being waited for. It is a session leader.
 type Child struct {
 	PID   int
 	Ended chan struct{} // closed once it has been reaped
@@ -28,20 +28,20 @@ func Watch(cmd *exec.Cmd) *Child {
 	return c
 }
 
-// reap waits for the end without taking the pid away, and takes it away under the lock:
-// until then a signal to the group cannot reach a stranger with the same number.
+// reap waits for the exit without releasing the PID, then reaps under the mutex, so that Signal never
+// reaches a process that has reused the PID.
 func (c *Child) reap() {
 	defer close(c.Ended)
 	for errors.Is(unix.Waitid(unix.P_PID, c.PID, nil, unix.WEXITED|unix.WNOWAIT, nil), unix.EINTR) {
 	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	// The outcome is read from ProcessState; Wait's error says the same.
+	// ProcessState contains the same information as the error.
 	_ = c.cmd.Wait()
 	c.reaped = true
 }
 
-// EndsWithin waits for the end, at most for d.
+// EndsWithin reports whether the program exits within d.
 func (c *Child) EndsWithin(d time.Duration) bool {
 	timer := time.NewTimer(d)
 	defer timer.Stop()
@@ -53,8 +53,8 @@ func (c *Child) EndsWithin(d time.Duration) bool {
 	}
 }
 
-// Signal reaches the program and what it has started: its process group, which bears its
-// pid since it leads its own session. One that has ended is no error.
+// Signal signals the program's process group, whose ID is its PID. It is not an error if the program
+// has exited.
 func (c *Child) Signal(s unix.Signal) error {
 	c.mu.Lock()
 	defer c.mu.Unlock()

@@ -24,19 +24,19 @@ type ExecOptions struct {
 	// Dirs is where programs are looked up, in order; default /usr/sbin, /usr/bin,
 	// /sbin, /bin.
 	Dirs []string
-	// OutDir is an existing folder for the programs' output, on this host, only ours.
+	// OutDir is an existing, private, local directory for program output.
 	OutDir string
 	// Env is added to the minimal environment, as NAME=VALUE.
 	Env []string
 	// Grace replaces DefaultGrace when it is not 0.
 	Grace time.Duration
-	// Observe is told of every run when it ends or is given up. May be nil.
+	// Observe, if set, is called when a run finishes or is abandoned.
 	Observe func(argv []string, d time.Duration, err error)
 }
 
-// Exec is the Runner that runs real programs. Each gets a session of its own, so that no
-// signal meant for us reaches it, and files for its output, so that it outlives us: an
-// LVM command whose output pipe is gone dies of SIGPIPE half-way.
+// Exec is the Runner for real programs. Each runs in its own session, isolated from our signals, and
+// writes to files so that it can outlive the daemon. With a pipe, an LVM command could die of SIGPIPE
+// partway through.
 type Exec struct {
 	dirs    []string
 	env     []string
@@ -46,7 +46,7 @@ type Exec struct {
 	serial  atomic.Uint64
 }
 
-// NewExec makes an Exec. It touches nothing: a missing OutDir shows at the first Run.
+// NewExec returns an Exec. A missing OutDir is reported by the first Run.
 func NewExec(opts ExecOptions) *Exec {
 	standard := []string{"/usr/sbin", "/usr/bin", "/sbin", "/bin"}
 	dirs := append([]string(nil), opts.Dirs...)
@@ -71,8 +71,7 @@ func NewExec(opts ExecOptions) *Exec {
 	return e
 }
 
-// pathOf is what a program finds its helpers in (LVM runs thin_check and others): our
-// own folders first, then the standard ones.
+// pathOf returns the PATH for helpers such as thin_check: dirs, followed by the standard directories.
 func pathOf(dirs, standard []string) []string {
 	path := append([]string(nil), dirs...)
 	for _, s := range standard {
@@ -87,9 +86,8 @@ func pathOf(dirs, standard []string) []string {
 	return path
 }
 
-// Run implements Runner. Besides the Runner's errors it returns one of its own, with
-// nothing run, when the output files cannot be made or there is no room for them, and
-// one when the output is too large to be read back.
+// Run implements Runner. It also fails, without running the program, if the output files cannot be
+// allocated, and afterwards if the output is too large.
 func (e *Exec) Run(ctx context.Context, cmd Cmd) (Result, error) {
 	began := time.Now()
 	res, err := e.run(ctx, cmd)
@@ -153,7 +151,7 @@ func (e *Exec) await(cmd Cmd, p *Child, out *output) (Result, error) {
 	}
 	termErr := p.Signal(unix.SIGTERM)
 	if p.EndsWithin(e.grace) {
-		// It may have finished its work on the way out, or not: unknown all the same.
+		// The outcome is unknown even though the program has exited.
 		res, err := finish(cmd, p, out)
 		discard(out)
 		var exit *ExitError
@@ -193,7 +191,7 @@ func finish(cmd Cmd, p *Child, out *output) (Result, error) {
 	return res, also(&ExitError{Argv: cmd.Argv(), ExitCode: res.ExitCode, Stderr: stderr}, err)
 }
 
-// also adds a second error to the one that matters, on the same line.
+// also appends a secondary error on the same line.
 func also(err, second error) error {
 	if second == nil {
 		return err
@@ -201,8 +199,7 @@ func also(err, second error) error {
 	return fmt.Errorf("%w; %w", err, second)
 }
 
-// discard deletes the output files. One that cannot be deleted costs only room, and
-// Sweep takes it later.
+// discard deletes the output files. If that fails, Sweep removes them later.
 func discard(out *output) { _ = out.remove() }
 
 // lookup finds a program by its plain name: a path is refused, so that what runs is
@@ -221,9 +218,9 @@ func (e *Exec) lookup(name string) (string, error) {
 	return "", fmt.Errorf("not installed in %s", strings.Join(e.dirs, ", "))
 }
 
-// closeInherited keeps every descriptor of ours out of the programs, also one that the
-// daemon was itself started with: a socket that a stuck command holds open would
-// outlive us. Old kernels (before 5.11) cannot; Go's own descriptors are safe anyway.
+// closeInherited marks all descriptors close-on-exec, including inherited ones, so that a stuck command
+// cannot keep a socket open after the daemon exits. This needs Linux 5.11; descriptors opened by Go are
+// safe regardless.
 func closeInherited() {
 	_ = unix.CloseRange(3, ^uint(0), unix.CLOSE_RANGE_CLOEXEC)
 }

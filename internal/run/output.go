@@ -17,17 +17,16 @@ import (
 const (
 	// maxOutput is the most that is read back from each of stdout and stderr.
 	maxOutput = 16 << 20
-	// reserved is the room made sure of before a program starts: it must not lose the
-	// reason of a failure to a full disk.
+	// reserved is preallocated so that a full disk cannot lose a program's error message.
 	reserved = 64 << 10
 )
 
-// output is the pair of files that a program writes to, mode 0600: error messages name
-// the volumes of other people.
+// output is a program's pair of output files. They have mode 0600 because errors can name other users'
+// volumes.
 type output struct{ stdout, stderr *os.File }
 
-// newOutput makes DIR/N.out and DIR/N.err with the first free N: files of programs that
-// outlived an earlier daemon are left alone.
+// newOutput creates DIR/N.out and DIR/N.err with the first free N, skipping the files of programs that
+// outlived an earlier daemon.
 func newOutput(dir string, serial *atomic.Uint64) (*output, error) {
 	for {
 		base := filepath.Join(dir, strconv.FormatUint(serial.Add(1), 10))
@@ -49,8 +48,8 @@ func newOutput(dir string, serial *atomic.Uint64) (*output, error) {
 	}
 }
 
-// create makes a new file and reserves room in it. Appending keeps the order of what a
-// program and its children write.
+// create creates and preallocates a file. Append mode preserves the order of writes by a program and
+// its children.
 func create(name string) (*os.File, error) {
 	f, err := os.OpenFile(name, os.O_RDWR|os.O_CREATE|os.O_EXCL|os.O_APPEND, 0o600)
 	if err != nil {
@@ -62,8 +61,8 @@ func create(name string) (*os.File, error) {
 	return f, nil
 }
 
-// reserve allocates without changing the size. Where the filesystem cannot do that, it
-// writes and cuts back, which at least finds a full disk now.
+// reserve allocates space without changing the size. If that is unsupported, it writes and truncates,
+// which at least detects a full disk.
 func reserve(f *os.File) error {
 	err := unix.Fallocate(int(f.Fd()), unix.FALLOC_FL_KEEP_SIZE, 0, reserved)
 	if !errors.Is(err, unix.EOPNOTSUPP) && !errors.Is(err, unix.ENOSYS) {
@@ -106,9 +105,8 @@ func unlink(f *os.File) error {
 	return errors.Join(err, f.Close())
 }
 
-// Sweep deletes the output files that an earlier daemon left in OutDir, and returns how
-// many. A program that still runs goes on writing to its file unharmed. Call it before
-// the first Run.
+// Sweep deletes an earlier daemon's files in OutDir and returns their number. Programs that are still
+// writing are not affected. Call it before the first Run.
 func (e *Exec) Sweep() (int, error) {
 	entries, err := os.ReadDir(e.outDir)
 	if err != nil {

@@ -26,9 +26,8 @@ func ProcessStart(pid int) (uint64, error) {
 	return start, err
 }
 
-// ProcessAlive reports whether the very process that had pid and start still runs. A
-// zombie has ended: it holds no lock and no device any more. When /proc cannot be read
-// for another reason than the process being gone, it counts as alive.
+// ProcessAlive reports whether the process with this PID and start time is running. A zombie is not,
+// because it holds no locks or devices. If /proc is unreadable, the process is assumed to be alive.
 func ProcessAlive(pid int, start uint64) bool {
 	state, at, err := processStat(pid)
 	if err != nil {
@@ -40,7 +39,7 @@ func ProcessAlive(pid int, start uint64) bool {
 // errNoProcess is a pid that no process can have.
 var errNoProcess = errors.New("invalid process ID")
 
-// gone tells "there is no such process" from "it could not be looked at".
+// gone distinguishes a missing process from a failure to inspect it.
 func gone(err error) bool {
 	return errors.Is(err, os.ErrNotExist) || errors.Is(err, errNoProcess) || errors.Is(err, syscall.ESRCH)
 }
@@ -79,8 +78,7 @@ func parseStat(data []byte) (state byte, start uint64, err error) {
 	return fields[statState][0], start, nil
 }
 
-// Process is a running process, told from a later one of the same pid by its start time
-// in clock ticks since boot.
+// Process identifies a process by PID and start time, in clock ticks since boot, to detect PID reuse.
 type Process struct {
 	PID   int
 	Start uint64

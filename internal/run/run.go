@@ -1,5 +1,5 @@
-// Package run is the one door to external programs: exact argv, C locale, output to
-// files, a deadline, SIGTERM and then patience, typed errors.
+// Package run executes all external programs, with an exact argv, the C locale, output to files and
+// typed errors. At the deadline it sends SIGTERM and waits.
 package run
 
 import (
@@ -18,8 +18,8 @@ type Cmd struct {
 	// OnStart is called once the process exists, with its pid and its start time in
 	// clock ticks since boot. May be nil.
 	OnStart func(pid int, start uint64)
-	// Err, when not nil, says why this command line must not be run, as a volume name
-	// that LVM would take for an option; Run returns it and runs nothing.
+	// Err, if set, marks the command as invalid, for example because LVM would parse a volume name as
+	// an option. Run returns it without running anything.
 	Err error
 }
 
@@ -29,8 +29,8 @@ const DefaultTimeout = 60 * time.Second
 // Argv is the command line as it is journalled.
 func (c Cmd) Argv() []string { return append([]string{c.Name}, c.Args...) }
 
-// Result is what a program left behind. Stdout and Stderr are complete unless the
-// program was still running when Run returned.
+// Result is a program's output and exit status. The output is complete unless the program was still
+// running when Run returned.
 type Result struct {
 	Stdout, Stderr []byte
 	ExitCode       int // -1 when it did not exit by itself
@@ -73,8 +73,8 @@ func (e *NotFoundError) Unwrap() error { return e.Err }
 type TimeoutError struct {
 	Argv []string
 	PID  int
-	// Done is closed when the process has ended at last. Already closed where SIGTERM
-	// ended it within the grace time.
+	// Done is closed when the process exits. It is already closed if that happened within the grace
+	// period.
 	Done <-chan struct{}
 }
 

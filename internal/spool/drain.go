@@ -12,13 +12,13 @@ import (
 	"virtlvm/internal/api"
 )
 
-// Listing is what lies in a spool: paths, oldest first.
+// Listing contains the paths in a spool, oldest first.
 type Listing struct {
-	Waiting []string // events not yet taken
-	Broken  []string // set aside because they could not be read
+	Waiting []string // unprocessed events
+	Broken  []string // unreadable events
 }
 
-// List tells what lies in the spool in dir. A missing directory is an empty spool.
+// List lists the spool in dir. A missing directory is an empty spool.
 func List(dir string) (Listing, error) {
 	entries, err := readDir(dir)
 	if err != nil {
@@ -37,13 +37,12 @@ func List(dir string) (Listing, error) {
 	return l, nil
 }
 
-// Drain hands every event to take, oldest first, and removes it once take has returned
-// nil. An error of take ends the drain and keeps that event and all younger ones. Files
-// that cannot be read are set aside as *.broken. It returns the number of events taken
-// and of files set aside by this call.
+// Drain passes each event to take, oldest first, and removes it on success. If take fails, that event
+// and all later ones are kept. Unreadable files are renamed to *.broken. Drain returns the number of
+// processed and renamed files.
 //
-// An event whose file cannot be removed is returned as an error after take has had it:
-// it will come again, so take must bear the same event twice.
+// take must be idempotent: if a file cannot be removed, Drain returns an error and delivers the event
+// again next time.
 func Drain(dir string, take func(api.HookCall) error) (taken, broken int, err error) {
 	entries, err := readDir(dir)
 	if err != nil {
@@ -83,8 +82,7 @@ func Drain(dir string, take func(api.HookCall) error) (taken, broken int, err er
 	return taken, broken, errors.Join(failed...)
 }
 
-// readDir returns the entries of dir in the order of their names, none where dir is
-// missing.
+// readDir returns the sorted entries of dir, or none if it does not exist.
 func readDir(dir string) ([]fs.DirEntry, error) {
 	entries, err := os.ReadDir(dir)
 	if errors.Is(err, fs.ErrNotExist) {
@@ -96,8 +94,7 @@ func readDir(dir string) ([]fs.DirEntry, error) {
 	return entries, nil
 }
 
-// removeStaleTemp deletes what a hook that was killed half-way has left. Its event is
-// lost either way: it was never complete.
+// removeStaleTemp deletes the incomplete file of a killed hook. Its event cannot be recovered.
 func removeStaleTemp(path string, now time.Time) {
 	info, err := os.Lstat(path)
 	if err == nil && now.Sub(info.ModTime()) > tempMaxAge {

@@ -1,15 +1,11 @@
-// Package spool keeps hook events on disk that the daemon could not take, until it can.
+// Package spool stores hook events on disk until the daemon can process them.
 //
-// A spool is a directory with one file per event, named
+// Each event is a file named TIME-PID-RANDOM.json. TIME is Unix nanoseconds in 20 digits, so names sort
+// chronologically. Names never contain external input. The content is an api.HookCall as JSON, without
+// the domain XML, which can contain secrets. Unreadable files are renamed to *.broken and kept for
+// inspection.
 //
-//	TIME-PID-RANDOM.json
-//
-// where TIME is nanoseconds since 1970 in 20 digits, so that names sort by time. The
-// name never holds anything that came from outside, such as a guest's name. The content
-// is an api.HookCall as JSON, without the domain XML: secrets must not reach the disk.
-// Files that cannot be read are renamed to *.broken and kept for an administrator.
-//
-// Standard library and internal/api only: the hook is linked with it.
+// The hook links this package, so it may import only the standard library and internal/api.
 package spool
 
 import (
@@ -28,11 +24,11 @@ import (
 	"virtlvm/internal/api"
 )
 
-// MaxFileSize is the most that one event may take, in bytes.
+// MaxFileSize limits one event, in bytes.
 const MaxFileSize = 1 << 20
 
-// tempMaxAge is how long a temporary file may be somebody's work in progress; the hook
-// lives far shorter.
+// tempMaxAge is the age at which a temporary file is considered abandoned. Spooling takes far less
+// time.
 const tempMaxAge = time.Hour
 
 const (
@@ -41,8 +37,7 @@ const (
 	tempPrefix   = ".tmp-"
 )
 
-// Write adds an event to the spool in dir, making dir where it is missing. The event is
-// on stable storage, complete, once Write has returned nil. The XML of call is left out.
+// Write durably adds an event, without its XML, to the spool in dir. It creates dir if necessary.
 func Write(dir string, call api.HookCall) error {
 	call.XML = nil
 	data, err := json.Marshal(call)
@@ -65,15 +60,15 @@ func Write(dir string, call api.HookCall) error {
 		_ = os.Remove(temp)
 		return fmt.Errorf("cannot spool hook event: %w", err)
 	}
-	// Without this the name, and with it the event, can be lost in a power cut.
+	// Sync the directory entry so that the event survives a power failure.
 	if err := syncDir(dir); err != nil {
 		return fmt.Errorf("cannot spool hook event: %w", err)
 	}
 	return nil
 }
 
-// Read returns the event in one file of a spool, marked as spooled. Links and anything
-// else that is no plain file are refused, as is a file over MaxFileSize.
+// Read returns the event in a spool file, marked as spooled. It accepts only regular files up to
+// MaxFileSize and does not follow links.
 func Read(path string) (api.HookCall, error) {
 	var call api.HookCall
 	f, err := os.OpenFile(path, os.O_RDONLY|syscall.O_NOFOLLOW|syscall.O_NONBLOCK, 0)
@@ -98,7 +93,7 @@ func Read(path string) (api.HookCall, error) {
 	if err := json.Unmarshal(data, &call); err != nil {
 		return api.HookCall{}, fmt.Errorf("cannot read spooled event %s: %w", path, err)
 	}
-	// Valid JSON that says nothing, such as {}, is garbage as well.
+	// Reject valid but empty JSON, such as {}.
 	if call.Guest == "" && call.Op == "" {
 		return api.HookCall{}, fmt.Errorf("cannot read spooled event %s: guest and operation are missing", path)
 	}
@@ -106,9 +101,8 @@ func Read(path string) (api.HookCall, error) {
 	return call, nil
 }
 
-// eventName only has to keep apart what is written at the same moment: the folder is
-// root's alone, so nobody can make use of a name that is guessed. crypto/rand would make
-// the hook larger and slower to start.
+// eventName returns a unique name. It need not be unpredictable, because only root can access the
+// directory, and crypto/rand would make the hook larger and slower to start.
 func eventName(now time.Time, pid int) string {
 	random := rand.Uint64() //nolint:gosec // no secret
 	return fmt.Sprintf("%020d-%d-%016x%s", now.UnixNano(), pid, random, eventSuffix)
@@ -131,7 +125,7 @@ func syncDir(dir string) error {
 	return errors.Join(d.Sync(), d.Close())
 }
 
-// isEvent reports whether a directory entry is an event that waits.
+// isEvent reports whether a directory entry is an unprocessed event.
 func isEvent(e fs.DirEntry) bool {
 	return strings.HasSuffix(e.Name(), eventSuffix) && !strings.HasPrefix(e.Name(), ".")
 }

@@ -3,7 +3,7 @@
 //	-ldflags "-X virtlvm/internal/version.Version=1.2.3 -X virtlvm/internal/version.Commit=abc1234"
 package version
 
-// Set by the linker; these values stand in a binary built by a bare `go build`.
+// Set by the linker. The defaults apply to a plain `go build`.
 var (
 	// Version is the release, as `git describe` names it, without the leading "v".
 	Version = "0.0.0-dev"

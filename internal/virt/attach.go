@@ -12,13 +12,13 @@ import (
 // Disk is a block device as a disk of a guest.
 type Disk struct {
 	Device   string // its path
-	Target   string // its name in the guest, such as "vdb"; the bus follows from its beginning
+	Target   string // such as "vdb"; the prefix determines the bus
 	Format   string // "raw", "qcow2"
 	ReadOnly bool
 	Secret   string // UUID of the libvirt secret of a LUKS-encrypted image
 }
 
-// Where a change is made.
+// Where selects what a device change applies to.
 type Where string
 
 // To the running guest, or to its definition.
@@ -34,8 +34,8 @@ func (w Where) flag() uint32 {
 	return uint32(libvirt.DomainDeviceModifyLive)
 }
 
-// document is the <disk> element. A device of a host that other hosts may have as well is not
-// cached by the host: a live migration needs that.
+// document returns the <disk> element. Host caching is disabled, as live migration on shared storage
+// requires.
 func (d Disk) document() (string, error) {
 	x := libvirtxml.DomainDisk{
 		Device: "disk",
@@ -69,7 +69,7 @@ func (d Disk) bus() string {
 	return "virtio"
 }
 
-// AttachDisk gives a guest a disk. libvirt calls no hook for it: the device must be active.
+// AttachDisk attaches a disk. libvirt calls no hook for this, so the device must already be active.
 func (v *Virt) AttachDisk(ctx context.Context, uuid string, disk Disk, where Where) error {
 	return tell(ctx, v, fmt.Sprintf("attach %s as disk %s (%s)", disk.Device, disk.Target, where), uuid, func(l *libvirt.Libvirt, dom libvirt.Domain) error {
 		doc, err := disk.document()
@@ -80,8 +80,8 @@ func (v *Virt) AttachDisk(ctx context.Context, uuid string, disk Disk, where Whe
 	})
 }
 
-// DetachDisk takes a disk from a guest. From a running one it is only asked for: the guest
-// lets go of it when it likes, and its status file shows when it has.
+// DetachDisk detaches a disk. For a running guest this is asynchronous; the status file shows when the
+// guest has released it.
 func (v *Virt) DetachDisk(ctx context.Context, uuid string, disk Disk, where Where) error {
 	return tell(ctx, v, fmt.Sprintf("detach disk %s (%s)", disk.Target, where), uuid, func(l *libvirt.Libvirt, dom libvirt.Domain) error {
 		doc, err := disk.document()
@@ -92,8 +92,7 @@ func (v *Virt) DetachDisk(ctx context.Context, uuid string, disk Disk, where Whe
 	})
 }
 
-// BlockResize lets a running guest see another size of one of its disks, in bytes. The
-// device below it must have room for it.
+// BlockResize sets the size of a running guest's disk, in bytes. The device must be large enough.
 func (v *Virt) BlockResize(ctx context.Context, uuid, target string, size int64) error {
 	return tell(ctx, v, "resize disk "+target, uuid, func(l *libvirt.Libvirt, dom libvirt.Domain) error {
 		return l.DomainBlockResize(dom, target, uint64(size), libvirt.DomainBlockResizeBytes) //nolint:gosec // bytes of a disk fit

@@ -11,12 +11,11 @@ import (
 
 // BlockJob is a block job on one disk of a guest.
 type BlockJob struct {
-	Found, Copy bool  // there is one, and it copies the disk
-	Done, End   int64 // bytes; equal once a copy has caught up with the guest, and at its very beginning
+	Found, Copy bool  // whether a job exists, and whether it is a copy
+	Done, End   int64 // bytes; equal when a copy is synchronized, but also at its start
 }
 
-// BlockJob tells how far the block job on a disk has come; target is the disk's name in
-// the guest, such as "vda".
+// BlockJob returns the progress of the block job on a disk target such as "vda".
 func (v *Virt) BlockJob(ctx context.Context, uuid, target string) (BlockJob, error) {
 	return ask(ctx, v, "query the block job on disk "+target, uuid, readSockets, func(l *libvirt.Libvirt, dom libvirt.Domain) (BlockJob, error) {
 		found, kind, _, cur, end, err := l.DomainGetBlockJobInfo(dom, target, 0)
@@ -35,10 +34,9 @@ func (v *Virt) Capacity(ctx context.Context, uuid, target string) (int64, error)
 	})
 }
 
-// BlockCopy begins to copy a disk of a running guest to a block device, which has room for
-// it; a qcow2 image must have been made there. It returns once the copy is under way. The
-// copy catches up with the guest and then follows it, until Pivot or AbortBlockJob. Transient:
-// it is not taken up again if the guest ends.
+// BlockCopy starts copying a running guest's disk to a sufficiently large block device. A qcow2 image
+// must already exist there. Once synchronized, the job mirrors writes until Pivot or AbortBlockJob. It
+// is transient and does not resume after the guest stops.
 func (v *Virt) BlockCopy(ctx context.Context, uuid, target, device, format string, bandwidth int64) error {
 	live, err := v.Live(ctx, uuid)
 	if err != nil {
@@ -65,8 +63,8 @@ func (v *Virt) BlockCopy(ctx context.Context, uuid, target, device, format strin
 	})
 }
 
-// Pivot ends a copy that has caught up: the guest goes on with the copy. libvirt changes the
-// persistent definition too, if that has the disk where the running guest had it.
+// Pivot switches the guest to a synchronized copy. libvirt also updates the persistent definition if it
+// has the same source.
 func (v *Virt) Pivot(ctx context.Context, uuid, target string) error {
 	return v.blockJobAbort(ctx, "pivot disk "+target, uuid, target, libvirt.DomainBlockJobAbortPivot)
 }
@@ -87,7 +85,7 @@ func (v *Virt) Definition(ctx context.Context, uuid string) ([]byte, error) {
 	return v.document(ctx, "read the definition of the guest", uuid, writeSockets, libvirt.DomainXMLInactive|libvirt.DomainXMLSecure)
 }
 
-// Live is the document of a running guest as it is now.
+// Live returns the current XML of a running guest.
 func (v *Virt) Live(ctx context.Context, uuid string) ([]byte, error) {
 	return v.document(ctx, "read the live XML of the guest", uuid, readSockets, 0)
 }
@@ -99,8 +97,8 @@ func (v *Virt) document(ctx context.Context, what, uuid string, sockets []string
 	})
 }
 
-// RedefineDisk changes where one disk of the persistent definition of a guest lies, and its
-// format, and nothing else. A definition that has the disk elsewhere is refused.
+// RedefineDisk changes only the source and format of a disk in the persistent definition. It fails if
+// the current source differs from the expected one.
 func (v *Virt) RedefineDisk(ctx context.Context, uuid, target string, from, to DiskSource) error {
 	what := "change disk " + target + " in the definition of the guest"
 	doc, err := v.Definition(ctx, uuid)

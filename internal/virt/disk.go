@@ -9,11 +9,11 @@ import (
 	"slices"
 )
 
-// DiskSource is where a disk lies: on a block device, or on a volume of a storage pool.
+// DiskSource is a block device or a storage pool volume.
 type DiskSource struct {
 	Path         string
 	Pool, Volume string
-	// Format of the image, "raw" or "qcow2"; "": any, or as it is.
+	// Format is "raw" or "qcow2". An empty format matches any and changes nothing.
 	Format string
 }
 

@@ -6,20 +6,20 @@ import (
 	"github.com/digitalocean/go-libvirt"
 )
 
-// Job is what libvirt is doing with a guest for a long time, such as migrating it.
+// Job is a long-running libvirt operation on a guest, such as a migration.
 type Job struct {
 	Active                 bool
 	Backup                 bool   // the operation is a backup
 	Completed              bool   // it ended successfully
 	Error                  string // why it failed, if libvirt reports that
 	Total, Done, Remaining int64  // bytes: memory, and disks where they are copied
-	// Speed is that of the transfer in bytes per second; 0: not known.
+	// Speed is the transfer rate in bytes per second, or 0 if unknown.
 	Speed int64
-	// Iteration counts the passes over a memory that the guest goes on writing; 0: the first.
+	// Iteration counts the passes over dirty memory, starting at 0.
 	Iteration int64
 }
 
-// JobStats tells how far the job of a guest has come (virDomainGetJobStats).
+// JobStats returns the progress of a guest's job (virDomainGetJobStats).
 func (v *Virt) JobStats(ctx context.Context, uuid string) (Job, error) {
 	return ask(ctx, v, "query the progress of the guest's job", uuid, readSockets, func(l *libvirt.Libvirt, dom libvirt.Domain) (Job, error) {
 		kind, params, err := l.DomainGetJobStats(dom, 0)
@@ -58,7 +58,7 @@ func jobOf(kind libvirt.DomainJobType, params []libvirt.TypedParam) Job {
 			n[p.Field] = int64(value) //nolint:gosec // bytes of a guest fit
 		}
 	}
-	if n[libvirt.DomainJobDataTotal] == 0 { // a backup tells of its disk alone
+	if n[libvirt.DomainJobDataTotal] == 0 { // a backup reports only disk statistics
 		n[libvirt.DomainJobDataTotal], n[libvirt.DomainJobDataProcessed] = n[libvirt.DomainJobDiskTotal], n[libvirt.DomainJobDiskProcessed]
 		n[libvirt.DomainJobDataRemaining] = n[libvirt.DomainJobDiskRemaining]
 	}
@@ -72,7 +72,7 @@ func jobOf(kind libvirt.DomainJobType, params []libvirt.TypedParam) Job {
 	}
 }
 
-// AbortJob asks libvirt to end the job of a guest and to leave it as it was.
+// AbortJob cancels a guest's job, leaving the guest in its previous state.
 func (v *Virt) AbortJob(ctx context.Context, uuid string) error {
 	return tell(ctx, v, "abort the job of the guest", uuid, func(l *libvirt.Libvirt, dom libvirt.Domain) error {
 		return l.DomainAbortJob(dom)
@@ -94,8 +94,7 @@ func (v *Virt) Freeze(ctx context.Context, uuid string) error {
 	})
 }
 
-// Thaw lets the guest agent thaw the file systems of a guest; where none is frozen nothing
-// happens.
+// Thaw thaws a guest's file systems through the guest agent. It does nothing if none is frozen.
 func (v *Virt) Thaw(ctx context.Context, uuid string) error {
 	return tell(ctx, v, "thaw the file systems of the guest", uuid, func(l *libvirt.Libvirt, dom libvirt.Domain) error {
 		_, err := l.DomainFsthaw(dom, nil, 0)
@@ -103,13 +102,13 @@ func (v *Virt) Thaw(ctx context.Context, uuid string) error {
 	})
 }
 
-// State is what matters of libvirt's state of a guest (virDomainState).
+// State summarizes virDomainState.
 type State struct {
 	Running bool // its CPUs run
 	Off     bool // it has no QEMU
 }
 
-// State tells what a guest is doing.
+// State returns the state of a guest.
 func (v *Virt) State(ctx context.Context, uuid string) (State, error) {
 	return ask(ctx, v, "query the state of the guest", uuid, readSockets, func(l *libvirt.Libvirt, dom libvirt.Domain) (State, error) {
 		state, _, err := l.DomainGetState(dom, 0)

@@ -18,16 +18,15 @@ type Unopened struct {
 	Path string
 }
 
-// journalTimeout bounds a look into systemd's journal, and journalLines what is read of it.
+// Limits for reading the systemd journal.
 const (
 	journalTimeout = 3 * time.Second
 	journalLines   = 200
 )
 
-// UnopenedSince lists, newest first, what libvirt could not open since a moment because it was not
-// there, by what its daemon has written to systemd's journal (its default for errors): that a disk
-// was not attached is neither an event, nor a hook call, nor in a status file. Where there is no
-// journal nothing is known.
+// UnopenedSince lists the missing paths that libvirt failed to open, newest first. It reads the systemd
+// journal, where libvirt logs errors by default, because a failed attach produces no event, hook call
+// or status change. Without a journal it finds nothing.
 func UnopenedSince(ctx context.Context, runner run.Runner, since time.Time) ([]Unopened, error) {
 	// Fields that begin with an underscore are written by journald (systemd.journal-fields(7)).
 	res, err := runner.Run(ctx, run.Cmd{Name: "journalctl", Timeout: journalTimeout, Args: []string{
@@ -42,13 +41,13 @@ func UnopenedSince(ctx context.Context, runner run.Runner, since time.Time) ([]U
 
 var notThere = regexp.MustCompile(`^Cannot access storage file '([^']+)'.*: No such file or directory$`)
 
-// unopened reads the JSON lines of journalctl; what is not understood is left out.
+// unopened parses the JSON lines of journalctl, skipping invalid ones.
 func unopened(out string, since time.Time) []Unopened {
 	var all []Unopened
 	for line := range strings.Lines(out) {
 		var entry struct {
 			Micros  string `json:"__REALTIME_TIMESTAMP"`
-			Message string `json:"MESSAGE"` // an array where it is no UTF-8
+			Message string `json:"MESSAGE"` // an array if it is not UTF-8
 		}
 		if json.Unmarshal([]byte(line), &entry) != nil {
 			continue

@@ -1,10 +1,8 @@
-// Package virt calls libvirt by RPC: for what its status files do not tell, such as how far a
-// job has come, and to copy, attach, detach, resize and redefine the disks of a guest. Pure Go,
-// over libvirt's socket.
+// Package virt is a pure Go RPC client for libvirt. It reads information that the status files lack,
+// such as job progress, and copies, attaches, detaches, resizes and redefines disks.
 //
-// It must never be called while a hook of libvirt is being answered: libvirt waits for the
-// hook, and the call for libvirt. Every call has a deadline, because it also waits while
-// somebody else's hook runs.
+// Never use it while handling a hook call: libvirt waits for the hook, so this would deadlock. Every
+// call has a deadline, because other hooks can also block it.
 package virt
 
 import (
@@ -24,22 +22,21 @@ import (
 	"virtlvm/internal/api"
 )
 
-// DefaultTimeout bounds a call where Options name no other.
+// DefaultTimeout applies if Options.Timeout is zero.
 const DefaultTimeout = 10 * time.Second
 
-// Options say where libvirt listens.
+// Options configure the connection to libvirt.
 type Options struct {
 	// Dir holds libvirt's sockets, "/run/libvirt".
 	Dir     string
 	Timeout time.Duration // of one call; 0: DefaultTimeout
 }
 
-// Virt is the libvirt of this host. Every call makes a connection of its own: there are
-// few, and a restart of libvirt then costs no more than the call it interrupts. Safe for
-// concurrent use. Errors are *api.Error.
+// Virt accesses the local libvirt. Calls are rare, so each opens a connection, and a libvirt restart
+// affects only calls in progress. It is safe for concurrent use. Errors are *api.Error.
 type Virt struct{ o Options }
 
-// New makes a Virt. It opens no connection.
+// New returns a client without opening a connection.
 func New(o Options) *Virt {
 	if o.Timeout == 0 {
 		o.Timeout = DefaultTimeout
@@ -47,10 +44,9 @@ func New(o Options) *Virt {
 	return &Virt{o}
 }
 
-// Sockets in the order in which they are tried. That of libvirtd comes before that of
-// virtqemud: where a host has both, connecting to the latter would start it beside the
-// other. Where the daemons are modular, virtproxyd has the first name. A question is not
-// worth more than the read-only socket.
+// Sockets in order of preference. libvirtd comes first, because on a host with both, connecting to
+// virtqemud would start a second daemon. With modular daemons, virtproxyd serves the first name.
+// Queries prefer the read-only sockets.
 var (
 	writeSockets = []string{"libvirt-sock", "virtqemud-sock"}
 	readSockets  = []string{"libvirt-sock-ro", "virtqemud-sock-ro", "libvirt-sock", "virtqemud-sock"}
@@ -71,8 +67,7 @@ func (v *Virt) dial(ctx context.Context, sockets []string) (net.Conn, error) {
 	return nil, failed
 }
 
-// call makes one call, or a few that belong together, within the deadline. What do returns
-// later than that is dropped.
+// call runs do on a new connection. A result that arrives after the deadline is discarded.
 func call[T any](ctx context.Context, v *Virt, what string, sockets []string, do func(*libvirt.Libvirt) (T, error)) (T, error) {
 	type answer struct {
 		value T
@@ -85,7 +80,7 @@ func call[T any](ctx context.Context, v *Virt, what string, sockets []string, do
 		var none T
 		return none, api.WrapError(api.KindUnreachable, fmt.Sprintf("cannot %s: libvirt cannot be reached: %v", what, err), err)
 	}
-	// Also what ends a call that has not come back by then: the library has no deadlines.
+	// Closing also aborts a pending call, because the library has no deadlines.
 	defer func() { _ = conn.Close() }()
 	l := libvirt.NewWithDialer(dialers.NewAlreadyConnected(conn))
 	done := make(chan answer, 1)
@@ -105,7 +100,7 @@ func call[T any](ctx context.Context, v *Virt, what string, sockets []string, do
 	}
 }
 
-// explain makes libvirt's error one of ours.
+// explain converts a libvirt error to an *api.Error.
 func explain(what string, err error) error {
 	if err == nil {
 		return nil
@@ -135,7 +130,7 @@ func explain(what string, err error) error {
 	return api.WrapError(kind, fmt.Sprintf("cannot %s: %s", what, text), err)
 }
 
-// ask makes calls about the guest of a uuid.
+// ask runs do for the guest with the given UUID.
 func ask[T any](ctx context.Context, v *Virt, what, uuid string, sockets []string, do func(*libvirt.Libvirt, libvirt.Domain) (T, error)) (T, error) {
 	id, err := parseUUID(what, uuid)
 	if err != nil {
@@ -152,7 +147,7 @@ func ask[T any](ctx context.Context, v *Virt, what, uuid string, sockets []strin
 	})
 }
 
-// tell is ask where nothing is answered.
+// tell is ask for modifications, which return no value.
 func tell(ctx context.Context, v *Virt, what, uuid string, do func(*libvirt.Libvirt, libvirt.Domain) error) error {
 	_, err := ask(ctx, v, what, uuid, writeSockets, func(l *libvirt.Libvirt, dom libvirt.Domain) (struct{}, error) {
 		return struct{}{}, do(l, dom)

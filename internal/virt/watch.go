@@ -16,20 +16,19 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// deviceEvents are those after which a guest may have other volumes than before.
+// deviceEvents are the events that can change a guest's set of volumes.
 var deviceEvents = []libvirt.DomainEventID{
 	libvirt.DomainEventIDDeviceAdded, libvirt.DomainEventIDDeviceRemoved, libvirt.DomainEventIDDeviceRemovalFailed,
 	libvirt.DomainEventIDBlockJob, libvirt.DomainEventIDJobCompleted,
 }
 
-// Watch calls changed whenever libvirt says that a guest was given a device or has lost one, or
-// that a job on it has ended, until ctx ends: a hint to look at the status files. It is connected
-// only while libvirt's daemon runs, which a connection would start, and while worth says so, since
-// one with a client does not end by itself. What is missed by that is seen in the status files.
+// Watch calls changed after each device or job event until ctx is done, as a hint to reread the status
+// files. It connects only while libvirt is running and worth returns true, because a connection would
+// start the daemon and prevent its idle exit. The status files cover any missed events.
 func (v *Virt) Watch(ctx context.Context, worth func() bool, pause time.Duration, changed func()) {
 	for {
 		if sockets := v.serving(); len(sockets) > 0 && worth() {
-			// A libvirt that cannot be listened to is tried again.
+			// Retry after any error.
 			_ = v.listen(ctx, sockets, worth, pause, changed)
 		}
 		select {
@@ -40,7 +39,7 @@ func (v *Virt) Watch(ctx context.Context, worth func() bool, pause time.Duration
 	}
 }
 
-// serving are the sockets of the daemon of libvirt that runs.
+// serving returns the sockets of the running libvirt daemon.
 func (v *Virt) serving() []string {
 	for daemon, sockets := range map[string][]string{
 		"libvirtd":  {"libvirt-sock-ro", "libvirt-sock"},
@@ -58,7 +57,7 @@ func (v *Virt) serving() []string {
 	return nil
 }
 
-// listen returns when the connection is lost, or not worth it any more.
+// listen returns when the connection is lost or worth returns false.
 func (v *Virt) listen(ctx context.Context, sockets []string, worth func() bool, pause time.Duration, changed func()) error {
 	conn, err := v.dial(ctx, sockets)
 	if err != nil {
@@ -72,7 +71,7 @@ func (v *Virt) listen(ctx context.Context, sockets []string, worth func() bool, 
 	if err != nil {
 		return err
 	}
-	changed() // what happened before
+	changed() // catch up on earlier changes
 	ticks := time.NewTicker(pause)
 	defer ticks.Stop()
 	for {
@@ -87,7 +86,7 @@ func (v *Virt) listen(ctx context.Context, sockets []string, worth func() bool, 
 	}
 }
 
-// subscribe asks for the events, within the time of one call.
+// subscribe registers for the events within the call timeout.
 func (v *Virt) subscribe(conn net.Conn, readers *sync.WaitGroup, changed func()) (*libvirt.Libvirt, error) {
 	defer time.AfterFunc(v.o.Timeout, func() { _ = conn.Close() }).Stop()
 	l := libvirt.NewWithDialer(dialers.NewAlreadyConnected(conn))
@@ -95,7 +94,7 @@ func (v *Virt) subscribe(conn net.Conn, readers *sync.WaitGroup, changed func())
 		return nil, err
 	}
 	for _, id := range deviceEvents {
-		// Not with a context that ends: what ends the streams is the end of the connection.
+		// The streams end when the connection closes, not through a context.
 		events, err := l.SubscribeEvents(context.Background(), id, nil)
 		if err != nil {
 			return nil, err

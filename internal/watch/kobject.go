@@ -7,22 +7,21 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// kernelGroup is the multicast group of what the kernel itself sends; udev sends to 2.
+// kernelGroup is the kernel's multicast group. udev uses group 2.
 const kernelGroup = 1
 
-// bufferSize holds some thousands of events: activating a whole volume group makes several
-// for each volume.
+// bufferSize holds several thousand events. Activating a VG generates several per volume.
 const bufferSize = 4 << 20
 
-// Open subscribes to the kernel's uevents: netlink(7), NETLINK_KOBJECT_UEVENT. It needs no
-// privilege, but for root the buffer is as large as wanted.
+// Open subscribes to kernel uevents (NETLINK_KOBJECT_UEVENT in netlink(7)). It needs no privileges, but
+// only root can force the full buffer size.
 func Open() (Socket, error) {
 	fd, err := unix.Socket(unix.AF_NETLINK, unix.SOCK_RAW|unix.SOCK_CLOEXEC|unix.SOCK_NONBLOCK, unix.NETLINK_KOBJECT_UEVENT)
 	if err != nil {
 		return nil, fmt.Errorf("cannot subscribe to kernel uevents: %w", err)
 	}
 	if unix.SetsockoptInt(fd, unix.SOL_SOCKET, unix.SO_RCVBUFFORCE, bufferSize) != nil {
-		// What does not fit is noticed as ENOBUFS.
+		// An overflow is reported as ENOBUFS.
 		_ = unix.SetsockoptInt(fd, unix.SOL_SOCKET, unix.SO_RCVBUF, bufferSize)
 	}
 	if err := unix.Bind(fd, &unix.SockaddrNetlink{Family: unix.AF_NETLINK, Groups: kernelGroup}); err != nil {

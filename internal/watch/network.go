@@ -7,21 +7,20 @@ import (
 	"time"
 )
 
-// Pace of the watch.
+// Polling intervals.
 const (
-	// learnPause is how old the known way to a host may be: routes change without a link or
-	// an address going away.
+	// learnPause is the route refresh interval. Routes can change without a link or address event.
 	learnPause = 30 * time.Second
-	retryPause = 10 * time.Second // between two tries to listen to the kernel
+	retryPause = 10 * time.Second // between subscription attempts
 )
 
-// Network watches the ways to some hosts.
+// Network monitors the local routes to other hosts.
 type Network struct {
-	// Hosts are those whose ways are watched now, with their addresses.
+	// Hosts returns the hosts to monitor and their addresses.
 	Hosts func(context.Context) map[string][]netip.Addr
-	// Lost is told that a link or an address on the way to a host has gone.
+	// Lost is called when the link or address used to reach a host goes down.
 	Lost func(host string)
-	// Back is told that a link or an address has come.
+	// Back is called when any link or address comes up.
 	Back  func()
 	Log   *slog.Logger
 	After func(time.Duration) <-chan time.Time // default time.After
@@ -30,31 +29,31 @@ type Network struct {
 	ways   map[string][]way // by host
 }
 
-// way is how this host sends to another: by a link, from an address.
+// way is the outgoing link and source address of a route.
 type way struct {
 	link   int
 	source netip.Addr
 }
 
-// change is what the kernel has told.
+// change is a link or address event.
 type change struct {
 	link int
 	addr netip.Addr // invalid: the link as a whole
 	gone bool
 }
 
-// touches reports whether a change is on the way.
+// touches reports whether a change affects the route.
 func (w way) touches(c change) bool {
 	return w.link == c.link && (!c.addr.IsValid() || c.addr == w.source)
 }
 
-// kernel is what is needed of one.
+// kernel abstracts rtnetlink.
 type kernel interface {
-	// subscribe tells changes until done is closed. The channel is closed when some may have
-	// been missed.
+	// subscribe delivers changes until done is closed. It closes the channel if events may have been
+	// lost.
 	subscribe(done <-chan struct{}) (<-chan change, error)
 	route(to netip.Addr) (way, error)
-	// whole reports whether the way's link and address are there.
+	// whole reports whether the route's link and address are up.
 	whole(way) (bool, error)
 }
 
@@ -83,7 +82,7 @@ func (n *Network) listen(ctx context.Context) error {
 	done := make(chan struct{})
 	defer close(done)
 	changes, err := n.kernel.subscribe(done)
-	// What happened while nobody listened.
+	// Catch up on changes from before the subscription.
 	n.rescan()
 	if err != nil {
 		return err
@@ -120,7 +119,7 @@ func (n *Network) take(c change) {
 	}
 }
 
-// rescan looks whether the known ways are whole.
+// rescan verifies the known routes.
 func (n *Network) rescan() {
 	for host, ways := range n.ways {
 		for _, w := range ways {
@@ -132,7 +131,7 @@ func (n *Network) rescan() {
 	}
 }
 
-// learn finds the ways anew. A host that cannot be routed to just now keeps its old ones.
+// learn refreshes the routes. A host that is currently unroutable keeps its previous ones.
 func (n *Network) learn(ctx context.Context) {
 	hosts := n.Hosts(ctx)
 	for host := range n.ways {

@@ -14,7 +14,7 @@ import (
 type rtnetlink struct{}
 
 func (rtnetlink) subscribe(done <-chan struct{}) (<-chan change, error) {
-	// One that ends takes the other along: both are begun anew.
+	// If either subscription ends, stop both so that they restart together.
 	stop := make(chan struct{})
 	var once sync.Once
 	end := func() { once.Do(func() { close(stop) }) }
@@ -57,8 +57,8 @@ func (rtnetlink) subscribe(done <-chan struct{}) (<-chan change, error) {
 	return changes, nil
 }
 
-// linkChange: a link has gone when it was removed, set down, or has lost its carrier
-// (netdevice(7), IFF_RUNNING).
+// linkChange: treats a link as gone if it was removed, set down or lost its carrier (IFF_RUNNING in
+// netdevice(7)).
 func linkChange(u netlink.LinkUpdate) change {
 	return change{link: int(u.Index), gone: u.Header.Type == unix.RTM_DELLINK || u.Flags&unix.IFF_UP == 0 || u.Flags&unix.IFF_RUNNING == 0}
 }

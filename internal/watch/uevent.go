@@ -1,7 +1,5 @@
-// Package watch listens to what the kernel says of this host: device-mapper devices that
-// come, change and go (uevents), links and addresses that go away and come back
-// (rtnetlink(7)). It only ever says "look": what has happened is found out by looking, and
-// whether another host can be reached by asking it.
+// Package watch monitors device-mapper uevents and link and address changes (rtnetlink(7)). Events are
+// only hints: callers must inspect the actual state, or contact a host to see whether it is reachable.
 package watch
 
 import (
@@ -15,8 +13,8 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// settle lets the events of one LVM command become one hint; together with the look that
-// follows it stays well below a second.
+// settle coalesces the events of one LVM command. Including the following scan, the delay is well under
+// a second.
 const settle = 100 * time.Millisecond
 
 // maxMessage is above UEVENT_BUFFER_SIZE of the kernel (include/linux/kobject.h).
@@ -30,10 +28,9 @@ type Socket interface {
 	Close() error
 }
 
-// Devices sends on changed when a device-mapper device has come, changed or gone, until
-// ctx ends or the socket fails; it closes the socket. What comes faster than it is taken is
-// joined, and nothing is lost: messages that the kernel had to drop are a hint like any
-// other. Messages of other senders than the kernel are not believed.
+// Devices signals changed after device-mapper events until ctx is done or the socket fails, and then
+// closes the socket. Bursts are coalesced, and a buffer overflow counts as a change. Messages that do
+// not come from the kernel are ignored.
 func Devices(ctx context.Context, s Socket, changed chan<- struct{}) error {
 	stop := context.AfterFunc(ctx, func() { _ = s.Close() })
 	defer func() {

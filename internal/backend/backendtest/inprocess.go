@@ -11,15 +11,14 @@ import (
 	"virtlvm/internal/backend"
 )
 
-// InProcess does what backend.Jobs does, with functions in place of programs. It outlives
-// the daemons of a test as systemd does.
+// InProcess simulates backend.Jobs with functions instead of programs. Like systemd, it outlives the
+// daemons of a test.
 type InProcess struct {
 	// Run runs a command line and returns its exit code. Ending ctx is the stop signal.
 	Run func(ctx context.Context, argv []string, stdout, stderr io.Writer) int
-	// Gate, where not nil, is called before each step.
+	// Gate, if set, is called before each step.
 	Gate func(id string, step int)
-	// StartError, where not nil, may fail a start; late: the job begins all the same, when
-	// the function that is returned is called.
+	// StartError, if set, can fail a start. If late is true, the job still starts when Late is called.
 	StartError func(id string) (late bool, err error)
 
 	mu   sync.Mutex
@@ -65,7 +64,7 @@ func (p *InProcess) Start(_ context.Context, job backend.Job) error {
 	return nil
 }
 
-// Late begins the jobs whose start was said to have failed.
+// Late starts the jobs whose start was reported as failed.
 func (p *InProcess) Late() {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -165,7 +164,7 @@ func (p *InProcess) Stop(_ context.Context, id string) error {
 	return nil
 }
 
-// Lose ends a job that runs, its record with it; why says how.
+// Lose terminates a running job without an exit record, for the given reason.
 func (p *InProcess) Lose(id string, why backend.Why) {
 	p.mu.Lock()
 	defer p.mu.Unlock()

@@ -1,5 +1,5 @@
-// Package backendtest stands in for systemd: Processes runs units as real processes that
-// outlive whoever has started them.
+// Package backendtest provides fakes of systemd. Processes runs units as real processes that outlive
+// their parent.
 package backendtest
 
 import (
@@ -29,8 +29,7 @@ type Processes struct {
 	Env []string
 }
 
-// supervisor is what systemd does: it waits for the unit, whatever signal the unit gets,
-// and keeps its exit code.
+// supervisor imitates systemd: it survives signals, waits for the unit and records its exit code.
 const supervisor = `
 dir=$1; shift
 exec 8>>"$dir/running"
@@ -66,7 +65,7 @@ func (p Processes) Start(ctx context.Context, u backend.Unit) error {
 	if err := cmd.Start(); err != nil {
 		return err
 	}
-	go func() { _ = cmd.Wait() }() // for this process it is a child, and would be a zombie
+	go func() { _ = cmd.Wait() }() // reap the child
 	for {
 		if _, err := p.pid(u.Name); err == nil {
 			return nil
@@ -90,7 +89,7 @@ func (p Processes) pid(name string) (int, error) {
 // State implements backend.Units.
 func (p Processes) State(_ context.Context, name string) (backend.UnitState, error) {
 	dir := p.dir(name)
-	// The lock before the exit code, which is written under it.
+	// Check the lock first: the exit code is written while it is held.
 	running, err := locked(filepath.Join(dir, "running"))
 	if errors.Is(err, fs.ErrNotExist) {
 		return backend.UnitState{}, nil
@@ -161,8 +160,7 @@ func (p Processes) Forget(ctx context.Context, name string) error {
 	return os.RemoveAll(p.dir(name))
 }
 
-// Kill ends a unit with all its processes at once, as the kernel does when memory is
-// short.
+// Kill kills all processes of a unit, like the OOM killer.
 func (p Processes) Kill(name string) error { return p.signal(name, syscall.SIGKILL) }
 
 // Lose forgets every unit, as a reboot does; their processes are killed.

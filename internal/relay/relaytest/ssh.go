@@ -1,5 +1,4 @@
-// Package relaytest stands in for ssh in tests: a script named ssh, first in PATH, and what
-// the real one prints when it fails.
+// Package relaytest provides a fake ssh script and the error output of the real program.
 package relaytest
 
 import (
@@ -30,7 +29,7 @@ func FakeSSH(t *testing.T, body string) *SSH {
 func (s *SSH) Becomes(body string) {
 	s.t.Helper()
 	script := fmt.Sprintf("#!/bin/sh\n(printf '%%s\\n' \"$@\" && echo) >>'%s'\n%s\n", s.log(), body)
-	// A file that is being run cannot be written: a new one takes its place.
+	// Replace the script, because a running executable cannot be written.
 	fresh := filepath.Join(s.dir, "ssh.new")
 	if err := os.WriteFile(fresh, []byte(script), 0o755); err != nil { //nolint:gosec // a script that is run
 		s.t.Fatal(err)

@@ -25,8 +25,7 @@ type Fake struct {
 	calls []run.Cmd
 }
 
-// Plan is the answer to one command line: exit code 0 and no output until told
-// otherwise.
+// Plan is the scripted result of a command line. The default is success without output.
 type Plan struct {
 	fake   *Fake
 	argv   []string
@@ -39,8 +38,7 @@ type Plan struct {
 	used   bool
 }
 
-// New makes a Fake. When the test ends, command lines that were expected and never came
-// fail it.
+// New returns a Fake. The test fails if an expected command is never run.
 func New(t testing.TB) *Fake {
 	t.Helper()
 	f := &Fake{t: t}
@@ -71,19 +69,19 @@ func (f *Fake) ExpectLine(line string) *Plan { return f.Expect(strings.Fields(li
 // Stdout sets what the program prints.
 func (p *Plan) Stdout(s string) *Plan { return p.set(func() { p.stdout = s }) }
 
-// Stderr sets what the program says on standard error.
+// Stderr sets the program's standard error.
 func (p *Plan) Stderr(s string) *Plan { return p.set(func() { p.stderr = s }) }
 
 // Exit sets the exit code; anything but 0 makes Run return *run.ExitError.
 func (p *Plan) Exit(code int) *Plan { return p.set(func() { p.exit = code }) }
 
-// Fail makes Run return err instead of what the exit code says.
+// Fail makes Run return err regardless of the exit code.
 func (p *Plan) Fail(err error) *Plan { return p.set(func() { p.err = err }) }
 
 // Do is called while the program "runs".
 func (p *Plan) Do(do func(run.Cmd)) *Plan { return p.set(func() { p.do = do }) }
 
-// Always answers every further call of the command line, and does not miss a call.
+// Always matches any number of calls, including none.
 func (p *Plan) Always() *Plan { return p.set(func() { p.every = true }) }
 
 func (p *Plan) set(change func()) *Plan {
@@ -126,7 +124,7 @@ func (f *Fake) Run(ctx context.Context, cmd run.Cmd) (run.Result, error) {
 	return res, nil
 }
 
-// errUnexpected makes the code under test see a program that is not there.
+// errUnexpected simulates a missing program.
 var errUnexpected = errors.New("not expected by the test")
 
 // take records the call and finds its answer.

@@ -8,14 +8,13 @@ import (
 	"strings"
 )
 
-// maxAnswer is the largest answer that is read, in bytes: a domain XML in base64 and
-// some room.
+// maxAnswer limits a response, in bytes: a base64-encoded domain XML plus a margin.
 const maxAnswer = maxXML/3*4 + 1<<20
 
-// maxHeaders is the most lines that may stand before an answer's body.
+// maxHeaders limits the header lines of a response.
 const maxHeaders = 100
 
-// errNoHTTP is an answer of something that is not virtlvmd.
+// errNoHTTP indicates a response from something other than virtlvmd.
 var errNoHTTP = errors.New("not an HTTP response")
 
 // statusProcessing is the interim response that virtlvmd sends as a heartbeat. It has no body.
@@ -33,9 +32,9 @@ func readFinalAnswer(r *bufio.Reader, heartbeat func()) (status int, body []byte
 	}
 }
 
-// readAnswer reads an HTTP answer as a server gives it to HTTP/1.0 (RFC 9112): a status
-// line, headers, and a body that is as long as they say or goes on to the end of the
-// connection. An answer that ends too early is io.EOF or io.ErrUnexpectedEOF.
+// readAnswer reads the response to an HTTP/1.0 request (RFC 9112). The body is delimited by
+// Content-Length or by the end of the connection. A truncated response yields io.EOF or
+// io.ErrUnexpectedEOF.
 func readAnswer(r *bufio.Reader) (status int, body []byte, err error) {
 	line, err := readLine(r)
 	if err != nil {
@@ -64,14 +63,14 @@ func readAnswer(r *bufio.Reader) (status int, body []byte, err error) {
 			if length, err = strconv.ParseInt(value, 10, 64); err != nil || length < 0 || twice {
 				return 0, nil, errNoHTTP
 			}
-		case "transfer-encoding": // not to a client of HTTP/1.0
+		case "transfer-encoding": // not allowed in HTTP/1.0
 			return 0, nil, errNoHTTP
 		}
 	}
 	return 0, nil, errNoHTTP
 }
 
-// readLine reads a line of at most the reader's buffer, without its end.
+// readLine returns a line without its terminator. The line must fit the reader's buffer.
 func readLine(r *bufio.Reader) (string, error) {
 	line, err := r.ReadSlice('\n')
 	switch {
@@ -85,7 +84,7 @@ func readLine(r *bufio.Reader) (string, error) {
 	return strings.TrimRight(string(line), "\r\n"), nil
 }
 
-// readBody reads length bytes, or to the end where length is negative.
+// readBody reads length bytes, or until EOF if length is negative.
 func readBody(r io.Reader, length int64) ([]byte, error) {
 	limit := length
 	if length < 0 || length > maxAnswer {

@@ -9,10 +9,10 @@ import (
 	"virtlvm/internal/api"
 )
 
-// answerError is an answer that is no verdict.
+// answerError is an HTTP error response.
 type answerError struct {
 	status  int    // HTTP status
-	message string // virtlvmd's own words, may be empty
+	message string // from virtlvmd; may be empty
 }
 
 func (e *answerError) Error() string {
@@ -22,7 +22,7 @@ func (e *answerError) Error() string {
 	return fmt.Sprintf("virtlvmd returned HTTP status %d", e.status)
 }
 
-// garbageError is an answer with status 2xx that cannot be understood.
+// garbageError is a 2xx response that cannot be decoded.
 type garbageError struct{ err error }
 
 func (e *garbageError) Error() string {
@@ -35,11 +35,11 @@ type supervision struct {
 	heartbeat func()
 }
 
-// post sends the call and returns the verdict. The error is *answerError,
-// *garbageError, *dialError, or one of the connection. It may block for ever: see run.cut.
+// post sends the call and returns the verdict. The error is *answerError, *garbageError, *dialError or
+// an I/O error. It can block indefinitely; see run.cut.
 //
-// It speaks HTTP/1.0 by itself: net/http, with all of TLS below it, would double this
-// program, and libvirt waits for its start at each step of each guest's life.
+// It implements HTTP/1.0 directly because net/http and TLS would double the size of the binary, and
+// libvirt waits for the hook to start at every lifecycle event.
 func post(socket string, call api.HookCall, wait supervision) (api.HookVerdict, error) {
 	var verdict api.HookVerdict
 	req, err := request(call, wait.timeout)
@@ -85,7 +85,7 @@ func exchange(socket string, request []byte, heartbeat func()) (status int, answ
 	}
 	defer func() { _ = conn.Close() }()
 	_, writeErr := conn.Write(request)
-	// One that does not want to read everything may have said why.
+	// A server that rejects a request early may still have sent an error response.
 	status, answer, err = readFinalAnswer(bufio.NewReader(conn), heartbeat)
 	if err != nil && writeErr != nil {
 		err = writeErr

@@ -7,23 +7,23 @@ import (
 	"time"
 )
 
-// Why a call is cut short.
+// Reasons for aborting a call.
 var (
 	errLate     = errors.New("timed out waiting for a response")
 	errBusy     = errors.New("virtlvmd is busy")
 	errToldToGo = errors.New("the hook was terminated before virtlvmd responded")
 )
 
-// cut ends a call that waits for something that may never come, by the outcome of an
-// answer that has not come, and the process with it: whatever blocks is left behind.
+// cut aborts a blocked call. It emits the outcome for a missing response and exits the process without
+// waiting for the blocked operation.
 func (r *run) cut(why error) {
 	if !r.ended.CompareAndSwap(false, true) {
-		return // it has just ended by itself
+		return // the call has just finished
 	}
 	r.env.Exit(r.failed(why).emit(r.env, r.held))
 }
 
-// cutAt cuts the call at a time.
+// cutAt aborts the call at t.
 func (r *run) cutAt(t time.Time) {
 	r.after(time.Until(t), func() { r.cut(errLate) })
 }
@@ -57,7 +57,7 @@ func (r *run) awaitVerdict() supervision {
 	}}
 }
 
-// heed lets signals that ask for the end of the process cut the call.
+// heed aborts the call on a termination signal.
 func (r *run) heed() {
 	signals := make(chan os.Signal, 1)
 	r.env.Signals(signals)
@@ -71,14 +71,14 @@ func (r *run) after(d time.Duration, do func()) {
 	r.timers = append(r.timers, time.AfterFunc(d, do))
 }
 
-// stop ends the timers of after.
+// stop cancels the call's timers.
 func (r *run) stop() {
 	for _, t := range r.timers {
 		t.Stop()
 	}
 }
 
-// before is a time ahead of the deadline by a part of what is left, at most limit.
+// before returns the deadline minus a margin: the remaining time divided by part, up to limit.
 func (r *run) before(part int, limit time.Duration) time.Time {
 	return r.deadline.Add(-min(time.Until(r.deadline)/time.Duration(part), limit))
 }

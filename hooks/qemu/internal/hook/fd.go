@@ -7,9 +7,9 @@ import (
 	"time"
 )
 
-// fd is a file descriptor, read and written by plain system calls. os.File and net.Conn
-// prepare the runtime's poller and further threads, which takes longer than all that this
-// program does with them. Whoever blocks here is ended by run.cut.
+// fd is a file descriptor accessed by direct system calls. os.File and net.Conn start the runtime
+// poller and extra threads, which takes longer than all of the hook's I/O. run.cut handles calls that
+// block.
 type fd int
 
 // Read implements io.Reader.
@@ -24,8 +24,7 @@ func (f fd) Read(p []byte) (int, error) {
 	return n, nil
 }
 
-// Write implements io.Writer. Where nobody reads any more it is EPIPE, not a signal:
-// Go only gives way to SIGPIPE in os.File.
+// Write implements io.Writer. A closed pipe yields EPIPE: Go exits on SIGPIPE only in os.File.
 func (f fd) Write(p []byte) (int, error) {
 	written := 0
 	for written < len(p) {
@@ -41,8 +40,7 @@ func (f fd) Write(p []byte) (int, error) {
 // Close closes the descriptor.
 func (f fd) Close() error { return syscall.Close(int(f)) }
 
-// again repeats a system call that a signal has interrupted, or that would block on a
-// descriptor that somebody has set not to.
+// again retries a system call after EINTR, or after EAGAIN on an inherited non-blocking descriptor.
 func again(call func() (int, error)) (int, error) {
 	const pause = 10 * time.Millisecond
 	for {
@@ -56,14 +54,13 @@ func again(call func() (int, error)) (int, error) {
 	}
 }
 
-// dialError says that there is no connection.
+// dialError is a failure to connect.
 type dialError struct{ errno error }
 
 func (e *dialError) Error() string { return e.errno.Error() }
 func (e *dialError) Unwrap() error { return e.errno }
 
-// dial connects to a unix socket. Where more hooks wait than its queue takes, as when all
-// guests of a host end at once, it waits for a place.
+// dial connects to a Unix socket. It waits if the backlog is full, as when all guests stop at once.
 func dial(path string) (fd, error) {
 	s, err := syscall.Socket(syscall.AF_UNIX, syscall.SOCK_STREAM|syscall.SOCK_CLOEXEC, 0)
 	if err != nil {
@@ -76,7 +73,7 @@ func dial(path string) (fd, error) {
 	return fd(s), nil
 }
 
-// smallFile is more than any file has that is read here, in bytes.
+// smallFile exceeds the size of any file that the hook reads, in bytes.
 const smallFile = 4 << 10
 
 // readFile reads a small file, at most smallFile bytes of it.

@@ -1,25 +1,21 @@
-// Package hook is what the libvirt hook does: tell virtlvmd, wait for the verdict, exit.
+// Package hook implements the libvirt hook: it sends the call to virtlvmd and waits for the verdict.
 //
-// libvirt waits for a hook without any limit and blocks commands on the guest meanwhile,
-// so everything here is bounded by api.HookSettings. What a failure means
-// depends on the operation:
+// libvirt waits for a hook indefinitely and blocks other operations on the guest meanwhile, so
+// api.HookSettings limits every wait. The effect of a failure depends on the operation:
 //
-//   - prepare, start, started, migrate, restore and attach fail closed: no verdict in
-//     time, no start. One line on standard error says what to do.
-//   - all others (reconnect, stopped, release, ones not known yet) exit 0 whatever
-//     happens: libvirt kills a running guest when `reconnect` fails. What virtlvmd could
-//     not take is kept in the spool.
+//   - prepare, start, started, migrate, restore and attach fail closed, with a one-line remedy
+//     on standard error.
+//   - reconnect, stopped, release and unknown operations always exit with 0, because libvirt kills
+//     a running guest if reconnect fails. Undelivered events are spooled.
 //
-// Standard output is the domain XML for libvirt where it asks for one (migrate, restore)
-// and virtlvmd changed it; otherwise nothing is ever written there.
+// Standard output is used only for domain XML that virtlvmd changed during migrate or restore.
 //
-// For tests and the demo the places can be moved by environment variables; see System.
-// That opens no door in production: libvirt gives a hook only LC_ALL, PATH, HOME, USER,
-// LOGNAME, TMPDIR, LD_PRELOAD and LD_LIBRARY_PATH (virCommandAddEnvPassCommon).
+// Tests and the demo override paths with environment variables; see System. This is safe because
+// libvirt passes only LC_ALL, PATH, HOME, USER, LOGNAME, TMPDIR, LD_PRELOAD and LD_LIBRARY_PATH
+// (virCommandAddEnvPassCommon).
 //
-// libvirt runs the hook five times in the life of each guest, so what a call costs beyond
-// the start of a Go program is kept small: plain system calls and no goroutine
-// where the answer comes at once. See decision 13.
+// libvirt runs the hook five times per guest lifecycle, so the fast path uses direct system calls
+// and no goroutines. See decision 13.
 package hook
 
 import (
@@ -43,14 +39,14 @@ const (
 	exitUsage  = 2
 )
 
-// breakGlassPatience is how long a bypassed call tries to tell virtlvmd about itself.
+// breakGlassPatience is the timeout for notifying virtlvmd of a bypassed call.
 const breakGlassPatience = 2 * time.Second
 
-// unheeded is how long a call that can be refused does without a handler for signals, which
-// costs a thread: until then a signal ends the process, and that is a refusal too.
+// unheeded delays the signal handler, which costs a thread, for calls that can be refused. Until then a
+// signal terminates the process, which libvirt also treats as a refusal.
 const unheeded = 20 * time.Millisecond
 
-// Env is what a run of the hook gets from outside.
+// Env is the process environment of a hook call.
 type Env struct {
 	Args   []string // without the program's name
 	Stdin  io.Reader
@@ -58,26 +54,25 @@ type Env struct {
 	Stderr io.Writer
 	Paths  Paths
 	Parent int // pid of the process that ran the hook
-	// Exit ends the process and does not return; used where something blocks.
+	// Exit terminates the process when an operation blocks. It does not return.
 	Exit func(code int)
-	// Abort is Exit where even saying how it ends blocks.
+	// Abort replaces Exit if printing the outcome also blocks.
 	Abort func(code int)
-	// Signals tells of signals that ask the process to end, from when it is called.
+	// Signals subscribes to termination signals.
 	Signals func(chan<- os.Signal)
 }
 
-// Paths are the places the hook uses.
+// Paths are the files and directories that the hook uses.
 type Paths struct {
 	Socket     string // virtlvmd's socket
-	Spool      string // directory for events that could not be told
+	Spool      string // directory for undelivered events
 	Settings   string // api.HookSettings as JSON; may be missing
-	BreakGlass string // exists: allow everything
+	BreakGlass string // if it exists, every operation is allowed
 	Proc       string // the proc file system
 }
 
-// System is the environment of this process. The variables VIRTLVM_HOOK_SOCKET,
-// VIRTLVM_HOOK_SPOOL, VIRTLVM_HOOK_SETTINGS and VIRTLVM_HOOK_BREAK_GLASS replace the
-// places of package api.
+// System returns the environment of this process. VIRTLVM_HOOK_SOCKET, VIRTLVM_HOOK_SPOOL,
+// VIRTLVM_HOOK_SETTINGS and VIRTLVM_HOOK_BREAK_GLASS override the default paths.
 func System() Env {
 	place := func(variable, otherwise string) string {
 		if v := os.Getenv(variable); v != "" {
@@ -106,10 +101,9 @@ func System() Env {
 	}
 }
 
-// Run handles one call of the hook and returns its exit code: 0 allow, 1 refuse, 2 wrong
-// usage (no arguments at all: libvirt always gives four). It ends in bounded time: what
-// blocks for too long is left behind, and the process ended. A signal is like the deadline
-// passing.
+// Run handles one hook call and returns the exit code: 0 to allow, 1 to refuse, or 2 if there are no
+// arguments (libvirt always passes four). If an operation blocks past the deadline, Run exits the
+// process. A signal has the same effect as the deadline.
 func Run(env Env) int {
 	if len(env.Args) == 0 {
 		fmt.Fprintln(env.Stderr, "usage: qemu GUEST OPERATION SUBOPERATION EXTRA <DOMAIN-XML; run by libvirt, see virtlvmd(8)")
@@ -120,8 +114,7 @@ func Run(env Env) int {
 	if api.Verdicting(r.call.Op) {
 		r.held = exitRefuse
 	}
-	// Until the settings are read the default deadline holds: they may be on a file
-	// system that does not answer.
+	// Apply the default deadline while reading the settings, because their file system may hang.
 	r.watchdog = newWatchdog(env.Abort, r.held)
 	defer r.watchdog.stop()
 	r.setDeadline()
@@ -141,7 +134,7 @@ func Run(env Env) int {
 type run struct {
 	env      Env
 	call     api.HookCall
-	held     int           // exit code where something of ours goes wrong
+	held     int           // exit code after an internal error
 	patience time.Duration // from the start to the deadline
 	maxWait  time.Duration // how far heartbeats can extend the call
 	began    time.Time
@@ -149,22 +142,22 @@ type run struct {
 	watchdog *watchdog
 	timers   []*time.Timer
 
-	fail  func(error) outcome // how the call ends without an answer
-	ended atomic.Bool         // how it ends is settled
+	fail  func(error) outcome // the outcome if there is no response
+	ended atomic.Bool         // the outcome has been decided
 
 	mu    sync.Mutex
-	xml   []byte // the domain XML as far as it has come
+	xml   []byte // the domain XML received so far
 	whole bool
 }
 
-// outcome is how the hook ends: its exit code and what it prints.
+// outcome is the hook's exit code and output.
 type outcome struct {
 	code   int
 	line   string // for standard error, at most one line
 	stdout []byte
 }
 
-// guarded turns a defect of ours into the outcome that is safe for the operation.
+// guarded converts a panic into the safe outcome for the operation.
 func (r *run) guarded(do func() (outcome, error)) (o outcome, err error) {
 	defer func() {
 		if p := recover(); p != nil {
@@ -181,11 +174,10 @@ func (r *run) failed(why error) outcome {
 	return o
 }
 
-// decide makes the outcome; an error means that there is no answer. What it waits for may
-// never come: cut ends the call then.
+// decide returns the outcome, or an error if there was no response. If it blocks, cut aborts the call.
 func (r *run) decide() (outcome, error) {
 	if !api.Verdicting(r.call.Op) {
-		// What is kept back is for the spool's disk.
+		// Reserve time for writing the spool.
 		r.fail = r.keep
 		r.cutAt(r.before(2, 10*time.Second))
 		r.heed()
@@ -211,7 +203,7 @@ func (r *run) ask(wait supervision) (outcome, error) {
 	r.call.XML, r.call.UUID = r.xml, domainUUID(r.xml)
 	verdict, err := post(r.env.Paths.Socket, r.call, wait)
 	if brokenOff(err) {
-		// systemd starts virtlvmd again at once, and it goes on from what it has journalled.
+		// systemd restarts virtlvmd immediately, and it resumes from its journal.
 		verdict, err = post(r.env.Paths.Socket, r.call, wait)
 	}
 	if err != nil {
@@ -241,13 +233,14 @@ func (r *run) unanswered(err error) outcome {
 	return r.refuse(r.explain(err))
 }
 
-// tell reports what has happened already, or spools it. It always ends well.
+// tell reports an event that has already happened. On error the caller spools it; the hook succeeds
+// either way.
 func (r *run) tell() (outcome, error) {
 	_, err := post(r.env.Paths.Socket, r.event(), supervision{})
 	return outcome{code: exitAllow}, err
 }
 
-// event reads the domain XML of an event. Half a document is worth its uuid only.
+// event reads the domain XML of an event. Only the UUID of an incomplete document is used.
 func (r *run) event() api.HookCall {
 	call := r.call
 	if r.readXML() == nil {
@@ -257,7 +250,7 @@ func (r *run) event() api.HookCall {
 	return call
 }
 
-// keep spools an event that virtlvmd did not take.
+// keep spools an event that virtlvmd did not accept.
 func (r *run) keep(err error) outcome {
 	event := r.call
 	r.mu.Lock()

@@ -11,9 +11,8 @@ import (
 // maxXML is the largest domain XML that is passed on, in bytes.
 const maxXML = 32 << 20
 
-// readXML reads standard input to its end, so that libvirt never writes into a closed
-// pipe, and keeps no more than maxXML of it. It may block for ever; what has come until then
-// can still give its uuid.
+// readXML drains standard input, so that libvirt never writes to a closed pipe, and keeps up to maxXML
+// bytes. If it blocks, the data received so far can still provide the UUID.
 func (r *run) readXML() error {
 	piece := make([]byte, 16<<10)
 	var tooLarge error
@@ -35,9 +34,8 @@ func (r *run) readXML() error {
 	}
 }
 
-// domainUUID finds the guest's uuid without judging the document: libvirt writes it
-// right behind the name, before anything that a user's own text could imitate. Empty
-// where there is none.
+// domainUUID returns the guest's UUID, or "", without parsing the document. libvirt writes it directly
+// after the name, before any user-supplied text that could imitate it.
 func domainUUID(xml []byte) string {
 	_, rest, found := bytes.Cut(xml, []byte("<uuid>"))
 	if !found {

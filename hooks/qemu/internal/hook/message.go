@@ -13,12 +13,12 @@ import (
 	"virtlvm/internal/api"
 )
 
-// maxLine bounds the line on standard error, in bytes: libvirt puts it into its own.
+// maxLine limits the error line, in bytes. libvirt embeds it in its own message.
 const maxLine = 4096
 
 const helpBreakGlass = "; to start guests without virtlvm see BREAK GLASS in virtlvmd(8)"
 
-// emit writes what the outcome says and returns the exit code.
+// emit prints the outcome and returns the exit code.
 func (o outcome) emit(env Env, held int) int {
 	if o.line != "" {
 		fmt.Fprintln(env.Stderr, "virtlvm: "+oneLine(o.line))
@@ -26,7 +26,7 @@ func (o outcome) emit(env Env, held int) int {
 	if len(o.stdout) == 0 {
 		return o.code
 	}
-	// Half a document would be taken for the whole.
+	// Fail on a short write, or libvirt would use a truncated document.
 	if _, err := env.Stdout.Write(o.stdout); err != nil {
 		fmt.Fprintln(env.Stderr, "virtlvm: "+oneLine(fmt.Sprintf("cannot pass the domain XML to libvirt: %v", err)))
 		return held
@@ -34,7 +34,7 @@ func (o outcome) emit(env Env, held int) int {
 	return o.code
 }
 
-// refuse makes the line "cannot OPERATION GUEST: why".
+// refuse returns a refusal of the form "cannot OPERATION GUEST: why".
 func (r *run) refuse(why string) outcome {
 	verb := "start"
 	switch r.call.Op {
@@ -44,13 +44,13 @@ func (r *run) refuse(why string) outcome {
 	return outcome{code: exitRefuse, line: fmt.Sprintf("cannot %s %s: %s", verb, label(r.call.Guest), why)}
 }
 
-// explain says why there is no verdict and what to do about it.
+// explain describes why there is no verdict and suggests a remedy.
 func (r *run) explain(err error) string {
 	var answer *answerError
 	var garbage *garbageError
 	lastResort := helpBreakGlass
 	if r.call.Op == "migrate" {
-		lastResort = "" // the guest runs, and its host would lend nothing
+		lastResort = "" // break-glass would not make the source share its locks
 	}
 	switch {
 	case errors.As(err, &answer) && answer.message != "":
@@ -74,7 +74,7 @@ func (r *run) explain(err error) string {
 		r.env.Paths.Socket, cause(err), lastResort)
 }
 
-// brokenOff reports whether virtlvmd ended while it was asked.
+// brokenOff reports whether virtlvmd exited during the request.
 func brokenOff(err error) bool {
 	return errors.Is(err, io.EOF) || errors.Is(err, io.ErrUnexpectedEOF) || errors.Is(err, syscall.ECONNRESET) || errors.Is(err, syscall.EPIPE)
 }
@@ -103,12 +103,11 @@ func cause(err error) string {
 	case unreachable(err):
 		return err.Error()
 	}
-	// Other words are for programmers.
+	// Other errors are not meaningful to an administrator.
 	return "virtlvmd sent an invalid response"
 }
 
-// label is a guest's name or an operation as it stands in a message: quoted where it
-// could be mistaken for something else.
+// label formats a guest name or operation for a message, quoting it if it is ambiguous.
 func label(name string) string {
 	const plain = "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789._:@+-"
 	if name == "" || name[0] == '-' || strings.Trim(name, plain) != "" {
@@ -117,11 +116,11 @@ func label(name string) string {
 	return name
 }
 
-// oneLine makes exactly one printable line of what may come from anywhere.
+// oneLine converts untrusted text to one printable line.
 func oneLine(s string) string {
 	s = strings.ToValidUTF8(s, "?")
 	s = strings.Map(func(c rune) rune {
-		// U+2028 and its like are line ends as well, and Cf turns the direction of text.
+		// Zl and Zp, such as U+2028, also break lines, and Cf can reverse the text direction.
 		if unicode.In(c, unicode.Cc, unicode.Cf, unicode.Zl, unicode.Zp) {
 			return ' '
 		}

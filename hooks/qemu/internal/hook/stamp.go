@@ -9,8 +9,8 @@ import (
 	"virtlvm/internal/api"
 )
 
-// stamp tells when and under which libvirtd this call happens. What cannot be read stays
-// zero: an event with half a stamp is worth more than none.
+// stamp records the time of the call and the calling libvirtd. Unreadable fields stay zero, so that the
+// event is still delivered.
 func stamp(proc string, parent int) api.Stamp {
 	s := api.Stamp{LibvirtdPID: parent}
 	if id, err := readFile(proc + "/sys/kernel/random/boot_id"); err == nil {

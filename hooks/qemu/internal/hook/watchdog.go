@@ -10,11 +10,11 @@ import (
 	"virtlvm/internal/api"
 )
 
-// maxDeadline is the most that the settings may ask for.
+// maxDeadline caps the configured timeouts.
 const maxDeadline = time.Hour
 
-// watchdog ends the process when the deadline passes, whatever blocks: a full pipe, a
-// disk that does not answer. Orderly endings come a little before it.
+// watchdog exits the process at the deadline, even if it is blocked on a full pipe or a hung disk. The
+// orderly timeouts fire slightly earlier.
 type watchdog struct {
 	exit  func(code int)
 	code  atomic.Int64
@@ -63,8 +63,7 @@ func timeouts(path string) (deadline, maxWait time.Duration) {
 	return deadline, max(deadline, duration(s.MaxWaitSeconds, api.DefaultHookMaxWaitSeconds))
 }
 
-// breakGlass reports whether the switch is on. Where that cannot be told it is off: the
-// operation is judged as always.
+// breakGlass reports whether break-glass mode is enabled. On any error it is treated as disabled.
 func breakGlass(path string) bool {
 	var st syscall.Stat_t
 	return syscall.Lstat(path, &st) == nil
