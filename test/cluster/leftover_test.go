@@ -234,7 +234,7 @@ func TestLeftOverIsLeftAlone(t *testing.T) {
 		define(t, a, "vm1", 1, Disk{Path: "vm1"})
 		require.NoError(t, a.Virt.Start(ctx, "vm1"))
 		leftOver(t, a, b)
-		problem(t, a, isHere+" that cannot be isolated from its volumes (cannot isolate vg_san/vm1: its device is not linear (targets: striped)): run 'virsh destroy vm1'")
+		problem(t, a, isHere+" that cannot be isolated from its volumes (vg_san/vm1: its device is not linear (targets: striped)): run 'virsh destroy vm1'")
 		assert.Equal(t, "striped", target(t, a))
 	})
 	t.Run("where dmsetup fails", func(t *testing.T) {
@@ -242,7 +242,7 @@ func TestLeftOverIsLeftAlone(t *testing.T) {
 		a.isolate.Store(true)
 		id := fault(t, c, san.Fault{Kind: san.FaultExit, Tool: "dmsetup", Match: "wipe_table", Stderr: "device-mapper: reload ioctl on vg_san-vm1 (253:0) failed: Device or resource busy\nCommand failed.\n"})
 		leftOver(t, a, b)
-		problem(t, a, "that cannot be isolated from its volumes (cannot isolate vg_san/vm1: ")
+		problem(t, a, "that cannot be isolated from its volumes (vg_san/vm1: ")
 		assert.Equal(t, "linear", target(t, a))
 		require.NoError(t, c.SAN.ClearFaults(id))
 		problem(t, a, isHere+", isolated from its volumes")

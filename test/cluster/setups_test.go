@@ -200,11 +200,11 @@ func settings() []broken {
 		{"somebody's host_id", set("host_id", "2"), "lvm.host_id_unique", f, "belongs to kvm-b"},
 		{"kill command", set("lvmlockctl_kill_command", `"/bin/true"`), "lvm.kill_command", f, "split brain"},
 		{"guests' VGs scanned", set("scan_lvs", "1"), "lvm.devices", w, ""},
-		{"host name changed", write("etc/sanlock/sanlock.conf", "our_host_name = kvm-x\n"), "sanlock.host_name", f, "sanlock runs with kvm-a"},
-		{"hook cannot be run", func(s *setup) { s.must(os.Chmod(s.path(hookFile), 0o644)) }, "libvirt.hook", f, "cannot be run"},
+		{"host name changed", write("etc/sanlock/sanlock.conf", "our_host_name = kvm-x\n"), "sanlock.host_name", f, "sanlock is running as kvm-a"},
+		{"hook cannot be run", func(s *setup) { s.must(os.Chmod(s.path(hookFile), 0o644)) }, "libvirt.hook", f, "is not executable"},
 		{"hook gone", remove(hookFile), "libvirt.hook", f, "unprotected"},
 		{"hook of yesterday", write("usr/lib/virtlvm/qemu", hookProgram+"2"), "libvirt.hook_current", f, ""},
-		{"hook newer", func(s *setup) { s.must(os.Chtimes(s.path(hookFile), s.c.Now(), s.c.Now())) }, "libvirt.hook_seen", w, "may not call it"},
+		{"hook newer", func(s *setup) { s.must(os.Chtimes(s.path(hookFile), s.c.Now(), s.c.Now())) }, "libvirt.hook_seen", w, "was started before the hook was installed"},
 		{"a pool", func(s *setup) {
 			s.write("etc/libvirt/storage/p.xml", pool)
 			s.write("etc/libvirt/storage/autostart/p.xml", pool)
@@ -214,7 +214,7 @@ func settings() []broken {
 		{"cannot migrate", disk("cache='none'", "/dev/vg_san/r1"), "guests.migratable", w, "vg_san/r1 (vda) is of type raid1"},
 		{"plain volume group", disk("cache='none'", "/dev/vg_plain/x"), "lvm.unshared", w, "vg_plain"},
 		{"disk full", func(s *setup) { s.space = 1 << 20 }, "virtlvm.space", f, "1 MiB free"},
-		{"autoactivation", func(s *setup) { s.run("vgchange --setautoactivation y vg_san") }, "lvm.autoactivation", w, "it is on for vg_san"},
+		{"autoactivation", func(s *setup) { s.run("vgchange --setautoactivation y vg_san") }, "lvm.autoactivation", w, "enabled for vg_san"},
 	}
 }
 
@@ -222,13 +222,13 @@ func settings() []broken {
 func accidents() []broken {
 	const w, f = api.CheckWarn, api.CheckFail
 	return []broken{
-		{"taken by hand", func(s *setup) { s.run("lvchange -aey vg_san/vm2") }, "volumes.strangers", w, "vg_san/vm2 is active here (ex)"},
+		{"taken by hand", func(s *setup) { s.run("lvchange -aey vg_san/vm2") }, "volumes.strangers", w, "vg_san/vm2 is active (ex)"},
 		{"device taken away", func(s *setup) { s.run("dmsetup remove vg_san-vm2") }, "volumes.lock_without_dm", w, "vg_san/vm2"},
-		{"lvmlockd killed", func(s *setup) { s.must(s.LVM.StopLvmlockd()) }, "lvm.lvmlockd", f, "left locks behind"},
+		{"lvmlockd killed", func(s *setup) { s.must(s.LVM.StopLvmlockd()) }, "lvm.lvmlockd", f, "its locks are orphaned"},
 		{"its orphan", func(*setup) {}, "sanlock.orphans", f, "vg_san/vm1 (ex)"},
 		{"lockspace not started", func(*setup) {}, "lvm.lockspaces", f, "lockspace of vg_san"},
 		{"storage stalled", func(s *setup) { s.must(s.LVM.Stall()) }, "sanlock.renewal", f, "the last renewal in vg_san failed"},
-		{"sanlock killed", func(s *setup) { s.must(s.LVM.KillSanlock()) }, "sanlock.daemon", f, "does not run"},
+		{"sanlock killed", func(s *setup) { s.must(s.LVM.KillSanlock()) }, "sanlock.daemon", f, "not running"},
 	}
 }
 

@@ -22,7 +22,7 @@ func (mo *Monitor) isolate(ctx context.Context, uuid string, grant model.Grant) 
 			continue
 		}
 		if err := mo.isolateOne(ctx, h); err != nil {
-			failed = errors.Join(failed, fmt.Errorf("cannot isolate %s: %w", h.Name, err))
+			failed = errors.Join(failed, fmt.Errorf("%s: %w", h.Name, err))
 		}
 	}
 	return failed

@@ -288,8 +288,8 @@ func ownKeys(e *env) {
 		do()
 	}
 	for file, fix := range map[string]string{
-		key:   "run `virtlvm peer authorize` here and put the key into the authorized_keys of root@kvm-b",
-		known: "run `virtlvm peer authorize` on kvm-b and put its host key into /etc/virtlvm/ssh/known_hosts here",
+		key:   "run 'virtlvm peer authorize' on this host and add the key to the authorized_keys of root@kvm-b",
+		known: "run 'virtlvm peer authorize' on kvm-b and add its host key to /etc/virtlvm/ssh/known_hosts on this host",
 	} {
 		without(e.hosts[:1], func() {
 			r, err := e.a.Run(e.ctx, "timeout 60 virtlvm peer test kvm-b </dev/null")
