@@ -1012,7 +1012,7 @@ components:
           description: new state; unchanged for a remark
           type: string
     FencedRequest:
-      description: 'FencedRequest says that a host is off: that it does not answer keeps nobody on the host that is asked from using the volumes of VGs without lvmlockd.'
+      description: FencedRequest declares that a host is powered off, so that its failure to respond no longer blocks volumes of VGs without lvmlockd.
       type: object
       required: [host]
       additionalProperties: false
@@ -1640,10 +1640,10 @@ components:
           type: array
           items: {$ref: '#/components/schemas/Peer'}
         problem:
-          description: Problem says why the hosts of the lockspace could not be listed, else empty.
+          description: Problem is set if the hosts of the lockspace could not be listed.
           type: string
         ssh_dir:
-          description: folder of the key and the known hosts, see virtlvm.toml(5)
+          description: directory of the key and the known hosts, see virtlvm.toml(5)
           type: string
     PlannedVolume:
       description: PlannedVolume is what a command would do with one volume.

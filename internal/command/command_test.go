@@ -186,7 +186,7 @@ func TestBadRequests(t *testing.T) {
 			"not an object":     {api.CommandRequest{Kind: "copy", Args: json.RawMessage(`[1]`)}, api.KindBadRequest, "JSON object"},
 			"null":              {api.CommandRequest{Kind: "copy", Args: json.RawMessage(`null`)}, api.KindBadRequest, "JSON object"},
 			"no JSON":           {api.CommandRequest{Kind: "copy", Args: json.RawMessage(`{`)}, api.KindBadRequest, "JSON object"},
-			"too large":         {api.CommandRequest{Kind: "copy", Args: json.RawMessage(`{"volume":"` + strings.Repeat("x", maxArgs) + `"}`)}, api.KindBadRequest, "must be between"},
+			"too large":         {api.CommandRequest{Kind: "copy", Args: json.RawMessage(`{"volume":"` + strings.Repeat("x", maxArgs) + `"}`)}, api.KindBadRequest, "at most"},
 			"on disconnect":     {api.CommandRequest{Kind: "copy", Args: json.RawMessage(`{"volume":"v"}`), OnDisconnect: "panic"}, api.KindBadRequest, `"panic": use continue or cancel`},
 			"negative timeout":  {api.CommandRequest{Kind: "copy", Args: json.RawMessage(`{"volume":"v"}`), Timeout: -1}, api.KindBadRequest, "must be between"},
 			"endless timeout":   {api.CommandRequest{Kind: "copy", Args: json.RawMessage(`{"volume":"v"}`), Timeout: 1 << 60}, api.KindBadRequest, "must be between"},

@@ -1,0 +1,128 @@
+package cluster
+
+import (
+	"encoding/json"
+	"fmt"
+	"maps"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"slices"
+	"strings"
+	"testing"
+
+	_ "github.com/oapi-codegen/runtime" // keeps the generated client's dependency in go.mod
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
+	"virtlvm/internal/api"
+	"virtlvm/internal/kinds"
+	"virtlvm/internal/kinds/kit"
+)
+
+// run plans and completes a command, validates its result and returns its path.
+func (s *specServer) run(kind string, args any) string {
+	s.t.Helper()
+	req := map[string]any{"kind": kind, "args": args}
+	s.call(200, api.RouteCommandPlan, req)
+	var c struct {
+		ID     int64
+		Error  string
+		Answer any
+	}
+	require.NoError(s.t, json.Unmarshal(s.call(202, api.RouteCommands, req), &c))
+	path := fmt.Sprintf("/v1/commands/%d", c.ID)
+	require.NoError(s.t, json.Unmarshal(s.call(200, path+"?wait=60&fresh=true", nil), &c))
+	require.Empty(s.t, c.Error, kind)
+	schemas := s.spec.Components.Schemas
+	for _, variant := range schemas["CommandRequest"].Value.OneOf {
+		if variant.Value.Properties["kind"].Value.Enum[0] == kind {
+			assert.NoError(s.t, schemas[variant.Value.Extensions["x-result"].(string)].Value.VisitJSON(c.Answer), kind)
+			s.called.Store(kind, true)
+		}
+	}
+	return path
+}
+
+// query calls every GET operation that needs no command ID or migration.
+func (s *specServer) query() {
+	for path, item := range s.spec.Paths.Map() {
+		if item.Get == nil || path == api.RouteCommand || path == api.RouteHandoff {
+			continue
+		}
+		if item.Get.Parameters.GetByInAndName("query", "volume") != nil {
+			path += "?volume=vg_san/vm1"
+		}
+		s.call(200, path, nil)
+	}
+	s.call(200, "/v1/locks?cluster=true&vg=vg_san", nil)
+}
+
+func TestOpenAPIConformance(t *testing.T) {
+	r := newRig(t)
+	s := newSpecServer(t, r)
+	s.query()
+
+	ended := s.run(api.KindVolumeCreate, api.CreateArgs{Volume: "vg_san/a", Size: rigSize})
+	s.run(api.KindVolumeResize, api.ResizeArgs{Volume: "vg_san/a", Size: 2 * rigSize})
+	s.run(api.KindVolumeCopy, api.CopyArgs{Source: "vg_san/a", Destination: "vg_san/b"})
+	s.run(api.KindVolumeSnapshot, api.SnapshotArgs{Volume: "vg_san/a", To: "vg_san/c"})
+	s.run(api.KindVolumeMove, api.MoveArgs{Volume: "vg_san/b", ToVG: "vg_two"})
+	s.run(api.KindVolumeErase, api.EraseArgs{Volume: "vg_two/b"})
+	s.run(api.KindVolumeDelete, api.DeleteArgs{Volume: "vg_two/b"})
+	s.run(api.KindGuestAttach, api.AttachArgs{Guest: "vm1", Volume: "vg_san/a"})
+	s.run(api.KindGuestMove, api.GuestMoveArgs{Guest: "vm1", ToVG: "vg_two", Disks: []string{"vdb"}})
+	s.run(api.KindGuestDetach, api.DetachArgs{Guest: "vm1", Disk: "vdb"})
+	r.startVM1()
+	s.query()
+	s.call(404, "/v1/handoff?guest=vm1", nil)
+	s.run(api.KindGuestMigrate, migrateArgs)
+	s.call(200, "/v1/handoff?guest=vm1", nil)
+
+	s.call(200, api.RouteActivate, api.VolumeRequest{Volume: "vg_san/c", Mode: "sh"})
+	for range 2 {
+		s.call(200, api.RouteDeactivate, api.VolumeRequest{Volume: "vg_san/c"})
+	}
+	s.call(409, api.RouteActivate, api.VolumeRequest{Volume: "vg_san/vm1"})
+	s.call(200, api.RouteTransfer, api.TransferRequest{Volumes: []string{"vg_san/c", "vg_san/vm1"}, To: "kvm-a"})
+	s.call(404, api.RouteFenced, api.FencedRequest{Host: "kvm-b", Withdraw: true})
+	s.call(404, api.RouteRepair, api.RepairRequest{ID: "none"})
+	s.call(400, ended+"/cancel", api.CancelRequest{})
+	s.call(400, ended+"/resolve", api.ResolveRequest{As: "failed", Why: "test"})
+	s.call(200, "/v1/events?follow=true&after=0&limit=3", nil)
+	s.query()
+	r.b.StopDaemon()
+	s.query()
+	s.call(200, "/v1/handoff?guest=vm1", nil)
+
+	want := slices.Collect(maps.Keys(kinds.All(kit.Deps{})))
+	for _, item := range s.spec.Paths.Map() {
+		for _, op := range item.Operations() {
+			want = append(want, op.OperationID)
+		}
+	}
+	for _, name := range want {
+		_, called := s.called.Load(name)
+		assert.True(t, called, "add a call of %s to this test", name)
+	}
+}
+
+func TestGeneratedClient(t *testing.T) {
+	goCommand := func(args ...string) string {
+		var stderr strings.Builder
+		cmd := exec.CommandContext(t.Context(), "go", args...)
+		cmd.Dir, cmd.Stderr = "../..", &stderr
+		out, err := cmd.Output()
+		require.NoError(t, err, stderr.String())
+		return string(out)
+	}
+	dir := t.TempDir()
+	require.NoError(t, os.CopyFS(dir, os.DirFS("testdata/apiclient")))
+	client := filepath.Join(dir, "client.go")
+	goCommand("tool", "-modfile=tools/openapi/go.mod", "oapi-codegen", "-generate", "types,client", "-package", "main", "-o", client, "docs/openapi.yaml")
+
+	r := newRig(t)
+	out := goCommand("run", filepath.Join(dir, "main.go"), client, newSpecServer(t, r).socket)
+	assert.Equal(t, "created vg_san/generated\nresized 12\nresized 12\nsize 12\ndeleted true\n", out)
+	assert.False(t, r.exists("vg_san/generated"))
+}
