@@ -1,4 +1,4 @@
-// Package docs_test checks that references to and within the documentation resolve.
+// Package docs_test checks the references and examples of the documentation.
 package docs_test
 
 import (
