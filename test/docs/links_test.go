@@ -22,7 +22,7 @@ var (
 	link        = regexp.MustCompile(`\]\(([^)\s]+)\)`)
 	heading     = regexp.MustCompile(`(?m)^#+ (.+)$`)
 	punctuation = regexp.MustCompile(`[^\pL\pN _-]`)
-	manualPath  = regexp.MustCompile(`doc(?:s|/virtlvm)/([\w/-]+\.(?:md|yaml)(?:#[\w-]+)?)`)
+	manualPath  = regexp.MustCompile(`\bdoc(?:s|/virtlvm)/([\w/-]+\.(?:md|yaml)(?:#[\w-]+)?)`)
 )
 
 // resolves reports whether the file exists and, given an anchor, has a heading for which GitHub generates it.
@@ -97,7 +97,7 @@ func TestBrokenReferencesAreFound(t *testing.T) {
 	tree := fstest.MapFS{
 		"docs/a.md":        {Data: []byte("# 1. The `--x` flag\n```\n# code\n[x](code.md)\n```\n[ok](#1-the---x-flag) [bad](#code)")},
 		"docs/how-to/b.md": {Data: []byte("[ok](../a.md) [ok](https://example.org/x) `[x](code.md)` [bad](a.md)")},
-		"main.go":          {Data: []byte("// See docs/a.md, docs/a.md#gone and docs/gone.md.")},
+		"main.go":          {Data: []byte("// See docs/a.md, docs/a.md#gone and docs/gone.md, not gendocs/x.md.")},
 		"page.8":           {Data: []byte(`/usr/share/doc/virtlvm/how\-to/b.md /usr/share/doc/virtlvm/how\-to/c.md`)},
 	}
 	assert.Equal(t, []string{
