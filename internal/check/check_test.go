@@ -182,7 +182,7 @@ func rows() []row {
 			f.SanlockConf, f.Sanlock.Value.HostName = nil, "0439a4a8-db56-4933-9183-d8681d7b0746.kvm-a"
 		}, f, "not set", "our_host_name"},
 		{"sanlock.host_name", "from the command line", func(f *Facts) { f.SanlockConf = nil }, p, "kvm-a", ""},
-		{"sanlock.host_name", "no name", func(f *Facts) { f.SanlockConf["our_host_name"] = "-x" }, f, "is not a name of a host", ""},
+		{"sanlock.host_name", "no name", func(f *Facts) { f.SanlockConf["our_host_name"] = "-x" }, f, "is not a valid host name", ""},
 		{"sanlock.host_name", "not yet used", func(f *Facts) { f.Sanlock.Value.HostName = "old" }, f, "sanlock is running as old, but sanlock.conf specifies kvm-a", "restart sanlock"},
 		{"sanlock.host_name", "virtlvmd's is another", func(f *Facts) { f.Host = "kvm-z" }, w, "virtlvmd uses the name kvm-z, but sanlock uses kvm-a", ""},
 		{"sanlock.host_name", "no sanlock", func(f *Facts) { f.Sanlock.Value = lease.Daemon{} }, s, "sanlock is not running; the configured name is kvm-a", ""},

@@ -8,18 +8,18 @@ import (
 	"strings"
 )
 
-// settings reads a file of "key = value" lines; comments begin with #. A file that cannot
-// be read has none.
-func settings(root fs.FS, path string) map[string]string {
+// SanlockSettings reads the intended values from a sanlock.conf, ignoring comments, quotes and a byte order
+// mark. As in sanlock, the last assignment wins. An unreadable file has no settings.
+func SanlockSettings(root fs.FS, path string) map[string]string {
 	values := map[string]string{}
 	data, err := fs.ReadFile(root, path)
 	if err != nil {
 		return values
 	}
-	for line := range strings.Lines(string(data)) {
+	for line := range strings.Lines(strings.TrimPrefix(string(data), "\uFEFF")) {
 		line, _, _ = strings.Cut(line, "#")
 		if key, value, ok := strings.Cut(line, "="); ok {
-			values[strings.TrimSpace(key)] = strings.Trim(strings.TrimSpace(value), `"`)
+			values[strings.TrimSpace(key)] = strings.Trim(strings.TrimSpace(value), `"'`)
 		}
 	}
 	return values

@@ -102,8 +102,7 @@ func All() []Check {
 			"sanlock.host_name", groupSanlock, "our_host_name in sanlock.conf",
 			"Other hosts identify and reach this host by this name. Without it, sanlock generates a name at each start, and after " +
 				"a power failure guests wait almost three minutes for the old leases to expire.",
-			"Run `virtlvm setup`. If lockspaces are started, stop the guests and run `vgchange --lockstop`, `systemctl restart " +
-				"sanlock` and `vgchange --lockstart`.", checkHostName,
+			"Stop any guests and lockspaces (`vgchange --lockstop`), then run `virtlvm setup`.", checkHostName,
 		}, {
 			"sanlock.names", groupSanlock, "names of other hosts",
 			"The other live hosts in the lockspaces also need `our_host_name`.",

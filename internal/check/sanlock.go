@@ -36,8 +36,8 @@ func checkSanlock(f *Facts) Result {
 	return f.lockless(found.result("%s", d.Version))
 }
 
-// restartSanlock describes how to apply a change to sanlock.conf.
-const restartSanlock = "stop the guests and run 'vgchange --lockstop', 'systemctl restart sanlock' and 'vgchange --lockstart'"
+// setupSanlock is the remedy for sanlock's settings. setup restarts sanlock only if it holds no locks.
+const setupSanlock = "stop any guests and lockspaces ('vgchange --lockstop'), then run 'virtlvm setup'"
 
 // checkWatchdog: verifies that a host that loses sanlock or its storage is reset before another host
 // acquires its leases. Only a watchdog guarantees this.
@@ -49,7 +49,7 @@ func checkWatchdog(f *Facts) Result {
 	case f.Sanlock.Err != nil || !d.Running:
 		return skip("sanlock is not running")
 	case !d.UseWatchdog:
-		found.fail("run 'virtlvm setup' (sets use_watchdog = 1, removes '-w 0'); if lockspaces are started, also "+restartSanlock, "disabled in sanlock")
+		found.fail(setupSanlock+" to set use_watchdog = 1 and override '-w 0'", "disabled in sanlock")
 		found.add("", danger)
 		return found.result("")
 	case f.Watchdog.Err != nil:
@@ -89,7 +89,7 @@ func (w Watchdog) describe() string {
 }
 
 func checkHostName(f *Facts) Result {
-	const fix = "run 'virtlvm setup' to set our_host_name; if lockspaces are started, also " + restartSanlock
+	const fix = setupSanlock + " to set our_host_name"
 	var found findings
 	want, has := f.SanlockConf["our_host_name"], f.Sanlock.Value.HostName
 	if want == "" && !isDefaultName(has) {
@@ -104,7 +104,7 @@ func checkHostName(f *Facts) Result {
 	case has == "":
 		return skip("sanlock is not running; the configured name is %s", want)
 	case has != want:
-		found.fail(restartSanlock, "sanlock is running as %s, but sanlock.conf specifies %s", has, want)
+		found.fail(setupSanlock+" to restart sanlock", "sanlock is running as %s, but sanlock.conf specifies %s", has, want)
 	case f.Host != "" && f.Host != want:
 		found.warn("run 'systemctl restart virtlvmd'", "virtlvmd uses the name %s, but sanlock uses %s", f.Host, want)
 	}
@@ -155,7 +155,7 @@ func checkNames(f *Facts) Result {
 				continue
 			}
 			if h.Name == "" || api.CheckHostName(h.Name) != nil || isDefaultName(h.Name) {
-				found.warn("on that host, run 'virtlvm setup' to set our_host_name, then "+restartSanlock,
+				found.warn("on that host, "+setupSanlock+" to set our_host_name",
 					"host_id %d has no usable host name in %s (%q)", id, vg, h.Name)
 			}
 		}

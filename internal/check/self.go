@@ -4,8 +4,11 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"math"
 	"slices"
 	"strings"
+
+	"virtlvm/internal/api"
 )
 
 func checkDaemon(f *Facts) Result {
@@ -126,18 +129,19 @@ func checkSpace(f *Facts) Result {
 	var found findings
 	var free []string
 	for _, s := range f.Spaces {
+		size := api.FormatSize(int64(min(s.Free, math.MaxInt64)))
 		fix := "free space in the file system of " + s.Path
 		switch {
 		case s.Err != nil:
 			found.warn("", "%s", s.Err)
 		case s.Free < roomFail:
-			found.fail(fix, "%s has %d MiB free; guests cannot start if the journal cannot be written", s.Path, s.Free>>20)
+			found.fail(fix, "%s has %s free; guests cannot start if the journal cannot be written", s.Path, size)
 		case s.Files < 100:
 			found.fail(fix, "%s has %d free inodes", s.Path, s.Files)
 		case s.Free < roomWarn:
-			found.warn(fix, "%s has %d MiB free", s.Path, s.Free>>20)
+			found.warn(fix, "%s has %s free", s.Path, size)
 		}
-		free = append(free, fmt.Sprintf("%s: %d MiB", s.Path, s.Free>>20))
+		free = append(free, fmt.Sprintf("%s: %s", s.Path, size))
 	}
 	return found.result("%s", join(free, ", "))
 }

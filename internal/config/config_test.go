@@ -162,14 +162,14 @@ func TestParseRefuses(t *testing.T) {
 		{"key with a newline", "[lvm]\n\"a\\nb\" = 1", []string{`c.toml:2: unknown key "a\nb" in [lvm]; known keys: timeout, lockstart_retry`}},
 		{"no section", "hook = 60", []string{`c.toml:1: hook must be a section; write [hook] on a separate line`}},
 		{"array of sections", "[[hook]]", []string{`c.toml:1: hook must be a section; write [hook] on a separate line`}},
-		{"duration without quotes", "[hook]\ndeadline = 60", []string{`c.toml:2: hook.deadline: must be a duration in quotes such as "90s" or "1h30m"`}},
-		{"duration without unit", "[hook]\ndeadline = \"60\"", []string{`c.toml:2: hook.deadline: "60" is not a duration; write one such as "90s" or "1h30m"`}},
+		{"duration of the wrong type", "[hook]\ndeadline = true", []string{`c.toml:2: hook.deadline: must be a duration in quotes such as "90s" or "1h30m"`}},
+		{"unknown unit", "[hook]\ndeadline = \"60x\"", []string{`c.toml:2: hook.deadline: invalid duration "60x"; specify a number and a unit, such as 90s, 5min, 1h30m or 7d`}},
 		{"duration too short", "[hook]\ndeadline = \"999ms\"", []string{`c.toml:2: hook.deadline: 999ms is out of range (1s to 10m)`}},
 		{"duration too long", "[hook]\ndeadline = \"10m1s\"", []string{`c.toml:2: hook.deadline: 10m1s is out of range (1s to 10m)`}},
 		{"negative duration", "[boot]\nwait = \"-1s\"", []string{`c.toml:2: boot.wait: -1s is out of range (0s to 10m)`}},
 		{"level", "[log]\nlevel = \"loud\"", []string{`c.toml:2: log.level: must be "debug", "info", "warn" or "error"`}},
 		{"level no text", "[log]\nlevel = 3", []string{`c.toml:2: log.level: must be "debug", "info", "warn" or "error"`}},
-		{"list no list", "[scope]\nexclude = \"vg\"", []string{`c.toml:2: scope.exclude: must be a list of strings such as ["a", "b"]`}},
+		{"list no list", "[scope]\nexclude = 1", []string{`c.toml:2: scope.exclude: must be a list of strings such as ["a", "b"]`}},
 		{"list of numbers", "[scope]\nexclude = [\n\"vg\",\n1]", []string{`c.toml:4: scope.exclude: must be a list of strings such as ["a", "b"]`}},
 		{"list of lists", "[scope]\nexclude = [\n[]]", []string{`c.toml:2: scope.exclude: must be a list of strings such as ["a", "b"]`}},
 		{"element on its own line", "[scope]\nexclude = [\n \"vg\",\n \"-vg\"]", []string{`c.toml:4: scope.exclude: invalid volume group name "-vg"`}},
@@ -191,23 +191,23 @@ func TestParseRefuses(t *testing.T) {
 		{"ssh folder with a space", "[peers]\nssh_dir = \"/a b\"", []string{`c.toml:2: peers.ssh_dir: "/a b" must be an absolute path that contains only letters, digits and ._/@:+-`}},
 		{"ssh folder expanded", "[peers]\nssh_dir = \"/%d\"", []string{`c.toml:2: peers.ssh_dir: "/%d" must be an absolute path that contains only letters, digits and ._/@:+-`}},
 		{"hosts no table", "[peers]\nhosts = [\"kvm-b\"]", []string{`c.toml:2: peers.hosts: must be a table such as { kvm-b = "ssh://root@kvm-b:22" }`}},
-		{"host no text", "[peers.hosts]\nkvm-a = \"ssh://kvm-a\"\nkvm-b = 1", []string{`c.toml:3: peers.hosts: must be a table such as { kvm-b = "ssh://root@kvm-b:22" }`}},
-		{"host with an option", "[peers]\nhosts = {\"-oProxyCommand=id\" = \"ssh://kvm-b\"}", []string{`c.toml:2: peers.hosts: "-oProxyCommand=id" is not a name of a host`}},
+		{"host no text", "[peers.hosts]\nkvm-a = \"ssh://kvm-a\"\nkvm-b = 1", []string{`c.toml:3: peers.hosts: must be a table such as { kvm-b = "ssh://root@kvm-b:22" }; quote a name that contains dots`}},
+		{"host with an option", "[peers]\nhosts = {\"-oProxyCommand=id\" = \"ssh://kvm-b\"}", []string{`c.toml:2: peers.hosts: "-oProxyCommand=id" is not a valid host name`}},
 		{"host without a URL", "[peers.hosts]\n\nkvm-b = \"http://kvm-b\"", []string{`c.toml:3: peers.hosts: "http://kvm-b" is neither ssh://USER@HOST:PORT nor unix:///PATH`}},
-		{"host at an option", "[peers]\nhosts.kvm-b = \"ssh://-oProxyCommand=id\"", []string{`c.toml:2: peers.hosts: "-oProxyCommand=id" is not a name of a host`}},
+		{"host at an option", "[peers]\nhosts.kvm-b = \"ssh://-oProxyCommand=id\"", []string{`c.toml:2: peers.hosts: "-oProxyCommand=id" is not a valid host name`}},
 		{"vg no section", "vg = 1", []string{`c.toml:1: vg must contain sections; write [vg.NAME] on a separate line`}},
 		{"vg without a name", "[vg]\nunsafe_claims = true", []string{`c.toml:2: vg.unsafe_claims must be a section; write [vg.unsafe_claims] on a separate line`}},
 		{"vg of no name", "[vg.\"-a\"]", []string{`c.toml:1: vg.-a: invalid volume group name "-a"`}},
 		{"vg key", "[vg.a]\nclaims = true", []string{`c.toml:2: unknown key "claims" in [vg.a]; known keys: unsafe_claims, members`}},
 		{"claims no switch", "[vg.a]\nunsafe_claims = \"yes\"", []string{`c.toml:2: vg.a.unsafe_claims: must be true or false, without quotes`}},
-		{"member of no name", "[vg.a]\nmembers = [\"b\", \"-c\"]", []string{`c.toml:2: vg.a.members: "-c" is not a name of a host`}},
+		{"member of no name", "[vg.a]\nmembers = [\"b\", \"-c\"]", []string{`c.toml:2: vg.a.members: "-c" is not a valid host name`}},
 		{"claims without members", "[vg.a]\nunsafe_claims = true", []string{`c.toml:2: vg.a: members must list all hosts that can access a, including this one (0 listed)`}},
 		{"claims out of scope", "[scope]\nexclude = [\"a\"]\n[vg.a]\nunsafe_claims = true\nmembers = [\"x\", \"y\"]", []string{`c.toml:4: vg.a: a has unsafe_claims but is outside [scope]; correct one of the two`}},
 		{"fence_status", "[peers]\nfence_status = \"stat\"", []string{`c.toml:2: peers.fence_status: "stat" is not an absolute path`}},
-		{"inline table", "hook = { deadline = 1 }", []string{`c.toml:1: hook.deadline: must be a duration in quotes such as "90s" or "1h30m"`}},
+		{"inline table", "hook = { deadline = true }", []string{`c.toml:1: hook.deadline: must be a duration in quotes such as "90s" or "1h30m"`}},
 		{
 			"everything is listed, in the order of the file",
-			"[lvm]\ntimeout = 1\n[hook]\nx = 1\n[log]\nlevel = \"\"\n[nope]\n",
+			"[lvm]\ntimeout = true\n[hook]\nx = 1\n[log]\nlevel = \"\"\n[nope]\n",
 			[]string{
 				`c.toml:2: lvm.timeout: must be a duration in quotes such as "90s" or "1h30m"`,
 				`c.toml:4: unknown key "x" in [hook]; known keys: deadline, max_wait`,
@@ -303,8 +303,11 @@ func TestExampleFileIsComplete(t *testing.T) {
 	}
 	man, err := os.ReadFile("../../packaging/man/virtlvm.toml.5")
 	require.NoError(t, err)
+	page, err := os.ReadFile("../../docs/reference/configuration.md")
+	require.NoError(t, err)
 	for _, s := range settings {
 		name := s.section + "." + s.key
+		assert.Contains(t, string(page), "| `"+name+"` |")
 		assert.True(t, found[name], "%s is missing in the example file", name)
 		assert.Contains(t, string(man), fmt.Sprintf(".B %s\n", s.key), "%s is missing in virtlvm.toml(5)", name)
 	}
@@ -332,8 +335,8 @@ func TestEditorArtifacts(t *testing.T) {
 
 	for text, want := range map[string]string{
 		"\uFEFF[log]\nother = 1":     "f:2: unknown key",
-		"\xff\xfe[\x00l\x00":         "UTF-16",
-		"[log]\rlevel = 'info'\r":    "carriage return only",
+		"\xff\xfe[\x00l":             "UTF-16",
+		"[\x00l\x00":                 "NUL bytes",
 		"[log]\nlevel =\u00a0'info'": "f:2: unexpected character U+00A0",
 		"[log]\nlevel = “info”":      "f:2: unexpected character U+201C",
 		"[peers]\nparallel = '4'":    "without quotes",

@@ -50,6 +50,7 @@ func (l lineIndex) key(p *unstable.Parser, prefix string, node *unstable.Node) s
 
 func (l lineIndex) keyValue(p *unstable.Parser, prefix string, node *unstable.Node) {
 	path := l.key(p, prefix, node)
+	l[elementPath(path, 0)] = l[path] // a single value can stand for a list
 	value := node.Value()
 	switch value.Kind {
 	case unstable.InlineTable:

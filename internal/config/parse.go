@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"maps"
+	"regexp"
 	"slices"
 	"strings"
 	"unicode/utf8"
@@ -15,7 +16,10 @@ import (
 // Parse parses a configuration; name identifies it in messages. The error is an *Error with all
 // problems, or with only the first syntax error.
 func Parse(name string, data []byte) (*Config, error) {
-	data = bytes.TrimPrefix(data, []byte("\uFEFF")) // the byte order mark of Windows editors
+	data, err := decodeText(data)
+	if err != nil {
+		return nil, newError([]Problem{{File: name, Line: 1, Message: err.Error()}})
+	}
 	doc := map[string]any{}
 	if err := toml.Unmarshal(data, &doc); err != nil {
 		return nil, newError([]Problem{syntaxProblem(name, data, err)})
@@ -90,36 +94,43 @@ func (p *parser) conflicts() {
 	p.claimConflicts()
 }
 
+// bareValue matches an assignment of unquoted words and captures them.
+var bareValue = regexp.MustCompile(`^\s*[\w.-]+\s*=\s*([\w/][\w/.-]*(?: \w+)*)`)
+
 // syntaxProblem turns an error of the TOML library into a problem with a line.
 func syntaxProblem(name string, data []byte, err error) Problem {
 	p := Problem{File: name, Line: 1, Message: strings.TrimPrefix(err.Error(), "toml: ")}
 	var decode *toml.DecodeError
-	switch {
-	case bytes.HasPrefix(data, []byte("\xff\xfe")), bytes.HasPrefix(data, []byte("\xfe\xff")):
-		p.Message = "the file starts with a UTF-16 byte order mark; save it as UTF-8"
-	case bytes.ContainsRune(data, '\r') && !bytes.ContainsRune(data, '\n'):
-		p.Message = "lines end with a carriage return only; save the file with LF or CRLF line endings"
-	case errors.As(err, &decode):
+	if errors.As(err, &decode) {
 		var column int
 		p.Line, column = decode.Position()
 		// The library would name the first byte of the character.
 		if c := runeAt(data, p.Line, column); c >= utf8.RuneSelf && c != utf8.RuneError {
 			p.Message = fmt.Sprintf("unexpected character %#U; replace no-break spaces and typographic quotes with their ASCII forms", c)
+		} else if m := bareValue.FindSubmatch(lineAt(data, p.Line)); m != nil && toml.Unmarshal(m[0], new(any)) != nil {
+			p.Message = fmt.Sprintf("invalid value %s; strings and durations must be quoted, and booleans are true or false", m[1])
 		}
-	case !utf8.Valid(data):
-		p.Message = "the file is not valid UTF-8"
+	}
+	if !utf8.Valid(data) {
+		p.Message = "the file is not valid UTF-8; convert it with iconv"
 	}
 	// The message can quote the document, but must remain one line.
 	p.Message = strings.Join(strings.Fields(p.Message), " ")
 	return p
 }
 
+// lineAt returns a line, counted from 1.
+func lineAt(data []byte, line int) (text []byte) {
+	for range line {
+		text, data, _ = bytes.Cut(data, []byte("\n"))
+	}
+	return text
+}
+
 // runeAt returns the character at a line and byte column, both counted from 1.
 func runeAt(data []byte, line, column int) rune {
-	for range line - 1 {
-		_, data, _ = bytes.Cut(data, []byte("\n"))
-	}
-	c, _ := utf8.DecodeRune(data[min(max(column-1, 0), len(data)):])
+	text := lineAt(data, line)
+	c, _ := utf8.DecodeRune(text[min(max(column-1, 0), len(text)):])
 	return c
 }
 

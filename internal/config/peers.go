@@ -8,6 +8,7 @@ import (
 	"slices"
 
 	"virtlvm/internal/api"
+	"virtlvm/internal/cli/parse"
 )
 
 func setDiscover(c *Config, value any) error {
@@ -43,10 +44,10 @@ func setHosts(c *Config, value any) error {
 		url, ok := table[name].(string)
 		err := api.CheckHostName(name)
 		if err == nil && !ok {
-			err = errors.New(form)
+			err = errors.New(form + "; quote a name that contains dots")
 		}
 		if err == nil {
-			_, err = api.ParseTarget(url)
+			url, err = peerAddress(url)
 		}
 		if err != nil {
 			return &elementError{"." + name, err}
@@ -55,6 +56,21 @@ func setHosts(c *Config, value any) error {
 	}
 	c.Peers.Hosts = hosts
 	return nil
+}
+
+// peerAddress converts any spelling of a host's address to one that api.ParseTarget accepts.
+func peerAddress(s string) (string, error) {
+	if _, err := api.ParseTarget(s); err == nil {
+		return s, nil
+	}
+	ref, err := parse.Host(s)
+	if err != nil {
+		return "", err
+	}
+	if ref.ID != 0 || ref.Target == (api.Target{Host: parse.Localhost}) {
+		return "", fmt.Errorf("%q is not the address of another host", s)
+	}
+	return ref.String(), nil
 }
 
 // plain matches paths that are safe in ssh options, where spaces, quotes, %, $ and ~ are special.

@@ -9,6 +9,8 @@ import (
 	"slices"
 	"strings"
 	"time"
+
+	"virtlvm/internal/cli/parse"
 )
 
 // setting defines a key and how its value is stored in a Config.
@@ -19,8 +21,8 @@ type setting struct {
 
 // settings lists all keys. The default file, virtlvm.toml(5) and the reference page must match it.
 var settings = []setting{
-	{"scope", "volume_groups", list(func(c *Config) *[]string { return &c.Scope.VolumeGroups }, vgName)},
-	{"scope", "exclude", list(func(c *Config) *[]string { return &c.Scope.Exclude }, vgName)},
+	{"scope", "volume_groups", vgList(func(c *Config) *[]string { return &c.Scope.VolumeGroups }, vgName)},
+	{"scope", "exclude", vgList(func(c *Config) *[]string { return &c.Scope.Exclude }, vgName)},
 	{"hook", "deadline", duration(func(c *Config) *time.Duration { return &c.Hook.Deadline }, time.Second, 10*time.Minute)},
 	{"hook", "max_wait", duration(func(c *Config) *time.Duration { return &c.Hook.MaxWait }, time.Second, time.Hour)},
 	{"lvm", "timeout", duration(func(c *Config) *time.Duration { return &c.LVM.Timeout }, time.Second, 10*time.Minute)},
@@ -38,7 +40,7 @@ var settings = []setting{
 	{"peers", "parallel", setParallel},
 	{"peers", "fence_status", text(func(c *Config) *string { return &c.Peers.FenceStatus }, absoluteOrEmpty)},
 	{"migration", "leftover", setLeftover},
-	{"volumes", "zero_on_delete", list(func(c *Config) *[]string { return &c.Volumes.ZeroOnDelete }, vgNameOrAll)},
+	{"volumes", "zero_on_delete", vgList(func(c *Config) *[]string { return &c.Volumes.ZeroOnDelete }, vgNameOrAll)},
 	{"volumes", "snapshot_dirs", list(func(c *Config) *[]string { return &c.Volumes.SnapshotDirs }, absolute)},
 	{"metrics", "textfile", text(func(c *Config) *string { return &c.Metrics.Textfile }, promFile)},
 	{"paths", "state_dir", text(func(c *Config) *string { return &c.Paths.StateDir }, absolute)},
@@ -80,19 +82,37 @@ func text(field func(*Config) *string, check func(string) error) func(*Config, a
 	}
 }
 
+// vgList is a list whose entries may also be written as /dev/VG.
+func vgList(field func(*Config) *[]string, check func(string) error) func(*Config, any) error {
+	return parsedList(field, func(s string) (string, error) {
+		if name, err := parse.VG(s); err == nil {
+			s = name
+		}
+		return s, check(s)
+	})
+}
+
 func list(field func(*Config) *[]string, check func(string) error) func(*Config, any) error {
+	return parsedList(field, func(s string) (string, error) { return s, check(s) })
+}
+
+var errNotList = errors.New(`must be a list of strings such as ["a", "b"]`)
+
+// parsedList stores the canonical form of each entry. A single string is a list of one.
+func parsedList(field func(*Config) *[]string, canonical func(string) (string, error)) func(*Config, any) error {
 	return func(c *Config, value any) error {
 		items, ok := value.([]any)
 		if !ok {
-			return errors.New(`must be a list of strings such as ["a", "b"]`)
+			items = []any{value}
 		}
 		out := make([]string, 0, len(items))
 		for i, item := range items {
 			s, ok := item.(string)
 			if !ok {
-				return element(i, errors.New(`must be a list of strings such as ["a", "b"]`))
+				return element(i, errNotList)
 			}
-			if err := check(s); err != nil {
+			s, err := canonical(s)
+			if err != nil {
 				return element(i, err)
 			}
 			if slices.Contains(out, s) {
@@ -107,13 +127,19 @@ func list(field func(*Config) *[]string, check func(string) error) func(*Config,
 
 func duration(field func(*Config) *time.Duration, low, high time.Duration) func(*Config, any) error {
 	return func(c *Config, value any) error {
-		s, ok := value.(string)
-		if !ok {
+		switch value.(type) {
+		case string, int64, float64:
+		default:
 			return errors.New(`must be a duration in quotes such as "90s" or "1h30m"`)
 		}
-		d, err := time.ParseDuration(s)
+		s := strings.TrimSpace(fmt.Sprint(value))
+		d, err := parse.Duration(s)
 		if err != nil {
-			return fmt.Errorf(`%q is not a duration; write one such as "90s" or "1h30m"`, s)
+			return err
+		}
+		// For a long period, a bare number more likely means hours or days than seconds.
+		if low >= time.Hour && strings.Trim(s, "0123456789.,") == "" {
+			return fmt.Errorf(`%s is ambiguous; specify a unit, as in "30d"`, s)
 		}
 		if d < low || d > high {
 			return fmt.Errorf("%s is out of range (%s to %s)", s, Short(low), Short(high))
@@ -123,12 +149,17 @@ func duration(field func(*Config) *time.Duration, low, high time.Duration) func(
 	}
 }
 
+// keyword normalizes an enumerated value. It returns "" for anything but a string.
+func keyword(value any) string {
+	s, _ := value.(string)
+	return strings.ToLower(strings.TrimSpace(s))
+}
+
 func setLevel(c *Config, value any) error {
 	levels := map[string]slog.Level{
-		"debug": slog.LevelDebug, "info": slog.LevelInfo, "warn": slog.LevelWarn, "error": slog.LevelError,
+		"debug": slog.LevelDebug, "info": slog.LevelInfo, "warn": slog.LevelWarn, "warning": slog.LevelWarn, "error": slog.LevelError,
 	}
-	s, _ := value.(string)
-	level, ok := levels[s]
+	level, ok := levels[keyword(value)]
 	if !ok {
 		return errors.New(`must be "debug", "info", "warn" or "error"`)
 	}
@@ -137,7 +168,7 @@ func setLevel(c *Config, value any) error {
 }
 
 func setRelease(c *Config, value any) error {
-	switch value {
+	switch keyword(value) {
 	case "deactivate":
 		c.Locks.Retain = false
 	case "retain":
@@ -150,7 +181,7 @@ func setRelease(c *Config, value any) error {
 
 // setLeftover parses the policy for stale source domains.
 func setLeftover(c *Config, value any) error {
-	switch value {
+	switch keyword(value) {
 	case "report":
 		c.Migration.Isolate = false
 	case "isolate":

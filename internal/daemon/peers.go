@@ -1,18 +1,19 @@
 package daemon
 
 import (
-	"bufio"
 	"context"
 	"errors"
 	"fmt"
 	"maps"
 	"net/http"
 	"os"
+	"path/filepath"
 	"slices"
 	"strings"
 	"time"
 
 	"virtlvm/internal/api"
+	"virtlvm/internal/check"
 	"virtlvm/internal/peer"
 )
 
@@ -32,20 +33,9 @@ func hostName() (string, error) {
 	return os.Hostname()
 }
 
-// ourHostName reads our_host_name from a sanlock.conf; "" where it is not set.
+// ourHostName returns our_host_name from a sanlock.conf, or "" if it is not set.
 func ourHostName(path string) string {
-	f, err := os.Open(path)
-	if err != nil {
-		return ""
-	}
-	defer func() { _ = f.Close() }()
-	for lines := bufio.NewScanner(f); lines.Scan(); {
-		key, value, ok := strings.Cut(lines.Text(), "=")
-		if ok && strings.TrimSpace(key) == "our_host_name" {
-			return strings.TrimSpace(value)
-		}
-	}
-	return ""
+	return check.SanlockSettings(os.DirFS(filepath.Dir(path)), filepath.Base(path))["our_host_name"]
 }
 
 // newPeers creates the peer client without opening connections.

@@ -168,6 +168,9 @@ func TestAlone(t *testing.T) {
 func TestOurHostName(t *testing.T) {
 	for name, tt := range map[string]struct{ conf, want string }{
 		"set":       {"# our_host_name = kvm-z\nio_timeout = 10\n our_host_name=kvm-a \n", "kvm-a"},
+		"Windows":   {"\uFEFFour_host_name = kvm-a\r\n", "kvm-a"},
+		"annotated": {"our_host_name = \"kvm-a\" # rack 2\n", "kvm-a"},
+		"repeated":  {"our_host_name = old\nour_host_name = kvm-a\n", "kvm-a"},
 		"spaced":    {"our_host_name = kvm-a\n", "kvm-a"},
 		"commented": {"#our_host_name = kvm-a\n", ""},
 		"not set":   {"io_timeout = 10\n", ""},

@@ -43,7 +43,7 @@ func TestStopWithTheHost(t *testing.T) {
 			d.commands = d.newCommands()
 			d.looked = make(chan struct{}) // a command that does not end
 			require.NoError(t, d.stop(func() {}, time.Millisecond))
-			assert.Equal(t, tt.down, bytes.Contains(log.Bytes(), []byte("the host goes down")), "%s", log.String())
+			assert.Equal(t, tt.down, bytes.Contains(log.Bytes(), []byte("host is shutting down")), "%s", log.String())
 		})
 	}
 }

@@ -88,7 +88,7 @@ func makeKey(ctx context.Context, r run.Runner, file, comment string) (bool, err
 func publicKey(ctx context.Context, r run.Runner, file string) (string, error) {
 	res, err := r.Run(ctx, run.Cmd{Name: "ssh-keygen", Args: []string{"-y", "-P", "", "-f", file}})
 	if err != nil {
-		return "", keygen("cannot read the key "+file+" (it must have no passphrase)", err)
+		return "", keygen("cannot read the key "+file+" (it must have no passphrase"+encodingHint(file)+")", err)
 	}
 	key, err := parsePublic(string(res.Stdout))
 	if err != nil {
@@ -99,7 +99,7 @@ func publicKey(ctx context.Context, r run.Runner, file string) (string, error) {
 
 // parsePublic returns the type and key from a line in OpenSSH format (sshd(8)), dropping the comment.
 func parsePublic(line string) (string, error) {
-	f := strings.Fields(line)
+	f := strings.Fields(strings.TrimPrefix(line, "\uFEFF"))
 	if len(f) < 2 || strings.Contains(strings.TrimSpace(line), "\n") {
 		return "", errors.New("expected exactly one public key")
 	}

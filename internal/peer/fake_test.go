@@ -211,9 +211,9 @@ func TestNamesThatCannotBePeers(t *testing.T) {
 		kind api.Kind
 		text string
 	}{
-		"-oProxyCommand=id": {api.KindBadRequest, `"-oProxyCommand=id" is not a name of a host`},
-		"kvm-b\n-l":         {api.KindBadRequest, "is not a name of a host"},
-		"":                  {api.KindBadRequest, "is not a name of a host"},
+		"-oProxyCommand=id": {api.KindBadRequest, `"-oProxyCommand=id" is not a valid host name`},
+		"kvm-b\n-l":         {api.KindBadRequest, "is not a valid host name"},
+		"":                  {api.KindBadRequest, "is not a valid host name"},
 		"kvm-a":             {api.KindBadRequest, "it is this host"},
 		"bad":               {api.KindBadRequest, "correct peers.hosts"},
 	} {

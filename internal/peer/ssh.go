@@ -74,9 +74,11 @@ func (w where) fix(e *relay.DialError) string {
 	address := strings.TrimPrefix(w.target.String(), "ssh://")
 	switch e.Failure {
 	case relay.HostKeyUnknown:
-		return fmt.Sprintf("run 'virtlvm peer authorize' on %s and add its host key to %s on this host", w.name, filepath.Join(w.sshDir, hostsFile))
+		return fmt.Sprintf("run 'virtlvm peer authorize' on %s and add its host key to %s on this host", w.name, filepath.Join(w.sshDir, hostsFile)) +
+			encodingHint(filepath.Join(w.sshDir, hostsFile))
 	case relay.PermissionDenied:
-		return fmt.Sprintf("run 'virtlvm peer authorize' on this host and add the key to the authorized_keys of %s", address)
+		return fmt.Sprintf("run 'virtlvm peer authorize' on this host and add the key to the authorized_keys of %s", address) +
+			encodingHint(filepath.Join(w.sshDir, keyFile))
 	case relay.KeyUnprotected:
 		return "run 'chmod 600 " + filepath.Join(w.sshDir, keyFile) + "'"
 	case relay.NameUnknown:

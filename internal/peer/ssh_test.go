@@ -77,7 +77,7 @@ func TestEachFailureOfSSHNamesTheFix(t *testing.T) {
 		"host key unknown, not asked": "cannot reach kvm-b: unknown SSH host key; run 'virtlvm peer authorize' on kvm-b and add its host key to " + dir + "/known_hosts on this host",
 		"host key changed":            "cannot reach kvm-b: the SSH host key does not match /etc/virtlvm/ssh/known_hosts:1; if the host was reinstalled, replace the old key; otherwise the connection may be intercepted",
 		"permission denied":           "cannot reach kvm-b: SSH public key authentication failed; run 'virtlvm peer authorize' on this host and add the key to the authorized_keys of root@kvm-b",
-		"key unprotected":             "cannot reach kvm-b: ssh ignores the private key because other users can read it; run 'chmod 600 " + dir + "/id_ed25519`",
+		"key unprotected":             "cannot reach kvm-b: ssh ignores the private key because other users can read it; run 'chmod 600 " + dir + "/id_ed25519'",
 		"name unknown":                "cannot reach kvm-b: cannot resolve the host name; add the name to DNS or /etc/hosts, or set its address in peers.hosts in virtlvm.toml",
 		"connection refused":          "cannot reach kvm-b: SSH connection refused; start sshd on that host, or set its port in peers.hosts in virtlvm.toml",
 		"no route":                    "cannot reach kvm-b: no route to host; check that the host and the network are up",

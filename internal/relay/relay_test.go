@@ -191,7 +191,7 @@ func TestRunWithoutDaemon(t *testing.T) {
 	}{
 		{"no socket", Options{Socket: none}, api.KindUnreachable, "virtlvmd is not running: cannot find " + none},
 		{"nobody listens", Options{Socket: dead}, api.KindUnreachable, "virtlvmd is not running: connection refused on " + dead},
-		{"bad name", Options{Socket: none, Peer: "a\nGET /"}, api.KindBadRequest, `"a\nGET /" is not a name of a host`},
+		{"bad name", Options{Socket: none, Peer: "a\nGET /"}, api.KindBadRequest, `"a\nGET /" is not a valid host name`},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
 			var out bytes.Buffer

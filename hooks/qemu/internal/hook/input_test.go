@@ -342,3 +342,12 @@ func TestMaxWaitSetting(t *testing.T) {
 		assert.Equal(t, want, maxWait, text)
 	}
 }
+
+func TestSettingsWithByteOrderMark(t *testing.T) {
+	data, err := json.Marshal(api.HookSettings{DeadlineSeconds: 7})
+	require.NoError(t, err)
+	path := filepath.Join(t.TempDir(), "hook.json")
+	require.NoError(t, os.WriteFile(path, []byte("\uFEFF"+string(data)+"\r\n"), 0o600))
+	deadline, _ := timeouts(path)
+	assert.Equal(t, 7*time.Second, deadline)
+}

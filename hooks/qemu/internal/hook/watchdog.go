@@ -1,6 +1,7 @@
 package hook
 
 import (
+	"bytes"
 	"encoding/json"
 	"sync"
 	"sync/atomic"
@@ -50,7 +51,7 @@ func (w *watchdog) stop() {
 // timeouts reads api.HookSettings, using the defaults for whatever is missing or invalid.
 func timeouts(path string) (deadline, maxWait time.Duration) {
 	var s api.HookSettings
-	if data, err := readFile(path); err != nil || json.Unmarshal(data, &s) != nil {
+	if data, err := readFile(path); err != nil || json.Unmarshal(bytes.TrimPrefix(data, []byte("\uFEFF")), &s) != nil {
 		s = api.HookSettings{}
 	}
 	duration := func(seconds, otherwise int) time.Duration {
