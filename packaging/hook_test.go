@@ -110,8 +110,7 @@ func TestHookOfTheSameNameInQemuD(t *testing.T) {
 	assert.Equal(t, map[string]string{"qemu": "theirs", "qemu.d/50-virtlvm": "theirs"}, h.hooks())
 }
 
-// A rename takes a running hook's file away from nobody, and the time that stays tells
-// since when libvirt can have known that there is a hook.
+// The rename does not disturb a running hook, and the preserved mtime records the first installation.
 func TestHookIsReplacedByRenameAndKeepsItsTime(t *testing.T) {
 	h := newHost(t)
 	h.write(mainHook, oldHook(t), 0o755)

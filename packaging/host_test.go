@@ -31,8 +31,8 @@ var hookBinary = sync.OnceValues(func() ([]byte, error) {
 	return os.ReadFile(dir + "/qemu")
 })
 
-// standIn is every program of the host that the scripts run, but for plain tools: it notes how it
-// was called, whether the hook was visible then, and answers from files of the root.
+// standIn replaces the system programs that the scripts run. It records its arguments and whether the
+// hook was installed, and responds from files in the root.
 const standIn = `#!/bin/sh
 visible=no-hook
 [ ! -e "$ROOT/etc/libvirt/hooks/qemu" ] && [ ! -e "$ROOT/etc/libvirt/hooks/qemu.d/50-virtlvm" ] || visible=hook
@@ -50,7 +50,7 @@ case "$name $*" in
 esac
 `
 
-// host is a scratch root in which the package's files lie already.
+// host is a scratch root with the package already unpacked.
 type host struct {
 	t    *testing.T
 	root string
@@ -68,7 +68,7 @@ const (
 func newHost(t *testing.T) *host {
 	t.Helper()
 	h := &host{t: t, root: t.TempDir(), bin: t.TempDir(), tmp: t.TempDir()}
-	// In memory where that can be had: the hook waits for the disk when it keeps an event.
+	// Prefer tmpfs, because the hook syncs each spooled event.
 	if dir, err := os.MkdirTemp("/dev/shm", "virtlvm-packaging"); err == nil {
 		h.tmp = dir
 		t.Cleanup(func() { _ = os.RemoveAll(dir) })
@@ -143,8 +143,7 @@ func (h *host) must(script string, args ...string) string {
 	return out
 }
 
-// calls are the stand-ins' notes since the last time, and that none was of libvirt but to
-// ask.
+// calls returns the calls recorded since the last time, and asserts that libvirt was only queried.
 func (h *host) calls() []string {
 	h.t.Helper()
 	data, err := os.ReadFile(h.path("calls"))
@@ -159,7 +158,7 @@ func (h *host) calls() []string {
 	return lines
 }
 
-// hooks is what libvirt finds in its folder: names with "ours", "->" and the like.
+// hooks describes the entries of the hook directory, with markers such as "ours" and "->".
 func (h *host) hooks() map[string]string {
 	h.t.Helper()
 	found := map[string]string{}

@@ -141,8 +141,8 @@ func TestWithoutSystemd(t *testing.T) {
 	}
 }
 
-// After a downgrade the daemon refuses the newer database. The package is configured all
-// the same, and says what to do.
+// After a downgrade the daemon rejects the newer database. The package is still configured and prints a
+// remedy.
 func TestDaemonThatDoesNotStart(t *testing.T) {
 	for name, m := range managers() {
 		t.Run(name, func(t *testing.T) {
@@ -244,7 +244,7 @@ func TestNotesOnReload(t *testing.T) {
 	}
 }
 
-// Where somebody else's hook was there, libvirt looks into qemu.d at each call.
+// If another hook already existed, libvirt scans qemu.d on each call.
 func TestNotesOnReloadBesideAnotherHook(t *testing.T) {
 	h := newHost(t)
 	h.write("active", "virtlvmd.service\nlibvirtd.service\n", 0o644)
@@ -297,7 +297,7 @@ func TestNotesOnSELinux(t *testing.T) {
 	assert.Empty(t, h.must("notes.sh", h.root))
 }
 
-// What is listed in several places is the same in all of them.
+// Lists that appear in several files must match.
 func TestEveryUnitIsPackaged(t *testing.T) {
 	read := func(name string) string {
 		data, err := os.ReadFile(name)
@@ -344,8 +344,8 @@ func TestNamedPagesAreInstalled(t *testing.T) {
 	}
 }
 
-// What the daemon gives up while the host goes down needs the lock manager and the way to the
-// storage, and the guests and libvirt must have ended: units stop in the opposite order.
+// Units stop in reverse order. The daemon must stop after the guests and libvirt, and before the lock
+// manager and storage that it needs to release volumes.
 func TestOrderOfUnits(t *testing.T) {
 	of := func(key, file string) []string {
 		data, err := os.ReadFile(file)
@@ -366,7 +366,7 @@ func TestOrderOfUnits(t *testing.T) {
 	}
 }
 
-// A package manager leaves a host as it is where the version is the same, without a tag, too.
+// Package managers skip an identical version, so untagged commits need distinct versions too.
 func TestEachCommitHasItsVersion(t *testing.T) {
 	makefile, err := filepath.Abs("../Makefile")
 	require.NoError(t, err)

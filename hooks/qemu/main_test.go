@@ -23,7 +23,7 @@ import (
 	"virtlvm/internal/spool"
 )
 
-// maxSize is what the installed hook may weigh, in bytes.
+// maxSize limits the installed hook, in bytes.
 const maxSize = 8 << 20
 
 // build makes the hook as it is installed.
@@ -37,13 +37,12 @@ func build(t *testing.T) string {
 	return path
 }
 
-// place is a folder with everything the hook looks at.
+// place is a directory with all files that the hook uses.
 type place struct {
 	hook, dir string
 }
 
-// command runs the hook with the few variables that libvirt passes, and those that move
-// its places.
+// command runs the hook with libvirt's minimal environment and the path overrides.
 func (p place) command(args ...string) *exec.Cmd {
 	cmd := exec.Command(p.hook, args...)
 	cmd.Env = []string{
@@ -214,7 +213,7 @@ func TestInstalledHook(t *testing.T) {
 		}
 	})
 
-	// libvirt has died: nobody reads what we say, yet the exit code stays what it is.
+	// If libvirt has died and the pipes are closed, the exit code is unchanged.
 	t.Run("closed outputs", func(t *testing.T) {
 		for op, want := range map[string]int{"prepare": 1, "release": 0} {
 			p := place{hook, t.TempDir()}
@@ -246,7 +245,7 @@ func TestInstalledHook(t *testing.T) {
 		assert.Equal(t, 10<<20, <-got)
 	})
 
-	// All guests of a host end at once: a queue that is full is waited for.
+	// When all guests stop at once, hooks wait for space in the backlog.
 	t.Run("short queue", func(t *testing.T) {
 		p := place{hook, t.TempDir()}
 		l := listen(t, filepath.Join(p.dir, "s"), 0)

@@ -158,7 +158,7 @@ func TestNeverTwiceEvenIfTheUnitIsForgotten(t *testing.T) {
 	assert.Equal(t, "x\n", string(text))
 }
 
-// bare is a look without times.
+// bare returns a report without timestamps.
 func (b *bench) bare() backend.Report {
 	b.t.Helper()
 	r := b.look()
@@ -209,8 +209,7 @@ func TestStopReachesTheNextStep(t *testing.T) {
 	}
 }
 
-// Asked to end before its first step, while what it has written goes to a slow disk: no step begins, and that is
-// on record.
+// A job that is stopped during a slow sync before its first step runs no step and records that.
 func TestStopBeforeTheFirstStep(t *testing.T) {
 	b := newBench(t)
 	dir := t.TempDir()
@@ -226,7 +225,7 @@ func TestStopBeforeTheFirstStep(t *testing.T) {
 	assert.NoFileExists(t, ran)
 }
 
-// Asked to end when it is done, while its record goes to a slow disk: the record is written.
+// A job that is stopped during a slow sync of its exit record still writes the record.
 func TestStopAfterTheLastStep(t *testing.T) {
 	b := newBench(t)
 	up, gate := filepath.Join(t.TempDir(), "up"), filepath.Join(t.TempDir(), "gate")
@@ -321,7 +320,7 @@ func TestGone(t *testing.T) {
 	}
 }
 
-// What ended before the reboot has its record all the same.
+// A job that finished before the reboot keeps its record.
 func TestTheRecordSurvivesAReboot(t *testing.T) {
 	b := newBench(t)
 	b.start([]string{"true"})
@@ -340,7 +339,7 @@ func TestStartedAnewAfterARebootBeforeItBegan(t *testing.T) {
 	assert.True(t, b.end().OK())
 }
 
-// An unreachable systemd is no answer, and a record is one without it.
+// An unreachable systemd is an error unless the job has an exit record.
 func TestNoBus(t *testing.T) {
 	b := newBench(t)
 	b.program("wait", "sleep 0.05")
@@ -425,7 +424,7 @@ func TestHalfMadeDirectory(t *testing.T) {
 	assert.True(t, b.end().OK())
 }
 
-// What systemd starts late does nothing any more.
+// A revoked job does nothing if systemd starts it late.
 func TestRevoke(t *testing.T) {
 	b := newBench(t)
 	b.o.Units = broken{}
@@ -453,7 +452,7 @@ func TestRevoke(t *testing.T) {
 	assert.True(t, begun)
 }
 
-// before is a service manager with something that happens before it starts a unit.
+// before is a service manager that runs a callback before starting a unit.
 type before struct {
 	backend.Units
 	do func()
@@ -464,8 +463,7 @@ func (b before) Start(ctx context.Context, u backend.Unit) error {
 	return b.Units.Start(ctx, u)
 }
 
-// That a step has begun must be told: where the disk is full it does not begin, or what it has
-// written would be taken for untouched.
+// A step must not start if it cannot be recorded, or its target would later be considered unmodified.
 func TestNoStepWithoutItsRecord(t *testing.T) {
 	b := newBench(t)
 	ran := filepath.Join(t.TempDir(), "ran")
@@ -475,7 +473,7 @@ func TestNoStepWithoutItsRecord(t *testing.T) {
 		require.NoError(t, err)
 		assert.Positive(t, info.Size(), "it has its place on the disk before")
 		require.NoError(t, os.Remove(b.file("step")))
-		require.NoError(t, os.Mkdir(b.file("step"), 0o700)) // stands for a disk that takes nothing
+		require.NoError(t, os.Mkdir(b.file("step"), 0o700)) // simulates a full disk
 	}}
 	b.start([]string{"note"})
 	r := b.end()
@@ -485,7 +483,7 @@ func TestNoStepWithoutItsRecord(t *testing.T) {
 	assert.NoFileExists(t, ran)
 }
 
-// The exit record takes the place that was made for it before: a disk that is full has no other.
+// The exit record uses its preallocated file, so that it fits on a full disk.
 func TestTheRecordHasItsPlace(t *testing.T) {
 	b := newBench(t)
 	var made int64
@@ -501,7 +499,7 @@ func TestTheRecordHasItsPlace(t *testing.T) {
 	assert.Equal(t, made, info.Size(), "it was not cut off and written anew")
 }
 
-// Whoever looks at a job holds its lock for a moment, shared. The job waits for that.
+// Look briefly holds a shared lock, for which the job must wait.
 func TestBeginsWhileSomebodyLooks(t *testing.T) {
 	b := newBench(t)
 	b.o.Units = before{b.units, func() {

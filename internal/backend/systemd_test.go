@@ -16,8 +16,8 @@ import (
 	"virtlvm/internal/backend"
 )
 
-// The tests below need a systemd: its own socket, such as /run/systemd/private, is given in
-// VIRTLVM_TEST_SYSTEMD. test/systemd/run.sh makes one that is nobody else's.
+// These tests need a systemd private socket, such as /run/systemd/private, in VIRTLVM_TEST_SYSTEMD.
+// test/systemd/run.sh starts an isolated instance.
 func newSystemdBench(t *testing.T) *bench {
 	t.Helper()
 	socket := os.Getenv("VIRTLVM_TEST_SYSTEMD")
@@ -61,7 +61,7 @@ func TestSystemdKeepsTheExitRecord(t *testing.T) {
 			r := b.end()
 			assert.Equal(t, tt.code, r.Code)
 			require.Eventually(t, func() bool { return !b.unit().Running }, 10*time.Second, 5*time.Millisecond)
-			// Without its record, systemd tells.
+			// Without an exit record, the status comes from systemd.
 			require.NoError(t, os.Remove(b.file("end")))
 			r = b.look()
 			assert.Equal(t, backend.Exited, r.State)

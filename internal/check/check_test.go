@@ -19,13 +19,13 @@ import (
 
 var errBroken = errors.New("broken\nin two lines")
 
-// row spoils a good host and says what one check finds.
+// row injects a fault into a healthy host and gives the expected result of one check.
 type row struct {
 	id, name string
 	spoil    func(*Facts)
 	state    string
-	detail   string // a part of it
-	fix      string // a part of it
+	detail   string // expected substring
+	fix      string // expected substring
 }
 
 func rows() []row {
@@ -250,7 +250,7 @@ func TestGoodHostPasses(t *testing.T) {
 	}
 }
 
-// A host without lvmlockd and sanlock that claims all it has is right, too.
+// A host that uses only claims passes without lvmlockd and sanlock.
 func TestHostWithoutLocksPasses(t *testing.T) {
 	f := good()
 	lockless(f)
@@ -276,7 +276,7 @@ func TestJudgements(t *testing.T) {
 			if r.State != api.CheckFail && r.State != api.CheckWarn {
 				assert.Empty(t, r.Fix)
 			}
-			// No check may panic on what spoils another one.
+			// No check may panic on another check's fault.
 			assert.NotPanics(t, func() { Run(f) })
 		})
 		if seen[tt.id] == nil {
@@ -290,7 +290,7 @@ func TestJudgements(t *testing.T) {
 	}
 }
 
-// Facts of which nothing could be found out: no line may be a PASS that depends on them.
+// No check may pass if the facts that it needs are unavailable.
 func TestNothingKnown(t *testing.T) {
 	f := &Facts{Alone: true}
 	f.LVMVersion.Err, f.LVMConfig.Err, f.VGs.Err, f.Known.Err, f.PVs.Err, f.Devices.Err, f.Open.Err = errBroken, errBroken, errBroken, errBroken, errBroken, errBroken, errBroken
@@ -298,7 +298,7 @@ func TestNothingKnown(t *testing.T) {
 	f.Hook.Err, f.AppArmor.Err, f.Pools.Err, f.Running.Err, f.Peers.Err, f.Damage.Err = errBroken, errBroken, errBroken, errBroken, errBroken, errBroken
 	f.Config, f.Sockets, f.Spaces = errBroken, []Socket{{Bad: "x"}}, []Space{{Err: errBroken}}
 	f.Unreadable, f.Spool = []string{"x"}, api.SpoolSummary{Waiting: 1}
-	// What was read from files and the engine, and found to be nothing.
+	// These checks read files or the engine and found nothing.
 	known := map[string]bool{"lvm.tools": true, "virtlvm.break_glass": true}
 	for _, r := range Run(f) {
 		if !known[r.ID] {
@@ -330,7 +330,7 @@ func TestRepairs(t *testing.T) {
 		argv  string // "" for none
 	}{
 		"autoactivation": {func(f *Facts) { f.san().VG.Autoactivation = true }, "lvm.autoactivation:vg_san", "vgchange --setautoactivation n vg_san"},
-		// Two hosts that are told so at once would write the metadata at once.
+		// Two hosts running this repair could write the metadata concurrently.
 		"autoactivation, claimed":     {func(f *Facts) { claims(f); f.old().VG.Autoactivation = true }, "lvm.autoactivation:vg_old", ""},
 		"autoactivation, not started": {func(f *Facts) { f.san().VG.Autoactivation, f.san().Started = true, false }, "lvm.autoactivation:vg_san", ""},
 		"lockspace":                   {func(f *Facts) { f.san().Started = false }, "lvm.lockspaces:vg_san", "vgchange --lockstart vg_san"},
@@ -379,7 +379,7 @@ func TestCompare(t *testing.T) {
 	assert.Equal(t, "broken in two lines", reports[3].Results[0].Detail)
 }
 
-// docs/reference/check.md lists every line, made of the checks' own words.
+// docs/reference/check.md is generated from the check definitions.
 func TestDocs(t *testing.T) {
 	const path = "../../docs/reference/check.md"
 	want := docs()

@@ -38,7 +38,7 @@ func TestGatherDefinitions(t *testing.T) {
 	require.Len(t, f.Unreadable, 1)
 	assert.Contains(t, f.Unreadable[0], "/etc/libvirt/qemu/broken.xml: cannot read")
 
-	// One that runs without a definition counts as well, one with both once.
+	// Transient guests are included, and running persistent guests appear once.
 	status := read(t, captures+"status/libvirt-11.3-vm1-running.xml")
 	for _, uuid := range []string{"a", "b"} {
 		h.f.Running.Value.ByUUID[uuid] = guests.Guest{Name: "vm1", Alive: guests.Alive, XML: status}

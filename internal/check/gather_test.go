@@ -26,7 +26,7 @@ import (
 	"virtlvm/internal/run/runtest"
 )
 
-// host is a scripted host: what a Checker looks at, answered with facts of good().
+// host implements Sources with the facts from good().
 type host struct {
 	Sources
 	f              *Facts // what LVM, sanlock and the engine answer
@@ -213,7 +213,7 @@ func TestGather(t *testing.T) {
 	assert.Equal(t, "has mode 0660, not 0666", f.Sockets[1].Bad)
 	assert.Empty(t, f.Sockets[0].Bad)
 
-	// A lockspace that is not started is looked at on the disk.
+	// A stopped lockspace is read from disk.
 	h.f.Sanlock.Value.Spaces = nil
 	f = h.gathered()
 	assert.Empty(t, f.HostTables)
@@ -232,7 +232,7 @@ func TestGatherActivators(t *testing.T) {
 	}, h.gathered().Activators)
 }
 
-// What is odd in one look alone is on its way, and no finding.
+// An inconsistency in only one observation is transient and is not reported.
 func TestOnlyWhatIsOddTwiceIs(t *testing.T) {
 	on, half := model.Actual{Lock: model.ModeEX, Active: true}, model.Actual{Lock: model.ModeOff, Active: true}
 	for name, tt := range map[string]struct {
@@ -267,9 +267,9 @@ func TestOnlyWhatIsOddTwiceIs(t *testing.T) {
 func TestGatherSockets(t *testing.T) {
 	h := newHost(t)
 	for want, stat := range map[string]func(string) (fs.FileInfo, error){
-		"does not exist":        func(string) (fs.FileInfo, error) { return nil, fs.ErrNotExist },
+		"does not exist":    func(string) (fs.FileInfo, error) { return nil, fs.ErrNotExist },
 		"is not accessible": func(string) (fs.FileInfo, error) { return nil, errors.New("x") },
-		"is not a socket":        func(string) (fs.FileInfo, error) { return fs.Stat(fstest.MapFS{"a": file("")}, "a") },
+		"is not a socket":   func(string) (fs.FileInfo, error) { return fs.Stat(fstest.MapFS{"a": file("")}, "a") },
 	} {
 		h.Stat = stat
 		assert.Contains(t, h.gathered().Sockets[0].Bad, want)
@@ -431,7 +431,7 @@ func TestChecker(t *testing.T) {
 	assert.Equal(t, "GET /v1/peer/check", reports[1].Version)
 	assert.Equal(t, Silent("kvm-c", errBroken), reports[2])
 
-	// One at a time; who does not want to wait need not.
+	// Runs are serialized, and a waiting caller can cancel.
 	c.turn <- struct{}{}
 	ended, cancel := context.WithCancel(t.Context())
 	cancel()

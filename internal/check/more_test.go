@@ -212,7 +212,7 @@ func pool(p Pool) func(*Facts) { return func(f *Facts) { f.Pools.Value = []Pool{
 
 func disk(change func(*Disk)) func(*Facts) { return func(f *Facts) { change(&f.Guests[0].Disks[0]) } }
 
-// job commits into vm2, of which this host has as much as is said.
+// job adds a commit into vm2, which has the given local state.
 func job(has model.Actual) func(*Facts) {
 	return func(f *Facts) {
 		f.vm2().Actual = has

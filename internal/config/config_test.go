@@ -131,8 +131,8 @@ socket_group = ""
 	assert.Equal(t, map[string][]string{"vg_old": {"kvm-a", "kvm-b"}}, cfg.Claims())
 }
 
-// A configuration of an older version is read by this one: an upgrade must not keep the daemon
-// from starting. A key that is given up stays known.
+// Older configurations, including retired keys, must remain valid so that the daemon starts after an
+// upgrade.
 func TestConfigurationOfAnOlderVersion(t *testing.T) {
 	data, err := os.ReadFile("testdata/every-key.toml")
 	require.NoError(t, err)

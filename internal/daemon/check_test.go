@@ -35,7 +35,7 @@ func TestSpace(t *testing.T) {
 	assert.ErrorContains(t, space(filepath.Join(dir, "none")).Err, "cannot determine the free space in")
 }
 
-// A peer socket wants the name of a host first, the others do not.
+// Only the peer socket requires a host name first.
 func TestAskSocket(t *testing.T) {
 	dir, err := os.MkdirTemp("", "v") // short: a socket's path has 107 bytes at most
 	require.NoError(t, err)

@@ -26,15 +26,14 @@ import (
 	"virtlvm/internal/store"
 )
 
-// silent are peers of which none answers.
+// silent simulates unreachable peers.
 type silent struct{}
 
 func (silent) Call(_ context.Context, host, _ string, _, _ any) error {
 	return api.NewError(api.KindUnreachable, "cannot reach "+host+": the connection timed out")
 }
 
-// The site's own program, run as virtlvmd runs it: only its clear yes makes a silent member
-// count as off.
+// Only exit code 0 of fence_status marks an unreachable member as powered off.
 func TestFenceStatus(t *testing.T) {
 	dir := t.TempDir()
 	write := func(name, text string, mode os.FileMode) string {
@@ -45,7 +44,7 @@ func TestFenceStatus(t *testing.T) {
 	for name, tt := range map[string]struct {
 		command string
 		off     bool
-		err     string // "": it has told
+		err     string // "" if the program gave a valid result
 	}{
 		"yes":                 {write("yes", "#!/bin/sh\n[ \"$*\" = kvm-b ]\n", 0o700), true, ""},
 		"yes, and talks":      {write("talks", "#!/bin/sh\necho kvm-b is on\necho error >&2\n", 0o700), true, ""},
@@ -82,7 +81,7 @@ func TestFenceStatus(t *testing.T) {
 			} else {
 				require.ErrorContains(t, err, tt.err)
 			}
-			// What the engine makes of it.
+			// Check the engine's interpretation.
 			m := engine.New(engine.Deps{
 				Host: "kvm-a", Peers: silent{}, Now: time.Now, Log: slog.New(slog.DiscardHandler),
 				FenceStatus: func(context.Context, string) (bool, error) { return off, err },
@@ -101,7 +100,7 @@ func TestFenceStatus(t *testing.T) {
 	}
 }
 
-// One that does not even end when it is told to is not started again and again.
+// A program that ignores SIGTERM is not started again.
 func TestFenceStatusThatNeverEnds(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
@@ -129,7 +128,7 @@ func TestFenceStatusThatNeverEnds(t *testing.T) {
 	}, 10*time.Second, 50*time.Millisecond, "it ends with 0 now")
 }
 
-// A daemon that has no fence_status asks nobody; one that cannot run it takes no yes for it.
+// A host is not considered fenced if fence_status is unset or cannot be run.
 func TestFenceStatusOfTheConfiguration(t *testing.T) {
 	d := host(t, false, nil)
 	off, err := d.fenceStatus(t.Context(), "kvm-b")
@@ -172,7 +171,7 @@ func TestRequestsToHostsAreCounted(t *testing.T) {
 	assert.Contains(t, b.String(), `virtlvm_peer_call_duration_seconds_count{host="kvm-b"} 3`+"\n")
 }
 
-// What another host answers shows that it is not off, whatever it is about.
+// Any response from a host proves that it is not powered off.
 func TestAnswersEndADeclaration(t *testing.T) {
 	dir, err := os.MkdirTemp("", "v") // short: a socket's path has 107 bytes at most
 	require.NoError(t, err)

@@ -14,7 +14,7 @@ import (
 	"virtlvm/internal/run"
 )
 
-// Where journalctl is, it is asked; where it is not, nothing is known.
+// journalctl is used if it is installed; otherwise nothing is found.
 func TestUnopened(t *testing.T) {
 	dir := t.TempDir()
 	cfg := config.Default()

@@ -84,7 +84,7 @@ func TestTextfile(t *testing.T) {
 	require.NoError(t, err)
 	assert.Empty(t, left)
 	require.Error(t, d.writeTextfile(t.Context(), filepath.Join(dir, "nowhere", "virtlvm.prom")))
-	// A database that does not answer takes its rows away, not the rest.
+	// An unavailable database omits only the row counts.
 	require.NoError(t, d.store.Close())
 	ctx, cancel := context.WithCancel(t.Context())
 	cancel()

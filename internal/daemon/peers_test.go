@@ -66,8 +66,7 @@ func TestListPeersTellsOfDiscovery(t *testing.T) {
 	}
 }
 
-// A daemon that has not looked yet knows no host: it waits, and neither refuses one nor goes on
-// doing so when it has looked.
+// Before its first pass, the daemon waits instead of rejecting a peer or caching a rejection.
 func TestWhoIsAPeerIsNotKnownYet(t *testing.T) {
 	d := host(t, true, nil)
 	d.live.at = time.Time{}
@@ -82,7 +81,7 @@ func TestWhoIsAPeerIsNotKnownYet(t *testing.T) {
 	require.NoError(t, d.peerAllowed(t.Context(), "kvm-b"))
 }
 
-// A host of a lockspace that cannot be read is no stranger: it is not known.
+// If a lockspace is unreadable, membership is unknown rather than denied.
 func TestWhoIsAPeerIsKnownInPart(t *testing.T) {
 	d := host(t, true, []string{"kvm-a", "kvm-b"})
 	d.engine = engine.New(engine.Deps{Now: time.Now})
@@ -96,7 +95,7 @@ func TestWhoIsAPeerIsKnownInPart(t *testing.T) {
 	assert.Empty(t, d.alone(t.Context()))
 }
 
-// lockspace is that of vg_san as sanlock tells it.
+// lockspace is sanlock's view of vg_san.
 type lockspace struct {
 	env.Leases
 	hosts []string
@@ -122,8 +121,8 @@ func (oneVG) VGs(context.Context, ...string) ([]lvm.VG, error) {
 
 func (oneVG) Devices() (map[string]lvm.Device, error) { return nil, nil }
 
-// A host that has just joined is known when it asks, and a stranger who asks all the time does not
-// keep us reading.
+// A newly joined host is recognized, but repeated requests from an unknown host do not cause constant
+// rereading.
 func TestPeerThatHasJustJoined(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		d := host(t, true, nil)

@@ -11,8 +11,8 @@ import (
 	"virtlvm/internal/config"
 )
 
-// Whoever may ask for a snapshot writes a guest's disk, too, and so what is in the file: it must not get where this
-// host takes instructions from.
+// A requester can control a snapshot's contents, so it must not be written where the host loads code or
+// configuration.
 func TestSnapshotFolder(t *testing.T) {
 	root := t.TempDir()
 	at := func(path string) string { return filepath.Join(root, path) }

@@ -14,8 +14,8 @@ import (
 	"virtlvm/internal/store"
 )
 
-// A daemon that ends with its host gives everything up, however long what went on has taken to
-// end; one that is stopped alone, or cannot tell, leaves guests their locks.
+// At host shutdown the daemon releases volumes, however long the stop has taken. If only the daemon
+// stops, or the state is unknown, the locks are kept.
 func TestStopWithTheHost(t *testing.T) {
 	for name, tt := range map[string]struct {
 		systemctl string

@@ -20,7 +20,7 @@ import (
 	"virtlvm/internal/run"
 )
 
-// fakeHost is a host as folders: devices below sys, processes below proc.
+// fakeHost simulates sysfs and procfs in directories.
 type fakeHost struct {
 	t         *testing.T
 	sys, proc string
@@ -187,7 +187,7 @@ func TestStop(t *testing.T) {
 	assert.Empty(t, h.wiped)
 }
 
-// Whatever is not seen to be done is an error: the host must be reset.
+// Any unverified step is an error, so that the host is reset.
 func TestNotDone(t *testing.T) {
 	for name, tt := range map[string]struct {
 		spoil func(*fakeHost)
@@ -218,7 +218,7 @@ func TestNotDone(t *testing.T) {
 	}
 }
 
-// What comes or goes meanwhile.
+// Devices and processes can appear or disappear during the operation.
 func TestMeanwhile(t *testing.T) {
 	h := busy(t)
 	h.after = func(name string) {
@@ -243,7 +243,7 @@ func TestMeanwhile(t *testing.T) {
 	}
 	require.NoError(t, h.stop("vg_san"))
 
-	// A QEMU that had all but ended, and a number that is used again.
+	// An exiting QEMU and a reused PID.
 	h = busy(t)
 	h.state(101, 101, "Z")
 	h.undead[102] = true

@@ -24,7 +24,7 @@ const (
 	otherKey = "ecdsa-sha2-nistp256 AAAAE2VjZHNhLXNoYTItbmlzdHAyNTY="
 )
 
-// folders are ssh_dir, not made yet, and a folder with keys of an ssh server.
+// folders returns a nonexistent ssh_dir and a directory with SSH host keys.
 func folders(t *testing.T) (sshDir, hostKeys string) {
 	t.Helper()
 	dir := t.TempDir()
@@ -79,7 +79,7 @@ func TestAuthorizeWithTheRealTool(t *testing.T) {
 	require.NoError(t, err)
 	assert.Equal(t, `command="virtlvm relay --peer kvm-a",restrict `+strings.TrimSpace(string(public)), a.AuthorizedKeys)
 
-	// A public key of another one beside it does not matter, nor one that is missing.
+	// A mismatched or missing .pub file is ignored.
 	require.NoError(t, os.WriteFile(a.KeyFile+".pub", []byte(otherKey), 0o600))
 	again, err := Authorize(t.Context(), r, "kvm-a", sshDir, hostKeys)
 	require.NoError(t, err)

@@ -251,7 +251,7 @@ func TestUnsentIsTriedOnce(t *testing.T) {
 	}
 }
 
-// stubborn is a connection whose writes wait until they are let go.
+// stubborn is a connection whose writes block until released.
 type stubborn struct {
 	net.Conn
 	started, release chan struct{}

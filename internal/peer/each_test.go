@@ -49,7 +49,7 @@ func TestEachIsBounded(t *testing.T) {
 	}
 }
 
-// A host that hangs costs its own deadline and nobody else's.
+// A hung host does not consume the other hosts' deadlines.
 func TestEachHasADeadlinePerHost(t *testing.T) {
 	cfg := settings(nil)
 	cfg.CallTimeout, cfg.Parallel = 50*time.Millisecond, 1

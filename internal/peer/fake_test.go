@@ -22,8 +22,8 @@ import (
 	"virtlvm/internal/api"
 )
 
-// fakeHost is another host, kvm-b unless told otherwise: it answers the question for the
-// version by itself and leaves the rest of a connection to the test.
+// fakeHost is a peer, kvm-b by default. It answers the version request and passes the connection to the
+// test.
 type fakeHost struct {
 	socket string
 	opened atomic.Int32
@@ -127,7 +127,7 @@ func echo(_ int, conn net.Conn, r *bufio.Reader) {
 	requests(conn, r, func(_, body string) (int, any) { return 200, map[string]string{"got": body} })
 }
 
-// patience is for what must not wait for the deadlines of settings.
+// patience limits operations that must finish well before the configured deadlines.
 const patience = 25 * time.Second
 
 // settings have deadlines that only a test which hangs meets.
@@ -149,7 +149,7 @@ func peersOf(t *testing.T, cfg Config) *Peers {
 	return p
 }
 
-// knowing are the peers of kvm-a that know one host.
+// knowing returns the Peers of kvm-a with one configured host.
 func knowing(t *testing.T, h *fakeHost) *Peers {
 	t.Helper()
 	return peersOf(t, settings(map[string]string{"kvm-b": "unix://" + h.socket}))

@@ -121,7 +121,7 @@ func TestEachFailureOfSSHNamesTheFix(t *testing.T) {
 	refusal(t, err, api.KindUnreachable, "set our_host_name in /etc/sanlock/sanlock.conf on that host")
 }
 
-// Neither a question on a terminal nor a host that hangs holds a call up.
+// Neither a terminal prompt nor a hung host blocks a call.
 func TestSSHThatHangs(t *testing.T) {
 	for name, script := range map[string]string{
 		"hangs":        "exec sleep 600",
@@ -141,7 +141,7 @@ func TestSSHThatHangs(t *testing.T) {
 }
 
 func TestSSHDiesWhileAsked(t *testing.T) {
-	// It answers the version, takes the request and dies without a word.
+	// The host answers the version request, reads the next request and exits without responding.
 	relaytest.FakeSSH(t, `echo virtlvm-relay 1.0; read -r line; read -r line; read -r line; read -r line
 body='{"version":"1","commit":"c","schema":1,"protocol_major":1,"protocol_minor":0,"host":"kvm-b","peer":"kvm-a"}'
 printf 'HTTP/1.1 200 OK\r\nContent-Length: %d\r\n\r\n%s' ${#body} "$body"; read -r line; kill -9 $$`)

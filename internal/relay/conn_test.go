@@ -127,7 +127,7 @@ func TestLeftBehindProcessDoesNotHoldUp(t *testing.T) {
 }
 
 func TestCommandHasNoTerminal(t *testing.T) {
-	// It speaks only when asked: what comes with the greeting is refused.
+	// Unsolicited data after the greeting is rejected.
 	c := dial(t, shell(`echo virtlvm-relay 1.0; read x; if (: </dev/tty) 2>/dev/null; then echo terminal; else echo none; fi`))
 	_, err := io.WriteString(c, "go\n")
 	require.NoError(t, err)

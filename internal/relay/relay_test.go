@@ -87,7 +87,7 @@ func (r *relayed) wait(t *testing.T) error {
 
 func TestRunHalfCloses(t *testing.T) {
 	socket := serve(t, func(c *net.UnixConn) {
-		// It answers only after the whole question, so the end of input must come through.
+		// The server responds only after EOF, which the relay must therefore forward.
 		data, err := io.ReadAll(c)
 		assert.NoError(t, err)
 		_, err = c.Write(bytes.ToUpper(data))
@@ -105,7 +105,7 @@ func TestRunHalfCloses(t *testing.T) {
 	require.NoError(t, r.wait(t))
 }
 
-// Whoever asked from another host has gone when the input ends: the daemon must not go on for him.
+// EOF means that the remote caller has disconnected, so the daemon must cancel its request.
 func TestEndOfInputWithdrawsTheRequest(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "s")
 	l, err := net.Listen("unix", path)

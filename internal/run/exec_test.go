@@ -18,7 +18,7 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// bench is a folder of scripts that stand in for programs, and a Runner for them.
+// bench is a directory of fake programs and a Runner for them.
 type bench struct {
 	t        *testing.T
 	bin, out string
@@ -201,7 +201,7 @@ func TestRunIgnoresLaterCancel(t *testing.T) {
 
 func TestTimeoutEndsOnTerm(t *testing.T) {
 	b := newBench(t)
-	// The child is in the group: it gets the signal too, and the file says so.
+	// The child is in the process group, so it also receives the signal and records it.
 	note := filepath.Join(b.bin, "note")
 	b.program("slow", `
 (trap 'echo child >> `+note+`; exit 0' TERM; while :; do sleep 0.05; done) &

@@ -37,8 +37,7 @@ const (
 	procBackupBegin   = 421
 )
 
-// fakeLibvirt answers calls on a socket; what it is not told to answer succeeds with an
-// empty answer.
+// fakeLibvirt serves RPC calls on a socket. Unscripted calls succeed with an empty response.
 type fakeLibvirt struct {
 	t       *testing.T
 	dir     string

@@ -30,7 +30,7 @@ func TestJobStats(t *testing.T) {
 	assert.Equal(t, "libvirt-sock-ro", f.last(procJobStats).socket)
 	assert.Equal(t, xdr([16]byte{1, 2, 3}), f.last(procLookupUUID).args)
 
-	// A backup tells of its disk alone.
+	// A backup reports only disk statistics.
 	f.set(procJobStats, xdr(uint32(2), uint32(3), ullong("disk_total", 100), ullong("disk_processed", 40), ullong("disk_remaining", 60)))
 	j, err = v.JobStats(ctx, uuid)
 	require.NoError(t, err)

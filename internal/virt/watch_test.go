@@ -29,8 +29,8 @@ func event(proc, callback uint32) []byte {
 	return append(head, body...)
 }
 
-// A connection is there only while libvirtd runs and it is worth it; each event is a hint, and
-// so is each beginning.
+// Watch connects only while libvirtd runs and worth is true. Each event and each new connection
+// triggers the callback.
 func TestWatch(t *testing.T) {
 	run := t.TempDir()
 	dir := filepath.Join(run, "libvirt")

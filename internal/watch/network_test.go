@@ -129,7 +129,7 @@ func TestWhatIsOnTheWay(t *testing.T) {
 	})
 }
 
-// The kernel drops what nobody reads in time: listen again, and look what was missed.
+// After a buffer overflow, the watcher resubscribes and rescans.
 func TestMissedChanges(t *testing.T) {
 	watched(t, func(k *fakeKernel, told func() []string) {
 		k.drop(wayB)
@@ -159,7 +159,7 @@ func TestDeafForAWhile(t *testing.T) {
 	})
 }
 
-// The real kernel, as far as nothing must be changed for it.
+// Read-only tests against the real kernel.
 func TestThisKernel(t *testing.T) {
 	k := rtnetlink{}
 	w, err := k.route(netip.MustParseAddr("127.0.0.1"))

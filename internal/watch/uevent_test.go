@@ -101,8 +101,7 @@ func TestDevices(t *testing.T) {
 	}
 }
 
-// The many events of one command are one hint, and one that comes while nobody takes it is
-// not lost.
+// A burst of events is coalesced, and the notification is kept until it is received.
 func TestDevicesJoinsAndKeeps(t *testing.T) {
 	s, changed, _, _ := listen(t)
 	for range 50 {

@@ -57,8 +57,7 @@ func disk(kind, path string, n int) string {
 `, kind, attribute, path, target, n/28, 2+n%28)
 }
 
-// hook runs a hook as libvirt does and returns what that took. It is an error if it does
-// not allow what is asked.
+// hook runs a hook as libvirt does and returns its cost. A refusal is an error.
 func (h *host) hook(ctx context.Context, program string, g *guest, op, subOp, extra string) (cost, error) {
 	cmd := exec.CommandContext(ctx, program, g.name, op, subOp, extra)
 	var out, errs bytes.Buffer
@@ -92,8 +91,8 @@ func (h *host) isOn(g *guest) error {
 	return nil
 }
 
-// direct runs command lines one after the other and returns what they took: what LVM's
-// tools cost whoever runs them. Output goes to a file, as virtlvmd lets them write.
+// direct runs command lines sequentially to measure the cost of the LVM tools alone. Output goes to a
+// file, as in virtlvmd.
 func (h *host) direct(ctx context.Context, lines [][]string) (all cost, err error) {
 	out, err := os.OpenFile(h.path("run/bench.out"), os.O_RDWR|os.O_CREATE|os.O_TRUNC, 0o600)
 	if err != nil {
@@ -113,7 +112,7 @@ func (h *host) direct(ctx context.Context, lines [][]string) (all cost, err erro
 	return all, nil
 }
 
-// off deactivates a guest's volumes and takes the time of that from nobody.
+// off deactivates a guest's volumes outside any measurement.
 func (h *host) off(ctx context.Context, g *guest) error {
 	if len(g.lvs) == 0 {
 		return nil
@@ -122,8 +121,8 @@ func (h *host) off(ctx context.Context, g *guest) error {
 	return err
 }
 
-// ranFor are the command lines that virtlvmd has run for the newest hook call, in their
-// order: those that looked are written to the journal when the call ends.
+// ranFor returns the command lines of the latest hook call in order. Queries are journalled when the
+// call ends.
 func (h *host) ranFor(ctx context.Context) ([][]string, error) {
 	commands, err := h.lastCall(ctx)
 	if err != nil {

@@ -12,11 +12,11 @@ import (
 	"virtlvm/internal/store"
 )
 
-// openRows is how many commands a daemon takes up again at its start.
+// openRows is the number of commands that the daemon resumes at startup.
 const openRows = 10_000
 
-// commandAppends measures the journal of a command that goes on by itself: accepted before it is
-// answered, and ended, each durable.
+// commandAppends measures the two durable journal writes of a long-running command: acceptance and
+// completion.
 func (b *bench) commandAppends(ctx context.Context) error {
 	s := store.New(store.Options{Path: filepath.Join(b.disk, "commands.db")})
 	if err := s.Open(ctx); err != nil {
@@ -72,8 +72,7 @@ func fillOpen(ctx context.Context, path string, rows int) error {
 	return syncFile(path)
 }
 
-// openCommands measures the start of a daemon that has many commands to take up again, and a
-// hook call while it does so.
+// openCommands measures daemon startup with many commands to resume, and a concurrent hook call.
 func (b *bench) openCommands(ctx context.Context) error {
 	if err := b.a.daemon.stop(); err != nil {
 		return err

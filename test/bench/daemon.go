@@ -79,7 +79,7 @@ func awaitReady(notify *net.UnixConn) error {
 	}
 }
 
-// firstLook waits until the daemon has looked at its host.
+// firstLook waits for the first reconciliation pass.
 func (d *daemon) firstLook(ctx context.Context) error {
 	for range 6000 {
 		s, err := d.host.api.Status(ctx)
@@ -109,8 +109,8 @@ func (d *daemon) rss() (float64, error) {
 	return 0, errors.New("no VmRSS in the daemon's status")
 }
 
-// cpu is what the daemon has used of the processors so far, without the programs it has
-// run (proc_pid_schedstat(5): nanoseconds, for each thread). Its threads do not end.
+// cpu returns the daemon's CPU time without its children, summed over its threads, which never exit
+// (nanoseconds in proc_pid_schedstat(5)).
 func (d *daemon) cpu() (time.Duration, error) {
 	paths, err := filepath.Glob(fmt.Sprintf("/proc/%d/task/*/schedstat", d.cmd.Process.Pid))
 	if err != nil || len(paths) == 0 {
@@ -140,7 +140,7 @@ func (d *daemon) stop() error {
 		return nil
 	default:
 	}
-	_ = d.cmd.Process.Signal(syscall.SIGTERM) // where it has just ended, all is well
+	_ = d.cmd.Process.Signal(syscall.SIGTERM) // it may already have exited
 	select {
 	case <-d.ended:
 		return nil

@@ -11,8 +11,7 @@ import (
 	"virtlvm/test/san"
 )
 
-// startHook calls our hook for a guest that starts, and endHook for one that has ended.
-// The processors' time includes the daemon's.
+// startHook and endHook call the hook for a starting and a stopped guest. CPU time includes the daemon.
 func (b *bench) startHook(ctx context.Context, h *host, g *guest) (cost, error) {
 	return b.ourHook(ctx, h, g, "prepare", "begin", "-")
 }
@@ -91,9 +90,8 @@ func (b *bench) guestOnFiles() (*guest, error) {
 	return b.newGuest("files", 1, disk("file", "/images/disk.raw", 0))
 }
 
-// rounds calls our hook on host a for the start and the end of a guest, again and again,
-// and then other, which may be nil. It returns what the start took, and what the tools
-// took that were run for it. The first round is not counted, it warms up.
+// rounds repeatedly runs the start and stop hooks on host a, followed by other if it is set. It returns
+// the cost of the starts and of their tools, excluding one warm-up round.
 func (b *bench) rounds(ctx context.Context, g *guest, n int, share float64, other func(context.Context) error) (total, tools costs, err error) {
 	var lines [][]string
 	done := b.plan.enough(n, share)

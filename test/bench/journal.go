@@ -19,11 +19,11 @@ import (
 
 func fdatasync(f *os.File) error { return unix.Fdatasync(int(f.Fd())) }
 
-// rowsPerCall is how many commands a hook call is taken to run.
+// rowsPerCall is the assumed number of commands per hook call.
 const rowsPerCall = 4
 
-// appends measures how long the journal takes to note a command before and after it runs,
-// each durable, beside inserts of one short row into a database that has nothing else.
+// appends compares the durable journal writes before and after a command with single-row inserts into
+// an otherwise empty database.
 func (b *bench) appends(ctx context.Context) error {
 	path := filepath.Join(b.disk, "append.db")
 	s := store.New(store.Options{Path: path})

@@ -9,8 +9,8 @@ import (
 	"strings"
 )
 
-// lockQueries measures the lock manager alone, without the tools, in clusters that are made
-// up: the benchmarks of internal/locks. A host that is asked answers after 50 ms.
+// lockQueries runs the benchmarks of internal/locks, which use synthetic clusters, no tools and a peer
+// latency of 50 ms.
 func (b *bench) lockQueries(ctx context.Context) error {
 	rounds := "1s"
 	if b.plan.part < whole.part {

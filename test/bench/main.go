@@ -4,21 +4,22 @@
 //
 //	NAME VALUE UNIT [TARGET ok|MISSED]
 //
-// and ends with 0 unless it could not measure: on a busy machine times say little. Run by
-// `make bench`, or with `go run ./test/bench [-short] [-only PART]`. Only ratios, counts
-// and sizes have targets.
+// and fails only if it cannot measure, because timings on a busy machine are unreliable. Run it with
+// `make bench` or `go run ./test/bench [-short] [-only PART]`. Only ratios, counts and sizes have targets.
 //
-// "tools" is the time of the LVM tools that a hook runs: the same command lines, from
-// virtlvmd's journal, are run again one by one right after each call, with nothing but a
-// fork, the program and a wait. "overhead" is the time of the call without them. "beyond"
-// is the time of the call without the one lvchange of all volumes that no hook can do
-// without: there the looks that virtlvm takes before and after count as its own, and so do
-// the bash hook's further lvchanges.
+// Terms for hook calls:
 //
-// "life" is all calls of a guest's start and of its stop. Of a migration "overhead" is all
-// its hook calls, and the way to the exclusive locks on the destination after them, without
-// the four lvchanges that it cannot do without; "own" is also without the time in which
-// programs that only look ran, on one host or on both, and no lvchange.
+//   - tools: the time of the call's LVM commands, replayed one by one from the journal directly afterwards.
+//   - overhead: the time of the call minus tools.
+//   - beyond: the time of the call minus the one lvchange that any hook needs. It includes virtlvm's
+//     queries and the bash hook's additional lvchange calls.
+//   - life: all calls for one start and stop of a guest.
+//
+// Terms for migrations:
+//
+//   - overhead: all hook calls plus the time until the destination has exclusive locks, minus the four
+//     required lvchange calls.
+//   - own: overhead minus the time during which only queries ran, on either host.
 package main
 
 import (
@@ -36,8 +37,8 @@ import (
 	"time"
 )
 
-// plan says how much is measured. On a slow machine a part ends when its time is over, with
-// fewer rounds.
+// plan sets the size of each measurement. On a slow machine, a part stops at its time limit with fewer
+// rounds.
 type plan struct {
 	part      time.Duration // for the hooks of one guest; others have shares of it
 	startups  int
@@ -72,8 +73,7 @@ var (
 	}
 )
 
-// enough says when n rounds, or a share of the time of a part, are over; never before
-// two rounds.
+// enough reports when n rounds or a share of the time limit have passed, after at least two rounds.
 func (p plan) enough(n int, share float64) func(done int) bool {
 	end := time.Now().Add(time.Duration(float64(p.part) * share))
 	return func(done int) bool { return done >= n || done >= 2 && time.Now().After(end) }
@@ -115,7 +115,7 @@ func run(args []string, stdout, stderr io.Writer) int {
 	return 0
 }
 
-// measure runs everything in folders of its own and takes them away again.
+// measure runs all measurements in temporary directories.
 func measure(ctx context.Context, p plan, keep bool, out io.Writer) (err error) {
 	began := time.Now()
 	st, err := newStage(ctx)
@@ -167,7 +167,7 @@ type bench struct {
 	ran int // programs of LVM that the last guest measured by rounds was started with
 }
 
-// target is what a value should not be above. Zero: none.
+// target is an upper limit, or zero for none.
 type target float64
 
 // report prints values.

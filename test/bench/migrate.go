@@ -21,21 +21,20 @@ type move struct {
 	hooks  time.Duration            // all hook calls on both hosts
 	byOp   map[string]time.Duration // each of them
 	settle time.Duration            // from the return of the last one to the exclusive locks
-	bare   time.Duration            // the four lvchanges that no migration can do without
-	looks  time.Duration            // in which programs that only look ran, and none that changes anything
+	bare   time.Duration            // the four required lvchange calls
+	looks  time.Duration            // time during which only queries ran
 	ran    int                      // programs on both hosts, the four included
 }
 
 // overhead is what a migration takes on top of the bare lvchanges.
 func (m move) overhead() time.Duration { return m.hooks + m.settle - m.bare }
 
-// memoryMoves is how long the memory of a guest takes to move, which nobody is charged with: so
-// long that both hosts have come to rest by then, as where it is a real guest's.
+// memoryMoves is the simulated memory transfer time, which is not measured. It lets both hosts become
+// idle, as with a real guest.
 const memoryMoves = 150 * time.Millisecond
 
-// migrations measures live migrations between two hosts, there and back again. The daemons
-// reach each other by a socket: what is measured is what libvirt waits for, and the way to the
-// exclusive locks on the destination.
+// migrations measures live migrations in both directions over local sockets: the time that libvirt
+// waits, and the time until the destination has exclusive locks.
 func (b *bench) migrations(ctx context.Context) error {
 	if _, err := b.start(ctx, b.b); err != nil {
 		return err
@@ -120,7 +119,7 @@ func (s *stage) libvirt(h *host, calls *[]hookTime) (*fakevirt.Host, error) {
 	})
 }
 
-// quiet waits until a guest's host holds all and nothing is on its way on either.
+// quiet waits until the guest's host holds all volumes and neither host has pending changes.
 func (b *bench) quiet(ctx context.Context, from, to *host, size int) error {
 	for end := time.Now().Add(settleLimit); time.Now().Before(end); time.Sleep(5 * time.Millisecond) {
 		one, err := from.api.Status(ctx)
@@ -132,7 +131,7 @@ func (b *bench) quiet(ctx context.Context, from, to *host, size int) error {
 			return err
 		}
 		if one.Holds == (api.HoldCounts{Exclusive: size}) && other.Holds == (api.HoldCounts{}) && len(one.Pending)+len(other.Pending) == 0 {
-			time.Sleep(100 * time.Millisecond) // looks that hints have caused
+			time.Sleep(100 * time.Millisecond) // passes triggered by events
 			return nil
 		}
 	}
@@ -179,7 +178,7 @@ func (b *bench) moveOnce(ctx context.Context, virt map[*host]*fakevirt.Host, fro
 	if err := to.isOn(g); err != nil {
 		return m, err
 	}
-	time.Sleep(50 * time.Millisecond) // the last look is written
+	time.Sleep(50 * time.Millisecond) // the last query is journalled
 	var looks, changes []span
 	for _, h := range []*host{from, to} {
 		m.ran += since(before[h], h.programs())
@@ -207,8 +206,8 @@ func (b *bench) moveOnce(ctx context.Context, virt map[*host]*fakevirt.Host, fro
 // span is when something ran.
 type span struct{ from, to time.Time }
 
-// until is the span to the first of those that begin in it: a command's row ends when what came
-// of it has been looked at.
+// until truncates the span at the first span that starts within it, because a command's row also covers
+// its verification.
 func (s span) until(others []span) span {
 	for _, o := range others {
 		if o.from.After(s.from) && o.from.Before(s.to) {

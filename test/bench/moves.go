@@ -10,9 +10,8 @@ import (
 	"time"
 )
 
-// moveTiers measures what a move costs in its two ends: the lock alone, on simulated hosts, which
-// must not depend on the size of the volume; and the copy of 10 GiB that are sparse, by the
-// program that a full move runs, where it is installed.
+// moveTiers measures the two extremes of a move: a lock transfer on simulated hosts, which must be
+// independent of the volume size, and a sparse 10 GiB copy if qemu-img is installed.
 func (b *bench) moveTiers(ctx context.Context) error {
 	const large = 10 << 30
 	cmd := exec.CommandContext(ctx, "go", "test", "-count=1", "-run", "^TestMoveCost$", "-v", "virtlvm/test/cluster")

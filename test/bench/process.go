@@ -9,7 +9,7 @@ import (
 	"time"
 )
 
-// emptyC is the smallest program: what no hook in any language can do without.
+// emptyC is the minimal program, a lower bound for any hook.
 const emptyC = "int main(void) { return 0; }\n"
 
 // buildEmpty builds a C and a Go program that do nothing, as small as they get.
@@ -34,8 +34,8 @@ type bare struct {
 	took costs
 }
 
-// bareProcesses tell how much of a hook call is the start and the end of a process here: of
-// an empty C and an empty Go program, of the shell, of the hook where it only says its usage.
+// bareProcesses measures process startup and exit for empty C and Go programs, the shell, and the hook
+// printing its usage.
 func (b *bench) bareProcesses() []*bare {
 	return []*bare{
 		{name: "empty_c_process", argv: []string{b.program("empty-c")}},

@@ -6,8 +6,7 @@ import (
 	"time"
 )
 
-// cost is what one thing took: on the clock, and of the processors. The second says more
-// where others use the machine at the same time.
+// cost is elapsed time and CPU time. The latter is more reliable on a busy machine.
 type cost struct{ wall, cpu time.Duration }
 
 func (c cost) plus(o cost) cost  { return cost{c.wall + o.wall, c.cpu + o.cpu} }
@@ -21,7 +20,7 @@ func costOf(wall time.Duration, p *os.ProcessState) cost {
 // costs of the same thing, round by round.
 type costs []cost
 
-// minus is round by round: what was measured in one round belongs together.
+// minus subtracts pairwise by round.
 func (c costs) minus(o costs) costs {
 	left := make(costs, 0, len(c))
 	for i := range c {
@@ -59,8 +58,7 @@ func (s samples) percentile(p int) float64 {
 	return float64(sorted[max(rank, 1)-1]) / float64(time.Millisecond)
 }
 
-// mean is in milliseconds. The processors' time is counted in ticks: single values of it
-// say little.
+// mean is in milliseconds. CPU time is counted in ticks, so individual samples are imprecise.
 func (s samples) mean() float64 {
 	var sum time.Duration
 	for _, one := range s {

@@ -21,8 +21,8 @@ import (
 // stage is the fake SAN with two hosts and the programs.
 type stage struct {
 	repo     string // top of the source tree
-	memory   string // folder in memory: hosts, what is in /run on a real host
-	disk     string // folder on a disk: the journals
+	memory   string // in memory: the hosts' runtime files
+	disk     string // on disk: the journals
 	programs string
 	san      *san.SAN
 	a, b     *host
@@ -34,16 +34,15 @@ type host struct {
 	san   *san.Host
 	dir   string // in memory
 	tools *tools
-	state string // folder of the journal, on disk
+	state string // journal directory, on disk
 	env   []string
 	api   *client.Client
 
 	daemon *daemon // the last one started
 }
 
-// newStage builds the programs as `make build` does, and the SAN. That is in this process, the
-// hosts' folders lie in memory and the journals on a disk, so that what the fakes write does
-// not slow down the journal's syncs.
+// newStage builds the programs as `make build` does and creates an in-process SAN. Only the journals
+// are on disk, so that writes by the fakes do not slow their syncs.
 func newStage(ctx context.Context) (s *stage, err error) {
 	s = &stage{}
 	defer func() {
@@ -102,7 +101,7 @@ func (s *stage) make(ctx context.Context, targets ...string) error {
 	cmd := exec.CommandContext(ctx, "make", append([]string{"-s", "BUILD=" + s.programs}, targets...)...)
 	cmd.Dir = s.repo
 	for _, v := range os.Environ() {
-		// A make above has job slots of its own.
+		// Do not inherit a parent make's job slots.
 		if !strings.HasPrefix(v, "MAKEFLAGS=") && !strings.HasPrefix(v, "MFLAGS=") {
 			cmd.Env = append(cmd.Env, v)
 		}
@@ -115,7 +114,7 @@ func (s *stage) make(ctx context.Context, targets ...string) error {
 
 func (s *stage) program(name string) string { return filepath.Join(s.programs, name) }
 
-// newHost makes the folder of a host, which is a root file system in little.
+// newHost creates a minimal root file system for a host.
 func (s *stage) newHost(name string) (*host, error) {
 	sh, err := s.san.Host(name)
 	if err != nil {
@@ -170,7 +169,7 @@ func other(name string) string { return map[string]string{"kvm-a": "kvm-b", "kvm
 
 func (h *host) path(name string) string { return filepath.Join(h.dir, name) }
 
-// strike ends the daemons and takes the folders away.
+// strike stops the daemons and removes the directories.
 func (s *stage) strike(keep bool) error {
 	all := []error{s.stopDaemons()}
 	for _, h := range []*host{s.a, s.b} {

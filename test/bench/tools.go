@@ -27,9 +27,8 @@ func (s *stage) buildTool(ctx context.Context) error {
 	return nil
 }
 
-// tools runs what a host's tools are asked for, in this process: a program that has to read
-// the SAN's state first would take longer than all that is measured here. Its socket lies
-// beside the tools.
+// tools serves a host's fake tools in process, through a socket in their directory. Loading the SAN
+// state in each tool would dominate the measurements.
 type tools struct {
 	host   *san.Host
 	dir    string
@@ -41,7 +40,7 @@ type tools struct {
 	ran map[string]int // by name
 }
 
-// newTools makes a folder with the tools of a host and serves them until close.
+// newTools creates a host's tool directory and serves it until close.
 func newTools(h *san.Host, dir, program string) (*tools, error) {
 	if err := os.MkdirAll(dir, 0o755); err != nil {
 		return nil, err
@@ -73,7 +72,7 @@ func (t *tools) serve() {
 		}
 		go func() {
 			defer func() { _ = conn.Close() }()
-			// The tool says it where its answer does not come.
+			// The tool reports a missing response.
 			_ = t.answer(conn)
 		}()
 	}
@@ -118,7 +117,7 @@ func since(before, after map[string]int) (n int) {
 	return n
 }
 
-// ranText tells which tools have been run since before.
+// ranText lists the tools that have run since before.
 func ranText(before, after map[string]int) string {
 	var all []string
 	for _, tool := range san.Tools() {

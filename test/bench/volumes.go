@@ -38,7 +38,7 @@ func (b *bench) createVolumes(ctx context.Context) error {
 	return nil
 }
 
-// completed waits until a command has ended, and well.
+// completed waits for a command to succeed.
 func (b *bench) completed(ctx context.Context, id int64) error {
 	for ctx.Err() == nil {
 		c, err := b.a.api.Command(ctx, id)

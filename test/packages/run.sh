@@ -1,7 +1,7 @@
 #!/bin/bash
 # Installs, upgrades, breaks, removes and purges the packages in a scratch Debian, as root.
 # usage: run.sh BUILD GO
-#        BUILD: folder with the programs
+#        BUILD: directory with the programs
 # Environment:
 #   SUITE=trixie|bookworm  Debian release of the scratch system
 #   ROOT=DIR               a minimal system made before, with systemd, rpm and man-db

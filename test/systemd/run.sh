@@ -1,5 +1,5 @@
 #!/bin/sh
-# Runs the tests of internal/backend on a real systemd that is nobody else's: a user manager
+# Runs the tests of internal/backend on an isolated systemd: a user manager
 # in a mount and pid namespace of its own. As root; it changes nothing outside.
 set -eu
 cd "$(dirname "$0")/../.."

@@ -85,7 +85,8 @@ func TestLargeAnswer(t *testing.T) {
 	assert.Empty(t, b.errs.String())
 }
 
-// virtlvmd refuses a call before it has read it: its words count, not the broken pipe.
+// If virtlvmd rejects a call before reading it, the hook reports its message instead of the broken
+// pipe.
 func TestAnswerBeforeTheCallIsRead(t *testing.T) {
 	b := newBench(t)
 	b.serve(func(w http.ResponseWriter, _ *http.Request) {

@@ -28,7 +28,7 @@ const (
 	domainXML = "<domain type='kvm'>\n  <name>vm1</name>\n  <uuid>" + uuid1 + "</uuid>\n  <graphics passwd='geheim'/>\n</domain>\n"
 )
 
-// verdicting and others are the operations by what a failure means.
+// verdicting operations fail closed; the others always succeed.
 var (
 	verdicting = []string{"prepare", "start", "started", "migrate", "restore", "attach"}
 	others     = []string{"reconnect", "stopped", "release", "-", "", "frobnicate", "-x"}
@@ -103,8 +103,7 @@ func (b *bench) answer(status int, body any) {
 	})
 }
 
-// run runs the hook to its end, by itself or by what cuts it short, as os.Exit does: what
-// blocks is left behind.
+// run runs the hook until it returns or exits. Like os.Exit, it abandons blocked goroutines.
 func (b *bench) run(args ...string) int {
 	b.env.Args = args
 	code := make(chan int, 2)
@@ -324,7 +323,7 @@ func failures() map[string]struct {
 	}
 }
 
-// A daemon that ends in the midst of a call is started again, and asked once more.
+// If the daemon exits during a call, the hook retries once.
 func TestAskedAgainAfterACrash(t *testing.T) {
 	for _, op := range verdicting {
 		b := newBench(t)

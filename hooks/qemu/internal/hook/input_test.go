@@ -94,7 +94,7 @@ func TestInput(t *testing.T) {
 	}
 }
 
-// What is over the limit is read all the same: libvirt must get rid of it.
+// Input beyond the limit is drained, so that libvirt can finish writing.
 func TestInputOverTheLimit(t *testing.T) {
 	for op, code := range map[string]int{"prepare": 1, "release": 0} {
 		b := newBench(t)
@@ -181,7 +181,7 @@ func TestBreakGlass(t *testing.T) {
 	})
 }
 
-// A defect of ours must not kill running guests, nor start one.
+// A panic must neither kill a running guest nor allow a start.
 func TestPanic(t *testing.T) {
 	for op, code := range map[string]int{"prepare": 1, "reconnect": 0} {
 		b := newBench(t)
@@ -215,7 +215,7 @@ func TestSignalIsLikeTheDeadline(t *testing.T) {
 	}
 }
 
-// What comes too late, or after a signal, is not written beside what has been written.
+// A response after the deadline or a signal produces no additional output.
 func TestOneEndOnly(t *testing.T) {
 	for range 20 {
 		b := newBench(t)
@@ -236,7 +236,7 @@ func TestOneEndOnly(t *testing.T) {
 	}
 }
 
-// Where even writing the line is held up, the process ends with the right code.
+// If writing the message blocks, the process still exits with the correct code.
 func TestWatchdogEndsAHookThatBlocks(t *testing.T) {
 	for op, code := range map[string]int{"prepare": 1, "release": 0} {
 		b := newBench(t)
@@ -245,7 +245,7 @@ func TestWatchdogEndsAHookThatBlocks(t *testing.T) {
 		b.env.Abort = func(c int) { aborted <- c }
 		hold := make(chan struct{})
 		b.env.Stderr = writerFunc(func(p []byte) (int, error) { <-hold; return len(p), nil })
-		require.NoError(t, os.WriteFile(b.env.Paths.Spool, nil, 0o600)) // so that both have something to say
+		require.NoError(t, os.WriteFile(b.env.Paths.Spool, nil, 0o600)) // so that both print a message
 		finished := make(chan struct{})
 		go func() {
 			defer close(finished)
