@@ -20,7 +20,8 @@ func All() []Check {
 			"Install the named package.", checkTools,
 		}, {
 			"lvm.version", groupLVM, "LVM version",
-			"virtlvm parses the messages of LVM 2.03.16 to 2.03.40. FAIL: older than 2.03.12. PASS lists the limitations of the " +
+			"virtlvm parses the messages of LVM 2.03.16 to 2.03.40. FAIL: older than 2.03.12. WARN: otherwise outside that range. " +
+				"PASS lists the limitations of the " +
 				"installed version.",
 			"Upgrade lvm2 and lvm2-lockd, or virtlvm.", checkLVMVersion,
 		}, {
@@ -49,7 +50,7 @@ func All() []Check {
 			"lvm.unshared", groupLVM, "guests on unshared storage",
 			"A guest in a volume group without lvmlockd can run on two hosts. This is safe only on local disks.",
 			"Deactivate its volumes on all hosts and run `vgchange --lock-type sanlock VG`, or use " +
-				"[`unsafe_claims`](../how-to/manage-locks.md).", checkUnshared,
+				"[`unsafe_claims`](../how-to/manage-locks.md#use-a-volume-group-without-lvmlockd).", checkUnshared,
 		}, {
 			"lvm.claims", groupLVM, "unsafe_claims members",
 			"FAIL: this host is not a member, or a member is unreachable or has a different list, so guests cannot start. WARN: a " +
@@ -170,7 +171,7 @@ func All() []Check {
 		}, {
 			"volumes.dm_without_lock", groupVolumes, "active volumes without a lock",
 			"Another host can write to the volume at the same time.",
-			"Stop using the volume and deactivate it, or acquire the lock.", checkDMWithoutLock,
+			"Stop using the volume and run `lvchange -an VG/LV`, or acquire the lock with `lvchange -aey VG/LV`.", checkDMWithoutLock,
 		}, {
 			"volumes.lock_without_dm", groupVolumes, "locks on inactive volumes",
 			"An unused lock blocks other hosts.",
@@ -211,17 +212,17 @@ func All() []Check {
 		}, {
 			"virtlvm.sockets", groupVirtlvm, "API sockets",
 			"virtlvm.sock (0660), virtlvm-ro.sock (0666) and peer.sock (0600) in /run/virtlvm must respond.",
-			"Restart the sockets and the daemon.", checkSockets,
+			"Run `systemctl restart virtlvmd{,-ro,-peer}.socket virtlvmd.service`.", checkSockets,
 		}, {
 			"virtlvm.break_glass", groupVirtlvm, "break-glass mode",
 			"Guests start unprotected while the break-glass file exists.",
-			"Remove the file.", checkBreakGlass,
+			"Remove /etc/virtlvm/break-glass.", checkBreakGlass,
 		}, {
 			"virtlvm.config", groupVirtlvm, "configuration",
 			"virtlvmd cannot start if /etc/virtlvm/virtlvm.toml is invalid. The file on disk is checked.",
 			"Run `virtlvm config check` to list the errors.", checkConfig,
 		}, {
-			"virtlvm.database", groupVirtlvm, "database",
+			"virtlvm.database", groupVirtlvm, "journal database",
 			"The database must be writable and pass `PRAGMA quick_check`. The check does not delay hook calls.",
 			"Free disk space. Restart virtlvmd to rename a corrupt database and create a new one.", checkDatabase,
 		}, {
