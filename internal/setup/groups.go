@@ -92,7 +92,7 @@ func (p *planner) checkJoinable(vg lvm.Layout) error {
 // commands may need LVM's global lock, which is stored in one of them.
 func (p *planner) planGroups(ctx context.Context) error {
 	for _, pv := range p.unlisted {
-		p.addCommand("Add "+pv+" to the LVM devices file", "lvmdevices", "--adddev", pv)
+		p.addCommand("Add "+pv+" to the LVM devices file", "lvm", "lvmdevices", "--adddev", pv) // Debian has no lvmdevices link
 	}
 	managed := slices.DeleteFunc(slices.Clone(p.shared), func(vg lvm.Layout) bool { return !p.Config.Scope.Includes(vg.Name) })
 	for _, vg := range managed {

@@ -105,7 +105,7 @@ func (m *Machine) change(verb, last string, argv []string) {
 		m.join(m.group(last))
 	case "vgchange --setautoactivation":
 		m.group(last).Autoactivation = false
-	case "lvmdevices --adddev":
+	case "lvm lvmdevices":
 		m.group(last).Unlisted = false
 	case "ssh-keygen -q":
 		m.Write(strings.TrimPrefix(last, m.Root), newKey())

@@ -129,7 +129,7 @@ dd of=/dev/vdc bs=1 seek=446 conv=fsync && udevadm settle && partx -u /dev/vdc`
 
 // setupSecondGroup creates a VG while a guest runs, and joins it from a host that uses a devices file.
 func setupSecondGroup(e *env) {
-	e.must(e.a, "echo 'devices { use_devicesfile = 1 }' >>/etc/lvm/lvmlocal.conf && lvmdevices --adddev /dev/vdb")
+	e.must(e.a, "echo 'devices { use_devicesfile = 1 }' >>/etc/lvm/lvmlocal.conf && lvm lvmdevices --adddev /dev/vdb")
 	e.Log(e.must(e.b, "virtlvm setup --yes --vg vg_two --device /dev/vdc && vgchange --setautoactivation y vg_two"))
 	out := e.must(e.a, "virtlvm setup --yes --vg vg_two")
 	assert.Contains(e, out, "lvmdevices --adddev /dev/vdc")
