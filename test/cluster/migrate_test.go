@@ -21,7 +21,7 @@ import (
 )
 
 // two makes a cluster of two hosts, with the guest vm1 running on the first. The
-// scenarios below are named after the rows of docs/handoff.md: what must hold.
+// scenarios below are named after the rows of docs/development/testing.md: what must hold.
 func two(t *testing.T) (c *Cluster, a, b *Host) {
 	t.Helper()
 	c = New(t, "kvm-a", "kvm-b")
@@ -558,7 +558,7 @@ func TestGivenUpAndCannotBeKilled(t *testing.T) {
 	ends(t, a, "ex")
 }
 
-// Rule 5: a reader must not slip in while a writer is lent. A host that has just joined cannot
+// Rule 7: a reader must not slip in while a writer is lent. A host that has just joined cannot
 // tell yet whether the others live: unknown is not gone.
 func TestReaderDuringAMigration(t *testing.T) {
 	for name, justBooted := range map[string]bool{"": false, "just after a boot": true} {

@@ -517,7 +517,7 @@ func (s *sim) verify() {
 	s.shared = now
 }
 
-// allowed is the limit of docs/handoff.md: of two QEMUs of one guest libvirt, or an operator,
+// allowed is the limit of docs/reference/limits.md: of two QEMUs of one guest libvirt, or an operator,
 // has let one run beside the other.
 func (s *sim) allowed(a, b qemu) bool {
 	s.mu.Lock()

@@ -17,7 +17,7 @@ import (
 )
 
 // TestMigrate is live migration on exclusively held volumes, typed as ever. Scenarios are
-// named after the rows of docs/handoff.md.
+// named after the rows of docs/development/testing.md.
 func TestMigrate(t *testing.T) {
 	defer withoutSecond(t)
 	run(t,

@@ -13,7 +13,7 @@ import (
 	"virtlvm/test/e2e/cluster"
 )
 
-// TestRows are the rows of docs/handoff.md that TestMigrate leaves out because they are
+// TestRows are the rows of docs/development/testing.md that TestMigrate leaves out because they are
 // rarer, or take longer.
 func TestRows(t *testing.T) {
 	run(t,
