@@ -1,6 +1,7 @@
 package cli
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"slices"
@@ -56,7 +57,7 @@ func sideRows(side model.HandoffSide, s api.HandoffSide) [][]string {
 	row := func(when, step, detail string) []string { return []string{string(side), s.Host, when, step, detail} }
 	var rows [][]string
 	for _, t := range s.Steps {
-		rows = append(rows, row(t.At.Local().Format("2006-01-02 15:04:05.000"), t.Step, t.Detail))
+		rows = append(rows, row(t.At.Local().Format("2006-01-02 15:04:05.000"), stepLabel(t.Step), t.Detail))
 	}
 	switch s.State {
 	case api.HandoffUnknown:
@@ -72,6 +73,20 @@ func sideRows(side model.HandoffSide, s api.HandoffSide) [][]string {
 		rows = append(rows, row("", "", fmt.Sprintf("this host's clock is %s %s the other's", duration(s.Ahead.Abs()), way)))
 	}
 	return rows
+}
+
+// stepLabel returns the display name of a step. JSON keeps the stored value.
+func stepLabel(step string) string {
+	return cmp.Or(map[model.Step]string{
+		model.StepAsked:       "requested",
+		model.StepLent:        "shared",
+		model.StepTaken:       "acquired",
+		model.StepMoving:      "transferring",
+		model.StepGone:        "stopped",
+		model.StepNothingLent: "not shared",
+		model.StepTakenBack:   "reverted",
+		model.StepLeftOver:    "stale domain",
+	}[model.Step(step)], step)
 }
 
 func switched(s api.HandoffStep) bool { return s.Step == string(model.StepSwitched) }

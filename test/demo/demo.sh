@@ -113,7 +113,7 @@ prints "operation aborted: migration out: canceled by client"
 prints "| performing vg_san/vm1: kvm-a sh, kvm-b sh"
 soon_runs_on kvm-a
 soon_prints "vm1 from kvm-a to kvm-b: failed; the source holds the volumes exclusively again" on kvm-a virtlvm guest handoff vm1
-prints "taken back"
+prints "reverted"
 
 headline "10. kvm-a loses power at the end of the next migration: vm1 keeps running on kvm-b"
 fault switched crash kvm-a
