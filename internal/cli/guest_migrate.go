@@ -18,6 +18,8 @@ func (p *program) guestMigrateCommand() *cli.Command {
 			"connection or a daemon fails. You can submit the command on any host. libvirt on the source must be able to " +
 			"log in to the destination as root over SSH without a password. The migration is refused if the destination " +
 			"lacks something that the guest requires.\n\n" +
+			"Without --persistent, the guest is transient on the destination. To relocate a guest permanently, running " +
+			"or not, use `virtlvm guest move --to-host`.\n\n" +
 			"With --offline, transfers the definition, NVRAM, TPM state and retained locks of a guest that is shut off. " +
 			"This implies --persistent.",
 		example:     "virtlvm guest migrate vm1 --to-host kvm-b --persistent --undefine-source",
@@ -56,12 +58,12 @@ func (p *program) guestMoveCommand() *cli.Command {
 		text: "With --to-vg, copies the guest's disks to new volumes with the same names. The guest switches to them only " +
 			"after all disks have been copied. See also `virtlvm volume move`.\n\n" +
 			"With --to-host, no disk data is copied. A running guest is migrated live; for a guest that is shut off, the " +
-			"retained locks are transferred. The definition moves to the destination.\n\n" +
+			"NVRAM, TPM state and retained locks are transferred. The definition moves to the destination.\n\n" +
 			"You can submit the command on any host.",
 		example: "virtlvm guest move vm1 --to-vg vg_two --plan",
 		needs:   "{--to-vg VG | --to-host HOST}",
 		flags: backgroundFlags(
-			valueFlag("to-vg", "Destination volume group `VG`", ""),
+			valueFlag("to-vg", "Move the disks to the volume group `VG`", ""),
 			valueFlag("to-host", "Destination `HOST`", ""),
 			&cli.StringSliceFlag{Name: "disk", Usage: "Move only `DISK`, a target such as vda or a volume; can be repeated", DefaultText: "all writable disks outside VG"},
 			valueFlag("to-format", "`FORMAT` of the new volumes: raw or qcow2", "unchanged", "format"),

@@ -162,7 +162,7 @@ func (p *program) lockWhereCommand() *cli.Command {
 			"A volume that several hosts share can only be read.",
 		example: "virtlvm lock where vg_san/vm1 --op resize",
 		flags: []cli.Flag{
-			valueFlag("op", "`OPERATION`: read, write, resize, snapshot or delete", "write"),
+			valueFlag("op", "Intended `OPERATION`: read, write, resize, snapshot or delete", "write"),
 			valueFlag("on", "Prefer `HOST` if it is up", ""),
 		},
 		run: func(c *cli.Context, args []string) error {

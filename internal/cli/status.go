@@ -20,7 +20,7 @@ func (p *program) statusCommand() *cli.Command {
 		name:    "status",
 		summary: "Show the state of this host",
 		text: "Shows what needs attention, followed by the state of the daemon and the volume groups. PENDING lists volumes " +
-			"that are not in their wanted mode, with the reason and the next attempt. Exits with status 9 if anything " +
+			"that are not in the required lock mode, with the reason and the next attempt. Exits with status 9 if anything " +
 			"needs attention, so it can serve as a monitoring check.",
 		example: "virtlvm status --verbose",
 		flags:   []cli.Flag{boolFlag("verbose", "List all recent events, including volume changes made outside virtlvm")},

@@ -57,7 +57,7 @@ func (p *program) volumeMoveCommand() *cli.Command {
 		example: "virtlvm volume move vg_san/vm1 --to-vg vg_two --plan",
 		needs:   "{--to-vg VG | --to-host HOST | --to-pool POOL}",
 		flags: backgroundFlags(
-			valueFlag("to-vg", "Destination volume group `VG`", ""),
+			valueFlag("to-vg", "Move the data to the volume group `VG`", ""),
 			valueFlag("to-host", "`HOST` that receives the lock", ""),
 			valueFlag("to-pool", "Destination libvirt storage `POOL`", ""),
 			valueFlag("name", "`NAME` of the new logical volume", "unchanged"),

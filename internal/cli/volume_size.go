@@ -38,8 +38,10 @@ func (p *program) volumeCreateCommand() *cli.Command {
 		name:    "volume create",
 		args:    "VOLUME",
 		summary: "Create a volume",
-		text: "Creates a logical volume with autoactivation disabled and wipes its beginning. The creating host retains the " +
+		text: "Creates a logical volume with autoactivation disabled. The creating host retains the " +
 			"lock until a guest on any host needs the volume. If creation fails, the incomplete volume is removed.\n\n" +
+			"By default, a raw volume is zeroed only if the storage offloads zeroing. Otherwise only its beginning is " +
+			"wiped, and the result includes a warning.\n\n" +
 			"A raw volume is rounded up to whole extents. A qcow2 volume is large enough for the fully allocated image. A " +
 			"template is a volume with the tag `virtlvm.shared`.",
 		example: "virtlvm volume create vg_san/vm1 --size 20G",
