@@ -42,7 +42,7 @@ linters:
         config:
           files: ["**/internal/config/*.go", "!$test"]
           list-mode: strict
-          allow: [$gostd, github.com/pelletier/go-toml/v2, virtlvm/internal/api]
+          allow: [$gostd, github.com/pelletier/go-toml/v2, virtlvm/internal/api, virtlvm/internal/cli/parse]
         client:
           files: ["**/internal/client/*.go", "!$test"]
           list-mode: strict
