@@ -84,7 +84,7 @@ func (c *Cluster) alive() (all []qemu) {
 
 // Unsafe is what must never be seen at any moment, "" where all is well. Allowed says
 // whether two QEMUs may run although they use one volume: where libvirt lets them, see
-// docs/reference/limits.md, Limits.
+// docs/reference/limits.md.
 func (c *Cluster) Unsafe(allowed func(a, b qemu) bool) string {
 	table, err := c.table()
 	if err != nil {
