@@ -23,7 +23,7 @@ import (
 	"time"
 )
 
-// Self, as the program of a step, refers to the executable of this process.
+// Self is the program name with which a step runs the executable of this process.
 const Self = "virtlvmd"
 
 // Job is work to be done once.

@@ -15,7 +15,7 @@ type AppArmor struct {
 	Allows   bool
 }
 
-// AppArmor describes the confinement of libvirt.
+// SELinux describes the confinement of libvirt.
 type SELinux struct {
 	Enforcing bool
 	Label     string // context of the hook; "" if not known
