@@ -173,6 +173,7 @@ func moreRows() []row {
 			f.Status.Problems = []string{"x is odd", "ALARM: running guest vm1 is not fully protected"}
 		}, f, "ALARM", ""},
 		{"virtlvm.problems", "no daemon", func(f *Facts) { f.Alone = true }, s, "", ""},
+		{"virtlvm.boot", "needs unmasking", func(f *Facts) { f.Units.Value["sanlock.service"] = Unit{Loaded: true, Enabled: "masked"} }, f, "sanlock.service is masked", "unmask sanlock.service"},
 		{"virtlvm.boot", "disabled", unit("virtlvmd.service", func(u *Unit) { u.Enabled = "disabled" }), f, "virtlvmd.service is disabled", "systemctl enable"},
 		{"virtlvm.boot", "missing", unit("lvmlockd.service", func(u *Unit) { u.Loaded = false }), f, "lvmlockd.service is not installed", ""},
 		{"virtlvm.boot", "order", unit("libvirtd.service", func(u *Unit) { u.After = nil }), w, "libvirtd.service is not ordered", ""},

@@ -43,6 +43,14 @@ func bootUnits() []string {
 	return []string{"virtlvmd.service", "lvmlockd.service", "sanlock.service"}
 }
 
+// enableUnit returns the remedy for a disabled or masked unit.
+func enableUnit(name string, u Unit) string {
+	if u.Enabled == "masked" {
+		return fmt.Sprintf("run 'systemctl unmask %s' and 'systemctl enable %[1]s'", name)
+	}
+	return "run 'virtlvm setup' or 'systemctl enable " + name + "'"
+}
+
 func checkBoot(f *Facts) Result {
 	if f.Units.Err != nil {
 		return skip("cannot query systemd: %s", f.Units.Err)
@@ -56,12 +64,12 @@ func checkBoot(f *Facts) Result {
 		if !u.Loaded {
 			found.fail("install the package that provides the unit", "%s is not installed", name)
 		} else if u.Enabled == "disabled" || u.Enabled == "masked" {
-			found.fail("run 'virtlvm setup' or 'systemctl enable "+name+"'", "%s is %s; guests cannot start after a reboot", name, u.Enabled)
+			found.fail(enableUnit(name, u), "%s is %s; guests cannot start after a reboot", name, u.Enabled)
 		}
 	}
 	// On most distributions sanlock.service pulls in wdmd even if it is disabled.
 	if w := f.Units.Value["wdmd.service"]; w.Loaded && (w.Enabled == "masked" || w.Enabled == "disabled" && f.Watchdog.Value.Daemon == 0) {
-		found.warn("run 'virtlvm setup' or 'systemctl enable wdmd.service'", "wdmd.service is %s; this host may have no watchdog after a reboot", w.Enabled)
+		found.warn(enableUnit("wdmd.service", w), "wdmd.service is %s; this host may have no watchdog after a reboot", w.Enabled)
 	}
 	for _, name := range []string{"virtqemud.service", "libvirtd.service"} {
 		if u := f.Units.Value[name]; u.Loaded && !slices.Contains(u.After, "virtlvmd.service") {
