@@ -171,6 +171,8 @@ func (d *Daemon) serve(listeners map[net.Listener]string) {
 		h := srv.HTTP(name == nameReadWrite)
 		if name == namePeer {
 			h, l = srv.HTTPPeer(), server.PeerListener(l)
+		} else {
+			l = server.ClientListener(l)
 		}
 		d.servers = append(d.servers, h)
 		go func() {

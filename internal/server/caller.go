@@ -6,6 +6,7 @@ import (
 	"math"
 	"net"
 	"os"
+	"syscall"
 
 	"golang.org/x/sys/unix"
 
@@ -38,7 +39,7 @@ func callerOf(ctx context.Context) caller {
 }
 
 func peerCredentials(conn net.Conn) (*unix.Ucred, error) {
-	uc, ok := conn.(*net.UnixConn)
+	uc, ok := conn.(syscall.Conn)
 	if !ok {
 		return nil, fmt.Errorf("cannot identify the caller on %s", conn.RemoteAddr().Network())
 	}

@@ -3,6 +3,7 @@ package server
 import (
 	"io"
 	"net"
+	"path/filepath"
 	"strings"
 	"testing"
 	"testing/synctest"
@@ -147,4 +148,17 @@ func TestReadersDoNotDelayShutdown(t *testing.T) {
 		f.expect(poll, 200, `"id":1`)
 		assert.Less(t, time.Since(start), 2*closeDelay)
 	})
+}
+
+func TestRefusedSenderIsNotBlocked(t *testing.T) {
+	l, err := net.Listen("unix", filepath.Join(t.TempDir(), "s"))
+	require.NoError(t, err)
+	defer l.Close()
+	client := open(t, l.Addr().String(), "")
+	conn, err := ClientListener(l).Accept()
+	require.NoError(t, err)
+	defer conn.Close()
+	require.NoError(t, conn.(interface{ CloseWrite() error }).CloseWrite())
+	_, err = client.Write(make([]byte, 4<<20))
+	assert.NoError(t, err)
 }

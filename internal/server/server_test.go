@@ -104,7 +104,7 @@ func dial(t *testing.T, writable bool) (*http.Client, *fakeEngine, *fakeCommands
 	path := filepath.Join(t.TempDir(), "s")
 	l, err := net.Listen("unix", path)
 	require.NoError(t, err)
-	go func() { _ = srv.Serve(l) }()
+	go func() { _ = srv.Serve(ClientListener(l)) }()
 	t.Cleanup(func() { _ = srv.Close() })
 	transport := &http.Transport{DialContext: func(ctx context.Context, _, _ string) (net.Conn, error) {
 		return (&net.Dialer{}).DialContext(ctx, "unix", path)

@@ -2,6 +2,7 @@ package server
 
 import (
 	"context"
+	"io"
 	"log/slog"
 	"net"
 	"net/http"
@@ -80,4 +81,27 @@ func (s *socket) connState(conn net.Conn, state http.ConnState) {
 	if release, ok := s.releases.LoadAndDelete(conn); ok {
 		release.(func())()
 	}
+}
+
+// ClientListener wraps a client socket so that the sender of an oversized request can finish
+// writing and read the error, instead of blocking and then failing with a broken pipe.
+func ClientListener(l net.Listener) net.Listener { return clientListener{l} }
+
+type clientListener struct{ net.Listener }
+
+func (l clientListener) Accept() (net.Conn, error) {
+	conn, err := l.Listener.Accept()
+	if uc, ok := conn.(*net.UnixConn); ok {
+		return drainingConn{uc}, nil
+	}
+	return conn, err
+}
+
+type drainingConn struct{ *net.UnixConn }
+
+// CloseWrite discards the remaining input. net/http calls it half a second before it closes a
+// connection whose request it has not read completely.
+func (c drainingConn) CloseWrite() error {
+	go func() { _, _ = io.Copy(io.Discard, c.UnixConn) }()
+	return c.UnixConn.CloseWrite()
 }
