@@ -379,7 +379,7 @@ linters:
           files: ["**/internal/server/*.go", "!$test"]
           list-mode: lax
           deny: *layers
-          allow: [virtlvm/internal/api, virtlvm/internal/model]
+          allow: [virtlvm/docs, virtlvm/internal/api, virtlvm/internal/model]
         programs-never-imported:
           files: ["$all", "!$test", "!**/cmd/**/*.go"]
           list-mode: lax
