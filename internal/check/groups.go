@@ -100,7 +100,7 @@ func checkUnshared(f *Facts) Result {
 		}
 	}
 	for _, vg := range slices.Sorted(maps.Keys(guests)) {
-		found.warn("if other hosts can access it, deactivate its volumes everywhere and run 'vgchange --lock-type sanlock "+vg+"', or see unsafe_claims in virtlvm.toml(5)",
+		found.warn("if other hosts can access it, deactivate its volumes everywhere and run 'vgchange --lock-type sanlock "+vg+"' (prerequisites: /usr/share/doc/virtlvm/how-to/set-up-hosts.md), or see unsafe_claims in virtlvm.toml(5)",
 			"%s is not a shared volume group; its guests (%s) could run on two hosts", vg, join(guests[vg], ", "))
 	}
 	return found.result("")

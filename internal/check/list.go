@@ -49,7 +49,7 @@ func All() []Check {
 		}, {
 			"lvm.unshared", groupLVM, "guests on unshared storage",
 			"A guest in a volume group without lvmlockd can run on two hosts. This is safe only on local disks.",
-			"Deactivate its volumes on all hosts and run `vgchange --lock-type sanlock VG`, or use " +
+			"[Convert it](../how-to/set-up-hosts.md#convert-an-existing-volume-group), or use " +
 				"[`unsafe_claims`](../how-to/manage-locks.md#use-a-volume-group-without-lvmlockd).", checkUnshared,
 		}, {
 			"lvm.claims", groupLVM, "unsafe_claims members",

@@ -54,7 +54,7 @@ func rules() []rule {
 		{invalidate | MoveLive, api.KindUnknown, usedAs(api.PartUnreadableDefinition), "repair or remove that definition"},
 		{invalidate, api.KindUnknown, usedAs(api.PartUnreadableChain), "make that image readable, or remove it from the guest"},
 		{interpret | Overwrite, unsupported, unrecognisedXML, "remove that from the definition, or use the tools of libvirt and LVM"},
-		{interpret | Overwrite, unsupported, unrecognisedImage, "'virtlvm volume copy --format raw' copies it byte for byte, and 'virtlvm volume delete --zero' erases it"},
+		{interpret | Overwrite, unsupported, unrecognisedImage, "'virtlvm volume copy --from-format raw' copies it byte for byte, and 'virtlvm volume delete --zero' erases it"},
 		{interpret | Overwrite, unsupported, external, "convert it to a self-contained image with 'qemu-img convert' first"},
 		{Convert, unsupported, encrypted, "changing its format would write clear text; keep the format"},
 		{Clone, unsupported, encrypted, "an overlay would store clear text; use 'virtlvm volume copy' instead"},

@@ -62,7 +62,7 @@ func TestImageByDefinitionAlone(t *testing.T) {
 		}
 		back := api.CopyArgs{Source: "vg_two/monday", Destination: "vg_san/vm1", Overwrite: true}
 		_, err := r.ask(r.a, api.KindVolumeCopy, back)
-		require.ErrorContains(t, err, "the format of vg_two/monday is not declared: specify --format raw")
+		require.ErrorContains(t, err, "the format of vg_two/monday is not declared: specify --from-format raw")
 		back.Format = "raw"
 		v := r.mustAsk(r.a, api.KindVolumeCopy, back).end()
 		require.Equal(t, command.Done, v.Outcome, v.Reason)

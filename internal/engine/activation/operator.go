@@ -55,7 +55,10 @@ func (op *Operator) Activate(ctx context.Context, req api.VolumeRequest, by stri
 		if err := op.Acquirer.acquireOne(ctx, Request{Owner: model.OwnerOperator}, v, role); err != nil {
 			return "", err
 		}
-		return fmt.Sprintf("%s %s", v.Name(), mode), nil
+		if mode == model.ModeSH {
+			return v.Name() + " is active in shared mode", nil
+		}
+		return v.Name() + " is active in exclusive mode", nil
 	})
 }
 
@@ -81,7 +84,7 @@ func (op *Operator) Deactivate(ctx context.Context, req api.VolumeRequest, by st
 		if !now.OfVolume(v).Is(model.ModeOff) {
 			return "", op.Reconciler.stillActiveError(v, now)
 		}
-		return v.Name() + " inactive", nil
+		return v.Name() + " is inactive", nil
 	})
 }
 

@@ -255,7 +255,7 @@ func (rs *Resolver) AwaitStorage(ctx context.Context, found []Image) error {
 // claimTypes refuses volume types with on-disk metadata of their own, which claims cannot protect.
 func claimTypes(inv *Listing, v model.Volume) error {
 	if is := inv.Unshareable(v); is != "" {
-		return api.NewError(api.KindUnsupported, fmt.Sprintf("%s is %s, which virtlvm does not protect in a volume group without lvmlockd; to convert the volume group, deactivate its volumes on all hosts and run 'vgchange --lock-type sanlock %s'", v.Name(), is, v.VG))
+		return api.NewError(api.KindUnsupported, fmt.Sprintf("%s is %s, which virtlvm does not protect in a volume group without lvmlockd; to convert the volume group, deactivate its volumes on all hosts and run 'vgchange --lock-type sanlock %s' (prerequisites: /usr/share/doc/virtlvm/how-to/set-up-hosts.md)", v.Name(), is, v.VG))
 	}
 	return nil
 }

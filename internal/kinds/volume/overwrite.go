@@ -17,7 +17,7 @@ func keepFormat(p *kit.CopyPlan, src, dst storage.Volume) error {
 	case err != nil || src.Image.Format == dst.Image.Format:
 		return err
 	case !src.Declared && dst.Format() == "":
-		return kit.BadRequest("a guest uses %s as a %s image, and the format of %s is not declared: specify --format raw to copy an image byte for byte, or --format raw --to-format qcow2 to convert a raw disk", dst.Name(), dst.Image.Format, src.Name())
+		return kit.BadRequest("a guest uses %s as a %s image, and the format of %s is not declared: specify --from-format raw to copy an image byte for byte, or --from-format raw --to-format qcow2 to convert a raw disk", dst.Name(), dst.Image.Format, src.Name())
 	case !dst.Declared && kit.Convertible(src, false) != nil:
 		return nil // nothing expects a raw disk there
 	}
