@@ -126,7 +126,7 @@ func TestInspectRefuses(t *testing.T) {
 		"unknown ref":   {out: header("fat:/dev/vg/x", "raw"), want: `cannot resolve image reference "fat:/dev/vg/x"`},
 		"json data":     {out: `{"format": "qcow2", "format-specific": {"data": {"data-file": "json:{}"}}}`, want: "data file: cannot resolve"},
 		"not installed": {err: &run.NotFoundError{Name: "prlimit", Err: exec.ErrNotFound}, want: "cannot run prlimit"},
-		"hangs":         {err: &run.TimeoutError{Argv: []string{"prlimit"}, PID: 7}, want: "has not answered in time"},
+		"hangs":         {err: &run.TimeoutError{Argv: []string{"prlimit"}, PID: 7}, want: "timed out"},
 		"killed":        {err: &run.ExitError{Argv: []string{"prlimit"}, ExitCode: -1}, want: "exit code -1"},
 		"other image":   {want: "Could not open '/dev/vg/top': Image is not in qcow2 format"},
 	} {

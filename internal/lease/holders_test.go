@@ -237,7 +237,7 @@ func TestHoldersUnreadable(t *testing.T) {
 	}{
 		"no device": {&run.ExitError{Argv: []string{"sanlock"}, ExitCode: 1}, "Device /dev/mapper/vg_san-lvmlock not found.\n", api.KindLocking, "sanlock failed with exit code 1: Device /dev/mapper/vg_san-lvmlock not found."},
 		"missing":   {&run.NotFoundError{Name: "sanlock", Err: errors.New("not installed")}, "", api.KindLocking, "cannot run sanlock: not installed"},
-		"hangs":     {&run.TimeoutError{Argv: []string{"sanlock", "direct"}, PID: 3, Done: open}, "", api.KindStuck, "sanlock direct (pid 3) has not answered in time; check that the storage is reachable"},
+		"hangs":     {&run.TimeoutError{Argv: []string{"sanlock", "direct"}, PID: 3, Done: open}, "", api.KindStuck, "sanlock direct (pid 3) timed out; check that the storage is reachable"},
 	}
 	for name, tt := range tests {
 		t.Run(name, func(t *testing.T) {

@@ -180,7 +180,7 @@ func TestLocalUnclear(t *testing.T) {
 		"foreign lockspace":  {info: "VG vg_san lock_type=sanlock X\nLS sanlock lvm_other\n", text: "cannot parse"},
 		"VG twice":           {info: startedVG + startedVG, text: "lists VG vg_san twice"},
 		"lvmlockctl fails":   {err: &run.ExitError{Argv: []string{"lvmlockctl"}, ExitCode: 1, Stderr: "oops\n"}, text: "lvmlockctl failed with exit code 1: oops"},
-		"lvmlockctl hangs":   {err: &run.TimeoutError{Argv: []string{"lvmlockctl"}, PID: 7, Done: open}, text: "(pid 7) has not answered in time", kind: api.KindStuck},
+		"lvmlockctl hangs":   {err: &run.TimeoutError{Argv: []string{"lvmlockctl"}, PID: 7, Done: open}, text: "(pid 7) timed out", kind: api.KindStuck},
 		"orphan not clear":   {info: "\n", status: "daemon x\nr lvm_vg_san:" + lv1 + " p 1 ORPHAN\n", text: "cannot parse an orphaned sanlock lock"},
 		"status not clear":   {info: "\n", status: "what?\n", text: "cannot parse the output of sanlock client status"},
 		"status is empty":    {info: "\n", status: " ", text: "cannot parse the output of sanlock client status"},

@@ -246,7 +246,8 @@ func TestVolumeEraseCancelled(t *testing.T) {
 			// After a crash it is cancelled at once, however far it is by then.
 			said := cancelledErase.FindStringSubmatch(v.Reason)
 			require.Len(t, said, 2, v.Reason)
-			require.Equal(t, []string{"virtlvm.erased=kvm-a-7:" + said[1], "virtlvm.incomplete=kvm-a-7"}, sorted(r.tags("vg_san/old")))
+			offset := map[string]string{"0 B": "0", "1.00 MiB": "1048576", "2.00 MiB": "2097152"}[said[1]]
+			require.Equal(t, []string{"virtlvm.erased=kvm-a-7:" + offset, "virtlvm.incomplete=kvm-a-7"}, sorted(r.tags("vg_san/old")))
 		}
 	})
 }

@@ -56,7 +56,7 @@ func properties() []property {
 		{name: "Internal snapshots", driver: "qcow2", after: "snapshot -c s1 IMAGE", devices: qcow2, refusal: "internal snapshots"},
 		{name: "External data file", driver: "qcow2", create: "data_file=IMAGE.data", after: "amend -o data_file=/dev/vg_san/base IMAGE", devices: qcow2, refusal: "external data file"},
 		{name: "Is a backing image", driver: "raw", overlay: "backing_fmt=raw,backing_file=/dev/vg_san/vm1", devices: top, refusal: "backing|has no disk"},
-		{name: "Is a data file", driver: "raw", overlay: "data_file=/dev/vg_san/vm1", devices: diskXML("top", "qcow2", "<dataStore type='block'><format type='raw'/><source dev='/dev/vg_san/vm1'/></dataStore>"), refusal: "data file|not as a disk|has no disk"},
+		{name: "Is a data file", driver: "raw", overlay: "data_file=/dev/vg_san/vm1", devices: diskXML("top", "qcow2", "<dataStore type='block'><format type='raw'/><source dev='/dev/vg_san/vm1'/></dataStore>"), refusal: "data file|not as the top image|has no disk"},
 		{name: "Is NVRAM", driver: "raw", os: "<nvram type='block'><source dev='/dev/vg_san/vm1'/></nvram>", refusal: "nvram"},
 		{name: "Is TPM state or another device", driver: "raw", devices: "<tpm model='tpm-tis'><backend type='emulator' version='2.0'><source type='file' path='/dev/vg_san/vm1'/></backend></tpm>", refusal: "tpm"},
 		{name: "Unsupported image", driver: "raw", devices: diskXML("vm1", "raw", "<slices><slice type='storage' offset='512' size='4096'/></slices>"), refusal: "does not support"},

@@ -213,7 +213,7 @@ func settings() []broken {
 		{"two paths", disk("cache='none'", "/dev/mapper/vg_san-vm1"), "guests.twice", w, "vm9 vda as /dev/mapper/vg_san-vm1"},
 		{"cannot migrate", disk("cache='none'", "/dev/vg_san/r1"), "guests.migratable", w, "vg_san/r1 (vda) is of type raid1"},
 		{"plain volume group", disk("cache='none'", "/dev/vg_plain/x"), "lvm.unshared", w, "vg_plain"},
-		{"disk full", func(s *setup) { s.space = 1 << 20 }, "virtlvm.space", f, "1 MiB free"},
+		{"disk full", func(s *setup) { s.space = 1 << 20 }, "virtlvm.space", f, "1.00 MiB free"},
 		{"autoactivation", func(s *setup) { s.run("vgchange --setautoactivation y vg_san") }, "lvm.autoactivation", w, "enabled for vg_san"},
 	}
 }
