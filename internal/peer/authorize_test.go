@@ -24,8 +24,8 @@ const (
 	otherKey = "ecdsa-sha2-nistp256 AAAAE2VjZHNhLXNoYTItbmlzdHAyNTY="
 )
 
-// folders returns a nonexistent ssh_dir and a directory with SSH host keys.
-func folders(t *testing.T) (sshDir, hostKeys string) {
+// sshDirs returns a nonexistent ssh_dir and a directory with SSH host keys.
+func sshDirs(t *testing.T) (sshDir, hostKeys string) {
 	t.Helper()
 	dir := t.TempDir()
 	for name, key := range map[string]string{"ssh_host_rsa_key.pub": rsaKey + " root@x\n", "ssh_host_ed25519_key.pub": hostKey + "\n", "ssh_config": "x"} {
@@ -35,7 +35,7 @@ func folders(t *testing.T) (sshDir, hostKeys string) {
 }
 
 func TestAuthorizeMakesAKey(t *testing.T) {
-	sshDir, hostKeys := folders(t)
+	sshDir, hostKeys := sshDirs(t)
 	key := filepath.Join(sshDir, "id_ed25519")
 	fake := runtest.New(t)
 	fake.Expect("ssh-keygen", "-q", "-t", "ed25519", "-N", "", "-C", "virtlvm@kvm-a", "-f", key).Do(func(run.Cmd) {
@@ -67,7 +67,7 @@ func TestAuthorizeWithTheRealTool(t *testing.T) {
 	if _, err := exec.LookPath("ssh-keygen"); err != nil {
 		t.Skip("no ssh-keygen on this machine")
 	}
-	sshDir, hostKeys := folders(t)
+	sshDir, hostKeys := sshDirs(t)
 	r := run.NewExec(run.ExecOptions{OutDir: t.TempDir()})
 	a, err := Authorize(t.Context(), r, "kvm-a", sshDir, hostKeys)
 	require.NoError(t, err)
@@ -91,7 +91,7 @@ func TestAuthorizeWithTheRealTool(t *testing.T) {
 }
 
 func TestAuthorizeRefuses(t *testing.T) {
-	sshDir, hostKeys := folders(t)
+	sshDir, hostKeys := sshDirs(t)
 	key := filepath.Join(sshDir, "id_ed25519")
 	_, err := Authorize(t.Context(), runtest.New(t), `a",command="id`, sshDir, hostKeys)
 	refusal(t, err, api.KindBadRequest, "this host cannot be a peer")
