@@ -43,12 +43,13 @@ type MoveArgs struct {
 	Bandwidth  int64  `json:"bandwidth,omitempty"`   // MiB/s; unlimited by default
 }
 
-// GuestMoveArgs moves a guest's disks to another volume group, or the guest to another host.
+// GuestMoveArgs moves a guest's disks to a volume group or directory, the guest to another host, or both.
 type GuestMoveArgs struct {
 	Guest     string   `json:"guest"`               // name
 	ToVG      string   `json:"to_vg,omitempty"`     // destination volume group
+	ToDir     string   `json:"to_dir,omitempty"`    // destination directory, an absolute path
 	ToHost    string   `json:"to_host,omitempty"`   // destination host
-	Disks     []string `json:"disks,omitempty"`     // "vda" or "vg/lv"; by default all disks outside the destination
+	Disks     []string `json:"disks,omitempty"`     // "vda", "vg/lv" or the path of a file; by default the writable disks outside the destination
 	Format    string   `json:"format,omitempty"`    // new format, one of "raw", "qcow2"; unchanged by default
 	Bandwidth int64    `json:"bandwidth,omitempty"` // MiB/s per disk; unlimited by default
 }

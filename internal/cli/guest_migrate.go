@@ -61,9 +61,10 @@ func (p *program) guestMoveCommand() *cli.Command {
 			"NVRAM, TPM state and retained locks are transferred. The definition moves to the destination.\n\n" +
 			"You can submit the command on any host.",
 		example: "virtlvm guest move vm1 --to-vg vg_two --plan",
-		needs:   "{--to-vg VG | --to-host HOST}",
+		needs:   "{--to-vg VG | --to-dir DIR | --to-host HOST}",
 		flags: backgroundFlags(
 			valueFlag("to-vg", "Move the disks to the volume group `VG`", ""),
+			valueFlag("to-dir", "Move the disks to files in the directory `DIR`", ""),
 			valueFlag("to-host", "Destination `HOST`", ""),
 			&cli.StringSliceFlag{Name: "disk", Usage: "Move only `DISK`, a target such as vda or a volume; can be repeated", DefaultText: "all writable disks outside VG"},
 			valueFlag("to-format", "`FORMAT` of the new volumes: raw or qcow2", "unchanged", "format"),
@@ -71,11 +72,15 @@ func (p *program) guestMoveCommand() *cli.Command {
 			planFlag(),
 		),
 		run: func(c *cli.Context, args []string) error {
-			if given(c, "to-vg", "to-host") != 1 {
-				return misuse(c, "specify either --to-vg or --to-host")
+			if given(c, "to-vg", "to-dir", "to-host") == 0 {
+				return misuse(c, "a destination is required")
+			}
+			if given(c, "to-vg", "to-dir") > 1 {
+				return misuse(c, "--to-vg and --to-dir cannot be used together")
 			}
 			move := api.GuestMoveArgs{
-				Guest: args[0], ToVG: c.String("to-vg"), ToHost: c.String("to-host"), Format: c.String("to-format"), Bandwidth: c.Int64("bandwidth"),
+				Guest: args[0], ToVG: c.String("to-vg"), ToDir: c.String("to-dir"), ToHost: c.String("to-host"),
+				Format: c.String("to-format"), Bandwidth: c.Int64("bandwidth"),
 			}
 			for _, text := range c.StringSlice("disk") {
 				disk, err := resolveDisk(c, text)
