@@ -2,6 +2,8 @@ package cli
 
 import (
 	"cmp"
+	"path/filepath"
+	"strings"
 
 	"github.com/urfave/cli/v2"
 
@@ -54,11 +56,13 @@ func (p *program) guestMoveCommand() *cli.Command {
 	return spec{
 		name:    "guest move",
 		args:    "GUEST",
-		summary: "Move a guest to another volume group or host",
-		text: "With --to-vg, copies the guest's disks to new volumes with the same names. The guest switches to them only " +
-			"after all disks have been copied. See also `virtlvm volume move`.\n\n" +
-			"With --to-host, no disk data is copied. A running guest is migrated live; for a guest that is shut off, the " +
-			"NVRAM, TPM state and retained locks are transferred. The definition moves to the destination.\n\n" +
+		summary: "Move a guest to a volume group, a directory or another host",
+		text: "With --to-vg or --to-dir, copies the guest's disks to new volumes or files that are named after their sources. " +
+			"The guest switches to them only after all disks have been copied. --to-vg moves a disk in a file only if you select " +
+			"it with --disk. See also `virtlvm volume move`.\n\n" +
+			"With --to-host alone, no disk data is copied. A running guest is migrated live; for a guest that is shut off, the " +
+			"NVRAM, TPM state and retained locks are transferred. The definition moves to the destination. Add --to-vg or " +
+			"--to-dir to copy the disks that the destination cannot access.\n\n" +
 			"You can submit the command on any host.",
 		example: "virtlvm guest move vm1 --to-vg vg_two --plan",
 		needs:   "{--to-vg VG | --to-dir DIR | --to-host HOST}",
@@ -66,8 +70,8 @@ func (p *program) guestMoveCommand() *cli.Command {
 			valueFlag("to-vg", "Move the disks to the volume group `VG`", ""),
 			valueFlag("to-dir", "Move the disks to files in the directory `DIR`", ""),
 			valueFlag("to-host", "Destination `HOST`", ""),
-			&cli.StringSliceFlag{Name: "disk", Usage: "Move only `DISK`, a target such as vda or a volume; can be repeated", DefaultText: "all writable disks outside VG"},
-			valueFlag("to-format", "`FORMAT` of the new volumes: raw or qcow2", "unchanged", "format"),
+			&cli.StringSliceFlag{Name: "disk", Usage: "Move only `DISK`, a target such as vda, a volume or a file; can be repeated", DefaultText: "the writable disks outside the destination"},
+			valueFlag("to-format", "`FORMAT` of the new disks: raw or qcow2", "unchanged", "format"),
 			bandwidthFlag("each transfer"),
 			planFlag(),
 		),
@@ -78,14 +82,19 @@ func (p *program) guestMoveCommand() *cli.Command {
 			if given(c, "to-vg", "to-dir") > 1 {
 				return misuse(c, "--to-vg and --to-dir cannot be used together")
 			}
+			if dir := c.String("to-dir"); dir != "" && !filepath.IsAbs(dir) {
+				return usageError("--to-dir requires an absolute path, because the command may run on another host")
+			}
 			move := api.GuestMoveArgs{
 				Guest: args[0], ToVG: c.String("to-vg"), ToDir: c.String("to-dir"), ToHost: c.String("to-host"),
 				Format: c.String("to-format"), Bandwidth: c.Int64("bandwidth"),
 			}
-			for _, text := range c.StringSlice("disk") {
-				disk, err := resolveDisk(c, text)
-				if err != nil {
-					return err
+			for _, disk := range c.StringSlice("disk") {
+				if !filepath.IsAbs(disk) || strings.HasPrefix(disk, "/dev/") {
+					var err error
+					if disk, err = resolveDisk(c, disk); err != nil {
+						return err
+					}
 				}
 				move.Disks = append(move.Disks, disk)
 			}

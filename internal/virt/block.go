@@ -34,10 +34,10 @@ func (v *Virt) Capacity(ctx context.Context, uuid, target string) (int64, error)
 	})
 }
 
-// BlockCopy starts copying a running guest's disk to a sufficiently large block device. A qcow2 image
+// BlockCopy starts copying a running guest's disk to an existing block device or file. A qcow2 image
 // must already exist there. Once synchronized, the job mirrors writes until Pivot or AbortBlockJob. It
 // is transient and does not resume after the guest stops.
-func (v *Virt) BlockCopy(ctx context.Context, uuid, target, device, format string, bandwidth int64) error {
+func (v *Virt) BlockCopy(ctx context.Context, uuid, target, path, format string, bandwidth int64) error {
 	live, err := v.Live(ctx, uuid)
 	if err != nil {
 		return err
@@ -46,7 +46,7 @@ func (v *Virt) BlockCopy(ctx context.Context, uuid, target, device, format strin
 	if err != nil {
 		return err
 	}
-	doc, shallow, err := mirrorXML(live, defined, target, device, format)
+	doc, shallow, err := mirrorXML(live, defined, target, path, format)
 	if err != nil {
 		return explain("copy disk "+target, err)
 	}

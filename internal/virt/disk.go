@@ -7,9 +7,10 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"strings"
 )
 
-// DiskSource is a block device or a storage pool volume.
+// DiskSource is a block device, a file or a storage pool volume.
 type DiskSource struct {
 	Path         string
 	Pool, Volume string
@@ -24,6 +25,9 @@ func (s DiskSource) String() string {
 	}
 	return s.Path
 }
+
+// isDevice reports whether a new source is declared as a block device rather than as a file.
+func isDevice(path string) bool { return strings.HasPrefix(path, "/dev/") }
 
 func (s DiskSource) at(o DiskSource) bool {
 	return s.Path == o.Path && s.Pool == o.Pool && s.Volume == o.Volume
@@ -111,6 +115,8 @@ func (e *diskElement) replace(doc []byte, from, to DiskSource) ([]byte, error) {
 	tags := []startTag{e.disk.with("type", "block"), source.with("dev", to.Path)}
 	if to.Pool != "" {
 		tags = []startTag{e.disk.with("type", "volume"), source.with("pool", to.Pool).with("volume", to.Volume)}
+	} else if !isDevice(to.Path) {
+		tags = []startTag{e.disk.with("type", "file"), source.with("file", to.Path)}
 	}
 	if to.Format != "" && to.Format != cmp.Or(e.driver.get("type"), "raw") {
 		if e.driver.end == 0 {

@@ -11,7 +11,7 @@ import (
 // mirrorXML describes the destination of a block copy. libvirt gives a destination only what this document states,
 // and puts it into the definition at the pivot, so it starts from the running disk: encryption, security labels and
 // cache settings carry over. shallow is set if the disk has a backing chain, which the copy will share.
-func mirrorXML(live, defined []byte, target, device, format string) (doc string, shallow bool, err error) {
+func mirrorXML(live, defined []byte, target, path, format string) (doc string, shallow bool, err error) {
 	disk, err := diskOf(live, target)
 	if err != nil {
 		return "", false, err
@@ -23,7 +23,7 @@ func mirrorXML(live, defined []byte, target, device, format string) (doc string,
 		shallow, b.Index = true, 0
 		declare = declare || b.Source != nil && b.Source.Encryption != nil
 	}
-	source, block := *disk.Source, libvirtxml.DomainDiskSourceBlock{Dev: device}
+	source, block := *disk.Source, libvirtxml.DomainDiskSourceBlock{Dev: path}
 	switch {
 	case source.Block != nil:
 		block.SecLabel = source.Block.SecLabel
@@ -33,6 +33,9 @@ func mirrorXML(live, defined []byte, target, device, format string) (doc string,
 		block.SecLabel = source.Volume.SecLabel
 	}
 	source.Block, source.File, source.Volume, source.Index = &block, nil, nil, 0
+	if !isDevice(path) {
+		source.Block, source.File = nil, &libvirtxml.DomainDiskSourceFile{File: path, SecLabel: block.SecLabel}
+	}
 	source.Encryption = cmp.Or(source.Encryption, disk.Encryption)
 	mirror := libvirtxml.DomainDisk{Device: "disk", Source: &source, Driver: &libvirtxml.DomainDiskDriver{Name: "qemu", Type: format}}
 	if disk.Driver != nil && disk.Driver.Type == format {

@@ -356,17 +356,14 @@ func (v virtOf) RedefineDisk(ctx context.Context, uuid, target string, from, to 
 	refused := false
 	err := v.call(uuid, func(name string) error {
 		return v.h.Virt.Redefine(ctx, name, target, func(d *libvirtxml.DomainDisk) error {
-			var at virt.DiskSource
-			switch {
-			case d.Source.Block != nil:
-				at.Path = d.Source.Block.Dev
-			case d.Source.Volume != nil:
+			at := virt.DiskSource{Path: fakevirt.Path(d.Source)}
+			if d.Source.Volume != nil {
 				at.Pool, at.Volume = d.Source.Volume.Pool, d.Source.Volume.Volume
 			}
 			if refused = at != from; refused {
 				return fmt.Errorf("it has disk %s at %q, not at %q", target, at, from)
 			}
-			d.Source = &libvirtxml.DomainDiskSource{Block: &libvirtxml.DomainDiskSourceBlock{Dev: to.Path}, Encryption: d.Source.Encryption}
+			d.Source = fakevirt.Relocated(d.Source, to.Path)
 			if to.Pool != "" {
 				d.Source = &libvirtxml.DomainDiskSource{Volume: &libvirtxml.DomainDiskSourceVolume{Pool: to.Pool, Volume: to.Volume}}
 			}

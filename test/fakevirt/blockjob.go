@@ -7,6 +7,7 @@ import (
 	"io"
 	"os"
 	"path/filepath"
+	"strings"
 
 	"libvirt.org/go/libvirtxml"
 )
@@ -21,7 +22,7 @@ import (
 //
 // Each guest has one at most here.
 
-// BlockCopy begins to copy a disk to a block device, as virDomainBlockCopy with
+// BlockCopy begins to copy a disk to a block device or file, as virDomainBlockCopy with
 // VIR_DOMAIN_BLOCK_COPY_TRANSIENT_JOB. The error is *Error.
 func (h *Host) BlockCopy(ctx context.Context, name, target, device, format string) error {
 	return failed("", h.onDisk(ctx, name, target, func(s *status, d *libvirtxml.DomainDisk) error {
@@ -36,7 +37,7 @@ func (h *Host) BlockCopy(ctx context.Context, name, target, device, format strin
 		}
 		d.Mirror = &libvirtxml.DomainDiskMirror{
 			Job: "copy", Format: &libvirtxml.DomainDiskFormat{Type: format},
-			Source: &libvirtxml.DomainDiskSource{Block: &libvirtxml.DomainDiskSourceBlock{Dev: device}, Encryption: d.Source.Encryption},
+			Source: Relocated(d.Source, device),
 		}
 		return h.writeStatus(*s)
 	}))
@@ -73,7 +74,7 @@ func (h *Host) Pivot(ctx context.Context, name, target string) error {
 			return err
 		}
 		format := d.Mirror.Format.Type
-		if err := h.repoint(name, target, old, d.Mirror.Source.Block.Dev, format); err != nil {
+		if err := h.repoint(name, target, old, Path(d.Mirror.Source), format); err != nil {
 			return err
 		}
 		index := d.Source.Index
@@ -95,7 +96,7 @@ func (h *Host) AbortCopy(ctx context.Context, name, target string) error {
 		if d.Mirror == nil {
 			return fmt.Errorf("Requested operation is not valid: disk %s does not have an active block job", target) //nolint:staticcheck // libvirt's words
 		}
-		device := d.Mirror.Source.Block.Dev
+		device := Path(d.Mirror.Source)
 		d.Mirror = nil
 		if err := h.unmarkOpen(device, s.PID); err != nil {
 			return err
@@ -130,11 +131,14 @@ func (h *Host) copyDisk(d *libvirtxml.DomainDisk) error {
 		return err
 	}
 	src, err := os.Open(h.o.Root + from)
+	if errors.Is(err, os.ErrNotExist) && d.Mirror.Ready == "yes" {
+		return nil // renamed while QEMU has it open
+	}
 	if err != nil {
 		return err
 	}
 	defer func() { _ = src.Close() }()
-	dst, err := os.OpenFile(h.o.Root+d.Mirror.Source.Block.Dev, os.O_WRONLY, 0)
+	dst, err := os.OpenFile(h.o.Root+Path(d.Mirror.Source), os.O_WRONLY, 0)
 	if err != nil {
 		return err
 	}
@@ -153,10 +157,10 @@ func (h *Host) repoint(name, target, from, to, format string) error {
 	}
 	for i := range disksOf(def) {
 		d := &def.Devices.Disks[i]
-		if d.Target == nil || d.Target.Dev != target || d.Source == nil || d.Source.Block == nil || d.Source.Block.Dev != from {
+		if d.Target == nil || d.Target.Dev != target || d.Source == nil || Path(d.Source) != from {
 			continue
 		}
-		d.Source.Block.Dev = to
+		d.Source = Relocated(d.Source, to)
 		if format != "" && d.Driver != nil {
 			d.Driver.Type = format
 		}
@@ -216,4 +220,23 @@ func (h *Host) unmarkOpen(device string, pid int) error {
 	}
 	o.close()
 	return nil
+}
+
+// Path returns the path of a block or file source.
+func Path(s *libvirtxml.DomainDiskSource) string {
+	switch {
+	case s.Block != nil:
+		return s.Block.Dev
+	case s.File != nil:
+		return s.File.File
+	}
+	return ""
+}
+
+// Relocated returns a source with the same encryption on another block device or file.
+func Relocated(s *libvirtxml.DomainDiskSource, path string) *libvirtxml.DomainDiskSource {
+	if strings.HasPrefix(path, "/dev/") {
+		return &libvirtxml.DomainDiskSource{Block: &libvirtxml.DomainDiskSourceBlock{Dev: path}, Encryption: s.Encryption}
+	}
+	return &libvirtxml.DomainDiskSource{File: &libvirtxml.DomainDiskSourceFile{File: path}, Encryption: s.Encryption}
 }
