@@ -115,6 +115,8 @@ type CommandRequest struct {
 	OnDisconnect string `json:"on_disconnect,omitempty"`
 	// IdempotencyKey is set by the server from HeaderIdempotencyKey and the caller's user ID.
 	IdempotencyKey string `json:"-"`
+	// Cause is set by the server for a preview, from the caller's credentials.
+	Cause string `json:"-"`
 }
 
 // HeaderIdempotencyKey makes a submission safe to repeat.
@@ -150,8 +152,9 @@ const (
 
 // PeerPlan requests a dry run.
 type PeerPlan struct {
-	Kind string          `json:"kind"`
-	Args json.RawMessage `json:"args"`
+	Kind  string          `json:"kind"`
+	Args  json.RawMessage `json:"args"`
+	Cause string          `json:"cause,omitempty"` // initiator; absent means not root
 }
 
 // PeerCommand is the complete command, which the origin includes in every request. Repeating it is safe.

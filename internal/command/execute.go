@@ -152,7 +152,7 @@ func (m *Manager) planAgain(ctx context.Context, kind Kind, e store.Entry) (stor
 	if e.Planned {
 		return e, nil
 	}
-	plan, err := kind.Plan(ctx, e.Args)
+	plan, err := kind.Plan(withCause(ctx, e.Cause), e.Args)
 	if err != nil {
 		return e, err
 	}

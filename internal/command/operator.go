@@ -30,7 +30,7 @@ func (m *Manager) submit(ctx context.Context, req api.CommandRequest, by, digest
 	if e.Executor != m.Host {
 		return m.runElsewhere(ctx, e)
 	}
-	plan, err := kind.Plan(ctx, e.Args)
+	plan, err := kind.Plan(withCause(ctx, by), e.Args)
 	if err != nil {
 		return api.Command{}, err
 	}
@@ -52,7 +52,7 @@ func (m *Manager) Preview(ctx context.Context, req api.CommandRequest) (api.Comm
 	if _, _, err := m.newEntry(req, ""); err != nil {
 		return api.CommandPlan{}, err
 	}
-	q := api.PeerPlan{Kind: req.Kind, Args: req.Args}
+	q := api.PeerPlan{Kind: req.Kind, Args: req.Args, Cause: req.Cause}
 	if req.Executor == "" || req.Executor == m.Host {
 		return m.plan(ctx, q)
 	}
@@ -77,7 +77,7 @@ func (m *Manager) plan(ctx context.Context, q api.PeerPlan) (api.CommandPlan, er
 	if !known {
 		return api.CommandPlan{}, unknownKind(q.Kind, m.Host)
 	}
-	plan, err := kind.Plan(ctx, q.Args)
+	plan, err := kind.Plan(withCause(ctx, q.Cause), q.Args)
 	if err != nil {
 		return api.CommandPlan{}, err
 	}

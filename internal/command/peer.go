@@ -46,7 +46,7 @@ func (m *Manager) peerRun(ctx context.Context, peer string, q api.PeerCommand) (
 	if q.Cancelled != "" {
 		return api.PeerReport{}, api.NewError(api.KindBadRequest, "cancelled before it started: "+q.Cancelled)
 	}
-	plan, err := kind.Plan(ctx, q.Args)
+	plan, err := kind.Plan(withCause(ctx, q.Cause), q.Args)
 	if err != nil {
 		return api.PeerReport{}, err
 	}

@@ -19,6 +19,7 @@ import (
 	"time"
 
 	"virtlvm/internal/backend"
+	"virtlvm/internal/hostfile"
 	"virtlvm/internal/virt"
 )
 
@@ -37,6 +38,7 @@ const (
 type Host struct {
 	Libvirt Libvirt
 	Devices Devices
+	Files   *hostfile.FS
 	// Sleep returns early if the context is cancelled.
 	Sleep          func(context.Context, time.Duration)
 	Stdout, Stderr io.Writer
@@ -55,7 +57,7 @@ func parse(args []string) (step, error) {
 	if len(args) != 2 {
 		return nil, errors.New("expected a name and a JSON argument")
 	}
-	s, ok := map[string]step{"backup": &backup{}, "zero": &zero{}, "same": &same{}}[args[0]]
+	s, ok := map[string]step{"backup": &backup{}, "zero": &zero{}, "same": &same{}, "files": &withFiles{}}[args[0]]
 	if !ok {
 		return nil, fmt.Errorf("unknown name %q", args[0])
 	}
@@ -69,7 +71,7 @@ func Main(args []string) int {
 	return Host{
 		// The backup step sets the deadline of each call.
 		Libvirt: virt.New(virt.Options{Dir: "/run/libvirt", Timeout: math.MaxInt64}),
-		Devices: blockDevices{sysfs: "/sys"}, Sleep: sleep, Stdout: os.Stdout, Stderr: os.Stderr,
+		Devices: blockDevices{sysfs: "/sys"}, Files: &hostfile.FS{}, Sleep: sleep, Stdout: os.Stdout, Stderr: os.Stderr,
 	}.Run(untilSignal(), args)
 }
 
@@ -82,6 +84,9 @@ func (h Host) Run(ctx context.Context, args []string) int {
 	}
 	if err = s.run(ctx, h); err == nil {
 		return 0
+	}
+	if code, ok := errors.AsType[exitError](err); ok {
+		return int(code)
 	}
 	if !errors.Is(err, context.Canceled) {
 		h.log(err)

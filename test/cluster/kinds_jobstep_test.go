@@ -12,6 +12,7 @@ import (
 
 	"libvirt.org/go/libvirtxml"
 
+	"virtlvm/internal/hostfile"
 	"virtlvm/internal/jobstep"
 	"virtlvm/internal/virt"
 	"virtlvm/test/san"
@@ -20,9 +21,14 @@ import (
 // jobStep runs a real job step against the fake SAN and libvirt, without its delays.
 func (r *rig) jobStep(ctx context.Context, h *Host, args []string, stdout, stderr io.Writer) int {
 	return jobstep.Host{
-		Libvirt: &stepLibvirt{r: r, h: h, job: ctx}, Devices: stepDevice{h: h, job: ctx},
+		Libvirt: &stepLibvirt{r: r, h: h, job: ctx}, Devices: stepDevice{h: h, job: ctx}, Files: r.files(h),
 		Sleep: func(context.Context, time.Duration) {}, Stdout: stdout, Stderr: stderr,
 	}.Run(ctx, args)
+}
+
+// files accesses real files, with the rig's programs.
+func (r *rig) files(h *Host) *hostfile.FS {
+	return &hostfile.FS{Receipts: h.dir + "/files", Link: r.link, Exec: r.program(h)}
 }
 
 // stepDevice maps ioctls to the fake SAN's blkdiscard, where tests inject faults.

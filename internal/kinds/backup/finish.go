@@ -2,15 +2,9 @@ package backup
 
 import (
 	"context"
-	"errors"
 	"fmt"
-	"io/fs"
-	"os"
-	"path/filepath"
 	"strings"
 	"time"
-
-	"golang.org/x/sys/unix"
 
 	"virtlvm/internal/api"
 	"virtlvm/internal/command"
@@ -119,63 +113,18 @@ func (k volumeSnapshot) completeVolume(ctx context.Context, w activation.Work, p
 }
 
 // completeFile commits the temporary file under its final name, unless that name has been taken.
-func (k volumeSnapshot) completeFile(_ context.Context, w activation.Work, p snapshotPlan) (lost string, err error) {
-	part := p.path(w.Key)
-	made, err := os.Lstat(part)
-	if errors.Is(err, fs.ErrNotExist) {
-		// Already committed, or removed.
-		if _, err := os.Lstat(p.To); err == nil {
-			return "", nil
-		}
-		return "the destination was removed", nil
-	}
-	if err != nil {
-		return "", kit.Undetermined("cannot access %s: %v", part, err)
-	}
-	// A file with the final name must be complete even after a power failure. The kernel reports a write error only once.
-	if err := kit.SyncPath(part); err != nil {
+func (k volumeSnapshot) completeFile(ctx context.Context, w activation.Work, p snapshotPlan) (lost string, err error) {
+	if err = k.Files.Commit(ctx, p.file(), w.Key); err != nil && !kit.OutcomeUnknown(ctx, err) {
 		return err.Error(), nil
 	}
-	if err := k.writable(filepath.Dir(p.To)); err != nil {
-		return err.Error(), nil
-	}
-	link := os.Link
-	if k.Link != nil {
-		link = k.Link
-	}
-	if err := link(part, p.To); err != nil {
-		there, statErr := os.Lstat(p.To)
-		switch {
-		case statErr == nil && !os.SameFile(made, there):
-			return "another file with that name was created during the copy", nil
-		case statErr != nil && oneName(err):
-			// If that is unsupported too, retrying would hold the volume forever.
-			if err := unix.Renameat2(unix.AT_FDCWD, part, unix.AT_FDCWD, p.To, unix.RENAME_NOREPLACE); err != nil {
-				return fmt.Sprintf("cannot rename the temporary file: %v", err), nil
-			}
-			return "", kit.SyncPath(filepath.Dir(p.To))
-		case statErr != nil:
-			return "", kit.Undetermined("cannot create %s: %v", p.To, err)
-		}
-	}
-	if err := os.Remove(part); err != nil {
-		return "", kit.Undetermined("cannot remove the temporary link to %s: %v", p.To, err)
-	}
-	return "", kit.SyncPath(filepath.Dir(p.To))
-}
-
-// oneName reports whether the file system does not support hard links, as with vfat and exFAT.
-func oneName(err error) bool {
-	return errors.Is(err, unix.EPERM) || errors.Is(err, unix.ENOTSUP) || errors.Is(err, unix.ENOSYS) || errors.Is(err, unix.EMLINK)
+	return "", err
 }
 
 // failed removes what the command has created, and nothing else.
 func (k volumeSnapshot) failed(ctx context.Context, w activation.Work, p snapshotPlan, reason string) (command.Verdict, error) {
 	note := ""
 	if p.toFile() {
-		if err := os.Remove(p.path(w.Key)); err != nil && !errors.Is(err, fs.ErrNotExist) {
-			note = fmt.Sprintf("; the incomplete copy %s remains: %v", p.path(w.Key), err)
-		}
+		note = k.DiscardFile(ctx, p.file(), w.Key)
 	} else if dst, err := k.Engine.Lookup(ctx, p.To); err == nil && kit.IncompleteByOther(dst, w.Key) {
 		note = "; the destination was kept"
 	} else if note, err = k.DiscardCopy(ctx, w, p.To); err != nil {

@@ -13,6 +13,7 @@ import (
 	"virtlvm/internal/backend"
 	"virtlvm/internal/command"
 	"virtlvm/internal/engine/activation"
+	"virtlvm/internal/hostfile"
 	"virtlvm/internal/jobstep"
 	"virtlvm/internal/kinds/kit"
 	"virtlvm/internal/model"
@@ -70,6 +71,8 @@ type snapshotPlan struct {
 	Note string `json:"note,omitempty"`
 	// SharedWith is the UUID of the guest that holds the backup target together with the command.
 	SharedWith string `json:"shared_with,omitempty"`
+	// FSType is that of hostfile.Target.
+	FSType int64 `json:"fs_type,omitempty"`
 }
 
 func (p snapshotPlan) work(key string) activation.Work {
@@ -80,10 +83,14 @@ func (p snapshotPlan) running() bool { return p.UUID != "" }
 
 func (p snapshotPlan) toFile() bool { return strings.HasPrefix(p.To, "/") }
 
+func (p snapshotPlan) file() hostfile.Target {
+	return hostfile.Target{Path: p.To, FSType: p.FSType, ForQEMU: p.running()}
+}
+
 // path returns the device that the job writes, or a temporary file name that is unique to the command.
 func (p snapshotPlan) path(key string) string {
 	if p.toFile() {
-		return p.To + "." + key + ".part"
+		return p.file().Part(key).Path
 	}
 	return kit.Device(p.To)
 }
@@ -115,7 +122,9 @@ func (k volumeSnapshot) Plan(ctx context.Context, a api.SnapshotArgs) (command.P
 		targets = append(targets, kit.GuestTarget(p.UUID, p.Guest))
 	}
 	if p.toFile() {
-		p.To, err = k.planFile(p.To)
+		var t hostfile.Target
+		t, err = k.PlanFile(ctx, p.To, 0, p.running()) // the file is sparse, so its size is unknown
+		p.To, p.FSType = t.Path, t.FSType
 	} else {
 		var dst command.Target
 		dst, err = k.planVolume(ctx, &p)
@@ -245,10 +254,11 @@ func (k volumeSnapshot) prepareIdle(ctx context.Context, w activation.Work, p sn
 	if err != nil {
 		return nil, err
 	}
-	room, err := k.createDestination(ctx, w, p, need)
 	if p.toFile() {
-		return kit.FileSteps(plan, p.path(w.Key)), err
+		part := p.file().Part(w.Key)
+		return jobstep.WithFiles(kit.FileSteps(plan, part.Ref()), part), k.Files.Create(ctx, p.file(), w.Key, 0, nil)
 	}
+	room, err := k.createVolume(ctx, w, p, need)
 	return kit.CopySteps(plan, virtual, room, kit.HostDevice), err
 }
 
@@ -262,7 +272,22 @@ func (k volumeSnapshot) prepareRunning(ctx context.Context, w activation.Work, p
 	if err != nil {
 		return nil, err
 	}
-	to, need := p.path(w.Key), content.VirtualSize()
+	doc, err := jobstep.BackupXML(p.Target, p.path(w.Key), p.ToFormat, content.Image.Encryption)
+	if err != nil {
+		return nil, err
+	}
+	steps := func(image string) [][]string {
+		all := [][]string{jobstep.BackupStep(p.UUID, doc, p.Agent)}
+		if p.ToFormat == kit.FormatQcow2 && !content.Image.Encrypted() { // checking would need the key
+			all = append(all, []string{"qemu-img", "check", "-q", "-f", kit.FormatQcow2, image})
+		}
+		return all
+	}
+	if p.toFile() {
+		part := p.file().Part(w.Key)
+		return jobstep.WithFiles(steps(part.Ref()), part), k.CreateFileTarget(ctx, content, p.file(), w.Key, p.ToFormat, false)
+	}
+	need := content.VirtualSize()
 	if p.ToFormat == kit.FormatQcow2 {
 		if need, err = k.Images.Measure(ctx, need, content.Image.Header.Options...); err != nil {
 			return nil, err
@@ -271,28 +296,14 @@ func (k volumeSnapshot) prepareRunning(ctx context.Context, w activation.Work, p
 	} else {
 		need += content.Image.Header.Keys.Length
 	}
-	if _, err = k.createDestination(ctx, w, p, need); err == nil && p.toFile() {
-		err = createFile(to, need)
-	}
-	if err != nil {
+	if _, err := k.createVolume(ctx, w, p, need); err != nil {
 		return nil, err
 	}
-	doc, err := jobstep.BackupXML(p.Target, to, p.ToFormat, content.Image.Encryption)
-	if err != nil {
-		return nil, err
-	}
-	steps := [][]string{jobstep.BackupStep(p.UUID, doc, p.Agent)}
-	if p.ToFormat == kit.FormatQcow2 && !content.Image.Encrypted() { // checking would need the key
-		steps = append(steps, []string{"qemu-img", "check", "-q", "-f", kit.FormatQcow2, to})
-	}
-	return steps, k.CreateTarget(ctx, content, to, p.ToFormat, false)
+	return steps(kit.Device(p.To)), k.CreateTarget(ctx, content, kit.Device(p.To), p.ToFormat, false)
 }
 
-// createDestination creates the destination volume and returns its size, or checks the directory of a file.
-func (k volumeSnapshot) createDestination(ctx context.Context, w activation.Work, p snapshotPlan, need int64) (int64, error) {
-	if p.toFile() {
-		return need, k.writable(filepath.Dir(p.To))
-	}
+// createVolume creates the destination volume and returns its size.
+func (k volumeSnapshot) createVolume(ctx context.Context, w activation.Work, p snapshotPlan, need int64) (int64, error) {
 	extent, _, err := k.Engine.ExtentSize(ctx, kit.VGOf(p.To))
 	if err = cmp.Or(err, p.fits(need, extent)); err != nil {
 		return 0, err

@@ -1,0 +1,22 @@
+package daemon
+
+import (
+	"os"
+	"path/filepath"
+
+	"virtlvm/internal/config"
+	"virtlvm/internal/hostfile"
+)
+
+// newFiles gives commands the same view of image files as their jobs and libvirt. The daemon's own mount namespace
+// has a private /tmp and a read-only /home.
+func newFiles(paths config.Paths) *hostfile.FS {
+	files := &hostfile.FS{Receipts: filepath.Join(paths.StateDir, "files"), QEMUDir: paths.ManagedSave, Tools: paths.Tools}
+	const initRoot = "/proc/1/root"
+	if os.Getppid() == 1 && os.Getenv("INVOCATION_ID") != "" { // a systemd service
+		if _, err := os.Stat(initRoot); err == nil {
+			files.Root = initRoot
+		}
+	}
+	return files
+}

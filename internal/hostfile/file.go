@@ -1,0 +1,139 @@
+package hostfile
+
+import (
+	"context"
+	"crypto/sha256"
+	"errors"
+	"fmt"
+	"io"
+	"io/fs"
+	"os"
+	"path/filepath"
+
+	"golang.org/x/sys/unix"
+)
+
+var errReplaced = errors.New("it was replaced after the command was submitted; repeat the command")
+
+// File is a regular file or block device, as it is stored in plans and job steps.
+type File struct {
+	Path      string `json:"path"`                // without symbolic links
+	Inode     uint64 `json:"inode,omitempty"`     // 0 for the temporary file of a Target
+	Device    uint64 `json:"device,omitempty"`    // the number of a block device
+	Size      int64  `json:"size,omitempty"`      // bytes
+	Allocated int64  `json:"allocated,omitempty"` // bytes
+	Modified  int64  `json:"modified,omitempty"`  // Unix time in nanoseconds; 0 for a device
+}
+
+func (f File) temporary() bool { return f.Inode == 0 }
+
+// Ref stands for the file in the arguments of FS.Run. It needs no escaping in any of QEMU's notations.
+func (f File) Ref() string { return "/virtlvm-file/" + digest(f.Path) }
+
+func digest(s string) string { return fmt.Sprintf("%.16x", sha256.Sum256([]byte(s))) }
+
+// Stat resolves an absolute path to an existing file or block device.
+func (h *FS) Stat(ctx context.Context, path string) (File, error) {
+	path, err := h.Resolve(ctx, path)
+	if err != nil {
+		return File{}, err
+	}
+	return h.StatResolved(ctx, path)
+}
+
+// StatResolved is like Stat, but follows no symbolic link.
+func (h *FS) StatResolved(ctx context.Context, path string) (File, error) {
+	return bounded(ctx, h, "read", path, func() (File, error) {
+		n, err := h.walk(path)
+		if err != nil {
+			return File{}, err
+		}
+		defer n.close()
+		if !n.is(unix.S_IFREG) && !n.is(unix.S_IFBLK) {
+			return File{}, errors.New("it is not a regular file or block device")
+		}
+		f := File{Path: path, Inode: n.Ino}
+		err = h.use(n, os.O_RDONLY, func(open *os.File) (err error) {
+			if n.is(unix.S_IFBLK) {
+				f.Size, err = open.Seek(0, io.SeekEnd)
+				f.Device, f.Allocated = n.Rdev, f.Size
+				return err
+			}
+			err = unix.Fstat(n.fd(), &n.Stat_t) // opening has refreshed the attributes that NFS caches
+			f.Size, f.Allocated, f.Modified = n.Size, n.Blocks*512, n.Mtim.Nano()
+			return err
+		})
+		return f, err
+	})
+}
+
+// Unchanged returns an error if a file was modified or replaced since Stat.
+func (h *FS) Unchanged(ctx context.Context, f File) error {
+	now, err := h.StatResolved(ctx, f.Path)
+	if now.Allocated = f.Allocated; err == nil && now != f {
+		return describe("copy", f.Path, errors.New("it was modified after the command was submitted; stop the program that writes to it"))
+	}
+	return err
+}
+
+func (h *FS) open(f File) (*node, error) {
+	n, err := h.walk(f.Path)
+	if err != nil {
+		return nil, err
+	}
+	sameKind := f.Device == 0 && n.is(unix.S_IFREG) || n.is(unix.S_IFBLK) && n.Rdev == f.Device
+	// A second link to a temporary file could be a file from elsewhere.
+	if sameKind && (n.Ino == f.Inode || f.temporary() && n.Nlink <= 1) {
+		return n, nil
+	}
+	n.close()
+	return nil, errReplaced
+}
+
+func (h *FS) withOpen(f File, flags int, do func(*os.File) error) error {
+	n, err := h.open(f)
+	if err != nil {
+		return err
+	}
+	defer n.close()
+	return h.use(n, flags, do)
+}
+
+// Read returns up to length bytes, fewer at the end of the file.
+func (h *FS) Read(ctx context.Context, f File, offset, length int64) ([]byte, error) {
+	return bounded(ctx, h, "read", f.Path, func() (data []byte, err error) {
+		err = h.withOpen(f, os.O_RDONLY, func(open *os.File) (err error) {
+			data, err = io.ReadAll(io.NewSectionReader(open, offset, length))
+			return err
+		})
+		return data, err
+	})
+}
+
+// Remove deletes a file, unless it is gone or another file has taken its name.
+func (h *FS) Remove(ctx context.Context, f File) error {
+	return h.do(ctx, "remove", f.Path, func() error {
+		dir, err := h.walk(filepath.Dir(f.Path))
+		if err != nil {
+			return err
+		}
+		defer dir.close()
+		return h.unlink(dir, f)
+	})
+}
+
+func (h *FS) unlink(dir *node, f File) error {
+	name := filepath.Base(f.Path)
+	n, err := h.child(dir, name, 0)
+	if errors.Is(err, fs.ErrNotExist) {
+		return nil
+	}
+	if err != nil {
+		return err
+	}
+	n.close() // NFS would only rename a file that is still referenced
+	if n.is(unix.S_IFREG) && (f.temporary() || n.Ino == f.Inode) {
+		_, err = try(h.users(n, dir), func() error { return unix.Unlinkat(dir.fd(), name, 0) })
+	}
+	return err
+}

@@ -1,0 +1,38 @@
+//go:build e2e
+
+package scenario
+
+import (
+	"context"
+	"fmt"
+
+	"github.com/stretchr/testify/assert"
+
+	"virtlvm/test/e2e/cluster"
+)
+
+// nfsExport is the directory behind nfsShare on its server.
+const nfsExport = "/var/lib/e2e-nfs"
+
+// nfsShare exports a directory with root_squash, mounts it on the clients until the test ends, and returns the mount
+// point. Only QEMU's user can write to it. The server can be one of the clients.
+func (e *env) nfsShare(server *cluster.Host, clients ...*cluster.Host) string {
+	e.Helper()
+	const dir = "/mnt/e2e-nfs"
+	cleanup := func(h *cluster.Host, command string) {
+		e.Cleanup(func() {
+			_, err := h.Must(context.WithoutCancel(e.ctx), command)
+			assert.NoError(e, err)
+		})
+	}
+	cleanup(server, "systemctl stop nfs-server; rm -rf /etc/exports.d/e2e.exports /etc/nfs.conf.d/e2e.conf "+nfsExport)
+	e.must(server, fmt.Sprintf(`mkdir -p /etc/exports.d /etc/nfs.conf.d && install -d -o libvirt-qemu -g libvirt-qemu %s &&
+		echo '%[1]s *(rw,root_squash,no_subtree_check)' >/etc/exports.d/e2e.exports &&
+		printf '[nfsd]\ngrace-time=10\nlease-time=10\n' >/etc/nfs.conf.d/e2e.conf && systemctl restart nfs-server`, nfsExport))
+	for _, h := range clients {
+		cleanup(h, fmt.Sprintf("umount -fl %s; rmdir %[1]s", dir))
+		// Creating a file waits for the server's grace period.
+		e.must(h, fmt.Sprintf("mkdir -p %s && mount -t nfs4 %s:%s %[1]s && runuser -u libvirt-qemu -- sh -c 'touch %[1]s/ready && rm %[1]s/ready'", dir, server.Name, nfsExport))
+	}
+	return dir
+}
