@@ -289,6 +289,7 @@ linters:
             - virtlvm/internal/kinds
             - virtlvm/internal/jobstep
             - virtlvm/internal/qemuimg
+            - virtlvm/internal/hostfile
             - virtlvm/internal/domain
             - virtlvm/internal/guests
             - virtlvm/internal/lvm
@@ -335,6 +336,11 @@ linters:
             - virtlvm/internal/domain
             - virtlvm/internal/run
             - virtlvm/internal/storage
+        hostfile:
+          files: ["**/internal/hostfile/*.go", "!$test"]
+          list-mode: lax
+          deny: *layers
+          allow: [virtlvm/internal/api, virtlvm/internal/run]
         jobstep:
           files: ["**/internal/jobstep/*.go", "!$test"]
           list-mode: lax
@@ -342,6 +348,7 @@ linters:
           allow:
             - virtlvm/internal/api
             - virtlvm/internal/backend
+            - virtlvm/internal/hostfile
             - virtlvm/internal/model
             - virtlvm/internal/virt
         locks:

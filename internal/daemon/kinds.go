@@ -47,7 +47,8 @@ func (d *Daemon) kindDeps(jobs *backend.Jobs) kit.Deps {
 		URI:         d.libvirtURI,
 		ZeroFirst:   func(vg string) bool { return d.config.Load().Volumes.ZeroFirst(vg) },
 		Now:         time.Now,
-		Writable:    d.writable,
+		Files:       newFiles(cfg.Paths),
+		FileDirs:    func() []string { return d.config.Load().Volumes.SnapshotDirs },
 		Log:         d.log,
 		Virsh:       runner,
 		Dirs: kit.Dirs{

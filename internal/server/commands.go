@@ -147,6 +147,7 @@ func (s *Server) planCommand(r *http.Request) (any, error) {
 	if err := decode(r, maxSmallBody, &req); err != nil {
 		return nil, err
 	}
+	req.Cause = callerOf(r.Context()).String()
 	return s.Commands.Preview(r.Context(), req)
 }
 

@@ -72,8 +72,6 @@ type rig struct {
 	staysFrozen bool
 	// link, if there is one, gives a file its name in place of os.Link.
 	link func(from, to string) error
-	// writable, if there is one, judges folders for snapshots.
-	writable func(dir string) error
 	// clings: no running guest lets go of a disk.
 	clings bool
 	// detached, if there is one, is called when a running guest has let go of a disk.
@@ -240,7 +238,7 @@ func (r *rig) deps(h *Host, d *Daemon, kill *killer) kit.Deps {
 		Images:   qemuimg.Tool{Inspector: &domain.Inspector{Runner: runner}, Runner: runner},
 		Peers:    mortalPeers{peers{d}, kill}, Locks: mortalLocks{d.locks, kill}, Host: h.Name,
 		URI:       func(_ context.Context, host string) (string, error) { return "qemu+ssh://" + host + "/system", nil },
-		ZeroFirst: func(vg string) bool { return vg == r.zeroFirst }, Now: h.now, Writable: r.writable, Link: r.link,
+		ZeroFirst: func(vg string) bool { return vg == r.zeroFirst }, Now: h.now, Files: r.files(h), FileDirs: func() []string { return []string{os.TempDir()} },
 		Dirs: kit.Dirs{Definitions: h.dir + "/etc/libvirt/qemu", Metadata: h.dir, Receipts: h.dir + "/receipts"}, Virsh: virtOf{h, r},
 		Log: slog.New(slog.NewTextHandler(h.log, nil)),
 	}

@@ -14,6 +14,7 @@ import (
 	"virtlvm/internal/domain"
 	"virtlvm/internal/engine/activation"
 	"virtlvm/internal/guests"
+	"virtlvm/internal/hostfile"
 	"virtlvm/internal/lease"
 	"virtlvm/internal/model"
 	"virtlvm/internal/prereq"
@@ -127,11 +128,10 @@ type Deps struct {
 	// ZeroFirst reports whether volumes of a volume group are zeroed before they are removed.
 	ZeroFirst func(vg string) bool
 	Now       func() time.Time
-	// Writable returns nil if snapshots may be written to a resolved directory. A nil function allows all.
-	Writable func(dir string) error
-	// Link creates a hard link; the default is os.Link.
-	Link func(from, to string) error
-	Log  *slog.Logger
+	Files     *hostfile.FS
+	// FileDirs returns the configured directories in which users other than root may read and create image files.
+	FileDirs func() []string
+	Log      *slog.Logger
 }
 
 // OneLine replaces each run of white space with one space.
