@@ -17,7 +17,8 @@ func (p *program) volumeActivateCommand() *cli.Command {
 		args:    "VOLUME",
 		summary: "Activate a volume on this host",
 		text: "Locks the volume exclusively and activates it until you run `virtlvm volume deactivate` or the host shuts " +
-			"down. Guests on other hosts cannot use it in the meantime.",
+			"down. Guests on other hosts cannot use it in the meantime. A guest that starts on this host takes the volume " +
+			"over if nothing has it open, and releases it when it stops.",
 		example: "virtlvm volume activate vg_san/template --shared",
 		flags:   []cli.Flag{boolFlag("shared", "Acquire a shared lock; refused while a guest writes to the volume")},
 		run: func(c *cli.Context, args []string) error {

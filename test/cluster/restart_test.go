@@ -9,6 +9,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"virtlvm/internal/api"
+	"virtlvm/internal/model"
 	"virtlvm/test/fakevirt"
 	"virtlvm/test/san"
 )
@@ -210,7 +211,6 @@ func TestOperator(t *testing.T) {
 	require.NoError(t, err, "asking again is no error")
 	_, err = b.Engine().Activate(ctx, api.VolumeRequest{Volume: "vg_san/vm1"}, "operator uid 0")
 	assert.Equal(t, api.KindHeld, api.KindOf(err))
-	refused(t, a, "held on this host by an operator (virtlvm volume activate); run 'virtlvm volume deactivate vg_san/vm1' first")
 	_, err = a.Engine().Deactivate(ctx, api.VolumeRequest{Volume: "vg_san/vm1"}, "operator uid 0")
 	require.NoError(t, err)
 	assert.Equal(t, "un", a.Mode("vm1"))
@@ -283,23 +283,15 @@ func TestOperatorsVolumeGroupIsRemoved(t *testing.T) {
 	assert.Empty(t, a.Engine().Status(ctx).Pending)
 }
 
-// A disk on a volume that an operator has activated is the guest's when he has given it up.
+// A disk on a volume that an operator has activated passes to the guest.
 func TestAttachOfAnOperatorsVolume(t *testing.T) {
 	c, a, b := two(t)
 	lvs(t, c, "data")
 	_, err := a.Engine().Activate(ctx, api.VolumeRequest{Volume: "vg_san/data"}, "operator uid 0")
 	require.NoError(t, err)
 	require.NoError(t, a.Virt.Attach(ctx, "vm1", fakevirt.Device{Path: "/dev/vg_san/data", Target: "vdb", Format: "raw"}, false))
-	told := func(n int) {
-		require.Eventually(t, func() bool {
-			c.Advance(2 * time.Minute)
-			a.Engine().Kick()
-			return len(a.Engine().Status(ctx).Problems) == n
-		}, patience, 50*time.Millisecond)
-	}
-	told(1)
-	_, _ = a.Engine().Deactivate(ctx, api.VolumeRequest{Volume: "vg_san/data"}, "operator uid 0") // the guest has it open
-	told(0)
+	require.NoError(t, a.Engine().Settle(ctx, UUID(1)))
+	assert.Empty(t, a.Engine().HoldsBy(model.OwnerOperator))
 	require.NoError(t, fakevirt.Migrate(ctx, a.Virt, b.Virt, "vm1", fakevirt.MigrateOptions{}))
 	ends(t, b, "ex")
 	assert.Equal(t, "ex", b.Mode("data"))

@@ -55,8 +55,8 @@ type Acquired struct {
 	before  model.Actual
 	hold    model.Hold
 	oldHold *model.Hold // nil if the hold is new
-	// retained is the retained hold that this one replaced.
-	retained *model.Hold
+	// replaced are the retained hold and the operator's hold that this one took over.
+	replaced []model.Hold
 	// coHeld is set if other local owners held the volume. They may since have left its release to this hold.
 	coHeld bool
 	// rechecked is set if checkContent has passed on metadata that was read after the activation.
@@ -72,7 +72,7 @@ func (aq *Acquirer) Acquire(ctx context.Context, t Request, vg string, needs []m
 // admit creates the holds in memory unless something on this host conflicts. The caller must journal change before it
 // activates a volume.
 func (aq *Acquirer) admit(ctx context.Context, t Request, vg string, needs []model.Need, before inventory.Observation) (all []Acquired, change store.HoldChange, err error) {
-	if err := aq.Verifier.refuseUnmanagedUsers(ctx, needs, before); err != nil {
+	if err := aq.Verifier.refuseUnmanagedUsers(ctx, t.Owner, needs, before); err != nil {
 		return nil, change, err
 	}
 	if err := aq.Verifier.refuseIsolated(ctx, needs, before); err != nil {
@@ -98,8 +98,10 @@ func (aq *Acquirer) undo(ctx context.Context, vg string, all []Acquired) {
 func (aq *Acquirer) undoHolds(ctx context.Context, all []Acquired) {
 	aq.Holds.Commit(ctx, func(tx *hold.Tx) {
 		for _, t := range slices.Backward(all) {
-			if t.retained != nil && !t.before.Is(model.ModeOff) {
-				tx.Apply(hold.Rollback, *t.retained)
+			for _, h := range t.replaced {
+				if !t.before.Is(model.ModeOff) {
+					tx.Apply(hold.Rollback, h)
+				}
 			}
 			switch {
 			case t.oldHold != nil:
@@ -142,8 +144,11 @@ func addHolds(tx *hold.Tx, t Request, vg string, needs []model.Need, before inve
 			}
 		}
 		if r, ok := tx.Get(model.OwnerRetained, n.Volume.ID); ok && t.Owner != model.OwnerRetained {
-			tk.retained = &r
+			tk.replaced = append(tk.replaced, r)
 			tx.Delete(r)
+		}
+		if prepared, ok := tx.TakeOver(t.Owner, n); ok {
+			tk.replaced, h.Claim = append(tk.replaced, prepared), prepared.Claim
 		}
 		for other := range tx.All() {
 			tk.coHeld = tk.coHeld || other.Volume == n.Volume.ID && other.Owner != t.Owner

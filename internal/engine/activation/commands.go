@@ -64,7 +64,7 @@ func (co *Commands) Free(ctx context.Context, w Work, v model.Volume, role model
 		return err
 	}
 	need := model.Need{Volume: v, Role: role}
-	if err := co.Verifier.refuseUnmanagedUsers(ctx, []model.Need{need}, now); err != nil {
+	if err := co.Verifier.refuseUnmanagedUsers(ctx, w.Owner(), []model.Need{need}, now); err != nil {
 		return err
 	}
 	co.Holds.View(func(holds hold.Set) { err = holds.Conflict(w.Owner(), need, now.OfVolume(v)) })

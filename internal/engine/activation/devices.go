@@ -9,6 +9,7 @@ import (
 
 	"virtlvm/internal/api"
 	"virtlvm/internal/engine/executor"
+	"virtlvm/internal/engine/hold"
 	"virtlvm/internal/engine/inventory"
 	"virtlvm/internal/lvm"
 	"virtlvm/internal/model"
@@ -44,9 +45,9 @@ func (vf *Verifier) refuseReadOnly(ctx context.Context, vols []model.Volume, now
 
 // refuseUnmanagedUsers refuses volumes that an unmanaged process or mount has open. Sharing a volume with it is as
 // dangerous as sharing it with another host.
-func (vf *Verifier) refuseUnmanagedUsers(ctx context.Context, needs []model.Need, before inventory.Observation) error {
+func (vf *Verifier) refuseUnmanagedUsers(ctx context.Context, owner string, needs []model.Need, before inventory.Observation) error {
 	for try := 0; ; try++ {
-		open, err := vf.openUnheld(ctx, needs, before)
+		open, err := vf.openUnheld(ctx, owner, needs, before)
 		if err != nil || open.LV == "" {
 			return err
 		}
@@ -58,16 +59,15 @@ func (vf *Verifier) refuseUnmanagedUsers(ctx context.Context, needs []model.Need
 	}
 }
 
-func (vf *Verifier) openUnheld(ctx context.Context, needs []model.Need, before inventory.Observation) (model.Volume, error) {
-	held := map[model.VolumeID]bool{}
-	for h := range vf.Holds.All() {
-		// Retained and releasing holds have no legitimate user. The opener may be a QEMU that libvirt has lost track
-		// of.
-		held[h.Volume] = held[h.Volume] || h.Owner != model.OwnerRetained && h.Phase != model.PhaseEnding
-	}
+func (vf *Verifier) openUnheld(ctx context.Context, owner string, needs []model.Need, before inventory.Observation) (model.Volume, error) {
 	var counts map[string]int
 	for _, n := range needs {
-		if held[n.Volume.ID] || !before.OfVolume(n.Volume).Active {
+		// Retained and releasing holds have no legitimate user. The opener may be a QEMU that libvirt has lost track
+		// of.
+		used := func(h model.Hold) bool {
+			return h.Volume == n.Volume.ID && h.Owner != model.OwnerRetained && h.Phase != model.PhaseEnding && !hold.Yields(h, owner, n)
+		}
+		if !before.OfVolume(n.Volume).Active || vf.Holds.Any(used) {
 			continue
 		}
 		if counts == nil {

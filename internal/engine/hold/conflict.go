@@ -15,7 +15,7 @@ func (s Set) Conflict(owner string, n model.Need, a model.Actual) error {
 		if h.Volume != n.Volume.ID || h.Owner == owner || model.Together(h.Owner, owner) || h.Owner == model.OwnerRetained && h.Phase == model.PhaseHeld || h.Phase == model.PhaseEnding && a.Is(model.ModeOff) {
 			continue
 		}
-		if n.Role.Mode() != model.ModeEX && h.Role.Mode() != model.ModeEX {
+		if !exclusive(h, n) || Yields(h, owner, n) {
 			continue
 		}
 		if h.Owner == model.OwnerOperator {
@@ -30,4 +30,28 @@ func (s Set) Conflict(owner string, n model.Need, a model.Actual) error {
 		return api.NewError(api.KindHeld, fmt.Sprintf("%s is used on this host (%s) by guest %s as a %s disk; stop that guest, or detach the disk from one of the two guests", h.Name, s.env.Host, message.Quote(h.Guest), h.Role))
 	}
 	return nil
+}
+
+func exclusive(h model.Hold, n model.Need) bool {
+	return n.Role.Mode() == model.ModeEX || h.Role.Mode() == model.ModeEX
+}
+
+// Yields reports whether a conflicting hold admits another owner, provided that the volume is closed: an operator
+// activates a volume to prepare it for a guest. The target of a block job must have been prepared exclusively.
+func Yields(h model.Hold, owner string, n model.Need) bool {
+	if n.Role == model.RoleMirror && h.Wanted() != model.ModeEX {
+		return false
+	}
+	return h.Owner == model.OwnerOperator && model.IsGuest(owner) && exclusive(h, n)
+}
+
+// TakeOver deletes and returns the operator's hold that a guest's need replaces. That hold would otherwise block the
+// guest's migration, and its next start on another host. A block job only borrows its target.
+func (tx *Tx) TakeOver(owner string, n model.Need) (model.Hold, bool) {
+	h, ok := tx.Get(model.OwnerOperator, n.Volume.ID)
+	if !ok || !model.IsGuest(owner) || n.Role == model.RoleMirror || !exclusive(h, n) {
+		return model.Hold{}, false
+	}
+	tx.Delete(h)
+	return h, true
 }

@@ -220,6 +220,9 @@ func (ad *Adopter) addMissing(tx *hold.Tx, a *adoption, missing []model.Need) (f
 		if old, _ := tx.Get(h.Owner, h.Volume); old.Phase == model.PhaseHeld {
 			h.Claim = old.Claim
 		}
+		if prepared, ok := tx.TakeOver(h.Owner, n); ok {
+			h.Claim = prepared.Claim
+		}
 		h = tx.Apply(hold.Acquire, h)
 		if a.grant.Peer != "" && h.Mode == model.ModeEX && a.now.OfVolume(n.Volume).Lock == model.ModeSH {
 			h.Grant = a.grant
@@ -296,10 +299,7 @@ func restoreRoles(tx *hold.Tx, uuid string, needs []model.Need) {
 		}
 		h.Role, h.Mode = n.Role, n.Mode()
 		tx.Amend(h)
-		// After a pivot, the hold of the operator who prepared the target would block migration and restart.
-		if prepared, ok := tx.Get(model.OwnerOperator, n.Volume.ID); ok && prepared.Role.Mode() == model.ModeEX {
-			tx.Delete(prepared)
-		}
+		tx.TakeOver(uuid, n) // the target of a pivot
 	}
 }
 
@@ -350,19 +350,7 @@ func (ad *Adopter) Settle(ctx context.Context, uuid string) error {
 	return nil
 }
 
-// adoptionConflict is hold.Set.Conflict, except that a job may write a volume that an operator has activated
-// exclusively, which is how the target of a copy or backup is prepared.
+// adoptionConflict is hold.Set.Conflict without releasing holds: it is this guest that has the volume open.
 func adoptionConflict(holds hold.Set, uuid string, n model.Need) error {
-	operator, _ := holds.Get(model.OwnerOperator, n.Volume.ID)
-	prepared := n.Role == model.RoleMirror && operator.Wanted() == model.ModeEX
-	for h := range holds.All() {
-		if h.Volume == n.Volume.ID && h.Owner != uuid && h.Owner != model.OwnerOperator && h.Phase != model.PhaseEnding {
-			prepared = false
-		}
-	}
-	if prepared {
-		return nil
-	}
-	// Ending holds do not count: it is this guest that has the volume open.
 	return holds.Conflict(uuid, n, model.Actual{Lock: model.ModeOff})
 }
