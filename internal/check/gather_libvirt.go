@@ -81,7 +81,6 @@ func (s *Sources) pools() ([]Pool, error) {
 			if p.VG = x.Source.Name; p.VG == "" {
 				p.VG = x.Name // libvirt's default
 			}
-			p.Running = p.Running || dir == poolsRunning
 			_, err = fs.Lstat(s.Root, poolsAuto+"/"+e.Name())
 			p.Autostart = p.Autostart || err == nil
 		}

@@ -378,7 +378,7 @@ func TestGatherPools(t *testing.T) {
 	f := h.gathered()
 	require.NoError(t, f.Pools.Err)
 	assert.Equal(t, []Pool{
-		{Name: "live", VG: "vg_san", Running: true}, {Name: "san", VG: "vg_san", Autostart: true}, {Name: "vg_x", VG: "vg_x"},
+		{Name: "live", VG: "vg_san"}, {Name: "san", VG: "vg_san", Autostart: true}, {Name: "vg_x", VG: "vg_x"},
 	}, f.Pools.Value)
 
 	h.root["etc/libvirt/storage/bad.xml"] = file("<pool")

@@ -57,17 +57,11 @@ func checkConfinement(f *Facts) Result {
 // Pool is a storage pool of libvirt of type logical.
 type Pool struct {
 	Name, VG  string
-	Running   bool
 	Autostart bool
 }
 
-// checkPools: reports logical pools. Starting one runs `vgchange -aly VG`, which locks every available
-// volume, and stopping it runs `vgchange -aln VG`.
+// checkPools reports the uses of logical pools that virtlvm cannot make harmless.
 func checkPools(f *Facts) Result {
-	managed := map[string]bool{}
-	for _, c := range f.managed() {
-		managed[c.VG.Name] = true
-	}
 	if f.VGs.Err != nil {
 		return skip("the volume groups cannot be listed")
 	}
@@ -75,23 +69,20 @@ func checkPools(f *Facts) Result {
 	if f.Pools.Err != nil {
 		found.warn("", "cannot read all pools: %s", f.Pools.Err)
 	}
-	for _, p := range f.Pools.Value {
-		if !managed[p.VG] {
-			continue
-		}
-		name := show(p.Name)
-		switch {
-		case p.Autostart:
-			found.fail("run 'virsh pool-autostart --disable "+name+"'; specify guest disks as /dev/"+p.VG+"/LV, and undefine the pool "+
-				"when it is inactive",
-				"pool %s autostarts and activates every unlocked volume in %s, which blocks guests on other hosts", name, p.VG)
-		case p.Running:
-			found.warn("do not stop the pool while guests are running, because that deactivates volumes; specify guest disks as /dev/"+p.VG+"/LV, and undefine the pool "+
-				"when it is inactive",
-				"pool %s is active; starting it activated every unlocked volume in %s", name, p.VG)
-		default:
-			found.warn("run 'virsh pool-undefine "+name+"' and specify guest disks as /dev/"+p.VG+"/LV", "starting pool %s would "+
-				"activate every unlocked volume in %s", name, p.VG)
+	for _, c := range f.managed() {
+		for _, p := range f.Pools.Value {
+			name := show(p.Name)
+			disable := "run 'virsh pool-autostart --disable " + name + "'; virtlvm activates the pool when a guest needs it"
+			switch {
+			case p.VG != c.VG.Name:
+			case c.Claimed && p.Autostart:
+				found.fail(disable, "pool %s autostarts and activates every volume in %s, including those in use on other hosts", name, p.VG)
+			case c.Claimed:
+				found.warn("do not start the pool manually, and do not create or delete volumes through it",
+					"pool %s can change %s, which has no lock manager", name, p.VG)
+			case p.Autostart:
+				found.warn(disable, "pool %s autostarts, which can briefly lock every idle volume in %s and prevent other hosts from restoring saved guests", name, p.VG)
+			}
 		}
 	}
 	return found.result("")

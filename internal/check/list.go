@@ -142,10 +142,9 @@ func All() []Check {
 			"See README.AppArmor and README.SELinux in /usr/share/doc/virtlvm.", checkConfinement,
 		}, {
 			"libvirt.pools", groupLibvirt, "logical storage pools",
-			"Starting a logical pool activates every unlocked volume in its volume group. FAIL: the pool autostarts. WARN: it is " +
-				"defined or active.",
-			"Specify disks as /dev/VG/LV, disable autostart and undefine the pool when it is inactive. Do not stop it while guests " +
-				"are running: that deactivates all volumes that are not open.", checkPools,
+			"Starting a logical pool locks every idle volume until virtlvmd releases it. WARN: the pool autostarts, or its volume " +
+				"group has no lock manager. FAIL: both.",
+			"Run `virsh pool-autostart --disable POOL`. virtlvm activates the pool when a guest needs it.", checkPools,
 		}, {
 			"guests.definitions", groupGuests, "guest definitions",
 			"The definitions in /etc/libvirt/qemu and libvirt's status files must be readable. The other checks ignore unreadable guests.",
@@ -178,7 +177,8 @@ func All() []Check {
 			"Run `lvchange -an VG/LV`.", checkLockWithoutDM,
 		}, {
 			"volumes.strangers", groupVolumes, "unmanaged active volumes",
-			"Volumes activated manually, at boot or by a storage pool block guests on other hosts. virtlvm does not deactivate them.",
+			"Volumes activated manually, at boot or by a storage pool while virtlvmd was stopped block guests on other hosts. " +
+				"virtlvm does not deactivate them.",
 			"Run `lvchange -an VG/LV` if the volume is unused.", checkUnowned,
 		}, {
 			"volumes.leftovers", groupVolumes, "stale devices",

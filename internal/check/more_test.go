@@ -89,9 +89,10 @@ func moreRows() []row {
 			f.HookCalls, f.SELinux = nil, SELinux{Enforcing: true, Label: "system_u:object_r:virt_hook_t:s0"}
 		}, p, "", ""},
 
-		{"libvirt.pools", "starts with libvirt", pool(Pool{Name: "p 1", VG: "vg_san", Autostart: true}), f, "pool \"p 1\" autostarts and activates every unlocked volume in vg_san, which blocks guests on other hosts", "--disable"},
-		{"libvirt.pools", "runs", pool(Pool{Name: "p", VG: "vg_san", Running: true}), w, "pool p is active", "do not stop the pool while guests are running, because that deactivates volumes"},
-		{"libvirt.pools", "defined", pool(Pool{Name: "p", VG: "vg_san"}), w, "starting pool p would activate every unlocked volume in vg_san", "pool-undefine"},
+		{"libvirt.pools", "starts with libvirt", pool(Pool{Name: "p 1", VG: "vg_san", Autostart: true}), w, "pool \"p 1\" autostarts, which can briefly lock every idle volume in vg_san", "--disable"},
+		{"libvirt.pools", "defined", pool(Pool{Name: "p", VG: "vg_san"}), p, "", ""},
+		{"libvirt.pools", "with claims", claimedPool(false), w, "has no lock manager", "do not start"},
+		{"libvirt.pools", "autostarts with claims", claimedPool(true), f, "in use on other hosts", "--disable"},
 		{"libvirt.pools", "on a host's own VG", pool(Pool{Name: "p", VG: "vg_root", Autostart: true}), p, "", ""},
 		{"libvirt.pools", "unreadable", func(f *Facts) { f.Pools.Err = errBroken }, w, "cannot read all pools: broken in two lines", ""},
 		{"libvirt.pools", "unlisted", func(f *Facts) { f.VGs.Err = errBroken }, s, "", ""},
@@ -207,6 +208,15 @@ func unseen(f *Facts) {
 	g := f.Running.Value.ByUUID["u1"]
 	g.Start = 2 * 3600 * clockTicks
 	f.Running.Value.ByUUID["u1"] = g
+}
+
+func claimedPool(autostart bool) func(*Facts) {
+	return func(f *Facts) {
+		f.Pools.Value = []Pool{{Name: "p", VG: "vg_san", Autostart: autostart}}
+		for i := range f.VGs.Value {
+			f.VGs.Value[i].Claimed = true
+		}
+	}
 }
 
 func pool(p Pool) func(*Facts) { return func(f *Facts) { f.Pools.Value = []Pool{p} } }

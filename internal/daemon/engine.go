@@ -52,6 +52,7 @@ func (d *Daemon) newEngine() (*engine.Engine, error) {
 	leases := lease.New(looks, cfg.Paths.Dev, monotonic)
 	volumes := lvm.New(looks, cfg.Paths.Sys)
 	d.parts = checkParts{volumes, leases, resolver, looks, boot}
+	d.pools = d.newPoolDriver()
 	e := engine.New(engine.Deps{
 		Journal: d.store,
 		LVM:     volumes,
@@ -77,6 +78,7 @@ func (d *Daemon) newEngine() (*engine.Engine, error) {
 		Find:     run.FindProcesses,
 		Settings: d.settings,
 
+		Pools:         d.pools,
 		Unopened:      d.unopened,
 		AbortJob:      d.newVirt().AbortJob,
 		AbortBlockJob: d.newVirt().AbortBlockJob,

@@ -44,10 +44,7 @@ func (r *Resolver) poolPath(name, vol string) (string, error) {
 	}
 	switch pool.Type {
 	case "logical":
-		vg := name // libvirt's default
-		if pool.Source != nil && pool.Source.Name != "" {
-			vg = pool.Source.Name
-		}
+		vg := sourceVG(pool)
 		if !validName(vg) || !validName(vol) {
 			return "", fmt.Errorf("%q is not a valid logical volume name", vg+"/"+vol)
 		}
@@ -63,6 +60,25 @@ func (r *Resolver) poolPath(name, vol string) (string, error) {
 		return "", nil
 	}
 	return "", fmt.Errorf("unknown pool type %q", pool.Type)
+}
+
+// PoolVG returns the volume group of a logical pool, or "" for any other or an unreadable pool.
+func (r *Resolver) PoolVG(name string) string {
+	if name == "" {
+		return ""
+	}
+	pool, err := r.pool(name)
+	if err != nil || pool.Type != "logical" {
+		return ""
+	}
+	return sourceVG(pool)
+}
+
+func sourceVG(pool *libvirtxml.StoragePool) string {
+	if pool.Source != nil && pool.Source.Name != "" {
+		return pool.Source.Name
+	}
+	return pool.Name // libvirt's default
 }
 
 // pool reads a pool's definition: <pool>, inside <poolstate> for a running one.

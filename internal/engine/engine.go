@@ -19,6 +19,7 @@ import (
 	"virtlvm/internal/engine/lifecycle"
 	"virtlvm/internal/engine/locking"
 	"virtlvm/internal/engine/migration"
+	"virtlvm/internal/engine/pool"
 	"virtlvm/internal/engine/status"
 	"virtlvm/internal/engine/volume"
 	"virtlvm/internal/run"
@@ -59,6 +60,8 @@ type Deps struct {
 	AbortBlockJob func(ctx context.Context, uuid, target string) error
 	// Snapshots counts the libvirt snapshots of a guest.
 	Snapshots func(guest string) (int, error)
+	// Pools is libvirt's storage driver. It is optional.
+	Pools pool.Libvirt
 	// FenceStatus runs the site's check of whether a host is powered off. It is optional.
 	FenceStatus func(ctx context.Context, host string) (off bool, err error)
 
@@ -98,6 +101,8 @@ type Engine struct {
 	Transfers     *activation.Transfers
 	Lockspaces    *activation.Lockspaces
 	Recovery      *activation.Recovery
+	Publisher     *pool.Publisher
+	Collector     *pool.Collector
 	Tracker       *lifecycle.Tracker
 	JobGuard      *lifecycle.JobGuard
 	Adopter       *lifecycle.Adopter
@@ -128,6 +133,7 @@ func New(d Deps) *Engine {
 	e.wireLocking(d)
 	e.wireInventory(d)
 	e.wireActivation(d)
+	e.wirePools(d)
 	e.wireGuests(d)
 	e.wireVolumes(d)
 	return e
@@ -221,6 +227,11 @@ func (e *Engine) wireActivation(d Deps) {
 	e.Recovery = &activation.Recovery{Env: e.Env, Holds: e.Holds, Executor: e.Executor, Observer: e.Observer, Journal: d.Journal}
 }
 
+func (e *Engine) wirePools(d Deps) {
+	e.Publisher = &pool.Publisher{Env: e.Env, Holds: e.Holds, Queues: e.Queues, Disks: d.Disks, Libvirt: d.Pools}
+	e.Collector = &pool.Collector{Env: e.Env, Signals: e.Signals, Holds: e.Holds, Scope: e.Scope, Transfers: e.Transfers, LVM: d.LVM}
+}
+
 func (e *Engine) wireGuests(d Deps) {
 	e.Tracker = lifecycle.NewTracker(lifecycle.TrackerDeps{
 		Env: e.Env, Signals: e.Signals, Holds: e.Holds, Health: e.Health, Locks: e.Locks,
@@ -269,7 +280,7 @@ func (e *Engine) wireGuests(d Deps) {
 	e.Hooks = &lifecycle.Hooks{
 		Env: e.Env, Signals: e.Signals, Holds: e.Holds, Observer: e.Observer, Resolver: e.Resolver,
 		History: e.History, Reconciler: e.Reconciler, Acquirer: e.Acquirer, Tracker: e.Tracker, Migrations: e.Destination,
-		Journal: d.Journal, Guests: d.Guests, Disks: d.Disks, Saved: d.Saved,
+		Journal: d.Journal, Guests: d.Guests, Disks: d.Disks, Saved: d.Saved, Publisher: e.Publisher,
 	}
 }
 

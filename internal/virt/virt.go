@@ -1,11 +1,12 @@
 // Package virt is a pure Go RPC client for libvirt. It reads information that the status files lack,
 // such as job progress, and copies, attaches, detaches, resizes and redefines disks.
 //
-// Never use it while handling a hook call: libvirt waits for the hook, so this would deadlock. Every
-// call has a deadline, because other hooks can also block it.
+// Never access a domain while handling a hook call: libvirt waits for the hook, so this would deadlock.
+// Every call has a deadline, because other hooks can also block it.
 package virt
 
 import (
+	"cmp"
 	"context"
 	"encoding/hex"
 	"errors"
@@ -30,6 +31,8 @@ type Options struct {
 	// Dir holds libvirt's sockets, "/run/libvirt".
 	Dir     string
 	Timeout time.Duration // of one call; 0: DefaultTimeout
+
+	uri libvirt.ConnectURI // default: the QEMU driver
 }
 
 // Virt accesses the local libvirt. Calls are rare, so each opens a connection, and a libvirt restart
@@ -86,7 +89,7 @@ func call[T any](ctx context.Context, v *Virt, what string, sockets []string, do
 	done := make(chan answer, 1)
 	go func() {
 		var a answer
-		if a.err = l.ConnectToURI(libvirt.QEMUSystem); a.err == nil {
+		if a.err = l.ConnectToURI(cmp.Or(v.o.uri, libvirt.QEMUSystem)); a.err == nil {
 			a.value, a.err = do(l)
 		}
 		done <- a

@@ -45,16 +45,21 @@ func (v *Virt) serving() []string {
 		"libvirtd":  {"libvirt-sock-ro", "libvirt-sock"},
 		"virtqemud": {"virtqemud-sock-ro", "virtqemud-sock"},
 	} {
-		text, err := os.ReadFile(filepath.Join(filepath.Dir(v.o.Dir), daemon+".pid"))
-		if err != nil {
-			continue
-		}
-		pid, err := strconv.Atoi(strings.TrimSpace(string(text)))
-		if err == nil && pid > 0 && !errors.Is(unix.Kill(pid, 0), unix.ESRCH) {
+		if v.running(daemon) {
 			return sockets
 		}
 	}
 	return nil
+}
+
+// running reports whether a libvirt daemon is running.
+func (v *Virt) running(daemon string) bool {
+	text, err := os.ReadFile(filepath.Join(filepath.Dir(v.o.Dir), daemon+".pid"))
+	if err != nil {
+		return false
+	}
+	pid, err := strconv.Atoi(strings.TrimSpace(string(text)))
+	return err == nil && pid > 0 && !errors.Is(unix.Kill(pid, 0), unix.ESRCH)
 }
 
 // listen returns when the connection is lost or worth returns false.

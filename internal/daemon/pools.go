@@ -1,0 +1,67 @@
+package daemon
+
+import (
+	"context"
+	"os"
+	"path/filepath"
+	"sync"
+	"time"
+
+	"virtlvm/internal/engine/pool"
+	"virtlvm/internal/run"
+	"virtlvm/internal/virt"
+	"virtlvm/internal/watch"
+)
+
+// poolDriver implements pool.Libvirt.
+type poolDriver struct {
+	*virt.Storage
+	*virt.Autostarts
+}
+
+func (d *Daemon) newPoolDriver() poolDriver {
+	paths := d.config.Load().Paths
+	return poolDriver{
+		virt.NewStorage(filepath.Dir(paths.LibvirtRun), d.exec, d.log),
+		&virt.Autostarts{Virt: d.newVirt(), Links: filepath.Join(paths.Definitions, "autostart"), Log: d.log},
+	}
+}
+
+// watchPools detects the LVM commands of libvirt's storage driver, which has no hook and reports neither a new volume
+// nor a failed pool start. Every LVM command opens its configuration long before it activates anything.
+func (d *Daemon) watchPools(ctx context.Context) {
+	paths := d.config.Load().Paths
+	var following sync.Map // by PID
+	err := watch.Opens(ctx, paths.Root+"/etc/lvm", func() {
+		for _, a := range d.pools.Activations(os.DirFS(paths.Proc)) {
+			if _, known := following.LoadOrStore(a.PID, true); !known {
+				go func() {
+					defer following.Delete(a.PID)
+					d.collect(ctx, a)
+				}()
+			}
+		}
+	})
+	if err != nil {
+		d.log.Warn("volumes that a libvirt storage pool activates will not be released", "err", err)
+	}
+}
+
+func (d *Daemon) collect(ctx context.Context, a virt.Activation) {
+	const poll = 20 * time.Millisecond
+	start, err := run.ProcessStart(a.PID)
+	if err == nil {
+		err = d.engine.Collector.Collect(ctx, pool.Command{
+			VG: a.VG, LV: a.LV,
+			AwaitExit: func() {
+				for run.ProcessAlive(a.PID, start) {
+					time.Sleep(poll)
+				}
+			},
+			AwaitIdle: func() { _ = d.pools.AwaitIdle(ctx) }, // a hung libvirt must not lock out other hosts
+		})
+	}
+	if err != nil && ctx.Err() == nil {
+		d.log.Warn("volumes that a libvirt storage pool has activated may remain locked; see 'virtlvm check'", "vg", a.VG, "err", err)
+	}
+}
