@@ -204,6 +204,20 @@ linters:
             - virtlvm/internal/engine/locking
             - virtlvm/internal/engine/inventory
             - virtlvm/internal/engine/handoff
+        engine-pool:
+          files: ["**/internal/engine/pool/*.go", "!$test"]
+          list-mode: lax
+          deny: [{pkg: virtlvm/internal/engine, desc: "only lower layers; see ARCHITECTURE.md"}]
+          allow:
+            - virtlvm/internal/engine/message
+            - virtlvm/internal/engine/env
+            - virtlvm/internal/engine/health
+            - virtlvm/internal/engine/hold
+            - virtlvm/internal/engine/executor
+            - virtlvm/internal/engine/locking
+            - virtlvm/internal/engine/inventory
+            - virtlvm/internal/engine/handoff
+            - virtlvm/internal/engine/activation
         engine-lifecycle:
           files: ["**/internal/engine/lifecycle/*.go", "!$test"]
           list-mode: lax
@@ -218,6 +232,7 @@ linters:
             - virtlvm/internal/engine/inventory
             - virtlvm/internal/engine/handoff
             - virtlvm/internal/engine/activation
+            - virtlvm/internal/engine/pool
         engine-migration:
           files: ["**/internal/engine/migration/*.go", "!$test"]
           list-mode: lax

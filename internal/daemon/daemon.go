@@ -56,6 +56,7 @@ type Daemon struct {
 	exec       *run.Exec
 	counters   *counters
 	observer   *guests.Observer
+	pools      poolDriver
 	peers      *peer.Peers
 	jobs       *backend.Jobs
 	commands   *command.Manager
@@ -192,6 +193,7 @@ func (d *Daemon) background(ctx context.Context) {
 	go d.locks.WatchHosts(ctx)
 	go d.watchDevices(ctx)
 	go d.watchLibvirt(ctx)
+	go d.watchPools(ctx)
 	go d.writeTextfiles(ctx)
 	go d.watchdog(ctx)
 	d.looked = make(chan struct{})

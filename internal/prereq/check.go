@@ -43,10 +43,7 @@ func (h Host) check(ctx context.Context, uuid string, n Need) error {
 	case Secret:
 		return h.checkSecret(ctx, n)
 	case Pool:
-		if here := h.poolTarget(n.Name); here != "" && n.Target != "" && here != n.Target {
-			return fmt.Errorf("it does not refer to %s; correct it with 'virsh pool-edit'", n.Target)
-		}
-		return checkActive(ctx, h.Libvirt.ActivePools, n.Name, "pool")
+		return h.checkPool(ctx, n)
 	case Network:
 		return checkActive(ctx, h.Libvirt.ActiveNetworks, n.Name, "net")
 	case Interface:
@@ -55,6 +52,18 @@ func (h Host) check(ctx context.Context, uuid string, n Need) error {
 		return h.checkIn(n.Name, "it is not installed; install it", "/usr/bin", "/usr/sbin", "/usr/local/bin", "/usr/local/sbin")
 	}
 	return errors.New("this version of virtlvm cannot check it; upgrade virtlvm")
+}
+
+func (h Host) checkPool(ctx context.Context, n Need) error {
+	if here := h.poolTarget(n.Name); here != "" && n.Target != "" && here != n.Target {
+		return fmt.Errorf("it does not refer to %s; correct it with 'virsh pool-edit'", n.Target)
+	}
+	if vg := h.Resolver.PoolVG(n.Name); vg != "" {
+		if locks, err := h.LocksHere(ctx, api.LocksQuery{VG: vg}); err == nil && locks.Started {
+			return nil // the hook activates a pool on a managed VG
+		}
+	}
+	return checkActive(ctx, h.Libvirt.ActivePools, n.Name, "pool")
 }
 
 func (h Host) checkVolume(ctx context.Context, n Need) error {

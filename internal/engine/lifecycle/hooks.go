@@ -16,6 +16,7 @@ import (
 	"virtlvm/internal/engine/hold"
 	"virtlvm/internal/engine/inventory"
 	"virtlvm/internal/engine/message"
+	"virtlvm/internal/engine/pool"
 	"virtlvm/internal/guests"
 	"virtlvm/internal/model"
 	"virtlvm/internal/store"
@@ -31,6 +32,7 @@ type Hooks struct {
 	History    *handoff.History
 	Reconciler *activation.Reconciler
 	Acquirer   *activation.Acquirer
+	Publisher  *pool.Publisher
 	Tracker    *Tracker
 	Migrations Migrations
 	Journal    env.Journal
@@ -129,6 +131,11 @@ func (hk *Hooks) verdict(ctx context.Context, call api.HookCall, d *domain.Domai
 	hk.Tracker.beginDecision(d.UUID)
 	defer func() { answered = hk.Tracker.endDecision(d.UUID, err == nil) }()
 	xml, err = hk.decide(ctx, call, d)
+	if err == nil && call.Op == "prepare" {
+		if err = hk.Publisher.Publish(ctx, d.UUID, d); err != nil {
+			hk.Tracker.Abandon(context.WithoutCancel(ctx), d.UUID)
+		}
+	}
 	return xml, answered, err
 }
 
