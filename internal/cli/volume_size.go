@@ -43,7 +43,7 @@ func (p *program) volumeCreateCommand() *cli.Command {
 			"By default, a raw volume is zeroed only if the storage offloads zeroing. Otherwise only its beginning is " +
 			"wiped, and the result includes a warning.\n\n" +
 			"A raw volume is rounded up to whole extents. A qcow2 volume is large enough for the fully allocated image. A " +
-			"template is a volume with the tag `virtlvm.shared`.",
+			"template is a volume that was marked with `virtlvm volume template`.",
 		example: "virtlvm volume create vg_san/vm1 --size 20G",
 		needs:   "--size SIZE",
 		flags: allocationFlags(

@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"virtlvm/internal/api"
+	"virtlvm/internal/model"
 )
 
 // Operation is what a command does to a volume. Operations can be combined.
@@ -26,11 +27,13 @@ const (
 	Write                              // let a guest write it
 	Overwrite                          // erase it, or copy over it
 	Delete
+	Protect   // mark it as a template
+	Unprotect // let guests write a former template
 
 	// interpret are the operations that depend on understanding the image.
-	interpret = Clone | Grow | Shrink | Copy | Convert | Move | MoveLive | SnapshotLive | Attach
+	interpret = Clone | Grow | Shrink | Copy | Convert | Move | MoveLive | SnapshotLive | Attach | Protect
 	// invalidate are the operations after which an idle volume no longer has its content.
-	invalidate = Shrink | Move | Overwrite | Delete
+	invalidate = Shrink | Move | Overwrite | Delete | Unprotect
 )
 
 // rule refuses operations that cannot preserve a property.
@@ -48,8 +51,9 @@ func rules() []rule {
 	return []rule{
 		{invalidate | Grow | MoveLive | Write, inUse, overlaid, "delete or flatten that volume first"},
 		{invalidate | Grow | MoveLive | Write, inUse, usedAs(api.PartBacking), "flatten that disk ('virsh blockpull') or remove it from the guest first"},
-		{invalidate | Grow | MoveLive | Write | SnapshotLive, inUse, usedAs(api.PartData, api.PartDevice), "remove that device from the guest first"},
-		{invalidate | Grow, inUse, saved, "start the guest, or discard its saved state"},
+		{invalidate | Grow | MoveLive | Write | SnapshotLive | Protect, inUse, usedAs(api.PartData, api.PartDevice), "remove that device from the guest first"},
+		{invalidate | Grow | Protect, inUse, saved, "start the guest, or discard its saved state"},
+		{Clone, inUse, shareable, "its writes would corrupt an overlay; detach that disk first"},
 		{Delete, inUse, usedAs(api.PartDisk), "detach the disk or undefine the guest first"},
 		{invalidate | MoveLive, api.KindUnknown, usedAs(api.PartUnreadableDefinition), "repair or remove that definition"},
 		{invalidate, api.KindUnknown, usedAs(api.PartUnreadableChain), "make that image readable, or remove it from the guest"},
@@ -113,6 +117,15 @@ func saved(v Volume) string {
 	for _, u := range v.Uses {
 		if u.Saved && u.Part != api.PartUnreadableChain {
 			return fmt.Sprintf("%s and has a managed-save image there (see 'virsh managedsave-remove %s')", Describe(u), u.Guest)
+		}
+	}
+	return ""
+}
+
+func shareable(v Volume) string {
+	for _, u := range v.Uses {
+		if u.Part == api.PartDisk && u.Role == string(model.RoleShareable) {
+			return Describe(u) + ", and is shareable"
 		}
 	}
 	return ""

@@ -213,7 +213,7 @@ func TestVolumeCreateRefuses(t *testing.T) {
 		{api.CreateArgs{Volume: "vg_two/new", Size: 1, BackingFormat: "raw"}, "--backing-format requires --backing"},
 		{api.CreateArgs{Volume: "vg_two/new", Format: "raw", Backing: "vg_san/base"}, "a raw volume cannot have a backing image; specify --format qcow2"},
 		{api.CreateArgs{Volume: "vg_two/new", Backing: "vg_san/none"}, "volume none does not exist in volume group vg_san"},
-		{api.CreateArgs{Volume: "vg_two/new", Backing: "vg_san/vm1"}, "vg_san/vm1 is not a template, so a guest could modify it and corrupt its overlays; mark it with 'lvchange --addtag virtlvm.shared vg_san/vm1'"},
+		{api.CreateArgs{Volume: "vg_two/new", Backing: "vg_san/vm1"}, "vg_san/vm1 is not a template, so a guest could modify it and corrupt its overlays; mark it with 'virtlvm volume template vg_san/vm1'"},
 	} {
 		_, err := r.ask(r.a, api.KindVolumeCreate, tt.args)
 		assert.ErrorContains(t, err, tt.want, "%+v", tt.args)

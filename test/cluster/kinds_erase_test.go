@@ -380,7 +380,7 @@ func TestVolumeEraseRefuses(t *testing.T) {
 	// A template, the origin of a snapshot.
 	_, err = r.a.Run("lvchange", "--addtag", "virtlvm.shared", "vg_san/old")
 	require.NoError(t, err)
-	both("vg_san/old is tagged virtlvm.shared (a template or cluster disk) and may be in use on another host; if it is unused, run 'lvchange --deltag virtlvm.shared vg_san/old'", "vg_san/old")
+	both("vg_san/old is tagged virtlvm.shared (a template or cluster disk) and may be in use on another host; if it is unused, run 'virtlvm volume template --undo vg_san/old'", "vg_san/old")
 	_, err = r.a.Run("lvchange", "--deltag", "virtlvm.shared", "vg_san/old")
 	require.NoError(t, err)
 	_, err = r.c.SAN.AddLV("vg_san", san.LVSpec{Name: "snap", Type: "snapshot", Origin: "old", Size: 4 << 20})

@@ -171,7 +171,7 @@ func (rs *Resolver) needFor(inv *Listing, im *Image) (model.Need, bool, error) {
 	}
 	if im.Role.Mode() == model.ModeEX && v.HasTag(model.TagShared) {
 		return model.Need{}, false, api.NewError(api.KindUnsupported, fmt.Sprintf(
-			"%s is tagged %s (a template or cluster disk), but disk %s is writable; mark the disk read-only or shareable, or remove the tag", v.Name(), model.TagShared, im.Disk))
+			"%s is tagged %s (a template or cluster disk), but disk %s is writable; clone the guest, mark the disk read-only, or run 'virtlvm volume template --undo %[1]s'", v.Name(), model.TagShared, im.Disk))
 	}
 	return model.Need{Volume: v, Role: im.Role, Disk: im.Disk}, true, nil
 }

@@ -176,7 +176,7 @@ func (ins *Inspector) Expendable(ctx context.Context, v model.Volume, removed bo
 	}
 	refuse := func(why string) error { return api.NewError(api.KindUnsupported, v.Name()+" "+why) }
 	if v.HasTag(model.TagShared) {
-		return refuse(fmt.Sprintf("is tagged %s (a template or cluster disk) and may be in use on another host; if it is unused, run 'lvchange --deltag %s %s'", model.TagShared, model.TagShared, v.Name()))
+		return refuse(fmt.Sprintf("is tagged %s (a template or cluster disk) and may be in use on another host; if it is unused, run 'virtlvm volume template --undo %s'", model.TagShared, v.Name()))
 	}
 	inv, err := ins.Catalog.List(ctx, v.VG)
 	switch {

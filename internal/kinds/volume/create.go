@@ -120,7 +120,7 @@ func template(below model.Volume) error {
 		return err
 	}
 	if !below.HasTag(model.TagShared) {
-		return kit.BadRequest("%s is not a template, so a guest could modify it and corrupt its overlays; mark it with 'lvchange --addtag %s %s'", below.Name(), model.TagShared, below.Name())
+		return kit.BadRequest("%s is not a template, so a guest could modify it and corrupt its overlays; mark it with 'virtlvm volume template %s'", below.Name(), below.Name())
 	}
 	return nil
 }

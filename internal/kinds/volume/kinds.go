@@ -11,10 +11,11 @@ import (
 func Kinds(d kit.Deps) map[string]command.Kind {
 	marks := newMarks()
 	return map[string]command.Kind{
-		api.KindVolumeCreate: kit.Typed(volumeCreate{d}),
-		api.KindVolumeResize: kit.Typed(volumeResize{d}),
-		api.KindVolumeCopy:   kit.Typed(volumeCopy{d}),
-		api.KindVolumeErase:  kit.Typed(volumeErase{d, false, marks}),
-		api.KindVolumeDelete: kit.Typed(volumeErase{d, true, marks}),
+		api.KindVolumeCreate:   kit.Typed(volumeCreate{d}),
+		api.KindVolumeResize:   kit.Typed(volumeResize{d}),
+		api.KindVolumeCopy:     kit.Typed(volumeCopy{d}),
+		api.KindVolumeTemplate: kit.Typed(volumeTemplate{d}),
+		api.KindVolumeErase:    kit.Typed(volumeErase{d, false, marks}),
+		api.KindVolumeDelete:   kit.Typed(volumeErase{d, true, marks}),
 	}
 }

@@ -77,7 +77,7 @@ func (k volumeResize) Plan(ctx context.Context, a api.ResizeArgs) (command.Plan,
 func (k volumeResize) resizable(ctx context.Context, v model.Volume, format string) (storage.Volume, error) {
 	content, err := k.Describe(ctx, v, format, storage.Grow)
 	if err == nil && v.HasTag(model.TagShared) {
-		err = kit.Unsupported("%s is tagged %s and may be active on several hosts, but resizing requires an exclusive lock; remove the tag first", v.Name(), model.TagShared)
+		err = kit.Unsupported("%s is tagged %s and may be active on several hosts, but resizing requires an exclusive lock; run 'virtlvm volume template --undo %[1]s' first", v.Name(), model.TagShared)
 	}
 	return content, err
 }

@@ -1,0 +1,50 @@
+package cli
+
+import (
+	"github.com/urfave/cli/v2"
+
+	"virtlvm/internal/api"
+)
+
+func (p *program) volumeTemplateCommand() *cli.Command {
+	return spec{
+		name:    "volume template",
+		args:    "VOLUME",
+		summary: "Mark a volume as a template",
+		text: "A template is the backing image for `volume create --backing` and `guest clone --linked`. It cannot be " +
+			"resized, moved, overwritten or deleted. A guest that has it as a writable disk can be cloned, but cannot start.\n\n" +
+			"--undo is refused while the template is in use, or an overlay on any host depends on it.",
+		example: "virtlvm volume template vg_san/debian",
+		flags: backgroundFlags(
+			formatFlag("format", "the volume", "as declared by a tag or guest definition"),
+			boolFlag("undo", "Turn the template into an ordinary volume"),
+		),
+		run: func(c *cli.Context, args []string) error {
+			return p.submit(c, api.KindVolumeTemplate, api.TemplateArgs{Volume: args[0], Format: c.String("format"), Undo: c.Bool("undo")})
+		},
+	}.command()
+}
+
+func (p *program) guestCloneCommand() *cli.Command {
+	return spec{
+		name:    "guest clone",
+		args:    "GUEST NAME",
+		summary: "Clone a guest that is shut off",
+		text: "Defines the guest NAME on the host of GUEST, with a new UUID, new MAC addresses, an empty TPM and a copy of " +
+			"the UEFI variables. Each writable disk is copied to a new volume, such as `NAME-vda`, and verified. Both guests " +
+			"use the same read-only and shareable disks. If the command fails, the new volumes are removed.\n\n" +
+			"With --linked, a disk that is a template gets a qcow2 overlay instead of a copy; see `virtlvm volume template`.",
+		example: "virtlvm guest clone debian web1 --linked",
+		flags: backgroundFlags(
+			boolFlag("linked", "Use templates as backing images instead of copying them"),
+			valueFlag("to-vg", "Create the volumes in the volume group `VG`", "that of each disk"),
+			bandwidthFlag("the copy"),
+			planFlag(),
+		),
+		run: func(c *cli.Context, args []string) error {
+			return p.submit(c, api.KindGuestClone, api.CloneArgs{
+				Guest: args[0], Name: args[1], Linked: c.Bool("linked"), ToVG: c.String("to-vg"), Bandwidth: c.Int64("bandwidth"),
+			})
+		},
+	}.command()
+}

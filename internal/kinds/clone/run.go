@@ -1,0 +1,109 @@
+package clone
+
+import (
+	"context"
+	"slices"
+
+	"virtlvm/internal/backend"
+	"virtlvm/internal/command"
+	"virtlvm/internal/engine/activation"
+	"virtlvm/internal/jobstep"
+	"virtlvm/internal/kinds/kit"
+	"virtlvm/internal/model"
+)
+
+// Start implements kit.Command. It creates all volumes and starts one job for all copies.
+func (k guestClone) Start(ctx context.Context, c command.Command, p plan) error {
+	w := activation.Work{Key: c.Key}
+	disks, err := k.acquireSources(ctx, w, p)
+	if err != nil {
+		return err
+	}
+	job := backend.Job{ID: c.Key, Description: "virtlvm: clone a guest as " + p.UUID}
+	for _, d := range disks {
+		extent, _, err := k.Engine.ExtentSize(ctx, kit.VGOf(d.To))
+		if err != nil {
+			return err
+		}
+		v, err := k.CreateCopy(ctx, w, d.To, d.Format, d.Need, extent)
+		if err != nil {
+			return err
+		}
+		job.Steps = append(job.Steps, d.steps(v)...)
+	}
+	if len(job.Steps) == 0 {
+		return nil
+	}
+	return k.Jobs.Start(ctx, job)
+}
+
+func (d disk) steps(to model.Volume) [][]string {
+	if d.Overlay {
+		return nil
+	}
+	steps := kit.CopySteps(d.Copy, d.Virtual, to.Size, kit.HostDevice)
+	if d.File != nil {
+		steps = jobstep.WithFiles(steps, *d.File)
+	}
+	return steps
+}
+
+// acquireSources acquires the source volumes and their chains, and plans the disks again under these locks.
+func (k guestClone) acquireSources(ctx context.Context, w activation.Work, p plan) ([]disk, error) {
+	for _, d := range p.Disks {
+		if d.File != nil {
+			continue
+		}
+		if _, err := k.Engine.Acquire(ctx, w, d.From, d.Copy.Role()); err != nil {
+			return nil, err
+		}
+	}
+	src, err := k.plannedSource(p)
+	if err != nil {
+		return nil, err
+	}
+	now := plan{CloneArgs: p.CloneArgs}
+	if _, err := k.planDisks(ctx, &now, src.Domain); err != nil {
+		return nil, err
+	}
+	if !slices.EqualFunc(p.Disks, now.Disks, func(a, b disk) bool {
+		return a.ClonedDisk == b.ClonedDisk && a.Virtual == b.Virtual && a.Copy.CopyArgs == b.Copy.CopyArgs &&
+			a.Copy.SourceID == b.Copy.SourceID && slices.Equal(a.Copy.Tags, b.Copy.Tags)
+	}) {
+		return nil, changed("a disk of guest " + p.Guest)
+	}
+	for _, d := range now.Disks {
+		if err := k.AcquireLayers(ctx, w, d.content.Backing); err != nil {
+			return nil, err
+		}
+	}
+	return now.Disks, nil
+}
+
+// Look implements kit.Command. It reports the progress of the current disk.
+func (k guestClone) Look(ctx context.Context, c command.Command, p plan) (command.Status, error) {
+	if len(p.copies()) == 0 {
+		return command.Status{Where: command.Ended}, nil
+	}
+	s, r := kit.JobStatus(ctx, k.Jobs, c.Key)
+	for _, d := range p.copies() {
+		if last := kit.CompareStep(d.Copy); r.Step > last {
+			r.Step -= last
+			continue
+		}
+		s.Progress.Total, s.Progress.Phase = d.Virtual, "copying "+d.Target
+		if r.Step == kit.CompareStep(d.Copy) {
+			s.Progress.Phase = "comparing " + d.Target
+		}
+		break
+	}
+	if out, _, err := k.Jobs.Output(c.Key); err == nil {
+		s.Progress.Done = s.Progress.Total / 1000 * kit.StepProgress(out)
+	}
+	return s, nil
+}
+
+// Cancel implements kit.Command.
+func (k guestClone) Cancel(ctx context.Context, c command.Command, _ plan) error {
+	return k.Jobs.Stop(ctx, c.Key)
+}
