@@ -318,7 +318,7 @@ linters:
           list-mode: lax
           deny: [{pkg: virtlvm/internal/kinds, desc: "only lower layers; see ARCHITECTURE.md"}]
         kinds-volume:
-          files: ["**/internal/kinds/volume/*.go", "!$test"]
+          files: ["**/internal/kinds/volume/*.go", "**/internal/kinds/clone/*.go", "!$test"]
           list-mode: lax
           deny: [{pkg: virtlvm/internal/kinds, desc: "only lower layers; see ARCHITECTURE.md"}]
           allow:
@@ -342,6 +342,11 @@ linters:
           allow:
             - virtlvm/internal/kinds/kit
             - virtlvm/internal/kinds/guest
+        derive:
+          files: ["**/internal/domain/derive/*.go", "!$test"]
+          list-mode: lax
+          deny: *layers
+          allow: [virtlvm/internal/domain, virtlvm/internal/model]
         qemuimg:
           files: ["**/internal/qemuimg/*.go", "!$test"]
           list-mode: lax

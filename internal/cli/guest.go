@@ -15,6 +15,7 @@ func (p *program) guestCommand() *cli.Command {
 		p.guestShowCommand(),
 		p.guestMigrateCommand(),
 		p.guestMoveCommand(),
+		p.guestCloneCommand(),
 		p.guestAttachCommand(),
 		p.guestDetachCommand(),
 		p.guestHandoffCommand(),

@@ -18,6 +18,7 @@ func (p *program) volumeCommand() *cli.Command {
 		p.volumeListCommand(false),
 		p.volumeShowCommand(),
 		p.volumeCreateCommand(),
+		p.volumeTemplateCommand(),
 		p.volumeResizeCommand(),
 		p.volumeCopyCommand(),
 		p.volumeMoveCommand(),

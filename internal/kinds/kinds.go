@@ -8,6 +8,7 @@ import (
 	"virtlvm/internal/api"
 	"virtlvm/internal/command"
 	"virtlvm/internal/kinds/backup"
+	"virtlvm/internal/kinds/clone"
 	"virtlvm/internal/kinds/guest"
 	"virtlvm/internal/kinds/kit"
 	"virtlvm/internal/kinds/move"
@@ -18,6 +19,7 @@ import (
 func All(d kit.Deps) map[string]command.Kind {
 	all := volume.Kinds(d)
 	maps.Copy(all, backup.Kinds(d))
+	maps.Copy(all, clone.Kinds(d))
 	maps.Copy(all, guest.Kinds(d))
 	maps.Copy(all, move.Kinds(d))
 	return all

@@ -179,6 +179,7 @@ func longKinds() map[string]longKind {
 		"guest to group":       {api.KindGuestMove, guestMoveArgs, copying, moved, false},
 		"guest to group, off":  {api.KindGuestMove, guestMoveArgs, gated, moved, false},
 		"guest to host":        {api.KindGuestMove, api.GuestMoveArgs{Guest: "vm1", ToHost: "kvm-b"}, midMigration, func(r *rig) { r.runsOn(r.b) }, false},
+		"clone":                {api.KindGuestClone, cloneArgs, gated, complete("vg_san/new-vda"), false},
 		"erase":                {api.KindVolumeErase, eraseArgs, and(eraseRig), func(r *rig) { r.zeros(rigSize); assert.Empty(r.t, r.tags("vg_san/old")) }, false},
 		"delete, zeroed":       {api.KindVolumeDelete, deleteArgs, and(eraseRig), func(r *rig) { assert.False(r.t, r.exists("vg_san/old")) }, true},
 		"snapshot":             {api.KindVolumeSnapshot, snapshotArgs, gated, complete("vg_two/snap"), false},

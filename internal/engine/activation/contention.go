@@ -123,8 +123,8 @@ func (aq *Acquirer) askWriter(ctx context.Context, host string, v model.Volume) 
 		err = aq.Remote.Call(ctx, host, api.RoutePeerWriters, q, &answer)
 	}
 	if err != nil {
-		return api.NewError(api.KindUnknown, fmt.Sprintf("%s is shared with %s, which did not report whether a guest there writes to it: %s; if the volume is only used in shared mode, run 'lvchange --addtag %s %s'",
-			v.Name(), host, executor.PeerMessage(err), model.TagShared, v.Name()))
+		return api.NewError(api.KindUnknown, fmt.Sprintf("%s is shared with %s, which did not report whether a guest there writes to it: %s; retry when that host responds ('virtlvm volume template %s' then exempts a volume that is only used in shared mode from this check)",
+			v.Name(), host, executor.PeerMessage(err), v.Name()))
 	}
 	if answer.Volume != "" {
 		return api.NewError(api.KindHeld, fmt.Sprintf("%s is in use for writing by guest %s, which is being migrated from or to %s", v.Name(), message.Quote(answer.Guest), host))

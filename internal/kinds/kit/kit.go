@@ -65,6 +65,7 @@ type Jobs interface {
 // Virt is the libvirt RPC client. libvirt may be slow or down.
 type Virt interface {
 	prereq.Libvirt
+	Define(ctx context.Context, xml string) error
 	Active(ctx context.Context, uuid string) (bool, error)
 	Undefine(ctx context.Context, uuid string) error
 	JobStats(ctx context.Context, uuid string) (virt.Job, error)
