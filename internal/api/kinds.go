@@ -49,6 +49,7 @@ type GuestMoveArgs struct {
 	ToVG      string   `json:"to_vg,omitempty"`     // destination volume group
 	ToDir     string   `json:"to_dir,omitempty"`    // destination directory, an absolute path
 	ToHost    string   `json:"to_host,omitempty"`   // destination host
+	Name      string   `json:"name,omitempty"`      // of the new volume or file, for a single disk; by default derived from the source
 	Disks     []string `json:"disks,omitempty"`     // "vda", "vg/lv" or the path of a file; by default the writable disks outside the destination
 	Format    string   `json:"format,omitempty"`    // new format, one of "raw", "qcow2"; unchanged by default
 	Bandwidth int64    `json:"bandwidth,omitempty"` // MiB/s per disk; unlimited by default
@@ -72,11 +73,11 @@ type CommandPlan struct {
 
 // PlannedVolume is what a command would do with one volume.
 type PlannedVolume struct {
-	Volume string `json:"volume"` // "vg/lv"
+	Volume string `json:"volume"` // "vg/lv", or the path of a file
 	Guest  string `json:"guest,omitempty"`
 	Disk   string `json:"disk,omitempty"` // target device, such as "vda"
 	Tier   string `json:"tier"`           // "stays", "transfer" (lock), "lightweight" (definition) or "full" (data copy)
-	To     string `json:"to"`             // volume, host or pool
+	To     string `json:"to"`             // volume, file, host or pool
 	Bytes  int64  `json:"bytes"`          // bytes to copy
 	Reason string `json:"reason"`         // why this tier applies
 }

@@ -257,8 +257,8 @@ func TestGuestMoveRefuses(t *testing.T) {
 		args api.GuestMoveArgs
 		want string
 	}{
-		{api.GuestMoveArgs{Guest: "vm1"}, "specify either --to-vg or --to-host for guest vm1"},
-		{api.GuestMoveArgs{Guest: "vm1", ToVG: "a", ToHost: "b"}, "specify either --to-vg or --to-host for guest vm1"},
+		{api.GuestMoveArgs{Guest: "vm1"}, "no destination for guest vm1; specify --to-vg, --to-dir or --to-host"},
+		{api.GuestMoveArgs{Guest: "vm1", ToVG: "a", ToDir: "/b"}, "--to-vg and --to-dir cannot be used together"},
 		{api.GuestMoveArgs{Guest: "vm9", ToVG: "vg_two"}, "guest vm9 is neither running nor defined on kvm-a; check the name, or select its host with --host"},
 		{api.GuestMoveArgs{Guest: "vm1", ToVG: "vg_none"}, "volume group vg_none was not found on this host"},
 		{api.GuestMoveArgs{Guest: "vm1", ToVG: "vg_two", Disks: []string{"vdx"}}, "guest vm1 has no disk vdx"},

@@ -165,6 +165,7 @@ func longKinds() map[string]longKind {
 			assert.Equal(r.t, "off", r.state(r.a, name))
 		}
 	}
+	onVolume := func(r *rig) { assert.Equal(r.t, "/dev/vg_two/vm1", r.definedAt()) }
 	onB := func(r *rig) {
 		assert.True(r.t, r.isDefined(r.b))
 		assert.Equal(r.t, "off", r.state(r.a, "vg_san/vm1"))
@@ -178,6 +179,7 @@ func longKinds() map[string]longKind {
 		"migrate, off":         {api.KindGuestMigrate, api.MigrateArgs{Guest: "vm1", To: "kvm-b", Offline: true}, and(only), onB, false},
 		"guest to group":       {api.KindGuestMove, guestMoveArgs, copying, moved, false},
 		"guest to group, off":  {api.KindGuestMove, guestMoveArgs, gated, moved, false},
+		"file to group":        {api.KindGuestMove, fileToVG, func(r *rig) (func(), func() bool) { r.vm1InFile("vm1.img"); return copying(r) }, onVolume, false},
 		"guest to host":        {api.KindGuestMove, api.GuestMoveArgs{Guest: "vm1", ToHost: "kvm-b"}, midMigration, func(r *rig) { r.runsOn(r.b) }, false},
 		"clone":                {api.KindGuestClone, cloneArgs, gated, complete("vg_san/new-vda"), false},
 		"erase":                {api.KindVolumeErase, eraseArgs, and(eraseRig), func(r *rig) { r.zeros(rigSize); assert.Empty(r.t, r.tags("vg_san/old")) }, false},

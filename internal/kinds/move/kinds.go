@@ -1,4 +1,4 @@
-// Package move implements the commands that move disks to another VG, pool or host.
+// Package move implements the commands that move disks to another VG, directory, pool or host.
 package move
 
 import (
@@ -17,5 +17,9 @@ func Kinds(d kit.Deps) map[string]command.Kind {
 
 // PeerRoutes returns the requests that a move on another host sends to this one.
 func PeerRoutes(d kit.Deps) []api.PeerRoute {
-	return []api.PeerRoute{api.NewPeerRoute(api.RoutePeerRedefine, mover{d}.redefine)}
+	return []api.PeerRoute{
+		api.NewPeerRoute(api.RoutePeerRedefine, mover{d}.redefine),
+		api.NewPeerRoute(api.RoutePeerRedefineFile, mover{d}.redefine),
+		api.NewPeerRoute(api.RoutePeerFileUses, mover{d}.answerFileUses),
+	}
 }

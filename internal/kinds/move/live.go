@@ -11,50 +11,74 @@ import (
 )
 
 // startRunning creates the destinations and starts the block copies that are not running yet.
-func (k mover) startRunning(ctx context.Context, c command.Command, p movePlan) error {
+func (k mover) startRunning(ctx context.Context, c command.Command, p movePlan) (err error) {
 	sources := make([]storage.Volume, len(p.Disks)) // all are checked before the first copy begins
 	for i, d := range p.Disks {
-		src, err := k.Engine.Lookup(ctx, d.Volume)
-		if err = cmp.Or(err, kit.Unreplaced(src, d.SourceID)); err != nil {
-			return err
-		}
-		if sources[i], err = k.movable(ctx, p, &d, src); err != nil {
+		if sources[i], err = k.reopen(ctx, p, &d); err != nil {
 			return err
 		}
 	}
 	for i, d := range p.Disks {
-		size, err := k.newSize(ctx, d, sources[i].VirtualSize())
-		if err != nil {
-			return err
-		}
-		dst, err := k.Engine.Create(ctx, p.work(c.Key), d.Dest, size, d.Tags...)
-		if err != nil {
-			return err
-		}
-		at, err := k.observe(p, d, dst.ID)
-		if err != nil {
-			return err
-		}
-		if at.disk != onSource || at.mirror {
-			continue
-		}
-		if err := k.CreateTarget(ctx, sources[i], kit.Device(d.Dest), d.ToFormat, true); err != nil {
-			return err
-		}
-		if err := k.Virt.BlockCopy(ctx, p.UUID, d.target(), kit.Device(d.Dest), d.ToFormat, p.Bandwidth*kit.Mebibyte); err != nil {
+		if err := k.startMirror(ctx, c.Key, p, d, sources[i]); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-// newSize returns the size of the destination. Without a conversion it is that of the source.
-func (k mover) newSize(ctx context.Context, d moveDisk, virtual int64) (int64, error) {
+// reopen repeats the checks of the plan.
+func (k mover) reopen(ctx context.Context, p movePlan, d *moveDisk) (storage.Volume, error) {
+	if d.fromFile() {
+		return k.reopenFile(ctx, p, d)
+	}
+	src, err := k.Engine.Lookup(ctx, d.Volume)
+	if err = cmp.Or(err, kit.Unreplaced(src, d.SourceID)); err != nil {
+		return storage.Volume{}, err
+	}
+	return k.movable(ctx, p, d, src)
+}
+
+func (k mover) startMirror(ctx context.Context, key string, p movePlan, d moveDisk, src storage.Volume) (err error) {
+	var dst model.Volume
+	if !d.toFile() {
+		if dst, err = k.createVolume(ctx, p.work(key), d, src, 0, false); err != nil {
+			return err
+		}
+	}
+	if at, err := k.observe(p, d, dst.ID); err != nil || at.disk != onSource || at.mirror {
+		return err
+	}
+	if d.toFile() {
+		err = k.createMirrorFile(ctx, key, d, src)
+	} else {
+		err = k.CreateTarget(ctx, src, kit.Device(d.Dest), d.ToFormat, true)
+	}
+	if by := d.growth(src, dst.Size); err == nil && by > 0 {
+		err = k.grow(ctx, p, d, src.VirtualSize()+by)
+	}
+	if err != nil {
+		return err
+	}
+	return k.Virt.BlockCopy(ctx, p.UUID, d.target(), pathOf(d.Dest), d.ToFormat, p.Bandwidth*kit.Mebibyte)
+}
+
+// grow extends a disk in a file, because QEMU mirrors only between equal sizes. It never truncates one.
+func (k mover) grow(ctx context.Context, p movePlan, d moveDisk, size int64) error {
+	if now, err := k.Virt.Capacity(ctx, p.UUID, d.target()); err != nil || now >= size {
+		return err
+	}
+	return k.Virt.BlockResize(ctx, p.UUID, d.target(), size)
+}
+
+// newSize returns the size of a destination volume. Without a conversion it is that of the source volume.
+func (k mover) newSize(ctx context.Context, d moveDisk, content storage.Volume) (int64, error) {
 	extent, _, err := k.Engine.ExtentSize(ctx, kit.VGOf(d.Dest))
-	size := d.Size
+	size, virtual := d.Size, content.VirtualSize()
 	switch {
 	case err != nil:
 		return 0, err
+	case d.fromFile():
+		return k.FileVolumeSize(ctx, content, d.ToFormat, extent)
 	case d.Format == d.ToFormat:
 	case d.ToFormat == kit.FormatQcow2:
 		return k.VolumeSize(ctx, kit.FormatQcow2, virtual, extent)
@@ -64,15 +88,6 @@ func (k mover) newSize(ctx context.Context, d moveDisk, virtual int64) (int64, e
 		size = virtual
 	}
 	return kit.RoundUp(size, extent), nil
-}
-
-// dest returns the destination of a disk, or the zero value if it does not exist.
-func (k mover) dest(ctx context.Context, d moveDisk) (model.Volume, error) {
-	dst, err := k.Engine.Lookup(ctx, d.Dest)
-	if kit.IsNotFound(err) {
-		return model.Volume{}, nil
-	}
-	return dst, err
 }
 
 // abort cancels the active block copies.

@@ -15,7 +15,7 @@ import (
 type observedDisk struct {
 	moveDisk
 	diskStatus
-	dst model.Volume
+	dst destState
 }
 
 // finishRunning concludes a live move. The running guest's disks decide the outcome or, if it has stopped, its
@@ -24,7 +24,7 @@ func (k mover) finishRunning(ctx context.Context, c command.Command, p movePlan,
 	var disks []observedDisk
 	copies, behind, ended, pivoted := 0, 0, 0, 0
 	for _, d := range p.Disks {
-		dst, err := k.dest(ctx, d)
+		dst, err := k.dest(ctx, c.Key, d)
 		if err != nil {
 			return command.Verdict{}, err
 		}
@@ -36,6 +36,8 @@ func (k mover) finishRunning(ctx context.Context, c command.Command, p movePlan,
 		switch {
 		case at.foreign:
 			return kit.NotYet("waiting for another block job on disk %s of guest %s to finish", d.target(), p.Guest), nil
+		case at.mirror && d.toFile() && !dst.exists: // QEMU keeps writing to a deleted file
+			return kit.NotYet("%s has become unavailable", d.Dest), k.Virt.AbortBlockJob(ctx, p.UUID, d.target())
 		case at.mirror && !at.ready:
 			copies, behind = copies+1, behind+1
 		case at.mirror:
@@ -90,14 +92,14 @@ func (k mover) settleDisks(ctx context.Context, c command.Command, p movePlan, d
 			if err != nil || wait != "" {
 				return kit.NotYet("%s", wait), err
 			}
-			moved = append(moved, fmt.Sprintf("disk %s of guest %s is on %s; %s is inactive and tagged %s: delete it when you no longer need it", d.target(), p.Guest, d.Dest, d.Volume, model.TagSuperseded))
+			moved = append(moved, fmt.Sprintf("disk %s of guest %s is on %s; %s", d.target(), p.Guest, d.Dest, d.leftover(c.Key, "is inactive and tagged")))
 		case reason == "":
 			return kit.NotYet("%s, and it cannot be determined whether %s or %s has the current data; check both and the guest's definition, then run 'virtlvm command resolve'", d.disk, d.Volume, d.Dest), nil
 		default:
 			if late, err := k.beginsLate(ctx, p, d); err != nil || late {
 				return kit.NotYet("libvirt has only just started to copy %s", d.Volume), err
 			}
-			note, err := k.rollBack(ctx, c, p, d.moveDisk)
+			note, err := k.rollBack(ctx, p.work(c.Key), d)
 			if err != nil {
 				return command.Verdict{}, err
 			}
@@ -134,24 +136,26 @@ func fromTo(disks []moveDisk) string {
 // onDest reports whether a disk without a block copy is on its destination. If not, why is the reason, or "" if the
 // location cannot be determined.
 func (k mover) onDest(ctx context.Context, d observedDisk, key string) (is bool, why string, err error) {
-	made := d.dst.HasTag(model.TagCommand + key)
+	made := d.dst.created
 	switch {
 	case d.disk == onDest:
 		return true, "", nil
+	case d.disk == onSource && d.toFile():
+		return false, "the block copy ended before it was synchronized (check that the destination is available and has free space)", nil
 	case d.disk == onSource:
 		return false, "the block copy ended before it was synchronized", nil
-	case made && !d.dst.HasTag(model.TagIncomplete+key):
+	case made && !d.dst.incomplete:
 		return true, "", nil // complete removed the tag; the guest has since stopped or migrated
 	case !made:
 		// The source is tagged at the pivot, so the destination was current and was removed later.
-		src, there, err := k.source(ctx, d.moveDisk)
-		if err != nil || there && src.HasTag(model.TagSuperseded) {
+		src, err := k.source(ctx, key, d.moveDisk)
+		if err != nil || src.superseded {
 			return false, "", err
 		}
 	}
 	at, _, err := k.definedAt(d.moveDisk, d.Users[0], d.dst.ID)
 	switch {
-	case err != nil || d.dst.HasTag(tagPivot+key):
+	case err != nil || d.dst.pivot:
 		return err == nil && at == onDest, "", err
 	case made && at == onDest:
 		// An operator has pivoted the disk, or changed the definition.
@@ -176,7 +180,12 @@ func (k mover) beginsLate(ctx context.Context, p movePlan, d observedDisk) (bool
 // pivot records the intent in tags and then pivots. Until the outcome is known, neither volume can start a guest,
 // because the source becomes free as soon as the guest leaves it, even if this host fails.
 func (k mover) pivot(ctx context.Context, c command.Command, p movePlan, d observedDisk) (wait string, err error) {
-	if err := k.Engine.Retag(ctx, p.work(c.Key), d.dst, []string{tagPivot + c.Key}, nil); err != nil {
+	if d.fromFile() { // a restarting libvirt may look for the file, so it is renamed only while libvirt responds
+		if _, err := k.Virt.BlockJob(ctx, p.UUID, d.target()); err != nil {
+			return "", err
+		}
+	}
+	if err := k.markPivot(ctx, p.work(c.Key), d.moveDisk, d.dst); err != nil {
 		return "", err
 	}
 	if err := k.supersede(ctx, p.work(c.Key), d.moveDisk); err != nil {
@@ -196,7 +205,7 @@ func (k mover) pivot(ctx context.Context, c command.Command, p movePlan, d obser
 func (k mover) complete(ctx context.Context, c command.Command, p movePlan, d observedDisk, defined *redefinition) (wait string, err error) {
 	w := p.work(c.Key)
 	// An operator may have pivoted. Once the destination is complete, the source may have been reused.
-	if d.dst.HasTag(model.TagIncomplete + c.Key) {
+	if d.dst.incomplete {
 		if err := k.supersede(ctx, w, d.moveDisk); err != nil {
 			return "", err
 		}
@@ -208,52 +217,21 @@ func (k mover) complete(ctx context.Context, c command.Command, p movePlan, d ob
 	if err != nil {
 		return "", err
 	}
-	if at.disk == onDest && !k.heldBy(d.dst.ID, p.UUID) {
+	if at.disk == onDest && !d.toFile() && !k.heldBy(d.dst.ID, p.UUID) {
 		return fmt.Sprintf("guest %s does not hold the lock on %s yet", p.Guest, d.Dest), nil
 	}
-	if err := k.Engine.Retag(ctx, w, d.dst, nil, []string{model.TagIncomplete + c.Key, tagPivot + c.Key}); err != nil {
+	if err := k.markComplete(ctx, w, d.moveDisk, d.dst, defined); err != nil || d.fromFile() {
 		return "", err
 	}
-	if err := k.redefineAll(ctx, d.moveDisk, defined); err != nil {
+	src, err := k.source(ctx, c.Key, d.moveDisk)
+	if err != nil || !src.exists {
 		return "", err
 	}
-	src, there, err := k.source(ctx, d.moveDisk)
-	if err != nil || !there {
-		return "", err
-	}
-	a, err := k.Engine.StateOf(ctx, src)
+	a, err := k.Engine.StateOf(ctx, src.Volume)
 	if err == nil && !a.Is(model.ModeOff) {
 		wait = fmt.Sprintf("the source %s is still %s on %s", d.Volume, a, k.Host)
 	}
 	return wait, err
-}
-
-// source returns the source volume of a disk if it still exists.
-func (k mover) source(ctx context.Context, d moveDisk) (src model.Volume, there bool, err error) {
-	src, err = k.Engine.Lookup(ctx, d.Volume)
-	if kit.IsNotFound(err) || err == nil && src.ID != d.SourceID {
-		return model.Volume{}, false, nil
-	}
-	return src, err == nil, err
-}
-
-// supersede tags the source as superseded, atomically with any further tags.
-func (k mover) supersede(ctx context.Context, w activation.Work, d moveDisk, more ...string) error {
-	src, there, err := k.source(ctx, d)
-	if err != nil || !there {
-		return err
-	}
-	return k.Engine.Retag(ctx, w, src, append([]string{model.TagSuperseded}, more...), nil)
-}
-
-// keep removes the superseded tag after a failed pivot. The caller checks that this command set it, because another
-// move may have done so while this host was down.
-func (k mover) keep(ctx context.Context, w activation.Work, d moveDisk) error {
-	src, there, err := k.source(ctx, d)
-	if err != nil || !there {
-		return err
-	}
-	return k.Engine.Retag(ctx, w, src, nil, []string{model.TagSuperseded})
 }
 
 func (k mover) heldBy(id model.VolumeID, uuid string) bool {
@@ -265,38 +243,41 @@ func (k mover) heldBy(id model.VolumeID, uuid string) bool {
 	return false
 }
 
-// rollBack leaves the guest as it is and removes the destination.
-func (k mover) rollBack(ctx context.Context, c command.Command, p movePlan, d moveDisk) (note string, err error) {
-	if p.running() {
-		dst, err := k.dest(ctx, d)
-		if err == nil && dst.HasTag(tagPivot+c.Key) {
-			err = k.keep(ctx, p.work(c.Key), d)
-		}
-		if err != nil {
-			return "", err
-		}
-		// End the guest's hold on the destination.
-		if err := k.Engine.Settle(ctx, p.UUID); err != nil {
+// rollBack leaves the guest as it is and removes the destination. The source loses its superseded tag only if this
+// command set it, because another move may have done so while this host was down.
+func (k mover) rollBack(ctx context.Context, w activation.Work, d observedDisk) (note string, err error) {
+	if d.fromFile() {
+		note = k.sourceFile(w.Key, d.moveDisk).restore(ctx)
+	} else if d.dst.pivot || d.toFile() && d.disk == onSource {
+		if err := k.retagSource(ctx, w, d.moveDisk, nil, []string{model.TagSuperseded}); err != nil {
 			return "", err
 		}
 	}
-	return k.DiscardCopy(ctx, p.work(c.Key), d.Dest)
+	// End the guest's hold on the destination.
+	if err := k.Engine.Settle(ctx, w.Guest); err != nil {
+		return "", err
+	}
+	remains, err := k.discard(ctx, w, d.moveDisk)
+	return note + remains, err
 }
 
 // investigate judges one disk from its tags.
 func (k mover) investigate(ctx context.Context, c command.Command, p movePlan, d moveDisk) (command.Verdict, error) {
-	dst, err := k.dest(ctx, d)
+	if d.toFile() {
+		return k.investigateFile(ctx, c, d)
+	}
+	dst, err := k.dest(ctx, c.Key, d)
 	switch {
 	case err != nil:
 		return command.Verdict{}, err
-	case !dst.HasTag(model.TagCommand + c.Key):
+	case !dst.created:
 		return kit.NotDone("cannot move %s to %s: %s became unavailable before it created anything", d.Volume, d.Dest, c.Executor), nil
 	case !p.running():
 		return k.investigateOffline(ctx, c, d, dst)
-	case !dst.HasTag(model.TagIncomplete + c.Key):
+	case !dst.incomplete:
 		return kit.Done("disk %s of guest %s is on %s", d.target(), p.Guest, d.Dest), nil
-	case !dst.HasTag(tagPivot + c.Key):
-		if err := k.Engine.Free(ctx, p.work(c.Key), dst, model.RoleMirror); err != nil {
+	case !dst.pivot:
+		if err := k.Engine.Free(ctx, p.work(c.Key), dst.Volume, model.RoleMirror); err != nil {
 			return kit.NotYet("the copy may still be running: %v", err), nil
 		}
 		return kit.NotDone("cannot move %s to %s: %s became unavailable before the pivot; %s is incomplete: remove it with 'virtlvm volume delete %s'", d.Volume, d.Dest, c.Executor, d.Dest, d.Dest), nil

@@ -1,6 +1,7 @@
 package move
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"strings"
@@ -8,6 +9,7 @@ import (
 	"virtlvm/internal/api"
 	"virtlvm/internal/command"
 	"virtlvm/internal/engine/activation"
+	"virtlvm/internal/hostfile"
 	"virtlvm/internal/kinds/kit"
 	"virtlvm/internal/model"
 )
@@ -31,13 +33,15 @@ type movePlan struct {
 	ToHost    string     `json:"to_host,omitempty"`
 	ToPool    string     `json:"to_pool,omitempty"`
 	Bandwidth int64      `json:"bandwidth,omitempty"` // MiB/s
+	// Left lists the writable file disks that were not selected.
+	Left []string `json:"left,omitempty"`
 }
 
-// moveDisk is one volume that moves.
+// moveDisk is one volume or file that moves.
 type moveDisk struct {
-	Volume   string         `json:"volume"` // "vg/lv"
+	Volume   string         `json:"volume"` // "vg/lv", or the path of a file
 	SourceID model.VolumeID `json:"source_id"`
-	Dest     string         `json:"dest,omitempty"` // "vg/lv"
+	Dest     string         `json:"dest,omitempty"` // "vg/lv", or the path of a file
 	Size     int64          `json:"size"`           // bytes of the source
 	// Users is the running guest, or else the guests that are defined with the disk on this host.
 	Users []diskUser `json:"users,omitempty"`
@@ -46,6 +50,17 @@ type moveDisk struct {
 	ToFormat string `json:"to_format"`
 	// Tags that the new volume gets.
 	Tags []string `json:"tags,omitempty"`
+	// File is the source and Target the destination, if they are files.
+	File   hostfile.File   `json:"file,omitzero"`
+	Target hostfile.Target `json:"target,omitzero"`
+	// Rewrite copies the guest's data rather than the bytes of the source, although the format stays the same.
+	Rewrite bool `json:"rewrite,omitempty"`
+	// Rebase stores the absolute path of the backing image in the copy.
+	Rebase bool `json:"-"`
+	// Note is appended to the plan and the result.
+	Note string `json:"note,omitempty"`
+
+	room int64 // space that the copy needs; set only while planning
 }
 
 type diskUser struct {
@@ -115,11 +130,7 @@ func (k volumeMove) Plan(ctx context.Context, a api.MoveArgs) (command.Plan, err
 		return k.planLightweight(ctx, p, src)
 	}
 	d := moveDisk{Volume: src.Name(), SourceID: src.ID, Size: src.Size, Format: a.FromFormat, ToFormat: a.Format}
-	name := a.Name
-	if name == "" {
-		name = src.LV
-	}
-	if err := k.planFull(ctx, &p, &d, src, toVG, name); err != nil {
+	if err := k.planFull(ctx, &p, &d, src, destination{vg: toVG, name: a.Name}); err != nil {
 		return command.Plan{}, err
 	}
 	return k.full(ctx, p, toVG, nil)
@@ -150,13 +161,13 @@ func (k volumeMove) Investigate(ctx context.Context, c command.Command) (command
 		lv = a.Name
 	}
 	d.Dest = a.ToVG + "/" + lv
-	dst, err := k.dest(ctx, d)
+	dst, err := k.dest(ctx, c.Key, d)
 	switch {
 	case err != nil:
 		return command.Verdict{}, err
-	case !dst.HasTag(model.TagCommand + c.Key):
+	case !dst.created:
 		return kit.NotDone("cannot move %s to %s: %s became unavailable before it created anything", d.Volume, d.Dest, c.Executor), nil
-	case !dst.HasTag(model.TagIncomplete + c.Key):
+	case !dst.incomplete:
 		return kit.Done("%s contains the data of %s", d.Dest, d.Volume), nil
 	}
 	return kit.NeverAcknowledged(c, d.Volume+" and "+d.Dest), nil
@@ -178,22 +189,21 @@ func movableVolume(v model.Volume) error {
 
 // full builds the plan of a full move. stays lists the disks that do not move.
 func (k mover) full(ctx context.Context, p movePlan, toVG string, stays []api.PlannedVolume) (command.Plan, error) {
-	_, free, err := k.Engine.ExtentSize(ctx, toVG)
-	if err != nil {
-		return command.Plan{}, err
-	}
 	var targets []command.Target
 	volumes := stays
 	need := int64(0)
 	for _, d := range p.Disks {
-		targets = append(targets, command.Target{Volume: d.SourceID, Name: d.Volume}, kit.PlannedTarget(d.Dest))
+		targets = append(targets, d.targets()...)
 		volumes = append(volumes, api.PlannedVolume{
 			Volume: d.Volume, Guest: p.Guest, Disk: d.target(), Tier: p.Tier, To: d.Dest, Bytes: d.Size, Reason: p.reason(d),
 		})
-		need += d.Size
+		need += d.room
 	}
-	if len(p.Disks) > 1 && need > free {
-		return command.Plan{}, kit.NoSpace(toVG, need, free)
+	if toVG != "" && len(p.Disks) > 1 {
+		_, free, err := k.Engine.ExtentSize(ctx, toVG)
+		if err != nil || need > free {
+			return command.Plan{}, cmp.Or(err, kit.NoSpace(toVG, need, free))
+		}
 	}
 	for _, u := range p.users() {
 		targets = append(targets, kit.GuestTarget(u.UUID, u.Guest))
@@ -227,6 +237,9 @@ func (p movePlan) reason(d moveDisk) string {
 	}
 	if d.Format != d.ToFormat {
 		how += fmt.Sprintf(", from %s to %s", d.Format, d.ToFormat)
+	}
+	if d.fromFile() || d.toFile() {
+		return how + d.Note
 	}
 	return "another volume group; " + how
 }

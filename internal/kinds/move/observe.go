@@ -59,7 +59,7 @@ func (k mover) observeDisk(dom *domain.Domain, d moveDisk, target string, destID
 			name string
 			id   model.VolumeID
 		}{onSource: {d.Volume, d.SourceID}, onDest: {d.Dest, destID}} {
-			is, err := k.IsAt(disk.Source, v.name, v.id)
+			is, err := k.isAt(disk.Source, v.name, v.id)
 			if err != nil {
 				return diskStatus{}, disk.Source, err
 			}
@@ -68,7 +68,7 @@ func (k mover) observeDisk(dom *domain.Domain, d moveDisk, target string, destID
 			}
 		}
 		if disk.Mirror != nil {
-			is, err := k.IsAt(*disk.Mirror, d.Dest, destID)
+			is, err := k.isAt(*disk.Mirror, d.Dest, destID)
 			if err != nil {
 				return diskStatus{}, disk.Source, err
 			}

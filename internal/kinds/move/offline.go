@@ -3,72 +3,15 @@ package move
 import (
 	"context"
 	"fmt"
+	"path/filepath"
 	"slices"
 	"strings"
 
-	"virtlvm/internal/api"
-	"virtlvm/internal/backend"
 	"virtlvm/internal/command"
 	"virtlvm/internal/engine/activation"
-	"virtlvm/internal/jobstep"
 	"virtlvm/internal/kinds/kit"
 	"virtlvm/internal/model"
-	"virtlvm/internal/qemuimg"
 )
-
-// copyOf returns the copy plan of a disk: byte for byte unless the format changes.
-func (p movePlan) copyOf(d moveDisk) kit.CopyPlan {
-	from, to := d.Format, d.ToFormat
-	if from == to {
-		from, to = kit.FormatRaw, kit.FormatRaw
-	}
-	return kit.CopyPlan{
-		CopyArgs: api.CopyArgs{Source: d.Volume, Destination: d.Dest, Format: from, ToFormat: to, Bandwidth: p.Bandwidth},
-		SourceID: d.SourceID, Size: d.Size,
-	}
-}
-
-// startOffline acquires the sources, creates the destinations and starts a job that copies the disks in sequence.
-func (k mover) startOffline(ctx context.Context, c command.Command, p movePlan) error {
-	w := p.work(c.Key)
-	var steps [][]string
-	for _, d := range p.Disks {
-		src, err := k.Engine.Acquire(ctx, w, d.Volume, model.RoleWritable)
-		if err != nil {
-			return err
-		}
-		if src.ID != d.SourceID || src.Size != d.Size {
-			return kit.InUse("%s was replaced or resized after the command was submitted; repeat the command", d.Volume)
-		}
-		// Check again under the lock.
-		if err := movableVolume(src); err != nil {
-			return err
-		}
-		content, err := k.movable(ctx, p, &d, src)
-		if err != nil {
-			return err
-		}
-		plan, virtual := p.copyOf(d), content.VirtualSize()
-		if plan.Bytewise() {
-			virtual = src.Size
-		} else if content.Image.Header.Backing != "" { // overridden by the definition
-			plan.Chain = qemuimg.ChainName(content.Image, nil)
-		}
-		size, err := k.newSize(ctx, d, virtual)
-		if err != nil {
-			return err
-		}
-		dst, err := k.Engine.Create(ctx, w, d.Dest, size, d.Tags...)
-		if err != nil {
-			return err
-		}
-		steps = append(steps, jobstep.SameStep(src, dst))
-		steps = append(steps, kit.CopySteps(plan, virtual, dst.Size, kit.HostDevice)...)
-	}
-	return k.Jobs.Start(ctx, backend.Job{
-		ID: c.Key, Description: "virtlvm: move " + fromTo(p.Disks), Steps: steps,
-	})
-}
 
 // offlineStatus adds the progress of the current disk to the size of the finished ones.
 func (k mover) offlineStatus(ctx context.Context, c command.Command, p movePlan) command.Status {
@@ -80,7 +23,7 @@ func (k mover) offlineStatus(ctx context.Context, c command.Command, p movePlan)
 	step := r.Step
 	for _, d := range p.Disks {
 		s.Progress.Total += d.Size
-		n := 1 + kit.CompareStep(p.copyOf(d))
+		n := p.stepCount(d)
 		switch {
 		case step > n:
 			s.Progress.Done += d.Size
@@ -97,10 +40,11 @@ func (k mover) offlineStatus(ctx context.Context, c command.Command, p movePlan)
 	return s
 }
 
-// offlineDisk is a disk with the current state of its volumes.
+// offlineDisk is a disk with the current state of its ends.
 type offlineDisk struct {
 	moveDisk
-	src, dst model.Volume // zero if the volume does not exist
+	src sourceState
+	dst destState
 }
 
 // finishOffline commits or aborts an offline move. The commit point is the superseded tag on the first source: no
@@ -115,13 +59,16 @@ func (k mover) finishOffline(ctx context.Context, c command.Command, p movePlan,
 	decided := false
 	for _, d := range p.Disks {
 		o := offlineDisk{moveDisk: d}
-		if o.dst, err = k.dest(ctx, d); err != nil {
+		if o.dst, err = k.dest(ctx, c.Key, d); err != nil {
 			return command.Verdict{}, err
 		}
-		if o.src, _, err = k.source(ctx, d); err != nil {
+		if o.src, err = k.source(ctx, c.Key, d); err != nil && (!d.fromFile() || r.OK()) { // a failed job commits nothing
 			return command.Verdict{}, err
 		}
-		decided = decided || o.decided(c.Key)
+		if d.toFile() && o.src.committed && !o.dst.exists {
+			return d.missing(), nil
+		}
+		decided = decided || o.decided()
 		disks = append(disks, o)
 	}
 	if decided {
@@ -132,7 +79,7 @@ func (k mover) finishOffline(ctx context.Context, c command.Command, p movePlan,
 	case !r.OK(), c.Cancelled != "":
 		reason = kit.FailureReason(k.Jobs, c, r, s.Began)
 	default:
-		if reason, err = k.lostHold(ctx, c.Key, p, disks); err != nil {
+		if reason, err = k.secure(ctx, c.Key, p, disks); err != nil {
 			return command.Verdict{}, err
 		}
 	}
@@ -144,16 +91,16 @@ func (k mover) finishOffline(ctx context.Context, c command.Command, p movePlan,
 
 // decided reports whether the move of this disk is committed. Once the copy is complete, the source may have been
 // reused or deleted.
-func (o offlineDisk) decided(key string) bool {
-	if !copied(o.dst, key) {
+func (o offlineDisk) decided() bool {
+	if !o.dst.copied() {
 		return false
 	}
-	return !o.dst.HasTag(model.TagIncomplete+key) || o.src.HasTag(model.TagSuperseded) && o.src.HasTag(tagPivot+key)
+	return !o.dst.incomplete || o.src.committed
 }
 
-// copied reports whether the command has verified the destination.
-func copied(dst model.Volume, key string) bool {
-	return dst.HasTag(model.TagCommand+key) && (dst.HasTag(tagPivot+key) || !dst.HasTag(model.TagIncomplete+key))
+// missing is the verdict for a committed move whose destination file cannot be found.
+func (d moveDisk) missing() command.Verdict {
+	return kit.NotYet("%s, the copy of %s, is missing; mount its file system, or check both and run 'virtlvm command resolve'", d.Dest, d.Volume)
 }
 
 // kept returns the note for a verified copy whose move may have been committed. The evidence is lost if the operator
@@ -162,11 +109,14 @@ func (d moveDisk) kept() string {
 	return fmt.Sprintf("; %s was kept because it may be the only complete copy of %s: check both before you delete either", d.Dest, d.Volume)
 }
 
-// lostHold returns a reason if a source or its copy may have been modified since the copy.
-func (k mover) lostHold(ctx context.Context, key string, p movePlan, disks []offlineDisk) (reason string, err error) {
-	for _, d := range disks {
+// secure prepares the commit. It returns a reason if a source or its copy may have been modified since the copy.
+func (k mover) secure(ctx context.Context, key string, p movePlan, disks []offlineDisk) (reason string, err error) {
+	for n, d := range disks {
 		for i, name := range []string{d.Volume, d.Dest} {
-			v := []model.Volume{d.src, d.dst}[i]
+			if filepath.IsAbs(name) {
+				continue
+			}
+			v := []model.Volume{d.src.Volume, d.dst.Volume}[i]
 			if v.ID == (model.VolumeID{}) {
 				return name + " was removed or replaced", nil
 			}
@@ -178,6 +128,12 @@ func (k mover) lostHold(ctx context.Context, key string, p movePlan, disks []off
 				return fmt.Sprintf("%s may have been modified after the copy because the command lost its exclusive lock (this host restarted, or the lock was released manually)", name), nil
 			}
 		}
+		if err := k.secureFiles(ctx, key, d.moveDisk); err != nil {
+			return err.Error(), ctx.Err()
+		}
+		if d.toFile() && !d.dst.exists { // it has just got its name
+			disks[n].dst = destState{exists: true, created: true, incomplete: true}
+		}
 	}
 	return "", nil
 }
@@ -186,15 +142,18 @@ func (k mover) lostHold(ctx context.Context, key string, p movePlan, disks []off
 func (k mover) followDecided(ctx context.Context, c command.Command, p movePlan, disks []offlineDisk) (command.Verdict, error) {
 	// A copy becomes complete only after all sources are superseded; some may have been deleted since.
 	all := slices.ContainsFunc(disks, func(o offlineDisk) bool {
-		return copied(o.dst, c.Key) && !o.dst.HasTag(model.TagIncomplete+c.Key)
+		return o.dst.copied() && !o.dst.incomplete
 	})
 	var rest []offlineDisk
 	for _, o := range disks {
-		if !o.decided(c.Key) && (!all || o.src.ID != (model.VolumeID{})) {
+		if o.toFile() && !o.dst.exists {
+			return o.missing(), nil
+		}
+		if !o.decided() && (!all || o.src.exists) {
 			rest = append(rest, o)
 		}
 	}
-	reason, err := k.lostHold(ctx, c.Key, p, rest)
+	reason, err := k.secure(ctx, c.Key, p, rest)
 	if err != nil {
 		return command.Verdict{}, err
 	}
@@ -209,15 +168,15 @@ func (k mover) followDecided(ctx context.Context, c command.Command, p movePlan,
 func (k mover) commitOffline(ctx context.Context, c command.Command, p movePlan, disks []offlineDisk) (command.Verdict, error) {
 	w := p.work(c.Key)
 	for _, d := range disks {
-		if !d.dst.HasTag(model.TagIncomplete + c.Key) {
+		if !d.dst.incomplete {
 			continue // gone, or complete already
 		}
-		if err := k.Engine.Retag(ctx, w, d.dst, []string{tagPivot + c.Key}, nil); err != nil {
+		if err := k.markPivot(ctx, w, d.moveDisk, d.dst); err != nil {
 			return command.Verdict{}, err
 		}
 	}
 	for _, d := range disks {
-		if !d.dst.HasTag(model.TagIncomplete + c.Key) {
+		if !d.dst.incomplete {
 			continue // its source may be in use again
 		}
 		if err := k.supersede(ctx, w, d.moveDisk, tagPivot+c.Key); err != nil {
@@ -227,26 +186,17 @@ func (k mover) commitOffline(ctx context.Context, c command.Command, p movePlan,
 	var moved []string
 	var defined redefinition
 	for _, d := range disks {
-		if d.dst.ID != (model.VolumeID{}) {
-			if err := k.Engine.Retag(ctx, w, d.dst, nil, []string{model.TagIncomplete + c.Key, tagPivot + c.Key}); err != nil {
-				return command.Verdict{}, err
-			}
-		}
-		if src, there, err := k.source(ctx, d.moveDisk); err != nil {
+		if err := k.markComplete(ctx, w, d.moveDisk, d.dst, &defined); err != nil {
 			return command.Verdict{}, err
-		} else if there {
-			if err := k.Engine.Retag(ctx, w, src, nil, []string{tagPivot + c.Key}); err != nil {
-				return command.Verdict{}, err
-			}
+		}
+		if err := k.retagSource(ctx, w, d.moveDisk, nil, []string{tagPivot + c.Key}); err != nil {
+			return command.Verdict{}, err
 		}
 		text := fmt.Sprintf("%s is a verified copy of %s", d.Dest, d.Volume)
-		if err := k.redefineAll(ctx, d.moveDisk, &defined); err != nil {
-			return command.Verdict{}, err
-		}
 		for _, u := range d.Users {
 			text += fmt.Sprintf(", and is disk %s of guest %s", u.Target, u.Guest)
 		}
-		moved = append(moved, fmt.Sprintf("%s; %s is tagged %s: delete it when you no longer need it", text, d.Volume, model.TagSuperseded))
+		moved = append(moved, text+"; "+d.leftover(c.Key, "is tagged"))
 	}
 	held, err := kit.ReleaseHolds(ctx, k.Engine, c.Key)
 	return defined.verdict(strings.Join(moved, "; ") + held), err
@@ -256,11 +206,14 @@ func (k mover) commitOffline(ctx context.Context, c command.Command, p movePlan,
 func (k mover) abortOffline(ctx context.Context, c command.Command, p movePlan, disks []offlineDisk, reason string) (command.Verdict, error) {
 	notes := ""
 	for _, d := range disks {
-		if copied(d.dst, c.Key) {
+		if d.fromFile() {
+			notes += k.sourceFile(c.Key, d.moveDisk).restore(ctx)
+		}
+		if d.dst.copied() {
 			notes += d.kept()
 			continue
 		}
-		note, err := k.rollBack(ctx, c, p, d.moveDisk)
+		note, err := k.discard(ctx, p.work(c.Key), d.moveDisk)
 		if err != nil {
 			return command.Verdict{}, err
 		}
@@ -270,23 +223,25 @@ func (k mover) abortOffline(ctx context.Context, c command.Command, p movePlan, 
 }
 
 // investigateOffline determines the outcome for a disk whose destination was created by an unavailable executor.
-func (k mover) investigateOffline(ctx context.Context, c command.Command, d moveDisk, dst model.Volume) (command.Verdict, error) {
-	src, _, err := k.source(ctx, d)
+func (k mover) investigateOffline(ctx context.Context, c command.Command, d moveDisk, dst destState) (command.Verdict, error) {
+	if d.fromFile() && dst.incomplete && dst.pivot {
+		return undetermined(c, d), nil // the file may exist only on the executor
+	}
+	src, err := k.source(ctx, c.Key, d)
 	if err != nil {
 		return command.Verdict{}, err
 	}
-	incomplete := dst.HasTag(model.TagIncomplete + c.Key)
-	if (offlineDisk{d, src, dst}).decided(c.Key) {
+	if (offlineDisk{d, src, dst}).decided() {
 		text := fmt.Sprintf("%s is a verified copy of %s", d.Dest, d.Volume)
-		if incomplete {
+		if dst.incomplete {
 			text += fmt.Sprintf("; %s became unavailable before it removed a tag: run 'lvchange --deltag %s%s %s'", c.Executor, model.TagIncomplete, c.Key, d.Dest)
 		}
 		return kit.Done("%s; check the definitions of its guests on %s", text, c.Executor), nil
 	}
-	if err := k.Engine.Free(ctx, activation.Work{Key: c.Key}, dst, model.RoleWritable); err != nil {
+	if err := k.Engine.Free(ctx, activation.Work{Key: c.Key}, dst.Volume, model.RoleWritable); err != nil {
 		return kit.NotYet("the copy may still be running: %v", err), nil
 	}
-	if copied(dst, c.Key) {
+	if dst.copied() {
 		return kit.NotDone("cannot move %s to %s: %s is unavailable%s", d.Volume, d.Dest, c.Executor, d.kept()), nil
 	}
 	return kit.NotDone("cannot move %s to %s: %s is unavailable; %s is incomplete: remove it with 'virtlvm volume delete %s'", d.Volume, d.Dest, c.Executor, d.Dest, d.Dest), nil

@@ -1,7 +1,6 @@
 package move
 
 import (
-	"cmp"
 	"context"
 
 	"virtlvm/internal/api"
@@ -11,8 +10,8 @@ import (
 	"virtlvm/internal/storage"
 )
 
-// planFull checks that a volume can be copied to another VG and adds it to the plan.
-func (k mover) planFull(ctx context.Context, p *movePlan, d *moveDisk, src model.Volume, toVG, name string) error {
+// planFull checks that a volume can be copied and adds it to the plan.
+func (k mover) planFull(ctx context.Context, p *movePlan, d *moveDisk, src model.Volume, to destination) error {
 	if err := k.planHolder(ctx, p, src); err != nil {
 		return err
 	}
@@ -20,12 +19,25 @@ func (k mover) planFull(ctx context.Context, p *movePlan, d *moveDisk, src model
 	if err != nil {
 		return err
 	}
-	if err := k.planUsers(*p, d, content); err != nil {
+	return k.planCopy(ctx, p, d, content, to)
+}
+
+// planCopy checks the guests and the destination of a movable source and adds it to the plan.
+func (k mover) planCopy(ctx context.Context, p *movePlan, d *moveDisk, content storage.Volume, to destination) error {
+	err := k.planUsers(*p, d, content)
+	switch {
+	case err != nil:
+	case len(d.Users) == 0 && (d.fromFile() || to.dir != ""):
+		err = kit.InUse("%s is no longer a disk of a guest on %s; repeat the command", d.Volume, k.Host)
+	case to.dir != "":
+		err = k.planDestFile(ctx, *p, d, content, to.of(*p, *d))
+	default:
+		err = k.planDestination(ctx, d, content, to.of(*p, *d))
+	}
+	if err != nil {
 		return err
 	}
-	if err := k.planDestination(ctx, d, src, toVG, name); err != nil {
-		return err
-	}
+	d.Note = d.fileNote(content)
 	for _, other := range p.Disks {
 		if other.Dest == d.Dest {
 			return kit.BadRequest("%s and %s would both become %s; move one of them first, with 'virtlvm volume move --name'", other.Volume, d.Volume, d.Dest)
@@ -35,7 +47,7 @@ func (k mover) planFull(ctx context.Context, p *movePlan, d *moveDisk, src model
 		d.Tags = storage.Layer{Image: api.Image{Format: d.ToFormat}}.Tags()
 	}
 	p.Disks = append(p.Disks, *d)
-	return k.redefinable(ctx, content, toVG)
+	return k.redefinable(ctx, content, to.vg)
 }
 
 // planHolder finds the guest that runs with the volume, if there is one.
@@ -65,17 +77,25 @@ func (k mover) movable(ctx context.Context, p movePlan, d *moveDisk, src model.V
 		op = storage.MoveLive
 	}
 	content, err := k.Describe(ctx, src, d.Format, op)
-	d.Format = content.Image.Format
-	if err = cmp.Or(err, kit.CheckFormat(&d.ToFormat, d.Format)); err != nil || d.Format == d.ToFormat {
+	if err != nil {
 		return content, err
+	}
+	return content, k.convertible(ctx, p, d, content)
+}
+
+// convertible completes the disk's formats, or refuses a conversion that would lose something.
+func (k mover) convertible(ctx context.Context, p movePlan, d *moveDisk, content storage.Volume) (err error) {
+	d.Format = content.Image.Format
+	if err := kit.CheckFormat(&d.ToFormat, d.Format); err != nil || d.Format == d.ToFormat && !d.Rewrite {
+		return err
 	}
 	if err := kit.Convertible(content, false); err != nil || !p.running() || d.Format == kit.FormatRaw {
-		return content, err
+		return err
 	}
 	if content.Image.Header.Bitmaps, err = k.Virt.Checkpoints(ctx, p.UUID); err != nil {
-		return content, err
+		return err
 	}
-	return content, content.Check(storage.Convert)
+	return content.Check(storage.Convert)
 }
 
 // planUsers records the running guest, or else the guests that are defined on this host with the volume.
@@ -99,34 +119,38 @@ func (k mover) planUsers(p movePlan, d *moveDisk, src storage.Volume) error {
 }
 
 // planDestination checks the volume to be created.
-func (k mover) planDestination(ctx context.Context, d *moveDisk, src model.Volume, toVG, name string) error {
-	if toVG == src.VG {
+func (k mover) planDestination(ctx context.Context, d *moveDisk, src storage.Volume, name string) error {
+	if toVG := kit.VGOf(name); toVG == src.VG {
 		return kit.BadRequest("%s is already in volume group %s; to transfer its lock, specify --to-host", src.Name(), toVG)
 	}
-	vg, lv, err := kit.SplitName(toVG + "/" + name)
+	vg, lv, err := kit.SplitName(name)
 	if err != nil {
 		return err
 	}
 	d.Dest = vg + "/" + lv
-	if _, _, err := k.Engine.ExtentSize(ctx, src.VG); err != nil {
-		return err // the source could not be tagged after the copy
+	rename := "--disk and --name"
+	if !d.fromFile() {
+		rename = "'virtlvm volume move --name'"
+		if _, _, err := k.Engine.ExtentSize(ctx, src.VG); err != nil {
+			return err // the source could not be tagged after the copy
+		}
 	}
 	extent, free, err := k.Engine.ExtentSize(ctx, vg)
 	if err != nil {
 		return err
 	}
-	need, err := k.destRoom(ctx, *d, extent)
+	d.room, err = k.destRoom(ctx, *d, src, extent)
 	switch {
 	case err != nil:
 		return err
-	case d.ToFormat == kit.FormatRaw && d.Format == kit.FormatRaw && (extent <= 0 || src.Size%extent != 0):
+	case !d.fromFile() && d.ToFormat == kit.FormatRaw && d.Format == kit.FormatRaw && (extent <= 0 || src.Size%extent != 0):
 		return kit.BadRequest("the size of %s (%d bytes) is not a multiple of the extent size of %s (%d bytes), so the move would change it; extend it first with 'virtlvm volume resize'", src.Name(), src.Size, vg, extent)
-	case need > free:
-		return kit.NoSpace(vg, need, free)
+	case d.room > free:
+		return kit.NoSpace(vg, d.room, free)
 	}
 	switch _, err := k.Engine.Lookup(ctx, d.Dest); {
 	case err == nil:
-		return kit.InUse("%s already exists; delete it, or specify another name with 'virtlvm volume move --name'", d.Dest)
+		return kit.InUse("%s already exists; delete it, or specify another name with %s", d.Dest, rename)
 	case !kit.IsNotFound(err):
 		return err
 	}
@@ -134,7 +158,10 @@ func (k mover) planDestination(ctx context.Context, d *moveDisk, src model.Volum
 }
 
 // destRoom estimates the size of the destination. A conversion to raw may need less.
-func (k mover) destRoom(ctx context.Context, d moveDisk, extent int64) (int64, error) {
+func (k mover) destRoom(ctx context.Context, d moveDisk, content storage.Volume, extent int64) (int64, error) {
+	if d.fromFile() {
+		return k.FileVolumeSize(ctx, content, d.ToFormat, extent)
+	}
 	if d.Format == kit.FormatRaw && d.ToFormat == kit.FormatQcow2 {
 		return k.VolumeSize(ctx, kit.FormatQcow2, d.Size, extent)
 	}

@@ -1,6 +1,7 @@
 package move
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -19,40 +20,31 @@ import (
 )
 
 // redefine points every definition on this host that uses the source of a move at its destination. Peers call it.
-func (k mover) redefine(ctx context.Context, _ string, req api.RedefineRequest) (api.RedefineAnswer, error) {
+func (k mover) redefine(ctx context.Context, _ string, req api.RedefineFileRequest) (api.RedefineAnswer, error) {
 	if err := kit.CheckFormat(&req.Format, kit.FormatRaw); err != nil {
 		return api.RedefineAnswer{}, err
 	}
-	return k.redefineHere(ctx, req, sync.OnceValue(func() error {
-		src, err := k.Engine.Lookup(ctx, req.From.Name)
-		if err == nil && !src.HasTag(model.TagSuperseded) {
-			return kit.InUse("%s is not tagged %s", src.Name(), model.TagSuperseded)
-		}
-		if err == nil || kit.IsNotFound(err) {
-			_, err = k.Engine.Lookup(ctx, req.To)
-		}
-		return err
-	}))
+	return k.redefineHere(ctx, req, sync.OnceValue(func() error { return k.verifyMove(ctx, req) }))
 }
 
-func (k mover) redefineHere(ctx context.Context, req api.RedefineRequest, verify func() error) (a api.RedefineAnswer, err error) {
+func (k mover) redefineHere(ctx context.Context, req api.RedefineFileRequest, verify func() error) (a api.RedefineAnswer, err error) {
 	all, err := k.Definitions()
 	if err != nil {
 		return a, kit.Undetermined("cannot read the guest definitions on %s: %v", k.Host, err)
 	}
 	for _, dom := range all {
 		for _, disk := range dom.Disks {
-			at, err := k.IsAt(disk.Source, req.From.Name, model.VolumeID{VG: req.From.VGUUID, LV: req.From.LVUUID})
+			at, err := k.hasMoved(ctx, req, dom.UUID, disk.Source)
 			if at {
 				if err = verify(); err == nil {
-					err = k.Virt.RedefineDisk(ctx, dom.UUID, disk.Target, diskSource(disk.Source), virt.DiskSource{Path: kit.Device(req.To), Format: req.Format})
+					err = k.Virt.RedefineDisk(ctx, dom.UUID, disk.Target, diskSource(disk.Source), virt.DiskSource{Path: pathOf(req.To), Format: req.Format})
 				}
 			}
 			switch {
 			case at && (kit.OutcomeUnknown(ctx, err) || api.KindOf(err) == api.KindUnreachable):
 				return a, err
 			case err != nil:
-				a.Failed = append(a.Failed, fmt.Sprintf("guest %s on %s cannot start until disk %s is changed to %s with 'virsh edit': %v", dom.Name, k.Host, disk.Target, kit.Device(req.To), err))
+				a.Failed = append(a.Failed, fmt.Sprintf("guest %s on %s cannot start until disk %s is changed to %s with 'virsh edit': %v", dom.Name, k.Host, disk.Target, pathOf(req.To), err))
 			case at:
 				a.Updated = append(a.Updated, dom.Name)
 			}
@@ -68,12 +60,15 @@ type redefinition struct {
 }
 
 // redefineAll updates the definitions on every host after a disk has moved.
-func (k mover) redefineAll(ctx context.Context, d moveDisk, r *redefinition) error {
-	// After a long interruption the source may be in use again.
-	if src, err := k.Engine.Lookup(ctx, d.Volume); !kit.IsNotFound(err) && (err != nil || src.ID != d.SourceID || !src.HasTag(model.TagSuperseded)) {
+func (k mover) redefineAll(ctx context.Context, key string, d moveDisk, r *redefinition) error {
+	if reused, err := k.reused(ctx, key, d); reused || err != nil {
 		return err
 	}
-	req := api.RedefineRequest{From: api.LentVolume{VGUUID: d.SourceID.VG, LVUUID: d.SourceID.LV, Name: d.Volume}, To: d.Dest, Format: d.ToFormat}
+	req := k.redefineRequest(ctx, key, d)
+	route, body := api.RoutePeerRedefine, any(req.RedefineRequest)
+	if d.fromFile() || d.toFile() {
+		route, body = api.RoutePeerRedefineFile, req
+	}
 	a, err := k.redefineHere(ctx, req, func() error { return nil })
 	if err != nil {
 		return err
@@ -88,11 +83,11 @@ func (k mover) redefineAll(ctx context.Context, d moveDisk, r *redefinition) err
 			continue
 		}
 		a, err := api.RedefineAnswer{}, errors.New("the host is down")
-		if in, member := hosts[host][kit.VGOf(d.Volume)]; !member || in.State != model.HostDead {
-			err = k.Peers.Call(ctx, host, api.RoutePeerRedefine, req, &a)
+		if in, member := hosts[host][cmp.Or(kit.VGOf(d.Volume), kit.VGOf(d.Dest))]; !member || in.State != model.HostDead {
+			err = k.Peers.Call(ctx, host, route, body, &a)
 		}
 		if err != nil {
-			r.notes += fmt.Sprintf("; warning: definitions on %s were not updated (%s): if a guest there uses %s, change it to %s with 'virsh edit'", host, kit.OneLine(err.Error()), d.Volume, kit.Device(d.Dest))
+			r.notes += fmt.Sprintf("; warning: definitions on %s were not updated (%s): if a guest there uses %s, change it to %s with 'virsh edit'", host, kit.OneLine(err.Error()), d.Volume, pathOf(d.Dest))
 		}
 		if len(a.Updated) > 0 {
 			r.notes += fmt.Sprintf("; %s is now also in the definition of %s on %s", d.Dest, strings.Join(a.Updated, ", "), host)
@@ -100,6 +95,19 @@ func (k mover) redefineAll(ctx context.Context, d moveDisk, r *redefinition) err
 		r.fail(a.Failed)
 	}
 	return ctx.Err()
+}
+
+// reused reports whether the source is in use again, as it may be after a long interruption.
+func (k mover) reused(ctx context.Context, key string, d moveDisk) (bool, error) {
+	if d.fromFile() {
+		src, err := k.source(ctx, key, d)
+		return src.exists && !src.superseded, err
+	}
+	src, err := k.Engine.Lookup(ctx, d.Volume)
+	if kit.IsNotFound(err) {
+		return false, nil
+	}
+	return src.ID != d.SourceID || !src.HasTag(model.TagSuperseded), err
 }
 
 func (r *redefinition) fail(messages []string) {
