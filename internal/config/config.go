@@ -108,7 +108,7 @@ type Locks struct {
 // Volumes configures volume commands.
 type Volumes struct {
 	ZeroOnDelete []string // names of VGs, or "*" for all: a volume is zeroed before it is removed
-	SnapshotDirs []string // directories that may contain snapshot files
+	SnapshotDirs []string // directories for the image files of users other than root
 }
 
 // allVGs stands for every volume group.

@@ -23,6 +23,10 @@ type File struct {
 	Size      int64  `json:"size,omitempty"`      // bytes
 	Allocated int64  `json:"allocated,omitempty"` // bytes
 	Modified  int64  `json:"modified,omitempty"`  // Unix time in nanoseconds; 0 for a device
+	// Untrusted confines the programs that open the file.
+	Untrusted bool `json:"untrusted,omitempty"`
+	// ByName means that programs are given Path instead of Ref. Only root may request that.
+	ByName bool `json:"by_name,omitempty"`
 }
 
 func (f File) temporary() bool { return f.Inode == 0 }
@@ -70,7 +74,7 @@ func (h *FS) StatResolved(ctx context.Context, path string) (File, error) {
 // Unchanged returns an error if a file was modified or replaced since Stat.
 func (h *FS) Unchanged(ctx context.Context, f File) error {
 	now, err := h.StatResolved(ctx, f.Path)
-	if now.Allocated = f.Allocated; err == nil && now != f {
+	if err == nil && (now.Inode != f.Inode || now.Size != f.Size || now.Modified != f.Modified) {
 		return describe("copy", f.Path, errors.New("it was modified after the command was submitted; stop the program that writes to it"))
 	}
 	return err

@@ -53,7 +53,11 @@ func (h *FS) Run(ctx context.Context, files []File, argv []string, stdout, stder
 	}
 	var messages strings.Builder
 	cmd.Stdout, cmd.Stderr = stdout, &messages
-	err = cmd.Run()
+	if slices.ContainsFunc(files, func(f File) bool { return f.Untrusted }) {
+		err = runConfined(cmd, nodes)
+	} else {
+		err = cmd.Run()
+	}
 	_, _ = strings.NewReplacer(toPath...).WriteString(stderr, messages.String())
 	if exit, ok := errors.AsType[*exec.ExitError](err); ok && exit.Exited() {
 		return exit.ExitCode(), nil

@@ -25,7 +25,7 @@ func WithFiles(steps [][]string, files ...hostfile.File) [][]string {
 	steps = slices.Clone(steps)
 	for i, argv := range steps {
 		line := strings.Join(argv, " ")
-		if used := slices.DeleteFunc(slices.Clone(files), func(f hostfile.File) bool { return !strings.Contains(line, f.Ref()) }); len(used) > 0 {
+		if used := slices.DeleteFunc(slices.Clone(files), func(f hostfile.File) bool { return !f.ByName && !strings.Contains(line, f.Ref()) }); len(used) > 0 {
 			steps[i] = commandLine("files", &withFiles{used, argv})
 		}
 	}

@@ -138,7 +138,7 @@ func measure(ctx context.Context, p plan, keep bool, out io.Writer) (err error) 
 }
 
 // partNames lists the parts that can run alone, in the order of a whole run.
-var partNames = []string{"overhead", "transient", "storm", "guests"}
+var partNames = []string{"overhead", "transient", "storm", "guests", "files"}
 
 // steps returns the measurements of the selected parts.
 func (b *bench) steps() (steps []func(context.Context) error) {
@@ -150,6 +150,7 @@ func (b *bench) steps() (steps []func(context.Context) error) {
 		"transient": {b.transientGuests},
 		"storm":     {b.storm},
 		"guests":    {b.runningGuests},
+		"files":     {b.fileCosts},
 	}
 	for _, name := range partNames {
 		if b.plan.only == "" || b.plan.only == name {

@@ -40,6 +40,7 @@ func lostKinds(dir string) map[string]lostKind {
 	}
 	full := func(r *rig) { r.volume("vg_two", "old", rigSize) }
 	data := func(r *rig) { r.volume("vg_two", "data", rigSize) }
+	in, out := new(api.ImportArgs), new(api.ExportArgs)
 	blind := &[2]command.Outcome{notYet, notYet}
 	return map[string]lostKind{
 		"migrate":                    {api.KindGuestMigrate, migrateArgs, (*rig).startVM1, done, notDone, nil},
@@ -59,6 +60,8 @@ func lostKinds(dir string) map[string]lostKind {
 		"resize by":                  {api.KindVolumeResize, api.ResizeArgs{Volume: "vg_san/vm1", Size: rigSize, Add: true}, none, done, notDone, blind},
 		"resize image":               {api.KindVolumeResize, api.ResizeArgs{Volume: "vg_two/q", Size: 2 * rigSize, Format: "qcow2"}, image, notYet, notDone, nil},
 		"resize image, no more room": {api.KindVolumeResize, api.ResizeArgs{Volume: "vg_two/q", Size: rigSize + 512, Format: "qcow2"}, image, notYet, notYet, nil},
+		"import":                     {api.KindVolumeImport, in, withImageFile(in), done, notDone, nil},
+		"export":                     {api.KindVolumeExport, out, withImageFile(out), notYet, notYet, nil},
 		"erase":                      {api.KindVolumeErase, api.EraseArgs{Volume: "vg_two/old"}, full, notYet, notYet, nil},
 		"delete":                     {api.KindVolumeDelete, api.DeleteArgs{Volume: "vg_two/old"}, full, done, notDone, nil},
 		"delete zeroed":              {api.KindVolumeDelete, api.DeleteArgs{Volume: "vg_two/old", Zero: true}, full, done, notDone, nil},

@@ -223,15 +223,15 @@ func TestVolumeSnapshotRefuses(t *testing.T) {
 	dir := t.TempDir()
 	require.NoError(t, os.WriteFile(filepath.Join(dir, "there"), nil, 0o600))
 	for want, args := range map[string]api.SnapshotArgs{
-		"volume none does not exist in volume group vg_san":                                              {Volume: "vg_san/none", To: "vg_two/x"},
-		"vg_two/there already exists; specify another volume":                                            {Volume: "vg_san/vm1", To: "vg_two/there"},
-		filepath.Join(dir, "there") + " already exists on kvm-a; specify another file":                   {Volume: "vg_san/vm1", To: filepath.Join(dir, "there")},
-		"directory " + filepath.Join(dir, "none") + " does not exist on kvm-a":                           {Volume: "vg_san/vm1", To: filepath.Join(dir, "none/x")},
-		`invalid destination "/dev/vg_two/x": specify the absolute path of a file, or a volume as VG/LV`: {Volume: "vg_san/vm1", To: "/dev/vg_two/x"},
-		`invalid logical volume "snap": it is not of the form "vg/lv"`:                                   {Volume: "vg_san/vm1", To: "snap"},
-		`unsupported format "vmdk"; specify raw or qcow2`:                                                {Volume: "vg_san/vm1", To: "vg_two/x", ToFormat: "vmdk"},
-		"volume group vg_plain is not managed by virtlvm (lock type none); see [scope] in virtlvm.toml":  {Volume: "vg_san/vm1", To: "vg_plain/x"},
-		"invalid bandwidth -1 MiB/s; specify a positive limit, or 0 for no limit":                        {Volume: "vg_san/vm1", To: "vg_two/x", Bandwidth: -1},
+		"volume none does not exist in volume group vg_san":                                             {Volume: "vg_san/none", To: "vg_two/x"},
+		"vg_two/there already exists; specify another volume":                                           {Volume: "vg_san/vm1", To: "vg_two/there"},
+		filepath.Join(dir, "there") + " already exists":                                                 {Volume: "vg_san/vm1", To: filepath.Join(dir, "there")},
+		"directory " + filepath.Join(dir, "none") + " does not exist":                                   {Volume: "vg_san/vm1", To: filepath.Join(dir, "none/x")},
+		`invalid destination "/dev/vg_two/x": specify the absolute path of a file`:                      {Volume: "vg_san/vm1", To: "/dev/vg_two/x"},
+		`invalid logical volume "snap": it is not of the form "vg/lv"`:                                  {Volume: "vg_san/vm1", To: "snap"},
+		`unsupported format "vmdk"; specify raw or qcow2`:                                               {Volume: "vg_san/vm1", To: "vg_two/x", ToFormat: "vmdk"},
+		"volume group vg_plain is not managed by virtlvm (lock type none); see [scope] in virtlvm.toml": {Volume: "vg_san/vm1", To: "vg_plain/x"},
+		"invalid bandwidth -1 MiB/s; specify a positive limit, or 0 for no limit":                       {Volume: "vg_san/vm1", To: "vg_two/x", Bandwidth: -1},
 	} {
 		_, err := r.ask(r.a, api.KindVolumeSnapshot, args)
 		require.ErrorContains(t, err, want)

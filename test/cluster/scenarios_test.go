@@ -208,7 +208,7 @@ func TestScenarios(t *testing.T) {
 	all := longKinds()
 	for i, name := range slices.Sorted(maps.Keys(scenarios)) {
 		for j, kind := range slices.Sorted(maps.Keys(all)) {
-			happens, k := scenarios[name], all[kind]
+			happens, k := scenarios[name], longKinds()[kind] // a set-up may write to its arguments
 			if raceOn && (i+j)%len(scenarios) != 0 {
 				continue
 			}

@@ -12,7 +12,6 @@ import (
 	"virtlvm/internal/guests"
 	"virtlvm/internal/jobstep"
 	"virtlvm/internal/kinds/kit"
-	"virtlvm/internal/model"
 )
 
 // Finish implements kit.Command.
@@ -40,18 +39,14 @@ func (k volumeSnapshot) Finish(ctx context.Context, c command.Command, p snapsho
 	if !r.OK() {
 		return k.failed(ctx, w, p, kit.FailureReason(k.Jobs, c, r, s.Began)+frozen)
 	}
-	complete := k.completeVolume
-	if p.toFile() {
-		complete = k.completeFile
-	}
-	lost, err := complete(ctx, w, p)
+	lost, err := k.commit(ctx, w, p)
 	if err != nil {
 		return command.Verdict{}, err
 	}
 	if lost != "" {
 		return k.failed(ctx, w, p, lost+frozen)
 	}
-	return k.Conclude(ctx, w.Key, kit.Done("%s is a snapshot of %s, %s%s", p.To, p.Volume, k.how(c.Key, p)+p.Note, frozen))
+	return k.Conclude(ctx, w.Key, kit.Done("%s, %s%s", p.success(), k.how(c.Key, p)+p.Note, frozen))
 }
 
 // thawTimeout is how long after the end of a job a thaw is retried.
@@ -97,23 +92,29 @@ func (k volumeSnapshot) how(key string, p snapshotPlan) string {
 	return fmt.Sprintf("taken while guest %s was running; the guest agent is unavailable, so the snapshot is crash-consistent", p.Guest)
 }
 
-// completeVolume commits the snapshot by removing the incomplete tag. lost is the reason if that is impossible.
-func (k volumeSnapshot) completeVolume(ctx context.Context, w activation.Work, p snapshotPlan) (lost string, err error) {
-	dst, err := k.Engine.Lookup(ctx, p.To)
-	if kit.IsNotFound(err) || err == nil && !dst.HasTag(model.TagCommand+w.Key) {
-		return "the destination was removed or replaced", nil
+func (p snapshotPlan) success() string {
+	if p.Export {
+		return fmt.Sprintf("exported %s to %s", p.Volume, p.To)
 	}
-	if err != nil || !dst.HasTag(model.TagIncomplete+w.Key) { // it is complete already
-		return "", err
-	}
-	if kit.IncompleteByOther(dst, w.Key) && !k.Holds(w, dst) {
-		return "this host went down, and another command has since modified the destination", nil
-	}
-	return "", k.Engine.Retag(ctx, w, dst, p.Tags, []string{model.TagIncomplete + w.Key})
+	return fmt.Sprintf("%s is a snapshot of %s", p.To, p.Volume)
 }
 
-// completeFile commits the temporary file under its final name, unless that name has been taken.
-func (k volumeSnapshot) completeFile(ctx context.Context, w activation.Work, p snapshotPlan) (lost string, err error) {
+func (p snapshotPlan) failure() string {
+	if p.Export {
+		return fmt.Sprintf("cannot export %s to %s", p.Volume, p.To)
+	}
+	return fmt.Sprintf("cannot create snapshot %s of %s", p.To, p.Volume)
+}
+
+// commit makes the destination usable. lost is the reason if that is impossible.
+func (k volumeSnapshot) commit(ctx context.Context, w activation.Work, p snapshotPlan) (lost string, err error) {
+	if !p.toFile() {
+		return k.CommitCopy(ctx, w, p.To, p.Tags)
+	}
+	// The source must not stay locked while a file server is down.
+	if _, err := kit.ReleaseHolds(ctx, k.Engine, w.Key); err != nil {
+		return "", err
+	}
 	if err = k.Files.Commit(ctx, p.file(), w.Key); err != nil && !kit.OutcomeUnknown(ctx, err) {
 		return err.Error(), nil
 	}
@@ -122,15 +123,14 @@ func (k volumeSnapshot) completeFile(ctx context.Context, w activation.Work, p s
 
 // failed removes what the command has created, and nothing else.
 func (k volumeSnapshot) failed(ctx context.Context, w activation.Work, p snapshotPlan, reason string) (command.Verdict, error) {
-	note := ""
+	var note string
+	var err error
 	if p.toFile() {
 		note = k.DiscardFile(ctx, p.file(), w.Key)
-	} else if dst, err := k.Engine.Lookup(ctx, p.To); err == nil && kit.IncompleteByOther(dst, w.Key) {
-		note = "; the destination was kept"
-	} else if note, err = k.DiscardCopy(ctx, w, p.To); err != nil {
+	} else if note, err = k.AbandonCopy(ctx, w, p.To); err != nil {
 		return command.Verdict{}, err
 	}
-	return k.Conclude(ctx, w.Key, kit.NotDone("cannot create snapshot %s of %s: %s%s", p.To, p.Volume, reason, note))
+	return k.Conclude(ctx, w.Key, kit.NotDone("%s: %s%s", p.failure(), reason, note))
 }
 
 // Investigate implements kit.Command. It reads the tags of a destination volume. A file cannot be checked from
@@ -141,21 +141,13 @@ func (k volumeSnapshot) Investigate(ctx context.Context, c command.Command) (com
 		return command.Verdict{}, err
 	}
 	if p.toFile() {
-		return kit.NotYet("%s is unavailable; the snapshot is complete if %s exists there: check it, then run 'virtlvm command resolve'", c.Executor, p.To), nil
+		return fileUnknown(c, "snapshot", p.To), nil
 	}
-	dst, err := k.Engine.Lookup(ctx, p.To)
-	switch {
-	case err != nil && !kit.IsNotFound(err):
-		return command.Verdict{}, err
-	case err != nil || !dst.HasTag(model.TagCommand+c.Key):
-		return kit.NotDone("cannot create snapshot %s of %s: %s became unavailable before it created anything", p.To, p.Volume, c.Executor), nil
-	case !dst.HasTag(model.TagIncomplete + c.Key):
-		return kit.Done("%s is a snapshot of %s", p.To, p.Volume), nil
-	}
-	if err := k.Engine.Free(ctx, activation.Work{Key: c.Key}, dst, model.RoleWritable); err != nil {
-		return kit.NotYet("the command may still be running: %v", err), nil
-	}
-	return kit.NotDone("cannot create snapshot %s of %s: %s is unavailable; %s is incomplete: remove it with 'virtlvm volume delete %s'", p.To, p.Volume, c.Executor, p.To, p.To), nil
+	return k.InvestigateCopy(ctx, c, p.To, p.success(), p.failure())
+}
+
+func fileUnknown(c command.Command, what, path string) command.Verdict {
+	return kit.NotYet("%s is unavailable; the %s is complete if %s exists there: check it, then run 'virtlvm command resolve'", c.Executor, what, path)
 }
 
 // Result implements kit.Command.

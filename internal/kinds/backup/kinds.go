@@ -9,5 +9,8 @@ import (
 
 // Kinds returns the command types of this package by name.
 func Kinds(d kit.Deps) map[string]command.Kind {
-	return map[string]command.Kind{api.KindVolumeSnapshot: kit.Typed(volumeSnapshot{d})}
+	return map[string]command.Kind{
+		api.KindVolumeSnapshot: kit.Typed(volumeSnapshot{d}),
+		api.KindVolumeExport:   kit.Typed(volumeExport{volumeSnapshot{d}}),
+	}
 }

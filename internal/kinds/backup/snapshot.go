@@ -71,6 +71,10 @@ type snapshotPlan struct {
 	Note string `json:"note,omitempty"`
 	// SharedWith is the UUID of the guest that holds the backup target together with the command.
 	SharedWith string `json:"shared_with,omitempty"`
+	// Export selects the wording of volume.export.
+	Export bool `json:"export,omitempty"`
+	// Template means that the source is a backing image, which other readers may share.
+	Template bool `json:"template,omitempty"`
 	// FSType is that of hostfile.Target.
 	FSType int64 `json:"fs_type,omitempty"`
 }
@@ -98,14 +102,17 @@ func (p snapshotPlan) path(key string) string {
 // copy returns the equivalent copy plan.
 func (p snapshotPlan) copy() kit.CopyPlan {
 	return kit.CopyPlan{
-		CopyArgs: api.CopyArgs{Source: p.Volume, Destination: p.To, Format: p.Format, ToFormat: p.ToFormat, Bandwidth: p.Bandwidth},
+		CopyArgs: api.CopyArgs{Source: p.Volume, Destination: p.To, Format: p.Format, ToFormat: p.ToFormat, Bandwidth: p.Bandwidth, Shared: p.Template},
 		SourceID: p.SourceID, Size: p.Size, Flatten: true,
 	}
 }
 
 // Plan implements kit.Command.
 func (k volumeSnapshot) Plan(ctx context.Context, a api.SnapshotArgs) (command.Plan, error) {
-	p := snapshotPlan{SnapshotArgs: a}
+	return k.plan(ctx, snapshotPlan{SnapshotArgs: a})
+}
+
+func (k volumeSnapshot) plan(ctx context.Context, p snapshotPlan) (command.Plan, error) {
 	if err := kit.CheckBandwidth(p.Bandwidth); err != nil {
 		return command.Plan{}, err
 	}
@@ -134,7 +141,9 @@ func (k volumeSnapshot) Plan(ctx context.Context, a api.SnapshotArgs) (command.P
 		return command.Plan{}, err
 	}
 	rec, err := kit.EncodePlan(p)
-	return command.Plan{Targets: targets, Record: rec, Backend: true}, err
+	return command.Plan{Targets: targets, Record: rec, Backend: true, Volumes: []api.PlannedVolume{
+		{Volume: p.Volume, Guest: p.Guest, Disk: p.Target, Tier: api.TierFull, To: p.To, Bytes: p.Size, Reason: "point-in-time copy" + p.Note},
+	}}, err
 }
 
 // planSource requires that the volume is idle, or is written by one running guest on this host.
@@ -147,9 +156,6 @@ func (k volumeSnapshot) planSource(ctx context.Context, p *snapshotPlan, src mod
 	if err := kit.CheckCurrent(src); err != nil {
 		return err
 	}
-	if err := k.Readable(ctx, src, false); err != nil {
-		return err
-	}
 	plan := p.copy()
 	if plan.Format == "" && src.Format() == kit.FormatQcow2 {
 		plan.ToFormat = cmp.Or(plan.ToFormat, kit.FormatQcow2) // compacted, where that loses nothing
@@ -159,7 +165,10 @@ func (k volumeSnapshot) planSource(ctx context.Context, p *snapshotPlan, src mod
 	if plan.Bytewise() && len(content.Backing) > 0 {
 		p.Note = "; it needs the backing image " + content.Backing[0].Path
 	}
-	return err
+	_, backing := content.Use(api.PartBacking)
+	_, disk := content.Use(api.PartDisk)
+	p.Template = !disk && (backing || len(content.Overlays) > 0)
+	return cmp.Or(k.Readable(ctx, src, p.Template), err)
 }
 
 func (k volumeSnapshot) planGuest(ctx context.Context, p *snapshotPlan, src model.Volume, h model.Hold) error {
@@ -195,17 +204,11 @@ func (k volumeSnapshot) runningSource(ctx context.Context, p *snapshotPlan, src 
 }
 
 func (k volumeSnapshot) planVolume(ctx context.Context, p *snapshotPlan) (command.Target, error) {
-	vg, lv, err := kit.SplitName(p.To)
-	if err != nil {
+	var err error
+	if p.To, err = k.UnusedName(ctx, p.To); err != nil {
 		return command.Target{}, err
 	}
-	p.To = vg + "/" + lv
-	switch _, err := k.Engine.Lookup(ctx, p.To); {
-	case err == nil:
-		return command.Target{}, kit.InUse("%s already exists; specify another volume", p.To)
-	case !kit.IsNotFound(err):
-		return command.Target{}, err
-	}
+	vg := kit.VGOf(p.To)
 	extent, free, err := k.Engine.ExtentSize(ctx, vg)
 	if err != nil {
 		return command.Target{}, err
@@ -245,7 +248,7 @@ func (k volumeSnapshot) Start(ctx context.Context, c command.Command, p snapshot
 
 // prepareIdle acquires the source, creates the destination and returns the steps of the job.
 func (k volumeSnapshot) prepareIdle(ctx context.Context, w activation.Work, p snapshotPlan) ([][]string, error) {
-	src, err := k.Engine.Acquire(ctx, w, p.Volume, model.RoleWritable)
+	src, err := k.Engine.Acquire(ctx, w, p.Volume, p.copy().Role())
 	if err = cmp.Or(err, kit.Unreplaced(src, p.SourceID), kit.CheckCurrent(src)); err != nil {
 		return nil, err
 	}
@@ -314,7 +317,7 @@ func (k volumeSnapshot) createVolume(ctx context.Context, w activation.Work, p s
 
 // Look implements kit.Command.
 func (k volumeSnapshot) Look(ctx context.Context, c command.Command, p snapshotPlan) (command.Status, error) {
-	s, _ := kit.JobStatus(ctx, k.Jobs, c.Key)
+	s, r := kit.JobStatus(ctx, k.Jobs, c.Key)
 	if s.Where != command.Running {
 		return s, nil
 	}
@@ -324,6 +327,9 @@ func (k volumeSnapshot) Look(ctx context.Context, c command.Command, p snapshotP
 			s.Progress.Done, s.Progress.Total = j.Done, j.Total
 		}
 		return s, nil
+	}
+	if p.toFile() && r.Step > 1 || r.Step == kit.CompareStep(p.copy()) {
+		s.Progress.Phase = "comparing"
 	}
 	if out, _, err := k.Jobs.Output(c.Key); err == nil {
 		s.Progress.Done = p.Size / 1000 * kit.StepProgress(out)

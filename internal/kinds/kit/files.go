@@ -67,10 +67,10 @@ func (d Deps) SourceFile(ctx context.Context, path string) (hostfile.File, error
 // forQEMU means that a guest will open the file.
 func (d Deps) PlanFile(ctx context.Context, path string, need int64, forQEMU bool) (t hostfile.Target, err error) {
 	invalid := BadRequest("invalid destination %q: specify the absolute path of a file", path)
-	if !validPath(path) || path != filepath.Clean(path) || path == "/" {
+	dir, name := filepath.Split(path)
+	if !validPath(path) || name == "" || name == "." || name == ".." {
 		return t, invalid
 	}
-	dir, name := filepath.Split(path)
 	if dir, err = d.Files.Resolve(ctx, dir); err != nil {
 		return t, Refusal(err)
 	}

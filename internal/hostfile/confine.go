@@ -1,0 +1,82 @@
+package hostfile
+
+import (
+	"errors"
+	"fmt"
+	"os/exec"
+	"regexp"
+	"runtime"
+	"slices"
+	"strings"
+	"unsafe"
+
+	"golang.org/x/sys/unix"
+)
+
+const (
+	readAccess = unix.LANDLOCK_ACCESS_FS_READ_FILE
+	fullAccess = readAccess | unix.LANDLOCK_ACCESS_FS_WRITE_FILE
+
+	// systemPaths are what qemu-img and its libraries read.
+	systemPaths = "/usr /lib /lib64 /sys /proc/sys/crypto /etc/ld.so.cache /etc/gnutls /etc/crypto-policies /dev/null /dev/random /dev/urandom"
+)
+
+var volumePath = regexp.MustCompile(`/dev/[\w+.-]+/[\w+.-]+`)
+
+// runConfined runs a program that can open only the nodes, the volumes in its arguments and system files. The owner
+// of an image can rewrite its header after inspection, and qemu-img has no option to ignore data files and extents.
+// On a kernel without landlock(7), the program is not confined.
+func runConfined(cmd *exec.Cmd, nodes []*node) error {
+	done := make(chan error)
+	go func() {
+		runtime.LockOSThread() // never unlocked, so the thread ends with the goroutine
+		if err := confineThread(cmd, nodes); err != nil {
+			done <- fmt.Errorf("cannot restrict file access: %w", err)
+			return
+		}
+		done <- cmd.Run()
+	}()
+	return <-done
+}
+
+//nolint:gosec // x/sys has no wrappers for these system calls
+func confineThread(cmd *exec.Cmd, nodes []*node) error {
+	version, _, errno := unix.Syscall(unix.SYS_LANDLOCK_CREATE_RULESET, 0, 0, unix.LANDLOCK_CREATE_RULESET_VERSION)
+	if errno != 0 {
+		return nil
+	}
+	attr := unix.LandlockRulesetAttr{Handled_access_fs: fullAccess}
+	if version >= 4 {
+		attr.Handled_access_net = unix.LANDLOCK_ACCESS_NET_CONNECT_TCP
+	}
+	rules, _, errno := unix.Syscall(unix.SYS_LANDLOCK_CREATE_RULESET, uintptr(unsafe.Pointer(&attr)), unsafe.Sizeof(attr), 0)
+	if errno != 0 {
+		return errno
+	}
+	defer func() { _ = unix.Close(int(rules)) }()
+	err := unix.Prctl(unix.PR_SET_NO_NEW_PRIVS, 1, 0, 0, 0)
+	allow := func(n *node, access uint64) {
+		rule := unix.LandlockPathBeneathAttr{Allowed_access: access, Parent_fd: int32(n.fd())}
+		if _, _, errno := unix.Syscall6(unix.SYS_LANDLOCK_ADD_RULE, rules, unix.LANDLOCK_RULE_PATH_BENEATH, uintptr(unsafe.Pointer(&rule)), 0, 0, 0); errno != 0 {
+			err = errors.Join(err, errno)
+		}
+	}
+	for _, n := range nodes {
+		allow(n, fullAccess)
+	}
+	for access, paths := range map[uint64][]string{
+		readAccess: slices.Concat(strings.Fields(systemPaths), []string{cmd.Path}),
+		fullAccess: volumePath.FindAllString(strings.Join(cmd.Args, " "), -1),
+	} {
+		for _, path := range paths {
+			if n, err := openNode(unix.AT_FDCWD, path, 0); err == nil {
+				allow(n, access)
+				n.close()
+			}
+		}
+	}
+	if _, _, errno := unix.Syscall(unix.SYS_LANDLOCK_RESTRICT_SELF, rules, 0, 0); errno != 0 {
+		return errno
+	}
+	return err
+}

@@ -1,0 +1,158 @@
+package cluster
+
+import (
+	"bytes"
+	"encoding/json"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
+	"virtlvm/internal/api"
+	"virtlvm/internal/command"
+	"virtlvm/internal/model"
+)
+
+// withImageFile points the arguments of an import at a new raw image, or those of an export at an unused name.
+func withImageFile(args any) func(*rig) {
+	return func(r *rig) {
+		path := filepath.Join(r.t.TempDir(), "disk.raw")
+		switch a := args.(type) {
+		case *api.ImportArgs:
+			*a = api.ImportArgs{Source: path, Volume: "vg_two/imported"}
+			require.NoError(r.t, os.WriteFile(path, pattern(), 0o600))
+		case *api.ExportArgs:
+			*a = api.ExportArgs{Volume: "vg_san/vm1", File: path}
+		}
+	}
+}
+
+func exportedTo(a *api.ExportArgs) func(*rig) {
+	return func(r *rig) {
+		data, err := os.ReadFile(a.File)
+		require.NoError(r.t, err)
+		assert.True(r.t, bytes.Equal(pattern(), data))
+	}
+}
+
+// importAsRoot returns the reason of the refusal or of the verdict.
+func (r *rig) importAsRoot(a api.ImportArgs) string {
+	doc, err := json.Marshal(a)
+	require.NoError(r.t, err)
+	p, err := r.kind(r.a, api.KindVolumeImport).Plan(command.WithRoot(ctx, true), doc)
+	if err != nil {
+		return err.Error()
+	}
+	c := command.Command{Key: "kvm-a-" + filepath.Base(a.Volume), Kind: api.KindVolumeImport, Args: doc, Plan: p.Record, State: model.StateBackend}
+	return (&work{r: r, h: r.a, kind: c.Kind, c: c}).end().Reason
+}
+
+func TestVolumeImportImages(t *testing.T) {
+	r := newRig(t)
+	r.images = &realImages{r: r}
+	dir := t.TempDir() + "/"
+	require.NoError(t, os.WriteFile(dir+"a.raw", pattern(), 0o600))
+	for _, line := range []string{
+		"convert -O qcow2 -o cluster_size=128k @a.raw @a.qcow2", "convert -O vhdx @a.raw @a.vhdx",
+		"convert -O vmdk -o subformat=monolithicFlat @a.raw @a.vmdk", "create -f vmdk -F vmdk -b a.vmdk @top.vmdk",
+		"convert -O qcow2 -o data_file=@data @a.raw @data.qcow2", "create -f qcow2 -F qcow2 -b a.qcow2 @top.qcow2",
+		"create -f qcow2 -u -F raw -b /dev/vg_san/vm1 @clone.qcow2 8M", "create -f qcow2 -u -F qcow2 -b ./loop.qcow2 @loop.qcow2 8M",
+		"create -f qcow2 -u -F raw -b null-co:// @protocol.qcow2 8M", "create -f qcow2 @huge.qcow2 500T",
+		"convert -O qcow2 @a.raw @snap.qcow2", "snapshot -c one @snap.qcow2", "convert -O qcow2 @a.raw @cut.qcow2",
+	} {
+		qemuTool(t, strings.Fields("qemu-img "+strings.ReplaceAll(line, "@", dir))...)
+	}
+	require.NoError(t, os.Truncate(dir+"cut.qcow2", rigSize))
+
+	for name, format := range map[string]string{
+		"a.qcow2": "qcow2", "a.vhdx": "raw", "top.vmdk": "raw", "data.qcow2": "qcow2", "top.qcow2": "qcow2", "clone.qcow2": "qcow2", "snap.qcow2": "qcow2",
+	} {
+		volume := "vg_two/" + strings.ReplaceAll(name, ".", "")
+		require.Contains(t, r.importAsRoot(api.ImportArgs{Source: dir + name, Volume: volume, AllowExternal: true}), "verified; the volume's format is "+format)
+		qemuTool(t, "qemu-img", "compare", "-F", format, dir+"a.raw", r.data(volume))
+		assert.NotContains(t, string(qemuTool(t, "qemu-img", "info", r.data(volume))), " file: ", "the volume is self-contained")
+	}
+	assert.Contains(t, r.tags("vg_two/aqcow2"), "virtlvm.format=qcow2")
+	assert.Contains(t, string(qemuTool(t, "qemu-img", "info", r.data("vg_two/aqcow2"))), "cluster_size: 131072")
+	assert.Contains(t, string(qemuTool(t, "qemu-img", "snapshot", "-l", r.data("vg_two/snapqcow2"))), "one")
+
+	for want, a := range map[string]api.ImportArgs{
+		`names the backing file "a.qcow2"`: {Source: dir + "top.qcow2"},
+		`names the backing file "a.vmdk"`:  {Source: dir + "top.vmdk"},
+		"names the data file":              {Source: dir + "data.qcow2"},
+		"names the extent":                 {Source: dir + "a.vmdk"},
+		"contains a loop":                  {Source: dir + "loop.qcow2", AllowExternal: true},
+		"is not a local file":              {Source: dir + "protocol.qcow2", AllowExternal: true},
+		"has internal snapshots":           {Source: dir + "snap.qcow2", ToFormat: "raw"},
+		"is a qcow2 image, not raw":        {Source: dir + "a.qcow2", Format: "raw"},
+		"not enough free space":            {Source: dir + "huge.qcow2"},
+		"is truncated":                     {Source: dir + "cut.qcow2"},
+		"is the managed volume":            {Source: "/dev/vg_san/vm1"},
+		"not a regular file":               {Source: dir},
+		"no such file":                     {Source: dir + "missing"},
+	} {
+		a.Volume = "vg_two/refused"
+		assert.Contains(t, r.importAsRoot(a), want)
+		assert.False(t, r.exists(a.Volume), want)
+	}
+	for want, a := range map[string]api.ImportArgs{
+		"only root may use /nonexistent": {Source: "/nonexistent", Volume: "vg_two/x"},
+		"only root may specify":          {Source: dir + "top.qcow2", Volume: "vg_two/x", AllowExternal: true},
+		"already exists":                 {Source: dir + "a.raw", Volume: "vg_san/vm1"},
+	} {
+		_, err := r.ask(r.a, api.KindVolumeImport, a)
+		assert.ErrorContains(t, err, want)
+	}
+	r.released(r.a)
+}
+
+func TestVolumeImportInterrupted(t *testing.T) {
+	r := newRig(t)
+	var a api.ImportArgs
+	withImageFile(&a)(r)
+	interrupt := func(at int, want string, do func(id string) error) {
+		r.jobs["kvm-a"].Gate = func(id string, step int) {
+			if step == at {
+				assert.NoError(t, do(id))
+			}
+		}
+		v := r.mustAsk(r.a, api.KindVolumeImport, a).end()
+		assert.Equal(t, command.NotDone, v.Outcome)
+		assert.Contains(t, v.Reason, want)
+		assert.False(t, r.exists(a.Volume))
+	}
+	for step := 1; step <= 5; step++ {
+		interrupt(step, "terminated", func(id string) error { return r.jobs["kvm-a"].Stop(ctx, id) })
+	}
+	interrupt(4, "mismatch", func(string) error { return os.WriteFile(r.data(a.Volume), make([]byte, rigSize), 0o600) })
+	interrupt(5, "was modified", func(string) error { return os.Truncate(a.Source, 2*rigSize) })
+	r.released(r.a)
+}
+
+func TestVolumeImportCrashes(t *testing.T) {
+	var a api.ImportArgs
+	eachCrash(t, withImageFile(&a), func(t *testing.T, r *rig) {
+		v := r.mustAsk(r.a, api.KindVolumeImport, a).end()
+		require.Equal(t, v.Outcome == command.Done, r.exists(a.Volume), v.Reason)
+		if v.Outcome == command.Done {
+			assert.True(t, bytes.Equal(pattern(), r.content(a.Volume)))
+		}
+		r.released(r.a)
+	})
+}
+
+func TestVolumeExportFormat(t *testing.T) {
+	r := newRig(t)
+	r.images = &realImages{r: r}
+	file := t.TempDir() + "/vm1"
+	v := r.mustAsk(r.a, api.KindVolumeExport, api.ExportArgs{Volume: "vg_san/vm1", File: file + ".qcow2"}).end()
+	require.Equal(t, "exported vg_san/vm1 to "+file+".qcow2, verified", v.Reason)
+	qemuTool(t, "qemu-img", "compare", "-F", "qcow2", r.data("vg_san/vm1"), file+".qcow2")
+	for path, want := range map[string]string{file + ".qcow2": "already exists", file + ".vmdk": "vmdk is not supported", "vg_two/x": "absolute path"} {
+		_, err := r.ask(r.a, api.KindVolumeExport, api.ExportArgs{Volume: "vg_san/vm1", File: path})
+		assert.ErrorContains(t, err, want)
+	}
+}
