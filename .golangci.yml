@@ -305,6 +305,7 @@ linters:
             - virtlvm/internal/jobstep
             - virtlvm/internal/qemuimg
             - virtlvm/internal/hostfile
+            - virtlvm/internal/imagefile
             - virtlvm/internal/domain
             - virtlvm/internal/guests
             - virtlvm/internal/lvm
@@ -324,7 +325,7 @@ linters:
           allow:
             - virtlvm/internal/kinds/kit
         kinds-backup:
-          files: ["**/internal/kinds/backup/*.go", "!$test"]
+          files: ["**/internal/kinds/backup/*.go", "**/internal/kinds/importer/*.go", "!$test"]
           list-mode: lax
           deny: [{pkg: virtlvm/internal/kinds, desc: "only lower layers; see ARCHITECTURE.md"}]
           allow:
@@ -361,6 +362,11 @@ linters:
           list-mode: lax
           deny: *layers
           allow: [virtlvm/internal/api, virtlvm/internal/run]
+        imagefile:
+          files: ["**/internal/imagefile/*.go", "!$test"]
+          list-mode: lax
+          deny: *layers
+          allow: [virtlvm/internal/api, virtlvm/internal/hostfile, virtlvm/internal/qemuimg, virtlvm/internal/run, virtlvm/internal/storage]
         jobstep:
           files: ["**/internal/jobstep/*.go", "!$test"]
           list-mode: lax
@@ -369,6 +375,7 @@ linters:
             - virtlvm/internal/api
             - virtlvm/internal/backend
             - virtlvm/internal/hostfile
+            - virtlvm/internal/imagefile
             - virtlvm/internal/model
             - virtlvm/internal/virt
         locks:

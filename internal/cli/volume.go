@@ -23,6 +23,8 @@ func (p *program) volumeCommand() *cli.Command {
 		p.volumeCopyCommand(),
 		p.volumeMoveCommand(),
 		p.volumeSnapshotCommand(),
+		p.volumeImportCommand(),
+		p.volumeExportCommand(),
 		p.volumeEraseCommand(),
 		p.volumeDeleteCommand(),
 		p.volumeActivateCommand(),

@@ -10,6 +10,7 @@ import (
 	"virtlvm/internal/kinds/backup"
 	"virtlvm/internal/kinds/clone"
 	"virtlvm/internal/kinds/guest"
+	"virtlvm/internal/kinds/importer"
 	"virtlvm/internal/kinds/kit"
 	"virtlvm/internal/kinds/move"
 	"virtlvm/internal/kinds/volume"
@@ -20,6 +21,7 @@ func All(d kit.Deps) map[string]command.Kind {
 	all := volume.Kinds(d)
 	maps.Copy(all, backup.Kinds(d))
 	maps.Copy(all, clone.Kinds(d))
+	maps.Copy(all, importer.Kinds(d))
 	maps.Copy(all, guest.Kinds(d))
 	maps.Copy(all, move.Kinds(d))
 	return all

@@ -166,6 +166,7 @@ func longKinds() map[string]longKind {
 		}
 	}
 	onVolume := func(r *rig) { assert.Equal(r.t, "/dev/vg_two/vm1", r.definedAt()) }
+	in, out := new(api.ImportArgs), new(api.ExportArgs)
 	onB := func(r *rig) {
 		assert.True(r.t, r.isDefined(r.b))
 		assert.Equal(r.t, "off", r.state(r.a, "vg_san/vm1"))
@@ -182,6 +183,8 @@ func longKinds() map[string]longKind {
 		"file to group":        {api.KindGuestMove, fileToVG, func(r *rig) (func(), func() bool) { r.vm1InFile("vm1.img"); return copying(r) }, onVolume, false},
 		"guest to host":        {api.KindGuestMove, api.GuestMoveArgs{Guest: "vm1", ToHost: "kvm-b"}, midMigration, func(r *rig) { r.runsOn(r.b) }, false},
 		"clone":                {api.KindGuestClone, cloneArgs, gated, complete("vg_san/new-vda"), false},
+		"import":               {api.KindVolumeImport, in, and(withImageFile(in)), complete("vg_two/imported"), false},
+		"export":               {api.KindVolumeExport, out, and(withImageFile(out)), exportedTo(out), false},
 		"erase":                {api.KindVolumeErase, eraseArgs, and(eraseRig), func(r *rig) { r.zeros(rigSize); assert.Empty(r.t, r.tags("vg_san/old")) }, false},
 		"delete, zeroed":       {api.KindVolumeDelete, deleteArgs, and(eraseRig), func(r *rig) { assert.False(r.t, r.exists("vg_san/old")) }, true},
 		"snapshot":             {api.KindVolumeSnapshot, snapshotArgs, gated, complete("vg_two/snap"), false},

@@ -66,6 +66,9 @@ func TestOpenAPIConformance(t *testing.T) {
 	ended := s.run(api.KindVolumeCreate, api.CreateArgs{Volume: "vg_san/a", Size: rigSize})
 	s.run(api.KindVolumeResize, api.ResizeArgs{Volume: "vg_san/a", Size: 2 * rigSize})
 	s.run(api.KindVolumeCopy, api.CopyArgs{Source: "vg_san/a", Destination: "vg_san/b"})
+	file := t.TempDir() + "/a.raw"
+	s.run(api.KindVolumeExport, api.ExportArgs{Volume: "vg_san/a", File: file})
+	s.run(api.KindVolumeImport, api.ImportArgs{Source: file, Volume: "vg_san/imported"})
 	s.run(api.KindVolumeSnapshot, api.SnapshotArgs{Volume: "vg_san/a", To: "vg_san/c"})
 	s.run(api.KindVolumeMove, api.MoveArgs{Volume: "vg_san/b", ToVG: "vg_two"})
 	s.run(api.KindVolumeErase, api.EraseArgs{Volume: "vg_two/b"})
