@@ -16,8 +16,20 @@ type problemsFound struct{}
 
 func (problemsFound) Error() string { return "problems found" }
 
+// exitStatus ends a command with an exit code of its own. reason is printed unless it is nil.
+type exitStatus struct {
+	code   int
+	reason error
+}
+
+func (e exitStatus) Error() string { return fmt.Sprint("exit status ", e.code) }
+
 // reportError prints err as one line of text or JSON and returns its exit code.
 func reportError(err error, stderr io.Writer, asJSON bool) int {
+	if status, ok := errors.AsType[exitStatus](err); ok {
+		reportError(status.reason, stderr, asJSON)
+		return status.code
+	}
 	switch {
 	case err == nil:
 		return api.ExitOK

@@ -19,12 +19,18 @@ type commandLine struct {
 	terminated    bool              // "--" has ended the options
 }
 
+// programSynopsis ends the synopsis of a command that runs a program. Such a command receives the "--" as an argument.
+const programSynopsis = " -- COMMAND [ARGUMENT...]"
+
 // scan splits a command line in which options and arguments can be mixed.
 func scan(app *cli.App, words []string) commandLine {
 	l := commandLine{command: rootCommand(app), values: map[string]string{}}
 	for i := 0; i < len(words); i++ {
 		switch word := words[i]; {
 		case word == "--":
+			if strings.HasSuffix(l.command.UsageText, programSynopsis) {
+				l.args = append(l.args, word)
+			}
 			l.args, l.terminated = append(l.args, words[i+1:]...), true
 			return l
 		case strings.HasPrefix(word, "-") && word != "-":

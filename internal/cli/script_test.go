@@ -205,7 +205,9 @@ func answerOf(route string) any {
 		return &[]api.Host{}
 	case api.RouteCheck:
 		return &[]api.CheckReport{}
-	case api.RouteActivate, api.RouteDeactivate, api.RouteRepair, api.RouteFenced:
+	case api.RouteProcessRelease:
+		return &api.ProcessRelease{}
+	case api.RouteProcessHold, api.RouteActivate, api.RouteDeactivate, api.RouteRepair, api.RouteFenced:
 		return &api.Command{}
 	}
 	if strings.HasPrefix(route, api.RouteCommands+"/") {

@@ -14,6 +14,9 @@ var retryPauses = []time.Duration{
 	200 * time.Millisecond, 500 * time.Millisecond, time.Second, 2 * time.Second, 5 * time.Second, 10 * time.Second,
 }
 
+// processPoll is the interval at which processes that hold volumes are checked for their exit.
+const processPoll = time.Second
+
 // Load restores the state from the journal. If that fails, the engine starts empty and each pass retries.
 func (e *Engine) Load(ctx context.Context) {
 	all, err := e.Holds.Load(ctx)
@@ -79,7 +82,14 @@ func (e *Engine) wait(ctx context.Context, workers *env.Workers, nextFull time.T
 			e.Health.SetNextPass(e.Now().Add(pause))
 			timer = e.After(pause)
 		}
+		var poll <-chan time.Time
+		if e.Processes.Watching() {
+			poll = e.After(processPoll)
+		}
 		select {
+		case <-poll:
+			e.Processes.ReleaseExited(ctx)
+			continue
 		case <-workers.Finished:
 			continue
 		case <-e.Signals.Kicked:
@@ -153,6 +163,7 @@ func (e *Engine) pass(ctx context.Context, workers *env.Workers, full bool) {
 		e.Monitor.Start(ctx)
 		e.Tracker.Prune(s)
 	}
+	e.Processes.ReleaseExited(ctx)
 	vgs := e.Holds.VGs("")
 	for _, vg := range vgs {
 		workers.Go(ctx, "reconcile "+vg, func(ctx context.Context) {

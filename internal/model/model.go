@@ -149,7 +149,7 @@ const OwnerOperator = "operator"
 
 // Hold records that Owner needs Volume on this host.
 type Hold struct {
-	Owner  string // guest uuid, OwnerOperator, OwnerRetained, or see CommandOwner
+	Owner  string // guest uuid, OwnerOperator, OwnerRetained, or see CommandOwner and Process
 	Guest  string // guest name, for messages; of a retained volume the last guest, or empty
 	Volume VolumeID
 	LockLV string // uuid of the LV whose lock protects the volume: see Volume.LockLV
@@ -216,6 +216,9 @@ func (h Hold) Subject() string {
 	}
 	if key, _, ok := CommandOf(h.Owner); ok {
 		return "command " + key
+	}
+	if p, ok := ProcessOf(h.Owner); ok {
+		return p.String()
 	}
 	return "guest " + h.Guest
 }

@@ -53,7 +53,7 @@ const OwnerRetained = "retained"
 // IsGuest reports whether the owner of a hold is a guest, by its uuid.
 func IsGuest(owner string) bool {
 	_, _, command := CommandOf(owner)
-	return owner != OwnerOperator && owner != OwnerRetained && !command
+	return owner != OwnerOperator && owner != OwnerRetained && !command && !IsProcess(owner)
 }
 
 // Together reports whether two owners may both write a volume: a guest, and the command

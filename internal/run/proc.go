@@ -13,10 +13,11 @@ import (
 )
 
 // Places in /proc/PID/stat after the closing parenthesis of the program's name, which
-// is field 2 (proc_pid_stat(5)): the state is field 3, the start time field 22.
+// is field 2 (proc_pid_stat(5)): the state is field 3, the number of threads field 20, the start time field 22.
 const (
-	statState = 0
-	statStart = 22 - 3
+	statState   = 0
+	statThreads = 20 - 3
+	statStart   = 22 - 3
 )
 
 // ProcessStart returns when the process began, in clock ticks since boot. Together with
@@ -29,6 +30,16 @@ func ProcessStart(pid int) (uint64, error) {
 // ProcessAlive reports whether the process with this PID and start time is running. A zombie is not,
 // because it holds no locks or devices. If /proc is unreadable, the process is assumed to be alive.
 func ProcessAlive(pid int, start uint64) bool {
+	// A thread that calls execve replaces the main thread, and one read can see the latter disappear.
+	for range 2 {
+		if seemsAlive(pid, start) {
+			return true
+		}
+	}
+	return false
+}
+
+func seemsAlive(pid int, start uint64) bool {
 	state, at, err := processStat(pid)
 	if err != nil {
 		return !gone(err)
@@ -75,7 +86,11 @@ func parseStat(data []byte) (state byte, start uint64, err error) {
 	if err != nil {
 		return 0, 0, fmt.Errorf("its stat file has no start time: %w", err)
 	}
-	return fields[statState][0], start, nil
+	state = fields[statState][0]
+	if threads, _ := strconv.Atoi(string(fields[statThreads])); threads > 1 && state == 'Z' {
+		state = 'R' // only the main thread has exited
+	}
+	return state, start, nil
 }
 
 // Process identifies a process by PID and start time, in clock ticks since boot, to detect PID reuse.

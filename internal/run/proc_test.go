@@ -22,6 +22,7 @@ func TestParseStat(t *testing.T) {
 		"plain":                {stat: "42 (lvchange)" + tail, state: 'S', start: 123456},
 		"spaces, parentheses":  {stat: "42 (a) R 1 (b" + ") c)" + tail, state: 'S', start: 123456},
 		"newline at the end":   {stat: "42 (x)" + tail + "\n", state: 'S', start: 123456},
+		"main thread exited":   {stat: "42 (x) Z 1 1 1 0 -1 0 0 0 0 0 0 0 0 0 20 0 2 0 7", state: 'R', start: 7},
 		"start time of a year": {stat: "42 (x) Z 1 1 1 0 -1 0 0 0 0 0 0 0 0 0 20 0 1 0 18446744073709551615", state: 'Z', start: 1<<64 - 1},
 		"no name":              {stat: "42", err: "no name"},
 		"empty":                {stat: "", err: "no name"},

@@ -17,6 +17,7 @@ import (
 type caller struct {
 	known    bool
 	uid      uint32
+	pid      int
 	writable bool      // connected to the read-write socket, whose file mode controls access
 	peer     *peerConn // set on the peer socket
 	limits   *limits   // nil for peers, and for root on the read-write socket
@@ -30,7 +31,7 @@ func identify(conn net.Conn) caller {
 	if err != nil {
 		return caller{uid: math.MaxUint32}
 	}
-	return caller{known: true, uid: cred.Uid}
+	return caller{known: true, uid: cred.Uid, pid: int(cred.Pid)}
 }
 
 func callerOf(ctx context.Context) caller {

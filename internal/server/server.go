@@ -17,6 +17,7 @@ import (
 
 // Engine provides the host's state and synchronous operations.
 type Engine interface {
+	Processes
 	Hook(context.Context, api.HookCall) api.HookVerdict
 	Status(context.Context) api.Status
 	Volumes(ctx context.Context, vg string) ([]api.Volume, error)
@@ -122,6 +123,8 @@ func (s *Server) routes() []route {
 		{"POST " + api.RouteHook, AccessRoot, s.hook},
 		{"POST " + api.RouteActivate, AccessWrite, s.activate},
 		{"POST " + api.RouteDeactivate, AccessWrite, s.deactivate},
+		{"POST " + api.RouteProcessHold, AccessWrite, s.holdForProcess},
+		{"POST " + api.RouteProcessRelease, AccessWrite, s.releaseProcess},
 		{"POST " + api.RouteFenced, AccessRoot, s.fenced},
 	}, s.handoffRoutes(), s.lockRoutes(), s.peerCommandRoutes(), s.checkRoutes())
 }

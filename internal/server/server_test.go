@@ -18,6 +18,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"virtlvm/internal/api"
+	"virtlvm/internal/run"
 )
 
 type fakeEngine struct {
@@ -58,6 +59,14 @@ func (*fakeEngine) Handoff(ctx context.Context, guest string) (api.GuestHandoff,
 func (f *fakeEngine) Activate(_ context.Context, r api.VolumeRequest, by string) (api.Command, error) {
 	f.asked = append(f.asked, "activate "+r.Volume+" "+by)
 	return api.Command{ID: 7}, nil
+}
+
+func (*fakeEngine) HoldForProcess(context.Context, run.Process, api.ProcessHoldRequest, string) (api.Command, error) {
+	return api.Command{}, nil
+}
+
+func (*fakeEngine) ReleaseProcess(context.Context, int) (api.ProcessRelease, error) {
+	return api.ProcessRelease{}, nil
 }
 
 func (f *fakeEngine) Deactivate(context.Context, api.VolumeRequest, string) (api.Command, error) {

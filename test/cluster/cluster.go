@@ -118,6 +118,8 @@ type Host struct {
 	// mortal, where not nil, stands between the next daemon and what it changes, so that a
 	// test can end it half-way.
 	mortal mortal
+	// processes contains the run.Process of each live program of `virtlvm run`.
+	processes sync.Map
 	// orphan is a command of an earlier daemon that still runs, nil when there is none.
 	orphan  func() []string
 	glass   atomic.Bool

@@ -209,7 +209,9 @@ func (d *Daemon) openJournal() env.Journal {
 // and the LVM commands, which run in it.
 func (d *Daemon) isAlive(pid int, start uint64) bool {
 	h := d.Host
-	switch {
+	switch _, program := h.processes.Load(run.Process{PID: pid, Start: start}); {
+	case program:
+		return true
 	case d.gone():
 		return false // lets what waits for a process go on, to its end
 	case pid == os.Getpid():

@@ -54,7 +54,8 @@ type Acquired struct {
 	volume  model.Volume
 	before  model.Actual
 	hold    model.Hold
-	oldHold *model.Hold // nil if the hold is new
+	want    model.LockMode // of hold and the holds that have admitted it
+	oldHold *model.Hold    // nil if the hold is new
 	// replaced are the retained hold and the operator's hold that this one took over.
 	replaced []model.Hold
 	// coHeld is set if other local owners held the volume. They may since have left its release to this hold.
@@ -150,10 +151,16 @@ func addHolds(tx *hold.Tx, t Request, vg string, needs []model.Need, before inve
 		if prepared, ok := tx.TakeOver(t.Owner, n); ok {
 			tk.replaced, h.Claim = append(tk.replaced, prepared), prepared.Claim
 		}
-		for other := range tx.All() {
-			tk.coHeld = tk.coHeld || other.Volume == n.Volume.ID && other.Owner != t.Owner
-		}
 		tk.hold = tx.Apply(event, h)
+		tk.want = tk.hold.Wanted()
+		for other := range tx.All() {
+			if other.Volume != n.Volume.ID || other.Owner == t.Owner {
+				continue
+			}
+			if tk.coHeld = true; hold.Yields(other, t.Owner, n) {
+				tk.want = tk.want.Max(other.Wanted())
+			}
+		}
 		all = append(all, tk)
 	}
 	return all, nil

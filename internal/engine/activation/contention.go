@@ -34,7 +34,7 @@ func (aq *Acquirer) acquireContended(ctx context.Context, t Request, vg string, 
 		got, err = aq.Acquire(ctx, t, vg, needs)
 	}
 	unchecked := slices.ContainsFunc(got, func(a Acquired) bool { return !a.rechecked })
-	if err == nil && unchecked && model.IsGuest(t.Owner) && (contended || aq.Now().Sub(t.listed) > listingMaxAge) {
+	if err == nil && unchecked && (model.IsGuest(t.Owner) || model.IsProcess(t.Owner)) && (contended || aq.Now().Sub(t.listed) > listingMaxAge) {
 		err = aq.recheckContent(ctx, vg, needs)
 	}
 	return got, err

@@ -112,10 +112,10 @@ func (lp *LockdProtocol) admit(ctx context.Context, vg string, m *member, before
 	}
 	var ready []model.Volume
 	for _, t := range m.acquired {
-		if want := t.hold.Wanted(); before.OfVolume(t.volume).Is(want) {
+		if before.OfVolume(t.volume).Is(t.want) {
 			ready = append(ready, t.volume)
 		} else {
-			m.wanting[want] = append(m.wanting[want], t.volume)
+			m.wanting[t.want] = append(m.wanting[t.want], t.volume)
 		}
 	}
 	if err := lp.Verifier.refuseReadOnly(ctx, ready, before); err != nil {

@@ -98,6 +98,8 @@ func (op *Operator) deactivatable(ctx context.Context, v model.Volume) error {
 		switch _, _, command := model.CommandOf(h.Owner); {
 		case hold.Idle(h), h.Phase == model.PhaseEnding:
 			mine = true
+		case model.IsProcess(h.Owner):
+			user = h.Subject() + "; wait for that program to exit"
 		case command:
 			user = h.Subject() + "; wait for the command to finish, or cancel it"
 		default:

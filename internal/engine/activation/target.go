@@ -3,6 +3,7 @@ package activation
 import (
 	"sort"
 
+	"virtlvm/internal/engine/hold"
 	"virtlvm/internal/engine/inventory"
 	"virtlvm/internal/model"
 )
@@ -76,6 +77,5 @@ func (j target) due() bool {
 // lost reports whether a command's volume was deactivated or lost its lock. Others may have written it since, so it
 // must not be reacquired silently.
 func (j target) lost(h model.Hold) bool {
-	_, _, isCommand := model.CommandOf(h.Owner)
-	return isCommand && h.Phase == model.PhaseHeld && j.lockd && (j.have.Is(model.ModeOff) || activeWithoutLock(j.have))
+	return hold.IsCommand(h) && h.Phase == model.PhaseHeld && j.lockd && (j.have.Is(model.ModeOff) || activeWithoutLock(j.have))
 }

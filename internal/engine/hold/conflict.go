@@ -18,16 +18,50 @@ func (s Set) Conflict(owner string, n model.Need, a model.Actual) error {
 		if !exclusive(h, n) || Yields(h, owner, n) {
 			continue
 		}
-		if h.Owner == model.OwnerOperator {
-			return api.NewError(api.KindHeld, fmt.Sprintf("%s is held on this host by an operator (virtlvm volume activate); run 'virtlvm volume deactivate %s' first", h.Name, h.Name))
+		return s.refusal(h, owner)
+	}
+	return nil
+}
+
+// refusal explains to an owner why a hold excludes it.
+func (s Set) refusal(h model.Hold, owner string) error {
+	if model.IsProcess(h.Owner) {
+		return s.heldByProcess(h)
+	}
+	if h.Owner == model.OwnerOperator {
+		return api.NewError(api.KindHeld, fmt.Sprintf("%s is held on this host by an operator (virtlvm volume activate); run 'virtlvm volume deactivate %s' first", h.Name, h.Name))
+	}
+	if key, _, ok := model.CommandOf(h.Owner); ok {
+		return api.NewError(api.KindHeld, fmt.Sprintf("%s is held on this host (%s) by command %s; wait for the command to finish, or cancel it (see 'virtlvm command list')", h.Name, s.env.Host, key))
+	}
+	if h.Phase == model.PhaseEnding {
+		return api.NewError(api.KindInUse, fmt.Sprintf("%s of stopped guest %s has not been released on this host yet; see 'virtlvm status' and try again", h.Name, message.Quote(h.Guest)))
+	}
+	advice := "stop that guest"
+	if !model.IsProcess(owner) {
+		advice += ", or detach the disk from one of the two guests"
+	}
+	return api.NewError(api.KindHeld, fmt.Sprintf("%s is used on this host (%s) by guest %s as a %s disk; %s", h.Name, s.env.Host, message.Quote(h.Guest), h.Role, advice))
+}
+
+func (s Set) heldByProcess(h model.Hold) error {
+	if h.Phase == model.PhaseEnding {
+		return api.NewError(api.KindInUse, fmt.Sprintf("%s has not been released on %s since %s exited and may still be open; see 'virtlvm status' and try again", h.Name, s.env.Host, h.Subject()))
+	}
+	return api.NewError(api.KindHeld, fmt.Sprintf("%s is held on %s by %s; wait for that program to exit", h.Name, s.env.Host, h.Subject()))
+}
+
+// Pinned returns an error if a process holds one of a guest's volumes exclusively, which prevents its migration.
+func (t *Table) Pinned(guest string) error {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	s := Set{t.env, t.holds}
+	for h := range s.All() {
+		if model.IsProcess(h.Owner) && h.Wanted() == model.ModeEX {
+			if _, used := s.Get(guest, h.Volume); used {
+				return s.heldByProcess(h)
+			}
 		}
-		if key, _, ok := model.CommandOf(h.Owner); ok {
-			return api.NewError(api.KindHeld, fmt.Sprintf("%s is held on this host (%s) by command %s; wait for the command to finish, or cancel it (see 'virtlvm command list')", h.Name, s.env.Host, key))
-		}
-		if h.Phase == model.PhaseEnding {
-			return api.NewError(api.KindInUse, fmt.Sprintf("%s of stopped guest %s has not been released on this host yet; see 'virtlvm status' and try again", h.Name, message.Quote(h.Guest)))
-		}
-		return api.NewError(api.KindHeld, fmt.Sprintf("%s is used on this host (%s) by guest %s as a %s disk; stop that guest, or detach the disk from one of the two guests", h.Name, s.env.Host, message.Quote(h.Guest), h.Role))
 	}
 	return nil
 }
@@ -36,13 +70,17 @@ func exclusive(h model.Hold, n model.Need) bool {
 	return n.Role.Mode() == model.ModeEX || h.Role.Mode() == model.ModeEX
 }
 
-// Yields reports whether a conflicting hold admits another owner, provided that the volume is closed: an operator
-// activates a volume to prepare it for a guest. The target of a block job must have been prepared exclusively.
+// Yields reports whether a conflicting hold admits another owner, provided that the volume is closed. An operator
+// activates a volume for a guest or a program, and a program such as virt-install starts a guest. A program that only
+// reads admits no writer, and the target of a block job must have been prepared exclusively.
 func Yields(h model.Hold, owner string, n model.Need) bool {
-	if n.Role == model.RoleMirror && h.Wanted() != model.ModeEX {
+	switch {
+	case n.Role == model.RoleMirror && h.Wanted() != model.ModeEX:
 		return false
+	case model.IsProcess(h.Owner):
+		return model.IsGuest(owner) && h.Role.Mode() == model.ModeEX
 	}
-	return h.Owner == model.OwnerOperator && model.IsGuest(owner) && exclusive(h, n)
+	return h.Owner == model.OwnerOperator && (model.IsGuest(owner) || model.IsProcess(owner)) && exclusive(h, n)
 }
 
 // TakeOver deletes and returns the operator's hold that a guest's need replaces. That hold would otherwise block the

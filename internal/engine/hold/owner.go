@@ -10,10 +10,10 @@ func Idle(h model.Hold) bool {
 	return h.Owner == model.OwnerOperator || h.Owner == model.OwnerRetained
 }
 
-// IsCommand reports whether a long-running command owns a hold.
+// IsCommand reports whether a long-running command or a program of `virtlvm run` owns a hold.
 func IsCommand(h model.Hold) bool {
 	_, _, ok := model.CommandOf(h.Owner)
-	return ok
+	return ok || model.IsProcess(h.Owner)
 }
 
 // UseOf returns the api.Use value that describes a hold.

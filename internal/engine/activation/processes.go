@@ -1,0 +1,157 @@
+package activation
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+
+	"virtlvm/internal/api"
+	"virtlvm/internal/domain"
+	"virtlvm/internal/engine/env"
+	"virtlvm/internal/engine/executor"
+	"virtlvm/internal/engine/health"
+	"virtlvm/internal/engine/hold"
+	"virtlvm/internal/engine/inventory"
+	"virtlvm/internal/engine/message"
+	"virtlvm/internal/model"
+	"virtlvm/internal/run"
+)
+
+// Processes holds volumes for as long as a program of `virtlvm run` lives. The owner of such a hold names the process,
+// so the hold depends on neither the CLI nor this daemon.
+type Processes struct {
+	Signals    *env.Signals
+	Holds      *hold.Table
+	Health     *health.Board
+	Executor   *executor.Executor
+	Resolver   *inventory.Resolver
+	Verifier   *Verifier
+	Reconciler *Reconciler
+	Acquirer   *Acquirer
+	Selector   DiskSelector
+	Alive      func(pid int, start uint64) bool
+}
+
+// DiskSelector finds the storage that a process requests.
+type DiskSelector interface {
+	SelectDisks(context.Context, api.ProcessHoldRequest) ([]domain.Disk, error)
+	Sources(context.Context, domain.Disk) ([]domain.Source, error)
+}
+
+// HoldForProcess acquires all requested volumes or none, and returns the journal row of the request.
+func (ps *Processes) HoldForProcess(ctx context.Context, caller run.Process, req api.ProcessHoldRequest, by string) (api.Command, error) {
+	if err := ps.Signals.AwaitReady(ctx); err != nil {
+		return api.Command{}, err
+	}
+	disks, err := ps.Selector.SelectDisks(ctx, req)
+	if err != nil {
+		return api.Command{}, err
+	}
+	declared, err := ps.needsOf(ctx, disks)
+	if err != nil {
+		return api.Command{}, err
+	}
+	ps.ReleaseExited(ctx)
+	var vols []model.Volume
+	for _, n := range declared {
+		vols = append(vols, n.Volume)
+		if ps.Holds.Any(func(h model.Hold) bool { return h.Volume == n.Volume.ID && h.Phase == model.PhaseEnding }) {
+			ps.Reconciler.ReconcileVG(ctx, n.Volume.VG)
+		}
+	}
+	p := model.Process{PID: caller.PID, Start: caller.Start, Program: message.Clip(req.Program)}
+	argv := slices.Concat([]string{"virtlvm", "run"}, model.Names(vols), []string{"--", p.Program})
+	defer ps.Signals.Kick() // the loop starts to watch the process
+	return ps.Executor.Record(ctx, by, "run request", argv, vols, func(ctx context.Context) (string, error) {
+		all, err := ps.acquire(ctx, Request{Owner: p.Owner()}, disks, declared)
+		if err == nil {
+			err = ps.Acquirer.checkSharers(ctx, all)
+		}
+		if err != nil {
+			ps.Acquirer.Rollback(context.WithoutCancel(ctx), all)
+			return "", err
+		}
+		return fmt.Sprintf("the volumes are held until %s exits", p), nil
+	})
+}
+
+// acquire locks the declared images before it reads their headers. Unlike a guest start, it accepts a blank, damaged
+// or dangling image, which the program may be about to repair. It returns what it acquired even on error.
+func (ps *Processes) acquire(ctx context.Context, t Request, disks []domain.Disk, declared []model.Need) ([]Acquired, error) {
+	all, err := ps.Acquirer.acquireMissing(ctx, t, declared, nil)
+	if err != nil {
+		return all, err
+	}
+	var chains []domain.Disk
+	for _, d := range disks {
+		sources, err := ps.Selector.Sources(ctx, d)
+		if err != nil {
+			return all, api.NewError(api.KindUnknown, fmt.Sprintf("cannot determine the backing chain of %s: %v", d.Source, err))
+		}
+		d.Source, d.Backing, d.StartupPolicy = sources[0], sources[1:], "optional"
+		chains = append(chains, d)
+	}
+	needs, err := ps.needsOf(ctx, chains)
+	if err != nil {
+		return all, err
+	}
+	rest, err := ps.Acquirer.acquireMissing(ctx, t, needs, all)
+	return append(all, rest...), err
+}
+
+// needsOf returns the managed volumes that disks declare. A volume that appears twice gets the stronger mode, so that
+// a backing image can be requested for writing.
+func (ps *Processes) needsOf(ctx context.Context, disks []domain.Disk) ([]model.Need, error) {
+	images, err := ps.Resolver.Next(ctx, ps.Resolver.Walks(&domain.Domain{Disks: disks}))
+	byVolume := map[model.VolumeID]model.Need{}
+	for _, im := range images {
+		if im.Managed && byVolume[im.Need.Volume.ID].Role.Mode() != model.ModeEX {
+			byVolume[im.Need.Volume.ID] = im.Need
+		}
+	}
+	return slices.SortedFunc(maps.Values(byVolume), func(a, b model.Need) int { return strings.Compare(a.Volume.Name(), b.Volume.Name()) }), err
+}
+
+func heldByProcess(h model.Hold) bool { return model.IsProcess(h.Owner) && h.Phase == model.PhaseHeld }
+
+// Watching reports whether any process holds a volume.
+func (ps *Processes) Watching() bool { return ps.Holds.Any(heldByProcess) }
+
+// ReleaseExited releases the holds of the processes that have exited, and requests the deactivation of their volumes.
+func (ps *Processes) ReleaseExited(ctx context.Context) {
+	exited := map[string]bool{}
+	for _, h := range ps.Holds.Where(heldByProcess) {
+		if p, ok := model.ProcessOf(h.Owner); ok && !ps.Alive(p.PID, p.Start) {
+			exited[h.Owner] = true
+		}
+	}
+	if len(exited) > 0 {
+		ps.Holds.ApplyWhere(ctx, hold.Release, func(h model.Hold) bool { return exited[h.Owner] })
+		ps.Signals.Kick()
+	}
+}
+
+// ReleaseProcess deactivates the volumes of a process that has exited, without waiting for the next pass. It never
+// releases those of a live process.
+func (ps *Processes) ReleaseProcess(ctx context.Context, pid int) (result api.ProcessRelease, err error) {
+	if err := ps.Signals.AwaitReady(ctx); err != nil {
+		return result, err
+	}
+	ps.ReleaseExited(ctx)
+	its := func(h model.Hold) bool { p, ok := model.ProcessOf(h.Owner); return ok && p.PID == pid }
+	// udev briefly opens a device after a writer has closed it, so a second attempt follows once it is closed.
+	if left := ps.Holds.Where(its); len(left) > 0 {
+		ps.Reconciler.ReconcileOwner(ctx, left[0].Owner)
+	}
+	if left := ps.Holds.Where(its); len(left) > 0 && ps.Verifier.MustBeClosed(ctx, left[0].Target()) == nil {
+		ps.Reconciler.ReconcileOwner(ctx, left[0].Owner)
+	}
+	for _, h := range ps.Holds.Where(its) {
+		reason := cmp.Or(ps.Health.Failure(h.Target()), "it is still held by "+h.Subject())
+		result.Remaining = append(result.Remaining, fmt.Sprintf("cannot deactivate %s yet: %s; virtlvm retries automatically", h.Name, reason))
+	}
+	return result, nil
+}

@@ -1,0 +1,156 @@
+package cluster
+
+import (
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
+	"virtlvm/internal/api"
+	"virtlvm/internal/run"
+	"virtlvm/test/fakevirt"
+)
+
+var (
+	firstTool  = run.Process{PID: 5000001, Start: 1}
+	secondTool = run.Process{PID: 5000002, Start: 1}
+	wholeGuest = api.ProcessHoldRequest{Guest: "vm1"}
+)
+
+func startTool(h *Host, p run.Process, req api.ProcessHoldRequest) error {
+	h.processes.Store(p, true)
+	req.Program = "a tool"
+	_, err := h.Engine().HoldForProcess(ctx, p, req, "operator uid 0")
+	return err
+}
+
+func exitTool(t *testing.T, h *Host, p run.Process) (remaining []string) {
+	t.Helper()
+	h.processes.Delete(p)
+	result, err := h.Engine().ReleaseProcess(ctx, p.PID)
+	require.NoError(t, err)
+	return result.Remaining
+}
+
+// toolHosts defines vm1 on two hosts, with the overlay vm1 above base.
+func toolHosts(t *testing.T) (c *Cluster, a, b *Host) {
+	t.Helper()
+	c = New(t, "kvm-a", "kvm-b")
+	lvs(t, c, "vm1", "base", "spare")
+	qcow2(t, c, "vm1", "/dev/vg_san/base", "raw")
+	for _, h := range c.Hosts {
+		define(t, h, "vm1", 1, Disk{Path: "vm1", Format: "qcow2"})
+	}
+	return c, c.Hosts["kvm-a"], c.Hosts["kvm-b"]
+}
+
+func toolModes(h *Host) string { return h.Mode("vm1") + " " + h.Mode("base") + " " + h.Mode("spare") }
+
+func TestRunSelectsVolumes(t *testing.T) {
+	c, a, _ := toolHosts(t)
+	lvs(t, c, "blank", "dangling")
+	qcow2(t, c, "spare", "/dev/vg_san/base", "raw")
+	qcow2(t, c, "dangling", "/dev/vg_san/removed", "raw")
+	for name, tc := range map[string]struct {
+		req          api.ProcessHoldRequest
+		modes, error string
+	}{
+		"guest":          {req: wholeGuest, modes: "ex sh un"},
+		"shared":         {req: api.ProcessHoldRequest{Guest: "vm1", Shared: true}, modes: "sh sh un"},
+		"volume twice":   {req: api.ProcessHoldRequest{Volumes: []string{"vg_san/vm1", "/dev/vg_san/vm1"}}, modes: "ex sh un"},
+		"named base":     {req: api.ProcessHoldRequest{Guest: "vm1", Volumes: []string{"vg_san/base"}}, modes: "ex ex un"},
+		"never probed":   {req: api.ProcessHoldRequest{Volumes: []string{"vg_san/spare"}}, modes: "un un ex"},
+		"damaged images": {req: api.ProcessHoldRequest{Volumes: []string{"vg_san/spare", "vg_san/blank", "vg_san/dangling"}, Format: "qcow2"}, modes: "un sh ex"},
+		"nothing":        {error: "specify a guest"},
+		"unknown guest":  {req: api.ProcessHoldRequest{Guest: "vm9"}, error: "guest vm9 is not defined on kvm-a"},
+		"unknown volume": {req: api.ProcessHoldRequest{Guest: "vm1", Volumes: []string{"vg_san/nosuch"}}, error: "nosuch does not exist"},
+		"unknown format": {req: api.ProcessHoldRequest{Guest: "vm1", Format: "vdi"}, error: "invalid format"},
+	} {
+		if err := startTool(a, firstTool, tc.req); tc.error != "" {
+			require.ErrorContains(t, err, tc.error, name)
+		} else {
+			require.NoError(t, err, name)
+			assert.Equal(t, tc.modes, toolModes(a), name)
+			assert.Empty(t, exitTool(t, a, firstTool), name)
+		}
+		assert.Equal(t, "un un un", toolModes(a), name)
+	}
+}
+
+func TestRunLastsAsLongAsTheProcess(t *testing.T) {
+	_, a, b := toolHosts(t)
+	require.NoError(t, startTool(a, firstTool, wholeGuest))
+	a.StopDaemon()
+	a.StartDaemon()
+	early, err := a.Engine().ReleaseProcess(ctx, firstTool.PID)
+	require.NoError(t, err)
+	assert.Len(t, early.Remaining, 2)
+
+	const holder = `"a tool" (virtlvm run, pid 5000001)`
+	require.ErrorContains(t, b.Virt.Start(ctx, "vm1"), holder)
+	require.ErrorContains(t, startTool(a, secondTool, wholeGuest), holder)
+	_, err = a.Engine().Deactivate(ctx, api.VolumeRequest{Volume: "vg_san/vm1"}, "operator uid 0")
+	require.ErrorContains(t, err, holder)
+	assert.Equal(t, "ex sh un", toolModes(a))
+
+	// Nothing reports the exit, and the PID is reused.
+	a.processes.Store(run.Process{PID: firstTool.PID, Start: 2}, true)
+	a.processes.Delete(firstTool)
+	require.Eventually(t, func() bool { return toolModes(a) == "un un un" }, patience, 10*time.Millisecond)
+}
+
+func TestRunKeepsAnOpenVolume(t *testing.T) {
+	_, a, _ := toolHosts(t)
+	require.NoError(t, startTool(a, firstTool, wholeGuest))
+	require.NoError(t, a.LVM.Open("vg_san", "vm1", 4711))
+	require.ErrorContains(t, a.Virt.Start(ctx, "vm1"), "vg_san/vm1 is open on this host")
+	remaining := exitTool(t, a, firstTool)
+	require.Len(t, remaining, 1)
+	assert.Contains(t, remaining[0], "cannot deactivate vg_san/vm1 yet: it is open")
+	assert.Equal(t, "ex", a.Mode("vm1"))
+	require.NoError(t, a.LVM.CloseVolume("vg_san", "vm1", 4711))
+	require.NoError(t, startTool(a, secondTool, wholeGuest))
+}
+
+func TestRunWithAGuestStart(t *testing.T) {
+	_, a, b := toolHosts(t)
+	require.NoError(t, startTool(a, firstTool, api.ProcessHoldRequest{Guest: "vm1", Shared: true}))
+	require.ErrorContains(t, a.Virt.Start(ctx, "vm1"), "wait for that program to exit")
+	exitTool(t, a, firstTool)
+
+	require.NoError(t, startTool(a, firstTool, api.ProcessHoldRequest{Guest: "vm1", Volumes: []string{"vg_san/base"}}))
+	before := lvchanges(t, a)
+	runAndStop(t, a)
+	require.NoError(t, a.Virt.Start(ctx, "vm1"))
+	require.ErrorContains(t, fakevirt.Migrate(ctx, a.Virt, b.Virt, "vm1", fakevirt.MigrateOptions{}), "wait for that program to exit")
+	assert.Equal(t, before, lvchanges(t, a), "the program's locks are neither converted nor released")
+
+	isSeen(t, a)
+	assert.Empty(t, exitTool(t, a, firstTool))
+	require.ErrorContains(t, startTool(a, secondTool, wholeGuest), "by guest vm1")
+	assert.Equal(t, "ex sh un", toolModes(a))
+	require.NoError(t, fakevirt.Migrate(ctx, a.Virt, b.Virt, "vm1", fakevirt.MigrateOptions{}))
+}
+
+func TestRunWithOperatorHolds(t *testing.T) {
+	_, a, b := toolHosts(t)
+	activateAsOperator(t, a, "spare", "ex")
+	require.NoError(t, startTool(a, firstTool, api.ProcessHoldRequest{Volumes: []string{"vg_san/spare"}}))
+	assert.Empty(t, exitTool(t, a, firstTool))
+	activateAsOperator(t, b, "base", "ex")
+	require.ErrorContains(t, startTool(a, firstTool, wholeGuest), "vg_san/base is held exclusively by kvm-b")
+	assert.Equal(t, "un un ex", toolModes(a))
+}
+
+func TestRunAndTakeoverWithClaims(t *testing.T) {
+	_, hosts := claiming(t, "kvm-a", "kvm-b")
+	a, b := hosts[0], hosts[1]
+	_, err := a.Engine().Activate(ctx, api.VolumeRequest{Volume: "vg_plain/vm1"}, "operator uid 0")
+	require.NoError(t, err)
+	require.NoError(t, startTool(a, firstTool, wholeGuest))
+	runAndStop(t, a)
+	require.ErrorContains(t, b.Virt.Start(ctx, "vm1"), "kvm-a")
+	assert.Empty(t, exitTool(t, a, firstTool))
+	require.NoError(t, b.Virt.Start(ctx, "vm1"))
+}
