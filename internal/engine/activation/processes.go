@@ -33,6 +33,8 @@ type Processes struct {
 	Acquirer   *Acquirer
 	Selector   DiskSelector
 	Alive      func(pid int, start uint64) bool
+	// Publish makes libvirt's pools list the held disks; see pool.Publisher.
+	Publish func(ctx context.Context, owner string, d *domain.Domain) error
 }
 
 // DiskSelector finds the storage that a process requests.
@@ -69,6 +71,9 @@ func (ps *Processes) HoldForProcess(ctx context.Context, caller run.Process, req
 		all, err := ps.acquire(ctx, Request{Owner: p.Owner()}, disks, declared)
 		if err == nil {
 			err = ps.Acquirer.checkSharers(ctx, all)
+		}
+		if err == nil {
+			err = ps.Publish(ctx, p.Owner(), &domain.Domain{Disks: disks})
 		}
 		if err != nil {
 			ps.Acquirer.Rollback(context.WithoutCancel(ctx), all)

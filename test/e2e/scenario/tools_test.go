@@ -26,7 +26,7 @@ func installAndClone(e *env) {
 	e.holds(e.a, src, cluster.ModeEX)
 	e.destroy(e.a, "tools")
 	e.must(e.a, "virtlvm run --guest tools -- virsh 'snapshot-create-as tools s1; snapshot-revert tools s1; snapshot-delete tools s1'")
-	e.must(e.a, "virtlvm run --guest tools "+dst.Full()+" -- virt-clone -q -o tools -n toolsclone --check all=off --file "+dst.Path())
+	e.must(e.a, "virtlvm run --guest tools "+dst.Full()+" -- virt-clone -q -o tools -n toolsclone --check path_exists=off --file "+dst.Path())
 	require.NoError(e, e.check(e.a, dst, cluster.ModeOff), "released when virtlvm returns")
 
 	e.must(e.a, "virtlvm volume activate "+dst.Full())
