@@ -165,6 +165,38 @@ paths:
           content:
             application/json: {schema: {$ref: "#/components/schemas/Volume"}}
         default: {$ref: "#/components/responses/Failure"}
+  /v1/processes/hold:
+    post:
+      operationId: holdForProcess
+      tags: [volume]
+      summary: Activate volumes until the calling process exits
+      description: The calling process is the one that connected to the socket.
+      x-access: write
+      requestBody:
+        required: true
+        content: {application/json: {schema: {$ref: "#/components/schemas/ProcessHoldRequest"}}}
+      responses:
+        "200":
+          description: The journal record of the finished operation.
+          content:
+            application/json: {schema: {$ref: "#/components/schemas/Command"}}
+        default: {$ref: "#/components/responses/Failure"}
+  /v1/processes/release:
+    post:
+      operationId: releaseProcess
+      tags: [volume]
+      summary: Wait for the release of the volumes of a process that has exited
+      description: The daemon also releases them without this request. A live process keeps its volumes.
+      x-access: write
+      requestBody:
+        required: true
+        content: {application/json: {schema: {$ref: "#/components/schemas/ProcessReleaseRequest"}}}
+      responses:
+        "200":
+          description: The volumes that remain active.
+          content:
+            application/json: {schema: {$ref: "#/components/schemas/ProcessRelease"}}
+        default: {$ref: "#/components/responses/Failure"}
   /v1/volumes/activate:
     post:
       operationId: activateVolume
@@ -1188,7 +1220,7 @@ components:
           type: integer
           format: int64
     GuestMoveArgs:
-      description: GuestMoveArgs moves a guest's disks to another volume group, or the guest to another host.
+      description: GuestMoveArgs moves a guest's disks to a volume group or directory, the guest to another host, or both.
       type: object
       required: [guest]
       additionalProperties: false
@@ -1198,7 +1230,7 @@ components:
           type: integer
           format: int64
         disks:
-          description: '"vda" or "vg/lv"; by default all disks outside the destination'
+          description: '"vda", "vg/lv" or the path of a file; by default the writable disks outside the destination'
           type: array
           items: {type: string}
         format:
@@ -1207,6 +1239,9 @@ components:
           enum: [raw, qcow2]
         guest:
           description: name
+          type: string
+        to_dir:
+          description: destination directory, an absolute path
           type: string
         to_host:
           description: destination host
@@ -1671,6 +1706,47 @@ components:
         volume:
           description: '"vg/lv"'
           type: string
+    ProcessHoldRequest:
+      description: ProcessHoldRequest selects the volumes to hold, with their backing chains, until the calling process exits.
+      type: object
+      required: [program]
+      additionalProperties: false
+      properties:
+        format:
+          description: of the volumes whose format is unknown, one of "raw", "qcow2"
+          type: string
+          enum: [raw, qcow2]
+        guest:
+          description: name of a stopped guest that is defined on this host
+          type: string
+        program:
+          description: name of the process in messages
+          type: string
+        shared:
+          description: the process only reads
+          type: boolean
+        volumes:
+          description: '"vg/lv"'
+          type: array
+          items: {type: string}
+    ProcessRelease:
+      description: ProcessRelease reports the volumes of a process that could not be released.
+      type: object
+      properties:
+        remaining:
+          description: one explanation per volume
+          type: array
+          items: {type: string}
+    ProcessReleaseRequest:
+      description: ProcessReleaseRequest names a process that has exited.
+      type: object
+      required: [pid]
+      additionalProperties: false
+      properties:
+        pid:
+          description: process ID
+          type: integer
+          format: int64
     Progress:
       description: Progress is the progress of a running command.
       type: object

@@ -24,8 +24,9 @@ func serverAPI(e *engine.Engine) server.Engine {
 		*status.Reporter
 		*handoff.History
 		*activation.Operator
+		*activation.Processes
 		*locking.Fencing
-	}{e.Hooks, e.Reporter, e.History, e.Operator, e.Fencing}
+	}{e.Hooks, e.Reporter, e.History, e.Operator, e.Processes, e.Fencing}
 }
 
 func peerAPI(e *engine.Engine) server.Handoff {

@@ -98,6 +98,7 @@ type Engine struct {
 	ClaimProtocol *activation.ClaimProtocol
 	Commands      *activation.Commands
 	Operator      *activation.Operator
+	Processes     *activation.Processes
 	Transfers     *activation.Transfers
 	Lockspaces    *activation.Lockspaces
 	Recovery      *activation.Recovery
@@ -289,6 +290,11 @@ func (e *Engine) wireVolumes(d Deps) {
 		Env: e.Env, Signals: e.Signals, Holds: e.Holds, Queues: e.Queues, Executor: e.Executor,
 		Scope: e.Scope, Observer: e.Observer, Catalog: e.Catalog, Verifier: e.Verifier, Commands: e.Commands,
 		Inspector: e.Inspector,
+	}
+	e.Processes = &activation.Processes{
+		Signals: e.Signals, Holds: e.Holds, Health: e.Health, Executor: e.Executor, Resolver: e.Resolver,
+		Verifier: e.Verifier, Reconciler: e.Reconciler, Acquirer: e.Acquirer, Selector: e.Inspector, Alive: d.Alive,
+		Publish: e.Publisher.Publish,
 	}
 	e.Drift = &status.Drift{
 		Env: e.Env, Signals: e.Signals, Holds: e.Holds, Health: e.Health, Activity: e.Activity,

@@ -31,6 +31,7 @@ type Engine struct {
 	*handoff.History
 	*activation.Commands
 	*activation.Operator
+	*activation.Processes
 	*activation.Transfers
 	*activation.Lockspaces
 	*lifecycle.Adopter
@@ -48,7 +49,7 @@ func newEngine(deps engine.Deps) *Engine {
 	e := engine.New(deps)
 	return &Engine{
 		e, e.Signals, e.Holds, e.Scope, e.Fencing, e.ClaimBackend, e.Cluster, e.Observer, e.Catalog, e.History, e.Commands,
-		e.Operator, e.Transfers, e.Lockspaces, e.Adopter, e.Preflight, e.Source, e.Responder, e.Hooks, e.Inspector, e.Editor, e.Drift, e.Reporter,
+		e.Operator, e.Processes, e.Transfers, e.Lockspaces, e.Adopter, e.Preflight, e.Source, e.Responder, e.Hooks, e.Inspector, e.Editor, e.Drift, e.Reporter,
 	}
 }
 

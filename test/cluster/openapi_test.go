@@ -88,6 +88,8 @@ func TestOpenAPIConformance(t *testing.T) {
 	for range 2 {
 		s.call(200, api.RouteDeactivate, api.VolumeRequest{Volume: "vg_san/c"})
 	}
+	s.call(200, api.RouteProcessHold, api.ProcessHoldRequest{Program: "test", Volumes: []string{"vg_san/c"}})
+	s.call(200, api.RouteProcessRelease, api.ProcessReleaseRequest{PID: os.Getpid()})
 	s.call(409, api.RouteActivate, api.VolumeRequest{Volume: "vg_san/vm1"})
 	s.call(200, api.RouteTransfer, api.TransferRequest{Volumes: []string{"vg_san/c", "vg_san/vm1"}, To: "kvm-a"})
 	s.call(404, api.RouteFenced, api.FencedRequest{Host: "kvm-b", Withdraw: true})

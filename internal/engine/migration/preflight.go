@@ -86,7 +86,9 @@ func (pf *Preflight) occupied(g guests.Guest) string {
 		case model.PhaseHeld, model.PhaseEnding:
 		}
 	}
-	switch {
+	switch pinned := pf.Holds.Pinned(g.UUID); {
+	case pinned != nil:
+		return pinned.Error()
 	case g.Job.Async != "" && g.Job.Async != "none":
 		return "a libvirt job is in progress (" + g.Job.Async + ")"
 	case g.BlockJobs:

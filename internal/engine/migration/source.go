@@ -185,6 +185,9 @@ func (src *Source) awaitShareable(ctx context.Context, s lifecycle.Snapshot, g g
 
 // pendingVolume names a volume, if any, that is not ready to be shared. An error means that waiting would not help.
 func (src *Source) pendingVolume(ctx context.Context, uuid string) (*inventory.Observation, string, error) {
+	if err := src.Holds.Pinned(uuid); err != nil {
+		return nil, "", err
+	}
 	now, err := src.Observer.Observe(ctx)
 	if err != nil {
 		return nil, "", err
