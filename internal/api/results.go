@@ -51,7 +51,7 @@ type MoveResult struct {
 
 // MovedDisk is a disk whose data was copied.
 type MovedDisk struct {
-	From   string `json:"from"` // "vg/lv"
+	From   string `json:"from"` // "vg/lv", or the path of a file
 	To     string `json:"to"`
 	Target string `json:"target,omitempty"` // "vda"
 	Format string `json:"format"`

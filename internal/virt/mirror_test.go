@@ -34,6 +34,16 @@ func TestMirrorXML(t *testing.T) {
 	}
 }
 
+func TestFileDestination(t *testing.T) {
+	dom := []byte("<domain>" + devicesWith("") + "</domain>")
+	mirror, _, err := mirrorXML(dom, dom, "vda", "/srv/a&b", "qcow2")
+	require.NoError(t, err)
+	defined := replaceSources(dom, "vda", DiskSource{Path: "/dev/vg/a"}, DiskSource{Path: "/srv/a&b"})
+	for _, doc := range []string{mirror, string(defined)} {
+		assert.Regexp(t, `(?s)<disk type="file".*file="/srv/a&amp;b".*relabel=.no.*uuid=.top`, doc)
+	}
+}
+
 func TestReplaceSourcesInSnapshot(t *testing.T) {
 	doc := "<domainsnapshot><disks><disk name='vda'/></disks><domain>" + devicesWith("") + "</domain><inactiveDomain>" + devicesWith("") + "</inactiveDomain></domainsnapshot>"
 	got := replaceSources([]byte(doc), "vda", DiskSource{Path: "/dev/vg/a"}, DiskSource{Path: "/dev/second/a"})

@@ -8,6 +8,7 @@ import (
 	"virtlvm/internal/backend"
 	"virtlvm/internal/command"
 	"virtlvm/internal/engine/activation"
+	"virtlvm/internal/imagefile"
 	"virtlvm/internal/jobstep"
 	"virtlvm/internal/kinds/kit"
 	"virtlvm/internal/model"
@@ -41,6 +42,9 @@ func (k mover) startOffline(ctx context.Context, c command.Command, p movePlan) 
 			return err
 		}
 		part := d.Target.Part(c.Key)
+		if d.fromFile() {
+			copies = append(copies, jobstep.CheckStep(imagefile.Image{File: d.File, Format: d.Format}))
+		}
 		copies = append(copies, jobstep.WithFiles(steps, d.File, part)...)
 		if d.Rebase {
 			below := content.Backing[0]
@@ -94,10 +98,14 @@ func (k mover) prepareCopy(ctx context.Context, w activation.Work, plan kit.Copy
 	return append([][]string{jobstep.SameStep(volumes...)}, steps...), to, err
 }
 
-// stepCount is the number of steps that prepareCopy returns. The last one compares.
+// stepCount is the number of steps that check and copy a disk. The last one compares.
 func (p movePlan) stepCount(d moveDisk) int {
-	if d.toFile() {
-		return 1 + len(kit.FileSteps(p.copyOf(d), ""))
+	checks := 1
+	if d.fromFile() {
+		checks++
 	}
-	return 1 + kit.CompareStep(p.copyOf(d))
+	if d.toFile() {
+		return checks + len(kit.FileSteps(p.copyOf(d), ""))
+	}
+	return checks + kit.CompareStep(p.copyOf(d))
 }

@@ -1,0 +1,250 @@
+package cluster
+
+import (
+	"bytes"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+	"golang.org/x/sys/unix"
+
+	"virtlvm/internal/api"
+	"virtlvm/internal/command"
+)
+
+var fileToVG = api.GuestMoveArgs{Guest: "vm1", ToVG: "vg_two", Disks: []string{"vda"}}
+
+// mountedDir returns a directory that every host sees under the same path.
+func (r *rig) mountedDir() string {
+	dir := r.t.TempDir()
+	for _, h := range r.c.Hosts {
+		require.NoError(r.t, os.MkdirAll(filepath.Dir(h.dir+dir), 0o700))
+		require.NoError(r.t, os.Symlink(dir, h.dir+dir))
+	}
+	return dir
+}
+
+func (r *rig) redefineVM1(disks ...Disk) {
+	for _, h := range r.c.Hosts {
+		_, err := h.Virt.Define(ctx, XML("vm1", UUID(1), disks...))
+		require.NoError(r.t, err)
+	}
+}
+
+// vm1InFile makes a file with the pattern the only disk of vm1.
+func (r *rig) vm1InFile(name string) string {
+	path := r.mountedDir() + "/" + name
+	require.NoError(r.t, os.WriteFile(path, pattern(), 0o600))
+	r.redefineVM1(Disk{Path: path})
+	return path
+}
+
+// fileMove is a move of vm1's disk, with the paths of both ends.
+type fileMove struct {
+	*rig
+	args     api.GuestMoveArgs
+	from, to string
+}
+
+// newFileMove prepares a move such as "file to volume, running".
+func newFileMove(r *rig, name string) fileMove {
+	m := fileMove{r, fileToVG, "/dev/vg_san/vm1", "/dev/vg_two/vm1"}
+	if strings.HasPrefix(name, "file") {
+		m.from = r.vm1InFile("vm1.raw")
+	}
+	if strings.Contains(name, "to file") {
+		m.args = api.GuestMoveArgs{Guest: "vm1", ToDir: r.mountedDir()}
+		m.to = m.args.ToDir + "/vm1.raw"
+	}
+	if strings.HasSuffix(name, "running") {
+		r.startVM1()
+	}
+	return m
+}
+
+func (m fileMove) submit() *work {
+	w := m.mustAsk(m.a, api.KindGuestMove, m.args)
+	w.tick = m.allCatchUp
+	return w
+}
+
+// verify checks that all hosts refer to one complete disk, and that the other end is marked or absent.
+func (m fileMove) verify(v command.Verdict) {
+	t, moved := m.t, v.Outcome == command.Done
+	t.Log(v.Reason)
+	current, sources, copies := m.from, []string{m.from}, []string(nil)
+	if moved {
+		current, sources, copies = m.to, []string{m.from + ".superseded-kvm-a-7"}, []string{m.to}
+	}
+	for _, h := range m.c.Hosts {
+		doc, err := os.ReadFile(h.dir + "/etc/libvirt/qemu/vm1.xml")
+		require.NoError(t, err)
+		require.Contains(t, string(doc), current, h.Name)
+	}
+	for end, want := range map[string][]string{m.from: sources, m.to: copies} {
+		if found, _ := filepath.Glob(end + "*"); !strings.HasPrefix(end, "/dev/") {
+			require.Equal(t, want, found)
+		}
+	}
+	require.Equal(t, moved && m.from == "/dev/vg_san/vm1", len(m.tags("vg_san/vm1")) == 1)
+	require.Equal(t, moved && m.args.ToVG != "", m.exists("vg_two/vm1"))
+	if volume, ok := strings.CutPrefix(current, "/dev/"); ok {
+		require.Subset(t, []string{"virtlvm.command=kvm-a-7"}, m.tags(volume))
+		current = m.data(volume)
+	}
+	data, err := os.ReadFile(current)
+	require.NoError(t, err)
+	require.True(t, bytes.Equal(pattern()[1<<20:], data[1<<20:])) // a running guest writes at the start
+	m.released(m.a)
+}
+
+func eachFileMove(t *testing.T, test func(t *testing.T, name string)) {
+	for _, ends := range []string{"file to volume", "volume to file", "file to file"} {
+		for _, name := range []string{ends, ends + ", running"} {
+			t.Run(name, func(t *testing.T) { test(t, name) })
+		}
+	}
+}
+
+func TestMoveFileCrashes(t *testing.T) {
+	eachFileMove(t, func(t *testing.T, name string) {
+		var m fileMove
+		eachCrash(t, func(r *rig) { m = newFileMove(r, name) }, func(t *testing.T, r *rig) {
+			v := m.submit().end()
+			require.Equal(t, r.kill.hit == "" || r.copies+r.jobs["kvm-a"].Begun() > 0, v.Outcome == command.Done, v.Reason)
+			m.verify(v)
+		})
+	})
+}
+
+func TestMoveFileCancelled(t *testing.T) {
+	eachFileMove(t, func(t *testing.T, name string) {
+		m := newFileMove(newRig(t), name)
+		w := m.copied()
+		w.cancel("by the operator")
+		v := w.end()
+		require.Contains(t, v.Reason, "it was cancelled")
+		m.verify(v)
+	})
+}
+
+// copied runs a move up to the point where it would switch.
+func (m fileMove) copied() *work {
+	w := m.submit()
+	w.begun = true
+	require.NoError(m.t, m.kind(m.a, w.kind).Start(ctx, w.c))
+	m.jobs["kvm-a"].Wait()
+	m.allCatchUp(command.Status{Where: command.Running})
+	return w
+}
+
+func TestMoveFileDisturbed(t *testing.T) {
+	vanish := func(m fileMove) { require.NoError(m.t, os.RemoveAll(m.args.ToDir)) }
+	for reason, tt := range map[string]struct {
+		move    string
+		disturb func(fileMove)
+	}{
+		"came into use":  {"file to volume", func(m fileMove) { m.startVM1() }},
+		"was modified":   {"file to file", func(m fileMove) { require.NoError(m.t, unix.Utimes(m.from, make([]unix.Timeval, 2))) }},
+		"does not exist": {"volume to file", vanish},
+		"is available":   {"file to file, running", vanish},
+		"has it open": {"file to volume", func(m fileMove) {
+			f, err := os.Open(m.from)
+			require.NoError(m.t, err)
+			m.t.Cleanup(func() { _ = f.Close() })
+			require.NoError(m.t, unix.FcntlFlock(f.Fd(), unix.F_OFD_SETLK, &unix.Flock_t{Type: unix.F_RDLCK, Start: 101, Len: 1}))
+		}},
+	} {
+		t.Run(reason, func(t *testing.T) {
+			m := newFileMove(newRig(t), tt.move)
+			w := m.copied()
+			tt.disturb(m)
+			v := w.end()
+			require.Contains(t, v.Reason, reason)
+			m.verify(v)
+		})
+	}
+}
+
+func TestMoveFileKeepsAFileThatTookTheName(t *testing.T) {
+	m := newFileMove(newRig(t), "volume to file")
+	w := m.copied()
+	require.NoError(t, os.WriteFile(m.to, nil, 0o600))
+	v := w.end()
+	require.Contains(t, v.Reason, "another file with that name")
+	require.NoError(t, os.Remove(m.to))
+	m.verify(v)
+}
+
+func TestMoveFilePlan(t *testing.T) {
+	r := newRig(t)
+	refused := func(args api.GuestMoveArgs, text string) {
+		t.Helper()
+		_, err := r.ask(r.a, api.KindGuestMove, args)
+		assert.ErrorContains(t, err, text)
+	}
+	for file, volume := range map[string]string{"web.IMG": "web", "my disk.raw": "vm1-vda", "snapshot1": "vm1-vda", ".img": "vm1-vda"} {
+		r.vm1InFile(file)
+		assert.Equal(t, "vg_two/"+volume, r.plan(r.a, api.KindGuestMove, fileToVG)[0].To)
+	}
+	second, path := r.vm1InFile("vm1.img"), r.vm1InFile("vm1.img")
+	refused(guestMoveArgs, "disks in files were not moved: vda ("+path+")")
+	refused(api.GuestMoveArgs{Guest: "vm1", ToVG: "vg_san", Disks: []string{path}}, "vg_san/vm1 already exists")
+	refused(api.GuestMoveArgs{Guest: "vm1", ToDir: filepath.Dir(path)}, "already there")
+	refused(api.GuestMoveArgs{Guest: "vm1", ToDir: filepath.Dir(second)}, "already exists")
+	refused(api.GuestMoveArgs{Guest: "vm1", ToDir: "/etc"}, "only root")
+	refused(api.GuestMoveArgs{Guest: "vm1", ToDir: "/srv", Disks: []string{"vda"}, Name: "../x"}, "without a slash")
+
+	r.redefineVM1(Disk{Path: path, Format: "qcow2"})
+	refused(fileToVG, "header is missing or damaged")
+	r.redefineVM1(Disk{Path: path}, Disk{Path: second}, Disk{Path: "vm1"})
+	assert.Equal(t, "vg_two/vm1-vdb", r.plan(r.a, api.KindGuestMove, api.GuestMoveArgs{Guest: "vm1", ToVG: "vg_two", Disks: []string{"vda", "vdb"}})[2].To)
+	assert.Contains(t, r.mustAsk(r.a, api.KindGuestMove, guestMoveArgs).end().Reason, "vdb ("+second+"); select them with --disk")
+
+	for text, disk := range map[string]Disk{
+		"is a disk of guest vm2":                      {Path: path},
+		"is a backing image of disk vda of guest vm2": {Path: second, Extra: "<backingStore type='file'><format type='raw'/><source file='" + path + "'/></backingStore>"},
+	} {
+		_, err := r.b.Virt.Define(ctx, XML("vm2", UUID(2), disk))
+		require.NoError(t, err)
+		refused(fileToVG, text)
+	}
+	r.b.StopDaemon()
+	refused(fileToVG, "cannot determine whether a guest on kvm-b uses")
+}
+
+func TestMoveFileOfOddSize(t *testing.T) {
+	r := newRig(t)
+	const size = 5<<20 + 100
+	r.images = &realImages{r: r}
+	require.NoError(t, os.Truncate(r.vm1InFile("vm1.img"), size))
+	require.Contains(t, r.mustAsk(r.a, api.KindGuestMove, fileToVG).end().Reason, "the disk grows by")
+	require.True(t, bytes.Equal(append(pattern()[:size], make([]byte, rigSize-size)...), r.content("vg_two/vm1")))
+}
+
+func TestMoveFileWithRelativeBacking(t *testing.T) {
+	r := newRig(t)
+	r.images = &realImages{r: r}
+	base := r.vm1InFile("base.img")
+	top := filepath.Dir(base) + "/vm1.qcow2"
+	qemuTool(t, "qemu-img", "create", "-f", "qcow2", "-F", "raw", "-b", "base.img", top)
+	r.redefineVM1(Disk{Path: top, Format: "qcow2"})
+	require.Contains(t, r.mustAsk(r.a, api.KindGuestMove, fileToVG).end().Reason, "still needs the backing image "+base)
+	qemuTool(t, "qemu-img", "compare", base, r.data("vg_two/vm1"))
+	assert.Greater(t, len(r.content("vg_two/vm1")), rigSize, "room for the fully allocated image")
+}
+
+func TestMoveFileTruncated(t *testing.T) {
+	r := newRig(t)
+	r.images = &realImages{r: r}
+	raw := r.vm1InFile("vm1")
+	qemuTool(t, "qemu-img", "convert", "-O", "qcow2", raw, raw+".qcow2")
+	require.NoError(t, os.Truncate(raw+".qcow2", rigSize/2))
+	r.redefineVM1(Disk{Path: raw + ".qcow2", Format: "qcow2"})
+	assert.Contains(t, r.mustAsk(r.a, api.KindGuestMove, fileToVG).end().Reason, "is truncated or damaged")
+	assert.FileExists(t, r.definedAt())
+	assert.False(t, r.exists("vg_two/vm1"))
+}
