@@ -26,6 +26,8 @@ type LendRequest struct {
 	Guest    string        `json:"guest"`              // for messages
 	Attempt  string        `json:"attempt,omitempty"`  // identifies the migration in both hosts' records
 	Patience time.Duration `json:"patience,omitempty"` // how long the source may wait, in nanoseconds; 0 selects its default
+	// CopyChecked is set if the migration copies storage only to disks that a command has created for it.
+	CopyChecked bool `json:"copy_checked,omitempty"`
 }
 
 // LendAnswer is the source's answer; a refusal is an Error.

@@ -25,8 +25,10 @@ type Collector struct {
 	// Live is set if the guest is running, so that its writable images are changing.
 	Live bool
 	// VGs need no further check. The Collector adds each volume group that it lists.
-	VGs   []string
-	Needs []Need
+	VGs []string
+	// Copied are the paths of images that the migration itself brings to the destination.
+	Copied []string
+	Needs  []Need
 }
 
 func (c *Collector) has(t Type, name string) bool {
@@ -85,7 +87,9 @@ func (c *Collector) disk(ctx context.Context, disk domain.Disk, isState bool) er
 		return nil
 	}
 	for _, image := range disk.Images() {
-		c.add(Need{Type: Pool, Name: image.Source.Pool, For: describe(disk), Target: c.poolTarget(image.Source.Pool)})
+		if at, _ := c.Resolver.Locate(image.Source); !slices.Contains(c.Copied, at.Path) {
+			c.add(Need{Type: Pool, Name: image.Source.Pool, For: describe(disk), Target: c.poolTarget(image.Source.Pool)})
+		}
 		if e := image.Source.Encryption; e != nil {
 			for _, s := range e.Secrets {
 				c.secret(ctx, cmp.Or(s.UUID, s.Usage), describe(disk))
@@ -123,7 +127,7 @@ func (c *Collector) absent(ctx context.Context, source domain.Source) bool {
 func (c *Collector) image(ctx context.Context, disk domain.Disk, source domain.Source, written bool) error {
 	ref, isLV, err := c.Resolver.Resolve(source)
 	switch {
-	case err != nil, source.Path == "", isLV && (ref.VG == "" || slices.Contains(c.VGs, ref.VG)):
+	case err != nil, source.Path == "", slices.Contains(c.Copied, source.Path), isLV && (ref.VG == "" || slices.Contains(c.VGs, ref.VG)):
 		return err
 	case isLV:
 		v, err := c.Lookup(ctx, ref.String())

@@ -10,11 +10,7 @@ import (
 // Sources lists the paths of a disk's images and data files, top first, including those that only headers name.
 // A missing or damaged image ends the chain.
 func (s *Scanner) Sources(ctx context.Context, disk domain.Disk) ([]domain.Source, error) {
-	declared := []api.Image{s.Image(disk.Source)}
-	for _, source := range disk.Backing {
-		declared = append(declared, s.Image(source))
-	}
-	chain, err := s.Chain(ctx, declared, disk.ChainEnd)
+	chain, err := s.DiskChain(ctx, disk)
 	if err != nil && !absent(err) && !disk.ChainEnd {
 		return nil, err
 	}
@@ -26,4 +22,13 @@ func (s *Scanner) Sources(ctx context.Context, disk domain.Disk) ([]domain.Sourc
 		}
 	}
 	return sources, nil
+}
+
+// DiskChain is Chain for the images that a disk declares.
+func (s *Scanner) DiskChain(ctx context.Context, disk domain.Disk) ([]Layer, error) {
+	declared := []api.Image{s.Image(disk.Source)}
+	for _, source := range disk.Backing {
+		declared = append(declared, s.Image(source))
+	}
+	return s.Chain(ctx, declared, disk.ChainEnd)
 }

@@ -1,6 +1,7 @@
 package fakevirt
 
 import (
+	"cmp"
 	"context"
 	"encoding/hex"
 	"errors"
@@ -22,6 +23,8 @@ type MigrateOptions struct {
 	PostCopy       bool // the CPUs switch before the memory has moved
 	P2P, Tunnelled bool // the source's libvirtd drives it, and carries the memory
 	DName          string
+	// XML and PersistentXML are files with the documents for the destination. Mirrored lists the disks that are copied.
+	XML, PersistentXML, Mirrored string
 	// Step is called between the steps, without any guest being locked but at
 	// StepStopped, where the source's is. An error lets the migration fail at that point,
 	// as a fault there would, but from StepSwitched on, where nothing can fail any more:
@@ -157,7 +160,7 @@ func (m *migration) run(ctx context.Context) error {
 	defer abort()
 	m.src.migrations.Store(m.xml.UUID, abort)
 	defer m.src.migrations.Delete(m.xml.UUID)
-	switch err := m.step(ctx, StepBegun); {
+	switch err := cmp.Or(replaceDomain(&m.xml, m.o.XML), m.step(ctx, StepBegun)); {
 	case errors.Is(err, ErrClientGone):
 		return errors.Join(err, m.forget(work))
 	case err != nil:
@@ -171,7 +174,7 @@ func (m *migration) run(ctx context.Context) error {
 	} else if err != nil {
 		return m.cancel(work, err)
 	}
-	err := m.step(ctx, StepStartedHook)
+	err := cmp.Or(m.mirrorDisks(), m.step(ctx, StepStartedHook))
 	if err == nil {
 		err = m.perform(ctx, work)
 	}

@@ -1,6 +1,7 @@
 package fakevirt
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -65,7 +66,7 @@ func (m *migration) takeOver() error {
 		if errors.Is(err, errNotFound) {
 			def, err = m.src.migratable(m.out.Domain), nil
 		}
-		if err != nil {
+		if err = cmp.Or(err, replaceDomain(&def, m.o.PersistentXML)); err != nil {
 			return err
 		}
 		if err := m.dst.keep(def, m.to); err != nil {

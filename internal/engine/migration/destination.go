@@ -27,6 +27,7 @@ import (
 // Destination handles incoming live migrations.
 type Destination struct {
 	DestinationDeps
+	Arrivals *Arrivals
 
 	mu        sync.Mutex
 	confirmed map[string]int64 // by guest UUID: uptime in ms when the source last confirmed the grant
@@ -53,14 +54,14 @@ type DestinationDeps struct {
 
 // NewDestination returns an initialized Destination.
 func NewDestination(d DestinationDeps) *Destination {
-	return &Destination{DestinationDeps: d, confirmed: map[string]int64{}}
+	return &Destination{DestinationDeps: d, Arrivals: &Arrivals{}, confirmed: map[string]int64{}}
 }
 
 // Incoming decides the migrate hook. It asks the source to share the guest's volumes, acquires them shared, and adds
 // the grant to the domain XML, which identifies the migration's prepare hook. For an offline migration it acquires
 // nothing.
 func (dst *Destination) Incoming(ctx context.Context, t activation.Request, call api.HookCall, d *domain.Domain) (xml []byte, err error) {
-	began := dst.Now()
+	began, arrival := dst.Now(), dst.Arrivals.of(d)
 	var found []inventory.Image
 	source := dst.guessSource(ctx, t, d)
 	if source == "" {
@@ -82,7 +83,7 @@ func (dst *Destination) Incoming(ctx context.Context, t activation.Request, call
 			return nil, err
 		}
 		if source == "" {
-			source = dst.runsElsewhere(asking, t.Owner, found)
+			source = dst.runsElsewhere(asking, t.Owner, slices.DeleteFunc(slices.Clone(found), arrival.provides))
 		}
 		if source == "" {
 			return nil, err
@@ -106,7 +107,7 @@ func (dst *Destination) Incoming(ctx context.Context, t activation.Request, call
 	var shared api.LendAnswer
 	wait := dst.resolveAsync(ctx, t, d, source, found)
 	err = dst.Remote.CallIdempotent(asking, source, api.RoutePeerLend, api.LendRequest{
-		UUID: t.Owner, Guest: call.Guest, Attempt: s.Attempt,
+		UUID: t.Owner, Guest: call.Guest, Attempt: s.Attempt, CopyChecked: len(arrival.Disks) > 0,
 		Patience: max(time.Second, shareTimeout-dst.Now().Sub(began)-shareReserve),
 	}, &shared)
 	here := wait()
@@ -127,7 +128,7 @@ func (dst *Destination) Incoming(ctx context.Context, t activation.Request, call
 		return nil, api.NewError(api.KindInternal, fmt.Sprintf("%s returned an invalid migration grant (%q); compare 'virtlvm version' on both hosts", source, message.Clip(shared.Grant)))
 	}
 	t.Incoming, t.Grant, t.Observed = true, model.Grant{ID: shared.Grant, Peer: source}, here.seen
-	if err := dst.acquireShared(ctx, t, here.found, shared); err != nil {
+	if err := dst.acquireShared(ctx, t, here.found, shared, arrival); err != nil {
 		return nil, err
 	}
 	dst.History.AddStep(ctx, t.Owner, model.StepTaken, volumeNames(shared.Volumes))
@@ -190,9 +191,12 @@ func (dst *Destination) endUnprepared(ctx context.Context, uuid string) {
 	})
 }
 
-// acquireShared acquires all volumes that the source shares, or none.
-func (dst *Destination) acquireShared(ctx context.Context, t activation.Request, found []inventory.Image, shared api.LendAnswer) error {
-	needs := map[string][]model.Need{}
+// acquireShared acquires all volumes that the source shares, or their replacements, or none.
+func (dst *Destination) acquireShared(ctx context.Context, t activation.Request, found []inventory.Image, shared api.LendAnswer, arrival Arrival) error {
+	needs, err := inventory.MergeNeeds(slices.DeleteFunc(slices.Clone(found), func(f inventory.Image) bool { return !arrival.provides(f) }))
+	if err != nil {
+		return err
+	}
 	offered := map[model.VolumeID]bool{}
 	// The volumes in the domain XML are already resolved.
 	byName := map[string]model.Volume{}
@@ -202,9 +206,11 @@ func (dst *Destination) acquireShared(ctx context.Context, t activation.Request,
 		}
 	}
 	for _, l := range shared.Volumes {
+		if slices.Contains(arrival.Replaced, model.VolumeID{VG: l.VGUUID, LV: l.LVUUID}) {
+			continue
+		}
 		v, known := byName[l.Name]
 		if !known {
-			var err error
 			if v, err = dst.Catalog.ResolveName(ctx, l.Name); err != nil {
 				return api.NewError(api.KindOf(err), fmt.Sprintf("a volume of the guest is unavailable on the destination host: %v", err))
 			}
@@ -214,16 +220,25 @@ func (dst *Destination) acquireShared(ctx context.Context, t activation.Request,
 			return err
 		}
 		offered[need.Volume.ID] = true
-		needs[need.Volume.VG] = append(needs[need.Volume.VG], need)
+		needs = append(needs, need)
 	}
 	for _, f := range found {
-		if f.Managed && !offered[f.Need.Volume.ID] {
+		if f.Managed && !offered[f.Need.Volume.ID] && !arrival.provides(f) {
 			return api.NewError(api.KindHeld, fmt.Sprintf("the definition of %s refers to %s, but the guest does not use that volume on %s", message.Quote(t.Guest), f.Need.Volume.Name(), t.Grant.Peer))
 		}
 	}
+	return dst.acquireAll(ctx, t, needs)
+}
+
+// acquireAll acquires volumes in any number of VGs, all or none.
+func (dst *Destination) acquireAll(ctx context.Context, t activation.Request, needs []model.Need) error {
+	byVG := map[string][]model.Need{}
+	for _, n := range needs {
+		byVG[n.Volume.VG] = append(byVG[n.Volume.VG], n)
+	}
 	var all []activation.Acquired
-	for _, vg := range slices.Sorted(maps.Keys(needs)) {
-		got, err := dst.Acquirer.Acquire(ctx, t, vg, needs[vg])
+	for _, vg := range slices.Sorted(maps.Keys(byVG)) {
+		got, err := dst.Acquirer.Acquire(ctx, t, vg, byVG[vg])
 		if err != nil {
 			dst.Acquirer.Rollback(context.WithoutCancel(ctx), all)
 			return err
@@ -258,8 +273,9 @@ func (dst *Destination) Prepare(ctx context.Context, t activation.Request, call 
 		}
 	}
 	if grant.ID == "" {
-		return false, nil
+		return dst.prepareArrival(ctx, t, call)
 	}
+	dst.Arrivals.ForgetArrival(t.Owner)
 	carried, ok, err := domain.GrantOf(call.XML)
 	if err != nil {
 		return false, err

@@ -140,8 +140,8 @@ func (src *Source) migratingOut(ctx context.Context, req api.LendRequest) (*gues
 		if !listed || g.Job.Async != handoff.JobOut || g.Job.Flags&flagOffline != 0 {
 			return nil, nil //nolint:nilnil // as above
 		}
-		if g.Job.Flags&flagsCopyDisks != 0 {
-			return nil, api.NewError(api.KindUnsupported, fmt.Sprintf("guest %s is being migrated with --copy-storage, which would copy its volumes onto themselves; omit that option and move its other disks to shared storage", message.Quote(g.Name)))
+		if g.Job.Flags&flagsCopyDisks != 0 && !req.CopyChecked {
+			return nil, api.NewError(api.KindUnsupported, fmt.Sprintf("guest %s is being migrated with --copy-storage, which would copy its volumes onto themselves; use 'virtlvm guest move %[1]s --to-host HOST' with --to-vg or --to-dir", message.Quote(g.Name)))
 		}
 		if g.Job.Phase != "" {
 			return &g, nil
@@ -242,7 +242,7 @@ func (src *Source) grantGood(ctx context.Context, peer string, q api.GrantQuery)
 	if !ours {
 		return api.GrantAnswer{Reason: src.Host + " did not issue the grant or has revoked it"}, nil
 	}
-	g, err := src.migratingOut(ctx, api.LendRequest{UUID: q.UUID, Guest: q.UUID})
+	g, err := src.migratingOut(ctx, api.LendRequest{UUID: q.UUID, Guest: q.UUID, CopyChecked: true})
 	if err != nil {
 		return api.GrantAnswer{}, err
 	}

@@ -43,11 +43,20 @@ type MigrationPlan struct {
 	Definition string `json:"definition,omitempty"`
 	// Warnings are appended to the result of a successful live migration.
 	Warnings string `json:"warnings,omitempty"`
+	// Copied lists the paths of images that the caller brings to the destination.
+	Copied []string `json:"copied,omitempty"`
+	// Options are further options of 'virsh migrate'.
+	Options []string `json:"-"`
 }
 
 // Plan implements kit.Command.
 func (k Migration) Plan(ctx context.Context, a api.MigrateArgs) (command.Plan, error) {
-	p := MigrationPlan{From: k.Host, MigrateArgs: a}
+	return k.PlanWithout(ctx, a, nil)
+}
+
+// PlanWithout plans a migration whose destination need not have the images at the copied paths.
+func (k Migration) PlanWithout(ctx context.Context, a api.MigrateArgs, copied []string) (command.Plan, error) {
+	p := MigrationPlan{From: k.Host, MigrateArgs: a, Copied: copied}
 	if err := api.CheckHostName(p.To); err != nil {
 		return command.Plan{}, kit.BadRequest("%v", err)
 	}
@@ -159,7 +168,7 @@ func (k Migration) Start(ctx context.Context, c command.Command, p MigrationPlan
 	}
 	return k.Jobs.Start(ctx, backend.Job{
 		ID: c.Key, Description: fmt.Sprintf("virtlvm: migrate %s to %s", p.Guest, p.To),
-		Steps: [][]string{step}, StopSignal: syscall.SIGINT,
+		Steps: [][]string{slices.Insert(step, len(step)-2, p.Options...)}, StopSignal: syscall.SIGINT,
 	})
 }
 

@@ -17,19 +17,20 @@ import (
 	"virtlvm/internal/prereq"
 )
 
-func prerequisites(d kit.Deps) prereq.Host {
+// Prerequisites gives the prerequisite checks access to this host.
+func Prerequisites(d kit.Deps) prereq.Host {
 	return prereq.Host{Resolver: d.Resolver, Libvirt: d.Virt, Engine: d.Engine, Definitions: d.Definitions}
 }
 
 // checkPrerequisites answers api.RoutePeerPrerequisites.
 func (k Migration) checkPrerequisites(ctx context.Context, _ string, q prereq.Query) (prereq.Answer, error) {
-	return prerequisites(k.Deps).Check(ctx, q), nil
+	return Prerequisites(k.Deps).Check(ctx, q), nil
 }
 
 // preflight refuses a migration that would lose something or leave the guest unable to start. It records in the
 // plan which state travels, and describes that for --plan. guest is the running guest, or the stopped one's definition.
 func (k Migration) preflight(ctx context.Context, p *MigrationPlan, guest *domain.Domain) (rows []api.PlannedVolume, err error) {
-	c := &prereq.Collector{Host: prerequisites(k.Deps), Live: !p.Offline, VGs: slices.Clone(p.VGs)}
+	c := &prereq.Collector{Host: Prerequisites(k.Deps), Live: !p.Offline, VGs: slices.Clone(p.VGs), Copied: p.Copied}
 	if err = k.collect(ctx, c, p, guest); err == nil {
 		rows, err = k.negotiate(ctx, c, p, guest)
 	}

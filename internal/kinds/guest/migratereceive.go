@@ -38,6 +38,14 @@ type stateReceiver struct {
 
 var commandKey = regexp.MustCompile(`^[\w.-]{1,90}$`)
 
+// CheckCommandKey validates a key that a peer has sent, which becomes part of file names.
+func CheckCommandKey(key string) error {
+	if !commandKey.MatchString(key) {
+		return kit.BadRequest("%q is not a command key", key)
+	}
+	return nil
+}
+
 // delivery is one request's view of a guest on the destination.
 type delivery struct {
 	guest       *domain.Domain
@@ -49,8 +57,8 @@ type delivery struct {
 
 // with calls do with exclusive access to the state of a defined guest.
 func (r *stateReceiver) with(q stateRequest, do func(delivery) error) (err error) {
-	if !commandKey.MatchString(q.Command) {
-		return kit.BadRequest("%q is not a command key", q.Command)
+	if err := CheckCommandKey(q.Command); err != nil {
+		return err
 	}
 	var d delivery
 	if d.all, err = r.Definitions(); err != nil {

@@ -1,0 +1,216 @@
+package cluster
+
+import (
+	"bytes"
+	"context"
+	"fmt"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
+	"virtlvm/internal/api"
+	"virtlvm/internal/command"
+	"virtlvm/internal/model"
+	"virtlvm/internal/virt"
+	"virtlvm/test/fakevirt"
+)
+
+func (v virtOf) Migratable(_ context.Context, uuid string, where virt.Where) (doc []byte, err error) {
+	err = v.call(uuid, func(name string) (err error) {
+		doc, err = v.h.Virt.Migratable(name, where == virt.InDefinition)
+		return err
+	})
+	return doc, err
+}
+
+// withVolumes copies vg_san/vm1 although both hosts see it.
+var withVolumes = api.GuestMoveArgs{Guest: "vm1", ToHost: "kvm-b", ToVG: "vg_two", Disks: []string{"vda"}}
+
+func (r *rig) migratedWithVolumes() {
+	r.t.Helper()
+	assert.False(r.t, r.isDefined(r.a))
+	assert.True(r.t, bytes.Equal(pattern()[4096:], r.content("vg_two/vm1")[4096:])) // the guest writes the first sectors
+	assert.Equal(r.t, []string{model.TagSuperseded}, r.tags("vg_san/vm1"))
+	assert.NotContains(r.t, strings.Join(r.tags("vg_two/vm1"), ","), model.TagIncomplete)
+	doc, err := r.b.Virt.Migratable("vm1", true)
+	require.NoError(r.t, err)
+	assert.Contains(r.t, string(doc), "/dev/vg_two/vm1")
+}
+
+// oneSetOfDisks checks either outcome of withVolumes.
+func (r *rig) oneSetOfDisks(v command.Verdict, live bool) {
+	r.t.Helper()
+	home := r.a
+	if v.Outcome == command.Done {
+		home = r.b
+		r.migratedWithVolumes()
+	} else {
+		assert.False(r.t, r.exists("vg_two/vm1"), v.Reason)
+		assert.Empty(r.t, r.tags("vg_san/vm1"))
+	}
+	assert.True(r.t, bytes.Equal(pattern()[4096:], r.content("vg_san/vm1")[4096:])) // the guest writes the first sectors
+	if !live {
+		require.NoError(r.t, home.Virt.Start(ctx, "vm1"))
+	}
+	for _, h := range r.c.Hosts {
+		active, _ := h.Virt.Active("vm1")
+		assert.Equal(r.t, h == home, active, v.Reason)
+		assert.Empty(r.t, h.Engine().Holding())
+	}
+}
+
+func liveAndCold(t *testing.T, test func(t *testing.T, live bool, prepare func(*rig))) {
+	t.Helper()
+	t.Run("live", func(t *testing.T) { t.Parallel(); test(t, true, (*rig).startVM1) })
+	t.Run("cold", func(t *testing.T) { t.Parallel(); test(t, false, func(*rig) {}) })
+}
+
+func TestStorageMigrationCrashes(t *testing.T) {
+	liveAndCold(t, func(t *testing.T, live bool, prepare func(*rig)) {
+		eachCrash(t, prepare, func(t *testing.T, r *rig) {
+			v := r.mustAsk(r.a, api.KindGuestMove, withVolumes).end()
+			assert.True(t, v.Outcome == command.Done || r.kill.hit != "", v.Reason)
+			r.oneSetOfDisks(v, live)
+		})
+	})
+}
+
+func TestStorageMigrationCancelled(t *testing.T) {
+	liveAndCold(t, func(t *testing.T, live bool, prepare func(*rig)) {
+		for steps := range 4 {
+			r := newRig(t)
+			prepare(r)
+			w := r.mustAsk(r.a, api.KindGuestMove, withVolumes)
+			w.tries(steps)
+			w.cancel("by the operator")
+			v := w.end()
+			assert.True(t, v.Outcome == command.NotDone || steps == 3, v.Reason)
+			r.oneSetOfDisks(v, live)
+		}
+	})
+}
+
+func TestStorageMigrationFailsInLibvirt(t *testing.T) {
+	for _, at := range []fakevirt.Step{fakevirt.StepMigrateHook, fakevirt.StepLaunched, fakevirt.StepPerformed} {
+		r := newRig(t)
+		r.startVM1()
+		r.step = func(s fakevirt.Step) error { return map[fakevirt.Step]error{at: fakevirt.ErrAborted}[s] }
+		v := r.mustAsk(r.a, api.KindGuestMove, withVolumes).end()
+		assert.Contains(t, v.Reason, "canceled by client")
+		r.oneSetOfDisks(v, true)
+	}
+}
+
+// If the guest has run on both sets of disks, neither is removed until the administrator has chosen.
+func TestStorageMigrationKeepsDivergedDisks(t *testing.T) {
+	r := newRig(t)
+	r.startVM1()
+	r.step = func(s fakevirt.Step) error {
+		return map[fakevirt.Step]error{fakevirt.StepSwitched: fakevirt.ErrReplyLost}[s]
+	}
+	w := r.mustAsk(r.a, api.KindGuestMove, withVolumes)
+	w.tries(3)
+	r.jobs["kvm-a"].Wait()
+	assert.Equal(t, command.NotYet, w.tries(1).Outcome)
+	require.NoError(t, r.b.Virt.Destroy(ctx, "vm1"))
+	assert.Contains(t, w.tries(1).Reason, "may have run on both")
+	assert.True(t, r.exists("vg_two/vm1"))
+	require.NoError(t, r.b.Virt.UndefineStopped(ctx, "vm1"))
+	r.oneSetOfDisks(w.end(), true)
+}
+
+func TestStorageMigrationDestinationDies(t *testing.T) {
+	for _, steps := range []int{1, 3} {
+		synctest.Test(t, func(t *testing.T) {
+			r := newRig(t)
+			resume, _ := midMigration(r)
+			w := r.mustAsk(r.a, api.KindGuestMove, withVolumes)
+			w.tries(steps)
+			time.Sleep(time.Second)
+			r.b.PowerCut()
+			resume()
+			var v command.Verdict
+			for i := 0; i < 10 && v.Outcome != command.NotDone; i++ {
+				time.Sleep(time.Minute)
+				v = w.tries(1)
+			}
+			assert.Contains(t, v.Reason, "marked as incomplete may remain on kvm-b: vg_two/vm1")
+			assert.Equal(t, "ex", r.a.Mode("vm1"))
+		})
+	}
+}
+
+func TestStorageMigrationHandsOverSharedDisks(t *testing.T) {
+	liveAndCold(t, func(t *testing.T, live bool, prepare func(*rig)) {
+		r := newRig(t)
+		r.volume("vg_san", "data", rigSize)
+		_, err := r.a.Virt.Define(ctx, XML("vm1", UUID(1), Disk{Path: "vm1"}, Disk{Path: "data"}))
+		require.NoError(t, err)
+		prepare(r)
+		v := r.mustAsk(r.a, api.KindGuestMove, withVolumes).end()
+		assert.Contains(t, v.Reason, "both hosts have access: vdb")
+		r.oneSetOfDisks(v, live)
+		assert.False(t, r.exists("vg_two/data"))
+		assert.Eventually(t, func() bool { return r.b.Mode("data") == "ex" && r.b.LVM.LockMode("vg_two", "vm1") == "ex" }, time.Minute, 5*time.Millisecond)
+	})
+}
+
+func TestStorageMigrationCopiesTemplateOnce(t *testing.T) {
+	r := newRig(t)
+	r.volume("vg_san", "base", rigSize)
+	for i, want := range []string{"was copied to vg_two/base", "was reused", "already exists and differs"} {
+		require.NoError(t, os.WriteFile(r.data("vg_san/base"), append(pattern()[1:], byte(i/2)), 0o600))
+		args := withVolumes
+		args.Guest = fmt.Sprint("reader", i)
+		_, err := r.a.Virt.Define(ctx, XML(args.Guest, UUID(2+i), Disk{Path: "base", Extra: "<readonly/>"}))
+		require.NoError(t, err)
+		assert.Contains(t, r.mustAsk(r.a, api.KindGuestMove, args).end().Reason, want)
+		assert.True(t, bytes.Equal(append(pattern()[1:], 0), r.content("vg_two/base")))
+		assert.Contains(t, r.tags("vg_two/base"), model.TagShared)
+		assert.Empty(t, r.tags("vg_san/base"))
+	}
+}
+
+func TestStorageMigrationToDirectory(t *testing.T) {
+	r, args := newRig(t), withVolumes
+	args.ToVG, args.ToDir = "", t.TempDir()
+	files := func() []string { all, _ := filepath.Glob(args.ToDir + "/*"); return all }
+	w := r.mustAsk(r.a, api.KindGuestMove, args)
+	w.tries(2)
+	assert.NotEmpty(t, files())
+	w.cancel("by the operator")
+	assert.Equal(t, command.NotDone, w.end().Outcome)
+	assert.Empty(t, files())
+
+	r.completes(api.KindGuestMove, args)
+	require.Equal(t, []string{args.ToDir + "/vm1.raw"}, files())
+	data, err := os.ReadFile(files()[0])
+	require.NoError(t, err)
+	assert.True(t, bytes.Equal(pattern(), data))
+}
+
+func TestStorageMigrationRefusals(t *testing.T) {
+	for want, change := range map[string]func(*rig, *api.GuestMoveArgs){
+		"too old to receive disks":  func(r *rig, _ *api.GuestMoveArgs) { r.outdated.Store(r.b) },
+		"vg_two/vm1 already exists": func(r *rig, _ *api.GuestMoveArgs) { r.volume("vg_two", "vm1", rigSize) },
+		"vg_san/vm1 already exists": func(_ *rig, a *api.GuestMoveArgs) { a.ToVG = "vg_san" },
+		"vg_none":                   func(_ *rig, a *api.GuestMoveArgs) { a.ToVG, a.Disks = "vg_none", nil },
+		"has no disk vdz":           func(_ *rig, a *api.GuestMoveArgs) { a.Disks = []string{"vdz"} },
+		"only root":                 func(_ *rig, a *api.GuestMoveArgs) { a.ToVG, a.ToDir = "", "/srv/images" },
+		"is a disk of guest other": func(r *rig, _ *api.GuestMoveArgs) {
+			_, err := r.b.Virt.Define(ctx, XML("other", UUID(2), Disk{Path: "vm1"}))
+			require.NoError(t, err)
+		},
+	} {
+		r, args := newRig(t), withVolumes
+		change(r, &args)
+		_, err := r.ask(r.a, api.KindGuestMove, args)
+		assert.ErrorContains(t, err, want)
+	}
+}
