@@ -336,6 +336,13 @@ linters:
           deny: [{pkg: virtlvm/internal/kinds, desc: "only lower layers; see ARCHITECTURE.md"}]
           allow:
             - virtlvm/internal/kinds/kit
+        kinds-migrate:
+          files: ["**/internal/kinds/migrate/*.go", "!$test"]
+          list-mode: lax
+          deny: [{pkg: virtlvm/internal/kinds, desc: "only lower layers; see ARCHITECTURE.md"}]
+          allow:
+            - virtlvm/internal/kinds/kit
+            - virtlvm/internal/kinds/guest
         kinds-move:
           files: ["**/internal/kinds/move/*.go", "!$test"]
           list-mode: lax
@@ -343,6 +350,7 @@ linters:
           allow:
             - virtlvm/internal/kinds/kit
             - virtlvm/internal/kinds/guest
+            - virtlvm/internal/kinds/migrate
         derive:
           files: ["**/internal/domain/derive/*.go", "!$test"]
           list-mode: lax

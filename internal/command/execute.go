@@ -179,6 +179,9 @@ func (m *Manager) goesOn(ctx context.Context, e store.Entry, s Status) (time.Dur
 		_, _ = m.move(ctx, e, model.StateBackend, "found running"+colon(s.Reason), func(e *store.Entry) { e.Attempts = 0 })
 	}
 	m.setTries(e.ID, 0)
+	if s.Busy {
+		return 0, true
+	}
 	if m.overdue(e) {
 		return m.Interval, true
 	}

@@ -141,6 +141,8 @@ type Status struct {
 	Record json.RawMessage
 	// Reason is one line on why Where is Unknown, or how the backend ended.
 	Reason string
+	// Busy: Tend itself does the work, a part at a time, and is called again without a pause.
+	Busy bool
 	// Began is the error of Start where that is why Look was called; nil after a restart.
 	Began error
 }

@@ -59,8 +59,9 @@ func commandAPI(e *engine.Engine) kit.Engine {
 		*activation.Commands
 		*lifecycle.Adopter
 		*migration.Preflight
+		*migration.Arrivals
 		*volume.Inspector
 		*volume.Editor
 		*status.Reporter
-	}{e.Holds, e.Cluster, e.Observer, e.Catalog, e.Commands, e.Adopter, e.Preflight, e.Inspector, e.Editor, e.Reporter}
+	}{e.Holds, e.Cluster, e.Observer, e.Catalog, e.Commands, e.Adopter, e.Preflight, e.Destination.Arrivals, e.Inspector, e.Editor, e.Reporter}
 }

@@ -4,6 +4,7 @@ package kinds
 
 import (
 	"maps"
+	"slices"
 
 	"virtlvm/internal/api"
 	"virtlvm/internal/command"
@@ -12,6 +13,7 @@ import (
 	"virtlvm/internal/kinds/guest"
 	"virtlvm/internal/kinds/importer"
 	"virtlvm/internal/kinds/kit"
+	"virtlvm/internal/kinds/migrate"
 	"virtlvm/internal/kinds/move"
 	"virtlvm/internal/kinds/volume"
 )
@@ -30,5 +32,5 @@ func All(d kit.Deps) map[string]command.Kind {
 // PeerRoutes lists the requests that commands on other hosts send to this one.
 // A peer that predates a route answers it with api.KindNotFound, so handlers do not use that kind.
 func PeerRoutes(d kit.Deps) []api.PeerRoute {
-	return append(guest.PeerRoutes(d), move.PeerRoutes(d)...)
+	return slices.Concat(guest.PeerRoutes(d), migrate.PeerRoutes(d), move.PeerRoutes(d))
 }

@@ -36,6 +36,7 @@ type Engine struct {
 	*activation.Lockspaces
 	*lifecycle.Adopter
 	*migration.Preflight
+	*migration.Arrivals
 	*migration.Source
 	*migration.Responder
 	*lifecycle.Hooks
@@ -49,7 +50,7 @@ func newEngine(deps engine.Deps) *Engine {
 	e := engine.New(deps)
 	return &Engine{
 		e, e.Signals, e.Holds, e.Scope, e.Fencing, e.ClaimBackend, e.Cluster, e.Observer, e.Catalog, e.History, e.Commands,
-		e.Operator, e.Processes, e.Transfers, e.Lockspaces, e.Adopter, e.Preflight, e.Source, e.Responder, e.Hooks, e.Inspector, e.Editor, e.Drift, e.Reporter,
+		e.Operator, e.Processes, e.Transfers, e.Lockspaces, e.Adopter, e.Preflight, e.Destination.Arrivals, e.Source, e.Responder, e.Hooks, e.Inspector, e.Editor, e.Drift, e.Reporter,
 	}
 }
 

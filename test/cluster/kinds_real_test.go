@@ -173,6 +173,8 @@ func longKinds() map[string]longKind {
 	}
 	only := func(r *rig) { require.NoError(r.t, os.Remove(filepath.Join(r.b.dir, "etc/libvirt/qemu/vm1.xml"))) }
 	return map[string]longKind{
+		"with volumes":         {api.KindGuestMove, withVolumes, midMigration, (*rig).migratedWithVolumes, false},
+		"with volumes, off":    {api.KindGuestMove, withVolumes, gated, (*rig).migratedWithVolumes, false},
 		"copy":                 {api.KindVolumeCopy, copyArgs, gated, complete("vg_two/copy"), false},
 		"move, running":        {api.KindVolumeMove, moveArgs, copying, moved, false},
 		"move, off":            {api.KindVolumeMove, moveArgs, gated, moved, false},

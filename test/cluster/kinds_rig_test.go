@@ -174,7 +174,7 @@ func (r *rig) program(h *Host) func(context.Context, []string, io.Writer, io.Wri
 		o := fakevirt.MigrateOptions{Persistent: slices.Contains(argv, "--persistent"), UndefineSource: slices.Contains(argv, "--undefinesource"), Offline: slices.Contains(argv, "--offline"), Step: r.step}
 		err := fmt.Errorf("no host %q in %q", to, uri)
 		if dst != nil {
-			err = fakevirt.Migrate(ctx, h.Virt, dst.Virt, nameOf(h, argv[len(argv)-2]), o)
+			err = fakevirt.Migrate(ctx, h.Virt, dst.Virt, nameOf(h, argv[len(argv)-2]), o.WithStorage(argv))
 		}
 		if err == nil {
 			return 0

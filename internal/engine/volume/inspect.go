@@ -62,6 +62,11 @@ func (ins *Inspector) Sources(ctx context.Context, disk domain.Disk) ([]domain.S
 	return ins.scanner(false).Sources(ctx, disk)
 }
 
+// Chain returns the layers of a disk; see storage.Scanner.Chain.
+func (ins *Inspector) Chain(ctx context.Context, disk domain.Disk) ([]storage.Layer, error) {
+	return ins.scanner(false).DiskChain(ctx, disk)
+}
+
 func (ins *Inspector) scanner(passive bool) *storage.Scanner {
 	s := &storage.Scanner{Resolver: ins.Disks.Resolver, FirstExtents: ins.Catalog.FirstExtents, WhileActive: ins.whileActive}
 	if passive {

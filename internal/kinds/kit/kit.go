@@ -13,6 +13,7 @@ import (
 	"virtlvm/internal/command"
 	"virtlvm/internal/domain"
 	"virtlvm/internal/engine/activation"
+	"virtlvm/internal/engine/migration"
 	"virtlvm/internal/guests"
 	"virtlvm/internal/hostfile"
 	"virtlvm/internal/lease"
@@ -41,12 +42,15 @@ type Engine interface {
 	Create(ctx context.Context, w activation.Work, name string, size int64, tags ...string) (model.Volume, error)
 	Resize(ctx context.Context, w activation.Work, v model.Volume, size int64) error
 	Describe(ctx context.Context, v model.Volume, format string) storage.Volume
+	Chain(ctx context.Context, disk domain.Disk) ([]storage.Layer, error)
 	RetainVolume(ctx context.Context, w activation.Work, v model.Volume)
 	Retag(ctx context.Context, w activation.Work, v model.Volume, add, del []string) error
 	RemoveIncomplete(ctx context.Context, w activation.Work, name string, wipe func(model.Volume) error) error
 	Expendable(ctx context.Context, v model.Volume, removed bool) error
 	Remove(ctx context.Context, w activation.Work, v model.Volume) error
 	Settle(ctx context.Context, uuid string) error
+	ExpectArrival(uuid string, a migration.Arrival)
+	ForgetArrival(uuid string)
 	Shareable(ctx context.Context, uuid string) error
 	LiveHosts(ctx context.Context, vgs ...string) ([]string, error)
 	Hosts(ctx context.Context) (map[string]map[string]lease.Host, error)
@@ -68,6 +72,7 @@ type Virt interface {
 	Define(ctx context.Context, xml string) error
 	Active(ctx context.Context, uuid string) (bool, error)
 	Undefine(ctx context.Context, uuid string) error
+	Migratable(ctx context.Context, uuid string, where virt.Where) ([]byte, error)
 	JobStats(ctx context.Context, uuid string) (virt.Job, error)
 	BlockJob(ctx context.Context, uuid, target string) (virt.BlockJob, error)
 	BlockCopy(ctx context.Context, uuid, target, device, format string, bandwidth int64) error

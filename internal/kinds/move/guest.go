@@ -8,6 +8,7 @@ import (
 	"virtlvm/internal/command"
 	"virtlvm/internal/kinds/guest"
 	"virtlvm/internal/kinds/kit"
+	"virtlvm/internal/kinds/migrate"
 )
 
 // guestMove implements guest.move: it moves a guest's disks to a VG or directory, all or none, or migrates the guest.
@@ -16,7 +17,8 @@ type guestMove struct{ mover }
 // guestMovePlan is the plan of a move to another VG, or that of a migration.
 type guestMovePlan struct {
 	movePlan
-	Migration *guest.MigrationPlan `json:"migration,omitempty"`
+	Migration   *guest.MigrationPlan `json:"migration,omitempty"`
+	WithVolumes *migrate.Plan        `json:"with_volumes,omitempty"`
 }
 
 // Plan implements kit.Command.
@@ -31,6 +33,12 @@ func (k guestMove) Plan(ctx context.Context, a api.GuestMoveArgs) (command.Plan,
 		return command.Plan{}, kit.BadRequest("--to-vg and --to-dir cannot be used together")
 	case a.ToHost != "" && a.Name != "":
 		return command.Plan{}, kit.BadRequest("--name cannot be used with --to-host")
+	case a.ToHost != "" && a.ToVG+a.ToDir != "":
+		plan, err := k.withVolumes().Plan(ctx, a)
+		if err == nil {
+			plan.Record, err = kit.EncodePlan(map[string]json.RawMessage{"with_volumes": plan.Record})
+		}
+		return plan, err
 	case a.ToHost != "":
 		return k.toHost(ctx, a)
 	}
@@ -56,6 +64,9 @@ func (k guestMove) toHost(ctx context.Context, a api.GuestMoveArgs) (command.Pla
 
 // Start implements kit.Command.
 func (k guestMove) Start(ctx context.Context, c command.Command, p guestMovePlan) error {
+	if p.WithVolumes != nil {
+		return k.withVolumes().Start(ctx, c, *p.WithVolumes)
+	}
 	if p.Migration != nil {
 		return guest.Migration(k.mover).Start(ctx, c, *p.Migration)
 	}
@@ -64,6 +75,9 @@ func (k guestMove) Start(ctx context.Context, c command.Command, p guestMovePlan
 
 // Look implements kit.Command.
 func (k guestMove) Look(ctx context.Context, c command.Command, p guestMovePlan) (command.Status, error) {
+	if p.WithVolumes != nil {
+		return k.withVolumes().Look(ctx, c, *p.WithVolumes)
+	}
 	if p.Migration != nil {
 		return guest.Migration(k.mover).Look(ctx, c, *p.Migration)
 	}
@@ -72,6 +86,9 @@ func (k guestMove) Look(ctx context.Context, c command.Command, p guestMovePlan)
 
 // Finish implements kit.Command.
 func (k guestMove) Finish(ctx context.Context, c command.Command, p guestMovePlan, s command.Status) (command.Verdict, error) {
+	if p.WithVolumes != nil {
+		return k.withVolumes().Finish(ctx, c, *p.WithVolumes, s)
+	}
 	if p.Migration != nil {
 		return guest.Migration(k.mover).Finish(ctx, c, *p.Migration, s)
 	}
@@ -84,6 +101,9 @@ func (k guestMove) Finish(ctx context.Context, c command.Command, p guestMovePla
 
 // Cancel implements kit.Command.
 func (k guestMove) Cancel(ctx context.Context, c command.Command, p guestMovePlan) error {
+	if p.WithVolumes != nil {
+		return k.withVolumes().Cancel(ctx, c, *p.WithVolumes)
+	}
 	if p.Migration != nil {
 		return guest.Migration(k.mover).Cancel(ctx, c, *p.Migration)
 	}
@@ -93,6 +113,9 @@ func (k guestMove) Cancel(ctx context.Context, c command.Command, p guestMovePla
 // Investigate implements kit.Command. Without a plan, the only evidence is a guest that is running on the
 // destination.
 func (k guestMove) Investigate(ctx context.Context, c command.Command) (command.Verdict, error) {
+	if p := (guestMovePlan{}); kit.DecodePlan(c, &p) == nil && p.WithVolumes != nil {
+		return k.withVolumes().Investigate(ctx, c, *p.WithVolumes)
+	}
 	var p struct{ Migration json.RawMessage }
 	if kit.DecodePlan(c, &p) == nil && p.Migration != nil {
 		c.Plan = p.Migration
@@ -105,7 +128,7 @@ func (k guestMove) Investigate(ctx context.Context, c command.Command) (command.
 	if err := kit.DecodeArgs(c.Args, &a); err != nil {
 		return command.Verdict{}, err
 	}
-	if a.ToHost != "" {
+	if a.ToHost != "" && a.ToVG+a.ToDir == "" {
 		v, err := guest.Migration(k.mover).Judge(ctx, guest.MigrationPlan{From: c.Executor, MigrateArgs: api.MigrateArgs{Guest: a.Guest, To: a.ToHost}})
 		if err != nil || v.Outcome == command.Done {
 			return v, err
@@ -121,6 +144,9 @@ func (k guestMove) Place(ctx context.Context, a api.GuestMoveArgs) (string, erro
 
 // Result implements kit.Command.
 func (k guestMove) Result(ctx context.Context, c command.Command, p guestMovePlan) any {
+	if p.WithVolumes != nil {
+		return k.withVolumes().Result(ctx, c, *p.WithVolumes)
+	}
 	if p.Migration != nil {
 		return guest.Migration(k.mover).Result(ctx, c, *p.Migration)
 	}
