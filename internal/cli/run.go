@@ -96,7 +96,7 @@ func holdAndExec(c *cli.Context, volumes, argv []string) error {
 	if err := cmp.Or(err, c.Err(), os.Unsetenv(childVariable)); err != nil {
 		return err
 	}
-	return cannotExecute(argv[0], syscall.Exec(path, argv, os.Environ())) //nolint:gosec // the user's own command
+	return cannotExecute(argv[0], syscall.Exec(path, argv, os.Environ()))
 }
 
 func cannotExecute(name string, err error) error {

@@ -2,16 +2,14 @@ package server
 
 import (
 	"context"
-	"fmt"
 	"net/http"
 
 	"virtlvm/internal/api"
-	"virtlvm/internal/run"
 )
 
 // Processes holds volumes for the lifetime of local processes.
 type Processes interface {
-	HoldForProcess(ctx context.Context, caller run.Process, req api.ProcessHoldRequest, by string) (api.Command, error)
+	HoldForPID(ctx context.Context, pid int, req api.ProcessHoldRequest, by string) (api.Command, error)
 	ReleaseProcess(ctx context.Context, pid int) (api.ProcessRelease, error)
 }
 
@@ -22,11 +20,7 @@ func (s *Server) holdForProcess(r *http.Request) (any, error) {
 		return nil, err
 	}
 	c := callerOf(r.Context())
-	start, err := run.ProcessStart(c.pid)
-	if err != nil {
-		return nil, api.NewError(api.KindUnsupported, fmt.Sprintf("cannot hold volumes for the calling process: %v; use 'virtlvm volume activate'", err))
-	}
-	return s.Engine.HoldForProcess(r.Context(), run.Process{PID: c.pid, Start: start}, req, c.String())
+	return s.Engine.HoldForPID(r.Context(), c.pid, req, c.String())
 }
 
 func (s *Server) releaseProcess(r *http.Request) (any, error) {

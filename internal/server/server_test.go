@@ -18,7 +18,6 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"virtlvm/internal/api"
-	"virtlvm/internal/run"
 )
 
 type fakeEngine struct {
@@ -61,7 +60,7 @@ func (f *fakeEngine) Activate(_ context.Context, r api.VolumeRequest, by string)
 	return api.Command{ID: 7}, nil
 }
 
-func (*fakeEngine) HoldForProcess(context.Context, run.Process, api.ProcessHoldRequest, string) (api.Command, error) {
+func (*fakeEngine) HoldForPID(context.Context, int, api.ProcessHoldRequest, string) (api.Command, error) {
 	return api.Command{}, nil
 }
 

@@ -43,6 +43,15 @@ type DiskSelector interface {
 	Sources(context.Context, domain.Disk) ([]domain.Source, error)
 }
 
+// HoldForPID is HoldForProcess for the process that now has a PID.
+func (ps *Processes) HoldForPID(ctx context.Context, pid int, req api.ProcessHoldRequest, by string) (api.Command, error) {
+	start, err := run.ProcessStart(pid)
+	if err != nil {
+		return api.Command{}, api.NewError(api.KindUnsupported, fmt.Sprintf("cannot hold volumes for the calling process: %v; use 'virtlvm volume activate'", err))
+	}
+	return ps.HoldForProcess(ctx, run.Process{PID: pid, Start: start}, req, by)
+}
+
 // HoldForProcess acquires all requested volumes or none, and returns the journal row of the request.
 func (ps *Processes) HoldForProcess(ctx context.Context, caller run.Process, req api.ProcessHoldRequest, by string) (api.Command, error) {
 	if err := ps.Signals.AwaitReady(ctx); err != nil {
