@@ -75,7 +75,7 @@ func (h *FS) command(ctx context.Context, files []File, nodes []*node, argv []st
 			program = path
 		}
 	}
-	cmd := exec.CommandContext(ctx, program, argv[1:]...) //nolint:gosec // built by a command type
+	cmd := exec.CommandContext(ctx, program, argv[1:]...)
 	cmd.Cancel = func() error { return cmd.Process.Signal(syscall.SIGTERM) }
 	cmd.Dir, cmd.Env = "/", append(os.Environ(), "LC_ALL=C")
 	attr := &syscall.SysProcAttr{Chroot: h.Root}
