@@ -111,7 +111,8 @@ func (s *Storage) Activate(ctx context.Context, pools []string) error {
 	if s.virt.running("libvirtd") {
 		unit = "libvirtd.service"
 	}
-	if _, err := s.runner.Run(ctx, run.Cmd{Name: "systemctl", Args: []string{"reload", "--no-block", unit}, Timeout: DefaultTimeout}); err != nil {
+	// A reload job would delay the scope of the guest, which is ordered after libvirtd, while the reload waits for the guest.
+	if _, err := s.runner.Run(ctx, run.Cmd{Name: "systemctl", Args: []string{"kill", "--kill-who=main", "--signal=HUP", unit}, Timeout: DefaultTimeout}); err != nil {
 		return fmt.Errorf("cannot reload %s: %w", unit, err)
 	}
 	return nil

@@ -56,7 +56,7 @@ func TestStorageActivatesAStoppedPool(t *testing.T) {
 		assert.Contains(t, string(f.last(procOpen).args), "storage:///system")
 
 		f.set(procPoolXML, xdr("<pool/>"))
-		runner.ExpectLine("systemctl reload --no-block " + daemon + ".service")
+		runner.ExpectLine("systemctl kill --kill-who=main --signal=HUP " + daemon + ".service")
 		require.NoError(t, s.Activate(t.Context(), []string{"san"}))
 		state, err := os.ReadFile(f.dir + "/storage/san.xml")
 		require.NoError(t, err)

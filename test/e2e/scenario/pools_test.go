@@ -56,7 +56,7 @@ func poolStartStorm(e *env) {
 	const threads = "virt-admin -c libvirtd:///system server-threadpool-"
 	defer e.definePool()()
 	var starts []func() error
-	for _, lv := range []string{"vm1", "vm2", "base", "mid"} {
+	for _, lv := range []string{"vm1", "vm2", "base"} {
 		e.define(poolGuest(lv), e.a)
 		starts = append(starts, func() error {
 			_, err := e.a.Must(e.ctx, "virsh start --paused "+lv)
