@@ -3,6 +3,7 @@ package migration
 import (
 	"context"
 	"slices"
+	"strings"
 	"sync"
 
 	"virtlvm/internal/api"
@@ -62,14 +63,35 @@ func (dst *Destination) prepareArrival(ctx context.Context, t activation.Request
 	if err != nil {
 		return false, err
 	}
-	arrival := dst.Arrivals.of(d)
-	found, err := dst.Resolver.Next(ctx, dst.Resolver.Walks(d))
+	arrival, walks := dst.Arrivals.of(d), dst.Resolver.Walks(d)
+	found, err := dst.Resolver.Next(ctx, walks)
 	if err != nil || len(arrival.Disks) == 0 || !slices.ContainsFunc(found, arrival.provides) {
 		return false, err
 	}
 	needs, err := inventory.MergeNeeds(found)
-	if err != nil {
-		return false, err
+	if err == nil {
+		err = dst.acquireAll(ctx, t, needs)
 	}
-	return true, dst.acquireAll(ctx, t, needs)
+	if err != nil {
+		return true, err
+	}
+	// The walks continue with the backing images that only headers name.
+	if _, err = dst.Acquirer.AcquireDomain(ctx, t, walks); err != nil {
+		dst.Tracker.Abandon(context.WithoutCancel(ctx), t.Owner)
+	}
+	return true, err
+}
+
+// arrivalNeeds returns the needs for the prepared volumes. The XML of a migration omits undeclared backing images.
+func (dst *Destination) arrivalNeeds(ctx context.Context, a Arrival, found []inventory.Image) ([]model.Need, error) {
+	needs, err := inventory.MergeNeeds(slices.DeleteFunc(slices.Clone(found), func(f inventory.Image) bool { return !a.provides(f) }))
+	for _, path := range a.Templates {
+		name, isVolume := strings.CutPrefix(path, "/dev/")
+		if err == nil && isVolume && !slices.ContainsFunc(needs, func(n model.Need) bool { return n.Volume.Name() == name }) {
+			var v model.Volume
+			v, err = dst.Catalog.ResolveName(ctx, name)
+			needs = append(needs, model.Need{Volume: v, Role: model.RoleBacking})
+		}
+	}
+	return needs, err
 }

@@ -193,7 +193,7 @@ func (dst *Destination) endUnprepared(ctx context.Context, uuid string) {
 
 // acquireShared acquires all volumes that the source shares, or their replacements, or none.
 func (dst *Destination) acquireShared(ctx context.Context, t activation.Request, found []inventory.Image, shared api.LendAnswer, arrival Arrival) error {
-	needs, err := inventory.MergeNeeds(slices.DeleteFunc(slices.Clone(found), func(f inventory.Image) bool { return !arrival.provides(f) }))
+	needs, err := dst.arrivalNeeds(ctx, arrival, found)
 	if err != nil {
 		return err
 	}

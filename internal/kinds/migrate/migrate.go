@@ -18,6 +18,7 @@ import (
 	"virtlvm/internal/command"
 	"virtlvm/internal/engine/activation"
 	"virtlvm/internal/hostfile"
+	"virtlvm/internal/imagefile"
 	"virtlvm/internal/kinds/guest"
 	"virtlvm/internal/kinds/kit"
 	"virtlvm/internal/model"
@@ -89,10 +90,13 @@ func (k Mover) Start(ctx context.Context, c command.Command, p Plan) error {
 	}
 	for i, im := range p.Images {
 		var err error
-		if im.Copy.Mirrored {
+		switch {
+		case im.Copy.Mirrored:
 			err = k.createEmpty(ctx, im, w.emptyImage(i))
-		} else if im.managed() {
+		case im.managed():
 			err = k.acquire(ctx, c, im)
+		case im.File.Device == 0 && p.Offline: // padding would hide a truncation
+			err = imagefile.Image{File: im.File, Format: im.Layer.Format}.Check(ctx, k.Files)
 		}
 		if err != nil {
 			return err

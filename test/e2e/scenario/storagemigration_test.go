@@ -27,6 +27,7 @@ func TestAdoptMigration(t *testing.T) {
 		scenario{"connection_cut", func(e *env) { migrateWithVolumes(e, e.linkFlaps) }, true},
 		scenario{"daemon_killed", func(e *env) { migrateWithVolumes(e, e.daemonDies) }, true},
 		scenario{"destination_fails", migrationFails, true},
+		scenario{"overlay", migrateOverlay, true},
 		scenario{"cold", migrateColdWithVolumes, true},
 	)
 }
@@ -98,4 +99,15 @@ func migrateColdWithVolumes(e *env) {
 	e.succeeded(e.ask("guest", "move", migrant, "--to-host", e.b.Name, "--to-vg", cluster.VG, "--bandwidth", "1"), e.daemonDies(func() {}))
 	e.start(e.b, migrant)
 	e.migrantArrived()
+}
+
+// migrateOverlay moves a guest whose template only the header of its disk names.
+func migrateOverlay(e *env) {
+	defer e.must(e.b, "! lvs vg_san/migrant.img-base || lvremove -y vg_san/migrant.img-base")
+	defer e.defineMigrant()()
+	e.must(e.a, fmt.Sprintf("mv %[1]s %[1]s-base && qemu-img create -f qcow2 -F raw -b %[1]s-base %[1]s", migrantFile))
+	e.define(cluster.Guest{Name: migrant, Disks: []cluster.Disk{{Type: "file", Source: migrantFile, Format: "qcow2"}, {Source: e.one.Path()}}}, e.a)
+	e.start(e.a, migrant)
+	e.must(e.a, "virtlvm guest move "+migrant+" --to-host kvm-b --to-vg "+cluster.VG)
+	require.NoError(e, e.b.CheckDisk(e.ctx, cluster.Volume{Name: migrant}, "qcow2", 0x6d, 1<<20, 15<<20))
 }
