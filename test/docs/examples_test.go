@@ -43,7 +43,8 @@ func TestExamplesMatchTheCLI(t *testing.T) {
 			for _, m := range example.FindAllStringSubmatch(text, -1) {
 				examples++
 				if known := optionsOf(m[1]); assert.NotNil(t, known, "%s: unknown subcommand in %q", page, m[1]) {
-					assert.Subset(t, known, option.FindAllString(m[1], -1), "%s: unknown option in %q", page, m[1])
+					own, _, _ := strings.Cut(m[1], " -- ") // the rest belongs to another program
+					assert.Subset(t, known, option.FindAllString(own, -1), "%s: unknown option in %q", page, m[1])
 				}
 			}
 		}
