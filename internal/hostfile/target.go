@@ -23,6 +23,9 @@ type Target struct {
 	ForQEMU bool `json:"for_qemu,omitempty"`
 }
 
+// OnNFS reports whether the file is on an NFS share.
+func (t Target) OnNFS() bool { return t.FSType == unix.NFS_SUPER_MAGIC }
+
 // Part returns the temporary file of the command with the given key.
 func (t Target) Part(key string) File {
 	dir, name := filepath.Split(t.Path)

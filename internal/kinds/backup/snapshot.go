@@ -259,7 +259,7 @@ func (k volumeSnapshot) prepareIdle(ctx context.Context, w activation.Work, p sn
 	}
 	if p.toFile() {
 		part := p.file().Part(w.Key)
-		return jobstep.WithFiles(kit.FileSteps(plan, part.Ref()), part), k.Files.Create(ctx, p.file(), w.Key, 0, nil)
+		return jobstep.WithFiles(kit.FileSteps(plan, p.file(), w.Key), part), k.Files.Create(ctx, p.file(), w.Key, 0, nil)
 	}
 	room, err := k.createVolume(ctx, w, p, need)
 	return kit.CopySteps(plan, virtual, room, kit.HostDevice), err

@@ -28,8 +28,8 @@ func TestHasAgent(t *testing.T) {
 func TestSnapshotStepsToAFile(t *testing.T) {
 	p := snapshotPlan{SnapshotArgs: api.SnapshotArgs{Volume: "vg/a", To: "/backup/a", Format: "raw", ToFormat: "qcow2", Bandwidth: 2}}
 	var lines []string
-	for _, argv := range kit.FileSteps(p.copy(), p.path("a-7")) {
-		lines = append(lines, strings.Join(argv, " "))
+	for _, argv := range kit.FileSteps(p.copy(), p.file(), "a-7") {
+		lines = append(lines, strings.ReplaceAll(strings.Join(argv, " "), p.file().Part("a-7").Ref(), p.path("a-7")))
 	}
 	assert.Equal(t, []string{
 		"qemu-img convert -p -t writeback -T none -f raw -O qcow2 -r 2097152 /dev/vg/a /backup/a.a-7.part",

@@ -25,7 +25,8 @@ import (
 func BenchmarkCost(b *testing.B) {
 	mib, _ := strconv.Atoi(cmp.Or(os.Getenv("VIRTLVM_BENCH_MIB"), "64"))
 	dir, fs := b.TempDir(), &hostfile.FS{}
-	volume, image, exported := dir+"/volume", dir+"/image", hostfile.File{Path: dir + "/exported"}
+	target := hostfile.Target{Path: dir + "/exported"}
+	volume, image, exported := dir+"/volume", dir+"/image", target.Part("key")
 	convert := func(args ...string) {
 		out, err := exec.Command("qemu-img", append([]string{"convert"}, args...)...).CombinedOutput()
 		require.NoError(b, err, "%s", out)
@@ -49,7 +50,7 @@ func BenchmarkCost(b *testing.B) {
 	for range 5 {
 		for name, run := range map[string]func(){
 			"import":      func() { step(source, in.copyAndCompare()[0]) },
-			"export":      func() { step(exported, kit.FileSteps(out, exported.Ref())[0]) },
+			"export":      func() { step(exported, kit.FileSteps(out, target, "key")[0]) },
 			"convert_in":  func() { convert("-n", "-t", "none", image, volume) },
 			"convert_out": func() { convert("-t", "writeback", "-T", "none", "-O", "qcow2", volume, exported.Path) },
 		} {

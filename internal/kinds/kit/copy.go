@@ -7,6 +7,7 @@ import (
 
 	"virtlvm/internal/api"
 	"virtlvm/internal/engine/activation"
+	"virtlvm/internal/hostfile"
 	"virtlvm/internal/model"
 	"virtlvm/internal/qemuimg"
 )
@@ -106,9 +107,13 @@ func formatStep(device string, size int64) []string {
 	return []string{"qemu-img", "create", "-q", "-f", FormatQcow2, device, strconv.FormatInt(size, 10)}
 }
 
-// FileSteps copy an idle volume to a file. qemu-img flushes a file only with an explicit cache mode.
-func FileSteps(p CopyPlan, to string) [][]string {
-	convert := []string{"qemu-img", "convert", "-p", "-t", "writeback", "-T", "none", "-f", p.Format, "-O", p.ToFormat}
+// FileSteps copy an idle volume to the temporary file of t.
+func FileSteps(p CopyPlan, t hostfile.Target, key string) [][]string {
+	to, cache := t.Part(key).Ref(), "writeback" // qemu-img flushes a file only with an explicit cache mode
+	if t.OnNFS() {
+		cache = "none" // with dirty pages, qemu-img cannot exit and close the volume while the server is down
+	}
+	convert := []string{"qemu-img", "convert", "-p", "-t", cache, "-T", "none", "-f", p.Format, "-O", p.ToFormat}
 	if p.Bandwidth > 0 {
 		convert = append(convert, "-r", strconv.FormatInt(p.Bandwidth*Mebibyte, 10))
 	}

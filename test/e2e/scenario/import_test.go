@@ -13,7 +13,7 @@ import (
 )
 
 func TestAdoptImport(t *testing.T) {
-	run(t, scenario{"import_export_nfs", importExportNFS, true})
+	run(t, scenario{"import_export_nfs", importExportNFS, true}, scenario{"export_nfs_vanishes", serverVanishes, true})
 }
 
 // importExportNFS takes an image from the host's /tmp through a volume, a root-squashing share and a running guest
@@ -42,19 +42,20 @@ func importExportNFS(e *env) {
 
 	e.Log(e.must(e.a, operator+"virtlvm volume import "+share+"/live.qcow2 vg_san/restored"))
 	e.must(e.a, fmt.Sprintf("virtlvm volume export vg_san/restored %s && qemu-img compare %[1]s %s", result, source))
-	serverVanishes(e, share)
 }
 
 // serverVanishes stops the NFS server during an export. Cancelling the export releases the volume.
-func serverVanishes(e *env, share string) {
-	e.must(e.a, "virtlvm volume activate vg_san/imported && qemu-io -f raw -c 'write -q -P 9 0 16M' /dev/vg_san/imported && virtlvm volume deactivate vg_san/imported")
+func serverVanishes(e *env) {
+	share := e.nfsShare(e.b, e.a)
+	defer e.unmake("imported")
+	e.old("imported", "32M")
 	id := e.must(e.a, "virtlvm volume export vg_san/imported "+share+"/cut.raw --bandwidth 1 --detach | cut -d' ' -f2")
 	defer e.must(e.b, "systemctl start nfs-server")
 	e.must(e.b, "timeout 90 sh -c 'until test -s "+nfsExport+"/cut.raw.*; do sleep 0.5; done' && systemctl stop nfs-server")
 	e.must(e.a, "timeout 5 virtlvm command cancel "+id+" || true")
 	assert.Contains(e, e.must(e.a, "! virtlvm volume import "+share+"/idle.qcow2 vg_san/never 2>&1"), "does not respond")
 	require.NoError(e, cluster.Eventually(e.ctx, patience, func() error {
-		_, err := e.a.Must(e.ctx, "! test -e /dev/vg_san/imported || { ps -eo stat,wchan:30,comm | grep 'qemu-img\\|virtlvmd' >&2; false; }")
+		_, err := e.a.Must(e.ctx, "! test -e /dev/vg_san/imported || { ps -eo stat,wchan:30,comm -L | grep 'qemu-img' >&2; false; }")
 		return err
 	}))
 	e.Log(e.must(e.a, "virtlvm command show "+id))
