@@ -88,7 +88,7 @@ func (k mover) prepareCopy(ctx context.Context, w activation.Work, plan kit.Copy
 	}
 	if d.toFile() {
 		to = d.Target.Part(w.Key).Ref()
-		steps, err = kit.FileSteps(plan, to), k.Files.Create(ctx, d.Target, w.Key, 0, nil)
+		steps, err = kit.FileSteps(plan, d.Target, w.Key), k.Files.Create(ctx, d.Target, w.Key, 0, nil)
 	} else {
 		var dst model.Volume
 		dst, err = k.createVolume(ctx, w, d, content, virtual, d.fromFile() && plan.ToFormat == kit.FormatRaw)
@@ -105,7 +105,7 @@ func (p movePlan) stepCount(d moveDisk) int {
 		checks++
 	}
 	if d.toFile() {
-		return checks + len(kit.FileSteps(p.copyOf(d), ""))
+		return checks + len(kit.FileSteps(p.copyOf(d), d.Target, ""))
 	}
 	return checks + kit.CompareStep(p.copyOf(d))
 }
