@@ -19,12 +19,28 @@ import (
 func (r *receiver) sees(ctx context.Context, _ string, q prereq.Query) (seen []bool, _ error) {
 	for _, n := range q.Needs {
 		same, err := guest.Prerequisites(r.Deps).Sees(ctx, n)
+		if same && n.Type == prereq.Image && !n.File.Block && n.File.Modified == 0 {
+			same, err = r.openElsewhere(ctx, n.Name)
+		}
 		if err != nil {
 			return nil, err
 		}
 		seen = append(seen, same)
 	}
 	return seen, nil
+}
+
+// openElsewhere reports whether QEMU's lock is visible on a file that a guest is writing. Its modification time cannot
+// be compared, and a replicated file system has the same inode numbers.
+func (r *receiver) openElsewhere(ctx context.Context, path string) (bool, error) {
+	f, err := r.Files.Stat(ctx, path)
+	if err != nil {
+		return false, kit.BadRequest("%v", err)
+	}
+	if err = r.Files.Unlocked(ctx, f); kit.Retryable(ctx, err) {
+		return false, err
+	}
+	return err != nil, nil
 }
 
 // place checks that the copies can be created, and completes their descriptions. It changes nothing.

@@ -28,6 +28,7 @@ func TestAdoptMigration(t *testing.T) {
 		scenario{"daemon_killed", func(e *env) { migrateWithVolumes(e, e.daemonDies) }, true},
 		scenario{"destination_fails", migrationFails, true},
 		scenario{"overlay", migrateOverlay, true},
+		scenario{"shared_file", planSharedFile, true},
 		scenario{"cold", migrateColdWithVolumes, true},
 	)
 }
@@ -110,4 +111,15 @@ func migrateOverlay(e *env) {
 	e.start(e.a, migrant)
 	e.must(e.a, "virtlvm guest move "+migrant+" --to-host kvm-b --to-vg "+cluster.VG)
 	require.NoError(e, e.b.CheckDisk(e.ctx, cluster.Volume{Name: migrant}, "qcow2", 0x6d, 1<<20, 15<<20))
+}
+
+// planSharedFile checks that a file on NFS is not among the copies.
+func planSharedFile(e *env) {
+	shared := e.nfsShare(e.b, e.a, e.b) + "/both.img"
+	e.must(e.a, "runuser -u libvirt-qemu -- truncate -s 4M "+shared)
+	defer e.defineMigrant(cluster.Disk{Type: "file", Source: shared})()
+	e.start(e.a, migrant)
+	plan := e.must(e.a, "virtlvm guest move "+migrant+" --plan --to-host kvm-b --to-vg "+cluster.VG)
+	require.Contains(e, plan, "vg_san/migrant")
+	require.NotContains(e, plan, "vg_san/both")
 }
