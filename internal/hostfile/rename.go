@@ -64,6 +64,17 @@ func (h *FS) Committed(ctx context.Context, t Target, key string) (bool, error) 
 	return found, err
 }
 
+// MarkUsed durably records on this host that a guest may start to write to the target.
+func (h *FS) MarkUsed(t Target, key string) error {
+	if h.MarkedUsed(t, key) {
+		return nil
+	}
+	return h.writeReceipt(t.Part(key+".used"), 1)
+}
+
+// MarkedUsed reports whether MarkUsed was called.
+func (h *FS) MarkedUsed(t Target, key string) bool { return h.receipt(t.Part(key+".used")) != 0 }
+
 // Unlocked returns an error if a process has a lock on a file, as QEMU has on each open image. NFS shows the locks
 // of other hosts too. A file system without locks passes.
 func (h *FS) Unlocked(ctx context.Context, f File) error {

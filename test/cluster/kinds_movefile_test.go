@@ -179,6 +179,21 @@ func TestMoveFileKeepsAFileThatTookTheName(t *testing.T) {
 	m.verify(v)
 }
 
+// The host fails after QEMU has pivoted, and before libvirt has stored the definition.
+func TestMoveFileKeepsBothAfterUnrecordedPivot(t *testing.T) {
+	r := newRig(t)
+	r.mortal()
+	m := newFileMove(r, "file to file, running")
+	w := m.copied()
+	r.kill.arm(0, "pivot", true)
+	w.tries(1)
+	require.NoError(t, r.a.Virt.Destroy(ctx, "vm1"))
+	r.redefineVM1(Disk{Path: m.from})
+	assert.Contains(t, w.tries(2).Reason, "cannot be determined")
+	assert.FileExists(t, m.from)
+	assert.FileExists(t, m.to)
+}
+
 func TestMoveFilePlan(t *testing.T) {
 	r := newRig(t)
 	refused := func(args api.GuestMoveArgs, text string) {

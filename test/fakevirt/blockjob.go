@@ -131,9 +131,6 @@ func (h *Host) copyDisk(d *libvirtxml.DomainDisk) error {
 		return err
 	}
 	src, err := os.Open(h.o.Root + from)
-	if errors.Is(err, os.ErrNotExist) && d.Mirror.Ready == "yes" {
-		return nil // renamed while QEMU has it open
-	}
 	if err != nil {
 		return err
 	}

@@ -15,8 +15,9 @@ import (
 // may be current once the source is superseded or the guest refers to it, and is complete when both are true.
 func (k mover) destFileState(ctx context.Context, key string, d moveDisk) (destState, error) {
 	exists, unreachable := k.Files.Committed(ctx, d.Target, key)
+	marked := k.Files.MarkedUsed(d.Target, key)
 	if !exists && unreachable == nil {
-		return destState{}, nil
+		return destState{incomplete: marked, pivot: marked}, nil
 	}
 	src, err := k.source(ctx, key, d)
 	if err != nil {
@@ -27,10 +28,10 @@ func (k mover) destFileState(ctx context.Context, key string, d moveDisk) (destS
 	switch {
 	case err != nil:
 		return destState{}, err
-	case unreachable != nil && !outdated && !used:
+	case unreachable != nil && !outdated && !used && !marked:
 		return destState{}, ctx.Err() // the source is current, so the move can fail without the file server
 	}
-	return destState{exists: true, created: true, incomplete: !outdated || !used, pivot: outdated || used}, unreachable
+	return destState{exists: true, created: true, incomplete: !outdated || !used, pivot: outdated || used || marked}, unreachable
 }
 
 // usesDest reports whether the running guest, or else its definition, has the disk on the destination file.

@@ -137,8 +137,11 @@ func (k mover) createVolume(ctx context.Context, w activation.Work, d moveDisk, 
 	return k.CreatePadded(ctx, w, d.Dest, size, copied, d.Tags...)
 }
 
-// markPivot records that the guest is about to switch. For a file, the superseded source is that record.
+// markPivot records that the guest is about to switch. A file needs that only if its source is superseded afterwards.
 func (k mover) markPivot(ctx context.Context, w activation.Work, d moveDisk, dst destState) error {
+	if d.toFile() && d.fromFile() && w.Guest != "" {
+		return k.Files.MarkUsed(d.Target, w.Key)
+	}
 	if d.toFile() {
 		return nil
 	}

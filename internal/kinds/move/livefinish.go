@@ -178,17 +178,13 @@ func (k mover) beginsLate(ctx context.Context, p movePlan, d observedDisk) (bool
 }
 
 // pivot records the intent in tags and then pivots. Until the outcome is known, neither volume can start a guest,
-// because the source becomes free as soon as the guest leaves it, even if this host fails.
+// because the source becomes free as soon as the guest leaves it, even if this host fails. A source file is
+// renamed only afterwards, because QEMU may reopen it by name during the pivot.
 func (k mover) pivot(ctx context.Context, c command.Command, p movePlan, d observedDisk) (wait string, err error) {
-	if d.fromFile() { // a restarting libvirt may look for the file, so it is renamed only while libvirt responds
-		if _, err := k.Virt.BlockJob(ctx, p.UUID, d.target()); err != nil {
-			return "", err
-		}
-	}
 	if err := k.markPivot(ctx, p.work(c.Key), d.moveDisk, d.dst); err != nil {
 		return "", err
 	}
-	if err := k.supersede(ctx, p.work(c.Key), d.moveDisk); err != nil {
+	if err := k.retagSource(ctx, p.work(c.Key), d.moveDisk, []string{model.TagSuperseded}, nil); err != nil {
 		return "", err
 	}
 	if err := k.Virt.Pivot(ctx, p.UUID, d.target()); err != nil {
@@ -197,6 +193,8 @@ func (k mover) pivot(ctx context.Context, c command.Command, p movePlan, d obser
 	at, err := k.observe(p, d.moveDisk, d.dst.ID)
 	if err == nil && (at.disk != onDest || at.mirror) {
 		wait = fmt.Sprintf("waiting for libvirt to record the pivot of disk %s", d.target())
+	} else if err == nil && d.fromFile() {
+		err = k.supersede(ctx, p.work(c.Key), d.moveDisk)
 	}
 	return wait, err
 }
@@ -246,9 +244,7 @@ func (k mover) heldBy(id model.VolumeID, uuid string) bool {
 // rollBack leaves the guest as it is and removes the destination. The source loses its superseded tag only if this
 // command set it, because another move may have done so while this host was down.
 func (k mover) rollBack(ctx context.Context, w activation.Work, d observedDisk) (note string, err error) {
-	if d.fromFile() {
-		note = k.sourceFile(w.Key, d.moveDisk).restore(ctx)
-	} else if d.dst.pivot || d.toFile() && d.disk == onSource {
+	if d.dst.pivot || d.toFile() && d.disk == onSource {
 		if err := k.retagSource(ctx, w, d.moveDisk, nil, []string{model.TagSuperseded}); err != nil {
 			return "", err
 		}
@@ -257,8 +253,7 @@ func (k mover) rollBack(ctx context.Context, w activation.Work, d observedDisk) 
 	if err := k.Engine.Settle(ctx, w.Guest); err != nil {
 		return "", err
 	}
-	remains, err := k.discard(ctx, w, d.moveDisk)
-	return note + remains, err
+	return k.discard(ctx, w, d.moveDisk)
 }
 
 // investigate judges one disk from its tags.
