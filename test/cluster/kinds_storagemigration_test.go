@@ -214,3 +214,17 @@ func TestStorageMigrationRefusals(t *testing.T) {
 		assert.ErrorContains(t, err, want)
 	}
 }
+
+func TestStorageMigrationAcquiresUndeclaredTemplate(t *testing.T) {
+	r := newRig(t)
+	r.images = &realImages{r: r}
+	r.volume("vg_san", "base", rigSize)
+	qemuTool(t, "qemu-img", "create", "-f", "qcow2", "-u", "-F", "raw", "-b", "/dev/vg_san/base", r.data("vg_san/vm1"), "4M")
+	require.NoError(t, os.Truncate(r.data("vg_san/vm1"), rigSize))
+	_, err := r.a.Virt.Define(ctx, XML("vm1", UUID(1), Disk{Path: "vm1", Format: "qcow2"}))
+	require.NoError(t, err)
+	r.startVM1()
+	r.completes(api.KindGuestMove, withVolumes)
+	assert.Equal(t, "sh", r.b.Mode("base"))
+	assert.False(t, r.exists("vg_two/base"))
+}

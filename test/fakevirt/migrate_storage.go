@@ -9,11 +9,17 @@ import (
 	"libvirt.org/go/libvirtxml"
 )
 
-// Migratable is `virsh dumpxml --migratable`.
+// Migratable is `virsh dumpxml --migratable`, which omits the backing chains that libvirt has detected.
 func (h *Host) Migratable(name string, inactive bool) ([]byte, error) {
 	dom, err := h.definition(name)
 	if s, runs, _ := h.readStatus(name); runs && (!inactive || err != nil) {
+		defined := dom
 		dom, err = h.migratable(s.Domain), nil
+		if defined != nil && len(disksOf(defined)) == len(disksOf(dom)) {
+			for i, d := range disksOf(defined) {
+				dom.Devices.Disks[i].BackingStore = d.BackingStore
+			}
+		}
 	}
 	if err != nil {
 		return nil, err
