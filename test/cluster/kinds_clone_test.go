@@ -166,3 +166,18 @@ func TestCloneIsAllOrNothing(t *testing.T) {
 		r.cloned(v.Outcome == command.Done || r.kill.hit == "", "vg_san/new-vda", "vg_two/new-vdb")
 	})
 }
+
+func TestCloneCopiesAFileToAVolume(t *testing.T) {
+	r := newRig(t)
+	r.images = &realImages{r: r}
+	file := t.TempDir() + "/disk.qcow2"
+	qemuTool(t, "qemu-img", "convert", "-f", "raw", "-O", "qcow2", r.data("vg_san/vm1"), file)
+	define(t, r.a, "vm1", 1, Disk{Path: file, Format: "qcow2"})
+	r.rejects(api.KindGuestClone, cloneArgs, "--to-vg")
+	r.completes(api.KindGuestClone, api.CloneArgs{Guest: "vm1", Name: "new", ToVG: "vg_two"})
+	qemuTool(t, "qemu-img", "compare", file, r.data("vg_two/new-vda"))
+
+	require.NoError(t, os.Truncate(file, rigSize/2))
+	assert.Contains(t, r.mustAsk(r.a, api.KindGuestClone, api.CloneArgs{Guest: "vm1", Name: "cut", ToVG: "vg_two"}).end().Reason, "truncated")
+	assert.False(t, r.exists("vg_two/cut-vda"))
+}

@@ -7,6 +7,7 @@ import (
 	"virtlvm/internal/backend"
 	"virtlvm/internal/command"
 	"virtlvm/internal/engine/activation"
+	"virtlvm/internal/imagefile"
 	"virtlvm/internal/jobstep"
 	"virtlvm/internal/kinds/kit"
 	"virtlvm/internal/model"
@@ -21,11 +22,7 @@ func (k guestClone) Start(ctx context.Context, c command.Command, p plan) error 
 	}
 	job := backend.Job{ID: c.Key, Description: "virtlvm: clone a guest as " + p.UUID}
 	for _, d := range disks {
-		extent, _, err := k.Engine.ExtentSize(ctx, kit.VGOf(d.To))
-		if err != nil {
-			return err
-		}
-		v, err := k.CreateCopy(ctx, w, d.To, d.Format, d.Need, extent)
+		v, err := k.createVolume(ctx, w, d)
 		if err != nil {
 			return err
 		}
@@ -37,13 +34,24 @@ func (k guestClone) Start(ctx context.Context, c command.Command, p plan) error 
 	return k.Jobs.Start(ctx, job)
 }
 
+func (k guestClone) createVolume(ctx context.Context, w activation.Work, d disk) (model.Volume, error) {
+	extent, _, err := k.Engine.ExtentSize(ctx, kit.VGOf(d.To))
+	if err != nil {
+		return model.Volume{}, err
+	}
+	if d.File != nil {
+		return k.CreatePadded(ctx, w, d.To, kit.RoundUp(d.Need, extent), d.Virtual)
+	}
+	return k.CreateCopy(ctx, w, d.To, d.Format, d.Need, extent)
+}
+
 func (d disk) steps(to model.Volume) [][]string {
 	if d.Overlay {
 		return nil
 	}
 	steps := kit.CopySteps(d.Copy, d.Virtual, to.Size, kit.HostDevice)
 	if d.File != nil {
-		steps = jobstep.WithFiles(steps, *d.File)
+		steps = slices.Insert(jobstep.WithFiles(steps, *d.File), 0, jobstep.CheckStep(imagefile.Image{File: *d.File, Format: d.Format}))
 	}
 	return steps
 }
@@ -87,12 +95,13 @@ func (k guestClone) Look(ctx context.Context, c command.Command, p plan) (comman
 	}
 	s, r := kit.JobStatus(ctx, k.Jobs, c.Key)
 	for _, d := range p.copies() {
-		if last := kit.CompareStep(d.Copy); r.Step > last {
+		last := len(d.steps(model.Volume{}))
+		if r.Step > last {
 			r.Step -= last
 			continue
 		}
 		s.Progress.Total, s.Progress.Phase = d.Virtual, "copying "+d.Target
-		if r.Step == kit.CompareStep(d.Copy) {
+		if r.Step == last {
 			s.Progress.Phase = "comparing " + d.Target
 		}
 		break
