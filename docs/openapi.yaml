@@ -643,6 +643,62 @@ components:
         title:
           description: what was checked
           type: string
+    CloneArgs:
+      description: CloneArgs defines a new guest with copies of the writable disks of a guest that is shut off.
+      type: object
+      required: [guest, name]
+      additionalProperties: false
+      properties:
+        bandwidth:
+          description: MiB/s; unlimited by default
+          type: integer
+          format: int64
+        guest:
+          description: name of the source
+          type: string
+        linked:
+          description: use templates as backing images instead of copying them
+          type: boolean
+        name:
+          description: name of the new guest
+          type: string
+        to_vg:
+          description: volume group of the new disks; by default that of each source
+          type: string
+    CloneResult:
+      description: CloneResult is the result of guest.clone.
+      type: object
+      required: [guest, uuid, host]
+      properties:
+        disks:
+          type: array
+          items: {$ref: '#/components/schemas/ClonedDisk'}
+        guest:
+          type: string
+        host:
+          description: host on which the new guest is defined
+          type: string
+        uuid:
+          type: string
+    ClonedDisk:
+      description: ClonedDisk is a volume that was created for a clone.
+      type: object
+      required: [target, from, to, format]
+      properties:
+        backing:
+          description: path of the image that the new volume depends on
+          type: string
+        format:
+          type: string
+        from:
+          description: '"vg/lv" or a file'
+          type: string
+        target:
+          description: '"vda", "nvram"'
+          type: string
+        to:
+          description: '"vg/lv"'
+          type: string
     Command:
       description: 'Command is a journal record: a background command, or a step such as one LVM call. A background command has a record on its origin and on its executor. It has ended once `finished` is present, and it succeeded if `error` is then absent.'
       type: object
@@ -653,10 +709,12 @@ components:
           type: object
           anyOf:
             - $ref: '#/components/schemas/DiskResult'
+            - $ref: '#/components/schemas/CloneResult'
             - $ref: '#/components/schemas/MoveResult'
             - $ref: '#/components/schemas/VolumeResult'
             - $ref: '#/components/schemas/EraseResult'
             - $ref: '#/components/schemas/SnapshotResult'
+            - $ref: '#/components/schemas/TemplateResult'
         args:
           description: arguments as submitted
           type: object
@@ -783,6 +841,7 @@ components:
       description: CommandRequest submits a background command.
       oneOf:
         - $ref: '#/components/schemas/GuestAttachRequest'
+        - $ref: '#/components/schemas/GuestCloneRequest'
         - $ref: '#/components/schemas/GuestDetachRequest'
         - $ref: '#/components/schemas/GuestMigrateRequest'
         - $ref: '#/components/schemas/GuestMoveRequest'
@@ -790,12 +849,16 @@ components:
         - $ref: '#/components/schemas/VolumeCreateRequest'
         - $ref: '#/components/schemas/VolumeDeleteRequest'
         - $ref: '#/components/schemas/VolumeEraseRequest'
+        - $ref: '#/components/schemas/VolumeExportRequest'
+        - $ref: '#/components/schemas/VolumeImportRequest'
         - $ref: '#/components/schemas/VolumeMoveRequest'
         - $ref: '#/components/schemas/VolumeResizeRequest'
         - $ref: '#/components/schemas/VolumeSnapshotRequest'
+        - $ref: '#/components/schemas/VolumeTemplateRequest'
       discriminator:
         mapping:
           guest.attach: '#/components/schemas/GuestAttachRequest'
+          guest.clone: '#/components/schemas/GuestCloneRequest'
           guest.detach: '#/components/schemas/GuestDetachRequest'
           guest.migrate: '#/components/schemas/GuestMigrateRequest'
           guest.move: '#/components/schemas/GuestMoveRequest'
@@ -803,9 +866,12 @@ components:
           volume.create: '#/components/schemas/VolumeCreateRequest'
           volume.delete: '#/components/schemas/VolumeDeleteRequest'
           volume.erase: '#/components/schemas/VolumeEraseRequest'
+          volume.export: '#/components/schemas/VolumeExportRequest'
+          volume.import: '#/components/schemas/VolumeImportRequest'
           volume.move: '#/components/schemas/VolumeMoveRequest'
           volume.resize: '#/components/schemas/VolumeResizeRequest'
           volume.snapshot: '#/components/schemas/VolumeSnapshotRequest'
+          volume.template: '#/components/schemas/VolumeTemplateRequest'
         propertyName: kind
     CommandSummary:
       description: CommandSummary counts the background commands that are still open.
@@ -1043,6 +1109,30 @@ components:
         to:
           description: new state; unchanged for a remark
           type: string
+    ExportArgs:
+      description: ExportArgs copies a volume, which a running guest may be using, to a new file.
+      type: object
+      required: [volume, file]
+      additionalProperties: false
+      properties:
+        bandwidth:
+          description: MiB/s, if no guest is using the volume; unlimited by default
+          type: integer
+          format: int64
+        file:
+          description: absolute path on the executor
+          type: string
+        format:
+          description: volume format, one of "raw", "qcow2"; by default the recorded format
+          type: string
+          enum: [raw, qcow2]
+        to_format:
+          description: file format, one of "raw", "qcow2"; by default that of the extension, or else of the volume
+          type: string
+          enum: [raw, qcow2]
+        volume:
+          description: '"vg/lv"'
+          type: string
     FencedRequest:
       description: FencedRequest declares that a host is powered off, so that its failure to respond no longer blocks volumes of VGs without lvmlockd.
       type: object
@@ -1099,6 +1189,29 @@ components:
         kind:
           type: string
           enum: [guest.attach]
+        on_disconnect:
+          description: Action when the executor loses its connection to the origin or its daemon stops, one of "continue", "cancel". The default is to continue. The client's own connection has no effect.
+          type: string
+          enum: [continue, cancel]
+        timeout:
+          description: Seconds until the command is reported as overdue, at most 30 days. Expiry does not stop the command.
+          type: integer
+          format: int64
+    GuestCloneRequest:
+      description: Submits guest.clone. The type of the result is CloneResult.
+      x-result: CloneResult
+      type: object
+      required: [kind, args]
+      additionalProperties: false
+      properties:
+        args:
+          $ref: '#/components/schemas/CloneArgs'
+        executor:
+          description: Host that runs the command. By default the command type selects a suitable host, or else this one.
+          type: string
+        kind:
+          type: string
+          enum: [guest.clone]
         on_disconnect:
           description: Action when the executor loses its connection to the origin or its daemon stops, one of "continue", "cancel". The default is to continue. The client's own connection has no effect.
           type: string
@@ -1239,6 +1352,9 @@ components:
           enum: [raw, qcow2]
         guest:
           description: name
+          type: string
+        name:
+          description: of the new volume or file, for a single disk; by default derived from the source
           type: string
         to_dir:
           description: destination directory, an absolute path
@@ -1438,6 +1554,33 @@ components:
           format: int64
         version:
           type: string
+    ImportArgs:
+      description: ImportArgs copies a disk image to a new volume and verifies the copy.
+      type: object
+      required: [source, volume]
+      additionalProperties: false
+      properties:
+        allow_external:
+          description: Read the backing files, data files and extents that the image names. Only root may set it.
+          type: boolean
+        bandwidth:
+          description: MiB/s; unlimited by default
+          type: integer
+          format: int64
+        format:
+          description: source format, one of "raw", "qcow2", "vmdk", "vhdx"; detected by default
+          type: string
+          enum: [raw, qcow2, vmdk, vhdx]
+        source:
+          description: absolute path of a file or block device on the executor
+          type: string
+        to_format:
+          description: volume format, one of "raw", "qcow2"; by default raw unless the source is qcow2
+          type: string
+          enum: [raw, qcow2]
+        volume:
+          description: '"vg/lv"'
+          type: string
     Incident:
       description: Incident is a change that the daemon observed but did not cause.
       type: object
@@ -1632,7 +1775,7 @@ components:
         format:
           type: string
         from:
-          description: '"vg/lv"'
+          description: '"vg/lv", or the path of a file'
           type: string
         target:
           description: '"vda"'
@@ -1701,10 +1844,10 @@ components:
           description: '"stays", "transfer" (lock), "lightweight" (definition) or "full" (data copy)'
           type: string
         to:
-          description: volume, host or pool
+          description: volume, file, host or pool
           type: string
         volume:
-          description: '"vg/lv"'
+          description: '"vg/lv", or the path of a file'
           type: string
     ProcessHoldRequest:
       description: ProcessHoldRequest selects the volumes to hold, with their backing chains, until the calling process exits.
@@ -1978,6 +2121,32 @@ components:
         vgs:
           type: array
           items: {$ref: '#/components/schemas/VG'}
+    TemplateArgs:
+      description: TemplateArgs marks a volume as a template, which no guest can lock exclusively.
+      type: object
+      required: [volume]
+      additionalProperties: false
+      properties:
+        format:
+          description: format to record if nothing declares it, one of "raw", "qcow2"
+          type: string
+          enum: [raw, qcow2]
+        undo:
+          description: turn a template without dependents into an ordinary volume
+          type: boolean
+        volume:
+          description: '"vg/lv"'
+          type: string
+    TemplateResult:
+      description: TemplateResult is the result of volume.template.
+      type: object
+      required: [volume, template]
+      properties:
+        template:
+          type: boolean
+        volume:
+          description: '"vg/lv"'
+          type: string
     Transfer:
       description: Transfer is the result for one volume.
       type: object
@@ -2298,6 +2467,52 @@ components:
           description: Seconds until the command is reported as overdue, at most 30 days. Expiry does not stop the command.
           type: integer
           format: int64
+    VolumeExportRequest:
+      description: Submits volume.export. The type of the result is SnapshotResult.
+      x-result: SnapshotResult
+      type: object
+      required: [kind, args]
+      additionalProperties: false
+      properties:
+        args:
+          $ref: '#/components/schemas/ExportArgs'
+        executor:
+          description: Host that runs the command. By default the command type selects a suitable host, or else this one.
+          type: string
+        kind:
+          type: string
+          enum: [volume.export]
+        on_disconnect:
+          description: Action when the executor loses its connection to the origin or its daemon stops, one of "continue", "cancel". The default is to continue. The client's own connection has no effect.
+          type: string
+          enum: [continue, cancel]
+        timeout:
+          description: Seconds until the command is reported as overdue, at most 30 days. Expiry does not stop the command.
+          type: integer
+          format: int64
+    VolumeImportRequest:
+      description: Submits volume.import. The type of the result is VolumeResult.
+      x-result: VolumeResult
+      type: object
+      required: [kind, args]
+      additionalProperties: false
+      properties:
+        args:
+          $ref: '#/components/schemas/ImportArgs'
+        executor:
+          description: Host that runs the command. By default the command type selects a suitable host, or else this one.
+          type: string
+        kind:
+          type: string
+          enum: [volume.import]
+        on_disconnect:
+          description: Action when the executor loses its connection to the origin or its daemon stops, one of "continue", "cancel". The default is to continue. The client's own connection has no effect.
+          type: string
+          enum: [continue, cancel]
+        timeout:
+          description: Seconds until the command is reported as overdue, at most 30 days. Expiry does not stop the command.
+          type: integer
+          format: int64
     VolumeMoveRequest:
       description: Submits volume.move. The type of the result is MoveResult.
       x-result: MoveResult
@@ -2396,6 +2611,29 @@ components:
         kind:
           type: string
           enum: [volume.snapshot]
+        on_disconnect:
+          description: Action when the executor loses its connection to the origin or its daemon stops, one of "continue", "cancel". The default is to continue. The client's own connection has no effect.
+          type: string
+          enum: [continue, cancel]
+        timeout:
+          description: Seconds until the command is reported as overdue, at most 30 days. Expiry does not stop the command.
+          type: integer
+          format: int64
+    VolumeTemplateRequest:
+      description: Submits volume.template. The type of the result is TemplateResult.
+      x-result: TemplateResult
+      type: object
+      required: [kind, args]
+      additionalProperties: false
+      properties:
+        args:
+          $ref: '#/components/schemas/TemplateArgs'
+        executor:
+          description: Host that runs the command. By default the command type selects a suitable host, or else this one.
+          type: string
+        kind:
+          type: string
+          enum: [volume.template]
         on_disconnect:
           description: Action when the executor loses its connection to the origin or its daemon stops, one of "continue", "cancel". The default is to continue. The client's own connection has no effect.
           type: string
