@@ -33,7 +33,7 @@ func (p alwaysGood) Call(ctx context.Context, host, path string, in, out any) er
 }
 
 // blind sees no guests.
-type blind struct{}
+type blind struct{ env.Guests }
 
 func (blind) Observe() (guests.Snapshot, error) {
 	return guests.Snapshot{ByUUID: map[string]guests.Guest{}}, nil

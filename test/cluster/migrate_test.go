@@ -438,7 +438,7 @@ func TestRowJ(t *testing.T) {
 		_, a, b := two(t)
 		err := fakevirt.Migrate(ctx, a.Virt, b.Virt, "vm1", fakevirt.MigrateOptions{CopyStorageAll: true})
 		require.Error(t, err)
-		assert.Contains(t, err.Error(), "would copy its volumes onto themselves; omit that option and move its other disks to shared storage")
+		assert.Contains(t, err.Error(), "would copy its volumes onto themselves; use 'virtlvm guest move vm1 --to-host HOST --to-vg VG'")
 		ends(t, b, "un")
 		ends(t, a, "ex")
 	})

@@ -73,6 +73,7 @@ type Leases interface {
 // Guests observes the guests on this host.
 type Guests interface {
 	Observe() (guests.Snapshot, error)
+	WriteLocked(pid int) (guests.Images, error)
 }
 
 // Peers reaches the daemons of other hosts. A failed call is an *api.Error.

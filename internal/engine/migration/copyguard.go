@@ -1,0 +1,116 @@
+package migration
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+
+	"virtlvm/internal/api"
+	"virtlvm/internal/domain"
+	"virtlvm/internal/engine/activation"
+	"virtlvm/internal/engine/message"
+	"virtlvm/internal/guests"
+	"virtlvm/internal/model"
+	"virtlvm/internal/storage"
+)
+
+// libvirt does not report which disks 'virsh migrate --copy-storage-*' will copy. However, the destination's QEMU
+// locks exactly those images for writing when it exports them over NBD. That precedes the started hook, and the source
+// copies nothing unless that hook succeeds (qemuMigrationDstPrepareActive).
+
+// copyGrant starts the ID of a grant whose copy the destination must verify. The ID is journalled with the holds, so
+// the obligation survives a restart.
+const copyGrant = "VERIFYCOPY"
+
+func refuseCopy(guest, why string) error {
+	return api.NewError(api.KindUnsupported, fmt.Sprintf("guest %s is being migrated with --copy-storage, %s; use 'virtlvm guest move %[1]s --to-host HOST --to-vg VG' (or --to-dir DIR) instead", message.Quote(guest), why))
+}
+
+// admitCopy returns the prefix of the grant for a migration, or refuses a storage copy that cannot be verified.
+func (src *Source) admitCopy(ctx context.Context, g guests.Guest, req api.LendRequest) (prefix string, err error) {
+	if g.Job.Flags&flagsCopyDisks == 0 || req.CopyChecked {
+		return "", nil
+	}
+	if !req.VerifiesCopy {
+		return "", refuseCopy(g.Name, "but the destination's release of virtlvm cannot verify which disks are copied")
+	}
+	d, err := domain.ParseStatus(g.XML)
+	if err != nil {
+		return "", err
+	}
+	resolver, others := src.Preflight.Disks.Resolver, false
+	for _, disk := range d.Disks {
+		if !disk.Drive() || disk.Role == model.RoleReadOnly {
+			continue
+		}
+		ref, _, err := resolver.Resolve(disk.Source)
+		if err != nil {
+			return "", err
+		}
+		holds := src.Holds.HoldsBy(g.UUID)
+		i := slices.IndexFunc(holds, func(h model.Hold) bool { return h.Name == ref.VG+"/"+ref.LV || h.Volume.DMUUID() == ref.DMUUID })
+		if i < 0 {
+			others = true
+		} else if !exportable(ctx, resolver.Root+"/dev/"+holds[i].Name, disk.Source) {
+			return "", refuseCopy(g.Name, "which could damage "+holds[i].Name+": only raw images, and qcow2 images without bitmaps and lazy refcounts, are safe")
+		}
+	}
+	if !others {
+		return "", refuseCopy(g.Name, "which would copy its volumes onto themselves")
+	}
+	return copyGrant, nil
+}
+
+// exportable reports whether a second QEMU leaves an image unchanged when it opens it for writing. It would repair
+// lazy refcounts and update the bitmap directory before the started hook could intervene.
+func exportable(ctx context.Context, path string, s domain.Source) bool {
+	if s.Format != storage.Qcow2 {
+		return s.Format == storage.Raw || s.Format == ""
+	}
+	h, err := storage.ReadHeader(ctx, path, s.Format)
+	return err == nil && !s.Sliced && h.Unrecognised == "" && h.Bitmaps == 0 && !slices.Contains(h.Options, "lazy_refcounts=on")
+}
+
+// Started decides the started hook. It refuses a migration that would copy a shared volume onto itself.
+func (dst *Destination) Started(ctx context.Context, t activation.Request) error {
+	holds := dst.Holds.HoldsBy(t.Owner)
+	if !slices.ContainsFunc(holds, func(h model.Hold) bool {
+		return h.Phase == model.PhaseIncoming && strings.HasPrefix(h.Grant.ID, copyGrant)
+	}) {
+		return nil
+	}
+	switch volume, err := dst.copiedVolume(t.Owner, holds); {
+	case err != nil:
+		return dst.refuseStarted(ctx, t, fmt.Sprintf("but the disks to be copied cannot be determined (%v)", err))
+	case volume != "":
+		return dst.refuseStarted(ctx, t, "which would copy "+volume+" onto itself unless --migrate-disks lists only the local disks")
+	}
+	return nil
+}
+
+func (dst *Destination) refuseStarted(ctx context.Context, t activation.Request, why string) error {
+	err := refuseCopy(t.Guest, why)
+	dst.History.AddStep(ctx, t.Owner, model.StepFailed, err.Error())
+	return err
+}
+
+// copiedVolume names a held volume that the incoming QEMU is prepared to overwrite, if there is one.
+func (dst *Destination) copiedVolume(uuid string, holds []model.Hold) (string, error) {
+	snap, err := dst.Guests.Observe()
+	if err != nil {
+		return "", err
+	}
+	targets, err := dst.Guests.WriteLocked(snap.ByUUID[uuid].PID)
+	if len(targets) == 0 { // without any lock, the absence of one proves nothing
+		return "", cmp.Or(err, errors.New("QEMU has locked no image"))
+	}
+	for _, h := range holds {
+		if copied, err := targets.Contains(dst.Resolver.Disks.Resolver.Root + "/dev/" + h.Name); copied || err != nil {
+			return h.Name, err
+		}
+	}
+	return "", nil
+}
