@@ -28,6 +28,8 @@ type LendRequest struct {
 	Patience time.Duration `json:"patience,omitempty"` // how long the source may wait, in nanoseconds; 0 selects its default
 	// CopyChecked is set if the migration copies storage only to disks that a command has created for it.
 	CopyChecked bool `json:"copy_checked,omitempty"`
+	// VerifiesCopy is set if the destination refuses to start a storage copy onto a shared volume.
+	VerifiesCopy bool `json:"verifies_copy,omitempty"`
 }
 
 // LendAnswer is the source's answer; a refusal is an Error.

@@ -181,6 +181,11 @@ func (hk *Hooks) decide(ctx context.Context, call api.HookCall, d *domain.Domain
 				return nil, api.NewError(api.KindUnknown, err.Error())
 			}
 		}
+	case "started":
+		if err := hk.Migrations.Started(ctx, t); err != nil {
+			return nil, err
+		}
+		fallthrough
 	default:
 		if hk.holdsAll(ctx, d) {
 			return nil, nil
@@ -243,6 +248,7 @@ func (hk *Hooks) heldFor(d *domain.Domain) (held []model.Hold, all bool) {
 type Migrations interface {
 	Incoming(context.Context, activation.Request, api.HookCall, *domain.Domain) (xml []byte, err error)
 	Prepare(context.Context, activation.Request, api.HookCall) (isMigration bool, err error)
+	Started(context.Context, activation.Request) error
 }
 
 // handleEvent handles a call that must never fail. The call is only a hint to observe.

@@ -114,7 +114,12 @@ func (src *Source) share(ctx context.Context, peer string, req api.LendRequest) 
 	if err != nil {
 		return api.LendAnswer{}, err
 	}
+	prefix, err := src.admitCopy(ctx, *g, req)
+	if err != nil {
+		return api.LendAnswer{}, err
+	}
 	grant := handoff.NewGrant(g.Job, peer)
+	grant.ID = prefix + grant.ID
 	if err := src.Acquirer.ShareGuest(context.WithoutCancel(ctx), req.UUID, grant, seen); err != nil {
 		return api.LendAnswer{}, err
 	}
@@ -139,9 +144,6 @@ func (src *Source) migratingOut(ctx context.Context, req api.LendRequest) (*gues
 		}
 		if !listed || g.Job.Async != handoff.JobOut || g.Job.Flags&flagOffline != 0 {
 			return nil, nil //nolint:nilnil // as above
-		}
-		if g.Job.Flags&flagsCopyDisks != 0 && !req.CopyChecked {
-			return nil, api.NewError(api.KindUnsupported, fmt.Sprintf("guest %s is being migrated with --copy-storage, which would copy its volumes onto themselves; use 'virtlvm guest move %[1]s --to-host HOST' with --to-vg or --to-dir", message.Quote(g.Name)))
 		}
 		if g.Job.Phase != "" {
 			return &g, nil
@@ -242,7 +244,7 @@ func (src *Source) grantGood(ctx context.Context, peer string, q api.GrantQuery)
 	if !ours {
 		return api.GrantAnswer{Reason: src.Host + " did not issue the grant or has revoked it"}, nil
 	}
-	g, err := src.migratingOut(ctx, api.LendRequest{UUID: q.UUID, Guest: q.UUID, CopyChecked: true})
+	g, err := src.migratingOut(ctx, api.LendRequest{UUID: q.UUID, Guest: q.UUID})
 	if err != nil {
 		return api.GrantAnswer{}, err
 	}
