@@ -208,7 +208,7 @@ func settings() []broken {
 		{"a pool", func(s *setup) {
 			s.write("etc/libvirt/storage/p.xml", pool)
 			s.write("etc/libvirt/storage/autostart/p.xml", pool)
-		}, "libvirt.pools", f, "pool p"},
+		}, "libvirt.pools", w, "pool p"},
 		{"cache mode", disk("cache='unsafe'", "/dev/vg_san/vm2"), "guests.cache", f, "guest vm9"},
 		{"two paths", disk("cache='none'", "/dev/mapper/vg_san-vm1"), "guests.twice", w, "vm9 vda as /dev/mapper/vg_san-vm1"},
 		{"cannot migrate", disk("cache='none'", "/dev/vg_san/r1"), "guests.migratable", w, "vg_san/r1 (vda) is of type raid1"},

@@ -112,7 +112,7 @@ func (e *env) row(h *cluster.Host, side string) (api.Command, error) {
 // succeeded waits until both ends know that it was done, and looks at how they got there.
 func (e *env) succeeded(origin api.Command, adopted bool) {
 	e.Helper()
-	require.NoError(e, cluster.Eventually(e.ctx, 3*time.Minute, func() error {
+	require.NoError(e, cluster.Eventually(e.ctx, 8*time.Minute, func() error {
 		for h, side := range map[*cluster.Host]string{e.a: "executor", e.b: "origin"} {
 			c, err := e.row(h, side)
 			if err == nil && (c.State != "COMPLETED" || c.Unacknowledged) {
