@@ -96,7 +96,7 @@ func (e *env) ask(words ...string) (origin api.Command) {
 // row is the newest command of a host that has this side.
 func (e *env) row(h *cluster.Host, side string) (api.Command, error) {
 	var all []api.Command
-	if err := h.Ask(e.ctx, &all, "commands"); err != nil {
+	if err := h.Ask(e.ctx, &all, "commands", "--limit", "150"); err != nil {
 		return api.Command{}, err
 	}
 	for _, c := range all {
