@@ -120,9 +120,9 @@ e2e: setup
 	test/e2e/run.sh smoke migrate commands locks package reboot times
 e2e-full: setup
 	test/e2e/run.sh setup
-	test/e2e/run.sh smoke migrate rows locks commands volumes adopt package reboot times conformance
+	test/e2e/run.sh smoke migrate rows locks commands volumes adopt thin package reboot times conformance
 
-E2E_SUITES := $(addprefix e2e-,setup smoke migrate rows locks commands volumes adopt package reboot times conformance)
+E2E_SUITES := $(addprefix e2e-,setup smoke migrate rows locks commands volumes adopt thin package reboot times conformance)
 .PHONY: $(E2E_SUITES)
 $(E2E_SUITES): e2e-%: setup
 	test/e2e/run.sh $*

@@ -1,8 +1,8 @@
 #!/bin/bash
 # run.sh [SUITE...] - runs end-to-end suites ("smoke" by default) on two emulated KVM hosts.
 #
-# Suites: smoke, migrate, locks, commands, volumes, adopt, package, reboot, times, rows, conformance,
-# and setup, which must run alone. Run as root on a Debian machine with Go. The script builds the host
+# Suites: smoke, migrate, locks, commands, volumes, adopt, thin, package, reboot, times, rows,
+# conformance, and setup, which must run alone. Run as root on a Debian machine with Go. The script builds the host
 # image if needed, builds the packages, boots the hosts, installs the .deb, runs the scenarios and
 # always cleans up. Environment:
 #   SUITE=trixie|bookworm  Debian release of the hosts
@@ -22,7 +22,7 @@ minutes=$((20 * $# + 10))
 for suite; do
     case $suite in
     smoke | migrate | commands | volumes | package | reboot | rows | times | conformance) tests+=${tests:+|}${suite^} ;;
-    adopt) tests+=${tests:+|}${suite^}.* minutes=$((minutes + 20)) ;; # several test functions
+    adopt | thin) tests+=${tests:+|}${suite^}.* minutes=$((minutes + 20)) ;; # several test functions
     locks) tests+=${tests:+|}${suite^} minutes=$((minutes + 30)) ;; # it waits for dead hosts, and boots them
     setup)
         (($# == 1)) || {
