@@ -1,0 +1,54 @@
+package api
+
+import "time"
+
+// Command types for the snapshots of guests.
+const (
+	KindSnapshotCreate = "snapshot.create" // SnapshotCreateArgs -> GuestSnapshotResult
+	KindSnapshotRevert = "snapshot.revert" // GuestSnapshotArgs -> GuestSnapshotResult
+	KindSnapshotDelete = "snapshot.delete" // GuestSnapshotArgs -> GuestSnapshotResult
+	KindSnapshotRepair = "snapshot.repair" // SnapshotRepairArgs -> GuestSnapshotResult
+)
+
+// SnapshotCreateArgs captures the disks, definition, NVRAM and TPM state of a guest.
+type SnapshotCreateArgs struct {
+	Guest       string `json:"guest"`
+	Name        string `json:"name,omitempty"` // by default the time in UTC
+	Description string `json:"description,omitempty"`
+}
+
+// GuestSnapshotArgs selects a snapshot of a guest.
+type GuestSnapshotArgs struct {
+	Guest string `json:"guest"`
+	Name  string `json:"name,omitempty"` // required to delete; a revert defaults to the current snapshot
+}
+
+// SnapshotRepairArgs settles an interrupted snapshot command, and points a guest's definitions at its current layers.
+type SnapshotRepairArgs struct {
+	Guest string `json:"guest"`
+}
+
+// GuestSnapshotResult is the result of the snapshot commands.
+type GuestSnapshotResult struct {
+	Guest string `json:"guest"`
+	Name  string `json:"name,omitempty"`
+}
+
+// GuestSnapshot describes a snapshot of a guest.
+type GuestSnapshot struct {
+	Name        string         `json:"name"`
+	Description string         `json:"description,omitempty"`
+	Parent      string         `json:"parent,omitempty"`
+	Created     time.Time      `json:"created"`
+	Current     bool           `json:"current"`  // the guest's disks descend directly from it
+	Running     bool           `json:"running"`  // the guest was running
+	Quiesced    bool           `json:"quiesced"` // the guest agent had frozen the file systems
+	Disks       []SnapshotDisk `json:"disks"`
+	Problem     string         `json:"problem,omitempty"` // damage, or an unfinished command
+}
+
+// SnapshotDisk is the frozen layer of one disk.
+type SnapshotDisk struct {
+	Target string `json:"target"` // "vda"
+	Volume string `json:"volume"` // "vg/lv"
+}
