@@ -11,6 +11,8 @@ import (
 	"os"
 	"slices"
 	"time"
+
+	"virtlvm/internal/capacity"
 )
 
 // DefaultPath is the file that the daemon and `virtlvm config check` read by default.
@@ -33,6 +35,7 @@ type Config struct {
 	Peers     Peers
 	Migration Migration
 	Volumes   Volumes
+	Thin      capacity.Policy
 	Metrics   Metrics
 	Paths     Paths
 	VGs       map[string]VG // sections [vg.NAME], by NAME
@@ -189,6 +192,7 @@ func Default() *Config {
 			// Common backup locations, from which no program loads code or configuration.
 			SnapshotDirs: []string{"/srv", "/mnt", "/media", "/var/backups"},
 		},
+		Thin: capacity.Policy{Step: capacity.DefaultStep, ReservePercent: capacity.DefaultReservePercent, WarnPercent: capacity.DefaultWarnPercent},
 		Paths: Paths{
 			StateDir:    "/var/lib/virtlvm",
 			RunDir:      "/run/virtlvm",

@@ -104,6 +104,7 @@ func (d *Daemon) settings() env.Settings {
 		IsolateLeftovers: cfg.Migration.Isolate,
 		Retain:           cfg.Locks.Retain,
 		Claims:           cfg.Claims(),
+		Thin:             cfg.Thin,
 		BreakGlass: func() bool {
 			_, err := os.Stat(cfg.Paths.BreakGlass)
 			return err == nil

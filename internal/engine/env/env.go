@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"virtlvm/internal/api"
+	"virtlvm/internal/capacity"
 )
 
 // Env is the immutable context that all components share.
@@ -39,6 +40,7 @@ type Settings struct {
 	Claims map[string][]string
 	// IsolateLeftovers disconnects a stale source domain from its volumes.
 	IsolateLeftovers bool
+	Thin             capacity.Policy
 }
 
 // UptimeMillis returns the uptime rounded down to 10 ms, like the hook's time stamps.

@@ -1,0 +1,90 @@
+package storage
+
+import (
+	"context"
+	"encoding/binary"
+	"errors"
+	"slices"
+)
+
+// Usage is the space that a qcow2 image takes on its device, in bytes.
+type Usage struct {
+	Used int64 // all allocated clusters, metadata included
+	End  int64 // offset after the last allocated cluster
+}
+
+// ReadUsage reads the reference counts of the qcow2 image in a file or on an active device. Unlike qemu-img check, it
+// needs neither the key nor the backing chain. While a guest writes, the result lags until the guest flushes.
+func ReadUsage(ctx context.Context, path string) (Usage, error) {
+	return ParseUsage(func(r Range) ([]byte, error) { return Read(ctx, path, r) })
+}
+
+// ParseUsage is ReadUsage with a function that reads the image. The layout is in QEMU's docs/interop/qcow2.rst.
+func ParseUsage(read func(Range) ([]byte, error)) (u Usage, err error) {
+	whole := func(r Range) ([]byte, error) {
+		b, err := read(r)
+		if err == nil && int64(len(b)) < r.Length {
+			err = ErrFormat
+		}
+		return b, err
+	}
+	header, err := whole(Range{Length: 512})
+	if err != nil {
+		return u, err
+	}
+	cluster, bits, area, err := refcountLayout(header)
+	if err != nil {
+		return u, err
+	}
+	table, err := whole(area)
+	if err != nil {
+		return u, err
+	}
+	perBlock := cluster * 8 / bits
+	for i := range area.Length / 8 {
+		offset := int63(table[i*8:]) &^ 511
+		if offset == 0 {
+			continue
+		}
+		block, err := whole(Range{offset, cluster})
+		if err != nil {
+			return Usage{}, err
+		}
+		for j := range perBlock {
+			if referenced(block, j, bits) {
+				u.Used, u.End = u.Used+cluster, (i*perBlock+j+1)*cluster
+			}
+		}
+	}
+	if u.End <= area.Offset { // the table must count itself
+		return Usage{}, ErrFormat
+	}
+	return u, nil
+}
+
+// refcountLayout returns the cluster size, the width of a reference count and the location of their table.
+func refcountLayout(header []byte) (cluster, bits int64, table Range, err error) {
+	const featureDirty, maxTable = 1, 8 << 20
+	if _, err := ParseHeader(header, Qcow2); errors.Is(err, ErrFormat) {
+		return 0, 0, table, err
+	}
+	be := binary.BigEndian
+	cluster, bits = 1<<be.Uint32(header[20:]), 16
+	if header[7] == 3 {
+		if bits = 1 << min(header[99], 7); be.Uint64(header[72:])&(featureDirty|featureCorrupt) != 0 {
+			err = errors.New("the reference counts of the image are out of date; repair them with 'qemu-img check -r all'")
+		}
+	}
+	if table = (Range{int63(header[48:]), int64(be.Uint32(header[56:])) * cluster}); bits > 64 || table.Length == 0 || table.Length > maxTable {
+		err = ErrFormat
+	}
+	return cluster, bits, table, err
+}
+
+func referenced(block []byte, index, bits int64) bool {
+	at := index * bits
+	if bits < 8 {
+		return block[at/8]>>(at%8)&(1<<bits-1) != 0
+	}
+	return slices.Max(block[at/8:][:bits/8]) != 0
+}
