@@ -49,7 +49,7 @@ func (ed *Editor) Create(ctx context.Context, w activation.Work, name string, si
 		return model.Volume{}, err
 	}
 	v, created, err := ed.create(ctx, w, vg, lv, size, tags)
-	if err == nil && v.Size != size {
+	if err == nil && v.Size != size && !v.Thin() { // the size of a thin volume depends on the free space at the first attempt
 		err = api.NewError(api.KindInternal, fmt.Sprintf("%s was created with the wrong size: expected %d bytes, found %d", name, size, v.Size))
 	}
 	if err != nil || created {

@@ -10,6 +10,7 @@ import (
 
 	"virtlvm/internal/api"
 	"virtlvm/internal/backend"
+	"virtlvm/internal/capacity"
 	"virtlvm/internal/command"
 	"virtlvm/internal/domain"
 	"virtlvm/internal/engine/activation"
@@ -38,6 +39,7 @@ type Engine interface {
 	ReleaseHolds(ctx context.Context, key string) error
 	SaveReports(ctx context.Context)
 	WithSavedReports(ctx context.Context) context.Context
+	Space(ctx context.Context, vg string) (capacity.Group, error)
 	ExtentSize(ctx context.Context, vg string) (extent, free int64, err error)
 	Create(ctx context.Context, w activation.Work, name string, size int64, tags ...string) (model.Volume, error)
 	Resize(ctx context.Context, w activation.Work, v model.Volume, size int64) error
