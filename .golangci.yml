@@ -296,6 +296,7 @@ linters:
           allow:
             - virtlvm/internal/engine/activation
             - virtlvm/internal/engine/inventory
+            - virtlvm/internal/engine/migration
             - virtlvm/internal/api
             - virtlvm/internal/backend
             - virtlvm/internal/command

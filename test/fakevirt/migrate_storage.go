@@ -57,7 +57,7 @@ func (m *migration) mirrorDisks() error {
 		}
 		data, err := os.ReadFile(m.src.o.Root + Path(d.Source))
 		if err == nil {
-			err = os.WriteFile(m.dst.o.Root+Path(disksOf(m.xml)[i].Source), data, 0o600) //nolint:gosec // a simulated disk
+			err = os.WriteFile(m.dst.o.Root+Path(disksOf(m.xml)[i].Source), data, 0o600)
 		}
 		if err != nil {
 			return err
