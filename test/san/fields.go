@@ -86,6 +86,7 @@ func lvFields() map[string]field {
 		"lv_size":               size("LSize", func(r row) int64 { return r.lv.Size }),
 		"lv_allocation_locked":  text("AllocLock", func(r row) string { return word(r.lv.Moving, "allocation locked") }),
 		"seg_start":             size("Start", func(row) int64 { return 0 }),
+		"seg_size":              size("SSize", func(r row) int64 { return r.lv.Size }),
 		"stripe_size":           size("Stripe", func(row) int64 { return 0 }),
 		"devices":               text("Devices", func(r row) string { return r.pv() + "(0)" }),
 		"seg_count":             count("#Seg", func(row) int { return 1 }),

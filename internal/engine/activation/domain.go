@@ -69,7 +69,7 @@ func (aq *Acquirer) acquireMissing(ctx context.Context, t Request, needs []model
 		if done[n.Volume.ID] {
 			continue
 		}
-		if err := checkContent(n.Volume); err != nil {
+		if err := checkContent(n.Volume, n.Role); err != nil {
 			return nil, err
 		}
 		byVG[n.Volume.VG] = append(byVG[n.Volume.VG], n)
@@ -85,8 +85,16 @@ func (aq *Acquirer) acquireMissing(ctx context.Context, t Request, needs []model
 	return all, nil
 }
 
-// checkContent refuses to start a guest from an incomplete or superseded volume.
-func checkContent(v model.Volume) error {
+// checkContent refuses to start a guest from an incomplete or outdated volume.
+func checkContent(v model.Volume, role model.Role) error {
+	if guest, ok := v.HasTagOf(model.TagRecord); ok {
+		return api.NewError(api.KindUnsupported, fmt.Sprintf("%s contains the record of guest %s and cannot be used as a disk", v.Name(), guest))
+	}
+	if v.Frozen() && (role == model.RoleWritable || role == model.RoleShareable) {
+		return api.NewError(api.KindHeld, fmt.Sprintf(
+			"%s is an outdated layer: a snapshot froze it, and newer data is in an overlay; define the guest with the XML from the host that last used it ('virsh dumpxml --inactive'), or run 'virtlvm snapshot revert' (to write to the volume anyway and invalidate its overlays, run 'lvchange --deltag %s --deltag %s %[1]s')",
+			v.Name(), model.TagFrozen, model.TagShared))
+	}
 	if key, ok := v.HasTagOf(model.TagIncomplete); ok {
 		return api.NewError(api.KindHeld, fmt.Sprintf(
 			"%s is incomplete: command %s is still writing to it or has failed; check the command with 'virtlvm command list' (to use the volume anyway, run 'lvchange --deltag %s%s %s')",
@@ -105,13 +113,13 @@ const listingMaxAge = 5 * time.Second
 
 // recheckContent repeats checkContent, because the previous holder may have moved the content.
 func (aq *Acquirer) recheckContent(ctx context.Context, vg string, needs []model.Need) error {
-	return aq.recheck(ctx, vg, needs, func(_, now model.Volume) error { return checkContent(now) })
+	return aq.recheck(ctx, vg, needs, func(n model.Need, now model.Volume) error { return checkContent(now, n.Role) })
 }
 
 // recheckIdentity fails if a name now refers to another volume. LVM commands take names, not UUIDs.
 func (aq *Acquirer) recheckIdentity(ctx context.Context, vg string, needs []model.Need) error {
-	return aq.recheck(ctx, vg, needs, func(was, now model.Volume) error {
-		if now.ID != was.ID {
+	return aq.recheck(ctx, vg, needs, func(n model.Need, now model.Volume) error {
+		if was := n.Volume; now.ID != was.ID {
 			return api.NewError(api.KindInUse, fmt.Sprintf("%s was replaced or removed while the guest was starting; try again", was.Name()))
 		}
 		return nil
@@ -119,7 +127,7 @@ func (aq *Acquirer) recheckIdentity(ctx context.Context, vg string, needs []mode
 }
 
 // recheck compares volumes with the current metadata of the same names.
-func (aq *Acquirer) recheck(ctx context.Context, vg string, needs []model.Need, same func(was, now model.Volume) error) error {
+func (aq *Acquirer) recheck(ctx context.Context, vg string, needs []model.Need, same func(n model.Need, now model.Volume) error) error {
 	inv, err := aq.Catalog.List(ctx, vg)
 	if err != nil {
 		return err
@@ -128,7 +136,7 @@ func (aq *Acquirer) recheck(ctx context.Context, vg string, needs []model.Need, 
 		return inventory.MissingVG(vg)
 	}
 	for _, n := range needs {
-		if err := same(n.Volume, inv.ByName[n.Volume.LV]); err != nil {
+		if err := same(n, inv.ByName[n.Volume.LV]); err != nil {
 			return err
 		}
 	}

@@ -169,7 +169,7 @@ func (rs *Resolver) needFor(inv *Listing, im *Image) (model.Need, bool, error) {
 	} else if v.LockLV == v.ID.LV && !backend.Protects(v) {
 		return model.Need{}, false, api.NewError(api.KindUnsupported, fmt.Sprintf("%s has no lock of its own (type %s); virtlvm cannot protect it", v.Name(), v.SegType))
 	}
-	if im.Role.Mode() == model.ModeEX && v.HasTag(model.TagShared) {
+	if im.Role.Mode() == model.ModeEX && v.Template() {
 		return model.Need{}, false, api.NewError(api.KindUnsupported, fmt.Sprintf(
 			"%s is tagged %s (a template or cluster disk), but disk %s is writable; clone the guest, mark the disk read-only, or run 'virtlvm volume template --undo %[1]s'", v.Name(), model.TagShared, im.Disk))
 	}

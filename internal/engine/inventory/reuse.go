@@ -88,3 +88,11 @@ func (ct *Catalog) FirstExtents(ctx context.Context, vg string) (map[string]lvm.
 	}
 	return reuse(ctx, ct, "extents", vg, func() (map[string]lvm.Extent, error) { return ct.LVM.FirstExtents(ctx, vg) })
 }
+
+// Segments locates the areas of each linear volume of a VG.
+func (ct *Catalog) Segments(ctx context.Context, vg string) (map[string][]lvm.Extent, error) {
+	if err := ct.Queues.Check(vg); err != nil {
+		return nil, err
+	}
+	return reuse(ctx, ct, "segments", vg, func() (map[string][]lvm.Extent, error) { return ct.LVM.Segments(ctx, vg) })
+}

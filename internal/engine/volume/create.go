@@ -5,6 +5,7 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"slices"
 	"strings"
 
 	"virtlvm/internal/api"
@@ -37,6 +38,11 @@ type Editor struct {
 // Create creates a volume that is tagged as incomplete and held exclusively by the command. It reuses a volume that the
 // same command created, and refuses any other of that name.
 func (ed *Editor) Create(ctx context.Context, w activation.Work, name string, size int64, tags ...string) (model.Volume, error) {
+	return ed.CreateComplete(ctx, w, name, size, append([]string{model.TagIncomplete + w.Key}, tags...)...)
+}
+
+// CreateComplete is Create without the incomplete tag, for a volume whose state is tracked elsewhere.
+func (ed *Editor) CreateComplete(ctx context.Context, w activation.Work, name string, size int64, tags ...string) (model.Volume, error) {
 	if err := ed.Signals.AwaitReady(ctx); err != nil {
 		return model.Volume{}, err
 	}
@@ -68,9 +74,10 @@ func (ed *Editor) create(ctx context.Context, w activation.Work, vg, lv string, 
 	ctx = context.WithoutCancel(ctx)
 	v, existed, err := ed.Catalog.FindLocked(ctx, vg, lv)
 	if err == nil && !existed {
-		v, err = ed.lvcreate(ctx, model.Volume{VG: vg, LV: lv, Size: size}, append([]string{model.TagCommand + w.Key, model.TagIncomplete + w.Key}, tags...))
+		v, err = ed.lvcreate(ctx, model.Volume{VG: vg, LV: lv, Size: size}, append([]string{model.TagCommand + w.Key}, tags...))
 	}
-	if err == nil && !createdBy(v, w.Key) {
+	incomplete := model.TagIncomplete + w.Key
+	if err == nil && (!v.HasTag(model.TagCommand+w.Key) || v.HasTag(incomplete) != slices.Contains(tags, incomplete)) {
 		return v, false, api.NewError(api.KindInUse, fmt.Sprintf("%s already exists; choose another name, or delete the existing volume", v.Name()))
 	}
 	now, unusable := ed.Observer.Observe(ctx)

@@ -9,6 +9,7 @@ import (
 	"virtlvm/internal/api"
 	"virtlvm/internal/engine/activation"
 	"virtlvm/internal/engine/executor"
+	"virtlvm/internal/engine/hold"
 	"virtlvm/internal/engine/inventory"
 	"virtlvm/internal/lvm"
 	"virtlvm/internal/model"
@@ -89,6 +90,25 @@ func (ed *Editor) RemoveIncomplete(ctx context.Context, w activation.Work, name 
 	}
 	ed.Log.Info("removed an incomplete volume", "volume", v.Name(), "command", w.Key)
 	return ed.removed(ctx, w)
+}
+
+// RemoveOwned removes a guest's record or snapshot layer, if it still exists. The caller has verified that nothing
+// depends on it. The command keeps its other holds.
+func (ed *Editor) RemoveOwned(ctx context.Context, w activation.Work, v model.Volume) error {
+	ctx = w.Context(ctx)
+	_, err := ed.Commands.Acquire(ctx, w, v.Name(), model.RoleMirror)
+	if err == nil {
+		err = ed.remove(context.WithoutCancel(ctx), w, v, func(now model.Volume) bool {
+			_, owned := now.OwningGuest()
+			return owned
+		})
+	}
+	if err != nil && !inventory.IsGone(err) {
+		return err
+	}
+	ed.Holds.ApplyWhere(ctx, hold.Release, func(h model.Hold) bool { return h.Owner == w.Owner() && h.Volume == v.ID })
+	ed.Log.Info("removed a volume", "volume", v.Name(), "uuid", v.ID.LV, "command", w.Key)
+	return nil
 }
 
 // removed releases a command's holds after a removal. A delayed release is left to reconciliation and is not an error.

@@ -1,0 +1,32 @@
+package model
+
+// Tags of the volumes that make up a guest's snapshots.
+const (
+	// TagRecord + guest UUID marks the volume that contains the guest's record.
+	TagRecord = "virtlvm.record="
+	// TagLayer + guest UUID marks a volume that the guest's snapshot tree refers to, including a current top layer.
+	TagLayer = "virtlvm.layer="
+	// TagFrozen marks a former top layer. It remains valid as a backing image, but not as a writable disk.
+	TagFrozen = "virtlvm.frozen"
+)
+
+// FrozenTags returns the tags of a frozen layer, which are added and deleted together. TagShared is for older
+// releases: it is the only tag with which they accept a volume as a backing image and refuse it as a writable disk.
+func FrozenTags() []string { return []string{TagFrozen, TagShared} }
+
+// Frozen reports whether a snapshot has put another layer above the volume.
+func (v Volume) Frozen() bool { return v.HasTag(TagFrozen) }
+
+// Template reports whether the volume is a template or cluster disk.
+func (v Volume) Template() bool {
+	_, record := v.HasTagOf(TagRecord)
+	return v.HasTag(TagShared) && !v.Frozen() && !record
+}
+
+// OwningGuest returns the UUID of the guest whose record or snapshot layer the volume is.
+func (v Volume) OwningGuest() (uuid string, owned bool) {
+	if uuid, owned = v.HasTagOf(TagRecord); owned {
+		return uuid, true
+	}
+	return v.HasTagOf(TagLayer)
+}
