@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"maps"
 	"regexp"
 	"slices"
 	"strconv"
@@ -21,15 +22,9 @@ var firstDevice = regexp.MustCompile(`^(/.+?)\((\d+)\)`)
 
 // FirstExtents locates the start of each volume of a VG, by LV name. A VG that does not exist has no volumes.
 func (l *LVM) FirstExtents(ctx context.Context, vg string) (map[string]Extent, error) {
-	pvs, err := l.reportRows(ctx, "vgs", "pv_name,pe_start", vg)
+	starts, err := l.extentStarts(ctx, vg)
 	if err != nil {
 		return nil, err
-	}
-	starts := map[string]int64{}
-	for _, r := range pvs {
-		if starts[r.text("pv_name")], err = r.bytes("pe_start"); err != nil {
-			return nil, badRow("vgs", err)
-		}
 	}
 	segments, err := l.reportRows(ctx, "lvs", "lv_name,origin,segtype,seg_start,stripe_size,vg_extent_size,devices", vg)
 	if err != nil {
@@ -46,6 +41,58 @@ func (l *LVM) FirstExtents(ctx context.Context, vg string) (map[string]Extent, e
 		}
 	}
 	return extents, nil
+}
+
+// Segments locates all areas of each linear volume of a VG, in order, by LV name. It omits other volumes.
+func (l *LVM) Segments(ctx context.Context, vg string) (map[string][]Extent, error) {
+	starts, err := l.extentStarts(ctx, vg)
+	if err != nil {
+		return nil, err
+	}
+	rows, err := l.reportRows(ctx, "lvs", "lv_name,origin,segtype,seg_start,seg_size,stripe_size,vg_extent_size,devices", vg)
+	if err != nil {
+		return nil, err
+	}
+	byStart, other := map[string]map[int64]Extent{}, map[string]bool{}
+	for _, r := range rows {
+		name := r.text("lv_name")
+		area, err := firstExtent(r, starts)
+		start, startErr := r.bytes("seg_start")
+		size, sizeErr := r.bytes("seg_size")
+		if err := errors.Join(err, startErr, sizeErr); err != nil {
+			return nil, badRow("lvs", err)
+		}
+		if byStart[name] == nil {
+			byStart[name] = map[int64]Extent{}
+		}
+		byStart[name][start] = Extent{area.Device, area.Offset, size}
+		other[name] = other[name] || area.Device == "" || r.text("segtype") != "linear"
+	}
+	segments := map[string][]Extent{}
+	for name, areas := range byStart {
+		if other[name] {
+			continue
+		}
+		for _, start := range slices.Sorted(maps.Keys(areas)) {
+			segments[name] = append(segments[name], areas[start])
+		}
+	}
+	return segments, nil
+}
+
+// extentStarts returns the offset of the first extent on each physical volume of a VG.
+func (l *LVM) extentStarts(ctx context.Context, vg string) (map[string]int64, error) {
+	pvs, err := l.reportRows(ctx, "vgs", "pv_name,pe_start", vg)
+	if err != nil {
+		return nil, err
+	}
+	starts := map[string]int64{}
+	for _, r := range pvs {
+		if starts[r.text("pv_name")], err = r.bytes("pe_start"); err != nil {
+			return nil, badRow("vgs", err)
+		}
+	}
+	return starts, nil
 }
 
 func firstExtent(r row, starts map[string]int64) (Extent, error) {

@@ -21,6 +21,7 @@ import (
 	"virtlvm/internal/model"
 	"virtlvm/internal/prereq"
 	"virtlvm/internal/qemuimg"
+	"virtlvm/internal/record"
 	"virtlvm/internal/run"
 	"virtlvm/internal/storage"
 	"virtlvm/internal/virt"
@@ -29,6 +30,7 @@ import (
 // Engine is the part of the engine that commands use.
 type Engine interface {
 	prereq.Engine
+	record.Engine
 	Lookup(ctx context.Context, name string) (model.Volume, error)
 	HoldsOf(id model.VolumeID) []model.Hold
 	HoldsBy(owner string) []model.Hold
