@@ -22,9 +22,17 @@ import (
 
 const firstExtraFD = 3
 
+// SecretRef stands for the file that contains the secret in the arguments of FS.RunWithSecret.
+const SecretRef = "/virtlvm-file/secret" //nolint:gosec // a placeholder
+
 // Run runs a program whose arguments contain the Ref of files, and returns its exit code. Cancelling ctx sends it
 // SIGTERM. It runs as a user that can open all the files, and keeps root's access to local devices.
 func (h *FS) Run(ctx context.Context, files []File, argv []string, stdout, stderr io.Writer) (int, error) {
+	return h.RunWithSecret(ctx, files, nil, argv, stdout, stderr)
+}
+
+// RunWithSecret is like Run, and passes a secret, unless it is nil, in an anonymous memory file.
+func (h *FS) RunWithSecret(ctx context.Context, files []File, secret []byte, argv []string, stdout, stderr io.Writer) (int, error) {
 	var nodes []*node
 	var toDescriptor, toPath []string
 	for i, f := range files {
@@ -40,6 +48,19 @@ func (h *FS) Run(ctx context.Context, files []File, argv []string, stdout, stder
 		nodes, toDescriptor = append(nodes, n), append(toDescriptor, f.Ref(), name)
 		toPath = slices.Insert(toPath, 0, name, f.Path) // longer numbers first
 	}
+	var secrets []*os.File
+	if secret != nil {
+		f, err := memoryFile(secret)
+		if err != nil {
+			return 0, fmt.Errorf("cannot pass a secret to %s: %w", argv[0], err)
+		}
+		defer f.Close()
+		name := descriptorName(firstExtraFD + len(files))
+		if h.Exec != nil {
+			name = fmt.Sprintf("/proc/%d/fd/%d", os.Getpid(), f.Fd())
+		}
+		secrets, toDescriptor = append(secrets, f), append(toDescriptor, SecretRef, name)
+	}
 	argv = slices.Clone(argv)
 	for i := range argv {
 		argv[i] = strings.NewReplacer(toDescriptor...).Replace(argv[i])
@@ -52,7 +73,7 @@ func (h *FS) Run(ctx context.Context, files []File, argv []string, stdout, stder
 		return 0, err
 	}
 	var messages strings.Builder
-	cmd.Stdout, cmd.Stderr = stdout, &messages
+	cmd.Stdout, cmd.Stderr, cmd.ExtraFiles = stdout, &messages, append(cmd.ExtraFiles, secrets...)
 	if slices.ContainsFunc(files, func(f File) bool { return f.Untrusted }) {
 		err = runConfined(cmd, nodes)
 	} else {
@@ -66,6 +87,18 @@ func (h *FS) Run(ctx context.Context, files []File, argv []string, stdout, stder
 		return 0, fmt.Errorf("%s: %w", argv[0], cmp.Or(ctx.Err(), err))
 	}
 	return 0, nil
+}
+
+func memoryFile(content []byte) (*os.File, error) {
+	fd, err := unix.MemfdCreate("secret", unix.MFD_CLOEXEC)
+	if err != nil {
+		return nil, err
+	}
+	f := os.NewFile(uintptr(fd), "secret")
+	if _, err := f.Write(content); err != nil {
+		return nil, errors.Join(err, f.Close())
+	}
+	return f, nil
 }
 
 func (h *FS) command(ctx context.Context, files []File, nodes []*node, argv []string) (*exec.Cmd, error) {

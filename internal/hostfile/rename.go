@@ -33,13 +33,22 @@ func (h *FS) Suffix(ctx context.Context, f File, suffixes ...string) (suffix str
 
 // Rename durably gives a file another name in its directory, unless that name is in use.
 func (h *FS) Rename(ctx context.Context, from, to string) error {
+	return h.rename(ctx, from, to, false)
+}
+
+// Replace is like Rename, but atomically replaces an existing file.
+func (h *FS) Replace(ctx context.Context, from, to string) error {
+	return h.rename(ctx, from, to, true)
+}
+
+func (h *FS) rename(ctx context.Context, from, to string, replace bool) error {
 	return h.inDirectory(ctx, "rename", Target{Path: from}, func(dir *node, _ unix.Statfs_t) error {
 		n, err := h.child(dir, filepath.Base(from), 0)
 		if err != nil {
 			return err
 		}
 		defer n.close()
-		if _, err := h.inode(dir, to); !errors.Is(err, fs.ErrNotExist) { // NFS lacks RENAME_NOREPLACE
+		if _, err := h.inode(dir, to); !replace && !errors.Is(err, fs.ErrNotExist) { // NFS lacks RENAME_NOREPLACE
 			return cmp.Or(err, errors.New(to+" already exists"))
 		}
 		if _, err := try(h.users(n, dir), func() error {
@@ -47,10 +56,7 @@ func (h *FS) Rename(ctx context.Context, from, to string) error {
 		}); err != nil {
 			return err
 		}
-		if err := h.use(dir, os.O_RDONLY, (*os.File).Sync); !errors.Is(err, unix.EINVAL) {
-			return err
-		}
-		return nil
+		return h.syncDirectory(dir)
 	})
 }
 

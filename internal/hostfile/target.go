@@ -93,7 +93,17 @@ func (h *FS) inode(dir *node, path string) (uint64, error) {
 
 // Create creates the temporary file with mode 0600. It starts with header, and is sparse from there up to size.
 func (h *FS) Create(ctx context.Context, t Target, key string, size int64, header []byte) error {
-	part := t.Part(key)
+	return h.create(ctx, t, t.Part(key), size, header)
+}
+
+// deniesQEMU reports whether the owner of a new file shows that root is squashed, so that libvirt cannot give the
+// file to QEMU.
+func (h *FS) deniesQEMU(owner uint32) bool {
+	qemu := h.qemuUser()
+	return qemu != nil && owner != qemu.Uid && int(owner) != os.Geteuid()
+}
+
+func (h *FS) create(ctx context.Context, t Target, part File, size int64, header []byte) error {
 	return h.inDirectory(ctx, "create", t, func(dir *node, _ unix.Statfs_t) error {
 		var st unix.Stat_t
 		create := func() error {
@@ -105,15 +115,13 @@ func (h *FS) Create(ctx context.Context, t Target, key string, size int64, heade
 			return errors.Join(err, f.Truncate(max(size, int64(len(header)))), unix.Fstat(int(f.Fd()), &st), f.Close())
 		}
 		_, err := try(h.users(dir), create)
-		qemu := h.qemuUser()
-		if err != nil || !t.ForQEMU || qemu == nil || st.Uid == qemu.Uid || int(st.Uid) == os.Geteuid() {
+		if err != nil || !t.ForQEMU || !h.deniesQEMU(st.Uid) {
 			return err
 		}
-		// Root is squashed, so libvirt cannot change the owner.
 		if err := h.unlink(dir, part); err != nil {
 			return err
 		}
-		return as(qemu, create)
+		return as(h.qemuUser(), create)
 	})
 }
 
@@ -129,10 +137,7 @@ func (h *FS) Commit(ctx context.Context, t Target, key string) error {
 		if err := h.unlink(dir, part); err != nil {
 			return err
 		}
-		if err := h.use(dir, os.O_RDONLY, (*os.File).Sync); !errors.Is(err, unix.EINVAL) { // not every file system can
-			return err
-		}
-		return nil
+		return h.syncDirectory(dir)
 	})
 }
 

@@ -1,0 +1,109 @@
+package api
+
+import "time"
+
+// Command types for backup directories.
+const (
+	KindBackupCreate  = "backup.create"  // BackupCreateArgs -> Backup
+	KindBackupList    = "backup.list"    // BackupListArgs -> BackupList
+	KindBackupVerify  = "backup.verify"  // BackupVerifyArgs -> BackupVerifyResult
+	KindBackupRestore = "backup.restore" // BackupRestoreArgs -> BackupRestoreResult
+	KindBackupPrune   = "backup.prune"   // BackupPruneArgs -> BackupPruneResult
+)
+
+// Types of backups.
+const (
+	BackupFull        = "full"
+	BackupIncremental = "incremental"
+)
+
+// BackupCreateArgs backs up a guest's disks, definition, NVRAM and TPM state.
+type BackupCreateArgs struct {
+	Guest string `json:"guest"`
+	Dir   string `json:"dir"`            // absolute path of the backup directory on the guest's host
+	Full  bool   `json:"full,omitempty"` // start a new chain
+}
+
+// Backup describes one backup of a guest.
+type Backup struct {
+	ID      string       `json:"id"`
+	Guest   string       `json:"guest"`
+	Created time.Time    `json:"created,omitzero"`
+	Host    string       `json:"host,omitempty"`
+	Type    string       `json:"type,omitempty"` // incremental if any disk is, one of "full", "incremental"
+	Size    int64        `json:"size"`           // bytes in its own images
+	Disks   []BackupDisk `json:"disks,omitempty"`
+	Problem string       `json:"problem,omitempty"` // why it cannot be restored
+}
+
+// BackupDisk is the image of one disk in a backup.
+type BackupDisk struct {
+	Target      string `json:"target"`           // "vda"
+	File        string `json:"file"`             // absolute path of the qcow2 image
+	Size        int64  `json:"size"`             // of the file, in bytes
+	VirtualSize int64  `json:"virtual_size"`     // bytes
+	Parent      string `json:"parent,omitempty"` // ID of the backup that an increment depends on
+	Reason      string `json:"reason,omitempty"` // why the image is full
+	Encrypted   bool   `json:"encrypted,omitempty"`
+}
+
+// BackupListArgs lists backups without reading their images.
+type BackupListArgs struct {
+	Guest string `json:"guest,omitempty"` // all guests by default
+	Dir   string `json:"dir"`             // absolute path of the backup directory
+}
+
+// BackupList is the result of backup.list.
+type BackupList struct {
+	Backups []Backup `json:"backups"` // by guest, oldest first
+}
+
+// BackupVerifyArgs compares the files of backups with their checksums.
+type BackupVerifyArgs struct {
+	Guest  string `json:"guest,omitempty"`  // all guests by default
+	Dir    string `json:"dir"`              // absolute path of the backup directory
+	Backup string `json:"backup,omitempty"` // ID; all backups by default
+}
+
+// BackupVerifyResult is the result of backup.verify, which fails if a backup is damaged.
+type BackupVerifyResult struct {
+	Verified int `json:"verified"` // number of backups
+}
+
+// BackupRestoreArgs restores a backup to new volumes and defines the guest with them. It requires root.
+type BackupRestoreArgs struct {
+	Guest  string `json:"guest"`            // the guest that was backed up
+	Dir    string `json:"dir"`              // absolute path of the backup directory
+	Backup string `json:"backup,omitempty"` // ID; the latest by default
+	Name   string `json:"name,omitempty"`   // name of a new guest; by default the original guest is restored
+	ToVG   string `json:"to_vg,omitempty"`  // volume group of the new volumes; by default that of each original
+	Thin   bool   `json:"thin,omitempty"`   // create thin volumes; by default each is allocated like its original
+	Thick  bool   `json:"thick,omitempty"`  // create fully allocated volumes
+}
+
+// BackupRestoreResult is the result of backup.restore.
+type BackupRestoreResult struct {
+	Guest  string       `json:"guest"`
+	UUID   string       `json:"uuid"`
+	Host   string       `json:"host"`   // host on which the guest is defined
+	Backup string       `json:"backup"` // ID
+	Disks  []ClonedDisk `json:"disks,omitempty"`
+	// Replaced lists the guest's previous volumes, which are kept.
+	Replaced []string `json:"replaced,omitempty"`
+}
+
+// BackupPruneArgs removes the old backups of a guest.
+type BackupPruneArgs struct {
+	Guest   string `json:"guest"`
+	Dir     string `json:"dir"`                // absolute path of the backup directory
+	Keep    int    `json:"keep"`               // number of latest backups to keep, at least 1
+	NoMerge bool   `json:"no_merge,omitempty"` // keep the backups that those depend on, instead of merging them
+}
+
+// BackupPruneResult is the result of backup.prune.
+type BackupPruneResult struct {
+	Removed int      `json:"removed"`         // number of backups
+	Kept    int      `json:"kept"`            // number of backups
+	Freed   int64    `json:"freed"`           // bytes
+	Notes   []string `json:"notes,omitempty"` // why more backups were kept than requested
+}

@@ -1,0 +1,47 @@
+package backupdir
+
+import (
+	"crypto/sha256"
+	"fmt"
+	"regexp"
+	"strings"
+	"unicode"
+)
+
+const (
+	idTime         = "20060102T150405Z"
+	manifestSuffix = ".manifest.json"
+	tempSuffix     = ".tmp"
+	lockName       = ".lock"
+)
+
+// fileName matches every file that a backup can have, and captures its ID. The targets are those of libvirt's schema.
+var fileName = regexp.MustCompile(`^(\d{8}T\d{6}Z-[0-9a-f]{6})\.(?:manifest\.json|xml|` +
+	`(?:(?:fd|hd|sd|vd|xvd|ubd|nvme)\w+|nvram)\.qcow2|(?:nvram|varstore|pstore|tpm)\.tar\.gz)(?:\.tmp)?$`)
+
+// idOf returns the backup that a file belongs to, or "".
+func idOf(name string) string {
+	if match := fileName.FindStringSubmatch(name); match != nil {
+		return match[1]
+	}
+	return ""
+}
+
+func validID(id string) bool { return id != "" && idOf(id+manifestSuffix) == id }
+
+// ImageName returns the name of a disk's image, which is also the backing file name in the next increment.
+func ImageName(id, target string) string { return id + "." + target + ".qcow2" }
+
+func definitionName(id string) string { return id + ".xml" }
+
+func stateName(id, location string) string { return id + "." + location + ".tar.gz" }
+
+// GuestDir returns the name of a guest's subdirectory. It is the guest's name, unless that is unsafe as a file name.
+func GuestDir(guest string) string {
+	const longest = 255
+	unsafe := func(r rune) bool { return r == '/' || r == unicode.ReplacementChar || unicode.IsControl(r) }
+	if guest == "" || guest[0] == '.' || len(guest) > longest || strings.ContainsFunc(guest, unsafe) {
+		return fmt.Sprintf("guest-%.16x", sha256.Sum256([]byte(guest)))
+	}
+	return guest
+}
