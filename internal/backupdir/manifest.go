@@ -53,6 +53,8 @@ type Disk struct {
 	Parent      string         `json:"parent,omitempty"` // ID of the backup with the backing image
 	Reason      string         `json:"reason,omitempty"` // why there is no parent
 	Bitmap      string         `json:"bitmap,omitempty"` // tracks the writes to the source since this backup
+	Layers      []string       `json:"layers,omitempty"` // names of the images in the source's chain
+	Keys        string         `json:"keys,omitempty"`   // digest of the source's LUKS header
 	Checksum
 	// Merged is the full image that is about to replace the increment. The image's header shows whether it has.
 	Merged Checksum `json:"merged,omitzero"`
