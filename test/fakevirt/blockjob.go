@@ -83,6 +83,7 @@ func (h *Host) Pivot(ctx context.Context, name, target string) error {
 		}
 		d.Source, d.Mirror = d.Mirror.Source, nil
 		d.Source.Index = index
+		dropPivoted(d)
 		if err := h.unmarkOpen(old, s.PID); err != nil {
 			return err
 		}
@@ -96,8 +97,10 @@ func (h *Host) AbortCopy(ctx context.Context, name, target string) error {
 		if d.Mirror == nil {
 			return fmt.Errorf("Requested operation is not valid: disk %s does not have an active block job", target) //nolint:staticcheck // libvirt's words
 		}
-		device := Path(d.Mirror.Source)
-		d.Mirror = nil
+		device, job := Path(d.Mirror.Source), d.Mirror.Job
+		if d.Mirror = nil; job == activeCommit {
+			return h.writeStatus(*s)
+		}
 		if err := h.unmarkOpen(device, s.PID); err != nil {
 			return err
 		}
@@ -123,7 +126,7 @@ func (h *Host) onDisk(ctx context.Context, name, target string, fn func(*status,
 // copyDisk is QEMU's mirror job on the data. What it does between two formats is not
 // simulated.
 func (h *Host) copyDisk(d *libvirtxml.DomainDisk) error {
-	if d.Driver != nil && d.Driver.Type != d.Mirror.Format.Type {
+	if d.Mirror.Job == activeCommit || d.Driver != nil && d.Driver.Type != d.Mirror.Format.Type {
 		return nil
 	}
 	from, err := h.pathOf(d.Source)
@@ -158,6 +161,7 @@ func (h *Host) repoint(name, target, from, to, format string) error {
 			continue
 		}
 		d.Source = Relocated(d.Source, to)
+		dropPivoted(d)
 		if format != "" && d.Driver != nil {
 			d.Driver.Type = format
 		}
