@@ -38,13 +38,14 @@ const (
 
 // Version identifies a build and its protocol.
 type Version struct {
-	Version       string `json:"version"`        // release, such as "0.1.0"
-	Commit        string `json:"commit"`         // Git commit, or "unknown"
-	Schema        int    `json:"schema"`         // journal schema version
-	ProtocolMajor int    `json:"protocol_major"` // incremented for incompatible changes
-	ProtocolMinor int    `json:"protocol_minor"` // adjacent minor versions are compatible
-	Host          string `json:"host,omitempty"` // name of the daemon's host in the cluster
-	Peer          string `json:"peer,omitempty"` // the caller's host name; only on the peer socket
+	Version       string `json:"version"`           // release, such as "0.1.0"
+	Commit        string `json:"commit"`            // Git commit, or "unknown"
+	Schema        int    `json:"schema"`            // journal schema version
+	ProtocolMajor int    `json:"protocol_major"`    // incremented for incompatible changes
+	ProtocolMinor int    `json:"protocol_minor"`    // adjacent minor versions are compatible
+	Host          string `json:"host,omitempty"`    // name of the daemon's host in the cluster
+	Peer          string `json:"peer,omitempty"`    // the caller's host name; only on the peer socket
+	Extends       bool   `json:"extends,omitempty"` // the daemon extends thin volumes
 }
 
 // HookSettings is the configuration that the hook reads without contacting the daemon.

@@ -30,6 +30,8 @@ type LendRequest struct {
 	CopyChecked bool `json:"copy_checked,omitempty"`
 	// VerifiesCopy is set if the destination refuses to start a storage copy onto a shared volume.
 	VerifiesCopy bool `json:"verifies_copy,omitempty"`
+	// Extends is set if the destination can extend thin volumes.
+	Extends bool `json:"extends,omitempty"`
 }
 
 // LendAnswer is the source's answer; a refusal is an Error.

@@ -12,6 +12,7 @@ import (
 	"virtlvm/internal/engine/activation"
 	"virtlvm/internal/engine/env"
 	"virtlvm/internal/engine/executor"
+	"virtlvm/internal/engine/growth"
 	"virtlvm/internal/engine/handoff"
 	"virtlvm/internal/engine/health"
 	"virtlvm/internal/engine/hold"
@@ -22,6 +23,7 @@ import (
 	"virtlvm/internal/engine/pool"
 	"virtlvm/internal/engine/status"
 	"virtlvm/internal/engine/volume"
+	"virtlvm/internal/guests"
 	"virtlvm/internal/run"
 )
 
@@ -117,6 +119,10 @@ type Engine struct {
 	Editor        *volume.Editor
 	Drift         *status.Drift
 	Reporter      *status.Reporter
+	Extender      *growth.Extender
+
+	// OnGuests receives the guests that each pass observes. It is optional, must be set before Run and must not block.
+	OnGuests func(context.Context, guests.Snapshot)
 }
 
 // New wires the components, each after its dependencies. Call Load before using them.
@@ -269,10 +275,11 @@ func (e *Engine) wireGuests(d Deps) {
 		Verifier: e.Verifier, Protocols: e.Protocols, Acquirer: e.Acquirer, Destination: e.Destination, Journal: d.Journal,
 		Guests: d.Guests, AbortJob: d.AbortJob,
 	}
+	e.Extender = &growth.Extender{Env: e.Env, Holds: e.Holds, Executor: e.Executor, Remote: e.Remote, Scope: e.Scope, LVM: d.LVM, Guests: d.Guests}
 	e.Source = &migration.Source{
 		Env: e.Env, Holds: e.Holds, Executor: e.Executor, Observer: e.Observer, Catalog: e.Catalog,
 		History: e.History, Protocols: e.Protocols, Reconciler: e.Reconciler, Acquirer: e.Acquirer, Tracker: e.Tracker,
-		Adopter: e.Adopter, Preflight: e.Preflight, Monitor: e.Monitor, Guests: d.Guests,
+		Adopter: e.Adopter, Preflight: e.Preflight, Monitor: e.Monitor, Guests: d.Guests, Extender: e.Extender,
 	}
 	e.Responder = &migration.Responder{
 		Env: e.Env, Signals: e.Signals, Holds: e.Holds, Executor: e.Executor, History: e.History,

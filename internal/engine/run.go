@@ -37,6 +37,11 @@ func (e *Engine) Run(ctx context.Context, interval time.Duration) {
 	defer e.JobGuard.Wait()
 	workers := env.NewWorkers(e.Env)
 	defer workers.Wait()
+	if e.OnGuests != nil { // running guests cannot wait for the initial scan
+		if s, err := e.Tracker.Snapshot(); err == nil {
+			e.OnGuests(ctx, s.Snapshot)
+		}
+	}
 	e.Executor.AwaitOrphans(ctx, "")
 	if ctx.Err() != nil {
 		return // orphaned commands may still be running
@@ -152,6 +157,9 @@ func (e *Engine) pass(ctx context.Context, workers *env.Workers, full bool) {
 	}
 	s, err := e.Tracker.Snapshot()
 	if err == nil {
+		if e.OnGuests != nil {
+			e.OnGuests(ctx, s.Snapshot)
+		}
 		var unread error
 		for _, u := range s.Unknown {
 			unread = errors.Join(unread, errors.New("status file "+u.Path+" cannot be parsed ("+u.Reason+"); its guest is assumed to be running"))

@@ -41,9 +41,9 @@ func NotRunning(err error) bool {
 	return hasCode(err, libvirt.ErrNoDomain) || hasCode(err, libvirt.ErrOperationInvalid)
 }
 
-func jobOf(kind libvirt.DomainJobType, params []libvirt.TypedParam) Job {
-	n := map[string]int64{}
-	text := map[string]string{}
+// parameters returns the integers and the strings among typed parameters.
+func parameters(params []libvirt.TypedParam) (n map[string]int64, text map[string]string) {
+	n, text = map[string]int64{}, map[string]string{}
 	for _, p := range params {
 		switch value := p.Value.I.(type) {
 		case string:
@@ -58,6 +58,11 @@ func jobOf(kind libvirt.DomainJobType, params []libvirt.TypedParam) Job {
 			n[p.Field] = int64(value) //nolint:gosec // bytes of a guest fit
 		}
 	}
+	return n, text
+}
+
+func jobOf(kind libvirt.DomainJobType, params []libvirt.TypedParam) Job {
+	n, text := parameters(params)
 	if n[libvirt.DomainJobDataTotal] == 0 { // a backup reports only disk statistics
 		n[libvirt.DomainJobDataTotal], n[libvirt.DomainJobDataProcessed] = n[libvirt.DomainJobDiskTotal], n[libvirt.DomainJobDiskProcessed]
 		n[libvirt.DomainJobDataRemaining] = n[libvirt.DomainJobDiskRemaining]

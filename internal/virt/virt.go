@@ -32,7 +32,8 @@ type Options struct {
 	Dir     string
 	Timeout time.Duration // of one call; 0: DefaultTimeout
 
-	uri libvirt.ConnectURI // default: the QEMU driver
+	uri  libvirt.ConnectURI      // default: the QEMU driver
+	wrap func(net.Conn) net.Conn // see tapped
 }
 
 // Virt accesses the local libvirt. Calls are rare, so each opens a connection, and a libvirt restart
@@ -61,6 +62,9 @@ func (v *Virt) dial(ctx context.Context, sockets []string) (net.Conn, error) {
 	for _, name := range sockets {
 		conn, err := d.DialContext(ctx, "unix", filepath.Join(v.o.Dir, name))
 		if err == nil {
+			if v.o.wrap != nil {
+				conn = v.o.wrap(conn)
+			}
 			return conn, nil
 		}
 		if failed == nil || errors.Is(failed, fs.ErrNotExist) {

@@ -26,10 +26,14 @@ var deviceEvents = []libvirt.DomainEventID{
 // files. It connects only while libvirt is running and worth returns true, because a connection would
 // start the daemon and prevent its idle exit. The status files cover any missed events.
 func (v *Virt) Watch(ctx context.Context, worth func() bool, pause time.Duration, changed func()) {
+	v.watch(ctx, deviceEvents, worth, pause, changed)
+}
+
+func (v *Virt) watch(ctx context.Context, ids []libvirt.DomainEventID, worth func() bool, pause time.Duration, changed func()) {
 	for {
 		if sockets := v.serving(); len(sockets) > 0 && worth() {
 			// Retry after any error.
-			_ = v.listen(ctx, sockets, worth, pause, changed)
+			_ = v.listen(ctx, sockets, ids, worth, pause, changed)
 		}
 		select {
 		case <-ctx.Done():
@@ -63,7 +67,7 @@ func (v *Virt) running(daemon string) bool {
 }
 
 // listen returns when the connection is lost or worth returns false.
-func (v *Virt) listen(ctx context.Context, sockets []string, worth func() bool, pause time.Duration, changed func()) error {
+func (v *Virt) listen(ctx context.Context, sockets []string, ids []libvirt.DomainEventID, worth func() bool, pause time.Duration, changed func()) error {
 	conn, err := v.dial(ctx, sockets)
 	if err != nil {
 		return err
@@ -72,7 +76,7 @@ func (v *Virt) listen(ctx context.Context, sockets []string, worth func() bool, 
 	defer readers.Wait()
 	defer func() { _ = conn.Close() }() // ends all streams
 	defer context.AfterFunc(ctx, func() { _ = conn.Close() })()
-	l, err := v.subscribe(conn, &readers, changed)
+	l, err := v.subscribe(conn, ids, &readers, changed)
 	if err != nil {
 		return err
 	}
@@ -92,13 +96,13 @@ func (v *Virt) listen(ctx context.Context, sockets []string, worth func() bool, 
 }
 
 // subscribe registers for the events within the call timeout.
-func (v *Virt) subscribe(conn net.Conn, readers *sync.WaitGroup, changed func()) (*libvirt.Libvirt, error) {
+func (v *Virt) subscribe(conn net.Conn, ids []libvirt.DomainEventID, readers *sync.WaitGroup, changed func()) (*libvirt.Libvirt, error) {
 	defer time.AfterFunc(v.o.Timeout, func() { _ = conn.Close() }).Stop()
 	l := libvirt.NewWithDialer(dialers.NewAlreadyConnected(conn))
 	if err := l.ConnectToURI(libvirt.QEMUSystem); err != nil {
 		return nil, err
 	}
-	for _, id := range deviceEvents {
+	for _, id := range ids {
 		// The streams end when the connection closes, not through a context.
 		events, err := l.SubscribeEvents(context.Background(), id, nil)
 		if err != nil {

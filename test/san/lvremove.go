@@ -94,10 +94,11 @@ func (c *call) lvresize() int {
 	if arg == "" || len(o.rest) != 1 {
 		return c.noCommand()
 	}
-	return c.eachLV(o.rest, vgWrite, func(l *lvCall) int { l.wait(delayMetadata); return l.resize(arg) })
+	shared := c.tool == "lvextend" && strings.Contains(o.last("lockopt"), "shupdate")
+	return c.eachLV(o.rest, vgWrite, func(l *lvCall) int { l.wait(delayMetadata); return l.resize(arg, shared) })
 }
 
-func (l *lvCall) resize(arg string) int {
+func (l *lvCall) resize(arg string, shared bool) int {
 	return l.update(func(st *state, hs *hostState, vg *vgState, lv *lvState) int {
 		size := roundUp(parseSize(strings.TrimLeft(arg, "+-")))
 		switch arg[0] {
@@ -122,7 +123,7 @@ func (l *lvCall) resize(arg string) int {
 			return exitFailed
 		}
 		res, undo := l.holdEX(st, hs, vg, lv, false)
-		if res != lockGiven {
+		if res != lockGiven && (!shared || res != lockClash) {
 			l.refuse(st, vg, lv, res)
 			return exitFailed
 		}

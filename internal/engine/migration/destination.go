@@ -107,7 +107,7 @@ func (dst *Destination) Incoming(ctx context.Context, t activation.Request, call
 	var shared api.LendAnswer
 	wait := dst.resolveAsync(ctx, t, d, source, found)
 	err = dst.Remote.CallIdempotent(asking, source, api.RoutePeerLend, api.LendRequest{
-		UUID: t.Owner, Guest: call.Guest, Attempt: s.Attempt, VerifiesCopy: true, CopyChecked: len(arrival.Disks) > 0,
+		UUID: t.Owner, Guest: call.Guest, Attempt: s.Attempt, VerifiesCopy: true, Extends: true, CopyChecked: len(arrival.Disks) > 0,
 		Patience: max(time.Second, shareTimeout-dst.Now().Sub(began)-shareReserve),
 	}, &shared)
 	here := wait()

@@ -11,6 +11,7 @@ import (
 	"virtlvm/internal/engine/activation"
 	"virtlvm/internal/engine/env"
 	"virtlvm/internal/engine/executor"
+	"virtlvm/internal/engine/growth"
 	"virtlvm/internal/engine/handoff"
 	"virtlvm/internal/engine/hold"
 	"virtlvm/internal/engine/inventory"
@@ -35,6 +36,7 @@ type Source struct {
 	Adopter    *lifecycle.Adopter
 	Preflight  *Preflight
 	Monitor    *Monitor
+	Extender   *growth.Extender
 	Guests     env.Guests
 }
 
@@ -115,12 +117,18 @@ func (src *Source) share(ctx context.Context, peer string, req api.LendRequest) 
 		return api.LendAnswer{}, err
 	}
 	prefix, err := src.admitCopy(ctx, *g, req)
+	if err == nil {
+		err = src.admitThin(ctx, peer, req)
+	}
 	if err != nil {
 		return api.LendAnswer{}, err
 	}
 	grant := handoff.NewGrant(g.Job, peer)
 	grant.ID = prefix + grant.ID
 	if err := src.Acquirer.ShareGuest(context.WithoutCancel(ctx), req.UUID, grant, seen); err != nil {
+		return api.LendAnswer{}, err
+	}
+	if err := src.Extender.AwaitExtensions(ctx, req.UUID); err != nil {
 		return api.LendAnswer{}, err
 	}
 	src.Log.Info("converted volumes to shared mode for a live migration", "guest", g.Name, "to", peer, "grant", grant.ID)

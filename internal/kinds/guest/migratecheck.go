@@ -35,6 +35,9 @@ func (k Migration) preflight(ctx context.Context, p *MigrationPlan, guest *domai
 		rows, err = k.negotiate(ctx, c, p, guest)
 	}
 	if err == nil {
+		err = k.checkThin(ctx, p.To, guest)
+	}
+	if err == nil {
 		return rows, nil
 	}
 	kind := api.KindOf(err)

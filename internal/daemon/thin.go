@@ -1,0 +1,33 @@
+package daemon
+
+import (
+	"context"
+
+	"virtlvm/internal/capacity"
+	"virtlvm/internal/domain"
+	"virtlvm/internal/engine"
+	"virtlvm/internal/guests"
+	"virtlvm/internal/model"
+	"virtlvm/internal/storage"
+	"virtlvm/internal/thin"
+)
+
+// newThinMonitor wires the monitor that extends qcow2 volumes.
+func (d *Daemon) newThinMonitor(e *engine.Engine) *thin.Monitor {
+	resolver := e.Resolver.Disks.Resolver
+	device := func(v model.Volume) string { return resolver.Root + "/dev/" + v.Name() }
+	return &thin.Monitor{
+		Libvirt: d.newVirt(), Volumes: e.Extender, Health: e.Health, Log: d.log, Resolve: resolver.Resolve,
+		Policy: func() capacity.Policy { return d.config.Load().Thin },
+		Status: func(g guests.Guest) (*domain.Domain, error) {
+			doc, err := e.Tracker.ReadStatus(g)
+			return doc.Domain, err
+		},
+		Header: func(ctx context.Context, v model.Volume) (storage.Header, error) {
+			return storage.ReadHeader(ctx, device(v), storage.Qcow2)
+		},
+		Usage: func(ctx context.Context, v model.Volume) (storage.Usage, error) {
+			return storage.ReadUsage(ctx, device(v))
+		},
+	}
+}

@@ -1,0 +1,95 @@
+package growth
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+
+	"virtlvm/internal/api"
+	"virtlvm/internal/engine/executor"
+	"virtlvm/internal/guests"
+	"virtlvm/internal/lvm"
+	"virtlvm/internal/model"
+)
+
+// During a live migration, the source's device must never be larger than the destination's: QEMU would continue there
+// with a truncated image. lvextend grows the local device at once, so the destination runs it.
+
+// ErrDestination means that the destination of a migration is unreachable or too old to extend volumes.
+var ErrDestination = errors.New("the destination of the migration cannot extend it")
+
+const destinationTimeout = 45 * time.Second
+
+// AwaitExtensions waits for the running extensions of a guest's volumes. The source calls it after it has marked the
+// holds as migrating, and before the destination activates the volumes.
+func (x *Extender) AwaitExtensions(ctx context.Context, uuid string) error {
+	for _, h := range x.Holds.HoldsBy(uuid) {
+		unlock, err := x.lock(ctx, h.Target())
+		if err != nil {
+			return err
+		}
+		unlock()
+	}
+	return nil
+}
+
+func (x *Extender) extendMigrating(ctx context.Context, h model.Hold, size int64) (int64, error) {
+	calling, cancel := context.WithTimeout(ctx, destinationTimeout)
+	defer cancel()
+	var answer api.ExtendAnswer
+	request := api.ExtendRequest{UUID: h.Owner, VGUUID: h.Volume.VG, LVUUID: h.Volume.LV, Volume: h.Name, Size: size}
+	switch err := x.Remote.CallIdempotent(calling, h.Grant.Peer, api.RoutePeerExtend, request, &answer); {
+	case err == nil && answer.Unused:
+		return x.extendHere(ctx, h.Target(), size)
+	case err == nil:
+		return x.run(ctx, "refresh", lvm.RefreshCmd(h.Name), h.Target(), answer.Size)
+	case !executor.Answered(err), executor.Unreachable(err), api.KindOf(err) == api.KindNotFound:
+		return 0, fmt.Errorf("%w: %w", ErrDestination, err)
+	default:
+		return 0, err
+	}
+}
+
+// ExtendIncoming answers api.RoutePeerExtend.
+func (x *Extender) ExtendIncoming(ctx context.Context, peer string, q api.ExtendRequest) (a api.ExtendAnswer, err error) {
+	if q.Command != "" {
+		a.Size, err = x.extendCopy(ctx, q)
+		return a, err
+	}
+	id := model.VolumeID{VG: q.VGUUID, LV: q.LVUUID}
+	for _, h := range x.Holds.HoldsOf(id) {
+		if h.Owner == q.UUID && h.Phase == model.PhaseIncoming && h.Grant.Peer == peer {
+			a.Size, err = x.Extend(ctx, h.Target(), q.Size)
+			return a, err
+		}
+	}
+	// Once QEMU exists, the migration activates no further volume.
+	if snap, err := x.Guests.Observe(); err == nil && snap.Liveness(q.UUID, "") == guests.Alive {
+		if _, err := x.Size(model.Volume{ID: id}); errors.Is(err, errInactive) {
+			return api.ExtendAnswer{Unused: true}, nil
+		}
+	}
+	return a, api.NewError(api.KindBusy, fmt.Sprintf("%s does not hold %s for a migration from %s", x.Host, q.Volume, peer))
+}
+
+// extendCopy extends a volume into which a migration copies a disk.
+func (x *Extender) extendCopy(ctx context.Context, q api.ExtendRequest) (int64, error) {
+	held := x.Writable()
+	i := slices.IndexFunc(held, func(v model.Volume) bool { return v.Name() == q.Volume })
+	if i < 0 {
+		return 0, api.NewError(api.KindBusy, x.Host+" does not hold "+q.Volume)
+	}
+	if size, err := x.Size(held[i]); err != nil || size >= q.Size {
+		return size, err
+	}
+	switch v, err := x.Describe(ctx, held[i]); {
+	case err != nil:
+		return 0, err
+	case !v.HasTag(model.TagCommand + q.Command):
+		return 0, api.NewError(api.KindForbidden, q.Volume+" was not created by command "+q.Command)
+	default:
+		return x.Extend(ctx, v, q.Size)
+	}
+}

@@ -1,0 +1,146 @@
+//go:build e2e
+
+package scenario
+
+import (
+	"fmt"
+	"slices"
+	"strconv"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
+	"virtlvm/test/e2e/cluster"
+)
+
+func TestThinExtension(t *testing.T) {
+	run(t, scenario{"delay", extensionDelay, false}, scenario{"speed", extensionSpeed, false}, scenario{"faults", extensionFaults, true})
+}
+
+// growing is the paused guest "grow" with a thin volume on host A.
+type growing struct {
+	*env
+	v       cluster.Volume
+	written int // MiB from the start of the disk
+}
+
+func startGrowing(e *env, lv, virtual string) *growing {
+	g := &growing{env: e, v: e.make(e.a, "grow", "--no-zero --size", lv), written: 1}
+	require.NoError(e, e.a.WriteFile(e.ctx, "/tmp/grow.boot", cluster.BootSector()))
+	e.must(e.a, fmt.Sprintf("qemu-img create -q -f qcow2 %s %s && qemu-io -f qcow2 -c 'write -s /tmp/grow.boot 0 512' %[1]s", g.v.Path(), virtual))
+	e.must(e.a, "lvchange --deltag virtlvm.format=raw --addtag virtlvm.thin "+g.v.Full())
+	e.define(cluster.Guest{Name: "grow", Disks: []cluster.Disk{{Source: g.v.Path(), Format: "qcow2"}}}, e.a)
+	e.must(e.a, "rm -f /var/log/libvirt/qemu/grow.log; virsh start grow --paused")
+	return g
+}
+
+func (g *growing) remove() {
+	for _, h := range g.hosts {
+		g.must(h, "virsh destroy grow || true")
+	}
+	g.released(g.v)
+	g.unmake("grow")
+}
+
+// await repeats a command until it succeeds, and returns its output.
+func (g *growing) await(h *cluster.Host, command string) (out string) {
+	g.Helper()
+	require.NoError(g, cluster.Eventually(g.ctx, 3*time.Minute, func() (err error) {
+		out, err = h.Must(g.ctx, command)
+		return err
+	}))
+	return out
+}
+
+func (g *growing) number(text string) float64 {
+	g.Helper()
+	n, err := strconv.ParseFloat(strings.TrimSpace(text), 64)
+	require.NoError(g, err)
+	return n
+}
+
+// threshold waits for the threshold to be set, and returns it in MiB.
+func (g *growing) threshold() int {
+	return int(g.number(g.await(g.a, `virsh domstats grow --block | grep -oP 'threshold=\K.*'`))) >> 20
+}
+
+// writeTo writes consecutive requests from one virsh process, up to an offset in MiB.
+func (g *growing) writeTo(end int) {
+	var commands []string
+	for g.written < end {
+		n := min(8, end-g.written)
+		commands = append(commands, fmt.Sprintf(`qemu-monitor-command grow --hmp 'qemu-io -d /machine/peripheral/virtio-disk0/virtio-backend "write -q -P 7 %dM %dM"'`, g.written, n))
+		g.written += n
+	}
+	g.must(g.a, "virsh "+cluster.Quote(strings.Join(commands, ";")))
+}
+
+// extensionLog returns a command that prints the extensions from now on, each after its Unix time.
+func (g *growing) extensionLog() string {
+	return "journalctl -u virtlvmd -o short-unix --since @" + strings.TrimSpace(g.must(g.a, "date +%s")) + " | grep 'lvextend.*/grow.*exit_code=0'"
+}
+
+// extensionSpeed writes at full speed until the volume has taken most of the VG.
+func extensionSpeed(e *env) {
+	free := int((&growing{env: e}).number(e.must(e.a, "vgs --noheadings --nosuffix --units m -o vg_free vg_san")))
+	g := startGrowing(e, fmt.Sprint(free/8, "M"), "100G")
+	defer g.remove()
+	log := g.extensionLog()
+	g.threshold()
+	began := time.Now()
+	g.writeTo(free * 3 / 4)
+	e.Logf("wrote %d MiB in %s, with these extensions:\n%s", g.written, time.Since(began), e.must(e.a, log))
+	assert.NotContains(e, e.must(e.a, "cat /var/log/libvirt/qemu/grow.log"), "No space")
+}
+
+// extensionDelay compares the time from a threshold event to the end of the extension with a bare lvextend.
+func extensionDelay(e *env) {
+	g := startGrowing(e, "36M", "128M")
+	defer g.remove()
+	e.must(e.a, "systemd-run --unit grow-events -p StandardOutput=truncate:/tmp/grow.events stdbuf -oL virsh event grow block-threshold --loop --timestamp")
+	defer e.must(e.a, "systemctl stop grow-events")
+	log := g.extensionLog()
+	var ours, bare []float64
+	for i := range 2 {
+		g.writeTo(max(g.written, g.threshold()) + 1)
+		time.Sleep(8 * time.Second) // polling would slow down the extension
+		event := g.number(e.must(e.a, `date +%s.%N -d "$(tail -1 /tmp/grow.events | cut -c1-28)"`))
+		ours = append(ours, g.number(g.await(e.a, fmt.Sprintf("%s | awk '$1 > %f {print $1; exit}' | grep .", log, event)))-event)
+		bare = append(bare, g.number(e.must(e.a, `bash -c 'TIMEFORMAT=%R; time lvextend -qq -L+4M `+g.v.Full()+`' 2>&1 | tail -1`)))
+		e.Logf("event to end of extension %.2f s, bare lvextend %.2f s", ours[i], bare[i])
+	}
+	e.Logf("ratio %.2f (target 1.3)", slices.Min(ours)/slices.Min(bare))
+	assert.NotContains(e, e.must(e.a, "cat /var/log/libvirt/qemu/grow.log"), "No space")
+}
+
+// extensionFaults covers a full VG, restarts of both daemons, and an extension during a live migration.
+func extensionFaults(e *env) {
+	g := startGrowing(e, "36M", "128M")
+	defer g.remove()
+	defer e.unmake("growfill")
+	e.must(e.a, "lvcreate -qq -an -Zn -l 100%FREE -n growfill vg_san")
+	g.writeTo(35)
+	for at := int64(100 << 20); at < 101<<20; at += 256 << 10 {
+		_ = e.a.WriteDisk(e.ctx, "grow", 0, 1, at, 256<<10) // the last ones fail
+	}
+	e.must(e.a, "virsh resume grow")
+	e.Log(g.await(e.a, "(virtlvm status || true) | grep 'ALARM: guest grow is paused.*vg_san is full'"))
+	e.must(e.a, "systemctl restart virtlvmd libvirtd")
+	e.must(e.b, "lvremove -qq -y vg_san/growfill")
+	g.await(e.a, "virsh domstate grow | grep running")
+	e.must(e.a, "virsh suspend grow")
+	g.await(e.a, "! virtlvm status | grep ALARM")
+
+	e.must(e.a, "systemd-run --collect --unit grow-migrate virsh migrate --live --bandwidth 1 grow qemu+ssh://kvm-b/system")
+	g.await(e.b, "test -e "+g.v.Path())
+	size := "blockdev --getsize64 " + g.v.Path()
+	before := strings.TrimSpace(e.must(e.a, size))
+	g.writeTo(int(g.number(before))>>20 - 6)
+	g.await(e.b, size+" | grep -vx "+before)
+	g.await(e.b, "virtlvm guests | grep 'grow.* held '")
+	e.Log(e.must(e.a, "journalctl -u virtlvmd -n 100 | grep -e '--refresh.*/grow'"))
+	require.NoError(e, e.b.CheckDisk(e.ctx, g.v, "qcow2", 7, 1<<20, int64(g.written-1)<<20))
+}
