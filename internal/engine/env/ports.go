@@ -48,6 +48,7 @@ type LVM interface {
 	Inventory(ctx context.Context, vgs ...string) (vols []model.Volume, missing, unlocked []string, err error)
 	Devices() (map[string]lvm.Device, error)
 	Segments(ctx context.Context, vg string) (map[string][]lvm.Extent, error)
+	DeviceSize(lvm.Device) (int64, error)
 	FirstExtents(ctx context.Context, vg string) (map[string]lvm.Extent, error)
 	OpenCounts(context.Context) (map[string]int, error)
 	Table(ctx context.Context, device string) (lvm.Table, error)

@@ -36,6 +36,9 @@ func (k Mover) launch(ctx context.Context, c command.Command, p Plan) error {
 	if len(targets) > 0 { // only the top images: the destination has their backing chains
 		p.Options = append(p.Options, "--copy-storage-inc", "--migrate-disks", strings.Join(targets, ","))
 	}
+	if err := k.growCopies(ctx, c, p); err != nil {
+		return err
+	}
 	if err := k.call(ctx, p.To, routeExpect, p.request(c), &struct{}{}); err != nil {
 		return err
 	}

@@ -162,7 +162,9 @@ func (k Mover) Advance(ctx context.Context, c command.Command, p Plan) (err erro
 	before, launched := at, k.launched(ctx, c)
 	switch {
 	case launched:
-		err = k.probe(ctx, c, p)
+		if err = k.probe(ctx, c, p); err == nil {
+			_ = k.growCopies(ctx, c, p) // the next step retries, and QEMU fails the migration if a copy fills up
+		}
 	case at.Image < len(p.Images):
 		err = k.send(ctx, c, p, &at)
 	default:
