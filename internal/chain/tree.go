@@ -26,6 +26,10 @@ type Tree struct {
 	Snapshots []Snapshot        `json:"snapshots"`         // oldest first
 	Current   string            `json:"current,omitempty"` // the snapshot from which the active layers descend
 	Pending   *Pending          `json:"pending,omitempty"`
+	// Commands are the keys of the latest creations and reverts, by which a host finds their outcome after an outage.
+	Commands []string `json:"commands,omitempty"`
+	// Discarded are the latest layers that reverts removed. A definition with one of them has missed a revert.
+	Discarded []string `json:"discarded,omitempty"`
 	// Garbage lists volumes that have left the tree and are still to be removed.
 	Garbage []Layer `json:"garbage,omitempty"`
 }
@@ -34,7 +38,7 @@ type Tree struct {
 type Layer struct {
 	api.Image
 	Volume string         `json:"volume,omitempty"` // "vg/lv"; only a foreign layer can be a file
-	ID     model.VolumeID `json:"id,omitzero"`      // zero for a foreign or planned layer
+	ID     model.VolumeID `json:"id,omitzero"`      // zero for a file or a planned layer
 	Parent string         `json:"parent,omitempty"` // the backing image
 	// Foreign marks a backing image that predates the snapshots, such as a template. It is never changed or removed.
 	Foreign bool `json:"foreign,omitempty"`
@@ -78,6 +82,10 @@ type Pending struct {
 	Overlays map[string]Layer `json:"overlays,omitempty"`
 	// Retired are the active layers that Create freezes or Revert discards.
 	Retired []string `json:"retired,omitempty"`
+	// Ready is set once the overlays are complete, unless the operation is being undone.
+	Ready bool `json:"ready,omitempty"`
+	// Thaw is set while the file systems of the guest may be frozen.
+	Thaw bool `json:"thaw,omitempty"`
 	// Merge is the progress of Delete.
 	Merge json.RawMessage `json:"merge,omitempty"`
 }
@@ -138,6 +146,7 @@ func (t *Tree) Images() map[string][]api.Image {
 func (t *Tree) Applied() *Tree {
 	p, next := t.Pending, *t
 	next.Layers, next.Active, next.Current, next.Pending = maps.Clone(t.Layers), map[string]string{}, p.Snapshot, nil
+	next.Commands = remember(t.Commands, p.Command)
 	for target, l := range p.Overlays {
 		next.Layers[l.Path], next.Active[target] = l, l.Path
 	}
@@ -145,9 +154,16 @@ func (t *Tree) Applied() *Tree {
 		next.Snapshots = append(slices.Clip(t.Snapshots), *p.New)
 		return &next
 	}
+	next.Discarded = remember(t.Discarded, p.Retired...)
 	for _, path := range p.Retired {
 		next.Garbage = append(slices.Clip(next.Garbage), t.Layers[path])
 		delete(next.Layers, path)
 	}
 	return &next
+}
+
+// remember appends to a copy of a bounded history.
+func remember(history []string, items ...string) []string {
+	const kept = 100
+	return slices.Concat(history[max(0, len(history)-kept):], items)
 }

@@ -65,6 +65,8 @@ type ImageSpec struct {
 	Options                []string // see storage.Header
 	// Encrypted reserves a LUKS header with a random passphrase, to be replaced by storage.CopyKeys.
 	Encrypted bool
+	// ContinueBitmaps continues the dirty bitmaps of the backing image, which must be closed.
+	ContinueBitmaps bool
 }
 
 // Create implements kit.Images.
@@ -82,7 +84,7 @@ func (q Tool) Create(ctx context.Context, path string, spec ImageSpec) error {
 	for attempt := 1; ; attempt++ {
 		res, err := q.run(ctx, key, append(args, path, strconv.FormatInt(spec.Size, 10)))
 		if err == nil {
-			return nil
+			return q.continueBitmaps(ctx, path, spec, key)
 		}
 		// Before QEMU 10, the PBKDF benchmark fails at random on a fast CPU.
 		if attempt == 20 || !bytes.Contains(res.Stderr, []byte("accurate CPU usage")) {

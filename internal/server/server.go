@@ -44,6 +44,8 @@ type Options struct {
 	BootID   string
 	// Directory lists the guests of all hosts.
 	Directory func(context.Context) (api.GuestDirectory, error)
+	// Snapshots lists the snapshots of a guest.
+	Snapshots func(ctx context.Context, guest string) ([]api.GuestSnapshot, error)
 	// Spool counts the waiting and the broken events on disk.
 	Spool func() api.SpoolSummary
 	Peers func(context.Context) (api.Peers, error) // lists the other hosts
@@ -109,6 +111,7 @@ func (s *Server) routes() []route {
 		{"GET " + api.RouteVolume, AccessRead, s.volume},
 		{"GET " + api.RouteGuests, AccessRead, s.guests},
 		{"GET " + api.RouteGuestDirectory, AccessRead, func(r *http.Request) (any, error) { return s.Directory(r.Context()) }},
+		{"GET " + api.RouteSnapshots, AccessRead, func(r *http.Request) (any, error) { return s.Snapshots(r.Context(), r.URL.Query().Get("guest")) }},
 		{"GET " + api.RouteHandoff, AccessRead, s.handoff},
 		{"GET " + api.RouteCommands, AccessRead, s.commands},
 		{"GET " + api.RouteCommand, AccessRead, s.command},

@@ -22,6 +22,7 @@ import (
 
 	"virtlvm/docs"
 	"virtlvm/internal/api"
+	"virtlvm/internal/kinds/snapshot"
 	"virtlvm/internal/server"
 )
 
@@ -58,9 +59,10 @@ func newSpecServer(t *testing.T, r *rig) *specServer {
 	t.Cleanup(m.stop)
 	srv := server.New(server.Options{
 		Engine: r.a.Engine(), Commands: m.Manager, Journal: r.a.Store(), Locks: r.a.Locks(), Checker: fixedChecker{},
-		Log:     slog.New(slog.DiscardHandler),
-		Spool:   func() api.SpoolSummary { return api.SpoolSummary{} },
-		Metrics: func(context.Context, io.Writer) error { return nil },
+		Log:       slog.New(slog.DiscardHandler),
+		Spool:     func() api.SpoolSummary { return api.SpoolSummary{} },
+		Metrics:   func(context.Context, io.Writer) error { return nil },
+		Snapshots: snapshot.Lister(r.deps(r.a, r.a.Daemon(), r.kill)),
 		Directory: func(context.Context) (api.GuestDirectory, error) {
 			return api.GuestDirectory{Guests: []api.GuestEntry{{Name: "vm1"}}}, nil
 		},

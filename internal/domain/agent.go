@@ -1,0 +1,28 @@
+package domain
+
+import (
+	"bytes"
+	"encoding/xml"
+)
+
+// HasAgent reports whether libvirt's status file shows a connected guest agent.
+func HasAgent(doc []byte) bool {
+	dec := xml.NewDecoder(bytes.NewReader(doc))
+	for {
+		token, err := dec.Token()
+		if err != nil {
+			return false
+		}
+		e, ok := token.(xml.StartElement)
+		if !ok || e.Name.Local != "target" {
+			continue
+		}
+		attrs := map[string]string{}
+		for _, a := range e.Attr {
+			attrs[a.Name.Local] = a.Value
+		}
+		if attrs["name"] == "org.qemu.guest_agent.0" && attrs["state"] == "connected" {
+			return true
+		}
+	}
+}

@@ -1,0 +1,122 @@
+package snapshot
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"maps"
+	"slices"
+
+	"virtlvm/internal/api"
+	"virtlvm/internal/chain"
+	"virtlvm/internal/command"
+	"virtlvm/internal/domain"
+	"virtlvm/internal/kinds/kit"
+)
+
+// creation is snapshot.create.
+type creation struct{ switcher }
+
+// Place implements kit.Command.
+func (k creation) Place(ctx context.Context, a api.SnapshotCreateArgs) (string, error) {
+	return k.place(ctx, a.Guest)
+}
+
+// Plan implements kit.Command.
+func (k creation) Plan(ctx context.Context, a api.SnapshotCreateArgs) (command.Plan, error) {
+	now := k.Now().UTC().Format("20060102T150405Z")
+	if err := chain.CheckText(cmp.Or(a.Name, now), a.Description); err != nil {
+		return command.Plan{}, kit.BadRequest("%v", err)
+	}
+	s, err := k.find(ctx, a.Guest)
+	if err != nil {
+		return command.Plan{}, err
+	}
+	if a.Name == "" {
+		a.Name = now
+		for n := 2; s.Find(a.Name) != nil; n++ {
+			a.Name = fmt.Sprint(now, "-", n)
+		}
+	}
+	if s.Pending == nil { // otherwise Start checks the settled state
+		if _, err := k.intend(ctx, s, a); err != nil {
+			return command.Plan{}, err
+		}
+	}
+	return k.accept(ctx, s, switchPlan{SnapshotCreateArgs: a, Op: chain.Create})
+}
+
+// intend checks the guest, adds its disks to the tree and describes the operation.
+func (k creation) intend(ctx context.Context, s *subject, a api.SnapshotCreateArgs) (p *chain.Pending, err error) {
+	switch {
+	case s.Find(a.Name) != nil:
+		return nil, kit.InUse("guest %s already has a snapshot %q; choose another name", s.Guest, a.Name)
+	case s.dom == nil:
+		return nil, kit.BadRequest("guest %s is not defined on %s; define it with 'virtlvm snapshot repair %[1]s'", s.Guest, k.Host)
+	case s.outdated != "":
+		return nil, kit.InUse("the definition of guest %s on %s refers to %s, which is missing or outdated; run 'virtlvm snapshot repair %[1]s', or correct it with 'virsh edit'", s.Guest, k.Host, s.outdated)
+	}
+	p = &chain.Pending{Op: chain.Create, Snapshot: a.Name}
+	if s.running {
+		g, err := kit.RunningGuest(k.Guests, s.Guest, k.Host)
+		if err != nil {
+			return nil, err
+		}
+		p.Thaw = g.State == kit.StateRunning && domain.HasAgent(g.XML)
+	}
+	definition, err := k.captureDisks(ctx, s)
+	if err != nil {
+		return nil, err
+	}
+	p.Retired = slices.Sorted(maps.Values(s.Active))
+	p.New = &chain.Snapshot{
+		Name: a.Name, Description: a.Description, Parent: s.Current, Created: k.Now().UTC(), Running: s.running,
+		Disks: maps.Clone(s.Active), Definition: string(definition),
+	}
+	return p, nil
+}
+
+// Start implements kit.Command.
+func (k creation) Start(ctx context.Context, c command.Command, plan switchPlan) error {
+	return k.attempt(ctx, c, plan, func(ctx context.Context, s *subject) error {
+		p, err := k.intend(ctx, s, plan.SnapshotCreateArgs)
+		if err != nil {
+			return err
+		}
+		p.New.Command = c.Key
+		if p.New.State, err = k.captureState(s.dom); err != nil {
+			return err
+		}
+		if err := k.prepare(ctx, s, p, p.New.Disks); err != nil {
+			return err
+		}
+		if s.running {
+			return k.switchLive(ctx, s)
+		}
+		return k.switchStopped(ctx, s)
+	})
+}
+
+// switchLive runs no LVM command while the file systems are frozen.
+func (k creation) switchLive(ctx context.Context, s *subject) (err error) {
+	p := s.Pending
+	overlays := map[string]api.Image{}
+	for target, l := range p.Overlays {
+		overlays[target] = l.Image
+	}
+	if p.Thaw {
+		if err = k.Virt.Freeze(ctx, s.UUID); err != nil {
+			k.Log.Warn("taking a crash-consistent snapshot", "guest", s.Guest, "err", err)
+		}
+		p.New.Quiesced = err == nil
+	}
+	p.New.Created = k.Now().UTC()
+	if p.New.State, err = k.captureState(s.dom); err == nil {
+		err = k.Virt.SwitchToOverlays(ctx, s.UUID, s.dom.Drives, overlays)
+	}
+	p.Thaw = p.Thaw && k.Virt.Thaw(context.WithoutCancel(ctx), s.UUID) != nil // settle tries again
+	if err != nil {
+		return err
+	}
+	return k.save(ctx, s)
+}

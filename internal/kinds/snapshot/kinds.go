@@ -1,0 +1,26 @@
+// Package snapshot implements the snapshots of guests. Their record is on the shared storage, and contains the intent
+// of an unfinished command, so that any host can settle it.
+package snapshot
+
+import (
+	"virtlvm/internal/api"
+	"virtlvm/internal/command"
+	"virtlvm/internal/kinds/kit"
+)
+
+// base is what the command types share.
+type base struct{ kit.Deps }
+
+// Kinds returns the command types of this package by name.
+func Kinds(d kit.Deps) map[string]command.Kind {
+	return map[string]command.Kind{
+		api.KindSnapshotCreate: kit.Typed(creation{switcher{base{d}}}),
+		api.KindSnapshotRevert: kit.Typed(reversion{switcher{base{d}}}),
+		api.KindSnapshotRepair: kit.Typed(repair{switcher{base{d}}}),
+	}
+}
+
+// PeerRoutes returns the requests that a snapshot command on another host sends to this one.
+func PeerRoutes(d kit.Deps) []api.PeerRoute {
+	return []api.PeerRoute{api.NewPeerRoute(api.RoutePeerLayers, base{d}.answerUpdate)}
+}

@@ -1,0 +1,93 @@
+package snapshot
+
+import (
+	"context"
+	"maps"
+	"slices"
+
+	"virtlvm/internal/api"
+	"virtlvm/internal/chain"
+	"virtlvm/internal/domain"
+	"virtlvm/internal/kinds/kit"
+	"virtlvm/internal/model"
+)
+
+// observe updates the tree with the chains that the guest actually has, unless its definition is outdated. Disks that
+// are in no snapshot stay out of the tree.
+func (k base) observe(ctx context.Context, s *subject) error {
+	if s.dom == nil || s.Pending != nil {
+		return nil
+	}
+	chains := map[string][]chain.Layer{}
+	for _, d := range writable(s.dom) {
+		v, managed, err := k.VolumeOf(ctx, s.dom, d)
+		switch {
+		case kit.IsNotFound(err), !s.running && managed && retired(v):
+			s.outdated = d.Source.String()
+			return nil
+		case err != nil:
+			return err
+		case !managed:
+			continue
+		}
+		layers, err := k.layersOf(ctx, d)
+		if _, known := s.Layers[kit.Device(v.Name())]; err != nil && known { // a revert replaces a damaged layer
+			layers, err = s.Chain(kit.Device(v.Name())), nil
+		}
+		if err != nil {
+			return err
+		}
+		if slices.ContainsFunc(layers, s.owns) {
+			chains[d.Target] = layers
+		}
+	}
+	clear(s.Active)
+	for _, target := range slices.Sorted(maps.Keys(chains)) {
+		s.Observe(target, chains[target])
+	}
+	return nil
+}
+
+func (s *subject) owns(l chain.Layer) bool {
+	known, ok := s.Layers[l.Path]
+	return ok && !known.Foreign && known.ID == l.ID
+}
+
+// retired reports whether a volume is tagged so that no guest can start from it.
+func retired(v model.Volume) bool { return v.Frozen() || v.HasTag(model.TagSuperseded) }
+
+// layersOf reads the chain of a disk, top first.
+func (k base) layersOf(ctx context.Context, d domain.Disk) (layers []chain.Layer, err error) {
+	images, err := k.Engine.Chain(ctx, d)
+	if err != nil {
+		return nil, kit.BadRequest("disk %s: %v; check the image and its declared format", d.Target, err)
+	}
+	for _, image := range images {
+		l := chain.Layer{Image: image.Image}
+		if image.Volume != "" {
+			v, err := k.Engine.Lookup(ctx, image.Volume)
+			if err == nil {
+				l.Path, l.Volume, l.ID = kit.Device(v.Name()), v.Name(), v.ID
+			} else if api.KindOf(err) != api.KindOutOfScope {
+				return nil, err
+			}
+		}
+		layers = append(layers, l)
+	}
+	return layers, nil
+}
+
+// volumeOf returns the volume of a layer. found is false if it was removed or replaced.
+func (k base) volumeOf(ctx context.Context, l chain.Layer) (v model.Volume, found bool, err error) {
+	if v, err = k.Engine.Lookup(ctx, l.Volume); kit.IsNotFound(err) {
+		return v, false, nil
+	}
+	return v, err == nil && v.ID == l.ID, err
+}
+
+// hasImage reports whether a guest has one of the images anywhere in its declared chains.
+func hasImage(dom *domain.Domain, paths ...string) bool {
+	return dom != nil && slices.ContainsFunc(dom.Disks, func(d domain.Disk) bool {
+		return slices.ContainsFunc(d.Images(), func(i domain.Image) bool { return slices.Contains(paths, i.Source.Path) })
+	})
+}

@@ -1,0 +1,94 @@
+package snapshot
+
+import (
+	"cmp"
+	"context"
+	"slices"
+
+	"virtlvm/internal/api"
+	"virtlvm/internal/chain"
+	"virtlvm/internal/command"
+	"virtlvm/internal/kinds/kit"
+)
+
+// repair is snapshot.repair.
+type repair struct{ switcher }
+
+// Place implements kit.Command.
+func (k repair) Place(ctx context.Context, a api.SnapshotRepairArgs) (string, error) {
+	return k.place(ctx, a.Guest)
+}
+
+// Plan implements kit.Command.
+func (k repair) Plan(ctx context.Context, a api.SnapshotRepairArgs) (command.Plan, error) {
+	s, err := k.find(ctx, a.Guest)
+	if err != nil {
+		return command.Plan{}, err
+	}
+	if s.vg == "" {
+		return command.Plan{}, kit.BadRequest("guest %s has no snapshots, and no disk on an existing managed volume; run the command on a host where it can start", s.Guest)
+	}
+	return k.accept(ctx, s, switchPlan{})
+}
+
+// Start implements kit.Command. Finish does the work, which can be repeated at any time.
+func (repair) Start(context.Context, command.Command, switchPlan) error { return nil }
+
+// Finish implements kit.Command.
+func (k repair) Finish(ctx context.Context, c command.Command, p switchPlan, _ command.Status) (command.Verdict, error) {
+	v := kit.Done("the definitions of guest %s refer to its current layers", p.Guest)
+	err := k.attempt(ctx, c, p, func(ctx context.Context, s *subject) error {
+		hostNote, failed := k.publish(ctx, s)
+		note, err := k.collect(ctx, s)
+		v.Reason += hostNote + note
+		return cmp.Or(failed, err)
+	})
+	if kit.Retryable(ctx, err) {
+		return command.Verdict{}, err
+	}
+	if err != nil {
+		v = kit.NotDone("cannot repair guest %s: %v", p.Guest, err)
+	}
+	return k.Conclude(ctx, c.Key, v)
+}
+
+// publish updates the definitions from the guest on this host if that is current, and otherwise from the record.
+func (k repair) publish(ctx context.Context, s *subject) (string, error) {
+	if s.dom != nil && s.outdated == "" {
+		return k.publishOwn(ctx, s)
+	}
+	current := len(s.Active) > 0 && (s.dom != nil || len(s.Snapshots) > 0)
+	for _, top := range s.Active {
+		v, found, err := k.volumeOf(ctx, s.Layers[top])
+		if err != nil {
+			return "", err
+		}
+		current = current && found && !retired(v)
+	}
+	if !current {
+		return "", kit.InUse("its current layers are not recorded; use --host to select the host on which it last ran")
+	}
+	if s.dom == nil {
+		if err := k.applyUpdate(ctx, newUpdate(s.Tree, cmp.Or(s.Find(s.Current), &s.Snapshots[len(s.Snapshots)-1])), true); err != nil {
+			return "", err
+		}
+	}
+	return k.redefine(ctx, s.Tree)
+}
+
+// publishOwn includes the disks without snapshots, whose layers virsh or a deletion may have changed.
+func (k repair) publishOwn(ctx context.Context, s *subject) (string, error) {
+	actual := chain.New(s.Guest, s.UUID)
+	for _, d := range writable(s.dom) {
+		layers, err := k.layersOf(ctx, d)
+		if err != nil {
+			return "", err
+		}
+		if layers[0].Volume != "" && !slices.ContainsFunc(layers, func(l chain.Layer) bool { return !declarable(l.Image) }) {
+			actual.Observe(d.Target, layers)
+		}
+	}
+	u := layerUpdate(s.Tree)
+	u.Disks = actual.Images()
+	return k.updateAll(ctx, u)
+}

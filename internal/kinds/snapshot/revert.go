@@ -1,0 +1,117 @@
+package snapshot
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"slices"
+
+	"virtlvm/internal/api"
+	"virtlvm/internal/chain"
+	"virtlvm/internal/command"
+	"virtlvm/internal/engine/activation"
+	"virtlvm/internal/kinds/kit"
+	"virtlvm/internal/model"
+)
+
+// reversion is snapshot.revert.
+type reversion struct{ switcher }
+
+// Place implements kit.Command.
+func (k reversion) Place(ctx context.Context, a api.GuestSnapshotArgs) (string, error) {
+	return k.place(ctx, a.Guest)
+}
+
+// Plan implements kit.Command.
+func (k reversion) Plan(ctx context.Context, a api.GuestSnapshotArgs) (command.Plan, error) {
+	s, err := k.find(ctx, a.Guest)
+	if err != nil {
+		return command.Plan{}, err
+	}
+	if a.Name == "" && (s.Current == "" || s.Pending != nil) {
+		return command.Plan{}, api.NewError(api.KindNotFound, fmt.Sprintf("guest %s has no current snapshot; specify one from 'virtlvm snapshot list %[1]s'", s.Guest))
+	}
+	p := switchPlan{Op: chain.Revert}
+	if p.Name = cmp.Or(a.Name, s.Current); s.Pending == nil { // otherwise Start checks the settled state
+		if _, err := k.check(ctx, s, p.Name); err != nil {
+			return command.Plan{}, err
+		}
+	}
+	return k.accept(ctx, s, p)
+}
+
+// check returns a snapshot if the guest can be reverted to it.
+func (k reversion) check(ctx context.Context, s *subject, name string) (*chain.Snapshot, error) {
+	snap, err := s.snapshot(name)
+	if err != nil {
+		return nil, err
+	}
+	if s.running {
+		return nil, kit.InUse("guest %s is running on %s; shut it down before you revert it", s.Guest, k.Host)
+	}
+	damage, err := k.damage(ctx, s.Tree, snap)
+	if damage != "" {
+		err = kit.BadRequest("snapshot %q of guest %s is damaged: %s; revert to another snapshot, or restore a backup", name, s.Guest, damage)
+	}
+	return snap, err
+}
+
+// damage says why the layers of a snapshot cannot be trusted, or returns "".
+func (k base) damage(ctx context.Context, t *chain.Tree, snap *chain.Snapshot) (string, error) {
+	for _, top := range snap.Disks {
+		for _, l := range t.Chain(top) {
+			if l.Volume == "" {
+				continue
+			}
+			switch v, found, err := k.volumeOf(ctx, l); {
+			case err != nil:
+				return "", err
+			case !found:
+				return l.Volume + " was removed, renamed or replaced", nil
+			case t.Frozen(l.Path) && !v.Frozen():
+				return l.Volume + " was made writable outside virtlvm, for example by 'virsh blockcommit'", nil
+			}
+		}
+	}
+	return snap.Damage, nil
+}
+
+// Start implements kit.Command.
+func (k reversion) Start(ctx context.Context, c command.Command, plan switchPlan) error {
+	return k.attempt(ctx, c, plan, func(ctx context.Context, s *subject) error {
+		snap, err := k.check(ctx, s, plan.Name)
+		if err != nil {
+			return err
+		}
+		p := &chain.Pending{Op: chain.Revert, Snapshot: plan.Name}
+		for _, path := range s.Changes() {
+			if err := k.checkDiscardable(ctx, s, s.Layers[path]); err != nil {
+				return err
+			}
+			p.Retired = append(p.Retired, path)
+		}
+		if err := k.prepare(ctx, s, p, snap.Disks); err != nil {
+			return err
+		}
+		return k.switchStopped(ctx, s)
+	})
+}
+
+// checkDiscardable refuses to discard a layer that anything but the guest depends on.
+func (k reversion) checkDiscardable(ctx context.Context, s *subject, l chain.Layer) error {
+	v, found, err := k.volumeOf(ctx, l)
+	if !found {
+		return err
+	}
+	if err := k.Engine.Free(ctx, activation.Work{Key: s.work.Key}, v, model.RoleWritable); err != nil {
+		return err
+	}
+	content := k.Engine.Describe(ctx, v, "")
+	if i := slices.IndexFunc(content.Uses, func(u api.VolumeUse) bool { return u.UUID != s.UUID && u.Guest != s.Guest && u.Path != "" }); i >= 0 {
+		return kit.InUse("a revert would discard %s, which guest %s on %s also uses; remove it from that guest first", l.Volume, content.Uses[i].Guest, content.Uses[i].Host)
+	}
+	if len(content.Overlays) > 0 || v.Frozen() {
+		return kit.InUse("a revert would discard %s, which is the backing image of an overlay outside the snapshots; run the command on a host whose definition has that overlay", l.Volume)
+	}
+	return nil
+}

@@ -1,0 +1,23 @@
+package fakevirt
+
+import (
+	"context"
+
+	"libvirt.org/go/libvirtxml"
+)
+
+// PushOverlay makes an existing qcow2 image the top layer of a running guest's disk, as a disk-only snapshot does. The
+// persistent definition is not changed. The error is *Error.
+func (h *Host) PushOverlay(ctx context.Context, name, target, device string) error {
+	return failed("", h.onDisk(ctx, name, target, func(s *status, d *libvirtxml.DomainDisk) error {
+		if err := h.markOpen(device, s.PID); err != nil {
+			return err
+		}
+		d.BackingStore = &libvirtxml.DomainDiskBackingStore{
+			Index: d.Source.Index, Source: d.Source, Format: &libvirtxml.DomainDiskFormat{Type: d.Driver.Type}, BackingStore: d.BackingStore,
+		}
+		d.Source, d.Driver.Type = Relocated(d.Source, device), "qcow2"
+		d.Source.Index, d.BackingStore.Source.Index = d.BackingStore.Index+maxChain, 0
+		return h.writeStatus(*s)
+	}))
+}
