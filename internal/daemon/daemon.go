@@ -26,6 +26,7 @@ import (
 	"virtlvm/internal/engine"
 	"virtlvm/internal/guests"
 	"virtlvm/internal/kinds"
+	"virtlvm/internal/kinds/snapshot"
 	"virtlvm/internal/locks"
 	"virtlvm/internal/peer"
 	"virtlvm/internal/run"
@@ -164,7 +165,7 @@ func (d *Daemon) serve(listeners map[net.Listener]string) {
 			ProtocolMajor: api.ProtocolMajor, ProtocolMinor: api.ProtocolMinor, Host: d.host, Extends: true,
 		},
 		BootID: d.parts.bootID, Handoff: peerAPI(d.engine), Locks: d.locks, Peers: d.listPeers, PeerAllowed: d.peerAllowed, PeerConns: d.peerConns,
-		Checker: d.newChecker(false), Directory: d.guestDirectory,
+		Checker: d.newChecker(false), Directory: d.guestDirectory, Snapshots: snapshot.Lister(d.kindDeps(d.jobs)),
 	})
 	srv.HandlePeers(api.NewPeerRoute(api.RoutePeerGuestDirectory, d.localGuests))
 	srv.HandlePeers(api.NewPeerRoute(api.RoutePeerExtend, d.engine.Extender.ExtendIncoming))

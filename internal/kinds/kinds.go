@@ -15,6 +15,7 @@ import (
 	"virtlvm/internal/kinds/kit"
 	"virtlvm/internal/kinds/migrate"
 	"virtlvm/internal/kinds/move"
+	"virtlvm/internal/kinds/snapshot"
 	"virtlvm/internal/kinds/volume"
 )
 
@@ -26,11 +27,12 @@ func All(d kit.Deps) map[string]command.Kind {
 	maps.Copy(all, importer.Kinds(d))
 	maps.Copy(all, guest.Kinds(d))
 	maps.Copy(all, move.Kinds(d))
+	maps.Copy(all, snapshot.Kinds(d))
 	return all
 }
 
 // PeerRoutes lists the requests that commands on other hosts send to this one.
 // A peer that predates a route answers it with api.KindNotFound, so handlers do not use that kind.
 func PeerRoutes(d kit.Deps) []api.PeerRoute {
-	return slices.Concat(guest.PeerRoutes(d), migrate.PeerRoutes(d), move.PeerRoutes(d))
+	return slices.Concat(guest.PeerRoutes(d), migrate.PeerRoutes(d), move.PeerRoutes(d), snapshot.PeerRoutes(d))
 }

@@ -14,13 +14,21 @@ const maxKeys = 64 << 20
 // CopyKeys copies the LUKS header of one image into a new, empty image of the same format (Qcow2 or LUKS). The new
 // image then opens with every passphrase of the original, and virtlvm has needed none of them.
 func CopyKeys(ctx context.Context, from, to, format string) error {
-	src, err := ReadHeader(ctx, from, format)
+	return CopyKeysAs(ctx, from, format, to, format)
+}
+
+// CopyKeysAs is CopyKeys for images that may differ in format: LUKS to Qcow2 is supported as well.
+func CopyKeysAs(ctx context.Context, from, fromFormat, to, format string) error {
+	src, err := ReadHeader(ctx, from, fromFormat)
 	dst := src
 	if err == nil && format == Qcow2 {
 		dst, err = ReadHeader(ctx, to, format)
 	}
 	if err != nil {
 		return err
+	}
+	if fromFormat != format { // cryptsetup pads the key slots, which are no larger than QEMU's, to align the data
+		src.Keys.Length = min(src.Keys.Length, dst.Keys.Length)
 	}
 	if src.Keys.Length == 0 || src.Keys.Length > min(dst.Keys.Length, maxKeys) {
 		return fmt.Errorf("its LUKS header has the unsupported size of %d bytes", src.Keys.Length)

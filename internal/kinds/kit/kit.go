@@ -86,6 +86,8 @@ type Virt interface {
 	Checkpoints(ctx context.Context, uuid string) (int, error)
 	SecretUUID(ctx context.Context, e api.Encryption) (string, error)
 	Passphrase(ctx context.Context, e api.Encryption) ([]byte, error)
+	SwitchToOverlays(ctx context.Context, uuid string, drives []domain.Drive, overlays map[string]api.Image) error
+	Freeze(ctx context.Context, uuid string) error
 	Thaw(ctx context.Context, uuid string) error
 	BlockResize(ctx context.Context, uuid, target string, size int64) error
 	Drive(ctx context.Context, uuid, target string, where virt.Where) (element string, err error)
