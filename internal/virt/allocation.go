@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"github.com/digitalocean/go-libvirt"
-	"github.com/google/uuid"
+	googleuuid "github.com/google/uuid"
 
 	"virtlvm/internal/api"
 )
@@ -60,8 +60,8 @@ func (v *Virt) WatchThresholds(ctx context.Context, connected func(), exceeded f
 }
 
 // parseThreshold decodes remote_domain_event_block_threshold_msg.
-func parseThreshold(x xdr) (guest string, a Allocation) {
-	var id uuid.UUID
+func parseThreshold(x decoder) (guest string, a Allocation) {
+	var id googleuuid.UUID
 	x.number(4) // callback
 	x.text()    // name of the guest
 	copy(id[:], x.bytes(int64(len(id))))
@@ -78,7 +78,7 @@ func parseThreshold(x xdr) (guest string, a Allocation) {
 // returns true for the target of each.
 func (v *Virt) ResumeAfterNoSpace(ctx context.Context, guest string, ready func(disk string) bool) (resumed bool, err error) {
 	const maxErrors = 256 // REMOTE_DOMAIN_DISK_ERRORS_MAX
-	var reply xdr
+	var reply decoder
 	v = v.tapped(procDiskErrors, func(payload []byte) {
 		reply = append(reply, payload...)
 		clear(payload)
@@ -97,7 +97,7 @@ func (v *Virt) ResumeAfterNoSpace(ctx context.Context, guest string, ready func(
 }
 
 // onlyNoSpace evaluates remote_domain_get_disk_errors_ret.
-func onlyNoSpace(x xdr, ready func(disk string) bool) bool {
+func onlyNoSpace(x decoder, ready func(disk string) bool) bool {
 	n := x.number(4)
 	for range n {
 		if !ready(x.text()) || x.number(4) != int64(libvirt.DomainDiskErrorNoSpace) {

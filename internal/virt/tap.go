@@ -62,21 +62,21 @@ func (t *tap) receive() error {
 	return err
 }
 
-// xdr decodes the items of a payload (RFC 4506). Items beyond its end are zero.
-type xdr []byte
+// decoder reads the XDR items of a payload (RFC 4506). Items beyond its end are zero.
+type decoder []byte
 
-func (x *xdr) bytes(n int64) []byte {
+func (x *decoder) bytes(n int64) []byte {
 	b := (*x)[:min(n, int64(len(*x)))]
 	*x = (*x)[min((n+3)&^3, int64(len(*x))):]
 	return b
 }
 
 // number reads an unsigned integer of 4 or 8 bytes.
-func (x *xdr) number(width int64) (n int64) {
+func (x *decoder) number(width int64) (n int64) {
 	for _, b := range x.bytes(width) {
 		n = n<<8 | int64(b)
 	}
 	return n
 }
 
-func (x *xdr) text() string { return string(x.bytes(x.number(4))) }
+func (x *decoder) text() string { return string(x.bytes(x.number(4))) }
