@@ -170,6 +170,8 @@ func dispatch(ctx context.Context, m *Engine, from, path string, body []byte) (a
 	switch path {
 	case api.RoutePeerLend:
 		return handle(ctx, from, body, m.Share)
+	case api.RoutePeerExtend:
+		return handle(ctx, from, body, m.Engine.Extender.ExtendIncoming)
 	case api.RoutePeerGrant:
 		return handle(ctx, from, body, m.GrantGood)
 	case api.RoutePeerWriters:

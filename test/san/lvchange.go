@@ -211,7 +211,7 @@ func (l *lvCall) refresh() int {
 	return l.update(func(_ *state, hs *hostState, vg *vgState, lv *lvState) int {
 		if d := hs.Devs[dmName(vg.Name, lv.Name)]; d != nil {
 			d.ReadOnly, d.Error = lv.ReadOnly, false
-			if err := errors.Join(l.san.relink(hs, d, dataLink(vg, lv)), l.san.showReadOnly(hs, d)); err != nil {
+			if err := errors.Join(l.san.relink(hs, d, dataLink(vg, lv)), l.san.showReadOnly(hs, d), l.showSize(hs, vg, lv)); err != nil {
 				return l.broken(err)
 			}
 		}

@@ -2,6 +2,7 @@ package san
 
 import (
 	"fmt"
+	"os"
 	"strings"
 )
 
@@ -140,7 +141,19 @@ func (l *lvCall) resize(arg string, shared bool) int {
 		if err := l.san.makeData(vg, lv); err != nil {
 			return l.broken(err)
 		}
+		if err := l.showSize(hs, vg, lv); err != nil {
+			return l.broken(err)
+		}
 		l.say("Logical volume %s successfully resized.", l.full())
 		return exitOK
 	})
+}
+
+// showSize updates the size of the local device in sysfs. Other hosts see it after a refresh.
+func (l *lvCall) showSize(hs *hostState, vg *vgState, lv *lvState) error {
+	d := hs.Devs[dmName(vg.Name, lv.Name)]
+	if d == nil {
+		return nil
+	}
+	return os.WriteFile(fmt.Sprintf("%s/sys/block/dm-%d/size", l.san.hostDir(hs.Name), d.Minor), fmt.Appendln(nil, lv.Size/512), 0o644)
 }

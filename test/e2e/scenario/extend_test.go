@@ -17,7 +17,12 @@ import (
 )
 
 func TestThinExtension(t *testing.T) {
-	run(t, scenario{"delay", extensionDelay, false}, scenario{"speed", extensionSpeed, false}, scenario{"faults", extensionFaults, true})
+	run(t,
+		scenario{"extension_delay", extensionDelay, false},
+		scenario{"extension_speed", extensionSpeed, false},
+		scenario{"extension_faults", extensionFaults, true},
+		scenario{"extension_copy", extensionCopy, true},
+	)
 }
 
 // growing is the paused guest "grow" with a thin volume on host A.
@@ -143,4 +148,21 @@ func extensionFaults(e *env) {
 	g.await(e.b, "virtlvm guests | grep 'grow.* held '")
 	e.Log(e.must(e.a, "journalctl -u virtlvmd -n 100 | grep -e '--refresh.*/grow'"))
 	require.NoError(e, e.b.CheckDisk(e.ctx, g.v, "qcow2", 7, 1<<20, int64(g.written-1)<<20))
+}
+
+// extensionCopy outgrows the planned size of a copy while the guest migrates to another VG.
+func extensionCopy(e *env) {
+	g := startGrowing(e, "36M", "128M")
+	defer e.must(e.b, "! lvs vg_two/grow || { virsh undefine grow; virtlvm volume delete --yes vg_two/grow; }")
+	defer g.remove()
+	g.writeTo(10)
+	e.must(e.a, "systemd-run --collect --unit grow-move virtlvm guest move grow --to-host kvm-b --to-vg vg_two --bandwidth 1")
+	const setSpeed = "virsh qemu-monitor-command grow --hmp block_job_set_speed drive-virtio-disk0 "
+	g.await(e.a, setSpeed+`1k && virsh qemu-monitor-command grow --hmp 'info block-jobs' | grep 'limit 1024 '`)
+	g.writeTo(30)
+	g.await(e.b, "test $(blockdev --getsize64 /dev/vg_two/grow) -gt 60000000")
+	g.writeTo(50)
+	e.must(e.a, setSpeed+"0")
+	g.await(e.a, "! systemctl is-active grow-move")
+	e.must(e.b, "qemu-io -rU -t none -f qcow2 -c 'read -P 7 1M 49M' /dev/vg_two/grow")
 }
