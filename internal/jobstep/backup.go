@@ -5,12 +5,9 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"strings"
 	"time"
 
-	"libvirt.org/go/libvirtxml"
-
-	"virtlvm/internal/api"
+	"virtlvm/internal/diskbackup"
 	"virtlvm/internal/virt"
 )
 
@@ -29,6 +26,7 @@ const (
 
 // Libvirt is the part of virt.Virt that a backup uses.
 type Libvirt interface {
+	diskbackup.Libvirt
 	Freeze(ctx context.Context, uuid string) error
 	Thaw(ctx context.Context, uuid string) error
 	BeginBackup(ctx context.Context, uuid, doc string) error
@@ -42,7 +40,8 @@ type backup struct {
 	XML    string `json:"xml"`
 	Freeze bool   `json:"freeze"`
 
-	needsThaw bool
+	prepare           func() error // if set, called between the freeze and the start
+	frozen, needsThaw bool
 }
 
 // BackupStep returns a step that starts a push backup of a running guest and waits for it. With freeze, the guest
@@ -58,6 +57,7 @@ func (b *backup) run(ctx context.Context, h Host) error {
 		if err := b.call(ctx, h.Libvirt.Freeze); err != nil {
 			h.log(err)
 		} else {
+			b.frozen = true
 			h.report(FrozenWord)
 		}
 	}
@@ -81,6 +81,11 @@ func (b *backup) run(ctx context.Context, h Host) error {
 
 // begin has no deadline until the step is stopped, because libvirt may still start a backup whose call was abandoned.
 func (b *backup) begin(ctx context.Context, h Host) error {
+	if b.prepare != nil {
+		if err := b.prepare(); err != nil {
+			return err
+		}
+	}
 	if err := ctx.Err(); err != nil {
 		return err
 	}
@@ -154,19 +159,4 @@ func (b *backup) query(ctx context.Context, do func(context.Context, string) (vi
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), callTimeout)
 	defer cancel()
 	return do(ctx, b.UUID)
-}
-
-// BackupXML describes a full backup of one disk into an existing image. libvirt writes clear text unless the target
-// has an <encryption> element of its own, and for a raw target it does not supply the default engine.
-func BackupXML(target, to, format string, e api.Encryption) (string, error) {
-	dst := &libvirtxml.DomainDiskSource{File: &libvirtxml.DomainDiskSourceFile{File: to}}
-	if strings.HasPrefix(to, "/dev/") {
-		dst = &libvirtxml.DomainDiskSource{Block: &libvirtxml.DomainDiskSourceBlock{Dev: to}}
-	}
-	if e.Format != "" {
-		dst.Encryption = &libvirtxml.DomainDiskEncryption{Format: e.Format, Engine: "qemu", Secrets: []libvirtxml.DomainDiskSecret{{Type: "passphrase", UUID: e.UUID, Usage: e.Usage}}}
-	}
-	disk := libvirtxml.DomainBackupPushDisk{Name: target, Backup: "yes", Driver: &libvirtxml.DomainBackupDiskDriver{Type: format}, Target: dst}
-	backup := libvirtxml.DomainBackup{Push: &libvirtxml.DomainBackupPush{Disks: &libvirtxml.DomainBackupPushDisks{Disks: []libvirtxml.DomainBackupPushDisk{disk}}}}
-	return backup.Marshal()
 }

@@ -18,6 +18,7 @@ import (
 // scriptedLibvirt expects a sequence of calls, each written as "call" or "call:reply". A trailing "!" stops the step
 // during that call.
 type scriptedLibvirt struct {
+	Libvirt
 	t      *testing.T
 	script []string
 	stop   func()
@@ -100,7 +101,7 @@ func TestBackup(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				ctx, cancel := context.WithCancel(t.Context())
 				defer cancel()
-				l := &scriptedLibvirt{t, strings.Fields(tt.script), cancel}
+				l := &scriptedLibvirt{nil, t, strings.Fields(tt.script), cancel}
 				code, stdout, stderr := runStep(ctx, Host{Libvirt: l}, BackupStep("UUID", "<domainbackup/>", strings.HasPrefix(tt.script, "freeze")))
 				assert.Equal(t, tt.code, code, stderr)
 				assert.Equal(t, tt.stdout, stdout)
@@ -113,7 +114,7 @@ func TestBackup(t *testing.T) {
 
 func TestBackupXML(t *testing.T) {
 	const path = "/srv/it's <here>.img"
-	doc, err := BackupXML("vda", path, "qcow2", api.Encryption{Format: "luks", UUID: "u"})
+	doc, err := virt.BackupXML(virt.BackupDisk{Target: "vda", To: path, Format: "qcow2", Encryption: api.Encryption{Format: "luks", UUID: "u"}})
 	require.NoError(t, err)
 	var backup libvirtxml.DomainBackup
 	require.NoError(t, backup.Unmarshal(doc))

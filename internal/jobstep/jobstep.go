@@ -57,7 +57,7 @@ func parse(args []string) (step, error) {
 	if len(args) != 2 {
 		return nil, errors.New("expected a name and a JSON argument")
 	}
-	s, ok := map[string]step{"backup": &backup{}, "zero": &zero{}, "same": &same{}, "files": &withFiles{}, "check": &checkImages{}, "unchanged": &unchanged{}}[args[0]]
+	s, ok := map[string]step{"backup": &backup{}, "guest-backup": &guestBackup{}, "zero": &zero{}, "same": &same{}, "files": &withFiles{}, "check": &checkImages{}, "unchanged": &unchanged{}}[args[0]]
 	if !ok {
 		return nil, fmt.Errorf("unknown name %q", args[0])
 	}

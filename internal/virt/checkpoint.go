@@ -1,7 +1,9 @@
 package virt
 
 import (
+	"cmp"
 	"context"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"strings"
@@ -71,6 +73,27 @@ func (v *Virt) ForgetCheckpoints(ctx context.Context, uuid, prefix string) error
 			if strings.HasPrefix(c.Name, prefix) {
 				err = errors.Join(err, l.DomainCheckpointDelete(c, libvirt.DomainCheckpointDeleteMetadataOnly))
 			}
+		}
+		return err
+	})
+}
+
+// CopyBitmap merges one bitmap into another within the top layer of a disk. libvirt has no API for that, so it marks
+// the guest as tainted by a custom monitor command.
+func (v *Virt) CopyBitmap(ctx context.Context, uuid, target, from, to string) error {
+	return tell(ctx, v, "copy the dirty bitmap of disk "+target, uuid, func(l *libvirt.Libvirt, dom libvirt.Domain) error {
+		doc, err := l.DomainGetXMLDesc(dom, 0)
+		found := diskElements([]byte(doc), target)
+		if len(found) == 0 {
+			return cmp.Or(err, errors.New("the disk was detached"))
+		}
+		command, _ := json.Marshal(map[string]any{"execute": "block-dirty-bitmap-merge", "arguments": map[string]any{
+			"node": "libvirt-" + found[0].source.get("index") + "-format", "target": to, "bitmaps": []string{from},
+		}}) // strings only
+		text, err := l.QEMUDomainMonitorCommand(dom, string(command), 0)
+		var reply struct{ Error *struct{ Desc string } }
+		if err = cmp.Or(err, json.Unmarshal([]byte(text), &reply)); err == nil && reply.Error != nil {
+			return errors.New(reply.Error.Desc)
 		}
 		return err
 	})

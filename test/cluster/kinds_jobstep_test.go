@@ -68,6 +68,8 @@ func (d stepDevice) exec(offset, length int64, flags ...string) error {
 
 // stepLibvirt runs a backup that ends during the first poll.
 type stepLibvirt struct {
+	jobstep.Libvirt
+
 	r      *rig
 	h      *Host
 	job    context.Context

@@ -3,13 +3,10 @@ package backup
 import (
 	"context"
 	"fmt"
-	"strings"
-	"time"
 
 	"virtlvm/internal/api"
 	"virtlvm/internal/command"
 	"virtlvm/internal/engine/activation"
-	"virtlvm/internal/guests"
 	"virtlvm/internal/jobstep"
 	"virtlvm/internal/kinds/kit"
 )
@@ -21,12 +18,8 @@ func (k volumeSnapshot) Finish(ctx context.Context, c command.Command, p snapsho
 		return command.Verdict{}, err
 	}
 	frozen := ""
-	if p.Agent && r.Step > 0 && !k.printed(c.Key, jobstep.ThawedWord) {
-		since := r.Ended
-		if since.IsZero() { // the end time was lost
-			since = c.Deadline
-		}
-		if frozen, err = k.thaw(ctx, c.Key, p, since); err != nil {
+	if p.Agent {
+		if frozen, err = thaw(ctx, k.Deps, c, r, p.UUID, p.Guest); err != nil {
 			return command.Verdict{}, err
 		}
 	}
@@ -49,42 +42,13 @@ func (k volumeSnapshot) Finish(ctx context.Context, c command.Command, p snapsho
 	return k.Conclude(ctx, w.Key, kit.Done("%s, %s%s", p.success(), k.how(c.Key, p)+p.Note, frozen))
 }
 
-// thawTimeout is how long after the end of a job a thaw is retried.
-const thawTimeout = 5 * time.Minute
-
-// thaw thaws a guest that the job could not, because it was killed or libvirt was down. Thawing twice is harmless.
-// After thawTimeout it returns a note for the result instead of an error.
-func (k volumeSnapshot) thaw(ctx context.Context, key string, p snapshotPlan, ended time.Time) (note string, err error) {
-	snap, err := k.Guests.Observe()
-	if err == nil && snap.Liveness(p.UUID, p.Guest) == guests.Gone {
-		return "", nil // and libvirt need not be asked
-	}
-	err = k.Virt.Thaw(ctx, p.UUID)
-	// An agent that cannot freeze also rejects every thaw.
-	mayPass := kit.OutcomeUnknown(ctx, err) || api.KindOf(err) == api.KindUnreachable || k.printed(key, jobstep.FrozenWord)
-	if err != nil && mayPass && (ctx.Err() != nil || k.Now().Sub(ended) < thawTimeout) {
-		return "", err
-	}
-	if err != nil {
-		k.Log.Warn("cannot confirm that the guest's file systems are thawed", "guest", p.Guest, "err", err)
-		note = fmt.Sprintf("; its file systems may still be frozen: run 'virsh domfsthaw %s' (%s)", p.Guest, kit.OneLine(err.Error()))
-	}
-	return note, nil
-}
-
-// printed reports whether the job has printed a word on a line of its own.
-func (k volumeSnapshot) printed(key, word string) bool {
-	out, _, err := k.Jobs.Output(key)
-	return err == nil && strings.Contains("\n"+out, "\n"+word+"\n")
-}
-
 // how describes the consistency of the snapshot.
 func (k volumeSnapshot) how(key string, p snapshotPlan) string {
 	if !p.running() {
 		return "verified"
 	}
 	switch {
-	case k.printed(key, jobstep.FrozenWord):
+	case printed(k.Jobs, key, jobstep.FrozenWord):
 		return fmt.Sprintf("taken while guest %s was running, with its file systems frozen", p.Guest)
 	case p.Agent:
 		return fmt.Sprintf("taken while guest %s was running; the guest agent could not freeze the file systems, so the snapshot is crash-consistent", p.Guest)
@@ -152,5 +116,5 @@ func fileUnknown(c command.Command, what, path string) command.Verdict {
 
 // Result implements kit.Command.
 func (k volumeSnapshot) Result(_ context.Context, c command.Command, p snapshotPlan) any {
-	return api.SnapshotResult{Volume: p.Volume, To: p.To, Guest: p.Guest, Frozen: k.printed(c.Key, jobstep.FrozenWord)}
+	return api.SnapshotResult{Volume: p.Volume, To: p.To, Guest: p.Guest, Frozen: printed(k.Jobs, c.Key, jobstep.FrozenWord)}
 }

@@ -10,6 +10,7 @@ import (
 // Kinds returns the command types of this package by name.
 func Kinds(d kit.Deps) map[string]command.Kind {
 	return map[string]command.Kind{
+		api.KindBackupCreate:   kit.Typed(backupCreate{d}),
 		api.KindVolumeSnapshot: kit.Typed(volumeSnapshot{d}),
 		api.KindVolumeExport:   kit.Typed(volumeExport{volumeSnapshot{d}}),
 	}

@@ -18,6 +18,7 @@ import (
 	"virtlvm/internal/kinds/kit"
 	"virtlvm/internal/model"
 	"virtlvm/internal/storage"
+	"virtlvm/internal/virt"
 )
 
 // hasAgent reports whether libvirt's status file shows a connected guest agent.
@@ -275,7 +276,7 @@ func (k volumeSnapshot) prepareRunning(ctx context.Context, w activation.Work, p
 	if err != nil {
 		return nil, err
 	}
-	doc, err := jobstep.BackupXML(p.Target, p.path(w.Key), p.ToFormat, content.Image.Encryption)
+	doc, err := virt.BackupXML(virt.BackupDisk{Target: p.Target, To: p.path(w.Key), Format: p.ToFormat, Encryption: content.Image.Encryption})
 	if err != nil {
 		return nil, err
 	}

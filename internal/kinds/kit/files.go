@@ -3,7 +3,6 @@ package kit
 import (
 	"context"
 	"fmt"
-	"os"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -12,6 +11,7 @@ import (
 	"virtlvm/internal/api"
 	"virtlvm/internal/command"
 	"virtlvm/internal/hostfile"
+	"virtlvm/internal/qemuimg"
 	"virtlvm/internal/storage"
 )
 
@@ -98,18 +98,9 @@ func Refusal(err error) error {
 
 // CreateFileTarget is CreateTarget for the temporary file of t.
 func (d Deps) CreateFileTarget(ctx context.Context, src storage.Volume, t hostfile.Target, key, format string, shallow bool) error {
-	// An empty image is small, so it is built locally, where access needs no precautions.
-	scratch, err := os.CreateTemp("", "virtlvm-image-")
+	header, err := qemuimg.Scratch(func(path string) error { return d.CreateTarget(ctx, src, path, format, shallow) })
 	if err != nil {
-		return fmt.Errorf("cannot prepare the image for %s: %w", t.Path, err)
-	}
-	defer func() { _, _ = scratch.Close(), os.Remove(scratch.Name()) }()
-	if err := d.CreateTarget(ctx, src, scratch.Name(), format, shallow); err != nil {
 		return err
-	}
-	header, err := os.ReadFile(scratch.Name())
-	if err != nil {
-		return fmt.Errorf("cannot prepare the image for %s: %w", t.Path, err)
 	}
 	var size int64
 	if format == FormatRaw {

@@ -1,0 +1,51 @@
+package backup
+
+import (
+	"context"
+	"fmt"
+	"strings"
+	"time"
+
+	"virtlvm/internal/api"
+	"virtlvm/internal/backend"
+	"virtlvm/internal/command"
+	"virtlvm/internal/guests"
+	"virtlvm/internal/jobstep"
+	"virtlvm/internal/kinds/kit"
+)
+
+// thawTimeout is how long after the end of a job a thaw is retried.
+const thawTimeout = 5 * time.Minute
+
+// thaw thaws a guest that the job could not, because it was killed or libvirt was down. Thawing twice is harmless.
+// After thawTimeout it returns a note for the result instead of an error.
+func thaw(ctx context.Context, k kit.Deps, c command.Command, r backend.Report, uuid, guest string) (note string, err error) {
+	if r.Step == 0 || printed(k.Jobs, c.Key, jobstep.ThawedWord) {
+		return "", nil
+	}
+	ended := r.Ended
+	if ended.IsZero() { // the end time was lost
+		ended = c.Deadline
+	}
+	snap, err := k.Guests.Observe()
+	if err == nil && snap.Liveness(uuid, guest) == guests.Gone {
+		return "", nil // and libvirt need not be asked
+	}
+	err = k.Virt.Thaw(ctx, uuid)
+	// An agent that cannot freeze also rejects every thaw.
+	mayPass := kit.OutcomeUnknown(ctx, err) || api.KindOf(err) == api.KindUnreachable || printed(k.Jobs, c.Key, jobstep.FrozenWord)
+	if err != nil && mayPass && (ctx.Err() != nil || k.Now().Sub(ended) < thawTimeout) {
+		return "", err
+	}
+	if err != nil {
+		k.Log.Warn("cannot confirm that the guest's file systems are thawed", "guest", guest, "err", err)
+		note = fmt.Sprintf("; its file systems may still be frozen: run 'virsh domfsthaw %s' (%s)", guest, kit.OneLine(err.Error()))
+	}
+	return note, nil
+}
+
+// printed reports whether the job has printed a word on a line of its own.
+func printed(jobs kit.Jobs, key, word string) bool {
+	out, _, err := jobs.Output(key)
+	return err == nil && strings.Contains("\n"+out, "\n"+word+"\n")
+}
