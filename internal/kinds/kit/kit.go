@@ -84,6 +84,8 @@ type Virt interface {
 	AbortBlockJob(ctx context.Context, uuid, target string) error
 	Capacity(ctx context.Context, uuid, target string) (int64, error)
 	Checkpoints(ctx context.Context, uuid string) (int, error)
+	ForgetCheckpoints(ctx context.Context, uuid, prefix string) error
+	AbortJob(ctx context.Context, uuid string) error
 	SecretUUID(ctx context.Context, e api.Encryption) (string, error)
 	Passphrase(ctx context.Context, e api.Encryption) ([]byte, error)
 	SwitchToOverlays(ctx context.Context, uuid string, drives []domain.Drive, overlays map[string]api.Image) error
