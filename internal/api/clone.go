@@ -26,6 +26,7 @@ type CloneArgs struct {
 	Linked    bool   `json:"linked,omitempty"`    // use templates as backing images instead of copying them
 	ToVG      string `json:"to_vg,omitempty"`     // volume group of the new disks; by default that of each source
 	Bandwidth int64  `json:"bandwidth,omitempty"` // MiB/s; unlimited by default
+	Thin      bool   `json:"thin,omitempty"`      // create thin volumes; by default only for thin sources
 }
 
 // CloneResult is the result of guest.clone.

@@ -15,6 +15,7 @@ type ImportArgs struct {
 	// Read the backing files, data files and extents that the image names. Only root may set it.
 	AllowExternal bool  `json:"allow_external,omitempty"`
 	Bandwidth     int64 `json:"bandwidth,omitempty"` // MiB/s; unlimited by default
+	Thin          bool  `json:"thin,omitempty"`      // create a qcow2 volume that grows on demand
 }
 
 // ExportArgs copies a volume, which a running guest may be using, to a new file.

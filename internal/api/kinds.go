@@ -41,6 +41,7 @@ type MoveArgs struct {
 	Format     string `json:"format,omitempty"`      // new format, one of "raw", "qcow2"; unchanged by default
 	FromFormat string `json:"from_format,omitempty"` // current format if no guest declares it, one of "raw", "qcow2"
 	Bandwidth  int64  `json:"bandwidth,omitempty"`   // MiB/s; unlimited by default
+	Thin       bool   `json:"thin,omitempty"`        // create a thin volume; by default only for a thin source
 }
 
 // GuestMoveArgs moves a guest's disks to a volume group or directory, the guest to another host, or both.
@@ -53,6 +54,7 @@ type GuestMoveArgs struct {
 	Disks     []string `json:"disks,omitempty"`     // "vda", "vg/lv" or the path of a file; by default the writable disks outside the destination
 	Format    string   `json:"format,omitempty"`    // new format, one of "raw", "qcow2"; unchanged by default
 	Bandwidth int64    `json:"bandwidth,omitempty"` // MiB/s per disk; unlimited by default
+	Thin      bool     `json:"thin,omitempty"`      // create thin volumes; by default only for thin sources
 }
 
 // Tiers of a move, cheapest first.

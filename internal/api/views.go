@@ -62,6 +62,11 @@ type VG struct {
 	Stuck     string `json:"stuck,omitempty"` // the operation that is not responding, and since when
 	Volumes   int    `json:"volumes"`         // number of volumes
 	Held      int    `json:"held"`            // volumes with a hold on this host
+
+	Size       int64   `json:"size"`       // bytes
+	Free       int64   `json:"free"`       // bytes, including the reserve
+	Reserve    int64   `json:"reserve"`    // bytes that only existing thin volumes may take
+	Overcommit float64 `json:"overcommit"` // size of all volumes when full, divided by that of the volume group
 }
 
 // Volume is a logical volume as seen from this host.
@@ -69,7 +74,7 @@ type Volume struct {
 	Name    string   `json:"name"`   // "vg/lv"
 	UUID    string   `json:"uuid"`   // LV uuid
 	Type    string   `json:"type"`   // LVM segment type, such as "linear"
-	Size    int64    `json:"size"`   // bytes
+	Size    int64    `json:"size"`   // allocated bytes
 	Wanted  string   `json:"wanted"` // mode that this host needs: "off", "sh" or "ex"
 	Actual  string   `json:"actual"` // "off", "sh", "ex", "dm without lock", "lock without dm" or "unknown"
 	Open    bool     `json:"open"`   // open on this host
@@ -85,7 +90,9 @@ type Volume struct {
 	Backing  string   `json:"backing,omitempty"`  // backing image: "vg/lv", a path, or the UUID of a volume outside the listing
 	Children []string `json:"children,omitempty"` // overlays that use this volume as their backing image
 
-	VirtualSize int64    `json:"virtual_size,omitempty"` // bytes that a guest sees; omitted from listings
+	VirtualSize int64    `json:"virtual_size,omitempty"` // bytes that a guest sees; in listings, only for thin volumes
+	Used        int64    `json:"used,omitempty"`         // bytes of data and metadata in a qcow2 image; in listings, only for thin volumes
+	Thin        bool     `json:"thin,omitempty"`         // the volume grows on demand
 	Encrypted   bool     `json:"encrypted,omitempty"`    // omitted from listings
 	UsedBy      []string `json:"used_by,omitempty"`      // one sentence per dependent guest; omitted from listings
 }

@@ -5,10 +5,11 @@ const RouteVolume = "/v1/volumes/show"
 
 // Command types that provision volumes.
 const (
-	KindVolumeCreate = "volume.create" // CreateArgs -> VolumeResult
-	KindVolumeResize = "volume.resize" // ResizeArgs -> VolumeResult
-	KindGuestAttach  = "guest.attach"  // AttachArgs -> DiskResult
-	KindGuestDetach  = "guest.detach"  // DetachArgs -> DiskResult
+	KindVolumeCreate  = "volume.create"  // CreateArgs -> VolumeResult
+	KindVolumeResize  = "volume.resize"  // ResizeArgs -> VolumeResult
+	KindVolumeCompact = "volume.compact" // CompactArgs -> VolumeResult
+	KindGuestAttach   = "guest.attach"   // AttachArgs -> DiskResult
+	KindGuestDetach   = "guest.detach"   // DetachArgs -> DiskResult
 )
 
 // CreateArgs creates a volume.
@@ -19,6 +20,7 @@ type CreateArgs struct {
 	Format        string `json:"format,omitempty"`         // one of "raw", "qcow2"; by default raw, or qcow2 with a backing image
 	Backing       string `json:"backing,omitempty"`        // backing image, "vg/lv"
 	BackingFormat string `json:"backing_format,omitempty"` // one of "raw", "qcow2"; by default the recorded format
+	Thin          bool   `json:"thin,omitempty"`           // create a qcow2 volume that grows on demand
 	Zeroing
 }
 
@@ -36,6 +38,12 @@ type ResizeArgs struct {
 	Shrink bool   `json:"shrink,omitempty"` // allow a smaller size; data beyond it is lost
 	Format string `json:"format,omitempty"` // current format, one of "raw", "qcow2"; by default the recorded format
 	Zeroing
+}
+
+// CompactArgs returns the unused space of an idle qcow2 volume to its volume group.
+type CompactArgs struct {
+	Volume string `json:"volume"`           // "vg/lv"
+	Format string `json:"format,omitempty"` // current format, one of "raw", "qcow2"; by default the recorded format
 }
 
 // AttachArgs attaches a volume to a guest.

@@ -81,6 +81,11 @@ func All() []Check {
 				"`sanlock_lv_extend` is not 0.",
 			"Free space in the volume group.", checkLeaseArea,
 		}, {
+			"lvm.capacity", groupLVM, "free space for thin volumes",
+			"WARN if thin volumes can outgrow a volume group that has reached `thin.warn_percent` or its reserve, and FAIL if " +
+				"it is full. A guest pauses when its volume cannot grow.",
+			"Extend the volume group, delete volumes or snapshots, or run `virtlvm volume compact`.", checkCapacity,
+		}, {
 			"lvm.devices", groupLVM, "nested volume groups",
 			"If the host's LVM detects a volume group inside a guest disk, it keeps the volume open and can modify guest data.",
 			"Set `scan_lvs = 0`, and list only host disks in the devices file or filter.", checkDevices,

@@ -37,13 +37,14 @@ func (p *program) guestCloneCommand() *cli.Command {
 		example: "virtlvm guest clone debian web1 --linked",
 		flags: backgroundFlags(
 			boolFlag("linked", "Use templates as backing images instead of copying them"),
+			thinFlag(),
 			valueFlag("to-vg", "Create the volumes in the volume group `VG`", "that of each disk"),
 			bandwidthFlag("the copy"),
 			planFlag(),
 		),
 		run: func(c *cli.Context, args []string) error {
 			return p.submit(c, api.KindGuestClone, api.CloneArgs{
-				Guest: args[0], Name: args[1], Linked: c.Bool("linked"), ToVG: c.String("to-vg"), Bandwidth: c.Int64("bandwidth"),
+				Guest: args[0], Name: args[1], Linked: c.Bool("linked"), Thin: c.Bool("thin"), ToVG: c.String("to-vg"), Bandwidth: c.Int64("bandwidth"),
 			})
 		},
 	}.command()

@@ -71,6 +71,7 @@ func (p *program) guestMoveCommand() *cli.Command {
 			valueFlag("to-dir", "Move the disks to files in the directory `DIR`", ""),
 			valueFlag("to-host", "Destination `HOST`", ""),
 			&cli.StringSliceFlag{Name: "disk", Usage: "Move only `DISK`, a target such as vda, a volume or a file; can be repeated", DefaultText: "the writable disks outside the destination"},
+			thinFlag(),
 			valueFlag("name", "`NAME` of the new volume or file, with a single --disk", "derived from the source"),
 			valueFlag("to-format", "`FORMAT` of the new disks: raw or qcow2", "unchanged", "format"),
 			bandwidthFlag("each transfer"),
@@ -87,7 +88,7 @@ func (p *program) guestMoveCommand() *cli.Command {
 				return usageError("--to-dir requires an absolute path, because the command may run on another host")
 			}
 			move := api.GuestMoveArgs{
-				Guest: args[0], ToVG: c.String("to-vg"), ToDir: c.String("to-dir"), ToHost: c.String("to-host"),
+				Guest: args[0], Thin: c.Bool("thin"), ToVG: c.String("to-vg"), ToDir: c.String("to-dir"), ToHost: c.String("to-host"),
 				Name: c.String("name"), Format: c.String("to-format"), Bandwidth: c.Int64("bandwidth"),
 			}
 			for _, disk := range c.StringSlice("disk") {

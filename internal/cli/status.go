@@ -1,6 +1,7 @@
 package cli
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"strings"
@@ -89,7 +90,7 @@ func (p *program) status(s api.Status, verbose bool) error {
 		p.field("events", fmt.Sprintf("%d not shown; see `virtlvm status --verbose`", hidden))
 	}
 	p.printf("\n")
-	return p.groups(s.VGs)
+	return cmp.Or(p.groups(s.VGs), p.capacity(s.VGs))
 }
 
 // bullets prints a list below a heading, unless it is empty.
@@ -133,6 +134,21 @@ func (p *program) groups(vgs []api.VG) error {
 		})
 	}
 	return p.table("VG|LOCK TYPE|IN SCOPE|LOCKSPACE|VOLUMES|HELD|STUCK", rows)
+}
+
+// capacity prints the space of the managed VGs, which an older daemon does not report.
+func (p *program) capacity(vgs []api.VG) error {
+	var rows [][]string
+	for _, vg := range vgs {
+		if vg.InScope && vg.Size > 0 {
+			rows = append(rows, []string{vg.Name, api.FormatSize(vg.Size), api.FormatSize(vg.Free), api.FormatSize(vg.Reserve), fmt.Sprintf("%.2f", vg.Overcommit)})
+		}
+	}
+	if len(rows) == 0 {
+		return nil
+	}
+	p.printf("\n")
+	return p.table("VG|SIZE|FREE|RESERVE|OVERCOMMIT", rows)
 }
 
 func (p *program) pending(pending []api.Unwanted) error {

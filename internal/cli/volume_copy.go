@@ -60,6 +60,7 @@ func (p *program) volumeMoveCommand() *cli.Command {
 			valueFlag("to-vg", "Move the data to the volume group `VG`", ""),
 			valueFlag("to-host", "`HOST` that receives the lock", ""),
 			valueFlag("to-pool", "Destination libvirt storage `POOL`", ""),
+			thinFlag(),
 			valueFlag("name", "`NAME` of the new logical volume", "unchanged"),
 			formatFlag("from-format", "the source", declaredFormat),
 			valueFlag("to-format", "`FORMAT` of the new volume: raw or qcow2", "unchanged", "format"),
@@ -71,7 +72,7 @@ func (p *program) volumeMoveCommand() *cli.Command {
 				return misuse(c, "a destination is required")
 			}
 			return p.submit(c, api.KindVolumeMove, api.MoveArgs{
-				Volume: args[0], ToVG: c.String("to-vg"), ToHost: c.String("to-host"), ToPool: c.String("to-pool"),
+				Volume: args[0], Thin: c.Bool("thin"), ToVG: c.String("to-vg"), ToHost: c.String("to-host"), ToPool: c.String("to-pool"),
 				Name: c.String("name"), Format: c.String("to-format"), FromFormat: c.String("from-format"), Bandwidth: c.Int64("bandwidth"),
 			})
 		},

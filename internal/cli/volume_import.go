@@ -23,6 +23,7 @@ func (p *program) volumeImportCommand() *cli.Command {
 		flags: backgroundFlags(
 			valueFlag("format", "`FORMAT` of the source: raw, qcow2, vmdk or vhdx", "detected", "from-format"),
 			formatFlag("to-format", "the volume", "raw unless the source is qcow2"),
+			thinFlag(),
 			boolFlag("allow-external", "Read the backing files, data files and extents that the image names (root only)"),
 			bandwidthFlag("the copy"),
 			planFlag(),
@@ -34,7 +35,7 @@ func (p *program) volumeImportCommand() *cli.Command {
 			}
 			return p.submit(c, api.KindVolumeImport, api.ImportArgs{
 				Source: source, Volume: args[1], Format: c.String("format"), ToFormat: c.String("to-format"),
-				AllowExternal: c.Bool("allow-external"), Bandwidth: c.Int64("bandwidth"),
+				Thin: c.Bool("thin"), AllowExternal: c.Bool("allow-external"), Bandwidth: c.Int64("bandwidth"),
 			})
 		},
 	}.command()

@@ -42,18 +42,19 @@ func (p *program) volumeCreateCommand() *cli.Command {
 			"lock until a guest on any host needs the volume. If creation fails, the incomplete volume is removed.\n\n" +
 			"By default, a raw volume is zeroed only if the storage offloads zeroing. Otherwise only its beginning is " +
 			"wiped, and the result includes a warning.\n\n" +
-			"A raw volume is rounded up to whole extents. A qcow2 volume is large enough for the fully allocated image. A " +
-			"template is a volume that was marked with `virtlvm volume template`.",
+			"A raw volume is rounded up to whole extents. A qcow2 volume is large enough for the fully allocated image, " +
+			"unless it is thin. A template is a volume that was marked with `virtlvm volume template`.",
 		example: "virtlvm volume create vg_san/vm1 --size 20G",
 		needs:   "--size SIZE",
 		flags: allocationFlags(
 			valueFlag("size", "Virtual `SIZE`, such as 20G", "with --backing, the size of the template"),
-			formatFlag("format", "the volume", "raw, or qcow2 with --backing"),
+			formatFlag("format", "the volume", "raw, or qcow2 with --backing or --thin"),
+			thinFlag(),
 			valueFlag("backing", "Use the template `VOLUME` as the backing image", ""),
 			formatFlag("backing-format", "the template", "as tagged, otherwise qcow2"),
 		),
 		run: func(c *cli.Context, args []string) error {
-			create := api.CreateArgs{Volume: args[0], Format: c.String("format"), Backing: c.String("backing"), BackingFormat: c.String("backing-format"), Zeroing: zeroing(c)}
+			create := api.CreateArgs{Volume: args[0], Format: c.String("format"), Backing: c.String("backing"), BackingFormat: c.String("backing-format"), Thin: c.Bool("thin"), Zeroing: zeroing(c)}
 			if c.String("size") != "" || create.Backing == "" {
 				size, err := sizeOption(c)
 				if err != nil {

@@ -54,9 +54,9 @@ type Volume struct {
 	ID       VolumeID
 	VG, LV   string // names
 	LockType string // of the VG: "sanlock", "dlm", "none"
-	// VGExtentSize and VGFree are in bytes.
-	VGExtentSize, VGFree int64
-	SegType              string // of the first segment: "linear", "striped", "thin", "raid1", ...
+	// VGExtentSize, VGSize and VGFree are in bytes.
+	VGExtentSize, VGSize, VGFree int64
+	SegType                      string // of the first segment: "linear", "striped", "thin", "raid1", ...
 	// LeaseOffset is the byte offset of the volume's lease in the VG's lvmlock volume,
 	// -1 where it has none (a thin volume's lock is its pool's).
 	LeaseOffset int64

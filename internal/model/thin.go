@@ -7,6 +7,8 @@ const (
 	TagThin = "virtlvm.thin"
 	// TagSize + bytes is the virtual size, for capacity planning. The image header is authoritative.
 	TagSize = "virtlvm.size="
+	// TagCompacting accompanies the incomplete tag while a compaction replaces the image. Repeating it recovers the data.
+	TagCompacting = "virtlvm.compacting"
 )
 
 // ThinTags returns the tags that mark a qcow2 volume as thin.

@@ -13,6 +13,9 @@ type Usage struct {
 	End  int64 // offset after the last allocated cluster
 }
 
+// Reader returns a range of an image, or less at its end.
+type Reader func(Range) ([]byte, error)
+
 // ReadUsage reads the reference counts of the qcow2 image in a file or on an active device. Unlike qemu-img check, it
 // needs neither the key nor the backing chain. While a guest writes, the result lags until the guest flushes.
 func ReadUsage(ctx context.Context, path string) (Usage, error) {
@@ -20,7 +23,7 @@ func ReadUsage(ctx context.Context, path string) (Usage, error) {
 }
 
 // ParseUsage is ReadUsage with a function that reads the image. The layout is in QEMU's docs/interop/qcow2.rst.
-func ParseUsage(read func(Range) ([]byte, error)) (u Usage, err error) {
+func ParseUsage(read Reader) (u Usage, err error) {
 	whole := func(r Range) ([]byte, error) {
 		b, err := read(r)
 		if err == nil && int64(len(b)) < r.Length {
@@ -35,6 +38,10 @@ func ParseUsage(read func(Range) ([]byte, error)) (u Usage, err error) {
 	cluster, bits, area, err := refcountLayout(header)
 	if err != nil {
 		return u, err
+	}
+	const featureDirty = 1
+	if header[7] == 3 && header[79]&(featureDirty|featureCorrupt) != 0 {
+		return u, errors.New("the reference counts of the image are out of date; repair them with 'qemu-img check -r all'")
 	}
 	table, err := whole(area)
 	if err != nil {
@@ -64,16 +71,14 @@ func ParseUsage(read func(Range) ([]byte, error)) (u Usage, err error) {
 
 // refcountLayout returns the cluster size, the width of a reference count and the location of their table.
 func refcountLayout(header []byte) (cluster, bits int64, table Range, err error) {
-	const featureDirty, maxTable = 1, 8 << 20
+	const maxTable = 8 << 20
 	if _, err := ParseHeader(header, Qcow2); errors.Is(err, ErrFormat) {
 		return 0, 0, table, err
 	}
 	be := binary.BigEndian
 	cluster, bits = 1<<be.Uint32(header[20:]), 16
 	if header[7] == 3 {
-		if bits = 1 << min(header[99], 7); be.Uint64(header[72:])&(featureDirty|featureCorrupt) != 0 {
-			err = errors.New("the reference counts of the image are out of date; repair them with 'qemu-img check -r all'")
-		}
+		bits = 1 << min(header[99], 7)
 	}
 	if table = (Range{int63(header[48:]), int64(be.Uint32(header[56:])) * cluster}); bits > 64 || table.Length == 0 || table.Length > maxTable {
 		err = ErrFormat

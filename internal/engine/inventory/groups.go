@@ -111,28 +111,6 @@ func (ct *Catalog) UUIDOf(ctx context.Context, vg string) (string, error) {
 	return "", api.NewError(api.KindNotFound, fmt.Sprintf("%s has no managed volume group %s", ct.Host, vg))
 }
 
-// ExtentSize returns the extent size and free space, in bytes, of a VG in which volumes may be created.
-func (ct *Catalog) ExtentSize(ctx context.Context, vg string) (extent, free int64, err error) {
-	vgs, err := ct.groupOf(ctx, vg)
-	if err != nil {
-		return 0, 0, api.NewError(executor.KindOf(err), fmt.Sprintf("cannot read volume group %s: %v", vg, err))
-	}
-	for _, g := range vgs {
-		if g.Name != vg {
-			continue
-		}
-		ours, err := ct.Scope.Manages(vg, g.LockType)
-		if err == nil && !ours {
-			err = api.NewError(api.KindOutOfScope, fmt.Sprintf("volume group %s is not managed by virtlvm (lock type %s); see [scope] in virtlvm.toml", vg, g.LockType))
-		}
-		if err == nil {
-			err = ct.Scope.CheckMutable(vg)
-		}
-		return g.ExtentSize, g.Free, err
-	}
-	return 0, 0, api.NewError(api.KindNotFound, fmt.Sprintf("volume group %s was not found on this host", vg))
-}
-
 // groupOf returns a list that contains the VG if it exists. A listing of its volumes, which callers need anyway,
 // spares a vgs.
 func (ct *Catalog) groupOf(ctx context.Context, vg string) ([]lvm.VG, error) {

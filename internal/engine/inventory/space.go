@@ -2,12 +2,58 @@ package inventory
 
 import (
 	"context"
+	"fmt"
 
+	"virtlvm/internal/api"
 	"virtlvm/internal/capacity"
+	"virtlvm/internal/engine/executor"
+	"virtlvm/internal/lvm"
 )
+
+// ExtentSize returns the extent size of a VG and the space that is available for new volumes, in bytes.
+func (ct *Catalog) ExtentSize(ctx context.Context, vg string) (extent, free int64, err error) {
+	g, err := ct.Space(ctx, vg)
+	return g.Extent, g.Available(), err
+}
 
 // Space returns the capacity of a VG in which volumes may be created.
 func (ct *Catalog) Space(ctx context.Context, vg string) (capacity.Group, error) {
-	extent, free, err := ct.ExtentSize(ctx, vg)
-	return capacity.Group{Policy: ct.Settings().Thin, Name: vg, Extent: extent, Free: free}, err
+	vgs, err := ct.groupOf(ctx, vg)
+	if err != nil {
+		return capacity.Group{}, api.NewError(executor.KindOf(err), fmt.Sprintf("cannot read volume group %s: %v", vg, err))
+	}
+	for _, g := range vgs {
+		if g.Name != vg {
+			continue
+		}
+		ours, err := ct.Scope.Manages(vg, g.LockType)
+		if err == nil && !ours {
+			err = api.NewError(api.KindOutOfScope, fmt.Sprintf("volume group %s is not managed by virtlvm (lock type %s); see [scope] in virtlvm.toml", vg, g.LockType))
+		}
+		if err == nil {
+			err = ct.Scope.CheckMutable(vg)
+		}
+		return ct.KnownSpace(g), err
+	}
+	return capacity.Group{}, api.NewError(api.KindNotFound, fmt.Sprintf("volume group %s was not found on this host", vg))
+}
+
+// LastListing returns the latest listing of a VG without any I/O. It is empty if there is none.
+func (ct *Catalog) LastListing(vg string) *Listing {
+	ct.mu.Lock()
+	defer ct.mu.Unlock()
+	if inv := ct.listed[vg]; inv != nil {
+		return inv
+	}
+	return &Listing{VG: vg}
+}
+
+// KnownSpace returns the capacity of a VG according to its latest listing, without any I/O.
+func (ct *Catalog) KnownSpace(vg lvm.VG) capacity.Group {
+	g := capacity.Group{Policy: ct.Settings().Thin, Name: vg.Name, Extent: vg.ExtentSize, Size: vg.Size, Free: vg.Free}
+	for _, v := range ct.LastListing(vg.Name).ByName {
+		g.Size, g.Free = v.VGSize, v.VGFree
+		g.Add(v)
+	}
+	return g
 }

@@ -7,6 +7,7 @@ import (
 	"slices"
 
 	"virtlvm/internal/api"
+	"virtlvm/internal/capacity"
 	"virtlvm/internal/engine/executor"
 	"virtlvm/internal/engine/inventory"
 	"virtlvm/internal/lvm"
@@ -26,6 +27,7 @@ type Condition struct {
 	Unlocked bool
 	Started  bool // its lockspace
 	Volumes  []VolumeCondition
+	Space    capacity.Group
 }
 
 // VolumeCondition is a volume with its local state.
@@ -57,7 +59,7 @@ func (rp *Reporter) Conditions(ctx context.Context) ([]Condition, error) {
 		case err != nil:
 			c.Err = err
 		case inv != nil:
-			c.Unlocked = inv.Unlocked
+			c.Unlocked, c.Space = inv.Unlocked, rp.Catalog.KnownSpace(vg)
 			c.Volumes = rp.conditionsOf(inv, now)
 		}
 		if c.Err == nil && c.Managed {

@@ -4,6 +4,7 @@ package status
 import (
 	"context"
 	"slices"
+	"sync"
 	"time"
 
 	"virtlvm/internal/api"
@@ -42,6 +43,8 @@ type Reporter struct {
 	Guests    env.Guests
 	Disks     *domain.Walker
 	Unopened  func(ctx context.Context, since time.Time) ([]Unopened, error)
+
+	used sync.Map // by VG name: the used bytes of its thin volumes, by ID
 }
 
 // Status returns an overview of this host. It runs only lvmlockctl and, if guests are running, journalctl.
@@ -77,7 +80,7 @@ func (rp *Reporter) Status(ctx context.Context) api.Status {
 	for _, vg := range rp.Scope.VGs() {
 		s.VGs = append(s.VGs, rp.vgView(vg, now, observeErr))
 	}
-	s.Problems = rp.Health.Problems()
+	s.Problems = append(rp.Health.Problems(), rp.SpaceWarnings()...)
 	return s
 }
 
@@ -121,6 +124,8 @@ func (rp *Reporter) vgView(vg lvm.VG, now inventory.Observation, observeErr erro
 			held[h.Volume] = true
 		}
 	}
+	g := rp.Catalog.KnownSpace(vg)
+	v.Size, v.Free, v.Reserve, v.Overcommit = g.Size, g.Free, g.Reserve(), g.Overcommit()
 	v.Held = len(held)
 	v.Stuck = rp.Queues.Stuck(vg.Name)
 	return v

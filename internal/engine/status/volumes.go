@@ -51,6 +51,7 @@ func (rp *Reporter) volumesOf(ctx context.Context, vg string) ([]api.Volume, err
 		return all, nil
 	}
 	holders, holdersErr := rp.Locks.HoldersAll(ctx, vg, slices.Collect(maps.Values(inv.ByName)))
+	rp.measure(ctx, inv)
 	known := rp.Locks.For(vg).Capabilities().Source
 	for _, name := range slices.Sorted(maps.Keys(inv.ByName)) {
 		v := inv.ByName[name]
@@ -59,6 +60,7 @@ func (rp *Reporter) volumesOf(ctx context.Context, vg string) ([]api.Volume, err
 			Name: v.Name(), UUID: v.ID.LV, Type: v.SegType, Size: v.Size, Wanted: string(model.ModeOff), Actual: a.String(),
 			Open: open[v.ID.DMUUID()] > 0, Holders: []api.Holder{}, Known: known, Guests: []string{},
 			Tags: v.Tags, Format: v.Format(), Backing: inventory.BackingOf(v),
+			Thin: v.Thin(), VirtualSize: v.TaggedSize(), Used: rp.usedBy(v),
 		}
 		held, ok := holders[v.LockLV]
 		if !ok {
@@ -124,6 +126,9 @@ func (rp *Reporter) ShowVolume(ctx context.Context, name string) (api.Volume, er
 	view.Children, view.VirtualSize, view.Encrypted = content.Overlays, content.VirtualSize(), content.Image.Encrypted()
 	if content.Image.Format != storage.Raw {
 		view.Format = content.Image.Format
+	}
+	if view.Format == storage.Qcow2 && !view.Thin {
+		view.Used = usedSize(rp.Catalog.Readers(ctx, rp.Disks.Resolver.Root, v.VG)(v.LV))
 	}
 	if len(content.Backing) > 0 {
 		view.Backing = cmp.Or(content.Backing[0].Volume, content.Backing[0].Path)

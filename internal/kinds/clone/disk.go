@@ -31,6 +31,7 @@ type disk struct {
 	Need    int64          `json:"need"`    // minimum size of the volume in bytes
 
 	content storage.Volume // of the source; not stored
+	head    int64          // if set, only so many bytes are copied; not stored
 }
 
 func (d disk) planned(guest string) api.PlannedVolume {
@@ -74,10 +75,16 @@ func (k guestClone) planDisk(ctx context.Context, a api.CloneArgs, src *domain.D
 		return d, false, kit.BadRequest("%s is not a managed volume; specify the volume group for its copy with --to-vg", d.From)
 	}
 	d.Target, d.To, d.Format, d.content = from.Target, volumeName(vg, a.Name, from.Target), content.Image.Format, content
-	if d.Overlay = a.Linked && d.Copy.Shared && from.Drive(); d.Overlay {
-		err = k.planOverlay(ctx, &d, content)
-	} else {
-		err = k.planCopy(ctx, &d, a, content)
+	thin := (a.Thin || content.Thin()) && from.Drive()
+	d.Overlay = a.Linked && d.Copy.Shared && from.Drive()
+	d.Copy.Source, d.Copy.Destination, d.Copy.Bandwidth, d.Copy.Flatten = d.From, d.To, a.Bandwidth, !a.Linked && d.File == nil
+	switch {
+	case d.Overlay:
+		err = k.planOverlay(ctx, &d, content, thin)
+	case thin:
+		err = k.planThinCopy(ctx, &d, content)
+	default:
+		err = k.planCopy(ctx, &d, content)
 	}
 	return d, true, err
 }
@@ -120,19 +127,23 @@ func (k guestClone) firstVG(ctx context.Context, src *domain.Domain) string {
 	return ""
 }
 
-func (k guestClone) planOverlay(ctx context.Context, d *disk, content storage.Volume) (err error) {
+func (k guestClone) planOverlay(ctx context.Context, d *disk, content storage.Volume, thin bool) (err error) {
 	if err := content.Check(storage.Clone); err != nil {
 		return api.NewError(api.KindOf(err), err.Error()+", or omit --linked")
 	}
 	d.Copy.Format, d.Copy.Tags = d.Format, []string{model.TagFormat + kit.FormatQcow2, model.TagBacking + content.ID.LV}
 	d.Format, d.Backing, d.Virtual = kit.FormatQcow2, kit.Device(d.From), content.VirtualSize()
+	if thin {
+		d.Copy.Tags = kit.WithThin(d.Copy.Tags, d.Virtual)
+		d.Need, err = k.ThinSize(ctx, kit.VGOf(d.To), d.Virtual, kit.EmptySize(qemuimg.ImageSpec{Size: d.Virtual}))
+		return err
+	}
 	d.Need, err = k.VolumeSize(ctx, d.Format, d.Virtual, 0)
 	return err
 }
 
 // planCopy flattens a volume's backing chain for a full clone if that loses nothing, and otherwise copies the bytes.
-func (k guestClone) planCopy(ctx context.Context, d *disk, a api.CloneArgs, content storage.Volume) (err error) {
-	d.Copy.Source, d.Copy.Destination, d.Copy.Bandwidth, d.Copy.Flatten = d.From, d.To, a.Bandwidth, !a.Linked && d.File == nil
+func (k guestClone) planCopy(ctx context.Context, d *disk, content storage.Volume) (err error) {
 	if err := kit.PlanContent(&d.Copy, content, kit.Device(kit.VGOf(d.To))); err != nil {
 		return err
 	}
@@ -149,6 +160,29 @@ func (k guestClone) planCopy(ctx context.Context, d *disk, a api.CloneArgs, cont
 		d.Copy.Chain = d.File.Ref()
 		d.Need, err = k.FileVolumeSize(ctx, content, d.Format, 0)
 	}
+	return err
+}
+
+// planThinCopy is planCopy for a thin volume. It rewrites the image if that loses nothing.
+func (k guestClone) planThinCopy(ctx context.Context, d *disk, content storage.Volume) (err error) {
+	src := kit.ThinSource{Volume: content, Flatten: true}
+	d.Format, d.Copy.ToFormat = kit.FormatQcow2, kit.FormatQcow2
+	d.Copy.Options, content.Image.Header.Options = content.Image.Header.Options, nil // they do not prevent a rewrite
+	if err := k.planCopy(ctx, d, content); err != nil {
+		return err
+	}
+	if src.Bytewise = d.Copy.Bytewise(); d.File != nil {
+		src.File, content.Image.Path = *d.File, d.File.Ref()
+	}
+	switch {
+	case !src.Bytewise:
+		d.Copy.Chain = qemuimg.ChainName(content.Image, content.Backing)
+	case d.File == nil:
+		d.head = k.ImageEnd(ctx, content.Volume)
+		d.Copy.Chain = kit.Head(d.From, d.head)
+	}
+	d.Copy.Tags = kit.WithThin(d.Copy.Tags, content.VirtualSize())
+	d.Need, err = k.ThinCopySize(ctx, kit.VGOf(d.To), src)
 	return err
 }
 

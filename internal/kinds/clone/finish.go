@@ -115,9 +115,11 @@ func (k guestClone) finishDisk(ctx context.Context, w activation.Work, d disk, v
 	case d.Overlay:
 		return k.Images.Create(ctx, kit.Device(d.To), qemuimg.ImageSpec{Size: d.Virtual, Backing: d.Backing, BackingFormat: d.Copy.Format})
 	case d.File != nil: // no lock protects it
-		return kit.Refusal(k.Files.Unchanged(ctx, *d.File))
+		if err := k.Files.Unchanged(ctx, *d.File); err != nil {
+			return kit.Refusal(err)
+		}
 	}
-	return nil
+	return k.TrimCopy(ctx, w, v, d.Copy.Tags)
 }
 
 // complete makes the volumes of a defined clone usable.

@@ -130,7 +130,7 @@ func (k guestClone) checkVolumes(ctx context.Context, p plan) error {
 		vg := kit.VGOf(d.To)
 		extent, free, err := k.Engine.ExtentSize(ctx, vg)
 		if need[vg] += kit.RoundUp(d.Need, extent); err != nil || need[vg] > free {
-			return cmp.Or(err, kit.NoSpace(vg, need[vg], free))
+			return cmp.Or(err, k.NoRoom(ctx, vg, need[vg], free))
 		}
 	}
 	return nil

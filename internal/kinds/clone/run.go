@@ -1,6 +1,7 @@
 package clone
 
 import (
+	"cmp"
 	"context"
 	"slices"
 
@@ -49,9 +50,9 @@ func (d disk) steps(to model.Volume) [][]string {
 	if d.Overlay {
 		return nil
 	}
-	steps := kit.CopySteps(d.Copy, d.Virtual, to.Size, kit.HostDevice)
+	steps := kit.CopySteps(d.Copy, cmp.Or(d.head, d.Virtual), to.Size, kit.HostDevice)
 	if d.File != nil {
-		steps = slices.Insert(jobstep.WithFiles(steps, *d.File), 0, jobstep.CheckStep(imagefile.Image{File: *d.File, Format: d.Format}))
+		steps = slices.Insert(jobstep.WithFiles(steps, *d.File), 0, jobstep.CheckStep(imagefile.Image{File: *d.File, Format: d.content.Image.Format}))
 	}
 	return steps
 }

@@ -54,7 +54,7 @@ func (k volumeImport) Plan(ctx context.Context, a api.ImportArgs) (command.Plan,
 }
 
 func (k volumeImport) complete(ctx context.Context, p *plan) (err error) {
-	switch err := cmp.Or(kit.CheckBandwidth(p.Bandwidth), kit.CheckFormat(&p.ToFormat, "")); {
+	switch err := cmp.Or(kit.CheckBandwidth(p.Bandwidth), kit.CheckFormat(&p.ToFormat, ""), kit.ThinFormat(p.Thin, &p.ToFormat)); {
 	case err != nil:
 		return err
 	case p.Format != "" && !imagefile.Supported(p.Format):
@@ -78,7 +78,7 @@ func (k volumeImport) complete(ctx context.Context, p *plan) (err error) {
 // chooseMethod decides the format and tags of the volume, and refuses a copy that would lose a property of the image.
 func (p *plan) chooseMethod(top imagefile.Description) error {
 	ignored := top.Content != top.Format
-	if ignored && top.Content == imagefile.FormatByName(top.File.Path) && p.ToFormat == "" {
+	if ignored && top.Content == imagefile.FormatByName(top.File.Path) && (p.ToFormat == "" || p.Thin) {
 		return kit.BadRequest("%s is a %s image, not raw; omit --format, or add --to-format raw to copy the file byte for byte", p.Source, top.Content)
 	}
 	if top.Format == kit.FormatQcow2 {
@@ -98,7 +98,7 @@ func (p *plan) chooseMethod(top imagefile.Description) error {
 	case property == "" || p.Format == kit.FormatRaw:
 		return nil
 	case p.ToFormat != top.Format:
-		return kit.Unsupported("%s has %s, which changing its format would drop; omit --to-format", p.Source, property)
+		return kit.Unsupported("%s has %s, which changing its format would drop; omit --to-format and --thin", p.Source, property)
 	case len(p.Images) > 1 || len(top.Data) > 0 || len(p.Templates) > 0 && !strings.HasPrefix(top.Header.Backing, "/dev/"):
 		return kit.Unsupported("%s has %s, which merging it with the files that it names would drop; make it self-contained with qemu-img first", p.Source, property)
 	case len(p.Templates) > 0:
@@ -137,12 +137,41 @@ func (k volumeImport) planSpace(ctx context.Context, p *plan, top imagefile.Desc
 		}
 		p.Need = max(p.Need+top.Header.Keys.Length, top.File.Size)
 	}
+	if p.Thin {
+		if err := k.planThin(ctx, p); err != nil {
+			return err
+		}
+	}
 	var free int64
 	if p.Extent, free, err = k.Engine.ExtentSize(ctx, kit.VGOf(p.Volume)); err != nil {
 		return err
 	}
 	if need := kit.RoundUp(p.Need, p.Extent); need > free {
-		return kit.NoSpace(kit.VGOf(p.Volume), need, free)
+		return k.NoRoom(ctx, kit.VGOf(p.Volume), need, free)
 	}
 	return nil
+}
+
+// planThin sizes the volume for the data of the image.
+func (k volumeImport) planThin(ctx context.Context, p *plan) (err error) {
+	used := p.Images[0].File.Size
+	if !p.Bytewise {
+		var data int64
+		for _, image := range p.Images {
+			size, err := image.DataSize(ctx, k.Files, kit.ClusterSize(p.Options))
+			if err != nil {
+				return err
+			}
+			data += size
+		}
+		for _, t := range p.Templates {
+			data += k.LayerData(ctx, t.Volume, t.Format, p.Size, p.Options)
+		}
+		if used, err = k.ImageSize(ctx, p.Size, data, p.Options); err != nil {
+			return err
+		}
+	}
+	p.Tags = kit.WithThin(p.Tags, p.Size)
+	p.Need, err = k.ThinSize(ctx, kit.VGOf(p.Volume), p.Size, used)
+	return err
 }

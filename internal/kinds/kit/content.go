@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"path/filepath"
 	"slices"
 	"strings"
 
@@ -39,6 +40,9 @@ func PlanContent(p *CopyPlan, src storage.Volume, dir string) error {
 	rewrite = rewrite && len(src.Image.Header.Options) == 0 || p.Flatten && len(src.Backing) > 0
 	if p.Format != p.ToFormat || p.Format == FormatQcow2 && rewrite && refused == nil {
 		p.Tags = storage.Layer{Image: api.Image{Format: p.ToFormat}}.Tags()
+		if src.Thin() {
+			p.Tags = WithThin(p.Tags, src.VirtualSize())
+		}
 		return refused
 	}
 	p.Format, p.ToFormat, p.Tags = FormatRaw, FormatRaw, src.ContentTags()
@@ -99,6 +103,11 @@ func (d Deps) AcquireLayers(ctx context.Context, w activation.Work, chain []stor
 // OpenSource repeats the checks of a conversion now that the command holds the source, and acquires the backing
 // chain if it is to be flattened. It returns the number of bytes to copy and the space that the copy needs.
 func (d Deps) OpenSource(ctx context.Context, w activation.Work, p *CopyPlan, src model.Volume) (virtual, need int64, err error) {
+	if p.Bytewise() && IsThin(p.Tags) && !src.Thin() {
+		end := d.ImageEnd(ctx, src)
+		p.Chain = Head(src.Name(), end)
+		return end, end, nil
+	}
 	if p.Bytewise() {
 		return src.Size, src.Size, nil
 	}
@@ -114,6 +123,11 @@ func (d Deps) OpenSource(ctx context.Context, w activation.Work, p *CopyPlan, sr
 	}
 	if virtual = content.VirtualSize(); p.ToFormat == FormatRaw {
 		return virtual, virtual, nil
+	}
+	if IsThin(p.Tags) && !filepath.IsAbs(p.Destination) {
+		p.Options = content.Image.Header.Options
+		need, err = d.ThinCopySize(ctx, VGOf(p.Destination), ThinSource{Volume: content, Flatten: true})
+		return virtual, need, err
 	}
 	need, err = d.Images.Measure(ctx, virtual)
 	return virtual, need, err

@@ -9,7 +9,7 @@ import (
 	"virtlvm/internal/engine/activation"
 	"virtlvm/internal/hostfile"
 	"virtlvm/internal/model"
-	"virtlvm/internal/qemuimg"
+	"virtlvm/internal/storage"
 )
 
 // CopyPlan is the stored plan.
@@ -27,6 +27,8 @@ type CopyPlan struct {
 	// Flatten allows a backing chain to be merged into the copy; chain is then the source's chainName.
 	Flatten bool   `json:"-"`
 	Chain   string `json:"-"`
+	// Options are the creation options of a new qcow2 image.
+	Options []string `json:"-"`
 }
 
 // Bytewise reports whether the copy needs no format conversion.
@@ -68,7 +70,7 @@ func CopySteps(p CopyPlan, virtual, room int64, driver string) [][]string {
 	src, dst := p.sourceName(), Device(p.Destination)
 	var steps [][]string
 	if p.ToFormat == FormatQcow2 {
-		steps = append(steps, formatStep(dst, virtual))
+		steps = append(steps, formatStep(dst, virtual, p.Options))
 	}
 	convert := []string{"qemu-img", "convert", "-p", "-n", "-t", "none", "-T", "none", "-f", p.Format, "-O", p.ToFormat}
 	if p.Bandwidth > 0 {
@@ -79,7 +81,7 @@ func CopySteps(p CopyPlan, virtual, room int64, driver string) [][]string {
 	case p.ToFormat != FormatRaw || room == virtual:
 		compare = append(compare, "-f", p.Format, "-F", p.ToFormat, src, dst)
 	case p.Chain != "":
-		compare = append(compare, "-f", p.Format, "-F", p.ToFormat, src, qemuimg.JSONName(qemuimg.Node{"driver": FormatRaw, "size": virtual, "file": qemuimg.Node{"filename": dst}}))
+		compare = append(compare, "-f", p.Format, "-F", p.ToFormat, src, Head(p.Destination, virtual))
 	default:
 		compare = append(compare, "--image-opts", imageOpts(p.Format, 0, driver, src), imageOpts(FormatRaw, virtual, driver, dst))
 	}
@@ -103,8 +105,14 @@ func imageOpts(format string, size int64, driver, path string) string {
 	return opts + ",file.driver=" + driver + ",file.filename=" + path
 }
 
-func formatStep(device string, size int64) []string {
-	return []string{"qemu-img", "create", "-q", "-f", FormatQcow2, device, strconv.FormatInt(size, 10)}
+func formatStep(device string, size int64, options []string) []string {
+	argv := []string{"qemu-img", "create", "-q", "-f", FormatQcow2}
+	for _, option := range options {
+		if option != storage.OptionV2 { // without zero clusters, the copy would be fully allocated
+			argv = append(argv, "-o", option)
+		}
+	}
+	return append(argv, device, strconv.FormatInt(size, 10))
 }
 
 // FileSteps copy an idle volume to the temporary file of t.

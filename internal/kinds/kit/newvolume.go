@@ -37,6 +37,9 @@ func (d Deps) CommitCopy(ctx context.Context, w activation.Work, name string, ta
 	if IncompleteByOther(dst, w.Key) && !d.Holds(w, dst) {
 		return "this host went down, and another command has since modified the destination", nil
 	}
+	if err := d.TrimCopy(ctx, w, dst, tags); err != nil {
+		return "", err
+	}
 	return "", d.Engine.Retag(ctx, w, dst, tags, []string{model.TagIncomplete + w.Key})
 }
 

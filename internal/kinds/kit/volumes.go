@@ -43,7 +43,8 @@ func IncompleteByOther(v model.Volume, key string) bool {
 func ContentTags(v model.Volume) []string {
 	var all []string
 	for _, tag := range v.Tags {
-		if strings.HasPrefix(tag, model.TagFormat) || strings.HasPrefix(tag, model.TagBacking) || strings.HasPrefix(tag, storage.TagLUKS) {
+		if strings.HasPrefix(tag, model.TagFormat) || strings.HasPrefix(tag, model.TagBacking) || strings.HasPrefix(tag, storage.TagLUKS) ||
+			isThinTag(tag) || tag == model.TagCompacting {
 			all = append(all, tag)
 		}
 	}
@@ -72,6 +73,9 @@ func SplitName(name string) (vg, lv string, err error) {
 
 // CheckComplete refuses an incomplete volume.
 func CheckComplete(v model.Volume) error {
+	if v.HasTag(model.TagCompacting) {
+		return InUse("%s is being compacted; if that was interrupted, run 'virtlvm volume compact %[1]s'", v.Name())
+	}
 	if key, ok := v.HasTagOf(model.TagIncomplete); ok {
 		return InUse("%s is incomplete: command %s is still writing it or has failed; see 'virtlvm command list'", v.Name(), key)
 	}

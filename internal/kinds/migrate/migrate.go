@@ -118,8 +118,8 @@ func (k Mover) acquire(ctx context.Context, c command.Command, im image) error {
 		role = model.RoleBacking
 	}
 	v, err := k.Engine.Acquire(ctx, activation.Work{Key: c.Key}, im.Layer.Volume, role)
-	if err == nil && v.Size != im.Copy.Size {
-		return kit.InUse("%s was resized after the command was submitted; repeat the command", v.Name())
+	if err == nil && (v.Size != im.Copy.Size || im.Copy.Length < v.Size && k.ImageEnd(ctx, v) > im.Copy.Length) {
+		return kit.InUse("%s was resized or written after the command was submitted; repeat the command", v.Name())
 	}
 	return cmp.Or(err, kit.Unreplaced(v, im.ID), kit.CheckCurrent(v))
 }

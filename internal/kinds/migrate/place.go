@@ -77,7 +77,7 @@ func (r *receiver) placeVolumes(ctx context.Context, q placement) error {
 		need += c.Space
 	}
 	if need > free {
-		return kit.NoSpace(q.VG, need, free)
+		return r.NoRoom(ctx, q.VG, need, free)
 	}
 	return nil
 }
@@ -90,6 +90,12 @@ func (r *receiver) placeVolume(ctx context.Context, c *replica, extent int64) er
 	case err == nil:
 		return cmp.Or(kit.CheckComplete(v), kit.InUse("%s already exists; delete or rename it, or specify another volume group", c.Volume))
 	case !kit.IsNotFound(err):
+		return err
+	}
+	if kit.IsThin(c.Tags) && !c.Template {
+		var err error
+		c.Length = kit.RoundUp(c.Space, chunkSize)
+		c.Space, err = r.ThinSize(ctx, kit.VGOf(c.Volume), model.Volume{Tags: c.Tags}.TaggedSize(), c.Length)
 		return err
 	}
 	c.Space = kit.RoundUp(c.Space, extent)

@@ -151,7 +151,20 @@ func (pl *planner) reserve(ctx context.Context, im *image, src storage.Volume, t
 		return nil
 	}
 	c.Volume, c.Space = name, c.Size
-	if _, _, err = kit.SplitName(name); err == nil && !im.managed() && !c.Template {
+	if src.Thin() || pl.args.Thin && !c.Template {
+		c.Tags = kit.WithThin(c.Tags, src.VirtualSize())
+	}
+	switch _, _, err = kit.SplitName(name); {
+	case err != nil, c.Template:
+	case kit.IsThin(c.Tags): // the destination adds the headroom
+		from := kit.ThinSource{Volume: src, File: im.File, Bytewise: !c.Mirrored}
+		if c.Mirrored {
+			from.UUID, from.Target = pl.dom.UUID, im.Disk
+		}
+		c.Space, err = pl.CopySize(ctx, from)
+	case pl.args.Thin:
+		err = kit.Unsupported("%s is raw, and a move to another host cannot convert it; omit --thin, and convert the disk in a separate move", im.name())
+	case !im.managed():
 		c.Space, err = pl.FileVolumeSize(ctx, src, c.Format, 0)
 	}
 	return err

@@ -127,7 +127,7 @@ func (k mover) dest(ctx context.Context, key string, d moveDisk) (destState, err
 
 // createVolume creates a destination volume. With padded, the space behind the first copied bytes is zeroed.
 func (k mover) createVolume(ctx context.Context, w activation.Work, d moveDisk, content storage.Volume, copied int64, padded bool) (model.Volume, error) {
-	size, err := k.newSize(ctx, d, content)
+	size, err := k.newSize(ctx, w.Guest, d, content)
 	if err != nil {
 		return model.Volume{}, err
 	}

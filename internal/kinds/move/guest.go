@@ -31,6 +31,8 @@ func (k guestMove) Plan(ctx context.Context, a api.GuestMoveArgs) (command.Plan,
 		return command.Plan{}, kit.BadRequest("no destination for guest %s; specify --to-vg, --to-dir or --to-host", a.Guest)
 	case a.ToVG != "" && a.ToDir != "":
 		return command.Plan{}, kit.BadRequest("--to-vg and --to-dir cannot be used together")
+	case a.Thin && a.ToVG == "":
+		return command.Plan{}, kit.BadRequest("--thin requires --to-vg")
 	case a.ToHost != "" && a.Name != "":
 		return command.Plan{}, kit.BadRequest("--name cannot be used with --to-host")
 	case a.ToHost != "" && a.ToVG+a.ToDir != "":
@@ -41,6 +43,9 @@ func (k guestMove) Plan(ctx context.Context, a api.GuestMoveArgs) (command.Plan,
 		return plan, err
 	case a.ToHost != "":
 		return k.toHost(ctx, a)
+	}
+	if err := kit.ThinFormat(a.Thin, &a.Format); err != nil {
+		return command.Plan{}, err
 	}
 	return k.toStorage(ctx, a)
 }

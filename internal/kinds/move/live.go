@@ -70,13 +70,15 @@ func (k mover) grow(ctx context.Context, p movePlan, d moveDisk, size int64) err
 	return k.Virt.BlockResize(ctx, p.UUID, d.target(), size)
 }
 
-// newSize returns the size of a destination volume. Without a conversion it is that of the source volume.
-func (k mover) newSize(ctx context.Context, d moveDisk, content storage.Volume) (int64, error) {
+// newSize returns the size of a destination volume. Unless it is thin or converted, it is that of the source volume.
+func (k mover) newSize(ctx context.Context, running string, d moveDisk, content storage.Volume) (int64, error) {
 	extent, _, err := k.Engine.ExtentSize(ctx, kit.VGOf(d.Dest))
 	size, virtual := d.Size, content.VirtualSize()
 	switch {
 	case err != nil:
 		return 0, err
+	case kit.IsThin(d.Tags):
+		return k.thinSize(ctx, running, d, content)
 	case d.fromFile():
 		return k.FileVolumeSize(ctx, content, d.ToFormat, extent)
 	case d.Format == d.ToFormat:

@@ -35,6 +35,8 @@ type movePlan struct {
 	Bandwidth int64      `json:"bandwidth,omitempty"` // MiB/s
 	// Left lists the writable file disks that were not selected.
 	Left []string `json:"left,omitempty"`
+	// Thin requests thin volumes for all disks.
+	Thin bool `json:"thin,omitempty"`
 }
 
 // moveDisk is one volume or file that moves.
@@ -90,7 +92,7 @@ type volumeMove struct{ mover }
 
 // Plan implements kit.Command.
 func (k volumeMove) Plan(ctx context.Context, a api.MoveArgs) (command.Plan, error) {
-	if err := kit.CheckBandwidth(a.Bandwidth); err != nil {
+	if err := cmp.Or(kit.CheckBandwidth(a.Bandwidth), kit.ThinFormat(a.Thin, &a.Format)); err != nil {
 		return command.Plan{}, err
 	}
 	src, err := k.Engine.Lookup(ctx, a.Volume)
@@ -100,7 +102,7 @@ func (k volumeMove) Plan(ctx context.Context, a api.MoveArgs) (command.Plan, err
 	if err := movableVolume(src); err != nil {
 		return command.Plan{}, err
 	}
-	p := movePlan{ToHost: a.ToHost, ToPool: a.ToPool, Bandwidth: a.Bandwidth, Tier: api.TierFull}
+	p := movePlan{ToHost: a.ToHost, ToPool: a.ToPool, Bandwidth: a.Bandwidth, Tier: api.TierFull, Thin: a.Thin}
 	toVG := a.ToVG
 	if a.ToPool != "" {
 		if toVG != "" {
@@ -121,7 +123,7 @@ func (k volumeMove) Plan(ctx context.Context, a api.MoveArgs) (command.Plan, err
 		p.Tier = api.TierTransfer
 	}
 	if p.Tier != api.TierFull && (a.Name != "" || a.Format != "" || a.FromFormat != "") {
-		return command.Plan{}, kit.BadRequest("this move does not copy %s (tier %s); omit the name and format options", src.Name(), p.Tier)
+		return command.Plan{}, kit.BadRequest("this move does not copy %s (tier %s); omit the name and format options, and --thin", src.Name(), p.Tier)
 	}
 	switch p.Tier {
 	case api.TierTransfer:
@@ -202,7 +204,7 @@ func (k mover) full(ctx context.Context, p movePlan, toVG string, stays []api.Pl
 	if toVG != "" && len(p.Disks) > 1 {
 		_, free, err := k.Engine.ExtentSize(ctx, toVG)
 		if err != nil || need > free {
-			return command.Plan{}, cmp.Or(err, kit.NoSpace(toVG, need, free))
+			return command.Plan{}, cmp.Or(err, k.NoRoom(ctx, toVG, need, free))
 		}
 	}
 	for _, u := range p.users() {
@@ -241,7 +243,7 @@ func (p movePlan) reason(d moveDisk) string {
 	if d.fromFile() || d.toFile() {
 		return how + d.Note
 	}
-	return "another volume group; " + how
+	return "another volume group; " + how + d.Note
 }
 
 // Start implements kit.Command.

@@ -128,6 +128,9 @@ func (k mover) secure(ctx context.Context, key string, p movePlan, disks []offli
 				return fmt.Sprintf("%s may have been modified after the copy because the command lost its exclusive lock (this host restarted, or the lock was released manually)", name), nil
 			}
 		}
+		if err := k.TrimCopy(ctx, p.work(key), d.dst.Volume, d.Tags); err != nil {
+			return "", err
+		}
 		if err := k.secureFiles(ctx, key, d.moveDisk); err != nil {
 			return err.Error(), ctx.Err()
 		}

@@ -86,6 +86,12 @@ func (k mover) prepareCopy(ctx context.Context, w activation.Work, plan kit.Copy
 	} else if content.Image.Header.Backing != "" { // overridden by the definition
 		plan.Chain = qemuimg.ChainName(content.Image, nil)
 	}
+	if kit.IsThin(d.Tags) {
+		if plan.Options = content.Image.Header.Options; plan.Bytewise() && !d.fromFile() {
+			virtual = k.ImageEnd(ctx, content.Volume)
+			plan.Chain = kit.Head(d.Volume, virtual)
+		}
+	}
 	if d.toFile() {
 		to = d.Target.Part(w.Key).Ref()
 		steps, err = kit.FileSteps(plan, d.Target, w.Key), k.Files.Create(ctx, d.Target, w.Key, 0, nil)

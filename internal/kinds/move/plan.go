@@ -24,6 +24,12 @@ func (k mover) planFull(ctx context.Context, p *movePlan, d *moveDisk, src model
 
 // planCopy checks the guests and the destination of a movable source and adds it to the plan.
 func (k mover) planCopy(ctx context.Context, p *movePlan, d *moveDisk, content storage.Volume, to destination) error {
+	if d.Tags = content.ContentTags(); d.Format != d.ToFormat {
+		d.Tags = storage.Layer{Image: api.Image{Format: d.ToFormat}}.Tags()
+	}
+	if p.Thin && !content.Thin() {
+		d.Tags, d.Rewrite = kit.WithThin(d.Tags, content.VirtualSize()), !p.running() && kit.Convertible(content, false) == nil
+	}
 	err := k.planUsers(*p, d, content)
 	switch {
 	case err != nil:
@@ -32,19 +38,19 @@ func (k mover) planCopy(ctx context.Context, p *movePlan, d *moveDisk, content s
 	case to.dir != "":
 		err = k.planDestFile(ctx, *p, d, content, to.of(*p, *d))
 	default:
-		err = k.planDestination(ctx, d, content, to.of(*p, *d))
+		err = k.planDestination(ctx, *p, d, content, to.of(*p, *d))
 	}
 	if err != nil {
 		return err
 	}
 	d.Note = d.fileNote(content)
+	if p.Thin && p.running() && d.Format == kit.FormatRaw && !d.fromFile() {
+		d.Note += "; QEMU copies every block of a raw volume: run 'virtlvm volume compact' when the guest is shut off"
+	}
 	for _, other := range p.Disks {
 		if other.Dest == d.Dest {
 			return kit.BadRequest("%s and %s would both become %s; move one of them first, with 'virtlvm volume move --name'", other.Volume, d.Volume, d.Dest)
 		}
-	}
-	if d.Tags = content.ContentTags(); d.Format != d.ToFormat {
-		d.Tags = storage.Layer{Image: api.Image{Format: d.ToFormat}}.Tags()
 	}
 	p.Disks = append(p.Disks, *d)
 	return k.redefinable(ctx, content, to.vg)
@@ -119,7 +125,7 @@ func (k mover) planUsers(p movePlan, d *moveDisk, src storage.Volume) error {
 }
 
 // planDestination checks the volume to be created.
-func (k mover) planDestination(ctx context.Context, d *moveDisk, src storage.Volume, name string) error {
+func (k mover) planDestination(ctx context.Context, p movePlan, d *moveDisk, src storage.Volume, name string) error {
 	if toVG := kit.VGOf(name); toVG == src.VG {
 		return kit.BadRequest("%s is already in volume group %s; to transfer its lock, specify --to-host", src.Name(), toVG)
 	}
@@ -139,14 +145,14 @@ func (k mover) planDestination(ctx context.Context, d *moveDisk, src storage.Vol
 	if err != nil {
 		return err
 	}
-	d.room, err = k.destRoom(ctx, *d, src, extent)
+	d.room, err = k.destRoom(ctx, p, *d, src, extent)
 	switch {
 	case err != nil:
 		return err
 	case !d.fromFile() && d.ToFormat == kit.FormatRaw && d.Format == kit.FormatRaw && (extent <= 0 || src.Size%extent != 0):
 		return kit.BadRequest("the size of %s (%d bytes) is not a multiple of the extent size of %s (%d bytes), so the move would change it; extend it first with 'virtlvm volume resize'", src.Name(), src.Size, vg, extent)
 	case d.room > free:
-		return kit.NoSpace(vg, d.room, free)
+		return k.NoRoom(ctx, vg, d.room, free)
 	}
 	switch _, err := k.Engine.Lookup(ctx, d.Dest); {
 	case err == nil:
@@ -158,12 +164,25 @@ func (k mover) planDestination(ctx context.Context, d *moveDisk, src storage.Vol
 }
 
 // destRoom estimates the size of the destination. A conversion to raw may need less.
-func (k mover) destRoom(ctx context.Context, d moveDisk, content storage.Volume, extent int64) (int64, error) {
+func (k mover) destRoom(ctx context.Context, p movePlan, d moveDisk, content storage.Volume, extent int64) (int64, error) {
+	if kit.IsThin(d.Tags) {
+		return k.thinSize(ctx, p.UUID, d, content)
+	}
 	if d.fromFile() {
 		return k.FileVolumeSize(ctx, content, d.ToFormat, extent)
 	}
 	if d.Format == kit.FormatRaw && d.ToFormat == kit.FormatQcow2 {
 		return k.VolumeSize(ctx, kit.FormatQcow2, d.Size, extent)
 	}
+	if content.Thin() {
+		return kit.RoundUp(content.VirtualSize(), extent), nil
+	}
 	return kit.RoundUp(d.Size, extent), nil
+}
+
+// thinSize returns the size of a thin destination. running is the UUID of the running guest, if any.
+func (k mover) thinSize(ctx context.Context, running string, d moveDisk, content storage.Volume) (int64, error) {
+	return k.ThinCopySize(ctx, kit.VGOf(d.Dest), kit.ThinSource{
+		Volume: content, File: d.File, UUID: running, Target: d.target(), Bytewise: running == "" && d.Format == d.ToFormat && !d.Rewrite,
+	})
 }

@@ -42,7 +42,7 @@ func (k guestMove) toStorage(ctx context.Context, a api.GuestMoveArgs) (command.
 	if err != nil {
 		return command.Plan{}, err
 	}
-	p := movePlan{Tier: api.TierFull, Bandwidth: a.Bandwidth}
+	p := movePlan{Thin: a.Thin, Tier: api.TierFull, Bandwidth: a.Bandwidth}
 	var stays []api.PlannedVolume
 	for _, disk := range disks {
 		why := k.whyStays(ctx, disk, to, len(a.Disks) > 0)

@@ -70,7 +70,13 @@ func (k volumeCopy) planDestination(ctx context.Context, p *kit.CopyPlan, src st
 	if err == nil && asIs {
 		err = keepFormat(p, src, old)
 	}
-	if err == nil && p.Bytewise() && dst.Size < src.Size {
+	switch {
+	case dst.Thin():
+		p.Tags = kit.WithThin(p.Tags, src.VirtualSize())
+	case dst.Size > src.VirtualSize():
+		p.Tags = kit.WithoutThin(p.Tags)
+	}
+	if err == nil && p.Bytewise() && !kit.IsThin(p.Tags) && dst.Size < src.Size {
 		err = tooSmall(dst, src.Size)
 	}
 	return kit.VolumeTarget(dst, false), cmp.Or(err, replaceable(*p, src, old))
@@ -89,7 +95,7 @@ func (k volumeCopy) planNew(ctx context.Context, p *kit.CopyPlan) (command.Targe
 		return command.Target{}, err
 	}
 	if need := kit.RoundUp(p.Size, extent); p.Bytewise() && need > free {
-		return command.Target{}, kit.NoSpace(vg, need, free)
+		return command.Target{}, k.NoRoom(ctx, vg, need, free)
 	}
 	return kit.PlannedTarget(p.Destination), nil
 }
@@ -142,11 +148,19 @@ func (k volumeCopy) destination(ctx context.Context, w activation.Work, p kit.Co
 		return dst, kit.InUse("%s was replaced by another volume after the command was submitted; repeat the command", p.Destination)
 	case dst.HasTag(model.TagShared):
 		return dst, sharedDestination(dst)
-	case dst.Size < need:
+	case dst.Size < need && !kit.IsThin(p.Tags):
 		return dst, tooSmall(dst, need)
 	}
 	if _, err := k.overwritable(ctx, dst); err != nil { // checked again under the lock
 		return dst, err
+	}
+	if dst.Size < need {
+		if _, free, err := k.Engine.ExtentSize(ctx, dst.VG); err != nil || need-dst.Size > free {
+			return dst, cmp.Or(err, k.NoRoom(ctx, dst.VG, need-dst.Size, free))
+		}
+		if dst, err = k.MakeRoom(ctx, w, dst, need); err != nil {
+			return dst, err
+		}
 	}
 	// The copy invalidates any erase progress.
 	var erased []string

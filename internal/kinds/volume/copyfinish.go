@@ -52,12 +52,19 @@ func (k volumeCopy) succeeded(ctx context.Context, w activation.Work, p kit.Copy
 	if lost != "" {
 		return kit.NotDone("%s was copied to %s, but %s", p.Source, p.Destination, lost), nil
 	}
-	return kit.WithResult(kit.Done("%s is a verified copy of %s%s%s", p.Destination, p.Source, since, note), copyResult(p, dst))
+	done := kit.Done("%s is a verified copy of %s%s%s", p.Destination, p.Source, since, note)
+	if kit.IsThin(p.Tags) {
+		return done, nil // Result reads the trimmed size
+	}
+	return kit.WithResult(done, copyResult(p, dst))
 }
 
 // complete replaces the content tags. All data is new, so it also removes the incomplete and superseded tags of
 // earlier commands.
 func (k volumeCopy) complete(ctx context.Context, w activation.Work, dst model.Volume, tags []string) error {
+	if err := k.TrimCopy(ctx, w, dst, tags); err != nil {
+		return err
+	}
 	var old []string
 	for _, tag := range kit.ContentTags(dst) {
 		if !slices.Contains(tags, tag) {

@@ -1,6 +1,7 @@
 package volume
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -29,7 +30,7 @@ type createPlan struct {
 // Plan implements kit.Command.
 func (k volumeCreate) Plan(ctx context.Context, a api.CreateArgs) (command.Plan, error) {
 	p := createPlan{CreateArgs: a}
-	if err := kit.CheckZeroing(p.Zeroing); err != nil {
+	if err := cmp.Or(kit.CheckZeroing(p.Zeroing), kit.ThinFormat(p.Thin, &p.Format)); err != nil {
 		return command.Plan{}, err
 	}
 	vg, lv, err := kit.SplitName(p.Volume)
@@ -56,11 +57,11 @@ func (k volumeCreate) Plan(ctx context.Context, a api.CreateArgs) (command.Plan,
 		targets = append(targets, kit.VolumeTarget(below, true))
 	}
 	if p.Size > 0 {
-		if p.Room, err = k.VolumeSize(ctx, p.Format, p.Size, extent); err != nil {
+		if p.Room, err = k.room(ctx, p, extent); err != nil {
 			return command.Plan{}, err
 		}
 		if p.Room > free {
-			return command.Plan{}, kit.NoSpace(vg, p.Room, free)
+			return command.Plan{}, k.NoRoom(ctx, vg, p.Room, free)
 		}
 	}
 	if p.Backing == "" {
@@ -68,6 +69,14 @@ func (k volumeCreate) Plan(ctx context.Context, a api.CreateArgs) (command.Plan,
 	}
 	rec, err := kit.EncodePlan(p)
 	return command.Plan{Targets: targets, Record: rec}, err
+}
+
+// room returns the size of the volume.
+func (k volumeCreate) room(ctx context.Context, p createPlan, extent int64) (int64, error) {
+	if p.Thin {
+		return k.ThinSize(ctx, kit.VGOf(p.Volume), p.Size, kit.EmptySize(qemuimg.ImageSpec{Size: p.Size}))
+	}
+	return k.VolumeSize(ctx, p.Format, p.Size, extent)
 }
 
 // planBacking validates the size, the formats and the template.
@@ -142,6 +151,9 @@ func (k volumeCreate) create(ctx context.Context, c command.Command, p createPla
 		}
 		tags = append(tags, model.TagBacking+below.ID.LV)
 	}
+	if p.Thin {
+		tags = kit.WithThin(tags, kit.RoundUp(p.Size, kit.Sector))
+	}
 	if p.Room == 0 {
 		vg, _, err := kit.SplitName(p.Volume)
 		if err != nil {
@@ -151,7 +163,7 @@ func (k volumeCreate) create(ctx context.Context, c command.Command, p createPla
 		if err != nil {
 			return err
 		}
-		if p.Room, err = k.VolumeSize(ctx, p.Format, p.Size, extent); err != nil {
+		if p.Room, err = k.room(ctx, p, extent); err != nil {
 			return err
 		}
 	}

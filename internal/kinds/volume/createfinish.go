@@ -93,6 +93,8 @@ func (k volumeCreate) summary(p createPlan, v model.Volume) string {
 	switch {
 	case p.Backing != "":
 		return fmt.Sprintf("created %s (%s, qcow2 overlay on %s)", v.Name(), api.FormatSize(v.Size), p.Backing)
+	case p.Thin:
+		return fmt.Sprintf("created %s (thin, %s allocated for a qcow2 image of %s)", v.Name(), api.FormatSize(v.Size), api.FormatSize(v.TaggedSize()))
 	case p.Format == kit.FormatQcow2:
 		return fmt.Sprintf("created %s (%s allocated for a qcow2 image of %s)", v.Name(), api.FormatSize(v.Size), api.FormatSize(kit.RoundUp(p.Size, kit.Sector)))
 	case v.Size != p.Size:

@@ -1,6 +1,7 @@
 package volume
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"fmt"
@@ -61,7 +62,7 @@ func (k volumeErase) Plan(ctx context.Context, args json.RawMessage) (command.Pl
 		return command.Plan{}, kit.BadRequest("--discard requires --zero")
 	}
 	p.From, p.Was = zeroedTo(v)
-	if err := k.Engine.Expendable(ctx, v, k.remove); err != nil {
+	if err := cmp.Or(checkNotScratch(ctx, k.Deps, v), k.Engine.Expendable(ctx, v, k.remove)); err != nil {
 		return command.Plan{}, err
 	}
 	for _, h := range k.Engine.HoldsOf(v.ID) {
@@ -124,7 +125,7 @@ func (k volumeErase) mark(ctx context.Context, key string, v model.Volume, at in
 func (k volumeErase) Start(ctx context.Context, c command.Command, p erasePlan) error {
 	v, err := k.Engine.Acquire(ctx, activation.Work{Key: c.Key}, p.Volume, model.RoleWritable)
 	if err == nil && p.Zero {
-		err = k.Engine.Expendable(ctx, v, k.remove)
+		err = cmp.Or(checkNotScratch(ctx, k.Deps, v), k.Engine.Expendable(ctx, v, k.remove))
 	}
 	if err != nil {
 		return err

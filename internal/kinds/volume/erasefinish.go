@@ -1,8 +1,10 @@
 package volume
 
 import (
+	"cmp"
 	"context"
 	"fmt"
+	"slices"
 
 	"virtlvm/internal/api"
 	"virtlvm/internal/backend"
@@ -10,6 +12,7 @@ import (
 	"virtlvm/internal/engine/activation"
 	"virtlvm/internal/kinds/kit"
 	"virtlvm/internal/model"
+	"virtlvm/internal/qemuimg"
 )
 
 // Finish implements kit.Command. A volume to be zeroed is removed only if the job has succeeded.
@@ -108,7 +111,18 @@ func (p erasePlan) how() string {
 // complete removes the incomplete and content tags. The superseded tag remains, because a definition on another host
 // may still refer to the volume.
 func (k volumeErase) complete(ctx context.Context, w activation.Work, v model.Volume) error {
-	return k.untag(ctx, w, v, append(kit.EraseTags(v), kit.ContentTags(v)...))
+	del := append(kit.EraseTags(v), kit.ContentTags(v)...)
+	if v.Thin() && v.TaggedSize() > 0 && !k.remove { // only an image gives a thin volume its size
+		now, err := k.Engine.Acquire(ctx, w, v.Name(), model.RoleWritable)
+		if err != nil || now.ID != v.ID || !slices.Equal(now.Tags, v.Tags) {
+			return cmp.Or(err, kit.Undetermined("%s changed during the operation", v.Name()))
+		}
+		if err := k.Images.Create(ctx, kit.Device(v.Name()), qemuimg.ImageSpec{Size: v.TaggedSize()}); err != nil {
+			return err
+		}
+		del = slices.DeleteFunc(kit.WithoutThin(del), func(tag string) bool { return tag == model.TagFormat+kit.FormatQcow2 })
+	}
+	return k.untag(ctx, w, v, del)
 }
 
 func (k volumeErase) untag(ctx context.Context, w activation.Work, v model.Volume, del []string) error {

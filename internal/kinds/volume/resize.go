@@ -10,6 +10,7 @@ import (
 	"virtlvm/internal/engine/activation"
 	"virtlvm/internal/kinds/kit"
 	"virtlvm/internal/model"
+	"virtlvm/internal/qemuimg"
 	"virtlvm/internal/storage"
 )
 
@@ -121,7 +122,7 @@ func (k volumeResize) planSize(ctx context.Context, p *resizePlan, v storage.Vol
 	case sees == p.Size:
 		return kit.BadRequest("the size of %s is already %s", v.Name(), api.FormatSize(sees))
 	case p.Room-v.Size > free:
-		return kit.NoSpace(v.VG, p.Room-v.Size, free)
+		return k.NoRoom(ctx, v.VG, p.Room-v.Size, free)
 	}
 	return checkDirection(*p, v, user)
 }
@@ -139,6 +140,11 @@ func (k volumeResize) planRoom(ctx context.Context, p *resizePlan, v storage.Vol
 		return free, nil
 	}
 	p.Size = kit.RoundUp(p.Size, kit.Sector)
+	if v.Thin() { // only the tables grow
+		tables := kit.EmptySize(qemuimg.ImageSpec{Size: p.Size, Options: h.Options}) + kit.Mebibyte
+		p.Room = max(v.Size, kit.RoundUp(k.ImageEnd(ctx, v.Volume)+tables, extent))
+		return v.VGFree, nil
+	}
 	room, err := k.VolumeSize(ctx, kit.FormatQcow2, p.Size, 1, h.Options...)
 	if h.Snapshots > 0 { // they keep the space that they have
 		room = max(room, v.Size+p.Size-h.Size)

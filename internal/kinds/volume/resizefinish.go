@@ -36,6 +36,9 @@ func (k volumeResize) Finish(ctx context.Context, c command.Command, p resizePla
 	case err == nil:
 		how, err = k.resize(ctx, c, p, v, s.Began)
 	}
+	if err == nil && v.Thin() && p.Format == kit.FormatQcow2 {
+		err = k.MarkThin(ctx, w, v, p.Size)
+	}
 	if kit.OutcomeUnknown(ctx, err) {
 		return command.Verdict{}, err
 	}

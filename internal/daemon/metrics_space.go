@@ -1,0 +1,57 @@
+package daemon
+
+import (
+	"context"
+	"time"
+
+	"virtlvm/internal/engine/status"
+)
+
+// surveySpace keeps the capacity in status and metrics current, and logs its warnings.
+func (d *Daemon) surveySpace(ctx context.Context) {
+	const shortestPause = 5 * time.Second
+	if d.engine.Signals.AwaitReady(ctx) != nil {
+		return
+	}
+	for warned := map[string]bool{}; ; {
+		d.engine.Reporter.SurveySpace(ctx)
+		for _, g := range d.engine.Reporter.Spaces() {
+			text := g.Warning()
+			if text != "" && !warned[g.Name] {
+				d.log.Warn("problem", "topic", "capacity", "problem", text)
+			}
+			warned[g.Name] = text != ""
+		}
+		select {
+		case <-time.After(max(shortestPause, d.config.Load().Reconcile.Interval)):
+		case <-ctx.Done():
+			return
+		}
+	}
+}
+
+// space reports the capacity of the VGs and their thin volumes.
+func (s scrape) space(from *status.Reporter) {
+	size := s.gauges("virtlvm_vg_size_bytes", "Size of a volume group.", "vg")
+	free := s.gauges("virtlvm_vg_free_bytes", "Free space of a volume group, including its reserve.", "vg")
+	reserve := s.gauges("virtlvm_vg_reserve_bytes", "Space that only existing thin volumes may take.", "vg")
+	overcommit := s.gauges("virtlvm_vg_overcommit_ratio", "Size of all volumes when full, divided by that of the volume group.", "vg")
+	low := s.gauges("virtlvm_vg_low_space", "1 while thin volumes may soon fill the volume group.", "vg")
+	virtual := s.gauges("virtlvm_volume_virtual_bytes", "Size of a thin volume as its guest sees it.", "volume")
+	allocated := s.gauges("virtlvm_volume_allocated_bytes", "Space that a thin volume takes in its volume group.", "volume")
+	used := s.gauges("virtlvm_volume_used_bytes", "Data and metadata in the image of a thin volume.", "volume")
+	for _, g := range from.Spaces() {
+		size.WithLabelValues(g.Name).Set(float64(g.Size))
+		free.WithLabelValues(g.Name).Set(float64(g.Free))
+		reserve.WithLabelValues(g.Name).Set(float64(g.Reserve()))
+		overcommit.WithLabelValues(g.Name).Set(g.Overcommit())
+		low.WithLabelValues(g.Name).Set(flag(g.Warning() != ""))
+		for _, v := range from.ThinVolumes(g.Name) {
+			virtual.WithLabelValues(v.Name).Set(float64(v.VirtualSize))
+			allocated.WithLabelValues(v.Name).Set(float64(v.Size))
+			if v.Used > 0 {
+				used.WithLabelValues(v.Name).Set(float64(v.Used))
+			}
+		}
+	}
+}

@@ -1,0 +1,41 @@
+package inventory
+
+import (
+	"context"
+	"sync"
+
+	"virtlvm/internal/lvm"
+	"virtlvm/internal/storage"
+)
+
+// Readers returns a function that opens the volumes of a VG by LV name, without a lock. A linear volume is read from
+// its physical volumes, so it need not be active, and its deactivation is not delayed. root is the prefix of all paths.
+func (ct *Catalog) Readers(ctx context.Context, root, vg string) func(lv string) storage.Reader {
+	segments := sync.OnceValue(func() (all map[string][]lvm.Extent) {
+		all, _ = ct.Segments(ctx, vg) // on an error, only active volumes can be read
+		return all
+	})
+	return func(lv string) storage.Reader {
+		return func(r storage.Range) ([]byte, error) {
+			if data := readSegments(ctx, root, segments()[lv], r); int64(len(data)) == r.Length {
+				return data, nil
+			}
+			return storage.Read(ctx, root+"/dev/"+vg+"/"+lv, r)
+		}
+	}
+}
+
+// readSegments returns less than the range if any of it cannot be read.
+func readSegments(ctx context.Context, root string, segments []lvm.Extent, r storage.Range) (data []byte) {
+	for _, s := range segments {
+		if length := min(r.Length, s.Length-r.Offset); length > 0 {
+			part, err := storage.Read(ctx, root+s.Device, storage.Range{Offset: s.Offset + r.Offset, Length: length})
+			if err != nil {
+				return nil
+			}
+			data, r.Length = append(data, part...), r.Length-length
+		}
+		r.Offset = max(0, r.Offset-s.Length)
+	}
+	return data
+}

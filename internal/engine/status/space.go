@@ -1,0 +1,73 @@
+package status
+
+import (
+	"context"
+
+	"virtlvm/internal/api"
+	"virtlvm/internal/capacity"
+	"virtlvm/internal/engine/inventory"
+	"virtlvm/internal/model"
+	"virtlvm/internal/storage"
+)
+
+// Spaces returns the capacity of the managed VGs without any I/O.
+func (rp *Reporter) Spaces() (all []capacity.Group) {
+	for _, vg := range rp.Scope.VGs() {
+		if rp.Scope.IsManaged(vg.Name) {
+			all = append(all, rp.Catalog.KnownSpace(vg))
+		}
+	}
+	return all
+}
+
+// SpaceWarnings describes the VGs that are low on space, without any I/O.
+func (rp *Reporter) SpaceWarnings() (all []string) {
+	for _, g := range rp.Spaces() {
+		if text := g.Warning(); text != "" {
+			all = append(all, text+"; "+capacity.Remedy)
+		}
+	}
+	return all
+}
+
+// ThinVolumes returns the names and sizes of the thin volumes of a VG without any I/O.
+func (rp *Reporter) ThinVolumes(vg string) (all []api.Volume) {
+	for _, v := range rp.Catalog.LastListing(vg).ByName {
+		if v.Thin() {
+			all = append(all, api.Volume{Name: v.Name(), Size: v.Size, VirtualSize: v.TaggedSize(), Used: rp.usedBy(v)})
+		}
+	}
+	return all
+}
+
+// SurveySpace rereads what Spaces and ThinVolumes report, which other hosts change too.
+func (rp *Reporter) SurveySpace(ctx context.Context) {
+	for _, g := range rp.Spaces() {
+		if inv, err := rp.Catalog.List(ctx, g.Name); err == nil && inv != nil { // reconciliation reports an unreadable VG
+			rp.measure(ctx, inv)
+		}
+	}
+}
+
+// measure records the used size of the thin volumes of a VG.
+func (rp *Reporter) measure(ctx context.Context, inv *inventory.Listing) {
+	used, open := map[model.VolumeID]int64{}, rp.Catalog.Readers(ctx, rp.Disks.Resolver.Root, inv.VG)
+	for _, v := range inv.ByName {
+		if v.Thin() {
+			used[v.ID] = usedSize(open(v.LV))
+		}
+	}
+	rp.used.Store(inv.VG, used)
+}
+
+// usedSize returns 0 for an unreadable image.
+func usedSize(read storage.Reader) int64 {
+	u, _ := storage.ParseUsage(read)
+	return u.Used
+}
+
+func (rp *Reporter) usedBy(v model.Volume) int64 {
+	value, _ := rp.used.Load(v.VG)
+	used, _ := value.(map[model.VolumeID]int64)
+	return used[v.ID]
+}
