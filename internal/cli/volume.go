@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"slices"
 	"strings"
 
 	"github.com/urfave/cli/v2"
@@ -20,6 +21,7 @@ func (p *program) volumeCommand() *cli.Command {
 		p.volumeCreateCommand(),
 		p.volumeTemplateCommand(),
 		p.volumeResizeCommand(),
+		p.volumeCompactCommand(),
 		p.volumeCopyCommand(),
 		p.volumeMoveCommand(),
 		p.volumeSnapshotCommand(),
@@ -39,7 +41,8 @@ func (p *program) volumeListCommand(local bool) *cli.Command {
 		summary: "List volumes",
 		text: "Lists the volumes of all managed volume groups, or of VG. HOLDERS shows each host that holds the lock, its " +
 			"mode (ex or sh) and, for a failed host, when its lease expires. It is `-` for a free volume and `unknown` if " +
-			"the lease cannot be read. STATE marks templates and incomplete or superseded volumes.",
+			"the lease cannot be read. STATE marks templates and incomplete or superseded volumes. SIZE is the " +
+			"allocated size; thin volumes also have a VIRTUAL and a USED size.",
 		example: "virtlvm volume list vg_san",
 		flags:   []cli.Flag{&cli.BoolFlag{Name: "local", Usage: "Show the wanted and actual state of each volume on this host", Value: local}},
 		run: func(c *cli.Context, args []string) error {
@@ -55,11 +58,19 @@ func (p *program) volumeListCommand(local bool) *cli.Command {
 }
 
 func (p *program) volumeList(volumes []api.Volume) error {
+	sizes, thin := "SIZE", slices.ContainsFunc(volumes, func(v api.Volume) bool { return v.Thin })
+	if thin {
+		sizes += "|VIRTUAL|USED"
+	}
 	rows := make([][]string, 0, len(volumes))
 	for _, v := range volumes {
-		rows = append(rows, []string{v.Name, api.FormatSize(v.Size), format(v), v.Backing, holders(v), volumeState(v)})
+		row := []string{v.Name, api.FormatSize(v.Size)}
+		if thin {
+			row = append(row, knownSize(v.VirtualSize), knownSize(v.Used))
+		}
+		rows = append(rows, append(row, format(v), v.Backing, holders(v), volumeState(v)))
 	}
-	return p.table("VOLUME|SIZE|FORMAT|BACKING|HOLDERS|STATE", rows)
+	return p.table("VOLUME|"+sizes+"|FORMAT|BACKING|HOLDERS|STATE", rows)
 }
 
 func (p *program) localVolumes(volumes []api.Volume) error {
@@ -98,6 +109,9 @@ func (p *program) showVolume(v api.Volume) error {
 	if v.VirtualSize > 0 && v.VirtualSize != v.Size {
 		p.field("capacity", api.FormatSize(v.VirtualSize))
 	}
+	if v.Used > 0 {
+		p.field("used", api.FormatSize(v.Used)+" of "+api.FormatSize(v.Size)+" allocated")
+	}
 	if v.Encrypted {
 		p.field("encrypted", "yes")
 	}
@@ -131,6 +145,9 @@ func volumeState(v api.Volume) string {
 	t := model.Volume{Tags: v.Tags}
 	if key, ok := t.HasTagOf(model.TagIncomplete); ok {
 		all = append(all, "incomplete (command "+key+")")
+	}
+	if v.Thin {
+		all = append(all, "thin")
 	}
 	if t.HasTag(model.TagSuperseded) {
 		all = append(all, "superseded")

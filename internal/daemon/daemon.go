@@ -196,6 +196,7 @@ func (d *Daemon) background(ctx context.Context) {
 	go d.watchDevices(ctx)
 	go d.watchLibvirt(ctx)
 	go d.watchPools(ctx)
+	go d.surveySpace(ctx)
 	go d.writeTextfiles(ctx)
 	go d.watchdog(ctx)
 	d.looked = make(chan struct{})

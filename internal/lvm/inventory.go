@@ -21,7 +21,7 @@ type VG struct {
 	LockType       string
 	Autoactivation bool  // hosts activate its volumes at boot
 	ExtentSize     int64 // bytes
-	Free           int64 // bytes
+	Size, Free     int64 // bytes
 	Attr           string
 	Tags           []string
 	Volumes        int // visible volumes
@@ -29,8 +29,8 @@ type VG struct {
 
 // Fields of the two reports, see vgs(8) and lvs(8).
 const (
-	vgFields = "vg_name,vg_uuid,vg_lock_type,vg_autoactivation,vg_extent_size,vg_free,vg_attr,vg_tags,lv_count"
-	lvFields = "vg_name,vg_uuid,vg_lock_type,lv_name,lv_uuid,lv_lockargs,segtype,lv_tags,origin,pool_lv,lv_size,lv_allocation_locked,vg_extent_size,vg_free"
+	vgFields = "vg_name,vg_uuid,vg_lock_type,vg_autoactivation,vg_extent_size,vg_size,vg_free,vg_attr,vg_tags,lv_count"
+	lvFields = "vg_name,vg_uuid,vg_lock_type,lv_name,lv_uuid,lv_lockargs,segtype,lv_tags,origin,pool_lv,lv_size,lv_allocation_locked,vg_extent_size,vg_size,vg_free"
 )
 
 // VGs lists the given volume groups, or all visible ones, with one vgs call. LVM acquires its global lock only if no
@@ -99,6 +99,7 @@ func parseVolumes(res run.Result) ([]model.Volume, error) {
 				return nil, badRow("lvs", err)
 			}
 			vol.VGExtentSize, _ = r.bytes("vg_extent_size") // a start does not depend on these
+			vol.VGSize, _ = r.bytes("vg_size")
 			vol.VGFree, _ = r.bytes("vg_free")
 			// The segment type makes LVM print a row for each segment of a volume.
 			if !seen[vol.ID] {
@@ -175,6 +176,7 @@ func parseVG(r row) (VG, error) {
 	vg.ExtentSize, errs[2] = r.bytes("vg_extent_size")
 	vg.Free, errs[3] = r.bytes("vg_free")
 	vg.Volumes, _ = strconv.Atoi(r.text("lv_count")) // for display only
+	vg.Size, _ = r.bytes("vg_size")
 	return vg, errors.Join(errs[:]...)
 }
 

@@ -142,6 +142,9 @@ func (l Layer) Tags() []string {
 // ContentTags returns the LVM tags for a byte-for-byte copy of the volume.
 func (v Volume) ContentTags() []string {
 	tags := v.Image.Tags()
+	if v.Thin() && v.Image.Format == Qcow2 {
+		tags = append(tags, model.ThinTags(v.VirtualSize())...)
+	}
 	if below, ok := v.HasTagOf(model.TagBacking); ok {
 		tags = append(tags, model.TagBacking+below)
 	}

@@ -60,6 +60,7 @@ func lostKinds(dir string) map[string]lostKind {
 		"resize by":                  {api.KindVolumeResize, api.ResizeArgs{Volume: "vg_san/vm1", Size: rigSize, Add: true}, none, done, notDone, blind},
 		"resize image":               {api.KindVolumeResize, api.ResizeArgs{Volume: "vg_two/q", Size: 2 * rigSize, Format: "qcow2"}, image, notYet, notDone, nil},
 		"resize image, no more room": {api.KindVolumeResize, api.ResizeArgs{Volume: "vg_two/q", Size: rigSize + 512, Format: "qcow2"}, image, notYet, notYet, nil},
+		"compact":                    {api.KindVolumeCompact, compactArgs, sparseImage, done, notDone, blind},
 		"clone":                      {api.KindGuestClone, cloneArgs, none, done, notDone, blind},
 		"template":                   {api.KindVolumeTemplate, api.TemplateArgs{Volume: "vg_two/old", Format: "raw"}, full, done, notDone, nil},
 		"import":                     {api.KindVolumeImport, in, withImageFile(in), done, notDone, nil},

@@ -184,6 +184,7 @@ func longKinds() map[string]longKind {
 		"guest to group, off":  {api.KindGuestMove, guestMoveArgs, gated, moved, false},
 		"file to group":        {api.KindGuestMove, fileToVG, func(r *rig) (func(), func() bool) { r.vm1InFile("vm1.img"); return copying(r) }, onVolume, false},
 		"guest to host":        {api.KindGuestMove, api.GuestMoveArgs{Guest: "vm1", ToHost: "kvm-b"}, midMigration, func(r *rig) { r.runsOn(r.b) }, false},
+		"compact":              {api.KindVolumeCompact, compactArgs, and(sparseImage), compacted, true},
 		"clone":                {api.KindGuestClone, cloneArgs, gated, complete("vg_san/new-vda"), false},
 		"import":               {api.KindVolumeImport, in, and(withImageFile(in)), complete("vg_two/imported"), false},
 		"export":               {api.KindVolumeExport, out, and(withImageFile(out)), exportedTo(out), false},

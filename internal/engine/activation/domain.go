@@ -95,6 +95,9 @@ func checkContent(v model.Volume, role model.Role) error {
 			"%s is an outdated layer: a snapshot froze it, and newer data is in an overlay; define the guest with the XML from the host that last used it ('virsh dumpxml --inactive'), or run 'virtlvm snapshot revert' (to write to the volume anyway and invalidate its overlays, run 'lvchange --deltag %s --deltag %s %[1]s')",
 			v.Name(), model.TagFrozen, model.TagShared))
 	}
+	if v.HasTag(model.TagCompacting) {
+		return api.NewError(api.KindHeld, fmt.Sprintf("%s is being compacted; if that was interrupted, run 'virtlvm volume compact %[1]s'", v.Name()))
+	}
 	if key, ok := v.HasTagOf(model.TagIncomplete); ok {
 		return api.NewError(api.KindHeld, fmt.Sprintf(
 			"%s is incomplete: command %s is still writing to it or has failed; check the command with 'virtlvm command list' (to use the volume anyway, run 'lvchange --deltag %s%s %s')",

@@ -55,7 +55,7 @@ func (ed *Editor) CreateComplete(ctx context.Context, w activation.Work, name st
 		return model.Volume{}, err
 	}
 	v, created, err := ed.create(ctx, w, vg, lv, size, tags)
-	if err == nil && v.Size != size && !v.Thin() { // the size of a thin volume depends on the free space at the first attempt
+	if err == nil && v.Size != size && (created || v.Size < size && !v.Thin()) { // an existing one may have been extended, or sized for other free space
 		err = api.NewError(api.KindInternal, fmt.Sprintf("%s was created with the wrong size: expected %d bytes, found %d", name, size, v.Size))
 	}
 	if err != nil || created {
@@ -91,6 +91,9 @@ func (ed *Editor) create(ctx context.Context, w activation.Work, vg, lv string, 
 }
 
 func (ed *Editor) lvcreate(ctx context.Context, want model.Volume, tags []string) (model.Volume, error) {
+	if err := ed.Catalog.KnownSpace(lvm.VG{Name: want.VG}).CheckReserve(want.Size); err != nil {
+		return model.Volume{}, err
+	}
 	e, err := ed.Executor.Begin(ctx, "create", lvm.CreateCmd(want.Name(), want.Size, tags...), []model.Volume{want}, store.HoldChange{}, executor.Journalled)
 	if err != nil {
 		return model.Volume{}, err

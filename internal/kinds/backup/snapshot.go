@@ -104,7 +104,7 @@ func (p snapshotPlan) path(key string) string {
 func (p snapshotPlan) copy() kit.CopyPlan {
 	return kit.CopyPlan{
 		CopyArgs: api.CopyArgs{Source: p.Volume, Destination: p.To, Format: p.Format, ToFormat: p.ToFormat, Bandwidth: p.Bandwidth, Shared: p.Template},
-		SourceID: p.SourceID, Size: p.Size, Flatten: true,
+		SourceID: p.SourceID, Size: p.Size, Flatten: true, Tags: p.Tags,
 	}
 }
 
@@ -186,7 +186,9 @@ func (k volumeSnapshot) planGuest(ctx context.Context, p *snapshotPlan, src mode
 		p.Note = "; it contains the current data only: internal snapshots and dirty bitmaps remain in " + src.Name()
 	}
 	content.Image.Format = p.ToFormat
-	p.Tags = content.Image.Tags()
+	if p.Tags = content.Image.Tags(); src.Thin() {
+		p.Tags = kit.WithThin(p.Tags, content.Image.Header.Size)
+	}
 	return err
 }
 
@@ -217,7 +219,7 @@ func (k volumeSnapshot) planVolume(ctx context.Context, p *snapshotPlan) (comman
 	// The size of what is on a qcow2 volume is not known before it is read.
 	if p.Format == kit.FormatRaw && p.ToFormat == kit.FormatRaw {
 		if need := kit.RoundUp(p.Size, extent); need > free {
-			return command.Target{}, kit.NoSpace(vg, need, free)
+			return command.Target{}, k.NoRoom(ctx, vg, need, free)
 		}
 		if err := p.fits(p.Size, extent); err != nil {
 			return command.Target{}, err
@@ -292,13 +294,17 @@ func (k volumeSnapshot) prepareRunning(ctx context.Context, w activation.Work, p
 		return jobstep.WithFiles(steps(part.Ref()), part), k.CreateFileTarget(ctx, content, p.file(), w.Key, p.ToFormat, false)
 	}
 	need := content.VirtualSize()
-	if p.ToFormat == kit.FormatQcow2 {
-		if need, err = k.Images.Measure(ctx, need, content.Image.Header.Options...); err != nil {
-			return nil, err
-		}
+	switch {
+	case kit.IsThin(p.Tags):
+		need, err = k.ThinCopySize(ctx, kit.VGOf(p.To), kit.ThinSource{Volume: content, UUID: p.UUID, Target: p.Target, Flatten: true})
+	case p.ToFormat == kit.FormatQcow2:
+		need, err = k.Images.Measure(ctx, need, content.Image.Header.Options...)
 		need += kit.KeySpace(content.Image)
-	} else {
+	default:
 		need += content.Image.Header.Keys.Length
+	}
+	if err != nil {
+		return nil, err
 	}
 	if _, err := k.createVolume(ctx, w, p, need); err != nil {
 		return nil, err

@@ -41,6 +41,7 @@ type Engine interface {
 	ReleaseHolds(ctx context.Context, key string) error
 	SaveReports(ctx context.Context)
 	WithSavedReports(ctx context.Context) context.Context
+	Readers(ctx context.Context, root, vg string) func(lv string) storage.Reader
 	Space(ctx context.Context, vg string) (capacity.Group, error)
 	ExtentSize(ctx context.Context, vg string) (extent, free int64, err error)
 	Create(ctx context.Context, w activation.Work, name string, size int64, tags ...string) (model.Volume, error)
@@ -82,6 +83,7 @@ type Virt interface {
 	BlockCopy(ctx context.Context, uuid, target, device, format string, bandwidth int64) error
 	Pivot(ctx context.Context, uuid, target string) error
 	AbortBlockJob(ctx context.Context, uuid, target string) error
+	Written(ctx context.Context, uuid, target string) (int64, error)
 	Capacity(ctx context.Context, uuid, target string) (int64, error)
 	Checkpoints(ctx context.Context, uuid string) (int, error)
 	ForgetCheckpoints(ctx context.Context, uuid, prefix string) error
