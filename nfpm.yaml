@@ -84,6 +84,8 @@ contents:
   - {src: systemd/virtlvmd.socket, dst: /usr/lib/systemd/system/virtlvmd.socket, file_info: {mode: 0644}}
   - {src: systemd/virtlvmd-ro.socket, dst: /usr/lib/systemd/system/virtlvmd-ro.socket, file_info: {mode: 0644}}
   - {src: systemd/virtlvmd-peer.socket, dst: /usr/lib/systemd/system/virtlvmd-peer.socket, file_info: {mode: 0644}}
+  - {src: systemd/virtlvm-backup@.service, dst: /usr/lib/systemd/system/virtlvm-backup@.service, file_info: {mode: 0644}}
+  - {src: systemd/virtlvm-backup@.timer, dst: /usr/lib/systemd/system/virtlvm-backup@.timer, file_info: {mode: 0644}}
   - {src: systemd/libvirtd.service.d/50-virtlvm.conf, dst: /usr/lib/systemd/system/libvirtd.service.d/50-virtlvm.conf, file_info: {mode: 0644}}
   - {src: systemd/virtqemud.service.d/50-virtlvm.conf, dst: /usr/lib/systemd/system/virtqemud.service.d/50-virtlvm.conf, file_info: {mode: 0644}}
   - {src: packaging/sysusers.d/virtlvm.conf, dst: /usr/lib/sysusers.d/virtlvm.conf, file_info: {mode: 0644}}

@@ -1,0 +1,113 @@
+package restore
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"time"
+
+	"github.com/google/uuid"
+
+	"virtlvm/internal/api"
+	"virtlvm/internal/backupdir"
+	"virtlvm/internal/engine/activation"
+	"virtlvm/internal/gueststate"
+	"virtlvm/internal/kinds/kit"
+	"virtlvm/internal/model"
+	"virtlvm/internal/storage"
+)
+
+// measureTimeout bounds reading the allocation tables of a chain.
+const measureTimeout = 15 * time.Minute
+
+// disk is the plan for one new volume.
+type disk struct {
+	api.ClonedDisk
+	Thin       bool           `json:"thin,omitempty"`
+	Encryption api.Encryption `json:"encryption,omitzero"`
+	Virtual    int64          `json:"virtual"`
+	Need       int64          `json:"need"` // size of the volume in bytes; for a thin one, without its data
+}
+
+func (d disk) layer() storage.Layer {
+	return storage.Layer{Image: api.Image{Format: d.Format, Encryption: d.Encryption}}
+}
+
+func (k restorer) planDisks(ctx context.Context, a api.BackupRestoreArgs, p plan, b backupdir.Backup) (disks []disk, err error) {
+	// The original guest gets unique names, which no outdated definition can refer to.
+	var suffix, firstVG string
+	if !p.New {
+		suffix = "-r" + uuid.NewString()[:6]
+	}
+	for _, d := range b.Disks {
+		firstVG = cmp.Or(firstVG, kit.VGOf(d.Source))
+	}
+	need := map[string]int64{}
+	for _, c := range b.Chains {
+		vg := cmp.Or(a.ToVG, kit.VGOf(c.Source), firstVG)
+		if vg == "" {
+			return nil, kit.BadRequest("disk %s was not on a managed volume; specify a volume group with --to-vg", c.Target)
+		}
+		extent, free, err := k.Engine.ExtentSize(ctx, vg)
+		if err != nil {
+			return nil, api.NewError(api.KindOf(err), fmt.Sprintf("%v; select a volume group with --to-vg", err))
+		}
+		d, err := k.planDisk(ctx, a, c, kit.DiskVolumeName(vg, p.Name, c.Target)+suffix)
+		if err != nil {
+			return nil, api.NewError(api.KindOf(err), fmt.Sprintf("cannot restore disk %s: %v", c.Target, err))
+		}
+		if need[vg] += kit.RoundUp(d.Need, extent); need[vg] > free {
+			return nil, kit.NoSpace(vg, need[vg], free)
+		}
+		disks = append(disks, d)
+	}
+	return disks, nil
+}
+
+func (k restorer) planDisk(ctx context.Context, a api.BackupRestoreArgs, c backupdir.Chain, name string) (d disk, err error) {
+	d = disk{
+		ClonedDisk: api.ClonedDisk{Target: c.Target, From: c.Images[0].File.Path, To: name, Format: c.Format},
+		Thin:       (a.Thin || c.Thin) && !a.Thick && c.Target != gueststate.NVRAM, Encryption: c.Encryption, Virtual: c.VirtualSize,
+	}
+	if _, err := k.Engine.Lookup(ctx, name); !kit.IsNotFound(err) {
+		return d, cmp.Or(err, kit.InUse("%s already exists; choose another name for the guest, or delete that volume", name))
+	}
+	if c.Encrypted() {
+		if d.Encryption.UUID, err = k.Virt.SecretUUID(ctx, c.Encryption); err != nil {
+			return d, kit.BadRequest("it is encrypted, and its libvirt secret must be defined on %s: %v", k.Host, err)
+		}
+	}
+	switch {
+	case d.Thin:
+		d.Format = kit.FormatQcow2
+		d.Need, err = k.ThinSize(ctx, kit.VGOf(name), d.Virtual, kit.EmptySize(c.Spec()))
+	case d.Format == kit.FormatRaw:
+		d.Need, err = k.reader().RawSize(ctx, c)
+	default:
+		d.Need, err = k.VolumeSize(ctx, d.Format, d.Virtual, 0)
+		d.Need += kit.KeySpace(d.layer())
+	}
+	return d, err
+}
+
+// createVolume creates a volume with an empty image that has room for the chain.
+func (k restorer) createVolume(ctx context.Context, w activation.Work, d disk, c backupdir.Chain) (model.Volume, error) {
+	if d.Thin {
+		limited, cancel := context.WithTimeout(ctx, measureTimeout)
+		defer cancel()
+		data, err := k.reader().Measure(limited, c)
+		if err != nil {
+			return model.Volume{}, err
+		}
+		return k.CreateThin(ctx, w, d.To, c.Spec(), data)
+	}
+	extent, _, err := k.Engine.ExtentSize(ctx, kit.VGOf(d.To))
+	if err != nil {
+		return model.Volume{}, err
+	}
+	v, err := k.CreateCopy(ctx, w, d.To, d.Format, d.Need, extent)
+	if err == nil && d.Format == kit.FormatQcow2 {
+		err = k.Images.Create(ctx, kit.Device(d.To), c.Spec())
+	}
+	return v, err
+}

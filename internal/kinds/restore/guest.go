@@ -1,0 +1,127 @@
+package restore
+
+import (
+	"context"
+	"slices"
+
+	"virtlvm/internal/api"
+	"virtlvm/internal/backupdir"
+	"virtlvm/internal/domain"
+	"virtlvm/internal/domain/derive"
+	"virtlvm/internal/gueststate"
+	"virtlvm/internal/kinds/kit"
+)
+
+// guest is what a restore installs besides the disks. It is secret, so it is read again instead of being stored.
+type guest struct {
+	xml   []byte
+	state map[string]gueststate.Item // by path
+}
+
+func (k restorer) readGuest(ctx context.Context, p plan) (guest, error) {
+	m, err := k.repo(p).Load(ctx, p.Backup)
+	if err != nil {
+		return guest{}, kit.Refusal(err)
+	}
+	source, bundle, err := k.repo(p).Guest(ctx, m)
+	if err != nil {
+		return guest{}, kit.Refusal(err)
+	}
+	g := guest{state: map[string]gueststate.Item{}}
+	if g.xml, err = p.definition(source, m); err != nil {
+		return g, kit.Unsupported("cannot use the definition in backup %s: %v", p.Backup, err)
+	}
+	dom, err := domain.Parse(g.xml)
+	if err != nil || dom.UUID != p.UUID || dom.Name != p.Name {
+		return g, kit.BadRequest("the definition in backup %s is not that of guest %s", p.Backup, p.Name)
+	}
+	all, err := k.Definitions()
+	for _, l := range gueststate.Locations(dom, k.Resolver) {
+		if other := gueststate.OtherUser(l.Path, p.UUID, all, k.Resolver); other != "" {
+			return g, kit.InUse("guest %s already uses %s; specify another name with --name", other, l.Path)
+		}
+		if bundle[l.Name].Exists() {
+			g.state[l.Path] = bundle[l.Name]
+		}
+	}
+	return g, err
+}
+
+func (p plan) definition(source []byte, m backupdir.Manifest) ([]byte, error) {
+	disks, secrets := map[string]derive.Disk{}, map[string]api.Encryption{}
+	for _, d := range p.Disks {
+		disks[d.Target] = derive.Disk{Device: kit.Device(d.To), Format: d.Format}
+		if saved, _ := m.Disk(d.Target); saved.Encrypted() {
+			secrets[d.Target] = saved.Encryption
+		}
+	}
+	doc, err := derive.Restored(source, disks, secrets)
+	if err != nil || !p.New {
+		return doc, err
+	}
+	return derive.Definition(doc, derive.Guest{Name: p.Name, UUID: p.UUID, Disks: disks})
+}
+
+// defined returns this host's definition of the plan's guest, or nil.
+func (k restorer) defined(p plan) (*domain.Domain, error) {
+	all, err := k.Definitions()
+	if i := slices.IndexFunc(all, func(g *domain.Domain) bool { return g.UUID == p.UUID }); i >= 0 {
+		return all[i], err
+	}
+	return nil, err
+}
+
+// checkHosts verifies on all live hosts that the guest is shut off and that no other has its name, and returns the
+// other hosts that define it. It reports an unreachable host, as api.KindUnknown, only if no other host objects.
+func (k restorer) checkHosts(ctx context.Context, p plan) (elsewhere []string, err error) {
+	if err := k.checkHere(p); err != nil {
+		return nil, kit.Refusal(err)
+	}
+	hosts, unknown := k.Engine.LiveHosts(ctx)
+	for _, host := range slices.DeleteFunc(hosts, func(h string) bool { return h == k.Host }) {
+		var same, named api.GuestAnswer
+		err := k.Peers.Call(ctx, host, api.RoutePeerGuest, api.GuestQuery{UUID: p.UUID}, &same)
+		if err == nil && !same.Defined && !same.Present {
+			err = k.Peers.Call(ctx, host, api.RoutePeerGuest, api.GuestQuery{Name: p.Name}, &named)
+		}
+		if err != nil {
+			unknown = err
+		}
+		if err := p.conflict(host, same, named.Defined || named.Present); err != nil {
+			return nil, err
+		}
+		if same.Defined {
+			elsewhere = append(elsewhere, host)
+		}
+	}
+	if unknown != nil {
+		return nil, kit.Undetermined("cannot determine whether another host has guest %s: %v; see 'virtlvm host list'", p.Name, unknown)
+	}
+	return elsewhere, nil
+}
+
+func (k restorer) checkHere(p plan) error {
+	dom, running, err := k.FindGuest(p.Name)
+	if err == nil {
+		return p.conflict(k.Host, api.GuestAnswer{Present: running, Saved: dom.Saved}, dom.UUID != p.UUID)
+	}
+	if api.KindOf(err) != api.KindNotFound {
+		return err
+	}
+	if dom, err = k.defined(p); dom != nil {
+		return kit.InUse("guest %s has been renamed to %s; rename it back, or restore to a new guest with --name", p.Name, dom.Name)
+	}
+	return err
+}
+
+func (p plan) conflict(host string, state api.GuestAnswer, namesake bool) error {
+	switch {
+	case namesake:
+		return kit.InUse("another guest named %s already exists on %s; specify an unused name with --name", p.Name, host)
+	case state.Present:
+		return kit.InUse("guest %s is running on %s; shut it down, or restore to a new guest with --name", p.Name, host)
+	case state.Saved:
+		return kit.InUse("guest %s has a managed-save image on %s, which would corrupt the restored disks; discard it with 'virsh managedsave-remove'", p.Name, host)
+	}
+	return nil
+}

@@ -1,0 +1,129 @@
+// Package backupfixture writes backups with the real qemu-img and qemu-io, without a guest.
+package backupfixture
+
+import (
+	"bytes"
+	"context"
+	"fmt"
+	"os"
+	"os/exec"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"virtlvm/internal/api"
+	"virtlvm/internal/backupdir"
+	"virtlvm/internal/gueststate"
+)
+
+const block = 64 << 10
+
+// Series is a sequence of backups of a guest with one disk. Each changes one block.
+type Series struct {
+	backupdir.Repo
+	Name, UUID string
+	Disk       backupdir.Disk
+	Key        string // the passphrase, if Disk is encrypted
+	XML        []byte
+	State      gueststate.Bundle
+	// Content is that of the disk, by backup.
+	Content map[string][]byte
+}
+
+// Passphrase implements backupdir.Secrets.
+func (s *Series) Passphrase(context.Context, api.Encryption) ([]byte, error) {
+	return []byte(s.Key), nil
+}
+
+func (s *Series) secret() string { return "--object=secret,id=key,data=" + s.Key }
+
+func run(t *testing.T, argv ...string) {
+	t.Helper()
+	for {
+		out, err := exec.CommandContext(t.Context(), argv[0], argv[1:]...).CombinedOutput()
+		if !bytes.Contains(out, []byte("accurate CPU usage")) { // see qemuimg.Tool.Create
+			require.NoError(t, err, "%s", out)
+			return
+		}
+	}
+}
+
+// emptyImages caches images by their options, because QEMU benchmarks the CPU for each encrypted one.
+var emptyImages sync.Map
+
+func (s *Series) createImage(t *testing.T, path string) {
+	t.Helper()
+	options := fmt.Sprint("size=", s.Disk.VirtualSize)
+	if s.Disk.Encrypted() {
+		options += ",encrypt.format=luks,encrypt.iter-time=1,encrypt.key-secret=key"
+	}
+	cached, _ := emptyImages.Load(options + s.Key)
+	if image, ok := cached.([]byte); ok {
+		require.NoError(t, os.WriteFile(path, image, 0o600))
+		return
+	}
+	run(t, "qemu-img", "create", s.secret(), "-f", "qcow2", "-o", options, path)
+	image, err := os.ReadFile(path)
+	require.NoError(t, err)
+	emptyImages.Store(options+s.Key, image)
+}
+
+// Begin writes the files of a backup without committing it.
+func (s *Series) Begin(t *testing.T, full bool) backupdir.Manifest {
+	t.Helper()
+	id, parent, _, err := s.Next(t.Context(), s.UUID, time.Now())
+	require.NoError(t, err)
+	m := backupdir.Manifest{ID: id, Guest: s.Name, UUID: s.UUID, Created: time.Now(), Disks: []backupdir.Disk{s.Disk}}
+	require.NoError(t, s.Repo.Begin(t.Context(), &m, s.XML, s.State))
+	path, content := s.Image(id, s.Disk.Target).Path, make([]byte, s.Disk.VirtualSize)
+	var key string
+	if s.Disk.Encrypted() {
+		key = `,"encrypt.key-secret":"key"`
+	}
+	name := fmt.Sprintf(`json:{"driver":"qcow2","backing":null,"file.filename":%q%s}`, path, key)
+	s.createImage(t, path)
+	if parent != nil && !full {
+		m.Disks[0].Parent = parent.ID
+		run(t, "qemu-img", "rebase", s.secret(), "-u", "-F", "qcow2", "-b", backupdir.ImageName(parent.ID, s.Disk.Target), name)
+		copy(content, s.Content[parent.ID])
+	}
+	pattern := byte(len(s.Content)%255 + 1) //nolint:gosec // at most 255
+	offset := int(pattern%3) * block
+	run(t, "qemu-io", s.secret(), "-t", "unsafe", "-c", fmt.Sprintf("write -P %d %d %d", pattern, offset, block), name)
+	copy(content[offset:], bytes.Repeat([]byte{pattern}, block))
+	s.Content[id] = content
+	return m
+}
+
+// Add commits n backups, which are increments where possible, and returns their IDs.
+func (s *Series) Add(t *testing.T, n int) (ids []string) {
+	t.Helper()
+	for range n {
+		m := s.Begin(t, false)
+		require.NoError(t, s.Commit(t.Context(), m))
+		ids = append(ids, m.ID)
+	}
+	return ids
+}
+
+// Matches checks with qemu-img alone that an image, given as for --image-opts, starts with the content of a backup.
+// The passphrase has the ID "key".
+func (s *Series) Matches(t *testing.T, id, options string) {
+	t.Helper()
+	raw := t.TempDir() + "/disk"
+	run(t, "qemu-img", "convert", s.secret(), "--image-opts", options, raw)
+	got, err := os.ReadFile(raw)
+	require.NoError(t, err)
+	require.True(t, len(s.Content[id]) > 0 && bytes.HasPrefix(got, s.Content[id]), "content of backup %s", id)
+}
+
+// Flip inverts the last bit of a file.
+func Flip(t *testing.T, path string) {
+	t.Helper()
+	data, err := os.ReadFile(path)
+	require.NoError(t, err)
+	data[len(data)-1] ^= 1
+	require.NoError(t, os.WriteFile(path, data, 0o600))
+}
