@@ -167,7 +167,9 @@ func TestBackupRestoreRefusals(t *testing.T) {
 	_, err = r.ask(r.b, api.KindBackupRestore, args)
 	require.ErrorContains(t, err, "is running on kvm-a")
 	require.NoError(t, os.Remove(base))
-	assert.Contains(t, string(r.mustAsk(r.a, api.KindBackupList, args).end().Answer), base+" is missing")
+	list := r.mustAsk(r.a, api.KindBackupList, args)
+	list.end()
+	assert.Contains(t, string(list.result), base+" is missing")
 }
 
 func TestBackupRestoreIsAllOrNothing(t *testing.T) {
