@@ -19,6 +19,7 @@ import (
 	"time"
 
 	"virtlvm/internal/backend"
+	"virtlvm/internal/backupdir"
 	"virtlvm/internal/hostfile"
 	"virtlvm/internal/virt"
 )
@@ -37,6 +38,7 @@ const (
 // Host is the environment in which a step runs.
 type Host struct {
 	Libvirt Libvirt
+	Secrets backupdir.Secrets
 	Devices Devices
 	Files   *hostfile.FS
 	// Sleep returns early if the context is cancelled.
@@ -57,7 +59,10 @@ func parse(args []string) (step, error) {
 	if len(args) != 2 {
 		return nil, errors.New("expected a name and a JSON argument")
 	}
-	s, ok := map[string]step{"backup": &backup{}, "guest-backup": &guestBackup{}, "zero": &zero{}, "same": &same{}, "files": &withFiles{}, "check": &checkImages{}, "unchanged": &unchanged{}}[args[0]]
+	s, ok := map[string]step{
+		"backup": &backup{}, "zero": &zero{}, "same": &same{}, "files": &withFiles{}, "check": &checkImages{}, "unchanged": &unchanged{},
+		"guest-backup": &guestBackup{}, "verify-backups": &verifyBackups{}, "prune-backups": &pruneBackups{}, "restore-backup": &RestoreBackup{},
+	}[args[0]]
 	if !ok {
 		return nil, fmt.Errorf("unknown name %q", args[0])
 	}
@@ -71,6 +76,7 @@ func Main(args []string) int {
 	return Host{
 		// The backup step sets the deadline of each call.
 		Libvirt: virt.New(virt.Options{Dir: "/run/libvirt", Timeout: math.MaxInt64}),
+		Secrets: virt.New(virt.Options{Dir: "/run/libvirt", Timeout: time.Minute}),
 		Devices: blockDevices{sysfs: "/sys"}, Files: &hostfile.FS{}, Sleep: sleep, Stdout: os.Stdout, Stderr: os.Stderr,
 	}.Run(untilSignal(), args)
 }

@@ -15,6 +15,7 @@ import (
 	"virtlvm/internal/kinds/kit"
 	"virtlvm/internal/kinds/migrate"
 	"virtlvm/internal/kinds/move"
+	"virtlvm/internal/kinds/restore"
 	"virtlvm/internal/kinds/snapshot"
 	"virtlvm/internal/kinds/volume"
 )
@@ -23,6 +24,7 @@ import (
 func All(d kit.Deps) map[string]command.Kind {
 	all := volume.Kinds(d)
 	maps.Copy(all, backup.Kinds(d))
+	maps.Copy(all, restore.Kinds(d))
 	maps.Copy(all, clone.Kinds(d))
 	maps.Copy(all, importer.Kinds(d))
 	maps.Copy(all, guest.Kinds(d))

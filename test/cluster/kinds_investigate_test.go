@@ -41,6 +41,7 @@ func lostKinds(dir string) map[string]lostKind {
 	full := func(r *rig) { r.volume("vg_two", "old", rigSize) }
 	data := func(r *rig) { r.volume("vg_two", "data", rigSize) }
 	in, out := new(api.ImportArgs), new(api.ExportArgs)
+	backups := new(backupCommands)
 	blind := &[2]command.Outcome{notYet, notYet}
 	return map[string]lostKind{
 		"migrate":                    {api.KindGuestMigrate, migrateArgs, (*rig).startVM1, done, notDone, nil},
@@ -62,6 +63,10 @@ func lostKinds(dir string) map[string]lostKind {
 		"resize image, no more room": {api.KindVolumeResize, api.ResizeArgs{Volume: "vg_two/q", Size: rigSize + 512, Format: "qcow2"}, image, notYet, notYet, nil},
 		"compact":                    {api.KindVolumeCompact, compactArgs, sparseImage, done, notDone, blind},
 		"clone":                      {api.KindGuestClone, cloneArgs, none, done, notDone, blind},
+		"backup list":                {api.KindBackupList, &backups.read, backups.prepare, notYet, notYet, nil},
+		"backup verify":              {api.KindBackupVerify, &backups.read, backups.prepare, notYet, notYet, nil},
+		"backup prune":               {api.KindBackupPrune, &backups.prune, backups.prepare, notYet, notYet, nil},
+		"backup restore":             {api.KindBackupRestore, &backups.restore, backups.prepare, done, notDone, blind},
 		"template":                   {api.KindVolumeTemplate, api.TemplateArgs{Volume: "vg_two/old", Format: "raw"}, full, done, notDone, nil},
 		"import":                     {api.KindVolumeImport, in, withImageFile(in), done, notDone, nil},
 		"export":                     {api.KindVolumeExport, out, withImageFile(out), notYet, notYet, nil},

@@ -630,7 +630,7 @@ func (r *rig) ask(h *Host, kind string, args any) (*work, error) {
 	r.t.Helper()
 	doc, err := json.Marshal(args)
 	require.NoError(r.t, err)
-	p, err := r.kind(h, kind).Plan(ctx, doc)
+	p, err := r.kind(h, kind).Plan(command.WithRoot(ctx, kind == api.KindBackupRestore), doc)
 	if err != nil {
 		return nil, err
 	}

@@ -76,6 +76,7 @@ func TestOpenAPIConformance(t *testing.T) {
 	s.run(api.KindGuestAttach, api.AttachArgs{Guest: "vm1", Volume: "vg_san/a"})
 	s.run(api.KindGuestMove, api.GuestMoveArgs{Guest: "vm1", ToVG: "vg_two", Disks: []string{"vdb"}})
 	s.run(api.KindGuestDetach, api.DetachArgs{Guest: "vm1", Disk: "vdb"})
+	s.useBackups(r)
 	s.run(api.KindGuestClone, cloneArgs)
 	s.run(api.KindVolumeTemplate, api.TemplateArgs{Volume: "vg_san/new-vda"})
 	r.startVM1()

@@ -3,9 +3,6 @@ package clone
 import (
 	"cmp"
 	"context"
-	"crypto/sha256"
-	"fmt"
-	"regexp"
 	"strings"
 
 	"virtlvm/internal/api"
@@ -13,7 +10,6 @@ import (
 	"virtlvm/internal/gueststate"
 	"virtlvm/internal/hostfile"
 	"virtlvm/internal/kinds/kit"
-	"virtlvm/internal/lvm"
 	"virtlvm/internal/model"
 	"virtlvm/internal/qemuimg"
 	"virtlvm/internal/storage"
@@ -74,7 +70,7 @@ func (k guestClone) planDisk(ctx context.Context, a api.CloneArgs, src *domain.D
 	if vg == "" {
 		return d, false, kit.BadRequest("%s is not a managed volume; specify the volume group for its copy with --to-vg", d.From)
 	}
-	d.Target, d.To, d.Format, d.content = from.Target, volumeName(vg, a.Name, from.Target), content.Image.Format, content
+	d.Target, d.To, d.Format, d.content = from.Target, kit.DiskVolumeName(vg, a.Name, from.Target), content.Image.Format, content
 	thin := (a.Thin || content.Thin()) && from.Drive()
 	d.Overlay = a.Linked && d.Copy.Shared && from.Drive()
 	d.Copy.Source, d.Copy.Destination, d.Copy.Bandwidth, d.Copy.Flatten = d.From, d.To, a.Bandwidth, !a.Linked && d.File == nil
@@ -184,15 +180,4 @@ func (k guestClone) planThinCopy(ctx context.Context, d *disk, content storage.V
 	d.Copy.Tags = kit.WithThin(d.Copy.Tags, content.VirtualSize())
 	d.Need, err = k.ThinCopySize(ctx, kit.VGOf(d.To), src)
 	return err
-}
-
-var notAlphanumeric = regexp.MustCompile(`[^A-Za-z0-9]+`)
-
-// volumeName returns VG/GUEST-TARGET. A name that LVM would refuse is simplified, and a hash keeps it unique.
-func volumeName(vg, guest, target string) string {
-	const longest = 64 // device-mapper limits the VG and LV names together
-	if name := vg + "/" + guest + "-" + target; len(guest) <= longest && lvm.CheckName(name) == nil {
-		return name
-	}
-	return fmt.Sprintf("%s/guest-%.32s-%.4x-%s", vg, notAlphanumeric.ReplaceAllString(guest, "."), sha256.Sum256([]byte(guest)), target)
 }

@@ -3,7 +3,6 @@ package clone
 import (
 	"context"
 	"fmt"
-	"maps"
 	"slices"
 	"strings"
 
@@ -26,7 +25,7 @@ func (k guestClone) Finish(ctx context.Context, c command.Command, p plan, s com
 	if err != nil {
 		return command.Verdict{}, err
 	}
-	if len(made.incomplete(c.Key)) < len(made) || slices.ContainsFunc(all, func(g *domain.Domain) bool { return g.UUID == p.UUID }) {
+	if len(made.Incomplete(c.Key)) < len(made) || slices.ContainsFunc(all, func(g *domain.Domain) bool { return g.UUID == p.UUID }) {
 		return k.complete(ctx, c, p, made)
 	}
 	reason, err := k.failure(ctx, c, p, s)
@@ -45,24 +44,12 @@ func (k guestClone) Finish(ctx context.Context, c command.Command, p plan, s com
 	return k.complete(ctx, c, p, made)
 }
 
-// volumes are the existing volumes that a command has created, by name.
-type volumes map[string]model.Volume
-
-func (vs volumes) incomplete(key string) []string {
-	return slices.DeleteFunc(slices.Sorted(maps.Keys(vs)), func(name string) bool { return !vs[name].HasTag(model.TagIncomplete + key) })
-}
-
-func (k guestClone) created(ctx context.Context, key string, p plan) (volumes, error) {
-	made := volumes{}
+func (k guestClone) created(ctx context.Context, key string, p plan) (kit.NewVolumes, error) {
+	var names []string
 	for _, d := range p.Disks {
-		switch v, err := k.Engine.Lookup(ctx, d.To); {
-		case err != nil && !kit.IsNotFound(err):
-			return nil, err
-		case err == nil && v.HasTag(model.TagCommand+key):
-			made[d.To] = v
-		}
+		names = append(names, d.To)
 	}
-	return made, nil
+	return k.CreatedVolumes(ctx, key, names)
 }
 
 // failure ensures that the job can no longer run, and returns why the clone must not be defined, if it must not.
@@ -82,7 +69,7 @@ func (k guestClone) failure(ctx context.Context, c command.Command, p plan, s co
 }
 
 // define writes the overlays and the variable stores, and then defines the guest.
-func (k guestClone) define(ctx context.Context, c command.Command, p plan, made volumes) error {
+func (k guestClone) define(ctx context.Context, c command.Command, p plan, made kit.NewVolumes) error {
 	for _, d := range p.Disks {
 		if err := k.finishDisk(ctx, activation.Work{Key: c.Key}, d, made[d.To]); err != nil {
 			return err
@@ -123,7 +110,7 @@ func (k guestClone) finishDisk(ctx context.Context, w activation.Work, d disk, v
 }
 
 // complete makes the volumes of a defined clone usable.
-func (k guestClone) complete(ctx context.Context, c command.Command, p plan, made volumes) (command.Verdict, error) {
+func (k guestClone) complete(ctx context.Context, c command.Command, p plan, made kit.NewVolumes) (command.Verdict, error) {
 	verdict, incomplete := p.done(k.Host), model.TagIncomplete+c.Key
 	for _, d := range p.Disks {
 		switch v, exists := made[d.To]; {
@@ -138,18 +125,15 @@ func (k guestClone) complete(ctx context.Context, c command.Command, p plan, mad
 	return k.Conclude(ctx, c.Key, verdict)
 }
 
-func (k guestClone) rollBack(ctx context.Context, c command.Command, p plan, made volumes, reason string) (command.Verdict, error) {
+func (k guestClone) rollBack(ctx context.Context, c command.Command, p plan, made kit.NewVolumes, reason string) (command.Verdict, error) {
 	for _, f := range p.State {
 		reason += k.discardState(f)
 	}
-	for _, name := range made.incomplete(c.Key) {
-		note, err := k.DiscardCopy(ctx, activation.Work{Key: c.Key}, name)
-		if err != nil {
-			return command.Verdict{}, err
-		}
-		reason += note
+	notes, err := k.DiscardVolumes(ctx, c.Key, made)
+	if err != nil {
+		return command.Verdict{}, err
 	}
-	return k.Conclude(ctx, c.Key, p.failed(reason))
+	return k.Conclude(ctx, c.Key, p.failed(reason+notes))
 }
 
 func (p plan) failed(reason string) command.Verdict {
@@ -177,19 +161,7 @@ func (k guestClone) Investigate(ctx context.Context, c command.Command) (command
 	if err != nil {
 		return command.Verdict{}, err
 	}
-	left := made.incomplete(c.Key)
-	switch {
-	case len(made) == 0:
-		return p.failed(c.Executor + " became unavailable, and no volume of the clone exists"), nil
-	case len(left) == 0:
-		return p.done(c.Executor), nil
-	case len(left) < len(made):
-		return kit.NotYet("guest %s is defined on %s, which completes the command when it returns", p.Name, c.Executor), nil
-	}
-	if err := k.Engine.Free(ctx, activation.Work{Key: c.Key}, made[left[0]], model.RoleWritable); err != nil {
-		return kit.NotYet("the command may still be running: %v", err), nil
-	}
-	return p.failed(fmt.Sprintf("%s is unavailable; unless it returns, remove the incomplete volumes with 'virtlvm volume delete': %s", c.Executor, strings.Join(left, ", "))), nil
+	return k.InvestigateNewGuest(ctx, c, p.Name, made, p.done(c.Executor), p.failed), nil
 }
 
 // Result implements kit.Command.
