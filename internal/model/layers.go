@@ -8,6 +8,8 @@ const (
 	TagLayer = "virtlvm.layer="
 	// TagFrozen marks a former top layer. It remains valid as a backing image, but not as a writable disk.
 	TagFrozen = "virtlvm.frozen"
+	// TagModified marks a snapshot layer that a block job has written outside of virtlvm. Its snapshots are invalid.
+	TagModified = "virtlvm.modified"
 )
 
 // FrozenTags returns the tags of a frozen layer, which are added and deleted together. TagShared is for older
@@ -29,4 +31,23 @@ func (v Volume) OwningGuest() (uuid string, owned bool) {
 		return uuid, true
 	}
 	return v.HasTagOf(TagLayer)
+}
+
+// RecordLV returns the LV name of a guest's record.
+func RecordLV(uuid string) string { return "virtlvm-record-" + uuid }
+
+// Position is where a held volume was last seen in the disks of a guest.
+type Position struct {
+	Guest  string // UUID
+	Disk   string // target name
+	Source string // see Need
+	Top    bool   // the guest writes to it
+}
+
+// Position returns the position of a need of a guest.
+func (n Need) Position(guest string) Position {
+	if n.Source == "" || !IsGuest(guest) {
+		return Position{}
+	}
+	return Position{guest, n.Disk, n.Source, n.Role == RoleWritable}
 }

@@ -49,7 +49,7 @@ type Store struct {
 }
 
 // VolumeName returns the name that a new record gets in a VG.
-func VolumeName(vg, uuid string) string { return vg + "/virtlvm-record-" + uuid }
+func VolumeName(vg, uuid string) string { return vg + "/" + model.RecordLV(uuid) }
 
 // Read returns the record of a guest without locking it. vg, if not empty, is searched first.
 func (s Store) Read(ctx context.Context, uuid, vg string) (Record, error) {

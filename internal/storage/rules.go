@@ -49,9 +49,12 @@ type rule struct {
 func rules() []rule {
 	const inUse, unsupported = api.KindInUse, api.KindUnsupported
 	return []rule{
+		{^Operation(0), inUse, guestRecord, "it is removed with the guest's last snapshot ('virtlvm snapshot delete')"},
+		{invalidate | MoveLive | Protect, inUse, snapshotLayer, "delete them with 'virtlvm snapshot delete' first"},
 		{invalidate | Grow | MoveLive | Write, inUse, overlaid, "delete or flatten that volume first"},
 		{invalidate | Grow | MoveLive | Write, inUse, usedAs(api.PartBacking), "flatten that disk ('virsh blockpull') or remove it from the guest first"},
 		{invalidate | Grow | MoveLive | Write | SnapshotLive | Protect, inUse, usedAs(api.PartData, api.PartDevice), "remove that device from the guest first"},
+		{Grow | Shrink | Move | MoveLive | Overwrite | Write, inUse, frozen, "use the guest's current volume or, if nothing depends on this one, run 'virtlvm volume template --undo' on it"},
 		{invalidate | Grow | Protect, inUse, saved, "start the guest, or discard its saved state"},
 		{Clone, inUse, shareable, "its writes would corrupt an overlay; detach that disk first"},
 		{Delete, inUse, usedAs(api.PartDisk), "detach the disk or undefine the guest first"},
@@ -107,6 +110,23 @@ func usedAs(parts ...api.Part) func(Volume) string {
 		u, ok := v.Use(parts...)
 		return when(ok, "%s", Describe(u))
 	}
+}
+
+func guestRecord(v Volume) string {
+	uuid, ok := v.HasTagOf(model.TagRecord)
+	return when(ok, "contains the record of guest %s", uuid)
+}
+
+func snapshotLayer(v Volume) string {
+	guest, ok := v.HasTagOf(model.TagLayer)
+	if i := slices.IndexFunc(v.Uses, func(u api.VolumeUse) bool { return u.UUID == guest }); i >= 0 {
+		guest = v.Uses[i].Guest
+	}
+	return when(ok, "belongs to the snapshots of guest %s", guest)
+}
+
+func frozen(v Volume) string {
+	return when(v.Frozen(), "is an outdated layer that a snapshot has frozen")
 }
 
 func overlaid(v Volume) string {

@@ -92,7 +92,7 @@ func checkContent(v model.Volume, role model.Role) error {
 	}
 	if v.Frozen() && (role == model.RoleWritable || role == model.RoleShareable) {
 		return api.NewError(api.KindHeld, fmt.Sprintf(
-			"%s is an outdated layer: a snapshot froze it, and newer data is in an overlay; define the guest with the XML from the host that last used it ('virsh dumpxml --inactive'), or run 'virtlvm snapshot revert' (to write to the volume anyway and invalidate its overlays, run 'lvchange --deltag %s --deltag %s %[1]s')",
+			"%s is an outdated layer: a snapshot froze it, and newer data is in an overlay; run 'virtlvm snapshot repair' for the guest or, if virsh took the snapshot, copy the definition from the host that took it (to write to the volume anyway and invalidate its overlays, run 'lvchange --deltag %s --deltag %s %[1]s')",
 			v.Name(), model.TagFrozen, model.TagShared))
 	}
 	if v.HasTag(model.TagCompacting) {

@@ -10,6 +10,7 @@ import (
 	"virtlvm/internal/engine/executor"
 	"virtlvm/internal/engine/hold"
 	"virtlvm/internal/engine/inventory"
+	"virtlvm/internal/engine/layers"
 	"virtlvm/internal/engine/locking"
 	"virtlvm/internal/engine/message"
 	"virtlvm/internal/model"
@@ -27,6 +28,7 @@ type Operator struct {
 	Catalog    *inventory.Catalog
 	Reconciler *Reconciler
 	Acquirer   *Acquirer
+	Layers     *layers.Guard
 	Journal    env.Journal
 }
 
@@ -55,6 +57,7 @@ func (op *Operator) Activate(ctx context.Context, req api.VolumeRequest, by stri
 		if err := op.Acquirer.acquireOne(ctx, Request{Owner: model.OwnerOperator}, v, role); err != nil {
 			return "", err
 		}
+		op.Layers.Watch(ctx, model.OwnerOperator)
 		if mode == model.ModeSH {
 			return v.Name() + " is active in shared mode", nil
 		}
@@ -70,7 +73,11 @@ func (op *Operator) Deactivate(ctx context.Context, req api.VolumeRequest, by st
 		if err := op.deactivatable(ctx, v); err != nil {
 			return "", err
 		}
-		if v.HasTag(model.TagShared) {
+		op.Layers.Ending(model.OwnerOperator, nil)
+		if err := op.Layers.Flush(ctx, model.OwnerOperator); err != nil {
+			return "", err
+		}
+		if v.Template() {
 			if err := op.noOverlayInUse(ctx, v); err != nil {
 				return "", err
 			}

@@ -15,6 +15,7 @@ import (
 	"virtlvm/internal/engine/health"
 	"virtlvm/internal/engine/hold"
 	"virtlvm/internal/engine/inventory"
+	"virtlvm/internal/engine/layers"
 	"virtlvm/internal/engine/message"
 	"virtlvm/internal/model"
 	"virtlvm/internal/run"
@@ -31,6 +32,7 @@ type Processes struct {
 	Verifier   *Verifier
 	Reconciler *Reconciler
 	Acquirer   *Acquirer
+	Layers     *layers.Guard
 	Selector   DiskSelector
 	Alive      func(pid int, start uint64) bool
 	// Publish makes libvirt's pools list the held disks; see pool.Publisher.
@@ -88,6 +90,7 @@ func (ps *Processes) HoldForProcess(ctx context.Context, caller run.Process, req
 			ps.Acquirer.Rollback(context.WithoutCancel(ctx), all)
 			return "", err
 		}
+		ps.Layers.Watch(ctx, p.Owner())
 		return fmt.Sprintf("the volumes are held until %s exits", p), nil
 	})
 }
@@ -142,6 +145,7 @@ func (ps *Processes) ReleaseExited(ctx context.Context) {
 			exited[h.Owner] = true
 		}
 	}
+	maps.DeleteFunc(exited, func(owner string, _ bool) bool { return ps.Layers.Ending(owner, nil) })
 	if len(exited) > 0 {
 		ps.Holds.ApplyWhere(ctx, hold.Release, func(h model.Hold) bool { return exited[h.Owner] })
 		ps.Signals.Kick()
@@ -156,6 +160,12 @@ func (ps *Processes) ReleaseProcess(ctx context.Context, pid int) (result api.Pr
 	}
 	ps.ReleaseExited(ctx)
 	its := func(h model.Hold) bool { p, ok := model.ProcessOf(h.Owner); return ok && p.PID == pid }
+	if left := ps.Holds.Where(its); len(left) > 0 {
+		if err := ps.Layers.Flush(ctx, left[0].Owner); err != nil {
+			return api.ProcessRelease{Remaining: []string{err.Error() + "; virtlvm retries automatically"}}, nil //nolint:nilerr // part of the result
+		}
+		ps.ReleaseExited(ctx)
+	}
 	// udev briefly opens a device after a writer has closed it, so a second attempt follows once it is closed.
 	if left := ps.Holds.Where(its); len(left) > 0 {
 		ps.Reconciler.ReconcileOwner(ctx, left[0].Owner)

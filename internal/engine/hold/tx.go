@@ -46,7 +46,7 @@ func (tx *Tx) now() int64 { return tx.env.Now().UnixMilli() }
 func (tx *Tx) New(owner, guest string, n model.Need) model.Hold {
 	return model.Hold{
 		Owner: owner, Guest: guest, Volume: n.Volume.ID, LockLV: n.Volume.LockLV, Name: n.Volume.Name(),
-		Role: n.Role, Mode: n.Mode(), BootID: tx.env.BootID, Since: tx.now(),
+		Role: n.Role, Mode: n.Mode(), BootID: tx.env.BootID, Since: tx.now(), Position: n.Position(owner),
 	}
 }
 
@@ -66,6 +66,14 @@ func (tx *Tx) Apply(e Event, h model.Hold) model.Hold {
 func (tx *Tx) Amend(h model.Hold) {
 	if current, ok := tx.holds[KeyOf(h)]; ok {
 		current.Name, current.Role, current.Mode, current.Claim = h.Name, h.Role, h.Mode, h.Claim
+		tx.put(current)
+	}
+}
+
+// Place stores the position of an existing hold.
+func (tx *Tx) Place(key Key, p model.Position) {
+	if current, ok := tx.holds[key]; ok && current.Position != p {
+		current.Position = p
 		tx.put(current)
 	}
 }

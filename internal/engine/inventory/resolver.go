@@ -173,7 +173,7 @@ func (rs *Resolver) needFor(inv *Listing, im *Image) (model.Need, bool, error) {
 		return model.Need{}, false, api.NewError(api.KindUnsupported, fmt.Sprintf(
 			"%s is tagged %s (a template or cluster disk), but disk %s is writable; clone the guest, mark the disk read-only, or run 'virtlvm volume template --undo %[1]s'", v.Name(), model.TagShared, im.Disk))
 	}
-	return model.Need{Volume: v, Role: im.Role, Disk: im.Disk}, true, nil
+	return model.Need{Volume: v, Role: im.Role, Disk: im.Disk, Source: im.Source.String()}, true, nil
 }
 
 // MergeNeeds merges a guest's needs per volume, keeping the strongest. It refuses a writable volume that two disks use.

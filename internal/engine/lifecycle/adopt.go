@@ -17,6 +17,7 @@ import (
 	"virtlvm/internal/engine/health"
 	"virtlvm/internal/engine/hold"
 	"virtlvm/internal/engine/inventory"
+	"virtlvm/internal/engine/layers"
 	"virtlvm/internal/engine/locking"
 	"virtlvm/internal/engine/message"
 	"virtlvm/internal/guests"
@@ -34,6 +35,7 @@ type Adopter struct {
 	Resolver   *inventory.Resolver
 	Reconciler *activation.Reconciler
 	Tracker    *Tracker
+	Layers     *layers.Guard
 	JobGuard   *JobGuard
 	LVM        env.LVM
 }
@@ -47,6 +49,7 @@ func (ad *Adopter) Adopt(ctx context.Context, workers *env.Workers, s Snapshot, 
 		doc, due := ad.due(s.ByUUID[uuid], all)
 		group := ""
 		if due { // a guest keeps its worker until it is adopted, so that two never handle it at once
+			ad.Layers.ForgetDetached(ctx, doc.Domain)
 			group = cmp.Or(ad.Tracker.guest(uuid).worker, "adopt "+strings.Join(ad.vgsOf(doc), ","))
 			groups[group] = append(groups[group], uuid)
 		}
@@ -131,7 +134,9 @@ func (ad *Adopter) AdoptNow(ctx context.Context, s Snapshot, g guests.Guest) err
 
 // adoptGuest handles each disk separately, so that one failure does not leave the others unprotected.
 func (ad *Adopter) adoptGuest(ctx context.Context, s Snapshot, g guests.Guest, doc Document) error {
+	untagged := ad.Layers.Follow(ctx, doc.Domain)
 	needs, unresolved, failed := ad.needsOf(ctx, doc)
+	failed = errors.Join(failed, untagged)
 	var lacks bool
 	ad.Holds.View(func(holds hold.Set) { lacks = len(lacking(holds, g.UUID, needs)) > 0 })
 	a := adoption{guest: g, unresolved: unresolved}
@@ -155,6 +160,9 @@ func (ad *Adopter) adoptGuest(ctx context.Context, s Snapshot, g guests.Guest, d
 		failed = errors.Join(failed, ad.addMissing(tx, &a, missing))
 		if failed == nil {
 			restoreRoles(tx, g.UUID, needs)
+		}
+		if r.status.key == doc.key {
+			restorePositions(tx, g.UUID, needs)
 		}
 		// Jobs add and remove images, so the XML is complete only while none is running.
 		if quiet(g) && failed == nil {
@@ -300,6 +308,15 @@ func restoreRoles(tx *hold.Tx, uuid string, needs []model.Need) {
 		h.Role, h.Mode = n.Role, n.Mode()
 		tx.Amend(h)
 		tx.TakeOver(uuid, n) // the target of a pivot
+	}
+}
+
+// restorePositions completes the holds of an older release, and those of a disk that was detached and attached again.
+func restorePositions(tx *hold.Tx, uuid string, needs []model.Need) {
+	for _, n := range needs {
+		if h, ok := tx.Get(uuid, n.Volume.ID); ok && h.Position.Disk == "" {
+			tx.Place(hold.KeyOf(h), n.Position(uuid))
+		}
 	}
 }
 

@@ -120,6 +120,7 @@ func (hk *Hooks) finishCall(ctx context.Context, id int64, v store.HookVerdict, 
 // verdict serializes the decisions for a guest.
 func (hk *Hooks) verdict(ctx context.Context, call api.HookCall, d *domain.Domain, refused error) (xml []byte, answered store.HoldChange, err error) {
 	if refused != nil {
+		hk.Tracker.update(call.UUID, func(r *guestRecord) { r.refused = true })
 		return nil, answered, refused
 	}
 	unlock, err := hk.Tracker.lockStart(ctx, d.UUID)
@@ -170,6 +171,9 @@ func (hk *Hooks) decide(ctx context.Context, call api.HookCall, d *domain.Domain
 	case "prepare":
 		hk.Tracker.setUnmanaged(d.UUID, nil)
 		if err := hk.mustBeGone(d); err != nil {
+			return nil, err
+		}
+		if err := hk.Tracker.Layers.Starting(ctx, d.UUID); err != nil {
 			return nil, err
 		}
 		isMigration, err := hk.Migrations.Prepare(ctx, t, call)
@@ -259,6 +263,9 @@ func (hk *Hooks) handleEvent(ctx context.Context, call api.HookCall) {
 	}
 	sameBoot := call.Stamp.BootID == hk.BootID
 	hk.Tracker.recordCall(uuid)
+	if sameBoot && call.Op == "stopped" {
+		hk.noteLastDisks(uuid, call)
+	}
 	switch {
 	case uuid == "" || !sameBoot:
 	case call.Op == "stopped" && !call.Spooled:
@@ -273,6 +280,7 @@ func (hk *Hooks) handleEvent(ctx context.Context, call api.HookCall) {
 			// Release synchronously, so that the volumes are free when virsh returns. Continue even if the hook exits.
 			ctx, done := context.WithTimeout(context.WithoutCancel(ctx), 2*StartGrace)
 			defer done()
+			_ = hk.Tracker.Layers.Flush(ctx, uuid) // reported, and retried by the next pass
 			hk.Tracker.Sync(ctx, uuid)
 			if len(hk.Holds.VGs(uuid)) > 1 {
 				hk.Signals.Kick() // if one VG is slow, the workers release the others
@@ -288,6 +296,17 @@ func (hk *Hooks) handleEvent(ctx context.Context, call api.HookCall) {
 		}
 	}
 	hk.Signals.Kick()
+}
+
+// noteLastDisks catches a snapshot or pivot that no pass has seen before the guest stopped.
+func (hk *Hooks) noteLastDisks(uuid string, call api.HookCall) {
+	live, err := domain.Parse(call.XML)
+	switch {
+	case err != nil: // a spooled call has no XML
+		hk.Tracker.Layers.Ending(uuid, nil)
+	case !hk.Tracker.guest(uuid).refused: // libvirt also calls the hook after a refusal, with disks that never ran
+		hk.Tracker.Layers.Ending(uuid, live)
+	}
 }
 
 // uuidOf finds a guest's UUID in its holds, for an event without readable XML.

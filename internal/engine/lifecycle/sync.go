@@ -56,7 +56,8 @@ func (tr *Tracker) syncWith(ctx context.Context, s Snapshot, only string) {
 					tx.Apply(hold.EndMigration, h)
 				}
 			case guestGone:
-				if !tr.retain(tx, h) {
+				untagged := slices.Contains(tr.Layers.Pending(), h.Owner) && !tr.Signals.ShuttingDown.Load()
+				if !untagged && !tr.retain(tx, h) {
 					tx.Apply(hold.Release, h)
 				}
 			case undecided:

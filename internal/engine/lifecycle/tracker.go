@@ -11,6 +11,7 @@ import (
 	"virtlvm/internal/engine/health"
 	"virtlvm/internal/engine/hold"
 	"virtlvm/internal/engine/inventory"
+	"virtlvm/internal/engine/layers"
 	"virtlvm/internal/engine/locking"
 	"virtlvm/internal/guests"
 	"virtlvm/internal/model"
@@ -36,6 +37,7 @@ type TrackerDeps struct {
 	Locks      *locking.Locks
 	History    *handoff.History
 	Reconciler *activation.Reconciler
+	Layers     *layers.Guard
 	Guests     env.Guests
 	Alive      func(pid int, start uint64) bool
 }
@@ -53,6 +55,7 @@ type guestRecord struct {
 	startLock  chan struct{} // serializes starts
 	starts     int           // calls that hold or await startLock
 	deciding   bool          // a start is being decided
+	refused    bool          // the latest verdict was a refusal
 	stoppedAt  time.Time     // set between the stopped and release hooks
 	releasedAt int64         // uptime of the latest release hook, in ms
 	exitedAt   time.Time     // when the status file was first found without its QEMU
@@ -183,7 +186,8 @@ func (tr *Tracker) beginDecision(uuid string) {
 // endDecision begins StartGrace for an allowed start. The caller journals the change with the verdict.
 func (tr *Tracker) endDecision(uuid string, allowed bool) store.HoldChange {
 	return tr.Holds.Update(func(tx *hold.Tx) {
-		tr.recordOf(tx.Set, uuid).deciding = false
+		r := tr.recordOf(tx.Set, uuid)
+		r.deciding, r.refused = false, !allowed
 		for h := range tx.All() {
 			if allowed && h.Owner == uuid {
 				tx.Apply(hold.Allow, h)

@@ -18,12 +18,13 @@ import (
 	"virtlvm/internal/engine/handoff"
 	"virtlvm/internal/engine/hold"
 	"virtlvm/internal/engine/inventory"
+	"virtlvm/internal/engine/layers"
 	"virtlvm/internal/guests"
 	"virtlvm/internal/model"
 )
 
 func testTracker(h *enginetest.Host, holds ...model.Hold) *Tracker {
-	return NewTracker(TrackerDeps{Env: h.Env, Signals: env.NewSignals(), Holds: h.Holds(holds...), History: handoff.NewHistory(handoff.HistoryDeps{})})
+	return NewTracker(TrackerDeps{Env: h.Env, Layers: &layers.Guard{Holds: h.Holds()}, Signals: env.NewSignals(), Holds: h.Holds(holds...), History: handoff.NewHistory(handoff.HistoryDeps{})})
 }
 
 func stateAfterSync(t *testing.T, tr *Tracker, s Snapshot) hold.State {

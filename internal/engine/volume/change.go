@@ -38,7 +38,11 @@ func (ed *Editor) lockForChange(ctx context.Context, v model.Volume) (now model.
 
 // Retag adds and deletes tags of a volume. It is idempotent.
 func (ed *Editor) Retag(ctx context.Context, w activation.Work, v model.Volume, add, del []string) error {
-	ctx = w.Context(ctx)
+	return ed.ChangeTags(w.Context(ctx), v, add, del)
+}
+
+// ChangeTags is Retag outside of a command.
+func (ed *Editor) ChangeTags(ctx context.Context, v model.Volume, add, del []string) error {
 	now, unlock, err := ed.lockForChange(ctx, v)
 	if err != nil {
 		return err

@@ -62,6 +62,11 @@ func (ins *Inspector) Sources(ctx context.Context, disk domain.Disk) ([]domain.S
 	return ins.scanner(false).Sources(ctx, disk)
 }
 
+// PassiveSources is Sources without activating any volume.
+func (ins *Inspector) PassiveSources(ctx context.Context, disk domain.Disk) ([]domain.Source, error) {
+	return ins.scanner(true).Sources(ctx, disk)
+}
+
 // Chain returns the layers of a disk; see storage.Scanner.Chain.
 func (ins *Inspector) Chain(ctx context.Context, disk domain.Disk) ([]storage.Layer, error) {
 	return ins.scanner(false).DiskChain(ctx, disk)
@@ -180,7 +185,7 @@ func (ins *Inspector) Expendable(ctx context.Context, v model.Volume, removed bo
 		return err
 	}
 	refuse := func(why string) error { return api.NewError(api.KindUnsupported, v.Name()+" "+why) }
-	if v.HasTag(model.TagShared) {
+	if v.Template() {
 		return refuse(fmt.Sprintf("is tagged %s (a template or cluster disk) and may be in use on another host; if it is unused, run 'virtlvm volume template --undo %s'", model.TagShared, v.Name()))
 	}
 	inv, err := ins.Catalog.List(ctx, v.VG)

@@ -73,7 +73,10 @@ func (p attachPlan) fit(v model.Volume) error {
 	if err := kit.CheckCurrent(v); err != nil {
 		return err
 	}
-	if v.HasTag(model.TagShared) && !p.ReadOnly {
+	if guest, ok := v.HasTagOf(model.TagLayer); ok && guest != p.UUID {
+		return kit.InUse("%s belongs to the snapshots of guest %s; attach a copy ('virtlvm volume snapshot') instead", v.Name(), guest)
+	}
+	if v.Template() && !p.ReadOnly {
 		return kit.Unsupported("%s is tagged %s (a template or cluster disk) and cannot be attached as a writable disk; specify --read-only", v.Name(), model.TagShared)
 	}
 	return nil

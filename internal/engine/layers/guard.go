@@ -1,0 +1,123 @@
+// Package layers tags the volumes that a snapshot or pivot has left behind, so that no host starts a guest from them.
+// libvirt calls no hook for these operations. They are detected by comparing a guest's disks with the positions in the
+// holds, and a hold is not released before its volume is tagged.
+package layers
+
+import (
+	"context"
+	"errors"
+	"maps"
+	"slices"
+	"sync"
+
+	"virtlvm/internal/batch"
+	"virtlvm/internal/domain"
+	"virtlvm/internal/engine/env"
+	"virtlvm/internal/engine/health"
+	"virtlvm/internal/engine/hold"
+	"virtlvm/internal/engine/inventory"
+	"virtlvm/internal/guests"
+	"virtlvm/internal/model"
+)
+
+// Guard detects changed backing chains and tags their volumes.
+type Guard struct {
+	*env.Env
+	Signals     *env.Signals
+	Holds       *hold.Table
+	Health      *health.Board
+	Resolver    *inventory.Resolver
+	Guests      env.Guests
+	Definitions func() ([]*domain.Domain, error)
+	// Sources lists the images of a disk, including those that only headers name.
+	Sources func(context.Context, domain.Disk) ([]domain.Source, error)
+	Retag   func(ctx context.Context, v model.Volume, add, del []string) error
+
+	turns batch.Queue[struct{}] // by owner
+
+	mu sync.Mutex
+	// pending contains the owners whose release waits for Flush, with the last live configuration if it is known.
+	pending map[string]*domain.Domain
+}
+
+func (gu *Guard) serialized(ctx context.Context, owner string, do func() error) error {
+	return gu.turns.Do(ctx, gu.Resumed, owner, struct{}{}, func(batch.Take[struct{}]) error { return do() })
+}
+
+// Follow tags the volumes of a running guest whose chains have changed.
+func (gu *Guard) Follow(ctx context.Context, d *domain.Domain) error {
+	if err := errors.Join(gu.Flush(ctx, d.UUID), gu.tagCommitTargets(ctx, d)); err != nil || len(gu.changes(d.UUID, d)) == 0 {
+		return err
+	}
+	return gu.serialized(ctx, d.UUID, func() error {
+		// If d were older than the holds, it would look like the reverse change.
+		now, err := gu.Guests.Observe()
+		if g := now.ByUUID[d.UUID]; err != nil || g.Alive != guests.Alive {
+			return errors.Join(err, errors.New("the guest stopped while its disks were changing"))
+		}
+		current, err := domain.ParseStatus(now.ByUUID[d.UUID].XML)
+		if err != nil {
+			return err
+		}
+		return gu.tagAll(ctx, gu.changes(d.UUID, current))
+	})
+}
+
+// Ending reports whether the holds of an owner must remain until Flush has succeeded. live is the last configuration
+// of a guest that has stopped; without it, the definitions are examined. Ending runs no program.
+func (gu *Guard) Ending(owner string, live *domain.Domain) bool {
+	changed := len(gu.changes(owner, live)) > 0
+	gu.mu.Lock()
+	defer gu.mu.Unlock()
+	_, waiting := gu.pending[owner]
+	if changed && !waiting {
+		if gu.pending == nil {
+			gu.pending = map[string]*domain.Domain{}
+		}
+		gu.pending[owner] = live
+		gu.Signals.Kick()
+	}
+	return changed || waiting
+}
+
+// Pending returns the owners that wait for Flush.
+func (gu *Guard) Pending() []string {
+	gu.mu.Lock()
+	defer gu.mu.Unlock()
+	return slices.Sorted(maps.Keys(gu.pending))
+}
+
+// Flush tags what Ending has detected. A failure is also reported as a problem, and the next pass retries.
+func (gu *Guard) Flush(ctx context.Context, owner string) error {
+	if !slices.Contains(gu.Pending(), owner) {
+		return nil
+	}
+	return gu.serialized(ctx, owner, func() error {
+		gu.mu.Lock()
+		live, waiting := gu.pending[owner]
+		gu.mu.Unlock()
+		if !waiting {
+			return nil
+		}
+		err := gu.tagAll(ctx, gu.changes(owner, live))
+		if gu.Health.Set("layers of "+owner, err); err == nil {
+			gu.mu.Lock()
+			delete(gu.pending, owner)
+			gu.mu.Unlock()
+			gu.Signals.Kick()
+		}
+		return err
+	})
+}
+
+// Starting tags what is outstanding before a guest starts, because the start replaces holds.
+func (gu *Guard) Starting(ctx context.Context, uuid string) error {
+	for _, h := range gu.Holds.Where(func(h model.Hold) bool { return h.Position.Guest == uuid }) {
+		gu.Ending(h.Owner, nil)
+		if err := gu.Flush(ctx, h.Owner); err != nil {
+			return err
+		}
+	}
+	gu.ForgetDetached(ctx, &domain.Domain{UUID: uuid}) // the previous run may have had other disks
+	return nil
+}

@@ -1,0 +1,171 @@
+package layers
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+
+	"virtlvm/internal/api"
+	"virtlvm/internal/domain"
+	"virtlvm/internal/engine/executor"
+	"virtlvm/internal/engine/hold"
+	"virtlvm/internal/engine/inventory"
+	"virtlvm/internal/engine/message"
+	"virtlvm/internal/model"
+)
+
+func (gu *Guard) tagAll(ctx context.Context, changes []change) (failed error) {
+	for _, c := range changes {
+		if err := gu.tag(inventory.WithCache(inventory.Reusing(ctx)), c); err != nil {
+			failed = errors.Join(failed, api.WrapError(api.KindOf(err), fmt.Sprintf(
+				"cannot tag the outdated layers of disk %s of guest %s, so they remain locked: %v", c.disk.Target, message.Quote(c.guest.Name), err), err))
+		}
+	}
+	return failed
+}
+
+// tag updates the positions only after all tags, so that an interrupted call is repeated.
+func (gu *Guard) tag(ctx context.Context, c change) error {
+	if !gu.commanded(c.guest.UUID, c.holds) {
+		chain, err := gu.chain(ctx, c.disk)
+		if err != nil {
+			return err
+		}
+		for _, e := range edits(c, chain) {
+			if err := gu.apply(ctx, c.guest, e); err != nil {
+				return err
+			}
+		}
+	}
+	positions := map[hold.Key]model.Position{}
+	for _, h := range c.holds {
+		p := h.Position
+		if p.Top = p.Top != moved(p, c.disk); !c.live {
+			p = model.Position{}
+		}
+		positions[hold.KeyOf(h)] = p
+	}
+	gu.place(ctx, positions)
+	return nil
+}
+
+// commanded reports whether a command holds the guest's record or one of the volumes. It then sets the tags itself.
+func (gu *Guard) commanded(uuid string, holds []model.Hold) bool {
+	return gu.Holds.Any(func(h model.Hold) bool {
+		_, guest, _ := model.CommandOf(h.Owner)
+		return guest == uuid && h.Phase != model.PhaseEnding &&
+			(h.Target().LV == model.RecordLV(uuid) || slices.ContainsFunc(holds, func(o model.Hold) bool { return o.Volume == h.Volume }))
+	})
+}
+
+// layer is a managed volume in a chain. A data file has the depth of its image.
+type layer struct {
+	model.Volume
+	depth int
+}
+
+// chain returns the managed volumes of a disk. libvirt omits detected backing images once the guest has stopped.
+func (gu *Guard) chain(ctx context.Context, disk domain.Disk) (chain []layer, err error) {
+	sources, err := gu.Sources(ctx, disk)
+	for depth, image := range sources {
+		for source := &image; source != nil; source = source.Data {
+			v, managed, err := gu.locate(ctx, *source)
+			if err != nil {
+				return nil, err
+			}
+			if managed {
+				chain = append(chain, layer{v, depth})
+			}
+		}
+	}
+	return chain, err
+}
+
+func (gu *Guard) locate(ctx context.Context, source domain.Source) (v model.Volume, managed bool, err error) {
+	ref, isLV, _ := gu.Resolver.Disks.Resolver.Resolve(source) // adoption reports an unresolved source
+	images := []inventory.Image{{Found: domain.Found{Source: source, Role: model.RoleBacking, Ref: ref, LV: isLV}}}
+	if err = gu.Resolver.Locate(ctx, images); inventory.IsGone(err) {
+		err = nil
+	}
+	return images[0].Need.Volume, images[0].Managed, err
+}
+
+// edit is a change to the tags of one volume.
+type edit struct {
+	volume   model.Volume
+	add, del []string
+}
+
+// edits lists the tag changes for a disk. Those that forbid a start come before those that allow one.
+func edits(c change, chain []layer) (all []edit) {
+	if !c.live && slices.ContainsFunc(chain, func(l layer) bool { return l.HasTag(model.TagSuperseded) }) {
+		return nil // the definition is out of date
+	}
+	superseded := []string{model.TagSuperseded}
+	former := 0 // depth of the former top layer
+	for _, h := range c.holds {
+		switch i := slices.IndexFunc(chain, func(l layer) bool { return l.ID == h.Volume }); {
+		case !h.Position.Top:
+		case i >= 0:
+			former = max(former, chain[i].depth)
+		case c.live:
+			all = append(all, edit{volume: h.Target(), add: superseded})
+		}
+	}
+	for _, l := range slices.Backward(chain) {
+		switch {
+		case l.Template(), l.depth > former:
+		case l.depth > 0:
+			all = append(all, edit{l.Volume, model.FrozenTags(), superseded})
+		case c.live:
+			all = append(all, edit{l.Volume, modified(l.Volume), append(model.FrozenTags(), superseded...)})
+		}
+	}
+	return all
+}
+
+// modified returns the tag for a volume that is being written, if a snapshot relies on its content.
+func modified(v model.Volume) []string {
+	if _, owned := v.OwningGuest(); owned && v.Frozen() {
+		return []string{model.TagModified}
+	}
+	return nil
+}
+
+// tagCommitTargets marks the snapshot layers into which a block job of the administrator commits.
+func (gu *Guard) tagCommitTargets(ctx context.Context, d *domain.Domain) (failed error) {
+	for _, disk := range d.Disks {
+		var target *domain.Source // the last one: a commit also rewrites the header of an overlay
+		for _, im := range disk.Images() {
+			if im.Role == model.RoleMirror {
+				target = &im.Source
+			}
+		}
+		if target == nil || !guarded(disk) || gu.commanded(d.UUID, nil) {
+			continue
+		}
+		v, _, err := gu.locate(ctx, *target)
+		failed = errors.Join(failed, err, gu.apply(ctx, d, edit{volume: v, add: modified(v)}))
+	}
+	return failed
+}
+
+func (gu *Guard) apply(ctx context.Context, guest *domain.Domain, e edit) error {
+	v := e.volume
+	add := slices.DeleteFunc(slices.Clone(e.add), v.HasTag)
+	del := slices.DeleteFunc(slices.Clone(e.del), func(tag string) bool { return !v.HasTag(tag) })
+	if len(add)+len(del) == 0 || !gu.Settings().Scope(v.VG) {
+		return nil
+	}
+	if err := gu.Resolver.Scope.CheckMutable(v.VG); err != nil {
+		gu.Log.Warn("cannot tag an outdated layer; update the guest's definition on the other hosts", "guest", guest.Name, "volume", v.Name(), "err", err)
+		return nil
+	}
+	ctx = executor.WithCause(ctx, &executor.Cause{Text: "changed disk of guest " + message.Quote(guest.Name)})
+	if err := gu.Retag(ctx, v, add, del); err != nil && !inventory.IsGone(err) {
+		return err
+	}
+	gu.Log.Info("tagged a layer of a changed disk", "guest", guest.Name, "volume", v.Name(), "added", add, "deleted", del)
+	return nil
+}

@@ -1,0 +1,164 @@
+package cluster
+
+import (
+	"strings"
+	"testing"
+	"testing/synctest"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
+	"virtlvm/internal/api"
+	"virtlvm/internal/engine/activation"
+	"virtlvm/internal/model"
+	"virtlvm/internal/record"
+	"virtlvm/test/san"
+)
+
+func (r *jobRig) setChain(names string) {
+	disk := ""
+	if names != "" {
+		disk = "<disk type='block'>" + jobChain(strings.Fields(names)...) + "<target dev='vda'/></disk>"
+	}
+	rewriteStatus(r.T, r.a, vm1With("<devices>"+strings.ReplaceAll(disk, "/dev/vg_san/file", "/srv/file")+"</devices>"))
+}
+
+// outdated lists the volumes with tags that forbid a start or a revert.
+func outdated(t *testing.T, h *Host) string {
+	t.Helper()
+	volumes, err := h.Engine().Inventory(ctx, "vg_san")
+	require.NoError(t, err)
+	var all []string
+	for _, v := range volumes {
+		assert.False(t, v.Template() || v.Frozen() && !v.HasTag(model.TagShared), v.Tags)
+		for _, tag := range []string{model.TagFrozen, model.TagSuperseded, model.TagModified} {
+			if v.HasTag(tag) {
+				all = append(all, v.LV+strings.TrimPrefix(tag, "virtlvm"))
+			}
+		}
+	}
+	return strings.Join(all, " ")
+}
+
+func TestLayersFollowTheChain(t *testing.T) {
+	for chains, want := range map[string]string{
+		"other top mid base":                                 "top.frozen",
+		"file other top mid base":                            "other.frozen top.frozen",
+		"other top mid base,other":                           "top.frozen",
+		"other top mid base,top mid base":                    "other.superseded",
+		"other top mid base,top mid base,other top mid base": "top.frozen",
+		"file top mid base,top mid base":                     "",
+		"mid base":                                           "top.superseded",
+		"file":                                               "top.superseded",
+		"top":                                                "",
+		",other":                                             "",
+	} {
+		for _, daemon := range []string{"running", "restarted"} {
+			withJobRig(t, chains+" "+daemon, func(r *jobRig) {
+				for chain := range strings.SplitSeq(chains, ",") {
+					if daemon == "restarted" {
+						r.a.StopDaemon()
+					}
+					if r.setChain(chain); daemon == "restarted" {
+						r.a.StartDaemon()
+					}
+					reconcile(r.a)
+				}
+				assert.Equal(r, want, outdated(r.T, r.b))
+			})
+		}
+	}
+}
+
+func TestLayersAfterACopyOntoASupersededVolume(t *testing.T) {
+	withJobRig(t, "pivot", func(r *jobRig) {
+		r.lvchange(r.a, "--addtag", model.TagSuperseded, "vg_san/other")
+		r.run("", "<mirror type='block' job='copy'>"+jobChain("other")+"</mirror>")
+		assert.Equal(r, "other.superseded", outdated(r.T, r.b))
+		r.setChain("other")
+		reconcile(r.a)
+		assert.Equal(r, "top.superseded", outdated(r.T, r.b))
+	})
+}
+
+func TestLayersOfSnapshots(t *testing.T) {
+	withJobRig(t, "a command sets its own tags", func(r *jobRig) {
+		_, err := record.Store{Engine: r.a.Engine(), Root: r.a.dir}.Open(ctx, activation.Work{Key: "k", Guest: UUID(1)}, UUID(1), "vm1", "vg_san")
+		require.NoError(r, err)
+		r.setChain("other top mid base")
+		reconcile(r.a)
+		assert.Empty(r, outdated(r.T, r.b))
+	})
+	withJobRig(t, "a manual commit invalidates a snapshot", func(r *jobRig) {
+		r.lvchange(r.a, "--addtag", model.TagLayer+UUID(1), "--addtag", model.TagFrozen, "--addtag", model.TagShared, "vg_san/base")
+		r.run(commitJob, "")
+		r.allowed("ex sh ex un")
+		assert.Equal(r, "base.frozen base.modified", outdated(r.T, r.b))
+	})
+}
+
+func TestLayersOfAStoppedGuest(t *testing.T) {
+	overlay := Disk{Path: "spare", Format: "qcow2"}
+	for name, snapshot := range map[string]func(*testing.T, *Cluster, *Host){
+		"run": func(t *testing.T, _ *Cluster, a *Host) {
+			require.NoError(t, startTool(a, firstTool, wholeGuest))
+			define(t, a, "vm1", 1, overlay)
+			assert.Empty(t, exitTool(t, a, firstTool))
+		},
+		"run, and tagging fails at first": func(t *testing.T, c *Cluster, a *Host) {
+			require.NoError(t, startTool(a, firstTool, wholeGuest))
+			define(t, a, "vm1", 1, overlay)
+			fault(t, c, san.Fault{Kind: san.FaultExit, Host: a.Name, Tool: "lvchange", Match: "--addtag", Stderr: "  I/O error\n"})
+			assert.NotEmpty(t, exitTool(t, a, firstTool))
+			reconcile(a)
+			assert.Equal(t, "ex", a.Mode("vm1"))
+			require.NoError(t, c.SAN.ClearFaults())
+			reconcile(a)
+		},
+		"activate": func(t *testing.T, _ *Cluster, a *Host) {
+			_, err := a.Engine().Activate(ctx, api.VolumeRequest{Volume: "vg_san/vm1"}, "root")
+			require.NoError(t, err)
+			define(t, a, "vm1", 1, overlay)
+			_, err = a.Engine().Deactivate(ctx, api.VolumeRequest{Volume: "vg_san/vm1"}, "root")
+			require.NoError(t, err)
+		},
+		"seen only by the stopped hook": func(t *testing.T, _ *Cluster, a *Host) {
+			require.NoError(t, a.Virt.Start(ctx, "vm1"))
+			reconcile(a)
+			call := api.HookCall{Guest: "vm1", Op: "stopped", XML: []byte(vm1With(
+				"<devices><disk type='block'><driver type='qcow2'/><source dev='/dev/vg_san/spare'/><target dev='vda'/></disk></devices>"))}
+			call.Stamp.BootID = a.Engine().Engine.BootID
+			a.Engine().Hook(ctx, call)
+			require.NoError(t, a.Virt.Destroy(ctx, "vm1"))
+		},
+		"stopped while the daemon is down": func(t *testing.T, _ *Cluster, a *Host) {
+			require.NoError(t, a.Virt.Start(ctx, "vm1"))
+			a.StopDaemon()
+			define(t, a, "vm1", 1, overlay)
+			require.NoError(t, a.Virt.Destroy(ctx, "vm1"))
+			a.StartDaemon()
+			reconcile(a)
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				c, a, b := toolHosts(t)
+				qcow2(t, c, "spare", "/dev/vg_san/vm1", "qcow2")
+				snapshot(t, c, a)
+				assert.Equal(t, "un un un", toolModes(a))
+				assert.Empty(t, a.Engine().Status(ctx).Problems)
+				require.ErrorContains(t, b.Virt.Start(ctx, "vm1"), "vg_san/vm1 is an outdated layer")
+				define(t, b, "vm1", 1, overlay)
+				require.NoError(t, b.Virt.Start(ctx, "vm1"))
+			})
+		})
+	}
+}
+
+func TestLayersIgnoreAnEditedDefinition(t *testing.T) {
+	_, a, _ := toolHosts(t)
+	require.NoError(t, startTool(a, firstTool, wholeGuest))
+	define(t, a, "vm1", 1, Disk{Path: "base"})
+	assert.Empty(t, exitTool(t, a, firstTool))
+	assert.Empty(t, outdated(t, a))
+}

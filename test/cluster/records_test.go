@@ -1,0 +1,83 @@
+package cluster
+
+import (
+	"crypto/rand"
+	"os"
+	"testing"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
+	"virtlvm/internal/api"
+	"virtlvm/internal/engine/activation"
+	"virtlvm/internal/model"
+	"virtlvm/internal/record"
+)
+
+func recordsOn(h *Host) record.Store { return record.Store{Engine: h.Engine(), Root: h.dir} }
+
+func openRecord(h *Host, key string) (*record.Writer, error) {
+	return recordsOn(h).Open(ctx, activation.Work{Key: key, Guest: UUID(9)}, UUID(9), "web 9", "vg_san")
+}
+
+func TestRecordLifeCycle(t *testing.T) {
+	r := newRig(t)
+	_, err := recordsOn(r.b).Find(ctx, "web 9")
+	require.ErrorIs(t, err, record.ErrNone)
+	wr, err := openRecord(r.a, "first")
+	require.NoError(t, err)
+	stale, err := openRecord(r.a, "first")
+	require.NoError(t, err)
+	wr.Sections["large"] = make([]byte, wr.Volume.Size)
+	_, _ = rand.Read(wr.Sections["large"])
+	require.NoError(t, wr.Save(ctx))
+	require.ErrorContains(t, stale.Save(ctx), "changed since it was opened")
+	for h, guest := range map[*Host]string{r.a: UUID(9), r.b: "web 9"} {
+		_, err = openRecord(h, "second")
+		require.ErrorContains(t, err, "another operation on guest web 9")
+		found, err := recordsOn(h).Find(ctx, guest)
+		require.NoError(t, err)
+		assert.True(t, assert.ObjectsAreEqual(wr.Sections, found.Sections))
+	}
+	require.NoError(t, r.a.Engine().ReleaseHolds(ctx, "first"))
+
+	wr, err = openRecord(r.b, "second")
+	require.NoError(t, err)
+	for _, exists := range []bool{true, false} {
+		require.NoError(t, wr.RemoveIfEmpty(ctx))
+		assert.Equal(t, exists, r.exists(wr.Volume.Name()))
+		clear(wr.Sections)
+	}
+	require.NoError(t, r.b.Engine().ReleaseHolds(ctx, "second"))
+	assert.Empty(t, r.b.Engine().Status(ctx).Problems)
+}
+
+func TestRecordAndLayersAreProtected(t *testing.T) {
+	r := newRig(t)
+	wr, err := openRecord(r.a, "k")
+	require.NoError(t, err)
+	require.NoError(t, r.a.Engine().ReleaseHolds(ctx, "k"))
+	r.volume("vg_san", "layer", rigSize)
+	for _, tag := range append(model.FrozenTags(), model.TagLayer+UUID(9)) {
+		r.tag("vg_san/layer", tag)
+	}
+	for _, name := range []string{wr.Volume.Name(), "vg_san/layer"} {
+		for kind, args := range map[string]any{
+			api.KindVolumeDelete:   map[string]any{"volume": name},
+			api.KindVolumeErase:    map[string]any{"volume": name},
+			api.KindVolumeResize:   map[string]any{"volume": name, "size": 4 * rigSize},
+			api.KindVolumeMove:     api.MoveArgs{Volume: name, ToVG: "vg_two"},
+			api.KindVolumeCopy:     api.CopyArgs{Source: "vg_san/vm1", Destination: name, Overwrite: true},
+			api.KindVolumeTemplate: api.TemplateArgs{Volume: name, Undo: true},
+			api.KindGuestAttach:    api.AttachArgs{Guest: "vm1", Volume: name},
+		} {
+			r.rejects(kind, args, "snapshot")
+		}
+	}
+
+	require.NoError(t, os.WriteFile(r.data(wr.Volume.Name()), make([]byte, wr.Volume.Size), 0o600))
+	_, err = recordsOn(r.b).Find(ctx, "web 9")
+	require.ErrorContains(t, err, "has no header")
+	_, err = openRecord(r.b, "k")
+	require.ErrorContains(t, err, "has no header")
+}
