@@ -191,11 +191,24 @@ linters:
             - virtlvm/internal/engine/executor
             - virtlvm/internal/engine/locking
             - virtlvm/internal/engine/inventory
+        engine-layers:
+          files: ["**/internal/engine/layers/*.go", "!$test"]
+          list-mode: lax
+          deny: [{pkg: virtlvm/internal/engine, desc: "only lower layers; see ARCHITECTURE.md"}]
+          allow:
+            - virtlvm/internal/engine/message
+            - virtlvm/internal/engine/env
+            - virtlvm/internal/engine/health
+            - virtlvm/internal/engine/hold
+            - virtlvm/internal/engine/executor
+            - virtlvm/internal/engine/locking
+            - virtlvm/internal/engine/inventory
         engine-activation:
           files: ["**/internal/engine/activation/*.go", "!$test"]
           list-mode: lax
           deny: [{pkg: virtlvm/internal/engine, desc: "only lower layers; see ARCHITECTURE.md"}]
           allow:
+            - virtlvm/internal/engine/layers
             - virtlvm/internal/engine/message
             - virtlvm/internal/engine/env
             - virtlvm/internal/engine/health
@@ -223,6 +236,7 @@ linters:
           list-mode: lax
           deny: [{pkg: virtlvm/internal/engine, desc: "only lower layers; see ARCHITECTURE.md"}]
           allow:
+            - virtlvm/internal/engine/layers
             - virtlvm/internal/engine/message
             - virtlvm/internal/engine/env
             - virtlvm/internal/engine/health

@@ -152,7 +152,13 @@ func volumeState(v api.Volume) string {
 	if t.HasTag(model.TagSuperseded) {
 		all = append(all, "superseded")
 	}
-	if t.HasTag(model.TagShared) {
+	if _, ok := t.HasTagOf(model.TagRecord); ok {
+		all = append(all, "guest record")
+	}
+	if t.Frozen() {
+		all = append(all, "frozen")
+	}
+	if t.Template() {
 		text := "template"
 		if n := len(v.Children); n > 0 {
 			text += " (overlays: " + number(n) + ")"

@@ -17,6 +17,7 @@ import (
 	"virtlvm/internal/engine/health"
 	"virtlvm/internal/engine/hold"
 	"virtlvm/internal/engine/inventory"
+	"virtlvm/internal/engine/layers"
 	"virtlvm/internal/engine/lifecycle"
 	"virtlvm/internal/engine/locking"
 	"virtlvm/internal/engine/migration"
@@ -92,6 +93,7 @@ type Engine struct {
 	Catalog       *inventory.Catalog
 	Resolver      *inventory.Resolver
 	History       *handoff.History
+	Layers        *layers.Guard
 	Verifier      *activation.Verifier
 	Protocols     *activation.Protocols
 	LockdProtocol *activation.LockdProtocol
@@ -181,6 +183,10 @@ func (e *Engine) wireInventory(d Deps) {
 		Env: e.Env, Scope: e.Scope, Locks: e.Locks, Boot: e.Boot, Catalog: e.Catalog,
 		LVM: d.LVM, Disks: d.Disks,
 	}
+	e.Layers = &layers.Guard{
+		Env: e.Env, Signals: e.Signals, Holds: e.Holds, Health: e.Health, Resolver: e.Resolver,
+		Guests: d.Guests, Definitions: d.Definitions,
+	}
 	e.History = handoff.NewHistory(handoff.HistoryDeps{
 		Env: e.Env, Holds: e.Holds, Executor: e.Executor, Remote: e.Remote, Observer: e.Observer,
 		Journal: d.Journal, Guests: d.Guests,
@@ -221,7 +227,7 @@ func (e *Engine) wireActivation(d Deps) {
 	e.Operator = &activation.Operator{
 		Env: e.Env, Signals: e.Signals, Holds: e.Holds, Queues: e.Queues, Executor: e.Executor,
 		Locks: e.Locks, Observer: e.Observer, Catalog: e.Catalog, Reconciler: e.Reconciler, Acquirer: e.Acquirer,
-		Journal: d.Journal,
+		Journal: d.Journal, Layers: e.Layers,
 	}
 	e.Transfers = &activation.Transfers{
 		Env: e.Env, Holds: e.Holds, Queues: e.Queues, Executor: e.Executor, Observer: e.Observer,
@@ -242,7 +248,7 @@ func (e *Engine) wirePools(d Deps) {
 func (e *Engine) wireGuests(d Deps) {
 	e.Tracker = lifecycle.NewTracker(lifecycle.TrackerDeps{
 		Env: e.Env, Signals: e.Signals, Holds: e.Holds, Health: e.Health, Locks: e.Locks,
-		History: e.History, Reconciler: e.Reconciler, Guests: d.Guests, Alive: d.Alive,
+		History: e.History, Reconciler: e.Reconciler, Guests: d.Guests, Alive: d.Alive, Layers: e.Layers,
 	})
 	e.Inspector = &volume.Inspector{
 		Env: e.Env, Signals: e.Signals, Holds: e.Holds, Executor: e.Executor, Remote: e.Remote,
@@ -258,7 +264,7 @@ func (e *Engine) wireGuests(d Deps) {
 	e.Adopter = &lifecycle.Adopter{
 		Env: e.Env, Signals: e.Signals, Holds: e.Holds, Health: e.Health, Locks: e.Locks,
 		Observer: e.Observer, Resolver: e.Resolver, Reconciler: e.Reconciler, Tracker: e.Tracker, JobGuard: e.JobGuard,
-		LVM: d.LVM,
+		LVM: d.LVM, Layers: e.Layers,
 	}
 	e.Preflight = &migration.Preflight{
 		Env: e.Env, Holds: e.Holds, Health: e.Health, Catalog: e.Catalog, Tracker: e.Tracker,
@@ -298,10 +304,11 @@ func (e *Engine) wireVolumes(d Deps) {
 		Scope: e.Scope, Observer: e.Observer, Catalog: e.Catalog, Verifier: e.Verifier, Commands: e.Commands,
 		Inspector: e.Inspector,
 	}
+	e.Layers.Sources, e.Layers.Retag = e.Inspector.PassiveSources, e.Editor.ChangeTags
 	e.Processes = &activation.Processes{
 		Signals: e.Signals, Holds: e.Holds, Health: e.Health, Executor: e.Executor, Resolver: e.Resolver,
 		Verifier: e.Verifier, Reconciler: e.Reconciler, Acquirer: e.Acquirer, Selector: e.Inspector, Alive: d.Alive,
-		Publish: e.Publisher.Publish,
+		Publish: e.Publisher.Publish, Layers: e.Layers,
 	}
 	e.Drift = &status.Drift{
 		Env: e.Env, Signals: e.Signals, Holds: e.Holds, Health: e.Health, Activity: e.Activity,

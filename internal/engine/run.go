@@ -79,7 +79,7 @@ func (e *Engine) wait(ctx context.Context, workers *env.Workers, nextFull time.T
 	var timer <-chan time.Time
 	for {
 		workers.Finished.Clear()
-		if now := len(e.Health.Pending()) > 0 || e.Tracker.InTransition(); timer == nil || now != pending {
+		if now := len(e.Health.Pending()) > 0 || e.Tracker.InTransition() || len(e.Layers.Pending()) > 0; timer == nil || now != pending {
 			pause := max(0, nextFull.Sub(e.Now()))
 			if pending = now; pending {
 				pause = min(pause, retry)
@@ -155,6 +155,10 @@ func (e *Engine) pass(ctx context.Context, workers *env.Workers, full bool) {
 		})
 		endStage()
 	}
+	for _, owner := range e.Layers.Pending() {
+		workers.Go(ctx, "layers "+owner, func(ctx context.Context) { _ = e.Layers.Flush(ctx, owner) }) // reported as a problem
+	}
+	endStage()
 	s, err := e.Tracker.Snapshot()
 	if err == nil {
 		if e.OnGuests != nil {

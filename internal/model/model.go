@@ -123,6 +123,7 @@ type Need struct {
 	Volume Volume
 	Role   Role
 	Disk   string // target name of the disk, such as "vda"
+	Source string // how the disk refers to the volume
 }
 
 // Mode is how the lock is held. It is exclusive even for a reader if LVM cannot share the volume.
@@ -168,6 +169,7 @@ type Hold struct {
 	// the presence of the guest's QEMU.
 	Prepared bool
 	Since    int64 // unix milliseconds of the last change of phase
+	Position Position
 }
 
 // Fenced records an operator's declaration that a host is powered off, so that it no longer blocks VGs without

@@ -86,7 +86,10 @@ func (k guestClone) planDisk(ctx context.Context, a api.CloneArgs, src *domain.D
 }
 
 func (k guestClone) describeVolume(ctx context.Context, d *disk, v model.Volume, from domain.Disk) (storage.Volume, error) {
-	d.From, d.Copy.SourceID, d.Copy.Shared = v.Name(), v.ID, v.HasTag(model.TagShared)
+	d.From, d.Copy.SourceID, d.Copy.Shared = v.Name(), v.ID, v.Template()
+	if v.Frozen() {
+		return storage.Volume{}, kit.InUse("%s is an outdated layer that a snapshot has frozen; update the guest's definition on this host", v.Name())
+	}
 	if err := kit.CheckCurrent(v); err != nil {
 		return storage.Volume{}, err
 	}

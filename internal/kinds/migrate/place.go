@@ -11,7 +11,6 @@ import (
 	"virtlvm/internal/hostfile"
 	"virtlvm/internal/kinds/guest"
 	"virtlvm/internal/kinds/kit"
-	"virtlvm/internal/model"
 	"virtlvm/internal/prereq"
 )
 
@@ -84,7 +83,7 @@ func (r *receiver) placeVolumes(ctx context.Context, q placement) error {
 
 func (r *receiver) placeVolume(ctx context.Context, c *replica, extent int64) error {
 	switch v, err := r.Engine.Lookup(ctx, c.Volume); {
-	case err == nil && c.Template && v.HasTag(model.TagShared):
+	case err == nil && c.Template && v.Template():
 		reuse(c, v.Size)
 		return kit.CheckCurrent(v)
 	case err == nil:

@@ -59,7 +59,7 @@ func (k volumeCopy) planDestination(ctx context.Context, p *kit.CopyPlan, src st
 		return command.Target{}, kit.BadRequest("%s cannot be copied onto itself", src.Name())
 	case !p.Overwrite:
 		return command.Target{}, kit.InUse("%s already exists; specify another destination, or --overwrite to replace its data", dst.Name())
-	case dst.HasTag(model.TagShared):
+	case dst.Template():
 		return command.Target{}, sharedDestination(dst)
 	}
 	p.Destination, p.Existed, p.Was = dst.Name(), dst.ID, dst.Tags

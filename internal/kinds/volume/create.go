@@ -128,7 +128,7 @@ func template(below model.Volume) error {
 	if err := kit.CheckCurrent(below); err != nil {
 		return err
 	}
-	if !below.HasTag(model.TagShared) {
+	if !below.Template() {
 		return kit.BadRequest("%s is not a template, so a guest could modify it and corrupt its overlays; mark it with 'virtlvm volume template %s'", below.Name(), below.Name())
 	}
 	return nil

@@ -34,7 +34,7 @@ func (p templatePlan) role() model.Role {
 }
 
 func (p templatePlan) reached(v model.Volume) bool {
-	return v.HasTag(model.TagShared) != p.Undo && (p.Format == "" || v.Format() == p.Format)
+	return v.HasTag(model.TagShared) != p.Undo && !v.Frozen() && (p.Format == "" || v.Format() == p.Format)
 }
 
 func (p templatePlan) done() command.Verdict {
@@ -122,9 +122,12 @@ func (k volumeTemplate) apply(ctx context.Context, c command.Command, p template
 		return err
 	}
 	if p.Undo {
-		return k.Engine.Retag(ctx, w, v, nil, []string{model.TagShared, model.TagFormat + kit.FormatRaw})
+		return k.Engine.Retag(ctx, w, v, nil, []string{model.TagShared, model.TagFrozen, model.TagFormat + kit.FormatRaw})
 	}
 	add, del := []string{model.TagShared}, []string(nil)
+	if v.Frozen() {
+		del = append(del, model.TagFrozen)
+	}
 	if p.Format != "" {
 		add = append(add, model.TagFormat+p.Format)
 	}
