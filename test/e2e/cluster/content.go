@@ -98,8 +98,13 @@ func (h *Host) Counter(ctx context.Context, v Volume) (uint32, error) {
 // AllWritten fails if one of the newest writes of a guest with the boot sector is not on its raw volume:
 // about a minute of them. It must be active on this host; the guest may be writing.
 func (h *Host) AllWritten(ctx context.Context, v Volume) error {
+	return h.AllWrittenTo(ctx, v.Path())
+}
+
+// AllWrittenTo is AllWritten for a raw image at any path.
+func (h *Host) AllWrittenTo(ctx context.Context, path string) error {
 	dump := "iflag=direct status=none | od -An -v -tu4 -w512 | awk '{print $3, $4}'"
-	out, err := h.Must(ctx, fmt.Sprintf("dd if=%[1]s bs=512 skip=1 count=1 %[2]s; dd if=%[1]s bs=%[3]d skip=1 count=1 %[2]s", Quote(v.Path()), dump, ringSize*sectorSize))
+	out, err := h.Must(ctx, fmt.Sprintf("dd if=%[1]s bs=512 skip=1 count=1 %[2]s; dd if=%[1]s bs=%[3]d skip=1 count=1 %[2]s", Quote(path), dump, ringSize*sectorSize))
 	if err != nil {
 		return err
 	}
@@ -107,15 +112,15 @@ func (h *Host) AllWritten(ctx context.Context, v Volume) error {
 	for line := range strings.Lines(out) {
 		var n, first uint32
 		if _, err := fmt.Sscan(line, &n, &first); err != nil {
-			return fmt.Errorf("cannot read the counters of %s: %w", v.Full(), err)
+			return fmt.Errorf("cannot read the counters of %s: %w", path, err)
 		}
 		counters, began = append(counters, n), append(began, first)
 	}
 	if len(counters) == 0 {
-		return fmt.Errorf("cannot read the counters of %s", v.Full())
+		return fmt.Errorf("cannot read the counters of %s", path)
 	}
 	if err := parseRing(counters[1:], counters[0], began[0]); err != nil {
-		return fmt.Errorf("%s on %s: %w", v.Full(), h.Name, err)
+		return fmt.Errorf("%s on %s: %w", path, h.Name, err)
 	}
 	return nil
 }
