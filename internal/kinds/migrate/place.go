@@ -11,6 +11,7 @@ import (
 	"virtlvm/internal/hostfile"
 	"virtlvm/internal/kinds/guest"
 	"virtlvm/internal/kinds/kit"
+	"virtlvm/internal/model"
 	"virtlvm/internal/prereq"
 )
 
