@@ -103,13 +103,7 @@ func (t *Tree) Writable(path string) bool {
 	return slices.Contains(slices.Collect(maps.Values(t.Active)), path) || !t.Frozen(path) && len(t.Children(path)) == 0
 }
 
-// Independent returns the disks that share no layer with a snapshot or another disk, templates aside.
-func (t *Tree) Independent() (layers []Layer) {
-	for _, path := range slices.Sorted(maps.Keys(t.Layers)) {
-		l := t.Layers[path]
-		if !l.Foreign && !t.Frozen(path) && t.Writable(path) && (l.Parent == "" || t.Layers[l.Parent].Foreign) {
-			layers = append(layers, l)
-		}
-	}
-	return layers
+// inSnapshot reports whether a snapshot reads one of the guest's layers. The layer's own snapshot may be deleted.
+func (t *Tree) inSnapshot(l Layer) bool {
+	return !l.Foreign && slices.ContainsFunc(slices.Collect(maps.Keys(t.Layers)), func(top string) bool { return t.Frozen(top) && t.Reads(top, l.Path) })
 }

@@ -1,6 +1,8 @@
 package chain
 
 import (
+	"maps"
+	"slices"
 	"strings"
 	"testing"
 
@@ -48,8 +50,10 @@ func TestDeletion(t *testing.T) {
 				tree.Apply(c.delete, s)
 			}
 			tree.Forget(c.delete)
-			for _, l := range tree.Independent() {
-				independent = append(independent, l.Path)
+			for _, path := range slices.Sorted(maps.Keys(tree.Layers)) {
+				if path != "T" && tree.Clone().Disown(path) {
+					independent = append(independent, path)
+				}
 			}
 			assert.Equal(t, c.steps, strings.Join(steps, " "))
 			assert.Equal(t, c.independent, strings.Join(independent, " "))

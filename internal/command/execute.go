@@ -86,7 +86,7 @@ func (m *Manager) lookAfter(ctx context.Context, e store.Entry, began error) (ti
 		return 0, true
 	case err == nil && v.Outcome != NotYet:
 		return m.end(ctx, e, v)
-	case s.Where == Running:
+	case v.Running:
 		return m.goesOn(ctx, e, s)
 	}
 	return m.cannotTell(ctx, e, reasonOf(v, err))

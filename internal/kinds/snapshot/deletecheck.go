@@ -1,0 +1,142 @@
+package snapshot
+
+import (
+	"cmp"
+	"context"
+	"maps"
+	"os"
+	"path/filepath"
+	"slices"
+
+	"virtlvm/internal/api"
+	"virtlvm/internal/chain"
+	"virtlvm/internal/kinds/kit"
+	"virtlvm/internal/model"
+	"virtlvm/internal/storage"
+)
+
+// checkGuest refuses a deletion that the state of the guest does not allow.
+func (k deletion) checkGuest(s *subject, name string) error {
+	if _, err := s.snapshot(name); err != nil {
+		return err
+	}
+	if p := s.Pending; p != nil {
+		if p.Snapshot == name {
+			return nil
+		}
+		return s.checkNoDeletion()
+	}
+	if files, _ := os.ReadDir(filepath.Join(k.Dirs.Metadata, "snapshot", s.Guest)); len(files) > 0 {
+		return kit.InUse("guest %s also has libvirt snapshots, which a merge would invalidate; remove them first with 'virsh snapshot-delete'", s.Guest)
+	}
+	if !s.running {
+		return nil
+	}
+	_, err := kit.RunningGuest(k.Guests, s.Guest, k.Host)
+	return err
+}
+
+// checkSteps refuses a deletion before its first step if a later one would be refused.
+func (k deletion) checkSteps(ctx context.Context, s *subject, name string) error {
+	if err := k.discardDeadLeaves(ctx, s); err != nil {
+		return err
+	}
+	for _, step := range s.Deletion(name) {
+		if err := k.checkStep(ctx, s, step); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// checkStep verifies that a step affects nothing outside the guest's snapshots.
+func (k deletion) checkStep(ctx context.Context, s *subject, step chain.Step) error {
+	top, err := k.describePrivate(ctx, s, step.Top)
+	if !step.Commits() {
+		if api.KindOf(err) == api.KindNotFound {
+			return nil
+		}
+		return err
+	}
+	below, baseErr := k.describePrivate(ctx, s, step.Base)
+	if err := cmp.Or(err, baseErr, top.FormatErr, top.HeaderErr, below.FormatErr); err != nil {
+		return err
+	}
+	switch h := top.Image.Header; {
+	case h.Snapshots > 0:
+		return kit.Unsupported("%s has internal snapshots, which a merge would lose; delete them first", top.Name())
+	case h.Unrecognised != "", h.External:
+		return kit.Unsupported("cannot merge %s, which has %s; check it with 'qemu-img info'", top.Name(), cmp.Or(h.Unrecognised, "an external data file"))
+	case h.Size < below.Image.Header.Size:
+		return kit.Unsupported("%s was shrunk after the snapshot, so a merge would expose old data; grow it to %d bytes first", top.Name(), below.Image.Header.Size)
+	}
+	// QEMU has the key for the images that it has open.
+	if !s.running || !hasImage(s.dom, step.Base.Path) || len(s.Children(step.Top.Path)) > 1 || step.Base.Format == kit.FormatRaw && below.VirtualSize() != top.VirtualSize() {
+		_, err = k.passphraseOf(ctx, step.Top)
+	}
+	return err
+}
+
+// describePrivate describes a layer on which only the guest and its snapshots depend.
+func (k deletion) describePrivate(ctx context.Context, s *subject, l chain.Layer) (storage.Volume, error) {
+	v, err := k.requireVolume(ctx, l)
+	if err != nil {
+		return storage.Volume{}, err
+	}
+	content := k.Engine.Describe(ctx, v, l.Format)
+	if v.Template() {
+		return content, kit.InUse("%s is a template; if it is unused, run 'virtlvm volume template --undo %[1]s'", l.Volume)
+	}
+	if s.Writable(l.Path) && v.Frozen() {
+		return content, kit.InUse("%s has an overlay that is not among the recorded layers; commit it with virsh, or run the command on the host on which the guest last ran", l.Volume)
+	}
+	for _, u := range content.Uses {
+		if own := u.UUID == s.UUID || u.UUID == "" && u.Guest == s.Guest; !own || u.Path != "" && u.Role != string(model.RoleWritable) {
+			return content, kit.InUse("%s %s; remove that dependency first", l.Volume, storage.Describe(u))
+		}
+	}
+	for _, overlay := range content.Overlays {
+		if _, known := s.Layers[kit.Device(overlay)]; !known && !slices.ContainsFunc(s.Garbage, func(g chain.Layer) bool { return g.Volume == overlay }) {
+			return content, kit.InUse("%s is also the backing image of %s, which belongs to no snapshot; delete or flatten that volume first", l.Volume, overlay)
+		}
+	}
+	return content, content.Incomplete
+}
+
+func (k deletion) requireVolume(ctx context.Context, l chain.Layer) (model.Volume, error) {
+	v, found, err := k.volumeOf(ctx, l)
+	if err == nil && !found {
+		err = api.NewError(api.KindNotFound, "layer "+l.Volume+" was removed, renamed or replaced; restore it, or delete the snapshots that depend on it first")
+	}
+	return v, err
+}
+
+// passphraseOf returns nil for a layer that is not encrypted.
+func (k deletion) passphraseOf(ctx context.Context, l chain.Layer) ([]byte, error) {
+	if l.Encryption.Format == "" {
+		return nil, nil
+	}
+	return k.Virt.Passphrase(ctx, l.Encryption)
+}
+
+// discardDeadLeaves turns into garbage the former top layers that were removed, or that virsh has committed.
+func (k deletion) discardDeadLeaves(ctx context.Context, s *subject) error {
+	for path, l := range s.Layers {
+		if l.Foreign || !s.Writable(path) || slices.Contains(slices.Collect(maps.Values(s.Active)), path) {
+			continue
+		}
+		v, found, err := k.volumeOf(ctx, l)
+		if err != nil {
+			return err
+		}
+		parent, _, _ := k.volumeOf(ctx, s.Layers[l.Parent]) // in doubt the leaf is kept
+		if !found || v.HasTag(model.TagSuperseded) && parent.HasTag(model.TagModified) {
+			step := chain.Step{Top: l}
+			if err := k.checkStep(ctx, s, step); err != nil {
+				return err
+			}
+			s.Apply("", step)
+		}
+	}
+	return nil
+}

@@ -1,0 +1,240 @@
+package cluster
+
+import (
+	"fmt"
+	"os"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
+	"virtlvm/internal/api"
+	"virtlvm/internal/command"
+	"virtlvm/internal/kinds/kit"
+)
+
+// twoSnapshots gives vm1 the snapshots one and two, with overlapping writes in all three layers.
+func twoSnapshots(r *rig, kind string) *diskModel {
+	m := newDiskModel(r, kind)
+	m.write(1, 0, 3<<16)
+	m.snapshot("one")
+	m.write(2, 1<<16, 3<<16)
+	m.snapshot("two")
+	m.write(3, 2<<16, 3<<16)
+	return m
+}
+
+// mergeable gives vm1 the snapshot one on real images.
+func mergeable(r *rig) { newDiskModel(r, "raw").snapshot("one") }
+
+func (m *diskModel) power(on bool) {
+	if on {
+		m.startVM1()
+	} else {
+		require.NoError(m.t, m.a.Virt.Destroy(ctx, "vm1"))
+	}
+}
+
+func stoppedAndRunning(t *testing.T, name string, test func(t *testing.T, live bool)) {
+	for _, live := range []bool{false, true} {
+		t.Run(fmt.Sprint(name, " live=", live), func(t *testing.T) {
+			t.Parallel()
+			test(t, live)
+		})
+	}
+}
+
+func TestMergeAfterResizeAndRevert(t *testing.T) {
+	for _, kind := range []string{"raw", "thin", "luks"} {
+		stoppedAndRunning(t, kind, func(t *testing.T, live bool) {
+			m := newDiskModel(newRig(t), kind)
+			m.zeroFirst = "vg_san"
+			m.snapshot("one")
+			m.grow()
+			m.write(1, 512, 5<<20)
+			m.write(2, len(m.want)-3<<20, 3<<20)
+			m.snapshot("two")
+			m.write(3, 0, 4096)
+			m.snapshot("branch")
+			m.revert("two")
+			m.write(4, 2048, 4096)
+			m.jobs["kvm-a"].Gate = func(id string, _ int) {
+				if strings.Contains(id, ".z") { // the new extents contain old data
+					data := m.content("vg_san/vm1")
+					copy(data[rigSize:], pattern())
+					assert.NoError(t, os.WriteFile(m.data("vg_san/vm1"), data, 0o600))
+				}
+			}
+			if live {
+				m.power(true)
+			}
+			m.delete("one")
+			m.delete("two")
+			m.verify()
+			if live {
+				m.power(false)
+			}
+			m.revert("branch")
+			if live {
+				m.power(true)
+			}
+			m.slow = live
+			m.delete("branch")
+			m.verifyClean()
+		})
+	}
+}
+
+// mergeCrashes kills the daemon at each step of deleting a middle and then the top snapshot.
+func mergeCrashes(t *testing.T, recover func(m *diskModel, w *work)) {
+	stoppedAndRunning(t, "guest", func(t *testing.T, live bool) {
+		var m *diskModel
+		eachCrash(t, func(r *rig) {
+			if m = twoSnapshots(r, "raw"); live {
+				m.power(true)
+			}
+		}, func(*testing.T, *rig) {
+			for _, name := range []string{"one", "two"} {
+				recover(m, m.deletion(name))
+				if all := m.listed(m.a); len(all) > 0 && all[0].Name == name {
+					m.delete(name)
+				}
+			}
+			m.kill.arm(0, "", false)
+			if m.a.Name == "kvm-b" {
+				m.completes(api.KindSnapshotRepair, repairArgs) // removes an empty record
+				m.power(true)
+			} else if live {
+				g, err := kit.RunningGuest(m.deps(m.a, m.a.Daemon(), m.kill).Guests, "vm1", m.a.Name)
+				require.NoError(m.t, err)
+				assert.Equal(m.t, kit.StateRunning, g.State)
+			}
+			m.verifyClean()
+		})
+	})
+}
+
+// untilKilled runs a command until it ends or its daemon dies, and leaves the killer armed.
+func (w *work) untilKilled(restart func()) {
+	killed := false
+	w.restart = func() { killed = true }
+	for deadline := time.Now().Add(time.Minute); !killed; {
+		v := w.tries(1)
+		if w.r.kill.isDead() {
+			w.die()
+		} else if v.Outcome == command.Done {
+			return
+		}
+		require.True(w.r.t, v.Outcome != command.NotDone && time.Now().Before(deadline), v.Reason)
+		w.r.jobs[w.h.Name].Wait()
+	}
+	restart()
+}
+
+func TestMergeSurvivesDaemonCrash(t *testing.T) {
+	mergeCrashes(t, func(m *diskModel, w *work) {
+		w.untilKilled(func() {
+			m.a.StartDaemon()
+			if v := w.end(); v.Outcome != command.Done {
+				assert.Contains(m.t, v.Reason, "interrupted")
+			}
+		})
+	})
+}
+
+func TestMergeResumesOnAnotherHost(t *testing.T) {
+	mergeCrashes(t, func(m *diskModel, w *work) {
+		w.untilKilled(func() {
+			m.a.PowerCut()
+			m.expire()
+			m.a, m.b = m.b, m.a
+			if m.a.Virt.Start(ctx, "vm1") == nil { // whatever can start must be current, and its writes must last
+				m.compare("vm1", m.want)
+				m.write(9, 3<<16, 4096)
+				m.power(false)
+			}
+		})
+	})
+}
+
+func TestMergeCancelled(t *testing.T) {
+	m := twoSnapshots(newRig(t), "thin")
+	m.power(true)
+	w := m.mustAsk(m.a, api.KindSnapshotDelete, ofVM1("two"))
+	w.tries(2)
+	m.rejects(api.KindSnapshotDelete, ofVM1("one"), "has not finished")
+	w.cancel("by the operator")
+	assert.Contains(t, w.end().Reason, "can no longer be reverted")
+	m.write(4, 0, 4096)
+	m.verify()
+	m.power(false)
+	m.rejects(api.KindSnapshotRevert, ofVM1("two"), "partly deleted")
+	m.revert("one")
+	m.delete("two")
+	m.delete("one")
+	m.verifyClean()
+}
+
+func TestMergeContinuesAfterShutdown(t *testing.T) {
+	m := twoSnapshots(newRig(t), "raw")
+	m.power(true)
+	w := m.mustAsk(m.a, api.KindSnapshotDelete, ofVM1("two"))
+	w.tries(2)
+	m.write(4, 0, 4096)
+	m.power(false)
+	assert.Equal(t, command.Done, w.end().Outcome)
+	m.verify()
+}
+
+func TestMergeInFullVolumeGroup(t *testing.T) {
+	m := newDiskModel(newRig(t), "thin")
+	m.snapshot("one")
+	m.write(1, 0, rigSize)
+	m.write(1, rigSize, rigSize)
+	v, err := m.a.Engine().Lookup(ctx, "vg_two/thin")
+	require.NoError(t, err)
+	m.volume("vg_two", "filler", v.VGFree)
+	assert.Regexp(t, "not enough free space.*snapshot is intact", m.deletion("one").end().Reason)
+	assert.Empty(t, m.listed(m.a)[0].Problem)
+	m.completes(api.KindVolumeDelete, map[string]any{"volume": "vg_two/filler"})
+	m.delete("one")
+	m.verifyClean()
+	assert.Len(t, m.content("vg_two/thin"), 20<<20)
+}
+
+func TestMergeRefusals(t *testing.T) {
+	m := twoSnapshots(newRig(t), "raw")
+	m.rejects(api.KindSnapshotDelete, ofVM1(""), "specify the snapshot")
+	m.rejects(api.KindSnapshotDelete, ofVM1("three"), "has no snapshot")
+	top := m.layerFiles("vm1")[:1]
+	m.asQEMU(top, "qemu-img", "snapshot", "-c", "internal")
+	m.rejects(api.KindSnapshotDelete, ofVM1("two"), "internal snapshots")
+	m.completes(api.KindVolumeCopy, api.CopyArgs{Source: top[0].Volume, Destination: "vg_two/copy"})
+	m.rejects(api.KindSnapshotDelete, ofVM1("one"), "backing image of vg_two/copy")
+	_, err := m.b.Virt.Define(ctx, XML("vm2", UUID(2), Disk{Path: "/dev/vg_two/copy", Format: "qcow2"}))
+	require.NoError(t, err)
+	m.rejects(api.KindSnapshotDelete, ofVM1("one"), "guest vm2")
+}
+
+func TestMergeBitmaps(t *testing.T) {
+	for kind, kept := range map[string][]string{"raw": nil, "thin": {"virtlvm-new"}} {
+		stoppedAndRunning(t, kind, func(t *testing.T, live bool) {
+			m := twoSnapshots(newRig(t), kind)
+			layers := m.layerFiles("vm1")
+			for i, l := range layers[:2] {
+				m.editBitmap(l, "virtlvm-new", "--add")
+				m.editBitmap(l, "virtlvm-broken", []string{"--add", "--disable"}[:i+1]...)
+			}
+			m.editBitmap(layers[1], "virtlvm-stale", "--add")
+			if live {
+				m.power(true)
+			}
+			for _, name := range []string{"one", "two"} {
+				m.delete(name)
+				assert.Equal(t, kept, m.bitmapsIn(m.layerFiles("vm1")[0]))
+			}
+		})
+	}
+}
