@@ -45,7 +45,7 @@ func (t *Tree) damage(written, committed string) {
 // disks that are in no snapshot.
 func (t *Tree) Changes() (paths []string) {
 	for _, top := range t.Active {
-		if !t.Frozen(top) && len(t.Children(top)) == 0 && slices.ContainsFunc(t.Chain(top), func(l Layer) bool { return t.Frozen(l.Path) }) {
+		if !t.Frozen(top) && len(t.Children(top)) == 0 && slices.ContainsFunc(t.Chain(top), t.inSnapshot) {
 			paths = append(paths, top)
 		}
 	}

@@ -106,7 +106,7 @@ func (d *Daemon) sweepJobs(ctx context.Context, jobs *backend.Jobs) {
 func (d *Daemon) collectJobs(ctx context.Context, jobs *backend.Jobs) error {
 	ids, err := jobs.List()
 	for _, id := range ids {
-		origin, sequence, ours := command.ParseKey(id)
+		origin, sequence, ours := command.ParseKey(command.KeyOfJob(id))
 		if !ours {
 			continue
 		}

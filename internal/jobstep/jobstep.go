@@ -60,7 +60,7 @@ func parse(args []string) (step, error) {
 		return nil, errors.New("expected a name and a JSON argument")
 	}
 	s, ok := map[string]step{
-		"backup": &backup{}, "zero": &zero{}, "same": &same{}, "files": &withFiles{}, "check": &checkImages{}, "unchanged": &unchanged{},
+		"backup": &backup{}, "zero": &zero{}, "key": &withKey{}, "same": &same{}, "files": &withFiles{}, "check": &checkImages{}, "unchanged": &unchanged{},
 		"guest-backup": &guestBackup{}, "verify-backups": &verifyBackups{}, "prune-backups": &pruneBackups{}, "restore-backup": &RestoreBackup{},
 	}[args[0]]
 	if !ok {

@@ -2,9 +2,7 @@ package qemuimg
 
 import (
 	"context"
-	"encoding/json"
 	"fmt"
-	"slices"
 
 	"virtlvm/internal/api"
 	"virtlvm/internal/storage"
@@ -16,27 +14,13 @@ func (q Tool) continueBitmaps(ctx context.Context, path string, spec ImageSpec, 
 	if !spec.ContinueBitmaps {
 		return nil
 	}
-	var info struct {
-		Specific struct {
-			Data struct {
-				Bitmaps []struct {
-					Name        string
-					Granularity int64
-					Flags       []string
-				}
-			}
-		} `json:"format-specific"`
-	}
-	res, err := q.run(ctx, nil, []string{"info", "--output=json", "-f", storage.Qcow2, spec.Backing})
-	if err == nil {
-		err = json.Unmarshal(res.Stdout, &info)
-	}
+	bitmaps, err := q.Bitmaps(ctx, spec.Backing)
 	overlay := storage.Layer{Image: api.Image{Path: path, Format: storage.Qcow2}}
 	if spec.Encrypted {
 		overlay.Encryption.Format = storage.LUKS
 	}
-	for _, b := range info.Specific.Data.Bitmaps {
-		if err == nil && slices.Equal(b.Flags, []string{"auto"}) {
+	for _, b := range bitmaps {
+		if err == nil && b.Valid() {
 			_, err = q.run(ctx, key, []string{"bitmap", "--add", "-g", fmt.Sprint(b.Granularity), "--", ChainName(overlay, nil), b.Name})
 		}
 	}

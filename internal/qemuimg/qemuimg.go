@@ -50,7 +50,9 @@ func ChainName(top storage.Layer, backing []storage.Layer) string {
 		if l.Format == storage.Qcow2 {
 			n["backing"] = below
 		}
-		if l.Encrypted() {
+		if l.Encrypted() && l.Format != storage.Qcow2 {
+			n["driver"], n["key-secret"] = storage.LUKS, keyID
+		} else if l.Encrypted() {
 			n["encrypt.key-secret"] = keyID
 		}
 		below = n

@@ -80,6 +80,10 @@ type Virt interface {
 	Migratable(ctx context.Context, uuid string, where virt.Where) ([]byte, error)
 	JobStats(ctx context.Context, uuid string) (virt.Job, error)
 	BlockJob(ctx context.Context, uuid, target string) (virt.BlockJob, error)
+	BlockCommit(ctx context.Context, uuid, target string, depth int) error
+	SetPaused(ctx context.Context, uuid string, paused bool) error
+	DefineCheckpoint(ctx context.Context, uuid, target, name string) (valid bool, err error)
+	RemoveBitmap(ctx context.Context, uuid, target, name string) error
 	BlockCopy(ctx context.Context, uuid, target, device, format string, bandwidth int64) error
 	Pivot(ctx context.Context, uuid, target string) error
 	AbortBlockJob(ctx context.Context, uuid, target string) error
@@ -121,6 +125,10 @@ type Images interface {
 	Resize(ctx context.Context, name string, size int64, smaller bool, key []byte) error
 	// Measure is the space that a fully allocated qcow2 image takes.
 	Measure(ctx context.Context, size int64, options ...string) (int64, error)
+	// Bitmaps lists the dirty bitmaps of a qcow2 image.
+	Bitmaps(ctx context.Context, path string) ([]qemuimg.Bitmap, error)
+	// Rebase changes the backing image in the header of an overlay.
+	Rebase(ctx context.Context, overlay api.Image, backing, format string, key []byte) error
 	// Zero zeroes a range of a device.
 	Zero(ctx context.Context, device string, offset, length int64) error
 }

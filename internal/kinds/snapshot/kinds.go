@@ -16,6 +16,7 @@ func Kinds(d kit.Deps) map[string]command.Kind {
 	return map[string]command.Kind{
 		api.KindSnapshotCreate: kit.Typed(creation{switcher{base{d}}}),
 		api.KindSnapshotRevert: kit.Typed(reversion{switcher{base{d}}}),
+		api.KindSnapshotDelete: kit.Typed(deletion{base{d}}),
 		api.KindSnapshotRepair: kit.Typed(repair{switcher{base{d}}}),
 	}
 }
