@@ -137,6 +137,7 @@ func TestBackupRestoreOfAGuestFromAnotherHost(t *testing.T) {
 		previous = r.restoredVolume("vm1")
 		s.Matches(t, args.Backup, "driver=raw,file.filename="+r.data(previous))
 	}
+	assert.Contains(t, string(r.mustAsk(r.b, api.KindBackupRestore, args).c.Plan), previous, "despite the outdated definition")
 }
 
 func TestBackupRestoreRefusals(t *testing.T) {

@@ -2,6 +2,7 @@ package restore
 
 import (
 	"context"
+	"regexp"
 	"slices"
 
 	"virtlvm/internal/api"
@@ -47,10 +48,18 @@ func (k restorer) oldVolumes(ctx context.Context, p plan) (old []command.Target,
 	return old, nil
 }
 
+// restoredSuffix matches what planDisks appends to the volume names of the original guest.
+var restoredSuffix = regexp.MustCompile(`-r[0-9a-f]{6}$`)
+
+func (p plan) restoredEarlier(v model.Volume) bool {
+	suffix := restoredSuffix.FindString(v.LV)
+	return suffix != "" && slices.ContainsFunc(p.Disks, func(d disk) bool { return v.Name() == kit.DiskVolumeName(v.VG, p.Name, d.Target)+suffix })
+}
+
 func startable(v model.Volume) bool { return kit.CheckCurrent(v) == nil && !v.HasTag(model.TagShared) }
 
 // candidates returns the volumes of the disks that are restored. Unless this host has a current definition, it adds
-// the guest's snapshot layers and the sources of its latest backup.
+// the guest's snapshot layers, the volumes of earlier restores and the sources of its latest backup.
 func (k restorer) candidates(ctx context.Context, p plan, dom *domain.Domain) ([]model.Volume, error) {
 	var names []string
 	current := dom != nil
@@ -68,7 +77,7 @@ func (k restorer) candidates(ctx context.Context, p plan, dom *domain.Domain) ([
 	}
 	all, err := k.Engine.ManagedVolumes(ctx)
 	return slices.DeleteFunc(slices.Clone(all), func(v model.Volume) bool {
-		return !slices.Contains(names, v.Name()) && (current || !v.HasTag(model.TagLayer+p.UUID))
+		return !slices.Contains(names, v.Name()) && (current || !v.HasTag(model.TagLayer+p.UUID) && !p.restoredEarlier(v))
 	}), err
 }
 
