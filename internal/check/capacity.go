@@ -12,7 +12,7 @@ func checkCapacity(f *Facts) Result {
 	var fine []string
 	for _, c := range f.managed() {
 		switch g := c.Space; {
-		case c.Err != nil:
+		case c.Err != nil, f.VGs.Err != nil:
 		case g.Warning() == "":
 			fine = append(fine, fmt.Sprintf("%s: %s free, overcommit %.2f", c.VG.Name, api.FormatSize(g.Free), g.Overcommit()))
 		case g.Free == 0:

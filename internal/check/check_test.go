@@ -10,6 +10,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"virtlvm/internal/api"
+	"virtlvm/internal/capacity"
 	"virtlvm/internal/engine/locking"
 	"virtlvm/internal/engine/status"
 	"virtlvm/internal/lease"
@@ -143,6 +144,11 @@ func rows() []row {
 		{"lvm.lease_area", "not active", func(f *Facts) { f.LeaseVolumes = nil }, s, "no lockspace is started", ""},
 		{"lvm.lease_area", "setting unknown", func(f *Facts) { f.LVMConfig.Value = nil }, s, "sanlock_lv_extend", ""},
 		{"lvm.lease_area", "unlisted", func(f *Facts) { f.VGs.Err = errBroken }, s, "", ""},
+
+		{"lvm.capacity", "low", func(f *Facts) { f.san().Space = overcommitted(10 * mib) }, w, "vg_san is low on space", "compact"},
+		{"lvm.capacity", "full", func(f *Facts) { f.san().Space = overcommitted(0) }, f, "vg_san is full", "compact"},
+		{"lvm.capacity", "overcommitted", func(f *Facts) { f.san().Space = overcommitted(50 * mib) }, p, "overcommit 2.50", ""},
+		{"lvm.capacity", "unlisted", func(f *Facts) { f.VGs.Err = errBroken }, s, "", ""},
 
 		{"lvm.devices", "scan_lvs", func(f *Facts) { f.LVMConfig.Value["scan_lvs"] = "1" }, w, "LVM on this host scans guest volumes", "scan_lvs = 0"},
 		{"lvm.devices", "a guest's VG", func(f *Facts) {
@@ -423,3 +429,7 @@ const docsHead = `# Host checks
   needed, records it in the journal and verifies it. It never changes a lock or volume that virtlvm does not own.
 - If virtlvmd is not running, root can still run all checks except those that need the daemon's holds.
 `
+
+func overcommitted(free int64) capacity.Group {
+	return capacity.Group{Policy: capacity.Policy{WarnPercent: 80}, Name: "vg_san", Size: 100 * mib, Free: free, Growth: 200 * mib}
+}

@@ -13,6 +13,8 @@ import (
 
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
+
+	"virtlvm/internal/capacity"
 )
 
 func TestLoadMissingFileIsDefault(t *testing.T) {
@@ -88,6 +90,10 @@ leftover = "isolate"
 [volumes]
 zero_on_delete = ["vg_san", "*"]
 snapshot_dirs = ["/s"]
+[thin]
+min_step = "2G"
+reserve_percent = "10%"
+warn_percent = 70
 [metrics]
 textfile = "/m/virtlvm.prom"
 [paths]
@@ -122,6 +128,7 @@ socket_group = ""
 		VGs:       map[string]VG{"vg_old": {UnsafeClaims: true, Members: []string{"kvm-a", "kvm-b"}}, "vg.2": {}},
 		Migration: Migration{Isolate: true},
 		Volumes:   Volumes{ZeroOnDelete: []string{"vg_san", "*"}, SnapshotDirs: []string{"/s"}},
+		Thin:      capacity.Policy{Step: 2 << 30, ReservePercent: 10, WarnPercent: 70},
 		Metrics:   Metrics{Textfile: "/m/virtlvm.prom"},
 		Paths: Paths{
 			StateDir: "/a", RunDir: "/b", LibvirtRun: "/c", Definitions: "/q", ManagedSave: "/r", PoolDirs: []string{}, Proc: "/d", Sys: "/e",
@@ -156,8 +163,8 @@ func TestParseRefuses(t *testing.T) {
 		name, text string
 		want       []string
 	}{
-		{"unknown section", "\n[hok]\n", []string{`c.toml:2: unknown section or key "hok"; known sections: boot, hook, journal, locks, log, lvm, metrics, migration, paths, peers, reconcile, scope, vg, volumes`}},
-		{"unknown key at top", `deadline = "1s"`, []string{`c.toml:1: unknown section or key "deadline"; known sections: boot, hook, journal, locks, log, lvm, metrics, migration, paths, peers, reconcile, scope, vg, volumes`}},
+		{"unknown section", "\n[hok]\n", []string{`c.toml:2: unknown section or key "hok"; known sections: boot, hook, journal, locks, log, lvm, metrics, migration, paths, peers, reconcile, scope, thin, vg, volumes`}},
+		{"unknown key at top", `deadline = "1s"`, []string{`c.toml:1: unknown section or key "deadline"; known sections: boot, hook, journal, locks, log, lvm, metrics, migration, paths, peers, reconcile, scope, thin, vg, volumes`}},
 		{"unknown key", "[lvm]\n\ntime_out = \"1s\"", []string{`c.toml:3: unknown key "time_out" in [lvm]; known keys: timeout, lockstart_retry`}},
 		{"key with a newline", "[lvm]\n\"a\\nb\" = 1", []string{`c.toml:2: unknown key "a\nb" in [lvm]; known keys: timeout, lockstart_retry`}},
 		{"no section", "hook = 60", []string{`c.toml:1: hook must be a section; write [hook] on a separate line`}},
@@ -212,7 +219,7 @@ func TestParseRefuses(t *testing.T) {
 				`c.toml:2: lvm.timeout: must be a duration in quotes such as "90s" or "1h30m"`,
 				`c.toml:4: unknown key "x" in [hook]; known keys: deadline, max_wait`,
 				`c.toml:6: log.level: must be "debug", "info", "warn" or "error"`,
-				`c.toml:7: unknown section or key "nope"; known sections: boot, hook, journal, locks, log, lvm, metrics, migration, paths, peers, reconcile, scope, vg, volumes`,
+				`c.toml:7: unknown section or key "nope"; known sections: boot, hook, journal, locks, log, lvm, metrics, migration, paths, peers, reconcile, scope, thin, vg, volumes`,
 			},
 		},
 	}

@@ -189,3 +189,17 @@ func TestCompactResumesOnAnotherHost(t *testing.T) {
 	r.completes(api.KindVolumeCompact, compactArgs)
 	compacted(r)
 }
+
+func TestBackupBitmapsDoNotObstruct(t *testing.T) {
+	r := newRig(t)
+	sparseImage(r)
+	qemuTool(t, "qemu-img", "bitmap", "--add", r.data("vg_san/vm1"), "virtlvm-1")
+	r.completes(api.KindVolumeCopy, api.CopyArgs{Source: "vg_san/vm1", Destination: "vg_two/raw", ToFormat: "raw"})
+	qemuTool(t, "qemu-img", "bitmap", "--add", r.data("vg_san/vm1"), "foreign")
+	r.rejects(api.KindVolumeCopy, api.CopyArgs{Source: "vg_san/vm1", Destination: "vg_two/x", ToFormat: "raw"}, "dirty bitmaps (1)")
+	for _, step := range []struct{ size, left int }{{80 << 20, 2}, {32 << 20, 1}} {
+		r.completes(api.KindVolumeResize, api.ResizeArgs{Volume: "vg_san/vm1", Size: int64(step.size), Shrink: true})
+		_, info := r.images.open("/dev/vg_san/vm1", "qcow2")
+		assert.Len(t, info.Specific.Data.Bitmaps, step.left)
+	}
+}

@@ -17,25 +17,10 @@ func (ct *Catalog) Readers(ctx context.Context, root, vg string) func(lv string)
 	})
 	return func(lv string) storage.Reader {
 		return func(r storage.Range) ([]byte, error) {
-			if data := readSegments(ctx, root, segments()[lv], r); int64(len(data)) == r.Length {
+			if data, _ := storage.ReadSegments(ctx, root, segments()[lv], r); int64(len(data)) == r.Length {
 				return data, nil
 			}
 			return storage.Read(ctx, root+"/dev/"+vg+"/"+lv, r)
 		}
 	}
-}
-
-// readSegments returns less than the range if any of it cannot be read.
-func readSegments(ctx context.Context, root string, segments []lvm.Extent, r storage.Range) (data []byte) {
-	for _, s := range segments {
-		if length := min(r.Length, s.Length-r.Offset); length > 0 {
-			part, err := storage.Read(ctx, root+s.Device, storage.Range{Offset: s.Offset + r.Offset, Length: length})
-			if err != nil {
-				return nil
-			}
-			data, r.Length = append(data, part...), r.Length-length
-		}
-		r.Offset = max(0, r.Offset-s.Length)
-	}
-	return data
 }

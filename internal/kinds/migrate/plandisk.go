@@ -161,7 +161,9 @@ func (pl *planner) reserve(ctx context.Context, im *image, src storage.Volume, t
 		if c.Mirrored {
 			from.UUID, from.Target = pl.dom.UUID, im.Disk
 		}
-		c.Space, err = pl.CopySize(ctx, from)
+		if c.Space, err = pl.CopySize(ctx, from); c.Mirrored && src.Thin() {
+			c.Space = max(c.Space, c.Size) // see growCopies
+		}
 	case pl.args.Thin:
 		err = kit.Unsupported("%s is raw, and a move to another host cannot convert it; omit --thin, and convert the disk in a separate move", im.name())
 	case !im.managed():

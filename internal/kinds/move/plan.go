@@ -101,6 +101,7 @@ func (k mover) convertible(ctx context.Context, p movePlan, d *moveDisk, content
 	if content.Image.Header.Bitmaps, err = k.Virt.Checkpoints(ctx, p.UUID); err != nil {
 		return err
 	}
+	content.Bitmaps = nil // only the checkpoints count
 	return content.Check(storage.Convert)
 }
 

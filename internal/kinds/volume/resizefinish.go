@@ -146,12 +146,28 @@ func (k volumeResize) apply(ctx context.Context, c command.Command, p resizePlan
 	case user != nil:
 		err = k.Virt.BlockResize(ctx, user.UUID, user.Target, p.Size)
 	case p.Format == kit.FormatQcow2 && p.Size != v.VirtualSize():
-		var key []byte
-		if key, err = k.key(ctx, v); err == nil {
-			err = k.Images.Resize(ctx, qemuimg.ChainName(v.Image, v.Backing), p.Size, smaller, key)
-		}
+		err = k.resizeImage(ctx, v, p.Size)
 	}
 	return k.summary(p, user, max(p.Room, v.Size)) + warning, err
+}
+
+// resizeImage resizes an idle qcow2 image. It first removes the backup bitmaps that a crash has invalidated, which
+// qemu-img would refuse, or that would not record the loss of the data at the end.
+func (k volumeResize) resizeImage(ctx context.Context, v storage.Volume, size int64) error {
+	smaller := size < v.VirtualSize()
+	if smaller && len(v.Bitmaps) < v.Image.Header.Bitmaps {
+		return kit.BadRequest("its dirty bitmaps cannot be read; check the image with 'qemu-img check'")
+	}
+	key, err := k.key(ctx, v)
+	for _, b := range v.Bitmaps {
+		if err == nil && b.Own() && (smaller || b.InUse) {
+			err = k.Images.RemoveBitmap(ctx, v.Image, b.Name, key)
+		}
+	}
+	if err != nil {
+		return err
+	}
+	return k.Images.Resize(ctx, qemuimg.ChainName(v.Image, v.Backing), size, smaller, key)
 }
 
 func (k volumeResize) summary(p resizePlan, user *kit.User, room int64) string {
