@@ -17,7 +17,7 @@ import (
 )
 
 // BitmapPrefix starts the names of the bitmaps and checkpoints of backups.
-const BitmapPrefix = "virtlvm-"
+const BitmapPrefix = storage.BitmapPrefix
 
 // MaxBitmaps is the number of backup directories for which a disk tracks changes.
 const MaxBitmaps = 8

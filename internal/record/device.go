@@ -1,6 +1,7 @@
 package record
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -88,18 +89,9 @@ func (f readerFunc) ReadAt(p []byte, offset int64) (int, error) { return f(p, of
 // segmentReader reads a volume from its physical volumes.
 func segmentReader(ctx context.Context, root string, segments []lvm.Extent) readerFunc {
 	return func(p []byte, offset int64) (n int, err error) {
-		for _, s := range segments {
-			if length := min(s.Length-offset, int64(len(p)-n)); length > 0 {
-				b, err := storage.Read(ctx, root+s.Device, storage.Range{Offset: s.Offset + offset, Length: length})
-				if err != nil {
-					return n, err
-				}
-				n += copy(p[n:], b)
-			}
-			offset = max(0, offset-s.Length)
-		}
-		if n < len(p) {
-			return n, io.ErrUnexpectedEOF
+		b, err := storage.ReadSegments(ctx, root, segments, storage.Range{Offset: offset, Length: int64(len(p))})
+		if n = copy(p, b); n < len(p) {
+			return n, cmp.Or(err, io.ErrUnexpectedEOF)
 		}
 		return n, nil
 	}

@@ -23,6 +23,7 @@ type Header struct {
 	External               bool   // the data is in an external file
 	DataFile               string // its name, if stored
 	Snapshots, Bitmaps     int
+	BitmapDirectory        Range `json:"-"`
 	// Keys is the location of the LUKS header and its key slots; empty if the image is not encrypted.
 	Keys Range
 	// Options are the qemu-img creation options that differ from the defaults.
@@ -180,6 +181,9 @@ func (h *Header) parseExtension(kind uint32, data []byte) {
 		h.DataFile = cString(data)
 	case kind == extBitmaps && len(data) >= 4:
 		h.Bitmaps = int(binary.BigEndian.Uint32(data))
+		if len(data) >= 24 {
+			h.BitmapDirectory = Range{int63(data[16:]), int63(data[8:])}
+		}
 	case kind == extEncryption && len(data) == 16:
 		h.Keys = Range{int63(data), int63(data[8:])}
 	default:

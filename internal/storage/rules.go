@@ -196,7 +196,13 @@ func v2Snapshots(v Volume) string {
 }
 
 func bitmaps(v Volume) string {
-	return when(v.Image.Header.Bitmaps > 0, "has dirty bitmaps (%d)", v.Image.Header.Bitmaps)
+	foreign := v.Image.Header.Bitmaps
+	for _, b := range v.Bitmaps {
+		if b.Own() {
+			foreign--
+		}
+	}
+	return when(foreign > 0, "has dirty bitmaps (%d)", foreign)
 }
 
 func relativeBacking(v Volume) string {

@@ -29,8 +29,9 @@ type Volume struct {
 	// Incomplete says why Uses or Overlays may lack entries, for example because a host is unreachable.
 	Incomplete error
 
-	Image   Layer   // on the volume itself; raw unless Declared
-	Backing []Layer // nearest first
+	Image   Layer    // on the volume itself; raw unless Declared
+	Backing []Layer  // nearest first
+	Bitmaps []Bitmap // of Image, as far as they can be read
 	// Declared is set if anything states the format.
 	Declared bool
 	// FormatErr says why the format cannot be determined, and HeaderErr why the image or its chain cannot be read.

@@ -60,11 +60,14 @@ func (s *specServer) query() {
 
 func TestOpenAPIConformance(t *testing.T) {
 	r := newRig(t)
+	r.images = &realImages{r: r}
 	s := newSpecServer(t, r)
 	s.query()
 
 	ended := s.run(api.KindVolumeCreate, api.CreateArgs{Volume: "vg_san/a", Size: rigSize})
 	s.run(api.KindVolumeResize, api.ResizeArgs{Volume: "vg_san/a", Size: 2 * rigSize})
+	s.run(api.KindVolumeCreate, api.CreateArgs{Volume: "vg_two/thin", Size: rigSize, Thin: true})
+	s.run(api.KindVolumeCompact, api.CompactArgs{Volume: "vg_two/thin"})
 	s.run(api.KindVolumeCopy, api.CopyArgs{Source: "vg_san/a", Destination: "vg_san/b"})
 	file := t.TempDir() + "/a.raw"
 	s.run(api.KindVolumeExport, api.ExportArgs{Volume: "vg_san/a", File: file})

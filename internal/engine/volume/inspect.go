@@ -49,6 +49,7 @@ func (ins *Inspector) Inspect(ctx context.Context, v model.Volume, format string
 	s := ins.scanner(passive)
 	out := ins.clusterUses(ctx, s, v, passive)
 	s.Resolve(ctx, &out, format)
+	out.Bitmaps = storage.ReadBitmaps(ins.Catalog.Readers(ctx, s.Resolver.Root, v.VG)(v.LV), out.Image.Header)
 	all, err := ins.Catalog.ManagedVolumes(ctx)
 	if err != nil && out.Incomplete == nil {
 		out.Incomplete = api.NewError(api.KindOf(err), fmt.Sprintf("cannot determine which volumes depend on %s: %v", v.Name(), err))

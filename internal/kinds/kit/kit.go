@@ -123,6 +123,8 @@ type Images interface {
 	Create(ctx context.Context, path string, spec qemuimg.ImageSpec) error
 	// Resize changes the virtual size of a qcow2 image. name is a chainName; key is nil unless it is encrypted.
 	Resize(ctx context.Context, name string, size int64, smaller bool, key []byte) error
+	// RemoveBitmap removes a dirty bitmap from a qcow2 image.
+	RemoveBitmap(ctx context.Context, image storage.Layer, bitmap string, key []byte) error
 	// Measure is the space that a fully allocated qcow2 image takes.
 	Measure(ctx context.Context, size int64, options ...string) (int64, error)
 	// Bitmaps lists the dirty bitmaps of a qcow2 image.

@@ -15,10 +15,14 @@ import (
 // destination cannot monitor the copies, because libvirt answers no queries about an incoming guest.
 func (k Mover) growCopies(ctx context.Context, c command.Command, p Plan) error {
 	for _, im := range p.Images {
-		if !im.Copy.Mirrored || !im.managed() || im.Copy.Volume == "" || im.Copy.Format != kit.FormatQcow2 {
+		if !im.Copy.Mirrored || im.Copy.Volume == "" || im.Copy.Format != kit.FormatQcow2 {
 			continue
 		}
 		grown := deviceSize(device(k.Deps, im.ID)) - im.Copy.Size
+		if step := im.Copy.Space - im.Copy.Length; kit.IsThin(im.Copy.Tags) { // the source may be a file or a thick volume
+			written, _ := k.Virt.Written(ctx, p.UUID, im.Disk) // 0 once the guest has left
+			grown = max(grown, kit.RoundUp(written-im.Copy.Length, step))
+		}
 		if grown <= 0 {
 			continue
 		}
