@@ -209,7 +209,7 @@ func targets(argv []string) string {
 	var names []string
 	for i := 1; i < len(argv); i++ {
 		switch argv[i] {
-		case "-o", "--reportformat", "--units", "--separator", "-L", "-n", "--addtag", "--deltag", "--setautoactivation":
+		case "-o", "--reportformat", "--units", "--separator", "-L", "-n", "--addtag", "--deltag", "--setautoactivation", "--lockopt":
 			i++
 		default:
 			if !strings.HasPrefix(argv[i], "-") {

@@ -138,7 +138,7 @@ func (g *guest) resume(ctx context.Context) error {
 	resumed, err := g.Libvirt.ResumeAfterNoSpace(ctx, g.UUID, func(disk string) bool { return ready[disk] })
 	if resumed {
 		g.resumed = time.Now()
-		g.Health.Event("resumed", g.Name, "guest "+g.Name+" was paused for lack of space and has been resumed; if this recurs, increase thin.step in virtlvm.toml")
+		g.Health.Event("resumed", g.Name, "guest "+g.Name+" was paused for lack of space and has been resumed; if this recurs, increase thin.min_step in virtlvm.toml")
 	}
 	return err
 }

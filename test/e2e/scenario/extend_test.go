@@ -88,17 +88,26 @@ func (g *growing) extensionLog() string {
 	return "journalctl -u virtlvmd -o short-unix --since @" + strings.TrimSpace(g.must(g.a, "date +%s")) + " | grep 'lvextend.*/grow.*exit_code=0'"
 }
 
-// extensionSpeed writes at full speed until the volume has taken most of the VG.
+// extensionSpeed writes at full speed through ten extensions. On a fast host, the VG has no room for as many in a row.
 func extensionSpeed(e *env) {
+	for n := 0; n < 10; {
+		n += fillAtFullSpeed(e)
+	}
+}
+
+// fillAtFullSpeed lets a new volume take most of the VG, and returns the number of extensions.
+func fillAtFullSpeed(e *env) int {
 	free := int((&growing{env: e}).number(e.must(e.a, "vgs --noheadings --nosuffix --units m -o vg_free vg_san")))
 	g := startGrowing(e, fmt.Sprint(free/8, "M"), "100G")
 	defer g.remove()
 	log := g.extensionLog()
 	g.threshold()
 	began := time.Now()
-	g.writeTo(free * 3 / 4)
-	e.Logf("wrote %d MiB in %s, with these extensions:\n%s", g.written, time.Since(began), e.must(e.a, log))
+	g.writeTo(free * 15 / 16)
+	took, extensions := time.Since(began), strings.Count(e.must(e.a, log), "lvextend")
+	e.Logf("wrote %d MiB in %.0f s through %d extensions", g.written, took.Seconds(), extensions)
 	assert.NotContains(e, e.must(e.a, "cat /var/log/libvirt/qemu/grow.log"), "No space")
+	return extensions
 }
 
 // extensionDelay compares the time from a threshold event to the end of the extension with a bare lvextend.
@@ -108,16 +117,22 @@ func extensionDelay(e *env) {
 	e.must(e.a, "systemd-run --unit grow-events -p StandardOutput=truncate:/tmp/grow.events stdbuf -oL virsh event grow block-threshold --loop --timestamp")
 	defer e.must(e.a, "systemctl stop grow-events")
 	log := g.extensionLog()
+	defer e.unmake("growbare")
+	other := e.make(e.a, "growbare", "--no-zero --size 4M")
 	var ours, bare []float64
-	for i := range 2 {
+	for i := range 3 {
 		g.writeTo(max(g.written, g.threshold()) + 1)
 		time.Sleep(8 * time.Second) // polling would slow down the extension
 		event := g.number(e.must(e.a, `date +%s.%N -d "$(tail -1 /tmp/grow.events | cut -c1-28)"`))
-		ours = append(ours, g.number(g.await(e.a, fmt.Sprintf("%s | awk '$1 > %f {print $1; exit}' | grep .", log, event)))-event)
-		bare = append(bare, g.number(e.must(e.a, `bash -c 'TIMEFORMAT=%R; time lvextend -qq -L+4M `+g.v.Full()+`' 2>&1 | tail -1`)))
-		e.Logf("event to end of extension %.2f s, bare lvextend %.2f s", ours[i], bare[i])
+		line := g.await(e.a, fmt.Sprintf("%s | awk '$1 > %f {print $1, $(NF-1); exit}' | grep .", log, event))
+		ended, own, _ := strings.Cut(strings.TrimSpace(line), " duration=")
+		ours = append(ours, g.number(ended)-event)
+		bare = append(bare, g.number(e.must(e.a, `bash -c 'TIMEFORMAT=%R; time lvextend -qq -L+4M `+other.Full()+`' 2>&1 | tail -1`)))
+		e.Logf("event to end of extension %.2f s (its lvextend %s), bare lvextend %.2f s", ours[i], own, bare[i])
 	}
-	e.Logf("ratio %.2f (target 1.3)", slices.Min(ours)/slices.Min(bare))
+	slices.Sort(ours)
+	slices.Sort(bare)
+	e.Logf("ratio of the medians %.2f (target 1.3)", ours[1]/bare[1])
 	assert.NotContains(e, e.must(e.a, "cat /var/log/libvirt/qemu/grow.log"), "No space")
 }
 
@@ -128,9 +143,7 @@ func extensionFaults(e *env) {
 	defer e.unmake("growfill")
 	e.must(e.a, "lvcreate -qq -an -Zn -l 100%FREE -n growfill vg_san")
 	g.writeTo(35)
-	for at := int64(100 << 20); at < 101<<20; at += 256 << 10 {
-		_ = e.a.WriteDisk(e.ctx, "grow", 0, 1, at, 256<<10) // the last ones fail
-	}
+	require.NoError(e, e.a.WriteDisk(e.ctx, "grow", 0, 1, 100<<20, 1664<<10)) // the rest of the volume
 	e.must(e.a, "virsh resume grow")
 	e.Log(g.await(e.a, "(virtlvm status || true) | grep 'ALARM: guest grow is paused.*vg_san is full'"))
 	e.must(e.a, "systemctl restart virtlvmd libvirtd")
