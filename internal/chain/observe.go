@@ -15,7 +15,7 @@ func (t *Tree) Observe(target string, layers []Layer) {
 			lowest = i
 		}
 	}
-	t.damage(layers[0].Path, "")
+	t.Written(layers[0].Path)
 	for i, l := range layers {
 		if i+1 < len(layers) {
 			l.Parent = layers[i+1].Path
@@ -29,6 +29,9 @@ func (t *Tree) Observe(target string, layers []Layer) {
 	}
 	t.Active[target] = layers[0].Path
 }
+
+// Written marks the snapshots that read a layer as damaged.
+func (t *Tree) Written(path string) { t.damage(path, "") }
 
 // damage marks the snapshots that read a written layer, unless they also read the layer that was committed into it.
 func (t *Tree) damage(written, committed string) {

@@ -129,6 +129,7 @@ func TestGuestSnapshotOfRunningGuest(t *testing.T) {
 	assert.Equal(t, 1, r.thawed)
 	r.slow = true
 	withSnapshot(r)
+	assert.Contains(t, r.mustAsk(r.a, api.KindSnapshotCreate, ofVM1("one")).end().Reason, "already has")
 	r.linearSnapshots(r.b, 2)
 	r.rejects(api.KindSnapshotRevert, ofVM1("one"), "shut it down")
 	r.completes(api.KindGuestMigrate, migrateArgs)
@@ -160,6 +161,17 @@ func TestGuestSnapshotRefusals(t *testing.T) {
 	_, err := r.a.Run("lvchange", "--deltag", model.TagFrozen, "vg_san/"+top)
 	require.NoError(t, err)
 	r.rejects(api.KindSnapshotRevert, ofVM1("one"), "is damaged")
+}
+
+func TestGuestSnapshotAfterManualCommit(t *testing.T) {
+	r := newRig(t)
+	withSnapshot(r)
+	r.tag("vg_san/vm1", model.TagModified)
+	r.startVM1()
+	assert.Contains(t, r.listed(r.b)[0].Problem, "modified outside")
+	r.completes(api.KindSnapshotCreate, ofVM1("two"))
+	assert.Contains(t, r.listed(r.b)[0].Problem, "modified outside")
+	assert.Empty(t, r.listed(r.b)[1].Problem)
 }
 
 func TestGuestSnapshotFailureChangesNothing(t *testing.T) {

@@ -12,6 +12,7 @@ import (
 	"virtlvm/internal/command"
 	"virtlvm/internal/domain"
 	"virtlvm/internal/kinds/kit"
+	"virtlvm/internal/model"
 )
 
 // creation is snapshot.create.
@@ -28,7 +29,11 @@ func (k creation) Plan(ctx context.Context, a api.SnapshotCreateArgs) (command.P
 	if err := chain.CheckText(cmp.Or(a.Name, now), a.Description); err != nil {
 		return command.Plan{}, kit.BadRequest("%v", err)
 	}
-	s, err := k.find(ctx, a.Guest)
+	// Reading the record without its lock takes two LVM reports, and Start repeats all checks under the lock.
+	s, err := k.identify(ctx, a.Guest)
+	if err == nil && (!s.running || a.Name == "") {
+		s, err = k.find(ctx, a.Guest)
+	}
 	if err != nil {
 		return command.Plan{}, err
 	}
@@ -79,6 +84,9 @@ func (k creation) intend(ctx context.Context, s *subject, a api.SnapshotCreateAr
 // Start implements kit.Command.
 func (k creation) Start(ctx context.Context, c command.Command, plan switchPlan) error {
 	return k.attempt(ctx, c, plan, func(ctx context.Context, s *subject) error {
+		if err := k.recordModifications(ctx, s); err != nil {
+			return err
+		}
 		p, err := k.intend(ctx, s, plan.SnapshotCreateArgs)
 		if err != nil {
 			return err
@@ -95,6 +103,30 @@ func (k creation) Start(ctx context.Context, c command.Command, plan switchPlan)
 		}
 		return k.switchStopped(ctx, s)
 	})
+}
+
+// recordModifications replaces the tag of a layer that virsh has written with a mark on the existing snapshots,
+// because the tag would also invalidate the new one.
+func (k creation) recordModifications(ctx context.Context, s *subject) error {
+	for _, l := range s.Layers {
+		if l.Foreign {
+			continue
+		}
+		v, found, err := k.volumeOf(ctx, l)
+		if found && v.HasTag(model.TagModified) && len(s.Snapshots) > 0 {
+			s.Written(l.Path)
+			if err = k.save(ctx, s); err == nil {
+				_, err = k.Engine.Acquire(ctx, s.work, l.Volume, model.RoleWritable)
+			}
+			if err == nil {
+				err = k.Engine.Retag(ctx, s.work, v, nil, []string{model.TagModified})
+			}
+		}
+		if err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 // switchLive runs no LVM command while the file systems are frozen.

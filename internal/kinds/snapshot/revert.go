@@ -68,8 +68,8 @@ func (k base) damage(ctx context.Context, t *chain.Tree, snap *chain.Snapshot) (
 				return "", err
 			case !found:
 				return l.Volume + " was removed, renamed or replaced", nil
-			case t.Frozen(l.Path) && !v.Frozen():
-				return l.Volume + " was made writable outside virtlvm, for example by 'virsh blockcommit'", nil
+			case t.Frozen(l.Path) && !v.Frozen(), v.HasTag(model.TagModified), v.HasTag(model.TagSuperseded):
+				return l.Volume + " was modified outside virtlvm, for example by 'virsh blockcommit'", nil
 			}
 		}
 	}

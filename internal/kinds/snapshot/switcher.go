@@ -12,6 +12,7 @@ import (
 	"virtlvm/internal/command"
 	"virtlvm/internal/kinds/kit"
 	"virtlvm/internal/model"
+	"virtlvm/internal/record"
 )
 
 // switcher is the common part of the commands that switch a guest to new overlays. Start makes the only attempt, and
@@ -22,11 +23,12 @@ type switcher struct{ base }
 type switchPlan struct {
 	api.SnapshotCreateArgs
 	UUID string          `json:"uuid"`
+	VG   string          `json:"vg"` // of the record
 	Op   chain.Operation `json:"op,omitempty"`
 }
 
 func (k switcher) accept(ctx context.Context, s *subject, p switchPlan) (command.Plan, error) {
-	p.Guest, p.UUID = s.Guest, s.UUID
+	p.Guest, p.UUID, p.VG = s.Guest, s.UUID, s.vg
 	k.Engine.SaveReports(ctx)
 	rec, err := kit.EncodePlan(p)
 	return command.Plan{Targets: s.targets(), Record: rec, Once: true}, cmp.Or(err, s.checkNoDeletion())
@@ -60,7 +62,7 @@ func (switcher) Cancel(context.Context, command.Command, switchPlan) error { ret
 func (k switcher) Finish(ctx context.Context, c command.Command, p switchPlan, status command.Status) (command.Verdict, error) {
 	ctx = k.Engine.WithSavedReports(ctx)
 	s, note, err := k.settleOwn(ctx, c.Key, p)
-	if kit.Retryable(ctx, err) {
+	if kit.Retryable(ctx, err) || api.KindOf(err) == api.KindLocking { // as before the lockspace has started
 		return command.Verdict{}, err
 	}
 	if err != nil {
@@ -126,14 +128,24 @@ func (k switcher) Investigate(ctx context.Context, c command.Command) (command.V
 		return command.Verdict{}, err
 	}
 	s, err := k.load(ctx, p.Guest)
+	if kit.IsNotFound(err) {
+		s, err = &subject{Tree: chain.New(p.Guest, p.UUID)}, nil
+	}
+	if err == nil && !s.stored && p.VG != "" { // the record may be in a VG that this host does not see
+		if _, err = k.Engine.Lookup(ctx, record.VolumeName(p.VG, p.UUID)); kit.IsNotFound(err) {
+			err = nil
+		}
+	}
 	switch {
-	case err != nil && !kit.IsNotFound(err):
+	case err != nil:
 		return command.Verdict{}, err
-	case err == nil && slices.Contains(s.Commands, c.Key):
+	case slices.Contains(s.Commands, c.Key):
 		return p.success(s.Tree), nil
+	case cmp.Or(p.VG, s.vg) == "":
+		return kit.NeverAcknowledged(c, "the snapshots of guest "+p.Guest), nil
 	case !k.Engine.Off(ctx, c.Executor):
 		return kit.NotYet("%s may still be running the command; see 'virtlvm snapshot list %s'", c.Executor, p.Guest), nil
-	case err == nil && s.Pending != nil && s.Pending.Command == c.Key:
+	case s.Pending != nil && s.Pending.Command == c.Key:
 		return kit.NotDone("%s failed during the command; complete or undo it with 'virtlvm snapshot repair %s'", c.Executor, p.Guest), nil
 	}
 	return kit.NotDone("%s failed before the command finished; repeat it", c.Executor), nil

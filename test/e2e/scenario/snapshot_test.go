@@ -14,7 +14,7 @@ import (
 )
 
 func TestThinSnapshot(t *testing.T) {
-	run(t, scenario{"revert_elsewhere", revertElsewhere, true}, scenario{"cost", snapshotCost, true})
+	run(t, scenario{"revert_elsewhere", revertElsewhere, true}, scenario{"snapshot_cost", snapshotCost, true})
 }
 
 // dropSnapshots removes a guest, its record, and the volumes whose names begin with its name.
@@ -69,12 +69,12 @@ func snapshotCost(e *env) {
 	seconds := func(command string) float64 {
 		return number("sleep 5; top=$(virsh -q domblklist large | grep -o '/dev/.*'); t=$(date +%s%N); "+command+" >&2 && echo $(($(date +%s%N) - t))") / 1e9
 	}
-	first := seconds("virtlvm snapshot create large")
+	first := seconds("virtlvm snapshot create large first")
 	size := number("blockdev --getsize64 /dev/vg_san/large-layer-*")
 	require.LessOrEqual(e, size, float64(1<<30))
 	var ours, bare []float64
 	for i := range 2 {
-		ours = append(ours, seconds("virtlvm snapshot create large"))
+		ours = append(ours, seconds(fmt.Sprint("virtlvm snapshot create large s", i)))
 		bare = append(bare, seconds(fmt.Sprintf("lvcreate -qq -y -aey -L 16M -n large%d vg_san && qemu-img create -q -f qcow2 -u -F qcow2 -b $top /dev/vg_san/large%[1]d 100G && "+
 			"virsh -q snapshot-create-as large --disk-only --no-metadata --reuse-external --atomic --diskspec vda,stype=block,file=/dev/vg_san/large%[1]d", i)))
 	}
