@@ -251,6 +251,24 @@ paths:
           content:
             application/json: {schema: {$ref: "#/components/schemas/GuestDirectory"}}
         default: {$ref: "#/components/responses/Failure"}
+  /v1/snapshots:
+    get:
+      operationId: listSnapshots
+      tags: [guest]
+      summary: List the snapshots of a guest
+      x-access: read
+      parameters:
+        - name: guest
+          in: query
+          required: true
+          description: Name or UUID.
+          schema: {type: string}
+      responses:
+        "200":
+          description: The snapshots, oldest first.
+          content:
+            application/json: {schema: {type: array, items: {$ref: "#/components/schemas/GuestSnapshot"}}}
+        default: {$ref: "#/components/responses/Failure"}
   /v1/handoff:
     get:
       operationId: getHandoff

@@ -76,6 +76,9 @@ func lostKinds(dir string) map[string]lostKind {
 		"snapshot":                   {api.KindVolumeSnapshot, snapshotArgs, none, done, notDone, nil},
 		"snapshot, running":          {api.KindVolumeSnapshot, snapshotArgs, (*rig).startVM1, done, notDone, nil},
 		"snapshot to file":           {api.KindVolumeSnapshot, api.SnapshotArgs{Volume: "vg_san/vm1", To: filepath.Join(dir, "snap")}, none, notYet, notYet, nil},
+		"guest snapshot":             {api.KindSnapshotCreate, ofVM1("one"), none, done, notDone, nil},
+		"guest snapshot, revert":     {api.KindSnapshotRevert, ofVM1("one"), withSnapshot, done, notDone, nil},
+		"guest snapshot, repair":     {api.KindSnapshotRepair, repairArgs, withSnapshot, notDone, notDone, nil},
 		"attach":                     {api.KindGuestAttach, api.AttachArgs{Guest: "vm1", Volume: "vg_two/data", Config: true}, data, notYet, notYet, nil},
 		"detach":                     {api.KindGuestDetach, api.DetachArgs{Guest: "vm1", Disk: "vda", Config: true}, none, notYet, notYet, nil},
 	}
