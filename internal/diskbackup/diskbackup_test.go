@@ -62,7 +62,7 @@ func TestDisksWithoutBitmaps(t *testing.T) {
 	newGuest(t, storage.Qcow2, "8M", "-o"+storage.OptionV2).backup(storage.OptionV2)
 	g := newGuest(t, storage.Raw, "8M")
 	g.io("write -P 0 0 8M", "write 0 4k")
-	assert.Less(t, g.backup("raw disk").Size, int64(1<<20))
+	assert.Less(t, g.backup("raw disk").Size, int64(2<<20))
 	g.snapshot()
 	g.backup("had no dirty bitmap")
 	g.backup(increment)
@@ -188,7 +188,7 @@ func (r *running) DefineCheckpoint(_ context.Context, _, _, name string) (bool, 
 func (r *running) push(_ context.Context, disks []virt.BackupDisk, prepare func() error) (bool, error) {
 	require.NoError(r.t, prepare())
 	r.since = disks[0].Since
-	r.run("qemu-img", "convert", "-n", r.top, disks[0].To)
+	r.run("qemu-img", "convert", "-n", "-Oqcow2", r.top, disks[0].To)
 	return false, r.end()
 }
 

@@ -63,6 +63,7 @@ func (k backupCreate) releaseGuest(ctx context.Context, p createPlan) error {
 	if g := snap.ByUUID[p.UUID]; g.Alive != guests.Gone && g.Job.Async == "backup" && bytes.Contains(g.XML, []byte(p.ID)) {
 		return cmp.Or(k.Virt.AbortJob(ctx, p.UUID), kit.Undetermined("the backup job of guest %s is being aborted", p.Guest))
 	}
+	resume(ctx, k.Deps, p.UUID, p.Guest)
 	err = k.Virt.ForgetCheckpoints(ctx, p.UUID, diskbackup.BitmapPrefix)
 	if err == nil || kit.Retryable(ctx, err) {
 		return err

@@ -30,6 +30,9 @@ func (k volumeSnapshot) Finish(ctx context.Context, c command.Command, p snapsho
 		}
 	}
 	if !r.OK() {
+		if p.running() {
+			resume(ctx, k.Deps, p.UUID, p.Guest)
+		}
 		return k.failed(ctx, w, p, kit.FailureReason(k.Jobs, c, r, s.Began)+frozen)
 	}
 	lost, err := k.commit(ctx, w, p)

@@ -1,10 +1,8 @@
 package backup
 
 import (
-	"bytes"
 	"cmp"
 	"context"
-	"encoding/xml"
 	"fmt"
 	"path/filepath"
 	"strings"
@@ -12,6 +10,7 @@ import (
 	"virtlvm/internal/api"
 	"virtlvm/internal/backend"
 	"virtlvm/internal/command"
+	"virtlvm/internal/domain"
 	"virtlvm/internal/engine/activation"
 	"virtlvm/internal/hostfile"
 	"virtlvm/internal/jobstep"
@@ -20,28 +19,6 @@ import (
 	"virtlvm/internal/storage"
 	"virtlvm/internal/virt"
 )
-
-// hasAgent reports whether libvirt's status file shows a connected guest agent.
-func hasAgent(doc []byte) bool {
-	dec := xml.NewDecoder(bytes.NewReader(doc))
-	for {
-		token, err := dec.Token()
-		if err != nil {
-			return false
-		}
-		e, ok := token.(xml.StartElement)
-		if !ok || e.Name.Local != "target" {
-			continue
-		}
-		attrs := map[string]string{}
-		for _, a := range e.Attr {
-			attrs[a.Name.Local] = a.Value
-		}
-		if attrs["name"] == "org.qemu.guest_agent.0" && attrs["state"] == "connected" {
-			return true
-		}
-	}
-}
 
 // Place implements kit.Command. A volume is copied on the host that holds it, but a file is created only on the host
 // that was asked.
@@ -180,7 +157,7 @@ func (k volumeSnapshot) planGuest(ctx context.Context, p *snapshotPlan, src mode
 	if p.Bandwidth > 0 {
 		return kit.BadRequest("libvirt cannot limit the bandwidth of a running guest's backup; omit --bandwidth, or shut down guest %s", g.Name)
 	}
-	p.Guest, p.UUID, p.SharedWith, p.Agent = g.Name, g.UUID, g.UUID, hasAgent(g.XML)
+	p.Guest, p.UUID, p.SharedWith, p.Agent = g.Name, g.UUID, g.UUID, domain.HasAgent(g.XML)
 	content, err := k.runningSource(ctx, p, src)
 	if h := content.Image.Header; h.Snapshots+h.Bitmaps > 0 {
 		p.Note = "; it contains the current data only: internal snapshots and dirty bitmaps remain in " + src.Name()

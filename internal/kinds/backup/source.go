@@ -53,7 +53,7 @@ func (k backupCreate) readSource(ctx context.Context, guest string) (s source, e
 		if err != nil {
 			return s, err
 		}
-		s.agent = g.State == kit.StateRunning && hasAgent(g.XML)
+		s.agent = g.State == kit.StateRunning && domain.HasAgent(g.XML)
 	}
 	for _, drive := range s.Drives {
 		if drive.Device == "disk" && !slices.ContainsFunc(s.Disks, func(d domain.Disk) bool { return d.Target == drive.Target && !d.Source.Empty() }) {

@@ -49,3 +49,14 @@ func printed(jobs kit.Jobs, key, word string) bool {
 	out, _, err := jobs.Output(key)
 	return err == nil && strings.Contains("\n"+out, "\n"+word+"\n")
 }
+
+// resume resumes a guest that a full backup target has paused: a write fails if QEMU cannot save the old data first.
+// A guest whose own disk is full pauses again.
+func resume(ctx context.Context, k kit.Deps, uuid, guest string) {
+	if snap, err := k.Guests.Observe(); err == nil && snap.ByUUID[uuid].State != kit.StatePaused {
+		return
+	}
+	if _, err := k.Virt.ResumeAfterNoSpace(ctx, uuid, func(string) bool { return true }); err != nil {
+		k.Log.Warn("cannot resume the guest after a failed backup", "guest", guest, "err", err)
+	}
+}

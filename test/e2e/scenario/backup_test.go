@@ -1,0 +1,43 @@
+//go:build e2e
+
+package scenario
+
+import (
+	"fmt"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+)
+
+func TestThinBackup(t *testing.T) { run(t, scenario{"chain_on_nfs", backupChain, true}) }
+
+// backupChain continues a chain on a root-squashing share across a snapshot, a backup with
+// virtnbdbackup and a shutdown.
+func backupChain(e *env) {
+	const guest, third = "saved", "/var/tmp/e2e-nbd"
+	share := e.nfsShare(e.b, e.a)
+	defer e.dropSnapshots(guest)
+	defer e.must(e.a, "rm -rf "+third)
+	e.must(e.a, "lvcreate -qq -y -aey -L 32M -n saved vg_san && qemu-img create -q -f qcow2 /dev/vg_san/saved 16M && lvchange -an vg_san/saved")
+	e.defineWith(e.a, guest, "", "<disk type='block'><driver type='qcow2' cache='none'/><source dev='/dev/vg_san/saved'/><target dev='vda'/></disk>")
+	e.must(e.a, "virsh -q start --paused saved")
+	reads := ""
+	write := func(n byte) {
+		require.NoError(e, e.a.WriteDisk(e.ctx, guest, 0, n, int64(n)<<20, 1<<20))
+		reads += fmt.Sprintf(" -c 'read -P %d %[1]dM 1M'", n)
+	}
+	backup := func(kind string) {
+		out := e.must(e.a, "virtlvm backup create saved --to-dir "+share)
+		e.Log(out)
+		require.Contains(e, out, "created "+kind)
+		e.must(e.b, "f=$(ls "+nfsExport+"/saved/*.qcow2 | tail -1) && qemu-io -r $f"+reads+" && test $(stat -c %s $f) -lt 2200000")
+	}
+	write(1)
+	backup("full")
+	write(2)
+	e.must(e.a, "virtlvm snapshot create saved")
+	backup("incremental")
+	write(3)
+	e.must(e.a, "virtnbdbackup -d saved -l full -o "+third+" && virsh -q checkpoint-delete saved virtnbdbackup.0 && virsh -q destroy saved")
+	backup("incremental")
+}
