@@ -41,7 +41,7 @@ func lostKinds(dir string) map[string]lostKind {
 	full := func(r *rig) { r.volume("vg_two", "old", rigSize) }
 	data := func(r *rig) { r.volume("vg_two", "data", rigSize) }
 	in, out := new(api.ImportArgs), new(api.ExportArgs)
-	backups := new(backupCommands)
+	backups, created := new(backupCommands), new(newBackup)
 	blind := &[2]command.Outcome{notYet, notYet}
 	return map[string]lostKind{
 		"migrate":                    {api.KindGuestMigrate, migrateArgs, (*rig).startVM1, done, notDone, nil},
@@ -63,6 +63,7 @@ func lostKinds(dir string) map[string]lostKind {
 		"resize image, no more room": {api.KindVolumeResize, api.ResizeArgs{Volume: "vg_two/q", Size: rigSize + 512, Format: "qcow2"}, image, notYet, notYet, nil},
 		"compact":                    {api.KindVolumeCompact, compactArgs, sparseImage, done, notDone, blind},
 		"clone":                      {api.KindGuestClone, cloneArgs, none, done, notDone, blind},
+		"backup create":              {api.KindBackupCreate, created, created.running, done, notYet, blind},
 		"backup list":                {api.KindBackupList, &backups.read, backups.prepare, notYet, notYet, nil},
 		"backup verify":              {api.KindBackupVerify, &backups.read, backups.prepare, notYet, notYet, nil},
 		"backup prune":               {api.KindBackupPrune, &backups.prune, backups.prepare, notYet, notYet, nil},

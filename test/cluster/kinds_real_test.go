@@ -167,7 +167,7 @@ func longKinds() map[string]longKind {
 	}
 	onVolume := func(r *rig) { assert.Equal(r.t, "/dev/vg_two/vm1", r.definedAt()) }
 	in, out := new(api.ImportArgs), new(api.ExportArgs)
-	backups := new(backupCommands)
+	backups, created := new(backupCommands), new(newBackup)
 	onB := func(r *rig) {
 		assert.True(r.t, r.isDefined(r.b))
 		assert.Equal(r.t, "off", r.state(r.a, "vg_san/vm1"))
@@ -187,6 +187,7 @@ func longKinds() map[string]longKind {
 		"guest to host":        {api.KindGuestMove, api.GuestMoveArgs{Guest: "vm1", ToHost: "kvm-b"}, midMigration, func(r *rig) { r.runsOn(r.b) }, false},
 		"compact":              {api.KindVolumeCompact, compactArgs, and(sparseImage), compacted, true},
 		"clone":                {api.KindGuestClone, cloneArgs, gated, complete("vg_san/new-vda"), false},
+		"backup create":        {api.KindBackupCreate, created, and(created.running), created.complete, false},
 		"backup verify":        {api.KindBackupVerify, &backups.read, and(backups.prepare), backups.count(2), false},
 		"backup prune":         {api.KindBackupPrune, &backups.prune, and(backups.prepare), backups.count(1), false},
 		"backup restore":       {api.KindBackupRestore, &backups.restore, and(backups.prepare), func(r *rig) { r.restoredVolume("restored") }, false},

@@ -164,6 +164,9 @@ func (r *rig) program(h *Host) func(context.Context, []string, io.Writer, io.Wri
 		if argv[0] == "qemu-img" && r.images != nil {
 			return r.images.exec(argv, stdout, stderr)
 		}
+		if argv[0] == "qemu-storage-daemon" {
+			return storageDaemon(ctx, h, argv, stderr)
+		}
 		if argv[0] != "virsh" {
 			return h.LVM.Exec(ctx, argv, stdout, stderr)
 		}

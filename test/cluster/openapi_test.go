@@ -88,6 +88,7 @@ func TestOpenAPIConformance(t *testing.T) {
 	s.call(200, "/v1/snapshots?guest=vm1", nil)
 	r.startVM1()
 	s.query()
+	s.run(api.KindBackupCreate, api.BackupCreateArgs{Guest: "vm1", Dir: t.TempDir()})
 	s.call(404, "/v1/handoff?guest=vm1", nil)
 	s.run(api.KindGuestMigrate, migrateArgs)
 	s.call(200, "/v1/handoff?guest=vm1", nil)

@@ -91,6 +91,7 @@ type Virt interface {
 	Capacity(ctx context.Context, uuid, target string) (int64, error)
 	Checkpoints(ctx context.Context, uuid string) (int, error)
 	ForgetCheckpoints(ctx context.Context, uuid, prefix string) error
+	ResumeAfterNoSpace(ctx context.Context, uuid string, ready func(disk string) bool) (bool, error)
 	AbortJob(ctx context.Context, uuid string) error
 	SecretUUID(ctx context.Context, e api.Encryption) (string, error)
 	Passphrase(ctx context.Context, e api.Encryption) ([]byte, error)
