@@ -42,7 +42,7 @@ linters:
         config:
           files: ["**/internal/config/*.go", "!$test"]
           list-mode: strict
-          allow: [$gostd, github.com/pelletier/go-toml/v2, virtlvm/internal/api, virtlvm/internal/cli/parse]
+          allow: [$gostd, github.com/pelletier/go-toml/v2, virtlvm/internal/api, virtlvm/internal/cli/parse, virtlvm/internal/capacity]
         client:
           files: ["**/internal/client/*.go", "!$test"]
           list-mode: strict
@@ -113,6 +113,7 @@ linters:
           list-mode: lax
           deny: *layers
           allow:
+            - virtlvm/internal/capacity
             - virtlvm/internal/api
             - virtlvm/internal/domain
             - virtlvm/internal/guests
@@ -252,6 +253,7 @@ linters:
           list-mode: lax
           deny: [{pkg: virtlvm/internal/engine, desc: "only lower layers; see ARCHITECTURE.md"}]
           allow:
+            - virtlvm/internal/engine/growth
             - virtlvm/internal/engine/message
             - virtlvm/internal/engine/env
             - virtlvm/internal/engine/health
@@ -308,6 +310,11 @@ linters:
           list-mode: lax
           deny: *layers
           allow:
+            - virtlvm/internal/backupdir
+            - virtlvm/internal/capacity
+            - virtlvm/internal/chain
+            - virtlvm/internal/diskbackup
+            - virtlvm/internal/record
             - virtlvm/internal/engine/activation
             - virtlvm/internal/engine/inventory
             - virtlvm/internal/engine/migration
@@ -340,7 +347,7 @@ linters:
           allow:
             - virtlvm/internal/kinds/kit
         kinds-backup:
-          files: ["**/internal/kinds/backup/*.go", "**/internal/kinds/importer/*.go", "!$test"]
+          files: ["**/internal/kinds/backup/*.go", "**/internal/kinds/importer/*.go", "**/internal/kinds/restore/*.go", "**/internal/kinds/snapshot/*.go", "!$test"]
           list-mode: lax
           deny: [{pkg: virtlvm/internal/kinds, desc: "only lower layers; see ARCHITECTURE.md"}]
           allow:
@@ -370,7 +377,7 @@ linters:
           files: ["**/internal/domain/derive/*.go", "!$test"]
           list-mode: lax
           deny: *layers
-          allow: [virtlvm/internal/domain, virtlvm/internal/model]
+          allow: [virtlvm/internal/domain, virtlvm/internal/model, virtlvm/internal/api]
         qemuimg:
           files: ["**/internal/qemuimg/*.go", "!$test"]
           list-mode: lax
@@ -390,11 +397,84 @@ linters:
           list-mode: lax
           deny: *layers
           allow: [virtlvm/internal/api, virtlvm/internal/hostfile, virtlvm/internal/qemuimg, virtlvm/internal/run, virtlvm/internal/storage]
+        backupdir:
+          files: ["**/internal/backupdir/*.go", "!$test"]
+          list-mode: lax
+          deny: *layers
+          allow:
+            - virtlvm/internal/api
+            - virtlvm/internal/gueststate
+            - virtlvm/internal/hostfile
+            - virtlvm/internal/imagefile
+            - virtlvm/internal/qemuimg
+            - virtlvm/internal/storage
+        capacity:
+          files: ["**/internal/capacity/*.go", "!$test"]
+          list-mode: lax
+          deny: *layers
+          allow:
+            - virtlvm/internal/api
+            - virtlvm/internal/model
+        chain:
+          files: ["**/internal/chain/*.go", "!$test"]
+          list-mode: lax
+          deny: *layers
+          allow:
+            - virtlvm/internal/api
+            - virtlvm/internal/gueststate
+            - virtlvm/internal/model
+        diskbackup:
+          files: ["**/internal/diskbackup/*.go", "!$test"]
+          list-mode: lax
+          deny: *layers
+          allow:
+            - virtlvm/internal/api
+            - virtlvm/internal/backupdir
+            - virtlvm/internal/gueststate
+            - virtlvm/internal/hostfile
+            - virtlvm/internal/qemuimg
+            - virtlvm/internal/run
+            - virtlvm/internal/storage
+            - virtlvm/internal/virt
+        record:
+          files: ["**/internal/record/*.go", "!$test"]
+          list-mode: lax
+          deny: *layers
+          allow:
+            - virtlvm/internal/api
+            - virtlvm/internal/engine/activation
+            - virtlvm/internal/engine/inventory
+            - virtlvm/internal/lvm
+            - virtlvm/internal/model
+            - virtlvm/internal/storage
+        storagedaemon:
+          files: ["**/internal/storagedaemon/*.go", "!$test"]
+          list-mode: lax
+          deny: *layers
+          allow:
+            - virtlvm/internal/hostfile
+        thin:
+          files: ["**/internal/thin/*.go", "!$test"]
+          list-mode: lax
+          deny: *layers
+          allow:
+            - virtlvm/internal/api
+            - virtlvm/internal/capacity
+            - virtlvm/internal/domain
+            - virtlvm/internal/engine/env
+            - virtlvm/internal/engine/growth
+            - virtlvm/internal/guests
+            - virtlvm/internal/model
+            - virtlvm/internal/storage
+            - virtlvm/internal/virt
         jobstep:
           files: ["**/internal/jobstep/*.go", "!$test"]
           list-mode: lax
           deny: *layers
           allow:
+            - virtlvm/internal/backupdir
+            - virtlvm/internal/diskbackup
+            - virtlvm/internal/qemuimg
             - virtlvm/internal/api
             - virtlvm/internal/backend
             - virtlvm/internal/hostfile
@@ -420,6 +500,7 @@ linters:
           list-mode: lax
           deny: *layers
           allow:
+            - virtlvm/internal/capacity
             - virtlvm/internal/engine/activation
             - virtlvm/internal/engine/locking
             - virtlvm/internal/engine/status

@@ -59,7 +59,7 @@ setup:
 # The two parts run in parallel because they spend most of their time waiting.
 .PHONY: test
 test: setup
-	@tools/need.sh qemu-img:qemu-utils qemu-io:qemu-utils
+	@tools/need.sh qemu-img:qemu-utils qemu-io:qemu-utils qemu-storage-daemon:qemu-system-common
 	@$(MAKE) --no-print-directory -j2 test-race test-whole
 
 # The slowest package is listed first. go vet runs in make check.
