@@ -2,32 +2,26 @@ package diskbackup
 
 import (
 	"context"
-	"encoding/json"
 	"errors"
-	"fmt"
 	"maps"
 	"regexp"
 	"slices"
 	"time"
 
 	"virtlvm/internal/qemuimg"
-	"virtlvm/internal/run"
 	"virtlvm/internal/storage"
 	"virtlvm/internal/storagedaemon"
 )
-
-// BitmapPrefix starts the names of the bitmaps and checkpoints of backups.
-const BitmapPrefix = storage.BitmapPrefix
 
 // MaxBitmaps is the number of backup directories for which a disk tracks changes.
 const MaxBitmaps = 8
 
 const bitmapTimeout = 5 * time.Minute
 
-var ownBitmap = regexp.MustCompile(`^` + BitmapPrefix + `\d{8}T[\w-]+$`)
+var ownBitmap = regexp.MustCompile(`^` + storage.BitmapPrefix + `\d{8}T[\w-]+$`)
 
 // bitmapName includes the target, so that one disk is never mistaken for another. Names sort by time.
-func bitmapName(id, target string) string { return BitmapPrefix + id + "-" + target }
+func bitmapName(id, target string) string { return storage.BitmapPrefix + id + "-" + target }
 
 // storedBitmaps returns the bitmaps of backups in an image, and whether each has recorded every write.
 func (j Job) storedBitmaps(ctx context.Context, l Layer) (map[string]bool, error) {
@@ -37,29 +31,13 @@ func (j Job) storedBitmaps(ctx context.Context, l Layer) (map[string]bool, error
 	}
 	file, files := l.protocol()
 	name := qemuimg.JSONName(qemuimg.Node{"driver": storage.Qcow2, "file": file})
-	res, err := j.Files.Runner(files...).Run(ctx, run.Cmd{Name: "qemu-img", Args: []string{"info", "-U", "--output=json", name}})
-	var info struct {
-		Specific struct {
-			Data struct {
-				Bitmaps []struct {
-					Name  string
-					Flags []string
-				}
-			}
-		} `json:"format-specific"`
-	}
-	if err == nil {
-		err = json.Unmarshal(res.Stdout, &info)
-	}
-	if err != nil {
-		return found, fmt.Errorf("cannot list the dirty bitmaps of %s: %w", l.Path, err)
-	}
-	for _, b := range info.Specific.Data.Bitmaps {
+	all, err := qemuimg.Tool{Runner: j.Files.Runner(files...)}.Bitmaps(ctx, name)
+	for _, b := range all {
 		if ownBitmap.MatchString(b.Name) {
-			found[b.Name] = slices.Equal(b.Flags, []string{"auto"})
+			found[b.Name] = b.Valid()
 		}
 	}
-	return found, nil
+	return found, err
 }
 
 // addBitmap is not interrupted, because an abandoned request could add the bitmap after the cleanup.

@@ -52,7 +52,7 @@ type Libvirt interface {
 	DefineCheckpoint(ctx context.Context, uuid, target, name string) (bool, error)
 }
 
-// Job creates one backup. Afterwards, the caller deletes the metadata of the checkpoints with BitmapPrefix, and the
+// Job creates one backup. Afterwards, the caller deletes the metadata of its checkpoints, and the
 // files of a failed backup.
 type Job struct {
 	Request

@@ -3,7 +3,6 @@ package virt
 import (
 	"cmp"
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"strings"
@@ -78,8 +77,7 @@ func (v *Virt) ForgetCheckpoints(ctx context.Context, uuid, prefix string) error
 	})
 }
 
-// CopyBitmap merges one bitmap into another within the top layer of a disk. libvirt has no API for that, so it marks
-// the guest as tainted by a custom monitor command.
+// CopyBitmap merges one bitmap into another within the top layer of a disk.
 func (v *Virt) CopyBitmap(ctx context.Context, uuid, target, from, to string) error {
 	return tell(ctx, v, "copy the dirty bitmap of disk "+target, uuid, func(l *libvirt.Libvirt, dom libvirt.Domain) error {
 		doc, err := l.DomainGetXMLDesc(dom, 0)
@@ -87,14 +85,7 @@ func (v *Virt) CopyBitmap(ctx context.Context, uuid, target, from, to string) er
 		if len(found) == 0 {
 			return cmp.Or(err, errors.New("the disk was detached"))
 		}
-		command, _ := json.Marshal(map[string]any{"execute": "block-dirty-bitmap-merge", "arguments": map[string]any{
-			"node": "libvirt-" + found[0].source.get("index") + "-format", "target": to, "bitmaps": []string{from},
-		}}) // strings only
-		text, err := l.QEMUDomainMonitorCommand(dom, string(command), 0)
-		var reply struct{ Error *struct{ Desc string } }
-		if err = cmp.Or(err, json.Unmarshal([]byte(text), &reply)); err == nil && reply.Error != nil {
-			return errors.New(reply.Error.Desc)
-		}
-		return err
+		node := "libvirt-" + found[0].source.get("index") + "-format"
+		return monitorCommand(l, dom, "block-dirty-bitmap-merge", map[string]any{"node": node, "target": to, "bitmaps": []string{from}})
 	})
 }

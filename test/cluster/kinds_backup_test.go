@@ -28,6 +28,10 @@ func (v virtOf) ResumeAfterNoSpace(_ context.Context, uuid string, _ func(string
 	return false, v.call(uuid, func(string) error { return nil })
 }
 
+func (v virtOf) ActivateDisks(_ context.Context, uuid string) error {
+	return v.call(uuid, func(string) error { return nil })
+}
+
 // newBackup is a backup.create of vm1.
 type newBackup struct{ api.BackupCreateArgs }
 

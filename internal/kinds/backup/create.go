@@ -146,8 +146,11 @@ func writableDisks(guest *domain.Domain) map[string]string {
 // holdSource acquires the volumes of a stopped guest, and returns the guest as it is under those locks.
 func (k backupCreate) holdSource(ctx context.Context, w activation.Work, p createPlan) (source, error) {
 	src, err := k.plannedSource(ctx, p)
-	if err != nil || p.Running {
+	if err != nil {
 		return src, err
+	}
+	if p.Running {
+		return src, k.ActivatePaused(ctx, p.UUID)
 	}
 	for _, d := range src.disks {
 		for _, v := range d.volumes {

@@ -10,9 +10,9 @@ import (
 	"virtlvm/internal/api"
 	"virtlvm/internal/backupdir"
 	"virtlvm/internal/command"
-	"virtlvm/internal/diskbackup"
 	"virtlvm/internal/guests"
 	"virtlvm/internal/kinds/kit"
+	"virtlvm/internal/storage"
 )
 
 // Finish implements kit.Command.
@@ -64,7 +64,7 @@ func (k backupCreate) releaseGuest(ctx context.Context, p createPlan) error {
 		return cmp.Or(k.Virt.AbortJob(ctx, p.UUID), kit.Undetermined("the backup job of guest %s is being aborted", p.Guest))
 	}
 	resume(ctx, k.Deps, p.UUID, p.Guest)
-	err = k.Virt.ForgetCheckpoints(ctx, p.UUID, diskbackup.BitmapPrefix)
+	err = k.Virt.ForgetCheckpoints(ctx, p.UUID, storage.BitmapPrefix)
 	if err == nil || kit.Retryable(ctx, err) {
 		return err
 	}

@@ -252,6 +252,9 @@ func (k volumeSnapshot) prepareRunning(ctx context.Context, w activation.Work, p
 		return nil, err
 	}
 	content, err := k.runningSource(ctx, &p, src)
+	if err == nil {
+		err = k.ActivatePaused(ctx, p.UUID)
+	}
 	if err != nil {
 		return nil, err
 	}
