@@ -92,6 +92,7 @@ type Virt interface {
 	Checkpoints(ctx context.Context, uuid string) (int, error)
 	ForgetCheckpoints(ctx context.Context, uuid, prefix string) error
 	ResumeAfterNoSpace(ctx context.Context, uuid string, ready func(disk string) bool) (bool, error)
+	ActivateDisks(ctx context.Context, uuid string) error
 	AbortJob(ctx context.Context, uuid string) error
 	SecretUUID(ctx context.Context, e api.Encryption) (string, error)
 	Passphrase(ctx context.Context, e api.Encryption) ([]byte, error)
