@@ -193,7 +193,7 @@ linters:
             - virtlvm/internal/engine/locking
             - virtlvm/internal/engine/inventory
         engine-layers:
-          files: ["**/internal/engine/layers/*.go", "!$test"]
+          files: ["**/internal/engine/layers/*.go", "**/internal/engine/growth/*.go", "!$test"]
           list-mode: lax
           deny: [{pkg: virtlvm/internal/engine, desc: "only lower layers; see ARCHITECTURE.md"}]
           allow:
