@@ -131,6 +131,9 @@ func (k creation) recordModifications(ctx context.Context, s *subject) error {
 
 // switchLive runs no LVM command while the file systems are frozen.
 func (k creation) switchLive(ctx context.Context, s *subject) (err error) {
+	if err := k.ActivatePaused(ctx, s.UUID); err != nil {
+		return err
+	}
 	p := s.Pending
 	overlays := map[string]api.Image{}
 	for target, l := range p.Overlays {
