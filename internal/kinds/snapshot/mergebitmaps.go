@@ -9,7 +9,6 @@ import (
 	"strings"
 
 	"virtlvm/internal/chain"
-	"virtlvm/internal/diskbackup"
 	"virtlvm/internal/kinds/kit"
 	"virtlvm/internal/qemuimg"
 	"virtlvm/internal/storage"
@@ -130,7 +129,7 @@ func (m *merger) liveBitmaps(ctx context.Context, target string, below bitmaps) 
 	}
 	top := maps.Clone(below)
 	for name := range below {
-		if !strings.HasPrefix(name, diskbackup.BitmapPrefix) {
+		if !strings.HasPrefix(name, storage.BitmapPrefix) {
 			continue
 		}
 		valid, err := m.Virt.DefineCheckpoint(ctx, m.s.UUID, target, name)
