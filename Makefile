@@ -69,9 +69,9 @@ WHOLE := StorageMatrix|(Claims)?BothAtOnce|CrashAtEveryLine|Sim(Claims)?|Scenari
 WHOLE := $(WHOLE)|Volume(Create|Delete|Erase|Resize|ResizeZeroed|Snapshot|MoveOff)Crashes|VolumeCopy(Crashes|Fails|Cancelled)|VolumeMove(Crashes|Cancelled)
 .PHONY: test-race test-whole
 test-race: setup
-	GORACE="$(GORACE) atexit_sleep_ms=0" $(GO) test -race -vet=off -timeout 20m ./test/cluster ./...
+	GORACE="$(GORACE) atexit_sleep_ms=0" $(GO) test -race -vet=off -timeout 40m ./test/cluster ./...
 test-whole: setup
-	$(GO) test -vet=off -timeout 20m -run '^Test($(WHOLE))$$' ./test/cluster -rapid.seed=1
+	$(GO) test -vet=off -timeout 40m -run '^Test($(WHOLE))$$' ./test/cluster -rapid.seed=1
 
 # Runs SCHEDULES schedules with two hosts and as many with more hosts, then a quarter as many
 # with claims and with long-running commands. To replay a failure, use

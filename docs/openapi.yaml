@@ -607,6 +607,323 @@ components:
         volume:
           description: '"vg/lv"'
           type: string
+    Backup:
+      description: Backup describes one backup of a guest.
+      type: object
+      required: [id, guest, size]
+      properties:
+        created:
+          type: string
+          format: date-time
+        disks:
+          type: array
+          items: {$ref: '#/components/schemas/BackupDisk'}
+        guest:
+          type: string
+        host:
+          type: string
+        id:
+          type: string
+        problem:
+          description: why it cannot be restored
+          type: string
+        size:
+          description: bytes in its own images
+          type: integer
+          format: int64
+        type:
+          description: incremental if any disk is, one of "full", "incremental"
+          type: string
+          enum: [full, incremental]
+    BackupCreateArgs:
+      description: BackupCreateArgs backs up a guest's disks, definition, NVRAM and TPM state.
+      type: object
+      required: [guest, dir]
+      additionalProperties: false
+      properties:
+        dir:
+          description: absolute path of the backup directory on the guest's host
+          type: string
+        full:
+          description: start a new chain
+          type: boolean
+        guest:
+          type: string
+    BackupCreateRequest:
+      description: Submits backup.create. The type of the result is Backup.
+      x-result: Backup
+      type: object
+      required: [kind, args]
+      additionalProperties: false
+      properties:
+        args:
+          $ref: '#/components/schemas/BackupCreateArgs'
+        executor:
+          description: Host that runs the command. By default the command type selects a suitable host, or else this one.
+          type: string
+        kind:
+          type: string
+          enum: [backup.create]
+        on_disconnect:
+          description: Action when the executor loses its connection to the origin or its daemon stops, one of "continue", "cancel". The default is to continue. The client's own connection has no effect.
+          type: string
+          enum: [continue, cancel]
+        timeout:
+          description: Seconds until the command is reported as overdue, at most 30 days. Expiry does not stop the command.
+          type: integer
+          format: int64
+    BackupDisk:
+      description: BackupDisk is the image of one disk in a backup.
+      type: object
+      required: [target, file, size, virtual_size]
+      properties:
+        encrypted:
+          type: boolean
+        file:
+          description: absolute path of the qcow2 image
+          type: string
+        parent:
+          description: ID of the backup that an increment depends on
+          type: string
+        reason:
+          description: why the image is full
+          type: string
+        size:
+          description: of the file, in bytes
+          type: integer
+          format: int64
+        target:
+          description: '"vda"'
+          type: string
+        virtual_size:
+          description: bytes
+          type: integer
+          format: int64
+    BackupList:
+      description: BackupList is the result of backup.list.
+      type: object
+      required: [backups]
+      properties:
+        backups:
+          description: by guest, oldest first
+          type: array
+          items: {$ref: '#/components/schemas/Backup'}
+    BackupListArgs:
+      description: BackupListArgs lists backups without reading their images.
+      type: object
+      required: [dir]
+      additionalProperties: false
+      properties:
+        dir:
+          description: absolute path of the backup directory
+          type: string
+        guest:
+          description: all guests by default
+          type: string
+    BackupListRequest:
+      description: Submits backup.list. The type of the result is BackupList.
+      x-result: BackupList
+      type: object
+      required: [kind, args]
+      additionalProperties: false
+      properties:
+        args:
+          $ref: '#/components/schemas/BackupListArgs'
+        executor:
+          description: Host that runs the command. By default the command type selects a suitable host, or else this one.
+          type: string
+        kind:
+          type: string
+          enum: [backup.list]
+        on_disconnect:
+          description: Action when the executor loses its connection to the origin or its daemon stops, one of "continue", "cancel". The default is to continue. The client's own connection has no effect.
+          type: string
+          enum: [continue, cancel]
+        timeout:
+          description: Seconds until the command is reported as overdue, at most 30 days. Expiry does not stop the command.
+          type: integer
+          format: int64
+    BackupPruneArgs:
+      description: BackupPruneArgs removes the old backups of a guest.
+      type: object
+      required: [guest, dir, keep]
+      additionalProperties: false
+      properties:
+        dir:
+          description: absolute path of the backup directory
+          type: string
+        guest:
+          type: string
+        keep:
+          description: number of latest backups to keep, at least 1
+          type: integer
+          format: int64
+        no_merge:
+          description: keep the backups that those depend on, instead of merging them
+          type: boolean
+    BackupPruneRequest:
+      description: Submits backup.prune. The type of the result is BackupPruneResult.
+      x-result: BackupPruneResult
+      type: object
+      required: [kind, args]
+      additionalProperties: false
+      properties:
+        args:
+          $ref: '#/components/schemas/BackupPruneArgs'
+        executor:
+          description: Host that runs the command. By default the command type selects a suitable host, or else this one.
+          type: string
+        kind:
+          type: string
+          enum: [backup.prune]
+        on_disconnect:
+          description: Action when the executor loses its connection to the origin or its daemon stops, one of "continue", "cancel". The default is to continue. The client's own connection has no effect.
+          type: string
+          enum: [continue, cancel]
+        timeout:
+          description: Seconds until the command is reported as overdue, at most 30 days. Expiry does not stop the command.
+          type: integer
+          format: int64
+    BackupPruneResult:
+      description: BackupPruneResult is the result of backup.prune.
+      type: object
+      required: [removed, kept, freed]
+      properties:
+        freed:
+          description: bytes
+          type: integer
+          format: int64
+        kept:
+          description: number of backups
+          type: integer
+          format: int64
+        notes:
+          description: why more backups were kept than requested
+          type: array
+          items: {type: string}
+        removed:
+          description: number of backups
+          type: integer
+          format: int64
+    BackupRestoreArgs:
+      description: BackupRestoreArgs restores a backup to new volumes and defines the guest with them. It requires root.
+      type: object
+      required: [guest, dir]
+      additionalProperties: false
+      properties:
+        backup:
+          description: ID; the latest by default
+          type: string
+        dir:
+          description: absolute path of the backup directory
+          type: string
+        guest:
+          description: the guest that was backed up
+          type: string
+        name:
+          description: name of a new guest; by default the original guest is restored
+          type: string
+        thick:
+          description: create fully allocated volumes
+          type: boolean
+        thin:
+          description: create thin volumes; by default each is allocated like its original
+          type: boolean
+        to_vg:
+          description: volume group of the new volumes; by default that of each original
+          type: string
+    BackupRestoreRequest:
+      description: Submits backup.restore. The type of the result is BackupRestoreResult.
+      x-result: BackupRestoreResult
+      type: object
+      required: [kind, args]
+      additionalProperties: false
+      properties:
+        args:
+          $ref: '#/components/schemas/BackupRestoreArgs'
+        executor:
+          description: Host that runs the command. By default the command type selects a suitable host, or else this one.
+          type: string
+        kind:
+          type: string
+          enum: [backup.restore]
+        on_disconnect:
+          description: Action when the executor loses its connection to the origin or its daemon stops, one of "continue", "cancel". The default is to continue. The client's own connection has no effect.
+          type: string
+          enum: [continue, cancel]
+        timeout:
+          description: Seconds until the command is reported as overdue, at most 30 days. Expiry does not stop the command.
+          type: integer
+          format: int64
+    BackupRestoreResult:
+      description: BackupRestoreResult is the result of backup.restore.
+      type: object
+      required: [guest, uuid, host, backup]
+      properties:
+        backup:
+          description: ID
+          type: string
+        disks:
+          type: array
+          items: {$ref: '#/components/schemas/ClonedDisk'}
+        guest:
+          type: string
+        host:
+          description: host on which the guest is defined
+          type: string
+        replaced:
+          description: Replaced lists the guest's previous volumes, which are kept.
+          type: array
+          items: {type: string}
+        uuid:
+          type: string
+    BackupVerifyArgs:
+      description: BackupVerifyArgs compares the files of backups with their checksums.
+      type: object
+      required: [dir]
+      additionalProperties: false
+      properties:
+        backup:
+          description: ID; all backups by default
+          type: string
+        dir:
+          description: absolute path of the backup directory
+          type: string
+        guest:
+          description: all guests by default
+          type: string
+    BackupVerifyRequest:
+      description: Submits backup.verify. The type of the result is BackupVerifyResult.
+      x-result: BackupVerifyResult
+      type: object
+      required: [kind, args]
+      additionalProperties: false
+      properties:
+        args:
+          $ref: '#/components/schemas/BackupVerifyArgs'
+        executor:
+          description: Host that runs the command. By default the command type selects a suitable host, or else this one.
+          type: string
+        kind:
+          type: string
+          enum: [backup.verify]
+        on_disconnect:
+          description: Action when the executor loses its connection to the origin or its daemon stops, one of "continue", "cancel". The default is to continue. The client's own connection has no effect.
+          type: string
+          enum: [continue, cancel]
+        timeout:
+          description: Seconds until the command is reported as overdue, at most 30 days. Expiry does not stop the command.
+          type: integer
+          format: int64
+    BackupVerifyResult:
+      description: BackupVerifyResult is the result of backup.verify, which fails if a backup is damaged.
+      type: object
+      required: [verified]
+      properties:
+        verified:
+          description: number of backups
+          type: integer
+          format: int64
     CancelRequest:
       description: CancelRequest cancels a running command.
       type: object
@@ -680,6 +997,9 @@ components:
         name:
           description: name of the new guest
           type: string
+        thin:
+          description: create thin volumes; by default only for thin sources
+          type: boolean
         to_vg:
           description: volume group of the new disks; by default that of each source
           type: string
@@ -726,9 +1046,15 @@ components:
           description: Result of a successful command; the request schema of each command type names its type. Absent if an operator resolved the command or the executor did not report a result.
           type: object
           anyOf:
+            - $ref: '#/components/schemas/Backup'
+            - $ref: '#/components/schemas/BackupList'
+            - $ref: '#/components/schemas/BackupPruneResult'
+            - $ref: '#/components/schemas/BackupRestoreResult'
+            - $ref: '#/components/schemas/BackupVerifyResult'
             - $ref: '#/components/schemas/DiskResult'
             - $ref: '#/components/schemas/CloneResult'
             - $ref: '#/components/schemas/MoveResult'
+            - $ref: '#/components/schemas/GuestSnapshotResult'
             - $ref: '#/components/schemas/VolumeResult'
             - $ref: '#/components/schemas/EraseResult'
             - $ref: '#/components/schemas/SnapshotResult'
@@ -858,11 +1184,21 @@ components:
     CommandRequest:
       description: CommandRequest submits a background command.
       oneOf:
+        - $ref: '#/components/schemas/BackupCreateRequest'
+        - $ref: '#/components/schemas/BackupListRequest'
+        - $ref: '#/components/schemas/BackupPruneRequest'
+        - $ref: '#/components/schemas/BackupRestoreRequest'
+        - $ref: '#/components/schemas/BackupVerifyRequest'
         - $ref: '#/components/schemas/GuestAttachRequest'
         - $ref: '#/components/schemas/GuestCloneRequest'
         - $ref: '#/components/schemas/GuestDetachRequest'
         - $ref: '#/components/schemas/GuestMigrateRequest'
         - $ref: '#/components/schemas/GuestMoveRequest'
+        - $ref: '#/components/schemas/SnapshotCreateRequest'
+        - $ref: '#/components/schemas/SnapshotDeleteRequest'
+        - $ref: '#/components/schemas/SnapshotRepairRequest'
+        - $ref: '#/components/schemas/SnapshotRevertRequest'
+        - $ref: '#/components/schemas/VolumeCompactRequest'
         - $ref: '#/components/schemas/VolumeCopyRequest'
         - $ref: '#/components/schemas/VolumeCreateRequest'
         - $ref: '#/components/schemas/VolumeDeleteRequest'
@@ -875,11 +1211,21 @@ components:
         - $ref: '#/components/schemas/VolumeTemplateRequest'
       discriminator:
         mapping:
+          backup.create: '#/components/schemas/BackupCreateRequest'
+          backup.list: '#/components/schemas/BackupListRequest'
+          backup.prune: '#/components/schemas/BackupPruneRequest'
+          backup.restore: '#/components/schemas/BackupRestoreRequest'
+          backup.verify: '#/components/schemas/BackupVerifyRequest'
           guest.attach: '#/components/schemas/GuestAttachRequest'
           guest.clone: '#/components/schemas/GuestCloneRequest'
           guest.detach: '#/components/schemas/GuestDetachRequest'
           guest.migrate: '#/components/schemas/GuestMigrateRequest'
           guest.move: '#/components/schemas/GuestMoveRequest'
+          snapshot.create: '#/components/schemas/SnapshotCreateRequest'
+          snapshot.delete: '#/components/schemas/SnapshotDeleteRequest'
+          snapshot.repair: '#/components/schemas/SnapshotRepairRequest'
+          snapshot.revert: '#/components/schemas/SnapshotRevertRequest'
+          volume.compact: '#/components/schemas/VolumeCompactRequest'
           volume.copy: '#/components/schemas/VolumeCopyRequest'
           volume.create: '#/components/schemas/VolumeCreateRequest'
           volume.delete: '#/components/schemas/VolumeDeleteRequest'
@@ -912,6 +1258,19 @@ components:
           description: ended, but not yet acknowledged by the other host
           type: integer
           format: int64
+    CompactArgs:
+      description: CompactArgs returns the unused space of an idle qcow2 volume to its volume group.
+      type: object
+      required: [volume]
+      additionalProperties: false
+      properties:
+        format:
+          description: current format, one of "raw", "qcow2"; by default the recorded format
+          type: string
+          enum: [raw, qcow2]
+        volume:
+          description: '"vg/lv"'
+          type: string
     CopyArgs:
       description: CopyArgs copies one volume to another. No running guest may use either.
       type: object
@@ -966,6 +1325,9 @@ components:
           description: Virtual size in bytes, rounded up to whole extents for a raw volume. Required unless there is a backing image.
           type: integer
           format: int64
+        thin:
+          description: create a qcow2 volume that grows on demand
+          type: boolean
         volume:
           description: '"vg/lv"'
           type: string
@@ -1374,6 +1736,9 @@ components:
         name:
           description: of the new volume or file, for a single disk; by default derived from the source
           type: string
+        thin:
+          description: create thin volumes; by default only for thin sources
+          type: boolean
         to_dir:
           description: destination directory, an absolute path
           type: string
@@ -1406,6 +1771,55 @@ components:
           description: Seconds until the command is reported as overdue, at most 30 days. Expiry does not stop the command.
           type: integer
           format: int64
+    GuestSnapshot:
+      description: GuestSnapshot describes a snapshot of a guest.
+      type: object
+      required: [name, created, current, running, quiesced, disks]
+      properties:
+        created:
+          type: string
+          format: date-time
+        current:
+          description: the guest's disks descend directly from it
+          type: boolean
+        description:
+          type: string
+        disks:
+          type: array
+          items: {$ref: '#/components/schemas/SnapshotDisk'}
+        name:
+          type: string
+        parent:
+          type: string
+        problem:
+          description: damage, or an unfinished command
+          type: string
+        quiesced:
+          description: the guest agent had frozen the file systems
+          type: boolean
+        running:
+          description: the guest was running
+          type: boolean
+    GuestSnapshotArgs:
+      description: GuestSnapshotArgs selects a snapshot of a guest.
+      type: object
+      required: [guest]
+      additionalProperties: false
+      properties:
+        guest:
+          type: string
+        name:
+          description: required to delete; a revert defaults to the current snapshot
+          type: string
+    GuestSnapshotResult:
+      description: GuestSnapshotResult is the result of the snapshot commands.
+      type: object
+      required: [guest]
+      properties:
+        guest:
+          type: string
+        name:
+          type: string
     HandoffSide:
       description: HandoffSide is one host's record of a migration.
       type: object
@@ -1592,6 +2006,9 @@ components:
         source:
           description: absolute path of a file or block device on the executor
           type: string
+        thin:
+          description: create a qcow2 volume that grows on demand
+          type: boolean
         to_format:
           description: volume format, one of "raw", "qcow2"; by default raw unless the source is qcow2
           type: string
@@ -1761,6 +2178,9 @@ components:
         name:
           description: name of the new logical volume; unchanged by default
           type: string
+        thin:
+          description: create a thin volume; by default only for a thin source
+          type: boolean
         to_host:
           description: transfer the lock to this host
           type: string
@@ -2039,6 +2459,107 @@ components:
         volume:
           description: '"vg/lv"'
           type: string
+    SnapshotCreateArgs:
+      description: SnapshotCreateArgs captures the disks, definition, NVRAM and TPM state of a guest.
+      type: object
+      required: [guest]
+      additionalProperties: false
+      properties:
+        description:
+          type: string
+        guest:
+          type: string
+        name:
+          description: by default the time in UTC
+          type: string
+    SnapshotCreateRequest:
+      description: Submits snapshot.create. The type of the result is GuestSnapshotResult.
+      x-result: GuestSnapshotResult
+      type: object
+      required: [kind, args]
+      additionalProperties: false
+      properties:
+        args:
+          $ref: '#/components/schemas/SnapshotCreateArgs'
+        executor:
+          description: Host that runs the command. By default the command type selects a suitable host, or else this one.
+          type: string
+        kind:
+          type: string
+          enum: [snapshot.create]
+        on_disconnect:
+          description: Action when the executor loses its connection to the origin or its daemon stops, one of "continue", "cancel". The default is to continue. The client's own connection has no effect.
+          type: string
+          enum: [continue, cancel]
+        timeout:
+          description: Seconds until the command is reported as overdue, at most 30 days. Expiry does not stop the command.
+          type: integer
+          format: int64
+    SnapshotDeleteRequest:
+      description: Submits snapshot.delete. The type of the result is GuestSnapshotResult.
+      x-result: GuestSnapshotResult
+      type: object
+      required: [kind, args]
+      additionalProperties: false
+      properties:
+        args:
+          $ref: '#/components/schemas/GuestSnapshotArgs'
+        executor:
+          description: Host that runs the command. By default the command type selects a suitable host, or else this one.
+          type: string
+        kind:
+          type: string
+          enum: [snapshot.delete]
+        on_disconnect:
+          description: Action when the executor loses its connection to the origin or its daemon stops, one of "continue", "cancel". The default is to continue. The client's own connection has no effect.
+          type: string
+          enum: [continue, cancel]
+        timeout:
+          description: Seconds until the command is reported as overdue, at most 30 days. Expiry does not stop the command.
+          type: integer
+          format: int64
+    SnapshotDisk:
+      description: SnapshotDisk is the frozen layer of one disk.
+      type: object
+      required: [target, volume]
+      properties:
+        target:
+          description: '"vda"'
+          type: string
+        volume:
+          description: '"vg/lv"'
+          type: string
+    SnapshotRepairArgs:
+      description: SnapshotRepairArgs settles an interrupted snapshot command, and points a guest's definitions at its current layers.
+      type: object
+      required: [guest]
+      additionalProperties: false
+      properties:
+        guest:
+          type: string
+    SnapshotRepairRequest:
+      description: Submits snapshot.repair. The type of the result is GuestSnapshotResult.
+      x-result: GuestSnapshotResult
+      type: object
+      required: [kind, args]
+      additionalProperties: false
+      properties:
+        args:
+          $ref: '#/components/schemas/SnapshotRepairArgs'
+        executor:
+          description: Host that runs the command. By default the command type selects a suitable host, or else this one.
+          type: string
+        kind:
+          type: string
+          enum: [snapshot.repair]
+        on_disconnect:
+          description: Action when the executor loses its connection to the origin or its daemon stops, one of "continue", "cancel". The default is to continue. The client's own connection has no effect.
+          type: string
+          enum: [continue, cancel]
+        timeout:
+          description: Seconds until the command is reported as overdue, at most 30 days. Expiry does not stop the command.
+          type: integer
+          format: int64
     SnapshotResult:
       description: SnapshotResult is the result of volume.snapshot.
       type: object
@@ -2055,6 +2576,29 @@ components:
           type: string
         volume:
           type: string
+    SnapshotRevertRequest:
+      description: Submits snapshot.revert. The type of the result is GuestSnapshotResult.
+      x-result: GuestSnapshotResult
+      type: object
+      required: [kind, args]
+      additionalProperties: false
+      properties:
+        args:
+          $ref: '#/components/schemas/GuestSnapshotArgs'
+        executor:
+          description: Host that runs the command. By default the command type selects a suitable host, or else this one.
+          type: string
+        kind:
+          type: string
+          enum: [snapshot.revert]
+        on_disconnect:
+          description: Action when the executor loses its connection to the origin or its daemon stops, one of "continue", "cancel". The default is to continue. The client's own connection has no effect.
+          type: string
+          enum: [continue, cancel]
+        timeout:
+          description: Seconds until the command is reported as overdue, at most 30 days. Expiry does not stop the command.
+          type: integer
+          format: int64
     SpoolSummary:
       description: SpoolSummary counts hook events waiting on disk.
       type: object
@@ -2274,8 +2818,12 @@ components:
     VG:
       description: VG is a volume group as this host sees it.
       type: object
-      required: [name, uuid, lock_type, in_scope, lockspace, volumes, held]
+      required: [name, uuid, lock_type, in_scope, lockspace, volumes, held, size, free, reserve, overcommit]
       properties:
+        free:
+          description: bytes, including the reserve
+          type: integer
+          format: int64
         held:
           description: volumes with a hold on this host
           type: integer
@@ -2291,6 +2839,18 @@ components:
           type: string
         name:
           type: string
+        overcommit:
+          description: size of all volumes when full, divided by that of the volume group
+          type: number
+          format: double
+        reserve:
+          description: bytes that only existing thin volumes may take
+          type: integer
+          format: int64
+        size:
+          description: bytes
+          type: integer
+          format: int64
         stuck:
           description: the operation that is not responding, and since when
           type: string
@@ -2308,6 +2868,9 @@ components:
         commit:
           description: Git commit, or "unknown"
           type: string
+        extends:
+          description: the daemon extends thin volumes
+          type: boolean
         host:
           description: name of the daemon's host in the cluster
           type: string
@@ -2369,16 +2932,23 @@ components:
           description: open on this host
           type: boolean
         size:
-          description: bytes
+          description: allocated bytes
           type: integer
           format: int64
         tags:
           description: LVM tags
           type: array
           items: {type: string}
+        thin:
+          description: the volume grows on demand
+          type: boolean
         type:
           description: LVM segment type, such as "linear"
           type: string
+        used:
+          description: bytes of data and metadata in a qcow2 image; in listings, only for thin volumes
+          type: integer
+          format: int64
         used_by:
           description: one sentence per dependent guest; omitted from listings
           type: array
@@ -2387,12 +2957,35 @@ components:
           description: LV uuid
           type: string
         virtual_size:
-          description: bytes that a guest sees; omitted from listings
+          description: bytes that a guest sees; in listings, only for thin volumes
           type: integer
           format: int64
         wanted:
           description: 'mode that this host needs: "off", "sh" or "ex"'
           type: string
+    VolumeCompactRequest:
+      description: Submits volume.compact. The type of the result is VolumeResult.
+      x-result: VolumeResult
+      type: object
+      required: [kind, args]
+      additionalProperties: false
+      properties:
+        args:
+          $ref: '#/components/schemas/CompactArgs'
+        executor:
+          description: Host that runs the command. By default the command type selects a suitable host, or else this one.
+          type: string
+        kind:
+          type: string
+          enum: [volume.compact]
+        on_disconnect:
+          description: Action when the executor loses its connection to the origin or its daemon stops, one of "continue", "cancel". The default is to continue. The client's own connection has no effect.
+          type: string
+          enum: [continue, cancel]
+        timeout:
+          description: Seconds until the command is reported as overdue, at most 30 days. Expiry does not stop the command.
+          type: integer
+          format: int64
     VolumeCopyRequest:
       description: Submits volume.copy. The type of the result is VolumeResult.
       x-result: VolumeResult
