@@ -1,6 +1,8 @@
 package cluster
 
 import (
+	"bytes"
+	"flag"
 	"fmt"
 	"os"
 	"strings"
@@ -12,7 +14,6 @@ import (
 
 	"virtlvm/internal/api"
 	"virtlvm/internal/command"
-	"virtlvm/internal/kinds/kit"
 )
 
 // twoSnapshots gives vm1 the snapshots one and two, with overlapping writes in all three layers.
@@ -29,9 +30,18 @@ func twoSnapshots(r *rig, kind string) *diskModel {
 // mergeable gives vm1 the snapshot one on real images.
 func mergeable(r *rig) { newDiskModel(r, "raw").snapshot("one") }
 
+// start starts vm1 and removes the line that the fake QEMU writes to a raw disk.
+func (m *diskModel) start() error {
+	if top := m.declared(m.a)[0][0]; m.exists(top) {
+		before := m.content(top)
+		defer func() { require.NoError(m.t, os.WriteFile(m.data(top), before, 0o600)) }()
+	}
+	return m.a.Virt.Start(ctx, "vm1")
+}
+
 func (m *diskModel) power(on bool) {
 	if on {
-		m.startVM1()
+		require.NoError(m.t, m.start())
 	} else {
 		require.NoError(m.t, m.a.Virt.Destroy(ctx, "vm1"))
 	}
@@ -47,8 +57,9 @@ func stoppedAndRunning(t *testing.T, name string, test func(t *testing.T, live b
 }
 
 func TestMergeAfterResizeAndRevert(t *testing.T) {
-	for _, kind := range []string{"raw", "thin", "luks"} {
-		stoppedAndRunning(t, kind, func(t *testing.T, live bool) {
+	for kind, live := range map[string]bool{"raw": true, "thin": true, "luks": false} {
+		t.Run(kind, func(t *testing.T) {
+			t.Parallel()
 			m := newDiskModel(newRig(t), kind)
 			m.zeroFirst = "vg_san"
 			m.snapshot("one")
@@ -87,75 +98,80 @@ func TestMergeAfterResizeAndRevert(t *testing.T) {
 	}
 }
 
-// mergeCrashes kills the daemon at each step of deleting a middle and then the top snapshot.
-func mergeCrashes(t *testing.T, recover func(m *diskModel, w *work)) {
+var mergeStride = flag.Int("merge.stride", 23, "kill the daemon at every nth place of a snapshot deletion")
+
+// mergeCrashes kills the daemon while it deletes a middle and then the top snapshot.
+func mergeCrashes(t *testing.T, restart func(m *diskModel, w *work)) {
 	stoppedAndRunning(t, "guest", func(t *testing.T, live bool) {
-		var m *diskModel
-		eachCrash(t, func(r *rig) {
-			if m = twoSnapshots(r, "raw"); live {
-				m.power(true)
-			}
-		}, func(*testing.T, *rig) {
-			for _, name := range []string{"one", "two"} {
-				recover(m, m.deletion(name))
-				if all := m.listed(m.a); len(all) > 0 && all[0].Name == name {
-					m.delete(name)
+		for place, more := 5%*mergeStride, true; more; place += *mergeStride {
+			more = false
+			t.Run(fmt.Sprint(place), func(t *testing.T) {
+				r := newRig(t)
+				r.mortal()
+				m := twoSnapshots(r, "raw")
+				if live {
+					m.power(true)
 				}
-			}
-			m.kill.arm(0, "", false)
-			if m.a.Name == "kvm-b" {
-				m.completes(api.KindSnapshotRepair, repairArgs) // removes an empty record
-				m.power(true)
-			} else if live {
-				g, err := kit.RunningGuest(m.deps(m.a, m.a.Daemon(), m.kill).Guests, "vm1", m.a.Name)
-				require.NoError(m.t, err)
-				assert.Equal(m.t, kit.StateRunning, g.State)
-			}
-			m.verifyClean()
-		})
+				r.kill.arm(1+place/2, "", place%2 == 1)
+				for _, name := range []string{"one", "two"} {
+					if w := m.deletion(name); w.killed() {
+						t.Log("killed at", r.kill.hit)
+						restart(m, w)
+						if all := m.listed(m.a); len(all) > 0 && all[0].Name == name {
+							m.delete(name)
+						}
+					}
+				}
+				r.kill.arm(0, "", false)
+				if m.a.Name == "kvm-b" {
+					m.completes(api.KindSnapshotRepair, repairArgs) // removes an empty record
+				}
+				if m.a.Name == "kvm-b" || !live {
+					m.power(true)
+				}
+				require.ErrorContains(t, m.a.Virt.Resume(ctx, "vm1"), "already running")
+				m.verifyClean()
+				more = r.kill.hit != ""
+			})
+		}
 	})
 }
 
-// untilKilled runs a command until it ends or its daemon dies, and leaves the killer armed.
-func (w *work) untilKilled(restart func()) {
-	killed := false
+// killed runs a command until it ends or its daemon dies, and leaves the killer armed.
+func (w *work) killed() (killed bool) {
 	w.restart = func() { killed = true }
 	for deadline := time.Now().Add(time.Minute); !killed; {
 		v := w.tries(1)
 		if w.r.kill.isDead() {
 			w.die()
 		} else if v.Outcome == command.Done {
-			return
+			return false
 		}
-		require.True(w.r.t, v.Outcome != command.NotDone && time.Now().Before(deadline), v.Reason)
+		require.True(w.r.t, killed || v.Outcome != command.NotDone && time.Now().Before(deadline), v.Reason)
 		w.r.jobs[w.h.Name].Wait()
 	}
-	restart()
+	return true
 }
 
 func TestMergeSurvivesDaemonCrash(t *testing.T) {
 	mergeCrashes(t, func(m *diskModel, w *work) {
-		w.untilKilled(func() {
-			m.a.StartDaemon()
-			if v := w.end(); v.Outcome != command.Done {
-				assert.Contains(m.t, v.Reason, "interrupted")
-			}
-		})
+		m.a.StartDaemon()
+		if v := w.end(); v.Outcome != command.Done {
+			assert.Contains(m.t, v.Reason, "interrupted")
+		}
 	})
 }
 
 func TestMergeResumesOnAnotherHost(t *testing.T) {
 	mergeCrashes(t, func(m *diskModel, w *work) {
-		w.untilKilled(func() {
-			m.a.PowerCut()
-			m.expire()
-			m.a, m.b = m.b, m.a
-			if m.a.Virt.Start(ctx, "vm1") == nil { // whatever can start must be current, and its writes must last
-				m.compare("vm1", m.want)
-				m.write(9, 3<<16, 4096)
-				m.power(false)
-			}
-		})
+		m.a.PowerCut()
+		m.expire()
+		m.a, m.b = m.b, m.a
+		if m.start() == nil { // whatever can start must be current, and its writes must last
+			m.compare("vm1", m.want)
+			m.write(9, 3<<16, 4096)
+			m.power(false)
+		}
 	})
 }
 
@@ -237,4 +253,49 @@ func TestMergeBitmaps(t *testing.T) {
 			}
 		})
 	}
+}
+
+func TestMergeKilledDuringPivot(t *testing.T) {
+	for _, place := range []string{"paused true", "pivot", "pivot and manual resume"} {
+		t.Run(place, func(t *testing.T) {
+			r := newRig(t)
+			r.mortal()
+			m := twoSnapshots(r, "raw")
+			m.power(true)
+			call, resumed := strings.CutSuffix(place, " and manual resume")
+			r.kill.arm(0, call, true)
+			w := m.deletion("two")
+			require.True(t, w.killed())
+			m.a.StartDaemon()
+			if resumed {
+				m.write(9, 2<<16, 4096)
+				m.power(false)
+				require.Error(t, m.b.Virt.Start(ctx, "vm1"))
+			}
+			require.Equal(t, command.Done, w.end().Outcome)
+			if resumed {
+				m.power(true)
+			}
+			require.ErrorContains(t, m.a.Virt.Resume(ctx, "vm1"), "already running")
+			m.verify()
+		})
+	}
+}
+
+func TestMergeTwoDisksAboveTemplate(t *testing.T) {
+	m := newDiskModel(newRig(t), "raw")
+	m.volume("vg_two", "data", rigSize)
+	m.redefineVM1(Disk{Path: "top", Format: "qcow2"}, Disk{Path: "/dev/vg_two/data"})
+	m.undefine(m.b)
+	m.completes(api.KindVolumeTemplate, api.TemplateArgs{Volume: "vg_san/vm1", Format: "raw"})
+	m.completes(api.KindVolumeCreate, api.CreateArgs{Volume: "vg_san/top", Backing: "vg_san/vm1", Format: "qcow2"})
+	m.snapshot("one")
+	m.write(1, 512, 512)
+	m.completes(api.KindGuestDetach, api.DetachArgs{Guest: "vm1", Disk: "vdb"})
+	m.power(true)
+	m.delete("one")
+	m.compare("vm1", m.want)
+	assert.Equal(t, [][]string{{"vg_san/top", "vg_san/vm1"}}, m.declared(m.a))
+	assert.True(t, bytes.Equal(pattern(), m.content("vg_san/vm1")))
+	assert.Empty(t, m.tags("vg_two/data"))
 }

@@ -11,6 +11,7 @@ import (
 	"virtlvm/internal/command"
 	"virtlvm/internal/kinds/kit"
 	"virtlvm/internal/model"
+	"virtlvm/internal/record"
 )
 
 // deletion is snapshot.delete. Start records the intent, or takes over that of a failed command. Finish then advances
@@ -21,6 +22,7 @@ type deletePlan struct {
 	api.GuestSnapshotArgs
 	// Creator is the command that created the snapshot, whose name can be reused.
 	Creator string `json:"creator"`
+	Record  string `json:"record"` // "vg/lv"
 	// Size is that of the largest volume to be committed. qemu-img reports its progress only as a percentage.
 	Size int64 `json:"size"`
 }
@@ -58,7 +60,7 @@ func (k deletion) Plan(ctx context.Context, a api.GuestSnapshotArgs) (command.Pl
 	if err != nil {
 		return command.Plan{}, err
 	}
-	p := deletePlan{GuestSnapshotArgs: a, Creator: s.Find(a.Name).Command}
+	p := deletePlan{GuestSnapshotArgs: a, Creator: s.Find(a.Name).Command, Record: record.VolumeName(s.vg, s.UUID)}
 	for _, step := range s.Deletion(a.Name) {
 		v, _, _ := k.volumeOf(ctx, step.Top) // without it only the progress is missing
 		p.Size = max(p.Size, v.Size)
@@ -141,8 +143,8 @@ func (k deletion) resume(ctx context.Context, c command.Command, p deletePlan, b
 		err = k.lock(ctx, c.Key, s)
 	}
 	switch {
-	case kit.IsNotFound(err):
-		return p.success(""), nil
+	case kit.IsNotFound(err), err == nil && !held && !s.stored:
+		return k.withoutRecord(ctx, c, p)
 	case err != nil:
 		return command.Verdict{}, err
 	case own():
@@ -154,6 +156,18 @@ func (k deletion) resume(ctx context.Context, c command.Command, p deletePlan, b
 	return p.success(note), err
 }
 
+// withoutRecord judges a deletion whose record was not found. That proves nothing if its VG is unavailable.
+func (k deletion) withoutRecord(ctx context.Context, c command.Command, p deletePlan) (command.Verdict, error) {
+	if p.Record == "" {
+		return kit.NeverAcknowledged(c, "'virtlvm snapshot list "+p.Guest+"'"), nil
+	}
+	_, err := k.Engine.Lookup(ctx, p.Record)
+	if kit.IsNotFound(err) {
+		return p.success(""), nil
+	}
+	return p.failure(errors.New("the guest was renamed or replaced"), "; see 'virtlvm snapshot list'"), err
+}
+
 // Investigate implements kit.Command.
 func (k deletion) Investigate(ctx context.Context, c command.Command) (command.Verdict, error) {
 	var p deletePlan
@@ -162,10 +176,12 @@ func (k deletion) Investigate(ctx context.Context, c command.Command) (command.V
 	}
 	s, err := k.load(ctx, p.Guest)
 	switch {
-	case kit.IsNotFound(err), err == nil && !p.existsIn(s.Tree):
-		return p.success(""), nil
+	case kit.IsNotFound(err), err == nil && !s.stored:
+		return k.withoutRecord(ctx, c, p)
 	case err != nil:
 		return command.Verdict{}, err
+	case !p.existsIn(s.Tree):
+		return p.success(""), nil
 	case !k.Engine.Off(ctx, c.Executor):
 		return kit.NotYet("%s may still be deleting the snapshot; see 'virtlvm snapshot list %s'", c.Executor, p.Guest), nil
 	}

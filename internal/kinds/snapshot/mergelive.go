@@ -71,6 +71,9 @@ func (m *merger) commitLive(ctx context.Context) error {
 }
 
 func (m *merger) startLive(ctx context.Context, target string, depth int) error {
+	if err := m.ActivatePaused(ctx, m.s.UUID); err != nil {
+		return err
+	}
 	if err := m.prepareBase(ctx); err != nil {
 		return err
 	}

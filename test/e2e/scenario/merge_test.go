@@ -9,7 +9,7 @@ import (
 )
 
 func TestThinMerge(t *testing.T) {
-	run(t, scenario{"live", mergeLive, true}, scenario{"stopped", mergeStopped, true})
+	run(t, scenario{"merge_live", mergeLive, true}, scenario{"merge_stopped", mergeStopped, true})
 }
 
 const mergeTop = "$(virsh -q domblklist merged | grep -o '/dev/.*')"
