@@ -50,6 +50,7 @@ func lostKinds(dir string) map[string]lostKind {
 		"guest to host":              {api.KindGuestMove, api.GuestMoveArgs{Guest: "vm1", ToHost: "kvm-b"}, (*rig).startVM1, done, notDone, &[2]command.Outcome{done, notYet}},
 		"guest to host, off":         {api.KindGuestMove, api.GuestMoveArgs{Guest: "vm1", ToHost: "kvm-b"}, off, done, notDone, blind},
 		"guest to group":             {api.KindGuestMove, api.GuestMoveArgs{Guest: "vm1", ToVG: "vg_two"}, none, done, notDone, blind},
+		"guest snapshot, delete":     {api.KindSnapshotDelete, ofVM1("one"), mergeable, done, notDone, &[2]command.Outcome{notYet, notDone}},
 		"copy":                       {api.KindVolumeCopy, copyArgs, none, done, notDone, nil},
 		"copy over":                  {api.KindVolumeCopy, api.CopyArgs{Source: "vg_san/vm1", Destination: "vg_two/old", Overwrite: true}, full, notYet, notYet, nil},
 		"move":                       {api.KindVolumeMove, moveArgs, none, done, notDone, nil},

@@ -177,6 +177,7 @@ func longKinds() map[string]longKind {
 		"with volumes":         {api.KindGuestMove, withVolumes, midMigration, (*rig).migratedWithVolumes, false},
 		"with volumes, off":    {api.KindGuestMove, withVolumes, gated, (*rig).migratedWithVolumes, false},
 		"copy":                 {api.KindVolumeCopy, copyArgs, gated, complete("vg_two/copy"), false},
+		"snapshot delete":      {api.KindSnapshotDelete, ofVM1("one"), and(mergeable), func(r *rig) { assert.Equal(r.t, "/dev/vg_san/vm1", r.definedAt()) }, false},
 		"move, running":        {api.KindVolumeMove, moveArgs, copying, moved, false},
 		"move, off":            {api.KindVolumeMove, moveArgs, gated, moved, false},
 		"migrate":              {api.KindGuestMigrate, migrateArgs, midMigration, func(r *rig) { r.runsOn(r.b) }, false},

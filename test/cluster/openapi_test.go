@@ -85,6 +85,7 @@ func TestOpenAPIConformance(t *testing.T) {
 	s.run(api.KindSnapshotCreate, ofVM1("one"))
 	s.run(api.KindSnapshotRevert, ofVM1("one"))
 	s.run(api.KindSnapshotRepair, repairArgs)
+	s.run(api.KindSnapshotDelete, ofVM1("one"))
 	s.call(200, "/v1/snapshots?guest=vm1", nil)
 	r.startVM1()
 	s.query()
