@@ -90,6 +90,7 @@ contents:
   - {src: systemd/virtqemud.service.d/50-virtlvm.conf, dst: /usr/lib/systemd/system/virtqemud.service.d/50-virtlvm.conf, file_info: {mode: 0644}}
   - {src: packaging/sysusers.d/virtlvm.conf, dst: /usr/lib/sysusers.d/virtlvm.conf, file_info: {mode: 0644}}
   - {src: packaging/tmpfiles.d/virtlvm.conf, dst: /usr/lib/tmpfiles.d/virtlvm.conf, file_info: {mode: 0644}}
+  - {src: packaging/udev/99-virtlvm.rules, dst: /usr/lib/udev/rules.d/99-virtlvm.rules, file_info: {mode: 0644}}
 
   - {src: packaging/virtlvm.toml, dst: /etc/virtlvm/virtlvm.toml, type: config|noreplace, file_info: {mode: 0644}}
   - {dst: /etc/virtlvm, type: dir, file_info: {mode: 0755}}
