@@ -27,6 +27,14 @@ var volumePath = regexp.MustCompile(`/dev/[\w+.-]+/[\w+.-]+`)
 // of an image can rewrite its header after inspection, and qemu-img has no option to ignore data files and extents.
 // On a kernel without landlock(7), the program is not confined.
 func runConfined(cmd *exec.Cmd, nodes []*node) error {
+	if path := cmd.SysProcAttr.Chroot; path != "" { // a confined process cannot follow /proc/PID/root
+		root, err := openNode(unix.AT_FDCWD, path, unix.O_DIRECTORY)
+		if err != nil {
+			return fmt.Errorf("cannot open %s: %w", path, err)
+		}
+		defer root.close()
+		cmd.SysProcAttr.Chroot = root.name()
+	}
 	done := make(chan error)
 	go func() {
 		runtime.LockOSThread() // never unlocked, so the thread ends with the goroutine
