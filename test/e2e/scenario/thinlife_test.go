@@ -26,7 +26,7 @@ func topLayer(guest string) string {
 // thinLifecycle takes one guest that keeps writing through growth, snapshots, backups and a migration.
 // The guest writes its first MiB itself. The test fills the disk from there on, so one offset describes a state.
 func thinLifecycle(e *env) {
-	dir := e.nfsShare(e.a, e.hosts...)
+	dir := e.nfsShare(e.b, e.hosts...)
 	defer e.dropSnapshots("grow")
 	g := &growing{env: e, v: e.make(e.a, "grow", fmt.Sprintf("--thin --size %dM", lifeMiB)), written: 1}
 	require.NoError(e, e.a.WriteFile(e.ctx, "/tmp/grow.boot", cluster.BootSector()))
@@ -44,7 +44,7 @@ func thinLifecycle(e *env) {
 
 	top := e.must(e.a, "echo "+topLayer("grow"))
 	e.must(e.a, "systemd-run --collect --unit grow-migrate virsh migrate --live --persistent --bandwidth 1 grow qemu+ssh://kvm-b/system")
-	g.await(e.b, "test -e "+top)
+	g.await(e.a, "sleep 3; virsh domjobinfo grow | grep 'Memory processed'")
 	g.outgrow(top, e.b)
 	e.must(e.a, "virsh migrate-setspeed grow 1000")
 	g.await(e.b, "sleep 3; virtlvm guests | grep 'grow.* held '")
