@@ -117,6 +117,7 @@ func TestGuestAttachLate(t *testing.T) {
 
 // What fails is undone, in the definition as well.
 func TestGuestAttachFails(t *testing.T) {
+	t.Parallel()
 	eachCrash(t, func(r *rig) {
 		withData(r)
 		fault(r.t, r.c, san.Fault{Kind: san.FaultExit, Tool: "lvchange", Match: "vg_two/data", Stderr: "  LV locked by other host: vg_two/data\n  Failed to lock logical volume vg_two/data.\n"})

@@ -204,6 +204,7 @@ func longKinds() map[string]longKind {
 // Each kind under the real framework: the daemon is killed while the backend works, and
 // the next one adopts it.
 func TestKindsAreAdopted(t *testing.T) {
+	t.Parallel()
 	for name, tt := range longKinds() {
 		t.Run(name, func(t *testing.T) {
 			r := newRig(t)

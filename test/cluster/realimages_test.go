@@ -86,8 +86,13 @@ func (q *realImages) exec(argv []string, stdout, stderr io.Writer) int {
 	}
 	cmd := exec.Command(argv[0], args...)
 	cmd.Stdout, cmd.Stderr = stdout, stderr
+	links := map[string]string{}
+	for path := range sizes {
+		links[path], _ = os.Readlink(path)
+	}
 	_ = cmd.Run()
 	for path, size := range sizes {
+		_ = os.Symlink(links[path], path) // a failed create unlinks a file, but not a device
 		q.keepSize(path, size)
 	}
 	return cmd.ProcessState.ExitCode()
