@@ -77,7 +77,8 @@ func (w *diskWalk) step() {
 		// The new space of a raw LUKS volume has undefined content.
 		{"resize", 1, len(w.want) < 4*rigSize && layers[0].Encryption.Format == "", w.grow},
 		{"compact", 1, layers[0].Format == storage.Qcow2, func() { w.completes(api.KindVolumeCompact, api.CompactArgs{Volume: layers[0].Volume}) }},
-		{"backup", 4, true, w.backUp},
+		// The backup step reads a LUKS header directly from /dev, where the simulated volumes are not.
+		{"backup", 4, w.images.driver != storage.LUKS, w.backUp},
 		{"prune", 1, backups > 1, w.prune},
 		{"restore", 1, backups > 0, func() { w.restore(w.backups[w.random.IntN(backups)]) }},
 		{"change host", 1, true, func() { w.a, w.b = w.b, w.a }},
