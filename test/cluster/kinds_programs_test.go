@@ -30,7 +30,7 @@ func TestProgramsOfCommands(t *testing.T) {
 		"snapshot":       {idle, api.KindVolumeSnapshot, snapshotArgs, 9, 5},
 		"snapshot live":  {(*rig).startVM1, api.KindVolumeSnapshot, snapshotArgs, 10, 3},
 		"move":           {idle, api.KindVolumeMove, moveArgs, 14, 8},
-		"move live":      {(*rig).startVM1, api.KindVolumeMove, moveArgs, 14, 5},
+		"move live":      {(*rig).startVM1, api.KindVolumeMove, moveArgs, 15, 5},
 		"guest move":     {idle, api.KindGuestMove, guestMoveArgs, 14, 8},
 		"erase":          {spare, api.KindVolumeErase, api.EraseArgs{Volume: "vg_san/old"}, 10, 4},
 		"delete":         {spare, api.KindVolumeDelete, api.DeleteArgs{Volume: "vg_san/old"}, 10, 2},
