@@ -359,7 +359,7 @@ func XML(name, uuid string, disks ...Disk) []byte {
 		if format == "" {
 			format = "raw"
 		}
-		fmt.Fprintf(&b, "<disk type='block' device='disk'><driver name='qemu' type='%s' cache='none'/><source dev='%s'/><target dev='vd%c' bus='virtio'/>%s</disk>\n", format, path, 'a'+i%26, d.Extra)
+		fmt.Fprintf(&b, "<disk type='block' device='disk'><driver name='qemu' type='%s' cache='none'/><source dev='%s'/><target dev='vd%s%c' bus='virtio'/>%s</disk>\n", format, path, strings.Repeat("a", i/26), 'a'+i%26, d.Extra)
 	}
 	b.WriteString("</devices></domain>")
 	return []byte(b.String())

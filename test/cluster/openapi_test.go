@@ -44,10 +44,10 @@ func (s *specServer) run(kind string, args any) string {
 	return path
 }
 
-// query calls every GET operation that needs no command ID or migration.
+// query calls every GET operation that needs no command ID or guest.
 func (s *specServer) query() {
 	for path, item := range s.spec.Paths.Map() {
-		if item.Get == nil || path == api.RouteCommand || path == api.RouteHandoff {
+		if item.Get == nil || path == api.RouteCommand || path == api.RouteHandoff || path == api.RouteSnapshots {
 			continue
 		}
 		if item.Get.Parameters.GetByInAndName("query", "volume") != nil {
@@ -85,8 +85,8 @@ func TestOpenAPIConformance(t *testing.T) {
 	s.run(api.KindSnapshotCreate, ofVM1("one"))
 	s.run(api.KindSnapshotRevert, ofVM1("one"))
 	s.run(api.KindSnapshotRepair, repairArgs)
-	s.run(api.KindSnapshotDelete, ofVM1("one"))
 	s.call(200, "/v1/snapshots?guest=vm1", nil)
+	s.run(api.KindSnapshotDelete, ofVM1("one"))
 	r.startVM1()
 	s.query()
 	s.run(api.KindBackupCreate, api.BackupCreateArgs{Guest: "vm1", Dir: t.TempDir()})

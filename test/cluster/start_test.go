@@ -291,9 +291,6 @@ func TestHundredDisks(t *testing.T) {
 	}
 	a.timeout = time.Minute // the fake is slow with many volumes under the race detector
 	xml := XML("vm1", UUID(1), disks...)
-	for i := range 100 { // targets vda to vdz are used several times: give each its own
-		xml = replaceOnce(xml, fmt.Sprintf("<target dev='vd%c'", 'a'+i%26), fmt.Sprintf("<target dev='disk%d'", i))
-	}
 	_, err := a.Virt.Define(ctx, xml)
 	require.NoError(t, err)
 	require.NoError(t, a.Virt.Start(ctx, "vm1"))
@@ -308,15 +305,6 @@ func TestHundredDisks(t *testing.T) {
 	assert.Equal(t, 1, changes, "one lvchange for a volume group and mode")
 	require.NoError(t, a.Virt.Destroy(ctx, "vm1"))
 	assert.Equal(t, "un", a.Mode("d99"))
-}
-
-func replaceOnce(b []byte, old, with string) []byte {
-	for i := 0; i+len(old) <= len(b); i++ {
-		if string(b[i:i+len(old)]) == old {
-			return append(append(append([]byte{}, b[:i]...), with...), b[i+len(old):]...)
-		}
-	}
-	return b
 }
 
 // LVM cannot share a thin volume: who only reads it has it exclusively, with others on the same host.
