@@ -87,6 +87,7 @@ func TestOpenAPIConformance(t *testing.T) {
 	s.run(api.KindSnapshotRepair, repairArgs)
 	s.call(200, "/v1/snapshots?guest=vm1", nil)
 	s.run(api.KindSnapshotDelete, ofVM1("one"))
+	r.images = nil // the backup of a running guest is simulated
 	r.startVM1()
 	s.query()
 	s.run(api.KindBackupCreate, api.BackupCreateArgs{Guest: "vm1", Dir: t.TempDir()})
