@@ -8,20 +8,19 @@ import (
 	"libvirt.org/go/libvirtxml"
 
 	"virtlvm/internal/api"
-	"virtlvm/internal/domain"
 )
 
 // switchTimeout allows QEMU to flush the disks and to derive the keys of encrypted overlays.
 const switchTimeout = 2 * time.Minute
 
 // SwitchToOverlays atomically redirects the writes of a running guest to existing, empty overlays, given by disk target.
-// libvirt continues the dirty bitmaps in them and keeps no snapshot metadata.
-func (v *Virt) SwitchToOverlays(ctx context.Context, uuid string, drives []domain.Drive, overlays map[string]api.Image) error {
+// targets lists all its drives. libvirt continues the dirty bitmaps in them and keeps no snapshot metadata.
+func (v *Virt) SwitchToOverlays(ctx context.Context, uuid string, targets []string, overlays map[string]api.Image) error {
 	const flags = libvirt.DomainSnapshotCreateDiskOnly | libvirt.DomainSnapshotCreateNoMetadata | libvirt.DomainSnapshotCreateReuseExt | libvirt.DomainSnapshotCreateAtomic
 	snapshot := libvirtxml.DomainSnapshot{Disks: &libvirtxml.DomainSnapshotDisks{}}
-	for _, drive := range drives {
-		disk := libvirtxml.DomainSnapshotDisk{Name: drive.Target, Snapshot: "no"}
-		if image, ok := overlays[drive.Target]; ok {
+	for _, target := range targets {
+		disk := libvirtxml.DomainSnapshotDisk{Name: target, Snapshot: "no"}
+		if image, ok := overlays[target]; ok {
 			disk.Snapshot, disk.Driver = "external", &libvirtxml.DomainDiskDriver{Type: image.Format}
 			disk.Source = &libvirtxml.DomainDiskSource{Block: &libvirtxml.DomainDiskSourceBlock{Dev: image.Path}}
 			if e := image.Encryption; e.Format != "" {

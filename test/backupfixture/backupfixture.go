@@ -89,7 +89,7 @@ func (s *Series) Begin(t *testing.T, full bool) backupdir.Manifest {
 		run(t, "qemu-img", "rebase", s.secret(), "-u", "-F", "qcow2", "-b", backupdir.ImageName(parent.ID, s.Disk.Target), name)
 		copy(content, s.Content[parent.ID])
 	}
-	pattern := byte(len(s.Content)%255 + 1) //nolint:gosec // at most 255
+	pattern := byte(len(s.Content)%255 + 1)
 	offset := int(pattern%3) * block
 	run(t, "qemu-io", s.secret(), "-t", "unsafe", "-c", fmt.Sprintf("write -P %d %d %d", pattern, offset, block), name)
 	copy(content[offset:], bytes.Repeat([]byte{pattern}, block))

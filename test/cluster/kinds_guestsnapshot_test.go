@@ -142,7 +142,7 @@ func TestGuestSnapshotRefusals(t *testing.T) {
 	r.rejects(api.KindSnapshotCreate, api.GuestSnapshotArgs{Guest: "other"}, "not defined")
 	r.rejects(api.KindSnapshotRevert, ofVM1(""), "no current snapshot")
 	r.rejects(api.KindSnapshotRevert, ofVM1("one"), `no snapshot "one"`)
-	image := r.save(r.b, "vm1")
+	image := r.save(r.b)
 	r.rejects(api.KindSnapshotCreate, ofVM1("one"), "managed-save image on kvm-b")
 	require.NoError(t, os.Remove(image))
 	r.redefineVM1(Disk{Path: "vm1"}, Disk{Path: "/srv/disk.img"})

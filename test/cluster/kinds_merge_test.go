@@ -163,7 +163,7 @@ func TestMergeSurvivesDaemonCrash(t *testing.T) {
 }
 
 func TestMergeResumesOnAnotherHost(t *testing.T) {
-	mergeCrashes(t, func(m *diskModel, w *work) {
+	mergeCrashes(t, func(m *diskModel, _ *work) {
 		m.a.PowerCut()
 		m.expire()
 		m.a, m.b = m.b, m.a

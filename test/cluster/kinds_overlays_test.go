@@ -4,14 +4,13 @@ import (
 	"context"
 
 	"virtlvm/internal/api"
-	"virtlvm/internal/domain"
 )
 
 func (m mortalVirt) Freeze(_ context.Context, uuid string) error {
 	return guardedErr(m.k, "freeze", func() error { return m.call(uuid, func(string) error { return nil }) })
 }
 
-func (m mortalVirt) SwitchToOverlays(ctx context.Context, uuid string, _ []domain.Drive, overlays map[string]api.Image) error {
+func (m mortalVirt) SwitchToOverlays(ctx context.Context, uuid string, _ []string, overlays map[string]api.Image) error {
 	push := func(name string) error {
 		for target, image := range overlays {
 			if err := m.h.Virt.PushOverlay(ctx, name, target, image.Path); err != nil {

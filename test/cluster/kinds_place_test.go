@@ -189,7 +189,7 @@ func TestVolumeMoveToPoolRefuses(t *testing.T) {
 		_, err := r.ask(r.a, api.KindVolumeMove, tt.args)
 		require.ErrorContains(t, err, tt.want)
 	}
-	r.save(r.a, "vm1")
+	r.save(r.a)
 	_, err := r.ask(r.a, api.KindVolumeMove, poolArgs)
 	require.ErrorContains(t, err, "managed-save image")
 	// A pool of another volume group is a full move.

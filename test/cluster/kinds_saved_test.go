@@ -13,11 +13,11 @@ import (
 	"virtlvm/internal/model"
 )
 
-// save gives a guest a managed-save image on a host.
-func (r *rig) save(h *Host, guest string) (image string) {
+// save gives vm1 a managed-save image on a host.
+func (r *rig) save(h *Host) (image string) {
 	r.t.Helper()
 	require.NoError(r.t, os.MkdirAll(h.savedDir(), 0o755))
-	image = filepath.Join(h.savedDir(), guest+".save")
+	image = filepath.Join(h.savedDir(), "vm1.save")
 	require.NoError(r.t, os.WriteFile(image, nil, 0o600))
 	return image
 }
@@ -36,7 +36,7 @@ func TestManagedSave(t *testing.T) {
 		api.KindGuestMove:    api.GuestMoveArgs{Guest: "vm1", ToVG: "vg_two"},
 	}
 	for _, h := range []*Host{r.a, r.b} {
-		image := r.save(h, "vm1")
+		image := r.save(h)
 		for kind, args := range requests {
 			_, err := r.ask(r.a, kind, args)
 			require.ErrorContains(t, err, "managed-save image", "%s, saved on %s", kind, h.Name)
@@ -59,7 +59,7 @@ func TestSavedMeanwhile(t *testing.T) {
 			r := newRig(t)
 			r.volume("vg_san", "monday", rigSize)
 			w := r.mustAsk(r.a, kind, args)
-			image := r.save(r.b, "vm1")
+			image := r.save(r.b)
 			v := w.end()
 			require.Equal(t, command.NotDone, v.Outcome, v.Reason)
 			require.Contains(t, v.Reason, "managed-save image")

@@ -22,7 +22,7 @@ minutes=$((20 * $# + 10))
 for suite; do
     case $suite in
     smoke | migrate | commands | volumes | package | reboot | rows | times | conformance) tests+=${tests:+|}${suite^} ;;
-    adopt | thin) tests+=${tests:+|}${suite^}.* minutes=$((minutes + 20)) ;; # several test functions
+    adopt | thin) tests+="${tests:+|}${suite^}.*" minutes=$((minutes + 20)) ;; # several test functions
     locks) tests+=${tests:+|}${suite^} minutes=$((minutes + 30)) ;; # it waits for dead hosts, and boots them
     setup)
         (($# == 1)) || {

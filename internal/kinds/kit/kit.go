@@ -96,7 +96,7 @@ type Virt interface {
 	AbortJob(ctx context.Context, uuid string) error
 	SecretUUID(ctx context.Context, e api.Encryption) (string, error)
 	Passphrase(ctx context.Context, e api.Encryption) ([]byte, error)
-	SwitchToOverlays(ctx context.Context, uuid string, drives []domain.Drive, overlays map[string]api.Image) error
+	SwitchToOverlays(ctx context.Context, uuid string, targets []string, overlays map[string]api.Image) error
 	Freeze(ctx context.Context, uuid string) error
 	Thaw(ctx context.Context, uuid string) error
 	BlockResize(ctx context.Context, uuid, target string, size int64) error

@@ -135,6 +135,10 @@ func (k creation) switchLive(ctx context.Context, s *subject) (err error) {
 		return err
 	}
 	p := s.Pending
+	var targets []string
+	for _, drive := range s.dom.Drives {
+		targets = append(targets, drive.Target)
+	}
 	overlays := map[string]api.Image{}
 	for target, l := range p.Overlays {
 		overlays[target] = l.Image
@@ -147,7 +151,7 @@ func (k creation) switchLive(ctx context.Context, s *subject) (err error) {
 	}
 	p.New.Created = k.Now().UTC()
 	if p.New.State, err = k.captureState(s.dom); err == nil {
-		err = k.Virt.SwitchToOverlays(ctx, s.UUID, s.dom.Drives, overlays)
+		err = k.Virt.SwitchToOverlays(ctx, s.UUID, targets, overlays)
 	}
 	p.Thaw = p.Thaw && k.Virt.Thaw(context.WithoutCancel(ctx), s.UUID) != nil // settle tries again
 	if err != nil {
