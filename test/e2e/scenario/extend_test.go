@@ -169,7 +169,7 @@ func extensionCopy(e *env) {
 	defer e.must(e.b, "! lvs vg_two/grow || { virsh undefine grow; virtlvm volume delete --yes vg_two/grow; }")
 	defer g.remove()
 	g.writeTo(10)
-	e.must(e.a, "systemd-run --collect --unit grow-move virtlvm guest move grow --to-host kvm-b --to-vg vg_two --bandwidth 1")
+	e.must(e.a, "systemd-run --collect --unit grow-move virtlvm guest move grow --to-host kvm-b --to-vg vg_two --disk vda --bandwidth 1")
 	const setSpeed = "virsh qemu-monitor-command grow --hmp block_job_set_speed drive-virtio-disk0 "
 	g.await(e.a, setSpeed+`1k && virsh qemu-monitor-command grow --hmp 'info block-jobs' | grep 'limit 1024 '`)
 	g.writeTo(30)
