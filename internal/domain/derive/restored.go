@@ -25,22 +25,10 @@ func Restored(source []byte, disks map[string]Disk, secrets map[string]api.Encry
 		}
 		remove(e, "mirror", "auth", "encryption", "source/auth", "source/encryption", "source/slices", "source/dataStore")
 		if secret, encrypted := secrets[targetOf(e)]; encrypted {
-			setEncryption(child(e, "source"), secret)
+			declareSecret(child(e, "source"), secret)
 		}
 	}
 	Guest{Disks: disks}.setDisks(root)
 	doc.WriteSettings = etree.WriteSettings{CanonicalText: true, CanonicalAttrVal: true}
 	return doc.WriteToBytes()
-}
-
-func setEncryption(source *etree.Element, e api.Encryption) {
-	encryption := source.CreateElement("encryption")
-	encryption.CreateAttr("format", e.Format)
-	secret := encryption.CreateElement("secret")
-	secret.CreateAttr("type", "passphrase")
-	if e.UUID != "" {
-		secret.CreateAttr("uuid", e.UUID)
-	} else {
-		secret.CreateAttr("usage", e.Usage)
-	}
 }
