@@ -620,6 +620,8 @@ type work struct {
 	kind  string
 	c     command.Command
 	begun bool
+	// mu guards c in once and cancel, because a job may cancel its own command.
+	mu sync.Mutex
 	// result is the typed result, which once takes out of the verdict.
 	result json.RawMessage
 	// tick is called each time that nothing is decided yet.
@@ -700,21 +702,27 @@ func (w *work) once() (v command.Verdict, s command.Status) {
 	var began error
 	if !w.begun {
 		w.begun = true
-		began = k.Start(ctx, w.c)
+		began = k.Start(ctx, w.command())
 	}
-	s, err := k.Look(ctx, w.c)
+	s, err := k.Look(ctx, w.command())
 	if err == nil && (s.Where == command.Ended || s.Where == command.Gone) {
 		s.Began = began
-		v, err = k.Finish(ctx, w.c, s)
+		v, err = k.Finish(ctx, w.command(), s)
 		w.result, v.Answer = v.Answer, nil
 	}
 	if tender, ok := k.(command.Tender); ok && err == nil && s.Where == command.Running {
-		err = tender.Tend(ctx, w.c, s)
+		err = tender.Tend(ctx, w.command(), s)
 	}
 	if err != nil {
 		v = command.Verdict{Outcome: command.NotYet, Reason: err.Error()}
 	}
 	return v, s
+}
+
+func (w *work) command() command.Command {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	return w.c
 }
 
 func (w *work) die() {
@@ -730,7 +738,9 @@ func (w *work) die() {
 // cancel asks it to end.
 func (w *work) cancel(why string) {
 	w.r.t.Helper()
+	w.mu.Lock()
 	w.c.Cancelled = why
+	w.mu.Unlock()
 	defer func() {
 		if p := recover(); p != nil && p != any(errKilled) {
 			panic(p)
@@ -738,7 +748,7 @@ func (w *work) cancel(why string) {
 			w.die()
 		}
 	}()
-	_ = w.r.kind(w.h, w.kind).Cancel(ctx, w.c)
+	_ = w.r.kind(w.h, w.kind).Cancel(ctx, w.command())
 }
 
 // eachCrash runs a story once for each place where the daemon of host a can die, before and
