@@ -2,22 +2,22 @@
 # Turns an unpacked Debian into an emulated KVM host. Sourced by build.sh.
 
 # configure_root ROOT KEY: ssh, LVM with lvmlockd and sanlock, libvirt, services. KEY is the
-# private key that opens root on both hosts, and between them.
+# private key that opens root on all hosts, and between them.
 configure_root() {
     local root=$1 key=$2 hostkey name unit
     install -d -m 700 "$root/root/.ssh"
     install -m 600 "$key" "$root/root/.ssh/id_ed25519"
     install -m 600 "$key.pub" "$root/root/.ssh/authorized_keys"
-    # One host key for both, known beforehand: nothing ever asks.
+    # One host key for all, known beforehand: nothing ever asks.
     rm -f "$root"/etc/ssh/ssh_host_*
     ssh-keygen -q -t ed25519 -N '' -C kvm -f "$root/etc/ssh/ssh_host_ed25519_key"
     hostkey=$(cut -d' ' -f1,2 "$root/etc/ssh/ssh_host_ed25519_key.pub")
-    for name in kvm-a kvm-b 10.77.0.1 10.77.0.2; do
+    for name in kvm-a kvm-b kvm-c 10.77.0.1 10.77.0.2 10.77.0.3; do
         echo "$name $hostkey"
     done >"$root/root/.ssh/known_hosts"
     printf '%s\n' 'PermitRootLogin prohibit-password' 'PasswordAuthentication no' 'UsePAM no' 'UseDNS no' \
         'MaxSessions 64' >"$root/etc/ssh/sshd_config.d/e2e.conf"
-    printf '127.0.0.1 localhost\n10.77.0.1 kvm-a\n10.77.0.2 kvm-b\n' >"$root/etc/hosts"
+    printf '127.0.0.1 localhost\n10.77.0.1 kvm-a\n10.77.0.2 kvm-b\n10.77.0.3 kvm-c\n' >"$root/etc/hosts"
     echo '/dev/vda / ext4 noatime 0 1' >"$root/etc/fstab"
     printf 'dm-mod\ndm-snapshot\ndm-thin-pool\ndm-mirror\nsoftdog\n' >"$root/etc/modules-load.d/e2e.conf"
 
