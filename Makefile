@@ -113,7 +113,7 @@ fakes: setup
 	CGO_ENABLED=0 $(GOBUILD) -o $(BUILD)/sanfake ./test/san/sanfake
 	CGO_ENABLED=0 $(GOBUILD) -o $(BUILD)/fakevirt ./test/fakevirt/fakevirt
 
-# The setup suite needs unconfigured hosts, so it boots its own pair.
+# The setup suite needs unconfigured hosts, and the ha suite three, so each boots its own.
 .PHONY: e2e e2e-full
 e2e: setup
 	test/e2e/run.sh setup
@@ -121,8 +121,9 @@ e2e: setup
 e2e-full: setup
 	test/e2e/run.sh setup
 	test/e2e/run.sh smoke migrate rows locks commands volumes adopt thin package reboot times conformance
+	test/e2e/run.sh ha
 
-E2E_SUITES := $(addprefix e2e-,setup smoke migrate rows locks commands volumes adopt thin package reboot times conformance)
+E2E_SUITES := $(addprefix e2e-,setup smoke migrate rows locks commands volumes adopt thin package reboot times conformance ha)
 .PHONY: $(E2E_SUITES)
 $(E2E_SUITES): e2e-%: setup
 	test/e2e/run.sh $*

@@ -1,8 +1,9 @@
 #!/bin/bash
-# run.sh [SUITE...] - runs end-to-end suites ("smoke" by default) on two emulated KVM hosts.
+# run.sh [SUITE...] - runs end-to-end suites ("smoke" by default) on emulated KVM hosts.
 #
 # Suites: smoke, migrate, locks, commands, volumes, adopt, thin, package, reboot, times, rows,
-# conformance, and setup, which must run alone. Run as root on a Debian machine with Go. The script builds the host
+# conformance, and setup and ha, which must each run alone. ha boots three hosts with watchdogs, and
+# the others two. Run as root on a Debian machine with Go. The script builds the host
 # image if needed, builds the packages, boots the hosts, installs the .deb, runs the scenarios and
 # always cleans up. Environment:
 #   SUITE=trixie|bookworm  Debian release of the hosts
@@ -31,6 +32,14 @@ for suite; do
         }
         tests=Setup minutes=45
         export E2E_STOCK=1
+        ;;
+    ha)
+        (($# == 1)) || {
+            echo "run.sh: the ha suite needs three hosts with watchdogs; run it alone" >&2
+            exit 2
+        }
+        tests='HA.*' minutes=120
+        export E2E_HA=1
         ;;
     *)
         echo "run.sh: there is no suite $suite" >&2

@@ -25,17 +25,70 @@ type Options struct {
 	Image string // folder made by image/build.sh
 	Dir   string // run folder: overlays, LUN, consoles, sockets; the caller removes it
 	Log   func(format string, args ...any)
+
+	ThirdHost bool // adds kvm-c
 }
 
-// Cluster is two KVM hosts on one SAN.
+// Cluster is two or three KVM hosts on one SAN.
 type Cluster struct {
-	A, B *Host
-	opts Options
+	A, B    *Host
+	C       *Host // nil without Options.ThirdHost
+	opts    Options
+	network *frameSwitch // nil for two hosts, which have a direct link
+}
+
+func newCluster(opts Options) *Cluster {
+	host := func(name string, id int) *Host {
+		return &Host{Name: name, ID: id, log: opts.Log, machine: &machine{id: id, image: opts.Image, dir: opts.Dir}}
+	}
+	c := &Cluster{A: host("kvm-a", 1), B: host("kvm-b", 2), opts: opts}
+	if opts.ThirdHost {
+		c.C = host("kvm-c", 3)
+	}
+	return c
+}
+
+// Hosts returns all hosts, in the order of their IDs.
+func (c *Cluster) Hosts() []*Host {
+	if c.C == nil {
+		return []*Host{c.A, c.B}
+	}
+	return []*Host{c.A, c.B, c.C}
+}
+
+// wire assigns the machines' ports and connects their network.
+func (c *Cluster) wire() (err error) {
+	if c.C != nil { // first, so that it takes none of the ports below
+		if c.network, err = newSwitch(); err != nil {
+			return err
+		}
+	}
+	hosts := c.Hosts()
+	tcp, err := freePorts("tcp", len(hosts))
+	if err != nil {
+		return err
+	}
+	udp, err := freePorts("udp", len(hosts))
+	if err != nil {
+		return err
+	}
+	for i, h := range hosts {
+		h.machine.ssh, h.machine.net = tcp[i], udp[i]
+		if c.network != nil {
+			h.machine.peerNet = c.network.port()
+		} else {
+			h.machine.peerNet = udp[1-i]
+		}
+	}
+	if c.network != nil {
+		go c.network.forward(udp)
+	}
+	return nil
 }
 
 // Host is one emulated KVM host.
 type Host struct {
-	Name string // "kvm-a" or "kvm-b"
+	Name string // "kvm-a", "kvm-b" or "kvm-c"
 	ID   int    // sanlock host id
 
 	// InstallLog is what dpkg printed when virtlvm was installed.
@@ -49,7 +102,7 @@ type Host struct {
 	log      func(format string, args ...any)
 }
 
-// Start boots both hosts at once and waits for ssh on both. On an error nothing is left
+// Start boots all hosts at once and waits for ssh on each. On an error nothing is left
 // running.
 func Start(ctx context.Context, opts Options) (*Cluster, error) {
 	for _, file := range []string{"base.ext4", "vmlinuz", "initrd.img", "id_e2e"} {
@@ -63,35 +116,21 @@ func Start(ctx context.Context, opts Options) (*Cluster, error) {
 	}
 	launch := newLauncher()
 	accel := pickAccel(ctx, launch, opts.Image)
-	tcp, err := freePorts("tcp", 2)
-	if err != nil {
-		return nil, err
-	}
-	udp, err := freePorts("udp", 2)
-	if err != nil {
-		return nil, err
-	}
 	for name, size := range luns {
 		if err := makeLUN(filepath.Join(opts.Dir, name), size); err != nil {
 			return nil, err
 		}
 	}
-
-	c := &Cluster{opts: opts}
-	for i, name := range []string{"kvm-a", "kvm-b"} {
-		h := &Host{Name: name, ID: i + 1, launch: launch, log: opts.Log, machine: &machine{
-			id: i + 1, image: opts.Image, dir: opts.Dir, accel: accel,
-			ssh: tcp[i], net: udp[i], peerNet: udp[1-i],
-		}}
-		if i == 0 {
-			c.A = h
-		} else {
-			c.B = h
-		}
+	c := newCluster(opts)
+	for _, h := range c.Hosts() {
+		h.launch, h.machine.accel = launch, accel
 	}
-	opts.Log("booting kvm-a and kvm-b (accelerator %s)", accel)
+	if err := c.wire(); err != nil {
+		return nil, errors.Join(err, c.Close())
+	}
+	opts.Log("booting %d hosts (accelerator %s)", len(c.Hosts()), accel)
 	begin := time.Now()
-	err = c.Both(func(h *Host) error {
+	err := c.All(func(h *Host) error {
 		if err := h.machine.createDisk(ctx); err != nil {
 			return err
 		}
@@ -100,7 +139,7 @@ func Start(ctx context.Context, opts Options) (*Cluster, error) {
 	if err != nil {
 		return nil, errors.Join(err, c.Close())
 	}
-	opts.Log("both hosts are up after %.0f s", time.Since(begin).Seconds())
+	opts.Log("all hosts are up after %.0f s", time.Since(begin).Seconds())
 	return c, nil
 }
 
@@ -126,19 +165,30 @@ func Together(do ...func() error) error {
 	return errors.Join(errs...)
 }
 
-// Both does something on both hosts at the same time.
-func (c *Cluster) Both(do func(h *Host) error) error {
-	return Together(func() error { return do(c.A) }, func() error { return do(c.B) })
+// All does something on all hosts at the same time.
+func (c *Cluster) All(do func(h *Host) error) error {
+	hosts := c.Hosts()
+	each := make([]func() error, len(hosts))
+	for i, h := range hosts {
+		each[i] = func() error { return do(h) }
+	}
+	return Together(each...)
 }
 
-// Close ends both hosts at once, as a power cut would.
-func (c *Cluster) Close() error { return c.Both((*Host).Kill) }
+// Close ends all hosts at once, as a power cut would.
+func (c *Cluster) Close() error {
+	err := c.All((*Host).Kill)
+	if c.network != nil {
+		err = errors.Join(err, c.network.Close())
+	}
+	return err
+}
 
 // Boot starts the host's machine and waits for ssh. The root disk is as the last run
 // left it.
 func (h *Host) Boot(ctx context.Context) error {
 	if h.attached {
-		return errAttached
+		return h.askHolder(ctx, "boot")
 	}
 	if h.qemu != nil && !h.qemu.ended() {
 		return fmt.Errorf("%s is already running", h.Name)
@@ -162,7 +212,7 @@ func (h *Host) Boot(ctx context.Context) error {
 // had seen complete stay, as on a disk without a volatile cache.
 func (h *Host) Kill() error {
 	if h.attached {
-		return errAttached
+		return h.askHolder(context.Background(), "kill")
 	}
 	var errs []error
 	if master := h.ssh.Swap(nil); master != nil {
@@ -189,9 +239,6 @@ func (h *Host) Kill() error {
 // until its machine has ended; it returns how long that took. The host does not come back
 // by itself: see Boot.
 func (h *Host) GoDown(ctx context.Context, command string) (time.Duration, error) {
-	if h.attached {
-		return 0, errAttached
-	}
 	begin := time.Now()
 	// The connection may end before the command's end is known.
 	if r, err := h.Run(ctx, command); err == nil && r.Exit != 0 && r.Exit != 255 {
@@ -203,7 +250,10 @@ func (h *Host) GoDown(ctx context.Context, command string) (time.Duration, error
 // Ended waits until the host's machine has ended by itself; it returns the time since begin.
 func (h *Host) Ended(ctx context.Context, begin time.Time) (time.Duration, error) {
 	if h.attached {
-		return 0, errAttached
+		if err := h.askHolder(ctx, "ended"); err != nil {
+			return 0, err
+		}
+		return time.Since(begin), nil
 	}
 	select {
 	case <-h.qemu.done:
@@ -216,6 +266,9 @@ func (h *Host) Ended(ctx context.Context, begin time.Time) (time.Duration, error
 // Running reports whether commands can be run on the host: it has booted, and nobody has
 // cut its power since.
 func (h *Host) Running() bool {
+	if h.attached {
+		return h.askHolder(context.Background(), "running") == nil
+	}
 	master := h.ssh.Load()
-	return h.attached || master != nil && !master.ended()
+	return master != nil && !master.ended()
 }

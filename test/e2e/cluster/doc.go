@@ -1,5 +1,5 @@
-// Package cluster runs two real KVM hosts, kvm-a and kvm-b, in QEMU on one machine: systemd,
-// libvirtd, LVM with lvmlockd and sanlock, and one SAN volume group that both see. It
+// Package cluster runs real KVM hosts (kvm-a, kvm-b and optionally kvm-c) in QEMU: systemd,
+// libvirtd, LVM with lvmlockd and sanlock, and one SAN volume group that all see. It
 // starts and stops the hosts, cuts their power, runs commands on them over ssh, makes
 // volumes and guests, and reads locks from lvmlockd and from the leases on disk.
 //

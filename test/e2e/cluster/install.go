@@ -14,10 +14,10 @@ import (
 // Debs are the packages of two versions of virtlvm.
 type Debs struct{ Old, New string }
 
-// Install puts the package on both hosts and proves that libvirt calls its hook. What the
+// Install puts the package on all hosts and proves that libvirt calls its hook. What the
 // package said on each host is in Host.InstallLog.
 func (c *Cluster) Install(ctx context.Context, deb string) error {
-	return c.Both(func(h *Host) error {
+	return c.All(func(h *Host) error {
 		// libvirtd ends by itself after two minutes without a client, and this may take longer.
 		if _, err := h.Must(ctx, "systemd-run --quiet --unit=e2e-client virsh event --all --loop; virsh version"); err != nil {
 			return err

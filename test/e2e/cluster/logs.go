@@ -24,12 +24,12 @@ var evidence = []struct{ file, command string }{
 	{"processes.txt", "ps axfww -o pid,ppid,stat,etime,wchan:20,args; systemctl list-units --failed --no-pager"},
 }
 
-// Collect writes what is known about both hosts into dir: consoles, journals, locks,
+// Collect writes what is known about all hosts into dir: consoles, journals, locks,
 // volumes, guests. It takes what it can get and reports what it cannot.
 func (c *Cluster) Collect(ctx context.Context, dir string) error {
 	ctx, cancel := context.WithTimeout(ctx, 2*time.Minute)
 	defer cancel()
-	return c.Both(func(h *Host) error {
+	return c.All(func(h *Host) error {
 		to := filepath.Join(dir, h.Name)
 		if err := os.MkdirAll(to, 0o755); err != nil {
 			return fmt.Errorf("cannot keep logs: %w", err)

@@ -17,15 +17,15 @@ const qemuBinary = "qemu-system-x86_64"
 const hostMemory = 1024
 
 // machine is the virtual hardware of one host. Its ports stay the same for its life, so
-// that either host can be started again while the other runs.
+// that a host can be started again while the others run.
 type machine struct {
-	id      int    // 1 or 2; host_id too
+	id      int    // 1 to 3; host_id too
 	image   string // folder made by image/build.sh
 	dir     string // run folder
 	accel   string // "kvm" or "tcg"
 	ssh     int    // TCP port on 127.0.0.1 that leads to the host's port 22
-	net     int    // UDP port on 127.0.0.1 where the other host's frames arrive
-	peerNet int
+	net     int    // UDP port on 127.0.0.1 where frames arrive
+	peerNet int    // where frames go: the other host's port, or the switch's
 }
 
 func (m *machine) path(suffix string) string {
@@ -51,8 +51,8 @@ func (m *machine) program() string {
 	return qemuBinary
 }
 
-// args is QEMU's command line. The LUNs are opened by both hosts, so they have no image lock;
-// both see each other's writes in this machine's page cache at once. All of it is thrown
+// args is QEMU's command line. The LUNs are opened by all hosts, so they have no image lock;
+// they see each other's writes in this machine's page cache at once. All of it is thrown
 // away in the end, so nothing waits for writes to reach a disk.
 func (m *machine) args() []string {
 	accel, cpu := "tcg,thread=multi,tb-size=256", "max"

@@ -10,7 +10,7 @@ import (
 	"time"
 )
 
-// VG is the shared volume group, with sanlock leases, on the LUN that both hosts see.
+// VG is the shared volume group, with sanlock leases, on the LUN that all hosts see.
 const VG = "vg_san"
 
 // Second is another such volume group, on the second LUN; scenarios that need it make it.
@@ -38,7 +38,7 @@ func (v Volume) Full() string { return v.group() + "/" + v.Name }
 // Path is the device.
 func (v Volume) Path() string { return "/dev/" + v.Full() }
 
-// MakeVG makes the shared volume group and starts its lockspace on both hosts.
+// MakeVG makes the shared volume group and starts its lockspace on all hosts.
 func (c *Cluster) MakeVG(ctx context.Context) error {
 	return c.makeVG(ctx, VG, "/dev/vdb")
 }
@@ -50,7 +50,7 @@ func (c *Cluster) MakeSecond(ctx context.Context) error {
 	if err != nil || !there {
 		return errors.Join(err, c.makeVG(ctx, Second, "/dev/vdc"))
 	}
-	if err := c.Both(func(h *Host) error { return h.startLockspace(ctx, Second) }); err != nil {
+	if err := c.All(func(h *Host) error { return h.startLockspace(ctx, Second) }); err != nil {
 		return err
 	}
 	_, err = c.A.Must(ctx, "lvremove -qq -y "+Second)
@@ -63,14 +63,16 @@ func (c *Cluster) RemoveSecond(ctx context.Context) error {
 	if there, err := c.hasSecond(ctx); err != nil || !there {
 		return err
 	}
-	if _, err := c.B.Must(ctx, "vgchange --lockstop "+Second); err != nil {
-		return err
+	for _, h := range c.Hosts()[1:] {
+		if _, err := h.Must(ctx, "vgchange --lockstop "+Second); err != nil {
+			return err
+		}
 	}
-	// A vgremove before sanlock has seen that kvm-b is out fails; see also StopSecond.
+	// A vgremove before sanlock has seen that the others are out fails; see also StopSecond.
 	err := Eventually(ctx, 3*time.Minute, func() error {
-		out, err := c.A.Must(ctx, "sanlock client gets -h 1 | awk '/^s / { on = index($2, \"lvm_"+Second+":\") } on && /^h 2 / && !/FREE/'")
+		out, err := c.A.Must(ctx, "sanlock client gets -h 1 | awk '/^s / { on = index($2, \"lvm_"+Second+":\") } on && /^h [23] / && !/FREE/'")
 		if err == nil && out != "" {
-			err = fmt.Errorf("kvm-b has not left %s: %s", Second, out)
+			err = fmt.Errorf("another host has not left %s: %s", Second, out)
 		}
 		return err
 	})
@@ -81,7 +83,7 @@ func (c *Cluster) RemoveSecond(ctx context.Context) error {
 }
 
 // StopSecond removes its volumes, which nobody may use any more, and leaves its lockspace on
-// both hosts. The volume group stays: a vgremove has hung in lvmlockd more than once, whether
+// all hosts. The volume group stays: a vgremove has hung in lvmlockd more than once, whether
 // virtlvmd ran or not, with the global lock in its hand and its own lock of the volume group
 // still in sanlock's, which then waits for lvmlockd to end.
 func (c *Cluster) StopSecond(ctx context.Context) error {
@@ -91,7 +93,7 @@ func (c *Cluster) StopSecond(ctx context.Context) error {
 	if _, err := c.A.Must(ctx, "lvremove -qq -y "+Second); err != nil {
 		return err
 	}
-	return c.Both(func(h *Host) error {
+	return c.All(func(h *Host) error {
 		_, err := h.Must(ctx, "vgchange --lockstop "+Second)
 		return err
 	})
@@ -117,7 +119,7 @@ func (c *Cluster) makeVG(ctx context.Context, vg, device string) error {
 	if err != nil {
 		return err
 	}
-	return c.Both(func(h *Host) error { return h.startLockspace(ctx, vg) })
+	return c.All(func(h *Host) error { return h.startLockspace(ctx, vg) })
 }
 
 // StartLockspace starts VG's lockspace and waits until lvmlockd really has it: `vgchange
@@ -219,7 +221,7 @@ func parseVolumes(out string) (map[string]Volume, error) {
 	return volumes, nil
 }
 
-// RemoveVolumes deactivates volumes on both hosts and removes them. A volume that a guest
+// RemoveVolumes deactivates volumes on all hosts and removes them. A volume that a guest
 // still uses, or that is not there, is an error.
 func (c *Cluster) RemoveVolumes(ctx context.Context, volumes ...Volume) error {
 	if len(volumes) == 0 {
@@ -230,7 +232,7 @@ func (c *Cluster) RemoveVolumes(ctx context.Context, volumes ...Volume) error {
 		names = append(names, Quote(v.Full()))
 	}
 	list := strings.Join(names, " ")
-	err := c.Both(func(h *Host) error {
+	err := c.All(func(h *Host) error {
 		if !h.Running() {
 			return nil
 		}

@@ -34,6 +34,9 @@ func (h *Host) sshArgs(extra ...string) []string {
 		"-o", "UserKnownHostsFile=/dev/null", "-o", "ConnectTimeout=5", "-o", "ServerAliveInterval=10",
 		"-o", "ControlPath=" + h.machine.path("ssh"),
 	}
+	if h.attached { // fail while the host is off, rather than connect
+		args = append(args, "-o", "ProxyCommand=false")
+	}
 	return append(args, extra...)
 }
 

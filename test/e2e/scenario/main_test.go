@@ -68,23 +68,33 @@ func runSuite(ctx context.Context, m *testing.M) (code int, err error) {
 	say := func(format string, args ...any) {
 		fmt.Printf("e2e %4.0fs  %s\n", time.Since(begin).Seconds(), fmt.Sprintf(format, args...))
 	}
+	opts := cluster.Options{Image: os.Getenv("E2E_IMAGE"), Dir: os.Getenv("E2E_DIR"), Log: say, ThirdHost: haHosts()}
 	if dir := os.Getenv("E2E_ATTACH"); dir != "" {
-		return runAttached(ctx, m, cluster.Options{Image: os.Getenv("E2E_IMAGE"), Dir: dir, Log: say})
+		opts.Dir = dir
+		return runAttached(ctx, m, opts)
 	}
-	c, err := cluster.Start(ctx, cluster.Options{Image: os.Getenv("E2E_IMAGE"), Dir: os.Getenv("E2E_DIR"), Log: say})
+	c, err := cluster.Start(ctx, opts)
 	if err != nil {
 		return 1, err
 	}
 	suite.cluster = c
 	defer func() {
 		if os.Getenv("E2E_HOLD") != "" && ctx.Err() == nil {
-			say("holding; interrupt to end:\n  %s\n  %s\n  E2E_ATTACH=%s", c.A.SSH(), c.B.SSH(), os.Getenv("E2E_DIR"))
-			<-ctx.Done()
+			for _, h := range c.Hosts() {
+				say("%s: %s", h.Name, h.SSH())
+			}
+			say("holding; interrupt to end:\n  E2E_ATTACH=%s", opts.Dir)
+			err = errors.Join(err, c.Hold(ctx))
 		}
 		err = errors.Join(err, c.Close())
 	}()
 	if stockHosts() {
 		return m.Run(), nil
+	}
+	if haHosts() {
+		if err := c.UseWatchdogs(ctx); err != nil {
+			return 1, errors.Join(err, collect("setup"))
+		}
 	}
 	// Neither needs the other, and both mostly wait.
 	err = cluster.Together(
@@ -96,11 +106,17 @@ func runSuite(ctx context.Context, m *testing.M) (code int, err error) {
 		},
 		func() error { return c.Install(ctx, suite.debs.New) },
 	)
+	if err == nil { // the set-up must survive a power cut
+		err = c.All(func(h *cluster.Host) error {
+			_, err := h.Must(ctx, "sync")
+			return err
+		})
+	}
 	if err != nil {
 		return 1, errors.Join(err, collect("setup"))
 	}
 	fmt.Printf("install log of %s:\n%s\n", c.A.Name, c.A.InstallLog)
-	say("%s is shared by both hosts, virtlvm is installed, its hook is called", cluster.VG)
+	say("%s is shared by all hosts, virtlvm is installed, its hook is called", cluster.VG)
 	code = m.Run()
 	say("scenarios are done")
 	if ctx.Err() == nil && os.Getenv("E2E_HOLD") == "" {
@@ -112,6 +128,9 @@ func runSuite(ctx context.Context, m *testing.M) (code int, err error) {
 
 // stockHosts reports whether the suite itself installs virtlvm and creates the volume group.
 func stockHosts() bool { return os.Getenv("E2E_STOCK") != "" }
+
+// haHosts reports whether the suite runs on three hosts with watchdogs.
+func haHosts() bool { return os.Getenv("E2E_HA") != "" }
 
 // runAttached runs the scenarios on held hosts, with the build that is installed there.
 func runAttached(ctx context.Context, m *testing.M, opts cluster.Options) (code int, err error) {

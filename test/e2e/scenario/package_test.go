@@ -19,7 +19,7 @@ import (
 // TestPackage is the life of the package on a host whose guests go on running.
 func TestPackage(t *testing.T) {
 	if os.Getenv("E2E_ATTACH") != "" { // held hosts may run any build
-		require.NoError(t, suite.cluster.Both(func(h *cluster.Host) error {
+		require.NoError(t, suite.cluster.All(func(h *cluster.Host) error {
 			_, err := h.InstallDeb(suite.ctx, suite.debs.New)
 			return err
 		}))

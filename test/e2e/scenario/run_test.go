@@ -16,7 +16,7 @@ import (
 type scenario struct {
 	name string
 	run  func(e *env)
-	// both is set where kvm-b takes part; else the scenario runs on kvm-a alone, and kvm-b
+	// both is set where all hosts take part; else the scenario runs on kvm-a alone, and kvm-b
 	// may be down meanwhile.
 	both bool
 }
@@ -42,7 +42,7 @@ func run(t *testing.T, scenarios ...scenario) {
 				t.Logf("%s took %.0f s", s.name, time.Since(begin).Seconds())
 			}()
 			c := suite.cluster
-			e := &env{T: t, ctx: ctx, c: c, a: c.A, b: c.B, hosts: []*cluster.Host{c.A, c.B}, disks: suite.disks}
+			e := &env{T: t, ctx: ctx, c: c, a: c.A, b: c.B, hosts: c.Hosts(), disks: suite.disks}
 			if !s.both {
 				e.hosts = e.hosts[:1]
 			}
@@ -95,7 +95,7 @@ func tidy(t *testing.T, s scenario) {
 	}
 	ctx, cancel := context.WithTimeout(suite.ctx, 4*time.Minute)
 	defer cancel()
-	hosts := c.Both
+	hosts := c.All
 	if !s.both {
 		hosts = func(do func(h *cluster.Host) error) error { return do(c.A) }
 	}

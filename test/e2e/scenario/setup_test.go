@@ -38,7 +38,7 @@ func TestSetup(t *testing.T) {
 func restoreStock(e *env) {
 	deb, err := os.ReadFile(suite.debs.New)
 	require.NoError(e, err)
-	require.NoError(e, e.c.Both(func(h *cluster.Host) error {
+	require.NoError(e, e.c.All(func(h *cluster.Host) error {
 		if _, err := h.Must(e.ctx, `set -e
 systemctl is-system-running --wait || true
 systemctl stop lvmlockd sanlock
@@ -64,7 +64,7 @@ func gettingStarted(e *env) {
 	require.Len(e, blocks, strings.Count(string(page), "```")/2, "every block must name its hosts")
 	for i, block := range blocks {
 		where, commands := block[1], block[2]
-		require.NoError(e, e.c.Both(func(h *cluster.Host) error {
+		require.NoError(e, e.c.All(func(h *cluster.Host) error {
 			if where != "both hosts" && !strings.Contains(where, h.Name) {
 				return nil
 			}
