@@ -300,6 +300,11 @@ linters:
           list-mode: lax
           deny: *layers
           allow: [virtlvm/internal/api, virtlvm/internal/domain, virtlvm/internal/gueststate, virtlvm/internal/model]
+        placement:
+          files: ["**/internal/placement/*.go", "!$test"]
+          list-mode: lax
+          deny: *layers
+          allow: [virtlvm/internal/api, virtlvm/internal/domain, virtlvm/internal/gueststate, virtlvm/internal/prereq]
         storage:
           files: ["**/internal/storage/*.go", "!$test"]
           list-mode: lax
@@ -322,6 +327,7 @@ linters:
             - virtlvm/internal/backend
             - virtlvm/internal/command
             - virtlvm/internal/gueststate
+            - virtlvm/internal/placement
             - virtlvm/internal/prereq
             - virtlvm/internal/kinds
             - virtlvm/internal/jobstep

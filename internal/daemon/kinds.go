@@ -54,6 +54,7 @@ func (d *Daemon) kindDeps(jobs *backend.Jobs) kit.Deps {
 		Dirs: kit.Dirs{
 			Definitions: cfg.Paths.Definitions,
 			Metadata:    filepath.Join(cfg.Paths.ManagedSave, ".."),
+			State:       cfg.Paths.StateDir,
 			Receipts:    filepath.Join(cfg.Paths.StateDir, "receipts"),
 		},
 	}

@@ -24,10 +24,14 @@ func (h Host) Check(ctx context.Context, q Query) (a Answer) {
 		case errors.Is(err, errShared):
 			a.Shared = append(a.Shared, n.Name)
 		case err != nil:
-			a.Problems = append(a.Problems, fmt.Sprintf("%s needs %s %s: %v", n.For, n.Type, n.Name, err))
+			a.Problems = append(a.Problems, n.problem(err))
 		}
 	}
 	return a
+}
+
+func (n Need) problem(err error) string {
+	return fmt.Sprintf("%s needs %s %s: %v", n.For, n.Type, n.Name, err)
 }
 
 var errShared = errors.New("both hosts see the same file")
@@ -74,9 +78,13 @@ func (h Host) checkVolume(ctx context.Context, n Need) error {
 	case v.ID.DMUUID() != n.VolumeID:
 		return errors.New("a different volume has that name; move the disk to a volume group that both hosts share")
 	}
-	locks, err := h.LocksHere(ctx, api.LocksQuery{VG: v.VG})
+	return h.checkLockspace(ctx, v.VG)
+}
+
+func (h Host) checkLockspace(ctx context.Context, vg string) error {
+	locks, err := h.LocksHere(ctx, api.LocksQuery{VG: vg})
 	if err == nil && !locks.Started {
-		return fmt.Errorf("its lockspace is not started; run 'vgchange --lockstart %s'", v.VG)
+		return fmt.Errorf("its lockspace is not started; run 'vgchange --lockstart %s'", vg)
 	}
 	return err
 }

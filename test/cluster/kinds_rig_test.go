@@ -242,7 +242,7 @@ func (r *rig) deps(h *Host, d *Daemon, kill *killer) kit.Deps {
 		Peers:    mortalPeers{peers{d}, kill}, Locks: mortalLocks{d.locks, kill}, Host: h.Name,
 		URI:       func(_ context.Context, host string) (string, error) { return "qemu+ssh://" + host + "/system", nil },
 		ZeroFirst: func(vg string) bool { return vg == r.zeroFirst }, Now: h.now, Files: r.files(h), FileDirs: func() []string { return []string{os.TempDir()} },
-		Dirs: kit.Dirs{Definitions: h.dir + "/etc/libvirt/qemu", Metadata: h.dir, Receipts: h.dir + "/receipts"}, Virsh: virtOf{h, r},
+		Dirs: kit.Dirs{Definitions: h.dir + "/etc/libvirt/qemu", Metadata: h.dir, State: h.dir, Receipts: h.dir + "/receipts"}, Virsh: virtOf{h, r},
 		Log: slog.New(slog.NewTextHandler(h.log, nil)),
 	}
 }

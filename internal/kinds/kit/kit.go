@@ -160,6 +160,7 @@ type Deps struct {
 	// FileDirs returns the configured directories in which users other than root may read and create image files.
 	FileDirs func() []string
 	Log      *slog.Logger
+	Registry Registry // optional
 }
 
 // OneLine replaces each run of white space with one space.
@@ -196,5 +197,6 @@ func CheckBandwidth(n int64) error {
 type Dirs struct {
 	Definitions string // libvirt's, with GUEST.xml
 	Metadata    string // libvirt's, with snapshot/GUEST and checkpoint/GUEST
+	State       string // virtlvm's state directory
 	Receipts    string // virtlvm's; see gueststate.Receipt
 }

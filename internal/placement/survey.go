@@ -1,0 +1,123 @@
+package placement
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+	"sync"
+
+	"virtlvm/internal/api"
+)
+
+// Route is the peer route that answers a Query with one Fit per guest.
+const Route = "/v1/peer/placement"
+
+// Query is the request of Route.
+type Query struct {
+	Guests []Guest `json:"guests"`
+}
+
+// Peers reaches the daemons of other hosts.
+type Peers interface {
+	Call(ctx context.Context, host, path string, in, out any) error
+}
+
+// Candidate is what one host has answered.
+type Candidate struct {
+	Host string
+	Fits []Fit // by guest; a host that did not answer has the reason as its problem
+	// Outdated is set if the host's release cannot evaluate guests. Use it only if the user has named it.
+	Outdated bool
+
+	promised map[bool]int64 // bytes, by Fit.Huge
+}
+
+// Survey holds the answers of several hosts about the same guests.
+type Survey []*Candidate
+
+// Survey asks the hosts, usually the live ones, in parallel. They may include this one.
+func (l Local) Survey(ctx context.Context, peers Peers, hosts []string, guests ...Guest) Survey {
+	var s Survey
+	var asked sync.WaitGroup
+	for _, host := range hosts {
+		c := &Candidate{Host: host, promised: map[bool]int64{}}
+		s = append(s, c)
+		asked.Go(func() {
+			if host == l.Name {
+				c.Fits = l.Evaluate(ctx, guests...)
+			} else {
+				c.ask(ctx, peers, guests)
+			}
+		})
+	}
+	asked.Wait()
+	return s
+}
+
+func (c *Candidate) ask(ctx context.Context, peers Peers, guests []Guest) {
+	var problem string
+	switch err := peers.Call(ctx, c.Host, Route, Query{guests}, &c.Fits); {
+	case api.KindOf(err) == api.KindNotFound:
+		c.Outdated, problem = true, "its virtlvm is too old to be evaluated; upgrade it, or name the host explicitly"
+	case err != nil:
+		problem = fmt.Sprintf("its state is unknown: %v", err)
+	case len(c.Fits) != len(guests):
+		problem = "its state is unknown: its answer is incomplete"
+	default:
+		return
+	}
+	c.Fits = slices.Repeat([]Fit{{Problems: []string{problem}}}, len(guests))
+}
+
+// Choice is the result of a placement.
+type Choice struct {
+	Host  string            // empty if no host fits
+	Hosts []api.HostVerdict // one for each host of the survey
+}
+
+// String lists the verdicts in one line.
+func (c Choice) String() string {
+	if len(c.Hosts) == 0 {
+		return "no other host is alive"
+	}
+	var all []string
+	for _, h := range c.Hosts {
+		all = append(all, fmt.Sprintf("%s (%s)", h.Host, h.Reason))
+	}
+	return strings.Join(all, ", ")
+}
+
+// Choose selects, for the guest with the given index, the fit host with the most available memory. If allowed is not
+// nil, only those hosts qualify.
+func (s Survey) Choose(guest int, allowed []string) (choice Choice) {
+	best, most := -1, int64(-1)
+	for i, c := range s {
+		fit := c.Fits[guest]
+		free := fit.Free - c.promised[fit.Huge]
+		v := api.HostVerdict{Host: c.Host, Reason: fit.Against(c.promised[fit.Huge])}
+		switch {
+		case allowed != nil && !slices.Contains(allowed, c.Host):
+			v.Reason = "it is not one of the guest's allowed hosts"
+		case v.Reason == "":
+			v.Fit, v.Reason = true, api.FormatSize(free)+" of memory available"
+			if free > most {
+				best, most = i, free
+			}
+		}
+		choice.Hosts = append(choice.Hosts, v)
+	}
+	if best >= 0 {
+		choice.Host = s[best].Host
+	}
+	return choice
+}
+
+// Promise reserves a guest's memory on a host for the following choices.
+func (s Survey) Promise(guest int, host string) {
+	for _, c := range s {
+		if fit := c.Fits[guest]; c.Host == host {
+			c.promised[fit.Huge] += fit.Memory
+		}
+	}
+}
