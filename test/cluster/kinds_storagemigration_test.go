@@ -3,10 +3,12 @@ package cluster
 import (
 	"bytes"
 	"context"
+	"errors"
 	"fmt"
 	"os"
 	"path/filepath"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -63,6 +65,20 @@ func (r *rig) oneSetOfDisks(v command.Verdict, live bool) {
 		assert.Equal(r.t, h == home, active, v.Reason)
 		assert.Empty(r.t, h.Engine().Holding())
 	}
+}
+
+// sending stalls the copy of a stopped guest's disk, which precedes the migration's job.
+func sending(r *rig) (open func(), there func() bool) {
+	var opened, stalled atomic.Bool
+	cut := r.c.Cut
+	r.c.Cut = func(from, to, path string) bool {
+		if strings.HasSuffix(path, "/copy/write") && !opened.Load() {
+			stalled.Store(true)
+			return true
+		}
+		return cut != nil && cut(from, to, path)
+	}
+	return func() { opened.Store(true) }, stalled.Load
 }
 
 func liveAndCold(t *testing.T, test func(t *testing.T, live bool, prepare func(*rig))) {
@@ -227,4 +243,82 @@ func TestStorageMigrationAcquiresUndeclaredTemplate(t *testing.T) {
 	r.completes(api.KindGuestMove, withVolumes)
 	assert.Equal(t, "sh", r.b.Mode("base"))
 	assert.False(t, r.exists("vg_two/base"))
+}
+
+// Neither host sees the other's volume group, or is in its lockspace.
+func TestStorageMigrationWithoutSharedStorage(t *testing.T) {
+	liveAndCold(t, func(t *testing.T, live bool, prepare func(*rig)) {
+		r, args := newRig(t), withVolumes
+		args.Disks = nil
+		require.NoError(t, r.b.Virt.UndefineStopped(ctx, "vm1"))
+		for h, vg := range map[*Host]string{r.a: "vg_two", r.b: "vg_san"} {
+			h.StopDaemon()
+			require.NoError(t, h.LVM.LockStop(vg))
+			unseen(t, r.c, h.Name, vg)
+			h.StartDaemon()
+		}
+		prepare(r)
+		r.completes(api.KindGuestMove, args)
+		if !live {
+			require.NoError(t, r.b.Virt.Start(ctx, "vm1"))
+		}
+		assert.Eventually(t, func() bool { return r.b.LVM.LockMode("vg_two", "vm1") == "ex" && r.a.Mode("vm1") == "un" }, patience, 5*time.Millisecond)
+		require.NoError(t, errors.Join(r.c.SAN.ClearFaults(), r.b.LVM.LockStart("vg_san")))
+		r.migratedWithVolumes()
+	})
+}
+
+// vm1InLocalFile is vm1InFile for a file that kvm-b cannot access.
+func (r *rig) vm1InLocalFile(name string) string {
+	path := r.t.TempDir() + "/" + name
+	for _, file := range []string{path, r.a.dir + path} { // commands use the real path, and the fakes that of the host
+		require.NoError(r.t, errors.Join(os.MkdirAll(filepath.Dir(file), 0o700), os.WriteFile(file, pattern(), 0o600)))
+	}
+	r.redefineVM1(Disk{Path: path})
+	return path
+}
+
+func TestStorageMigrationOfAFileCrashes(t *testing.T) {
+	liveAndCold(t, func(t *testing.T, _ bool, prepare func(*rig)) {
+		var path string
+		eachCrash(t, func(r *rig) { path = r.vm1InLocalFile("vm1.raw"); prepare(r) }, func(t *testing.T, r *rig) {
+			v := r.mustAsk(r.a, api.KindGuestMove, withVolumes).end()
+			moved := v.Outcome == command.Done
+			require.True(t, moved || r.kill.hit != "", v.Reason)
+			assert.Equal(t, !moved, r.isDefined(r.a))
+			require.Equal(t, moved, r.exists("vg_two/vm1"), v.Reason)
+			if moved {
+				path += ".superseded-kvm-a-7"
+				assert.True(t, bytes.Equal(pattern()[4096:], r.content("vg_two/vm1")[4096:]))
+				assert.NotContains(t, fmt.Sprint(r.tags("vg_two/vm1")), model.TagIncomplete)
+			}
+			assert.FileExists(t, path)
+		})
+	})
+}
+
+// No lock keeps a guest from starting from a file between the last check and the removal of its definition.
+func TestStorageMigrationOfAFileWrittenAtTheSwitch(t *testing.T) {
+	r := newRig(t)
+	path := r.vm1InLocalFile("vm1.raw")
+	r.beforeUndefine = func() { require.NoError(t, os.Chtimes(path, time.Time{}, time.Unix(1, 0))) }
+	v := r.mustAsk(r.a, api.KindGuestMove, withVolumes).end()
+	assert.Equal(t, command.NotDone, v.Outcome)
+	assert.Contains(t, v.Reason, "was modified")
+	assert.FileExists(t, path)
+	assert.Contains(t, fmt.Sprint(r.tags("vg_two/vm1")), model.TagIncomplete)
+}
+
+// The name of a template's copy must not depend on the guest.
+func TestStorageMigrationCopiesTemplateFileOnce(t *testing.T) {
+	for file, volume := range map[string]string{"base.img": "base", "Debian 13 (amd64).raw": "image-Debian_13_amd64_", "snapshot.raw": "image-snapshot"} {
+		r := newRig(t)
+		base := r.vm1InLocalFile(file)
+		for i, want := range []string{"was copied to vg_two/" + volume, "vg_two/" + volume + " is identical"} {
+			args := withVolumes
+			args.Guest = fmt.Sprint("reader", i)
+			define(t, r.a, args.Guest, 2+i, Disk{Path: base, Extra: "<readonly/>"})
+			assert.Contains(t, r.completes(api.KindGuestMove, args), want)
+		}
+	}
 }

@@ -120,6 +120,9 @@ func (p Plan) leftovers() string {
 
 // commit marks the sources as superseded, and then the copies as complete.
 func (k Mover) commit(ctx context.Context, c command.Command, p Plan, v command.Verdict) (command.Verdict, error) {
+	if err := k.checkFiles(ctx, p); err != nil {
+		return kit.NotDone("cannot migrate %s to %s: %v; the guest is now defined only on %[2]s, where its copies may be outdated: to keep the disks on %[4]s, define it there again%s", p.Guest, p.To, err, p.From, p.leftovers()), nil
+	}
 	if err := k.undefine(ctx, p); err != nil {
 		return v, err
 	}
@@ -146,6 +149,23 @@ func (k Mover) commit(ctx context.Context, c command.Command, p Plan, v command.
 		v.Reason += "; not copied because both hosts have access: " + strings.Join(p.Shared, ", ")
 	}
 	return v, k.call(ctx, p.To, routeCommit, p.request(c), &struct{}{})
+}
+
+// checkFiles fails if a stopped guest's source file came into use after the last check. Nothing prevents a start from
+// it until the guest is undefined.
+func (k Mover) checkFiles(ctx context.Context, p Plan) error {
+	for _, im := range p.disks() {
+		if im.Copy.Mirrored || im.managed() {
+			continue
+		}
+		if now, err := k.Files.StatResolved(ctx, im.File.Path); err != nil || now.Inode != im.File.Inode {
+			continue // already superseded, or unavailable
+		}
+		if err := cmp.Or(k.Files.Unchanged(ctx, im.File), k.Files.Unlocked(ctx, im.File)); err != nil && !kit.Retryable(ctx, err) {
+			return err
+		}
+	}
+	return nil
 }
 
 // undefine removes the definition with the old disks, which an interrupted virsh leaves behind.

@@ -33,8 +33,9 @@ type Mover struct {
 
 // Rules are those of a move within a host, which a migration follows too.
 type Rules interface {
-	// Destination names the volume or file for an image, avoiding the taken names if possible.
-	Destination(a api.GuestMoveArgs, disk string, src storage.Volume, taken []string) string
+	// Destination names the volume or file for an image, avoiding the taken names if possible. The name of a
+	// template does not depend on the guest, so that the next guest finds it.
+	Destination(a api.GuestMoveArgs, disk string, src storage.Volume, template bool, taken []string) string
 	// FileUses lists the guests that depend on a file. The error says why the list may be incomplete.
 	FileUses(ctx context.Context, f hostfile.File, written bool) ([]api.VolumeUse, error)
 	// SupersedeFile renames a source and returns its new path.

@@ -140,7 +140,7 @@ func (pl *planner) check(ctx context.Context, im image, src storage.Volume) erro
 
 // reserve names the copy of an image and determines the space that it needs.
 func (pl *planner) reserve(ctx context.Context, im *image, src storage.Volume, taken []string) (err error) {
-	c, name := &im.Copy, pl.Rules.Destination(pl.args, im.Disk, src, taken)
+	c, name := &im.Copy, pl.Rules.Destination(pl.args, im.Disk, src, im.Copy.Template, taken)
 	switch {
 	case slices.Contains(taken, name):
 		return kit.BadRequest("%s and another image would both become %s; rename one of them", im.name(), name)

@@ -2,6 +2,8 @@ package move
 
 import (
 	"context"
+	"fmt"
+	"path/filepath"
 
 	"virtlvm/internal/api"
 	"virtlvm/internal/command"
@@ -26,7 +28,10 @@ func (k guestMove) Tend(ctx context.Context, c command.Command, _ command.Status
 // diskRules implements migrate.Rules.
 type diskRules struct{ mover }
 
-func (diskRules) Destination(a api.GuestMoveArgs, disk string, src storage.Volume, taken []string) string {
+func (diskRules) Destination(a api.GuestMoveArgs, disk string, src storage.Volume, template bool, taken []string) string {
+	if template { // in place of GUEST-TARGET
+		a.Guest, disk = "image", fmt.Sprintf("%.48s", imageExtension.ReplaceAllString(filepath.Base(src.Name()), ""))
+	}
 	var p movePlan
 	for _, name := range taken {
 		p.Disks = append(p.Disks, moveDisk{Dest: name})
