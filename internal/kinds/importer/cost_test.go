@@ -20,8 +20,9 @@ import (
 	"virtlvm/internal/kinds/kit"
 )
 
-// BenchmarkCost compares the copy steps of an import and an export with a bare qemu-img that flushes its output, for
-// `make bench`. It prints "cost NAME MILLISECONDS" for the fastest round. A file stands in for the volume.
+// BenchmarkCost compares the copy steps of an import, an export and an offline move with a bare qemu-img that flushes
+// its output, for `make bench`. It prints "cost NAME MILLISECONDS" for the fastest round. A file stands in for the
+// volume. A move to a file has the steps of an export.
 func BenchmarkCost(b *testing.B) {
 	mib, _ := strconv.Atoi(cmp.Or(os.Getenv("VIRTLVM_BENCH_MIB"), "64"))
 	dir, fs := b.TempDir(), &hostfile.FS{}
@@ -45,12 +46,14 @@ func BenchmarkCost(b *testing.B) {
 	require.NoError(b, err)
 	in := plan{ImportArgs: api.ImportArgs{Volume: "vg/lv", ToFormat: "raw"}, Images: []imagefile.Image{{File: source, Format: "qcow2"}}}
 	out := kit.CopyPlan{CopyArgs: api.CopyArgs{Source: "vg/lv", Format: "raw", ToFormat: "qcow2"}}
+	move := kit.CopyPlan{CopyArgs: api.CopyArgs{Destination: "vg/lv", Format: "qcow2", ToFormat: "raw"}, Chain: source.Ref()}
 
 	fastest := map[string]time.Duration{}
 	for range 5 {
 		for name, run := range map[string]func(){
 			"import":      func() { step(source, in.copyAndCompare()[0]) },
 			"export":      func() { step(exported, kit.FileSteps(out, target, "key")[0]) },
+			"move":        func() { step(source, kit.CopySteps(move, 0, 0, kit.HostDevice)[0]) },
 			"convert_in":  func() { convert("-n", "-t", "none", image, volume) },
 			"convert_out": func() { convert("-t", "writeback", "-T", "none", "-O", "qcow2", volume, exported.Path) },
 		} {
