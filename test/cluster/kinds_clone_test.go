@@ -13,6 +13,7 @@ import (
 	"virtlvm/internal/api"
 	"virtlvm/internal/command"
 	"virtlvm/internal/model"
+	"virtlvm/test/san"
 )
 
 func (m mortalVirt) Define(ctx context.Context, xml string) error {
@@ -43,6 +44,12 @@ func (r *rig) cloneSource(more ...Disk) {
 	_, err := r.a.Virt.Define(ctx, bytes.Replace(doc, []byte("</os>"), []byte("<nvram>/vm1_VARS.fd</nvram></os>"), 1))
 	require.NoError(r.t, err)
 	require.NoError(r.t, os.WriteFile(r.a.dir+"/vm1_VARS.fd", []byte("variables"), 0o600))
+}
+
+// taggingHangs lets every attempt to add a tag time out.
+func taggingHangs(r *rig) (open func(), there func() bool) {
+	fault(r.t, r.c, san.Fault{Kind: san.FaultHang, Host: "kvm-a", Tool: "lvchange", Match: "--addtag"})
+	return func() { require.NoError(r.t, r.c.SAN.ClearFaults()) }, func() bool { return true }
 }
 
 // cloned checks that the clone exists completely or not at all, and that the source is intact.

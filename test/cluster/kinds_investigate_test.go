@@ -40,7 +40,7 @@ func lostKinds(dir string) map[string]lostKind {
 	}
 	full := func(r *rig) { r.volume("vg_two", "old", rigSize) }
 	data := func(r *rig) { r.volume("vg_two", "data", rigSize) }
-	in, out := new(api.ImportArgs), new(api.ExportArgs)
+	in, out, toDir := new(api.ImportArgs), new(api.ExportArgs), new(api.GuestMoveArgs)
 	backups, created := new(backupCommands), new(newBackup)
 	blind := &[2]command.Outcome{notYet, notYet}
 	return map[string]lostKind{
@@ -50,6 +50,10 @@ func lostKinds(dir string) map[string]lostKind {
 		"guest to host":              {api.KindGuestMove, api.GuestMoveArgs{Guest: "vm1", ToHost: "kvm-b"}, (*rig).startVM1, done, notDone, &[2]command.Outcome{done, notYet}},
 		"guest to host, off":         {api.KindGuestMove, api.GuestMoveArgs{Guest: "vm1", ToHost: "kvm-b"}, off, done, notDone, blind},
 		"guest to group":             {api.KindGuestMove, api.GuestMoveArgs{Guest: "vm1", ToVG: "vg_two"}, none, done, notDone, blind},
+		"file to group":              {api.KindGuestMove, fileToVG, func(r *rig) { r.vm1InFile("vm1.img") }, done, notDone, blind},
+		"guest to dir":               {api.KindGuestMove, toDir, toDirectory(toDir, ""), notYet, notDone, blind},
+		"with volumes":               {api.KindGuestMove, withVolumes, (*rig).startVM1, notYet, notDone, blind},
+		"with volumes, off":          {api.KindGuestMove, withVolumes, off, notYet, notDone, blind},
 		"guest snapshot, delete":     {api.KindSnapshotDelete, ofVM1("one"), mergeable, done, notDone, &[2]command.Outcome{notYet, notDone}},
 		"copy":                       {api.KindVolumeCopy, copyArgs, none, done, notDone, nil},
 		"copy over":                  {api.KindVolumeCopy, api.CopyArgs{Source: "vg_san/vm1", Destination: "vg_two/old", Overwrite: true}, full, notYet, notYet, nil},

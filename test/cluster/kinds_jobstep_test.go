@@ -28,7 +28,7 @@ func (r *rig) jobStep(ctx context.Context, h *Host, args []string, stdout, stder
 
 // files accesses real files, with the rig's programs.
 func (r *rig) files(h *Host) *hostfile.FS {
-	return &hostfile.FS{Receipts: h.dir + "/files", Link: r.link, Exec: r.program(h)}
+	return &hostfile.FS{Receipts: h.dir + "/files", Link: r.link, Exec: r.program(h), Timeout: patience}
 }
 
 // stepDevice maps ioctls to the fake SAN's blkdiscard, where tests inject faults.

@@ -42,6 +42,23 @@ func (r *rig) vm1InFile(name string) string {
 	return path
 }
 
+// toDirectory points the arguments at a new directory, optionally on another host.
+func toDirectory(args *api.GuestMoveArgs, host string) func(*rig) {
+	return func(r *rig) {
+		*args = api.GuestMoveArgs{Guest: "vm1", ToDir: r.mountedDir(), ToHost: host, Disks: []string{"vda"}}
+	}
+}
+
+// movedToFile checks the result of toDirectory.
+func (r *rig) movedToFile(args *api.GuestMoveArgs) {
+	files, _ := filepath.Glob(args.ToDir + "/*")
+	require.Equal(r.t, []string{args.ToDir + "/vm1.raw"}, files)
+	data, err := os.ReadFile(files[0])
+	require.NoError(r.t, err)
+	assert.True(r.t, bytes.Equal(r.content("vg_san/vm1"), data))
+	assert.Equal(r.t, []string{"virtlvm.superseded"}, r.tags("vg_san/vm1"))
+}
+
 // fileMove is a move of vm1's disk, with the paths of both ends.
 type fileMove struct {
 	*rig

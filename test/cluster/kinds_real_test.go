@@ -165,7 +165,12 @@ func longKinds() map[string]longKind {
 			assert.Equal(r.t, "off", r.state(r.a, name))
 		}
 	}
+	toDir, withFiles := new(api.GuestMoveArgs), new(api.GuestMoveArgs)
 	onVolume := func(r *rig) { assert.Equal(r.t, "/dev/vg_two/vm1", r.definedAt()) }
+	inFile := func(r *rig) {
+		assert.Equal(r.t, toDir.ToDir+"/vm1.raw", r.definedAt())
+		r.movedToFile(toDir)
+	}
 	in, out := new(api.ImportArgs), new(api.ExportArgs)
 	backups, created := new(backupCommands), new(newBackup)
 	onB := func(r *rig) {
@@ -174,30 +179,35 @@ func longKinds() map[string]longKind {
 	}
 	only := func(r *rig) { require.NoError(r.t, os.Remove(filepath.Join(r.b.dir, "etc/libvirt/qemu/vm1.xml"))) }
 	return map[string]longKind{
-		"with volumes":         {api.KindGuestMove, withVolumes, midMigration, (*rig).migratedWithVolumes, false},
-		"with volumes, off":    {api.KindGuestMove, withVolumes, gated, (*rig).migratedWithVolumes, false},
-		"copy":                 {api.KindVolumeCopy, copyArgs, gated, complete("vg_two/copy"), false},
-		"snapshot delete":      {api.KindSnapshotDelete, ofVM1("one"), and(mergeable), func(r *rig) { assert.Equal(r.t, "/dev/vg_san/vm1", r.definedAt()) }, false},
-		"move, running":        {api.KindVolumeMove, moveArgs, copying, moved, false},
-		"move, off":            {api.KindVolumeMove, moveArgs, gated, moved, false},
-		"migrate":              {api.KindGuestMigrate, migrateArgs, midMigration, func(r *rig) { r.runsOn(r.b) }, false},
-		"migrate, off":         {api.KindGuestMigrate, api.MigrateArgs{Guest: "vm1", To: "kvm-b", Offline: true}, and(only), onB, false},
-		"guest to group":       {api.KindGuestMove, guestMoveArgs, copying, moved, false},
-		"guest to group, off":  {api.KindGuestMove, guestMoveArgs, gated, moved, false},
-		"file to group":        {api.KindGuestMove, fileToVG, func(r *rig) (func(), func() bool) { r.vm1InFile("vm1.img"); return copying(r) }, onVolume, false},
-		"guest to host":        {api.KindGuestMove, api.GuestMoveArgs{Guest: "vm1", ToHost: "kvm-b"}, midMigration, func(r *rig) { r.runsOn(r.b) }, false},
-		"compact":              {api.KindVolumeCompact, compactArgs, and(sparseImage), compacted, true},
-		"clone":                {api.KindGuestClone, cloneArgs, gated, complete("vg_san/new-vda"), false},
-		"backup create":        {api.KindBackupCreate, created, and(created.running), created.complete, false},
-		"backup verify":        {api.KindBackupVerify, &backups.read, and(backups.prepare), backups.count(2), false},
-		"backup prune":         {api.KindBackupPrune, &backups.prune, and(backups.prepare), backups.count(1), false},
-		"backup restore":       {api.KindBackupRestore, &backups.restore, and(backups.prepare), func(r *rig) { r.restoredVolume("restored") }, false},
-		"import":               {api.KindVolumeImport, in, and(withImageFile(in)), complete("vg_two/imported"), false},
-		"export":               {api.KindVolumeExport, out, and(withImageFile(out)), exportedTo(out), false},
-		"erase":                {api.KindVolumeErase, eraseArgs, and(eraseRig), func(r *rig) { r.zeros(rigSize); assert.Empty(r.t, r.tags("vg_san/old")) }, false},
-		"delete, zeroed":       {api.KindVolumeDelete, deleteArgs, and(eraseRig), func(r *rig) { assert.False(r.t, r.exists("vg_san/old")) }, true},
-		"snapshot":             {api.KindVolumeSnapshot, snapshotArgs, gated, complete("vg_two/snap"), false},
-		"snapshot, of running": {api.KindVolumeSnapshot, snapshotArgs, backingUp, complete("vg_two/snap"), false},
+		"with volumes":          {api.KindGuestMove, withVolumes, midMigration, (*rig).migratedWithVolumes, false},
+		"with volumes, off":     {api.KindGuestMove, withVolumes, gated, (*rig).migratedWithVolumes, false},
+		"with volumes, sending": {api.KindGuestMove, withVolumes, sending, (*rig).migratedWithVolumes, false},
+		"with files, off":       {api.KindGuestMove, withFiles, and(toDirectory(withFiles, "kvm-b")), func(r *rig) { r.movedToFile(withFiles) }, false},
+		"copy":                  {api.KindVolumeCopy, copyArgs, gated, complete("vg_two/copy"), false},
+		"snapshot delete":       {api.KindSnapshotDelete, ofVM1("one"), and(mergeable), func(r *rig) { assert.Equal(r.t, "/dev/vg_san/vm1", r.definedAt()) }, false},
+		"move, running":         {api.KindVolumeMove, moveArgs, copying, moved, false},
+		"move, off":             {api.KindVolumeMove, moveArgs, gated, moved, false},
+		"migrate":               {api.KindGuestMigrate, migrateArgs, midMigration, func(r *rig) { r.runsOn(r.b) }, false},
+		"migrate, off":          {api.KindGuestMigrate, api.MigrateArgs{Guest: "vm1", To: "kvm-b", Offline: true}, and(only), onB, false},
+		"guest to group":        {api.KindGuestMove, guestMoveArgs, copying, moved, false},
+		"guest to group, off":   {api.KindGuestMove, guestMoveArgs, gated, moved, false},
+		"file to group":         {api.KindGuestMove, fileToVG, func(r *rig) (func(), func() bool) { r.vm1InFile("vm1.img"); return copying(r) }, onVolume, false},
+		"file to group, off":    {api.KindGuestMove, fileToVG, and(func(r *rig) { r.vm1InFile("vm1.img") }), onVolume, false},
+		"guest to dir":          {api.KindGuestMove, toDir, func(r *rig) (func(), func() bool) { toDirectory(toDir, "")(r); return copying(r) }, inFile, false},
+		"guest to dir, off":     {api.KindGuestMove, toDir, and(toDirectory(toDir, "")), inFile, false},
+		"guest to host":         {api.KindGuestMove, api.GuestMoveArgs{Guest: "vm1", ToHost: "kvm-b"}, midMigration, func(r *rig) { r.runsOn(r.b) }, false},
+		"compact":               {api.KindVolumeCompact, compactArgs, and(sparseImage), compacted, true},
+		"clone":                 {api.KindGuestClone, cloneArgs, gated, complete("vg_san/new-vda"), false},
+		"backup create":         {api.KindBackupCreate, created, and(created.running), created.complete, false},
+		"backup verify":         {api.KindBackupVerify, &backups.read, and(backups.prepare), backups.count(2), false},
+		"backup prune":          {api.KindBackupPrune, &backups.prune, and(backups.prepare), backups.count(1), false},
+		"backup restore":        {api.KindBackupRestore, &backups.restore, and(backups.prepare), func(r *rig) { r.restoredVolume("restored") }, false},
+		"import":                {api.KindVolumeImport, in, and(withImageFile(in)), complete("vg_two/imported"), false},
+		"export":                {api.KindVolumeExport, out, and(withImageFile(out)), exportedTo(out), false},
+		"erase":                 {api.KindVolumeErase, eraseArgs, and(eraseRig), func(r *rig) { r.zeros(rigSize); assert.Empty(r.t, r.tags("vg_san/old")) }, false},
+		"delete, zeroed":        {api.KindVolumeDelete, deleteArgs, and(eraseRig), func(r *rig) { assert.False(r.t, r.exists("vg_san/old")) }, true},
+		"snapshot":              {api.KindVolumeSnapshot, snapshotArgs, gated, complete("vg_two/snap"), false},
+		"snapshot, of running":  {api.KindVolumeSnapshot, snapshotArgs, backingUp, complete("vg_two/snap"), false},
 	}
 }
 

@@ -260,7 +260,7 @@ func play(t *testing.T, k longKind, begun model.CommandState, short bool, happen
 }
 
 // shortKinds are commands that run inside of the daemon and cannot go on for now, since libvirt
-// does not answer. What LVM alone does is a matter of a moment: see eachCrash.
+// or LVM does not answer.
 func shortKinds() map[string]longKind {
 	deaf := func(first func(*rig)) func(*rig) (func(), func() bool) {
 		return func(r *rig) (func(), func() bool) {
@@ -277,6 +277,13 @@ func shortKinds() map[string]longKind {
 		"detach": {api.KindGuestDetach, api.DetachArgs{Guest: "vm1", Disk: "vdb", Live: true, Config: true}, deaf(func(r *rig) { r.threeDisks(); r.startVM1() }), func(r *rig) {
 			assert.Equal(r.t, "off", r.state(r.a, "vg_san/data"))
 			assert.NotContains(r.t, r.disks(), "vdb")
+		}, false},
+		"linked clone": {api.KindGuestClone, linkedArgs, deaf(func(r *rig) { r.cloneSource(); r.completes(api.KindVolumeTemplate, templateArgs) }), func(r *rig) {
+			r.cloned(true, "vg_san/new-vda")
+		}, false},
+		"template": {api.KindVolumeTemplate, templateArgs, taggingHangs, func(r *rig) {
+			assert.Contains(r.t, r.tags("vg_san/vm1"), model.TagShared)
+			assert.Equal(r.t, "off", r.state(r.a, "vg_san/vm1"))
 		}, false},
 		"resize": {api.KindVolumeResize, api.ResizeArgs{Volume: "vg_san/vm1", Size: 2 * rigSize}, deaf((*rig).startVM1), func(r *rig) {
 			assert.EqualValues(r.t, 2*rigSize, r.size("vg_san/vm1"))
