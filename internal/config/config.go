@@ -183,6 +183,7 @@ func Default() *Config {
 		Reconcile: Reconcile{Interval: time.Minute},
 		Journal:   Journal{Keep: 30 * 24 * time.Hour},
 		Log:       Log{Level: slog.LevelInfo},
+		Migration: Migration{Isolate: true},
 		Peers: Peers{
 			Discover: true, Hosts: map[string]string{}, SSHDir: "/etc/virtlvm/ssh",
 			ConnectTimeout: 5 * time.Second, CallTimeout: 15 * time.Second, Parallel: 64,

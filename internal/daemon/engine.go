@@ -81,6 +81,7 @@ func (d *Daemon) newEngine() (*engine.Engine, error) {
 		Pools:         d.pools,
 		Unopened:      d.unopened,
 		AbortJob:      d.newVirt().AbortJob,
+		SetPaused:     d.newVirt().SetPaused,
 		AbortBlockJob: d.newVirt().AbortBlockJob,
 		Snapshots:     d.countSnapshots,
 		FenceStatus:   d.fenceStatus,

@@ -59,6 +59,8 @@ type Deps struct {
 	Unopened func(ctx context.Context, since time.Time) ([]status.Unopened, error)
 	// AbortJob cancels the current job of a guest, such as a migration.
 	AbortJob func(ctx context.Context, uuid string) error
+	// SetPaused suspends or resumes a guest.
+	SetPaused func(ctx context.Context, uuid string, paused bool) error
 	// AbortBlockJob cancels the block job on a disk of a guest.
 	AbortBlockJob func(ctx context.Context, uuid, target string) error
 	// Snapshots counts the libvirt snapshots of a guest.
@@ -279,7 +281,7 @@ func (e *Engine) wireGuests(d Deps) {
 		Env: e.Env, Signals: e.Signals, Holds: e.Holds, Health: e.Health, Queues: e.Queues,
 		Executor: e.Executor, Remote: e.Remote, Fencing: e.Fencing, Cluster: e.Cluster, History: e.History,
 		Verifier: e.Verifier, Protocols: e.Protocols, Acquirer: e.Acquirer, Destination: e.Destination, Journal: d.Journal,
-		Guests: d.Guests, AbortJob: d.AbortJob,
+		Guests: d.Guests, AbortJob: d.AbortJob, SetPaused: d.SetPaused,
 	}
 	e.Extender = &growth.Extender{Env: e.Env, Holds: e.Holds, Executor: e.Executor, Remote: e.Remote, Scope: e.Scope, LVM: d.LVM, Guests: d.Guests}
 	e.Source = &migration.Source{

@@ -79,7 +79,7 @@ func (e *Engine) wait(ctx context.Context, workers *env.Workers, nextFull time.T
 	var timer <-chan time.Time
 	for {
 		workers.Finished.Clear()
-		if now := len(e.Health.Pending()) > 0 || e.Tracker.InTransition() || len(e.Layers.Pending()) > 0; timer == nil || now != pending {
+		if now := len(e.Health.Pending()) > 0 || e.Tracker.InTransition() || len(e.Layers.Pending()) > 0 || e.Monitor.Undecided(); timer == nil || now != pending {
 			pause := max(0, nextFull.Sub(e.Now()))
 			if pending = now; pending {
 				pause = min(pause, retry)

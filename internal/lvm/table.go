@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"path/filepath"
+	"slices"
 	"strconv"
 	"strings"
 
@@ -13,17 +14,18 @@ import (
 
 // Targets of device-mapper, see dmsetup(8).
 const (
-	TargetLinear = "linear"
-	TargetError  = "error" // every read and write fails
+	TargetLinear  = "linear"
+	TargetStriped = "striped"
+	TargetError   = "error" // every read and write fails
 )
 
 // Table is the live table of a device: the targets of its segments, in order.
 type Table []string
 
-// All reports whether the table is non-empty and uses only the given target.
-func (t Table) All(target string) bool {
+// All reports whether the table is non-empty and uses only the given targets.
+func (t Table) All(targets ...string) bool {
 	for _, s := range t {
-		if s != target {
+		if !slices.Contains(targets, s) {
 			return false
 		}
 	}

@@ -121,11 +121,11 @@ type Host struct {
 	// processes contains the run.Process of each live program of `virtlvm run`.
 	processes sync.Map
 	// orphan is a command of an earlier daemon that still runs, nil when there is none.
-	orphan  func() []string
-	glass   atomic.Bool
-	retain  atomic.Bool // [locks] release = "retain"
-	alone   string      // why it knows no other host, "" if it does
-	isolate atomic.Bool
+	orphan func() []string
+	glass  atomic.Bool
+	retain atomic.Bool // [locks] release = "retain"
+	alone  string      // why it knows no other host, "" if it does
+	report atomic.Bool // [migration] leftover = "report"
 	// abortJob is its libvirt's, for a test to stand before it.
 	abortJob      func(ctx context.Context, uuid string) error
 	abortBlockJob func(ctx context.Context, uuid, target string) error

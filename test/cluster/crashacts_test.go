@@ -14,7 +14,6 @@ import (
 // from its volume, and then destroyed.
 func leavesOneOver(c *Cluster) error {
 	a := c.Hosts["kvm-a"]
-	a.isolate.Store(true)
 	err := moves(fakevirt.MigrateOptions{Step: failAt(fakevirt.StepSwitched, fakevirt.ErrClientGone)})(c)
 	if !errors.Is(err, fakevirt.ErrClientGone) {
 		return err

@@ -156,13 +156,14 @@ func (d *Daemon) deps() engine.Deps {
 		},
 		Unopened:      h.unopened,
 		AbortJob:      func(ctx context.Context, uuid string) error { return h.abortJob(ctx, uuid) },
+		SetPaused:     h.setPaused,
 		AbortBlockJob: func(ctx context.Context, uuid, target string) error { return h.abortBlockJob(ctx, uuid, target) },
 		Snapshots:     func(guest string) (int, error) { return domain.CountSnapshots(filepath.Join(h.dir, "snapshot"), guest) },
 		FenceStatus:   func(_ context.Context, host string) (bool, error) { return h.fenceStatus(host) },
 		Settings: func() env.Settings {
 			return env.Settings{
 				Scope: h.scope, CommandTimeout: h.timeout, LockstartRetry: 50 * time.Millisecond,
-				JournalKeep: time.Hour, BreakGlass: h.glass.Load, IsolateLeftovers: h.isolate.Load(), Retain: h.retain.Load(),
+				JournalKeep: time.Hour, BreakGlass: h.glass.Load, IsolateLeftovers: !h.report.Load(), Retain: h.retain.Load(),
 				Claims: h.claims(),
 			}
 		},
@@ -306,3 +307,16 @@ func (d *Daemon) alive() {
 
 // savedDir is where libvirt keeps managed-save images.
 func (h *Host) savedDir() string { return filepath.Join(h.dir, "var/lib/libvirt/qemu/save") }
+
+// setPaused suspends a guest by its UUID. The engine never resumes one.
+func (h *Host) setPaused(ctx context.Context, uuid string, _ bool) error {
+	var guest string
+	h.c.watch.Lock()
+	for name, change := range h.c.runs[h.Name] {
+		if change.UUID == uuid {
+			guest = name
+		}
+	}
+	h.c.watch.Unlock()
+	return h.Virt.Suspend(ctx, guest)
+}

@@ -93,7 +93,6 @@ const isHere = "guest vm1 is running on kvm-b, and this host has a paused stale 
 
 func TestLeftOverIsIsolated(t *testing.T) {
 	c, a, b := two(t)
-	a.isolate.Store(true)
 	lvs(t, c, "vm2")
 	define(t, a, "vm2", 2, Disk{Path: "vm2"})
 	require.NoError(t, a.Virt.Start(ctx, "vm2"))
@@ -115,7 +114,7 @@ func TestLeftOverIsIsolated(t *testing.T) {
 
 	// Somebody resumes it all the same.
 	require.NoError(t, a.Virt.Resume(ctx, "vm1"))
-	problem(t, a, "guest vm1 is running on kvm-b, and its stale source domain on this host was resumed; the stale domain is isolated from its volumes and cannot write: run 'virsh destroy vm1' on kvm-a")
+	fenced(t, c, a, b)
 	assert.False(t, canWrite(a, "vm1"))
 	assert.Equal(t, "sh sh", a.Mode("vm1")+" "+b.Mode("vm1"))
 
@@ -138,7 +137,6 @@ func TestLeftOverIsIsolated(t *testing.T) {
 // volumes back when that one ends.
 func TestIsolatedLeftOverStaysSo(t *testing.T) {
 	_, a, b := two(t)
-	a.isolate.Store(true)
 	leftOver(t, a, b)
 	problem(t, a, "isolated from its volumes")
 	require.NoError(t, b.Virt.Destroy(ctx, "vm1"))
@@ -159,7 +157,7 @@ func TestIsolatedLeftOverStaysSo(t *testing.T) {
 	assert.True(t, canWrite(a, "vm1"))
 }
 
-// Without that it keeps its share, and is told of until somebody ends it: who resumes it would write
+// With leftover = "report" it keeps its share, and is told of until somebody ends it: who resumes it would write
 // old memory over what the guest has written since.
 func TestLeftOverIsOutOfDate(t *testing.T) {
 	const outOfDate = "guest vm1 ran on kvm-b and is no longer running there; its source domain on this host is stale: run 'virsh destroy vm1' on kvm-a, never 'virsh resume'"
@@ -175,6 +173,7 @@ func TestLeftOverIsOutOfDate(t *testing.T) {
 	}
 	t.Run("seen before", func(t *testing.T) {
 		_, a, b := two(t)
+		a.report.Store(true)
 		leftOver(t, a, b)
 		problem(t, a, isHere)
 		require.NoError(t, b.Virt.Destroy(ctx, "vm1"))
@@ -183,6 +182,7 @@ func TestLeftOverIsOutOfDate(t *testing.T) {
 	})
 	t.Run("not seen, and told by the other host", func(t *testing.T) {
 		_, a, b := two(t)
+		a.report.Store(true)
 		leftOverWithout(t, a, b, a)
 		require.Eventually(t, func() bool {
 			steps, err := b.Store().HandoffSteps(ctx, "vm1", 50)
@@ -196,8 +196,9 @@ func TestLeftOverIsOutOfDate(t *testing.T) {
 }
 
 func TestLeftOverIsLeftAlone(t *testing.T) {
-	t.Run("by default", func(t *testing.T) {
+	t.Run("if so configured", func(t *testing.T) {
 		_, a, b := two(t)
+		a.report.Store(true)
 		leftOver(t, a, b)
 		problem(t, a, isHere+": run 'virsh destroy vm1' on kvm-a, never 'virsh resume'")
 		assert.True(t, canWrite(a, "vm1"))
@@ -205,7 +206,6 @@ func TestLeftOverIsLeftAlone(t *testing.T) {
 	})
 	t.Run("where the destination cannot be asked", func(t *testing.T) {
 		c, a, b := two(t)
-		a.isolate.Store(true)
 		c.Cut = func(from, to, _ string) bool { return from == "kvm-a" && to == "kvm-b" }
 		leftOver(t, a, b)
 		problem(t, a, "guest vm1 is paused on this host after a migration to kvm-b, which cannot be queried; check where the guest is running before you resume it (cannot reach kvm-b: no answer)")
@@ -214,7 +214,6 @@ func TestLeftOverIsLeftAlone(t *testing.T) {
 	})
 	t.Run("where the guest does not run there", func(t *testing.T) {
 		_, a, b := two(t)
-		a.isolate.Store(true)
 		// libvirt does not know either whether it ran there.
 		err := fakevirt.Migrate(ctx, a.Virt, b.Virt, "vm1", fakevirt.MigrateOptions{Step: failAt(fakevirt.StepPerformed, fakevirt.ErrClientGone)})
 		require.ErrorIs(t, err, fakevirt.ErrClientGone)
@@ -225,21 +224,8 @@ func TestLeftOverIsLeftAlone(t *testing.T) {
 		assert.True(t, canWrite(a, "vm1"))
 		assert.Zero(t, cutOffs(t, a))
 	})
-	t.Run("a volume that is not linear", func(t *testing.T) {
-		c := New(t, "kvm-a", "kvm-b")
-		a, b := c.Hosts["kvm-a"], c.Hosts["kvm-b"]
-		a.isolate.Store(true)
-		_, err := c.SAN.AddLV("vg_san", san.LVSpec{Name: "vm1", Type: "striped"})
-		require.NoError(t, err)
-		define(t, a, "vm1", 1, Disk{Path: "vm1"})
-		require.NoError(t, a.Virt.Start(ctx, "vm1"))
-		leftOver(t, a, b)
-		problem(t, a, isHere+" that cannot be isolated from its volumes (vg_san/vm1: its device is not linear (targets: striped)): run 'virsh destroy vm1'")
-		assert.Equal(t, "striped", target(t, a))
-	})
 	t.Run("where dmsetup fails", func(t *testing.T) {
 		c, a, b := two(t)
-		a.isolate.Store(true)
 		id := fault(t, c, san.Fault{Kind: san.FaultExit, Tool: "dmsetup", Match: "wipe_table", Stderr: "device-mapper: reload ioctl on vg_san-vm1 (253:0) failed: Device or resource busy\nCommand failed.\n"})
 		leftOver(t, a, b)
 		problem(t, a, "that cannot be isolated from its volumes (vg_san/vm1: ")
@@ -358,6 +344,7 @@ func TestLeftOverAndAPowerCut(t *testing.T) {
 // The journal is lost, and with it that the volumes of a paused guest are lent.
 func TestLeftOverWithoutAJournal(t *testing.T) {
 	_, a, b := two(t)
+	a.report.Store(true)
 	leftOver(t, a, b)
 	problem(t, a, isHere)
 	a.StopDaemon()

@@ -490,7 +490,7 @@ func TestRowN(t *testing.T) {
 	a.Engine().Kick()
 	require.Eventually(t, func() bool {
 		p := a.Engine().Status(ctx).Problems
-		return len(p) == 1 && assert.ObjectsAreEqual("guest vm1 is running on kvm-b, and this host has a paused stale source domain: run 'virsh destroy vm1' on kvm-a, never 'virsh resume'", p[0])
+		return len(p) == 1 && assert.ObjectsAreEqual("guest vm1 is running on kvm-b, and this host has a paused stale source domain, isolated from its volumes: run 'virsh destroy vm1' on kvm-a, never 'virsh resume'", p[0])
 	}, patience, 10*time.Millisecond, "%v", a.Engine().Status(ctx).Problems)
 	assert.Equal(t, "sh", a.Mode("vm1"), "never two writers: neither has it alone")
 	assert.Equal(t, "sh", b.Mode("vm1"))
@@ -648,9 +648,10 @@ func TestLendRefusesWithoutAMigration(t *testing.T) {
 }
 
 // The connection between the libvirtds breaks between the switch and its confirmation: libvirt
-// lets the guest run on both hosts. Nobody gets it alone, and both hosts say so.
+// lets the guest run on both hosts. With leftover = "report", nobody gets it alone, and both hosts say so.
 func TestGuestRunsTwice(t *testing.T) {
 	c, a, b := two(t)
+	a.report.Store(true)
 	err := fakevirt.Migrate(ctx, a.Virt, b.Virt, "vm1", fakevirt.MigrateOptions{Step: failAt(fakevirt.StepSwitched, fakevirt.ErrReplyLost)})
 	require.Error(t, err)
 	alarm := func(h *Host, other string) bool {

@@ -141,7 +141,7 @@ func newSim(t TB, hosts []string, o swarm, dice dice, tally *tally, docs *fakevi
 	s.Net = s
 	for i, name := range hosts {
 		h := s.Hosts[name]
-		h.isolate.Store(o.isolate)
+		h.report.Store(!o.isolate)
 		if o.skew {
 			h.Skew = time.Duration(3*i-4) * time.Hour
 		}

@@ -36,6 +36,10 @@ func (s *sim) settleAll() {
 	}
 	for range 3 {
 		s.run(2*time.Minute, func() bool { return false })
+		// The daemons can reach each other again, so nothing excuses a guest that still runs twice.
+		if bad := s.Unsafe(func(qemu, qemu) bool { return !s.o.isolate }); bad != "" {
+			s.fail("a stale source is not fenced: %s", bad)
+		}
 		if !s.cleanUp() {
 			break
 		}

@@ -38,7 +38,7 @@ type Settings struct {
 	Retain         bool // keep exclusive locks after a guest stops
 	// Claims lists the members, in order, of each VG that is managed without lvmlockd (unsafe_claims).
 	Claims map[string][]string
-	// IsolateLeftovers disconnects a stale source domain from its volumes.
+	// IsolateLeftovers disconnects a stale source domain from its volumes and keeps it paused.
 	IsolateLeftovers bool
 	Thin             capacity.Policy
 }

@@ -9,6 +9,7 @@ import (
 
 	"virtlvm/internal/api"
 	"virtlvm/internal/engine/executor"
+	"virtlvm/internal/engine/handoff"
 	"virtlvm/internal/guests"
 	"virtlvm/internal/lvm"
 	"virtlvm/internal/model"
@@ -36,6 +37,9 @@ func (x *Extender) AwaitExtensions(ctx context.Context, uuid string) error {
 }
 
 func (x *Extender) extendMigrating(ctx context.Context, h model.Hold, size int64) (int64, error) {
+	if handoff.Stale(h) { // reloading the table would end the isolation
+		return 0, api.NewError(api.KindBusy, h.Name+" belongs to a stale source domain on "+x.Host)
+	}
 	calling, cancel := context.WithTimeout(ctx, destinationTimeout)
 	defer cancel()
 	var answer api.ExtendAnswer

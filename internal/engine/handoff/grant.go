@@ -15,6 +15,15 @@ func NewGrant(job guests.Job, peer string) model.Grant {
 	return model.Grant{ID: rand.Text() + startOf(job), Peer: peer}
 }
 
+// StaleGrant replaces the grant of a source whose destination is known to have taken over. It matches no job, and
+// keeps the holds shared until the source's QEMU exits.
+func StaleGrant(peer string) model.Grant { return model.Grant{ID: "stale", Peer: peer} }
+
+// Stale reports whether a hold has a StaleGrant.
+func Stale(h model.Hold) bool {
+	return h.Phase == model.PhaseLent && h.Grant == StaleGrant(h.Grant.Peer)
+}
+
 // Granted reports whether a job is the migration for which a grant was issued. A restarted libvirt loses the start time
 // of a post-copy migration, but the recovery phases identify it.
 func Granted(g model.Grant, job guests.Job) bool {
@@ -39,7 +48,7 @@ const StateUnknown = "unknown"
 // MigrationOver reports whether a hold's migration has ended with the guest on this host. A QEMU that libvirt has lost
 // track of does not count.
 func MigrationOver(h model.Hold, g guests.Guest) bool {
-	if g.State == "" || g.State == StateUnknown {
+	if g.State == "" || g.State == StateUnknown || Stale(h) {
 		return false
 	}
 	switch h.Phase {

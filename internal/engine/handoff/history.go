@@ -43,8 +43,8 @@ func NewHistory(d HistoryDeps) *History {
 	return &History{HistoryDeps: d, open: map[string]*Record{}}
 }
 
-// Record is this host's side of one migration attempt. It is informational, except that it determines whether a guest
-// has run on the destination.
+// Record is this host's side of one migration attempt. It is informational, except that it determines which host was the
+// source and whether the guest has run on the destination.
 type Record struct {
 	model.HandoffStep // the fields that all steps share
 	steps             []model.HandoffStep
@@ -122,6 +122,17 @@ func (hs *History) AttemptOf(uuid string) string {
 		return s.Attempt
 	}
 	return ""
+}
+
+// Outgoing returns the destination and attempt ID of a guest's migration from this host, if it shared the volumes and
+// they have been neither exclusive nor released since.
+func (hs *History) Outgoing(uuid string) (peer, attempt string) {
+	hs.mu.Lock()
+	defer hs.mu.Unlock()
+	if s := hs.open[uuid]; s != nil && s.Side == model.SideSource && s.has(model.StepLent) {
+		return s.Peer, s.Attempt
+	}
+	return "", ""
 }
 
 // RanSince reports whether a guest has run here since a migration attempt. Polling can miss a short run, so "never"

@@ -53,7 +53,7 @@ func (hs *History) progressOf(uuid string, now inventory.Observation) progress {
 		case model.PhaseEnding:
 			at.ending = max(at.ending, h.Since)
 		case model.PhaseHeld:
-			if h.Mode == model.ModeEX {
+			if h.Mode == model.ModeEX && h.Attempt.Seen { // not a start that is about to be refused
 				at.held = max(at.held, h.Since)
 			}
 		}

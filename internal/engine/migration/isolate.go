@@ -4,30 +4,58 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
+	"sync"
 
 	"virtlvm/internal/engine/executor"
+	"virtlvm/internal/engine/handoff"
 	"virtlvm/internal/lvm"
 	"virtlvm/internal/model"
 	"virtlvm/internal/store"
 )
 
-// isolate loads an error table into the writable devices of a stale source domain, so that resuming it cannot corrupt
-// them. The table outlives the daemon and disappears on deactivation. Only linear volumes are isolated, because LVM
-// inspects the underlying devices of other types.
-func (mo *Monitor) isolate(ctx context.Context, uuid string, grant model.Grant) error {
-	var failed error
-	for _, h := range mo.Holds.HoldsBy(uuid) {
-		if h.Phase != model.PhaseLent || h.Grant != grant || !mo.Settings().Scope(h.VG()) {
+// staleHolds returns the holds of a guest that markStale has marked.
+func (mo *Monitor) staleHolds(uuid string) []model.Hold {
+	return slices.DeleteFunc(mo.Holds.HoldsBy(uuid), func(h model.Hold) bool { return !handoff.Stale(h) })
+}
+
+// fence stops a guest from writing if it is marked as stale. Isolation protects its exclusive volumes, even from a
+// later resume. Pausing protects its other disks and takes it off the network. Neither waits for the other, because the
+// VG or libvirt may be busy.
+func (mo *Monitor) fence(ctx context.Context, uuid string) error {
+	holds := mo.staleHolds(uuid)
+	if len(holds) == 0 || !mo.Settings().IsolateLeftovers {
+		return nil
+	}
+	var pausing sync.WaitGroup
+	var notPaused, notIsolated error
+	if mo.guestRuns(uuid) {
+		pausing.Go(func() {
+			notPaused = mo.SetPaused(mo.Branch(ctx, "pause"), uuid, true)
+			mo.Log.Warn("requested the pause of a stale source domain", "guest", holds[0].Guest, "err", notPaused)
+		})
+	}
+	for _, h := range holds {
+		if !mo.Settings().Scope(h.VG()) {
 			continue
 		}
 		if err := mo.isolateOne(ctx, h); err != nil {
-			failed = errors.Join(failed, fmt.Errorf("%s: %w", h.Name, err))
+			notIsolated = errors.Join(notIsolated, fmt.Errorf("%s: %w", h.Name, err))
 		}
 	}
-	return failed
+	pausing.Wait()
+	switch {
+	case notIsolated != nil:
+		return fmt.Errorf("cannot be isolated from its volumes (%w)", errors.Join(notIsolated, notPaused))
+	case notPaused != nil:
+		return fmt.Errorf("cannot be paused (%w)", notPaused)
+	}
+	return nil
 }
 
+// isolateOne loads an error table into the device of a hold. The table outlives the daemon and disappears on
+// deactivation. Only linear and striped volumes qualify, because LVM inspects the underlying devices of other types.
 func (mo *Monitor) isolateOne(ctx context.Context, h model.Hold) error {
 	vg, lv, _ := strings.Cut(h.Name, "/")
 	unlock, err := mo.Queues.Lock(ctx, vg)
@@ -47,11 +75,11 @@ func (mo *Monitor) isolateOne(ctx context.Context, h model.Hold) error {
 	if name != lvm.MapperName(vg, lv) {
 		return fmt.Errorf("its device has the unexpected name %s", name)
 	}
-	if !table.All(lvm.TargetLinear) {
-		return fmt.Errorf("its device is not linear (targets: %s)", strings.Join(table, ", "))
+	if !table.All(lvm.TargetLinear, lvm.TargetStriped) {
+		return fmt.Errorf("its device is neither linear nor striped (targets: %s)", strings.Join(table, ", "))
 	}
 	vols := []model.Volume{{ID: h.Volume, VG: vg, LV: lv, LockLV: h.LockLV}}
-	e, err := mo.Executor.Begin(ctx, "cut off", lvm.CutOffCmd(vg, lv), vols, store.HoldChange{}, executor.Journalled)
+	e, err := mo.Executor.Begin(ctx, "cut off", lvm.CutOffCmd(vg, lv), vols, store.HoldChange{}, executor.BestEffort)
 	if err != nil {
 		return err
 	}

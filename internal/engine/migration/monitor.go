@@ -38,20 +38,24 @@ type Monitor struct {
 	Journal     env.Journal
 	Guests      env.Guests
 	AbortJob    func(ctx context.Context, uuid string) error
+	SetPaused   func(ctx context.Context, uuid string, paused bool) error
 
-	running    atomic.Bool
+	requests   atomic.Int64 // calls of Start that no finished round of checks has served
 	background sync.WaitGroup
 }
 
-// Start runs the checks that query other hosts, unless they are already running. They run in the background without
-// locks, so that an unreachable host delays no guest.
+// Start runs the checks that query other hosts, or repeats them once if they are already running. They run in the
+// background without locks, so that an unreachable host delays no guest.
 func (mo *Monitor) Start(ctx context.Context) {
-	if mo.running.Swap(true) {
+	if mo.requests.Add(1) > 1 {
 		return
 	}
 	mo.background.Go(func() {
-		mo.checkAll(mo.Branch(ctx, "asks others"))
-		mo.running.Store(false)
+		for n := mo.requests.Load(); n > 0; n = mo.requests.Add(-n) {
+			if ctx.Err() == nil {
+				mo.checkAll(mo.Branch(ctx, "asks others"))
+			}
+		}
 	})
 }
 
@@ -59,13 +63,15 @@ func (mo *Monitor) Start(ctx context.Context) {
 func (mo *Monitor) Wait() { mo.background.Wait() }
 
 func (mo *Monitor) checkAll(ctx context.Context) {
-	incoming, shared := map[string]bool{}, map[string]model.Hold{}
+	incoming, shared, contested := map[string]bool{}, map[string]model.Hold{}, map[string]model.Hold{}
 	for h := range mo.Holds.All() {
 		switch {
 		case h.Phase == model.PhaseIncoming && !h.Attempt.Seen:
 			incoming[h.Owner] = true
 		case h.Phase == model.PhaseLent:
 			shared[h.Owner] = h
+		case h.Phase == model.PhaseHeld && h.Mode == model.ModeEX && (h.Claim == model.ModeSH || mo.Health.Volume(h.Volume).Conflict.State == model.HostLive):
+			contested[h.Owner] = h
 		}
 	}
 	mo.Destination.pruneConfirmed(incoming)
@@ -80,6 +86,9 @@ func (mo *Monitor) checkAll(ctx context.Context) {
 	}
 	for uuid, h := range shared {
 		all.Go(func() { mo.checkStaleSource(mo.Branch(ctx, "left over "+uuid), uuid, h) })
+	}
+	for uuid, h := range contested {
+		all.Go(func() { mo.checkResumedSource(mo.Branch(ctx, "resumed "+uuid), h) })
 	}
 	all.Go(func() { mo.checkSplitBrain(mo.Branch(ctx, "twice")) })
 	for _, vg := range mo.Holds.VGs("") {

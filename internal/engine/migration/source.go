@@ -81,7 +81,7 @@ func (src *Source) settlePrevious(ctx context.Context, uuid, peer string) error 
 		}
 		if src.Monitor.mayBeStale(h) {
 			src.Monitor.checkStaleSource(ctx, uuid, h)
-			if src.Holds.Unchanged(h) {
+			if src.Holds.Unchanged(h) || len(src.Monitor.staleHolds(uuid)) > 0 {
 				return api.NewError(api.KindHeld, fmt.Sprintf("guest %s was left paused on %s by its migration to %s; run 'virtlvm status' on the source host for instructions", message.Quote(h.Guest), src.Host, h.Grant.Peer))
 			}
 			return nil // all holds of a guest have the same grant

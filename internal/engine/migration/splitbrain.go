@@ -21,7 +21,7 @@ const topicSplitBrain = "split brain "
 const conflictGrace = 2 * time.Second
 
 // checkSplitBrain reports guests that run on two hosts. libvirt allows this if the connection breaks after the
-// destination resumes the guest and before the source learns of it. Only an administrator can choose which to stop.
+// destination resumes the guest and before the source learns of it. It lasts if checkResumedSource cannot act.
 func (mo *Monitor) checkSplitBrain(ctx context.Context) {
 	type pair struct{ uuid, guest, host string }
 	since := map[pair]time.Time{}

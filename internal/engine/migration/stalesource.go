@@ -3,10 +3,12 @@ package migration
 import (
 	"context"
 	"fmt"
+	"slices"
 	"time"
 
 	"virtlvm/internal/api"
 	"virtlvm/internal/engine/handoff"
+	"virtlvm/internal/engine/hold"
 	"virtlvm/internal/engine/message"
 	"virtlvm/internal/guests"
 	"virtlvm/internal/model"
@@ -14,38 +16,29 @@ import (
 
 const topicStaleSource = "stale source "
 
-// checkStaleSource examines a guest that is still paused after its outgoing migration has ended. If it has run on the
-// destination, it is reported as stale, stays shared and is optionally isolated. If it certainly has not, its locks
-// become exclusive again. Otherwise nothing changes.
+// checkStaleSource examines a guest that is still paused after its outgoing migration has ended. If the destination
+// has taken over, it is reported as stale, stays shared and is fenced. If it certainly has not, its locks become
+// exclusive again. Otherwise nothing changes.
 func (mo *Monitor) checkStaleSource(ctx context.Context, uuid string, h model.Hold) {
 	topic := topicStaleSource + uuid
 	if !mo.mayBeStale(h) {
 		mo.Health.Set(topic, mo.abortIfDestinationFailed(ctx, h))
 		return
 	}
-	guest, peer := message.Quote(h.Guest), h.Grant.Peer
-	var there api.GuestAnswer
-	short, cancel := context.WithTimeout(ctx, 10*time.Second)
-	defer cancel()
-	err := mo.Remote.Call(short, peer, api.RoutePeerGuest, api.GuestQuery{UUID: uuid, Attempt: mo.History.AttemptOf(uuid)}, &there)
+	guest, peer, attempt := message.Quote(h.Guest), h.Grant.Peer, mo.History.AttemptOf(uuid)
+	failure := mo.fence(ctx, uuid) // a copy that is known to be stale does not wait for the query
+	there, err := mo.askDestination(ctx, peer, uuid, attempt)
 	if !mo.Holds.Unchanged(h) {
-		return // another migration has begun
+		return // another migration has begun, or checkResumedSource takes over
 	}
-	isolated := mo.isolated(ctx, uuid) // implies that it ran on the destination
 	switch {
+	case err == nil && (there.Runs || there.Ran == api.RanThere), handoff.Stale(h), mo.History.Reached(uuid, model.StepLeftOver), mo.isolated(ctx, uuid):
+		if mo.markStale(ctx, h, peer, attempt) {
+			failure = mo.fence(ctx, uuid)
+		}
+		mo.reportStale(ctx, h, peer, there, failure)
 	case err != nil:
 		mo.Health.Set(topic, fmt.Errorf("guest %s is paused on this host after a migration to %s, which cannot be queried; check where the guest is running before you resume it (%w)", guest, peer, err))
-	case there.Runs:
-		mo.History.AddStep(ctx, uuid, model.StepLeftOver, "the guest is running on "+peer)
-		mo.Health.Set(topic, mo.runsThere(ctx, uuid, h))
-	case there.Ran == api.RanThere || isolated || mo.History.Reached(uuid, model.StepLeftOver):
-		// The local domain is permanently out of date.
-		mo.History.AddStep(ctx, uuid, model.StepLeftOver, "the guest ran on "+peer)
-		cutOff := ""
-		if isolated {
-			cutOff = " and isolated from its volumes"
-		}
-		mo.Health.Set(topic, fmt.Errorf("guest %s ran on %s and is no longer running there; its source domain on this host is stale%s: run 'virsh destroy %s' on %s, never 'virsh resume'", guest, peer, cutOff, guest, mo.Host))
 	case there.Present:
 		mo.Health.Set(topic, fmt.Errorf("guest %s is paused on both this host and %s; determine which instance is current before you resume one", guest, peer))
 	case there.Ran == api.RanNever:
@@ -57,28 +50,94 @@ func (mo *Monitor) checkStaleSource(ctx context.Context, uuid string, h model.Ho
 	}
 }
 
-// runsThere isolates a stale source domain if configured, and returns the problem to report.
-func (mo *Monitor) runsThere(ctx context.Context, uuid string, h model.Hold) error {
-	guest, peer := message.Quote(h.Guest), h.Grant.Peer
-	text := fmt.Sprintf("guest %s is running on %s, and this host has a paused stale source domain", guest, peer)
-	fix := fmt.Sprintf("run 'virsh destroy %s' on %s, never 'virsh resume'", guest, mo.Host)
-	var err error
-	if mo.Settings().IsolateLeftovers {
-		err = mo.isolate(ctx, uuid, h.Grant)
+// checkResumedSource examines a guest whose volume cannot become exclusive because another host shares it. If this host
+// was the source of its migration and the destination has taken over, it is fenced. The hosts never both do so, because
+// each has one record of the migration, and a host must hold the volumes exclusively before it becomes a source.
+func (mo *Monitor) checkResumedSource(ctx context.Context, h model.Hold) {
+	peer, attempt := mo.History.Outgoing(h.Owner)
+	if peer == "" || !mo.Settings().IsolateLeftovers {
+		return
 	}
-	switch {
-	case err != nil:
-		return fmt.Errorf("%s that cannot be isolated from its volumes (%w): %s", text, err, fix)
-	case mo.isolated(ctx, uuid):
-		mo.History.AddStep(ctx, uuid, model.StepIsolated, "isolated from its volumes")
-		return fmt.Errorf("%s, isolated from its volumes: %s", text, fix)
+	there, err := mo.askDestination(ctx, peer, h.Owner, attempt)
+	// If the destination's copy has ended, this one is the only copy and is about to regain its locks.
+	tookOver := there.Runs && there.Ran != api.RanNever || handoff.Halted(there.State) && there.Ran == api.RanThere
+	if err == nil && tookOver && mo.markStale(ctx, h, peer, attempt) {
+		mo.reportStale(ctx, h, peer, there, mo.fence(ctx, h.Owner))
 	}
-	return fmt.Errorf("%s: %s", text, fix)
 }
 
-// mayBeStale reports whether a guest is paused here although the migration of its hold has ended.
+func (mo *Monitor) askDestination(ctx context.Context, peer, uuid, attempt string) (api.GuestAnswer, error) {
+	ctx, cancel := context.WithTimeout(ctx, 10*time.Second)
+	defer cancel()
+	var there api.GuestAnswer
+	if err := mo.Remote.Call(ctx, peer, api.RoutePeerGuest, api.GuestQuery{UUID: uuid, Attempt: attempt}, &there); err != nil {
+		return api.GuestAnswer{}, err
+	}
+	return there, nil
+}
+
+// markStale gives a guest's exclusive holds a StaleGrant, and reports whether it did. It does nothing if isolation is
+// off, or if the hold or the migration has changed since the destination was queried.
+func (mo *Monitor) markStale(ctx context.Context, asked model.Hold, peer, attempt string) bool {
+	if !mo.Settings().IsolateLeftovers || handoff.Stale(asked) {
+		return false
+	}
+	change := mo.Holds.Commit(ctx, func(tx *hold.Tx) {
+		var holds []model.Hold
+		same := false
+		for h := range tx.All() {
+			if h.Owner == asked.Owner && h.Mode == model.ModeEX {
+				holds = append(holds, h)
+				same = same || h.Volume == asked.Volume && h.Phase == asked.Phase && h.Grant == asked.Grant && h.Since == asked.Since
+			}
+		}
+		if !same || mo.History.AttemptOf(asked.Owner) != attempt {
+			return
+		}
+		for _, h := range holds {
+			h.Grant = handoff.StaleGrant(peer)
+			tx.Apply(hold.Share, h)
+		}
+	})
+	return !change.Empty()
+}
+
+// reportStale records and reports a stale source domain. failure is the result of fencing it.
+func (mo *Monitor) reportStale(ctx context.Context, h model.Hold, peer string, there api.GuestAnswer, failure error) {
+	guest := message.Quote(h.Guest)
+	text, and := fmt.Sprintf("guest %s was taken over by %s; its source domain on this host is stale", guest, peer), " and"
+	switch {
+	case there.Runs:
+		text, and = fmt.Sprintf("guest %s is running on %s, and this host has a paused stale source domain", guest, peer), ","
+	case there.State != "" && !there.Present:
+		text = fmt.Sprintf("guest %s ran on %s and is no longer running there; its source domain on this host is stale", guest, peer)
+	}
+	mo.History.AddStep(ctx, h.Owner, model.StepLeftOver, peer+" has taken over")
+	switch {
+	case failure != nil:
+		text = fmt.Sprintf("guest %s was taken over by %s, and this host has a stale source domain that %v", guest, peer, failure)
+	case mo.isolated(ctx, h.Owner):
+		mo.History.AddStep(ctx, h.Owner, model.StepIsolated, "isolated from its volumes")
+		text += and + " isolated from its volumes"
+	}
+	mo.Health.Set(topicStaleSource+h.Owner, fmt.Errorf("%s: run 'virsh destroy %s' on %s, never 'virsh resume'", text, guest, mo.Host))
+}
+
+// mayBeStale reports whether a guest is known to be stale, or is paused here although the migration of its hold has
+// ended.
 func (mo *Monitor) mayBeStale(h model.Hold) bool {
 	snap, err := mo.Guests.Observe()
 	g, listed := snap.ByUUID[h.Owner]
-	return err == nil && listed && g.Alive == guests.Alive && handoff.Halted(g.State) && !handoff.Granted(h.Grant, g.Job)
+	return err == nil && listed && g.Alive == guests.Alive && (handoff.Stale(h) || handoff.Halted(g.State) && !handoff.Granted(h.Grant, g.Job))
+}
+
+// Undecided reports whether a paused source awaits its destination's answer. No local event announces that.
+func (mo *Monitor) Undecided() bool {
+	var lent []model.Hold
+	for h := range mo.Holds.All() {
+		if h.Phase == model.PhaseLent && !handoff.Stale(h) {
+			lent = append(lent, h)
+		}
+	}
+	return slices.ContainsFunc(lent, mo.mayBeStale) && mo.Settings().IsolateLeftovers
 }
