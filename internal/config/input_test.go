@@ -49,7 +49,7 @@ func TestEquivalentSpellings(t *testing.T) {
 		{"scope.volume_groups", "['vg_san']", []string{"'/dev/vg_san'"}},
 		{"log.level", "'warn'", []string{"'WARN'", "'Warning'"}},
 		{"locks.release", "'retain'", []string{"'Retain '"}},
-		{"migration.leftover", "'isolate'", []string{"'ISOLATE'"}},
+		{"migration.leftover", "'report'", []string{"'REPORT'"}},
 		{"peers.hosts.b", "'ssh://root@kvm-b:2222'", []string{"' root@kvm-b:2222'", "'qemu+ssh://root@kvm-b:2222/system'"}},
 		{"peers.hosts.b", "'ssh://[fd00::2]'", []string{"'fd00::2'", "'[fd00::2]'"}},
 	} {

@@ -25,6 +25,7 @@ func TestRows(t *testing.T) {
 		scenario{"row_i", rowI, true},
 		scenario{"row_j", rowJ, true},
 		scenario{"row_m", rowM, true},
+		scenario{"stale_source", staleSource, true},
 		scenario{"row_o", rowO, true},
 	)
 }
