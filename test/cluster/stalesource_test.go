@@ -86,8 +86,16 @@ func TestResumedSourceIsFenced(t *testing.T) {
 			steps, err := a.Store().HandoffSteps(ctx, "vm1", 50)
 			return err == nil && slices.ContainsFunc(steps, func(s model.HandoffStep) bool { return s.Step == model.StepTakenBack })
 		}, patience, 20*time.Millisecond)
+		// Further attempts, before and after the restart, do not erase which side this host is.
+		attempt := func() {
+			answer, err := a.Engine().Share(ctx, "kvm-c", api.LendRequest{UUID: UUID(1), Guest: "vm1"})
+			require.NoError(t, err)
+			require.False(t, answer.Migrating)
+		}
+		attempt()
 		a.StopDaemon()
 		a.StartDaemon()
+		attempt()
 		assert.True(t, canWrite(a, "vm1"), "it cannot know")
 		down.Store(false)
 		fenced(t, c, a, b)

@@ -48,7 +48,36 @@ func NewHistory(d HistoryDeps) *History {
 type Record struct {
 	model.HandoffStep // the fields that all steps share
 	steps             []model.HandoffStep
-	busy              bool // the initial request is still being served
+	busy              bool    // the initial request is still being served
+	previous          *Record // the outgoing migration that was still open when this attempt began
+}
+
+// outgoing reports whether s is the record of a source that has shared its volumes.
+func (s *Record) outgoing() bool {
+	return s != nil && s.Side == model.SideSource && s.has(model.StepLent)
+}
+
+// succeed links s to the record that it replaces. An attempt that shares nothing must not erase the evidence that this
+// host is the source of an unsettled migration.
+func (s *Record) succeed(old *Record) {
+	switch {
+	case old == nil || s.Side != model.SideSource:
+	case !old.outgoing():
+		s.previous = old.previous
+	case !old.ended():
+		s.previous = old
+	}
+}
+
+// current returns the record that is open in place of s: s itself, the one before it, or nil.
+func (s *Record) current() *Record {
+	switch {
+	case !s.ended():
+		return s
+	case s.outgoing():
+		return nil
+	}
+	return s.previous
 }
 
 func (s *Record) has(step model.Step) bool {
@@ -69,6 +98,7 @@ func (hs *History) Begin(side model.HandoffSide, uuid, guest, peer, attempt stri
 	s := &Record{busy: true, HandoffStep: model.HandoffStep{Attempt: attempt, UUID: uuid, Guest: guest, Side: side, Peer: peer}}
 	hs.mu.Lock()
 	defer hs.mu.Unlock()
+	s.succeed(hs.open[uuid])
 	hs.open[uuid] = s
 	return s
 }
@@ -95,7 +125,7 @@ func (hs *History) addStepAt(ctx context.Context, uuid, attempt string, step mod
 	t := s.HandoffStep
 	t.Step, t.Detail, t.AtMillis = step, message.OneLine(detail), at
 	s.steps = append(s.steps, t)
-	if step.Last() {
+	if hs.open[uuid] = s.current(); hs.open[uuid] == nil {
 		delete(hs.open, uuid)
 	}
 	hs.mu.Unlock()
@@ -129,7 +159,7 @@ func (hs *History) AttemptOf(uuid string) string {
 func (hs *History) Outgoing(uuid string) (peer, attempt string) {
 	hs.mu.Lock()
 	defer hs.mu.Unlock()
-	if s := hs.open[uuid]; s != nil && s.Side == model.SideSource && s.has(model.StepLent) {
+	if s := hs.open[uuid]; s.outgoing() {
 		return s.Peer, s.Attempt
 	}
 	return "", ""
@@ -207,17 +237,20 @@ func (hs *History) Restore(ctx context.Context, holds []model.Hold) {
 			hs.Log.Error("cannot read the migration history", "err", err)
 			return
 		}
+		found := map[string]*Record{}
 		for _, s := range groupAttempts(steps) {
 			if s.UUID == guest || guest == "" {
-				newest[s.UUID] = s
+				s.succeed(found[s.UUID])
+				found[s.UUID] = s
 			}
 		}
+		maps.Copy(newest, found)
 	}
 	hs.mu.Lock()
 	defer hs.mu.Unlock()
 	for uuid, s := range newest {
-		if hs.open[uuid] == nil && !s.ended() {
-			hs.open[uuid] = s
+		if hs.open[uuid] == nil && s.current() != nil {
+			hs.open[uuid] = s.current()
 		}
 	}
 }
