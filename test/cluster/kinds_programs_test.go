@@ -29,6 +29,7 @@ func TestProgramsOfCommands(t *testing.T) {
 		"copy":           {idle, api.KindVolumeCopy, copyArgs, 9, 5},
 		"snapshot":       {idle, api.KindVolumeSnapshot, snapshotArgs, 9, 5},
 		"snapshot live":  {(*rig).startVM1, api.KindVolumeSnapshot, snapshotArgs, 10, 3},
+		"guest snapshot": {func(r *rig) { r.startVM1(); withSnapshot(r) }, api.KindSnapshotCreate, ofVM1("two"), 4, 4},
 		"move":           {idle, api.KindVolumeMove, moveArgs, 14, 8},
 		"move live":      {(*rig).startVM1, api.KindVolumeMove, moveArgs, 15, 5},
 		"guest move":     {idle, api.KindGuestMove, guestMoveArgs, 14, 8},

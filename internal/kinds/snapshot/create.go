@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"sync"
 
 	"virtlvm/internal/api"
 	"virtlvm/internal/chain"
@@ -16,7 +17,11 @@ import (
 )
 
 // creation is snapshot.create.
-type creation struct{ switcher }
+type creation struct {
+	switcher
+	// settled passes verdicts from Start to Finish by command key. Without one, Finish locks and reads the record again.
+	settled *sync.Map
+}
 
 // Place implements kit.Command.
 func (k creation) Place(ctx context.Context, a api.SnapshotCreateArgs) (string, error) {
@@ -98,11 +103,36 @@ func (k creation) Start(ctx context.Context, c command.Command, plan switchPlan)
 		if err := k.prepare(ctx, s, p, p.New.Disks); err != nil {
 			return err
 		}
-		if s.running {
-			return k.switchLive(ctx, s)
+		if !s.running {
+			return k.switchStopped(ctx, s)
 		}
-		return k.switchStopped(ctx, s)
+		if err := k.switchLive(ctx, s); err != nil {
+			return err
+		}
+		return k.settleLive(ctx, s, plan)
 	})
+}
+
+// settleLive completes a switch while the record is open and the LVM reports are recent.
+func (k creation) settleLive(ctx context.Context, s *subject, plan switchPlan) (err error) {
+	if s.dom, s.running, err = k.FindGuest(s.Guest); err != nil || !s.running || !s.switched() {
+		return err
+	}
+	note, err := k.settle(ctx, s)
+	if err == nil {
+		v := plan.success(s.Tree)
+		v.Reason += note
+		k.settled.Store(s.work.Key, v)
+	}
+	return err
+}
+
+// Finish implements kit.Command.
+func (k creation) Finish(ctx context.Context, c command.Command, p switchPlan, status command.Status) (command.Verdict, error) {
+	if v, ok := k.settled.LoadAndDelete(c.Key); ok {
+		return k.Conclude(ctx, c.Key, v.(command.Verdict))
+	}
+	return k.switcher.Finish(ctx, c, p, status)
 }
 
 // recordModifications replaces the tag of a layer that virsh has written with a mark on the existing snapshots,

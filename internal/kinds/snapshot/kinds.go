@@ -3,6 +3,8 @@
 package snapshot
 
 import (
+	"sync"
+
 	"virtlvm/internal/api"
 	"virtlvm/internal/command"
 	"virtlvm/internal/kinds/kit"
@@ -14,7 +16,7 @@ type base struct{ kit.Deps }
 // Kinds returns the command types of this package by name.
 func Kinds(d kit.Deps) map[string]command.Kind {
 	return map[string]command.Kind{
-		api.KindSnapshotCreate: kit.Typed(creation{switcher{base{d}}}),
+		api.KindSnapshotCreate: kit.Typed(creation{switcher{base{d}}, new(sync.Map)}),
 		api.KindSnapshotRevert: kit.Typed(reversion{switcher{base{d}}}),
 		api.KindSnapshotDelete: kit.Typed(deletion{base{d}}),
 		api.KindSnapshotRepair: kit.Typed(repair{switcher{base{d}}}),
