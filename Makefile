@@ -67,6 +67,8 @@ test: setup
 # The race detector runs a sample of the long cluster tests; test-whole runs these in full.
 WHOLE := StorageMatrix|(Claims)?BothAtOnce|CrashAtEveryLine|Sim(Claims)?|Scenarios(Inside)?|GuestMigrateCrashes|Guest(Attach|Detach)Crashes
 WHOLE := $(WHOLE)|Volume(Create|Delete|Erase|Resize|ResizeZeroed|Snapshot|MoveOff)Crashes|VolumeCopy(Crashes|Fails|Cancelled)|VolumeMove(Crashes|Cancelled)
+WHOLE := $(WHOLE)|DiskProperty|ThinCopies|Merge(AfterResizeAndRevert|Bitmaps|SurvivesDaemonCrash|ResumesOnAnotherHost)
+WHOLE := $(WHOLE)|BackupCreateCrashes|BackupRestoreIsAllOrNothing
 .PHONY: test-race test-whole
 test-race: setup
 	GORACE="$(GORACE) atexit_sleep_ms=0" $(GO) test -race -vet=off -timeout 40m ./test/cluster ./...

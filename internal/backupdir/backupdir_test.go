@@ -19,7 +19,10 @@ import (
 	"virtlvm/internal/backupdir"
 	"virtlvm/internal/hostfile"
 	"virtlvm/test/backupfixture"
+	"virtlvm/test/fastluks"
 )
+
+func TestMain(m *testing.M) { os.Exit(fastluks.Run(m)) }
 
 func newSeries(t *testing.T) *backupfixture.Series {
 	return &backupfixture.Series{
@@ -107,14 +110,22 @@ func TestNextStartsANewChain(t *testing.T) {
 		return why
 	}
 	assert.Contains(t, why("1"), "no earlier backup")
-	ids := s.Add(t, backupdir.MaxDepth)
-	assert.Contains(t, why("1"), "limit of 64")
-	_, err := prune(t.Context(), s, 1)
+	m, err := s.Load(t.Context(), s.Add(t, 2)[1])
 	require.NoError(t, err)
-	assert.Equal(t, ids[63:], intact(t, s))
+	content := s.Content[m.ID]
+	for i := range backupdir.MaxDepth - 3 {
+		m, err = s.Repeat(t.Context(), m, fmt.Sprintf("30000101T000000Z-%06x", i), s.XML)
+		require.NoError(t, err)
+	}
+	s.Content[m.ID] = content
+	last := s.Add(t, 1)
+	assert.Contains(t, why("1"), "limit of 64")
+	_, err = prune(t.Context(), s, 1)
+	require.NoError(t, err)
+	assert.Equal(t, last, intact(t, s))
 	assert.Empty(t, why("1"))
 	assert.Contains(t, why("2"), "different guest")
-	require.NoError(t, os.Remove(s.Image(ids[63], "vda").Path))
+	require.NoError(t, os.Remove(s.Image(last[0], "vda").Path))
 	assert.Contains(t, why("1"), "is missing")
 }
 

@@ -17,7 +17,10 @@ import (
 	"virtlvm/internal/storage"
 	"virtlvm/internal/storagedaemon"
 	"virtlvm/internal/virt"
+	"virtlvm/test/fastluks"
 )
+
+func TestMain(m *testing.M) { os.Exit(fastluks.Run(m)) }
 
 func TestIncrementOrFull(t *testing.T) {
 	for name, tt := range map[string]struct {

@@ -8,7 +8,6 @@ import (
 	"os/exec"
 	"path/filepath"
 	"slices"
-	"strings"
 	"testing"
 	"time"
 
@@ -51,13 +50,9 @@ func (*guest) Passphrase(context.Context, api.Encryption) ([]byte, error) {
 
 func (g *guest) run(program string, args ...string) string {
 	g.t.Helper()
-	for {
-		out, err := exec.Command(program, args...).CombinedOutput()
-		if !strings.Contains(string(out), "accurate CPU usage") { // a PBKDF benchmark that was too fast to measure
-			require.NoError(g.t, err, "%q: %s", args, out)
-			return string(out)
-		}
-	}
+	out, err := exec.Command(program, args...).CombinedOutput()
+	require.NoError(g.t, err, "%q: %s", args, out)
+	return string(out)
 }
 
 // chain follows the headers from an image.

@@ -41,16 +41,11 @@ func (s *Series) secret() string { return "--object=secret,id=key,data=" + s.Key
 
 func run(t *testing.T, argv ...string) {
 	t.Helper()
-	for {
-		out, err := exec.CommandContext(t.Context(), argv[0], argv[1:]...).CombinedOutput()
-		if !bytes.Contains(out, []byte("accurate CPU usage")) { // see qemuimg.Tool.Create
-			require.NoError(t, err, "%s", out)
-			return
-		}
-	}
+	out, err := exec.CommandContext(t.Context(), argv[0], argv[1:]...).CombinedOutput()
+	require.NoError(t, err, "%s", out)
 }
 
-// emptyImages caches images by their options, because QEMU benchmarks the CPU for each encrypted one.
+// emptyImages caches images by their options, which saves a process per backup.
 var emptyImages sync.Map
 
 func (s *Series) createImage(t *testing.T, path string) {

@@ -209,7 +209,6 @@ func TestGuestSnapshotExcludesOtherHosts(t *testing.T) {
 }
 
 func TestGuestSnapshotContinuesBitmaps(t *testing.T) {
-	t.Parallel() // qemu-img benchmarks the key derivation for each encrypted image
 	r := newRig(t)
 	r.images = &realImages{r: r}
 	file := r.data("vg_san/vm1")

@@ -7,7 +7,6 @@ import (
 	"os"
 	"strings"
 	"testing"
-	"time"
 
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
@@ -57,6 +56,7 @@ func stoppedAndRunning(t *testing.T, name string, test func(t *testing.T, live b
 }
 
 func TestMergeAfterResizeAndRevert(t *testing.T) {
+	withoutRace(t)
 	for kind, live := range map[string]bool{"raw": true, "thin": true, "luks": false} {
 		t.Run(kind, func(t *testing.T) {
 			t.Parallel()
@@ -100,10 +100,15 @@ func TestMergeAfterResizeAndRevert(t *testing.T) {
 
 var mergeStride = flag.Int("merge.stride", 23, "kill the daemon at every nth place of a snapshot deletion")
 
-// mergeCrashes kills the daemon while it deletes a middle and then the top snapshot.
+// mergeCrashes kills the daemon while it deletes a middle and then the top snapshot. Under the race detector it takes
+// only one place.
 func mergeCrashes(t *testing.T, restart func(m *diskModel, w *work)) {
 	stoppedAndRunning(t, "guest", func(t *testing.T, live bool) {
-		for place, more := 5%*mergeStride, true; more; place += *mergeStride {
+		first := 5 % *mergeStride
+		if raceOn {
+			first = 50
+		}
+		for place, more := first, true; more; place += *mergeStride {
 			more = false
 			t.Run(fmt.Sprint(place), func(t *testing.T) {
 				r := newRig(t)
@@ -131,7 +136,7 @@ func mergeCrashes(t *testing.T, restart func(m *diskModel, w *work)) {
 				}
 				require.ErrorContains(t, m.a.Virt.Resume(ctx, "vm1"), "already running")
 				m.verifyClean()
-				more = r.kill.hit != ""
+				more = r.kill.hit != "" && !raceOn
 			})
 		}
 	})
@@ -140,14 +145,14 @@ func mergeCrashes(t *testing.T, restart func(m *diskModel, w *work)) {
 // killed runs a command until it ends or its daemon dies, and leaves the killer armed.
 func (w *work) killed() (killed bool) {
 	w.restart = func() { killed = true }
-	for deadline := time.Now().Add(time.Minute); !killed; {
+	for try := 0; !killed; try++ {
 		v := w.tries(1)
 		if w.r.kill.isDead() {
 			w.die()
 		} else if v.Outcome == command.Done {
 			return false
 		}
-		require.True(w.r.t, killed || v.Outcome != command.NotDone && time.Now().Before(deadline), v.Reason)
+		require.True(w.r.t, killed || v.Outcome != command.NotDone && try < 1000, v.Reason)
 		w.r.jobs[w.h.Name].Wait()
 	}
 	return true
@@ -235,6 +240,7 @@ func TestMergeRefusals(t *testing.T) {
 }
 
 func TestMergeBitmaps(t *testing.T) {
+	withoutRace(t)
 	for kind, kept := range map[string][]string{"raw": nil, "thin": {"virtlvm-new"}} {
 		stoppedAndRunning(t, kind, func(t *testing.T, live bool) {
 			m := twoSnapshots(newRig(t), kind)

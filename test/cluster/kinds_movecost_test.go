@@ -15,10 +15,10 @@ import (
 )
 
 // TestMoveCost is for `make bench`: what a move costs that copies nothing, by the size of the
-// volume. It prints "SIZE MILLISECONDS" of the median.
+// volume. There it prints "SIZE MILLISECONDS" of the median.
 func TestMoveCost(t *testing.T) {
-	rounds := 3
-	if os.Getenv("VIRTLVM_BENCH") != "" {
+	rounds, bench := 1, os.Getenv("VIRTLVM_BENCH") != ""
+	if bench {
 		rounds = 15
 	}
 	r := newRig(t)
@@ -33,8 +33,10 @@ func TestMoveCost(t *testing.T) {
 			took = append(took, time.Since(began))
 			require.Equal(t, command.Done, v.Outcome, v.Reason)
 		}
-		slices.Sort(took)
-		fmt.Printf("%d %.2f\n", size, float64(took[len(took)/2].Microseconds())/1000)
+		if bench {
+			slices.Sort(took)
+			fmt.Printf("%d %.2f\n", size, float64(took[len(took)/2].Microseconds())/1000)
+		}
 	}
 	require.Less(t, r.written("vg_san/size10737418240"), int64(1<<20), "a move that copies nothing has written")
 }

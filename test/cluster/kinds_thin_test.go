@@ -63,6 +63,7 @@ func compacted(r *rig) {
 }
 
 func TestThinCopies(t *testing.T) {
+	withoutRace(t)
 	raw := func(r *rig) { r.sparseDisk("raw") }
 	thin := func(r *rig) { sparseImage(r); r.completes(api.KindVolumeCompact, compactArgs) }
 	running := func(r *rig) { thin(r); r.startVM1() }

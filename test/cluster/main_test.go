@@ -5,6 +5,8 @@ import (
 	"runtime/debug"
 	"testing"
 	"time"
+
+	"virtlvm/test/fastluks"
 )
 
 // patience is how long a condition is waited for where time is real: a machine with other
@@ -15,5 +17,5 @@ const patience = time.Minute
 // early is a fifth of its time.
 func TestMain(m *testing.M) {
 	debug.SetGCPercent(400)
-	os.Exit(m.Run())
+	os.Exit(fastluks.Run(m))
 }

@@ -109,12 +109,17 @@ func (q *realImages) keepSize(path string, size int64) {
 // qemuTool runs qemu-img or qemu-io and returns its output.
 func qemuTool(t *testing.T, argv ...string) []byte {
 	t.Helper()
-	for {
-		out, err := exec.Command(argv[0], argv[1:]...).CombinedOutput()
-		if !bytes.Contains(out, []byte("accurate CPU usage")) { // a PBKDF benchmark that was too fast to measure
-			require.NoError(t, err, "%q: %s", argv, out)
-			return out
-		}
+	out, err := exec.Command(argv[0], argv[1:]...).CombinedOutput()
+	require.NoError(t, err, "%q: %s", argv, out)
+	return out
+}
+
+// withoutRace skips a test of image contents under the race detector. Such a test must be listed under WHOLE in the
+// Makefile, and a shorter one must cover the same goroutines.
+func withoutRace(t *testing.T) {
+	t.Helper()
+	if raceOn {
+		t.Skip("make test runs it without the race detector")
 	}
 }
 
