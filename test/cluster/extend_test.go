@@ -65,6 +65,21 @@ func TestExtensionBypassesTheQueueAndTakesTheLastExtents(t *testing.T) {
 	assert.ErrorContains(t, err, "not held")
 }
 
+func TestExtensionSurvivesCrashes(t *testing.T) {
+	for _, after := range []bool{false, true} {
+		r := newExtensionRig(t)
+		r.mortal()
+		r.kill.arm(1, "", after)
+		_ = r.extend(2 * r.v.Size) // nobody receives the result
+		require.Contains(t, r.kill.hit, "lvextend")
+		(&work{r: r.rig, h: r.a}).die()
+		require.NoError(t, r.extend(2*r.v.Size))
+		assert.Equal(t, 2*r.v.Size, r.sizeOn(r.a))
+		assert.Equal(t, "ex", r.a.Mode("vm1"))
+		assert.Empty(t, r.a.Engine().Status(ctx).Problems)
+	}
+}
+
 func TestExtensionDuringAMigration(t *testing.T) {
 	for _, step := range []fakevirt.Step{fakevirt.StepBegun, fakevirt.StepMigrateHook, fakevirt.StepPerforming} {
 		t.Run(string(step), func(t *testing.T) {
