@@ -28,6 +28,8 @@ type Request struct {
 	Full     bool               `json:"full,omitempty"`
 	// Ledger is a local directory for the names of the guest's bitmaps.
 	Ledger string `json:"ledger"`
+	// Root is the prefix of device paths. It is empty on a real host.
+	Root string `json:"root,omitempty"`
 }
 
 // Layer is an image in the backing chain of a disk.

@@ -15,13 +15,13 @@ const keysSize = 4040 * 512
 
 // readKeys reads the LUKS header of the topmost encrypted layer. With a copy of it, the backup opens with the disk's
 // passphrases.
-func (d *disk) readKeys(ctx context.Context) error {
+func (d *disk) readKeys(ctx context.Context, root string) error {
 	const withoutSlots = 592 // bytes; they include a salt that changes with each passphrase
 	for _, l := range d.chain {
 		if l.Keys.Length == 0 {
 			continue
 		}
-		keys, err := storage.Read(ctx, l.Path, storage.Range{Offset: l.Keys.Offset, Length: min(l.Keys.Length, keysSize)})
+		keys, err := storage.Read(ctx, root+l.Path, storage.Range{Offset: l.Keys.Offset, Length: min(l.Keys.Length, keysSize)})
 		if err == nil {
 			_, err = storage.ParseHeader(keys, storage.LUKS)
 		}

@@ -38,7 +38,7 @@ func (j Job) inspect(ctx context.Context, d *disk) error {
 		}
 		d.found, d.Layers = append(d.found, found), append(d.Layers, filepath.Base(l.Path))
 	}
-	return d.readKeys(ctx)
+	return d.readKeys(ctx, j.Root)
 }
 
 // selectParent makes the backup of a disk incremental, or records why it is not.

@@ -66,7 +66,7 @@ func (k backupCreate) Plan(ctx context.Context, a api.BackupCreateArgs) (command
 	out := command.Plan{Targets: []command.Target{kit.GuestTarget(src.UUID, src.Name)}, Backend: true, Once: true}
 	for _, v := range src.volumes() {
 		if !src.running && v.role == model.RoleWritable {
-			if err := k.Readable(ctx, v.Volume, false); err != nil {
+			if err := k.UnlessRetained(ctx, v.Volume, k.Readable(ctx, v.Volume, false)); err != nil {
 				return command.Plan{}, err
 			}
 		}
@@ -96,7 +96,7 @@ func (k backupCreate) Start(ctx context.Context, c command.Command, p createPlan
 		return err
 	}
 	r := diskbackup.Request{
-		Dir: p.Path, Full: p.Full, Chains: map[string][]diskbackup.Layer{}, Ledger: filepath.Join(k.Dirs.Receipts, "..", "bitmaps", p.UUID),
+		Dir: p.Path, Root: k.Resolver.Root, Full: p.Full, Chains: map[string][]diskbackup.Layer{}, Ledger: filepath.Join(k.Dirs.Receipts, "..", "bitmaps", p.UUID),
 		Manifest: backupdir.Manifest{ID: p.ID, Guest: src.Name, UUID: p.UUID, Host: k.Host, Command: c.Key, Created: k.Now().UTC(), Running: p.Running},
 	}
 	for _, d := range src.disks {

@@ -3,6 +3,7 @@ package kit
 import (
 	"context"
 	"fmt"
+	"slices"
 	"strings"
 
 	"virtlvm/internal/api"
@@ -15,6 +16,19 @@ type Locks interface {
 	Show(ctx context.Context, volume string) (api.Lock, error)
 	Where(ctx context.Context, volume, op, on string) (api.Endpoint, error)
 	Transfer(ctx context.Context, req api.TransferRequest, by string) (api.TransferResult, error)
+}
+
+// UnlessRetained returns the result of checking that a volume is free, or nil if other hosts only retain it: they
+// release it for Acquire. It is for commands that run on the host of a guest instead of the holder of a volume.
+func (d Deps) UnlessRetained(ctx context.Context, v model.Volume, refusal error) error {
+	if api.KindOf(refusal) != api.KindHeld {
+		return refusal
+	}
+	lock, err := d.Locks.Show(ctx, v.Name())
+	if err != nil || len(lock.Hosts) == 0 || slices.ContainsFunc(lock.Hosts, func(h api.LockHost) bool { return h.Use != api.UseRetained }) {
+		return refusal
+	}
+	return nil
 }
 
 // TransferReason describes a lock transfer for a plan, or returns why it is not possible.

@@ -37,7 +37,7 @@ func (k restorer) oldVolumes(ctx context.Context, p plan) (old []command.Target,
 		if owner, owned := v.OwningGuest(); foreign || owned && owner != p.UUID || !startable(v) {
 			continue
 		}
-		if err := k.Readable(ctx, v, false); err != nil {
+		if err := k.UnlessRetained(ctx, v, k.Readable(ctx, v, false)); err != nil {
 			return nil, err
 		}
 		old = append(old, kit.VolumeTarget(v, false))

@@ -103,7 +103,7 @@ func (k reversion) checkDiscardable(ctx context.Context, s *subject, l chain.Lay
 	if !found {
 		return err
 	}
-	if err := k.Engine.Free(ctx, activation.Work{Key: s.work.Key}, v, model.RoleWritable); err != nil {
+	if err := k.UnlessRetained(ctx, v, k.Engine.Free(ctx, activation.Work{Key: s.work.Key}, v, model.RoleWritable)); err != nil {
 		return err
 	}
 	content := k.Engine.Describe(ctx, v, "")
