@@ -242,3 +242,7 @@ func (m *diskModel) verifyClean() {
 	require.NoError(m.t, err)
 	require.NotRegexp(m.t, `virtlvm\.(layer|record|frozen|shared|incomplete)`, fmt.Sprint(all))
 }
+
+func (l *stepLibvirt) Passphrase(ctx context.Context, e api.Encryption) ([]byte, error) {
+	return virtOf{l.h, l.r}.Passphrase(ctx, e)
+}

@@ -7,6 +7,7 @@ import (
 	"maps"
 	"math/rand/v2"
 	"slices"
+	"strings"
 	"testing"
 
 	"github.com/stretchr/testify/require"
@@ -18,19 +19,23 @@ import (
 
 var (
 	diskSeed  = flag.Uint64("disk.seed", 1, "first seed of TestDiskProperty")
-	diskRuns  = flag.Uint64("disk.runs", 2, "number of seeds of TestDiskProperty")
-	diskSteps = flag.Int("disk.steps", 30, "operations per seed of TestDiskProperty")
+	diskRuns  = flag.Uint64("disk.runs", 3, "number of seeds of TestDiskProperty")
+	diskSteps = flag.Int("disk.steps", 16, "operations per seed of TestDiskProperty")
 )
 
 // TestDiskProperty runs random commands on real images. The disk, each snapshot and each backup must have the content
-// of a byte array that received the same writes.
+// of a byte array that received the same writes. Under the race detector it runs the start of one seed.
 func TestDiskProperty(t *testing.T) {
-	for seed := *diskSeed; seed < *diskSeed+*diskRuns; seed++ {
+	runs, steps := *diskRuns, *diskSteps
+	if raceOn {
+		runs, steps = 1, steps/4
+	}
+	for seed := *diskSeed; seed < *diskSeed+runs; seed++ {
 		t.Run(fmt.Sprint("seed=", seed), func(t *testing.T) {
 			t.Parallel()
-			kind := []string{"luks", "thin", "raw", "thin"}[seed%4]
+			kind := []string{"thin", "luks", "raw"}[seed%3]
 			w := &diskWalk{diskModel: newDiskModel(newRig(t), kind), random: rand.New(rand.NewPCG(seed, 0)), dir: t.TempDir()}
-			for range *diskSteps {
+			for range steps {
 				w.step()
 				w.verify()
 			}
@@ -52,7 +57,9 @@ type diskWalk struct {
 	*diskModel
 	random  *rand.Rand
 	dir     string
+	done    []string      // the operations so far
 	backups []modelBackup // oldest first
+	tracked bool          // a bitmap has recorded all writes since the latest backup
 }
 
 type modelBackup struct {
@@ -71,18 +78,20 @@ func (w *diskWalk) step() {
 	var choices []operation
 	for _, op := range []operation{
 		{"snapshot", 5, snapshots < 6, func() { w.snapshot(fmt.Sprint("s", w.asked)) }},
-		{"revert", 2, snapshots > 0, func() { w.revert(w.anySnapshot()) }},
+		{"revert", 2, snapshots > 0, func() { w.revert(w.anySnapshot()); w.tracked = false }},
 		{"delete", 2, snapshots > 0, func() { w.delete(w.anySnapshot()) }},
 		{"delete live", 2, snapshots > 0, func() { w.power(true); w.delete(w.anySnapshot()); w.power(false) }},
 		// The new space of a raw LUKS volume has undefined content.
 		{"resize", 1, len(w.want) < 4*rigSize && layers[0].Encryption.Format == "", w.grow},
 		{"compact", 1, layers[0].Format == storage.Qcow2, func() { w.completes(api.KindVolumeCompact, api.CompactArgs{Volume: layers[0].Volume}) }},
-		// The backup step reads a LUKS header directly from /dev, where the simulated volumes are not.
-		{"backup", 4, w.images.driver != storage.LUKS, w.backUp},
+		{"backup", 4, true, w.backUp},
 		{"prune", 1, backups > 1, w.prune},
 		{"restore", 1, backups > 0, func() { w.restore(w.backups[w.random.IntN(backups)]) }},
-		{"change host", 1, true, func() { w.a, w.b = w.b, w.a }},
+		{"change host", 1, true, func() { w.a, w.b = w.b, w.a; w.power(true); w.power(false) }},
 	} {
+		if !slices.Contains(w.done, op.name) { // a short run should include every operation
+			op.weight += 20
+		}
 		if op.possible {
 			choices = append(choices, slices.Repeat([]operation{op}, op.weight)...)
 		}
@@ -94,6 +103,10 @@ func (w *diskWalk) step() {
 	op := choices[w.random.IntN(len(choices))]
 	w.t.Logf("%s (%d layers)", op.name, len(layers))
 	op.run()
+	w.done = append(w.done, op.name)
+	if strings.HasPrefix(op.name, "delete") && layers[len(layers)-1].Format == storage.Raw {
+		w.tracked = false // a commit into the raw image drops the bitmap
+	}
 }
 
 func (w *diskWalk) anySnapshot() string {
@@ -106,7 +119,10 @@ func (w *diskWalk) backUp() {
 	require.Equal(w.t, command.Done, v.Outcome, v.Reason)
 	var b api.Backup
 	require.NoError(w.t, json.Unmarshal(c.result, &b))
-	w.t.Log(b.Type, b.Disks[0].Reason)
+	if w.tracked {
+		require.Equal(w.t, "incremental", b.Type, b.Disks[0].Reason)
+	}
+	w.tracked = w.layerFiles("vm1")[0].Format == storage.Qcow2
 	w.backups = append(w.backups, modelBackup{b.ID, slices.Clone(w.want)})
 }
 
@@ -120,4 +136,48 @@ func (w *diskWalk) restore(b modelBackup) {
 	name := fmt.Sprint("restored", w.asked)
 	w.completes(api.KindBackupRestore, api.BackupRestoreArgs{Guest: "vm1", Dir: w.dir, Backup: b.id, Name: name, Thin: true})
 	w.compare(name, b.want)
+}
+
+// A restore replaces the disk of a guest. The snapshots of the previous disk must remain usable.
+func TestRestoreOfAGuestWithSnapshots(t *testing.T) {
+	w := &diskWalk{diskModel: newDiskModel(newRig(t), "raw"), dir: t.TempDir()}
+	w.snapshot("one")
+	w.backUp()
+	w.write(1, 512, 4096)
+	w.snapshot("two")
+	w.backUp()
+	w.write(2, 0, 4096)
+	w.completes(api.KindBackupRestore, api.BackupRestoreArgs{Guest: "vm1", Dir: w.dir, Thin: true})
+	w.want = slices.Clone(w.backups[1].want)
+	require.Error(t, w.b.Virt.Start(ctx, "vm1"))
+	w.completes(api.KindSnapshotRepair, repairArgs)
+	w.verify()
+	w.snapshot("restored")
+	w.delete("two")
+	w.verify()
+	for _, name := range []string{"one", "restored"} {
+		w.revert(name)
+		w.verify()
+	}
+}
+
+// Creating, resizing or transferring a volume leaves it locked on a host that need not run the guest's next command.
+func TestGuestCommandsTakeRetainedLocks(t *testing.T) {
+	for name, run := range map[string]func(*diskWalk){
+		"backup":  (*diskWalk).backUp,
+		"restore": func(w *diskWalk) { w.completes(api.KindBackupRestore, api.BackupRestoreArgs{Guest: "vm1", Dir: w.dir}) },
+		"revert":  func(w *diskWalk) { w.revert("one") },
+		"delete":  func(w *diskWalk) { w.delete("one") },
+	} {
+		t.Run(name, func(t *testing.T) {
+			w := &diskWalk{diskModel: newDiskModel(newRig(t), "thin"), dir: t.TempDir()}
+			w.snapshot("one")
+			w.backUp()
+			top := w.layerFiles("vm1")[0].Volume
+			_, err := w.a.Daemon().locks.Transfer(ctx, api.TransferRequest{Volumes: []string{top}, To: "kvm-b"}, "test")
+			require.NoError(t, err)
+			require.Equal(t, "ex", w.state(w.b, top))
+			run(w)
+		})
+	}
 }
