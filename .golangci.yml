@@ -347,7 +347,7 @@ linters:
           list-mode: lax
           deny: [{pkg: virtlvm/internal/kinds, desc: "only lower layers; see ARCHITECTURE.md"}]
         kinds-volume:
-          files: ["**/internal/kinds/volume/*.go", "**/internal/kinds/clone/*.go", "!$test"]
+          files: ["**/internal/kinds/volume/*.go", "**/internal/kinds/clone/*.go", "**/internal/kinds/hosting/*.go", "!$test"]
           list-mode: lax
           deny: [{pkg: virtlvm/internal/kinds, desc: "only lower layers; see ARCHITECTURE.md"}]
           allow:

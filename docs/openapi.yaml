@@ -1054,6 +1054,9 @@ components:
             - $ref: '#/components/schemas/DiskResult'
             - $ref: '#/components/schemas/CloneResult'
             - $ref: '#/components/schemas/MoveResult'
+            - $ref: '#/components/schemas/StartResult'
+            - $ref: '#/components/schemas/StopResult'
+            - $ref: '#/components/schemas/HostResult'
             - $ref: '#/components/schemas/GuestSnapshotResult'
             - $ref: '#/components/schemas/VolumeResult'
             - $ref: '#/components/schemas/EraseResult'
@@ -1169,6 +1172,10 @@ components:
       type: object
       required: [kind, host, targets, volumes]
       properties:
+        guests:
+          description: Guests is present for the command types that start, stop or distribute guests.
+          type: array
+          items: {$ref: '#/components/schemas/PlannedGuest'}
         host:
           description: host that would run the command
           type: string
@@ -1194,6 +1201,10 @@ components:
         - $ref: '#/components/schemas/GuestDetachRequest'
         - $ref: '#/components/schemas/GuestMigrateRequest'
         - $ref: '#/components/schemas/GuestMoveRequest'
+        - $ref: '#/components/schemas/GuestStartRequest'
+        - $ref: '#/components/schemas/GuestStopRequest'
+        - $ref: '#/components/schemas/HostDrainRequest'
+        - $ref: '#/components/schemas/HostRestoreRequest'
         - $ref: '#/components/schemas/SnapshotCreateRequest'
         - $ref: '#/components/schemas/SnapshotDeleteRequest'
         - $ref: '#/components/schemas/SnapshotRepairRequest'
@@ -1221,6 +1232,10 @@ components:
           guest.detach: '#/components/schemas/GuestDetachRequest'
           guest.migrate: '#/components/schemas/GuestMigrateRequest'
           guest.move: '#/components/schemas/GuestMoveRequest'
+          guest.start: '#/components/schemas/GuestStartRequest'
+          guest.stop: '#/components/schemas/GuestStopRequest'
+          host.drain: '#/components/schemas/HostDrainRequest'
+          host.restore: '#/components/schemas/HostRestoreRequest'
           snapshot.create: '#/components/schemas/SnapshotCreateRequest'
           snapshot.delete: '#/components/schemas/SnapshotDeleteRequest'
           snapshot.repair: '#/components/schemas/SnapshotRepairRequest'
@@ -1389,6 +1404,24 @@ components:
           type: string
         volume:
           description: absent for an ejected medium that is not a managed volume
+          type: string
+    DrainArgs:
+      description: DrainArgs takes a host out of placement and migrates its running guests to other hosts.
+      type: object
+      required: [host]
+      additionalProperties: false
+      properties:
+        auto_converge:
+          description: throttle a guest that changes memory faster than it is copied
+          type: boolean
+        host:
+          type: string
+        parallel:
+          description: number of simultaneous migrations, at most 64; 4 by default
+          type: integer
+          format: int64
+        to:
+          description: the only destination; by default one is chosen for each guest
           type: string
     Endpoint:
       description: Endpoint is the host on which an operation on a volume should run.
@@ -1820,6 +1853,52 @@ components:
           type: string
         name:
           type: string
+    GuestStartRequest:
+      description: Submits guest.start. The type of the result is StartResult.
+      x-result: StartResult
+      type: object
+      required: [kind, args]
+      additionalProperties: false
+      properties:
+        args:
+          $ref: '#/components/schemas/StartArgs'
+        executor:
+          description: Host that runs the command. By default the command type selects a suitable host, or else this one.
+          type: string
+        kind:
+          type: string
+          enum: [guest.start]
+        on_disconnect:
+          description: Action when the executor loses its connection to the origin or its daemon stops, one of "continue", "cancel". The default is to continue. The client's own connection has no effect.
+          type: string
+          enum: [continue, cancel]
+        timeout:
+          description: Seconds until the command is reported as overdue, at most 30 days. Expiry does not stop the command.
+          type: integer
+          format: int64
+    GuestStopRequest:
+      description: Submits guest.stop. The type of the result is StopResult.
+      x-result: StopResult
+      type: object
+      required: [kind, args]
+      additionalProperties: false
+      properties:
+        args:
+          $ref: '#/components/schemas/StopArgs'
+        executor:
+          description: Host that runs the command. By default the command type selects a suitable host, or else this one.
+          type: string
+        kind:
+          type: string
+          enum: [guest.stop]
+        on_disconnect:
+          description: Action when the executor loses its connection to the origin or its daemon stops, one of "continue", "cancel". The default is to continue. The client's own connection has no effect.
+          type: string
+          enum: [continue, cancel]
+        timeout:
+          description: Seconds until the command is reported as overdue, at most 30 days. Expiry does not stop the command.
+          type: integer
+          format: int64
     HandoffSide:
       description: HandoffSide is one host's record of a migration.
       type: object
@@ -1980,11 +2059,97 @@ components:
           description: nanoseconds by which its clock is ahead, within half the latency
           type: integer
           format: int64
+        drained:
+          description: the host is out of placement
+          type: boolean
         latency:
           description: round-trip time in nanoseconds; 0 for this host
           type: integer
           format: int64
         version:
+          type: string
+    HostDrainRequest:
+      description: Submits host.drain. The type of the result is HostResult.
+      x-result: HostResult
+      type: object
+      required: [kind, args]
+      additionalProperties: false
+      properties:
+        args:
+          $ref: '#/components/schemas/DrainArgs'
+        executor:
+          description: Host that runs the command. By default the command type selects a suitable host, or else this one.
+          type: string
+        kind:
+          type: string
+          enum: [host.drain]
+        on_disconnect:
+          description: Action when the executor loses its connection to the origin or its daemon stops, one of "continue", "cancel". The default is to continue. The client's own connection has no effect.
+          type: string
+          enum: [continue, cancel]
+        timeout:
+          description: Seconds until the command is reported as overdue, at most 30 days. Expiry does not stop the command.
+          type: integer
+          format: int64
+    HostRestoreArgs:
+      description: HostRestoreArgs returns a drained host to service and migrates its guests back.
+      type: object
+      required: [host]
+      additionalProperties: false
+      properties:
+        auto_converge:
+          description: throttle a guest that changes memory faster than it is copied
+          type: boolean
+        host:
+          type: string
+        parallel:
+          description: number of simultaneous migrations, at most 64; 4 by default
+          type: integer
+          format: int64
+    HostRestoreRequest:
+      description: Submits host.restore. The type of the result is HostResult.
+      x-result: HostResult
+      type: object
+      required: [kind, args]
+      additionalProperties: false
+      properties:
+        args:
+          $ref: '#/components/schemas/HostRestoreArgs'
+        executor:
+          description: Host that runs the command. By default the command type selects a suitable host, or else this one.
+          type: string
+        kind:
+          type: string
+          enum: [host.restore]
+        on_disconnect:
+          description: Action when the executor loses its connection to the origin or its daemon stops, one of "continue", "cancel". The default is to continue. The client's own connection has no effect.
+          type: string
+          enum: [continue, cancel]
+        timeout:
+          description: Seconds until the command is reported as overdue, at most 30 days. Expiry does not stop the command.
+          type: integer
+          format: int64
+    HostResult:
+      description: HostResult is the result of host.drain and host.restore.
+      type: object
+      required: [host, guests]
+      properties:
+        guests:
+          type: array
+          items: {$ref: '#/components/schemas/MigratedGuest'}
+        host:
+          type: string
+    HostVerdict:
+      description: HostVerdict says whether a host can run a guest.
+      type: object
+      required: [host, fit, reason]
+      properties:
+        fit:
+          type: boolean
+        host:
+          type: string
+        reason:
+          description: the available memory, or why the host cannot run the guest
           type: string
     ImportArgs:
       description: ImportArgs copies a disk image to a new volume and verifies the copy.
@@ -2145,6 +2310,17 @@ components:
         uri:
           description: libvirt URI of the destination; qemu+ssh://HOST/system by default
           type: string
+    MigratedGuest:
+      description: MigratedGuest is a guest that has changed its host.
+      type: object
+      required: [guest, from, to]
+      properties:
+        from:
+          type: string
+        guest:
+          type: string
+        to:
+          type: string
     Migration:
       description: Migration is one live migration attempt, as recorded by both hosts.
       type: object
@@ -2260,6 +2436,25 @@ components:
           type: string
         ssh_dir:
           description: directory of the key and the known hosts, see virtlvm.toml(5)
+          type: string
+    PlannedGuest:
+      description: PlannedGuest is what a command would do with one guest.
+      type: object
+      required: [guest, reason]
+      properties:
+        from:
+          description: the host that runs it now
+          type: string
+        guest:
+          type: string
+        hosts:
+          description: the hosts that were considered
+          type: array
+          items: {$ref: '#/components/schemas/HostVerdict'}
+        reason:
+          type: string
+        to:
+          description: the host that would run it; absent if it stops or cannot move
           type: string
     PlannedVolume:
       description: PlannedVolume is what a command would do with one volume.
@@ -2630,6 +2825,31 @@ components:
         was:
           description: 'recorded: "kvm-a(ex)", "nobody"'
           type: string
+    StartArgs:
+      description: StartArgs starts a guest that is not running on any host.
+      type: object
+      required: [guest]
+      additionalProperties: false
+      properties:
+        guest:
+          description: name
+          type: string
+        "on":
+          description: host; by default the suitable host with the most available memory
+          type: string
+    StartResult:
+      description: StartResult is the result of guest.start.
+      type: object
+      required: [guest, host]
+      properties:
+        guest:
+          type: string
+        host:
+          type: string
+        hosts:
+          description: the hosts that were considered
+          type: array
+          items: {$ref: '#/components/schemas/HostVerdict'}
     Status:
       description: Status summarizes the state of this host.
       type: object
@@ -2645,6 +2865,9 @@ components:
         database:
           description: '"ok", or a description of the journal''s fault'
           type: string
+        drained:
+          description: the host is out of placement
+          type: boolean
         events:
           description: recent incidents since the daemon started, newest first
           type: array
@@ -2683,6 +2906,32 @@ components:
         vgs:
           type: array
           items: {$ref: '#/components/schemas/VG'}
+    StopArgs:
+      description: StopArgs stops a guest, wherever it runs.
+      type: object
+      required: [guest]
+      additionalProperties: false
+      properties:
+        force:
+          description: power the guest off instead of asking it to shut down
+          type: boolean
+        guest:
+          description: name
+          type: string
+        timeout:
+          description: seconds to wait for the shutdown, after which the command fails; 300 by default
+          type: integer
+          format: int64
+    StopResult:
+      description: StopResult is the result of guest.stop.
+      type: object
+      required: [guest]
+      properties:
+        guest:
+          type: string
+        host:
+          description: where it ran; absent if it was not running
+          type: string
     TemplateArgs:
       description: TemplateArgs marks a volume as a template, which no guest can lock exclusively.
       type: object

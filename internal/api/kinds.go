@@ -71,6 +71,8 @@ type CommandPlan struct {
 	Host    string          `json:"host"` // host that would run the command
 	Targets []string        `json:"targets"`
 	Volumes []PlannedVolume `json:"volumes"` // empty if the command type has no per-volume plan
+	// Guests is present for the command types that start, stop or distribute guests.
+	Guests []PlannedGuest `json:"guests,omitempty"`
 }
 
 // PlannedVolume is what a command would do with one volume.

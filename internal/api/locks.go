@@ -149,8 +149,9 @@ type Host struct {
 // HostDaemon describes the daemon of a host.
 type HostDaemon struct {
 	Version string        `json:"version"`
-	Latency time.Duration `json:"latency"`          // round-trip time in nanoseconds; 0 for this host
-	Clock   time.Duration `json:"clock_difference"` // nanoseconds by which its clock is ahead, within half the latency
+	Latency time.Duration `json:"latency"`           // round-trip time in nanoseconds; 0 for this host
+	Clock   time.Duration `json:"clock_difference"`  // nanoseconds by which its clock is ahead, within half the latency
+	Drained bool          `json:"drained,omitempty"` // the host is out of placement
 }
 
 // Incident is a change that the daemon observed but did not cause.

@@ -127,6 +127,7 @@ type Hello struct {
 	Version Version   `json:"version"`
 	Now     time.Time `json:"now"`
 	BootID  string    `json:"boot_id,omitempty"` // empty if not reported
+	Drained bool      `json:"drained,omitempty"` // the host is out of placement
 }
 
 // LocksQuery requests the state of a VG's volumes on a peer.

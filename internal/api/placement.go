@@ -6,3 +6,80 @@ type HostVerdict struct {
 	Fit    bool   `json:"fit"`
 	Reason string `json:"reason"` // the available memory, or why the host cannot run the guest
 }
+
+// Command types that decide where guests run.
+const (
+	KindGuestStart  = "guest.start"  // StartArgs -> StartResult
+	KindGuestStop   = "guest.stop"   // StopArgs -> StopResult
+	KindHostDrain   = "host.drain"   // DrainArgs -> HostResult
+	KindHostRestore = "host.restore" // HostRestoreArgs -> HostResult
+)
+
+// Defaults of arguments.
+const (
+	DefaultShutdownTimeout    = 300 // seconds
+	DefaultParallelMigrations = 4
+)
+
+// StartArgs starts a guest that is not running on any host.
+type StartArgs struct {
+	Guest string `json:"guest"`        // name
+	On    string `json:"on,omitempty"` // host; by default the suitable host with the most available memory
+}
+
+// StartResult is the result of guest.start.
+type StartResult struct {
+	Guest string        `json:"guest"`
+	Host  string        `json:"host"`
+	Hosts []HostVerdict `json:"hosts,omitempty"` // the hosts that were considered
+}
+
+// StopArgs stops a guest, wherever it runs.
+type StopArgs struct {
+	Guest   string `json:"guest"`             // name
+	Force   bool   `json:"force,omitempty"`   // power the guest off instead of asking it to shut down
+	Timeout int64  `json:"timeout,omitempty"` // seconds to wait for the shutdown, after which the command fails; 300 by default
+}
+
+// StopResult is the result of guest.stop.
+type StopResult struct {
+	Guest string `json:"guest"`
+	Host  string `json:"host,omitempty"` // where it ran; absent if it was not running
+}
+
+// DrainArgs takes a host out of placement and migrates its running guests to other hosts.
+type DrainArgs struct {
+	Host         string `json:"host"`
+	To           string `json:"to,omitempty"`            // the only destination; by default one is chosen for each guest
+	Parallel     int    `json:"parallel,omitempty"`      // number of simultaneous migrations, at most 64; 4 by default
+	AutoConverge bool   `json:"auto_converge,omitempty"` // throttle a guest that changes memory faster than it is copied
+}
+
+// HostRestoreArgs returns a drained host to service and migrates its guests back.
+type HostRestoreArgs struct {
+	Host         string `json:"host"`
+	Parallel     int    `json:"parallel,omitempty"`      // number of simultaneous migrations, at most 64; 4 by default
+	AutoConverge bool   `json:"auto_converge,omitempty"` // throttle a guest that changes memory faster than it is copied
+}
+
+// HostResult is the result of host.drain and host.restore.
+type HostResult struct {
+	Host   string          `json:"host"`
+	Guests []MigratedGuest `json:"guests"`
+}
+
+// MigratedGuest is a guest that has changed its host.
+type MigratedGuest struct {
+	Guest string `json:"guest"`
+	From  string `json:"from"`
+	To    string `json:"to"`
+}
+
+// PlannedGuest is what a command would do with one guest.
+type PlannedGuest struct {
+	Guest  string        `json:"guest"`
+	From   string        `json:"from,omitempty"` // the host that runs it now
+	To     string        `json:"to,omitempty"`   // the host that would run it; absent if it stops or cannot move
+	Reason string        `json:"reason"`
+	Hosts  []HostVerdict `json:"hosts,omitempty"` // the hosts that were considered
+}

@@ -7,11 +7,12 @@ type Status struct {
 	Host       string         `json:"host"`
 	BootID     string         `json:"boot_id"`
 	Version    Version        `json:"version"`
-	Started    time.Time      `json:"started"`     // when the daemon started
-	Ready      bool           `json:"ready"`       // the first reconciliation pass has finished
-	BreakGlass bool           `json:"break_glass"` // guests start unprotected
-	Database   string         `json:"database"`    // "ok", or a description of the journal's fault
-	Lockd      string         `json:"lockd"`       // "ok", or a description of the fault in lvmlockd or sanlock
+	Started    time.Time      `json:"started"`           // when the daemon started
+	Ready      bool           `json:"ready"`             // the first reconciliation pass has finished
+	BreakGlass bool           `json:"break_glass"`       // guests start unprotected
+	Drained    bool           `json:"drained,omitempty"` // the host is out of placement
+	Database   string         `json:"database"`          // "ok", or a description of the journal's fault
+	Lockd      string         `json:"lockd"`             // "ok", or a description of the fault in lvmlockd or sanlock
 	VGs        []VG           `json:"vgs"`
 	Guests     int            `json:"guests"`           // number of running guests
 	Holds      HoldCounts     `json:"holds"`            // holds on this host by mode

@@ -13,6 +13,8 @@ func (p *program) guestCommand() *cli.Command {
 	return noun("guest", "Manage guests",
 		p.guestListCommand(),
 		p.guestShowCommand(),
+		p.guestStartCommand(),
+		p.guestStopCommand(),
 		p.guestMigrateCommand(),
 		p.guestMoveCommand(),
 		p.guestCloneCommand(),

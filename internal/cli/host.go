@@ -16,7 +16,7 @@ import (
 )
 
 func (p *program) hostCommand() *cli.Command {
-	return noun("host", "Manage cluster hosts", p.hostListCommand(), p.hostShowCommand(), p.hostFencedCommand())
+	return noun("host", "Manage cluster hosts", p.hostListCommand(), p.hostShowCommand(), p.hostDrainCommand(), p.hostRestoreCommand(), p.hostFencedCommand())
 }
 
 func (p *program) hostListCommand() *cli.Command {
@@ -24,7 +24,7 @@ func (p *program) hostListCommand() *cli.Command {
 		name:    "host list",
 		summary: "List cluster hosts",
 		text: "Lists the members of all lockspaces and the configured peers. STATE is reported by sanlock: live, fail (not " +
-			"renewing its leases), dead (failed or left) or unknown. RENEWED is the time since the last observed lease " +
+			"renewing its leases), dead (failed or left) or unknown; `drained` is added for a host that is out of placement. RENEWED is the time since the last observed lease " +
 			"renewal. LATENCY is the response time of the host's daemon, and CLOCK the offset of its clock. EX and SH " +
 			"count its exclusive and shared locks; `?` means that the leases cannot be read.",
 		example: "virtlvm host list",
@@ -70,17 +70,21 @@ func (p *program) host(h api.Host) error {
 
 func hostRow(h api.Host) []string {
 	var age, latency, clock, version string
+	state := hostState(h.State, h.FreeIn)
 	if h.Age >= 0 {
 		age = fmt.Sprintf("%ds ago", h.Age)
 	}
 	if h.Daemon != nil {
 		version = h.Daemon.Version
+		if h.Daemon.Drained {
+			state = strings.TrimPrefix(state+", drained", ", ")
+		}
 		if !h.Self {
 			latency, clock = duration(h.Daemon.Latency), clockOffset(h.Daemon.Clock)
 		}
 	}
 	return []string{
-		hostLabel(h.Name, h.Self), identifier(h.HostID), strings.Join(h.VGs, " "), hostState(h.State, h.FreeIn),
+		hostLabel(h.Name, h.Self), identifier(h.HostID), strings.Join(h.VGs, " "), state,
 		age, latency, clock, version, lockCount(h.Exclusive), lockCount(h.Shared), h.Problem,
 	}
 }

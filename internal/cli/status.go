@@ -66,6 +66,10 @@ func (p *program) status(s api.Status, verbose bool) error {
 		p.paragraph("", "BREAK GLASS IS ON: GUESTS START UNPROTECTED UNTIL "+api.BreakGlassPath+" IS REMOVED")
 		p.printf("\n")
 	}
+	if s.Drained {
+		p.paragraph("", "This host is drained; return it to service with `virtlvm host restore "+line(s.Host)+"`.")
+		p.printf("\n")
+	}
 	p.bullets("PROBLEMS", statusProblems(s))
 	if len(s.Pending) > 0 {
 		p.printf("PENDING\n")

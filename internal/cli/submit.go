@@ -62,6 +62,9 @@ func (p *program) submit(c *cli.Context, kind string, arguments any) error {
 
 func (p *program) plan(plan api.CommandPlan) error {
 	p.field("runs on", plan.Host)
+	if len(plan.Guests) > 0 || plan.Kind == api.KindHostDrain || plan.Kind == api.KindHostRestore {
+		return p.guestPlan(plan)
+	}
 	rows, total := [][]string{}, int64(0)
 	for _, v := range plan.Volumes {
 		total += v.Bytes

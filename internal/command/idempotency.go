@@ -40,6 +40,15 @@ func (m *Manager) Request(ctx context.Context, req api.CommandRequest, by string
 	return m.View(ctx, e.ID, false)
 }
 
+// Submitted returns the command that was accepted with an idempotency key, if there is one.
+func (m *Manager) Submitted(ctx context.Context, key string) (c api.Command, found bool, err error) {
+	e, found, err := m.Journal.EntryByKey(ctx, key)
+	if err == nil && found {
+		c, err = m.View(ctx, e.ID, false)
+	}
+	return c, found, err
+}
+
 // requestDigest identifies a request regardless of white space and the order of fields. Digests
 // are stored, so new fields of the request must be omitted from its JSON when they are unset.
 func requestDigest(req api.CommandRequest) (string, error) {

@@ -165,6 +165,7 @@ func (d *Daemon) serve(listeners map[net.Listener]string) {
 			ProtocolMajor: api.ProtocolMajor, ProtocolMinor: api.ProtocolMinor, Host: d.host, Extends: true,
 		},
 		BootID: d.parts.bootID, Handoff: peerAPI(d.engine), Locks: d.locks, Peers: d.listPeers, PeerAllowed: d.peerAllowed, PeerConns: d.peerConns,
+		Drained: d.kindDeps(d.jobs).Placement().Mark.Drained,
 		Checker: d.newChecker(false), Directory: d.guestDirectory, Snapshots: snapshot.Lister(d.kindDeps(d.jobs)),
 	})
 	srv.HandlePeers(api.NewPeerRoute(api.RoutePeerGuestDirectory, d.localGuests))

@@ -19,6 +19,7 @@ import (
 	"virtlvm/internal/lease"
 	"virtlvm/internal/locks"
 	"virtlvm/internal/lvm"
+	"virtlvm/internal/placement"
 	"virtlvm/internal/run"
 	"virtlvm/internal/spool"
 	"virtlvm/internal/version"
@@ -90,7 +91,8 @@ func (d *Daemon) newEngine() (*engine.Engine, error) {
 	d.locks = locks.New(locks.Options{
 		Catalog: e.Catalog, Scope: e.Scope, Fencing: e.Fencing, Local: e.Reporter, Transfers: e.Transfers,
 		Journal: e.Executor, Events: e.Health, Leases: e.Locks, Peers: caller{d}, Hints: d.store, Attr: volumes.Attr,
-		Log: d.log, Host: d.host, Version: version.Version, Now: time.Now, Monotonic: monotonic,
+		Drained: placement.MarkIn(cfg.Paths.StateDir).Drained,
+		Log:     d.log, Host: d.host, Version: version.Version, Now: time.Now, Monotonic: monotonic,
 	})
 	return e, nil
 }

@@ -50,6 +50,7 @@ func (d *Daemon) kindDeps(jobs *backend.Jobs) kit.Deps {
 		Files:       newFiles(cfg.Paths),
 		FileDirs:    func() []string { return d.config.Load().Volumes.SnapshotDirs },
 		Log:         d.log,
+		Commands:    func() *command.Manager { return d.commands },
 		Virsh:       runner,
 		Dirs: kit.Dirs{
 			Definitions: cfg.Paths.Definitions,

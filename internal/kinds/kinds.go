@@ -11,6 +11,7 @@ import (
 	"virtlvm/internal/kinds/backup"
 	"virtlvm/internal/kinds/clone"
 	"virtlvm/internal/kinds/guest"
+	"virtlvm/internal/kinds/hosting"
 	"virtlvm/internal/kinds/importer"
 	"virtlvm/internal/kinds/kit"
 	"virtlvm/internal/kinds/migrate"
@@ -28,6 +29,7 @@ func All(d kit.Deps) map[string]command.Kind {
 	maps.Copy(all, clone.Kinds(d))
 	maps.Copy(all, importer.Kinds(d))
 	maps.Copy(all, guest.Kinds(d))
+	maps.Copy(all, hosting.Kinds(d))
 	maps.Copy(all, move.Kinds(d))
 	maps.Copy(all, snapshot.Kinds(d))
 	return all

@@ -249,7 +249,7 @@ func (l *Locks) helloAll(ctx context.Context, all []api.Host) {
 		h := &all[i]
 		switch {
 		case h.Self:
-			heard[h.Name] = &api.HostDaemon{Version: l.Version}
+			heard[h.Name] = &api.HostDaemon{Version: l.Version, Drained: l.Drained != nil && l.Drained()}
 		case h.State != string(model.HostDead) && api.CheckHostName(h.Name) == nil && !slices.Contains(names, h.Name):
 			names = append(names, h.Name)
 		}
@@ -288,7 +288,7 @@ func (l *Locks) hello(ctx context.Context, name string) (*api.HostDaemon, error)
 			return nil, err
 		}
 		took := l.Now().Sub(began)
-		d = &api.HostDaemon{Version: answer.Version.Version, Latency: took, Clock: answer.Now.Sub(began.Add(took / 2))}
+		d = &api.HostDaemon{Version: answer.Version.Version, Latency: took, Clock: answer.Now.Sub(began.Add(took / 2)), Drained: answer.Drained}
 	}
 	return d, nil
 }

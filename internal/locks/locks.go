@@ -80,6 +80,7 @@ type Options struct {
 	Transfers Transfers
 	Local     Local
 	Journal   Journal
+	Drained   func() bool // whether this host is out of placement; may be nil
 	Fencing   interface{ FencedHosts() []model.Fenced }
 	Events    interface {
 		Event(kind, subject, text string)

@@ -31,6 +31,7 @@ type Moved struct {
 }
 
 // MarkFile is the path of the Mark. It is kept outside the journal, so that it survives the journal's loss.
+// The empty path is a host that is never drained.
 type MarkFile string
 
 // MarkIn returns the MarkFile of a state directory.

@@ -101,6 +101,9 @@ func (s Survey) Choose(guest int, allowed []string) (choice Choice) {
 			v.Reason = "it is not one of the guest's allowed hosts"
 		case v.Reason == "":
 			v.Fit, v.Reason = true, api.FormatSize(free)+" of memory available"
+			if c.Outdated { // the caller has cleared its problem
+				v.Reason = "it was named explicitly, but its virtlvm is too old to be evaluated"
+			}
 			if free > most {
 				best, most = i, free
 			}
@@ -115,9 +118,22 @@ func (s Survey) Choose(guest int, allowed []string) (choice Choice) {
 
 // Promise reserves a guest's memory on a host for the following choices.
 func (s Survey) Promise(guest int, host string) {
-	for _, c := range s {
-		if fit := c.Fits[guest]; c.Host == host {
-			c.promised[fit.Huge] += fit.Memory
-		}
+	if c := s.Host(host); c != nil {
+		c.promised[c.Fits[guest].Huge] += c.Fits[guest].Memory
 	}
+}
+
+// Reset withdraws all promises.
+func (s Survey) Reset() {
+	for _, c := range s {
+		clear(c.promised)
+	}
+}
+
+// Host returns the answer of a host, or nil.
+func (s Survey) Host(name string) *Candidate {
+	if i := slices.IndexFunc(s, func(c *Candidate) bool { return c.Host == name }); i >= 0 {
+		return s[i]
+	}
+	return nil
 }

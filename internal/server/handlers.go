@@ -15,7 +15,7 @@ func (s *Server) version(r *http.Request) (any, error) {
 
 func (s *Server) status(r *http.Request) (any, error) {
 	st := s.Engine.Status(r.Context())
-	st.Version, st.Spool = s.Version, s.Spool()
+	st.Version, st.Spool, st.Drained = s.Version, s.Spool(), s.drained()
 	summary, problems, err := s.Commands.Summary(r.Context())
 	if err != nil { // Status.Database reports the cause
 		s.Log.Debug("cannot count the commands", "err", err)
@@ -26,6 +26,8 @@ func (s *Server) status(r *http.Request) (any, error) {
 	}
 	return st, nil
 }
+
+func (s *Server) drained() bool { return s.Drained != nil && s.Drained() }
 
 func (s *Server) volumes(r *http.Request) (any, error) {
 	return s.Engine.Volumes(r.Context(), r.URL.Query().Get("vg"))

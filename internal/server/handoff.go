@@ -42,7 +42,7 @@ func (s *Server) handoffRoutes() []route {
 			return struct{}{}, nil
 		})},
 		{"POST " + api.RoutePeerHello, AccessPeer, peerHandler(func(context.Context, string, struct{}) (api.Hello, error) {
-			return api.Hello{Version: s.Version, Now: time.Now(), BootID: s.BootID}, nil
+			return api.Hello{Version: s.Version, Now: time.Now(), BootID: s.BootID, Drained: s.drained()}, nil
 		})},
 		{"POST " + api.RoutePeerLocks, AccessPeer, peerHandler(h.PeerLocks)},
 		{"POST " + api.RoutePeerRelease, AccessPeer, peerHandler(h.Release)},

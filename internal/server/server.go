@@ -42,6 +42,8 @@ type Options struct {
 	Journal  Journal
 	Version  api.Version
 	BootID   string
+	// Drained reports whether this host is out of placement. It may be nil.
+	Drained func() bool
 	// Directory lists the guests of all hosts.
 	Directory func(context.Context) (api.GuestDirectory, error)
 	// Snapshots lists the snapshots of a guest.

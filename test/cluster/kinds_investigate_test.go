@@ -100,7 +100,8 @@ func image(r *rig) {
 // The executor's host dies when it is done, or before it has begun; its origin may have heard
 // what it had planned, or nothing at all. What is not known is never called failed, nor done.
 func TestInvestigated(t *testing.T) {
-	covered := map[string]bool{}
+	// TestHostingInvestigated covers these.
+	covered := map[string]bool{api.KindGuestStart: true, api.KindGuestStop: true, api.KindHostDrain: true, api.KindHostRestore: true}
 	for name, tt := range lostKinds(t.TempDir()) {
 		covered[tt.kind] = true
 		for _, ended := range []bool{true, false} {

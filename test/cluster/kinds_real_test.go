@@ -47,6 +47,7 @@ func (r *rig) manageOn(h *Host, others command.Peers, after func(time.Duration) 
 		Holds: kit.Holds{Engine: h.Engine(), Jobs: r.jobs[h.Name]}, Host: h.Name, BootID: h.bootID(),
 		Log: slog.New(slog.NewTextHandler(h.log, nil)), Now: time.Now, Interval: time.Minute, After: after,
 	})
+	r.managers.Store(h, m)
 	require.NoError(r.t, m.Resume(ctx))
 	within, cancel := context.WithCancel(ctx)
 	done := make(chan struct{})

@@ -86,6 +86,10 @@ type rig struct {
 	zeroFirst string
 	// asked counts the commands: each has a key of its own, the first ends in 7.
 	asked int
+	// managers maps a host to its latest *command.Manager.
+	managers sync.Map
+	// registry is kit.Deps.Registry.
+	registry kit.Registry
 }
 
 // size of the volumes: small, to be copied fast.
@@ -170,6 +174,9 @@ func (r *rig) program(h *Host) func(context.Context, []string, io.Writer, io.Wri
 		if argv[0] != "virsh" {
 			return h.LVM.Exec(ctx, argv, stdout, stderr)
 		}
+		if slices.Contains(argv, "--domain") {
+			return r.power(ctx, h, argv, stderr)
+		}
 		// virsh -c qemu:///system migrate OPTIONS UUID qemu+ssh://HOST/system?...
 		uri := argv[len(argv)-1]
 		to, _, _ := strings.Cut(strings.TrimPrefix(uri, "qemu+ssh://"), "/")
@@ -215,9 +222,9 @@ func (r *rig) kind(h *Host, name string) command.Kind {
 func (r *rig) routes(h *Host) []api.PeerRoute {
 	d := h.Daemon()
 	if d == nil || r.outdated.Load() == h {
-		return nil
+		return r.commandRoutes(h)
 	}
-	return kinds.PeerRoutes(r.deps(h, d, &killer{}))
+	return append(kinds.PeerRoutes(r.deps(h, d, &killer{})), r.commandRoutes(h)...)
 }
 
 func (r *rig) deps(h *Host, d *Daemon, kill *killer) kit.Deps {
@@ -243,7 +250,7 @@ func (r *rig) deps(h *Host, d *Daemon, kill *killer) kit.Deps {
 		URI:       func(_ context.Context, host string) (string, error) { return "qemu+ssh://" + host + "/system", nil },
 		ZeroFirst: func(vg string) bool { return vg == r.zeroFirst }, Now: h.now, Files: r.files(h), FileDirs: func() []string { return []string{os.TempDir()} },
 		Dirs: kit.Dirs{Definitions: h.dir + "/etc/libvirt/qemu", Metadata: h.dir, State: h.dir, Receipts: h.dir + "/receipts"}, Virsh: virtOf{h, r},
-		Log: slog.New(slog.NewTextHandler(h.log, nil)),
+		Log: slog.New(slog.NewTextHandler(h.log, nil)), Registry: r.registry, Commands: func() *command.Manager { return r.managerOf(h) },
 	}
 }
 

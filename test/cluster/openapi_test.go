@@ -95,6 +95,8 @@ func TestOpenAPIConformance(t *testing.T) {
 	s.run(api.KindGuestMigrate, migrateArgs)
 	s.call(200, "/v1/handoff?guest=vm1", nil)
 
+	s.useHosting(r)
+
 	s.call(200, api.RouteActivate, api.VolumeRequest{Volume: "vg_san/c", Mode: "sh"})
 	for range 2 {
 		s.call(200, api.RouteDeactivate, api.VolumeRequest{Volume: "vg_san/c"})

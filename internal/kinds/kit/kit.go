@@ -161,6 +161,8 @@ type Deps struct {
 	FileDirs func() []string
 	Log      *slog.Logger
 	Registry Registry // optional
+	// Commands returns this host's command manager, for commands that submit others.
+	Commands func() *command.Manager
 }
 
 // OneLine replaces each run of white space with one space.

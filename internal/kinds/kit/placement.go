@@ -28,6 +28,17 @@ func (d Deps) AllowedHosts(ctx context.Context, uuid string) ([]string, error) {
 	return d.Registry.AllowedHosts(ctx, uuid)
 }
 
+// Registered reports whether a guest's definition and state are kept on the shared storage. It is false unless the
+// registry has a method of this name.
+func (d Deps) Registered(ctx context.Context, uuid string) (bool, error) {
+	if r, ok := d.Registry.(interface {
+		Registered(ctx context.Context, uuid string) (bool, error)
+	}); ok {
+		return r.Registered(ctx, uuid)
+	}
+	return false, nil
+}
+
 // Placement evaluates this host for guests.
 func (d Deps) Placement() placement.Local {
 	return placement.Local{

@@ -1,0 +1,109 @@
+package cli
+
+import (
+	"math"
+
+	"github.com/urfave/cli/v2"
+
+	"virtlvm/internal/api"
+)
+
+func (p *program) guestStartCommand() *cli.Command {
+	return spec{
+		name:    "guest start",
+		args:    "GUEST",
+		summary: "Start a guest on a suitable host",
+		text: "Starts the guest on the host with the most available memory, among those that define it, are not drained, " +
+			"and have its volume groups, networks and secrets. The result gives the verdict on each host. A guest that " +
+			"is already running on any host is refused. You can submit the command on any host.",
+		example: "virtlvm guest start vm1 --on kvm-b",
+		flags:   backgroundFlags(valueFlag("on", "Start the guest on `HOST`", "chosen by placement"), planFlag()),
+		run: func(c *cli.Context, args []string) error {
+			return p.submit(c, api.KindGuestStart, api.StartArgs{Guest: args[0], On: c.String("on")})
+		},
+	}.command()
+}
+
+func (p *program) guestStopCommand() *cli.Command {
+	return spec{
+		name:    "guest stop",
+		args:    "GUEST",
+		summary: "Shut down a guest, wherever it runs",
+		text: "Asks the guest to shut down and waits until it has stopped. If it does not stop in time, the command fails " +
+			"and the guest keeps running. Stopping a guest that is not running succeeds. You can submit the command on any host.",
+		example: "virtlvm guest stop vm1 --shutdown-timeout 10m",
+		flags: backgroundFlags(
+			boolFlag("force", "Power the guest off immediately; it loses unsaved data"),
+			valueFlag("shutdown-timeout", "Wait at most `DURATION` for the shutdown", "5m"),
+			planFlag(),
+		),
+		run: func(c *cli.Context, args []string) error {
+			timeout := int64(math.Ceil(c.Duration("shutdown-timeout").Seconds()))
+			if c.IsSet("shutdown-timeout") && timeout < 1 {
+				return usageError("--shutdown-timeout must be greater than zero; to power the guest off, use --force")
+			}
+			return p.submit(c, api.KindGuestStop, api.StopArgs{Guest: args[0], Force: c.Bool("force"), Timeout: timeout})
+		},
+	}.command()
+}
+
+// batchFlags adds the options of the commands that migrate several guests.
+func batchFlags(flags ...cli.Flag) []cli.Flag {
+	parallel := &cli.IntFlag{Name: "parallel", Usage: "Migrate at most `N` guests at a time", Value: api.DefaultParallelMigrations, Action: func(_ *cli.Context, n int) error {
+		if n < 1 {
+			return usageError("--parallel must be at least 1")
+		}
+		return nil
+	}}
+	return backgroundFlags(append(flags, parallel, boolFlag("auto-converge", "Throttle guests that change memory faster than it can be transferred"), planFlag())...)
+}
+
+func (p *program) hostDrainCommand() *cli.Command {
+	return spec{
+		name:    "host drain",
+		args:    "HOST",
+		summary: "Migrate all guests away from a host",
+		text: "Takes HOST out of placement, even across reboots, and migrates its running guests live to the other hosts. " +
+			"A guest that is defined on HOST is also defined on its destination. --plan shows each destination, and the " +
+			"guests that cannot move. If any guest is left behind, the command names it and fails; HOST remains drained, " +
+			"and you can repeat the command. You can submit it on any host.",
+		example: "virtlvm host drain kvm-a --plan",
+		flags:   batchFlags(valueFlag("to-host", "Migrate all guests to `HOST`", "chosen for each guest")),
+		run: func(c *cli.Context, args []string) error {
+			return p.submit(c, api.KindHostDrain, api.DrainArgs{Host: args[0], To: c.String("to-host"), Parallel: c.Int("parallel"), AutoConverge: c.Bool("auto-converge")})
+		},
+	}.command()
+}
+
+func (p *program) hostRestoreCommand() *cli.Command {
+	return spec{
+		name:    "host restore",
+		args:    "HOST",
+		summary: "Return a drained host to service",
+		text: "Makes HOST available for placement, and migrates back the guests that `virtlvm host drain` moved, from " +
+			"wherever they run now. Guests that have stopped are not started. If a guest cannot return, the command " +
+			"names it and fails; repeat the command to try again. You can submit it on any host.",
+		example: "virtlvm host restore kvm-a",
+		flags:   batchFlags(),
+		run: func(c *cli.Context, args []string) error {
+			return p.submit(c, api.KindHostRestore, api.HostRestoreArgs{Host: args[0], Parallel: c.Int("parallel"), AutoConverge: c.Bool("auto-converge")})
+		},
+	}.command()
+}
+
+// guestPlan prints the plan of a command that starts, stops or migrates guests.
+func (p *program) guestPlan(plan api.CommandPlan) error {
+	p.printf("\n")
+	if len(plan.Guests) == 0 {
+		p.printf("no guests to migrate\n")
+		return nil
+	}
+	err := p.table("GUEST|FROM|TO|REASON", collect(plan.Guests, func(g api.PlannedGuest) []string { return []string{g.Guest, g.From, g.To, g.Reason} }))
+	if hosts := plan.Guests[0].Hosts; err == nil && plan.Kind == api.KindGuestStart && len(hosts) > 1 {
+		p.printf("\n")
+		return p.table("HOST|SUITABLE|REASON", collect(hosts, func(v api.HostVerdict) []string {
+			return []string{v.Host, map[bool]string{true: api.Yes, false: api.No}[v.Fit], v.Reason}
+		}))
+	}
+	return err
+}

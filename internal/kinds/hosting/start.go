@@ -1,0 +1,210 @@
+package hosting
+
+import (
+	"cmp"
+	"context"
+	"slices"
+	"strings"
+
+	"virtlvm/internal/api"
+	"virtlvm/internal/backend"
+	"virtlvm/internal/command"
+	"virtlvm/internal/kinds/kit"
+	"virtlvm/internal/placement"
+)
+
+// start implements guest.start by running virsh in a job. The hook locks the volumes as in any start.
+type start struct{ cluster }
+
+type startPlan struct {
+	instance
+	Hosts []api.HostVerdict `json:"hosts"`
+}
+
+// Place implements kit.Command.
+func (k start) Place(ctx context.Context, a api.StartArgs) (string, error) {
+	if a.On == "" {
+		p, err := k.choose(ctx, a)
+		return p.Host, err
+	}
+	if err := k.members(ctx).check(a.On); err != nil || k.outdated(ctx, a.On) {
+		return "", err
+	}
+	return a.On, nil
+}
+
+// Plan implements kit.Command. The executor starts the guest if it is fit, even if another host has become better.
+func (k start) Plan(ctx context.Context, a api.StartArgs) (command.Plan, error) {
+	p, err := k.choose(ctx, a)
+	if err != nil {
+		return command.Plan{}, err
+	}
+	reason := p.Hosts[0].Reason
+	if p.URI == "" {
+		i := slices.IndexFunc(p.Hosts, func(v api.HostVerdict) bool { return v.Host == k.Host })
+		if i < 0 {
+			return command.Plan{}, kit.BadRequest("cannot start guest %s on %s from a command that runs on %s; omit --host", a.Guest, a.On, k.Host)
+		}
+		if p.Host, reason = k.Host, p.Hosts[i].Reason; !p.Hosts[i].Fit {
+			return command.Plan{}, kit.Unsupported("cannot start guest %s on %s: %s", a.Guest, k.Host, reason)
+		}
+	}
+	rec, err := kit.EncodePlan(p)
+	return command.Plan{
+		Targets: []command.Target{kit.GuestTarget(cmp.Or(p.UUID, p.Guest), p.Guest)}, Record: rec, Backend: true, Once: true,
+		Guests: []api.PlannedGuest{{Guest: p.Guest, To: p.Host, Reason: reason, Hosts: p.Hosts}},
+	}, err
+}
+
+// choose selects a host for a guest that runs nowhere.
+func (k start) choose(ctx context.Context, a api.StartArgs) (p startPlan, err error) {
+	p.Guest = a.Guest
+	if a.Guest == "" {
+		return p, kit.BadRequest("no guest is specified")
+	}
+	live := k.members(ctx)
+	w := k.locate(ctx, live, p.query())
+	hosts := live.names
+	switch running := w.running(); {
+	case len(running) > 0:
+		return p, kit.InUse("guest %s is already running on %s", a.Guest, strings.Join(running, " and "))
+	case len(w.defined()) == 0:
+		return p, unknownGuest(a.Guest)
+	case a.On != "":
+		if err := live.check(a.On); err != nil {
+			return p, err
+		}
+		hosts = []string{a.On}
+	}
+	survey := k.Placement().Survey(ctx, k.Peers, hosts, placement.Guest{Name: a.Guest})
+	if a.On != "" && survey[0].Outdated && w.answers[a.On].Defined {
+		survey[0].Fits[0] = placement.Fit{}
+		if p.URI, err = k.URI(ctx, a.On); err != nil {
+			return p, err
+		}
+	}
+	if p.UUID, err = k.narrow(ctx, a, survey, w); err != nil {
+		return p, err
+	}
+	allowed, err := k.allowed(ctx, p.instance)
+	if err != nil {
+		return p, err
+	}
+	choice := survey.Choose(0, allowed)
+	if p.Host, p.Hosts = choice.Host, choice.Hosts; p.Host == "" {
+		return p, kit.Unsupported("cannot start guest %s on %s", a.Guest, choice)
+	}
+	if !w.answers[k.Host].Defined && p.Host != k.Host && p.URI == "" {
+		return p, nil // the executor has the definition that checkStopped needs
+	}
+	return p, k.checkStopped(ctx, a.Guest, w)
+}
+
+// allowed returns the guest's allowed hosts. An outdated host reports no UUID, so the local definition supplies it.
+func (k start) allowed(ctx context.Context, i instance) ([]string, error) {
+	if i.UUID == "" {
+		dom, err := k.Defined(i.Guest)
+		if dom == nil {
+			return nil, err
+		}
+		i.UUID = dom.UUID
+	}
+	return k.AllowedHosts(ctx, i.UUID)
+}
+
+// narrow rules out the hosts on which the guest would lose state, and returns its UUID.
+func (k start) narrow(ctx context.Context, a api.StartArgs, survey placement.Survey, w whereabouts) (uuid string, err error) {
+	saved, stateful := w.hosts(func(a api.GuestAnswer) bool { return a.Saved }), false
+	if len(saved) > 1 {
+		return "", kit.InUse("guest %s has managed-save images on %s; discard the outdated ones with 'virsh managedsave-remove'", a.Guest, strings.Join(saved, " and "))
+	}
+	for _, c := range survey {
+		fit := &c.Fits[0]
+		if uuid = cmp.Or(uuid, fit.UUID); fit.UUID != "" && fit.UUID != uuid {
+			return "", kit.BadRequest("different guests are named %s on %s; select the host with --on", a.Guest, strings.Join(w.defined(), " and "))
+		}
+		stateful = stateful || fit.Stateful
+		if answer, known := w.answers[c.Host]; known && !answer.Defined && c.Outdated {
+			fit.Problems = []string{"the guest is not defined there"}
+		}
+		if len(saved) == 1 && saved[0] != c.Host {
+			fit.Problems = []string{"the guest has a managed-save image on " + saved[0]}
+		}
+	}
+	if !stateful || a.On != "" || len(saved) > 0 || len(w.defined()) == 1 && w.unknown == nil {
+		return uuid, nil
+	}
+	if registered, err := k.Registered(ctx, uuid); registered || err != nil {
+		return uuid, err
+	}
+	return "", kit.BadRequest("guest %s may have different NVRAM or TPM state on several hosts; select the host on which it last ran with --on", a.Guest)
+}
+
+// Start implements kit.Command.
+func (k start) Start(ctx context.Context, c command.Command, p startPlan) error {
+	if k.Registry != nil && p.URI == "" {
+		if err := k.Registry.Refresh(ctx, p.UUID); err != nil {
+			return err
+		}
+	}
+	return k.Jobs.Start(ctx, backend.Job{ID: c.Key, Description: "virtlvm: start " + p.Guest, Steps: p.virsh("start")})
+}
+
+// Look implements kit.Command.
+func (k start) Look(ctx context.Context, c command.Command, _ startPlan) (command.Status, error) {
+	s, _ := kit.JobStatus(ctx, k.Jobs, c.Key)
+	s.Progress.Phase = "starting"
+	return s, nil
+}
+
+// Cancel implements kit.Command. libvirt completes a start even if virsh is stopped, so the command awaits the result.
+func (start) Cancel(context.Context, command.Command, startPlan) error { return nil }
+
+// Finish implements kit.Command.
+func (k start) Finish(ctx context.Context, c command.Command, p startPlan, s command.Status) (command.Verdict, error) {
+	r, err := kit.JobResult(ctx, k.Jobs, c.Key)
+	if err != nil {
+		return command.Verdict{}, err
+	}
+	if !r.OK() {
+		there, err := k.ask(ctx, p.Host, p.query())
+		if err != nil {
+			return command.Verdict{}, err
+		}
+		if !there.Present {
+			c.Cancelled = "" // never the cause
+			return kit.NotDone("cannot start guest %s on %s: %s", p.Guest, p.Host, kit.FailureReason(k.Jobs, c, r, s.Began)), nil
+		}
+	}
+	v := kit.Done("guest %s was started on %s", p.Guest, p.Host)
+	if len(p.Hosts) > 1 {
+		v.Reason += "; considered " + placement.Choice{Hosts: p.Hosts}.String()
+	}
+	if p.URI != "" {
+		v.Reason += "; warning: its virtlvm is too old to check the guest's requirements or to extend thin volumes"
+	}
+	return v, nil
+}
+
+// Investigate implements kit.Command.
+func (k start) Investigate(ctx context.Context, c command.Command) (command.Verdict, error) {
+	var p startPlan
+	var a api.StartArgs
+	if err := kit.DecodePlanOrArgs(c, &p, &a); err != nil {
+		return command.Verdict{}, err
+	}
+	p.Guest, p.Host = cmp.Or(p.Guest, a.Guest), cmp.Or(p.Host, a.On, c.Executor)
+	w := k.locate(ctx, k.members(ctx), p.query())
+	switch running := w.running(); {
+	case slices.Contains(running, p.Host):
+		return kit.Done("guest %s is running on %s", p.Guest, p.Host), nil
+	case len(running) > 0:
+		return kit.NotDone("guest %s is running on %s, not on %s", p.Guest, running[0], p.Host), nil
+	}
+	return kit.NotDone("guest %s is not running on any host", p.Guest), k.checkStopped(ctx, p.Guest, w)
+}
+
+// Result implements kit.Command.
+func (start) Result(_ context.Context, _ command.Command, p startPlan) any {
+	return api.StartResult{Guest: p.Guest, Host: p.Host, Hosts: p.Hosts}
+}

@@ -1,0 +1,306 @@
+package cluster
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"os"
+	"path/filepath"
+	"strings"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
+	"virtlvm/internal/api"
+	"virtlvm/internal/command"
+	"virtlvm/internal/engine/activation"
+	"virtlvm/internal/model"
+	"virtlvm/internal/placement"
+	"virtlvm/test/fakevirt"
+)
+
+// power stands in for: virsh -c URI start|shutdown|destroy --domain GUEST. A guest named "deaf" ignores a shutdown.
+func (r *rig) power(ctx context.Context, h *Host, argv []string, stderr io.Writer) int {
+	if host, remote := strings.CutPrefix(argv[2], "qemu+ssh://"); remote {
+		h = r.c.Hosts[strings.TrimSuffix(host, "/system")]
+	}
+	name := argv[5]
+	if byUUID := nameOf(h, name); byUUID != "" {
+		name = byUUID
+	}
+	if name == "deaf" && argv[3] == "shutdown" {
+		return 0
+	}
+	do := map[string]func(context.Context, string) error{"start": h.Virt.Start, "shutdown": h.Virt.Shutdown, "destroy": h.Virt.Destroy}
+	if err := do[argv[3]](ctx, name); err != nil {
+		_, _ = fmt.Fprintln(stderr, "error:", err)
+		return 1
+	}
+	return 0
+}
+
+func (r *rig) managerOf(h *Host) *command.Manager {
+	stored, _ := r.managers.Load(h)
+	m, _ := stored.(*command.Manager)
+	return m
+}
+
+func (r *rig) commandRoutes(h *Host) []api.PeerRoute {
+	m := r.managerOf(h)
+	if m == nil {
+		return nil
+	}
+	return []api.PeerRoute{
+		api.NewPeerRoute(api.RoutePeerCommand, m.PeerRun), api.NewPeerRoute(api.RoutePeerCommandPlan, m.PeerPlan),
+		api.NewPeerRoute(api.RoutePeerCommandAsk, m.PeerAsk), api.NewPeerRoute(api.RoutePeerCommandNotice, m.PeerNotice),
+		api.NewPeerRoute(api.RoutePeerCommandAck, func(ctx context.Context, peer string, q api.PeerAck) (struct{}, error) {
+			return struct{}{}, m.PeerAck(ctx, peer, q)
+		}),
+	}
+}
+
+// setMemory sets the available memory of a host. Each guest needs 48 MiB.
+func (r *rig) setMemory(h *Host, mib int) {
+	require.NoError(r.t, os.MkdirAll(filepath.Join(h.dir, "proc"), 0o755))
+	require.NoError(r.t, os.WriteFile(filepath.Join(h.dir, "proc/meminfo"), fmt.Appendf(nil, "MemAvailable: %d kB\n", mib<<10), 0o600))
+}
+
+func (s *specServer) useHosting(r *rig) {
+	r.setMemory(r.a, 100)
+	r.volume("vg_san", "vm9", rigSize)
+	define(s.t, r.a, "vm9", 9, Disk{Path: "vm9"})
+	s.run(api.KindGuestStart, api.StartArgs{Guest: "vm9"})
+	s.run(api.KindGuestStop, api.StopArgs{Guest: "vm9", Force: true})
+	s.run(api.KindHostDrain, api.DrainArgs{Host: "kvm-a"})
+	s.run(api.KindHostRestore, api.HostRestoreArgs{Host: "kvm-a"})
+}
+
+// hostingRig has three hosts with command managers. kvm-b has room for two guests and kvm-c for one.
+type hostingRig struct {
+	*rig
+	third *Host
+	on    map[*Host]*manager
+}
+
+// newHostingRig starts the guests on kvm-a. Only vm1 is also defined elsewhere.
+func newHostingRig(t *testing.T, running ...string) *hostingRig {
+	r := &hostingRig{rig: newRig(t, "kvm-c"), on: map[*Host]*manager{}}
+	r.third = r.c.Hosts["kvm-c"]
+	for h, mib := range map[*Host]int{r.a: 200, r.b: 100, r.third: 60} {
+		r.setMemory(h, mib)
+		r.startManager(h)
+	}
+	for i, name := range running {
+		if name != "vm1" {
+			r.volume("vg_san", name, rigSize)
+			define(t, r.a, name, 10+i, Disk{Path: name})
+		}
+		require.NoError(t, r.a.Virt.Start(ctx, name))
+	}
+	settled(t, r.a)
+	return r
+}
+
+func (r *hostingRig) startManager(h *Host) {
+	r.on[h] = r.manageOn(h, peers{h.Daemon()}, func(d time.Duration) <-chan time.Time { return time.After(d / 50) })
+	r.t.Cleanup(r.on[h].stop)
+}
+
+func (r *hostingRig) await(h *Host, id int64) (c api.Command) {
+	r.t.Helper()
+	require.Eventually(r.t, func() bool {
+		c, _ = r.on[h].View(ctx, id, true)
+		return model.CommandState(c.State).Final()
+	}, 2*time.Minute, 10*time.Millisecond, "%+v", &c)
+	return c
+}
+
+// do submits a command on a host and returns its outcome, "failed: ERROR" or "refused: ERROR".
+func (r *hostingRig) do(h *Host, kind string, args any) string {
+	r.t.Helper()
+	doc, err := json.Marshal(args)
+	require.NoError(r.t, err)
+	c, err := r.on[h].Request(ctx, api.CommandRequest{Kind: kind, Args: doc}, "operator uid 0")
+	if err != nil {
+		return "refused: " + err.Error()
+	}
+	if c = r.await(h, c.ID); c.Error != "" {
+		return "failed: " + c.Error
+	}
+	return c.Outcome
+}
+
+// holdMigrations makes migrations wait until open is called or their job is stopped.
+func (r *hostingRig) holdMigrations() (open func()) {
+	var opened atomic.Bool
+	r.step = func(s fakevirt.Step) error {
+		for s == fakevirt.StepPerforming && !opened.Load() {
+			time.Sleep(5 * time.Millisecond)
+		}
+		return nil
+	}
+	r.t.Cleanup(func() { opened.Store(true) })
+	return func() { opened.Store(true) }
+}
+
+func (r *hostingRig) awaitPhase(id int64, phase string) {
+	require.Eventually(r.t, func() bool {
+		c, _ := r.on[r.a].View(ctx, id, false)
+		return c.Progress != nil && strings.Contains(c.Progress.Phase, phase)
+	}, 2*time.Minute, 10*time.Millisecond)
+}
+
+type fakeRegistry struct {
+	allowed []string
+	stopped atomic.Int32
+}
+
+func (f *fakeRegistry) AllowedHosts(context.Context, string) ([]string, error) { return f.allowed, nil }
+
+func (*fakeRegistry) Refresh(context.Context, string) error { return errors.New("corrupt record") }
+
+func (f *fakeRegistry) SetStopped(context.Context, activation.Work, string) error {
+	f.stopped.Add(1)
+	return nil
+}
+
+func TestHostingStartAndStop(t *testing.T) {
+	r := newHostingRig(t, "deaf")
+	start := func(a api.StartArgs) string { return r.do(r.third, api.KindGuestStart, a) }
+	stop := func(a api.StopArgs) string { return r.do(r.third, api.KindGuestStop, a) }
+	vm1 := api.StartArgs{Guest: "vm1"}
+	r.setMemory(r.a, 10)
+	assert.Regexp(t, `^guest vm1 was started on kvm-b; considered kvm-a \(not enough memory`, start(vm1))
+	assert.Equal(t, "refused: guest vm1 is already running on kvm-b", start(vm1))
+	assert.Equal(t, "guest vm1 was stopped on kvm-b", stop(api.StopArgs{Guest: "vm1"}))
+	assert.Equal(t, "guest vm1 is not running", stop(api.StopArgs{Guest: "vm1"}))
+	assert.Regexp(t, "^refused: .*not enough memory", start(api.StartArgs{Guest: "vm1", On: "kvm-a"}))
+	assert.Regexp(t, "^refused: .*unknown or down", start(api.StartArgs{Guest: "vm1", On: "kvm-x"}))
+	assert.Regexp(t, "^refused: .*neither running nor defined", start(api.StartArgs{Guest: "none"}))
+	assert.Regexp(t, "^refused: .*neither running nor defined", stop(api.StopArgs{Guest: "none"}))
+
+	r.outdated.Store(r.b)
+	assert.Regexp(t, `^guest vm1 was started on kvm-c.*kvm-b \(its virtlvm is too old`, start(vm1))
+	assert.Equal(t, "guest vm1 was stopped on kvm-c", stop(api.StopArgs{Guest: "vm1", Force: true}))
+	assert.Regexp(t, "^guest vm1 was started on kvm-b; warning", start(api.StartArgs{Guest: "vm1", On: "kvm-b"}))
+	assert.Equal(t, "guest vm1 was stopped on kvm-b", stop(api.StopArgs{Guest: "vm1"}))
+
+	w := r.mustAsk(r.a, api.KindGuestStop, api.StopArgs{Guest: "deaf"}) // its time has long run out
+	assert.Contains(t, w.end().Reason, "did not shut down within 5m0s")
+	assert.Equal(t, "guest deaf was stopped on kvm-a", stop(api.StopArgs{Guest: "deaf", Force: true}))
+}
+
+func TestHostingWithASilentHostAndARegistry(t *testing.T) {
+	r := newRig(t)
+	registry := &fakeRegistry{allowed: []string{"kvm-b"}}
+	r.registry = registry
+	r.setMemory(r.a, 100)
+	r.setMemory(r.b, 50)
+	_, err := r.ask(r.a, api.KindGuestStart, api.StartArgs{Guest: "vm1"})
+	require.ErrorContains(t, err, "not one of the guest's allowed hosts")
+	assert.Contains(t, r.mustAsk(r.b, api.KindGuestStart, api.StartArgs{Guest: "vm1"}).end().Reason, "corrupt record")
+
+	r.a.StopDaemon() // the free lock shows that the guest is stopped
+	assert.Equal(t, done, r.mustAsk(r.b, api.KindGuestStop, api.StopArgs{Guest: "vm1"}).end().Outcome)
+	assert.EqualValues(t, 1, registry.stopped.Load())
+	r.a.StartDaemon()
+	r.startVM1()
+	r.a.StopDaemon()
+	for kind, args := range map[string]any{api.KindGuestStop: api.StopArgs{Guest: "vm1"}, api.KindGuestStart: api.StartArgs{Guest: "vm1"}} {
+		_, err = r.ask(r.b, kind, args)
+		require.ErrorContains(t, err, "cannot determine whether guest vm1 is running")
+	}
+}
+
+func TestHostingDrainAndRestore(t *testing.T) {
+	r := newHostingRig(t, "vm1", "vm2", "vm3", "vm4")
+	drain, mark := api.DrainArgs{Host: "kvm-a"}, placement.MarkIn(r.a.dir)
+	assert.Regexp(t, `^failed: kvm-a is out of placement.*vm4 \(no destination: .*not enough memory.*migrated vm1 to kvm-b, vm2 to kvm-c, vm3 to kvm-b;`,
+		r.do(r.b, api.KindHostDrain, drain))
+	assert.True(t, mark.Drained())
+	r.outdated.Store(r.b)
+	r.setMemory(r.third, 0)
+	assert.Regexp(t, `^failed: .*kvm-b \(its virtlvm is too old`, r.do(r.a, api.KindHostDrain, drain))
+	assert.Equal(t, "kvm-a is drained; migrated vm4 to kvm-b", r.do(r.a, api.KindHostDrain, api.DrainArgs{Host: "kvm-a", To: "kvm-b"}))
+	r.outdated.Store(nil)
+
+	require.NoError(t, r.b.Virt.Destroy(ctx, "vm4"))
+	assert.Contains(t, r.do(r.a, api.KindGuestStart, api.StartArgs{Guest: "vm4", On: "kvm-a"}), "it is drained")
+	require.NotContains(t, r.do(r.a, api.KindGuestMigrate, api.MigrateArgs{Guest: "vm1", To: "kvm-c"}), ":")
+	r.setMemory(r.a, 100)
+	restore := api.HostRestoreArgs{Host: "kvm-a"}
+	assert.Regexp(t, `^failed: kvm-a is in service.*vm3 \(not enough memory.*migrated vm1 from kvm-c, vm2 from kvm-c; no longer running: vm4`,
+		r.do(r.b, api.KindHostRestore, restore))
+	assert.False(t, mark.Drained())
+	assert.Equal(t, "kvm-a is in service; migrated vm3 from kvm-b", r.do(r.a, api.KindHostRestore, restore))
+	assert.Equal(t, "kvm-a is in service", r.do(r.a, api.KindHostRestore, restore))
+	r.runsOn(r.a)
+	assert.NoFileExists(t, r.third.dir+"/etc/libvirt/qemu/vm2.xml")
+	assert.FileExists(t, r.third.dir+"/etc/libvirt/qemu/vm1.xml")
+}
+
+func TestHostingDrainInterrupted(t *testing.T) {
+	for name, tt := range map[string]struct {
+		disturb func(r *hostingRig, id int64, open func())
+		want    string
+	}{
+		"cancel": {func(r *hostingRig, id int64, open func()) {
+			_, err := r.on[r.a].Cancel(ctx, id, api.CancelRequest{}, "test")
+			require.NoError(r.t, err)
+			open()
+		}, `^cancelled.*vm2 \(its migration had not started`},
+		"daemon restart": {func(r *hostingRig, _ int64, open func()) {
+			r.on[r.a].stop()
+			r.a.StopDaemon()
+			r.a.StartDaemon()
+			r.startManager(r.a)
+			open()
+		}, "^kvm-a is drained; migrated vm1 to kvm-b, vm2 to kvm-c$"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			r := newHostingRig(t, "vm1", "vm2")
+			open := r.holdMigrations()
+			id := r.on[r.a].ask(t, api.KindHostDrain, api.DrainArgs{Host: "kvm-a", Parallel: 1}).ID
+			r.awaitPhase(id, "0 of 2 guests migrated, migrating vm1")
+			assert.Regexp(t, "^refused: ", r.do(r.a, api.KindHostRestore, api.HostRestoreArgs{Host: "kvm-a"}))
+			tt.disturb(r, id, open)
+			c := r.await(r.a, id)
+			assert.Regexp(t, tt.want, c.Error+c.Outcome)
+			assert.True(t, placement.MarkIn(r.a.dir).Drained())
+		})
+	}
+}
+
+// The power fails between the acceptance of a drain and its first step.
+func TestHostingInvestigated(t *testing.T) {
+	r := newHostingRig(t, "vm1", "vm2")
+	drain := r.mustAsk(r.a, api.KindHostDrain, api.DrainArgs{Host: "kvm-a"})
+	restore := r.mustAsk(r.a, api.KindHostRestore, api.HostRestoreArgs{Host: "kvm-a"})
+	stop := r.mustAsk(r.a, api.KindGuestStop, api.StopArgs{Guest: "vm1"})
+	start := &work{kind: api.KindGuestStart, c: command.Command{Args: json.RawMessage(`{"guest":"vm1"}`), Executor: "kvm-a"}}
+	r.on[r.a].stop()
+	r.a.PowerCut()
+	r.expire()
+	for w, want := range map[*work]command.Outcome{drain: notDone, restore: notYet, stop: done, start: notDone} {
+		v, err := r.kind(r.b, w.kind).Investigate(ctx, w.c)
+		if err != nil {
+			v.Outcome = notYet
+		}
+		assert.Equal(t, want, v.Outcome, "%s: %s %v", w.kind, v.Reason, err)
+	}
+
+	r.boot()
+	r.startManager(r.a)
+	k := r.kind(r.a, api.KindHostDrain)
+	require.NoError(t, k.(command.Tender).Tend(ctx, drain.c, command.Status{}))
+	v, err := k.Finish(ctx, drain.c, command.Status{})
+	require.NoError(t, err)
+	assert.Equal(t, notDone, v.Outcome)
+	assert.Contains(t, v.Reason, "guest vm1 is not running on kvm-a")
+	assert.True(t, placement.MarkIn(r.a.dir).Drained())
+}
