@@ -30,7 +30,7 @@ type LendRequest struct {
 	CopyChecked bool `json:"copy_checked,omitempty"`
 	// VerifiesCopy is set if the destination refuses to start a storage copy onto a shared volume.
 	VerifiesCopy bool `json:"verifies_copy,omitempty"`
-	// Extends is set if the destination can extend thin volumes.
+	// Extends is set if the destination can extend thin volumes and keep the records of registered guests.
 	Extends bool `json:"extends,omitempty"`
 }
 

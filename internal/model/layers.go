@@ -4,6 +4,10 @@ package model
 const (
 	// TagRecord + guest UUID marks the volume that contains the guest's record.
 	TagRecord = "virtlvm.record="
+	// TagRegistered marks the record of a registered guest, which holds it together with its disks.
+	TagRegistered = "virtlvm.registered"
+	// TagEdited + host name marks a record that lacks an edit of the definition on that host.
+	TagEdited = "virtlvm.edited="
 	// TagLayer + guest UUID marks a volume that the guest's snapshot tree refers to, including a current top layer.
 	TagLayer = "virtlvm.layer="
 	// TagFrozen marks a former top layer. It remains valid as a backing image, but not as a writable disk.
@@ -35,6 +39,9 @@ func (v Volume) OwningGuest() (uuid string, owned bool) {
 
 // RecordLV returns the LV name of a guest's record.
 func RecordLV(uuid string) string { return "virtlvm-record-" + uuid }
+
+// IsRecord reports whether a hold is a guest's hold on its own record.
+func (h Hold) IsRecord() bool { return h.Name == h.VG()+"/"+RecordLV(h.Owner) }
 
 // Position is where a held volume was last seen in the disks of a guest.
 type Position struct {

@@ -57,9 +57,24 @@ func IsGuest(owner string) bool {
 }
 
 // Together reports whether two owners may both write a volume: a guest, and the command
-// that moves its disk.
+// that moves its disk. The registry holds only records, whose writers merge their sections.
 func Together(a, b string) bool {
+	if IsRegistry(a) || IsRegistry(b) {
+		return true
+	}
 	_, forA, isA := CommandOf(a)
 	_, forB, isB := CommandOf(b)
 	return isA && forA != "" && forA == b || isB && forB != "" && forB == a
+}
+
+const registryKey = "registry."
+
+// RegistryKey returns the command key under which the daemon itself holds the record of a guest that is not running.
+// It has no sequence number, so it is not the key of any journalled command.
+func RegistryKey(uuid string) string { return registryKey + strings.ReplaceAll(uuid, "-", "") }
+
+// IsRegistry reports whether an owner has a RegistryKey.
+func IsRegistry(owner string) bool {
+	key, _, ok := CommandOf(owner)
+	return ok && strings.HasPrefix(key, registryKey) && !strings.Contains(key, "-")
 }

@@ -164,19 +164,27 @@ func load(r io.ReaderAt, v model.Volume) (Record, header, error) {
 const seeManual = "see /usr/share/doc/virtlvm/reference/records.md"
 
 // readError explains a failed read. A blank volume is the result of an interrupted creation, and counts as no record,
-// unless snapshot layers prove that it once had content.
+// unless a registration or snapshot layers prove that it once had content.
 func (s Store) readError(ctx context.Context, v model.Volume, err error) error {
-	kind, remedy := api.KindOf(err), seeManual
-	switch {
-	case err == nil:
+	if err == nil {
 		return nil
-	case errors.Is(err, errNewer):
-		kind, remedy = api.KindUnsupported, "upgrade this host"
-	case errors.Is(err, errBlank):
+	}
+	if errors.Is(err, errBlank) && !v.HasTag(model.TagRegistered) {
 		uuid, _ := v.HasTagOf(model.TagRecord)
 		if all, err := s.Engine.ManagedVolumes(ctx); err != nil || len(tagged(all, model.TagLayer+uuid)) == 0 {
 			return cmp.Or(err, error(ErrNone))
 		}
 	}
+	return unreadable(v, err)
+}
+
+func unreadable(v model.Volume, err error) error {
+	kind, remedy := api.KindOf(err), seeManual
+	if errors.Is(err, errNewer) {
+		kind, remedy = api.KindUnsupported, "upgrade this host"
+	}
 	return api.WrapError(kind, fmt.Sprintf("cannot read the guest record %s: %v; %s", v.Name(), err, remedy), err)
 }
+
+// IsDamaged reports whether an error is due to the content of a record, rather than to the storage or a newer format.
+func IsDamaged(err error) bool { return errors.Is(err, errDamaged) || errors.Is(err, errBlank) }

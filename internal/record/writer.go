@@ -1,10 +1,14 @@
 package record
 
 import (
+	"bytes"
 	"cmp"
 	"context"
 	"errors"
 	"fmt"
+	"io"
+	"maps"
+	"slices"
 
 	"virtlvm/internal/api"
 	"virtlvm/internal/engine/activation"
@@ -20,7 +24,10 @@ type Writer struct {
 	store Store
 	work  activation.Work
 	saved header
+	base  map[string][]byte // the sections of saved
 }
+
+var errChanged = errors.New("it has changed since it was opened")
 
 // Open locks and reads the record of a guest, which excludes other commands on all hosts. A missing record is created
 // in vg; if vg is empty, Open returns ErrNone instead. A non-empty name replaces the stored one at the next Save.
@@ -41,10 +48,7 @@ func (s Store) Open(ctx context.Context, w activation.Work, uuid, name, vg strin
 	if err != nil {
 		return nil, err
 	}
-	wr, err := withDevice(ctx, s.path(v), func(d device) (Writer, error) {
-		rec, h, err := load(d, v)
-		return Writer{Record: rec, store: s, work: w, saved: h}, err
-	})
+	wr, err := s.load(ctx, w, v)
 	wr.Name = cmp.Or(name, wr.Name)
 	if create && errors.Is(err, errBlank) {
 		return &wr, wr.Save(ctx)
@@ -56,6 +60,26 @@ func (s Store) Open(ctx context.Context, w activation.Work, uuid, name, vg strin
 		return nil, err
 	}
 	return &wr, nil
+}
+
+// OpenHeld reads a record that is active on this host. The caller may save it while the volume is locked exclusively.
+func (s Store) OpenHeld(ctx context.Context, w activation.Work, v model.Volume) (*Writer, error) {
+	wr, err := s.load(ctx, w, v)
+	if err != nil {
+		return nil, unreadable(v, err)
+	}
+	return &wr, nil
+}
+
+func (s Store) load(ctx context.Context, w activation.Work, v model.Volume) (Writer, error) {
+	return withDevice(ctx, s.path(v), func(d device) (Writer, error) {
+		var err error
+		if v.Size, err = d.file.Seek(0, io.SeekEnd); err != nil { // another writer may have extended it
+			return Writer{}, err
+		}
+		rec, h, err := load(d, v)
+		return Writer{Record: rec, store: s, work: w, saved: h, base: maps.Clone(rec.Sections)}, err
+	})
 }
 
 func (s Store) create(ctx context.Context, w activation.Work, uuid, vg string) (model.Volume, error) {
@@ -70,8 +94,39 @@ func (s Store) create(ctx context.Context, w activation.Work, uuid, vg string) (
 func (s Store) path(v model.Volume) string { return s.Root + "/dev/" + v.Name() }
 
 // Save atomically replaces the stored sections. After an error of kind unknown, either generation may be current:
-// open the record again.
+// open the record again. Sections that another writer on this host has changed in the meantime are merged.
 func (wr *Writer) Save(ctx context.Context) error {
+	const maxMerges = 5
+	err := wr.save(ctx)
+	for i := 0; i < maxMerges && errors.Is(err, errChanged) && wr.merge(ctx); i++ {
+		err = wr.save(ctx)
+	}
+	return err
+}
+
+// merge takes over the stored sections that this Writer has not changed. It fails if both have changed one.
+func (wr *Writer) merge(ctx context.Context) bool {
+	now, err := wr.store.load(ctx, wr.work, wr.Volume)
+	if err != nil {
+		return false
+	}
+	for _, name := range slices.AppendSeq(slices.Collect(maps.Keys(wr.base)), maps.Keys(wr.Sections)) {
+		switch content, present := wr.Sections[name]; {
+		case bytes.Equal(content, wr.base[name]):
+		case !bytes.Equal(now.base[name], wr.base[name]):
+			return false
+		case present:
+			now.Sections[name] = content
+		default:
+			delete(now.Sections, name)
+		}
+	}
+	now.Name = wr.Name
+	*wr = now
+	return true
+}
+
+func (wr *Writer) save(ctx context.Context) error {
 	payload, err := pack(wr.Sections)
 	next := wr.saved.next(wr.Name, payload)
 	if err == nil {
@@ -83,7 +138,7 @@ func (wr *Writer) Save(ctx context.Context) error {
 	if err != nil {
 		return api.WrapError(api.KindOf(err), fmt.Sprintf("cannot write the guest record %s: %v", wr.Volume.Name(), err), err)
 	}
-	wr.saved, wr.Generation = next, next.Generation
+	wr.saved, wr.Generation, wr.base = next, next.Generation, maps.Clone(wr.Sections)
 	return nil
 }
 
@@ -96,7 +151,7 @@ func (wr *Writer) write(ctx context.Context, change func(d device, slot int64) e
 		case err != nil && !errors.Is(err, errBlank):
 			return h, err
 		case h != saved:
-			return h, errors.New("it has changed since it was opened")
+			return h, errChanged
 		}
 		return h, change(d, slot)
 	})
@@ -124,16 +179,19 @@ func (wr *Writer) RemoveIfEmpty(ctx context.Context) error {
 	if len(wr.Sections) > 0 {
 		return nil
 	}
-	if err := wr.Save(ctx); err != nil {
+	if err := wr.Save(ctx); err != nil || len(wr.Sections) > 0 {
 		return err
 	}
-	zeros := make([]byte, wr.Volume.Size-dataStart)
-	err := wr.write(ctx, func(d device, _ int64) error {
-		_, err := d.WriteAt(zeros, dataStart)
-		return err
+	return wr.store.Discard(ctx, wr.work, wr.Volume)
+}
+
+// Discard erases and removes a record that the command holds exclusively, even if it is unreadable.
+func (s Store) Discard(ctx context.Context, w activation.Work, v model.Volume) error {
+	_, err := withDevice(ctx, s.path(v), func(d device) (int, error) {
+		return d.WriteAt(make([]byte, v.Size-dataStart), dataStart)
 	})
 	if err != nil {
-		return fmt.Errorf("cannot erase the guest record %s: %w", wr.Volume.Name(), err)
+		return fmt.Errorf("cannot erase the guest record %s: %w", v.Name(), err)
 	}
-	return wr.store.Engine.RemoveOwned(ctx, wr.work, wr.Volume)
+	return s.Engine.RemoveOwned(ctx, w, v)
 }

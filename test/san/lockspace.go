@@ -85,3 +85,12 @@ func (h *Host) LoseLockspace(vg string) error {
 		return nil
 	})
 }
+
+// DropLockspace is `lvmlockctl --drop` after LoseLockspace: lvmlockd forgets the lockspace, and the lease volume stays
+// active.
+func (h *Host) DropLockspace(vg string) error {
+	return errors.Join(h.LoseLockspace(vg), h.change("drop the lockspace of "+vg, func(_ *state, hs *hostState) error {
+		delete(hs.Spaces, vg)
+		return nil
+	}))
+}

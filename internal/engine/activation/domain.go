@@ -22,11 +22,8 @@ func (aq *Acquirer) AcquireDomain(ctx context.Context, t Request, walks []invent
 		placed []inventory.Image
 	)
 	err := func() error {
-		for {
-			found, err := aq.Resolver.Next(ctx, walks)
-			if err == nil {
-				err = aq.Resolver.AwaitStorage(ctx, found)
-			}
+		for top := true; ; top = false {
+			found, err := aq.nextLevel(ctx, t.Owner, walks, top)
 			if err != nil || len(found) == 0 {
 				return err
 			}
@@ -51,6 +48,19 @@ func (aq *Acquirer) AcquireDomain(ctx context.Context, t Request, walks []invent
 		placed = nil
 	}
 	return placed, err
+}
+
+// nextLevel returns the next level of a guest's chains. The top level includes the record of a registered guest.
+func (aq *Acquirer) nextLevel(ctx context.Context, owner string, walks []inventory.Walk, top bool) ([]inventory.Image, error) {
+	found, err := aq.Resolver.Next(ctx, walks)
+	if err == nil {
+		err = aq.Resolver.AwaitStorage(ctx, found)
+	}
+	if err != nil || !top || !model.IsGuest(owner) {
+		return found, err
+	}
+	record, err := aq.Resolver.Record(ctx, owner, found)
+	return append(found, record...), err
 }
 
 // acquireMissing acquires the needs that are not in have, one VG at a time.
@@ -87,7 +97,7 @@ func (aq *Acquirer) acquireMissing(ctx context.Context, t Request, needs []model
 
 // checkContent refuses to start a guest from an incomplete or outdated volume.
 func checkContent(v model.Volume, role model.Role) error {
-	if guest, ok := v.HasTagOf(model.TagRecord); ok {
+	if guest, ok := v.HasTagOf(model.TagRecord); ok && role != model.RoleMirror {
 		return api.NewError(api.KindUnsupported, fmt.Sprintf("%s contains the record of guest %s and cannot be used as a disk", v.Name(), guest))
 	}
 	if v.Frozen() && (role == model.RoleWritable || role == model.RoleShareable) {

@@ -63,7 +63,7 @@ func (ls *Lockspaces) startLockspaces(ctx context.Context, started map[string]bo
 		if ours, _ := ls.Scope.Manages(vg.Name, vg.LockType); !ours || started[vg.UUID] {
 			continue
 		}
-		if err := ls.startLockspace(ctx, vg.Name); err != nil {
+		if err := ls.startLockspace(ctx, vg.Name, "lockspace not started after boot"); err != nil {
 			all = false
 			ls.Health.SetVG(vg.Name, err)
 			continue
@@ -77,13 +77,29 @@ func (ls *Lockspaces) startLockspaces(ctx context.Context, started map[string]bo
 	return all
 }
 
-func (ls *Lockspaces) startLockspace(ctx context.Context, vg string) error {
+// Rejoin starts a lockspace that lvmlockd has dropped after a loss of the storage. Its lease volume is then still
+// active, unlike that of a lockspace that an administrator has stopped.
+func (ls *Lockspaces) Rejoin(ctx context.Context, vg string) error {
+	now, err := ls.Observer.Observe(ctx)
+	if err != nil || now.Started(vg) || ls.Signals.ShuttingDown.Load() {
+		return err
+	}
+	for _, d := range now.Devices {
+		if d.Name == lvm.LeaseMapperName(vg) {
+			defer ls.Signals.Kick()
+			return ls.startLockspace(ctx, vg, "lockspace dropped, and needed for automatic restarts")
+		}
+	}
+	return nil
+}
+
+func (ls *Lockspaces) startLockspace(ctx context.Context, vg, cause string) error {
 	unlock, err := ls.Queues.Lock(ctx, vg)
 	if err != nil {
 		return err
 	}
 	defer unlock()
-	ctx = executor.WithCause(context.WithoutCancel(ctx), &executor.Cause{Text: "lockspace not started after boot"})
+	ctx = executor.WithCause(context.WithoutCancel(ctx), &executor.Cause{Text: cause})
 	now, err := ls.Observer.Observe(ctx)
 	if err != nil {
 		return err

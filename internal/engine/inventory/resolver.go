@@ -26,6 +26,8 @@ type Resolver struct {
 	Catalog *Catalog
 	LVM     env.LVM
 	Disks   *domain.Walker
+	// RecordVG returns the VG in which this host last saw a guest registered, or "". It is optional.
+	RecordVG func(uuid string) string
 }
 
 // Image is an image of a disk and, if it is managed, its volume.

@@ -197,7 +197,9 @@ func (ad *Adopter) needsOf(ctx context.Context, doc Document) (needs []model.Nee
 			more = len(found) > 0 && disk.Device == domain.DeviceQEMUArg
 		}
 	}
-	needs, err := inventory.MergeNeeds(placed)
+	record, err := ad.Resolver.Record(ctx, doc.Domain.UUID, placed)
+	failed = errors.Join(failed, err)
+	needs, err = inventory.MergeNeeds(append(record, placed...))
 	unresolved = slices.ContainsFunc(placed, func(im inventory.Image) bool { return im.Err != nil || im.Absent })
 	return needs, unresolved, errors.Join(failed, err)
 }

@@ -39,6 +39,16 @@ type Hooks struct {
 	Guests     env.Guests
 	Disks      *domain.Walker
 	Saved      func(guest string) (bool, error)
+	Registry   Registry // optional
+}
+
+// Registry keeps the records of registered guests in step with their runs. It ignores other guests.
+type Registry interface {
+	// Starting decides a start or an incoming migration once the volumes are held.
+	Starting(ctx context.Context, d *domain.Domain) error
+	Started(ctx context.Context, uuid string)
+	// Ended is called with libvirt's reason before the volumes are released. If late, they may be released already.
+	Ended(ctx context.Context, uuid, reason string, late bool)
 }
 
 // Hook decides one call of the libvirt hook. If ctx ends first, the verdict cannot reach libvirt and the start is
@@ -133,9 +143,15 @@ func (hk *Hooks) verdict(ctx context.Context, call api.HookCall, d *domain.Domai
 	defer func() { answered = hk.Tracker.endDecision(d.UUID, err == nil) }()
 	xml, err = hk.decide(ctx, call, d)
 	if err == nil && call.Op == "prepare" {
-		if err = hk.Publisher.Publish(ctx, d.UUID, d); err != nil {
+		if err = hk.Publisher.Publish(ctx, d.UUID, d); err == nil && hk.Registry != nil {
+			err = hk.Registry.Starting(ctx, d)
+		}
+		if err != nil {
 			hk.Tracker.Abandon(context.WithoutCancel(ctx), d.UUID)
 		}
+	}
+	if err == nil && call.Op == "started" && hk.Registry != nil {
+		hk.Registry.Started(ctx, d.UUID)
 	}
 	return xml, answered, err
 }
@@ -265,6 +281,9 @@ func (hk *Hooks) handleEvent(ctx context.Context, call api.HookCall) {
 	hk.Tracker.recordCall(uuid)
 	if sameBoot && call.Op == "stopped" {
 		hk.noteLastDisks(uuid, call)
+	}
+	if call.Op == "release" && uuid != "" && hk.Registry != nil {
+		hk.Registry.Ended(context.WithoutCancel(ctx), uuid, call.Extra, call.Spooled)
 	}
 	switch {
 	case uuid == "" || !sameBoot:

@@ -8,7 +8,7 @@ import (
 	"virtlvm/internal/model"
 )
 
-// admitThin refuses to hand a writable thin volume to a destination that cannot extend it.
+// admitThin refuses to hand a writable thin volume or a record to a destination whose release predates them.
 func (src *Source) admitThin(ctx context.Context, peer string, req api.LendRequest) error {
 	if req.Extends {
 		return nil
@@ -16,6 +16,9 @@ func (src *Source) admitThin(ctx context.Context, peer string, req api.LendReque
 	for _, h := range src.Holds.HoldsBy(req.UUID) {
 		if h.Mode != model.ModeEX || h.Phase == model.PhaseEnding {
 			continue
+		}
+		if h.IsRecord() {
+			return api.NewError(api.KindUnsupported, fmt.Sprintf("virtlvm on %s is too old to keep the record of a registered guest; upgrade it first", peer))
 		}
 		switch v, err := src.Extender.Describe(ctx, h.Target()); {
 		case err != nil:

@@ -51,7 +51,11 @@ func (rp *Reporter) ListGuests(ctx context.Context) ([]api.Guest, error) {
 		if observeErr == nil {
 			actual = now.OfHold(h).String()
 		}
-		g.Volumes = append(g.Volumes, api.GuestDisk{Volume: h.Name, Role: string(h.Role), Phase: string(h.Phase), Wanted: string(h.Wanted()), Actual: actual})
+		role := string(h.Role)
+		if h.IsRecord() {
+			role = "record"
+		}
+		g.Volumes = append(g.Volumes, api.GuestDisk{Volume: h.Name, Role: role, Phase: string(h.Phase), Wanted: string(h.Wanted()), Actual: actual})
 	}
 	all := make([]api.Guest, 0, len(byUUID))
 	for _, g := range byUUID {

@@ -1,0 +1,54 @@
+package inventory
+
+import (
+	"context"
+	"fmt"
+	"slices"
+
+	"virtlvm/internal/api"
+	"virtlvm/internal/domain"
+	"virtlvm/internal/model"
+)
+
+// CachedRecord returns the record of a registered guest according to the latest listings.
+func (ct *Catalog) CachedRecord(uuid string) (model.Volume, bool) {
+	ct.mu.Lock()
+	defer ct.mu.Unlock()
+	for _, inv := range ct.listed {
+		if v := inv.ByName[model.RecordLV(uuid)]; v.HasTag(model.TagRegistered) {
+			return v, true
+		}
+	}
+	return model.Volume{}, false
+}
+
+// Record returns the record of a registered guest as a further image to hold, and nothing for other guests. located
+// are the guest's images; their VGs have just been listed, so a record beside them costs no LVM call.
+//
+// The record has the role of a job target: exclusive, but neither a disk nor retained when the guest stops.
+func (rs *Resolver) Record(ctx context.Context, uuid string, located []Image) ([]Image, error) {
+	v, _ := rs.Catalog.CachedRecord(uuid)
+	vg := v.VG
+	if vg == "" && rs.RecordVG != nil {
+		vg = rs.RecordVG(uuid)
+	}
+	if vg == "" || !rs.Settings().Scope(vg) {
+		return nil, nil
+	}
+	im := Image{Found: domain.Found{LV: true, Ref: domain.Ref{VG: vg, LV: model.RecordLV(uuid)}}, Disk: "record", Managed: true}
+	inv := rs.Catalog.cached(vg)
+	if !slices.ContainsFunc(located, func(o Image) bool { return o.Managed && o.Ref.VG == vg }) {
+		var err error
+		if inv, err = rs.Catalog.ListFor(ctx, vg, []*Image{&im}); err != nil {
+			return nil, err
+		}
+	}
+	if inv == nil {
+		return nil, api.NewError(api.KindLocking, fmt.Sprintf("the guest is registered in volume group %s, which was not found on this host; check its storage paths", vg))
+	}
+	if v = inv.ByName[im.Ref.LV]; !v.HasTag(model.TagRegistered) {
+		return nil, nil
+	}
+	im.Need = model.Need{Volume: v, Role: model.RoleMirror, Disk: im.Disk}
+	return []Image{im}, nil
+}
