@@ -168,5 +168,6 @@ const (
 	EventDeactivated = "deactivated" // out-of-band deactivation
 	EventMode        = "mode"        // out-of-band lock conversion
 	EventHost        = "host"        // a host joined, left or failed
+	EventGuest       = "guest"       // a registered guest was restarted, or its local copy was set aside
 	EventUnopened    = "unopened"    // libvirt could not open an inactive volume
 )

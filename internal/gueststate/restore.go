@@ -179,3 +179,29 @@ func syncFile(path string) error {
 	}
 	return errors.Join(f.Sync(), f.Close())
 }
+
+// Sync commits the state at a path to the local disk.
+func Sync(path string) error {
+	path, err := follow(path)
+	if err != nil {
+		return err
+	}
+	return syncTree(path)
+}
+
+// Replace is Restore without keeping the previous state. The zero Item removes it.
+func Replace(path string, item Item, label string) error {
+	if !item.Exists() {
+		if _, err := os.Lstat(path); errors.Is(err, fs.ErrNotExist) {
+			return nil
+		}
+		return Remove(path)
+	}
+	err := Restore(path, item, label)
+	for _, old := range Replaced(path, label) {
+		if err == nil {
+			err = Remove(old)
+		}
+	}
+	return err
+}

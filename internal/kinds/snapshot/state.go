@@ -1,8 +1,6 @@
 package snapshot
 
 import (
-	"os"
-
 	"virtlvm/internal/domain"
 	"virtlvm/internal/gueststate"
 	"virtlvm/internal/kinds/kit"
@@ -40,25 +38,9 @@ func (k base) restoreState(dom *domain.Domain, bundle gueststate.Bundle) error {
 		if other := gueststate.OtherUser(l.Path, dom.UUID, all, k.Resolver); other != "" {
 			return kit.InUse("guest %s also uses %s; give it a copy of its own", other, l.Path)
 		}
-		if err := replaceState(k.Resolver.Root+l.Path, bundle[l.Name]); err != nil {
+		if err := gueststate.Replace(k.Resolver.Root+l.Path, bundle[l.Name], stateLabel); err != nil {
 			return err
 		}
 	}
 	return nil
-}
-
-func replaceState(path string, item gueststate.Item) error {
-	if !item.Exists() {
-		if _, err := os.Lstat(path); os.IsNotExist(err) {
-			return nil
-		}
-		return gueststate.Remove(path)
-	}
-	err := gueststate.Restore(path, item, stateLabel)
-	for _, old := range gueststate.Replaced(path, stateLabel) {
-		if err == nil {
-			err = gueststate.Remove(old)
-		}
-	}
-	return err
 }

@@ -1,0 +1,86 @@
+package api
+
+// Routes of registered guests.
+const (
+	RouteClusterGuests = "/v1/cluster/guests" // GET -> ClusterGuests
+
+	RoutePeerRegistryChanges = "/v1/peer/registry/changes" // what a host has not stored in a guest's record yet
+	RoutePeerRegistrySync    = "/v1/peer/registry/sync"    // a record has changed, or the caller has changes for it
+	RoutePeerRegistryHost    = "/v1/peer/registry/host"    // POST {} -> RestartHost
+)
+
+// Command types of registered guests.
+const (
+	KindGuestRegister   = "guest.register"   // RegisterArgs -> RegisterResult
+	KindGuestUnregister = "guest.unregister" // RegisterArgs -> RegisterResult
+	KindGuestResolve    = "guest.resolve"    // ResolveEditArgs -> RegisterResult
+	KindHAEnable        = "ha.enable"        // HAArgs -> RegisterResult
+	KindHADisable       = "ha.disable"       // RegisterArgs -> RegisterResult
+)
+
+// RegisterArgs selects a guest.
+type RegisterArgs struct {
+	Guest string `json:"guest"`
+}
+
+// KeepStored is the value of ResolveEditArgs.Keep that selects the stored definition.
+const KeepStored = "stored"
+
+// ResolveEditArgs ends a conflict between edits of a definition.
+type ResolveEditArgs struct {
+	Guest string `json:"guest"`
+	Keep  string `json:"keep"` // the host whose edit to keep, or "stored"
+}
+
+// HAArgs enables automatic restarts. An omitted field keeps its current value.
+type HAArgs struct {
+	Guest       string    `json:"guest"`
+	Priority    *int      `json:"priority,omitempty"`     // higher priorities restart first; default 0
+	Hosts       *[]string `json:"hosts,omitempty"`        // hosts that may restart the guest; empty means all
+	MaxRestarts *int      `json:"max_restarts,omitempty"` // restarts without ten minutes of uptime in between; default 5
+}
+
+// RegisterResult is the result of the commands that change a registration.
+type RegisterResult struct {
+	Guest      string `json:"guest"`
+	UUID       string `json:"uuid"`
+	Registered bool   `json:"registered"`
+}
+
+// ClusterGuests lists each guest of the cluster once.
+type ClusterGuests struct {
+	Host   string         `json:"host"`   // the host that answers
+	Guests []ClusterGuest `json:"guests"` // sorted by name
+	// Hosts that did not answer. Their unregistered guests are missing.
+	Unreachable []string `json:"unreachable,omitempty"`
+}
+
+// ClusterGuest is a guest of the cluster.
+type ClusterGuest struct {
+	Name  string `json:"name"`
+	UUID  string `json:"uuid"`
+	State string `json:"state"` // libvirt's state, "shut off" or "unknown"
+	// Host on which the guest runs, or may be running if its state is unknown. During a migration, the one whose CPUs run it.
+	Host       string   `json:"host,omitempty"`
+	DefinedOn  []string `json:"defined_on"` // hosts that answered and have the guest
+	Registered bool     `json:"registered"`
+	Wanted     string   `json:"wanted,omitempty"` // of a registered guest, "running" or "stopped"
+	HA         *GuestHA `json:"ha,omitempty"`     // absent unless automatic restart is enabled
+	Problem    string   `json:"problem,omitempty"`
+}
+
+// GuestHA is the restart policy and status of a guest.
+type GuestHA struct {
+	// One of "protected", "stopped", "waiting", "restarting", "failed", "blocked", "unknown".
+	State       string   `json:"state"`
+	Detail      string   `json:"detail,omitempty"`
+	Priority    int      `json:"priority"`        // higher priorities restart first
+	Hosts       []string `json:"hosts,omitempty"` // allowed hosts; absent means all
+	Restarts    int      `json:"restarts"`        // since the guest last ran for ten minutes
+	MaxRestarts int      `json:"max_restarts"`    // number of restarts after which the guest counts as failed
+}
+
+// RestartHost describes a host's ability to restart guests.
+type RestartHost struct {
+	NoWatchdog string `json:"no_watchdog,omitempty"` // why it has no working watchdog
+}

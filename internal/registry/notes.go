@@ -1,0 +1,150 @@
+package registry
+
+import (
+	"bytes"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"maps"
+	"os"
+	"path/filepath"
+	"strings"
+	"sync"
+
+	"virtlvm/internal/registration"
+)
+
+// note is what this host durably knows about a registered guest. Without it, a copy that differs from the record is
+// kept aside instead of being taken for an edit, so a lost note loses no data.
+type note struct {
+	Version    int    `json:"version"`
+	ID         string `json:"id"` // of the registration
+	VG         string `json:"vg"`
+	Generation uint64 `json:"generation"` // of the record; older reads are ignored
+
+	Definition registration.Base            `json:"definition"`
+	State      map[string]registration.Base `json:"state,omitempty"`
+	// Installing is the digest of a stored definition that libvirt may have received.
+	Installing string `json:"installing,omitempty"`
+	// Created is set if the guest was not defined here before its registration.
+	Created bool `json:"created,omitempty"`
+
+	Serial uint64 `json:"serial"`        // of the run that this host has opened or received
+	Own    bool   `json:"own,omitempty"` // it has opened it
+	End    *end   `json:"end,omitempty"` // how the guest left this host in that run
+}
+
+// end is the end of a run on one host.
+type end struct {
+	Serial uint64 `json:"serial"`
+	Reason string `json:"reason"`       // empty if libvirt has not told
+	To     string `json:"to,omitempty"` // destination of a migration
+	// Arriving is set if the migration to this host may have failed. The end then counts only once the source has
+	// handed the run over.
+	Arriving bool `json:"arriving,omitempty"`
+}
+
+// notes stores one file per guest.
+type notes struct {
+	dir string
+
+	mu    sync.Mutex
+	cache map[string]note // nil until loaded
+	dirty map[string]bool // not on disk
+}
+
+func (ns *notes) path(uuid string) string { return filepath.Join(ns.dir, uuid+".json") }
+
+func (ns *notes) load() {
+	if ns.cache != nil {
+		return
+	}
+	ns.cache, ns.dirty = map[string]note{}, map[string]bool{}
+	paths, _ := filepath.Glob(ns.path("*")) // fails only for a bad pattern
+	for _, path := range paths {
+		var n note
+		if text, err := os.ReadFile(path); err == nil && json.Unmarshal(text, &n) == nil && n.Version == registration.Version {
+			ns.cache[strings.TrimSuffix(filepath.Base(path), ".json")] = n
+		}
+	}
+}
+
+func (ns *notes) get(uuid string) note {
+	ns.mu.Lock()
+	defer ns.mu.Unlock()
+	ns.load()
+	return ns.cache[uuid]
+}
+
+// all returns the VG of each guest.
+func (ns *notes) all() map[string]string {
+	ns.mu.Lock()
+	defer ns.mu.Unlock()
+	ns.load()
+	vgs := map[string]string{}
+	for uuid, n := range ns.cache {
+		vgs[uuid] = n.VG
+	}
+	return vgs
+}
+
+// update changes a note, and drops it if it has no VG afterwards. Nothing else reads or changes notes meanwhile, so
+// change can compare it with the local files. If the disk is full, the change still applies in memory.
+func (ns *notes) update(uuid string, change func(*note)) error {
+	ns.mu.Lock()
+	defer ns.mu.Unlock()
+	ns.load()
+	n, existed := ns.cache[uuid]
+	before, _ := json.Marshal(n) // plain data
+	n.State = maps.Clone(n.State)
+	if change(&n); n.VG == "" {
+		if delete(ns.cache, uuid); !existed {
+			return nil
+		}
+		return os.Remove(ns.path(uuid))
+	}
+	n.Version = registration.Version
+	ns.cache[uuid] = n
+	after, _ := json.Marshal(n)
+	if bytes.Equal(before, after) && !ns.dirty[uuid] {
+		return nil
+	}
+	err := writeFile(ns.path(uuid), after)
+	ns.dirty[uuid] = err != nil
+	return err
+}
+
+// about makes the note refer to a registration.
+func (n *note) about(e registration.Entry) {
+	if n.ID != e.Guest.ID {
+		*n = note{ID: e.Guest.ID}
+	}
+	n.VG, n.Generation = e.Volume.VG, max(n.Generation, e.Generation)
+	if n.State == nil {
+		n.State = map[string]registration.Base{}
+	}
+}
+
+// writeFile replaces a private file atomically and durably.
+func writeFile(path string, content []byte) error {
+	dir, temp := filepath.Dir(path), path+".new"
+	err := os.MkdirAll(dir, 0o700)
+	if err == nil {
+		err = errors.Join(os.WriteFile(temp, content, 0o600), syncPath(temp))
+	}
+	if err == nil {
+		err = errors.Join(os.Rename(temp, path), syncPath(dir))
+	}
+	if err != nil {
+		return fmt.Errorf("cannot write %s: %w", path, err)
+	}
+	return nil
+}
+
+func syncPath(path string) error {
+	f, err := os.Open(path)
+	if err != nil {
+		return err
+	}
+	return errors.Join(f.Sync(), f.Close())
+}
