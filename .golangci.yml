@@ -305,6 +305,38 @@ linters:
           list-mode: lax
           deny: *layers
           allow: [virtlvm/internal/api, virtlvm/internal/domain, virtlvm/internal/gueststate, virtlvm/internal/prereq]
+        registration:
+          files: ["**/internal/registration/*.go", "!$test"]
+          list-mode: lax
+          deny: *layers
+          allow: [virtlvm/internal/api, virtlvm/internal/gueststate, virtlvm/internal/lease, virtlvm/internal/model]
+        registry:
+          files: ["**/internal/registry/*.go", "!$test"]
+          list-mode: lax
+          deny: *layers
+          allow:
+            - virtlvm/internal/api
+            - virtlvm/internal/domain
+            - virtlvm/internal/engine
+            - virtlvm/internal/guests
+            - virtlvm/internal/gueststate
+            - virtlvm/internal/lease
+            - virtlvm/internal/lvm
+            - virtlvm/internal/model
+            - virtlvm/internal/record
+            - virtlvm/internal/registration
+        ha:
+          files: ["**/internal/ha/*.go", "!$test"]
+          list-mode: lax
+          deny: *layers
+          allow:
+            - virtlvm/internal/api
+            - virtlvm/internal/engine/env
+            - virtlvm/internal/engine/health
+            - virtlvm/internal/lease
+            - virtlvm/internal/model
+            - virtlvm/internal/placement
+            - virtlvm/internal/registration
         storage:
           files: ["**/internal/storage/*.go", "!$test"]
           list-mode: lax
@@ -320,6 +352,7 @@ linters:
             - virtlvm/internal/chain
             - virtlvm/internal/diskbackup
             - virtlvm/internal/record
+            - virtlvm/internal/registration
             - virtlvm/internal/engine/activation
             - virtlvm/internal/engine/inventory
             - virtlvm/internal/engine/migration
@@ -347,7 +380,7 @@ linters:
           list-mode: lax
           deny: [{pkg: virtlvm/internal/kinds, desc: "only lower layers; see ARCHITECTURE.md"}]
         kinds-volume:
-          files: ["**/internal/kinds/volume/*.go", "**/internal/kinds/clone/*.go", "**/internal/kinds/hosting/*.go", "!$test"]
+          files: ["**/internal/kinds/volume/*.go", "**/internal/kinds/clone/*.go", "**/internal/kinds/hosting/*.go", "**/internal/kinds/membership/*.go", "!$test"]
           list-mode: lax
           deny: [{pkg: virtlvm/internal/kinds, desc: "only lower layers; see ARCHITECTURE.md"}]
           allow:

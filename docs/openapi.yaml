@@ -251,6 +251,18 @@ paths:
           content:
             application/json: {schema: {$ref: "#/components/schemas/GuestDirectory"}}
         default: {$ref: "#/components/responses/Failure"}
+  /v1/cluster/guests:
+    get:
+      operationId: listClusterGuests
+      tags: [guest]
+      summary: List each guest of the cluster once, with its host, registration and restart status
+      x-access: read
+      responses:
+        "200":
+          description: The guests.
+          content:
+            application/json: {schema: {$ref: "#/components/schemas/ClusterGuests"}}
+        default: {$ref: "#/components/responses/Failure"}
   /v1/snapshots:
     get:
       operationId: listSnapshots
@@ -1037,6 +1049,51 @@ components:
         to:
           description: '"vg/lv"'
           type: string
+    ClusterGuest:
+      description: ClusterGuest is a guest of the cluster.
+      type: object
+      required: [name, uuid, state, defined_on, registered]
+      properties:
+        defined_on:
+          description: hosts that answered and have the guest
+          type: array
+          items: {type: string}
+        ha:
+          description: absent unless automatic restart is enabled
+          allOf: [{$ref: '#/components/schemas/GuestHA'}]
+        host:
+          description: Host on which the guest runs, or may be running if its state is unknown. During a migration, the one whose CPUs run it.
+          type: string
+        name:
+          type: string
+        problem:
+          type: string
+        registered:
+          type: boolean
+        state:
+          description: libvirt's state, "shut off" or "unknown"
+          type: string
+        uuid:
+          type: string
+        wanted:
+          description: of a registered guest, "running" or "stopped"
+          type: string
+    ClusterGuests:
+      description: ClusterGuests lists each guest of the cluster once.
+      type: object
+      required: [host, guests]
+      properties:
+        guests:
+          description: sorted by name
+          type: array
+          items: {$ref: '#/components/schemas/ClusterGuest'}
+        host:
+          description: the host that answers
+          type: string
+        unreachable:
+          description: Hosts that did not answer. Their unregistered guests are missing.
+          type: array
+          items: {type: string}
     Command:
       description: 'Command is a journal record: a background command, or a step such as one LVM call. A background command has a record on its origin and on its executor. It has ended once `finished` is present, and it succeeded if `error` is then absent.'
       type: object
@@ -1054,6 +1111,7 @@ components:
             - $ref: '#/components/schemas/DiskResult'
             - $ref: '#/components/schemas/CloneResult'
             - $ref: '#/components/schemas/MoveResult'
+            - $ref: '#/components/schemas/RegisterResult'
             - $ref: '#/components/schemas/StartResult'
             - $ref: '#/components/schemas/StopResult'
             - $ref: '#/components/schemas/HostResult'
@@ -1201,8 +1259,13 @@ components:
         - $ref: '#/components/schemas/GuestDetachRequest'
         - $ref: '#/components/schemas/GuestMigrateRequest'
         - $ref: '#/components/schemas/GuestMoveRequest'
+        - $ref: '#/components/schemas/GuestRegisterRequest'
+        - $ref: '#/components/schemas/GuestResolveRequest'
         - $ref: '#/components/schemas/GuestStartRequest'
         - $ref: '#/components/schemas/GuestStopRequest'
+        - $ref: '#/components/schemas/GuestUnregisterRequest'
+        - $ref: '#/components/schemas/HADisableRequest'
+        - $ref: '#/components/schemas/HAEnableRequest'
         - $ref: '#/components/schemas/HostDrainRequest'
         - $ref: '#/components/schemas/HostRestoreRequest'
         - $ref: '#/components/schemas/SnapshotCreateRequest'
@@ -1232,8 +1295,13 @@ components:
           guest.detach: '#/components/schemas/GuestDetachRequest'
           guest.migrate: '#/components/schemas/GuestMigrateRequest'
           guest.move: '#/components/schemas/GuestMoveRequest'
+          guest.register: '#/components/schemas/GuestRegisterRequest'
+          guest.resolve: '#/components/schemas/GuestResolveRequest'
           guest.start: '#/components/schemas/GuestStartRequest'
           guest.stop: '#/components/schemas/GuestStopRequest'
+          guest.unregister: '#/components/schemas/GuestUnregisterRequest'
+          ha.disable: '#/components/schemas/HADisableRequest'
+          ha.enable: '#/components/schemas/HAEnableRequest'
           host.drain: '#/components/schemas/HostDrainRequest'
           host.restore: '#/components/schemas/HostRestoreRequest'
           snapshot.create: '#/components/schemas/SnapshotCreateRequest'
@@ -1709,6 +1777,33 @@ components:
         uuid:
           description: empty if the definition cannot be read
           type: string
+    GuestHA:
+      description: GuestHA is the restart policy and status of a guest.
+      type: object
+      required: [state, priority, restarts, max_restarts]
+      properties:
+        detail:
+          type: string
+        hosts:
+          description: allowed hosts; absent means all
+          type: array
+          items: {type: string}
+        max_restarts:
+          description: number of restarts after which the guest counts as failed
+          type: integer
+          format: int64
+        priority:
+          description: higher priorities restart first
+          type: integer
+          format: int64
+        restarts:
+          description: since the guest last ran for ten minutes
+          type: integer
+          format: int64
+        state:
+          description: One of "protected", "stopped", "waiting", "restarting", "failed", "blocked", "unknown".
+          type: string
+          enum: [protected, stopped, waiting, restarting, failed, blocked, unknown]
     GuestHandoff:
       description: GuestHandoff lists the recent live migrations of a guest.
       type: object
@@ -1804,6 +1899,52 @@ components:
           description: Seconds until the command is reported as overdue, at most 30 days. Expiry does not stop the command.
           type: integer
           format: int64
+    GuestRegisterRequest:
+      description: Submits guest.register. The type of the result is RegisterResult.
+      x-result: RegisterResult
+      type: object
+      required: [kind, args]
+      additionalProperties: false
+      properties:
+        args:
+          $ref: '#/components/schemas/RegisterArgs'
+        executor:
+          description: Host that runs the command. By default the command type selects a suitable host, or else this one.
+          type: string
+        kind:
+          type: string
+          enum: [guest.register]
+        on_disconnect:
+          description: Action when the executor loses its connection to the origin or its daemon stops, one of "continue", "cancel". The default is to continue. The client's own connection has no effect.
+          type: string
+          enum: [continue, cancel]
+        timeout:
+          description: Seconds until the command is reported as overdue, at most 30 days. Expiry does not stop the command.
+          type: integer
+          format: int64
+    GuestResolveRequest:
+      description: Submits guest.resolve. The type of the result is RegisterResult.
+      x-result: RegisterResult
+      type: object
+      required: [kind, args]
+      additionalProperties: false
+      properties:
+        args:
+          $ref: '#/components/schemas/ResolveEditArgs'
+        executor:
+          description: Host that runs the command. By default the command type selects a suitable host, or else this one.
+          type: string
+        kind:
+          type: string
+          enum: [guest.resolve]
+        on_disconnect:
+          description: Action when the executor loses its connection to the origin or its daemon stops, one of "continue", "cancel". The default is to continue. The client's own connection has no effect.
+          type: string
+          enum: [continue, cancel]
+        timeout:
+          description: Seconds until the command is reported as overdue, at most 30 days. Expiry does not stop the command.
+          type: integer
+          format: int64
     GuestSnapshot:
       description: GuestSnapshot describes a snapshot of a guest.
       type: object
@@ -1891,6 +2032,95 @@ components:
         kind:
           type: string
           enum: [guest.stop]
+        on_disconnect:
+          description: Action when the executor loses its connection to the origin or its daemon stops, one of "continue", "cancel". The default is to continue. The client's own connection has no effect.
+          type: string
+          enum: [continue, cancel]
+        timeout:
+          description: Seconds until the command is reported as overdue, at most 30 days. Expiry does not stop the command.
+          type: integer
+          format: int64
+    GuestUnregisterRequest:
+      description: Submits guest.unregister. The type of the result is RegisterResult.
+      x-result: RegisterResult
+      type: object
+      required: [kind, args]
+      additionalProperties: false
+      properties:
+        args:
+          $ref: '#/components/schemas/RegisterArgs'
+        executor:
+          description: Host that runs the command. By default the command type selects a suitable host, or else this one.
+          type: string
+        kind:
+          type: string
+          enum: [guest.unregister]
+        on_disconnect:
+          description: Action when the executor loses its connection to the origin or its daemon stops, one of "continue", "cancel". The default is to continue. The client's own connection has no effect.
+          type: string
+          enum: [continue, cancel]
+        timeout:
+          description: Seconds until the command is reported as overdue, at most 30 days. Expiry does not stop the command.
+          type: integer
+          format: int64
+    HAArgs:
+      description: HAArgs enables automatic restarts. An omitted field keeps its current value.
+      type: object
+      required: [guest]
+      additionalProperties: false
+      properties:
+        guest:
+          type: string
+        hosts:
+          description: hosts that may restart the guest; empty means all
+          type: array
+          items: {type: string}
+        max_restarts:
+          description: restarts without ten minutes of uptime in between; default 5
+          type: integer
+          format: int64
+        priority:
+          description: higher priorities restart first; default 0
+          type: integer
+          format: int64
+    HADisableRequest:
+      description: Submits ha.disable. The type of the result is RegisterResult.
+      x-result: RegisterResult
+      type: object
+      required: [kind, args]
+      additionalProperties: false
+      properties:
+        args:
+          $ref: '#/components/schemas/RegisterArgs'
+        executor:
+          description: Host that runs the command. By default the command type selects a suitable host, or else this one.
+          type: string
+        kind:
+          type: string
+          enum: [ha.disable]
+        on_disconnect:
+          description: Action when the executor loses its connection to the origin or its daemon stops, one of "continue", "cancel". The default is to continue. The client's own connection has no effect.
+          type: string
+          enum: [continue, cancel]
+        timeout:
+          description: Seconds until the command is reported as overdue, at most 30 days. Expiry does not stop the command.
+          type: integer
+          format: int64
+    HAEnableRequest:
+      description: Submits ha.enable. The type of the result is RegisterResult.
+      x-result: RegisterResult
+      type: object
+      required: [kind, args]
+      additionalProperties: false
+      properties:
+        args:
+          $ref: '#/components/schemas/HAArgs'
+        executor:
+          description: Host that runs the command. By default the command type selects a suitable host, or else this one.
+          type: string
+        kind:
+          type: string
+          enum: [ha.enable]
         on_disconnect:
           description: Action when the executor loses its connection to the origin or its daemon stops, one of "continue", "cancel". The default is to continue. The client's own connection has no effect.
           type: string
@@ -2569,6 +2799,25 @@ components:
           type: string
         mode:
           type: string
+    RegisterArgs:
+      description: RegisterArgs selects a guest.
+      type: object
+      required: [guest]
+      additionalProperties: false
+      properties:
+        guest:
+          type: string
+    RegisterResult:
+      description: RegisterResult is the result of the commands that change a registration.
+      type: object
+      required: [guest, uuid, registered]
+      properties:
+        guest:
+          type: string
+        registered:
+          type: boolean
+        uuid:
+          type: string
     Repair:
       description: Repair is a safe corrective command that a check offers.
       type: object
@@ -2617,6 +2866,17 @@ components:
         zero:
           description: zero the new space of a raw volume even if the storage cannot offload it
           type: boolean
+    ResolveEditArgs:
+      description: ResolveEditArgs ends a conflict between edits of a definition.
+      type: object
+      required: [guest, keep]
+      additionalProperties: false
+      properties:
+        guest:
+          type: string
+        keep:
+          description: the host whose edit to keep, or "stored"
+          type: string
     ResolveRequest:
       description: ResolveRequest sets the outcome of a command that virtlvm could not determine.
       type: object

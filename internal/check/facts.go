@@ -55,6 +55,7 @@ type Facts struct {
 	HostTables  map[string]Got[map[int]lease.Host] // by VG, of started lockspaces
 	DiskHosts   map[string]Got[map[int]string]     // by VG, of others whose lease volume is active
 	Watchdog    Got[Watchdog]
+	Registered  Registered
 
 	Units     Got[map[string]Unit]
 	Libvirt   Got[[]Process] // libvirtd and virtqemud

@@ -173,6 +173,11 @@ func All() []Check {
 			"A block commit writes to a backing volume with a shared lock, which another host may be using.",
 			"Do not use the volume elsewhere until the job finishes, or abort the job.", checkBlockJobs,
 		}, {
+			"guests.registered", groupGuests, "registered guests",
+			"WARN: a host runs a release that ignores registrations, a host cannot restart guests because it has no watchdog, or " +
+				"the survivors of a host failure lack the memory, volume groups, networks or secrets for its guests.",
+			"Upgrade the host, run `virtlvm setup` on it, or make room for the guests.", checkRegistered,
+		}, {
 			"volumes.dm_without_lock", groupVolumes, "active volumes without a lock",
 			"Another host can write to the volume at the same time.",
 			"Stop using the volume and run `lvchange -an VG/LV`, or acquire the lock with `lvchange -aey VG/LV`.", checkDMWithoutLock,

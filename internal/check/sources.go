@@ -109,4 +109,6 @@ type Sources struct {
 	// BreakGlass returns the path of the break-glass file, or "" if it does not exist.
 	BreakGlass func() string
 	Spool      func() api.SpoolSummary
+	// Registered audits the registered guests. It is optional.
+	Registered func(context.Context) (guests int, warnings []string)
 }

@@ -21,6 +21,9 @@ func (p *program) guestCommand() *cli.Command {
 		p.guestAttachCommand(),
 		p.guestDetachCommand(),
 		p.guestHandoffCommand(),
+		p.guestRegisterCommand(),
+		p.guestUnregisterCommand(),
+		p.guestResolveCommand(),
 	)
 }
 
@@ -31,8 +34,14 @@ func (p *program) guestListCommand() *cli.Command {
 		text: "Lists the guests that run or hold volumes on this host, with one row per volume. CAN MIGRATE shows whether a " +
 			"live migration is currently possible and, if not, why.",
 		example: "virtlvm guest list",
-		flags:   []cli.Flag{&cli.BoolFlag{Name: "all", Aliases: []string{"cluster"}, Usage: "List the running and defined guests of all hosts"}},
+		flags: []cli.Flag{
+			boolFlag("cluster", "List each guest of the cluster once, with its state and host"),
+			boolFlag("all", "List the running and defined guests of all hosts, with one row per host"),
+		},
 		run: func(c *cli.Context, _ []string) error {
+			if c.Bool("cluster") {
+				return request(p, c, slow, (*client.Client).ClusterGuests, p.clusterGuests)
+			}
 			if c.Bool("all") {
 				return request(p, c, quick, (*client.Client).GuestDirectory, p.directory)
 			}
@@ -56,9 +65,7 @@ func (p *program) guests(guests []api.Guest) error {
 }
 
 func (p *program) directory(d api.GuestDirectory) error {
-	if len(d.Unreachable) > 0 {
-		p.paragraph("warning: ", "cannot list the guests of "+strings.Join(d.Unreachable, ", ")+"; see `virtlvm host list`")
-	}
+	p.warnUnreachable(d.Unreachable)
 	return p.table("GUEST|HOST|ID|STATE|UUID", collect(d.Guests, func(g api.GuestEntry) []string {
 		return []string{g.Name, g.Host, identifier(g.ID), g.State, g.UUID}
 	}))

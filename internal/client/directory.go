@@ -10,3 +10,8 @@ import (
 func (c *Client) GuestDirectory(ctx context.Context) (api.GuestDirectory, error) {
 	return get[api.GuestDirectory](ctx, c, api.RouteGuestDirectory, nil)
 }
+
+// ClusterGuests lists each guest of the cluster once, with its host, registration and restart status.
+func (c *Client) ClusterGuests(ctx context.Context) (api.ClusterGuests, error) {
+	return get[api.ClusterGuests](ctx, c, api.RouteClusterGuests, nil)
+}

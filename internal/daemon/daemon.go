@@ -29,6 +29,7 @@ import (
 	"virtlvm/internal/kinds/snapshot"
 	"virtlvm/internal/locks"
 	"virtlvm/internal/peer"
+	"virtlvm/internal/registry"
 	"virtlvm/internal/run"
 	"virtlvm/internal/server"
 	"virtlvm/internal/spool"
@@ -54,6 +55,7 @@ type Daemon struct {
 	store      *store.Store
 	engine     *engine.Engine
 	locks      *locks.Locks
+	registry   *registry.Registry
 	exec       *run.Exec
 	counters   *counters
 	observer   *guests.Observer
@@ -145,6 +147,7 @@ func (d *Daemon) start(ctx context.Context, listeners map[net.Listener]string) (
 	if err := d.writeHookSettings(); err != nil {
 		d.log.Error("cannot write the hook settings; the hook uses its defaults", "err", err)
 	}
+	d.registry = d.newRegistry()
 	d.engine.Load(ctx)
 	d.jobs = d.newJobs()
 	d.commands = d.newCommands()
@@ -166,10 +169,11 @@ func (d *Daemon) serve(listeners map[net.Listener]string) {
 		},
 		BootID: d.parts.bootID, Handoff: peerAPI(d.engine), Locks: d.locks, Peers: d.listPeers, PeerAllowed: d.peerAllowed, PeerConns: d.peerConns,
 		Drained: d.kindDeps(d.jobs).Placement().Mark.Drained,
-		Checker: d.newChecker(false), Directory: d.guestDirectory, Snapshots: snapshot.Lister(d.kindDeps(d.jobs)),
+		Checker: d.newChecker(false), Directory: d.guestDirectory, Cluster: d.clusterGuests, Snapshots: snapshot.Lister(d.kindDeps(d.jobs)),
 	})
 	srv.HandlePeers(api.NewPeerRoute(api.RoutePeerGuestDirectory, d.localGuests))
 	srv.HandlePeers(api.NewPeerRoute(api.RoutePeerExtend, d.engine.Extender.ExtendIncoming))
+	srv.HandlePeers(d.registry.PeerRoutes()...)
 	srv.HandlePeers(kinds.PeerRoutes(d.kindDeps(d.jobs))...)
 	for l, name := range listeners {
 		h := srv.HTTP(name == nameReadWrite)
@@ -191,6 +195,8 @@ func (d *Daemon) serve(listeners map[net.Listener]string) {
 func (d *Daemon) background(ctx context.Context) {
 	interval := d.config.Load().Reconcile.Interval
 	go d.engine.Run(ctx, interval)
+	go d.registry.Run(ctx, interval)
+	go d.supervise(ctx)
 	go d.startLockspaces(ctx)
 	go d.watchSpool(ctx)
 	go d.locks.WatchHosts(ctx)

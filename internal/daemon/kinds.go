@@ -43,6 +43,7 @@ func (d *Daemon) kindDeps(jobs *backend.Jobs) kit.Deps {
 		Images:      qemuimg.Tool{Inspector: &domain.Inspector{Runner: runner}, Runner: runner},
 		Peers:       caller{d},
 		Locks:       d.locks,
+		Registry:    d.registry,
 		Host:        d.host,
 		URI:         d.libvirtURI,
 		ZeroFirst:   func(vg string) bool { return d.config.Load().Volumes.ZeroFirst(vg) },

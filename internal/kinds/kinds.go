@@ -14,6 +14,7 @@ import (
 	"virtlvm/internal/kinds/hosting"
 	"virtlvm/internal/kinds/importer"
 	"virtlvm/internal/kinds/kit"
+	"virtlvm/internal/kinds/membership"
 	"virtlvm/internal/kinds/migrate"
 	"virtlvm/internal/kinds/move"
 	"virtlvm/internal/kinds/restore"
@@ -30,6 +31,7 @@ func All(d kit.Deps) map[string]command.Kind {
 	maps.Copy(all, importer.Kinds(d))
 	maps.Copy(all, guest.Kinds(d))
 	maps.Copy(all, hosting.Kinds(d))
+	maps.Copy(all, membership.Kinds(d))
 	maps.Copy(all, move.Kinds(d))
 	maps.Copy(all, snapshot.Kinds(d))
 	return all

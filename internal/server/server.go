@@ -46,6 +46,8 @@ type Options struct {
 	Drained func() bool
 	// Directory lists the guests of all hosts.
 	Directory func(context.Context) (api.GuestDirectory, error)
+	// Cluster lists each guest of the cluster once.
+	Cluster func(context.Context) (api.ClusterGuests, error)
 	// Snapshots lists the snapshots of a guest.
 	Snapshots func(ctx context.Context, guest string) ([]api.GuestSnapshot, error)
 	// Spool counts the waiting and the broken events on disk.
@@ -113,6 +115,7 @@ func (s *Server) routes() []route {
 		{"GET " + api.RouteVolume, AccessRead, s.volume},
 		{"GET " + api.RouteGuests, AccessRead, s.guests},
 		{"GET " + api.RouteGuestDirectory, AccessRead, func(r *http.Request) (any, error) { return s.Directory(r.Context()) }},
+		{"GET " + api.RouteClusterGuests, AccessRead, func(r *http.Request) (any, error) { return s.Cluster(r.Context()) }},
 		{"GET " + api.RouteSnapshots, AccessRead, func(r *http.Request) (any, error) { return s.Snapshots(r.Context(), r.URL.Query().Get("guest")) }},
 		{"GET " + api.RouteHandoff, AccessRead, s.handoff},
 		{"GET " + api.RouteCommands, AccessRead, s.commands},

@@ -126,6 +126,8 @@ type Host struct {
 	retain atomic.Bool // [locks] release = "retain"
 	alone  string      // why it knows no other host, "" if it does
 	report atomic.Bool // [migration] leftover = "report"
+	// unguarded: it has no watchdog. goingDown: it is shutting down. ancient: its release predates registration.
+	unguarded, goingDown, ancient atomic.Bool
 	// abortJob is its libvirt's, for a test to stand before it.
 	abortJob      func(ctx context.Context, uuid string) error
 	abortBlockJob func(ctx context.Context, uuid, target string) error

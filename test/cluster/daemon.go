@@ -17,8 +17,10 @@ import (
 	"virtlvm/internal/engine/executor"
 	"virtlvm/internal/engine/status"
 	"virtlvm/internal/guests"
+	"virtlvm/internal/ha"
 	"virtlvm/internal/locks"
 	"virtlvm/internal/lvm"
+	"virtlvm/internal/registry"
 	"virtlvm/internal/run"
 	"virtlvm/internal/store"
 	"virtlvm/internal/virt"
@@ -29,14 +31,16 @@ import (
 type Daemon struct {
 	Host *Host
 
-	c       *Cluster
-	engine  *Engine
-	locks   *locks.Locks // nil where the journal is in memory
-	store   *store.Store // nil: the journal is in memory
-	stop    context.CancelFunc
-	done    chan struct{} // closed when its loop has ended
-	serving chan struct{} // closed when it takes calls
-	dead    chan struct{} // closed by kill
+	c          *Cluster
+	engine     *Engine
+	registry   *registry.Registry
+	supervisor *ha.Supervisor
+	locks      *locks.Locks // nil where the journal is in memory
+	store      *store.Store // nil: the journal is in memory
+	stop       context.CancelFunc
+	done       chan struct{} // closed when its loop has ended
+	serving    chan struct{} // closed when it takes calls
+	dead       chan struct{} // closed by kill
 }
 
 // Launch starts the daemon and waits for nothing.
@@ -57,6 +61,7 @@ func (h *Host) Launch() *Daemon {
 	}
 	d.engine = newEngine(deps)
 	e := d.engine.Engine
+	d.wireRegistry(deps)
 	if d.store != nil {
 		d.locks = locks.New(locks.Options{
 			Catalog: e.Catalog, Scope: e.Scope, Fencing: e.Fencing, Local: e.Reporter, Transfers: e.Transfers,

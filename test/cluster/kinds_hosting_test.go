@@ -18,9 +18,10 @@ import (
 
 	"virtlvm/internal/api"
 	"virtlvm/internal/command"
-	"virtlvm/internal/engine/activation"
+	"virtlvm/internal/kinds/kit"
 	"virtlvm/internal/model"
 	"virtlvm/internal/placement"
+	"virtlvm/internal/registration"
 	"virtlvm/test/fakevirt"
 )
 
@@ -155,16 +156,20 @@ func (r *hostingRig) awaitPhase(id int64, phase string) {
 	}, 2*time.Minute, 10*time.Millisecond)
 }
 
+// fakeRegistry restricts every guest to some hosts, and cannot read its record.
 type fakeRegistry struct {
+	kit.Registry
 	allowed []string
 	stopped atomic.Int32
 }
 
-func (f *fakeRegistry) AllowedHosts(context.Context, string) ([]string, error) { return f.allowed, nil }
+func (f *fakeRegistry) Lookup(string) (registration.Entry, bool) {
+	return registration.Entry{Guest: &registration.Guest{HA: &registration.Policy{Hosts: f.allowed}}}, true
+}
 
 func (*fakeRegistry) Refresh(context.Context, string) error { return errors.New("corrupt record") }
 
-func (f *fakeRegistry) SetStopped(context.Context, activation.Work, string) error {
+func (f *fakeRegistry) SetStopped(context.Context, string) error {
 	f.stopped.Add(1)
 	return nil
 }

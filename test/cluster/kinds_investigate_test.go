@@ -18,6 +18,7 @@ import (
 	"virtlvm/internal/command"
 	"virtlvm/internal/kinds"
 	"virtlvm/internal/kinds/kit"
+	"virtlvm/internal/kinds/membership"
 	"virtlvm/test/san"
 )
 
@@ -102,6 +103,9 @@ func image(r *rig) {
 func TestInvestigated(t *testing.T) {
 	// TestHostingInvestigated covers these.
 	covered := map[string]bool{api.KindGuestStart: true, api.KindGuestStop: true, api.KindHostDrain: true, api.KindHostRestore: true}
+	for kind := range membership.Kinds(kit.Deps{}) { // see TestRegistrationInvestigated
+		covered[kind] = true
+	}
 	for name, tt := range lostKinds(t.TempDir()) {
 		covered[tt.kind] = true
 		for _, ended := range []bool{true, false} {

@@ -88,7 +88,7 @@ type rig struct {
 	asked int
 	// managers maps a host to its latest *command.Manager.
 	managers sync.Map
-	// registry is kit.Deps.Registry.
+	// registry, if set, replaces the daemon's.
 	registry kit.Registry
 }
 
@@ -250,7 +250,7 @@ func (r *rig) deps(h *Host, d *Daemon, kill *killer) kit.Deps {
 		URI:       func(_ context.Context, host string) (string, error) { return "qemu+ssh://" + host + "/system", nil },
 		ZeroFirst: func(vg string) bool { return vg == r.zeroFirst }, Now: h.now, Files: r.files(h), FileDirs: func() []string { return []string{os.TempDir()} },
 		Dirs: kit.Dirs{Definitions: h.dir + "/etc/libvirt/qemu", Metadata: h.dir, State: h.dir, Receipts: h.dir + "/receipts"}, Virsh: virtOf{h, r},
-		Log: slog.New(slog.NewTextHandler(h.log, nil)), Registry: r.registry, Commands: func() *command.Manager { return r.managerOf(h) },
+		Log: slog.New(slog.NewTextHandler(h.log, nil)), Registry: cmp.Or[kit.Registry](r.registry, d.registry), Commands: func() *command.Manager { return r.managerOf(h) },
 	}
 }
 

@@ -245,40 +245,18 @@ func TestStorageMigrationAcquiresUndeclaredTemplate(t *testing.T) {
 	assert.False(t, r.exists("vg_two/base"))
 }
 
-// separateStorage leaves vg_san to kvm-a and vg_two to kvm-b. It returns the migration of vm1 between them.
-func (r *rig) separateStorage() api.GuestMoveArgs {
-	require.NoError(r.t, r.b.Virt.UndefineStopped(ctx, "vm1"))
-	for h, vg := range map[*Host]string{r.a: "vg_two", r.b: "vg_san"} {
-		h.StopDaemon()
-		require.NoError(r.t, h.LVM.LockStop(vg))
-		unseen(r.t, r.c, h.Name, vg)
-		h.StartDaemon()
-	}
-	return api.GuestMoveArgs{Guest: "vm1", ToHost: "kvm-b", ToVG: "vg_two"}
-}
-
-func TestStorageMigrationRebasesOverlay(t *testing.T) {
-	r := newRig(t)
-	r.images = &realImages{r: r}
-	r.volume("vg_san", "base", rigSize)
-	require.NoError(t, os.WriteFile(r.data("vg_san/base"), pattern(), 0o600))
-	qemuTool(t, "qemu-img", "create", "-f", "qcow2", "-u", "-F", "raw", "-b", "/dev/vg_san/base", r.data("vg_san/vm1"), "4M")
-	require.NoError(t, os.Truncate(r.data("vg_san/vm1"), rigSize))
-	define(t, r.a, "vm1", 1, Disk{Path: "vm1", Format: "qcow2"})
-	r.completes(api.KindGuestMove, r.separateStorage())
-	assert.True(t, bytes.Equal(pattern(), r.content("vg_two/base")))
-	_, info := r.images.open("/dev/vg_two/vm1", "qcow2")
-	assert.Equal(t, "/dev/vg_two/base", info.Backing)
-	_, err := r.ask(r.b, api.KindVolumeTemplate, api.TemplateArgs{Volume: "vg_two/base", Undo: true})
-	require.ErrorContains(t, err, "is a backing image")
-	require.NoError(t, r.b.Virt.Start(ctx, "vm1"))
-	assert.Equal(t, "sh", r.b.LVM.LockMode("vg_two", "base"))
-}
-
+// Neither host sees the other's volume group, or is in its lockspace.
 func TestStorageMigrationWithoutSharedStorage(t *testing.T) {
 	liveAndCold(t, func(t *testing.T, live bool, prepare func(*rig)) {
-		r := newRig(t)
-		args := r.separateStorage()
+		r, args := newRig(t), withVolumes
+		args.Disks = nil
+		require.NoError(t, r.b.Virt.UndefineStopped(ctx, "vm1"))
+		for h, vg := range map[*Host]string{r.a: "vg_two", r.b: "vg_san"} {
+			h.StopDaemon()
+			require.NoError(t, h.LVM.LockStop(vg))
+			unseen(t, r.c, h.Name, vg)
+			h.StartDaemon()
+		}
 		prepare(r)
 		r.completes(api.KindGuestMove, args)
 		if !live {

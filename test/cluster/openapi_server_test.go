@@ -22,6 +22,7 @@ import (
 
 	"virtlvm/docs"
 	"virtlvm/internal/api"
+	"virtlvm/internal/ha"
 	"virtlvm/internal/kinds/snapshot"
 	"virtlvm/internal/server"
 )
@@ -63,6 +64,9 @@ func newSpecServer(t *testing.T, r *rig) *specServer {
 		Spool:     func() api.SpoolSummary { return api.SpoolSummary{} },
 		Metrics:   func(context.Context, io.Writer) error { return nil },
 		Snapshots: snapshot.Lister(r.deps(r.a, r.a.Daemon(), r.kill)),
+		Cluster: func(ctx context.Context) (api.ClusterGuests, error) {
+			return ha.Overview(ctx, r.a.Daemon().registry, api.GuestDirectory{}), nil
+		},
 		Directory: func(context.Context) (api.GuestDirectory, error) {
 			return api.GuestDirectory{Guests: []api.GuestEntry{{Name: "vm1"}}}, nil
 		},

@@ -96,6 +96,7 @@ func TestOpenAPIConformance(t *testing.T) {
 	s.call(200, "/v1/handoff?guest=vm1", nil)
 
 	s.useHosting(r)
+	s.useRegistry(r)
 
 	s.call(200, api.RouteActivate, api.VolumeRequest{Volume: "vg_san/c", Mode: "sh"})
 	for range 2 {

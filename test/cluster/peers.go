@@ -105,6 +105,9 @@ func (h *Host) serve(ctx context.Context, from, path string, body []byte, routes
 		}
 		d.alive()
 		var r result
+		if !h.ancient.Load() {
+			routes = append(d.registry.PeerRoutes(), routes...)
+		}
 		if path == api.RoutePeerHello {
 			r.data, r.err = h.answer(path)(api.Hello{Version: api.Version{Version: "1.2.4", Host: h.Name, Extends: true}, Now: h.c.Now().Add(h.ahead), BootID: h.bootID()}, nil)
 		} else if i := slices.IndexFunc(routes, func(r api.PeerRoute) bool { return r.Path == path }); i >= 0 {

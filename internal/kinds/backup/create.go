@@ -51,6 +51,9 @@ func (k backupCreate) Place(ctx context.Context, a api.BackupCreateArgs) (string
 
 // Plan implements kit.Command.
 func (k backupCreate) Plan(ctx context.Context, a api.BackupCreateArgs) (command.Plan, error) {
+	if err := k.Registry.Refresh(ctx, a.Guest); err != nil {
+		return command.Plan{}, err
+	}
 	src, err := k.readSource(ctx, a.Guest)
 	if err != nil {
 		return command.Plan{}, err

@@ -52,6 +52,9 @@ func (k guestClone) Plan(ctx context.Context, a api.CloneArgs) (command.Plan, er
 	if err := cmp.Or(derive.CheckName(a.Name), kit.CheckBandwidth(a.Bandwidth)); err != nil {
 		return command.Plan{}, kit.BadRequest("%v", err)
 	}
+	if err := k.Registry.Refresh(ctx, a.Guest); err != nil {
+		return command.Plan{}, err
+	}
 	src, err := k.readSource(a.Guest)
 	if err == nil {
 		err = k.checkHosts(ctx, src, a.Name)

@@ -22,6 +22,8 @@ func (k Migration) planOffline(ctx context.Context, p MigrationPlan) (command.Pl
 	switch {
 	case running:
 		return command.Plan{}, kit.InUse("guest %s is running on %s; shut it down, or omit --offline", p.Guest, k.Host)
+	case k.Registered(dom.UUID):
+		return command.Plan{}, kit.BadRequest("guest %s is registered, so %s already has its definition and state; run 'virtlvm guest start %[1]s --on %[2]s', or unregister it first", p.Guest, p.To)
 	case dom.Err != nil:
 		return command.Plan{}, kit.Unsupported("cannot migrate %s: %v", p.Guest, dom.Err)
 	case dom.Saved:

@@ -116,9 +116,7 @@ func (k drain) examine(ctx context.Context, c *candidate) ([]byte, error) {
 		return nil, err
 	}
 	c.Persistent = defined != nil
-	if c.allowed, err = k.AllowedHosts(ctx, c.UUID); err != nil {
-		return nil, err
-	}
+	c.allowed = k.AllowedHosts(c.UUID)
 	return liveDefinition(g.XML)
 }
 

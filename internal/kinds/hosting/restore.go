@@ -67,19 +67,11 @@ func (k restore) planReturn(ctx context.Context, p batchPlan, live members, g pl
 	if m.From, m.To, m.Reason = running[0], k.Host, "it ran here before the drain"; m.From == k.Host {
 		return nil
 	}
-	allowed, err := k.AllowedHosts(ctx, g.UUID)
-	if err != nil {
-		return err
-	}
-	if allowed != nil && !slices.Contains(allowed, k.Host) {
+	if allowed := k.AllowedHosts(g.UUID); allowed != nil && !slices.Contains(allowed, k.Host) {
 		return errors.New(k.Host + " is not one of its allowed hosts")
 	}
-	registered, err := k.Registered(ctx, g.UUID)
-	if err != nil {
-		return err
-	}
 	m.Persistent = w.answers[m.From].Defined
-	if m.Undefine = m.Persistent && g.Temporary && g.To == m.From && !registered; m.Undefine && k.preview(ctx, p, *m) == nil {
+	if m.Undefine = m.Persistent && g.Temporary && g.To == m.From && !k.Registered(g.UUID); m.Undefine && k.preview(ctx, p, *m) == nil {
 		return nil
 	}
 	m.Undefine = false // it would lose checkpoints, for example

@@ -86,7 +86,7 @@ func (k start) choose(ctx context.Context, a api.StartArgs) (p startPlan, err er
 	if p.UUID, err = k.narrow(ctx, a, survey, w); err != nil {
 		return p, err
 	}
-	allowed, err := k.allowed(ctx, p.instance)
+	allowed, err := k.allowed(p.instance)
 	if err != nil {
 		return p, err
 	}
@@ -101,7 +101,7 @@ func (k start) choose(ctx context.Context, a api.StartArgs) (p startPlan, err er
 }
 
 // allowed returns the guest's allowed hosts. An outdated host reports no UUID, so the local definition supplies it.
-func (k start) allowed(ctx context.Context, i instance) ([]string, error) {
+func (k start) allowed(i instance) ([]string, error) {
 	if i.UUID == "" {
 		dom, err := k.Defined(i.Guest)
 		if dom == nil {
@@ -109,7 +109,7 @@ func (k start) allowed(ctx context.Context, i instance) ([]string, error) {
 		}
 		i.UUID = dom.UUID
 	}
-	return k.AllowedHosts(ctx, i.UUID)
+	return k.AllowedHosts(i.UUID), nil
 }
 
 // narrow rules out the hosts on which the guest would lose state, and returns its UUID.
@@ -134,15 +134,15 @@ func (k start) narrow(ctx context.Context, a api.StartArgs, survey placement.Sur
 	if !stateful || a.On != "" || len(saved) > 0 || len(w.defined()) == 1 && w.unknown == nil {
 		return uuid, nil
 	}
-	if registered, err := k.Registered(ctx, uuid); registered || err != nil {
-		return uuid, err
+	if k.Registered(uuid) {
+		return uuid, nil
 	}
 	return "", kit.BadRequest("guest %s may have different NVRAM or TPM state on several hosts; select the host on which it last ran with --on", a.Guest)
 }
 
 // Start implements kit.Command.
 func (k start) Start(ctx context.Context, c command.Command, p startPlan) error {
-	if k.Registry != nil && p.URI == "" {
+	if p.URI == "" {
 		if err := k.Registry.Refresh(ctx, p.UUID); err != nil {
 			return err
 		}

@@ -11,7 +11,6 @@ import (
 	"virtlvm/internal/api"
 	"virtlvm/internal/backend"
 	"virtlvm/internal/command"
-	"virtlvm/internal/engine/activation"
 	"virtlvm/internal/guests"
 	"virtlvm/internal/kinds/kit"
 )
@@ -171,8 +170,8 @@ func (k stop) Finish(ctx context.Context, c command.Command, p stopPlan, s comma
 // keepStopped cancels the automatic restart of a guest that has stopped for another reason, such as a host failure.
 func (k stop) keepStopped(ctx context.Context, c command.Command, p stopPlan) (command.Verdict, error) {
 	v := kit.Done("guest %s is not running", p.Guest)
-	if k.Registry != nil && p.UUID != "" {
-		if err := k.Registry.SetStopped(ctx, activation.Work{Key: c.Key, Guest: p.UUID}, p.UUID); kit.OutcomeUnknown(ctx, err) {
+	if p.UUID != "" {
+		if err := k.Registry.SetStopped(ctx, p.UUID); kit.OutcomeUnknown(ctx, err) {
 			return command.Verdict{}, err
 		} else if err != nil {
 			v = kit.NotDone("guest %s is not running, but may be restarted automatically: %v", p.Guest, err)
@@ -193,10 +192,8 @@ func (k stop) Investigate(ctx context.Context, c command.Command) (command.Verdi
 	if running := w.running(); len(running) > 0 {
 		return kit.NotDone("guest %s is running on %s; repeat the command", p.Guest, running[0]), nil
 	}
-	if dom, _ := k.Defined(p.Guest); dom != nil {
-		if registered, err := k.Registered(ctx, dom.UUID); registered || err != nil {
-			return kit.NotDone("%s failed while stopping guest %s, which may be restarted automatically; repeat the command", c.Executor, p.Guest), err
-		}
+	if k.Registered(p.Guest) {
+		return kit.NotDone("%s failed while stopping guest %s, which may be restarted automatically; repeat the command", c.Executor, p.Guest), nil
 	}
 	return kit.Done("guest %s is not running", p.Guest), k.checkStopped(ctx, p.Guest, w)
 }

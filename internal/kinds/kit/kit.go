@@ -160,7 +160,7 @@ type Deps struct {
 	// FileDirs returns the configured directories in which users other than root may read and create image files.
 	FileDirs func() []string
 	Log      *slog.Logger
-	Registry Registry // optional
+	Registry Registry
 	// Commands returns this host's command manager, for commands that submit others.
 	Commands func() *command.Manager
 }

@@ -20,19 +20,20 @@ import (
 )
 
 // redefine points every definition on this host that uses the source of a move at its destination. Peers call it.
+// Registered guests follow the executor's definition instead.
 func (k mover) redefine(ctx context.Context, _ string, req api.RedefineFileRequest) (api.RedefineAnswer, error) {
 	if err := kit.CheckFormat(&req.Format, kit.FormatRaw); err != nil {
 		return api.RedefineAnswer{}, err
 	}
-	return k.redefineHere(ctx, req, sync.OnceValue(func() error { return k.verifyMove(ctx, req) }))
+	return k.redefineHere(ctx, req, k.Registered, sync.OnceValue(func() error { return k.verifyMove(ctx, req) }))
 }
 
-func (k mover) redefineHere(ctx context.Context, req api.RedefineFileRequest, verify func() error) (a api.RedefineAnswer, err error) {
+func (k mover) redefineHere(ctx context.Context, req api.RedefineFileRequest, skip func(uuid string) bool, verify func() error) (a api.RedefineAnswer, err error) {
 	all, err := k.Definitions()
 	if err != nil {
 		return a, kit.Undetermined("cannot read the guest definitions on %s: %v", k.Host, err)
 	}
-	for _, dom := range all {
+	for _, dom := range slices.DeleteFunc(all, func(dom *domain.Domain) bool { return skip(dom.UUID) }) {
 		for _, disk := range dom.Disks {
 			at, err := k.hasMoved(ctx, req, dom.UUID, disk.Source)
 			if at {
@@ -69,7 +70,7 @@ func (k mover) redefineAll(ctx context.Context, key string, d moveDisk, r *redef
 	if d.fromFile() || d.toFile() {
 		route, body = api.RoutePeerRedefineFile, req
 	}
-	a, err := k.redefineHere(ctx, req, func() error { return nil })
+	a, err := k.redefineHere(ctx, req, func(string) bool { return false }, func() error { return nil })
 	if err != nil {
 		return err
 	}

@@ -123,7 +123,7 @@ func (k restorer) install(ctx context.Context, w activation.Work, p plan) error 
 			return err
 		}
 	}
-	return nil
+	return k.Registry.Publish(ctx, p.UUID, true)
 }
 
 // Investigate implements kit.Command.

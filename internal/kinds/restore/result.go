@@ -25,7 +25,9 @@ func (p plan) done(host string) command.Verdict {
 		v.Reason += fmt.Sprintf("; previous volumes, kept and tagged %s: %s", model.TagSuperseded, strings.Join(p.oldNames(), ", "))
 	}
 	for _, other := range p.Elsewhere {
-		v.Reason += "; warning: the definition on " + other + " is outdated: undefine the guest there"
+		if !p.Registered {
+			v.Reason += "; warning: the definition on " + other + " is outdated: undefine the guest there"
+		}
 	}
 	return v
 }

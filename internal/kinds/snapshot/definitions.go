@@ -65,6 +65,9 @@ func (k base) updateAll(ctx context.Context, u update) (note string, err error) 
 	if err := k.applyUpdate(ctx, u, true); err != nil {
 		return "", err
 	}
+	if k.Registered(u.UUID) { // the other hosts follow the record
+		return "", k.Registry.Publish(ctx, u.UUID, u.Definition != "" && len(u.OnlyWith) == 0)
+	}
 	warn := func(host string, err error) {
 		note += fmt.Sprintf("; warning: %s was not updated (%s): if guest %s is defined there, run 'virtlvm snapshot repair %[3]s' before you start it there", host, kit.OneLine(err.Error()), u.Guest)
 	}

@@ -1,0 +1,122 @@
+package cli
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/urfave/cli/v2"
+
+	"virtlvm/internal/api"
+)
+
+func (p *program) guestRegisterCommand() *cli.Command {
+	return spec{
+		name:    "guest register",
+		args:    "[GUEST]",
+		summary: "Keep a guest's definition and state on the shared storage",
+		text: "Stores the definition, NVRAM, TPM state and wanted run state in the guest's record, and defines the guest on every " +
+			"host. From then on, an edit on any host reaches the others, and no host starts the guest with an outdated " +
+			"definition or state. libvirt's secrets are not stored.",
+		example: "virtlvm guest register web1",
+		flags:   backgroundFlags(boolFlag("all", "Register the guests of all hosts")),
+		run:     p.submitForGuests(api.KindGuestRegister, false),
+	}.command()
+}
+
+func (p *program) guestUnregisterCommand() *cli.Command {
+	return spec{
+		name:    "guest unregister",
+		args:    "[GUEST]",
+		summary: "Stop sharing a guest's definition and state",
+		text: "The host that runs the guest, or else this host, keeps the newest definition and state. Other hosts remove a " +
+			"definition that they had only because of the registration. The disks are not affected.",
+		example: "virtlvm guest unregister web1",
+		flags:   backgroundFlags(boolFlag("all", "Unregister all registered guests")),
+		run:     p.submitForGuests(api.KindGuestUnregister, true),
+	}.command()
+}
+
+// submitForGuests runs a command for one guest, or with --all for each guest that is registered or not. One guest's
+// failure does not stop the others.
+func (p *program) submitForGuests(kind string, registered bool) func(*cli.Context, []string) error {
+	return func(c *cli.Context, args []string) error {
+		switch {
+		case c.Bool("all") == (len(args) > 0):
+			return misuse(c, "specify either GUEST or --all")
+		case len(args) > 0:
+			return p.submit(c, kind, api.RegisterArgs{Guest: args[0]})
+		}
+		conn, _, done, err := connectOrigin(c)
+		if err != nil {
+			return err
+		}
+		defer done()
+		all, err := limited(c, slow, func(ctx context.Context) (api.ClusterGuests, error) { return conn.ClusterGuests(ctx) })
+		if err != nil {
+			return err
+		}
+		if !c.Bool("json") {
+			p.warnUnreachable(all.Unreachable)
+		}
+		guests := slices.DeleteFunc(all.Guests, func(g api.ClusterGuest) bool { return g.Registered != registered })
+		var failed []string
+		for _, g := range guests {
+			if err := p.submit(c, kind, api.RegisterArgs{Guest: g.Name}); c.Context.Err() != nil {
+				return err
+			} else if err != nil {
+				failed = append(failed, err.Error())
+			}
+		}
+		if len(failed) > 0 {
+			return api.NewError(api.KindInternal, fmt.Sprintf("the command failed for %d of %d guests: %s", len(failed), len(guests), strings.Join(failed, "; also, ")))
+		}
+		return nil
+	}
+}
+
+func (p *program) guestResolveCommand() *cli.Command {
+	return spec{
+		name:    "guest resolve",
+		args:    "GUEST",
+		needs:   "--keep CHOICE",
+		summary: "Choose between conflicting edits of a registered guest",
+		text: "If two hosts edit a definition at the same time, the first edit is stored and the other is kept as a conflict, " +
+			"which `virtlvm status` reports with the file to compare. The guest cannot be started manually until you choose. " +
+			"All versions remain in /var/lib/virtlvm/registry/kept.",
+		example: "virtlvm guest resolve web1 --keep kvm-b",
+		flags:   backgroundFlags(valueFlag("keep", "Keep `CHOICE`: the name of the host with the edit, or stored", "")),
+		run: func(c *cli.Context, args []string) (err error) {
+			keep := c.String("keep")
+			switch {
+			case keep == "":
+				return misuse(c, "specify --keep HOST or --keep "+api.KeepStored)
+			case strings.EqualFold(keep, api.KeepStored):
+				keep = api.KeepStored
+			default:
+				if keep, err = resolveHost(c, keep); err != nil {
+					return err
+				}
+			}
+			return p.submit(c, api.KindGuestResolve, api.ResolveEditArgs{Guest: args[0], Keep: keep})
+		},
+	}.command()
+}
+
+func (p *program) warnUnreachable(hosts []string) {
+	if len(hosts) > 0 {
+		p.paragraph("warning: ", "cannot list the guests of "+strings.Join(hosts, ", ")+"; see `virtlvm host list`")
+	}
+}
+
+func (p *program) clusterGuests(all api.ClusterGuests) error {
+	p.warnUnreachable(all.Unreachable)
+	return p.table("GUEST|STATE|HOST|REGISTERED|HA|DEFINED ON|PROBLEM", collect(all.Guests, func(g api.ClusterGuest) []string {
+		ha := ""
+		if g.HA != nil {
+			ha = g.HA.State
+		}
+		return []string{g.Name, g.State, g.Host, yesNo(g.Registered), ha, strings.Join(g.DefinedOn, ","), g.Problem}
+	}))
+}

@@ -1,0 +1,123 @@
+package cli
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/urfave/cli/v2"
+
+	"virtlvm/internal/api"
+	"virtlvm/internal/client"
+)
+
+func (p *program) haCommand() *cli.Command {
+	return noun("ha", "Restart guests automatically after a failure", p.haEnableCommand(), p.haDisableCommand(), p.haStatusCommand())
+}
+
+func (p *program) haEnableCommand() *cli.Command {
+	return spec{
+		name:    "ha enable",
+		args:    "GUEST",
+		summary: "Restart a registered guest automatically",
+		text: "When the guest's host or QEMU fails, a surviving host starts the guest as soon as its locks are free. A guest that " +
+			"was shut down on purpose stays down. Every host involved needs a watchdog, and all disks must be on shared " +
+			"storage. Repeat the command to change a setting or to reset the count of restarts.",
+		example: "virtlvm ha enable db1 --priority 10 --hosts kvm-a,kvm-b",
+		flags: backgroundFlags(
+			valueFlag("priority", "Restart guests with a higher `NUMBER` first", "0"),
+			valueFlag("hosts", "Restart the guest only on the hosts in the comma-separated `LIST`; an empty one means all", "all"),
+			valueFlag("max-restarts", "Give up after `NUMBER` restarts without ten minutes of uptime in between", "5"),
+		),
+		run: func(c *cli.Context, args []string) (err error) {
+			a := api.HAArgs{Guest: args[0]}
+			if a.Priority, err = optionalNumber(c, "priority"); err != nil {
+				return err
+			}
+			if a.MaxRestarts, err = optionalNumber(c, "max-restarts"); err != nil {
+				return err
+			}
+			if a.Hosts, err = optionalHosts(c, "hosts"); err != nil {
+				return err
+			}
+			return p.submit(c, api.KindHAEnable, a)
+		},
+	}.command()
+}
+
+func optionalNumber(c *cli.Context, flag string) (number *int, err error) {
+	if c.IsSet(flag) {
+		n, err := strconv.Atoi(strings.TrimSpace(c.String(flag)))
+		if err != nil {
+			return nil, usageError("--%s: %q is not a whole number", flag, c.String(flag))
+		}
+		number = &n
+	}
+	return number, nil
+}
+
+func optionalHosts(c *cli.Context, flag string) (hosts *[]string, err error) {
+	if c.IsSet(flag) {
+		hosts = &[]string{}
+	}
+	for _, text := range strings.FieldsFunc(c.String(flag), func(r rune) bool { return r == ',' || r == ' ' }) {
+		host, err := resolveHost(c, text)
+		if err != nil {
+			return nil, fmt.Errorf("--%s: %w", flag, err)
+		}
+		*hosts = append(*hosts, host)
+	}
+	return hosts, nil
+}
+
+func (p *program) haDisableCommand() *cli.Command {
+	return spec{
+		name:    "ha disable",
+		args:    "GUEST",
+		summary: "Stop restarting a guest automatically",
+		text:    "The guest keeps running and remains registered.",
+		example: "virtlvm ha disable db1",
+		flags:   backgroundFlags(),
+		run: func(c *cli.Context, args []string) error {
+			return p.submit(c, api.KindHADisable, api.RegisterArgs{Guest: args[0]})
+		},
+	}.command()
+}
+
+func (p *program) haStatusCommand() *cli.Command {
+	return spec{
+		name:    "ha status",
+		args:    "[GUEST]",
+		summary: "Show the guests that are restarted automatically",
+		text: "HA is protected (running), stopped (on purpose), waiting (for the leases of a failing host to expire), " +
+			"restarting, failed (no restarts left), blocked (its host died without a watchdog) or unknown.",
+		example: "virtlvm ha status",
+		run: func(c *cli.Context, args []string) error {
+			return requestList(p, c, slow, "guests", func(conn *client.Client, ctx context.Context) ([]api.ClusterGuest, error) {
+				all, err := conn.ClusterGuests(ctx)
+				selected := slices.DeleteFunc(all.Guests, func(g api.ClusterGuest) bool {
+					return len(args) == 0 && g.HA == nil || len(args) > 0 && g.Name != args[0]
+				})
+				if err == nil && len(args) > 0 && len(selected) == 0 {
+					err = api.NewError(api.KindNotFound, fmt.Sprintf("guest %s was not found; see `virtlvm guest list --cluster`", args[0]))
+				}
+				return selected, err
+			}, p.haGuests)
+		},
+	}.command()
+}
+
+func (p *program) haGuests(guests []api.ClusterGuest) error {
+	return p.table("GUEST|STATE|HOST|HA|PRIORITY|RESTARTS|ALLOWED HOSTS|DETAIL", collect(guests, func(g api.ClusterGuest) []string {
+		if g.HA == nil {
+			return []string{g.Name, g.State, g.Host, "disabled", "", "", "", g.Problem}
+		}
+		return []string{
+			g.Name, g.State, g.Host, g.HA.State, strconv.Itoa(g.HA.Priority), fmt.Sprintf("%d of %d", g.HA.Restarts, g.HA.MaxRestarts),
+			cmp.Or(strings.Join(g.HA.Hosts, ","), "all"), cmp.Or(g.HA.Detail, g.Problem),
+		}
+	}))
+}

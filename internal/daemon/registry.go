@@ -1,0 +1,73 @@
+package daemon
+
+import (
+	"context"
+	"errors"
+	"path/filepath"
+	"time"
+
+	"virtlvm/internal/api"
+	"virtlvm/internal/ha"
+	"virtlvm/internal/placement"
+	"virtlvm/internal/registry"
+	"virtlvm/internal/virt"
+)
+
+// startTimeout bounds an automatic start, which includes the hook's wait for its turn.
+const startTimeout = 5 * time.Minute
+
+// registryLibvirt gives starts more time than other calls.
+type registryLibvirt struct {
+	*virt.Virt
+	patient *virt.Virt
+}
+
+func (l registryLibvirt) Start(ctx context.Context, uuid string) error {
+	return l.patient.Start(ctx, uuid)
+}
+
+func (d *Daemon) newRegistry() *registry.Registry {
+	paths := d.config.Load().Paths
+	return registry.New(d.engine, registry.Options{
+		Libvirt:     registryLibvirt{d.newVirt(), virt.New(virt.Options{Dir: filepath.Dir(paths.LibvirtRun), Timeout: startTimeout})},
+		Guests:      d.observer,
+		Resolver:    d.parts.resolver,
+		Definitions: paths.Definitions,
+		Dir:         filepath.Join(paths.StateDir, "registry"),
+		Watchdog:    d.newChecker(false).Watchdog,
+		GoingDown:   d.hostGoesDown,
+	})
+}
+
+// supervise restarts guests automatically until ctx ends.
+func (d *Daemon) supervise(ctx context.Context) {
+	s := &ha.Supervisor{
+		Env: d.engine.Env, Health: d.engine.Health, Registry: d.registry, Evaluate: d.kindDeps(d.jobs).Placement().Evaluate,
+		Unable: func(ctx context.Context) error {
+			if d.hostGoesDown() {
+				return errors.New("it is shutting down")
+			}
+			return d.registry.Watchdog(ctx)
+		},
+	}
+	s.Run(ctx, d.registry.Interrupted)
+}
+
+// clusterGuests answers api.RouteClusterGuests.
+func (d *Daemon) clusterGuests(ctx context.Context) (api.ClusterGuests, error) {
+	directory, err := d.guestDirectory(ctx)
+	if err != nil {
+		return api.ClusterGuests{}, err
+	}
+	return ha.Overview(ctx, d.registry, directory), nil
+}
+
+// auditRegistered is check.Sources.Registered.
+func (d *Daemon) auditRegistered(ctx context.Context) (guests int, warnings []string) {
+	if d.registry == nil { // no daemon runs
+		return 0, nil
+	}
+	return ha.Audit(ctx, d.registry, func(ctx context.Context, hosts []string, guests ...placement.Guest) placement.Survey {
+		return d.kindDeps(d.jobs).Placement().Survey(ctx, caller{d}, hosts, guests...)
+	})
+}

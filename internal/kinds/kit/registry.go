@@ -1,0 +1,40 @@
+package kit
+
+import (
+	"context"
+
+	"virtlvm/internal/domain"
+	"virtlvm/internal/engine/activation"
+	"virtlvm/internal/model"
+	"virtlvm/internal/registration"
+)
+
+// Registry is the part of registry.Registry that commands use.
+type Registry interface {
+	Lookup(guest string) (registration.Entry, bool)
+	Rescan(ctx context.Context)
+	Refresh(ctx context.Context, guest string) error
+	Publish(ctx context.Context, uuid string, withState bool) error
+	Change(ctx context.Context, uuid string, change func(*registration.Guest) error) error
+	SetStopped(ctx context.Context, uuid string) error
+	Resolve(ctx context.Context, uuid, host string) error
+	Register(ctx context.Context, w activation.Work, uuid, name, vg string) (note string, err error)
+	Unregister(ctx context.Context, w activation.Work, uuid, volume string) (note string, err error)
+	Watchdogs(ctx context.Context, vg string) map[string]error
+	LocalDisk(dom *domain.Domain) string
+	LastHolder(ctx context.Context, v model.Volume) string
+}
+
+// Registered reports whether a guest's definition and state are kept on the shared storage.
+func (d Deps) Registered(guest string) bool {
+	_, registered := d.Registry.Lookup(guest)
+	return registered
+}
+
+// AllowedHosts returns the hosts to which a guest is restricted, or nil.
+func (d Deps) AllowedHosts(uuid string) []string {
+	if e, _ := d.Registry.Lookup(uuid); e.Guest != nil && e.Guest.HA != nil {
+		return e.Guest.HA.Hosts
+	}
+	return nil
+}

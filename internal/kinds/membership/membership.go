@@ -1,0 +1,131 @@
+// Package membership implements the commands that register a guest with the cluster and change its registration.
+package membership
+
+import (
+	"context"
+	"fmt"
+
+	"virtlvm/internal/api"
+	"virtlvm/internal/command"
+	"virtlvm/internal/kinds/kit"
+	"virtlvm/internal/registration"
+)
+
+// Kinds returns the command types of this package by name.
+func Kinds(d kit.Deps) map[string]command.Kind {
+	b := base{d}
+	return map[string]command.Kind{
+		api.KindGuestRegister:   kit.Typed(register{b}),
+		api.KindGuestUnregister: kit.Typed(unregister{b}),
+		api.KindGuestResolve:    kit.Typed(resolve{b}),
+		api.KindHAEnable:        kit.Typed(enable{b}),
+		api.KindHADisable:       kit.Typed(disable{b}),
+	}
+}
+
+// base is what the commands share. Each does its work in Finish, which can be repeated.
+type base struct{ kit.Deps }
+
+// plan is the stored plan of all commands.
+type plan struct {
+	Guest string `json:"guest"`
+	UUID  string `json:"uuid"`
+	// Record is the record's volume; for a registration, Disks are the volumes to hold.
+	Record string   `json:"record"`
+	Disks  []string `json:"disks,omitempty"`
+
+	Keep   string               `json:"keep,omitempty"`
+	Policy *registration.Policy `json:"policy,omitempty"`
+	Note   string               `json:"note,omitempty"`
+}
+
+func (p plan) encode() (command.Plan, error) {
+	rec, err := kit.EncodePlan(p)
+	return command.Plan{Targets: []command.Target{kit.GuestTarget(p.UUID, p.Guest)}, Record: rec}, err
+}
+
+// find returns a registered guest, whose record may be unreadable.
+func (k base) find(ctx context.Context, guest string) (registration.Entry, error) {
+	k.Registry.Rescan(ctx)
+	if e, ok := k.Registry.Lookup(guest); ok {
+		return e, nil
+	}
+	if dom, _, err := k.FindGuest(guest); err == nil { // a damaged record may have lost the name
+		if e, ok := k.Registry.Lookup(dom.UUID); ok {
+			e.Name = dom.Name
+			return e, nil
+		}
+	}
+	return registration.Entry{}, api.NewError(api.KindNotFound, fmt.Sprintf("guest %s is not registered; see 'virtlvm guest list --cluster' and 'virtlvm guest register'", guest))
+}
+
+// readable is find for a command that needs the content of the record.
+func (k base) readable(ctx context.Context, guest string) (registration.Entry, plan, error) {
+	e, err := k.find(ctx, guest)
+	if err == nil {
+		err = e.Err
+	}
+	if err == nil && e.Guest == nil {
+		err = kit.Undetermined("the record of guest %s has not been read yet; see 'virtlvm status'", guest)
+	}
+	return e, plan{Guest: e.Name, UUID: e.UUID, Record: e.Volume.Name()}, err
+}
+
+// holder returns the host that has locked the record of a guest, which is the only one that can change it.
+func (k base) holder(ctx context.Context, guest string) string {
+	if e, ok := k.Registry.Lookup(guest); ok {
+		return k.HolderOf(ctx, e.Volume.Name())
+	}
+	return ""
+}
+
+// conclude turns the result of the work into a verdict. what names the work for a failure.
+func (k base) conclude(ctx context.Context, c command.Command, what string, done command.Verdict, work func() (note string, err error)) (command.Verdict, error) {
+	note, err := work()
+	switch {
+	case kit.Retryable(ctx, err) && c.Cancelled == "":
+		return command.Verdict{}, err
+	case err != nil:
+		return k.Conclude(ctx, c.Key, kit.NotDone("cannot %s: %v", what, err))
+	}
+	done.Reason += note
+	return k.Conclude(ctx, c.Key, done)
+}
+
+// investigate judges a command whose executor is lost by the record, which is the same on every host.
+func (k base) investigate(ctx context.Context, c command.Command, reached func(e registration.Entry, registered bool, p plan) bool) (command.Verdict, error) {
+	var p plan
+	if len(c.Plan) == 0 {
+		return kit.NeverAcknowledged(c, "'virtlvm guest list --cluster'"), nil
+	}
+	if err := kit.DecodePlan(c, &p); err != nil {
+		return command.Verdict{}, err
+	}
+	if _, err := k.Engine.Lookup(ctx, p.Record); err != nil && !kit.IsNotFound(err) {
+		return command.Verdict{}, err
+	}
+	e, err := k.find(ctx, p.UUID)
+	if e.Err != nil {
+		return command.Verdict{}, e.Err
+	}
+	if reached(e, err == nil && e.Guest != nil, p) {
+		return kit.Done("the record of guest %s was updated before %s became unavailable", p.Guest, c.Executor), nil
+	}
+	return kit.NotDone("%s became unavailable before it had updated the record of guest %s; repeat the command", c.Executor, p.Guest), nil
+}
+
+// Start implements kit.Command.
+func (base) Start(context.Context, command.Command, plan) error { return nil }
+
+// Look implements kit.Command.
+func (base) Look(context.Context, command.Command, plan) (command.Status, error) {
+	return command.Status{Where: command.Ended}, nil
+}
+
+// Cancel implements kit.Command. The work is too short to interrupt; a cancellation only ends the retries.
+func (base) Cancel(context.Context, command.Command, plan) error { return nil }
+
+// Result implements kit.Command.
+func (base) Result(_ context.Context, c command.Command, p plan) any {
+	return api.RegisterResult{Guest: p.Guest, UUID: p.UUID, Registered: c.Kind != api.KindGuestUnregister}
+}

@@ -1,0 +1,234 @@
+package membership
+
+import (
+	"context"
+	"fmt"
+	"os"
+	"slices"
+	"strings"
+
+	"virtlvm/internal/api"
+	"virtlvm/internal/command"
+	"virtlvm/internal/domain"
+	"virtlvm/internal/engine/activation"
+	"virtlvm/internal/gueststate"
+	"virtlvm/internal/kinds/kit"
+	"virtlvm/internal/model"
+	"virtlvm/internal/record"
+	"virtlvm/internal/registration"
+)
+
+// register is guest.register.
+type register struct{ base }
+
+// Place implements kit.Command. The host on which a stopped guest last ran has its newest state.
+func (k register) Place(ctx context.Context, a api.RegisterArgs) (string, error) {
+	if k.Registered(a.Guest) {
+		return "", nil
+	}
+	host, err := k.HostOf(ctx, a.Guest)
+	if dom, running, _ := k.FindGuest(a.Guest); host == "" && err == nil && dom != nil && !running {
+		disks, _ := k.exclusiveDisks(ctx, dom) // Plan reports an error
+		host = k.newerHost(ctx, dom, disks)
+	}
+	return host, err
+}
+
+// Plan implements kit.Command.
+func (k register) Plan(ctx context.Context, a api.RegisterArgs) (command.Plan, error) {
+	switch e, err := k.find(ctx, a.Guest); {
+	case err == nil && e.Err != nil:
+		return command.Plan{}, e.Err
+	case err == nil:
+		if dom, _, err := k.FindGuest(a.Guest); err == nil && dom.UUID != e.UUID {
+			return command.Plan{}, kit.InUse("another guest named %s is registered (UUID %s); rename this one with 'virsh domrename'", a.Guest, e.UUID)
+		}
+		return plan{Guest: e.Name, UUID: e.UUID, Record: e.Volume.Name()}.encode()
+	case api.KindOf(err) != api.KindNotFound:
+		return command.Plan{}, err
+	}
+	dom, running, err := k.FindGuest(a.Guest)
+	if err != nil {
+		return command.Plan{}, err
+	}
+	disks, err := k.eligible(ctx, dom, running)
+	if err != nil {
+		return command.Plan{}, api.NewError(api.KindOf(err), fmt.Sprintf("cannot register %s: %v", a.Guest, err))
+	}
+	p := plan{Guest: dom.Name, UUID: dom.UUID, Record: record.VolumeName(disks[0].VG, dom.UUID), Disks: model.Names(disks)}
+	return p.encode()
+}
+
+// eligible returns the exclusive disks of a guest that can be registered from this host.
+func (k register) eligible(ctx context.Context, dom *domain.Domain, running bool) ([]model.Volume, error) {
+	switch defined, err := k.Defined(dom.Name); {
+	case err != nil:
+		return nil, err
+	case defined == nil || defined.UUID != dom.UUID:
+		return nil, kit.BadRequest("it is transient; give it a definition on %s with 'virsh define'", k.Host)
+	}
+	disks, err := k.exclusiveDisks(ctx, dom)
+	if err != nil {
+		return nil, err
+	}
+	if len(disks) == 0 {
+		return nil, kit.Unsupported("it has no writable disk on an exclusively locked volume of a sanlock volume group; see 'virtlvm guest move --to-vg'")
+	}
+	for _, v := range disks {
+		if err := k.Engine.Free(ctx, activation.Work{Guest: dom.UUID}, v, model.RoleWritable); err != nil {
+			return nil, err
+		}
+	}
+	if host := k.newerHost(ctx, dom, disks); host != "" && !running {
+		return nil, kit.InUse("it last ran on %s, which has its newest NVRAM and TPM state; register it there with --host %[1]s", host)
+	}
+	for host, err := range k.Registry.Watchdogs(ctx, disks[0].VG) {
+		var there api.GuestAnswer
+		if api.KindOf(err) == api.KindNotFound && k.Peers.Call(ctx, host, api.RoutePeerGuest, api.GuestQuery{UUID: dom.UUID}, &there) == nil && there.Defined {
+			return nil, kit.Unsupported("it is also defined on %s, whose virtlvm is too old to keep that definition up to date; upgrade that host, or undefine the guest there", host)
+		}
+	}
+	return disks, nil
+}
+
+// exclusiveDisks returns the volumes that only one host at a time can write for a guest.
+func (k base) exclusiveDisks(ctx context.Context, dom *domain.Domain) (all []model.Volume, err error) {
+	for _, disk := range dom.Disks {
+		if disk.Role != model.RoleWritable {
+			continue
+		}
+		v, ours, err := k.VolumeOf(ctx, dom, disk)
+		if err != nil {
+			return nil, err
+		}
+		if ours && v.LockType == "sanlock" {
+			all = append(all, v)
+		}
+	}
+	return all, nil
+}
+
+// newerHost returns another host that last held the disks of a stopped guest with state, if it defines the guest.
+func (k register) newerHost(ctx context.Context, dom *domain.Domain, disks []model.Volume) string {
+	stateful := slices.ContainsFunc(gueststate.Locations(dom, k.Resolver), func(l gueststate.Location) bool {
+		_, err := os.Lstat(k.Resolver.Root + l.Path)
+		return !l.Implicit || err == nil
+	})
+	if !stateful || len(disks) == 0 {
+		return ""
+	}
+	var there api.GuestAnswer
+	host := k.Registry.LastHolder(ctx, disks[0])
+	if host == "" || k.Peers.Call(ctx, host, api.RoutePeerGuest, api.GuestQuery{UUID: dom.UUID}, &there) != nil || !there.Defined {
+		return ""
+	}
+	return host
+}
+
+// Finish implements kit.Command.
+func (k register) Finish(ctx context.Context, c command.Command, p plan, _ command.Status) (command.Verdict, error) {
+	if len(p.Disks) == 0 {
+		return kit.Done("guest %s is already registered", p.Guest), nil
+	}
+	return k.conclude(ctx, c, "register "+p.Guest, kit.Done("guest %s is registered", p.Guest), func() (string, error) {
+		w := activation.Work{Key: c.Key, Guest: p.UUID}
+		_, running, err := k.FindGuest(p.Guest)
+		for _, name := range p.Disks {
+			if err == nil && !running {
+				_, err = k.Engine.Acquire(ctx, w, name, model.RoleWritable)
+			}
+		}
+		if err != nil {
+			return "", err
+		}
+		vg, _, _ := strings.Cut(p.Record, "/")
+		return k.Registry.Register(ctx, w, p.UUID, p.Guest, vg)
+	})
+}
+
+// Investigate implements kit.Command.
+func (k register) Investigate(ctx context.Context, c command.Command) (command.Verdict, error) {
+	return k.investigate(ctx, c, func(_ registration.Entry, registered bool, _ plan) bool { return registered })
+}
+
+// unregister is guest.unregister.
+type unregister struct{ base }
+
+// Place implements kit.Command.
+func (k unregister) Place(ctx context.Context, a api.RegisterArgs) (string, error) {
+	return k.holder(ctx, a.Guest), nil
+}
+
+// Plan implements kit.Command.
+func (k unregister) Plan(ctx context.Context, a api.RegisterArgs) (command.Plan, error) {
+	e, err := k.find(ctx, a.Guest)
+	if err == nil && e.Err == nil && e.Guest != nil && e.Guest.HA != nil {
+		err = kit.InUse("guest %s is restarted automatically; run 'virtlvm ha disable %[1]s' first", e.Name)
+	}
+	if err != nil {
+		return command.Plan{}, err
+	}
+	return plan{Guest: e.Name, UUID: e.UUID, Record: e.Volume.Name()}.encode()
+}
+
+// Finish implements kit.Command.
+func (k unregister) Finish(ctx context.Context, c command.Command, p plan, _ command.Status) (command.Verdict, error) {
+	done := kit.Done("guest %s is no longer registered; %s has its newest definition and state", p.Guest, k.Host)
+	return k.conclude(ctx, c, "unregister "+p.Guest, done, func() (string, error) {
+		note, err := k.Registry.Unregister(ctx, activation.Work{Key: c.Key, Guest: p.UUID}, p.UUID, p.Record)
+		if kit.IsNotFound(err) { // an earlier attempt has removed the record
+			return "", nil
+		}
+		return note, err
+	})
+}
+
+// Investigate implements kit.Command.
+func (k unregister) Investigate(ctx context.Context, c command.Command) (command.Verdict, error) {
+	return k.investigate(ctx, c, func(_ registration.Entry, registered bool, _ plan) bool { return !registered })
+}
+
+// resolve is guest.resolve.
+type resolve struct{ base }
+
+// Place implements kit.Command.
+func (k resolve) Place(ctx context.Context, a api.ResolveEditArgs) (string, error) {
+	return k.holder(ctx, a.Guest), nil
+}
+
+// Plan implements kit.Command.
+func (k resolve) Plan(ctx context.Context, a api.ResolveEditArgs) (command.Plan, error) {
+	e, p, err := k.readable(ctx, a.Guest)
+	if err != nil {
+		return command.Plan{}, err
+	}
+	choices := append(e.Guest.ConflictHosts(), api.KeepStored)
+	switch _, waiting := e.Volume.HasTagOf(model.TagEdited); {
+	case len(choices) == 1 && !waiting:
+		return command.Plan{}, kit.BadRequest("the definition of %s has no conflicting edits", e.Name)
+	case a.Keep == api.KeepStored:
+	case slices.Contains(choices, a.Keep):
+		p.Keep = a.Keep
+	case a.Keep == "" || a.Keep != e.Guest.Definition.Host:
+		return command.Plan{}, kit.BadRequest("there is no conflicting edit of %s from %q; specify --keep %s", e.Name, a.Keep, strings.Join(choices, " or --keep "))
+	}
+	return p.encode()
+}
+
+// Finish implements kit.Command.
+func (k resolve) Finish(ctx context.Context, c command.Command, p plan, _ command.Status) (command.Verdict, error) {
+	done := kit.Done("guest %s keeps its stored definition", p.Guest)
+	if p.Keep != "" {
+		done = kit.Done("guest %s has the definition that was edited on %s", p.Guest, p.Keep)
+	}
+	return k.conclude(ctx, c, "resolve the edits of "+p.Guest, done, func() (string, error) {
+		return "", k.Registry.Resolve(ctx, p.UUID, p.Keep)
+	})
+}
+
+// Investigate implements kit.Command.
+func (k resolve) Investigate(ctx context.Context, c command.Command) (command.Verdict, error) {
+	return k.investigate(ctx, c, func(e registration.Entry, registered bool, _ plan) bool {
+		return registered && len(e.Guest.Conflicts) == 0
+	})
+}

@@ -1,0 +1,206 @@
+package cluster
+
+import (
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
+	"virtlvm/internal/api"
+	"virtlvm/internal/ha"
+	"virtlvm/test/fakevirt"
+)
+
+// haRig is a registeredRig in which vm1 runs on kvm-a with automatic restart.
+func haRig(t *testing.T, a api.HAArgs) (r *rig, c *Host) {
+	t.Helper()
+	r, c = registeredRig(t)
+	r.startOn(r.a)
+	a.Guest = "vm1"
+	r.succeedsOn(r.a, api.KindHAEnable, a)
+	r.sync()
+	return r, c
+}
+
+// supervise lets time pass for the registries and supervisors.
+func (r *rig) supervise(d time.Duration) {
+	const step = 10 * time.Second
+	for ; d > 0; d -= step {
+		for _, name := range sortedKeys(r.c.Hosts) {
+			if d := r.c.Hosts[name].Daemon(); d != nil {
+				d.engine.Kick()
+				d.registry.Flush(ctx)
+				d.supervisor.Pass(ctx)
+			}
+		}
+		r.c.Advance(step)
+	}
+}
+
+// runner returns the host on which vm1 runs, or nil.
+func (r *rig) runner() (host *Host) {
+	r.t.Helper()
+	for _, h := range r.c.Hosts {
+		if h.Daemon() != nil && r.guestState(h) == "running" {
+			require.Nil(r.t, host, "vm1 runs twice")
+			host = h
+		}
+	}
+	return host
+}
+
+func (r *rig) restarted() *Host {
+	r.t.Helper()
+	for end := time.Now().Add(patience); r.runner() == nil; r.supervise(time.Second) {
+		require.True(r.t, time.Now().Before(end), "vm1 is not restarted")
+	}
+	return r.runner()
+}
+
+func (r *rig) haStatus(h *Host) api.ClusterGuest {
+	return ha.Overview(ctx, h.Daemon().registry, api.GuestDirectory{}).Guests[0]
+}
+
+func TestHAPowerCut(t *testing.T) {
+	r, c := haRig(t, api.HAArgs{Hosts: &[]string{"kvm-a", "kvm-c"}})
+	r.putFile(r.a, vm1TPM, "newest")
+	r.supervise(time.Second)
+	r.a.PowerCut()
+	r.c.Cut = func(_, _, _ string) bool { return true }
+	r.supervise(50 * time.Second)
+	assert.Nil(t, r.runner())
+	assert.Equal(t, "waiting", r.haStatus(r.b).HA.State)
+	assert.Equal(t, api.Unknown, r.haStatus(r.b).State)
+	assert.Equal(t, c, r.restarted())
+	assert.Equal(t, "newest", hostFile(c, vm1TPM))
+	r.a.Boot()
+	r.sync()
+	r.supervise(time.Minute)
+	assert.Equal(t, c, r.runner())
+	assert.Equal(t, 1, r.haStatus(r.a).HA.Restarts)
+	r.c.Advance(11 * time.Minute)
+	r.sync()
+	assert.Zero(t, r.haStatus(r.a).HA.Restarts)
+}
+
+func TestHARestarts(t *testing.T) {
+	for name, fail := range map[string]func(r *rig){
+		"crashed QEMU": func(r *rig) { require.NoError(r.t, r.a.Virt.Crash(ctx, "vm1")) },
+		"quick reboot": func(r *rig) { r.a.PowerCut(); r.a.Boot(); r.sync() },
+		"host shutdown": func(r *rig) {
+			r.a.goingDown.Store(true)
+			r.a.unguarded.Store(true)
+			require.NoError(r.t, r.a.Virt.Shutdown(ctx, "vm1"))
+		},
+		"lease lost": func(r *rig) {
+			require.NoError(r.t, r.a.LVM.LoseLockspace("vg_san"))
+			require.NoError(r.t, r.a.Virt.Crash(ctx, "vm1"))
+		},
+		"destination dies before it takes over": func(r *rig) {
+			require.NoError(r.t, fakevirt.Migrate(ctx, r.a.Virt, r.b.Virt, "vm1", fakevirt.MigrateOptions{}))
+			r.b.PowerCut()
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			r, _ := haRig(t, api.HAArgs{})
+			fail(r)
+			r.restarted()
+		})
+	}
+}
+
+func TestHALeavesAlone(t *testing.T) {
+	for name, c := range map[string]struct {
+		event func(r *rig)
+		want  string
+	}{
+		"shutdown": {func(r *rig) { require.NoError(r.t, r.a.Virt.Shutdown(ctx, "vm1")); r.a.PowerCut() }, "stopped"},
+		"destroyed while the daemon is down": {func(r *rig) {
+			r.a.StopDaemon()
+			require.NoError(r.t, r.a.Virt.Destroy(ctx, "vm1"))
+			r.a.StartDaemon()
+			r.b.Daemon().supervisor.Pass(ctx)
+			r.sync()
+		}, "stopped"},
+		"destroyed right after a migration": {func(r *rig) {
+			require.NoError(r.t, fakevirt.Migrate(ctx, r.a.Virt, r.b.Virt, "vm1", fakevirt.MigrateOptions{}))
+			require.NoError(r.t, r.b.Virt.Destroy(ctx, "vm1"))
+		}, "stopped"},
+		"no watchdog": {func(r *rig) {
+			r.a.unguarded.Store(true)
+			r.c.Advance(time.Minute)
+			r.sync()
+			r.a.PowerCut()
+		}, "blocked"},
+		"stopped before the restart": {func(r *rig) {
+			require.NoError(r.t, r.a.Virt.Crash(ctx, "vm1"))
+			require.NoError(r.t, r.b.Daemon().registry.SetStopped(ctx, UUID(1)))
+		}, "stopped"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			r, third := haRig(t, api.HAArgs{})
+			c.event(r)
+			r.until("the record says "+c.want, func() bool {
+				r.supervise(time.Second)
+				require.True(t, r.runner() == nil, "vm1 runs")
+				return r.haStatus(third).HA.State == c.want
+			})
+			r.supervise(3 * time.Minute)
+			assert.Nil(t, r.runner())
+		})
+	}
+}
+
+func TestHAIgnoresAPartition(t *testing.T) {
+	r, c := haRig(t, api.HAArgs{})
+	r.c.Cut = func(_, _, _ string) bool { return true }
+	r.supervise(5 * time.Minute)
+	assert.Equal(t, r.a, r.runner())
+	assert.Zero(t, r.haStatus(c).HA.Restarts)
+}
+
+func TestHAGivesUp(t *testing.T) {
+	r, c := haRig(t, api.HAArgs{MaxRestarts: new(3)})
+	tried := map[string]bool{}
+	r.c.Spy = func(host string, call fakevirt.HookCall) {
+		if call.Op == "prepare" {
+			tried[host] = true
+			r.c.Hosts[host].qemus.FailNext.Store(true)
+		}
+	}
+	require.NoError(t, r.a.Virt.Crash(ctx, "vm1"))
+	r.until("it has failed", func() bool { r.supervise(time.Second); return r.haStatus(c).HA.State == "failed" })
+	assert.Len(t, tried, 3, "each host has had its turn")
+	r.c.Spy = nil
+	r.supervise(time.Minute)
+	assert.Nil(t, r.runner())
+	assert.Contains(t, problemsOf(r.b), "guest vm1 is not restarted: it has failed after 3 restarts (on kvm-")
+	r.startOn(r.b)
+	assert.Equal(t, "protected", r.haStatus(c).HA.State)
+}
+
+func TestHAEnableRefuses(t *testing.T) {
+	r := newRig(t)
+	args := api.HAArgs{Guest: "vm1"}
+	r.rejects(api.KindHAEnable, args, "is not registered")
+	r.succeedsOn(r.a, api.KindGuestRegister, vm1Args)
+	r.rejects(api.KindHAEnable, api.HAArgs{Guest: "vm1", Hosts: &[]string{"kvm-x"}}, `unknown host "kvm-x"`)
+	r.rejects(api.KindHAEnable, api.HAArgs{Guest: "vm1", MaxRestarts: new(0)}, "invalid number of restarts")
+	r.b.unguarded.Store(true)
+	r.rejects(api.KindHAEnable, args, "kvm-b has no working watchdog")
+	r.b.unguarded.Store(false)
+	r.putFile(r.a, "/srv/data.img", "data")
+	r.redefineVM1(Disk{Path: "vm1"}, Disk{Path: "/srv/data.img"})
+	r.sync()
+	r.rejects(api.KindHAEnable, args, "disk vdb is on local storage (/srv/data.img)")
+	r.redefineVM1(Disk{Path: "vm1", Extra: "<shareable/>"})
+	r.sync()
+	r.rejects(api.KindHAEnable, args, "no exclusively locked volume")
+	r.redefineVM1(Disk{Path: "vm1"})
+	r.sync()
+	r.succeedsOn(r.a, api.KindHAEnable, args)
+	r.rejects(api.KindGuestUnregister, vm1Args, "ha disable")
+	r.succeedsOn(r.b, api.KindHADisable, vm1Args)
+	assert.Nil(t, r.registration(r.a).HA)
+}

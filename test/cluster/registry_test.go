@@ -1,0 +1,378 @@
+package cluster
+
+import (
+	"bytes"
+	"fmt"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
+	"virtlvm/internal/api"
+	"virtlvm/internal/command"
+	"virtlvm/internal/gueststate"
+	"virtlvm/internal/model"
+	"virtlvm/internal/registration"
+	"virtlvm/test/fakevirt"
+)
+
+var (
+	vm1Args   = api.RegisterArgs{Guest: "vm1"}
+	vm1Record = "vg_san/" + model.RecordLV(UUID(1))
+	vm1TPM    = gueststate.LibvirtDir + "/swtpm/" + UUID(1) + "/tpm2/permall"
+)
+
+// edit defines vm1 with a TPM and an amount of memory that identifies the version.
+func (r *rig) edit(h *Host, mib int) {
+	r.t.Helper()
+	doc := bytes.Replace(XML("vm1", UUID(1), Disk{Path: "vm1"}), []byte(">48<"), fmt.Appendf(nil, ">%d<", mib), 1)
+	_, err := h.Virt.Define(ctx, bytes.Replace(doc, []byte("</devices>"), []byte("<tpm model='tpm-tis'><backend type='emulator'/></tpm></devices>"), 1))
+	require.NoError(r.t, err)
+}
+
+func (r *rig) hasVersion(mib int, hosts ...*Host) {
+	r.t.Helper()
+	for _, h := range hosts {
+		require.Contains(r.t, hostFile(h, "/etc/libvirt/qemu/vm1.xml"), fmt.Sprintf(">%d<", mib), h.Name)
+	}
+}
+
+// registeredRig has three hosts and vm1, in version 50 with the TPM state "first", registered from kvm-a.
+func registeredRig(t *testing.T) (r *rig, c *Host) {
+	t.Helper()
+	r = newRig(t, "kvm-c")
+	c = r.c.Hosts["kvm-c"]
+	r.undefine(r.b)
+	r.undefine(c)
+	r.edit(r.a, 50)
+	r.putFile(r.a, vm1TPM, "first")
+	r.succeedsOn(r.a, api.KindGuestRegister, vm1Args)
+	return r, c
+}
+
+// sync lets the running daemons reconcile twice, so that each sees what the others have stored.
+func (r *rig) sync() {
+	for range 2 {
+		for _, name := range sortedKeys(r.c.Hosts) {
+			if d := r.c.Hosts[name].Daemon(); d != nil {
+				d.engine.Kick()
+				d.registry.Sync(ctx)
+			}
+		}
+	}
+}
+
+// until syncs while the clock advances.
+func (r *rig) until(what string, reached func() bool) {
+	r.t.Helper()
+	for end := time.Now().Add(patience); !reached(); r.c.Advance(time.Second) {
+		require.True(r.t, time.Now().Before(end), "timed out: %s", what)
+		r.sync()
+	}
+}
+
+func (r *rig) registration(h *Host) *registration.Guest {
+	r.t.Helper()
+	h.Daemon().registry.Rescan(ctx)
+	e, ok := h.Daemon().registry.Lookup(UUID(1))
+	require.True(r.t, ok)
+	require.NoError(r.t, e.Err)
+	return e.Guest
+}
+
+func (r *rig) startOn(h *Host) {
+	r.t.Helper()
+	require.NoError(r.t, h.Virt.Start(ctx, "vm1"))
+}
+
+func problemsOf(h *Host) string { return strings.Join(h.Engine().Status(ctx).Problems, "\n") }
+
+func TestRegisteredGuestStartsAnywhere(t *testing.T) {
+	r, c := registeredRig(t)
+	r.hasVersion(50, r.b, c)
+	assert.Equal(t, "off", r.state(r.a, vm1Record))
+	r.startOn(r.b)
+	assert.Equal(t, "first", hostFile(r.b, vm1TPM))
+	assert.Equal(t, "ex", r.state(r.b, vm1Record))
+	require.ErrorContains(t, c.Virt.Start(ctx, "vm1"), "held exclusively by kvm-b")
+	assert.True(t, r.registration(c).Run.Wanted)
+
+	r.putFile(r.b, vm1TPM, "second")
+	require.NoError(t, r.b.Virt.Shutdown(ctx, "vm1"))
+	assert.Equal(t, "off", r.state(r.b, vm1Record))
+	r.c.Cut = func(_, _, _ string) bool { return true }
+	r.startOn(r.a)
+	assert.Equal(t, "second", hostFile(r.a, vm1TPM), "the state comes from the storage alone")
+	assert.Empty(t, gueststate.Replaced(r.a.dir+filepath.Dir(filepath.Dir(vm1TPM)), "conflict"))
+}
+
+func TestRegisteredEditIsNeverIgnored(t *testing.T) {
+	for name, between := range map[string]func(r *rig){
+		"before the editor has stored it": func(*rig) {},
+		"before the starter has read it":  func(r *rig) { r.c.Cut = func(_, _, _ string) bool { return true }; r.a.Daemon().registry.Sync(ctx) },
+	} {
+		t.Run(name, func(t *testing.T) {
+			r, c := registeredRig(t)
+			r.edit(r.a, 51)
+			between(r)
+			require.ErrorContains(t, r.b.Virt.Start(ctx, "vm1"), "kvm-b does not have its newest definition yet")
+			assert.Equal(t, "off", r.state(r.b, "vg_san/vm1"))
+			r.sync()
+			r.hasVersion(51, r.a, r.b, c)
+			r.startOn(r.b)
+			assert.Empty(t, r.registration(c).Conflicts)
+		})
+	}
+}
+
+func TestRegisteredEditWhileRunningElsewhere(t *testing.T) {
+	r, c := registeredRig(t)
+	r.startOn(r.b)
+	r.edit(r.a, 51)
+	r.a.Daemon().registry.Sync(ctx)
+	r.edit(r.a, 52)
+	r.sync()
+	r.hasVersion(52, r.a, r.b, c)
+
+	r.c.Cut = func(from, to, _ string) bool { return from == "kvm-a" || to == "kvm-a" }
+	r.edit(r.a, 53)
+	r.sync()
+	assert.Contains(t, problemsOf(r.a), "the edit of its definition on this host is not stored yet")
+	require.NoError(t, r.b.Virt.Destroy(ctx, "vm1"))
+	require.ErrorContains(t, c.Virt.Start(ctx, "vm1"), "its definition was edited on kvm-a, which has not stored the edit")
+	r.until("the edit is stored", func() bool { return problemsOf(r.a) == "" })
+	r.sync()
+	r.hasVersion(53, r.b, c)
+	r.startOn(c)
+}
+
+func TestRegisteredConflictKeepsBoth(t *testing.T) {
+	for keep, want := range map[string]int{"kvm-b": 62, api.KeepStored: 61, "kvm-a": 61} {
+		t.Run(keep, func(t *testing.T) {
+			r, c := registeredRig(t)
+			r.edit(r.a, 61)
+			r.edit(r.b, 62)
+			r.sync()
+			r.hasVersion(61, r.a, r.b, c)
+			assert.Contains(t, problemsOf(c), "the definition of vm1 has conflicting edits from kvm-b")
+			require.ErrorContains(t, r.a.Virt.Start(ctx, "vm1"), "conflicting edits")
+			r.rejects(api.KindGuestResolve, api.ResolveEditArgs{Guest: "vm1", Keep: "kvm-c"}, "--keep kvm-b or --keep stored")
+			r.succeedsOn(c, api.KindGuestResolve, api.ResolveEditArgs{Guest: "vm1", Keep: keep})
+			r.sync()
+			r.hasVersion(want, r.a, r.b, c)
+			kept, _ := filepath.Glob(c.dir + "/state/registry/kept/vm1.*.xml")
+			assert.Len(t, kept, 2)
+			assert.Empty(t, problemsOf(r.b))
+			r.startOn(r.b)
+		})
+	}
+}
+
+func TestRegistrationKeepsOtherCopies(t *testing.T) {
+	r := newRig(t)
+	r.edit(r.b, 40)
+	r.putFile(r.b, vm1TPM, "old")
+	r.edit(r.a, 50)
+	r.putFile(r.a, vm1TPM, "new")
+	r.startVM1()
+	r.succeedsOn(r.a, api.KindGuestRegister, vm1Args)
+	assert.Len(t, r.a.Engine().HoldsBy(UUID(1)), 2, "the running guest takes over its record")
+	r.hasVersion(50, r.b)
+	kept, _ := filepath.Glob(r.b.dir + "/state/registry/kept/vm1.kvm-b.*.xml")
+	assert.Len(t, kept, 1)
+	require.NoError(t, r.a.Virt.Shutdown(ctx, "vm1"))
+	r.startOn(r.b)
+	assert.Equal(t, "new", hostFile(r.b, vm1TPM))
+	assert.Equal(t, "old", hostFile(r.b, strings.Replace(vm1TPM, "/tpm2", ".replaced-conflict.1/tpm2", 1)))
+}
+
+func TestRegisteredGuestReturnsToAFreshHost(t *testing.T) {
+	r, c := registeredRig(t)
+	r.a.PowerCut()
+	r.b.PowerCut()
+	c.StopDaemon()
+	for _, dir := range []string{"/state", "/etc/libvirt/qemu/vm1.xml", gueststate.LibvirtDir + "/swtpm"} {
+		require.NoError(t, os.RemoveAll(c.dir+dir))
+	}
+	c.StartDaemon()
+	r.sync()
+	r.hasVersion(50, c)
+	r.startOn(c)
+	assert.Equal(t, "first", hostFile(c, vm1TPM))
+}
+
+func TestUndefineDoesNotDeleteRegisteredState(t *testing.T) {
+	r, c := registeredRig(t)
+	r.undefine(r.a)
+	require.NoError(t, os.RemoveAll(r.a.dir+gueststate.LibvirtDir+"/swtpm"))
+	r.sync()
+	r.hasVersion(50, r.a)
+	assert.Equal(t, "first", hostFile(r.a, vm1TPM))
+
+	r.putFile(c, vm1TPM, "changed while stopped")
+	r.startOn(r.a)
+	assert.Equal(t, "changed while stopped", hostFile(r.a, vm1TPM))
+}
+
+func TestRegisteredGuestMigrates(t *testing.T) {
+	r, c := registeredRig(t)
+	r.startOn(r.a)
+	require.NoError(t, fakevirt.Migrate(ctx, r.a.Virt, r.b.Virt, "vm1", fakevirt.MigrateOptions{}))
+	r.putFile(r.b, vm1TPM, "migrated")
+	r.until("kvm-b has taken over", func() bool { return r.registration(c).Run.Host.Name == "kvm-b" })
+	assert.Equal(t, "ex", r.state(r.b, vm1Record))
+	require.NoError(t, r.b.Virt.Shutdown(ctx, "vm1"))
+	r.sync()
+	assert.False(t, r.registration(c).Run.Wanted)
+	assert.Equal(t, "migrated", hostFile(r.a, vm1TPM))
+	r.rejects(api.KindGuestMigrate, api.MigrateArgs{Guest: "vm1", To: "kvm-b", Offline: true}, "is registered")
+}
+
+func TestRegisteredGuestStopsWithoutDaemon(t *testing.T) {
+	r, _ := registeredRig(t)
+	r.startOn(r.a)
+	r.a.StopDaemon()
+	r.putFile(r.a, vm1TPM, "last")
+	require.NoError(t, r.a.Virt.Shutdown(ctx, "vm1"))
+	r.a.StartDaemon()
+	r.until("released", func() bool { return r.state(r.a, vm1Record) == "off" && r.state(r.a, "vg_san/vm1") == "off" })
+	r.c.Cut = func(_, _, _ string) bool { return true }
+	if r.registration(r.b).Run.Open {
+		require.ErrorContains(t, r.b.Virt.Start(ctx, "vm1"), "has not stored its final NVRAM and TPM state")
+	}
+	r.c.Cut = nil
+	r.startOn(r.b)
+	assert.Equal(t, "last", hostFile(r.b, vm1TPM))
+}
+
+func TestDamagedRecord(t *testing.T) {
+	r, c := registeredRig(t)
+	data := r.content(vm1Record)
+	copy(data[4096+100:], "damage")
+	copy(data[100:], "damage")
+	require.NoError(t, os.WriteFile(r.data(vm1Record), data, 0o600))
+	r.sync()
+	assert.Contains(t, problemsOf(c), "its checksum does not match")
+	require.ErrorContains(t, r.a.Virt.Start(ctx, "vm1"), "cannot read the guest record")
+	r.succeedsOn(r.a, api.KindGuestUnregister, vm1Args)
+	assert.False(t, r.exists(vm1Record))
+	assert.Empty(t, problemsOf(c))
+	r.succeedsOn(r.a, api.KindGuestRegister, vm1Args)
+	r.startOn(c)
+}
+
+func TestUnregister(t *testing.T) {
+	for _, running := range []bool{false, true} {
+		r, c := registeredRig(t)
+		r.startOn(r.b)
+		r.putFile(r.b, vm1TPM, "newest")
+		executor := r.b
+		if !running {
+			require.NoError(t, r.b.Virt.Shutdown(ctx, "vm1"))
+			executor = r.a
+		}
+		r.succeedsOn(executor, api.KindGuestUnregister, vm1Args)
+		assert.False(t, r.exists(vm1Record))
+		assert.Equal(t, "newest", hostFile(executor, vm1TPM))
+		assert.True(t, r.isDefined(executor))
+		assert.False(t, r.isDefined(c))
+		r.rejects(api.KindGuestUnregister, vm1Args, "is not registered")
+	}
+}
+
+func TestRegisterRefuses(t *testing.T) {
+	r := newRig(t)
+	r.rejects(api.KindGuestRegister, api.RegisterArgs{Guest: "nobody"}, "neither running nor defined")
+	r.b.ancient.Store(true)
+	r.rejects(api.KindGuestRegister, vm1Args, "also defined on kvm-b, whose virtlvm is too old")
+	r.b.ancient.Store(false)
+	r.edit(r.a, 50)
+	r.startOn(r.b)
+	r.rejects(api.KindGuestRegister, vm1Args, "held exclusively by kvm-b")
+	require.NoError(t, r.b.Virt.Shutdown(ctx, "vm1"))
+	r.rejects(api.KindGuestRegister, vm1Args, "it last ran on kvm-b")
+	r.redefineVM1(Disk{Path: "vm1", Extra: "<shareable/>"})
+	r.rejects(api.KindGuestRegister, vm1Args, "no writable disk on an exclusively locked volume")
+}
+
+func TestRegisterCrashes(t *testing.T) {
+	// The registry bypasses the killer's engine, so the daemon dies at its LVM commands.
+	eachCrash(t, func(r *rig) { r.edit(r.a, 50) }, func(t *testing.T, r *rig) {
+		v := r.mustAsk(r.a, api.KindGuestRegister, vm1Args).end()
+		if v.Outcome != command.Done {
+			r.succeedsOn(r.a, api.KindGuestRegister, vm1Args)
+		}
+		r.sync()
+		r.hasVersion(50, r.b)
+		r.startOn(r.b)
+	})
+}
+
+// A snapshot and the registry write different sections of one record.
+func TestRegisteredSnapshotRevertsEverywhere(t *testing.T) {
+	r, c := registeredRig(t)
+	r.succeedsOn(r.a, api.KindSnapshotCreate, api.SnapshotCreateArgs{Guest: "vm1", Name: "one"})
+	r.sync()
+	r.startOn(r.b)
+	r.putFile(r.b, vm1TPM, "later")
+	r.sync()
+	r.succeedsOn(r.b, api.KindSnapshotCreate, api.SnapshotCreateArgs{Guest: "vm1", Name: "two"})
+	require.NoError(t, r.b.Virt.Shutdown(ctx, "vm1"))
+	r.succeedsOn(c, api.KindSnapshotRevert, api.GuestSnapshotArgs{Guest: "vm1", Name: "one"})
+	r.sync()
+	r.startOn(r.b)
+	assert.Equal(t, "first", hostFile(r.b, vm1TPM))
+	assert.Len(t, r.listed(r.a), 2)
+	assert.Empty(t, r.registration(r.a).Conflicts)
+}
+
+func TestRegisteredGuestStaysOffOlderHosts(t *testing.T) {
+	r, _ := registeredRig(t)
+	r.startOn(r.a)
+	require.ErrorContains(t, fakevirt.Migrate(ctx, r.a.Virt, r.b.Virt, "vm1", fakevirt.MigrateOptions{Step: func(s fakevirt.Step) (err error) {
+		if s == fakevirt.StepBegun {
+			_, err = r.a.Engine().Share(ctx, "kvm-b", api.LendRequest{UUID: UUID(1), Guest: "vm1"})
+		}
+		return err
+	}}), "too old to keep the record of a registered guest")
+}
+
+// The record tells any host what became of a command whose executor is lost.
+func TestRegistrationInvestigated(t *testing.T) {
+	r := newRig(t)
+	investigate := func(kind string, args any) {
+		w := r.mustAsk(r.a, kind, args)
+		for _, want := range []command.Outcome{command.NotDone, command.Done} {
+			v, err := r.kind(r.b, kind).Investigate(ctx, w.c)
+			require.NoError(t, err)
+			require.Equal(t, want, v.Outcome, kind)
+			if want == command.NotDone {
+				w.endsAs(command.Done)
+			}
+		}
+	}
+	investigate(api.KindGuestRegister, vm1Args)
+	investigate(api.KindHAEnable, api.HAArgs{Guest: "vm1"})
+	investigate(api.KindHADisable, vm1Args)
+	r.edit(r.a, 61)
+	r.edit(r.b, 62)
+	r.sync()
+	investigate(api.KindGuestResolve, api.ResolveEditArgs{Guest: "vm1", Keep: "kvm-b"})
+	investigate(api.KindGuestUnregister, vm1Args)
+}
+
+// useRegistry continues useHosting, which has defined vm9.
+func (s *specServer) useRegistry(r *rig) {
+	vm9 := api.RegisterArgs{Guest: "vm9"}
+	s.run(api.KindGuestRegister, vm9)
+	s.run(api.KindHAEnable, api.HAArgs{Guest: "vm9", Priority: new(1), Hosts: &[]string{"kvm-a"}})
+	s.call(200, api.RouteClusterGuests, nil)
+	s.run(api.KindHADisable, vm9)
+	r.tag("vg_san/"+model.RecordLV(UUID(9)), model.TagEdited+"kvm-x")
+	s.run(api.KindGuestResolve, api.ResolveEditArgs{Guest: "vm9", Keep: api.KeepStored})
+	s.run(api.KindGuestUnregister, vm9)
+}
