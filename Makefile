@@ -1,7 +1,7 @@
 # make build      Build the hook, the daemon and the CLI in build/
 # make demo       Start and migrate a guest on two simulated hosts (no root needed)
 # make test       Run the tests that need neither root nor virtual machines
-# make sim        Run 2,500 random schedules on simulated hosts
+# make sim        Run 3,500 random schedules on simulated hosts
 # make mutants    Verify that the simulation detects removed safety rules
 # make check      Check formatting, linters, scripts, vulnerabilities, modules and man pages
 # make bench      Measure overhead, concurrent starts and memory on fakes
@@ -65,7 +65,7 @@ test: setup
 # The slowest package is listed first. go vet runs in make check.
 # Without the GORACE setting, every program that a test runs sleeps for a second at exit.
 # The race detector runs a sample of the long cluster tests; test-whole runs these in full.
-WHOLE := StorageMatrix|(Claims)?BothAtOnce|CrashAtEveryLine|Sim(Claims)?|Scenarios(Inside)?|GuestMigrateCrashes|Guest(Attach|Detach)Crashes
+WHOLE := StorageMatrix|(Claims)?BothAtOnce|CrashAtEveryLine|Sim(Claims|HA)?|Scenarios(Inside)?|GuestMigrateCrashes|Guest(Attach|Detach)Crashes
 WHOLE := $(WHOLE)|Volume(Create|Delete|Erase|Resize|ResizeZeroed|Snapshot|MoveOff)Crashes|VolumeCopy(Crashes|Fails|Cancelled)|VolumeMove(Crashes|Cancelled)
 WHOLE := $(WHOLE)|DiskProperty|ThinCopies|Merge(AfterResizeAndRevert|Bitmaps|SurvivesDaemonCrash|ResumesOnAnotherHost)
 WHOLE := $(WHOLE)|BackupCreateCrashes|BackupRestoreIsAllOrNothing
@@ -76,14 +76,16 @@ test-whole: setup
 	$(GO) test -vet=off -timeout 40m -run '^Test($(WHOLE))$$' ./test/cluster -rapid.seed=1
 
 # Runs SCHEDULES schedules with two hosts and as many with more hosts, then a quarter as many
-# with claims and with long-running commands. To replay a failure, use
+# with claims and with long-running commands, and HA_SCHEDULES with automatic restart. To replay a failure, use
 # make sim SIMFLAGS=-rapid.seed=N or SIMFLAGS=-rapid.failfile=FILE.
 SCHEDULES ?= 1000
+HA_SCHEDULES ?= $(SCHEDULES)
 SIM := $(GO) test -count=1 -vet=off -timeout 25m -v ./test/cluster $(SIMFLAGS)
 .PHONY: sim
 sim: setup
 	$(SIM) -run '^Test(Sim|Scenarios(Inside)?)$$' -rapid.checks=$(SCHEDULES)
 	$(SIM) -run '^Test(SimClaims|RandomKinds)$$' -rapid.checks=$$((($(SCHEDULES) + 3) / 4))
+	$(SIM) -run '^TestSimHA$$' -ha.seed=0 -ha.schedules=$(HA_SCHEDULES)
 
 # Takes about 20 minutes, because each mutant is a separate build.
 .PHONY: mutants

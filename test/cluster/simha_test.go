@@ -1,0 +1,502 @@
+package cluster
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"flag"
+	"fmt"
+	"math/rand/v2"
+	"os"
+	"path/filepath"
+	"strconv"
+	"strings"
+	"sync"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"virtlvm/internal/engine/activation"
+	"virtlvm/internal/model"
+	"virtlvm/internal/record"
+	"virtlvm/internal/registration"
+	"virtlvm/test/fakevirt"
+	"virtlvm/test/san"
+)
+
+var (
+	haSchedules = flag.Int("ha.schedules", 100, "number of schedules of TestSimHA")
+	haSeed      = flag.Uint64("ha.seed", 1, "seed of the first batch of TestSimHA; 0 selects a random one")
+)
+
+// haBatch is the number of consecutive schedules on one cluster, each starting where the previous one has ended.
+const haBatch = 25
+
+// TestSimHA runs random schedules of operations and faults on a guest with automatic restart. It checks that the guest
+// never has two writers, never starts after a deliberate stop or with outdated state, and runs in the end.
+func TestSimHA(t *testing.T) {
+	t.Parallel()
+	batches, seed := (*haSchedules+haBatch-1)/haBatch, *haSeed
+	if raceOn {
+		batches = 1
+	}
+	if seed == 0 {
+		seed = rand.Uint64N(1 << 40)
+	}
+	counts := &tally{n: map[string]int{}}
+	t.Cleanup(func() { t.Logf("%v", counts.n) })
+	for i := range uint64(batches) {
+		t.Run(fmt.Sprint("seed ", seed+i), func(t *testing.T) {
+			t.Parallel()
+			synctest.Test(t, func(t *testing.T) {
+				s := newHASim(t, seed+i, counts)
+				for range haBatch {
+					s.schedule()
+				}
+			})
+		})
+	}
+}
+
+// haSim has two or three hosts. In some clusters, the third has a release that predates registration.
+type haSim struct {
+	*Cluster
+	t      *testing.T
+	rand   *rand.Rand
+	counts *tally
+	hosts  []*Host // of the current release
+	off    map[*Host]bool
+	lost   map[*Host]bool // has lost the storage in this schedule
+
+	mu      sync.Mutex
+	story   []string
+	wanted  bool // by the administrator
+	manual  bool // the administrator is starting or migrating the guest
+	written int  // the guest's TPM state
+	stored  int  // the newest state that was due to be in the record
+	cutAt   string
+	bad     string
+}
+
+func newHASim(t *testing.T, seed uint64, counts *tally) *haSim {
+	t.Helper()
+	s := &haSim{t: t, rand: rand.New(rand.NewPCG(seed, 0)), counts: counts, off: map[*Host]bool{}, lost: map[*Host]bool{}}
+	names := []string{"kvm-a", "kvm-b", "kvm-c"}[:2+s.rand.IntN(2)]
+	s.Cluster = NewWith(t, Options{Hosts: names, VGs: []san.VGSpec{{Name: "vg_san"}}, Memory: true})
+	_, err := s.SAN.AddLV("vg_san", san.LVSpec{Name: "vm1", Size: 4 << 20})
+	require.NoError(t, err)
+	doc := bytes.Replace(XML("vm1", UUID(1), Disk{Path: "vm1"}), []byte("</devices>"), []byte("<tpm><backend type='emulator'/></tpm></devices>"), 1)
+	for i, name := range names {
+		h := s.Hosts[name]
+		if i == 2 && s.rand.IntN(3) == 0 {
+			h.ancient.Store(true)
+		} else {
+			s.hosts = append(s.hosts, h)
+		}
+		h.Launch()
+	}
+	synctest.Wait()
+	_, err = s.hosts[0].Virt.Define(ctx, doc)
+	require.NoError(t, err)
+	s.Watch(Guest{Name: "vm1", UUID: UUID(1), Needs: map[string]string{"vg_san/vm1": "ex"}})
+	s.writeState(s.hosts[0])
+	s.register(s.hosts[0])
+	s.Spy = s.spy
+	return s
+}
+
+func (s *haSim) say(format string, args ...any) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.story = append(s.story, time.Now().Format("15:04:05 ")+fmt.Sprintf(format, args...))
+}
+
+func (s *haSim) count(what string) { schedule{tally: s.counts}.count(what) }
+
+func (s *haSim) require(ok bool, format string, args ...any) {
+	s.t.Helper()
+	if !ok {
+		s.t.Fatalf("%s\n%s", fmt.Sprintf(format, args...), strings.Join(s.story[max(0, len(s.story)-40):], "\n"))
+	}
+}
+
+// onDaemon runs a function in a goroutine, which ends if the daemon is killed meanwhile.
+func onDaemon(h *Host, f func(*Daemon)) {
+	if d := h.Daemon(); d != nil {
+		var done sync.WaitGroup
+		done.Go(func() { f(d) })
+		done.Wait()
+	}
+}
+
+func (s *haSim) register(h *Host) {
+	d, w := h.Daemon(), activation.Work{Key: "register", Guest: UUID(1)}
+	_, err := d.registry.Register(ctx, w, UUID(1), "vm1", "vg_san")
+	require.NoError(s.t, errors.Join(err, d.engine.ReleaseHolds(ctx, w.Key)))
+	require.NoError(s.t, d.registry.Change(ctx, UUID(1), func(g *registration.Guest) error {
+		g.HA = &registration.Policy{MaxRestarts: 1000}
+		return nil
+	}))
+	s.tick(time.Second)
+}
+
+func (s *haSim) writeState(h *Host) {
+	s.written++
+	require.NoError(s.t, os.MkdirAll(filepath.Dir(h.dir+vm1TPM), 0o700))
+	require.NoError(s.t, os.WriteFile(h.dir+vm1TPM, []byte(strconv.Itoa(s.written)), 0o600))
+}
+
+// spy checks each start, and cuts the power of a restarting host if that is planned.
+func (s *haSim) spy(host string, call fakevirt.HookCall) {
+	h := s.Hosts[host]
+	s.mu.Lock()
+	cut := !s.manual && call.Op == s.cutAt
+	state, _ := strconv.Atoi(hostFile(h, vm1TPM))
+	switch {
+	case call.Op != "start":
+	case !s.wanted && !s.manual:
+		s.bad = host + " starts the guest, which was stopped on purpose"
+	case state < s.stored && !s.migrating(h):
+		s.bad = fmt.Sprintf("%s starts the guest with state %d, but %d was stored", host, state, s.stored)
+	}
+	if cut {
+		s.cutAt = ""
+	}
+	s.mu.Unlock()
+	if cut {
+		s.count("power cut of the restarting host")
+		s.powerCut(h)
+	}
+}
+
+func (s *haSim) migrating(h *Host) bool {
+	d := h.Daemon()
+	return d != nil && d.engine.Any(func(h model.Hold) bool { return h.Phase == model.PhaseIncoming })
+}
+
+func (s *haSim) powerCut(h *Host) {
+	if !s.off[h] {
+		s.say("power cut of %s", h.Name)
+		s.off[h] = true
+		delete(s.lost, h)
+		h.PowerCut()
+	}
+}
+
+// runner returns the host whose CPUs run the guest, or nil.
+func (s *haSim) runner() *Host {
+	for _, q := range s.alive() {
+		if q.runsCPUs() {
+			return q.host
+		}
+	}
+	return nil
+}
+
+// tick lets time pass, and then the registries and supervisors act in a random order.
+func (s *haSim) tick(d time.Duration) {
+	time.Sleep(d)
+	for _, i := range s.rand.Perm(len(s.hosts)) {
+		onDaemon(s.hosts[i], func(d *Daemon) {
+			if len(d.registry.Entries()) == 0 {
+				d.registry.Rescan(ctx)
+			}
+			d.registry.Flush(ctx)
+			d.supervisor.Pass(ctx)
+		})
+		s.check()
+	}
+}
+
+func (s *haSim) check() {
+	s.t.Helper()
+	synctest.Wait()
+	s.require(s.bad == "", "%s", s.bad)
+	writers := 0
+	for _, q := range s.alive() {
+		if q.runsCPUs() {
+			writers++
+		}
+	}
+	s.require(writers <= 1, "the guest has %d writers", writers)
+	if writers > 0 {
+		unsafe := s.Unsafe(func(qemu, qemu) bool { return false })
+		s.require(unsafe == "", "%s", unsafe)
+	}
+}
+
+// schedule is a few random events, followed by the repair of all faults.
+func (s *haSim) schedule() {
+	s.count("schedules")
+	events := []struct {
+		name string
+		do   func(runner *Host)
+		// running is set if the event needs a running guest. The administrator starts it otherwise.
+		running bool
+	}{
+		{"power cut at rest", s.powerCut, true},
+		{"power cut during a migration", s.migrateAndCut, true},
+		{"power cut during a drain", s.drainAndCut, true},
+		{"power cut during a merge", s.mergeAndCut, true},
+		{"power cut during a record write", s.tearAndCut, true},
+		{"quick reboot", func(h *Host) { s.powerCut(h); s.repair(h) }, true},
+		{"crash of QEMU", func(h *Host) { require.NoError(s.t, h.Virt.Crash(ctx, "vm1")) }, true},
+		{"deliberate stop", s.stop, true},
+		{"storage lost on one host", s.loseStorage, true},
+		{"storage lost on all hosts", s.loseAllStorage, true},
+		{"corrupt record", s.corrupt, true},
+		{"partition", s.partition, false},
+		{"daemon restart", func(*Host) { s.restartDaemon(s.hosts[s.rand.IntN(len(s.hosts))]) }, false},
+	}
+	if s.rand.IntN(6) == 0 {
+		s.cutAt = []string{"prepare", "start", "started"}[s.rand.IntN(3)]
+	}
+	for range 1 + s.rand.IntN(2) {
+		e := events[s.rand.IntN(len(events))]
+		if e.running && !s.wanted {
+			s.start()
+		}
+		if h := s.runner(); h != nil || !e.running {
+			s.say("%s", e.name)
+			s.count(e.name)
+			e.do(h)
+			s.check()
+		}
+		for range s.rand.IntN(3) {
+			s.tick(time.Duration(1+s.rand.IntN(90)) * time.Second)
+		}
+	}
+	s.converge()
+}
+
+// converge repairs the cluster. The guest must then run if it is wanted, whether or not the network is back.
+func (s *haSim) converge() {
+	s.cutAt = ""
+	for _, h := range s.hosts {
+		s.repair(h)
+	}
+	s.tick(time.Second)
+	for ticks := 0; s.wanted && !s.settled(); ticks++ {
+		s.require(ticks < 40, "the guest does not run in the end")
+		s.tick(40 * time.Second)
+	}
+	s.require(s.wanted || s.runner() == nil, "the stopped guest runs")
+	s.Cut = nil
+	h := s.runner()
+	clear(s.lost)
+	if h != nil {
+		s.writeState(h)
+		onDaemon(h, func(d *Daemon) {
+			d.registry.Flush(ctx)
+			require.NoError(s.t, d.registry.Change(ctx, UUID(1), func(g *registration.Guest) error { g.Run.Attempts = nil; return nil }))
+		})
+		s.stored = s.written
+	}
+}
+
+// settled reports whether the guest runs and its host has taken over the run.
+func (s *haSim) settled() bool {
+	h := s.runner()
+	if h == nil {
+		return false
+	}
+	e, _ := h.Daemon().registry.Lookup(UUID(1))
+	return h.Mode(model.RecordLV(UUID(1))) == "ex" && e.Guest != nil && e.Guest.Run.Open && e.Guest.Run.Host.Boot == h.bootID() &&
+		!h.Daemon().engine.Any(func(h model.Hold) bool { return h.Phase != model.PhaseHeld })
+}
+
+func (s *haSim) repair(h *Host) {
+	if s.off[h] {
+		s.say("boot of %s", h.Name)
+		delete(s.off, h)
+		h.PowerOn()
+		h.Launch()
+		synctest.Wait()
+	}
+}
+
+func (s *haSim) byHand(do func() error) error {
+	s.manual = true
+	defer func() { s.manual = false }()
+	return do()
+}
+
+func (s *haSim) start() {
+	h := s.hosts[s.rand.IntN(len(s.hosts))]
+	if !s.off[h] {
+		err := s.byHand(func() error { return h.Virt.Start(ctx, "vm1") })
+		s.say("virsh start on %s: %v", h.Name, err)
+		s.wanted = err == nil
+	}
+}
+
+// stop shuts the guest down, and sometimes cuts the power right afterwards. Without the record's lock, the stop would
+// not be recorded yet, which is a documented limit.
+func (s *haSim) stop(h *Host) {
+	settled := s.settled()
+	s.writeState(h)
+	require.NoError(s.t, h.Virt.Shutdown(ctx, "vm1"))
+	s.wanted = false
+	if !settled {
+		s.Cut = nil
+		for range 4 {
+			s.tick(30 * time.Second)
+		}
+		return
+	}
+	if s.stored = s.written; s.rand.IntN(2) == 0 {
+		s.powerCut(h)
+	}
+}
+
+func (s *haSim) other(h *Host) *Host {
+	for {
+		if other := s.hosts[s.rand.IntN(len(s.hosts))]; other != h {
+			return other
+		}
+	}
+}
+
+// migrate moves the guest, and cuts the power of victim, if any, at a random step.
+func (s *haSim) migrate(from, to, victim *Host) {
+	steps := []fakevirt.Step{
+		fakevirt.StepBegun, fakevirt.StepMigrateHook, fakevirt.StepPrepareHook, fakevirt.StepStartedHook, fakevirt.StepPerforming,
+		fakevirt.StepPerformed, fakevirt.StepSwitched, fakevirt.StepDone,
+	}
+	at := steps[s.rand.IntN(len(steps))]
+	if s.off[to] {
+		return
+	}
+	err := s.byHand(func() error {
+		return fakevirt.Migrate(ctx, from.Virt, to.Virt, "vm1", fakevirt.MigrateOptions{Step: func(step fakevirt.Step) error {
+			if step == fakevirt.StepPerformed { // QEMU transfers the state
+				require.NoError(s.t, os.MkdirAll(filepath.Dir(to.dir+vm1TPM), 0o700))
+				require.NoError(s.t, os.WriteFile(to.dir+vm1TPM, []byte(hostFile(from, vm1TPM)), 0o600))
+			}
+			if step == at && victim != nil {
+				s.powerCut(victim)
+			}
+			return nil
+		}})
+	})
+	s.say("migration from %s to %s, cut at %q: %v", from.Name, to.Name, at, err)
+	if err != nil && !s.off[to] {
+		require.NoError(s.t, to.Virt.ConnectionLost(ctx, "vm1"))
+	}
+}
+
+func (s *haSim) migrateAndCut(h *Host) {
+	to := s.other(h)
+	s.migrate(h, to, []*Host{h, to}[s.rand.IntN(2)])
+}
+
+// drainAndCut cuts a host right after the migration that empties one, before the registries have acted.
+func (s *haSim) drainAndCut(h *Host) {
+	to := s.other(h)
+	s.migrate(h, to, nil)
+	time.Sleep(time.Duration(s.rand.IntN(2)) * time.Second)
+	s.powerCut([]*Host{h, to}[s.rand.IntN(2)])
+}
+
+// mergeAndCut cuts the power while a command holds the guest's volumes and has written its own section of the record.
+func (s *haSim) mergeAndCut(h *Host) {
+	e, w := h.Daemon().engine, activation.Work{Key: "merge", Guest: UUID(1)}
+	if s.settled() {
+		wr, err := record.Store{Engine: e, Root: h.dir}.Open(context.Background(), w, UUID(1), "vm1", "")
+		require.NoError(s.t, err)
+		s.writeState(h)
+		onDaemon(h, func(d *Daemon) { d.registry.Flush(ctx) })
+		s.stored, wr.Sections["merge"] = s.written, []byte(strconv.Itoa(s.written))
+		require.NoError(s.t, wr.Save(ctx))
+	}
+	s.powerCut(h)
+}
+
+// overwrite damages bytes of the record and returns a function that restores them.
+func (s *haSim) overwrite(offsets ...int64) (undo func()) {
+	v, err := s.SAN.Volume("vg_san", model.RecordLV(UUID(1)))
+	require.NoError(s.t, err)
+	flip := func() {
+		f, err := os.OpenFile(v.Data, os.O_RDWR, 0)
+		require.NoError(s.t, err)
+		for _, offset := range offsets {
+			b := make([]byte, 1)
+			_, readErr := f.ReadAt(b, offset)
+			_, err := f.WriteAt([]byte{^b[0]}, offset)
+			require.NoError(s.t, errors.Join(readErr, err))
+		}
+		require.NoError(s.t, f.Close())
+	}
+	flip()
+	return flip
+}
+
+// tearAndCut leaves one header torn, as an interrupted write does.
+func (s *haSim) tearAndCut(h *Host) {
+	if s.settled() {
+		s.writeState(h)
+		onDaemon(h, func(d *Daemon) { d.registry.Flush(ctx) })
+		s.stored = s.written
+		s.overwrite(60 + 4096*s.rand.Int64N(2))
+	}
+	s.powerCut(h)
+}
+
+// corrupt damages both headers, crashes the guest, and has the administrator register it again.
+func (s *haSim) corrupt(h *Host) {
+	if !s.settled() || len(s.off)+len(s.lost) > 0 || s.Cut != nil {
+		return
+	}
+	s.overwrite(61, 4096+61)
+	require.NoError(s.t, h.Virt.Crash(ctx, "vm1"))
+	s.tick(30 * time.Second)
+	s.require(s.runner() == nil, "the guest starts with a corrupt record")
+	d, w := h.Daemon(), activation.Work{Key: "unregister", Guest: UUID(1)}
+	_, err := d.registry.Unregister(ctx, w, UUID(1), vm1Record)
+	require.NoError(s.t, errors.Join(err, d.engine.ReleaseHolds(ctx, w.Key)))
+	s.wanted = false
+	s.register(h)
+}
+
+// loseStorage is what lease-lost does: the guest is killed and the lockspace dropped. The storage is back at once.
+func (s *haSim) loseStorage(h *Host) {
+	if s.off[h] {
+		return
+	}
+	if now, err := h.Daemon().engine.Observe(ctx); err != nil || !now.Started("vg_san") {
+		return
+	}
+	s.lost[h] = true
+	runs := s.runner() == h
+	if runs {
+		require.NoError(s.t, h.Virt.KillQEMU(ctx, "vm1"))
+	}
+	require.NoError(s.t, h.LVM.DropLockspace("vg_san"))
+	if runs {
+		require.NoError(s.t, h.Virt.Notice(ctx, "vm1"))
+	}
+}
+
+func (s *haSim) loseAllStorage(*Host) {
+	for _, h := range s.hosts {
+		s.loseStorage(h)
+	}
+}
+
+// partition cuts the management network. A guest that runs must be left alone.
+func (s *haSim) partition(h *Host) {
+	settled := s.settled()
+	s.Cut = func(_, _, _ string) bool { return true }
+	s.tick(90 * time.Second)
+	s.require(!settled || s.runner() == h, "a partition has moved the guest")
+}
+
+func (s *haSim) restartDaemon(h *Host) {
+	if !s.off[h] {
+		h.StopDaemon()
+		h.Launch()
+		synctest.Wait()
+	}
+}
