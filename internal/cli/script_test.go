@@ -175,6 +175,8 @@ func answerOf(route string) any {
 		return &[]api.Volume{}
 	case api.RouteVolume:
 		return &api.Volume{}
+	case api.RouteClusterGuests:
+		return &api.ClusterGuests{}
 	case api.RouteGuests:
 		return &[]api.Guest{}
 	case api.RouteGuestDirectory:
