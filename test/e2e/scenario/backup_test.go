@@ -11,8 +11,8 @@ import (
 
 func TestThinBackup(t *testing.T) { run(t, scenario{"chain_on_nfs", backupChain, true}) }
 
-// backupChain continues a chain on a root-squashing share across a snapshot, a backup with
-// virtnbdbackup and a shutdown.
+// backupChain continues a chain on a root-squashing share across a snapshot and a shutdown, in alternation with a chain
+// of virtnbdbackup.
 func backupChain(e *env) {
 	const guest, third = "saved", "/var/tmp/e2e-nbd"
 	share := e.nfsShare(e.b, e.a)
@@ -34,10 +34,12 @@ func backupChain(e *env) {
 	}
 	write(1)
 	backup("full")
+	e.must(e.a, "virtnbdbackup -d saved -l full -o "+third)
 	write(2)
 	e.must(e.a, "virtlvm snapshot create saved")
 	backup("incremental")
 	write(3)
-	e.must(e.a, "virtnbdbackup -d saved -l full -o "+third+" && virsh -q checkpoint-delete saved virtnbdbackup.0 && virsh -q destroy saved")
+	e.must(e.a, "virtnbdbackup -d saved -l inc -o "+third+" && virtnbdrestore -i "+third+" -o "+third+"/restored && qemu-io -r "+third+"/restored/saved*"+reads)
+	e.must(e.a, "virsh -q checkpoint-delete saved virtnbdbackup.0 --children && virsh -q destroy saved")
 	backup("incremental")
 }
