@@ -83,6 +83,19 @@ func (g *growing) writeTo(end int) {
 	g.must(g.a, "virsh "+cluster.Quote(strings.Join(commands, ";")))
 }
 
+// duringMigration migrates the guest to host B, and delays the switchover until do has returned. Unlike a guest's own
+// writes, those of writeTo would continue after it and crash QEMU.
+func (g *growing) duringMigration(options string, do func()) {
+	const set = "virsh qemu-monitor-command grow --hmp migrate_set_parameter "
+	g.must(g.a, set+"zero-page-detection none") // most of the memory is empty; ignored before QEMU 9
+	g.must(g.a, "virsh migrate-setmaxdowntime grow 1")
+	g.must(g.a, "systemd-run --collect --unit grow-migrate virsh migrate --live --bandwidth 1 "+options+" grow qemu+ssh://kvm-b/system")
+	g.await(g.a, "sleep 1; virsh domjobinfo grow | grep 'Memory processed' && "+set+"max-bandwidth 4k")
+	do()
+	g.must(g.a, "virsh 'migrate-setspeed grow 1000; migrate-setmaxdowntime grow 2000'")
+	g.await(g.b, "sleep 3; virtlvm guests | grep 'grow.* held '")
+}
+
 // extensionLog returns a command that prints the extensions from now on, each after its Unix time.
 func (g *growing) extensionLog() string {
 	return "journalctl -u virtlvmd -o short-unix --since @" + strings.TrimSpace(g.must(g.a, "date +%s")) + " | grep 'lvextend.*/grow.*exit_code=0'"
@@ -152,13 +165,12 @@ func extensionFaults(e *env) {
 	e.must(e.a, "virsh suspend grow")
 	g.await(e.a, "! virtlvm status | grep ALARM")
 
-	e.must(e.a, "systemd-run --collect --unit grow-migrate virsh migrate --live --bandwidth 1 grow qemu+ssh://kvm-b/system")
-	g.await(e.b, "test -e "+g.v.Path())
-	size := "blockdev --getsize64 " + g.v.Path()
-	before := strings.TrimSpace(e.must(e.a, size))
-	g.writeTo(int(g.number(before))>>20 - 6)
-	g.await(e.b, size+" | grep -vx "+before)
-	g.await(e.b, "virtlvm guests | grep 'grow.* held '")
+	g.duringMigration("", func() {
+		size := "blockdev --getsize64 " + g.v.Path()
+		before := strings.TrimSpace(e.must(e.a, size))
+		g.writeTo(int(g.number(before))>>20 - 6)
+		g.await(e.b, size+" | grep -vx "+before)
+	})
 	e.Log(e.must(e.a, "journalctl -u virtlvmd -n 100 | grep -e '--refresh.*/grow'"))
 	require.NoError(e, e.b.CheckDisk(e.ctx, g.v, "qcow2", 7, 1<<20, int64(g.written-1)<<20))
 }

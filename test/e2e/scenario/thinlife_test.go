@@ -43,12 +43,7 @@ func thinLifecycle(e *env) {
 	atFull := g.written
 
 	top := e.must(e.a, "echo "+topLayer("grow"))
-	e.must(e.a, "virsh migrate-setmaxdowntime grow 1") // it cannot finish, however long the writes take
-	e.must(e.a, "systemd-run --collect --unit grow-migrate virsh migrate --live --persistent --bandwidth 1 grow qemu+ssh://kvm-b/system")
-	g.await(e.a, "sleep 3; virsh domjobinfo grow | grep 'Memory processed'")
-	g.outgrow(top, e.b)
-	e.must(e.a, "virsh 'migrate-setspeed grow 1000; migrate-setmaxdowntime grow 2000'")
-	g.await(e.b, "sleep 3; virtlvm guests | grep 'grow.* held '")
+	g.duringMigration("--persistent", func() { g.outgrow(top, e.b) })
 
 	e.Log(e.must(e.b, "virtlvm backup create grow --to-dir "+dir))
 	e.Log(e.must(e.b, "virtlvm snapshot delete grow second"))
