@@ -123,7 +123,7 @@ func (k guestClone) checkVolumes(ctx context.Context, p plan) error {
 	need := map[string]int64{}
 	for _, d := range p.Disks {
 		if d.File == nil {
-			if err := k.Readable(ctx, d.content.Volume, d.Copy.Shared); err != nil {
+			if err := k.UnlessRetained(ctx, d.content.Volume, k.Readable(ctx, d.content.Volume, d.Copy.Shared)); err != nil {
 				return err
 			}
 		}

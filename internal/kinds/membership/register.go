@@ -75,7 +75,7 @@ func (k register) eligible(ctx context.Context, dom *domain.Domain, running bool
 		return nil, kit.Unsupported("it has no writable disk on an exclusively locked volume of a sanlock volume group; see 'virtlvm guest move --to-vg'")
 	}
 	for _, v := range disks {
-		if err := k.Engine.Free(ctx, activation.Work{Guest: dom.UUID}, v, model.RoleWritable); err != nil {
+		if err := k.UnlessRetained(ctx, v, k.Engine.Free(ctx, activation.Work{Guest: dom.UUID}, v, model.RoleWritable)); err != nil {
 			return nil, err
 		}
 	}
