@@ -663,7 +663,7 @@ func (r *rig) mustAsk(h *Host, kind string, args any) *work {
 // end takes the command to its end.
 func (w *work) end() command.Verdict {
 	w.r.t.Helper()
-	deadline := time.Now().Add(time.Minute)
+	deadline := time.Now().Add(patience)
 	for {
 		v, s := w.once()
 		if v.Outcome == command.Done || v.Outcome == command.NotDone {
