@@ -47,6 +47,10 @@ func (st *state) expiry() time.Duration {
 	if st.Expiry > 0 {
 		return st.Expiry
 	}
+	return st.sanlockExpiry()
+}
+
+func (st *state) sanlockExpiry() time.Duration {
 	return time.Duration(8*st.IOTimeout+60) * time.Second
 }
 

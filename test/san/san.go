@@ -76,6 +76,9 @@ type SAN struct {
 	Wait func(ctx context.Context, host string, command []string, d time.Duration)
 	// CheckPids drops open markers whose process is gone. For real processes only.
 	CheckPids bool
+	// Monotonic is the clock of a real virtlvmd. If set, host_status dates renewals by it, such
+	// that sanlock's rule predicts the end of Options.Expiry.
+	Monotonic func() time.Duration
 
 	dir   string
 	alone bool

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"strconv"
 	"strings"
+	"time"
 )
 
 // lockdPID is the pid that sanlock shows for lvmlockd.
@@ -128,7 +129,6 @@ func (c *call) hostStatus(st *state, hs *hostState) {
 			space = c.args[i+1]
 		}
 	}
-	uptime := func() int64 { return vgUptime(hs, now.UnixNano()) }
 	for _, vg := range st.spaces(hs) {
 		if space != "" && space != "lvm_"+vg.Name {
 			continue
@@ -143,14 +143,24 @@ func (c *call) hostStatus(st *state, hs *hostState) {
 			if !debug {
 				continue
 			}
-			live := uptime()
-			if d.SilentAt != 0 {
-				live = max(1, vgUptime(hs, d.SilentAt))
-			}
+			check, live := c.lastSeen(st, hs, d, now)
 			fmt.Fprintf(&c.out, "    last_check=%d\n    last_live=%d\n    last_req=0\n    owner_id=%d\n    owner_generation=%d\n"+
-				"    timestamp=%d\n    io_timeout=%d\n    owner_name=%s\n", uptime(), live, id, d.Gen, ts, st.IOTimeout, d.Name)
+				"    timestamp=%d\n    io_timeout=%d\n    owner_name=%s\n", check, live, id, d.Gen, ts, st.IOTimeout, d.Name)
 		}
 	}
+}
+
+// lastSeen is when hs last checked a host and last saw it renew, in seconds of its own clock.
+func (c *call) lastSeen(st *state, hs *hostState, d *deltaSlot, now time.Time) (check, live int64) {
+	uptime, skipped := now.Sub(time.Unix(0, hs.BootedAt)), time.Duration(0)
+	if c.san.Monotonic != nil {
+		uptime, skipped = c.san.Monotonic(), st.sanlockExpiry()-st.expiry()
+	}
+	check = int64(uptime / time.Second)
+	if d.SilentAt == 0 {
+		return check, check
+	}
+	return check, max(1, int64((uptime-now.Sub(time.Unix(0, d.SilentAt))-skipped)/time.Second))
 }
 
 func vgUptime(hs *hostState, at int64) int64 { return (at - hs.BootedAt) / 1e9 }

@@ -17,6 +17,9 @@ import (
 	"slices"
 	"strconv"
 	"syscall"
+	"time"
+
+	"golang.org/x/sys/unix"
 
 	"virtlvm/test/san"
 )
@@ -86,13 +89,19 @@ func (a *app) open() (*san.SAN, error) {
 	if err != nil {
 		return nil, err
 	}
-	s.CheckPids = true
+	s.CheckPids, s.Monotonic = true, monotonic
 	if text := a.env("SAN_DELAY_SCALE"); text != "" {
 		if s.DelayScale, err = strconv.ParseFloat(text, 64); err != nil || s.DelayScale < 0 {
 			return nil, fmt.Errorf("SAN_DELAY_SCALE is no number: %q", text)
 		}
 	}
 	return s, nil
+}
+
+func monotonic() time.Duration {
+	var ts unix.Timespec
+	_ = unix.ClockGettime(unix.CLOCK_MONOTONIC, &ts) // every Linux has this clock
+	return time.Duration(ts.Nano())
 }
 
 func (a *app) host() (*san.Host, error) {
