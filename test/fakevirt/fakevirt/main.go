@@ -2,11 +2,14 @@
 // the demo and tests. See package fakevirt.
 //
 //	fakevirt [FLAGS] define FILE | start NAME | destroy NAME | shutdown NAME | crash NAME
-//	                 | suspend NAME | resume NAME | reconnect | list
+//	                 | suspend NAME | resume NAME | reconnect | list | serve
 //	                 | migrate [OPTIONS] NAME DESTINATION
 //
 // Every flag can be given as an environment variable, such as FAKEVIRT_DIR. Variables
 // that start with VIRTLVM_HOOK_ are passed on to the hook.
+//
+// serve answers the RPC calls that define, start and query a guest, until it is terminated.
+// If the host's root has a folder proc, each QEMU gets a link there to its entry in /proc.
 //
 // The options of migrate are virsh's; DESTINATION is qemu+ssh://HOST/system or another
 // URI. What this host's environment is to this host the file HOST in the folder
@@ -21,8 +24,11 @@ import (
 	"flag"
 	"fmt"
 	"io"
+	"io/fs"
 	"os"
 	"os/signal"
+	"path/filepath"
+	"strconv"
 	"strings"
 	"syscall"
 
@@ -97,11 +103,27 @@ func options(env map[string]string) fakevirt.Options {
 }
 
 func newHost(o fakevirt.Options, hook string, hookEnv []string) (*fakevirt.Host, error) {
-	o.Launcher = fakevirt.Processes{}
+	o.Launcher = linkedProcesses{}
 	if hook != "" {
 		o.Hook = fakevirt.ExecHook(hook, hookEnv...)
 	}
 	return fakevirt.New(o)
+}
+
+// linkedProcesses shows each QEMU in the host's simulated /proc, if it has one.
+type linkedProcesses struct{ fakevirt.Processes }
+
+func (p linkedProcesses) Launch(spec fakevirt.Spec) (fakevirt.QEMU, error) {
+	qemu, err := p.Processes.Launch(spec)
+	if err != nil {
+		return nil, err
+	}
+	entry := "/proc/" + strconv.Itoa(qemu.PID())
+	err = os.Symlink(entry, filepath.Join(spec.Root, entry))
+	if err != nil && !errors.Is(err, fs.ErrNotExist) && !errors.Is(err, fs.ErrExist) {
+		return nil, errors.Join(err, p.End(qemu.PID(), spec.UUID, true))
+	}
+	return qemu, nil
 }
 
 // cli is one command on its host.
@@ -132,6 +154,8 @@ func (c *cli) command(ctx context.Context, args []string) error {
 		return c.migrate(ctx, args[1:])
 	case len(args) == 1 && args[0] == "list":
 		return list(host, stdout)
+	case len(args) == 1 && args[0] == "serve":
+		return c.serve(ctx)
 	case len(args) == 1 && args[0] == "reconnect":
 		return host.Reconnect(ctx)
 	case len(args) == 2 && args[0] == "define":
