@@ -1,5 +1,5 @@
 # make build      Build the hook, the daemon and the CLI in build/
-# make demo       Start and migrate a guest on two simulated hosts (no root needed)
+# make demo       Start, migrate and automatically restart a guest on two simulated hosts (no root needed)
 # make test       Run the tests that need neither root nor virtual machines
 # make sim        Run 3,500 random schedules on simulated hosts
 # make mutants    Verify that the simulation detects removed safety rules

@@ -1,6 +1,7 @@
 #!/bin/bash
 # demo.sh [BUILD] - two hosts share a SAN, and a guest's lock moves between them: on stop and
-# start, in live migrations, and when a host fails.
+# start, in live migrations, and when a host fails. Finally, the survivor of a power failure
+# restarts the guest.
 #
 # The hook, virtlvmd and virtlvm are the real ones, from BUILD (default build). The fakes
 # beside them stand in for libvirt with QEMU (test/fakevirt) and for LVM, lvmlockd and
@@ -23,7 +24,8 @@ Two hosts, kvm-a and kvm-b, share the volume group vg_san. The guest vm1 is defi
 its disk is the volume vg_san/vm1. Each step ends with the lock table from the SAN.
 
 Real:       the libvirt hook, virtlvmd on each host, virtlvm
-Simulated:  virsh and QEMU, the LVM and sanlock tools, the SAN: all in $work
+Simulated:  virsh and QEMU, the LVM and sanlock tools, the SAN, each host's watchdog
+            and free memory: all in $work
             The daemons reach each other without ssh. A host counts as dead after 12 s.
 END
 
@@ -138,6 +140,34 @@ on kvm-b virsh destroy vm1
 exits 0
 prints "Domain 'vm1' destroyed"
 runs_on nobody
+
+headline "13. kvm-a boots again, and vm1 starts there"
+power_on kvm-a
+on kvm-a virsh start vm1
+exits 0
+runs_on kvm-a
+
+headline "14. vm1 is registered for automatic restart: its record is locked with its disk"
+on kvm-a virtlvm guest register vm1
+exits 0
+record=vg_san/virtlvm-record-$uuid
+on kvm-a virtlvm ha enable vm1
+exits 0
+soon_prints "vm1 running kvm-a yes protected" on kvm-b virtlvm guest list --cluster
+soon_runs_on kvm-a
+
+headline "15. kvm-a loses power: kvm-b waits for its leases to expire"
+power_off kvm-a
+on kvm-b virtlvm ha status
+exits 0
+prints_until_expiry kvm-a "vm1 unknown kvm-a waiting"
+lock_table
+
+headline "16. The leases expire, and kvm-b restarts vm1 by itself"
+await_locks kvm-b
+soon_prints "vm1 running kvm-b protected 0 1 of 5" on kvm-b virtlvm ha status
+soon_prints "restarted vm1, which last ran on kvm-a" on kvm-b virtlvm status
+runs_on kvm-b
 
 stop_daemons
 printf '\ndemo: all steps passed in %s s\n' "$SECONDS"

@@ -62,7 +62,7 @@ var stagePattern = regexp.MustCompile(`/tmp/virtlvm-demo\.\w+`)
 
 // play runs the demo; at the line that begins with stopAt, if any, it gets SIGTERM.
 func play(t *testing.T, programs, stopAt string) show {
-	ctx, cancel := context.WithTimeout(context.Background(), 3*time.Minute)
+	ctx, cancel := context.WithTimeout(context.Background(), 8*time.Minute)
 	defer cancel()
 	cmd := exec.CommandContext(ctx, "./demo.sh", programs)
 	cmd.Cancel = func() error { return cmd.Process.Signal(syscall.SIGTERM) }
@@ -121,7 +121,7 @@ func TestDemo(t *testing.T) {
 			assert.Equal(t, 0, s.code, "%s%s", s.out, s.err)
 			assert.Empty(t, s.err)
 			assert.Contains(t, s.out, "demo: all steps passed")
-			assert.Equal(t, 12, strings.Count(s.out, "    | VOLUME "), "the lock table after each step")
+			assert.Equal(t, 16, strings.Count(s.out, "    | VOLUME "), "the lock table after each step")
 			assert.Equal(t, 3, strings.Count(s.out, "    | performing     vg_san/vm1: kvm-a sh, kvm-b sh\n"), "and on the way")
 			for line := range strings.Lines(s.out) {
 				assert.LessOrEqual(t, len(line), 100, line)

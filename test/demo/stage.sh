@@ -8,6 +8,8 @@ code=0      # exit code of the last command
 output=     # and what it printed
 scene=start # for messages
 width=92    # columns of long lines, without the indent
+record=     # the volume of vm1's record, once it is registered
+uuid=5f0c7b8e-3f0e-4a52-9c0b-2f6d1a7e9b41
 declare -A daemon=()
 
 # build_stage BUILD creates the hosts with the programs in BUILD and starts their daemons.
@@ -24,6 +26,7 @@ build_stage() {
 	mkdir "$work/peers"
 	export FAKEVIRT_PEERS=$work/peers FAKEVIRT_STEP=$work/step
 	local host lv
+	write_power_off
 	write_step
 	for lv in vm1 vm2; do
 		"$work/bin/sanfake" lv "vg_san/$lv" linear 64
@@ -38,6 +41,7 @@ build_stage() {
 build_host() {
 	local host=$1 root=$work/san/hosts/$1 tool other virsh
 	mkdir -p "$root"/{bin,run,state,etc/libvirt/hooks}
+	build_kernel "$root"
 	cp "$work/bin/qemu" "$root/etc/libvirt/hooks/qemu"
 	cat >"$root/virtlvm.toml" <<-END
 		[paths]
@@ -45,7 +49,10 @@ build_host() {
 		state_dir = "$root/state"
 		run_dir = "$root/run"
 		libvirt_run = "$root/run/libvirt/qemu"
+		definitions = "$root/etc/libvirt/qemu"
+		managed_save = "$root/var/lib/libvirt/qemu/save"
 		pool_dirs = []
+		proc = "$root/proc"
 		sys = "$root/sys"
 		dev = "$root/dev"
 		tools = ["$root/bin"]
@@ -79,7 +86,7 @@ build_host() {
 	cat >"$root/vm1.xml" <<-END
 		<domain type='qemu'>
 		  <name>vm1</name>
-		  <uuid>5f0c7b8e-3f0e-4a52-9c0b-2f6d1a7e9b41</uuid>
+		  <uuid>$uuid</uuid>
 		  <memory unit='MiB'>48</memory>
 		  <os><type arch='x86_64' machine='pc'>hvm</type></os>
 		  <devices>
@@ -92,11 +99,44 @@ build_host() {
 		</domain>
 	END
 	"$root/bin/virsh" define "$root/vm1.xml" >/dev/null
+	# libvirt's socket. The server keeps no state, so it can outlast a power failure.
+	setpriv --pdeathsig KILL "$root/bin/virsh" serve >>"$work/$host.log" 2>&1 &
+}
+
+# build_kernel ROOT simulates what virtlvmd reads in /proc and /sys: free memory, and a wdmd
+# that has a watchdog open. fakevirt adds the QEMU processes.
+build_kernel() {
+	mkdir -p "$1"/{proc/1/fd,sys/class/watchdog/watchdog-simulated}
+	ln -s /proc/sys "$1/proc/sys" # the boot ID must be the one that the hook reads
+	echo 'MemAvailable: 1048576 kB' >"$1/proc/meminfo"
+	echo wdmd >"$1/proc/1/comm"
+	echo '1 (wdmd) S' >"$1/proc/1/stat"
+	ln -s /dev/watchdog-simulated "$1/proc/1/fd/3" # only the link is read
 }
 
 # script FILE ENVIRONMENT PROGRAM writes a script that runs the program with the environment.
 script() {
 	printf '#!/bin/sh\nexport %s\nexec %s "$@"\n' "${2//$'\n'/ }" "$3" >"$1"
+}
+
+# write_power_off creates the script that cuts the power of the host in its argument, where vm1 runs.
+write_power_off() {
+	cat >"$work/power-off" <<-END
+		#!/bin/bash
+		host=\$1
+		root=$work/san/hosts/\$host
+		daemon=\$(<"$work/\$host.pid")
+		kill -9 "\$daemon"
+		# Wait until the demo has reaped it; bash is silent about that only while it waits for a command.
+		for ((tries = 0; tries < 100; tries++)); do
+			[ -e "/proc/\$daemon" ] || break
+			sleep 0.05
+		done
+		kill -9 "\$(sed -n "s/^<domstatus .* pid='\([0-9]*\)'.*/\1/p" "\$root/run/libvirt/qemu/vm1.xml")"
+		SAN_HOST=\$host '$work/bin/sanfake' crash
+		rm -rf "\$root/run/libvirt/qemu"
+	END
+	chmod +x "$work/power-off"
 }
 
 # write_step creates the script that virsh runs after each step of a migration: it shows who has locked
@@ -112,17 +152,7 @@ write_step() {
 		case \$what in
 		abort) exit 1 ;;
 		crash)
-			root=$work/san/hosts/\$host
-			daemon=\$(<"$work/\$host.pid")
-			kill -9 "\$daemon"
-			# Wait until the demo has reaped it; bash is silent about that only while it waits for virsh.
-			for ((tries = 0; tries < 100; tries++)); do
-				[ -e "/proc/\$daemon" ] || break
-				sleep 0.05
-			done
-			kill -9 "\$(sed -n "s/^<domstatus .* pid='\([0-9]*\)'.*/\1/p" "\$root/run/libvirt/qemu/vm1.xml")"
-			SAN_HOST=\$host '$work/bin/sanfake' crash
-			rm -rf "\$root/run/libvirt/qemu"
+			'$work/power-off' "\$host"
 			exit 2
 			;;
 		esac
@@ -222,11 +252,10 @@ has_printed() {
 # runs_on HOST shows the lock table and checks that vm1 and its volume are on that host and
 # on no other; nobody: on none.
 runs_on() {
-	local table want='(no volume is locked)' host root pid
-	table=$("$work/bin/sanfake" locks) || fail "the lock table cannot be read"
-	printf '\n    | %s\n' "${table//$'\n'/$'\n'    | }"
-	[ "$1" = nobody ] || want="vg_san/vm1 $1 ex live"
-	[ "$(sed -e 1d -e 's/  */ /g' <<<"$table")" = "$want" ] || fail "the lock table was expected to be: $want"
+	local want='(no volume is locked)' host root pid
+	lock_table
+	[ "$1" = nobody ] || want=$(locks_of "$1")
+	[ "$(sed -e 1d -e 's/  */ /g' <<<"$output")" = "$want" ] || fail "the lock table was expected to be: $want"
 	for host in "${hosts[@]}"; do
 		root=$work/san/hosts/$host
 		if [ "$host" = "$1" ]; then
@@ -240,14 +269,32 @@ runs_on() {
 	done
 }
 
+# locks_of HOST prints the rows of the lock table while vm1 runs on that host.
+locks_of() {
+	echo "vg_san/vm1 $1 ex live"
+	[ -z "$record" ] || echo "$record $1 ex live"
+}
+
 # soon_runs_on HOST is runs_on after waiting for the lock to move.
 soon_runs_on() {
-	local tries
-	for ((tries = 0; tries < 300; tries++)); do
-		[ "$("$work/bin/sanfake" locks | sed -e 1d -e 's/  */ /g')" != "vg_san/vm1 $1 ex live" ] || break
-		sleep 0.1
-	done
+	await_locks "$1"
 	runs_on "$1"
+}
+
+# await_locks HOST waits, for two minutes or more, until only that host has locked vm1.
+await_locks() {
+	local tries want
+	want=$(locks_of "$1")
+	for ((tries = 0; tries < 600; tries++)); do
+		[ "$("$work/bin/sanfake" locks | sed -e 1d -e 's/  */ /g')" != "$want" ] || break
+		sleep 0.2
+	done
+}
+
+# prints_until_expiry HOST TEXT is `prints` for what holds only while the failed host has its
+# leases. On a slow machine, they can expire before the command has run.
+prints_until_expiry() {
+	has_printed "$2" || ! grep -qE " $1 +(ex|sh) +(live|fail)$" <<<"$("$work/bin/sanfake" locks)" || prints "$2"
 }
 
 # fault WORDS injects a failure into subsequent migrations, see write_step.
@@ -262,10 +309,27 @@ is_down() {
 	! wait "$pid" 2>/dev/null || fail "virtlvmd on $1 was expected to be dead"
 }
 
+# power_off HOST cuts the power of the host on which vm1 runs.
+power_off() {
+	printf '\n(%s loses power)\n' "$1"
+	{ "$work/power-off" "$1" & wait $!; } 2>/dev/null || fail "$1 could not be powered off"
+	is_down "$1"
+}
+
+# power_on HOST boots a host that is down.
+power_on() {
+	printf '\n(%s boots)\n' "$1"
+	mkdir -p "$work/san/hosts/$1/run/libvirt/qemu"
+	SAN_HOST=$1 "$work/bin/sanfake" reboot
+	SAN_HOST=$1 "$work/bin/sanfake" lockstart vg_san
+	start_daemon "$1"
+}
+
 # lock_table shows the lock table as it is at this moment.
 lock_table() {
 	output=$("$work/bin/sanfake" locks) || fail "the lock table cannot be read"
-	printf '\n    | %s\n' "${output//$'\n'/$'\n'    | }"
+	echo
+	fold -s -w "$width" <<<"$output" | sed 's/^/    | /'
 }
 
 # kill_daemon HOST simulates a crash of virtlvmd.
