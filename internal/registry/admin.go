@@ -30,7 +30,9 @@ func (r *Registry) Lookup(guest string) (registration.Entry, bool) {
 }
 
 // Rescan reads all records again.
-func (r *Registry) Rescan(ctx context.Context) { r.Scan(ctx, r.e.Scope.KnownVGs()...) }
+func (r *Registry) Rescan(ctx context.Context) {
+	r.complete.Store(r.Scan(ctx, r.e.Scope.KnownVGs()...))
+}
 
 // Refresh brings this host's copy of a guest, given by name or UUID, up to date. It ignores an unregistered guest.
 func (r *Registry) Refresh(ctx context.Context, guest string) error {

@@ -3,6 +3,7 @@ package registry
 import (
 	"context"
 	"errors"
+	"fmt"
 	"time"
 
 	"virtlvm/internal/api"
@@ -20,6 +21,11 @@ type changes struct {
 	Base       registration.Base       `json:"base"`
 	State      map[string]stateChange  `json:"state,omitempty"`
 	End        *end                    `json:"end,omitempty"`
+}
+
+// String keeps the content out of the journal, which records the answers of other hosts.
+func (c changes) String() string {
+	return fmt.Sprintf("definition %.8s, %d changed states", c.Definition.Digest, len(c.State))
 }
 
 type stateChange struct {
@@ -124,6 +130,9 @@ func (d *draft) takeState(c changes) {
 func (r *Registry) answerChanges(_ context.Context, _ string, q changesQuery) (changes, error) {
 	if err := checkUUID(q.UUID); err != nil {
 		return changes{}, err
+	}
+	if _, registered := r.e.Catalog.CachedRecord(q.UUID); !registered && r.notes.get(q.UUID).VG == "" {
+		return changes{}, nil // other guests' definitions and state do not leave this host
 	}
 	c, _, err := r.localChanges(q.UUID, q.Name, r.liveness(q.UUID) == guests.Gone)
 	for name, s := range c.State {

@@ -9,6 +9,7 @@ import (
 
 	"virtlvm/internal/engine/env"
 	"virtlvm/internal/engine/hold"
+	"virtlvm/internal/engine/inventory"
 	"virtlvm/internal/guests"
 )
 
@@ -31,7 +32,7 @@ func (r *Registry) Run(ctx context.Context, interval time.Duration) {
 	var scanned time.Duration
 	for ctx.Err() == nil {
 		pause := interval
-		if r.e.Uptime() < bootScans {
+		if !r.complete.Load() && r.e.Uptime() < inventory.BootWindow {
 			pause = min(pause, failurePause) // lockspaces start late
 		}
 		if scanned == 0 || r.e.Uptime()-scanned >= pause {
@@ -48,9 +49,6 @@ func (r *Registry) Run(ctx context.Context, interval time.Duration) {
 		}
 	}
 }
-
-// bootScans is the uptime until which records are listed more often.
-const bootScans = 3 * time.Minute
 
 // Sync is one complete round of Run.
 func (r *Registry) Sync(ctx context.Context) {

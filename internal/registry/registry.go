@@ -11,6 +11,7 @@ import (
 	"maps"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"virtlvm/internal/domain"
@@ -57,6 +58,8 @@ type Registry struct {
 	hosts   *hosts
 	kicked  env.Flag
 	slots   chan struct{} // limits the guests that are reconciled at once
+
+	complete atomic.Bool // the latest Rescan could list every VG
 
 	mu     sync.Mutex
 	guests map[string]*guest // by UUID

@@ -11,12 +11,13 @@ import (
 	"virtlvm/internal/registration"
 )
 
-// Scan lists the records in VGs and reads those that have changed.
-func (r *Registry) Scan(ctx context.Context, vgs ...string) {
+// Scan lists the records in VGs and reads those that have changed. It reports whether it could list them all.
+func (r *Registry) Scan(ctx context.Context, vgs ...string) (complete bool) {
+	complete = true
 	for _, vg := range vgs {
 		known := r.knownIn(vg)
 		err := r.scan(ctx, vg, known)
-		if err != nil && len(known) > 0 {
+		if complete = complete && err == nil; err != nil && len(known) > 0 {
 			err = fmt.Errorf("cannot list the registered guests of volume group %s: %w", vg, err)
 		} else {
 			err = nil // the engine reports an unusable VG
@@ -24,6 +25,7 @@ func (r *Registry) Scan(ctx context.Context, vgs ...string) {
 		r.e.Health.Set(topicScan+vg, err)
 	}
 	r.kicked.Set()
+	return complete
 }
 
 // knownIn returns the guests that this host believes to be registered in a VG.

@@ -121,6 +121,9 @@ func TestRegisteredEditIsNeverIgnored(t *testing.T) {
 			between(r)
 			require.ErrorContains(t, r.b.Virt.Start(ctx, "vm1"), "kvm-b does not have its newest definition yet")
 			assert.Equal(t, "off", r.state(r.b, "vg_san/vm1"))
+			for _, file := range []string{"/state/virtlvm.db", "/state/virtlvm.db-wal"} {
+				assert.NotContains(t, hostFile(r.b, file), "XML:", "the journal records the answers of peers")
+			}
 			r.sync()
 			r.hasVersion(51, r.a, r.b, c)
 			r.startOn(r.b)
