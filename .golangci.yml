@@ -3,7 +3,7 @@
 version: "2"
 
 run:
-  timeout: 15m
+  timeout: 30m
   build-tags: [e2e]
 
 linters:
@@ -199,6 +199,7 @@ linters:
           allow:
             - virtlvm/internal/engine/message
             - virtlvm/internal/engine/env
+            - virtlvm/internal/engine/handoff
             - virtlvm/internal/engine/health
             - virtlvm/internal/engine/hold
             - virtlvm/internal/engine/executor

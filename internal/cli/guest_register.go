@@ -63,7 +63,7 @@ func (p *program) submitForGuests(kind string, registered bool) func(*cli.Contex
 		guests := slices.DeleteFunc(all.Guests, func(g api.ClusterGuest) bool { return g.Registered != registered })
 		var failed []string
 		for _, g := range guests {
-			if err := p.submit(c, kind, api.RegisterArgs{Guest: g.Name}); c.Context.Err() != nil {
+			if err := p.submit(c, kind, api.RegisterArgs{Guest: g.Name}); c.Err() != nil {
 				return err
 			} else if err != nil {
 				failed = append(failed, err.Error())

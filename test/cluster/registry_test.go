@@ -304,7 +304,7 @@ func TestRegisterRefuses(t *testing.T) {
 
 func TestRegisterCrashes(t *testing.T) {
 	// The registry bypasses the killer's engine, so the daemon dies at its LVM commands.
-	eachCrash(t, func(r *rig) { r.edit(r.a, 50) }, func(t *testing.T, r *rig) {
+	eachCrash(t, func(r *rig) { r.edit(r.a, 50) }, func(_ *testing.T, r *rig) {
 		v := r.mustAsk(r.a, api.KindGuestRegister, vm1Args).end()
 		if v.Outcome != command.Done {
 			r.succeedsOn(r.a, api.KindGuestRegister, vm1Args)

@@ -414,23 +414,19 @@ func (s *haSim) mergeAndCut(h *Host) {
 	s.powerCut(h)
 }
 
-// overwrite damages bytes of the record and returns a function that restores them.
-func (s *haSim) overwrite(offsets ...int64) (undo func()) {
+// overwrite damages bytes of the record.
+func (s *haSim) overwrite(offsets ...int64) {
 	v, err := s.SAN.Volume("vg_san", model.RecordLV(UUID(1)))
 	require.NoError(s.t, err)
-	flip := func() {
-		f, err := os.OpenFile(v.Data, os.O_RDWR, 0)
-		require.NoError(s.t, err)
-		for _, offset := range offsets {
-			b := make([]byte, 1)
-			_, readErr := f.ReadAt(b, offset)
-			_, err := f.WriteAt([]byte{^b[0]}, offset)
-			require.NoError(s.t, errors.Join(readErr, err))
-		}
-		require.NoError(s.t, f.Close())
+	f, err := os.OpenFile(v.Data, os.O_RDWR, 0)
+	require.NoError(s.t, err)
+	for _, offset := range offsets {
+		b := make([]byte, 1)
+		_, readErr := f.ReadAt(b, offset)
+		_, err := f.WriteAt([]byte{^b[0]}, offset)
+		require.NoError(s.t, errors.Join(readErr, err))
 	}
-	flip()
-	return flip
+	require.NoError(s.t, f.Close())
 }
 
 // tearAndCut leaves one header torn, as an interrupted write does.

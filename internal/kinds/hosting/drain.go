@@ -54,7 +54,7 @@ func (k drain) Plan(ctx context.Context, a api.DrainArgs) (command.Plan, error) 
 	var asked []placement.Guest
 	for _, name := range slices.Sorted(maps.Keys(running)) {
 		c := &candidate{move: move{PlannedGuest: api.PlannedGuest{Guest: name, From: k.Host}, UUID: running[name]}, index: len(asked)}
-		definition, err := k.examine(ctx, c)
+		definition, err := k.examine(c)
 		if err != nil {
 			c.Reason = kit.OneLine(err.Error())
 			p.Moves = append(p.Moves, c.move)
@@ -96,7 +96,7 @@ type candidate struct {
 }
 
 // examine returns the live definition of a guest, or why no host could receive it.
-func (k drain) examine(ctx context.Context, c *candidate) ([]byte, error) {
+func (k drain) examine(c *candidate) ([]byte, error) {
 	g, err := kit.RunningGuest(k.Guests, c.Guest, k.Host)
 	if err != nil {
 		return nil, err

@@ -83,7 +83,7 @@ func (k start) choose(ctx context.Context, a api.StartArgs) (p startPlan, err er
 			return p, err
 		}
 	}
-	if p.UUID, err = k.narrow(ctx, a, survey, w); err != nil {
+	if p.UUID, err = k.narrow(a, survey, w); err != nil {
 		return p, err
 	}
 	allowed, err := k.allowed(p.instance)
@@ -113,7 +113,7 @@ func (k start) allowed(i instance) ([]string, error) {
 }
 
 // narrow rules out the hosts on which the guest would lose state, and returns its UUID.
-func (k start) narrow(ctx context.Context, a api.StartArgs, survey placement.Survey, w whereabouts) (uuid string, err error) {
+func (k start) narrow(a api.StartArgs, survey placement.Survey, w whereabouts) (uuid string, err error) {
 	saved, stateful := w.hosts(func(a api.GuestAnswer) bool { return a.Saved }), false
 	if len(saved) > 1 {
 		return "", kit.InUse("guest %s has managed-save images on %s; discard the outdated ones with 'virsh managedsave-remove'", a.Guest, strings.Join(saved, " and "))
