@@ -40,7 +40,8 @@ func good() *Facts {
 	on := model.Actual{Lock: model.ModeEX, Active: true}
 	libvirtd := Process{Name: "libvirtd", PID: 300, Start: 6000, Began: boot.Add(time.Minute)}
 	return &Facts{
-		Host: "kvm-a", Now: now, BootAt: boot, Keep: 30 * 24 * time.Hour,
+		Registered: Registered{Guests: 1},
+		Host:       "kvm-a", Now: now, BootAt: boot, Keep: 30 * 24 * time.Hour,
 		LVMVersion: Got[string]{Value: "2.03.33"},
 		LVMConfig: Got[map[string]string]{Value: map[string]string{
 			"use_lvmlockd": "1", "host_id": "1", "scan_lvs": "0", "sanlock_lv_extend": "256", "lvmlockctl_kill_command": "",
