@@ -13,23 +13,14 @@ import (
 	"virtlvm/internal/virt"
 )
 
-// startTimeout bounds an automatic start, which includes the hook's wait for its turn.
-const startTimeout = 5 * time.Minute
-
-// registryLibvirt gives starts more time than other calls.
-type registryLibvirt struct {
-	*virt.Virt
-	patient *virt.Virt
-}
-
-func (l registryLibvirt) Start(ctx context.Context, uuid string) error {
-	return l.patient.Start(ctx, uuid)
-}
+// registryTimeout bounds a start, which includes the hook's wait for its turn, and a definition, for which libvirt may
+// first probe QEMU.
+const registryTimeout = 5 * time.Minute
 
 func (d *Daemon) newRegistry() *registry.Registry {
 	paths := d.config.Load().Paths
 	return registry.New(d.engine, registry.Options{
-		Libvirt:     registryLibvirt{d.newVirt(), virt.New(virt.Options{Dir: filepath.Dir(paths.LibvirtRun), Timeout: startTimeout})},
+		Libvirt:     virt.New(virt.Options{Dir: filepath.Dir(paths.LibvirtRun), Timeout: registryTimeout}),
 		Guests:      d.observer,
 		Resolver:    d.parts.resolver,
 		Definitions: paths.Definitions,
@@ -57,6 +48,9 @@ func (d *Daemon) supervise(ctx context.Context) {
 func (d *Daemon) clusterGuests(ctx context.Context) (api.ClusterGuests, error) {
 	directory, err := d.guestDirectory(ctx)
 	if err != nil {
+		return api.ClusterGuests{}, err
+	}
+	if err := d.registry.Discover(ctx); err != nil {
 		return api.ClusterGuests{}, err
 	}
 	return ha.Overview(ctx, d.registry, directory), nil

@@ -34,6 +34,21 @@ func (r *Registry) Rescan(ctx context.Context) {
 	r.complete.Store(r.Scan(ctx, r.e.Scope.KnownVGs()...))
 }
 
+// Discover lists the records if that has not succeeded yet, as after a boot. It fails rather than let guests that this
+// host knows to be registered go missing from a listing.
+func (r *Registry) Discover(ctx context.Context) error {
+	if err := r.e.Signals.AwaitReady(ctx); err != nil || r.complete.Load() {
+		return err
+	}
+	r.Rescan(ctx)
+	for uuid, vg := range r.notes.all() {
+		if problem := r.e.Health.Problem(topicScan + vg); problem != "" && r.memory(uuid).entry.Volume.VG == "" {
+			return undetermined("%s; try again, or ask another host with --host", problem)
+		}
+	}
+	return nil
+}
+
 // Refresh brings this host's copy of a guest, given by name or UUID, up to date. It ignores an unregistered guest.
 func (r *Registry) Refresh(ctx context.Context, guest string) error {
 	e, registered := r.Lookup(guest)

@@ -379,3 +379,14 @@ func (s *specServer) useRegistry(r *rig) {
 	s.run(api.KindGuestResolve, api.ResolveEditArgs{Guest: "vm9", Keep: api.KeepStored})
 	s.run(api.KindGuestUnregister, vm9)
 }
+
+func TestRegisteredGuestsAreUnknownWithoutALockspace(t *testing.T) {
+	r, c := registeredRig(t)
+	c.StopDaemon()
+	require.NoError(t, c.LVM.LockStop("vg_san"))
+	c.StartDaemon()
+	require.ErrorContains(t, c.Daemon().registry.Discover(ctx), "cannot list the registered guests of volume group vg_san")
+	require.NoError(t, c.LVM.LockStart("vg_san"))
+	require.NoError(t, c.Daemon().registry.Discover(ctx))
+	assert.Equal(t, "vm1", r.haStatus(c).Name)
+}

@@ -163,7 +163,7 @@ func automaticRestart(e *env) {
 
 	e.boot(e.a)
 	require.NoError(e, e.a.StartLockspace(e.ctx))
-	e.Log(e.must(e.a, "virtlvm ha status"))
+	require.Regexp(e, `vm1\s+running\s+kvm-[bc]\s+protected`, e.must(e.a, "virtlvm ha status"))
 	require.Empty(e, e.runners("vm2"), "it was stopped on purpose")
 	for guest, v := range disks {
 		on := e.runners(guest)
