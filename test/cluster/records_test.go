@@ -31,6 +31,7 @@ func TestRecordLifeCycle(t *testing.T) {
 	wr.Sections["large"] = make([]byte, wr.Volume.Size)
 	_, _ = rand.Read(wr.Sections["large"])
 	require.NoError(t, wr.Save(ctx))
+	stale.Sections["large"] = []byte("other sections would be merged")
 	require.ErrorContains(t, stale.Save(ctx), "changed since it was opened")
 	for h, guest := range map[*Host]string{r.a: UUID(9), r.b: "web 9"} {
 		_, err = openRecord(h, "second")

@@ -45,7 +45,8 @@ func drainAndRestore(e *env) {
 	}
 	e.Log(e.must(third, "virtlvm host drain "+e.a.Name+" --plan"))
 	begin := time.Now()
-	e.Log(e.must(e.a, "virtlvm host drain "+e.a.Name))
+	// With one emulated processor, four grants at once can exceed their timeout.
+	e.Log(e.must(e.a, "virtlvm host drain --parallel 2 "+e.a.Name))
 	took := time.Since(begin)
 	e.value("drain_virtlvm", took)
 	e.value("drain_virsh", bare)
@@ -71,7 +72,7 @@ func drainAndRestore(e *env) {
 	e.Log(e.must(e.a, "virtlvm guest stop vm1 --force")) // the boot sector ignores ACPI
 	e.released(e.one)
 
-	e.Log(e.must(e.b, "virtlvm host restore "+e.a.Name))
+	e.Log(e.must(e.b, "virtlvm host restore --parallel 2 "+e.a.Name))
 	require.ElementsMatch(e, names, runOn(e.a))
 	e.counts(e.a, volumes[0])
 	for _, name := range names {
