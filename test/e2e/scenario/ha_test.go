@@ -88,9 +88,10 @@ func (e *env) runners(guest string) (hosts []*cluster.Host) {
 	return hosts
 }
 
-// restartedAt waits until a host reports the restart of a guest, and returns that host and its uptime then.
-func (e *env) restartedAt(guest, from string) (host *cluster.Host, uptime float64) {
-	find := fmt.Sprintf(`journalctl -b -u virtlvmd -o short-monotonic -g 'restarted %s, which last ran on %s' -q | tr -d '[]' | awk 'END { print $1 }'`, guest, from)
+// restartedAt waits until a host reports the restart of a guest, and returns that host and its uptime then. since
+// excludes the reports of an earlier run on the same hosts.
+func (e *env) restartedAt(guest, from string, since time.Time) (host *cluster.Host, uptime float64) {
+	find := fmt.Sprintf(`journalctl --since @%d -u virtlvmd -o short-monotonic -g 'restarted %s, which last ran on %s' -q | tr -d '[]' | awk 'END { print $1 }'`, since.Unix(), guest, from)
 	require.NoError(e, cluster.Eventually(e.ctx, 5*time.Minute, func() (err error) {
 		time.Sleep(10 * time.Second) // the hosts need the processors
 		for _, host = range e.runners(guest) {
@@ -104,7 +105,7 @@ func (e *env) restartedAt(guest, from string) (host *cluster.Host, uptime float6
 }
 
 func automaticRestart(e *env) {
-	third := e.hosts[2]
+	third, began := e.hosts[2], time.Now()
 	volumes, err := e.c.CreateVolumes(e.ctx, 32, "ha-tpm")
 	require.NoError(e, err)
 	require.NoError(e, e.b.MakeBootable(e.ctx, volumes...))
@@ -123,7 +124,7 @@ func automaticRestart(e *env) {
 	e.must(e.a, "virtlvm ha enable vm2 && virtlvm ha enable tpm")
 
 	e.must(e.a, "pkill -9 -f '[g]uest=vm2,'")
-	host, _ := e.restartedAt("vm2", e.a.Name)
+	host, _ := e.restartedAt("vm2", e.a.Name, began)
 	e.destroy(host, "vm2")
 
 	// A partition that outlasts the leases restarts nothing.
@@ -149,7 +150,7 @@ func automaticRestart(e *env) {
 	e.Log(status)
 	require.Regexp(e, `vm1\s+unknown\s+kvm-a\s+waiting`, status)
 
-	host, at := e.restartedAt("vm1", e.a.Name)
+	host, at := e.restartedAt("vm1", e.a.Name, began)
 	lastLive, err := strconv.ParseFloat(e.must(host, `sanlock client host_status -D | awk -F= '/^[0-9]+ / { on = /^1 / } on && /last_live=/ { print $2 }'`), 64)
 	require.NoError(e, err)
 	const expiry = 8*2 + 60 // see docs/how-to/restart-guests.md
@@ -157,7 +158,7 @@ func automaticRestart(e *env) {
 	e.value("restart_after_expiry", took)
 	e.value("restart_virsh", bare)
 	e.ratio("restart_ratio", took.Seconds()/bare.Seconds(), 1.5)
-	host, _ = e.restartedAt("tpm", e.a.Name)
+	host, _ = e.restartedAt("tpm", e.a.Name, began)
 	require.Equal(e, "newest", e.must(host, "cat "+tpm+"/marker"))
 	require.NotContains(e, e.must(host, "cat /var/log/swtpm/libvirt/qemu/tpm-swtpm.log"), "manufacturing", "a new TPM was created")
 
