@@ -164,7 +164,10 @@ func automaticRestart(e *env) {
 
 	e.boot(e.a)
 	require.NoError(e, e.a.StartLockspace(e.ctx))
-	require.Regexp(e, `vm1\s+running\s+kvm-[bc]\s+protected`, e.must(e.a, "virtlvm ha status"))
+	require.NoError(e, cluster.Eventually(e.ctx, patience, func() error { // it fails until the lockspace is usable
+		_, err := e.a.Must(e.ctx, "virtlvm ha status | grep -E 'vm1 +running +kvm-[bc] +protected'")
+		return err
+	}))
 	require.Empty(e, e.runners("vm2"), "it was stopped on purpose")
 	for guest, v := range disks {
 		on := e.runners(guest)
