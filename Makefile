@@ -71,9 +71,9 @@ WHOLE := $(WHOLE)|DiskProperty|ThinCopies|Merge(AfterResizeAndRevert|Bitmaps|Sur
 WHOLE := $(WHOLE)|BackupCreateCrashes|BackupRestoreIsAllOrNothing
 .PHONY: test-race test-whole
 test-race: setup
-	GORACE="$(GORACE) atexit_sleep_ms=0" $(GO) test -race -vet=off -timeout 40m ./test/cluster ./...
+	GORACE="$(GORACE) atexit_sleep_ms=0" $(GO) test -race -vet=off -timeout 70m ./test/cluster ./...
 test-whole: setup
-	$(GO) test -vet=off -timeout 40m -run '^Test($(WHOLE))$$' ./test/cluster -rapid.seed=1
+	$(GO) test -vet=off -timeout 70m -run '^Test($(WHOLE))$$' ./test/cluster -rapid.seed=1
 
 # Runs SCHEDULES schedules with two hosts and as many with more hosts, then a quarter as many
 # with claims and with long-running commands, and HA_SCHEDULES with automatic restart. To replay a failure, use

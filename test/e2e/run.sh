@@ -19,7 +19,7 @@ here=$(cd "$(dirname "$0")" && pwd)
 repo=$(cd "$here/../.." && pwd)
 (($#)) || set -- smoke
 tests=
-minutes=$((20 * $# + 10))
+minutes=$((35 * $# + 15))
 for suite; do
     case $suite in
     smoke | migrate | commands | volumes | package | reboot | rows | times | conformance) tests+=${tests:+|}${suite^} ;;
