@@ -157,7 +157,7 @@ func TestIsolatedLeftOverStaysSo(t *testing.T) {
 	assert.True(t, canWrite(a, "vm1"))
 }
 
-// With leftover = "report" it keeps its share, and is told of until somebody ends it: who resumes it would write
+// With leftover = "report" it keeps its shared lock and is reported until it is destroyed: resuming it would write
 // old memory over what the guest has written since.
 func TestLeftOverIsOutOfDate(t *testing.T) {
 	const outOfDate = "guest vm1 ran on kvm-b and is no longer running there; its source domain on this host is stale: run 'virsh destroy vm1' on kvm-a, never 'virsh resume'"

@@ -11,7 +11,7 @@ import (
 	"time"
 )
 
-// controlSocket, in the run folder, lets attached runs control the power of the hosts.
+// controlSocket, in the run directory, lets attached runs control the power of the hosts.
 const controlSocket = "control"
 
 // Attach uses the hosts that another run holds in opts.Dir, through its ssh connections and its control socket. It

@@ -9,7 +9,7 @@
 // that start with VIRTLVM_HOOK_ are passed on to the hook.
 //
 // serve answers the RPC calls that define, start and query a guest, until it is terminated.
-// If the host's root has a folder proc, each QEMU gets a link there to its entry in /proc.
+// If the host's root has a proc directory, each QEMU gets a link there to its entry in /proc.
 //
 // The options of migrate are virsh's; DESTINATION is qemu+ssh://HOST/system or another
 // URI. What this host's environment is to this host the file HOST in the folder

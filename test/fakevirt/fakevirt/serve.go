@@ -45,7 +45,7 @@ var states = map[string]int{"running": 1, "paused": 3, "shutoff": 5, "shut off":
 
 var errNoDomain = errors.New("Domain not found") //nolint:staticcheck // libvirt's words
 
-// serve answers RPC calls on libvirt-sock, beside the folder of the status files, until ctx ends.
+// serve answers RPC calls on libvirt-sock, next to the status file directory, until ctx ends.
 func (c *cli) serve(ctx context.Context) error {
 	l, err := net.Listen("unix", filepath.Join(filepath.Dir(c.host.RunDir()), "libvirt-sock"))
 	if err != nil {
