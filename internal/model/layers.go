@@ -8,6 +8,8 @@ const (
 	TagRegistered = "virtlvm.registered"
 	// TagEdited + host name marks a record that lacks an edit of the definition on that host.
 	TagEdited = "virtlvm.edited="
+	// TagStopped + the serial number of a run marks a record that lacks the deliberate stop of that run.
+	TagStopped = "virtlvm.stopped="
 	// TagLayer + guest UUID marks a volume that the guest's snapshot tree refers to, including a current top layer.
 	TagLayer = "virtlvm.layer="
 	// TagFrozen marks a former top layer. It remains valid as a backing image, but not as a writable disk.

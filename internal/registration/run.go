@@ -39,6 +39,7 @@ type Attempt struct {
 // Reasons for the end of a run, besides those of libvirt's release hook.
 const (
 	EndMigrated     = "migrated" // libvirt's
+	EndShutdown     = "shutdown" // libvirt's
 	EndSaved        = "saved"    // libvirt's
 	EndStopped      = "stopped"  // by 'virtlvm guest stop' while it was not running
 	EndHostFailed   = "host failed"
@@ -48,7 +49,7 @@ const (
 
 // Deliberate reports whether a reason means that the guest was stopped on purpose.
 func Deliberate(reason string) bool {
-	return slices.Contains([]string{"shutdown", "destroyed", "from-snapshot", "snapshot", EndSaved, EndStopped, EndUnmanaged}, reason)
+	return slices.Contains([]string{EndShutdown, "destroyed", "from-snapshot", "snapshot", EndSaved, EndStopped, EndUnmanaged}, reason)
 }
 
 // Begin opens a new run.

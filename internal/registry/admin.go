@@ -128,14 +128,14 @@ func (r *Registry) Resolve(ctx context.Context, uuid, host string) error {
 		}
 		return nil
 	})
-	if tags := editedTags(e.Volume); err == nil && len(tags) > 0 {
+	if tags := tagsWith(e.Volume, model.TagEdited); err == nil && len(tags) > 0 {
 		err = r.retag(ctx, e, nil, tags)
 	}
 	return cmp.Or(err, r.Refresh(ctx, uuid))
 }
 
-func editedTags(v model.Volume) []string {
-	return slices.DeleteFunc(slices.Clone(v.Tags), func(tag string) bool { return !strings.HasPrefix(tag, model.TagEdited) })
+func tagsWith(v model.Volume, prefix string) []string {
+	return slices.DeleteFunc(slices.Clone(v.Tags), func(tag string) bool { return !strings.HasPrefix(tag, prefix) })
 }
 
 // Register stores this host's copy of a guest in its record, which it creates in vg if necessary. The guest runs here,
@@ -203,7 +203,7 @@ func (r *Registry) Unregister(ctx context.Context, w activation.Work, uuid, volu
 			return "", err
 		}
 	}
-	if err := r.e.Editor.Retag(ctx, w, v, nil, append(editedTags(v), model.TagRegistered)); err != nil {
+	if err := r.e.Editor.Retag(ctx, w, v, nil, slices.Concat(tagsWith(v, model.TagEdited), tagsWith(v, model.TagStopped), []string{model.TagRegistered})); err != nil {
 		return "", err
 	}
 	r.forget(uuid)

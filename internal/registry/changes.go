@@ -112,8 +112,8 @@ func (d *draft) mergeStopped(c changes) {
 			d.SetItem(d.sections, name, s.Item)
 		}
 	}
-	if e := c.End; e != nil && !e.Arriving && d.Run.Open && e.Serial == d.Run.Serial && registration.Deliberate(e.Reason) {
-		d.Run.Close(e.Reason)
+	if c.End.stops(d.Run) {
+		d.Run.Close(c.End.Reason)
 	}
 }
 

@@ -135,6 +135,9 @@ func (r *Registry) mergeOthers(ctx context.Context, d *draft, name string, autom
 		}
 	}
 	if automatic {
+		if stopTagged(d.volume, d.Run) {
+			d.Run.Close(registration.EndStopped)
+		}
 		if condition := d.Condition(table); condition != registration.Due {
 			return inUse("its automatic restart is no longer due (%s)", condition)
 		}
@@ -185,13 +188,14 @@ func (r *Registry) Ended(ctx context.Context, uuid, reason string, late bool) {
 		return
 	}
 	defer r.recheck(uuid)
-	e := &end{Serial: n.Serial, Reason: strings.TrimPrefix(reason, "-"), To: h.Grant.Peer, Arriving: h.Phase == model.PhaseIncoming}
+	e := &end{Serial: n.Serial, Reason: strings.TrimPrefix(reason, "-"), To: h.Grant.Peer}
 	if known := r.memory(uuid).entry.Guest; known != nil && known.HA != nil && !late && e.Reason != registration.EndSaved && e.Reason != registration.EndMigrated && r.GoingDown() {
 		e.Reason = registration.EndHostShutdown
 	}
 	if handoff.Stale(h) { // only the copy that a migration left behind has ended
 		e.Reason = registration.EndMigrated
 	}
+	e.Arriving = h.Phase == model.PhaseIncoming && e.Reason != registration.EndShutdown // only a guest that runs shuts down
 	r.logFailure(uuid, r.notes.update(uuid, func(n *note) { n.End = e }))
 	if late {
 		return
@@ -204,6 +208,7 @@ func (r *Registry) Ended(ctx context.Context, uuid, reason string, late bool) {
 		}
 		return r.storeEnd(ctx, uuid, cmp.Or(h.Guest, uuid), n.Own, e)
 	}))
+	r.logFailure(uuid, r.tagStop(ctx, uuid))
 }
 
 // storeEnd writes the final state of a run. Unless the run is this host's own, the state files may never have been

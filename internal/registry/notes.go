@@ -39,9 +39,14 @@ type end struct {
 	Serial uint64 `json:"serial"`
 	Reason string `json:"reason"`       // empty if libvirt has not told
 	To     string `json:"to,omitempty"` // destination of a migration
-	// Arriving is set if the migration to this host may have failed. The end then counts only once the source has
-	// handed the run over.
+	// Arriving is set if the migration to this host may have failed. libvirt reports that as "destroyed" too, so the
+	// end counts only once the source has handed the run over.
 	Arriving bool `json:"arriving,omitempty"`
+}
+
+// stops reports whether e, which may be nil, is the deliberate stop of a run that is still open.
+func (e *end) stops(run registration.Run) bool {
+	return e != nil && !e.Arriving && run.Open && e.Serial == run.Serial && registration.Deliberate(e.Reason)
 }
 
 // notes stores one file per guest.

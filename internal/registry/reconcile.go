@@ -31,7 +31,7 @@ func (r *Registry) reconcile(ctx context.Context, uuid string, pull bool) error 
 		return undetermined("the record %s is older than one that this host has seen; if the storage was restored, unregister the guest and register it again", e.Volume.Name())
 	}
 	stored := r.store(ctx, e, pull)
-	offered := r.offerEdit(ctx, uuid, stored)
+	offered := errors.Join(r.offerEdit(ctx, uuid, stored), r.offerStop(ctx, uuid))
 	e = r.memory(uuid).entry
 	if e.Guest == nil {
 		return stored
@@ -99,7 +99,7 @@ func (r *Registry) storeRunning(ctx context.Context, uuid string, pull bool) err
 	}
 	stable := !m.since.IsZero() && r.e.Now().Sub(m.since) > stableAfter
 	change := func(d *draft) error {
-		if !d.Run.Open || d.Run.Host.Name != self.Name || d.Run.Host.Boot != self.Boot {
+		if !d.Run.Open || d.Run.Host.Name != self.Name || d.Run.Host.Boot != self.Boot || stopTagged(d.volume, d.Run) {
 			d.Run.Begin(self)
 		}
 		if d.Run.Host, d.Run.Wanted = self, true; stable {
@@ -115,7 +115,7 @@ func (r *Registry) storeRunning(ctx context.Context, uuid string, pull bool) err
 		return nil
 	}
 	if known := m.entry.Guest; pull || c.hasEdit(known) || differs(c, known) || !known.Run.Open || !known.Run.Wanted ||
-		known.Run.Host != self || stable && len(known.Run.Attempts) > 0 {
+		known.Run.Host != self || stopTagged(m.entry.Volume, known.Run) || stable && len(known.Run.Attempts) > 0 {
 		if err := r.lockedUpdate(ctx, uuid, change); err != nil {
 			return err
 		}

@@ -127,6 +127,18 @@ func TestHALeavesAlone(t *testing.T) {
 			require.NoError(r.t, fakevirt.Migrate(ctx, r.a.Virt, r.b.Virt, "vm1", fakevirt.MigrateOptions{}))
 			require.NoError(r.t, r.b.Virt.Destroy(ctx, "vm1"))
 		}, "stopped"},
+		"destroyed on the destination after the source has failed": {func(r *rig) {
+			_ = fakevirt.Migrate(ctx, r.a.Virt, r.b.Virt, "vm1", fakevirt.MigrateOptions{Step: func(step fakevirt.Step) error {
+				if step == fakevirt.StepSwitched {
+					r.a.PowerCut()
+				}
+				return nil
+			}})
+			r.c.Cut = func(_, _, _ string) bool { return true }
+			r.b.Daemon().engine.Hooks.Tracker.Sync(ctx, UUID(1))
+			require.NoError(r.t, r.b.Virt.Destroy(ctx, "vm1"))
+			r.b.PowerCut()
+		}, "stopped"},
 		"no watchdog": {func(r *rig) {
 			r.a.unguarded.Store(true)
 			r.c.Advance(time.Minute)
@@ -150,6 +162,22 @@ func TestHALeavesAlone(t *testing.T) {
 			assert.Nil(t, r.runner())
 		})
 	}
+}
+
+// Terminating the destination's QEMU aborts a migration, but does not stop the guest.
+func TestHASurvivesAnAbortedArrival(t *testing.T) {
+	r, _ := haRig(t, api.HAArgs{})
+	require.Error(t, fakevirt.Migrate(ctx, r.a.Virt, r.b.Virt, "vm1", fakevirt.MigrateOptions{Step: func(step fakevirt.Step) error {
+		if step != fakevirt.StepPerforming {
+			return nil
+		}
+		require.NoError(t, r.b.Virt.Shutdown(ctx, "vm1"))
+		return assert.AnError
+	}}))
+	first := r.registration(r.a).Run.Serial
+	r.until("the source has opened a new run", func() bool { r.supervise(time.Second); r.sync(); return r.registration(r.a).Run.Serial > first })
+	r.a.PowerCut()
+	r.restarted()
 }
 
 func TestHAIgnoresAPartition(t *testing.T) {

@@ -117,9 +117,18 @@ func (s *haSim) count(what string) { schedule{tally: s.counts}.count(what) }
 
 func (s *haSim) require(ok bool, format string, args ...any) {
 	s.t.Helper()
-	if !ok {
-		s.t.Fatalf("%s\n%s", fmt.Sprintf(format, args...), strings.Join(s.story[max(0, len(s.story)-40):], "\n"))
+	if ok {
+		return
 	}
+	for _, h := range s.hosts {
+		if d := h.Daemon(); d != nil {
+			if e, _ := d.registry.Lookup(UUID(1)); e.Guest != nil {
+				s.say("%s knows %+v with tags %v", h.Name, e.Guest.Run, e.Volume.Tags)
+			}
+			s.say("%s reports: %s", h.Name, problemsOf(h))
+		}
+	}
+	s.t.Fatalf("%s\n%s", fmt.Sprintf(format, args...), strings.Join(s.story[max(0, len(s.story)-25):], "\n"))
 }
 
 // onDaemon runs a function in a goroutine, which ends if the daemon is killed meanwhile.
@@ -332,21 +341,22 @@ func (s *haSim) start() {
 	}
 }
 
-// stop shuts the guest down, and sometimes cuts the power right afterwards. Without the record's lock, the stop would
-// not be recorded yet, which is a documented limit.
+// stop shuts the guest down, and sometimes cuts the power right afterwards. The final state is stored only with the
+// record's exclusive lock.
 func (s *haSim) stop(h *Host) {
 	settled := s.settled()
 	s.writeState(h)
-	require.NoError(s.t, h.Virt.Shutdown(ctx, "vm1"))
-	s.wanted = false
-	if !settled {
-		s.Cut = nil
-		for range 4 {
-			s.tick(30 * time.Second)
-		}
-		return
+	end := h.Virt.Shutdown
+	if s.rand.IntN(2) == 0 {
+		// Until the daemon has noticed the switchover, this would look like a failed migration.
+		onDaemon(h, func(d *Daemon) { d.engine.Hooks.Tracker.Sync(ctx, UUID(1)) })
+		end = h.Virt.Destroy
 	}
-	if s.stored = s.written; s.rand.IntN(2) == 0 {
+	require.NoError(s.t, end(ctx, "vm1"))
+	if s.wanted = false; settled {
+		s.stored = s.written
+	}
+	if s.rand.IntN(2) == 0 {
 		s.powerCut(h)
 	}
 }
