@@ -6,6 +6,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 	"sync"
 	"time"
@@ -47,6 +48,8 @@ type move struct {
 	// Temporary: a drain creates the definition on the destination, and a restore removes it again.
 	Temporary bool `json:"temporary,omitempty"`
 	Undefine  bool `json:"undefine,omitempty"`
+
+	again bool // the second attempt
 }
 
 func (k batch) newPlan(host string, parallel int, autoConverge bool) (batchPlan, error) {
@@ -116,7 +119,29 @@ func (k batch) writeMark(p batchPlan) error {
 	return k.updateMark(func(m *placement.Mark) { k.record(m, p, k.Now()) })
 }
 
-func keyOf(c command.Command, m move) string { return "command " + c.Key + " " + m.UUID }
+func keyOf(c command.Command, m move) string {
+	if m.again {
+		return "command " + c.Key + " " + m.UUID + " again"
+	}
+	return "command " + c.Key + " " + m.UUID
+}
+
+// attempt returns the current attempt at a move and its command, if that has been submitted. Parallel migrations can
+// fail merely because they overload a host, so a failed one is tried once more, alone.
+func (k batch) attempt(ctx context.Context, c command.Command, p batchPlan, m move) (_ move, child api.Command, found bool, err error) {
+	child, found, err = k.Commands().Submitted(ctx, keyOf(c, m))
+	failed := found && model.CommandState(child.State).Final() && child.Error != "" && child.Cancelled == ""
+	if !failed || p.Parallel == 1 || len(p.Moves) == 1 {
+		return m, child, found, err
+	}
+	retry := m
+	retry.again = true
+	second, found, err := k.Commands().Submitted(ctx, keyOf(c, retry))
+	if !found && c.Cancelled != "" {
+		return m, child, true, err
+	}
+	return retry, second, found, err
+}
 
 // tally sorts the moves of a batch by their state.
 type tally struct {
@@ -135,7 +160,7 @@ func (k batch) tally(ctx context.Context, c command.Command, p batchPlan) (tally
 			t.failed[m.Guest], staying = m.Reason, append(staying, m.Guest)
 			continue
 		}
-		child, found, err := k.Commands().Submitted(ctx, keyOf(c, m))
+		m, child, found, err := k.attempt(ctx, c, p, m)
 		if err != nil {
 			return t, err
 		}
@@ -195,13 +220,17 @@ func (k batch) Tend(ctx context.Context, c command.Command, _ command.Status) er
 		return k.Cancel(ctx, c, p)
 	}
 	t, err := k.tally(ctx, c, p)
-	n := min(len(t.waiting), p.Parallel-len(t.active))
+	next, places := slices.DeleteFunc(slices.Clone(t.waiting), func(m move) bool { return m.again }), p.Parallel
+	if len(next) == 0 {
+		next, places = t.waiting, 1
+	}
+	n := min(len(next), places-len(t.active))
 	if err != nil || n <= 0 {
 		return err
 	}
 	unmarked := k.writeMark(p) // the daemon may have been killed before Start
 	inParallel(n, func(i int) {
-		m, err := t.waiting[i], unmarked
+		m, err := next[i], unmarked
 		if err == nil {
 			err = k.submit(ctx, c, p, m)
 		}
@@ -241,6 +270,8 @@ func (k batch) Cancel(ctx context.Context, c command.Command, p batchPlan) error
 // forget drops the refusals of a batch that has ended.
 func (k batch) forget(c command.Command, p batchPlan) {
 	for _, m := range p.Moves {
+		k.refused.Delete(keyOf(c, m))
+		m.again = true
 		k.refused.Delete(keyOf(c, m))
 	}
 }

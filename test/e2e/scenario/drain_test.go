@@ -45,8 +45,7 @@ func drainAndRestore(e *env) {
 	}
 	e.Log(e.must(third, "virtlvm host drain "+e.a.Name+" --plan"))
 	begin := time.Now()
-	// With one emulated processor, four grants at once can exceed their timeout.
-	e.Log(e.must(e.a, "virtlvm host drain --parallel 2 "+e.a.Name))
+	e.Log(e.must(e.a, "virtlvm host drain "+e.a.Name))
 	took := time.Since(begin)
 	e.value("drain_virtlvm", took)
 	e.value("drain_virsh", bare)
