@@ -1,6 +1,7 @@
 package cluster
 
 import (
+	"bytes"
 	"encoding/binary"
 	"errors"
 	"fmt"
@@ -69,6 +70,17 @@ func BootSector() []byte {
 		// packet: its size, one sector, buffer at 0000:7e00, and the disk's sector
 		0x10, 0, 1, 0, 0x00, 0x7e, 0, 0, 1, 0, 0, 0, 0, 0, 0, 0,
 	})
+}
+
+// calmBootSector is BootSector with one round per second. Under emulation, each ordinary guest takes up to a third of
+// its host's processor.
+func calmBootSector() []byte {
+	const next, jump, end, hlt, jmp = 0x2a, 0x6b, 0x87, 0xf4, 0xeb // offsets in BootSector, and opcodes
+	sector := BootSector()
+	pause := append(bytes.Repeat([]byte{hlt}, 17), jmp)
+	copy(sector[end:], append(pause, byte(next-(end+len(pause)+1))))
+	sector[jump+1] = end - (jump + 2)
+	return sector
 }
 
 // parseCounter reads the counter from a guest disk's second sector.

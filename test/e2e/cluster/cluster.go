@@ -26,7 +26,8 @@ type Options struct {
 	Dir   string // run folder: overlays, LUN, consoles, sockets; the caller removes it
 	Log   func(format string, args ...any)
 
-	ThirdHost bool // adds kvm-c
+	ThirdHost  bool // adds kvm-c
+	CalmGuests bool // guests write once per second instead of 18 times
 }
 
 // Cluster is two or three KVM hosts on one SAN.
@@ -38,8 +39,12 @@ type Cluster struct {
 }
 
 func newCluster(opts Options) *Cluster {
+	boot := BootSector()
+	if opts.CalmGuests {
+		boot = calmBootSector()
+	}
 	host := func(name string, id int) *Host {
-		return &Host{Name: name, ID: id, log: opts.Log, machine: &machine{id: id, image: opts.Image, dir: opts.Dir}}
+		return &Host{Name: name, ID: id, boot: boot, log: opts.Log, machine: &machine{id: id, image: opts.Image, dir: opts.Dir}}
 	}
 	c := &Cluster{A: host("kvm-a", 1), B: host("kvm-b", 2), opts: opts}
 	if opts.ThirdHost {
@@ -94,7 +99,8 @@ type Host struct {
 	// InstallLog is what dpkg printed when virtlvm was installed.
 	InstallLog string
 
-	attached bool // see Attach
+	attached bool   // see Attach
+	boot     []byte // sector of the guests
 	machine  *machine
 	launch   *launcher
 	qemu     *child

@@ -117,8 +117,8 @@ func automaticRestart(e *env) {
 	e.defineWith(e.a, "tpm", "", `<tpm model='tpm-tis'><backend type='emulator' version='2.0'/></tpm><disk type='block' device='disk'>
 		<driver name='qemu' type='raw' cache='none'/><source dev='`+volumes[0].Path()+`'/><target dev='vda' bus='virtio'/></disk>`)
 	bare := e.took(e.a, "virsh -q start vm1")
-	e.start(e.a, "vm2")
 	e.start(e.a, "tpm")
+	e.start(e.a, "vm2")
 	e.Log(e.must(e.a, "virtlvm guest register --all"))
 	e.Log(e.must(third, "virtlvm ha enable vm1 --priority 10"))
 	e.must(e.a, "virtlvm ha enable vm2 && virtlvm ha enable tpm")

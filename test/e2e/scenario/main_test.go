@@ -68,7 +68,7 @@ func runSuite(ctx context.Context, m *testing.M) (code int, err error) {
 	say := func(format string, args ...any) {
 		fmt.Printf("e2e %4.0fs  %s\n", time.Since(begin).Seconds(), fmt.Sprintf(format, args...))
 	}
-	opts := cluster.Options{Image: os.Getenv("E2E_IMAGE"), Dir: os.Getenv("E2E_DIR"), Log: say, ThirdHost: haHosts()}
+	opts := cluster.Options{Image: os.Getenv("E2E_IMAGE"), Dir: os.Getenv("E2E_DIR"), Log: say, ThirdHost: haHosts(), CalmGuests: haHosts()}
 	if dir := os.Getenv("E2E_ATTACH"); dir != "" {
 		opts.Dir = dir
 		return runAttached(ctx, m, opts)
