@@ -44,9 +44,9 @@ type end struct {
 	Arriving bool `json:"arriving,omitempty"`
 }
 
-// stops reports whether e, which may be nil, is the deliberate stop of a run that is still open.
+// stops reports whether e, which may be nil, is the deliberate stop of a run that the record does not show as stopped.
 func (e *end) stops(run registration.Run) bool {
-	return e != nil && !e.Arriving && run.Open && e.Serial == run.Serial && registration.Deliberate(e.Reason)
+	return e != nil && !e.Arriving && (run.Open || run.Wanted) && e.Serial == run.Serial && registration.Deliberate(e.Reason)
 }
 
 // notes stores one file per guest.

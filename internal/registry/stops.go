@@ -17,9 +17,10 @@ import (
 
 func stopTag(serial uint64) string { return model.TagStopped + strconv.FormatUint(serial, 10) }
 
-// stopTagged reports whether a host has seen the open run end on purpose.
+// stopTagged reports whether a host has seen the run end on purpose. The source of a migration may have
+// closed the run as failed since.
 func stopTagged(v model.Volume, run registration.Run) bool {
-	return run.Open && v.HasTag(stopTag(run.Serial))
+	return (run.Open || run.Wanted) && v.HasTag(stopTag(run.Serial))
 }
 
 // tagStop tags the record if it lacks a deliberate stop on this host.

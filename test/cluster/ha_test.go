@@ -110,6 +110,20 @@ func TestHARestarts(t *testing.T) {
 	}
 }
 
+// destroyAfterSwitchover stops the guest on kvm-b while kvm-a, which has failed, still shares the record. kvm-b fails next.
+func destroyAfterSwitchover(r *rig) {
+	_ = fakevirt.Migrate(ctx, r.a.Virt, r.b.Virt, "vm1", fakevirt.MigrateOptions{Step: func(step fakevirt.Step) error {
+		if step == fakevirt.StepSwitched {
+			r.a.PowerCut()
+		}
+		return nil
+	}})
+	r.c.Cut = func(_, _, _ string) bool { return true }
+	r.b.Daemon().engine.Hooks.Tracker.Sync(ctx, UUID(1))
+	require.NoError(r.t, r.b.Virt.Destroy(ctx, "vm1"))
+	r.b.PowerCut()
+}
+
 func TestHALeavesAlone(t *testing.T) {
 	for name, c := range map[string]struct {
 		event func(r *rig)
@@ -127,17 +141,11 @@ func TestHALeavesAlone(t *testing.T) {
 			require.NoError(r.t, fakevirt.Migrate(ctx, r.a.Virt, r.b.Virt, "vm1", fakevirt.MigrateOptions{}))
 			require.NoError(r.t, r.b.Virt.Destroy(ctx, "vm1"))
 		}, "stopped"},
-		"destroyed on the destination after the source has failed": {func(r *rig) {
-			_ = fakevirt.Migrate(ctx, r.a.Virt, r.b.Virt, "vm1", fakevirt.MigrateOptions{Step: func(step fakevirt.Step) error {
-				if step == fakevirt.StepSwitched {
-					r.a.PowerCut()
-				}
-				return nil
-			}})
-			r.c.Cut = func(_, _, _ string) bool { return true }
-			r.b.Daemon().engine.Hooks.Tracker.Sync(ctx, UUID(1))
-			require.NoError(r.t, r.b.Virt.Destroy(ctx, "vm1"))
-			r.b.PowerCut()
+		"destroyed on the destination after the source has failed": {destroyAfterSwitchover, "stopped"},
+		"the same, and the source reboots": {func(r *rig) {
+			destroyAfterSwitchover(r)
+			r.a.Boot()
+			r.sync()
 		}, "stopped"},
 		"no watchdog": {func(r *rig) {
 			r.a.unguarded.Store(true)
