@@ -82,13 +82,13 @@ func (e *env) throttle(h *cluster.Host) (undo func()) {
 
 // whileMoving starts a live migration and does something while the guest's memory moves;
 // undo lets it move quickly again.
-func (e *env) whileMoving(from, to *cluster.Host, guest string, do func(undo func())) cluster.Result {
+func (e *env) whileMoving(from, to *cluster.Host, guest string, do func(undo func()), virsh ...string) cluster.Result {
 	e.Helper()
 	undo := e.throttle(from)
 	defer undo()
 	done := make(chan cluster.Result, 1)
 	go func() {
-		r, err := from.Virsh(e.ctx, "migrate", "--live", guest, "qemu+ssh://"+to.Name+"/system")
+		r, err := from.Virsh(e.ctx, append(virsh, "migrate", "--live", guest, "qemu+ssh://"+to.Name+"/system")...)
 		if err != nil { // the host may be gone
 			r = cluster.Result{Exit: -1, Stderr: err.Error(), Duration: r.Duration}
 		}

@@ -57,7 +57,7 @@ func (e *env) succeeds(h *cluster.Host, command string) {
 // there, it kills the victims: $virsh, its $ssh, or both.
 func (e *env) loseFinish(guest, victims string) {
 	e.Helper()
-	const pids = `virsh=$(pgrep -f '^virsh -q migrate') && ssh=$(pgrep -x -P "$virsh" ssh) && `
+	const pids = `virsh=$(pgrep -f '^virsh .* migrate') && ssh=$(pgrep -x -P "$virsh" ssh) && `
 	libvirtd := e.must(e.b, "systemctl show -P MainPID libvirtd")
 	require.NotEqual(e, "0", libvirtd)
 	defer func() { // a failure must leave nothing stopped
@@ -75,6 +75,6 @@ func (e *env) loseFinish(guest, victims string) {
 		e.must(e.b, "kill -CONT "+libvirtd)
 		e.succeeds(e.b, "virsh -q domstate "+guest+" | grep running")
 		e.must(e.a, pids+"kill -KILL "+victims)
-	})
+	}, "--keepalive-interval=0") // or virsh would give up on the stopped libvirtd
 	require.NotZero(e, r.Exit, "the migration succeeded")
 }
