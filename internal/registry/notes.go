@@ -21,6 +21,8 @@ type note struct {
 	ID         string `json:"id"` // of the registration
 	VG         string `json:"vg"`
 	Generation uint64 `json:"generation"` // of the record; older reads are ignored
+	// Protected is set if the guest is restarted automatically.
+	Protected bool `json:"protected,omitempty"`
 
 	Definition registration.Base            `json:"definition"`
 	State      map[string]registration.Base `json:"state,omitempty"`
@@ -125,6 +127,7 @@ func (n *note) about(e registration.Entry) {
 		*n = note{ID: e.Guest.ID}
 	}
 	n.VG, n.Generation = e.Volume.VG, max(n.Generation, e.Generation)
+	n.Protected = e.Guest.HA != nil
 	if n.State == nil {
 		n.State = map[string]registration.Base{}
 	}

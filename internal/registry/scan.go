@@ -48,6 +48,16 @@ func (r *Registry) scan(ctx context.Context, vg string, known []string) error {
 	if err != nil {
 		return err
 	}
+	// The supervisor rejoins a dropped lockspace only for records that this daemon has read, and it needs one to read them.
+	unread := func(uuid string) bool { return r.notes.get(uuid).Protected && r.memory(uuid).entry.Guest == nil }
+	if inv != nil && inv.Unlocked && slices.ContainsFunc(known, unread) {
+		if err = r.Rejoin(ctx, vg); err == nil {
+			inv, err = r.e.Catalog.List(ctx, vg)
+		}
+		if err != nil {
+			return err
+		}
+	}
 	if inv == nil || inv.Unlocked {
 		return undetermined("it is not visible, or its lockspace is not started")
 	}

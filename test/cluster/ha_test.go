@@ -97,6 +97,19 @@ func TestHARestarts(t *testing.T) {
 			require.NoError(r.t, r.a.LVM.LoseLockspace("vg_san"))
 			require.NoError(r.t, r.a.Virt.Crash(ctx, "vm1"))
 		},
+		"all lose the storage, and their daemons restart": func(r *rig) {
+			require.NoError(r.t, r.a.Virt.KillQEMU(ctx, "vm1"))
+			for _, h := range r.c.Hosts {
+				require.NoError(r.t, h.LVM.DropLockspace("vg_san"))
+			}
+			require.NoError(r.t, r.a.Virt.Notice(ctx, "vm1"))
+			r.c.Advance(time.Hour) // past the boot window
+			for _, h := range r.c.Hosts {
+				h.StopDaemon()
+				h.StartDaemon()
+			}
+			r.sync()
+		},
 		"destination dies before it takes over": func(r *rig) {
 			require.NoError(r.t, fakevirt.Migrate(ctx, r.a.Virt, r.b.Virt, "vm1", fakevirt.MigrateOptions{}))
 			r.b.PowerCut()
