@@ -98,6 +98,7 @@ linters:
         adapters:
           files:
             - "**/internal/backend/*.go"
+            - "**/internal/dlm/*.go"
             - "**/internal/domain/*.go"
             - "**/internal/guests/*.go"
             - "**/internal/lease/*.go"
@@ -115,6 +116,7 @@ linters:
           allow:
             - virtlvm/internal/capacity
             - virtlvm/internal/api
+            - virtlvm/internal/dlm
             - virtlvm/internal/domain
             - virtlvm/internal/guests
             - virtlvm/internal/lease
@@ -545,6 +547,7 @@ linters:
             - virtlvm/internal/engine/locking
             - virtlvm/internal/engine/status
             - virtlvm/internal/api
+            - virtlvm/internal/dlm
             - virtlvm/internal/domain
             - virtlvm/internal/guests
             - virtlvm/internal/lease

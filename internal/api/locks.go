@@ -16,7 +16,7 @@ const (
 const (
 	KnownLease   = "lease"   // read from its lease on the shared storage
 	KnownHint    = "hint"    // the lease cannot be read; the recorded host was asked and holds it
-	KnownPeers   = "peers"   // the lease cannot be read; every host was asked
+	KnownPeers   = "peers"   // there is no lease, or it cannot be read; every host was asked
 	KnownUnknown = "unknown" // the lease cannot be read, and not every host has answered
 )
 

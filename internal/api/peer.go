@@ -180,6 +180,19 @@ type RetainRequest struct {
 	Guest string `json:"guest,omitempty"`
 }
 
+// RoutePeerLockd returns the volume locks that a host's lvmlockd holds in a VG.
+const RoutePeerLockd = "/v1/peer/lockd" // POST LockdQuery -> LockdAnswer
+
+// LockdQuery names a VG.
+type LockdQuery struct {
+	VG string `json:"vg"`
+}
+
+// LockdAnswer has the mode, "ex" or "sh", of each locked volume by UUID.
+type LockdAnswer struct {
+	Modes map[string]string `json:"modes"`
+}
+
 // RoutePeerClaims returns a member's claims in a VG without lvmlockd.
 const RoutePeerClaims = "/v1/peer/claims" // POST ClaimsQuery -> ClaimsAnswer
 

@@ -3,6 +3,7 @@ package check
 import (
 	"errors"
 	"os"
+	"slices"
 	"strings"
 	"testing"
 
@@ -74,9 +75,9 @@ func rows() []row {
 		{"lvm.managed", "none", func(f *Facts) { f.VGs.Value = f.VGs.Value[1:] }, w, "no guest on this host is protected", "run 'virtlvm setup' to create or join a shared volume group"},
 		{"lvm.managed", "unreadable", func(f *Facts) { f.san().Err = errBroken }, f, "broken", ""},
 		{"lvm.managed", "stuck", func(f *Facts) { f.san().Stuck, f.san().Err = true, errBroken }, f, "an LVM command is stuck on vg_san", "storage"},
-		{"lvm.managed", "dlm", func(f *Facts) {
-			f.VGs.Value = append(f.VGs.Value, status.Condition{VG: lvm.VG{Name: "vg_dlm", LockType: "dlm"}})
-		}, w, "vg_dlm uses dlm", "exclude"},
+		{"lvm.managed", "idm", func(f *Facts) {
+			f.VGs.Value = append(f.VGs.Value, status.Condition{VG: lvm.VG{Name: "vg_idm", LockType: "idm"}})
+		}, w, "vg_idm uses idm", "exclude"},
 		{"lvm.managed", "not seen", func(f *Facts) { f.Scope = []string{"vg_san", "vg_lost"} }, w, "vg_lost is named in virtlvm.toml", ""},
 
 		{"lvm.unshared", "a guest on a plain one", func(f *Facts) {
@@ -250,7 +251,11 @@ func judge(t *testing.T, f *Facts, id string) Result {
 
 func TestGoodHostPasses(t *testing.T) {
 	for _, r := range Run(good()) {
-		assert.Equal(t, api.CheckPass, r.State, "%s: %s", r.ID, r.Detail)
+		want := api.CheckPass
+		if r.Group == groupDLM || r.ID == "lvm.queueing" { // it has neither dlm nor multipath
+			want = api.CheckSkip
+		}
+		assert.Equal(t, want, r.State, "%s: %s", r.ID, r.Detail)
 		assert.Empty(t, r.Fix, r.ID)
 		assert.Empty(t, r.Repairs, r.ID)
 	}
@@ -270,7 +275,7 @@ func TestHostWithoutLocksPasses(t *testing.T) {
 
 func TestJudgements(t *testing.T) {
 	seen := map[string]map[string]bool{}
-	for _, tt := range append(rows(), moreRows()...) {
+	for _, tt := range slices.Concat(rows(), moreRows(), platformRows()) {
 		t.Run(tt.id+" "+tt.name, func(t *testing.T) {
 			f := good()
 			tt.spoil(f)

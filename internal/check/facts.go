@@ -56,6 +56,8 @@ type Facts struct {
 	DiskHosts   map[string]Got[map[int]string]     // by VG, of others whose lease volume is active
 	Watchdog    Got[Watchdog]
 	Registered  Registered
+	DLM         DLM
+	Paths       Paths
 
 	Units     Got[map[string]Unit]
 	Libvirt   Got[[]Process] // libvirtd and virtqemud

@@ -40,6 +40,8 @@ func (s *Sources) gather(ctx context.Context, ask peersAsked) *Facts {
 	s.gatherJobs(f)
 	s.gatherJournal(ctx, f)
 	s.gatherHosts(ctx, f)
+	s.gatherDLM(ctx, f)
+	s.gatherPaths(ctx, f)
 	return f
 }
 

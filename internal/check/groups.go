@@ -41,6 +41,24 @@ func (f *Facts) claimsOnly() bool {
 	return len(all) > 0 && !slices.ContainsFunc(all, func(c status.Condition) bool { return !c.Claimed })
 }
 
+// uses reports whether a managed VG has a lock type.
+func (f *Facts) uses(lockType string) bool {
+	return slices.ContainsFunc(f.managed(), func(c status.Condition) bool { return c.VG.LockType == lockType })
+}
+
+// dlmOnly reports whether lvmlockd is needed, but sanlock is not.
+func (f *Facts) dlmOnly() bool { return f.uses(model.LockDLM) && !f.uses(model.LockSanlock) }
+
+// withSanlock skips a check on a host that uses only dlm.
+func withSanlock(judge func(*Facts) Result) func(*Facts) Result {
+	return func(f *Facts) Result {
+		if f.dlmOnly() {
+			return skip("no volume group uses sanlock")
+		}
+		return judge(f)
+	}
+}
+
 // lockless downgrades a failed lvmlockd prerequisite to SKIP if no VG uses lvmlockd.
 func (f *Facts) lockless(r Result) Result {
 	if r.State == api.CheckFail && f.claimsOnly() {
@@ -65,9 +83,9 @@ func checkManaged(f *Facts) Result {
 			found.fail("see 'lvs "+c.VG.Name+"'", "%s", c.Err)
 		case c.Managed:
 			names = append(names, c.VG.Name)
-		case c.VG.LockType == "dlm":
-			found.warn("to start its guests unprotected, add it to scope.exclude in virtlvm.toml", "%s uses dlm, which is not "+
-				"supported; its guests cannot start", c.VG.Name)
+		case !slices.Contains([]string{"", "none", model.LockSanlock, model.LockDLM}, c.VG.LockType):
+			found.warn("to start its guests unprotected, add it to scope.exclude in virtlvm.toml", "%s uses %s, which is not "+
+				"supported; its guests cannot start", c.VG.Name, c.VG.LockType)
 		}
 	}
 	for _, name := range f.Scope {
@@ -154,7 +172,7 @@ func checkLockspaces(f *Facts) Result {
 			continue
 		}
 		found.fail("run 'vgchange --lockstart "+c.VG.Name+"'", "the lockspace of %s is not started; its guests cannot start on this host", c.VG.Name)
-		if f.Local.Err == nil && f.Local.Value.LockdRunning && f.Sanlock.Value.Running && !c.Stuck {
+		if f.Local.Err == nil && f.Local.Value.LockdRunning && (f.Sanlock.Value.Running || c.VG.LockType == model.LockDLM) && !c.Stuck {
 			found.repair(Repair{c.VG.Name, activation.Repair{Cmd: lvm.LockStartCmd(c.VG.Name), Target: model.Volume{VG: c.VG.Name, ID: model.VolumeID{VG: c.VG.UUID}}}})
 		}
 	}
@@ -175,7 +193,7 @@ func checkGlobalLock(f *Facts) Result {
 	}
 	var sanlock, stopped []string
 	for _, c := range f.VGs.Value {
-		if c.VG.LockType != "sanlock" {
+		if c.VG.LockType != model.LockSanlock {
 			continue
 		}
 		sanlock = append(sanlock, c.VG.Name)

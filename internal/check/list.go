@@ -4,6 +4,7 @@ package check
 const (
 	groupLVM     = "LVM"
 	groupSanlock = "sanlock"
+	groupDLM     = "dlm"
 	groupLibvirt = "libvirt"
 	groupGuests  = "guests"
 	groupVolumes = "volumes"
@@ -31,7 +32,7 @@ func All() []Check {
 		}, {
 			"lvm.host_id", groupLVM, "host_id in lvmlocal.conf",
 			"sanlock identifies a host by `local/host_id`, from 1 to 2000. WARN: a lockspace was started with a different ID.",
-			"Run `virtlvm setup`.", checkHostID,
+			"Run `virtlvm setup`.", withSanlock(checkHostID),
 		}, {
 			"lvm.host_id_unique", groupLVM, "host_id uniqueness",
 			"Each lockspace must record this host's name under its ID. If two hosts share an ID, only the first can acquire locks. " +
@@ -43,8 +44,8 @@ func All() []Check {
 			"Run `virtlvm setup`. If lvmlockd crashed and left locks, run `lvmlockd --adopt 1` or reboot.", checkLvmlockd,
 		}, {
 			"lvm.managed", groupLVM, "managed volume groups",
-			"The sanlock volume groups in the configured scope. FAIL: one is unreadable or has a stuck LVM command. WARN: there " +
-				"are none, one uses dlm, or one named in virtlvm.toml is missing.",
+			"The shared volume groups in the configured scope. FAIL: one is unreadable or has a stuck LVM command. WARN: there " +
+				"are none, one uses an unsupported lock manager, or one named in virtlvm.toml is missing.",
 			"Run `virtlvm setup` to create or join one. Check the storage paths and the LVM devices file or filter.", checkManaged,
 		}, {
 			"lvm.unshared", groupLVM, "guests on unshared storage",
@@ -90,25 +91,35 @@ func All() []Check {
 			"If the host's LVM detects a volume group inside a guest disk, it keeps the volume open and can modify guest data.",
 			"Set `scan_lvs = 0`, and list only host disks in the devices file or filter.", checkDevices,
 		}, {
+			"lvm.paths", groupLVM, "storage paths",
+			"FAIL: this host does not see a physical volume of a managed volume group, or LVM bypasses multipath. WARN: a " +
+				"physical volume on iSCSI or Fibre Channel has a failed path or only one.",
+			"Check the zoning, the LUN mapping and the LVM devices file. Enable multipathd.", checkPaths,
+		}, {
+			"lvm.queueing", groupLVM, "multipath queueing",
+			"When all paths fail, multipath should queue I/O for as long as sanlock waits, which is 8 x `io_timeout`. FAIL: it " +
+				"queues indefinitely. WARN: it queues longer, or for less than half of that.",
+			"Set `no_path_retry 16` in multipath.conf, for the default `io_timeout` and `polling_interval`.", checkQueueing,
+		}, {
 			"lvm.kill_command", groupLVM, "lease-loss command",
 			"When leases are lost, lvmlockctl runs `lvmlockctl_kill_command` and drops the locks if it succeeds, so it must stop " +
 				"the guests. An empty value is safe: the watchdog resets the host.",
-			"Set it to `/usr/bin/virtlvm lease-lost`, as `virtlvm setup` does, or leave it empty.", checkKillCommand,
+			"Set it to `/usr/bin/virtlvm lease-lost`, as `virtlvm setup` does, or leave it empty.", withSanlock(checkKillCommand),
 		}, {
 			"sanlock.daemon", groupSanlock, "sanlock service",
 			"sanlock maintains the leases on disk. WARN: older than 3.8, the oldest tested version.",
-			"Run `virtlvm setup`.", checkSanlock,
+			"Run `virtlvm setup`.", withSanlock(checkSanlock),
 		}, {
 			"sanlock.watchdog", groupSanlock, "watchdog",
 			"sanlock must use wdmd, and wdmd must have a watchdog open. Otherwise a host can keep writing after another has " +
 				"acquired its leases (split brain). softdog is accepted but cannot reset a hung kernel.",
 			"Run `virtlvm setup`. Alternatively, load a watchdog driver, enable wdmd, set `use_watchdog = 1` in sanlock.conf and " +
-				"remove `-w 0` (the Debian 12 default) from /etc/default/sanlock.", checkWatchdog,
+				"remove `-w 0` (the Debian 12 default) from /etc/default/sanlock.", withSanlock(checkWatchdog),
 		}, {
 			"sanlock.host_name", groupSanlock, "our_host_name in sanlock.conf",
 			"Other hosts identify and reach this host by this name. Without it, sanlock generates a name at each start, and after " +
 				"a power failure guests wait almost three minutes for the old leases to expire.",
-			"Stop any guests and lockspaces (`vgchange --lockstop`), then run `virtlvm setup`.", checkHostName,
+			"Stop any guests and lockspaces (`vgchange --lockstop`), then run `virtlvm setup`.", withSanlock(checkHostName),
 		}, {
 			"sanlock.names", groupSanlock, "names of other hosts",
 			"The other live hosts in the lockspaces also need `our_host_name`.",
@@ -123,6 +134,14 @@ func All() []Check {
 			"The leases of a terminated lvmlockd still protect their volumes but cannot be released through LVM.",
 			"Run `lvmlockd --adopt 1` if the previous instance used that option; otherwise reboot. Never drop a lock while a guest " +
 				"may use the volume.", checkOrphans,
+		}, {
+			"dlm.fencing", groupDLM, "fencing",
+			"dlm_controld must be running, and must wait until a failed host is fenced before it frees that host's locks.",
+			"Configure fencing in the cluster stack, and remove `enable_fencing=0` from /etc/dlm/dlm.conf.", checkDLMFencing,
+		}, {
+			"dlm.names", groupDLM, "corosync node names",
+			"Hosts identify and reach each other by these names, so each must equal the name that virtlvm uses on that host.",
+			"Set `name` for each node in corosync.conf.", checkDLMNames,
 		}, {
 			"libvirt.daemon", groupLibvirt, "libvirt service",
 			"libvirtd or virtqemud calls the hook.",

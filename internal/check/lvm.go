@@ -41,7 +41,7 @@ func checkTools(f *Facts) Result {
 	var lost, from []string
 	for _, p := range programs() {
 		switch {
-		case !slices.Contains(f.Missing, p.name), p.locks && f.claimsOnly():
+		case !slices.Contains(f.Missing, p.name), p.locks && f.claimsOnly(), p.name == "sanlock" && f.dlmOnly():
 		case p.lost != "":
 			found.warn("install "+p.from, "%s is not installed: %s", p.name, p.lost)
 		default:

@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"virtlvm/internal/api"
+	"virtlvm/internal/lease"
 	"virtlvm/internal/model"
 )
 
@@ -101,6 +102,8 @@ func checkHostName(f *Facts) Result {
 			"failure takes minutes longer")
 	case api.CheckHostName(want) != nil:
 		found.fail(fix, "%v; other hosts cannot reach this host", api.CheckHostName(want))
+	case len(want) > lease.MaxName:
+		found.fail(fix+" with --name", "sanlock truncates %s to %d characters, so other hosts cannot reach this host", want, lease.MaxName)
 	case has == "":
 		return skip("sanlock is not running; the configured name is %s", want)
 	case has != want:

@@ -58,7 +58,7 @@ func checkBoot(f *Facts) Result {
 	var found findings
 	for _, name := range bootUnits() {
 		u := f.Units.Value[name]
-		if name != "virtlvmd.service" && f.claimsOnly() {
+		if name != "virtlvmd.service" && (f.claimsOnly() || f.dlmOnly()) { // the cluster stack may start lvmlockd
 			continue
 		}
 		if !u.Loaded {
@@ -68,7 +68,7 @@ func checkBoot(f *Facts) Result {
 		}
 	}
 	// On most distributions sanlock.service pulls in wdmd even if it is disabled.
-	if w := f.Units.Value["wdmd.service"]; w.Loaded && (w.Enabled == "masked" || w.Enabled == "disabled" && f.Watchdog.Value.Daemon == 0) {
+	if w := f.Units.Value["wdmd.service"]; w.Loaded && !f.dlmOnly() && (w.Enabled == "masked" || w.Enabled == "disabled" && f.Watchdog.Value.Daemon == 0) {
 		found.warn(enableUnit("wdmd.service", w), "wdmd.service is %s; this host may have no watchdog after a reboot", w.Enabled)
 	}
 	for _, name := range []string{"virtqemud.service", "libvirtd.service"} {

@@ -173,7 +173,7 @@ func (d *Daemon) serve(listeners map[net.Listener]string) {
 	})
 	srv.HandlePeers(api.NewPeerRoute(api.RoutePeerGuestDirectory, d.localGuests))
 	srv.HandlePeers(api.NewPeerRoute(api.RoutePeerExtend, d.engine.Extender.ExtendIncoming))
-	srv.HandlePeers(d.registry.PeerRoutes()...)
+	srv.HandlePeers(append(d.registry.PeerRoutes(), d.engine.Locks.DLM.PeerRoute())...)
 	srv.HandlePeers(kinds.PeerRoutes(d.kindDeps(d.jobs))...)
 	for l, name := range listeners {
 		h := srv.HTTP(name == nameReadWrite)

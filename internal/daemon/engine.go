@@ -11,6 +11,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"virtlvm/internal/api"
+	"virtlvm/internal/dlm"
 	"virtlvm/internal/domain"
 	"virtlvm/internal/engine"
 	"virtlvm/internal/engine/env"
@@ -58,6 +59,7 @@ func (d *Daemon) newEngine() (*engine.Engine, error) {
 		Journal: d.store,
 		LVM:     volumes,
 		Leases:  leases,
+		Members: dlm.Reader{Runner: looks, Sys: os.DirFS(cfg.Paths.Sys)},
 		Guests:  d.observer,
 		Disks: &domain.Walker{
 			Resolver:  resolver,

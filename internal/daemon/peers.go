@@ -140,8 +140,8 @@ func (d *Daemon) alone(ctx context.Context) string {
 		d.log.Warn("the peer list is incomplete", "err", err)
 	}
 	if len(live) > 0 && err == nil && !slices.Contains(live, d.host) {
-		return "this host is not registered in sanlock as " + d.host + ", so other hosts cannot request its volumes; set our_host_name " +
-			"(see 'virtlvm check')"
+		return "this host is not in the lockspace as " + d.host + ", so other hosts cannot request its volumes; set our_host_name " +
+			"or the corosync node name (see 'virtlvm check')"
 	}
 	names := append(slices.Collect(maps.Keys(cfg.Peers.Hosts)), members(cfg)...)
 	if cfg.Peers.Discover {

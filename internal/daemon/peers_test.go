@@ -160,7 +160,7 @@ func TestAlone(t *testing.T) {
 	assert.Equal(t, nobody, host(t, true, []string{"kvm-a"}).alone(t.Context()))
 	for _, others := range [][]string{nil, {"kvm-b"}} {
 		d := host(t, true, append(others, "f0d4e1a2-0b1c-4d2e-8f3a-5b6c7d8e9f00.kvm-a"), "kvm-b")
-		assert.Contains(t, d.alone(t.Context()), "this host is not registered in sanlock as kvm-a")
+		assert.Contains(t, d.alone(t.Context()), "this host is not in the lockspace as kvm-a")
 	}
 }
 

@@ -36,8 +36,10 @@ type Deps struct {
 	Alone  func(context.Context) string
 	LVM    env.LVM
 	Leases env.Leases
-	Guests env.Guests
-	Disks  *domain.Walker // finds the volumes of a guest's disks
+	// Members is needed only for VGs that use dlm.
+	Members env.Members
+	Guests  env.Guests
+	Disks   *domain.Walker // finds the volumes of a guest's disks
 	// Definitions reads the guests that are defined on this host, running or not.
 	Definitions func() ([]*domain.Domain, error)
 	// Saved reports whether a guest has a managed save image. It is optional.
@@ -167,7 +169,10 @@ func (e *Engine) wireLocking(d Deps) {
 		Scope: e.Scope, Fencing: e.Fencing, LVM: d.LVM,
 	}
 	e.Sanlock = &locking.Sanlock{Leases: d.Leases}
-	e.Locks = &locking.Locks{Env: e.Env, Scope: e.Scope, ClaimBackend: e.ClaimBackend, Sanlock: e.Sanlock}
+	e.Locks = &locking.Locks{
+		Env: e.Env, Scope: e.Scope, ClaimBackend: e.ClaimBackend, Sanlock: e.Sanlock,
+		DLM: &locking.DLM{Env: e.Env, Remote: e.Remote, Members: d.Members, Leases: d.Leases},
+	}
 	e.Cluster = &locking.Cluster{Env: e.Env, Health: e.Health, Scope: e.Scope, Fencing: e.Fencing, Locks: e.Locks}
 }
 

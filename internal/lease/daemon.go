@@ -13,9 +13,11 @@ type Daemon struct {
 	Running     bool
 	HostName    string // the effective our_host_name
 	UseWatchdog bool
-	Version     string
-	Monotonic   int64            // its clock, seconds of CLOCK_MONOTONIC
-	Spaces      map[string]Space // LVM lockspaces, by VG
+	// WatchdogTimeout is watchdog_fire_timeout in seconds, which must be the same on all hosts; 0 if unknown.
+	WatchdogTimeout int
+	Version         string
+	Monotonic       int64            // its clock, seconds of CLOCK_MONOTONIC
+	Spaces          map[string]Space // LVM lockspaces, by VG
 }
 
 // Space is the renewal state of a lockspace on this host. Times are in seconds of CLOCK_MONOTONIC.
@@ -101,6 +103,9 @@ func (d *Daemon) set(key, value string) {
 	switch key {
 	case "use_watchdog":
 		d.UseWatchdog = value == "1"
+	case "watchdog_fire_timeout":
+		seconds, _ := number(value)
+		d.WatchdogTimeout = int(seconds)
 	case "version_str":
 		d.Version = value
 	case "monotime":

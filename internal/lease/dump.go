@@ -45,6 +45,9 @@ func parseDump(out, lockspace string) ([]leaseRow, error) {
 	header := false
 	for line := range strings.Lines(out) {
 		f := strings.Fields(line)
+		if len(f) > 6 && strings.HasPrefix(f[len(f)-1], "0x") { // sanlock 5 appends flags
+			f = f[:len(f)-1]
+		}
 		switch {
 		case len(f) == 0:
 		case f[0] == "offset" && !header:

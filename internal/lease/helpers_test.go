@@ -48,6 +48,7 @@ func capture(t *testing.T, f *runtest.Fake, name string) {
 
 // at returns a Reader whose CLOCK_MONOTONIC is fixed at the given seconds.
 func at(f *runtest.Fake, seconds int) *lease.Reader {
+	f.ExpectLine(daemonLine).Stdout("daemon kvm-a\n").Always() // for the watchdog timeout of a failing host
 	return lease.New(f, "/dev", func() time.Duration { return time.Duration(seconds)*time.Second + 600*time.Millisecond })
 }
 

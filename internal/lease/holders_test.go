@@ -401,6 +401,7 @@ func TestHoldersKnown(t *testing.T) {
 	for name, tt := range tests {
 		t.Run(name, func(t *testing.T) {
 			f := runtest.New(t)
+			f.ExpectLine(daemonLine).Stdout("daemon kvm-a\n").Always()
 			if tt.lease != "" {
 				f.ExpectLine(dumpLine(lv1Offset)).Stdout(header + tt.lease).Always()
 			}

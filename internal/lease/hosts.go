@@ -1,8 +1,10 @@
 package lease
 
 import (
+	"cmp"
 	"context"
 	"maps"
+	"sync"
 	"time"
 
 	"virtlvm/internal/model"
@@ -20,7 +22,8 @@ type Host struct {
 	State     model.HostState
 	LastLive  int // last observed renewal, in seconds of the local CLOCK_MONOTONIC; 0 if never
 	IOTimeout int // its io_timeout, seconds
-	// FreeIn is the time until a failing host's leases expire, in seconds and at least 1. It is 0 for other hosts.
+	// FreeIn is the time until a failing host's leases expire, in seconds and at least 1. It is 0 for other hosts,
+	// and for one whose leases never expire by time.
 	FreeIn int
 	Self   bool // this host
 }
@@ -29,8 +32,8 @@ type Host struct {
 // watchdog timeout have passed since the last renewal.
 const (
 	deadFactor      = 8
-	watchdogSeconds = 60
-	silentFactor    = 3 // more than one renewal missed, with room for jitter
+	watchdogSeconds = 60 // the default of watchdog_fire_timeout
+	silentFactor    = 3  // more than one renewal missed, with room for jitter
 	defaultIO       = 10
 )
 
@@ -88,7 +91,8 @@ func (r *Reader) readHosts(ctx context.Context, vg string) (map[int]Host, error)
 	if err != nil {
 		return nil, err
 	}
-	hosts := merge(table, seen, r.monotonic())
+	hosts := merge(table, seen)
+	r.applyWatchdogTimeout(ctx, hosts)
 	if complete(hosts) && seen.ready {
 		return hosts, nil
 	}
@@ -98,9 +102,21 @@ func (r *Reader) readHosts(ctx context.Context, vg string) (map[int]Host, error)
 	return hosts, nil
 }
 
+// applyWatchdogTimeout completes FreeIn. It queries sanlock only if a host is failing.
+func (r *Reader) applyWatchdogTimeout(ctx context.Context, hosts map[int]Host) {
+	daemon := sync.OnceValues(func() (Daemon, error) { return r.Daemon(ctx) })
+	for id, h := range hosts {
+		if h.FreeIn > 0 {
+			d, _ := daemon() // the default applies
+			h.FreeIn = max(1, h.LastLive+deadFactor*h.IOTimeout+cmp.Or(d.WatchdogTimeout, watchdogSeconds)-int(r.monotonic()/time.Second))
+			hosts[id] = h
+		}
+	}
+}
+
 // merge combines the output of both commands. They ran at different times, so the newer generation wins and a state
 // applies only to its own generation.
-func merge(table []hostStatus, seen gets, now time.Duration) map[int]Host {
+func merge(table []hostStatus, seen gets) map[int]Host {
 	hosts := map[int]Host{}
 	for _, s := range table {
 		h := Host{
@@ -118,7 +134,7 @@ func merge(table []hostStatus, seen gets, now time.Duration) map[int]Host {
 			h.State = model.HostDead // sanlock resets the timestamp of a host that has left
 		case ok && other.gen == h.Gen:
 			h.State = other.state
-			h.checkRenewal(s, now)
+			h.checkRenewal(s)
 		}
 		hosts[h.ID] = h
 	}
@@ -131,15 +147,18 @@ func merge(table []hostStatus, seen gets, now time.Duration) map[int]Host {
 }
 
 // checkRenewal evaluates the time since a host's last renewal.
-func (h *Host) checkRenewal(s hostStatus, now time.Duration) {
+func (h *Host) checkRenewal(s hostStatus) {
 	if h.Self {
+		if h.State == model.HostUnknown { // sanlock 5 reports that until the next renewal
+			h.State = model.HostLive
+		}
 		return
 	}
 	if h.State == model.HostLive && s.lastCheck-s.lastLive > silentFactor*int64(h.IOTimeout) {
 		h.State = model.HostFail
 	}
-	if h.State == model.HostFail && h.LastLive > 0 {
-		h.FreeIn = max(1, h.LastLive+deadFactor*h.IOTimeout+watchdogSeconds-int(now/time.Second))
+	if h.State == model.HostFail && h.LastLive > 0 && s.noTimeout == 0 {
+		h.FreeIn = 1 // at least
 	}
 }
 

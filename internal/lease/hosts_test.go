@@ -16,6 +16,7 @@ import (
 
 const (
 	hostStatusLine = "sanlock client host_status -D"
+	daemonLine     = "sanlock client status -D"
 	getsLine       = "sanlock client gets -h 1"
 )
 
@@ -51,7 +52,11 @@ func TestHostsOfCaptures(t *testing.T) {
 				want[h.ID] = h
 			}
 			assert.Equal(t, want, hosts)
-			assert.Equal(t, []string{hostStatusLine, getsLine}, f.Calls(), "the disk is not read for nothing")
+			calls := []string{hostStatusLine, getsLine}
+			if want[2].FreeIn > 0 {
+				calls = append(calls, daemonLine)
+			}
+			assert.Equal(t, calls, f.Calls(), "the disk is not read for nothing")
 		})
 	}
 }
@@ -221,4 +226,22 @@ func TestHostsSanlockDown(t *testing.T) {
 	f.ExpectLine(dumpLine(0)).Stdout("Device /dev/mapper/vg_san-lvmlock not found.\n").Exit(1)
 	_, err = at(f, 0).Hosts(context.Background(), "vg_san")
 	require.ErrorContains(t, err, "Device /dev/mapper/vg_san-lvmlock not found.")
+}
+
+func TestHostsOfSanlock5(t *testing.T) {
+	f := runtest.New(t)
+	host := func(id, noTimeout string) string {
+		return id + " timestamp 5\n last_check=130\n last_live=100\n owner_generation=1\n io_timeout=2\n no_timeout=" + noTimeout + "\n"
+	}
+	f.ExpectLine(hostStatusLine).Stdout("lockspace lvm_vg_san\n" + host("1", "0") + host("2", "0") + host("3", "1"))
+	f.ExpectLine(getsLine).Stdout("s lvm_vg_san:1:x:0\nh 1 gen 1 timestamp 5 UNKNOWN\nh 2 gen 1 timestamp 5 FAIL\nh 3 gen 1 timestamp 5 FAIL\n")
+	f.ExpectLine(daemonLine).Stdout("daemon kvm-a\n watchdog_fire_timeout=30\n")
+	f.ExpectLine(dumpLine(0)).Stdout(header + "00000000 lvm_vg_san kvm-a 0000007506 0001 0001 0x00000010\n")
+	hosts, err := at(f, 130).Hosts(t.Context(), "vg_san")
+	require.NoError(t, err)
+	assert.Equal(t, "kvm-a", hosts[1].Name)
+	assert.Equal(t, model.HostLive, hosts[1].State)
+	assert.Equal(t, 100+8*2+30-130, hosts[2].FreeIn)
+	assert.Equal(t, model.HostFail, hosts[3].State)
+	assert.Zero(t, hosts[3].FreeIn, "its leases never expire")
 }

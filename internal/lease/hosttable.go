@@ -13,6 +13,7 @@ import (
 type hostStatus struct {
 	id, gen, timestamp             int64
 	lastCheck, lastLive, ioTimeout int64
+	noTimeout                      int64
 	name                           string
 }
 
@@ -75,6 +76,8 @@ func (h *hostStatus) field(s string) error {
 		target = &h.lastLive
 	case "io_timeout":
 		target = &h.ioTimeout
+	case "no_timeout":
+		target = &h.noTimeout
 	default:
 		return nil
 	}

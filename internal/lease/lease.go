@@ -1,7 +1,7 @@
 // Package lease reads lock holders: local locks from lvmlockd, and those of all hosts from the sanlock leases on
 // shared storage. It is read-only and never treats an unreadable lock as free.
 //
-// The formats are those of lvmlockctl (LVM 2.03.16 to 2.03.40) and sanlock 3.8.5 and 3.9.5:
+// The formats are those of lvmlockctl (LVM 2.03.16 to 2.03.40) and sanlock 3.8.5 to 5.1.1:
 // daemons/lvmlockd/lvmlockctl.c in LVM, direct.c, client_cmd.c and lockspace.c in sanlock.
 package lease
 
@@ -49,6 +49,9 @@ func (r *Reader) mapper() (names []string, err error) {
 	}
 	return names, err
 }
+
+// MaxName is the length at which sanlock truncates host and lockspace names.
+const MaxName = 48
 
 // lockspacePrefix precedes the VG name in a sanlock lockspace name.
 const lockspacePrefix = "lvm_"

@@ -113,8 +113,12 @@ func (r *Reader) lvmlockctl(ctx context.Context, args ...string) (out string, do
 	}
 }
 
-// noVG replaces the VG name in dlm's global lockspace.
-const noVG = "."
+// noVG replaces the VG name in dlm's global lockspace. LVM 2.03.31 leaves the name empty, so that lvmlockctl misreads the
+// line and prints brokenVG instead.
+const (
+	noVG     = "."
+	brokenVG = "vg_uuid="
+)
 
 // parseInfo parses `lvmlockctl --info`. An unrecognized line is an error, because an overlooked lock would appear
 // free.
@@ -125,6 +129,8 @@ func parseInfo(out string) (Local, error) {
 		f := strings.Fields(line)
 		switch {
 		case len(f) == 0:
+		case f[0] == "VG" && len(f) > 1 && f[1] == brokenVG:
+			current = noVG
 		case f[0] == "VG" && len(f) == 4 && strings.HasPrefix(f[2], "lock_type="):
 			current = f[1]
 			if _, known := local.VGs[current]; known {
@@ -137,7 +143,7 @@ func parseInfo(out string) (Local, error) {
 				Name: current, UUID: f[3], LockType: strings.TrimPrefix(f[2], "lock_type="),
 				Locks: map[string]model.LockMode{},
 			}
-		case f[0] == "LS" && len(f) == 3 && current == noVG:
+		case f[0] == "LS" && current == noVG:
 		case f[0] == "LS" && len(f) == 3 && f[2] == lockspacePrefix+current:
 			vg := local.VGs[current]
 			vg.Started = true

@@ -90,6 +90,10 @@ func TestLocalStates(t *testing.T) {
 			info: "VG . lock_type=dlm .\nLS dlm lvm_global\nLK GL un ver 0\n\n" + startedVG,
 			want: lease.Local{LockdRunning: true, VGs: map[string]lease.LocalVG{"vg_san": san}},
 		},
+		"dlm's global lockspace in LVM 2.03.31": {
+			info: "VG vg_uuid= lock_type= \nLS  lvm_global\nLK VG un ver 0\nLK GL un ver 1\n\n" + startedVG,
+			want: lease.Local{LockdRunning: true, VGs: map[string]lease.LocalVG{"vg_san": san}},
+		},
 		"restarted, nothing started": {
 			info: "\n", status: "daemon kvm-b\ns lvm_vg_san:2:/dev/mapper/vg_san-lvmlock:0\nr lvm_vg_san:" + lv1 + ":/dev/mapper/vg_san-lvmlock:70254592:3 p 236 ORPHAN\n",
 			want: lease.Local{LockdRunning: true, VGs: map[string]lease.LocalVG{}, Orphans: []lease.Orphan{{VG: "vg_san", LV: lv1, Mode: model.ModeEX}}},

@@ -196,3 +196,5 @@ func (w *world) ChangeLockHints(_ context.Context, put []model.LockHint, gone []
 	}
 	return nil
 }
+
+func (w *world) Source(string) string { return api.KnownLease }

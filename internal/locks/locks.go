@@ -56,6 +56,8 @@ type Leases interface {
 	Hosts(ctx context.Context, vg string) (map[int]lease.Host, error)
 	Holders(ctx context.Context, v model.Volume) ([]model.Holder, error)
 	HoldersAll(ctx context.Context, vg string, vols []model.Volume) (map[string][]model.Holder, error)
+	// Source is api.KnownLease or api.KnownPeers.
+	Source(vg string) string
 }
 
 // Peers reaches the daemons of other hosts. A failed call is an *api.Error.

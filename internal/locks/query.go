@@ -18,7 +18,8 @@ type asking int
 const (
 	askNobody  asking = iota
 	askHolders        // live holders only
-	askEverybody
+	listHere          // a listing that queries no host
+	listEverywhere
 )
 
 // Show returns the holders of one volume. It reads the lease and queries each live holder, and retries briefly while
@@ -41,16 +42,15 @@ func (l *Locks) Show(ctx context.Context, name string) (api.Lock, error) {
 	}
 }
 
-// List returns the holders of each volume in a VG, or in all managed VGs. It reads the used part of each lease area
-// once. If cluster is set, it also queries every host.
+// List returns the holders of each volume in a VG, or in all managed VGs. If cluster is set, it also queries every host.
 func (l *Locks) List(ctx context.Context, vg string, cluster bool) ([]api.Lock, error) {
 	vgs, err := l.Catalog.ManagedVGs(ctx, vg)
 	if err != nil {
 		return nil, err
 	}
-	ask := askNobody
+	ask := listHere
 	if cluster {
-		ask = askEverybody
+		ask = listEverywhere
 	}
 	all := []api.Lock{}
 	for _, name := range vgs {
@@ -82,7 +82,7 @@ func (l *Locks) observe(ctx context.Context, vg string, vols []model.Volume, ask
 	var leaseErr error
 	claimed := l.Scope.Members(vg) != nil
 	if !claimed {
-		leases, leaseErr = l.leases(ctx, vg, vols)
+		leases, leaseErr = l.leases(ctx, vg, vols, ask >= listHere)
 	}
 	hints := l.hints(ctx, vols[0].ID.VG)
 	r := l.newRound(vg)
@@ -90,9 +90,9 @@ func (l *Locks) observe(ctx context.Context, vg string, vols []model.Volume, ask
 	switch ask {
 	case askHolders:
 		r.ask(ctx, liveNames(leases))
-	case askEverybody:
+	case listEverywhere:
 		r.askAll(ctx)
-	case askNobody:
+	case askNobody, listHere:
 	}
 	if claimed {
 		r.askAll(ctx)
@@ -118,8 +118,8 @@ func (l *Locks) observe(ctx context.Context, vg string, vols []model.Volume, ask
 }
 
 // leases returns the holders of volumes by LockLV. A missing entry is unknown, and the error gives the reason.
-func (l *Locks) leases(ctx context.Context, vg string, vols []model.Volume) (map[string][]model.Holder, error) {
-	if len(vols) == 1 {
+func (l *Locks) leases(ctx context.Context, vg string, vols []model.Volume, listing bool) (map[string][]model.Holder, error) {
+	if len(vols) == 1 && !listing {
 		v := vols[0]
 		holders, err := l.Leases.Holders(ctx, v)
 		if err != nil {
@@ -180,7 +180,7 @@ func (r *round) exclusive(v model.Volume) string {
 
 // byLease fills in a lock from its lease and adds the responses of the hosts.
 func (r *round) byLease(s *observedLock, holders []model.Holder) {
-	s.Known = api.KnownLease
+	s.Known = r.l.Leases.Source(r.vg)
 	s.Converting = converting(holders)
 	seen := map[string]bool{}
 	for _, h := range holders {

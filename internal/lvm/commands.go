@@ -1,6 +1,7 @@
 package lvm
 
 import (
+	"bytes"
 	"fmt"
 
 	"virtlvm/internal/api"
@@ -37,6 +38,17 @@ func DeactivateCmd(names ...string) run.Cmd { return onVolumes("-an", names) }
 // LockStartCmd is the vgchange that starts the lockspace of a VG on this host.
 func LockStartCmd(vg string) run.Cmd {
 	return run.Cmd{Name: "vgchange", Args: []string{"--lockstart", vg}, Err: CheckVG(vg)}
+}
+
+// AutoLockStartCmd is LockStartCmd that also starts the persistent reservations of a VG with "--setpersist autostart".
+// Unlike LockStartCmd, it is subject to auto_lock_start_list.
+func AutoLockStartCmd(vg string) run.Cmd {
+	return run.Cmd{Name: "vgchange", Args: []string{"--lockstart", "--lockopt", "auto", vg}, Err: CheckVG(vg)}
+}
+
+// NeedsReservations reports whether LVM has refused to start a lockspace before the VG's persistent reservations.
+func NeedsReservations(stderr []byte) bool {
+	return bytes.Contains(stderr, []byte("PR should be started before locking"))
 }
 
 // LockStopCmd is the vgchange that stops the lockspace of a VG on this host; LVM refuses

@@ -209,8 +209,11 @@ func lockType(r row) string {
 }
 
 // leaseOffset parses lv_lockargs, "1.0.0:OFFSET", and returns the byte offset of the lease in the VG's lvmlock volume.
-// Any other format, including a newer one, yields -1 for unknown.
+// A dlm lock yields 0. Any other format, including a newer one, yields -1 for unknown.
 func leaseOffset(args string) int64 {
+	if args == model.LockDLM {
+		return 0
+	}
 	version, offset, _ := strings.Cut(args, ":")
 	if !strings.HasPrefix(version, "1.") {
 		return -1

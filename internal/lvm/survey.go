@@ -30,6 +30,8 @@ func (l *LVM) Config(ctx context.Context, names ...string) (map[string]string, e
 type PV struct {
 	Name string // path of its device
 	VG   string // "" if it is not in a VG
+	// Missing is set if the VG lists the PV, but no device has it.
+	Missing bool
 }
 
 // PVs lists the physical volumes that this host sees, with one pvs.
@@ -51,7 +53,7 @@ func (l *LVM) PVs(ctx context.Context) ([]PV, error) {
 			if err != nil {
 				return nil, badRow("pvs", err)
 			}
-			pvs = append(pvs, PV{Name: name, VG: r.text("vg_name")})
+			pvs = append(pvs, PV{Name: name, VG: r.text("vg_name"), Missing: name == "[unknown]"})
 		}
 	}
 	return pvs, nil

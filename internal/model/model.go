@@ -58,7 +58,7 @@ type Volume struct {
 	VGExtentSize, VGSize, VGFree int64
 	SegType                      string // of the first segment: "linear", "striped", "thin", "raid1", ...
 	// LeaseOffset is the byte offset of the volume's lease in the VG's lvmlock volume,
-	// -1 where it has none (a thin volume's lock is its pool's).
+	// 0 for a dlm lock, and -1 where it has none (a thin volume's lock is its pool's).
 	LeaseOffset int64
 	Tags        []string
 	Origin      string // LV name of a snapshot's origin, else ""
@@ -335,6 +335,12 @@ func Names(vols []Volume) []string {
 	}
 	return all
 }
+
+// Lock types of lvmlockd.
+const (
+	LockSanlock = "sanlock"
+	LockDLM     = "dlm"
+)
 
 // HasLock reports whether lvmlockd has a lock for the volume.
 func (v Volume) HasLock() bool { return v.LeaseOffset >= 0 }

@@ -18,8 +18,6 @@ import (
 const (
 	// MaxHostID is the highest host ID that sanlock supports.
 	MaxHostID = 2000
-	// maxNameLength is the length at which sanlock truncates host and lockspace names.
-	maxNameLength = 48
 	// renewalWindow covers two lease renewals at sanlock's default I/O timeout.
 	renewalWindow = 45 * time.Second
 )
@@ -37,8 +35,8 @@ func (p *planner) chooseName(context.Context) error {
 		running = ""
 	}
 	name := cmp.Or(p.opts.Name, sanlockValue(text, "our_host_name"), running, p.Hostname)
-	if short, _, _ := strings.Cut(name, "."); api.CheckHostName(name) != nil || len(name) > maxNameLength || short == "localhost" {
-		return refuse(api.KindBadRequest, "cannot use %q as the host name; specify the name at which the other hosts reach this one with --name (at most %d letters, digits, dots and hyphens)", name, maxNameLength)
+	if short, _, _ := strings.Cut(name, "."); api.CheckHostName(name) != nil || len(name) > lease.MaxName || short == "localhost" {
+		return refuse(api.KindBadRequest, "cannot use %q as the host name; specify the name at which the other hosts reach this one with --name (at most %d letters, digits, dots and hyphens)", name, lease.MaxName)
 	}
 	p.plan.Name = name
 	return nil

@@ -126,8 +126,8 @@ func (p *planner) checkOptions(context.Context) error {
 		return refuse(api.KindBadRequest, "--device requires --vg with the name of the volume group to create")
 	case o.VG == "":
 		return nil
-	case len("lvm_"+o.VG) > maxNameLength:
-		return refuse(api.KindBadRequest, "volume group name %q is too long for sanlock; use at most %d characters", o.VG, maxNameLength-len("lvm_"))
+	case len("lvm_"+o.VG) > lease.MaxName:
+		return refuse(api.KindBadRequest, "volume group name %q is too long for sanlock; use at most %d characters", o.VG, lease.MaxName-len("lvm_"))
 	case !p.Config.Scope.Includes(o.VG):
 		return refuse(api.KindOutOfScope, "volume group %s is not managed by virtlvm; change [scope] in %s", o.VG, config.DefaultPath)
 	}

@@ -114,6 +114,12 @@ func (ls *Lockspaces) startLockspace(ctx context.Context, vg, cause string) erro
 	if err != nil {
 		return err
 	}
+	if lvm.NeedsReservations(e.Res.Stderr) {
+		ls.Executor.Finish(ctx, e, false, "persistent reservations not started")
+		if e, err = ls.Executor.Begin(ctx, "lockstart", lvm.AutoLockStartCmd(vg), []model.Volume{{VG: vg}}, store.HoldChange{}, executor.BestEffort); err != nil {
+			return err
+		}
+	}
 	// Verify regardless of the exit code.
 	now, err = ls.Observer.Observe(ctx)
 	started := err == nil && now.Started(vg)

@@ -132,7 +132,7 @@ func (vf *Verifier) confirmLeases(ctx context.Context, all []Acquired) error {
 	}
 	holders, err := vf.Locks.HoldersAll(ctx, all[0].vg, vols)
 	if err != nil {
-		return api.NewError(api.KindLocking, fmt.Sprintf("lvmlockd lists the locks, but sanlock cannot confirm them: %v", err))
+		return api.NewError(api.KindLocking, fmt.Sprintf("lvmlockd lists the locks, but the lock manager cannot confirm them: %v", err))
 	}
 	for _, t := range all {
 		confirmed := false

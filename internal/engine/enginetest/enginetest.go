@@ -133,5 +133,10 @@ func (h *Host) HoldersAll(_ context.Context, _ string, offsets map[string]int64)
 	return all, nil
 }
 
+// List implements env.Leases.
+func (h *Host) List(ctx context.Context, vg string, offsets map[string]int64) (map[string][]model.Holder, error) {
+	return h.HoldersAll(ctx, vg, offsets)
+}
+
 // Call implements env.Peers.
 func (h *Host) Call(_ context.Context, host, _ string, _, out any) error { return h.Answer(host, out) }

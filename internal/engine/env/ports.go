@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"virtlvm/internal/api"
+	"virtlvm/internal/dlm"
 	"virtlvm/internal/guests"
 	"virtlvm/internal/lease"
 	"virtlvm/internal/lvm"
@@ -67,9 +68,15 @@ type Leases interface {
 	Local(context.Context) (lease.Local, error)
 	Holders(ctx context.Context, vg string, offset int64, lvUUID string) ([]model.Holder, error)
 	HoldersAll(ctx context.Context, vg string, offsets map[string]int64) (map[string][]model.Holder, error)
+	List(ctx context.Context, vg string, offsets map[string]int64) (map[string][]model.Holder, error)
 	Sharers(ctx context.Context, vg string, offsets map[string]int64) (map[string][]model.Holder, error)
 	LastOwner(ctx context.Context, vg string, offset int64, lvUUID string) (host string, self bool, err error)
 	HoldersKnown(ctx context.Context, vg string, offsets map[string]int64, age time.Duration) (map[string][]model.Holder, error)
+}
+
+// Members reads the members of dlm's lockspaces.
+type Members interface {
+	Nodes(ctx context.Context, vg string) (map[int]dlm.Node, error)
 }
 
 // Guests observes the guests on this host.

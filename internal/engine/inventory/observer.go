@@ -100,7 +100,7 @@ func (l Observation) UsableOn(host, vg string) error {
 		return api.NewError(api.KindLocking, fmt.Sprintf("lvmlockd is not running on %s; %s", host, advice))
 	}
 	if g, ok := l.Locks.VGs[vg]; !ok || !g.Started {
-		return api.NewError(api.KindLocking, fmt.Sprintf("the lockspace of %s is not started on %s; run 'vgchange --lockstart %s' and check for 'LS sanlock lvm_%s' in 'lvmlockctl --info'", vg, host, vg, vg))
+		return api.NewError(api.KindLocking, fmt.Sprintf("the lockspace of %s is not started on %s; run 'vgchange --lockstart %s' and check for 'lvm_%s' in 'lvmlockctl --info'", vg, host, vg, vg))
 	}
 	return nil
 }

@@ -42,6 +42,7 @@ type Capabilities struct {
 
 // Hints let a Backend answer a query more cheaply. It may ignore them.
 type Hints struct {
+	Listing     bool          // a shared holder that has only just joined the lockspace may be omitted
 	SharedHere  bool          // this host was just observed to share the locks
 	HostsMaxAge time.Duration // host liveness may come from a cache of this age
 }
@@ -52,15 +53,22 @@ type Locks struct {
 	Scope        *Scope
 	ClaimBackend *ClaimBackend
 	Sanlock      *Sanlock
+	DLM          *DLM
 }
 
 // For returns the backend of a VG.
 func (lk *Locks) For(vg string) Backend {
-	if lk.Scope.claimed(vg) {
+	switch {
+	case lk.Scope.claimed(vg):
 		return lk.ClaimBackend
+	case lk.Scope.lockType(vg) == model.LockDLM:
+		return lk.DLM
 	}
 	return lk.Sanlock
 }
+
+// Source returns where the holders of a VG are read from.
+func (lk *Locks) Source(vg string) string { return lk.For(vg).Capabilities().Source }
 
 // Hosts returns the hosts that share a VG, by host ID.
 func (lk *Locks) Hosts(ctx context.Context, vg string) (map[int]lease.Host, error) {
@@ -72,7 +80,7 @@ func (lk *Locks) Holders(ctx context.Context, v model.Volume) ([]model.Holder, e
 	return lk.For(v.VG).Holders(ctx, v)
 }
 
-// HoldersAll returns the holders of volumes by LockLV. It omits locks that cannot be read.
+// HoldersAll returns the holders of volumes by LockLV, as a listing. It omits locks that cannot be read.
 func (lk *Locks) HoldersAll(ctx context.Context, vg string, vols []model.Volume) (map[string][]model.Holder, error) {
-	return lk.For(vg).Query(ctx, vg, vols, Hints{})
+	return lk.For(vg).Query(ctx, vg, vols, Hints{Listing: true})
 }

@@ -14,7 +14,7 @@ import (
 
 func testLocks(h *enginetest.Host) *Locks {
 	scope := NewScope(ScopeDeps{Env: h.Env})
-	return &Locks{Env: h.Env, Scope: scope, Sanlock: &Sanlock{Leases: h}, ClaimBackend: &ClaimBackend{
+	return &Locks{Env: h.Env, Scope: scope, Sanlock: &Sanlock{Leases: h}, DLM: &DLM{}, ClaimBackend: &ClaimBackend{
 		Env: h.Env, Scope: scope, Holds: h.Holds(), LVM: h, Fencing: NewFencing(FencingDeps{Env: h.Env}),
 		Remote: &executor.Remote{Env: h.Env, Peers: h}, Queues: executor.NewQueues(executor.QueuesDeps{Env: h.Env}),
 	}}
@@ -28,7 +28,9 @@ func TestLockTypeSelectsBackend(t *testing.T) {
 	require.Error(t, lk.Scope.CheckMutable("vg"))
 	lk.Scope.SetLockType("vg", "sanlock")
 	assert.Same(t, lk.Sanlock, lk.For("vg"))
-	_, err := lk.Scope.Manages("vg", "dlm")
+	lk.Scope.SetLockType("vg", "dlm")
+	assert.Same(t, lk.DLM, lk.For("vg"))
+	_, err := lk.Scope.Manages("vg", "idm")
 	assert.Equal(t, api.KindUnsupported, api.KindOf(err))
 }
 
@@ -61,7 +63,7 @@ func TestFirstNameWinsClaimTie(t *testing.T) {
 }
 
 func TestWinnerNamedWhileItTakesTheLease(t *testing.T) {
-	for empty, want := range map[int]string{0: "exclusively by kvm-b", 3: "exclusively by kvm-b", 1000: "its lease is now free"} {
+	for empty, want := range map[int]string{0: "exclusively by kvm-b", 3: "exclusively by kvm-b", 1000: "is now free"} {
 		h := enginetest.NewHost()
 		h.HoldersOf = func(string) []model.Holder {
 			if empty--; empty >= 0 {

@@ -39,6 +39,8 @@ func (sl *Sanlock) Query(ctx context.Context, vg string, vols []model.Volume, hi
 		offsets[v.LockLV] = v.LeaseOffset
 	}
 	switch {
+	case hints.Listing:
+		return sl.Leases.List(ctx, vg, offsets)
 	case hints.HostsMaxAge > 0:
 		return sl.Leases.HoldersKnown(ctx, vg, offsets, hints.HostsMaxAge)
 	case hints.SharedHere:

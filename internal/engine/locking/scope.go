@@ -8,6 +8,7 @@ import (
 	"virtlvm/internal/api"
 	"virtlvm/internal/engine/env"
 	"virtlvm/internal/lvm"
+	"virtlvm/internal/model"
 )
 
 // Scope determines which VGs are managed, and by which lock type.
@@ -73,7 +74,7 @@ func (sc *Scope) Manages(vg, lockType string) (bool, error) {
 		return false, nil
 	}
 	switch lockType {
-	case "sanlock":
+	case model.LockSanlock, model.LockDLM:
 		return true, nil
 	case "none":
 		return len(sc.Settings().Claims[vg]) > 0, nil
@@ -86,11 +87,14 @@ func (sc *Scope) Manages(vg, lockType string) (bool, error) {
 
 // IsManaged is Manages with the lock type that LVM last reported.
 func (sc *Scope) IsManaged(name string) bool {
-	sc.mu.Lock()
-	lockType := sc.lockTypes[name]
-	sc.mu.Unlock()
-	ours, err := sc.Manages(name, lockType)
+	ours, err := sc.Manages(name, sc.lockType(name))
 	return ours && err == nil
+}
+
+func (sc *Scope) lockType(vg string) string {
+	sc.mu.Lock()
+	defer sc.mu.Unlock()
+	return sc.lockTypes[vg]
 }
 
 // KnownLocal reports whether LVM last listed a VG without a lock manager, and claims are not configured for it.

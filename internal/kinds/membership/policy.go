@@ -32,6 +32,12 @@ func (k enable) Place(ctx context.Context, a api.HAArgs) (string, error) {
 func (k enable) Plan(ctx context.Context, a api.HAArgs) (command.Plan, error) {
 	e, p, err := k.readable(ctx, a.Guest)
 	if err != nil {
+		// Do not advise a registration that would be refused.
+		if dom, _, missing := k.FindGuest(a.Guest); missing == nil {
+			if _, why := k.exclusiveDisks(ctx, dom); api.KindOf(why) == api.KindUnsupported {
+				err = kit.Unsupported("cannot enable automatic restart of %s: %v", a.Guest, why)
+			}
+		}
 		return command.Plan{}, err
 	}
 	if p.Policy, err = k.policy(ctx, a, e.Guest.HA); err == nil {

@@ -101,7 +101,11 @@ func (k base) exclusiveDisks(ctx context.Context, dom *domain.Domain) (all []mod
 		if err != nil {
 			return nil, err
 		}
-		if ours && v.LockType == "sanlock" {
+		if ours && v.LockType == model.LockDLM {
+			return nil, kit.Unsupported("%s is locked through dlm, where fencing and restarts belong to the cluster stack; "+
+				"manage the guest with Pacemaker (see /usr/share/doc/virtlvm/how-to/use-dlm.md)", v.Name())
+		}
+		if ours && v.LockType == model.LockSanlock {
 			all = append(all, v)
 		}
 	}
