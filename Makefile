@@ -2,6 +2,7 @@
 # make demo       Start, migrate and automatically restart a guest on two simulated hosts (no root needed)
 # make test       Run the tests that need neither root nor virtual machines
 # make sim        Run 3,500 random schedules on simulated hosts
+# make fuzz       Fuzz each parser for two minutes
 # make mutants    Verify that the simulation detects removed safety rules
 # make check      Check formatting, linters, scripts, vulnerabilities, modules and man pages
 # make bench      Measure overhead, concurrent starts and memory on fakes
@@ -87,6 +88,12 @@ sim: setup
 	$(SIM) -run '^Test(SimClaims|RandomKinds)$$' -rapid.checks=$$((($(SCHEDULES) + 3) / 4))
 	$(SIM) -run '^TestSimHA$$' -ha.seed=0 -ha.schedules=$(HA_SCHEDULES)
 
+# FUZZ=REGEX selects tests. make test runs only their seeds.
+FUZZTIME ?= 2m
+.PHONY: fuzz
+fuzz: setup
+	tools/fuzz.sh '$(GO)' '$(FUZZTIME)' '$(FUZZ)'
+
 # Takes about 20 minutes, because each mutant is a separate build.
 .PHONY: mutants
 mutants: setup
@@ -127,10 +134,21 @@ e2e-full: setup
 	test/e2e/run.sh smoke migrate rows locks commands volumes adopt thin package reboot times conformance
 	test/e2e/run.sh ha
 
-E2E_SUITES := $(addprefix e2e-,setup smoke migrate rows locks commands volumes adopt thin package reboot times conformance ha)
+E2E_SUITES := $(addprefix e2e-,setup smoke migrate rows locks commands volumes adopt thin package reboot times conformance ha scale)
 .PHONY: $(E2E_SUITES)
 $(E2E_SUITES): e2e-%: setup
 	test/e2e/run.sh $*
+
+# Other platforms; see docs/reference/support.md.
+.PHONY: e2e-iscsi e2e-dlm e2e-rhel e2e-testing
+e2e-iscsi: setup
+	PROFILE=iscsi test/e2e/run.sh smoke migrate paths
+e2e-dlm: setup
+	PROFILE=dlm test/e2e/run.sh dlm
+e2e-rhel: setup
+	PROFILE=rhel test/e2e/run.sh smoke rhel
+e2e-testing: setup
+	SUITE=testing test/e2e/run.sh smoke migrate
 
 .PHONY: check
 check: check-format check-lint check-scripts check-modules check-units check-docs check-man check-vulnerabilities

@@ -2,14 +2,16 @@
 # run.sh [SUITE...] - runs end-to-end suites ("smoke" by default) on emulated KVM hosts.
 #
 # Suites: smoke, migrate, locks, commands, volumes, adopt, thin, package, reboot, times, rows,
-# conformance, and setup and ha, which must each run alone. ha boots three hosts with watchdogs, and
+# conformance, scale; paths, dlm and rhel, which need their profiles; and setup and ha, which must each run alone.
+# ha boots three hosts with watchdogs, and
 # the others two. Run as root on a Debian machine with Go. The script builds the host
 # image if needed, builds the packages, boots the hosts, installs the .deb, runs the scenarios and
 # always cleans up. Environment:
-#   SUITE=trixie|bookworm  Debian release of the hosts
+#   SUITE=RELEASE          Debian release of the hosts: trixie, bookworm or testing
+#   PROFILE=LIST           any of iscsi, dlm and rhel, separated by commas; see cluster/profile.go
 #   E2E_RUN=REGEX          only scenarios whose name matches
 #   E2E_LOGS=DIR           evidence of failures (default test/e2e/logs)
-#   E2E_PACKAGES=DIR       with new.deb, to use in place of `make packages`
+#   E2E_PACKAGES=DIR       with new.deb and new.rpm, to use in place of `make packages`
 #   E2E_TIMEOUT=DURATION   bound of the whole run, as Go writes it
 #   E2E_HOLD=1             keep the hosts up afterwards until an interrupt
 #   E2E_ATTACH=DIR         run on the hosts that another run holds, with the build installed there
@@ -22,7 +24,8 @@ tests=
 minutes=$((35 * $# + 15))
 for suite; do
     case $suite in
-    smoke | migrate | commands | volumes | package | reboot | rows | times | conformance) tests+=${tests:+|}${suite^} ;;
+    smoke | migrate | commands | volumes | package | reboot | rows | times | conformance | paths | dlm | rhel) tests+=${tests:+|}${suite^} ;;
+    scale) tests+=${tests:+|}Scale && export E2E_SCALE=1 ;;
     adopt | thin) tests+="${tests:+|}${suite^}.*" minutes=$((minutes + 20)) ;; # several test functions
     locks) tests+=${tests:+|}${suite^} minutes=$((minutes + 30)) ;; # it waits for dead hosts, and boots them
     setup)
@@ -114,6 +117,7 @@ if [[ -z ${E2E_PACKAGES:-} && (-z ${E2E_ATTACH:-} || -n $E2E_OLD_DEB) ]]; then
         exit 1
     }
     mv "$scratch"/build/packages/*.deb "$E2E_NEW_DEB"
+    mv "$scratch"/build/packages/*.rpm "${E2E_NEW_DEB%.deb}.rpm"
     rm -rf "$scratch/build"
 fi
 go -C "$repo" test -c -tags e2e -o "$scratch/scenarios" ./test/e2e/scenario

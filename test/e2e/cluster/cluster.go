@@ -12,13 +12,12 @@ import (
 	"time"
 )
 
-// luns are the shared LUNs with their sizes in bytes: /dev/vdb, which has the volume group
-// of all scenarios, and /dev/vdc, which is empty. The files are sparse.
-var luns = map[string]int64{"san.raw": 4 << 30, "san2.raw": 1 << 30}
+// lunFiles returns the sparse files of the shared LUNs. The first has the volume group of all scenarios.
+func lunFiles() []string { return []string{"san.raw", "san2.raw"} }
 
 // bootTime bounds the boot of a host up to ssh. Under emulation on a busy machine it
 // takes one to two minutes.
-const bootTime = 5 * time.Minute
+const bootTime = 10 * time.Minute
 
 // Options say where things are.
 type Options struct {
@@ -26,6 +25,8 @@ type Options struct {
 	Dir   string // run folder: overlays, LUN, consoles, sockets; the caller removes it
 	Log   func(format string, args ...any)
 
+	Profile    Profile
+	LargeLUNs  bool // for many or large leases
 	ThirdHost  bool // adds kvm-c
 	CalmGuests bool // guests write once per second instead of 18 times
 }
@@ -34,7 +35,9 @@ type Options struct {
 type Cluster struct {
 	A, B    *Host
 	C       *Host // nil without Options.ThirdHost
+	Profile Profile
 	opts    Options
+	target  *child       // the iSCSI target, or nil
 	network *frameSwitch // nil for two hosts, which have a direct link
 }
 
@@ -44,9 +47,9 @@ func newCluster(opts Options) *Cluster {
 		boot = calmBootSector()
 	}
 	host := func(name string, id int) *Host {
-		return &Host{Name: name, ID: id, boot: boot, log: opts.Log, machine: &machine{id: id, image: opts.Image, dir: opts.Dir}}
+		return &Host{Name: name, ID: id, boot: boot, profile: opts.Profile, log: opts.Log, machine: &machine{id: id, image: opts.Image, dir: opts.Dir}}
 	}
-	c := &Cluster{A: host("kvm-a", 1), B: host("kvm-b", 2), opts: opts}
+	c := &Cluster{A: host("kvm-a", 1), B: host("kvm-b", 2), Profile: opts.Profile, opts: opts}
 	if opts.ThirdHost {
 		c.C = host("kvm-c", 3)
 	}
@@ -101,6 +104,7 @@ type Host struct {
 
 	attached bool   // see Attach
 	boot     []byte // sector of the guests
+	profile  Profile
 	machine  *machine
 	launch   *launcher
 	qemu     *child
@@ -122,14 +126,25 @@ func Start(ctx context.Context, opts Options) (*Cluster, error) {
 	}
 	launch := newLauncher()
 	accel := pickAccel(ctx, launch, opts.Image)
-	for name, size := range luns {
-		if err := makeLUN(filepath.Join(opts.Dir, name), size); err != nil {
+	sizes := []int64{4 << 30, 1 << 30}
+	if opts.LargeLUNs {
+		sizes = []int64{8 << 30, 8 << 30}
+	}
+	for i, name := range lunFiles() {
+		if err := makeLUN(filepath.Join(opts.Dir, name), sizes[i]); err != nil {
 			return nil, err
 		}
 	}
 	c := newCluster(opts)
+	var target int
+	if opts.Profile.ISCSI {
+		var err error
+		if target, err = c.startTarget(ctx, launch); err != nil {
+			return nil, errors.Join(err, c.Close())
+		}
+	}
 	for _, h := range c.Hosts() {
-		h.launch, h.machine.accel = launch, accel
+		h.launch, h.machine.accel, h.machine.target = launch, accel, target
 	}
 	if err := c.wire(); err != nil {
 		return nil, errors.Join(err, c.Close())
@@ -186,6 +201,9 @@ func (c *Cluster) Close() error {
 	err := c.All((*Host).Kill)
 	if c.network != nil {
 		err = errors.Join(err, c.network.Close())
+	}
+	if c.target != nil {
+		err = errors.Join(err, c.target.stop(time.Second))
 	}
 	return err
 }

@@ -39,19 +39,25 @@ systemctl reload virtlvmd libvirtd; systemctl stop e2e-client`); err != nil {
 	})
 }
 
-// InstallDeb installs or upgrades to a package and returns what dpkg printed. It keeps an
-// edited configuration file, where dpkg would otherwise prompt.
+// PackagePath is where InstallDeb leaves the package on a host.
+const PackagePath = "/var/cache/virtlvm.package"
+
+// InstallDeb installs or upgrades to a package and returns what dpkg printed. It keeps an edited configuration file,
+// where dpkg would otherwise prompt. With Profile.RHEL, rpm installs the .rpm of the same name instead.
 func (h *Host) InstallDeb(ctx context.Context, deb string) (string, error) {
+	install := "DEBIAN_FRONTEND=noninteractive dpkg --force-confold -i "
+	if h.profile.RHEL {
+		deb, install = strings.TrimSuffix(deb, ".deb")+".rpm", "rpm --noplugins --nodeps -U "
+	}
 	f, err := os.Open(deb)
 	if err != nil {
 		return "", fmt.Errorf("no package: %w", err)
 	}
 	defer f.Close()
-	const to = "/var/cache/virtlvm.deb"
-	if r, err := h.RunInput(ctx, "cat >"+to, f); err != nil || r.Exit != 0 {
+	if r, err := h.RunInput(ctx, "cat >"+PackagePath, f); err != nil || r.Exit != 0 {
 		return "", fmt.Errorf("cannot copy the package to %s: %s: %w", h.Name, r.Output(), err)
 	}
-	return h.Must(ctx, "DEBIAN_FRONTEND=noninteractive dpkg --force-confold -i "+to+" 2>&1")
+	return h.Must(ctx, install+PackagePath+" 2>&1")
 }
 
 // ProveHook starts and ends a guest without disks and looks for its calls in the daemon's

@@ -76,7 +76,7 @@ func parseLease(out, uuid string) (Lease, error) {
 	for line := range strings.Lines(out) {
 		f := strings.Fields(line)
 		switch {
-		case len(f) == 7 && f[2] == uuid:
+		case len(f) >= 7 && f[2] == uuid:
 			found = true
 			if strings.Trim(f[3], "0") == "" {
 				continue
@@ -112,9 +112,10 @@ func (h *Host) Lease(ctx context.Context, v Volume) (Lease, error) {
 	}
 	// Where both hosts wanted it at once the other one may have written that, and the owner's sector alone says that
 	// he has let go of it.
-	at := v.Offset / 512
-	out, err = h.Must(ctx, fmt.Sprintf("sector() { dd if=/dev/mapper/%s-lvmlock iflag=direct status=none bs=512 count=1 skip=$1 | od -An $2; }; sector %d '-tu8 -j176 -N8'; sector %d '-tu4 -j52 -N4'",
-		v.group(), at, at+int64(l.EX)+1))
+	size := h.profile.sectorSize()
+	at := v.Offset / size
+	out, err = h.Must(ctx, fmt.Sprintf("sector() { dd if=/dev/mapper/%s-lvmlock iflag=direct status=none bs=%d count=1 skip=$1 | od -An $2; }; sector %d '-tu8 -j176 -N8'; sector %d '-tu4 -j52 -N4'",
+		v.group(), size, at, at+int64(l.EX)+1))
 	if err != nil {
 		return Lease{}, err
 	}

@@ -7,7 +7,9 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"slices"
 	"strconv"
+	"strings"
 	"time"
 )
 
@@ -26,6 +28,7 @@ type machine struct {
 	ssh     int    // TCP port on 127.0.0.1 that leads to the host's port 22
 	net     int    // UDP port on 127.0.0.1 where frames arrive
 	peerNet int    // where frames go: the other host's port, or the switch's
+	target  int    // TCP port of the iSCSI target on 127.0.0.1; 0 if the LUNs are virtio disks
 }
 
 func (m *machine) path(suffix string) string {
@@ -59,8 +62,20 @@ func (m *machine) args() []string {
 	if m.accel == "kvm" {
 		accel, cpu = "kvm", "host"
 	}
-	san, second := filepath.Join(m.dir, "san.raw"), filepath.Join(m.dir, "san2.raw")
-	return []string{
+	user := fmt.Sprintf("user,id=n0,restrict=on,hostfwd=tcp:127.0.0.1:%d-:22", m.ssh)
+	var luns []string
+	if m.target != 0 {
+		for _, portal := range []string{PortalA, PortalB} {
+			user += fmt.Sprintf(",guestfwd=tcp:%s:3260-cmd:%s -N 127.0.0.1 %d", portal, filepath.Join(m.image, "emulator", "nc.openbsd"), m.target)
+		}
+	} else {
+		for i, name := range lunFiles() {
+			id := strings.TrimSuffix(name, ".raw")
+			luns = append(luns, "-drive", "file="+filepath.Join(m.dir, name)+",format=raw,if=none,id="+id+",cache=unsafe,file.locking=off",
+				"-device", fmt.Sprintf("virtio-blk-pci,drive=%s,share-rw=on,serial=SANLUN%d", id, i+1))
+		}
+	}
+	return slices.Concat([]string{
 		"-name", fmt.Sprintf("virtlvm-e2e-%d", m.id),
 		"-machine", "q35", "-accel", accel, "-cpu", cpu, "-smp", "1", "-m", strconv.Itoa(hostMemory),
 		"-uuid", fmt.Sprintf("0000000%d-e2e0-4000-8000-00000000000%d", m.id, m.id),
@@ -69,18 +84,15 @@ func (m *machine) args() []string {
 			" tsc=reliable no_timer_check panic=-1 audit=0 init_on_alloc=0 e2e.host=%d", m.id),
 		"-drive", "file=" + m.path("qcow2") + ",format=qcow2,if=none,id=root,cache=unsafe",
 		"-device", "virtio-blk-pci,drive=root,serial=root",
-		"-drive", "file=" + san + ",format=raw,if=none,id=san,cache=unsafe,file.locking=off",
-		"-device", "virtio-blk-pci,drive=san,share-rw=on,serial=SANLUN1",
-		"-drive", "file=" + second + ",format=raw,if=none,id=san2,cache=unsafe,file.locking=off",
-		"-device", "virtio-blk-pci,drive=san2,share-rw=on,serial=SANLUN2",
-		"-netdev", fmt.Sprintf("user,id=n0,restrict=on,hostfwd=tcp:127.0.0.1:%d-:22", m.ssh),
+	}, luns, []string{
+		"-netdev", user,
 		"-device", fmt.Sprintf("virtio-net-pci,netdev=n0,mac=52:54:00:e2:e0:0%d,romfile=", m.id),
 		"-netdev", fmt.Sprintf("socket,id=n1,udp=127.0.0.1:%d,localaddr=127.0.0.1:%d", m.peerNet, m.net),
 		"-device", fmt.Sprintf("virtio-net-pci,netdev=n1,mac=52:54:00:e2:e1:0%d,romfile=", m.id),
 		"-device", "virtio-rng-pci", "-nodefaults", "-vga", "none", "-display", "none", "-no-reboot",
 		"-chardev", "file,id=console,append=on,path=" + m.path("console"), "-serial", "chardev:console",
 		"-qmp", "unix:" + m.path("qmp") + ",server=on,wait=off",
-	}
+	})
 }
 
 // freePorts finds n ports of a network ("tcp" or "udp") on the loopback address that

@@ -40,7 +40,7 @@ func (v Volume) Path() string { return "/dev/" + v.Full() }
 
 // MakeVG makes the shared volume group and starts its lockspace on all hosts.
 func (c *Cluster) MakeVG(ctx context.Context) error {
-	return c.makeVG(ctx, VG, "/dev/vdb")
+	return c.makeVG(ctx, VG, c.Profile.Device(1))
 }
 
 // MakeSecond makes the second volume group as MakeVG makes the first, or empties the one
@@ -48,7 +48,7 @@ func (c *Cluster) MakeVG(ctx context.Context) error {
 func (c *Cluster) MakeSecond(ctx context.Context) error {
 	there, err := c.hasSecond(ctx)
 	if err != nil || !there {
-		return errors.Join(err, c.makeVG(ctx, Second, "/dev/vdc"))
+		return errors.Join(err, c.makeVG(ctx, Second, c.Profile.Device(2)))
 	}
 	if err := c.All(func(h *Host) error { return h.startLockspace(ctx, Second) }); err != nil {
 		return err
@@ -119,7 +119,14 @@ func (c *Cluster) makeVG(ctx context.Context, vg, device string) error {
 	if err != nil {
 		return err
 	}
-	return c.All(func(h *Host) error { return h.startLockspace(ctx, vg) })
+	return c.All(func(h *Host) error {
+		if c.Profile.RHEL && h != c.A {
+			if _, err := h.Must(ctx, "lvm lvmdevices -y --adddev "+device); err != nil {
+				return err
+			}
+		}
+		return h.startLockspace(ctx, vg)
+	})
 }
 
 // StartLockspace starts VG's lockspace and waits until lvmlockd really has it: `vgchange

@@ -10,7 +10,7 @@
 #
 # Everything comes from Debian packages. The folder is named by a hash of this recipe, so
 # an image is built once and again only when the recipe changes. Environment: SUITE
-# (trixie or bookworm), MIRROR, XDG_CACHE_HOME.
+# (trixie, bookworm or testing), PROFILE (any value adds what all profiles need), MIRROR, XDG_CACHE_HOME.
 set -euo pipefail
 PATH=$PATH:/usr/sbin:/sbin
 here=$(cd "$(dirname "$0")" && pwd)
@@ -29,8 +29,11 @@ die() {
 # shellcheck source-path=SCRIPTDIR source=emulator.sh
 . "$here/emulator.sh"
 
-packages=$(awk -v suite="$SUITE" '/^#/ || !NF { next }
-    NF == 1 || $2 == suite || ($2 ~ /^!/ && $2 != "!" suite) { print $1 }' "$here/packages" | paste -sd,)
+# The cloud kernel has no dlm.
+export KERNEL=linux-image-cloud-amd64
+[ -z "${PROFILE:-}" ] || KERNEL=linux-image-amd64
+packages=$(awk -v suite="$SUITE" -v profile="${PROFILE:+profile}" '/^#/ || !NF { next }
+    NF == 1 || $2 == profile || $2 == suite || ($2 ~ /^!/ && $2 != "!" suite) { print $1 }' "$here/packages" | paste -sd,)
 
 # The recipe: every file of this folder, the suite and the resulting package list.
 hash=$({
@@ -82,8 +85,10 @@ cat >"$tmp/fetch" <<'F'
 set -e
 export APT_CONFIG="${MMDEBSTRAP_APT_CONFIG:-$APT_CONFIG}"
 cd "$2"
-kernel=$(apt-cache depends linux-image-cloud-amd64 | awk '/Depends: linux-image-/ { print $2; exit }')
-apt-get download -qq "$kernel" busybox-static
+kernel=$(apt-cache depends "$KERNEL" | awk '/Depends: linux-image-/ { print $2; exit }')
+# Since Debian 14, the image package only depends on those with the files.
+parts=$(apt-cache depends "$kernel" | awk '/Depends: linux-(binary|modules|base)-[0-9]/ { print $2 }')
+apt-get download -qq "$kernel" $parts busybox-static
 F
 mmdebstrap --mode=root --variant=minbase --format=directory --architectures=amd64 \
     --aptopt="$tmp/apt.conf" --aptopt='APT::Install-Recommends "false"' \
@@ -95,11 +100,10 @@ mmdebstrap --mode=root --variant=minbase --format=directory --architectures=amd6
     die "mmdebstrap failed"
 }
 mkdir "$tmp/k" "$tmp/b"
-dpkg-deb -x "$tmp"/debs/linux-image-*.deb "$tmp/k"
+for deb in "$tmp"/debs/linux-*.deb; do dpkg-deb -x "$deb" "$tmp/k"; done
 dpkg-deb -x "$tmp"/debs/busybox-static_*.deb "$tmp/b"
-kver=$(basename "$tmp"/k/boot/vmlinuz-*)
-kver=${kver#vmlinuz-}
-cp "$tmp/k/boot/vmlinuz-$kver" "$out/vmlinuz"
+kver=$(find "$tmp/k" -path '*/lib/modules/*' -prune -printf '%f')
+cp "$(find "$tmp/k" -type f -name 'vmlinuz*' -print -quit)" "$out/vmlinuz"
 # Since Debian 13 the package carries its modules under /usr.
 for d in "$tmp/k/lib/modules" "$tmp/k/usr/lib/modules"; do
     if [ -d "$d" ]; then cp -a "$d" "$root/usr/lib/"; fi
@@ -112,6 +116,7 @@ configure_root "$root" "$out/id_e2e"
 say "initramfs for kernel $kver"
 make_initrd "$root" "$kver" "$here/init" "$(find "$tmp/b" -path '*bin/busybox' -type f)" "$tmp/ird" "$out/initrd.img"
 take_emulator "$root" "$out/emulator"
+[ -z "${PROFILE:-}" ] || take_programs "$root" "$out/emulator" /usr/sbin/tgtd /usr/sbin/tgtadm /usr/bin/nc.openbsd
 say "file system"
 # shellcheck disable=SC2016 # the format is dpkg's
 chroot "$root" dpkg-query -W -f '${Package} ${Version}\n' >"$out/packages.txt"

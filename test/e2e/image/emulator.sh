@@ -1,22 +1,33 @@
 # shellcheck shell=bash
-# The emulator that comes with an image. Sourced by build.sh.
+# The programs of an image that run on this machine. Sourced by build.sh.
 
-# take_emulator ROOT OUT puts the QEMU of an unpacked Debian into OUT, with its libraries and firmware, as a
-# program that runs on any x86-64 Linux: that of Debian 13 emulates processors two to three times as fast as that
-# of Debian 12, which the machine itself may have.
-take_emulator() {
-    local root=$1 out=$2 file
-    mkdir -p "$out/lib" "$out/firmware"
-    cp "$root/usr/bin/qemu-system-x86_64" "$out/lib/"
-    while read -r file; do
-        cp -L "$root$file" "$out/lib/"
-    done < <(chroot "$root" ldd /usr/bin/qemu-system-x86_64 | awk '$3 ~ /^\// { print $3 } $1 ~ /^\// { print $1 }')
-    cp -L "$root"/usr/share/qemu/{kvmvapic,linuxboot_dma,pvh}.bin "$root/usr/share/seabios/bios-256k.bin" "$out/firmware/"
-    cat >"$out/qemu-system-x86_64" <<'R'
+# take_programs ROOT OUT PATH... copies programs of an unpacked Debian into OUT, with their libraries, so that they run on
+# any x86-64 Linux. OPTIONS is put before the arguments of each.
+take_programs() {
+    local root=$1 out=$2 program file
+    shift 2
+    mkdir -p "$out/lib"
+    for program; do
+        cp "$root$program" "$out/lib/"
+        while read -r file; do
+            cp -L "$root$file" "$out/lib/"
+        done < <(chroot "$root" ldd "$program" | awk '$3 ~ /^\// { print $3 } $1 ~ /^\// { print $1 }')
+        cat >"$out/${program##*/}" <<R
 #!/bin/sh
-here=${0%/*}
-exec "$here/lib/ld-linux-x86-64.so.2" --library-path "$here/lib" "$here/lib/qemu-system-x86_64" -L "$here/firmware" "$@"
+here=\${0%/*}
+exec "\$here/lib/ld-linux-x86-64.so.2" --library-path "\$here/lib" "\$here/lib/${program##*/}" ${OPTIONS:-} "\$@"
 R
-    chmod 755 "$out/qemu-system-x86_64"
+        chmod 755 "$out/${program##*/}"
+    done
+}
+
+# take_emulator ROOT OUT copies QEMU with its firmware. That of Debian 13 emulates processors two to three times as fast
+# as that of Debian 12, which the machine itself may have.
+take_emulator() {
+    local root=$1 out=$2
+    # shellcheck disable=SC2016 # the wrapper's variable
+    OPTIONS='-L "$here/firmware"' take_programs "$root" "$out" /usr/bin/qemu-system-x86_64
+    mkdir "$out/firmware"
+    cp -L "$root"/usr/share/qemu/{kvmvapic,linuxboot_dma,pvh}.bin "$root/usr/share/seabios/bios-256k.bin" "$out/firmware/"
     "$out/qemu-system-x86_64" --version >/dev/null
 }

@@ -59,6 +59,11 @@ C
     done
     # Scenarios that need NFS start it themselves.
     chroot "$root" systemctl disable nfs-server.service nfs-client.target nfs-blkmap.service rpcbind.service >/dev/null 2>&1
+    # So do the profiles with their services.
+    for unit in iscsid.socket iscsid.service open-iscsi.service multipathd.socket multipathd.service tgt.service \
+        corosync.service dlm.service pacemaker.service; do
+        find "$root/etc/systemd/system" -name "$unit" -type l -delete
+    done
     chroot "$root" systemctl enable sanlock.service lvmlockd.service ssh.service \
         libvirtd.socket libvirtd.service >/dev/null 2>&1
     rm -f "$root/etc/machine-id" "$root/etc/hostname" "$root/etc/resolv.conf"

@@ -88,26 +88,34 @@ func (e *env) check(h *cluster.Host, v cluster.Volume, mode string) error {
 		}
 	}
 	var state cluster.State
-	var lease cluster.Lease
+	var byLease string
 	err := cluster.Together(
 		func() (err error) { state, err = h.State(e.ctx); return err },
-		func() (err error) { lease, err = reader.Lease(e.ctx, v); return err },
+		func() (err error) { byLease, err = e.granted(h, reader, v); return err },
 	)
 	if err != nil {
 		return err
 	}
-	byLease := cluster.ModeOff
-	switch {
-	case lease.EX == h.ID:
-		byLease = cluster.ModeEX
-	case slices.Contains(lease.SH, h.ID):
-		byLease = cluster.ModeSH
-	}
 	if state.Mode(v) != mode || byLease != mode || state.Devices[v.Full()] != (mode != cluster.ModeOff) {
-		return fmt.Errorf("%s on %s should be %s: lvmlockd says %s, the lease says %s, device there: %v",
-			v.Full(), h.Name, mode, state.Mode(v), lease, state.Devices[v.Full()])
+		return fmt.Errorf("%s on %s should be %s: lvmlockd says %s, the lock manager says %s, device there: %v",
+			v.Full(), h.Name, mode, state.Mode(v), byLease, state.Devices[v.Full()])
 	}
 	return nil
+}
+
+// granted returns the mode of a host's lock according to dlm, or to the lease as reader sees it.
+func (e *env) granted(h, reader *cluster.Host, v cluster.Volume) (string, error) {
+	if e.c.Profile.DLM {
+		return h.DLMMode(e.ctx, v)
+	}
+	lease, err := reader.Lease(e.ctx, v)
+	switch {
+	case lease.EX == h.ID:
+		return cluster.ModeEX, err
+	case slices.Contains(lease.SH, h.ID):
+		return cluster.ModeSH, err
+	}
+	return cluster.ModeOff, err
 }
 
 // released waits until volumes are off on the hosts that run.

@@ -41,9 +41,10 @@ func hostBKilled(e *env) {
 	// sanlock takes kvm-b for alive still: it is asked to give the volume up, for up to twenty seconds.
 	require.Less(e, r.Duration, 50*time.Second, "far from the minute after which libvirt is told no")
 
-	// sanlock notices after some 16 s that kvm-b is silent.
+	// sanlock notices after eight I/O timeouts that kvm-b is silent.
+	silence := 8 * e.c.Profile.IOTimeout()
 	var told string
-	require.NoError(e, cluster.Eventually(e.ctx, 40*time.Second, func() error {
+	require.NoError(e, cluster.Eventually(e.ctx, silence+24*time.Second, func() error {
 		told = e.refused(e.a, g.Name, "kvm-b", v.Full()).Stderr
 		if !strings.Contains(told, "try again") {
 			return fmt.Errorf("the message does not say when to try again: %s", told)
@@ -51,9 +52,9 @@ func hostBKilled(e *env) {
 		return nil
 	}))
 
-	// Eight I/O timeouts of 2 s and a minute for the watchdog make 76 s.
+	// The leases expire a minute later, when the watchdog has fired.
 	require.NoError(e, e.a.RemoveGuest(e.ctx, g.Name))
-	e.meanwhile(func() { time.Sleep(time.Until(killed.Add(78 * time.Second))) })
+	e.meanwhile(func() { time.Sleep(time.Until(killed.Add(silence + 62*time.Second))) })
 	e.define(g, e.a)
 	require.NoError(e, cluster.Eventually(e.ctx, 100*time.Second, func() error {
 		r, err := e.a.Virsh(e.ctx, "start", g.Name)

@@ -68,7 +68,12 @@ func runSuite(ctx context.Context, m *testing.M) (code int, err error) {
 	say := func(format string, args ...any) {
 		fmt.Printf("e2e %4.0fs  %s\n", time.Since(begin).Seconds(), fmt.Sprintf(format, args...))
 	}
-	opts := cluster.Options{Image: os.Getenv("E2E_IMAGE"), Dir: os.Getenv("E2E_DIR"), Log: say, ThirdHost: haHosts(), CalmGuests: haHosts()}
+	opts := cluster.Options{Image: os.Getenv("E2E_IMAGE"), Dir: os.Getenv("E2E_DIR"), Log: say, ThirdHost: haHosts()}
+	if opts.Profile, err = cluster.ParseProfile(os.Getenv("PROFILE")); err != nil {
+		return 1, err
+	}
+	opts.LargeLUNs = opts.Profile.ISCSI || os.Getenv("E2E_SCALE") != ""
+	opts.CalmGuests = haHosts() || opts.Profile != cluster.Profile{}
 	if dir := os.Getenv("E2E_ATTACH"); dir != "" {
 		opts.Dir = dir
 		return runAttached(ctx, m, opts)
@@ -90,6 +95,9 @@ func runSuite(ctx context.Context, m *testing.M) (code int, err error) {
 	}()
 	if stockHosts() {
 		return m.Run(), nil
+	}
+	if err := c.ApplyProfile(ctx); err != nil {
+		return 1, errors.Join(err, collect("setup"))
 	}
 	if haHosts() {
 		if err := c.UseWatchdogs(ctx); err != nil {

@@ -370,7 +370,7 @@ func pvmove(e *env) {
 	e.must(e.a, "lvcreate -qq -y -an -Wn -Zn -L 600m -n large "+cluster.VG)
 	e.define(cluster.Guest{Name: "vm1", Disks: []cluster.Disk{{Source: "/dev/" + volume}}}, e.a, e.b)
 	e.start(e.a, "vm1")
-	e.must(e.a, "pvmove -b -i 20 --alloc anywhere -n large /dev/vdb /dev/vdb") // looks every 20 s whether it is done
+	e.must(e.a, "pvmove -b -i 20 --alloc anywhere -n large "+e.c.Profile.Device(1)+" "+e.c.Profile.Device(1)) // looks every 20 s whether it is done
 	r := e.migrate(e.a, e.b, "vm1")
 	require.NotZero(e, r.Exit)
 	require.Contains(e, r.Stderr, volume+" is being moved by pvmove")

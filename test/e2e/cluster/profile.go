@@ -1,0 +1,128 @@
+package cluster
+
+import (
+	"context"
+	"fmt"
+	"strings"
+	"time"
+)
+
+// Profile selects how the hosts differ from the default of virtio LUNs, sanlock and the .deb.
+type Profile struct {
+	ISCSI bool // LUNs with 4096-byte sectors, each on two iSCSI paths with multipath
+	DLM   bool // corosync and dlm instead of sanlock
+	RHEL  bool // LVM's devices file and the .rpm
+}
+
+// ParseProfile reads a list such as "iscsi,rhel".
+func ParseProfile(list string) (p Profile, err error) {
+	known := map[string]*bool{"iscsi": &p.ISCSI, "dlm": &p.DLM, "rhel": &p.RHEL}
+	for name := range strings.FieldsFuncSeq(list, func(r rune) bool { return r == ',' }) {
+		if known[name] == nil {
+			return p, fmt.Errorf("unknown profile %q; use iscsi, dlm or rhel", name)
+		}
+		*known[name] = true
+	}
+	return p, nil
+}
+
+// Device returns the path of LUN 1 or 2 on the hosts.
+func (p Profile) Device(lun int) string {
+	if p.ISCSI {
+		return fmt.Sprintf("/dev/mapper/360000000000000000e0000000001%04d", lun) // the WWID that tgt assigns
+	}
+	return fmt.Sprintf("/dev/vd%c", 'a'+lun)
+}
+
+// IOTimeout is sanlock's io_timeout. Leases of 8 MiB need the default.
+func (p Profile) IOTimeout() time.Duration {
+	if p.ISCSI {
+		return 10 * time.Second
+	}
+	return 2 * time.Second
+}
+
+func (p Profile) sectorSize() int64 {
+	if p.ISCSI {
+		return 4096
+	}
+	return 512
+}
+
+const iscsiScript = `set -e
+echo "InitiatorName=iqn.2026-01.test.virtlvm:$(uname -n)" >/etc/iscsi/initiatorname.iscsi
+printf 'defaults {\n\tno_path_retry 16\n\tfind_multipaths no\n\tuser_friendly_names no\n}\nblacklist {\n\tdevnode "^vd"\n}\n' >/etc/multipath.conf
+sed -i 's,/dev/vd\[b-z\]\$,/dev/mapper/36,' /etc/lvm/lvm.conf
+sed -i 's/--sanlock-timeout 2//' /etc/systemd/system/lvmlockd.service.d/e2e.conf
+systemctl enable -q iscsid.service open-iscsi.service multipathd.service
+systemctl restart lvmlockd.service iscsid.service multipathd.service
+for portal in ` + PortalA + ` ` + PortalB + `; do iscsiadm -m node -T ` + targetName + ` -p $portal -o new; done
+iscsiadm -m node -o update -n node.startup -v automatic -n 'node.conn[0].timeo.noop_out_timeout' -v 30
+systemctl restart open-iscsi.service`
+
+// The token timeout allows for the pauses of an emulated processor.
+const dlmScript = `set -e
+cat >/etc/corosync/corosync.conf <<E
+totem {
+	version: 2
+	cluster_name: e2e
+	token: 30000
+}
+quorum {
+	provider: corosync_votequorum
+	two_node: 1
+}
+nodelist {
+$(for n in 1:a 2:b; do printf '\tnode {\n\t\tname: kvm-%s\n\t\tnodeid: %s\n\t\tring0_addr: 10.77.0.%s\n\t}\n' ${n#*:} ${n%:*} ${n%:*}; done)
+}
+E
+systemctl stop lvmlockd.service sanlock.service
+systemctl mask -q sanlock.service
+systemctl enable -q corosync.service dlm.service
+systemctl start corosync.service
+until corosync-quorumtool -s | grep -q 'Quorate: *Yes'; do sleep 2; done
+systemctl start dlm.service
+systemctl start lvmlockd.service`
+
+const devicesFileScript = `set -e
+sed -i 's/filter = .*/use_devicesfile = 1/' /etc/lvm/lvm.conf
+mkdir -p /etc/lvm/devices
+touch /etc/lvm/devices/system.devices`
+
+// ApplyProfile configures the booted hosts. Call it before MakeVG.
+func (c *Cluster) ApplyProfile(ctx context.Context) error {
+	p := c.Profile
+	ctx, cancel := context.WithTimeout(ctx, 10*time.Minute)
+	defer cancel()
+	return c.All(func(h *Host) error {
+		for _, step := range []struct {
+			wanted bool
+			script string
+		}{{p.ISCSI, iscsiScript}, {p.DLM, dlmScript}, {p.RHEL, devicesFileScript}} {
+			if !step.wanted {
+				continue
+			}
+			if _, err := h.Must(ctx, step.script); err != nil {
+				return err
+			}
+		}
+		return Eventually(ctx, 2*time.Minute, func() error {
+			_, err := h.Must(ctx, "test -b "+p.Device(1)+" -a -b "+p.Device(2))
+			return err
+		})
+	})
+}
+
+// DLMMode returns the mode in which the host's kernel has the dlm lock of a volume.
+func (h *Host) DLMMode(ctx context.Context, v Volume) (string, error) {
+	out, err := h.Must(ctx, "dlm_tool lockdump lvm_"+v.group())
+	for line := range strings.Lines(out) {
+		switch ours := strings.Contains(line, v.UUID); {
+		case ours && strings.Contains(line, " gr EX "):
+			return ModeEX, err
+		case ours && strings.Contains(line, " gr PR "):
+			return ModeSH, err
+		}
+	}
+	return ModeOff, err
+}
