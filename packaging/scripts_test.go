@@ -358,7 +358,7 @@ func TestOrderOfUnits(t *testing.T) {
 		}
 		return all
 	}
-	assert.ElementsMatch(t, []string{"sanlock.service", "lvmlockd.service", "lvmlocks.service", "network.target", "remote-fs-pre.target"},
+	assert.ElementsMatch(t, []string{"sanlock.service", "dlm.service", "lvmlockd.service", "lvmlocks.service", "network.target", "remote-fs-pre.target"},
 		of("After", "../systemd/virtlvmd.service"))
 	assert.Equal(t, []string{"libvirt-guests.service"}, of("Before", "../systemd/virtlvmd.service"))
 	for _, libvirt := range []string{"libvirtd", "virtqemud"} {
