@@ -142,6 +142,9 @@ type leaseDisk struct {
 
 func (r *Reader) openDisk(vg string) (leaseDisk, error) {
 	file, err := os.OpenFile(r.lockVolume(vg), os.O_RDONLY|unix.O_DIRECT, 0)
+	if errors.Is(err, unix.EINVAL) { // a file without direct I/O; block devices always have it
+		file, err = os.Open(r.lockVolume(vg))
+	}
 	if err != nil {
 		return leaseDisk{}, err
 	}

@@ -131,11 +131,6 @@ func TestListFallsBackToTheTool(t *testing.T) {
 
 	f := runtest.New(t)
 	r := New(f, dev, func() time.Duration { return 0 })
-	d, err := r.openDisk("vg_san")
-	if err != nil {
-		t.Skip("no direct I/O in the temporary directory:", err)
-	}
-	d.close()
 	f.ExpectLine("sanlock client host_status -D").Stdout("lockspace lvm_vg_san\n1 timestamp 5\n owner_generation=1\n owner_name=kvm-a\n").Always()
 	f.ExpectLine("sanlock client gets -h 1").Stdout("s lvm_vg_san:1:x:0\nh 1 gen 1 timestamp 5 LIVE\n").Always()
 	f.ExpectLine("sanlock direct dump " + path + ":2097152:1048576").Stdout("offset\n2097152 lvm_vg_san " + rows[1].resource + " 0 0 0 0\n")
