@@ -183,7 +183,7 @@ func checkQueueing(f *Facts) Result {
 			continue
 		}
 		queues[fmt.Sprintf("%d s", m.Queue)] = true
-		fix := fmt.Sprintf("in multipath.conf, set no_path_retry to %d divided by polling_interval", limit)
+		fix := fmt.Sprintf("in the overrides section of multipath.conf, set no_path_retry to %d divided by polling_interval", limit)
 		switch {
 		case m.Queue < 0:
 			found.fail(fix, "%s queues I/O indefinitely; if all paths fail, its guests cannot be stopped and the watchdog resets this host", pv.Name)
