@@ -95,6 +95,13 @@ func (c caller) Call(ctx context.Context, host, path string, in, out any) error 
 // listPeers lists the other hosts.
 func (d *Daemon) listPeers(ctx context.Context) (api.Peers, error) {
 	peers, err := d.peers.List(ctx)
+	if err != nil && !d.engine.Signals.Ready() { // the first pass finds the lockspaces
+		starting, cancel := context.WithTimeout(ctx, 30*time.Second)
+		defer cancel()
+		if d.engine.Signals.AwaitReady(starting) == nil {
+			peers, err = d.peers.List(ctx)
+		}
+	}
 	cfg := d.config.Load().Peers
 	answer := api.Peers{
 		Host: d.host, Peers: peers, SSHDir: cfg.SSHDir,

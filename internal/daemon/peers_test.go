@@ -121,20 +121,39 @@ func (oneVG) VGs(context.Context, ...string) ([]lvm.VG, error) {
 
 func (oneVG) Devices() (map[string]lvm.Device, error) { return nil, nil }
 
+// startingHost is kvm-a before its first pass.
+func startingHost(t *testing.T, san *lockspace) *Daemon {
+	t.Helper()
+	d := host(t, true, nil)
+	d.live.at = time.Time{}
+	d.store = store.New(store.Options{Path: filepath.Join(t.TempDir(), "virtlvm.db")})
+	t.Cleanup(func() { _ = d.store.Close() })
+	d.engine = engine.New(engine.Deps{
+		Journal: d.store, LVM: oneVG{}, Leases: san, Guests: guests.New(t.TempDir(), t.TempDir()), Log: d.log, Host: "kvm-a",
+		Now: time.Now, Uptime: func() time.Duration { return time.Hour },
+		Settings: func() env.Settings { return env.Settings{Scope: func(string) bool { return true }} },
+	})
+	return d
+}
+
+func TestListPeersWaitsForTheFirstPass(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		d := startingHost(t, &lockspace{hosts: []string{"kvm-a", "kvm-b"}})
+		d.peers = d.newPeers()
+		time.AfterFunc(5*time.Second, func() { d.engine.Run(t.Context(), time.Hour) })
+		known, err := d.listPeers(t.Context())
+		require.NoError(t, err)
+		assert.Empty(t, known.Problem)
+		assert.Len(t, known.Peers, 1)
+	})
+}
+
 // A newly joined host is recognized, but repeated requests from an unknown host do not cause constant
 // rereading.
 func TestPeerThatHasJustJoined(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		d := host(t, true, nil)
-		d.live.at = time.Time{}
 		san := &lockspace{hosts: []string{"kvm-a"}}
-		d.store = store.New(store.Options{Path: filepath.Join(t.TempDir(), "virtlvm.db")})
-		defer func() { _ = d.store.Close() }()
-		d.engine = engine.New(engine.Deps{
-			Journal: d.store, LVM: oneVG{}, Leases: san, Guests: guests.New(t.TempDir(), t.TempDir()), Log: d.log, Host: "kvm-a",
-			Now: time.Now, Uptime: func() time.Duration { return time.Hour },
-			Settings: func() env.Settings { return env.Settings{Scope: func(string) bool { return true }} },
-		})
+		d := startingHost(t, san)
 		ctx, done := context.WithCancel(t.Context())
 		defer done()
 		go d.engine.Run(ctx, time.Hour)
