@@ -68,7 +68,7 @@ func (ob *Observer) observe(ctx context.Context) (Observation, error) {
 	at := ob.Uptime()
 	locks, err := ob.Leases.Local(ctx)
 	if err != nil {
-		return Observation{}, api.NewError(executor.KindOf(err), fmt.Sprintf("cannot read this host's locks: %v", err))
+		return Observation{}, api.NewError(executor.KindOf(err), err.Error())
 	}
 	devices, err := ob.LVM.Devices()
 	if err != nil {
