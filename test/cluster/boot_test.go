@@ -91,6 +91,18 @@ func TestBootAfterAPowerCut(t *testing.T) {
 	})
 }
 
+// LVM 2.03.34 and later start a VG's persistent reservations only with --lockopt auto.
+func TestBootWithPersistentReservations(t *testing.T) {
+	refusal := san.Fault{
+		Kind: san.FaultExit, Tool: "vgchange", Match: "--lockstart vg_san",
+		Stderr: "  VG vg_san PR should be started before locking (vgchange --persist start)\n",
+	}
+	booting(t, time.Minute, refusal, 1000, func(h *Host) {
+		require.NoError(t, h.Virt.Start(ctx, vm1))
+		assert.Equal(t, "ex", h.Mode(vm1))
+	})
+}
+
 // It does not wait for ever, and is told what to do.
 func TestBootWithoutLockspace(t *testing.T) {
 	booting(t, time.Minute, noLink(), 1000, func(h *Host) {
