@@ -11,7 +11,7 @@ import (
 func (h *Host) MakeBootable(ctx context.Context, volumes ...Volume) error {
 	return h.withActive(ctx, volumes, func(script *strings.Builder) {
 		for _, v := range volumes {
-			fmt.Fprintf(script, "dd if=\"$boot\" of=%s oflag=direct conv=notrunc status=none\n", Quote(v.Path()))
+			fmt.Fprintf(script, "dd if=\"$boot\" of=%s bs=4096 oflag=direct conv=sync,notrunc status=none\n", Quote(v.Path()))
 		}
 	})
 }
@@ -81,10 +81,15 @@ func (h *Host) CheckDisk(ctx context.Context, v Volume, format string, pattern b
 	return nil
 }
 
+// readCounter returns a command that prints the counter's 512 bytes, whatever the device's sector size.
+func readCounter(path string) string {
+	return "dd if=" + Quote(path) + " bs=4096 count=1 iflag=direct status=none | dd bs=512 skip=1 count=1 status=none"
+}
+
 // Counter reads the counter that a guest with the boot sector keeps on a raw volume, from
 // the host where it is active.
 func (h *Host) Counter(ctx context.Context, v Volume) (uint32, error) {
-	out, err := h.Must(ctx, fmt.Sprintf("dd if=%s bs=512 skip=1 count=1 iflag=direct status=none | base64 -w0", Quote(v.Path())))
+	out, err := h.Must(ctx, readCounter(v.Path())+" | base64 -w0")
 	if err != nil {
 		return 0, err
 	}
@@ -103,8 +108,8 @@ func (h *Host) AllWritten(ctx context.Context, v Volume) error {
 
 // AllWrittenTo is AllWritten for a raw image at any path.
 func (h *Host) AllWrittenTo(ctx context.Context, path string) error {
-	dump := "iflag=direct status=none | od -An -v -tu4 -w512 | awk '{print $3, $4}'"
-	out, err := h.Must(ctx, fmt.Sprintf("dd if=%[1]s bs=512 skip=1 count=1 %[2]s; dd if=%[1]s bs=%[3]d skip=1 count=1 %[2]s", Quote(path), dump, ringSize*sectorSize))
+	out, err := h.Must(ctx, fmt.Sprintf("{ %s; dd if=%s bs=%d skip=1 count=1 iflag=direct status=none; } | od -An -v -tu4 -w512 | awk '{print $3, $4}'",
+		readCounter(path), Quote(path), ringSize*sectorSize))
 	if err != nil {
 		return err
 	}

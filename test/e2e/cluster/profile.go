@@ -49,7 +49,9 @@ func (p Profile) sectorSize() int64 {
 	return 512
 }
 
+// Without the udev rule, every lock operation would run the SCSI rules, which takes an emulated processor a second.
 const iscsiScript = `set -e
+echo 'ENV{DM_LV_NAME}=="lvmlock", OPTIONS:="nowatch"' >/etc/udev/rules.d/99-e2e-lvmlock.rules
 echo "InitiatorName=iqn.2026-01.test.virtlvm:$(uname -n)" >/etc/iscsi/initiatorname.iscsi
 printf 'defaults {\n\tno_path_retry 16\n\tfind_multipaths no\n\tuser_friendly_names no\n}\nblacklist {\n\tdevnode "^vd"\n}\n' >/etc/multipath.conf
 sed -i 's,/dev/vd\[b-z\]\$,/dev/mapper/36,' /etc/lvm/lvm.conf

@@ -116,8 +116,8 @@ func checkJudgesPaths(e *env) {
 	second := e.c.Profile.Device(2)
 	e.must(e.a, "vgextend -y "+cluster.VG+" "+second)
 	defer e.must(e.a, "vgreduce "+cluster.VG+" "+second+" && pvremove "+second)
-	e.must(e.b, "cp /etc/lvm/lvmlocal.conf /tmp")
-	defer e.must(e.b, "cp /tmp/lvmlocal.conf /etc/lvm")
+	e.must(e.b, "cp /etc/lvm/lvmlocal.conf /tmp && tar -cf /tmp/lvm.tar -C /etc lvm") // LVM renames an unused devices file
+	defer e.must(e.b, "tar -xf /tmp/lvm.tar -C /etc")
 	sees := func(devices string) {
 		e.must(e.b, `{ cat /tmp/lvmlocal.conf; echo 'devices { use_devicesfile = 0 multipath_component_detection = 0 filter = [ "a|^(`+devices+`)$|", "r|.*|" ] }'; } >/etc/lvm/lvmlocal.conf`)
 	}

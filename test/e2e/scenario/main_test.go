@@ -85,6 +85,9 @@ func runSuite(ctx context.Context, m *testing.M) (code int, err error) {
 	suite.cluster = c
 	defer func() {
 		if os.Getenv("E2E_HOLD") != "" && ctx.Err() == nil {
+			if err != nil {
+				say("failed: %v", err)
+			}
 			for _, h := range c.Hosts() {
 				say("%s: %s", h.Name, h.SSH())
 			}

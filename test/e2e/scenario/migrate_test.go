@@ -87,8 +87,15 @@ func rowA(e *env) {
 func (e *env) recorded(v cluster.Volume, do func()) (leases []cluster.Lease) {
 	e.Helper()
 	begin := time.Now()
+	conflicts := func(l cluster.Lease) bool {
+		return l.EX != 0 && slices.ContainsFunc(l.SH, func(id int) bool { return id != l.EX })
+	}
 	look := func() error {
 		l, err := e.b.Lease(e.ctx, v)
+		// sanlock owns a lease while it acquires it in shared mode. With leases of 8 MiB, that takes seconds.
+		for end := time.Now().Add(10 * time.Second); err == nil && conflicts(l) && time.Now().Before(end); {
+			l, err = e.b.Lease(e.ctx, v)
+		}
 		if err == nil && (len(leases) == 0 || l.String() != leases[len(leases)-1].String()) {
 			e.Logf("%6.1f s: the lease of %s says %s", time.Since(begin).Seconds(), v.Full(), l)
 			leases = append(leases, l)
@@ -117,7 +124,7 @@ func (e *env) recorded(v cluster.Volume, do func()) (leases []cluster.Lease) {
 	require.NoError(e, look())
 	for _, l := range leases {
 		require.NotEqual(e, "free", l.String(), "nobody has %s", v.Full())
-		require.False(e, l.EX != 0 && slices.ContainsFunc(l.SH, func(id int) bool { return id != l.EX }), "%s: %s", v.Full(), l)
+		require.False(e, conflicts(l), "%s: %s", v.Full(), l)
 	}
 	return leases
 }
