@@ -420,6 +420,10 @@ paths:
           in: query
           description: Only records created at or after this time.
           schema: {type: string, format: date-time}
+        - name: submitted
+          in: query
+          description: Only background commands, without steps and queries.
+          schema: {type: boolean}
       responses:
         "200":
           description: The records, newest first.

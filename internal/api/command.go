@@ -97,6 +97,8 @@ type CommandFilter struct {
 	Before int64     // only rows with a smaller id; 0: from the newest
 	States []string  // only these; "open": all that have not ended
 	Since  time.Time // only rows created since
+	// Submitted selects only background commands, without the steps and queries that hooks and commands cause.
+	Submitted bool
 }
 
 // StateOpen matches every unfinished state in a CommandFilter.

@@ -60,6 +60,9 @@ func (s *Server) commands(r *http.Request) (any, error) {
 	}
 	query := r.URL.Query()
 	f := api.CommandFilter{Limit: int(limit), Before: before, States: slices.DeleteFunc(query["state"], func(s string) bool { return s == "" })}
+	if f.Submitted, err = boolean(r, "submitted"); err != nil {
+		return nil, err
+	}
 	if text := query.Get("since"); query.Has("since") {
 		// The unescaped "+" of a time zone arrives as a space.
 		if f.Since, err = time.Parse(time.RFC3339, strings.ReplaceAll(text, " ", "+")); err != nil {

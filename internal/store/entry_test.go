@@ -406,3 +406,16 @@ func TestEvents(t *testing.T) {
 	require.NoError(t, err)
 	assert.Equal(t, all[2:4], later)
 }
+
+func TestListingOfSubmittedCommands(t *testing.T) {
+	s, _ := open(t)
+	command := add(t, s, entry(1, model.SideLocal, model.StateCompleted))
+	require.NoError(t, s.AddQueries(ctx, []Query{{Intent: Intent{Kind: "query"}, Result: Result{State: model.StateCompleted}}}))
+	all, err := s.Commands(ctx, api.CommandFilter{Limit: 10})
+	require.NoError(t, err)
+	require.Len(t, all, 2)
+	submitted, err := s.Commands(ctx, api.CommandFilter{Limit: 1, Submitted: true})
+	require.NoError(t, err)
+	require.Len(t, submitted, 1)
+	assert.Equal(t, command.ID, submitted[0].ID)
+}

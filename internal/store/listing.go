@@ -26,6 +26,9 @@ func (s *Store) Commands(ctx context.Context, f api.CommandFilter) ([]api.Comman
 		where = append(where, `created_ms >= ?`, `id >= (SELECT coalesce(min(id), 0) FROM (SELECT id FROM command WHERE created_ms >= ? ORDER BY created_ms LIMIT 1000))`)
 		args = append(args, f.Since.UnixMilli(), f.Since.UnixMilli())
 	}
+	if f.Submitted { // the subquery uses the index command_request
+		where = append(where, `id IN (SELECT id FROM command WHERE side <> 'step')`)
+	}
 	if len(f.States) > 0 {
 		states, err := statesOf(f.States)
 		if err != nil {
