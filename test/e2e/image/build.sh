@@ -73,6 +73,8 @@ rm -rf "$cache"/build.*
 tmp=$(mktemp -d "$cache/build.XXXXXX")
 trap 'rm -rf "$tmp"' EXIT
 trap 'exit 130' INT TERM HUP
+set -E
+trap 'say "failed: $BASH_COMMAND"' ERR
 chmod 755 "$tmp"
 root=$tmp/root out=$tmp/out
 mkdir "$out" "$tmp/debs"

@@ -57,15 +57,14 @@ C
         systemd-networkd-wait-online.service systemd-pstore.service; do
         ln -sf /dev/null "$root/etc/systemd/system/$unit"
     done
-    # Scenarios that need NFS start it themselves.
-    chroot "$root" systemctl disable nfs-server.service nfs-client.target nfs-blkmap.service rpcbind.service >/dev/null 2>&1
-    # So do the profiles with their services.
-    for unit in iscsid.socket iscsid.service open-iscsi.service multipathd.socket multipathd.service tgt.service \
-        corosync.service dlm.service pacemaker.service; do
+    # Scenarios and profiles start these themselves. Not every release has all of them.
+    for unit in nfs-server.service nfs-client.target nfs-blkmap.service rpcbind.service rpcbind.socket \
+        iscsid.socket iscsid.service open-iscsi.service multipathd.socket multipathd.service tgt.service \
+        corosync.service dlm.service pacemaker.service logd.service; do
         find "$root/etc/systemd/system" -name "$unit" -type l -delete
     done
-    chroot "$root" systemctl enable sanlock.service lvmlockd.service ssh.service \
-        libvirtd.socket libvirtd.service >/dev/null 2>&1
+    chroot "$root" systemctl enable -q sanlock.service lvmlockd.service ssh.service \
+        libvirtd.socket libvirtd.service >&2
     rm -f "$root/etc/machine-id" "$root/etc/hostname" "$root/etc/resolv.conf"
     rm -rf "$root"/var/cache/apt/*.bin "$root"/var/lib/apt/lists/*
 }
