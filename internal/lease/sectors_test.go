@@ -22,13 +22,13 @@ import (
 const recordedSize = 4 * block
 
 // recorded returns the start of five leases from two real hosts, and what sanlock's tool made of them at that moment.
-func recorded(t testing.TB) (leases [][]byte, rows []leaseRow) {
+func recorded(t testing.TB, sector string) (leases [][]byte, rows []leaseRow) {
 	t.Helper()
-	dump, err := os.ReadFile("testdata/sectors-512.dump")
+	dump, err := os.ReadFile("testdata/sectors-" + sector + ".dump")
 	require.NoError(t, err)
 	rows, err = parseDump(string(dump), "lvm_vg_san")
 	require.NoError(t, err)
-	packed, err := os.ReadFile("testdata/sectors-512.gz")
+	packed, err := os.ReadFile("testdata/sectors-" + sector + ".gz")
 	require.NoError(t, err)
 	r, err := gzip.NewReader(bytes.NewReader(packed))
 	require.NoError(t, err)
@@ -56,23 +56,12 @@ func seal(lease []byte) {
 	binary.LittleEndian.PutUint32(lease[checksummed:], ^crc32.Update(1, crc32.MakeTable(crc32.Castagnoli), lease[:checksummed]))
 }
 
-// widen converts a lease to sectors of 4096 bytes.
-func widen(lease []byte) []byte {
-	wide := make([]byte, len(lease)/512*block)
-	for i := range len(lease) / 512 {
-		copy(wide[i*block:], lease[i*512:][:512])
-	}
-	binary.LittleEndian.PutUint32(wide[12:], block)
-	seal(wide)
-	return wide
-}
-
 func TestSectorsAgreeWithSanlock(t *testing.T) {
-	leases, rows := recorded(t)
-	for i, want := range rows {
-		for _, lease := range [][]byte{leases[i], widen(leases[i])} {
+	for _, sector := range []string{"512", "4096"} {
+		leases, rows := recorded(t, sector)
+		for i, want := range rows {
 			var total int
-			got, err := readLease(blocksOf(lease, &total), "lvm_vg_san", []int{1, 2, 3, 40, 500, 600, 1000, 2000})
+			got, err := readLease(blocksOf(leases[i], &total), "lvm_vg_san", []int{1, 2, 3, 40, 500, 600, 1000, 2000})
 			require.NoError(t, err)
 			got.offset = want.offset
 			assert.Equal(t, want, got)
@@ -90,7 +79,7 @@ func TestUnknownSectors(t *testing.T) {
 		"lockspace":     func(l []byte) { l[56]++; seal(l) },
 		"checksum":      func(l []byte) { l[40]++ },
 	} {
-		leases, _ := recorded(t)
+		leases, _ := recorded(t, "512")
 		spoil(leases[0])
 		_, err := readLease(blocksOf(leases[0], new(int)), "lvm_vg_san", nil)
 		require.ErrorIs(t, err, errUnknownLease, name)
@@ -119,7 +108,7 @@ func TestReleased(t *testing.T) {
 
 // The first lease is read directly. The second is damaged, so the tool must read it.
 func TestListFallsBackToTheTool(t *testing.T) {
-	leases, rows := recorded(t)
+	leases, rows := recorded(t, "512")
 	leases[1][40]++
 	dev := t.TempDir()
 	require.NoError(t, os.Mkdir(filepath.Join(dev, "mapper"), 0o700))
@@ -142,7 +131,7 @@ func TestListFallsBackToTheTool(t *testing.T) {
 }
 
 func FuzzSectors(f *testing.F) {
-	leases, _ := recorded(f)
+	leases, _ := recorded(f, "512")
 	for _, lease := range leases {
 		f.Add(lease[:2048])
 	}
