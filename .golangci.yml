@@ -562,7 +562,7 @@ linters:
           deny: *layers
           allow: [virtlvm/docs, virtlvm/internal/api, virtlvm/internal/model]
         programs-never-imported:
-          files: ["$all", "!$test", "!**/cmd/**/*.go"]
+          files: ["$all", "!$test", "!**/cmd/**/*.go", "!**/test/demo/simulated/*.go"]
           list-mode: lax
           deny:
             - {pkg: virtlvm/cmd, desc: "programs are not imported"}

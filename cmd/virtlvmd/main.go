@@ -25,7 +25,7 @@ func main() {
 		fmt.Printf("virtlvmd %s (%s)\n", version.Version, version.Commit)
 		return
 	}
-	run := func() error { return daemon.Run(*path) }
+	run := func() error { return daemon.Run(*path, daemon.Platform{}) }
 	if *check {
 		run = func() error { return daemon.Check(*path, os.Stdout) }
 	}

@@ -46,8 +46,16 @@ const (
 	downPatience = 45 * time.Second
 )
 
+// Platform is what differs on simulated hosts. The zero value describes a real host.
+type Platform struct {
+	Units backend.Units // systemd by default
+	// LibvirtURI, if set, returns the URI of a peer whose address is a socket.
+	LibvirtURI func(host string) string
+}
+
 // Daemon is virtlvmd.
 type Daemon struct {
+	platform   Platform
 	configPath string
 	config     atomic.Pointer[config.Config]
 	level      slog.LevelVar
@@ -80,8 +88,8 @@ type Daemon struct {
 
 // Run runs the daemon until SIGTERM or SIGINT. Errors: a configuration that is refused,
 // sockets that cannot be had, a database of a newer version.
-func Run(configPath string) error {
-	d := &Daemon{configPath: configPath}
+func Run(configPath string, platform Platform) error {
+	d := &Daemon{configPath: configPath, platform: platform}
 	d.log = newLogger(&d.level)
 	passed, err := passedSockets()
 	if err != nil {

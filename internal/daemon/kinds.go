@@ -1,6 +1,7 @@
 package daemon
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -21,7 +22,7 @@ func (d *Daemon) newJobs() *backend.Jobs {
 	cfg := d.config.Load()
 	return backend.New(backend.Options{
 		Dir: filepath.Join(cfg.Paths.StateDir, "jobs"), BootID: d.engine.BootID,
-		Path: cfg.Paths.Tools, Units: backend.Systemd{}, Now: time.Now,
+		Path: cfg.Paths.Tools, Units: cmp.Or[backend.Units](d.platform.Units, backend.Systemd{}), Now: time.Now,
 	})
 }
 
@@ -79,6 +80,9 @@ func (d *Daemon) libvirtURI(ctx context.Context, host string) (string, error) {
 			continue
 		}
 		t, err := api.ParseTarget(p.URL)
+		if t.Socket != "" && d.platform.LibvirtURI != nil {
+			return d.platform.LibvirtURI(host), nil
+		}
 		if err != nil || t.Socket != "" {
 			return "", api.NewError(api.KindBadRequest, fmt.Sprintf("the address of host %s (%s) cannot be used for libvirt; "+
 				"specify a libvirt URI with --uri", host, p.URL))

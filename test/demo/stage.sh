@@ -1,5 +1,5 @@
 # shellcheck shell=bash
-# Support for demo.sh: two hosts on a fake SAN in a directory of their own, commands on them,
+# Support for demo.sh and web.sh: two hosts on a fake SAN in a directory of their own, commands on them,
 # assertions and cleanup. Sourced, not run.
 
 hosts=(kvm-a kvm-b)
@@ -10,6 +10,8 @@ scene=start # for messages
 width=92    # columns of long lines, without the indent
 record=     # the volume of vm1's record, once it is registered
 uuid=5f0c7b8e-3f0e-4a52-9c0b-2f6d1a7e9b41
+virtlvmd=virtlvmd # the daemon's program
+expiry=12s        # sanlock would need more than a minute to declare a host dead
 declare -A daemon=()
 
 # build_stage BUILD creates the hosts with the programs in BUILD and starts their daemons.
@@ -18,13 +20,12 @@ build_stage() {
 	work=$(mktemp -d /tmp/virtlvm-demo.XXXXXX)
 	mkdir "$work/bin"
 	# Copies, so that a concurrent build cannot replace a running program.
-	flock "$1/.demo.lock" cp "$1"/{virtlvm,virtlvmd,hook/qemu,sanfake,fakevirt} "$work/bin/"
-	# sanlock would need a minute and more to declare a host dead.
-	"$work/bin/sanfake" init -expiry 12s "$work/san" "${hosts[@]}"
+	flock "$1/.demo.lock" cp "$1"/{virtlvm,"$virtlvmd",hook/qemu,sanfake,fakevirt} "$work/bin/"
+	"$work/bin/sanfake" init -expiry "$expiry" "$work/san" "${hosts[@]}"
 	"$work/bin/sanfake" install "$work/tools"
 	export SAN_DIR=$work/san
 	mkdir "$work/peers"
-	export FAKEVIRT_PEERS=$work/peers FAKEVIRT_STEP=$work/step
+	export FAKEVIRT_STEP=$work/step
 	local host lv
 	write_power_off
 	write_step
@@ -75,7 +76,7 @@ build_host() {
 		script "$root/bin/${tool##*/}" "SAN_DIR='$SAN_DIR' SAN_HOST='$host'" "$tool"
 	done
 	virsh=(
-		FAKEVIRT_DIR="$root" FAKEVIRT_HOST="$host" FAKEVIRT_HOOK="$root/etc/libvirt/hooks/qemu"
+		FAKEVIRT_DIR="$root" FAKEVIRT_HOST="$host" FAKEVIRT_HOOK="$root/etc/libvirt/hooks/qemu" FAKEVIRT_PEERS="$work/peers"
 		VIRTLVM_HOOK_SOCKET="$root/run/virtlvm.sock" VIRTLVM_HOOK_SPOOL="$root/state/spool"
 		VIRTLVM_HOOK_SETTINGS="$root/run/hook.json" VIRTLVM_HOOK_BREAK_GLASS="$root/etc/break-glass"
 	)
@@ -119,7 +120,7 @@ script() {
 	printf '#!/bin/sh\nexport %s\nexec %s "$@"\n' "${2//$'\n'/ }" "$3" >"$1"
 }
 
-# write_power_off creates the script that cuts the power of the host in its argument, where vm1 runs.
+# write_power_off creates the script that cuts the power of the host in its argument.
 write_power_off() {
 	cat >"$work/power-off" <<-END
 		#!/bin/bash
@@ -132,8 +133,8 @@ write_power_off() {
 			[ -e "/proc/\$daemon" ] || break
 			sleep 0.05
 		done
-		kill -9 "\$(sed -n "s/^<domstatus .* pid='\([0-9]*\)'.*/\1/p" "\$root/run/libvirt/qemu/vm1.xml")"
-		SAN_HOST=\$host '$work/bin/sanfake' crash
+		sed -n "s/^<domstatus .* pid='\([0-9]*\)'.*/\1/p" "\$root"/run/libvirt/qemu/*.xml 2>/dev/null | xargs -r kill -9
+		SAN_DIR='$SAN_DIR' SAN_HOST=\$host '$work/bin/sanfake' crash
 		rm -rf "\$root/run/libvirt/qemu"
 	END
 	chmod +x "$work/power-off"
@@ -166,7 +167,7 @@ write_step() {
 start_daemon() {
 	local host=$1 root=$work/san/hosts/$1 tries
 	VIRTLVM_HOST_NAME=$host setpriv --pdeathsig KILL \
-		"$work/bin/virtlvmd" -config "$root/virtlvm.toml" >>"$work/$host.log" 2>&1 &
+		"$work/bin/$virtlvmd" -config "$root/virtlvm.toml" >>"$work/$host.log" 2>&1 &
 	daemon[$host]=$!
 	echo $! >"$work/$host.pid"
 	for ((tries = 0; tries < 100; tries++)); do
@@ -370,15 +371,17 @@ fail() {
 
 # clean_up removes what build_stage and the steps have created.
 clean_up() {
-	local status=$? host tries pids
+	local status=$? host guest tries pids
 	trap - EXIT
 	trap '' INT TERM HUP
 	mapfile -t pids < <(jobs -p)
 	end_jobs TERM "${pids[@]}" || end_jobs KILL "${pids[@]}" || true
 	for host in "${hosts[@]}"; do
 		# Without its hook: the daemon has stopped.
-		[ ! -e "$work/san/hosts/$host/run/libvirt/qemu/vm1.xml" ] ||
-			FAKEVIRT_DIR=$work/san/hosts/$host timeout 15 "$work/bin/fakevirt" destroy vm1 >/dev/null 2>&1 || true
+		for guest in "$work/san/hosts/$host"/run/libvirt/qemu/*.xml; do
+			[ ! -e "$guest" ] || FAKEVIRT_DIR=$work/san/hosts/$host \
+				timeout 15 "$work/bin/fakevirt" destroy "$(basename "$guest" .xml)" >/dev/null 2>&1 || true
+		done
 	done
 	# A tool that outlives its daemon may be writing still.
 	for ((tries = 0; tries < 20; tries++)); do

@@ -28,6 +28,7 @@ import (
 	"os"
 	"os/signal"
 	"path/filepath"
+	"slices"
 	"strconv"
 	"strings"
 	"syscall"
@@ -61,6 +62,7 @@ func run(ctx context.Context, args, environ []string, stdout, stderr io.Writer) 
 	flags.StringVar(&hook, "hook", hook, "the hook; none: not called (FAKEVIRT_HOOK)")
 	flags.StringVar(&c.peers, "peers", env["FAKEVIRT_PEERS"], "folder of the other hosts' environments (FAKEVIRT_PEERS)")
 	flags.BoolVar(&o.NoReasons, "no-reasons", o.NoReasons, "be libvirt before 10.5 (FAKEVIRT_NO_REASONS)")
+	flags.String("c", "", "connection URI; ignored")
 	if err := flags.Parse(args); err != nil {
 		return 2
 	}
@@ -138,6 +140,7 @@ type cli struct {
 // command carries out one command and prints what virsh would.
 func (c *cli) command(ctx context.Context, args []string) error {
 	host, stdout := c.host, c.stdout
+	args = slices.DeleteFunc(slices.Clone(args), func(arg string) bool { return arg == "--domain" })
 	words := map[string]struct {
 		do  func(context.Context, string) error
 		say string
@@ -170,13 +173,22 @@ func (c *cli) command(ctx context.Context, args []string) error {
 		_, err = fmt.Fprintf(stdout, "Domain '%s' defined from %s\n\n", name, args[1])
 		return err
 	case len(args) == 2 && words[args[0]].do != nil:
-		if err := words[args[0]].do(ctx, args[1]); err != nil {
+		if err := words[args[0]].do(ctx, c.nameOf(args[1])); err != nil {
 			return err
 		}
 		_, err := fmt.Fprintf(stdout, words[args[0]].say, args[1])
 		return err
 	}
 	return fmt.Errorf("unknown command %q; see -help", strings.Join(args, " "))
+}
+
+// nameOf returns the name of a guest that is given by name or UUID.
+func (c *cli) nameOf(domain string) string {
+	guests, _ := c.host.List() // the command itself reports the error
+	if i := slices.IndexFunc(guests, func(g fakevirt.Guest) bool { return g.UUID == domain }); i >= 0 {
+		return guests[i].Name
+	}
+	return domain
 }
 
 func list(host *fakevirt.Host, stdout io.Writer) error {

@@ -51,7 +51,7 @@ func (c *cli) migrate(ctx context.Context, args []string) error {
 	if c.step != "" {
 		o.Step = func(s fakevirt.Step) error { return c.afterStep(ctx, s) }
 	}
-	return fakevirt.Migrate(ctx, c.host, dst, names[0], o)
+	return fakevirt.Migrate(ctx, c.host, dst, c.nameOf(names[0]), o)
 }
 
 // afterStep runs the program for the steps.
