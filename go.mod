@@ -2,6 +2,8 @@ module virtlvm
 
 go 1.26.0
 
+ignore ./cockpit
+
 require (
 	github.com/coreos/go-systemd/v22 v22.7.0
 	github.com/cpuguy83/go-md2man/v2 v2.0.7

@@ -68,7 +68,7 @@ func brokenReferences(t *testing.T, tree fs.FS) []string {
 		switch {
 		case err != nil:
 			return err
-		case entry.IsDir() && slices.Contains([]string{".git", "build", "test/docs", "test/e2e/logs"}, name):
+		case entry.IsDir() && slices.Contains([]string{".git", "build", "cockpit/dist", "cockpit/node_modules", "test/docs", "test/e2e/logs"}, name):
 			return fs.SkipDir
 		case !entry.Type().IsRegular():
 			return nil

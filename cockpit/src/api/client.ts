@@ -1,0 +1,76 @@
+import type { Body, GetRoute, PostRoute, Query, Result, Schemas } from "./types";
+
+/** A failed request. `kind` is the daemon's error kind, "timeout", or absent if the connection failed. */
+export class ApiError extends Error {
+  constructor(
+    message: string,
+    readonly kind?: string,
+  ) {
+    super(message);
+  }
+}
+
+function toError(socket: string, error: CockpitHttpError, body = ""): ApiError {
+  if (!error.status) return new ApiError(`cannot connect to ${socket}: ${error.problem ?? error.message}`);
+  try {
+    const { kind, message } = JSON.parse(body) as Schemas["Error"];
+    return new ApiError(message, kind);
+  } catch {
+    return new ApiError(body || error.message, "internal");
+  }
+}
+
+/** The HTTP API on one of virtlvmd's sockets. */
+export class Client {
+  private readonly socket: string;
+  private readonly http;
+
+  constructor(readonly writable: boolean) {
+    const directory = cockpit.manifests.virtlvm?.config?.run_dir ?? "/run/virtlvm";
+    this.socket = `${directory}/${writable ? "virtlvm.sock" : "virtlvm-ro.sock"}`;
+    this.http = cockpit.http(this.socket, writable ? { superuser: "try" } : {});
+  }
+
+  get<Route extends GetRoute>(route: Route, parameters?: Query<Route>): Promise<Result<Route>> {
+    const { id, ...rest } = (parameters ?? {}) as Record<string, string>;
+    const query = new URLSearchParams(rest).toString();
+    return this.send({ method: "GET", path: route.replace("{id}", String(id)) + (query && `?${query}`), body: "" });
+  }
+
+  /** Posts a request. With an idempotency `key`, a repeated submission returns the first command. */
+  post<Route extends PostRoute>(
+    route: Route,
+    body: Body<Route>,
+    { id, key }: { id?: number; key?: string } = {},
+  ): Promise<Result<Route, "post">> {
+    const headers = { "Content-Type": "application/json", ...(key && { "Idempotency-Key": key }) };
+    return this.send({ method: "POST", path: route.replace("{id}", String(id)), body: JSON.stringify(body), headers });
+  }
+
+  /** Calls `changed` for events and `ended` when the stream breaks. Returns a function that closes the stream. */
+  follow(changed: () => void, ended: () => void): () => void {
+    const request = this.http.request({ method: "GET", path: "/v1/events?follow=true", body: "" });
+    request
+      .stream((chunk) => {
+        if (/[^:\s]/.test(chunk)) changed(); // not only a keep-alive comment
+      })
+      .done(ended)
+      .fail(ended);
+    return () => request.close();
+  }
+
+  private async send<T>(options: CockpitHttpOptions): Promise<T> {
+    // systemd accepts connections for a daemon that hangs, so old data would otherwise remain on the page.
+    const seconds = options.path === "/v1/version" ? 10 : 600;
+    const request = this.http.request(options);
+    let timer: ReturnType<typeof setTimeout> | undefined;
+    const body = await new Promise<string>((resolve, reject) => {
+      request.done(resolve).fail((error, text) => reject(toError(this.socket, error, text)));
+      timer = setTimeout(() => {
+        reject(new ApiError(`no response on ${this.socket} within ${seconds} seconds`, "timeout"));
+        request.close();
+      }, 1000 * seconds);
+    }).finally(() => clearTimeout(timer));
+    return JSON.parse(body) as T;
+  }
+}

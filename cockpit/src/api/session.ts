@@ -1,0 +1,97 @@
+import { useQuery, useQueryClient, type Query as Cached, type QueryClient } from "@tanstack/react-query";
+import { createContext, useContext, useEffect } from "react";
+import { ApiError, Client } from "./client";
+import type { GetRoute, Query } from "./types";
+
+const readWrite = new Client(true);
+const readOnly = new Client(false);
+
+export const ClientContext = createContext(readOnly);
+export const useClient = () => useContext(ClientContext);
+
+async function connect() {
+  const through = async (client: Client) => ({ client, version: await client.get("/v1/version") });
+  return through(readWrite).catch((error: unknown) => {
+    if (error instanceof ApiError && error.kind === "timeout") throw error; // not a lack of access
+    return through(readOnly);
+  });
+}
+
+/** Selects the socket. Repeating this detects a stopped daemon and a change of administrative access. */
+export function useConnection() {
+  return useQuery({ queryKey: ["connection"], queryFn: connect, refetchInterval: 3000 });
+}
+
+// The event stream covers only this host's journal, so the rest of the cluster is polled, in seconds.
+// The slow routes run LVM, or add records to the journals of other hosts.
+const intervals: Partial<Record<GetRoute, number>> = {
+  "/v1/commands": 2,
+  "/v1/commands/{id}": 1,
+  "/v1/volumes": 30,
+  "/v1/volumes/show": 30,
+  "/v1/locks": 30,
+  "/v1/locks/show": 30,
+  "/v1/handoff": 30,
+  "/v1/snapshots": 30,
+};
+
+/** Reads a route and keeps the result up to date. */
+export function useLive<Route extends GetRoute>(route: Route, parameters?: Query<Route>) {
+  const client = useClient();
+  return useQuery({
+    queryKey: ["live", route, parameters],
+    queryFn: () => client.get(route, parameters),
+    refetchInterval: 1000 * (intervals[route] ?? 5),
+  });
+}
+
+/** Checks all hosts. This runs many programs, so it repeats only on request. */
+export function useChecks() {
+  const client = useClient();
+  return useQuery({
+    queryKey: ["checks"],
+    queryFn: () => client.get("/v1/check", { cluster: true }),
+    enabled: client.writable,
+    staleTime: Infinity,
+  });
+}
+
+/** Returns a function that reloads every live query. A burst of calls causes one more request, not one each. */
+function refresher(cache: QueryClient): () => void {
+  const outdated = new Set<Cached>();
+  const busy = new Set<Cached>();
+  async function reload(query: Cached) {
+    outdated.add(query);
+    if (busy.has(query)) return;
+    busy.add(query);
+    while (outdated.delete(query)) {
+      await cache.invalidateQueries({ queryKey: query.queryKey, exact: true });
+      await new Promise((resolve) => setTimeout(resolve, 1000));
+    }
+    busy.delete(query);
+  }
+  return () => {
+    if (cockpit.hidden) return; // the queries are reloaded when the page becomes visible
+    for (const query of cache.getQueryCache().findAll({ queryKey: ["live"] })) void reload(query);
+  };
+}
+
+/** Reloads the live queries whenever the daemon reports an event. */
+export function useEvents(client: Client) {
+  const cache = useQueryClient();
+  useEffect(() => {
+    const refresh = refresher(cache);
+    let mounted = true;
+    const follow = () => client.follow(refresh, () => setTimeout(reconnect, 2000));
+    let close = follow();
+    function reconnect() {
+      if (!mounted) return;
+      close = follow();
+      refresh();
+    }
+    return () => {
+      mounted = false;
+      close();
+    };
+  }, [cache, client]);
+}

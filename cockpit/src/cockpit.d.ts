@@ -1,0 +1,30 @@
+// The part of Cockpit's base1/cockpit.js that the page uses.
+
+interface CockpitHttpError {
+  problem?: string | null;
+  status?: number;
+  message: string;
+}
+
+interface CockpitHttpRequest {
+  done(callback: (body: string) => void): this;
+  fail(callback: (error: CockpitHttpError, body?: string) => void): this;
+  stream(callback: (chunk: string) => void): this;
+  close(): void;
+}
+
+interface CockpitHttpOptions {
+  method: string;
+  path: string;
+  body: string;
+  headers?: Record<string, string>;
+}
+
+declare const cockpit: {
+  hidden: boolean;
+  manifests: { virtlvm?: { config?: { run_dir?: string } } };
+  http(socket: string, options: { superuser?: "try" }): { request(options: CockpitHttpOptions): CockpitHttpRequest };
+  addEventListener(event: "visibilitychange", listener: () => void): void;
+};
+
+declare module "*.css";

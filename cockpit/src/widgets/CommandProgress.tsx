@@ -1,0 +1,52 @@
+import { Alert, Button, Progress, Spinner } from "@patternfly/react-core";
+import { useMutation } from "@tanstack/react-query";
+import { useClient } from "../api/session";
+import type { Command } from "../api/types";
+import { formatDuration, formatSize } from "../format";
+
+/** Summarizes the state. RECONCILED can be a success or a failure. */
+export function resultOf(command: Command) {
+  if (command.state === "RECONCILE_SKIPPED") return "unresolved";
+  if (!["COMPLETED", "FAILED", "RECONCILED"].includes(command.state)) {
+    return /^(CREATED|STARTED|PROCESSING|DANGLED)/.test(command.state) ? "in progress" : "unknown";
+  }
+  if (!command.error && command.state !== "FAILED") return "succeeded";
+  return command.cancelled ? "cancelled" : "failed";
+}
+
+function Bar({ command: { progress, why } }: { command: Command }) {
+  const still = (Date.parse(progress?.at ?? "") - Date.parse(progress?.moved ?? "")) / 1000;
+  const text = [
+    progress?.phase ?? why ?? "working",
+    still >= 30 && `stalled for ${formatDuration(still)}`,
+    progress?.speed && `${formatSize(progress.speed)}/s`,
+    progress?.left && `${formatDuration(progress.left)} left`,
+  ]
+    .filter(Boolean)
+    .join(", ");
+  if (progress?.total) return <Progress size="sm" title={text} value={(100 * progress.done) / progress.total} />;
+  return (
+    <span>
+      <Spinner size="sm" aria-label="In progress" /> {text}
+    </span>
+  );
+}
+
+/** The progress of a running command with a button to cancel it, or else its outcome. */
+export function CommandProgress({ command }: { command: Command }) {
+  const client = useClient();
+  const cancel = useMutation({ mutationFn: () => client.post("/v1/commands/{id}/cancel", {}, { id: command.id }) });
+  if (resultOf(command) !== "in progress") return command.error ?? command.outcome ?? command.why;
+  const cancelling = cancel.isPending || cancel.isSuccess || Boolean(command.cancelled);
+  return (
+    <div>
+      <Bar command={command} />{" "}
+      {client.writable && command.side && (
+        <Button variant="link" isInline isDanger isDisabled={cancelling} onClick={() => cancel.mutate()}>
+          {cancelling ? "Cancelling" : "Cancel command"}
+        </Button>
+      )}
+      {cancel.error && <Alert variant="danger" isInline isPlain title={cancel.error.message} />}
+    </div>
+  );
+}

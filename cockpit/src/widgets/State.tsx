@@ -1,0 +1,17 @@
+import { Label, type LabelProps } from "@patternfly/react-core";
+
+const colors = new Map<string, LabelProps["color"]>([
+  ...["live", "running", "protected", "succeeded"].map((state) => [state, "green"] as const),
+  ...["fail", "dead", "failed", "crashed", "blocked"].map((state) => [state, "red"] as const),
+  ...["unknown", "unreachable", "unresolved", "paused", "waiting"].map((state) => [state, "orange"] as const),
+  ...["in progress", "restarting", "drained", "current"].map((state) => [state, "blue"] as const),
+]);
+
+/** The state of a host, guest or command. */
+export function State({ state }: { state: string }) {
+  return (
+    <Label isCompact color={colors.get(state) ?? "grey"}>
+      {state}
+    </Label>
+  );
+}
