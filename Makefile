@@ -1,6 +1,8 @@
 # make build      Build the hook, the daemon and the CLI in build/
 # make demo       Start, migrate and automatically restart a guest on two simulated hosts (no root needed)
 # make test       Run the tests that need neither root nor virtual machines
+# make demo-web   Serve the Cockpit page for two simulated hosts
+# make test-web   Lint and type-check the Cockpit page, and test it in Chromium
 # make sim        Run 3,500 random schedules on simulated hosts
 # make fuzz       Fuzz each parser for two minutes
 # make mutants    Verify that the simulation detects removed safety rules
@@ -10,6 +12,7 @@
 # make e2e-SUITE  Run one end-to-end suite, such as e2e-smoke or e2e-setup
 # make e2e-full   Run all end-to-end suites
 # make packages   Build the .deb and the .rpm in build/packages
+# make packages-web  Build cockpit-virtlvm as a .deb and an .rpm in build/packages
 # make docs       Regenerate the man page and the shell completions
 # make install    Install as root, or into DESTDIR
 
@@ -124,6 +127,40 @@ fakes: setup
 	CGO_ENABLED=0 $(GOBUILD) -o $(BUILD)/sanfake ./test/san/sanfake
 	CGO_ENABLED=0 $(GOBUILD) -o $(BUILD)/fakevirt ./test/fakevirt/fakevirt
 
+# The Cockpit page. Only the following targets need Node.js.
+NPX := cd cockpit && npx --no --
+cockpit/node_modules: cockpit/package.json cockpit/package-lock.json
+	@tools/need.sh node:nodejs npm:npm
+	cd cockpit && npm ci
+	@touch $@
+cockpit/src/api/schema.d.ts: docs/openapi.yaml cockpit/node_modules
+	$(NPX) openapi-typescript ../$< --default-non-nullable=false -o ../$@
+
+.PHONY: web web-stage demo-web test-web check-web packages-web
+web: cockpit/node_modules
+	$(NPX) tsx build.ts
+web-stage: web
+	@tools/need.sh gcc:gcc /usr/include/stdlib.h:libc6-dev cockpit-bridge:cockpit-bridge
+	@mkdir -p $(BUILD)
+	@flock $(BUILD)/.demo.lock $(MAKE) --no-print-directory build fakes
+	CGO_ENABLED=1 $(GOBUILD) -o $(BUILD)/simulated ./test/demo/simulated
+
+WITH_WS = COCKPIT_WS=$$(tools/unpack.sh $(BUILD)/unpacked cockpit-ws cockpit-ws) && export COCKPIT_WS
+PORT ?= 9099
+demo-web: web-stage
+	@$(WITH_WS) && test/demo/web.sh $(BUILD) $(PORT)
+
+# SCREENSHOTS=DIR saves a picture of each view.
+test-web: check-web web-stage
+	@tools/need.sh "$${CHROMIUM:-chromium}:chromium"
+	$(WITH_WS) && export BUILD=$(abspath $(BUILD)) && $(NPX) tsx --test --test-concurrency=1 --test-reporter=spec test/*.test.ts
+check-web: cockpit/src/api/schema.d.ts
+	$(NPX) prettier --check .
+	$(NPX) tsc
+	$(NPX) eslint --max-warnings 0
+packages-web: web
+	@tools/packages-web.sh '$(BUILD)' '$(VERSION)' '$(GO)'
+
 # The setup suite needs unconfigured hosts, and the ha suite three, so each boots its own.
 .PHONY: e2e e2e-full
 e2e: setup
@@ -151,7 +188,7 @@ e2e-testing: setup
 	SUITE=testing test/e2e/run.sh smoke migrate
 
 .PHONY: check
-check: check-format check-lint check-scripts check-modules check-units check-docs check-man check-vulnerabilities
+check: check-format check-lint check-scripts check-modules check-units check-docs check-man check-alerts check-vulnerabilities
 	@echo "check: ok"
 
 .PHONY: check-format
@@ -170,7 +207,7 @@ check-lint: setup
 .PHONY: check-scripts
 check-scripts:
 	@command -v shellcheck >/dev/null || { echo "shellcheck is not installed; run: apt-get install shellcheck" >&2; exit 1; }
-	@find . \( -path ./.git -o -path './$(BUILD)' \) -prune -o -type f -size -256k \
+	@find . \( -path ./.git -o -path './$(BUILD)' -o -path ./build -o -name node_modules \) -prune -o -type f -size -256k \
 		-exec awk 'FNR == 1 && (/^#!.*[\/ ](ba|da)?sh/ || FILENAME ~ /\.(ba)?sh$$/) { print FILENAME } { nextfile }' {} + | \
 		xargs -r shellcheck --external-sources --source-path=SCRIPTDIR
 	@shellcheck --shell=sh packaging/rpm/post packaging/rpm/preun packaging/rpm/postun
@@ -200,6 +237,11 @@ check-man:
 		for page in packaging/man/*.[58]; do out=$$(groff -man -Tutf8 -ww -z "$$page" 2>&1); \
 		[ -z "$$out" ] || { echo "$$out" >&2; exit 1; }; done; \
 	else echo "check-man: skipped: groff is not installed"; fi
+
+.PHONY: check-alerts
+check-alerts:
+	@promtool=$$(tools/unpack.sh $(BUILD)/unpacked promtool promtool prometheus) && cd packaging/prometheus && \
+		"$$promtool" check rules virtlvm.rules.yml && "$$promtool" test rules rules_test.yml
 
 .PHONY: check-vulnerabilities
 check-vulnerabilities: setup
@@ -233,6 +275,7 @@ install-files:
 	install -D -m 0644 -t $(DESTDIR)/usr/lib/udev/rules.d packaging/udev/99-virtlvm.rules
 	install -D -m 0644 -t $(DESTDIR)$(mandir)/man8 packaging/man/virtlvm.8 packaging/man/virtlvmd.8
 	install -D -m 0644 -t $(DESTDIR)$(mandir)/man5 packaging/man/virtlvm.toml.5
+	install -D -m 0644 -t $(DESTDIR)/usr/share/virtlvm/prometheus packaging/prometheus/virtlvm.rules.yml
 	tools/install-docs.sh $(DESTDIR)$(docdir)
 	install -D -m 0644 packaging/completion/virtlvm.bash $(DESTDIR)$(bashdir)/virtlvm
 	install -D -m 0644 packaging/completion/_virtlvm $(DESTDIR)$(zshdir)/_virtlvm

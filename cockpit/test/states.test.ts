@@ -1,0 +1,166 @@
+// The page against a stub of the API.
+import assert from "node:assert/strict";
+import { mkdtempSync, rmSync } from "node:fs";
+import { after, before, test } from "node:test";
+import type { Page } from "playwright-core";
+import { button, confirm, open, row, screenshot, section, serve, stopAll, visit } from "./harness";
+import { command, GiB, guest, host, lock, snapshot, status, StubDaemon, volume } from "./stub";
+
+const directory = mkdtempSync("/tmp/virtlvm-web.");
+const daemon = new StubDaemon(`${directory}/virtlvm.sock`);
+let page: Page;
+
+before(async () => {
+  daemon.respond({});
+  await daemon.start();
+  page = await open((await serve("cockpit.sh", directory)).url);
+});
+after(async () => {
+  await daemon.stop();
+  rmSync(directory, { recursive: true });
+  await stopAll();
+});
+
+const guests = (...all: ReturnType<typeof guest>[]) => ({ "/v1/cluster/guests": { host: "kvm-a", guests: all } });
+const submitted = () => daemon.posted.at(-1)?.body;
+
+test("an empty cluster, and a daemon that stops and returns", async () => {
+  await page.getByText("No alarms").waitFor();
+  await visit(page, "Guests");
+  await page.getByText("No guests").waitFor();
+  await screenshot(page, "empty");
+  await daemon.stop();
+  await page.getByText("virtlvmd is not responding").waitFor();
+  await screenshot(page, "daemon-down");
+  daemon.respond(guests(guest("vm1")));
+  await daemon.start();
+  await row(page, "vm1").waitFor();
+});
+
+test("a daemon that hangs is reported, and its data is hidden", async () => {
+  daemon.hangs = true;
+  await page.getByText(/no response on .* within/).waitFor();
+  assert.equal(await page.getByRole("row").count(), 0);
+  daemon.hangs = false;
+  await row(page, "vm1").waitFor();
+});
+
+test("a failing host counts down, and an overcommitted volume group says so", async () => {
+  const vg = { name: "vg", uuid: "vg", in_scope: true, lock_type: "sanlock", lockspace: "started", held: 0, volumes: 9 };
+  daemon.respond({
+    "/v1/hosts": [host("kvm-a"), host("kvm-b", { state: "fail", free_in: 50, daemon: undefined, exclusive: -1 })],
+    "/v1/status": status({ vgs: [{ ...vg, size: 100 * GiB, free: 30 * GiB, reserve: 5 * GiB, overcommit: 1.8 }] }),
+  });
+  await visit(page, "Overview");
+  await section(page, "Alarms").getByText("kvm-b has stopped renewing its leases").waitFor();
+  await row(page, "kvm-b")
+    .getByText(/Leases expire in \d+ s/)
+    .waitFor();
+  await page.getByText("Overcommitted: 180%").waitFor();
+  await screenshot(page, "countdown");
+});
+
+test("the theme follows the system and Cockpit's setting", async () => {
+  const dark = page.locator("html.pf-v6-theme-dark");
+  await page.emulateMedia({ colorScheme: "dark" });
+  await dark.waitFor();
+  await screenshot(page, "dark");
+  await page.evaluate(() => {
+    localStorage.setItem("shell:style", "light");
+    dispatchEvent(new Event("storage"));
+  });
+  await dark.waitFor({ state: "detached" });
+});
+
+test("unknown holders are not shown as free, and a failed listing hides old data", async () => {
+  daemon.respond({ "/v1/volumes": [volume("vg/a"), volume("vg/b", { known: "unknown" })] });
+  await visit(page, "Volumes");
+  await row(page, "vg/a").getByText("free").waitFor();
+  assert.doesNotMatch(await row(page, "vg/b").innerText(), /free/);
+  daemon.respond({ "/v1/volumes": undefined });
+  await page.getByText("Cannot load the volumes").waitFor();
+  assert.equal(await page.getByRole("row").count(), 0);
+});
+
+test("a chain is a tree, and a volume is resized", async () => {
+  const overlay = (name: string, backing: string) => volume(name, { backing, format: "qcow2", thin: true });
+  const all = [volume("vg/base"), overlay("vg/a", "vg/base"), overlay("vg/top", "vg/a"), overlay("vg/b", "vg/base")];
+  daemon.respond({ "/v1/volumes": [...all, volume("vg/other")], "/v1/volumes/show": all[1] });
+  await visit(page, "Volumes", "vg/a");
+  const chain = section(page, "Backing chain");
+  await chain.locator("li li li").getByText("vg/top").waitFor();
+  assert.equal(await chain.getByRole("listitem").count(), all.length);
+  await screenshot(page, "volume");
+  await button(page, "Resize").click();
+  await page.getByLabel("New size").fill("1.5G");
+  await page.keyboard.press("Enter");
+  await confirm(page, "Resize");
+  assert.deepEqual(submitted(), { kind: "volume.resize", args: { volume: "vg/a", size: 1.5 * GiB, zero: false } });
+});
+
+test("snapshots are a tree, and a revert needs the guest's name", async () => {
+  const tree = [snapshot("installed"), snapshot("upgraded", "installed"), snapshot("patched", "installed", true)];
+  daemon.respond({ ...guests(guest("vm1", { state: "shut off", host: undefined })), "/v1/snapshots": tree });
+  await visit(page, "Guests", "vm1");
+  const upgraded = section(page, "Snapshots").locator("li li", { hasText: "upgraded" });
+  await upgraded.waitFor();
+  await screenshot(page, "snapshots");
+  await button(upgraded, "Revert").click();
+  await page.getByLabel("Type vm1 to confirm").fill("vm1");
+  await confirm(page, "Revert");
+  assert.deepEqual(submitted(), { kind: "snapshot.revert", args: { guest: "vm1", name: "upgraded" } });
+});
+
+test("a submission whose response is lost is repeated with the same key", async () => {
+  daemon.respond(guests(guest("vm1")));
+  await visit(page, "Guests", "vm1");
+  await button(page, "Enable HA").click();
+  daemon.lose = 1;
+  const dialog = page.getByRole("dialog");
+  await button(dialog, "Enable HA").click();
+  await dialog.getByRole("alert").waitFor();
+  await button(dialog, "Enable HA").click();
+  await dialog.getByText("The command succeeded").waitFor();
+  const [earlier, lost, repeated] = daemon.posted.slice(-3);
+  assert.deepEqual(repeated, lost);
+  assert.notEqual(repeated?.key, earlier?.key);
+});
+
+test("a running command shows its progress and can be cancelled", async () => {
+  const progress = { done: GiB, total: 4 * GiB, phase: "copying", speed: GiB / 8, left: 24 };
+  daemon.respond({
+    "/v1/commands": [
+      command({ state: "PROCESSING_IN_BACKEND", progress }),
+      command({ id: 6, state: "RECONCILED", error: "the host rebooted" }),
+    ],
+  });
+  await visit(page, "Commands");
+  assert.equal(await row(page, "7").getByRole("progressbar").getAttribute("aria-valuenow"), "25");
+  await row(page, "6").getByText("failed").waitFor();
+  await screenshot(page, "progress");
+  await button(page, "Cancel command").click();
+  await button(page, "Cancelling").waitFor();
+  while (daemon.posted.at(-1)?.path === "/v1/commands") await page.waitForTimeout(50);
+  assert.equal(daemon.posted.at(-1)?.path, "/v1/commands/7/cancel");
+});
+
+test("500 guests and 5,000 volumes are searchable and render one page at a time", async () => {
+  const volumes = Array.from({ length: 5000 }, (_, i) => volume(`vg/disk-${i}`));
+  const many = Array.from({ length: 500 }, (_, i) => guest(`guest-${i}`));
+  daemon.respond({ ...guests(...many), "/v1/volumes": volumes, "/v1/locks": volumes.map(lock) });
+  await visit(page, "Overview");
+  await page.getByText("and 488 more").waitFor();
+  for (const [view, first, last] of [
+    ["Guests", "guest-0", "guest-499"],
+    ["Volumes", "vg/disk-0", "vg/disk-4999"],
+  ] as const) {
+    await visit(page, view);
+    await row(page, first).waitFor();
+    assert.equal(await page.locator("tbody tr").count(), 50);
+    await button(page, "Go to next page").click();
+    await row(page, first).waitFor({ state: "detached" });
+    await page.getByLabel(/^Search/).fill(last.toUpperCase());
+    await row(page, last).waitFor();
+    assert.equal(await page.locator("tbody tr").count(), 1);
+  }
+});

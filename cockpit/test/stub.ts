@@ -1,0 +1,99 @@
+// A stand-in for virtlvmd, for states that the simulated hosts cannot reach or hold.
+import { once } from "node:events";
+import { createServer, type ServerResponse } from "node:http";
+import { json } from "node:stream/consumers";
+import type { Command, GetRoute, Guest, Host, Lock, Result, Status, Volume } from "../src/api/types";
+
+const now = new Date().toISOString();
+const version = { commit: "", version: "0.1.0", protocol_major: 1, protocol_minor: 0, schema: 7, host: "kvm-a" };
+export const GiB = 1024 ** 3;
+
+export const host = (name: string, more: Partial<Host> = {}): Host => ({
+  ...{ name, host_id: 1, age: 1, exclusive: 1, shared: 0, state: "live", vgs: ["vg"] },
+  daemon: { clock_difference: 0, latency: 0, version: "0.1.0" },
+  ...more,
+});
+
+export const guest = (name: string, more: Partial<Guest> = {}): Guest => ({
+  ...{ name, uuid: name, state: "running", host: "kvm-a", registered: true, defined_on: ["kvm-a"] },
+  ...more,
+});
+
+export const volume = (name: string, more: Partial<Volume> = {}): Volume => ({
+  ...{ name, uuid: name, type: "linear", size: GiB, actual: "off", wanted: "off", open: false },
+  ...{ known: "lease", holders: [], guests: [] },
+  ...more,
+});
+
+export const lock = ({ name, uuid, known }: Volume): Lock => ({ volume: name, uuid, known, hosts: [] });
+
+export const command = (more: Partial<Command> = {}): Command => ({
+  ...{ id: 7, kind: "volume.copy", state: "COMPLETED", side: "local", targets: ["vg/a"] },
+  ...{ argv: [], cause: "operator uid 0", created: now, exit_code: -1 },
+  ...more,
+});
+
+export const snapshot = (name: string, parent?: string, current = false) => ({
+  ...{ name, parent, current, created: now },
+  ...{ disks: [], quiesced: false, running: true },
+});
+
+export const status = (more: Partial<Status> = {}): Status => ({
+  ...{ host: "kvm-a", boot_id: "", started: now, version, ready: true, break_glass: false, database: "ok", lockd: "ok" },
+  ...{ guests: 0, pending: [], problems: [], vgs: [], spool: { broken: 0, waiting: 0 } },
+  commands: { running: 0, skipped: 0, unresolved: 0, unsent: 0 },
+  holds: { ending: 0, exclusive: 0, shared: 0 },
+  ...more,
+});
+
+type Responses = { [Route in GetRoute]?: Result<Route> };
+
+export class StubDaemon {
+  readonly posted: { path: string; body: unknown; key?: string | string[] }[] = [];
+  /** The number of submissions whose response is lost. */
+  lose = 0;
+  hangs = false;
+  private responses: Responses = {};
+  private readonly streams = new Set<ServerResponse>();
+  private readonly server = createServer((request, response) => {
+    const path = (request.url ?? "").replace(/\?.*/, "");
+    const send = (body: unknown) => response.end(JSON.stringify(body));
+    if (this.hangs && path === "/v1/version") return;
+    if (request.method === "POST") {
+      void json(request).then((body) => {
+        if (path.endsWith("/plan")) return send({ host: "kvm-a", kind: "", targets: [], volumes: [] });
+        this.posted.push({ path, body, key: request.headers["idempotency-key"] });
+        return this.lose-- > 0 ? response.destroy() : send(command());
+      });
+    } else if (path === "/v1/events") {
+      response.write(":\n\n");
+      this.streams.add(response.on("close", () => this.streams.delete(response)));
+    } else {
+      const body = this.responses[path.replace(/\d+$/, "{id}") as GetRoute];
+      response.statusCode = body ? 200 : 404;
+      send(body ?? { kind: "not_found", message: `no response for ${path}` });
+    }
+  });
+
+  constructor(private readonly socket: string) {}
+
+  /** Replaces the responses and sends an event. */
+  respond(responses: Responses) {
+    this.responses = {
+      ...{ "/v1/version": version, "/v1/status": status(), "/v1/hosts": [host("kvm-a")], "/v1/check": [] },
+      ...{ "/v1/cluster/guests": { host: "kvm-a", guests: [] }, "/v1/volumes": [], "/v1/locks": [], "/v1/snapshots": [] },
+      ...{ "/v1/commands": [], "/v1/commands/{id}": command() },
+      ...responses,
+    };
+    for (const stream of this.streams) stream.write("id: 1\ndata: {}\n\n");
+  }
+
+  async start() {
+    await once(this.server.listen(this.socket), "listening");
+  }
+
+  async stop() {
+    this.server.close().closeAllConnections();
+    await once(this.server, "close");
+  }
+}

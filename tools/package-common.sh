@@ -1,0 +1,32 @@
+# shellcheck shell=bash
+# Shared by packages.sh and packages-web.sh, which source it with their arguments: BUILD VERSION GO.
+
+export BUILD=$1
+version=$2 go=$3
+cd "$(dirname "$0")/.." || exit
+
+PKG_VERSION=$(tools/package-version.sh "$version")
+if [ -z "${MAINTAINER:-}" ]; then
+	MAINTAINER="${DEBFULLNAME:-virtlvm packagers} <${DEBEMAIL:-virtlvm@example.org}>"
+fi
+if [ -z "${SOURCE_DATE_EPOCH:-}" ]; then
+	SOURCE_DATE_EPOCH=$(git log -1 --format=%ct 2>/dev/null || date +%s)
+fi
+export PKG_VERSION MAINTAINER SOURCE_DATE_EPOCH
+
+# package NAME ARCH CONFIG builds the .deb and the .rpm, replacing earlier versions, and checks the .deb.
+package() {
+	local nfpm=("$go" tool -modfile=tools/packaging/go.mod nfpm package --config "$3") lintian=${LINTIAN:-lintian}
+	local base=$BUILD/packages/$1_${PKG_VERSION}_$2
+	mkdir -p "$BUILD/packages"
+	rm -f "$BUILD/packages/$1"_*
+	"${nfpm[@]}" --packager deb --target "$base.deb" >/dev/null
+	"${nfpm[@]}" --packager rpm --target "$base.rpm" >/dev/null
+	if command -v "$lintian" >/dev/null; then
+		"$lintian" --no-cfg --allow-root --fail-on error,warning --tag-display-limit 0 "$base.deb"
+		echo "packages: $lintian found no errors and no warnings"
+	else
+		echo "packages: not checked: lintian is not installed"
+	fi
+	ls -1 "$base".*
+}
