@@ -38,17 +38,14 @@ export function statusAlarms({ host, ...status }: Status): Alarm[] {
 }
 
 export function hostAlarms(hosts: Host[]): Alarm[] {
-  return hosts.flatMap(({ name, state, problem, daemon, exclusive, shared }) => {
+  return hosts.flatMap(({ name, state, problem, daemon }) => {
     if (state === "fail") {
       return danger(
         `${name} has stopped renewing its leases`,
         "Check its power and SAN paths. Its volumes remain locked until the leases expire.",
       );
     }
-    if (state === "dead" && exclusive === 0 && shared === 0) {
-      return warning(`${name} is down`, "It holds no locks. Start it, unless it was removed or shut down on purpose.");
-    }
-    if (state === "dead") return danger(`${name} is down`, "Start its guests on other hosts, then repair or restart it.");
+    if (state === "dead") return danger(`${name} is down`, "Start its guests elsewhere, and restart it unless it was removed.");
     if (problem ?? !daemon) return warning(`${name} is unreachable`, `Check the host, and run "virtlvm peer test".`, problem);
     return [];
   });
