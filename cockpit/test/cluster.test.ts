@@ -39,6 +39,7 @@ test("a migration with virsh appears live, with a timeline of both hosts", async
   const timeline = section(page, "Live migrations");
   await timeline.getByRole("columnheader", { name: /kvm-a \(source\)/ }).waitFor();
   await timeline.getByRole("columnheader", { name: /kvm-b \(destination\) exclusive/ }).waitFor();
+  await timeline.getByText("acquired").waitFor();
   await cell("vg_san/web", "exclusive").waitFor();
   await screenshot(page, "guest");
 });

@@ -8,6 +8,20 @@ import { Loaded } from "../widgets/Loaded";
 import { Section } from "../widgets/Section";
 import { State } from "../widgets/State";
 
+// The names that the manual and the CLI use for the stored steps.
+const labels = new Map([
+  ["asked", "requested"],
+  ["lent", "shared"],
+  ["taken", "acquired"],
+  ["moving", "transferring"],
+  ["gone", "stopped"],
+  ["nothing lent", "not shared"],
+  ["taken back", "reverted"],
+  ["left over", "stale domain"],
+  ["under way", "in progress"],
+]);
+const label = (step: string) => labels.get(step) ?? step;
+
 /** The steps of both hosts in one sequence, corrected for the offset of each host's clock. */
 function Timeline({ migration }: { migration: Schemas["Migration"] }) {
   const lanes = [migration.source, migration.destination];
@@ -26,7 +40,7 @@ function Timeline({ migration }: { migration: Schemas["Migration"] }) {
           <Th>Time</Th>
           {lanes.map((lane, i) => (
             <Th key={i} modifier="wrap">
-              {lane.host} ({i === 0 ? "source" : "destination"}) <State state={lane.state} />
+              {lane.host} ({i === 0 ? "source" : "destination"}) <State state={label(lane.state)} />
               {lane.problem && <Alert variant="warning" isInline isPlain title={lane.problem} />}
             </Th>
           ))}
@@ -40,7 +54,7 @@ function Timeline({ migration }: { migration: Schemas["Migration"] }) {
               <Td key={i} className="lane">
                 {lane === step.lane && (
                   <>
-                    <strong>{step.step}</strong> <span className="subtle">{step.detail}</span>
+                    <strong>{label(step.step)}</strong> <span className="subtle">{step.detail}</span>
                   </>
                 )}
               </Td>
