@@ -73,7 +73,7 @@ func runSuite(ctx context.Context, m *testing.M) (code int, err error) {
 		return 1, err
 	}
 	opts.LargeLUNs = opts.Profile.ISCSI || os.Getenv("E2E_SCALE") != ""
-	opts.CalmGuests = haHosts() || opts.Profile != cluster.Profile{}
+	opts.CalmGuests = haHosts() || opts.Profile != cluster.Profile{} || os.Getenv("SUITE") == "testing"
 	if dir := os.Getenv("E2E_ATTACH"); dir != "" {
 		opts.Dir = dir
 		return runAttached(ctx, m, opts)
