@@ -8,7 +8,7 @@
 # image if needed, builds the packages, boots the hosts, installs the .deb, runs the scenarios and
 # always cleans up. Environment:
 #   SUITE=RELEASE          Debian release of the hosts: trixie, bookworm or testing
-#   PROFILE=LIST           any of iscsi, dlm and rhel, separated by commas; see cluster/profile.go
+#   PROFILE=LIST           any of iscsi, dlm, rhel and selinux, separated by commas; see cluster/profile.go
 #   E2E_RUN=REGEX          only scenarios whose name matches
 #   E2E_LOGS=DIR           evidence of failures (default test/e2e/logs)
 #   E2E_PACKAGES=DIR       with new.deb and new.rpm, to use in place of `make packages`

@@ -47,7 +47,7 @@ func newCluster(opts Options) *Cluster {
 		boot = calmBootSector()
 	}
 	host := func(name string, id int) *Host {
-		return &Host{Name: name, ID: id, boot: boot, profile: opts.Profile, log: opts.Log, machine: &machine{id: id, image: opts.Image, dir: opts.Dir}}
+		return &Host{Name: name, ID: id, boot: boot, profile: opts.Profile, log: opts.Log, machine: &machine{id: id, image: opts.Image, dir: opts.Dir, options: opts.Profile.kernelOptions()}}
 	}
 	c := &Cluster{A: host("kvm-a", 1), B: host("kvm-b", 2), Profile: opts.Profile, opts: opts}
 	if opts.ThirdHost {

@@ -12,14 +12,16 @@ type Profile struct {
 	ISCSI bool // LUNs with 4096-byte sectors, each on two iSCSI paths with multipath
 	DLM   bool // corosync and dlm instead of sanlock
 	RHEL  bool // LVM's devices file and the .rpm
+	// SELinux loads Debian's policy in permissive mode; denials are in the kernel's log.
+	SELinux bool
 }
 
 // ParseProfile reads a list such as "iscsi,rhel".
 func ParseProfile(list string) (p Profile, err error) {
-	known := map[string]*bool{"iscsi": &p.ISCSI, "dlm": &p.DLM, "rhel": &p.RHEL}
+	known := map[string]*bool{"iscsi": &p.ISCSI, "dlm": &p.DLM, "rhel": &p.RHEL, "selinux": &p.SELinux}
 	for name := range strings.FieldsFuncSeq(list, func(r rune) bool { return r == ',' }) {
 		if known[name] == nil {
-			return p, fmt.Errorf("unknown profile %q; use iscsi, dlm or rhel", name)
+			return p, fmt.Errorf("unknown profile %q; use iscsi, dlm, rhel or selinux", name)
 		}
 		*known[name] = true
 	}
@@ -40,6 +42,14 @@ func (p Profile) IOTimeout() time.Duration {
 		return 10 * time.Second
 	}
 	return 2 * time.Second
+}
+
+// kernelOptions turns off auditing, which is slow, unless it is needed to log SELinux denials.
+func (p Profile) kernelOptions() string {
+	if p.SELinux {
+		return "security=selinux"
+	}
+	return "audit=0"
 }
 
 func (p Profile) sectorSize() int64 {

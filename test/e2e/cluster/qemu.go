@@ -27,6 +27,7 @@ type machine struct {
 	accel   string // "kvm" or "tcg"
 	ssh     int    // TCP port on 127.0.0.1 that leads to the host's port 22
 	net     int    // UDP port on 127.0.0.1 where frames arrive
+	options string // of the kernel
 	peerNet int    // where frames go: the other host's port, or the switch's
 	target  int    // TCP port of the iSCSI target on 127.0.0.1; 0 if the LUNs are virtio disks
 }
@@ -81,7 +82,7 @@ func (m *machine) args() []string {
 		"-uuid", fmt.Sprintf("0000000%d-e2e0-4000-8000-00000000000%d", m.id, m.id),
 		"-kernel", filepath.Join(m.image, "vmlinuz"), "-initrd", filepath.Join(m.image, "initrd.img"),
 		"-append", fmt.Sprintf("root=/dev/vda rw console=ttyS0 quiet net.ifnames=0 mitigations=off"+
-			" tsc=reliable no_timer_check panic=-1 audit=0 init_on_alloc=0 e2e.host=%d", m.id),
+			" tsc=reliable no_timer_check panic=-1 %s init_on_alloc=0 e2e.host=%d", m.options, m.id),
 		"-drive", "file=" + m.path("qcow2") + ",format=qcow2,if=none,id=root,cache=unsafe",
 		"-device", "virtio-blk-pci,drive=root,serial=root",
 	}, luns, []string{

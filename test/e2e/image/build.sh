@@ -119,6 +119,8 @@ say "initramfs for kernel $kver"
 make_initrd "$root" "$kver" "$here/init" "$(find "$tmp/b" -path '*bin/busybox' -type f)" "$tmp/ird" "$out/initrd.img"
 take_emulator "$root" "$out/emulator"
 [ -z "${PROFILE:-}" ] || take_programs "$root" "$out/emulator" /usr/sbin/tgtd /usr/sbin/tgtadm /usr/bin/nc.openbsd
+# SELinux labels have no effect unless the profile enables it.
+[ -z "${PROFILE:-}" ] || chroot "$root" setfiles -m -F /etc/selinux/default/contexts/files/file_contexts / >&2
 say "file system"
 # shellcheck disable=SC2016 # the format is dpkg's
 chroot "$root" dpkg-query -W -f '${Package} ${Version}\n' >"$out/packages.txt"
