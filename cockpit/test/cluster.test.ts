@@ -47,7 +47,7 @@ test("a migration with virsh appears live, with a timeline of both hosts", async
 test("a guest is migrated after its plan was shown", async () => {
   await visit(page, "Guests");
   await button(row(page, "db"), "Migrate").click();
-  await page.getByLabel("Destination").selectOption("kvm-a");
+  await page.getByRole("combobox", { name: "Destination" }).selectOption("kvm-a");
   await button(page, "Show plan").click();
   await page.getByRole("dialog").getByRole("gridcell", { name: "vg_san/db" }).waitFor();
   assert.match(await on("kvm-b", "virsh", "list"), /db +running/);
@@ -66,7 +66,7 @@ test("a guest is stopped and started with the keyboard", async () => {
   await cell("web", "shut off").waitFor();
 
   await button(row(page, "web"), "Start").press("Enter");
-  await page.getByRole("dialog").getByLabel("Host").selectOption("kvm-b");
+  await page.getByRole("dialog").getByRole("combobox", { name: "Host" }).selectOption("kvm-b");
   await button(page, "Show plan").press("Enter");
   await confirm(page, "Start");
   await cell("web", "running").waitFor();
@@ -76,7 +76,7 @@ test("a volume is created, and deleted only after its name was typed", async () 
   await visit(page, "Volumes");
   await button(page, "Create volume").click();
   const dialog = page.getByRole("dialog");
-  await dialog.getByLabel("Volume group").selectOption("vg_san");
+  await dialog.getByRole("combobox", { name: "Volume group" }).selectOption("vg_san");
   await dialog.getByLabel("Name").fill("web");
   await dialog.getByLabel("Size").fill("64");
   await button(page, "Show plan").click();

@@ -35,13 +35,21 @@ const intervals: Partial<Record<GetRoute, number>> = {
   "/v1/snapshots": 30,
 };
 
+// How long the last request of each route took. A busy host is asked less often, so that the page does not slow it further.
+const durations = new Map<unknown, number>();
+const pause = (route: unknown, seconds: number) => Math.max(1000 * seconds, 3 * (durations.get(route) ?? 0));
+
 /** Reads a route and keeps the result up to date. */
 export function useLive<Route extends GetRoute>(route: Route, parameters?: Query<Route>) {
   const client = useClient();
   return useQuery({
     queryKey: ["live", route, parameters],
-    queryFn: () => client.get(route, parameters),
-    refetchInterval: 1000 * (intervals[route] ?? 5),
+    queryFn: () => {
+      const began = performance.now();
+      return client.get(route, parameters).finally(() => durations.set(route, Math.min(performance.now() - began, 10_000)));
+    },
+    refetchInterval: () => pause(route, intervals[route] ?? 5),
+    gcTime: 0, // a view that is opened again must not begin with old data
   });
 }
 
@@ -66,7 +74,7 @@ function refresher(cache: QueryClient): () => void {
     busy.add(query);
     while (outdated.delete(query)) {
       await cache.invalidateQueries({ queryKey: query.queryKey, exact: true });
-      await new Promise((resolve) => setTimeout(resolve, 1000));
+      await new Promise((resolve) => setTimeout(resolve, pause(query.queryKey[1], 1)));
     }
     busy.delete(query);
   }
