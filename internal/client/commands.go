@@ -25,6 +25,9 @@ func (c *Client) Commands(ctx context.Context, f api.CommandFilter) ([]api.Comma
 	if len(f.States) > 0 {
 		query["state"] = f.States
 	}
+	if f.Submitted {
+		query.Set("submitted", "true")
+	}
 	if !f.Since.IsZero() {
 		query.Set("since", f.Since.UTC().Format(time.RFC3339))
 	}
