@@ -73,7 +73,10 @@ func (r *Reader) lease(ctx context.Context, vg string, offset int64, lvUUID stri
 	if row := rows[0]; row.delta || row.offset != offset || row.resource != lvUUID {
 		return leaseRow{}, parseError("the lease at offset %d belongs to %q at %d", offset, row.resource, row.offset)
 	}
-	return r.settled(vg, rows[0]), nil
+	if rows, err = r.settled(ctx, vg, rows); err != nil {
+		return leaseRow{}, err
+	}
+	return rows[0], nil
 }
 
 // HoldersAll reads the leases of several volumes in a VG. offsets maps the UUID of each lock-owning volume to its
@@ -147,11 +150,11 @@ func (r *Reader) leases(ctx context.Context, vg string, offsets map[string]int64
 		}
 		for _, row := range some {
 			if offset, wanted := offsets[row.resource]; wanted && !row.delta && row.offset == offset {
-				rows = append(rows, r.settled(vg, row))
+				rows = append(rows, row)
 			}
 		}
 	}
-	return rows, nil
+	return r.settled(ctx, vg, rows)
 }
 
 // liveHolders returns the holders of leases, checked against the host table.

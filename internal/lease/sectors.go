@@ -7,9 +7,6 @@ import (
 	"fmt"
 	"hash/crc32"
 	"math"
-	"os"
-
-	"golang.org/x/sys/unix"
 )
 
 // On-disk lease layout, little endian. Sector 0 is the leader record, and sector 1+N belongs to host_id N. See
@@ -132,57 +129,4 @@ func remembering(read blockReader) blockReader {
 		}
 		return b, err
 	}
-}
-
-// leaseDisk is a lease volume, opened past the page cache because other hosts write to it.
-type leaseDisk struct {
-	file   *os.File
-	buffer []byte // aligned for direct I/O
-}
-
-func (r *Reader) openDisk(vg string) (leaseDisk, error) {
-	file, err := os.OpenFile(r.lockVolume(vg), os.O_RDONLY|unix.O_DIRECT, 0)
-	if errors.Is(err, unix.EINVAL) { // a file without direct I/O; block devices always have it
-		file, err = os.Open(r.lockVolume(vg))
-	}
-	if err != nil {
-		return leaseDisk{}, err
-	}
-	buffer, err := unix.Mmap(-1, 0, block, unix.PROT_READ|unix.PROT_WRITE, unix.MAP_ANON|unix.MAP_PRIVATE)
-	if err != nil {
-		return leaseDisk{}, errors.Join(err, file.Close())
-	}
-	return leaseDisk{file, buffer}, nil
-}
-
-func (d leaseDisk) close() { _, _ = unix.Munmap(d.buffer), d.file.Close() }
-
-// lease returns the reader of the lease at an offset.
-func (d leaseDisk) lease(offset int64) blockReader {
-	return func(at int64) ([]byte, error) {
-		if _, err := d.file.ReadAt(d.buffer, offset+at); err != nil {
-			return nil, err
-		}
-		return bytes.Clone(d.buffer), nil
-	}
-}
-
-// settled corrects a dumped lease that its owner has released, which `sanlock direct dump` does not always show. If the
-// disk is unreadable, the row is returned unchanged.
-func (r *Reader) settled(vg string, row leaseRow) leaseRow {
-	if row.delta || row.timestamp == 0 {
-		return row
-	}
-	disk, err := r.openDisk(vg)
-	if err != nil {
-		return row
-	}
-	defer disk.close()
-	read := disk.lease(row.offset)
-	if l, err := readLeader(read); err == nil && int(l.Owner) == row.owner { //nolint:gosec // checked
-		if free, _ := l.released(read); free {
-			row.timestamp = 0
-		}
-	}
-	return row
 }

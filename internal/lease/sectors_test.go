@@ -3,6 +3,7 @@ package lease
 import (
 	"bytes"
 	"compress/gzip"
+	"context"
 	"encoding/binary"
 	"hash/crc32"
 	"io"
@@ -13,7 +14,9 @@ import (
 
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
+	"golang.org/x/sys/unix"
 
+	"virtlvm/internal/api"
 	"virtlvm/internal/model"
 	"virtlvm/internal/run/runtest"
 )
@@ -128,6 +131,22 @@ func TestListFallsBackToTheTool(t *testing.T) {
 	require.Len(t, got, 2)
 	assert.Equal(t, model.ModeEX, got[rows[0].resource][0].Mode)
 	assert.Empty(t, got[rows[1].resource])
+}
+
+// Opening a FIFO blocks until it has a writer, as a read from stalled storage does.
+func TestStalledLeaseVolume(t *testing.T) {
+	dev := t.TempDir()
+	require.NoError(t, os.Mkdir(filepath.Join(dev, "mapper"), 0o700))
+	path := filepath.Join(dev, "mapper/vg_san-lvmlock")
+	require.NoError(t, unix.Mkfifo(path, 0o600))
+	r := New(runtest.New(t), dev, func() time.Duration { return 0 })
+	ctx, cancel := context.WithTimeout(t.Context(), 10*time.Millisecond)
+	defer cancel()
+
+	_, err := r.settled(ctx, "vg_san", []leaseRow{{offset: leaseSize, timestamp: 9, owner: 1}})
+	assert.Equal(t, api.KindStuck, api.KindOf(err))
+	_, err = r.List(ctx, "vg_san", map[string]int64{"uuid": leaseSize})
+	assert.Equal(t, api.KindStuck, api.KindOf(err))
 }
 
 func FuzzSectors(f *testing.F) {
