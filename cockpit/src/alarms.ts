@@ -14,6 +14,9 @@ const warning = (title: string, remedy: string, detail?: string): Alarm => ({ se
 export function statusAlarms({ host, ...status }: Status): Alarm[] {
   const diagnose = `Run "virtlvm check" on ${host}.`;
   const { skipped } = status.commands;
+  // The daemon also lists these failures as problems.
+  const specific = [status.database, status.lockd, ...status.vgs.map((vg) => vg.stuck)].filter((text) => text !== "ok");
+  const others = status.problems.filter((problem) => !specific.some((text) => text && problem.includes(text)));
   return [
     status.break_glass &&
       danger(`Guests on ${host} start without protection`, "Remove the break-glass file when the emergency is over."),
@@ -23,7 +26,7 @@ export function statusAlarms({ host, ...status }: Status): Alarm[] {
     skipped > 0 &&
       danger(`Unresolved commands on ${host}: ${skipped}`, `Inspect their targets, then run "virtlvm command resolve".`),
     status.spool.broken > 0 && warning(`Hook events on ${host} are unreadable`, diagnose),
-    ...status.problems.map((problem) => danger(`Problem on ${host}`, diagnose, problem)),
+    ...others.map((problem) => danger(`Problem on ${host}`, diagnose, problem)),
     ...status.vgs.map(
       (vg) => vg.stuck && danger(`${vg.name} is not responding on ${host}`, "Check the paths to the SAN.", vg.stuck),
     ),

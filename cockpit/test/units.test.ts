@@ -1,7 +1,9 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
+import { statusAlarms } from "../src/alarms";
 import { forest, type TreeNode } from "../src/forest";
 import { formatSize, parseSize } from "../src/format";
+import { status } from "./stub";
 
 test("sizes need a unit and are binary", () => {
   assert.deepEqual(["1k", " 512M ", "1.5 GiB"].map(parseSize), [1024, 512 * 1024 ** 2, 1.5 * 1024 ** 3]);
@@ -16,4 +18,12 @@ test("a forest keeps orphans and the members of a cycle", () => {
   const items = ["b", "a", "orphan", "x", "y"].map((name) => ({ name }));
   const text = (nodes: TreeNode<{ name: string }>[]): string => nodes.map((n) => `${n.item.name}(${text(n.children)})`).join("");
   assert.equal(text(forest(items, (item) => parents.get(item.name))), "a(b())orphan()x(y())");
+});
+
+test("a failure that is also listed as a problem raises one alarm", () => {
+  const alarms = statusAlarms(status({ database: "disk is full", problems: ["journal: disk is full", "vg_san is nearly full"] }));
+  assert.deepEqual(
+    alarms.map((alarm) => alarm.detail),
+    ["disk is full", "vg_san is nearly full"],
+  );
 });
