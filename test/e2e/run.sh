@@ -24,8 +24,7 @@ tests=
 minutes=$((35 * $# + 15))
 for suite; do
     case $suite in
-    smoke | migrate | commands | volumes | package | reboot | rows | times | conformance | paths | dlm | rhel) tests+=${tests:+|}${suite^} ;;
-    scale) tests+=${tests:+|}Scale && export E2E_SCALE=1 ;;
+    smoke | migrate | commands | volumes | package | reboot | rows | times | conformance | scale | paths | dlm | rhel) tests+=${tests:+|}${suite^} ;;
     adopt | thin) tests+="${tests:+|}${suite^}.*" minutes=$((minutes + 20)) ;; # several test functions
     locks) tests+=${tests:+|}${suite^} minutes=$((minutes + 30)) ;; # it waits for dead hosts, and boots them
     setup)

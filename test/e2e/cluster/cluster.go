@@ -26,7 +26,6 @@ type Options struct {
 	Log   func(format string, args ...any)
 
 	Profile    Profile
-	LargeLUNs  bool // for many or large leases
 	ThirdHost  bool // adds kvm-c
 	CalmGuests bool // guests write once per second instead of 18 times
 }
@@ -126,9 +125,9 @@ func Start(ctx context.Context, opts Options) (*Cluster, error) {
 	}
 	launch := newLauncher()
 	accel := pickAccel(ctx, launch, opts.Image)
-	sizes := []int64{4 << 30, 1 << 30}
-	if opts.LargeLUNs {
-		sizes = []int64{8 << 30, 8 << 30}
+	sizes := []int64{4 << 30, 8 << 30} // the second holds the 1,000 volumes of the scale suite
+	if opts.Profile.ISCSI {
+		sizes[0] = 8 << 30 // for leases of 8 MiB
 	}
 	for i, name := range lunFiles() {
 		if err := makeLUN(filepath.Join(opts.Dir, name), sizes[i]); err != nil {

@@ -59,9 +59,10 @@ func (p Profile) sectorSize() int64 {
 	return 512
 }
 
-// Without the udev rule, every lock operation would run the SCSI rules, which takes an emulated processor a second.
+// Without this rule, every lock operation runs udev's rules, which takes an emulated processor up to a second.
+const udevScript = `echo 'ENV{DM_LV_NAME}=="lvmlock", OPTIONS:="nowatch"' >/etc/udev/rules.d/99-e2e-lvmlock.rules`
+
 const iscsiScript = `set -e
-echo 'ENV{DM_LV_NAME}=="lvmlock", OPTIONS:="nowatch"' >/etc/udev/rules.d/99-e2e-lvmlock.rules
 echo "InitiatorName=iqn.2026-01.test.virtlvm:$(uname -n)" >/etc/iscsi/initiatorname.iscsi
 printf 'defaults {\n\tno_path_retry 16\n\tfind_multipaths no\n\tuser_friendly_names no\n}\nblacklist {\n\tdevnode "^vd"\n}\n' >/etc/multipath.conf
 sed -i 's,/dev/vd\[b-z\]\$,/dev/mapper/36,' /etc/lvm/lvm.conf
@@ -110,7 +111,7 @@ func (c *Cluster) ApplyProfile(ctx context.Context) error {
 		for _, step := range []struct {
 			wanted bool
 			script string
-		}{{p.ISCSI, iscsiScript}, {p.DLM, dlmScript}, {p.RHEL, devicesFileScript}} {
+		}{{true, udevScript}, {p.ISCSI, iscsiScript}, {p.DLM, dlmScript}, {p.RHEL, devicesFileScript}} {
 			if !step.wanted {
 				continue
 			}
