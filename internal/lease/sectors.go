@@ -81,7 +81,9 @@ func (l leader) released(read blockReader) (bool, error) {
 
 // readLease reads the owner of a lease, and its shared holders among some hosts.
 func readLease(read blockReader, lockspace string, hosts []int) (leaseRow, error) {
-	l, err := readLeader(read)
+	blocks := map[int64][]byte{}
+	once := remembering(read, blocks)
+	l, err := readLeader(once)
 	if err != nil {
 		return leaseRow{}, err
 	}
@@ -89,8 +91,7 @@ func readLease(read blockReader, lockspace string, hosts []int) (leaseRow, error
 		return leaseRow{}, errUnknownLease
 	}
 	row := leaseRow{resource: name(l.Resource), timestamp: int64(l.Timestamp), owner: int(l.Owner), gen: int64(l.Generation)} //nolint:gosec // checked
-	once := remembering(read)
-	if free, err := l.released(once); err != nil {
+	if free, err := l.released(read); err != nil {
 		return leaseRow{}, err
 	} else if free {
 		row.timestamp = 0
@@ -107,6 +108,9 @@ func readLease(read blockReader, lockspace string, hosts []int) (leaseRow, error
 			row.shared = append(row.shared, sharedRow{host, int64(binary.LittleEndian.Uint64(sector[atMode+8:]) & math.MaxInt64)})
 		}
 	}
+	if len(blocks) == 1 { // with 512-byte sectors, the first block includes six hosts
+		return row, nil
+	}
 	// A conversion to exclusive mode between the reads would make the lease appear free.
 	if again, err := readLeader(read); err != nil || again != l {
 		return leaseRow{}, errors.Join(err, errUnknownLease)
@@ -119,9 +123,8 @@ func name(field [48]byte) string {
 	return string(text)
 }
 
-// remembering reads each block only once.
-func remembering(read blockReader) blockReader {
-	blocks := map[int64][]byte{}
+// remembering reads each block only once, and keeps it in blocks.
+func remembering(read blockReader, blocks map[int64][]byte) blockReader {
 	return func(at int64) (b []byte, err error) {
 		if b = blocks[at]; b == nil {
 			b, err = read(at)

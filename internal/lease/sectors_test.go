@@ -73,6 +73,17 @@ func TestSectorsAgreeWithSanlock(t *testing.T) {
 	}
 }
 
+func TestSmallClusterNeedsOneRead(t *testing.T) {
+	leases, rows := recorded(t, "512")
+	for i, want := range rows {
+		var total int
+		got, err := readLease(blocksOf(leases[i], &total), "lvm_vg_san", []int{1, 2, 6})
+		require.NoError(t, err)
+		assert.Equal(t, want.shared, got.shared)
+		assert.Equal(t, block, total)
+	}
+}
+
 func TestUnknownSectors(t *testing.T) {
 	for name, spoil := range map[string]func(lease []byte){
 		"magic":         func(l []byte) { l[0]++; seal(l) },

@@ -100,6 +100,9 @@ func findReport[R any](out []byte, complete func(R) bool) (R, error) {
 
 // withLog appends the messages in a report's log to stderr, where the parsers expect them.
 func withLog(res run.Result) run.Result {
+	if !bytes.Contains(res.Stdout, []byte(`"log_message"`)) { // spares a large report a second parse
+		return res
+	}
 	rep, err := findReport(res.Stdout, func(r reportLog) bool { return r.Report != nil })
 	if err != nil {
 		return res // the caller that parses the report returns the error
