@@ -72,8 +72,8 @@ func BootSector() []byte {
 	})
 }
 
-// calmBootSector is BootSector with one round per second. Under emulation, each ordinary guest takes up to a third of
-// its host's processor.
+// calmBootSector is BootSector with one round per second. Under emulation, a guest with BootSector takes up to half of
+// its host's processor, so only scenarios that copy a busy disk use that one.
 func calmBootSector() []byte {
 	const next, jump, end, hlt, jmp = 0x2a, 0x6b, 0x87, 0xf4, 0xeb // offsets in BootSector, and opcodes
 	sector := BootSector()

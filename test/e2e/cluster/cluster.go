@@ -25,9 +25,8 @@ type Options struct {
 	Dir   string // run folder: overlays, LUN, consoles, sockets; the caller removes it
 	Log   func(format string, args ...any)
 
-	Profile    Profile
-	ThirdHost  bool // adds kvm-c
-	CalmGuests bool // guests write once per second instead of 18 times
+	Profile   Profile
+	ThirdHost bool // adds kvm-c
 }
 
 // Cluster is two or three KVM hosts on one SAN.
@@ -41,12 +40,8 @@ type Cluster struct {
 }
 
 func newCluster(opts Options) *Cluster {
-	boot := BootSector()
-	if opts.CalmGuests {
-		boot = calmBootSector()
-	}
 	host := func(name string, id int) *Host {
-		return &Host{Name: name, ID: id, boot: boot, profile: opts.Profile, log: opts.Log, machine: &machine{id: id, image: opts.Image, dir: opts.Dir, options: opts.Profile.kernelOptions()}}
+		return &Host{Name: name, ID: id, profile: opts.Profile, log: opts.Log, machine: &machine{id: id, image: opts.Image, dir: opts.Dir, options: opts.Profile.kernelOptions()}}
 	}
 	c := &Cluster{A: host("kvm-a", 1), B: host("kvm-b", 2), Profile: opts.Profile, opts: opts}
 	if opts.ThirdHost {
@@ -101,8 +96,7 @@ type Host struct {
 	// InstallLog is what dpkg printed when virtlvm was installed.
 	InstallLog string
 
-	attached bool   // see Attach
-	boot     []byte // sector of the guests
+	attached bool // see Attach
 	profile  Profile
 	machine  *machine
 	launch   *launcher

@@ -41,7 +41,7 @@ func (h *Host) withActive(ctx context.Context, volumes []Volume, write func(*str
 	list := strings.Join(names, " ")
 	var script strings.Builder
 	fmt.Fprintf(&script, "set -e\nboot=$(mktemp)\nbase64 -d >\"$boot\" <<<%s\n"+
-		"lvchange -aey %s\ntrap 'rm $boot; lvchange -an %s' EXIT\n", base64.StdEncoding.EncodeToString(h.boot), list, list)
+		"lvchange -aey %s\ntrap 'rm $boot; lvchange -an %s' EXIT\n", base64.StdEncoding.EncodeToString(calmBootSector()), list, list)
 	write(&script)
 	r, err := h.RunInput(ctx, "bash -s", strings.NewReader(script.String()))
 	if err == nil && r.Exit != 0 {

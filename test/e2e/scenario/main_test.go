@@ -72,7 +72,6 @@ func runSuite(ctx context.Context, m *testing.M) (code int, err error) {
 	if opts.Profile, err = cluster.ParseProfile(os.Getenv("PROFILE")); err != nil {
 		return 1, err
 	}
-	opts.CalmGuests = haHosts() || opts.Profile != cluster.Profile{} || os.Getenv("SUITE") == "testing"
 	if dir := os.Getenv("E2E_ATTACH"); dir != "" {
 		opts.Dir = dir
 		return runAttached(ctx, m, opts)

@@ -50,7 +50,8 @@ vgchange -qq --lockstart %[1]s`, cluster.Second, e.c.Profile.Device(2)))
 
 func (e *env) timeWith(n int) map[string]time.Duration {
 	e.fillSecond(n)
-	defer e.must(e.a, "vgchange -qq --lockstop "+cluster.Second)
+	defer e.must(e.a, fmt.Sprintf("vgchange -qq --lockstop %s && dd if=/dev/zero of=%s bs=1M count=1 oflag=direct status=none",
+		cluster.Second, e.c.Profile.Device(2))) // lvremove would take seconds for each volume
 	e.define(disk("scale", e.inSecond("lv1")), e.a)
 	samples := map[string][]time.Duration{}
 	for range 3 {
