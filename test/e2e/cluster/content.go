@@ -7,9 +7,18 @@ import (
 	"strings"
 )
 
-// MakeBootable puts the boot sector on inactive raw volumes.
+// MakeBootable puts a guest that writes once per second on inactive raw volumes.
 func (h *Host) MakeBootable(ctx context.Context, volumes ...Volume) error {
-	return h.withActive(ctx, volumes, func(script *strings.Builder) {
+	return h.writeBoot(ctx, calmBootSector(), volumes)
+}
+
+// MakeBusy is MakeBootable with a guest that writes too much for a copy at 1 MiB/s to catch up.
+func (h *Host) MakeBusy(ctx context.Context, volumes ...Volume) error {
+	return h.writeBoot(ctx, BootSector(), volumes)
+}
+
+func (h *Host) writeBoot(ctx context.Context, boot []byte, volumes []Volume) error {
+	return h.withActive(ctx, boot, volumes, func(script *strings.Builder) {
 		for _, v := range volumes {
 			fmt.Fprintf(script, "dd if=\"$boot\" of=%s bs=4096 oflag=direct conv=sync,notrunc status=none\n", Quote(v.Path()))
 		}
@@ -19,7 +28,7 @@ func (h *Host) MakeBootable(ctx context.Context, volumes ...Volume) error {
 // MakeChain makes a qcow2 chain of 16 MiB on inactive volumes, lowest first: each further
 // one gets the one before as its backing file. The lowest holds the boot sector.
 func (h *Host) MakeChain(ctx context.Context, volumes ...Volume) error {
-	return h.withActive(ctx, volumes, func(script *strings.Builder) {
+	return h.withActive(ctx, calmBootSector(), volumes, func(script *strings.Builder) {
 		for i, v := range volumes {
 			if i == 0 {
 				fmt.Fprintf(script, "qemu-img create -q -f qcow2 %[1]s 16M\n"+
@@ -33,7 +42,7 @@ func (h *Host) MakeChain(ctx context.Context, volumes ...Volume) error {
 
 // withActive runs a script in which the volumes are active and $boot is a file with the
 // boot sector.
-func (h *Host) withActive(ctx context.Context, volumes []Volume, write func(*strings.Builder)) error {
+func (h *Host) withActive(ctx context.Context, boot []byte, volumes []Volume, write func(*strings.Builder)) error {
 	var names []string
 	for _, v := range volumes {
 		names = append(names, Quote(v.Full()))
@@ -41,7 +50,7 @@ func (h *Host) withActive(ctx context.Context, volumes []Volume, write func(*str
 	list := strings.Join(names, " ")
 	var script strings.Builder
 	fmt.Fprintf(&script, "set -e\nboot=$(mktemp)\nbase64 -d >\"$boot\" <<<%s\n"+
-		"lvchange -aey %s\ntrap 'rm $boot; lvchange -an %s' EXIT\n", base64.StdEncoding.EncodeToString(calmBootSector()), list, list)
+		"lvchange -aey %s\ntrap 'rm $boot; lvchange -an %s' EXIT\n", base64.StdEncoding.EncodeToString(boot), list, list)
 	write(&script)
 	r, err := h.RunInput(ctx, "bash -s", strings.NewReader(script.String()))
 	if err == nil && r.Exit != 0 {

@@ -59,7 +59,7 @@ func (m *machine) program() string {
 // they see each other's writes in this machine's page cache at once. All of it is thrown
 // away in the end, so nothing waits for writes to reach a disk.
 func (m *machine) args() []string {
-	accel, cpu := "tcg,thread=multi,tb-size=256", "max"
+	accel, cpu := "tcg,thread=multi,tb-size=768", "max"
 	if m.accel == "kvm" {
 		accel, cpu = "kvm", "host"
 	}

@@ -15,10 +15,11 @@ import (
 	"virtlvm/test/e2e/cluster"
 )
 
-func TestScale(t *testing.T) { run(t, scenario{"growth", growth, false}) }
+func TestScale(t *testing.T) { run(t, scenario{"growth", growth, true}) }
 
 // growth compares how virtlvm and a bare lvs slow down from 100 to 1,000 volumes.
 func growth(e *env) {
+	e.wipeSecond()
 	small, large := e.timeWith(100), e.timeWith(1000)
 	lvs := large["lvs"].Seconds() / small["lvs"].Seconds()
 	for _, name := range slices.Sorted(maps.Keys(small)) {
@@ -39,19 +40,27 @@ segment1 { start_extent = 0 extent_count = 1 type = "striped" stripe_count = 1 s
 	}
 	require.NoError(e, e.a.WriteFile(e.ctx, "/tmp/volumes", []byte("logical_volumes {\n"+volumes.String()+"}\n")))
 	e.must(e.a, fmt.Sprintf(`set -e
-dd if=/dev/zero of=%[2]s bs=1M count=1 oflag=direct status=none
 vgcreate -qq --metadatasize 8m --setautoactivation n %[1]s %[2]s
 vgcfgbackup -qq -f /tmp/vg %[1]s
 { sed '/^}/,$d' /tmp/vg; cat /tmp/volumes; echo '}'; } >/tmp/filled
 vgcfgrestore -qq -f /tmp/filled %[1]s
 vgchange -qq -y --lock-type sanlock %[1]s
-vgchange -qq --lockstart %[1]s`, cluster.Second, e.c.Profile.Device(2)))
+# lvmlockd can look for the lease volume before udev has created its link.
+vgchange -qq --lockstart %[1]s || { udevadm settle; vgchange -qq --lockstart %[1]s; }`, cluster.Second, e.c.Profile.Device(2)))
+}
+
+// wipeSecond removes the second VG, if it exists, without an lvremove of each volume. A host that has just booted may
+// have joined its lockspace.
+func (e *env) wipeSecond() {
+	for _, h := range e.c.Hosts() {
+		e.must(h, fmt.Sprintf("! vgs %[1]s >/dev/null 2>&1 || vgchange -qq --lockstop %[1]s", cluster.Second))
+	}
+	e.must(e.a, "dd if=/dev/zero bs=1M count=1 oflag=direct status=none of="+e.c.Profile.Device(2))
 }
 
 func (e *env) timeWith(n int) map[string]time.Duration {
 	e.fillSecond(n)
-	defer e.must(e.a, fmt.Sprintf("vgchange -qq --lockstop %s && dd if=/dev/zero of=%s bs=1M count=1 oflag=direct status=none",
-		cluster.Second, e.c.Profile.Device(2))) // lvremove would take seconds for each volume
+	defer e.wipeSecond()
 	e.define(disk("scale", e.inSecond("lv1")), e.a)
 	samples := map[string][]time.Duration{}
 	for range 3 {

@@ -10,6 +10,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
 	"virtlvm/internal/api"
@@ -69,6 +70,8 @@ func (e *env) tags(v cluster.Volume) string {
 func (e *env) moving() (guest string, from, to cluster.Volume, origin string, disturbed func(disturbance)) {
 	e.Helper()
 	e.second()
+	require.NoError(e, e.a.MakeBusy(e.ctx, e.one))
+	e.Cleanup(func() { assert.NoError(e, e.a.MakeBootable(suite.ctx, e.one)) })
 	guest, from = e.running()
 	require.NoError(e, e.a.WriteDisk(e.ctx, guest, 0, 0x6d, 8<<20, 4<<20))
 	c := e.ask("volume", "move", from.Full(), "--to-vg", cluster.Second, "--bandwidth", "1")
@@ -106,7 +109,9 @@ func (e *env) movedAway(guest string, from, to cluster.Volume) {
 		require.Contains(e, doc, to.Path())
 		require.NotContains(e, doc, from.Path())
 	}
-	e.refused(e.b, guest, from.Full()+" is tagged virtlvm.superseded") // its definition there is old
+	e.refused(e.b, guest, to.Full()+" is held exclusively by "+e.a.Name) // the move has updated this definition too
+	e.define(disk(guest, from), e.b)
+	e.refused(e.b, guest, from.Full()+" is tagged virtlvm.superseded")
 	e.destroy(e.a, guest)
 	e.released(to)
 	// The boot sector counts in the first sectors, also after the pivot.
