@@ -50,7 +50,7 @@ func withDisk[T any](ctx context.Context, r *Reader, vg string, use func(context
 	case res := <-done:
 		return res.value, res.err
 	case <-ctx.Done():
-		return none, api.WrapError(api.KindStuck, fmt.Sprintf("cannot read the leases of %s: the storage does not respond", vg), ctx.Err())
+		return none, api.WrapError(api.KindStuck, fmt.Sprintf("cannot read the leases of %s: the storage does not respond; check the paths to it", vg), ctx.Err())
 	}
 }
 

@@ -13,14 +13,13 @@ import (
 // record and the sectors of the hosts that sanlock knows, and leaves the leases that it cannot interpret to the tool. It
 // can miss a shared holder that has joined the lockspace since this host's last renewal.
 func (r *Reader) List(ctx context.Context, vg string, offsets map[string]int64) (map[string][]model.Holder, error) {
-	rest := maps.Clone(offsets)
-	offsets = maps.Clone(offsets) // the reads may outlive this call
+	rest := maps.Clone(offsets) // after a timeout, the reads outlive this call
 	found, err := withDisk(ctx, r, vg, func(ctx context.Context, disk leaseDisk) (map[string][]model.Holder, error) {
 		hosts, err := r.hosts(ctx, vg)
 		if err != nil {
 			return nil, wrapError(err, "cannot determine whether the lock holders in %s are alive", vg)
 		}
-		return disk.holders(ctx, vg, offsets, hosts), nil
+		return disk.holders(ctx, vg, rest, hosts), nil
 	})
 	if err != nil && !errors.Is(err, errNoDisk) {
 		return nil, err
