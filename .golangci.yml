@@ -108,7 +108,7 @@ linters:
             - "!$test"
           list-mode: lax
           deny: *layers
-          allow: [virtlvm/internal/api, virtlvm/internal/model, virtlvm/internal/run, virtlvm/sql]
+          allow: [virtlvm/internal/api, virtlvm/internal/directio, virtlvm/internal/model, virtlvm/internal/run, virtlvm/sql]
         engine:
           files: ["**/internal/engine/**", "!$test"]
           list-mode: lax
@@ -344,7 +344,7 @@ linters:
           files: ["**/internal/storage/*.go", "!$test"]
           list-mode: lax
           deny: *layers
-          allow: [virtlvm/internal/api, virtlvm/internal/domain, virtlvm/internal/lvm, virtlvm/internal/model]
+          allow: [virtlvm/internal/api, virtlvm/internal/directio, virtlvm/internal/domain, virtlvm/internal/lvm, virtlvm/internal/model]
         kinds:
           files: ["**/internal/kinds/**", "!$test"]
           list-mode: lax
@@ -484,6 +484,7 @@ linters:
           deny: *layers
           allow:
             - virtlvm/internal/api
+            - virtlvm/internal/directio
             - virtlvm/internal/engine/activation
             - virtlvm/internal/engine/inventory
             - virtlvm/internal/lvm

@@ -9,9 +9,8 @@ import (
 	"slices"
 	"time"
 
-	"golang.org/x/sys/unix"
-
 	"virtlvm/internal/api"
+	"virtlvm/internal/directio"
 )
 
 // diskTimeout bounds one use of a lease volume.
@@ -20,56 +19,31 @@ const diskTimeout = time.Minute
 // errNoDisk means that the lease volume cannot be opened. sanlock's tool can report why.
 var errNoDisk = errors.New("cannot open the lease volume")
 
-// leaseDisk is a lease volume, opened past the page cache because other hosts write to it.
+// leaseDisk is a lease volume, opened for direct I/O.
 type leaseDisk struct {
 	file   *os.File
 	buffer []byte // aligned for direct I/O
 }
 
-// withDisk calls use with the lease volume of a VG. A read from stalled storage cannot be interrupted, so use may
-// outlive the call, and must not modify anything that the caller reads.
-func withDisk[T any](ctx context.Context, r *Reader, vg string, use func(context.Context, leaseDisk) (T, error)) (none T, _ error) {
-	ctx, cancel := context.WithTimeout(ctx, diskTimeout)
-	defer cancel()
-	type result struct {
-		value T
-		err   error
-	}
-	done := make(chan result, 1)
-	go func() {
-		disk, err := openDisk(r.lockVolume(vg))
+// withDisk calls use with the lease volume of a VG, under the rules of directio.Await.
+func withDisk[T any](ctx context.Context, r *Reader, vg string, use func(context.Context, leaseDisk) (T, error)) (T, error) {
+	value, err := directio.Await(ctx, diskTimeout, func(ctx context.Context) (value T, _ error) {
+		file, err := directio.Open(r.lockVolume(vg), os.O_RDONLY)
 		if err != nil {
-			done <- result{err: errors.Join(errNoDisk, err)}
-			return
+			return value, errors.Join(errNoDisk, err)
 		}
-		value, err := use(ctx, disk)
-		disk.close()
-		done <- result{value, err}
-	}()
-	select {
-	case res := <-done:
-		return res.value, res.err
-	case <-ctx.Done():
-		return none, api.WrapError(api.KindStuck, fmt.Sprintf("cannot read the leases of %s: the storage does not respond; check the paths to it", vg), ctx.Err())
+		defer func() { _ = file.Close() }()
+		err = directio.WithBuffer(block, func(buffer []byte) (err error) {
+			value, err = use(ctx, leaseDisk{file, buffer})
+			return err
+		})
+		return value, err
+	})
+	if errors.Is(err, directio.ErrStalled) {
+		err = api.WrapError(api.KindStuck, fmt.Sprintf("cannot read the leases of %s: the storage does not respond; check the paths to it", vg), context.DeadlineExceeded)
 	}
+	return value, err
 }
-
-func openDisk(path string) (leaseDisk, error) {
-	file, err := os.OpenFile(path, os.O_RDONLY|unix.O_DIRECT, 0)
-	if errors.Is(err, unix.EINVAL) { // a file without direct I/O; block devices always have it
-		file, err = os.Open(path)
-	}
-	if err != nil {
-		return leaseDisk{}, err
-	}
-	buffer, err := unix.Mmap(-1, 0, block, unix.PROT_READ|unix.PROT_WRITE, unix.MAP_ANON|unix.MAP_PRIVATE)
-	if err != nil {
-		return leaseDisk{}, errors.Join(err, file.Close())
-	}
-	return leaseDisk{file, buffer}, nil
-}
-
-func (d leaseDisk) close() { _, _ = unix.Munmap(d.buffer), d.file.Close() }
 
 // lease returns the reader of the lease at an offset.
 func (d leaseDisk) lease(ctx context.Context, offset int64) blockReader {

@@ -158,6 +158,12 @@ func TestStalledLeaseVolume(t *testing.T) {
 	assert.Equal(t, api.KindStuck, api.KindOf(err))
 	_, err = r.List(ctx, "vg_san", map[string]int64{"uuid": leaseSize})
 	assert.Equal(t, api.KindStuck, api.KindOf(err))
+
+	cancelled, cancel := context.WithCancel(t.Context())
+	cancel()
+	_, err = r.List(cancelled, "vg_san", map[string]int64{"uuid": leaseSize})
+	require.ErrorIs(t, err, context.Canceled)
+	assert.NotEqual(t, api.KindStuck, api.KindOf(err))
 }
 
 func FuzzSectors(f *testing.F) {

@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"errors"
-	"fmt"
 	"io"
 	"os"
 	"time"
@@ -12,6 +11,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"virtlvm/internal/api"
+	"virtlvm/internal/directio"
 	"virtlvm/internal/lvm"
 	"virtlvm/internal/storage"
 )
@@ -24,30 +24,20 @@ type device struct{ file *os.File }
 // withDevice calls use with a deadline. A call that has timed out keeps the device open and flocked until its I/O
 // ends, so that neither another host nor a later call can overtake its write.
 func withDevice[T any](ctx context.Context, path string, use func(device) (T, error)) (T, error) {
-	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), ioTimeout)
-	defer cancel()
-	var result, none T
-	done := make(chan error, 1)
-	go func() {
-		f, err := os.OpenFile(path, os.O_RDWR|unix.O_DSYNC|unix.O_DIRECT, 0)
-		if errors.Is(err, unix.EINVAL) { // no direct I/O
-			f, err = os.OpenFile(path, os.O_RDWR|unix.O_DSYNC, 0)
-		}
+	value, err := directio.Await(context.WithoutCancel(ctx), ioTimeout, func(ctx context.Context) (value T, _ error) {
+		f, err := directio.Open(path, os.O_RDWR|unix.O_DSYNC)
 		if err != nil {
-			done <- err
-			return
+			return value, err
 		}
 		if err = errors.Join(unix.Flock(int(f.Fd()), unix.LOCK_EX), ctx.Err()); err == nil {
-			result, err = use(device{f})
+			value, err = use(device{f})
 		}
-		done <- errors.Join(err, f.Close())
-	}()
-	select {
-	case err := <-done:
-		return result, err
-	case <-ctx.Done():
-		return none, api.NewError(api.KindUnknown, "the storage does not respond")
+		return value, errors.Join(err, f.Close())
+	})
+	if errors.Is(err, directio.ErrStalled) {
+		err = api.NewError(api.KindUnknown, directio.ErrStalled.Error())
 	}
+	return value, err
 }
 
 func (d device) ReadAt(p []byte, offset int64) (int, error) {
@@ -72,11 +62,7 @@ func aligned(size int, transfer func([]byte) error) (int, error) {
 	if size == 0 {
 		return 0, nil
 	}
-	b, err := unix.Mmap(-1, 0, int(roundUp(int64(size), block)), unix.PROT_READ|unix.PROT_WRITE, unix.MAP_ANON|unix.MAP_PRIVATE)
-	if err != nil {
-		return 0, fmt.Errorf("cannot allocate a buffer: %w", err)
-	}
-	if err := errors.Join(transfer(b), unix.Munmap(b)); err != nil {
+	if err := directio.WithBuffer(size, transfer); err != nil {
 		return 0, err
 	}
 	return size, nil
