@@ -57,31 +57,6 @@ func (c *Cluster) MakeSecond(ctx context.Context) error {
 	return err
 }
 
-// RemoveSecond removes it with its volumes, which nobody may use any more. One that is not
-// there is fine.
-func (c *Cluster) RemoveSecond(ctx context.Context) error {
-	if there, err := c.hasSecond(ctx); err != nil || !there {
-		return err
-	}
-	for _, h := range c.Hosts()[1:] {
-		if _, err := h.Must(ctx, "vgchange --lockstop "+Second); err != nil {
-			return err
-		}
-	}
-	// A vgremove before sanlock has seen that the others are out fails; see also StopSecond.
-	err := Eventually(ctx, 3*time.Minute, func() error {
-		out, err := c.A.Must(ctx, "sanlock client gets -h 1 | awk '/^s / { on = index($2, \"lvm_"+Second+":\") } on && /^h [23] / && !/FREE/'")
-		if err == nil && out != "" {
-			err = fmt.Errorf("another host has not left %s: %s", Second, out)
-		}
-		return err
-	})
-	if err == nil {
-		_, err = c.A.Must(ctx, "vgremove -qq -y "+Second)
-	}
-	return err
-}
-
 // StopSecond removes its volumes, which nobody may use any more, and leaves its lockspace on
 // all hosts. The volume group stays: a vgremove has hung in lvmlockd more than once, whether
 // virtlvmd ran or not, with the global lock in its hand and its own lock of the volume group

@@ -62,6 +62,7 @@ func (e *env) results(h *cluster.Host) map[string]api.CheckResult {
 
 // checkRight: hosts that are set up as the documents say have nothing to be told.
 func checkRight(e *env) {
+	e.wipeSecond() // check would report what an earlier suite has left
 	require.Equal(e, api.CheckFail, e.results(e.a)["sanlock.watchdog"].State, "there is none yet")
 	for _, h := range e.hosts {
 		e.watchdog(h)
@@ -96,6 +97,7 @@ func (e *env) allRight(h *cluster.Host) {
 // checkWrong: set-ups that are broken, one after the other; each is a FAIL of its own line,
 // and gone when it is repaired.
 func checkWrong(e *env) {
+	e.wipeSecond()
 	h := e.a
 	e.watchdog(h)
 	e.watchdog(e.b)

@@ -78,7 +78,7 @@ func unsafeClaims(e *env) {
 // the end all is as it was.
 func (e *env) claimable() cluster.Volume {
 	e.Helper()
-	require.NoError(e, e.c.RemoveSecond(e.ctx))
+	e.wipeSecond()
 	section := fmt.Sprintf("[vg.%s]\\nunsafe_claims = true\\nmembers = [\"%s\", \"%s\"]\\n", unclaimed, e.a.Name, e.b.Name)
 	e.Cleanup(func() {
 		ctx := context.WithoutCancel(e.ctx)

@@ -49,15 +49,6 @@ vgchange -qq -y --lock-type sanlock %[1]s
 vgchange -qq --lockstart %[1]s || { udevadm settle; vgchange -qq --lockstart %[1]s; }`, cluster.Second, e.c.Profile.Device(2)))
 }
 
-// wipeSecond removes the second VG, if it exists, without an lvremove of each volume. A host that has just booted may
-// have joined its lockspace.
-func (e *env) wipeSecond() {
-	for _, h := range e.c.Hosts() {
-		e.must(h, fmt.Sprintf("! vgs %[1]s >/dev/null 2>&1 || vgchange -qq --lockstop %[1]s", cluster.Second))
-	}
-	e.must(e.a, "dd if=/dev/zero bs=1M count=1 oflag=direct status=none of="+e.c.Profile.Device(2))
-}
-
 func (e *env) timeWith(n int) map[string]time.Duration {
 	e.fillSecond(n)
 	defer e.wipeSecond()
