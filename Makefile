@@ -161,6 +161,11 @@ check-web: cockpit/src/api/schema.d.ts
 packages-web: web
 	@tools/packages-web.sh '$(BUILD)' '$(VERSION)' '$(GO)'
 
+# The suites build the image themselves if it is not cached.
+.PHONY: e2e-image
+e2e-image:
+	test/e2e/image/build.sh
+
 # The setup suite needs unconfigured hosts, and the ha suite three, so each boots its own.
 .PHONY: e2e e2e-full
 e2e: setup
