@@ -1,6 +1,7 @@
 # make build      Build the hook, the daemon and the CLI in build/
 # make demo       Start, migrate and automatically restart a guest on two simulated hosts (no root needed)
 # make test       Run the tests that need neither root nor virtual machines
+# make test-full  Run them with the race detector, and the crash sweeps in full
 # make demo-web   Serve the Cockpit page for two simulated hosts
 # make test-web   Lint and type-check the Cockpit page, and test it in Chromium
 # make sim        Run 3,500 random schedules on simulated hosts
@@ -60,24 +61,26 @@ setup:
 	@command -v gcc >/dev/null || { echo "gcc is required to build SQLite for the daemon; run: apt-get install gcc libc6-dev" >&2; exit 1; }
 	@$(GO) mod download || { echo "cannot download the Go modules; check the network and GOPROXY ($$($(GO) env GOPROXY))" >&2; exit 1; }
 
-# The two parts run in parallel because they spend most of their time waiting.
-.PHONY: test
-test: setup
+# The parts of each target run in parallel, because they spend much of their time waiting.
+.PHONY: test test-full test-tools
+test: test-tools
+	@$(MAKE) --no-print-directory -j2 test-cluster test-units
+test-full: test-tools
+	@$(MAKE) --no-print-directory -j3 test-race test-sweeps
+test-tools: setup
 	@tools/need.sh qemu-img:qemu-utils qemu-io:qemu-utils qemu-storage-daemon:qemu-system-common
-	@$(MAKE) --no-print-directory -j2 test-race test-whole
 
-# The slowest package is listed first. go vet runs in make check.
-# Without the GORACE setting, every program that a test runs sleeps for a second at exit.
-# The race detector runs a sample of the long cluster tests; test-whole runs these in full.
-WHOLE := StorageMatrix|(Claims)?BothAtOnce|CrashAtEveryLine|Sim(Claims|HA)?|Scenarios(Inside)?|GuestMigrateCrashes|Guest(Attach|Detach)Crashes
-WHOLE := $(WHOLE)|Volume(Create|Delete|Erase|Resize|ResizeZeroed|Snapshot|MoveOff)Crashes|VolumeCopy(Crashes|Fails|Cancelled)|VolumeMove(Crashes|Cancelled)
-WHOLE := $(WHOLE)|DiskProperty|ThinCopies|Merge(AfterResizeAndRevert|Bitmaps|SurvivesDaemonCrash|ResumesOnAnotherHost)
-WHOLE := $(WHOLE)|BackupCreateCrashes|BackupRestoreIsAllOrNothing
-.PHONY: test-race test-whole
-test-race: setup
-	GORACE="$(GORACE) atexit_sleep_ms=0" $(GO) test -race -vet=off -timeout 70m ./test/cluster ./...
-test-whole: setup
-	$(GO) test -vet=off -timeout 70m -run '^Test($(WHOLE))$$' ./test/cluster -rapid.seed=1
+# go vet runs in make check. Without the GORACE setting, every program that a test runs sleeps for a second at exit.
+GOTEST = $(GO) test -vet=off -timeout 70m $(TESTFLAGS)
+.PHONY: test-cluster test-units test-race test-sweeps
+test-cluster:
+	$(GOTEST) ./test/cluster -sweeps.sample -rapid.seed=1
+test-units:
+	$(GOTEST) $$($(GO) list ./... | grep -vx virtlvm/test/cluster)
+test-race:
+	@GORACE="$(GORACE) atexit_sleep_ms=0" $(MAKE) --no-print-directory TESTFLAGS=-race test-cluster test-units
+test-sweeps:
+	$(GOTEST) ./test/cluster -sweeps.only -rapid.seed=1
 
 # Runs SCHEDULES schedules with two hosts and as many with more hosts, then a quarter as many
 # with claims and with long-running commands, and HA_SCHEDULES with automatic restart. To replay a failure, use

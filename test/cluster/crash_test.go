@@ -207,8 +207,7 @@ func (r crashRow) crash(t *testing.T, victim string, at func(n int, p Point) boo
 
 // TestCrashAtEveryLine kills the daemon of either side before and after each write of the
 // journal, each LVM command, each call of the other host and each answer. The points are
-// not listed here: they are those of a run that nothing disturbs. Under the race detector it
-// is every 15th of them; make test runs this without it, too.
+// not listed here: they are those of a run that nothing disturbs. A sample is every 15th.
 func TestCrashAtEveryLine(t *testing.T) {
 	for _, row := range crashRows() {
 		for _, victim := range row.victims {
@@ -228,14 +227,14 @@ func TestCrashAtEveryLine(t *testing.T) {
 					return died
 				}
 				stride := 1
-				if raceOn {
+				if sampled() {
 					stride = 15
 				}
 				count := 0
 				for n := 1; !t.Failed() && kill(func(m int, _ Point) bool { return m == n }); n += stride {
 					count++
 				}
-				if raceOn {
+				if sampled() {
 					return
 				}
 				// Two runs are not quite the same: what they came to at other places.

@@ -24,10 +24,10 @@ var (
 )
 
 // TestDiskProperty runs random commands on real images. The disk, each snapshot and each backup must have the content
-// of a byte array that received the same writes. Under the race detector it runs the start of one seed.
+// of a byte array that received the same writes. A sample is the start of one seed.
 func TestDiskProperty(t *testing.T) {
 	runs, steps := *diskRuns, *diskSteps
-	if raceOn {
+	if sampled() {
 		runs, steps = 1, steps/4
 	}
 	for seed := *diskSeed; seed < *diskSeed+runs; seed++ {

@@ -2,7 +2,6 @@ package cluster
 
 import (
 	"bytes"
-	"flag"
 	"fmt"
 	"os"
 	"strings"
@@ -98,17 +97,14 @@ func TestMergeAfterResizeAndRevert(t *testing.T) {
 	}
 }
 
-var mergeStride = flag.Int("merge.stride", 23, "kill the daemon at every nth place of a snapshot deletion")
-
-// mergeCrashes kills the daemon while it deletes a middle and then the top snapshot. Under the race detector it takes
-// only one place.
+// mergeCrashes kills the daemon while it deletes a middle and then the top snapshot. A sample is one place.
 func mergeCrashes(t *testing.T, restart func(m *diskModel, w *work)) {
 	stoppedAndRunning(t, "guest", func(t *testing.T, live bool) {
-		first := 5 % *mergeStride
-		if raceOn {
+		first := 1
+		if sampled() {
 			first = 50
 		}
-		for place, more := first, true; more; place += *mergeStride {
+		for place, more := first, true; more; place++ {
 			more = false
 			t.Run(fmt.Sprint(place), func(t *testing.T) {
 				r := newRig(t)
@@ -136,7 +132,7 @@ func mergeCrashes(t *testing.T, restart func(m *diskModel, w *work)) {
 				}
 				require.ErrorContains(t, m.a.Virt.Resume(ctx, "vm1"), "already running")
 				m.verifyClean()
-				more = r.kill.hit != "" && !raceOn
+				more = r.kill.hit != "" && !sampled()
 			})
 		}
 	})

@@ -80,8 +80,7 @@ func TestGuestMigrate(t *testing.T) {
 }
 
 // The daemon of either host dies at any step of the migration, or that of the source at a
-// line of its own: the verdict is where the guest is. Under the race detector it is every
-// fourth step; make test runs them all without.
+// line of its own: the verdict is where the guest is. A sample is every fourth step.
 func TestGuestMigrateCrashes(t *testing.T) {
 	judged := func(t *testing.T, r *rig, v command.Verdict) {
 		t.Helper()
@@ -110,7 +109,7 @@ func TestGuestMigrateCrashes(t *testing.T) {
 		}
 	}
 	for i, at := range fakevirt.Steps() {
-		if raceOn && i%4 != 0 {
+		if sampled() && i%4 != 0 {
 			continue
 		}
 		for _, host := range []string{"kvm-a", "kvm-b"} {

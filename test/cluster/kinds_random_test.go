@@ -37,8 +37,7 @@ func mishaps() *rapid.Generator[mishap] {
 
 // TestRandomKinds lets each kind live through any order of daemons that are killed, hosts that
 // are rebooted and wishes to cancel. Every command ends, or says what only a person can tell;
-// nothing is held for it any more, and what is not complete is named. Under the race detector
-// few; make sim does as many as it is asked for.
+// nothing is held for it any more, and what is not complete is named. A sample is 15 stories.
 func TestRandomKinds(t *testing.T) {
 	t.Parallel()
 	all := lostKinds(t.TempDir())
@@ -47,7 +46,7 @@ func TestRandomKinds(t *testing.T) {
 	rapid.Check(t, func(rt *rapid.T) {
 		name := rapid.SampledFrom(names).Draw(rt, "kind")
 		story := rapid.SliceOfN(mishaps(), 1, 4).Draw(rt, "mishaps")
-		if run++; raceOn && run > 15 {
+		if run++; sampled() && run > 15 {
 			return
 		}
 		if !t.Run(fmt.Sprint(run, " ", name), func(t *testing.T) { live(t, all[name], story) }) {

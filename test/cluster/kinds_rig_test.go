@@ -759,12 +759,12 @@ func (w *work) cancel(why string) {
 }
 
 // eachCrash runs a story once for each place where the daemon of host a can die, before and
-// after, until there is no such place. Nobody dies in what is done before. Under the race
-// detector it takes every sixteenth; make test runs them all without.
+// after, until there is no such place. Nobody dies in what is done before. A sample is
+// every sixteenth place.
 func eachCrash(t *testing.T, before func(*rig), story func(*testing.T, *rig)) {
 	t.Helper()
 	step := 1
-	if raceOn {
+	if sampled() {
 		step = 16
 	}
 	for _, after := range []bool{false, true} {

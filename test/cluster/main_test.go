@@ -1,6 +1,8 @@
 package cluster
 
 import (
+	"flag"
+	"log"
 	"os"
 	"runtime/debug"
 	"testing"
@@ -17,5 +19,9 @@ const patience = 3 * time.Minute
 // early is a fifth of its time.
 func TestMain(m *testing.M) {
 	debug.SetGCPercent(400)
+	flag.Parse()
+	if err := selectSweeps(); err != nil {
+		log.Fatal(err)
+	}
 	os.Exit(fastluks.Run(m))
 }

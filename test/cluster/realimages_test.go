@@ -114,8 +114,8 @@ func qemuTool(t *testing.T, argv ...string) []byte {
 	return out
 }
 
-// withoutRace skips a test of image contents under the race detector. Such a test must be listed under WHOLE in the
-// Makefile, and a shorter one must cover the same goroutines.
+// withoutRace skips a test of image contents under the race detector. A shorter test must cover the same
+// goroutines.
 func withoutRace(t *testing.T) {
 	t.Helper()
 	if raceOn {

@@ -140,8 +140,8 @@ func (s *scene) path(host string) (all []string) {
 }
 
 // TestScenarios are what goes wrong in docs/explanation/commands.md, and two of that at the same time, each
-// with each kind: in the middle of its work something is lost, and nothing is guessed. Under the
-// race detector each kind has one of them; make test runs them all without.
+// with each kind: in the middle of its work something is lost, and nothing is guessed. In a
+// sample, each kind has one of them.
 func TestScenarios(t *testing.T) {
 	const origin, executor = "kvm-c", "kvm-a"
 	done := model.StateCompleted
@@ -209,7 +209,7 @@ func TestScenarios(t *testing.T) {
 	for i, name := range slices.Sorted(maps.Keys(scenarios)) {
 		for j, kind := range slices.Sorted(maps.Keys(all)) {
 			happens, k := scenarios[name], longKinds()[kind] // a set-up may write to its arguments
-			if raceOn && (i+j)%len(scenarios) != 0 {
+			if sampled() && (i+j)%len(scenarios) != 0 {
 				continue
 			}
 			t.Run(name+" "+kind, func(t *testing.T) {

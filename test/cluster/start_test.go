@@ -83,8 +83,8 @@ func TestExclusiveWhileItRuns(t *testing.T) {
 func TestBothAtOnce(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		rounds := 1000
-		if raceOn {
-			rounds = 25 // make test runs them all without
+		if sampled() {
+			rounds = 25
 		}
 		if testing.Short() {
 			rounds = 50
