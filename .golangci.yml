@@ -39,6 +39,10 @@ linters:
           files: ["**/internal/spool/*.go", "!$test"]
           list-mode: strict
           allow: [$gostd, virtlvm/internal/api]
+        atomicfile:
+          files: ["**/internal/atomicfile/*.go", "!$test"]
+          list-mode: strict
+          allow: [$gostd, github.com/google/renameio/v2]
         config:
           files: ["**/internal/config/*.go", "!$test"]
           list-mode: strict
@@ -69,7 +73,7 @@ linters:
           files: ["**/internal/setup/*.go", "!$test"]
           list-mode: lax
           deny: *layers
-          allow: [virtlvm/internal/api, virtlvm/internal/config, virtlvm/internal/lease, virtlvm/internal/lvm, virtlvm/internal/peer, virtlvm/internal/relay, virtlvm/internal/run]
+          allow: [virtlvm/internal/api, virtlvm/internal/atomicfile, virtlvm/internal/config, virtlvm/internal/lease, virtlvm/internal/lvm, virtlvm/internal/peer, virtlvm/internal/relay, virtlvm/internal/run]
         relay:
           files: ["**/internal/relay/*.go", "!$test"]
           list-mode: lax
@@ -108,7 +112,7 @@ linters:
             - "!$test"
           list-mode: lax
           deny: *layers
-          allow: [virtlvm/internal/api, virtlvm/internal/directio, virtlvm/internal/model, virtlvm/internal/run, virtlvm/sql]
+          allow: [virtlvm/internal/api, virtlvm/internal/atomicfile, virtlvm/internal/directio, virtlvm/internal/model, virtlvm/internal/run, virtlvm/sql]
         engine:
           files: ["**/internal/engine/**", "!$test"]
           list-mode: lax

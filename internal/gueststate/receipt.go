@@ -7,6 +7,8 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+
+	"virtlvm/internal/atomicfile"
 )
 
 // Receipt records what the latest transfer delivered for a guest. It prevents a repeated request from replacing
@@ -38,11 +40,8 @@ func (r Receipt) Write(file string) error {
 	if err != nil {
 		return err
 	}
-	return withScratch(file, func(scratch string) error {
-		staged := filepath.Join(scratch, top)
-		if err := errors.Join(os.WriteFile(staged, data, 0o600), syncFile(staged)); err != nil {
-			return err
-		}
-		return os.Rename(staged, file)
-	})
+	if err := makeDir(filepath.Dir(file)); err != nil {
+		return err
+	}
+	return atomicfile.Write(file, data, 0o600)
 }

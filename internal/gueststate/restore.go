@@ -13,6 +13,8 @@ import (
 	"strconv"
 	"strings"
 	"time"
+
+	"virtlvm/internal/atomicfile"
 )
 
 // Restore durably writes an item to a path and verifies its checksum. Different state at that path is renamed,
@@ -92,7 +94,7 @@ func withScratch(path string, change func(scratch string) error) error {
 	if err := os.Mkdir(scratch, 0o700); err != nil {
 		return err
 	}
-	return errors.Join(change(scratch), os.RemoveAll(scratch), syncFile(filepath.Dir(path)))
+	return errors.Join(change(scratch), os.RemoveAll(scratch), atomicfile.Sync(filepath.Dir(path)))
 }
 
 // makeDir creates missing directories that QEMU and swtpm can traverse, regardless of the umask.
@@ -106,7 +108,7 @@ func makeDir(dir string) error {
 	if err := os.MkdirAll(dir, 0o700); err != nil {
 		return err
 	}
-	return errors.Join(os.Chmod(dir, 0o711), syncFile(dir), syncFile(filepath.Dir(dir))) //nolint:gosec // libvirt's mode
+	return errors.Join(os.Chmod(dir, 0o711), atomicfile.Sync(dir), atomicfile.Sync(filepath.Dir(dir))) //nolint:gosec // libvirt's mode
 }
 
 // eachEntry validates the entries of an archive, maps them to path and applies a function to each.
@@ -168,16 +170,8 @@ func setAttributes(root *os.Root, h *tar.Header, _ io.Reader) error {
 // syncTree commits a file or directory tree, and its name.
 func syncTree(path string) error {
 	return errors.Join(filepath.WalkDir(path, func(file string, _ fs.DirEntry, err error) error {
-		return errors.Join(err, syncFile(file))
-	}), syncFile(filepath.Dir(path)))
-}
-
-func syncFile(path string) error {
-	f, err := os.Open(path)
-	if err != nil {
-		return err
-	}
-	return errors.Join(f.Sync(), f.Close())
+		return errors.Join(err, atomicfile.Sync(file))
+	}), atomicfile.Sync(filepath.Dir(path)))
 }
 
 // Sync commits the state at a path to the local disk.

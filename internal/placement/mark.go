@@ -8,6 +8,8 @@ import (
 	"os"
 	"path/filepath"
 	"time"
+
+	"virtlvm/internal/atomicfile"
 )
 
 const markVersion = 1
@@ -65,23 +67,11 @@ func (f MarkFile) Drained() bool {
 func (f MarkFile) Write(m Mark) error {
 	m.Version = markVersion
 	data, err := json.Marshal(m)
-	staged := string(f) + ".new"
 	if err == nil {
-		err = errors.Join(os.WriteFile(staged, data, 0o600), flush(staged))
-	}
-	if err == nil {
-		err = errors.Join(os.Rename(staged, string(f)), flush(filepath.Dir(staged)))
+		err = atomicfile.Write(string(f), data, 0o600)
 	}
 	if err != nil {
 		return fmt.Errorf("cannot write the drained mark %s: %w", f, err)
 	}
 	return nil
-}
-
-func flush(path string) error {
-	file, err := os.Open(path)
-	if err != nil {
-		return err
-	}
-	return errors.Join(file.Sync(), file.Close())
 }

@@ -3,7 +3,6 @@ package registry
 import (
 	"bytes"
 	"encoding/json"
-	"errors"
 	"fmt"
 	"maps"
 	"os"
@@ -11,6 +10,7 @@ import (
 	"strings"
 	"sync"
 
+	"virtlvm/internal/atomicfile"
 	"virtlvm/internal/registration"
 )
 
@@ -135,24 +135,12 @@ func (n *note) about(e registration.Entry) {
 
 // writeFile replaces a private file atomically and durably.
 func writeFile(path string, content []byte) error {
-	dir, temp := filepath.Dir(path), path+".new"
-	err := os.MkdirAll(dir, 0o700)
+	err := os.MkdirAll(filepath.Dir(path), 0o700)
 	if err == nil {
-		err = errors.Join(os.WriteFile(temp, content, 0o600), syncPath(temp))
-	}
-	if err == nil {
-		err = errors.Join(os.Rename(temp, path), syncPath(dir))
+		err = atomicfile.Write(path, content, 0o600)
 	}
 	if err != nil {
 		return fmt.Errorf("cannot write %s: %w", path, err)
 	}
 	return nil
-}
-
-func syncPath(path string) error {
-	f, err := os.Open(path)
-	if err != nil {
-		return err
-	}
-	return errors.Join(f.Sync(), f.Close())
 }

@@ -9,6 +9,8 @@ import (
 	"path/filepath"
 	"strings"
 	"syscall"
+
+	"virtlvm/internal/atomicfile"
 )
 
 // read returns the content of a file, or "" if it does not exist.
@@ -47,7 +49,7 @@ func (h *Host) replace(name, before, after string, mode fs.FileMode) error {
 		if err := os.MkdirAll(filepath.Dir(path), mode|mode&0o444>>2); err != nil {
 			return err
 		}
-		return writeAtomic(path, after, mode, -1, -1)
+		return atomicfile.WriteOwned(path, []byte(after), mode, -1, -1)
 	}
 	path, err := filepath.EvalSymlinks(path)
 	if err != nil {
@@ -65,30 +67,11 @@ func (h *Host) replace(name, before, after string, mode fs.FileMode) error {
 	for n := 2; h.exists(backup); n++ {
 		backup = fmt.Sprintf("%s.virtlvm-backup.%d", name, n)
 	}
-	if err := writeAtomic(h.path(backup), before, mode, uid, gid); err != nil {
+	if err := atomicfile.WriteOwned(h.path(backup), []byte(before), mode, uid, gid); err != nil {
 		return fmt.Errorf("cannot back up %s: %w", name, err)
 	}
 	h.Log("Saved a backup as " + backup)
-	return writeAtomic(path, after, mode, uid, gid)
-}
-
-func writeAtomic(path, content string, mode fs.FileMode, uid, gid int) error {
-	f, err := os.CreateTemp(filepath.Dir(path), ".virtlvm-")
-	if err != nil {
-		return err
-	}
-	_, err = f.WriteString(content)
-	if err = errors.Join(err, f.Chown(uid, gid), f.Chmod(mode), f.Sync(), f.Close()); err == nil {
-		err = os.Rename(f.Name(), path)
-	}
-	if err != nil {
-		return errors.Join(err, os.Remove(f.Name()))
-	}
-	dir, err := os.Open(filepath.Dir(path))
-	if err != nil {
-		return err
-	}
-	return errors.Join(dir.Sync(), dir.Close())
+	return atomicfile.WriteOwned(path, []byte(after), mode, uid, gid)
 }
 
 // lineEnding returns the line ending that text uses.
