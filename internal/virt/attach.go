@@ -92,9 +92,11 @@ func (v *Virt) DetachDisk(ctx context.Context, uuid string, disk Disk, where Whe
 	})
 }
 
-// BlockResize sets the size of a running guest's disk, in bytes. The device must be large enough.
+// BlockResize sets the size of a running guest's disk, in bytes. The device must be large enough. It removes
+// inconsistent bitmaps, with which QEMU would refuse.
 func (v *Virt) BlockResize(ctx context.Context, uuid, target string, size int64) error {
 	return tell(ctx, v, "resize disk "+target, uuid, func(l *libvirt.Libvirt, dom libvirt.Domain) error {
-		return l.DomainBlockResize(dom, target, uint64(size), libvirt.DomainBlockResizeBytes) //nolint:gosec // bytes of a disk fit
+		resize := func() error { return l.DomainBlockResize(dom, target, uint64(size), libvirt.DomainBlockResizeBytes) } //nolint:gosec // bytes of a disk fit
+		return despiteInconsistentBitmaps(resize, func(name string) error { return removeTopBitmap(l, dom, target, name) })
 	})
 }

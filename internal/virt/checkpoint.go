@@ -1,10 +1,10 @@
 package virt
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
+	"regexp"
 	"strings"
 
 	"github.com/digitalocean/go-libvirt"
@@ -80,12 +80,49 @@ func (v *Virt) ForgetCheckpoints(ctx context.Context, uuid, prefix string) error
 // CopyBitmap merges one bitmap into another within the top layer of a disk.
 func (v *Virt) CopyBitmap(ctx context.Context, uuid, target, from, to string) error {
 	return tell(ctx, v, "copy the dirty bitmap of disk "+target, uuid, func(l *libvirt.Libvirt, dom libvirt.Domain) error {
-		doc, err := l.DomainGetXMLDesc(dom, 0)
-		found := diskElements([]byte(doc), target)
-		if len(found) == 0 {
-			return cmp.Or(err, errors.New("the disk was detached"))
+		node, err := topNode(l, dom, target)
+		if err != nil {
+			return err
 		}
-		node := "libvirt-" + found[0].source.get("index") + "-format"
 		return monitorCommand(l, dom, "block-dirty-bitmap-merge", map[string]any{"node": node, "target": to, "bitmaps": []string{from}})
 	})
+}
+
+// topNode returns QEMU's name for the top image of a disk.
+func topNode(l *libvirt.Libvirt, dom libvirt.Domain, target string) (string, error) {
+	doc, err := l.DomainGetXMLDesc(dom, 0)
+	if err != nil {
+		return "", err
+	}
+	_, disk, err := findDisk([]byte(doc), target)
+	return "libvirt-" + attr(child(disk, "source"), "index") + "-format", err
+}
+
+// inconsistentBitmap matches QEMU's refusal, which has no error code of its own.
+var inconsistentBitmap = regexp.MustCompile(`Bitmap '(.+)' is inconsistent and cannot be used`)
+
+// despiteInconsistentBitmaps repeats an operation after removing each bitmap for which QEMU refuses it. A crash leaves
+// such bitmaps behind. They have missed writes, and QEMU allows nothing but their removal.
+func despiteInconsistentBitmaps(do func() error, remove func(name string) error) error {
+	removed := map[string]bool{}
+	for {
+		err := do()
+		match := inconsistentBitmap.FindStringSubmatch(fmt.Sprint(err))
+		if match == nil || removed[match[1]] {
+			return err
+		}
+		if err := remove(match[1]); err != nil {
+			return fmt.Errorf("cannot remove the inconsistent dirty bitmap %s: %w", match[1], err)
+		}
+		removed[match[1]] = true
+	}
+}
+
+// removeTopBitmap leaves the backing images alone, unlike RemoveBitmap: other hosts may have them open.
+func removeTopBitmap(l *libvirt.Libvirt, dom libvirt.Domain, target, name string) error {
+	node, err := topNode(l, dom, target)
+	if err != nil {
+		return err
+	}
+	return monitorCommand(l, dom, "block-dirty-bitmap-remove", map[string]any{"node": node, "name": name})
 }

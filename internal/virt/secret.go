@@ -3,37 +3,39 @@ package virt
 import (
 	"cmp"
 	"context"
-	"encoding/base64"
 	"fmt"
-	"os"
-	"path/filepath"
 
 	"github.com/digitalocean/go-libvirt"
 
 	"virtlvm/internal/api"
 )
 
-// secretDir is where libvirt stores persistent secrets.
-const secretDir = "/etc/libvirt/secrets" //nolint:gosec // a directory
-
 // Passphrase returns the value of a disk's secret. It must never be logged, journalled or put on a command line.
-// libvirt's API does not return a private secret; that is read from libvirt's file, which only root can open.
+// libvirt's API does not return a private secret; that is read from libvirt's files, which only root can open.
 func (v *Virt) Passphrase(ctx context.Context, e api.Encryption) ([]byte, error) {
-	return call(ctx, v, "read the secret "+cmp.Or(e.UUID, e.Usage), writeSockets, func(l *libvirt.Libvirt) ([]byte, error) {
+	type answer struct {
+		value   []byte
+		private string // UUID
+	}
+	what := "read the secret " + cmp.Or(e.UUID, e.Usage)
+	a, err := call(ctx, v, what, writeSockets, func(l *libvirt.Libvirt) (answer, error) {
 		secret, err := findSecret(l, e)
 		if err != nil {
-			return nil, err
+			return answer{}, err
 		}
 		value, err := l.SecretGetValue(secret, 0)
-		if err == nil {
-			return value, nil
+		if hasCode(err, libvirt.ErrInvalidSecret) {
+			return answer{private: uuidText(secret.UUID)}, nil
 		}
-		text, fileErr := os.ReadFile(filepath.Join(secretDir, uuidText(secret.UUID)+".base64"))
-		if fileErr != nil {
-			return nil, err
-		}
-		return base64.StdEncoding.DecodeString(string(text))
+		return answer{value: value}, err
 	})
+	if a.private == "" {
+		return a.value, err
+	}
+	if a.value, err = (secretFiles{unseal: unseal}).read(ctx, a.private); err != nil {
+		return nil, api.NewError(api.KindUnsupported, fmt.Sprintf("cannot %s: it is private, and %v; undefine it, and define it again with private='no'", what, err))
+	}
+	return a.value, nil
 }
 
 // SecretUUID returns the UUID of a disk's secret, or an error if this host does not have it.

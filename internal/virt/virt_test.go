@@ -221,13 +221,13 @@ func TestRedefineDisk(t *testing.T) {
 	require.NoError(t, v.RedefineDisk(ctx, uuid, "vda", DiskSource{Path: "/dev/vg_san/vm1"}, DiskSource{Path: "/dev/vg2/vm1"}))
 	c := f.last(procUpdateDevice)
 	assert.Equal(t, "libvirt-sock", c.socket)
-	want := `<disk device="disk" type="block">
-      <driver name='qemu' type='raw' cache='none'/>
+	want := `<disk type="block" device="disk">
+      <driver name="qemu" type="raw" cache="none"/>
       <source dev="/dev/vg2/vm1">
-        <encryption format='luks'/>
+        <encryption format="luks"/>
       </source>
-      <target dev='vda' bus='virtio'/><!-- kept -->
-      <future thing='yes'/>
+      <target dev="vda" bus="virtio"/><!-- kept -->
+      <future thing="yes"/>
     </disk>`
 	assert.Equal(t, xdr("vm1", [16]byte{1, 2, 3}, uint32(5), want, uint32(2)), c.args)
 	assert.Equal(t, xdr("vm1", [16]byte{1, 2, 3}, uint32(5), uint32(1|2)), f.last(procGetXML).args)
@@ -237,7 +237,7 @@ func TestReplaceSource(t *testing.T) {
 	at := func(path string) DiskSource { return DiskSource{Path: path} }
 	disk, err := replaceSource([]byte(definition), "vdb", at("/dev/vg_san/data"), at("/dev/vg2/data"))
 	require.NoError(t, err)
-	assert.Contains(t, string(disk), `<source dev="/dev/vg2/data"></source>`)
+	assert.Contains(t, string(disk), `<source dev="/dev/vg2/data"/>`)
 	for _, tt := range [][2]string{{"vdc", "/dev/vg_san/vm1"}, {"vda", "/dev/vg_san/other"}, {"vdb", "/dev/vg_san/vm1"}} {
 		_, err := replaceSource([]byte(definition), tt[0], at(tt[1]), at("/dev/vg2/x"))
 		require.Error(t, err, tt)
@@ -258,31 +258,37 @@ func TestReplaceSourceForms(t *testing.T) {
 			"<disk device='disk' type='file'><driver name='qemu' type='raw'/><source file='/dev/vg/a' index='1'/><target dev='vda'/></disk>",
 			DiskSource{Path: "/dev/vg/a"},
 			DiskSource{Path: "/dev/two/a", Format: "qcow2"},
-			`<disk device="disk" type="block"><driver name="qemu" type="qcow2"></driver><source index="1" dev="/dev/two/a"></source><target dev='vda'/></disk>`,
+			`<disk device="disk" type="block"><driver name="qemu" type="qcow2"/><source index="1" dev="/dev/two/a"/><target dev="vda"/></disk>`,
 		},
 		{
 			"<disk type='volume'><source volume='a' mode='host' pool='old'/><driver type='qcow2'/><target dev='vda'/></disk>",
 			DiskSource{Pool: "old", Volume: "a"},
 			DiskSource{Pool: "n&w", Volume: "b"},
-			`<disk type="volume"><source mode="host" pool="n&amp;w" volume="b"></source><driver type='qcow2'/><target dev='vda'/></disk>`,
+			`<disk type="volume"><source mode="host" pool="n&amp;w" volume="b"/><driver type="qcow2"/><target dev="vda"/></disk>`,
 		},
 		{
 			"<disk type='volume'><driver type='qcow2'/><source pool='old' volume='a'/><target dev='vda'/></disk>",
 			DiskSource{Pool: "old", Volume: "a"},
 			DiskSource{Path: "/dev/two/a", Format: "raw"},
-			`<disk type="block"><driver type="raw"></driver><source dev="/dev/two/a"></source><target dev='vda'/></disk>`,
+			`<disk type="block"><driver type="raw"/><source dev="/dev/two/a"/><target dev="vda"/></disk>`,
 		},
 		{
 			"<disk type='block'><source dev='/dev/vg/a'/><target dev='vda'/></disk>",
 			DiskSource{Path: "/dev/vg/a"},
 			DiskSource{Pool: "p", Volume: "a", Format: "raw"},
-			`<disk type="volume"><source pool="p" volume="a"></source><target dev='vda'/></disk>`,
+			`<disk type="volume"><source pool="p" volume="a"/><target dev="vda"/></disk>`,
 		},
 		{
 			`<disk type='block' xmlns:x='u'><source x:dev='1' note=" dev='x'" dev='/dev/vg/a'/><x:source dev='y'/><target dev='vda'/></disk>`,
 			DiskSource{Path: "/dev/vg/a"},
 			DiskSource{Path: `/dev/"/><a`},
-			`<disk xmlns:x="u" type="block"><source x:dev="1" note=" dev=&#39;x&#39;" dev="/dev/&#34;/&gt;&lt;a"></source><x:source dev='y'/><target dev='vda'/></disk>`,
+			`<disk type="block" xmlns:x="u"><source x:dev="1" note=" dev='x'" dev="/dev/&quot;/>&lt;a"/><x:source dev="y"/><target dev="vda"/></disk>`,
+		},
+		{
+			"<disk type='block' snapshot='no'><driver type='qcow2' discard='unmap' discard_no_unref='on'><metadata_cache/></driver><source dev='/dev/vg/a'/><target dev='vda'/><serial>a&#9;b</serial><boot order='1'/></disk>",
+			DiskSource{Path: "/dev/vg/a"},
+			DiskSource{Path: "/dev/two/a", Format: "raw"},
+			`<disk type="block" snapshot="no"><driver type="raw" discard="unmap"/><source dev="/dev/two/a"/><target dev="vda"/><serial>a` + "\t" + `b</serial><boot order="1"/></disk>`,
 		},
 		{"<disk type='block'><source dev='/dev/vg/a'/><target dev='vda'/></disk>", DiskSource{Path: "/dev/vg/a"}, DiskSource{Path: "/dev/two/a", Format: "qcow2"}, ""},
 		{"<disk type='volume'><source pool='old' volume='a'/><target dev='vda'/></disk>", DiskSource{Pool: "old", Volume: "b"}, DiskSource{Path: "/dev/two/a"}, ""},
