@@ -3,8 +3,6 @@ package guest
 import (
 	"context"
 	"fmt"
-	"net/netip"
-	"net/url"
 	"slices"
 	"strconv"
 	"strings"
@@ -63,7 +61,7 @@ func (k Migration) PlanWithout(ctx context.Context, a api.MigrateArgs, copied []
 	if err := kit.CheckBandwidth(p.Bandwidth); err != nil {
 		return command.Plan{}, err
 	}
-	if err := checkURI(p.URI); err != nil {
+	if err := k.authorizeURI(ctx, a); err != nil {
 		return command.Plan{}, err
 	}
 	if p.UndefineSource && !p.Persistent && !p.Offline {
@@ -108,25 +106,6 @@ func (k Migration) PlanWithout(ctx context.Context, a api.MigrateArgs, copied []
 	return command.Plan{
 		Targets: []command.Target{kit.GuestTarget(p.UUID, p.Guest)}, Record: rec, Backend: true, Volumes: append(k.goWith(p), state...),
 	}, err
-}
-
-// checkURI accepts an empty URI or a plain remote one. virsh runs as root, and URI parameters can name programs to
-// run and files to read (https://libvirt.org/uri.html).
-func checkURI(uri string) error {
-	if uri == "" {
-		return nil
-	}
-	u, err := url.Parse(uri)
-	if err == nil {
-		err = api.CheckHostName(u.Hostname())
-		if _, ip := netip.ParseAddr(u.Hostname()); ip == nil {
-			err = nil
-		}
-	}
-	if err != nil || !slices.Contains([]string{"qemu", "qemu+ssh", "qemu+tls", "qemu+tcp"}, u.Scheme) || u.Path != "/system" || u.RawQuery != "" || strings.HasPrefix(u.User.Username(), "-") {
-		return kit.BadRequest("invalid destination URI %q; use the form qemu+ssh://HOST/system (or qemu+tls, qemu+tcp) without parameters", uri)
-	}
-	return nil
 }
 
 // goWith lists the volumes that are handed over with a running guest.
