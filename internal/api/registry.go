@@ -7,6 +7,11 @@ const (
 	RoutePeerRegistryChanges = "/v1/peer/registry/changes" // what a host has not stored in a guest's record yet
 	RoutePeerRegistrySync    = "/v1/peer/registry/sync"    // a record has changed, or the caller has changes for it
 	RoutePeerRegistryHost    = "/v1/peer/registry/host"    // POST {} -> RestartHost
+	RoutePeerRegistrySaved   = "/v1/peer/registry/saved"   // which managed-save image a start would invalidate
+	RoutePeerRegistryDiscard = "/v1/peer/registry/discard" // remove a guest's managed-save image
+	RoutePeerRegistryReset   = "/v1/peer/registry/reset"   // remove a guest's NVRAM or TPM state
+	RoutePeerRegistryEnding  = "/v1/peer/registry/ending"  // how a registration has ended
+	RoutePeerRegistryAbandon = "/v1/peer/registry/abandon" // end a registration whose volume group is gone
 )
 
 // Command types of registered guests.

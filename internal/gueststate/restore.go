@@ -53,12 +53,21 @@ func restore(path string, item Item, label string) error {
 			return errors.New("the checksum of the copy does not match")
 		}
 		if old.Exists() {
-			if err := os.Rename(path, replacedName(path, label, len(Replaced(path, label)))); err != nil {
+			if err := SetAside(path, label); err != nil {
 				return err
 			}
 		}
 		return os.Rename(staged, path)
 	})
+}
+
+// SetAside renames the state at a path, so that Replaced finds it by the label.
+func SetAside(path, label string) error {
+	path, err := follow(path)
+	if err != nil {
+		return err
+	}
+	return errors.Join(os.Rename(path, replacedName(path, label, len(Replaced(path, label)))), atomicfile.Sync(filepath.Dir(path)))
 }
 
 func replacedName(path, label string, n int) string {

@@ -2,6 +2,7 @@ package registration
 
 import (
 	"crypto/sha256"
+	"encoding/xml"
 	"fmt"
 	"slices"
 	"strings"
@@ -21,11 +22,11 @@ type Definition struct {
 
 // NewDefinition returns the definition in one of libvirt's files, without the comment that precedes it there.
 func NewDefinition(file []byte, host string, modified time.Time) Definition {
-	xml := strings.TrimSpace(string(file))
-	if _, rest, found := strings.Cut(xml, "-->"); found && strings.HasPrefix(xml, "<!--") {
-		xml = strings.TrimSpace(rest)
+	text := strings.TrimSpace(string(file))
+	if _, rest, found := strings.Cut(text, "-->"); found && strings.HasPrefix(text, "<!--") {
+		text = strings.TrimSpace(rest)
 	}
-	return Definition{XML: xml + "\n", Digest: fmt.Sprintf("%x", sha256.Sum256([]byte(xml))), Host: host, Time: modified.UTC()}
+	return Definition{XML: text + "\n", Digest: fmt.Sprintf("%x", sha256.Sum256([]byte(text))), Host: host, Time: modified.UTC()}
 }
 
 // Base is the last agreement between a host's copy and the record, as digests. They differ if the host's libvirt
@@ -44,7 +45,7 @@ const (
 	Outdated           // the record is newer, and nothing is lost by replacing the copy
 	Edited             // the copy is newer
 	Diverged           // both have changed
-	Unrelated          // the copy predates the registration
+	Unrelated          // the copy is set aside: it is an old one of unknown origin, or an impossible rename
 )
 
 // Compare relates the digest of a host's copy to that in the record. An empty digest means that there is no content.
@@ -61,22 +62,45 @@ func (b Base) Compare(local, stored string) Relation {
 	return Diverged
 }
 
-// Relate is Base.Compare for a definition, which also has an author and a history.
+// Foreign is the Base of a copy that does not descend from the record, so that it never counts as an edit.
+var Foreign = Base{Stored: "foreign"}
+
+// Superseded returns the Base of a copy that is older than whatever the record has.
+func Superseded(digest string) Base { return Base{Stored: "superseded", Local: digest} }
+
+// Name returns the name of the guest, or "" if the definition is unreadable.
+func (d Definition) Name() string {
+	var doc struct {
+		Name string `xml:"name"`
+	}
+	_ = xml.Unmarshal([]byte(d.XML), &doc)
+	return doc.Name
+}
+
+// CanTake reports whether a definition can replace the stored one now. libvirt cannot rename a guest on the host where
+// it is running or saved.
+func (g *Guest) CanTake(d Definition) bool {
+	return !g.Run.Open && g.Run.SavedOn() == "" || d.Name() == g.Definition.Name()
+}
+
+// Relate is Base.Compare for a definition, which also has a history.
 func (g *Guest) Relate(local Definition, b Base) Relation {
 	r := b.Compare(local.Digest, g.Definition.Digest)
 	// Definitions since the base cannot be news to the record.
 	since := g.Earlier[lastIndex(g.Earlier, b.Stored)+1:]
 	switch {
-	case r == Current, r == Edited, local.Digest == "":
+	case r == Current, r == Outdated:
+		return r
+	case !g.CanTake(local):
+		return Unrelated
+	case r == Edited:
 		return r
 	case slices.ContainsFunc(g.Conflicts, func(c Definition) bool { return c.Digest == local.Digest }):
 		return Outdated
-	case local.Host == g.Definition.Host && b.Stored != g.Definition.Digest:
-		return Edited // again, before the host has learnt that its previous edit was stored
-	case r == Outdated, slices.Contains(since, local.Digest):
-		return Outdated
-	case b == Base{} && !local.Time.After(g.Definition.Time):
+	case b == Base{} && (slices.Contains(since, local.Digest) || !local.Time.After(g.Definition.Time)):
 		return Unrelated
+	case slices.Contains(since, local.Digest):
+		return Outdated
 	}
 	return Diverged
 }
@@ -104,6 +128,9 @@ func (g *Guest) Merge(local Definition, b Base) {
 // Replace makes a definition the stored one.
 func (g *Guest) Replace(d Definition) {
 	if d.Digest != g.Definition.Digest {
+		if g.Firmware == (Firmware{}) {
+			g.AdoptFirmware(g.Definition)
+		}
 		g.supersede(g.Definition)
 		g.Definition = d
 	}

@@ -4,6 +4,7 @@
 package registration
 
 import (
+	"cmp"
 	"encoding/json"
 	"fmt"
 	"maps"
@@ -38,8 +39,11 @@ type Guest struct {
 	Conflicts []Definition `json:"conflicts,omitempty"`
 	// State contains the digest of each piece of state, by gueststate.Location.Name.
 	State map[string]string `json:"state,omitempty"`
-	Run   Run               `json:"run"`
-	HA    *Policy           `json:"ha,omitempty"`
+	// Firmware is that of the stored NVRAM; if it is zero, that of Definition. See FollowFirmware.
+	Firmware       Firmware `json:"firmware,omitzero"`
+	FormerFirmware Firmware `json:"former_firmware,omitzero"`
+	Run            Run      `json:"run"`
+	HA             *Policy  `json:"ha,omitempty"`
 }
 
 // Policy enables automatic restarts.
@@ -107,3 +111,6 @@ func (g *Guest) SetItem(s Sections, name string, item gueststate.Item) {
 	g.State[name] = item.Digest
 	s[statePrefix+name], _ = json.Marshal(item) // plain data
 }
+
+// StateHost returns the host that needs no installation of the guest's state, because the state comes from there.
+func (g *Guest) StateHost() string { return cmp.Or(g.Run.Host.Name, g.Definition.Host) }

@@ -40,8 +40,8 @@ type Attempt struct {
 const (
 	EndMigrated     = "migrated" // libvirt's
 	EndShutdown     = "shutdown" // libvirt's
-	EndSaved        = "saved"    // libvirt's
-	EndStopped      = "stopped"  // by 'virtlvm guest stop' while it was not running
+	EndSaved        = "saved"    // libvirt's; kept only while Run.Host has a valid managed-save image
+	EndStopped      = "stopped"  // by a command while it was not running, or saved without a managed-save image
 	EndHostFailed   = "host failed"
 	EndHostShutdown = "host shut down"
 	EndUnmanaged    = "started on a host with an older release"
@@ -60,6 +60,37 @@ func (r *Run) Close(reason string) {
 	r.Open, r.End = false, reason
 	if Deliberate(reason) {
 		r.Wanted, r.Attempts = false, nil
+	}
+}
+
+// Stop cancels the restart of a guest that runs nowhere. A saved guest remains saved.
+func (r *Run) Stop() {
+	if r.SavedOn() != "" {
+		r.Close(EndSaved)
+	} else {
+		r.Close(EndStopped)
+	}
+}
+
+// SavedOn returns the host that has a valid managed-save image of the guest, or "".
+func (r *Run) SavedOn() string {
+	if r.Open || r.End != EndSaved {
+		return ""
+	}
+	return r.Host.Name
+}
+
+// Save records a host's managed-save image in a closed run. A restart that is due remains due.
+func (r *Run) Save(host string) {
+	if r.End = EndSaved; r.Host.Name != host {
+		r.Host = Host{Name: host}
+	}
+}
+
+// Unsave undoes Save.
+func (r *Run) Unsave() {
+	if r.End = EndStopped; r.Wanted {
+		r.End = EndHostShutdown
 	}
 }
 

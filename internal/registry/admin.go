@@ -11,7 +11,6 @@ import (
 
 	"virtlvm/internal/api"
 	"virtlvm/internal/engine/activation"
-	"virtlvm/internal/engine/executor"
 	"virtlvm/internal/guests"
 	"virtlvm/internal/gueststate"
 	"virtlvm/internal/model"
@@ -32,6 +31,7 @@ func (r *Registry) Lookup(guest string) (registration.Entry, bool) {
 // Rescan reads all records again.
 func (r *Registry) Rescan(ctx context.Context) {
 	r.complete.Store(r.Scan(ctx, r.e.Scope.KnownVGs()...))
+	r.followEndings(ctx)
 }
 
 // Discover lists the records if that has not succeeded yet, as after a boot. It fails rather than let guests that this
@@ -81,7 +81,7 @@ func (r *Registry) SetStopped(ctx context.Context, uuid string) error {
 		if r.inTransition(uuid) {
 			return inUse("it has just been started on %s; repeat the command", r.e.Host)
 		}
-		g.Run.Close(registration.EndStopped)
+		g.Run.Stop()
 		return nil
 	})
 }
@@ -104,6 +104,7 @@ func (r *Registry) Publish(ctx context.Context, uuid string, withState bool) err
 				d.SetItem(d.sections, name, gueststate.Item{})
 			}
 			d.takeState(c)
+			d.AdoptFirmware(c.Definition)
 		}
 		return nil
 	})
@@ -121,6 +122,9 @@ func (r *Registry) Resolve(ctx context.Context, uuid, host string) error {
 		for _, d := range append(slices.Clone(g.Conflicts), g.Definition) {
 			if err := r.keepCopy(e.Name, d); err != nil {
 				return err
+			}
+			if d.Host == host && !g.CanTake(d) {
+				return inUse("the edit from %s renames the guest, which is running or saved; shut it down first", host)
 			}
 		}
 		if len(g.Conflicts) > 0 && !g.Resolve(host) && (host != g.Definition.Host || !g.Resolve("")) {
@@ -184,6 +188,7 @@ func (r *Registry) create(ctx context.Context, wr *record.Writer) error {
 		d.Run.Begin(self)
 		d.Run.Wanted = true
 	}
+	d.Run = r.withImage(local.domain, d.Guest)
 	d.Encode(wr.Sections)
 	return wr.Save(ctx)
 }
@@ -202,6 +207,13 @@ func (r *Registry) Unregister(ctx context.Context, w activation.Work, uuid, volu
 		if err := r.keepNewest(ctx, uuid, wr.Record); err != nil {
 			return "", err
 		}
+	}
+	ending := endingKept
+	if unread != nil {
+		ending = endingAbandoned
+	}
+	if err := r.keep(uuid, ending); err != nil {
+		return "", err
 	}
 	if err := r.e.Editor.Retag(ctx, w, v, nil, slices.Concat(tagsWith(v, model.TagEdited), tagsWith(v, model.TagStopped), []string{model.TagRegistered})); err != nil {
 		return "", err
@@ -243,7 +255,8 @@ func (r *Registry) keepNewest(ctx context.Context, uuid string, rec record.Recor
 			return err
 		}
 	}
-	if err := r.installDefinition(ctx, r.memory(uuid).entry); err != nil {
+	e := r.memory(uuid).entry
+	if err := cmp.Or(r.dropOutdatedImage(ctx, e), r.installDefinition(ctx, e)); err != nil {
 		return err
 	}
 	return r.inTurn(ctx, uuid, func() error {
@@ -254,7 +267,7 @@ func (r *Registry) keepNewest(ctx context.Context, uuid string, rec record.Recor
 		if err != nil {
 			return err
 		}
-		return r.installState(d, local, c)
+		return cmp.Or(r.installState(d, local, c), r.agree(uuid, c, nil))
 	})
 }
 
@@ -271,22 +284,9 @@ func (r *Registry) discard(ctx context.Context, w activation.Work, uuid string, 
 	return err
 }
 
-// withdraw removes a definition that this host has only because the guest was registered.
-func (r *Registry) withdraw(ctx context.Context, uuid, name string, n note) error {
-	local, err := r.files.read(uuid, name)
-	if err != nil || !n.Created || local.definition.Digest != n.Definition.Local {
-		return err
-	}
-	return r.Libvirt.Undefine(ctx, uuid)
-}
-
 func hostNote(failed map[string]error, consequence string) (note string) {
 	for _, host := range slices.Sorted(maps.Keys(failed)) {
-		why := executor.PeerMessage(failed[host])
-		if api.KindOf(failed[host]) == api.KindNotFound {
-			why = "its virtlvm must be upgraded"
-		}
-		note += fmt.Sprintf("; warning: %s %s (%s)", host, consequence, why)
+		note += fmt.Sprintf("; warning: %s %s (%s)", host, consequence, peerProblem(failed[host]))
 	}
 	return note
 }

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"time"
 
 	"virtlvm/internal/api"
@@ -19,6 +20,7 @@ type changes struct {
 	ID         string                  `json:"id"` // of the registration that the bases refer to
 	Definition registration.Definition `json:"definition,omitzero"`
 	Base       registration.Base       `json:"base"`
+	Offered    []string                `json:"offered,omitempty"` // see note
 	State      map[string]stateChange  `json:"state,omitempty"`
 	End        *end                    `json:"end,omitempty"`
 }
@@ -31,6 +33,7 @@ func (c changes) String() string {
 type stateChange struct {
 	Item gueststate.Item   `json:"item"`
 	Base registration.Base `json:"base"`
+	path string
 }
 
 type changesQuery struct {
@@ -41,41 +44,93 @@ type changesQuery struct {
 // localChanges reads this host's copy of a guest together with the bases that apply to it. withState includes all
 // state, changed or not.
 func (r *Registry) localChanges(uuid, name string, withState bool) (c changes, local copyOf, err error) {
+	var known note
 	unsaved := r.notes.update(uuid, func(n *note) {
-		if local, err = r.files.read(uuid, name); err == nil {
+		if local, err = r.files.read(uuid, name); err == nil && n.VG != "" {
 			n.installed(local)
+			n.observe(local)
 		}
-		c = changes{ID: n.ID, Definition: local.definition, Base: n.Definition, End: n.End, State: map[string]stateChange{}}
-		for _, l := range local.state {
-			c.State[l.Name] = stateChange{Base: n.State[l.Name]}
-		}
+		known = *n
 	})
+	c = changes{ID: known.ID, Definition: local.definition, Base: known.Definition, Offered: known.Offered, End: known.End}
 	if !withState {
-		c.State = nil
 		return c, local, errors.Join(err, unsaved)
 	}
+	c.State = map[string]stateChange{}
 	for _, l := range local.state {
 		item, failed := r.files.capture(l)
-		c.State[l.Name], err = stateChange{item, c.State[l.Name].Base}, errors.Join(err, failed)
+		c.State[l.Name], err = stateChange{item, known.baseOf(l, item, local), l.Path}, errors.Join(err, failed)
 	}
 	return c, local, err
+}
+
+// observe tells an edit from a definition that was restored from a backup, and remembers what that requires.
+func (n *note) observe(local copyOf) {
+	const maxOffered = 8
+	if n.Files == nil { // an earlier release did not note the paths
+		for _, l := range local.state {
+			if base, agreed := n.State[l.Name]; agreed {
+				n.agreeOn(l.Name, l.Path, base)
+			}
+		}
+	}
+	switch d := local.definition; {
+	case local.domain == nil, n.Definition == registration.Base{}:
+	case d.Digest == n.Definition.Local:
+		n.Modified = d.Time
+	case d.Time.Before(n.Modified) && !local.changed.Before(n.Modified): // an old file, rather than a clock that was set back
+		n.Definition, n.Offered, n.State, n.Files = registration.Base{}, nil, nil, nil
+	case !slices.Contains(n.Offered, d.Digest):
+		n.Offered = append(n.Offered[max(0, len(n.Offered)-maxOffered):], d.Digest)
+	}
+}
+
+// baseOf returns the base of the state at a location. A file at a path that the guest has not used here is a leftover,
+// possibly of another guest, unless an edit on this host has chosen that path.
+func (n note) baseOf(l gueststate.Location, item gueststate.Item, local copyOf) registration.Base {
+	base := n.State[l.Name]
+	switch agreed, used := n.Files[l.Path]; {
+	case !item.Exists(), item.Digest == base.Local:
+	case item.Digest == agreed:
+		return registration.Superseded(agreed)
+	case !used && !slices.Contains(n.Offered, local.definition.Digest):
+		return registration.Foreign
+	}
+	return base
+}
+
+func (n *note) agreeOn(name, path string, base registration.Base) {
+	if n.Files == nil {
+		n.Files = map[string]string{}
+	}
+	n.State[name], n.Files[path] = base, base.Local
+}
+
+// agreeOnDefinition notes that this host's file d corresponds to a stored definition.
+func (n *note) agreeOnDefinition(stored string, d registration.Definition) {
+	n.Definition, n.Installing, n.Modified = registration.Base{Stored: stored, Local: d.Digest}, "", d.Time
+	n.Offered = n.Offered[slices.Index(n.Offered, d.Digest)+1:]
 }
 
 // installed recognizes the result of an installation, which libvirt may have reformatted.
 func (n *note) installed(local copyOf) {
 	if n.Installing != "" && local.domain != nil && local.definition.Digest != n.Definition.Local {
-		n.Definition, n.Installing = registration.Base{Stored: n.Installing, Local: local.definition.Digest}, ""
+		n.agreeOnDefinition(n.Installing, local.definition)
 	}
 }
 
 // of returns the changes with the bases that apply to a registration.
 func (c changes) of(g *registration.Guest) changes {
 	if c.ID == g.ID {
+		// The host may not have learnt yet that its previous edit was stored.
+		if stored := g.Definition.Digest; g.Definition.Host == c.Definition.Host && slices.Contains(c.Offered, stored) {
+			c.Base = registration.Base{Stored: stored, Local: stored}
+		}
 		return c
 	}
 	other := changes{ID: g.ID, Definition: c.Definition, State: map[string]stateChange{}}
 	for name, s := range c.State {
-		other.State[name] = stateChange{Item: s.Item}
+		other.State[name] = stateChange{s.Item, registration.Foreign, s.path}
 	}
 	return other
 }
@@ -110,6 +165,9 @@ func (d *draft) mergeStopped(c changes) {
 	for name, s := range c.State {
 		if s.Base.Compare(s.Item.Digest, d.State[name]) == registration.Edited {
 			d.SetItem(d.sections, name, s.Item)
+			if name == gueststate.NVRAM && !d.Run.Open && d.Run.SavedOn() == "" { // not written by a run
+				d.AdoptFirmware(c.Definition)
+			}
 		}
 	}
 	if c.End.stops(d.Run) {
@@ -182,11 +240,11 @@ func (r *Registry) agree(uuid string, c changes, more func(*note)) error {
 	return r.notes.update(uuid, func(n *note) {
 		n.about(e)
 		if stored := e.Guest.Definition.Digest; c.Definition.Digest == stored {
-			n.Definition, n.Installing = registration.Base{Stored: stored, Local: stored}, ""
+			n.agreeOnDefinition(stored, c.Definition)
 		}
 		for name, s := range c.State {
 			if stored := e.Guest.State[name]; s.Item.Digest == stored {
-				n.State[name] = registration.Base{Stored: stored, Local: stored}
+				n.agreeOn(name, s.path, registration.Base{Stored: stored, Local: stored})
 			}
 		}
 		if more != nil {

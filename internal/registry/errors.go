@@ -10,8 +10,9 @@ import (
 
 // Prefixes of the health topics, which end with the guest's UUID or the VG.
 const (
-	topicGuest = "registered guest "
-	topicScan  = "records of "
+	topicGuest  = "registered guest "
+	topicFormer = "unregistered guest "
+	topicScan   = "records of "
 )
 
 func undetermined(format string, args ...any) error {

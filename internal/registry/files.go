@@ -6,9 +6,11 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"sync"
 	"syscall"
+	"time"
 
 	"virtlvm/internal/domain"
 	"virtlvm/internal/gueststate"
@@ -18,6 +20,7 @@ import (
 // files reads this host's copies of definitions and state.
 type files struct {
 	dir      string
+	saved    string // directory of managed-save images
 	resolver *domain.Resolver
 	host     string
 
@@ -29,6 +32,7 @@ type files struct {
 type copyOf struct {
 	domain     *domain.Domain
 	definition registration.Definition
+	changed    time.Time // ctime of the definition's file
 	state      []gueststate.Location
 }
 
@@ -43,6 +47,10 @@ func (f *files) read(uuid, name string) (copyOf, error) {
 	paths := []string{f.path(name)}
 	if c.domain != nil {
 		c.state, paths[0] = gueststate.Locations(c.domain, f.resolver), f.path(c.domain.Name)
+		paths = append(paths, f.imagePath(c.domain.Name))
+	}
+	if _, uefi := c.definition.Firmware(); !uefi { // a file with the default name belongs to another guest
+		c.state = slices.DeleteFunc(c.state, func(l gueststate.Location) bool { return l.Implicit })
 	}
 	for _, l := range c.state {
 		paths = append(paths, f.resolver.Root+l.Path)
@@ -71,6 +79,12 @@ func (f *files) search(uuid, name string) (copyOf, error) {
 
 func (f *files) path(name string) string { return filepath.Join(f.dir, filepath.Base(name+".xml")) }
 
+const imageSuffix = ".save"
+
+func (f *files) imagePath(name string) string {
+	return filepath.Join(f.saved, filepath.Base(name+imageSuffix))
+}
+
 func (f *files) readFile(name string) (c copyOf, err error) {
 	info, err := os.Stat(f.path(name))
 	if err != nil {
@@ -81,6 +95,9 @@ func (f *files) readFile(name string) (c copyOf, err error) {
 		return c, err
 	}
 	c.definition = registration.NewDefinition(text, f.host, info.ModTime())
+	if st, ok := info.Sys().(*syscall.Stat_t); ok {
+		c.changed = time.Unix(st.Ctim.Unix())
+	}
 	c.domain, err = domain.Parse(text)
 	return c, err
 }

@@ -34,6 +34,7 @@ func (r *Registry) Starting(ctx context.Context, dom *domain.Domain) error {
 		if r.memory(dom.UUID).restart != nil {
 			return inUse("it is no longer registered, so it is not restarted automatically")
 		}
+		r.logFailure(dom.UUID, r.claim(dom.UUID))
 		return nil
 	}
 	defer r.recheck(dom.UUID)
@@ -44,7 +45,7 @@ func (r *Registry) Starting(ctx context.Context, dom *domain.Domain) error {
 		var c changes
 		var serial uint64
 		err := r.update(ctx, dom.UUID, r.volumeOf(h), func(d *draft) (err error) {
-			c, err = r.admit(ctx, d, dom.Name)
+			c, err = r.admit(ctx, d, dom)
 			serial = d.Run.Serial
 			return err
 		})
@@ -75,8 +76,8 @@ func (r *Registry) expectArrival(ctx context.Context, uuid string, v model.Volum
 }
 
 // admit merges the changes of all hosts and opens a run, unless the guest must not start with this host's definition.
-func (r *Registry) admit(ctx context.Context, d *draft, name string) (changes, error) {
-	automatic := r.memory(d.uuid).restart != nil
+func (r *Registry) admit(ctx context.Context, d *draft, dom *domain.Domain) (changes, error) {
+	name, automatic := dom.Name, r.memory(d.uuid).restart != nil
 	c, local, err := r.localChanges(d.uuid, name, true)
 	if err != nil {
 		return c, err
@@ -85,11 +86,17 @@ func (r *Registry) admit(ctx context.Context, d *draft, name string) (changes, e
 	if err := r.mergeOthers(ctx, d, name, automatic); err != nil {
 		return c, err
 	}
-	if len(d.Conflicts) > 0 && !automatic {
+	resumes, err := r.checkImage(ctx, dom, d.Guest)
+	if err != nil {
+		return c, err
+	}
+	// An image contains the definition with which the guest was running.
+	if len(d.Conflicts) > 0 && !automatic && !resumes {
 		return c, r.conflictError(name, d.Guest)
 	}
-	if d.Relate(c.Definition, c.of(d.Guest).Base) != registration.Current {
-		return c, inUse("the guest is registered, and %s does not have its newest definition yet; start it again in a moment, or see 'virtlvm status'", r.e.Host)
+	if d.Relate(c.Definition, c.of(d.Guest).Base) != registration.Current && (!resumes || local.domain == nil) {
+		advice := cmp.Or(r.Problem(d.uuid), "start it again in a moment, or see 'virtlvm status'")
+		return c, inUse("the guest is registered, and %s does not have its newest definition yet; %s", r.e.Host, advice)
 	}
 	if automatic && d.Run.Host.Name != r.e.Host && r.LocalDisk(local.domain) != "" { // attached since it was enabled
 		return c, inUse("%s, and its data is on %s", r.LocalDisk(local.domain), d.Run.Host.Name)
@@ -98,7 +105,10 @@ func (r *Registry) admit(ctx context.Context, d *draft, name string) (changes, e
 	if err != nil {
 		return c, err
 	}
-	if err := r.installState(d, local, c); err != nil {
+	if !resumes {
+		err = d.FollowFirmware(d.sections)
+	}
+	if err = cmp.Or(err, r.installState(d, local, c)); err != nil {
 		return c, err
 	}
 	if automatic {
@@ -136,7 +146,7 @@ func (r *Registry) mergeOthers(ctx context.Context, d *draft, name string, autom
 	}
 	if automatic {
 		if stopTagged(d.volume, d.Run) {
-			d.Run.Close(registration.EndStopped)
+			d.Run.Stop()
 		}
 		if condition := d.Condition(table); condition != registration.Due {
 			return inUse("its automatic restart is no longer due (%s)", condition)
@@ -170,6 +180,9 @@ func (r *Registry) Started(ctx context.Context, uuid string) {
 	if !held || h.Phase != model.PhaseHeld {
 		return
 	}
+	// libvirt removes the image from which it has resumed, but not one that 'virsh create' has bypassed.
+	spent, _ := r.files.image(&domain.Domain{Name: h.Guest}) // the start has checked that it is readable
+	r.logFailure(uuid, r.notes.update(uuid, func(n *note) { n.Spent = spent }))
 	r.logFailure(uuid, r.inTurn(ctx, uuid, func() error {
 		return r.update(ctx, uuid, r.volumeOf(h), func(d *draft) error {
 			d.Run.Wanted = true
@@ -189,7 +202,7 @@ func (r *Registry) Ended(ctx context.Context, uuid, reason string, late bool) {
 	}
 	defer r.recheck(uuid)
 	e := &end{Serial: n.Serial, Reason: strings.TrimPrefix(reason, "-"), To: h.Grant.Peer}
-	if known := r.memory(uuid).entry.Guest; known != nil && known.HA != nil && !late && e.Reason != registration.EndSaved && e.Reason != registration.EndMigrated && r.GoingDown() {
+	if known := r.memory(uuid).entry.Guest; known != nil && known.HA != nil && !late && e.Reason != registration.EndMigrated && r.GoingDown() {
 		e.Reason = registration.EndHostShutdown
 	}
 	if handoff.Stale(h) { // only the copy that a migration left behind has ended
@@ -214,7 +227,7 @@ func (r *Registry) Ended(ctx context.Context, uuid, reason string, late bool) {
 // storeEnd writes the final state of a run. Unless the run is this host's own, the state files may never have been
 // written: QEMU does so only when it resumes a migrated guest.
 func (r *Registry) storeEnd(ctx context.Context, uuid, name string, own bool, e *end) error {
-	c, _, unread := r.localChanges(uuid, name, true)
+	c, local, unread := r.localChanges(uuid, name, true)
 	if unread != nil {
 		return unread
 	}
@@ -224,6 +237,7 @@ func (r *Registry) storeEnd(ctx context.Context, uuid, name string, own bool, e 
 		}
 		d.mergeStopped(c)
 		r.closeRun(ctx, d, e)
+		d.Run = r.withImage(local.domain, d.Guest)
 		return nil
 	})
 	if err != nil {

@@ -4,8 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"os"
-	"path/filepath"
 
 	"virtlvm/internal/api"
 	"virtlvm/internal/domain"
@@ -34,8 +32,20 @@ func (r *Registry) installDefinition(ctx context.Context, e registration.Entry) 
 		if err := r.keepCopy(e.Name, c.Definition); err != nil {
 			return err
 		}
-		r.e.Health.Event(api.EventGuest, e.Name, fmt.Sprintf("the registered definition of %s replaces a different one, which is kept in %s", e.Name, r.copyPath(e.Name, c.Definition)))
+		what := "replaces a different one"
+		if !e.Guest.CanTake(c.Definition) {
+			what = "cannot be renamed while the guest is running or saved, so it replaces the one named " + local.domain.Name
+		}
+		r.e.Health.Event(api.EventGuest, e.Name, fmt.Sprintf("the registered definition of %s %s, which is kept in %s", e.Name, what, r.copyPath(e.Name, c.Definition)))
 	case registration.Outdated:
+		if local.domain != nil {
+			if err := r.keepEarlier(e.UUID, c.Definition); err != nil {
+				return err
+			}
+		}
+	}
+	if other, err := r.files.readFile(e.Name); err == nil && other.domain.UUID != e.UUID {
+		return inUse("another guest (UUID %s) has its name on %s; rename one of them with 'virsh domrename', or undefine the other", other.domain.UUID, r.e.Host)
 	}
 	if local.domain != nil && local.domain.Name != e.Name { // libvirt cannot rename a guest by defining it
 		if err := r.Libvirt.Undefine(ctx, e.UUID); err != nil {
@@ -45,6 +55,7 @@ func (r *Registry) installDefinition(ctx context.Context, e registration.Entry) 
 	var before registration.Base
 	err = r.agree(e.UUID, changes{}, func(n *note) {
 		n.Created = n.Created || local.domain == nil && n.Definition == registration.Base{}
+		n.Offered = nil
 		before, n.Definition.Local, n.Installing = n.Definition, c.Definition.Digest, stored.Digest
 	})
 	if err != nil {
@@ -61,23 +72,10 @@ func (r *Registry) installDefinition(ctx context.Context, e registration.Entry) 
 		case failed != nil:
 			n.Definition, n.Installing = before, ""
 		case err == nil:
-			n.Definition, n.Installing = registration.Base{Stored: stored.Digest, Local: now.definition.Digest}, ""
+			n.agreeOnDefinition(stored.Digest, now.definition)
 			r.e.Log.Info("installed the newest definition of a registered guest", "guest", e.Name)
 		}
 	}))
-}
-
-func (r *Registry) copyPath(name string, d registration.Definition) string {
-	return filepath.Join(r.Dir, "kept", filepath.Base(fmt.Sprintf("%s.%s.%.8s.xml", name, d.Host, d.Digest)))
-}
-
-// keepCopy writes a definition to a file that virtlvm never removes.
-func (r *Registry) keepCopy(name string, d registration.Definition) error {
-	path := r.copyPath(name, d)
-	if _, err := os.Stat(path); err == nil {
-		return nil
-	}
-	return writeFile(path, []byte(d.XML))
 }
 
 // installState replaces outdated local state by the record's, and updates c accordingly. The caller has the guest's
@@ -97,7 +95,7 @@ func (r *Registry) installState(d *draft, local copyOf, c changes) error {
 		if err != nil {
 			return fmt.Errorf("cannot install its newest %s state: %w", l.Name, err)
 		}
-		c.State[l.Name] = stateChange{item, s.Base}
+		c.State[l.Name] = stateChange{item, s.Base, l.Path}
 	}
 	return nil
 }
@@ -114,10 +112,12 @@ func (r *Registry) replaceState(dom *domain.Domain, l gueststate.Location, item 
 	if !keep {
 		return gueststate.Replace(path, item, labelOutdated)
 	}
-	if !item.Exists() {
-		return nil
+	if item.Exists() {
+		err = gueststate.Restore(path, item, labelDiverged)
+	} else {
+		err = gueststate.SetAside(path, labelDiverged)
 	}
-	if err := gueststate.Restore(path, item, labelDiverged); err != nil {
+	if err != nil {
 		return err
 	}
 	r.e.Health.Event(api.EventGuest, dom.Name, fmt.Sprintf("the registered %s state of %s replaces a different one, which is kept next to %s", l.Name, dom.Name, l.Path))

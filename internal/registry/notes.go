@@ -7,8 +7,10 @@ import (
 	"maps"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"sync"
+	"time"
 
 	"virtlvm/internal/atomicfile"
 	"virtlvm/internal/registration"
@@ -26,6 +28,12 @@ type note struct {
 
 	Definition registration.Base            `json:"definition"`
 	State      map[string]registration.Base `json:"state,omitempty"`
+	// Modified is the time of the definition's file when it last matched Definition.
+	Modified time.Time `json:"modified,omitzero"`
+	// Offered has the digests of this host's edits since then, which another host may have stored.
+	Offered []string `json:"offered,omitempty"`
+	// Files has the last agreed digest at each path at which the guest has kept state here.
+	Files map[string]string `json:"files,omitempty"`
 	// Installing is the digest of a stored definition that libvirt may have received.
 	Installing string `json:"installing,omitempty"`
 	// Created is set if the guest was not defined here before its registration.
@@ -34,6 +42,11 @@ type note struct {
 	Serial uint64 `json:"serial"`        // of the run that this host has opened or received
 	Own    bool   `json:"own,omitempty"` // it has opened it
 	End    *end   `json:"end,omitempty"` // how the guest left this host in that run
+	// Spent is the time in nanoseconds of a managed-save image that existed when the guest started.
+	Spent int64 `json:"spent,omitempty"`
+
+	// Ending says how the registration has ended, in a former note.
+	Ending string `json:"ending,omitempty"`
 }
 
 // end is the end of a run on one host.
@@ -103,7 +116,7 @@ func (ns *notes) update(uuid string, change func(*note)) error {
 	ns.load()
 	n, existed := ns.cache[uuid]
 	before, _ := json.Marshal(n) // plain data
-	n.State = maps.Clone(n.State)
+	n.State, n.Files, n.Offered = maps.Clone(n.State), maps.Clone(n.Files), slices.Clone(n.Offered)
 	if change(&n); n.VG == "" {
 		if delete(ns.cache, uuid); !existed {
 			return nil
@@ -124,7 +137,7 @@ func (ns *notes) update(uuid string, change func(*note)) error {
 // about makes the note refer to a registration.
 func (n *note) about(e registration.Entry) {
 	if n.ID != e.Guest.ID {
-		*n = note{ID: e.Guest.ID}
+		*n = note{ID: e.Guest.ID, Created: n.Created}
 	}
 	n.VG, n.Generation = e.Volume.VG, max(n.Generation, e.Generation)
 	n.Protected = e.Guest.HA != nil

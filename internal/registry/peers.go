@@ -17,7 +17,7 @@ type syncRequest struct {
 	Pull bool `json:"pull,omitempty"`
 	// Scan is set if the guest has been registered or unregistered.
 	Scan bool `json:"scan,omitempty"`
-	// Withdraw asks for the removal of a definition that exists only because of the registration.
+	// Withdraw asks for the removal of a definition and state that exist only because of the registration.
 	Withdraw bool `json:"withdraw,omitempty"`
 }
 
@@ -55,8 +55,7 @@ func (r *Registry) answerSync(ctx context.Context, _ string, q syncRequest) (non
 	if err := r.e.Signals.AwaitReady(ctx); err != nil || !r.e.Scope.IsManaged(q.VG) {
 		return none, err
 	}
-	before, known := r.notes.get(q.UUID), r.memory(q.UUID).entry
-	if q.Scan || known.Guest == nil {
+	if q.Scan || r.memory(q.UUID).entry.Guest == nil {
 		r.Scan(ctx, q.VG)
 	} else {
 		r.reread(ctx, q.UUID)
@@ -64,12 +63,13 @@ func (r *Registry) answerSync(ctx context.Context, _ string, q syncRequest) (non
 	switch {
 	case r.memory(q.UUID).entry.Volume.VG == "":
 		if q.Withdraw {
-			err = r.withdraw(ctx, q.UUID, known.Name, before)
+			err = r.withdraw(ctx, q.UUID, endingKept)
 		}
 	case q.Pull && r.liveness(q.UUID) == guests.Gone: // not for this host
 	case q.Pull:
 		err = r.inTurn(ctx, q.UUID, func() error { return r.storeRunning(ctx, q.UUID, true) })
 	case q.Scan:
+		r.followEndings(ctx) // an unregistered guest may still have the name
 		err = r.report(q.UUID, r.reconcile(ctx, q.UUID, false))
 	}
 	if r.kicked.Set(); err != nil {
@@ -84,6 +84,11 @@ func (r *Registry) PeerRoutes() []api.PeerRoute {
 		api.NewPeerRoute(api.RoutePeerRegistryChanges, r.answerChanges),
 		api.NewPeerRoute(api.RoutePeerRegistrySync, r.answerSync),
 		api.NewPeerRoute(api.RoutePeerRegistryHost, r.answerHost),
+		api.NewPeerRoute(api.RoutePeerRegistrySaved, r.answerSaved),
+		api.NewPeerRoute(api.RoutePeerRegistryDiscard, r.answerDiscard),
+		api.NewPeerRoute(api.RoutePeerRegistryReset, r.answerReset),
+		api.NewPeerRoute(api.RoutePeerRegistryEnding, r.answerEnding),
+		api.NewPeerRoute(api.RoutePeerRegistryAbandon, r.answerAbandon),
 	}
 }
 

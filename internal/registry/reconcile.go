@@ -43,7 +43,7 @@ func (r *Registry) reconcile(ctx context.Context, uuid string, pull bool) error 
 	if locked(stored) {
 		stored = errLater
 	}
-	return cmp.Or(r.installDefinition(ctx, e), offered, kept, r.fetchState(ctx, uuid), stored)
+	return cmp.Or(r.dropOutdatedImage(ctx, e), r.installDefinition(ctx, e), offered, kept, r.fetchState(ctx, uuid), stored)
 }
 
 // store writes what the record lacks, if this host can lock it.
@@ -179,13 +179,14 @@ func (r *Registry) endOf(ctx context.Context, e registration.Entry) (*end, error
 
 // storeStopped writes this host's changes to the record of a guest that does not run here.
 func (r *Registry) storeStopped(ctx context.Context, e registration.Entry, ended *end) error {
-	c, _, err := r.localChanges(e.UUID, e.Name, true)
+	c, local, err := r.localChanges(e.UUID, e.Name, true)
 	if err != nil {
 		return err
 	}
+	run := r.withImage(local.domain, e.Guest)
 	// While another host runs the guest, its state supersedes whatever was changed here.
 	state := c.hasState(e.Guest) && (!e.Guest.Run.Open || ended != nil)
-	if ended != nil || state || c.hasEdit(e.Guest) {
+	if ended != nil || state || c.hasEdit(e.Guest) || run.SavedOn() != e.Guest.Run.SavedOn() {
 		err = r.lockedUpdate(ctx, e.UUID, func(d *draft) error {
 			if d.Run.Open && (ended == nil || ended.Serial != d.Run.Serial) {
 				d.mergeDefinition(c)
@@ -193,6 +194,7 @@ func (r *Registry) storeStopped(ctx context.Context, e registration.Entry, ended
 			}
 			d.mergeStopped(c)
 			r.closeRun(ctx, d, ended)
+			d.Run = r.withImage(local.domain, d.Guest)
 			return nil
 		})
 	}
@@ -202,7 +204,7 @@ func (r *Registry) storeStopped(ctx context.Context, e registration.Entry, ended
 		}
 		// What the guest has left here is neither an edit nor a conflict.
 		for name, s := range c.State {
-			n.State[name] = registration.Base{Stored: "superseded", Local: s.Item.Digest}
+			n.agreeOn(name, s.path, registration.Superseded(s.Item.Digest))
 		}
 		n.Own = false
 	}))

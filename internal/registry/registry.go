@@ -9,6 +9,7 @@ import (
 	"cmp"
 	"context"
 	"maps"
+	"path/filepath"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -17,6 +18,7 @@ import (
 	"virtlvm/internal/domain"
 	"virtlvm/internal/engine"
 	"virtlvm/internal/engine/env"
+	"virtlvm/internal/gueststate"
 	"virtlvm/internal/lvm"
 	"virtlvm/internal/record"
 	"virtlvm/internal/registration"
@@ -28,6 +30,7 @@ type Libvirt interface {
 	Define(ctx context.Context, xml string) error
 	Undefine(ctx context.Context, uuid string) error
 	Start(ctx context.Context, uuid string) error
+	RemoveManagedSave(ctx context.Context, uuid string) error
 	// ShutoffReason returns the reason in the words of the release hook, or "" while the guest is active.
 	ShutoffReason(ctx context.Context, uuid string) (string, error)
 }
@@ -38,6 +41,7 @@ type Options struct {
 	Guests      env.Guests
 	Resolver    *domain.Resolver
 	Definitions string // libvirt's directory
+	Saved       string // libvirt's directory of managed-save images; by default the usual one
 	Dir         string // for this host's notes and copies of conflicting definitions
 	// Watchdog returns an error unless this host is reset when it loses its leases.
 	Watchdog func(context.Context) error
@@ -54,6 +58,7 @@ type Registry struct {
 	e       *engine.Engine
 	records record.Store
 	notes   *notes
+	former  *notes // of registrations that have ended
 	files   *files
 	hosts   *hosts
 	kicked  env.Flag
@@ -81,9 +86,11 @@ type guest struct {
 // New creates the registry of a host and connects it to the engine, which must not be running yet.
 func New(e *engine.Engine, o Options) *Registry {
 	const parallel = 8
+	saved := cmp.Or(o.Saved, o.Resolver.Root+gueststate.LibvirtDir+"/qemu/save")
 	r := &Registry{
 		Options: o, Interrupted: make(env.Flag, 1), e: e, notes: &notes{dir: o.Dir}, kicked: make(env.Flag, 1),
-		files: &files{dir: o.Definitions, resolver: o.Resolver, host: e.Host}, hosts: &hosts{e: e, watchdog: o.Watchdog},
+		former: &notes{dir: filepath.Join(o.Dir, "former")},
+		files:  &files{dir: o.Definitions, saved: saved, resolver: o.Resolver, host: e.Host}, hosts: &hosts{e: e, watchdog: o.Watchdog},
 		slots: make(chan struct{}, parallel), guests: map[string]*guest{},
 		records: record.Store{Root: o.Resolver.Root, Engine: recordEngine{e.Catalog, e.Commands, e.Editor}},
 	}

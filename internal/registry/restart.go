@@ -1,6 +1,7 @@
 package registry
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"slices"
@@ -21,7 +22,7 @@ func (r *Registry) Restart(ctx context.Context, uuid string) error {
 	if e.Guest == nil {
 		return api.NewError(api.KindNotFound, "the guest is not registered")
 	}
-	r.logFailure(uuid, r.installDefinition(ctx, e)) // the hook refuses an outdated one
+	r.logFailure(uuid, cmp.Or(r.dropOutdatedImage(ctx, e), r.installDefinition(ctx, e))) // the hook refuses what is outdated
 	attempt := &restart{}
 	r.with(uuid, func(g *guest) { g.restart = attempt })
 	failed := r.Libvirt.Start(ctx, uuid)
@@ -45,6 +46,9 @@ func (r *Registry) Restart(ctx context.Context, uuid string) error {
 func whyEnded(run registration.Run) string {
 	if run.Open {
 		return registration.EndHostFailed
+	}
+	if run.SavedOn() != "" {
+		return registration.EndHostShutdown
 	}
 	return run.End
 }

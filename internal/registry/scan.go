@@ -95,13 +95,6 @@ func (r *Registry) scan(ctx context.Context, vg string, known []string) error {
 	return r.Reread(ctx, vg)
 }
 
-// forget drops what this host knows about a guest that is no longer registered.
-func (r *Registry) forget(uuid string) {
-	r.with(uuid, func(g *guest) { g.entry, g.segments = registration.Entry{UUID: uuid}, nil })
-	r.logFailure(uuid, r.notes.update(uuid, func(n *note) { *n = note{} }))
-	r.e.Health.Set(topicGuest+uuid, nil)
-}
-
 // Reread reads the known records of a VG without running LVM. It gives up if the storage does not respond.
 func (r *Registry) Reread(ctx context.Context, vg string) error {
 	for _, e := range r.Entries() {

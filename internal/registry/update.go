@@ -6,6 +6,7 @@ import (
 	"context"
 	"fmt"
 	"maps"
+	"slices"
 
 	"virtlvm/internal/api"
 	"virtlvm/internal/domain"
@@ -102,7 +103,20 @@ func (r *Registry) update(ctx context.Context, uuid string, v model.Volume, chan
 		return err
 	}
 	before, visible := maps.Clone(wr.Sections), d.visible()
+	previous := d.Definition
 	refusal := change(d)
+	if d.Definition.Digest != previous.Digest {
+		keep := r.keepEarlier(uuid, previous)
+		if slices.Contains(d.Earlier, d.Definition.Digest) { // going back may be the result of a restored backup
+			keep = cmp.Or(keep, r.keepCopy(wr.Name, previous))
+		}
+		if keep != nil {
+			return keep
+		}
+	}
+	if !d.Run.Open && d.Run.SavedOn() == "" && !maps.EqualFunc(before, d.encoded(), bytes.Equal) {
+		refusal = cmp.Or(refusal, d.FollowFirmware(d.sections))
+	}
 	d.Encode(wr.Sections)
 	if !maps.EqualFunc(before, wr.Sections, bytes.Equal) {
 		if dom, err := domain.Parse([]byte(d.Definition.XML)); err == nil {
@@ -119,13 +133,18 @@ func (r *Registry) update(ctx context.Context, uuid string, v model.Volume, chan
 	return cmp.Or(refusal, r.adopt(uuid, wr.Record))
 }
 
+func (d *draft) encoded() registration.Sections {
+	d.Encode(d.sections)
+	return d.sections
+}
+
 // visible summarizes what other hosts act on. They fetch state only from a closed run.
 func (d *draft) visible() string {
 	state := d.State
 	if d.Run.Open {
 		state = nil
 	}
-	return fmt.Sprint(d.Definition.Digest, d.ConflictHosts(), d.HA, state, d.Run.Wanted && !d.Run.Open, len(d.Run.Attempts))
+	return fmt.Sprint(d.Definition.Digest, d.ConflictHosts(), d.HA, state, d.Run.Wanted && !d.Run.Open, len(d.Run.Attempts), d.Run.SavedOn())
 }
 
 func decode(uuid string, rec record.Record) (*draft, error) {

@@ -332,11 +332,13 @@ func startSaved(h *Host) error {
 
 // What a saved guest remembers of its disk is old when it has run elsewhere since.
 func TestSavedAndRunElsewhere(t *testing.T) {
-	_, a, b := two(t)
+	c, a, b := two(t)
 	managedSave(t, a)
 	require.NoError(t, startSaved(a), "nobody has had its disk")
 	managedSave(t, a)
+	c.Cut = func(_, _, _ string) bool { return true } // otherwise kvm-b would learn of the image
 	require.NoError(t, b.Virt.Start(ctx, "vm1"))
+	c.Cut = nil
 	require.ErrorContains(t, startSaved(a), "vg_san/vm1 is held exclusively by kvm-b")
 	// libvirt would take the guest in and keep the image, for its next start.
 	require.ErrorContains(t, fakevirt.Migrate(ctx, b.Virt, a.Virt, "vm1", fakevirt.MigrateOptions{}),

@@ -68,7 +68,7 @@ func TestProgramsOfAStartAndAStop(t *testing.T) {
 			a, _ := many(t, n)
 			require.NoError(t, a.Virt.Start(ctx, "vm1"))
 			require.NoError(t, a.Virt.Destroy(ctx, "vm1"))
-			atMost(t, a, "prepare", map[string]int{"lvs": 1, "lvmlockctl": 2, "lvchange": 1})
+			atMost(t, a, "prepare", map[string]int{"lvs": 1, "lvmlockctl": 2, "lvchange": 1, "sanlock": 1})
 			atMost(t, a, "start", map[string]int{"lvmlockctl": 1})
 			atMost(t, a, "started", map[string]int{"lvmlockctl": 1})
 			atMost(t, a, "stopped", nil)

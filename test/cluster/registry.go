@@ -3,6 +3,7 @@ package cluster
 import (
 	"context"
 	"errors"
+	"os"
 	"path/filepath"
 	"slices"
 
@@ -66,6 +67,10 @@ func (v registryVirt) Undefine(ctx context.Context, uuid string) error {
 func (v registryVirt) Start(ctx context.Context, uuid string) error {
 	// libvirt continues a start whose caller has died.
 	return v.do(ctx, "start", uuid, func(name string) error { return v.d.Host.Virt.Start(context.WithoutCancel(ctx), name) })
+}
+
+func (v registryVirt) RemoveManagedSave(ctx context.Context, uuid string) error {
+	return v.do(ctx, "managedsave-remove", uuid, func(name string) error { return os.RemoveAll(filepath.Join(v.d.Host.savedDir(), name+".save")) })
 }
 
 // ShutoffReason answers as libvirt does after a restart. The release hook is the usual source of the reason.

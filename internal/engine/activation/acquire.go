@@ -45,7 +45,9 @@ type Request struct {
 	Grant    model.Grant
 	Saved    bool                   // the guest resumes from a managed save image
 	Observed *inventory.Observation // an earlier observation, or nil
-	listed   time.Time              // when the volumes were read from LVM
+	// Check, if set, can refuse a guest by its top images before AcquireDomain locks any of them.
+	Check  func(context.Context, []inventory.Image) error
+	listed time.Time // when the volumes were read from LVM
 }
 
 // Acquired records what an acquisition changed on one volume, for rollback.

@@ -24,6 +24,9 @@ func (aq *Acquirer) AcquireDomain(ctx context.Context, t Request, walks []invent
 	err := func() error {
 		for top := true; ; top = false {
 			found, err := aq.nextLevel(ctx, t.Owner, walks, top)
+			if err == nil && top && t.Check != nil {
+				err = t.Check(ctx, found)
+			}
 			if err != nil || len(found) == 0 {
 				return err
 			}

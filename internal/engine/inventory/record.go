@@ -3,6 +3,7 @@ package inventory
 import (
 	"context"
 	"fmt"
+	"maps"
 	"slices"
 
 	"virtlvm/internal/api"
@@ -20,6 +21,18 @@ func (ct *Catalog) CachedRecord(uuid string) (model.Volume, bool) {
 		}
 	}
 	return model.Volume{}, false
+}
+
+// ForgetRecord removes a guest's record from the last listing of a VG that has disappeared.
+func (ct *Catalog) ForgetRecord(vg, uuid string) {
+	ct.mu.Lock()
+	defer ct.mu.Unlock()
+	if inv := ct.listed[vg]; inv != nil {
+		without := *inv // others may be reading it
+		without.ByName = maps.Clone(inv.ByName)
+		delete(without.ByName, model.RecordLV(uuid))
+		ct.listed[vg] = &without
+	}
 }
 
 // Record returns the record of a registered guest as a further image to hold, and nothing for other guests. located
@@ -44,7 +57,8 @@ func (rs *Resolver) Record(ctx context.Context, uuid string, located []Image) ([
 		}
 	}
 	if inv == nil {
-		return nil, api.NewError(api.KindLocking, fmt.Sprintf("the guest is registered in volume group %s, which was not found on this host; check its storage paths", vg))
+		return nil, api.NewError(api.KindLocking, fmt.Sprintf("the guest is registered in volume group %s, which was not found on this host; "+
+			"check its storage paths or, if the volume group was removed, run 'virtlvm guest unregister' for the guest on this host", vg))
 	}
 	if v = inv.ByName[im.Ref.LV]; !v.HasTag(model.TagRegistered) {
 		return nil, nil

@@ -42,8 +42,10 @@ type Hooks struct {
 	Registry   Registry // optional
 }
 
-// Registry keeps the records of registered guests in step with their runs. It ignores other guests.
+// Registry keeps the records of registered guests in step with their runs.
 type Registry interface {
+	// Preparing decides the start of any guest, registered or not, before its top images are locked.
+	Preparing(ctx context.Context, d *domain.Domain, images []inventory.Image) error
 	// Starting decides a start or an incoming migration once the volumes are held.
 	Starting(ctx context.Context, d *domain.Domain) error
 	Started(ctx context.Context, uuid string)
@@ -195,6 +197,9 @@ func (hk *Hooks) decide(ctx context.Context, call api.HookCall, d *domain.Domain
 		isMigration, err := hk.Migrations.Prepare(ctx, t, call)
 		if isMigration || err != nil {
 			return nil, err
+		}
+		if hk.Registry != nil {
+			t.Check = func(ctx context.Context, images []inventory.Image) error { return hk.Registry.Preparing(ctx, d, images) }
 		}
 		if hk.Saved != nil {
 			if t.Saved, err = hk.Saved(call.Guest); err != nil {

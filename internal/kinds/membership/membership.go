@@ -33,6 +33,8 @@ type plan struct {
 	// Record is the record's volume; for a registration, Disks are the volumes to hold.
 	Record string   `json:"record"`
 	Disks  []string `json:"disks,omitempty"`
+	// Stranded is set if the record's VG was not found.
+	Stranded bool `json:"stranded,omitempty"`
 
 	Keep   string               `json:"keep,omitempty"`
 	Policy *registration.Policy `json:"policy,omitempty"`

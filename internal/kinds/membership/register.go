@@ -79,8 +79,15 @@ func (k register) eligible(ctx context.Context, dom *domain.Domain, running bool
 			return nil, err
 		}
 	}
+	if dom.Saved && !running { // holding the disks here would make an outdated image look valid
+		for _, v := range disks {
+			if host := k.Registry.LastHolder(ctx, v); host != "" {
+				return nil, kit.InUse("its managed-save image on %s is outdated, because %s has held %s since; run 'virsh managedsave-remove %s' first", k.Host, host, v.Name(), dom.Name)
+			}
+		}
+	}
 	if host := k.newerHost(ctx, dom, disks); host != "" && !running {
-		return nil, kit.InUse("it last ran on %s, which has its newest NVRAM and TPM state; register it there with --host %[1]s", host)
+		return nil, kit.InUse("it last ran on %s, which has its managed-save image or its newest NVRAM and TPM state; register it there with --host %[1]s", host)
 	}
 	for host, err := range k.Registry.Watchdogs(ctx, disks[0].VG) {
 		var there api.GuestAnswer
@@ -112,18 +119,18 @@ func (k base) exclusiveDisks(ctx context.Context, dom *domain.Domain) (all []mod
 	return all, nil
 }
 
-// newerHost returns another host that last held the disks of a stopped guest with state, if it defines the guest.
+// newerHost returns another host that last held the disks of a stopped guest, if it has its state or its image.
 func (k register) newerHost(ctx context.Context, dom *domain.Domain, disks []model.Volume) string {
 	stateful := slices.ContainsFunc(gueststate.Locations(dom, k.Resolver), func(l gueststate.Location) bool {
 		_, err := os.Lstat(k.Resolver.Root + l.Path)
 		return !l.Implicit || err == nil
 	})
-	if !stateful || len(disks) == 0 {
+	if len(disks) == 0 {
 		return ""
 	}
 	var there api.GuestAnswer
 	host := k.Registry.LastHolder(ctx, disks[0])
-	if host == "" || k.Peers.Call(ctx, host, api.RoutePeerGuest, api.GuestQuery{UUID: dom.UUID}, &there) != nil || !there.Defined {
+	if host == "" || k.Peers.Call(ctx, host, api.RoutePeerGuest, api.GuestQuery{UUID: dom.UUID}, &there) != nil || !there.Defined || !stateful && !there.Saved {
 		return ""
 	}
 	return host
@@ -158,14 +165,32 @@ func (k register) Investigate(ctx context.Context, c command.Command) (command.V
 // unregister is guest.unregister.
 type unregister struct{ base }
 
-// Place implements kit.Command.
+// Place implements kit.Command. A saved guest stays with its image.
 func (k unregister) Place(ctx context.Context, a api.RegisterArgs) (string, error) {
+	if e, _ := k.find(ctx, a.Guest); e.Err == nil && e.Guest != nil && e.Guest.Run.SavedOn() != "" {
+		host := e.Guest.Run.SavedOn()
+		if host == k.Host || k.Peers.Call(ctx, host, api.RoutePeerGuest, api.GuestQuery{UUID: e.UUID}, &api.GuestAnswer{}) == nil {
+			return host, nil
+		}
+	}
 	return k.holder(ctx, a.Guest), nil
 }
 
 // Plan implements kit.Command.
 func (k unregister) Plan(ctx context.Context, a api.RegisterArgs) (command.Plan, error) {
 	e, err := k.find(ctx, a.Guest)
+	if dom, _, missing := k.FindGuest(a.Guest); err != nil && missing == nil {
+		e.Name, e.UUID = dom.Name, dom.UUID
+	}
+	if vg := k.Keeper().Stranded(ctx, e.UUID); vg != "" {
+		return plan{Guest: e.Name, UUID: e.UUID, Record: record.VolumeName(vg, e.UUID), Stranded: true}.encode()
+	}
+	if err == nil && e.Err == nil && e.Guest != nil {
+		if host := e.Guest.Run.SavedOn(); host != "" && host != k.Host {
+			err = kit.InUse("guest %s has a managed-save image on %s; unregister it when that host responds, without --host, "+
+				"or first boot it without its saved memory with 'virtlvm guest start %[1]s --discard-saved'", e.Name, host)
+		}
+	}
 	if err == nil && e.Err == nil && e.Guest != nil && e.Guest.HA != nil {
 		err = kit.InUse("guest %s is restarted automatically; run 'virtlvm ha disable %[1]s' first", e.Name)
 	}
@@ -177,6 +202,10 @@ func (k unregister) Plan(ctx context.Context, a api.RegisterArgs) (command.Plan,
 
 // Finish implements kit.Command.
 func (k unregister) Finish(ctx context.Context, c command.Command, p plan, _ command.Status) (command.Verdict, error) {
+	if vg, _, _ := strings.Cut(p.Record, "/"); p.Stranded {
+		done := kit.Done("guest %s is no longer registered; volume group %s with its record was not found, so every host keeps its definition and state", p.Guest, vg)
+		return k.conclude(ctx, c, "unregister "+p.Guest, done, func() (string, error) { return k.Keeper().Abandon(ctx, p.UUID, vg) })
+	}
 	done := kit.Done("guest %s is no longer registered; %s has its newest definition and state", p.Guest, k.Host)
 	return k.conclude(ctx, c, "unregister "+p.Guest, done, func() (string, error) {
 		note, err := k.Registry.Unregister(ctx, activation.Work{Key: c.Key, Guest: p.UUID}, p.UUID, p.Record)

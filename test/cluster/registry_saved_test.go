@@ -1,0 +1,144 @@
+package cluster
+
+import (
+	"os"
+	"path/filepath"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
+	"virtlvm/internal/api"
+)
+
+func vm1Image(h *Host) string { return filepath.Join(h.savedDir(), "vm1.save") }
+
+// saveVM1 is 'virsh managedsave vm1'.
+func (r *rig) saveVM1(h *Host) {
+	r.t.Helper()
+	r.save(h)
+	require.NoError(r.t, h.Virt.Save(ctx, "vm1"))
+}
+
+// resumeVM1 is 'virsh start vm1' on the host with the image.
+func (r *rig) resumeVM1(h *Host) {
+	r.t.Helper()
+	require.FileExists(r.t, vm1Image(h))
+	r.startOn(h)
+	require.NoError(r.t, os.RemoveAll(vm1Image(h)))
+}
+
+func (r *rig) savedOn(asked *Host) string { return r.registration(asked).Run.SavedOn() }
+
+func TestSavedGuestStartsNowhereElse(t *testing.T) {
+	for name, prepare := range map[string]func(t *testing.T) *rig{
+		"registered":   func(t *testing.T) *rig { r, _ := registeredRig(t); return r },
+		"unregistered": func(t *testing.T) *rig { return newRig(t) },
+		"older release": func(t *testing.T) *rig {
+			r := newRig(t)
+			r.a.ancient.Store(true)
+			return r
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			r := prepare(t)
+			r.startOn(r.a)
+			r.saveVM1(r.a)
+			require.ErrorContains(t, r.b.Virt.Start(ctx, "vm1"), "it has a managed-save image on kvm-a")
+			r.resumeVM1(r.a)
+
+			r.saveVM1(r.a)
+			require.NoError(t, os.Remove(vm1Image(r.a))) // virsh managedsave-remove
+			r.startOn(r.b)
+		})
+	}
+}
+
+func TestSavedGuestKeepsItsDisksFromOtherGuests(t *testing.T) {
+	r := newRig(t)
+	r.startOn(r.a)
+	r.saveVM1(r.a)
+	for _, h := range []*Host{r.a, r.b} {
+		define(t, h, "other", 7, Disk{Path: "vm1"})
+		require.ErrorContains(t, h.Virt.Start(ctx, "other"), "guest vm1 has a managed-save image on kvm-a, which writing to vg_san/vm1 would invalidate")
+	}
+	r.resumeVM1(r.a)
+}
+
+func TestRecordFollowsTheImage(t *testing.T) {
+	r, c := registeredRig(t)
+	r.startOn(r.b)
+	require.NoError(t, r.b.Virt.Save(ctx, "vm1"))
+	assert.Empty(t, r.savedOn(c), "'virsh save' leaves no managed-save image")
+
+	r.startOn(r.b)
+	r.saveVM1(r.b)
+	assert.Equal(t, "kvm-b", r.savedOn(c))
+	r.b.qemus.FailNext.Store(true)
+	require.Error(t, r.b.Virt.Start(ctx, "vm1"))
+	assert.Equal(t, "kvm-b", r.savedOn(c), "libvirt keeps the image if it cannot resume")
+
+	r.edit(r.a, 51)
+	r.sync()
+	r.hasVersion(51, r.b)
+	assert.Equal(t, "kvm-b", r.savedOn(c))
+	require.NoError(t, os.Remove(vm1Image(r.b)))
+	r.sync()
+	assert.Empty(t, r.savedOn(c))
+}
+
+func TestSavedGuestIsRegisteredWithItsImage(t *testing.T) {
+	r := newRig(t)
+	r.startOn(r.b)
+	r.saveVM1(r.b)
+	r.rejects(api.KindGuestRegister, vm1Args, "register it there with --host kvm-b")
+	r.succeedsOn(r.b, api.KindGuestRegister, vm1Args)
+	assert.Equal(t, "kvm-b", r.savedOn(r.a))
+	r.rejects(api.KindGuestUnregister, vm1Args, "has a managed-save image on kvm-b")
+	r.succeedsOn(r.b, api.KindGuestUnregister, vm1Args)
+	r.resumeVM1(r.b)
+}
+
+func TestHARestartsAGuestSavedAtShutdown(t *testing.T) {
+	r, c := haRig(t, api.HAArgs{})
+	r.a.goingDown.Store(true)
+	r.saveVM1(r.a)
+	r.a.PowerCut()
+	assert.Equal(t, "kvm-a", r.savedOn(c))
+	other := r.restarted()
+	require.NoError(t, other.Virt.Shutdown(ctx, "vm1"))
+
+	r.a.goingDown.Store(false)
+	r.a.Boot()
+	require.ErrorContains(t, r.a.Virt.Start(ctx, "vm1"), "its managed-save image on kvm-a is outdated")
+	r.until("the image is removed", func() bool { return hostFileMissing(vm1Image(r.a)) })
+	r.startOn(r.a)
+}
+
+func hostFileMissing(path string) bool {
+	_, err := os.Lstat(path)
+	return os.IsNotExist(err)
+}
+
+func TestHAResumesIfNoOtherHostHasRestarted(t *testing.T) {
+	r, _ := haRig(t, api.HAArgs{Hosts: &[]string{"kvm-a"}})
+	r.a.goingDown.Store(true)
+	r.saveVM1(r.a)
+	r.a.goingDown.Store(false)
+	r.a.PowerCut()
+	r.a.Boot()
+	r.sync()
+	require.FileExists(t, vm1Image(r.a))
+	assert.Equal(t, r.a, r.restarted())
+}
+
+func TestHALeavesASavedGuestAlone(t *testing.T) {
+	r, c := haRig(t, api.HAArgs{})
+	r.saveVM1(r.a)
+	r.a.PowerCut()
+	r.supervise(4 * time.Minute)
+	assert.Nil(t, r.runner())
+	assert.Equal(t, "kvm-a", r.savedOn(c))
+	require.ErrorContains(t, c.Virt.Start(ctx, "vm1"), "'virtlvm guest start vm1 --discard-saved'")
+}
