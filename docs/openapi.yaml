@@ -1123,6 +1123,7 @@ components:
             - $ref: '#/components/schemas/VolumeResult'
             - $ref: '#/components/schemas/EraseResult'
             - $ref: '#/components/schemas/SnapshotResult'
+            - $ref: '#/components/schemas/FlattenResult'
             - $ref: '#/components/schemas/TemplateResult'
         args:
           description: arguments as submitted
@@ -1282,6 +1283,7 @@ components:
         - $ref: '#/components/schemas/VolumeDeleteRequest'
         - $ref: '#/components/schemas/VolumeEraseRequest'
         - $ref: '#/components/schemas/VolumeExportRequest'
+        - $ref: '#/components/schemas/VolumeFlattenRequest'
         - $ref: '#/components/schemas/VolumeImportRequest'
         - $ref: '#/components/schemas/VolumeMoveRequest'
         - $ref: '#/components/schemas/VolumeResizeRequest'
@@ -1318,6 +1320,7 @@ components:
           volume.delete: '#/components/schemas/VolumeDeleteRequest'
           volume.erase: '#/components/schemas/VolumeEraseRequest'
           volume.export: '#/components/schemas/VolumeExportRequest'
+          volume.flatten: '#/components/schemas/VolumeFlattenRequest'
           volume.import: '#/components/schemas/VolumeImportRequest'
           volume.move: '#/components/schemas/VolumeMoveRequest'
           volume.resize: '#/components/schemas/VolumeResizeRequest'
@@ -1628,6 +1631,35 @@ components:
           type: string
         withdraw:
           type: boolean
+    FlattenArgs:
+      description: FlattenArgs copies the backing chain of an overlay into it. A running guest may be using the volume.
+      type: object
+      required: [volume]
+      additionalProperties: false
+      properties:
+        format:
+          description: current format, one of "raw", "qcow2"; by default the recorded format
+          type: string
+          enum: [raw, qcow2]
+        volume:
+          description: '"vg/lv"'
+          type: string
+    FlattenResult:
+      description: FlattenResult is the result of volume.flatten.
+      type: object
+      required: [volume]
+      properties:
+        former_backing:
+          description: FormerBacking lists the images on which the volume depended, nearest first, as "vg/lv" or paths. They are kept.
+          type: array
+          items: {type: string}
+        size:
+          description: bytes of the logical volume; absent if LVM could not be queried
+          type: integer
+          format: int64
+        volume:
+          description: '"vg/lv"'
+          type: string
     Guest:
       description: Guest is a guest that runs here or has holds here.
       type: object
@@ -3606,6 +3638,29 @@ components:
         kind:
           type: string
           enum: [volume.export]
+        on_disconnect:
+          description: Action when the executor loses its connection to the origin or its daemon stops, one of "continue", "cancel". The default is to continue. The client's own connection has no effect.
+          type: string
+          enum: [continue, cancel]
+        timeout:
+          description: Seconds until the command is reported as overdue, at most 30 days. Expiry does not stop the command.
+          type: integer
+          format: int64
+    VolumeFlattenRequest:
+      description: Submits volume.flatten. The type of the result is FlattenResult.
+      x-result: FlattenResult
+      type: object
+      required: [kind, args]
+      additionalProperties: false
+      properties:
+        args:
+          $ref: '#/components/schemas/FlattenArgs'
+        executor:
+          description: Host that runs the command. By default the command type selects a suitable host, or else this one.
+          type: string
+        kind:
+          type: string
+          enum: [volume.flatten]
         on_disconnect:
           description: Action when the executor loses its connection to the origin or its daemon stops, one of "continue", "cancel". The default is to continue. The client's own connection has no effect.
           type: string

@@ -8,6 +8,7 @@ const (
 	KindVolumeCreate  = "volume.create"  // CreateArgs -> VolumeResult
 	KindVolumeResize  = "volume.resize"  // ResizeArgs -> VolumeResult
 	KindVolumeCompact = "volume.compact" // CompactArgs -> VolumeResult
+	KindVolumeFlatten = "volume.flatten" // FlattenArgs -> FlattenResult
 	KindGuestAttach   = "guest.attach"   // AttachArgs -> DiskResult
 	KindGuestDetach   = "guest.detach"   // DetachArgs -> DiskResult
 )
@@ -44,6 +45,20 @@ type ResizeArgs struct {
 type CompactArgs struct {
 	Volume string `json:"volume"`           // "vg/lv"
 	Format string `json:"format,omitempty"` // current format, one of "raw", "qcow2"; by default the recorded format
+}
+
+// FlattenArgs copies the backing chain of an overlay into it. A running guest may be using the volume.
+type FlattenArgs struct {
+	Volume string `json:"volume"`           // "vg/lv"
+	Format string `json:"format,omitempty"` // current format, one of "raw", "qcow2"; by default the recorded format
+}
+
+// FlattenResult is the result of volume.flatten.
+type FlattenResult struct {
+	Volume string `json:"volume"`         // "vg/lv"
+	Size   int64  `json:"size,omitempty"` // bytes of the logical volume; absent if LVM could not be queried
+	// FormerBacking lists the images on which the volume depended, nearest first, as "vg/lv" or paths. They are kept.
+	FormerBacking []string `json:"former_backing,omitempty"`
 }
 
 // AttachArgs attaches a volume to a guest.

@@ -22,6 +22,7 @@ func (p *program) volumeCommand() *cli.Command {
 		p.volumeTemplateCommand(),
 		p.volumeResizeCommand(),
 		p.volumeCompactCommand(),
+		p.volumeFlattenCommand(),
 		p.volumeCopyCommand(),
 		p.volumeMoveCommand(),
 		p.volumeSnapshotCommand(),

@@ -40,6 +40,23 @@ func (p *program) volumeCopyCommand() *cli.Command {
 	}.command()
 }
 
+func (p *program) volumeFlattenCommand() *cli.Command {
+	return spec{
+		name:    "volume flatten",
+		args:    "VOLUME",
+		summary: "Make an overlay independent of its backing images",
+		text: "Copies the data that an overlay or linked clone reads from its backing chain into it, and removes the chain " +
+			"from the guest's definition on all hosts. The guest may be running. A thin volume is extended and stays thin.\n\n" +
+			"The former backing images are kept and named in the result. If the command is cancelled or the host fails, the " +
+			"data is intact; repeat the command to continue. To merge the layers of snapshots, use `virtlvm snapshot delete`.",
+		example: "virtlvm volume flatten vg_san/web1-vda",
+		flags:   backgroundFlags(formatFlag("format", "the volume", declaredFormat), planFlag()),
+		run: func(c *cli.Context, args []string) error {
+			return p.submit(c, api.KindVolumeFlatten, api.FlattenArgs{Volume: args[0], Format: c.String("format")})
+		},
+	}.command()
+}
+
 func (p *program) volumeMoveCommand() *cli.Command {
 	return spec{
 		name:    "volume move",

@@ -1,6 +1,7 @@
 package storage
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"strings"
@@ -29,9 +30,10 @@ const (
 	Delete
 	Protect   // mark it as a template
 	Unprotect // let guests write a former template
+	Flatten   // copy its backing chain into it
 
 	// interpret are the operations that depend on understanding the image.
-	interpret = Clone | Grow | Shrink | Copy | Convert | Move | MoveLive | SnapshotLive | Attach | Protect
+	interpret = Clone | Grow | Shrink | Copy | Convert | Move | MoveLive | SnapshotLive | Attach | Protect | Flatten
 	// invalidate are the operations after which an idle volume no longer has its content.
 	invalidate = Shrink | Move | Overwrite | Delete | Unprotect
 )
@@ -48,16 +50,24 @@ type rule struct {
 // rules is the table in docs/reference/storage.md. The first refusal is reported.
 func rules() []rule {
 	const inUse, unsupported = api.KindInUse, api.KindUnsupported
+	const flattenFirst = "flatten that disk ('virtlvm volume flatten', or 'virsh blockpull' for a file) or remove it from the guest first"
 	return []rule{
-		{^Operation(0), inUse, guestRecord, "it is removed with the guest's last snapshot ('virtlvm snapshot delete')"},
-		{invalidate | MoveLive | Protect, inUse, snapshotLayer, "delete them with 'virtlvm snapshot delete' first"},
-		{invalidate | Grow | MoveLive | Write, inUse, overlaid, "delete or flatten that volume first"},
-		{invalidate | Grow | MoveLive | Write, inUse, usedAs(api.PartBacking), "flatten that disk ('virsh blockpull') or remove it from the guest first"},
-		{invalidate | Grow | MoveLive | Write | SnapshotLive | Protect, inUse, usedAs(api.PartData, api.PartDevice), "remove that device from the guest first"},
+		{^Operation(0), inUse, guestRecord, "it is removed once the guest has no snapshots ('virtlvm snapshot delete') and is not registered ('virtlvm guest unregister')"},
+		{invalidate | MoveLive | Protect | Flatten, inUse, snapshotLayer, "delete them with 'virtlvm snapshot delete' first"},
+		{invalidate | Grow | MoveLive | Write | Flatten, inUse, overlaid, "delete or flatten that volume first"},
+		{invalidate | Grow | MoveLive | Write | Flatten, inUse, usedAs(api.PartBacking), flattenFirst},
+		{invalidate | MoveLive | Protect, inUse, leftoverLayer, "to make it an ordinary volume, run 'virtlvm volume flatten'"},
+		{invalidate | Grow | MoveLive | Write | SnapshotLive | Protect | Flatten, inUse, usedAs(api.PartData, api.PartDevice), "remove that device from the guest first"},
 		{Grow | Shrink | Move | MoveLive | Overwrite | Write, inUse, frozen, "use the guest's current volume or, if nothing depends on this one, run 'virtlvm volume template --undo' on it"},
-		{invalidate | Grow | Protect, inUse, saved, "start the guest, or discard its saved state"},
+		{invalidate | Grow | Protect | Flatten, inUse, saved, "start the guest, or discard its saved state"},
+		{invalidate | Grow | Protect | Flatten, inUse, savedAccordingToRecord, "start the guest, if necessary with 'virtlvm guest start --discard-saved'"},
 		{Clone, inUse, shareable, "its writes would corrupt an overlay; detach that disk first"},
 		{Delete, inUse, usedAs(api.PartDisk), "detach the disk or undefine the guest first"},
+		{Delete, inUse, registeredAs(api.PartDisk), "detach the disk or unregister the guest first"},
+		{invalidate, inUse, registeredAs(api.PartBacking), flattenFirst},
+		{invalidate, inUse, registeredAs(api.PartData, api.PartDevice), "remove that device from the guest first"},
+		{Delete, inUse, inSnapshot, "delete that snapshot with 'virtlvm snapshot delete' first"},
+		{invalidate, api.KindUnknown, unreadableRecord, "make that record readable first"},
 		{invalidate | MoveLive, api.KindUnknown, usedAs(api.PartUnreadableDefinition), "repair or remove that definition"},
 		{invalidate, api.KindUnknown, usedAs(api.PartUnreadableChain), "make that image readable, or remove it from the guest"},
 		{interpret | Overwrite, unsupported, unrecognisedXML, "remove that from the definition, or use the tools of libvirt and LVM"},
@@ -67,6 +77,8 @@ func rules() []rule {
 		{Clone, unsupported, encrypted, "an overlay would store clear text; use 'virtlvm volume copy' instead"},
 		{Clone | Attach, unsupported, encryptedBacking, "declare the disk with its <backingStore> and secrets in the guest's XML instead"},
 		{SnapshotLive | Convert, unsupported, plainAboveEncrypted, "a flattened copy would be clear text; copy it while the guest is shut off, and keep the format"},
+		{Flatten, unsupported, plainAboveEncrypted, "flattening it would store that data as clear text; keep the backing image"},
+		{Flatten, unsupported, overlaySnapshots, "they would lose the data of the backing image; delete them with 'virsh snapshot-delete' first"},
 		{MoveLive, unsupported, snapshots, "a block copy would drop them; shut down the guest, or delete them with 'virsh snapshot-delete'"},
 		{Convert, unsupported, snapshots, "changing its format would drop them; keep the format, or delete them with 'virsh snapshot-delete'"},
 		{Shrink, unsupported, snapshots, "delete them with 'virsh snapshot-delete' first"},
@@ -118,11 +130,17 @@ func guestRecord(v Volume) string {
 }
 
 func snapshotLayer(v Volume) string {
-	guest, ok := v.HasTagOf(model.TagLayer)
-	if i := slices.IndexFunc(v.Uses, func(u api.VolumeUse) bool { return u.UUID == guest }); i >= 0 {
-		guest = v.Uses[i].Guest
+	if !v.InSnapshots() {
+		return ""
 	}
-	return when(ok, "belongs to the snapshots of guest %s", guest)
+	guest, _ := v.HasTagOf(model.TagLayer)
+	return "belongs to the snapshots of guest " + cmp.Or(v.records().Layer, guest)
+}
+
+// leftoverLayer is a separate step, because the record may be in a volume group that this host lacks.
+func leftoverLayer(v Volume) string {
+	guest, tagged := v.HasTagOf(model.TagLayer)
+	return when(tagged, "is tagged as a layer of guest %s, but is in none of its recorded snapshots", guest)
 }
 
 func frozen(v Volume) string {
@@ -190,6 +208,8 @@ func plainAboveEncrypted(v Volume) string {
 func snapshots(v Volume) string {
 	return when(v.Image.Header.Snapshots > 0, "has internal snapshots (%d)", v.Image.Header.Snapshots)
 }
+
+func overlaySnapshots(v Volume) string { return when(len(v.Backing) > 0, "%s", snapshots(v)) }
 
 func v2Snapshots(v Volume) string {
 	return when(slices.Contains(v.Image.Header.Options, OptionV2), "%s", snapshots(v))

@@ -102,8 +102,11 @@ func (s *Scanner) Overlays(ctx context.Context, candidates []model.Volume, v mod
 // Describe completes the sentence "VOLUME ..." for one use.
 func Describe(u api.VolumeUse) string {
 	guest := fmt.Sprintf("guest %s, which is defined on %s", strings.Trim(fmt.Sprintf("%q", u.Guest), `"`), u.Host)
-	if u.Running {
+	switch {
+	case u.Running:
 		guest = strings.Replace(guest, "is defined on", "is running on", 1)
+	case u.Host == "":
+		guest = strings.TrimSuffix(guest, "defined on ") + "registered"
 	}
 	switch u.Part {
 	case api.PartDisk:

@@ -10,6 +10,7 @@ import (
 	"context"
 	"fmt"
 	"slices"
+	"strings"
 
 	"virtlvm/internal/api"
 	"virtlvm/internal/model"
@@ -28,6 +29,8 @@ type Volume struct {
 	Overlays []string // volumes whose image depends on this one
 	// Incomplete says why Uses or Overlays may lack entries, for example because a host is unreachable.
 	Incomplete error
+	// Records reads the guest records when it is first called. It may be nil.
+	Records func() Records
 
 	Image   Layer    // on the volume itself; raw unless Declared
 	Backing []Layer  // nearest first
@@ -152,6 +155,11 @@ func (v Volume) ContentTags() []string {
 	return tags
 }
 
+// AdministratorTags returns the tags of a volume that are not virtlvm's. A volume that takes its place inherits them.
+func AdministratorTags(v model.Volume) []string {
+	return slices.DeleteFunc(slices.Clone(v.Tags), func(tag string) bool { return strings.HasPrefix(tag, "virtlvm.") })
+}
+
 // Use returns the first use as one of the given parts.
 func (v Volume) Use(parts ...api.Part) (api.VolumeUse, bool) {
 	for _, u := range v.Uses {
@@ -164,8 +172,15 @@ func (v Volume) Use(parts ...api.Part) (api.VolumeUse, bool) {
 
 // Unreferenced returns nil if it is certain that no guest refers to the volume by name.
 func (v Volume) Unreferenced() error {
-	if u, ok := v.Use(api.PartDisk, api.PartDevice, api.PartBacking, api.PartData, api.PartUnreadableDefinition); ok {
-		return api.NewError(api.KindInUse, v.Name()+" "+Describe(u))
+	parts := []api.Part{api.PartDisk, api.PartDevice, api.PartBacking, api.PartData, api.PartUnreadableDefinition}
+	if use := cmp.Or(usedAs(parts...)(v), registeredAs(parts...)(v)); use != "" {
+		return api.NewError(api.KindInUse, v.Name()+" "+use)
 	}
 	return v.Incomplete
+}
+
+// InSnapshots reports whether the volume is a layer of existing snapshots, or may be. A tag alone can be a leftover.
+func (v Volume) InSnapshots() bool {
+	_, tagged := v.HasTagOf(model.TagLayer)
+	return tagged && (v.Records == nil || v.Records().Layer != "")
 }

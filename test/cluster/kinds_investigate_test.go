@@ -68,6 +68,7 @@ func lostKinds(dir string) map[string]lostKind {
 		"resize image":               {api.KindVolumeResize, api.ResizeArgs{Volume: "vg_two/q", Size: 2 * rigSize, Format: "qcow2"}, image, notYet, notDone, nil},
 		"resize image, no more room": {api.KindVolumeResize, api.ResizeArgs{Volume: "vg_two/q", Size: rigSize + 512, Format: "qcow2"}, image, notYet, notYet, nil},
 		"compact":                    {api.KindVolumeCompact, compactArgs, sparseImage, done, notDone, blind},
+		"flatten":                    {api.KindVolumeFlatten, flattenArgs, func(r *rig) { linkedClone(r, false) }, done, notDone, nil},
 		"clone":                      {api.KindGuestClone, cloneArgs, none, done, notDone, blind},
 		"backup create":              {api.KindBackupCreate, created, created.running, done, notYet, blind},
 		"backup list":                {api.KindBackupList, &backups.read, backups.prepare, notYet, notYet, nil},

@@ -213,7 +213,10 @@ func (c cell) operations() map[string]operation {
 	grow, grown := api.ResizeArgs{Volume: vm1, Size: 16 << 20}, func() { c.resized(16 << 20) }
 	file := filepath.Join(c.t.TempDir(), "snapshot")
 	onB := func() { assert.Equal(c.t, "off", c.state(c.a, vm1)); c.unchanged() }
+	flatten, flat := api.FlattenArgs{Volume: vm1}, func() { c.holds("/dev/"+vm1, c.driver, func(i *imageInfo) { i.Backing = "" }) }
 	return map[string]operation{
+		"Flatten":      {api.KindVolumeFlatten, flatten, nil, flat},
+		"Flatten live": {api.KindVolumeFlatten, flatten, c.startVM1, flat},
 		"Clone": {api.KindVolumeCreate, api.CreateArgs{Volume: "vg_two/clone", Backing: vm1}, func() {
 			_, err := c.a.Run("lvchange", "--addtag", model.TagShared, vm1)
 			require.NoError(c.t, err)
@@ -279,7 +282,11 @@ func (c cell) run(op operation, refused bool) {
 	}
 	require.NoError(c.t, err)
 	assert.NotContains(c.t, string(w.c.Plan), diskPassphrase)
-	w.tick = func(command.Status) { _ = c.a.Virt.CatchUp(ctx, "vm1", "vda") } // if there is a block copy
+	w.tick = func(command.Status) { // if there is such a job
+		if c.completePull(c.a, "vm1", "vda") != nil {
+			_ = c.a.Virt.CatchUp(ctx, "vm1", "vda")
+		}
+	}
 	v := w.end()
 	require.Equal(c.t, command.Done, v.Outcome, v.Reason)
 	op.verify()

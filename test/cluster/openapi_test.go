@@ -68,6 +68,7 @@ func TestOpenAPIConformance(t *testing.T) {
 	s.run(api.KindVolumeResize, api.ResizeArgs{Volume: "vg_san/a", Size: 2 * rigSize})
 	s.run(api.KindVolumeCreate, api.CreateArgs{Volume: "vg_two/thin", Size: rigSize, Thin: true})
 	s.run(api.KindVolumeCompact, api.CompactArgs{Volume: "vg_two/thin"})
+	s.run(api.KindVolumeFlatten, api.FlattenArgs{Volume: "vg_two/thin"})
 	s.run(api.KindVolumeCopy, api.CopyArgs{Source: "vg_san/a", Destination: "vg_san/b"})
 	file := t.TempDir() + "/a.raw"
 	s.run(api.KindVolumeExport, api.ExportArgs{Volume: "vg_san/a", File: file})

@@ -68,10 +68,12 @@ func child(e *etree.Element, name string) *etree.Element {
 func (g Guest) setDisks(root *etree.Element) {
 	for _, e := range root.FindElements("devices/disk") {
 		if d, replaced := g.Disks[targetOf(e)]; replaced {
-			d.setSource(e)
 			driver := child(e, "driver")
 			driver.CreateAttr("type", d.Format)
-			driver.CreateAttr("cache", driver.SelectAttrValue("cache", "none")) // required for live migration
+			if g.Name != "" || e.SelectAttrValue("type", "") != "block" { // the guest or the kind of storage is new
+				driver.CreateAttr("cache", driver.SelectAttrValue("cache", "none")) // required for live migration
+			}
+			d.setSource(e)
 		}
 	}
 	for _, e := range root.FindElements("os/nvram") {

@@ -8,6 +8,7 @@ import (
 	"maps"
 	"slices"
 	"strings"
+	"sync"
 
 	"virtlvm/internal/api"
 	"virtlvm/internal/domain"
@@ -55,6 +56,9 @@ func (ins *Inspector) Inspect(ctx context.Context, v model.Volume, format string
 		out.Incomplete = api.NewError(api.KindOf(err), fmt.Sprintf("cannot determine which volumes depend on %s: %v", v.Name(), err))
 	}
 	out.Overlays = s.Overlays(ctx, all, v)
+	if err == nil {
+		out.Records = sync.OnceValue(func() storage.Records { return ins.records(ctx, s, all, v) })
+	}
 	return out
 }
 

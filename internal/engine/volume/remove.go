@@ -69,7 +69,7 @@ func (ed *Editor) RemoveIncomplete(ctx context.Context, w activation.Work, name 
 	if err := ed.recoverHold(ctx, w, v); err != nil {
 		return err
 	}
-	if err := ed.Inspector.clusterUses(ctx, ed.Inspector.scanner(true), v, true).Unreferenced(); err != nil {
+	if err := ed.Inspector.unreferenced(ctx, v); err != nil {
 		return err
 	}
 	inventory.Reread(ctx)

@@ -70,11 +70,11 @@ func (k guestAttach) Plan(ctx context.Context, a api.AttachArgs) (command.Plan, 
 
 // fit returns nil if the volume's tags permit the requested access.
 func (p attachPlan) fit(v model.Volume) error {
-	if err := kit.CheckCurrent(v); err != nil {
+	if err := kit.CheckComplete(v); err != nil {
 		return err
 	}
-	if guest, ok := v.HasTagOf(model.TagLayer); ok && guest != p.UUID {
-		return kit.InUse("%s belongs to the snapshots of guest %s; attach a copy ('virtlvm volume snapshot') instead", v.Name(), guest)
+	if v.HasTag(model.TagSuperseded) && !p.ReadOnly {
+		return kit.InUse("%s is tagged %s because another volume has replaced it; specify --read-only, or attach a copy ('virtlvm volume copy')", v.Name(), model.TagSuperseded)
 	}
 	if v.Template() && !p.ReadOnly {
 		return kit.Unsupported("%s is tagged %s (a template or cluster disk) and cannot be attached as a writable disk; specify --read-only", v.Name(), model.TagShared)
@@ -107,6 +107,13 @@ func (k guestAttach) attachable(ctx context.Context, p attachPlan, v model.Volum
 		op |= storage.Write
 	}
 	content, err := k.Describe(ctx, v, p.Format, op)
+	// No guest writes an outdated layer, so any may read it.
+	if guest, ok := v.HasTagOf(model.TagLayer); ok && guest != p.UUID && !(p.ReadOnly && (v.Frozen() || v.HasTag(model.TagSuperseded))) {
+		if !content.InSnapshots() {
+			return content, kit.InUse("%s is still tagged as a snapshot layer of guest %s; run 'virtlvm volume flatten %[1]s' first", v.Name(), guest)
+		}
+		return content, kit.InUse("%s belongs to the snapshots of guest %s; attach a copy ('virtlvm volume snapshot') instead", v.Name(), guest)
+	}
 	// QEMU opens whatever a header names, and another guest may have written that header.
 	for _, l := range content.Backing {
 		if !l.Encrypted() && !kit.Openable([]storage.Layer{l}) {

@@ -42,7 +42,11 @@ func (pl *planner) disk(ctx context.Context, disk domain.Disk) error {
 		return kit.BadRequest("%v; check the image and its declared format", unreadable)
 	}
 	for i := 0; err == nil && slices.Contains(seen[i:], false); i++ {
-		err = pl.add(ctx, disk, storage.Volume{Volume: volumes[i], Image: chain[i], Backing: chain[i+1:]}, !written(disk, i))
+		var tags []string
+		if backing, linked := volumes[i].HasTagOf(model.TagBacking); linked && !slices.Contains(seen[i+1:], false) {
+			tags = []string{model.TagBacking + backing} // the backing volume stays where it is
+		}
+		err = pl.add(ctx, disk, storage.Volume{Volume: volumes[i], Image: chain[i], Backing: chain[i+1:]}, !written(disk, i), tags)
 	}
 	return err
 }
@@ -77,8 +81,8 @@ func (pl *planner) identify(ctx context.Context, disk domain.Disk, chain []stora
 	return volumes, needs, nil
 }
 
-// add plans the copy of one image.
-func (pl *planner) add(ctx context.Context, disk domain.Disk, src storage.Volume, template bool) (err error) {
+// add plans the copy of one image, which gets the given tags besides those of its format.
+func (pl *planner) add(ctx context.Context, disk domain.Disk, src storage.Volume, template bool, tags []string) (err error) {
 	im := image{Disk: disk.Target, Layer: src.Image, Below: slices.Clone(src.Backing[:min(1, len(src.Backing))]), ID: src.ID}
 	if !im.managed() {
 		if im.File, err = pl.Files.Stat(ctx, im.Layer.Path); err != nil {
@@ -86,7 +90,7 @@ func (pl *planner) add(ctx context.Context, disk domain.Disk, src storage.Volume
 		}
 		src.Size = im.File.Size
 	}
-	im.Copy = replica{Format: im.Layer.Format, Tags: im.Layer.Tags(), Size: src.Size, Length: src.Size, Template: template, Mirrored: pl.live && !template}
+	im.Copy = replica{Format: im.Layer.Format, Tags: append(tags, im.Layer.Tags()...), Size: src.Size, Length: src.Size, Template: template, Mirrored: pl.live && !template}
 	if err := cmp.Or(copyable(disk), pl.check(ctx, im, src)); err != nil {
 		return err
 	}
@@ -150,7 +154,7 @@ func (pl *planner) reserve(ctx context.Context, im *image, src storage.Volume, t
 		c.File.Path, c.Space = filepath.Clean(name), cmp.Or(im.File.Allocated, c.Size)
 		return nil
 	}
-	c.Volume, c.Space = name, c.Size
+	c.Volume, c.Space, c.Tags = name, c.Size, append(c.Tags, storage.AdministratorTags(src.Volume)...)
 	if src.Thin() || pl.args.Thin && !c.Template {
 		c.Tags = kit.WithThin(c.Tags, src.VirtualSize())
 	}

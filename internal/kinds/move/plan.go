@@ -30,6 +30,7 @@ func (k mover) planCopy(ctx context.Context, p *movePlan, d *moveDisk, content s
 	if p.Thin && !content.Thin() {
 		d.Tags, d.Rewrite = kit.WithThin(d.Tags, content.VirtualSize()), !p.running() && kit.Convertible(content, false) == nil
 	}
+	d.Tags = append(d.Tags, storage.AdministratorTags(content.Volume)...)
 	err := k.planUsers(*p, d, content)
 	switch {
 	case err != nil:

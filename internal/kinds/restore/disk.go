@@ -27,6 +27,8 @@ type disk struct {
 	Encryption api.Encryption `json:"encryption,omitzero"`
 	Virtual    int64          `json:"virtual"`
 	Need       int64          `json:"need"` // size of the volume in bytes; for a thin one, without its data
+	// Tags are the administrator's tags of the volume that this one replaces.
+	Tags []string `json:"tags,omitempty"`
 }
 
 func (d disk) layer() storage.Layer {
@@ -59,9 +61,29 @@ func (k restorer) planDisks(ctx context.Context, a api.BackupRestoreArgs, p plan
 		if need[vg] += kit.RoundUp(d.Need, extent); need[vg] > free {
 			return nil, kit.NoSpace(vg, need[vg], free)
 		}
+		if !p.New {
+			d.Tags = storage.AdministratorTags(k.replaced(ctx, p, c))
+		}
 		disks = append(disks, d)
 	}
 	return disks, nil
+}
+
+// replaced returns the volume of a disk in the guest's definition, or else the one that was backed up. It is zero if
+// neither exists.
+func (k restorer) replaced(ctx context.Context, p plan, c backupdir.Chain) model.Volume {
+	if dom, _ := k.defined(p); dom != nil { // oldVolumes reports an unreadable definition
+		for _, d := range dom.Disks {
+			if d.Target != c.Target {
+				continue
+			}
+			if v, managed, _ := k.VolumeOf(ctx, dom, d); managed {
+				return v
+			}
+		}
+	}
+	v, _ := k.Engine.Lookup(ctx, c.Source)
+	return v
 }
 
 func (k restorer) planDisk(ctx context.Context, a api.BackupRestoreArgs, c backupdir.Chain, name string) (d disk, err error) {

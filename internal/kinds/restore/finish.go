@@ -96,7 +96,7 @@ func (k restorer) complete(ctx context.Context, w activation.Work, p plan, insta
 		}
 	}
 	for _, d := range p.Disks {
-		if lost, err := k.CommitCopy(ctx, w, d.To, d.layer().Tags()); err != nil || lost != "" {
+		if lost, err := k.CommitCopy(ctx, w, d.To, append(d.layer().Tags(), d.Tags...)); err != nil || lost != "" {
 			return cmp.Or(err, kit.InUse("%s: %s", d.To, lost))
 		}
 	}

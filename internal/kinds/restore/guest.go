@@ -56,8 +56,11 @@ func (p plan) definition(source []byte, m backupdir.Manifest) ([]byte, error) {
 		}
 	}
 	doc, err := derive.Restored(source, disks, secrets)
-	if err != nil || !p.New {
-		return doc, err
+	switch {
+	case err != nil:
+		return nil, err
+	case !p.New:
+		return derive.WithNewGenID(doc)
 	}
 	return derive.Definition(doc, derive.Guest{Name: p.Name, UUID: p.UUID, Disks: disks})
 }

@@ -32,7 +32,7 @@ type compactPlan struct {
 
 // Place implements kit.Command.
 func (k volumeCompact) Place(ctx context.Context, a api.CompactArgs) (string, error) {
-	return k.HolderOf(ctx, a.Volume), nil
+	return holderOrSaver(ctx, k.Deps, a.Volume), nil
 }
 
 // Plan implements kit.Command.
@@ -61,10 +61,10 @@ func (k volumeCompact) Plan(ctx context.Context, a api.CompactArgs) (command.Pla
 func (k volumeCompact) compactable(ctx context.Context, v model.Volume, format string) (storage.Volume, error) {
 	content, err := k.Describe(ctx, v, format, storage.Copy)
 	use, device := content.Use(api.PartDevice, api.PartData)
-	switch err = cmp.Or(kit.CheckCurrent(v), err, content.FormatErr, content.Incomplete); {
+	switch err = cmp.Or(kit.CheckCurrent(v), err, content.FormatErr, content.Incomplete, checkLockable(content, k.Host)); {
 	case err != nil:
 	case v.Frozen():
-		err = kit.Unsupported("%s belongs to a snapshot; compact the guest's current volume, or delete the snapshot", v.Name())
+		err = kit.Unsupported("%s is a layer that a snapshot has frozen; compact the guest's current volume instead", v.Name())
 	case v.HasTag(model.TagShared):
 		err = kit.Unsupported("%s is tagged %s and may be active on several hosts; run 'virtlvm volume template --undo %[1]s' first", v.Name(), model.TagShared)
 	case content.Image.Format != kit.FormatQcow2:

@@ -1,4 +1,4 @@
-// Package volume implements the commands that create, resize, compact, copy, erase and delete volumes.
+// Package volume implements the commands that create, resize, compact, flatten, copy, erase and delete volumes.
 package volume
 
 import (
@@ -14,6 +14,7 @@ func Kinds(d kit.Deps) map[string]command.Kind {
 		api.KindVolumeCreate:   kit.Typed(volumeCreate{d}),
 		api.KindVolumeResize:   kit.Typed(volumeResize{d}),
 		api.KindVolumeCompact:  kit.Typed(volumeCompact{d}),
+		api.KindVolumeFlatten:  kit.Typed(volumeFlatten{d}),
 		api.KindVolumeCopy:     kit.Typed(volumeCopy{d}),
 		api.KindVolumeTemplate: kit.Typed(volumeTemplate{d}),
 		api.KindVolumeErase:    kit.Typed(volumeErase{d, false, marks}),

@@ -50,6 +50,8 @@ func replaceable(p kit.CopyPlan, src, dst storage.Volume) error {
 			expects = "a <slice> or an external data file"
 		case len(u.Backing) > 0 && (len(src.Backing) == 0 || src.Backing[0].Path != u.Backing[0].Path):
 			expects = "the backing image " + u.Backing[0].Path
+		case len(u.Backing) == 0 && u.ChainEnd && len(src.Backing) > 0:
+			expects = "no backing image (it has an empty <backingStore>)"
 		}
 		if expects != "" {
 			return kit.Unsupported("%s %s and expects %s; it could not use a copy of %s: change or detach that disk first", dst.Name(), storage.Describe(u), expects, src.Name())

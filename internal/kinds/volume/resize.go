@@ -60,7 +60,7 @@ func (k volumeResize) Plan(ctx context.Context, a api.ResizeArgs) (command.Plan,
 		if err := k.Engine.Free(ctx, activation.Work{}, v, model.RoleWritable); err != nil {
 			return command.Plan{}, err
 		}
-		if _, err := k.key(ctx, content); err != nil {
+		if _, err := passphrase(ctx, k.Deps, content, "resize"); err != nil {
 			return command.Plan{}, err
 		}
 	}
@@ -83,8 +83,8 @@ func (k volumeResize) resizable(ctx context.Context, v model.Volume, format stri
 	return content, err
 }
 
-// key returns the passphrase that qemu-img needs to resize an encrypted qcow2 image, and nil for any other.
-func (k volumeResize) key(ctx context.Context, v storage.Volume) ([]byte, error) {
+// passphrase returns the key that qemu-img needs to change an encrypted qcow2 image, and nil for any other.
+func passphrase(ctx context.Context, d kit.Deps, v storage.Volume, verb string) ([]byte, error) {
 	e := v.Image.Encryption
 	if v.Image.Format != kit.FormatQcow2 || !v.Image.Encrypted() {
 		return nil, nil
@@ -92,9 +92,9 @@ func (k volumeResize) key(ctx context.Context, v storage.Volume) ([]byte, error)
 	if e.UUID+e.Usage == "" {
 		return nil, kit.Unsupported("%s is encrypted, and its secret is unknown; attach it to a guest with --secret first", v.Name())
 	}
-	key, err := k.Virt.Passphrase(ctx, e)
+	key, err := d.Virt.Passphrase(ctx, e)
 	if err != nil {
-		return nil, api.NewError(api.KindOf(err), fmt.Sprintf("%s is encrypted, and %s %v; select a host that has the secret with --host, or resize it while its guest runs", v.Name(), k.Host, err))
+		return nil, api.NewError(api.KindOf(err), fmt.Sprintf("%s is encrypted, and %s %v; select a host that has the secret with --host, or %s it while its guest runs", v.Name(), d.Host, err, verb))
 	}
 	return key, nil
 }

@@ -151,16 +151,16 @@ func (k volumeResize) apply(ctx context.Context, c command.Command, p resizePlan
 	return k.summary(p, user, max(p.Room, v.Size)) + warning, err
 }
 
-// resizeImage resizes an idle qcow2 image. It first removes the backup bitmaps that a crash has invalidated, which
-// qemu-img would refuse, or that would not record the loss of the data at the end.
+// resizeImage resizes an idle qcow2 image. It first removes the bitmaps that a crash has invalidated, with which
+// qemu-img would refuse, and the backup bitmaps that would not record the loss of the data at the end.
 func (k volumeResize) resizeImage(ctx context.Context, v storage.Volume, size int64) error {
 	smaller := size < v.VirtualSize()
 	if smaller && len(v.Bitmaps) < v.Image.Header.Bitmaps {
 		return kit.BadRequest("its dirty bitmaps cannot be read; check the image with 'qemu-img check'")
 	}
-	key, err := k.key(ctx, v)
+	key, err := passphrase(ctx, k.Deps, v, "resize")
 	for _, b := range v.Bitmaps {
-		if err == nil && b.Own() && (smaller || b.InUse) {
+		if err == nil && (b.InUse || smaller && b.Own()) {
 			err = k.Images.RemoveBitmap(ctx, v.Image, b.Name, key)
 		}
 	}

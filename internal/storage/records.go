@@ -1,0 +1,53 @@
+package storage
+
+import (
+	"fmt"
+
+	"virtlvm/internal/api"
+)
+
+// Records is what the guest records on the shared storage say about a volume. Unlike the definitions on a host, they
+// can be read while that host is down.
+type Records struct {
+	// Registered are the uses by the definitions of registered guests, including conflicting edits.
+	Registered []api.VolumeUse
+	// Layer is the guest whose snapshots consist of the volume, if any.
+	Layer string
+	// Snapshot and SnapshotGuest identify a snapshot whose definition names the volume without containing its data.
+	Snapshot, SnapshotGuest string
+	// Err says why the other fields may lack something.
+	Err error
+}
+
+func (v Volume) records() Records {
+	if v.Records == nil {
+		return Records{}
+	}
+	return v.Records()
+}
+
+func registeredAs(parts ...api.Part) func(Volume) string {
+	return func(v Volume) string { return usedAs(parts...)(Volume{Uses: v.records().Registered}) }
+}
+
+// savedAccordingToRecord covers the image on a host that is down.
+func savedAccordingToRecord(v Volume) string {
+	for _, u := range v.records().Registered {
+		if u.Saved && u.Part != api.PartUnreadableChain {
+			return Describe(u) + " and has a managed-save image"
+		}
+	}
+	return ""
+}
+
+func inSnapshot(v Volume) string {
+	r := v.records()
+	return when(r.Snapshot != "", "is in the definition that snapshot %s of guest %s restores", r.Snapshot, r.SnapshotGuest)
+}
+
+func unreadableRecord(v Volume) string {
+	if err := v.records().Err; err != nil {
+		return fmt.Sprintf("may be used by a guest whose record is unreadable (%v)", err)
+	}
+	return ""
+}

@@ -1,0 +1,56 @@
+package cluster
+
+import (
+	"context"
+	"slices"
+
+	"virtlvm/internal/domain"
+	"virtlvm/internal/guests"
+	"virtlvm/internal/storage"
+)
+
+// BlockPull starts a job that runs until rig.completePull.
+func (m mortalVirt) BlockPull(ctx context.Context, uuid, target string) error {
+	start := func(name string) error { return m.h.Virt.StartPull(ctx, name, target) }
+	return guardedErr(m.k, "block pull", func() error { return m.slowly(func() error { return m.call(uuid, start) }) })
+}
+
+// blockPull is 'virsh blockpull GUEST TARGET --wait'.
+func (r *rig) blockPull(h *Host, guest, target string) error {
+	if err := h.Virt.StartPull(ctx, guest, target); err != nil {
+		return err
+	}
+	return r.completePull(h, guest, target)
+}
+
+// completePull copies the data of a block pull with the real qemu-img, and ends the job. It fails if there is none.
+func (r *rig) completePull(h *Host, guest, target string) error {
+	layers, err := r.liveLayers(h, guest, target)
+	if err != nil {
+		return err
+	}
+	return h.Virt.CompletePull(ctx, guest, target, func() {
+		if len(layers) > 1 {
+			r.asQEMU(layers, "qemu-img", "rebase", "-t", "unsafe", "-b", "")
+		}
+	})
+}
+
+// liveLayers returns the chain of a running guest's disk, with the paths of the files behind its images.
+func (r *rig) liveLayers(h *Host, guest, target string) (layers []storage.Layer, err error) {
+	now, err := guests.New(h.Virt.RunDir(), h.dir+"/proc").Observe()
+	for _, g := range now.ByUUID {
+		dom, _ := domain.ParseStatus(g.XML)
+		if dom == nil || dom.Name != guest {
+			continue
+		}
+		if i := slices.IndexFunc(dom.Disks, func(d domain.Disk) bool { return d.Target == target }); i >= 0 {
+			scanner := storage.Scanner{Resolver: &domain.Resolver{Root: h.dir}}
+			layers, err = scanner.DiskChain(ctx, dom.Disks[i])
+		}
+	}
+	for i := range layers {
+		layers[i].Path = h.dir + layers[i].Path
+	}
+	return layers, err
+}
