@@ -5,12 +5,14 @@
 # make demo-web   Serve the Cockpit page for two simulated hosts
 # make test-web   Lint and type-check the Cockpit page, and test it in Chromium
 # make sim        Run 3,500 random schedules on simulated hosts
+# make admin      Run 1,000 sequences of the random administrator on simulated hosts
 # make fuzz       Fuzz each parser for two minutes
 # make mutants    Verify that the simulation detects removed safety rules
 # make check      Check formatting, linters, scripts, vulnerabilities, modules and man pages
 # make bench      Measure overhead, concurrent starts and memory on fakes
 # make e2e        Test setup, starts, migration, upgrades and reboots on two QEMU hosts (as root)
 # make e2e-SUITE  Run one end-to-end suite, such as e2e-smoke or e2e-setup
+# make e2e-soak   Run 150 steps of the random administrator on two QEMU hosts
 # make e2e-full   Run all end-to-end suites
 # make packages   Build the .deb and the .rpm in build/packages
 # make packages-web  Build cockpit-virtlvm as a .deb and an .rpm in build/packages
@@ -94,6 +96,14 @@ sim: setup
 	$(SIM) -run '^Test(SimClaims|RandomKinds)$$' -rapid.checks=$$((($(SCHEDULES) + 3) / 4))
 	$(SIM) -run '^TestSimHA$$' -ha.seed=0 -ha.schedules=$(HA_SCHEDULES)
 
+# SEQUENCES sequences from SEED on, in SHARDS processes. REPLAY=SEQUENCE runs one that a failure has printed.
+SEQUENCES ?= 1000
+SHARDS ?= $(shell nproc)
+.PHONY: admin
+admin: test-tools
+	$(GO) test -vet=off -c -o $(BUILD)/admin/cluster.test ./test/cluster
+	@tools/admin.sh '$(abspath $(BUILD))/admin' '$(or $(SEED),1)' '$(SEQUENCES)' '$(SHARDS)' '$(REPLAY)' $(SIMFLAGS)
+
 # FUZZ=REGEX selects tests. make test runs only their seeds.
 FUZZTIME ?= 2m
 .PHONY: fuzz
@@ -103,7 +113,7 @@ fuzz: setup
 # Takes about 20 minutes, because each mutant is a separate build.
 .PHONY: mutants
 mutants: setup
-	$(GO) test -count=1 -timeout 2h -run '^TestMutants$$' -v ./test/cluster -mutants 200
+	$(GO) test -count=1 -timeout 2h -run '^Test(Admin)?Mutants$$' -v ./test/cluster -mutants 200
 
 # BENCHFLAGS=-short runs fewer rounds, and -only=PART runs one part.
 # Without xmllint, the baseline bash hook parses XML with sed.
@@ -176,10 +186,10 @@ e2e: setup
 	test/e2e/run.sh smoke migrate commands locks package reboot times
 e2e-full: setup
 	test/e2e/run.sh setup
-	test/e2e/run.sh smoke migrate rows locks commands volumes adopt thin package reboot times conformance
+	test/e2e/run.sh smoke migrate rows locks commands volumes adopt thin guests package reboot times conformance
 	test/e2e/run.sh ha
 
-E2E_SUITES := $(addprefix e2e-,setup smoke migrate rows locks commands volumes adopt thin package reboot times conformance ha scale)
+E2E_SUITES := $(addprefix e2e-,setup smoke migrate rows locks commands volumes adopt thin guests package reboot times conformance ha scale soak)
 .PHONY: $(E2E_SUITES)
 $(E2E_SUITES): e2e-%: setup
 	test/e2e/run.sh $*

@@ -51,11 +51,16 @@ func (b *newBackup) complete(r *rig) { assert.Len(r.t, b.files(".manifest.json")
 
 // storageDaemon runs the real program on the files behind the active devices of a host.
 func storageDaemon(ctx context.Context, h *Host, argv []string, stderr io.Writer) int {
-	for i, arg := range argv {
-		argv[i] = strings.NewReplacer("host_device", "file", `"direct":true`, `"direct":false`, `"/dev/vg_`, `"`+h.dir+"/dev/vg_").Replace(arg)
-	}
-	code, _ := new(hostfile.FS).Run(ctx, nil, argv, io.Discard, stderr) // it ends by cancellation
+	code, _ := new(hostfile.FS).Run(ctx, nil, onFiles(h, argv), io.Discard, stderr) // it ends by cancellation
 	return code
+}
+
+// onFiles replaces the devices in the arguments of qemu-storage-daemon with the files behind them.
+func onFiles(h *Host, argv []string) (args []string) {
+	for _, arg := range argv {
+		args = append(args, strings.NewReplacer("host_device", "file", `"direct":true`, `"direct":false`, `"/dev/vg_`, `"`+h.dir+"/dev/vg_").Replace(arg))
+	}
+	return args
 }
 
 func TestBackupCreateOfStoppedGuest(t *testing.T) {

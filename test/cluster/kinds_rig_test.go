@@ -90,6 +90,8 @@ type rig struct {
 	managers sync.Map
 	// registry, if set, replaces the daemon's.
 	registry kit.Registry
+	// adapt, if set, changes the dependencies of the commands on a host.
+	adapt func(*Host, *kit.Deps)
 }
 
 // size of the volumes: small, to be copied fast.
@@ -232,7 +234,7 @@ func (r *rig) deps(h *Host, d *Daemon, kill *killer) kit.Deps {
 	if r.images != nil {
 		runner = r.images
 	}
-	return kit.Deps{
+	deps := kit.Deps{
 		Engine: mortalEngine{d.engine, kill},
 		Jobs:   mortalJobs{r.jobs[h.Name], kill},
 		Virt:   mortalVirt{virtOf{h, r}, kill},
@@ -252,6 +254,10 @@ func (r *rig) deps(h *Host, d *Daemon, kill *killer) kit.Deps {
 		Dirs: kit.Dirs{Definitions: h.dir + "/etc/libvirt/qemu", Metadata: h.dir, State: h.dir, Receipts: h.dir + "/receipts"}, Virsh: virtOf{h, r},
 		Log: slog.New(slog.NewTextHandler(h.log, nil)), Registry: cmp.Or[kit.Registry](r.registry, d.registry), Commands: func() *command.Manager { return r.managerOf(h) },
 	}
+	if r.adapt != nil {
+		r.adapt(h, &deps)
+	}
+	return deps
 }
 
 // virtOf is libvirt's RPC on a fake libvirt.

@@ -4,6 +4,7 @@ import (
 	"context"
 	"encoding/json"
 	"flag"
+	"fmt"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -145,25 +146,50 @@ var seldom = map[string]string{
 	"sharers are asked once":                                "TestMigratingWriterIsFound$",
 }
 
-// broken is the file of a mutant, and its code without the rule.
-func (m mutant) broken(t *testing.T) (file, code string) {
+// apply takes the rule out of its file. changed has the code of the files that were changed so far.
+func (m mutant) apply(t *testing.T, changed map[string]string) {
 	t.Helper()
 	file, err := filepath.Abs(filepath.Join("../../internal/engine", m.file))
 	require.NoError(t, err)
-	whole, err := os.ReadFile(file)
-	require.NoError(t, err)
-	require.Equal(t, 1, strings.Count(string(whole), m.old), "%s: %q", m.file, m.old)
+	code := changed[file]
+	if code == "" {
+		whole, err := os.ReadFile(file)
+		require.NoError(t, err)
+		code = string(whole)
+	}
+	require.Equal(t, 1, strings.Count(code, m.old), "%s: %q", m.file, m.old)
 	with := m.new
 	if strings.HasSuffix(m.old, "{\n") {
 		with = m.old + m.new
 	}
-	return file, strings.Replace(string(whole), m.old, with, 1)
+	changed[file] = strings.Replace(code, m.old, with, 1)
+}
+
+// overlayOf returns the option of go test that builds the product with some rules taken away.
+func overlayOf(t *testing.T, all ...mutant) string {
+	t.Helper()
+	dir, changed := t.TempDir(), map[string]string{}
+	for _, m := range all {
+		m.apply(t, changed)
+	}
+	replace := map[string]string{}
+	for file, code := range changed {
+		replace[file] = filepath.Join(dir, fmt.Sprint(len(replace), ".go"))
+		require.NoError(t, os.WriteFile(replace[file], []byte(code), 0o600))
+	}
+	overlay, err := json.Marshal(map[string]map[string]string{"Replace": replace})
+	require.NoError(t, err)
+	require.NoError(t, os.WriteFile(filepath.Join(dir, "overlay.json"), overlay, 0o600))
+	return "-overlay=" + filepath.Join(dir, "overlay.json")
 }
 
 // The rules that make mutants takes away are where it looks for them.
 func TestMutantsAreFound(t *testing.T) {
 	for _, m := range slices.Concat(mutants, claimMutants) {
-		m.broken(t)
+		overlayOf(t, m)
+	}
+	for _, fault := range adminFaults {
+		overlayOf(t, fault.mutants...)
 	}
 }
 
@@ -180,17 +206,11 @@ func TestMutants(t *testing.T) {
 			sim = "-run=TestSimClaims$"
 		}
 		t.Run(m.name, func(t *testing.T) {
-			dir := t.TempDir()
-			file, code := m.broken(t)
-			mutant := filepath.Join(dir, filepath.Base(m.file))
-			require.NoError(t, os.WriteFile(mutant, []byte(code), 0o600))
-			overlay, err := json.Marshal(map[string]map[string]string{"Replace": {file: mutant}})
-			require.NoError(t, err)
-			require.NoError(t, os.WriteFile(filepath.Join(dir, "overlay.json"), overlay, 0o600))
+			overlay := overlayOf(t, m)
 			patience, cancel := context.WithTimeout(t.Context(), 10*time.Minute)
 			defer cancel()
 			run := func(args ...string) (string, error) {
-				args = append([]string{"test", "-count=1", "-vet=off", "-timeout=9m", "-overlay=" + filepath.Join(dir, "overlay.json")}, args...)
+				args = append([]string{"test", "-count=1", "-vet=off", "-timeout=9m", overlay}, args...)
 				out, err := exec.CommandContext(patience, "go", args...).CombinedOutput()
 				return string(out), err
 			}

@@ -1,8 +1,8 @@
 #!/bin/bash
 # run.sh [SUITE...] - runs end-to-end suites ("smoke" by default) on emulated KVM hosts.
 #
-# Suites: smoke, migrate, locks, commands, volumes, adopt, thin, package, reboot, times, rows,
-# conformance, scale; paths, dlm and rhel, which need their profiles; and setup and ha, which must each run alone.
+# Suites: smoke, migrate, locks, commands, volumes, adopt, thin, guests, package, reboot, times, rows,
+# conformance, scale, soak; paths, dlm and rhel, which need their profiles; and setup and ha, which must each run alone.
 # ha boots three hosts with watchdogs, and
 # the others two. Run as root on a Debian machine with Go. The script builds the host
 # image if needed, builds the packages, boots the hosts, installs the .deb, runs the scenarios and
@@ -10,6 +10,7 @@
 #   SUITE=RELEASE          Debian release of the hosts: trixie, bookworm or testing
 #   PROFILE=LIST           any of iscsi, dlm, rhel and selinux, separated by commas; see cluster/profile.go
 #   E2E_RUN=REGEX          only scenarios whose name matches
+#   STEPS=N, SEED=N        length (default 150) and seed (default 1) of the soak suite; REPLAY=SEQUENCE replaces them
 #   E2E_LOGS=DIR           evidence of failures (default test/e2e/logs)
 #   E2E_PACKAGES=DIR       with new.deb and new.rpm, to use in place of `make packages`
 #   E2E_TIMEOUT=DURATION   bound of the whole run, as Go writes it
@@ -24,8 +25,9 @@ tests=
 minutes=$((35 * $# + 15))
 for suite; do
     case $suite in
-    smoke | migrate | commands | volumes | package | reboot | rows | times | conformance | scale | paths | dlm | rhel) tests+=${tests:+|}${suite^} ;;
+    smoke | migrate | commands | volumes | guests | package | reboot | rows | times | conformance | scale | paths | dlm | rhel) tests+=${tests:+|}${suite^} ;;
     adopt | thin) tests+="${tests:+|}${suite^}.*" minutes=$((minutes + 20)) ;; # several test functions
+    soak) tests+=${tests:+|}Soak minutes=$((minutes + ${STEPS:-150})) ;;
     locks) tests+=${tests:+|}${suite^} minutes=$((minutes + 30)) ;; # it waits for dead hosts, and boots them
     setup)
         (($# == 1)) || {

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"os"
 )
 
 // Reasons of libvirt's `release` hook (virDomainShutoffReason).
@@ -52,7 +53,11 @@ func (h *Host) boot(ctx context.Context, name string, saved bool) error {
 		if err != nil {
 			return err
 		}
-		if saved {
+		image := h.savedDomain(name)
+		if image != nil {
+			dom = image
+		}
+		if saved || image != nil {
 			if err := h.hook(ctx, name, "restore", "begin", "-", h.xmlOf(dom)); err != nil {
 				return err
 			}
@@ -61,6 +66,9 @@ func (h *Host) boot(ctx context.Context, name string, saved bool) error {
 		s = status{State: "paused", Reason: "starting up", Job: jobStart, Domain: dom}
 		if err := h.launch(ctx, &s); err != nil {
 			return errors.Join(err, h.end(ctx, &s, reasonFailed))
+		}
+		if image != nil {
+			return os.Remove(h.savePath(name))
 		}
 		return nil
 	})

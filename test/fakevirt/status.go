@@ -67,7 +67,7 @@ or other application using the libvirt API.
   <rememberOwner/>
   <nodename index='1'/>
   <fdset index='0'/>
-  <blockjobs active='%[12]s'/>
+  %[12]s
   <agentTimeout>-2</agentTimeout>
 %[10]s</domstatus>
 `
@@ -97,11 +97,8 @@ func (s status) document(docs *Documents) []byte {
 	if s.Job != "" {
 		job = "  " + s.Job + "\n"
 	}
-	devices, blockJobs := "", "no"
+	devices := ""
 	for _, disk := range disksOf(d) {
-		if disk.Mirror != nil {
-			blockJobs = "yes"
-		}
 		if disk.Alias != nil {
 			devices += "    <device alias='" + escape(disk.Alias.Name) + "'/>\n"
 		}
@@ -113,7 +110,24 @@ func (s status) document(docs *Documents) []byte {
 	if !s.OldQEMU {
 		caps = "    " + dropCache + "\n"
 	}
-	return fmt.Appendf(nil, statusDocument, comment, s.State, s.Reason, s.PID, id, escape(d.Name), s.PID+7, job, devices, domain, caps, blockJobs)
+	return fmt.Appendf(nil, statusDocument, comment, s.State, s.Reason, s.PID, id, escape(d.Name), s.PID+7, job, devices, domain, caps, blockJobs(d))
+}
+
+// blockJobs returns the element of a status file that lists block jobs. Only active commits are described.
+func blockJobs(dom *libvirtxml.Domain) string {
+	active, jobs := "no", ""
+	for _, d := range disksOf(dom) {
+		if d.Mirror == nil {
+			continue
+		}
+		if active = "yes"; d.Mirror.Job == activeCommit {
+			jobs += fmt.Sprintf("<blockjob type='%s'><disk dst='%s'/></blockjob>", activeCommit, d.Target.Dev)
+		}
+	}
+	if jobs == "" {
+		return "<blockjobs active='" + active + "'/>"
+	}
+	return "<blockjobs active='yes'>" + jobs + "</blockjobs>"
 }
 
 func escape(s string) string {

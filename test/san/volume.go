@@ -159,6 +159,19 @@ func (s *SAN) Volume(vg, lv string) (Volume, error) {
 	return v, err
 }
 
+// Volumes returns the logical volumes of all volume groups, in no particular order.
+func (s *SAN) Volumes() (all []Volume, err error) {
+	err = s.view(func(st *state) error {
+		for _, vg := range st.VGs {
+			for _, lv := range vg.LVs {
+				all = append(all, s.volume(vg, lv))
+			}
+		}
+		return nil
+	})
+	return all, err
+}
+
 func (s *SAN) volume(vg *vgState, lv *lvState) Volume {
 	return Volume{
 		VG: vg.Name, Name: lv.Name, VGUUID: vg.UUID, LVUUID: lv.UUID, DMName: dmName(vg.Name, lv.Name),

@@ -51,10 +51,10 @@ func (g *growing) remove() {
 }
 
 // await repeats a command until it succeeds, and returns its output.
-func (g *growing) await(h *cluster.Host, command string) (out string) {
-	g.Helper()
-	require.NoError(g, cluster.Eventually(g.ctx, 3*time.Minute, func() (err error) {
-		out, err = h.Must(g.ctx, command)
+func (e *env) await(h *cluster.Host, command string) (out string) {
+	e.Helper()
+	require.NoError(e, cluster.Eventually(e.ctx, 3*time.Minute, func() (err error) {
+		out, err = h.Must(e.ctx, command)
 		return err
 	}))
 	return out

@@ -1,0 +1,26 @@
+package admin
+
+import (
+	"testing"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
+	"virtlvm/internal/kinds"
+	"virtlvm/internal/kinds/kit"
+)
+
+func TestEveryCommandTypeIsAStep(t *testing.T) {
+	for kind := range kinds.All(kit.Deps{}) {
+		assert.Contains(t, weighted(), kind, "add an action for this command type")
+	}
+}
+
+func TestSequenceText(t *testing.T) {
+	s := Long(1, 100)
+	parsed, err := ParseSequence(s.String())
+	require.NoError(t, err)
+	assert.Equal(t, s, parsed)
+	_, err = ParseSequence("1,volume.shred:2")
+	require.ErrorContains(t, err, "invalid step")
+}

@@ -1,0 +1,112 @@
+package admin
+
+import (
+	"slices"
+	"strings"
+
+	"virtlvm/internal/api"
+)
+
+func backupActions() map[string]action {
+	return map[string]action{
+		api.KindBackupCreate:  {5, (*administrator).createBackup},
+		api.KindBackupList:    {1, withBackup((*administrator).listBackups)},
+		api.KindBackupVerify:  {1, withBackup((*administrator).verifyBackups)},
+		api.KindBackupPrune:   {1, withBackup((*administrator).prune)},
+		api.KindBackupRestore: {2, withBackup((*administrator).restoreAny)},
+	}
+}
+
+func withBackup(run func(*administrator, *backup)) func(*administrator) {
+	return func(a *administrator) {
+		if len(a.backups) == 0 {
+			a.createBackup()
+		}
+		if len(a.backups) > 0 {
+			run(a, pick(a, a.backups))
+		}
+	}
+}
+
+// createBackup accepts a missing disk only if the result names it, or the host that could not be asked.
+func (a *administrator) createBackup() {
+	g := a.anyGuest()
+	command(a, api.KindBackupCreate, api.BackupCreateArgs{Guest: g.name, Dir: a.Dir, Full: a.chance(10)}, func(r api.Backup, c api.Command) {
+		b := &backup{id: r.ID, guest: r.Guest, of: g, contents: g.contents()}
+		a.backups = append(a.backups, b)
+		if g.home == a.failed && strings.Contains(c.Outcome, a.failed) {
+			b.contents, b.restored = nil, true
+		}
+		for _, target := range keys(b.contents) {
+			if slices.ContainsFunc(r.Disks, func(d api.BackupDisk) bool { return d.Target == target }) {
+				continue
+			}
+			if delete(b.contents, target); !strings.Contains(c.Outcome, target) {
+				violated("a backup silently omitted a disk: %s of %s", target, g.name)
+			}
+		}
+	})
+}
+
+func (a *administrator) backupIDs(guest string) (ids []string) {
+	for _, b := range a.backups {
+		if b.guest == guest {
+			ids = append(ids, b.id)
+		}
+	}
+	return ids
+}
+
+func (a *administrator) listBackups(b *backup) {
+	ok := command(a, api.KindBackupList, api.BackupListArgs{Guest: b.guest, Dir: a.Dir}, func(r api.BackupList, _ api.Command) {
+		if want := a.backupIDs(b.guest); !slices.EqualFunc(r.Backups, want, func(b api.Backup, id string) bool { return b.ID == id && b.Problem == "" }) {
+			violated("the backups differ from the model: got %+v, want %v", r.Backups, want)
+		}
+	})
+	if !ok {
+		violated("backups cannot be listed: %s", b.guest)
+	}
+}
+
+func (a *administrator) verifyBackups(b *backup) {
+	if !a.neutral(api.KindBackupVerify, api.BackupVerifyArgs{Guest: b.guest, Dir: a.Dir}) {
+		violated("a backup is damaged: %s", b.guest)
+	}
+}
+
+func (a *administrator) prune(b *backup) {
+	ids := a.backupIDs(b.guest)
+	command(a, api.KindBackupPrune, api.BackupPruneArgs{Guest: b.guest, Dir: a.Dir, Keep: 1 + a.random.IntN(len(ids))}, func(r api.BackupPruneResult, _ api.Command) {
+		a.backups = slices.DeleteFunc(a.backups, func(b *backup) bool { return slices.Contains(ids[:r.Removed], b.id) })
+		for _, kept := range a.backups {
+			if r.Removed > 0 && kept.id == ids[r.Removed] {
+				kept.restored = kept.contents == nil // it has been rewritten
+			}
+		}
+	})
+}
+
+// restoreAny restores a backup to a new guest, or in place of the original.
+func (a *administrator) restoreAny(b *backup) {
+	switch {
+	case b.contents == nil:
+	case slices.Contains(a.guests, b.of) && a.chance(60):
+		a.stop(b.of)
+		a.restore(b, "")
+	default:
+		a.restore(b, a.newName("g"))
+		a.trim()
+	}
+}
+
+func (a *administrator) restore(b *backup, name string) bool {
+	args := api.BackupRestoreArgs{Guest: b.guest, Dir: a.Dir, Backup: b.id, Name: name, Thin: a.chance(30)}
+	return command(a, api.KindBackupRestore, args, func(r api.BackupRestoreResult, _ api.Command) {
+		if b.restored = true; name != "" {
+			a.addGuest(r.UUID, r.Host, b.contents)
+			return
+		}
+		b.of.home = r.Host
+		a.replaceDisks(b.of, b.contents)
+	})
+}

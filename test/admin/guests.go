@@ -1,0 +1,302 @@
+package admin
+
+import (
+	"fmt"
+	"slices"
+
+	"virtlvm/internal/api"
+)
+
+// maxGuests and maxDisks bound the duration of a long sequence.
+const (
+	maxGuests = 4
+	maxDisks  = 3
+)
+
+func guestActions() map[string]action {
+	return map[string]action{
+		"write":                 {14, func(a *administrator) { a.write(a.anyGuest()) }},
+		api.KindGuestStart:      {3, (*administrator).startGuest},
+		api.KindGuestStop:       {2, (*administrator).stopGuest},
+		api.KindGuestMigrate:    {3, (*administrator).migrateGuest},
+		api.KindGuestMove:       {2, (*administrator).moveGuest},
+		api.KindGuestClone:      {1, (*administrator).cloneGuest},
+		api.KindGuestAttach:     {6, (*administrator).attach},
+		api.KindGuestDetach:     {3, (*administrator).detach},
+		api.KindGuestRegister:   {2, func(a *administrator) { a.register(a.anyGuest()) }},
+		api.KindGuestUnregister: {2, func(a *administrator) { a.unregister(a.anyGuest()) }},
+		api.KindGuestResolve:    {1, (*administrator).resolve},
+		api.KindHAEnable:        {1, func(a *administrator) { a.setRestart(a.registeredGuest(), true) }},
+		api.KindHADisable:       {1, func(a *administrator) { a.setRestart(a.anyGuest(), false) }},
+	}
+}
+
+func (a *administrator) setUp() {
+	a.newGuest()
+	a.newGuest()
+	for host, h := range a.state.Hosts {
+		a.old[host] = h.Defined
+	}
+	if a.chance(30) {
+		a.register(a.latest)
+	}
+}
+
+// newGuest defines a guest on one host, and usually on the others too.
+func (a *administrator) newGuest() {
+	g := &guest{name: a.newName("g"), home: a.anyHost(), disks: map[string]*disk{}, snapshots: map[string]snapshot{}}
+	g.uuid = fmt.Sprintf("%s%012d", UUIDPrefix, a.serial)
+	disks := ""
+	for len(g.disks) == 0 || len(g.disks) == 1 && len(a.guests) > 0 && a.chance(40) {
+		create := a.rawVolume
+		if len(a.guests) > 0 && a.chance(40) {
+			create = a.createVolume
+		}
+		d, target := create(), g.freeTarget()
+		if d == nil {
+			violated("a volume cannot be created")
+		}
+		d.noSnapshot = len(g.disks) > 0 && a.chance(50)
+		a.attached(g, target, d)
+		disks += diskXML(target, d.top, d.noSnapshot)
+	}
+	for _, host := range a.liveHosts() {
+		if (host == g.home || a.chance(85)) && !a.define(host, guestXML(g.name, g.uuid, disks)) {
+			violated("a guest cannot be defined: %s on %s", g.name, host)
+		}
+	}
+	a.guests, a.latest = append(a.guests, g), g
+	a.observe()
+}
+
+// addGuest adds a guest that a command has defined.
+func (a *administrator) addGuest(uuid, host string, contents map[string]content) {
+	g := &guest{uuid: uuid, home: host, snapshots: map[string]snapshot{}}
+	a.guests = append(a.guests, g)
+	a.replaceDisks(g, contents)
+}
+
+// replaceDisks gives a guest new disks with the properties that its definition states.
+func (a *administrator) replaceDisks(g *guest, contents map[string]content) {
+	g.disks = map[string]*disk{}
+	for target, c := range contents {
+		g.disks[target] = &disk{content: c, owner: g}
+		if dom := a.current(g); dom != nil && dom.Disk(target) != nil {
+			g.disks[target].noSnapshot = dom.Disk(target).NoSnapshot
+		}
+	}
+}
+
+// trim removes the oldest surplus guest, unless a host would keep its definition.
+func (a *administrator) trim() {
+	i := slices.IndexFunc(a.guests, func(g *guest) bool { return g != a.latest })
+	if len(a.guests) <= maxGuests || a.failed != "" {
+		return
+	}
+	g := a.guests[i]
+	a.mustStart(g)
+	a.stop(g)
+	a.remove(g)
+	for host, all := range a.old {
+		a.old[host] = slices.DeleteFunc(slices.Clone(all), func(d Domain) bool { return d.UUID == g.uuid })
+	}
+}
+
+// runningGuest returns a guest that runs, unless a host is down.
+func (a *administrator) runningGuest() *guest {
+	g := a.anyGuest()
+	if !g.running && a.chance(40) {
+		a.startAnywhere(g)
+	}
+	a.mustStart(g)
+	return g
+}
+
+// stoppedGuest returns a guest that is usually shut off.
+func (a *administrator) stoppedGuest() *guest {
+	g := a.anyGuest()
+	if a.chance(90) {
+		a.stop(g)
+	}
+	return g
+}
+
+// reachableGuest returns a guest whose current definition is known, for the steps whose result depends on it.
+func (a *administrator) reachableGuest() *guest {
+	g := a.anyGuest()
+	if g.home == a.failed && !g.registered {
+		a.recoverHost()
+	}
+	return g
+}
+
+func (a *administrator) registeredGuest() *guest {
+	g := a.anyGuest()
+	if !g.registered {
+		a.register(g)
+	}
+	return g
+}
+
+// write changes a block of each disk. A guest that it had to start is often stopped again.
+func (a *administrator) write(g *guest) {
+	wasRunning := g.running
+	if !g.running && a.chance(30) {
+		a.startAnywhere(g)
+	}
+	if a.mustStart(g); !g.running {
+		return
+	}
+	for _, target := range keys(g.disks) {
+		a.serial++
+		c, value := []byte(g.disks[target].content), byte('a'+a.serial%26)
+		n := a.random.IntN(len(c))
+		a.driver.Write(g.home, g.name, target, int64(n)*mib+blockOffset, value)
+		c[n] = value
+		g.disks[target].content = content(c)
+		a.Logf("    %s: %s writes to %s, which becomes %q", g.home, g.name, target, c)
+	}
+	a.tally.count("write", true)
+	a.observe()
+	if !wasRunning && a.chance(60) {
+		a.stop(g)
+	}
+}
+
+func (a *administrator) startGuest() {
+	g := a.anyGuest()
+	args := api.StartArgs{Guest: g.name}
+	if a.chance(50) {
+		args.On = a.anyHost()
+	}
+	if a.neutral(api.KindGuestStart, args) && !g.running {
+		violated("guest.start succeeded, but the guest does not run: %s", g.name)
+	}
+}
+
+func (a *administrator) stopGuest() {
+	g := a.anyGuest()
+	ran := g.running
+	if ok := a.neutral(api.KindGuestStop, api.StopArgs{Guest: g.name, Force: true}); g.running && (ok || ran && a.failed == "") {
+		violated("guest.stop did not stop a guest: %s", g.name)
+	}
+}
+
+func (a *administrator) migrateGuest() {
+	g := a.anyGuest()
+	if a.chance(60) {
+		a.mustStart(g)
+	}
+	args := api.MigrateArgs{Guest: g.name, To: a.otherHost(g.home), Offline: !g.running, Persistent: true, UndefineSource: a.chance(20)}
+	command(a, api.KindGuestMigrate, args, func(api.MoveResult, api.Command) { a.moved(g, args.To) })
+}
+
+// moved notes that a guest is now on another host.
+func (a *administrator) moved(g *guest, host string) {
+	if dom := a.definition(host, g); dom != nil && !g.running && g.home == a.failed {
+		a.adopt(g, dom)
+	}
+	g.home = host
+}
+
+func (a *administrator) moveGuest() {
+	g := a.reachableGuest()
+	_, d := a.anyDisk(g)
+	args := api.GuestMoveArgs{Guest: g.name, ToVG: a.otherVG(d.top.Volume), Thin: a.chance(20)}
+	if a.chance(25) {
+		args = api.GuestMoveArgs{Guest: g.name, ToHost: a.otherHost(g.home)}
+	}
+	command(a, api.KindGuestMove, args, func(_ api.MoveResult, c api.Command) {
+		if a.rehome(g, c); args.ToHost != "" && a.definition(args.ToHost, g) != nil {
+			a.moved(g, args.ToHost)
+		}
+	})
+}
+
+func (a *administrator) cloneGuest() {
+	g := a.reachableGuest()
+	a.stop(g)
+	args := api.CloneArgs{Guest: g.name, Name: a.newName("g"), Thin: a.chance(30)}
+	command(a, api.KindGuestClone, args, func(r api.CloneResult, _ api.Command) { a.addGuest(r.UUID, r.Host, g.contents()) })
+	a.trim()
+}
+
+// awakeGuest returns a reachable guest without a managed-save image, which would hide a change of its definition.
+func (a *administrator) awakeGuest() *guest {
+	g := a.reachableGuest()
+	if g.saved {
+		a.recoverHost()
+		a.mustStart(g)
+	}
+	return g
+}
+
+func (a *administrator) spareFor(g *guest) *disk {
+	return a.anySpare(func(d *disk) bool { return !d.template && (d.owner == nil || d.owner == g) })
+}
+
+func (a *administrator) attach() {
+	g := a.awakeGuest()
+	if len(g.disks) >= maxDisks {
+		return
+	}
+	d := a.spareFor(g)
+	args := api.AttachArgs{Guest: g.name, Volume: d.top.Volume, Target: g.freeTarget(), Format: d.top.Format, Live: g.running, Config: true}
+	command(a, api.KindGuestAttach, args, func(_ api.DiskResult, c api.Command) {
+		a.rehome(g, c)
+		a.attached(g, args.Target, d)
+		d.noSnapshot = false
+	})
+}
+
+func (a *administrator) detach() {
+	g := a.awakeGuest()
+	if len(g.disks) < 2 {
+		return
+	}
+	if !a.HotUnplug {
+		a.stop(g)
+	}
+	args := api.DetachArgs{Guest: g.name, Disk: pick(a, keys(g.disks)[1:]), Live: g.running, Config: true}
+	command(a, api.KindGuestDetach, args, func(_ api.DiskResult, c api.Command) {
+		a.rehome(g, c)
+		a.detached(g, args.Disk)
+	})
+}
+
+func (a *administrator) register(g *guest) {
+	command(a, api.KindGuestRegister, api.RegisterArgs{Guest: g.name}, func(_ struct{}, c api.Command) {
+		if dom := a.definition(c.Executor, g); dom != nil && g.home == a.failed {
+			a.adopt(g, dom)
+		}
+		g.registered = true
+	})
+}
+
+func (a *administrator) unregister(g *guest) bool {
+	return command(a, api.KindGuestUnregister, api.RegisterArgs{Guest: g.name}, func(_ struct{}, c api.Command) {
+		if g.registered {
+			a.rehome(g, c)
+		}
+		g.registered = false
+	})
+}
+
+func (a *administrator) setRestart(g *guest, on bool) {
+	kind := api.KindHADisable
+	if on {
+		kind = api.KindHAEnable
+	}
+	command(a, kind, api.RegisterArgs{Guest: g.name}, func(struct{}, api.Command) { g.restarts = on })
+}
+
+// resolve edits a definition on two hosts at once, and keeps one version.
+func (a *administrator) resolve() {
+	g := a.registeredGuest()
+	hosts := a.definers(g)
+	for _, host := range hosts {
+		a.retitle(host, g)
+	}
+	a.observe()
+	a.neutral(api.KindGuestResolve, api.ResolveEditArgs{Guest: g.name, Keep: pick(a, append(hosts, api.KeepStored))})
+}

@@ -1,0 +1,86 @@
+package admin
+
+import "virtlvm/internal/api"
+
+func snapshotActions() map[string]action {
+	return map[string]action{
+		api.KindSnapshotCreate: {14, func(a *administrator) { a.createSnapshot(a.reachableGuest()) }},
+		api.KindSnapshotRevert: {9, (*administrator).revert},
+		api.KindSnapshotDelete: {7, func(a *administrator) {
+			if g := a.anyGuest(); a.ensureSnapshot(g) {
+				a.deleteSnapshot(g, pick(a, keys(g.snapshots)))
+			}
+		}},
+		api.KindSnapshotRepair: {1, func(a *administrator) { a.neutral(api.KindSnapshotRepair, api.SnapshotRepairArgs{Guest: a.anyGuest().name}) }},
+	}
+}
+
+func (a *administrator) createSnapshot(g *guest) {
+	name := a.newName("s")
+	command(a, api.KindSnapshotCreate, api.SnapshotCreateArgs{Guest: g.name, Name: name}, func(_ struct{}, c api.Command) {
+		a.rehome(g, c)
+		s := snapshot{g.contents(), map[string]*disk{}}
+		for target, d := range g.disks {
+			if d.noSnapshot {
+				delete(s.contents, target)
+				s.excluded[target] = d
+			}
+		}
+		g.snapshots[name] = s
+	})
+	a.checkSnapshots(g)
+}
+
+func (a *administrator) ensureSnapshot(g *guest) bool {
+	if len(g.snapshots) == 0 && g.home != a.failed {
+		a.createSnapshot(g)
+	}
+	return len(g.snapshots) > 0
+}
+
+func (a *administrator) revert() {
+	g := a.stoppedGuest()
+	if !a.ensureSnapshot(g) {
+		return
+	}
+	name := pick(a, keys(g.snapshots))
+	command(a, api.KindSnapshotRevert, api.GuestSnapshotArgs{Guest: g.name, Name: name}, func(_ struct{}, c api.Command) {
+		a.rehome(g, c)
+		a.reverted(g, g.snapshots[name])
+	})
+	a.checkSnapshots(g)
+}
+
+// reverted updates the model. A disk with snapshot='no' keeps its content, and so does one that is in no snapshot.
+func (a *administrator) reverted(g *guest, s snapshot) {
+	dom, before := a.current(g), g.disks
+	if dom == nil {
+		violated("no host defines a guest after a revert: %s", g.name)
+	}
+	for _, d := range before {
+		if a.state.Volumes[d.top.Volume] != nil && (d.noSnapshot || !isInternal(d.top.Volume)) {
+			a.spare[d.top.Volume] = d
+		}
+	}
+	a.replaceDisks(g, s.contents)
+	for _, d := range dom.Disks {
+		if spare := a.spare[d.Layers[0].Volume]; spare != nil && g.disks[d.Target] == nil {
+			a.attached(g, d.Target, spare)
+			spare.noSnapshot = d.NoSnapshot
+		}
+	}
+	for target, d := range s.excluded {
+		if before[target] == d && d.noSnapshot && g.disks[target] != d {
+			violated("a revert replaced a disk with snapshot='no': %s %s was %s, and is %v", g.name, target, d.top.Volume, dom.Disk(target))
+		}
+	}
+}
+
+func (a *administrator) deleteSnapshot(g *guest, name string) bool {
+	ok := command(a, api.KindSnapshotDelete, api.GuestSnapshotArgs{Guest: g.name, Name: name}, func(_ struct{}, c api.Command) {
+		a.rehome(g, c)
+		delete(g.snapshots, name)
+	})
+	a.checkSnapshots(g)
+	return ok
+}

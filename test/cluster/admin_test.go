@@ -1,0 +1,105 @@
+package cluster
+
+import (
+	"flag"
+	"fmt"
+	"strings"
+	"testing"
+	"testing/synctest"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+	"pgregory.net/rapid"
+
+	"virtlvm/test/admin"
+)
+
+var (
+	adminSeed      = flag.Uint64("admin.seed", 37, "first seed of TestAdministrator")
+	adminSequences = flag.Uint64("admin.sequences", 4, "number of sequences of TestAdministrator")
+	adminReplay    = flag.String("admin.replay", "", "run this sequence in TestAdministrator, and print its commands")
+)
+
+// enoughSequences is a number of sequences in which every action succeeds at least once.
+const enoughSequences = 200
+
+// administer runs a sequence on new hosts, and returns what it did.
+func administer(t *testing.T, s admin.Sequence, tally admin.Tally) (story string, err error) {
+	var b strings.Builder
+	synctest.Test(t, func(t *testing.T) {
+		defer func() {
+			if t.Failed() {
+				t.Logf("%s\n%s", s, &b)
+			}
+		}()
+		hosts := []string{"kvm-a", "kvm-b"}
+		if s.Seed%4 == 0 {
+			hosts = append(hosts, "kvm-c")
+		}
+		sim := newAdminSim(t, hosts)
+		err = admin.Run(sim, admin.Site{
+			Hosts: hosts, VGs: [2]string{"vg_san", "vg_two"}, Dir: sim.dir, HotUnplug: true,
+			URI:  func(host string) string { return host },
+			Logf: func(format string, args ...any) { fmt.Fprintf(&b, format+"\n", args...) },
+		}, s, tally)
+		if *showStory {
+			for _, host := range hosts {
+				fmt.Fprintf(&b, "log of %s:\n%s", host, sim.c.Hosts[host].log)
+			}
+		}
+	})
+	return b.String(), err
+}
+
+// setFlag sets a flag until the test ends. rapid has no other way to configure one check.
+func setFlag(t *testing.T, name string, value any) {
+	was := flag.Lookup(name).Value.String()
+	require.NoError(t, flag.Set(name, fmt.Sprint(value)))
+	t.Cleanup(func() { assert.NoError(t, flag.Set(name, was)) })
+}
+
+// TestAdministrator runs the random administrator of package admin. Each seed is a subtest, so that a long run
+// continues after a failure.
+func TestAdministrator(t *testing.T) {
+	tally := admin.Tally{}
+	if *adminReplay != "" {
+		s, err := admin.ParseSequence(*adminReplay)
+		require.NoError(t, err)
+		story, err := administer(t, s, tally)
+		t.Log(story)
+		require.NoError(t, err)
+		return
+	}
+	setFlag(t, "rapid.checks", 1)
+	setFlag(t, "rapid.nofailfile", true)
+	sequences := *adminSequences
+	if raceOn {
+		sequences /= 4
+	}
+	for seed := *adminSeed; seed < *adminSeed+sequences; seed++ {
+		t.Run(fmt.Sprint("seed=", seed), func(t *testing.T) {
+			setFlag(t, "rapid.seed", seed)
+			type outcome struct {
+				story string
+				err   error
+			}
+			known := map[string]outcome{} // shrinking repeats many sequences
+			rapid.Check(t, func(rt *rapid.T) {
+				s := admin.Sequences().Draw(rt, "sequence")
+				o, found := known[s.String()]
+				if !found {
+					o.story, o.err = administer(t, s, tally)
+					known[s.String()] = o
+				}
+				if o.err != nil {
+					rt.Logf("%s\nreplay: make admin REPLAY=%s", o.story, s)
+					rt.Fatalf("violation: %v", o.err)
+				}
+			})
+		})
+	}
+	t.Logf("\n%s", tally)
+	if sequences >= enoughSequences {
+		assert.Empty(t, tally.Idle(), "these actions never succeeded")
+	}
+}

@@ -1,0 +1,313 @@
+package cluster
+
+import (
+	"context"
+	"fmt"
+	"io"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"slices"
+	"strings"
+	"syscall"
+	"time"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+	"golang.org/x/sys/unix"
+	"libvirt.org/go/libvirtxml"
+
+	"virtlvm/internal/api"
+	"virtlvm/internal/domain"
+	"virtlvm/internal/hostfile"
+	"virtlvm/internal/jobstep"
+	"virtlvm/internal/kinds/kit"
+	"virtlvm/internal/qemuimg"
+	"virtlvm/internal/storage"
+	"virtlvm/internal/virt"
+	"virtlvm/test/admin"
+	"virtlvm/test/fakevirt"
+)
+
+// qemuHost does the work of QEMU with the real tools, on any disk of any guest of a host.
+type qemuHost struct {
+	h *Host
+	s *adminSim
+}
+
+func (s *adminSim) useQEMU(h *Host, d *kit.Deps) {
+	q := qemuHost{h, s}
+	d.Virt = qemuVirt{mortalVirt{virtOf{h, s.rig}, s.kill}, q}
+	d.Images = qemuimg.Tool{Inspector: &domain.Inspector{Runner: q.tools()}, Runner: q.tools()}
+	d.Files, d.FileDirs = q.files(), func() []string { return []string{s.dir} }
+}
+
+func (q qemuHost) tools() *realImages { return &realImages{r: &rig{t: q.s.t, a: q.h}} }
+
+func (q qemuHost) files() *hostfile.FS {
+	return &hostfile.FS{Receipts: q.h.dir + "/files", Exec: q.exec, Timeout: patience}
+}
+
+func (q qemuHost) exec(ctx context.Context, argv []string, stdout, stderr io.Writer) int {
+	switch argv[0] {
+	case "virtlvmd":
+		return jobstep.Host{
+			Libvirt: qemuSteps{&stepLibvirt{r: q.s.rig, h: q.h, job: ctx}, q}, Devices: stepDevice{h: q.h, job: ctx}, Files: q.files(),
+			Sleep: func(context.Context, time.Duration) {}, Stdout: stdout, Stderr: stderr, Secrets: virtOf{q.h, q.s.rig},
+		}.Run(ctx, argv[2:])
+	case "qemu-img":
+		return q.tools().exec(argv, stdout, stderr)
+	case "qemu-storage-daemon":
+		return q.storageDaemon(ctx, argv, stderr)
+	}
+	return q.s.program(q.h)(ctx, argv, stdout, stderr)
+}
+
+// storageDaemon runs until ctx ends. Its client sleeps between queries, and the bubble's clock would stand still
+// while a goroutine waited for the process.
+func (q qemuHost) storageDaemon(ctx context.Context, argv []string, stderr io.Writer) int {
+	messages, err := os.CreateTemp(q.h.dir, "storage-daemon")
+	if !assert.NoError(q.s.t, err) {
+		return 1
+	}
+	defer messages.Close()
+	cmd := exec.Command(argv[0], onFiles(q.h, argv[1:])...)
+	cmd.Stderr = messages
+	if !assert.NoError(q.s.t, cmd.Start()) {
+		return 1
+	}
+	ended := func() bool {
+		var info unix.Siginfo
+		return unix.Waitid(unix.P_PID, cmd.Process.Pid, &info, unix.WEXITED|unix.WNOHANG|unix.WNOWAIT, nil) == nil && info.Signo != 0
+	}
+	pause := func() { _ = unix.Nanosleep(&unix.Timespec{Nsec: 300e3}, nil) } // in real time
+	connected := func() bool {
+		sockets, _ := os.ReadFile("/proc/net/unix")
+		return strings.Count(string(sockets), strings.TrimPrefix(argv[len(argv)-3], "socket,id=qmp,path=")) > 1
+	}
+	for ctx.Err() == nil && !ended() && !connected() {
+		pause()
+	}
+	for ctx.Err() == nil && !ended() {
+		select {
+		case <-ctx.Done():
+		case <-time.After(5 * time.Millisecond):
+			pause()
+		}
+	}
+	_ = cmd.Process.Signal(syscall.SIGTERM)
+	_ = cmd.Wait()
+	text, _ := os.ReadFile(messages.Name())
+	_, _ = stderr.Write(text)
+	return cmd.ProcessState.ExitCode()
+}
+
+// disk returns the disk of a running guest.
+func (q qemuHost) disk(guest, target string) admin.Disk {
+	doc, err := os.ReadFile(q.h.Virt.RunDir() + "/" + guest + ".xml")
+	require.NoError(q.s.t, err)
+	dom, err := admin.ParseDomain(string(doc))
+	require.NoError(q.s.t, err)
+	return *dom.Disk(target)
+}
+
+// layer returns an image with the path of the file behind it. A volume must be active.
+func (q qemuHost) layer(path, format string) storage.Layer {
+	l := storage.Layer{Volume: strings.TrimPrefix(path, "/dev/"), Image: api.Image{Path: path, Format: format}}
+	var err error
+	if strings.HasPrefix(path, "/dev/vg_") {
+		l.Path, err = filepath.EvalSymlinks(q.h.dir + path)
+		require.NoError(q.s.t, err)
+	}
+	if format == storage.Qcow2 {
+		l.Header, err = storage.ReadHeader(ctx, l.Path, format)
+		require.NoError(q.s.t, err)
+	}
+	return l
+}
+
+func (q qemuHost) layers(guest, target string) (all []storage.Layer) {
+	for _, l := range q.disk(guest, target).Layers {
+		all = append(all, q.layer(l.Path(), l.Format))
+	}
+	return all
+}
+
+// capacity returns the size that a guest sees. QEMU does not notice by itself that a raw volume has grown.
+func (q qemuHost) capacity(guest, target string) (int64, error) {
+	top := q.disk(guest, target).Layers[0]
+	if size, known := q.s.rawSizes.Load(top.Volume); known && top.Format == storage.Raw {
+		return size.(int64), nil
+	}
+	return admin.State{Volumes: q.s.volumes()}.Size(top)
+}
+
+// copyTo copies all data of a disk into an existing image.
+func (q qemuHost) copyTo(guest, target, path, format string) {
+	from, to := q.layers(guest, target), q.layer(path, format)
+	if info, err := os.Stat(to.Path); err == nil && to.Path != path {
+		defer q.s.images.keepSize(to.Path, info.Size())
+	}
+	qemuTool(q.s.t, "qemu-img", "convert", "-n", "-O", format, qemuimg.ChainName(from[0], from[1:]), qemuimg.ChainName(to, nil))
+}
+
+// commit copies the layer at a depth into the next one, which the host must have locked exclusively.
+func (q qemuHost) commit(guest string, layers []storage.Layer, depth int) {
+	vg, lv, _ := strings.Cut(layers[depth+1].Volume, "/")
+	assert.Equal(q.s.t, "ex", q.h.LVM.LockMode(vg, lv), "%s commits into %s/%s", guest, vg, lv)
+	q.s.asQEMU(layers[depth:], "qemu-img", "commit", "-d", "-t", "unsafe")
+	if base := layers[depth+1]; depth > 0 {
+		q.s.asQEMU(layers[depth-1:depth], "qemu-img", "rebase", "-u", "-F", base.Format, "-b", "/dev/"+base.Volume)
+	}
+	q.s.carryBitmaps(layers[depth], layers[depth+1])
+}
+
+// commitAndPivot is `virsh blockcommit --active --shallow --pivot`.
+func (q qemuHost) commitAndPivot(guest, target string) error {
+	layers := q.layers(guest, target)
+	if err := q.h.Virt.BlockCommit(ctx, guest, target, 0); err != nil {
+		return err
+	}
+	time.Sleep(time.Second) // the daemon locks the base, or aborts the job
+	if err := q.h.Virt.CatchUp(ctx, guest, target); err != nil {
+		return err
+	}
+	q.commit(guest, layers, 0)
+	return q.h.Virt.Pivot(ctx, guest, target)
+}
+
+// snapshot is `virsh snapshot-create-as --disk-only`.
+func (q qemuHost) snapshot(guest, target, device string) error {
+	size, err := q.capacity(guest, target)
+	top := q.disk(guest, target).Layers[0]
+	if err == nil {
+		var stderr strings.Builder
+		argv := []string{"qemu-img", "create", "-f", "qcow2", "-u", "-F", top.Format, "-b", top.Path(), device, fmt.Sprint(size)}
+		require.Zero(q.s.t, q.exec(ctx, argv, io.Discard, &stderr), stderr.String())
+		err = q.h.Virt.ExternalSnapshot(ctx, guest, target, device)
+	}
+	return err
+}
+
+func (q qemuHost) defineCheckpoint(uuid, target, name string) (bool, error) {
+	return slices.Contains(q.s.bitmapsIn(q.layers(nameOf(q.h, uuid), target)[0]), name), nil
+}
+
+func (q qemuHost) removeBitmap(uuid, target, name string) error {
+	for _, l := range q.layers(nameOf(q.h, uuid), target) {
+		if slices.Contains(q.s.bitmapsIn(l), name) {
+			q.editBitmap(l, name, "--remove")
+		}
+	}
+	return nil
+}
+
+func (q qemuHost) editBitmap(l storage.Layer, name string, options ...string) {
+	info, err := os.Stat(l.Path)
+	require.NoError(q.s.t, err)
+	q.s.editBitmap(l, name, options...)
+	q.s.images.keepSize(l.Path, info.Size())
+}
+
+// qemuVirt is libvirt for commands. Its block jobs complete when they are first queried.
+type qemuVirt struct {
+	mortalVirt
+	q qemuHost
+}
+
+func (v qemuVirt) Capacity(_ context.Context, uuid, target string) (int64, error) {
+	return v.q.capacity(nameOf(v.h, uuid), target)
+}
+
+func (v qemuVirt) BlockResize(ctx context.Context, uuid, target string, size int64) error {
+	return v.call(uuid, func(guest string) error {
+		layers := v.q.layers(guest, target)
+		if layers[0].Format != storage.Qcow2 {
+			v.q.s.rawSizes.Store(layers[0].Volume, size)
+			return v.h.Virt.BlockResize(ctx, guest, target, size)
+		}
+		v.r.asQEMU(layers, "qemu-io", "-t", "unsafe", "-c", fmt.Sprint("truncate ", size))
+		return nil
+	})
+}
+
+func (v qemuVirt) BlockJob(ctx context.Context, uuid, target string) (virt.BlockJob, error) {
+	if guest := nameOf(v.h, uuid); v.r.completePull(v.h, guest, target) != nil {
+		_ = v.h.Virt.CatchUp(ctx, guest, target) // fails without a job
+	}
+	return v.mortalVirt.BlockJob(ctx, uuid, target)
+}
+
+func (v qemuVirt) BlockCopy(ctx context.Context, uuid, target, device, format string, _ int64) error {
+	return v.call(uuid, func(guest string) error {
+		if v.q.disk(guest, target).Layers[0].Format != format { // otherwise the fake copies the bytes
+			v.q.copyTo(guest, target, device, format)
+		}
+		return v.h.Virt.BlockCopy(ctx, guest, target, device, format)
+	})
+}
+
+func (v qemuVirt) Pivot(ctx context.Context, uuid, target string) error {
+	return v.call(uuid, func(guest string) error { return v.h.Virt.Pivot(ctx, guest, target) })
+}
+
+func (v qemuVirt) BlockCommit(ctx context.Context, uuid, target string, depth int) error {
+	return v.call(uuid, func(guest string) error {
+		v.q.commit(guest, v.q.layers(guest, target), depth)
+		return v.h.Virt.BlockCommit(ctx, guest, target, depth)
+	})
+}
+
+func (v qemuVirt) SwitchToOverlays(ctx context.Context, uuid string, _ []string, overlays map[string]api.Image) error {
+	return v.call(uuid, func(guest string) error {
+		for _, target := range sortedKeys(overlays) {
+			if err := v.h.Virt.ExternalSnapshot(ctx, guest, target, overlays[target].Path); err != nil {
+				return err
+			}
+		}
+		return nil
+	})
+}
+
+func (v qemuVirt) DefineCheckpoint(_ context.Context, uuid, target, name string) (bool, error) {
+	return v.q.defineCheckpoint(uuid, target, name)
+}
+
+func (v qemuVirt) RemoveBitmap(_ context.Context, uuid, target, name string) error {
+	return v.q.removeBitmap(uuid, target, name)
+}
+
+// qemuSteps is libvirt for jobs. An incremental backup copies the unchanged blocks too.
+type qemuSteps struct {
+	*stepLibvirt
+	q qemuHost
+}
+
+func (l qemuSteps) BeginBackup(_ context.Context, uuid, doc string) error {
+	var backup libvirtxml.DomainBackup
+	if err := backup.Unmarshal(doc); err != nil {
+		return err
+	}
+	for _, d := range backup.Push.Disks.Disks {
+		l.q.copyTo(nameOf(l.h, uuid), d.Name, fakevirt.Path(d.Target), d.Driver.Type)
+	}
+	return nil
+}
+
+func (l qemuSteps) AddBitmap(_ context.Context, uuid, target, name string) error {
+	l.q.editBitmap(l.q.layers(nameOf(l.h, uuid), target)[0], name, "--add")
+	return nil
+}
+
+func (l qemuSteps) CopyBitmap(_ context.Context, uuid, target, from, to string) error {
+	l.q.editBitmap(l.q.layers(nameOf(l.h, uuid), target)[0], to, "--merge", from)
+	return nil
+}
+
+func (l qemuSteps) DefineCheckpoint(_ context.Context, uuid, target, name string) (bool, error) {
+	return l.q.defineCheckpoint(uuid, target, name)
+}
+
+func (l qemuSteps) RemoveBitmap(_ context.Context, uuid, target, name string) error {
+	return l.q.removeBitmap(uuid, target, name)
+}

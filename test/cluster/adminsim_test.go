@@ -1,0 +1,243 @@
+package cluster
+
+import (
+	"context"
+	"encoding/json"
+	"fmt"
+	"io"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"sync"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"virtlvm/internal/api"
+	"virtlvm/internal/backend/backendtest"
+	"virtlvm/internal/kinds/snapshot"
+	"virtlvm/test/admin"
+	"virtlvm/test/fakevirt"
+	"virtlvm/test/san"
+)
+
+// adminSim is an admin.Driver for simulated hosts. It runs in a synctest bubble, with the daemons' real loops.
+type adminSim struct {
+	*rig
+	dir    string
+	stop   map[*Host]func() // ends the loops
+	parsed map[string]admin.Domain
+	// rawSizes has the sizes of the raw volumes of running guests, as QEMU knows them.
+	rawSizes sync.Map
+}
+
+func newAdminSim(t *testing.T, hosts []string) *adminSim {
+	dir := t.TempDir() // commands do not accept files in /dev/shm
+	info, err := os.Stat(dir)
+	require.NoError(t, err)
+	time.Sleep(time.Until(info.ModTime())) // the bubble's clock begins in 2000, and that of files does not
+
+	s := &adminSim{dir: dir, stop: map[*Host]func(){}, parsed: map[string]admin.Domain{}}
+	var locks sync.Map
+	c := NewWith(t, Options{
+		Hosts: hosts, VGs: []san.VGSpec{{Name: "vg_san"}, {Name: "vg_two"}},
+		Lock: func(host, name string) (func(), error) { // a goroutine in flock would stop the clock
+			lock, _ := locks.LoadOrStore(host+" "+name, make(chan struct{}, 1))
+			lock.(chan struct{}) <- struct{}{}
+			return func() { <-lock.(chan struct{}) }, nil
+		},
+		Changed: func(host string, _ fakevirt.Change) {
+			if d := s.c.Hosts[host].Daemon(); d != nil {
+				d.engine.Kick()
+			}
+		},
+	})
+	s.rig = &rig{t: t, c: c, a: c.Hosts[hosts[0]], jobs: map[string]*backendtest.InProcess{}, kill: &killer{}, adapt: s.useQEMU}
+	s.images = &realImages{r: s.rig}
+	c.Net = direct{c, s.routes}
+	for _, host := range hosts {
+		h := c.Hosts[host]
+		h.abortBlockJob = virtOf{h, s.rig}.AbortBlockJob
+		s.jobs[host] = &backendtest.InProcess{Run: qemuHost{h, s}.exec}
+		s.setMemory(h, 1024)
+	}
+	for _, host := range hosts {
+		s.launch(c.Hosts[host])
+	}
+	t.Cleanup(func() {
+		for _, stop := range s.stop {
+			stop()
+		}
+		for _, h := range c.Hosts {
+			h.StopDaemon()
+		}
+		time.Sleep(time.Hour) // lets all timers expire
+	})
+	return s
+}
+
+func (s *adminSim) launch(h *Host) {
+	h.StartDaemon()
+	d := h.Daemon()
+	m := s.manageOn(h, peers{d}, time.After)
+	loops, cancel := context.WithCancel(ctx)
+	go d.registry.Run(loops, time.Minute)
+	go d.supervisor.Run(loops, nil)
+	s.stop[h] = func() { cancel(); m.stop() }
+}
+
+func (s *adminSim) Submit(host, kind string, args any) api.Command {
+	doc, err := json.Marshal(args)
+	require.NoError(s.t, err)
+	m := s.managerOf(s.c.Hosts[host])
+	c, err := m.Request(ctx, api.CommandRequest{Kind: kind, Args: doc}, "operator uid 0")
+	if err != nil {
+		return api.Command{Error: err.Error()}
+	}
+	waiting, cancel := context.WithTimeout(ctx, 20*time.Minute)
+	defer cancel()
+	m.AwaitEnd(waiting, c.ID)
+	c, err = m.View(ctx, c.ID, false)
+	require.NoError(s.t, err)
+	return c
+}
+
+func (s *adminSim) Run(host, stdin string, argv ...string) error {
+	h := s.c.Hosts[host]
+	if argv[0] != "virsh" {
+		_, err := h.Run(argv...)
+		return err
+	}
+	q, guest, last := qemuHost{h, s}, argv[2], argv[len(argv)-1]
+	switch argv[1] {
+	case "define":
+		_, err := h.Virt.Define(ctx, []byte(stdin))
+		return err
+	case "undefine":
+		return h.Virt.Undefine(ctx, guest, slices.Contains(argv, "--managed-save"))
+	case "domrename":
+		return h.Virt.Rename(ctx, guest, last)
+	case "start":
+		return h.Virt.Start(ctx, guest)
+	case "destroy":
+		return h.Virt.Destroy(ctx, guest)
+	case "managedsave":
+		return h.Virt.ManagedSave(ctx, guest)
+	case "migrate":
+		return fakevirt.Migrate(ctx, h.Virt, s.c.Hosts[last].Virt, argv[len(argv)-2], fakevirt.MigrateOptions{Persistent: true})
+	case "snapshot-create-as":
+		target, device, _ := strings.Cut(argv[slices.Index(argv, "--diskspec")+1], ",stype=block,file=")
+		return q.snapshot(guest, target, device)
+	case "blockcommit":
+		return q.commitAndPivot(guest, argv[3])
+	case "blockpull":
+		return s.blockPull(h, guest, argv[3])
+	}
+	s.t.Fatalf("cannot simulate %q", argv)
+	return nil
+}
+
+func (s *adminSim) Write(host, guest, target string, offset int64, value byte) {
+	q := qemuHost{s.c.Hosts[host], s}
+	s.asQEMU(q.layers(guest, target), "qemu-io", "-t", "unsafe", "-c", fmt.Sprintf("write -P %d %d %d", value, offset, admin.BlockSize))
+}
+
+func (s *adminSim) Snapshots(host, guest string) ([]api.GuestSnapshot, error) {
+	h := s.c.Hosts[host]
+	return snapshot.Lister(s.deps(h, h.Daemon(), s.kill))(ctx, guest)
+}
+
+func (s *adminSim) Observe() admin.State {
+	time.Sleep(3 * time.Second)
+	synctest.Wait()
+	state := admin.State{Hosts: map[string]admin.Host{}, Volumes: s.volumes()}
+	s.rawSizes.Clear()
+	for h := range s.stop {
+		host := admin.Host{Defined: s.domains(h.dir + "/etc/libvirt/qemu"), Running: s.domains(h.Virt.RunDir())}
+		images, _ := os.ReadDir(h.savedDir())
+		for _, image := range images {
+			host.Saved = append(host.Saved, strings.TrimSuffix(image.Name(), ".save"))
+		}
+		state.Hosts[h.Name] = host
+		for _, dom := range host.Running {
+			for _, d := range dom.Disks {
+				size, _ := state.Size(d.Layers[0])
+				s.rawSizes.Store(d.Layers[0].Volume, size)
+			}
+		}
+	}
+	return state
+}
+
+// volumeFile is the path of the file behind a volume.
+type volumeFile string
+
+func (v volumeFile) ReadAt(p []byte, offset int64) (int, error) {
+	f, err := os.Open(string(v))
+	if err != nil {
+		return 0, err
+	}
+	defer f.Close()
+	return f.ReadAt(p, offset)
+}
+
+func (s *adminSim) volumes() map[string]io.ReaderAt {
+	all, err := s.c.SAN.Volumes()
+	require.NoError(s.t, err)
+	files := map[string]io.ReaderAt{}
+	for _, v := range all {
+		files[v.VG+"/"+v.Name] = volumeFile(v.Data)
+	}
+	return files
+}
+
+func (s *adminSim) domains(dir string) (all []admin.Domain) {
+	entries, _ := os.ReadDir(dir)
+	for _, e := range entries {
+		if !strings.HasSuffix(e.Name(), ".xml") {
+			continue
+		}
+		doc, err := os.ReadFile(filepath.Join(dir, e.Name()))
+		require.NoError(s.t, err)
+		dom, known := s.parsed[string(doc)]
+		if !known {
+			dom, err = admin.ParseDomain(string(doc))
+			require.NoError(s.t, err)
+			s.parsed[dom.XML] = dom
+		}
+		all = append(all, dom)
+	}
+	return all
+}
+
+// Fail cuts the power, and waits until the host's leases have expired.
+func (s *adminSim) Fail(host string) {
+	h := s.c.Hosts[host]
+	s.stop[h]()
+	delete(s.stop, h)
+	h.PowerCut()
+	time.Sleep(90 * time.Second)
+}
+
+func (s *adminSim) Reinstall(host string, definitions []admin.Domain) {
+	h := s.c.Hosts[host]
+	for _, dir := range []string{"state", "runs", "receipts", "files", "etc/libvirt/qemu"} {
+		require.NoError(s.t, os.RemoveAll(filepath.Join(h.dir, dir)))
+	}
+	require.NoError(s.t, os.Mkdir(h.dir+"/etc/libvirt/qemu", 0o755))
+	for _, d := range definitions {
+		path, then := h.dir+"/etc/libvirt/qemu/"+d.Name+".xml", time.Now().AddDate(0, -1, 0)
+		require.NoError(s.t, os.WriteFile(path, []byte(d.XML), 0o600))
+		require.NoError(s.t, os.Chtimes(path, then, then))
+	}
+	s.jobs[host] = &backendtest.InProcess{Run: qemuHost{h, s}.exec}
+}
+
+func (s *adminSim) Recover(host string) {
+	s.c.Hosts[host].PowerOn()
+	s.launch(s.c.Hosts[host])
+	time.Sleep(20 * time.Second) // the other hosts see its new generation
+}

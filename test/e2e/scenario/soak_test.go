@@ -1,0 +1,196 @@
+//go:build e2e
+
+package scenario
+
+import (
+	"cmp"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"os"
+	"path"
+	"slices"
+	"strconv"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"virtlvm/internal/api"
+	"virtlvm/test/admin"
+	"virtlvm/test/e2e/cluster"
+)
+
+func TestSoak(t *testing.T) {
+	defer withoutSecond(t)
+	run(t, scenario{"random_administrator", soak, true})
+}
+
+// soakSequence returns the sequence in REPLAY, or one of STEPS steps from SEED.
+func soakSequence(e *env) admin.Sequence {
+	if text := os.Getenv("REPLAY"); text != "" {
+		s, err := admin.ParseSequence(text)
+		require.NoError(e, err)
+		return s
+	}
+	seed, err := strconv.ParseUint(cmp.Or(os.Getenv("SEED"), "1"), 10, 64)
+	require.NoError(e, err)
+	steps, err := strconv.Atoi(cmp.Or(os.Getenv("STEPS"), "150"))
+	require.NoError(e, err)
+	return admin.Long(seed, steps)
+}
+
+// soak runs the random administrator of package admin.
+func soak(e *env) {
+	e.ctx = suite.ctx // it may take longer than other scenarios
+	sequence, tally := soakSequence(e), admin.Tally{}
+	e.Logf("replay: make e2e-soak REPLAY=%s", sequence)
+	d := &soakDriver{env: e}
+	d.removeAll() // of an interrupted run on held hosts
+	e.second()
+	site := admin.Site{
+		VGs: [2]string{cluster.VG, cluster.Second}, Dir: e.nfsShare(e.b, e.hosts...), Retries: 8, Logf: e.Logf,
+		URI: func(host string) string { return "qemu+ssh://" + host + "/system" },
+	}
+	for _, h := range e.hosts {
+		site.Hosts = append(site.Hosts, h.Name)
+	}
+	defer d.removeAll()
+	err := admin.Run(d, site, sequence, tally)
+	e.Logf("\n%s", tally)
+	if err != nil {
+		e.Log(e.must(d.liveHosts()[0], "lvs -o lv_full_name,lv_size,lv_tags; virtlvm status || true"))
+	}
+	require.NoError(e, err)
+}
+
+// soakDriver is an admin.Driver for the emulated hosts. A failed host keeps its leases, because only its guests and
+// services are stopped.
+type soakDriver struct {
+	*env
+	failed string
+}
+
+func (d *soakDriver) host(name string) *cluster.Host {
+	return d.hosts[slices.IndexFunc(d.hosts, func(h *cluster.Host) bool { return h.Name == name })]
+}
+
+func (d *soakDriver) liveHosts() []*cluster.Host {
+	return slices.DeleteFunc(slices.Clone(d.hosts), func(h *cluster.Host) bool { return h.Name == d.failed })
+}
+
+func (d *soakDriver) removeAll() {
+	if d.failed != "" {
+		d.Recover(d.failed)
+	}
+	d.removeGuests(admin.Prefix + "-")
+	for _, h := range d.hosts {
+		d.must(h, "virtlvm host restore "+h.Name+" || true")
+	}
+}
+
+// request calls the API. It returns the message of a refusal.
+func (d *soakDriver) request(host, route string, body []byte, answer any) error {
+	command := "curl -sS --fail-with-body --unix-socket " + api.SocketPath + " " + cluster.Quote("http://localhost"+route)
+	if body != nil {
+		command += " --json " + cluster.Quote(string(body))
+	}
+	r, err := d.host(host).Run(d.ctx, command)
+	require.NoError(d, err)
+	const httpError = 22
+	if r.Exit == httpError {
+		return errors.New(strings.TrimSpace(r.Stdout))
+	}
+	require.NoError(d, json.Unmarshal([]byte(r.Stdout), answer), r.Output())
+	return nil
+}
+
+func (d *soakDriver) Submit(host, kind string, args any) (c api.Command) {
+	doc, err := json.Marshal(args)
+	require.NoError(d, err)
+	body, err := json.Marshal(api.CommandRequest{Kind: kind, Args: doc})
+	require.NoError(d, err)
+	if err := d.request(host, api.RouteCommands, body, &c); err != nil {
+		return api.Command{Error: err.Error()}
+	}
+	route := fmt.Sprintf("%s/%d?wait=300", api.RouteCommands, c.ID)
+	c = api.Command{}
+	require.NoError(d, d.request(host, route, nil, &c))
+	return c
+}
+
+func (d *soakDriver) Snapshots(host, guest string) (all []api.GuestSnapshot, err error) {
+	err = d.request(host, api.RouteSnapshots+"?guest="+guest, nil, &all)
+	return all, err
+}
+
+func (d *soakDriver) Run(host, stdin string, argv ...string) error {
+	var words []string
+	for _, arg := range argv {
+		words = append(words, cluster.Quote(arg))
+	}
+	r, err := d.host(host).RunInput(d.ctx, strings.Join(words, " "), strings.NewReader(stdin))
+	require.NoError(d, err)
+	if r.Exit != 0 {
+		return errors.New(r.Output())
+	}
+	return nil
+}
+
+func (d *soakDriver) Write(host, guest, target string, offset int64, value byte) {
+	require.NoError(d, d.host(host).WriteDisk(d.ctx, guest, int(target[2]-'a'), value, offset, admin.BlockSize))
+}
+
+// observeScript prints the path and content of each file, with the shell's builtins only.
+const observeScript = `shopt -s nullglob
+for f in /{etc,run}/libvirt/qemu/` + admin.Prefix + `-*.xml; do IFS= read -rd '' doc <"$f"; printf '%s\0%s\0' "$f" "$doc"; done
+for f in /var/lib/libvirt/qemu/save/*.save; do printf '%s\0\0' "$f"; done`
+
+func (d *soakDriver) Observe() admin.State {
+	hosts := d.liveHosts()
+	state, files := admin.State{Hosts: map[string]admin.Host{}}, make([]string, len(hosts))
+	queries := []func() error{func() (err error) { state.Volumes, err = d.c.Contents(d.ctx, hosts[0]); return err }}
+	for i, h := range hosts {
+		queries = append(queries, func() (err error) { files[i], err = h.Must(d.ctx, observeScript); return err })
+	}
+	require.NoError(d, cluster.Together(queries...))
+	for i, h := range hosts {
+		var host admin.Host
+		for fields := strings.Split(files[i], "\x00"); len(fields) > 1; fields = fields[2:] {
+			if name, saved := strings.CutSuffix(path.Base(fields[0]), ".save"); saved {
+				host.Saved = append(host.Saved, name)
+			} else if dom, err := admin.ParseDomain(fields[1]); err != nil {
+				d.Logf("%s on %s: %v", fields[0], h.Name, err) // it was removed meanwhile
+			} else if strings.HasPrefix(fields[0], "/etc/") {
+				host.Defined = append(host.Defined, dom)
+			} else {
+				host.Running = append(host.Running, dom)
+			}
+		}
+		state.Hosts[h.Name] = host
+	}
+	return state
+}
+
+// Fail lets the daemon release the guests' volumes first, which the expiry of its leases would otherwise do.
+func (d *soakDriver) Fail(host string) {
+	d.failed = host
+	d.must(d.host(host), `for g in $(virsh -q list --name); do virsh -q destroy $g; done; sleep 5; systemctl stop `+cluster.Units+` 'libvirtd*'`)
+}
+
+// Reinstall keeps the journal, without which the volumes that are active on the host would belong to nobody.
+func (d *soakDriver) Reinstall(host string, definitions []admin.Domain) {
+	script := "set -e; rm -f /etc/libvirt/qemu/" + admin.Prefix + "-*.xml; rm -rf /var/lib/virtlvm/{registry,runs}\n"
+	for _, dom := range definitions {
+		script += fmt.Sprintf("printf %%s %s >%s; touch -d '30 days ago' %[2]s\n", cluster.Quote(dom.XML), "/etc/libvirt/qemu/"+dom.Name+".xml")
+	}
+	d.must(d.host(host), script)
+}
+
+func (d *soakDriver) Recover(host string) {
+	d.failed = ""
+	d.must(d.host(host), "systemctl start libvirtd.socket libvirtd.service "+cluster.Units)
+	d.await(d.host(host), "virtlvm guest list --cluster")
+	time.Sleep(10 * time.Second) // the other hosts reconnect, and registered guests are defined
+}
