@@ -25,6 +25,8 @@ const (
 type StartArgs struct {
 	Guest string `json:"guest"`        // name
 	On    string `json:"on,omitempty"` // host; by default the suitable host with the most available memory
+	// Boot the guest even if it has a managed-save image, whose memory is lost.
+	DiscardSaved bool `json:"discard_saved,omitempty"`
 }
 
 // StartResult is the result of guest.start.

@@ -24,6 +24,7 @@ func (p *program) guestCommand() *cli.Command {
 		p.guestRegisterCommand(),
 		p.guestUnregisterCommand(),
 		p.guestResolveCommand(),
+		p.guestResetStateCommand(),
 	)
 }
 

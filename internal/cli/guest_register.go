@@ -30,8 +30,9 @@ func (p *program) guestUnregisterCommand() *cli.Command {
 		name:    "guest unregister",
 		args:    "[GUEST]",
 		summary: "Stop sharing a guest's definition and state",
-		text: "The host that runs the guest, or else this host, keeps the newest definition and state. Other hosts remove a " +
-			"definition that they had only because of the registration. The disks are not affected.",
+		text: "The host on which the guest is running or saved, or else this host, keeps the newest definition and state. Other hosts remove a " +
+			"definition that they had only because of the registration, with its NVRAM and TPM state. The disks are not affected. " +
+			"The command also ends a registration whose record is damaged, or whose volume group no host finds.",
 		example: "virtlvm guest unregister web1",
 		flags:   backgroundFlags(boolFlag("all", "Unregister all registered guests")),
 		run:     p.submitForGuests(api.KindGuestUnregister, true),

@@ -15,11 +15,15 @@ func (p *program) guestStartCommand() *cli.Command {
 		summary: "Start a guest on a suitable host",
 		text: "Starts the guest on the host with the most available memory, among those that define it, are not drained, " +
 			"and have its volume groups, networks and secrets. The result gives the verdict on each host. A guest that " +
-			"is already running on any host is refused. You can submit the command on any host.",
+			"is already running on any host is refused. A guest with a managed-save image resumes on the host that has it. You can submit the command on any host.",
 		example: "virtlvm guest start vm1 --on kvm-b",
-		flags:   backgroundFlags(valueFlag("on", "Start the guest on `HOST`", "chosen by placement"), planFlag()),
+		flags: backgroundFlags(
+			valueFlag("on", "Start the guest on `HOST`", "chosen by placement"),
+			boolFlag("discard-saved", "Boot the guest instead of resuming it; the memory in its managed-save image is lost"),
+			planFlag(),
+		),
 		run: func(c *cli.Context, args []string) error {
-			return p.submit(c, api.KindGuestStart, api.StartArgs{Guest: args[0], On: c.String("on")})
+			return p.submit(c, api.KindGuestStart, api.StartArgs{Guest: args[0], On: c.String("on"), DiscardSaved: c.Bool("discard-saved")})
 		},
 	}.command()
 }
@@ -30,7 +34,7 @@ func (p *program) guestStopCommand() *cli.Command {
 		args:    "GUEST",
 		summary: "Shut down a guest, wherever it runs",
 		text: "Asks the guest to shut down and waits until it has stopped. If it does not stop in time, the command fails " +
-			"and the guest keeps running. Stopping a guest that is not running succeeds. You can submit the command on any host.",
+			"and the guest keeps running. Stopping a guest that is not running succeeds, and keeps its managed-save image. You can submit the command on any host.",
 		example: "virtlvm guest stop vm1 --shutdown-timeout 10m",
 		flags: backgroundFlags(
 			boolFlag("force", "Power the guest off immediately; it loses unsaved data"),

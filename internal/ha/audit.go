@@ -45,6 +45,11 @@ func Audit(ctx context.Context, r Registry, survey Surveyor) (registered int, wa
 	}
 	slices.SortStableFunc(protected, byPriority)
 	answers, failed := survey(ctx, able, placementGuests(protected)...), map[string]bool{}
+	for _, c := range answers {
+		for i, fit := range c.Fits {
+			c.Fits[i] = fit.Installing()
+		}
+	}
 	for _, e := range protected {
 		if host := e.Guest.Run.Host.Name; !failed[host] {
 			failed[host] = true

@@ -208,6 +208,9 @@ func (s *Supervisor) evaluate(ctx context.Context, entries []registration.Entry)
 	unable, fits := s.Unable(ctx), s.Evaluate(ctx, placementGuests(entries)...)
 	s.fits, s.fitAt = map[string]placement.Fit{}, s.Uptime()
 	for i, e := range entries {
+		if e.Guest.StateHost() != s.Host {
+			fits[i] = fits[i].Installing()
+		}
 		if unable != nil {
 			fits[i].Problems = []string{unable.Error()}
 		}

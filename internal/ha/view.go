@@ -115,6 +115,9 @@ func detail(e registration.Entry, condition registration.Condition, table map[in
 			return run.Host.Name + " has no watchdog, so only a crash of QEMU or a reboot is covered"
 		}
 	case registration.Stopped:
+		if host := run.SavedOn(); host != "" {
+			return "it is saved on " + host
+		}
 		if run.End == registration.EndUnmanaged {
 			return "it was " + run.End
 		}

@@ -9,6 +9,7 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 
 	"virtlvm/internal/api"
@@ -35,6 +36,14 @@ type Fit struct {
 	Stateful bool `json:"stateful,omitempty"`
 	// Problems are the reasons against the host, except for memory; see Against.
 	Problems []string `json:"problems,omitempty"`
+	// StateProblems are the reasons why the daemon could not install the guest's state there; see Installing.
+	StateProblems []string `json:"state_problems,omitempty"`
+}
+
+// Installing returns the verdict for a start that needs the state from the guest's record.
+func (f Fit) Installing() Fit {
+	f.Problems, f.StateProblems = slices.Concat(f.Problems, f.StateProblems), nil
+	return f
 }
 
 // Against returns the reasons against the host in one line, or "" if it can run the guest. promised is the memory in
@@ -90,6 +99,10 @@ func (l Local) Evaluate(ctx context.Context, guests ...Guest) []Fit {
 		if len(general) == 0 {
 			f.Problems = starter.Problems(ctx, dom, text)
 		}
+		if _, here, err := l.definition(Guest{Name: g.Name}); len(g.Definition) > 0 && err == nil && here.UUID != dom.UUID {
+			f.Problems = append(slices.Clip(f.Problems), "another guest has that name there; rename one of them with 'virsh domrename'")
+		}
+		f.StateProblems = starter.StateProblems(dom)
 	}
 	return fits
 }

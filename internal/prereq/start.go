@@ -13,7 +13,8 @@ import (
 // guests share only once, so it must not be kept.
 type Starter struct {
 	Host
-	checked map[string]error
+	checked     map[string]error
+	definitions func() ([]*domain.Domain, error)
 }
 
 // Problems lists what this host lacks for a guest. It reads no image headers and activates nothing.

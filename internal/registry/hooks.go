@@ -154,7 +154,8 @@ func (r *Registry) mergeOthers(ctx context.Context, d *draft, name string, autom
 		return nil
 	}
 	if lost, _ := d.Run.Host.Lost(table); d.Run.Open && !lost && !slices.Contains(heard, d.Run.Host.Name) {
-		return undetermined("it last ran on %s, which has not stored its final NVRAM and TPM state and does not respond; try again, or see 'virtlvm status' on that host", d.Run.Host.Name)
+		return undetermined("it last ran on %s, which has not stored its final NVRAM and TPM state and does not respond; see 'virtlvm status' on that host or, "+
+			"if it is gone for good, unregister the guest and register it again", d.Run.Host.Name)
 	}
 	for _, host := range editors(d.volume) {
 		if !slices.Contains(heard, host) {

@@ -45,7 +45,7 @@ func (r *Registry) installDefinition(ctx context.Context, e registration.Entry) 
 		}
 	}
 	if other, err := r.files.readFile(e.Name); err == nil && other.domain.UUID != e.UUID {
-		return inUse("another guest (UUID %s) has its name on %s; rename one of them with 'virsh domrename', or undefine the other", other.domain.UUID, r.e.Host)
+		return inUse("another guest (UUID %s) has its name on %s; rename one of them with 'virsh domrename', undefine the other, or unregister this one on another host", other.domain.UUID, r.e.Host)
 	}
 	if local.domain != nil && local.domain.Name != e.Name { // libvirt cannot rename a guest by defining it
 		if err := r.Libvirt.Undefine(ctx, e.UUID); err != nil {

@@ -142,3 +142,41 @@ func TestHALeavesASavedGuestAlone(t *testing.T) {
 	assert.Equal(t, "kvm-a", r.savedOn(c))
 	require.ErrorContains(t, c.Virt.Start(ctx, "vm1"), "'virtlvm guest start vm1 --discard-saved'")
 }
+
+func TestGuestStartOfASavedGuest(t *testing.T) {
+	for _, registered := range []bool{false, true} {
+		r := newHostingRig(t)
+		if registered {
+			r.succeedsOn(r.a, api.KindGuestRegister, vm1Args)
+		}
+		r.startOn(r.third)
+		r.saveVM1(r.third)
+		assert.Contains(t, r.do(r.a, api.KindGuestStop, api.StopArgs{Guest: "vm1", Force: true}), "it keeps its managed-save image on kvm-c")
+		assert.Regexp(t, "^refused: .*image on kvm-c.*--discard-saved", r.do(r.a, api.KindGuestStart, api.StartArgs{Guest: "vm1", On: "kvm-b"}))
+		assert.Contains(t, r.do(r.a, api.KindHostDrain, api.DrainArgs{Host: "kvm-c"}), "saved here, and can resume only after 'virtlvm host restore': vm1")
+		assert.Regexp(t, "^refused: .*it is drained.*--discard-saved", r.do(r.a, api.KindGuestStart, api.StartArgs{Guest: "vm1"}))
+		r.do(r.a, api.KindHostRestore, api.HostRestoreArgs{Host: "kvm-c"})
+		assert.Contains(t, r.do(r.a, api.KindGuestStart, api.StartArgs{Guest: "vm1"}), "guest vm1 was started on kvm-c")
+
+		require.NoError(t, os.RemoveAll(vm1Image(r.third)))
+		r.saveVM1(r.third)
+		assert.Equal(t, "guest vm1 was started on kvm-b; discarded its managed-save image on kvm-c",
+			r.do(r.a, api.KindGuestStart, api.StartArgs{Guest: "vm1", On: "kvm-b", DiscardSaved: true}))
+		assert.NoFileExists(t, vm1Image(r.third))
+	}
+}
+
+func TestDiscardTheImageOfAFailedHost(t *testing.T) {
+	r, c := registeredRig(t)
+	r.putFile(r.a, "/usr/bin/swtpm", "")
+	r.setMemory(r.a, 100)
+	r.startOn(c)
+	r.saveVM1(c)
+	r.sync()
+	c.PowerCut()
+	r.rejects(api.KindGuestStart, api.StartArgs{Guest: "vm1"}, "has a managed-save image on kvm-c, which does not respond")
+	r.succeedsOn(r.a, api.KindGuestStart, api.StartArgs{Guest: "vm1", On: "kvm-a", DiscardSaved: true})
+	c.Boot()
+	r.until("the image is removed", func() bool { return hostFileMissing(vm1Image(c)) })
+	assert.Equal(t, r.a, r.runner())
+}

@@ -132,3 +132,65 @@ func TestNVRAMResetByLibvirt(t *testing.T) {
 	r.startOn(c)
 	assert.Equal(t, "template", hostFile(c, vm1Vars))
 }
+
+func TestResetState(t *testing.T) {
+	r, c := uefiRig(t)
+	args := api.ResetStateArgs{Guest: "vm1", NVRAM: true}
+	r.rejects(api.KindGuestResetState, api.ResetStateArgs{Guest: "vm1"}, "--nvram, --tpm or both")
+	r.startOn(r.b)
+	r.rejects(api.KindGuestResetState, args, "it is running on kvm-b")
+	r.saveVM1(r.b)
+	r.rejects(api.KindGuestResetState, args, "it has a managed-save image on kvm-b")
+	r.resumeVM1(r.b)
+	require.NoError(t, r.b.Virt.Shutdown(ctx, "vm1"))
+
+	c.StopDaemon()
+	assert.Contains(t, r.mustAsk(r.a, api.KindGuestResetState, args).end().Reason, "kvm-c was not reset")
+	c.StartDaemon()
+	r.startOn(c)
+	r.sync()
+	for _, h := range []*Host{r.a, r.b, c} {
+		assert.NoFileExists(t, h.dir+vm1Vars)
+		assert.Equal(t, "first", hostFile(h, vm1TPM))
+	}
+}
+
+func TestResetStateOfAnUnregisteredGuest(t *testing.T) {
+	r := newRig(t)
+	r.rejects(api.KindGuestResetState, api.ResetStateArgs{Guest: "vm1", TPM: true}, "it has no emulated TPM")
+	r.rejects(api.KindGuestResetState, api.ResetStateArgs{Guest: "vm1", NVRAM: true}, "it does not use UEFI")
+	for _, h := range []*Host{r.a, r.b} {
+		r.defineUEFI(h, 1, "2M", vm1Vars)
+		r.putFile(h, vm1Vars, "keys")
+		r.putFile(h, vm1TPM, "first")
+	}
+	r.startOn(r.b)
+	r.b.StopDaemon()
+	r.rejects(api.KindGuestResetState, api.ResetStateArgs{Guest: "vm1", TPM: true}, "held exclusively by kvm-b")
+	r.b.StartDaemon()
+	require.NoError(t, r.b.Virt.Shutdown(ctx, "vm1"))
+	r.succeedsOn(r.a, api.KindGuestResetState, api.ResetStateArgs{Guest: "vm1", TPM: true})
+	for _, h := range []*Host{r.a, r.b} {
+		assert.Equal(t, "keys", hostFile(h, vm1Vars))
+		assert.NoFileExists(t, h.dir+vm1TPM)
+	}
+}
+
+func TestStateThatCannotBeInstalled(t *testing.T) {
+	for want, obstruct := range map[string]func(r *rig){
+		"guest other uses that path": func(r *rig) { define(r.t, r.b, "other", 7, Disk{Path: vm1Vars}) },
+		"not a directory": func(r *rig) {
+			require.NoError(r.t, os.RemoveAll(r.b.dir+filepath.Dir(vm1Vars)))
+			r.putFile(r.b, filepath.Dir(vm1Vars), "")
+		},
+	} {
+		t.Run(want, func(t *testing.T) {
+			r, _ := uefiRig(t)
+			r.setMemory(r.b, 100)
+			obstruct(r)
+			r.rejects(api.KindHAEnable, api.HAArgs{Guest: "vm1"}, "kvm-b could not install its state")
+			r.rejects(api.KindGuestStart, api.StartArgs{Guest: "vm1", On: "kvm-b"}, want)
+			r.succeedsOn(r.a, api.KindHAEnable, api.HAArgs{Guest: "vm1", Hosts: &[]string{"kvm-a", "kvm-c"}})
+		})
+	}
+}

@@ -221,10 +221,22 @@ func (k drain) Finish(ctx context.Context, c command.Command, p batchPlan, _ com
 		moved = append(moved, m.Guest+" to "+m.To)
 	}
 	if len(t.failed) > 0 {
-		return kit.NotDone("%s is out of placement, but these guests were not migrated: %s%s; repeat the command, or undo it with 'virtlvm host restore %[1]s'",
+		return kit.NotDone("%s is out of placement, but these guests were not migrated: %s%s; stop them, or correct the cause and repeat the command, or undo it with 'virtlvm host restore %[1]s'",
 			p.Host, t.failures(), list("; migrated ", moved)), nil
 	}
-	return kit.Done("%s is drained%s", p.Host, cmp.Or(list("; migrated ", moved), "; no guest was running")), nil
+	return kit.Done("%s is drained%s", p.Host, cmp.Or(list("; migrated ", moved), "; no guest was running")+k.savedNote()), nil
+}
+
+// savedNote names the guests that stay behind with their managed-save images.
+func (k drain) savedNote() string {
+	all, _ := k.Definitions() // only for a warning
+	var names []string
+	for _, d := range all {
+		if d.Saved {
+			names = append(names, d.Name)
+		}
+	}
+	return list("; warning: these guests are saved here, and can resume only after 'virtlvm host restore': ", names)
 }
 
 func (t tally) failures() string {

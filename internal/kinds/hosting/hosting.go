@@ -68,8 +68,31 @@ func (w whereabouts) running() []string {
 	return w.hosts(func(a api.GuestAnswer) bool { return a.Present })
 }
 
+func (w whereabouts) withImage() []string {
+	return w.hosts(func(a api.GuestAnswer) bool { return a.Saved })
+}
+
 func (w whereabouts) defined() []string {
 	return w.hosts(func(a api.GuestAnswer) bool { return a.Defined })
+}
+
+// savedOn returns the hosts that have a managed-save image of a guest from which it can resume. The record of a
+// registered guest rules out outdated images, and speaks for a host that does not answer.
+func (k cluster) savedOn(ctx context.Context, name string, w whereabouts) []string {
+	hosts := w.withImage()
+	e, _ := k.Registry.Lookup(name)
+	if e.Guest == nil || len(hosts) == 0 && e.Guest.Run.SavedOn() == "" { // the hook reads the record again
+		return hosts
+	}
+	k.Registry.Rescan(ctx)
+	if e, _ = k.Registry.Lookup(name); e.Guest == nil || e.Guest.Run.Host.Name == "" {
+		return hosts
+	}
+	last := e.Guest.Run.Host.Name
+	if there, answered := w.answers[last]; there.Saved || !answered && e.Guest.Run.SavedOn() != "" {
+		return []string{last}
+	}
+	return nil
 }
 
 // locate asks all members in parallel.

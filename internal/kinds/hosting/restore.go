@@ -127,7 +127,7 @@ func (k restore) Finish(ctx context.Context, c command.Command, p batchPlan, _ c
 	}
 	notes := list("; migrated ", moved) + list("; no longer running: ", stopped)
 	if len(t.failed) > 0 {
-		return kit.NotDone("%s is in service, but these guests did not return: %s%s; repeat the command to try again", p.Host, t.failures(), notes), nil
+		return kit.NotDone("%s is in service, but these guests did not return: %s%s; leave them where they are, or correct the cause and repeat the command", p.Host, t.failures(), notes), nil
 	}
 	return kit.Done("%s is in service%s", p.Host, notes), nil
 }

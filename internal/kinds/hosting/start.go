@@ -19,6 +19,9 @@ type start struct{ cluster }
 type startPlan struct {
 	instance
 	Hosts []api.HostVerdict `json:"hosts"`
+	// Discard is set if managed-save images are discarded. Images are the live hosts that have one.
+	Discard bool     `json:"discard,omitempty"`
+	Images  []string `json:"images,omitempty"`
 }
 
 // Place implements kit.Command.
@@ -49,6 +52,9 @@ func (k start) Plan(ctx context.Context, a api.StartArgs) (command.Plan, error) 
 			return command.Plan{}, kit.Unsupported("cannot start guest %s on %s: %s", a.Guest, k.Host, reason)
 		}
 	}
+	if len(p.Images) > 0 {
+		reason += "; its managed-save image on " + strings.Join(p.Images, " and ") + " is discarded"
+	}
 	rec, err := kit.EncodePlan(p)
 	return command.Plan{
 		Targets: []command.Target{kit.GuestTarget(cmp.Or(p.UUID, p.Guest), p.Guest)}, Record: rec, Backend: true, Once: true,
@@ -76,6 +82,14 @@ func (k start) choose(ctx context.Context, a api.StartArgs) (p startPlan, err er
 		}
 		hosts = []string{a.On}
 	}
+	var saved []string
+	if p.Discard = a.DiscardSaved; p.Discard {
+		p.Images = w.withImage()
+	} else if saved = k.savedOn(ctx, a.Guest, w); len(saved) > 0 {
+		if err := checkResumable(a, saved, w); err != nil {
+			return p, err
+		}
+	}
 	survey := k.Placement().Survey(ctx, k.Peers, hosts, placement.Guest{Name: a.Guest})
 	if a.On != "" && survey[0].Outdated && w.answers[a.On].Defined {
 		survey[0].Fits[0] = placement.Fit{}
@@ -83,7 +97,7 @@ func (k start) choose(ctx context.Context, a api.StartArgs) (p startPlan, err er
 			return p, err
 		}
 	}
-	if p.UUID, err = k.narrow(a, survey, w); err != nil {
+	if p.UUID, err = k.narrow(a, survey, w, saved); err != nil {
 		return p, err
 	}
 	allowed, err := k.allowed(p.instance)
@@ -92,6 +106,9 @@ func (k start) choose(ctx context.Context, a api.StartArgs) (p startPlan, err er
 	}
 	choice := survey.Choose(0, allowed)
 	if p.Host, p.Hosts = choice.Host, choice.Hosts; p.Host == "" {
+		if len(saved) > 0 {
+			return p, kit.Unsupported("cannot resume guest %s on %s; %s", a.Guest, choice, discardAdvice)
+		}
 		return p, kit.Unsupported("cannot start guest %s on %s", a.Guest, choice)
 	}
 	if !w.answers[k.Host].Defined && p.Host != k.Host && p.URI == "" {
@@ -112,18 +129,33 @@ func (k start) allowed(i instance) ([]string, error) {
 	return k.AllowedHosts(i.UUID), nil
 }
 
-// narrow rules out the hosts on which the guest would lose state, and returns its UUID.
-func (k start) narrow(a api.StartArgs, survey placement.Survey, w whereabouts) (uuid string, err error) {
-	saved, stateful := w.hosts(func(a api.GuestAnswer) bool { return a.Saved }), false
-	if len(saved) > 1 {
-		return "", kit.InUse("guest %s has managed-save images on %s; discard the outdated ones with 'virsh managedsave-remove'", a.Guest, strings.Join(saved, " and "))
+const discardAdvice = "to boot it without its saved memory, add --discard-saved"
+
+// checkResumable fails unless a saved guest can be started on the one host that has its image.
+func checkResumable(a api.StartArgs, saved []string, w whereabouts) error {
+	switch _, answered := w.answers[saved[0]]; {
+	case len(saved) > 1:
+		return kit.InUse("guest %s has managed-save images on %s; remove the outdated ones with 'virsh managedsave-remove' or, %s", a.Guest, strings.Join(saved, " and "), discardAdvice)
+	case !answered:
+		return kit.InUse("guest %s has a managed-save image on %s, which does not respond; wait for that host or, %s", a.Guest, saved[0], discardAdvice)
+	case a.On != "" && a.On != saved[0]:
+		return kit.Unsupported("cannot start guest %s on %s: the guest has a managed-save image on %s; omit --on or, %s", a.Guest, a.On, saved[0], discardAdvice)
 	}
+	return nil
+}
+
+// narrow rules out the hosts on which the guest would lose state, and returns its UUID.
+func (k start) narrow(a api.StartArgs, survey placement.Survey, w whereabouts, saved []string) (uuid string, err error) {
+	stateful := false
 	for _, c := range survey {
 		fit := &c.Fits[0]
 		if uuid = cmp.Or(uuid, fit.UUID); fit.UUID != "" && fit.UUID != uuid {
 			return "", kit.BadRequest("different guests are named %s on %s; select the host with --on", a.Guest, strings.Join(w.defined(), " and "))
 		}
 		stateful = stateful || fit.Stateful
+		if e, _ := k.Registry.Lookup(fit.UUID); e.Guest != nil && e.Guest.StateHost() != c.Host {
+			*fit = fit.Installing()
+		}
 		if answer, known := w.answers[c.Host]; known && !answer.Defined && c.Outdated {
 			fit.Problems = []string{"the guest is not defined there"}
 		}
@@ -142,6 +174,11 @@ func (k start) narrow(a api.StartArgs, survey placement.Survey, w whereabouts) (
 
 // Start implements kit.Command.
 func (k start) Start(ctx context.Context, c command.Command, p startPlan) error {
+	if p.Discard {
+		if err := k.Keeper().DiscardSaved(ctx, p.UUID, p.Images); err != nil {
+			return err
+		}
+	}
 	if p.URI == "" {
 		if err := k.Registry.Refresh(ctx, p.UUID); err != nil {
 			return err
@@ -177,6 +214,7 @@ func (k start) Finish(ctx context.Context, c command.Command, p startPlan, s com
 		}
 	}
 	v := kit.Done("guest %s was started on %s", p.Guest, p.Host)
+	v.Reason += list("; discarded its managed-save image on ", p.Images)
 	if len(p.Hosts) > 1 {
 		v.Reason += "; considered " + placement.Choice{Hosts: p.Hosts}.String()
 	}

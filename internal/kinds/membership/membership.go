@@ -1,4 +1,5 @@
-// Package membership implements the commands that register a guest with the cluster and change its registration.
+// Package membership implements the commands that register a guest with the cluster, change its registration and
+// reset its state.
 package membership
 
 import (
@@ -18,6 +19,7 @@ func Kinds(d kit.Deps) map[string]command.Kind {
 		api.KindGuestRegister:   kit.Typed(register{b}),
 		api.KindGuestUnregister: kit.Typed(unregister{b}),
 		api.KindGuestResolve:    kit.Typed(resolve{b}),
+		api.KindGuestResetState: kit.Typed(reset{b}),
 		api.KindHAEnable:        kit.Typed(enable{b}),
 		api.KindHADisable:       kit.Typed(disable{b}),
 	}
@@ -38,6 +40,7 @@ type plan struct {
 
 	Keep   string               `json:"keep,omitempty"`
 	Policy *registration.Policy `json:"policy,omitempty"`
+	State  []string             `json:"state,omitempty"` // to reset, by gueststate.Location.Name
 	Note   string               `json:"note,omitempty"`
 }
 

@@ -7,11 +7,13 @@ import (
 	"maps"
 	"reflect"
 	"slices"
+	"strings"
 
 	"virtlvm/internal/api"
 	"virtlvm/internal/command"
 	"virtlvm/internal/domain"
 	"virtlvm/internal/kinds/kit"
+	"virtlvm/internal/placement"
 	"virtlvm/internal/registration"
 )
 
@@ -42,6 +44,9 @@ func (k enable) Plan(ctx context.Context, a api.HAArgs) (command.Plan, error) {
 	}
 	if p.Policy, err = k.policy(ctx, a, e.Guest.HA); err == nil {
 		err = k.checkDisks(ctx, e)
+	}
+	if err == nil {
+		err = k.checkState(ctx, e, p.Policy)
 	}
 	if err == nil {
 		p.Note, err = k.checkHosts(ctx, e, p.Policy)
@@ -83,6 +88,18 @@ func (k enable) checkDisks(ctx context.Context, e registration.Entry) error {
 	}
 	if disk := k.Registry.LocalDisk(dom); disk != "" {
 		return kit.Unsupported("%s, which other hosts cannot access; move it with 'virtlvm guest move --to-vg', or detach it", disk)
+	}
+	return nil
+}
+
+// checkState refuses a guest whose NVRAM or TPM state an allowed host could not install.
+func (k enable) checkState(ctx context.Context, e registration.Entry, p *registration.Policy) error {
+	live, _ := k.Engine.LiveHosts(ctx, e.Volume.VG) // checkHosts warns about the hosts that are not checked
+	hosts := slices.DeleteFunc(live, func(host string) bool { return !p.Allows(host) })
+	for _, c := range k.Placement().Survey(ctx, k.Peers, hosts, placement.Guest{Name: e.Name, Definition: []byte(e.Guest.Definition.XML)}) {
+		if problems := c.Fits[0].StateProblems; len(problems) > 0 {
+			return kit.Unsupported("%s could not install its state: %s", c.Host, strings.Join(problems, "; also, "))
+		}
 	}
 	return nil
 }
