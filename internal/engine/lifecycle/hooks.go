@@ -199,7 +199,9 @@ func (hk *Hooks) decide(ctx context.Context, call api.HookCall, d *domain.Domain
 			return nil, err
 		}
 		if hk.Registry != nil {
-			t.Check = func(ctx context.Context, images []inventory.Image) error { return hk.Registry.Preparing(ctx, d, images) }
+			t.Check = func(ctx context.Context, images []inventory.Image) error {
+				return hk.Registry.Preparing(ctx, d, images)
+			}
 		}
 		if hk.Saved != nil {
 			if t.Saved, err = hk.Saved(call.Guest); err != nil {
