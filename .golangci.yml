@@ -306,12 +306,12 @@ linters:
           files: ["**/internal/gueststate/*.go", "**/internal/prereq/*.go", "!$test"]
           list-mode: lax
           deny: *layers
-          allow: [virtlvm/internal/api, virtlvm/internal/domain, virtlvm/internal/gueststate, virtlvm/internal/model]
+          allow: [virtlvm/internal/atomicfile, virtlvm/internal/api, virtlvm/internal/domain, virtlvm/internal/gueststate, virtlvm/internal/model]
         placement:
           files: ["**/internal/placement/*.go", "!$test"]
           list-mode: lax
           deny: *layers
-          allow: [virtlvm/internal/api, virtlvm/internal/domain, virtlvm/internal/gueststate, virtlvm/internal/prereq]
+          allow: [virtlvm/internal/atomicfile, virtlvm/internal/api, virtlvm/internal/domain, virtlvm/internal/gueststate, virtlvm/internal/prereq]
         registration:
           files: ["**/internal/registration/*.go", "!$test"]
           list-mode: lax
@@ -322,6 +322,7 @@ linters:
           list-mode: lax
           deny: *layers
           allow:
+            - virtlvm/internal/atomicfile
             - virtlvm/internal/api
             - virtlvm/internal/domain
             - virtlvm/internal/engine
