@@ -193,8 +193,28 @@ func TestFlattenAfterVirshBlockPull(t *testing.T) {
 	m := linkedClone(newRig(t), false)
 	m.power(true)
 	require.NoError(t, m.blockPull(m.a, "vm1", "vda"))
-	m.flatten("vg_san/top")
+	assert.Equal(t, []string{"vg_san/vm1"}, m.flatten("vg_san/top").FormerBacking)
 	m.completes(api.KindVolumeTemplate, undoArgs)
+}
+
+// A host has missed the command, and the former backing volume has other content by now.
+func TestFlattenIgnoresOutdatedChain(t *testing.T) {
+	m := linkedClone(newRig(t), true)
+	require.NoError(t, os.WriteFile(m.data("vg_san/vm1"), make([]byte, rigSize), 0o600))
+	m.want = m.read("vm1")
+	outdated := m.fileOnA("etc/libvirt/qemu/vm1.xml")
+	m.flatten("vg_san/top")
+	require.NoError(t, os.WriteFile(m.data("vg_san/vm1"), pattern(), 0o600))
+	_, err := m.a.Virt.Define(ctx, []byte(outdated))
+	require.NoError(t, err)
+	m.flatten("vg_san/top")
+}
+
+func TestFlattenChainThatOnlyDefinitionsName(t *testing.T) {
+	m := linkedClone(newRig(t), true)
+	qemuTool(t, "qemu-img", "rebase", "-u", "-b", "", m.data("vg_san/top"))
+	m.changeLV("--deltag", model.TagBacking+m.lookUp("vg_san/vm1").ID.LV, "vg_san/top")
+	m.flatten("vg_san/top")
 }
 
 func TestFlattenSurvivesCrash(t *testing.T) {

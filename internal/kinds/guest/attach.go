@@ -108,7 +108,8 @@ func (k guestAttach) attachable(ctx context.Context, p attachPlan, v model.Volum
 	}
 	content, err := k.Describe(ctx, v, p.Format, op)
 	// No guest writes an outdated layer, so any may read it.
-	if guest, ok := v.HasTagOf(model.TagLayer); ok && guest != p.UUID && !(p.ReadOnly && (v.Frozen() || v.HasTag(model.TagSuperseded))) {
+	harmless := p.ReadOnly && (v.Frozen() || v.HasTag(model.TagSuperseded))
+	if guest, ok := v.HasTagOf(model.TagLayer); ok && guest != p.UUID && !harmless {
 		if !content.InSnapshots() {
 			return content, kit.InUse("%s is still tagged as a snapshot layer of guest %s; run 'virtlvm volume flatten %[1]s' first", v.Name(), guest)
 		}

@@ -28,6 +28,8 @@ type flattenPlan struct {
 	Old int64          `json:"old"` // size of the volume before
 	// Backing is the chain, nearest first, as "vg/lv" or paths. It is empty if there is nothing to copy.
 	Backing []string `json:"backing,omitempty"`
+	// Stale are the images that some definition still declares below a volume that is flat already.
+	Stale []string `json:"stale,omitempty"`
 	// Linked is set if the header names a backing image. Otherwise only a definition declares the chain.
 	Linked bool      `json:"linked,omitempty"`
 	Bytes  int64     `json:"bytes,omitempty"` // upper bound for the data to copy
@@ -57,6 +59,8 @@ func (k volumeFlatten) Plan(ctx context.Context, a api.FlattenArgs) (command.Pla
 	if err == nil && needsCopy(content) {
 		p.Backing, p.Linked, p.Bytes = layerNames(content.Backing), content.Image.Header.Backing != "", k.backingData(ctx, content)
 		err = k.checkRoom(ctx, p, content)
+	} else if err == nil {
+		p.Stale = k.declaredBacking(content)
 	}
 	if err != nil {
 		return command.Plan{}, err
@@ -73,6 +77,8 @@ func (k volumeFlatten) Plan(ctx context.Context, a api.FlattenArgs) (command.Pla
 func needsCopy(v storage.Volume) bool { return len(v.Backing) > 0 || v.Image.Header.Backing != "" }
 
 func (p flattenPlan) copies() bool { return len(p.Backing) > 0 || p.Linked }
+
+func (p flattenPlan) former() []string { return slices.Concat(p.Backing, p.Stale) }
 
 func (p flattenPlan) describe() api.PlannedVolume {
 	v := api.PlannedVolume{Volume: p.Volume, To: p.Volume, Tier: api.TierStays, Reason: "it has no backing image"}
@@ -95,6 +101,10 @@ func layerNames(chain []storage.Layer) (names []string) {
 // flattenable describes a volume whose backing chain may be copied into it.
 func (k volumeFlatten) flattenable(ctx context.Context, p flattenPlan, v model.Volume) (storage.Volume, error) {
 	content, err := k.Describe(ctx, v, p.Format, storage.Flatten)
+	if p.User == nil && k.outdatedChain(ctx, content) {
+		content.Backing, content.HeaderErr = nil, nil
+		err = content.Check(storage.Flatten)
+	}
 	switch err = cmp.Or(kit.CheckComplete(v), err); {
 	case err != nil:
 	case v.Template():
@@ -105,6 +115,33 @@ func (k volumeFlatten) flattenable(ctx context.Context, p flattenPlan, v model.V
 		err = kit.Unsupported("guest %s runs without the backing image that the header of %s names; shut down the guest first", p.User.Guest, v.Name())
 	}
 	return content, err
+}
+
+// outdatedChain reports whether a definition declares a chain that has been copied already. Those images may have been
+// reused since. Without such evidence, the definition may be the only place that names the chain.
+func (k volumeFlatten) outdatedChain(ctx context.Context, v storage.Volume) bool {
+	if h := v.Image.Header; h.Size == 0 || h.Backing != "" || len(v.Backing) == 0 {
+		return false
+	}
+	_, linked := v.HasTagOf(model.TagBacking)
+	_, err := k.Engine.Lookup(ctx, v.Backing[0].Volume)
+	return linked || kit.IsNotFound(err) || slices.ContainsFunc(v.Uses, func(u api.VolumeUse) bool { return u.Part == api.PartDisk && len(u.Backing) == 0 })
+}
+
+// declaredBacking returns the images that any definition declares below the volume.
+func (k volumeFlatten) declaredBacking(v storage.Volume) (names []string) {
+	for _, u := range v.Uses {
+		for _, image := range u.Backing {
+			name := image.Path
+			if ref, isLV, _ := k.Resolver.Resolve(domain.Source{Path: name}); isLV && ref.VG != "" {
+				name = ref.VG + "/" + ref.LV
+			}
+			if name != "" && !slices.Contains(names, name) {
+				names = append(names, name)
+			}
+		}
+	}
+	return names
 }
 
 // checkReadable refuses a chain that qemu-img cannot read as the guest does, or that the caller may not read.

@@ -34,7 +34,7 @@ func (k volumeFlatten) Finish(ctx context.Context, c command.Command, p flattenP
 		return command.Verdict{}, err
 	}
 	// The copy may have completed just before the guest stopped or the host failed.
-	if failed != nil && !(p.Linked && k.selfContained(ctx, v)) {
+	if failed != nil && (!p.Linked || !k.selfContained(ctx, v)) {
 		return k.Conclude(ctx, c.Key, p.failure(fmt.Sprintf("%v; its data and backing chain are intact", failed)))
 	}
 	notes, err := k.unlink(ctx, w, p, v)
@@ -52,10 +52,10 @@ func (p flattenPlan) failure(reason string) command.Verdict {
 }
 
 func (p flattenPlan) summary() string {
-	if len(p.Backing) == 0 {
+	if len(p.former()) == 0 {
 		return p.Volume + " has no backing image"
 	}
-	return fmt.Sprintf("flattened %s; it no longer depends on %s, which you can delete unless something else does", p.Volume, strings.Join(p.Backing, ", "))
+	return fmt.Sprintf("flattened %s; it no longer depends on %s, which you can delete unless something else does", p.Volume, strings.Join(p.former(), ", "))
 }
 
 // copyFailure ensures that the copy has ended, and returns why it is not known to have succeeded.
@@ -114,7 +114,7 @@ func (k volumeFlatten) unlink(ctx context.Context, w activation.Work, p flattenP
 	if notes, err = k.redefine(ctx, v); err != nil {
 		return "", err
 	}
-	for _, name := range append(slices.Clone(p.Backing), p.Volume) {
+	for _, name := range append(p.former(), p.Volume) {
 		if err := k.dropLayerTag(ctx, w, name); err != nil {
 			return "", err
 		}
@@ -162,5 +162,5 @@ func (k volumeFlatten) Investigate(ctx context.Context, c command.Command) (comm
 // Result implements kit.Command.
 func (k volumeFlatten) Result(ctx context.Context, _ command.Command, p flattenPlan) any {
 	v, _ := k.Engine.Lookup(ctx, p.Volume) // the command has succeeded regardless
-	return api.FlattenResult{Volume: p.Volume, Size: v.Size, FormerBacking: p.Backing}
+	return api.FlattenResult{Volume: p.Volume, Size: v.Size, FormerBacking: p.former()}
 }
