@@ -71,7 +71,7 @@ func (s secretFiles) key(ctx context.Context) ([]byte, error) {
 		return nil, err
 	}
 	if match := keySetting.FindSubmatch(config); match != nil {
-		return os.ReadFile(s.root + string(match[1]))
+		return os.ReadFile(s.root + string(match[1])) //nolint:gosec // only root can change the setting
 	}
 	return s.unseal(ctx, s.root+credentialFile)
 }
