@@ -82,6 +82,7 @@ func TestDestructiveCommandsAsk(t *testing.T) {
 	for command, question := range map[string]string{
 		"volume delete /dev/mapper/vg-a":        "Delete volume vg/a (3.00 GiB)?",
 		"volume erase vg/a":                     "Erase volume vg/a",
+		"guest reset-state vm1 --tpm":           "Delete the TPM state of guest vm1",
 		"volume resize vg/a --size 1g --shrink": "Shrink volume vg/a (3.00 GiB) to 1.00 GiB?",
 		"volume copy vg/a vg/b --overwrite":     "Overwrite volume vg/b",
 	} {
