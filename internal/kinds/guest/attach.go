@@ -74,7 +74,7 @@ func (p attachPlan) fit(v model.Volume) error {
 		return err
 	}
 	if v.HasTag(model.TagSuperseded) && !p.ReadOnly {
-		return kit.InUse("%s is tagged %s because another volume has replaced it; specify --read-only, or attach a copy ('virtlvm volume copy')", v.Name(), model.TagSuperseded)
+		return kit.InUse("%s is tagged %s: its data was moved to another volume, or restored; specify --read-only, or attach a copy ('virtlvm volume copy')", v.Name(), model.TagSuperseded)
 	}
 	if v.Template() && !p.ReadOnly {
 		return kit.Unsupported("%s is tagged %s (a template or cluster disk) and cannot be attached as a writable disk; specify --read-only", v.Name(), model.TagShared)
