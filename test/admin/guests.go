@@ -3,6 +3,9 @@ package admin
 import (
 	"fmt"
 	"slices"
+	"strings"
+
+	"libvirt.org/go/libvirtxml"
 
 	"virtlvm/internal/api"
 )
@@ -26,6 +29,7 @@ func guestActions() map[string]action {
 		api.KindGuestRegister:   {2, func(a *administrator) { a.register(a.anyGuest()) }},
 		api.KindGuestUnregister: {2, func(a *administrator) { a.unregister(a.anyGuest()) }},
 		api.KindGuestResolve:    {1, (*administrator).resolve},
+		api.KindGuestResetState: {1, (*administrator).resetState},
 		api.KindHAEnable:        {1, func(a *administrator) { a.setRestart(a.registeredGuest(), true) }},
 		api.KindHADisable:       {1, func(a *administrator) { a.setRestart(a.anyGuest(), false) }},
 	}
@@ -288,6 +292,18 @@ func (a *administrator) setRestart(g *guest, on bool) {
 		kind = api.KindHAEnable
 	}
 	command(a, kind, api.RegisterArgs{Guest: g.name}, func(struct{}, api.Command) { g.restarts = on })
+}
+
+// resetState first gives the guest a TPM.
+func (a *administrator) resetState() {
+	g := a.awakeGuest()
+	if a.stop(g); a.current(g) != nil && !strings.Contains(a.current(g).XML, "<tpm") {
+		a.define(g.home, a.current(g).edited(func(d *libvirtxml.Domain) {
+			d.Devices.TPMs = []libvirtxml.DomainTPM{{Model: "tpm-tis", Backend: &libvirtxml.DomainTPMBackend{Emulator: &libvirtxml.DomainTPMBackendEmulator{Version: "2.0"}}}}
+		}))
+		a.observe()
+	}
+	a.neutral(api.KindGuestResetState, api.ResetStateArgs{Guest: g.name, TPM: true})
 }
 
 // resolve edits a definition on two hosts at once, and keeps one version.

@@ -136,6 +136,7 @@ func (a *administrator) checkDisks(g *guest) {
 // that ran the command now has the current definition.
 func (a *administrator) rehome(g *guest, c api.Command) {
 	if hosts := a.definers(g); a.current(g) == nil && len(hosts) > 0 {
+		g.saved = false // nobody could know of the image
 		if g.home = hosts[0]; slices.Contains(hosts, c.Executor) {
 			g.home = c.Executor
 		}
@@ -165,6 +166,11 @@ func (a *administrator) mustStart(g *guest) {
 	for _, remedy := range []func(){
 		func() {},
 		func() {}, // a refusal updates an outdated definition
+		func() {
+			if !g.saved && slices.Contains(a.state.Hosts[g.home].Saved, g.name) {
+				a.virsh(g.home, "managedsave-remove", g.name) // the guest has changed while this host was down
+			}
+		},
 		func() { a.neutral(api.KindSnapshotRepair, api.SnapshotRepairArgs{Guest: g.name}) },
 		func() { a.neutral(api.KindGuestResolve, api.ResolveEditArgs{Guest: g.name, Keep: api.KeepStored}) },
 	} {
@@ -234,6 +240,11 @@ func (a *administrator) remove(g *guest) {
 	}
 	if g.registered && !a.unregister(g) {
 		violated("a guest cannot be unregistered: %s", g.name)
+	}
+	if slices.ContainsFunc(a.ownVolumes(), func(name string) bool { return strings.HasSuffix(name, g.uuid) }) {
+		// The record lists layers that an outdated definition kept from being removed.
+		a.neutral(api.KindGuestResolve, api.ResolveEditArgs{Guest: g.name, Keep: g.home})
+		a.neutral(api.KindSnapshotRepair, api.SnapshotRepairArgs{Guest: g.name})
 	}
 	for _, host := range a.definers(g) {
 		name := a.definition(host, g).Name

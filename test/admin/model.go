@@ -27,7 +27,7 @@ type guest struct {
 	// home has the current definition: the guest runs or last ran there, or was defined there.
 	home                       string
 	running, saved, registered bool
-	restarts bool // automatically
+	restarts                   bool             // automatically
 	disks                      map[string]*disk // by target
 	snapshots                  map[string]snapshot
 }
@@ -66,7 +66,7 @@ type administrator struct {
 	backups []*backup
 	files   []file
 	failed  string              // the host that is down
-	left []Domain // its definitions
+	left    []Domain            // its definitions
 	old     map[string][]Domain // by host, an old copy of its definitions
 }
 

@@ -78,16 +78,18 @@ func weighted() (names []string) {
 
 const seeds = 1000
 
-func randomStep(names []string, r *rand.Rand) Step { return Step{names[r.IntN(len(names))], r.Uint64N(seeds)} }
+func randomStep(names []string, r *rand.Rand) Step {
+	return Step{names[r.IntN(len(names))], r.Uint64N(seeds)}
+}
 
-// Sequences generates sequences of about 15 steps. rapid shrinks one by removing steps.
+// Sequences generates sequences of 10 steps on average. rapid shrinks one by removing steps.
 func Sequences() *rapid.Generator[Sequence] {
 	names := weighted()
 	return rapid.Custom(func(t *rapid.T) Sequence {
 		// rapid prefers small numbers, which would distort the weights. It only supplies seeds.
 		salt := rapid.Uint64().Draw(t, "salt")
 		s := Sequence{Seed: rand.New(rand.NewPCG(salt, 0)).Uint64N(seeds)}
-		for part := range uint64(3) {
+		for part := range uint64(2) {
 			for _, n := range rapid.SliceOfN(rapid.Uint64(), 0, 20).Draw(t, "steps") {
 				s.Steps = append(s.Steps, randomStep(names, rand.New(rand.NewPCG(salt+part+1, n))))
 			}

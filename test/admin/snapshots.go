@@ -11,7 +11,9 @@ func snapshotActions() map[string]action {
 				a.deleteSnapshot(g, pick(a, keys(g.snapshots)))
 			}
 		}},
-		api.KindSnapshotRepair: {1, func(a *administrator) { a.neutral(api.KindSnapshotRepair, api.SnapshotRepairArgs{Guest: a.anyGuest().name}) }},
+		api.KindSnapshotRepair: {1, func(a *administrator) {
+			a.neutral(api.KindSnapshotRepair, api.SnapshotRepairArgs{Guest: a.anyGuest().name})
+		}},
 	}
 }
 

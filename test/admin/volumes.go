@@ -14,7 +14,7 @@ func volumeActions() map[string]action {
 		api.KindVolumeTemplate: {1, (*administrator).template},
 		api.KindVolumeResize:   {3, (*administrator).resize},
 		api.KindVolumeCompact:  {1, (*administrator).compact},
-		api.KindVolumeFlatten: {2, (*administrator).flatten},
+		api.KindVolumeFlatten:  {2, (*administrator).flatten},
 		api.KindVolumeCopy:     {2, (*administrator).copyVolume},
 		api.KindVolumeMove:     {2, (*administrator).moveVolume},
 		api.KindVolumeSnapshot: {1, (*administrator).snapshotVolume},
@@ -127,7 +127,7 @@ func (a *administrator) moveVolume() {
 	a.reachableGuest()
 	d := a.anyVolume()
 	args := api.MoveArgs{Volume: d.top.Volume, FromFormat: d.top.Format, ToVG: a.otherVG(d.top.Volume), Name: a.newName("v"), Format: pick(a, []string{"", a.anyFormat()})}
-	command(a, api.KindVolumeMove, args, func(r api.MoveResult, c api.Command) {
+	command(a, api.KindVolumeMove, args, func(r api.MoveResult, _ api.Command) {
 		to := Layer{r.Disks[0].To, r.Disks[0].Format}
 		if a.spare[d.top.Volume] == d {
 			delete(a.spare, d.top.Volume)
@@ -146,7 +146,9 @@ func (a *administrator) snapshotVolume() {
 func (a *administrator) export() {
 	d := a.anyVolume()
 	args := api.ExportArgs{Volume: d.top.Volume, Format: d.top.Format, File: path.Join(a.Dir, a.newName("f")), ToFormat: a.anyFormat()}
-	command(a, api.KindVolumeExport, args, func(api.SnapshotResult, api.Command) { a.files = append(a.files, file{args.File, args.ToFormat, d.content}) })
+	command(a, api.KindVolumeExport, args, func(api.SnapshotResult, api.Command) {
+		a.files = append(a.files, file{args.File, args.ToFormat, d.content})
+	})
 }
 
 func (a *administrator) importFile() {

@@ -15,8 +15,8 @@ import (
 )
 
 var (
-	adminSeed      = flag.Uint64("admin.seed", 37, "first seed of TestAdministrator")
-	adminSequences = flag.Uint64("admin.sequences", 4, "number of sequences of TestAdministrator")
+	adminSeed      = flag.Uint64("admin.seed", 1, "first seed of TestAdministrator")
+	adminSequences = flag.Uint64("admin.sequences", 7, "number of sequences of TestAdministrator")
 	adminReplay    = flag.String("admin.replay", "", "run this sequence in TestAdministrator, and print its commands")
 )
 

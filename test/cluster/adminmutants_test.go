@@ -27,7 +27,7 @@ func TestAdminMutants(t *testing.T) {
 	for _, fault := range adminFaults {
 		t.Run(fault.name, func(t *testing.T) {
 			out, _ := exec.CommandContext(t.Context(), "go", "test", "-count=1", "-vet=off", "-timeout=30m", "-failfast", overlayOf(t, fault.mutants...),
-				"-run=^TestAdministrator$", ".", "-admin.seed=1", "-admin.sequences=1000").CombinedOutput()
+				"-run=^TestAdministrator$", ".", "-admin.sequences=1000").CombinedOutput()
 			found := regexp.MustCompile(`(?s)FAIL: TestAdministrator/(seed=\d+).*(replay: [^\n]*).*violation: ([^\n]*)`).FindSubmatch(out)
 			require.NotNil(t, found, "nothing notices: %s", out)
 			t.Logf("%s: %s\n%s", found[1], found[3], found[2])

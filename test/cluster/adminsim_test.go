@@ -126,6 +126,8 @@ func (s *adminSim) Run(host, stdin string, argv ...string) error {
 		return h.Virt.Destroy(ctx, guest)
 	case "managedsave":
 		return h.Virt.ManagedSave(ctx, guest)
+	case "managedsave-remove":
+		return os.Remove(filepath.Join(h.savedDir(), guest+".save"))
 	case "migrate":
 		return fakevirt.Migrate(ctx, h.Virt, s.c.Hosts[last].Virt, argv[len(argv)-2], fakevirt.MigrateOptions{Persistent: true})
 	case "snapshot-create-as":
@@ -151,7 +153,7 @@ func (s *adminSim) Snapshots(host, guest string) ([]api.GuestSnapshot, error) {
 }
 
 func (s *adminSim) Observe() admin.State {
-	time.Sleep(3 * time.Second)
+	time.Sleep(2100 * time.Millisecond) // one round of the registry stores an edit, and the next installs it
 	synctest.Wait()
 	state := admin.State{Hosts: map[string]admin.Host{}, Volumes: s.volumes()}
 	s.rawSizes.Clear()

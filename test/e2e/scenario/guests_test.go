@@ -83,20 +83,18 @@ func (s *subject) register() {
 	s.await(s.b, "test -e /etc/libvirt/qemu/case.xml")
 }
 
-func (s *subject) do(h *cluster.Host, command string) string {
+func (s *subject) do(h *cluster.Host, command string) {
 	s.Helper()
-	out := s.must(h, "{ "+command+"; } 2>&1")
-	s.Logf("%s: %s: %s", h.Name, command, out)
-	return out
+	s.Logf("%s: %s: %s", h.Name, command, s.must(h, "{ "+command+"; } 2>&1"))
 }
 
 // try runs a command that may be refused.
-func (s *subject) try(h *cluster.Host, command string) (output string, ok bool) {
+func (s *subject) try(h *cluster.Host, command string) bool {
 	s.Helper()
 	r, err := h.Run(s.ctx, command)
 	require.NoError(s, err)
 	s.Logf("%s: %s: %s", h.Name, command, r.Output())
-	return r.Output(), r.Exit == 0
+	return r.Exit == 0
 }
 
 func (s *subject) write(disk int, fill byte) {
@@ -163,7 +161,7 @@ func orphanChain(s *subject) {
 	s.do(s.a, "virtlvm snapshot create case one")
 	overlay := s.must(s.a, `virsh -q domblklist case | awk '$1 == "vdb" { print $2 }'`)
 	s.do(s.a, "virtlvm guest detach case vdb --config && virtlvm snapshot revert case one")
-	if _, deleted := s.try(s.a, "virtlvm snapshot delete case one"); !deleted {
+	if !s.try(s.a, "virtlvm snapshot delete case one") {
 		s.do(s.a, "virtlvm volume delete --yes "+overlay+" && virtlvm snapshot delete case one")
 	} else {
 		s.do(s.a, "virtlvm volume delete --yes "+overlay+" && virtlvm snapshot create case two && virtlvm snapshot delete case two")
@@ -230,7 +228,7 @@ func recordVGRemoved(s *subject) {
 	defer s.must(s.a, "rm -f "+notePath())
 	s.must(s.a, fmt.Sprintf("echo %s >%s && systemctl restart virtlvmd", cluster.Quote(strings.Replace(note, `"vg":"vg_san"`, `"vg":"vg_retired"`, 1)), notePath()))
 	s.await(s.a, "virtlvm guest list --cluster")
-	if _, started := s.try(s.a, "virsh -q start case --paused"); !started {
+	if !s.try(s.a, "virsh -q start case --paused") {
 		s.do(s.a, "virtlvm guest unregister case && virsh -q start case --paused")
 	}
 }
