@@ -329,9 +329,24 @@ linters:
             - virtlvm/internal/guests
             - virtlvm/internal/gueststate
             - virtlvm/internal/lease
+            - virtlvm/internal/lookup
             - virtlvm/internal/lvm
             - virtlvm/internal/model
             - virtlvm/internal/record
+            - virtlvm/internal/registration
+        lookup:
+          files: ["**/internal/lookup/*.go", "**/internal/definition/*.go", "!$test"]
+          list-mode: lax
+          deny: *layers
+          allow:
+            - virtlvm/internal/api
+            - virtlvm/internal/domain
+            - virtlvm/internal/engine/env
+            - virtlvm/internal/engine/inventory
+            - virtlvm/internal/guests
+            - virtlvm/internal/gueststate
+            - virtlvm/internal/lookup
+            - virtlvm/internal/model
             - virtlvm/internal/registration
         ha:
           files: ["**/internal/ha/*.go", "!$test"]
@@ -358,7 +373,9 @@ linters:
             - virtlvm/internal/backupdir
             - virtlvm/internal/capacity
             - virtlvm/internal/chain
+            - virtlvm/internal/definition
             - virtlvm/internal/diskbackup
+            - virtlvm/internal/lookup
             - virtlvm/internal/record
             - virtlvm/internal/registration
             - virtlvm/internal/engine/activation

@@ -36,9 +36,23 @@ func CheckText(name, description string) error {
 
 var overlaySuffix = regexp.MustCompile(`-layer-[0-9a-f]{8}$`)
 
+// overlayPrefix starts the names of all overlays that snapshot commands create above l.
+func (l Layer) overlayPrefix() string {
+	vg, lv, _ := strings.Cut(l.Volume, "/")
+	return fmt.Sprintf("%s/%.40s", vg, overlaySuffix.ReplaceAllString(lv, ""))
+}
+
+// Generated reports whether the layer has a name that Overlay generates.
+func (l Layer) Generated() bool { return overlaySuffix.MatchString(l.Volume) }
+
+// Generates reports whether another volume has the name of an overlay of the same disk.
+func (l Layer) Generates(volume string) bool {
+	other := Layer{Volume: volume}
+	return volume != l.Volume && other.Generated() && other.overlayPrefix() == l.overlayPrefix()
+}
+
 // Overlay plans the layer that a command creates above l, in the same VG and with the same secret.
 func (l Layer) Overlay(command string) Layer {
-	vg, lv, _ := strings.Cut(l.Volume, "/")
-	name := fmt.Sprintf("%s/%.40s-layer-%.4x", vg, overlaySuffix.ReplaceAllString(lv, ""), sha256.Sum256([]byte(command+l.Path)))
+	name := fmt.Sprintf("%s-layer-%.4x", l.overlayPrefix(), sha256.Sum256([]byte(command+l.Path)))
 	return Layer{Image: api.Image{Path: "/dev/" + name, Format: "qcow2", Encryption: l.Encryption}, Volume: name, Parent: l.Path}
 }

@@ -30,7 +30,7 @@ type Tree struct {
 	Commands []string `json:"commands,omitempty"`
 	// Discarded are the latest layers that reverts removed. A definition with one of them has missed a revert.
 	Discarded []string `json:"discarded,omitempty"`
-	// Garbage lists volumes that have left the tree and are still to be removed.
+	// Garbage lists volumes that have left the tree and are still to be removed or released.
 	Garbage []Layer `json:"garbage,omitempty"`
 }
 
@@ -76,7 +76,8 @@ type Pending struct {
 	Command  string    `json:"command"`
 	Host     string    `json:"host"`
 	Snapshot string    `json:"snapshot"`
-	// New is the snapshot that Create adds.
+	// New is the snapshot that Create adds. For Revert, it contains the definition and state to install; without it,
+	// those of the snapshot apply.
 	New *Snapshot `json:"new,omitempty"`
 	// Overlays are the layers that Create and Revert make active, by disk target.
 	Overlays map[string]Layer `json:"overlays,omitempty"`

@@ -56,6 +56,7 @@ type Facts struct {
 	DiskHosts   map[string]Got[map[int]string]     // by VG, of others whose lease volume is active
 	Watchdog    Got[Watchdog]
 	Registered  Registered
+	Differing   []string // guests whose disks differ between hosts
 	DLM         DLM
 	Paths       Paths
 

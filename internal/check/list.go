@@ -192,6 +192,11 @@ func All() []Check {
 			"A block commit writes to a backing volume with a shared lock, which another host may be using.",
 			"Do not use the volume elsewhere until the job finishes, or abort the job.", checkBlockJobs,
 		}, {
+			"guests.disks_agree", groupGuests, "definitions on other hosts",
+			"WARN: the hosts that define an unregistered guest give it different disks, so its data depends on where it starts. See " +
+				"[The current state of a guest](../explanation/current-guest.md).",
+			"Run `virtlvm guest resolve GUEST --keep HOST`, or register the guest.", checkDiffering,
+		}, {
 			"guests.registered", groupGuests, "registered guests",
 			"WARN: a host runs a release that ignores registrations, a host cannot restart guests because it has no watchdog, or " +
 				"the survivors of a host failure lack the memory, volume groups, networks or secrets for its guests.",

@@ -109,6 +109,8 @@ type Sources struct {
 	// BreakGlass returns the path of the break-glass file, or "" if it does not exist.
 	BreakGlass func() string
 	Spool      func() api.SpoolSummary
+	// Differing describes the guests whose disks differ between hosts. It is optional.
+	Differing func(context.Context) []string
 	// Registered audits the registered guests. It is optional.
 	Registered func(context.Context) (guests int, warnings []string)
 }

@@ -83,6 +83,7 @@ type Daemon struct {
 	site    site // fence_status
 	servers []*http.Server
 	parts   checkParts
+	survey  definitionSurvey
 	scratch string // the output of programs goes here where no daemon runs
 }
 
@@ -170,7 +171,7 @@ func (d *Daemon) start(ctx context.Context, listeners map[net.Listener]string) (
 
 func (d *Daemon) serve(listeners map[net.Listener]string) {
 	srv := server.New(server.Options{
-		Engine: meteredEngine{serverAPI(d.engine), d.counters}, Metrics: d.writeMetrics, Commands: d.commands, Journal: d.store, Log: d.log, Spool: d.countSpool,
+		Engine: meteredEngine{surveyingEngine{serverAPI(d.engine), d}, d.counters}, Metrics: d.writeMetrics, Commands: d.commands, Journal: d.store, Log: d.log, Spool: d.countSpool,
 		Version: api.Version{
 			Version: version.Version, Commit: version.Commit, Schema: store.SchemaVersion(),
 			ProtocolMajor: api.ProtocolMajor, ProtocolMinor: api.ProtocolMinor, Host: d.host, Extends: true,

@@ -66,6 +66,7 @@ func (d *Daemon) newEngine() (*engine.Engine, error) {
 			Inspector: &domain.Inspector{Runner: looks},
 		},
 		Definitions: d.definitions,
+		Runs:        guests.RunsIn(d.config.Load().Paths.StateDir),
 		Saved:       func(guest string) (bool, error) { return domain.IsSaved(d.config.Load().Paths.ManagedSave, guest) },
 
 		Runner: runner,

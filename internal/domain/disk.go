@@ -19,6 +19,7 @@ func (p *parser) disk(x *element) error {
 		Role:          diskRole(x),
 		Cache:         x.get("driver@cache"),
 		Transient:     x.first("transient") != nil,
+		NoSnapshot:    x.get("@snapshot") == "no",
 		StartupPolicy: x.get("source@startupPolicy"),
 		Source:        p.source(x, "source", x.get("driver@type")),
 		Unknown:       unrecognised(x),

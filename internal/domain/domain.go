@@ -31,6 +31,13 @@ type Domain struct {
 	text *string // content of the unparsable file
 }
 
+// HasImage reports whether a guest, which may be nil, has one of the paths anywhere in its declared chains.
+func (d *Domain) HasImage(paths ...string) bool {
+	return d != nil && slices.ContainsFunc(d.Disks, func(disk Disk) bool {
+		return slices.ContainsFunc(disk.Images(), func(i Image) bool { return slices.Contains(paths, i.Source.Path) })
+	})
+}
+
 // Drive is the guest-visible side of a <disk> element.
 type Drive struct {
 	Target, Bus, Device string
@@ -67,6 +74,7 @@ type Disk struct {
 	// copy or destroy data refuse the disk.
 	Unknown       []string
 	Transient     bool
+	NoSnapshot    bool // snapshot='no'
 	StartupPolicy string
 	// Job is the running job, if any. The images that only the job writes have RoleMirror.
 	Job Job

@@ -42,6 +42,7 @@ type Deps struct {
 	Disks   *domain.Walker // finds the volumes of a guest's disks
 	// Definitions reads the guests that are defined on this host, running or not.
 	Definitions func() ([]*domain.Domain, error)
+	Runs        guests.Runs
 	// Saved reports whether a guest has a managed save image. It is optional.
 	Saved  func(guest string) (bool, error)
 	Runner run.Runner // runs the commands that change state
@@ -301,7 +302,7 @@ func (e *Engine) wireGuests(d Deps) {
 	e.Hooks = &lifecycle.Hooks{
 		Env: e.Env, Signals: e.Signals, Holds: e.Holds, Observer: e.Observer, Resolver: e.Resolver,
 		History: e.History, Reconciler: e.Reconciler, Acquirer: e.Acquirer, Tracker: e.Tracker, Migrations: e.Destination,
-		Journal: d.Journal, Guests: d.Guests, Disks: d.Disks, Saved: d.Saved, Publisher: e.Publisher,
+		Journal: d.Journal, Guests: d.Guests, Disks: d.Disks, Saved: d.Saved, Runs: d.Runs, Publisher: e.Publisher,
 	}
 }
 

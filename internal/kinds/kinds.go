@@ -40,5 +40,6 @@ func All(d kit.Deps) map[string]command.Kind {
 // PeerRoutes lists the requests that commands on other hosts send to this one.
 // A peer that predates a route answers it with api.KindNotFound, so handlers do not use that kind.
 func PeerRoutes(d kit.Deps) []api.PeerRoute {
-	return slices.Concat(d.PlacementRoutes(), guest.PeerRoutes(d), migrate.PeerRoutes(d), move.PeerRoutes(d), snapshot.PeerRoutes(d))
+	return slices.Concat(d.PlacementRoutes(), guest.PeerRoutes(d), migrate.PeerRoutes(d), move.PeerRoutes(d), d.Updater().PeerRoutes(),
+		[]api.PeerRoute{d.Lookup().PeerRoute()})
 }

@@ -25,6 +25,9 @@ func FrozenTags() []string { return []string{TagFrozen, TagShared} }
 // Frozen reports whether a snapshot has put another layer above the volume.
 func (v Volume) Frozen() bool { return v.HasTag(TagFrozen) }
 
+// Retired reports whether the volume is tagged so that no guest can write it, because newer data is elsewhere.
+func (v Volume) Retired() bool { return v.Frozen() || v.HasTag(TagSuperseded) }
+
 // Template reports whether the volume is a template or cluster disk.
 func (v Volume) Template() bool {
 	_, record := v.HasTagOf(TagRecord)

@@ -6,7 +6,6 @@ import (
 	"path/filepath"
 
 	"virtlvm/internal/domain"
-	"virtlvm/internal/engine/locking"
 	"virtlvm/internal/gueststate"
 	"virtlvm/internal/model"
 )
@@ -34,11 +33,7 @@ func (r *Registry) LocalDisk(dom *domain.Domain) string {
 
 // LastHolder returns the other host that last locked a volume, or "".
 func (r *Registry) LastHolder(ctx context.Context, v model.Volume) string {
-	history, ok := r.e.Locks.For(v.VG).(locking.OwnerHistory)
-	if !ok || !v.HasLock() {
-		return ""
-	}
-	if host, self, err := history.LastOwner(ctx, v); err == nil && !self {
+	if host := r.e.Cluster.LastHolder(ctx, v); host != r.e.Host {
 		return host
 	}
 	return ""

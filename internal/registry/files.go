@@ -14,6 +14,7 @@ import (
 
 	"virtlvm/internal/domain"
 	"virtlvm/internal/gueststate"
+	"virtlvm/internal/lookup"
 	"virtlvm/internal/registration"
 )
 
@@ -65,16 +66,12 @@ func (f *files) read(uuid, name string) (copyOf, error) {
 }
 
 func (f *files) search(uuid, name string) (copyOf, error) {
-	all, err := domain.ReadDefinitions(f.dir)
-	for _, d := range all {
-		switch {
-		case d.UUID == uuid:
-			return f.readFile(d.Name)
-		case d.Name == name && d.Err != nil:
-			return copyOf{}, d.Err
-		}
+	here := lookup.Host{Name: f.host, Definitions: func() ([]*domain.Domain, error) { return domain.ReadDefinitions(f.dir) }}
+	d, err := here.Definition(name, uuid)
+	if d == nil {
+		return copyOf{}, err
 	}
-	return copyOf{}, err
+	return f.readFile(d.Name)
 }
 
 func (f *files) path(name string) string { return filepath.Join(f.dir, filepath.Base(name+".xml")) }

@@ -87,10 +87,11 @@ func (s *Scanner) Overlays(ctx context.Context, candidates []model.Volume, v mod
 	var names []string
 	for _, c := range candidates {
 		depends := c.HasTag(model.TagBacking + v.ID.LV)
-		if _, incomplete := c.HasTagOf(model.TagIncomplete); !depends && !incomplete && c.ID != v.ID && c.Format() == Qcow2 {
+		if _, incomplete := c.HasTagOf(model.TagIncomplete); !incomplete && c.ID != v.ID && c.Format() == Qcow2 {
 			// If a guest needs an unreadable image, Uses reports it.
-			chain, _ := s.Chain(ctx, []api.Image{{Path: "/dev/" + c.Name(), Format: Qcow2}}, false)
-			depends = slices.ContainsFunc(chain, func(l Layer) bool { return s.is(l.Path, v) || s.is(l.DataFile, v) })
+			chain, err := s.Chain(ctx, []api.Image{{Path: "/dev/" + c.Name(), Format: Qcow2}}, false)
+			pulled := err == nil && chain[0].Header.Backing == "" // 'virsh blockpull' leaves the tag
+			depends = depends && !pulled || slices.ContainsFunc(chain, func(l Layer) bool { return s.is(l.Path, v) || s.is(l.DataFile, v) })
 		}
 		if depends {
 			names = append(names, c.Name())

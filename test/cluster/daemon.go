@@ -145,6 +145,7 @@ func (d *Daemon) deps() engine.Deps {
 			}
 			return all, domain.MarkSaved(all, h.savedDir())
 		},
+		Runs:   guests.RunsIn(h.dir),
 		Saved:  func(guest string) (bool, error) { return domain.IsSaved(h.savedDir(), guest) },
 		Runner: runner{d, "change"},
 		Log:    slog.New(slog.NewTextHandler(h.log, &slog.HandlerOptions{Level: slog.LevelDebug})),

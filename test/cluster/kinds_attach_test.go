@@ -235,7 +235,7 @@ func TestGuestAttachRefuses(t *testing.T) {
 		args api.AttachArgs
 		want string
 	}{
-		{with(func(a *api.AttachArgs) { a.Guest = "vm9" }), "guest vm9 is neither running nor defined on kvm-a; check the name, or select its host with --host"},
+		{with(func(a *api.AttachArgs) { a.Guest = "vm9" }), "guest vm9 is neither running nor defined on any host; check the name with 'virtlvm guest list --all'"},
 		{with(func(a *api.AttachArgs) { a.Guest, a.Live = "vm2", true }), "guest vm2 is not running on kvm-a; specify --config to change its definition"},
 		{with(func(a *api.AttachArgs) { a.Volume = "vg_two/none" }), "volume none does not exist in volume group vg_two"},
 		{with(func(a *api.AttachArgs) { a.Volume = "vg_san/vm1" }), "guest vm1 already uses vg_san/vm1 as disk vda"},

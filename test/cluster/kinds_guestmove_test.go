@@ -259,7 +259,7 @@ func TestGuestMoveRefuses(t *testing.T) {
 	}{
 		{api.GuestMoveArgs{Guest: "vm1"}, "no destination for guest vm1; specify --to-vg, --to-dir or --to-host"},
 		{api.GuestMoveArgs{Guest: "vm1", ToVG: "a", ToDir: "/b"}, "--to-vg and --to-dir cannot be used together"},
-		{api.GuestMoveArgs{Guest: "vm9", ToVG: "vg_two"}, "guest vm9 is neither running nor defined on kvm-a; check the name, or select its host with --host"},
+		{api.GuestMoveArgs{Guest: "vm9", ToVG: "vg_two"}, "guest vm9 is neither running nor defined on any host; check the name with 'virtlvm guest list --all'"},
 		{api.GuestMoveArgs{Guest: "vm1", ToVG: "vg_none"}, "volume group vg_none was not found on this host"},
 		{api.GuestMoveArgs{Guest: "vm1", ToVG: "vg_two", Disks: []string{"vdx"}}, "guest vm1 has no disk vdx"},
 		{api.GuestMoveArgs{Guest: "vm1", ToVG: "vg_two", Disks: []string{"vdc"}}, "guest vm1 has no disk to move to vg_two: each disk is already there or is not a writable managed volume"},
@@ -393,14 +393,13 @@ func TestGuestMigrateOffline(t *testing.T) {
 	assert.Equal(t, "off", r.state(r.b, "vg_san/vm1"), "nobody held it")
 	require.NoError(t, r.b.Virt.Start(ctx, "vm1"))
 	_, err := r.ask(r.a, api.KindGuestMigrate, offline)
-	require.EqualError(t, err, "guest vm1 already has a QEMU process on kvm-b (running); stop it first")
+	require.EqualError(t, err, "guest vm1 is running on kvm-b; run the command there, or omit --host")
 	_, err = r.ask(r.b, api.KindGuestMigrate, api.MigrateArgs{Guest: "vm1", To: "kvm-a", Offline: true})
 	require.EqualError(t, err, "guest vm1 is running on kvm-b; shut it down, or omit --offline")
 	require.NoError(t, r.b.Virt.Destroy(ctx, "vm1"))
 	// A volume that is used elsewhere.
 	r.volume("vg_san", "data", rigSize)
-	_, err = r.a.Virt.Define(ctx, XML("vm1", UUID(1), Disk{Path: "data"}))
-	require.NoError(t, err)
+	r.redefineVM1(Disk{Path: "data"})
 	_, err = r.b.Virt.Define(ctx, XML("vm2", UUID(2), Disk{Path: "data"}))
 	require.NoError(t, err)
 	require.NoError(t, r.b.Virt.Start(ctx, "vm2"))

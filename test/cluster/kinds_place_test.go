@@ -70,14 +70,11 @@ func TestPlace(t *testing.T) {
 	at("", c, api.KindGuestMove, map[string]any{"what": 1})
 	require.NoError(t, r.a.Virt.Destroy(ctx, "vm1"))
 
-	// Off: here if it is defined here, else where it is, if that is one host.
+	// Stopped: on this host if its copy is the current one, and otherwise where it last ran.
 	each(c, guest, "")
 	each(c, map[string]any{api.KindVolumeMove: moveArgs}, "")
 	r.undefine(c)
-	for kind, args := range guest {
-		_, err := r.place(c, kind, args)
-		require.EqualError(t, err, "guest vm1 is shut off and defined on kvm-a and kvm-b; select one of the hosts with --host", kind)
-	}
+	each(c, guest, "kvm-a")
 	r.undefine(r.a)
 	each(c, guest, "kvm-b")
 	at("kvm-b", c, api.KindVolumeMove, moveArgs)

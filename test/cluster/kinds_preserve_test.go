@@ -149,7 +149,7 @@ func TestCopyAndCompactRunWhereTheGuestIsSaved(t *testing.T) {
 	define(t, r.b, "vm1", 1, Disk{Path: "vm1", Format: "qcow2"})
 	r.putFile(r.b, strings.TrimPrefix(r.b.savedDir(), r.b.dir)+"/vm1.save", "")
 	for kind, args := range map[string]any{api.KindVolumeCopy: copyArgs, api.KindVolumeCompact: compactArgs} {
-		r.rejects(kind, args, "run the command on kvm-b")
+		r.rejects(kind, args, "--host kvm-b")
 		host, err := r.place(r.a, kind, args)
 		require.NoError(t, err)
 		assert.Equal(t, "kvm-b", host)

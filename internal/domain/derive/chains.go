@@ -2,7 +2,6 @@ package derive
 
 import (
 	"cmp"
-	"errors"
 	"strings"
 
 	"github.com/beevik/etree"
@@ -12,9 +11,9 @@ import (
 
 // WithChains returns a definition with the given name, in which disks have the given backing chains, top first.
 func WithChains(definition []byte, name string, chains map[string][]api.Image) ([]byte, error) {
-	doc := etree.NewDocument()
-	if err := doc.ReadFromBytes(definition); err != nil || doc.Root() == nil {
-		return nil, cmp.Or(err, errors.New("the definition is empty"))
+	doc, err := read(definition)
+	if err != nil {
+		return nil, err
 	}
 	child(doc.Root(), "name").SetText(name)
 	for _, disk := range doc.Root().FindElements("devices/disk") {
@@ -22,7 +21,6 @@ func WithChains(definition []byte, name string, chains map[string][]api.Image) (
 			setChain(disk, images)
 		}
 	}
-	doc.WriteSettings = etree.WriteSettings{CanonicalText: true, CanonicalAttrVal: true}
 	return doc.WriteToBytes()
 }
 
@@ -69,12 +67,12 @@ func declareSecret(source *etree.Element, enc api.Encryption) {
 }
 
 // WritableDisks returns the targets of the disks that only this guest writes, including network disks. It omits
-// transient disks, whose changes libvirt discards.
+// transient disks, whose changes libvirt discards, and disks with snapshot='no'.
 func WritableDisks(definition []byte) (targets []string, err error) {
 	doc := etree.NewDocument()
 	err = doc.ReadFromBytes(definition)
 	for _, e := range doc.FindElements("domain/devices/disk[source]") {
-		if !shareable(e) && e.SelectElement("transient") == nil {
+		if !shareable(e) && e.SelectElement("transient") == nil && e.SelectAttrValue("snapshot", "") != "no" {
 			targets = append(targets, targetOf(e))
 		}
 	}

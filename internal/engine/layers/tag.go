@@ -99,6 +99,9 @@ type edit struct {
 
 // edits lists the tag changes for a disk. Those that forbid a start come before those that allow one.
 func edits(c change, chain []layer) (all []edit) {
+	// A definition whose top layer was the target of a commit during this run records a pivot.
+	c.live = c.live || len(chain) > 0 && chain[0].HasTag(model.TagModified) && !chain[0].HasTag(model.TagSuperseded) &&
+		slices.ContainsFunc(c.holds, func(h model.Hold) bool { return h.Volume == chain[0].ID && !h.Position.Top })
 	if !c.live && slices.ContainsFunc(chain, func(l layer) bool { return l.HasTag(model.TagSuperseded) }) {
 		return nil // the definition is out of date
 	}

@@ -39,6 +39,7 @@ type Hooks struct {
 	Guests     env.Guests
 	Disks      *domain.Walker
 	Saved      func(guest string) (bool, error)
+	Runs       guests.Runs
 	Registry   Registry // optional
 }
 
@@ -151,6 +152,9 @@ func (hk *Hooks) verdict(ctx context.Context, call api.HookCall, d *domain.Domai
 		if err != nil {
 			hk.Tracker.Abandon(context.WithoutCancel(ctx), d.UUID)
 		}
+	}
+	if err == nil && call.Op == "started" {
+		hk.markRun(d.UUID)
 	}
 	if err == nil && call.Op == "started" && hk.Registry != nil {
 		hk.Registry.Started(ctx, d.UUID)
@@ -289,6 +293,7 @@ func (hk *Hooks) handleEvent(ctx context.Context, call api.HookCall) {
 	if sameBoot && call.Op == "stopped" {
 		hk.noteLastDisks(uuid, call)
 	}
+	hk.markEnd(uuid, call)
 	if call.Op == "release" && uuid != "" && hk.Registry != nil {
 		hk.Registry.Ended(context.WithoutCancel(ctx), uuid, call.Extra, call.Spooled)
 	}

@@ -27,6 +27,25 @@ type Cluster struct {
 // LiveHosts returns the live hosts of all lockspaces, including this one. With an error, the list may be incomplete.
 // vgs limits the VGs whose hosts must be known.
 func (cl *Cluster) LiveHosts(ctx context.Context, vgs ...string) ([]string, error) {
+	live, _, err := cl.Membership(ctx, vgs...)
+	return live, err
+}
+
+// LastHolder returns the host that last locked a volume, which may be this one, or "" if that is unknown.
+func (cl *Cluster) LastHolder(ctx context.Context, v model.Volume) string {
+	history, ok := cl.Locks.For(v.VG).(OwnerHistory)
+	if !ok || !v.HasLock() {
+		return ""
+	}
+	host, self, _ := history.LastOwner(ctx, v) // after an error, the host is empty
+	if self && host != "" {
+		return cl.Host
+	}
+	return host
+}
+
+// Membership is LiveHosts, and also returns the hosts that are dead in every lockspace that lists them.
+func (cl *Cluster) Membership(ctx context.Context, vgs ...string) (live, down []string, err error) {
 	byVG, failed := cl.lockspaces(ctx)
 	if len(vgs) > 0 {
 		failed = nil
@@ -36,19 +55,26 @@ func (cl *Cluster) LiveHosts(ctx context.Context, vgs ...string) ([]string, erro
 			failed = errors.Join(failed, fmt.Errorf("cannot read the hosts of volume group %s; see 'virtlvm status'", vg))
 		}
 	}
-	names := map[string]bool{}
+	alive := map[string]bool{}
 	for vg, hosts := range byVG {
 		for _, h := range hosts {
 			switch {
-			case h.State == model.HostDead:
 			case h.Name != "":
-				names[h.Name] = true
+				alive[h.Name] = alive[h.Name] || h.State != model.HostDead
+			case h.State == model.HostDead:
 			case len(vgs) == 0 || slices.Contains(vgs, vg):
 				failed = errors.Join(failed, fmt.Errorf("the name of host_id %d in the lockspace of %s is unknown", h.ID, vg))
 			}
 		}
 	}
-	return slices.Sorted(maps.Keys(names)), failed
+	for _, name := range slices.Sorted(maps.Keys(alive)) {
+		if alive[name] {
+			live = append(live, name)
+		} else if !generatedName(name) {
+			down = append(down, name)
+		}
+	}
+	return live, down, failed
 }
 
 // Off reports whether a host is certainly down: dead in every lockspace that lists it, or in none and fenced.

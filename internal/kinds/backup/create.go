@@ -38,6 +38,7 @@ type createPlan struct {
 	Volumes []model.VolumeID `json:"volumes,omitempty"`
 	Sizes   []int64          `json:"sizes,omitempty"` // of the disks, in bytes
 	Skipped []string         `json:"skipped,omitempty"`
+	Caveats []string         `json:"caveats,omitempty"`
 }
 
 func (k backupCreate) repo(p createPlan) backupdir.Repo {
@@ -51,7 +52,8 @@ func (k backupCreate) Place(ctx context.Context, a api.BackupCreateArgs) (string
 
 // Plan implements kit.Command.
 func (k backupCreate) Plan(ctx context.Context, a api.BackupCreateArgs) (command.Plan, error) {
-	if err := k.Registry.Refresh(ctx, a.Guest); err != nil {
+	g, err := k.Lookup().Resolve(ctx, a.Guest)
+	if err := cmp.Or(err, g.CheckCurrent(), g.CheckNotSavedElsewhere()); err != nil {
 		return command.Plan{}, err
 	}
 	src, err := k.readSource(ctx, a.Guest)
@@ -62,7 +64,7 @@ func (k backupCreate) Plan(ctx context.Context, a api.BackupCreateArgs) (command
 	if err != nil {
 		return command.Plan{}, err
 	}
-	p := createPlan{BackupCreateArgs: a, UUID: src.UUID, Path: repo.Path, Running: src.running, Agent: src.agent, Skipped: src.skipped}
+	p := createPlan{BackupCreateArgs: a, UUID: src.UUID, Path: repo.Path, Running: src.running, Agent: src.agent, Skipped: src.skipped, Caveats: g.Caveats()}
 	if p.ID, _, _, err = repo.Next(ctx, src.UUID, k.Now()); err != nil {
 		return command.Plan{}, kit.Refusal(err)
 	}
@@ -172,7 +174,7 @@ func (k backupCreate) holdSource(ctx context.Context, w activation.Work, p creat
 // prepareTop checks the top layer of a stopped guest's disk, and extends it if its bitmaps might not fit.
 func (k backupCreate) prepareTop(ctx context.Context, w activation.Work, v model.Volume, d sourceDisk) error {
 	if v.Frozen() {
-		return kit.InUse("%s is an outdated snapshot layer, but the definition on %s still uses it as disk %s; select the host where the guest last ran with --host", v.Name(), k.Host, d.Target)
+		return kit.InUse("%s is an outdated snapshot layer, but the definition on %s still uses it as disk %s; run 'virtlvm snapshot repair' for the guest", v.Name(), k.Host, d.Target)
 	}
 	if err := kit.CheckCurrent(v); err != nil || d.Format != kit.FormatQcow2 {
 		return err

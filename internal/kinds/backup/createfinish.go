@@ -12,6 +12,7 @@ import (
 	"virtlvm/internal/command"
 	"virtlvm/internal/guests"
 	"virtlvm/internal/kinds/kit"
+	"virtlvm/internal/lookup"
 	"virtlvm/internal/storage"
 )
 
@@ -76,7 +77,7 @@ func (k backupCreate) releaseGuest(ctx context.Context, p createPlan) error {
 
 func (k backupCreate) done(p createPlan, m backupdir.Manifest, note string) (command.Verdict, error) {
 	b := k.repo(p).View(m)
-	parts := []string{fmt.Sprintf("created %s backup %s of guest %s in %s (%s)", b.Type, b.ID, p.Guest, p.Dir, api.FormatSize(b.Size))}
+	parts := []string{fmt.Sprintf("created %s backup %s of guest %s in %s on %s (%s)", b.Type, b.ID, p.Guest, p.Dir, m.Host, api.FormatSize(b.Size))}
 	for _, d := range m.Disks {
 		if d.Parent == "" {
 			parts = append(parts, fmt.Sprintf("%s was copied in full because %s", d.Target, d.Reason))
@@ -93,7 +94,7 @@ func (k backupCreate) done(p createPlan, m backupdir.Manifest, note string) (com
 	if len(p.Skipped) > 0 {
 		parts = append(parts, "not included: "+strings.Join(p.Skipped, ", "))
 	}
-	return kit.WithResult(kit.Done("%s%s", strings.Join(parts, "; "), note), b)
+	return kit.WithResult(kit.Done("%s%s", strings.Join(parts, "; "), lookup.Warnings(p.Caveats)+note), b)
 }
 
 // Investigate implements kit.Command. The manifest is visible here only if the directory is shared.

@@ -26,7 +26,7 @@ func (k volumeSnapshot) Place(ctx context.Context, a api.SnapshotArgs) (string, 
 	if strings.HasPrefix(a.To, "/") {
 		return "", nil
 	}
-	return k.HolderOf(ctx, a.Volume), nil
+	return k.ReaderOf(ctx, a.Volume), nil
 }
 
 // volumeSnapshot implements volume.snapshot: a full point-in-time copy to a new volume or file. The disk of a running

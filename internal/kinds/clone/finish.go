@@ -11,6 +11,7 @@ import (
 	"virtlvm/internal/domain"
 	"virtlvm/internal/engine/activation"
 	"virtlvm/internal/kinds/kit"
+	"virtlvm/internal/lookup"
 	"virtlvm/internal/model"
 	"virtlvm/internal/qemuimg"
 )
@@ -80,7 +81,7 @@ func (k guestClone) define(ctx context.Context, c command.Command, p plan, made 
 		return err
 	}
 	// Every host answered at planning. One that has failed since must not block the command.
-	if err := k.checkHosts(ctx, src, p.Name); err != nil && api.KindOf(err) != api.KindUnknown {
+	if _, err := k.checkHosts(ctx, p); err != nil && api.KindOf(err) != api.KindUnknown {
 		return err
 	}
 	for _, f := range p.State {
@@ -148,6 +149,7 @@ func (p plan) done(host string) command.Verdict {
 	if len(p.Shared) > 0 {
 		v.Reason += "; shareable disks that both guests write: " + strings.Join(p.Shared, ", ")
 	}
+	v.Reason += lookup.Warnings(p.Caveats)
 	return v
 }
 

@@ -35,6 +35,8 @@ type plan struct {
 	State  []stateFile `json:"state,omitempty"`
 	// Shared lists the targets of the shareable disks, which both guests write.
 	Shared []string `json:"shared,omitempty"`
+	// Caveats say what the clone may lack.
+	Caveats []string `json:"caveats,omitempty"`
 }
 
 // copies returns the disks that the job copies.
@@ -52,17 +54,16 @@ func (k guestClone) Plan(ctx context.Context, a api.CloneArgs) (command.Plan, er
 	if err := cmp.Or(derive.CheckName(a.Name), kit.CheckBandwidth(a.Bandwidth)); err != nil {
 		return command.Plan{}, kit.BadRequest("%v", err)
 	}
-	if err := k.Registry.Refresh(ctx, a.Guest); err != nil {
-		return command.Plan{}, err
-	}
-	src, err := k.readSource(a.Guest)
-	if err == nil {
-		err = k.checkHosts(ctx, src, a.Name)
-	}
+	p := plan{CloneArgs: a, UUID: uuid.NewString()}
+	g, err := k.checkHosts(ctx, p)
 	if err != nil {
 		return command.Plan{}, err
 	}
-	p := plan{CloneArgs: a, UUID: uuid.NewString(), Digest: src.digest()}
+	src, err := k.readSource(a.Guest)
+	if err != nil {
+		return command.Plan{}, err
+	}
+	p.Digest, p.Caveats = src.digest(), g.Caveats()
 	kept, err := k.planDisks(ctx, &p, src.Domain)
 	if err == nil {
 		p.State, err = k.planState(p, src)

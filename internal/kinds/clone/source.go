@@ -5,14 +5,12 @@ import (
 	"context"
 	"crypto/sha256"
 	"fmt"
-	"os"
-	"path/filepath"
-	"slices"
 
 	"virtlvm/internal/api"
 	"virtlvm/internal/domain"
 	"virtlvm/internal/domain/derive"
 	"virtlvm/internal/kinds/kit"
+	"virtlvm/internal/lookup"
 )
 
 // source is the guest that is cloned.
@@ -29,13 +27,13 @@ func (k guestClone) readSource(name string) (s source, err error) {
 	if err != nil {
 		return s, err
 	}
-	if err := checkShutOff(name, k.Host, api.GuestAnswer{Present: running, Saved: dom.Saved}); err != nil {
+	if err := checkShutOff(name, k.Host, running, dom.Saved); err != nil {
 		return s, err
 	}
-	if s.xml, err = os.ReadFile(filepath.Join(k.Dirs.Definitions, dom.Name+".xml")); err == nil {
-		s.Domain, err = domain.Parse(s.xml)
+	if s.xml, err = k.Local().Document(dom.Name); err != nil {
+		return s, err
 	}
-	if err != nil {
+	if s.Domain, err = domain.Parse(s.xml); err != nil {
 		return s, kit.Undetermined("cannot read the definition of guest %s on %s: %v", name, k.Host, err)
 	}
 	return s, nil
@@ -54,46 +52,31 @@ func changed(what string) error {
 	return kit.InUse("%s changed after the command was submitted; repeat the command", what)
 }
 
-func checkShutOff(guest, host string, state api.GuestAnswer) error {
+func checkShutOff(guest, host string, running, saved bool) error {
 	switch {
-	case state.Present:
+	case running:
 		return kit.InUse("guest %s is running on %s; shut it down before you clone it", guest, host)
-	case state.Saved:
+	case saved:
 		return kit.InUse("guest %s has a managed-save image on %s, so its disks are not consistent; start it and shut it down before you clone it", guest, host)
 	}
 	return nil
 }
 
-// checkHosts verifies on all live hosts that the source is shut off and that no guest has the new name. It reports an
-// unreachable host, as api.KindUnknown, only if no other host objects.
-func (k guestClone) checkHosts(ctx context.Context, src source, name string) error {
-	taken := func(host string) error {
-		return kit.InUse("guest %s already exists on %s; choose another name", name, host)
+// checkHosts verifies on all live hosts that this host has the current copy of the source, that it is shut off, and that
+// no guest has the new name. It reports an unreachable host, as api.KindUnknown, only if no other host objects.
+func (k guestClone) checkHosts(ctx context.Context, p plan) (lookup.Guest, error) {
+	g, err := k.Lookup().Resolve(ctx, p.Guest)
+	if err == nil {
+		err = cmp.Or(checkShutOff(p.Guest, cmp.Or(g.SavedOn, g.Host), g.Running(), g.SavedOn != ""), g.CheckCurrent())
 	}
-	if _, _, err := k.FindGuest(name); err == nil || api.KindOf(err) != api.KindNotFound {
-		return cmp.Or(err, taken(k.Host))
+	if err != nil {
+		return g, err
 	}
-	hosts, unknown := k.Engine.LiveHosts(ctx)
-	for _, host := range slices.DeleteFunc(hosts, func(h string) bool { return h == k.Host }) {
-		var named, original api.GuestAnswer
-		err := k.Peers.Call(ctx, host, api.RoutePeerGuest, api.GuestQuery{Name: name}, &named)
-		if err == nil {
-			err = k.Peers.Call(ctx, host, api.RoutePeerGuest, api.GuestQuery{UUID: src.UUID}, &original)
-		}
-		if err != nil {
-			unknown = fmt.Errorf("%s: %w", host, err)
-		}
-		if named.Present || named.Defined {
-			return taken(host)
-		}
-		if err := checkShutOff(src.Name, host, original); err != nil {
-			return err
-		}
+	clone, err := k.Lookup().Identify(ctx, lookup.Query{Name: p.Name, UUID: p.UUID})
+	if api.KindOf(err) == api.KindNotFound {
+		err = nil
 	}
-	if unknown != nil {
-		return kit.Undetermined("cannot determine whether another host has a guest named %s: %v; see 'virtlvm host list'", name, unknown)
-	}
-	return nil
+	return g, cmp.Or(err, clone.CheckUnique())
 }
 
 // definition returns the XML of the new guest.

@@ -46,7 +46,7 @@ func (p attachPlan) role() model.Role {
 // Plan implements kit.Command.
 func (k guestAttach) Plan(ctx context.Context, a api.AttachArgs) (command.Plan, error) {
 	p := attachPlan{AttachArgs: a}
-	s, err := subjectOf(k.Deps, p.Guest, &p.Live, &p.Config)
+	s, err := subjectOf(ctx, k.Deps, p.Guest, &p.Live, &p.Config)
 	if err != nil {
 		return command.Plan{}, err
 	}
@@ -172,7 +172,7 @@ func (k guestAttach) planTarget(p *attachPlan, s subject) error {
 		}
 	}
 	for c := 'a'; c <= 'z' && p.Target == ""; c++ {
-		if name := "vd" + string(c); !taken[name] {
+		if name := "vd" + string(c); !taken[name] && !s.current.HasTarget(name) {
 			p.Target = name
 		}
 	}
@@ -209,6 +209,13 @@ func (k guestAttach) Finish(ctx context.Context, c command.Command, p attachPlan
 	note, err := kit.ReleaseHolds(ctx, k.Engine, c.Key)
 	if err != nil {
 		return command.Verdict{}, err
+	}
+	if p.Config {
+		missed, err := spreadDrive(ctx, k.Deps, p.Guest, p.UUID, p.Target, p.Volume, p.CDROM)
+		if err != nil {
+			return command.Verdict{}, err
+		}
+		note += missed
 	}
 	if p.CDROM {
 		return kit.Done("inserted %s into CD drive %s of guest %s%s%s", p.Volume, p.Target, p.Guest, places(p.Live, p.Config), note), nil

@@ -46,7 +46,10 @@ const unplugTimeout = time.Minute
 // Plan implements kit.Command.
 func (k guestDetach) Plan(ctx context.Context, a api.DetachArgs) (command.Plan, error) {
 	p := detachPlan{DetachArgs: a}
-	s, err := subjectOf(k.Deps, p.Guest, &p.Live, &p.Config)
+	s, err := subjectOf(ctx, k.Deps, p.Guest, &p.Live, &p.Config)
+	if err == nil && s.running == nil {
+		err = s.current.CheckNotSaved() // otherwise nothing would show that the image needs the volume
+	}
 	if err != nil {
 		return command.Plan{}, err
 	}
@@ -175,6 +178,13 @@ func (k guestDetach) Finish(ctx context.Context, c command.Command, p detachPlan
 		if err := k.Engine.Settle(ctx, p.UUID); err != nil {
 			return command.Verdict{}, kit.Undetermined("%v", err)
 		}
+	}
+	if p.Config {
+		missed, err := spreadDrive(ctx, k.Deps, p.Guest, p.UUID, p.Target, p.Volume, p.Eject)
+		if err != nil {
+			return command.Verdict{}, err
+		}
+		note += missed
 	}
 	if p.Eject {
 		return kit.Done("ejected the medium from CD drive %s of guest %s%s%s", p.Target, p.Guest, places(p.Live, p.Config), note), nil

@@ -1,6 +1,7 @@
 package guest
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"strings"
@@ -8,6 +9,7 @@ import (
 	"virtlvm/internal/api"
 	"virtlvm/internal/backend"
 	"virtlvm/internal/command"
+	"virtlvm/internal/definition"
 	"virtlvm/internal/kinds/kit"
 	"virtlvm/internal/model"
 )
@@ -15,6 +17,10 @@ import (
 // planOffline plans a cold migration, which moves the definition and any retained locks. A free volume needs no lock
 // until the guest starts.
 func (k Migration) planOffline(ctx context.Context, p MigrationPlan) (command.Plan, error) {
+	g, err := k.Lookup().Resolve(ctx, p.Guest)
+	if err := cmp.Or(err, g.CheckCurrent()); err != nil {
+		return command.Plan{}, err
+	}
 	dom, running, err := k.FindGuest(p.Guest)
 	if err != nil {
 		return command.Plan{}, err
@@ -33,6 +39,9 @@ func (k Migration) planOffline(ctx context.Context, p MigrationPlan) (command.Pl
 	}
 	p.UUID, p.Persistent = dom.UUID, true
 	if err := k.destinationFree(ctx, &p); err != nil {
+		return command.Plan{}, err
+	}
+	if err := g.CheckNotSaved(); err != nil {
 		return command.Plan{}, err
 	}
 	state, err := k.preflight(ctx, &p, dom)
@@ -114,6 +123,10 @@ func (k Migration) finishOffline(ctx context.Context, c command.Command, p Migra
 		return command.Verdict{}, err
 	case !arrived:
 		return kit.NotDone("cannot migrate %s to %s: %s", p.Guest, p.To, kit.FailureReason(k.Jobs, c, r, began)), nil
+	}
+	// The copies are equal now, so this matters only for later edits.
+	if err := k.Updater().Send(ctx, p.To, definition.Change{Guest: p.Guest, UUID: p.UUID, Claim: true}); err != nil {
+		k.Log.Warn("cannot make the destination the host of a stopped guest", "guest", p.Guest, "host", p.To, "err", err)
 	}
 	return k.transferLocks(ctx, c, p, notes)
 }

@@ -4,11 +4,11 @@ import (
 	"context"
 	"fmt"
 
-	"virtlvm/internal/api"
 	"virtlvm/internal/command"
 	"virtlvm/internal/domain"
 	"virtlvm/internal/guests"
 	"virtlvm/internal/kinds/kit"
+	"virtlvm/internal/lookup"
 	"virtlvm/internal/model"
 )
 
@@ -17,36 +17,44 @@ type subject struct {
 	running *domain.Domain // nil: it does not run here
 	defined *domain.Domain // nil: it is not defined here
 	uuid    string
+	current lookup.Guest
 }
 
 // subjectOf finds a guest by name and resolves --live and --config. It refuses a guest with an active libvirt job.
-func subjectOf(d kit.Deps, name string, live, config *bool) (subject, error) {
-	var s subject
-	var err error
+func subjectOf(ctx context.Context, d kit.Deps, name string, live, config *bool) (s subject, err error) {
+	if s.current, err = d.Lookup().Resolve(ctx, name); err != nil {
+		return s, err
+	}
+	elsewhere := s.current.Running() && s.current.Host != d.Host
+	if err := s.current.CheckHere(); err != nil && (!elsewhere || !*config || *live) { // its definition can be changed on any host
+		return s, err
+	}
 	if s.defined, err = d.Defined(name); err != nil {
 		return s, err
 	}
-	snap, err := d.Guests.Observe()
+	dom, running, err := d.FindGuest(name)
+	if err == nil && running {
+		s.running = dom
+		_, err = kit.RunningGuest(d.Guests, name, d.Host)
+	}
 	if err != nil {
-		return s, kit.Undetermined("cannot determine which guests are running on %s: %v", d.Host, err)
+		return s, err
 	}
-	if snap.Liveness("", name) != guests.Gone {
-		g, err := kit.RunningGuest(d.Guests, name, d.Host)
-		if err != nil {
-			return s, err
-		}
-		s.uuid = g.UUID
-		if s.running, err = domain.ParseStatus(g.XML); err != nil {
-			return s, kit.Undetermined("cannot read the disks of guest %s: %v", name, err)
-		}
-	}
-	switch {
-	case s.running == nil && s.defined == nil:
-		return s, api.NewError(api.KindNotFound, fmt.Sprintf("guest %s is neither running nor defined on %s; check the name, or select its host with --host", name, d.Host))
-	case s.running == nil:
-		s.uuid = s.defined.UUID
-	}
+	s.uuid = dom.UUID
 	return s, s.where(name, d.Host, live, config)
+}
+
+// spreadDrive gives the other hosts a drive that a command has changed in this host's definition. The note names those
+// that were not updated.
+func spreadDrive(ctx context.Context, d kit.Deps, guest, uuid, target, volume string, removable bool) (note string, err error) {
+	if removable {
+		volume = ""
+	}
+	report, err := d.Updater().SpreadDrive(ctx, guest, uuid, target, volume)
+	if err != nil && ctx.Err() == nil {
+		return fmt.Sprintf("; warning: the other hosts were not updated yet: %v", err), nil
+	}
+	return report.Note(), err
 }
 
 // where applies the default of --live and --config, and validates them.

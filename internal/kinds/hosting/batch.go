@@ -293,9 +293,8 @@ func (k batch) whereNow(ctx context.Context, c command.Command) (moves []move, h
 	if len(c.Plan) == 0 || kit.DecodePlan(c, &p) != nil || len(p.Moves) == 0 {
 		return nil, nil, kit.Undetermined("the result can be determined only on %s; check 'virtlvm host list', then run 'virtlvm command resolve'", c.Executor)
 	}
-	live := k.members(ctx)
 	for _, m := range p.Moves {
-		w := k.locate(ctx, live, query(m.Guest, m.UUID))
+		w := k.locate(ctx, query(m.Guest, m.UUID))
 		switch running := w.running(); {
 		case len(running) > 1:
 			return nil, nil, kit.Undetermined("guest %s is still migrating", m.Guest)

@@ -9,12 +9,11 @@ import (
 	"maps"
 	"slices"
 	"strings"
-	"sync"
 
 	"virtlvm/internal/api"
 	"virtlvm/internal/command"
-	"virtlvm/internal/guests"
 	"virtlvm/internal/kinds/kit"
+	"virtlvm/internal/lookup"
 	"virtlvm/internal/model"
 )
 
@@ -56,24 +55,24 @@ func (m members) check(host string) error {
 
 // whereabouts is what the hosts know about a guest.
 type whereabouts struct {
-	answers map[string]api.GuestAnswer
+	answers map[string]lookup.Copy
 	unknown error // why the guest may also run on a host without an answer
 }
 
-func (w whereabouts) hosts(with func(api.GuestAnswer) bool) []string {
+func (w whereabouts) hosts(with func(lookup.Copy) bool) []string {
 	return slices.DeleteFunc(slices.Sorted(maps.Keys(w.answers)), func(host string) bool { return !with(w.answers[host]) })
 }
 
 func (w whereabouts) running() []string {
-	return w.hosts(func(a api.GuestAnswer) bool { return a.Present })
+	return w.hosts(lookup.Copy.Running)
 }
 
 func (w whereabouts) withImage() []string {
-	return w.hosts(func(a api.GuestAnswer) bool { return a.Saved })
+	return w.hosts(func(a lookup.Copy) bool { return a.Saved })
 }
 
 func (w whereabouts) defined() []string {
-	return w.hosts(func(a api.GuestAnswer) bool { return a.Defined })
+	return w.hosts(func(a lookup.Copy) bool { return a.Defined })
 }
 
 // savedOn returns the hosts that have a managed-save image of a guest from which it can resume. The record of a
@@ -95,52 +94,34 @@ func (k cluster) savedOn(ctx context.Context, name string, w whereabouts) []stri
 	return nil
 }
 
-// locate asks all members in parallel.
-func (k cluster) locate(ctx context.Context, m members, q api.GuestQuery) whereabouts {
-	w := whereabouts{map[string]api.GuestAnswer{}, m.err}
-	var mu sync.Mutex
-	var asked sync.WaitGroup
-	for _, host := range m.names {
-		asked.Go(func() {
-			a, err := k.ask(ctx, host, q)
-			mu.Lock()
-			defer mu.Unlock()
-			if err != nil {
-				w.unknown = fmt.Errorf("cannot ask %s: %w", host, err)
-				return
-			}
-			w.answers[host] = a
-		})
+// locate asks all live hosts.
+func (k cluster) locate(ctx context.Context, q lookup.Query) whereabouts {
+	all, err := k.Lookup().Everywhere(ctx, q)
+	w := whereabouts{map[string]lookup.Copy{}, cmp.Or(all.Err(), err)}
+	for _, host := range all.Answered {
+		w.answers[host] = lookup.Copy{}
 	}
-	asked.Wait()
+	for _, c := range all.Copies {
+		w.answers[c.Host] = c
+	}
 	return w
 }
 
 // query identifies a guest by UUID if that is known.
-func query(name, uuid string) api.GuestQuery {
+func query(name, uuid string) lookup.Query {
 	if uuid == "" {
-		return api.GuestQuery{Name: name}
+		return lookup.Query{Name: name}
 	}
-	return api.GuestQuery{UUID: uuid}
+	return lookup.Query{UUID: uuid}
 }
 
-func (k cluster) ask(ctx context.Context, host string, q api.GuestQuery) (a api.GuestAnswer, err error) {
-	if host != k.Host {
-		err = k.Peers.Call(ctx, host, api.RoutePeerGuest, q, &a)
-		return a, err
+// ask returns the copy of one host, or the zero Copy.
+func (k cluster) ask(ctx context.Context, host string, q lookup.Query) (lookup.Copy, error) {
+	copies, err := k.Lookup().Ask(ctx, host, q)
+	if len(copies) == 0 {
+		return lookup.Copy{}, err
 	}
-	snap, err := k.Guests.Observe()
-	if err != nil {
-		return a, err
-	}
-	a.Present = snap.Liveness(q.UUID, q.Name) != guests.Gone
-	all, _ := k.Definitions() // a running guest must be found without them; placement reports the error
-	for _, d := range all {
-		if d.Name == q.Name || q.UUID != "" && d.UUID == q.UUID {
-			a.Defined, a.Saved = true, d.Saved
-		}
-	}
-	return a, nil
+	return copies[0], err
 }
 
 // checkStopped fails unless a guest that no answering host runs is certainly stopped. If a host is silent, the lock of
@@ -184,7 +165,7 @@ type instance struct {
 	URI   string `json:"uri,omitempty"` // of an outdated host, which cannot be the executor
 }
 
-func (i instance) query() api.GuestQuery { return query(i.Guest, i.UUID) }
+func (i instance) query() lookup.Query { return query(i.Guest, i.UUID) }
 
 func (i instance) virsh(verb string) [][]string {
 	return [][]string{{"virsh", "-c", cmp.Or(i.URI, "qemu:///system"), verb, "--domain", cmp.Or(i.UUID, i.Guest)}}

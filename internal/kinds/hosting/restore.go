@@ -53,7 +53,7 @@ func (k restore) Plan(ctx context.Context, a api.HostRestoreArgs) (command.Plan,
 
 // planReturn finds a guest and has its current host check the migration.
 func (k restore) planReturn(ctx context.Context, p batchPlan, live members, g placement.Moved, m *move) error {
-	w := k.locate(ctx, live, query(g.Name, g.UUID))
+	w := k.locate(ctx, query(g.Name, g.UUID))
 	running := w.running()
 	if len(running) == 0 {
 		if err := k.checkStopped(ctx, g.Name, w); err != nil {

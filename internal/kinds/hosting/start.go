@@ -10,6 +10,7 @@ import (
 	"virtlvm/internal/backend"
 	"virtlvm/internal/command"
 	"virtlvm/internal/kinds/kit"
+	"virtlvm/internal/lookup"
 	"virtlvm/internal/placement"
 )
 
@@ -69,7 +70,7 @@ func (k start) choose(ctx context.Context, a api.StartArgs) (p startPlan, err er
 		return p, kit.BadRequest("no guest is specified")
 	}
 	live := k.members(ctx)
-	w := k.locate(ctx, live, p.query())
+	w := k.locate(ctx, p.query())
 	hosts := live.names
 	switch running := w.running(); {
 	case len(running) > 0:
@@ -97,7 +98,7 @@ func (k start) choose(ctx context.Context, a api.StartArgs) (p startPlan, err er
 			return p, err
 		}
 	}
-	if p.UUID, err = k.narrow(a, survey, w, saved); err != nil {
+	if p.UUID, err = k.narrow(ctx, a, survey, w, saved); err != nil {
 		return p, err
 	}
 	allowed, err := k.allowed(p.instance)
@@ -145,7 +146,7 @@ func checkResumable(a api.StartArgs, saved []string, w whereabouts) error {
 }
 
 // narrow rules out the hosts on which the guest would lose state, and returns its UUID.
-func (k start) narrow(a api.StartArgs, survey placement.Survey, w whereabouts, saved []string) (uuid string, err error) {
+func (k start) narrow(ctx context.Context, a api.StartArgs, survey placement.Survey, w whereabouts, saved []string) (uuid string, err error) {
 	stateful := false
 	for _, c := range survey {
 		fit := &c.Fits[0]
@@ -163,13 +164,24 @@ func (k start) narrow(a api.StartArgs, survey placement.Survey, w whereabouts, s
 			fit.Problems = []string{"the guest has a managed-save image on " + saved[0]}
 		}
 	}
-	if !stateful || a.On != "" || len(saved) > 0 || len(w.defined()) == 1 && w.unknown == nil {
+	if a.On != "" || len(saved) > 0 || len(w.defined()) == 1 && w.unknown == nil || k.Registered(uuid) {
 		return uuid, nil
 	}
-	if k.Registered(uuid) {
-		return uuid, nil
+	g, err := k.Lookup().Identify(ctx, lookup.Query{Name: a.Guest, UUID: uuid})
+	switch {
+	case err != nil:
+		return "", err
+	case g.Disputed():
+		return "", g.CheckCertain()
+	case stateful && (g.Origin == lookup.OriginDefinition || len(g.Unchecked()) > 0):
+		return "", kit.BadRequest("guest %s may have different NVRAM or TPM state on several hosts; select the host on which it last ran with --on", a.Guest)
 	}
-	return "", kit.BadRequest("guest %s may have different NVRAM or TPM state on several hosts; select the host on which it last ran with --on", a.Guest)
+	for _, c := range survey {
+		if why := g.Stale(c.Host); why != "" {
+			c.Fits[0].Problems = []string{why}
+		}
+	}
+	return uuid, nil
 }
 
 // Start implements kit.Command.
@@ -208,7 +220,7 @@ func (k start) Finish(ctx context.Context, c command.Command, p startPlan, s com
 		if err != nil {
 			return command.Verdict{}, err
 		}
-		if !there.Present {
+		if !there.Running() {
 			c.Cancelled = "" // never the cause
 			return kit.NotDone("cannot start guest %s on %s: %s", p.Guest, p.Host, kit.FailureReason(k.Jobs, c, r, s.Began)), nil
 		}
@@ -232,7 +244,7 @@ func (k start) Investigate(ctx context.Context, c command.Command) (command.Verd
 		return command.Verdict{}, err
 	}
 	p.Guest, p.Host = cmp.Or(p.Guest, a.Guest), cmp.Or(p.Host, a.On, c.Executor)
-	w := k.locate(ctx, k.members(ctx), p.query())
+	w := k.locate(ctx, p.query())
 	switch running := w.running(); {
 	case slices.Contains(running, p.Host):
 		return kit.Done("guest %s is running on %s", p.Guest, p.Host), nil

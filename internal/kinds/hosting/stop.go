@@ -28,10 +28,10 @@ type stopPlan struct {
 // Place implements kit.Command. A stopped guest is handled by a host that defines it.
 func (k stop) Place(ctx context.Context, a api.StopArgs) (string, error) {
 	q := query(a.Guest, "")
-	if here, _ := k.ask(ctx, k.Host, q); here.Present || a.Guest == "" {
+	if here, _ := k.ask(ctx, k.Host, q); here.Running() || a.Guest == "" {
 		return "", nil
 	}
-	w := k.locate(ctx, k.members(ctx), q)
+	w := k.locate(ctx, q)
 	hosts := w.running()
 	if len(hosts) > 1 {
 		return "", kit.BadRequest("a guest named %s is running on %s; select one of the hosts with --host", a.Guest, strings.Join(hosts, " and "))
@@ -88,7 +88,7 @@ func (k stop) find(ctx context.Context, name string) (i instance, err error) {
 			return instance{Guest: name, UUID: g.UUID, Host: k.Host}, nil
 		}
 	}
-	w := k.locate(ctx, k.members(ctx), i.query())
+	w := k.locate(ctx, i.query())
 	switch running := w.running(); {
 	case slices.Contains(running, k.Host):
 		i.Host = k.Host
@@ -128,7 +128,7 @@ func (k stop) Look(ctx context.Context, c command.Command, p stopPlan) (command.
 	s, r := kit.JobStatus(ctx, k.Jobs, c.Key)
 	s.Progress.Phase = "stopping"
 	if r.OK() && c.Cancelled == "" && k.Now().Sub(c.Created) < p.Timeout {
-		if there, err := k.ask(ctx, p.Host, p.query()); err != nil || there.Present || len(k.Engine.HoldsBy(p.UUID)) > 0 {
+		if there, err := k.ask(ctx, p.Host, p.query()); err != nil || there.Running() || len(k.Engine.HoldsBy(p.UUID)) > 0 {
 			s.Where = command.Running
 		}
 	}
@@ -147,14 +147,14 @@ func (k stop) Finish(ctx context.Context, c command.Command, p stopPlan, s comma
 			return command.Verdict{}, err
 		}
 	}
-	w := k.locate(ctx, k.members(ctx), p.query())
+	w := k.locate(ctx, p.query())
 	there, answered := w.answers[p.Host]
 	switch running := w.running(); {
-	case there.Present && !r.OK():
+	case there.Running() && !r.OK():
 		return kit.NotDone("cannot stop guest %s on %s: %s", p.Guest, p.Host, kit.FailureReason(k.Jobs, c, r, s.Began)), nil
-	case there.Present && (c.Cancelled != "" || p.Force):
+	case there.Running() && (c.Cancelled != "" || p.Force):
 		return kit.NotDone("guest %s is still running on %s, but may yet stop", p.Guest, p.Host), nil
-	case there.Present:
+	case there.Running():
 		return kit.NotDone("guest %s did not shut down within %s and is still running on %s; wait, or power it off with --force", p.Guest, p.Timeout, p.Host), nil
 	case len(running) > 0:
 		return kit.NotDone("guest %s is now running on %s; repeat the command", p.Guest, running[0]), nil
@@ -191,7 +191,7 @@ func (k stop) Investigate(ctx context.Context, c command.Command) (command.Verdi
 		return command.Verdict{}, err
 	}
 	p.Guest = cmp.Or(p.Guest, a.Guest)
-	w := k.locate(ctx, k.members(ctx), p.query())
+	w := k.locate(ctx, p.query())
 	if running := w.running(); len(running) > 0 {
 		return kit.NotDone("guest %s is running on %s; repeat the command", p.Guest, running[0]), nil
 	}

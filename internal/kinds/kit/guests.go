@@ -2,40 +2,18 @@ package kit
 
 import (
 	"context"
-	"fmt"
 	"strings"
 
 	"virtlvm/internal/api"
 	"virtlvm/internal/domain"
 	"virtlvm/internal/guests"
+	"virtlvm/internal/lookup"
 	"virtlvm/internal/model"
 )
 
-// FindGuest returns the live configuration of a guest on this host, or else its definition.
+// FindGuest is lookup.Host.Find.
 func (d Deps) FindGuest(name string) (dom *domain.Domain, running bool, err error) {
-	snap, err := d.Guests.Observe()
-	if err != nil {
-		return nil, false, Undetermined("cannot determine which guests are running on %s: %v", d.Host, err)
-	}
-	for _, g := range snap.ByUUID {
-		if g.Name != name || g.Alive == guests.Gone {
-			continue
-		}
-		dom, err := domain.ParseStatus(g.XML)
-		if err != nil {
-			return nil, false, Undetermined("cannot read the disks of guest %s: %v", name, err)
-		}
-		return dom, true, nil
-	}
-	for _, u := range snap.Unknown {
-		if u.Name == name {
-			return nil, false, Undetermined("cannot determine whether guest %s is running on %s: its status file cannot be parsed (%s)", name, d.Host, u.Reason)
-		}
-	}
-	if dom, err = d.Defined(name); dom != nil || err != nil {
-		return dom, false, err
-	}
-	return nil, false, api.NewError(api.KindNotFound, fmt.Sprintf("guest %s is neither running nor defined on %s; check the name, or select its host with --host", name, d.Host))
+	return d.Local().Find(name)
 }
 
 // VolumeOf returns the managed volume of a disk's top image; ours is false if there is none.
@@ -73,36 +51,9 @@ const (
 	JobIn        = "migration in"
 )
 
-// RunningGuest finds a running guest on this host. It refuses one with an active job.
+// RunningGuest is lookup.Host.Running.
 func RunningGuest(look Guests, name, host string) (guests.Guest, error) {
-	snap, err := look.Observe()
-	if err != nil {
-		return guests.Guest{}, Undetermined("cannot determine which guests are running on %s: %v", host, err)
-	}
-	for _, u := range snap.Unknown {
-		if u.Name == name {
-			return guests.Guest{}, Undetermined("cannot determine whether guest %s is running on %s: its status file cannot be parsed (%s)", name, host, u.Reason)
-		}
-	}
-	for _, g := range snap.ByUUID {
-		if g.Name != name {
-			continue
-		}
-		switch {
-		case g.Alive == guests.Gone:
-		case g.Alive == guests.Unknown:
-			return g, Undetermined("cannot determine whether guest %s is running on %s: %s", name, host, g.Note)
-		case g.Job.Async != "" && g.Job.Async != "none":
-			return g, InUse("guest %s has an active libvirt job (%s); retry when it has finished", name, g.Job.Async)
-		case g.BlockJobs:
-			return g, InUse("guest %s has an active block job; retry when it has finished (see 'virsh blockjob %s DISK')", name, name)
-		case g.State != StateRunning && g.State != StatePaused:
-			return g, InUse("guest %s is %s", name, g.State)
-		default:
-			return g, nil
-		}
-	}
-	return guests.Guest{}, api.NewError(api.KindNotFound, fmt.Sprintf("guest %s is not running on %s; see 'virtlvm guest list', or select its host with --host", name, host))
+	return lookup.Host{Name: host, Guests: look}.Running(name)
 }
 
 // User is a running guest and the disk through which it writes a volume.
@@ -168,19 +119,5 @@ func (d Deps) IsAt(s domain.Source, name string, id model.VolumeID) (bool, error
 	return at, nil
 }
 
-// Defined is the definition of a guest on this host, nil where there is none.
-func (d Deps) Defined(name string) (*domain.Domain, error) {
-	all, err := d.Definitions()
-	if err != nil {
-		return nil, Undetermined("cannot read the guest definitions on %s: %v", d.Host, err)
-	}
-	for _, g := range all {
-		if g.Name == name && g.Err != nil {
-			return nil, Undetermined("cannot read the definition of guest %s on %s: %v", name, d.Host, g.Err)
-		}
-		if g.Name == name {
-			return g, nil
-		}
-	}
-	return nil, nil //nolint:nilnil // none is an answer, not an error
-}
+// Defined is lookup.Host.Defined.
+func (d Deps) Defined(name string) (*domain.Domain, error) { return d.Local().Defined(name) }

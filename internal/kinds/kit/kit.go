@@ -18,6 +18,7 @@ import (
 	"virtlvm/internal/guests"
 	"virtlvm/internal/hostfile"
 	"virtlvm/internal/lease"
+	"virtlvm/internal/lookup"
 	"virtlvm/internal/model"
 	"virtlvm/internal/prereq"
 	"virtlvm/internal/qemuimg"
@@ -31,6 +32,7 @@ import (
 type Engine interface {
 	prereq.Engine
 	record.Engine
+	lookup.Cluster
 	Lookup(ctx context.Context, name string) (model.Volume, error)
 	HoldsOf(id model.VolumeID) []model.Hold
 	HoldsBy(owner string) []model.Hold

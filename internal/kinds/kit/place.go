@@ -2,12 +2,37 @@ package kit
 
 import (
 	"context"
-	"strings"
 
 	"virtlvm/internal/api"
+	"virtlvm/internal/definition"
+	"virtlvm/internal/guests"
+	"virtlvm/internal/lookup"
 )
 
-// HomeOf is the host that holds a volume, or else one that defines a guest with it; "" means this host.
+// Local finds guests on this host. A plan uses it only after Lookup has accepted this host's copy.
+func (d Deps) Local() lookup.Host {
+	return lookup.Host{
+		Name: d.Host, Guests: d.Guests, Definitions: d.Definitions, Dir: d.Dirs.Definitions, Resolver: d.Resolver, Runs: guests.RunsIn(d.Dirs.State),
+	}
+}
+
+// Lookup finds guests in the cluster.
+func (d Deps) Lookup() lookup.Lookup {
+	return lookup.Lookup{Host: d.Local(), Cluster: d.Engine, Peers: d.Peers, Registry: d.Registry}
+}
+
+// Updater changes the definitions of guests on all hosts.
+func (d Deps) Updater() definition.Updater {
+	return definition.Updater{Lookup: d.Lookup(), Libvirt: d.Virt, Registry: d.Registry, VolumeOf: d.VolumeOf, Log: d.Log}
+}
+
+// HostOf returns the host on which a command for a guest runs; "" means this one.
+func (d Deps) HostOf(ctx context.Context, guest string) (string, error) {
+	return d.Lookup().Place(ctx, guest)
+}
+
+// HomeOf is the host that holds a volume, or else one that defines a guest with it; "" means this host. It prefers the
+// host with that guest's managed-save image.
 func (d Deps) HomeOf(ctx context.Context, volume string) string {
 	if host := d.HolderOf(ctx, volume); host != "" {
 		return host
@@ -16,10 +41,15 @@ func (d Deps) HomeOf(ctx context.Context, volume string) string {
 	if err != nil {
 		return "" // Plan reports it
 	}
-	if use, _ := d.Engine.Describe(ctx, v, "").Use(api.PartDisk); use.Host != d.Host {
-		return use.Host
+	content := d.Engine.Describe(ctx, v, "")
+	use, saved := savedUse(content)
+	if !saved {
+		use, _ = content.Use(api.PartDisk)
 	}
-	return ""
+	if use.Host == d.Host {
+		return ""
+	}
+	return use.Host
 }
 
 // HolderOf returns the host that holds or uses a volume, or "" if none is known.
@@ -29,34 +59,4 @@ func (d Deps) HolderOf(ctx context.Context, volume string) string {
 		return ""
 	}
 	return where.Host
-}
-
-// HostOf returns the host that runs a guest, or else defines it. It returns "" for this host or an unknown guest.
-func (d Deps) HostOf(ctx context.Context, guest string) (string, error) {
-	_, running, err := d.FindGuest(guest)
-	if running || err != nil && api.KindOf(err) != api.KindNotFound {
-		return "", nil //nolint:nilerr // Plan finds the same
-	}
-	here := err == nil
-	hosts, _ := d.Engine.LiveHosts(ctx) // on error, the command runs here
-	var defined []string
-	for _, host := range hosts {
-		var g api.GuestAnswer
-		if host == d.Host || guest == "" || d.Peers.Call(ctx, host, api.RoutePeerGuest, api.GuestQuery{Name: guest}, &g) != nil {
-			continue
-		}
-		switch {
-		case g.Present && g.State != "unknown":
-			return host, nil
-		case g.Defined:
-			defined = append(defined, host)
-		}
-	}
-	switch {
-	case here || len(defined) == 0:
-		return "", nil
-	case len(defined) > 1:
-		return "", BadRequest("guest %s is shut off and defined on %s; select one of the hosts with --host", guest, strings.Join(defined, " and "))
-	}
-	return defined[0], nil
 }

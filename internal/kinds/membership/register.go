@@ -1,9 +1,9 @@
 package membership
 
 import (
+	"cmp"
 	"context"
 	"fmt"
-	"os"
 	"slices"
 	"strings"
 
@@ -11,8 +11,8 @@ import (
 	"virtlvm/internal/command"
 	"virtlvm/internal/domain"
 	"virtlvm/internal/engine/activation"
-	"virtlvm/internal/gueststate"
 	"virtlvm/internal/kinds/kit"
+	"virtlvm/internal/lookup"
 	"virtlvm/internal/model"
 	"virtlvm/internal/record"
 	"virtlvm/internal/registration"
@@ -21,17 +21,12 @@ import (
 // register is guest.register.
 type register struct{ base }
 
-// Place implements kit.Command. The host on which a stopped guest last ran has its newest state.
+// Place implements kit.Command. The current copy of the guest is the one to register.
 func (k register) Place(ctx context.Context, a api.RegisterArgs) (string, error) {
 	if k.Registered(a.Guest) {
 		return "", nil
 	}
-	host, err := k.HostOf(ctx, a.Guest)
-	if dom, running, _ := k.FindGuest(a.Guest); host == "" && err == nil && dom != nil && !running {
-		disks, _ := k.exclusiveDisks(ctx, dom) // Plan reports an error
-		host = k.newerHost(ctx, dom, disks)
-	}
-	return host, err
+	return k.HostOf(ctx, a.Guest)
 }
 
 // Plan implements kit.Command.
@@ -47,6 +42,13 @@ func (k register) Plan(ctx context.Context, a api.RegisterArgs) (command.Plan, e
 	case api.KindOf(err) != api.KindNotFound:
 		return command.Plan{}, err
 	}
+	g, err := k.Lookup().Resolve(ctx, a.Guest)
+	if err := cmp.Or(err, g.CheckHere(), g.CheckNotSavedElsewhere()); err != nil {
+		return command.Plan{}, err
+	}
+	if why := g.Stale(k.Host); why != "" {
+		return command.Plan{}, kit.InUse("cannot register %s from %s: %s; register it with --host %s", a.Guest, k.Host, why, g.Host)
+	}
 	dom, running, err := k.FindGuest(a.Guest)
 	if err != nil {
 		return command.Plan{}, err
@@ -55,7 +57,7 @@ func (k register) Plan(ctx context.Context, a api.RegisterArgs) (command.Plan, e
 	if err != nil {
 		return command.Plan{}, api.NewError(api.KindOf(err), fmt.Sprintf("cannot register %s: %v", a.Guest, err))
 	}
-	p := plan{Guest: dom.Name, UUID: dom.UUID, Record: record.VolumeName(disks[0].VG, dom.UUID), Disks: model.Names(disks)}
+	p := plan{Guest: dom.Name, UUID: dom.UUID, Record: record.VolumeName(disks[0].VG, dom.UUID), Disks: model.Names(disks), Note: lookup.Warnings(g.Caveats())}
 	return p.encode()
 }
 
@@ -85,9 +87,6 @@ func (k register) eligible(ctx context.Context, dom *domain.Domain, running bool
 				return nil, kit.InUse("its managed-save image on %s is outdated, because %s has held %s since; run 'virsh managedsave-remove %s' first", k.Host, host, v.Name(), dom.Name)
 			}
 		}
-	}
-	if host := k.newerHost(ctx, dom, disks); host != "" && !running {
-		return nil, kit.InUse("it last ran on %s, which has its managed-save image or its newest NVRAM and TPM state; register it there with --host %[1]s", host)
 	}
 	for host, err := range k.Registry.Watchdogs(ctx, disks[0].VG) {
 		var there api.GuestAnswer
@@ -119,29 +118,12 @@ func (k base) exclusiveDisks(ctx context.Context, dom *domain.Domain) (all []mod
 	return all, nil
 }
 
-// newerHost returns another host that last held the disks of a stopped guest, if it has its state or its image.
-func (k register) newerHost(ctx context.Context, dom *domain.Domain, disks []model.Volume) string {
-	stateful := slices.ContainsFunc(gueststate.Locations(dom, k.Resolver), func(l gueststate.Location) bool {
-		_, err := os.Lstat(k.Resolver.Root + l.Path)
-		return !l.Implicit || err == nil
-	})
-	if len(disks) == 0 {
-		return ""
-	}
-	var there api.GuestAnswer
-	host := k.Registry.LastHolder(ctx, disks[0])
-	if host == "" || k.Peers.Call(ctx, host, api.RoutePeerGuest, api.GuestQuery{UUID: dom.UUID}, &there) != nil || !there.Defined || !stateful && !there.Saved {
-		return ""
-	}
-	return host
-}
-
 // Finish implements kit.Command.
 func (k register) Finish(ctx context.Context, c command.Command, p plan, _ command.Status) (command.Verdict, error) {
 	if len(p.Disks) == 0 {
 		return kit.Done("guest %s is already registered", p.Guest), nil
 	}
-	return k.conclude(ctx, c, "register "+p.Guest, kit.Done("guest %s is registered", p.Guest), func() (string, error) {
+	return k.conclude(ctx, c, "register "+p.Guest, kit.Done("guest %s is registered%s", p.Guest, p.Note), func() (string, error) {
 		w := activation.Work{Key: c.Key, Guest: p.UUID}
 		_, running, err := k.FindGuest(p.Guest)
 		for _, name := range p.Disks {
@@ -226,11 +208,17 @@ type resolve struct{ base }
 
 // Place implements kit.Command.
 func (k resolve) Place(ctx context.Context, a api.ResolveEditArgs) (string, error) {
+	if k.unregistered(ctx, a) {
+		return a.Keep, nil
+	}
 	return k.holder(ctx, a.Guest), nil
 }
 
 // Plan implements kit.Command.
 func (k resolve) Plan(ctx context.Context, a api.ResolveEditArgs) (command.Plan, error) {
+	if k.unregistered(ctx, a) {
+		return k.planCopies(ctx, a)
+	}
 	e, p, err := k.readable(ctx, a.Guest)
 	if err != nil {
 		return command.Plan{}, err
@@ -250,6 +238,9 @@ func (k resolve) Plan(ctx context.Context, a api.ResolveEditArgs) (command.Plan,
 
 // Finish implements kit.Command.
 func (k resolve) Finish(ctx context.Context, c command.Command, p plan, _ command.Status) (command.Verdict, error) {
+	if p.Record == "" {
+		return k.finishCopies(ctx, c, p)
+	}
 	done := kit.Done("guest %s keeps its stored definition", p.Guest)
 	if p.Keep != "" {
 		done = kit.Done("guest %s has the definition that was edited on %s", p.Guest, p.Keep)
@@ -261,6 +252,9 @@ func (k resolve) Finish(ctx context.Context, c command.Command, p plan, _ comman
 
 // Investigate implements kit.Command.
 func (k resolve) Investigate(ctx context.Context, c command.Command) (command.Verdict, error) {
+	if p := (plan{}); kit.DecodePlan(c, &p) == nil && p.Record == "" {
+		return kit.NotDone("%s became unavailable, so other hosts may still have their own disks for guest %s; see 'virtlvm status'", c.Executor, p.Guest), nil
+	}
 	return k.investigate(ctx, c, func(e registration.Entry, registered bool, _ plan) bool {
 		return registered && len(e.Guest.Conflicts) == 0
 	})

@@ -1,9 +1,7 @@
 package move
 
 import (
-	"cmp"
 	"context"
-	"errors"
 	"fmt"
 	"maps"
 	"slices"
@@ -75,25 +73,44 @@ func (k mover) redefineAll(ctx context.Context, key string, d moveDisk, r *redef
 		return err
 	}
 	r.fail(a.Failed)
-	hosts, err := k.Engine.Hosts(ctx)
-	if err != nil {
-		r.notes += fmt.Sprintf("; warning: the list of hosts is incomplete, so definitions elsewhere may still use %s: %v", d.Volume, err)
+	if err := k.publish(ctx, a.Updated, d.Users, r); err != nil {
+		return err
 	}
-	for _, host := range slices.Sorted(maps.Keys(hosts)) {
-		if host == k.Host {
-			continue
+	var mu sync.Mutex
+	answers := map[string]api.RedefineAnswer{}
+	missed := k.Updater().Each(ctx, func(host string) error {
+		var a api.RedefineAnswer
+		err := k.Peers.Call(ctx, host, route, body, &a)
+		mu.Lock()
+		defer mu.Unlock()
+		answers[host] = a
+		return err
+	})
+	for _, host := range slices.Sorted(maps.Keys(missed)) {
+		r.notes += fmt.Sprintf("; warning: definitions on %s were not updated (%s): if a guest there uses %s, change it to %s with 'virtlvm guest resolve GUEST --keep %s' or 'virsh edit'",
+			host, kit.OneLine(missed[host].Error()), d.Volume, pathOf(d.Dest), k.Host)
+	}
+	for _, host := range slices.Sorted(maps.Keys(answers)) {
+		if updated := answers[host].Updated; len(updated) > 0 {
+			r.notes += fmt.Sprintf("; %s is now also in the definition of %s on %s", d.Dest, strings.Join(updated, ", "), host)
 		}
-		a, err := api.RedefineAnswer{}, errors.New("the host is down")
-		if in, member := hosts[host][cmp.Or(kit.VGOf(d.Volume), kit.VGOf(d.Dest))]; !member || in.State != model.HostDead {
-			err = k.Peers.Call(ctx, host, route, body, &a)
+		r.fail(answers[host].Failed)
+	}
+	return ctx.Err()
+}
+
+// publish stores the changed definitions of registered guests, which the other hosts then follow.
+func (k mover) publish(ctx context.Context, updated []string, users []diskUser, r *redefinition) error {
+	for _, u := range users {
+		updated = append(updated, u.Guest)
+	}
+	slices.Sort(updated)
+	for _, name := range slices.Compact(updated) {
+		if e, registered := k.Registry.Lookup(name); registered {
+			if _, err := k.Updater().Publish(ctx, e.UUID, false); err != nil { // the caller reports the hosts that do not answer
+				r.notes += fmt.Sprintf("; warning: the record of guest %s is not updated yet: %v", name, err)
+			}
 		}
-		if err != nil {
-			r.notes += fmt.Sprintf("; warning: definitions on %s were not updated (%s): if a guest there uses %s, change it to %s with 'virsh edit'", host, kit.OneLine(err.Error()), d.Volume, pathOf(d.Dest))
-		}
-		if len(a.Updated) > 0 {
-			r.notes += fmt.Sprintf("; %s is now also in the definition of %s on %s", d.Dest, strings.Join(a.Updated, ", "), host)
-		}
-		r.fail(a.Failed)
 	}
 	return ctx.Err()
 }

@@ -9,11 +9,13 @@ import (
 
 	"virtlvm/internal/api"
 	"virtlvm/internal/command"
+	"virtlvm/internal/definition"
 	"virtlvm/internal/domain"
 	"virtlvm/internal/engine/activation"
 	"virtlvm/internal/gueststate"
 	"virtlvm/internal/kinds/kit"
 	"virtlvm/internal/model"
+	"virtlvm/internal/storage"
 )
 
 func (k restorer) created(ctx context.Context, key string, p plan) (kit.NewVolumes, error) {
@@ -48,7 +50,8 @@ func (k restorer) Finish(ctx context.Context, c command.Command, p plan, s comma
 			return k.Conclude(ctx, c.Key, p.failed(failure+notes))
 		}
 	}
-	switch err := k.complete(ctx, activation.Work{Key: c.Key}, p, installed); {
+	missed, err := k.complete(ctx, activation.Work{Key: c.Key}, p, installed)
+	switch {
 	case kit.Retryable(ctx, err):
 		return command.Verdict{}, err
 	case err != nil:
@@ -56,7 +59,7 @@ func (k restorer) Finish(ctx context.Context, c command.Command, p plan, s comma
 			err, k.Host, strings.Join(made.Incomplete(c.Key), ", "))))
 	}
 	verdict := p.done(k.Host)
-	verdict.Reason += k.notes(p, c.Key)
+	verdict.Reason += k.notes(p, c.Key) + missed
 	return k.Conclude(ctx, c.Key, verdict)
 }
 
@@ -88,19 +91,23 @@ func (k restorer) commit(ctx context.Context, c command.Command, p plan, s comma
 	return err.Error(), nil
 }
 
-// complete makes a defined guest startable. Once it may have started, its state is not written again.
-func (k restorer) complete(ctx context.Context, w activation.Work, p plan, installed bool) error {
+// complete makes a defined guest startable. Once it may have started, its state is not written again. The note names the
+// hosts that were not updated.
+func (k restorer) complete(ctx context.Context, w activation.Work, p plan, installed bool) (note string, err error) {
 	if !installed {
 		if err := k.install(ctx, w, p); err != nil {
-			return err
+			return "", err
+		}
+		if note, err = k.spread(ctx, w.Key, p); err != nil {
+			return "", err
 		}
 	}
 	for _, d := range p.Disks {
 		if lost, err := k.CommitCopy(ctx, w, d.To, append(d.layer().Tags(), d.Tags...)); err != nil || lost != "" {
-			return cmp.Or(err, kit.InUse("%s: %s", d.To, lost))
+			return "", cmp.Or(err, kit.InUse("%s: %s", d.To, lost))
 		}
 	}
-	return nil
+	return note, nil
 }
 
 // install supersedes the old volumes and writes the NVRAM and TPM state.
@@ -123,7 +130,30 @@ func (k restorer) install(ctx context.Context, w activation.Work, p plan) error 
 			return err
 		}
 	}
-	return k.Registry.Publish(ctx, p.UUID, true)
+	return nil
+}
+
+// spread gives the restored definition and state to the other hosts that define the guest.
+func (k restorer) spread(ctx context.Context, key string, p plan) (note string, err error) {
+	dom, err := k.defined(p)
+	if dom == nil || p.New {
+		return "", err
+	}
+	doc, err := k.Local().Document(dom.Name)
+	if err != nil {
+		return "", err
+	}
+	change := definition.Change{Guest: dom.Name, UUID: p.UUID, Definition: string(doc), Disks: map[string][]api.Image{}, KeepState: key}
+	if change.State, err = k.Local().State(dom); err != nil {
+		return "", err
+	}
+	for _, d := range dom.Disks {
+		if d.Drive() && p.restores(d.Target) {
+			change.Disks[d.Target] = []api.Image{(&storage.Scanner{Resolver: k.Resolver}).Image(d.Source)}
+		}
+	}
+	report, err := k.Updater().Spread(ctx, change)
+	return report.Note(), err
 }
 
 // Investigate implements kit.Command.

@@ -2,7 +2,6 @@ package restore
 
 import (
 	"context"
-	"slices"
 
 	"virtlvm/internal/api"
 	"virtlvm/internal/backupdir"
@@ -10,6 +9,7 @@ import (
 	"virtlvm/internal/domain/derive"
 	"virtlvm/internal/gueststate"
 	"virtlvm/internal/kinds/kit"
+	"virtlvm/internal/lookup"
 )
 
 // guest is what a restore installs besides the disks. It is secret, so it is read again instead of being stored.
@@ -67,64 +67,36 @@ func (p plan) definition(source []byte, m backupdir.Manifest) ([]byte, error) {
 
 // defined returns this host's definition of the plan's guest, or nil.
 func (k restorer) defined(p plan) (*domain.Domain, error) {
-	all, err := k.Definitions()
-	if i := slices.IndexFunc(all, func(g *domain.Domain) bool { return g.UUID == p.UUID }); i >= 0 {
-		return all[i], err
-	}
-	return nil, err
+	return k.Local().Definition(p.Name, p.UUID)
 }
 
 // checkHosts verifies on all live hosts that the guest is shut off and that no other has its name, and returns the
 // other hosts that define it. It reports an unreachable host, as api.KindUnknown, only if no other host objects.
 func (k restorer) checkHosts(ctx context.Context, p plan) (elsewhere []string, err error) {
-	if err := k.checkHere(p); err != nil {
+	g, err := k.Lookup().Identify(ctx, lookup.Query{Name: p.Name, UUID: p.UUID})
+	switch {
+	case err != nil && api.KindOf(err) != api.KindNotFound:
 		return nil, kit.Refusal(err)
+	case g.Running():
+		return nil, kit.InUse("guest %s is running on %s; shut it down, or restore to a new guest with --name", p.Name, g.Host)
+	case g.SavedOn != "":
+		return nil, kit.InUse("guest %s has a managed-save image on %s, which would corrupt the restored disks; discard it with 'virsh managedsave-remove'", p.Name, g.SavedOn)
 	}
-	hosts, unknown := k.Engine.LiveHosts(ctx)
-	for _, host := range slices.DeleteFunc(hosts, func(h string) bool { return h == k.Host }) {
-		var same, named api.GuestAnswer
-		err := k.Peers.Call(ctx, host, api.RoutePeerGuest, api.GuestQuery{UUID: p.UUID}, &same)
-		if err == nil && !same.Defined && !same.Present {
-			err = k.Peers.Call(ctx, host, api.RoutePeerGuest, api.GuestQuery{Name: p.Name}, &named)
+	if err := g.CheckRefreshed(); err != nil {
+		return nil, err
+	}
+	for _, c := range g.Copies {
+		if c.Name != p.Name && (c.Host == k.Host || c.Host == g.Host) {
+			return nil, kit.InUse("guest %s has been renamed to %s; rename it back, or restore to a new guest with --name", p.Name, c.Name)
 		}
-		if err != nil {
-			unknown = err
-		}
-		if err := p.conflict(host, same, named.Defined || named.Present); err != nil {
-			return nil, err
-		}
-		if same.Defined {
-			elsewhere = append(elsewhere, host)
+		if c.Host != k.Host {
+			elsewhere = append(elsewhere, c.Host)
 		}
 	}
-	if unknown != nil {
-		return nil, kit.Undetermined("cannot determine whether another host has guest %s: %v; see 'virtlvm host list'", p.Name, unknown)
+	if err := g.CheckUnique(); api.KindOf(err) == api.KindInUse {
+		return nil, kit.InUse("%v with --name", err)
+	} else if err != nil {
+		return nil, err
 	}
 	return elsewhere, nil
-}
-
-func (k restorer) checkHere(p plan) error {
-	dom, running, err := k.FindGuest(p.Name)
-	if err == nil {
-		return p.conflict(k.Host, api.GuestAnswer{Present: running, Saved: dom.Saved}, dom.UUID != p.UUID)
-	}
-	if api.KindOf(err) != api.KindNotFound {
-		return err
-	}
-	if dom, err = k.defined(p); dom != nil {
-		return kit.InUse("guest %s has been renamed to %s; rename it back, or restore to a new guest with --name", p.Name, dom.Name)
-	}
-	return err
-}
-
-func (p plan) conflict(host string, state api.GuestAnswer, namesake bool) error {
-	switch {
-	case namesake:
-		return kit.InUse("another guest named %s already exists on %s; specify an unused name with --name", p.Name, host)
-	case state.Present:
-		return kit.InUse("guest %s is running on %s; shut it down, or restore to a new guest with --name", p.Name, host)
-	case state.Saved:
-		return kit.InUse("guest %s has a managed-save image on %s, which would corrupt the restored disks; discard it with 'virsh managedsave-remove'", p.Name, host)
-	}
-	return nil
 }

@@ -31,8 +31,6 @@ type plan struct {
 	Old []command.Target `json:"old,omitempty"`
 	// Elsewhere lists the other hosts that define the guest.
 	Elsewhere []string `json:"elsewhere,omitempty"`
-	// Registered is set if their definitions follow the restore.
-	Registered bool `json:"registered,omitempty"`
 }
 
 func (k restorer) repo(p plan) backupdir.Repo { return backupdir.Repo{FS: k.Files, Path: p.Dir} }
@@ -59,9 +57,6 @@ func (k restorer) Plan(ctx context.Context, a api.BackupRestoreArgs) (command.Pl
 	if err := checkArgs(ctx, a); err != nil {
 		return command.Plan{}, err
 	}
-	if err := k.Registry.Refresh(ctx, a.Guest); err != nil && a.Name == "" {
-		return command.Plan{}, err
-	}
 	r, b, err := k.selectBackup(ctx, a)
 	if err != nil {
 		return command.Plan{}, kit.Refusal(err)
@@ -70,7 +65,6 @@ func (k restorer) Plan(ctx context.Context, a api.BackupRestoreArgs) (command.Pl
 	if p.New {
 		p.UUID = uuid.NewString()
 	}
-	p.Registered = k.Registered(p.UUID)
 	if p.Elsewhere, err = k.checkHosts(ctx, p); err != nil {
 		return command.Plan{}, err
 	}

@@ -24,11 +24,6 @@ func (p plan) done(host string) command.Verdict {
 	if len(p.Old) > 0 {
 		v.Reason += fmt.Sprintf("; previous volumes, kept and tagged %s: %s", model.TagSuperseded, strings.Join(p.oldNames(), ", "))
 	}
-	for _, other := range p.Elsewhere {
-		if !p.Registered {
-			v.Reason += "; warning: the definition on " + other + " is outdated: undefine the guest there"
-		}
-	}
 	return v
 }
 

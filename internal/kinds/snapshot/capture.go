@@ -3,6 +3,7 @@ package snapshot
 import (
 	"cmp"
 	"context"
+	"maps"
 	"slices"
 	"strings"
 
@@ -17,28 +18,30 @@ import (
 	"virtlvm/internal/virt"
 )
 
-// captureDisks makes every writable disk an active layer of the tree, and returns a definition with these disks. It
-// refuses a guest that writes storage which a snapshot would miss.
-func (k base) captureDisks(ctx context.Context, s *subject) ([]byte, error) {
-	for _, d := range writable(s.dom) {
+// captureDisks makes every writable disk that is not excluded an active layer of the tree, and returns these layers by
+// target, and a definition. It refuses a guest that writes storage which a snapshot would miss.
+func (k base) captureDisks(ctx context.Context, s *subject) (disks map[string]string, definition []byte, err error) {
+	excluded := k.excluded(s)
+	for _, d := range slices.DeleteFunc(writable(s.dom), func(d domain.Disk) bool { return slices.Contains(excluded, d.Target) }) {
 		if err := k.captureDisk(ctx, s, d); err != nil {
-			return nil, err
+			return nil, nil, err
 		}
 	}
-	definition, err := k.captureDefinition(ctx, s)
-	if err != nil {
-		return nil, err
+	disks = maps.Clone(s.Active)
+	maps.DeleteFunc(disks, func(target, _ string) bool { return slices.Contains(excluded, target) })
+	if definition, err = k.captureDefinition(ctx, s); err != nil {
+		return nil, nil, err
 	}
 	targets, err := derive.WritableDisks(definition)
 	for _, target := range targets {
-		if s.Active[target] == "" {
-			return nil, kit.Unsupported("disk %s of guest %s is not on a managed volume; move it to one with 'virtlvm guest move %[2]s --to-vg VG', detach it, or make it read-only", target, s.Guest)
+		if disks[target] == "" && !slices.Contains(excluded, target) {
+			return nil, nil, kit.Unsupported("disk %s of guest %s is not on a managed volume; move it to one with 'virtlvm guest move %[2]s --to-vg VG', detach it, or mark it snapshot='no'", target, s.Guest)
 		}
 	}
-	if len(s.Active) == 0 {
-		return nil, kit.BadRequest("guest %s has no writable disk on a managed volume", s.Guest)
+	if len(disks) == 0 {
+		return nil, nil, kit.BadRequest("guest %s has no writable disk on a managed volume that is not marked snapshot='no'", s.Guest)
 	}
-	return definition, cmp.Or(err, k.checkDevices(s.dom))
+	return disks, definition, cmp.Or(err, k.checkDevices(s.dom))
 }
 
 func (k base) captureDisk(ctx context.Context, s *subject, d domain.Disk) error {
@@ -89,7 +92,7 @@ func obstacle(uuid string, d domain.Disk, v storage.Volume) string {
 	return ""
 }
 
-// checkDevices refuses persistent state that is neither a disk nor in a file that captureState reads.
+// checkDevices refuses persistent state that is neither a disk nor in a file that lookup.Host.State reads.
 func (k base) checkDevices(dom *domain.Domain) error {
 	files := gueststate.Locations(dom, k.Resolver)
 	for _, d := range dom.Disks {
@@ -109,7 +112,7 @@ func (k base) captureDefinition(ctx context.Context, s *subject) ([]byte, error)
 	}
 	sameTarget := func(a, b domain.Disk) bool { return a.Target == b.Target }
 	if defined != nil && len(defined.Drives) == len(s.dom.Drives) && slices.EqualFunc(writable(defined), writable(s.dom), sameTarget) {
-		return k.definitionOf(defined)
+		return k.Local().Document(defined.Name)
 	}
 	return k.Virt.Migratable(ctx, s.UUID, virt.InGuest)
 }

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"strings"
 	"sync"
 
 	"virtlvm/internal/api"
@@ -13,6 +14,7 @@ import (
 	"virtlvm/internal/command"
 	"virtlvm/internal/domain"
 	"virtlvm/internal/kinds/kit"
+	"virtlvm/internal/lookup"
 	"virtlvm/internal/model"
 )
 
@@ -36,7 +38,7 @@ func (k creation) Plan(ctx context.Context, a api.SnapshotCreateArgs) (command.P
 	}
 	// Reading the record without its lock takes two LVM reports, and Start repeats all checks under the lock.
 	s, err := k.identify(ctx, a.Guest)
-	if err == nil && (!s.running || a.Name == "") {
+	if err != nil || !s.running || a.Name == "" {
 		s, err = k.find(ctx, a.Guest)
 	}
 	if err != nil {
@@ -53,7 +55,11 @@ func (k creation) Plan(ctx context.Context, a api.SnapshotCreateArgs) (command.P
 			return command.Plan{}, err
 		}
 	}
-	return k.accept(ctx, s, switchPlan{SnapshotCreateArgs: a, Op: chain.Create})
+	p := switchPlan{SnapshotCreateArgs: a, Op: chain.Create, Note: lookup.Warnings(s.current.Caveats())}
+	if excluded := k.excluded(s); len(excluded) > 0 {
+		p.Note = fmt.Sprintf("; not included because of snapshot='no': %s%s", strings.Join(excluded, ", "), p.Note)
+	}
+	return k.accept(ctx, s, p)
 }
 
 // intend checks the guest, adds its disks to the tree and describes the operation.
@@ -66,6 +72,9 @@ func (k creation) intend(ctx context.Context, s *subject, a api.SnapshotCreateAr
 	case s.outdated != "":
 		return nil, kit.InUse("the definition of guest %s on %s refers to %s, which is missing or outdated; run 'virtlvm snapshot repair %[1]s', or correct it with 'virsh edit'", s.Guest, k.Host, s.outdated)
 	}
+	if err := s.current.CheckCurrent(); err != nil {
+		return nil, err
+	}
 	p = &chain.Pending{Op: chain.Create, Snapshot: a.Name}
 	if s.running {
 		g, err := kit.RunningGuest(k.Guests, s.Guest, k.Host)
@@ -74,14 +83,14 @@ func (k creation) intend(ctx context.Context, s *subject, a api.SnapshotCreateAr
 		}
 		p.Thaw = g.State == kit.StateRunning && domain.HasAgent(g.XML)
 	}
-	definition, err := k.captureDisks(ctx, s)
+	disks, definition, err := k.captureDisks(ctx, s)
 	if err != nil {
 		return nil, err
 	}
-	p.Retired = slices.Sorted(maps.Values(s.Active))
+	p.Retired = slices.Sorted(maps.Values(disks))
 	p.New = &chain.Snapshot{
 		Name: a.Name, Description: a.Description, Parent: s.Current, Created: k.Now().UTC(), Running: s.running,
-		Disks: maps.Clone(s.Active), Definition: string(definition),
+		Disks: disks, Definition: string(definition),
 	}
 	return p, nil
 }
@@ -97,7 +106,7 @@ func (k creation) Start(ctx context.Context, c command.Command, plan switchPlan)
 			return err
 		}
 		p.New.Command = c.Key
-		if p.New.State, err = k.captureState(s.dom); err != nil {
+		if p.New.State, err = k.Local().State(s.dom); err != nil {
 			return err
 		}
 		if err := k.prepare(ctx, s, p, p.New.Disks); err != nil {
@@ -180,7 +189,7 @@ func (k creation) switchLive(ctx context.Context, s *subject) (err error) {
 		p.New.Quiesced = err == nil
 	}
 	p.New.Created = k.Now().UTC()
-	if p.New.State, err = k.captureState(s.dom); err == nil {
+	if p.New.State, err = k.Local().State(s.dom); err == nil {
 		err = k.Virt.SwitchToOverlays(ctx, s.UUID, targets, overlays)
 	}
 	p.Thaw = p.Thaw && k.Virt.Thaw(context.WithoutCancel(ctx), s.UUID) != nil // settle tries again

@@ -82,9 +82,7 @@ func (k deletion) Start(ctx context.Context, c command.Command, p deletePlan) er
 		return err
 	}
 	if s.Pending == nil {
-		if err := k.discardDeadLeaves(ctx, s); err != nil {
-			return err
-		}
+		k.reclaim(ctx, s)
 		s.Pending = &chain.Pending{Op: chain.Delete, Snapshot: p.Name}
 	}
 	s.Pending.Command, s.Pending.Host = c.Key, k.Host

@@ -3,10 +3,8 @@ package snapshot
 import (
 	"cmp"
 	"context"
-	"maps"
 	"os"
 	"path/filepath"
-	"slices"
 
 	"virtlvm/internal/api"
 	"virtlvm/internal/chain"
@@ -26,6 +24,9 @@ func (k deletion) checkGuest(s *subject, name string) error {
 		}
 		return s.checkNoDeletion()
 	}
+	if err := s.checkDestroyable(); err != nil {
+		return err
+	}
 	if files, _ := os.ReadDir(filepath.Join(k.Dirs.Metadata, "snapshot", s.Guest)); len(files) > 0 {
 		return kit.InUse("guest %s also has libvirt snapshots, which a merge would invalidate; remove them first with 'virsh snapshot-delete'", s.Guest)
 	}
@@ -38,19 +39,18 @@ func (k deletion) checkGuest(s *subject, name string) error {
 
 // checkSteps refuses a deletion before its first step if a later one would be refused.
 func (k deletion) checkSteps(ctx context.Context, s *subject, name string) error {
-	if err := k.discardDeadLeaves(ctx, s); err != nil {
-		return err
-	}
+	k.reclaim(ctx, s)
 	for _, step := range s.Deletion(name) {
-		if err := k.checkStep(ctx, s, step); err != nil {
+		if err := k.checkStep(ctx, s, step, false); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-// checkStep verifies that a step affects nothing outside the guest's snapshots.
-func (k deletion) checkStep(ctx context.Context, s *subject, step chain.Step) error {
+// checkStep verifies that a step affects nothing outside the guest's snapshots, and overwrites nothing newer. switching
+// means that the deletion itself may have tagged the top layer as superseded.
+func (k deletion) checkStep(ctx context.Context, s *subject, step chain.Step, switching bool) error {
 	top, err := k.describePrivate(ctx, s, step.Top)
 	if !step.Commits() {
 		if api.KindOf(err) == api.KindNotFound {
@@ -63,6 +63,10 @@ func (k deletion) checkStep(ctx context.Context, s *subject, step chain.Step) er
 		return err
 	}
 	switch h := top.Image.Header; {
+	case !below.Frozen(), below.HasTag(model.TagModified) && top.HasTag(model.TagSuperseded) && !switching:
+		return kit.InUse("%s may have been written after its overlay %s, so a merge could overwrite newer data; if it was not, restore its tags with "+
+			"'lvchange --addtag %s --addtag %s --deltag %s %[1]s', and otherwise remove the overlay with 'lvremove %[2]s'",
+			below.Name(), top.Name(), model.TagFrozen, model.TagShared, model.TagModified)
 	case h.Snapshots > 0:
 		return kit.Unsupported("%s has internal snapshots, which a merge would lose; delete them first", top.Name())
 	case h.Unrecognised != "", h.External:
@@ -71,7 +75,7 @@ func (k deletion) checkStep(ctx context.Context, s *subject, step chain.Step) er
 		return kit.Unsupported("%s was shrunk after the snapshot, so a merge would expose old data; grow it to %d bytes first", top.Name(), below.Image.Header.Size)
 	}
 	// QEMU has the key for the images that it has open.
-	if !s.running || !hasImage(s.dom, step.Base.Path) || len(s.Children(step.Top.Path)) > 1 || step.Base.Format == kit.FormatRaw && below.VirtualSize() != top.VirtualSize() {
+	if !s.running || !s.dom.HasImage(step.Base.Path) || len(s.Children(step.Top.Path)) > 1 || step.Base.Format == kit.FormatRaw && below.VirtualSize() != top.VirtualSize() {
 		_, err = k.passphraseOf(ctx, step.Top)
 	}
 	return err
@@ -88,7 +92,7 @@ func (k deletion) describePrivate(ctx context.Context, s *subject, l chain.Layer
 		return content, kit.InUse("%s is a template; if it is unused, run 'virtlvm volume template --undo %[1]s'", l.Volume)
 	}
 	if s.Writable(l.Path) && v.Frozen() {
-		return content, kit.InUse("%s has an overlay that is not among the recorded layers; commit it with virsh, or run the command on the host on which the guest last ran", l.Volume)
+		return content, kit.InUse("%s has an overlay that is not among the recorded layers; commit it with virsh, or repeat the command when the host on which the guest last ran is up", l.Volume)
 	}
 	for _, u := range content.Uses {
 		if own := u.UUID == s.UUID || u.UUID == "" && u.Guest == s.Guest; !own || u.Path != "" && u.Role != string(model.RoleWritable) {
@@ -96,7 +100,7 @@ func (k deletion) describePrivate(ctx context.Context, s *subject, l chain.Layer
 		}
 	}
 	for _, overlay := range content.Overlays {
-		if _, known := s.Layers[kit.Device(overlay)]; !known && !slices.ContainsFunc(s.Garbage, func(g chain.Layer) bool { return g.Volume == overlay }) {
+		if _, known := s.Layers[kit.Device(overlay)]; !known && !s.isGarbage(overlay) {
 			return content, kit.InUse("%s is also the backing image of %s, which belongs to no snapshot; delete or flatten that volume first", l.Volume, overlay)
 		}
 	}
@@ -117,26 +121,4 @@ func (k deletion) passphraseOf(ctx context.Context, l chain.Layer) ([]byte, erro
 		return nil, nil
 	}
 	return k.Virt.Passphrase(ctx, l.Encryption)
-}
-
-// discardDeadLeaves turns into garbage the former top layers that were removed, or that virsh has committed.
-func (k deletion) discardDeadLeaves(ctx context.Context, s *subject) error {
-	for path, l := range s.Layers {
-		if l.Foreign || !s.Writable(path) || slices.Contains(slices.Collect(maps.Values(s.Active)), path) {
-			continue
-		}
-		v, found, err := k.volumeOf(ctx, l)
-		if err != nil {
-			return err
-		}
-		parent, _, _ := k.volumeOf(ctx, s.Layers[l.Parent]) // in doubt the leaf is kept
-		if !found || v.HasTag(model.TagSuperseded) && parent.HasTag(model.TagModified) {
-			step := chain.Step{Top: l}
-			if err := k.checkStep(ctx, s, step); err != nil {
-				return err
-			}
-			s.Apply("", step)
-		}
-	}
-	return nil
 }

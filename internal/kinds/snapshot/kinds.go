@@ -22,8 +22,3 @@ func Kinds(d kit.Deps) map[string]command.Kind {
 		api.KindSnapshotRepair: kit.Typed(repair{switcher{base{d}}}),
 	}
 }
-
-// PeerRoutes returns the requests that a snapshot command on another host sends to this one.
-func PeerRoutes(d kit.Deps) []api.PeerRoute {
-	return []api.PeerRoute{api.NewPeerRoute(api.RoutePeerLayers, base{d}.answerUpdate)}
-}

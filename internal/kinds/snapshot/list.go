@@ -25,15 +25,17 @@ func (k base) list(ctx context.Context, guest string) ([]api.GuestSnapshot, erro
 	all := []api.GuestSnapshot{}
 	s, err := k.load(ctx, guest)
 	if kit.IsNotFound(err) {
-		if host, several := k.HostOf(ctx, guest); host != "" || several != nil {
-			return all, nil //nolint:nilerr // the guest exists on other hosts
+		if g, missing := k.Lookup().Resolve(ctx, guest); missing == nil { // it exists on other hosts
+			if s, err = k.load(ctx, g.UUID); kit.IsNotFound(err) {
+				return all, nil
+			}
 		}
 	}
 	if err != nil {
 		return nil, err
 	}
 	p := s.Pending
-	if p != nil && p.New != nil {
+	if p != nil && p.Op == chain.Create && p.New != nil {
 		s.Snapshots = append(s.Snapshots, *p.New)
 	}
 	for _, snap := range s.Snapshots {

@@ -74,7 +74,7 @@ func (m *merger) run(ctx context.Context) (command.Verdict, error) {
 	if err := m.disown(ctx); err != nil {
 		return command.Verdict{}, err
 	}
-	note, err := m.collect(ctx, m.s)
+	note, err := m.tidyUp(ctx, m.s)
 	return m.plan.success(strings.Join(m.Notes, "") + note), err
 }
 
@@ -107,7 +107,7 @@ func (m *merger) advance(ctx context.Context) (err error) {
 		case m.Commits():
 			err = m.commit(ctx)
 		case len(steps) == 0:
-			return nil
+			return m.collectEarly(ctx) // while the tree still has the active layers
 		default:
 			err = m.begin(ctx, steps[0])
 		}
@@ -133,7 +133,7 @@ func (m *merger) begin(ctx context.Context, step chain.Step) error {
 
 // recheck is checkStep, except that an unreachable host fails the command instead of delaying it.
 func (m *merger) recheck(ctx context.Context, step chain.Step) error {
-	if err := m.checkStep(ctx, m.s, step); err != nil {
+	if err := m.checkStep(ctx, m.s, step, m.PivotHost != "" || m.Binding); err != nil {
 		return kit.InUse("%v", err)
 	}
 	return nil
@@ -221,7 +221,7 @@ func (m *merger) switchOver(ctx context.Context) error {
 
 // relink makes the base the backing image of a layer. QEMU has updated the header of a layer that it has open.
 func (m *merger) relink(ctx context.Context, l chain.Layer) error {
-	if !m.s.running || !hasImage(m.s.dom, l.Path) {
+	if !m.s.running || !m.s.dom.HasImage(l.Path) {
 		key, err := m.passphraseOf(ctx, l)
 		if err == nil {
 			err = m.Images.Rebase(ctx, l.Image, m.Base.Path, driverOf(m.Base), key)
@@ -234,7 +234,7 @@ func (m *merger) relink(ctx context.Context, l chain.Layer) error {
 }
 
 func (m *merger) publish(ctx context.Context, t *chain.Tree) error {
-	note, err := m.redefine(ctx, t)
+	note, err := m.redefine(ctx, m.s, t)
 	m.note(note)
 	return err
 }
@@ -262,8 +262,19 @@ func (m *merger) tidy(ctx context.Context) error {
 	if err := m.store(ctx); err != nil {
 		return err
 	}
-	_, err := m.collect(ctx, m.s) // the last collection reports what remains
-	return err
+	return m.collectEarly(ctx)
+}
+
+// collectEarly leaves it to the last collection to report what remains.
+func (m *merger) collectEarly(ctx context.Context) error {
+	if len(m.s.Garbage) == 0 {
+		return nil
+	}
+	released, _, err := m.collect(ctx, m.s)
+	if m.note(released); err != nil || released == "" {
+		return err
+	}
+	return m.store(ctx)
 }
 
 // promote gives the base the role of the top layer.
@@ -300,6 +311,9 @@ func (m *merger) disown(ctx context.Context) error {
 	for path, l := range m.s.Layers {
 		if l.Foreign || !m.s.Disown(path) && len(m.s.Snapshots) > 0 {
 			continue
+		}
+		if overlays := m.s.Children(path); len(overlays) > 1 {
+			m.note(fmt.Sprintf("; %s remains the backing image of %s and %s; make them independent with 'virtlvm volume flatten'", l.Volume, overlays[0].Volume, overlays[1].Volume))
 		}
 		if err := m.retag(ctx, l, nil, []string{model.TagLayer + m.s.UUID, model.TagModified}); err != nil {
 			return err

@@ -12,17 +12,32 @@ import (
 	"virtlvm/internal/model"
 )
 
-// observe updates the tree with the chains that the guest actually has, unless its definition is outdated. Disks that
-// are in no snapshot stay out of the tree.
+// observe updates the tree with what virsh has changed since the last command.
 func (k base) observe(ctx context.Context, s *subject) error {
-	if s.dom == nil || s.Pending != nil {
+	if s.Pending != nil {
+		return nil
+	}
+	err := k.observeChains(ctx, s)
+	if err == nil && (s.dom == nil || s.outdated != "") {
+		err = k.followPivots(ctx, s)
+	}
+	if err != nil {
+		return err
+	}
+	return k.discardDeadLeaves(ctx, s)
+}
+
+// observeChains records the chains that the guest actually has, unless its definition is outdated. Disks that are in no
+// snapshot stay out of the tree.
+func (k base) observeChains(ctx context.Context, s *subject) error {
+	if s.dom == nil {
 		return nil
 	}
 	chains := map[string][]chain.Layer{}
 	for _, d := range writable(s.dom) {
 		v, managed, err := k.VolumeOf(ctx, s.dom, d)
 		switch {
-		case kit.IsNotFound(err), !s.running && managed && retired(v):
+		case kit.IsNotFound(err), !s.running && managed && v.Retired():
 			s.outdated = d.Source.String()
 			return nil
 		case err != nil:
@@ -53,9 +68,6 @@ func (s *subject) owns(l chain.Layer) bool {
 	return ok && !known.Foreign && known.ID == l.ID
 }
 
-// retired reports whether a volume is tagged so that no guest can start from it.
-func retired(v model.Volume) bool { return v.Frozen() || v.HasTag(model.TagSuperseded) }
-
 // layersOf reads the chain of a disk, top first.
 func (k base) layersOf(ctx context.Context, d domain.Disk) (layers []chain.Layer, err error) {
 	images, err := k.Engine.Chain(ctx, d)
@@ -83,11 +95,4 @@ func (k base) volumeOf(ctx context.Context, l chain.Layer) (v model.Volume, foun
 		return v, false, nil
 	}
 	return v, err == nil && v.ID == l.ID, err
-}
-
-// hasImage reports whether a guest has one of the images anywhere in its declared chains.
-func hasImage(dom *domain.Domain, paths ...string) bool {
-	return dom != nil && slices.ContainsFunc(dom.Disks, func(d domain.Disk) bool {
-		return slices.ContainsFunc(d.Images(), func(i domain.Image) bool { return slices.Contains(paths, i.Source.Path) })
-	})
 }

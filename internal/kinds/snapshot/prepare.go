@@ -45,7 +45,11 @@ func (k base) prepare(ctx context.Context, s *subject, p *chain.Pending, below m
 
 // switchStopped switches the definition on this host.
 func (k base) switchStopped(ctx context.Context, s *subject) error {
-	return k.abortOn(ctx, s, k.applyUpdate(ctx, pendingUpdate(s), true))
+	change, err := k.pendingChange(ctx, s)
+	if err == nil {
+		err = k.Updater().Here(ctx, change)
+	}
+	return k.abortOn(ctx, s, err)
 }
 
 // abortOn has settle undo the operation if a step has certainly failed. It returns that error.

@@ -8,6 +8,7 @@ import (
 	"virtlvm/internal/api"
 	"virtlvm/internal/chain"
 	"virtlvm/internal/command"
+	"virtlvm/internal/definition"
 	"virtlvm/internal/kinds/kit"
 )
 
@@ -39,7 +40,7 @@ func (k repair) Finish(ctx context.Context, c command.Command, p switchPlan, _ c
 	v := kit.Done("the definitions of guest %s refer to its current layers", p.Guest)
 	err := k.attempt(ctx, c, p, func(ctx context.Context, s *subject) error {
 		hostNote, failed := k.publish(ctx, s)
-		note, err := k.collect(ctx, s)
+		note, err := k.tidyUp(ctx, s)
 		v.Reason += hostNote + note
 		return cmp.Or(failed, err)
 	})
@@ -63,17 +64,27 @@ func (k repair) publish(ctx context.Context, s *subject) (string, error) {
 		if err != nil {
 			return "", err
 		}
-		current = current && found && !retired(v)
+		current = current && found && !v.Retired()
 	}
 	if !current {
-		return "", kit.InUse("its current layers are not recorded; use --host to select the host on which it last ran")
+		return "", kit.InUse("its current layers are not recorded, and no reachable host has a valid definition; start the host on which it last ran, revert to a snapshot, or correct its disks with 'virsh edit'")
 	}
 	if s.dom == nil {
-		if err := k.applyUpdate(ctx, newUpdate(s.Tree, cmp.Or(s.Find(s.Current), &s.Snapshots[len(s.Snapshots)-1])), true); err != nil {
+		if err := k.define(ctx, s); err != nil {
 			return "", err
 		}
 	}
-	return k.redefine(ctx, s.Tree)
+	return k.redefine(ctx, s, s.Tree)
+}
+
+// define gives this host the definition and state of the current snapshot, with the active layers.
+func (k repair) define(ctx context.Context, s *subject) error {
+	snap := cmp.Or(s.Find(s.Current), &s.Snapshots[len(s.Snapshots)-1])
+	doc, err := k.definitionAt(ctx, s, snap, s.Active)
+	if err != nil {
+		return err
+	}
+	return k.Updater().Here(ctx, definition.Change{Guest: s.Guest, UUID: s.UUID, Disks: s.Images(), Definition: string(doc), State: snap.State})
 }
 
 // publishOwn includes the disks without snapshots, whose layers virsh or a deletion may have changed.
@@ -88,7 +99,11 @@ func (k repair) publishOwn(ctx context.Context, s *subject) (string, error) {
 			actual.Observe(d.Target, layers)
 		}
 	}
-	u := layerUpdate(s.Tree)
-	u.Disks = actual.Images()
-	return k.updateAll(ctx, u)
+	change, err := k.layerChange(ctx, s, s.Tree)
+	if err != nil {
+		return "", err
+	}
+	change.Disks = actual.Images()
+	report, err := k.Updater().Apply(ctx, change)
+	return report.Note(), err
 }

@@ -5,10 +5,12 @@ import (
 	"context"
 	"fmt"
 	"slices"
+	"strings"
 
 	"virtlvm/internal/api"
 	"virtlvm/internal/chain"
 	"virtlvm/internal/command"
+	"virtlvm/internal/domain"
 	"virtlvm/internal/engine/activation"
 	"virtlvm/internal/kinds/kit"
 	"virtlvm/internal/model"
@@ -37,6 +39,9 @@ func (k reversion) Plan(ctx context.Context, a api.GuestSnapshotArgs) (command.P
 			return command.Plan{}, err
 		}
 	}
+	if excluded := k.excluded(s); len(excluded) > 0 {
+		p.Note = "; not reverted because of snapshot='no': " + strings.Join(excluded, ", ")
+	}
 	return k.accept(ctx, s, p)
 }
 
@@ -48,6 +53,12 @@ func (k reversion) check(ctx context.Context, s *subject, name string) (*chain.S
 	}
 	if s.running {
 		return nil, kit.InUse("guest %s is running on %s; shut it down before you revert it", s.Guest, k.Host)
+	}
+	if err := s.checkDestroyable(); err != nil {
+		return nil, err
+	}
+	if len(k.revertedDisks(s, snap)) == 0 && snap.Damage == "" {
+		return nil, kit.BadRequest("all disks of snapshot %q of guest %s are now marked snapshot='no'; remove that attribute with 'virsh edit' to revert them", name, s.Guest)
 	}
 	damage, err := k.damage(ctx, s.Tree, snap)
 	if damage != "" {
@@ -83,18 +94,41 @@ func (k reversion) Start(ctx context.Context, c command.Command, plan switchPlan
 		if err != nil {
 			return err
 		}
-		p := &chain.Pending{Op: chain.Revert, Snapshot: plan.Name}
-		for _, path := range s.Changes() {
-			if err := k.checkDiscardable(ctx, s, s.Layers[path]); err != nil {
-				return err
-			}
-			p.Retired = append(p.Retired, path)
+		p, err := k.intend(ctx, s, snap)
+		if err != nil {
+			return err
 		}
-		if err := k.prepare(ctx, s, p, snap.Disks); err != nil {
+		if err := k.prepare(ctx, s, p, p.New.Disks); err != nil {
 			return err
 		}
 		return k.switchStopped(ctx, s)
 	})
+}
+
+// intend describes the operation, including the definition, so that every host gets the same generation ID.
+func (k reversion) intend(ctx context.Context, s *subject, snap *chain.Snapshot) (*chain.Pending, error) {
+	disks := k.revertedDisks(s, snap)
+	doc, err := k.definitionAt(ctx, s, snap, disks)
+	if err != nil {
+		return nil, err
+	}
+	next, err := domain.Parse(doc)
+	if err != nil {
+		return nil, err
+	}
+	p := &chain.Pending{Op: chain.Revert, Snapshot: snap.Name, New: &chain.Snapshot{Name: snap.Name, Disks: disks, Definition: string(doc), State: snap.State}}
+	for _, path := range s.Changes() {
+		if slices.ContainsFunc(next.Disks, func(d domain.Disk) bool {
+			return disks[d.Target] == "" && s.Active[d.Target] == path && d.Role == model.RoleWritable
+		}) {
+			continue // the disk stays as it is
+		}
+		if err := k.checkDiscardable(ctx, s, s.Layers[path]); err != nil {
+			return nil, err
+		}
+		p.Retired = append(p.Retired, path)
+	}
+	return p, nil
 }
 
 // checkDiscardable refuses to discard a layer that anything but the guest depends on.

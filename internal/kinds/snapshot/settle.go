@@ -26,7 +26,7 @@ func (k base) settle(ctx context.Context, s *subject) (string, error) {
 		return "", err
 	}
 	finish := k.undo
-	if s.switched() || !s.running && s.Pending.Ready && (len(old) == 0 || slices.ContainsFunc(old, retired)) {
+	if s.switched() || !s.running && s.Pending.Ready && (len(old) == 0 || slices.ContainsFunc(old, model.Volume.Retired)) {
 		finish = k.complete
 	}
 	note, err := finish(ctx, s, old)
@@ -35,7 +35,7 @@ func (k base) settle(ctx context.Context, s *subject) (string, error) {
 
 // switched reports whether the guest has an overlay of the pending operation.
 func (s *subject) switched() bool {
-	return slices.ContainsFunc(slices.Collect(maps.Values(s.Pending.Overlays)), func(l chain.Layer) bool { return hasImage(s.dom, l.Path) })
+	return slices.ContainsFunc(slices.Collect(maps.Values(s.Pending.Overlays)), func(l chain.Layer) bool { return s.dom.HasImage(l.Path) })
 }
 
 // awaitGuest thaws a running guest, and observes it once libvirt has processed an abandoned request to switch.
@@ -112,7 +112,11 @@ func (k base) complete(ctx context.Context, s *subject, old []model.Volume) (str
 			return "", kit.Undetermined("%v", err)
 		}
 	}
-	hostNote, err := k.updateAll(ctx, pendingUpdate(s))
+	change, err := k.pendingChange(ctx, s)
+	if err != nil {
+		return "", err
+	}
+	report, err := k.Updater().Apply(ctx, change)
 	if err != nil {
 		return "", err
 	}
@@ -122,10 +126,10 @@ func (k base) complete(ctx context.Context, s *subject, old []model.Volume) (str
 		return "", err
 	}
 	if s.Tree = next.Tree; len(s.Garbage) == 0 {
-		return hostNote, nil
+		return report.Note(), nil
 	}
-	note, err := k.collect(ctx, s)
-	return hostNote + note, err
+	note, err := k.tidyUp(ctx, s)
+	return report.Note() + note, err
 }
 
 func (k base) undo(ctx context.Context, s *subject, old []model.Volume) (string, error) {
@@ -154,27 +158,4 @@ func (k base) undo(ctx context.Context, s *subject, old []model.Volume) (string,
 	}
 	s.Pending = nil
 	return "", k.save(ctx, s)
-}
-
-// collect removes the garbage and saves the tree. A volume that cannot be removed stays listed for the next command.
-func (k base) collect(ctx context.Context, s *subject) (note string, err error) {
-	var kept []chain.Layer
-	for _, l := range s.Garbage {
-		if err := k.removeLayer(ctx, s, l); kit.Retryable(ctx, err) {
-			return "", err
-		} else if err != nil {
-			kept = append(kept, l)
-			note += fmt.Sprintf("; the unused layer %s remains: %v; remove it with 'virtlvm snapshot repair %s'", l.Volume, err, s.Guest)
-		}
-	}
-	s.Garbage = kept
-	return note, k.save(ctx, s)
-}
-
-func (k base) removeLayer(ctx context.Context, s *subject, l chain.Layer) error {
-	v, found, err := k.volumeOf(ctx, l)
-	if !found {
-		return err
-	}
-	return k.RemoveLayer(ctx, s.work, v)
 }

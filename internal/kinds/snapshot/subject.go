@@ -1,6 +1,7 @@
 package snapshot
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 
@@ -10,6 +11,7 @@ import (
 	"virtlvm/internal/domain"
 	"virtlvm/internal/engine/activation"
 	"virtlvm/internal/kinds/kit"
+	"virtlvm/internal/lookup"
 	"virtlvm/internal/model"
 	"virtlvm/internal/record"
 )
@@ -19,9 +21,10 @@ type subject struct {
 	*chain.Tree
 	dom      *domain.Domain // the running guest, or else its definition on this host, or nil
 	running  bool
-	outdated string // a volume in dom that is no longer the guest's current layer
-	vg       string // of the record
-	stored   bool   // the record exists
+	current  lookup.Guest // set by find and open
+	outdated string       // a volume in dom that is no longer the guest's current layer
+	vg       string       // of the record
+	stored   bool         // the record exists
 
 	// Set by lock.
 	record *record.Writer
@@ -51,15 +54,12 @@ func (s *subject) checkNoDeletion() error {
 	return nil
 }
 
-// place selects the host that runs the guest, or else one that defines it.
+// place selects the host with the current copy of the guest.
 func (k base) place(ctx context.Context, guest string) (string, error) { return k.HostOf(ctx, guest) }
 
 // find returns a guest that this host can work on. It changes nothing.
 func (k base) find(ctx context.Context, guest string) (*subject, error) {
-	s, err := k.load(ctx, guest)
-	if err == nil {
-		err = k.checkIdleElsewhere(ctx, s)
-	}
+	s, err := k.resolve(ctx, guest, k.load)
 	if err != nil {
 		return nil, err
 	}
@@ -68,10 +68,7 @@ func (k base) find(ctx context.Context, guest string) (*subject, error) {
 
 // open is find with the record locked. It settles an interrupted create or revert.
 func (k base) open(ctx context.Context, key, guest string) (*subject, error) {
-	s, err := k.identify(ctx, guest)
-	if err == nil {
-		err = k.checkIdleElsewhere(ctx, s)
-	}
+	s, err := k.resolve(ctx, guest, k.identify)
 	if err == nil {
 		err = k.lock(ctx, key, s)
 	}
@@ -90,28 +87,35 @@ func (k base) open(ctx context.Context, key, guest string) (*subject, error) {
 	return k.open(ctx, key, guest)
 }
 
-// checkIdleElsewhere refuses a guest that runs on another host or has a managed-save image. The locks and tags of
-// the layers protect against a host that does not respond.
-func (k base) checkIdleElsewhere(ctx context.Context, s *subject) error {
-	if s.running {
+// resolve reads a guest, which no host need define. It refuses one that runs on another host or has a managed-save
+// image.
+func (k base) resolve(ctx context.Context, guest string, read func(context.Context, string) (*subject, error)) (*subject, error) {
+	g, err := k.Lookup().Resolve(ctx, guest)
+	if err == nil {
+		err = g.CheckHere()
+	}
+	if err != nil && api.KindOf(err) != api.KindNotFound {
+		return nil, err
+	}
+	s, err := read(ctx, guest)
+	if err != nil {
+		return nil, err
+	}
+	if g.UUID != s.UUID { // only the record has this name
+		if g, err = k.Lookup().Identify(ctx, lookup.Query{Name: s.Guest, UUID: s.UUID}); err != nil && api.KindOf(err) != api.KindNotFound {
+			return nil, err
+		}
+	}
+	s.current = g
+	return s, cmp.Or(g.CheckHere(), g.CheckNotSaved())
+}
+
+// checkDestroyable refuses to discard or merge layers unless this host knows the guest's current disks.
+func (s *subject) checkDestroyable() error {
+	if s.Pending != nil { // the definitions differ until the operation is settled
 		return nil
 	}
-	hosts, _ := k.Engine.LiveHosts(ctx)
-	for _, host := range append(hosts, k.Host) {
-		var g api.GuestAnswer
-		if host == k.Host {
-			g.Saved = s.dom != nil && s.dom.Saved
-		} else if k.Peers.Call(ctx, host, api.RoutePeerGuest, api.GuestQuery{UUID: s.UUID}, &g) != nil {
-			continue
-		}
-		switch {
-		case g.Present:
-			return kit.InUse("guest %s is running on %s; run the command there", s.Guest, host)
-		case g.Saved:
-			return kit.InUse("guest %s has a managed-save image on %s that depends on its current disks; start the guest, or discard the image with 'virsh managedsave-remove %[1]s'", s.Guest, host)
-		}
-	}
-	return nil
+	return cmp.Or(s.current.CheckCertain(), s.current.CheckCurrent())
 }
 
 // writable returns the disks whose changes belong to the guest alone.

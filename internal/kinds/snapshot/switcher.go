@@ -25,6 +25,7 @@ type switchPlan struct {
 	UUID string          `json:"uuid"`
 	VG   string          `json:"vg"` // of the record
 	Op   chain.Operation `json:"op,omitempty"`
+	Note string          `json:"note,omitempty"` // for the result
 }
 
 func (k switcher) accept(ctx context.Context, s *subject, p switchPlan) (command.Plan, error) {
@@ -93,7 +94,7 @@ func (k switcher) settleOwn(ctx context.Context, key string, p switchPlan) (s *s
 	case own():
 		note, err = k.settle(ctx, s)
 	case untidy():
-		note, err = k.collect(ctx, s)
+		note, err = k.tidyUp(ctx, s)
 	}
 	return s, note, err
 }
@@ -107,7 +108,7 @@ func (p switchPlan) failure(why error) command.Verdict {
 
 func (p switchPlan) success(t *chain.Tree) command.Verdict {
 	if p.Op == chain.Revert {
-		return kit.Done("reverted guest %s to snapshot %q", p.Guest, p.Name)
+		return kit.Done("reverted guest %s to snapshot %q%s", p.Guest, p.Name, p.Note)
 	}
 	v := kit.Done("created snapshot %q of guest %s", p.Name, p.Guest)
 	if s := t.Find(p.Name); s != nil && s.Quiesced {
@@ -115,6 +116,7 @@ func (p switchPlan) success(t *chain.Tree) command.Verdict {
 	} else if s != nil && s.Running {
 		v.Reason += "; no guest agent froze the file systems, so it is crash-consistent"
 	}
+	v.Reason += p.Note
 	return v
 }
 

@@ -32,7 +32,7 @@ type compactPlan struct {
 
 // Place implements kit.Command.
 func (k volumeCompact) Place(ctx context.Context, a api.CompactArgs) (string, error) {
-	return holderOrSaver(ctx, k.Deps, a.Volume), nil
+	return k.ReaderOf(ctx, a.Volume), nil
 }
 
 // Plan implements kit.Command.
@@ -61,7 +61,7 @@ func (k volumeCompact) Plan(ctx context.Context, a api.CompactArgs) (command.Pla
 func (k volumeCompact) compactable(ctx context.Context, v model.Volume, format string) (storage.Volume, error) {
 	content, err := k.Describe(ctx, v, format, storage.Copy)
 	use, device := content.Use(api.PartDevice, api.PartData)
-	switch err = cmp.Or(kit.CheckCurrent(v), err, content.FormatErr, content.Incomplete, checkLockable(content, k.Host)); {
+	switch err = cmp.Or(kit.CheckCurrent(v), err, content.FormatErr, content.Incomplete, k.CheckNotSavedElsewhere(content)); {
 	case err != nil:
 	case v.Frozen():
 		err = kit.Unsupported("%s is a layer that a snapshot has frozen; compact the guest's current volume instead", v.Name())

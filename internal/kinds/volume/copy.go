@@ -35,7 +35,7 @@ func (k volumeCopy) Plan(ctx context.Context, a api.CopyArgs) (command.Plan, err
 		return command.Plan{}, err
 	}
 	content, err := k.DescribeSource(ctx, &p, src, kit.Device(kit.VGOf(strings.TrimPrefix(p.Destination, "/dev/"))))
-	if err = cmp.Or(err, checkLockable(content, k.Host)); err != nil {
+	if err = cmp.Or(err, k.CheckNotSavedElsewhere(content)); err != nil {
 		return command.Plan{}, err
 	}
 	dst, err := k.planDestination(ctx, &p, content, asIs)
@@ -197,7 +197,7 @@ func (k volumeCopy) Cancel(ctx context.Context, c command.Command, _ kit.CopyPla
 
 // Place implements kit.Command. It selects the holder of the source, or else that of the destination.
 func (k volumeCopy) Place(ctx context.Context, a api.CopyArgs) (string, error) {
-	if host := holderOrSaver(ctx, k.Deps, a.Source); host != "" {
+	if host := k.ReaderOf(ctx, a.Source); host != "" {
 		return host, nil
 	}
 	return k.HolderOf(ctx, a.Destination), nil

@@ -1,0 +1,69 @@
+package derive
+
+import (
+	"cmp"
+	"errors"
+	"maps"
+	"slices"
+
+	"github.com/beevik/etree"
+)
+
+func read(definition []byte) (*etree.Document, error) {
+	doc := etree.NewDocument()
+	if err := doc.ReadFromBytes(definition); err != nil || doc.Root() == nil {
+		return nil, cmp.Or(err, errors.New("the definition is empty"))
+	}
+	doc.WriteSettings = etree.WriteSettings{CanonicalText: true, CanonicalAttrVal: true} // preserves escaped white space
+	return doc, nil
+}
+
+// Drives returns the <disk> elements of a definition by target.
+func Drives(definition []byte) (map[string]string, error) {
+	doc, err := read(definition)
+	if err != nil {
+		return nil, err
+	}
+	elements := map[string]string{}
+	for _, e := range doc.Root().FindElements("devices/disk") {
+		single := etree.NewDocumentWithRoot(e.Copy())
+		single.WriteSettings = doc.WriteSettings
+		if elements[targetOf(e)], err = single.WriteToString(); err != nil {
+			return nil, err
+		}
+	}
+	return elements, nil
+}
+
+// WithDrives returns a definition in which the given <disk> elements, by target, are added or replace the present ones.
+// An empty element removes the disk. Without keepAddresses, libvirt assigns their addresses and they have no boot order.
+func WithDrives(definition []byte, elements map[string]string, keepAddresses bool) ([]byte, error) {
+	doc, err := read(definition)
+	if err != nil {
+		return nil, err
+	}
+	devices := child(doc.Root(), "devices")
+	for _, target := range slices.Sorted(maps.Keys(elements)) {
+		position := len(devices.Child)
+		for _, e := range devices.SelectElements("disk") {
+			if position = e.Index() + 1; targetOf(e) == target {
+				position--
+				devices.RemoveChild(e)
+				break
+			}
+		}
+		if elements[target] == "" {
+			continue
+		}
+		disk, err := read([]byte(elements[target]))
+		if err != nil {
+			return nil, err
+		}
+		if !keepAddresses {
+			remove(disk.Root(), "address")
+			remove(disk.Root(), "boot")
+		}
+		devices.InsertChildAt(position, disk.Root())
+	}
+	return doc.WriteToBytes()
+}

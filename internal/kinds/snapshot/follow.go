@@ -1,0 +1,82 @@
+package snapshot
+
+import (
+	"context"
+	"maps"
+	"slices"
+
+	"virtlvm/internal/chain"
+	"virtlvm/internal/model"
+)
+
+// pivotTarget returns the layer into which 'virsh blockcommit --pivot' has committed a former top layer, or "". gone is
+// set if the top layer no longer exists.
+func (k base) pivotTarget(ctx context.Context, s *subject, top string) (target string, gone bool, err error) {
+	v, found, err := k.volumeOf(ctx, s.Layers[top])
+	if err != nil || found && !v.HasTag(model.TagSuperseded) {
+		return "", false, err
+	}
+	for _, l := range s.Chain(s.Layers[top].Parent) {
+		if l.Foreign {
+			break
+		}
+		below, _, err := k.volumeOf(ctx, l)
+		inUse := slices.ContainsFunc(slices.Collect(maps.Values(s.Active)), func(other string) bool { return other != top && s.Reads(other, l.Path) })
+		if err != nil || below.HasTag(model.TagModified) && (!below.Frozen() || inUse) {
+			return l.Path, !found, err
+		}
+	}
+	return "", !found, nil
+}
+
+// followPivots corrects the active layers from the tags, for a guest whose current definition is not available.
+func (k base) followPivots(ctx context.Context, s *subject) error {
+	for disk, top := range s.Active {
+		target, _, err := k.pivotTarget(ctx, s, top)
+		if err != nil {
+			return err
+		}
+		if target != "" {
+			s.Observe(disk, s.Chain(target))
+		}
+	}
+	return nil
+}
+
+// discardDeadLeaves turns into garbage the former top layers that were removed, or that virsh has committed. Otherwise
+// they would be taken for detached disks, and committed again.
+func (k base) discardDeadLeaves(ctx context.Context, s *subject) error {
+	for _, path := range slices.Sorted(maps.Keys(s.Layers)) {
+		l := s.Layers[path]
+		if l.Foreign || !s.Writable(path) || slices.Contains(slices.Collect(maps.Values(s.Active)), path) {
+			continue
+		}
+		target, gone, err := k.pivotTarget(ctx, s, path)
+		if err != nil {
+			return err
+		}
+		if gone || target != "" {
+			s.Apply("", chain.Step{Top: l})
+		}
+	}
+	return nil
+}
+
+// reclaim takes back the frozen layers that stayed when the last snapshot was deleted, because they had several overlays
+// then. With a single overlay left, a deletion can merge them.
+func (k deletion) reclaim(ctx context.Context, s *subject) {
+	for _, path := range slices.Sorted(maps.Keys(s.Layers)) {
+		for l := s.Layers[path]; !l.Foreign && l.Generated(); l = s.Layers[l.Parent] {
+			below := s.Layers[l.Parent]
+			if !below.Foreign || below.Volume == "" {
+				break
+			}
+			content, err := k.describePrivate(ctx, s, below)
+			if owner, owned := content.OwningGuest(); err != nil || !content.Frozen() || owned && owner != s.UUID {
+				break
+			}
+			below.Foreign = false
+			s.Layers[below.Path] = below
+		}
+	}
+}

@@ -1,0 +1,36 @@
+package lookup
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+)
+
+// Survey compares this host's definitions of unregistered guests with those of all hosts that answer. It returns one
+// line for each guest whose disks differ. The registry reports the conflicts of registered guests.
+func (l Lookup) Survey(ctx context.Context) (problems []string, err error) {
+	local, err := l.answer(ctx, l.Name, Query{})
+	own := slices.DeleteFunc(local.Copies, func(c Copy) bool { return c.Registered || !c.described() })
+	if err != nil || len(own) == 0 {
+		return nil, err
+	}
+	all, err := l.Everywhere(ctx, Query{})
+	if err != nil {
+		return nil, err
+	}
+	for _, c := range own {
+		g := Guest{Copies: slices.DeleteFunc(slices.Clone(all.Copies), func(o Copy) bool { return o.UUID != c.UUID || !o.described() })}
+		if !disagree(g.Copies) {
+			continue
+		}
+		l.choose(ctx, &g)
+		used, keep := fmt.Sprintf("commands use the one on %s, %s", g.Host, g.Origin), g.Host
+		if g.dispute != "" {
+			used, keep = "it has run with none of them", "HOST"
+		}
+		problems = append(problems, fmt.Sprintf("the disks in the definitions of guest %s differ: %s; %s; %s",
+			c.Name, strings.Join(g.Differences(), "; "), used, resolveAdvice(c.Name, keep)))
+	}
+	return problems, nil
+}
