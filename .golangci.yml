@@ -130,6 +130,9 @@ linters:
             - virtlvm/internal/storage
             - virtlvm/internal/store
             - virtlvm/internal/batch
+            - virtlvm/internal/chain # engine/volume searches the guest records before it removes a volume
+            - virtlvm/internal/record
+            - virtlvm/internal/registration
             - virtlvm/internal/engine
         engine-message:
           files: ["**/internal/engine/message/*.go", "!$test"]

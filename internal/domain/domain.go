@@ -19,6 +19,8 @@ type Domain struct {
 	Disks []Disk
 	// Saved is set by MarkSaved if the guest has a managed save image.
 	Saved bool
+	// savedImage is its path, if Saved is set.
+	savedImage string
 	// Drives lists every <disk> element, including empty and network drives.
 	Drives []Drive
 	TPMs   []TPM

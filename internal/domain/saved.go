@@ -25,6 +25,9 @@ func MarkSaved(guests []*Domain, dir string) (err error) {
 		if d.Saved, err = IsSaved(dir, d.Name); err != nil {
 			return err
 		}
+		if d.Saved {
+			d.savedImage = filepath.Join(dir, d.Name+".save")
+		}
 	}
 	return nil
 }

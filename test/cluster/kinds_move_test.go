@@ -365,7 +365,7 @@ func TestVolumeMoveRefuses(t *testing.T) {
 		{r.a, api.MoveArgs{Volume: "vg_san/vm1", ToHost: "kvm-b"}, "guest vm1 is running with vg_san/vm1 on kvm-a; move the guest instead: 'virtlvm guest move vm1 --to-host kvm-b'"},
 		{r.a, api.MoveArgs{Volume: "vg_san/vm1", ToVG: "vg_two", Format: "vmdk"}, `unsupported format "vmdk"; specify raw or qcow2`},
 		{r.b, api.MoveArgs{Volume: "vg_san/vm1", ToVG: "vg_two"}, "vg_san/vm1 is held exclusively by kvm-a; stop the guest that uses it there, or run 'lvchange -an vg_san/vm1' on kvm-a if it is unused"},
-		{r.a, api.MoveArgs{Volume: "vg_san/top", ToVG: "vg_two", Format: "raw"}, "vg_san/top has the backing image /dev/vg_san/base; keep its format, or flatten it first with 'virsh blockpull'"},
+		{r.a, api.MoveArgs{Volume: "vg_san/top", ToVG: "vg_two", Format: "raw"}, "vg_san/top has the backing image /dev/vg_san/base; keep its format, or flatten it first with 'virtlvm volume flatten' (for a file, 'virsh blockpull')"},
 		{r.a, api.MoveArgs{Volume: "vg_san/base", ToVG: "vg_two"}, "vg_san/base is a backing image of disk vdb of guest vm1, which is defined on kvm-a; flatten that disk ('virtlvm volume flatten', or 'virsh blockpull' for a file) or remove it from the guest first"},
 		{r.a, api.MoveArgs{Volume: "vg_san/cd", ToVG: "vg_two"}, "disk vdc of guest vm1 (vg_san/cd) cannot be moved: it is readonly"},
 	} {

@@ -2,11 +2,13 @@ package cluster
 
 import (
 	"bytes"
+	"encoding/binary"
 	"fmt"
 	"os"
 	"os/exec"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
@@ -27,7 +29,7 @@ func tunedVM1() []byte {
 	return bytes.Replace(doc, []byte("<os>"), []byte("<genid>"+genID+"</genid><os>"), 1)
 }
 
-// staysTuned checks the settings of tunedVM1, and the tag of the volume that the definition names.
+// staysTuned checks the settings of tunedVM1, and the tag and read-ahead of the volume that the definition names.
 func (r *rig) staysTuned(h *Host) {
 	r.t.Helper()
 	doc, err := os.ReadFile(h.dir + "/etc/libvirt/qemu/vm1.xml")
@@ -36,6 +38,9 @@ func (r *rig) staysTuned(h *Host) {
 		assert.Contains(r.t, strings.ReplaceAll(string(doc), "'", `"`), setting)
 	}
 	assert.Contains(r.t, r.tags(r.declared(h)[0][0]), ownTag)
+	properties, err := r.a.Engine().Properties(ctx, r.lookUp(r.declared(h)[0][0]))
+	require.NoError(r.t, err)
+	assert.Equal(r.t, model.Properties{ReadAhead: 1 << 20}, properties)
 }
 
 func TestCommandsKeepTagsAndSettings(t *testing.T) {
@@ -60,7 +65,7 @@ func TestCommandsKeepTagsAndSettings(t *testing.T) {
 			t.Parallel()
 			r := newRig(t)
 			r.volume("vg_two", "other", rigSize)
-			r.changeLV("--addtag", ownTag, "vg_san/vm1")
+			r.changeLV("--addtag", ownTag, "--readahead", "2048", "vg_san/vm1")
 			for _, h := range r.c.Hosts {
 				_, err := h.Virt.Define(ctx, tunedVM1())
 				require.NoError(t, err)
@@ -79,7 +84,7 @@ func TestRestoreKeepsTagsAndRenewsGenID(t *testing.T) {
 	s, args := r.backupSeries()
 	s.XML = tunedVM1()
 	s.Add(t, 1)
-	r.changeLV("--addtag", ownTag, "vg_san/vm1")
+	r.changeLV("--addtag", ownTag, "--readahead", "2048", "vg_san/vm1")
 	for range 2 {
 		previous := r.fileOnA("etc/libvirt/qemu/vm1.xml")
 		r.completes(api.KindBackupRestore, args)
@@ -100,13 +105,22 @@ func TestReplacedVolumeStaysReadable(t *testing.T) {
 	assert.True(t, bytes.Equal(pattern(), r.content("vg_two/copy")))
 	assert.NotContains(t, r.tags("vg_two/copy"), model.TagSuperseded)
 
-	attach := api.AttachArgs{Guest: "vm1", Volume: "vg_san/vm1", Live: true}
+	export := api.ExportArgs{Volume: "vg_san/vm1", File: t.TempDir() + "/old.raw"}
+	r.completes(api.KindVolumeExport, export)
+	exported, err := os.ReadFile(export.File)
+	require.NoError(t, err)
+	assert.True(t, bytes.Equal(pattern(), exported))
+
+	attach := api.AttachArgs{Guest: "vm1", Volume: "vg_san/vm1", Live: true, Config: true}
 	r.startVM1()
 	r.rejects(api.KindGuestAttach, attach, "specify --read-only")
 	attach.ReadOnly = true
 	r.completes(api.KindGuestAttach, attach)
 	assert.Equal(t, "sh", r.state(r.a, "vg_san/vm1"))
-	r.completes(api.KindGuestDetach, api.DetachArgs{Guest: "vm1", Disk: "vg_san/vm1"})
+	require.NoError(t, r.a.Virt.Destroy(ctx, "vm1"))
+	r.startVM1()
+	r.completes(api.KindGuestDetach, api.DetachArgs{Guest: "vm1", Disk: "vg_san/vm1", Live: true, Config: true})
+	require.Eventually(t, func() bool { r.a.Engine().Kick(); return len(r.a.Engine().HoldsBy(UUID(1))) == 1 }, patience, time.Millisecond)
 	r.completes(api.KindVolumeDelete, api.DeleteArgs{Volume: "vg_san/vm1"})
 }
 
@@ -188,4 +202,40 @@ func TestLeftoverLayerTagIsNoDeadEnd(t *testing.T) {
 	r.rejects(api.KindVolumeDelete, api.DeleteArgs{Volume: "vg_san/layer"}, "run 'virtlvm volume flatten'")
 	r.completes(api.KindVolumeFlatten, api.FlattenArgs{Volume: "vg_san/layer"})
 	r.completes(api.KindVolumeDelete, api.DeleteArgs{Volume: "vg_san/layer"})
+}
+
+func TestLiveMoveKeepsActivationSkip(t *testing.T) {
+	r := newRig(t)
+	r.startVM1()
+	r.changeLV("--setactivationskip", "y", "--readahead", "none", "vg_san/vm1")
+	r.completes(api.KindVolumeMove, moveArgs)
+	properties, err := r.a.Engine().Properties(ctx, r.lookUp("vg_two/vm1"))
+	require.NoError(t, err)
+	assert.Equal(t, model.Properties{ActivationSkip: true, NoReadAhead: true}, properties)
+}
+
+// The disk was attached to the running guest only, so no definition has it.
+func TestManagedSaveImageProtectsItsOwnDisks(t *testing.T) {
+	r := newRig(t)
+	r.volume("vg_san", "data", rigSize)
+	r.volume("vg_two", "other", rigSize)
+	doc := append(XML("vm1", UUID(1), Disk{Path: "vm1"}, Disk{Path: "data"}), 0)
+	header := append([]byte("LibvirtQemudSave"), make([]byte, 76)...)
+	binary.NativeEndian.PutUint32(header[20:], uint32(len(doc)))
+	r.putFile(r.b, strings.TrimPrefix(r.b.savedDir(), r.b.dir)+"/vm1.save", string(header)+string(doc)+"memory")
+	for kind, args := range map[string]any{
+		api.KindVolumeDelete: api.DeleteArgs{Volume: "vg_san/data"},
+		api.KindVolumeErase:  api.EraseArgs{Volume: "vg_san/data"},
+		api.KindVolumeResize: api.ResizeArgs{Volume: "vg_san/data", Size: rigSize / 2, Shrink: true},
+		api.KindVolumeCopy:   api.CopyArgs{Source: "vg_two/other", Destination: "vg_san/data", Overwrite: true},
+	} {
+		r.rejects(kind, args, "on kvm-b and has a managed-save image")
+	}
+}
+
+func TestDetachedVolumeStaysThin(t *testing.T) {
+	m := newDiskModel(newRig(t), "thin")
+	before := m.tags("vg_two/thin")
+	m.completes(api.KindGuestDetach, api.DetachArgs{Guest: "vm1", Disk: "vda"})
+	assert.Equal(t, before, m.tags("vg_two/thin"))
 }

@@ -1,6 +1,7 @@
 package san
 
 import (
+	"cmp"
 	"fmt"
 	"strconv"
 	"strings"
@@ -77,6 +78,7 @@ func lvFields() map[string]field {
 		"lv_active_exclusively": text("ActExcl", func(r row) string { return r.exclusively() }),
 		"lv_active_remotely":    text("ActRemote", func(r row) string { return word(r.st.LVM >= LVM31 && r.vg.shared(), "unknown") }),
 		"lv_autoactivation":     text("AutoAct", func(r row) string { return enabled(!r.lv.NoAutoactivation) }),
+		"lv_read_ahead":         text("Rahead", func(r row) string { return cmp.Or(r.lv.ReadAhead, "auto") }),
 		"lv_role":               text("Role", func(r row) string { return r.role() }),
 		"lv_layout":             text("Layout", func(r row) string { return r.lv.Seg }),
 		"lv_parent":             text("Parent", func(r row) string { return r.lv.Parent }),

@@ -4,10 +4,11 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"strconv"
 	"strings"
 )
 
-const lvchangeOptions = "activate/a= addtag= deltag= permission/p= refresh setautoactivation= force/f " +
+const lvchangeOptions = "activate/a= addtag= deltag= permission/p= readahead/r= refresh setautoactivation= force/f " +
 	"partial/P ignoreactivationskip/K setactivationskip/k= monitor= poll= sysinit select/S="
 
 // activation is what -a asks for. All forms but -asy and those with n mean EX in a shared
@@ -59,7 +60,7 @@ func (c *call) lvchange() int {
 		return c.eachLV(o.rest, access, func(l *lvCall) int { return l.change(a, o.has("yes")) })
 	case o.has("refresh"):
 		return c.eachLV(o.rest, vgRead, func(l *lvCall) int { l.wait(delayRead); return l.refresh() })
-	case o.has("addtag"), o.has("deltag"), o.has("permission"), o.has("setautoactivation"), o.has("setactivationskip"):
+	case o.has("addtag"), o.has("deltag"), o.has("permission"), o.has("readahead"), o.has("setautoactivation"), o.has("setactivationskip"):
 		return c.eachLV(o.rest, vgWrite, func(l *lvCall) int { l.wait(delayMetadata); return l.properties(o) })
 	}
 	return c.noCommand()
@@ -242,6 +243,10 @@ func (l *lvCall) properties(o options) int {
 		}
 		if o.has("setautoactivation") {
 			lv.NoAutoactivation = o.last("setautoactivation") == "n"
+		}
+		if o.has("readahead") {
+			sectors, _ := strconv.Atoi(o.last("readahead")) // 0 for "none"
+			lv.ReadAhead = strconv.Itoa(sectors * 512)
 		}
 		if o.has("setactivationskip") {
 			lv.ActivationSkip = o.last("setactivationskip") == "y"

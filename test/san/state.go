@@ -85,6 +85,7 @@ type lvState struct {
 	NoAutoactivation bool
 	Moving           bool
 	ActivationSkip   bool
+	ReadAhead        string // bytes; empty for automatic
 	// Parent and Attr are set on hidden parts of another LV; Attr holds the first and
 	// the seventh character of their lv_attr.
 	Parent, Attr string

@@ -116,7 +116,7 @@ func checkContent(v model.Volume, role model.Role) error {
 			"%s is incomplete: command %s is still writing to it or has failed; check the command with 'virtlvm command list' (to use the volume anyway, run 'lvchange --deltag %s%s %s')",
 			v.Name(), key, model.TagIncomplete, key, v.Name()))
 	}
-	if v.HasTag(model.TagSuperseded) {
+	if v.HasTag(model.TagSuperseded) && role != model.RoleReadOnly { // an administrator may recover files from it
 		return api.NewError(api.KindHeld, fmt.Sprintf(
 			"%s is tagged %s: its data was moved to another volume and this copy is out of date; update the disk in the guest definition (to use the volume anyway, run 'lvchange --deltag %s %s')",
 			v.Name(), model.TagSuperseded, model.TagSuperseded, v.Name()))

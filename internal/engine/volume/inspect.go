@@ -149,7 +149,11 @@ func (ins *Inspector) localUses(ctx context.Context, s *storage.Scanner, v model
 	}
 	var uses []api.VolumeUse
 	for _, d := range defined {
-		uses = append(uses, s.Uses(ctx, d, v, api.VolumeUse{Host: ins.Host})...)
+		own := s.Uses(ctx, d, v, api.VolumeUse{Host: ins.Host})
+		if saved := d.SavedConfig(); saved != nil && !slices.ContainsFunc(own, func(u api.VolumeUse) bool { return u.Problem == "" }) {
+			own = append(own, s.Uses(ctx, saved, v, api.VolumeUse{Host: ins.Host})...)
+		}
+		uses = append(uses, own...)
 	}
 	for _, uuid := range slices.Sorted(maps.Keys(running.ByUUID)) {
 		g := running.ByUUID[uuid]

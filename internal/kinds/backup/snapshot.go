@@ -57,6 +57,14 @@ type snapshotPlan struct {
 	FSType int64 `json:"fs_type,omitempty"`
 }
 
+// checkSource lets only an export read a superseded volume. Regular snapshots of it would silently be outdated.
+func (p snapshotPlan) checkSource(src model.Volume) error {
+	if p.Export {
+		return kit.CheckComplete(src)
+	}
+	return kit.CheckCurrent(src)
+}
+
 func (p snapshotPlan) work(key string) activation.Work {
 	return activation.Work{Key: key, Guest: p.SharedWith}
 }
@@ -131,7 +139,7 @@ func (k volumeSnapshot) planSource(ctx context.Context, p *snapshotPlan, src mod
 			return k.planGuest(ctx, p, src, h)
 		}
 	}
-	if err := kit.CheckCurrent(src); err != nil {
+	if err := p.checkSource(src); err != nil {
 		return err
 	}
 	plan := p.copy()
@@ -229,7 +237,7 @@ func (k volumeSnapshot) Start(ctx context.Context, c command.Command, p snapshot
 // prepareIdle acquires the source, creates the destination and returns the steps of the job.
 func (k volumeSnapshot) prepareIdle(ctx context.Context, w activation.Work, p snapshotPlan) ([][]string, error) {
 	src, err := k.Engine.Acquire(ctx, w, p.Volume, p.copy().Role())
-	if err = cmp.Or(err, kit.Unreplaced(src, p.SourceID), kit.CheckCurrent(src)); err != nil {
+	if err = cmp.Or(err, kit.Unreplaced(src, p.SourceID), p.checkSource(src)); err != nil {
 		return nil, err
 	}
 	plan := p.copy()

@@ -245,7 +245,9 @@ func (k guestDetach) remember(ctx context.Context, key string, p detachPlan) (no
 		return ""
 	}
 	if err == nil {
-		outdated := slices.DeleteFunc(kit.ContentTags(v), func(tag string) bool { return slices.Contains(p.Tags, tag) || strings.HasPrefix(tag, model.TagBacking) })
+		outdated := slices.DeleteFunc(slices.Clone(v.Tags), func(tag string) bool {
+			return slices.Contains(p.Tags, tag) || !strings.HasPrefix(tag, model.TagFormat) && !strings.HasPrefix(tag, storage.TagLUKS)
+		})
 		err = k.Engine.Retag(ctx, activation.Work{Key: key}, v, p.Tags, outdated)
 	}
 	if err != nil {

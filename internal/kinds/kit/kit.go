@@ -52,6 +52,8 @@ type Engine interface {
 	Chain(ctx context.Context, disk domain.Disk) ([]storage.Layer, error)
 	RetainVolume(ctx context.Context, w activation.Work, v model.Volume)
 	Retag(ctx context.Context, w activation.Work, v model.Volume, add, del []string) error
+	Properties(ctx context.Context, v model.Volume) (model.Properties, error)
+	Inherit(ctx context.Context, w activation.Work, v model.Volume, want model.Properties) error
 	RemoveIncomplete(ctx context.Context, w activation.Work, name string, wipe func(model.Volume) error) error
 	Expendable(ctx context.Context, v model.Volume, removed bool) error
 	Remove(ctx context.Context, w activation.Work, v model.Volume) error
@@ -83,6 +85,7 @@ type Virt interface {
 	JobStats(ctx context.Context, uuid string) (virt.Job, error)
 	BlockJob(ctx context.Context, uuid, target string) (virt.BlockJob, error)
 	BlockCommit(ctx context.Context, uuid, target string, depth int) error
+	BlockPull(ctx context.Context, uuid, target string) error
 	SetPaused(ctx context.Context, uuid string, paused bool) error
 	DefineCheckpoint(ctx context.Context, uuid, target, name string) (valid bool, err error)
 	RemoveBitmap(ctx context.Context, uuid, target, name string) error

@@ -155,6 +155,9 @@ func (pl *planner) reserve(ctx context.Context, im *image, src storage.Volume, t
 		return nil
 	}
 	c.Volume, c.Space, c.Tags = name, c.Size, append(c.Tags, storage.AdministratorTags(src.Volume)...)
+	if c.Properties, err = pl.Engine.Properties(ctx, src.Volume); err != nil {
+		return err
+	}
 	if src.Thin() || pl.args.Thin && !c.Template {
 		c.Tags = kit.WithThin(c.Tags, src.VirtualSize())
 	}

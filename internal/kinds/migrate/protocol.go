@@ -33,6 +33,8 @@ type replica struct {
 	File   hostfile.Target `json:"file,omitzero"`
 	Format string          `json:"format"`
 	Tags   []string        `json:"tags,omitempty"`
+	// Properties of the source, which the volume gets once it is complete.
+	Properties model.Properties `json:"properties,omitzero"`
 
 	Size   int64 `json:"size"`   // of the source, bytes
 	Space  int64 `json:"space"`  // bytes to reserve

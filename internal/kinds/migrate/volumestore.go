@@ -103,6 +103,9 @@ func (s volumeStore) seal(ctx context.Context) error {
 }
 
 func (s volumeStore) complete(ctx context.Context, v model.Volume, tags ...string) error {
+	if err := s.Engine.Inherit(ctx, s.work(), v, s.Copy.Properties); err != nil {
+		return err
+	}
 	return s.Engine.Retag(ctx, s.work(), v, append(tags, s.Copy.Tags...), []string{model.TagIncomplete + s.Key})
 }
 

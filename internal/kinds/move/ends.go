@@ -151,6 +151,9 @@ func (k mover) markPivot(ctx context.Context, w activation.Work, d moveDisk, dst
 // markComplete ends the move of a disk whose source is superseded, and updates the definitions.
 func (k mover) markComplete(ctx context.Context, w activation.Work, d moveDisk, dst destState, defined *redefinition) error {
 	if !d.toFile() && dst.exists {
+		if err := k.Engine.Inherit(ctx, w, dst.Volume, d.Properties); err != nil {
+			return err
+		}
 		if err := k.Engine.Retag(ctx, w, dst.Volume, nil, []string{model.TagIncomplete + w.Key, tagPivot + w.Key}); err != nil {
 			return err
 		}

@@ -52,6 +52,8 @@ type moveDisk struct {
 	ToFormat string `json:"to_format"`
 	// Tags that the new volume gets.
 	Tags []string `json:"tags,omitempty"`
+	// Properties of the source, which the new volume gets once it is complete.
+	Properties model.Properties `json:"properties,omitzero"`
 	// File is the source and Target the destination, if they are files.
 	File   hostfile.File   `json:"file,omitzero"`
 	Target hostfile.Target `json:"target,omitzero"`

@@ -1,6 +1,7 @@
 package move
 
 import (
+	"cmp"
 	"context"
 
 	"virtlvm/internal/api"
@@ -31,7 +32,11 @@ func (k mover) planCopy(ctx context.Context, p *movePlan, d *moveDisk, content s
 		d.Tags, d.Rewrite = kit.WithThin(d.Tags, content.VirtualSize()), !p.running() && kit.Convertible(content, false) == nil
 	}
 	d.Tags = append(d.Tags, storage.AdministratorTags(content.Volume)...)
-	err := k.planUsers(*p, d, content)
+	var err error
+	if to.dir == "" {
+		d.Properties, err = k.Engine.Properties(ctx, content.Volume)
+	}
+	err = cmp.Or(err, k.planUsers(*p, d, content))
 	switch {
 	case err != nil:
 	case len(d.Users) == 0 && (d.fromFile() || to.dir != ""):

@@ -27,8 +27,9 @@ type disk struct {
 	Encryption api.Encryption `json:"encryption,omitzero"`
 	Virtual    int64          `json:"virtual"`
 	Need       int64          `json:"need"` // size of the volume in bytes; for a thin one, without its data
-	// Tags are the administrator's tags of the volume that this one replaces.
-	Tags []string `json:"tags,omitempty"`
+	// Tags and Properties are those that the administrator gave the volume that this one replaces.
+	Tags       []string         `json:"tags,omitempty"`
+	Properties model.Properties `json:"properties,omitzero"`
 }
 
 func (d disk) layer() storage.Layer {
@@ -62,7 +63,11 @@ func (k restorer) planDisks(ctx context.Context, a api.BackupRestoreArgs, p plan
 			return nil, kit.NoSpace(vg, need[vg], free)
 		}
 		if !p.New {
-			d.Tags = storage.AdministratorTags(k.replaced(ctx, p, c))
+			old := k.replaced(ctx, p, c)
+			d.Tags = storage.AdministratorTags(old)
+			if d.Properties, err = k.Engine.Properties(ctx, old); err != nil {
+				return nil, err
+			}
 		}
 		disks = append(disks, d)
 	}

@@ -18,13 +18,6 @@ import (
 	"virtlvm/internal/virt"
 )
 
-// puller is the part of the libvirt client that only volume.flatten uses.
-type puller interface {
-	BlockPull(ctx context.Context, uuid, target string) error
-}
-
-var _ puller = (*virt.Virt)(nil)
-
 // Start implements kit.Command.
 func (k volumeFlatten) Start(ctx context.Context, c command.Command, p flattenPlan) (err error) {
 	w := activation.Work{Key: c.Key}
@@ -75,14 +68,10 @@ func (k volumeFlatten) startPull(ctx context.Context, p flattenPlan) error {
 	case disk == nil:
 		return kit.InUse("guest %s no longer runs with it on %s; repeat the command", p.User.Guest, k.Host)
 	}
-	libvirt, supported := k.Virt.(puller)
-	if !supported {
-		return kit.Unsupported("the libvirt client does not support block pulls")
-	}
 	if err := k.ActivatePaused(ctx, p.User.UUID); err != nil {
 		return err
 	}
-	return libvirt.BlockPull(ctx, p.User.UUID, p.User.Target)
+	return k.Virt.BlockPull(ctx, p.User.UUID, p.User.Target)
 }
 
 func pulling(d *domain.Disk) bool { return d != nil && d.Job.Type == "pull" }
