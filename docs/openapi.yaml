@@ -1116,6 +1116,7 @@ components:
             - $ref: '#/components/schemas/CloneResult'
             - $ref: '#/components/schemas/MoveResult'
             - $ref: '#/components/schemas/RegisterResult'
+            - $ref: '#/components/schemas/ResetStateResult'
             - $ref: '#/components/schemas/StartResult'
             - $ref: '#/components/schemas/StopResult'
             - $ref: '#/components/schemas/HostResult'
@@ -1265,6 +1266,7 @@ components:
         - $ref: '#/components/schemas/GuestMigrateRequest'
         - $ref: '#/components/schemas/GuestMoveRequest'
         - $ref: '#/components/schemas/GuestRegisterRequest'
+        - $ref: '#/components/schemas/GuestResetStateRequest'
         - $ref: '#/components/schemas/GuestResolveRequest'
         - $ref: '#/components/schemas/GuestStartRequest'
         - $ref: '#/components/schemas/GuestStopRequest'
@@ -1302,6 +1304,7 @@ components:
           guest.migrate: '#/components/schemas/GuestMigrateRequest'
           guest.move: '#/components/schemas/GuestMoveRequest'
           guest.register: '#/components/schemas/GuestRegisterRequest'
+          guest.reset-state: '#/components/schemas/GuestResetStateRequest'
           guest.resolve: '#/components/schemas/GuestResolveRequest'
           guest.start: '#/components/schemas/GuestStartRequest'
           guest.stop: '#/components/schemas/GuestStopRequest'
@@ -1950,6 +1953,29 @@ components:
         kind:
           type: string
           enum: [guest.register]
+        on_disconnect:
+          description: Action when the executor loses its connection to the origin or its daemon stops, one of "continue", "cancel". The default is to continue. The client's own connection has no effect.
+          type: string
+          enum: [continue, cancel]
+        timeout:
+          description: Seconds until the command is reported as overdue, at most 30 days. Expiry does not stop the command.
+          type: integer
+          format: int64
+    GuestResetStateRequest:
+      description: Submits guest.reset-state. The type of the result is ResetStateResult.
+      x-result: ResetStateResult
+      type: object
+      required: [kind, args]
+      additionalProperties: false
+      properties:
+        args:
+          $ref: '#/components/schemas/ResetStateArgs'
+        executor:
+          description: Host that runs the command. By default the command type selects a suitable host, or else this one.
+          type: string
+        kind:
+          type: string
+          enum: [guest.reset-state]
         on_disconnect:
           description: Action when the executor loses its connection to the origin or its daemon stops, one of "continue", "cancel". The default is to continue. The client's own connection has no effect.
           type: string
@@ -2873,6 +2899,34 @@ components:
       properties:
         id:
           type: string
+    ResetStateArgs:
+      description: ResetStateArgs deletes the UEFI variables or the TPM state of a stopped guest. At least one must be selected.
+      type: object
+      required: [guest]
+      additionalProperties: false
+      properties:
+        guest:
+          description: name
+          type: string
+        nvram:
+          description: reset the UEFI variables
+          type: boolean
+        tpm:
+          description: reset the emulated TPM
+          type: boolean
+    ResetStateResult:
+      description: ResetStateResult is the result of guest.reset-state.
+      type: object
+      required: [guest, uuid]
+      properties:
+        guest:
+          type: string
+        not_reached:
+          description: Hosts that were not reached. They reset a registered guest when they return, and keep the state of any other.
+          type: array
+          items: {type: string}
+        uuid:
+          type: string
     ResizeArgs:
       description: ResizeArgs resizes a volume, which a running guest may be using.
       type: object
@@ -2903,7 +2957,7 @@ components:
           description: zero the new space of a raw volume even if the storage cannot offload it
           type: boolean
     ResolveEditArgs:
-      description: ResolveEditArgs ends a conflict between edits of a definition.
+      description: ResolveEditArgs ends a conflict between edits of a definition, or gives all hosts one host's disks of an unregistered guest.
       type: object
       required: [guest, keep]
       additionalProperties: false
@@ -3127,6 +3181,9 @@ components:
       required: [guest]
       additionalProperties: false
       properties:
+        discard_saved:
+          description: Boot the guest even if it has a managed-save image, whose memory is lost.
+          type: boolean
         guest:
           description: name
           type: string

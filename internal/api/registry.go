@@ -31,7 +31,7 @@ type RegisterArgs struct {
 // KeepStored is the value of ResolveEditArgs.Keep that selects the stored definition.
 const KeepStored = "stored"
 
-// ResolveEditArgs ends a conflict between edits of a definition.
+// ResolveEditArgs ends a conflict between edits of a definition, or gives all hosts one host's disks of an unregistered guest.
 type ResolveEditArgs struct {
 	Guest string `json:"guest"`
 	Keep  string `json:"keep"` // the host whose edit to keep, or "stored"

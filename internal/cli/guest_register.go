@@ -82,10 +82,11 @@ func (p *program) guestResolveCommand() *cli.Command {
 		name:    "guest resolve",
 		args:    "GUEST",
 		needs:   "--keep CHOICE",
-		summary: "Choose between conflicting edits of a registered guest",
-		text: "If two hosts edit a definition at the same time, the first edit is stored and the other is kept as a conflict, " +
+		summary: "Choose between the differing definitions of a guest",
+		text: "If two hosts edit a registered guest at the same time, the first edit is stored and the other is kept as a conflict, " +
 			"which `virtlvm status` reports with the file to compare. The guest cannot be started manually until you choose. " +
-			"All versions remain in /var/lib/virtlvm/registry/kept.",
+			"All versions remain in /var/lib/virtlvm/registry/kept. For a guest that is not registered, the disks in the " +
+			"definition on the chosen host replace those on all other hosts, and the result lists the disks that were replaced.",
 		example: "virtlvm guest resolve web1 --keep kvm-b",
 		flags:   backgroundFlags(valueFlag("keep", "Keep `CHOICE`: the name of the host with the edit, or stored", "")),
 		run: func(c *cli.Context, args []string) (err error) {

@@ -4,15 +4,13 @@ import (
 	"bytes"
 	"context"
 	"errors"
-	"os"
-	"path/filepath"
-	"strings"
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
 	"github.com/prometheus/client_golang/prometheus/promauto"
 
 	"virtlvm/internal/api"
+	"virtlvm/internal/atomicfile"
 	"virtlvm/internal/lvm"
 	"virtlvm/internal/run"
 	"virtlvm/internal/server"
@@ -159,13 +157,5 @@ func (d *Daemon) writeTextfile(ctx context.Context, path string) error {
 	if err := d.writeMetrics(ctx, &b); err != nil {
 		return err
 	}
-	temp := strings.TrimSuffix(path, filepath.Ext(path)) + ".new"
-	if err := os.WriteFile(temp, b.Bytes(), 0o600); err != nil {
-		return err
-	}
-	// Override the unit's umask, because node_exporter runs as another user.
-	if err := os.Chmod(temp, 0o644); err != nil { //nolint:gosec // see above
-		return err
-	}
-	return os.Rename(temp, path)
+	return atomicfile.Write(path, b.Bytes(), 0o644) // node_exporter runs as another user
 }

@@ -24,6 +24,7 @@ func (d *Daemon) newRegistry() *registry.Registry {
 		Guests:      d.observer,
 		Resolver:    d.parts.resolver,
 		Definitions: paths.Definitions,
+		Saved:       paths.ManagedSave,
 		Dir:         filepath.Join(paths.StateDir, "registry"),
 		Watchdog:    d.newChecker(false).Watchdog,
 		GoingDown:   d.hostGoesDown,

@@ -13,6 +13,7 @@ import (
 	sd "github.com/coreos/go-systemd/v22/daemon"
 
 	"virtlvm/internal/api"
+	"virtlvm/internal/atomicfile"
 	"virtlvm/internal/run"
 )
 
@@ -80,12 +81,7 @@ func (d *Daemon) writeHookSettings() error {
 	if err != nil {
 		return err
 	}
-	path := filepath.Join(cfg.Paths.RunDir, "hook.json")
-	temp := path + ".new"
-	if err := os.WriteFile(temp, data, 0o644); err != nil { //nolint:gosec // no secret, and the hook may run confined
-		return err
-	}
-	return os.Rename(temp, path)
+	return atomicfile.Write(filepath.Join(cfg.Paths.RunDir, "hook.json"), data, 0o644) // the hook may run confined
 }
 
 // newLogger writes to stderr; under systemd that is the journal, which adds the time.

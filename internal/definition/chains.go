@@ -20,7 +20,7 @@ func (u Updater) repoint(ctx context.Context, c Change, dom *domain.Domain) erro
 		if len(images) == 0 || slices.EqualFunc(declared, images, func(s domain.Source, i api.Image) bool { return s.Path == i.Path }) {
 			continue
 		}
-		related, err := u.related(ctx, dom, d, images)
+		related, err := u.related(ctx, dom, d, images, c.SameTop)
 		if err != nil {
 			return err
 		}
@@ -35,12 +35,15 @@ func (u Updater) repoint(ctx context.Context, c Change, dom *domain.Domain) erro
 }
 
 // related reports whether a disk is an earlier or the same state of a chain.
-func (u Updater) related(ctx context.Context, dom *domain.Domain, d domain.Disk, chain []api.Image) (bool, error) {
+func (u Updater) related(ctx context.Context, dom *domain.Domain, d domain.Disk, chain []api.Image, sameTop bool) (bool, error) {
 	depth := slices.IndexFunc(chain, func(i api.Image) bool {
 		return u.Lookup.ImageName(domain.Source{Path: i.Path}) == u.Lookup.ImageName(d.Source)
 	})
-	if d.Role != model.RoleWritable || d.Transient || depth >= 0 {
-		return depth == 0 || depth > 0 && d.Role == model.RoleWritable && !d.Transient, nil
+	switch {
+	case sameTop, d.Role != model.RoleWritable, d.Transient:
+		return depth == 0, nil
+	case depth >= 0:
+		return true, nil
 	}
 	v, _, err := u.VolumeOf(ctx, dom, d)
 	if inventory.IsGone(err) {

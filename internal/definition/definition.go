@@ -14,8 +14,7 @@ import (
 	"virtlvm/internal/model"
 )
 
-// Route is the peer route for a Change with Drives or Claim. Other changes use api.RoutePeerLayers, which older
-// releases answer too.
+// Route is the peer route for a Change that older releases would misread. Others use api.RoutePeerLayers.
 const Route = "/v1/peer/guest/definition"
 
 // Change describes what is to be changed, and leaves the rest of each host's definition alone. It is secret.
@@ -25,6 +24,8 @@ type Change struct {
 	// Disks are the new backing chains by disk target, top first. A disk that a host has replaced with an unrelated
 	// one is kept.
 	Disks map[string][]api.Image `json:"disks"`
+	// SameTop limits that to the disks whose top image stays the same.
+	SameTop bool `json:"same_top,omitempty"`
 
 	// Definition and State replace those of the guest, if Definition is set.
 	Definition string            `json:"definition,omitempty"`
@@ -43,7 +44,7 @@ type Change struct {
 }
 
 func (c Change) route() string {
-	if len(c.Drives) > 0 || c.AllDisks || c.Claim {
+	if len(c.Drives) > 0 || c.AllDisks || c.Claim || c.SameTop {
 		return Route
 	}
 	return api.RoutePeerLayers
@@ -109,7 +110,7 @@ func (u Updater) apply(ctx context.Context, c Change, create bool) error {
 		return u.replace(ctx, c, c.Guest)
 	case c.Claim:
 		return u.Lookup.Runs.Mark(dom.UUID)
-	case c.route() == Route:
+	case len(c.Drives) > 0, c.AllDisks:
 		return u.setDrives(ctx, c, dom)
 	case c.Definition == "", len(c.OnlyWith) > 0 && !dom.HasImage(c.OnlyWith...):
 		return u.repoint(ctx, c, dom)

@@ -4,12 +4,13 @@ import (
 	"context"
 	"database/sql"
 	"encoding/json"
-	"errors"
 	"maps"
 	"os"
 	"path/filepath"
 	"strings"
 	"sync"
+
+	"virtlvm/internal/atomicfile"
 )
 
 // idTable is a table whose row IDs are used outside the database: by operations in progress,
@@ -114,21 +115,11 @@ func (r *rowIDs) record(table idTable, id int64) {
 }
 
 func (r *rowIDs) save() error {
-	f, err := os.OpenFile(r.path+".new", os.O_WRONLY|os.O_CREATE|os.O_TRUNC, 0o600)
+	doc, err := json.Marshal(r.reserved)
 	if err != nil {
 		return err
 	}
-	if err := errors.Join(json.NewEncoder(f).Encode(r.reserved), f.Sync(), f.Close()); err != nil {
-		return err
-	}
-	if err := os.Rename(f.Name(), r.path); err != nil {
-		return err
-	}
-	dir, err := os.Open(filepath.Dir(r.path))
-	if err != nil {
-		return err
-	}
-	return errors.Join(dir.Sync(), dir.Close())
+	return atomicfile.Write(r.path, append(doc, '\n'), 0o600)
 }
 
 type rowQuerier interface {

@@ -3,15 +3,14 @@ package virt
 import (
 	"context"
 	"encoding/xml"
-	"errors"
 	"fmt"
 	"log/slog"
-	"os"
 	"path/filepath"
 	"time"
 
 	"github.com/digitalocean/go-libvirt"
 
+	"virtlvm/internal/atomicfile"
 	"virtlvm/internal/run"
 )
 
@@ -120,18 +119,12 @@ func (s *Storage) Activate(ctx context.Context, pools []string) error {
 
 // writeState writes a state file atomically. libvirt does not allow a slash in a pool name.
 func (s *Storage) writeState(pool, definition string) error {
-	dir := filepath.Join(s.virt.o.Dir, "storage")
-	f, err := os.CreateTemp(dir, ".virtlvm")
+	doc, err := xml.Marshal(struct {
+		XMLName xml.Name `xml:"poolstate"`
+		Pool    string   `xml:",innerxml"`
+	}{Pool: definition})
 	if err != nil {
 		return err
 	}
-	defer func() { _ = os.Remove(f.Name()) }()
-	state := struct {
-		XMLName xml.Name `xml:"poolstate"`
-		Pool    string   `xml:",innerxml"`
-	}{Pool: definition}
-	if err := errors.Join(xml.NewEncoder(f).Encode(state), f.Close()); err != nil {
-		return err
-	}
-	return os.Rename(f.Name(), filepath.Join(dir, pool+".xml"))
+	return atomicfile.Write(filepath.Join(s.virt.o.Dir, "storage", pool+".xml"), doc, 0o600)
 }

@@ -149,8 +149,6 @@ func TestRestoreOfAGuestWithSnapshots(t *testing.T) {
 	w.write(2, 0, 4096)
 	w.completes(api.KindBackupRestore, api.BackupRestoreArgs{Guest: "vm1", Dir: w.dir, Thin: true})
 	w.want = slices.Clone(w.backups[1].want)
-	require.Error(t, w.b.Virt.Start(ctx, "vm1"))
-	w.completes(api.KindSnapshotRepair, repairArgs)
 	w.verify()
 	w.snapshot("restored")
 	w.delete("two")

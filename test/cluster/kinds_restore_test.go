@@ -132,11 +132,13 @@ func TestBackupRestoreOfAGuestFromAnotherHost(t *testing.T) {
 	define(t, r.b, "vm1", 1, Disk{Path: "vm1"})
 	previous := "vg_san/vm1"
 	for _, args.Backup = range ids {
-		assert.Contains(t, r.completes(api.KindBackupRestore, args), "definition on kvm-b is outdated")
+		assert.NotContains(t, r.completes(api.KindBackupRestore, args), "warning")
+		assert.Equal(t, r.declared(r.a), r.declared(r.b))
 		assert.Contains(t, r.tags(previous), model.TagSuperseded)
 		previous = r.restoredVolume("vm1")
 		s.Matches(t, args.Backup, "driver=raw,file.filename="+r.data(previous))
 	}
+	define(t, r.b, "vm1", 1, Disk{Path: "vm1"})
 	assert.Contains(t, string(r.mustAsk(r.b, api.KindBackupRestore, args).c.Plan), previous, "despite the outdated definition")
 }
 

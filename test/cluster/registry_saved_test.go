@@ -92,7 +92,7 @@ func TestSavedGuestIsRegisteredWithItsImage(t *testing.T) {
 	r := newRig(t)
 	r.startOn(r.b)
 	r.saveVM1(r.b)
-	r.rejects(api.KindGuestRegister, vm1Args, "register it there with --host kvm-b")
+	r.rejects(api.KindGuestRegister, vm1Args, "run the command on kvm-b")
 	r.succeedsOn(r.b, api.KindGuestRegister, vm1Args)
 	assert.Equal(t, "kvm-b", r.savedOn(r.a))
 	r.rejects(api.KindGuestUnregister, vm1Args, "has a managed-save image on kvm-b")

@@ -295,9 +295,9 @@ func TestRegisterRefuses(t *testing.T) {
 	r.b.ancient.Store(false)
 	r.edit(r.a, 50)
 	r.startOn(r.b)
-	r.rejects(api.KindGuestRegister, vm1Args, "held exclusively by kvm-b")
+	r.rejects(api.KindGuestRegister, vm1Args, "is running on kvm-b")
 	require.NoError(t, r.b.Virt.Shutdown(ctx, "vm1"))
-	r.rejects(api.KindGuestRegister, vm1Args, "it last ran on kvm-b")
+	r.rejects(api.KindGuestRegister, vm1Args, "on kvm-b, where it last ran")
 	r.redefineVM1(Disk{Path: "vm1", Extra: "<shareable/>"})
 	r.rejects(api.KindGuestRegister, vm1Args, "no writable disk on an exclusively locked volume")
 }

@@ -63,6 +63,7 @@ func (gu *Guard) commanded(uuid string, holds []model.Hold) bool {
 type layer struct {
 	model.Volume
 	depth int
+	qcow2 bool
 }
 
 // chain returns the managed volumes of a disk. libvirt omits detected backing images once the guest has stopped.
@@ -75,7 +76,7 @@ func (gu *Guard) chain(ctx context.Context, disk domain.Disk) (chain []layer, er
 				return nil, err
 			}
 			if managed {
-				chain = append(chain, layer{v, depth})
+				chain = append(chain, layer{v, depth, source.Format == "qcow2"})
 			}
 		}
 	}
@@ -100,12 +101,11 @@ type edit struct {
 // edits lists the tag changes for a disk. Those that forbid a start come before those that allow one.
 func edits(c change, chain []layer) (all []edit) {
 	// A definition whose top layer was the target of a commit during this run records a pivot.
-	c.live = c.live || len(chain) > 0 && chain[0].HasTag(model.TagModified) && !chain[0].HasTag(model.TagSuperseded) &&
-		slices.ContainsFunc(c.holds, func(h model.Hold) bool { return h.Volume == chain[0].ID && !h.Position.Top })
+	c.live = c.live || c.pivotedDown(chain) && chain[0].HasTag(model.TagModified) && !chain[0].HasTag(model.TagSuperseded)
 	if !c.live && slices.ContainsFunc(chain, func(l layer) bool { return l.HasTag(model.TagSuperseded) }) {
 		return nil // the definition is out of date
 	}
-	superseded := []string{model.TagSuperseded}
+	superseded, qcow2 := []string{model.TagSuperseded}, []string{model.TagFormat + "qcow2"}
 	former := 0 // depth of the former top layer
 	for _, h := range c.holds {
 		switch i := slices.IndexFunc(chain, func(l layer) bool { return l.ID == h.Volume }); {
@@ -113,7 +113,11 @@ func edits(c change, chain []layer) (all []edit) {
 		case i >= 0:
 			former = max(former, chain[i].depth)
 		case c.live:
-			all = append(all, edit{volume: h.Target(), add: superseded})
+			left := edit{volume: h.Target(), add: superseded}
+			if c.pivotedDown(chain) { // the image no longer matches its backing image, and must not keep that in use
+				left.volume.Tags, left.del = qcow2, qcow2
+			}
+			all = append(all, left)
 		}
 	}
 	for _, l := range slices.Backward(chain) {
@@ -124,8 +128,17 @@ func edits(c change, chain []layer) (all []edit) {
 		case c.live:
 			all = append(all, edit{l.Volume, modified(l.Volume), append(model.FrozenTags(), superseded...)})
 		}
+		// The header of a new overlay protects its backing image even when no definition names the overlay.
+		if l.depth < former && l.qcow2 && l.Format() == "" {
+			all = append(all, edit{volume: l.Volume, add: qcow2})
+		}
 	}
 	return all
+}
+
+// pivotedDown reports whether the top layer of a disk was one of its backing images.
+func (c change) pivotedDown(chain []layer) bool {
+	return len(chain) > 0 && chain[0].depth == 0 && slices.ContainsFunc(c.holds, func(h model.Hold) bool { return h.Volume == chain[0].ID && !h.Position.Top })
 }
 
 // modified returns the tag for a volume that is being written, if a snapshot relies on its content.

@@ -128,7 +128,7 @@ func (k backupCreate) Start(ctx context.Context, c command.Command, p createPlan
 
 // definition returns the persistent definition, or the live one if only that describes the disks in the backup.
 func (k backupCreate) definition(ctx context.Context, src source) ([]byte, error) {
-	defined, err := k.Defined(src.Name)
+	defined, err := k.Local().Defined(src.Name)
 	if err != nil {
 		return nil, err
 	}

@@ -158,7 +158,7 @@ func (k volumeSnapshot) planSource(ctx context.Context, p *snapshotPlan, src mod
 }
 
 func (k volumeSnapshot) planGuest(ctx context.Context, p *snapshotPlan, src model.Volume, h model.Hold) error {
-	g, err := kit.RunningGuest(k.Guests, h.Guest, k.Host)
+	g, err := k.Local().Running(h.Guest)
 	if err != nil {
 		return err
 	}

@@ -45,11 +45,11 @@ func (s source) volumes() (all []sourceVolume) {
 }
 
 func (k backupCreate) readSource(ctx context.Context, guest string) (s source, err error) {
-	if s.Domain, s.running, err = k.FindGuest(guest); err != nil {
+	if s.Domain, s.running, err = k.Local().Find(guest); err != nil {
 		return s, err
 	}
 	if s.running {
-		g, err := kit.RunningGuest(k.Guests, guest, k.Host)
+		g, err := k.Local().Running(guest)
 		if err != nil {
 			return s, err
 		}

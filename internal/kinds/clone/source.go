@@ -23,7 +23,7 @@ func (s source) digest() string { return fmt.Sprintf("%x", sha256.Sum256(s.xml))
 
 // readSource reads the definition of a guest that is shut off on this host.
 func (k guestClone) readSource(name string) (s source, err error) {
-	dom, running, err := k.FindGuest(name)
+	dom, running, err := k.Local().Find(name)
 	if err != nil {
 		return s, err
 	}

@@ -73,7 +73,7 @@ func (k Migration) PlanWithout(ctx context.Context, a api.MigrateArgs, copied []
 	if p.Offline {
 		return k.planOffline(ctx, p)
 	}
-	g, err := kit.RunningGuest(k.Guests, p.Guest, k.Host)
+	g, err := k.Local().Running(p.Guest)
 	if err != nil {
 		return command.Plan{}, err
 	}

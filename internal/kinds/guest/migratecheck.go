@@ -48,7 +48,7 @@ func (k Migration) preflight(ctx context.Context, p *MigrationPlan, guest *domai
 }
 
 func (k Migration) collect(ctx context.Context, c *prereq.Collector, p *MigrationPlan, guest *domain.Domain) error {
-	defined, err := k.Defined(p.Guest)
+	defined, err := k.Local().Defined(p.Guest)
 	if err != nil {
 		return err
 	}

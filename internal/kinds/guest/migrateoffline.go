@@ -21,7 +21,7 @@ func (k Migration) planOffline(ctx context.Context, p MigrationPlan) (command.Pl
 	if err := cmp.Or(err, g.CheckCurrent()); err != nil {
 		return command.Plan{}, err
 	}
-	dom, running, err := k.FindGuest(p.Guest)
+	dom, running, err := k.Local().Find(p.Guest)
 	if err != nil {
 		return command.Plan{}, err
 	}
@@ -193,7 +193,7 @@ func (k Migration) isDefined(ctx context.Context, p MigrationPlan) (bool, error)
 func (k Migration) investigateOffline(ctx context.Context, c command.Command, p MigrationPlan) (command.Verdict, error) {
 	var there api.GuestAnswer
 	if p.To == k.Host {
-		dom, _, err := k.FindGuest(p.Guest)
+		dom, _, err := k.Local().Find(p.Guest)
 		if err != nil && !kit.IsNotFound(err) {
 			return command.Verdict{}, err
 		}

@@ -85,7 +85,7 @@ func (k Migration) checkSource(p MigrationPlan) error {
 	} else if err != nil {
 		return err
 	}
-	switch guest, running, err := k.FindGuest(p.Guest); {
+	switch guest, running, err := k.Local().Find(p.Guest); {
 	case err != nil:
 		return err
 	case running || guest.Saved:
@@ -117,7 +117,7 @@ func (k Migration) removeState(p MigrationPlan, l gueststate.Location, a stateAn
 // withdraw removes the definition that a failed migration has created on the destination, provided that the source
 // still has the guest. It returns a note on what remains.
 func (k Migration) withdraw(ctx context.Context, c command.Command, p MigrationPlan) string {
-	if _, _, err := k.FindGuest(p.Guest); err != nil {
+	if _, _, err := k.Local().Find(p.Guest); err != nil {
 		note := fmt.Sprintf("; the guest may be defined on %s only", p.To)
 		for _, l := range p.State {
 			note += fmt.Sprintf("; check %s on %s for newer state", l.Path, p.From)
@@ -139,7 +139,7 @@ func (k Migration) withdraw(ctx context.Context, c command.Command, p MigrationP
 func (k Migration) prepareState(ctx context.Context, c command.Command, p MigrationPlan) error {
 	if p.Offline && !p.Stateful {
 		// The plan may come from a release that ignored state, and virsh would delete it.
-		guest, _, err := k.FindGuest(p.Guest)
+		guest, _, err := k.Local().Find(p.Guest)
 		if err == nil && (len(guest.TPMs) > 0 || len(k.stateOf(guest)) > 0) {
 			return kit.InUse("guest %s has TPM or NVRAM state that the plan does not cover; repeat the command", p.Guest)
 		}

@@ -29,13 +29,13 @@ func subjectOf(ctx context.Context, d kit.Deps, name string, live, config *bool)
 	if err := s.current.CheckHere(); err != nil && (!elsewhere || !*config || *live) { // its definition can be changed on any host
 		return s, err
 	}
-	if s.defined, err = d.Defined(name); err != nil {
+	if s.defined, err = d.Local().Defined(name); err != nil {
 		return s, err
 	}
-	dom, running, err := d.FindGuest(name)
+	dom, running, err := d.Local().Find(name)
 	if err == nil && running {
 		s.running = dom
-		_, err = kit.RunningGuest(d.Guests, name, d.Host)
+		_, err = d.Local().Running(name)
 	}
 	if err != nil {
 		return s, err
@@ -101,7 +101,7 @@ func observeDisk(d kit.Deps, guest, uuid, name, volume string, id model.VolumeID
 		}
 	case guests.Gone:
 	}
-	doc, err := d.Defined(guest)
+	doc, err := d.Local().Defined(guest)
 	if err != nil || doc == nil || doc.UUID != uuid {
 		return live, false, err
 	}

@@ -97,7 +97,7 @@ type candidate struct {
 
 // examine returns the live definition of a guest, or why no host could receive it.
 func (k drain) examine(c *candidate) ([]byte, error) {
-	g, err := kit.RunningGuest(k.Guests, c.Guest, k.Host)
+	g, err := k.Local().Running(c.Guest)
 	if err != nil {
 		return nil, err
 	}
@@ -111,7 +111,7 @@ func (k drain) examine(c *candidate) ([]byte, error) {
 	if n, _ := domain.CountSnapshots(filepath.Join(k.Dirs.Metadata, "snapshot"), c.Guest); n > 0 {
 		return nil, errors.New("libvirt does not migrate a guest with its own snapshots; see 'virsh snapshot-delete'")
 	}
-	defined, err := k.Defined(c.Guest)
+	defined, err := k.Local().Defined(c.Guest)
 	if err != nil {
 		return nil, err
 	}

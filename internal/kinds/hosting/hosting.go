@@ -130,7 +130,7 @@ func (k cluster) checkStopped(ctx context.Context, name string, w whereabouts) e
 	if w.unknown == nil {
 		return nil
 	}
-	if dom, _ := k.Defined(name); dom != nil {
+	if dom, _ := k.Local().Defined(name); dom != nil {
 		for _, disk := range dom.Disks {
 			v, ours, _ := k.VolumeOf(ctx, dom, disk)
 			if !ours || disk.Role.Mode() != model.ModeEX || v.HasTag(model.TagShared) {

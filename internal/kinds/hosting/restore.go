@@ -37,12 +37,11 @@ func (k restore) Plan(ctx context.Context, a api.HostRestoreArgs) (command.Plan,
 	if err != nil {
 		return command.Plan{}, kit.Unsupported("%v", err)
 	}
-	live := k.members(ctx)
 	moves := make([]move, len(mark.Guests))
 	inParallel(len(moves), func(i int) {
 		g, m := mark.Guests[i], &moves[i]
 		m.Guest, m.UUID = g.Name, g.UUID
-		if err := k.planReturn(ctx, p, live, g, m); err != nil {
+		if err := k.planReturn(ctx, p, g, m); err != nil {
 			m.To, m.Reason = "", kit.OneLine(err.Error())
 		}
 	})
@@ -52,7 +51,7 @@ func (k restore) Plan(ctx context.Context, a api.HostRestoreArgs) (command.Plan,
 }
 
 // planReturn finds a guest and has its current host check the migration.
-func (k restore) planReturn(ctx context.Context, p batchPlan, live members, g placement.Moved, m *move) error {
+func (k restore) planReturn(ctx context.Context, p batchPlan, g placement.Moved, m *move) error {
 	w := k.locate(ctx, query(g.Name, g.UUID))
 	running := w.running()
 	if len(running) == 0 {

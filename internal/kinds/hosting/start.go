@@ -121,7 +121,7 @@ func (k start) choose(ctx context.Context, a api.StartArgs) (p startPlan, err er
 // allowed returns the guest's allowed hosts. An outdated host reports no UUID, so the local definition supplies it.
 func (k start) allowed(i instance) ([]string, error) {
 	if i.UUID == "" {
-		dom, err := k.Defined(i.Guest)
+		dom, err := k.Local().Defined(i.Guest)
 		if dom == nil {
 			return nil, err
 		}
@@ -187,7 +187,7 @@ func (k start) narrow(ctx context.Context, a api.StartArgs, survey placement.Sur
 // Start implements kit.Command.
 func (k start) Start(ctx context.Context, c command.Command, p startPlan) error {
 	if p.Discard {
-		if err := k.Keeper().DiscardSaved(ctx, p.UUID, p.Images); err != nil {
+		if err := k.Registry.DiscardSaved(ctx, p.UUID, p.Images); err != nil {
 			return err
 		}
 	}

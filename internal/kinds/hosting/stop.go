@@ -102,7 +102,7 @@ func (k stop) find(ctx context.Context, name string) (i instance, err error) {
 	case len(w.defined()) == 0 && w.unknown == nil:
 		return i, unknownGuest(name)
 	}
-	if dom, _ := k.Defined(name); dom != nil {
+	if dom, _ := k.Local().Defined(name); dom != nil {
 		i.UUID = dom.UUID
 	}
 	return i, k.checkStopped(ctx, name, w)

@@ -6,15 +6,8 @@ import (
 
 	"virtlvm/internal/api"
 	"virtlvm/internal/domain"
-	"virtlvm/internal/guests"
-	"virtlvm/internal/lookup"
 	"virtlvm/internal/model"
 )
-
-// FindGuest is lookup.Host.Find.
-func (d Deps) FindGuest(name string) (dom *domain.Domain, running bool, err error) {
-	return d.Local().Find(name)
-}
 
 // VolumeOf returns the managed volume of a disk's top image; ours is false if there is none.
 func (d Deps) VolumeOf(ctx context.Context, dom *domain.Domain, disk domain.Disk) (v model.Volume, ours bool, err error) {
@@ -51,11 +44,6 @@ const (
 	JobIn        = "migration in"
 )
 
-// RunningGuest is lookup.Host.Running.
-func RunningGuest(look Guests, name, host string) (guests.Guest, error) {
-	return lookup.Host{Name: host, Guests: look}.Running(name)
-}
-
 // User is a running guest and the disk through which it writes a volume.
 type User struct {
 	Guest  string
@@ -81,7 +69,7 @@ func (d Deps) UserOf(v model.Volume) (*User, error) {
 	if owner == nil {
 		return nil, nil //nolint:nilnil // nobody is an answer, not an error
 	}
-	g, err := RunningGuest(d.Guests, owner.Guest, d.Host)
+	g, err := d.Local().Running(owner.Guest)
 	if err != nil {
 		return nil, err
 	}
@@ -118,6 +106,3 @@ func (d Deps) IsAt(s domain.Source, name string, id model.VolumeID) (bool, error
 	}
 	return at, nil
 }
-
-// Defined is lookup.Host.Defined.
-func (d Deps) Defined(name string) (*domain.Domain, error) { return d.Local().Defined(name) }

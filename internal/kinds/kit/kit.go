@@ -15,7 +15,6 @@ import (
 	"virtlvm/internal/domain"
 	"virtlvm/internal/engine/activation"
 	"virtlvm/internal/engine/migration"
-	"virtlvm/internal/guests"
 	"virtlvm/internal/hostfile"
 	"virtlvm/internal/lease"
 	"virtlvm/internal/lookup"
@@ -112,16 +111,6 @@ type Virt interface {
 	RedefineDisk(ctx context.Context, uuid, target string, from, to virt.DiskSource) error
 }
 
-// Guests observes what runs here, without libvirt.
-type Guests interface {
-	Observe() (guests.Snapshot, error)
-}
-
-// Peers reaches the daemons of other hosts.
-type Peers interface {
-	Call(ctx context.Context, host, path string, in, out any) error
-}
-
 // Images provides the image operations that are too short for a job.
 type Images interface {
 	// Inspect reads the header of an image.
@@ -147,11 +136,11 @@ type Deps struct {
 	Engine      Engine
 	Jobs        Jobs
 	Virt        Virt
-	Guests      Guests
+	Guests      lookup.Guests
 	Definitions func() ([]*domain.Domain, error)
 	Resolver    *domain.Resolver
 	Images      Images
-	Peers       Peers
+	Peers       lookup.Peers
 	Locks       Locks
 	Host        string
 	Dirs        Dirs

@@ -14,7 +14,7 @@ func (d Deps) ActivatePaused(ctx context.Context, uuid string) error {
 	if err != nil || g.State != StatePaused {
 		return err
 	}
-	if _, err := RunningGuest(d.Guests, g.Name, d.Host); err != nil {
+	if _, err := d.Local().Running(g.Name); err != nil {
 		return err
 	}
 	for _, h := range d.Engine.HoldsBy(uuid) {

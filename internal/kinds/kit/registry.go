@@ -3,23 +3,27 @@ package kit
 import (
 	"context"
 
+	"virtlvm/internal/definition"
 	"virtlvm/internal/domain"
 	"virtlvm/internal/engine/activation"
+	"virtlvm/internal/lookup"
 	"virtlvm/internal/model"
 	"virtlvm/internal/registration"
 )
 
 // Registry is the part of registry.Registry that commands use.
 type Registry interface {
-	Lookup(guest string) (registration.Entry, bool)
-	Rescan(ctx context.Context)
-	Refresh(ctx context.Context, guest string) error
-	Publish(ctx context.Context, uuid string, withState bool) error
+	lookup.Registry
+	definition.Registry
 	Change(ctx context.Context, uuid string, change func(*registration.Guest) error) error
 	SetStopped(ctx context.Context, uuid string) error
 	Resolve(ctx context.Context, uuid, host string) error
 	Register(ctx context.Context, w activation.Work, uuid, name, vg string) (note string, err error)
 	Unregister(ctx context.Context, w activation.Work, uuid, volume string) (note string, err error)
+	DiscardSaved(ctx context.Context, uuid string, hosts []string) error
+	ResetState(ctx context.Context, uuid string, state, hosts []string) (failed map[string]string, err error)
+	Stranded(ctx context.Context, uuid string) (vg string)
+	Abandon(ctx context.Context, uuid, vg string) (note string, err error)
 	Watchdogs(ctx context.Context, vg string) map[string]error
 	LocalDisk(dom *domain.Domain) string
 	LastHolder(ctx context.Context, v model.Volume) string

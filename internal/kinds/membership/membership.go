@@ -55,7 +55,7 @@ func (k base) find(ctx context.Context, guest string) (registration.Entry, error
 	if e, ok := k.Registry.Lookup(guest); ok {
 		return e, nil
 	}
-	if dom, _, err := k.FindGuest(guest); err == nil { // a damaged record may have lost the name
+	if dom, _, err := k.Local().Find(guest); err == nil { // a damaged record may have lost the name
 		if e, ok := k.Registry.Lookup(dom.UUID); ok {
 			e.Name = dom.Name
 			return e, nil

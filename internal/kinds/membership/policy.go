@@ -35,7 +35,7 @@ func (k enable) Plan(ctx context.Context, a api.HAArgs) (command.Plan, error) {
 	e, p, err := k.readable(ctx, a.Guest)
 	if err != nil {
 		// Do not advise a registration that would be refused.
-		if dom, _, missing := k.FindGuest(a.Guest); missing == nil {
+		if dom, _, missing := k.Local().Find(a.Guest); missing == nil {
 			if _, why := k.exclusiveDisks(ctx, dom); api.KindOf(why) == api.KindUnsupported {
 				err = kit.Unsupported("cannot enable automatic restart of %s: %v", a.Guest, why)
 			}

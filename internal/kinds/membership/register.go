@@ -35,7 +35,7 @@ func (k register) Plan(ctx context.Context, a api.RegisterArgs) (command.Plan, e
 	case err == nil && e.Err != nil:
 		return command.Plan{}, e.Err
 	case err == nil:
-		if dom, _, err := k.FindGuest(a.Guest); err == nil && dom.UUID != e.UUID {
+		if dom, _, err := k.Local().Find(a.Guest); err == nil && dom.UUID != e.UUID {
 			return command.Plan{}, kit.InUse("another guest named %s is registered (UUID %s); rename this one with 'virsh domrename'", a.Guest, e.UUID)
 		}
 		return plan{Guest: e.Name, UUID: e.UUID, Record: e.Volume.Name()}.encode()
@@ -49,7 +49,7 @@ func (k register) Plan(ctx context.Context, a api.RegisterArgs) (command.Plan, e
 	if why := g.Stale(k.Host); why != "" {
 		return command.Plan{}, kit.InUse("cannot register %s from %s: %s; register it with --host %s", a.Guest, k.Host, why, g.Host)
 	}
-	dom, running, err := k.FindGuest(a.Guest)
+	dom, running, err := k.Local().Find(a.Guest)
 	if err != nil {
 		return command.Plan{}, err
 	}
@@ -63,7 +63,7 @@ func (k register) Plan(ctx context.Context, a api.RegisterArgs) (command.Plan, e
 
 // eligible returns the exclusive disks of a guest that can be registered from this host.
 func (k register) eligible(ctx context.Context, dom *domain.Domain, running bool) ([]model.Volume, error) {
-	switch defined, err := k.Defined(dom.Name); {
+	switch defined, err := k.Local().Defined(dom.Name); {
 	case err != nil:
 		return nil, err
 	case defined == nil || defined.UUID != dom.UUID:
@@ -125,7 +125,7 @@ func (k register) Finish(ctx context.Context, c command.Command, p plan, _ comma
 	}
 	return k.conclude(ctx, c, "register "+p.Guest, kit.Done("guest %s is registered%s", p.Guest, p.Note), func() (string, error) {
 		w := activation.Work{Key: c.Key, Guest: p.UUID}
-		_, running, err := k.FindGuest(p.Guest)
+		_, running, err := k.Local().Find(p.Guest)
 		for _, name := range p.Disks {
 			if err == nil && !running {
 				_, err = k.Engine.Acquire(ctx, w, name, model.RoleWritable)
@@ -161,10 +161,10 @@ func (k unregister) Place(ctx context.Context, a api.RegisterArgs) (string, erro
 // Plan implements kit.Command.
 func (k unregister) Plan(ctx context.Context, a api.RegisterArgs) (command.Plan, error) {
 	e, err := k.find(ctx, a.Guest)
-	if dom, _, missing := k.FindGuest(a.Guest); err != nil && missing == nil {
+	if dom, _, missing := k.Local().Find(a.Guest); err != nil && missing == nil {
 		e.Name, e.UUID = dom.Name, dom.UUID
 	}
-	if vg := k.Keeper().Stranded(ctx, e.UUID); vg != "" {
+	if vg := k.Registry.Stranded(ctx, e.UUID); vg != "" {
 		return plan{Guest: e.Name, UUID: e.UUID, Record: record.VolumeName(vg, e.UUID), Stranded: true}.encode()
 	}
 	if err == nil && e.Err == nil && e.Guest != nil {
@@ -186,7 +186,7 @@ func (k unregister) Plan(ctx context.Context, a api.RegisterArgs) (command.Plan,
 func (k unregister) Finish(ctx context.Context, c command.Command, p plan, _ command.Status) (command.Verdict, error) {
 	if vg, _, _ := strings.Cut(p.Record, "/"); p.Stranded {
 		done := kit.Done("guest %s is no longer registered; volume group %s with its record was not found, so every host keeps its definition and state", p.Guest, vg)
-		return k.conclude(ctx, c, "unregister "+p.Guest, done, func() (string, error) { return k.Keeper().Abandon(ctx, p.UUID, vg) })
+		return k.conclude(ctx, c, "unregister "+p.Guest, done, func() (string, error) { return k.Registry.Abandon(ctx, p.UUID, vg) })
 	}
 	done := kit.Done("guest %s is no longer registered; %s has its newest definition and state", p.Guest, k.Host)
 	return k.conclude(ctx, c, "unregister "+p.Guest, done, func() (string, error) {

@@ -39,7 +39,7 @@ func (k reset) Plan(ctx context.Context, a api.ResetStateArgs) (command.Plan, er
 			return command.Plan{}, err
 		}
 	}
-	dom, _, err := k.FindGuest(a.Guest)
+	dom, _, err := k.Local().Find(a.Guest)
 	if err != nil {
 		return command.Plan{}, err
 	}
@@ -96,7 +96,7 @@ func (k reset) checkStopped(ctx context.Context, p plan) (answered []string, mis
 		return all.Answered, missed, nil
 	}
 	// The lock of a disk shows whether it runs on a host that does not answer.
-	dom, _, err := k.FindGuest(p.Guest)
+	dom, _, err := k.Local().Find(p.Guest)
 	if err != nil {
 		return nil, nil, err
 	}
@@ -115,7 +115,7 @@ func (k reset) Finish(ctx context.Context, c command.Command, p plan, _ command.
 		if err != nil {
 			return "", err
 		}
-		failed, err := k.Keeper().ResetState(ctx, p.UUID, p.State, answered)
+		failed, err := k.Registry.ResetState(ctx, p.UUID, p.State, answered)
 		maps.Copy(missed, failed)
 		consequence := "if the guest is defined there, run the command again before you start it there"
 		if k.Registered(p.UUID) {

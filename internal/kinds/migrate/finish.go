@@ -62,7 +62,7 @@ func (k Mover) settle(ctx context.Context, c command.Command, p Plan, s command.
 
 // judge completes the migration itself. A stopped guest leaves this host only if its copies are still current.
 func (k Mover) judge(ctx context.Context, c command.Command, p Plan, s command.Status) (command.Verdict, error) {
-	if _, _, err := k.FindGuest(p.Guest); p.Offline && !kit.IsNotFound(err) {
+	if _, _, err := k.Local().Find(p.Guest); p.Offline && !kit.IsNotFound(err) {
 		if err := k.checkSources(ctx, c, p); kit.Retryable(ctx, err) {
 			return command.Verdict{}, err
 		} else if err != nil {
@@ -75,16 +75,16 @@ func (k Mover) judge(ctx context.Context, c command.Command, p Plan, s command.S
 // stayed reports whether the guest is on this host in the state that it had before.
 func (k Mover) stayed(p Plan) bool {
 	if p.Offline {
-		_, _, err := k.FindGuest(p.Guest)
+		_, _, err := k.Local().Find(p.Guest)
 		return err == nil
 	}
-	g, err := kit.RunningGuest(k.Guests, p.Guest, k.Host)
+	g, err := k.Local().Running(p.Guest)
 	return err == nil && (p.Paused || g.State == kit.StateRunning)
 }
 
 // rollBack removes the copies after a failure, unless they may contain the guest's latest data.
 func (k Mover) rollBack(ctx context.Context, c command.Command, p Plan, v command.Verdict, there usage) (command.Verdict, error) {
-	_, _, err := k.FindGuest(p.Guest)
+	_, _, err := k.Local().Find(p.Guest)
 	switch gone := kit.IsNotFound(err); {
 	case gone && there.Defined:
 		return k.commit(ctx, c, p, kit.Done("guest %s is defined on %s, and no longer on %s", p.Guest, p.To, p.From))
@@ -170,7 +170,7 @@ func (k Mover) checkFiles(ctx context.Context, p Plan) error {
 
 // undefine removes the definition with the old disks, which an interrupted virsh leaves behind.
 func (k Mover) undefine(ctx context.Context, p Plan) error {
-	dom, err := k.Defined(p.Guest)
+	dom, err := k.Local().Defined(p.Guest)
 	if dom == nil || dom.UUID != p.UUID || !slices.ContainsFunc(dom.Disks, func(d domain.Disk) bool { return p.newPath(k.pathOf(d.Source)) != "" }) {
 		return err
 	}

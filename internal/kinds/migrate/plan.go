@@ -32,7 +32,11 @@ func (k Mover) Plan(ctx context.Context, a api.GuestMoveArgs) (command.Plan, err
 	if err := k.checkArgs(a); err != nil {
 		return command.Plan{}, err
 	}
-	dom, live, err := k.FindGuest(a.Guest)
+	g, err := k.Lookup().Resolve(ctx, a.Guest)
+	if err := cmp.Or(err, g.CheckCurrent(), g.CheckNotSavedElsewhere()); err != nil {
+		return command.Plan{}, err
+	}
+	dom, live, err := k.Local().Find(a.Guest)
 	if err != nil {
 		return command.Plan{}, err
 	}

@@ -134,11 +134,11 @@ func refersTo(dom *domain.Domain, c replica) bool {
 // disks are complete and before it resumes.
 func (r *receiver) usage(ctx context.Context, q request) (u usage, _ error) {
 	for _, c := range q.Copies {
-		current, running, err := r.FindGuest(q.Guest)
+		current, running, err := r.Local().Find(q.Guest)
 		if err != nil && !kit.IsNotFound(err) {
 			return u, err
 		}
-		defined, err := r.Defined(q.Guest)
+		defined, err := r.Local().Defined(q.Guest)
 		if err != nil {
 			return u, err
 		}

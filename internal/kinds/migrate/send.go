@@ -128,7 +128,7 @@ func (k Mover) sendChunk(ctx context.Context, host string, q *request, read read
 
 // checkSources fails if an image that this host sends may have changed since the plan.
 func (k Mover) checkSources(ctx context.Context, c command.Command, p Plan) error {
-	switch _, running, err := k.FindGuest(p.Guest); {
+	switch _, running, err := k.Local().Find(p.Guest); {
 	case err != nil:
 		return err
 	case running == p.Offline:

@@ -54,7 +54,7 @@ func (k guestMove) toHost(ctx context.Context, a api.GuestMoveArgs) (command.Pla
 	if len(a.Disks) > 0 || a.Format != "" {
 		return command.Plan{}, kit.BadRequest("--disk and --format cannot be used with --to-host")
 	}
-	_, running, err := k.FindGuest(a.Guest)
+	_, running, err := k.Local().Find(a.Guest)
 	if err != nil {
 		return command.Plan{}, err
 	}

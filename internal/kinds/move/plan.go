@@ -77,7 +77,7 @@ func (k mover) planHolder(ctx context.Context, p *movePlan, src model.Volume) er
 	if owner == nil {
 		return k.Engine.Free(ctx, activation.Work{}, src, model.RoleWritable)
 	}
-	g, err := kit.RunningGuest(k.Guests, owner.Guest, k.Host)
+	g, err := k.Local().Running(owner.Guest)
 	p.Guest, p.UUID = g.Name, g.UUID
 	return err
 }

@@ -42,7 +42,7 @@ func (k mover) planFile(ctx context.Context, p *movePlan, d *moveDisk, disk doma
 
 // reopenFile repeats the checks of a source file when the move starts.
 func (k mover) reopenFile(ctx context.Context, p movePlan, d *moveDisk) (storage.Volume, error) {
-	dom, running, err := k.FindGuest(d.Users[0].Guest)
+	dom, running, err := k.Local().Find(d.Users[0].Guest)
 	if err != nil {
 		return storage.Volume{}, err
 	}

@@ -31,9 +31,9 @@ func (k guestMove) toStorage(ctx context.Context, a api.GuestMoveArgs) (command.
 	if err := cmp.Or(err, g.CheckCurrent(), g.CheckNotSavedElsewhere()); err != nil {
 		return command.Plan{}, err
 	}
-	dom, running, err := k.FindGuest(a.Guest)
+	dom, running, err := k.Local().Find(a.Guest)
 	if err == nil && running {
-		_, err = kit.RunningGuest(k.Guests, a.Guest, k.Host)
+		_, err = k.Local().Running(a.Guest)
 	}
 	if err != nil {
 		return command.Plan{}, err

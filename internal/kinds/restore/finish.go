@@ -105,7 +105,7 @@ func (k restorer) complete(ctx context.Context, w activation.Work, p plan, insta
 	for _, d := range p.Disks {
 		if v, _ := k.Engine.Lookup(ctx, d.To); v.HasTag(model.TagIncomplete + w.Key) { // CommitCopy reports an error
 			if err := k.Engine.Inherit(ctx, w, v, d.Properties); err != nil {
-				return err
+				return "", err
 			}
 		}
 		if lost, err := k.CommitCopy(ctx, w, d.To, append(d.layer().Tags(), d.Tags...)); err != nil || lost != "" {

@@ -106,7 +106,7 @@ func (k base) checkDevices(dom *domain.Domain) error {
 
 // captureDefinition prefers the persistent definition, unless the running guest has other disks.
 func (k base) captureDefinition(ctx context.Context, s *subject) ([]byte, error) {
-	defined, err := k.Defined(s.Guest)
+	defined, err := k.Local().Defined(s.Guest)
 	if err != nil {
 		return nil, err
 	}

@@ -77,7 +77,7 @@ func (k creation) intend(ctx context.Context, s *subject, a api.SnapshotCreateAr
 	}
 	p = &chain.Pending{Op: chain.Create, Snapshot: a.Name}
 	if s.running {
-		g, err := kit.RunningGuest(k.Guests, s.Guest, k.Host)
+		g, err := k.Local().Running(s.Guest)
 		if err != nil {
 			return nil, err
 		}
@@ -124,7 +124,7 @@ func (k creation) Start(ctx context.Context, c command.Command, plan switchPlan)
 
 // settleLive completes a switch while the record is open and the LVM reports are recent.
 func (k creation) settleLive(ctx context.Context, s *subject, plan switchPlan) (err error) {
-	if s.dom, s.running, err = k.FindGuest(s.Guest); err != nil || !s.running || !s.switched() {
+	if s.dom, s.running, err = k.Local().Find(s.Guest); err != nil || !s.running || !s.switched() {
 		return err
 	}
 	note, err := k.settle(ctx, s)

@@ -91,7 +91,7 @@ func (k deletion) Start(ctx context.Context, c command.Command, p deletePlan) er
 
 // Look implements kit.Command.
 func (k deletion) Look(ctx context.Context, c command.Command, p deletePlan) (command.Status, error) {
-	if dom, running, _ := k.FindGuest(p.Guest); running && c.Cancelled == "" { // Finish reports errors
+	if dom, running, _ := k.Local().Find(p.Guest); running && c.Cancelled == "" { // Finish reports errors
 		for _, d := range dom.Disks {
 			if committing(d) && !d.MirrorReady {
 				job, _ := k.Virt.BlockJob(ctx, dom.UUID, d.Target) // without it only the progress is missing

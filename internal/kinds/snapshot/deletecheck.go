@@ -33,7 +33,7 @@ func (k deletion) checkGuest(s *subject, name string) error {
 	if !s.running {
 		return nil
 	}
-	_, err := kit.RunningGuest(k.Guests, s.Guest, k.Host)
+	_, err := k.Local().Running(s.Guest)
 	return err
 }
 

@@ -40,7 +40,7 @@ func (m *merger) reobserve(ctx context.Context) (domain.Disk, int, error) {
 	if _, err := m.Virt.BlockJob(ctx, m.s.UUID, d.Target); kit.Retryable(ctx, err) {
 		return d, 0, err
 	}
-	m.s.dom, m.s.running, _ = m.FindGuest(m.s.Guest)
+	m.s.dom, m.s.running, _ = m.Local().Find(m.s.Guest)
 	d, depth := m.liveDisk()
 	if depth < 0 { // the next call of Finish finds the reason
 		return d, 0, errMerging

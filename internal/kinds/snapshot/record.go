@@ -33,7 +33,7 @@ func (k base) load(ctx context.Context, guest string) (*subject, error) {
 	if err := k.Registry.Refresh(ctx, guest); err != nil {
 		return nil, err
 	}
-	dom, running, err := k.FindGuest(guest)
+	dom, running, err := k.Local().Find(guest)
 	if err != nil && api.KindOf(err) != api.KindNotFound {
 		return nil, err
 	}
@@ -58,7 +58,7 @@ func (k base) load(ctx context.Context, guest string) (*subject, error) {
 
 // identify is load for a caller that locks the record next. It saves the read if the definition suffices.
 func (k base) identify(ctx context.Context, guest string) (*subject, error) {
-	if dom, running, err := k.FindGuest(guest); err == nil && (running || !k.Registered(dom.UUID)) {
+	if dom, running, err := k.Local().Find(guest); err == nil && (running || !k.Registered(dom.UUID)) {
 		if vg := k.homeVG(ctx, dom); vg != "" {
 			return &subject{Tree: chain.New(dom.Name, dom.UUID), dom: dom, running: running, vg: vg}, nil
 		}

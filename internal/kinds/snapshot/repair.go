@@ -58,7 +58,10 @@ func (k repair) publish(ctx context.Context, s *subject) (string, error) {
 	if s.dom != nil && s.outdated == "" {
 		return k.publishOwn(ctx, s)
 	}
-	current := len(s.Active) > 0 && (s.dom != nil || len(s.Snapshots) > 0)
+	if s.dom == nil && len(s.Snapshots) == 0 { // only unused layers are left
+		return "", nil
+	}
+	current := len(s.Active) > 0
 	for _, top := range s.Active {
 		v, found, err := k.volumeOf(ctx, s.Layers[top])
 		if err != nil {

@@ -58,10 +58,10 @@ func (k base) awaitGuest(ctx context.Context, s *subject) (note string, err erro
 			return "", err
 		}
 	}
-	if _, err := kit.RunningGuest(k.Guests, s.Guest, k.Host); err != nil {
+	if _, err := k.Local().Running(s.Guest); err != nil {
 		return "", kit.Undetermined("%v", err)
 	}
-	s.dom, s.running, err = k.FindGuest(s.Guest)
+	s.dom, s.running, err = k.Local().Find(s.Guest)
 	return note, err
 }
 

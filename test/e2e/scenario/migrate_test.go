@@ -357,7 +357,11 @@ func savedAndRunElsewhere(e *env) {
 	e.counts(e.a, v)
 	e.must(e.a, "virsh -q managedsave vm1")
 	e.released(v)
+	e.refused(e.b, "vm1", "managed-save image on "+e.a.Name)
+	// The start is allowed if the image cannot be found, as when its host is down.
+	e.must(e.a, "mv /var/lib/libvirt/qemu/save/vm1.save /var/lib/libvirt/qemu/save/hidden")
 	e.start(e.b, "vm1")
+	e.must(e.a, "mv /var/lib/libvirt/qemu/save/hidden /var/lib/libvirt/qemu/save/vm1.save")
 	r := e.migrate(e.b, e.a, "vm1")
 	require.NotZero(e, r.Exit)
 	require.Contains(e, r.Stderr, "the guest has an outdated managed-save image on "+e.a.Name)
