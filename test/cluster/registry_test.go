@@ -378,6 +378,8 @@ func (s *specServer) useRegistry(r *rig) {
 	r.tag("vg_san/"+model.RecordLV(UUID(9)), model.TagEdited+"kvm-x")
 	s.run(api.KindGuestResolve, api.ResolveEditArgs{Guest: "vm9", Keep: api.KeepStored})
 	s.run(api.KindGuestUnregister, vm9)
+	r.defineOn(r.a, bytes.Replace(XML("vm8", UUID(8)), []byte("</devices>"), []byte("<tpm><backend type='emulator' version='2.0'/></tpm></devices>"), 1))
+	s.run(api.KindGuestResetState, api.ResetStateArgs{Guest: "vm8", TPM: true})
 }
 
 func TestRegisteredGuestsAreUnknownWithoutALockspace(t *testing.T) {
