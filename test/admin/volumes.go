@@ -114,13 +114,17 @@ func (a *administrator) copyVolume() {
 	if args.Overwrite = to != from && len(to.content) == len(from.content); args.Overwrite {
 		args.Destination, args.ToFormat = to.top.Volume, to.top.Format
 	}
-	command(a, api.KindVolumeCopy, args, func(r api.VolumeResult, _ api.Command) {
+	copied := command(a, api.KindVolumeCopy, args, func(r api.VolumeResult, _ api.Command) {
 		if args.Overwrite {
 			to.content = from.content
 		} else {
-			a.addSpare(Layer{r.Volume, r.Format}, from.content)
+			to = a.addSpare(Layer{r.Volume, r.Format}, from.content)
 		}
 	})
+	// The copy of an overlay depends on its layers, and would keep them from being merged.
+	if chain, _ := a.state.Chain(Disk{Layers: []Layer{to.top}}); copied && len(chain) > 1 {
+		a.neutral(api.KindVolumeFlatten, api.FlattenArgs{Volume: to.top.Volume})
+	}
 }
 
 func (a *administrator) moveVolume() {
