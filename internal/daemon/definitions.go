@@ -2,6 +2,7 @@ package daemon
 
 import (
 	"context"
+	"slices"
 	"sync"
 	"time"
 
@@ -9,6 +10,7 @@ import (
 
 	"virtlvm/internal/api"
 	"virtlvm/internal/engine/inventory"
+	"virtlvm/internal/lookup"
 	"virtlvm/internal/server"
 )
 
@@ -71,4 +73,15 @@ func (e surveyingEngine) Status(ctx context.Context) api.Status {
 		status.Problems = append(status.Problems, e.d.differingDefinitions(ctx)...)
 	}
 	return status
+}
+
+func (d *Daemon) pruneRuns() error {
+	here := d.kindDeps(d.jobs).Local()
+	copies, err := here.Copies(lookup.Query{})
+	if err != nil {
+		return err
+	}
+	return here.Runs.Prune(func(uuid string) bool {
+		return slices.ContainsFunc(copies, func(c lookup.Copy) bool { return c.UUID == uuid || c.UUID == "" })
+	})
 }

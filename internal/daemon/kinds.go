@@ -95,12 +95,15 @@ func (d *Daemon) libvirtURI(ctx context.Context, host string) (string, error) {
 	return "", api.NewError(api.KindNotFound, fmt.Sprintf("unknown host %s; see 'virtlvm host list'", host))
 }
 
-// sweepJobs periodically removes the jobs of commands that have reached a final state.
+// sweepJobs periodically removes the jobs of commands that have reached a final state, and the runs of removed guests.
 func (d *Daemon) sweepJobs(ctx context.Context, jobs *backend.Jobs) {
 	const pause = 10 * time.Minute
 	for {
 		if err := d.collectJobs(ctx, jobs); err != nil && ctx.Err() == nil {
 			d.log.Warn("cannot clean up finished jobs; will retry", "err", err)
+		}
+		if err := d.pruneRuns(); err != nil {
+			d.log.Warn("cannot clean up the runs of removed guests; will retry", "err", err)
 		}
 		select {
 		case <-time.After(pause):

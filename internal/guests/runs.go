@@ -2,9 +2,11 @@ package guests
 
 import (
 	"encoding/json"
+	"errors"
 	"fmt"
 	"os"
 	"path/filepath"
+	"strings"
 	"time"
 
 	"virtlvm/internal/atomicfile"
@@ -51,4 +53,17 @@ func (r Runs) Last(uuid string) time.Time {
 		return time.Time{}
 	}
 	return f.Time
+}
+
+// Prune removes the old marks of guests that no longer exist on this host. A recent one may belong to a guest that is
+// being defined again.
+func (r Runs) Prune(exists func(uuid string) bool) (failed error) {
+	const keep = 24 * time.Hour
+	paths, _ := filepath.Glob(r.path("*")) // fails only for a bad pattern
+	for _, path := range paths {
+		if uuid := strings.TrimSuffix(filepath.Base(path), ".json"); !exists(uuid) && time.Since(r.Last(uuid)) > keep {
+			failed = errors.Join(failed, os.Remove(path))
+		}
+	}
+	return failed
 }

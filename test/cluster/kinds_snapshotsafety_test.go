@@ -110,11 +110,11 @@ func TestSnapshotDeleteAfterBlockPull(t *testing.T) {
 	m.completes(api.KindVolumeDelete, api.DeleteArgs{Volume: "vg_san/vm1"})
 }
 
-func TestSnapshotDeleteKeepsTheAdministratorsOverlay(t *testing.T) {
-	m := newDiskModel(newRig(t), "raw")
-	m.snapshot("one")
+// addOwnOverlay is 'virsh snapshot-create-as --disk-only --no-metadata' onto vg_san/own on host a.
+func (m *diskModel) addOwnOverlay() {
+	t := m.t
 	m.volume("vg_san", "own", 2*rigSize)
-	qemuTool(t, "qemu-img", "create", "-u", "-f", storage.Qcow2, "-F", storage.Qcow2, "-b", "/dev/"+m.declared(m.a)[0][0], m.data("vg_san/own"), "8M")
+	qemuTool(t, "qemu-img", "create", "-u", "-f", storage.Qcow2, "-F", m.layerFiles("vm1")[0].Format, "-b", "/dev/"+m.declared(m.a)[0][0], m.data("vg_san/own"), "8M")
 	m.images.keepSize(m.data("vg_san/own"), 2*rigSize)
 	m.power(true)
 	_, err := m.a.Engine().Activate(ctx, api.VolumeRequest{Volume: "vg_san/own"}, "root")
@@ -124,6 +124,38 @@ func TestSnapshotDeleteKeepsTheAdministratorsOverlay(t *testing.T) {
 	require.NoError(t, m.a.Engine().Settle(ctx, UUID(1)))
 	m.power(false)
 	require.NoError(t, m.a.operate(ctx, api.VolumeRequest{Volume: "vg_san/own"}, false))
+}
+
+func TestOwnOverlayProtectsItsBackingImage(t *testing.T) {
+	m := newDiskModel(newRig(t), "raw")
+	m.addOwnOverlay()
+	m.undefine(m.a)
+	m.undefine(m.b)
+	m.rejects(api.KindVolumeDelete, api.DeleteArgs{Volume: "vg_san/vm1"}, "is a backing image of vg_san/own")
+}
+
+func TestSnapshotDeleteAfterTheDiskHasLeftItsLayers(t *testing.T) {
+	for name, before := range map[string]func(*diskModel){"pivoted": (*diskModel).pivotToBase, "untouched": func(*diskModel) {}} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			m := twoSnapshots(newRig(t), "raw")
+			before(m)
+			m.addOwnOverlay()
+			m.write(5, 0, 4096)
+			m.completes(api.KindVolumeFlatten, api.FlattenArgs{Volume: "vg_san/own"})
+			m.delete("one")
+			m.delete("two")
+			m.verifyClean()
+			assert.Contains(t, m.tags("vg_san/vm1"), model.TagSuperseded)
+			m.completes(api.KindVolumeDelete, api.DeleteArgs{Volume: "vg_san/vm1"})
+		})
+	}
+}
+
+func TestSnapshotDeleteKeepsTheAdministratorsOverlay(t *testing.T) {
+	m := newDiskModel(newRig(t), "raw")
+	m.snapshot("one")
+	m.addOwnOverlay()
 	m.write(1, 0, 4096)
 	assert.Contains(t, m.submitted(m.b, api.KindSnapshotDelete, ofVM1("one")), "vg_san/own was not created by virtlvm")
 	m.verifyClean()

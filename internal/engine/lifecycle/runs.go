@@ -18,7 +18,7 @@ func (hk *Hooks) markRun(uuid string) {
 // its own start since. libvirt also calls the hook after a refused start, a migration and a failed arrival.
 func (hk *Hooks) markEnd(uuid string, call api.HookCall) {
 	ran := func(h model.Hold) bool { return h.Phase == model.PhaseHeld && h.Attempt.Seen }
-	if call.Op == "stopped" && !call.Spooled && slices.ContainsFunc(hk.Holds.HoldsBy(uuid), ran) && !hk.Tracker.guest(uuid).refused {
+	if call.Op == "stopped" && !call.Spooled && slices.ContainsFunc(hk.Tracker.Holds.HoldsBy(uuid), ran) && !hk.Tracker.guest(uuid).refused {
 		hk.markRun(uuid)
 	}
 }

@@ -192,9 +192,12 @@ func (k unregister) Finish(ctx context.Context, c command.Command, p plan, _ com
 	return k.conclude(ctx, c, "unregister "+p.Guest, done, func() (string, error) {
 		note, err := k.Registry.Unregister(ctx, activation.Work{Key: c.Key, Guest: p.UUID}, p.UUID, p.Record)
 		if kit.IsNotFound(err) { // an earlier attempt has removed the record
-			return "", nil
+			note, err = "", nil
 		}
-		return note, err
+		if err != nil {
+			return "", err
+		}
+		return note, k.Local().Runs.Mark(p.UUID) // a host that was down may have run it with an older definition
 	})
 }
 

@@ -4,8 +4,11 @@ import (
 	"cmp"
 	"context"
 
+	"virtlvm/internal/api"
 	"virtlvm/internal/chain"
 	"virtlvm/internal/definition"
+	"virtlvm/internal/domain"
+	"virtlvm/internal/kinds/kit"
 )
 
 // layerChange points the definitions at the active layers of a tree. A host that has missed a revert also gets the
@@ -42,4 +45,49 @@ func (k base) redefine(ctx context.Context, s *subject, t *chain.Tree) (note str
 	}
 	report, err := k.Updater().Apply(ctx, c)
 	return report.Note(), err
+}
+
+// redefineAll is redefine for all usable disks that the guest has on this host. That includes disks without snapshots,
+// whose layers virsh or a deletion may have changed.
+func (k base) redefineAll(ctx context.Context, s *subject) (note string, err error) {
+	change, err := k.layerChange(ctx, s, s.Tree)
+	if err != nil {
+		return "", err
+	}
+	dom, _, err := k.Local().Find(s.Guest)
+	if err != nil && !kit.IsNotFound(err) {
+		return "", err
+	}
+	if dom == nil || dom.UUID != s.UUID {
+		dom = &domain.Domain{}
+	}
+	for _, d := range writable(dom) {
+		images, err := k.declarableChain(ctx, dom, d)
+		if err != nil {
+			return "", err
+		}
+		if len(images) > 0 {
+			change.Disks[d.Target] = images
+		}
+	}
+	report, err := k.Updater().Apply(ctx, change)
+	return report.Note(), err
+}
+
+// declarableChain returns the chain of a usable disk on a volume, unless a definition cannot describe it.
+func (k base) declarableChain(ctx context.Context, dom *domain.Domain, d domain.Disk) (images []api.Image, err error) {
+	if usable, err := k.usable(ctx, dom, d); !usable || err != nil {
+		return nil, err
+	}
+	layers, err := k.layersOf(ctx, d)
+	if err != nil || layers[0].Volume == "" {
+		return nil, err
+	}
+	for _, l := range layers {
+		if !declarable(l.Image) {
+			return nil, nil
+		}
+		images = append(images, l.Image)
+	}
+	return images, nil
 }

@@ -91,8 +91,12 @@ func (k deletion) describePrivate(ctx context.Context, s *subject, l chain.Layer
 	if v.Template() {
 		return content, kit.InUse("%s is a template; if it is unused, run 'virtlvm volume template --undo %[1]s'", l.Volume)
 	}
-	if s.Writable(l.Path) && v.Frozen() {
-		return content, kit.InUse("%s has an overlay that is not among the recorded layers; commit it with virsh, or repeat the command when the host on which the guest last ran is up", l.Volume)
+	if u, below := content.Use(api.PartBacking); s.Writable(l.Path) && v.Frozen() && below {
+		return content, kit.InUse("%s %s, through an overlay that is not among the recorded layers; run 'virtlvm snapshot repair %s' first", l.Volume, storage.Describe(u), s.Guest)
+	}
+	if down := s.current.Hosts.Down; s.Writable(l.Path) && v.Frozen() && len(down) > 0 && !s.current.Registered {
+		return content, kit.InUse("virsh has added an overlay above %s, which the guest may use on %s; start that host or, if no overlay is left, run 'lvchange --deltag %s --deltag %s %[1]s'",
+			l.Volume, down[0], model.TagFrozen, model.TagShared)
 	}
 	for _, u := range content.Uses {
 		if own := u.UUID == s.UUID || u.UUID == "" && u.Guest == s.Guest; !own || u.Path != "" && u.Role != string(model.RoleWritable) {

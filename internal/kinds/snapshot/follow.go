@@ -22,7 +22,8 @@ func (k base) pivotTarget(ctx context.Context, s *subject, top string) (target s
 		}
 		below, _, err := k.volumeOf(ctx, l)
 		inUse := slices.ContainsFunc(slices.Collect(maps.Values(s.Active)), func(other string) bool { return other != top && s.Reads(other, l.Path) })
-		if err != nil || below.HasTag(model.TagModified) && (!below.Frozen() || inUse) {
+		spent := found && v.Format() == "" // the pivot removes that tag
+		if err != nil || below.HasTag(model.TagModified) && (!below.Frozen() || inUse || spent) {
 			return l.Path, !found, err
 		}
 	}

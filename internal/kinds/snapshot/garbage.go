@@ -72,6 +72,8 @@ func (k base) releaseDisk(ctx context.Context, s *subject, l chain.Layer, v mode
 	note, add := fmt.Sprintf("; %s is kept as an unattached volume", l.Volume), []string(nil)
 	if i := slices.IndexFunc(all, func(o model.Volume) bool { return l.Generates(o.Name()) && !s.isGarbage(o.Name()) }); i >= 0 {
 		note, add = fmt.Sprintf("; %s is kept, but its newer data is in %s", l.Volume, all[i].Name()), []string{model.TagSuperseded}
+	} else if v.HasTag(model.TagModified) && v.Frozen() { // it was the guest's disk again, until virsh added an overlay
+		note, add = fmt.Sprintf("; %s is kept, but is outdated", l.Volume), []string{model.TagSuperseded}
 	}
 	return note, k.Engine.Retag(ctx, s.work, v, add, s.layerTags())
 }
@@ -85,7 +87,7 @@ func (s *subject) isGarbage(volume string) bool {
 func (k base) checkUnreferenced(ctx context.Context, s *subject, l chain.Layer, v model.Volume) error {
 	content := k.Engine.Describe(ctx, v, l.Format)
 	if content.Unreferenced() != nil && content.Incomplete == nil {
-		if _, err := k.redefine(ctx, s, s.Tree); err != nil {
+		if _, err := k.redefineAll(ctx, s); err != nil {
 			return err
 		}
 		content = k.Engine.Describe(ctx, v, l.Format)

@@ -122,6 +122,9 @@ func (m *merger) begin(ctx context.Context, step chain.Step) error {
 	if step.Commits() {
 		top, err := m.requireVolume(ctx, step.Top)
 		m.Step, m.Inherited = step, slices.DeleteFunc([]string{model.TagSuperseded, model.TagModified}, func(tag string) bool { return !top.HasTag(tag) })
+		if m.s.Writable(step.Top.Path) && top.Frozen() && !top.HasTag(model.TagSuperseded) { // its overlay has been flattened
+			m.Inherited = append(m.Inherited, model.TagSuperseded)
+		}
 		return err
 	}
 	if err := m.recheck(ctx, step); err != nil {

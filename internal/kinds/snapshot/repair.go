@@ -3,10 +3,8 @@ package snapshot
 import (
 	"cmp"
 	"context"
-	"slices"
 
 	"virtlvm/internal/api"
-	"virtlvm/internal/chain"
 	"virtlvm/internal/command"
 	"virtlvm/internal/definition"
 	"virtlvm/internal/kinds/kit"
@@ -56,7 +54,7 @@ func (k repair) Finish(ctx context.Context, c command.Command, p switchPlan, _ c
 // publish updates the definitions from the guest on this host if that is current, and otherwise from the record.
 func (k repair) publish(ctx context.Context, s *subject) (string, error) {
 	if s.dom != nil && s.outdated == "" {
-		return k.publishOwn(ctx, s)
+		return k.redefineAll(ctx, s)
 	}
 	if s.dom == nil && len(s.Snapshots) == 0 { // only unused layers are left
 		return "", nil
@@ -88,25 +86,4 @@ func (k repair) define(ctx context.Context, s *subject) error {
 		return err
 	}
 	return k.Updater().Here(ctx, definition.Change{Guest: s.Guest, UUID: s.UUID, Disks: s.Images(), Definition: string(doc), State: snap.State})
-}
-
-// publishOwn includes the disks without snapshots, whose layers virsh or a deletion may have changed.
-func (k repair) publishOwn(ctx context.Context, s *subject) (string, error) {
-	actual := chain.New(s.Guest, s.UUID)
-	for _, d := range writable(s.dom) {
-		layers, err := k.layersOf(ctx, d)
-		if err != nil {
-			return "", err
-		}
-		if layers[0].Volume != "" && !slices.ContainsFunc(layers, func(l chain.Layer) bool { return !declarable(l.Image) }) {
-			actual.Observe(d.Target, layers)
-		}
-	}
-	change, err := k.layerChange(ctx, s, s.Tree)
-	if err != nil {
-		return "", err
-	}
-	change.Disks = actual.Images()
-	report, err := k.Updater().Apply(ctx, change)
-	return report.Note(), err
 }
