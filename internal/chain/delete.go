@@ -103,6 +103,11 @@ func (t *Tree) Writable(path string) bool {
 	return slices.Contains(slices.Collect(maps.Values(t.Active)), path) || !t.Frozen(path) && len(t.Children(path)) == 0
 }
 
+// Detached reports whether a layer is the top image of a disk that the guest no longer has.
+func (t *Tree) Detached(path string) bool {
+	return !t.Layers[path].Foreign && t.Writable(path) && !slices.Contains(slices.Collect(maps.Values(t.Active)), path)
+}
+
 // inSnapshot reports whether a snapshot reads one of the guest's layers. The layer's own snapshot may be deleted.
 func (t *Tree) inSnapshot(l Layer) bool {
 	return !l.Foreign && slices.ContainsFunc(slices.Collect(maps.Keys(t.Layers)), func(top string) bool { return t.Frozen(top) && t.Reads(top, l.Path) })

@@ -33,6 +33,26 @@ func (t *Tree) Observe(target string, layers []Layer) {
 // Written marks the snapshots that read a layer as damaged.
 func (t *Tree) Written(path string) { t.damage(path, "") }
 
+// Thaw records that a layer is the top image of a disk again. No snapshot refers to it any more, so a deletion does not
+// discard it.
+func (t *Tree) Thaw(path string) {
+	t.Written(path)
+	for _, s := range t.Snapshots {
+		maps.DeleteFunc(s.Disks, func(_, top string) bool { return top == path })
+	}
+}
+
+// Isolate separates the detached disks from a layer that was written below them, so that a deletion does not commit
+// them into it.
+func (t *Tree) Isolate(path string) {
+	for _, child := range t.Children(path) {
+		if slices.ContainsFunc(slices.Collect(maps.Keys(t.Layers)), func(top string) bool { return t.Detached(top) && t.Reads(top, child.Path) }) {
+			child.Parent = ""
+			t.Layers[child.Path] = child
+		}
+	}
+}
+
 // damage marks the snapshots that read a written layer, unless they also read the layer that was committed into it.
 func (t *Tree) damage(written, committed string) {
 	for i, s := range t.Snapshots {

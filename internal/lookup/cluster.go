@@ -151,7 +151,7 @@ func (l Lookup) answer(ctx context.Context, _ string, q Query) (answer, error) {
 	}
 	copies, err := l.Copies(q)
 	for i, c := range copies {
-		_, copies[i].Registered = l.registration(c.UUID)
+		copies[i].Registered = l.isRegistered(c.UUID)
 	}
 	return answer{copies, time.Now()}, err
 }

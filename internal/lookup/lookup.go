@@ -50,6 +50,11 @@ func (l Lookup) registration(guest string) (registration.Entry, bool) {
 	return l.Registry.Lookup(guest)
 }
 
+func (l Lookup) isRegistered(guest string) bool {
+	_, registered := l.registration(guest)
+	return registered
+}
+
 // Place returns the host on which a command for a guest should run, or "" for this one. Errors that the command's plan
 // finds as well are left to it.
 func (l Lookup) Place(ctx context.Context, name string) (string, error) {
@@ -93,7 +98,7 @@ func (l Lookup) Identify(ctx context.Context, q Query) (Guest, error) {
 	case err != nil:
 		return Guest{}, err
 	case len(local) > 0 && local[0].Running():
-		_, local[0].Registered = l.registration(local[0].UUID)
+		local[0].Registered = l.isRegistered(local[0].UUID)
 		return Guest{Copy: local[0], Origin: OriginRunning, Copies: local, asked: name, here: l.Name}, nil
 	case len(local) > 0:
 		q.UUID = local[0].UUID
@@ -104,7 +109,7 @@ func (l Lookup) Identify(ctx context.Context, q Query) (Guest, error) {
 	if err != nil {
 		return g, err
 	}
-	if _, known := l.registration(g.UUID); !known && slices.ContainsFunc(g.Copies, func(c Copy) bool { return c.Registered }) {
+	if !l.isRegistered(g.UUID) && slices.ContainsFunc(g.Copies, func(c Copy) bool { return c.Registered }) {
 		l.Registry.Rescan(ctx)
 		if g, err = l.collect(ctx, Query{Name: name, UUID: g.UUID}, vgsOf(local)); err != nil {
 			return g, err

@@ -16,7 +16,7 @@ func (s *Scanner) Sources(ctx context.Context, disk domain.Disk) ([]domain.Sourc
 	}
 	sources := make([]domain.Source, len(chain))
 	for i, layer := range chain {
-		sources[i].Path = layer.Path
+		sources[i].Path, sources[i].Format = layer.Path, layer.Format
 		if layer.DataFile != "" {
 			sources[i].Data = &domain.Source{Path: layer.DataFile}
 		}

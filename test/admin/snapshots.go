@@ -1,6 +1,11 @@
 package admin
 
-import "virtlvm/internal/api"
+import (
+	"regexp"
+	"slices"
+
+	"virtlvm/internal/api"
+)
 
 func snapshotActions() map[string]action {
 	return map[string]action{
@@ -79,10 +84,32 @@ func (a *administrator) reverted(g *guest, s snapshot) {
 }
 
 func (a *administrator) deleteSnapshot(g *guest, name string) bool {
+	var layers []Layer
+	for _, d := range a.spare {
+		chain, _ := a.state.Chain(Disk{Layers: []Layer{d.top}}) // the last check has read it
+		layers = append(layers, chain...)
+	}
 	ok := command(a, api.KindSnapshotDelete, api.GuestSnapshotArgs{Guest: g.name, Name: name}, func(_ struct{}, c api.Command) {
 		a.rehome(g, c)
 		delete(g.snapshots, name)
+		for _, merge := range replacement.FindAllStringSubmatch(c.Outcome, -1) {
+			a.merged(merge[2], merge[1], layers)
+		}
 	})
 	a.checkSnapshots(g)
 	return ok
+}
+
+// replacement matches the note of a deletion that has committed the top layer of a disk.
+var replacement = regexp.MustCompile(`([^ ;]+) replaces ([^ ;]+)`)
+
+// merged follows a detached disk from its overlay to the volume below. The next check compares the content.
+func (a *administrator) merged(top, base string, layers []Layer) {
+	d, i := a.spare[top], slices.IndexFunc(layers, func(l Layer) bool { return l.Volume == base })
+	if d == nil || i < 0 {
+		return
+	}
+	delete(a.spare, top)
+	d.top = layers[i]
+	a.spare[base] = d
 }

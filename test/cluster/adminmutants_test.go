@@ -17,7 +17,27 @@ type adminFault struct {
 	mutants []mutant
 }
 
-var adminFaults = []adminFault{}
+// localCopy makes every command take a stopped guest from the host on which it is submitted.
+var localCopy = mutant{
+	"trusts the local definition", "../lookup/lookup.go",
+	"case len(local) > 0 && local[0].Running():", "case len(local) > 0 && (local[0].Running() || !l.isRegistered(local[0].UUID)):",
+}
+
+var adminFaults = []adminFault{
+	{"stale-delete-commit", "differs from its model|older data|cannot start", []mutant{
+		localCopy,
+		{"ignores the tags of a pivot", "../kinds/snapshot/follow.go", "if err != nil || found && !v.HasTag(model.TagSuperseded) {", "if err != nil || found {"},
+		{"commits into a newer base", "../kinds/snapshot/deletecheck.go", "case !below.Frozen(), below.HasTag(model.TagModified) &&", "case false &&"},
+	}},
+	{"revert-delete-data-disk", "vanished unasked", []mutant{
+		{"removes a data volume", "../kinds/snapshot/garbage.go", `case l.Parent == "" || s.Layers[l.Parent].Foreign:`, "case false:"},
+		{"removes any layer", "../kinds/snapshot/garbage.go", "case !byCommand || !l.Generated():", "case !byCommand && false:"},
+	}},
+	{"snapshot-no", "differs from its model|snapshot attribute|lost a disk", []mutant{
+		{"ignores snapshot='no'", "../domain/disk.go", `x.get("@snapshot") == "no"`, "false"},
+	}},
+	{"backup-stale-definition", "silently omitted a disk", []mutant{localCopy}},
+}
 
 // TestAdminMutants builds the product once for each fault, so only make mutants runs it.
 func TestAdminMutants(t *testing.T) {

@@ -71,6 +71,20 @@ func TestSnapshotDeleteAfterManualPivot(t *testing.T) {
 	}
 }
 
+func TestSnapshotDeleteKeepsADetachedDiskAfterAPivot(t *testing.T) {
+	m := twoSnapshots(newRig(t), "raw")
+	m.power(true)
+	require.NoError(t, mortalVirt{virtOf{m.a, m.rig}, &killer{}}.commitAsAdministrator("vm1"))
+	require.NoError(t, m.a.Engine().Settle(ctx, UUID(1)))
+	m.power(false)
+	m.write(9, 0, 4096) // into the layer of snapshot two
+	m.redefineVM1()
+	m.delete("two")
+	m.delete("one")
+	m.redefineVM1(Disk{Path: "vm1"})
+	m.verifyClean()
+}
+
 func TestSnapshotDeleteRefusesAThawedBase(t *testing.T) {
 	r := newRig(t)
 	mergeable(r)
@@ -129,6 +143,7 @@ func (m *diskModel) addOwnOverlay() {
 func TestOwnOverlayProtectsItsBackingImage(t *testing.T) {
 	m := newDiskModel(newRig(t), "raw")
 	m.addOwnOverlay()
+	assert.Equal(t, []string{model.TagFormat + storage.Qcow2}, m.tags("vg_san/own"))
 	m.undefine(m.a)
 	m.undefine(m.b)
 	m.rejects(api.KindVolumeDelete, api.DeleteArgs{Volume: "vg_san/vm1"}, "is a backing image of vg_san/own")

@@ -315,7 +315,7 @@ func TestStorageMatrix(t *testing.T) {
 			image, overlay := p.build(t)
 			require.NotEmpty(t, matrix[p.name])
 			for column, name := range matrix["Property"] {
-				if raceOn && column != row {
+				if sampled() && column != row {
 					continue
 				}
 				t.Run(name, func(t *testing.T) {

@@ -39,7 +39,7 @@ const haBatch = 25
 func TestSimHA(t *testing.T) {
 	t.Parallel()
 	batches, seed := (*haSchedules+haBatch-1)/haBatch, *haSeed
-	if raceOn {
+	if sampled() {
 		batches = 1
 	}
 	if seed == 0 {

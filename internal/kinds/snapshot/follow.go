@@ -33,12 +33,14 @@ func (k base) pivotTarget(ctx context.Context, s *subject, top string) (target s
 // followPivots corrects the active layers from the tags, for a guest whose current definition is not available.
 func (k base) followPivots(ctx context.Context, s *subject) error {
 	for disk, top := range s.Active {
-		target, _, err := k.pivotTarget(ctx, s, top)
-		if err != nil {
-			return err
-		}
-		if target != "" {
-			s.Observe(disk, s.Chain(target))
+		for top != "" {
+			var err error
+			if top, _, err = k.pivotTarget(ctx, s, top); err != nil {
+				return err
+			}
+			if top != "" {
+				s.Observe(disk, s.Chain(top))
+			}
 		}
 	}
 	return nil
@@ -49,7 +51,7 @@ func (k base) followPivots(ctx context.Context, s *subject) error {
 func (k base) discardDeadLeaves(ctx context.Context, s *subject) error {
 	for _, path := range slices.Sorted(maps.Keys(s.Layers)) {
 		l := s.Layers[path]
-		if l.Foreign || !s.Writable(path) || slices.Contains(slices.Collect(maps.Values(s.Active)), path) {
+		if !s.Detached(path) {
 			continue
 		}
 		target, gone, err := k.pivotTarget(ctx, s, path)
@@ -59,6 +61,35 @@ func (k base) discardDeadLeaves(ctx context.Context, s *subject) error {
 		if gone || target != "" {
 			s.Apply("", chain.Step{Top: l})
 		}
+	}
+	return nil
+}
+
+// followCommits updates the tree for the layers that manual pivots have made writable again. They contain data that is
+// in no snapshot, whether or not their disk is still attached.
+func (k base) followCommits(ctx context.Context, s *subject) error {
+	var thawed []string
+	for path, l := range s.Layers {
+		if l.Foreign || len(s.Children(path)) == 0 && !s.Frozen(path) {
+			continue
+		}
+		v, _, err := k.volumeOf(ctx, l)
+		if err != nil {
+			return err
+		}
+		if v.HasTag(model.TagModified) && !v.Frozen() {
+			s.Thaw(path)
+			thawed = append(thawed, path)
+		}
+	}
+	for before := -1; before != len(s.Layers); { // after several pivots, the next leaf is dead too
+		before = len(s.Layers)
+		if err := k.discardDeadLeaves(ctx, s); err != nil {
+			return err
+		}
+	}
+	for _, path := range thawed {
+		s.Isolate(path)
 	}
 	return nil
 }

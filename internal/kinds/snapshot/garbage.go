@@ -43,6 +43,8 @@ func (k base) dispose(ctx context.Context, s *subject, l chain.Layer) (note stri
 	}
 	_, byCommand := v.HasTagOf(model.TagCommand)
 	switch {
+	case !v.Retired():
+		return fmt.Sprintf("; %s is kept, because it may have been written since its snapshot", l.Volume), k.Engine.Retag(ctx, s.work, v, nil, s.layerTags())
 	case l.Parent == "" || s.Layers[l.Parent].Foreign:
 		return k.releaseDisk(ctx, s, l, v)
 	case !byCommand || !l.Generated():

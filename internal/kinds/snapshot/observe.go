@@ -24,7 +24,7 @@ func (k base) observe(ctx context.Context, s *subject) error {
 	if err != nil {
 		return err
 	}
-	return k.discardDeadLeaves(ctx, s)
+	return k.followCommits(ctx, s)
 }
 
 // observeChains records the chains that the guest actually has, unless its definition is outdated. Disks that are in no
