@@ -44,7 +44,7 @@ func TestVolumeMoveOffMovedMeanwhile(t *testing.T) {
 	fault(t, r.c, san.Fault{Kind: san.FaultExit, Tool: "qemu-img", Match: "convert", ExitCode: 1, Stderr: "qemu-img: Input/output error\n"})
 	v := w.end()
 	r.notMovedToX(v)
-	assert.Contains(t, v.Reason, "another volume has replaced it")
+	assert.Contains(t, v.Reason, "moved to another volume")
 	assert.Zero(t, r.jobs["kvm-a"].Begun())
 }
 
@@ -84,7 +84,7 @@ func TestVolumeMoveMovedWhileRebooting(t *testing.T) {
 
 func TestGuestAttachMeanwhile(t *testing.T) {
 	for want, change := range map[string]func(r *rig){
-		"another volume has replaced it": func(r *rig) { r.movesAway("vg_san/data") },
+		"moved to another volume":        func(r *rig) { r.movesAway("vg_san/data") },
 		"is tagged virtlvm.shared":       func(r *rig) { r.tag("vg_san/data", model.TagShared) },
 		"is incomplete: command kvm-b-3": func(r *rig) { r.tag("vg_san/data", model.TagIncomplete+"kvm-b-3") },
 	} {

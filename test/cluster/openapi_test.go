@@ -77,6 +77,7 @@ func TestOpenAPIConformance(t *testing.T) {
 	s.run(api.KindVolumeMove, api.MoveArgs{Volume: "vg_san/b", ToVG: "vg_two"})
 	s.run(api.KindVolumeErase, api.EraseArgs{Volume: "vg_two/b"})
 	s.run(api.KindVolumeDelete, api.DeleteArgs{Volume: "vg_two/b"})
+	r.runOnce(r.a) // the other host serves no commands
 	s.run(api.KindGuestAttach, api.AttachArgs{Guest: "vm1", Volume: "vg_san/a"})
 	s.run(api.KindGuestMove, api.GuestMoveArgs{Guest: "vm1", ToVG: "vg_two", Disks: []string{"vdb"}})
 	s.run(api.KindGuestDetach, api.DetachArgs{Guest: "vm1", Disk: "vdb"})

@@ -297,7 +297,9 @@ func TestRegisterRefuses(t *testing.T) {
 	r.startOn(r.b)
 	r.rejects(api.KindGuestRegister, vm1Args, "is running on kvm-b")
 	require.NoError(t, r.b.Virt.Shutdown(ctx, "vm1"))
+	r.putFile(r.b, "/var/lib/libvirt/qemu/nvram/vm1_VARS.fd", "newer")
 	r.rejects(api.KindGuestRegister, vm1Args, "on kvm-b, where it last ran")
+	require.NoError(t, os.Remove(r.b.dir+"/var/lib/libvirt/qemu/nvram/vm1_VARS.fd"))
 	r.redefineVM1(Disk{Path: "vm1", Extra: "<shareable/>"})
 	r.rejects(api.KindGuestRegister, vm1Args, "no writable disk on an exclusively locked volume")
 }

@@ -33,7 +33,7 @@ func (k Mover) Plan(ctx context.Context, a api.GuestMoveArgs) (command.Plan, err
 		return command.Plan{}, err
 	}
 	g, err := k.Lookup().Resolve(ctx, a.Guest)
-	if err := cmp.Or(err, g.CheckCurrent(), g.CheckNotSavedElsewhere()); err != nil {
+	if err := cmp.Or(err, g.CheckCurrent(), g.CheckNotSaved()); err != nil {
 		return command.Plan{}, err
 	}
 	dom, live, err := k.Local().Find(a.Guest)

@@ -28,7 +28,7 @@ func (d guestDisk) inFile() bool { return filepath.IsAbs(d.name) }
 // toStorage plans a move of disks within this host.
 func (k guestMove) toStorage(ctx context.Context, a api.GuestMoveArgs) (command.Plan, error) {
 	g, err := k.Lookup().Resolve(ctx, a.Guest)
-	if err := cmp.Or(err, g.CheckCurrent(), g.CheckNotSavedElsewhere()); err != nil {
+	if err := cmp.Or(err, g.CheckCurrent(), g.CheckNotSaved()); err != nil {
 		return command.Plan{}, err
 	}
 	dom, running, err := k.Local().Find(a.Guest)
