@@ -2,7 +2,6 @@ package definition
 
 import (
 	"context"
-	"slices"
 
 	"virtlvm/internal/api"
 	"virtlvm/internal/domain"
@@ -16,7 +15,7 @@ type Drive struct {
 	// Element is the new element. It is empty to remove the disk.
 	Element string `json:"element,omitempty"`
 	// Image is the volume or file that is attached or detached, as lookup.Host.ImageName names it. A host that has
-	// another disk at the target refuses the change. It is empty for a removable medium.
+	// another disk at the target refuses the change.
 	Image string `json:"image,omitempty"`
 }
 
@@ -74,11 +73,10 @@ func (u Updater) setDrives(ctx context.Context, c Change, dom *domain.Domain) er
 		}
 	}
 	for _, drive := range c.Drives {
-		if i := slices.IndexFunc(disks, func(d lookup.Disk) bool { return d.Target == drive.Target }); i >= 0 && !c.AllDisks && disks[i].Top() != drive.Image {
-			return inUse("its disk %s is %s", drive.Target, disks[i])
-		}
-		if i := slices.IndexFunc(disks, func(d lookup.Disk) bool { return d.Top() == drive.Image && d.Target != drive.Target }); i >= 0 && drive.Image != "" {
-			return inUse("it has %s as disk %s", drive.Image, disks[i].Target)
+		if !c.AllDisks {
+			if err := u.checkDrive(dom.UUID, drive, disks); err != nil {
+				return err
+			}
 		}
 		elements[drive.Target] = drive.Element
 	}
@@ -90,4 +88,25 @@ func (u Updater) setDrives(ctx context.Context, c Change, dom *domain.Domain) er
 		return set(false)
 	}
 	return err
+}
+
+// checkDrive refuses a change that would replace another disk, duplicate one, or mean another image on this host.
+func (u Updater) checkDrive(guest string, drive Drive, present []lookup.Disk) error {
+	single, err := domain.Parse([]byte("<domain><name>drive</name><uuid>" + guest + "</uuid><devices>" + drive.Element + "</devices></domain>"))
+	if err != nil {
+		return err
+	}
+	added := u.Lookup.Disks(single) // none for a removal or a removable medium
+	if len(added) > 0 && added[0].Top() != drive.Image {
+		return inUse("the source of disk %s is not %s there; check its storage pools", drive.Target, drive.Image)
+	}
+	for _, d := range present {
+		switch same := d.Top() == drive.Image; {
+		case d.Target == drive.Target && !same:
+			return inUse("its disk %s is %s", d.Target, d)
+		case d.Target != drive.Target && same && (len(added) > 0 || drive.Element == ""):
+			return inUse("it has %s as disk %s", drive.Image, d.Target)
+		}
+	}
+	return nil
 }

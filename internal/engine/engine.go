@@ -312,6 +312,7 @@ func (e *Engine) wireVolumes(d Deps) {
 		Scope: e.Scope, Observer: e.Observer, Catalog: e.Catalog, Verifier: e.Verifier, Commands: e.Commands,
 		Inspector: e.Inspector,
 	}
+	e.Operator.CheckLockable, e.Transfers.CheckLockable = e.Inspector.CheckLockable, e.Inspector.CheckLockable
 	e.Layers.Sources, e.Layers.Retag = e.Inspector.PassiveSources, e.Editor.ChangeTags
 	e.Processes = &activation.Processes{
 		Signals: e.Signals, Holds: e.Holds, Health: e.Health, Executor: e.Executor, Resolver: e.Resolver,

@@ -3,6 +3,7 @@ package lookup
 import (
 	"cmp"
 	"context"
+	"maps"
 	"slices"
 	"strings"
 
@@ -70,16 +71,19 @@ func (l Lookup) choose(ctx context.Context, g *Guest) {
 		return b.Modified.Compare(a.Modified)
 	})
 	g.Copy, g.Origin = candidates[0], OriginLastRun
-	alike := !slices.ContainsFunc(candidates[1:], func(c Copy) bool { return !c.same(g.Copy) })
-	if len(g.Hosts.Silent) > 0 || g.LastRun.IsZero() && !alike {
+	if len(g.Hosts.Silent) > 0 {
 		g.holder = l.lastHolder(ctx, g.Copy)
 	}
-	// The lease also knows the runs from before an upgrade, but a command that reads the disk overwrites it.
-	if !g.LastRun.IsZero() || g.pick(OriginLastRun, candidates, func(c Copy) bool { return c.Host == g.holder && c.described() }) {
+	if !g.LastRun.IsZero() {
 		return
 	}
-	if g.Origin = OriginDefinition; disagree(candidates) {
-		g.dispute = "the disks in its definitions differ, and it has run with none of them"
+	g.Origin = OriginDefinition
+	if disagree(candidates) {
+		g.dispute = "the disks in its definitions differ, and no host has recorded a run of it"
+	} else if slices.ContainsFunc(candidates, func(c Copy) bool { return !maps.Equal(c.StateFiles, g.StateFiles) }) {
+		// Different state files prove a run from before an upgrade, which only the lease remembers.
+		holder := l.lastHolder(ctx, g.Copy)
+		g.pick(OriginLastRun, candidates, func(c Copy) bool { return c.Host == holder && len(c.StateFiles) > 0 })
 	}
 }
 

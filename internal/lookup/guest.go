@@ -157,7 +157,7 @@ func (g Guest) CheckNotSaved() error {
 	if g.SavedOn == "" || g.Running() {
 		return nil
 	}
-	return inUse("guest %s has a managed-save image on %s that depends on its current disks; start the guest, or discard the image with 'virsh managedsave-remove %[1]s' there", g.asked, g.SavedOn)
+	return inUse("guest %s has a managed-save image on %s that depends on its current disks; start the guest, or discard the image with %s", g.asked, g.SavedOn, g.discardAdvice())
 }
 
 // CheckNotSavedElsewhere is for a command that only reads the disks. Locking them on another host would prevent the
@@ -166,7 +166,15 @@ func (g Guest) CheckNotSavedElsewhere() error {
 	if g.SavedOn == "" || g.SavedOn == g.here || g.Running() {
 		return nil
 	}
-	return inUse("guest %s has a managed-save image on %s, and could not resume after %s had locked its disks; run the command on %[2]s", g.asked, g.SavedOn, g.here)
+	return inUse("guest %s has a managed-save image on %s, and could not resume after %s had locked its disks; run the command on %[2]s, or discard the image with %[4]s",
+		g.asked, g.SavedOn, g.here, g.discardAdvice())
+}
+
+func (g Guest) discardAdvice() string {
+	if _, answered := g.On(g.SavedOn); answered {
+		return fmt.Sprintf("'virsh managedsave-remove %s' there", g.asked)
+	}
+	return fmt.Sprintf("'virtlvm guest start %s --discard-saved'", g.asked)
 }
 
 // Caveats lists what a copy of the guest that this host makes may miss.

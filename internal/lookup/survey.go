@@ -27,7 +27,7 @@ func (l Lookup) Survey(ctx context.Context) (problems []string, err error) {
 		l.choose(ctx, &g)
 		used, keep := fmt.Sprintf("commands use the one on %s, %s", g.Host, g.Origin), g.Host
 		if g.dispute != "" {
-			used, keep = "it has run with none of them", "HOST"
+			used, keep = "no host has recorded a run of it", "HOST"
 		}
 		problems = append(problems, fmt.Sprintf("the disks in the definitions of guest %s differ: %s; %s; %s",
 			c.Name, strings.Join(g.Differences(), "; "), used, resolveAdvice(c.Name, keep)))

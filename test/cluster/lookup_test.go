@@ -85,12 +85,17 @@ func TestStoppedGuestIsWhereItLastRan(t *testing.T) {
 	assert.Equal(t, []string{"kvm-b", "kvm-b"}, r.currentHosts())
 }
 
-func TestLeaseDecidesWithoutRecordedRuns(t *testing.T) {
+func TestGuestWithoutRecordedRuns(t *testing.T) {
+	const nvram = "/var/lib/libvirt/qemu/nvram/vm1_VARS.fd"
 	r := newRig(t)
 	r.runOnce(r.b)
 	require.NoError(t, os.RemoveAll(r.b.dir+"/runs"))
+	r.putFile(r.a, nvram, "older")
+	r.putFile(r.b, nvram, "newer")
+	r.edit(r.a, 64)
+	assert.Equal(t, []string{"kvm-b", "kvm-b"}, r.currentHosts(), "the lease")
 	r.secondDiskOnA()
-	assert.Equal(t, []string{"kvm-b", "kvm-b"}, r.currentHosts())
+	assert.Equal(t, []string{"kvm-a", "kvm-a"}, r.currentHosts(), "the newest definition")
 }
 
 func TestBackupHasTheDisksOfTheLastRun(t *testing.T) {
@@ -216,6 +221,13 @@ func TestCommandsKeepASavedGuestResumable(t *testing.T) {
 		_, err := r.ask(r.b, kind, args)
 		require.ErrorContains(t, err, "managed-save image on kvm-a", kind)
 	}
+	_, err := r.b.Engine().Activate(ctx, api.VolumeRequest{Volume: "vg_san/vm1"}, "root")
+	require.ErrorContains(t, err, "managed-save image on kvm-a")
+	v, err := r.submit(r.a, api.KindVolumeMove, api.MoveArgs{Volume: "vg_san/vm1", ToHost: "kvm-b"})
+	assert.Contains(t, fmt.Sprint(v, err), "managed-save image")
+	r.defineOn(r.a, XML("other", UUID(2)))
+	r.rejects(api.KindGuestAttach, api.AttachArgs{Guest: "other", Volume: "vg_san/vm1"}, "managed-save image")
+
 	r.submitted(r.b, api.KindBackupCreate, backup)
 	r.submitted(r.b, api.KindVolumeSnapshot, snapshotArgs)
 	r.resumeVM1(r.a)

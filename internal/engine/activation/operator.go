@@ -30,6 +30,8 @@ type Operator struct {
 	Acquirer   *Acquirer
 	Layers     *layers.Guard
 	Journal    env.Journal
+	// CheckLockable refuses a volume that a guest which is saved on another host depends on.
+	CheckLockable func(context.Context, model.Volume) error
 }
 
 // Activate holds and activates a volume for an operator and returns the journal row of the request. It is idempotent.
@@ -53,6 +55,9 @@ func (op *Operator) Activate(ctx context.Context, req api.VolumeRequest, by stri
 		}
 		if mode == model.ModeSH && v.Alone() {
 			return "", cannotShare(v.Name(), v.SegType)
+		}
+		if err := op.CheckLockable(ctx, v); err != nil {
+			return "", err
 		}
 		if err := op.Acquirer.acquireOne(ctx, Request{Owner: model.OwnerOperator}, v, role); err != nil {
 			return "", err

@@ -24,6 +24,8 @@ type Transfers struct {
 	Verifier   *Verifier
 	Reconciler *Reconciler
 	Acquirer   *Acquirer
+	// CheckLockable is that of Operator.
+	CheckLockable func(context.Context, model.Volume) error
 }
 
 // Release serves a peer's request to release an unused volume.
@@ -148,6 +150,9 @@ func (tf *Transfers) Keep(ctx context.Context, req api.RetainRequest) error {
 	}
 	if tf.Holds.Any(func(h model.Hold) bool { return h.Volume == v.ID && h.Phase != model.PhaseEnding }) && now.OfVolume(v).Is(role.Mode()) {
 		return nil
+	}
+	if err := tf.CheckLockable(ctx, v); err != nil {
+		return err
 	}
 	_, err = tf.Acquirer.Acquire(ctx, t, v.VG, []model.Need{{Volume: v, Role: role}})
 	return err

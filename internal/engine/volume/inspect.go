@@ -229,3 +229,11 @@ func (ins *Inspector) CheckNotBacking(ctx context.Context, v model.Volume, guest
 	}
 	return nil
 }
+
+// CheckLockable is storage.Volume.CheckLockable for this host. An image can be valid only on the last holder of the lock.
+func (ins *Inspector) CheckLockable(ctx context.Context, v model.Volume) error {
+	if host := ins.Cluster.LastHolder(ctx, v); host == "" || host == ins.Host {
+		return nil
+	}
+	return ins.clusterUses(ctx, ins.scanner(true), v, true).CheckLockable(ins.Host)
+}

@@ -211,7 +211,7 @@ func (k guestAttach) Finish(ctx context.Context, c command.Command, p attachPlan
 		return command.Verdict{}, err
 	}
 	if p.Config {
-		missed, err := spreadDrive(ctx, k.Deps, p.Guest, p.UUID, p.Target, p.Volume, p.CDROM)
+		missed, err := k.SpreadDrive(ctx, p.Guest, p.UUID, p.Target, p.Volume)
 		if err != nil {
 			return command.Verdict{}, err
 		}

@@ -180,7 +180,7 @@ func (k guestDetach) Finish(ctx context.Context, c command.Command, p detachPlan
 		}
 	}
 	if p.Config {
-		missed, err := spreadDrive(ctx, k.Deps, p.Guest, p.UUID, p.Target, p.Volume, p.Eject)
+		missed, err := k.SpreadDrive(ctx, p.Guest, p.UUID, p.Target, p.Volume)
 		if err != nil {
 			return command.Verdict{}, err
 		}

@@ -2,7 +2,6 @@ package guest
 
 import (
 	"context"
-	"fmt"
 
 	"virtlvm/internal/command"
 	"virtlvm/internal/domain"
@@ -42,19 +41,6 @@ func subjectOf(ctx context.Context, d kit.Deps, name string, live, config *bool)
 	}
 	s.uuid = dom.UUID
 	return s, s.where(name, d.Host, live, config)
-}
-
-// spreadDrive gives the other hosts a drive that a command has changed in this host's definition. The note names those
-// that were not updated.
-func spreadDrive(ctx context.Context, d kit.Deps, guest, uuid, target, volume string, removable bool) (note string, err error) {
-	if removable {
-		volume = ""
-	}
-	report, err := d.Updater().SpreadDrive(ctx, guest, uuid, target, volume)
-	if err != nil && ctx.Err() == nil {
-		return fmt.Sprintf("; warning: the other hosts were not updated yet: %v", err), nil
-	}
-	return report.Note(), err
 }
 
 // where applies the default of --live and --config, and validates them.

@@ -21,7 +21,7 @@ func (d Deps) Describe(ctx context.Context, v model.Volume, format string, op st
 		return storage.Volume{}, err
 	}
 	content := d.Engine.Describe(ctx, v, format)
-	return content, cmp.Or(content.Check(op), d.CheckNotSavedElsewhere(content))
+	return content, cmp.Or(content.Check(op), content.CheckLockable(d.Host))
 }
 
 // PlanContent decides how an idle volume is copied. It replaces the requested formats of p with those that qemu-img
@@ -58,7 +58,7 @@ func (d Deps) DescribeSource(ctx context.Context, p *CopyPlan, src model.Volume,
 	if p.Format == FormatRaw && cmp.Or(p.ToFormat, FormatRaw) == FormatRaw {
 		content := d.Engine.Describe(ctx, src, "")
 		p.ToFormat, p.Tags = FormatRaw, content.ContentTags()
-		return content, d.CheckNotSavedElsewhere(content)
+		return content, content.CheckLockable(d.Host)
 	}
 	content, err := d.Describe(ctx, src, p.Format, 0)
 	if err != nil {

@@ -2,6 +2,7 @@ package kit
 
 import (
 	"context"
+	"fmt"
 
 	"virtlvm/internal/api"
 	"virtlvm/internal/definition"
@@ -26,6 +27,16 @@ func (d Deps) Updater() definition.Updater {
 	return definition.Updater{Lookup: d.Lookup(), Libvirt: d.Virt, Registry: d.Registry, VolumeOf: d.VolumeOf, Log: d.Log}
 }
 
+// SpreadDrive is definition.Updater.SpreadDrive for a command that has succeeded on this host. The note names the hosts
+// that were not updated.
+func (d Deps) SpreadDrive(ctx context.Context, guest, uuid, target, volume string) (note string, err error) {
+	report, err := d.Updater().SpreadDrive(ctx, guest, uuid, target, volume)
+	if err != nil && ctx.Err() == nil {
+		return fmt.Sprintf("; warning: the other hosts were not updated yet: %v", err), nil
+	}
+	return report.Note(), err
+}
+
 // HostOf returns the host on which a command for a guest runs; "" means this one.
 func (d Deps) HostOf(ctx context.Context, guest string) (string, error) {
 	return d.Lookup().Place(ctx, guest)
@@ -42,13 +53,27 @@ func (d Deps) HomeOf(ctx context.Context, volume string) string {
 		return "" // Plan reports it
 	}
 	content := d.Engine.Describe(ctx, v, "")
-	use, saved := savedUse(content)
+	use, saved := content.SavedUse()
 	if !saved {
 		use, _ = content.Use(api.PartDisk)
 	}
 	if use.Host == d.Host {
 		return ""
 	}
+	return use.Host
+}
+
+// ReaderOf returns the host on which a volume can be read: its holder, or the host on which its guest is saved. It
+// returns "" if any host will do.
+func (d Deps) ReaderOf(ctx context.Context, volume string) string {
+	if host := d.HolderOf(ctx, volume); host != "" {
+		return host
+	}
+	v, err := d.Engine.Lookup(ctx, volume)
+	if err != nil {
+		return "" // Plan reports it
+	}
+	use, _ := d.Engine.Describe(ctx, v, "").SavedUse()
 	return use.Host
 }
 

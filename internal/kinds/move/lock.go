@@ -107,6 +107,7 @@ func (k mover) rename(ctx context.Context, c command.Command, p movePlan) (comma
 	d := p.Disks[0]
 	to := virt.DiskSource{Pool: p.ToPool, Volume: d.Volume[len(kit.VGOf(d.Volume))+1:]}
 	var texts []string
+	var notes string
 	for _, u := range d.Users {
 		at, from, err := k.definedAt(d, u, model.VolumeID{})
 		switch {
@@ -127,6 +128,11 @@ func (k mover) rename(ctx context.Context, c command.Command, p movePlan) (comma
 			}
 		}
 		texts = append(texts, fmt.Sprintf("disk %s of guest %s is %s of storage pool %s", u.Target, u.Guest, to.Volume, p.ToPool))
+		missed, err := k.SpreadDrive(ctx, u.Guest, u.UUID, u.Target, d.Volume)
+		if err != nil {
+			return command.Verdict{}, err
+		}
+		notes += missed
 	}
-	return kit.Done("%s", strings.Join(texts, ", ")), nil
+	return kit.Done("%s%s", strings.Join(texts, ", "), notes), nil
 }

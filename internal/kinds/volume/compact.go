@@ -61,7 +61,7 @@ func (k volumeCompact) Plan(ctx context.Context, a api.CompactArgs) (command.Pla
 func (k volumeCompact) compactable(ctx context.Context, v model.Volume, format string) (storage.Volume, error) {
 	content, err := k.Describe(ctx, v, format, storage.Copy)
 	use, device := content.Use(api.PartDevice, api.PartData)
-	switch err = cmp.Or(kit.CheckCurrent(v), err, content.FormatErr, content.Incomplete, k.CheckNotSavedElsewhere(content)); {
+	switch err = cmp.Or(kit.CheckCurrent(v), err, content.FormatErr, content.Incomplete, content.CheckLockable(k.Host)); {
 	case err != nil:
 	case v.Frozen():
 		err = kit.Unsupported("%s is a layer that a snapshot has frozen; compact the guest's current volume instead", v.Name())

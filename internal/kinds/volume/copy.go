@@ -35,7 +35,7 @@ func (k volumeCopy) Plan(ctx context.Context, a api.CopyArgs) (command.Plan, err
 		return command.Plan{}, err
 	}
 	content, err := k.DescribeSource(ctx, &p, src, kit.Device(kit.VGOf(strings.TrimPrefix(p.Destination, "/dev/"))))
-	if err = cmp.Or(err, k.CheckNotSavedElsewhere(content)); err != nil {
+	if err = cmp.Or(err, content.CheckLockable(k.Host)); err != nil {
 		return command.Plan{}, err
 	}
 	dst, err := k.planDestination(ctx, &p, content, asIs)
