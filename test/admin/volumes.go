@@ -173,6 +173,10 @@ func (a *administrator) erase() {
 		d = a.anySpare(func(d *disk) bool { return d.owner == nil })
 	}
 	command(a, api.KindVolumeErase, api.EraseArgs{Volume: d.top.Volume}, func(r api.EraseResult, _ api.Command) {
+		if _, err := a.state.open(d.top); err == nil && d.top.Format == "qcow2" { // a thin volume gets an empty image
+			d.content = zeros(d.content.size())
+			return
+		}
 		d.top.Format, d.content = "raw", zeros(r.Size)
 	})
 }

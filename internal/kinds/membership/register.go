@@ -222,6 +222,10 @@ func (k resolve) Plan(ctx context.Context, a api.ResolveEditArgs) (command.Plan,
 	if k.unregistered(ctx, a) {
 		return k.planCopies(ctx, a)
 	}
+	// Hosts submit their pending edits when they are asked for the guest. Those edits are then among the choices.
+	if _, err := k.Lookup().Resolve(ctx, a.Guest); err != nil && !kit.IsNotFound(err) {
+		return command.Plan{}, err
+	}
 	e, p, err := k.readable(ctx, a.Guest)
 	if err != nil {
 		return command.Plan{}, err
