@@ -44,6 +44,21 @@ func TestObserveChangesByVirsh(t *testing.T) {
 	}
 }
 
+func TestRevertDiscardsLayersBelowVirshOverlay(t *testing.T) {
+	tree := New("vm1", "")
+	tree.Observe("vda", observed("a template"))
+	tree.Snapshots = []Snapshot{{Name: "s", Disks: map[string]string{"vda": "a"}}}
+	tree.Observe("vda", observed("d c b a template"))
+	overlay := tree.Layers["a"].Overlay("kvm-a-1")
+	tree.Pending = &Pending{Op: Revert, Snapshot: "s", Retired: tree.Changes(), Overlays: map[string]Layer{"vda": overlay}}
+
+	next := tree.Applied()
+	assert.Equal(t, []string{"d", "c", "b"}, next.Discarded)
+	assert.Len(t, next.Garbage, 3)
+	assert.Equal(t, []Layer{overlay}, next.Children("a"))
+	assert.Len(t, tree.Layers, 5)
+}
+
 func TestCheckText(t *testing.T) {
 	assert.NoError(t, CheckText("März <1>/'x'", "two\nlines"))
 	assert.Error(t, CheckText("a", strings.Repeat("x", maxDescription+1)))

@@ -155,12 +155,21 @@ func (t *Tree) Applied() *Tree {
 		next.Snapshots = append(slices.Clip(t.Snapshots), *p.New)
 		return &next
 	}
-	next.Discarded = remember(t.Discarded, p.Retired...)
 	for _, path := range p.Retired {
-		next.Garbage = append(slices.Clip(next.Garbage), t.Layers[path])
-		delete(next.Layers, path)
+		next.discard(path)
 	}
 	return &next
+}
+
+// discard moves a layer to the garbage. Below an overlay that virsh added, further layers can hold changes since the
+// snapshot; they follow.
+func (t *Tree) discard(path string) {
+	l := t.Layers[path]
+	t.Discarded, t.Garbage = remember(t.Discarded, path), append(slices.Clip(t.Garbage), l)
+	delete(t.Layers, path)
+	if t.Detached(l.Parent) && slices.ContainsFunc(t.Chain(l.Parent), t.inSnapshot) {
+		t.discard(l.Parent)
+	}
 }
 
 // remember appends to a copy of a bounded history.

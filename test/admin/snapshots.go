@@ -54,9 +54,15 @@ func (a *administrator) revert() {
 	command(a, api.KindSnapshotRevert, api.GuestSnapshotArgs{Guest: g.name, Name: name}, func(_ struct{}, c api.Command) {
 		a.rehome(g, c)
 		a.reverted(g, g.snapshots[name])
+		for _, overlay := range superseded.FindAllStringSubmatch(c.Outcome, -1) {
+			delete(a.spare, overlay[1])
+		}
 	})
 	a.checkSnapshots(g)
 }
+
+// superseded matches the note about an overlay that virsh added. The volume stays, but its content is discarded.
+var superseded = regexp.MustCompile(`([^ ;]+) was not created by virtlvm`)
 
 // reverted updates the model. A disk with snapshot='no' keeps its content, and so does one that is in no snapshot.
 func (a *administrator) reverted(g *guest, s snapshot) {
