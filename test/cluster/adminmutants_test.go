@@ -33,7 +33,7 @@ var adminFaults = []adminFault{
 		{"removes a data volume", "../kinds/snapshot/garbage.go", `case l.Parent == "" || s.Layers[l.Parent].Foreign:`, "case false:"},
 		{"removes any layer", "../kinds/snapshot/garbage.go", "case !byCommand || !l.Generated():", "case !byCommand && false:"},
 	}},
-	{"snapshot-no", "differs from its model|snapshot attribute|lost a disk", []mutant{
+	{"snapshot-no", "differs from its model|snapshot attribute|replaced a disk with snapshot='no'", []mutant{
 		{"ignores snapshot='no'", "../domain/disk.go", `x.get("@snapshot") == "no"`, "false"},
 	}},
 	{"backup-stale-definition", "silently omitted a disk", []mutant{localCopy}},
