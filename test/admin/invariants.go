@@ -223,13 +223,17 @@ func (a *administrator) deleteUnused() (progress bool) {
 
 // remove removes a stopped guest. Its disks become spare.
 func (a *administrator) remove(g *guest) {
-	for progress := true; progress; {
+	for progress, repaired := true, false; progress; {
 		progress = false
 		for _, name := range keys(g.snapshots) {
 			progress = a.deleteSnapshot(g, name) || progress
 		}
 		if !progress && len(g.snapshots) > 0 { // an overlay outside of the snapshots depends on them
 			progress = a.deleteUnused()
+		}
+		if !progress && !repaired && len(g.snapshots) > 0 { // a host missed what virsh did to the chain
+			a.neutral(api.KindSnapshotRepair, api.SnapshotRepairArgs{Guest: g.name})
+			progress, repaired = true, true
 		}
 	}
 	if len(g.snapshots) > 0 {
