@@ -17,15 +17,9 @@ type adminFault struct {
 	mutants []mutant
 }
 
-// localCopy makes every command take a stopped guest from the host on which it is submitted.
-var localCopy = mutant{
-	"trusts the local definition", "../lookup/lookup.go",
-	"case len(local) > 0 && local[0].Running():", "case len(local) > 0 && (local[0].Running() || !l.isRegistered(local[0].UUID)):",
-}
-
 var adminFaults = []adminFault{
 	{"stale-delete-commit", "differs from its model|older data|cannot start", []mutant{
-		localCopy,
+		{"trusts the local definition", "../lookup/lookup.go", "case len(local) > 0 && local[0].Running():", "case len(local) > 0 && (local[0].Running() || !l.isRegistered(local[0].UUID)):"},
 		{"ignores the tags of a pivot", "../kinds/snapshot/follow.go", "if err != nil || found && !v.HasTag(model.TagSuperseded) {", "if err != nil || found {"},
 		{"commits into a newer base", "../kinds/snapshot/deletecheck.go", "case !below.Frozen(), below.HasTag(model.TagModified) &&", "case false &&"},
 	}},
@@ -36,7 +30,10 @@ var adminFaults = []adminFault{
 	{"snapshot-no", "differs from its model|snapshot attribute|replaced a disk with snapshot='no'", []mutant{
 		{"ignores snapshot='no'", "../domain/disk.go", `x.get("@snapshot") == "no"`, "false"},
 	}},
-	{"backup-stale-definition", "silently omitted a disk", []mutant{localCopy}},
+	{"backup-stale-definition", "silently omitted a disk", []mutant{
+		{"backs up where it is submitted", "../kinds/backup/create.go", "return k.HostOf(ctx, a.Guest)", `return "", nil`},
+		{"accepts an outdated definition", "../kinds/backup/create.go", "g.CheckCurrent(), g.CheckNotSavedElsewhere()", "g.CheckNotSavedElsewhere()"},
+	}},
 }
 
 // TestAdminMutants builds the product once for each fault, so only make mutants runs it.
