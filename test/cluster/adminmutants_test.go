@@ -33,6 +33,7 @@ var adminFaults = []adminFault{
 	{"backup-stale-definition", "silently omitted a disk", []mutant{
 		{"backs up where it is submitted", "../kinds/backup/create.go", "return k.HostOf(ctx, a.Guest)", `return "", nil`},
 		{"accepts an outdated definition", "../kinds/backup/create.go", "g.CheckCurrent(), g.CheckNotSavedElsewhere()", "g.CheckNotSavedElsewhere()"},
+		{"does not name the differences", "../kinds/backup/create.go", ", Caveats: g.Caveats()", ""},
 	}},
 }
 
