@@ -230,7 +230,7 @@ func (e *Engine) wireActivation(d Deps) {
 	e.Protocols.Lockd, e.Protocols.Claims = e.LockdProtocol, e.ClaimProtocol
 	e.Commands = &activation.Commands{
 		Signals: e.Signals, Holds: e.Holds, Locks: e.Locks, Observer: e.Observer, Catalog: e.Catalog,
-		Verifier: e.Verifier, Reconciler: e.Reconciler, Acquirer: e.Acquirer,
+		Verifier: e.Verifier, Reconciler: e.Reconciler, Acquirer: e.Acquirer, Layers: e.Layers,
 	}
 	e.Operator = &activation.Operator{
 		Env: e.Env, Signals: e.Signals, Holds: e.Holds, Queues: e.Queues, Executor: e.Executor,

@@ -126,18 +126,21 @@ func TestSnapshotDeleteAfterBlockPull(t *testing.T) {
 
 // addOwnOverlay is 'virsh snapshot-create-as --disk-only --no-metadata' onto vg_san/own on host a.
 func (m *diskModel) addOwnOverlay() {
+	m.pushOwnOverlay()
+	require.NoError(m.t, m.a.Engine().Settle(ctx, UUID(1)))
+	m.power(false)
+}
+
+func (m *diskModel) pushOwnOverlay() {
 	t := m.t
 	m.volume("vg_san", "own", 2*rigSize)
 	qemuTool(t, "qemu-img", "create", "-u", "-f", storage.Qcow2, "-F", m.layerFiles("vm1")[0].Format, "-b", "/dev/"+m.declared(m.a)[0][0], m.data("vg_san/own"), "8M")
 	m.images.keepSize(m.data("vg_san/own"), 2*rigSize)
 	m.power(true)
-	_, err := m.a.Engine().Activate(ctx, api.VolumeRequest{Volume: "vg_san/own"}, "root")
+	_, err := m.a.Run("lvchange", "-aey", "vg_san/own")
 	require.NoError(t, err)
 	require.NoError(t, m.a.Virt.PushOverlay(ctx, "vm1", "vda", "/dev/vg_san/own"))
 	m.defineOn(m.a, XML("vm1", UUID(1), Disk{Path: "own", Format: storage.Qcow2}))
-	require.NoError(t, m.a.Engine().Settle(ctx, UUID(1)))
-	m.power(false)
-	require.NoError(t, m.a.operate(ctx, api.VolumeRequest{Volume: "vg_san/own"}, false))
 }
 
 func TestOwnOverlayProtectsItsBackingImage(t *testing.T) {
@@ -269,4 +272,12 @@ func TestLayerThatADefinitionNamesIsKept(t *testing.T) {
 	require.NoError(t, r.b.Virt.UndefineStopped(ctx, "other"))
 	r.completes(api.KindSnapshotRepair, repairArgs)
 	assert.False(t, r.exists(layer))
+}
+
+// The command is submitted before the daemon has noticed the overlay.
+func TestSnapshotRightAfterOwnOverlay(t *testing.T) {
+	m := newDiskModel(newRig(t), "raw")
+	m.pushOwnOverlay()
+	m.snapshot("one")
+	assert.Contains(t, m.tags("vg_san/vm1"), model.TagFrozen)
 }

@@ -12,6 +12,7 @@ import (
 	"virtlvm/internal/engine/executor"
 	"virtlvm/internal/engine/hold"
 	"virtlvm/internal/engine/inventory"
+	"virtlvm/internal/engine/layers"
 	"virtlvm/internal/engine/locking"
 	"virtlvm/internal/model"
 )
@@ -26,6 +27,7 @@ type Commands struct {
 	Verifier   *Verifier
 	Reconciler *Reconciler
 	Acquirer   *Acquirer
+	Layers     *layers.Guard
 }
 
 // Work identifies a long-running command. Its key is the cause of the journal rows written on its behalf.
@@ -41,6 +43,14 @@ func (w Work) Owner() string { return model.CommandOwner(w.Key, w.Guest) }
 // Context attributes the work done under ctx to the command.
 func (w Work) Context(ctx context.Context) context.Context {
 	return executor.WithCause(ctx, &executor.Cause{Text: "command " + w.Key})
+}
+
+// CatchUp tags what virsh has done to the disks of a command's guest, if the command is about to take its first hold.
+func (co *Commands) CatchUp(ctx context.Context, w Work) error {
+	if w.Guest == "" || model.IsRegistry(w.Owner()) || slices.Contains(co.Holding(), w.Key) {
+		return nil
+	}
+	return co.Layers.CatchUp(ctx, w.Guest)
 }
 
 // Holding returns the keys of the commands that hold volumes on this host.
@@ -86,6 +96,9 @@ func (co *Commands) Free(ctx context.Context, w Work, v model.Volume, role model
 // Acquire acquires a volume for a command, requesting it from a host that merely retains it. It is idempotent, and returns
 // the metadata as read under the lock.
 func (co *Commands) Acquire(ctx context.Context, w Work, name string, role model.Role) (model.Volume, error) {
+	if err := co.CatchUp(ctx, w); err != nil {
+		return model.Volume{}, err
+	}
 	ctx = w.Context(ctx)
 	v, err := co.Catalog.Lookup(ctx, name)
 	if err != nil {

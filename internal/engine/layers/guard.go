@@ -63,6 +63,22 @@ func (gu *Guard) Follow(ctx context.Context, d *domain.Domain) error {
 	})
 }
 
+// CatchUp is Follow for a guest that a command is about to hold. Once it does, every change is attributed to it.
+func (gu *Guard) CatchUp(ctx context.Context, uuid string) error {
+	if len(gu.Holds.HoldsBy(uuid)) == 0 {
+		return nil
+	}
+	now, err := gu.Guests.Observe()
+	if err != nil || now.ByUUID[uuid].Alive != guests.Alive {
+		return err
+	}
+	d, err := domain.ParseStatus(now.ByUUID[uuid].XML)
+	if err != nil {
+		return err
+	}
+	return gu.Follow(ctx, d)
+}
+
 // Ending reports whether the holds of an owner must remain until Flush has succeeded. live is the last configuration
 // of a guest that has stopped; without it, the definitions are examined. Ending runs no program.
 func (gu *Guard) Ending(owner string, live *domain.Domain) bool {

@@ -54,7 +54,7 @@ func (gu *Guard) tag(ctx context.Context, c change) error {
 func (gu *Guard) commanded(uuid string, holds []model.Hold) bool {
 	return gu.Holds.Any(func(h model.Hold) bool {
 		_, guest, _ := model.CommandOf(h.Owner)
-		return guest == uuid && h.Phase != model.PhaseEnding &&
+		return guest == uuid && h.Phase != model.PhaseEnding && !model.IsRegistry(h.Owner) &&
 			(h.Target().LV == model.RecordLV(uuid) || slices.ContainsFunc(holds, func(o model.Hold) bool { return o.Volume == h.Volume }))
 	})
 }

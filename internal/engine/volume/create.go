@@ -46,6 +46,9 @@ func (ed *Editor) CreateComplete(ctx context.Context, w activation.Work, name st
 	if err := ed.Signals.AwaitReady(ctx); err != nil {
 		return model.Volume{}, err
 	}
+	if err := ed.Commands.CatchUp(ctx, w); err != nil {
+		return model.Volume{}, err
+	}
 	ctx = w.Context(ctx)
 	vg, lv, err := lvm.SplitName(name)
 	if err != nil {
