@@ -223,6 +223,11 @@ func (a *administrator) deleteUnused() (progress bool) {
 
 // remove removes a stopped guest. Its disks become spare.
 func (a *administrator) remove(g *guest) {
+	for _, host := range a.definers(g) { // the guest has run elsewhere while a host with its image was down
+		if name := a.definition(host, g).Name; slices.Contains(a.state.Hosts[host].Saved, name) {
+			a.virsh(host, "managedsave-remove", name)
+		}
+	}
 	for progress, repaired := true, false; progress; {
 		progress = false
 		for _, name := range keys(g.snapshots) {
