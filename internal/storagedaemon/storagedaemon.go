@@ -63,6 +63,8 @@ func Run(ctx context.Context, fs *hostfile.FS, files []hostfile.File, options []
 		m.Do("qmp_capabilities", Args{})
 		use(m)
 		err = m.err
+		// The daemon can miss a SIGTERM that arrives just before its main loop sleeps. A write fails only if it has exited.
+		_ = m.out.Encode(Args{"execute": "quit"})
 	}
 	stop()
 	if exit := <-exited; !errors.Is(exit, context.Canceled) {
