@@ -103,3 +103,11 @@ func TestAdministrator(t *testing.T) {
 		assert.Empty(t, tally.Idle(), "these actions never succeeded")
 	}
 }
+
+func TestSnapshotDeleteKeepsAPulledAndDetachedDisk(t *testing.T) {
+	s, err := admin.ParseSequence("575,virsh.blockpull:998,guest.detach:309")
+	require.NoError(t, err)
+	story, err := administer(t, s, admin.Tally{})
+	require.NoError(t, err, story)
+	assert.Contains(t, story, "vg_two/adm-v5 is kept, but its newer data is in")
+}

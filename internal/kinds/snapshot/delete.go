@@ -82,6 +82,7 @@ func (k deletion) Start(ctx context.Context, c command.Command, p deletePlan) er
 		return err
 	}
 	if s.Pending == nil {
+		k.followPulls(ctx, s)
 		k.reclaim(ctx, s)
 		s.Pending = &chain.Pending{Op: chain.Delete, Snapshot: p.Name}
 	}

@@ -39,6 +39,7 @@ func (k deletion) checkGuest(s *subject, name string) error {
 
 // checkSteps refuses a deletion before its first step if a later one would be refused.
 func (k deletion) checkSteps(ctx context.Context, s *subject, name string) error {
+	k.followPulls(ctx, s)
 	k.reclaim(ctx, s)
 	for _, step := range s.Deletion(name) {
 		if err := k.checkStep(ctx, s, step, false); err != nil {

@@ -112,3 +112,18 @@ func (k deletion) reclaim(ctx context.Context, s *subject) {
 		}
 	}
 }
+
+// followPulls separates the detached disks that 'virsh blockpull' has made independent. No definition shows that any
+// more, and a commit would expose the old data wherever the guest has since discarded blocks.
+func (k deletion) followPulls(ctx context.Context, s *subject) {
+	for path, l := range s.Layers {
+		if !s.Detached(path) || !l.Generated() || l.Parent == "" {
+			continue
+		}
+		content, err := k.describePrivate(ctx, s, l) // checkStep reports an error
+		if h := content.Image.Header; err == nil && content.HeaderErr == nil && h.Size > 0 && h.Backing == "" {
+			l.Parent = ""
+			s.Layers[path] = l
+		}
+	}
+}
