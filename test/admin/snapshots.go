@@ -96,7 +96,13 @@ func (a *administrator) deleteSnapshot(g *guest, name string) bool {
 		layers = append(layers, chain...)
 	}
 	ok := command(a, api.KindSnapshotDelete, api.GuestSnapshotArgs{Guest: g.name, Name: name}, func(_ struct{}, c api.Command) {
+		home := g.home
 		a.rehome(g, c)
+		for _, target := range keys(g.disks) { // only the host that is down may have had a disk
+			if g.home != home && a.current(g).Disk(target) == nil {
+				a.detached(g, target)
+			}
+		}
 		delete(g.snapshots, name)
 		for _, merge := range replacement.FindAllStringSubmatch(c.Outcome, -1) {
 			a.merged(merge[2], merge[1], layers)
