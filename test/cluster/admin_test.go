@@ -111,3 +111,14 @@ func TestSnapshotDeleteKeepsAPulledAndDetachedDisk(t *testing.T) {
 	require.NoError(t, err, story)
 	assert.Contains(t, story, "vg_two/adm-v5 is kept, but its newer data is in")
 }
+
+func TestLastSnapshotStaysWhileItsOnlyDefinitionIsUnavailable(t *testing.T) {
+	s, err := admin.ParseSequence("598,virsh.destroy:32,virsh.snapshot-create-as:577,write:578,snapshot.create:616,host.recover:195,host.fail:654," +
+		"virsh.edit:981,virsh.edit:355,guest.unregister:275,guest.move:716,snapshot.revert:39,host.fail:907,guest.register:566," +
+		"virsh.undefine:600,guest.move:725,guest.move:778,write:89,virsh.undefine:600,guest.detach:380,snapshot.delete:886," +
+		"snapshot.revert:883,host.restore:119,host.fail:463,guest.stop:7,snapshot.delete:533,host.fail:907,host.fail:907")
+	require.NoError(t, err)
+	story, err := administer(t, s, admin.Tally{})
+	require.NoError(t, err, story)
+	assert.Contains(t, story, "may be defined only on kvm-a")
+}

@@ -27,6 +27,10 @@ func (k deletion) checkGuest(s *subject, name string) error {
 	if err := s.checkDestroyable(); err != nil {
 		return err
 	}
+	if down := s.current.Hosts.Down; s.dom == nil && len(down) > 0 && !s.current.Registered && len(s.Snapshots) == 1 {
+		// The record goes with the last snapshot, and nothing would be left from which to update that definition.
+		return kit.InUse("guest %s may be defined only on %s, which is down; start that host, or first define the guest here with 'virtlvm snapshot repair %[1]s'", s.Guest, down[0])
+	}
 	if files, _ := os.ReadDir(filepath.Join(k.Dirs.Metadata, "snapshot", s.Guest)); len(files) > 0 {
 		return kit.InUse("guest %s also has libvirt snapshots, which a merge would invalidate; remove them first with 'virsh snapshot-delete'", s.Guest)
 	}
