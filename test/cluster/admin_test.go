@@ -122,3 +122,14 @@ func TestLastSnapshotStaysWhileItsOnlyDefinitionIsUnavailable(t *testing.T) {
 	require.NoError(t, err, story)
 	assert.Contains(t, story, "may be defined only on kvm-a")
 }
+
+func TestOutdatedDefinitionIsNotRegistered(t *testing.T) {
+	s, err := admin.ParseSequence("305,volume.resize:132,volume.move:410,snapshot.delete:972,volume.flatten:233,volume.create:687,volume.flatten:768," +
+		"backup.list:806,virsh.edit:184,backup.restore:396,virsh.start:693,host.fail:499,virsh.edit:96,host.fail:499," +
+		"snapshot.create:563,snapshot.repair:22,guest.resolve:987,virsh.start:693,host.fail:499,guest.attach:332,host.fail:499," +
+		"snapshot.revert:999")
+	require.NoError(t, err)
+	story, err := administer(t, s, admin.Tally{})
+	require.NoError(t, err, story)
+	assert.Contains(t, story, "cannot register adm-g3: its definition on kvm-b")
+}

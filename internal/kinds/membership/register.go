@@ -49,6 +49,9 @@ func (k register) Plan(ctx context.Context, a api.RegisterArgs) (command.Plan, e
 	if why := g.Stale(k.Host); why != "" {
 		return command.Plan{}, kit.InUse("cannot register %s from %s: %s; register it with --host %s", a.Guest, k.Host, why, g.Host)
 	}
+	if !g.Running() && k.Lookup().Outdated(ctx, g.Copy) {
+		return command.Plan{}, kit.InUse("cannot register %s: its definition on %s has a disk that is missing or outdated; start the host on which it last ran, or correct it with 'virsh edit'", a.Guest, g.Host)
+	}
 	dom, running, err := k.Local().Find(a.Guest)
 	if err != nil {
 		return command.Plan{}, err
