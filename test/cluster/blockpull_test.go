@@ -6,6 +6,7 @@ import (
 
 	"virtlvm/internal/domain"
 	"virtlvm/internal/guests"
+	"virtlvm/internal/lvm"
 	"virtlvm/internal/storage"
 )
 
@@ -45,7 +46,11 @@ func (r *rig) liveLayers(h *Host, guest, target string) (layers []storage.Layer,
 			continue
 		}
 		if i := slices.IndexFunc(dom.Disks, func(d domain.Disk) bool { return d.Target == target }); i >= 0 {
-			scanner := storage.Scanner{Resolver: &domain.Resolver{Root: h.dir}}
+			scanner := storage.Scanner{
+				Resolver: &domain.Resolver{Root: h.dir},
+				// A volume is inactive only if the guest has just left this host.
+				FirstExtents: func(context.Context, string) (map[string]lvm.Extent, error) { return nil, nil },
+			}
 			layers, err = scanner.DiskChain(ctx, dom.Disks[i])
 		}
 	}

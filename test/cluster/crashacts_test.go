@@ -112,7 +112,9 @@ func postCopyFails(c *Cluster) error {
 	if a.Mode(vm1) != "sh" || b.Mode(vm1) != "sh" {
 		return errors.New("something has been given away")
 	}
-	return errors.Join(b.Virt.Destroy(ctx, vm1), a.Virt.Destroy(ctx, vm1), a.Virt.Start(ctx, vm1))
+	err = errors.Join(b.Virt.Destroy(ctx, vm1), a.Virt.Destroy(ctx, vm1))
+	time.Sleep(2 * time.Second) // a daemon that dies during the stop releases the volume after its restart
+	return errors.Join(err, a.Virt.Start(ctx, vm1))
 }
 
 // doAt does something at one step.
