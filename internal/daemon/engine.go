@@ -21,6 +21,7 @@ import (
 	"virtlvm/internal/locks"
 	"virtlvm/internal/lvm"
 	"virtlvm/internal/placement"
+	"virtlvm/internal/record"
 	"virtlvm/internal/run"
 	"virtlvm/internal/spool"
 	"virtlvm/internal/version"
@@ -56,6 +57,7 @@ func (d *Daemon) newEngine() (*engine.Engine, error) {
 	d.parts = checkParts{volumes, leases, resolver, looks, boot}
 	d.pools = d.newPoolDriver()
 	e := engine.New(engine.Deps{
+		Records: record.Search,
 		Journal: d.store,
 		LVM:     volumes,
 		Leases:  leases,

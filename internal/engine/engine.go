@@ -43,6 +43,7 @@ type Deps struct {
 	// Definitions reads the guests that are defined on this host, running or not.
 	Definitions func() ([]*domain.Domain, error)
 	Runs        guests.Runs
+	Records     volume.RecordSearch
 	// Saved reports whether a guest has a managed save image. It is optional.
 	Saved  func(guest string) (bool, error)
 	Runner run.Runner // runs the commands that change state
@@ -261,7 +262,7 @@ func (e *Engine) wireGuests(d Deps) {
 	e.Inspector = &volume.Inspector{
 		Env: e.Env, Signals: e.Signals, Holds: e.Holds, Executor: e.Executor, Remote: e.Remote,
 		Cluster: e.Cluster, Catalog: e.Catalog, Commands: e.Commands, LVM: d.LVM, Guests: d.Guests,
-		Disks: d.Disks, Definitions: d.Definitions,
+		Disks: d.Disks, Definitions: d.Definitions, Records: d.Records,
 	}
 	e.JobGuard = lifecycle.NewJobGuard(lifecycle.JobGuardDeps{
 		Env: e.Env, Signals: e.Signals, Holds: e.Holds, Health: e.Health, Executor: e.Executor,

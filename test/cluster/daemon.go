@@ -20,6 +20,7 @@ import (
 	"virtlvm/internal/ha"
 	"virtlvm/internal/locks"
 	"virtlvm/internal/lvm"
+	"virtlvm/internal/record"
 	"virtlvm/internal/registry"
 	"virtlvm/internal/run"
 	"virtlvm/internal/store"
@@ -129,6 +130,7 @@ func (d *Daemon) deps() engine.Deps {
 		Runner: runner{d, "look"}, Now: h.now, BootID: h.bootID(), Timeout: func() time.Duration { return h.timeout },
 	}
 	deps := engine.Deps{
+		Records: record.Search,
 		Journal: journal{d.openJournal(), d},
 		Peers:   peers{d}, Alone: func(context.Context) string { return h.alone },
 		LVM:    lvm.New(looks, h.LVM.SysDir()),

@@ -37,7 +37,11 @@ type Inspector struct {
 	Guests      env.Guests
 	Disks       *domain.Walker
 	Definitions func() ([]*domain.Domain, error)
+	Records     RecordSearch
 }
+
+// RecordSearch finds the references to v in the guest records among all volumes. live returns the hosts that are up.
+type RecordSearch func(ctx context.Context, c *inventory.Catalog, s *storage.Scanner, all []model.Volume, v model.Volume, live func() []string) storage.Records
 
 // Describe returns the storage model of a volume: its content, and its dependents on all live hosts. format is the
 // administrator's --format, if any. What cannot be determined is recorded in the result; see storage.Volume.Check.
@@ -60,6 +64,22 @@ func (ins *Inspector) Inspect(ctx context.Context, v model.Volume, format string
 		out.Records = sync.OnceValue(func() storage.Records { return ins.records(ctx, s, all, v) })
 	}
 	return out
+}
+
+// unreferenced is storage.Volume.Unreferenced for a volume whose content need not be valid.
+func (ins *Inspector) unreferenced(ctx context.Context, v model.Volume) error {
+	s := ins.scanner(true)
+	out := ins.clusterUses(ctx, s, v, true)
+	all, err := ins.Catalog.ManagedVolumes(ctx)
+	out.Records = func() storage.Records { return ins.records(ctx, s, all, v) }
+	return cmp.Or(out.Unreferenced(), err)
+}
+
+func (ins *Inspector) records(ctx context.Context, s *storage.Scanner, all []model.Volume, v model.Volume) storage.Records {
+	return ins.Records(ctx, ins.Catalog, s, all, v, sync.OnceValue(func() []string {
+		peers, _ := ins.Cluster.HostsWith(ctx, v.VG) // clusterUses reports the error
+		return append(peers, ins.Host)
+	}))
 }
 
 // Sources lists every image of a disk; see storage.Scanner.Sources.

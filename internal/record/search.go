@@ -1,4 +1,4 @@
-package volume
+package record
 
 import (
 	"cmp"
@@ -6,7 +6,6 @@ import (
 	"encoding/json"
 	"errors"
 	"slices"
-	"sync"
 
 	"virtlvm/internal/api"
 	"virtlvm/internal/chain"
@@ -14,41 +13,27 @@ import (
 	"virtlvm/internal/engine/inventory"
 	"virtlvm/internal/lvm"
 	"virtlvm/internal/model"
-	"virtlvm/internal/record"
 	"virtlvm/internal/registration"
 	"virtlvm/internal/storage"
 )
 
-// recordReader is a record.Engine that can only read.
-type recordReader struct {
-	record.Engine
+// readOnlyEngine is an Engine that can only read.
+type readOnlyEngine struct {
+	Engine
 	catalog *inventory.Catalog
 }
 
-func (r recordReader) ManagedVolumes(ctx context.Context) ([]model.Volume, error) {
+func (r readOnlyEngine) ManagedVolumes(ctx context.Context) ([]model.Volume, error) {
 	return r.catalog.ManagedVolumes(ctx)
 }
 
-func (r recordReader) Segments(ctx context.Context, vg string) (map[string][]lvm.Extent, error) {
+func (r readOnlyEngine) Segments(ctx context.Context, vg string) (map[string][]lvm.Extent, error) {
 	return r.catalog.Segments(ctx, vg)
 }
 
-// unreferenced is storage.Volume.Unreferenced for a volume whose content need not be valid.
-func (ins *Inspector) unreferenced(ctx context.Context, v model.Volume) error {
-	s := ins.scanner(true)
-	out := ins.clusterUses(ctx, s, v, true)
-	all, err := ins.Catalog.ManagedVolumes(ctx)
-	out.Records = func() storage.Records { return ins.records(ctx, s, all, v) }
-	return cmp.Or(out.Unreferenced(), err)
-}
-
-// records searches the records among all volumes for references to v.
-func (ins *Inspector) records(ctx context.Context, s *storage.Scanner, all []model.Volume, v model.Volume) (out storage.Records) {
-	store := record.Store{Engine: recordReader{catalog: ins.Catalog}, Root: s.Resolver.Root}
-	live := sync.OnceValue(func() []string {
-		peers, _ := ins.Cluster.HostsWith(ctx, v.VG) // clusterUses reports the error
-		return append(peers, ins.Host)
-	})
+// Search finds the references to v in the records among all volumes. live returns the hosts that are up.
+func Search(ctx context.Context, catalog *inventory.Catalog, s *storage.Scanner, all []model.Volume, v model.Volume, live func() []string) (out storage.Records) {
+	store := Store{Engine: readOnlyEngine{catalog: catalog}, Root: s.Resolver.Root}
 	segments := map[string]map[string][]lvm.Extent{}
 	for _, lv := range all {
 		uuid, isRecord := lv.HasTagOf(model.TagRecord)
@@ -56,24 +41,24 @@ func (ins *Inspector) records(ctx context.Context, s *storage.Scanner, all []mod
 			continue
 		}
 		if segments[lv.VG] == nil {
-			segments[lv.VG], _ = ins.Catalog.Segments(ctx, lv.VG) // ReadChanged tries again
+			segments[lv.VG], _ = catalog.Segments(ctx, lv.VG) // ReadChanged tries again
 		}
 		r, err := store.ReadChanged(ctx, lv, segments[lv.VG][lv.LV], 0)
 		if err == nil {
 			err = errors.Join(searchRegistration(ctx, s, r, v, live(), &out), searchSnapshots(ctx, s, r, v, &out))
 		}
 		switch {
-		case err == nil, errors.Is(err, record.ErrNone):
+		case err == nil, errors.Is(err, ErrNone):
 		case v.HasTag(model.TagLayer + uuid):
 			out.Layer = uuid
-		case !record.IsDamaged(err): // no guest can be recovered from a damaged record
+		case !IsDamaged(err): // no guest can be recovered from a damaged record
 			out.Err = cmp.Or(out.Err, err)
 		}
 	}
 	return out
 }
 
-func searchRegistration(ctx context.Context, s *storage.Scanner, r record.Record, v model.Volume, live []string, out *storage.Records) error {
+func searchRegistration(ctx context.Context, s *storage.Scanner, r Record, v model.Volume, live []string, out *storage.Records) error {
 	if !r.Volume.HasTag(model.TagRegistered) {
 		return nil
 	}
@@ -95,7 +80,7 @@ func searchRegistration(ctx context.Context, s *storage.Scanner, r record.Record
 	return nil
 }
 
-func searchSnapshots(ctx context.Context, s *storage.Scanner, r record.Record, v model.Volume, out *storage.Records) error {
+func searchSnapshots(ctx context.Context, s *storage.Scanner, r Record, v model.Volume, out *storage.Records) error {
 	doc, found := r.Sections["snapshots"]
 	if !found {
 		return nil
