@@ -19,121 +19,185 @@ linters:
     - unparam
   settings:
     depguard:
-      # A package may import what stands to the right of it, never back:
-      #   hooks/qemu                -> spool -> api
-      #   cmd/virtlvm  -> cli       -> client, config, leaselost, setup (-> lvm, lease), peer, relay -> run -> api, model, version
-      #   cmd/virtlvmd -> daemon    -> check, server -> locks, kinds -> command, engine
-      #     -> backend, virt, lvm, lease, domain, guests, store, spool, config, peer (-> relay), watch
-      #     -> run -> api, model, version
+      # A group imports only itself and the groups above it in ARCHITECTURE.md.
       # In lax mode the longest prefix wins, so `allow` opens holes in `deny`.
       rules:
-        ground:
-          files: ["**/internal/api/*.go", "**/internal/model/*.go", "**/internal/version/*.go", "!$test"]
+        api:
+          files: ["**/internal/api/*.go", "**/internal/base/model/*.go", "**/internal/base/version/*.go", "!$test"]
           list-mode: strict
           allow: [$gostd]
         hook:
-          files: ["**/hooks/**/*.go", "!$test"]
+          files: ["**/hooks/**/*.go", "**/internal/journal/spool/*.go", "!$test"]
           list-mode: strict
-          allow: [$gostd, virtlvm/hooks/qemu, virtlvm/internal/api, virtlvm/internal/spool]
-        spool:
-          files: ["**/internal/spool/*.go", "!$test"]
-          list-mode: strict
-          allow: [$gostd, virtlvm/internal/api]
-        atomicfile:
-          files: ["**/internal/atomicfile/*.go", "!$test"]
-          list-mode: strict
-          allow: [$gostd, github.com/google/renameio/v2]
-        config:
-          files: ["**/internal/config/*.go", "!$test"]
-          list-mode: strict
-          allow: [$gostd, github.com/pelletier/go-toml/v2, virtlvm/internal/api, virtlvm/internal/cli/parse, virtlvm/internal/capacity]
-        client:
-          files: ["**/internal/client/*.go", "!$test"]
-          list-mode: strict
-          allow: [$gostd, virtlvm/internal/api, virtlvm/internal/version]
-        cli:
-          files: ["**/internal/cli/*.go", "**/cmd/virtlvm/*.go", "!$test"]
+          allow: [$gostd, virtlvm/hooks/qemu, virtlvm/internal/api, virtlvm/internal/journal/spool]
+        base:
+          files: ["**/internal/base/**", "!$test"]
           list-mode: lax
-          deny: &layers
-            - {pkg: virtlvm, desc: "a layer reaches back or aside; see ARCHITECTURE.md"}
+          deny: &groups [{pkg: virtlvm/internal, desc: "only earlier groups; see ARCHITECTURE.md"}]
           allow:
             - virtlvm/internal/api
-            - virtlvm/internal/cli
-            - virtlvm/internal/client
-            - virtlvm/internal/config
-            - virtlvm/internal/leaselost
-            - virtlvm/internal/lvm
-            - virtlvm/internal/model
-            - virtlvm/internal/peer
-            - virtlvm/internal/relay
-            - virtlvm/internal/run
-            - virtlvm/internal/setup
-            - virtlvm/internal/version
-        setup:
-          files: ["**/internal/setup/*.go", "!$test"]
+            - virtlvm/internal/base
+        san:
+          files: ["**/internal/san/**", "!$test"]
           list-mode: lax
-          deny: *layers
-          allow: [virtlvm/internal/api, virtlvm/internal/atomicfile, virtlvm/internal/config, virtlvm/internal/lease, virtlvm/internal/lvm, virtlvm/internal/peer, virtlvm/internal/relay, virtlvm/internal/run]
-        relay:
-          files: ["**/internal/relay/*.go", "!$test"]
+          deny: *groups
+          allow:
+            - virtlvm/internal/api
+            - virtlvm/internal/base
+            - virtlvm/internal/san
+        libvirt:
+          files: ["**/internal/libvirt/**", "!$test"]
           list-mode: lax
-          deny: *layers
-          allow: [virtlvm/internal/api, virtlvm/internal/run]
+          deny: *groups
+          allow:
+            - virtlvm/internal/api
+            - virtlvm/internal/base
+            - virtlvm/internal/san
+            - virtlvm/internal/libvirt
+        disk:
+          files: ["**/internal/disk/**", "!$test"]
+          list-mode: lax
+          deny: *groups
+          allow:
+            - virtlvm/internal/api
+            - virtlvm/internal/base
+            - virtlvm/internal/san
+            - virtlvm/internal/libvirt
+            - virtlvm/internal/disk
+        backup:
+          files: ["**/internal/backup/**", "!$test"]
+          list-mode: lax
+          deny: *groups
+          allow:
+            - virtlvm/internal/api
+            - virtlvm/internal/base
+            - virtlvm/internal/san
+            - virtlvm/internal/libvirt
+            - virtlvm/internal/disk
+            - virtlvm/internal/backup
         peer:
-          files: ["**/internal/peer/*.go", "!$test"]
+          files: ["**/internal/peer/**", "!$test"]
           list-mode: lax
-          deny: *layers
-          allow: [virtlvm/internal/api, virtlvm/internal/model, virtlvm/internal/relay, virtlvm/internal/run]
-        gendocs:
-          files: ["**/internal/gendocs/*.go", "!$test"]
+          deny: *groups
+          allow:
+            - virtlvm/internal/api
+            - virtlvm/internal/base
+            - virtlvm/internal/san
+            - virtlvm/internal/libvirt
+            - virtlvm/internal/disk
+            - virtlvm/internal/backup
+            - virtlvm/internal/peer
+        journal:
+          files: ["**/internal/journal/**", "!$test"]
           list-mode: lax
-          deny: *layers
-          allow: [virtlvm/internal/cli]
-        leaselost:
-          files: ["**/internal/leaselost/*.go", "!$test"]
+          deny: *groups
+          allow:
+            - virtlvm/internal/api
+            - virtlvm/internal/base
+            - virtlvm/internal/san
+            - virtlvm/internal/libvirt
+            - virtlvm/internal/disk
+            - virtlvm/internal/backup
+            - virtlvm/internal/journal
+        config:
+          files: ["**/internal/config/**", "!$test"]
           list-mode: lax
-          deny: *layers
-          allow: [virtlvm/internal/lvm, virtlvm/internal/run]
-        run:
-          files: ["**/internal/run/*.go", "!$test"]
-          list-mode: lax
-          deny: *layers
-          allow: [virtlvm/internal/api, virtlvm/internal/model]
-        adapters:
-          files:
-            - "**/internal/backend/*.go"
-            - "**/internal/dlm/*.go"
-            - "**/internal/domain/*.go"
-            - "**/internal/guests/*.go"
-            - "**/internal/lease/*.go"
-            - "**/internal/lvm/*.go"
-            - "**/internal/store/*.go"
-            - "**/internal/virt/*.go"
-            - "!$test"
-          list-mode: lax
-          deny: *layers
-          allow: [virtlvm/internal/api, virtlvm/internal/atomicfile, virtlvm/internal/directio, virtlvm/internal/model, virtlvm/internal/run, virtlvm/sql]
+          deny: *groups
+          allow:
+            - virtlvm/internal/api
+            - virtlvm/internal/base
+            - virtlvm/internal/san
+            - virtlvm/internal/libvirt
+            - virtlvm/internal/disk
+            - virtlvm/internal/backup
+            - virtlvm/internal/config
         engine:
           files: ["**/internal/engine/**", "!$test"]
           list-mode: lax
-          deny: *layers
+          deny: *groups
           allow:
-            - virtlvm/internal/capacity
             - virtlvm/internal/api
-            - virtlvm/internal/dlm
-            - virtlvm/internal/domain
-            - virtlvm/internal/guests
-            - virtlvm/internal/lease
-            - virtlvm/internal/lvm
-            - virtlvm/internal/model
-            - virtlvm/internal/run
-            - virtlvm/internal/storage
-            - virtlvm/internal/store
-            - virtlvm/internal/batch
-            - virtlvm/internal/chain # engine/volume searches the guest records before it removes a volume
-            - virtlvm/internal/record
-            - virtlvm/internal/registration
+            - virtlvm/internal/base
+            - virtlvm/internal/san
+            - virtlvm/internal/libvirt
+            - virtlvm/internal/disk
+            - virtlvm/internal/backup
+            - virtlvm/internal/peer
+            - virtlvm/internal/journal
+            - virtlvm/internal/config
             - virtlvm/internal/engine
+        cluster:
+          files: ["**/internal/cluster/**", "!$test"]
+          list-mode: lax
+          deny: *groups
+          allow:
+            - virtlvm/internal/api
+            - virtlvm/internal/base
+            - virtlvm/internal/san
+            - virtlvm/internal/libvirt
+            - virtlvm/internal/disk
+            - virtlvm/internal/backup
+            - virtlvm/internal/peer
+            - virtlvm/internal/journal
+            - virtlvm/internal/config
+            - virtlvm/internal/engine
+            - virtlvm/internal/cluster
+        command:
+          files: ["**/internal/command/**", "!$test"]
+          list-mode: lax
+          deny: *groups
+          allow:
+            - virtlvm/internal/api
+            - virtlvm/internal/base
+            - virtlvm/internal/san
+            - virtlvm/internal/libvirt
+            - virtlvm/internal/disk
+            - virtlvm/internal/backup
+            - virtlvm/internal/peer
+            - virtlvm/internal/journal
+            - virtlvm/internal/config
+            - virtlvm/internal/engine
+            - virtlvm/internal/cluster
+            - virtlvm/internal/command
+        daemon:
+          files: ["**/internal/daemon/**", "!$test"]
+          list-mode: lax
+          deny: *groups
+          allow:
+            - virtlvm/internal/api
+            - virtlvm/internal/base
+            - virtlvm/internal/san
+            - virtlvm/internal/libvirt
+            - virtlvm/internal/disk
+            - virtlvm/internal/backup
+            - virtlvm/internal/peer
+            - virtlvm/internal/journal
+            - virtlvm/internal/config
+            - virtlvm/internal/engine
+            - virtlvm/internal/cluster
+            - virtlvm/internal/command
+            - virtlvm/internal/daemon
+        client:
+          files: ["**/internal/client/**", "!$test"]
+          list-mode: lax
+          deny: *groups
+          allow:
+            - virtlvm/internal/api
+            - virtlvm/internal/base
+        # The CLI is built without cgo, and reaches the journal and the engine only through the daemon.
+        cli:
+          files: ["**/internal/cli/**", "**/cmd/virtlvm/*.go", "!$test"]
+          list-mode: lax
+          deny: *groups
+          allow:
+            - virtlvm/internal/api
+            - virtlvm/internal/base
+            - virtlvm/internal/san
+            - virtlvm/internal/peer
+            - virtlvm/internal/config
+            - virtlvm/internal/client
+            - virtlvm/internal/cli
+        # The layers within the engine.
         engine-message:
           files: ["**/internal/engine/message/*.go", "!$test"]
           list-mode: lax
@@ -305,296 +369,63 @@ linters:
             - virtlvm/internal/engine/lifecycle
             - virtlvm/internal/engine/migration
             - virtlvm/internal/engine/volume
-        migration:
-          files: ["**/internal/gueststate/*.go", "**/internal/prereq/*.go", "!$test"]
-          list-mode: lax
-          deny: *layers
-          allow: [virtlvm/internal/atomicfile, virtlvm/internal/api, virtlvm/internal/domain, virtlvm/internal/gueststate, virtlvm/internal/model]
-        placement:
-          files: ["**/internal/placement/*.go", "!$test"]
-          list-mode: lax
-          deny: *layers
-          allow: [virtlvm/internal/atomicfile, virtlvm/internal/api, virtlvm/internal/domain, virtlvm/internal/gueststate, virtlvm/internal/prereq]
-        registration:
-          files: ["**/internal/registration/*.go", "!$test"]
-          list-mode: lax
-          deny: *layers
-          allow: [virtlvm/internal/api, virtlvm/internal/gueststate, virtlvm/internal/lease, virtlvm/internal/model]
-        registry:
-          files: ["**/internal/registry/*.go", "!$test"]
-          list-mode: lax
-          deny: *layers
-          allow:
-            - virtlvm/internal/atomicfile
-            - virtlvm/internal/api
-            - virtlvm/internal/domain
-            - virtlvm/internal/engine
-            - virtlvm/internal/guests
-            - virtlvm/internal/gueststate
-            - virtlvm/internal/lease
-            - virtlvm/internal/lookup
-            - virtlvm/internal/lvm
-            - virtlvm/internal/model
-            - virtlvm/internal/record
-            - virtlvm/internal/registration
-        lookup:
-          files: ["**/internal/lookup/*.go", "**/internal/definition/*.go", "!$test"]
-          list-mode: lax
-          deny: *layers
-          allow:
-            - virtlvm/internal/api
-            - virtlvm/internal/domain
-            - virtlvm/internal/engine/env
-            - virtlvm/internal/engine/inventory
-            - virtlvm/internal/guests
-            - virtlvm/internal/gueststate
-            - virtlvm/internal/lookup
-            - virtlvm/internal/model
-            - virtlvm/internal/registration
-        ha:
-          files: ["**/internal/ha/*.go", "!$test"]
-          list-mode: lax
-          deny: *layers
-          allow:
-            - virtlvm/internal/api
-            - virtlvm/internal/engine/env
-            - virtlvm/internal/engine/health
-            - virtlvm/internal/lease
-            - virtlvm/internal/model
-            - virtlvm/internal/placement
-            - virtlvm/internal/registration
-        storage:
-          files: ["**/internal/storage/*.go", "!$test"]
-          list-mode: lax
-          deny: *layers
-          allow: [virtlvm/internal/api, virtlvm/internal/directio, virtlvm/internal/domain, virtlvm/internal/lvm, virtlvm/internal/model]
-        kinds:
-          files: ["**/internal/kinds/**", "!$test"]
-          list-mode: lax
-          deny: *layers
-          allow:
-            - virtlvm/internal/backupdir
-            - virtlvm/internal/capacity
-            - virtlvm/internal/chain
-            - virtlvm/internal/definition
-            - virtlvm/internal/diskbackup
-            - virtlvm/internal/lookup
-            - virtlvm/internal/record
-            - virtlvm/internal/registration
-            - virtlvm/internal/engine/activation
-            - virtlvm/internal/engine/inventory
-            - virtlvm/internal/engine/migration
-            - virtlvm/internal/api
-            - virtlvm/internal/backend
-            - virtlvm/internal/command
-            - virtlvm/internal/gueststate
-            - virtlvm/internal/placement
-            - virtlvm/internal/prereq
-            - virtlvm/internal/kinds
-            - virtlvm/internal/jobstep
-            - virtlvm/internal/qemuimg
-            - virtlvm/internal/hostfile
-            - virtlvm/internal/imagefile
-            - virtlvm/internal/domain
-            - virtlvm/internal/guests
-            - virtlvm/internal/lvm
-            - virtlvm/internal/model
-            - virtlvm/internal/run
-            - virtlvm/internal/lease
-            - virtlvm/internal/storage
-            - virtlvm/internal/virt
-        kinds-kit:
-          files: ["**/internal/kinds/kit/*.go", "!$test"]
-          list-mode: lax
-          deny: [{pkg: virtlvm/internal/kinds, desc: "only lower layers; see ARCHITECTURE.md"}]
-        kinds-volume:
-          files: ["**/internal/kinds/volume/*.go", "**/internal/kinds/clone/*.go", "**/internal/kinds/hosting/*.go", "**/internal/kinds/membership/*.go", "!$test"]
-          list-mode: lax
-          deny: [{pkg: virtlvm/internal/kinds, desc: "only lower layers; see ARCHITECTURE.md"}]
-          allow:
-            - virtlvm/internal/kinds/kit
-        kinds-backup:
-          files: ["**/internal/kinds/backup/*.go", "**/internal/kinds/importer/*.go", "**/internal/kinds/restore/*.go", "**/internal/kinds/snapshot/*.go", "!$test"]
-          list-mode: lax
-          deny: [{pkg: virtlvm/internal/kinds, desc: "only lower layers; see ARCHITECTURE.md"}]
-          allow:
-            - virtlvm/internal/kinds/kit
-        kinds-guest:
-          files: ["**/internal/kinds/guest/*.go", "!$test"]
-          list-mode: lax
-          deny: [{pkg: virtlvm/internal/kinds, desc: "only lower layers; see ARCHITECTURE.md"}]
-          allow:
-            - virtlvm/internal/kinds/kit
-        kinds-migrate:
-          files: ["**/internal/kinds/migrate/*.go", "!$test"]
-          list-mode: lax
-          deny: [{pkg: virtlvm/internal/kinds, desc: "only lower layers; see ARCHITECTURE.md"}]
-          allow:
-            - virtlvm/internal/kinds/kit
-            - virtlvm/internal/kinds/guest
-        kinds-move:
-          files: ["**/internal/kinds/move/*.go", "!$test"]
-          list-mode: lax
-          deny: [{pkg: virtlvm/internal/kinds, desc: "only lower layers; see ARCHITECTURE.md"}]
-          allow:
-            - virtlvm/internal/kinds/kit
-            - virtlvm/internal/kinds/guest
-            - virtlvm/internal/kinds/migrate
-        derive:
-          files: ["**/internal/domain/derive/*.go", "!$test"]
-          list-mode: lax
-          deny: *layers
-          allow: [virtlvm/internal/domain, virtlvm/internal/model, virtlvm/internal/api]
-        qemuimg:
-          files: ["**/internal/qemuimg/*.go", "!$test"]
-          list-mode: lax
-          deny: *layers
-          allow:
-            - virtlvm/internal/api
-            - virtlvm/internal/domain
-            - virtlvm/internal/run
-            - virtlvm/internal/storage
-        hostfile:
-          files: ["**/internal/hostfile/*.go", "!$test"]
-          list-mode: lax
-          deny: *layers
-          allow: [virtlvm/internal/api, virtlvm/internal/run]
-        imagefile:
-          files: ["**/internal/imagefile/*.go", "!$test"]
-          list-mode: lax
-          deny: *layers
-          allow: [virtlvm/internal/api, virtlvm/internal/hostfile, virtlvm/internal/qemuimg, virtlvm/internal/run, virtlvm/internal/storage]
-        backupdir:
-          files: ["**/internal/backupdir/*.go", "!$test"]
-          list-mode: lax
-          deny: *layers
-          allow:
-            - virtlvm/internal/api
-            - virtlvm/internal/gueststate
-            - virtlvm/internal/hostfile
-            - virtlvm/internal/imagefile
-            - virtlvm/internal/qemuimg
-            - virtlvm/internal/storage
-        capacity:
-          files: ["**/internal/capacity/*.go", "!$test"]
-          list-mode: lax
-          deny: *layers
-          allow:
-            - virtlvm/internal/api
-            - virtlvm/internal/model
-        chain:
-          files: ["**/internal/chain/*.go", "!$test"]
-          list-mode: lax
-          deny: *layers
-          allow:
-            - virtlvm/internal/api
-            - virtlvm/internal/gueststate
-            - virtlvm/internal/model
-        diskbackup:
-          files: ["**/internal/diskbackup/*.go", "!$test"]
-          list-mode: lax
-          deny: *layers
-          allow:
-            - virtlvm/internal/api
-            - virtlvm/internal/backupdir
-            - virtlvm/internal/gueststate
-            - virtlvm/internal/hostfile
-            - virtlvm/internal/qemuimg
-            - virtlvm/internal/run
-            - virtlvm/internal/storage
-            - virtlvm/internal/virt
-        record:
-          files: ["**/internal/record/*.go", "!$test"]
-          list-mode: lax
-          deny: *layers
-          allow:
-            - virtlvm/internal/api
-            - virtlvm/internal/directio
-            - virtlvm/internal/engine/activation
-            - virtlvm/internal/engine/inventory
-            - virtlvm/internal/lvm
-            - virtlvm/internal/model
-            - virtlvm/internal/storage
-        storagedaemon:
-          files: ["**/internal/storagedaemon/*.go", "!$test"]
-          list-mode: lax
-          deny: *layers
-          allow:
-            - virtlvm/internal/hostfile
-        thin:
-          files: ["**/internal/thin/*.go", "!$test"]
-          list-mode: lax
-          deny: *layers
-          allow:
-            - virtlvm/internal/api
-            - virtlvm/internal/capacity
-            - virtlvm/internal/domain
-            - virtlvm/internal/engine/env
-            - virtlvm/internal/engine/growth
-            - virtlvm/internal/guests
-            - virtlvm/internal/model
-            - virtlvm/internal/storage
-            - virtlvm/internal/virt
-        jobstep:
-          files: ["**/internal/jobstep/*.go", "!$test"]
-          list-mode: lax
-          deny: *layers
-          allow:
-            - virtlvm/internal/backupdir
-            - virtlvm/internal/diskbackup
-            - virtlvm/internal/qemuimg
-            - virtlvm/internal/api
-            - virtlvm/internal/backend
-            - virtlvm/internal/hostfile
-            - virtlvm/internal/imagefile
-            - virtlvm/internal/model
-            - virtlvm/internal/virt
-        locks:
-          files: ["**/internal/locks/*.go", "!$test"]
-          list-mode: lax
-          deny: *layers
-          allow: [virtlvm/internal/api, virtlvm/internal/lease, virtlvm/internal/model]
-        command:
+        # The layers within the commands.
+        command-core:
           files: ["**/internal/command/*.go", "!$test"]
           list-mode: lax
-          deny: *layers
-          allow: [virtlvm/internal/api, virtlvm/internal/model, virtlvm/internal/store]
-        watch:
-          files: ["**/internal/watch/*.go", "!$test"]
-          list-mode: lax
-          deny: *layers
-        check:
-          files: ["**/internal/check/*.go", "!$test"]
-          list-mode: lax
-          deny: *layers
+          deny: *groups
           allow:
-            - virtlvm/internal/capacity
-            - virtlvm/internal/engine/activation
-            - virtlvm/internal/engine/locking
-            - virtlvm/internal/engine/status
             - virtlvm/internal/api
-            - virtlvm/internal/dlm
-            - virtlvm/internal/domain
-            - virtlvm/internal/guests
-            - virtlvm/internal/lease
-            - virtlvm/internal/lvm
-            - virtlvm/internal/model
-            - virtlvm/internal/peer
-            - virtlvm/internal/run
-            - virtlvm/internal/version
-        server:
-          files: ["**/internal/server/*.go", "!$test"]
+            - virtlvm/internal/base
+            - virtlvm/internal/journal
+        command-parts:
+          files: ["**/internal/command/job/**", "**/internal/command/definition/*.go", "!$test"]
           list-mode: lax
-          deny: *layers
-          allow: [virtlvm/docs, virtlvm/internal/api, virtlvm/internal/model]
+          deny: &commands [{pkg: virtlvm/internal/command/, desc: "only lower layers; see ARCHITECTURE.md"}]
+          allow:
+            - virtlvm/internal/command/job
+        command-deps:
+          files: ["**/internal/command/deps/*.go", "!$test"]
+          list-mode: lax
+          deny: *commands
+          allow:
+            - virtlvm/internal/command/job
+            - virtlvm/internal/command/definition
+        command-types:
+          files: ["**/internal/command/backup/*.go", "**/internal/command/clone/*.go", "**/internal/command/guest/*.go", "**/internal/command/hosting/*.go", "**/internal/command/importer/*.go", "**/internal/command/membership/*.go", "**/internal/command/restore/*.go", "**/internal/command/snapshot/*.go", "**/internal/command/volume/*.go", "!$test"]
+          list-mode: lax
+          deny: *commands
+          allow:
+            - virtlvm/internal/command/job
+            - virtlvm/internal/command/definition
+            - virtlvm/internal/command/deps
+        command-migrate:
+          files: ["**/internal/command/migrate/*.go", "!$test"]
+          list-mode: lax
+          deny: *commands
+          allow:
+            - virtlvm/internal/command/job
+            - virtlvm/internal/command/definition
+            - virtlvm/internal/command/deps
+            - virtlvm/internal/command/guest
+        command-move:
+          files: ["**/internal/command/move/*.go", "!$test"]
+          list-mode: lax
+          deny: *commands
+          allow:
+            - virtlvm/internal/command/job
+            - virtlvm/internal/command/definition
+            - virtlvm/internal/command/deps
+            - virtlvm/internal/command/guest
+            - virtlvm/internal/command/migrate
         programs-never-imported:
           files: ["$all", "!$test", "!**/cmd/**/*.go", "!**/test/demo/simulated/*.go"]
           list-mode: lax
           deny:
             - {pkg: virtlvm/cmd, desc: "programs are not imported"}
-            - {pkg: virtlvm/internal/daemon, desc: "only cmd/virtlvmd wires the daemon"}
+            - {pkg: virtlvm/internal/daemon$, desc: "only cmd/virtlvmd wires the daemon"}
         test-code-in-tests:
-          files: ["$all", "!$test", "!**/setuptest/*.go", "!**/test/**/*.go", "!**/runtest/*.go", "!**/backendtest/*.go"]
+          files: ["$all", "!$test", "!**/setuptest/*.go", "!**/test/**/*.go", "!**/runtest/*.go", "!**/jobtest/*.go"]
           list-mode: lax
           deny:
             - {pkg: virtlvm/internal/engine/enginetest, desc: "test code stays in tests"}
@@ -603,14 +434,14 @@ linters:
             - {pkg: github.com/rogpeppe/go-internal, desc: "test code stays in tests"}
             - {pkg: pgregory.net/rapid, desc: "test code stays in tests"}
         sqlite:
-          files: ["$all", "!**/internal/store/*.go"]
+          files: ["$all", "!**/internal/journal/*.go"]
           list-mode: lax
           deny:
-            - {pkg: github.com/mattn/go-sqlite3, desc: "the database is internal/store's alone"}
+            - {pkg: github.com/mattn/go-sqlite3, desc: "the database is internal/journal's alone"}
     gosec:
       excludes:
         - G104 # unchecked errors: errcheck, which knows which may be
-        - G204 # running programs is the job; internal/run is the one door
+        - G204 # running programs is the job; all go through internal/base/run
         - G304 # paths come from the configuration and from libvirt, read as root
     nolintlint:
       require-explanation: true

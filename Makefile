@@ -40,7 +40,7 @@ hooksdir   ?= $(sysconfdir)/libvirt/hooks
 UNTAGGED = 0.1.0-dev$(shell n=$$(git rev-list --count HEAD 2>/dev/null) && echo "-$$n-g$$(git describe --always --exclude '*' --dirty)")
 VERSION ?= $(or $(patsubst v%,%,$(shell git describe --tags --match 'v*' --dirty 2>/dev/null)),$(UNTAGGED))
 COMMIT  ?= $(or $(shell git rev-parse --short=12 HEAD 2>/dev/null),unknown)
-LDFLAGS := -s -w -X virtlvm/internal/version.Version=$(VERSION) -X virtlvm/internal/version.Commit=$(COMMIT)
+LDFLAGS := -s -w -X virtlvm/internal/base/version.Version=$(VERSION) -X virtlvm/internal/base/version.Commit=$(COMMIT)
 GOBUILD := $(GO) build -trimpath -buildvcs=false -ldflags '$(LDFLAGS)'
 
 # The tools are pinned in tools/go.mod and built from source: nothing is installed.
@@ -243,11 +243,11 @@ check-units: build
 
 .PHONY: docs
 docs: setup
-	$(GO) run ./internal/gendocs packaging
+	$(GO) run ./internal/cli/gendocs packaging
 
 .PHONY: check-docs
 check-docs: setup
-	@$(GO) run ./internal/gendocs -check packaging
+	@$(GO) run ./internal/cli/gendocs -check packaging
 
 .PHONY: check-man
 check-man:

@@ -7,15 +7,15 @@ import (
 	"fmt"
 	"os"
 
+	"virtlvm/internal/base/version"
+	"virtlvm/internal/command/job/step"
 	"virtlvm/internal/config"
 	"virtlvm/internal/daemon"
-	"virtlvm/internal/jobstep"
-	"virtlvm/internal/version"
 )
 
 func main() {
-	if len(os.Args) > 1 && os.Args[1] == jobstep.Flag {
-		os.Exit(jobstep.Main(os.Args[2:]))
+	if len(os.Args) > 1 && os.Args[1] == step.Flag {
+		os.Exit(step.Main(os.Args[2:]))
 	}
 	path := flag.String("config", config.DefaultPath, "configuration `file`")
 	showVersion := flag.Bool("version", false, "print the version and exit")

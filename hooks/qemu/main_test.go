@@ -20,7 +20,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"virtlvm/internal/api"
-	"virtlvm/internal/spool"
+	"virtlvm/internal/journal/spool"
 )
 
 // maxSize limits the installed hook, in bytes.
@@ -114,7 +114,7 @@ func TestInstalledHook(t *testing.T) {
 		out, err := exec.Command("go", "list", "-deps", "-f", "{{if not .Standard}}{{.ImportPath}}{{end}}", ".").Output()
 		require.NoError(t, err)
 		assert.ElementsMatch(t, []string{
-			"virtlvm/hooks/qemu", "virtlvm/hooks/qemu/internal/hook", "virtlvm/internal/api", "virtlvm/internal/spool",
+			"virtlvm/hooks/qemu", "virtlvm/hooks/qemu/internal/hook", "virtlvm/internal/api", "virtlvm/internal/journal/spool",
 		}, strings.Fields(string(out)))
 	})
 

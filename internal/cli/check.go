@@ -12,8 +12,8 @@ import (
 	"github.com/urfave/cli/v2"
 
 	"virtlvm/internal/api"
+	"virtlvm/internal/base/run"
 	"virtlvm/internal/client"
-	"virtlvm/internal/run"
 )
 
 func (p *program) checkCommand() *cli.Command {

@@ -18,7 +18,7 @@ import (
 	"github.com/urfave/cli/v2"
 
 	"virtlvm/internal/api"
-	"virtlvm/internal/version"
+	"virtlvm/internal/base/version"
 )
 
 // Main runs a command line, including the program name, and returns one of the api.Exit codes.

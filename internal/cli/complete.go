@@ -11,9 +11,9 @@ import (
 	"github.com/urfave/cli/v2"
 
 	"virtlvm/internal/api"
-	"virtlvm/internal/cli/parse"
+	"virtlvm/internal/base/model"
 	"virtlvm/internal/client"
-	"virtlvm/internal/model"
+	"virtlvm/internal/config/parse"
 )
 
 // completeCommand is called by the scripts in packaging/completion with the words up to the cursor. It prints

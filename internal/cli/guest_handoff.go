@@ -10,9 +10,9 @@ import (
 	"github.com/urfave/cli/v2"
 
 	"virtlvm/internal/api"
-	"virtlvm/internal/cli/parse"
+	"virtlvm/internal/base/model"
 	"virtlvm/internal/client"
-	"virtlvm/internal/model"
+	"virtlvm/internal/config/parse"
 )
 
 func (p *program) guestHandoffCommand() *cli.Command {

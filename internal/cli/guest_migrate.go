@@ -8,7 +8,7 @@ import (
 	"github.com/urfave/cli/v2"
 
 	"virtlvm/internal/api"
-	"virtlvm/internal/cli/parse"
+	"virtlvm/internal/config/parse"
 )
 
 func (p *program) guestMigrateCommand() *cli.Command {

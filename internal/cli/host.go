@@ -11,8 +11,8 @@ import (
 	"github.com/urfave/cli/v2"
 
 	"virtlvm/internal/api"
-	"virtlvm/internal/cli/parse"
 	"virtlvm/internal/client"
+	"virtlvm/internal/config/parse"
 )
 
 func (p *program) hostCommand() *cli.Command {

@@ -14,7 +14,7 @@ import (
 	"github.com/urfave/cli/v2"
 
 	"virtlvm/internal/api"
-	"virtlvm/internal/leaselost"
+	"virtlvm/internal/cli/leaselost"
 )
 
 func (p *program) leaseLostCommand() *cli.Command {

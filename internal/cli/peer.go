@@ -12,9 +12,9 @@ import (
 	"github.com/urfave/cli/v2"
 
 	"virtlvm/internal/api"
+	"virtlvm/internal/base/run"
 	"virtlvm/internal/client"
 	"virtlvm/internal/peer"
-	"virtlvm/internal/run"
 )
 
 // hostKeyDir contains the SSH server's keys; see HostKey in sshd_config(5).

@@ -7,7 +7,7 @@ import (
 	"github.com/urfave/cli/v2"
 
 	"virtlvm/internal/api"
-	"virtlvm/internal/relay"
+	"virtlvm/internal/peer/relay"
 )
 
 func (p *program) relayCommand() *cli.Command {

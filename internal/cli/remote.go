@@ -10,7 +10,7 @@ import (
 
 	"virtlvm/internal/api"
 	"virtlvm/internal/client"
-	"virtlvm/internal/relay"
+	"virtlvm/internal/peer/relay"
 )
 
 const (

@@ -8,8 +8,8 @@ import (
 	"github.com/urfave/cli/v2"
 
 	"virtlvm/internal/api"
-	"virtlvm/internal/cli/parse"
 	"virtlvm/internal/client"
+	"virtlvm/internal/config/parse"
 )
 
 // Default timeouts. A lock operation can wait a minute for sanlock, and a listing reads many leases.

@@ -6,7 +6,7 @@ import (
 
 	"github.com/urfave/cli/v2"
 
-	"virtlvm/internal/cli/parse"
+	"virtlvm/internal/config/parse"
 )
 
 // resolve converts a value to the canonical form of its placeholder. The result for DURATION can be read with

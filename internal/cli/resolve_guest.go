@@ -10,8 +10,8 @@ import (
 	"github.com/urfave/cli/v2"
 
 	"virtlvm/internal/api"
-	"virtlvm/internal/cli/parse"
 	"virtlvm/internal/client"
+	"virtlvm/internal/config/parse"
 )
 
 // resolveGuest returns the name of a guest that is specified by name, UUID or libvirt ID. A name takes

@@ -10,8 +10,8 @@ import (
 	"github.com/urfave/cli/v2"
 
 	"virtlvm/internal/api"
-	"virtlvm/internal/cli/parse"
 	"virtlvm/internal/client"
+	"virtlvm/internal/config/parse"
 )
 
 // resolveHost returns the name by which the cluster knows a host. An unknown name is left for the daemon to judge.

@@ -13,9 +13,9 @@ import (
 	"golang.org/x/sys/unix"
 
 	"virtlvm/internal/api"
-	"virtlvm/internal/cli/parse"
+	"virtlvm/internal/base/model"
 	"virtlvm/internal/client"
-	"virtlvm/internal/model"
+	"virtlvm/internal/config/parse"
 )
 
 // resolveVolume returns VG/LV. It queries the daemon only if text does not spell out both names.

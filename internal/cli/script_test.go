@@ -22,7 +22,7 @@ import (
 	"github.com/rogpeppe/go-internal/testscript"
 
 	"virtlvm/internal/api"
-	"virtlvm/internal/server"
+	"virtlvm/internal/daemon/server"
 )
 
 func TestMain(m *testing.M) {

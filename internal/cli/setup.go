@@ -11,9 +11,9 @@ import (
 	"github.com/urfave/cli/v2"
 
 	"virtlvm/internal/api"
+	"virtlvm/internal/base/run"
+	"virtlvm/internal/cli/setup"
 	"virtlvm/internal/config"
-	"virtlvm/internal/run"
-	"virtlvm/internal/setup"
 )
 
 // hostOpener returns the host to configure. dir is a temporary directory for the output of programs.

@@ -12,8 +12,8 @@ import (
 	"github.com/urfave/cli/v2"
 
 	"virtlvm/internal/api"
-	"virtlvm/internal/setup"
-	"virtlvm/internal/setup/setuptest"
+	"virtlvm/internal/cli/setup"
+	"virtlvm/internal/cli/setup/setuptest"
 )
 
 const createVG = "setup --vg /dev/vg_san --device /dev/sdb"

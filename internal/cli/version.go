@@ -6,8 +6,8 @@ import (
 	"github.com/urfave/cli/v2"
 
 	"virtlvm/internal/api"
+	"virtlvm/internal/base/version"
 	"virtlvm/internal/client"
-	"virtlvm/internal/version"
 )
 
 // versions is the JSON of `version`.

@@ -6,7 +6,7 @@ import (
 	"github.com/urfave/cli/v2"
 
 	"virtlvm/internal/api"
-	"virtlvm/internal/cli/parse"
+	"virtlvm/internal/config/parse"
 )
 
 // allocationFlags adds the options of commands that allocate space.

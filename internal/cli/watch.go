@@ -9,8 +9,8 @@ import (
 	"github.com/urfave/cli/v2"
 
 	"virtlvm/internal/api"
+	"virtlvm/internal/base/model"
 	"virtlvm/internal/client"
-	"virtlvm/internal/model"
 )
 
 const (

@@ -13,7 +13,7 @@ import (
 	"strings"
 
 	"virtlvm/internal/api"
-	"virtlvm/internal/version"
+	"virtlvm/internal/base/version"
 )
 
 // maxAnswer bounds what is read of an answer: far above 100,000 volumes, and a wrong

@@ -9,7 +9,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"virtlvm/internal/api"
-	"virtlvm/internal/model"
+	"virtlvm/internal/base/model"
 )
 
 // story is what happens around one command while a daemon dies at one write of its journal.

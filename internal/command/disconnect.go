@@ -8,8 +8,8 @@ import (
 	"time"
 
 	"virtlvm/internal/api"
-	"virtlvm/internal/model"
-	"virtlvm/internal/store"
+	"virtlvm/internal/base/model"
+	"virtlvm/internal/journal"
 )
 
 // Pace of the watch over origins. It runs only while there is a command that shall be
@@ -96,7 +96,7 @@ func (m *Manager) checkOrigins(ctx context.Context, patience time.Duration) (sil
 	if err != nil {
 		return false
 	}
-	hosts := map[string][]store.Entry{}
+	hosts := map[string][]journal.Entry{}
 	for _, e := range all {
 		if e.Side == model.SideExecutor && e.Cancelled == "" {
 			hosts[e.Origin] = append(hosts[e.Origin], e)
@@ -113,7 +113,7 @@ func (m *Manager) checkOrigins(ctx context.Context, patience time.Duration) (sil
 	return silent
 }
 
-func (m *Manager) forgetOrigins(wanted map[string][]store.Entry) {
+func (m *Manager) forgetOrigins(wanted map[string][]journal.Entry) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	for host := range m.origins {
@@ -165,7 +165,7 @@ func (m *Manager) Stop(ctx context.Context) {
 
 // disconnect runs the hooks of some commands in parallel, under one deadline. One that fails
 // is recorded and stops none of the others.
-func (m *Manager) disconnect(ctx context.Context, all []store.Entry, why string) {
+func (m *Manager) disconnect(ctx context.Context, all []journal.Entry, why string) {
 	within, cancel := context.WithTimeout(ctx, hookDeadline)
 	defer cancel()
 	var hooks sync.WaitGroup
@@ -184,7 +184,7 @@ func (m *Manager) disconnect(ctx context.Context, all []store.Entry, why string)
 }
 
 // hook asks one command to end, and does not wait longer than ctx for a kind that hangs.
-func (m *Manager) hook(ctx context.Context, e store.Entry, why string) error {
+func (m *Manager) hook(ctx context.Context, e journal.Entry, why string) error {
 	done := make(chan error, 1)
 	go func() {
 		_, err := m.cancel(ctx, e, why)

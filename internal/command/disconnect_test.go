@@ -8,7 +8,7 @@ import (
 	"github.com/stretchr/testify/assert"
 
 	"virtlvm/internal/api"
-	"virtlvm/internal/model"
+	"virtlvm/internal/base/model"
 )
 
 func cancelThen(r *api.CommandRequest) { r.OnDisconnect = "cancel" }

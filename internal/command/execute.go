@@ -9,12 +9,12 @@ import (
 	"time"
 
 	"virtlvm/internal/api"
-	"virtlvm/internal/model"
-	"virtlvm/internal/store"
+	"virtlvm/internal/base/model"
+	"virtlvm/internal/journal"
 )
 
 // execute takes a command that runs on this host one step further.
-func (m *Manager) execute(ctx context.Context, e store.Entry) (pause time.Duration, keep bool) {
+func (m *Manager) execute(ctx context.Context, e journal.Entry) (pause time.Duration, keep bool) {
 	leave, alone := m.enter(keyOf(e))
 	if !alone {
 		return lookPause, true
@@ -26,7 +26,7 @@ func (m *Manager) execute(ctx context.Context, e store.Entry) (pause time.Durati
 		// Somebody else may have found out by now, and have told, that it has failed.
 		return m.end(ctx, e, Verdict{Outcome: NotDone, Reason: "the host shut down before the command started; nothing was changed"})
 	case e.State == model.StateDangled && wasDown && !e.Backend: // see mustWait
-		_, _ = m.move(ctx, e, model.StateInterrupted, "this host was restarted", func(e *store.Entry) { e.Attempts, e.Next = 0, time.Time{} })
+		_, _ = m.move(ctx, e, model.StateInterrupted, "this host was restarted", func(e *journal.Entry) { e.Attempts, e.Next = 0, time.Time{} })
 		return 0, true
 	}
 	switch e.State {
@@ -42,7 +42,7 @@ func (m *Manager) execute(ctx context.Context, e store.Entry) (pause time.Durati
 
 // begin starts the work of an accepted command. The state is written first: a crash from
 // then on leaves a command that is looked at, not one that is begun a second time.
-func (m *Manager) begin(ctx context.Context, e store.Entry) (time.Duration, bool) {
+func (m *Manager) begin(ctx context.Context, e journal.Entry) (time.Duration, bool) {
 	kind, known := m.Kinds[e.Kind]
 	now := m.Now()
 	switch {
@@ -78,7 +78,7 @@ func (m *Manager) begin(ctx context.Context, e store.Entry) (time.Duration, bool
 }
 
 // lookAfter looks at a command whose work has begun.
-func (m *Manager) lookAfter(ctx context.Context, e store.Entry, began error) (time.Duration, bool) {
+func (m *Manager) lookAfter(ctx context.Context, e journal.Entry, began error) (time.Duration, bool) {
 	m.repeatCancel(ctx, e)
 	v, s, err := m.judge(ctx, e, began)
 	switch {
@@ -93,7 +93,7 @@ func (m *Manager) lookAfter(ctx context.Context, e store.Entry, began error) (ti
 }
 
 // judge looks where the work stands and lets the kind finish what has ended.
-func (m *Manager) judge(ctx context.Context, e store.Entry, began error) (Verdict, Status, error) {
+func (m *Manager) judge(ctx context.Context, e journal.Entry, began error) (Verdict, Status, error) {
 	kind, known := m.Kinds[e.Kind]
 	if !known {
 		return Verdict{}, Status{Where: Unknown}, fmt.Errorf("this virtlvmd does not support the command type %s", e.Kind)
@@ -122,7 +122,7 @@ func (m *Manager) judge(ctx context.Context, e store.Entry, began error) (Verdic
 	return Verdict{Outcome: NotYet, Reason: s.Reason}, s, nil
 }
 
-func (m *Manager) look(ctx context.Context, kind Kind, e store.Entry) (Status, error) {
+func (m *Manager) look(ctx context.Context, kind Kind, e journal.Entry) (Status, error) {
 	leave, err := turn(ctx, m.looks)
 	if err != nil {
 		return Status{}, err
@@ -134,7 +134,7 @@ func (m *Manager) look(ctx context.Context, kind Kind, e store.Entry) (Status, e
 }
 
 // tend lets the kind write down how far its work has come.
-func (m *Manager) tend(ctx context.Context, kind Kind, e store.Entry, s Status) {
+func (m *Manager) tend(ctx context.Context, kind Kind, e journal.Entry, s Status) {
 	tender, ok := kind.(Tender)
 	if !ok {
 		return
@@ -148,7 +148,7 @@ func (m *Manager) tend(ctx context.Context, kind Kind, e store.Entry, s Status) 
 // it was lost here, or never arrived. Without a backend it is taken for cancelled: what there is
 // of it is judged or undone, and nobody expects any more that it is begun. One that can be planned
 // only once is left to what its origin finds out.
-func (m *Manager) planAgain(ctx context.Context, kind Kind, e store.Entry) (store.Entry, error) {
+func (m *Manager) planAgain(ctx context.Context, kind Kind, e journal.Entry) (journal.Entry, error) {
 	if e.Planned {
 		return e, nil
 	}
@@ -159,7 +159,7 @@ func (m *Manager) planAgain(ctx context.Context, kind Kind, e store.Entry) (stor
 	if plan.Once {
 		return e, api.NewError(api.KindUnknown, "cannot determine the outcome: the journal has no record of the initial state")
 	}
-	return m.Journal.Change(ctx, e.ID, func(e *store.Entry) error {
+	return m.Journal.Change(ctx, e.ID, func(e *journal.Entry) error {
 		e.Planned, e.Plan, e.Targets, e.Backend = true, plan.Record, plan.Targets, plan.Backend
 		if !e.Backend && e.Cancelled == "" {
 			e.Cancelled = "missing from this journal when " + e.Origin + " requested its status"
@@ -169,14 +169,14 @@ func (m *Manager) planAgain(ctx context.Context, kind Kind, e store.Entry) (stor
 }
 
 // goesOn: the backend works.
-func (m *Manager) goesOn(ctx context.Context, e store.Entry, s Status) (time.Duration, bool) {
+func (m *Manager) goesOn(ctx context.Context, e journal.Entry, s Status) (time.Duration, bool) {
 	switch {
 	case m.overdue(e) && e.State == model.StateBackend:
 		_, _ = m.move(ctx, e, model.StateDangled, "deadline exceeded; the job is still running and remains monitored", nil)
 	case m.overdue(e) && e.State == model.StateProcessing:
 		_, _ = m.move(ctx, e, model.StateTimedOut, "deadline exceeded; the command is still running", nil)
 	case e.State == model.StateDangled && !m.overdue(e):
-		_, _ = m.move(ctx, e, model.StateBackend, "found running"+colon(s.Reason), func(e *store.Entry) { e.Attempts = 0 })
+		_, _ = m.move(ctx, e, model.StateBackend, "found running"+colon(s.Reason), func(e *journal.Entry) { e.Attempts = 0 })
 	}
 	m.setTries(e.ID, 0)
 	if s.Busy {
@@ -190,7 +190,7 @@ func (m *Manager) goesOn(ctx context.Context, e store.Entry, s Status) (time.Dur
 }
 
 // cannotTell: neither running nor ended for sure.
-func (m *Manager) cannotTell(ctx context.Context, e store.Entry, reason string) (time.Duration, bool) {
+func (m *Manager) cannotTell(ctx context.Context, e journal.Entry, reason string) (time.Duration, bool) {
 	tries := m.setTries(e.ID, 1)
 	switch {
 	case e.State == model.StateBackend && m.overdue(e):
@@ -198,7 +198,7 @@ func (m *Manager) cannotTell(ctx context.Context, e store.Entry, reason string) 
 	case e.State == model.StateProcessing && m.overdue(e):
 		_, _ = m.move(ctx, e, model.StateTimedOut, "deadline exceeded"+colon(reason), nil)
 	case e.State == model.StateDangled && (!e.Planned || e.Attempts+1 >= adoptAttempts):
-		_, _ = m.move(ctx, e, model.StateInterrupted, "the outcome cannot be determined on this host"+colon(reason), func(e *store.Entry) { e.Attempts = 0 })
+		_, _ = m.move(ctx, e, model.StateInterrupted, "the outcome cannot be determined on this host"+colon(reason), func(e *journal.Entry) { e.Attempts = 0 })
 	case e.State == model.StateDangled:
 		return m.attempted(ctx, e, reason)
 	default:
@@ -208,10 +208,10 @@ func (m *Manager) cannotTell(ctx context.Context, e store.Entry, reason string) 
 }
 
 // attempted counts an attempt that has found nothing out, without a change of state.
-func (m *Manager) attempted(ctx context.Context, e store.Entry, reason string) (time.Duration, bool) {
+func (m *Manager) attempted(ctx context.Context, e journal.Entry, reason string) (time.Duration, bool) {
 	pause := pauseAfter(e.Attempts + 1)
 	anew := m.isNews(e.ID, reason)
-	_, err := m.Journal.Change(ctx, e.ID, func(now *store.Entry) error {
+	_, err := m.Journal.Change(ctx, e.ID, func(now *journal.Entry) error {
 		now.Attempts, now.Next = e.Attempts+1, m.Now().Add(pause)
 		if anew {
 			now.Remark(reason)
@@ -225,8 +225,8 @@ func (m *Manager) attempted(ctx context.Context, e store.Entry, reason string) (
 }
 
 // end writes how a command has ended.
-func (m *Manager) end(ctx context.Context, e store.Entry, v Verdict) (time.Duration, bool) {
-	ended, err := m.Journal.Change(ctx, e.ID, func(now *store.Entry) error {
+func (m *Manager) end(ctx context.Context, e journal.Entry, v Verdict) (time.Duration, bool) {
+	ended, err := m.Journal.Change(ctx, e.ID, func(now *journal.Entry) error {
 		if now.State != e.State {
 			return errMoved
 		}
@@ -246,7 +246,7 @@ func (m *Manager) end(ctx context.Context, e store.Entry, v Verdict) (time.Durat
 }
 
 // conclude writes a verdict into an entry, with the states on the way.
-func conclude(e *store.Entry, v Verdict) error {
+func conclude(e *journal.Entry, v Verdict) error {
 	next, why := model.StateCompleted, v.Reason
 	e.Answer, e.Error, e.Outcome = v.Answer, "", v.Reason
 	if v.Outcome != Done {
@@ -276,8 +276,8 @@ func conclude(e *store.Entry, v Verdict) error {
 var errMoved = errors.New("the command's state changed concurrently")
 
 // move writes one transition, if the state is still the one that was seen.
-func (m *Manager) move(ctx context.Context, e store.Entry, to model.CommandState, why string, with func(*store.Entry)) (store.Entry, error) {
-	moved, err := m.Journal.Change(ctx, e.ID, func(now *store.Entry) error {
+func (m *Manager) move(ctx context.Context, e journal.Entry, to model.CommandState, why string, with func(*journal.Entry)) (journal.Entry, error) {
+	moved, err := m.Journal.Change(ctx, e.ID, func(now *journal.Entry) error {
 		if now.State != e.State {
 			return errMoved
 		}
@@ -295,7 +295,7 @@ func (m *Manager) move(ctx context.Context, e store.Entry, to model.CommandState
 	return moved, nil
 }
 
-func (m *Manager) notWritten(e store.Entry, err error) {
+func (m *Manager) notWritten(e journal.Entry, err error) {
 	if !errors.Is(err, errMoved) {
 		m.Log.Error("cannot record a command; will retry", "command_id", e.ID, "err", err)
 	}
@@ -316,11 +316,11 @@ func (m *Manager) isNews(id int64, text string) bool {
 }
 
 // remark adds a line to a command's history, once for the same text.
-func (m *Manager) remark(ctx context.Context, e store.Entry, text string) {
+func (m *Manager) remark(ctx context.Context, e journal.Entry, text string) {
 	if !m.isNews(e.ID, text) {
 		return
 	}
-	if _, err := m.Journal.Change(ctx, e.ID, func(e *store.Entry) error { e.Remark(text); return nil }); err != nil {
+	if _, err := m.Journal.Change(ctx, e.ID, func(e *journal.Entry) error { e.Remark(text); return nil }); err != nil {
 		m.Log.Error("cannot record a remark", "command_id", e.ID, "remark", text, "err", err)
 	}
 }
@@ -343,10 +343,10 @@ func pauseAfter(attempts int) time.Duration {
 	return min(longestPause, time.Second<<min(max(attempts, 1), doublings+1))
 }
 
-func (m *Manager) overdue(e store.Entry) bool { return !m.Now().Before(e.Deadline) }
+func (m *Manager) overdue(e journal.Entry) bool { return !m.Now().Before(e.Deadline) }
 
 // command is an entry as its kind sees it.
-func (m *Manager) command(e store.Entry) Command {
+func (m *Manager) command(e journal.Entry) Command {
 	m.mu.Lock()
 	p, known := m.progress[e.ID]
 	m.mu.Unlock()
@@ -360,7 +360,7 @@ func (m *Manager) command(e store.Entry) Command {
 	}
 }
 
-func keyOf(e store.Entry) string { return e.Origin + "-" + strconv.FormatInt(e.Sequence, 10) }
+func keyOf(e journal.Entry) string { return e.Origin + "-" + strconv.FormatInt(e.Sequence, 10) }
 
 func reasonOf(v Verdict, err error) string {
 	if err != nil {

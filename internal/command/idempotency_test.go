@@ -10,7 +10,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"virtlvm/internal/api"
-	"virtlvm/internal/model"
+	"virtlvm/internal/base/model"
 )
 
 func keyed(volume, executor string) api.CommandRequest {

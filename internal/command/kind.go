@@ -14,7 +14,7 @@ import (
 	"time"
 
 	"virtlvm/internal/api"
-	"virtlvm/internal/model"
+	"virtlvm/internal/base/model"
 )
 
 // Kind is one sort of command, such as the migration of a guest. The framework writes a state

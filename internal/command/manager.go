@@ -7,22 +7,22 @@ import (
 	"time"
 
 	"virtlvm/internal/api"
-	"virtlvm/internal/model"
-	"virtlvm/internal/store"
+	"virtlvm/internal/base/model"
+	"virtlvm/internal/journal"
 )
 
 // Journal is what the commands need of the database.
 type Journal interface {
-	AddEntry(context.Context, store.Entry) (added store.Entry, existed bool, err error)
-	Change(ctx context.Context, id int64, fn func(*store.Entry) error) (store.Entry, error)
+	AddEntry(context.Context, journal.Entry) (added journal.Entry, existed bool, err error)
+	Change(ctx context.Context, id int64, fn func(*journal.Entry) error) (journal.Entry, error)
 	Interrupt(ctx context.Context, why string) (int64, error)
-	AddQueries(context.Context, []store.Query) error
+	AddQueries(context.Context, []journal.Query) error
 
-	Entry(ctx context.Context, id int64) (store.Entry, error)
-	EntryOf(ctx context.Context, origin string, sequence int64) (e store.Entry, found bool, err error)
-	EntryByKey(ctx context.Context, key string) (e store.Entry, found bool, err error)
-	Tasks(context.Context) ([]store.Task, error)
-	Disconnectable(context.Context) ([]store.Entry, error)
+	Entry(ctx context.Context, id int64) (journal.Entry, error)
+	EntryOf(ctx context.Context, origin string, sequence int64) (e journal.Entry, found bool, err error)
+	EntryByKey(ctx context.Context, key string) (e journal.Entry, found bool, err error)
+	Tasks(context.Context) ([]journal.Task, error)
+	Disconnectable(context.Context) ([]journal.Entry, error)
 	Age(context.Context) (time.Duration, error)
 	LastSequence(ctx context.Context, origin string) (int64, error)
 	Command(ctx context.Context, id int64) (api.Command, error)
@@ -136,7 +136,7 @@ type gentle struct {
 	place chan struct{}
 }
 
-func (j gentle) AddEntry(ctx context.Context, e store.Entry) (store.Entry, bool, error) {
+func (j gentle) AddEntry(ctx context.Context, e journal.Entry) (journal.Entry, bool, error) {
 	leave, err := turn(ctx, j.place)
 	if err != nil {
 		return e, false, err
@@ -145,10 +145,10 @@ func (j gentle) AddEntry(ctx context.Context, e store.Entry) (store.Entry, bool,
 	return j.Journal.AddEntry(ctx, e)
 }
 
-func (j gentle) Change(ctx context.Context, id int64, fn func(*store.Entry) error) (store.Entry, error) {
+func (j gentle) Change(ctx context.Context, id int64, fn func(*journal.Entry) error) (journal.Entry, error) {
 	leave, err := turn(ctx, j.place)
 	if err != nil {
-		return store.Entry{}, err
+		return journal.Entry{}, err
 	}
 	defer leave()
 	return j.Journal.Change(ctx, id, fn)
@@ -282,7 +282,7 @@ func (m *Manager) step(ctx context.Context, id int64) (pause time.Duration, keep
 }
 
 // adopt looks after a command from now on.
-func (m *Manager) adopt(e store.Entry) {
+func (m *Manager) adopt(e journal.Entry) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	if m.tasks[e.ID] == nil {
@@ -338,7 +338,7 @@ func (m *Manager) poke() {
 }
 
 // other is the host at the other end of a command; "" for one of this host alone.
-func other(e store.Entry) string {
+func other(e journal.Entry) string {
 	switch e.Side {
 	case model.SideOrigin:
 		return e.Executor

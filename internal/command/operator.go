@@ -7,8 +7,8 @@ import (
 	"time"
 
 	"virtlvm/internal/api"
-	"virtlvm/internal/model"
-	"virtlvm/internal/store"
+	"virtlvm/internal/base/model"
+	"virtlvm/internal/journal"
 )
 
 // maxArgs bounds the arguments of a command.
@@ -104,36 +104,36 @@ func (m *Manager) place(ctx context.Context, req *api.CommandRequest) error {
 	return err
 }
 
-func (m *Manager) newEntry(req api.CommandRequest, by string) (store.Entry, Kind, error) {
+func (m *Manager) newEntry(req api.CommandRequest, by string) (journal.Entry, Kind, error) {
 	kind, known := m.Kinds[req.Kind]
 	if !known {
-		return store.Entry{}, nil, unknownKind(req.Kind, m.Host)
+		return journal.Entry{}, nil, unknownKind(req.Kind, m.Host)
 	}
 	if len(req.Args) == 0 {
 		req.Args = json.RawMessage(`{}`)
 	}
 	if !isObject(req.Args) {
-		return store.Entry{}, nil, api.NewError(api.KindBadRequest, fmt.Sprintf("args must be a JSON object of at most %d bytes", maxArgs))
+		return journal.Entry{}, nil, api.NewError(api.KindBadRequest, fmt.Sprintf("args must be a JSON object of at most %d bytes", maxArgs))
 	}
 	on, err := disconnect(req.OnDisconnect)
 	if err != nil {
-		return store.Entry{}, nil, err
+		return journal.Entry{}, nil, err
 	}
 	timeout := DefaultTimeout
 	if req.Timeout != 0 {
 		timeout = time.Duration(req.Timeout) * time.Second
 	}
 	if req.Timeout < 0 || req.Timeout > int64(longestTimeout.Seconds()) {
-		return store.Entry{}, nil, api.NewError(api.KindBadRequest, fmt.Sprintf("timeout must be between 0 and %s", longestTimeout))
+		return journal.Entry{}, nil, api.NewError(api.KindBadRequest, fmt.Sprintf("timeout must be between 0 and %s", longestTimeout))
 	}
 	if !m.resumed() {
-		return store.Entry{}, nil, api.NewError(api.KindDatabase, "virtlvmd cannot accept commands until it can read its journal; see 'virtlvm status'")
+		return journal.Entry{}, nil, api.NewError(api.KindDatabase, "virtlvmd cannot accept commands until it can read its journal; see 'virtlvm status'")
 	}
 	executor := req.Executor
 	if executor == "" {
 		executor = m.Host
 	}
-	return store.Entry{
+	return journal.Entry{
 		Kind: req.Kind, Args: req.Args, Origin: m.Host, Sequence: m.nextSequence(), Executor: executor, Cause: by, BootID: m.BootID,
 		Deadline: m.Now().Add(timeout), OnDisconnect: on,
 	}, kind, nil
@@ -151,7 +151,7 @@ func disconnect(word string) (model.Disconnect, error) {
 
 // runElsewhere hands a command to another host. What may or may not have arrived is no
 // failure: its row is here, and is asked for.
-func (m *Manager) runElsewhere(ctx context.Context, e store.Entry) (api.Command, error) {
+func (m *Manager) runElsewhere(ctx context.Context, e journal.Entry) (api.Command, error) {
 	if m.Peers == nil {
 		return api.Command{}, api.NewError(api.KindNotFound, m.Host+" has no peers")
 	}
@@ -201,8 +201,8 @@ func (m *Manager) Cancel(ctx context.Context, id int64, req api.CancelRequest, b
 }
 
 // cancel writes the wish and passes it on.
-func (m *Manager) cancel(ctx context.Context, e store.Entry, why string) (store.Entry, error) {
-	e, err := m.Journal.Change(ctx, e.ID, func(e *store.Entry) error {
+func (m *Manager) cancel(ctx context.Context, e journal.Entry, why string) (journal.Entry, error) {
+	e, err := m.Journal.Change(ctx, e.ID, func(e *journal.Entry) error {
 		switch {
 		case e.State.Final():
 			return api.NewError(api.KindBadRequest, fmt.Sprintf("command %d has ended (%s); there is nothing to cancel", e.ID, e.State))
@@ -228,7 +228,7 @@ func (m *Manager) cancel(ctx context.Context, e store.Entry, why string) (store.
 	return e, m.tellBackend(ctx, e)
 }
 
-func (m *Manager) cancelElsewhere(ctx context.Context, e store.Entry) error {
+func (m *Manager) cancelElsewhere(ctx context.Context, e journal.Entry) error {
 	report, err := m.ask(ctx, e, api.RoutePeerCommandAsk, false)
 	if err == nil {
 		_, err = m.heard(ctx, e, report)
@@ -238,7 +238,7 @@ func (m *Manager) cancelElsewhere(ctx context.Context, e store.Entry) error {
 }
 
 // tellBackend passes the wish on to the kind.
-func (m *Manager) tellBackend(ctx context.Context, e store.Entry) error {
+func (m *Manager) tellBackend(ctx context.Context, e journal.Entry) error {
 	kind, known := m.Kinds[e.Kind]
 	if !known {
 		return unknownKind(e.Kind, m.Host)
@@ -266,7 +266,7 @@ func (m *Manager) untold(id int64) {
 
 // repeatCancel tells the backend of a command that was cancelled before this daemon, or
 // could not be told.
-func (m *Manager) repeatCancel(ctx context.Context, e store.Entry) {
+func (m *Manager) repeatCancel(ctx context.Context, e journal.Entry) {
 	m.mu.Lock()
 	t := m.tasks[e.ID]
 	told := t == nil || t.told
@@ -321,8 +321,8 @@ func (m *Manager) Resolve(ctx context.Context, id int64, req api.ResolveRequest,
 }
 
 // settle ends a command of which nobody here knows how it has ended.
-func (m *Manager) settle(ctx context.Context, e store.Entry, as ResolveAs, why string) (store.Entry, error) {
-	e, err := m.Journal.Change(ctx, e.ID, func(e *store.Entry) error {
+func (m *Manager) settle(ctx context.Context, e journal.Entry, as ResolveAs, why string) (journal.Entry, error) {
+	e, err := m.Journal.Change(ctx, e.ID, func(e *journal.Entry) error {
 		if !lost(e.State) {
 			return api.NewError(api.KindBadRequest, fmt.Sprintf("command %d is %s: only a command whose outcome is not known can be resolved", e.ID, e.State))
 		}
@@ -379,7 +379,7 @@ func (m *Manager) overlay(c *api.Command) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	if p, known := m.progress[c.ID]; known && c.Finished.IsZero() {
-		c.Progress = store.ProgressOf(p)
+		c.Progress = journal.ProgressOf(p)
 	}
 }
 

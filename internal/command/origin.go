@@ -7,13 +7,13 @@ import (
 	"time"
 
 	"virtlvm/internal/api"
-	"virtlvm/internal/model"
-	"virtlvm/internal/store"
+	"virtlvm/internal/base/model"
+	"virtlvm/internal/journal"
 )
 
 // follow takes a command that runs on another host one step further: asks for it, takes its
 // answer, and finds out by itself what the other host cannot tell.
-func (m *Manager) follow(ctx context.Context, e store.Entry) (time.Duration, bool) {
+func (m *Manager) follow(ctx context.Context, e journal.Entry) (time.Duration, bool) {
 	route := api.RoutePeerCommandAsk
 	if e.State == model.StateCreated && e.PeerState == "" && m.Now().Sub(e.Created) < beginWithin {
 		route = api.RoutePeerCommand // it may not have arrived
@@ -39,12 +39,12 @@ func (m *Manager) follow(ctx context.Context, e store.Entry) (time.Duration, boo
 	if early := m.early(e.Next); early > 0 {
 		return early, true
 	}
-	return m.reconcile(ctx, e, func(e store.Entry) (Verdict, error) { return m.investigate(ctx, e, report, err) })
+	return m.reconcile(ctx, e, func(e journal.Entry) (Verdict, error) { return m.investigate(ctx, e, report, err) })
 }
 
 // waitFor: the command has not ended as far as this host knows. why is the executor's word,
 // asked the error where it could not be asked.
-func (m *Manager) waitFor(ctx context.Context, e store.Entry, why string, asked error) (time.Duration, bool) {
+func (m *Manager) waitFor(ctx context.Context, e journal.Entry, why string, asked error) (time.Duration, bool) {
 	switch {
 	case asked != nil && m.dead(ctx, e.Executor, e.PeerGeneration):
 		_, _ = m.move(ctx, e, model.StateInterrupted, e.Executor+" is dead", nil)
@@ -84,7 +84,7 @@ func goesOnThere(r api.PeerReport) bool {
 
 // investigate finds out without the executor where that is dead or does not know. report is
 // what it has just said, asked why it could not be asked.
-func (m *Manager) investigate(ctx context.Context, e store.Entry, report api.PeerReport, asked error) (Verdict, error) {
+func (m *Manager) investigate(ctx context.Context, e journal.Entry, report api.PeerReport, asked error) (Verdict, error) {
 	kind, known := m.Kinds[e.Kind]
 	switch {
 	case !known:
@@ -106,7 +106,7 @@ func (m *Manager) investigate(ctx context.Context, e store.Entry, report api.Pee
 
 // ask asks the executor, or with RoutePeerCommand makes it run the command. waits: the answer decides whether
 // this host finds out by itself, see goesOnThere. Who only wants to know may ask while it does.
-func (m *Manager) ask(ctx context.Context, e store.Entry, route string, waits bool) (api.PeerReport, error) {
+func (m *Manager) ask(ctx context.Context, e journal.Entry, route string, waits bool) (api.PeerReport, error) {
 	var report api.PeerReport
 	err := m.call(ctx, e.Executor, route, api.PeerCommand{
 		Sequence: e.Sequence, Kind: e.Kind, Args: e.Args, Cause: e.Cause, Created: e.Created,
@@ -154,8 +154,8 @@ func refused(err error) bool {
 }
 
 // refusal ends a command that the executor has refused: it has no row there.
-func (m *Manager) refusal(ctx context.Context, e store.Entry, why error) {
-	_, err := m.Journal.Change(ctx, e.ID, func(now *store.Entry) error {
+func (m *Manager) refusal(ctx context.Context, e journal.Entry, why error) {
+	_, err := m.Journal.Change(ctx, e.ID, func(now *journal.Entry) error {
 		if now.State != e.State {
 			return errMoved
 		}
@@ -174,10 +174,10 @@ func (m *Manager) refusal(ctx context.Context, e store.Entry, why error) {
 }
 
 // heard takes what the executor says into the journal.
-func (m *Manager) heard(ctx context.Context, e store.Entry, r api.PeerReport) (store.Entry, error) {
+func (m *Manager) heard(ctx context.Context, e journal.Entry, r api.PeerReport) (journal.Entry, error) {
 	m.heardProgress(e.ID, r.Progress)
 	before := e
-	e, err := m.Journal.Change(ctx, e.ID, func(e *store.Entry) error {
+	e, err := m.Journal.Change(ctx, e.ID, func(e *journal.Entry) error {
 		if e.State.Final() {
 			return nil
 		}
@@ -218,7 +218,7 @@ func (m *Manager) heard(ctx context.Context, e store.Entry, r api.PeerReport) (s
 
 // tell hands over what the host at the other end must know of a command that has ended, until
 // it says that it has it.
-func (m *Manager) tell(ctx context.Context, e store.Entry) (time.Duration, bool) {
+func (m *Manager) tell(ctx context.Context, e journal.Entry) (time.Duration, bool) {
 	var err error
 	if e.Side == model.SideExecutor {
 		var answer api.PeerCommandNoticeAnswer
@@ -242,7 +242,7 @@ func (m *Manager) tell(ctx context.Context, e store.Entry) (time.Duration, bool)
 	if err != nil {
 		return min(longestTell, tellPause*time.Duration(m.setTries(e.ID, 1))), true
 	}
-	if _, err := m.Journal.Change(ctx, e.ID, func(e *store.Entry) error { e.Acknowledged = true; return nil }); err != nil {
+	if _, err := m.Journal.Change(ctx, e.ID, func(e *journal.Entry) error { e.Acknowledged = true; return nil }); err != nil {
 		m.notWritten(e, err)
 		return lookPause, true
 	}

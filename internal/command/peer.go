@@ -8,8 +8,8 @@ import (
 	"time"
 
 	"virtlvm/internal/api"
-	"virtlvm/internal/model"
-	"virtlvm/internal/store"
+	"virtlvm/internal/base/model"
+	"virtlvm/internal/journal"
 )
 
 // PeerRun accepts a command that another host asks for. The answer comes after the commit.
@@ -58,15 +58,15 @@ func (m *Manager) peerRun(ctx context.Context, peer string, q api.PeerCommand) (
 
 // notePeer journals a request of another host that no command has come of.
 func (m *Manager) notePeer(ctx context.Context, peer string, argv []string, began time.Time, outcome string, err error) {
-	q := store.Query{
-		Intent:  store.Intent{Kind: "peer request", Argv: argv, Cause: "peer " + peer, BootID: m.BootID},
-		Result:  store.Result{State: model.StateCompleted, ExitCode: -1, Outcome: outcome},
+	q := journal.Query{
+		Intent:  journal.Intent{Kind: "peer request", Argv: argv, Cause: "peer " + peer, BootID: m.BootID},
+		Result:  journal.Result{State: model.StateCompleted, ExitCode: -1, Outcome: outcome},
 		Started: began, Duration: m.Now().Sub(began),
 	}
 	if err != nil {
 		q.State, q.Outcome, q.Error = model.StateFailed, "", oneLine(err.Error())
 	}
-	if err := m.Journal.AddQueries(context.WithoutCancel(ctx), []store.Query{q}); err != nil {
+	if err := m.Journal.AddQueries(context.WithoutCancel(ctx), []journal.Query{q}); err != nil {
 		m.Log.Error("cannot record a peer's request", "request", argv[0], "host", peer, "err", err)
 	}
 }
@@ -100,12 +100,12 @@ func (m *Manager) checkPeer(q api.PeerCommand) (Kind, error) {
 	return kind, err
 }
 
-func (m *Manager) peerEntry(ctx context.Context, peer string, q api.PeerCommand) store.Entry {
+func (m *Manager) peerEntry(ctx context.Context, peer string, q api.PeerCommand) journal.Entry {
 	timeout := DefaultTimeout
 	if q.Timeout > 0 {
 		timeout = time.Duration(q.Timeout) * time.Second
 	}
-	e := store.Entry{
+	e := journal.Entry{
 		Side: model.SideExecutor, Kind: q.Kind, Args: q.Args, Origin: peer, Sequence: q.Sequence, Executor: m.Host,
 		Cause: fmt.Sprintf("%s on %s", q.Cause, peer), BootID: m.BootID, Deadline: m.Now().Add(timeout), OnDisconnect: model.Disconnect(q.OnDisconnect),
 	}
@@ -115,7 +115,7 @@ func (m *Manager) peerEntry(ctx context.Context, peer string, q api.PeerCommand)
 	return e
 }
 
-func (m *Manager) accept(ctx context.Context, e store.Entry, q api.PeerCommand) (api.PeerReport, error) {
+func (m *Manager) accept(ctx context.Context, e journal.Entry, q api.PeerCommand) (api.PeerReport, error) {
 	e, existed, err := m.Journal.AddEntry(ctx, e)
 	if err != nil || existed {
 		return m.again(ctx, e, q, err)
@@ -126,7 +126,7 @@ func (m *Manager) accept(ctx context.Context, e store.Entry, q api.PeerCommand) 
 }
 
 // again answers from a row that is there.
-func (m *Manager) again(ctx context.Context, e store.Entry, q api.PeerCommand, err error) (api.PeerReport, error) {
+func (m *Manager) again(ctx context.Context, e journal.Entry, q api.PeerCommand, err error) (api.PeerReport, error) {
 	if err != nil {
 		return api.PeerReport{}, err
 	}
@@ -146,10 +146,10 @@ func (m *Manager) again(ctx context.Context, e store.Entry, q api.PeerCommand, e
 }
 
 // report is a row as its origin is told.
-func (m *Manager) report(e store.Entry) api.PeerReport {
+func (m *Manager) report(e journal.Entry) api.PeerReport {
 	r := api.PeerReport{
 		ID: e.ID, State: string(e.State), Why: e.Why, Plan: e.Plan, Targets: []api.PeerTarget{}, Backend: e.Backend, Final: e.State.Final(),
-		Deadline: int64(e.Deadline.Sub(m.Now()).Seconds()), Progress: store.ProgressOf(m.command(e).Progress),
+		Deadline: int64(e.Deadline.Sub(m.Now()).Seconds()), Progress: journal.ProgressOf(m.command(e).Progress),
 	}
 	for _, t := range e.Targets {
 		r.Targets = append(r.Targets, api.PeerTarget{VGUUID: t.Volume.VG, LVUUID: t.Volume.LV, Name: t.Name, Shared: t.Shared})
@@ -184,13 +184,13 @@ func (m *Manager) PeerAck(ctx context.Context, peer string, q api.PeerAck) error
 	if e.Acknowledged {
 		return nil
 	}
-	_, err = m.Journal.Change(ctx, e.ID, func(e *store.Entry) error { e.Acknowledged = true; return nil })
+	_, err = m.Journal.Change(ctx, e.ID, func(e *journal.Entry) error { e.Acknowledged = true; return nil })
 	return err
 }
 
 // contradicted notes that an origin takes a command that has ended here for another one than
 // it is: neither row changes any more, and a person may want to know.
-func (m *Manager) contradicted(ctx context.Context, e store.Entry, q api.PeerAck) {
+func (m *Manager) contradicted(ctx context.Context, e journal.Entry, q api.PeerAck) {
 	if !e.State.Final() || e.Acknowledged || q.Found == "" || (ResolveAs(q.Found) == FailedWord) == (e.Error != "") {
 		return
 	}
@@ -227,7 +227,7 @@ func (m *Manager) PeerNotice(ctx context.Context, peer string, q api.PeerCommand
 
 // changed lets the origin of a command know that something has happened to it. Nobody waits
 // for it: the origin asks by itself as well.
-func (m *Manager) changed(ctx context.Context, e store.Entry) {
+func (m *Manager) changed(ctx context.Context, e journal.Entry) {
 	if e.Side != model.SideExecutor || m.Peers == nil {
 		return
 	}

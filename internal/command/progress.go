@@ -5,8 +5,8 @@ import (
 	"time"
 
 	"virtlvm/internal/api"
-	"virtlvm/internal/model"
-	"virtlvm/internal/store"
+	"virtlvm/internal/base/model"
+	"virtlvm/internal/journal"
 )
 
 // keepProgress is how often the progress of a running command is written.
@@ -14,7 +14,7 @@ const keepProgress = 30 * time.Second
 
 // note remembers how far a running command has come. The journal gets it now and then: it is
 // only to be shown, and to be compared with after a restart.
-func (m *Manager) note(ctx context.Context, e store.Entry, p model.Progress) {
+func (m *Manager) note(ctx context.Context, e journal.Entry, p model.Progress) {
 	now := m.Now()
 	m.mu.Lock()
 	last, known := m.progress[e.ID]
@@ -27,7 +27,7 @@ func (m *Manager) note(ctx context.Context, e store.Entry, p model.Progress) {
 	if now.Sub(e.Progress.At) < keepProgress {
 		return
 	}
-	if _, err := m.Journal.Change(ctx, e.ID, func(e *store.Entry) error { e.Progress = p; return nil }); err != nil {
+	if _, err := m.Journal.Change(ctx, e.ID, func(e *journal.Entry) error { e.Progress = p; return nil }); err != nil {
 		m.Log.Warn("cannot record the progress of a command", "command_id", e.ID, "err", err)
 	}
 }

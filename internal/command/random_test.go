@@ -14,7 +14,7 @@ import (
 	"pgregory.net/rapid"
 
 	"virtlvm/internal/api"
-	"virtlvm/internal/model"
+	"virtlvm/internal/base/model"
 )
 
 // move is one thing that happens in a random run.

@@ -7,8 +7,8 @@ import (
 	"time"
 
 	"virtlvm/internal/api"
-	"virtlvm/internal/model"
-	"virtlvm/internal/store"
+	"virtlvm/internal/base/model"
+	"virtlvm/internal/journal"
 )
 
 // early is how long it is until the next attempt. No pause is longer than longestPause: what is further
@@ -26,11 +26,11 @@ func (m *Manager) early(next time.Time) time.Duration {
 // what can be seen here decides. If its origin is dead, and for a command of this host alone,
 // it is reconciled here: a limited number of attempts with growing pauses, then a person. So is
 // one that its origin does not know any more, and one that waits for a word of its origin in vain.
-func (m *Manager) findOut(ctx context.Context, e store.Entry) (time.Duration, bool) {
+func (m *Manager) findOut(ctx context.Context, e journal.Entry) (time.Duration, bool) {
 	if early := m.early(e.Next); early > 0 {
 		return early, true
 	}
-	look := func(e store.Entry) (Verdict, error) {
+	look := func(e journal.Entry) (Verdict, error) {
 		v, _, err := m.judge(ctx, e, nil)
 		return v, err
 	}
@@ -38,7 +38,7 @@ func (m *Manager) findOut(ctx context.Context, e store.Entry) (time.Duration, bo
 		dead := m.dead(ctx, e.Origin, e.PeerGeneration)
 		var why string
 		if e, why = m.mustWait(ctx, e, dead); why != "" {
-			look = func(store.Entry) (Verdict, error) { return Verdict{Outcome: NotYet, Reason: why}, nil }
+			look = func(journal.Entry) (Verdict, error) { return Verdict{Outcome: NotYet, Reason: why}, nil }
 		}
 		if dead || isReconcile(e.State) {
 			return m.reconcile(ctx, e, look)
@@ -61,7 +61,7 @@ func (m *Manager) findOut(ctx context.Context, e store.Entry) (time.Duration, bo
 // interrupted this host was down, and its origin may have found out by itself, and have told
 // somebody, that it has failed. It must not be done after that. Where nobody waits for it any more, since
 // its origin is dead or says so, it is taken for cancelled: what there is of it is judged or undone.
-func (m *Manager) mustWait(ctx context.Context, e store.Entry, dead bool) (store.Entry, string) {
+func (m *Manager) mustWait(ctx context.Context, e journal.Entry, dead bool) (journal.Entry, string) {
 	if e.Backend || e.BootID == m.BootID {
 		return e, ""
 	}
@@ -85,7 +85,7 @@ func (m *Manager) mustWait(ctx context.Context, e store.Entry, dead bool) (store
 	if e.Cancelled != "" {
 		return e, ""
 	}
-	cancelled, err := m.Journal.Change(ctx, e.ID, func(e *store.Entry) error { e.Cancelled = down + nobody; return nil })
+	cancelled, err := m.Journal.Change(ctx, e.ID, func(e *journal.Entry) error { e.Cancelled = down + nobody; return nil })
 	if err != nil {
 		return e, oneLine(err.Error())
 	}
@@ -103,7 +103,7 @@ func (m *Manager) awaits(id int64) {
 
 // awaited reports whether the origin of a command has done so since the last attempt: what it said long ago may not
 // be so any more.
-func (m *Manager) awaited(e store.Entry) bool {
+func (m *Manager) awaited(e journal.Entry) bool {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	t := m.tasks[e.ID]
@@ -111,7 +111,7 @@ func (m *Manager) awaited(e store.Entry) bool {
 }
 
 // forgotten reports whether the origin of a command says that it does not wait for it any more.
-func (m *Manager) forgotten(ctx context.Context, e store.Entry) bool {
+func (m *Manager) forgotten(ctx context.Context, e journal.Entry) bool {
 	var answer api.PeerCommandNoticeAnswer
 	err := m.call(ctx, e.Origin, api.RoutePeerCommandNotice, api.PeerCommandNotice{Sequences: []int64{e.Sequence}}, &answer)
 	return err == nil && slices.Contains(answer.Gone, e.Sequence)
@@ -122,11 +122,11 @@ func isReconcile(s model.CommandState) bool {
 }
 
 // reconcile makes one attempt with look, and writes what came of it.
-func (m *Manager) reconcile(ctx context.Context, e store.Entry, look func(store.Entry) (Verdict, error)) (time.Duration, bool) {
+func (m *Manager) reconcile(ctx context.Context, e journal.Entry, look func(journal.Entry) (Verdict, error)) (time.Duration, bool) {
 	if isReconcile(e.State) && e.Attempts >= maxAttempts {
 		return m.giveUp(ctx, e, e.Why)
 	}
-	e, err := m.move(ctx, e, model.StateReconciling, fmt.Sprintf("attempt %d of %d", e.Attempts+1, maxAttempts), func(e *store.Entry) { e.Attempts++ })
+	e, err := m.move(ctx, e, model.StateReconciling, fmt.Sprintf("attempt %d of %d", e.Attempts+1, maxAttempts), func(e *journal.Entry) { e.Attempts++ })
 	if err != nil {
 		return lookPause, true
 	}
@@ -142,7 +142,7 @@ func (m *Manager) reconcile(ctx context.Context, e store.Entry, look func(store.
 		next, why = model.StateReconcileFailed, oneLine(err.Error())
 	}
 	pause := pauseAfter(e.Attempts)
-	e, err = m.move(ctx, e, next, why, func(e *store.Entry) {
+	e, err = m.move(ctx, e, next, why, func(e *journal.Entry) {
 		e.Next = m.Now().Add(pause)
 		if err == nil && v.Running { // it is not given up, however long that takes
 			e.Attempts = min(e.Attempts, maxAttempts-1)
@@ -159,8 +159,8 @@ func (m *Manager) reconcile(ctx context.Context, e store.Entry, look func(store.
 
 // giveUp leaves a command to a person. One of another host goes on being asked for now and
 // then: its answer may come after all.
-func (m *Manager) giveUp(ctx context.Context, e store.Entry, why string) (time.Duration, bool) {
-	e, err := m.move(ctx, e, model.StateReconcileSkip, fmt.Sprintf("gave up after %d attempts%s", e.Attempts, colon(why)), func(e *store.Entry) { e.Next = time.Time{} })
+func (m *Manager) giveUp(ctx context.Context, e journal.Entry, why string) (time.Duration, bool) {
+	e, err := m.move(ctx, e, model.StateReconcileSkip, fmt.Sprintf("gave up after %d attempts%s", e.Attempts, colon(why)), func(e *journal.Entry) { e.Next = time.Time{} })
 	if err != nil {
 		return lookPause, true
 	}

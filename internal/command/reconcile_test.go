@@ -8,8 +8,8 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"virtlvm/internal/api"
-	"virtlvm/internal/model"
-	"virtlvm/internal/store"
+	"virtlvm/internal/base/model"
+	"virtlvm/internal/journal"
 )
 
 // skipped makes a local command whose outcome cannot be found out.
@@ -182,7 +182,7 @@ func TestClockIsSetBack(t *testing.T) {
 		s.w.set(func(w *world) { w.blind = true })
 		a.restart()
 		a.until(c.ID, 24*time.Hour, model.StateReconcileRetry)
-		_, err := a.daemon().db.Change(ctx, c.ID, func(e *store.Entry) error { e.Next = time.Now().AddDate(1, 0, 0); return nil })
+		_, err := a.daemon().db.Change(ctx, c.ID, func(e *journal.Entry) error { e.Next = time.Now().AddDate(1, 0, 0); return nil })
 		require.NoError(t, err)
 		s.w.set(func(w *world) { w.blind = false })
 		s.w.finish(true)

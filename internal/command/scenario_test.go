@@ -9,7 +9,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"virtlvm/internal/api"
-	"virtlvm/internal/model"
+	"virtlvm/internal/base/model"
 )
 
 // remote begins a command on b that a was asked for, and waits until its backend runs.

@@ -19,8 +19,8 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"virtlvm/internal/api"
-	"virtlvm/internal/model"
-	"virtlvm/internal/store"
+	"virtlvm/internal/base/model"
+	"virtlvm/internal/journal"
 )
 
 var ctx = context.Background()
@@ -67,7 +67,7 @@ type host struct {
 type daemon struct {
 	h     *host
 	m     *Manager
-	db    *store.Store
+	db    *journal.Store
 	crash *crash
 	full  atomic.Bool // the disk of its journal
 	alive atomic.Bool
@@ -113,12 +113,12 @@ func (s *sim) end() {
 
 // start starts the daemon; crash may be nil.
 func (h *host) start(crash *crash) {
-	d := &daemon{h: h, crash: crash, done: make(chan struct{}), db: store.New(store.Options{Path: filepath.Join(h.s.dir, h.name+".db")})}
+	d := &daemon{h: h, crash: crash, done: make(chan struct{}), db: journal.New(journal.Options{Path: filepath.Join(h.s.dir, h.name+".db")})}
 	require.NoError(h.s.t, d.db.Open(ctx))
 	d.alive.Store(true)
 	d.full.Store(h.full)
 	d.m = New(Options{
-		Journal: &journal{d.db, d}, Peers: h, Hosts: h, Kinds: map[string]Kind{"copy": fakeKind{h.s.w, d}}, Holds: d, Host: h.name, BootID: h.generation(),
+		Journal: &crashingJournal{d.db, d}, Peers: h, Hosts: h, Kinds: map[string]Kind{"copy": fakeKind{h.s.w, d}}, Holds: d, Host: h.name, BootID: h.generation(),
 		Log: slog.New(slog.NewTextHandler(h.log, &slog.HandlerOptions{Level: slog.LevelDebug})), Now: time.Now, Interval: time.Minute,
 	})
 	var life context.Context
@@ -371,14 +371,14 @@ type crash struct {
 
 var errKilled = errors.New("killed")
 
-// journal is a store that can crash its daemon.
-type journal struct {
-	*store.Store
+// crashingJournal is a store that can crash its daemon.
+type crashingJournal struct {
+	*journal.Store
 	d *daemon
 }
 
 // write does one write unless the daemon dies before it.
-func (j *journal) write(do func() error) error {
+func (j *crashingJournal) write(do func() error) error {
 	j.d.lives()
 	if j.d.full.Load() {
 		return api.NewError(api.KindDatabase, "the disk is full")
@@ -403,22 +403,22 @@ func (j *journal) write(do func() error) error {
 	return errKilled
 }
 
-func (j *journal) AddEntry(c context.Context, e store.Entry) (added store.Entry, existed bool, err error) {
+func (j *crashingJournal) AddEntry(c context.Context, e journal.Entry) (added journal.Entry, existed bool, err error) {
 	err = j.write(func() error { added, existed, err = j.Store.AddEntry(c, e); return err })
 	return added, existed, err
 }
 
-func (j *journal) Change(c context.Context, id int64, fn func(*store.Entry) error) (e store.Entry, err error) {
+func (j *crashingJournal) Change(c context.Context, id int64, fn func(*journal.Entry) error) (e journal.Entry, err error) {
 	err = j.write(func() error { e, err = j.Store.Change(c, id, fn); return err })
 	return e, err
 }
 
-func (j *journal) Interrupt(c context.Context, why string) (n int64, err error) {
+func (j *crashingJournal) Interrupt(c context.Context, why string) (n int64, err error) {
 	err = j.write(func() error { n, err = j.Store.Interrupt(c, why); return err })
 	return n, err
 }
 
-func (j *journal) AddQueries(c context.Context, queries []store.Query) error {
+func (j *crashingJournal) AddQueries(c context.Context, queries []journal.Query) error {
 	return j.write(func() error { return j.Store.AddQueries(c, queries) })
 }
 

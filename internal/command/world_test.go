@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"virtlvm/internal/api"
-	"virtlvm/internal/model"
+	"virtlvm/internal/base/model"
 )
 
 // world is what the fake kind does its work in: it outlives daemons, as units of systemd and

@@ -12,7 +12,7 @@ import (
 	"slices"
 	"time"
 
-	"virtlvm/internal/capacity"
+	"virtlvm/internal/disk/capacity"
 )
 
 // DefaultPath is the file that the daemon and `virtlvm config check` read by default.

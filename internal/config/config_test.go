@@ -14,7 +14,7 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
-	"virtlvm/internal/capacity"
+	"virtlvm/internal/disk/capacity"
 )
 
 func TestLoadMissingFileIsDefault(t *testing.T) {

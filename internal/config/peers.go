@@ -8,7 +8,7 @@ import (
 	"slices"
 
 	"virtlvm/internal/api"
-	"virtlvm/internal/cli/parse"
+	"virtlvm/internal/config/parse"
 )
 
 func setDiscover(c *Config, value any) error {

@@ -10,7 +10,7 @@ import (
 	"strings"
 	"time"
 
-	"virtlvm/internal/cli/parse"
+	"virtlvm/internal/config/parse"
 )
 
 // setting defines a key and how its value is stored in a Config.

@@ -6,7 +6,7 @@ import (
 	"strconv"
 	"strings"
 
-	"virtlvm/internal/cli/parse"
+	"virtlvm/internal/config/parse"
 )
 
 func setStep(c *Config, value any) error {

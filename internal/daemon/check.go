@@ -17,14 +17,14 @@ import (
 	"golang.org/x/sys/unix"
 
 	"virtlvm/internal/api"
-	"virtlvm/internal/check"
+	"virtlvm/internal/base/run"
 	"virtlvm/internal/config"
-	"virtlvm/internal/domain"
-	"virtlvm/internal/lease"
-	"virtlvm/internal/lvm"
-	"virtlvm/internal/relay"
-	"virtlvm/internal/run"
-	"virtlvm/internal/store"
+	"virtlvm/internal/daemon/check"
+	"virtlvm/internal/journal"
+	"virtlvm/internal/libvirt/domain"
+	"virtlvm/internal/peer/relay"
+	"virtlvm/internal/san/lease"
+	"virtlvm/internal/san/lvm"
 )
 
 // checkTime bounds the checks of one host without a daemon.
@@ -75,7 +75,7 @@ func (d *Daemon) newChecker(alone bool) *check.Checker {
 		LVM: d.parts.lvm, Leases: d.parts.leases, Engine: checkAPI(d.engine), Guests: d.observer, Resolver: d.parts.resolver,
 		Peers: d.peers, Runner: d.parts.looks,
 		Journal: func() (check.Journal, error) {
-			return store.Inspect(filepath.Join(cfg.Paths.StateDir, "virtlvm.db"))
+			return journal.Inspect(filepath.Join(cfg.Paths.StateDir, "virtlvm.db"))
 		},
 		Root: os.DirFS(filepath.Join("/", cfg.Paths.Root)), Proc: os.DirFS(cfg.Paths.Proc), Sys: os.DirFS(cfg.Paths.Sys),
 		Have: haveIn(cfg.Paths.Tools), Stat: os.Stat, Version: d.askSocket, Space: space,

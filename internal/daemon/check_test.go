@@ -11,7 +11,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"virtlvm/internal/api"
-	"virtlvm/internal/server"
+	"virtlvm/internal/daemon/server"
 )
 
 func TestHaveIn(t *testing.T) {

@@ -9,8 +9,8 @@ import (
 	"sync"
 	"time"
 
+	"virtlvm/internal/base/run"
 	"virtlvm/internal/config"
-	"virtlvm/internal/run"
 )
 
 // fenceTimeout limits the fence_status program, which delays a guest start. fenceGrace is the wait

@@ -18,12 +18,12 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"virtlvm/internal/api"
+	"virtlvm/internal/base/model"
 	"virtlvm/internal/config"
+	"virtlvm/internal/daemon/server"
 	"virtlvm/internal/engine"
 	"virtlvm/internal/engine/env"
-	"virtlvm/internal/model"
-	"virtlvm/internal/server"
-	"virtlvm/internal/store"
+	"virtlvm/internal/journal"
 )
 
 // silent simulates unreachable peers.
@@ -191,7 +191,7 @@ func TestAnswersEndADeclaration(t *testing.T) {
 
 	d := host(t, false, nil)
 	d.config.Load().Peers.Hosts["kvm-b"] = "unix://" + l.Addr().String()
-	d.counters, d.store = newCounters(), store.New(store.Options{Path: filepath.Join(dir, "virtlvm.db")})
+	d.counters, d.store = newCounters(), journal.New(journal.Options{Path: filepath.Join(dir, "virtlvm.db")})
 	d.peers = d.newPeers()
 	t.Cleanup(d.peers.Close)
 	require.NoError(t, d.store.Open(t.Context()))

@@ -10,11 +10,11 @@ import (
 	"strings"
 	"time"
 
+	"virtlvm/internal/base/model"
 	"virtlvm/internal/command"
+	"virtlvm/internal/command/deps"
+	"virtlvm/internal/daemon/watch"
 	"virtlvm/internal/engine/locking"
-	"virtlvm/internal/kinds/kit"
-	"virtlvm/internal/model"
-	"virtlvm/internal/watch"
 )
 
 // kinds are the commands that go on by themselves, by the names under which they are asked
@@ -26,7 +26,7 @@ func (d *Daemon) kinds() map[string]command.Kind {
 func (d *Daemon) newCommands() *command.Manager {
 	return command.New(command.Options{
 		Journal: d.store, Peers: caller{d}, Hosts: lockspaces{d.engine.Cluster}, Kinds: d.kinds(),
-		Holds: kit.Holds{Engine: commandAPI(d.engine), Jobs: d.jobs},
+		Holds: deps.Holds{Engine: commandAPI(d.engine), Jobs: d.jobs},
 		Host:  d.host, BootID: d.engine.BootID, Log: d.log, Now: time.Now, Interval: d.config.Load().Reconcile.Interval,
 	})
 }

@@ -1,7 +1,9 @@
 package daemon
 
 import (
-	"virtlvm/internal/check"
+	"virtlvm/internal/command/deps"
+	"virtlvm/internal/daemon/check"
+	"virtlvm/internal/daemon/server"
 	"virtlvm/internal/engine"
 	"virtlvm/internal/engine/activation"
 	"virtlvm/internal/engine/handoff"
@@ -12,8 +14,6 @@ import (
 	"virtlvm/internal/engine/migration"
 	"virtlvm/internal/engine/status"
 	"virtlvm/internal/engine/volume"
-	"virtlvm/internal/kinds/kit"
-	"virtlvm/internal/server"
 )
 
 // Each consumer declares an interface. These functions select the components that implement it.
@@ -50,7 +50,7 @@ func checkAPI(e *engine.Engine) check.Engine {
 	}{e.Reporter, e.ClaimBackend, e.Operator}
 }
 
-func commandAPI(e *engine.Engine) kit.Engine {
+func commandAPI(e *engine.Engine) deps.Engine {
 	return struct {
 		*hold.Table
 		*locking.Cluster

@@ -20,21 +20,21 @@ import (
 	sd "github.com/coreos/go-systemd/v22/daemon"
 
 	"virtlvm/internal/api"
-	"virtlvm/internal/backend"
+	"virtlvm/internal/base/run"
+	"virtlvm/internal/base/version"
+	"virtlvm/internal/cluster/guestsync"
+	"virtlvm/internal/cluster/holders"
 	"virtlvm/internal/command"
+	"virtlvm/internal/command/all"
+	"virtlvm/internal/command/job"
+	"virtlvm/internal/command/snapshot"
 	"virtlvm/internal/config"
+	"virtlvm/internal/daemon/server"
 	"virtlvm/internal/engine"
-	"virtlvm/internal/guests"
-	"virtlvm/internal/kinds"
-	"virtlvm/internal/kinds/snapshot"
-	"virtlvm/internal/locks"
+	"virtlvm/internal/journal"
+	"virtlvm/internal/journal/spool"
+	"virtlvm/internal/libvirt/running"
 	"virtlvm/internal/peer"
-	"virtlvm/internal/registry"
-	"virtlvm/internal/run"
-	"virtlvm/internal/server"
-	"virtlvm/internal/spool"
-	"virtlvm/internal/store"
-	"virtlvm/internal/version"
 )
 
 // stopPatience bounds a clean stop: what an LVM command has not finished by then goes on
@@ -48,7 +48,7 @@ const (
 
 // Platform is what differs on simulated hosts. The zero value describes a real host.
 type Platform struct {
-	Units backend.Units // systemd by default
+	Units job.Units // systemd by default
 	// LibvirtURI, if set, returns the URI of a peer whose address is a socket.
 	LibvirtURI func(host string) string
 }
@@ -60,16 +60,16 @@ type Daemon struct {
 	config     atomic.Pointer[config.Config]
 	level      slog.LevelVar
 	log        *slog.Logger
-	store      *store.Store
+	store      *journal.Store
 	engine     *engine.Engine
-	locks      *locks.Locks
-	registry   *registry.Registry
+	locks      *holders.Locks
+	registry   *guestsync.Registry
 	exec       *run.Exec
 	counters   *counters
-	observer   *guests.Observer
+	observer   *running.Observer
 	pools      poolDriver
 	peers      *peer.Peers
-	jobs       *backend.Jobs
+	jobs       *job.Jobs
 	commands   *command.Manager
 	looked     chan struct{} // closed when nothing of the commands runs any more
 	host       string        // this host's name among its peers
@@ -113,7 +113,7 @@ func Run(configPath string, platform Platform) error {
 		return err
 	}
 	d.notify(sd.SdNotifyReady)
-	d.log.Info("ready", "version", version.Version, "commit", version.Commit, "schema", store.SchemaVersion())
+	d.log.Info("ready", "version", version.Version, "commit", version.Commit, "schema", journal.SchemaVersion())
 	for s := range signals {
 		if s == syscall.SIGHUP {
 			d.reload()
@@ -139,12 +139,12 @@ func (d *Daemon) start(ctx context.Context, listeners map[net.Listener]string) (
 			return err
 		}
 	}
-	d.store = store.New(store.Options{
+	d.store = journal.New(journal.Options{
 		Path:   filepath.Join(cfg.Paths.StateDir, "virtlvm.db"),
 		Notice: func(text string) { d.log.Error("database", "notice", text) },
 	})
 	if err := d.store.Open(ctx); err != nil {
-		var newer *store.NewerSchemaError
+		var newer *journal.NewerSchemaError
 		if errors.As(err, &newer) {
 			return err
 		}
@@ -173,7 +173,7 @@ func (d *Daemon) serve(listeners map[net.Listener]string) {
 	srv := server.New(server.Options{
 		Engine: meteredEngine{surveyingEngine{serverAPI(d.engine), d}, d.counters}, Metrics: d.writeMetrics, Commands: d.commands, Journal: d.store, Log: d.log, Spool: d.countSpool,
 		Version: api.Version{
-			Version: version.Version, Commit: version.Commit, Schema: store.SchemaVersion(),
+			Version: version.Version, Commit: version.Commit, Schema: journal.SchemaVersion(),
 			ProtocolMajor: api.ProtocolMajor, ProtocolMinor: api.ProtocolMinor, Host: d.host, Extends: true,
 		},
 		BootID: d.parts.bootID, Handoff: peerAPI(d.engine), Locks: d.locks, Peers: d.listPeers, PeerAllowed: d.peerAllowed, PeerConns: d.peerConns,
@@ -183,7 +183,7 @@ func (d *Daemon) serve(listeners map[net.Listener]string) {
 	srv.HandlePeers(api.NewPeerRoute(api.RoutePeerGuestDirectory, d.localGuests))
 	srv.HandlePeers(api.NewPeerRoute(api.RoutePeerExtend, d.engine.Extender.ExtendIncoming))
 	srv.HandlePeers(append(d.registry.PeerRoutes(), d.engine.Locks.DLM.PeerRoute())...)
-	srv.HandlePeers(kinds.PeerRoutes(d.kindDeps(d.jobs))...)
+	srv.HandlePeers(all.PeerRoutes(d.kindDeps(d.jobs))...)
 	for l, name := range listeners {
 		h := srv.HTTP(name == nameReadWrite)
 		if name == namePeer {

@@ -9,9 +9,9 @@ import (
 	"golang.org/x/sync/singleflight"
 
 	"virtlvm/internal/api"
+	"virtlvm/internal/cluster/lookup"
+	"virtlvm/internal/daemon/server"
 	"virtlvm/internal/engine/inventory"
-	"virtlvm/internal/lookup"
-	"virtlvm/internal/server"
 )
 
 const (

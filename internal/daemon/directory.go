@@ -12,8 +12,8 @@ import (
 	"time"
 
 	"virtlvm/internal/api"
-	"virtlvm/internal/domain"
-	"virtlvm/internal/guests"
+	"virtlvm/internal/libvirt/domain"
+	"virtlvm/internal/libvirt/running"
 )
 
 // directoryTimeout limits the wait for each peer. Shell completion waits for the directory.
@@ -58,22 +58,22 @@ func (d *Daemon) localGuests(context.Context, string, struct{}) ([]api.GuestEntr
 	return guestEntries(d.host, defined, snapshot), nil
 }
 
-func guestEntries(host string, defined []*domain.Domain, snapshot guests.Snapshot) []api.GuestEntry {
+func guestEntries(host string, defined []*domain.Domain, snapshot running.Snapshot) []api.GuestEntry {
 	byName := map[string]api.GuestEntry{}
 	for _, g := range defined {
 		entry := api.GuestEntry{Name: g.Name, UUID: g.UUID, Host: host, State: api.GuestShutOff}
-		if snapshot.Liveness(g.UUID, g.Name) != guests.Gone {
+		if snapshot.Liveness(g.UUID, g.Name) != running.Gone {
 			entry.State = api.Unknown
 		}
 		byName[g.Name] = entry
 	}
 	for _, g := range snapshot.ByUUID {
 		switch g.Alive {
-		case guests.Alive:
+		case running.Alive:
 			byName[g.Name] = api.GuestEntry{Name: g.Name, UUID: g.UUID, Host: host, State: g.State, ID: domainID(g.XML)}
-		case guests.Unknown:
+		case running.Unknown:
 			byName[g.Name] = api.GuestEntry{Name: g.Name, UUID: g.UUID, Host: host, State: api.Unknown}
-		case guests.Gone:
+		case running.Gone:
 		}
 	}
 	return slices.AppendSeq([]api.GuestEntry{}, maps.Values(byName))

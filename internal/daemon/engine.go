@@ -11,20 +11,20 @@ import (
 	"golang.org/x/sys/unix"
 
 	"virtlvm/internal/api"
-	"virtlvm/internal/dlm"
-	"virtlvm/internal/domain"
+	"virtlvm/internal/base/run"
+	"virtlvm/internal/base/version"
+	"virtlvm/internal/cluster/holders"
+	"virtlvm/internal/cluster/placement"
+	"virtlvm/internal/cluster/record"
 	"virtlvm/internal/engine"
 	"virtlvm/internal/engine/env"
 	"virtlvm/internal/engine/executor"
-	"virtlvm/internal/guests"
-	"virtlvm/internal/lease"
-	"virtlvm/internal/locks"
-	"virtlvm/internal/lvm"
-	"virtlvm/internal/placement"
-	"virtlvm/internal/record"
-	"virtlvm/internal/run"
-	"virtlvm/internal/spool"
-	"virtlvm/internal/version"
+	"virtlvm/internal/journal/spool"
+	"virtlvm/internal/libvirt/domain"
+	"virtlvm/internal/libvirt/running"
+	"virtlvm/internal/san/dlm"
+	"virtlvm/internal/san/lease"
+	"virtlvm/internal/san/lvm"
 )
 
 // newEngine wires the engine to this host.
@@ -49,7 +49,7 @@ func (d *Daemon) newEngine() (*engine.Engine, error) {
 		Runner: runner, Now: time.Now, BootID: boot,
 		Timeout: func() time.Duration { return d.config.Load().LVM.Timeout },
 	}
-	d.observer = guests.New(cfg.Paths.LibvirtRun, cfg.Paths.Proc)
+	d.observer = running.New(cfg.Paths.LibvirtRun, cfg.Paths.Proc)
 	resolver := &domain.Resolver{Root: cfg.Paths.Root, PoolDirs: cfg.Paths.PoolDirs}
 	// Share one Reader, because it serializes lvmlockctl calls.
 	leases := lease.New(looks, cfg.Paths.Dev, monotonic)
@@ -68,7 +68,7 @@ func (d *Daemon) newEngine() (*engine.Engine, error) {
 			Inspector: &domain.Inspector{Runner: looks},
 		},
 		Definitions: d.definitions,
-		Runs:        guests.RunsIn(d.config.Load().Paths.StateDir),
+		Runs:        running.RunsIn(d.config.Load().Paths.StateDir),
 		Saved:       func(guest string) (bool, error) { return domain.IsSaved(d.config.Load().Paths.ManagedSave, guest) },
 
 		Runner: runner,
@@ -93,7 +93,7 @@ func (d *Daemon) newEngine() (*engine.Engine, error) {
 		FenceStatus:   d.fenceStatus,
 	})
 	e.OnGuests = d.newThinMonitor(e).Update
-	d.locks = locks.New(locks.Options{
+	d.locks = holders.New(holders.Options{
 		Catalog: e.Catalog, Scope: e.Scope, Fencing: e.Fencing, Local: e.Reporter, Transfers: e.Transfers,
 		Journal: e.Executor, Events: e.Health, Leases: e.Locks, Peers: caller{d}, Hints: d.store, Attr: volumes.Attr,
 		Drained: placement.MarkIn(cfg.Paths.StateDir).Drained,

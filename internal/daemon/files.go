@@ -5,7 +5,7 @@ import (
 	"path/filepath"
 
 	"virtlvm/internal/config"
-	"virtlvm/internal/hostfile"
+	"virtlvm/internal/disk/hostfile"
 )
 
 // newFiles gives commands the same view of image files as their jobs and libvirt. The daemon's own mount namespace

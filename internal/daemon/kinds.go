@@ -9,32 +9,32 @@ import (
 	"time"
 
 	"virtlvm/internal/api"
-	"virtlvm/internal/backend"
 	"virtlvm/internal/command"
-	"virtlvm/internal/domain"
-	"virtlvm/internal/kinds"
-	"virtlvm/internal/kinds/kit"
-	"virtlvm/internal/qemuimg"
+	"virtlvm/internal/command/all"
+	"virtlvm/internal/command/deps"
+	"virtlvm/internal/command/job"
+	"virtlvm/internal/disk/qemuimg"
+	"virtlvm/internal/libvirt/domain"
 )
 
 // newJobs creates the backend that runs programs outside the daemon.
-func (d *Daemon) newJobs() *backend.Jobs {
+func (d *Daemon) newJobs() *job.Jobs {
 	cfg := d.config.Load()
-	return backend.New(backend.Options{
+	return job.New(job.Options{
 		Dir: filepath.Join(cfg.Paths.StateDir, "jobs"), BootID: d.engine.BootID,
-		Path: cfg.Paths.Tools, Units: cmp.Or[backend.Units](d.platform.Units, backend.Systemd{}), Now: time.Now,
+		Path: cfg.Paths.Tools, Units: cmp.Or[job.Units](d.platform.Units, job.Systemd{}), Now: time.Now,
 	})
 }
 
 // newKinds wires the long-running command types. The engine must already exist.
-func (d *Daemon) newKinds(jobs *backend.Jobs) map[string]command.Kind {
-	return kinds.All(d.kindDeps(jobs))
+func (d *Daemon) newKinds(jobs *job.Jobs) map[string]command.Kind {
+	return all.All(d.kindDeps(jobs))
 }
 
-func (d *Daemon) kindDeps(jobs *backend.Jobs) kit.Deps {
+func (d *Daemon) kindDeps(jobs *job.Jobs) deps.Deps {
 	cfg := d.config.Load()
 	runner := meteredRunner{d.exec, d.counters}
-	return kit.Deps{
+	return deps.Deps{
 		Engine:      commandAPI(d.engine),
 		Jobs:        jobs,
 		Virt:        d.newVirt(),
@@ -54,7 +54,7 @@ func (d *Daemon) kindDeps(jobs *backend.Jobs) kit.Deps {
 		Log:         d.log,
 		Commands:    func() *command.Manager { return d.commands },
 		Virsh:       runner,
-		Dirs: kit.Dirs{
+		Dirs: deps.Dirs{
 			Definitions: cfg.Paths.Definitions,
 			Metadata:    filepath.Join(cfg.Paths.ManagedSave, ".."),
 			State:       cfg.Paths.StateDir,
@@ -96,7 +96,7 @@ func (d *Daemon) libvirtURI(ctx context.Context, host string) (string, error) {
 }
 
 // sweepJobs periodically removes the jobs of commands that have reached a final state, and the runs of removed guests.
-func (d *Daemon) sweepJobs(ctx context.Context, jobs *backend.Jobs) {
+func (d *Daemon) sweepJobs(ctx context.Context, jobs *job.Jobs) {
 	const pause = 10 * time.Minute
 	for {
 		if err := d.collectJobs(ctx, jobs); err != nil && ctx.Err() == nil {
@@ -113,7 +113,7 @@ func (d *Daemon) sweepJobs(ctx context.Context, jobs *backend.Jobs) {
 	}
 }
 
-func (d *Daemon) collectJobs(ctx context.Context, jobs *backend.Jobs) error {
+func (d *Daemon) collectJobs(ctx context.Context, jobs *job.Jobs) error {
 	ids, err := jobs.List()
 	for _, id := range ids {
 		origin, sequence, ours := command.ParseKey(command.KeyOfJob(id))

@@ -5,9 +5,9 @@ import (
 	"path/filepath"
 	"time"
 
-	"virtlvm/internal/domain"
 	"virtlvm/internal/engine/status"
-	"virtlvm/internal/virt"
+	"virtlvm/internal/libvirt/domain"
+	"virtlvm/internal/libvirt/rpc"
 )
 
 // watchLibvirt requests reconciliation when libvirt reports a device change. The details come from the
@@ -18,8 +18,8 @@ func (d *Daemon) watchLibvirt(ctx context.Context) {
 }
 
 // newVirt creates a libvirt client. The sockets are in the parent of the status directory.
-func (d *Daemon) newVirt() *virt.Virt {
-	return virt.New(virt.Options{Dir: filepath.Dir(d.config.Load().Paths.LibvirtRun)})
+func (d *Daemon) newVirt() *rpc.Virt {
+	return rpc.New(rpc.Options{Dir: filepath.Dir(d.config.Load().Paths.LibvirtRun)})
 }
 
 // countSnapshots counts a guest's libvirt snapshots, whose directory is beside that of the managed-save images.
@@ -35,7 +35,7 @@ func (d *Daemon) guestsRun() bool {
 
 // unopened are the paths that libvirt could not open.
 func (d *Daemon) unopened(ctx context.Context, since time.Time) ([]status.Unopened, error) {
-	found, err := virt.UnopenedSince(ctx, d.exec, since)
+	found, err := rpc.UnopenedSince(ctx, d.exec, since)
 	all := make([]status.Unopened, 0, len(found))
 	for _, u := range found {
 		all = append(all, status.Unopened(u))

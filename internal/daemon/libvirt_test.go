@@ -9,9 +9,9 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
+	"virtlvm/internal/base/run"
 	"virtlvm/internal/config"
 	"virtlvm/internal/engine/status"
-	"virtlvm/internal/run"
 )
 
 // journalctl is used if it is installed; otherwise nothing is found.

@@ -10,10 +10,10 @@ import (
 	"github.com/prometheus/client_golang/prometheus/promauto"
 
 	"virtlvm/internal/api"
-	"virtlvm/internal/atomicfile"
-	"virtlvm/internal/lvm"
-	"virtlvm/internal/run"
-	"virtlvm/internal/server"
+	"virtlvm/internal/base/atomicfile"
+	"virtlvm/internal/base/run"
+	"virtlvm/internal/daemon/server"
+	"virtlvm/internal/san/lvm"
 )
 
 // textfilePause is how often the file for node_exporter is written.

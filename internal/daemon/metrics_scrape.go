@@ -11,7 +11,7 @@ import (
 	"github.com/prometheus/common/expfmt"
 
 	"virtlvm/internal/api"
-	"virtlvm/internal/version"
+	"virtlvm/internal/base/version"
 )
 
 // scrape is a registry for the values that are read anew on each request.

@@ -14,13 +14,13 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"virtlvm/internal/api"
+	"virtlvm/internal/base/run"
+	"virtlvm/internal/base/run/runtest"
 	"virtlvm/internal/command"
 	"virtlvm/internal/config"
 	"virtlvm/internal/engine"
 	"virtlvm/internal/engine/env"
-	"virtlvm/internal/run"
-	"virtlvm/internal/run/runtest"
-	"virtlvm/internal/store"
+	"virtlvm/internal/journal"
 )
 
 func TestProgramsAreCounted(t *testing.T) {
@@ -57,7 +57,7 @@ func TestTextfile(t *testing.T) {
 	cfg := config.Default()
 	cfg.Paths.StateDir = dir
 	d := &Daemon{
-		host: "kvm-a", counters: newCounters(), store: store.New(store.Options{Path: filepath.Join(dir, "virtlvm.db")}),
+		host: "kvm-a", counters: newCounters(), store: journal.New(journal.Options{Path: filepath.Join(dir, "virtlvm.db")}),
 		engine: engine.New(engine.Deps{Now: time.Now, Settings: func() env.Settings { return env.Settings{} }}),
 	}
 	d.config.Store(cfg)

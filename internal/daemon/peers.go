@@ -13,7 +13,7 @@ import (
 	"time"
 
 	"virtlvm/internal/api"
-	"virtlvm/internal/check"
+	"virtlvm/internal/daemon/check"
 	"virtlvm/internal/peer"
 )
 
@@ -64,7 +64,7 @@ func (d *Daemon) newPeers() *peer.Peers {
 // caller sends peer requests for the engine and the lock manager.
 type caller struct{ d *Daemon }
 
-// Names implements locks.Peers.
+// Names implements holders.Peers.
 func (c caller) Names(ctx context.Context) ([]string, error) {
 	peers, err := c.d.peers.List(ctx)
 	names := make([]string, len(peers))
@@ -74,7 +74,7 @@ func (c caller) Names(ctx context.Context) ([]string, error) {
 	return names, err
 }
 
-// Each implements locks.Peers.
+// Each implements holders.Peers.
 func (c caller) Each(ctx context.Context, names []string, fn func(context.Context, string) error) map[string]error {
 	return c.d.peers.Each(ctx, names, fn)
 }

@@ -13,14 +13,14 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"virtlvm/internal/api"
+	"virtlvm/internal/base/model"
 	"virtlvm/internal/config"
 	"virtlvm/internal/engine"
 	"virtlvm/internal/engine/env"
-	"virtlvm/internal/guests"
-	"virtlvm/internal/lease"
-	"virtlvm/internal/lvm"
-	"virtlvm/internal/model"
-	"virtlvm/internal/store"
+	"virtlvm/internal/journal"
+	"virtlvm/internal/libvirt/running"
+	"virtlvm/internal/san/lease"
+	"virtlvm/internal/san/lvm"
 )
 
 // host is kvm-a, in a lockspace with some live hosts and a configuration with others.
@@ -126,10 +126,10 @@ func startingHost(t *testing.T, san *lockspace) *Daemon {
 	t.Helper()
 	d := host(t, true, nil)
 	d.live.at = time.Time{}
-	d.store = store.New(store.Options{Path: filepath.Join(t.TempDir(), "virtlvm.db")})
+	d.store = journal.New(journal.Options{Path: filepath.Join(t.TempDir(), "virtlvm.db")})
 	t.Cleanup(func() { _ = d.store.Close() })
 	d.engine = engine.New(engine.Deps{
-		Journal: d.store, LVM: oneVG{}, Leases: san, Guests: guests.New(t.TempDir(), t.TempDir()), Log: d.log, Host: "kvm-a",
+		Journal: d.store, LVM: oneVG{}, Leases: san, Guests: running.New(t.TempDir(), t.TempDir()), Log: d.log, Host: "kvm-a",
 		Now: time.Now, Uptime: func() time.Duration { return time.Hour },
 		Settings: func() env.Settings { return env.Settings{Scope: func(string) bool { return true }} },
 	})

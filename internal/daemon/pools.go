@@ -7,23 +7,23 @@ import (
 	"sync"
 	"time"
 
+	"virtlvm/internal/base/run"
+	"virtlvm/internal/daemon/watch"
 	"virtlvm/internal/engine/pool"
-	"virtlvm/internal/run"
-	"virtlvm/internal/virt"
-	"virtlvm/internal/watch"
+	"virtlvm/internal/libvirt/rpc"
 )
 
 // poolDriver implements pool.Libvirt.
 type poolDriver struct {
-	*virt.Storage
-	*virt.Autostarts
+	*rpc.Storage
+	*rpc.Autostarts
 }
 
 func (d *Daemon) newPoolDriver() poolDriver {
 	paths := d.config.Load().Paths
 	return poolDriver{
-		virt.NewStorage(filepath.Dir(paths.LibvirtRun), d.exec, d.log),
-		&virt.Autostarts{Virt: d.newVirt(), Links: filepath.Join(paths.Definitions, "autostart"), Log: d.log},
+		rpc.NewStorage(filepath.Dir(paths.LibvirtRun), d.exec, d.log),
+		&rpc.Autostarts{Virt: d.newVirt(), Links: filepath.Join(paths.Definitions, "autostart"), Log: d.log},
 	}
 }
 
@@ -47,7 +47,7 @@ func (d *Daemon) watchPools(ctx context.Context) {
 	}
 }
 
-func (d *Daemon) collect(ctx context.Context, a virt.Activation) {
+func (d *Daemon) collect(ctx context.Context, a rpc.Activation) {
 	const poll = 20 * time.Millisecond
 	start, err := run.ProcessStart(a.PID)
 	if err == nil {

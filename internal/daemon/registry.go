@@ -7,20 +7,20 @@ import (
 	"time"
 
 	"virtlvm/internal/api"
-	"virtlvm/internal/ha"
-	"virtlvm/internal/placement"
-	"virtlvm/internal/registry"
-	"virtlvm/internal/virt"
+	"virtlvm/internal/cluster/guestsync"
+	"virtlvm/internal/cluster/ha"
+	"virtlvm/internal/cluster/placement"
+	"virtlvm/internal/libvirt/rpc"
 )
 
 // registryTimeout bounds a start, which includes the hook's wait for its turn, and a definition, for which libvirt may
 // first probe QEMU.
 const registryTimeout = 5 * time.Minute
 
-func (d *Daemon) newRegistry() *registry.Registry {
+func (d *Daemon) newRegistry() *guestsync.Registry {
 	paths := d.config.Load().Paths
-	return registry.New(d.engine, registry.Options{
-		Libvirt:     virt.New(virt.Options{Dir: filepath.Dir(paths.LibvirtRun), Timeout: registryTimeout}),
+	return guestsync.New(d.engine, guestsync.Options{
+		Libvirt:     rpc.New(rpc.Options{Dir: filepath.Dir(paths.LibvirtRun), Timeout: registryTimeout}),
 		Guests:      d.observer,
 		Resolver:    d.parts.resolver,
 		Definitions: paths.Definitions,

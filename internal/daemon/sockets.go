@@ -18,7 +18,7 @@ import (
 
 	"virtlvm/internal/api"
 	"virtlvm/internal/config"
-	"virtlvm/internal/server"
+	"virtlvm/internal/daemon/server"
 )
 
 // Names of the sockets in the systemd units (FileDescriptorName=).

@@ -13,8 +13,8 @@ import (
 	sd "github.com/coreos/go-systemd/v22/daemon"
 
 	"virtlvm/internal/api"
-	"virtlvm/internal/atomicfile"
-	"virtlvm/internal/run"
+	"virtlvm/internal/base/atomicfile"
+	"virtlvm/internal/base/run"
 )
 
 // notify sends a state to systemd (sd_notify(3)). Without systemd it does nothing.

@@ -11,7 +11,7 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
-	"virtlvm/internal/store"
+	"virtlvm/internal/journal"
 )
 
 // At host shutdown the daemon releases volumes, however long the stop has taken. If only the daemon
@@ -35,7 +35,7 @@ func TestStopWithTheHost(t *testing.T) {
 			cfg.Paths.StateDir, cfg.Paths.RunDir, cfg.Paths.LibvirtRun = dir, dir, dir
 			cfg.Paths.Tools = []string{dir}
 			require.NoError(t, os.Mkdir(d.outDir(), 0o700))
-			d.store = store.New(store.Options{Path: filepath.Join(dir, "virtlvm.db")})
+			d.store = journal.New(journal.Options{Path: filepath.Join(dir, "virtlvm.db")})
 			var err error
 			d.engine, err = d.newEngine()
 			require.NoError(t, err)

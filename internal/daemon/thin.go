@@ -3,13 +3,13 @@ package daemon
 import (
 	"context"
 
-	"virtlvm/internal/capacity"
-	"virtlvm/internal/domain"
+	"virtlvm/internal/base/model"
+	"virtlvm/internal/daemon/thin"
+	"virtlvm/internal/disk/capacity"
+	"virtlvm/internal/disk/storage"
 	"virtlvm/internal/engine"
-	"virtlvm/internal/guests"
-	"virtlvm/internal/model"
-	"virtlvm/internal/storage"
-	"virtlvm/internal/thin"
+	"virtlvm/internal/libvirt/domain"
+	"virtlvm/internal/libvirt/running"
 )
 
 // newThinMonitor wires the monitor that extends qcow2 volumes.
@@ -19,7 +19,7 @@ func (d *Daemon) newThinMonitor(e *engine.Engine) *thin.Monitor {
 	return &thin.Monitor{
 		Libvirt: d.newVirt(), Volumes: e.Extender, Health: e.Health, Log: d.log, Resolve: resolver.Resolve,
 		Policy: func() capacity.Policy { return d.config.Load().Thin },
-		Status: func(g guests.Guest) (*domain.Domain, error) {
+		Status: func(g running.Guest) (*domain.Domain, error) {
 			doc, err := e.Tracker.ReadStatus(g)
 			return doc.Domain, err
 		},

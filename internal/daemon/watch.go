@@ -4,7 +4,7 @@ import (
 	"context"
 	"time"
 
-	"virtlvm/internal/watch"
+	"virtlvm/internal/daemon/watch"
 )
 
 // watchDevices notifies the engine of device-mapper uevents, and falls back to polling if they are

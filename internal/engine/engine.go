@@ -8,7 +8,7 @@ import (
 	"log/slog"
 	"time"
 
-	"virtlvm/internal/domain"
+	"virtlvm/internal/base/run"
 	"virtlvm/internal/engine/activation"
 	"virtlvm/internal/engine/env"
 	"virtlvm/internal/engine/executor"
@@ -24,8 +24,8 @@ import (
 	"virtlvm/internal/engine/pool"
 	"virtlvm/internal/engine/status"
 	"virtlvm/internal/engine/volume"
-	"virtlvm/internal/guests"
-	"virtlvm/internal/run"
+	"virtlvm/internal/libvirt/domain"
+	"virtlvm/internal/libvirt/running"
 )
 
 // Deps are the engine's external dependencies.
@@ -42,7 +42,7 @@ type Deps struct {
 	Disks   *domain.Walker // finds the volumes of a guest's disks
 	// Definitions reads the guests that are defined on this host, running or not.
 	Definitions func() ([]*domain.Domain, error)
-	Runs        guests.Runs
+	Runs        running.Runs
 	Records     volume.RecordSearch
 	// Saved reports whether a guest has a managed save image. It is optional.
 	Saved  func(guest string) (bool, error)
@@ -130,7 +130,7 @@ type Engine struct {
 	Extender      *growth.Extender
 
 	// OnGuests receives the guests that each pass observes. It is optional, must be set before Run and must not block.
-	OnGuests func(context.Context, guests.Snapshot)
+	OnGuests func(context.Context, running.Snapshot)
 }
 
 // New wires the components, each after its dependencies. Call Load before using them.

@@ -11,9 +11,9 @@ import (
 	"github.com/stretchr/testify/assert"
 
 	"virtlvm/internal/api"
-	"virtlvm/internal/domain"
+	"virtlvm/internal/base/model"
 	"virtlvm/internal/engine/env"
-	"virtlvm/internal/model"
+	"virtlvm/internal/libvirt/domain"
 )
 
 func TestWorkerFailureShortensTheWait(t *testing.T) {

@@ -9,8 +9,8 @@ import (
 	"sync"
 	"time"
 
+	"virtlvm/internal/base/model"
 	"virtlvm/internal/engine/hold"
-	"virtlvm/internal/model"
 )
 
 // How long, and at what interval, Shutdown waits for guests that systemd is stopping.

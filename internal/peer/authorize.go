@@ -12,7 +12,7 @@ import (
 	"strings"
 
 	"virtlvm/internal/api"
-	"virtlvm/internal/run"
+	"virtlvm/internal/base/run"
 )
 
 // Authorization contains the keys that other hosts need to authenticate this host.

@@ -12,8 +12,8 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"virtlvm/internal/api"
-	"virtlvm/internal/run"
-	"virtlvm/internal/run/runtest"
+	"virtlvm/internal/base/run"
+	"virtlvm/internal/base/run/runtest"
 )
 
 // Public keys as ssh-keygen writes them.

@@ -14,7 +14,7 @@ import (
 	"time"
 
 	"virtlvm/internal/api"
-	"virtlvm/internal/relay"
+	"virtlvm/internal/peer/relay"
 )
 
 // maxVersion limits the version response.

@@ -17,7 +17,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"virtlvm/internal/api"
-	"virtlvm/internal/server"
+	"virtlvm/internal/daemon/server"
 )
 
 func TestVersionsAndNames(t *testing.T) {

@@ -9,7 +9,7 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
-	"virtlvm/internal/relay"
+	"virtlvm/internal/peer/relay"
 )
 
 func TestFailureNamesKeyFileInWindowsFormat(t *testing.T) {

@@ -6,7 +6,7 @@ import (
 	"os"
 	"testing"
 
-	"virtlvm/internal/relay"
+	"virtlvm/internal/peer/relay"
 )
 
 // The test binary is also `virtlvm relay` on the other host: started with this variable it

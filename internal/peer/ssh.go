@@ -9,7 +9,7 @@ import (
 	"strings"
 
 	"virtlvm/internal/api"
-	"virtlvm/internal/relay"
+	"virtlvm/internal/peer/relay"
 )
 
 // Files in peers.ssh_dir.

@@ -12,7 +12,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"virtlvm/internal/api"
-	"virtlvm/internal/relay/relaytest"
+	"virtlvm/internal/peer/relay/relaytest"
 )
 
 // login is an ssh that runs the forced command of kvm-b's authorized_keys: a relay to the

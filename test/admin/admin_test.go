@@ -6,12 +6,12 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
-	"virtlvm/internal/kinds"
-	"virtlvm/internal/kinds/kit"
+	"virtlvm/internal/command/all"
+	"virtlvm/internal/command/deps"
 )
 
 func TestEveryCommandTypeIsAStep(t *testing.T) {
-	for kind := range kinds.All(kit.Deps{}) {
+	for kind := range all.All(deps.Deps{}) {
 		assert.Contains(t, weighted(), kind, "add an action for this command type")
 	}
 }

@@ -14,8 +14,8 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"virtlvm/internal/api"
-	"virtlvm/internal/backupdir"
-	"virtlvm/internal/gueststate"
+	"virtlvm/internal/backup/backupdir"
+	"virtlvm/internal/libvirt/gueststate"
 )
 
 const block = 64 << 10

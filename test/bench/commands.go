@@ -8,8 +8,8 @@ import (
 	"time"
 
 	"virtlvm/internal/api"
-	"virtlvm/internal/model"
-	"virtlvm/internal/store"
+	"virtlvm/internal/base/model"
+	"virtlvm/internal/journal"
 )
 
 // openRows is the number of commands that the daemon resumes at startup.
@@ -18,7 +18,7 @@ const openRows = 10_000
 // commandAppends measures the two durable journal writes of a long-running command: acceptance and
 // completion.
 func (b *bench) commandAppends(ctx context.Context) error {
-	s := store.New(store.Options{Path: filepath.Join(b.disk, "commands.db")})
+	s := journal.New(journal.Options{Path: filepath.Join(b.disk, "commands.db")})
 	if err := s.Open(ctx); err != nil {
 		return err
 	}
@@ -30,7 +30,7 @@ func (b *bench) commandAppends(ctx context.Context) error {
 		if err != nil {
 			return err
 		}
-		if _, err := s.Change(ctx, e.ID, func(e *store.Entry) error { return e.Become(model.StateCompleted, "copied") }); err != nil {
+		if _, err := s.Change(ctx, e.ID, func(e *journal.Entry) error { return e.Become(model.StateCompleted, "copied") }); err != nil {
 			return err
 		}
 		all = append(all, time.Since(began))
@@ -39,9 +39,9 @@ func (b *bench) commandAppends(ctx context.Context) error {
 	return nil
 }
 
-func openEntry(sequence int64, state model.CommandState) store.Entry {
+func openEntry(sequence int64, state model.CommandState) journal.Entry {
 	name := fmt.Sprintf("%s/lv%d", sharedVG, sequence)
-	return store.Entry{
+	return journal.Entry{
 		Side: model.SideLocal, State: state, Kind: "copy", Args: json.RawMessage(`{"source":"` + name + `"}`), Planned: true, Backend: true,
 		Targets: []model.Target{{Volume: model.VolumeID{VG: "Idzx8G-xXWv-hCZ3-vwmW-kunp-RlRX-HNZZGn", LV: fmt.Sprint("lv-", sequence)}, Name: name}},
 		Origin:  "kvm-a", Executor: "kvm-a", Sequence: sequence, Cause: "operator uid 0", Acknowledged: true, Deadline: time.Now().Add(24 * time.Hour),

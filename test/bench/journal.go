@@ -13,8 +13,8 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"virtlvm/internal/model"
-	"virtlvm/internal/store"
+	"virtlvm/internal/base/model"
+	"virtlvm/internal/journal"
 )
 
 func fdatasync(f *os.File) error { return unix.Fdatasync(int(f.Fd())) }
@@ -26,7 +26,7 @@ const rowsPerCall = 4
 // an otherwise empty database.
 func (b *bench) appends(ctx context.Context) error {
 	path := filepath.Join(b.disk, "append.db")
-	s := store.New(store.Options{Path: path})
+	s := journal.New(journal.Options{Path: path})
 	if err := s.Open(ctx); err != nil {
 		return err
 	}
@@ -64,15 +64,15 @@ func (b *bench) appends(ctx context.Context) error {
 }
 
 // note writes a command as the engine does: the intent, then the result.
-func note(ctx context.Context, s *store.Store, i int) error {
+func note(ctx context.Context, s *journal.Store, i int) error {
 	v := model.Volume{ID: model.VolumeID{VG: "Idzx8G-xXWv-hCZ3-vwmW-kunp-RlRX-HNZZGn", LV: "OU72MS-umSn-eAyG-IT7R-SsIH-Jakx-pdSV3B"}, VG: sharedVG, LV: fmt.Sprint("lv", i)}
-	id, err := s.Begin(ctx, store.Intent{
+	id, err := s.Begin(ctx, journal.Intent{
 		Kind: "activate", Argv: []string{"lvchange", "-aey", v.Name()}, Targets: []model.Volume{v}, Cause: "hook prepare guest", BootID: "boot",
-	}, store.HoldChange{})
+	}, journal.HoldChange{})
 	if err != nil {
 		return err
 	}
-	return s.Finish(ctx, id, store.Result{State: model.StateCompleted, Outcome: v.Name() + " ex"}, store.HoldChange{})
+	return s.Finish(ctx, id, journal.Result{State: model.StateCompleted, Outcome: v.Name() + " ex"}, journal.HoldChange{})
 }
 
 // openBare opens a database with the same settings as the journal's writer, but for the
@@ -89,7 +89,7 @@ func openBare(path, synchronous string) (*sql.DB, error) {
 
 // makeBare makes an empty journal, to be filled quickly.
 func makeBare(ctx context.Context, path string) (*sql.DB, error) {
-	s := store.New(store.Options{Path: path})
+	s := journal.New(journal.Options{Path: path})
 	if err := errors.Join(s.Open(ctx), s.Close()); err != nil {
 		return nil, err
 	}

@@ -9,14 +9,14 @@ import (
 	"strings"
 )
 
-// lockQueries runs the benchmarks of internal/locks, which use synthetic clusters, no tools and a peer
+// lockQueries runs the benchmarks of internal/cluster/holders, which use synthetic clusters, no tools and a peer
 // latency of 50 ms.
 func (b *bench) lockQueries(ctx context.Context) error {
 	rounds := "1s"
 	if b.plan.part < whole.part {
 		rounds = "2x"
 	}
-	cmd := exec.CommandContext(ctx, "go", "test", "-run", "^$", "-bench", "^Benchmark(Show|List)$", "-benchmem", "-benchtime", rounds, "virtlvm/internal/locks")
+	cmd := exec.CommandContext(ctx, "go", "test", "-run", "^$", "-bench", "^Benchmark(Show|List)$", "-benchmem", "-benchtime", rounds, "virtlvm/internal/cluster/holders")
 	out, err := cmd.CombinedOutput()
 	if err != nil {
 		return fmt.Errorf("cannot measure the lock manager: %w: %s", err, out)

@@ -10,7 +10,7 @@ import (
 )
 
 func TestParseBenchmarks(t *testing.T) {
-	lines := []string{"goos: linux", "pkg: virtlvm/internal/locks"}
+	lines := []string{"goos: linux", "pkg: virtlvm/internal/cluster/holders"}
 	for i := range 8 {
 		lines = append(lines, fmt.Sprintf("BenchmarkShow/lease/%d-2 \t   12345\t  98765 ns/op\t    4567 B/op\t      89 allocs/op", i))
 	}

@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"virtlvm/internal/api"
-	"virtlvm/internal/model"
+	"virtlvm/internal/base/model"
 )
 
 // manyVolumes is how many volumes are made.

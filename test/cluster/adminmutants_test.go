@@ -13,27 +13,27 @@ type adminFault struct {
 	name string
 	// violation is a regular expression for the expected report.
 	violation string
-	// mutants are applied together. Their files are relative to internal/engine, as in "../kinds/snapshot/delete.go".
+	// mutants are applied together. Their files are relative to internal/engine, as in "../command/snapshot/delete.go".
 	mutants []mutant
 }
 
 var adminFaults = []adminFault{
 	{"stale-delete-commit", "differs from its model|older data|cannot start", []mutant{
-		{"trusts the local definition", "../lookup/lookup.go", "case len(local) > 0 && local[0].Running():", "case len(local) > 0 && (local[0].Running() || !l.isRegistered(local[0].UUID)):"},
-		{"ignores the tags of a pivot", "../kinds/snapshot/follow.go", "if err != nil || found && !v.HasTag(model.TagSuperseded) {", "if err != nil || found {"},
-		{"commits into a newer base", "../kinds/snapshot/deletecheck.go", "case !below.Frozen(), below.HasTag(model.TagModified) &&", "case false &&"},
+		{"trusts the local definition", "../cluster/lookup/lookup.go", "case len(local) > 0 && local[0].Running():", "case len(local) > 0 && (local[0].Running() || !l.isRegistered(local[0].UUID)):"},
+		{"ignores the tags of a pivot", "../command/snapshot/follow.go", "if err != nil || found && !v.HasTag(model.TagSuperseded) {", "if err != nil || found {"},
+		{"commits into a newer base", "../command/snapshot/deletecheck.go", "case !below.Frozen(), below.HasTag(model.TagModified) &&", "case false &&"},
 	}},
 	{"revert-delete-data-disk", "vanished unasked", []mutant{
-		{"removes a data volume", "../kinds/snapshot/garbage.go", `case l.Parent == "" || s.Layers[l.Parent].Foreign:`, "case false:"},
-		{"removes any layer", "../kinds/snapshot/garbage.go", "case !byCommand || !l.Generated():", "case !byCommand && false:"},
+		{"removes a data volume", "../command/snapshot/garbage.go", `case l.Parent == "" || s.Layers[l.Parent].Foreign:`, "case false:"},
+		{"removes any layer", "../command/snapshot/garbage.go", "case !byCommand || !l.Generated():", "case !byCommand && false:"},
 	}},
 	{"snapshot-no", "differs from its model|snapshot attribute|replaced a disk with snapshot='no'", []mutant{
-		{"ignores snapshot='no'", "../domain/disk.go", `x.get("@snapshot") == "no"`, "false"},
+		{"ignores snapshot='no'", "../libvirt/domain/disk.go", `x.get("@snapshot") == "no"`, "false"},
 	}},
 	{"backup-stale-definition", "silently omitted a disk", []mutant{
-		{"backs up where it is submitted", "../kinds/backup/create.go", "return k.HostOf(ctx, a.Guest)", `return "", nil`},
-		{"accepts an outdated definition", "../kinds/backup/create.go", "g.CheckCurrent(), g.CheckNotSavedElsewhere()", "g.CheckNotSavedElsewhere()"},
-		{"does not name the differences", "../kinds/backup/create.go", ", Caveats: g.Caveats()", ""},
+		{"backs up where it is submitted", "../command/backup/create.go", "return k.HostOf(ctx, a.Guest)", `return "", nil`},
+		{"accepts an outdated definition", "../command/backup/create.go", "g.CheckCurrent(), g.CheckNotSavedElsewhere()", "g.CheckNotSavedElsewhere()"},
+		{"does not name the differences", "../command/backup/create.go", ", Caveats: g.Caveats()", ""},
 	}},
 }
 

@@ -18,13 +18,13 @@ import (
 	"libvirt.org/go/libvirtxml"
 
 	"virtlvm/internal/api"
-	"virtlvm/internal/domain"
-	"virtlvm/internal/hostfile"
-	"virtlvm/internal/jobstep"
-	"virtlvm/internal/kinds/kit"
-	"virtlvm/internal/qemuimg"
-	"virtlvm/internal/storage"
-	"virtlvm/internal/virt"
+	"virtlvm/internal/command/deps"
+	"virtlvm/internal/command/job/step"
+	"virtlvm/internal/disk/hostfile"
+	"virtlvm/internal/disk/qemuimg"
+	"virtlvm/internal/disk/storage"
+	"virtlvm/internal/libvirt/domain"
+	"virtlvm/internal/libvirt/rpc"
 	"virtlvm/test/admin"
 	"virtlvm/test/fakevirt"
 )
@@ -35,7 +35,7 @@ type qemuHost struct {
 	s *adminSim
 }
 
-func (s *adminSim) useQEMU(h *Host, d *kit.Deps) {
+func (s *adminSim) useQEMU(h *Host, d *deps.Deps) {
 	q := qemuHost{h, s}
 	d.Virt = qemuVirt{mortalVirt{virtOf{h, s.rig}, s.kill}, q}
 	d.Images = qemuimg.Tool{Inspector: &domain.Inspector{Runner: q.tools()}, Runner: q.tools()}
@@ -51,7 +51,7 @@ func (q qemuHost) files() *hostfile.FS {
 func (q qemuHost) exec(ctx context.Context, argv []string, stdout, stderr io.Writer) int {
 	switch argv[0] {
 	case "virtlvmd":
-		return jobstep.Host{
+		return step.Host{
 			Libvirt: qemuSteps{&stepLibvirt{r: q.s.rig, h: q.h, job: ctx}, q}, Devices: stepDevice{h: q.h, job: ctx}, Files: q.files(),
 			Sleep: func(context.Context, time.Duration) {}, Stdout: stdout, Stderr: stderr, Secrets: virtOf{q.h, q.s.rig},
 		}.Run(ctx, argv[2:])
@@ -231,7 +231,7 @@ func (v qemuVirt) BlockResize(ctx context.Context, uuid, target string, size int
 	})
 }
 
-func (v qemuVirt) BlockJob(ctx context.Context, uuid, target string) (virt.BlockJob, error) {
+func (v qemuVirt) BlockJob(ctx context.Context, uuid, target string) (rpc.BlockJob, error) {
 	if guest := nameOf(v.h, uuid); v.r.completePull(v.h, guest, target) != nil {
 		_ = v.h.Virt.CatchUp(ctx, guest, target) // fails without a job
 	}

@@ -17,8 +17,8 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"virtlvm/internal/api"
-	"virtlvm/internal/backend/backendtest"
-	"virtlvm/internal/kinds/snapshot"
+	"virtlvm/internal/command/job/jobtest"
+	"virtlvm/internal/command/snapshot"
 	"virtlvm/test/admin"
 	"virtlvm/test/fakevirt"
 	"virtlvm/test/san"
@@ -55,13 +55,13 @@ func newAdminSim(t *testing.T, hosts []string) *adminSim {
 			}
 		},
 	})
-	s.rig = &rig{t: t, c: c, a: c.Hosts[hosts[0]], jobs: map[string]*backendtest.InProcess{}, kill: &killer{}, adapt: s.useQEMU}
+	s.rig = &rig{t: t, c: c, a: c.Hosts[hosts[0]], jobs: map[string]*jobtest.InProcess{}, kill: &killer{}, adapt: s.useQEMU}
 	s.images = &realImages{r: s.rig}
 	c.Net = direct{c, s.routes}
 	for _, host := range hosts {
 		h := c.Hosts[host]
 		h.abortBlockJob = virtOf{h, s.rig}.AbortBlockJob
-		s.jobs[host] = &backendtest.InProcess{Run: qemuHost{h, s}.exec}
+		s.jobs[host] = &jobtest.InProcess{Run: qemuHost{h, s}.exec}
 		s.setMemory(h, 1024)
 	}
 	for _, host := range hosts {
@@ -235,7 +235,7 @@ func (s *adminSim) Reinstall(host string, definitions []admin.Domain) {
 		require.NoError(s.t, os.WriteFile(path, []byte(d.XML), 0o600))
 		require.NoError(s.t, os.Chtimes(path, then, then))
 	}
-	s.jobs[host] = &backendtest.InProcess{Run: qemuHost{h, s}.exec}
+	s.jobs[host] = &jobtest.InProcess{Run: qemuHost{h, s}.exec}
 }
 
 func (s *adminSim) Recover(host string) {

@@ -10,8 +10,8 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
-	"virtlvm/internal/lvm"
-	"virtlvm/internal/model"
+	"virtlvm/internal/base/model"
+	"virtlvm/internal/san/lvm"
 	"virtlvm/test/fakevirt"
 	"virtlvm/test/san"
 )

@@ -15,8 +15,8 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"virtlvm/internal/api"
+	"virtlvm/internal/base/model"
 	"virtlvm/internal/engine/activation"
-	"virtlvm/internal/model"
 )
 
 // jobRig runs vm1 on kvm-a with the chain top, mid, base, and simulates jobs by rewriting its status file.

@@ -4,10 +4,10 @@ import (
 	"context"
 	"slices"
 
-	"virtlvm/internal/domain"
-	"virtlvm/internal/guests"
-	"virtlvm/internal/lvm"
-	"virtlvm/internal/storage"
+	"virtlvm/internal/disk/storage"
+	"virtlvm/internal/libvirt/domain"
+	"virtlvm/internal/libvirt/running"
+	"virtlvm/internal/san/lvm"
 )
 
 // BlockPull starts a job that runs until rig.completePull.
@@ -39,7 +39,7 @@ func (r *rig) completePull(h *Host, guest, target string) error {
 
 // liveLayers returns the chain of a running guest's disk, with the paths of the files behind its images.
 func (r *rig) liveLayers(h *Host, guest, target string) (layers []storage.Layer, err error) {
-	now, err := guests.New(h.Virt.RunDir(), h.dir+"/proc").Observe()
+	now, err := running.New(h.Virt.RunDir(), h.dir+"/proc").Observe()
 	for _, g := range now.ByUUID {
 		dom, _ := domain.ParseStatus(g.XML)
 		if dom == nil || dom.Name != guest {

@@ -10,10 +10,10 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"virtlvm/internal/api"
+	"virtlvm/internal/base/model"
 	"virtlvm/internal/engine/activation"
 	"virtlvm/internal/engine/status"
-	"virtlvm/internal/lvm"
-	"virtlvm/internal/model"
+	"virtlvm/internal/san/lvm"
 	"virtlvm/test/san"
 )
 

@@ -5,7 +5,7 @@ import (
 	"slices"
 	"strings"
 
-	"virtlvm/internal/model"
+	"virtlvm/internal/base/model"
 	"virtlvm/test/san"
 )
 

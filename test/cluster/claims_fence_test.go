@@ -11,7 +11,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"virtlvm/internal/api"
-	"virtlvm/internal/model"
+	"virtlvm/internal/base/model"
 )
 
 // fencedInError makes kvm-a run vm1, unreachable from kvm-b, where it is declared off all

@@ -17,11 +17,11 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"virtlvm/internal/api"
+	"virtlvm/internal/base/run"
+	"virtlvm/internal/cluster/holders"
 	"virtlvm/internal/engine"
 	"virtlvm/internal/engine/env"
-	"virtlvm/internal/locks"
-	"virtlvm/internal/run"
-	"virtlvm/internal/store"
+	"virtlvm/internal/journal"
 	"virtlvm/test/fakevirt"
 	"virtlvm/test/san"
 )
@@ -247,14 +247,14 @@ func (h *Host) Engine() *Engine {
 }
 
 // Locks is the lock manager of the running daemon.
-func (h *Host) Locks() *locks.Locks {
+func (h *Host) Locks() *holders.Locks {
 	d := h.Daemon()
 	require.NotNil(h.c.T, d, "the daemon of %s is down", h.Name)
 	return d.locks
 }
 
 // Store of the running daemon.
-func (h *Host) Store() *store.Store { return h.Daemon().store }
+func (h *Host) Store() *journal.Store { return h.Daemon().store }
 
 // Daemon is the running daemon, nil where it is down.
 func (h *Host) Daemon() *Daemon {

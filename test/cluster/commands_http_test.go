@@ -19,8 +19,8 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"virtlvm/internal/api"
-	"virtlvm/internal/model"
-	"virtlvm/internal/server"
+	"virtlvm/internal/base/model"
+	"virtlvm/internal/daemon/server"
 )
 
 // door is the real server before the commands of host a: what came by a socket is all that

@@ -8,14 +8,14 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"virtlvm/internal/guests"
+	"virtlvm/internal/libvirt/running"
 	"virtlvm/test/fakevirt"
 	"virtlvm/test/san"
 )
 
 // lockForWriting gives the QEMU of vm1 the image locks that NBD exports take.
 func lockForWriting(t *testing.T, h *Host, paths []string) {
-	snap, err := guests.New(h.Virt.RunDir(), h.dir+"/proc").Observe()
+	snap, err := running.New(h.Virt.RunDir(), h.dir+"/proc").Observe()
 	require.NoError(t, err)
 	dir := fmt.Sprint(h.dir, "/proc/", snap.ByUUID[UUID(1)].PID)
 	require.NoError(t, errors.Join(os.MkdirAll(dir+"/fd", 0o700), os.MkdirAll(dir+"/fdinfo", 0o700)))

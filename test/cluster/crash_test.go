@@ -155,7 +155,7 @@ func (r crashRow) crash(t *testing.T, victim string, at func(n int, p Point) boo
 		c := NewWith(t, Options{
 			Hosts: []string{"kvm-a", "kvm-b"}, Memory: true, Timeout: 20 * time.Second, Patience: time.Minute,
 		})
-		c.o.Changed = func(host string, _ fakevirt.Change) { // what internal/guests watches
+		c.o.Changed = func(host string, _ fakevirt.Change) { // what internal/libvirt/running watches
 			if d := c.Hosts[host].Daemon(); d != nil {
 				d.engine.Kick()
 			}

@@ -11,20 +11,20 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"virtlvm/internal/domain"
+	"virtlvm/internal/base/run"
+	"virtlvm/internal/cluster/guestsync"
+	"virtlvm/internal/cluster/ha"
+	"virtlvm/internal/cluster/holders"
+	"virtlvm/internal/cluster/record"
 	"virtlvm/internal/engine"
 	"virtlvm/internal/engine/env"
 	"virtlvm/internal/engine/executor"
 	"virtlvm/internal/engine/status"
-	"virtlvm/internal/guests"
-	"virtlvm/internal/ha"
-	"virtlvm/internal/locks"
-	"virtlvm/internal/lvm"
-	"virtlvm/internal/record"
-	"virtlvm/internal/registry"
-	"virtlvm/internal/run"
-	"virtlvm/internal/store"
-	"virtlvm/internal/virt"
+	"virtlvm/internal/journal"
+	"virtlvm/internal/libvirt/domain"
+	"virtlvm/internal/libvirt/rpc"
+	"virtlvm/internal/libvirt/running"
+	"virtlvm/internal/san/lvm"
 )
 
 // Daemon is one life of a host's virtlvmd. All that it is given goes through it, so that
@@ -34,10 +34,10 @@ type Daemon struct {
 
 	c          *Cluster
 	engine     *Engine
-	registry   *registry.Registry
+	registry   *guestsync.Registry
 	supervisor *ha.Supervisor
-	locks      *locks.Locks // nil where the journal is in memory
-	store      *store.Store // nil: the journal is in memory
+	locks      *holders.Locks // nil where the journal is in memory
+	store      *journal.Store // nil: the journal is in memory
 	stop       context.CancelFunc
 	done       chan struct{} // closed when its loop has ended
 	serving    chan struct{} // closed when it takes calls
@@ -64,7 +64,7 @@ func (h *Host) Launch() *Daemon {
 	e := d.engine.Engine
 	d.wireRegistry(deps)
 	if d.store != nil {
-		d.locks = locks.New(locks.Options{
+		d.locks = holders.New(holders.Options{
 			Catalog: e.Catalog, Scope: e.Scope, Fencing: e.Fencing, Local: e.Reporter, Transfers: e.Transfers,
 			Journal: e.Executor, Events: e.Health, Leases: e.Locks, Peers: peers{d}, Hints: d.store, Attr: deps.LVM.(*lvm.LVM).Attr,
 			Log: slog.New(slog.NewTextHandler(h.log, nil)), Host: h.Name, Version: "1.2.3", Now: h.c.Now, Monotonic: h.uptime,
@@ -131,11 +131,11 @@ func (d *Daemon) deps() engine.Deps {
 	}
 	deps := engine.Deps{
 		Records: record.Search,
-		Journal: journal{d.openJournal(), d},
+		Journal: pointJournal{d.openJournal(), d},
 		Peers:   peers{d}, Alone: func(context.Context) string { return h.alone },
 		LVM:    lvm.New(looks, h.LVM.SysDir()),
 		Leases: leases{h.leases(looks), d},
-		Guests: observer{guests.New(h.Virt.RunDir(), filepath.Join(h.dir, "proc")), d},
+		Guests: observer{running.New(h.Virt.RunDir(), filepath.Join(h.dir, "proc")), d},
 		Disks: &domain.Walker{
 			Resolver:  &domain.Resolver{Root: h.dir, PoolDirs: []string{"/etc/libvirt/storage"}},
 			Inspector: &domain.Inspector{Runner: looks},
@@ -147,7 +147,7 @@ func (d *Daemon) deps() engine.Deps {
 			}
 			return all, domain.MarkSaved(all, h.savedDir())
 		},
-		Runs:   guests.RunsIn(h.dir),
+		Runs:   running.RunsIn(h.dir),
 		Saved:  func(guest string) (bool, error) { return domain.IsSaved(h.savedDir(), guest) },
 		Runner: runner{d, "change"},
 		Log:    slog.New(slog.NewTextHandler(h.log, &slog.HandlerOptions{Level: slog.LevelDebug})),
@@ -187,7 +187,7 @@ func (d *Daemon) deps() engine.Deps {
 
 // unopened reads libvirt's journal as the daemon does, with the real code.
 func (h *Host) unopened(ctx context.Context, since time.Time) ([]status.Unopened, error) {
-	found, err := virt.UnopenedSince(ctx, journalctl{h}, since)
+	found, err := rpc.UnopenedSince(ctx, journalctl{h}, since)
 	all := make([]status.Unopened, 0, len(found))
 	for _, u := range found {
 		all = append(all, status.Unopened(u))
@@ -210,7 +210,7 @@ func (d *Daemon) openJournal() env.Journal {
 	}
 	state := filepath.Join(h.dir, "state")
 	require.NoError(h.c.T, os.MkdirAll(state, 0o750))
-	d.store = store.New(store.Options{Path: filepath.Join(state, "virtlvm.db"), Now: h.now})
+	d.store = journal.New(journal.Options{Path: filepath.Join(state, "virtlvm.db"), Now: h.now})
 	return d.store
 }
 

@@ -14,10 +14,10 @@ import (
 
 	"virtlvm/internal/api"
 	"virtlvm/internal/command"
-	"virtlvm/internal/domain"
-	"virtlvm/internal/kinds/kit"
-	"virtlvm/internal/qemuimg"
-	"virtlvm/internal/storage"
+	"virtlvm/internal/command/deps"
+	"virtlvm/internal/disk/qemuimg"
+	"virtlvm/internal/disk/storage"
+	"virtlvm/internal/libvirt/domain"
 )
 
 // diskOf returns the first disk of a guest on host a.
@@ -31,7 +31,7 @@ func (r *rig) diskOf(guest string) domain.Disk {
 // behind the volumes.
 func (r *rig) layerFiles(guest string) (layers []storage.Layer) {
 	d := r.diskOf(guest)
-	for path, format := d.Source.Path, kit.FormatOf(d.Source); path != ""; {
+	for path, format := d.Source.Path, deps.FormatOf(d.Source); path != ""; {
 		l := storage.Layer{Volume: strings.TrimPrefix(path, "/dev/")}
 		if l.Path, l.Format = r.data(l.Volume), storage.Raw; format == storage.Qcow2 {
 			var err error

@@ -14,7 +14,7 @@ import (
 
 	"virtlvm/internal/api"
 	"virtlvm/internal/command"
-	"virtlvm/internal/storage"
+	"virtlvm/internal/disk/storage"
 )
 
 var (

@@ -9,8 +9,8 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"virtlvm/internal/api"
+	"virtlvm/internal/base/model"
 	"virtlvm/internal/engine/growth"
-	"virtlvm/internal/model"
 	"virtlvm/test/fakevirt"
 	"virtlvm/test/san"
 )

@@ -8,7 +8,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"virtlvm/internal/api"
-	"virtlvm/internal/ha"
+	"virtlvm/internal/cluster/ha"
 	"virtlvm/test/fakevirt"
 )
 

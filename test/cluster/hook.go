@@ -5,7 +5,7 @@ import (
 	"os"
 
 	"virtlvm/internal/api"
-	"virtlvm/internal/domain"
+	"virtlvm/internal/libvirt/domain"
 	"virtlvm/test/fakevirt"
 )
 

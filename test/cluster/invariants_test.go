@@ -13,7 +13,7 @@ import (
 	"virtlvm/internal/api"
 	"virtlvm/internal/engine"
 	"virtlvm/internal/engine/env"
-	"virtlvm/internal/guests"
+	"virtlvm/internal/libvirt/running"
 	"virtlvm/test/fakevirt"
 	"virtlvm/test/san"
 )
@@ -35,8 +35,8 @@ func (p alwaysGood) Call(ctx context.Context, host, path string, in, out any) er
 // blind sees no guests.
 type blind struct{ env.Guests }
 
-func (blind) Observe() (guests.Snapshot, error) {
-	return guests.Snapshot{ByUUID: map[string]guests.Guest{}}, nil
+func (blind) Observe() (running.Snapshot, error) {
+	return running.Snapshot{ByUUID: map[string]running.Guest{}}, nil
 }
 
 // whenBroken runs a test of vm1 on kvm-a with rules broken, and returns what is unsettled at

@@ -13,7 +13,7 @@ import (
 
 	"virtlvm/internal/api"
 	"virtlvm/internal/command"
-	"virtlvm/internal/hostfile"
+	"virtlvm/internal/disk/hostfile"
 )
 
 func (v virtOf) ForgetCheckpoints(_ context.Context, uuid, _ string) error {

@@ -15,8 +15,8 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"virtlvm/internal/api"
+	"virtlvm/internal/base/run"
 	"virtlvm/internal/command"
-	"virtlvm/internal/run"
 	"virtlvm/test/fakevirt"
 	"virtlvm/test/san"
 )

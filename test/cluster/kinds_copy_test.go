@@ -9,9 +9,9 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"virtlvm/internal/api"
-	"virtlvm/internal/backend"
+	"virtlvm/internal/base/model"
 	"virtlvm/internal/command"
-	"virtlvm/internal/model"
+	"virtlvm/internal/command/job"
 	"virtlvm/test/san"
 )
 
@@ -135,7 +135,7 @@ func TestVolumeCopyDiffers(t *testing.T) {
 // The unit was killed, or the host rebooted: two samples of a copy that does not go on are
 // one that has vanished.
 func TestVolumeCopyVanishes(t *testing.T) {
-	for _, why := range []backend.Why{backend.Lost, backend.Rebooted} {
+	for _, why := range []job.Why{job.Lost, job.Rebooted} {
 		t.Run(string(why), func(t *testing.T) {
 			r := newRig(t)
 			fault(t, r.c, san.Fault{Kind: san.FaultHang, Tool: "qemu-img", Match: "convert"})
@@ -147,7 +147,7 @@ func TestVolumeCopyVanishes(t *testing.T) {
 					return
 				}
 				r.jobs["kvm-a"].Lose("kvm-a-7", why)
-				if why == backend.Rebooted && polls == 3 {
+				if why == job.Rebooted && polls == 3 {
 					r.jobs["kvm-a"].Wait()
 					r.a.PowerCut()
 					r.boot()
@@ -225,7 +225,7 @@ func TestVolumeCopyOverwrites(t *testing.T) {
 		r := rig(t, rigSize)
 		w := r.mustAsk(r.a, api.KindVolumeCopy, args)
 		// How far the job had come was not on the disk yet.
-		r.jobs["kvm-a"].Gate = func(id string, _ int) { r.jobs["kvm-a"].Lose(id, backend.Rebooted) }
+		r.jobs["kvm-a"].Gate = func(id string, _ int) { r.jobs["kvm-a"].Lose(id, job.Rebooted) }
 		v := w.end()
 		assert.Equal(t, command.NotDone, v.Outcome)
 		assert.Contains(t, v.Reason, "vg_san/vm2 is partially overwritten")
@@ -421,7 +421,7 @@ func TestVolumeCopyInvestigated(t *testing.T) {
 		v := investigate(r, w)
 		assert.Equal(t, command.NotYet, v.Outcome, "it is held by a host that lives")
 		assert.Contains(t, v.Reason, "vg_two/copy is held exclusively by kvm-a")
-		r.jobs["kvm-a"].Lose("kvm-a-7", backend.Rebooted)
+		r.jobs["kvm-a"].Lose("kvm-a-7", job.Rebooted)
 		r.jobs["kvm-a"].Wait()
 		r.a.PowerCut()
 		r.expire()

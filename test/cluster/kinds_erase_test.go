@@ -17,9 +17,9 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"virtlvm/internal/api"
-	"virtlvm/internal/backend"
+	"virtlvm/internal/base/model"
 	"virtlvm/internal/command"
-	"virtlvm/internal/model"
+	"virtlvm/internal/command/job"
 	"virtlvm/test/san"
 )
 
@@ -29,7 +29,7 @@ var (
 	deleteArgs = api.DeleteArgs{Volume: "vg_san/old", Zero: true, Throttle: 1}
 )
 
-const step = 1 << 20
+const eraseStep = 1 << 20
 
 // eraseRig has vg_san/old, full of old data, which no guest names.
 func eraseRig(r *rig) {
@@ -48,7 +48,7 @@ func (r *rig) zeros(to int64) {
 // fault that ends the nth step.
 func brokenStep(n int) san.Fault {
 	return san.Fault{
-		Kind: san.FaultExit, Tool: "blkdiscard", Match: fmt.Sprint("--offset ", (n-1)*step), ExitCode: 1,
+		Kind: san.FaultExit, Tool: "blkdiscard", Match: fmt.Sprint("--offset ", (n-1)*eraseStep), ExitCode: 1,
 		Stderr: "blkdiscard: /dev/vg_san/old: BLKZEROOUT ioctl failed: Input/output error\n",
 	}
 }
@@ -169,7 +169,7 @@ func TestVolumeDeleteFails(t *testing.T) {
 		}
 		require.Equal(t, "cannot delete vg_san/old: blkdiscard: /dev/vg_san/old: BLKZEROOUT ioctl failed: Input/output error (exit code 1); 3.00 MiB of 8.00 MiB were zeroed; the volume remains tagged virtlvm.incomplete=kvm-a-7, so no guest can start from it: repeat the command on any host to resume", v.Reason)
 		require.Equal(t, []string{"virtlvm.erased=kvm-a-7:3145728", "virtlvm.incomplete=kvm-a-7"}, sorted(r.tags("vg_san/old")))
-		r.zeros(3 * step)
+		r.zeros(3 * eraseStep)
 	})
 }
 
@@ -231,10 +231,10 @@ var cancelledErase = regexp.MustCompile(`^cannot delete vg_san/old: it was cance
 
 func TestVolumeEraseCancelled(t *testing.T) {
 	eachCrash(t, eraseRig, func(t *testing.T, r *rig) {
-		fault(t, r.c, san.Fault{Kind: san.FaultHang, Tool: "blkdiscard", Match: fmt.Sprint("--offset ", 2*step)})
+		fault(t, r.c, san.Fault{Kind: san.FaultHang, Tool: "blkdiscard", Match: fmt.Sprint("--offset ", 2*eraseStep)})
 		w := r.mustAsk(r.a, api.KindVolumeDelete, deleteArgs)
 		w.tick = func(s command.Status) {
-			if s.Where != command.Running || s.Progress.Done == 2*step {
+			if s.Where != command.Running || s.Progress.Done == 2*eraseStep {
 				w.cancel("operator uid 1000")
 			}
 		}
@@ -256,13 +256,13 @@ func TestVolumeEraseCancelled(t *testing.T) {
 func TestVolumeEraseRebooted(t *testing.T) {
 	r := newRig(t)
 	eraseRig(r)
-	fault(t, r.c, san.Fault{Kind: san.FaultHang, Tool: "blkdiscard", Match: fmt.Sprint("--offset ", 2*step)})
+	fault(t, r.c, san.Fault{Kind: san.FaultHang, Tool: "blkdiscard", Match: fmt.Sprint("--offset ", 2*eraseStep)})
 	w := r.mustAsk(r.a, api.KindVolumeErase, eraseArgs)
 	w.tick = func(s command.Status) {
-		if s.Where != command.Running || s.Progress.Done < 2*step {
+		if s.Where != command.Running || s.Progress.Done < 2*eraseStep {
 			return
 		}
-		r.jobs["kvm-a"].Lose("kvm-a-7", backend.Rebooted)
+		r.jobs["kvm-a"].Lose("kvm-a-7", job.Rebooted)
 		r.jobs["kvm-a"].Wait()
 		r.a.PowerCut()
 		v, err := r.kind(r.b, api.KindVolumeErase).Investigate(ctx, w.c)
@@ -317,7 +317,7 @@ func TestVolumeEraseMarks(t *testing.T) {
 		command.Tender
 	})
 	require.True(t, ok)
-	fault(t, r.c, san.Fault{Kind: san.FaultHang, Tool: "blkdiscard", Match: fmt.Sprint("--offset ", 4*step)})
+	fault(t, r.c, san.Fault{Kind: san.FaultHang, Tool: "blkdiscard", Match: fmt.Sprint("--offset ", 4*eraseStep)})
 	require.NoError(t, k.Start(ctx, w.c))
 	at := func(n int64) string {
 		require.NoError(t, k.Tend(ctx, w.c, command.Status{Where: command.Running, Progress: model.Progress{Done: n}}))
@@ -328,19 +328,19 @@ func TestVolumeEraseMarks(t *testing.T) {
 		}
 		return ""
 	}
-	assert.Equal(t, "0", at(step), "it has written one just now")
+	assert.Equal(t, "0", at(eraseStep), "it has written one just now")
 	r.c.Advance(29 * time.Second)
-	assert.Equal(t, "0", at(step))
+	assert.Equal(t, "0", at(eraseStep))
 	r.c.Advance(2 * time.Second)
-	assert.Equal(t, "1048576", at(step))
+	assert.Equal(t, "1048576", at(eraseStep))
 	r.c.Advance(time.Hour)
-	assert.Equal(t, "1048576", at(step))
+	assert.Equal(t, "1048576", at(eraseStep))
 	next, ok := r.kind(r.a, api.KindVolumeErase).(command.Tender)
 	require.True(t, ok)
-	require.NoError(t, next.Tend(ctx, w.c, command.Status{Where: command.Running, Progress: model.Progress{Done: 2 * step}}))
+	require.NoError(t, next.Tend(ctx, w.c, command.Status{Where: command.Running, Progress: model.Progress{Done: 2 * eraseStep}}))
 	assert.Contains(t, r.tags("vg_san/old"), "virtlvm.erased=kvm-a-7:2097152")
 	assert.Len(t, r.tags("vg_san/old"), 2)
-	r.jobs["kvm-a"].Lose("kvm-a-7", backend.Lost)
+	r.jobs["kvm-a"].Lose("kvm-a-7", job.Lost)
 }
 
 func TestVolumeEraseRefuses(t *testing.T) {

@@ -12,10 +12,10 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"virtlvm/internal/api"
+	"virtlvm/internal/base/model"
 	"virtlvm/internal/command"
-	"virtlvm/internal/domain/derive"
-	"virtlvm/internal/model"
-	"virtlvm/internal/storage"
+	"virtlvm/internal/disk/storage"
+	"virtlvm/internal/libvirt/domain/derive"
 )
 
 var flattenArgs = api.FlattenArgs{Volume: "vg_san/top"}

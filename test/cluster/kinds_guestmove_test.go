@@ -13,7 +13,7 @@ import (
 
 	"virtlvm/internal/api"
 	"virtlvm/internal/command"
-	"virtlvm/internal/domain"
+	"virtlvm/internal/libvirt/domain"
 	"virtlvm/test/san"
 )
 

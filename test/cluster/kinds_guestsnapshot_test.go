@@ -11,11 +11,11 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"virtlvm/internal/api"
-	"virtlvm/internal/chain"
+	"virtlvm/internal/base/model"
 	"virtlvm/internal/command"
-	"virtlvm/internal/domain"
-	"virtlvm/internal/kinds/snapshot"
-	"virtlvm/internal/model"
+	"virtlvm/internal/command/snapshot"
+	"virtlvm/internal/disk/chain"
+	"virtlvm/internal/libvirt/domain"
 	"virtlvm/test/san"
 )
 

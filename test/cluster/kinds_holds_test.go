@@ -10,8 +10,8 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"virtlvm/internal/api"
+	"virtlvm/internal/base/model"
 	"virtlvm/internal/command"
-	"virtlvm/internal/model"
 )
 
 // The journal of kvm-a is found corrupt while a job works there for kvm-c: the volumes stay the

@@ -17,11 +17,11 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"virtlvm/internal/api"
+	"virtlvm/internal/base/model"
+	"virtlvm/internal/cluster/placement"
+	"virtlvm/internal/cluster/record/registration"
 	"virtlvm/internal/command"
-	"virtlvm/internal/kinds/kit"
-	"virtlvm/internal/model"
-	"virtlvm/internal/placement"
-	"virtlvm/internal/registration"
+	"virtlvm/internal/command/deps"
 	"virtlvm/test/fakevirt"
 )
 
@@ -158,7 +158,7 @@ func (r *hostingRig) awaitPhase(id int64, phase string) {
 
 // fakeRegistry restricts every guest to some hosts, and cannot read its record.
 type fakeRegistry struct {
-	kit.Registry
+	deps.Registry
 	allowed []string
 	stopped atomic.Int32
 }

@@ -12,8 +12,8 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"virtlvm/internal/api"
+	"virtlvm/internal/base/model"
 	"virtlvm/internal/command"
-	"virtlvm/internal/model"
 )
 
 // withImageFile points the arguments of an import at a new raw image, or those of an export at an unused name.

@@ -14,11 +14,11 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"virtlvm/internal/api"
-	"virtlvm/internal/backend/backendtest"
 	"virtlvm/internal/command"
-	"virtlvm/internal/kinds"
-	"virtlvm/internal/kinds/kit"
-	"virtlvm/internal/kinds/membership"
+	"virtlvm/internal/command/all"
+	"virtlvm/internal/command/deps"
+	"virtlvm/internal/command/job/jobtest"
+	"virtlvm/internal/command/membership"
 	"virtlvm/test/san"
 )
 
@@ -104,7 +104,7 @@ func image(r *rig) {
 func TestInvestigated(t *testing.T) {
 	// TestHostingInvestigated covers these.
 	covered := map[string]bool{api.KindGuestStart: true, api.KindGuestStop: true, api.KindHostDrain: true, api.KindHostRestore: true}
-	for kind := range membership.Kinds(kit.Deps{}) { // see TestRegistrationInvestigated
+	for kind := range membership.Kinds(deps.Deps{}) { // see TestRegistrationInvestigated
 		covered[kind] = true
 	}
 	for name, tt := range lostKinds(t.TempDir()) {
@@ -154,7 +154,7 @@ func TestInvestigated(t *testing.T) {
 			})
 		}
 	}
-	for kind := range kinds.All(kit.Deps{}) {
+	for kind := range all.All(deps.Deps{}) {
 		assert.True(t, covered[kind], "%s is to be found out as well", kind)
 	}
 }
@@ -218,7 +218,7 @@ func TestResizeInvestigatedOfAHostThatLives(t *testing.T) {
 func TestMigrationInvestigatedWithoutLockspaces(t *testing.T) {
 	c := NewWith(t, Options{Hosts: []string{"kvm-a", "kvm-b"}, VGs: []san.VGSpec{{Name: "vg_plain", LockType: san.LockNone}}})
 	c.Members("vg_plain")
-	r := &rig{t: t, c: c, a: c.Hosts["kvm-a"], b: c.Hosts["kvm-b"], jobs: map[string]*backendtest.InProcess{"kvm-a": {}}, kill: &killer{}}
+	r := &rig{t: t, c: c, a: c.Hosts["kvm-a"], b: c.Hosts["kvm-b"], jobs: map[string]*jobtest.InProcess{"kvm-a": {}}, kill: &killer{}}
 	r.a.StartDaemon()
 	r.b.StartDaemon()
 	var silent atomic.Bool

@@ -12,15 +12,15 @@ import (
 
 	"libvirt.org/go/libvirtxml"
 
-	"virtlvm/internal/hostfile"
-	"virtlvm/internal/jobstep"
-	"virtlvm/internal/virt"
+	"virtlvm/internal/command/job/step"
+	"virtlvm/internal/disk/hostfile"
+	"virtlvm/internal/libvirt/rpc"
 	"virtlvm/test/san"
 )
 
 // jobStep runs a real job step against the fake SAN and libvirt, without its delays.
 func (r *rig) jobStep(ctx context.Context, h *Host, args []string, stdout, stderr io.Writer) int {
-	return jobstep.Host{
+	return step.Host{
 		Libvirt: &stepLibvirt{r: r, h: h, job: ctx}, Devices: stepDevice{h: h, job: ctx}, Files: r.files(h),
 		Sleep: func(context.Context, time.Duration) {}, Stdout: stdout, Stderr: stderr, Secrets: virtOf{r: r, h: h},
 	}.Run(ctx, args)
@@ -47,7 +47,7 @@ func (d stepDevice) Verify(path, uuid string) error {
 	return err
 }
 
-func (d stepDevice) Open(path, uuid string) (jobstep.Device, error) {
+func (d stepDevice) Open(path, uuid string) (step.Device, error) {
 	d.path = path
 	return d, d.Verify(path, uuid)
 }
@@ -68,7 +68,7 @@ func (d stepDevice) exec(offset, length int64, flags ...string) error {
 
 // stepLibvirt runs a backup that ends during the first poll.
 type stepLibvirt struct {
-	jobstep.Libvirt
+	step.Libvirt
 
 	r      *rig
 	h      *Host
@@ -111,16 +111,16 @@ func (l *stepLibvirt) BeginBackup(ctx context.Context, uuid, doc string) error {
 	return l.h.Virt.BackupBegin(ctx, l.guest, disk.Name, to, offset, l.device)
 }
 
-func (l *stepLibvirt) JobStats(ctx context.Context, _ string) (virt.Job, error) {
+func (l *stepLibvirt) JobStats(ctx context.Context, _ string) (rpc.Job, error) {
 	if l.r.images == nil {
 		if l.r.duringBackup != nil {
 			l.failed = l.r.duringBackup(l.job)
 		}
 		l.failed = errors.Join(l.failed, l.h.Virt.BackupEnd(context.WithoutCancel(ctx), l.guest, l.device))
 	}
-	return virt.Job{}, nil
+	return rpc.Job{}, nil
 }
 
-func (l *stepLibvirt) CompletedJob(context.Context, string) (virt.Job, error) {
-	return virt.Job{Backup: true, Completed: l.failed == nil, Error: fmt.Sprint(l.failed)}, nil
+func (l *stepLibvirt) CompletedJob(context.Context, string) (rpc.Job, error) {
+	return rpc.Job{Backup: true, Completed: l.failed == nil, Error: fmt.Sprint(l.failed)}, nil
 }

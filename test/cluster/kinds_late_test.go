@@ -8,8 +8,8 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"virtlvm/internal/api"
-	"virtlvm/internal/backend"
 	"virtlvm/internal/command"
+	"virtlvm/internal/command/job"
 	"virtlvm/test/san"
 )
 
@@ -44,12 +44,12 @@ func TestVolumeCopyComesTooLate(t *testing.T) {
 				fault(t, r.c, san.Fault{Kind: san.FaultHang, Tool: "qemu-img", Match: "convert"})
 				next = r.mustAsk(r.b, api.KindVolumeCopy, again)
 				next.once()
-				t.Cleanup(func() { r.jobs["kvm-b"].Lose("kvm-b-8", backend.Lost) })
+				t.Cleanup(func() { r.jobs["kvm-b"].Lose("kvm-b-8", job.Lost) })
 			})
 			assert.Equal(t, command.NotDone, v.Outcome)
 			assert.Contains(t, v.Reason, "vg_san/vm1 was copied to vg_san/copy, but this host went down, and another command has since modified the destination")
 			require.Contains(t, r.tags("vg_san/copy"), "virtlvm.incomplete=kvm-b-8")
-			r.jobs["kvm-b"].Lose("kvm-b-8", backend.Lost)
+			r.jobs["kvm-b"].Lose("kvm-b-8", job.Lost)
 			r.jobs["kvm-b"].Wait()
 			require.Equal(t, command.NotDone, next.end().Outcome)
 			assert.Contains(t, r.tags("vg_san/copy"), "virtlvm.incomplete=kvm-b-8")
@@ -84,7 +84,7 @@ func TestVolumeSnapshotComesTooLate(t *testing.T) {
 		fault(t, r.c, san.Fault{Kind: san.FaultHang, Tool: "qemu-img", Match: "convert"})
 		next = r.mustAsk(r.b, api.KindVolumeCopy, api.CopyArgs{Source: "vg_san/vm1", Destination: "vg_san/copy", Overwrite: true})
 		next.once()
-		t.Cleanup(func() { r.jobs["kvm-b"].Lose("kvm-b-8", backend.Lost) })
+		t.Cleanup(func() { r.jobs["kvm-b"].Lose("kvm-b-8", job.Lost) })
 	})
 	assert.Equal(t, command.NotDone, v.Outcome, v.Reason)
 	assert.Contains(t, v.Reason, "another command has since modified the destination; the destination was kept")
@@ -113,7 +113,7 @@ func TestVolumeEraseComesTooLate(t *testing.T) {
 		v := r.mustAsk(r.a, api.KindVolumeErase, eraseArgs).comesBack(func() {
 			fault(t, r.c, san.Fault{Kind: san.FaultHang, Tool: "qemu-img", Match: "convert"})
 			r.mustAsk(r.b, api.KindVolumeCopy, toQcow2).once()
-			t.Cleanup(func() { r.jobs["kvm-b"].Lose("kvm-b-8", backend.Lost) })
+			t.Cleanup(func() { r.jobs["kvm-b"].Lose("kvm-b-8", job.Lost) })
 		})
 		assert.Equal(t, "cannot erase vg_san/old: another command has since modified it, so it was left unchanged", v.Reason)
 		assert.Contains(t, r.tags("vg_san/old"), "virtlvm.incomplete=kvm-b-8")

@@ -7,7 +7,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"virtlvm/internal/api"
-	"virtlvm/internal/model"
+	"virtlvm/internal/base/model"
 )
 
 // The kinds without a backend under the real framework: made, attached, larger, detached.

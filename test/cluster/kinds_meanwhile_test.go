@@ -9,9 +9,9 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"virtlvm/internal/api"
-	"virtlvm/internal/backend"
+	"virtlvm/internal/base/model"
 	"virtlvm/internal/command"
-	"virtlvm/internal/model"
+	"virtlvm/internal/command/job"
 	"virtlvm/test/san"
 )
 
@@ -55,7 +55,7 @@ func TestVolumeMoveOffMovedWhileRebooting(t *testing.T) {
 	w := r.mustAsk(r.a, api.KindVolumeMove, moveToX)
 	_, s := w.once()
 	require.Equal(t, command.Running, s.Where)
-	r.jobs["kvm-a"].Lose("kvm-a-7", backend.Rebooted)
+	r.jobs["kvm-a"].Lose("kvm-a-7", job.Rebooted)
 	r.jobs["kvm-a"].Wait()
 	r.a.PowerCut()
 	r.expire()

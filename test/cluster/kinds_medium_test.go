@@ -11,24 +11,24 @@ import (
 
 	"virtlvm/internal/api"
 	"virtlvm/internal/command"
-	"virtlvm/internal/virt"
+	"virtlvm/internal/libvirt/rpc"
 )
 
-func (v virtOf) Drive(ctx context.Context, uuid, target string, where virt.Where) (element string, err error) {
+func (v virtOf) Drive(ctx context.Context, uuid, target string, where rpc.Where) (element string, err error) {
 	err = v.call(uuid, func(name string) (err error) {
-		element, err = v.h.Virt.Drive(ctx, name, target, where == virt.InDefinition)
+		element, err = v.h.Virt.Drive(ctx, name, target, where == rpc.InDefinition)
 		return err
 	})
 	return element, err
 }
 
-func (m mortalVirt) UpdateDrive(ctx context.Context, uuid, element string, where virt.Where) error {
+func (m mortalVirt) UpdateDrive(ctx context.Context, uuid, element string, where rpc.Where) error {
 	return guardedErr(m.k, "update drive "+string(where), func() error {
 		return m.call(uuid, func(name string) error {
-			if m.r.clings && where == virt.InGuest {
+			if m.r.clings && where == rpc.InGuest {
 				return errors.New("the tray is locked")
 			}
-			return m.h.Virt.UpdateDrive(ctx, name, element, where == virt.InDefinition)
+			return m.h.Virt.UpdateDrive(ctx, name, element, where == rpc.InDefinition)
 		})
 	})
 }

@@ -14,8 +14,8 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"virtlvm/internal/api"
-	"virtlvm/internal/backend"
 	"virtlvm/internal/command"
+	"virtlvm/internal/command/job"
 	"virtlvm/test/fakevirt"
 	"virtlvm/test/san"
 )
@@ -399,7 +399,7 @@ func TestGuestMigrateWhoseUnitVanishes(t *testing.T) {
 	run := jobs.Run
 	jobs.Run = func(_ context.Context, argv []string, stdout, stderr io.Writer) int {
 		code := run(context.Background(), argv, stdout, stderr)
-		jobs.Lose(w.c.Key, backend.Lost)
+		jobs.Lose(w.c.Key, job.Lost)
 		return code
 	}
 	assert.Equal(t, command.Done, w.end().Outcome)

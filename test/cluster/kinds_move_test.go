@@ -11,7 +11,7 @@ import (
 
 	"virtlvm/internal/api"
 	"virtlvm/internal/command"
-	"virtlvm/internal/domain"
+	"virtlvm/internal/libvirt/domain"
 	"virtlvm/test/fakevirt"
 	"virtlvm/test/san"
 )

@@ -10,9 +10,9 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"virtlvm/internal/api"
+	"virtlvm/internal/base/model"
 	"virtlvm/internal/command"
-	"virtlvm/internal/domain"
-	"virtlvm/internal/model"
+	"virtlvm/internal/libvirt/domain"
 	"virtlvm/test/san"
 )
 

@@ -13,9 +13,9 @@ import (
 	"pgregory.net/rapid"
 
 	"virtlvm/internal/api"
-	"virtlvm/internal/backend"
+	"virtlvm/internal/base/model"
 	"virtlvm/internal/command"
-	"virtlvm/internal/model"
+	"virtlvm/internal/command/job"
 )
 
 // mishap is what happens to a command when it has been looked at so often.
@@ -78,7 +78,7 @@ func live(t *testing.T, k lostKind, story []mishap) {
 			case "cancel":
 				w.cancel("operator uid 0")
 			case "reboot":
-				r.jobs["kvm-a"].Lose(w.c.Key, backend.Rebooted)
+				r.jobs["kvm-a"].Lose(w.c.Key, job.Rebooted)
 				r.jobs["kvm-a"].Wait()
 				r.a.PowerCut()
 				r.kill.revive()

@@ -16,10 +16,10 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"virtlvm/internal/api"
+	"virtlvm/internal/base/model"
 	"virtlvm/internal/command"
-	"virtlvm/internal/kinds"
-	"virtlvm/internal/kinds/kit"
-	"virtlvm/internal/model"
+	"virtlvm/internal/command/all"
+	"virtlvm/internal/command/deps"
 	"virtlvm/test/fakevirt"
 )
 
@@ -44,7 +44,7 @@ func (r *rig) manageOn(h *Host, others command.Peers, after func(time.Duration) 
 	r.t.Helper()
 	m := command.New(command.Options{
 		Journal: h.Store(), Peers: others, Hosts: noHosts{}, Kinds: r.kinds(h),
-		Holds: kit.Holds{Engine: h.Engine(), Jobs: r.jobs[h.Name]}, Host: h.Name, BootID: h.bootID(),
+		Holds: deps.Holds{Engine: h.Engine(), Jobs: r.jobs[h.Name]}, Host: h.Name, BootID: h.bootID(),
 		Log: slog.New(slog.NewTextHandler(h.log, nil)), Now: time.Now, Interval: time.Minute, After: after,
 	})
 	r.managers.Store(h, m)
@@ -59,11 +59,11 @@ func (r *rig) manageOn(h *Host, others command.Peers, after func(time.Duration) 
 }
 
 func (r *rig) kinds(h *Host) map[string]command.Kind {
-	all := map[string]command.Kind{}
-	for name := range kinds.All(kit.Deps{}) {
-		all[name] = r.kind(h, name)
+	kinds := map[string]command.Kind{}
+	for name := range all.All(deps.Deps{}) {
+		kinds[name] = r.kind(h, name)
 	}
-	return all
+	return kinds
 }
 
 func (m *manager) ask(t *testing.T, kind string, args any) api.Command {

@@ -14,11 +14,11 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"virtlvm/internal/api"
-	"virtlvm/internal/backupdir"
+	"virtlvm/internal/backup/backupdir"
+	"virtlvm/internal/base/model"
 	"virtlvm/internal/command"
-	"virtlvm/internal/gueststate"
-	"virtlvm/internal/hostfile"
-	"virtlvm/internal/model"
+	"virtlvm/internal/disk/hostfile"
+	"virtlvm/internal/libvirt/gueststate"
 	"virtlvm/test/backupfixture"
 )
 

@@ -8,7 +8,7 @@ import (
 
 	"virtlvm/internal/api"
 	"virtlvm/internal/command"
-	"virtlvm/internal/kinds/kit"
+	"virtlvm/internal/command/deps"
 )
 
 // resultOf runs a command on host a and decodes its typed result.
@@ -17,7 +17,7 @@ func resultOf[T any](r *rig, kind string, args any) (result T) {
 	w := r.mustAsk(r.a, kind, args)
 	v := w.end()
 	require.Equal(r.t, command.Done, v.Outcome, v.Reason)
-	require.NoError(r.t, kit.DecodeArgs(w.result, &result))
+	require.NoError(r.t, deps.DecodeArgs(w.result, &result))
 	return result
 }
 

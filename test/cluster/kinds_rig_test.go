@@ -22,21 +22,21 @@ import (
 	"libvirt.org/go/libvirtxml"
 
 	"virtlvm/internal/api"
-	"virtlvm/internal/backend"
-	"virtlvm/internal/backend/backendtest"
+	"virtlvm/internal/base/model"
+	"virtlvm/internal/base/run"
+	"virtlvm/internal/cluster/holders"
 	"virtlvm/internal/command"
-	"virtlvm/internal/domain"
+	"virtlvm/internal/command/all"
+	"virtlvm/internal/command/deps"
+	"virtlvm/internal/command/job"
+	"virtlvm/internal/command/job/jobtest"
+	"virtlvm/internal/disk/qemuimg"
 	"virtlvm/internal/engine/activation"
 	"virtlvm/internal/engine/env"
-	"virtlvm/internal/guests"
-	"virtlvm/internal/kinds"
-	"virtlvm/internal/kinds/kit"
-	"virtlvm/internal/locks"
-	"virtlvm/internal/model"
-	"virtlvm/internal/qemuimg"
-	"virtlvm/internal/run"
-	"virtlvm/internal/store"
-	"virtlvm/internal/virt"
+	"virtlvm/internal/journal"
+	"virtlvm/internal/libvirt/domain"
+	"virtlvm/internal/libvirt/rpc"
+	"virtlvm/internal/libvirt/running"
 	"virtlvm/test/fakevirt"
 	"virtlvm/test/san"
 )
@@ -47,7 +47,7 @@ type rig struct {
 	t    *testing.T
 	c    *Cluster
 	a, b *Host
-	jobs map[string]*backendtest.InProcess // by host
+	jobs map[string]*jobtest.InProcess // by host
 	kill *killer
 	// step is called between the steps of a migration, see fakevirt.MigrateOptions.
 	step func(fakevirt.Step) error
@@ -89,9 +89,9 @@ type rig struct {
 	// managers maps a host to its latest *command.Manager.
 	managers sync.Map
 	// registry, if set, replaces the daemon's.
-	registry kit.Registry
+	registry deps.Registry
 	// adapt, if set, changes the dependencies of the commands on a host.
-	adapt func(*Host, *kit.Deps)
+	adapt func(*Host, *deps.Deps)
 }
 
 // size of the volumes: small, to be copied fast.
@@ -102,7 +102,7 @@ const rigSize = 8 << 20
 func newRig(t *testing.T, more ...string) *rig {
 	t.Helper()
 	c := New(t, append([]string{"kvm-a", "kvm-b"}, more...)...)
-	r := &rig{t: t, c: c, a: c.Hosts["kvm-a"], b: c.Hosts["kvm-b"], jobs: map[string]*backendtest.InProcess{}, kill: &killer{}}
+	r := &rig{t: t, c: c, a: c.Hosts["kvm-a"], b: c.Hosts["kvm-b"], jobs: map[string]*jobtest.InProcess{}, kill: &killer{}}
 	c.Net = direct{c, r.routes}
 	require.NoError(t, c.SAN.AddVG(san.VGSpec{Name: "vg_two"}))
 	r.volume("vg_san", "vm1", rigSize)
@@ -110,7 +110,7 @@ func newRig(t *testing.T, more ...string) *rig {
 	for _, h := range c.Hosts {
 		_, err := h.Virt.Define(ctx, XML("vm1", UUID(1), Disk{Path: "vm1"}))
 		require.NoError(t, err)
-		r.jobs[h.Name] = &backendtest.InProcess{Run: r.program(h)}
+		r.jobs[h.Name] = &jobtest.InProcess{Run: r.program(h)}
 	}
 	t.Cleanup(func() {
 		r.kill.revive()
@@ -217,7 +217,7 @@ func nameOf(h *Host, uuid string) string {
 // kind makes a kind as the daemon that runs now has it.
 func (r *rig) kind(h *Host, name string) command.Kind {
 	r.t.Helper()
-	return kinds.All(r.deps(h, h.Daemon(), r.kill))[name]
+	return all.All(r.deps(h, h.Daemon(), r.kill))[name]
 }
 
 // routes are the peer routes of the commands on a host.
@@ -226,19 +226,19 @@ func (r *rig) routes(h *Host) []api.PeerRoute {
 	if d == nil || r.outdated.Load() == h {
 		return r.commandRoutes(h)
 	}
-	return append(kinds.PeerRoutes(r.deps(h, d, &killer{})), r.commandRoutes(h)...)
+	return append(all.PeerRoutes(r.deps(h, d, &killer{})), r.commandRoutes(h)...)
 }
 
-func (r *rig) deps(h *Host, d *Daemon, kill *killer) kit.Deps {
+func (r *rig) deps(h *Host, d *Daemon, kill *killer) deps.Deps {
 	runner := h.LVM.Runner()
 	if r.images != nil {
 		runner = r.images
 	}
-	deps := kit.Deps{
+	deps := deps.Deps{
 		Engine: mortalEngine{d.engine, kill},
 		Jobs:   mortalJobs{r.jobs[h.Name], kill},
 		Virt:   mortalVirt{virtOf{h, r}, kill},
-		Guests: guests.New(h.Virt.RunDir(), filepath.Join(h.dir, "proc")),
+		Guests: running.New(h.Virt.RunDir(), filepath.Join(h.dir, "proc")),
 		Definitions: func() ([]*domain.Domain, error) {
 			if r.unreadable.Load() {
 				return nil, errors.New("input/output error")
@@ -251,8 +251,8 @@ func (r *rig) deps(h *Host, d *Daemon, kill *killer) kit.Deps {
 		Peers:    mortalPeers{peers{d}, kill}, Locks: mortalLocks{d.locks, kill}, Host: h.Name,
 		URI:       func(_ context.Context, host string) (string, error) { return "qemu+ssh://" + host + "/system", nil },
 		ZeroFirst: func(vg string) bool { return vg == r.zeroFirst }, Now: h.now, Files: r.files(h), FileDirs: func() []string { return []string{os.TempDir()} },
-		Dirs: kit.Dirs{Definitions: h.dir + "/etc/libvirt/qemu", Metadata: h.dir, State: h.dir, Receipts: h.dir + "/receipts"}, Virsh: virtOf{h, r},
-		Log: slog.New(slog.NewTextHandler(h.log, nil)), Registry: cmp.Or[kit.Registry](r.registry, d.registry), Commands: func() *command.Manager { return r.managerOf(h) },
+		Dirs: deps.Dirs{Definitions: h.dir + "/etc/libvirt/qemu", Metadata: h.dir, State: h.dir, Receipts: h.dir + "/receipts"}, Virsh: virtOf{h, r},
+		Log: slog.New(slog.NewTextHandler(h.log, nil)), Registry: cmp.Or[deps.Registry](r.registry, d.registry), Commands: func() *command.Manager { return r.managerOf(h) },
 	}
 	if r.adapt != nil {
 		r.adapt(h, &deps)
@@ -292,13 +292,13 @@ func (v virtOf) slowly(do func() error) error {
 	return errDeaf
 }
 
-func (v virtOf) JobStats(context.Context, string) (virt.Job, error) {
-	return virt.Job{Active: true, Done: 1, Remaining: 2}, nil
+func (v virtOf) JobStats(context.Context, string) (rpc.Job, error) {
+	return rpc.Job{Active: true, Done: 1, Remaining: 2}, nil
 }
 
-func (v virtOf) BlockJob(_ context.Context, uuid, target string) (job virt.BlockJob, err error) {
+func (v virtOf) BlockJob(_ context.Context, uuid, target string) (job rpc.BlockJob, err error) {
 	return job, v.call(uuid, func(string) error {
-		snap, err := guests.New(v.h.Virt.RunDir(), filepath.Join(v.h.dir, "proc")).Observe()
+		snap, err := running.New(v.h.Virt.RunDir(), filepath.Join(v.h.dir, "proc")).Observe()
 		if err != nil {
 			return err
 		}
@@ -308,7 +308,7 @@ func (v virtOf) BlockJob(_ context.Context, uuid, target string) (job virt.Block
 		}
 		for _, d := range doc.Disks {
 			if d.Target == target && d.Mirror != nil {
-				job = virt.BlockJob{Found: true, Copy: true, Done: 1, End: 3}
+				job = rpc.BlockJob{Found: true, Copy: true, Done: 1, End: 3}
 			}
 		}
 		return nil
@@ -347,30 +347,30 @@ func (v virtOf) BlockResize(ctx context.Context, uuid, target string, size int64
 	})
 }
 
-func (v virtOf) AttachDisk(ctx context.Context, uuid string, d virt.Disk, where virt.Where) error {
+func (v virtOf) AttachDisk(ctx context.Context, uuid string, d rpc.Disk, where rpc.Where) error {
 	return v.slowly(func() error {
 		return v.call(uuid, func(name string) error {
-			return v.h.Virt.Attach(ctx, name, fakevirt.Device{Path: d.Device, Target: d.Target, Format: d.Format, ReadOnly: d.ReadOnly, Secret: d.Secret}, where == virt.InDefinition)
+			return v.h.Virt.Attach(ctx, name, fakevirt.Device{Path: d.Device, Target: d.Target, Format: d.Format, ReadOnly: d.ReadOnly, Secret: d.Secret}, where == rpc.InDefinition)
 		})
 	})
 }
 
-func (v virtOf) DetachDisk(ctx context.Context, uuid string, d virt.Disk, where virt.Where) error {
-	if v.r.clings && where == virt.InGuest {
+func (v virtOf) DetachDisk(ctx context.Context, uuid string, d rpc.Disk, where rpc.Where) error {
+	if v.r.clings && where == rpc.InGuest {
 		return nil
 	}
-	err := v.call(uuid, func(name string) error { return v.h.Virt.Detach(ctx, name, d.Target, where == virt.InDefinition) })
-	if v.r.detached != nil && where == virt.InGuest {
+	err := v.call(uuid, func(name string) error { return v.h.Virt.Detach(ctx, name, d.Target, where == rpc.InDefinition) })
+	if v.r.detached != nil && where == rpc.InGuest {
 		v.r.detached()
 	}
 	return err
 }
 
-func (v virtOf) RedefineDisk(ctx context.Context, uuid, target string, from, to virt.DiskSource) error {
+func (v virtOf) RedefineDisk(ctx context.Context, uuid, target string, from, to rpc.DiskSource) error {
 	refused := false
 	err := v.call(uuid, func(name string) error {
 		return v.h.Virt.Redefine(ctx, name, target, func(d *libvirtxml.DomainDisk) error {
-			at := virt.DiskSource{Path: fakevirt.Path(d.Source)}
+			at := rpc.DiskSource{Path: fakevirt.Path(d.Source)}
 			if d.Source.Volume != nil {
 				at.Pool, at.Volume = d.Source.Volume.Pool, d.Source.Volume.Volume
 			}
@@ -483,21 +483,21 @@ type mortalJournal struct {
 	k *killer
 }
 
-func (m mortalJournal) Begin(ctx context.Context, in store.Intent, change store.HoldChange) (int64, error) {
+func (m mortalJournal) Begin(ctx context.Context, in journal.Intent, change journal.HoldChange) (int64, error) {
 	if m.k.isDead() {
 		return 0, errKilled
 	}
 	return m.Journal.Begin(ctx, in, change)
 }
 
-func (m mortalJournal) Finish(ctx context.Context, id int64, r store.Result, change store.HoldChange, queries ...store.Query) error {
+func (m mortalJournal) Finish(ctx context.Context, id int64, r journal.Result, change journal.HoldChange, queries ...journal.Query) error {
 	if m.k.isDead() {
 		return errKilled
 	}
 	return m.Journal.Finish(ctx, id, r, change, queries...)
 }
 
-func (m mortalJournal) ChangeHolds(ctx context.Context, change store.HoldChange) error {
+func (m mortalJournal) ChangeHolds(ctx context.Context, change journal.HoldChange) error {
 	if m.k.isDead() {
 		return errKilled
 	}
@@ -549,7 +549,7 @@ func (m mortalEngine) Settle(ctx context.Context, uuid string) error {
 }
 
 type mortalLocks struct {
-	*locks.Locks
+	*holders.Locks
 	k *killer
 }
 
@@ -562,11 +562,11 @@ func (m mortalEngine) Remove(ctx context.Context, w activation.Work, v model.Vol
 }
 
 type mortalJobs struct {
-	*backendtest.InProcess
+	*jobtest.InProcess
 	k *killer
 }
 
-func (m mortalJobs) Start(ctx context.Context, job backend.Job) error {
+func (m mortalJobs) Start(ctx context.Context, job job.Job) error {
 	return guardedErr(m.k, "start job", func() error { return m.InProcess.Start(ctx, job) })
 }
 
@@ -591,11 +591,11 @@ func (m mortalVirt) BlockResize(ctx context.Context, uuid, target string, size i
 	return guardedErr(m.k, "block resize", func() error { return m.virtOf.BlockResize(ctx, uuid, target, size) })
 }
 
-func (m mortalVirt) AttachDisk(ctx context.Context, uuid string, d virt.Disk, where virt.Where) error {
+func (m mortalVirt) AttachDisk(ctx context.Context, uuid string, d rpc.Disk, where rpc.Where) error {
 	return guardedErr(m.k, "attach "+string(where), func() error { return m.virtOf.AttachDisk(ctx, uuid, d, where) })
 }
 
-func (m mortalVirt) DetachDisk(ctx context.Context, uuid string, d virt.Disk, where virt.Where) error {
+func (m mortalVirt) DetachDisk(ctx context.Context, uuid string, d rpc.Disk, where rpc.Where) error {
 	return guardedErr(m.k, "detach "+string(where), func() error { return m.virtOf.DetachDisk(ctx, uuid, d, where) })
 }
 
@@ -603,7 +603,7 @@ func (m mortalVirt) Pivot(ctx context.Context, uuid, target string) error {
 	return guardedErr(m.k, "pivot", func() error { return m.virtOf.Pivot(ctx, uuid, target) })
 }
 
-func (m mortalVirt) RedefineDisk(ctx context.Context, uuid, target string, from, to virt.DiskSource) error {
+func (m mortalVirt) RedefineDisk(ctx context.Context, uuid, target string, from, to rpc.DiskSource) error {
 	return guardedErr(m.k, "redefine disk", func() error { return m.virtOf.RedefineDisk(ctx, uuid, target, from, to) })
 }
 

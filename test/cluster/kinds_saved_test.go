@@ -9,8 +9,8 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"virtlvm/internal/api"
+	"virtlvm/internal/base/model"
 	"virtlvm/internal/command"
-	"virtlvm/internal/model"
 )
 
 // save gives vm1 a managed-save image on a host.

@@ -14,8 +14,8 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"virtlvm/internal/api"
-	"virtlvm/internal/backend"
 	"virtlvm/internal/command"
+	"virtlvm/internal/command/job"
 	"virtlvm/test/san"
 )
 
@@ -209,7 +209,7 @@ func TestVolumeSnapshotThaws(t *testing.T) {
 	w = r.mustAsk(r.a, api.KindVolumeSnapshot, api.SnapshotArgs{Volume: "vg_san/vm1", To: "vg_two/second"})
 	w.once()
 	<-began
-	r.jobs["kvm-a"].Lose("kvm-a-8", backend.Lost)
+	r.jobs["kvm-a"].Lose("kvm-a-8", job.Lost)
 	r.jobs["kvm-a"].Wait()
 	v = w.end()
 	assert.Equal(t, command.NotDone, v.Outcome)

@@ -11,8 +11,8 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"virtlvm/internal/api"
-	"virtlvm/internal/model"
-	"virtlvm/internal/storage"
+	"virtlvm/internal/base/model"
+	"virtlvm/internal/disk/storage"
 )
 
 // pivotToBase leaves what 'virsh blockcommit vm1 vda --active --pivot' on host a and further writes leave.

@@ -17,15 +17,15 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"virtlvm/internal/api"
+	"virtlvm/internal/base/model"
 	"virtlvm/internal/command"
-	"virtlvm/internal/model"
-	"virtlvm/internal/virt"
+	"virtlvm/internal/libvirt/rpc"
 	"virtlvm/test/fakevirt"
 )
 
-func (v virtOf) Migratable(_ context.Context, uuid string, where virt.Where) (doc []byte, err error) {
+func (v virtOf) Migratable(_ context.Context, uuid string, where rpc.Where) (doc []byte, err error) {
 	err = v.call(uuid, func(name string) (err error) {
-		doc, err = v.h.Virt.Migratable(name, where == virt.InDefinition)
+		doc, err = v.h.Virt.Migratable(name, where == rpc.InDefinition)
 		return err
 	})
 	return doc, err

@@ -9,9 +9,9 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"virtlvm/internal/api"
+	"virtlvm/internal/base/model"
+	"virtlvm/internal/cluster/record"
 	"virtlvm/internal/engine/activation"
-	"virtlvm/internal/model"
-	"virtlvm/internal/record"
 	"virtlvm/test/san"
 )
 

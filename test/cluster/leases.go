@@ -3,8 +3,8 @@ package cluster
 import (
 	"context"
 
-	"virtlvm/internal/lease"
-	"virtlvm/internal/run"
+	"virtlvm/internal/base/run"
+	"virtlvm/internal/san/lease"
 )
 
 // leases reads locks where the schedule says so: two that come to it at the same moment, since

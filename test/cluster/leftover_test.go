@@ -14,7 +14,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"virtlvm/internal/api"
-	"virtlvm/internal/model"
+	"virtlvm/internal/base/model"
 	"virtlvm/test/fakevirt"
 	"virtlvm/test/san"
 )

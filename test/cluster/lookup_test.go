@@ -10,8 +10,8 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"virtlvm/internal/api"
+	"virtlvm/internal/cluster/lookup"
 	"virtlvm/internal/command"
-	"virtlvm/internal/lookup"
 )
 
 func (r *rig) lookupOn(h *Host) lookup.Lookup { return r.deps(h, h.Daemon(), &killer{}).Lookup() }

@@ -14,9 +14,9 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"virtlvm/internal/api"
+	"virtlvm/internal/base/model"
 	"virtlvm/internal/command"
-	"virtlvm/internal/domain"
-	"virtlvm/internal/model"
+	"virtlvm/internal/libvirt/domain"
 )
 
 // property is a state of vg_san/vm1, the volume that every command of the matrix is applied to.

@@ -10,9 +10,9 @@ import (
 	"time"
 
 	"virtlvm/internal/api"
-	"virtlvm/internal/lvm"
-	"virtlvm/internal/model"
-	"virtlvm/internal/store"
+	"virtlvm/internal/base/model"
+	"virtlvm/internal/journal"
+	"virtlvm/internal/san/lvm"
 	"virtlvm/test/san"
 )
 
@@ -39,7 +39,7 @@ func (d devices) Devices() (map[string]lvm.Device, error) {
 type Memory struct {
 	mu       sync.Mutex
 	last     int64
-	commands map[int64]store.OpenCommand
+	commands map[int64]journal.OpenCommand
 	holds    map[[3]string]model.Hold
 	running  map[int64]string // hook calls without a verdict
 	calls    []api.HookRecord // newest first
@@ -51,11 +51,11 @@ type Memory struct {
 func holdID(h model.Hold) [3]string { return [3]string{h.Owner, h.Volume.VG, h.Volume.LV} }
 
 // do is a transaction.
-func (m *Memory) do(holds store.HoldChange, fn func() error) error {
+func (m *Memory) do(holds journal.HoldChange, fn func() error) error {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	if m.holds == nil {
-		m.commands, m.holds, m.running = map[int64]store.OpenCommand{}, map[[3]string]model.Hold{}, map[int64]string{}
+		m.commands, m.holds, m.running = map[int64]journal.OpenCommand{}, map[[3]string]model.Hold{}, map[int64]string{}
 	}
 	if err := fn(); err != nil {
 		return api.NewError(api.KindDatabase, err.Error())
@@ -72,11 +72,11 @@ func (m *Memory) do(holds store.HoldChange, fn func() error) error {
 }
 
 // Begin implements env.Journal, as do the methods that follow.
-func (m *Memory) Begin(_ context.Context, in store.Intent, holds store.HoldChange) (id int64, err error) {
+func (m *Memory) Begin(_ context.Context, in journal.Intent, holds journal.HoldChange) (id int64, err error) {
 	err = m.do(holds, func() error {
 		m.last++
 		id = m.last
-		c := store.OpenCommand{ID: id, Kind: in.Kind, State: model.StateStarted, Argv: in.Argv, BootID: in.BootID}
+		c := journal.OpenCommand{ID: id, Kind: in.Kind, State: model.StateStarted, Argv: in.Argv, BootID: in.BootID}
 		for _, v := range in.Targets {
 			c.Targets = append(c.Targets, model.Volume{ID: v.ID, VG: v.VG, LV: v.LV})
 		}
@@ -88,7 +88,7 @@ func (m *Memory) Begin(_ context.Context, in store.Intent, holds store.HoldChang
 
 // Running records the process of a command.
 func (m *Memory) Running(_ context.Context, id int64, pid int, start uint64) error {
-	return m.do(store.HoldChange{}, func() error {
+	return m.do(journal.HoldChange{}, func() error {
 		c := m.commands[id]
 		if c.State != model.StateProcessing && !c.State.CanBecome(model.StateProcessing) {
 			return fmt.Errorf("command %d is %q and cannot run", id, c.State)
@@ -100,7 +100,7 @@ func (m *Memory) Running(_ context.Context, id int64, pid int, start uint64) err
 }
 
 // Finish records what came of a command.
-func (m *Memory) Finish(_ context.Context, id int64, r store.Result, holds store.HoldChange, _ ...store.Query) error {
+func (m *Memory) Finish(_ context.Context, id int64, r journal.Result, holds journal.HoldChange, _ ...journal.Query) error {
 	return m.do(holds, func() error {
 		c, known := m.commands[id]
 		if !known {
@@ -119,8 +119,8 @@ func (m *Memory) Finish(_ context.Context, id int64, r store.Result, holds store
 }
 
 // OpenCommands lists the commands without an end.
-func (m *Memory) OpenCommands(context.Context) (all []store.OpenCommand, err error) {
-	err = m.do(store.HoldChange{}, func() error {
+func (m *Memory) OpenCommands(context.Context) (all []journal.OpenCommand, err error) {
+	err = m.do(journal.HoldChange{}, func() error {
 		for _, c := range m.commands {
 			if c.State.Final() {
 				continue
@@ -140,11 +140,11 @@ func (m *Memory) Command(_ context.Context, id int64) (api.Command, error) {
 }
 
 // AddQueries forgets them.
-func (m *Memory) AddQueries(context.Context, []store.Query) error { return nil }
+func (m *Memory) AddQueries(context.Context, []journal.Query) error { return nil }
 
 // Holds lists all of them.
 func (m *Memory) Holds(context.Context) (all []model.Hold, err error) {
-	err = m.do(store.HoldChange{}, func() error {
+	err = m.do(journal.HoldChange{}, func() error {
 		for _, h := range m.holds {
 			all = append(all, h)
 		}
@@ -157,13 +157,13 @@ func (m *Memory) Holds(context.Context) (all []model.Hold, err error) {
 }
 
 // ChangeHolds changes some of them.
-func (m *Memory) ChangeHolds(_ context.Context, change store.HoldChange) error {
+func (m *Memory) ChangeHolds(_ context.Context, change journal.HoldChange) error {
 	return m.do(change, func() error { return nil })
 }
 
 // ReplaceHolds replaces them all.
 func (m *Memory) ReplaceHolds(_ context.Context, all []model.Hold) error {
-	return m.do(store.HoldChange{Put: all}, func() error {
+	return m.do(journal.HoldChange{Put: all}, func() error {
 		clear(m.holds)
 		return nil
 	})
@@ -171,7 +171,7 @@ func (m *Memory) ReplaceHolds(_ context.Context, all []model.Hold) error {
 
 // AddHookCall records a call.
 func (m *Memory) AddHookCall(_ context.Context, call api.HookCall) (id int64, err error) {
-	err = m.do(store.HoldChange{}, func() error {
+	err = m.do(journal.HoldChange{}, func() error {
 		m.last++
 		id = m.last
 		m.running[id] = call.Op + " " + call.Guest
@@ -196,7 +196,7 @@ func (m *Memory) HookCalls(_ context.Context, limit int, guest string) ([]api.Ho
 }
 
 // FinishHookCall records its verdict.
-func (m *Memory) FinishHookCall(_ context.Context, id int64, _ store.HookVerdict, _ []store.Query, holds store.HoldChange) error {
+func (m *Memory) FinishHookCall(_ context.Context, id int64, _ journal.HookVerdict, _ []journal.Query, holds journal.HoldChange) error {
 	return m.do(holds, func() error {
 		delete(m.running, id)
 		return nil
@@ -205,7 +205,7 @@ func (m *Memory) FinishHookCall(_ context.Context, id int64, _ store.HookVerdict
 
 // InterruptHookCalls ends those that an earlier daemon left.
 func (m *Memory) InterruptHookCalls(context.Context) error {
-	return m.do(store.HoldChange{}, func() error {
+	return m.do(journal.HoldChange{}, func() error {
 		clear(m.running)
 		return nil
 	})
@@ -213,7 +213,7 @@ func (m *Memory) InterruptHookCalls(context.Context) error {
 
 // Fenced lists the hosts that are declared off.
 func (m *Memory) Fenced(context.Context) (all []model.Fenced, err error) {
-	err = m.do(store.HoldChange{}, func() error {
+	err = m.do(journal.HoldChange{}, func() error {
 		for _, host := range sortedKeys(m.fenced) {
 			all = append(all, m.fenced[host])
 		}
@@ -224,7 +224,7 @@ func (m *Memory) Fenced(context.Context) (all []model.Fenced, err error) {
 
 // PutFenced declares a host off.
 func (m *Memory) PutFenced(_ context.Context, f model.Fenced) error {
-	return m.do(store.HoldChange{}, func() error {
+	return m.do(journal.HoldChange{}, func() error {
 		if m.fenced == nil {
 			m.fenced = map[string]model.Fenced{}
 		}
@@ -235,7 +235,7 @@ func (m *Memory) PutFenced(_ context.Context, f model.Fenced) error {
 
 // DropFenced forgets the declaration.
 func (m *Memory) DropFenced(_ context.Context, host string) error {
-	return m.do(store.HoldChange{}, func() error {
+	return m.do(journal.HoldChange{}, func() error {
 		delete(m.fenced, host)
 		return nil
 	})
@@ -243,7 +243,7 @@ func (m *Memory) DropFenced(_ context.Context, host string) error {
 
 // HandoffSteps lists the newest steps of migrations, oldest first.
 func (m *Memory) HandoffSteps(_ context.Context, guest string, limit int) (all []model.HandoffStep, err error) {
-	err = m.do(store.HoldChange{}, func() error {
+	err = m.do(journal.HoldChange{}, func() error {
 		for _, s := range slices.Backward(m.steps) {
 			if len(all) < limit && (guest == "" || s.Guest == guest || s.UUID == guest) {
 				all = append(all, s)

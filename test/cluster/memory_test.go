@@ -12,10 +12,10 @@ import (
 	"pgregory.net/rapid"
 
 	"virtlvm/internal/api"
+	"virtlvm/internal/base/model"
 	"virtlvm/internal/engine/env"
-	"virtlvm/internal/lvm"
-	"virtlvm/internal/model"
-	"virtlvm/internal/store"
+	"virtlvm/internal/journal"
+	"virtlvm/internal/san/lvm"
 	"virtlvm/test/san"
 )
 
@@ -26,7 +26,7 @@ func TestMemoryIsAsTheDatabase(t *testing.T) {
 	runs := 0
 	rapid.Check(t, func(rt *rapid.T) {
 		runs++
-		db := store.New(store.Options{Path: filepath.Join(dir, fmt.Sprintf("%d.db", runs)), Now: time.Now})
+		db := journal.New(journal.Options{Path: filepath.Join(dir, fmt.Sprintf("%d.db", runs)), Now: time.Now})
 		defer func() { _ = db.Close() }()
 		both := []env.Journal{db, &Memory{now: time.Now}}
 		var commands, calls [2][]int64
@@ -46,7 +46,7 @@ func TestMemoryIsAsTheDatabase(t *testing.T) {
 				Grant: model.Grant{ID: "g", Peer: "p"}, Prepared: true, Attempt: model.Attempt{AnsweredMillis: int64(n), Seen: n > 0},
 			}
 		}
-		change := func() (c store.HoldChange) {
+		change := func() (c journal.HoldChange) {
 			switch rapid.IntRange(0, 2).Draw(rt, "change") {
 			case 1:
 				c.Put = append(c.Put, hold())
@@ -65,7 +65,7 @@ func TestMemoryIsAsTheDatabase(t *testing.T) {
 			"begin": func(*rapid.T) {
 				c := change()
 				same("begin", func(i int, j env.Journal) error {
-					id, err := j.Begin(ctx, store.Intent{
+					id, err := j.Begin(ctx, journal.Intent{
 						Kind: "activate", Argv: []string{"lvchange"}, BootID: "boot",
 						Targets: []model.Volume{{ID: model.VolumeID{VG: "vg", LV: "lv"}, VG: "vg", LV: "name"}},
 					}, c)
@@ -85,7 +85,7 @@ func TestMemoryIsAsTheDatabase(t *testing.T) {
 				}).Draw(rt, "state")
 				if n, ok := pick(commands); ok {
 					same("finish as "+string(state), func(i int, j env.Journal) error {
-						return j.Finish(ctx, commands[i][n], store.Result{State: state}, c)
+						return j.Finish(ctx, commands[i][n], journal.Result{State: state}, c)
 					})
 				}
 			},
@@ -108,7 +108,7 @@ func TestMemoryIsAsTheDatabase(t *testing.T) {
 				c := change()
 				if n, ok := pick(calls); ok {
 					same("verdict", func(i int, j env.Journal) error {
-						return j.FinishHookCall(ctx, calls[i][n], store.HookVerdict{Verdict: store.VerdictAllowed}, nil, c)
+						return j.FinishHookCall(ctx, calls[i][n], journal.HookVerdict{Verdict: journal.VerdictAllowed}, nil, c)
 					})
 				}
 			},

@@ -76,7 +76,7 @@ var mutants = []mutant{
 	},
 	{
 		"ends a hold though its guest runs", "lifecycle/sync.go",
-		"\tcase guests.Alive:\n\t\treturn guestRunning\n", "\tcase guests.Alive:\n\t\treturn guestGone\n",
+		"\tcase running.Alive:\n\t\treturn guestRunning\n", "\tcase running.Alive:\n\t\treturn guestGone\n",
 	},
 	{
 		"an old release ends the hold of a new start", "lifecycle/sync.go",

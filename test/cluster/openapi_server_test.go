@@ -22,9 +22,9 @@ import (
 
 	"virtlvm/docs"
 	"virtlvm/internal/api"
-	"virtlvm/internal/ha"
-	"virtlvm/internal/kinds/snapshot"
-	"virtlvm/internal/server"
+	"virtlvm/internal/cluster/ha"
+	"virtlvm/internal/command/snapshot"
+	"virtlvm/internal/daemon/server"
 )
 
 // specServer serves kvm-a and validates every request and response against docs/openapi.yaml.

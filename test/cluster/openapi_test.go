@@ -16,8 +16,8 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"virtlvm/internal/api"
-	"virtlvm/internal/kinds"
-	"virtlvm/internal/kinds/kit"
+	"virtlvm/internal/command/all"
+	"virtlvm/internal/command/deps"
 )
 
 // run plans and completes a command, validates its result and returns its path.
@@ -118,7 +118,7 @@ func TestOpenAPIConformance(t *testing.T) {
 	s.query()
 	s.call(200, "/v1/handoff?guest=vm1", nil)
 
-	want := slices.Collect(maps.Keys(kinds.All(kit.Deps{})))
+	want := slices.Collect(maps.Keys(all.All(deps.Deps{})))
 	for _, item := range s.spec.Paths.Map() {
 		for _, op := range item.Operations() {
 			want = append(want, op.OperationID)

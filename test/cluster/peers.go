@@ -140,7 +140,7 @@ func (h *Host) answer(path string) func(any, error) ([]byte, error) {
 	}
 }
 
-// Names implements locks.Peers.
+// Names implements holders.Peers.
 func (p peers) Names(context.Context) ([]string, error) {
 	var names []string
 	for name := range p.d.c.Hosts {
@@ -152,7 +152,7 @@ func (p peers) Names(context.Context) ([]string, error) {
 	return names, nil
 }
 
-// Each implements locks.Peers.
+// Each implements holders.Peers.
 func (p peers) Each(ctx context.Context, names []string, fn func(context.Context, string) error) map[string]error {
 	results := map[string]error{}
 	var mu sync.Mutex

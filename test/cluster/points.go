@@ -7,11 +7,11 @@ import (
 	"strings"
 
 	"virtlvm/internal/api"
+	"virtlvm/internal/base/model"
+	"virtlvm/internal/base/run"
 	"virtlvm/internal/engine/env"
-	"virtlvm/internal/guests"
-	"virtlvm/internal/model"
-	"virtlvm/internal/run"
-	"virtlvm/internal/store"
+	"virtlvm/internal/journal"
+	"virtlvm/internal/libvirt/running"
 )
 
 // Point is a place where a daemon touches the world, just before it does so or just after.
@@ -47,18 +47,18 @@ func around[A any](ctx context.Context, d *Daemon, kind, what string, do func() 
 	return a
 }
 
-// journal is a Journal of one life of a daemon. Each method that writes is one
+// pointJournal is a Journal of one life of a daemon. Each method that writes is one
 // transaction.
-type journal struct {
+type pointJournal struct {
 	env.Journal
 	d *Daemon
 }
 
-func (j journal) write(ctx context.Context, what string, do func() error) error {
+func (j pointJournal) write(ctx context.Context, what string, do func() error) error {
 	return around(ctx, j.d, "journal", what, do)
 }
 
-func (j journal) Begin(ctx context.Context, in store.Intent, holds store.HoldChange) (id int64, err error) {
+func (j pointJournal) Begin(ctx context.Context, in journal.Intent, holds journal.HoldChange) (id int64, err error) {
 	err = j.write(ctx, "begin "+strings.Join(in.Argv, " "), func() error {
 		id, err = j.Journal.Begin(ctx, in, holds)
 		return err
@@ -66,42 +66,42 @@ func (j journal) Begin(ctx context.Context, in store.Intent, holds store.HoldCha
 	return id, err
 }
 
-func (j journal) Running(ctx context.Context, id int64, pid int, start uint64) error {
+func (j pointJournal) Running(ctx context.Context, id int64, pid int, start uint64) error {
 	return j.write(ctx, "running", func() error { return j.Journal.Running(ctx, id, pid, start) })
 }
 
-func (j journal) Finish(ctx context.Context, id int64, r store.Result, holds store.HoldChange, queries ...store.Query) error {
+func (j pointJournal) Finish(ctx context.Context, id int64, r journal.Result, holds journal.HoldChange, queries ...journal.Query) error {
 	return j.write(ctx, "finish", func() error { return j.Journal.Finish(ctx, id, r, holds, queries...) })
 }
 
-func (j journal) AddQueries(ctx context.Context, queries []store.Query) error {
+func (j pointJournal) AddQueries(ctx context.Context, queries []journal.Query) error {
 	return j.write(ctx, "queries", func() error { return j.Journal.AddQueries(ctx, queries) })
 }
 
-func (j journal) ChangeHolds(ctx context.Context, change store.HoldChange) error {
+func (j pointJournal) ChangeHolds(ctx context.Context, change journal.HoldChange) error {
 	return j.write(ctx, "holds", func() error { return j.Journal.ChangeHolds(ctx, change) })
 }
 
-func (j journal) PutFenced(ctx context.Context, f model.Fenced) error {
+func (j pointJournal) PutFenced(ctx context.Context, f model.Fenced) error {
 	return j.write(ctx, "fenced "+f.Host, func() error { return j.Journal.PutFenced(ctx, f) })
 }
 
-func (j journal) DropFenced(ctx context.Context, host string) error {
+func (j pointJournal) DropFenced(ctx context.Context, host string) error {
 	return j.write(ctx, "not fenced "+host, func() error { return j.Journal.DropFenced(ctx, host) })
 }
 
-func (j journal) Fenced(ctx context.Context) ([]model.Fenced, error) {
+func (j pointJournal) Fenced(ctx context.Context) ([]model.Fenced, error) {
 	j.d.alive()
 	return j.Journal.Fenced(ctx)
 }
 
 // ReplaceHolds is no point: the engine has its lock meanwhile.
-func (j journal) ReplaceHolds(ctx context.Context, all []model.Hold) error {
+func (j pointJournal) ReplaceHolds(ctx context.Context, all []model.Hold) error {
 	j.d.alive()
 	return j.Journal.ReplaceHolds(ctx, all)
 }
 
-func (j journal) AddHookCall(ctx context.Context, call api.HookCall) (id int64, err error) {
+func (j pointJournal) AddHookCall(ctx context.Context, call api.HookCall) (id int64, err error) {
 	err = j.write(ctx, "hook "+call.Op, func() error {
 		id, err = j.Journal.AddHookCall(ctx, call)
 		return err
@@ -109,26 +109,26 @@ func (j journal) AddHookCall(ctx context.Context, call api.HookCall) (id int64, 
 	return id, err
 }
 
-func (j journal) FinishHookCall(ctx context.Context, id int64, v store.HookVerdict, queries []store.Query, holds store.HoldChange) error {
+func (j pointJournal) FinishHookCall(ctx context.Context, id int64, v journal.HookVerdict, queries []journal.Query, holds journal.HoldChange) error {
 	return j.write(ctx, "verdict "+v.Verdict, func() error { return j.Journal.FinishHookCall(ctx, id, v, queries, holds) })
 }
 
-func (j journal) InterruptHookCalls(ctx context.Context) error {
+func (j pointJournal) InterruptHookCalls(ctx context.Context) error {
 	return j.write(ctx, "interrupt hooks", func() error { return j.Journal.InterruptHookCalls(ctx) })
 }
 
-func (j journal) OpenCommands(ctx context.Context) ([]store.OpenCommand, error) {
+func (j pointJournal) OpenCommands(ctx context.Context) ([]journal.OpenCommand, error) {
 	j.d.alive()
 	return j.Journal.OpenCommands(ctx)
 }
 
-func (j journal) Holds(ctx context.Context) ([]model.Hold, error) {
+func (j pointJournal) Holds(ctx context.Context) ([]model.Hold, error) {
 	j.d.alive()
 	return j.Journal.Holds(ctx)
 }
 
 // Health writes, but nothing that was not there.
-func (j journal) Health(ctx context.Context) error {
+func (j pointJournal) Health(ctx context.Context) error {
 	j.d.alive()
 	return j.Journal.Health(ctx)
 }
@@ -155,11 +155,11 @@ func (r runner) Run(ctx context.Context, cmd run.Cmd) (res run.Result, err error
 
 // observer looks at the guests for one life of a daemon.
 type observer struct {
-	*guests.Observer
+	*running.Observer
 	d *Daemon
 }
 
-func (o observer) Observe() (guests.Snapshot, error) {
+func (o observer) Observe() (running.Snapshot, error) {
 	o.d.alive()
 	return o.Observer.Observe()
 }

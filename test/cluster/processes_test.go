@@ -8,7 +8,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"virtlvm/internal/api"
-	"virtlvm/internal/run"
+	"virtlvm/internal/base/run"
 	"virtlvm/test/fakevirt"
 )
 

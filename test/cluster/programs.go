@@ -4,7 +4,7 @@ import (
 	"context"
 	"sync"
 
-	"virtlvm/internal/run"
+	"virtlvm/internal/base/run"
 )
 
 // programs notes what a host runs.

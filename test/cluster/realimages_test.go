@@ -17,7 +17,7 @@ import (
 	"libvirt.org/go/libvirtxml"
 
 	"virtlvm/internal/api"
-	"virtlvm/internal/run"
+	"virtlvm/internal/base/run"
 )
 
 const (

@@ -8,10 +8,10 @@ import (
 	"slices"
 
 	"virtlvm/internal/api"
+	"virtlvm/internal/cluster/guestsync"
+	"virtlvm/internal/cluster/ha"
+	"virtlvm/internal/cluster/placement"
 	"virtlvm/internal/engine"
-	"virtlvm/internal/ha"
-	"virtlvm/internal/placement"
-	"virtlvm/internal/registry"
 	"virtlvm/test/fakevirt"
 )
 
@@ -24,7 +24,7 @@ func (d *Daemon) wireRegistry(deps engine.Deps) {
 		}
 		return nil
 	}
-	d.registry = registry.New(e, registry.Options{
+	d.registry = guestsync.New(e, guestsync.Options{
 		Libvirt: registryVirt{d}, Guests: deps.Guests, Resolver: deps.Disks.Resolver, Watchdog: watchdog, GoingDown: h.goingDown.Load,
 		Definitions: filepath.Join(h.dir, "etc/libvirt/qemu"), Dir: filepath.Join(h.dir, "state/registry"),
 	})
@@ -36,7 +36,7 @@ func (d *Daemon) wireRegistry(deps engine.Deps) {
 	}
 }
 
-// registryVirt is registry.Libvirt on a fake libvirt.
+// registryVirt is guestsync.Libvirt on a fake libvirt.
 type registryVirt struct{ d *Daemon }
 
 func (v registryVirt) do(ctx context.Context, what, uuid string, f func(name string) error) error {

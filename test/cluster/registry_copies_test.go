@@ -13,7 +13,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"virtlvm/internal/api"
-	"virtlvm/internal/model"
+	"virtlvm/internal/base/model"
 )
 
 const vm1Definition = "/etc/libvirt/qemu/vm1.xml"

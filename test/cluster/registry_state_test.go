@@ -11,7 +11,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"virtlvm/internal/api"
-	"virtlvm/internal/gueststate"
+	"virtlvm/internal/libvirt/gueststate"
 )
 
 const vm1Vars = gueststate.LibvirtDir + "/qemu/nvram/vm1_VARS.fd"

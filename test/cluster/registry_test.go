@@ -13,10 +13,10 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"virtlvm/internal/api"
+	"virtlvm/internal/base/model"
+	"virtlvm/internal/cluster/record/registration"
 	"virtlvm/internal/command"
-	"virtlvm/internal/gueststate"
-	"virtlvm/internal/model"
-	"virtlvm/internal/registration"
+	"virtlvm/internal/libvirt/gueststate"
 	"virtlvm/test/fakevirt"
 )
 

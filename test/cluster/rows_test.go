@@ -9,7 +9,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"virtlvm/internal/api"
-	"virtlvm/internal/domain"
+	"virtlvm/internal/libvirt/domain"
 	"virtlvm/test/fakevirt"
 	"virtlvm/test/san"
 )
@@ -20,7 +20,7 @@ func inBubble(t *testing.T, hosts []string, test func(t *testing.T, c *Cluster))
 	t.Helper()
 	synctest.Test(t, func(t *testing.T) {
 		c := NewWith(t, Options{Hosts: hosts, Timeout: 20 * time.Second, Patience: time.Minute})
-		c.o.Changed = func(host string, _ fakevirt.Change) { // what internal/guests watches
+		c.o.Changed = func(host string, _ fakevirt.Change) { // what internal/libvirt/running watches
 			if d := c.Hosts[host].Daemon(); d != nil {
 				d.engine.Kick()
 			}

@@ -14,11 +14,11 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"virtlvm/internal/api"
+	"virtlvm/internal/base/model"
 	"virtlvm/internal/engine"
 	"virtlvm/internal/engine/activation"
 	"virtlvm/internal/engine/env"
-	"virtlvm/internal/model"
-	"virtlvm/internal/store"
+	"virtlvm/internal/journal"
 	"virtlvm/test/fakevirt"
 	"virtlvm/test/san"
 )
@@ -515,8 +515,8 @@ func leftoverWithoutPid(t *testing.T, meanwhile func(a *Host, end func())) {
 	require.Len(t, ids, 2, "%v %v", g, v)
 	id := model.VolumeID{VG: ids[0], LV: ids[1]}
 	vol := model.Volume{ID: id, VG: "vg_san", LV: "disk", LockLV: id.LV}
-	_, err = a.Store().Begin(ctx, store.Intent{Kind: "activate", Argv: []string{"lvchange", "-aey", "vg_san/disk"}, Targets: []model.Volume{vol}, BootID: a.bootID()},
-		store.HoldChange{Put: []model.Hold{{
+	_, err = a.Store().Begin(ctx, journal.Intent{Kind: "activate", Argv: []string{"lvchange", "-aey", "vg_san/disk"}, Targets: []model.Volume{vol}, BootID: a.bootID()},
+		journal.HoldChange{Put: []model.Hold{{
 			Owner: UUID(1), Guest: "vm1", Volume: id, LockLV: id.LV, Name: "vg_san/disk", Role: model.RoleWritable, Mode: model.ModeEX,
 			Phase: model.PhaseHeld, BootID: a.bootID(), Attempt: model.Attempt{LibvirtdPID: os.Getpid(), LibvirtdStart: 1},
 		}}})
@@ -603,7 +603,7 @@ type opens struct {
 	asked *atomic.Int64
 }
 
-func (o opens) OpenCommands(ctx context.Context) ([]store.OpenCommand, error) {
+func (o opens) OpenCommands(ctx context.Context) ([]journal.OpenCommand, error) {
 	o.asked.Add(1)
 	return o.Journal.OpenCommands(ctx)
 }

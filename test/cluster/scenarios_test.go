@@ -16,7 +16,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"virtlvm/internal/api"
-	"virtlvm/internal/model"
+	"virtlvm/internal/base/model"
 )
 
 // scene is a long-running command that kvm-c was asked for and kvm-a runs.

@@ -14,13 +14,13 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"virtlvm/internal/api"
-	"virtlvm/internal/check"
-	"virtlvm/internal/domain"
-	"virtlvm/internal/guests"
-	"virtlvm/internal/lvm"
+	"virtlvm/internal/base/run"
+	"virtlvm/internal/daemon/check"
+	"virtlvm/internal/journal"
+	"virtlvm/internal/libvirt/domain"
+	"virtlvm/internal/libvirt/running"
 	"virtlvm/internal/peer"
-	"virtlvm/internal/run"
-	"virtlvm/internal/store"
+	"virtlvm/internal/san/lvm"
 	"virtlvm/test/san"
 )
 
@@ -64,10 +64,10 @@ func (h *Host) setUp() *setup {
 	runner := h.LVM.Runner()
 	s.Sources = check.Sources{
 		LVM: lvm.New(runner, h.LVM.SysDir()), Leases: h.leases(runner), Engine: h.Engine(),
-		Guests:   guests.New(h.Virt.RunDir(), filepath.Join(h.dir, "proc")),
+		Guests:   running.New(h.Virt.RunDir(), filepath.Join(h.dir, "proc")),
 		Resolver: &domain.Resolver{Root: h.dir, PoolDirs: []string{"/etc/libvirt/storage"}},
 		Peers:    noPeers{}, Runner: systemd{},
-		Journal: func() (check.Journal, error) { return store.Inspect(filepath.Join(h.dir, "state/virtlvm.db")) },
+		Journal: func() (check.Journal, error) { return journal.Inspect(filepath.Join(h.dir, "state/virtlvm.db")) },
 		Root:    os.DirFS(h.dir), Proc: os.DirFS(filepath.Join(h.dir, "proc")), Sys: os.DirFS(h.LVM.SysDir()),
 		Have: func(string) bool { return true }, Stat: s.socket,
 		Version: func(context.Context, string) error { return nil },

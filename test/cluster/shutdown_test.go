@@ -12,9 +12,9 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"virtlvm/internal/api"
+	"virtlvm/internal/base/model"
 	"virtlvm/internal/engine/activation"
-	"virtlvm/internal/model"
-	"virtlvm/internal/store"
+	"virtlvm/internal/journal"
 	"virtlvm/test/fakevirt"
 	"virtlvm/test/san"
 )
@@ -181,7 +181,7 @@ func TestHostGoesDownWithStorageThatHangs(t *testing.T) {
 func TestHostGoesDownWithALeftoverThatHangs(t *testing.T) {
 	goingDownWithTwo(t, func(t *testing.T, _ *Cluster, a *Host) {
 		argv := []string{"lvchange", "-an", "vg_san/vm1"}
-		_, err := a.Store().Begin(ctx, store.Intent{Kind: "deactivate", Argv: argv, Targets: []model.Volume{{VG: "vg_san", LV: vm1}}, BootID: a.bootID()}, store.HoldChange{})
+		_, err := a.Store().Begin(ctx, journal.Intent{Kind: "deactivate", Argv: argv, Targets: []model.Volume{{VG: "vg_san", LV: vm1}}, BootID: a.bootID()}, journal.HoldChange{})
 		require.NoError(t, err)
 		a.StopDaemon()
 		var ended atomic.Bool

@@ -18,10 +18,10 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"virtlvm/internal/base/model"
+	"virtlvm/internal/cluster/record"
+	"virtlvm/internal/cluster/record/registration"
 	"virtlvm/internal/engine/activation"
-	"virtlvm/internal/model"
-	"virtlvm/internal/record"
-	"virtlvm/internal/registration"
 	"virtlvm/test/fakevirt"
 	"virtlvm/test/san"
 )

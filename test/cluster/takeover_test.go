@@ -7,7 +7,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"virtlvm/internal/api"
-	"virtlvm/internal/model"
+	"virtlvm/internal/base/model"
 )
 
 func activateAsOperator(t *testing.T, h *Host, lv, mode string) {

@@ -13,7 +13,7 @@ import (
 	"github.com/stretchr/testify/require"
 	"libvirt.org/go/libvirtxml"
 
-	"virtlvm/internal/guests"
+	"virtlvm/internal/libvirt/running"
 )
 
 var ctx = context.Background()
@@ -341,8 +341,8 @@ func TestSeenByTheObserver(t *testing.T) {
 	b.disk("/dev/vg/lv", nil)
 	b.define(domain(strings.NewReplacer("<", "&lt;", "&", "&amp;").Replace(name), "99999999-2222-3333-4444-555555555555",
 		`<disk type='block' device='disk'><source dev='/dev/vg/lv'/><target dev='vda' bus='virtio'/></disk>`))
-	o := guests.New(b.RunDir(), filepath.Join(b.dir, "proc"))
-	look := func() guests.Snapshot {
+	o := running.New(b.RunDir(), filepath.Join(b.dir, "proc"))
+	look := func() running.Snapshot {
 		s, err := o.Observe()
 		require.NoError(t, err)
 		require.Empty(t, s.Unknown)
@@ -357,7 +357,7 @@ func TestSeenByTheObserver(t *testing.T) {
 	}
 	b.start("vm1")
 	g := look().ByUUID[uuid1]
-	assert.Equal(t, []any{"vm1", "running", "booted", guests.Alive, 5000001, uint64(5000001), "none"},
+	assert.Equal(t, []any{"vm1", "running", "booted", running.Alive, 5000001, uint64(5000001), "none"},
 		[]any{g.Name, g.State, g.Reason, g.Alive, g.PID, g.Start, g.Job.Async})
 	require.NoError(t, b.Destroy(ctx, "vm1"))
 	assert.Equal(t, []string{
@@ -370,7 +370,7 @@ func TestSeenByTheObserver(t *testing.T) {
 	b.start(name)
 	g = look().ByUUID["99999999-2222-3333-4444-555555555555"]
 	assert.Equal(t, name, g.Name)
-	assert.Equal(t, guests.Alive, g.Alive)
+	assert.Equal(t, running.Alive, g.Alive)
 	require.NoError(t, b.KillQEMU(ctx, name))
-	assert.Equal(t, guests.Gone, look().Liveness(g.UUID, name))
+	assert.Equal(t, running.Gone, look().Liveness(g.UUID, name))
 }

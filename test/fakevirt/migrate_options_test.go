@@ -11,7 +11,7 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
-	"virtlvm/internal/run"
+	"virtlvm/internal/base/run"
 	"virtlvm/test/san"
 )
 

@@ -11,8 +11,8 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
-	granted "virtlvm/internal/domain"
-	"virtlvm/internal/guests"
+	granted "virtlvm/internal/libvirt/domain"
+	"virtlvm/internal/libvirt/running"
 )
 
 // All that happens, in order, with both hosts' status files at each step.
@@ -262,7 +262,7 @@ func TestGrantInTheMetadata(t *testing.T) {
 	def, err := p.b.definition("vm1")
 	require.NoError(t, err)
 	assert.False(t, has(new(Host).xmlOf(def)))
-	s, err := guests.New(p.b.RunDir(), filepath.Join(p.b.dir, "proc")).Observe()
+	s, err := running.New(p.b.RunDir(), filepath.Join(p.b.dir, "proc")).Observe()
 	require.NoError(t, err)
 	assert.Contains(t, string(s.ByUUID[uuid1].XML), `<virtlvm:grant xmlns:virtlvm="urn:virtlvm:1" id="g1" from="kvm-a">`)
 	// It is in the live domain: so the next migration brings it along.
@@ -293,8 +293,8 @@ func TestFilteredXMLThatIsNone(t *testing.T) {
 func TestMigrationSeenByTheObserver(t *testing.T) {
 	t.Parallel()
 	p := newPair(t)
-	look := func(b *bench) guests.Guest {
-		s, err := guests.New(b.RunDir(), filepath.Join(b.dir, "proc")).Observe()
+	look := func(b *bench) running.Guest {
+		s, err := running.New(b.RunDir(), filepath.Join(b.dir, "proc")).Observe()
 		require.NoError(t, err)
 		require.Empty(t, s.Unknown)
 		return s.ByUUID[uuid1]
@@ -302,14 +302,14 @@ func TestMigrationSeenByTheObserver(t *testing.T) {
 	err := p.migrate(MigrateOptions{CopyStorageAll: true}, StepPerforming, func() error {
 		g := look(p.a)
 		assert.NotZero(t, g.Job.Started)
-		assert.Equal(t, guests.Job{Type: "none", Async: "migration out", Phase: "perform3", Started: g.Job.Started, Flags: 0x141}, g.Job)
-		assert.Equal(t, guests.Alive, g.Alive)
+		assert.Equal(t, running.Job{Type: "none", Async: "migration out", Phase: "perform3", Started: g.Job.Started, Flags: 0x141}, g.Job)
+		assert.Equal(t, running.Alive, g.Alive)
 		g = look(p.b)
-		assert.Equal(t, guests.Job{Type: "none", Async: "migration in", Phase: "prepare", Started: g.Job.Started, Flags: 0x41}, g.Job)
-		assert.Equal(t, guests.Alive, g.Alive)
+		assert.Equal(t, running.Job{Type: "none", Async: "migration in", Phase: "prepare", Started: g.Job.Started, Flags: 0x41}, g.Job)
+		assert.Equal(t, running.Alive, g.Alive)
 		return nil
 	})
 	require.NoError(t, err)
-	assert.Equal(t, guests.Job{Type: "none", Async: "none"}, look(p.b).Job)
+	assert.Equal(t, running.Job{Type: "none", Async: "none"}, look(p.b).Job)
 	assert.Empty(t, look(p.a).UUID)
 }

@@ -11,7 +11,7 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
-	"virtlvm/internal/guests"
+	"virtlvm/internal/libvirt/running"
 )
 
 // sanDisk makes /dev/vg_san/lv1 the way the fake SAN does: dev/dm-0 and its links.
@@ -63,16 +63,16 @@ func TestRealProcesses(t *testing.T) {
 	assert.Contains(t, string(cmdline), "-name\x00guest=vm1,debug-threads=on\x00-S\x00-uuid\x00"+uuid1+"\x00")
 	assert.True(t, holdsOpen(t, pid, filepath.Join(b.dir, "dev/vg_san/lv1")))
 
-	o := guests.New(b.RunDir(), "/proc")
+	o := running.New(b.RunDir(), "/proc")
 	s, err := o.Observe()
 	require.NoError(t, err)
-	assert.Equal(t, guests.Alive, s.Liveness(uuid1, "vm1"))
+	assert.Equal(t, running.Alive, s.Liveness(uuid1, "vm1"))
 
 	require.NoError(t, b.Destroy(ctx, "vm1"))
 	assert.False(t, b.o.Launcher.Alive(pid, uuid1))
 	s, err = o.Observe()
 	require.NoError(t, err)
-	assert.Equal(t, guests.Gone, s.Liveness(uuid1, "vm1"))
+	assert.Equal(t, running.Gone, s.Liveness(uuid1, "vm1"))
 	assert.Equal(t, []string{
 		"vm1 prepare begin -", "vm1 start begin -", "vm1 started begin -", "vm1 stopped end -", "vm1 release end destroyed",
 	}, b.args())

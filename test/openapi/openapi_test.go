@@ -21,9 +21,9 @@ import (
 	"github.com/stretchr/testify/require"
 	"go.yaml.in/yaml/v3"
 
-	"virtlvm/internal/kinds"
-	"virtlvm/internal/kinds/kit"
-	"virtlvm/internal/model"
+	"virtlvm/internal/base/model"
+	"virtlvm/internal/command/all"
+	"virtlvm/internal/command/deps"
 )
 
 func TestSchemasMatchTheCode(t *testing.T) {
@@ -38,7 +38,7 @@ func TestSchemasMatchTheCode(t *testing.T) {
 		g.ref(m[1])
 	}
 	g.addCommands()
-	assert.ElementsMatch(t, slices.Collect(maps.Keys(kinds.All(kit.Deps{}))), slices.Collect(maps.Keys(g.commands)),
+	assert.ElementsMatch(t, slices.Collect(maps.Keys(all.All(deps.Deps{}))), slices.Collect(maps.Keys(g.commands)),
 		"each command type needs a constant in internal/api with the comment `// SomeArgs -> SomeResult`")
 	for _, state := range model.CommandStates() {
 		assert.Contains(t, g.schemas["Command"].Properties["state"].Enum, string(state))

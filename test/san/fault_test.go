@@ -10,7 +10,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"virtlvm/internal/run"
+	"virtlvm/internal/base/run"
 )
 
 func (l *lab) fault(f Fault) int {

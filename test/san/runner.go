@@ -7,7 +7,7 @@ import (
 	"slices"
 	"time"
 
-	"virtlvm/internal/run"
+	"virtlvm/internal/base/run"
 )
 
 // firstPID is beyond what a kernel gives out, so that a fake pid is never a real one's.

@@ -1,11 +1,11 @@
 #!/bin/sh
-# Runs the tests of internal/backend on an isolated systemd: a user manager
+# Runs the tests of internal/command/job on an isolated systemd: a user manager
 # in a mount and pid namespace of its own. As root; it changes nothing outside.
 set -eu
 cd "$(dirname "$0")/../.."
 dir=$(mktemp -d)
 trap 'rm -rf "$dir"' EXIT
-go test -c -o "$dir/backend.test" ./internal/backend
+go test -c -o "$dir/job.test" ./internal/command/job
 cat >"$dir/inside.sh" <<'EOF'
 set -eu
 dir=$1
@@ -26,9 +26,9 @@ while [ ! -S "$dir/run/systemd/private" ]; do
 	[ "$i" -lt 100 ] || { echo "systemd does not come up" >&2; exit 1; }
 	sleep 0.1
 done
-cd internal/backend
+cd internal/command/job
 code=0
-VIRTLVM_TEST_SYSTEMD="$dir/run/systemd/private" "$dir/backend.test" -test.timeout 120s -test.v -test.run Systemd || code=$?
+VIRTLVM_TEST_SYSTEMD="$dir/run/systemd/private" "$dir/job.test" -test.timeout 120s -test.v -test.run Systemd || code=$?
 exit $code
 EOF
 timeout 180 unshare -m -p -f --mount-proc --kill-child sh "$dir/inside.sh" "$dir"

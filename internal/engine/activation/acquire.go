@@ -10,13 +10,13 @@ import (
 	"time"
 
 	"virtlvm/internal/api"
+	"virtlvm/internal/base/model"
 	"virtlvm/internal/engine/env"
 	"virtlvm/internal/engine/executor"
 	"virtlvm/internal/engine/hold"
 	"virtlvm/internal/engine/inventory"
 	"virtlvm/internal/engine/locking"
-	"virtlvm/internal/model"
-	"virtlvm/internal/store"
+	"virtlvm/internal/journal"
 )
 
 // Acquirer creates holds and activates their volumes, all or nothing.
@@ -74,7 +74,7 @@ func (aq *Acquirer) Acquire(ctx context.Context, t Request, vg string, needs []m
 
 // admit creates the holds in memory unless something on this host conflicts. The caller must journal change before it
 // activates a volume.
-func (aq *Acquirer) admit(ctx context.Context, t Request, vg string, needs []model.Need, before inventory.Observation) (all []Acquired, change store.HoldChange, err error) {
+func (aq *Acquirer) admit(ctx context.Context, t Request, vg string, needs []model.Need, before inventory.Observation) (all []Acquired, change journal.HoldChange, err error) {
 	if err := aq.Verifier.refuseUnmanagedUsers(ctx, t.Owner, needs, before); err != nil {
 		return nil, change, err
 	}

@@ -7,12 +7,12 @@ import (
 	"fmt"
 	"slices"
 
-	"virtlvm/internal/batch"
+	"virtlvm/internal/base/batch"
+	"virtlvm/internal/base/model"
 	"virtlvm/internal/engine/executor"
 	"virtlvm/internal/engine/inventory"
-	"virtlvm/internal/lvm"
-	"virtlvm/internal/model"
-	"virtlvm/internal/store"
+	"virtlvm/internal/journal"
+	"virtlvm/internal/san/lvm"
 )
 
 // maxBatch is the number of volumes at which a batch admits no further request. It keeps one lvchange well within
@@ -28,7 +28,7 @@ type member struct {
 
 	acquired []Acquired
 	wanting  map[model.LockMode][]model.Volume // volumes that need an lvchange
-	change   store.HoldChange                  // not journalled yet
+	change   journal.HoldChange                // not journalled yet
 	err      error
 }
 
@@ -125,7 +125,7 @@ func (lp *LockdProtocol) lvchange(ctx context.Context, kind string, mode model.L
 }
 
 // combine collects the members' volumes, each once, and takes over their journal changes.
-func combine(members []*member, mode model.LockMode) (vols []model.Volume, change store.HoldChange) {
+func combine(members []*member, mode model.LockMode) (vols []model.Volume, change journal.HoldChange) {
 	for _, m := range members {
 		for _, v := range m.wanting[mode] {
 			if !slices.ContainsFunc(vols, func(o model.Volume) bool { return o.ID == v.ID }) {
@@ -135,7 +135,7 @@ func combine(members []*member, mode model.LockMode) (vols []model.Volume, chang
 		change.Put = append(change.Put, m.change.Put...)
 		change.Delete = append(change.Delete, m.change.Delete...)
 		change.Steps = append(change.Steps, m.change.Steps...)
-		m.change = store.HoldChange{}
+		m.change = journal.HoldChange{}
 	}
 	return vols, change
 }

@@ -7,15 +7,15 @@ import (
 	"sync"
 
 	"virtlvm/internal/api"
+	"virtlvm/internal/base/model"
 	"virtlvm/internal/engine/env"
 	"virtlvm/internal/engine/executor"
 	"virtlvm/internal/engine/health"
 	"virtlvm/internal/engine/hold"
 	"virtlvm/internal/engine/inventory"
 	"virtlvm/internal/engine/locking"
-	"virtlvm/internal/lvm"
-	"virtlvm/internal/model"
-	"virtlvm/internal/store"
+	"virtlvm/internal/journal"
+	"virtlvm/internal/san/lvm"
 )
 
 // ClaimProtocol activates and converts volumes in VGs that use claims.
@@ -168,7 +168,7 @@ func (cm *ClaimProtocol) activateGranted(ctx context.Context, vg string, all []A
 }
 
 // recordClaims stores the granted modes. It fails if a hold has changed since the query.
-func (cm *ClaimProtocol) recordClaims(asked []model.Hold) (change store.HoldChange, err error) {
+func (cm *ClaimProtocol) recordClaims(asked []model.Hold) (change journal.HoldChange, err error) {
 	change = cm.Holds.Update(func(tx *hold.Tx) {
 		for _, h := range asked {
 			now, ok := tx.Get(h.Owner, h.Volume)
@@ -204,7 +204,7 @@ func (cm *ClaimProtocol) activateClaimed(ctx context.Context, mode model.LockMod
 		}
 	}
 	if len(off) > 0 {
-		e, err := cm.Executor.Begin(ctx, "activate", lvm.ActivateLocalCmd(model.Names(off)...), off, store.HoldChange{}, need)
+		e, err := cm.Executor.Begin(ctx, "activate", lvm.ActivateLocalCmd(model.Names(off)...), off, journal.HoldChange{}, need)
 		if err != nil {
 			return err
 		}
@@ -315,7 +315,7 @@ func (cm *ClaimProtocol) withdraw(ctx context.Context, j target) {
 }
 
 // share downgrades the claims of a migrating guest to shared.
-func (cm *ClaimProtocol) share(ctx context.Context, vg string, holds []model.Hold, _ *inventory.Observation, pending *store.HoldChange) error {
+func (cm *ClaimProtocol) share(ctx context.Context, vg string, holds []model.Hold, _ *inventory.Observation, pending *journal.HoldChange) error {
 	unlock, err := cm.Queues.Lock(ctx, vg)
 	if err != nil {
 		return err
@@ -324,7 +324,7 @@ func (cm *ClaimProtocol) share(ctx context.Context, vg string, holds []model.Hol
 	if err := cm.Holds.Write(ctx, *pending); err != nil {
 		return err
 	}
-	*pending = store.HoldChange{}
+	*pending = journal.HoldChange{}
 	change, err := cm.recordClaims(holds)
 	if err != nil {
 		return err

@@ -8,13 +8,13 @@ import (
 	"strings"
 
 	"virtlvm/internal/api"
+	"virtlvm/internal/base/model"
 	"virtlvm/internal/engine/env"
 	"virtlvm/internal/engine/executor"
 	"virtlvm/internal/engine/hold"
 	"virtlvm/internal/engine/inventory"
 	"virtlvm/internal/engine/layers"
 	"virtlvm/internal/engine/locking"
-	"virtlvm/internal/model"
 )
 
 // Commands holds volumes on behalf of long-running commands.

@@ -9,10 +9,10 @@ import (
 	"time"
 
 	"virtlvm/internal/api"
+	"virtlvm/internal/base/model"
 	"virtlvm/internal/engine/executor"
 	"virtlvm/internal/engine/locking"
 	"virtlvm/internal/engine/message"
-	"virtlvm/internal/model"
 )
 
 // releaseTimeout bounds a release request, for which the holder runs one LVM command.

@@ -8,10 +8,10 @@ import (
 	"time"
 
 	"virtlvm/internal/api"
+	"virtlvm/internal/base/model"
 	"virtlvm/internal/engine/inventory"
 	"virtlvm/internal/engine/locking"
 	"virtlvm/internal/engine/message"
-	"virtlvm/internal/model"
 )
 
 // AcquireDomain acquires all volumes of a guest or none, one backing chain level at a time. It returns the images that

@@ -5,9 +5,9 @@ import (
 	"fmt"
 	"slices"
 
+	"virtlvm/internal/base/model"
 	"virtlvm/internal/engine/hold"
 	"virtlvm/internal/engine/message"
-	"virtlvm/internal/model"
 )
 
 // RetainActive takes over the matching volumes that another program has activated and that have no hold, and returns

@@ -7,7 +7,8 @@ import (
 	"slices"
 
 	"virtlvm/internal/api"
-	"virtlvm/internal/batch"
+	"virtlvm/internal/base/batch"
+	"virtlvm/internal/base/model"
 	"virtlvm/internal/engine/env"
 	"virtlvm/internal/engine/executor"
 	"virtlvm/internal/engine/health"
@@ -15,9 +16,8 @@ import (
 	"virtlvm/internal/engine/inventory"
 	"virtlvm/internal/engine/locking"
 	"virtlvm/internal/engine/message"
-	"virtlvm/internal/lvm"
-	"virtlvm/internal/model"
-	"virtlvm/internal/store"
+	"virtlvm/internal/journal"
+	"virtlvm/internal/san/lvm"
 )
 
 // LockdProtocol is the Protocol of VGs with lvmlockd, in which lvchange acquires and converts the locks.
@@ -180,7 +180,7 @@ func (lp *LockdProtocol) restoreModes(ctx context.Context, all []Acquired) {
 			continue
 		}
 		vols := []model.Volume{t.volume}
-		e, err := lp.Executor.Begin(ctx, "activate", lvm.ActivateCmd(back, model.Names(vols)...), vols, store.HoldChange{}, executor.BestEffort)
+		e, err := lp.Executor.Begin(ctx, "activate", lvm.ActivateCmd(back, model.Names(vols)...), vols, journal.HoldChange{}, executor.BestEffort)
 		if err != nil {
 			continue
 		}
@@ -191,7 +191,7 @@ func (lp *LockdProtocol) restoreModes(ctx context.Context, all []Acquired) {
 }
 
 // share implements Protocol. If the guest stops while it waits, its volumes stay inactive.
-func (lp *LockdProtocol) share(ctx context.Context, vg string, holds []model.Hold, seen *inventory.Observation, change *store.HoldChange) error {
+func (lp *LockdProtocol) share(ctx context.Context, vg string, holds []model.Hold, seen *inventory.Observation, change *journal.HoldChange) error {
 	m := newMember(ctx, Request{Owner: holds[0].Owner, Observed: seen})
 	m.holds, m.change = holds, *change
 	err := lp.submit(ctx, &lp.conversions, vg, m, lp.shareBatch)

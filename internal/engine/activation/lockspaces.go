@@ -7,15 +7,15 @@ import (
 	"time"
 
 	"virtlvm/internal/api"
+	"virtlvm/internal/base/model"
 	"virtlvm/internal/engine/env"
 	"virtlvm/internal/engine/executor"
 	"virtlvm/internal/engine/health"
 	"virtlvm/internal/engine/inventory"
 	"virtlvm/internal/engine/locking"
 	"virtlvm/internal/engine/message"
-	"virtlvm/internal/lvm"
-	"virtlvm/internal/model"
-	"virtlvm/internal/store"
+	"virtlvm/internal/journal"
+	"virtlvm/internal/san/lvm"
 )
 
 // Lockspaces starts, checks and stops the lockspaces of the managed VGs.
@@ -110,13 +110,13 @@ func (ls *Lockspaces) startLockspace(ctx context.Context, vg, cause string) erro
 	if !now.Locks.LockdRunning {
 		return now.Usable(vg)
 	}
-	e, err := ls.Executor.Begin(ctx, "lockstart", lvm.LockStartCmd(vg), []model.Volume{{VG: vg}}, store.HoldChange{}, executor.BestEffort)
+	e, err := ls.Executor.Begin(ctx, "lockstart", lvm.LockStartCmd(vg), []model.Volume{{VG: vg}}, journal.HoldChange{}, executor.BestEffort)
 	if err != nil {
 		return err
 	}
 	if lvm.NeedsReservations(e.Res.Stderr) {
 		ls.Executor.Finish(ctx, e, false, "persistent reservations not started")
-		if e, err = ls.Executor.Begin(ctx, "lockstart", lvm.AutoLockStartCmd(vg), []model.Volume{{VG: vg}}, store.HoldChange{}, executor.BestEffort); err != nil {
+		if e, err = ls.Executor.Begin(ctx, "lockstart", lvm.AutoLockStartCmd(vg), []model.Volume{{VG: vg}}, journal.HoldChange{}, executor.BestEffort); err != nil {
 			return err
 		}
 	}
@@ -188,7 +188,7 @@ func (ls *Lockspaces) Stop(ctx context.Context, vg string) error {
 	if left := now.ActiveIn(vg, there.UUID); left != "" {
 		return errors.New(left)
 	}
-	e, err := ls.Executor.Begin(ctx, "lockstop", lvm.LockStopCmd(vg), []model.Volume{{VG: vg}}, store.HoldChange{}, executor.BestEffort)
+	e, err := ls.Executor.Begin(ctx, "lockstop", lvm.LockStopCmd(vg), []model.Volume{{VG: vg}}, journal.HoldChange{}, executor.BestEffort)
 	if err != nil {
 		return err
 	}

@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"virtlvm/internal/api"
+	"virtlvm/internal/base/model"
 	"virtlvm/internal/engine/env"
 	"virtlvm/internal/engine/executor"
 	"virtlvm/internal/engine/hold"
@@ -13,7 +14,6 @@ import (
 	"virtlvm/internal/engine/layers"
 	"virtlvm/internal/engine/locking"
 	"virtlvm/internal/engine/message"
-	"virtlvm/internal/model"
 )
 
 // Operator serves an administrator's requests to activate, deactivate and repair.

@@ -9,9 +9,9 @@ import (
 	"time"
 
 	"virtlvm/internal/api"
+	"virtlvm/internal/base/model"
 	"virtlvm/internal/engine/hold"
 	"virtlvm/internal/engine/inventory"
-	"virtlvm/internal/model"
 )
 
 // reportPending updates the list of volumes that are not in their wanted mode.

@@ -9,7 +9,8 @@ import (
 	"strings"
 
 	"virtlvm/internal/api"
-	"virtlvm/internal/domain"
+	"virtlvm/internal/base/model"
+	"virtlvm/internal/base/run"
 	"virtlvm/internal/engine/env"
 	"virtlvm/internal/engine/executor"
 	"virtlvm/internal/engine/health"
@@ -17,8 +18,7 @@ import (
 	"virtlvm/internal/engine/inventory"
 	"virtlvm/internal/engine/layers"
 	"virtlvm/internal/engine/message"
-	"virtlvm/internal/model"
-	"virtlvm/internal/run"
+	"virtlvm/internal/libvirt/domain"
 )
 
 // Processes holds volumes for as long as a program of `virtlvm run` lives. The owner of such a hold names the process,

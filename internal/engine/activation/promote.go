@@ -8,10 +8,10 @@ import (
 	"sort"
 	"time"
 
+	"virtlvm/internal/base/model"
 	"virtlvm/internal/engine/inventory"
 	"virtlvm/internal/engine/locking"
-	"virtlvm/internal/lvm"
-	"virtlvm/internal/model"
+	"virtlvm/internal/san/lvm"
 )
 
 // promotionMaxAge is how long an observation is reused while another host's release is awaited.

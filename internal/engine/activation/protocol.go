@@ -3,10 +3,10 @@ package activation
 import (
 	"context"
 
+	"virtlvm/internal/base/model"
 	"virtlvm/internal/engine/inventory"
 	"virtlvm/internal/engine/locking"
-	"virtlvm/internal/model"
-	"virtlvm/internal/store"
+	"virtlvm/internal/journal"
 )
 
 // Protocol changes the locks of a VG. It is the counterpart of locking.Backend, which reads them.
@@ -22,7 +22,7 @@ type Protocol interface {
 	converge(context.Context, model.LockMode, []target, *inventory.Observation) *inventory.Observation
 	// share converts the volumes of a migrating guest to shared mode. It takes the VG lock, and first
 	// journals and clears change.
-	share(ctx context.Context, vg string, holds []model.Hold, seen *inventory.Observation, change *store.HoldChange) error
+	share(ctx context.Context, vg string, holds []model.Hold, seen *inventory.Observation, change *journal.HoldChange) error
 }
 
 // Protocols selects the Protocol that matches the lock backend of a VG.

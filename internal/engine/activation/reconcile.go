@@ -7,7 +7,9 @@ import (
 	"slices"
 	"strings"
 
-	"virtlvm/internal/batch"
+	"virtlvm/internal/base/batch"
+	"virtlvm/internal/base/model"
+	"virtlvm/internal/base/run"
 	"virtlvm/internal/engine/env"
 	"virtlvm/internal/engine/executor"
 	"virtlvm/internal/engine/handoff"
@@ -15,10 +17,8 @@ import (
 	"virtlvm/internal/engine/hold"
 	"virtlvm/internal/engine/inventory"
 	"virtlvm/internal/engine/locking"
-	"virtlvm/internal/lvm"
-	"virtlvm/internal/model"
-	"virtlvm/internal/run"
-	"virtlvm/internal/store"
+	"virtlvm/internal/journal"
+	"virtlvm/internal/san/lvm"
 )
 
 // Reconciler brings held volumes to the modes that their holds want.
@@ -184,7 +184,7 @@ func (rc *Reconciler) deactivate(ctx context.Context, targets []target, now *inv
 // apply runs one command and records why any volume did not reach the mode. It returns the latest observation and the
 // volumes that failed without a diagnostic. The optional ran is called as soon as the command reports success.
 func (rc *Reconciler) apply(ctx context.Context, kind string, cmd run.Cmd, want model.LockMode, vols []model.Volume, now *inventory.Observation, ran func()) (after *inventory.Observation, unreported []model.Volume) {
-	e, err := rc.Executor.Begin(ctx, kind, cmd, vols, store.HoldChange{}, executor.BestEffort)
+	e, err := rc.Executor.Begin(ctx, kind, cmd, vols, journal.HoldChange{}, executor.BestEffort)
 	if err != nil {
 		return now, nil
 	}

@@ -5,12 +5,12 @@ import (
 	"slices"
 	"strings"
 
+	"virtlvm/internal/base/model"
 	"virtlvm/internal/engine/env"
 	"virtlvm/internal/engine/executor"
 	"virtlvm/internal/engine/hold"
 	"virtlvm/internal/engine/inventory"
-	"virtlvm/internal/model"
-	"virtlvm/internal/store"
+	"virtlvm/internal/journal"
 )
 
 // Recovery determines the outcome of commands whose result was never journalled.
@@ -33,7 +33,7 @@ func (rv *Recovery) ResolveOrphans(ctx context.Context) {
 		return
 	}
 	// A command of this daemon may have finished between the two reads.
-	open = slices.DeleteFunc(open, func(c store.OpenCommand) bool { return !left[c.ID] })
+	open = slices.DeleteFunc(open, func(c journal.OpenCommand) bool { return !left[c.ID] })
 	if len(open) == 0 {
 		return
 	}
@@ -46,18 +46,18 @@ func (rv *Recovery) ResolveOrphans(ctx context.Context) {
 	}
 }
 
-func (rv *Recovery) resolve(ctx context.Context, c store.OpenCommand, now inventory.Observation, sameBoot bool) {
+func (rv *Recovery) resolve(ctx context.Context, c journal.OpenCommand, now inventory.Observation, sameBoot bool) {
 	if c.State == model.StateStarted || c.State == model.StateProcessing {
-		r := store.Result{State: model.StateInterrupted, ExitCode: -1, Error: "the daemon stopped while the command was running"}
+		r := journal.Result{State: model.StateInterrupted, ExitCode: -1, Error: "the daemon stopped while the command was running"}
 		if !sameBoot {
 			r.Error = "the host went down while the command was running"
 		}
-		if err := rv.Journal.Finish(ctx, c.ID, r, store.HoldChange{}); err != nil {
+		if err := rv.Journal.Finish(ctx, c.ID, r, journal.HoldChange{}); err != nil {
 			rv.Log.Error("cannot record the interruption of a command", "command_id", c.ID, "err", err)
 			return
 		}
 	}
-	r := store.Result{State: model.StateFailed, ExitCode: -1, Error: "interrupted before the requested state was reached"}
+	r := journal.Result{State: model.StateFailed, ExitCode: -1, Error: "interrupted before the requested state was reached"}
 	want, known := wantOf(c.Argv)
 	// The row of a create command has no UUID by which to observe the volume.
 	known = known && !slices.ContainsFunc(c.Targets, func(v model.Volume) bool { return v.ID.LV == "" })
@@ -80,7 +80,7 @@ func (rv *Recovery) resolve(ctx context.Context, c store.OpenCommand, now invent
 			r.State, r.Error = model.StateCompleted, ""
 		}
 	}
-	if err := rv.Journal.Finish(ctx, c.ID, r, store.HoldChange{}); err != nil {
+	if err := rv.Journal.Finish(ctx, c.ID, r, journal.HoldChange{}); err != nil {
 		rv.Log.Error("cannot record the result of an interrupted command", "command_id", c.ID, "err", err)
 		return
 	}

@@ -6,12 +6,12 @@ import (
 	"strings"
 
 	"virtlvm/internal/api"
+	"virtlvm/internal/base/model"
+	"virtlvm/internal/base/run"
 	"virtlvm/internal/engine/executor"
 	"virtlvm/internal/engine/message"
-	"virtlvm/internal/lvm"
-	"virtlvm/internal/model"
-	"virtlvm/internal/run"
-	"virtlvm/internal/store"
+	"virtlvm/internal/journal"
+	"virtlvm/internal/san/lvm"
 )
 
 // Repair is a command that `virtlvm check --fix` runs.
@@ -34,7 +34,7 @@ func (op *Operator) Repair(ctx context.Context, r Repair, by string, verify func
 		targets = append(targets, r.Target)
 	}
 	ctx = executor.WithCause(context.WithoutCancel(ctx), &executor.Cause{Text: "check --fix, " + by})
-	e, err := op.Executor.Begin(ctx, "repair", r.Cmd, targets, store.HoldChange{}, executor.Journalled)
+	e, err := op.Executor.Begin(ctx, "repair", r.Cmd, targets, journal.HoldChange{}, executor.Journalled)
 	unlock() // verification is slow
 	if err != nil {
 		return api.Command{}, err

@@ -7,10 +7,10 @@ import (
 	"slices"
 
 	"virtlvm/internal/api"
+	"virtlvm/internal/base/model"
 	"virtlvm/internal/engine/hold"
 	"virtlvm/internal/engine/inventory"
 	"virtlvm/internal/engine/message"
-	"virtlvm/internal/model"
 )
 
 // ShareGuest converts a guest's exclusive volumes to shared mode for a migration. After a failure, reconciliation makes

@@ -3,9 +3,9 @@ package activation
 import (
 	"sort"
 
+	"virtlvm/internal/base/model"
 	"virtlvm/internal/engine/hold"
 	"virtlvm/internal/engine/inventory"
-	"virtlvm/internal/model"
 )
 
 // target is a held volume with its wanted and actual state.

@@ -5,12 +5,12 @@ import (
 	"fmt"
 
 	"virtlvm/internal/api"
+	"virtlvm/internal/base/model"
 	"virtlvm/internal/engine/env"
 	"virtlvm/internal/engine/executor"
 	"virtlvm/internal/engine/hold"
 	"virtlvm/internal/engine/inventory"
 	"virtlvm/internal/engine/message"
-	"virtlvm/internal/model"
 )
 
 // Transfers hands unused locks from one host to another.

@@ -5,8 +5,8 @@ import (
 	"strings"
 
 	"virtlvm/internal/api"
+	"virtlvm/internal/base/model"
 	"virtlvm/internal/engine/executor"
-	"virtlvm/internal/model"
 )
 
 // usageError refuses to release a volume. Its message has the form "VOLUME VERB on HOST[ DETAIL][; ADVICE]", which

@@ -6,14 +6,14 @@ import (
 	"fmt"
 
 	"virtlvm/internal/api"
+	"virtlvm/internal/base/model"
 	"virtlvm/internal/engine/env"
 	"virtlvm/internal/engine/executor"
 	"virtlvm/internal/engine/hold"
 	"virtlvm/internal/engine/inventory"
 	"virtlvm/internal/engine/locking"
-	"virtlvm/internal/lvm"
-	"virtlvm/internal/model"
-	"virtlvm/internal/store"
+	"virtlvm/internal/journal"
+	"virtlvm/internal/san/lvm"
 )
 
 // Verifier checks the state of volumes before and after LVM commands, and explains failures.
@@ -62,7 +62,7 @@ func (vf *Verifier) compare(ctx context.Context, e *executor.Effect, want model.
 // refresh reloads the devices of active volumes that another host may have changed. The caller holds the VG lock and
 // the volume locks.
 func (vf *Verifier) refresh(ctx context.Context, mode model.LockMode, vols []model.Volume, need executor.Journalling) error {
-	e, err := vf.Executor.Begin(ctx, "refresh", lvm.RefreshCmd(model.Names(vols)...), vols, store.HoldChange{}, need)
+	e, err := vf.Executor.Begin(ctx, "refresh", lvm.RefreshCmd(model.Names(vols)...), vols, journal.HoldChange{}, need)
 	if err != nil {
 		return err
 	}

@@ -9,12 +9,12 @@ import (
 	"testing"
 	"time"
 
+	"virtlvm/internal/base/model"
 	"virtlvm/internal/engine/env"
 	"virtlvm/internal/engine/hold"
-	"virtlvm/internal/lease"
-	"virtlvm/internal/lvm"
-	"virtlvm/internal/model"
-	"virtlvm/internal/store"
+	"virtlvm/internal/journal"
+	"virtlvm/internal/san/lease"
+	"virtlvm/internal/san/lvm"
 )
 
 // Host is a scripted host. Tests set its fields; a method that is not implemented here panics.
@@ -67,15 +67,15 @@ func Hold(owner, lv string, phase model.Phase) model.Hold {
 }
 
 // Journal returns an empty database.
-func (h *Host) Journal(t testing.TB) *store.Store {
-	s := store.New(store.Options{Path: filepath.Join(t.TempDir(), "journal.db"), Now: h.Env.Now})
+func (h *Host) Journal(t testing.TB) *journal.Store {
+	s := journal.New(journal.Options{Path: filepath.Join(t.TempDir(), "journal.db"), Now: h.Env.Now})
 	t.Cleanup(func() { _ = s.Close() })
 	return s
 }
 
 type discard struct{ hold.Journal }
 
-func (discard) ChangeHolds(context.Context, store.HoldChange) error { return nil }
+func (discard) ChangeHolds(context.Context, journal.HoldChange) error { return nil }
 
 // Holds returns a table that contains holds and discards its journal writes.
 func (h *Host) Holds(holds ...model.Hold) *hold.Table {

@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"virtlvm/internal/api"
-	"virtlvm/internal/capacity"
+	"virtlvm/internal/disk/capacity"
 )
 
 // Env is the immutable context that all components share.

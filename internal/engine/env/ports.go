@@ -5,22 +5,22 @@ import (
 	"time"
 
 	"virtlvm/internal/api"
-	"virtlvm/internal/dlm"
-	"virtlvm/internal/guests"
-	"virtlvm/internal/lease"
-	"virtlvm/internal/lvm"
-	"virtlvm/internal/model"
-	"virtlvm/internal/store"
+	"virtlvm/internal/base/model"
+	"virtlvm/internal/journal"
+	"virtlvm/internal/libvirt/running"
+	"virtlvm/internal/san/dlm"
+	"virtlvm/internal/san/lease"
+	"virtlvm/internal/san/lvm"
 )
 
 // Journal is the engine's view of the database.
 type Journal interface {
-	Begin(context.Context, store.Intent, store.HoldChange) (int64, error)
+	Begin(context.Context, journal.Intent, journal.HoldChange) (int64, error)
 	Running(ctx context.Context, id int64, pid int, start uint64) error
-	Finish(context.Context, int64, store.Result, store.HoldChange, ...store.Query) error
-	OpenCommands(context.Context) ([]store.OpenCommand, error)
+	Finish(context.Context, int64, journal.Result, journal.HoldChange, ...journal.Query) error
+	OpenCommands(context.Context) ([]journal.OpenCommand, error)
 	Command(context.Context, int64) (api.Command, error)
-	AddQueries(context.Context, []store.Query) error
+	AddQueries(context.Context, []journal.Query) error
 
 	// Fenced returns the hosts that are declared powered off. Changes to them are synchronous.
 	Fenced(context.Context) ([]model.Fenced, error)
@@ -30,11 +30,11 @@ type Journal interface {
 	HandoffSteps(ctx context.Context, guest string, limit int) ([]model.HandoffStep, error)
 
 	Holds(context.Context) ([]model.Hold, error)
-	ChangeHolds(context.Context, store.HoldChange) error
+	ChangeHolds(context.Context, journal.HoldChange) error
 	ReplaceHolds(context.Context, []model.Hold) error
 
 	AddHookCall(context.Context, api.HookCall) (int64, error)
-	FinishHookCall(context.Context, int64, store.HookVerdict, []store.Query, store.HoldChange) error
+	FinishHookCall(context.Context, int64, journal.HookVerdict, []journal.Query, journal.HoldChange) error
 	InterruptHookCalls(context.Context) error
 	HookCalls(ctx context.Context, limit int, guest string) ([]api.HookRecord, error)
 	Prune(ctx context.Context, before time.Time) (more bool, err error)
@@ -81,8 +81,8 @@ type Members interface {
 
 // Guests observes the guests on this host.
 type Guests interface {
-	Observe() (guests.Snapshot, error)
-	WriteLocked(pid int) (guests.Images, error)
+	Observe() (running.Snapshot, error)
+	WriteLocked(pid int) (running.Images, error)
 }
 
 // Peers reaches the daemons of other hosts. A failed call is an *api.Error.

@@ -3,7 +3,7 @@ package executor
 import (
 	"sync"
 
-	"virtlvm/internal/model"
+	"virtlvm/internal/base/model"
 )
 
 // Activity orders this daemon's commands and device scans on a logical clock. Volumes are tracked by name, because a

@@ -5,11 +5,11 @@ import (
 	"sync"
 	"time"
 
+	"virtlvm/internal/base/model"
+	"virtlvm/internal/base/run"
 	"virtlvm/internal/engine/message"
-	"virtlvm/internal/lvm"
-	"virtlvm/internal/model"
-	"virtlvm/internal/run"
-	"virtlvm/internal/store"
+	"virtlvm/internal/journal"
+	"virtlvm/internal/san/lvm"
 )
 
 // Cause identifies the request for which work is done, and collects its queries and migration steps for the journal.
@@ -19,7 +19,7 @@ type Cause struct {
 	Record   bool  // whether queries are journalled
 
 	mu      sync.Mutex
-	queries []store.Query
+	queries []journal.Query
 	steps   []model.HandoffStep // not journalled yet
 	// See BootWait.
 	bootDeadline time.Time
@@ -54,7 +54,7 @@ func (c *Cause) BootWait(deadline time.Time, earlyBoot bool) (time.Time, bool) {
 }
 
 // TakeQueries returns and clears the queries that are not journalled yet.
-func (c *Cause) TakeQueries() []store.Query {
+func (c *Cause) TakeQueries() []journal.Query {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	q := c.queries
@@ -99,9 +99,9 @@ func (r Recorder) Run(ctx context.Context, cmd run.Cmd) (run.Result, error) {
 	}
 	started := r.Now()
 	res, err := r.Runner.Run(ctx, cmd)
-	q := store.Query{
-		Intent:   store.Intent{Kind: "query", Argv: cmd.Argv(), HookCall: c.HookCall, Cause: c.Text, BootID: r.BootID},
-		Result:   store.Result{State: model.StateCompleted, ExitCode: res.ExitCode, Stderr: message.Clip(lvm.Messages(string(res.Stderr)))},
+	q := journal.Query{
+		Intent:   journal.Intent{Kind: "query", Argv: cmd.Argv(), HookCall: c.HookCall, Cause: c.Text, BootID: r.BootID},
+		Result:   journal.Result{State: model.StateCompleted, ExitCode: res.ExitCode, Stderr: message.Clip(lvm.Messages(string(res.Stderr)))},
 		Started:  started,
 		Duration: res.Duration,
 	}

@@ -10,14 +10,14 @@ import (
 	"time"
 
 	"virtlvm/internal/api"
+	"virtlvm/internal/base/model"
+	"virtlvm/internal/base/run"
 	"virtlvm/internal/engine/env"
 	"virtlvm/internal/engine/health"
 	"virtlvm/internal/engine/hold"
 	"virtlvm/internal/engine/message"
-	"virtlvm/internal/lvm"
-	"virtlvm/internal/model"
-	"virtlvm/internal/run"
-	"virtlvm/internal/store"
+	"virtlvm/internal/journal"
+	"virtlvm/internal/san/lvm"
 )
 
 // Executor runs commands and requests, and journals their intent and result.
@@ -73,15 +73,15 @@ const volumesPerTimeout = 16
 
 // Begin journals the intent together with change, runs the command and classifies its output. The caller verifies the
 // result and calls Finish. An error means that nothing was run.
-func (ex *Executor) Begin(ctx context.Context, kind string, cmd run.Cmd, targets []model.Volume, change store.HoldChange, need Journalling) (*Effect, error) {
+func (ex *Executor) Begin(ctx context.Context, kind string, cmd run.Cmd, targets []model.Volume, change journal.HoldChange, need Journalling) (*Effect, error) {
 	c := CauseOf(ctx)
 	e := &Effect{Kind: kind, cause: c.Text, targets: targets}
 	if len(targets) > 0 {
 		e.vg = targets[0].VG
 	}
 	var err error
-	err = ex.Holds.WriteWith(change, func(change store.HoldChange) error {
-		e.ID, err = ex.OpenRow(ctx, store.Intent{
+	err = ex.Holds.WriteWith(change, func(change journal.HoldChange) error {
+		e.ID, err = ex.OpenRow(ctx, journal.Intent{
 			Kind: kind, Argv: cmd.Argv(), Targets: targets, HookCall: c.HookCall, Cause: c.Text, BootID: ex.BootID,
 		}, change)
 		return err
@@ -133,7 +133,7 @@ func (ex *Executor) Finish(ctx context.Context, e *Effect, done bool, outcome st
 	if !e.TimedOut() {
 		ex.Activity.End(e.targets)
 	}
-	r := store.Result{State: model.StateFailed, ExitCode: e.Res.ExitCode, Stderr: message.Clip(lvm.Messages(string(e.Res.Stderr))), Outcome: outcome}
+	r := journal.Result{State: model.StateFailed, ExitCode: e.Res.ExitCode, Stderr: message.Clip(lvm.Messages(string(e.Res.Stderr))), Outcome: outcome}
 	if e.Err != nil {
 		r.Error = e.Err.Error()
 	}
@@ -152,14 +152,14 @@ func (ex *Executor) Finish(ctx context.Context, e *Effect, done bool, outcome st
 	if !e.TimedOut() {
 		defer ex.CloseRow(e.ID)
 	}
-	if err := ex.Journal.Finish(ctx, e.ID, r, store.HoldChange{}); err != nil {
+	if err := ex.Journal.Finish(ctx, e.ID, r, journal.HoldChange{}); err != nil {
 		ex.Holds.MarkDirty()
 		ex.Log.Error("cannot record the result of a command", "command_id", e.ID, "err", err)
 	}
 }
 
 // OpenRow journals an intent. The row is not treated as an orphan until CloseRow.
-func (ex *Executor) OpenRow(ctx context.Context, in store.Intent, change store.HoldChange) (id int64, err error) {
+func (ex *Executor) OpenRow(ctx context.Context, in journal.Intent, change journal.HoldChange) (id int64, err error) {
 	ex.mu.Lock()
 	ex.beginning++
 	ex.mu.Unlock()
@@ -198,9 +198,9 @@ func KindOf(err error) api.Kind {
 }
 
 // AbortResult returns the journal result of a libvirt abort call.
-func AbortResult(err error) store.Result {
+func AbortResult(err error) journal.Result {
 	if err != nil {
-		return store.Result{State: model.StateFailed, ExitCode: -1, Error: message.OneLine(err.Error())}
+		return journal.Result{State: model.StateFailed, ExitCode: -1, Error: message.OneLine(err.Error())}
 	}
-	return store.Result{State: model.StateCompleted}
+	return journal.Result{State: model.StateCompleted}
 }

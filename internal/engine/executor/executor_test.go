@@ -9,13 +9,13 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"virtlvm/internal/api"
+	"virtlvm/internal/base/model"
+	"virtlvm/internal/base/run"
 	"virtlvm/internal/engine/enginetest"
 	"virtlvm/internal/engine/env"
 	"virtlvm/internal/engine/health"
-	"virtlvm/internal/lvm"
-	"virtlvm/internal/model"
-	"virtlvm/internal/run"
-	"virtlvm/internal/store"
+	"virtlvm/internal/journal"
+	"virtlvm/internal/san/lvm"
 )
 
 type runnerFunc func() error
@@ -32,12 +32,12 @@ func testExecutor(t *testing.T) *Executor {
 
 func TestIntentPrecedesEffect(t *testing.T) {
 	ex := testExecutor(t)
-	var open []store.OpenCommand
+	var open []journal.OpenCommand
 	ex.Runner = runnerFunc(func() (err error) {
 		open, err = ex.Journal.OpenCommands(t.Context())
 		return err
 	})
-	e, err := ex.Begin(t.Context(), "deactivate", lvm.DeactivateCmd("vg/a"), nil, store.HoldChange{}, Journalled)
+	e, err := ex.Begin(t.Context(), "deactivate", lvm.DeactivateCmd("vg/a"), nil, journal.HoldChange{}, Journalled)
 	require.NoError(t, err)
 	require.Len(t, open, 1)
 	orphans, err := ex.Orphans(t.Context())
@@ -52,7 +52,7 @@ func TestIntentPrecedesEffect(t *testing.T) {
 
 type fullJournal struct{ env.Journal }
 
-func (fullJournal) Begin(context.Context, store.Intent, store.HoldChange) (int64, error) {
+func (fullJournal) Begin(context.Context, journal.Intent, journal.HoldChange) (int64, error) {
 	return 0, errors.New("disk full")
 }
 
@@ -60,7 +60,7 @@ func TestOnlyBestEffortRunsWithoutJournal(t *testing.T) {
 	for mode, want := range map[Journalling]bool{Journalled: false, BestEffort: true} {
 		ex, ran := testExecutor(t), false
 		ex.Journal, ex.Runner = fullJournal{}, runnerFunc(func() error { ran = true; return nil })
-		_, err := ex.Begin(t.Context(), "deactivate", lvm.DeactivateCmd("vg/a"), nil, store.HoldChange{}, mode)
+		_, err := ex.Begin(t.Context(), "deactivate", lvm.DeactivateCmd("vg/a"), nil, journal.HoldChange{}, mode)
 		assert.Equal(t, want, ran)
 		assert.Equal(t, want, err == nil)
 	}

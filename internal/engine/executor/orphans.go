@@ -5,7 +5,7 @@ import (
 	"maps"
 	"time"
 
-	"virtlvm/internal/run"
+	"virtlvm/internal/base/run"
 )
 
 // AwaitOrphans waits for LVM commands of an earlier daemon, because observations are unreliable while they run. One

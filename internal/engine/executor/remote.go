@@ -7,10 +7,10 @@ import (
 	"strings"
 
 	"virtlvm/internal/api"
+	"virtlvm/internal/base/model"
 	"virtlvm/internal/engine/env"
 	"virtlvm/internal/engine/message"
-	"virtlvm/internal/model"
-	"virtlvm/internal/store"
+	"virtlvm/internal/journal"
 )
 
 // Remote calls the daemons of other hosts and journals the calls.
@@ -33,11 +33,11 @@ func (rm *Remote) Call(ctx context.Context, host, path string, in, out any) erro
 	if !c.Record {
 		return err
 	}
-	q := store.Query{
-		Intent: store.Intent{
+	q := journal.Query{
+		Intent: journal.Intent{
 			Kind: "peer call", Argv: []string{host, strings.TrimPrefix(path, "/v1/peer/")}, HookCall: c.HookCall, Cause: c.Text, BootID: rm.BootID,
 		},
-		Result:  store.Result{State: model.StateCompleted, ExitCode: -1, Outcome: message.Clip(fmt.Sprintf("%+v", out))},
+		Result:  journal.Result{State: model.StateCompleted, ExitCode: -1, Outcome: message.Clip(fmt.Sprintf("%+v", out))},
 		Started: began, Duration: rm.Now().Sub(began),
 	}
 	if err != nil {

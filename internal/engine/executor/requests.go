@@ -7,9 +7,9 @@ import (
 	"time"
 
 	"virtlvm/internal/api"
+	"virtlvm/internal/base/model"
 	"virtlvm/internal/engine/message"
-	"virtlvm/internal/model"
-	"virtlvm/internal/store"
+	"virtlvm/internal/journal"
 )
 
 // Record runs and journals an operator's request; argv is the command as typed, and do returns the outcome. The result
@@ -21,22 +21,22 @@ func (ex *Executor) Record(ctx context.Context, by, kind string, argv []string, 
 // RecordFor is Record for an existing Cause.
 func (ex *Executor) RecordFor(ctx context.Context, c *Cause, kind string, argv []string, vols []model.Volume, do func(context.Context) (string, error)) (api.Command, error) {
 	by := c.Text
-	id, err := ex.OpenRow(ctx, store.Intent{Kind: kind, Argv: argv, Targets: vols, Cause: by, BootID: ex.BootID}, store.HoldChange{})
+	id, err := ex.OpenRow(ctx, journal.Intent{Kind: kind, Argv: argv, Targets: vols, Cause: by, BootID: ex.BootID}, journal.HoldChange{})
 	if err != nil && argv[1] != "deactivate" { // a release does not require the journal
 		return api.Command{}, err
 	}
 	defer ex.CloseRow(id)
 	c.Text = fmt.Sprintf("%s, command %d", by, id)
 	outcome, derr := do(WithCause(ctx, c))
-	r := store.Result{State: model.StateCompleted, ExitCode: 0, Outcome: outcome}
+	r := journal.Result{State: model.StateCompleted, ExitCode: 0, Outcome: outcome}
 	if derr != nil {
-		r = store.Result{State: model.StateFailed, ExitCode: -1, Error: message.OneLine(derr.Error())}
+		r = journal.Result{State: model.StateFailed, ExitCode: -1, Error: message.OneLine(derr.Error())}
 	}
 	ctx = context.WithoutCancel(ctx)
 	if err != nil {
 		return api.Command{Kind: kind, State: string(r.State), Argv: argv, Targets: model.Names(vols), Cause: by, Created: ex.Now(), Finished: ex.Now(), Outcome: outcome}, derr
 	}
-	if err := ex.Journal.Finish(ctx, id, r, store.HoldChange{}, c.TakeQueries()...); err != nil {
+	if err := ex.Journal.Finish(ctx, id, r, journal.HoldChange{}, c.TakeQueries()...); err != nil {
 		ex.Log.Error("cannot record an operator's command", "command_id", id, "err", err)
 	}
 	if derr != nil {
@@ -52,19 +52,19 @@ func PeerRequest[A any](ctx context.Context, ex *Executor, peer, what string, do
 		return none, err
 	}
 	c := &Cause{Text: "peer " + peer, Record: true}
-	id, err := ex.OpenRow(ctx, store.Intent{Kind: "peer request", Argv: strings.Fields(what), Cause: c.Text, BootID: ex.BootID}, store.HoldChange{})
+	id, err := ex.OpenRow(ctx, journal.Intent{Kind: "peer request", Argv: strings.Fields(what), Cause: c.Text, BootID: ex.BootID}, journal.HoldChange{})
 	if err != nil {
 		return none, err
 	}
 	defer ex.CloseRow(id)
 	c.Text = fmt.Sprintf("peer %s, command %d", peer, id)
 	answer, err := do(WithCause(ctx, c))
-	r := store.Result{State: model.StateCompleted, Outcome: fmt.Sprintf("%+v", answer)}
+	r := journal.Result{State: model.StateCompleted, Outcome: fmt.Sprintf("%+v", answer)}
 	if err != nil {
-		r = store.Result{State: model.StateFailed, ExitCode: -1, Error: message.OneLine(err.Error())}
+		r = journal.Result{State: model.StateFailed, ExitCode: -1, Error: message.OneLine(err.Error())}
 	}
 	ctx = context.WithoutCancel(ctx)
-	if jerr := ex.Journal.Finish(ctx, id, r, store.HoldChange{Steps: c.TakeSteps()}, c.TakeQueries()...); jerr != nil {
+	if jerr := ex.Journal.Finish(ctx, id, r, journal.HoldChange{Steps: c.TakeSteps()}, c.TakeQueries()...); jerr != nil {
 		ex.Log.Error("cannot record a peer's request", "command_id", id, "err", jerr)
 	}
 	return answer, err
@@ -85,9 +85,9 @@ func PeerQuery[A any](ctx context.Context, ex *Executor, peer, what string, do f
 
 // RecordPeer journals a peer's request with its answer and queries.
 func (ex *Executor) RecordPeer(ctx context.Context, c *Cause, what string, began time.Time, answer any, err error) {
-	q := store.Query{
-		Intent:  store.Intent{Kind: "peer request", Argv: strings.Fields(what), Cause: c.Text, BootID: ex.BootID},
-		Result:  store.Result{State: model.StateCompleted, ExitCode: -1, Outcome: message.Clip(fmt.Sprintf("%+v", answer))},
+	q := journal.Query{
+		Intent:  journal.Intent{Kind: "peer request", Argv: strings.Fields(what), Cause: c.Text, BootID: ex.BootID},
+		Result:  journal.Result{State: model.StateCompleted, ExitCode: -1, Outcome: message.Clip(fmt.Sprintf("%+v", answer))},
 		Started: began, Duration: ex.Now().Sub(began),
 	}
 	if err != nil {

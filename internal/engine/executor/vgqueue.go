@@ -9,8 +9,8 @@ import (
 	"time"
 
 	"virtlvm/internal/api"
+	"virtlvm/internal/base/run"
 	"virtlvm/internal/engine/env"
-	"virtlvm/internal/run"
 )
 
 // Queues serializes the changes to each VG and tracks LVM commands that hang.

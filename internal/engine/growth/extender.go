@@ -10,14 +10,14 @@ import (
 	"sync"
 
 	"virtlvm/internal/api"
+	"virtlvm/internal/base/model"
+	"virtlvm/internal/base/run"
 	"virtlvm/internal/engine/env"
 	"virtlvm/internal/engine/executor"
 	"virtlvm/internal/engine/hold"
 	"virtlvm/internal/engine/locking"
-	"virtlvm/internal/lvm"
-	"virtlvm/internal/model"
-	"virtlvm/internal/run"
-	"virtlvm/internal/store"
+	"virtlvm/internal/journal"
+	"virtlvm/internal/san/lvm"
 )
 
 // Extender extends held volumes. It bypasses the VG queues, because a guest pauses if it has to wait. That is safe
@@ -151,7 +151,7 @@ func (x *Extender) extendHere(ctx context.Context, v model.Volume, size int64) (
 // run journals and runs a command, and verifies that the device has at least size bytes.
 func (x *Extender) run(ctx context.Context, kind string, cmd run.Cmd, v model.Volume, size int64) (int64, error) {
 	ctx = context.WithoutCancel(ctx) // an interrupted command could leave the device suspended
-	e, err := x.Executor.Begin(ctx, kind, cmd, []model.Volume{v}, store.HoldChange{}, executor.BestEffort)
+	e, err := x.Executor.Begin(ctx, kind, cmd, []model.Volume{v}, journal.HoldChange{}, executor.BestEffort)
 	if err != nil {
 		return 0, err
 	}

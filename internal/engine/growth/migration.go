@@ -8,11 +8,11 @@ import (
 	"time"
 
 	"virtlvm/internal/api"
+	"virtlvm/internal/base/model"
 	"virtlvm/internal/engine/executor"
 	"virtlvm/internal/engine/handoff"
-	"virtlvm/internal/guests"
-	"virtlvm/internal/lvm"
-	"virtlvm/internal/model"
+	"virtlvm/internal/libvirt/running"
+	"virtlvm/internal/san/lvm"
 )
 
 // During a live migration, the source's device must never be larger than the destination's: QEMU would continue there
@@ -70,7 +70,7 @@ func (x *Extender) ExtendIncoming(ctx context.Context, peer string, q api.Extend
 		}
 	}
 	// Once QEMU exists, the migration activates no further volume.
-	if snap, err := x.Guests.Observe(); err == nil && snap.Liveness(q.UUID, "") == guests.Alive {
+	if snap, err := x.Guests.Observe(); err == nil && snap.Liveness(q.UUID, "") == running.Alive {
 		if _, err := x.Size(model.Volume{ID: id}); errors.Is(err, errInactive) {
 			return api.ExtendAnswer{Unused: true}, nil
 		}

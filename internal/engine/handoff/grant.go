@@ -5,13 +5,13 @@ import (
 	"strconv"
 	"strings"
 
-	"virtlvm/internal/guests"
-	"virtlvm/internal/model"
+	"virtlvm/internal/base/model"
+	"virtlvm/internal/libvirt/running"
 )
 
 // NewGrant returns a grant for one migration. Its ID ends with the start time of libvirt's job, which distinguishes it
 // from an immediately following migration.
-func NewGrant(job guests.Job, peer string) model.Grant {
+func NewGrant(job running.Job, peer string) model.Grant {
 	return model.Grant{ID: rand.Text() + startOf(job), Peer: peer}
 }
 
@@ -26,13 +26,13 @@ func Stale(h model.Hold) bool {
 
 // Granted reports whether a job is the migration for which a grant was issued. A restarted libvirt loses the start time
 // of a post-copy migration, but the recovery phases identify it.
-func Granted(g model.Grant, job guests.Job) bool {
+func Granted(g model.Grant, job running.Job) bool {
 	recovering := job.Phase == "postcopy_failed" || strings.HasSuffix(job.Phase, "_resume")
 	return job.Async == JobOut && (recovering || strings.HasSuffix(g.ID, startOf(job)))
 }
 
 // startOf encodes a job's start time in the alphabet of ValidID.
-func startOf(job guests.Job) string {
+func startOf(job running.Job) string {
 	return strings.Map(func(digit rune) rune { return digit - '0' + 'A' }, strconv.FormatUint(job.Started, 10))
 }
 
@@ -47,7 +47,7 @@ const StateUnknown = "unknown"
 
 // MigrationOver reports whether a hold's migration has ended with the guest on this host. A QEMU that libvirt has lost
 // track of does not count.
-func MigrationOver(h model.Hold, g guests.Guest) bool {
+func MigrationOver(h model.Hold, g running.Guest) bool {
 	if g.State == "" || g.State == StateUnknown || Stale(h) {
 		return false
 	}

@@ -6,15 +6,15 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
+	"virtlvm/internal/base/model"
 	"virtlvm/internal/engine/enginetest"
 	"virtlvm/internal/engine/hold"
 	"virtlvm/internal/engine/inventory"
-	"virtlvm/internal/guests"
-	"virtlvm/internal/model"
+	"virtlvm/internal/libvirt/running"
 )
 
 func TestGrantCoversOneJob(t *testing.T) {
-	job := guests.Job{Async: JobOut, Started: 1234567890}
+	job := running.Job{Async: JobOut, Started: 1234567890}
 	grant := NewGrant(job, "kvm-b")
 	assert.True(t, ValidID(grant.ID))
 	assert.True(t, Granted(grant, job))
@@ -26,14 +26,14 @@ func TestGrantCoversOneJob(t *testing.T) {
 
 func TestMigrationOver(t *testing.T) {
 	for _, tt := range []struct {
-		guest               guests.Guest
+		guest               running.Guest
 		source, destination bool
 	}{
-		{guests.Guest{State: "running"}, true, true},
-		{guests.Guest{State: StateUnknown}, false, false},
-		{guests.Guest{State: "paused", Reason: "migration"}, false, false},
-		{guests.Guest{State: "paused", Reason: "user"}, false, true},
-		{guests.Guest{State: "running", Job: guests.Job{Async: JobIn}}, true, false},
+		{running.Guest{State: "running"}, true, true},
+		{running.Guest{State: StateUnknown}, false, false},
+		{running.Guest{State: "paused", Reason: "migration"}, false, false},
+		{running.Guest{State: "paused", Reason: "user"}, false, true},
+		{running.Guest{State: "running", Job: running.Job{Async: JobIn}}, true, false},
 	} {
 		assert.Equal(t, tt.source, MigrationOver(enginetest.Hold("vm1", "a", model.PhaseLent), tt.guest), "%+v", tt)
 		assert.Equal(t, tt.destination, MigrationOver(enginetest.Hold("vm1", "a", model.PhaseIncoming), tt.guest), "%+v", tt)
@@ -52,6 +52,6 @@ func TestRecordSurvivesRestartAndEndsWithGuest(t *testing.T) {
 	hs.Restore(t.Context(), nil)
 	require.Equal(t, attempt, hs.AttemptOf("uuid"))
 	require.Len(t, hs.open["uuid"].steps, 1)
-	hs.follow(t.Context(), *hs.open["uuid"], guests.Guest{}, inventory.Observation{})
+	hs.follow(t.Context(), *hs.open["uuid"], running.Guest{}, inventory.Observation{})
 	assert.Empty(t, hs.open)
 }

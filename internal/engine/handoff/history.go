@@ -10,13 +10,13 @@ import (
 	"sync"
 
 	"virtlvm/internal/api"
+	"virtlvm/internal/base/model"
 	"virtlvm/internal/engine/env"
 	"virtlvm/internal/engine/executor"
 	"virtlvm/internal/engine/hold"
 	"virtlvm/internal/engine/inventory"
 	"virtlvm/internal/engine/message"
-	"virtlvm/internal/model"
-	"virtlvm/internal/store"
+	"virtlvm/internal/journal"
 )
 
 // History records the steps of live migrations and notifies the other host.
@@ -134,7 +134,7 @@ func (hs *History) addStepAt(ctx context.Context, uuid, attempt string, step mod
 		c.AddStep(t)
 		return
 	}
-	hs.Holds.Persist(ctx, store.HoldChange{Steps: []model.HandoffStep{t}})
+	hs.Holds.Persist(ctx, journal.HoldChange{Steps: []model.HandoffStep{t}})
 }
 
 // EndRequest hands a record over to Refresh, which derives the remaining steps.
@@ -185,7 +185,7 @@ func (hs *History) RanSince(ctx context.Context, q api.GuestQuery) api.Ran {
 	if confirmed < 0 {
 		// The verdict on its prepare hook may not have been journalled.
 		if err != nil || slices.ContainsFunc(calls, func(c api.HookRecord) bool {
-			return c.UUID == q.UUID && c.Op == "prepare" && c.Verdict != store.VerdictRefused && c.Received.UnixMilli() >= s.steps[0].AtMillis
+			return c.UUID == q.UUID && c.Op == "prepare" && c.Verdict != journal.VerdictRefused && c.Received.UnixMilli() >= s.steps[0].AtMillis
 		}) {
 			return api.RanUnknown
 		}
@@ -193,7 +193,7 @@ func (hs *History) RanSince(ctx context.Context, q api.GuestQuery) api.Ran {
 	}
 	// No other start is allowed while the source shares the volumes, even if the clock was changed.
 	own := slices.IndexFunc(calls, func(c api.HookRecord) bool {
-		return c.UUID == q.UUID && c.Op == "prepare" && c.Verdict == store.VerdictAllowed && c.Received.UnixMilli() <= s.steps[confirmed].AtMillis
+		return c.UUID == q.UUID && c.Op == "prepare" && c.Verdict == journal.VerdictAllowed && c.Received.UnixMilli() <= s.steps[confirmed].AtMillis
 	})
 	for i := own - 1; err == nil && i >= 0; i-- {
 		switch c := calls[i]; {

@@ -5,7 +5,7 @@ import (
 	"time"
 
 	"virtlvm/internal/api"
-	"virtlvm/internal/model"
+	"virtlvm/internal/base/model"
 )
 
 // notifyPeer sends the other host of a migration a best-effort hint to reconcile.

@@ -4,9 +4,9 @@ import (
 	"context"
 	"strings"
 
+	"virtlvm/internal/base/model"
 	"virtlvm/internal/engine/inventory"
-	"virtlvm/internal/guests"
-	"virtlvm/internal/model"
+	"virtlvm/internal/libvirt/running"
 )
 
 // Refresh derives new steps of the open migrations from the holds and libvirt's jobs.
@@ -63,7 +63,7 @@ func (hs *History) progressOf(uuid string, now inventory.Observation) progress {
 }
 
 // follow adds the steps that an observation implies, including any that a killed daemon missed.
-func (hs *History) follow(ctx context.Context, s Record, g guests.Guest, now inventory.Observation) {
+func (hs *History) follow(ctx context.Context, s Record, g running.Guest, now inventory.Observation) {
 	add := func(step model.Step, at int64) {
 		if at == 0 {
 			at = hs.Now().UnixMilli()

@@ -5,9 +5,9 @@ import (
 	"time"
 
 	"virtlvm/internal/api"
+	"virtlvm/internal/base/model"
 	"virtlvm/internal/engine/executor"
 	"virtlvm/internal/engine/message"
-	"virtlvm/internal/model"
 )
 
 // Handoff reports the current and the previous migration of a guest from both hosts.

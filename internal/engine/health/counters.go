@@ -4,7 +4,7 @@ import (
 	"maps"
 	"strings"
 
-	"virtlvm/internal/model"
+	"virtlvm/internal/base/model"
 )
 
 // Change labels the counter of LVM commands.

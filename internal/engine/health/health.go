@@ -9,9 +9,9 @@ import (
 	"time"
 
 	"virtlvm/internal/api"
+	"virtlvm/internal/base/model"
 	"virtlvm/internal/engine/env"
 	"virtlvm/internal/engine/message"
-	"virtlvm/internal/model"
 )
 
 // maxEvents is the number of recent events that are kept.

@@ -7,8 +7,8 @@ import (
 	"time"
 
 	"virtlvm/internal/api"
+	"virtlvm/internal/base/model"
 	"virtlvm/internal/engine/message"
-	"virtlvm/internal/model"
 )
 
 // Volume describes why a held volume is not in its wanted mode.

@@ -4,8 +4,8 @@ import (
 	"fmt"
 
 	"virtlvm/internal/api"
+	"virtlvm/internal/base/model"
 	"virtlvm/internal/engine/message"
-	"virtlvm/internal/model"
 )
 
 // Conflict returns an error if another local owner prevents a need: a writable volume has one owner. A releasing hold

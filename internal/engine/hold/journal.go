@@ -5,14 +5,14 @@ import (
 	"fmt"
 	"slices"
 
-	"virtlvm/internal/model"
-	"virtlvm/internal/store"
+	"virtlvm/internal/base/model"
+	"virtlvm/internal/journal"
 )
 
 // Journal stores holds. Its generation changes when the database is recreated.
 type Journal interface {
 	Holds(context.Context) ([]model.Hold, error)
-	ChangeHolds(context.Context, store.HoldChange) error
+	ChangeHolds(context.Context, journal.HoldChange) error
 	ReplaceHolds(context.Context, []model.Hold) error
 	Generation() int
 }
@@ -41,7 +41,7 @@ func (t *Table) Load(ctx context.Context) ([]model.Hold, error) {
 	if len(expired) > 0 {
 		t.env.Log.Info("discarded holds from a previous boot", "count", len(expired))
 	}
-	t.Persist(ctx, store.HoldChange{Delete: expired})
+	t.Persist(ctx, journal.HoldChange{Delete: expired})
 	return all, nil
 }
 
@@ -54,7 +54,7 @@ func (t *Table) lockWrites() (unlock func()) {
 }
 
 // Persist writes a change to the journal. A failure is logged, and Flush repairs it.
-func (t *Table) Persist(ctx context.Context, change store.HoldChange) {
+func (t *Table) Persist(ctx context.Context, change journal.HoldChange) {
 	if change.Empty() {
 		return
 	}
@@ -64,18 +64,18 @@ func (t *Table) Persist(ctx context.Context, change store.HoldChange) {
 }
 
 // Write writes a change to the journal for a caller that must not continue without it.
-func (t *Table) Write(ctx context.Context, change store.HoldChange) error {
-	return t.WriteWith(change, func(change store.HoldChange) error { return t.journal.ChangeHolds(ctx, change) })
+func (t *Table) Write(ctx context.Context, change journal.HoldChange) error {
+	return t.WriteWith(change, func(change journal.HoldChange) error { return t.journal.ChangeHolds(ctx, change) })
 }
 
 // WriteWith lets write include a change in its own transaction. write receives the current values of the changed
 // holds, so that a delayed write cannot revert a newer one.
-func (t *Table) WriteWith(change store.HoldChange, write func(store.HoldChange) error) error {
+func (t *Table) WriteWith(change journal.HoldChange, write func(journal.HoldChange) error) error {
 	if len(change.Put)+len(change.Delete) == 0 {
 		return write(change)
 	}
 	defer t.lockWrites()()
-	current := store.HoldChange{Steps: change.Steps}
+	current := journal.HoldChange{Steps: change.Steps}
 	t.View(func(s Set) {
 		for _, h := range slices.Concat(change.Put, change.Delete) {
 			if newest, ok := s.Get(h.Owner, h.Volume); ok {

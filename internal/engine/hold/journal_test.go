@@ -8,21 +8,21 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
+	"virtlvm/internal/base/model"
 	"virtlvm/internal/engine/enginetest"
 	"virtlvm/internal/engine/hold"
-	"virtlvm/internal/model"
-	"virtlvm/internal/store"
+	"virtlvm/internal/journal"
 )
 
 func TestDelayedWriteUsesCurrentHolds(t *testing.T) {
 	changed, again, gone := enginetest.Hold("vm1", "a", model.PhaseLent), enginetest.Hold("vm1", "b", model.PhaseHeld), enginetest.Hold("vm1", "c", model.PhaseHeld)
-	old := store.HoldChange{Put: []model.Hold{enginetest.Hold("vm1", "a", model.PhaseHeld), gone}, Delete: []model.Hold{again}, Steps: []model.HandoffStep{{}}}
-	var written store.HoldChange
-	require.NoError(t, enginetest.NewHost().Holds(changed, again).WriteWith(old, func(c store.HoldChange) error {
+	old := journal.HoldChange{Put: []model.Hold{enginetest.Hold("vm1", "a", model.PhaseHeld), gone}, Delete: []model.Hold{again}, Steps: []model.HandoffStep{{}}}
+	var written journal.HoldChange
+	require.NoError(t, enginetest.NewHost().Holds(changed, again).WriteWith(old, func(c journal.HoldChange) error {
 		written = c
 		return nil
 	}))
-	assert.Equal(t, store.HoldChange{Put: []model.Hold{changed, again}, Delete: []model.Hold{gone}, Steps: old.Steps}, written)
+	assert.Equal(t, journal.HoldChange{Put: []model.Hold{changed, again}, Delete: []model.Hold{gone}, Steps: old.Steps}, written)
 }
 
 type interceptedJournal struct {
@@ -47,7 +47,7 @@ func TestFlushRepairsFailedWrite(t *testing.T) {
 		return failure
 	}
 	change := table.Update(func(tx *hold.Tx) { tx.Apply(hold.Acquire, enginetest.Hold("vm1", "a", "")) })
-	require.Error(t, table.WriteWith(change, func(store.HoldChange) error { return failure }))
+	require.Error(t, table.WriteWith(change, func(journal.HoldChange) error { return failure }))
 	require.ErrorContains(t, table.Flush(t.Context()), "disk full")
 	failure = nil
 	require.NoError(t, table.Flush(t.Context()))

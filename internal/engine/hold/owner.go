@@ -2,7 +2,7 @@ package hold
 
 import (
 	"virtlvm/internal/api"
-	"virtlvm/internal/model"
+	"virtlvm/internal/base/model"
 )
 
 // Idle reports whether a hold has no running user: it is an operator's or a retained one.

@@ -1,6 +1,6 @@
 package hold
 
-import "virtlvm/internal/model"
+import "virtlvm/internal/base/model"
 
 // State is the stage of a hold's life. It is derived from the stored fields and is independent of claims.
 type State string

@@ -6,9 +6,9 @@ import (
 
 	"github.com/stretchr/testify/assert"
 
+	"virtlvm/internal/base/model"
 	"virtlvm/internal/engine/enginetest"
 	"virtlvm/internal/engine/hold"
-	"virtlvm/internal/model"
 )
 
 func TestTransitions(t *testing.T) {

@@ -11,9 +11,9 @@ import (
 	"sync"
 	"sync/atomic"
 
+	"virtlvm/internal/base/model"
 	"virtlvm/internal/engine/env"
-	"virtlvm/internal/model"
-	"virtlvm/internal/store"
+	"virtlvm/internal/journal"
 )
 
 // Table owns the holds and the state mutex. Code that runs under the mutex, in a callback or a loop over All, must
@@ -43,7 +43,7 @@ func (t *Table) View(read func(Set)) {
 }
 
 // Update calls change under the state mutex and returns what the caller must write to the journal.
-func (t *Table) Update(change func(*Tx)) store.HoldChange {
+func (t *Table) Update(change func(*Tx)) journal.HoldChange {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	tx := Tx{Set: Set{t.env, t.holds}}
@@ -52,7 +52,7 @@ func (t *Table) Update(change func(*Tx)) store.HoldChange {
 }
 
 // Commit is Update followed by Persist.
-func (t *Table) Commit(ctx context.Context, change func(*Tx)) store.HoldChange {
+func (t *Table) Commit(ctx context.Context, change func(*Tx)) journal.HoldChange {
 	c := t.Update(change)
 	t.Persist(ctx, c)
 	return c

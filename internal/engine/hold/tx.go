@@ -5,9 +5,9 @@ import (
 	"maps"
 	"slices"
 
+	"virtlvm/internal/base/model"
 	"virtlvm/internal/engine/env"
-	"virtlvm/internal/model"
-	"virtlvm/internal/store"
+	"virtlvm/internal/journal"
 )
 
 // Key identifies a hold.
@@ -37,7 +37,7 @@ func (s Set) Get(owner string, volume model.VolumeID) (model.Hold, bool) {
 // Tx changes holds in memory and collects the changes for the journal.
 type Tx struct {
 	Set
-	change store.HoldChange
+	change journal.HoldChange
 }
 
 func (tx *Tx) now() int64 { return tx.env.Now().UnixMilli() }

@@ -5,8 +5,8 @@ import (
 	"slices"
 	"strings"
 
-	"virtlvm/internal/lvm"
-	"virtlvm/internal/model"
+	"virtlvm/internal/base/model"
+	"virtlvm/internal/san/lvm"
 )
 
 // cached returns the most recent listing of a VG, or nil.

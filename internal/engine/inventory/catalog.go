@@ -13,15 +13,15 @@ import (
 	"sync/atomic"
 
 	"virtlvm/internal/api"
-	"virtlvm/internal/batch"
+	"virtlvm/internal/base/batch"
+	"virtlvm/internal/base/model"
+	"virtlvm/internal/base/run"
 	"virtlvm/internal/engine/env"
 	"virtlvm/internal/engine/executor"
 	"virtlvm/internal/engine/health"
 	"virtlvm/internal/engine/hold"
 	"virtlvm/internal/engine/locking"
-	"virtlvm/internal/lvm"
-	"virtlvm/internal/model"
-	"virtlvm/internal/run"
+	"virtlvm/internal/san/lvm"
 )
 
 // Catalog lists and caches VGs and their volumes.

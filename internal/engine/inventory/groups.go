@@ -8,9 +8,9 @@ import (
 	"slices"
 
 	"virtlvm/internal/api"
+	"virtlvm/internal/base/run"
 	"virtlvm/internal/engine/executor"
-	"virtlvm/internal/lvm"
-	"virtlvm/internal/run"
+	"virtlvm/internal/san/lvm"
 )
 
 // Groups lists the VGs of this host. If LVM's global lock is unavailable, for example because a vgremove hangs

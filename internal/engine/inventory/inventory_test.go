@@ -7,11 +7,11 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"virtlvm/internal/api"
+	"virtlvm/internal/base/model"
 	"virtlvm/internal/engine/enginetest"
 	"virtlvm/internal/engine/executor"
 	"virtlvm/internal/engine/health"
 	"virtlvm/internal/engine/locking"
-	"virtlvm/internal/model"
 )
 
 func newObserver(h *enginetest.Host) *Observer {

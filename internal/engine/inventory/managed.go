@@ -5,9 +5,9 @@ import (
 	"slices"
 	"strings"
 
-	"virtlvm/internal/domain"
-	"virtlvm/internal/lvm"
-	"virtlvm/internal/model"
+	"virtlvm/internal/base/model"
+	"virtlvm/internal/libvirt/domain"
+	"virtlvm/internal/san/lvm"
 )
 
 // inManagedVG reports whether a reference is in a managed VG, according to LVM's most recent report.

@@ -10,14 +10,14 @@ import (
 	"time"
 
 	"virtlvm/internal/api"
-	"virtlvm/internal/batch"
+	"virtlvm/internal/base/batch"
+	"virtlvm/internal/base/model"
 	"virtlvm/internal/engine/env"
 	"virtlvm/internal/engine/executor"
 	"virtlvm/internal/engine/health"
 	"virtlvm/internal/engine/locking"
-	"virtlvm/internal/lease"
-	"virtlvm/internal/lvm"
-	"virtlvm/internal/model"
+	"virtlvm/internal/san/lease"
+	"virtlvm/internal/san/lvm"
 )
 
 // Observer reads the locks and devices of this host.

@@ -4,8 +4,8 @@ import (
 	"context"
 	"sync"
 
-	"virtlvm/internal/lvm"
-	"virtlvm/internal/storage"
+	"virtlvm/internal/disk/storage"
+	"virtlvm/internal/san/lvm"
 )
 
 // Readers returns a function that opens the volumes of a VG by LV name, without a lock. A linear volume is read from

@@ -7,8 +7,8 @@ import (
 	"slices"
 
 	"virtlvm/internal/api"
-	"virtlvm/internal/domain"
-	"virtlvm/internal/model"
+	"virtlvm/internal/base/model"
+	"virtlvm/internal/libvirt/domain"
 )
 
 // CachedRecord returns the record of a registered guest according to the latest listings.

@@ -10,11 +10,11 @@ import (
 	"time"
 
 	"virtlvm/internal/api"
-	"virtlvm/internal/domain"
+	"virtlvm/internal/base/model"
 	"virtlvm/internal/engine/env"
 	"virtlvm/internal/engine/locking"
-	"virtlvm/internal/lvm"
-	"virtlvm/internal/model"
+	"virtlvm/internal/libvirt/domain"
+	"virtlvm/internal/san/lvm"
 )
 
 // Resolver maps the disks of a guest to managed volumes.

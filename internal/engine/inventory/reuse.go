@@ -5,7 +5,7 @@ import (
 	"sync"
 	"time"
 
-	"virtlvm/internal/lvm"
+	"virtlvm/internal/san/lvm"
 )
 
 // reuseFor is how long one step of an operation may rely on what it has read from LVM.

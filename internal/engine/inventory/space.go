@@ -5,9 +5,9 @@ import (
 	"fmt"
 
 	"virtlvm/internal/api"
-	"virtlvm/internal/capacity"
+	"virtlvm/internal/disk/capacity"
 	"virtlvm/internal/engine/executor"
-	"virtlvm/internal/lvm"
+	"virtlvm/internal/san/lvm"
 )
 
 // ExtentSize returns the extent size of a VG and the space that is available for new volumes, in bytes.

@@ -10,14 +10,14 @@ import (
 	"slices"
 	"sync"
 
-	"virtlvm/internal/batch"
-	"virtlvm/internal/domain"
+	"virtlvm/internal/base/batch"
+	"virtlvm/internal/base/model"
 	"virtlvm/internal/engine/env"
 	"virtlvm/internal/engine/health"
 	"virtlvm/internal/engine/hold"
 	"virtlvm/internal/engine/inventory"
-	"virtlvm/internal/guests"
-	"virtlvm/internal/model"
+	"virtlvm/internal/libvirt/domain"
+	"virtlvm/internal/libvirt/running"
 )
 
 // Guard detects changed backing chains and tags their volumes.
@@ -52,7 +52,7 @@ func (gu *Guard) Follow(ctx context.Context, d *domain.Domain) error {
 	return gu.serialized(ctx, d.UUID, func() error {
 		// If d were older than the holds, it would look like the reverse change.
 		now, err := gu.Guests.Observe()
-		if g := now.ByUUID[d.UUID]; err != nil || g.Alive != guests.Alive {
+		if g := now.ByUUID[d.UUID]; err != nil || g.Alive != running.Alive {
 			return errors.Join(err, errors.New("the guest stopped while its disks were changing"))
 		}
 		current, err := domain.ParseStatus(now.ByUUID[d.UUID].XML)
@@ -69,7 +69,7 @@ func (gu *Guard) CatchUp(ctx context.Context, uuid string) error {
 		return nil
 	}
 	now, err := gu.Guests.Observe()
-	if err != nil || now.ByUUID[uuid].Alive != guests.Alive {
+	if err != nil || now.ByUUID[uuid].Alive != running.Alive {
 		return err
 	}
 	d, err := domain.ParseStatus(now.ByUUID[uuid].XML)

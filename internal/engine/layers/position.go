@@ -4,9 +4,9 @@ import (
 	"context"
 	"slices"
 
-	"virtlvm/internal/domain"
+	"virtlvm/internal/base/model"
 	"virtlvm/internal/engine/hold"
-	"virtlvm/internal/model"
+	"virtlvm/internal/libvirt/domain"
 )
 
 // change is a disk whose top layer is not the one that the holds recorded.

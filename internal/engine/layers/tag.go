@@ -7,12 +7,12 @@ import (
 	"slices"
 
 	"virtlvm/internal/api"
-	"virtlvm/internal/domain"
+	"virtlvm/internal/base/model"
 	"virtlvm/internal/engine/executor"
 	"virtlvm/internal/engine/hold"
 	"virtlvm/internal/engine/inventory"
 	"virtlvm/internal/engine/message"
-	"virtlvm/internal/model"
+	"virtlvm/internal/libvirt/domain"
 )
 
 func (gu *Guard) tagAll(ctx context.Context, changes []change) (failed error) {

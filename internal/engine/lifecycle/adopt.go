@@ -10,7 +10,7 @@ import (
 	"strings"
 
 	"virtlvm/internal/api"
-	"virtlvm/internal/domain"
+	"virtlvm/internal/base/model"
 	"virtlvm/internal/engine/activation"
 	"virtlvm/internal/engine/env"
 	"virtlvm/internal/engine/handoff"
@@ -20,8 +20,8 @@ import (
 	"virtlvm/internal/engine/layers"
 	"virtlvm/internal/engine/locking"
 	"virtlvm/internal/engine/message"
-	"virtlvm/internal/guests"
-	"virtlvm/internal/model"
+	"virtlvm/internal/libvirt/domain"
+	"virtlvm/internal/libvirt/running"
 )
 
 // Adopter keeps the holds of running guests consistent with their disks.
@@ -69,8 +69,8 @@ func (ad *Adopter) Adopt(ctx context.Context, workers *env.Workers, s Snapshot, 
 }
 
 // due returns the status of a guest and whether it needs adoption.
-func (ad *Adopter) due(g guests.Guest, always bool) (Document, bool) {
-	if g.Alive != guests.Alive {
+func (ad *Adopter) due(g running.Guest, always bool) (Document, bool) {
+	if g.Alive != running.Alive {
 		return Document{}, false
 	}
 	doc, err := ad.Tracker.ReadStatus(g)
@@ -124,7 +124,7 @@ func (ad *Adopter) adoptGroup(ctx context.Context, uuids []string) {
 }
 
 // AdoptNow adopts one running guest; see inventory.WithCache.
-func (ad *Adopter) AdoptNow(ctx context.Context, s Snapshot, g guests.Guest) error {
+func (ad *Adopter) AdoptNow(ctx context.Context, s Snapshot, g running.Guest) error {
 	doc, err := ad.Tracker.ReadStatus(g)
 	if err != nil {
 		return err
@@ -133,7 +133,7 @@ func (ad *Adopter) AdoptNow(ctx context.Context, s Snapshot, g guests.Guest) err
 }
 
 // adoptGuest handles each disk separately, so that one failure does not leave the others unprotected.
-func (ad *Adopter) adoptGuest(ctx context.Context, s Snapshot, g guests.Guest, doc Document) error {
+func (ad *Adopter) adoptGuest(ctx context.Context, s Snapshot, g running.Guest, doc Document) error {
 	untagged := ad.Layers.Follow(ctx, doc.Domain)
 	needs, unresolved, failed := ad.needsOf(ctx, doc)
 	failed = errors.Join(failed, untagged)
@@ -206,7 +206,7 @@ func (ad *Adopter) needsOf(ctx context.Context, doc Document) (needs []model.Nee
 
 // adoption is the input for updating the holds of one guest.
 type adoption struct {
-	guest      guests.Guest
+	guest      running.Guest
 	open       []model.Hold          // see openUnnamed
 	unresolved bool                  // a path could not be resolved, and could be any volume in open
 	sameDisks  bool                  // unchanged since the last adoption, or unknown
@@ -258,7 +258,7 @@ func (ad *Adopter) releaseUnused(tx *hold.Tx, a *adoption, needs []model.Need) {
 
 // recoverGrant reconstructs a grant that the journal has lost: the guest is paused by a migration and shares a writable
 // volume with another host. That host is then queried before the volume becomes exclusive again.
-func (ad *Adopter) recoverGrant(ctx context.Context, g guests.Guest, needs []model.Need, now inventory.Observation) (model.Grant, error) {
+func (ad *Adopter) recoverGrant(ctx context.Context, g running.Guest, needs []model.Need, now inventory.Observation) (model.Grant, error) {
 	shared := map[string][]model.Volume{}
 	byMigration := g.State == "paused" && slices.Contains([]string{"migration", "post-copy", "post-copy failed"}, g.Reason)
 	for _, n := range needs {
@@ -283,7 +283,7 @@ func (ad *Adopter) recoverGrant(ctx context.Context, g guests.Guest, needs []mod
 }
 
 // openUnnamed returns a guest's holds on open volumes that its disks no longer name.
-func (ad *Adopter) openUnnamed(ctx context.Context, g guests.Guest, needs []model.Need) ([]model.Hold, error) {
+func (ad *Adopter) openUnnamed(ctx context.Context, g running.Guest, needs []model.Need) ([]model.Hold, error) {
 	left := slices.DeleteFunc(ad.Holds.HoldsBy(g.UUID), func(h model.Hold) bool {
 		named := slices.ContainsFunc(needs, func(n model.Need) bool { return n.Volume.ID == h.Volume })
 		return named || h.Phase == model.PhaseEnding || !h.Attempt.Seen || !ad.Settings().Scope(h.VG())
@@ -296,7 +296,7 @@ func (ad *Adopter) openUnnamed(ctx context.Context, g guests.Guest, needs []mode
 }
 
 // quiet reports whether no libvirt job could be changing a guest's disks.
-func quiet(g guests.Guest) bool {
+func quiet(g running.Guest) bool {
 	return (g.Job.Async == "" || g.Job.Async == "none") && (g.Job.Type == "" || g.Job.Type == "none") && !g.BlockJobs
 }
 

@@ -6,9 +6,9 @@ import (
 	"fmt"
 	"strings"
 
-	"virtlvm/internal/domain"
 	"virtlvm/internal/engine/message"
-	"virtlvm/internal/guests"
+	"virtlvm/internal/libvirt/domain"
+	"virtlvm/internal/libvirt/running"
 )
 
 // Document is a parsed status file. It is cached, because parsing costs a hundred times as much as the checksum.
@@ -19,7 +19,7 @@ type Document struct {
 }
 
 // ReadStatus returns the parsed status file of a guest.
-func (tr *Tracker) ReadStatus(g guests.Guest) (Document, error) {
+func (tr *Tracker) ReadStatus(g running.Guest) (Document, error) {
 	sum := sha256.Sum256(ofDomain(g.XML))
 	doc := tr.guest(g.UUID).status
 	if doc.sum == sum {

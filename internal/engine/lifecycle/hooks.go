@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"virtlvm/internal/api"
-	"virtlvm/internal/domain"
+	"virtlvm/internal/base/model"
 	"virtlvm/internal/engine/activation"
 	"virtlvm/internal/engine/env"
 	"virtlvm/internal/engine/executor"
@@ -17,9 +17,9 @@ import (
 	"virtlvm/internal/engine/inventory"
 	"virtlvm/internal/engine/message"
 	"virtlvm/internal/engine/pool"
-	"virtlvm/internal/guests"
-	"virtlvm/internal/model"
-	"virtlvm/internal/store"
+	"virtlvm/internal/journal"
+	"virtlvm/internal/libvirt/domain"
+	"virtlvm/internal/libvirt/running"
 )
 
 // Hooks decides the calls of the libvirt hook.
@@ -39,7 +39,7 @@ type Hooks struct {
 	Guests     env.Guests
 	Disks      *domain.Walker
 	Saved      func(guest string) (bool, error)
-	Runs       guests.Runs
+	Runs       running.Runs
 	Registry   Registry // optional
 }
 
@@ -64,12 +64,12 @@ func (hk *Hooks) Hook(ctx context.Context, call api.HookCall) api.HookVerdict {
 	work := executor.WithCause(ctx, c)
 	if !judged {
 		hk.handleEvent(work, call)
-		v := store.HookVerdict{Verdict: store.VerdictNoted}
+		v := journal.HookVerdict{Verdict: journal.VerdictNoted}
 		if call.Bypassed {
-			v.Verdict = store.VerdictBypassed
+			v.Verdict = journal.VerdictBypassed
 			hk.Log.Warn("BREAK GLASS: guest allowed without protection", "guest", call.Guest, "op", call.Op)
 		}
-		hk.finishCall(ctx, id, v, c, store.HoldChange{})
+		hk.finishCall(ctx, id, v, c, journal.HoldChange{})
 		return api.HookVerdict{Allow: true}
 	}
 	err := parseErr
@@ -77,17 +77,17 @@ func (hk *Hooks) Hook(ctx context.Context, call api.HookCall) api.HookVerdict {
 		err = journalErr
 	}
 	xml, answered, err := hk.verdict(work, call, d, err)
-	v := store.HookVerdict{Verdict: store.VerdictAllowed}
+	v := journal.HookVerdict{Verdict: journal.VerdictAllowed}
 	answer := api.HookVerdict{Allow: true, XML: xml}
 	if err != nil {
 		answer = api.HookVerdict{Message: refusal(call.Op, call.Guest, err)}
-		v = store.HookVerdict{Verdict: store.VerdictRefused, Message: answer.Message}
+		v = journal.HookVerdict{Verdict: journal.VerdictRefused, Message: answer.Message}
 		hk.Log.Warn("refused", "op", call.Op, "guest", call.Guest, "reason", answer.Message, "hook_call", id)
 	}
 	if err == nil && ctx.Err() != nil {
 		hk.Tracker.Abandon(context.WithoutCancel(work), d.UUID)
-		answered = store.HoldChange{} // Abandon has written newer holds
-		v = store.HookVerdict{Verdict: store.VerdictGone, Message: "the hook exited before the verdict; its changes were rolled back"}
+		answered = journal.HoldChange{} // Abandon has written newer holds
+		v = journal.HookVerdict{Verdict: journal.VerdictGone, Message: "the hook exited before the verdict; its changes were rolled back"}
 	}
 	hk.finishCall(ctx, id, v, c, answered)
 	if call.Op == "started" {
@@ -115,13 +115,13 @@ func parseCall(call *api.HookCall, judged bool) (*domain.Domain, error) {
 	return d, nil
 }
 
-func (hk *Hooks) finishCall(ctx context.Context, id int64, v store.HookVerdict, c *executor.Cause, holds store.HoldChange) {
+func (hk *Hooks) finishCall(ctx context.Context, id int64, v journal.HookVerdict, c *executor.Cause, holds journal.HoldChange) {
 	if id == 0 {
 		hk.Holds.Persist(context.WithoutCancel(ctx), holds)
 		return
 	}
 	holds.Steps = append(holds.Steps, c.TakeSteps()...)
-	err := hk.Holds.WriteWith(holds, func(holds store.HoldChange) error {
+	err := hk.Holds.WriteWith(holds, func(holds journal.HoldChange) error {
 		return hk.Journal.FinishHookCall(context.WithoutCancel(ctx), id, v, c.TakeQueries(), holds)
 	})
 	if err != nil {
@@ -131,7 +131,7 @@ func (hk *Hooks) finishCall(ctx context.Context, id int64, v store.HookVerdict, 
 }
 
 // verdict serializes the decisions for a guest.
-func (hk *Hooks) verdict(ctx context.Context, call api.HookCall, d *domain.Domain, refused error) (xml []byte, answered store.HoldChange, err error) {
+func (hk *Hooks) verdict(ctx context.Context, call api.HookCall, d *domain.Domain, refused error) (xml []byte, answered journal.HoldChange, err error) {
 	if refused != nil {
 		hk.Tracker.update(call.UUID, func(r *guestRecord) { r.refused = true })
 		return nil, answered, refused
@@ -170,11 +170,11 @@ func (hk *Hooks) mustBeGone(d *domain.Domain) error {
 		return api.NewError(api.KindUnknown, fmt.Sprintf("cannot determine whether the guest is already running on this host: %v", err))
 	}
 	switch snap.Liveness(d.UUID, d.Name) {
-	case guests.Gone:
+	case running.Gone:
 		return nil
-	case guests.Alive:
+	case running.Alive:
 		return api.NewError(api.KindHeld, fmt.Sprintf("the guest already has a QEMU process on this host (pid %d); that process must exit first", snap.ByUUID[d.UUID].PID))
-	case guests.Unknown:
+	case running.Unknown:
 	}
 	return api.NewError(api.KindUnknown, "cannot determine whether the guest already has a QEMU process on this host; check its status file in /run/libvirt/qemu and its process")
 }

@@ -9,11 +9,11 @@ import (
 	"time"
 
 	"virtlvm/internal/api"
-	"virtlvm/internal/domain"
 	"virtlvm/internal/engine/executor"
 	"virtlvm/internal/engine/message"
-	"virtlvm/internal/guests"
-	"virtlvm/internal/store"
+	"virtlvm/internal/journal"
+	"virtlvm/internal/libvirt/domain"
+	"virtlvm/internal/libvirt/running"
 )
 
 // cancelRetry is the minimum interval between two attempts to cancel a job.
@@ -21,7 +21,7 @@ const cancelRetry = time.Second
 
 // cancelJob raises an alarm for a job that writes a volume without exclusive access, and cancels the job in the
 // background: libvirt may be blocked by a hook that is waiting for the current pass.
-func (jg *JobGuard) cancelJob(ctx context.Context, g guests.Guest, job domain.Job, volume string, cause error) {
+func (jg *JobGuard) cancelJob(ctx context.Context, g running.Guest, job domain.Job, volume string, cause error) {
 	running := jg.jobRunning(g.UUID, job)
 	if !running && (job.Type == domain.JobBackup || job.Type == "copy") {
 		return // the target may have been released or removed since the job ended
@@ -66,7 +66,7 @@ func (jg *JobGuard) jobRunning(uuid string, job domain.Job) bool {
 	if err != nil {
 		return true
 	}
-	if snap.Liveness(uuid, "") == guests.Gone {
+	if snap.Liveness(uuid, "") == running.Gone {
 		return false
 	}
 	doc, err := jg.Tracker.ReadStatus(snap.ByUUID[uuid])
@@ -74,18 +74,18 @@ func (jg *JobGuard) jobRunning(uuid string, job domain.Job) bool {
 }
 
 // abortBlockJob cancels a job through libvirt. A journal failure does not prevent the cancellation.
-func (jg *JobGuard) abortBlockJob(ctx context.Context, g guests.Guest, job domain.Job, cause string) error {
+func (jg *JobGuard) abortBlockJob(ctx context.Context, g running.Guest, job domain.Job, cause string) error {
 	argv := []string{"virDomainBlockJobAbort", g.Name, job.Disk}
 	abort := func() error { return jg.AbortBlockJob(ctx, g.UUID, job.Disk) }
 	if job.Type == domain.JobBackup {
 		argv = []string{"virDomainAbortJob", g.Name}
 		abort = func() error { return jg.AbortJob(ctx, g.UUID) }
 	}
-	id, journalErr := jg.Executor.OpenRow(ctx, store.Intent{Kind: "abort", Argv: argv, Cause: cause, BootID: jg.BootID}, store.HoldChange{})
+	id, journalErr := jg.Executor.OpenRow(ctx, journal.Intent{Kind: "abort", Argv: argv, Cause: cause, BootID: jg.BootID}, journal.HoldChange{})
 	err := abort()
 	if journalErr == nil {
 		defer jg.Executor.CloseRow(id)
-		journalErr = jg.Journal.Finish(ctx, id, executor.AbortResult(err), store.HoldChange{})
+		journalErr = jg.Journal.Finish(ctx, id, executor.AbortResult(err), journal.HoldChange{})
 	}
 	if journalErr != nil {
 		jg.Log.Error("cannot record the cancellation of a job", "guest", g.Name, "err", errors.Join(journalErr, err))

@@ -8,7 +8,7 @@ import (
 	"slices"
 	"sync"
 
-	"virtlvm/internal/domain"
+	"virtlvm/internal/base/model"
 	"virtlvm/internal/engine/activation"
 	"virtlvm/internal/engine/env"
 	"virtlvm/internal/engine/executor"
@@ -17,8 +17,8 @@ import (
 	"virtlvm/internal/engine/inventory"
 	"virtlvm/internal/engine/locking"
 	"virtlvm/internal/engine/message"
-	"virtlvm/internal/guests"
-	"virtlvm/internal/model"
+	"virtlvm/internal/libvirt/domain"
+	"virtlvm/internal/libvirt/running"
 )
 
 // JobGuard locks the targets of block jobs and cancels unsafe jobs.
@@ -62,7 +62,7 @@ var errNotAdopted = errors.New("the guest has no hold on the volume")
 
 // guardJobs verifies that a guest has exclusive access to every managed volume that its jobs write, and cancels the
 // jobs for which it does not. libvirt calls no hook for a job, so this follows adoption, whose result is adoptErr.
-func (jg *JobGuard) guardJobs(ctx context.Context, g guests.Guest, doc Document, adoptErr error) {
+func (jg *JobGuard) guardJobs(ctx context.Context, g running.Guest, doc Document, adoptErr error) {
 	if !doc.Domain.HasJobs() {
 		if quiet(g) {
 			jg.jobs.forget(g.UUID)

@@ -5,8 +5,8 @@ import (
 	"sync"
 	"time"
 
-	"virtlvm/internal/domain"
-	"virtlvm/internal/guests"
+	"virtlvm/internal/libvirt/domain"
+	"virtlvm/internal/libvirt/running"
 )
 
 // jobAlarmLifetime is how long `virtlvm status` reports an unsafe block job as a problem.
@@ -82,10 +82,10 @@ func (t *jobTracker) raise(topic string, now time.Time) bool {
 }
 
 // prune drops guests that have stopped and returns the topics of the alarms that have expired.
-func (t *jobTracker) prune(running map[string]guests.Guest, now time.Time) (expired []string) {
+func (t *jobTracker) prune(guests map[string]running.Guest, now time.Time) (expired []string) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	maps.DeleteFunc(t.verified, func(uuid, _ string) bool { return running[uuid].Alive != guests.Alive })
+	maps.DeleteFunc(t.verified, func(uuid, _ string) bool { return guests[uuid].Alive != running.Alive })
 	for topic, raised := range t.alarms {
 		if now.Sub(raised) >= jobAlarmLifetime {
 			delete(t.alarms, topic)

@@ -4,7 +4,7 @@ import (
 	"slices"
 
 	"virtlvm/internal/api"
-	"virtlvm/internal/model"
+	"virtlvm/internal/base/model"
 )
 
 // markRun records that this host has the current copy of a guest. A failure does not stop the guest.

@@ -7,10 +7,10 @@ import (
 	"strings"
 	"time"
 
+	"virtlvm/internal/base/model"
 	"virtlvm/internal/engine/handoff"
 	"virtlvm/internal/engine/hold"
-	"virtlvm/internal/guests"
-	"virtlvm/internal/model"
+	"virtlvm/internal/libvirt/running"
 )
 
 // StartGrace is how long an allowed start may take to produce a QEMU, and how long a status file may outlive its QEMU,
@@ -70,11 +70,11 @@ func (tr *Tracker) syncWith(ctx context.Context, s Snapshot, only string) {
 
 // assess considers a guest gone only on evidence: its QEMU has exited, libvirt has ended the start, or the start never
 // produced a QEMU.
-func (tr *Tracker) assess(h model.Hold, r *guestRecord, snap guests.Snapshot) assessment {
-	if tr.Signals.ShuttingDown.Load() && snap.Liveness(h.Owner, h.Guest) == guests.Gone {
+func (tr *Tracker) assess(h model.Hold, r *guestRecord, snap running.Snapshot) assessment {
+	if tr.Signals.ShuttingDown.Load() && snap.Liveness(h.Owner, h.Guest) == running.Gone {
 		return guestGone // libvirt has exited and calls no more hooks
 	}
-	if hold.StateOf(h) == hold.IncomingReserved && snap.Liveness(h.Owner, h.Guest) == guests.Gone {
+	if hold.StateOf(h) == hold.IncomingReserved && snap.Liveness(h.Owner, h.Guest) == running.Gone {
 		if h.Attempt.AnsweredMillis == 0 {
 			return guestGone // the daemon died before the verdict
 		}
@@ -84,11 +84,11 @@ func (tr *Tracker) assess(h model.Hold, r *guestRecord, snap guests.Snapshot) as
 	}
 	_, listed := snap.ByUUID[h.Owner]
 	switch snap.Liveness(h.Owner, h.Guest) {
-	case guests.Alive:
+	case running.Alive:
 		return guestRunning
-	case guests.Unknown:
+	case running.Unknown:
 		return undecided
-	case guests.Gone:
+	case running.Gone:
 	}
 	if tr.Now().Sub(r.stoppedAt) < StartGrace {
 		return undecided

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"virtlvm/internal/api"
+	"virtlvm/internal/base/model"
 	"virtlvm/internal/engine/activation"
 	"virtlvm/internal/engine/env"
 	"virtlvm/internal/engine/handoff"
@@ -13,9 +14,8 @@ import (
 	"virtlvm/internal/engine/inventory"
 	"virtlvm/internal/engine/layers"
 	"virtlvm/internal/engine/locking"
-	"virtlvm/internal/guests"
-	"virtlvm/internal/model"
-	"virtlvm/internal/store"
+	"virtlvm/internal/journal"
+	"virtlvm/internal/libvirt/running"
 )
 
 // Tracker follows each guest from start to release and ends the holds of guests that are gone.
@@ -105,7 +105,7 @@ func (tr *Tracker) InTransition() (busy bool) {
 
 // Snapshot is an observation of the guests. A later hook call invalidates it for that guest.
 type Snapshot struct {
-	guests.Snapshot
+	running.Snapshot
 	calls uint64
 }
 
@@ -184,7 +184,7 @@ func (tr *Tracker) beginDecision(uuid string) {
 }
 
 // endDecision begins StartGrace for an allowed start. The caller journals the change with the verdict.
-func (tr *Tracker) endDecision(uuid string, allowed bool) store.HoldChange {
+func (tr *Tracker) endDecision(uuid string, allowed bool) journal.HoldChange {
 	return tr.Holds.Update(func(tx *hold.Tx) {
 		r := tr.recordOf(tx.Set, uuid)
 		r.deciding, r.refused = false, !allowed

@@ -12,15 +12,15 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"virtlvm/internal/api"
-	"virtlvm/internal/domain"
+	"virtlvm/internal/base/model"
 	"virtlvm/internal/engine/enginetest"
 	"virtlvm/internal/engine/env"
 	"virtlvm/internal/engine/handoff"
 	"virtlvm/internal/engine/hold"
 	"virtlvm/internal/engine/inventory"
 	"virtlvm/internal/engine/layers"
-	"virtlvm/internal/guests"
-	"virtlvm/internal/model"
+	"virtlvm/internal/libvirt/domain"
+	"virtlvm/internal/libvirt/running"
 )
 
 func testTracker(h *enginetest.Host, holds ...model.Hold) *Tracker {
@@ -40,10 +40,10 @@ func TestSnapshotBeforeHookCallIsIgnored(t *testing.T) {
 }
 
 func TestEarlierStopDoesNotEndNewStart(t *testing.T) {
-	for _, listed := range []map[string]guests.Guest{nil, {"vm1": {Alive: guests.Gone}}} {
+	for _, listed := range []map[string]running.Guest{nil, {"vm1": {Alive: running.Gone}}} {
 		h, starting := enginetest.NewHost(), enginetest.Hold("vm1", "a", model.PhaseHeld)
 		starting.Attempt = model.Attempt{}
-		tr, s := testTracker(h, starting), Snapshot{Snapshot: guests.Snapshot{ByUUID: listed}}
+		tr, s := testTracker(h, starting), Snapshot{Snapshot: running.Snapshot{ByUUID: listed}}
 		tr.update("vm1", func(r *guestRecord) { r.releasedAt, r.exitedAt = tr.UptimeMillis(), h.Clock.Add(-time.Hour) })
 		tr.beginDecision("vm1")
 		assert.Equal(t, hold.Acquiring, stateAfterSync(t, tr, s))
@@ -75,7 +75,7 @@ func TestTransientGuestsLeaveNoRecords(t *testing.T) {
 	require.NoError(t, err)
 	defer unlock()
 	h.Clock = h.Clock.Add(2 * StartGrace)
-	tr.Prune(Snapshot{guests.Snapshot{ByUUID: map[string]guests.Guest{"running": {}}}, tr.calls})
+	tr.Prune(Snapshot{running.Snapshot{ByUUID: map[string]running.Guest{"running": {}}}, tr.calls})
 	assert.Equal(t, []string{"holding", "running", "starting"}, slices.Sorted(maps.Keys(tr.records)))
 	dropped := tr.guest("7")
 	assert.True(t, dropped.newerThan(Snapshot{}), "an old snapshot stays invalid")
@@ -83,8 +83,8 @@ func TestTransientGuestsLeaveNoRecords(t *testing.T) {
 
 func TestStatusIsReadWhenItChanges(t *testing.T) {
 	const uuid = "11111111-2222-3333-4444-555555555555"
-	doc := func(disk string) guests.Guest {
-		return guests.Guest{Name: "vm1", UUID: uuid, XML: []byte("<domstatus state='running' pid='7'><domain type='kvm'><name>vm1</name><uuid>" + uuid +
+	doc := func(disk string) running.Guest {
+		return running.Guest{Name: "vm1", UUID: uuid, XML: []byte("<domstatus state='running' pid='7'><domain type='kvm'><name>vm1</name><uuid>" + uuid +
 			"</uuid><devices><disk type='block' device='disk'><source dev='" + disk + "'/><target dev='vda'/></disk></devices></domain></domstatus>")}
 	}
 	m := testTracker(enginetest.NewHost())

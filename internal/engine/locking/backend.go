@@ -6,9 +6,9 @@ import (
 	"context"
 	"time"
 
+	"virtlvm/internal/base/model"
 	"virtlvm/internal/engine/env"
-	"virtlvm/internal/lease"
-	"virtlvm/internal/model"
+	"virtlvm/internal/san/lease"
 )
 
 // Backend reports the locks of the VGs of one lock type. To support another lvmlockd lock manager, implement Backend

@@ -7,9 +7,9 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"virtlvm/internal/api"
+	"virtlvm/internal/base/model"
 	"virtlvm/internal/engine/enginetest"
 	"virtlvm/internal/engine/executor"
-	"virtlvm/internal/model"
 )
 
 func testLocks(h *enginetest.Host) *Locks {

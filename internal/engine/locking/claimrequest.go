@@ -10,9 +10,9 @@ import (
 	"time"
 
 	"virtlvm/internal/api"
+	"virtlvm/internal/base/model"
 	"virtlvm/internal/engine/env"
 	"virtlvm/internal/engine/executor"
-	"virtlvm/internal/model"
 )
 
 // claimTimeout bounds the query of one member, including connection setup.

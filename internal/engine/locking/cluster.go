@@ -9,10 +9,10 @@ import (
 	"strings"
 
 	"virtlvm/internal/api"
+	"virtlvm/internal/base/model"
 	"virtlvm/internal/engine/env"
 	"virtlvm/internal/engine/health"
-	"virtlvm/internal/lease"
-	"virtlvm/internal/model"
+	"virtlvm/internal/san/lease"
 )
 
 // Cluster reports the hosts in the lockspaces of the managed VGs.

@@ -9,10 +9,10 @@ import (
 	"time"
 
 	"virtlvm/internal/api"
+	"virtlvm/internal/base/model"
 	"virtlvm/internal/engine/env"
 	"virtlvm/internal/engine/executor"
-	"virtlvm/internal/lease"
-	"virtlvm/internal/model"
+	"virtlvm/internal/san/lease"
 )
 
 // memberTimeout bounds the query for one member's locks.

@@ -8,10 +8,10 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"virtlvm/internal/api"
-	"virtlvm/internal/dlm"
+	"virtlvm/internal/base/model"
 	"virtlvm/internal/engine/enginetest"
 	"virtlvm/internal/engine/executor"
-	"virtlvm/internal/model"
+	"virtlvm/internal/san/dlm"
 )
 
 type nodes map[int]dlm.Node

@@ -10,10 +10,10 @@ import (
 	"time"
 
 	"virtlvm/internal/api"
+	"virtlvm/internal/base/model"
 	"virtlvm/internal/engine/env"
 	"virtlvm/internal/engine/executor"
 	"virtlvm/internal/engine/health"
-	"virtlvm/internal/model"
 )
 
 // Fencing tracks the hosts that are declared powered off.

@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"virtlvm/internal/api"
-	"virtlvm/internal/model"
+	"virtlvm/internal/base/model"
 )
 
 // HoldersOf returns the holders of volumes of one VG, by LockLV. It fails unless all of them are known.

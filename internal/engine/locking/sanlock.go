@@ -4,9 +4,9 @@ import (
 	"context"
 
 	"virtlvm/internal/api"
+	"virtlvm/internal/base/model"
 	"virtlvm/internal/engine/env"
-	"virtlvm/internal/lease"
-	"virtlvm/internal/model"
+	"virtlvm/internal/san/lease"
 )
 
 // Sanlock is the Backend that reads sanlock's leases from the shared storage.

@@ -7,10 +7,10 @@ import (
 	"sync"
 
 	"virtlvm/internal/api"
-	"virtlvm/internal/domain"
+	"virtlvm/internal/base/model"
 	"virtlvm/internal/engine/activation"
 	"virtlvm/internal/engine/inventory"
-	"virtlvm/internal/model"
+	"virtlvm/internal/libvirt/domain"
 )
 
 // Arrival announces a live migration for which a command has prepared new disks on this host.

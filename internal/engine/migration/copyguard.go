@@ -9,12 +9,12 @@ import (
 	"strings"
 
 	"virtlvm/internal/api"
-	"virtlvm/internal/domain"
+	"virtlvm/internal/base/model"
+	"virtlvm/internal/disk/storage"
 	"virtlvm/internal/engine/activation"
 	"virtlvm/internal/engine/message"
-	"virtlvm/internal/guests"
-	"virtlvm/internal/model"
-	"virtlvm/internal/storage"
+	"virtlvm/internal/libvirt/domain"
+	"virtlvm/internal/libvirt/running"
 )
 
 // libvirt does not report which disks 'virsh migrate --copy-storage-*' will copy. However, the destination's QEMU
@@ -30,7 +30,7 @@ func refuseCopy(guest, why string) error {
 }
 
 // admitCopy returns the prefix of the grant for a migration, or refuses a storage copy that cannot be verified.
-func (src *Source) admitCopy(ctx context.Context, g guests.Guest, req api.LendRequest) (prefix string, err error) {
+func (src *Source) admitCopy(ctx context.Context, g running.Guest, req api.LendRequest) (prefix string, err error) {
 	if g.Job.Flags&flagsCopyDisks == 0 || req.CopyChecked {
 		return "", nil
 	}

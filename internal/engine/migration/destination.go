@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"virtlvm/internal/api"
-	"virtlvm/internal/domain"
+	"virtlvm/internal/base/model"
 	"virtlvm/internal/engine/activation"
 	"virtlvm/internal/engine/env"
 	"virtlvm/internal/engine/executor"
@@ -20,8 +20,8 @@ import (
 	"virtlvm/internal/engine/lifecycle"
 	"virtlvm/internal/engine/locking"
 	"virtlvm/internal/engine/message"
-	"virtlvm/internal/guests"
-	"virtlvm/internal/model"
+	"virtlvm/internal/libvirt/domain"
+	"virtlvm/internal/libvirt/running"
 )
 
 // Destination handles incoming live migrations.
@@ -172,7 +172,7 @@ func (dst *Destination) awaitEnded(ctx context.Context, t activation.Request) er
 // endGone releases the holds of a guest whose QEMU has exited. Tracker.Sync skips them during the current decision.
 func (dst *Destination) endGone(ctx context.Context, uuid string) {
 	snap, err := dst.Guests.Observe()
-	if err != nil || snap.Liveness(uuid, "") != guests.Gone {
+	if err != nil || snap.Liveness(uuid, "") != running.Gone {
 		return
 	}
 	if !dst.Tracker.Stopping(uuid) {
@@ -183,7 +183,7 @@ func (dst *Destination) endGone(ctx context.Context, uuid string) {
 // endUnprepared releases the holds of an earlier migrate hook without a prepare hook. libvirt calls them in sequence,
 // so that migration was abandoned.
 func (dst *Destination) endUnprepared(ctx context.Context, uuid string) {
-	if snap, err := dst.Guests.Observe(); err != nil || snap.Liveness(uuid, "") != guests.Gone {
+	if snap, err := dst.Guests.Observe(); err != nil || snap.Liveness(uuid, "") != running.Gone {
 		return
 	}
 	dst.Holds.ApplyWhere(ctx, hold.Release, func(h model.Hold) bool {

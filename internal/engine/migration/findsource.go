@@ -10,15 +10,15 @@ import (
 	"time"
 
 	"virtlvm/internal/api"
-	"virtlvm/internal/domain"
+	"virtlvm/internal/base/model"
 	"virtlvm/internal/engine/activation"
 	"virtlvm/internal/engine/env"
 	"virtlvm/internal/engine/handoff"
 	"virtlvm/internal/engine/inventory"
 	"virtlvm/internal/engine/locking"
 	"virtlvm/internal/engine/message"
-	"virtlvm/internal/guests"
-	"virtlvm/internal/model"
+	"virtlvm/internal/libvirt/domain"
+	"virtlvm/internal/libvirt/running"
 )
 
 // hostsMaxAge is how long cached host information suffices to guess the source.
@@ -189,5 +189,5 @@ func (dst *Destination) runsHere(uuid string) bool {
 		return true // unknown counts as running
 	}
 	g, listed := snap.ByUUID[uuid]
-	return snap.Liveness(uuid, "") != guests.Gone && (!listed || g.Job.Async != handoff.JobIn)
+	return snap.Liveness(uuid, "") != running.Gone && (!listed || g.Job.Async != handoff.JobIn)
 }

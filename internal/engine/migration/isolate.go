@@ -8,11 +8,11 @@ import (
 	"strings"
 	"sync"
 
+	"virtlvm/internal/base/model"
 	"virtlvm/internal/engine/executor"
 	"virtlvm/internal/engine/handoff"
-	"virtlvm/internal/lvm"
-	"virtlvm/internal/model"
-	"virtlvm/internal/store"
+	"virtlvm/internal/journal"
+	"virtlvm/internal/san/lvm"
 )
 
 // staleHolds returns the holds of a guest that markStale has marked.
@@ -79,7 +79,7 @@ func (mo *Monitor) isolateOne(ctx context.Context, h model.Hold) error {
 		return fmt.Errorf("its device is neither linear nor striped (targets: %s)", strings.Join(table, ", "))
 	}
 	vols := []model.Volume{{ID: h.Volume, VG: vg, LV: lv, LockLV: h.LockLV}}
-	e, err := mo.Executor.Begin(ctx, "cut off", lvm.CutOffCmd(vg, lv), vols, store.HoldChange{}, executor.BestEffort)
+	e, err := mo.Executor.Begin(ctx, "cut off", lvm.CutOffCmd(vg, lv), vols, journal.HoldChange{}, executor.BestEffort)
 	if err != nil {
 		return err
 	}

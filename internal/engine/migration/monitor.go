@@ -7,6 +7,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"virtlvm/internal/base/model"
 	"virtlvm/internal/engine/activation"
 	"virtlvm/internal/engine/env"
 	"virtlvm/internal/engine/executor"
@@ -15,8 +16,7 @@ import (
 	"virtlvm/internal/engine/hold"
 	"virtlvm/internal/engine/locking"
 	"virtlvm/internal/engine/message"
-	"virtlvm/internal/model"
-	"virtlvm/internal/store"
+	"virtlvm/internal/journal"
 )
 
 // Monitor detects failed migrations, stale source domains and split brain.
@@ -120,15 +120,15 @@ func (mo *Monitor) abortIfDestinationFailed(ctx context.Context, h model.Hold) e
 
 // abortJob aborts a migration through libvirt and journals the call.
 func (mo *Monitor) abortJob(ctx context.Context, h model.Hold) error {
-	id, err := mo.Executor.OpenRow(ctx, store.Intent{
+	id, err := mo.Executor.OpenRow(ctx, journal.Intent{
 		Kind: "abort", Argv: []string{"virDomainAbortJob", h.Guest}, Cause: h.Grant.Peer + " has failed", BootID: mo.BootID,
-	}, store.HoldChange{})
+	}, journal.HoldChange{})
 	if err != nil {
 		return err
 	}
 	defer mo.Executor.CloseRow(id)
 	err = mo.AbortJob(ctx, h.Owner)
-	if jerr := mo.Journal.Finish(ctx, id, executor.AbortResult(err), store.HoldChange{}); jerr != nil {
+	if jerr := mo.Journal.Finish(ctx, id, executor.AbortResult(err), journal.HoldChange{}); jerr != nil {
 		mo.Log.Error("cannot record the result of a command", "command_id", id, "err", jerr)
 	}
 	mo.Log.Warn("requested the abort of a migration to a failed host", "guest", h.Guest, "to", h.Grant.Peer, "err", err)

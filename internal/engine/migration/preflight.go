@@ -8,15 +8,15 @@ import (
 	"strings"
 
 	"virtlvm/internal/api"
-	"virtlvm/internal/domain"
+	"virtlvm/internal/base/model"
 	"virtlvm/internal/engine/env"
 	"virtlvm/internal/engine/handoff"
 	"virtlvm/internal/engine/health"
 	"virtlvm/internal/engine/hold"
 	"virtlvm/internal/engine/inventory"
 	"virtlvm/internal/engine/lifecycle"
-	"virtlvm/internal/guests"
-	"virtlvm/internal/model"
+	"virtlvm/internal/libvirt/domain"
+	"virtlvm/internal/libvirt/running"
 )
 
 // Preflight determines what prevents the live migration of a guest.
@@ -33,13 +33,13 @@ type Preflight struct {
 
 // Blockers returns the locally known reasons why a guest cannot migrate live. It runs LVM only if a VG's devices have
 // changed, as any change of type or new snapshot of a held volume does.
-func (pf *Preflight) Blockers(ctx context.Context, g guests.Guest, now inventory.Observation) []string {
+func (pf *Preflight) Blockers(ctx context.Context, g running.Guest, now inventory.Observation) []string {
 	switch g.Alive {
-	case guests.Gone:
+	case running.Gone:
 		return []string{"the guest is not running on this host"}
-	case guests.Unknown:
+	case running.Unknown:
 		return []string{"cannot determine whether the guest is running on this host"}
-	case guests.Alive:
+	case running.Alive:
 	}
 	var why []string
 	if busy := pf.occupied(g); busy != "" {
@@ -73,7 +73,7 @@ func (pf *Preflight) Blockers(ctx context.Context, g guests.Guest, now inventory
 }
 
 // occupied describes the operation, if any, that a migration would have to wait for.
-func (pf *Preflight) occupied(g guests.Guest) string {
+func (pf *Preflight) occupied(g running.Guest) string {
 	for _, h := range pf.Holds.HoldsBy(g.UUID) {
 		switch h.Phase {
 		case model.PhaseLent:
@@ -132,7 +132,7 @@ func (pf *Preflight) Shareable(ctx context.Context, uuid string) error {
 }
 
 // libvirtBlockers lists the reasons for which libvirt or QEMU would refuse a live migration.
-func (pf *Preflight) libvirtBlockers(g guests.Guest) []string {
+func (pf *Preflight) libvirtBlockers(g running.Guest) []string {
 	doc, err := pf.Tracker.ReadStatus(g)
 	if err != nil {
 		return []string{err.Error()}
@@ -149,7 +149,7 @@ func (pf *Preflight) libvirtBlockers(g guests.Guest) []string {
 
 // unsafeDisks describes the disks for which libvirt requires --unsafe because of their file system or cache mode
 // (qemuMigrationSrcIsSafe).
-func (pf *Preflight) unsafeDisks(g guests.Guest, d *domain.Domain) []string {
+func (pf *Preflight) unsafeDisks(g running.Guest, d *domain.Domain) []string {
 	var why []string
 	for _, disk := range d.Disks {
 		if s, err := pf.Disks.Resolver.Locate(disk.Source); err == nil && disk.Source.Pool != "" && s.Path != "" {

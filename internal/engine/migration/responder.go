@@ -4,13 +4,13 @@ import (
 	"context"
 
 	"virtlvm/internal/api"
-	"virtlvm/internal/domain"
+	"virtlvm/internal/base/model"
 	"virtlvm/internal/engine/env"
 	"virtlvm/internal/engine/executor"
 	"virtlvm/internal/engine/handoff"
 	"virtlvm/internal/engine/hold"
-	"virtlvm/internal/guests"
-	"virtlvm/internal/model"
+	"virtlvm/internal/libvirt/domain"
+	"virtlvm/internal/libvirt/running"
 )
 
 // Responder answers the queries of other hosts about local guests.
@@ -80,17 +80,17 @@ func (re *Responder) guestState(q api.GuestQuery) api.GuestAnswer {
 			q.UUID = uuid
 		}
 	}
-	if q.UUID == "" && snap.Liveness("", q.Name) != guests.Unknown { // no local guest has this name
+	if q.UUID == "" && snap.Liveness("", q.Name) != running.Unknown { // no local guest has this name
 		return api.GuestAnswer{State: "gone"}
 	}
 	switch snap.Liveness(q.UUID, "") {
-	case guests.Gone:
+	case running.Gone:
 		return api.GuestAnswer{State: "gone"}
-	case guests.Alive:
+	case running.Alive:
 		if g, ok := snap.ByUUID[q.UUID]; ok {
 			return api.GuestAnswer{Present: true, State: g.State, Runs: g.State == "running" && g.Job.Async != handoff.JobIn}
 		}
-	case guests.Unknown:
+	case running.Unknown:
 	}
 	return api.GuestAnswer{Present: true, State: handoff.StateUnknown}
 }

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"virtlvm/internal/api"
+	"virtlvm/internal/base/model"
 	"virtlvm/internal/engine/activation"
 	"virtlvm/internal/engine/env"
 	"virtlvm/internal/engine/executor"
@@ -17,8 +18,7 @@ import (
 	"virtlvm/internal/engine/inventory"
 	"virtlvm/internal/engine/lifecycle"
 	"virtlvm/internal/engine/message"
-	"virtlvm/internal/guests"
-	"virtlvm/internal/model"
+	"virtlvm/internal/libvirt/running"
 )
 
 // Source handles outgoing live migrations.
@@ -136,7 +136,7 @@ func (src *Source) share(ctx context.Context, peer string, req api.LendRequest) 
 }
 
 // migratingOut returns the guest if it is migrating live from this host, or else nil.
-func (src *Source) migratingOut(ctx context.Context, req api.LendRequest) (*guests.Guest, error) {
+func (src *Source) migratingOut(ctx context.Context, req api.LendRequest) (*running.Guest, error) {
 	for {
 		snap, err := src.Guests.Observe()
 		if err != nil {
@@ -144,11 +144,11 @@ func (src *Source) migratingOut(ctx context.Context, req api.LendRequest) (*gues
 		}
 		g, listed := snap.ByUUID[req.UUID]
 		switch snap.Liveness(req.UUID, "") {
-		case guests.Gone:
+		case running.Gone:
 			return nil, nil //nolint:nilnil // no migration is an answer, not an error
-		case guests.Unknown:
+		case running.Unknown:
 			return nil, api.NewError(api.KindUnknown, fmt.Sprintf("cannot determine whether guest %s is migrating: its status file cannot be parsed", message.Quote(req.Guest)))
-		case guests.Alive:
+		case running.Alive:
 		}
 		if !listed || g.Job.Async != handoff.JobOut || g.Job.Flags&flagOffline != 0 {
 			return nil, nil //nolint:nilnil // as above
@@ -165,7 +165,7 @@ func (src *Source) migratingOut(ctx context.Context, req api.LendRequest) (*gues
 
 // awaitShareable waits until all volumes of a guest are held in their wanted mode, verifies that they can be shared,
 // and returns the observation.
-func (src *Source) awaitShareable(ctx context.Context, s lifecycle.Snapshot, g guests.Guest, timeout time.Duration) (*inventory.Observation, error) {
+func (src *Source) awaitShareable(ctx context.Context, s lifecycle.Snapshot, g running.Guest, timeout time.Duration) (*inventory.Observation, error) {
 	for end := src.Now().Add(timeout); ; {
 		read := inventory.WithCache(ctx)
 		src.Catalog.PreloadHeld(read, g.UUID)

@@ -8,11 +8,11 @@ import (
 	"time"
 
 	"virtlvm/internal/api"
+	"virtlvm/internal/base/model"
 	"virtlvm/internal/engine/executor"
 	"virtlvm/internal/engine/lifecycle"
 	"virtlvm/internal/engine/message"
-	"virtlvm/internal/guests"
-	"virtlvm/internal/model"
+	"virtlvm/internal/libvirt/running"
 )
 
 const topicSplitBrain = "split brain "
@@ -51,7 +51,7 @@ func (mo *Monitor) checkSplitBrain(ctx context.Context) {
 func (mo *Monitor) guestRuns(uuid string) bool {
 	snap, err := mo.Guests.Observe()
 	g := snap.ByUUID[uuid]
-	return err == nil && g.Alive == guests.Alive && g.State == "running"
+	return err == nil && g.Alive == running.Alive && g.State == "running"
 }
 
 // splitBrainError returns the problem to report if a local guest also runs, or may run, on host.

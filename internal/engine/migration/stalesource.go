@@ -7,11 +7,11 @@ import (
 	"time"
 
 	"virtlvm/internal/api"
+	"virtlvm/internal/base/model"
 	"virtlvm/internal/engine/handoff"
 	"virtlvm/internal/engine/hold"
 	"virtlvm/internal/engine/message"
-	"virtlvm/internal/guests"
-	"virtlvm/internal/model"
+	"virtlvm/internal/libvirt/running"
 )
 
 const topicStaleSource = "stale source "
@@ -128,7 +128,7 @@ func (mo *Monitor) reportStale(ctx context.Context, h model.Hold, peer string, t
 func (mo *Monitor) mayBeStale(h model.Hold) bool {
 	snap, err := mo.Guests.Observe()
 	g, listed := snap.ByUUID[h.Owner]
-	return err == nil && listed && g.Alive == guests.Alive && (handoff.Stale(h) || handoff.Halted(g.State) && !handoff.Granted(h.Grant, g.Job))
+	return err == nil && listed && g.Alive == running.Alive && (handoff.Stale(h) || handoff.Halted(g.State) && !handoff.Granted(h.Grant, g.Job))
 }
 
 // Undecided reports whether a paused source awaits its destination's answer. No local event announces that.

@@ -5,7 +5,7 @@ import (
 	"fmt"
 
 	"virtlvm/internal/api"
-	"virtlvm/internal/model"
+	"virtlvm/internal/base/model"
 )
 
 // admitThin refuses to hand a writable thin volume or a record to a destination whose release predates them.

@@ -4,12 +4,12 @@ import (
 	"context"
 	"time"
 
+	"virtlvm/internal/base/model"
 	"virtlvm/internal/engine/activation"
 	"virtlvm/internal/engine/env"
 	"virtlvm/internal/engine/executor"
 	"virtlvm/internal/engine/hold"
 	"virtlvm/internal/engine/locking"
-	"virtlvm/internal/model"
 )
 
 // Collector takes over the volumes that libvirt's storage driver activates, so that other hosts can lock them.

@@ -11,16 +11,16 @@ import (
 	"time"
 
 	"virtlvm/internal/api"
-	"virtlvm/internal/batch"
-	"virtlvm/internal/domain"
+	"virtlvm/internal/base/batch"
+	"virtlvm/internal/base/model"
 	"virtlvm/internal/engine/env"
 	"virtlvm/internal/engine/executor"
 	"virtlvm/internal/engine/hold"
 	"virtlvm/internal/engine/message"
-	"virtlvm/internal/model"
+	"virtlvm/internal/libvirt/domain"
 )
 
-// Libvirt is the storage driver; see virt.Storage and virt.Autostarts. Every call has a deadline.
+// Libvirt is the storage driver; see rpc.Storage and rpc.Autostarts. Every call has a deadline.
 type Libvirt interface {
 	Volumes(ctx context.Context, pool string) (names []string, active bool, err error)
 	Refresh(ctx context.Context, pool string) error

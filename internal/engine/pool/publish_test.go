@@ -12,10 +12,10 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"virtlvm/internal/api"
-	"virtlvm/internal/domain"
+	"virtlvm/internal/base/model"
 	"virtlvm/internal/engine/enginetest"
 	"virtlvm/internal/engine/executor"
-	"virtlvm/internal/model"
+	"virtlvm/internal/libvirt/domain"
 )
 
 type driver struct {

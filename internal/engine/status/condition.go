@@ -7,11 +7,11 @@ import (
 	"slices"
 
 	"virtlvm/internal/api"
-	"virtlvm/internal/capacity"
+	"virtlvm/internal/base/model"
+	"virtlvm/internal/disk/capacity"
 	"virtlvm/internal/engine/executor"
 	"virtlvm/internal/engine/inventory"
-	"virtlvm/internal/lvm"
-	"virtlvm/internal/model"
+	"virtlvm/internal/san/lvm"
 )
 
 // Condition is the local state of a VG, for `virtlvm check`.

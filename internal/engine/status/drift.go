@@ -10,6 +10,7 @@ import (
 	"sync"
 
 	"virtlvm/internal/api"
+	"virtlvm/internal/base/model"
 	"virtlvm/internal/engine/env"
 	"virtlvm/internal/engine/executor"
 	"virtlvm/internal/engine/health"
@@ -17,8 +18,7 @@ import (
 	"virtlvm/internal/engine/inventory"
 	"virtlvm/internal/engine/locking"
 	"virtlvm/internal/engine/message"
-	"virtlvm/internal/lvm"
-	"virtlvm/internal/model"
+	"virtlvm/internal/san/lvm"
 )
 
 // Drift reports out-of-band changes: differences between two scans that no command of this daemon explains.

@@ -6,9 +6,9 @@ import (
 	"sort"
 
 	"virtlvm/internal/api"
+	"virtlvm/internal/base/model"
 	"virtlvm/internal/engine/message"
-	"virtlvm/internal/guests"
-	"virtlvm/internal/model"
+	"virtlvm/internal/libvirt/running"
 )
 
 // ListGuests lists the guests that run or have holds here.
@@ -22,9 +22,9 @@ func (rp *Reporter) ListGuests(ctx context.Context) ([]api.Guest, error) {
 	for uuid, g := range snap.ByUUID {
 		v := &api.Guest{Name: g.Name, UUID: uuid, State: g.State, PID: g.PID, Job: g.Job.Async, Volumes: []api.GuestDisk{}, Note: g.Note}
 		switch g.Alive {
-		case guests.Gone:
+		case running.Gone:
 			v.State = "gone"
-		case guests.Unknown:
+		case running.Unknown:
 			v.State = "unknown"
 		}
 		if observeErr == nil {

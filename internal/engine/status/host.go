@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"virtlvm/internal/api"
-	"virtlvm/internal/domain"
+	"virtlvm/internal/base/model"
 	"virtlvm/internal/engine/env"
 	"virtlvm/internal/engine/executor"
 	"virtlvm/internal/engine/health"
@@ -18,9 +18,9 @@ import (
 	"virtlvm/internal/engine/message"
 	"virtlvm/internal/engine/migration"
 	"virtlvm/internal/engine/volume"
-	"virtlvm/internal/guests"
-	"virtlvm/internal/lvm"
-	"virtlvm/internal/model"
+	"virtlvm/internal/libvirt/domain"
+	"virtlvm/internal/libvirt/running"
+	"virtlvm/internal/san/lvm"
 )
 
 // Reporter builds the read-only views of this host.
@@ -65,7 +65,7 @@ func (rp *Reporter) Status(ctx context.Context) api.Status {
 	}
 	if snap, err := rp.Guests.Observe(); err == nil {
 		for _, g := range snap.ByUUID {
-			if g.Alive != guests.Gone {
+			if g.Alive != running.Gone {
 				s.Guests++
 			}
 		}

@@ -8,10 +8,10 @@ import (
 	"sort"
 
 	"virtlvm/internal/api"
+	"virtlvm/internal/base/model"
 	"virtlvm/internal/engine/executor"
 	"virtlvm/internal/engine/hold"
 	"virtlvm/internal/engine/inventory"
-	"virtlvm/internal/model"
 )
 
 // LocksHere lists the local locks, devices and users in a VG. Unlisted volumes are inactive.

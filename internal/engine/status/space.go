@@ -4,10 +4,10 @@ import (
 	"context"
 
 	"virtlvm/internal/api"
-	"virtlvm/internal/capacity"
+	"virtlvm/internal/base/model"
+	"virtlvm/internal/disk/capacity"
+	"virtlvm/internal/disk/storage"
 	"virtlvm/internal/engine/inventory"
-	"virtlvm/internal/model"
-	"virtlvm/internal/storage"
 )
 
 // Spaces returns the capacity of the managed VGs without any I/O.

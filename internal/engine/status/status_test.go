@@ -6,11 +6,11 @@ import (
 	"github.com/stretchr/testify/assert"
 
 	"virtlvm/internal/api"
+	"virtlvm/internal/base/model"
 	"virtlvm/internal/engine/enginetest"
 	"virtlvm/internal/engine/env"
 	"virtlvm/internal/engine/executor"
 	"virtlvm/internal/engine/health"
-	"virtlvm/internal/model"
 )
 
 func TestDriftIgnoresOwnCommands(t *testing.T) {

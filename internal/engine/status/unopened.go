@@ -6,8 +6,8 @@ import (
 	"time"
 
 	"virtlvm/internal/api"
-	"virtlvm/internal/domain"
-	"virtlvm/internal/lvm"
+	"virtlvm/internal/libvirt/domain"
+	"virtlvm/internal/san/lvm"
 )
 
 // Unopened is a missing path that libvirt failed to open.

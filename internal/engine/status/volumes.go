@@ -9,11 +9,11 @@ import (
 	"sort"
 
 	"virtlvm/internal/api"
+	"virtlvm/internal/base/model"
+	"virtlvm/internal/disk/storage"
 	"virtlvm/internal/engine/executor"
 	"virtlvm/internal/engine/inventory"
 	"virtlvm/internal/engine/message"
-	"virtlvm/internal/model"
-	"virtlvm/internal/storage"
 )
 
 // Volumes lists the volumes of one or all managed VGs with their holders.

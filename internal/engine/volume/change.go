@@ -8,13 +8,13 @@ import (
 	"strings"
 
 	"virtlvm/internal/api"
+	"virtlvm/internal/base/model"
 	"virtlvm/internal/engine/activation"
 	"virtlvm/internal/engine/executor"
 	"virtlvm/internal/engine/inventory"
 	"virtlvm/internal/engine/message"
-	"virtlvm/internal/lvm"
-	"virtlvm/internal/model"
-	"virtlvm/internal/store"
+	"virtlvm/internal/journal"
+	"virtlvm/internal/san/lvm"
 )
 
 // lockForChange acquires the VG lock for a metadata change and rereads the volume.
@@ -56,7 +56,7 @@ func (ed *Editor) ChangeTags(ctx context.Context, v model.Volume, add, del []str
 	if tagged(now) {
 		return nil
 	}
-	e, err := ed.Executor.Begin(ctx, "tag", lvm.TagCmd(v.Name(), add, del), []model.Volume{v}, store.HoldChange{}, executor.Journalled)
+	e, err := ed.Executor.Begin(ctx, "tag", lvm.TagCmd(v.Name(), add, del), []model.Volume{v}, journal.HoldChange{}, executor.Journalled)
 	if err != nil {
 		return err
 	}
@@ -95,7 +95,7 @@ func (ed *Editor) Resize(ctx context.Context, w activation.Work, v model.Volume,
 	if err := ed.resizable(ctx, w, now, size < now.Size); err != nil {
 		return err
 	}
-	e, err := ed.Executor.Begin(ctx, "resize", lvm.ResizeCmd(v.Name(), size, size < now.Size), []model.Volume{v}, store.HoldChange{}, executor.Journalled)
+	e, err := ed.Executor.Begin(ctx, "resize", lvm.ResizeCmd(v.Name(), size, size < now.Size), []model.Volume{v}, journal.HoldChange{}, executor.Journalled)
 	if err != nil {
 		return err
 	}

@@ -9,15 +9,15 @@ import (
 	"strings"
 
 	"virtlvm/internal/api"
+	"virtlvm/internal/base/model"
 	"virtlvm/internal/engine/activation"
 	"virtlvm/internal/engine/env"
 	"virtlvm/internal/engine/executor"
 	"virtlvm/internal/engine/hold"
 	"virtlvm/internal/engine/inventory"
 	"virtlvm/internal/engine/locking"
-	"virtlvm/internal/lvm"
-	"virtlvm/internal/model"
-	"virtlvm/internal/store"
+	"virtlvm/internal/journal"
+	"virtlvm/internal/san/lvm"
 )
 
 // Editor creates, resizes, tags and removes volumes for commands.
@@ -97,7 +97,7 @@ func (ed *Editor) lvcreate(ctx context.Context, want model.Volume, tags []string
 	if err := ed.Catalog.KnownSpace(lvm.VG{Name: want.VG}).CheckReserve(want.Size); err != nil {
 		return model.Volume{}, err
 	}
-	e, err := ed.Executor.Begin(ctx, "create", lvm.CreateCmd(want.Name(), want.Size, tags...), []model.Volume{want}, store.HoldChange{}, executor.Journalled)
+	e, err := ed.Executor.Begin(ctx, "create", lvm.CreateCmd(want.Name(), want.Size, tags...), []model.Volume{want}, journal.HoldChange{}, executor.Journalled)
 	if err != nil {
 		return model.Volume{}, err
 	}

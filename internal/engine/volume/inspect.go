@@ -11,16 +11,16 @@ import (
 	"sync"
 
 	"virtlvm/internal/api"
-	"virtlvm/internal/domain"
+	"virtlvm/internal/base/model"
+	"virtlvm/internal/disk/storage"
 	"virtlvm/internal/engine/activation"
 	"virtlvm/internal/engine/env"
 	"virtlvm/internal/engine/executor"
 	"virtlvm/internal/engine/hold"
 	"virtlvm/internal/engine/inventory"
 	"virtlvm/internal/engine/locking"
-	"virtlvm/internal/guests"
-	"virtlvm/internal/model"
-	"virtlvm/internal/storage"
+	"virtlvm/internal/libvirt/domain"
+	"virtlvm/internal/libvirt/running"
 )
 
 // Inspector determines the content and the dependents of a volume.
@@ -163,7 +163,7 @@ func (ins *Inspector) runsOnOtherHost(ctx context.Context, u api.VolumeUse, peer
 // localUses lists the uses by the guests that are defined on this host, then by those that run here.
 func (ins *Inspector) localUses(ctx context.Context, s *storage.Scanner, v model.Volume) ([]api.VolumeUse, error) {
 	defined, err := ins.Definitions()
-	running, observeErr := ins.Guests.Observe()
+	guests, observeErr := ins.Guests.Observe()
 	if err = cmp.Or(err, observeErr); err != nil {
 		return nil, api.NewError(api.KindUnknown, fmt.Sprintf("cannot read the guest definitions on %s: %v", ins.Host, err))
 	}
@@ -175,10 +175,10 @@ func (ins *Inspector) localUses(ctx context.Context, s *storage.Scanner, v model
 		}
 		uses = append(uses, own...)
 	}
-	for _, uuid := range slices.Sorted(maps.Keys(running.ByUUID)) {
-		g := running.ByUUID[uuid]
+	for _, uuid := range slices.Sorted(maps.Keys(guests.ByUUID)) {
+		g := guests.ByUUID[uuid]
 		// The locks of a guest protect its volumes even if its status file is unreadable.
-		if d, err := domain.ParseStatus(g.XML); err == nil && g.Alive != guests.Gone {
+		if d, err := domain.ParseStatus(g.XML); err == nil && g.Alive != running.Gone {
 			uses = append(uses, s.Uses(ctx, d, v, api.VolumeUse{Host: ins.Host, Running: true})...)
 		}
 	}

@@ -5,13 +5,13 @@ import (
 
 	"github.com/stretchr/testify/assert"
 
+	"virtlvm/internal/base/model"
 	"virtlvm/internal/engine/activation"
 	"virtlvm/internal/engine/enginetest"
 	"virtlvm/internal/engine/executor"
 	"virtlvm/internal/engine/health"
 	"virtlvm/internal/engine/inventory"
 	"virtlvm/internal/engine/locking"
-	"virtlvm/internal/model"
 )
 
 func newObserver(h *enginetest.Host) *inventory.Observer {

@@ -5,11 +5,11 @@ import (
 	"fmt"
 
 	"virtlvm/internal/api"
+	"virtlvm/internal/base/model"
 	"virtlvm/internal/engine/activation"
 	"virtlvm/internal/engine/executor"
-	"virtlvm/internal/lvm"
-	"virtlvm/internal/model"
-	"virtlvm/internal/store"
+	"virtlvm/internal/journal"
+	"virtlvm/internal/san/lvm"
 )
 
 // Properties reads the LVM settings that a volume passes on to its replacement. Those of the zero Volume are zero.
@@ -55,7 +55,7 @@ func (ed *Editor) setProperties(ctx context.Context, v model.Volume, want model.
 	if err != nil || !needed {
 		return err
 	}
-	e, err := ed.Executor.Begin(ctx, "properties", cmd, []model.Volume{v}, store.HoldChange{}, executor.Journalled)
+	e, err := ed.Executor.Begin(ctx, "properties", cmd, []model.Volume{v}, journal.HoldChange{}, executor.Journalled)
 	if err != nil {
 		return err
 	}

@@ -7,13 +7,13 @@ import (
 	"slices"
 
 	"virtlvm/internal/api"
+	"virtlvm/internal/base/model"
 	"virtlvm/internal/engine/activation"
 	"virtlvm/internal/engine/executor"
 	"virtlvm/internal/engine/hold"
 	"virtlvm/internal/engine/inventory"
-	"virtlvm/internal/lvm"
-	"virtlvm/internal/model"
-	"virtlvm/internal/store"
+	"virtlvm/internal/journal"
+	"virtlvm/internal/san/lvm"
 )
 
 // Remove removes a volume after rechecking that it is expendable, closed and has no other owner. An error of kind
@@ -141,7 +141,7 @@ func (ed *Editor) remove(ctx context.Context, w activation.Work, v model.Volume,
 	if err := ed.soleUser(ctx, w, v); err != nil {
 		return err
 	}
-	e, err := ed.Executor.Begin(ctx, "remove", lvm.RemoveCmd(v.Name()), []model.Volume{v}, store.HoldChange{}, executor.Journalled)
+	e, err := ed.Executor.Begin(ctx, "remove", lvm.RemoveCmd(v.Name()), []model.Volume{v}, journal.HoldChange{}, executor.Journalled)
 	if err != nil {
 		return err
 	}

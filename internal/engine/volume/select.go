@@ -6,10 +6,10 @@ import (
 	"slices"
 
 	"virtlvm/internal/api"
-	"virtlvm/internal/domain"
+	"virtlvm/internal/base/model"
+	"virtlvm/internal/disk/storage"
 	"virtlvm/internal/engine/message"
-	"virtlvm/internal/model"
-	"virtlvm/internal/storage"
+	"virtlvm/internal/libvirt/domain"
 )
 
 // SelectDisks returns the disks of the requested guest, and one disk for each requested volume.

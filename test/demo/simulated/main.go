@@ -8,7 +8,7 @@ import (
 	"os"
 	"path/filepath"
 
-	"virtlvm/internal/backend/backendtest"
+	"virtlvm/internal/command/job/jobtest"
 	"virtlvm/internal/daemon"
 )
 
@@ -19,7 +19,7 @@ func main() {
 	}
 	config := os.Args[2]
 	err := daemon.Run(config, daemon.Platform{
-		Units:      backendtest.Processes{Dir: filepath.Join(filepath.Dir(config), "run/units")},
+		Units:      jobtest.Processes{Dir: filepath.Join(filepath.Dir(config), "run/units")},
 		LibvirtURI: func(host string) string { return "qemu+ssh://" + host + "/system" },
 	})
 	if err != nil {

@@ -12,7 +12,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"virtlvm/internal/api"
-	"virtlvm/internal/virt"
+	"virtlvm/internal/libvirt/rpc"
 )
 
 // TestServe uses the daemon's client.
@@ -28,7 +28,7 @@ func TestServe(t *testing.T) {
 		assert.Zero(t, <-code)
 		run(context.Background(), []string{"destroy", "vm1"}, environ, io.Discard, io.Discard)
 	})
-	v := virt.New(virt.Options{Dir: filepath.Join(dir, "run/libvirt"), Timeout: time.Minute})
+	v := rpc.New(rpc.Options{Dir: filepath.Join(dir, "run/libvirt"), Timeout: time.Minute})
 	require.Eventually(t, func() bool { return api.KindOf(v.Start(ctx, uuid)) == api.KindNotFound }, time.Minute, 10*time.Millisecond)
 
 	require.NoError(t, v.Define(ctx, definition))

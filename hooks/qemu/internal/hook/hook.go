@@ -29,7 +29,7 @@ import (
 	"time"
 
 	"virtlvm/internal/api"
-	"virtlvm/internal/spool"
+	"virtlvm/internal/journal/spool"
 )
 
 // Exit codes.

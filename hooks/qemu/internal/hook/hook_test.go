@@ -20,7 +20,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"virtlvm/internal/api"
-	"virtlvm/internal/spool"
+	"virtlvm/internal/journal/spool"
 )
 
 const (

@@ -1,0 +1,216 @@
+package backupdir_test
+
+import (
+	"bytes"
+	"context"
+	"fmt"
+	"io"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
+	"virtlvm/internal/api"
+	"virtlvm/internal/backup/backupdir"
+	"virtlvm/internal/disk/hostfile"
+	"virtlvm/test/backupfixture"
+	"virtlvm/test/fastluks"
+)
+
+func TestMain(m *testing.M) { os.Exit(fastluks.Run(m)) }
+
+func newSeries(t *testing.T) *backupfixture.Series {
+	return &backupfixture.Series{
+		Repo: backupdir.Repo{FS: &hostfile.FS{}, Path: t.TempDir() + "/a 'guest': $x"}, Name: "vm1", UUID: "1", XML: []byte("<domain/>"),
+		Disk: backupdir.Disk{Target: "vda", Format: "qcow2", VirtualSize: 1 << 20}, Key: "secret", Content: map[string][]byte{},
+	}
+}
+
+func prune(ctx context.Context, s *backupfixture.Series, keep int) (api.BackupPruneResult, error) {
+	return s.Prune(ctx, backupdir.Retention{Keep: keep}, backupdir.Reader{FS: s.FS, Secrets: s, Progress: io.Discard}, time.Now())
+}
+
+// intact checks all backups and returns their IDs.
+func intact(t *testing.T, s *backupfixture.Series) []string {
+	t.Helper()
+	ids, err := s.IDs(t.Context())
+	require.NoError(t, err)
+	require.NoError(t, s.Checker(backupdir.Contents).Verify(t.Context(), ids))
+	for _, id := range ids {
+		s.Matches(t, id, "driver=qcow2,file.filename="+s.Image(id, "vda").Path)
+	}
+	return ids
+}
+
+func TestDamageIsNamedAndSurvivesPrune(t *testing.T) {
+	remove := func(t *testing.T, path string) { require.NoError(t, os.Remove(path)) }
+	edit := func(from, to string) func(*testing.T, string) {
+		return func(t *testing.T, path string) {
+			data, _ := os.ReadFile(path)
+			require.NoError(t, os.WriteFile(path, bytes.Replace(data, []byte(from), []byte(to), 1), 0o600))
+		}
+	}
+	for _, tt := range []struct {
+		suffix, message string
+		damage          func(*testing.T, string)
+	}{
+		{".vda.qcow2", " is damaged: its checksum", backupfixture.Flip},
+		{".vda.qcow2", " is missing", remove},
+		{".vda.qcow2", " is damaged: it has 9 bytes", func(t *testing.T, path string) { require.NoError(t, os.Truncate(path, 9)) }},
+		{".vda.qcow2", ": it is not a regular file", func(t *testing.T, path string) {
+			require.NoError(t, os.Rename(path, path+".moved"))
+			require.NoError(t, os.Symlink(path+".moved", path))
+		}},
+		{".manifest.json", " is missing", remove},
+		{".manifest.json", ": it is damaged", edit("vm1", "vm2")},
+		{".manifest.json", ": it has version 2", edit(`"version": 1`, `"version": 2`)},
+	} {
+		t.Run(tt.suffix+tt.message, func(t *testing.T) {
+			s := newSeries(t)
+			ids := s.Add(t, 3)
+			tt.damage(t, s.Path+"/"+ids[1]+tt.suffix)
+			err := s.Checker(backupdir.Contents).Verify(t.Context(), ids)
+			require.ErrorContains(t, err, ids[1]+tt.suffix+tt.message)
+			require.ErrorContains(t, err, "(affects "+strings.Join(ids[1:], ", ")+")")
+			result, err := prune(t.Context(), s, 1)
+			require.ErrorContains(t, err, "the latest backup is unusable")
+			assert.Zero(t, result.Freed)
+		})
+	}
+}
+
+func TestCommitRefusesReferencesOutsideTheChain(t *testing.T) {
+	s := newSeries(t)
+	other := t.TempDir() + "/other"
+	for option, message := range map[string]string{"backing_fmt=raw,backing_file=": "its backing file", "data_file=": "refers to the data file"} {
+		m := s.Begin(t, true)
+		require.NoError(t, exec.Command("qemu-img", "create", "-u", "-f", "qcow2", "-o", option+other, s.Image(m.ID, "vda").Path, "1M").Run())
+		require.ErrorContains(t, s.Commit(t.Context(), m), message)
+		m.Disks[0].Parent = m.ID
+		require.ErrorContains(t, s.Commit(t.Context(), m), "not an earlier backup")
+		m.Disks[0].Target = "vda/../../other"
+		require.ErrorContains(t, s.Commit(t.Context(), m), "invalid or repeated disk")
+	}
+	assert.Empty(t, intact(t, s))
+	for _, name := range []string{"", "..", "a/b", "a\nb", strings.Repeat("x", 256)} {
+		assert.Regexp(t, `^guest-\w{32}$`, backupdir.GuestDir(name))
+	}
+}
+
+func TestNextStartsANewChain(t *testing.T) {
+	s := newSeries(t)
+	why := func(uuid string) string {
+		_, _, why, err := s.Next(t.Context(), uuid, time.Time{})
+		require.NoError(t, err)
+		return why
+	}
+	assert.Contains(t, why("1"), "no earlier backup")
+	m, err := s.Load(t.Context(), s.Add(t, 2)[1])
+	require.NoError(t, err)
+	content := s.Content[m.ID]
+	for i := range backupdir.MaxDepth - 3 {
+		m, err = s.Repeat(t.Context(), m, fmt.Sprintf("30000101T000000Z-%06x", i), s.XML)
+		require.NoError(t, err)
+	}
+	s.Content[m.ID] = content
+	last := s.Add(t, 1)
+	assert.Contains(t, why("1"), "limit of 64")
+	_, err = prune(t.Context(), s, 1)
+	require.NoError(t, err)
+	assert.Equal(t, last, intact(t, s))
+	assert.Empty(t, why("1"))
+	assert.Contains(t, why("2"), "different guest")
+	require.NoError(t, os.Remove(s.Image(last[0], "vda").Path))
+	assert.Contains(t, why("1"), "is missing")
+}
+
+// observer is called before each file operation, when hostfile derives its deadline.
+type observer struct {
+	context.Context
+	observe func()
+}
+
+func (o observer) Deadline() (time.Time, bool) { o.observe(); return o.Context.Deadline() }
+
+func TestPruneCanStopAtAnyStep(t *testing.T) {
+	s := newSeries(t)
+	ids := s.Add(t, 2)
+	s.Disk.VirtualSize *= 2
+	ids = append(ids, s.Add(t, 2)...)
+	var states []string
+	var last string
+	result, err := prune(observer{t.Context(), func() {
+		if now := fmt.Sprint(os.ReadDir(s.Path)); now != last {
+			last, states = now, append(states, t.TempDir())
+			require.NoError(t, os.CopyFS(states[len(states)-1], os.DirFS(s.Path)))
+		}
+	}}, s, 2)
+	require.NoError(t, err)
+	assert.Equal(t, 2, result.Removed)
+	assert.Positive(t, result.Freed)
+	require.Greater(t, len(states), 10)
+	for _, s.Path = range states {
+		assert.Subset(t, intact(t, s), ids[2:])
+		_, err := prune(t.Context(), s, 2)
+		require.NoError(t, err)
+		assert.Equal(t, ids[2:], intact(t, s))
+		assert.Equal(t, last, fmt.Sprint(os.ReadDir(s.Path)))
+	}
+}
+
+func TestPruneSparesForeignFilesAndABackupInProgress(t *testing.T) {
+	s := newSeries(t)
+	first := s.Add(t, 1)[0]
+	abandoned := s.Begin(t, false)
+	s.Add(t, 2)
+	running := s.Begin(t, false)
+	foreign := filepath.Join(s.Path, first+".copy.qcow2")
+	require.NoError(t, os.WriteFile(foreign, nil, 0o600))
+
+	release := s.Share(t.Context())
+	brief, cancel := context.WithTimeout(t.Context(), 300*time.Millisecond)
+	defer cancel()
+	_, err := prune(brief, s, 1)
+	require.Error(t, err)
+	assert.Len(t, intact(t, s), 3)
+	release()
+
+	_, err = prune(t.Context(), s, 1)
+	require.NoError(t, err)
+	require.NoError(t, s.Commit(t.Context(), running))
+	assert.Len(t, intact(t, s), 2)
+	assert.FileExists(t, foreign)
+	assert.NoFileExists(t, s.Image(abandoned.ID, "vda").Path)
+}
+
+func TestPruneWithoutMergingRemovesWholeChains(t *testing.T) {
+	s := newSeries(t)
+	s.Add(t, 2)
+	require.NoError(t, s.Commit(t.Context(), s.Begin(t, true)))
+	s.Add(t, 1)
+	abandoned := s.Begin(t, false)
+	result, err := s.Prune(t.Context(), backupdir.Retention{Keep: 1, NoMerge: true}, backupdir.Reader{}, time.Now().Add(25*time.Hour))
+	require.NoError(t, err)
+	assert.Len(t, intact(t, s), 2)
+	assert.Len(t, result.Notes, 1)
+	assert.NoFileExists(t, s.Image(abandoned.ID, "vda").Path)
+}
+
+func TestPruneKeepsEncryption(t *testing.T) {
+	s := newSeries(t)
+	s.Disk.Encryption = api.Encryption{Format: "luks", UUID: "1"}
+	id := s.Add(t, 2)[1]
+	s.Key = "wrong"
+	result, err := prune(t.Context(), s, 1)
+	require.ErrorContains(t, err, "Invalid password")
+	assert.Zero(t, result.Removed)
+	s.Key = "secret"
+	_, err = prune(t.Context(), s, 1)
+	require.NoError(t, err)
+	s.Matches(t, id, "driver=qcow2,encrypt.key-secret=key,file.filename="+s.Image(id, "vda").Path)
+}

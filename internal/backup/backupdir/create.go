@@ -1,0 +1,148 @@
+package backupdir
+
+import (
+	"cmp"
+	"context"
+	"crypto/rand"
+	"fmt"
+	"time"
+
+	"virtlvm/internal/disk/hostfile"
+	"virtlvm/internal/libvirt/gueststate"
+)
+
+// MaxDepth is the largest number of images in a chain.
+const MaxDepth = 64
+
+// Next returns the ID for a new backup, which sorts last even if the hosts' clocks differ. parent is the latest
+// backup if increments can be based on it; otherwise why gives the reason.
+func (r Repo) Next(ctx context.Context, uuid string, now time.Time) (id string, parent *Manifest, why string, err error) {
+	ids, err := r.IDs(ctx)
+	why = "there is no earlier backup"
+	if len(ids) > 0 {
+		latest := ids[len(ids)-1]
+		if at, _ := time.Parse(idTime, latest[:len(idTime)]); now.Before(at.Add(time.Second)) {
+			now = at.Add(time.Second)
+		}
+		parent, why = r.usableParent(ctx, latest, uuid)
+	}
+	var unique [3]byte
+	_, _ = rand.Read(unique[:]) // never fails
+	return fmt.Sprintf("%s-%x", now.UTC().Format(idTime), unique), parent, why, err
+}
+
+func (r Repo) usableParent(ctx context.Context, id, uuid string) (parent *Manifest, why string) {
+	b, err := r.Checker(Headers).Open(ctx, id)
+	switch {
+	case err != nil:
+		return nil, fmt.Sprintf("the previous backup is unusable: %v", err)
+	case b.UUID != uuid:
+		return nil, "the previous backup is of a different guest with the same name"
+	}
+	for _, chain := range b.Chains {
+		if len(chain.Images) >= MaxDepth {
+			return nil, fmt.Sprintf("the chain has reached the limit of %d backups", MaxDepth)
+		}
+	}
+	return &b.Manifest, ""
+}
+
+// Begin creates the directory, stores the guest's definition and state, and adds them to the manifest.
+func (r Repo) Begin(ctx context.Context, m *Manifest, definition []byte, state gueststate.Bundle) error {
+	if err := r.FS.Mkdir(ctx, r.Path); err != nil {
+		return err
+	}
+	m.Definition, m.State = checksumOf(definition), map[string]State{}
+	for location, item := range state {
+		if !item.Exists() {
+			continue
+		}
+		m.State[location] = State{Checksum: checksumOf(item.Archive), Digest: item.Digest}
+		if _, err := r.create(ctx, stateName(m.ID, location), item.Archive, false); err != nil {
+			return err
+		}
+	}
+	_, err := r.create(ctx, definitionName(m.ID), definition, false)
+	return err
+}
+
+// create writes a file in place of that of an earlier attempt.
+func (r Repo) create(ctx context.Context, name string, content []byte, forQEMU bool) (hostfile.File, error) {
+	if idOf(name) == "" {
+		return hostfile.File{}, refuse("a backup cannot contain a file named %q", name)
+	}
+	if err := r.remove(ctx, name); err != nil {
+		return hostfile.File{}, err
+	}
+	return r.FS.CreateFile(ctx, hostfile.Target{Path: r.path(name), ForQEMU: forQEMU}, content)
+}
+
+func (r Repo) remove(ctx context.Context, name string) error {
+	return r.FS.Remove(ctx, hostfile.File{Path: r.path(name)})
+}
+
+// Image returns the image of a disk for writing.
+func (r Repo) Image(id, target string) hostfile.File {
+	return hostfile.File{Path: r.path(ImageName(id, target))}
+}
+
+// CreateImage creates the image of a disk so that QEMU can open it by its path.
+func (r Repo) CreateImage(ctx context.Context, id, target string, header []byte) (hostfile.File, error) {
+	return r.create(ctx, ImageName(id, target), header, true)
+}
+
+// Commit flushes and checks the files of a backup, and then writes its manifest. It reads the new images completely.
+func (r Repo) Commit(ctx context.Context, m Manifest) (err error) {
+	if err := m.validate(); err != nil {
+		return fmt.Errorf("cannot complete backup %s: %w", m.ID, err)
+	}
+	defer r.Share(ctx)()
+	if _, err := r.Load(ctx, m.ID); !notFound(err) {
+		return err
+	}
+	for i, d := range m.Disks {
+		if m.Disks[i].Checksum, err = r.checksum(ctx, r.Image(m.ID, d.Target)); err != nil {
+			return err
+		}
+	}
+	_, problems := r.Checker(Headers).chains(ctx, m)
+	if err := cmp.Or(append(problems, r.Checker(Contents).attachments(ctx, m)...)...); err != nil {
+		return err
+	}
+	return r.store(ctx, m)
+}
+
+func (r Repo) checksum(ctx context.Context, f hostfile.File) (c Checksum, err error) {
+	c.SHA256, c.Size, err = r.FS.Checksum(ctx, f)
+	return c, err
+}
+
+// store writes a manifest atomically and durably.
+func (r Repo) store(ctx context.Context, m Manifest) error {
+	data, err := m.encode()
+	if err != nil {
+		return err
+	}
+	f, err := r.create(ctx, m.ID+manifestSuffix+tempSuffix, data, false)
+	if err != nil {
+		return err
+	}
+	if written, err := r.checksum(ctx, f); err != nil || written != checksumOf(data) {
+		return cmp.Or(err, mismatch(f.Path))
+	}
+	return r.FS.Replace(ctx, f.Path, r.path(m.ID+manifestSuffix))
+}
+
+// Abort removes the files of a backup, unless it was committed.
+func (r Repo) Abort(ctx context.Context, id string) error {
+	if _, err := r.stat(ctx, id+manifestSuffix); !notFound(err) {
+		return err
+	}
+	names, err := r.files(ctx)
+	for _, name := range names {
+		if idOf(name) == id {
+			err = cmp.Or(err, r.remove(ctx, name))
+		}
+	}
+	return err
+}

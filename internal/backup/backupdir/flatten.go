@@ -1,0 +1,175 @@
+package backupdir
+
+import (
+	"bytes"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"os"
+	"regexp"
+	"slices"
+	"strings"
+
+	"virtlvm/internal/api"
+	"virtlvm/internal/disk/hostfile"
+	"virtlvm/internal/disk/qemuimg"
+	"virtlvm/internal/disk/storage"
+)
+
+const (
+	keyID   = "key"
+	maxKeys = 32 << 20
+)
+
+// Secrets provides the passphrases of encrypted disks.
+type Secrets interface {
+	Passphrase(context.Context, api.Encryption) ([]byte, error)
+}
+
+// Reader reads the content of chains with qemu-img.
+type Reader struct {
+	FS       *hostfile.FS
+	Secrets  Secrets
+	Progress io.Writer // receives the output of qemu-img -p
+}
+
+// node describes one image to QEMU, regardless of the files that its header names.
+func (c Chain) node(format string, file, backing qemuimg.Node) qemuimg.Node {
+	if format == storage.Raw {
+		if c.Encrypted() {
+			file = qemuimg.Node{"driver": storage.LUKS, "key-secret": keyID, "file": file}
+		}
+		return qemuimg.Node{"driver": format, "size": c.VirtualSize, "file": file}
+	}
+	n := qemuimg.Node{"driver": format, "file": file, "backing": backing}
+	if c.Encrypted() {
+		n["encrypt.key-secret"] = keyID
+	}
+	return n
+}
+
+func (c Chain) name() string {
+	var n qemuimg.Node
+	for _, image := range slices.Backward(c.Images) {
+		n = c.node(storage.Qcow2, qemuimg.Node{"filename": image.File.Ref()}, n)
+	}
+	return qemuimg.JSONName(n)
+}
+
+var jsonName = regexp.MustCompile(`'?json:\{.*\}'?`)
+
+func (r Reader) run(ctx context.Context, c Chain, files []hostfile.File, stdout io.Writer, verb string, args ...string) (err error) {
+	argv := []string{"qemu-img", verb, "-f", storage.Qcow2}
+	var key []byte
+	if c.Encrypted() {
+		if key, err = r.Secrets.Passphrase(ctx, c.Encryption); err != nil {
+			return err
+		}
+		argv = append(argv, "--object", "secret,id="+keyID+",file="+hostfile.SecretRef)
+	}
+	for _, image := range c.Images {
+		files = append(files, image.File)
+	}
+	var stderr strings.Builder
+	code, err := r.FS.RunWithSecret(ctx, files, key, append(argv, args...), stdout, &stderr)
+	switch message := strings.Join(strings.Fields(jsonName.ReplaceAllString(stderr.String(), "the image")), " "); {
+	case code == 0:
+		return err
+	case verb == "compare" && code == 1:
+		return refuse("the copy of disk %s differs from the backup; check the destination's storage", c.Target)
+	default:
+		return refuse("cannot %s disk %s: %s", verb, c.Target, message)
+	}
+}
+
+// Measure returns the size of a single unencrypted qcow2 image with the content of a chain.
+func (r Reader) Measure(ctx context.Context, c Chain) (int64, error) {
+	var out bytes.Buffer
+	var size struct{ Required int64 }
+	err := r.run(ctx, c, nil, &out, "measure", "--output=json", "-O", storage.Qcow2, c.name())
+	if err == nil {
+		err = json.Unmarshal(out.Bytes(), &size)
+	}
+	return size.Required, err
+}
+
+// CopyToDevice copies a chain to a new image on a device, and compares the two. See CopyKeys for an encrypted chain.
+func (r Reader) CopyToDevice(ctx context.Context, c Chain, device, format string) error {
+	return r.flatten(ctx, c, format, qemuimg.Node{"filename": device, "cache.direct": true})
+}
+
+func (r Reader) flatten(ctx context.Context, c Chain, format string, file qemuimg.Node, files ...hostfile.File) error {
+	to, mode := qemuimg.JSONName(c.node(format, file, nil)), "--target-is-zero"
+	if format == storage.Raw {
+		mode = "-W"
+	}
+	if err := r.run(ctx, c, files, r.Progress, "convert", "-p", "-n", "-t", "writeback", mode, "-O", format, c.name(), to); err != nil {
+		return err
+	}
+	return r.run(ctx, c, files, r.Progress, "compare", "-p", "-F", format, c.name(), to)
+}
+
+// Spec describes an empty qcow2 image for the content of the chain.
+func (c Chain) Spec() qemuimg.ImageSpec {
+	return qemuimg.ImageSpec{Size: c.VirtualSize, Encrypted: c.Encrypted()}
+}
+
+// keys returns the start of the chain's top image, up to the end of its LUKS header, and that header.
+func (r Reader) keys(ctx context.Context, c Chain) (start, header []byte, err error) {
+	top := c.Images[0]
+	at := top.Header.Keys
+	if at.Offset < 0 || at.Offset > maxKeys || at.Length > maxKeys {
+		return nil, nil, refuse("%s has an invalid encryption header", top.File.Path)
+	}
+	start = make([]byte, at.Offset+at.Length)
+	data, err := r.FS.Read(ctx, top.File, 0, int64(len(start)))
+	copy(start, data)
+	return start, start[at.Offset:], err
+}
+
+// RawSize returns the size of a raw image with the content of a chain, including any LUKS header.
+func (r Reader) RawSize(ctx context.Context, c Chain) (int64, error) {
+	if !c.Encrypted() {
+		return c.VirtualSize, nil
+	}
+	_, keys, err := r.keys(ctx, c)
+	if err != nil {
+		return 0, err
+	}
+	h, err := storage.ParseHeader(keys, storage.LUKS)
+	return c.VirtualSize + h.Keys.Length, err
+}
+
+// CopyKeys gives a new image the LUKS header of a chain, if it has one, so that all its passphrases remain valid.
+func (r Reader) CopyKeys(ctx context.Context, c Chain, path, format string) error {
+	if !c.Encrypted() {
+		return nil
+	}
+	start, header, err := r.keys(ctx, c)
+	if err != nil {
+		return err
+	}
+	if format == storage.Raw {
+		start, format = header, storage.LUKS
+	}
+	if err := withScratch(start, func(scratch string) error { return storage.CopyKeys(ctx, scratch, path, format) }); err != nil {
+		return fmt.Errorf("cannot copy the encryption header of disk %s: %w", c.Target, err)
+	}
+	return nil
+}
+
+// withScratch calls do with a private local file, where access needs no precautions.
+func withScratch(content []byte, do func(path string) error) error {
+	f, err := os.CreateTemp("", "virtlvm-image-")
+	if err != nil {
+		return err
+	}
+	defer func() { _ = os.Remove(f.Name()) }()
+	_, err = f.Write(content)
+	if err := errors.Join(err, f.Close()); err != nil {
+		return err
+	}
+	return do(f.Name())
+}

@@ -1,0 +1,137 @@
+package backupdir
+
+import (
+	"bytes"
+	"crypto/sha256"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+
+	"virtlvm/internal/api"
+	"virtlvm/internal/disk/storage"
+)
+
+// Version is the format of the manifests that this release reads and writes.
+const Version = 1
+
+const maxVirtualSize = 1 << 61
+
+// Manifest describes a backup. It contains no secrets, and no file names: those follow from the ID.
+type Manifest struct {
+	Version    int              `json:"version"`
+	ID         string           `json:"id"`
+	Guest      string           `json:"guest"`
+	UUID       string           `json:"uuid"`
+	Host       string           `json:"host"`
+	Command    string           `json:"command,omitempty"` // key of the command that created it
+	Created    time.Time        `json:"created"`
+	Running    bool             `json:"running,omitempty"`
+	Frozen     bool             `json:"frozen,omitempty"` // by the guest agent
+	Disks      []Disk           `json:"disks"`
+	Definition Checksum         `json:"definition"`
+	State      map[string]State `json:"state,omitempty"` // by gueststate.Location.Name
+	// SHA256 is the checksum of the manifest's file with this value empty.
+	SHA256 string `json:"manifest_sha256"`
+}
+
+// Checksum identifies the content of a file.
+type Checksum struct {
+	Size   int64  `json:"size"`
+	SHA256 string `json:"sha256"`
+}
+
+// Disk describes the image of one disk.
+type Disk struct {
+	Target      string         `json:"target"`
+	Source      string         `json:"source"` // "vg/lv" or a path
+	Format      string         `json:"format"` // of the source; the image is always qcow2
+	Thin        bool           `json:"thin,omitempty"`
+	VirtualSize int64          `json:"virtual_size"`
+	Encryption  api.Encryption `json:"encryption,omitzero"`
+	Parent      string         `json:"parent,omitempty"` // ID of the backup with the backing image
+	Reason      string         `json:"reason,omitempty"` // why there is no parent
+	Bitmap      string         `json:"bitmap,omitempty"` // tracks the writes to the source since this backup
+	Layers      []string       `json:"layers,omitempty"` // names of the images in the source's chain
+	Keys        string         `json:"keys,omitempty"`   // digest of the source's LUKS header
+	Checksum
+	// Merged is the full image that is about to replace the increment. The image's header shows whether it has.
+	Merged Checksum `json:"merged,omitzero"`
+}
+
+// State describes the archive of a gueststate.Item.
+type State struct {
+	Checksum
+	Digest string `json:"digest"`
+}
+
+// Encrypted reports whether the image is encrypted.
+func (d Disk) Encrypted() bool { return d.Encryption != api.Encryption{} }
+
+// Disk finds a disk by its target.
+func (m Manifest) Disk(target string) (Disk, bool) {
+	if i := slices.IndexFunc(m.Disks, func(d Disk) bool { return d.Target == target }); i >= 0 {
+		return m.Disks[i], true
+	}
+	return Disk{}, false
+}
+
+// attachments returns the files other than images by name.
+func (m Manifest) attachments() map[string]Checksum {
+	files := map[string]Checksum{definitionName(m.ID): m.Definition}
+	for location, s := range m.State {
+		files[stateName(m.ID, location)] = s.Checksum
+	}
+	return files
+}
+
+func checksumOf(data []byte) Checksum {
+	return Checksum{Size: int64(len(data)), SHA256: fmt.Sprintf("%x", sha256.Sum256(data))}
+}
+
+func (m Manifest) validate() error {
+	for name := range m.attachments() {
+		if !validID(m.ID) || idOf(name) != m.ID {
+			return fmt.Errorf("invalid file name %q", name)
+		}
+	}
+	seen := map[string]bool{}
+	for _, d := range m.Disks {
+		switch {
+		case idOf(ImageName(m.ID, d.Target)) != m.ID || seen[d.Target]:
+			return fmt.Errorf("invalid or repeated disk %q", d.Target)
+		case d.Parent != "" && (!validID(d.Parent) || d.Parent >= m.ID):
+			return fmt.Errorf("the parent %q of disk %s is not an earlier backup", d.Parent, d.Target)
+		case d.VirtualSize <= 0 || d.VirtualSize > maxVirtualSize || d.Format != storage.Raw && d.Format != storage.Qcow2:
+			return fmt.Errorf("invalid size or format of disk %s", d.Target)
+		}
+		seen[d.Target] = true
+	}
+	return nil
+}
+
+func (m Manifest) encode() ([]byte, error) {
+	m.Version, m.SHA256 = Version, ""
+	data, err := json.MarshalIndent(m, "", "  ")
+	if err != nil {
+		return nil, err
+	}
+	m.SHA256 = checksumOf(append(data, '\n')).SHA256
+	data, err = json.MarshalIndent(m, "", "  ")
+	return append(data, '\n'), errors.Join(err, m.validate())
+}
+
+func decode(id string, data []byte) (m Manifest, err error) {
+	switch err := json.Unmarshal(data, &m); {
+	case m.Version > Version:
+		return m, fmt.Errorf("it has version %d, which requires a newer virtlvm", m.Version)
+	case err != nil:
+		return m, fmt.Errorf("it is damaged: %w", err)
+	case checksumOf(bytes.Replace(data, []byte(m.SHA256), nil, 1)).SHA256 != m.SHA256:
+		return m, errors.New("it is damaged: its checksum does not match")
+	case m.ID != id:
+		return m, fmt.Errorf("it belongs to backup %q", m.ID)
+	}
+	return m, m.validate()
+}

@@ -1,0 +1,163 @@
+// Package backupdir stores the backups of a guest in a directory, as docs/reference/backups.md specifies. A backup
+// exists once its manifest does. The directory is untrusted: no name in a manifest or image header is opened.
+package backupdir
+
+import (
+	"context"
+	"fmt"
+	"path/filepath"
+	"strings"
+
+	"virtlvm/internal/api"
+	"virtlvm/internal/disk/hostfile"
+	"virtlvm/internal/libvirt/gueststate"
+)
+
+const (
+	maxManifest   = 1 << 20
+	maxAttachment = 256 << 20
+)
+
+// Repo is the directory with the backups of one guest.
+type Repo struct {
+	FS   *hostfile.FS
+	Path string // without symbolic links
+}
+
+func refuse(format string, args ...any) error {
+	return api.NewError(api.KindBadRequest, fmt.Sprintf(format, args...))
+}
+
+func notFound(err error) bool { return err != nil && api.KindOf(err) == api.KindNotFound }
+
+func (r Repo) path(name string) string { return filepath.Join(r.Path, name) }
+
+// stat returns an existing file for reading.
+func (r Repo) stat(ctx context.Context, name string) (hostfile.File, error) {
+	f, err := r.FS.StatResolved(ctx, r.path(name))
+	switch {
+	case notFound(err):
+		return f, api.NewError(api.KindNotFound, r.path(name)+" is missing")
+	case f.Device != 0:
+		return f, refuse("%s is not a regular file", f.Path)
+	}
+	f.Untrusted = true
+	return f, err
+}
+
+func (r Repo) read(ctx context.Context, name string, limit int64) ([]byte, error) {
+	f, err := r.stat(ctx, name)
+	if err != nil {
+		return nil, err
+	}
+	return r.FS.Read(ctx, f, 0, limit)
+}
+
+// files returns the sorted names of the files of all backups, including incomplete ones.
+func (r Repo) files(ctx context.Context) (names []string, err error) {
+	entries, err := r.FS.List(ctx, r.Path)
+	if notFound(err) {
+		return nil, nil
+	}
+	for _, e := range entries {
+		if idOf(e.Name()) != "" {
+			names = append(names, e.Name())
+		}
+	}
+	return names, err
+}
+
+// IDs lists the backups, oldest first.
+func (r Repo) IDs(ctx context.Context) (ids []string, err error) {
+	names, err := r.files(ctx)
+	for _, name := range names {
+		if id, ok := strings.CutSuffix(name, manifestSuffix); ok {
+			ids = append(ids, id)
+		}
+	}
+	return ids, err
+}
+
+// Load reads a manifest. The error has api.KindNotFound if the backup does not exist.
+func (r Repo) Load(ctx context.Context, id string) (Manifest, error) {
+	if !validID(id) {
+		return Manifest{}, refuse("invalid backup ID %q; see 'virtlvm backup list'", id)
+	}
+	data, err := r.read(ctx, id+manifestSuffix, maxManifest)
+	if err != nil {
+		return Manifest{}, err
+	}
+	m, err := decode(id, data)
+	if err != nil {
+		return Manifest{}, refuse("cannot use %s: %v", r.path(id+manifestSuffix), err)
+	}
+	for i, d := range m.Disks {
+		if d.Merged == (Checksum{}) {
+			continue
+		}
+		image, err := r.inspect(ctx, ImageName(id, d.Target))
+		if err != nil {
+			return Manifest{}, refuse("%v", err)
+		}
+		if m.Disks[i].Merged = (Checksum{}); image.Header.Backing == "" {
+			m.Disks[i] = d.afterMerge()
+		}
+	}
+	return m, nil
+}
+
+func (d Disk) afterMerge() Disk {
+	d.Checksum, d.Merged, d.Parent, d.Reason = d.Merged, Checksum{}, "", "earlier backups were merged into it"
+	return d
+}
+
+// Guest returns the verified definition and state of a backup.
+func (r Repo) Guest(ctx context.Context, m Manifest) (definition []byte, state gueststate.Bundle, err error) {
+	content := map[string][]byte{}
+	for name, want := range m.attachments() {
+		if content[name], err = r.read(ctx, name, maxAttachment); err != nil {
+			return nil, nil, err
+		}
+		if checksumOf(content[name]) != want {
+			return nil, nil, mismatch(r.path(name))
+		}
+	}
+	state = gueststate.Bundle{}
+	for location, s := range m.State {
+		state[location] = gueststate.Item{Archive: content[stateName(m.ID, location)], Digest: s.Digest}
+	}
+	return content[definitionName(m.ID)], state, nil
+}
+
+// View describes a backup for the API.
+func (r Repo) View(m Manifest) api.Backup {
+	b := api.Backup{ID: m.ID, Guest: m.Guest, Created: m.Created, Host: m.Host, Type: api.BackupFull}
+	for _, d := range m.Disks {
+		if b.Size += d.Size; d.Parent != "" {
+			b.Type = api.BackupIncremental
+		}
+		b.Disks = append(b.Disks, api.BackupDisk{
+			Target: d.Target, File: r.Image(m.ID, d.Target).Path, Size: d.Size, VirtualSize: d.VirtualSize,
+			Parent: d.Parent, Reason: d.Reason, Encrypted: d.Encrypted(),
+		})
+	}
+	return b
+}
+
+// lock waits for the directory's lock. Only Prune takes it exclusively.
+func (r Repo) lock(ctx context.Context, exclusive bool) (unlock func(), err error) {
+	_, _ = r.FS.CreateFile(ctx, hostfile.Target{Path: r.path(lockName)}, nil) // it usually exists
+	f, err := r.stat(ctx, lockName)
+	if err != nil {
+		return nil, err
+	}
+	return r.FS.Lock(ctx, f, exclusive)
+}
+
+// Share waits for Prune and excludes it. Where that is impossible, as on read-only media, Prune cannot run either.
+func (r Repo) Share(ctx context.Context) (release func()) {
+	if unlock, err := r.lock(ctx, false); err == nil {
+		return unlock
+	}
+	return func() {}
+}

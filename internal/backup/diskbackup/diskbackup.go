@@ -1,0 +1,192 @@
+// Package diskbackup copies the disks of a guest into a backup directory, and maintains their dirty bitmaps. It runs
+// in a job.
+//
+// A bitmap is named after one disk of one backup, and marks every block in which the disk may differ from that image.
+// It is never cleared or reused. The next bitmap is added before the manifest is written and the previous one removed
+// afterwards, so that the latest backup has its bitmap wherever the job fails.
+package diskbackup
+
+import (
+	"context"
+	"fmt"
+	"io"
+	"slices"
+
+	"virtlvm/internal/api"
+	"virtlvm/internal/backup/backupdir"
+	"virtlvm/internal/disk/hostfile"
+	"virtlvm/internal/disk/storage"
+	"virtlvm/internal/libvirt/gueststate"
+	"virtlvm/internal/libvirt/rpc"
+)
+
+// Request describes a backup for which Repo.Begin was called. The caller holds the volumes.
+type Request struct {
+	Dir      string             `json:"dir"` // Repo.Path
+	Manifest backupdir.Manifest `json:"manifest"`
+	Chains   map[string][]Layer `json:"chains"` // by target, top first
+	Full     bool               `json:"full,omitempty"`
+	// Ledger is a local directory for the names of the guest's bitmaps.
+	Ledger string `json:"ledger"`
+	// Root is the prefix of device paths. It is empty on a real host.
+	Root string `json:"root,omitempty"`
+}
+
+// Layer is an image in the backing chain of a disk.
+type Layer struct {
+	api.Image
+	File *hostfile.File `json:"file,omitempty"` // nil for a managed volume
+	Size int64          `json:"size,omitempty"` // virtual size of a qcow2 image, in bytes
+	// Keys is the location of the LUKS header.
+	Keys storage.Range `json:"keys,omitzero"`
+	// Shared means that other guests may use the image, so it must not be written.
+	Shared     bool `json:"shared,omitempty"`
+	Version2   bool `json:"version2,omitempty"`
+	HasBitmaps bool `json:"has_bitmaps,omitempty"` // according to its header
+}
+
+// Libvirt is the part of rpc.Virt that a Job uses.
+type Libvirt interface {
+	Passphrase(ctx context.Context, e api.Encryption) ([]byte, error)
+	AddBitmap(ctx context.Context, uuid, target, name string) error
+	CopyBitmap(ctx context.Context, uuid, target, from, to string) error
+	RemoveBitmap(ctx context.Context, uuid, target, name string) error
+	DefineCheckpoint(ctx context.Context, uuid, target, name string) (bool, error)
+}
+
+// Job creates one backup. Afterwards, the caller deletes the metadata of its checkpoints, and the
+// files of a failed backup.
+type Job struct {
+	Request
+	Files   *hostfile.FS
+	Libvirt Libvirt
+	// Push runs libvirt's backup job to its end. It calls prepare just before the job starts.
+	Push func(ctx context.Context, disks []rpc.BackupDisk, prepare func() error) (frozen bool, err error)
+	// Progress receives percentages in the format of qemu-img.
+	Progress io.Writer
+	// Warn receives the errors that do not affect the backup.
+	Warn func(error)
+}
+
+// disk is the state of one disk during a Job.
+type disk struct {
+	*backupdir.Disk
+	chain []Layer
+	live  bool              // it is accessed through the guest's QEMU
+	found []map[string]bool // for each layer, the stored bitmaps and whether they are usable
+	keys  []byte            // the LUKS header
+	since string            // the bitmap with the blocks to copy; empty for all blocks
+	depth int               // the number of layers that have that bitmap
+	added []string          // the bitmaps that this job may have added
+}
+
+func (d *disk) wrap(err error) error {
+	if err == nil {
+		return nil
+	}
+	return fmt.Errorf("disk %s: %w", d.Target, err)
+}
+
+func (j Job) repo() backupdir.Repo { return backupdir.Repo{FS: j.Files, Path: j.Dir} }
+
+// Run copies the disks and commits the backup.
+func (j Job) Run(ctx context.Context) error {
+	earlier, err := j.repo().IDs(ctx)
+	if err != nil {
+		return err
+	}
+	var disks []*disk
+	for i, d := range j.Manifest.Disks {
+		disks = append(disks, &disk{Disk: &j.Manifest.Disks[i], chain: j.Chains[d.Target], live: j.Manifest.Running && d.Target != gueststate.NVRAM})
+	}
+	if err = j.prepare(ctx, disks); err == nil {
+		j.Manifest.Frozen, err = j.copy(ctx, disks)
+	}
+	if err == nil {
+		err = j.repo().Commit(ctx, j.Manifest)
+	}
+	ctx = context.WithoutCancel(ctx)
+	for _, d := range disks {
+		names := d.added
+		if err == nil {
+			names = j.obsolete(d, earlier)
+		}
+		if err := j.removeBitmaps(ctx, d, names); err != nil {
+			j.Warn(d.wrap(err))
+		}
+	}
+	return err
+}
+
+// prepare selects the parent of each disk and creates its empty image.
+func (j Job) prepare(ctx context.Context, disks []*disk) error {
+	parent, why, err := j.parent(ctx)
+	if err != nil {
+		return err
+	}
+	for _, d := range disks {
+		err := j.inspect(ctx, d)
+		if err == nil {
+			err = j.selectParent(ctx, d, parent, why)
+		}
+		if err == nil {
+			err = j.createImage(ctx, d)
+		}
+		if err == nil && d.live && d.grownAboveSnapshot() {
+			err = j.copyFrozenLayers(ctx, d)
+		}
+		if err != nil {
+			return d.wrap(err)
+		}
+	}
+	return nil
+}
+
+func (j Job) copy(ctx context.Context, disks []*disk) (frozen bool, err error) {
+	var pushed []rpc.BackupDisk
+	for _, d := range disks {
+		if d.live {
+			image := j.repo().Image(j.Manifest.ID, d.Target)
+			pushed = append(pushed, rpc.BackupDisk{Target: d.Target, To: image.Path, Format: storage.Qcow2, Encryption: d.Encryption, Since: d.since})
+		} else if err := j.copyLayers(ctx, d, 0); err != nil {
+			return false, d.wrap(fmt.Errorf("cannot copy %s: %w", d.Source, err))
+		}
+	}
+	track := func() error {
+		for _, d := range disks {
+			if err := j.addBitmap(ctx, d, d.Bitmap); err != nil {
+				return d.wrap(err)
+			}
+		}
+		return nil
+	}
+	if len(pushed) == 0 {
+		return false, track()
+	}
+	return j.Push(ctx, pushed, track)
+}
+
+// grownAboveSnapshot reports whether the parts of the bitmap differ in size, so that libvirt cannot merge them.
+func (d *disk) grownAboveSnapshot() bool {
+	return slices.ContainsFunc(d.chain[:d.depth], func(l Layer) bool { return l.Size != d.VirtualSize })
+}
+
+// copyFrozenLayers copies the changes in the backing images, and leaves only those in the top layer to libvirt. If
+// that fails, for example because the passphrase is private, the backup becomes a full one.
+func (j Job) copyFrozenLayers(ctx context.Context, d *disk) error {
+	top := d.Bitmap + "-top"
+	err := j.copyLayers(ctx, d, 1)
+	if err == nil {
+		err = j.addBitmap(ctx, d, top)
+	}
+	if err == nil {
+		err = j.Libvirt.CopyBitmap(ctx, j.Manifest.UUID, d.Target, d.since, top)
+	}
+	if err == nil {
+		d.since = top
+		_, err = j.Libvirt.DefineCheckpoint(ctx, j.Manifest.UUID, d.Target, top)
+		return err
+	}
+	d.Parent, d.since, d.Reason = "", "", fmt.Sprintf("the disk was resized after a snapshot, and its dirty bitmaps cannot be combined: %v", err)
+	return j.createImage(ctx, d)
+}

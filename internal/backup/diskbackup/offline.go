@@ -1,0 +1,122 @@
+package diskbackup
+
+import (
+	"context"
+	"encoding/json"
+	"fmt"
+	"maps"
+
+	"virtlvm/internal/api"
+	"virtlvm/internal/backup/storagedaemon"
+	"virtlvm/internal/disk/hostfile"
+	"virtlvm/internal/disk/storage"
+)
+
+type args = storagedaemon.Args
+
+// protocol returns the block node for the storage of a layer, and the file that it refers to, if any. Devices bypass
+// the page cache, which does not see the writes of other hosts.
+func (l Layer) protocol() (args, []hostfile.File) {
+	node := args{"driver": "host_device", "filename": l.Path, "cache": args{"direct": true}}
+	if l.File == nil {
+		return node, nil
+	}
+	if l.File.Device == 0 {
+		node = args{"driver": "file"}
+	}
+	node["filename"] = l.File.Ref()
+	return node, []hostfile.File{*l.File}
+}
+
+// graph is a set of images for the storage daemon. It opens nothing that a header names.
+type graph struct {
+	files   []hostfile.File
+	options []string
+	nodes   []args
+	secrets map[string]api.Encryption
+}
+
+// add adds an image and returns its node. backing is the name of a node, or nil.
+func (g *graph) add(name string, l Layer, backing any, access args) args {
+	file, files := l.protocol()
+	file["node-name"] = name + "-file"
+	node := args{"driver": l.Format, "node-name": name, "file": file["node-name"]}
+	maps.Copy(file, access)
+	maps.Copy(node, access)
+	if l.Format == storage.Qcow2 {
+		node["backing"] = backing
+	}
+	if secret := name + "-key"; l.Encryption.Format != "" {
+		if g.secrets[secret] = l.Encryption; l.Format == storage.Qcow2 {
+			node["encrypt"] = args{"format": storage.LUKS, "key-secret": secret}
+		} else {
+			node["driver"], node["key-secret"] = storage.LUKS, secret
+		}
+	}
+	text, _ := json.Marshal(file) // strings, booleans and maps only
+	g.files, g.options, g.nodes = append(g.files, files...), append(g.options, "--blockdev", string(text)), append(g.nodes, node)
+	return node
+}
+
+func newGraph() *graph { return &graph{secrets: map[string]api.Encryption{}} }
+
+// open calls use while the images are open. Passphrases travel over the monitor.
+func (j Job) open(ctx context.Context, g *graph, use func(*storagedaemon.Monitor)) error {
+	var secrets []args
+	for id, e := range g.secrets {
+		passphrase, err := j.Libvirt.Passphrase(ctx, e)
+		if err != nil {
+			return err
+		}
+		secrets = append(secrets, args{"qom-type": "secret", "id": id, "format": "base64", "data": passphrase})
+	}
+	return storagedaemon.Run(ctx, j.Files, g.files, g.options, func(m *storagedaemon.Monitor) {
+		for _, secret := range secrets {
+			m.Do("object-add", secret)
+		}
+		for _, node := range g.nodes {
+			m.Do("blockdev-add", node)
+		}
+		use(m)
+	})
+}
+
+// editTop opens the top layer for writing. That must be brief, because a crash meanwhile invalidates its bitmaps.
+func (j Job) editTop(ctx context.Context, d *disk, edit func(m *storagedaemon.Monitor, node string)) error {
+	g := newGraph()
+	g.add("top", d.chain[0], nil, nil)
+	if err := j.open(ctx, g, func(m *storagedaemon.Monitor) { edit(m, "top") }); err != nil {
+		return fmt.Errorf("cannot update the dirty bitmaps of %s: %w", d.Source, err)
+	}
+	return nil
+}
+
+// copyLayers copies a disk as its layer number top shows it. An increment takes one pass for each part of its bitmap,
+// oldest first, because parts of different sizes cannot be merged.
+func (j Job) copyLayers(ctx context.Context, d *disk, top int) error {
+	g, layer := newGraph(), func(i int) string { return fmt.Sprint("layer", i) }
+	var backing any
+	for i := len(d.chain) - 1; i >= top; i-- {
+		g.add(layer(i), d.chain[i], backing, args{"read-only": true, "force-share": j.Manifest.Running})
+		backing = layer(i)
+	}
+	file := j.repo().Image(j.Manifest.ID, d.Target)
+	image := Layer{Image: api.Image{Format: storage.Qcow2, Encryption: d.Encryption}, File: &file}
+	g.add("image", image, nil, nil)["detect-zeroes"] = "on"
+	progress := func(done float64) { _, _ = fmt.Fprintf(j.Progress, "(%.2f/100%%)\r", 100*done) }
+	defer func() { _, _ = fmt.Fprintln(j.Progress) }()
+	return j.open(ctx, g, func(m *storagedaemon.Monitor) {
+		if d.since == "" {
+			m.Job("blockdev-backup", args{"device": layer(top), "target": "image", "sync": "full"}, progress)
+		}
+		for i := d.depth - 1; i >= top; i-- {
+			m.Do("blockdev-add", args{"driver": storage.Raw, "node-name": "window", "file": "image", "size": d.chain[i].Size})
+			m.Job("blockdev-backup", args{"device": layer(i), "target": "window", "sync": "bitmap", "bitmap": d.since, "bitmap-mode": "never"}, progress)
+			m.Do("blockdev-del", args{"node-name": "window"})
+		}
+		// Unlike closing the image, reopening it reports a failed flush.
+		readOnly := g.nodes[len(g.nodes)-1]
+		readOnly["read-only"] = true
+		m.Do("blockdev-reopen", args{"options": []args{readOnly}})
+	})
+}

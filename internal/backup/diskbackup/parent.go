@@ -1,0 +1,119 @@
+package diskbackup
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"path/filepath"
+	"slices"
+
+	"virtlvm/internal/backup/backupdir"
+	"virtlvm/internal/disk/storage"
+	"virtlvm/internal/libvirt/gueststate"
+)
+
+const lostBitmap = "the dirty bitmap of the previous backup is missing or invalid, as after a crash, revert or restore"
+
+// parent returns the backup that increments can be based on, or why there is none.
+func (j Job) parent(ctx context.Context) (parent *backupdir.Manifest, why string, err error) {
+	if j.Full {
+		return nil, "a full backup was requested", nil
+	}
+	defer j.repo().Share(ctx)()
+	if _, parent, why, err = j.repo().Next(ctx, j.Manifest.UUID, j.Manifest.Created); parent == nil || err != nil {
+		return nil, why, err
+	}
+	if err := j.repo().VerifyModified(ctx, parent.ID); err != nil {
+		return nil, fmt.Sprintf("the previous backup is unusable: %v", err), ctx.Err()
+	}
+	return parent, "", nil
+}
+
+// inspect reads the LUKS header and the stored bitmaps of a disk.
+func (j Job) inspect(ctx context.Context, d *disk) error {
+	for _, l := range d.chain {
+		found, err := j.storedBitmaps(ctx, l)
+		if err != nil { // they count as missing
+			j.Warn(d.wrap(err))
+		}
+		d.found, d.Layers = append(d.found, found), append(d.Layers, filepath.Base(l.Path))
+	}
+	return d.readKeys(ctx, j.Root)
+}
+
+// selectParent makes the backup of a disk incremental, or records why it is not.
+func (j Job) selectParent(ctx context.Context, d *disk, parent *backupdir.Manifest, why string) error {
+	if d.untracked() == "" {
+		d.Bitmap = bitmapName(j.Manifest.ID, d.Target)
+	}
+	if d.Reason = cmp.Or(d.untracked(), why); d.Reason != "" {
+		return nil
+	}
+	base, _ := parent.Disk(d.Target)
+	if d.Reason = d.mismatch(base); d.Reason != "" {
+		return nil
+	}
+	name := bitmapName(parent.ID, d.Target)
+	if d.live { // only QEMU knows the bitmaps of an image that it writes
+		valid, err := j.Libvirt.DefineCheckpoint(ctx, j.Manifest.UUID, d.Target, name)
+		if err != nil {
+			return err
+		}
+		d.found[0][name] = valid
+	}
+	if d.depth, d.Reason = d.span(name, base); d.Reason == "" {
+		d.Parent, d.since = parent.ID, name
+	}
+	return nil
+}
+
+// untracked returns why a disk cannot have a bitmap, or "".
+func (d *disk) untracked() string {
+	switch top := d.chain[0]; {
+	case d.Target == gueststate.NVRAM:
+		return "NVRAM is always copied completely"
+	case top.Format != storage.Qcow2:
+		return "a raw disk cannot store a dirty bitmap"
+	case top.Version2:
+		return "a qcow2 image with " + storage.OptionV2 + " cannot store a dirty bitmap"
+	case top.Shared:
+		return "a dirty bitmap cannot be added to a template"
+	}
+	return ""
+}
+
+// mismatch returns why an image cannot be the base of an increment, or "".
+func (d *disk) mismatch(base backupdir.Disk) string {
+	switch {
+	case base.Target == "":
+		return "the disk is not in the previous backup"
+	case base.Bitmap == "":
+		return "the disk had no dirty bitmap at the previous backup"
+	case base.VirtualSize > d.VirtualSize:
+		return "the disk has shrunk since the previous backup"
+	case base.Encryption != d.Encryption || base.Keys != d.Keys: // one passphrase must open the whole chain
+		return "the encryption keys have changed since the previous backup"
+	}
+	return ""
+}
+
+// span returns the number of layers over which a bitmap extends, or why it may have missed a write.
+func (d *disk) span(name string, base backupdir.Disk) (depth int, why string) {
+	for i, found := range d.found {
+		switch usable, present := found[name]; {
+		case !present:
+		case !usable || i != depth || i > 0 && d.chain[i].Size > d.chain[i-1].Size:
+			return 0, lostBitmap
+		default:
+			depth++
+		}
+	}
+	switch {
+	case depth == 0:
+		return 0, lostBitmap
+	case !slices.Contains(base.Layers, d.Layers[depth-1]):
+		// A block pull, or a commit into a raw image, discards a part of the bitmap. libvirt does not notice that.
+		return 0, "the image in which the dirty bitmap was started is no longer part of the disk"
+	}
+	return depth, ""
+}

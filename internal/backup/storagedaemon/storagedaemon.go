@@ -1,0 +1,124 @@
+// Package storagedaemon controls a private qemu-storage-daemon. Unlike qemu-img, it can copy the blocks of a dirty
+// bitmap, and it closes its images cleanly on SIGTERM.
+package storagedaemon
+
+import (
+	"cmp"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"net"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"time"
+
+	"virtlvm/internal/disk/hostfile"
+)
+
+// Program is the name of the executable.
+const Program = "qemu-storage-daemon"
+
+// Args are the arguments of a QMP command.
+type Args = map[string]any
+
+// Monitor is a QMP connection. After a failure it ignores further commands, and Run returns the error.
+type Monitor struct {
+	in  *json.Decoder
+	out *json.Encoder
+	err error
+}
+
+// Run starts the daemon with options that may contain the Ref of files, calls use, and waits for the daemon to exit.
+func Run(ctx context.Context, fs *hostfile.FS, files []hostfile.File, options []string, use func(*Monitor)) error {
+	dir, err := os.MkdirTemp("", "virtlvm-qmp-")
+	if err != nil {
+		return err
+	}
+	defer func() { _ = os.RemoveAll(dir) }()
+	listener, err := new(net.ListenConfig).Listen(ctx, "unix", filepath.Join(dir, "qmp"))
+	if err != nil {
+		return err
+	}
+	argv := slices.Concat([]string{Program}, options, []string{"--chardev", "socket,id=qmp,path=" + listener.Addr().String(), "--monitor", "chardev=qmp"})
+	running, stop := context.WithCancel(ctx)
+	defer stop()
+	exited := make(chan error, 1)
+	go func() {
+		defer func() { _ = listener.Close() }()
+		var stderr strings.Builder
+		code, err := fs.Run(running, files, argv, io.Discard, &stderr)
+		if code != 0 {
+			err = fmt.Errorf("%s (exit code %d)", strings.Join(strings.Fields(stderr.String()), " "), code)
+		}
+		exited <- err
+	}()
+	conn, err := listener.Accept()
+	if err == nil {
+		defer func() { _ = conn.Close() }()
+		m := &Monitor{in: json.NewDecoder(conn), out: json.NewEncoder(conn)}
+		m.Do("qmp_capabilities", Args{})
+		use(m)
+		err = m.err
+		// The daemon can miss a SIGTERM that arrives just before its main loop sleeps. A write fails only if it has exited.
+		_ = m.out.Encode(Args{"execute": "quit"})
+	}
+	stop()
+	if exit := <-exited; !errors.Is(exit, context.Canceled) {
+		err = cmp.Or(exit, err)
+	}
+	return cmp.Or(ctx.Err(), err)
+}
+
+// Do runs a command.
+func (m *Monitor) Do(command string, args Args) { m.query(command, args, new(any)) }
+
+func (m *Monitor) query(command string, args Args, result any) {
+	if m.err != nil {
+		return
+	}
+	var reply struct {
+		Return json.RawMessage
+		Error  *struct{ Desc string }
+	}
+	err := m.out.Encode(Args{"execute": command, "arguments": args})
+	for err == nil && reply.Return == nil && reply.Error == nil { // skips the greeting and events
+		err = m.in.Decode(&reply)
+	}
+	switch {
+	case err != nil:
+		m.err = fmt.Errorf("lost the connection to %s: %w", Program, err)
+	case reply.Error != nil:
+		m.err = errors.New(reply.Error.Desc)
+	default:
+		m.err = json.Unmarshal(reply.Return, result)
+	}
+}
+
+// Job runs a block job to its end, and reports the completed fraction.
+func (m *Monitor) Job(command string, args Args, progress func(float64)) {
+	const id = "job"
+	args["job-id"], args["auto-dismiss"] = id, false
+	m.Do(command, args)
+	for pause := time.Millisecond; m.err == nil; pause = min(2*pause, time.Second) {
+		time.Sleep(pause)
+		var jobs [1]struct {
+			Status, Error string
+			Done          float64 `json:"current-progress"`
+			Total         float64 `json:"total-progress"`
+		}
+		m.query("query-jobs", Args{}, &jobs)
+		switch job := jobs[0]; {
+		case job.Error != "":
+			m.err = errors.New(job.Error)
+		case job.Status == "concluded":
+			m.Do("job-dismiss", Args{"id": id})
+			return
+		case job.Total > 0:
+			progress(job.Done / job.Total)
+		}
+	}
+}

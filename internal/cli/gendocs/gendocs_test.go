@@ -1,0 +1,44 @@
+package main
+
+import (
+	"os"
+	"path/filepath"
+	"testing"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
+	"virtlvm/internal/cli"
+)
+
+func TestFilesInTheTreeAreCurrent(t *testing.T) {
+	assert.NoError(t, run("../../../packaging", true))
+}
+
+func TestCheckNamesStaleFiles(t *testing.T) {
+	dir := filepath.Join(t.TempDir(), "packaging")
+	for _, name := range []string{manPage, reference} {
+		require.NoError(t, os.MkdirAll(filepath.Dir(filepath.Join(dir, name)), 0o755))
+	}
+	require.NoError(t, run(dir, false))
+	require.NoError(t, run(dir, true))
+
+	require.NoError(t, os.Truncate(filepath.Join(dir, reference), 10))
+	err := run(dir, true)
+	require.ErrorContains(t, err, "cli.md is out of date")
+	assert.NotContains(t, err.Error(), manPage)
+}
+
+func TestManPage(t *testing.T) {
+	text, err := markdown(cli.Manual{Commands: []cli.Manual{{
+		Name: "volume move", Text: "Use --to-vg or `x --y`.\n\n.so is not a request",
+		Options: []cli.Option{{Names: []string{"--to-vg"}, Placeholder: "VG", Text: "Destination"}},
+	}}}, true)
+	require.NoError(t, err)
+	for _, want := range []string{
+		".SH NAME\nvirtlvm \\- manage", ".SS virtlvm volume move\n", `Use \fB\-\-to\-vg\fR or \fBx \-\-y\fR`,
+		"\n\\&.so is not", ".TP\n\\fB\\-\\-to\\-vg VG\\fR\nDestination",
+	} {
+		assert.Contains(t, string(roff(text)), want)
+	}
+}

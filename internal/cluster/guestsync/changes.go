@@ -1,0 +1,254 @@
+package guestsync
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+
+	"virtlvm/internal/api"
+	"virtlvm/internal/cluster/record/registration"
+	"virtlvm/internal/engine/env"
+	"virtlvm/internal/libvirt/domain"
+	"virtlvm/internal/libvirt/gueststate"
+	"virtlvm/internal/libvirt/running"
+)
+
+// changes is what a host has that the record may lack. It is secret.
+type changes struct {
+	ID         string                  `json:"id"` // of the registration that the bases refer to
+	Definition registration.Definition `json:"definition,omitzero"`
+	Base       registration.Base       `json:"base"`
+	Offered    []string                `json:"offered,omitempty"` // see note
+	State      map[string]stateChange  `json:"state,omitempty"`
+	End        *end                    `json:"end,omitempty"`
+}
+
+// String keeps the content out of the journal, which records the answers of other hosts.
+func (c changes) String() string {
+	return fmt.Sprintf("definition %.8s, %d changed states", c.Definition.Digest, len(c.State))
+}
+
+type stateChange struct {
+	Item gueststate.Item   `json:"item"`
+	Base registration.Base `json:"base"`
+	path string
+}
+
+type changesQuery struct {
+	UUID string `json:"uuid"`
+	Name string `json:"name"`
+}
+
+// localChanges reads this host's copy of a guest together with the bases that apply to it. withState includes all
+// state, changed or not.
+func (r *Registry) localChanges(uuid, name string, withState bool) (c changes, local copyOf, err error) {
+	var known note
+	unsaved := r.notes.update(uuid, func(n *note) {
+		if local, err = r.files.read(uuid, name); err == nil && n.VG != "" {
+			n.installed(local)
+			n.observe(local)
+		}
+		known = *n
+	})
+	c = changes{ID: known.ID, Definition: local.definition, Base: known.Definition, Offered: known.Offered, End: known.End}
+	if !withState {
+		return c, local, errors.Join(err, unsaved)
+	}
+	c.State = map[string]stateChange{}
+	for _, l := range local.state {
+		item, failed := r.files.capture(l)
+		c.State[l.Name], err = stateChange{item, known.baseOf(l, item, local), l.Path}, errors.Join(err, failed)
+	}
+	return c, local, err
+}
+
+// observe tells an edit from a definition that was restored from a backup, and remembers what that requires.
+func (n *note) observe(local copyOf) {
+	const maxOffered = 8
+	if n.Files == nil { // an earlier release did not note the paths
+		for _, l := range local.state {
+			if base, agreed := n.State[l.Name]; agreed {
+				n.agreeOn(l.Name, l.Path, base)
+			}
+		}
+	}
+	switch d := local.definition; {
+	case local.domain == nil, n.Definition == registration.Base{}:
+	case d.Digest == n.Definition.Local:
+		n.Modified = d.Time
+	case d.Time.Before(n.Modified) && !local.changed.Before(n.Modified): // an old file, rather than a clock that was set back
+		n.Definition, n.Offered, n.State, n.Files = registration.Base{}, nil, nil, nil
+	case !slices.Contains(n.Offered, d.Digest):
+		n.Offered = append(n.Offered[max(0, len(n.Offered)-maxOffered):], d.Digest)
+	}
+}
+
+// baseOf returns the base of the state at a location. A file at a path that the guest has not used here is a leftover,
+// possibly of another guest, unless an edit on this host has chosen that path.
+func (n note) baseOf(l gueststate.Location, item gueststate.Item, local copyOf) registration.Base {
+	base := n.State[l.Name]
+	switch agreed, used := n.Files[l.Path]; {
+	case !item.Exists(), item.Digest == base.Local:
+	case item.Digest == agreed:
+		return registration.Superseded(agreed)
+	case !used && !slices.Contains(n.Offered, local.definition.Digest):
+		return registration.Foreign
+	}
+	return base
+}
+
+func (n *note) agreeOn(name, path string, base registration.Base) {
+	if n.Files == nil {
+		n.Files = map[string]string{}
+	}
+	n.State[name], n.Files[path] = base, base.Local
+}
+
+// agreeOnDefinition notes that this host's file d corresponds to a stored definition.
+func (n *note) agreeOnDefinition(stored string, d registration.Definition) {
+	n.Definition, n.Installing, n.Modified = registration.Base{Stored: stored, Local: d.Digest}, "", d.Time
+	n.Offered = n.Offered[slices.Index(n.Offered, d.Digest)+1:]
+}
+
+// installed recognizes the result of an installation, which libvirt may have reformatted.
+func (n *note) installed(local copyOf) {
+	if n.Installing != "" && local.domain != nil && local.definition.Digest != n.Definition.Local {
+		n.agreeOnDefinition(n.Installing, local.definition)
+	}
+}
+
+// of returns the changes with the bases that apply to a registration.
+func (c changes) of(g *registration.Guest) changes {
+	if c.ID == g.ID {
+		// The host may not have learnt yet that its previous edit was stored.
+		if stored := g.Definition.Digest; g.Definition.Host == c.Definition.Host && slices.Contains(c.Offered, stored) {
+			c.Base = registration.Base{Stored: stored, Local: stored}
+		}
+		return c
+	}
+	other := changes{ID: g.ID, Definition: c.Definition, State: map[string]stateChange{}}
+	for name, s := range c.State {
+		other.State[name] = stateChange{s.Item, registration.Foreign, s.path}
+	}
+	return other
+}
+
+// hasEdit reports whether merging would change the definitions in the record.
+func (c changes) hasEdit(g *registration.Guest) bool {
+	relation := g.Relate(c.Definition, c.of(g).Base)
+	return relation == registration.Edited || relation == registration.Diverged
+}
+
+// hasState reports whether merging would change the state in the record.
+func (c changes) hasState(g *registration.Guest) bool {
+	for name, s := range c.of(g).State {
+		if s.Base.Compare(s.Item.Digest, g.State[name]) == registration.Edited {
+			return true
+		}
+	}
+	return false
+}
+
+// mergeDefinition adds a host's edit to the record.
+func (d *draft) mergeDefinition(c changes) {
+	if dom, err := domain.Parse([]byte(c.Definition.XML)); err == nil && dom.UUID == d.uuid {
+		d.Merge(c.Definition, c.of(d.Guest).Base)
+	}
+}
+
+// mergeStopped adds all changes of a host to the record of a guest that is not running.
+func (d *draft) mergeStopped(c changes) {
+	d.mergeDefinition(c)
+	c = c.of(d.Guest)
+	for name, s := range c.State {
+		if s.Base.Compare(s.Item.Digest, d.State[name]) == registration.Edited {
+			d.SetItem(d.sections, name, s.Item)
+			if name == gueststate.NVRAM && !d.Run.Open && d.Run.SavedOn() == "" { // not written by a run
+				d.AdoptFirmware(c.Definition)
+			}
+		}
+	}
+	if c.End.stops(d.Run) {
+		d.Run.Close(c.End.Reason)
+	}
+}
+
+// takeState stores the state of the host that runs the guest, which is the newest whatever the record has.
+func (d *draft) takeState(c changes) {
+	for name, s := range c.State {
+		if s.Item.Exists() && s.Item.Digest != d.State[name] {
+			d.SetItem(d.sections, name, s.Item)
+		}
+	}
+}
+
+// answerChanges answers api.RoutePeerRegistryChanges. State that is unchanged here is omitted.
+func (r *Registry) answerChanges(_ context.Context, _ string, q changesQuery) (changes, error) {
+	if err := checkUUID(q.UUID); err != nil {
+		return changes{}, err
+	}
+	if _, registered := r.e.Catalog.CachedRecord(q.UUID); !registered && r.notes.get(q.UUID).VG == "" {
+		return changes{}, nil // other guests' definitions and state do not leave this host
+	}
+	c, _, err := r.localChanges(q.UUID, q.Name, r.liveness(q.UUID) == running.Gone)
+	for name, s := range c.State {
+		if s.Item.Digest == s.Base.Local {
+			delete(c.State, name)
+		}
+	}
+	if err != nil {
+		return changes{}, undetermined("%v", err)
+	}
+	return c, nil
+}
+
+// reply is a host's answer to the request for its changes.
+type reply struct {
+	changes
+	host string
+	err  error // of kind not found if the host's release predates registration
+}
+
+// pull asks the other live hosts for their changes.
+func (r *Registry) pull(ctx context.Context, uuid, name string, hosts []string, timeout time.Duration) []reply {
+	ctx, cancel := context.WithTimeout(ctx, timeout)
+	defer cancel()
+	return env.Map(hosts, func(host string) reply {
+		answer := reply{host: host}
+		answer.err = r.e.Remote.Call(r.e.Branch(ctx, "changes of "+host), host, api.RoutePeerRegistryChanges, changesQuery{uuid, name}, &answer.changes)
+		answer.Definition.Host = host
+		return answer
+	})
+}
+
+func (r *Registry) liveness(uuid string) running.Liveness {
+	snap, err := r.Guests.Observe()
+	if err != nil {
+		return running.Unknown
+	}
+	return snap.Liveness(uuid, "")
+}
+
+// agree notes which parts of this host's copy the known record contains.
+func (r *Registry) agree(uuid string, c changes, more func(*note)) error {
+	e := r.memory(uuid).entry
+	if e.Guest == nil { // unregistered meanwhile
+		return nil
+	}
+	return r.notes.update(uuid, func(n *note) {
+		n.about(e)
+		if stored := e.Guest.Definition.Digest; c.Definition.Digest == stored {
+			n.agreeOnDefinition(stored, c.Definition)
+		}
+		for name, s := range c.State {
+			if stored := e.Guest.State[name]; s.Item.Digest == stored {
+				n.agreeOn(name, s.path, registration.Base{Stored: stored, Local: stored})
+			}
+		}
+		if more != nil {
+			more(n)
+		}
+	})
+}

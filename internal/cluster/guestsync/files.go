@@ -1,0 +1,145 @@
+package guestsync
+
+import (
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"sync"
+	"syscall"
+	"time"
+
+	"virtlvm/internal/cluster/lookup"
+	"virtlvm/internal/cluster/record/registration"
+	"virtlvm/internal/libvirt/domain"
+	"virtlvm/internal/libvirt/gueststate"
+)
+
+// files reads this host's copies of definitions and state.
+type files struct {
+	dir      string
+	saved    string // directory of managed-save images
+	resolver *domain.Resolver
+	host     string
+
+	mu      sync.Mutex
+	watched map[string][]string // paths by guest UUID
+}
+
+// copyOf is this host's copy of a guest. It is zero if the guest is not defined here.
+type copyOf struct {
+	domain     *domain.Domain
+	definition registration.Definition
+	changed    time.Time // ctime of the definition's file
+	state      []gueststate.Location
+}
+
+// read finds a guest's definition, which usually has the given name.
+func (f *files) read(uuid, name string) (copyOf, error) {
+	c, err := f.readFile(name)
+	if err != nil || c.domain.UUID != uuid {
+		if c, err = f.search(uuid, name); err != nil {
+			return c, err
+		}
+	}
+	paths := []string{f.path(name)}
+	if c.domain != nil {
+		c.state, paths[0] = gueststate.Locations(c.domain, f.resolver), f.path(c.domain.Name)
+		paths = append(paths, f.imagePath(c.domain.Name))
+	}
+	if _, uefi := c.definition.Firmware(); !uefi { // a file with the default name belongs to another guest
+		c.state = slices.DeleteFunc(c.state, func(l gueststate.Location) bool { return l.Implicit })
+	}
+	for _, l := range c.state {
+		paths = append(paths, f.resolver.Root+l.Path)
+	}
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	if f.watched == nil {
+		f.watched = map[string][]string{}
+	}
+	f.watched[uuid] = paths
+	return c, nil
+}
+
+func (f *files) search(uuid, name string) (copyOf, error) {
+	here := lookup.Host{Name: f.host, Definitions: func() ([]*domain.Domain, error) { return domain.ReadDefinitions(f.dir) }}
+	d, err := here.Definition(name, uuid)
+	if d == nil {
+		return copyOf{}, err
+	}
+	return f.readFile(d.Name)
+}
+
+func (f *files) path(name string) string { return filepath.Join(f.dir, filepath.Base(name+".xml")) }
+
+const imageSuffix = ".save"
+
+func (f *files) imagePath(name string) string {
+	return filepath.Join(f.saved, filepath.Base(name+imageSuffix))
+}
+
+func (f *files) readFile(name string) (c copyOf, err error) {
+	info, err := os.Stat(f.path(name))
+	if err != nil {
+		return c, err
+	}
+	text, err := os.ReadFile(f.path(name))
+	if err != nil {
+		return c, err
+	}
+	c.definition = registration.NewDefinition(text, f.host, info.ModTime())
+	if st, ok := info.Sys().(*syscall.Stat_t); ok {
+		c.changed = time.Unix(st.Ctim.Unix())
+	}
+	c.domain, err = domain.Parse(text)
+	return c, err
+}
+
+// capture reads state that QEMU or swtpm may be writing, and flushes it to the local disk. The local copy is then
+// never older than the record, even after a power failure.
+func (f *files) capture(l gueststate.Location) (item gueststate.Item, err error) {
+	const attempts = 5
+	path := f.resolver.Root + l.Path
+	for range attempts {
+		before := fingerprint(path)
+		if item, err = gueststate.Capture(path); fingerprint(path) != before {
+			continue
+		}
+		if err == nil && item.Exists() {
+			err = gueststate.Sync(path)
+		}
+		if !errors.Is(err, fs.ErrNotExist) {
+			return item, err
+		}
+	}
+	return item, undetermined("cannot read %s: it keeps changing", l.Path)
+}
+
+// fingerprint changes when the definition or the state of a guest does.
+func (f *files) fingerprint(uuid string) string {
+	f.mu.Lock()
+	paths := f.watched[uuid]
+	f.mu.Unlock()
+	return fingerprint(paths...)
+}
+
+func fingerprint(paths ...string) string {
+	var b strings.Builder
+	for _, path := range paths {
+		if target, err := filepath.EvalSymlinks(path); err == nil {
+			path = target
+		}
+		_ = filepath.Walk(path, func(file string, info fs.FileInfo, err error) error { // a missing file is a state too
+			if err == nil {
+				st, _ := info.Sys().(*syscall.Stat_t)
+				_, _ = fmt.Fprintln(&b, file, st.Ino, st.Size, st.Ctim)
+			}
+			return nil
+		})
+	}
+	return b.String()
+}

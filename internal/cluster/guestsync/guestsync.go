@@ -1,0 +1,146 @@
+// Package guestsync keeps this host's definitions, NVRAM and TPM state of registered guests in step with their records
+// on the shared storage, and records their runs.
+//
+// A registered guest holds its record like a disk, so the record's lock excludes every start of the guest elsewhere.
+// Only the holder of that lock writes: the host that runs the guest, or any host for a moment while it is stopped.
+package guestsync
+
+import (
+	"cmp"
+	"context"
+	"maps"
+	"path/filepath"
+	"slices"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"virtlvm/internal/cluster/record"
+	"virtlvm/internal/cluster/record/registration"
+	"virtlvm/internal/engine"
+	"virtlvm/internal/engine/env"
+	"virtlvm/internal/libvirt/domain"
+	"virtlvm/internal/libvirt/gueststate"
+	"virtlvm/internal/san/lvm"
+)
+
+// Libvirt is the part of rpc.Virt that the registry uses. It is never called on a hook's path, nor while a guest's
+// turn is taken, because a hook may be waiting for that turn.
+type Libvirt interface {
+	Define(ctx context.Context, xml string) error
+	Undefine(ctx context.Context, uuid string) error
+	Start(ctx context.Context, uuid string) error
+	RemoveManagedSave(ctx context.Context, uuid string) error
+	// ShutoffReason returns the reason in the words of the release hook, or "" while the guest is active.
+	ShutoffReason(ctx context.Context, uuid string) (string, error)
+}
+
+// Options are the dependencies of a Registry.
+type Options struct {
+	Libvirt     Libvirt
+	Guests      env.Guests
+	Resolver    *domain.Resolver
+	Definitions string // libvirt's directory
+	Saved       string // libvirt's directory of managed-save images; by default the usual one
+	Dir         string // for this host's notes and copies of conflicting definitions
+	// Watchdog returns an error unless this host is reset when it loses its leases.
+	Watchdog func(context.Context) error
+	// GoingDown reports whether this host is shutting down.
+	GoingDown func() bool
+}
+
+// Registry is safe for concurrent use.
+type Registry struct {
+	Options
+	// Interrupted is raised when a guest that should be running has ended.
+	Interrupted env.Flag
+
+	e       *engine.Engine
+	records record.Store
+	notes   *notes
+	former  *notes // of registrations that have ended
+	files   *files
+	hosts   *hosts
+	kicked  env.Flag
+	slots   chan struct{} // limits the guests that are reconciled at once
+
+	complete atomic.Bool // the latest Rescan could list every VG
+
+	mu     sync.Mutex
+	guests map[string]*guest // by UUID
+}
+
+// guest is what the registry remembers of a registered guest. Registry.mu guards the fields.
+type guest struct {
+	turn     chan struct{} // serializes changes to the record and to the local state
+	entry    registration.Entry
+	segments []lvm.Extent
+
+	checked  string    // the local situation at the last reconciliation; see Registry.situation
+	retryAt  time.Time // of a reconciliation that has failed
+	announce bool      // other hosts should read the record
+	since    time.Time // start of the run on this host
+	restart  *restart  // an automatic restart in progress
+}
+
+// New creates the registry of a host and connects it to the engine, which must not be running yet.
+func New(e *engine.Engine, o Options) *Registry {
+	const parallel = 8
+	saved := cmp.Or(o.Saved, o.Resolver.Root+gueststate.LibvirtDir+"/qemu/save")
+	r := &Registry{
+		Options: o, Interrupted: make(env.Flag, 1), e: e, notes: &notes{dir: o.Dir}, kicked: make(env.Flag, 1),
+		former: &notes{dir: filepath.Join(o.Dir, "former")},
+		files:  &files{dir: o.Definitions, saved: saved, resolver: o.Resolver, host: e.Host}, hosts: &hosts{e: e, watchdog: o.Watchdog},
+		slots: make(chan struct{}, parallel), guests: map[string]*guest{},
+		records: record.Store{Root: o.Resolver.Root, Engine: recordEngine{e.Catalog, e.Commands, e.Editor}},
+	}
+	e.Hooks.Registry, e.Resolver.RecordVG = r, func(uuid string) string { return r.notes.get(uuid).VG }
+	return r
+}
+
+// with runs a function on the memory of a guest, which it creates if necessary.
+func (r *Registry) with(uuid string, f func(*guest)) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if r.guests[uuid] == nil {
+		r.guests[uuid] = &guest{turn: make(chan struct{}, 1), entry: registration.Entry{UUID: uuid}}
+	}
+	f(r.guests[uuid])
+}
+
+func (r *Registry) memory(uuid string) (copied guest) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if g := r.guests[uuid]; g != nil {
+		return *g
+	}
+	return copied
+}
+
+// Entries returns the registered guests as they were last read, sorted by name.
+func (r *Registry) Entries() (all []registration.Entry) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	for g := range maps.Values(r.guests) {
+		if g.entry.Volume.VG != "" {
+			all = append(all, g.entry)
+		}
+	}
+	slices.SortFunc(all, func(a, b registration.Entry) int {
+		return cmp.Or(cmp.Compare(a.Name, b.Name), cmp.Compare(a.UUID, b.UUID))
+	})
+	return all
+}
+
+// inTurn runs a function while no other changes the guest's record or local state.
+func (r *Registry) inTurn(ctx context.Context, uuid string, f func() error) error {
+	var turn chan struct{}
+	r.with(uuid, func(g *guest) { turn = g.turn })
+	select {
+	case turn <- struct{}{}:
+		defer func() { <-turn }()
+		return f()
+	case <-ctx.Done():
+		return undetermined("timed out waiting for another update of the guest's record; try again")
+	}
+}

@@ -1,0 +1,280 @@
+package guestsync
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"virtlvm/internal/api"
+	"virtlvm/internal/base/model"
+	"virtlvm/internal/cluster/record/registration"
+	"virtlvm/internal/engine/handoff"
+	"virtlvm/internal/libvirt/domain"
+	"virtlvm/internal/libvirt/running"
+)
+
+// How long a start waits for the changes of other hosts. A restart must not be held up by a network failure.
+const (
+	pullTimeout        = 10 * time.Second
+	restartPullTimeout = 2 * time.Second
+)
+
+// endTimeout bounds the release hook's wait for the record.
+const endTimeout = 40 * time.Second
+
+// Starting implements lifecycle.Registry. It refuses a definition that is not the newest, brings the state up to date
+// and opens the run.
+func (r *Registry) Starting(ctx context.Context, dom *domain.Domain) error {
+	h, held := r.recordHold(dom.UUID)
+	if !held {
+		if r.memory(dom.UUID).restart != nil {
+			return inUse("it is no longer registered, so it is not restarted automatically")
+		}
+		r.logFailure(dom.UUID, r.claim(dom.UUID))
+		return nil
+	}
+	defer r.recheck(dom.UUID)
+	return r.inTurn(ctx, dom.UUID, func() error {
+		if h.Phase == model.PhaseIncoming {
+			return r.expectArrival(ctx, dom.UUID, r.volumeOf(h))
+		}
+		var c changes
+		var serial uint64
+		err := r.update(ctx, dom.UUID, r.volumeOf(h), func(d *draft) (err error) {
+			c, err = r.admit(ctx, d, dom)
+			serial = d.Run.Serial
+			return err
+		})
+		if err != nil {
+			return err
+		}
+		r.with(dom.UUID, func(g *guest) {
+			if g.since = r.e.Now(); g.restart != nil {
+				g.restart.counted = true
+			}
+		})
+		return r.agree(dom.UUID, c, func(n *note) { n.Serial, n.Own, n.End = serial, true, nil })
+	})
+}
+
+// expectArrival notes the run that a migration brings here. QEMU transfers the state.
+func (r *Registry) expectArrival(ctx context.Context, uuid string, v model.Volume) error {
+	var serial uint64
+	if err := r.update(ctx, uuid, v, func(d *draft) error {
+		serial = d.Run.Serial
+		return nil
+	}); err != nil {
+		r.e.Log.Warn("guest arrives with an unreadable record", "guest", uuid, "err", err)
+		return nil
+	}
+	r.with(uuid, func(g *guest) { g.since = time.Time{} })
+	return r.agree(uuid, changes{}, func(n *note) { n.Serial, n.Own, n.End = serial, false, nil })
+}
+
+// admit merges the changes of all hosts and opens a run, unless the guest must not start with this host's definition.
+func (r *Registry) admit(ctx context.Context, d *draft, dom *domain.Domain) (changes, error) {
+	name, automatic := dom.Name, r.memory(d.uuid).restart != nil
+	c, local, err := r.localChanges(d.uuid, name, true)
+	if err != nil {
+		return c, err
+	}
+	d.mergeStopped(c)
+	if err := r.mergeOthers(ctx, d, name, automatic); err != nil {
+		return c, err
+	}
+	resumes, err := r.checkImage(ctx, dom, d.Guest)
+	if err != nil {
+		return c, err
+	}
+	// An image contains the definition with which the guest was running.
+	if len(d.Conflicts) > 0 && !automatic && !resumes {
+		return c, r.conflictError(name, d.Guest)
+	}
+	if d.Relate(c.Definition, c.of(d.Guest).Base) != registration.Current && (!resumes || local.domain == nil) {
+		advice := cmp.Or(r.Problem(d.uuid), "start it again in a moment, or see 'virtlvm status'")
+		return c, inUse("the guest is registered, and %s does not have its newest definition yet; %s", r.e.Host, advice)
+	}
+	if automatic && d.Run.Host.Name != r.e.Host && r.LocalDisk(local.domain) != "" { // attached since it was enabled
+		return c, inUse("%s, and its data is on %s", r.LocalDisk(local.domain), d.Run.Host.Name)
+	}
+	self, err := r.hosts.self(ctx, d.volume.VG)
+	if err != nil {
+		return c, err
+	}
+	if !resumes {
+		err = d.FollowFirmware(d.sections)
+	}
+	if err = cmp.Or(err, r.installState(d, local, c)); err != nil {
+		return c, err
+	}
+	if automatic {
+		d.Run.Attempts = append(d.Run.Attempts, registration.Attempt{Host: r.e.Host})
+	} else {
+		d.Run.Attempts = nil
+	}
+	d.Run.Begin(self)
+	return c, nil
+}
+
+// mergeOthers fetches the changes of the other hosts. It fails if a host that is known to have some does not answer,
+// or if an automatic restart is no longer due.
+func (r *Registry) mergeOthers(ctx context.Context, d *draft, name string, automatic bool) error {
+	vg, age, timeout := d.volume.VG, recent, pullTimeout
+	if d.Run.Open {
+		age = 0
+	}
+	if automatic {
+		age, timeout = recent, restartPullTimeout // the supervisor has just read the table
+	}
+	table, err := r.hosts.table(ctx, vg, age)
+	if err != nil {
+		return err
+	}
+	heard := []string{r.e.Host}
+	for _, reply := range r.pull(ctx, d.uuid, name, r.hosts.others(ctx, vg, recent), timeout) {
+		switch {
+		case reply.err == nil:
+			d.mergeStopped(reply.changes)
+			heard = append(heard, reply.host)
+		case api.KindOf(reply.err) == api.KindNotFound:
+			heard = append(heard, reply.host)
+		}
+	}
+	if automatic {
+		if stopTagged(d.volume, d.Run) {
+			d.Run.Stop()
+		}
+		if condition := d.Condition(table); condition != registration.Due {
+			return inUse("its automatic restart is no longer due (%s)", condition)
+		}
+		return nil
+	}
+	if lost, _ := d.Run.Host.Lost(table); d.Run.Open && !lost && !slices.Contains(heard, d.Run.Host.Name) {
+		return undetermined("it last ran on %s, which has not stored its final NVRAM and TPM state and does not respond; see 'virtlvm status' on that host or, "+
+			"if it is gone for good, unregister the guest and register it again", d.Run.Host.Name)
+	}
+	for _, host := range editors(d.volume) {
+		if !slices.Contains(heard, host) {
+			return undetermined("its definition was edited on %s, which has not stored the edit and does not respond; to start it without that edit, run 'virtlvm guest resolve %s --keep %s'", host, name, api.KeepStored)
+		}
+	}
+	return nil
+}
+
+// editors returns the hosts that have tagged a record because they could not store an edit.
+func editors(v model.Volume) (hosts []string) {
+	for _, tag := range v.Tags {
+		if host, ok := strings.CutPrefix(tag, model.TagEdited); ok {
+			hosts = append(hosts, host)
+		}
+	}
+	return hosts
+}
+
+// Started implements lifecycle.Registry. From now on, the guest is wanted running.
+func (r *Registry) Started(ctx context.Context, uuid string) {
+	h, held := r.recordHold(uuid)
+	if !held || h.Phase != model.PhaseHeld {
+		return
+	}
+	// libvirt removes the image from which it has resumed, but not one that 'virsh create' has bypassed.
+	spent, _ := r.files.image(&domain.Domain{Name: h.Guest}) // the start has checked that it is readable
+	r.logFailure(uuid, r.notes.update(uuid, func(n *note) { n.Spent = spent }))
+	r.logFailure(uuid, r.inTurn(ctx, uuid, func() error {
+		return r.update(ctx, uuid, r.volumeOf(h), func(d *draft) error {
+			d.Run.Wanted = true
+			return nil
+		})
+	}))
+}
+
+// Ended implements lifecycle.Registry. It notes the reason, and stores it with the final state if the guest still
+// holds its record exclusively. Otherwise, reconciliation does so later.
+func (r *Registry) Ended(ctx context.Context, uuid, reason string, late bool) {
+	h, held := r.recordHold(uuid)
+	n := r.notes.get(uuid)
+	// The hook is also called after a refused start.
+	if n.VG == "" || n.End != nil || !n.Own && !held || r.liveness(uuid) != running.Gone {
+		return
+	}
+	defer r.recheck(uuid)
+	e := &end{Serial: n.Serial, Reason: strings.TrimPrefix(reason, "-"), To: h.Grant.Peer}
+	if known := r.memory(uuid).entry.Guest; known != nil && known.HA != nil && !late && e.Reason != registration.EndMigrated && r.GoingDown() {
+		e.Reason = registration.EndHostShutdown
+	}
+	if handoff.Stale(h) { // only the copy that a migration left behind has ended
+		e.Reason = registration.EndMigrated
+	}
+	e.Arriving = h.Phase == model.PhaseIncoming && e.Reason != registration.EndShutdown // only a guest that runs shuts down
+	r.logFailure(uuid, r.notes.update(uuid, func(n *note) { n.End = e }))
+	if late {
+		return
+	}
+	ctx, cancel := context.WithTimeout(ctx, endTimeout)
+	defer cancel()
+	r.logFailure(uuid, r.inTurn(ctx, uuid, func() error {
+		if !held || h.Phase != model.PhaseHeld {
+			return nil
+		}
+		return r.storeEnd(ctx, uuid, cmp.Or(h.Guest, uuid), n.Own, e)
+	}))
+	r.logFailure(uuid, r.tagStop(ctx, uuid))
+}
+
+// storeEnd writes the final state of a run. Unless the run is this host's own, the state files may never have been
+// written: QEMU does so only when it resumes a migrated guest.
+func (r *Registry) storeEnd(ctx context.Context, uuid, name string, own bool, e *end) error {
+	c, local, unread := r.localChanges(uuid, name, true)
+	if unread != nil {
+		return unread
+	}
+	err := r.lockedUpdate(ctx, uuid, func(d *draft) error {
+		if own && d.Run.Open && d.Run.Serial == e.Serial {
+			d.takeState(c)
+		}
+		d.mergeStopped(c)
+		r.closeRun(ctx, d, e)
+		d.Run = r.withImage(local.domain, d.Guest)
+		return nil
+	})
+	if err != nil {
+		return err
+	}
+	return r.agree(uuid, c, nil)
+}
+
+// closeRun applies the end of a run on this host. After a migration, the run continues on the destination, which is
+// then responsible for it.
+func (r *Registry) closeRun(ctx context.Context, d *draft, e *end) {
+	switch {
+	case e == nil || !d.Run.Open || d.Run.Serial != e.Serial || e.Reason == "":
+	case e.Reason != registration.EndMigrated:
+		d.Run.Close(e.Reason)
+	case e.To == "": // unknown, so whether it should be running is unknown too
+		d.Run.Close(registration.EndStopped)
+	case d.Run.Host.Name == r.e.Host:
+		table, _ := r.hosts.table(ctx, d.volume.VG, recent) // without it, the name identifies the host
+		there, _ := registration.Host{Name: e.To}.In(table)
+		d.Run.Host = registration.Host{Name: e.To, ID: there.ID, Generation: there.Gen, Watchdog: d.Run.Host.Watchdog}
+	}
+}
+
+func (r *Registry) logFailure(uuid string, err error) {
+	if err != nil && !errors.Is(err, context.Canceled) {
+		r.e.Log.Warn("cannot update the record of a guest; will retry", "guest", uuid, "err", err)
+	}
+}
+
+func (r *Registry) conflictError(name string, g *registration.Guest) error {
+	var files []string
+	for _, c := range g.Conflicts {
+		files = append(files, r.copyPath(name, c))
+	}
+	return api.NewError(api.KindInUse, fmt.Sprintf(
+		"the definition of %s has conflicting edits from %s; compare %s with 'virsh dumpxml --inactive', then run 'virtlvm guest resolve %s --keep HOST' or '--keep %s'",
+		name, strings.Join(g.ConflictHosts(), " and "), strings.Join(files, " and "), name, api.KeepStored))
+}

@@ -1,0 +1,113 @@
+package guestsync
+
+import (
+	"context"
+	"slices"
+	"sync"
+	"time"
+
+	"virtlvm/internal/base/model"
+	"virtlvm/internal/cluster/record/registration"
+	"virtlvm/internal/engine"
+	"virtlvm/internal/engine/activation"
+	"virtlvm/internal/engine/inventory"
+	"virtlvm/internal/engine/volume"
+	"virtlvm/internal/san/lease"
+)
+
+// recent is the age up to which a start trusts the host table and the watchdog's state, to save their queries. The
+// next scan corrects the record if they have changed.
+const recent = 90 * time.Second
+
+// recordEngine selects the components that implement record.Engine.
+type recordEngine struct {
+	*inventory.Catalog
+	*activation.Commands
+	*volume.Editor
+}
+
+// hosts caches what sanlock knows about the hosts.
+type hosts struct {
+	e        *engine.Engine
+	watchdog func(context.Context) error
+
+	mu     sync.Mutex
+	tables map[string]cached[map[int]lease.Host] // by VG
+	armed  cached[bool]
+}
+
+type cached[T any] struct {
+	value T
+	at    time.Duration // uptime; 0 if never read
+}
+
+func (c cached[T]) within(age, now time.Duration) bool { return c.at > 0 && now-c.at < age }
+
+// table returns the hosts of a lockspace, read at most age ago.
+func (h *hosts) table(ctx context.Context, vg string, age time.Duration) (map[int]lease.Host, error) {
+	h.mu.Lock()
+	known := h.tables[vg]
+	h.mu.Unlock()
+	if known.within(age, h.e.Uptime()) {
+		return known.value, nil
+	}
+	table, err := h.e.Locks.Hosts(ctx, vg)
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	if h.tables == nil {
+		h.tables = map[string]cached[map[int]lease.Host]{}
+	}
+	if delete(h.tables, vg); err != nil {
+		return nil, err
+	}
+	h.tables[vg] = cached[map[int]lease.Host]{table, h.e.Uptime()}
+	return table, nil
+}
+
+func (h *hosts) hasWatchdog(ctx context.Context, age time.Duration) bool {
+	h.mu.Lock()
+	known := h.armed
+	h.mu.Unlock()
+	if known.within(age, h.e.Uptime()) {
+		return known.value
+	}
+	armed := h.watchdog(ctx) == nil
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	h.armed = cached[bool]{armed, h.e.Uptime()}
+	return armed
+}
+
+// self describes this host for a run.
+func (h *hosts) self(ctx context.Context, vg string) (registration.Host, error) {
+	me := registration.Host{Name: h.e.Host, Boot: h.e.BootID, Watchdog: h.hasWatchdog(ctx, recent)}
+	table, err := h.table(ctx, vg, recent)
+	for _, host := range table {
+		if host.Self {
+			me.ID, me.Generation = host.ID, host.Gen
+		}
+	}
+	return me, err
+}
+
+// others returns the other hosts that renew their leases, or may do so.
+func (h *hosts) others(ctx context.Context, vg string, age time.Duration) (names []string) {
+	table, _ := h.table(ctx, vg, age) // without the storage, nothing can be stored or started
+	for _, host := range table {
+		if !host.Self && host.Name != "" && host.State != model.HostDead && host.State != model.HostFail {
+			names = append(names, host.Name)
+		}
+	}
+	slices.Sort(names)
+	return slices.Compact(names)
+}
+
+// Hosts reads the host table of a VG's lockspace.
+func (r *Registry) Hosts(ctx context.Context, vg string) (map[int]lease.Host, error) {
+	return r.hosts.table(ctx, vg, 0)
+}
+
+// Rejoin starts a lockspace again that was dropped when this host lost the storage.
+func (r *Registry) Rejoin(ctx context.Context, vg string) error {
+	return r.e.Lockspaces.Rejoin(ctx, vg)
+}

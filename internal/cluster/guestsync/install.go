@@ -1,0 +1,125 @@
+package guestsync
+
+import (
+	"context"
+	"errors"
+	"fmt"
+
+	"virtlvm/internal/api"
+	"virtlvm/internal/cluster/record/registration"
+	"virtlvm/internal/libvirt/domain"
+	"virtlvm/internal/libvirt/gueststate"
+)
+
+// Labels of the state that an installation sets aside: an outdated copy only until it is replaced, others for good.
+const (
+	labelOutdated = "outdated"
+	labelDiverged = "conflict"
+)
+
+// installDefinition replaces this host's definition by the stored one, if that loses nothing. It must be called
+// without the guest's turn.
+func (r *Registry) installDefinition(ctx context.Context, e registration.Entry) error {
+	c, local, err := r.localChanges(e.UUID, e.Name, false)
+	if err != nil {
+		return err
+	}
+	stored := e.Guest.Definition
+	switch e.Guest.Relate(c.Definition, c.of(e.Guest).Base) {
+	case registration.Current, registration.Edited, registration.Diverged:
+		return nil
+	case registration.Unrelated:
+		if err := r.keepCopy(e.Name, c.Definition); err != nil {
+			return err
+		}
+		what := "replaces a different one"
+		if !e.Guest.CanTake(c.Definition) {
+			what = "cannot be renamed while the guest is running or saved, so it replaces the one named " + local.domain.Name
+		}
+		r.e.Health.Event(api.EventGuest, e.Name, fmt.Sprintf("the registered definition of %s %s, which is kept in %s", e.Name, what, r.copyPath(e.Name, c.Definition)))
+	case registration.Outdated:
+		if local.domain != nil {
+			if err := r.keepEarlier(e.UUID, c.Definition); err != nil {
+				return err
+			}
+		}
+	}
+	if other, err := r.files.readFile(e.Name); err == nil && other.domain.UUID != e.UUID {
+		return inUse("another guest (UUID %s) has its name on %s; rename one of them with 'virsh domrename', undefine the other, or unregister this one on another host", other.domain.UUID, r.e.Host)
+	}
+	if local.domain != nil && local.domain.Name != e.Name { // libvirt cannot rename a guest by defining it
+		if err := r.Libvirt.Undefine(ctx, e.UUID); err != nil {
+			return fmt.Errorf("cannot rename it from %s: %w", local.domain.Name, err)
+		}
+	}
+	var before registration.Base
+	err = r.agree(e.UUID, changes{}, func(n *note) {
+		n.Created = n.Created || local.domain == nil && n.Definition == registration.Base{}
+		n.Offered = nil
+		before, n.Definition.Local, n.Installing = n.Definition, c.Definition.Digest, stored.Digest
+	})
+	if err != nil {
+		return err
+	}
+	if err = r.Libvirt.Define(ctx, stored.XML); api.KindOf(err) == api.KindUnknown {
+		return err // it may still take effect
+	}
+	failed := err
+	return errors.Join(failed, r.notes.update(e.UUID, func(n *note) {
+		now, err := r.files.read(e.UUID, e.Name)
+		switch {
+		case n.Installing != stored.Digest:
+		case failed != nil:
+			n.Definition, n.Installing = before, ""
+		case err == nil:
+			n.agreeOnDefinition(stored.Digest, now.definition)
+			r.e.Log.Info("installed the newest definition of a registered guest", "guest", e.Name)
+		}
+	}))
+}
+
+// installState replaces outdated local state by the record's, and updates c accordingly. The caller has the guest's
+// turn, and no QEMU of the guest exists here.
+func (r *Registry) installState(d *draft, local copyOf, c changes) error {
+	for _, l := range local.state {
+		s := c.of(d.Guest).State[l.Name]
+		relation := s.Base.Compare(s.Item.Digest, d.State[l.Name])
+		// State on shared storage is the newest by itself, and a guest on another host may have it open.
+		if relation == registration.Current || relation == registration.Edited || s.Item.Exists() && !gueststate.Local(r.Resolver.Root+l.Path) {
+			continue
+		}
+		item, err := d.Item(d.sections, l.Name)
+		if err == nil {
+			err = r.replaceState(local.domain, l, item, relation == registration.Diverged)
+		}
+		if err != nil {
+			return fmt.Errorf("cannot install its newest %s state: %w", l.Name, err)
+		}
+		c.State[l.Name] = stateChange{item, s.Base, l.Path}
+	}
+	return nil
+}
+
+func (r *Registry) replaceState(dom *domain.Domain, l gueststate.Location, item gueststate.Item, keep bool) error {
+	all, err := domain.ReadDefinitions(r.Definitions)
+	if err != nil {
+		return err
+	}
+	if other := gueststate.OtherUser(l.Path, dom.UUID, all, r.Resolver); other != "" {
+		return inUse("guest %s also uses %s; give one of the guests another path", other, l.Path)
+	}
+	path := r.Resolver.Root + l.Path
+	if !keep {
+		return gueststate.Replace(path, item, labelOutdated)
+	}
+	if item.Exists() {
+		err = gueststate.Restore(path, item, labelDiverged)
+	} else {
+		err = gueststate.SetAside(path, labelDiverged)
+	}
+	if err != nil {
+		return err
+	}
+	r.e.Health.Event(api.EventGuest, dom.Name, fmt.Sprintf("the registered %s state of %s replaces a different one, which is kept next to %s", l.Name, dom.Name, l.Path))
+	return nil
+}

@@ -1,0 +1,48 @@
+package guestsync
+
+import (
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"slices"
+
+	"virtlvm/internal/cluster/record/registration"
+)
+
+// maxEarlier is the number of replaced definitions that a host keeps of each guest.
+const maxEarlier = 32
+
+func (r *Registry) copyPath(name string, d registration.Definition) string {
+	return filepath.Join(r.Dir, "kept", filepath.Base(fmt.Sprintf("%s.%s.%.8s.xml", name, d.Host, d.Digest)))
+}
+
+// keepCopy writes a definition to a file that virtlvm never removes.
+func (r *Registry) keepCopy(name string, d registration.Definition) error {
+	path := r.copyPath(name, d)
+	if _, err := os.Stat(path); err == nil {
+		return nil
+	}
+	return writeFile(path, []byte(d.XML))
+}
+
+// keepEarlier adds a definition that is about to be replaced to the guest's history, and drops the oldest.
+func (r *Registry) keepEarlier(uuid string, d registration.Definition) error {
+	dir := filepath.Join(r.Dir, "kept", "earlier", uuid)
+	if err := writeFile(filepath.Join(dir, fmt.Sprintf("%.8s.xml", d.Digest)), []byte(d.XML)); err != nil {
+		return err
+	}
+	entries, err := os.ReadDir(dir)
+	var all []fs.FileInfo
+	for _, entry := range entries {
+		if info, err := entry.Info(); err == nil {
+			all = append(all, info)
+		}
+	}
+	slices.SortFunc(all, func(a, b fs.FileInfo) int { return a.ModTime().Compare(b.ModTime()) })
+	for _, info := range all[:max(0, len(all)-maxEarlier)] {
+		err = errors.Join(err, os.RemoveAll(filepath.Join(dir, info.Name())))
+	}
+	return err
+}

@@ -1,0 +1,121 @@
+package guestsync
+
+import (
+	"context"
+	"time"
+
+	"virtlvm/internal/api"
+	"virtlvm/internal/engine/env"
+	"virtlvm/internal/libvirt/running"
+)
+
+// syncRequest is the request of api.RoutePeerRegistrySync.
+type syncRequest struct {
+	UUID string `json:"uuid"`
+	VG   string `json:"vg"`
+	// Pull asks the host that runs the guest to fetch edits.
+	Pull bool `json:"pull,omitempty"`
+	// Scan is set if the guest has been registered or unregistered.
+	Scan bool `json:"scan,omitempty"`
+	// Withdraw asks for the removal of a definition and state that exist only because of the registration.
+	Withdraw bool `json:"withdraw,omitempty"`
+}
+
+// announce tells the other hosts about a changed record. They would otherwise notice it at their next scan.
+func (r *Registry) announce(ctx context.Context, uuid string) {
+	var due bool
+	r.with(uuid, func(g *guest) { due, g.announce = g.announce, false })
+	if vg := r.memory(uuid).entry.Volume.VG; due && vg != "" {
+		r.notify(ctx, vg, syncRequest{UUID: uuid})
+	}
+}
+
+// notify sends a request to the other live hosts and returns their errors.
+func (r *Registry) notify(ctx context.Context, vg string, q syncRequest) map[string]error {
+	const timeout = 30 * time.Second
+	ctx, cancel := context.WithTimeout(ctx, timeout)
+	defer cancel()
+	q.VG = vg
+	hosts, failed := r.hosts.others(ctx, vg, retryPause), map[string]error{}
+	for i, err := range env.Map(hosts, func(host string) error {
+		return r.e.Remote.Call(r.e.Branch(ctx, "notifies "+host), host, api.RoutePeerRegistrySync, q, &struct{}{})
+	}) {
+		if err != nil {
+			failed[hosts[i]] = err
+		}
+	}
+	return failed
+}
+
+// answerSync answers api.RoutePeerRegistrySync when the guest is up to date here.
+func (r *Registry) answerSync(ctx context.Context, _ string, q syncRequest) (none struct{}, err error) {
+	if err := checkUUID(q.UUID); err != nil {
+		return none, err
+	}
+	if err := r.e.Signals.AwaitReady(ctx); err != nil || !r.e.Scope.IsManaged(q.VG) {
+		return none, err
+	}
+	if q.Scan || r.memory(q.UUID).entry.Guest == nil {
+		r.Scan(ctx, q.VG)
+	} else {
+		r.reread(ctx, q.UUID)
+	}
+	switch {
+	case r.memory(q.UUID).entry.Volume.VG == "":
+		if q.Withdraw {
+			err = r.withdraw(ctx, q.UUID, endingKept)
+		}
+	case q.Pull && r.liveness(q.UUID) == running.Gone: // not for this host
+	case q.Pull:
+		err = r.inTurn(ctx, q.UUID, func() error { return r.storeRunning(ctx, q.UUID, true) })
+	case q.Scan:
+		r.followEndings(ctx) // an unregistered guest may still have the name
+		err = r.report(q.UUID, r.reconcile(ctx, q.UUID, false))
+	}
+	if r.kicked.Set(); err != nil {
+		return none, inUse("%v", err) // "not found" would mean an older release
+	}
+	return none, nil
+}
+
+// PeerRoutes returns the requests that the registries of other hosts send.
+func (r *Registry) PeerRoutes() []api.PeerRoute {
+	return []api.PeerRoute{
+		api.NewPeerRoute(api.RoutePeerRegistryChanges, r.answerChanges),
+		api.NewPeerRoute(api.RoutePeerRegistrySync, r.answerSync),
+		api.NewPeerRoute(api.RoutePeerRegistryHost, r.answerHost),
+		api.NewPeerRoute(api.RoutePeerRegistrySaved, r.answerSaved),
+		api.NewPeerRoute(api.RoutePeerRegistryDiscard, r.answerDiscard),
+		api.NewPeerRoute(api.RoutePeerRegistryReset, r.answerReset),
+		api.NewPeerRoute(api.RoutePeerRegistryEnding, r.answerEnding),
+		api.NewPeerRoute(api.RoutePeerRegistryAbandon, r.answerAbandon),
+	}
+}
+
+func (r *Registry) answerHost(ctx context.Context, _ string, _ struct{}) (h api.RestartHost, _ error) {
+	if err := r.Watchdog(ctx); err != nil {
+		h.NoWatchdog = err.Error()
+	}
+	return h, nil
+}
+
+// Watchdogs asks the live hosts of a VG, including this one, for their watchdogs. The error of a host is nil if it has
+// one, of kind unsupported if it has none, and of kind not found if its release predates registration.
+func (r *Registry) Watchdogs(ctx context.Context, vg string) map[string]error {
+	hosts, all := append(r.hosts.others(ctx, vg, 0), r.e.Host), map[string]error{}
+	for i, err := range env.Map(hosts, func(host string) (err error) {
+		var h api.RestartHost
+		if host == r.e.Host {
+			h, err = r.answerHost(ctx, host, struct{}{})
+		} else {
+			err = r.e.Remote.Call(ctx, host, api.RoutePeerRegistryHost, struct{}{}, &h)
+		}
+		if h.NoWatchdog != "" {
+			return api.NewError(api.KindUnsupported, h.NoWatchdog)
+		}
+		return err
+	}) {
+		all[hosts[i]] = err
+	}
+	return all
+}

@@ -1,0 +1,101 @@
+package guestsync
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"slices"
+
+	"virtlvm/internal/api"
+	"virtlvm/internal/cluster/record/registration"
+	"virtlvm/internal/engine/inventory"
+	"virtlvm/internal/engine/message"
+)
+
+// restart marks a start as automatic. The hook then verifies under the lock that it is still due, and counts it.
+type restart struct{ counted bool }
+
+// Restart starts a guest whose automatic restart is due. A failure is counted in the record, unless it is only because
+// a volume is locked or libvirt is down.
+func (r *Registry) Restart(ctx context.Context, uuid string) error {
+	e := r.memory(uuid).entry
+	if e.Guest == nil {
+		return api.NewError(api.KindNotFound, "the guest is not registered")
+	}
+	r.logFailure(uuid, cmp.Or(r.dropOutdatedImage(ctx, e), r.installDefinition(ctx, e))) // the hook refuses what is outdated
+	attempt := &restart{}
+	r.with(uuid, func(g *guest) { g.restart = attempt })
+	failed := r.Libvirt.Start(ctx, uuid)
+	var counted bool
+	r.with(uuid, func(g *guest) { g.restart, counted = nil, attempt.counted })
+	switch kind := api.KindOf(failed); {
+	case failed == nil:
+		r.e.Health.Event(api.EventGuest, e.Name, fmt.Sprintf("restarted %s, which last ran on %s (%s)", e.Name, e.Guest.Run.Host.Name, whyEnded(e.Guest.Run)))
+		return nil
+	case kind == api.KindUnreachable, kind == api.KindUnknown, r.inTransition(uuid):
+	case !counted && r.disksLocked(ctx, e):
+		r.logFailure(uuid, r.yield(ctx, e))
+	default:
+		if err := r.countFailure(ctx, e, counted, failed); !locked(err) {
+			r.logFailure(uuid, err)
+		}
+	}
+	return failed
+}
+
+func whyEnded(run registration.Run) string {
+	if run.Open {
+		return registration.EndHostFailed
+	}
+	if run.SavedOn() != "" {
+		return registration.EndHostShutdown
+	}
+	return run.End
+}
+
+func (r *Registry) countFailure(ctx context.Context, e registration.Entry, counted bool, failed error) error {
+	table, err := r.Hosts(ctx, e.Volume.VG)
+	if err != nil {
+		return err
+	}
+	attempt := registration.Attempt{Host: r.e.Host, Error: message.OneLine(failed.Error())}
+	return r.Change(ctx, e.UUID, func(g *registration.Guest) error {
+		last := len(g.Run.Attempts) - 1
+		switch {
+		case counted && last >= 0 && g.Run.Attempts[last].Host == r.e.Host:
+			g.Run.Attempts[last] = attempt
+		case !counted && g.Condition(table) == registration.Due:
+			g.Run.Attempts = append(g.Run.Attempts, attempt)
+		}
+		return nil
+	})
+}
+
+// disksLocked reports whether somebody else holds a disk of a guest, or whether that cannot be determined.
+func (r *Registry) disksLocked(ctx context.Context, e registration.Entry) bool {
+	local, err := r.files.read(e.UUID, e.Name)
+	if err != nil || local.domain == nil {
+		return false
+	}
+	images, err := r.e.Resolver.Next(ctx, r.e.Resolver.Walks(local.domain))
+	kind := api.KindOf(err)
+	return kind == api.KindLocking || kind == api.KindStuck || slices.ContainsFunc(images, func(im inventory.Image) bool {
+		return im.Managed && r.e.Commands.Free(ctx, work(e.UUID), im.Need.Volume, im.Role) != nil
+	})
+}
+
+// yield cancels the restart of a guest that runs without holding its record, on a host with an older release. That
+// host would not record a deliberate stop.
+func (r *Registry) yield(ctx context.Context, e registration.Entry) error {
+	for host, err := range r.Watchdogs(ctx, e.Volume.VG) {
+		var there api.GuestAnswer
+		if api.KindOf(err) != api.KindNotFound || r.e.Remote.Call(ctx, host, api.RoutePeerGuest, api.GuestQuery{UUID: e.UUID}, &there) != nil || !there.Present {
+			continue
+		}
+		return r.Change(ctx, e.UUID, func(g *registration.Guest) error {
+			g.Run.Close(registration.EndUnmanaged)
+			return nil
+		})
+	}
+	return nil
+}

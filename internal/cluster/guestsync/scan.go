@@ -1,0 +1,126 @@
+package guestsync
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+
+	"virtlvm/internal/base/model"
+	"virtlvm/internal/cluster/record/registration"
+)
+
+// Scan lists the records in VGs and reads those that have changed. It reports whether it could list them all.
+func (r *Registry) Scan(ctx context.Context, vgs ...string) (complete bool) {
+	complete = true
+	for _, vg := range vgs {
+		known := r.knownIn(vg)
+		err := r.scan(ctx, vg, known)
+		if complete = complete && err == nil; err != nil && len(known) > 0 {
+			err = fmt.Errorf("cannot list the registered guests of volume group %s: %w", vg, err)
+		} else {
+			err = nil // the engine reports an unusable VG
+		}
+		r.e.Health.Set(topicScan+vg, err)
+	}
+	r.kicked.Set()
+	return complete
+}
+
+// knownIn returns the guests that this host believes to be registered in a VG.
+func (r *Registry) knownIn(vg string) (uuids []string) {
+	for uuid, in := range r.notes.all() {
+		if in == vg {
+			uuids = append(uuids, uuid)
+		}
+	}
+	for _, e := range r.Entries() {
+		if e.Volume.VG == vg && !slices.Contains(uuids, e.UUID) {
+			uuids = append(uuids, e.UUID)
+		}
+	}
+	return uuids
+}
+
+func (r *Registry) scan(ctx context.Context, vg string, known []string) error {
+	inv, err := r.e.Catalog.List(ctx, vg)
+	if err != nil {
+		return err
+	}
+	// The supervisor rejoins a dropped lockspace only for records that this daemon has read, and it needs one to read them.
+	unread := func(uuid string) bool { return r.notes.get(uuid).Protected && r.memory(uuid).entry.Guest == nil }
+	if inv != nil && inv.Unlocked && slices.ContainsFunc(known, unread) {
+		if err = r.Rejoin(ctx, vg); err == nil {
+			inv, err = r.e.Catalog.List(ctx, vg)
+		}
+		if err != nil {
+			return err
+		}
+	}
+	if inv == nil || inv.Unlocked {
+		return undetermined("it is not visible, or its lockspace is not started")
+	}
+	found := map[string]model.Volume{}
+	for _, v := range inv.ByName {
+		if uuid, ok := v.HasTagOf(model.TagRecord); ok && v.HasTag(model.TagRegistered) && v.LV == model.RecordLV(uuid) {
+			found[uuid] = v
+		}
+	}
+	for _, uuid := range known {
+		if _, still := found[uuid]; !still {
+			r.forget(uuid)
+		}
+	}
+	if len(found) == 0 {
+		return nil
+	}
+	segments, err := r.e.Catalog.Segments(ctx, vg)
+	if err != nil {
+		return err
+	}
+	_, _ = r.hosts.table(ctx, vg, retryPause) // keeps starts from having to ask
+	r.hosts.hasWatchdog(ctx, retryPause)
+	for uuid, v := range found {
+		r.with(uuid, func(g *guest) {
+			if g.entry.Volume.ID != v.ID {
+				g.entry = registration.Entry{UUID: uuid}
+			}
+			g.entry.Volume, g.segments = v, segments[v.LV]
+			if run := g.entry.Guest; run != nil && run.Run.Open && run.Run.Host.Name == r.e.Host {
+				g.checked = "" // the run depends on time and on the state of this host
+			}
+		})
+	}
+	return r.Reread(ctx, vg)
+}
+
+// Reread reads the known records of a VG without running LVM. It gives up if the storage does not respond.
+func (r *Registry) Reread(ctx context.Context, vg string) error {
+	for _, e := range r.Entries() {
+		if e.Volume.VG != vg {
+			continue
+		}
+		r.reread(ctx, e.UUID)
+		if err := r.memory(e.UUID).entry.Err; errors.Is(err, context.DeadlineExceeded) {
+			return err
+		}
+	}
+	return nil
+}
+
+func (r *Registry) reread(ctx context.Context, uuid string) {
+	m := r.memory(uuid)
+	if m.entry.Volume.VG == "" {
+		return
+	}
+	known := m.entry.Generation
+	if m.entry.Err != nil {
+		known = 0
+	}
+	rec, err := r.records.ReadChanged(ctx, m.entry.Volume, m.segments, known)
+	if err == nil && rec.Sections != nil {
+		err = r.adopt(uuid, rec)
+	}
+	r.with(uuid, func(g *guest) { g.entry.Err, g.entry.Name = err, cmp.Or(g.entry.Name, rec.Name) })
+}

@@ -1,0 +1,173 @@
+package guestsync
+
+import (
+	"bytes"
+	"cmp"
+	"context"
+	"fmt"
+	"maps"
+	"slices"
+
+	"virtlvm/internal/api"
+	"virtlvm/internal/base/model"
+	"virtlvm/internal/cluster/record"
+	"virtlvm/internal/cluster/record/registration"
+	"virtlvm/internal/engine/activation"
+	"virtlvm/internal/engine/hold"
+	"virtlvm/internal/libvirt/domain"
+)
+
+// draft is a record that is being read or changed.
+type draft struct {
+	*registration.Guest
+	uuid     string
+	volume   model.Volume
+	sections registration.Sections
+}
+
+func work(uuid string) activation.Work {
+	return activation.Work{Key: model.RegistryKey(uuid), Guest: uuid}
+}
+
+// recordHold returns the guest's own hold on its record.
+func (r *Registry) recordHold(uuid string) (model.Hold, bool) {
+	for _, h := range r.e.Holds.HoldsBy(uuid) {
+		if h.IsRecord() && h.Phase != model.PhaseEnding {
+			return h, true
+		}
+	}
+	return model.Hold{}, false
+}
+
+// volumeOf completes a hold with the metadata that growing the record needs.
+func (r *Registry) volumeOf(h model.Hold) model.Volume {
+	if v, ok := r.e.Catalog.CachedRecord(h.Owner); ok && v.ID == h.Volume {
+		return v
+	}
+	return h.Target()
+}
+
+// lockedUpdate changes a record under the guest's lock or, if the guest is not here, under one that it acquires for
+// the moment. The caller has the guest's turn.
+func (r *Registry) lockedUpdate(ctx context.Context, uuid string, change func(*draft) error) error {
+	if h, held := r.recordHold(uuid); held {
+		v := r.volumeOf(h)
+		a, err := r.e.Observer.StateOf(ctx, v)
+		if err != nil {
+			return err
+		}
+		if h.Phase != model.PhaseHeld || !a.Is(model.ModeEX) {
+			return inUse("the record %s is not locked exclusively on %s, as happens during a migration; try again", v.Name(), r.e.Host)
+		}
+		return r.update(ctx, uuid, v, change)
+	}
+	w, v := work(uuid), r.memory(uuid).entry.Volume
+	if v.VG == "" {
+		return api.NewError(api.KindNotFound, "the guest is not registered")
+	}
+	// Checking first spares the holder the request to release the volume.
+	if err := r.e.Commands.Free(ctx, w, v, model.RoleMirror); err != nil {
+		return err
+	}
+	defer r.release(ctx, uuid)
+	v, err := r.e.Commands.Acquire(ctx, w, v.Name(), model.RoleMirror)
+	if err != nil {
+		return err
+	}
+	if !v.HasTag(model.TagRegistered) {
+		return api.NewError(api.KindNotFound, "the guest is not registered")
+	}
+	return r.update(ctx, uuid, v, change)
+}
+
+// release ends the registry's own hold on a record, including one that a previous daemon has left.
+func (r *Registry) release(ctx context.Context, uuid string) {
+	w := work(uuid)
+	if !r.e.Holds.Any(func(h model.Hold) bool { return h.Owner == w.Owner() && hold.StateOf(h) != hold.Releasing }) {
+		return
+	}
+	if err := r.e.Commands.ReleaseHolds(context.WithoutCancel(ctx), w.Key); err != nil {
+		r.e.Log.Warn("cannot release a guest record yet; will retry", "guest", uuid, "err", err)
+	}
+}
+
+// update reads a record that is active here, and saves what change has altered, even if change fails. Only a caller
+// that knows the lock to be exclusive may alter anything.
+func (r *Registry) update(ctx context.Context, uuid string, v model.Volume, change func(*draft) error) error {
+	wr, err := r.records.OpenHeld(ctx, work(uuid), v)
+	if err != nil {
+		return err
+	}
+	d, err := decode(uuid, wr.Record)
+	if err != nil {
+		return err
+	}
+	before, visible := maps.Clone(wr.Sections), d.visible()
+	previous := d.Definition
+	refusal := change(d)
+	if d.Definition.Digest != previous.Digest {
+		keep := r.keepEarlier(uuid, previous)
+		if slices.Contains(d.Earlier, d.Definition.Digest) { // going back may be the result of a restored backup
+			keep = cmp.Or(keep, r.keepCopy(wr.Name, previous))
+		}
+		if keep != nil {
+			return keep
+		}
+	}
+	if !d.Run.Open && d.Run.SavedOn() == "" && !maps.EqualFunc(before, d.encoded(), bytes.Equal) {
+		refusal = cmp.Or(refusal, d.FollowFirmware(d.sections))
+	}
+	d.Encode(wr.Sections)
+	if !maps.EqualFunc(before, wr.Sections, bytes.Equal) {
+		if dom, err := domain.Parse([]byte(d.Definition.XML)); err == nil {
+			wr.Name = dom.Name
+		}
+		if err := wr.Save(ctx); err != nil {
+			return err
+		}
+	}
+	if d.visible() != visible {
+		r.with(uuid, func(g *guest) { g.announce = true })
+		r.kicked.Set()
+	}
+	return cmp.Or(refusal, r.adopt(uuid, wr.Record))
+}
+
+func (d *draft) encoded() registration.Sections {
+	d.Encode(d.sections)
+	return d.sections
+}
+
+// visible summarizes what other hosts act on. They fetch state only from a closed run.
+func (d *draft) visible() string {
+	state := d.State
+	if d.Run.Open {
+		state = nil
+	}
+	return fmt.Sprint(d.Definition.Digest, d.ConflictHosts(), d.HA, state, d.Run.Wanted && !d.Run.Open, len(d.Run.Attempts), d.Run.SavedOn())
+}
+
+func decode(uuid string, rec record.Record) (*draft, error) {
+	g, err := registration.Decode(rec.Sections)
+	if err != nil {
+		return nil, api.WrapError(api.KindOf(err), fmt.Sprintf("cannot read the guest record %s: %v", rec.Volume.Name(), err), err)
+	}
+	return &draft{g, uuid, rec.Volume, rec.Sections}, nil
+}
+
+// adopt makes a generation of a record the known one, unless a newer one is known.
+func (r *Registry) adopt(uuid string, rec record.Record) error {
+	d, err := decode(uuid, rec)
+	if err != nil {
+		return err
+	}
+	r.with(uuid, func(g *guest) {
+		if g.entry.Volume.ID != rec.Volume.ID || rec.Generation >= g.entry.Generation {
+			g.entry = registration.Entry{UUID: uuid, Name: rec.Name, Volume: rec.Volume, Generation: rec.Generation, Guest: d.Guest}
+		}
+	})
+	if d.HA != nil && d.Run.Wanted && !d.Run.Open {
+		r.Interrupted.Set()
+	}
+	return nil
+}

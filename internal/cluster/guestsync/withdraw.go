@@ -1,0 +1,249 @@
+package guestsync
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"time"
+
+	"virtlvm/internal/api"
+	"virtlvm/internal/cluster/record/registration"
+	"virtlvm/internal/engine/env"
+	"virtlvm/internal/libvirt/domain"
+	"virtlvm/internal/libvirt/gueststate"
+)
+
+// When a registration disappears, the guest's note moves to the former notes. A host removes its copy only when it
+// learns that another host has kept the newest one. If the record was merely removed, every host keeps what it has.
+
+// Values of note.Ending.
+const (
+	endingUnknown   = ""
+	endingKept      = "kept"      // one host has the newest copy, so the others withdraw theirs
+	endingAbandoned = "abandoned" // the record was lost, so every host keeps its copy
+)
+
+// endingQuery is the request of api.RoutePeerRegistryEnding, which is answered with note.Ending.
+type endingQuery struct {
+	UUID string `json:"uuid"`
+	ID   string `json:"id"`
+}
+
+// forget drops what this host knows about a guest that is no longer registered.
+func (r *Registry) forget(uuid string) {
+	r.with(uuid, func(g *guest) { g.entry, g.segments = registration.Entry{UUID: uuid}, nil })
+	r.logFailure(uuid, r.notes.update(uuid, func(n *note) {
+		if n.VG != "" {
+			r.logFailure(uuid, r.former.update(uuid, func(f *note) {
+				if f.ID != n.ID || f.VG == "" {
+					*f = *n
+				}
+			}))
+		}
+		*n = note{}
+	}))
+	r.e.Health.Set(topicGuest+uuid, nil)
+}
+
+// keep records that this host keeps its copy of a guest whose registration is ending.
+func (r *Registry) keep(uuid, ending string) error {
+	n := r.notes.get(uuid)
+	if n.VG == "" {
+		return nil
+	}
+	return r.former.update(uuid, func(f *note) { *f = note{ID: n.ID, VG: n.VG, Ending: ending} })
+}
+
+// claim keeps the copy of a formerly registered guest that is started on this host.
+func (r *Registry) claim(uuid string) error {
+	return r.former.update(uuid, func(f *note) { f.Created, f.Files = false, nil })
+}
+
+// answerEnding answers api.RoutePeerRegistryEnding.
+func (r *Registry) answerEnding(_ context.Context, _ string, q endingQuery) (string, error) {
+	if f := r.former.get(q.UUID); f.ID == q.ID {
+		return f.Ending, nil
+	}
+	return endingUnknown, nil
+}
+
+// askEnding asks the live hosts how a registration has ended.
+func (r *Registry) askEnding(ctx context.Context, uuid, id string) string {
+	const timeout = 5 * time.Second
+	ctx, cancel := context.WithTimeout(ctx, timeout)
+	defer cancel()
+	return slices.Max(append(env.Map(r.otherHosts(ctx), func(host string) (ending string) {
+		_ = r.e.Remote.Call(r.e.Branch(ctx, "asks "+host), host, api.RoutePeerRegistryEnding, endingQuery{uuid, id}, &ending) // the next scan asks again
+		return ending
+	}), endingUnknown))
+}
+
+// otherHosts returns the other live hosts of some VGs or of all, as far as they are known.
+func (r *Registry) otherHosts(ctx context.Context, vgs ...string) []string {
+	live, _ := r.e.Cluster.LiveHosts(ctx, vgs...)
+	return slices.DeleteFunc(live, func(host string) bool { return host == r.e.Host })
+}
+
+// followEndings catches up with registrations that have ended without this host being told.
+func (r *Registry) followEndings(ctx context.Context) {
+	for uuid, vg := range r.notes.all() {
+		if r.e.Scope.VGs() == nil || slices.Contains(r.e.Scope.KnownVGs(), vg) || r.Stranded(ctx, uuid) == "" {
+			continue
+		}
+		if ending := r.askEnding(ctx, uuid, r.notes.get(uuid).ID); ending != endingUnknown {
+			r.forgetStranded(uuid, vg)
+			continue
+		}
+		err := undetermined("its record is in volume group %s, which was not found on this host; check its storage paths or, if the volume group was removed, run 'virtlvm guest unregister' for the guest", vg)
+		r.with(uuid, func(g *guest) { g.entry.Err = err })
+		r.e.Health.Set(topicGuest+uuid, fmt.Errorf("registered guest %s: %w", r.nameOf(uuid), err))
+	}
+	for _, uuid := range slices.Sorted(maps.Keys(r.former.all())) {
+		f := r.former.get(uuid)
+		if f.Created && f.Ending == endingUnknown && r.notes.get(uuid).VG == "" {
+			f.Ending = r.askEnding(ctx, uuid, f.ID)
+		}
+		var problem error
+		if err := r.withdraw(ctx, uuid, f.Ending); err != nil {
+			problem = fmt.Errorf("cannot remove this host's copy of the unregistered guest %s: %w", r.nameOf(uuid), err)
+		}
+		r.e.Health.Set(topicFormer+uuid, problem)
+	}
+}
+
+func (r *Registry) nameOf(uuid string) string {
+	if local, _ := r.files.read(uuid, r.memory(uuid).entry.Name); local.domain != nil {
+		return local.domain.Name
+	}
+	return uuid
+}
+
+// withdraw applies the ending of a registration. It removes a definition that this host has only because of the
+// registration, together with its state. It must be called without the guest's turn.
+func (r *Registry) withdraw(ctx context.Context, uuid, ending string) error {
+	var f note
+	if err := r.former.update(uuid, func(n *note) { n.Ending = max(n.Ending, ending); f = *n }); err != nil || !f.Created {
+		return err
+	}
+	if f.Ending == endingUnknown && r.notes.get(uuid).VG == "" {
+		return nil
+	}
+	local, err := r.files.read(uuid, "")
+	if err != nil {
+		return err
+	}
+	saved, _, err := r.imageOf(local.domain, nil)
+	if err != nil {
+		return err
+	}
+	edited := local.domain != nil && local.definition.Digest != f.Definition.Local && f.Installing == ""
+	if f.Ending != endingKept || edited || saved || r.inTransition(uuid) || r.notes.get(uuid).VG != "" {
+		return r.claim(uuid)
+	}
+	if local.domain != nil {
+		if err := r.keepEarlier(uuid, local.definition); err != nil {
+			return err
+		}
+		if err := r.Libvirt.Undefine(ctx, uuid); err != nil {
+			return err
+		}
+	}
+	files := map[string]string{}
+	for _, l := range local.state {
+		files[l.Path] = f.State[l.Name].Local
+	}
+	maps.Copy(files, f.Files)
+	if err := r.removeState(uuid, files); err != nil {
+		return err
+	}
+	return r.claim(uuid)
+}
+
+// removeState deletes the state files of a guest that is no longer defined here. files has the digest that the record
+// once had for each path. Other content may be the only copy, and is set aside.
+func (r *Registry) removeState(uuid string, files map[string]string) error {
+	all, err := domain.ReadDefinitions(r.Definitions)
+	if err != nil {
+		return err
+	}
+	for path, digest := range files {
+		file := r.Resolver.Root + path
+		if !gueststate.Local(file) || gueststate.OtherUser(path, uuid, all, r.Resolver) != "" {
+			continue
+		}
+		item, failed := gueststate.Capture(file)
+		switch {
+		case failed != nil:
+		case item.Digest == digest:
+			failed = gueststate.Remove(file)
+		default:
+			failed = gueststate.SetAside(file, labelDiverged)
+		}
+		err = errors.Join(err, failed)
+	}
+	return err
+}
+
+// Stranded returns the VG in which this host last saw a guest's record, if LVM does not find that VG, and otherwise "".
+// The VG may be removed or merely unreachable.
+func (r *Registry) Stranded(ctx context.Context, uuid string) string {
+	vg := r.notes.get(uuid).VG
+	if vg == "" || !r.e.Settings().Scope(vg) {
+		return ""
+	}
+	if inv, err := r.e.Catalog.List(ctx, vg); err != nil || inv != nil {
+		return ""
+	}
+	return vg
+}
+
+func (r *Registry) forgetStranded(uuid, vg string) {
+	r.logFailure(uuid, r.keep(uuid, endingAbandoned))
+	r.e.Catalog.ForgetRecord(vg, uuid)
+	r.forget(uuid)
+	r.e.Health.Set(topicScan+vg, nil)
+}
+
+// Abandon ends the registration of a guest whose record is in a VG that no live host finds. Every host keeps its copy.
+// The note names the hosts that were not told.
+func (r *Registry) Abandon(ctx context.Context, uuid, vg string) (note string, err error) {
+	if _, held := r.recordHold(uuid); held {
+		return "", inUse("it is running and holds its record; restore the paths to volume group %s, or stop the guest first", vg)
+	}
+	hosts, failed := r.otherHosts(ctx), map[string]error{}
+	for _, q := range []abandonQuery{{UUID: uuid, VG: vg}, {UUID: uuid, VG: vg, Commit: true}} {
+		for _, host := range hosts {
+			var visible bool
+			if err := r.e.Remote.Call(ctx, host, api.RoutePeerRegistryAbandon, q, &visible); err != nil {
+				failed[host] = err
+			} else if visible {
+				return "", inUse("its record is in volume group %s, which %s can access but %s cannot; restore the storage paths, or unregister it with --host %[2]s", vg, host, r.e.Host)
+			}
+		}
+	}
+	r.forgetStranded(uuid, vg)
+	return hostNote(failed, "may still consider it registered"), nil
+}
+
+// abandonQuery is the request of api.RoutePeerRegistryAbandon, which is answered with whether the record is visible.
+type abandonQuery struct {
+	UUID   string `json:"uuid"`
+	VG     string `json:"vg"`
+	Commit bool   `json:"commit,omitempty"`
+}
+
+func (r *Registry) answerAbandon(ctx context.Context, _ string, q abandonQuery) (visible bool, err error) {
+	if err := checkUUID(q.UUID); err != nil || r.notes.get(q.UUID).VG != q.VG || q.VG == "" {
+		return false, err
+	}
+	if r.Stranded(ctx, q.UUID) == "" {
+		r.Scan(ctx, q.VG)
+		return r.notes.get(q.UUID).VG != "", nil
+	}
+	if q.Commit {
+		r.forgetStranded(q.UUID, q.VG)
+	}
+	return false, nil
+}

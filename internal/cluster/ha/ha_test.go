@@ -1,0 +1,113 @@
+package ha
+
+import (
+	"context"
+	"log/slog"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/assert"
+
+	"virtlvm/internal/api"
+	"virtlvm/internal/base/model"
+	"virtlvm/internal/cluster/placement"
+	"virtlvm/internal/cluster/record/registration"
+	"virtlvm/internal/engine/env"
+	"virtlvm/internal/engine/health"
+	"virtlvm/internal/san/lease"
+)
+
+// cluster has the hosts a, which has failed, b and c. Every guest ran on a.
+type cluster struct {
+	entries   []registration.Entry
+	watchdogs map[string]error
+
+	mu      sync.Mutex
+	started []string
+}
+
+func (c *cluster) add(name string, priority int, hosts ...string) {
+	c.entries = append(c.entries, registration.Entry{UUID: name, Name: name, Guest: &registration.Guest{
+		Definition: registration.Definition{XML: name, Digest: name},
+		Run:        registration.Run{Wanted: true, Open: true, Host: registration.Host{Name: "a", ID: 1, Watchdog: true}},
+		HA:         &registration.Policy{Priority: priority, Hosts: hosts, MaxRestarts: 5},
+	}})
+}
+
+func (c *cluster) Entries() []registration.Entry                      { return c.entries }
+func (*cluster) Reread(context.Context, string) error                 { return nil }
+func (*cluster) Rejoin(context.Context, string) error                 { return nil }
+func (*cluster) Problem(string) string                                { return "" }
+func (c *cluster) Watchdogs(context.Context, string) map[string]error { return c.watchdogs }
+
+func (*cluster) Hosts(context.Context, string) (map[int]lease.Host, error) {
+	return map[int]lease.Host{1: {Name: "a", State: model.HostDead}, 2: {Name: "b", State: model.HostLive}, 3: {Name: "c", State: model.HostLive}}, nil
+}
+
+func (c *cluster) Restart(_ context.Context, uuid string) error {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.started = append(c.started, uuid)
+	return nil
+}
+
+// fits gives each guest 2 GiB, on a host with 5.
+func fits(_ context.Context, guests ...placement.Guest) (all []placement.Fit) {
+	for range guests {
+		all = append(all, placement.Fit{Memory: 2 << 30, Free: 5 << 30})
+	}
+	return all
+}
+
+func TestPrioritiesGetTheMemory(t *testing.T) {
+	c := &cluster{}
+	c.add("low", -1, "b")
+	c.add("middle", 0, "b")
+	c.add("high", 7, "b")
+	c.add("elsewhere", 9, "c")
+	e := &env.Env{
+		Host: "b", Log: slog.New(slog.DiscardHandler), Uptime: func() time.Duration { return time.Hour },
+		Branch: func(ctx context.Context, _ string) context.Context { return ctx },
+	}
+	s := &Supervisor{Env: e, Health: health.NewBoard(e), Registry: c, Evaluate: fits, Unable: func(context.Context) error { return nil }}
+	s.Pass(t.Context())
+	assert.Equal(t, []string{"high", "middle"}, c.started)
+	assert.Equal(t, []string{"cannot restart guest low on b: not enough memory: 2.00 GiB required, 1.00 GiB available"}, s.Health.Problems())
+}
+
+func TestOrderPrefersUntriedHosts(t *testing.T) {
+	c := &cluster{}
+	c.add("vm", 0)
+	table, _ := c.Hosts(t.Context(), "")
+	order := Order(c.entries[0], table)
+	assert.ElementsMatch(t, []string{"b", "c"}, order)
+	c.entries[0].Guest.Run.Attempts = []registration.Attempt{{Host: order[0]}}
+	assert.Equal(t, []string{order[1], order[0]}, Order(c.entries[0], table))
+}
+
+// answers lets each host answer placement.Route with fits.
+type answers struct{}
+
+func (answers) Call(ctx context.Context, _, _ string, in, out any) error {
+	*out.(*[]placement.Fit) = fits(ctx, in.(placement.Query).Guests...)
+	return nil
+}
+
+func TestAudit(t *testing.T) {
+	c := &cluster{watchdogs: map[string]error{
+		"a": nil, "b": nil, "c": api.NewError(api.KindUnsupported, "no watchdog"), "d": api.NewError(api.KindNotFound, "no route"),
+	}}
+	c.add("low", 0)
+	c.add("middle", 1)
+	c.add("high", 2)
+	n, warnings := Audit(t.Context(), c, func(ctx context.Context, hosts []string, guests ...placement.Guest) placement.Survey {
+		return placement.Local{}.Survey(ctx, answers{}, hosts, guests...)
+	})
+	assert.Equal(t, 3, n)
+	assert.Equal(t, []string{
+		"c cannot restart guests: no watchdog",
+		"d runs an older release, which ignores registered definitions and state",
+		"if a fails, no host can restart low: b (not enough memory: 2.00 GiB required, 1.00 GiB available)",
+	}, warnings)
+}

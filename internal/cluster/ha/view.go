@@ -1,0 +1,127 @@
+package ha
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+	"time"
+
+	"virtlvm/internal/api"
+	"virtlvm/internal/cluster/record/registration"
+	"virtlvm/internal/san/lease"
+)
+
+// Overview combines what the hosts report with the records. The records tell about guests whose host does not answer.
+func Overview(ctx context.Context, r Registry, directory api.GuestDirectory) api.ClusterGuests {
+	guests := map[string]*api.ClusterGuest{}
+	guest := func(uuid, name string) *api.ClusterGuest {
+		key := cmp.Or(uuid, name)
+		if guests[key] == nil {
+			guests[key] = &api.ClusterGuest{Name: cmp.Or(name, uuid), UUID: uuid, State: api.GuestShutOff, DefinedOn: []string{}}
+		}
+		return guests[key]
+	}
+	for _, entry := range directory.Guests {
+		g := guest(entry.UUID, entry.Name)
+		g.DefinedOn = append(g.DefinedOn, entry.Host)
+		if entry.State != api.GuestShutOff && (g.Host == "" || entry.State == "running") {
+			g.State, g.Host = entry.State, entry.Host
+		}
+	}
+	for _, g := range guests {
+		if g.Host == "" && len(directory.Unreachable) > 0 {
+			g.State = api.Unknown // only a record can rule out the hosts that did not answer
+		}
+	}
+	tables := map[string]map[int]lease.Host{}
+	for _, e := range r.Entries() {
+		vg := e.Volume.VG
+		if _, read := tables[vg]; !read {
+			if tables[vg], _ = r.Hosts(ctx, vg); tables[vg] != nil && r.Reread(ctx, vg) != nil {
+				tables[vg] = nil // shown as unknown
+			}
+		}
+	}
+	for _, e := range r.Entries() {
+		g := guest(e.UUID, e.Name)
+		g.Registered, g.Problem = true, r.Problem(e.UUID)
+		if e.Err != nil {
+			g.Problem = e.Err.Error()
+		}
+		if e.Guest != nil {
+			describe(g, e, tables[e.Volume.VG])
+		}
+	}
+	all := api.ClusterGuests{Host: directory.Host, Guests: []api.ClusterGuest{}, Unreachable: directory.Unreachable}
+	for _, key := range slices.Sorted(maps.Keys(guests)) {
+		all.Guests = append(all.Guests, *guests[key])
+	}
+	slices.SortStableFunc(all.Guests, func(a, b api.ClusterGuest) int { return cmp.Compare(a.Name, b.Name) })
+	return all
+}
+
+// describe adds what the record says about a guest.
+func describe(g *api.ClusterGuest, e registration.Entry, table map[int]lease.Host) {
+	run, condition := e.Guest.Run, e.Guest.Condition(table)
+	lost, rejoined := run.Host.Lost(table)
+	down := rejoined || lost && run.Host.Watchdog || slices.Contains(g.DefinedOn, run.Host.Name)
+	switch {
+	case g.Host != "" || e.Err != nil:
+	case run.Open && !down:
+		g.State, g.Host = api.Unknown, run.Host.Name
+	case table != nil:
+		g.State = api.GuestShutOff
+	}
+	if g.Wanted = "stopped"; run.Wanted {
+		g.Wanted = "running"
+	}
+	p := e.Guest.HA
+	if p == nil {
+		return
+	}
+	g.HA = &api.GuestHA{
+		State: string(condition), Detail: detail(e, condition, table),
+		Priority: p.Priority, Hosts: p.Hosts, Restarts: len(run.Attempts), MaxRestarts: p.MaxRestarts,
+	}
+	if table == nil || e.Err != nil {
+		g.HA.State, g.HA.Detail = api.Unknown, "its record or its lockspace cannot be read on this host; see 'virtlvm status'"
+	}
+}
+
+// detail explains a condition.
+func detail(e registration.Entry, condition registration.Condition, table map[int]lease.Host) string {
+	run, lastError := e.Guest.Run, ""
+	if n := len(run.Attempts); n > 0 && run.Attempts[n-1].Error != "" {
+		lastError = fmt.Sprintf(" (on %s: %s)", run.Attempts[n-1].Host, run.Attempts[n-1].Error)
+	}
+	switch condition {
+	case registration.Waiting:
+		host, _ := run.Host.In(table)
+		return fmt.Sprintf("%s has stopped renewing its leases, which expire in about %s", run.Host.Name, time.Duration(host.FreeIn)*time.Second)
+	case registration.Due:
+		if order := Order(e, table); len(order) > 0 {
+			return "the hosts try in this order: " + strings.Join(order, ", ") + lastError
+		}
+		return "none of its allowed hosts is live"
+	case registration.Failed:
+		return fmt.Sprintf("it has failed after %d restarts%s; correct the cause, then run 'virtlvm guest start %s'", len(run.Attempts), lastError, e.Name)
+	case registration.Unsafe:
+		return fmt.Sprintf("%s had no watchdog and may still be writing; power it off, then run 'virtlvm guest start %s'", run.Host.Name, e.Name)
+	case registration.Protected:
+		if !run.Host.Watchdog {
+			return run.Host.Name + " has no watchdog, so only a crash of QEMU or a reboot is covered"
+		}
+	case registration.Stopped:
+		if host := run.SavedOn(); host != "" {
+			return "it is saved on " + host
+		}
+		if run.End == registration.EndUnmanaged {
+			return "it was " + run.End
+		}
+	case registration.Disabled:
+	}
+	return ""
+}

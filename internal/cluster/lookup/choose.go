@@ -1,0 +1,94 @@
+package lookup
+
+import (
+	"cmp"
+	"context"
+	"maps"
+	"slices"
+	"strings"
+
+	"virtlvm/internal/api"
+	"virtlvm/internal/base/model"
+	"virtlvm/internal/cluster/record/registration"
+)
+
+// pick makes the first matching copy the current one, and reports whether there is one.
+func (g *Guest) pick(origin Origin, among []Copy, matches func(Copy) bool) bool {
+	i := slices.IndexFunc(among, matches)
+	if i >= 0 {
+		g.Copy, g.Origin = among[i], origin
+	}
+	return i >= 0
+}
+
+// pickActive selects the host that runs the guest or has its managed-save image.
+func (g *Guest) pickActive() bool {
+	if i := slices.IndexFunc(g.Copies, func(c Copy) bool { return c.Saved }); i >= 0 {
+		g.SavedOn = g.Copies[i].Host
+	}
+	return g.pick(OriginRunning, g.Copies, func(c Copy) bool { return c.Running() && c.State != api.Unknown }) ||
+		g.pick(OriginRunning, g.Copies, Copy.Running) ||
+		g.pick(OriginSaved, g.Copies, func(c Copy) bool { return c.Saved })
+}
+
+// chooseRegistered selects a copy of a registered guest. All hosts that answered have just read the record.
+func (l Lookup) chooseRegistered(ctx context.Context, g *Guest, e registration.Entry) {
+	_ = g.pickActive() || g.pick(OriginRecord, g.Copies, func(c Copy) bool { return c.Host == l.Name }) ||
+		g.pick(OriginRecord, g.Copies, func(Copy) bool { return true })
+	if g.Registered = true; !g.Running() {
+		g.unrefreshed = l.Registry.Refresh(ctx, g.UUID)
+	}
+	if e, _ = l.registration(e.UUID); e.Guest == nil {
+		return
+	}
+	if _, answered := g.On(e.Guest.Run.SavedOn()); !answered {
+		g.SavedOn = cmp.Or(e.Guest.Run.SavedOn(), g.SavedOn)
+	}
+	editor, unstored := e.Volume.HasTagOf(model.TagEdited)
+	switch conflicts := e.Guest.ConflictHosts(); {
+	case len(conflicts) > 0:
+		g.dispute = "it has conflicting edits from " + strings.Join(conflicts, " and ")
+	case unstored:
+		g.dispute = "its record lacks an edit from " + editor
+	}
+}
+
+// choose selects the current copy of a guest that is not registered.
+func (l Lookup) choose(ctx context.Context, g *Guest) {
+	if g.pickActive() {
+		return
+	}
+	candidates := slices.Clone(g.Copies)
+	if disagree(candidates) {
+		if valid := slices.DeleteFunc(slices.Clone(candidates), func(c Copy) bool { return l.Outdated(ctx, c) }); len(valid) > 0 {
+			candidates = valid
+		}
+	}
+	slices.SortStableFunc(candidates, func(a, b Copy) int {
+		if order := b.LastRun.Compare(a.LastRun); order != 0 {
+			return order
+		}
+		return b.Modified.Compare(a.Modified)
+	})
+	g.Copy, g.Origin = candidates[0], OriginLastRun
+	if len(g.Hosts.Silent) > 0 {
+		g.holder = l.lastHolder(ctx, g.Copy)
+	}
+	if !g.LastRun.IsZero() {
+		return
+	}
+	g.Origin = OriginDefinition
+	if disagree(candidates) {
+		g.dispute = "the disks in its definitions differ, and no host has recorded a run of it"
+	} else if slices.ContainsFunc(candidates, func(c Copy) bool { return !maps.Equal(c.StateFiles, g.StateFiles) }) {
+		// Different state files prove a run from before an upgrade, which only the lease remembers.
+		holder := l.lastHolder(ctx, g.Copy)
+		g.pick(OriginLastRun, candidates, func(c Copy) bool { return c.Host == holder && len(c.StateFiles) > 0 })
+	}
+}
+
+func disagree(copies []Copy) bool {
+	return slices.ContainsFunc(copies, func(a Copy) bool {
+		return slices.ContainsFunc(copies, func(b Copy) bool { return len(differences(a, b)) > 0 })
+	})
+}

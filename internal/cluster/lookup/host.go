@@ -1,0 +1,150 @@
+package lookup
+
+import (
+	"fmt"
+	"os"
+	"path/filepath"
+	"slices"
+
+	"virtlvm/internal/api"
+	"virtlvm/internal/libvirt/domain"
+	"virtlvm/internal/libvirt/gueststate"
+	"virtlvm/internal/libvirt/running"
+)
+
+// Guests observes the running guests of this host, without libvirt.
+type Guests interface {
+	Observe() (running.Snapshot, error)
+}
+
+// Host finds guests on this host. It reads only files, so the hook's path may use it.
+type Host struct {
+	Name        string
+	Guests      Guests
+	Definitions func() ([]*domain.Domain, error)
+	Dir         string // libvirt's, with GUEST.xml
+	Resolver    *domain.Resolver
+	Runs        running.Runs
+}
+
+// Find returns the live configuration of a guest on this host, or else its definition.
+func (h Host) Find(name string) (dom *domain.Domain, running bool, err error) {
+	g, running, err := h.process(name)
+	if err != nil {
+		return nil, false, err
+	}
+	if running {
+		if dom, err = domain.ParseStatus(g.XML); err != nil {
+			return nil, false, undetermined("cannot read the disks of guest %s: %v", name, err)
+		}
+		return dom, true, nil
+	}
+	if dom, err = h.Defined(name); dom != nil || err != nil {
+		return dom, false, err
+	}
+	return nil, false, notFound("guest %s is neither running nor defined on %s; check the name with 'virtlvm guest list --all'", name, h.Name)
+}
+
+// process returns the guest with a name, unless its QEMU is gone.
+func (h Host) process(name string) (g running.Guest, present bool, err error) {
+	snap, err := h.Guests.Observe()
+	if err != nil {
+		return g, false, undetermined("cannot determine which guests are running on %s: %v", h.Name, err)
+	}
+	for _, u := range snap.Unknown {
+		if u.Name == name {
+			return g, false, undetermined("cannot determine whether guest %s is running on %s: its status file cannot be parsed (%s)", name, h.Name, u.Reason)
+		}
+	}
+	for _, g := range snap.ByUUID {
+		if g.Name == name && g.Alive != running.Gone {
+			return g, true, nil
+		}
+	}
+	return g, false, nil
+}
+
+// Running returns a running or paused guest. It refuses one with an active job.
+func (h Host) Running(name string) (running.Guest, error) {
+	g, present, err := h.process(name)
+	switch {
+	case err != nil:
+	case !present:
+		err = notFound("guest %s is not running on %s; see 'virtlvm guest list', or select its host with --host", name, h.Name)
+	case g.Alive == running.Unknown:
+		err = undetermined("cannot determine whether guest %s is running on %s: %s", name, h.Name, g.Note)
+	case g.Job.Async != "" && g.Job.Async != "none":
+		err = inUse("guest %s has an active libvirt job (%s); retry when it has finished", name, g.Job.Async)
+	case g.BlockJobs:
+		err = inUse("guest %s has an active block job; retry when it has finished (see 'virsh blockjob %[1]s DISK')", name)
+	case g.State != "running" && g.State != "paused":
+		err = inUse("guest %s is %s", name, g.State)
+	}
+	return g, err
+}
+
+// Defined returns the definition with a name, or nil.
+func (h Host) Defined(name string) (*domain.Domain, error) { return h.Definition(name, "") }
+
+// Definition returns the definition with a UUID, or nil. name is its expected name, by which an unreadable definition
+// is recognised. Without a UUID, the name alone selects it.
+func (h Host) Definition(name, uuid string) (*domain.Domain, error) {
+	all, err := h.definitions()
+	i := slices.IndexFunc(all, func(d *domain.Domain) bool {
+		return uuid != "" && d.UUID == uuid || d.Name == name && (uuid == "" || d.Err != nil)
+	})
+	switch {
+	case i < 0:
+		return nil, err
+	case all[i].Err != nil:
+		return nil, undetermined("cannot read the definition of guest %s on %s: %v", name, h.Name, all[i].Err)
+	}
+	return all[i], nil
+}
+
+func (h Host) definitions() ([]*domain.Domain, error) {
+	all, err := h.Definitions()
+	if err != nil {
+		return nil, undetermined("cannot read the guest definitions on %s: %v", h.Name, err)
+	}
+	return all, nil
+}
+
+// Path returns the file that contains the definition with a name.
+func (h Host) Path(name string) string { return filepath.Join(h.Dir, filepath.Base(name+".xml")) }
+
+// Document returns the XML of a definition. It can contain passwords.
+func (h Host) Document(name string) ([]byte, error) {
+	doc, err := os.ReadFile(h.Path(name))
+	if err != nil {
+		return nil, undetermined("cannot read the definition of guest %s on %s: %v", name, h.Name, err)
+	}
+	return doc, nil
+}
+
+// State reads the NVRAM and TPM state of a guest. It is secret.
+func (h Host) State(guest *domain.Domain) (gueststate.Bundle, error) {
+	bundle := gueststate.Bundle{}
+	for _, l := range gueststate.Locations(guest, h.Resolver) {
+		item, err := gueststate.Capture(h.Resolver.Root + l.Path)
+		if err != nil {
+			return nil, err
+		}
+		if item.Exists() {
+			bundle[l.Name] = item
+		}
+	}
+	return bundle, nil
+}
+
+func undetermined(format string, args ...any) error {
+	return api.NewError(api.KindUnknown, fmt.Sprintf(format, args...))
+}
+
+func inUse(format string, args ...any) error {
+	return api.NewError(api.KindInUse, fmt.Sprintf(format, args...))
+}
+
+func notFound(format string, args ...any) error {
+	return api.NewError(api.KindNotFound, fmt.Sprintf(format, args...))
+}

@@ -1,0 +1,195 @@
+// Package lookup determines what a guest is now: its definition, disks, layers, state files and managed-save image,
+// which host has them, and which hosts disagree. Every command finds its guest here. The rule is described in
+// docs/explanation/current-guest.md.
+package lookup
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+
+	"virtlvm/internal/api"
+	"virtlvm/internal/base/model"
+	"virtlvm/internal/cluster/record/registration"
+	"virtlvm/internal/engine/inventory"
+)
+
+// Cluster reports the hosts and volumes on the shared storage.
+type Cluster interface {
+	Membership(ctx context.Context, vgs ...string) (live, down []string, err error)
+	Lookup(ctx context.Context, volume string) (model.Volume, error)
+	LastHolder(ctx context.Context, v model.Volume) string
+}
+
+// Peers reaches the daemons of other hosts.
+type Peers interface {
+	Call(ctx context.Context, host, path string, in, out any) error
+}
+
+// Registry provides the records of registered guests.
+type Registry interface {
+	Lookup(guest string) (registration.Entry, bool)
+	Rescan(ctx context.Context)
+	Refresh(ctx context.Context, guest string) error
+}
+
+// Lookup finds guests in the cluster.
+type Lookup struct {
+	Host
+	Cluster  Cluster
+	Peers    Peers
+	Registry Registry
+}
+
+func (l Lookup) registration(guest string) (registration.Entry, bool) {
+	if guest == "" {
+		return registration.Entry{}, false
+	}
+	return l.Registry.Lookup(guest)
+}
+
+func (l Lookup) isRegistered(guest string) bool {
+	_, registered := l.registration(guest)
+	return registered
+}
+
+// Place returns the host on which a command for a guest should run, or "" for this one. Errors that the command's plan
+// finds as well are left to it.
+func (l Lookup) Place(ctx context.Context, name string) (string, error) {
+	g, err := l.Resolve(ctx, name)
+	if err != nil {
+		return "", nil //nolint:nilerr // see above
+	}
+	if i := slices.IndexFunc(g.namesakes, Copy.Running); i >= 0 && !g.Running() {
+		return g.namesakes[i].Host, nil
+	}
+	switch local, _ := g.On(l.Name); {
+	case g.Running() && (g.Host == l.Name || !slices.ContainsFunc(g.namesakes, Copy.Running)):
+	case len(g.namesakes) > 0:
+		return "", api.NewError(api.KindBadRequest, fmt.Sprintf("different guests are named %s on %s and %s; select one of the hosts with --host, or rename one with 'virsh domrename'",
+			name, g.Host, g.namesakes[0].Host))
+	case !g.Saved && local.same(g.Copy):
+		return "", nil
+	}
+	if g.Host == l.Name {
+		return "", nil
+	}
+	return g.Host, nil
+}
+
+// Resolve determines what a guest is now. It asks the other hosts unless the guest runs on this one. If different
+// guests have the name, it prefers this host's.
+func (l Lookup) Resolve(ctx context.Context, name string) (Guest, error) {
+	if name == "" {
+		return Guest{}, api.NewError(api.KindBadRequest, "no guest is specified")
+	}
+	return l.Identify(ctx, Query{Name: name})
+}
+
+// Identify is Resolve for a guest whose UUID may be known. If no host has the guest, the Guest still reports the hosts
+// that did not answer.
+func (l Lookup) Identify(ctx context.Context, q Query) (Guest, error) {
+	name := q.Name
+	local, err := l.Copies(q)
+	local = slices.DeleteFunc(local, func(c Copy) bool { return q.UUID != "" && c.UUID != q.UUID })
+	switch e, registered := l.registration(name); {
+	case err != nil:
+		return Guest{}, err
+	case len(local) > 0 && local[0].Running():
+		local[0].Registered = l.isRegistered(local[0].UUID)
+		return Guest{Copy: local[0], Origin: OriginRunning, Copies: local, asked: name, here: l.Name}, nil
+	case len(local) > 0:
+		q.UUID = local[0].UUID
+	case registered && q.UUID == "":
+		q.UUID = e.UUID
+	}
+	g, err := l.collect(ctx, q, vgsOf(local))
+	if err != nil {
+		return g, err
+	}
+	if !l.isRegistered(g.UUID) && slices.ContainsFunc(g.Copies, func(c Copy) bool { return c.Registered }) {
+		l.Registry.Rescan(ctx)
+		if g, err = l.collect(ctx, Query{Name: name, UUID: g.UUID}, vgsOf(local)); err != nil {
+			return g, err
+		}
+	}
+	if e, registered := l.registration(g.UUID); registered {
+		l.chooseRegistered(ctx, &g, e)
+	} else {
+		l.choose(ctx, &g)
+	}
+	return g, nil
+}
+
+// collect gathers the copies of one guest.
+func (l Lookup) collect(ctx context.Context, q Query, vgs []string) (Guest, error) {
+	q.Refresh = true
+	all, err := l.Everywhere(ctx, q, vgs...)
+	if err != nil {
+		return Guest{}, err
+	}
+	if q.UUID == "" && len(all.Copies) > 0 {
+		first := all.Copies[max(0, slices.IndexFunc(all.Copies, Copy.Running))]
+		if q.UUID = first.UUID; q.UUID != "" { // other hosts may have it under another name
+			return l.collect(ctx, q, vgs)
+		}
+	}
+	g := Guest{Copy: Copy{Name: q.Name, UUID: q.UUID}, Hosts: all.Hosts, asked: q.Name, here: l.Name}
+	for _, c := range all.Copies {
+		if c.UUID == q.UUID || q.UUID == "" || c.UUID == "" && c.Host == l.Name && c.Running() {
+			g.Copies = append(g.Copies, c)
+		} else {
+			g.namesakes = append(g.namesakes, c)
+		}
+	}
+	if len(g.Copies) > 0 {
+		return g, nil
+	}
+	where := "on any host"
+	if err := all.Err(); err != nil {
+		where = fmt.Sprintf("on any host that answers (%v)", err)
+	}
+	return g, notFound("guest %s is neither running nor defined %s; check the name with 'virtlvm guest list --all'", q.Name, where)
+}
+
+// vgsOf lists the VGs of the disks of some copies.
+func vgsOf(copies []Copy) (vgs []string) {
+	for _, c := range copies {
+		for _, d := range c.Disks {
+			if name, ok := d.volume(); ok {
+				vg, _, _ := strings.Cut(name, "/")
+				vgs = append(vgs, vg)
+			}
+		}
+	}
+	return vgs
+}
+
+func byHost(a, b Copy) int { return cmp.Compare(a.Host, b.Host) }
+
+// Outdated reports whether the storage proves that a copy has missed a change: it writes a volume that is gone,
+// superseded or below an overlay.
+func (l Lookup) Outdated(ctx context.Context, c Copy) bool {
+	return slices.ContainsFunc(c.Disks, func(d Disk) bool {
+		name, ok := d.volume()
+		if !ok || !d.Writable {
+			return false
+		}
+		v, err := l.Cluster.Lookup(ctx, name)
+		return inventory.IsGone(err) || v.Retired()
+	})
+}
+
+// lastHolder returns the host that last locked a disk of a copy, or "".
+func (l Lookup) lastHolder(ctx context.Context, c Copy) string {
+	for _, d := range c.Disks {
+		if name, ok := d.volume(); ok && d.Writable {
+			if v, err := l.Cluster.Lookup(ctx, name); err == nil {
+				return l.Cluster.LastHolder(ctx, v)
+			}
+		}
+	}
+	return ""
+}

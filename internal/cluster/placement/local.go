@@ -1,0 +1,124 @@
+// Package placement decides which host should run a guest. Each host evaluates itself, without the network, and a
+// Survey compares the answers. The result is advice: only the locks decide whether a guest starts.
+package placement
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+
+	"virtlvm/internal/api"
+	"virtlvm/internal/libvirt/domain"
+	"virtlvm/internal/libvirt/gueststate"
+	"virtlvm/internal/libvirt/prereq"
+)
+
+// Guest is a guest to be placed.
+type Guest struct {
+	Name string `json:"name"`
+	// Definition is its <domain> document. Without one, each host evaluates its own definition.
+	Definition []byte `json:"definition,omitempty"`
+}
+
+// Fit is a host's verdict on a guest.
+type Fit struct {
+	UUID string `json:"uuid,omitempty"` // empty if the host has no usable definition
+	// Memory is what the guest needs and Free what the host has available, in bytes. With Huge, both are huge pages.
+	Memory int64 `json:"memory"`
+	Free   int64 `json:"free"`
+	Huge   bool  `json:"huge,omitempty"`
+	// Stateful is set if the guest keeps NVRAM or TPM state in files.
+	Stateful bool `json:"stateful,omitempty"`
+	// Problems are the reasons against the host, except for memory; see Against.
+	Problems []string `json:"problems,omitempty"`
+	// StateProblems are the reasons why the daemon could not install the guest's state there; see Installing.
+	StateProblems []string `json:"state_problems,omitempty"`
+}
+
+// Installing returns the verdict for a start that needs the state from the guest's record.
+func (f Fit) Installing() Fit {
+	f.Problems, f.StateProblems = slices.Concat(f.Problems, f.StateProblems), nil
+	return f
+}
+
+// Against returns the reasons against the host in one line, or "" if it can run the guest. promised is the memory in
+// bytes that other guests are about to take.
+func (f Fit) Against(promised int64) string {
+	if len(f.Problems) == 0 && f.Free-promised < f.Memory {
+		return fmt.Sprintf("not enough memory: %s required, %s available", api.FormatSize(f.Memory), api.FormatSize(max(f.Free-promised, 0)))
+	}
+	return strings.Join(strings.Fields(strings.Join(f.Problems, "; also, ")), " ")
+}
+
+// Local evaluates this host.
+type Local struct {
+	Name          string
+	Host          prereq.Host
+	Mark          MarkFile
+	DefinitionDir string // libvirt's, with GUEST.xml
+}
+
+// Evaluate returns one Fit per guest. It changes nothing and contacts no other host. It may call libvirt's network,
+// storage and secret drivers, so it must not run in a hook.
+func (l Local) Evaluate(ctx context.Context, guests ...Guest) []Fit {
+	var general []string
+	switch mark, err := l.Mark.Read(); {
+	case err != nil:
+		general = append(general, err.Error())
+	case !mark.Drained.IsZero():
+		general = append(general, fmt.Sprintf("it is drained; see 'virtlvm host restore %s'", l.Name))
+	}
+	normal, huge, err := availableMemory(l.Host.Resolver.Root + "/proc/meminfo")
+	if err != nil {
+		general = append(general, err.Error())
+	}
+	starter := &prereq.Starter{Host: l.Host}
+	fits := make([]Fit, len(guests))
+	for i, g := range guests {
+		f := &fits[i]
+		text, dom, err := l.definition(g)
+		if err == nil {
+			f.Memory, f.Huge, err = requiredMemory(text)
+		}
+		if err != nil {
+			f.Problems = []string{err.Error()}
+			continue
+		}
+		f.UUID, f.Free, f.Problems = dom.UUID, normal, general
+		if f.Huge {
+			f.Free = huge
+		}
+		for _, state := range gueststate.Locations(dom, l.Host.Resolver) {
+			f.Stateful = f.Stateful || !state.Implicit
+		}
+		if len(general) == 0 {
+			f.Problems = starter.Problems(ctx, dom, text)
+		}
+		if _, here, err := l.definition(Guest{Name: g.Name}); len(g.Definition) > 0 && err == nil && here.UUID != dom.UUID {
+			f.Problems = append(slices.Clip(f.Problems), "another guest has that name there; rename one of them with 'virsh domrename'")
+		}
+		f.StateProblems = starter.StateProblems(dom)
+	}
+	return fits
+}
+
+func (l Local) definition(g Guest) (text []byte, dom *domain.Domain, err error) {
+	if text = g.Definition; len(text) == 0 {
+		text, err = os.ReadFile(filepath.Join(l.DefinitionDir, filepath.Base(g.Name+".xml")))
+		if errors.Is(err, fs.ErrNotExist) || strings.Contains(g.Name, "/") {
+			return nil, nil, errors.New("the guest is not defined there")
+		}
+	}
+	if err == nil {
+		dom, err = domain.Parse(text)
+	}
+	if err != nil {
+		return nil, nil, fmt.Errorf("cannot read the guest's definition: %w", err)
+	}
+	return text, dom, nil
+}

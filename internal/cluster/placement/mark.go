@@ -1,0 +1,77 @@
+package placement
+
+import (
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"time"
+
+	"virtlvm/internal/base/atomicfile"
+)
+
+const markVersion = 1
+
+// Mark records that this host is drained, and which guests a drain has sent away.
+type Mark struct {
+	Version int `json:"version"`
+	// Drained is when the host was taken out of placement; zero if it is in service.
+	Drained time.Time `json:"drained,omitzero"`
+	// Guests are recorded before they migrate, and remain until a restore has dealt with them.
+	Guests []Moved `json:"guests,omitempty"`
+}
+
+// Moved is a guest that a drain has sent away, or was about to.
+type Moved struct {
+	Name string `json:"name"`
+	UUID string `json:"uuid"`
+	To   string `json:"to"`
+	// Temporary is set if the guest is defined on To only because of the drain.
+	Temporary bool `json:"temporary,omitempty"`
+}
+
+// MarkFile is the path of the Mark. It is kept outside the journal, so that it survives the journal's loss.
+// The empty path is a host that is never drained.
+type MarkFile string
+
+// MarkIn returns the MarkFile of a state directory.
+func MarkIn(stateDir string) MarkFile { return MarkFile(filepath.Join(stateDir, "drained.json")) }
+
+// Read returns the mark, which is zero if the host was never drained. After an error, treat the host as drained.
+func (f MarkFile) Read() (m Mark, err error) {
+	data, err := os.ReadFile(string(f))
+	if errors.Is(err, fs.ErrNotExist) {
+		return m, nil
+	}
+	if err == nil {
+		err = json.Unmarshal(data, &m)
+	}
+	if err == nil && m.Version != markVersion {
+		err = fmt.Errorf("unsupported version %d", m.Version)
+	}
+	if err != nil {
+		return Mark{}, fmt.Errorf("cannot read the drained mark %s: %w; remove the file to return the host to service", f, err)
+	}
+	return m, nil
+}
+
+// Drained reports whether the host is out of placement.
+func (f MarkFile) Drained() bool {
+	m, err := f.Read()
+	return err != nil || !m.Drained.IsZero()
+}
+
+// Write replaces the mark atomically and durably.
+func (f MarkFile) Write(m Mark) error {
+	m.Version = markVersion
+	data, err := json.Marshal(m)
+	if err == nil {
+		err = atomicfile.Write(string(f), data, 0o600)
+	}
+	if err != nil {
+		return fmt.Errorf("cannot write the drained mark %s: %w", f, err)
+	}
+	return nil
+}

@@ -1,0 +1,87 @@
+package registration
+
+import (
+	"cmp"
+	"encoding/xml"
+	"strings"
+
+	"virtlvm/internal/libvirt/gueststate"
+)
+
+// formerNVRAM names the variables of Guest.FormerFirmware in Guest.State.
+const formerNVRAM = "nvram-former"
+
+// Firmware is what determines the layout and the initial keys of a guest's UEFI variables. libvirt may choose the
+// loader and the template only at the start, so an empty field matches any value.
+type Firmware struct {
+	Loader   string `json:"loader,omitempty"`
+	Template string `json:"template,omitempty"`
+	Format   string `json:"format,omitempty"`
+}
+
+// Firmware returns the firmware that a definition selects, and whether that is UEFI.
+func (d Definition) Firmware() (f Firmware, uefi bool) {
+	type element struct {
+		Path     string `xml:",chardata"`
+		Type     string `xml:"type,attr"`
+		Template string `xml:"template,attr"`
+		Format   string `xml:"format,attr"`
+	}
+	var doc struct {
+		OS struct {
+			Firmware string  `xml:"firmware,attr"`
+			Loader   element `xml:"loader"`
+			NVRAM    element `xml:"nvram"`
+			Varstore element `xml:"varstore"`
+		} `xml:"os"`
+	}
+	_ = xml.Unmarshal([]byte(d.XML), &doc) // an unreadable definition selects nothing
+	os := doc.OS
+	f = Firmware{Loader: strings.TrimSpace(os.Loader.Path), Template: cmp.Or(os.NVRAM.Template, os.Varstore.Template)}
+	if f.Loader != "" {
+		f.Format = cmp.Or(os.NVRAM.Format, os.Loader.Format, "raw")
+	}
+	return f, os.Firmware == "efi" || os.Loader.Type == "pflash"
+}
+
+func (f Firmware) matches(other Firmware) bool {
+	same := func(a, b string) bool { return a == b || a == "" || b == "" }
+	return same(f.Loader, other.Loader) && same(f.Template, other.Template) && same(f.Format, other.Format)
+}
+
+// AdoptFirmware declares that the stored NVRAM belongs to the firmware of a definition.
+func (g *Guest) AdoptFirmware(d Definition) { g.Firmware, _ = d.Firmware() }
+
+// FollowFirmware withdraws NVRAM that belongs to another firmware than the definition's. It remains in the record, and
+// returns if the change is undone. The caller must know that the guest is neither running nor saved.
+func (g *Guest) FollowFirmware(s Sections) error {
+	now, _ := g.Definition.Firmware()
+	if g.Firmware.matches(now) {
+		g.Firmware = Firmware{cmp.Or(now.Loader, g.Firmware.Loader), cmp.Or(now.Template, g.Firmware.Template), cmp.Or(now.Format, g.Firmware.Format)}
+		return nil
+	}
+	outgoing, err := g.Item(s, gueststate.NVRAM)
+	if err != nil {
+		return err
+	}
+	var incoming gueststate.Item
+	if g.FormerFirmware.matches(now) {
+		if incoming, err = g.Item(s, formerNVRAM); err != nil {
+			return err
+		}
+	}
+	if outgoing.Exists() || incoming.Exists() {
+		g.SetItem(s, formerNVRAM, outgoing)
+		g.FormerFirmware = g.Firmware
+	}
+	g.SetItem(s, gueststate.NVRAM, incoming)
+	g.Firmware = now
+	return nil
+}
+
+// Reset deletes a piece of state.
+func (g *Guest) Reset(s Sections, name string) {
+	if g.SetItem(s, name, gueststate.Item{}); name == gueststate.NVRAM {
+		g.SetItem(s, formerNVRAM, gueststate.Item{})
+	}
+}

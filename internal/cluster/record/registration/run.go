@@ -1,0 +1,153 @@
+package registration
+
+import (
+	"slices"
+
+	"virtlvm/internal/base/model"
+	"virtlvm/internal/san/lease"
+)
+
+// Run is the current or the last run of a guest. While it is open, only its host may declare it ended, unless sanlock
+// reports that host lost. A free lock alone never proves a failure: the host may be about to record a shutdown.
+type Run struct {
+	// Wanted is set from a successful start until a deliberate stop.
+	Wanted bool   `json:"wanted"`
+	Serial uint64 `json:"serial"`
+	Open   bool   `json:"open"`
+	Host   Host   `json:"host"`
+	// End is the reason why the run was closed.
+	End string `json:"end,omitempty"`
+	// Attempts are the automatic restarts since the guest last ran stably.
+	Attempts []Attempt `json:"attempts,omitempty"`
+}
+
+// Host identifies the host of a run in the lockspace of the record.
+type Host struct {
+	Name       string `json:"name"`
+	ID         int    `json:"id"`         // sanlock's; 0 if unknown
+	Generation int64  `json:"generation"` // sanlock's; 0 if unknown
+	Boot       string `json:"boot"`       // empty until a host that has received the guest takes over the run
+	Watchdog   bool   `json:"watchdog"`
+}
+
+// Attempt is an automatic restart.
+type Attempt struct {
+	Host  string `json:"host"`
+	Error string `json:"error,omitempty"`
+}
+
+// Reasons for the end of a run, besides those of libvirt's release hook.
+const (
+	EndMigrated     = "migrated" // libvirt's
+	EndShutdown     = "shutdown" // libvirt's
+	EndSaved        = "saved"    // libvirt's; kept only while Run.Host has a valid managed-save image
+	EndStopped      = "stopped"  // by a command while it was not running, or saved without a managed-save image
+	EndHostFailed   = "host failed"
+	EndHostShutdown = "host shut down"
+	EndUnmanaged    = "started on a host with an older release"
+)
+
+// Deliberate reports whether a reason means that the guest was stopped on purpose.
+func Deliberate(reason string) bool {
+	return slices.Contains([]string{EndShutdown, "destroyed", "from-snapshot", "snapshot", EndSaved, EndStopped, EndUnmanaged}, reason)
+}
+
+// Begin opens a new run.
+func (r *Run) Begin(h Host) { r.Serial, r.Open, r.Host, r.End = r.Serial+1, true, h, "" }
+
+// Close ends the run.
+func (r *Run) Close(reason string) {
+	r.Open, r.End = false, reason
+	if Deliberate(reason) {
+		r.Wanted, r.Attempts = false, nil
+	}
+}
+
+// Stop cancels the restart of a guest that runs nowhere. A saved guest remains saved.
+func (r *Run) Stop() {
+	if r.SavedOn() != "" {
+		r.Close(EndSaved)
+	} else {
+		r.Close(EndStopped)
+	}
+}
+
+// SavedOn returns the host that has a valid managed-save image of the guest, or "".
+func (r *Run) SavedOn() string {
+	if r.Open || r.End != EndSaved {
+		return ""
+	}
+	return r.Host.Name
+}
+
+// Save records a host's managed-save image in a closed run. A restart that is due remains due.
+func (r *Run) Save(host string) {
+	if r.End = EndSaved; r.Host.Name != host {
+		r.Host = Host{Name: host}
+	}
+}
+
+// Unsave undoes Save.
+func (r *Run) Unsave() {
+	if r.End = EndStopped; r.Wanted {
+		r.End = EndHostShutdown
+	}
+}
+
+// In returns the entry of the host in a lockspace's table.
+func (h Host) In(table map[int]lease.Host) (lease.Host, bool) {
+	for id, other := range table {
+		if id == h.ID || h.ID == 0 && other.Name == h.Name {
+			return other, true
+		}
+	}
+	return lease.Host{}, false
+}
+
+// Lost reports whether the host can no longer be running the guest: it is dead, or has rejoined the lockspace.
+func (h Host) Lost(table map[int]lease.Host) (lost, rejoined bool) {
+	now, listed := h.In(table)
+	rejoined = listed && h.Generation > 0 && now.Gen > h.Generation
+	return rejoined || listed && now.State == model.HostDead && now.Gen >= h.Generation, rejoined
+}
+
+// Condition is the state of a guest with respect to automatic restarts.
+type Condition string
+
+// Conditions.
+const (
+	Disabled  Condition = "disabled"
+	Stopped   Condition = "stopped"    // on purpose
+	Protected Condition = "protected"  // running
+	Waiting   Condition = "waiting"    // its host is failing, and its leases have not expired
+	Due       Condition = "restarting" // any allowed host may start it
+	Failed    Condition = "failed"     // the restarts are used up
+	Unsafe    Condition = "blocked"    // its host is dead, but had no watchdog and may still be writing
+)
+
+// Condition evaluates the guest against the host table of its record's lockspace, which is nil if unknown.
+func (g *Guest) Condition(table map[int]lease.Host) Condition {
+	r := g.Run
+	lost, rejoined := r.Host.Lost(table)
+	now, _ := r.Host.In(table)
+	switch {
+	case g.HA == nil:
+		return Disabled
+	case r.Open && !lost && now.State == model.HostFail:
+		return Waiting
+	case r.Open && !lost:
+		return Protected
+	case !r.Wanted:
+		return Stopped
+	case r.Open && !rejoined && !r.Host.Watchdog:
+		return Unsafe
+	case len(r.Attempts) >= g.HA.MaxRestarts:
+		return Failed
+	}
+	return Due
+}
+
+// Allows reports whether a host may run the guest.
+func (p *Policy) Allows(host string) bool {
+	return p == nil || len(p.Hosts) == 0 || slices.Contains(p.Hosts, host)
+}

@@ -1,0 +1,111 @@
+package record
+
+import (
+	"cmp"
+	"context"
+	"encoding/json"
+	"errors"
+	"slices"
+
+	"virtlvm/internal/api"
+	"virtlvm/internal/base/model"
+	"virtlvm/internal/cluster/record/registration"
+	"virtlvm/internal/disk/chain"
+	"virtlvm/internal/disk/storage"
+	"virtlvm/internal/engine/inventory"
+	"virtlvm/internal/libvirt/domain"
+	"virtlvm/internal/san/lvm"
+)
+
+// readOnlyEngine is an Engine that can only read.
+type readOnlyEngine struct {
+	Engine
+	catalog *inventory.Catalog
+}
+
+func (r readOnlyEngine) ManagedVolumes(ctx context.Context) ([]model.Volume, error) {
+	return r.catalog.ManagedVolumes(ctx)
+}
+
+func (r readOnlyEngine) Segments(ctx context.Context, vg string) (map[string][]lvm.Extent, error) {
+	return r.catalog.Segments(ctx, vg)
+}
+
+// Search finds the references to v in the records among all volumes. live returns the hosts that are up.
+func Search(ctx context.Context, catalog *inventory.Catalog, s *storage.Scanner, all []model.Volume, v model.Volume, live func() []string) (out storage.Records) {
+	store := Store{Engine: readOnlyEngine{catalog: catalog}, Root: s.Resolver.Root}
+	segments := map[string]map[string][]lvm.Extent{}
+	for _, lv := range all {
+		uuid, isRecord := lv.HasTagOf(model.TagRecord)
+		if !isRecord {
+			continue
+		}
+		if segments[lv.VG] == nil {
+			segments[lv.VG], _ = catalog.Segments(ctx, lv.VG) // ReadChanged tries again
+		}
+		r, err := store.ReadChanged(ctx, lv, segments[lv.VG][lv.LV], 0)
+		if err == nil {
+			err = errors.Join(searchRegistration(ctx, s, r, v, live(), &out), searchSnapshots(ctx, s, r, v, &out))
+		}
+		switch {
+		case err == nil, errors.Is(err, ErrNone):
+		case v.HasTag(model.TagLayer + uuid):
+			out.Layer = uuid
+		case !IsDamaged(err): // no guest can be recovered from a damaged record
+			out.Err = cmp.Or(out.Err, err)
+		}
+	}
+	return out
+}
+
+func searchRegistration(ctx context.Context, s *storage.Scanner, r Record, v model.Volume, live []string, out *storage.Records) error {
+	if !r.Volume.HasTag(model.TagRegistered) {
+		return nil
+	}
+	g, err := registration.Decode(r.Sections)
+	if api.KindOf(err) == api.KindUnsupported {
+		return api.NewError(api.KindUnsupported, r.Volume.Name()+": "+err.Error())
+	}
+	if err != nil {
+		return nil //nolint:nilerr // it contains no definition
+	}
+	for _, d := range append(g.Conflicts, g.Definition) {
+		dom, err := domain.Parse([]byte(d.XML))
+		if err != nil {
+			return api.NewError(api.KindUnknown, r.Volume.Name()+": "+err.Error())
+		}
+		dom.Saved = g.Run.SavedOn() != "" && !slices.Contains(live, g.Run.SavedOn()) // a live host knows better
+		out.Registered = append(out.Registered, s.Uses(ctx, dom, v, api.VolumeUse{})...)
+	}
+	return nil
+}
+
+func searchSnapshots(ctx context.Context, s *storage.Scanner, r Record, v model.Volume, out *storage.Records) error {
+	doc, found := r.Sections["snapshots"]
+	if !found {
+		return nil
+	}
+	var tree chain.Tree
+	if err := json.Unmarshal(doc, &tree); err != nil {
+		return api.NewError(api.KindUnknown, r.Volume.Name()+": "+err.Error())
+	}
+	if tree.Pending != nil && v.HasTag(model.TagLayer+r.UUID) {
+		out.Layer = r.Name
+	}
+	for _, l := range tree.Layers {
+		if l.ID == v.ID && !l.Foreign && len(tree.Snapshots) > 0 {
+			out.Layer = r.Name
+		}
+	}
+	for _, snapshot := range tree.Snapshots {
+		dom, err := domain.Parse([]byte(snapshot.Definition))
+		if err != nil {
+			continue // the guest cannot be reverted to it
+		}
+		dom.Disks = slices.DeleteFunc(dom.Disks, func(d domain.Disk) bool { return snapshot.Disks[d.Target] != "" })
+		if slices.ContainsFunc(s.Uses(ctx, dom, v, api.VolumeUse{}), func(u api.VolumeUse) bool { return u.Problem == "" }) {
+			out.Snapshot, out.SnapshotGuest = snapshot.Name, r.Name
+		}
+	}
+	return nil
+}

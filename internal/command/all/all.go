@@ -1,0 +1,45 @@
+// Package all assembles the types of journalled commands. Their work runs outside of the daemon, and their outcome
+// is determined from what can be observed (status files, exit records, LV tags), never from process memory.
+package all
+
+import (
+	"maps"
+	"slices"
+
+	"virtlvm/internal/api"
+	"virtlvm/internal/command"
+	"virtlvm/internal/command/backup"
+	"virtlvm/internal/command/clone"
+	"virtlvm/internal/command/deps"
+	"virtlvm/internal/command/guest"
+	"virtlvm/internal/command/hosting"
+	"virtlvm/internal/command/importer"
+	"virtlvm/internal/command/membership"
+	"virtlvm/internal/command/migrate"
+	"virtlvm/internal/command/move"
+	"virtlvm/internal/command/restore"
+	"virtlvm/internal/command/snapshot"
+	"virtlvm/internal/command/volume"
+)
+
+// All returns every command type by its name.
+func All(d deps.Deps) map[string]command.Kind {
+	all := volume.Kinds(d)
+	maps.Copy(all, backup.Kinds(d))
+	maps.Copy(all, restore.Kinds(d))
+	maps.Copy(all, clone.Kinds(d))
+	maps.Copy(all, importer.Kinds(d))
+	maps.Copy(all, guest.Kinds(d))
+	maps.Copy(all, hosting.Kinds(d))
+	maps.Copy(all, membership.Kinds(d))
+	maps.Copy(all, move.Kinds(d))
+	maps.Copy(all, snapshot.Kinds(d))
+	return all
+}
+
+// PeerRoutes lists the requests that commands on other hosts send to this one.
+// A peer that predates a route answers it with api.KindNotFound, so handlers do not use that kind.
+func PeerRoutes(d deps.Deps) []api.PeerRoute {
+	return slices.Concat(d.PlacementRoutes(), guest.PeerRoutes(d), migrate.PeerRoutes(d), move.PeerRoutes(d), d.Updater().PeerRoutes(),
+		[]api.PeerRoute{d.Lookup().PeerRoute()})
+}

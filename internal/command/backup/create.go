@@ -1,0 +1,230 @@
+package backup
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"maps"
+	"path/filepath"
+	"slices"
+	"strings"
+
+	"virtlvm/internal/api"
+	"virtlvm/internal/backup/backupdir"
+	"virtlvm/internal/backup/diskbackup"
+	"virtlvm/internal/base/model"
+	"virtlvm/internal/command"
+	"virtlvm/internal/command/deps"
+	"virtlvm/internal/command/job"
+	"virtlvm/internal/command/job/step"
+	"virtlvm/internal/disk/storage"
+	"virtlvm/internal/engine/activation"
+	"virtlvm/internal/libvirt/domain"
+	"virtlvm/internal/libvirt/gueststate"
+	"virtlvm/internal/libvirt/rpc"
+)
+
+// backupCreate implements backup.create. Its job does the work, and the manifest decides the outcome.
+type backupCreate struct{ deps.Deps }
+
+// createPlan is the stored plan.
+type createPlan struct {
+	api.BackupCreateArgs
+	UUID    string           `json:"uuid"`
+	ID      string           `json:"id"`   // of the backup
+	Path    string           `json:"path"` // of the guest's subdirectory
+	Running bool             `json:"running,omitempty"`
+	Agent   bool             `json:"agent,omitempty"`
+	Volumes []model.VolumeID `json:"volumes,omitempty"`
+	Sizes   []int64          `json:"sizes,omitempty"` // of the disks, in bytes
+	Skipped []string         `json:"skipped,omitempty"`
+	Caveats []string         `json:"caveats,omitempty"`
+}
+
+func (k backupCreate) repo(p createPlan) backupdir.Repo {
+	return backupdir.Repo{FS: k.Files, Path: p.Path}
+}
+
+// Place implements deps.Command.
+func (k backupCreate) Place(ctx context.Context, a api.BackupCreateArgs) (string, error) {
+	return k.HostOf(ctx, a.Guest)
+}
+
+// Plan implements deps.Command.
+func (k backupCreate) Plan(ctx context.Context, a api.BackupCreateArgs) (command.Plan, error) {
+	g, err := k.Lookup().Resolve(ctx, a.Guest)
+	if err := cmp.Or(err, g.CheckCurrent(), g.CheckNotSavedElsewhere()); err != nil {
+		return command.Plan{}, err
+	}
+	src, err := k.readSource(ctx, a.Guest)
+	if err != nil {
+		return command.Plan{}, err
+	}
+	repo, err := k.BackupDir(ctx, a.Dir, src.Name, src.running)
+	if err != nil {
+		return command.Plan{}, err
+	}
+	p := createPlan{BackupCreateArgs: a, UUID: src.UUID, Path: repo.Path, Running: src.running, Agent: src.agent, Skipped: src.skipped, Caveats: g.Caveats()}
+	if p.ID, _, _, err = repo.Next(ctx, src.UUID, k.Now()); err != nil {
+		return command.Plan{}, deps.Refusal(err)
+	}
+	out := command.Plan{Targets: []command.Target{deps.GuestTarget(src.UUID, src.Name)}, Backend: true, Once: true}
+	for _, v := range src.volumes() {
+		if !src.running && v.role == model.RoleWritable {
+			if err := k.UnlessRetained(ctx, v.Volume, k.Readable(ctx, v.Volume, false)); err != nil {
+				return command.Plan{}, err
+			}
+		}
+		if !slices.Contains(p.Volumes, v.ID) {
+			out.Targets = append(out.Targets, deps.VolumeTarget(v.Volume, v.role != model.RoleWritable))
+		}
+		p.Volumes = append(p.Volumes, v.ID)
+	}
+	for _, d := range src.disks {
+		p.Sizes = append(p.Sizes, d.VirtualSize)
+		out.Volumes = append(out.Volumes, api.PlannedVolume{
+			Volume: d.Source, Guest: src.Name, Disk: d.Target, Tier: api.TierFull, To: repo.Path, Bytes: d.VirtualSize,
+			Reason: "backup; an increment copies only the changed blocks",
+		})
+	}
+	out.Record, err = deps.EncodePlan(p)
+	return out, err
+}
+
+// Start implements deps.Command.
+func (k backupCreate) Start(ctx context.Context, c command.Command, p createPlan) error {
+	if s, _ := deps.JobStatus(ctx, k.Jobs, c.Key); s.Where == command.Running || s.Where == command.Ended {
+		return nil // its files must not be rewritten
+	}
+	src, err := k.holdSource(ctx, activation.Work{Key: c.Key}, p)
+	if err != nil {
+		return err
+	}
+	r := diskbackup.Request{
+		Dir: p.Path, Root: k.Resolver.Root, Full: p.Full, Chains: map[string][]diskbackup.Layer{}, Ledger: filepath.Join(k.Dirs.Receipts, "..", "bitmaps", p.UUID),
+		Manifest: backupdir.Manifest{ID: p.ID, Guest: src.Name, UUID: p.UUID, Host: k.Host, Command: c.Key, Created: k.Now().UTC(), Running: p.Running},
+	}
+	for _, d := range src.disks {
+		r.Manifest.Disks, r.Chains[d.Target] = append(r.Manifest.Disks, d.Disk), d.chain
+	}
+	definition, err := k.definition(ctx, src)
+	if err != nil {
+		return err
+	}
+	state := gueststate.Bundle{}
+	for _, l := range gueststate.Locations(src.Domain, k.Resolver) {
+		if state[l.Name], err = gueststate.Capture(k.Resolver.Root + l.Path); err != nil {
+			return err
+		}
+	}
+	if err := k.repo(p).Begin(ctx, &r.Manifest, definition, state); err != nil {
+		return err
+	}
+	return k.Jobs.Start(ctx, job.Job{
+		ID: c.Key, Description: fmt.Sprintf("virtlvm: backup of guest %s to %s", p.Guest, p.Dir),
+		Steps: [][]string{step.GuestBackupStep(r, p.Agent, k.Files.QEMUDir)},
+	})
+}
+
+// definition returns the persistent definition, or the live one if only that describes the disks in the backup.
+func (k backupCreate) definition(ctx context.Context, src source) ([]byte, error) {
+	defined, err := k.Local().Defined(src.Name)
+	if err != nil {
+		return nil, err
+	}
+	if defined == nil || !maps.Equal(writableDisks(defined), writableDisks(src.Domain)) {
+		return k.Virt.Migratable(ctx, src.UUID, rpc.InGuest)
+	}
+	return k.Virt.Migratable(ctx, src.UUID, rpc.InDefinition)
+}
+
+func writableDisks(guest *domain.Domain) map[string]string {
+	sources := map[string]string{}
+	for _, d := range guest.Disks {
+		if d.Drive() && d.Role == model.RoleWritable {
+			sources[d.Target] = d.Source.String()
+		}
+	}
+	return sources
+}
+
+// holdSource acquires the volumes of a stopped guest, and returns the guest as it is under those locks.
+func (k backupCreate) holdSource(ctx context.Context, w activation.Work, p createPlan) (source, error) {
+	src, err := k.plannedSource(ctx, p)
+	if err != nil {
+		return src, err
+	}
+	if p.Running {
+		return src, k.ActivatePaused(ctx, p.UUID)
+	}
+	for _, d := range src.disks {
+		for _, v := range d.volumes {
+			held, err := k.Engine.Acquire(ctx, w, v.Name(), v.role)
+			if err == nil && v.role == model.RoleWritable {
+				err = k.prepareTop(ctx, w, held, d)
+			}
+			if err != nil {
+				return src, err
+			}
+		}
+	}
+	return k.plannedSource(ctx, p)
+}
+
+// prepareTop checks the top layer of a stopped guest's disk, and extends it if its bitmaps might not fit.
+func (k backupCreate) prepareTop(ctx context.Context, w activation.Work, v model.Volume, d sourceDisk) error {
+	if v.Frozen() {
+		return deps.InUse("%s is an outdated snapshot layer, but the definition on %s still uses it as disk %s; run 'virtlvm snapshot repair' for the guest", v.Name(), k.Host, d.Target)
+	}
+	if err := deps.CheckCurrent(v); err != nil || d.Format != deps.FormatQcow2 {
+		return err
+	}
+	const bytesPerBitmapByte, tables = 8 << 16, 256 << 10
+	usage, err := storage.ReadUsage(ctx, k.Resolver.Root+deps.Device(v.Name()))
+	if err == nil {
+		_, err = k.MakeRoom(ctx, w, v, usage.End+(diskbackup.MaxBitmaps+1)*(d.VirtualSize/bytesPerBitmapByte+tables))
+	}
+	if err != nil { // a full volume group must not prevent a backup
+		k.Log.Warn("cannot reserve space for dirty bitmaps; the next backup may be a full one", "volume", v.Name(), "err", err)
+	}
+	return ctx.Err()
+}
+
+func (k backupCreate) plannedSource(ctx context.Context, p createPlan) (source, error) {
+	src, err := k.readSource(ctx, p.Guest)
+	same := slices.EqualFunc(src.volumes(), p.Volumes, func(v sourceVolume, id model.VolumeID) bool { return v.ID == id })
+	if err == nil && (!same || src.UUID != p.UUID || src.running != p.Running) {
+		err = deps.InUse("the guest was started, stopped or changed after the command was submitted; repeat the command")
+	}
+	return src, err
+}
+
+// Look implements deps.Command.
+func (k backupCreate) Look(ctx context.Context, c command.Command, p createPlan) (command.Status, error) {
+	s, _ := deps.JobStatus(ctx, k.Jobs, c.Key)
+	if s.Where != command.Running {
+		return s, nil
+	}
+	s.Progress.Phase = "copying"
+	out, _, _ := k.Jobs.Output(c.Key) // a stopped guest's job prints one line per disk
+	for i, size := range p.Sizes {
+		s.Progress.Total += size
+		if copied := strings.Count(out, "\n"); i < copied {
+			s.Progress.Done += size
+		} else if i == copied {
+			s.Progress.Done += size / 1000 * deps.StepProgress(out)
+		}
+	}
+	if p.Running {
+		s.Progress.Done, s.Progress.Total = c.Progress.Done, cmp.Or(c.Progress.Total, s.Progress.Total)
+		if j, err := k.Virt.JobStats(ctx, p.UUID); err == nil && j.Active {
+			s.Progress.Done, s.Progress.Total = j.Done, j.Total
+		}
+	}
+	return s, nil
+}
+
+// Cancel implements deps.Command.
+func (k backupCreate) Cancel(ctx context.Context, c command.Command, _ createPlan) error {
+	return k.Jobs.Stop(ctx, c.Key)
+}

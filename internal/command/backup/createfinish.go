@@ -1,0 +1,119 @@
+package backup
+
+import (
+	"bytes"
+	"cmp"
+	"context"
+	"fmt"
+	"strings"
+
+	"virtlvm/internal/api"
+	"virtlvm/internal/backup/backupdir"
+	"virtlvm/internal/cluster/lookup"
+	"virtlvm/internal/command"
+	"virtlvm/internal/command/deps"
+	"virtlvm/internal/disk/storage"
+	"virtlvm/internal/libvirt/running"
+)
+
+// Finish implements deps.Command.
+func (k backupCreate) Finish(ctx context.Context, c command.Command, p createPlan, s command.Status) (command.Verdict, error) {
+	r, err := deps.JobResult(ctx, k.Jobs, c.Key)
+	if err != nil {
+		return command.Verdict{}, err
+	}
+	var frozen string
+	if p.Agent {
+		frozen, err = thaw(ctx, k.Deps, c, r, p.UUID, p.Guest)
+	}
+	if err == nil && p.Running && deps.MayHaveWritten(r) {
+		err = k.releaseGuest(ctx, p)
+	}
+	if err != nil {
+		return command.Verdict{}, err
+	}
+	open, err := deps.ReleaseHolds(ctx, k.Engine, c.Key) // before waiting for a file server
+	if err != nil {
+		return command.Verdict{}, err
+	}
+	m, err := k.repo(p).Load(ctx, p.ID)
+	switch {
+	case err == nil:
+		return k.done(p, m, frozen+open)
+	case ctx.Err() != nil || r.OK() && deps.OutcomeUnknown(ctx, err):
+		return command.Verdict{}, err
+	case r.OK():
+		return deps.NotDone("cannot read the new backup of guest %s: %v%s", p.Guest, err, frozen+open), nil
+	}
+	reason := deps.FailureReason(k.Jobs, c, r, s.Began)
+	if p.Running && strings.Contains(reason, "Permission denied") {
+		reason += "; QEMU's user needs search permission on the directory and its parents"
+	}
+	if err := k.repo(p).Abort(ctx, p.ID); err != nil {
+		reason += fmt.Sprintf("; incomplete files of backup %s may remain: %v", p.ID, err)
+	}
+	return deps.NotDone("cannot back up guest %s to %s: %s%s", p.Guest, p.Dir, reason, frozen+open), nil
+}
+
+// releaseGuest aborts the libvirt job that a killed step has left behind, and deletes the checkpoint metadata.
+func (k backupCreate) releaseGuest(ctx context.Context, p createPlan) error {
+	snap, err := k.Guests.Observe()
+	if err != nil {
+		return err
+	}
+	if g := snap.ByUUID[p.UUID]; g.Alive != running.Gone && g.Job.Async == "backup" && bytes.Contains(g.XML, []byte(p.ID)) {
+		return cmp.Or(k.Virt.AbortJob(ctx, p.UUID), deps.Undetermined("the backup job of guest %s is being aborted", p.Guest))
+	}
+	resume(ctx, k.Deps, p.UUID, p.Guest)
+	err = k.Virt.ForgetCheckpoints(ctx, p.UUID, storage.BitmapPrefix)
+	if err == nil || deps.Retryable(ctx, err) {
+		return err
+	}
+	if api.KindOf(err) != api.KindNotFound {
+		k.Log.Warn("checkpoint metadata remains until the next backup", "guest", p.Guest, "err", err)
+	}
+	return nil
+}
+
+func (k backupCreate) done(p createPlan, m backupdir.Manifest, note string) (command.Verdict, error) {
+	b := k.repo(p).View(m)
+	parts := []string{fmt.Sprintf("created %s backup %s of guest %s in %s on %s (%s)", b.Type, b.ID, p.Guest, p.Dir, m.Host, api.FormatSize(b.Size))}
+	for _, d := range m.Disks {
+		if d.Parent == "" {
+			parts = append(parts, fmt.Sprintf("%s was copied in full because %s", d.Target, d.Reason))
+		}
+	}
+	switch {
+	case m.Frozen:
+		parts = append(parts, "the file systems were frozen")
+	case p.Agent:
+		parts = append(parts, "the guest agent could not freeze the file systems, so the backup is crash-consistent")
+	case m.Running:
+		parts = append(parts, "the guest agent is unavailable, so the backup is crash-consistent")
+	}
+	if len(p.Skipped) > 0 {
+		parts = append(parts, "not included: "+strings.Join(p.Skipped, ", "))
+	}
+	return deps.WithResult(deps.Done("%s%s", strings.Join(parts, "; "), lookup.Warnings(p.Caveats)+note), b)
+}
+
+// Investigate implements deps.Command. The manifest is visible here only if the directory is shared.
+func (k backupCreate) Investigate(ctx context.Context, c command.Command) (command.Verdict, error) {
+	var p createPlan
+	if err := deps.DecodePlanOrArgs(c, &p, &p.BackupCreateArgs); err != nil {
+		return command.Verdict{}, err
+	}
+	if m, err := k.repo(p).Load(ctx, p.ID); err == nil {
+		return k.done(p, m, "")
+	}
+	return deps.NotYet("%s is unavailable; the backup of guest %s is complete if 'virtlvm backup list' shows it in %s there: check that, then run 'virtlvm command resolve'",
+		c.Executor, p.Guest, p.Dir), nil
+}
+
+// Result implements deps.Command.
+func (k backupCreate) Result(ctx context.Context, _ command.Command, p createPlan) any {
+	if m, err := k.repo(p).Load(ctx, p.ID); err == nil {
+		return k.repo(p).View(m)
+	}
+	return api.Backup{ID: p.ID, Guest: p.Guest}
+}

@@ -1,0 +1,338 @@
+package backup
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"path/filepath"
+	"strings"
+
+	"virtlvm/internal/api"
+	"virtlvm/internal/base/model"
+	"virtlvm/internal/command"
+	"virtlvm/internal/command/deps"
+	"virtlvm/internal/command/job"
+	"virtlvm/internal/command/job/step"
+	"virtlvm/internal/disk/hostfile"
+	"virtlvm/internal/disk/storage"
+	"virtlvm/internal/engine/activation"
+	"virtlvm/internal/libvirt/domain"
+	"virtlvm/internal/libvirt/rpc"
+)
+
+// Place implements deps.Command. A volume is copied on the host that holds it, but a file is created only on the host
+// that was asked.
+func (k volumeSnapshot) Place(ctx context.Context, a api.SnapshotArgs) (string, error) {
+	if strings.HasPrefix(a.To, "/") {
+		return "", nil
+	}
+	return k.ReaderOf(ctx, a.Volume), nil
+}
+
+// volumeSnapshot implements volume.snapshot: a full point-in-time copy to a new volume or file. The disk of a running
+// guest is copied by a libvirt push backup; an idle volume is copied and verified by qemu-img.
+type volumeSnapshot struct{ deps.Deps }
+
+// snapshotPlan is the stored plan.
+type snapshotPlan struct {
+	api.SnapshotArgs
+	SourceID model.VolumeID `json:"source_id"`
+	Size     int64          `json:"size"` // of the volume, bytes
+	// The running guest; UUID is empty if there is none.
+	Guest  string `json:"guest,omitempty"`
+	UUID   string `json:"uuid,omitempty"`
+	Target string `json:"target,omitempty"` // "vda"
+	Agent  bool   `json:"agent,omitempty"`  // its agent is connected
+	// Tags describe the image on the snapshot.
+	Tags []string `json:"tags,omitempty"`
+	// Note says what the snapshot lacks or depends on.
+	Note string `json:"note,omitempty"`
+	// SharedWith is the UUID of the guest that holds the backup target together with the command.
+	SharedWith string `json:"shared_with,omitempty"`
+	// Export selects the wording of volume.export.
+	Export bool `json:"export,omitempty"`
+	// Template means that the source is a backing image, which other readers may share.
+	Template bool `json:"template,omitempty"`
+	// FSType is that of hostfile.Target.
+	FSType int64 `json:"fs_type,omitempty"`
+}
+
+// checkSource lets only an export read a superseded volume. Regular snapshots of it would silently be outdated.
+func (p snapshotPlan) checkSource(src model.Volume) error {
+	if p.Export {
+		return deps.CheckComplete(src)
+	}
+	return deps.CheckCurrent(src)
+}
+
+func (p snapshotPlan) work(key string) activation.Work {
+	return activation.Work{Key: key, Guest: p.SharedWith}
+}
+
+func (p snapshotPlan) running() bool { return p.UUID != "" }
+
+func (p snapshotPlan) toFile() bool { return strings.HasPrefix(p.To, "/") }
+
+func (p snapshotPlan) file() hostfile.Target {
+	return hostfile.Target{Path: p.To, FSType: p.FSType, ForQEMU: p.running()}
+}
+
+// path returns the device that the job writes, or a temporary file name that is unique to the command.
+func (p snapshotPlan) path(key string) string {
+	if p.toFile() {
+		return p.file().Part(key).Path
+	}
+	return deps.Device(p.To)
+}
+
+// copy returns the equivalent copy plan.
+func (p snapshotPlan) copy() deps.CopyPlan {
+	return deps.CopyPlan{
+		CopyArgs: api.CopyArgs{Source: p.Volume, Destination: p.To, Format: p.Format, ToFormat: p.ToFormat, Bandwidth: p.Bandwidth, Shared: p.Template},
+		SourceID: p.SourceID, Size: p.Size, Flatten: true, Tags: p.Tags,
+	}
+}
+
+// Plan implements deps.Command.
+func (k volumeSnapshot) Plan(ctx context.Context, a api.SnapshotArgs) (command.Plan, error) {
+	return k.plan(ctx, snapshotPlan{SnapshotArgs: a})
+}
+
+func (k volumeSnapshot) plan(ctx context.Context, p snapshotPlan) (command.Plan, error) {
+	if err := deps.CheckBandwidth(p.Bandwidth); err != nil {
+		return command.Plan{}, err
+	}
+	src, err := k.Engine.Lookup(ctx, p.Volume)
+	if err != nil {
+		return command.Plan{}, err
+	}
+	p.Volume, p.SourceID, p.Size = src.Name(), src.ID, src.Size
+	if err := k.planSource(ctx, &p, src); err != nil {
+		return command.Plan{}, err
+	}
+	targets := []command.Target{deps.VolumeTarget(src, true)}
+	if p.running() {
+		targets = append(targets, deps.GuestTarget(p.UUID, p.Guest))
+	}
+	if p.toFile() {
+		var t hostfile.Target
+		t, err = k.PlanFile(ctx, p.To, 0, p.running()) // the file is sparse, so its size is unknown
+		p.To, p.FSType = t.Path, t.FSType
+	} else {
+		var dst command.Target
+		dst, err = k.planVolume(ctx, &p)
+		targets = append(targets, dst)
+	}
+	if err != nil {
+		return command.Plan{}, err
+	}
+	rec, err := deps.EncodePlan(p)
+	return command.Plan{Targets: targets, Record: rec, Backend: true, Volumes: []api.PlannedVolume{
+		{Volume: p.Volume, Guest: p.Guest, Disk: p.Target, Tier: api.TierFull, To: p.To, Bytes: p.Size, Reason: "point-in-time copy" + p.Note},
+	}}, err
+}
+
+// planSource requires that the volume is idle, or is written by one running guest on this host.
+func (k volumeSnapshot) planSource(ctx context.Context, p *snapshotPlan, src model.Volume) error {
+	for _, h := range k.Engine.HoldsOf(src.ID) {
+		if model.IsGuest(h.Owner) && h.Role == model.RoleWritable {
+			return k.planGuest(ctx, p, src, h)
+		}
+	}
+	if err := p.checkSource(src); err != nil {
+		return err
+	}
+	plan := p.copy()
+	if plan.Format == "" && src.Format() == deps.FormatQcow2 {
+		plan.ToFormat = cmp.Or(plan.ToFormat, deps.FormatQcow2) // compacted, where that loses nothing
+	}
+	content, err := k.DescribeSource(ctx, &plan, src, filepath.Dir(p.path("")))
+	p.Format, p.ToFormat, p.Tags = plan.Format, plan.ToFormat, plan.Tags
+	if plan.Bytewise() && len(content.Backing) > 0 {
+		p.Note = "; it needs the backing image " + content.Backing[0].Path
+	}
+	_, backing := content.Use(api.PartBacking)
+	_, disk := content.Use(api.PartDisk)
+	p.Template = !disk && (backing || len(content.Overlays) > 0)
+	return cmp.Or(k.Readable(ctx, src, p.Template), err)
+}
+
+func (k volumeSnapshot) planGuest(ctx context.Context, p *snapshotPlan, src model.Volume, h model.Hold) error {
+	g, err := k.Local().Running(h.Guest)
+	if err != nil {
+		return err
+	}
+	if p.Bandwidth > 0 {
+		return deps.BadRequest("libvirt cannot limit the bandwidth of a running guest's backup; omit --bandwidth, or shut down guest %s", g.Name)
+	}
+	p.Guest, p.UUID, p.SharedWith, p.Agent = g.Name, g.UUID, g.UUID, domain.HasAgent(g.XML)
+	content, err := k.runningSource(ctx, p, src)
+	if h := content.Image.Header; h.Snapshots+h.Bitmaps > 0 {
+		p.Note = "; it contains the current data only: internal snapshots and dirty bitmaps remain in " + src.Name()
+	}
+	content.Image.Format = p.ToFormat
+	if p.Tags = content.Image.Tags(); src.Thin() {
+		p.Tags = deps.WithThin(p.Tags, content.Image.Header.Size)
+	}
+	return err
+}
+
+// runningSource describes the disk of the running guest, and completes the plan's target and formats.
+func (k volumeSnapshot) runningSource(ctx context.Context, p *snapshotPlan, src model.Volume) (storage.Volume, error) {
+	content, err := k.Describe(ctx, src, p.Format, storage.SnapshotLive)
+	if err = cmp.Or(err, deps.CheckFormat(&p.ToFormat, content.Image.Format)); err != nil {
+		return content, err
+	}
+	use, err := deps.RunningUse(content, p.Guest)
+	p.Target, p.Format = use.Target, content.Image.Format
+	if err == nil && content.Image.Encrypted() && p.Format != p.ToFormat {
+		err = content.Check(storage.Convert)
+	}
+	return content, err
+}
+
+func (k volumeSnapshot) planVolume(ctx context.Context, p *snapshotPlan) (command.Target, error) {
+	var err error
+	if p.To, err = k.UnusedName(ctx, p.To); err != nil {
+		return command.Target{}, err
+	}
+	vg := deps.VGOf(p.To)
+	extent, free, err := k.Engine.ExtentSize(ctx, vg)
+	if err != nil {
+		return command.Target{}, err
+	}
+	// The size of what is on a qcow2 volume is not known before it is read.
+	if p.Format == deps.FormatRaw && p.ToFormat == deps.FormatRaw {
+		if need := deps.RoundUp(p.Size, extent); need > free {
+			return command.Target{}, k.NoRoom(ctx, vg, need, free)
+		}
+		if err := p.fits(p.Size, extent); err != nil {
+			return command.Target{}, err
+		}
+	}
+	return deps.PlannedTarget(p.To), nil
+}
+
+// fits checks the size of a raw target, which QEMU requires to equal that of the disk.
+func (p snapshotPlan) fits(virtual, extent int64) error {
+	if p.running() && p.ToFormat == deps.FormatRaw && deps.RoundUp(virtual, extent) != virtual {
+		return deps.BadRequest("the disk size (%d bytes) is not a multiple of the destination's extent size (%d bytes), which a raw snapshot requires while guest %s is running; specify --to-format qcow2 or --to-file", virtual, extent, p.Guest)
+	}
+	return nil
+}
+
+// Start implements deps.Command.
+func (k volumeSnapshot) Start(ctx context.Context, c command.Command, p snapshotPlan) error {
+	prepare := k.prepareIdle
+	if p.running() {
+		prepare = k.prepareRunning
+	}
+	steps, err := prepare(ctx, p.work(c.Key), p)
+	if err != nil {
+		return err
+	}
+	return k.Jobs.Start(ctx, job.Job{ID: c.Key, Description: fmt.Sprintf("virtlvm: snapshot of %s to %s", p.Volume, p.To), Steps: steps})
+}
+
+// prepareIdle acquires the source, creates the destination and returns the steps of the job.
+func (k volumeSnapshot) prepareIdle(ctx context.Context, w activation.Work, p snapshotPlan) ([][]string, error) {
+	src, err := k.Engine.Acquire(ctx, w, p.Volume, p.copy().Role())
+	if err = cmp.Or(err, deps.Unreplaced(src, p.SourceID), p.checkSource(src)); err != nil {
+		return nil, err
+	}
+	plan := p.copy()
+	virtual, need, err := k.OpenSource(ctx, w, &plan, src)
+	if err != nil {
+		return nil, err
+	}
+	if p.toFile() {
+		part := p.file().Part(w.Key)
+		return step.WithFiles(deps.FileSteps(plan, p.file(), w.Key), part), k.Files.Create(ctx, p.file(), w.Key, 0, nil)
+	}
+	room, err := k.createVolume(ctx, w, p, need)
+	return deps.CopySteps(plan, virtual, room, deps.HostDevice), err
+}
+
+// prepareRunning creates the image that libvirt's backup job writes to, and returns the steps of the job.
+func (k volumeSnapshot) prepareRunning(ctx context.Context, w activation.Work, p snapshotPlan) ([][]string, error) {
+	src, err := k.Engine.Lookup(ctx, p.Volume)
+	if err = cmp.Or(err, deps.Unreplaced(src, p.SourceID)); err != nil {
+		return nil, err
+	}
+	content, err := k.runningSource(ctx, &p, src)
+	if err == nil {
+		err = k.ActivatePaused(ctx, p.UUID)
+	}
+	if err != nil {
+		return nil, err
+	}
+	doc, err := rpc.BackupXML(rpc.BackupDisk{Target: p.Target, To: p.path(w.Key), Format: p.ToFormat, Encryption: content.Image.Encryption})
+	if err != nil {
+		return nil, err
+	}
+	steps := func(image string) [][]string {
+		all := [][]string{step.BackupStep(p.UUID, doc, p.Agent)}
+		if p.ToFormat == deps.FormatQcow2 && !content.Image.Encrypted() { // checking would need the key
+			all = append(all, []string{"qemu-img", "check", "-q", "-f", deps.FormatQcow2, image})
+		}
+		return all
+	}
+	if p.toFile() {
+		part := p.file().Part(w.Key)
+		return step.WithFiles(steps(part.Ref()), part), k.CreateFileTarget(ctx, content, p.file(), w.Key, p.ToFormat, false)
+	}
+	need := content.VirtualSize()
+	switch {
+	case deps.IsThin(p.Tags):
+		need, err = k.ThinCopySize(ctx, deps.VGOf(p.To), deps.ThinSource{Volume: content, UUID: p.UUID, Target: p.Target, Flatten: true})
+	case p.ToFormat == deps.FormatQcow2:
+		need, err = k.Images.Measure(ctx, need, content.Image.Header.Options...)
+		need += deps.KeySpace(content.Image)
+	default:
+		need += content.Image.Header.Keys.Length
+	}
+	if err != nil {
+		return nil, err
+	}
+	if _, err := k.createVolume(ctx, w, p, need); err != nil {
+		return nil, err
+	}
+	return steps(deps.Device(p.To)), k.CreateTarget(ctx, content, deps.Device(p.To), p.ToFormat, false)
+}
+
+// createVolume creates the destination volume and returns its size.
+func (k volumeSnapshot) createVolume(ctx context.Context, w activation.Work, p snapshotPlan, need int64) (int64, error) {
+	extent, _, err := k.Engine.ExtentSize(ctx, deps.VGOf(p.To))
+	if err = cmp.Or(err, p.fits(need, extent)); err != nil {
+		return 0, err
+	}
+	dst, err := k.CreateCopy(ctx, w, p.To, p.ToFormat, need, extent)
+	return dst.Size, err
+}
+
+// Look implements deps.Command.
+func (k volumeSnapshot) Look(ctx context.Context, c command.Command, p snapshotPlan) (command.Status, error) {
+	s, r := deps.JobStatus(ctx, k.Jobs, c.Key)
+	if s.Where != command.Running {
+		return s, nil
+	}
+	s.Progress.Total, s.Progress.Phase = p.Size, "copying"
+	if p.running() {
+		if j, err := k.Virt.JobStats(ctx, p.UUID); err == nil && j.Active {
+			s.Progress.Done, s.Progress.Total = j.Done, j.Total
+		}
+		return s, nil
+	}
+	if p.toFile() && r.Step > 1 || r.Step == deps.CompareStep(p.copy()) {
+		s.Progress.Phase = "comparing"
+	}
+	if out, _, err := k.Jobs.Output(c.Key); err == nil {
+		s.Progress.Done = p.Size / 1000 * deps.StepProgress(out)
+	}
+	return s, nil
+}
+
+// Cancel implements deps.Command.
+func (k volumeSnapshot) Cancel(ctx context.Context, c command.Command, _ snapshotPlan) error {
+	return k.Jobs.Stop(ctx, c.Key)
+}

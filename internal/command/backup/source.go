@@ -1,0 +1,141 @@
+package backup
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+
+	"virtlvm/internal/api"
+	"virtlvm/internal/backup/backupdir"
+	"virtlvm/internal/backup/diskbackup"
+	"virtlvm/internal/base/model"
+	"virtlvm/internal/command/deps"
+	"virtlvm/internal/disk/storage"
+	"virtlvm/internal/libvirt/domain"
+	"virtlvm/internal/libvirt/gueststate"
+)
+
+// source is a guest with the disks that its backup contains.
+type source struct {
+	*domain.Domain
+	running, agent bool
+	disks          []sourceDisk
+	skipped        []string // the other disks, each with the reason
+}
+
+type sourceDisk struct {
+	backupdir.Disk
+	chain   []diskbackup.Layer
+	volumes []sourceVolume
+}
+
+// sourceVolume is a managed volume with the role in which the backup of a stopped guest holds it.
+type sourceVolume struct {
+	model.Volume
+	role model.Role
+}
+
+func (s source) volumes() (all []sourceVolume) {
+	for _, d := range s.disks {
+		all = append(all, d.volumes...)
+	}
+	return all
+}
+
+func (k backupCreate) readSource(ctx context.Context, guest string) (s source, err error) {
+	if s.Domain, s.running, err = k.Local().Find(guest); err != nil {
+		return s, err
+	}
+	if s.running {
+		g, err := k.Local().Running(guest)
+		if err != nil {
+			return s, err
+		}
+		s.agent = g.State == deps.StateRunning && domain.HasAgent(g.XML)
+	}
+	for _, drive := range s.Drives {
+		if drive.Device == "disk" && !slices.ContainsFunc(s.Disks, func(d domain.Disk) bool { return d.Target == drive.Target && !d.Source.Empty() }) {
+			return s, deps.Unsupported("cannot back up guest %s: disk %s is not a file or block device; use 'virtlvm volume export' for its other disks", guest, drive.Target)
+		}
+	}
+	inFile := slices.ContainsFunc(gueststate.Locations(s.Domain, k.Resolver), func(l gueststate.Location) bool { return l.Name == gueststate.NVRAM })
+	for _, from := range s.Disks {
+		switch {
+		case from.Device == "cdrom" || !from.Drive() && (from.Device != gueststate.NVRAM || inFile):
+		case from.Device == "lun":
+			s.skipped = append(s.skipped, from.Target+" (passthrough LUN)")
+		case from.Role != model.RoleWritable:
+			s.skipped = append(s.skipped, fmt.Sprintf("%s (%s)", from.Target, from.Role))
+		default:
+			d, err := k.readDisk(ctx, s, from)
+			if err != nil {
+				return s, api.NewError(api.KindOf(err), fmt.Sprintf("cannot back up disk %s of guest %s: %v", from.Target, guest, err))
+			}
+			s.disks = append(s.disks, d)
+		}
+	}
+	return s, nil
+}
+
+func (k backupCreate) readDisk(ctx context.Context, s source, from domain.Disk) (d sourceDisk, err error) {
+	if len(from.Unknown) > 0 {
+		return d, deps.Unsupported("it has %s, which virtlvm does not recognise; remove that from the definition", strings.Join(from.Unknown, ", "))
+	}
+	chain, err := k.Engine.Chain(ctx, from)
+	if err != nil {
+		return d, deps.BadRequest("%v; check the image and its declared format", err)
+	}
+	d.Target, d.Format = from.Target, chain[0].Format
+	for _, l := range chain {
+		if err := k.addLayer(ctx, s, &d, l); err != nil {
+			return d, err
+		}
+	}
+	if s.running && from.Drive() { // QEMU does not notice that a raw volume was extended
+		d.VirtualSize, err = k.Virt.Capacity(ctx, s.UUID, d.Target)
+	}
+	return d, err
+}
+
+// addLayer appends an image to the chain of a disk.
+func (k backupCreate) addLayer(ctx context.Context, s source, d *sourceDisk, l storage.Layer) error {
+	v, managed, err := k.VolumeOf(ctx, s.Domain, domain.Disk{Target: d.Target, Source: domain.Source{Path: l.Path}})
+	content, top := storage.Volume{Volume: v, Image: l}, len(d.chain) == 0
+	if err = cmp.Or(err, content.Check(storage.Copy), checkLayer(l)); err != nil {
+		return err
+	}
+	layer := diskbackup.Layer{
+		Image: l.Image, Size: l.Header.Size, Keys: l.Header.Keys, HasBitmaps: l.Header.Bitmaps > 0,
+		Version2: slices.Contains(l.Header.Options, storage.OptionV2), Shared: v.Template() || !top && !managed,
+	}
+	name := l.Path
+	if managed {
+		role := model.RoleBacking
+		if top && !layer.Shared {
+			role = model.RoleWritable
+		}
+		name, layer.Path, d.volumes = v.Name(), deps.Device(v.Name()), append(d.volumes, sourceVolume{v, role})
+	} else {
+		f, err := k.Files.Stat(ctx, l.Path)
+		if err != nil {
+			return deps.Refusal(err)
+		}
+		layer.File, content.Size = &f, deps.RoundUp(f.Size, deps.Sector)
+	}
+	if d.chain = append(d.chain, layer); top {
+		d.Source, d.Thin, d.VirtualSize = name, v.Thin(), content.VirtualSize()
+	}
+	return nil
+}
+
+func checkLayer(l storage.Layer) error {
+	switch {
+	case l.Path == "":
+		return deps.Unsupported("it has a backing image on network storage; flatten it first with 'virsh blockpull'")
+	case l.Encrypted() && (l.Header.Keys.Length == 0 || l.Encryption.UUID+l.Encryption.Usage == ""):
+		return deps.Unsupported("the encryption of %s does not match the definition; declare the image with its secret in the guest's XML", l.Path)
+	}
+	return nil
+}

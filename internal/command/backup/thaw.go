@@ -1,0 +1,62 @@
+package backup
+
+import (
+	"context"
+	"fmt"
+	"strings"
+	"time"
+
+	"virtlvm/internal/api"
+	"virtlvm/internal/command"
+	"virtlvm/internal/command/deps"
+	"virtlvm/internal/command/job"
+	"virtlvm/internal/command/job/step"
+	"virtlvm/internal/libvirt/running"
+)
+
+// thawTimeout is how long after the end of a job a thaw is retried.
+const thawTimeout = 5 * time.Minute
+
+// thaw thaws a guest that the job could not, because it was killed or libvirt was down. Thawing twice is harmless.
+// After thawTimeout it returns a note for the result instead of an error.
+func thaw(ctx context.Context, k deps.Deps, c command.Command, r job.Report, uuid, guest string) (note string, err error) {
+	if r.Step == 0 || printed(k.Jobs, c.Key, step.ThawedWord) {
+		return "", nil
+	}
+	ended := r.Ended
+	if ended.IsZero() { // the end time was lost
+		ended = c.Deadline
+	}
+	snap, err := k.Guests.Observe()
+	if err == nil && snap.Liveness(uuid, guest) == running.Gone {
+		return "", nil // and libvirt need not be asked
+	}
+	err = k.Virt.Thaw(ctx, uuid)
+	// An agent that cannot freeze also rejects every thaw.
+	mayPass := deps.OutcomeUnknown(ctx, err) || api.KindOf(err) == api.KindUnreachable || printed(k.Jobs, c.Key, step.FrozenWord)
+	if err != nil && mayPass && (ctx.Err() != nil || k.Now().Sub(ended) < thawTimeout) {
+		return "", err
+	}
+	if err != nil {
+		k.Log.Warn("cannot confirm that the guest's file systems are thawed", "guest", guest, "err", err)
+		note = fmt.Sprintf("; its file systems may still be frozen: run 'virsh domfsthaw %s' (%s)", guest, deps.OneLine(err.Error()))
+	}
+	return note, nil
+}
+
+// printed reports whether the job has printed a word on a line of its own.
+func printed(jobs deps.Jobs, key, word string) bool {
+	out, _, err := jobs.Output(key)
+	return err == nil && strings.Contains("\n"+out, "\n"+word+"\n")
+}
+
+// resume resumes a guest that a full backup target has paused: a write fails if QEMU cannot save the old data first.
+// A guest whose own disk is full pauses again.
+func resume(ctx context.Context, k deps.Deps, uuid, guest string) {
+	if snap, err := k.Guests.Observe(); err == nil && snap.ByUUID[uuid].State != deps.StatePaused {
+		return
+	}
+	if _, err := k.Virt.ResumeAfterNoSpace(ctx, uuid, func(string) bool { return true }); err != nil {
+		k.Log.Warn("cannot resume the guest after a failed backup", "guest", guest, "err", err)
+	}
+}

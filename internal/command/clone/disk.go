@@ -1,0 +1,186 @@
+package clone
+
+import (
+	"cmp"
+	"context"
+	"strings"
+
+	"virtlvm/internal/api"
+	"virtlvm/internal/base/model"
+	"virtlvm/internal/command/deps"
+	"virtlvm/internal/disk/hostfile"
+	"virtlvm/internal/disk/qemuimg"
+	"virtlvm/internal/disk/storage"
+	"virtlvm/internal/libvirt/domain"
+	"virtlvm/internal/libvirt/gueststate"
+)
+
+// disk is the plan for one new volume.
+type disk struct {
+	api.ClonedDisk
+	// Copy describes the source and the tags of the new volume, also for an overlay.
+	Copy deps.CopyPlan `json:"copy"`
+	// File is the source unless that is a managed volume.
+	File    *hostfile.File `json:"file,omitempty"`
+	Overlay bool           `json:"overlay,omitempty"`
+	Virtual int64          `json:"virtual"` // bytes to copy, or the virtual size of the overlay
+	Need    int64          `json:"need"`    // minimum size of the volume in bytes
+
+	content storage.Volume // of the source; not stored
+	head    int64          // if set, only so many bytes are copied; not stored
+}
+
+func (d disk) planned(guest string) api.PlannedVolume {
+	v := api.PlannedVolume{Volume: d.From, Guest: guest, Disk: d.Target, Tier: api.TierFull, To: d.To, Bytes: d.Virtual, Reason: d.method()}
+	if d.Overlay {
+		v.Tier, v.Bytes = api.TierLightweight, 0
+	}
+	return v
+}
+
+func (d disk) method() string {
+	switch {
+	case d.Overlay:
+		return "overlay on " + d.From
+	case d.Backing != "":
+		return "copy that depends on " + d.Backing
+	}
+	return "independent copy"
+}
+
+// planDisk plans the volume for a writable disk, or for NVRAM on a volume. Other devices are left to package derive.
+func (k guestClone) planDisk(ctx context.Context, a api.CloneArgs, src *domain.Domain, from domain.Disk) (d disk, needed bool, err error) {
+	if from.Source.Empty() || from.Device == "lun" || !from.Drive() && from.Device != gueststate.NVRAM {
+		return d, false, nil
+	}
+	v, managed, err := k.VolumeOf(ctx, src, from)
+	if err != nil || !managed && !from.Drive() {
+		return d, false, err
+	}
+	var content storage.Volume
+	if managed {
+		content, err = k.describeVolume(ctx, &d, v, from)
+	} else {
+		content, err = k.describeFile(ctx, &d, from)
+	}
+	if err != nil {
+		return d, false, err
+	}
+	vg := cmp.Or(a.ToVG, content.VG, k.firstVG(ctx, src))
+	if vg == "" {
+		return d, false, deps.BadRequest("%s is not a managed volume; specify the volume group for its copy with --to-vg", d.From)
+	}
+	d.Target, d.To, d.Format, d.content = from.Target, deps.DiskVolumeName(vg, a.Name, from.Target), content.Image.Format, content
+	thin := (a.Thin || content.Thin()) && from.Drive()
+	d.Overlay = a.Linked && d.Copy.Shared && from.Drive()
+	d.Copy.Source, d.Copy.Destination, d.Copy.Bandwidth, d.Copy.Flatten = d.From, d.To, a.Bandwidth, !a.Linked && d.File == nil
+	switch {
+	case d.Overlay:
+		err = k.planOverlay(ctx, &d, content, thin)
+	case thin:
+		err = k.planThinCopy(ctx, &d, content)
+	default:
+		err = k.planCopy(ctx, &d, content)
+	}
+	return d, true, err
+}
+
+func (k guestClone) describeVolume(ctx context.Context, d *disk, v model.Volume, from domain.Disk) (storage.Volume, error) {
+	d.From, d.Copy.SourceID, d.Copy.Shared = v.Name(), v.ID, v.Template()
+	if v.Frozen() {
+		return storage.Volume{}, deps.InUse("%s is an outdated layer that a snapshot has frozen; update the guest's definition on this host", v.Name())
+	}
+	if err := deps.CheckCurrent(v); err != nil {
+		return storage.Volume{}, err
+	}
+	return k.Describe(ctx, v, deps.FormatOf(from.Source), storage.Copy)
+}
+
+func (k guestClone) describeFile(ctx context.Context, d *disk, from domain.Disk) (content storage.Volume, err error) {
+	if len(from.Unknown) > 0 {
+		return content, deps.Unsupported("it has %s, which virtlvm does not recognise; remove that from the definition", strings.Join(from.Unknown, ", "))
+	}
+	source, err := k.Resolver.Locate(from.Source)
+	if err != nil {
+		return content, err
+	}
+	f, err := k.Files.Stat(ctx, source.Path)
+	if err != nil {
+		return content, deps.Refusal(err)
+	}
+	if f.Size == 0 {
+		return content, deps.BadRequest("%s is empty; check the image", source.Path)
+	}
+	d.From, d.File, content.Size = source.Path, &f, deps.RoundUp(f.Size, deps.Sector)
+	content.HeaderErr = k.ReadFileImage(ctx, &content, f, from)
+	return content, nil
+}
+
+// firstVG returns the volume group of a guest's first managed volume, if any.
+func (k guestClone) firstVG(ctx context.Context, src *domain.Domain) string {
+	for _, from := range src.Disks {
+		if v, managed, _ := k.VolumeOf(ctx, src, from); managed {
+			return v.VG
+		}
+	}
+	return ""
+}
+
+func (k guestClone) planOverlay(ctx context.Context, d *disk, content storage.Volume, thin bool) (err error) {
+	if err := content.Check(storage.Clone); err != nil {
+		return api.NewError(api.KindOf(err), err.Error()+", or omit --linked")
+	}
+	d.Copy.Format, d.Copy.Tags = d.Format, []string{model.TagFormat + deps.FormatQcow2, model.TagBacking + content.ID.LV}
+	d.Format, d.Backing, d.Virtual = deps.FormatQcow2, deps.Device(d.From), content.VirtualSize()
+	if thin {
+		d.Copy.Tags = deps.WithThin(d.Copy.Tags, d.Virtual)
+		d.Need, err = k.ThinSize(ctx, deps.VGOf(d.To), d.Virtual, deps.EmptySize(qemuimg.ImageSpec{Size: d.Virtual}))
+		return err
+	}
+	d.Need, err = k.VolumeSize(ctx, d.Format, d.Virtual, 0)
+	return err
+}
+
+// planCopy flattens a volume's backing chain for a full clone if that loses nothing, and otherwise copies the bytes.
+func (k guestClone) planCopy(ctx context.Context, d *disk, content storage.Volume) (err error) {
+	if err := deps.PlanContent(&d.Copy, content, deps.Device(deps.VGOf(d.To))); err != nil {
+		return err
+	}
+	if !d.Copy.Bytewise() {
+		d.Virtual, d.Copy.Chain = content.VirtualSize(), qemuimg.ChainName(content.Image, content.Backing)
+		d.Need, err = k.VolumeSize(ctx, d.Format, d.Virtual, 0)
+		return err
+	}
+	d.Virtual, d.Need = content.Size, content.Size
+	if len(content.Backing) > 0 {
+		d.Backing = cmp.Or(content.Backing[0].Path, content.Image.Header.Backing)
+	}
+	if d.File != nil {
+		d.Copy.Chain = d.File.Ref()
+		d.Need, err = k.FileVolumeSize(ctx, content, d.Format, 0)
+	}
+	return err
+}
+
+// planThinCopy is planCopy for a thin volume. It rewrites the image if that loses nothing.
+func (k guestClone) planThinCopy(ctx context.Context, d *disk, content storage.Volume) (err error) {
+	src := deps.ThinSource{Volume: content, Flatten: true}
+	d.Format, d.Copy.ToFormat = deps.FormatQcow2, deps.FormatQcow2
+	d.Copy.Options, content.Image.Header.Options = content.Image.Header.Options, nil // they do not prevent a rewrite
+	if err := k.planCopy(ctx, d, content); err != nil {
+		return err
+	}
+	if src.Bytewise = d.Copy.Bytewise(); d.File != nil {
+		src.File, content.Image.Path = *d.File, d.File.Ref()
+	}
+	switch {
+	case !src.Bytewise:
+		d.Copy.Chain = qemuimg.ChainName(content.Image, content.Backing)
+	case d.File == nil:
+		d.head = k.ImageEnd(ctx, content.Volume)
+		d.Copy.Chain = deps.Head(d.From, d.head)
+	}
+	d.Copy.Tags = deps.WithThin(d.Copy.Tags, content.VirtualSize())
+	d.Need, err = k.ThinCopySize(ctx, deps.VGOf(d.To), src)
+	return err
+}

@@ -1,0 +1,141 @@
+// Package clone implements guest.clone. The new volumes remain tagged as incomplete until the new guest is defined.
+// That definition is the commit point: an earlier failure removes everything, and a later one is retried.
+package clone
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"slices"
+
+	"github.com/google/uuid"
+
+	"virtlvm/internal/api"
+	"virtlvm/internal/base/model"
+	"virtlvm/internal/command"
+	"virtlvm/internal/command/deps"
+	"virtlvm/internal/libvirt/domain"
+	"virtlvm/internal/libvirt/domain/derive"
+)
+
+// Kinds returns the command types of this package by name.
+func Kinds(d deps.Deps) map[string]command.Kind {
+	return map[string]command.Kind{api.KindGuestClone: deps.Typed(guestClone{d})}
+}
+
+type guestClone struct{ deps.Deps }
+
+// plan is the stored plan.
+type plan struct {
+	api.CloneArgs
+	UUID string `json:"uuid"` // of the new guest
+	// Digest identifies the source's definition, which is not stored because it can contain passwords.
+	Digest string      `json:"digest"`
+	Disks  []disk      `json:"disks,omitempty"`
+	State  []stateFile `json:"state,omitempty"`
+	// Shared lists the targets of the shareable disks, which both guests write.
+	Shared []string `json:"shared,omitempty"`
+	// Caveats say what the clone may lack.
+	Caveats []string `json:"caveats,omitempty"`
+}
+
+// copies returns the disks that the job copies.
+func (p plan) copies() []disk {
+	return slices.DeleteFunc(slices.Clone(p.Disks), func(d disk) bool { return d.Overlay })
+}
+
+// Place implements deps.Command.
+func (k guestClone) Place(ctx context.Context, a api.CloneArgs) (string, error) {
+	return k.HostOf(ctx, a.Guest)
+}
+
+// Plan implements deps.Command.
+func (k guestClone) Plan(ctx context.Context, a api.CloneArgs) (command.Plan, error) {
+	if err := cmp.Or(derive.CheckName(a.Name), deps.CheckBandwidth(a.Bandwidth)); err != nil {
+		return command.Plan{}, deps.BadRequest("%v", err)
+	}
+	p := plan{CloneArgs: a, UUID: uuid.NewString()}
+	g, err := k.checkHosts(ctx, p)
+	if err != nil {
+		return command.Plan{}, err
+	}
+	src, err := k.readSource(a.Guest)
+	if err != nil {
+		return command.Plan{}, err
+	}
+	p.Digest, p.Caveats = src.digest(), g.Caveats()
+	kept, err := k.planDisks(ctx, &p, src.Domain)
+	if err == nil {
+		p.State, err = k.planState(p, src)
+	}
+	if err == nil {
+		err = k.checkVolumes(ctx, p)
+	}
+	if err != nil {
+		return command.Plan{}, err
+	}
+	reader := deps.GuestTarget(src.UUID, src.Name)
+	reader.Shared = true
+	out := command.Plan{Targets: []command.Target{reader, deps.GuestTarget("name "+a.Name, a.Name)}, Once: true, Backend: len(p.copies()) > 0}
+	for _, d := range p.Disks {
+		if d.File == nil {
+			out.Targets = append(out.Targets, command.Target{Volume: d.Copy.SourceID, Name: d.From, Shared: d.Copy.Shared})
+		}
+		out.Targets, out.Volumes = append(out.Targets, deps.PlannedTarget(d.To)), append(out.Volumes, d.planned(a.Guest))
+	}
+	out.Volumes = append(out.Volumes, kept...)
+	out.Record, err = deps.EncodePlan(p)
+	return out, err
+}
+
+// planDisks adds the disks that get a new volume to the plan, and returns those that both guests will use.
+func (k guestClone) planDisks(ctx context.Context, p *plan, src *domain.Domain) (kept []api.PlannedVolume, err error) {
+	for _, from := range src.Disks {
+		if from.Role == model.RoleShareable {
+			p.Shared = append(p.Shared, from.Target)
+		}
+		if from.Role != model.RoleWritable && from.Drive() {
+			kept = append(kept, api.PlannedVolume{
+				Volume: cmp.Or(from.Source.Path, from.Source.Volume), Guest: src.Name, Disk: from.Target, Tier: api.TierStays,
+				Reason: fmt.Sprintf("%s; both guests use it", from.Role),
+			})
+			continue
+		}
+		d, needed, err := k.planDisk(ctx, p.CloneArgs, src, from)
+		if err != nil {
+			return nil, api.NewError(api.KindOf(err), fmt.Sprintf("cannot clone disk %s of guest %s: %v", from.Target, src.Name, err))
+		}
+		if needed {
+			p.Disks = append(p.Disks, d)
+		}
+	}
+	if p.Linked && !slices.ContainsFunc(p.Disks, func(d disk) bool { return d.Backing != "" }) {
+		example := "VG/LV"
+		if len(p.Disks) > 0 && p.Disks[0].File == nil {
+			example = p.Disks[0].From
+		}
+		return nil, deps.BadRequest("no writable disk of guest %s is a template; run 'virtlvm volume template %s' first, or omit --linked", src.Name, example)
+	}
+	return kept, nil
+}
+
+// checkVolumes verifies that the sources are free, and that the new volumes have unused names and fit.
+func (k guestClone) checkVolumes(ctx context.Context, p plan) error {
+	need := map[string]int64{}
+	for _, d := range p.Disks {
+		if d.File == nil {
+			if err := k.UnlessRetained(ctx, d.content.Volume, k.Readable(ctx, d.content.Volume, d.Copy.Shared)); err != nil {
+				return err
+			}
+		}
+		if _, err := k.Engine.Lookup(ctx, d.To); !deps.IsNotFound(err) {
+			return cmp.Or(err, deps.InUse("%s already exists; choose another name for the clone, or delete that volume", d.To))
+		}
+		vg := deps.VGOf(d.To)
+		extent, free, err := k.Engine.ExtentSize(ctx, vg)
+		if need[vg] += deps.RoundUp(d.Need, extent); err != nil || need[vg] > free {
+			return cmp.Or(err, k.NoRoom(ctx, vg, need[vg], free))
+		}
+	}
+	return nil
+}

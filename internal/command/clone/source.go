@@ -1,0 +1,93 @@
+package clone
+
+import (
+	"cmp"
+	"context"
+	"crypto/sha256"
+	"fmt"
+
+	"virtlvm/internal/api"
+	"virtlvm/internal/cluster/lookup"
+	"virtlvm/internal/command/deps"
+	"virtlvm/internal/libvirt/domain"
+	"virtlvm/internal/libvirt/domain/derive"
+)
+
+// source is the guest that is cloned.
+type source struct {
+	*domain.Domain
+	xml []byte
+}
+
+func (s source) digest() string { return fmt.Sprintf("%x", sha256.Sum256(s.xml)) }
+
+// readSource reads the definition of a guest that is shut off on this host.
+func (k guestClone) readSource(name string) (s source, err error) {
+	dom, running, err := k.Local().Find(name)
+	if err != nil {
+		return s, err
+	}
+	if err := checkShutOff(name, k.Host, running, dom.Saved); err != nil {
+		return s, err
+	}
+	if s.xml, err = k.Local().Document(dom.Name); err != nil {
+		return s, err
+	}
+	if s.Domain, err = domain.Parse(s.xml); err != nil {
+		return s, deps.Undetermined("cannot read the definition of guest %s on %s: %v", name, k.Host, err)
+	}
+	return s, nil
+}
+
+// plannedSource is readSource for an accepted command.
+func (k guestClone) plannedSource(p plan) (source, error) {
+	s, err := k.readSource(p.Guest)
+	if err == nil && s.digest() != p.Digest {
+		err = changed("the definition of guest " + p.Guest)
+	}
+	return s, err
+}
+
+func changed(what string) error {
+	return deps.InUse("%s changed after the command was submitted; repeat the command", what)
+}
+
+func checkShutOff(guest, host string, running, saved bool) error {
+	switch {
+	case running:
+		return deps.InUse("guest %s is running on %s; shut it down before you clone it", guest, host)
+	case saved:
+		return deps.InUse("guest %s has a managed-save image on %s, so its disks are not consistent; start it and shut it down before you clone it", guest, host)
+	}
+	return nil
+}
+
+// checkHosts verifies on all live hosts that this host has the current copy of the source, that it is shut off, and that
+// no guest has the new name. It reports an unreachable host, as api.KindUnknown, only if no other host objects.
+func (k guestClone) checkHosts(ctx context.Context, p plan) (lookup.Guest, error) {
+	g, err := k.Lookup().Resolve(ctx, p.Guest)
+	if err == nil {
+		err = cmp.Or(checkShutOff(p.Guest, cmp.Or(g.SavedOn, g.Host), g.Running(), g.SavedOn != ""), g.CheckCurrent())
+	}
+	if err != nil {
+		return g, err
+	}
+	clone, err := k.Lookup().Identify(ctx, lookup.Query{Name: p.Name, UUID: p.UUID})
+	if api.KindOf(err) == api.KindNotFound {
+		err = nil
+	}
+	return g, cmp.Or(err, clone.CheckUnique())
+}
+
+// definition returns the XML of the new guest.
+func (p plan) definition(src source) ([]byte, error) {
+	g := derive.Guest{Name: p.Name, UUID: p.UUID, Disks: map[string]derive.Disk{}}
+	for _, d := range p.Disks {
+		g.Disks[d.Target] = derive.Disk{Device: deps.Device(d.To), Format: d.Format, SameChain: !d.Overlay && d.Copy.Bytewise()}
+	}
+	doc, err := derive.Definition(src.xml, g)
+	if err != nil {
+		return nil, deps.Unsupported("cannot clone guest %s: %v", src.Name, err)
+	}
+	return doc, nil
+}

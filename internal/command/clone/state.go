@@ -1,0 +1,89 @@
+package clone
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"os"
+	"slices"
+
+	"virtlvm/internal/command/deps"
+	"virtlvm/internal/libvirt/domain"
+	"virtlvm/internal/libvirt/gueststate"
+)
+
+// stateFile is a file with UEFI variables that is copied. The TPM state is not: it identifies the machine.
+type stateFile struct {
+	From   string `json:"from"`
+	To     string `json:"to"`
+	Digest string `json:"digest"` // empty if the source has never been started
+}
+
+// planState derives the new definition, and pairs its variable stores with those of the source.
+func (k guestClone) planState(p plan, src source) (files []stateFile, err error) {
+	doc, err := p.definition(src)
+	if err != nil {
+		return nil, err
+	}
+	clone, err := domain.Parse(doc)
+	if err != nil {
+		return nil, err
+	}
+	originals := gueststate.Locations(src.Domain, k.Resolver)
+	for _, to := range gueststate.Locations(clone, k.Resolver) {
+		i := slices.IndexFunc(originals, func(l gueststate.Location) bool { return l.Name == to.Name })
+		if i < 0 || to.Name == gueststate.TPM {
+			continue
+		}
+		item, err := gueststate.Capture(k.Resolver.Root + originals[i].Path)
+		if err != nil {
+			return nil, err
+		}
+		if to.Implicit && !item.Exists() {
+			continue
+		}
+		if err := k.checkUnused(to.Path, ""); err != nil {
+			return nil, err
+		}
+		files = append(files, stateFile{From: originals[i].Path, To: to.Path, Digest: item.Digest})
+	}
+	return files, nil
+}
+
+// checkUnused verifies that no guest refers to a path, and that it is absent or has the given content.
+func (k guestClone) checkUnused(path, digest string) error {
+	all, err := k.Definitions()
+	if err != nil {
+		return err
+	}
+	if other := gueststate.OtherUser(path, "", all, k.Resolver); other != "" {
+		return deps.InUse("guest %s already uses %s; choose another name for the clone", other, path)
+	}
+	item, err := gueststate.Capture(k.Resolver.Root + path)
+	if item.Exists() && item.Digest != digest {
+		return deps.InUse("%s already exists on %s; choose another name for the clone, or remove that file", path, k.Host)
+	}
+	return err
+}
+
+func (k guestClone) copyState(f stateFile, key string) error {
+	item, err := gueststate.Capture(k.Resolver.Root + f.From)
+	if err == nil && item.Digest != f.Digest {
+		err = changed(f.From)
+	}
+	if err = cmp.Or(err, k.checkUnused(f.To, f.Digest)); err != nil || !item.Exists() {
+		return err
+	}
+	return gueststate.Restore(k.Resolver.Root+f.To, item, key)
+}
+
+// discardState removes an unmodified, unused copy. The note says why that failed.
+func (k guestClone) discardState(f stateFile) (note string) {
+	if k.checkUnused(f.To, f.Digest) != nil {
+		return ""
+	}
+	if err := os.Remove(k.Resolver.Root + f.To); err != nil && !errors.Is(err, os.ErrNotExist) {
+		return fmt.Sprintf("; %s may remain: %v", f.To, err)
+	}
+	return ""
+}

@@ -1,0 +1,143 @@
+// Package definition applies a change to a guest's definition on every host that defines the guest.
+package definition
+
+import (
+	"context"
+	"fmt"
+	"log/slog"
+	"slices"
+
+	"virtlvm/internal/api"
+	"virtlvm/internal/base/model"
+	"virtlvm/internal/cluster/lookup"
+	"virtlvm/internal/libvirt/domain"
+	"virtlvm/internal/libvirt/gueststate"
+)
+
+// Route is the peer route for a Change that older releases would misread. Others use api.RoutePeerLayers.
+const Route = "/v1/peer/guest/definition"
+
+// Change describes what is to be changed, and leaves the rest of each host's definition alone. It is secret.
+type Change struct {
+	Guest string `json:"guest"`
+	UUID  string `json:"uuid"`
+	// Disks are the new backing chains by disk target, top first. A disk that a host has replaced with an unrelated
+	// one is kept.
+	Disks map[string][]api.Image `json:"disks"`
+	// SameTop limits that to the disks whose top image stays the same.
+	SameTop bool `json:"same_top,omitempty"`
+
+	// Definition and State replace those of the guest, if Definition is set.
+	Definition string            `json:"definition,omitempty"`
+	State      gueststate.Bundle `json:"state,omitempty"`
+	// OnlyWith, if not empty, limits that to a definition with one of these images.
+	OnlyWith []string `json:"only_with,omitempty"`
+	// KeepState, if not empty, is the label under which the replaced state files are kept.
+	KeepState string `json:"keep_state,omitempty"`
+
+	// Drives adds, replaces and removes <disk> elements.
+	Drives []Drive `json:"drives,omitempty"`
+	// AllDisks makes Drives the complete list of disks, whatever the host has now. Removable media are kept.
+	AllDisks bool `json:"all_disks,omitempty"`
+	// Claim makes the copy on the receiving host the current one, as if the guest had just run there.
+	Claim bool `json:"claim,omitempty"`
+}
+
+func (c Change) route() string {
+	if len(c.Drives) > 0 || c.AllDisks || c.Claim || c.SameTop {
+		return Route
+	}
+	return api.RoutePeerLayers
+}
+
+// Libvirt is the part of rpc.Virt that an Updater uses.
+type Libvirt interface {
+	Define(ctx context.Context, xml string) error
+}
+
+// Registry stores the definitions of registered guests.
+type Registry interface {
+	Publish(ctx context.Context, uuid string, withState bool) error
+}
+
+// Updater changes definitions.
+type Updater struct {
+	Lookup   lookup.Lookup
+	Libvirt  Libvirt
+	Registry Registry
+	// VolumeOf returns the managed volume of a disk's top image, if it has one.
+	VolumeOf func(context.Context, *domain.Domain, domain.Disk) (model.Volume, bool, error)
+	Log      *slog.Logger
+}
+
+// Apply makes a change on this host and then on the others. It can be repeated. The error is that of this host or of
+// the record.
+func (u Updater) Apply(ctx context.Context, c Change) (Report, error) {
+	if err := u.Here(ctx, c); err != nil {
+		return Report{}, err
+	}
+	return u.Spread(ctx, c)
+}
+
+// Here makes a change on this host only. A change that replaces the whole definition also defines the guest.
+func (u Updater) Here(ctx context.Context, c Change) error { return u.apply(ctx, c, true) }
+
+// PeerRoutes returns the routes through which other hosts change this host's definitions.
+func (u Updater) PeerRoutes() []api.PeerRoute {
+	return []api.PeerRoute{api.NewPeerRoute(api.RoutePeerLayers, u.answer), api.NewPeerRoute(Route, u.answer)}
+}
+
+func (u Updater) answer(ctx context.Context, _ string, c Change) (none struct{}, err error) {
+	for target, images := range c.Disks {
+		if len(images) == 0 {
+			return none, api.NewError(api.KindBadRequest, fmt.Sprintf("disk %s of guest %s has no image", target, c.Guest))
+		}
+	}
+	if err := u.apply(ctx, c, false); err != nil {
+		return none, inUse("%v", err) // "not found" would mean an older release
+	}
+	return none, nil
+}
+
+func (u Updater) apply(ctx context.Context, c Change, create bool) error {
+	dom, err := u.Lookup.Definition(c.Guest, c.UUID)
+	switch {
+	case err != nil:
+		return err
+	case dom == nil && (!create || c.Definition == "" || len(c.OnlyWith) > 0):
+		return nil
+	case dom == nil:
+		return u.replace(ctx, c, c.Guest)
+	case c.Claim:
+		return u.Lookup.Runs.Mark(dom.UUID)
+	case len(c.Drives) > 0, c.AllDisks:
+		return u.setDrives(ctx, c, dom)
+	case c.Definition == "", len(c.OnlyWith) > 0 && !dom.HasImage(c.OnlyWith...):
+		return u.repoint(ctx, c, dom)
+	case len(c.OnlyWith) > 0:
+		return u.replace(ctx, c, dom.Name)
+	}
+	for _, images := range c.Disks {
+		if dom.HasImage(images[0].Path) { // it is replaced already, and the guest may have run since
+			return nil
+		}
+	}
+	return u.replace(ctx, c, dom.Name)
+}
+
+// edit defines the guest with a modified version of this host's definition.
+func (u Updater) edit(ctx context.Context, dom *domain.Domain, change func([]byte) ([]byte, error)) error {
+	before, err := u.Lookup.Document(dom.Name)
+	if err != nil {
+		return err
+	}
+	after, err := change(before)
+	if err != nil || slices.Equal(before, after) {
+		return err
+	}
+	return u.Libvirt.Define(ctx, string(after))
+}
+
+func inUse(format string, args ...any) error {
+	return api.NewError(api.KindInUse, fmt.Sprintf(format, args...))
+}

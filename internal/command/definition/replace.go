@@ -1,0 +1,70 @@
+package definition
+
+import (
+	"context"
+	"path/filepath"
+
+	"virtlvm/internal/api"
+	"virtlvm/internal/libvirt/domain"
+	"virtlvm/internal/libvirt/domain/derive"
+	"virtlvm/internal/libvirt/gueststate"
+)
+
+// replace installs the state and then the definition, so that the guest cannot start with only one of them.
+func (u Updater) replace(ctx context.Context, c Change, name string) error {
+	doc, err := derive.WithChains([]byte(c.Definition), name, c.Disks)
+	if err != nil {
+		return err
+	}
+	dom, err := domain.Parse(doc)
+	if err != nil {
+		return err
+	}
+	if _, running, _ := u.Lookup.Find(name); running || dom.UUID != c.UUID {
+		return inUse("guest %s is running on %s, or has another UUID", name, u.Lookup.Name)
+	}
+	previous, err := u.Lookup.State(dom)
+	if err != nil {
+		return err
+	}
+	if err = u.installState(dom, c.State, c.KeepState); err == nil {
+		err = u.Libvirt.Define(ctx, string(doc))
+	}
+	if err != nil && ctx.Err() == nil && api.KindOf(err) != api.KindUnknown { // otherwise it may still take effect
+		if undone := u.installState(dom, previous, ""); undone != nil {
+			u.Log.Error("cannot restore the previous NVRAM and TPM state", "guest", name, "err", undone)
+		}
+	}
+	return err
+}
+
+// replacedLabel names the files that are set aside until their replacement has succeeded.
+const replacedLabel = "revert"
+
+// installState replaces the state of a stopped guest. With a label, the previous files are kept. Without one, state
+// that the bundle lacks is removed, as it was before the guest's first start.
+func (u Updater) installState(dom *domain.Domain, bundle gueststate.Bundle, label string) error {
+	all, err := u.Lookup.Definitions()
+	if err != nil {
+		return err
+	}
+	resolver := u.Lookup.Resolver
+	for _, l := range gueststate.Locations(dom, resolver) {
+		item := bundle[l.Name]
+		if !item.Exists() && (l.Implicit || label != "") {
+			continue
+		}
+		if other := gueststate.OtherUser(l.Path, dom.UUID, all, resolver); other != "" {
+			return inUse("guest %s also uses %s; give it a copy of its own", other, l.Path)
+		}
+		if label == "" {
+			err = gueststate.Replace(resolver.Root+l.Path, item, replacedLabel)
+		} else {
+			err = gueststate.Restore(resolver.Root+l.Path, item, filepath.Base(label))
+		}
+		if err != nil {
+			return err
+		}
+	}
+	return nil
+}

@@ -1,0 +1,69 @@
+package deps
+
+import (
+	"context"
+	"fmt"
+
+	"virtlvm/internal/api"
+	"virtlvm/internal/engine/inventory"
+)
+
+// NoSpace returns the error for a VG with too little free space.
+func NoSpace(vg string, need, free int64) error {
+	return BadRequest("not enough free space in volume group %s: %s required, %s free; delete volumes or extend the volume group", vg, api.FormatSize(need), api.FormatSize(free))
+}
+
+// BadRequest returns an error for invalid arguments.
+func BadRequest(format string, args ...any) error {
+	return api.NewError(api.KindBadRequest, fmt.Sprintf(format, args...))
+}
+
+// InUse returns an error for an object that is in use.
+func InUse(format string, args ...any) error {
+	return api.NewError(api.KindInUse, fmt.Sprintf(format, args...))
+}
+
+// Undetermined is the error of a method that must be called again.
+func Undetermined(format string, args ...any) error {
+	return api.NewError(api.KindUnknown, fmt.Sprintf(format, args...))
+}
+
+// KeptNote explains why an incomplete volume could not be removed. It returns the error instead if a retry may help.
+func KeptNote(volume string, err error) (note string, again error) {
+	if err == nil {
+		return "", nil
+	}
+	switch api.KindOf(err) {
+	case api.KindInUse, api.KindHeld:
+		return fmt.Sprintf("; the incomplete volume %s remains: %v; remove it with 'virtlvm volume delete %s' once it is no longer in use", volume, err, volume), nil
+	case api.KindOutOfScope:
+		return fmt.Sprintf("; the incomplete copy %s remains: %v", volume, err), nil
+	case api.KindForbidden: // another command created it
+		return fmt.Sprintf("; %v", err), nil
+	}
+	return "", err
+}
+
+// IsNotFound reports whether a volume or guest does not exist. It is false if the volume group is unavailable.
+func IsNotFound(err error) bool { return inventory.IsGone(err) }
+
+// Retryable reports whether an error leaves the outcome open or is due to an unreachable daemon.
+func Retryable(ctx context.Context, err error) bool {
+	return OutcomeUnknown(ctx, err) || api.KindOf(err) == api.KindUnreachable
+}
+
+// SavedImage returns the error for a disk that a managed-save image depends on.
+func SavedImage(guest, volume string) error {
+	return InUse("guest %s has a managed-save image that depends on the current content of %s; start the guest, or discard the image with 'virsh managedsave-remove %s'", guest, volume, guest)
+}
+
+// OutcomeUnknown reports whether an error leaves the outcome of an attempt open, so that it must be retried.
+func OutcomeUnknown(ctx context.Context, err error) bool {
+	kind := api.KindOf(err)
+	return err != nil && (ctx.Err() != nil || kind == api.KindUnknown || kind == api.KindStuck)
+}
+
+// Unsupported returns an error for a request that virtlvm cannot serve.
+func Unsupported(format string, args ...any) error {
+	return api.NewError(api.KindUnsupported, fmt.Sprintf(format, args...))
+}

@@ -1,0 +1,56 @@
+package deps
+
+import (
+	"cmp"
+	"context"
+
+	"virtlvm/internal/disk/hostfile"
+	"virtlvm/internal/disk/storage"
+	"virtlvm/internal/libvirt/domain"
+)
+
+// ReadFileImage fills in the image of a file, and its backing images as far as the XML or the file's header names them.
+func (d Deps) ReadFileImage(ctx context.Context, v *storage.Volume, f hostfile.File, disk domain.Disk) error {
+	scanner := storage.Scanner{Resolver: d.Resolver}
+	v.Image.Image = scanner.Image(disk.Source)
+	format := v.Image.Format
+	if format == FormatRaw {
+		if v.Image.Encryption.Format != storage.LUKS {
+			return nil
+		}
+		format = storage.LUKS
+	}
+	start, err := d.Files.Read(ctx, f, 0, 2*Mebibyte)
+	if err != nil {
+		return err
+	}
+	if v.Image.Header, err = storage.ParseHeader(start, format); err != nil {
+		return err
+	}
+	chain, header := disk.Backing, v.Image.Header
+	v.Image.DataFile = cmp.Or(v.Image.DataFile, header.DataFile)
+	if len(chain) == 0 && !disk.ChainEnd && header.Backing != "" {
+		below, err := domain.ParseReference(header.Backing, header.BackingFormat, v.Image.Path)
+		if err != nil {
+			return err
+		}
+		chain = []domain.Source{*below}
+	}
+	for _, source := range chain {
+		v.Backing = append(v.Backing, storage.Layer{Image: scanner.Image(source)})
+	}
+	return nil
+}
+
+// FileVolumeSize returns the size of the volume for a source file, which unlike the file cannot grow on demand.
+func (d Deps) FileVolumeSize(ctx context.Context, content storage.Volume, format string, extent int64) (int64, error) {
+	header := content.Image.Header
+	if format == FormatRaw {
+		return RoundUp(content.VirtualSize()+header.Keys.Length, extent), nil
+	}
+	size, err := d.VolumeSize(ctx, FormatQcow2, content.VirtualSize(), 0, header.Options...)
+	if size += KeySpace(content.Image); header.Snapshots > 0 {
+		size += content.Size // the snapshots keep their clusters when the guest overwrites them
+	}
+	return RoundUp(max(size, content.Size), extent), err
+}

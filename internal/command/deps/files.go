@@ -1,0 +1,119 @@
+package deps
+
+import (
+	"context"
+	"fmt"
+	"path/filepath"
+	"slices"
+	"strings"
+	"unicode"
+
+	"virtlvm/internal/api"
+	"virtlvm/internal/command"
+	"virtlvm/internal/disk/hostfile"
+	"virtlvm/internal/disk/qemuimg"
+	"virtlvm/internal/disk/storage"
+)
+
+// RootOnly returns the error for a request that only root may make.
+func RootOnly(format string, args ...any) error {
+	return api.NewError(api.KindForbidden, "permission denied: only root may "+fmt.Sprintf(format, args...))
+}
+
+// validPath rejects the replacement character too, which JSON substitutes for invalid UTF-8.
+func validPath(path string) bool {
+	return filepath.IsAbs(path) && !strings.ContainsFunc(path, func(r rune) bool { return unicode.IsControl(r) || r == unicode.ReplacementChar })
+}
+
+// authorize returns the allowed directory that contains a resolved path. A guest controls the content of its disk,
+// so a user who could export it to /etc/cron.d, or import /etc/shadow, would gain root access.
+func (d Deps) authorize(ctx context.Context, resolved, requested string) (string, error) {
+	if command.ByRoot(ctx) {
+		return "/", nil
+	}
+	allowed := slices.Concat(d.FileDirs(), d.Resolver.PoolDirectories())
+	contains := func(top string) bool { return strings.HasPrefix(resolved, strings.TrimSuffix(top, "/")+"/") }
+	if i := slices.IndexFunc(allowed, contains); i >= 0 { // without waiting for unrelated mounts
+		return filepath.Clean(allowed[i]), nil
+	}
+	for _, top := range allowed {
+		if top, err := d.Files.Resolve(ctx, top+"/"); err == nil && contains(top) {
+			return top, nil
+		}
+	}
+	return "", RootOnly("use %s, which is outside volumes.snapshot_dirs and libvirt's directory pools on %s %q", requested, d.Host, allowed)
+}
+
+// SourceFile resolves a file or block device that the caller of Plan wants to read, and checks that it may.
+func (d Deps) SourceFile(ctx context.Context, path string) (hostfile.File, error) {
+	if !validPath(path) {
+		return hostfile.File{}, BadRequest("invalid source %q: specify the absolute path of a file or block device", path)
+	}
+	resolved, err := d.Files.Resolve(ctx, path)
+	if err == nil {
+		_, err = d.authorize(ctx, resolved, path)
+	}
+	if err != nil {
+		return hostfile.File{}, Refusal(err)
+	}
+	f, err := d.Files.StatResolved(ctx, resolved)
+	if f.Device != 0 && !command.ByRoot(ctx) {
+		return hostfile.File{}, RootOnly("read the block device %s", path)
+	}
+	return f, Refusal(err)
+}
+
+// PlanFile checks that the caller of Plan may create a file, that its name is unused, and that need bytes are free.
+// forQEMU means that a guest will open the file.
+func (d Deps) PlanFile(ctx context.Context, path string, need int64, forQEMU bool) (t hostfile.Target, err error) {
+	invalid := BadRequest("invalid destination %q: specify the absolute path of a file", path)
+	dir, name := filepath.Split(path)
+	if !validPath(path) || name == "" || name == "." || name == ".." {
+		return t, invalid
+	}
+	if dir, err = d.Files.Resolve(ctx, dir); err != nil {
+		return t, Refusal(err)
+	}
+	resolved := filepath.Join(dir, name)
+	if strings.HasPrefix(resolved, "/dev/") {
+		return t, invalid
+	}
+	top, err := d.authorize(ctx, resolved, path)
+	if err == nil {
+		t, err = d.Files.Plan(ctx, resolved, need, forQEMU)
+	}
+	if err == nil && forQEMU && !command.ByRoot(ctx) {
+		err = d.Files.Protected(ctx, top, dir)
+	}
+	return t, Refusal(err)
+}
+
+// Refusal makes a timeout during planning definite. Nothing has changed, so the outcome is not open.
+func Refusal(err error) error {
+	if err != nil && api.KindOf(err) == api.KindUnknown {
+		return BadRequest("%v", err)
+	}
+	return err
+}
+
+// CreateFileTarget is CreateTarget for the temporary file of t.
+func (d Deps) CreateFileTarget(ctx context.Context, src storage.Volume, t hostfile.Target, key, format string, shallow bool) error {
+	header, err := qemuimg.Scratch(func(path string) error { return d.CreateTarget(ctx, src, path, format, shallow) })
+	if err != nil {
+		return err
+	}
+	var size int64
+	if format == FormatRaw {
+		size = src.VirtualSize() + src.Image.Header.Keys.Length
+	}
+	return d.Files.Create(ctx, t, key, size, header)
+}
+
+// DiscardFile removes the file of a failed command. It returns a note if it cannot, because waiting for a file
+// server would keep the command's volumes locked.
+func (d Deps) DiscardFile(ctx context.Context, t hostfile.Target, key string) (note string) {
+	if err := d.Files.Discard(ctx, t, key); err != nil {
+		return fmt.Sprintf("; the incomplete copy %s may remain: %v", t.Part(key).Path, err)
+	}
+	return ""
+}

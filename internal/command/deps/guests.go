@@ -1,0 +1,108 @@
+package deps
+
+import (
+	"context"
+	"strings"
+
+	"virtlvm/internal/api"
+	"virtlvm/internal/base/model"
+	"virtlvm/internal/libvirt/domain"
+)
+
+// VolumeOf returns the managed volume of a disk's top image; ours is false if there is none.
+func (d Deps) VolumeOf(ctx context.Context, dom *domain.Domain, disk domain.Disk) (v model.Volume, ours bool, err error) {
+	ref, isLV, err := d.Resolver.Resolve(disk.Source)
+	if _, candidate := domain.Candidate(err); candidate && !disk.Source.Optional {
+		return v, false, Undetermined("disk %s of guest %s: %v", disk.Target, dom.Name, err)
+	}
+	if !isLV {
+		return v, false, nil
+	}
+	name := ref.VG + "/" + ref.LV
+	if ref.VG == "" {
+		for _, h := range d.Engine.HoldsBy(dom.UUID) {
+			if h.Volume.DMUUID() == ref.DMUUID {
+				name = h.Name
+			}
+		}
+		if name == "/" {
+			return v, false, Undetermined("disk %s of guest %s refers to an inactive volume by UUID; change its path to /dev/VG/LV with 'virsh edit'", disk.Target, dom.Name)
+		}
+	}
+	v, err = d.Engine.Lookup(ctx, name)
+	if api.KindOf(err) == api.KindOutOfScope || disk.Source.Optional && IsNotFound(err) {
+		return v, false, nil
+	}
+	return v, err == nil, err
+}
+
+// States and job names in libvirt's status files.
+const (
+	StatePaused  = "paused"
+	StateRunning = "running"
+	JobOut       = "migration out"
+	JobIn        = "migration in"
+)
+
+// User is a running guest and the disk through which it writes a volume.
+type User struct {
+	Guest  string
+	UUID   string
+	Target string
+}
+
+// UserOf returns the running guest that writes a volume, or nil if no guest on this host holds it. It refuses any
+// other use, such as by a migrating guest or as a backing image.
+func (d Deps) UserOf(v model.Volume) (*User, error) {
+	var owner *model.Hold
+	for _, h := range d.Engine.HoldsOf(v.ID) {
+		switch {
+		case !model.IsGuest(h.Owner):
+			continue
+		case owner != nil, h.Phase == model.PhaseLent, h.Phase == model.PhaseIncoming:
+			return nil, InUse("%s is held in shared mode on this host (%s) by %s; retry later", v.Name(), d.Host, h.Subject())
+		case h.Phase == model.PhaseEnding:
+			return nil, InUse("%s is still being released after %s stopped; retry in a few seconds", v.Name(), h.Subject())
+		}
+		owner = &h
+	}
+	if owner == nil {
+		return nil, nil //nolint:nilnil // nobody is an answer, not an error
+	}
+	g, err := d.Local().Running(owner.Guest)
+	if err != nil {
+		return nil, err
+	}
+	doc, err := domain.ParseStatus(g.XML)
+	if err != nil {
+		return nil, Undetermined("cannot read the disks of guest %s: %v", g.Name, err)
+	}
+	for _, disk := range doc.Disks {
+		at, err := d.IsAt(disk.Source, v.Name(), v.ID)
+		if err != nil {
+			return nil, err
+		}
+		if at && disk.Role == model.RoleWritable {
+			return &User{g.Name, g.UUID, disk.Target}, nil
+		}
+	}
+	return nil, InUse("%s is in use by guest %s as a %s volume, not as the top image of a writable disk; stop the guest first", v.Name(), g.Name, owner.Role)
+}
+
+// FormatOf returns the format of a source. libvirt treats an undeclared format as raw.
+func FormatOf(s domain.Source) string {
+	if s.Format == "" {
+		return FormatRaw
+	}
+	return s.Format
+}
+
+// IsAt reports whether a source is a volume.
+func (d Deps) IsAt(s domain.Source, name string, id model.VolumeID) (bool, error) {
+	vg, lv, _ := strings.Cut(name, "/")
+	at, err := d.Resolver.Names(s, vg, lv, id.DMUUID())
+	if err != nil {
+		return false, Undetermined("%v", err)
+	}
+	return at, nil
+}

@@ -1,0 +1,112 @@
+package deps
+
+import (
+	"context"
+	"fmt"
+	"regexp"
+	"strconv"
+	"strings"
+
+	"virtlvm/internal/command"
+	"virtlvm/internal/command/job"
+)
+
+// JobStatus turns the state of a job into a Status, without progress.
+func JobStatus(ctx context.Context, jobs Jobs, key string) (command.Status, job.Report) {
+	r, err := jobs.Look(ctx, key)
+	if err != nil {
+		return command.Status{Where: command.Unknown, Reason: OneLine(err.Error())}, r
+	}
+	s := command.Status{Where: command.Running}
+	switch r.State {
+	case job.Exited:
+		s.Where, s.Reason = command.Ended, r.String()
+	case job.Gone:
+		s.Where, s.Reason = command.Gone, r.String()
+	case job.Running:
+	}
+	return s, r
+}
+
+// JobResult ensures that a job can no longer run, and returns how it ended.
+func JobResult(ctx context.Context, jobs Jobs, key string) (job.Report, error) {
+	r, err := jobs.Look(ctx, key)
+	if err != nil {
+		return r, err
+	}
+	if r.State == job.Running {
+		return r, Undetermined("job %s is still running", key)
+	}
+	if r.OK() {
+		return r, nil
+	}
+	// systemd may have been asked to start it, and do so late.
+	begun, err := jobs.Revoke(key)
+	if err != nil {
+		return r, err
+	}
+	if begun && r.State == job.Gone && r.Why == job.NeverRan {
+		return r, Undetermined("job %s has only just started", key)
+	}
+	return r, nil
+}
+
+// MayHaveWritten reports whether a failed job may have written data. Its progress can be lost in a power failure.
+func MayHaveWritten(r job.Report) bool {
+	return r.Step > 0 || r.State == job.Gone && (r.Why == job.Rebooted || r.Why == job.Lost)
+}
+
+// percent matches the progress output of qemu-img -p, such as "(12.34/100%)".
+var percent = regexp.MustCompile(`\(([0-9]+(?:\.[0-9]+)?)/100%\)`)
+
+// permille is the last progress in the output of qemu-img, 0 where there is none.
+func permille(out string) int64 {
+	all := percent.FindAllStringSubmatch(out, -1)
+	if len(all) == 0 {
+		return 0
+	}
+	f, err := strconv.ParseFloat(all[len(all)-1][1], 64)
+	if err != nil || f < 0 || f > 100 {
+		return 0
+	}
+	return int64(f * 10)
+}
+
+// offset is a line of progress of the zero step.
+var offset = regexp.MustCompile(`(?m)^[0-9]+$`)
+
+// lastMessage returns the last line of output other than progress, preferring standard error.
+func lastMessage(stdout, stderr string) string {
+	for _, text := range []string{stderr, offset.ReplaceAllString(percent.ReplaceAllString(stdout, ""), "")} {
+		lines := strings.FieldsFunc(text, func(r rune) bool { return r == '\n' || r == '\r' })
+		for i := len(lines) - 1; i >= 0; i-- {
+			if line := OneLine(lines[i]); line != "" {
+				return line
+			}
+		}
+	}
+	return ""
+}
+
+// FailureReason describes a failed job by its last message and exit code.
+func FailureReason(jobs Jobs, c command.Command, r job.Report, began error) string {
+	switch {
+	case c.Cancelled != "":
+		return "it was cancelled: " + c.Cancelled
+	case began != nil && (r.State == job.Gone || r.Step == 0):
+		return began.Error()
+	case r.State == job.Gone && (r.Why == job.NeverRan || r.Why == job.Missing):
+		return "the daemon stopped before the job started"
+	}
+	stdout, stderr, err := jobs.Output(c.Key)
+	if err != nil {
+		return r.String()
+	}
+	if words := lastMessage(stdout, stderr); words != "" {
+		return fmt.Sprintf("%s (%s)", words, r)
+	}
+	return r.String()
+}
+
+// StepProgress returns the progress of the current step in thousandths. Each step ends its output with a newline.
+func StepProgress(out string) int64 { return permille(out[strings.LastIndexByte(out, '\n')+1:]) }

@@ -1,0 +1,26 @@
+package deps
+
+import (
+	"context"
+
+	"virtlvm/internal/base/model"
+)
+
+// ActivatePaused prepares a paused guest for a block job. If it was migrated or restored while paused, its images
+// remain inactive until it resumes: QEMU has not loaded their bitmaps, and refuses to copy them.
+func (d Deps) ActivatePaused(ctx context.Context, uuid string) error {
+	snap, err := d.Guests.Observe()
+	g := snap.ByUUID[uuid]
+	if err != nil || g.State != StatePaused {
+		return err
+	}
+	if _, err := d.Local().Running(g.Name); err != nil {
+		return err
+	}
+	for _, h := range d.Engine.HoldsBy(uuid) {
+		if h.Phase == model.PhaseLent || h.Phase == model.PhaseIncoming { // another host may write the image
+			return InUse("the migration of guest %s has not completed; retry later", g.Name)
+		}
+	}
+	return d.Virt.ActivateDisks(ctx, uuid)
+}

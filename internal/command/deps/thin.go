@@ -1,0 +1,72 @@
+package deps
+
+import (
+	"context"
+	"fmt"
+	"slices"
+
+	"virtlvm/internal/base/model"
+	"virtlvm/internal/disk/qemuimg"
+	"virtlvm/internal/engine/activation"
+)
+
+// ThinSize returns the size of a thin volume in a VG for an image that takes used bytes, including the headroom.
+func (d Deps) ThinSize(ctx context.Context, vg string, virtual, used int64) (int64, error) {
+	g, err := d.Engine.Space(ctx, vg)
+	return g.ThinSize(virtual, used), err
+}
+
+// ClusterSize returns the cluster size of a qcow2 image with the given creation options.
+func ClusterSize(options []string) int64 {
+	cluster := int64(64 << 10)
+	for _, option := range options {
+		_, _ = fmt.Sscanf(option, "cluster_size=%d", &cluster) // other options do not match
+	}
+	return cluster
+}
+
+// EmptySize returns an upper bound for the space that a new image takes.
+func EmptySize(spec qemuimg.ImageSpec) int64 {
+	cluster := ClusterSize(spec.Options)
+	size := 4*cluster + spec.Size/cluster*16/cluster*8 // the header and reference counts, and the L1 table
+	if spec.Encrypted {
+		size += 3 * Mebibyte
+	}
+	return size
+}
+
+// CreateThin creates a thin volume with an empty qcow2 image and room for data bytes. As with Engine.Create, the volume
+// is held by the command and tagged as incomplete. A repeated call empties the image again.
+func (d Deps) CreateThin(ctx context.Context, w activation.Work, name string, spec qemuimg.ImageSpec, data int64, tags ...string) (model.Volume, error) {
+	size, err := d.ThinSize(ctx, VGOf(name), spec.Size, EmptySize(spec)+data)
+	if err != nil {
+		return model.Volume{}, err
+	}
+	tags = slices.Concat(tags, model.ThinTags(spec.Size), []string{model.TagFormat + FormatQcow2})
+	slices.Sort(tags)
+	v, err := d.Engine.Create(ctx, w, name, size, slices.Compact(tags)...)
+	if err != nil {
+		return v, err
+	}
+	return v, d.Images.Create(ctx, Device(name), spec)
+}
+
+// MakeRoom extends a volume to at least size bytes, and may take the reserve of its VG. The command, or a guest on
+// this host, must hold the volume exclusively.
+func (d Deps) MakeRoom(ctx context.Context, w activation.Work, v model.Volume, size int64) (model.Volume, error) {
+	now, err := d.Engine.Lookup(ctx, v.Name())
+	if err != nil {
+		return v, err
+	}
+	if err := Unreplaced(now, v.ID); err != nil || now.Size >= size {
+		return now, err
+	}
+	if size = RoundUp(size, now.VGExtentSize); size-now.Size > now.VGFree {
+		return now, NoSpace(now.VG, size-now.Size, now.VGFree)
+	}
+	if err := d.Engine.Resize(ctx, w, now, size); err != nil {
+		return now, err
+	}
+	now.Size = size
+	return now, nil
+}

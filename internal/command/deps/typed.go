@@ -1,0 +1,137 @@
+package deps
+
+import (
+	"bytes"
+	"context"
+	"encoding/json"
+	"fmt"
+
+	"virtlvm/internal/api"
+	"virtlvm/internal/command"
+	"virtlvm/internal/engine/inventory"
+)
+
+// Command is command.Kind and command.Placer with decoded arguments A and a decoded plan P. Investigate decodes for
+// itself, because the origin may have no plan.
+type Command[A, P any] interface {
+	Place(ctx context.Context, args A) (host string, err error)
+	Plan(ctx context.Context, args A) (command.Plan, error)
+	Start(ctx context.Context, c command.Command, p P) error
+	Look(ctx context.Context, c command.Command, p P) (command.Status, error)
+	Finish(ctx context.Context, c command.Command, p P, s command.Status) (command.Verdict, error)
+	Cancel(ctx context.Context, c command.Command, p P) error
+	Investigate(ctx context.Context, c command.Command) (command.Verdict, error)
+	// Result returns the typed result of a command that has succeeded.
+	Result(ctx context.Context, c command.Command, p P) any
+}
+
+// Typed adapts a Command to the command framework. Each call reads from LVM only what may have changed.
+func Typed[A, P any](c Command[A, P]) command.Kind { return typed[A, P]{c} }
+
+type typed[A, P any] struct{ Command[A, P] }
+
+func (t typed[A, P]) Place(ctx context.Context, args json.RawMessage) (string, error) {
+	var a A
+	if DecodeArgs(args, &a) != nil {
+		return "", nil // Plan reports it
+	}
+	return t.Command.Place(inventory.Reusing(ctx), a)
+}
+
+func (t typed[A, P]) Plan(ctx context.Context, args json.RawMessage) (command.Plan, error) {
+	var a A
+	if err := DecodeArgs(args, &a); err != nil {
+		return command.Plan{}, err
+	}
+	return t.Command.Plan(inventory.Reusing(ctx), a)
+}
+
+func (t typed[A, P]) Start(ctx context.Context, c command.Command) error {
+	var p P
+	if err := DecodePlan(c, &p); err != nil {
+		return err
+	}
+	return t.Command.Start(inventory.Reusing(ctx), c, p)
+}
+
+func (t typed[A, P]) Look(ctx context.Context, c command.Command) (command.Status, error) {
+	var p P
+	if err := DecodePlan(c, &p); err != nil {
+		return command.Status{}, err
+	}
+	return t.Command.Look(ctx, c, p)
+}
+
+func (t typed[A, P]) Finish(ctx context.Context, c command.Command, s command.Status) (command.Verdict, error) {
+	var p P
+	if err := DecodePlan(c, &p); err != nil {
+		return command.Verdict{}, err
+	}
+	ctx = inventory.Reusing(ctx)
+	v, err := t.Command.Finish(ctx, c, p, s)
+	if err != nil || v.Outcome != command.Done || v.Answer != nil {
+		return v, err
+	}
+	return WithResult(v, t.Result(ctx, c, p))
+}
+
+func (t typed[A, P]) Investigate(ctx context.Context, c command.Command) (command.Verdict, error) {
+	v, err := t.Command.Investigate(ctx, c)
+	var p P
+	if err != nil || v.Outcome != command.Done || DecodePlan(c, &p) != nil {
+		return v, err
+	}
+	return WithResult(v, t.Result(ctx, c, p))
+}
+
+// Cancel also stops the job of a command whose plan was lost with the journal.
+func (t typed[A, P]) Cancel(ctx context.Context, c command.Command) error {
+	var p P
+	if err := DecodePlan(c, &p); err != nil && len(c.Plan) > 0 {
+		return err
+	}
+	return t.Command.Cancel(ctx, c, p)
+}
+
+func (t typed[A, P]) Tend(ctx context.Context, c command.Command, s command.Status) error {
+	if tender, ok := t.Command.(command.Tender); ok {
+		return tender.Tend(ctx, c, s)
+	}
+	return nil
+}
+
+// DecodeArgs reads the arguments of a request strictly.
+func DecodeArgs(args json.RawMessage, into any) error {
+	dec := json.NewDecoder(bytes.NewReader(args))
+	dec.DisallowUnknownFields()
+	if err := dec.Decode(into); err != nil {
+		return BadRequest("invalid arguments: %v", err)
+	}
+	return nil
+}
+
+// DecodePlan decodes the stored plan of a command.
+func DecodePlan(c command.Command, into any) error {
+	if err := json.Unmarshal(c.Plan, into); err != nil {
+		return api.NewError(api.KindInternal, fmt.Sprintf("cannot read the plan of command %s: %v", c.Key, err))
+	}
+	return nil
+}
+
+// DecodePlanOrArgs decodes the plan, or the arguments if the executor never replied. It may still have accepted the
+// request.
+func DecodePlanOrArgs(c command.Command, plan, args any) error {
+	if len(c.Plan) == 0 {
+		return DecodeArgs(c.Args, args)
+	}
+	return DecodePlan(c, plan)
+}
+
+// EncodePlan serializes a plan for the journal.
+func EncodePlan(plan any) (json.RawMessage, error) {
+	doc, err := json.Marshal(plan)
+	if err != nil {
+		return nil, api.NewError(api.KindInternal, err.Error())
+	}
+	return doc, nil
+}

@@ -1,0 +1,94 @@
+package deps
+
+import (
+	"slices"
+	"strings"
+
+	"virtlvm/internal/base/model"
+	"virtlvm/internal/disk/storage"
+	"virtlvm/internal/san/lvm"
+)
+
+// Unreplaced returns nil if a name still belongs to the volume that the command was planned for.
+func Unreplaced(v model.Volume, planned model.VolumeID) error {
+	if v.ID != planned {
+		return InUse("%s was replaced by another volume after the command was submitted; repeat the command", v.Name())
+	}
+	return nil
+}
+
+// EraseTags returns the volume's incomplete and erase-progress tags, except those in but.
+func EraseTags(v model.Volume, but ...string) []string {
+	var all []string
+	for _, tag := range v.Tags {
+		ours := strings.HasPrefix(tag, model.TagIncomplete) || strings.HasPrefix(tag, model.TagErased)
+		for _, b := range but {
+			ours = ours && tag != b
+		}
+		if ours {
+			all = append(all, tag)
+		}
+	}
+	return all
+}
+
+// IncompleteByOther reports whether another command has tagged the volume as incomplete.
+func IncompleteByOther(v model.Volume, key string) bool {
+	return slices.ContainsFunc(v.Tags, func(tag string) bool {
+		return strings.HasPrefix(tag, model.TagIncomplete) && tag != model.TagIncomplete+key
+	})
+}
+
+// ContentTags returns the tags that describe the image on a volume.
+func ContentTags(v model.Volume) []string {
+	var all []string
+	for _, tag := range v.Tags {
+		if strings.HasPrefix(tag, model.TagFormat) || strings.HasPrefix(tag, model.TagBacking) || strings.HasPrefix(tag, storage.TagLUKS) ||
+			isThinTag(tag) || tag == model.TagCompacting {
+			all = append(all, tag)
+		}
+	}
+	return all
+}
+
+// VolumeOf returns the volume of a hold, without size or tags.
+func VolumeOf(h model.Hold) model.Volume {
+	vg, lv, _ := strings.Cut(h.Name, "/")
+	return model.Volume{ID: h.Volume, VG: vg, LV: lv, LockLV: h.LockLV}
+}
+
+// Device is a volume's path.
+func Device(name string) string { return "/dev/" + name }
+
+// VGOf returns the VG part of a VG/LV name.
+func VGOf(volume string) string {
+	vg, _, _ := strings.Cut(volume, "/")
+	return vg
+}
+
+// SplitName splits "vg/lv" or "/dev/vg/lv".
+func SplitName(name string) (vg, lv string, err error) {
+	return lvm.SplitName(strings.TrimPrefix(name, "/dev/"))
+}
+
+// CheckComplete refuses an incomplete volume.
+func CheckComplete(v model.Volume) error {
+	if v.HasTag(model.TagCompacting) {
+		return InUse("%s is being compacted; if that was interrupted, run 'virtlvm volume compact %[1]s'", v.Name())
+	}
+	if key, ok := v.HasTagOf(model.TagIncomplete); ok {
+		return InUse("%s is incomplete: command %s is still writing it or has failed; see 'virtlvm command list'", v.Name(), key)
+	}
+	return nil
+}
+
+// CheckCurrent refuses an incomplete or superseded volume.
+func CheckCurrent(v model.Volume) error {
+	if err := CheckComplete(v); err != nil {
+		return err
+	}
+	if v.HasTag(model.TagSuperseded) {
+		return InUse("%s is tagged %s: it is outdated because its data was moved to another volume, or restored; to get at its content, use 'virtlvm volume copy' or 'virtlvm volume export'", v.Name(), model.TagSuperseded)
+	}
+	return nil
+}

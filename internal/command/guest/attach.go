@@ -1,0 +1,322 @@
+package guest
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"regexp"
+
+	"virtlvm/internal/api"
+	"virtlvm/internal/base/model"
+	"virtlvm/internal/command"
+	"virtlvm/internal/command/deps"
+	"virtlvm/internal/disk/storage"
+	"virtlvm/internal/engine/activation"
+	"virtlvm/internal/libvirt/domain"
+	"virtlvm/internal/libvirt/rpc"
+)
+
+// guestAttach implements guest.attach. libvirt calls no hook for hotplug, so the command acquires the volume,
+// attaches it and then passes the hold to the guest. Finish does all the work, and skips the steps that the status
+// file and the definition show as done.
+type guestAttach struct{ deps.Deps }
+
+// attachPlan is the stored plan.
+type attachPlan struct {
+	api.AttachArgs
+	UUID string
+	ID   model.VolumeID
+	// PreviousDrive is the <disk> element of the CD drive in the definition, restored on failure.
+	PreviousDrive string `json:",omitempty"`
+}
+
+func (p attachPlan) work(key string) activation.Work { return activation.Work{Key: key, Guest: p.UUID} }
+
+func (p attachPlan) disk() rpc.Disk {
+	return rpc.Disk{Device: deps.Device(p.Volume), Target: p.Target, Format: p.Format, ReadOnly: p.ReadOnly, Secret: p.Secret}
+}
+
+func (p attachPlan) role() model.Role {
+	if p.ReadOnly {
+		return model.RoleReadOnly
+	}
+	return model.RoleWritable
+}
+
+// Plan implements deps.Command.
+func (k guestAttach) Plan(ctx context.Context, a api.AttachArgs) (command.Plan, error) {
+	p := attachPlan{AttachArgs: a}
+	s, err := subjectOf(ctx, k.Deps, p.Guest, &p.Live, &p.Config)
+	if err != nil {
+		return command.Plan{}, err
+	}
+	v, err := k.Engine.Lookup(ctx, p.Volume)
+	if err != nil {
+		return command.Plan{}, err
+	}
+	p.Volume, p.ID, p.UUID = v.Name(), v.ID, s.uuid
+	if err := k.planMedium(ctx, &p, s); err != nil {
+		return command.Plan{}, err
+	}
+	if err := k.planVolume(ctx, &p, v); err != nil {
+		return command.Plan{}, err
+	}
+	if err := k.planTarget(&p, s); err != nil {
+		return command.Plan{}, err
+	}
+	rec, err := deps.EncodePlan(p)
+	return command.Plan{Targets: []command.Target{deps.VolumeTarget(v, p.ReadOnly), deps.GuestTarget(p.UUID, p.Guest)}, Record: rec}, err
+}
+
+// fit returns nil if the volume's tags permit the requested access.
+func (p attachPlan) fit(v model.Volume) error {
+	if err := deps.CheckComplete(v); err != nil {
+		return err
+	}
+	if v.HasTag(model.TagSuperseded) && !p.ReadOnly {
+		return deps.InUse("%s is tagged %s: its data was moved to another volume, or restored; specify --read-only, or attach a copy ('virtlvm volume copy')", v.Name(), model.TagSuperseded)
+	}
+	if v.Template() && !p.ReadOnly {
+		return deps.Unsupported("%s is tagged %s (a template or cluster disk) and cannot be attached as a writable disk; specify --read-only", v.Name(), model.TagShared)
+	}
+	return nil
+}
+
+// planVolume checks that the guest can use the volume.
+func (k guestAttach) planVolume(ctx context.Context, p *attachPlan, v model.Volume) error {
+	if err := p.fit(v); err != nil {
+		return err
+	}
+	for _, h := range k.Engine.HoldsOf(v.ID) {
+		if h.Owner != p.UUID && model.IsGuest(h.Owner) && (!p.ReadOnly || h.Mode == model.ModeEX) {
+			return api.NewError(api.KindHeld, fmt.Sprintf("%s is in use on this host (%s) by %s as a %s disk", v.Name(), k.Host, h.Subject(), h.Role))
+		}
+	}
+	content, err := k.attachable(ctx, *p, v)
+	if err != nil {
+		return err
+	}
+	p.Format = content.Image.Format
+	return k.planSecret(ctx, p, content)
+}
+
+// attachable describes a volume that the guest can use as requested.
+func (k guestAttach) attachable(ctx context.Context, p attachPlan, v model.Volume) (storage.Volume, error) {
+	op := storage.Attach
+	if !p.ReadOnly {
+		op |= storage.Write
+	}
+	content, err := k.Describe(ctx, v, p.Format, op)
+	// No guest writes an outdated layer, so any may read it.
+	harmless := p.ReadOnly && (v.Frozen() || v.HasTag(model.TagSuperseded))
+	if guest, ok := v.HasTagOf(model.TagLayer); ok && guest != p.UUID && !harmless {
+		if !content.InSnapshots() {
+			return content, deps.InUse("%s is still tagged as a snapshot layer of guest %s; run 'virtlvm volume flatten %[1]s' first", v.Name(), guest)
+		}
+		return content, deps.InUse("%s belongs to the snapshots of guest %s; attach a copy ('virtlvm volume snapshot') instead", v.Name(), guest)
+	}
+	// QEMU opens whatever a header names, and another guest may have written that header.
+	for _, l := range content.Backing {
+		if !l.Encrypted() && !deps.Openable([]storage.Layer{l}) {
+			return content, deps.Unsupported("%s has the backing image %q, which is not a plain image on a volume named /dev/VG/LV; if you trust it, attach the disk with 'virsh attach-device'", v.Name(), l.Path)
+		}
+		if _, unmanaged := k.Engine.Lookup(ctx, l.Volume); unmanaged != nil {
+			return content, api.NewError(api.KindOf(unmanaged), fmt.Sprintf("backing image %q of %s: %v", l.Path, v.Name(), unmanaged))
+		}
+	}
+	return content, err
+}
+
+// planSecret finds the secret of an encrypted volume on this host.
+func (k guestAttach) planSecret(ctx context.Context, p *attachPlan, v storage.Volume) (err error) {
+	secret := cmp.Or(api.Encryption{UUID: p.Secret}, v.Image.Encryption)
+	switch {
+	case !v.Image.Encrypted() && p.Secret == "":
+		return nil
+	case !v.Image.Encrypted() && p.Format == deps.FormatQcow2:
+		return deps.BadRequest("the image on %s is not encrypted; omit --secret", v.Name())
+	case secret.UUID+secret.Usage == "":
+		return deps.BadRequest("%s is encrypted; specify its libvirt secret with --secret", v.Name())
+	}
+	if p.Secret, err = k.Virt.SecretUUID(ctx, secret); err != nil {
+		return api.NewError(api.KindOf(err), fmt.Sprintf("%s is encrypted, and %s %v; see 'virsh secret-define'", v.Name(), k.Host, err))
+	}
+	return nil
+}
+
+// target is the name of a disk in a guest.
+var target = regexp.MustCompile(`^(vd|sd|hd|xvd)[a-z]{1,2}$`)
+
+// planTarget chooses the disk's target and checks that the guest uses neither it nor the volume.
+func (k guestAttach) planTarget(p *attachPlan, s subject) error {
+	taken := map[string]bool{}
+	for _, doc := range []*domain.Domain{s.running, s.defined} {
+		if doc == nil {
+			continue
+		}
+		asked := doc == s.running && p.Live || doc == s.defined && p.Config
+		for _, drive := range doc.Drives {
+			taken[drive.Target] = true
+		}
+		for _, disk := range doc.Disks {
+			if !asked {
+				continue
+			}
+			at, err := k.IsAt(disk.Source, p.Volume, p.ID)
+			if err != nil {
+				return err
+			}
+			if at {
+				return deps.InUse("guest %s already uses %s as disk %s", p.Guest, p.Volume, disk.Target)
+			}
+		}
+	}
+	for c := 'a'; c <= 'z' && p.Target == ""; c++ {
+		if name := "vd" + string(c); !taken[name] && !s.current.HasTarget(name) {
+			p.Target = name
+		}
+	}
+	switch {
+	case p.CDROM:
+	case !target.MatchString(p.Target):
+		return deps.BadRequest("invalid disk target %q; specify a name such as vdb or sdb", p.Target)
+	case taken[p.Target]:
+		return deps.InUse("guest %s already has a disk %s; specify another --target", p.Guest, p.Target)
+	}
+	return nil
+}
+
+// Start implements deps.Command: Finish does it all.
+func (guestAttach) Start(context.Context, command.Command, attachPlan) error { return nil }
+
+// Look implements deps.Command.
+func (guestAttach) Look(context.Context, command.Command, attachPlan) (command.Status, error) {
+	return command.Status{Where: command.Gone}, nil
+}
+
+// Cancel implements deps.Command. Finish handles the cancellation.
+func (guestAttach) Cancel(context.Context, command.Command, attachPlan) error { return nil }
+
+// Finish implements deps.Command.
+func (k guestAttach) Finish(ctx context.Context, c command.Command, p attachPlan, _ command.Status) (command.Verdict, error) {
+	err := k.attach(ctx, c, p)
+	if deps.OutcomeUnknown(ctx, err) {
+		return command.Verdict{}, err
+	}
+	if err != nil {
+		return k.undo(ctx, c, p, err)
+	}
+	note, err := deps.ReleaseHolds(ctx, k.Engine, c.Key)
+	if err != nil {
+		return command.Verdict{}, err
+	}
+	if p.Config {
+		missed, err := k.SpreadDrive(ctx, p.Guest, p.UUID, p.Target, p.Volume)
+		if err != nil {
+			return command.Verdict{}, err
+		}
+		note += missed
+	}
+	if p.CDROM {
+		return deps.Done("inserted %s into CD drive %s of guest %s%s%s", p.Volume, p.Target, p.Guest, places(p.Live, p.Config), note), nil
+	}
+	return deps.Done("guest %s now uses %s as disk %s%s%s", p.Guest, p.Volume, p.Target, places(p.Live, p.Config), note), nil
+}
+
+// attach runs the remaining steps. It changes the definition first, because that is easier to undo.
+func (k guestAttach) attach(ctx context.Context, c command.Command, p attachPlan) error {
+	live, config, err := observeDisk(k.Deps, p.Guest, p.UUID, p.Target, p.Volume, p.ID)
+	if err != nil {
+		return err
+	}
+	if c.Cancelled != "" && !live {
+		return fmt.Errorf("it was cancelled: %s", c.Cancelled)
+	}
+	if p.Config && !config {
+		if err := k.add(ctx, p, rpc.InDefinition); err != nil {
+			return err
+		}
+	}
+	if !p.Live {
+		return nil
+	}
+	if !live {
+		if err := k.take(ctx, c, p); err != nil {
+			return err
+		}
+		if err := k.add(ctx, p, rpc.InGuest); err != nil {
+			return err
+		}
+	}
+	if err := k.Engine.Settle(ctx, p.UUID); err != nil {
+		return deps.Undetermined("%v", err)
+	}
+	for _, h := range k.Engine.HoldsOf(p.ID) {
+		if h.Owner == p.UUID && h.Phase == model.PhaseHeld {
+			return nil
+		}
+	}
+	if live, _, err := observeDisk(k.Deps, p.Guest, p.UUID, p.Target, p.Volume, p.ID); err == nil && !live {
+		return fmt.Errorf("guest %s has stopped, or the disk was detached again", p.Guest)
+	}
+	return deps.Undetermined("guest %s does not hold the lock on %s yet", p.Guest, p.Volume)
+}
+
+// take acquires the volume and its backing chain for the guest.
+func (k guestAttach) take(ctx context.Context, c command.Command, p attachPlan) error {
+	w := p.work(c.Key)
+	v, err := k.Engine.Acquire(ctx, w, p.Volume, p.role())
+	switch {
+	case err != nil:
+		return err
+	case v.ID != p.ID:
+		return deps.InUse("%s was replaced by another volume after the command was submitted; repeat the command", p.Volume)
+	}
+	if err := p.fit(v); err != nil || p.Format != deps.FormatQcow2 { // checked again under the lock
+		return err
+	}
+	content, err := k.attachable(ctx, p, v)
+	if err != nil {
+		return err
+	}
+	return k.AcquireLayers(ctx, w, content.Backing)
+}
+
+// undo removes the disk from the definition and releases the volume.
+func (k guestAttach) undo(ctx context.Context, c command.Command, p attachPlan, why error) (command.Verdict, error) {
+	live, config, err := observeDisk(k.Deps, p.Guest, p.UUID, p.Target, p.Volume, p.ID)
+	if err != nil {
+		return command.Verdict{}, err
+	}
+	if (live || !p.Live && c.Cancelled == "") && (config || !p.Config) {
+		return command.Verdict{}, deps.Undetermined("guest %s has disk %s although libvirt reported an error: %v", p.Guest, p.Target, why)
+	}
+	note := ""
+	if p.Config && config && !live {
+		if err := k.restoreDefinition(ctx, p); deps.OutcomeUnknown(ctx, err) {
+			return command.Verdict{}, err
+		} else if err != nil {
+			note = fmt.Sprintf("; the disk remains in the definition: %v", err)
+		}
+	}
+	return k.Conclude(ctx, c.Key, deps.NotDone("cannot attach %s to guest %s: %v%s", p.Volume, p.Guest, why, note))
+}
+
+// Investigate implements deps.Command: only the executor's libvirt knows.
+func (k guestAttach) Investigate(ctx context.Context, c command.Command) (command.Verdict, error) {
+	var p attachPlan
+	if err := deps.DecodePlanOrArgs(c, &p, &p.AttachArgs); err != nil {
+		return command.Verdict{}, err
+	}
+	return gone(ctx, k.Deps, c, p.Guest, p.Live && !p.Config)
+}
+
+// Place implements deps.Command.
+func (k guestAttach) Place(ctx context.Context, a api.AttachArgs) (string, error) {
+	return k.HostOf(ctx, a.Guest)
+}
+
+// Result implements deps.Command.
+func (guestAttach) Result(_ context.Context, _ command.Command, p attachPlan) any {
+	return api.DiskResult{Guest: p.Guest, Volume: p.Volume, Target: p.Target, Live: p.Live, Config: p.Config}
+}

@@ -1,0 +1,287 @@
+package guest
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"virtlvm/internal/api"
+	"virtlvm/internal/base/model"
+	"virtlvm/internal/command"
+	"virtlvm/internal/command/deps"
+	"virtlvm/internal/disk/storage"
+	"virtlvm/internal/engine/activation"
+	"virtlvm/internal/libvirt/domain"
+	"virtlvm/internal/libvirt/rpc"
+	"virtlvm/internal/libvirt/running"
+)
+
+// guestDetach implements guest.detach. libvirt detaches the disk, and the guest's hold follows its status file.
+// Unplugging is asynchronous and needs the guest's cooperation.
+type guestDetach struct{ deps.Deps }
+
+// detachPlan is the stored plan.
+type detachPlan struct {
+	api.DetachArgs
+	UUID   string
+	Volume string
+	ID     model.VolumeID
+	Target string
+	Format string
+	// Tags record on the volume what only the definition says about it.
+	Tags []string `json:",omitempty"`
+	// Eject is set for a CD drive. Volume is empty if its medium is not a managed volume.
+	Eject bool `json:",omitempty"`
+}
+
+func (p detachPlan) disk() rpc.Disk {
+	return rpc.Disk{Device: deps.Device(p.Volume), Target: p.Target, Format: p.Format}
+}
+
+// unplugTimeout is how long a guest may take to release a disk.
+const unplugTimeout = time.Minute
+
+// Plan implements deps.Command.
+func (k guestDetach) Plan(ctx context.Context, a api.DetachArgs) (command.Plan, error) {
+	p := detachPlan{DetachArgs: a}
+	s, err := subjectOf(ctx, k.Deps, p.Guest, &p.Live, &p.Config)
+	if err == nil && s.running == nil {
+		err = s.current.CheckNotSaved() // otherwise nothing would show that the image needs the volume
+	}
+	if err != nil {
+		return command.Plan{}, err
+	}
+	p.UUID = s.uuid
+	doc := s.affected(p.Live, p.Config)[0]
+	targets := []command.Target{deps.GuestTarget(p.UUID, p.Guest)}
+	drive := driveOf(doc, p.Disk)
+	switch err := k.planDisk(ctx, &p, doc); {
+	case err == nil:
+		targets = slices.Insert(targets, 0, command.Target{Volume: p.ID, Name: p.Volume})
+	case drive.Empty:
+		return command.Plan{}, api.NewError(api.KindNotFound, fmt.Sprintf("drive %s of guest %s is empty", p.Disk, p.Guest))
+	case drive.Device == deviceCDROM:
+		p.Target = p.Disk // the medium is a file, or its volume no longer exists
+	default:
+		return command.Plan{}, err
+	}
+	p.Eject = driveOf(doc, p.Target).Device == deviceCDROM
+	rec, err := deps.EncodePlan(p)
+	return command.Plan{Targets: targets, Record: rec}, err
+}
+
+// notDetachable refuses a device that is not a <disk> element.
+func (p detachPlan) notDetachable(disk domain.Disk) error {
+	return deps.Unsupported("cannot detach %s from guest %s: it is the guest's %s device, not a disk; remove it with 'virsh edit'", p.Disk, p.Guest, disk.Device)
+}
+
+// planDisk finds the disk by its name or its volume.
+func (k guestDetach) planDisk(ctx context.Context, p *detachPlan, doc *domain.Domain) error {
+	for _, disk := range doc.Disks {
+		ref, isLV, err := k.Resolver.Resolve(disk.Source)
+		if err != nil || !isLV {
+			if disk.Target == p.Disk && !disk.Drive() {
+				return p.notDetachable(disk)
+			}
+			continue
+		}
+		name := ref.String()
+		if ref.DMUUID != "" && strings.Contains(p.Disk, "/") {
+			v, err := k.Engine.Lookup(ctx, p.Disk)
+			if err == nil && v.ID.DMUUID() == ref.DMUUID {
+				name = v.Name()
+			}
+		}
+		if disk.Target != p.Disk && name != strings.TrimPrefix(p.Disk, "/dev/") {
+			continue
+		}
+		if !disk.Drive() {
+			return p.notDetachable(disk)
+		}
+		if ref.DMUUID != "" && !strings.Contains(p.Disk, "/") {
+			return deps.Unsupported("disk %s of guest %s refers to %s; specify its volume as VG/LV instead of %s", p.Disk, p.Guest, disk.Source, p.Disk)
+		}
+		v, err := k.Engine.Lookup(ctx, name)
+		if err != nil {
+			return err
+		}
+		p.Volume, p.ID, p.Target, p.Format = v.Name(), v.ID, disk.Target, deps.FormatOf(disk.Source)
+		p.Tags = k.sourceTags(ctx, disk.Source)
+		return nil
+	}
+	if driveOf(doc, p.Disk).Target != "" {
+		return deps.Unsupported("disk %s of guest %s is not a logical volume; detach it with 'virsh detach-disk'", p.Disk, p.Guest)
+	}
+	return api.NewError(api.KindNotFound, fmt.Sprintf("guest %s has no disk %s on %s", p.Guest, p.Disk, k.Host))
+}
+
+// Start implements deps.Command: Finish does it all.
+func (guestDetach) Start(context.Context, command.Command, detachPlan) error { return nil }
+
+// Look implements deps.Command.
+func (guestDetach) Look(context.Context, command.Command, detachPlan) (command.Status, error) {
+	return command.Status{Where: command.Gone}, nil
+}
+
+// Cancel implements deps.Command. Finish handles the cancellation.
+func (guestDetach) Cancel(context.Context, command.Command, detachPlan) error { return nil }
+
+// Finish implements deps.Command. The disk remains in the definition until the running guest has released it.
+func (k guestDetach) Finish(ctx context.Context, c command.Command, p detachPlan, _ command.Status) (command.Verdict, error) {
+	live, config, err := observeDisk(k.Deps, p.Guest, p.UUID, p.Target, p.Volume, p.ID)
+	if err != nil {
+		return command.Verdict{}, err
+	}
+	if c.Cancelled != "" && (live && p.Live || config && !p.Live) {
+		return deps.NotDone("cannot detach disk %s of guest %s: it was cancelled: %s", p.Target, p.Guest, c.Cancelled), nil
+	}
+	if p.Live && !live && p.Volume != "" {
+		left, err := k.leftWith(ctx, c.Key, p)
+		if c.Cancelled != "" && (err != nil || left != nil) {
+			return deps.NotDone("cannot detach disk %s of guest %s: it was cancelled: %s", p.Target, p.Guest, c.Cancelled), nil
+		}
+		if err != nil {
+			return command.Verdict{}, err
+		}
+		if left != nil {
+			return *left, nil
+		}
+	}
+	note := k.remember(ctx, c.Key, p)
+	if p.Live && live {
+		err := k.remove(ctx, p, rpc.InGuest)
+		if deps.OutcomeUnknown(ctx, err) {
+			return command.Verdict{}, err
+		}
+		if live, config, err = k.still(ctx, p, err); deps.OutcomeUnknown(ctx, err) {
+			return command.Verdict{}, err // the guest may have released the disk
+		} else if err != nil {
+			return deps.NotDone("cannot detach disk %s of guest %s: %v", p.Target, p.Guest, err), nil
+		}
+		switch {
+		case live && k.Now().Sub(c.Created) > unplugTimeout:
+			return deps.NotDone("guest %s did not release disk %s (%s) within %s; if it does so later, the lock is released automatically", p.Guest, p.Target, p.Volume, unplugTimeout), nil
+		case live:
+			return deps.NotYet("waiting for guest %s to release disk %s", p.Guest, p.Target), nil
+		}
+	}
+	if p.Config && config {
+		if err := k.remove(ctx, p, rpc.InDefinition); deps.OutcomeUnknown(ctx, err) {
+			return command.Verdict{}, err
+		} else if err != nil {
+			return deps.NotDone("disk %s is still in the definition of guest %s: %v", p.Target, p.Guest, err), nil
+		}
+	}
+	if p.Live {
+		if err := k.Engine.Settle(ctx, p.UUID); err != nil {
+			return command.Verdict{}, deps.Undetermined("%v", err)
+		}
+	}
+	if p.Config {
+		missed, err := k.SpreadDrive(ctx, p.Guest, p.UUID, p.Target, p.Volume)
+		if err != nil {
+			return command.Verdict{}, err
+		}
+		note += missed
+	}
+	if p.Eject {
+		return deps.Done("ejected the medium from CD drive %s of guest %s%s%s", p.Target, p.Guest, places(p.Live, p.Config), note), nil
+	}
+	return deps.Done("guest %s no longer uses disk %s (%s)%s%s", p.Guest, p.Target, p.Volume, places(p.Live, p.Config), note), nil
+}
+
+// leftWith returns a verdict if the guest may have migrated with the disk: it is not running here, and the volume is
+// held.
+func (k guestDetach) leftWith(ctx context.Context, key string, p detachPlan) (*command.Verdict, error) {
+	snap, err := k.Guests.Observe()
+	if err != nil {
+		return nil, deps.Undetermined("cannot determine whether guest %s is running on %s: %v", p.Guest, k.Host, err)
+	}
+	if snap.Liveness(p.UUID, p.Guest) == running.Alive {
+		return nil, nil //nolint:nilnil // the guest has released the disk
+	}
+	v, err := k.Engine.Lookup(ctx, p.Volume)
+	if deps.IsNotFound(err) {
+		return nil, nil //nolint:nilnil // nobody has it
+	}
+	if err == nil {
+		err = k.Engine.Free(ctx, activation.Work{Key: key}, v, model.RoleWritable)
+	}
+	verdict := command.Verdict{}
+	switch api.KindOf(err) {
+	case api.KindHeld:
+		verdict = deps.NotDone("guest %s is no longer running on %s and may have migrated with disk %s: %v", p.Guest, k.Host, p.Target, err)
+	case api.KindInUse:
+		verdict = deps.NotYet("guest %s has stopped: %v", p.Guest, err)
+	default:
+		return nil, err
+	}
+	return &verdict, nil
+}
+
+// sourceTags are the tags for the format and encryption of a disk.
+func (k guestDetach) sourceTags(ctx context.Context, source domain.Source) []string {
+	image := (&storage.Scanner{Resolver: k.Resolver}).Image(source)
+	if image.Sliced {
+		return nil
+	}
+	if image.Encryption.Usage != "" {
+		if uuid, err := k.Virt.SecretUUID(ctx, image.Encryption); err == nil {
+			image.Encryption.UUID = uuid
+		}
+	}
+	return storage.Layer{Image: image}.Tags()
+}
+
+// remember tags the volume; otherwise it would be attached as a plain raw disk next time. The note reports a failure.
+func (k guestDetach) remember(ctx context.Context, key string, p detachPlan) (note string) {
+	if len(p.Tags) == 0 {
+		return ""
+	}
+	v, err := k.Engine.Lookup(ctx, p.Volume)
+	if deps.IsNotFound(err) || err == nil && v.ID != p.ID {
+		return ""
+	}
+	if err == nil {
+		outdated := slices.DeleteFunc(slices.Clone(v.Tags), func(tag string) bool {
+			return slices.Contains(p.Tags, tag) || !strings.HasPrefix(tag, model.TagFormat) && !strings.HasPrefix(tag, storage.TagLUKS)
+		})
+		err = k.Engine.Retag(ctx, activation.Work{Key: key}, v, p.Tags, outdated)
+	}
+	if err != nil {
+		k.Log.Warn("cannot tag a volume with the format of its image", "volume", p.Volume, "err", err)
+		return fmt.Sprintf("; the volume could not be tagged: specify '--format %s', and --secret if it is encrypted, to attach it again", p.Format)
+	}
+	return ""
+}
+
+// still observes the disk after a detach request. libvirt's error counts only if the disk is present and is not being
+// unplugged.
+func (k guestDetach) still(_ context.Context, p detachPlan, refused error) (live, config bool, err error) {
+	live, config, err = observeDisk(k.Deps, p.Guest, p.UUID, p.Target, p.Volume, p.ID)
+	if err == nil && live && refused != nil && !strings.Contains(refused.Error(), "in the process of unplug") {
+		err = refused
+	}
+	return live, config, err
+}
+
+// Investigate implements deps.Command.
+func (k guestDetach) Investigate(ctx context.Context, c command.Command) (command.Verdict, error) {
+	var p detachPlan
+	if err := deps.DecodePlanOrArgs(c, &p, &p.DetachArgs); err != nil {
+		return command.Verdict{}, err
+	}
+	return gone(ctx, k.Deps, c, p.Guest, p.Live && !p.Config)
+}
+
+// Place implements deps.Command.
+func (k guestDetach) Place(ctx context.Context, a api.DetachArgs) (string, error) {
+	return k.HostOf(ctx, a.Guest)
+}
+
+// Result implements deps.Command.
+func (guestDetach) Result(_ context.Context, _ command.Command, p detachPlan) any {
+	return api.DiskResult{Guest: p.Guest, Volume: p.Volume, Target: p.Target, Live: p.Live, Config: p.Config}
+}

@@ -1,0 +1,240 @@
+package guest
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"strconv"
+	"strings"
+	"syscall"
+
+	"virtlvm/internal/api"
+	"virtlvm/internal/command"
+	"virtlvm/internal/command/deps"
+	"virtlvm/internal/command/job"
+	"virtlvm/internal/libvirt/domain"
+	"virtlvm/internal/libvirt/gueststate"
+)
+
+// Migration implements guest.migrate by running virsh in a job. The hooks hand over the locks as in any migration;
+// the command determines the outcome. A cold migration moves the definition and then the locks.
+type Migration struct{ deps.Deps }
+
+// MigrationPlan is the stored plan.
+type MigrationPlan struct {
+	api.MigrateArgs
+	UUID   string `json:"uuid"`
+	From   string `json:"from"`             // host
+	Paused bool   `json:"paused,omitempty"` // the guest was paused and remains so
+	// VGs contain the running guest's volumes; only their hosts can run it.
+	VGs []string `json:"vgs,omitempty"`
+	// Volumes are those whose locks a cold migration transfers.
+	Volumes []string `json:"volumes,omitempty"`
+	// Defined is set if the guest was already defined on the destination.
+	Defined bool `json:"defined,omitempty"`
+	// Stateful is set if the guest has a TPM or state files. In a cold migration, virsh then only copies the
+	// definition, because its --undefinesource deletes the TPM state.
+	Stateful bool `json:"stateful,omitempty"`
+	// State lists the state that virtlvm copies.
+	State []gueststate.Location `json:"state,omitempty"`
+	// Definition is the checksum of the definition that was checked.
+	Definition string `json:"definition,omitempty"`
+	// Warnings are appended to the result of a successful live migration.
+	Warnings string `json:"warnings,omitempty"`
+	// Copied lists the paths of images that the caller brings to the destination.
+	Copied []string `json:"copied,omitempty"`
+	// Options are further options of 'virsh migrate'.
+	Options []string `json:"-"`
+}
+
+// Plan implements deps.Command.
+func (k Migration) Plan(ctx context.Context, a api.MigrateArgs) (command.Plan, error) {
+	return k.PlanWithout(ctx, a, nil)
+}
+
+// PlanWithout plans a migration whose destination need not have the images at the copied paths.
+func (k Migration) PlanWithout(ctx context.Context, a api.MigrateArgs, copied []string) (command.Plan, error) {
+	p := MigrationPlan{From: k.Host, MigrateArgs: a, Copied: copied}
+	if err := api.CheckHostName(p.To); err != nil {
+		return command.Plan{}, deps.BadRequest("%v", err)
+	}
+	if err := deps.CheckBandwidth(p.Bandwidth); err != nil {
+		return command.Plan{}, err
+	}
+	if err := k.authorizeURI(ctx, a); err != nil {
+		return command.Plan{}, err
+	}
+	if p.UndefineSource && !p.Persistent && !p.Offline {
+		return command.Plan{}, deps.BadRequest("--undefine-source without --persistent would leave no definition of %s anywhere", p.Guest)
+	}
+	if p.To == k.Host {
+		return command.Plan{}, deps.BadRequest("guest %s is already on %s", p.Guest, p.To)
+	}
+	if p.Offline {
+		return k.planOffline(ctx, p)
+	}
+	g, err := k.Local().Running(p.Guest)
+	if err != nil {
+		return command.Plan{}, err
+	}
+	p.UUID, p.Paused = g.UUID, g.State == deps.StatePaused
+	if err := k.Engine.Shareable(ctx, p.UUID); err != nil {
+		return command.Plan{}, api.NewError(api.KindOf(err), fmt.Sprintf("cannot migrate %s live: %v", p.Guest, err))
+	}
+	if err := k.destinationFree(ctx, &p); err != nil {
+		return command.Plan{}, err
+	}
+	if p.URI == "" {
+		if p.URI, err = k.URI(ctx, p.To); err != nil {
+			return command.Plan{}, err
+		}
+	}
+	for _, h := range k.Engine.HoldsBy(p.UUID) {
+		if vg, _, _ := strings.Cut(h.Name, "/"); !slices.Contains(p.VGs, vg) {
+			p.VGs = append(p.VGs, vg)
+		}
+	}
+	dom, err := domain.ParseStatus(g.XML)
+	if err != nil {
+		return command.Plan{}, deps.Undetermined("cannot read the disks of guest %s: %v", p.Guest, err)
+	}
+	state, err := k.preflight(ctx, &p, dom)
+	if err != nil {
+		return command.Plan{}, err
+	}
+	rec, err := deps.EncodePlan(p)
+	return command.Plan{
+		Targets: []command.Target{deps.GuestTarget(p.UUID, p.Guest)}, Record: rec, Backend: true, Volumes: append(k.goWith(p), state...),
+	}, err
+}
+
+// goWith lists the volumes that are handed over with a running guest.
+func (k Migration) goWith(p MigrationPlan) []api.PlannedVolume {
+	var all []api.PlannedVolume
+	for _, h := range k.Engine.HoldsBy(p.UUID) {
+		all = append(all, api.PlannedVolume{
+			Volume: h.Name, Guest: p.Guest, Tier: api.TierTransfer, To: p.To,
+			Reason: "shared volume group; the lock is handed over during the live migration",
+		})
+	}
+	return all
+}
+
+// destinationFree checks that the destination is reachable and has no other instance of the guest.
+func (k Migration) destinationFree(ctx context.Context, p *MigrationPlan) error {
+	var there api.GuestAnswer
+	if err := k.Peers.Call(ctx, p.To, api.RoutePeerGuest, api.GuestQuery{UUID: p.UUID}, &there); err != nil {
+		return api.NewError(api.KindOf(err), fmt.Sprintf("cannot migrate %s to %s: %v", p.Guest, p.To, err))
+	}
+	if there.Present {
+		return deps.InUse("guest %s already has a QEMU process on %s (%s); stop it first", p.Guest, p.To, there.State)
+	}
+	if there.Saved {
+		return deps.InUse("guest %s has an outdated managed-save image on %s, which its next start would restore; run 'virsh managedsave-remove %s' on %s first", p.Guest, p.To, p.Guest, p.To)
+	}
+	p.Defined = there.Defined
+	return nil
+}
+
+// Start implements deps.Command.
+func (k Migration) Start(ctx context.Context, c command.Command, p MigrationPlan) error {
+	if err := k.prepareState(ctx, c, p); err != nil {
+		return err
+	}
+	step := migrateStep(p)
+	if p.Offline {
+		step = offlineStep(p)
+	}
+	return k.Jobs.Start(ctx, job.Job{
+		ID: c.Key, Description: fmt.Sprintf("virtlvm: migrate %s to %s", p.Guest, p.To),
+		Steps: [][]string{slices.Insert(step, len(step)-2, p.Options...)}, StopSignal: syscall.SIGINT,
+	})
+}
+
+// migrateStep returns the virsh command. The UUID identifies the guest unambiguously. On SIGINT, virsh aborts the
+// migration and waits for it to end.
+func migrateStep(p MigrationPlan) []string {
+	argv := []string{"virsh", "-c", "qemu:///system", "migrate", "--live"}
+	if p.Persistent {
+		argv = append(argv, "--persistent")
+	}
+	if p.UndefineSource {
+		argv = append(argv, "--undefinesource")
+	}
+	if p.AutoConverge {
+		argv = append(argv, "--auto-converge")
+	}
+	if p.Bandwidth > 0 {
+		argv = append(argv, "--bandwidth", strconv.FormatInt(p.Bandwidth, 10))
+	}
+	return append(argv, p.UUID, p.URI)
+}
+
+// Look implements deps.Command.
+func (k Migration) Look(ctx context.Context, c command.Command, p MigrationPlan) (command.Status, error) {
+	s, _ := deps.JobStatus(ctx, k.Jobs, c.Key)
+	if s.Where != command.Running {
+		return s, nil
+	}
+	s.Progress.Phase = "migrating"
+	if p.Offline {
+		return s, nil
+	}
+	// libvirt does not respond during a hook or a restart, but the migration continues.
+	if j, err := k.Virt.JobStats(ctx, p.UUID); err == nil && j.Active {
+		s.Progress.Done, s.Progress.Total, s.Progress.Speed = j.Done, j.Done+j.Remaining, j.Speed
+		if j.Iteration > 1 {
+			s.Progress.Phase = fmt.Sprintf("migrating, pass %d", j.Iteration)
+		}
+	}
+	return s, nil
+}
+
+// Cancel implements deps.Command. virsh aborts the migration unless it is too late.
+func (k Migration) Cancel(ctx context.Context, c command.Command, _ MigrationPlan) error {
+	return k.Jobs.Stop(ctx, c.Key)
+}
+
+// Finish implements deps.Command. The guest's location decides, unless it arrived and has already left again.
+func (k Migration) Finish(ctx context.Context, c command.Command, p MigrationPlan, s command.Status) (command.Verdict, error) {
+	r, err := deps.JobResult(ctx, k.Jobs, c.Key)
+	if err != nil {
+		return command.Verdict{}, err
+	}
+	if p.Offline {
+		return k.finishOffline(ctx, c, p, r, s.Began)
+	}
+	v, err := k.Judge(ctx, p)
+	if err == nil && v.Outcome == command.NotDone {
+		if r.OK() { // virsh reported success; later events are not a failure
+			return deps.Done("%s was migrated to %s, but is no longer running there", p.Guest, p.To), nil
+		}
+		v.Reason = fmt.Sprintf("%s: %s", v.Reason, deps.FailureReason(k.Jobs, c, r, s.Began))
+	}
+	if err == nil {
+		v.Reason += k.liveStateNote(ctx, c, p, v.Outcome)
+	}
+	return v, err
+}
+
+// Investigate implements deps.Command. Without a plan, the guest is identified by name.
+func (k Migration) Investigate(ctx context.Context, c command.Command) (command.Verdict, error) {
+	p := MigrationPlan{From: c.Executor}
+	if err := deps.DecodePlanOrArgs(c, &p, &p.MigrateArgs); err != nil {
+		return command.Verdict{}, err
+	}
+	if p.Offline {
+		return k.investigateOffline(ctx, c, p)
+	}
+	return k.Judge(ctx, p)
+}
+
+// Place implements deps.Command.
+func (k Migration) Place(ctx context.Context, a api.MigrateArgs) (string, error) {
+	return k.HostOf(ctx, a.Guest)
+}
+
+// Result implements deps.Command.
+func (Migration) Result(_ context.Context, _ command.Command, p MigrationPlan) any {
+	return api.MoveResult{Guest: p.Guest, Host: p.To}
+}

@@ -1,0 +1,126 @@
+package guest
+
+import (
+	"context"
+
+	"virtlvm/internal/base/model"
+	"virtlvm/internal/cluster/lookup"
+	"virtlvm/internal/command"
+	"virtlvm/internal/command/deps"
+	"virtlvm/internal/libvirt/domain"
+	"virtlvm/internal/libvirt/running"
+)
+
+// subject is the live and the persistent configuration of a guest on this host.
+type subject struct {
+	running *domain.Domain // nil: it does not run here
+	defined *domain.Domain // nil: it is not defined here
+	uuid    string
+	current lookup.Guest
+}
+
+// subjectOf finds a guest by name and resolves --live and --config. It refuses a guest with an active libvirt job.
+func subjectOf(ctx context.Context, d deps.Deps, name string, live, config *bool) (s subject, err error) {
+	if s.current, err = d.Lookup().Resolve(ctx, name); err != nil {
+		return s, err
+	}
+	elsewhere := s.current.Running() && s.current.Host != d.Host
+	if err := s.current.CheckHere(); err != nil && (!elsewhere || !*config || *live) { // its definition can be changed on any host
+		return s, err
+	}
+	if s.defined, err = d.Local().Defined(name); err != nil {
+		return s, err
+	}
+	dom, running, err := d.Local().Find(name)
+	if err == nil && running {
+		s.running = dom
+		_, err = d.Local().Running(name)
+	}
+	if err != nil {
+		return s, err
+	}
+	s.uuid = dom.UUID
+	return s, s.where(name, d.Host, live, config)
+}
+
+// where applies the default of --live and --config, and validates them.
+func (s subject) where(name, host string, live, config *bool) error {
+	switch {
+	case !*live && !*config:
+		*live, *config = s.running != nil, s.running == nil
+	case *live && s.running == nil:
+		return deps.BadRequest("guest %s is not running on %s; specify --config to change its definition", name, host)
+	case *config && s.defined == nil:
+		return deps.BadRequest("guest %s is not defined on %s; specify --live to change the running guest", name, host)
+	}
+	return nil
+}
+
+// observeDisk reports whether the running guest and its definition have the volume at a target. An empty volume
+// matches any medium in a CD drive.
+func observeDisk(d deps.Deps, guest, uuid, name, volume string, id model.VolumeID) (live, config bool, err error) {
+	snap, err := d.Guests.Observe()
+	if err != nil {
+		return false, false, deps.Undetermined("cannot determine the state of guest %s: %v", guest, err)
+	}
+	has := func(doc *domain.Domain) (bool, error) {
+		if drive := driveOf(doc, name); volume == "" {
+			return drive.Device == deviceCDROM && !drive.Empty, nil
+		}
+		for _, disk := range doc.Disks {
+			if disk.Target == name {
+				return d.IsAt(disk.Source, volume, id)
+			}
+		}
+		return false, nil
+	}
+	switch snap.Liveness(uuid, guest) {
+	case running.Unknown:
+		return false, false, deps.Undetermined("cannot determine whether guest %s is running on %s", guest, d.Host)
+	case running.Alive:
+		doc, err := domain.ParseStatus(snap.ByUUID[uuid].XML)
+		if err != nil {
+			return false, false, deps.Undetermined("cannot read the disks of guest %s: %v", guest, err)
+		}
+		if live, err = has(doc); err != nil {
+			return false, false, err
+		}
+	case running.Gone:
+	}
+	doc, err := d.Local().Defined(guest)
+	if err != nil || doc == nil || doc.UUID != uuid {
+		return live, false, err
+	}
+	config, err = has(doc)
+	return live, config, err
+}
+
+func places(live, config bool) string {
+	switch {
+	case live && config:
+		return ", both live and in its definition"
+	case config:
+		return " in its definition"
+	}
+	return ""
+}
+
+// gone returns the verdict for an unavailable executor. A live-only change ended with the host; a definition must be
+// checked there.
+func gone(ctx context.Context, d deps.Deps, c command.Command, guest string, liveOnly bool) (command.Verdict, error) {
+	if !liveOnly || !d.Engine.Off(ctx, c.Executor) {
+		return deps.NotYet("the result can be determined only on %s; check guest %s there with 'virsh dumpxml', then run 'virtlvm command resolve'", c.Executor, guest), nil
+	}
+	return deps.NotDone("%s is powered off, so guest %s has stopped", c.Executor, guest), nil
+}
+
+// affected lists the documents that --live and --config select.
+func (s subject) affected(live, config bool) (docs []*domain.Domain) {
+	if live {
+		docs = append(docs, s.running)
+	}
+	if config {
+		docs = append(docs, s.defined)
+	}
+	return docs
+}

@@ -1,0 +1,150 @@
+package hosting
+
+import (
+	"context"
+	"errors"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"time"
+
+	"virtlvm/internal/api"
+	"virtlvm/internal/cluster/placement"
+	"virtlvm/internal/command"
+	"virtlvm/internal/command/deps"
+)
+
+// restore implements host.restore on the host that returns to service.
+type restore struct{ batch }
+
+// notRunning is the reason of a guest that has stopped since the drain, which is not a failure.
+const notRunning = "it is no longer running"
+
+// Place implements deps.Command.
+func (restore) Place(_ context.Context, a api.HostRestoreArgs) (string, error) {
+	return placeOn(a.Host)
+}
+
+// Plan implements deps.Command.
+func (k restore) Plan(ctx context.Context, a api.HostRestoreArgs) (command.Plan, error) {
+	p, err := k.newPlan(a.Host, a.Parallel, a.AutoConverge)
+	if err != nil {
+		return command.Plan{}, err
+	}
+	local := k.Placement()
+	mark, err := local.Mark.Read()
+	if err != nil {
+		return command.Plan{}, deps.Unsupported("%v", err)
+	}
+	moves := make([]move, len(mark.Guests))
+	inParallel(len(moves), func(i int) {
+		g, m := mark.Guests[i], &moves[i]
+		m.Guest, m.UUID = g.Name, g.UUID
+		if err := k.planReturn(ctx, p, g, m); err != nil {
+			m.To, m.Reason = "", deps.OneLine(err.Error())
+		}
+	})
+	p.Moves = slices.DeleteFunc(moves, func(m move) bool { return m.From == k.Host })
+	k.checkFit(ctx, p.Moves)
+	return p.plan()
+}
+
+// planReturn finds a guest and has its current host check the migration.
+func (k restore) planReturn(ctx context.Context, p batchPlan, g placement.Moved, m *move) error {
+	w := k.locate(ctx, query(g.Name, g.UUID))
+	running := w.running()
+	if len(running) == 0 {
+		if err := k.checkStopped(ctx, g.Name, w); err != nil {
+			return err
+		}
+		return errors.New(notRunning)
+	}
+	if len(running) > 1 {
+		return errors.New("it is migrating between " + strings.Join(running, " and "))
+	}
+	if m.From, m.To, m.Reason = running[0], k.Host, "it ran here before the drain"; m.From == k.Host {
+		return nil
+	}
+	if allowed := k.AllowedHosts(g.UUID); allowed != nil && !slices.Contains(allowed, k.Host) {
+		return errors.New(k.Host + " is not one of its allowed hosts")
+	}
+	m.Persistent = w.answers[m.From].Defined
+	if m.Undefine = m.Persistent && g.Temporary && g.To == m.From && !k.Registered(g.UUID); m.Undefine && k.preview(ctx, p, *m) == nil {
+		return nil
+	}
+	m.Undefine = false // it would lose checkpoints, for example
+	return k.preview(ctx, p, *m)
+}
+
+// checkFit keeps away the guests for which this host lacks memory or anything else, by its definitions of them.
+func (k restore) checkFit(ctx context.Context, moves []move) {
+	var checked []*move
+	var asked []placement.Guest
+	for i, m := range moves {
+		if _, err := os.Stat(filepath.Join(k.Dirs.Definitions, m.Guest+".xml")); err == nil && m.To != "" {
+			checked, asked = append(checked, &moves[i]), append(asked, placement.Guest{Name: m.Guest})
+		}
+	}
+	local := k.Placement()
+	local.Mark = "" // as if restored
+	promised := map[bool]int64{}
+	for i, fit := range local.Evaluate(ctx, asked...) {
+		if against := fit.Against(promised[fit.Huge]); against != "" {
+			checked[i].To, checked[i].Reason = "", against
+			continue
+		}
+		checked[i].Memory = fit.Memory
+		promised[fit.Huge] += fit.Memory
+	}
+}
+
+func recordRestore(mark *placement.Mark, _ batchPlan, _ time.Time) { mark.Drained = time.Time{} }
+
+// Finish implements deps.Command. The mark keeps the guests that failed, so that a repetition tries them again.
+func (k restore) Finish(ctx context.Context, c command.Command, p batchPlan, _ command.Status) (command.Verdict, error) {
+	t, err := k.tally(ctx, c, p)
+	if err != nil {
+		return command.Verdict{}, err
+	}
+	k.forget(c, p)
+	var moved, stopped []string
+	for _, m := range t.moved {
+		moved = append(moved, m.Guest+" from "+m.From)
+	}
+	for _, m := range p.Moves {
+		if m.Reason == notRunning {
+			stopped = append(stopped, m.Guest)
+			delete(t.failed, m.Guest)
+		}
+	}
+	if err := k.updateMark(func(mark *placement.Mark) {
+		recordRestore(mark, p, time.Time{})
+		mark.Guests = slices.DeleteFunc(mark.Guests, func(g placement.Moved) bool { return t.failed[g.Name] == "" })
+	}); err != nil {
+		return deps.NotDone("cannot restore %s: %v", p.Host, err), nil
+	}
+	notes := list("; migrated ", moved) + list("; no longer running: ", stopped)
+	if len(t.failed) > 0 {
+		return deps.NotDone("%s is in service, but these guests did not return: %s%s; leave them where they are, or correct the cause and repeat the command", p.Host, t.failures(), notes), nil
+	}
+	return deps.Done("%s is in service%s", p.Host, notes), nil
+}
+
+// Investigate implements deps.Command.
+func (k restore) Investigate(ctx context.Context, c command.Command) (command.Verdict, error) {
+	moves, hosts, err := k.whereNow(ctx, c)
+	var away []string
+	for i, m := range moves {
+		if hosts[i] != c.Executor && m.Reason != notRunning {
+			away = append(away, m.Guest)
+		}
+	}
+	switch {
+	case len(away) > 0:
+		return deps.NotDone("the restore of %s was interrupted; not running there: %s", c.Executor, strings.Join(away, ", ")), err
+	case !slices.Contains(hosts, c.Executor):
+		return deps.NotYet("the result can be determined only on %s", c.Executor), err
+	}
+	return deps.Done("the guests of %s have returned", c.Executor), err
+}

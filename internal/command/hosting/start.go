@@ -1,0 +1,260 @@
+package hosting
+
+import (
+	"cmp"
+	"context"
+	"slices"
+	"strings"
+
+	"virtlvm/internal/api"
+	"virtlvm/internal/cluster/lookup"
+	"virtlvm/internal/cluster/placement"
+	"virtlvm/internal/command"
+	"virtlvm/internal/command/deps"
+	"virtlvm/internal/command/job"
+)
+
+// start implements guest.start by running virsh in a job. The hook locks the volumes as in any start.
+type start struct{ cluster }
+
+type startPlan struct {
+	instance
+	Hosts []api.HostVerdict `json:"hosts"`
+	// Discard is set if managed-save images are discarded. Images are the live hosts that have one.
+	Discard bool     `json:"discard,omitempty"`
+	Images  []string `json:"images,omitempty"`
+}
+
+// Place implements deps.Command.
+func (k start) Place(ctx context.Context, a api.StartArgs) (string, error) {
+	if a.On == "" {
+		p, err := k.choose(ctx, a)
+		return p.Host, err
+	}
+	if err := k.members(ctx).check(a.On); err != nil || k.outdated(ctx, a.On) {
+		return "", err
+	}
+	return a.On, nil
+}
+
+// Plan implements deps.Command. The executor starts the guest if it is fit, even if another host has become better.
+func (k start) Plan(ctx context.Context, a api.StartArgs) (command.Plan, error) {
+	p, err := k.choose(ctx, a)
+	if err != nil {
+		return command.Plan{}, err
+	}
+	reason := p.Hosts[0].Reason
+	if p.URI == "" {
+		i := slices.IndexFunc(p.Hosts, func(v api.HostVerdict) bool { return v.Host == k.Host })
+		if i < 0 {
+			return command.Plan{}, deps.BadRequest("cannot start guest %s on %s from a command that runs on %s; omit --host", a.Guest, a.On, k.Host)
+		}
+		if p.Host, reason = k.Host, p.Hosts[i].Reason; !p.Hosts[i].Fit {
+			return command.Plan{}, deps.Unsupported("cannot start guest %s on %s: %s", a.Guest, k.Host, reason)
+		}
+	}
+	if len(p.Images) > 0 {
+		reason += "; its managed-save image on " + strings.Join(p.Images, " and ") + " is discarded"
+	}
+	rec, err := deps.EncodePlan(p)
+	return command.Plan{
+		Targets: []command.Target{deps.GuestTarget(cmp.Or(p.UUID, p.Guest), p.Guest)}, Record: rec, Backend: true, Once: true,
+		Guests: []api.PlannedGuest{{Guest: p.Guest, To: p.Host, Reason: reason, Hosts: p.Hosts}},
+	}, err
+}
+
+// choose selects a host for a guest that runs nowhere.
+func (k start) choose(ctx context.Context, a api.StartArgs) (p startPlan, err error) {
+	p.Guest = a.Guest
+	if a.Guest == "" {
+		return p, deps.BadRequest("no guest is specified")
+	}
+	live := k.members(ctx)
+	w := k.locate(ctx, p.query())
+	hosts := live.names
+	switch running := w.running(); {
+	case len(running) > 0:
+		return p, deps.InUse("guest %s is already running on %s", a.Guest, strings.Join(running, " and "))
+	case len(w.defined()) == 0:
+		return p, unknownGuest(a.Guest)
+	case a.On != "":
+		if err := live.check(a.On); err != nil {
+			return p, err
+		}
+		hosts = []string{a.On}
+	}
+	var saved []string
+	if p.Discard = a.DiscardSaved; p.Discard {
+		p.Images = w.withImage()
+	} else if saved = k.savedOn(ctx, a.Guest, w); len(saved) > 0 {
+		if err := checkResumable(a, saved, w); err != nil {
+			return p, err
+		}
+	}
+	survey := k.Placement().Survey(ctx, k.Peers, hosts, placement.Guest{Name: a.Guest})
+	if a.On != "" && survey[0].Outdated && w.answers[a.On].Defined {
+		survey[0].Fits[0] = placement.Fit{}
+		if p.URI, err = k.URI(ctx, a.On); err != nil {
+			return p, err
+		}
+	}
+	if p.UUID, err = k.narrow(ctx, a, survey, w, saved); err != nil {
+		return p, err
+	}
+	allowed, err := k.allowed(p.instance)
+	if err != nil {
+		return p, err
+	}
+	choice := survey.Choose(0, allowed)
+	if p.Host, p.Hosts = choice.Host, choice.Hosts; p.Host == "" {
+		if len(saved) > 0 {
+			return p, deps.Unsupported("cannot resume guest %s on %s; %s", a.Guest, choice, discardAdvice)
+		}
+		return p, deps.Unsupported("cannot start guest %s on %s", a.Guest, choice)
+	}
+	if !w.answers[k.Host].Defined && p.Host != k.Host && p.URI == "" {
+		return p, nil // the executor has the definition that checkStopped needs
+	}
+	return p, k.checkStopped(ctx, a.Guest, w)
+}
+
+// allowed returns the guest's allowed hosts. An outdated host reports no UUID, so the local definition supplies it.
+func (k start) allowed(i instance) ([]string, error) {
+	if i.UUID == "" {
+		dom, err := k.Local().Defined(i.Guest)
+		if dom == nil {
+			return nil, err
+		}
+		i.UUID = dom.UUID
+	}
+	return k.AllowedHosts(i.UUID), nil
+}
+
+const discardAdvice = "to boot it without its saved memory, add --discard-saved"
+
+// checkResumable fails unless a saved guest can be started on the one host that has its image.
+func checkResumable(a api.StartArgs, saved []string, w whereabouts) error {
+	switch _, answered := w.answers[saved[0]]; {
+	case len(saved) > 1:
+		return deps.InUse("guest %s has managed-save images on %s; remove the outdated ones with 'virsh managedsave-remove' or, %s", a.Guest, strings.Join(saved, " and "), discardAdvice)
+	case !answered:
+		return deps.InUse("guest %s has a managed-save image on %s, which does not respond; wait for that host or, %s", a.Guest, saved[0], discardAdvice)
+	case a.On != "" && a.On != saved[0]:
+		return deps.Unsupported("cannot start guest %s on %s: the guest has a managed-save image on %s; omit --on or, %s", a.Guest, a.On, saved[0], discardAdvice)
+	}
+	return nil
+}
+
+// narrow rules out the hosts on which the guest would lose state, and returns its UUID.
+func (k start) narrow(ctx context.Context, a api.StartArgs, survey placement.Survey, w whereabouts, saved []string) (uuid string, err error) {
+	stateful := false
+	for _, c := range survey {
+		fit := &c.Fits[0]
+		if uuid = cmp.Or(uuid, fit.UUID); fit.UUID != "" && fit.UUID != uuid {
+			return "", deps.BadRequest("different guests are named %s on %s; select the host with --on", a.Guest, strings.Join(w.defined(), " and "))
+		}
+		stateful = stateful || fit.Stateful
+		if e, _ := k.Registry.Lookup(fit.UUID); e.Guest != nil && e.Guest.StateHost() != c.Host {
+			*fit = fit.Installing()
+		}
+		if answer, known := w.answers[c.Host]; known && !answer.Defined && c.Outdated {
+			fit.Problems = []string{"the guest is not defined there"}
+		}
+		if len(saved) == 1 && saved[0] != c.Host {
+			fit.Problems = []string{"the guest has a managed-save image on " + saved[0]}
+		}
+	}
+	if a.On != "" || len(saved) > 0 || len(w.defined()) == 1 && w.unknown == nil || k.Registered(uuid) {
+		return uuid, nil
+	}
+	g, err := k.Lookup().Identify(ctx, lookup.Query{Name: a.Guest, UUID: uuid})
+	switch {
+	case err != nil:
+		return "", err
+	case g.Disputed():
+		return "", g.CheckCertain()
+	case stateful && (g.Origin == lookup.OriginDefinition || len(g.Unchecked()) > 0):
+		return "", deps.BadRequest("guest %s may have different NVRAM or TPM state on several hosts; select the host on which it last ran with --on", a.Guest)
+	}
+	for _, c := range survey {
+		if why := g.Stale(c.Host); why != "" {
+			c.Fits[0].Problems = []string{why}
+		}
+	}
+	return uuid, nil
+}
+
+// Start implements deps.Command.
+func (k start) Start(ctx context.Context, c command.Command, p startPlan) error {
+	if p.Discard {
+		if err := k.Registry.DiscardSaved(ctx, p.UUID, p.Images); err != nil {
+			return err
+		}
+	}
+	if p.URI == "" {
+		if err := k.Registry.Refresh(ctx, p.UUID); err != nil {
+			return err
+		}
+	}
+	return k.Jobs.Start(ctx, job.Job{ID: c.Key, Description: "virtlvm: start " + p.Guest, Steps: p.virsh("start")})
+}
+
+// Look implements deps.Command.
+func (k start) Look(ctx context.Context, c command.Command, _ startPlan) (command.Status, error) {
+	s, _ := deps.JobStatus(ctx, k.Jobs, c.Key)
+	s.Progress.Phase = "starting"
+	return s, nil
+}
+
+// Cancel implements deps.Command. libvirt completes a start even if virsh is stopped, so the command awaits the result.
+func (start) Cancel(context.Context, command.Command, startPlan) error { return nil }
+
+// Finish implements deps.Command.
+func (k start) Finish(ctx context.Context, c command.Command, p startPlan, s command.Status) (command.Verdict, error) {
+	r, err := deps.JobResult(ctx, k.Jobs, c.Key)
+	if err != nil {
+		return command.Verdict{}, err
+	}
+	if !r.OK() {
+		there, err := k.ask(ctx, p.Host, p.query())
+		if err != nil {
+			return command.Verdict{}, err
+		}
+		if !there.Running() {
+			c.Cancelled = "" // never the cause
+			return deps.NotDone("cannot start guest %s on %s: %s", p.Guest, p.Host, deps.FailureReason(k.Jobs, c, r, s.Began)), nil
+		}
+	}
+	v := deps.Done("guest %s was started on %s", p.Guest, p.Host)
+	v.Reason += list("; discarded its managed-save image on ", p.Images)
+	if len(p.Hosts) > 1 {
+		v.Reason += "; considered " + placement.Choice{Hosts: p.Hosts}.String()
+	}
+	if p.URI != "" {
+		v.Reason += "; warning: its virtlvm is too old to check the guest's requirements or to extend thin volumes"
+	}
+	return v, nil
+}
+
+// Investigate implements deps.Command.
+func (k start) Investigate(ctx context.Context, c command.Command) (command.Verdict, error) {
+	var p startPlan
+	var a api.StartArgs
+	if err := deps.DecodePlanOrArgs(c, &p, &a); err != nil {
+		return command.Verdict{}, err
+	}
+	p.Guest, p.Host = cmp.Or(p.Guest, a.Guest), cmp.Or(p.Host, a.On, c.Executor)
+	w := k.locate(ctx, p.query())
+	switch running := w.running(); {
+	case slices.Contains(running, p.Host):
+		return deps.Done("guest %s is running on %s", p.Guest, p.Host), nil
+	case len(running) > 0:
+		return deps.NotDone("guest %s is running on %s, not on %s", p.Guest, running[0], p.Host), nil
+	}
+	return deps.NotDone("guest %s is not running on any host", p.Guest), k.checkStopped(ctx, p.Guest, w)
+}
+
+// Result implements deps.Command.
+func (start) Result(_ context.Context, _ command.Command, p startPlan) any {
+	return api.StartResult{Guest: p.Guest, Host: p.Host, Hosts: p.Hosts}
+}

@@ -1,0 +1,207 @@
+package hosting
+
+import (
+	"cmp"
+	"context"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"virtlvm/internal/api"
+	"virtlvm/internal/command"
+	"virtlvm/internal/command/deps"
+	"virtlvm/internal/command/job"
+	"virtlvm/internal/libvirt/running"
+)
+
+// stop implements guest.stop. A job asks libvirt, and the command waits until the guest is gone.
+type stop struct{ cluster }
+
+// stopPlan has no Host if the guest was not running.
+type stopPlan struct {
+	instance
+	Force   bool          `json:"force,omitempty"`
+	Timeout time.Duration `json:"timeout"`
+}
+
+// Place implements deps.Command. A stopped guest is handled by a host that defines it.
+func (k stop) Place(ctx context.Context, a api.StopArgs) (string, error) {
+	q := query(a.Guest, "")
+	if here, _ := k.ask(ctx, k.Host, q); here.Running() || a.Guest == "" {
+		return "", nil
+	}
+	w := k.locate(ctx, q)
+	hosts := w.running()
+	if len(hosts) > 1 {
+		return "", deps.BadRequest("a guest named %s is running on %s; select one of the hosts with --host", a.Guest, strings.Join(hosts, " and "))
+	}
+	if len(hosts) == 0 && !w.answers[k.Host].Defined {
+		hosts = w.defined()
+	}
+	for _, host := range hosts {
+		if !k.outdated(ctx, host) {
+			return host, nil
+		}
+	}
+	return "", nil
+}
+
+// Plan implements deps.Command. Its target excludes no other command, so that a stop is never refused for one.
+func (k stop) Plan(ctx context.Context, a api.StopArgs) (command.Plan, error) {
+	const longest = 24 * 60 * 60
+	switch {
+	case a.Guest == "":
+		return command.Plan{}, deps.BadRequest("no guest is specified")
+	case a.Timeout < 0 || a.Timeout > longest:
+		return command.Plan{}, deps.BadRequest("invalid shutdown timeout of %d seconds; specify at most 24 hours", a.Timeout)
+	case a.Force && a.Timeout != 0:
+		return command.Plan{}, deps.BadRequest("--force stops guest %s immediately; omit --shutdown-timeout", a.Guest)
+	}
+	i, err := k.find(ctx, a.Guest)
+	if err != nil {
+		return command.Plan{}, err
+	}
+	if _, notID := strconv.Atoi(i.Guest); notID == nil && i.UUID == "" && i.Host != "" {
+		return command.Plan{}, deps.Unsupported("virsh would take the name of guest %s for an ID; stop it with virsh on %s, by its UUID", i.Guest, i.Host)
+	}
+	p := stopPlan{i, a.Force, time.Duration(cmp.Or(a.Timeout, api.DefaultShutdownTimeout)) * time.Second}
+	row := api.PlannedGuest{Guest: p.Guest, From: p.Host, Reason: "it is asked to shut down within " + p.Timeout.String()}
+	switch {
+	case p.Host == "":
+		row.Reason = "it is not running"
+	case p.Force:
+		row.Reason = "it is powered off"
+	}
+	target := deps.GuestTarget("stop "+p.Guest, p.Guest)
+	target.Shared = true
+	rec, err := deps.EncodePlan(p)
+	return command.Plan{Targets: []command.Target{target}, Record: rec, Backend: p.Host != "", Once: true, Guests: []api.PlannedGuest{row}}, err
+}
+
+// find depends on other hosts only if the guest does not run on this one.
+func (k stop) find(ctx context.Context, name string) (i instance, err error) {
+	i.Guest = name
+	snap, _ := k.Guests.Observe() // locate reports the error
+	for _, g := range snap.ByUUID {
+		if g.Name == name && g.Alive != running.Gone {
+			return instance{Guest: name, UUID: g.UUID, Host: k.Host}, nil
+		}
+	}
+	w := k.locate(ctx, i.query())
+	switch running := w.running(); {
+	case slices.Contains(running, k.Host):
+		i.Host = k.Host
+		return i, nil
+	case len(running) > 0 && !k.outdated(ctx, running[0]):
+		return i, deps.InUse("guest %s is running on %s, not on %s; repeat the command without --host", name, running[0], k.Host)
+	case len(running) > 0:
+		i.Host = running[0]
+		i.URI, err = k.URI(ctx, i.Host)
+		return i, err
+	case len(w.defined()) == 0 && w.unknown == nil:
+		return i, unknownGuest(name)
+	}
+	if dom, _ := k.Local().Defined(name); dom != nil {
+		i.UUID = dom.UUID
+	}
+	return i, k.checkStopped(ctx, name, w)
+}
+
+// Start implements deps.Command.
+func (k stop) Start(ctx context.Context, c command.Command, p stopPlan) error {
+	if p.Host == "" {
+		return nil
+	}
+	verb := "shutdown"
+	if p.Force {
+		verb = "destroy"
+	}
+	return k.Jobs.Start(ctx, job.Job{ID: c.Key, Description: "virtlvm: stop " + p.Guest, Steps: p.virsh(verb)})
+}
+
+// Look implements deps.Command. It also waits for the release of the volumes, so that a start elsewhere can follow.
+func (k stop) Look(ctx context.Context, c command.Command, p stopPlan) (command.Status, error) {
+	if p.Host == "" {
+		return command.Status{Where: command.Ended}, nil
+	}
+	s, r := deps.JobStatus(ctx, k.Jobs, c.Key)
+	s.Progress.Phase = "stopping"
+	if r.OK() && c.Cancelled == "" && k.Now().Sub(c.Created) < p.Timeout {
+		if there, err := k.ask(ctx, p.Host, p.query()); err != nil || there.Running() || len(k.Engine.HoldsBy(p.UUID)) > 0 {
+			s.Where = command.Running
+		}
+	}
+	return s, nil
+}
+
+// Cancel implements deps.Command. A request cannot be withdrawn from the guest; Look only stops waiting.
+func (stop) Cancel(context.Context, command.Command, stopPlan) error { return nil }
+
+// Finish implements deps.Command.
+func (k stop) Finish(ctx context.Context, c command.Command, p stopPlan, s command.Status) (command.Verdict, error) {
+	var r job.Report
+	var err error
+	if p.Host != "" {
+		if r, err = deps.JobResult(ctx, k.Jobs, c.Key); err != nil {
+			return command.Verdict{}, err
+		}
+	}
+	w := k.locate(ctx, p.query())
+	there, answered := w.answers[p.Host]
+	switch running := w.running(); {
+	case there.Running() && !r.OK():
+		return deps.NotDone("cannot stop guest %s on %s: %s", p.Guest, p.Host, deps.FailureReason(k.Jobs, c, r, s.Began)), nil
+	case there.Running() && (c.Cancelled != "" || p.Force):
+		return deps.NotDone("guest %s is still running on %s, but may yet stop", p.Guest, p.Host), nil
+	case there.Running():
+		return deps.NotDone("guest %s did not shut down within %s and is still running on %s; wait, or power it off with --force", p.Guest, p.Timeout, p.Host), nil
+	case len(running) > 0:
+		return deps.NotDone("guest %s is now running on %s; repeat the command", p.Guest, running[0]), nil
+	case r.OK() && answered:
+		return deps.Done("guest %s was stopped on %s", p.Guest, p.Host), nil
+	}
+	if err := k.checkStopped(ctx, p.Guest, w); err != nil {
+		return command.Verdict{}, err
+	}
+	return k.keepStopped(ctx, c, p, k.savedOn(ctx, p.Guest, w))
+}
+
+// keepStopped cancels the automatic restart of a guest that has stopped for another reason, such as a host failure.
+func (k stop) keepStopped(ctx context.Context, c command.Command, p stopPlan, saved []string) (command.Verdict, error) {
+	v := deps.Done("guest %s is not running", p.Guest)
+	if len(saved) > 0 {
+		v.Reason += "; it keeps its managed-save image on " + strings.Join(saved, " and ") + ", from which it resumes unless you start it with --discard-saved"
+	}
+	if p.UUID != "" {
+		if err := k.Registry.SetStopped(ctx, p.UUID); deps.OutcomeUnknown(ctx, err) {
+			return command.Verdict{}, err
+		} else if err != nil {
+			v = deps.NotDone("guest %s is not running, but may be restarted automatically: %v", p.Guest, err)
+		}
+	}
+	return k.Conclude(ctx, c.Key, v)
+}
+
+// Investigate implements deps.Command. A registered guest that died with its host may be about to restart.
+func (k stop) Investigate(ctx context.Context, c command.Command) (command.Verdict, error) {
+	var p stopPlan
+	var a api.StopArgs
+	if err := deps.DecodePlanOrArgs(c, &p, &a); err != nil {
+		return command.Verdict{}, err
+	}
+	p.Guest = cmp.Or(p.Guest, a.Guest)
+	w := k.locate(ctx, p.query())
+	if running := w.running(); len(running) > 0 {
+		return deps.NotDone("guest %s is running on %s; repeat the command", p.Guest, running[0]), nil
+	}
+	if k.Registered(p.Guest) {
+		return deps.NotDone("%s failed while stopping guest %s, which may be restarted automatically; repeat the command", c.Executor, p.Guest), nil
+	}
+	return deps.Done("guest %s is not running", p.Guest), k.checkStopped(ctx, p.Guest, w)
+}
+
+// Result implements deps.Command.
+func (stop) Result(_ context.Context, _ command.Command, p stopPlan) any {
+	return api.StopResult{Guest: p.Guest, Host: p.Host}
+}

@@ -1,0 +1,162 @@
+package step
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"time"
+
+	"virtlvm/internal/backup/diskbackup"
+	"virtlvm/internal/libvirt/rpc"
+)
+
+// Lines that the backup step prints.
+const (
+	FrozenWord = "frozen" // the guest's file systems were frozen when the backup started
+	ThawedWord = "thawed" // they are no longer frozen
+)
+
+const (
+	callTimeout    = time.Minute
+	pollInterval   = time.Second
+	thawAttempts   = 5
+	maxFailedPolls = 300 // consecutive; allows for a restart of libvirtd
+)
+
+// Libvirt is the part of rpc.Virt that a backup uses.
+type Libvirt interface {
+	diskbackup.Libvirt
+	Freeze(ctx context.Context, uuid string) error
+	Thaw(ctx context.Context, uuid string) error
+	BeginBackup(ctx context.Context, uuid, doc string) error
+	JobStats(ctx context.Context, uuid string) (rpc.Job, error)
+	CompletedJob(ctx context.Context, uuid string) (rpc.Job, error)
+	AbortJob(ctx context.Context, uuid string) error
+}
+
+type backup struct {
+	UUID   string `json:"uuid"`
+	XML    string `json:"xml"`
+	Freeze bool   `json:"freeze"`
+
+	prepare           func() error // if set, called between the freeze and the start
+	frozen, needsThaw bool
+}
+
+// BackupStep returns a step that starts a push backup of a running guest and waits for it. With freeze, the guest
+// agent freezes the file systems while the backup starts. The step succeeds only if libvirt reports the backup as
+// completed. A stop signal aborts the backup.
+func BackupStep(uuid, doc string, freeze bool) []string {
+	return commandLine("backup", &backup{UUID: uuid, XML: doc, Freeze: freeze})
+}
+
+func (b *backup) run(ctx context.Context, h Host) error {
+	if b.Freeze && ctx.Err() == nil {
+		b.needsThaw = true // even a failed request may have frozen some file systems
+		if err := b.call(ctx, h.Libvirt.Freeze); err != nil {
+			h.log(err)
+		} else {
+			b.frozen = true
+			h.report(FrozenWord)
+		}
+	}
+	err := b.begin(ctx, h)
+	thawErr := b.thaw(ctx, h)
+	for n := 1; thawErr != nil && n < thawAttempts; n++ {
+		h.Sleep(context.WithoutCancel(ctx), pollInterval)
+		thawErr = b.thaw(ctx, h)
+	}
+	if thawErr != nil {
+		h.log(fmt.Errorf("%w; run 'virsh domfsthaw %s'", thawErr, b.UUID))
+	}
+	if err != nil {
+		return err
+	}
+	if err := b.wait(ctx, h); err != nil {
+		return err
+	}
+	return b.result(ctx, h)
+}
+
+// begin has no deadline until the step is stopped, because libvirt may still start a backup whose call was abandoned.
+func (b *backup) begin(ctx context.Context, h Host) error {
+	if b.prepare != nil {
+		if err := b.prepare(); err != nil {
+			return err
+		}
+	}
+	if err := ctx.Err(); err != nil {
+		return err
+	}
+	callCtx, cancel := context.WithCancel(context.WithoutCancel(ctx))
+	defer cancel()
+	defer context.AfterFunc(ctx, func() { time.AfterFunc(callTimeout, cancel) })()
+	return h.Libvirt.BeginBackup(callCtx, b.UUID, b.XML)
+}
+
+func (b *backup) thaw(ctx context.Context, h Host) error {
+	if !b.needsThaw {
+		return nil
+	}
+	if err := b.call(ctx, h.Libvirt.Thaw); err != nil {
+		return err
+	}
+	b.needsThaw = false
+	h.report(ThawedWord)
+	return nil
+}
+
+// wait polls until the backup has ended, even if the step is stopped.
+func (b *backup) wait(ctx context.Context, h Host) error {
+	for failures := 0; ; {
+		job, err := b.query(ctx, h.Libvirt.JobStats)
+		switch {
+		case err == nil && !job.Backup:
+			return ctx.Err()
+		case err == nil:
+			failures = 0
+			if ctx.Err() == nil {
+				break
+			}
+			if err := b.call(ctx, h.Libvirt.AbortJob); err != nil {
+				h.log(err)
+			}
+		case rpc.NotRunning(err):
+			return errors.New("the guest stopped before the backup completed")
+		default:
+			if failures++; failures > maxFailedPolls {
+				return err
+			}
+		}
+		_ = b.thaw(ctx, h) // run has logged the failure
+		h.Sleep(context.WithoutCancel(ctx), pollInterval)
+	}
+}
+
+func (b *backup) result(ctx context.Context, h Host) error {
+	job, err := b.query(ctx, h.Libvirt.CompletedJob)
+	switch {
+	case err != nil:
+		return err
+	case !job.Backup:
+		return errors.New("libvirt no longer has the result of the backup; repeat the command")
+	case !job.Completed:
+		return fmt.Errorf("the backup failed: %s", cmp.Or(job.Error, "it was aborted, or libvirt gave no reason"))
+	}
+	return nil
+}
+
+// call makes a libvirt call that a stop signal does not interrupt.
+func (b *backup) call(ctx context.Context, do func(context.Context, string) error) error {
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), callTimeout)
+	defer cancel()
+	return do(ctx, b.UUID)
+}
+
+// query is like call, for job statistics.
+func (b *backup) query(ctx context.Context, do func(context.Context, string) (rpc.Job, error)) (rpc.Job, error) {
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), callTimeout)
+	defer cancel()
+	return do(ctx, b.UUID)
+}

@@ -1,0 +1,123 @@
+package step
+
+import (
+	"context"
+	"strings"
+	"testing"
+	"testing/synctest"
+
+	"github.com/digitalocean/go-libvirt"
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+	"libvirt.org/go/libvirtxml"
+
+	"virtlvm/internal/api"
+	"virtlvm/internal/libvirt/rpc"
+)
+
+// scriptedLibvirt expects a sequence of calls, each written as "call" or "call:reply". A trailing "!" stops the step
+// during that call.
+type scriptedLibvirt struct {
+	Libvirt
+	t      *testing.T
+	script []string
+	stop   func()
+}
+
+func (l *scriptedLibvirt) query(ctx context.Context, call string) (rpc.Job, error) {
+	require.NotEmpty(l.t, l.script, "unexpected %s", call)
+	next, stop := strings.CutSuffix(l.script[0], "!")
+	want, reply, _ := strings.Cut(next, ":")
+	require.Equal(l.t, want, call)
+	l.script = l.script[1:]
+	if stop {
+		l.stop()
+		synctest.Wait()
+	}
+	require.NoError(l.t, ctx.Err(), "a signal must not interrupt %s", call)
+	if reply == "hang" {
+		<-ctx.Done()
+	}
+	jobs := map[string]rpc.Job{
+		"running": {Active: true, Backup: true}, "completed": {Backup: true, Completed: true}, "failed": {Backup: true, Error: "no space"},
+		"migrating": {Active: true}, "migrated": {Completed: true},
+	}
+	errs := map[string]error{"error": errInjected, "hang": ctx.Err(), "off": libvirt.Error{Code: uint32(libvirt.ErrOperationInvalid)}}
+	return jobs[reply], errs[reply]
+}
+
+func (l *scriptedLibvirt) call(ctx context.Context, call string) error {
+	_, err := l.query(ctx, call)
+	return err
+}
+
+func (l *scriptedLibvirt) Freeze(ctx context.Context, _ string) error { return l.call(ctx, "freeze") }
+
+func (l *scriptedLibvirt) Thaw(ctx context.Context, _ string) error { return l.call(ctx, "thaw") }
+
+func (l *scriptedLibvirt) AbortJob(ctx context.Context, _ string) error { return l.call(ctx, "abort") }
+
+func (l *scriptedLibvirt) BeginBackup(ctx context.Context, uuid, doc string) error {
+	assert.Equal(l.t, []string{"UUID", "<domainbackup/>"}, []string{uuid, doc})
+	return l.call(ctx, "begin")
+}
+
+func (l *scriptedLibvirt) JobStats(ctx context.Context, _ string) (rpc.Job, error) {
+	return l.query(ctx, "poll")
+}
+
+func (l *scriptedLibvirt) CompletedJob(ctx context.Context, _ string) (rpc.Job, error) {
+	return l.query(ctx, "result")
+}
+
+func TestBackup(t *testing.T) {
+	const done, both = " poll result:completed", "frozen\nthawed\n"
+	outage := strings.Repeat(" poll:error ", maxFailedPolls)
+	for name, tt := range map[string]struct {
+		script         string
+		code           int
+		stdout, stderr string
+	}{
+		"no agent":                   {"begin poll:running" + done, 0, "", ""},
+		"frozen":                     {"freeze begin thaw" + done, 0, both, ""},
+		"late thaw":                  {"freeze begin " + strings.Repeat("thaw:error ", 5) + "poll:running thaw:hang poll:running thaw poll:running" + done, 0, both, "virsh domfsthaw UUID"},
+		"freeze fails":               {"freeze:error begin thaw" + done, 0, "thawed\n", "injected"},
+		"freeze hangs":               {"freeze:hang begin thaw" + done, 0, "thawed\n", "deadline"},
+		"begin fails":                {"freeze begin:error thaw:error thaw", 1, both, "injected"},
+		"libvirtd restarts":          {"begin" + outage + "poll:running" + outage + done, 0, "", ""},
+		"libvirtd stays down":        {"begin" + outage + "poll:error", 1, "", "injected"},
+		"result lost":                {"begin poll result", 1, "", "no longer has the result"},
+		"result unreadable":          {"begin poll result:error", 1, "", "injected"},
+		"result of another job":      {"begin poll result:migrated", 1, "", "no longer has the result"},
+		"backup fails":               {"begin poll result:failed", 1, "", "the backup failed: no space"},
+		"guest stops":                {"begin poll:running poll:off", 1, "", "the guest stopped"},
+		"signal during freeze":       {"freeze! thaw", 143, both, ""},
+		"signal during begin":        {"freeze begin! thaw poll:running abort poll", 143, both, ""},
+		"signal while begin hangs":   {"freeze begin:hang! thaw", 143, both, ""},
+		"abort is repeated":          {"begin poll:running! abort:error poll:error poll:running abort poll", 143, "", "injected"},
+		"another job is not aborted": {"begin! poll:migrating", 143, "", ""},
+	} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				ctx, cancel := context.WithCancel(t.Context())
+				defer cancel()
+				l := &scriptedLibvirt{nil, t, strings.Fields(tt.script), cancel}
+				code, stdout, stderr := runStep(ctx, Host{Libvirt: l}, BackupStep("UUID", "<domainbackup/>", strings.HasPrefix(tt.script, "freeze")))
+				assert.Equal(t, tt.code, code, stderr)
+				assert.Equal(t, tt.stdout, stdout)
+				assert.Contains(t, stderr, tt.stderr)
+				assert.Empty(t, l.script)
+			})
+		})
+	}
+}
+
+func TestBackupXML(t *testing.T) {
+	const path = "/srv/it's <here>.img"
+	doc, err := rpc.BackupXML(rpc.BackupDisk{Target: "vda", To: path, Format: "qcow2", Encryption: api.Encryption{Format: "luks", UUID: "u"}})
+	require.NoError(t, err)
+	var backup libvirtxml.DomainBackup
+	require.NoError(t, backup.Unmarshal(doc))
+	disk := backup.Push.Disks.Disks[0]
+	assert.Equal(t, []string{"vda", "qcow2", path, "u"}, []string{disk.Name, disk.Driver.Type, disk.Target.File.File, disk.Target.Encryption.Secrets[0].UUID})
+}

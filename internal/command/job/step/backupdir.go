@@ -1,0 +1,121 @@
+package step
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"virtlvm/internal/api"
+	"virtlvm/internal/backup/backupdir"
+	"virtlvm/internal/base/model"
+)
+
+func (h Host) backupReader() backupdir.Reader {
+	return backupdir.Reader{FS: h.Files, Secrets: h.Secrets, Progress: h.Stdout}
+}
+
+type verifyBackups struct {
+	Dirs []string `json:"dirs"`
+	ID   string   `json:"id,omitempty"`
+}
+
+// VerifyBackupsStep returns a step that verifies one backup, or all if id is empty. Its last line of output is an
+// api.BackupVerifyResult.
+func VerifyBackupsStep(dirs []string, id string) []string {
+	return commandLine("verify-backups", &verifyBackups{dirs, id})
+}
+
+func (s *verifyBackups) run(ctx context.Context, h Host) error {
+	var result api.BackupVerifyResult
+	var problems []string
+	for _, dir := range s.Dirs {
+		n, err := s.verify(ctx, backupdir.Repo{FS: h.Files, Path: dir})
+		if result.Verified += n; err != nil {
+			problems = append(problems, err.Error())
+		}
+	}
+	switch {
+	case ctx.Err() != nil:
+		return ctx.Err()
+	case len(problems) > 0:
+		return errors.New(strings.Join(problems, "; ") + "; replace the files from a copy, or run 'virtlvm backup create --full'")
+	}
+	return json.NewEncoder(h.Stdout).Encode(result)
+}
+
+func (s *verifyBackups) verify(ctx context.Context, r backupdir.Repo) (n int, err error) {
+	defer r.Share(ctx)()
+	ids := []string{s.ID}
+	if s.ID == "" {
+		if ids, err = r.IDs(ctx); err != nil {
+			return 0, err
+		}
+	}
+	return len(ids), r.Checker(backupdir.Contents).Verify(ctx, ids)
+}
+
+type pruneBackups struct {
+	Dir     string `json:"dir"`
+	QEMUDir string `json:"qemu_dir"`
+	backupdir.Retention
+}
+
+// PruneBackupsStep returns a step that removes old backups. Its last line of output is an api.BackupPruneResult.
+func PruneBackupsStep(r backupdir.Repo, policy backupdir.Retention) []string {
+	return commandLine("prune-backups", &pruneBackups{r.Path, r.FS.QEMUDir, policy})
+}
+
+func (s *pruneBackups) run(ctx context.Context, h Host) error {
+	h.Files.QEMUDir = s.QEMUDir // all images of a chain need the same owner
+	result, err := backupdir.Repo{FS: h.Files, Path: s.Dir}.Prune(ctx, s.Retention, h.backupReader(), time.Now())
+	if err != nil {
+		return err
+	}
+	return json.NewEncoder(h.Stdout).Encode(result)
+}
+
+// RestoreBackup is a step that verifies a backup and copies its disks to empty images on volumes.
+type RestoreBackup struct {
+	Dir   string         `json:"dir"`
+	ID    string         `json:"id"`
+	Disks []restoredDisk `json:"disks"`
+}
+
+type restoredDisk struct {
+	volume
+	Target string `json:"target"`
+	Format string `json:"format"`
+}
+
+// Add sets the destination of the backup's next disk.
+func (s *RestoreBackup) Add(target, format string, v model.Volume) {
+	s.Disks = append(s.Disks, restoredDisk{volume{"/dev/" + v.Name(), v.ID.DMUUID()}, target, format})
+}
+
+// Step returns the command line.
+func (s *RestoreBackup) Step() []string { return commandLine("restore-backup", s) }
+
+func (s *RestoreBackup) run(ctx context.Context, h Host) error {
+	r := backupdir.Repo{FS: h.Files, Path: s.Dir}
+	defer r.Share(ctx)()
+	b, err := r.Checker(backupdir.Contents).Open(ctx, s.ID)
+	if err != nil {
+		return err
+	}
+	if !slices.EqualFunc(s.Disks, b.Chains, func(d restoredDisk, c backupdir.Chain) bool { return d.Target == c.Target }) {
+		return fmt.Errorf("backup %s changed after the command was submitted", s.ID)
+	}
+	for i, d := range s.Disks {
+		if err := h.Devices.Verify(d.Path, d.UUID); err != nil {
+			return err
+		}
+		if err := h.backupReader().CopyToDevice(ctx, b.Chains[i], d.Path, d.Format); err != nil {
+			return err
+		}
+	}
+	return nil
+}

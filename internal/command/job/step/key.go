@@ -1,0 +1,41 @@
+package step
+
+import (
+	"context"
+	"errors"
+
+	"virtlvm/internal/api"
+	"virtlvm/internal/disk/hostfile"
+	"virtlvm/internal/disk/qemuimg"
+)
+
+type withKey struct {
+	Secret api.Encryption `json:"secret"`
+	Argv   []string       `json:"argv"`
+}
+
+// WithKey wraps qemu-img steps so that they get the passphrase of encrypted images from libvirt when they run.
+func WithKey(steps [][]string, secret api.Encryption) (wrapped [][]string) {
+	if secret.Format == "" {
+		return steps
+	}
+	for _, argv := range steps {
+		wrapped = append(wrapped, commandLine("key", &withKey{secret, qemuimg.WithKeyFile(argv, hostfile.SecretRef)}))
+	}
+	return wrapped
+}
+
+func (s *withKey) run(ctx context.Context, h Host) error {
+	if len(s.Argv) == 0 {
+		return errors.New("the step names no program")
+	}
+	key, err := h.Secrets.Passphrase(ctx, s.Secret)
+	if err != nil {
+		return err
+	}
+	code, err := h.Files.RunWithSecret(ctx, nil, key, s.Argv, h.Stdout, h.Stderr)
+	if code != 0 {
+		return exitError(code)
+	}
+	return err
+}

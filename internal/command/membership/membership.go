@@ -1,0 +1,136 @@
+// Package membership implements the commands that register a guest with the cluster, change its registration and
+// reset its state.
+package membership
+
+import (
+	"context"
+	"fmt"
+
+	"virtlvm/internal/api"
+	"virtlvm/internal/cluster/record/registration"
+	"virtlvm/internal/command"
+	"virtlvm/internal/command/deps"
+)
+
+// Kinds returns the command types of this package by name.
+func Kinds(d deps.Deps) map[string]command.Kind {
+	b := base{d}
+	return map[string]command.Kind{
+		api.KindGuestRegister:   deps.Typed(register{b}),
+		api.KindGuestUnregister: deps.Typed(unregister{b}),
+		api.KindGuestResolve:    deps.Typed(resolve{b}),
+		api.KindGuestResetState: deps.Typed(reset{b}),
+		api.KindHAEnable:        deps.Typed(enable{b}),
+		api.KindHADisable:       deps.Typed(disable{b}),
+	}
+}
+
+// base is what the commands share. Each does its work in Finish, which can be repeated.
+type base struct{ deps.Deps }
+
+// plan is the stored plan of all commands.
+type plan struct {
+	Guest string `json:"guest"`
+	UUID  string `json:"uuid"`
+	// Record is the record's volume; for a registration, Disks are the volumes to hold.
+	Record string   `json:"record"`
+	Disks  []string `json:"disks,omitempty"`
+	// Stranded is set if the record's VG was not found.
+	Stranded bool `json:"stranded,omitempty"`
+
+	Keep   string               `json:"keep,omitempty"`
+	Policy *registration.Policy `json:"policy,omitempty"`
+	State  []string             `json:"state,omitempty"` // to reset, by gueststate.Location.Name
+	Note   string               `json:"note,omitempty"`
+}
+
+func (p plan) encode() (command.Plan, error) {
+	rec, err := deps.EncodePlan(p)
+	return command.Plan{Targets: []command.Target{deps.GuestTarget(p.UUID, p.Guest)}, Record: rec}, err
+}
+
+// find returns a registered guest, whose record may be unreadable.
+func (k base) find(ctx context.Context, guest string) (registration.Entry, error) {
+	k.Registry.Rescan(ctx)
+	if e, ok := k.Registry.Lookup(guest); ok {
+		return e, nil
+	}
+	if dom, _, err := k.Local().Find(guest); err == nil { // a damaged record may have lost the name
+		if e, ok := k.Registry.Lookup(dom.UUID); ok {
+			e.Name = dom.Name
+			return e, nil
+		}
+	}
+	return registration.Entry{}, api.NewError(api.KindNotFound, fmt.Sprintf("guest %s is not registered; see 'virtlvm guest list --cluster' and 'virtlvm guest register'", guest))
+}
+
+// readable is find for a command that needs the content of the record.
+func (k base) readable(ctx context.Context, guest string) (registration.Entry, plan, error) {
+	e, err := k.find(ctx, guest)
+	if err == nil {
+		err = e.Err
+	}
+	if err == nil && e.Guest == nil {
+		err = deps.Undetermined("the record of guest %s has not been read yet; see 'virtlvm status'", guest)
+	}
+	return e, plan{Guest: e.Name, UUID: e.UUID, Record: e.Volume.Name()}, err
+}
+
+// holder returns the host that has locked the record of a guest, which is the only one that can change it.
+func (k base) holder(ctx context.Context, guest string) string {
+	if e, ok := k.Registry.Lookup(guest); ok {
+		return k.HolderOf(ctx, e.Volume.Name())
+	}
+	return ""
+}
+
+// conclude turns the result of the work into a verdict. what names the work for a failure.
+func (k base) conclude(ctx context.Context, c command.Command, what string, done command.Verdict, work func() (note string, err error)) (command.Verdict, error) {
+	note, err := work()
+	switch {
+	case deps.Retryable(ctx, err) && c.Cancelled == "":
+		return command.Verdict{}, err
+	case err != nil:
+		return k.Conclude(ctx, c.Key, deps.NotDone("cannot %s: %v", what, err))
+	}
+	done.Reason += note
+	return k.Conclude(ctx, c.Key, done)
+}
+
+// investigate judges a command whose executor is lost by the record, which is the same on every host.
+func (k base) investigate(ctx context.Context, c command.Command, reached func(e registration.Entry, registered bool, p plan) bool) (command.Verdict, error) {
+	var p plan
+	if len(c.Plan) == 0 {
+		return deps.NeverAcknowledged(c, "'virtlvm guest list --cluster'"), nil
+	}
+	if err := deps.DecodePlan(c, &p); err != nil {
+		return command.Verdict{}, err
+	}
+	if _, err := k.Engine.Lookup(ctx, p.Record); err != nil && !deps.IsNotFound(err) {
+		return command.Verdict{}, err
+	}
+	e, err := k.find(ctx, p.UUID)
+	if e.Err != nil {
+		return command.Verdict{}, e.Err
+	}
+	if reached(e, err == nil && e.Guest != nil, p) {
+		return deps.Done("the record of guest %s was updated before %s became unavailable", p.Guest, c.Executor), nil
+	}
+	return deps.NotDone("%s became unavailable before it had updated the record of guest %s; repeat the command", c.Executor, p.Guest), nil
+}
+
+// Start implements deps.Command.
+func (base) Start(context.Context, command.Command, plan) error { return nil }
+
+// Look implements deps.Command.
+func (base) Look(context.Context, command.Command, plan) (command.Status, error) {
+	return command.Status{Where: command.Ended}, nil
+}
+
+// Cancel implements deps.Command. The work is too short to interrupt; a cancellation only ends the retries.
+func (base) Cancel(context.Context, command.Command, plan) error { return nil }
+
+// Result implements deps.Command.
+func (base) Result(_ context.Context, c command.Command, p plan) any {
+	return api.RegisterResult{Guest: p.Guest, UUID: p.UUID, Registered: c.Kind != api.KindGuestUnregister}
+}

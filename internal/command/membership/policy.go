@@ -1,0 +1,180 @@
+package membership
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"maps"
+	"reflect"
+	"slices"
+	"strings"
+
+	"virtlvm/internal/api"
+	"virtlvm/internal/cluster/placement"
+	"virtlvm/internal/cluster/record/registration"
+	"virtlvm/internal/command"
+	"virtlvm/internal/command/deps"
+	"virtlvm/internal/libvirt/domain"
+)
+
+const (
+	defaultRestarts = 5
+	maxRestarts     = 100
+)
+
+// enable is ha.enable.
+type enable struct{ base }
+
+// Place implements deps.Command.
+func (k enable) Place(ctx context.Context, a api.HAArgs) (string, error) {
+	return k.holder(ctx, a.Guest), nil
+}
+
+// Plan implements deps.Command.
+func (k enable) Plan(ctx context.Context, a api.HAArgs) (command.Plan, error) {
+	e, p, err := k.readable(ctx, a.Guest)
+	if err != nil {
+		// Do not advise a registration that would be refused.
+		if dom, _, missing := k.Local().Find(a.Guest); missing == nil {
+			if _, why := k.exclusiveDisks(ctx, dom); api.KindOf(why) == api.KindUnsupported {
+				err = deps.Unsupported("cannot enable automatic restart of %s: %v", a.Guest, why)
+			}
+		}
+		return command.Plan{}, err
+	}
+	if p.Policy, err = k.policy(ctx, a, e.Guest.HA); err == nil {
+		err = k.checkDisks(ctx, e)
+	}
+	if err == nil {
+		err = k.checkState(ctx, e, p.Policy)
+	}
+	if err == nil {
+		p.Note, err = k.checkHosts(ctx, e, p.Policy)
+	}
+	if err != nil {
+		return command.Plan{}, api.NewError(api.KindOf(err), fmt.Sprintf("cannot enable automatic restart of %s: %v", e.Name, err))
+	}
+	return p.encode()
+}
+
+// policy applies the arguments to the current policy.
+func (k enable) policy(ctx context.Context, a api.HAArgs, current *registration.Policy) (*registration.Policy, error) {
+	p := *cmp.Or(current, &registration.Policy{MaxRestarts: defaultRestarts})
+	p.Priority, p.MaxRestarts = *cmp.Or(a.Priority, &p.Priority), *cmp.Or(a.MaxRestarts, &p.MaxRestarts)
+	if p.MaxRestarts < 1 || p.MaxRestarts > maxRestarts {
+		return nil, deps.BadRequest("invalid number of restarts %d; specify 1 to %d", p.MaxRestarts, maxRestarts)
+	}
+	if a.Hosts == nil {
+		return &p, nil
+	}
+	known, err := k.Engine.Hosts(ctx)
+	p.Hosts = slices.Compact(slices.Sorted(slices.Values(*a.Hosts)))
+	for _, host := range p.Hosts {
+		if known[host] == nil {
+			return nil, cmp.Or(err, deps.BadRequest("unknown host %q; see 'virtlvm host list'", host))
+		}
+	}
+	return &p, nil
+}
+
+// checkDisks refuses a guest that no lock protects, or whose data would stay behind on a failed host.
+func (k enable) checkDisks(ctx context.Context, e registration.Entry) error {
+	dom, err := domain.Parse([]byte(e.Guest.Definition.XML))
+	if err != nil {
+		return err
+	}
+	if disks, err := k.exclusiveDisks(ctx, dom); err != nil || len(disks) == 0 {
+		return cmp.Or(err, deps.Unsupported("it has no exclusively locked volume; see 'virtlvm guest move --to-vg'"))
+	}
+	if disk := k.Registry.LocalDisk(dom); disk != "" {
+		return deps.Unsupported("%s, which other hosts cannot access; move it with 'virtlvm guest move --to-vg', or detach it", disk)
+	}
+	return nil
+}
+
+// checkState refuses a guest whose NVRAM or TPM state an allowed host could not install.
+func (k enable) checkState(ctx context.Context, e registration.Entry, p *registration.Policy) error {
+	live, _ := k.Engine.LiveHosts(ctx, e.Volume.VG) // checkHosts warns about the hosts that are not checked
+	hosts := slices.DeleteFunc(live, func(host string) bool { return !p.Allows(host) })
+	for _, c := range k.Placement().Survey(ctx, k.Peers, hosts, placement.Guest{Name: e.Name, Definition: []byte(e.Guest.Definition.XML)}) {
+		if problems := c.Fits[0].StateProblems; len(problems) > 0 {
+			return deps.Unsupported("%s could not install its state: %s", c.Host, strings.Join(problems, "; also, "))
+		}
+	}
+	return nil
+}
+
+// checkHosts requires a watchdog on the guest's host and on those that may restart it.
+func (k enable) checkHosts(ctx context.Context, e registration.Entry, p *registration.Policy) (note string, err error) {
+	hosts, able := k.Registry.Watchdogs(ctx, e.Volume.VG), 0
+	for _, host := range slices.Sorted(maps.Keys(hosts)) {
+		runs := e.Guest.Run.Open && e.Guest.Run.Host.Name == host
+		switch err := hosts[host]; {
+		case !p.Allows(host) && !runs:
+		case err == nil:
+			able++
+		case api.KindOf(err) == api.KindUnsupported:
+			return "", deps.Unsupported("%s has no working watchdog (%v), so it could keep writing after its leases have expired; run 'virtlvm setup' there", host, err)
+		case api.KindOf(err) == api.KindNotFound:
+			note += fmt.Sprintf("; warning: %s cannot restart it until its virtlvm is upgraded", host)
+		default:
+			note += fmt.Sprintf("; warning: %s was not checked (%s)", host, deps.OneLine(err.Error()))
+		}
+	}
+	if able < 2 {
+		note += "; warning: no second host is known to be able to restart it"
+	}
+	return note, nil
+}
+
+// Finish implements deps.Command.
+func (k enable) Finish(ctx context.Context, c command.Command, p plan, _ command.Status) (command.Verdict, error) {
+	return k.conclude(ctx, c, "enable automatic restart of "+p.Guest, deps.Done("guest %s is restarted automatically", p.Guest), func() (string, error) {
+		return p.Note, k.Registry.Change(ctx, p.UUID, func(g *registration.Guest) error {
+			if g.HA == nil && !g.Run.Open { // a failure from before is not a reason to start it now
+				g.Run.Wanted = false
+			}
+			g.HA, g.Run.Attempts = p.Policy, nil
+			return nil
+		})
+	})
+}
+
+// Investigate implements deps.Command.
+func (k enable) Investigate(ctx context.Context, c command.Command) (command.Verdict, error) {
+	return k.investigate(ctx, c, func(e registration.Entry, registered bool, p plan) bool {
+		return registered && reflect.DeepEqual(e.Guest.HA, p.Policy)
+	})
+}
+
+// disable is ha.disable.
+type disable struct{ base }
+
+// Place implements deps.Command.
+func (k disable) Place(ctx context.Context, a api.RegisterArgs) (string, error) {
+	return k.holder(ctx, a.Guest), nil
+}
+
+// Plan implements deps.Command.
+func (k disable) Plan(ctx context.Context, a api.RegisterArgs) (command.Plan, error) {
+	_, p, err := k.readable(ctx, a.Guest)
+	if err != nil {
+		return command.Plan{}, err
+	}
+	return p.encode()
+}
+
+// Finish implements deps.Command.
+func (k disable) Finish(ctx context.Context, c command.Command, p plan, _ command.Status) (command.Verdict, error) {
+	return k.conclude(ctx, c, "disable automatic restart of "+p.Guest, deps.Done("guest %s is not restarted automatically", p.Guest), func() (string, error) {
+		return "", k.Registry.Change(ctx, p.UUID, func(g *registration.Guest) error {
+			g.HA, g.Run.Attempts = nil, nil
+			return nil
+		})
+	})
+}
+
+// Investigate implements deps.Command.
+func (k disable) Investigate(ctx context.Context, c command.Command) (command.Verdict, error) {
+	return k.investigate(ctx, c, func(e registration.Entry, registered bool, _ plan) bool { return registered && e.Guest.HA == nil })
+}

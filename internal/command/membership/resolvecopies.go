@@ -1,0 +1,49 @@
+package membership
+
+import (
+	"context"
+	"strings"
+
+	"virtlvm/internal/api"
+	"virtlvm/internal/command"
+	"virtlvm/internal/command/deps"
+)
+
+// For a guest that is not registered, guest.resolve runs on the host to keep, and gives its disks to the other hosts.
+// Its plan has no record.
+
+// unregistered reports whether a request selects a host's copy of a guest that has no registration.
+func (k resolve) unregistered(ctx context.Context, a api.ResolveEditArgs) bool {
+	_, err := k.find(ctx, a.Guest)
+	return api.KindOf(err) == api.KindNotFound && a.Keep != api.KeepStored && api.CheckHostName(a.Keep) == nil
+}
+
+func (k resolve) planCopies(ctx context.Context, a api.ResolveEditArgs) (command.Plan, error) {
+	g, err := k.Lookup().Resolve(ctx, a.Guest)
+	if err != nil {
+		return command.Plan{}, err
+	}
+	kept, _ := g.On(k.Host)
+	switch {
+	case a.Keep != k.Host:
+		return command.Plan{}, deps.BadRequest("the definition to keep is on %s, not on %s; omit --host", a.Keep, k.Host)
+	case !kept.Defined:
+		return command.Plan{}, deps.BadRequest("guest %s is not defined on %s; see 'virtlvm guest list --all'", a.Guest, k.Host)
+	case g.SavedOn != "" && g.SavedOn != k.Host:
+		return command.Plan{}, g.CheckNotSaved()
+	case k.Lookup().Outdated(ctx, kept):
+		return command.Plan{}, deps.InUse("the definition of guest %s on %s has a disk that is missing or outdated; keep that of another host, run 'virtlvm snapshot repair %[1]s', or correct it with 'virsh edit'", a.Guest, k.Host)
+	}
+	p := plan{Guest: kept.Name, UUID: g.UUID, Keep: k.Host}
+	if g.Copy = kept; len(g.Differences()) > 0 {
+		p.Note = "; before, " + strings.Join(g.Differences(), "; ")
+	}
+	return p.encode()
+}
+
+func (k resolve) finishCopies(ctx context.Context, c command.Command, p plan) (command.Verdict, error) {
+	return k.conclude(ctx, c, "resolve the definitions of "+p.Guest, deps.Done("guest %s has the disks that are defined on %s%s", p.Guest, p.Keep, p.Note), func() (string, error) {
+		report, err := k.Updater().SpreadDisks(ctx, p.Guest, p.UUID)
+		return report.Note(), err
+	})
+}

@@ -1,0 +1,211 @@
+package migrate
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"os"
+	"slices"
+	"strings"
+
+	"virtlvm/internal/api"
+	"virtlvm/internal/base/model"
+	"virtlvm/internal/command"
+	"virtlvm/internal/command/deps"
+	"virtlvm/internal/engine/activation"
+	"virtlvm/internal/libvirt/domain"
+)
+
+// Finish implements deps.Command.
+func (k Mover) Finish(ctx context.Context, c command.Command, p Plan, s command.Status) (command.Verdict, error) {
+	v, err := k.settle(ctx, c, p, s)
+	if err != nil || v.Outcome == command.NotYet {
+		return v, err
+	}
+	if v, err = k.Conclude(ctx, c.Key, v); err != nil {
+		return v, err
+	}
+	return v, os.RemoveAll(string(k.workspace(c)))
+}
+
+// settle decides which set of disks is the guest's, and disposes of the other.
+func (k Mover) settle(ctx context.Context, c command.Command, p Plan, s command.Status) (command.Verdict, error) {
+	job, err := deps.JobResult(ctx, k.Jobs, c.Key)
+	if err != nil {
+		return command.Verdict{}, err
+	}
+	at, _ := k.workspace(c).load()
+	at.Failure = cmp.Or(at.Failure, deps.FailureReason(k.Jobs, c, job, s.Began))
+	v, err := deps.NotDone("cannot migrate %s to %s: %s", p.Guest, p.To, at.Failure), error(nil)
+	ran := job.OK() || deps.MayHaveWritten(job)
+	if ran {
+		v, err = k.judge(ctx, c, p, s)
+	}
+	if err == nil && v.Outcome == command.Done {
+		return k.commit(ctx, c, p, v)
+	}
+	var there usage
+	silence := k.call(ctx, p.To, routeUsage, p.request(c), &there)
+	if silence == nil && err == nil && v.Outcome == command.NotDone {
+		v, silence = k.rollBack(ctx, c, p, v, there)
+	}
+	if job.OK() && silence == nil {
+		return v, err
+	}
+	// A guest that libvirt has left on this host need not wait for a destination that may never return.
+	if at.exhausted(ctx, silence, k.Now()) && !job.OK() && (!ran || k.stayed(p)) {
+		return deps.NotDone("cannot migrate %s to %s: %s; the guest keeps its disks on %s%s (%v)", p.Guest, p.To, at.Failure, p.From, p.leftovers(), silence), nil
+	}
+	return v, cmp.Or(k.workspace(c).save(at), silence, err)
+}
+
+// judge completes the migration itself. A stopped guest leaves this host only if its copies are still current.
+func (k Mover) judge(ctx context.Context, c command.Command, p Plan, s command.Status) (command.Verdict, error) {
+	if _, _, err := k.Local().Find(p.Guest); p.Offline && !deps.IsNotFound(err) {
+		if err := k.checkSources(ctx, c, p); deps.Retryable(ctx, err) {
+			return command.Verdict{}, err
+		} else if err != nil {
+			return deps.NotDone("cannot migrate %s to %s: %v", p.Guest, p.To, err), nil
+		}
+	}
+	return k.migration().Finish(ctx, c, p.MigrationPlan, s)
+}
+
+// stayed reports whether the guest is on this host in the state that it had before.
+func (k Mover) stayed(p Plan) bool {
+	if p.Offline {
+		_, _, err := k.Local().Find(p.Guest)
+		return err == nil
+	}
+	g, err := k.Local().Running(p.Guest)
+	return err == nil && (p.Paused || g.State == deps.StateRunning)
+}
+
+// rollBack removes the copies after a failure, unless they may contain the guest's latest data.
+func (k Mover) rollBack(ctx context.Context, c command.Command, p Plan, v command.Verdict, there usage) (command.Verdict, error) {
+	_, _, err := k.Local().Find(p.Guest)
+	switch gone := deps.IsNotFound(err); {
+	case gone && there.Defined:
+		return k.commit(ctx, c, p, deps.Done("guest %s is defined on %s, and no longer on %s", p.Guest, p.To, p.From))
+	case gone:
+		v.Reason += p.leftovers()
+		return v, nil
+	case err != nil:
+		return v, err
+	case there.Written:
+		return deps.NotYet("guest %s may have run on both %s and %s, each with its own disks; stop and undefine it on the host whose disks you do not want, and the command will finish", p.Guest, p.From, p.To), nil
+	case there.Running:
+		return deps.NotYet("guest %s still uses the incomplete copies on %s", p.Guest, p.To), nil
+	}
+	var note string
+	err = k.call(ctx, p.To, routeDiscard, p.request(c), &note)
+	v.Reason += "; the guest keeps its disks on " + p.From + note
+	return v, err
+}
+
+// leftovers names the copies that a failed command has not removed.
+func (p Plan) leftovers() string {
+	var names []string
+	for _, im := range p.Images {
+		if !im.Copy.Exists {
+			names = append(names, im.Copy.name())
+		}
+	}
+	if len(names) == 0 {
+		return ""
+	}
+	return fmt.Sprintf("; copies that are marked as incomplete may remain on %s: %s; delete them there unless the guest uses them", p.To, strings.Join(names, ", "))
+}
+
+// commit marks the sources as superseded, and then the copies as complete.
+func (k Mover) commit(ctx context.Context, c command.Command, p Plan, v command.Verdict) (command.Verdict, error) {
+	if err := k.checkFiles(ctx, p); err != nil {
+		return deps.NotDone("cannot migrate %s to %s: %v; the guest is now defined only on %[2]s, where its copies may be outdated: to keep the disks on %[4]s, define it there again%s", p.Guest, p.To, err, p.From, p.leftovers()), nil
+	}
+	if err := k.undefine(ctx, p); err != nil {
+		return v, err
+	}
+	for _, im := range p.Images {
+		switch {
+		case im.Copy.Exists:
+			v.Reason += fmt.Sprintf("; %s is identical to %s and was reused", im.Copy.name(), im.name())
+		case im.Copy.Template:
+			v.Reason += fmt.Sprintf("; %s was copied to %s", im.name(), im.Copy.name())
+		default:
+			note, err := k.supersede(ctx, c, im)
+			if deps.Retryable(ctx, err) && im.managed() {
+				return v, err
+			} else if err != nil {
+				note = fmt.Sprintf("%s, which is outdated but could not be marked (%v)", im.name(), err)
+			}
+			v.Reason += fmt.Sprintf("; disk %s is now %s, and its source remains on %s as %s", im.Disk, im.Copy.name(), p.From, note)
+			if by := im.Copy.growth(); by > 0 {
+				v.Reason += fmt.Sprintf("; the disk grew by %s to a whole number of extents", api.FormatSize(by))
+			}
+		}
+	}
+	if len(p.Shared) > 0 {
+		v.Reason += "; not copied because both hosts have access: " + strings.Join(p.Shared, ", ")
+	}
+	return v, k.call(ctx, p.To, routeCommit, p.request(c), &struct{}{})
+}
+
+// checkFiles fails if a stopped guest's source file came into use after the last check. Nothing prevents a start from
+// it until the guest is undefined.
+func (k Mover) checkFiles(ctx context.Context, p Plan) error {
+	for _, im := range p.disks() {
+		if im.Copy.Mirrored || im.managed() {
+			continue
+		}
+		if now, err := k.Files.StatResolved(ctx, im.File.Path); err != nil || now.Inode != im.File.Inode {
+			continue // already superseded, or unavailable
+		}
+		if err := cmp.Or(k.Files.Unchanged(ctx, im.File), k.Files.Unlocked(ctx, im.File)); err != nil && !deps.Retryable(ctx, err) {
+			return err
+		}
+	}
+	return nil
+}
+
+// undefine removes the definition with the old disks, which an interrupted virsh leaves behind.
+func (k Mover) undefine(ctx context.Context, p Plan) error {
+	dom, err := k.Local().Defined(p.Guest)
+	if dom == nil || dom.UUID != p.UUID || !slices.ContainsFunc(dom.Disks, func(d domain.Disk) bool { return p.newPath(k.pathOf(d.Source)) != "" }) {
+		return err
+	}
+	return k.Virt.Undefine(ctx, p.UUID)
+}
+
+// supersede marks a source so that no guest starts from it, and describes what remains.
+func (k Mover) supersede(ctx context.Context, c command.Command, im image) (string, error) {
+	switch {
+	case im.managed():
+		v := deps.VolumeOf(model.Hold{Volume: im.ID, Name: im.Layer.Volume})
+		return im.name() + ", tagged " + model.TagSuperseded, k.Engine.Retag(ctx, activation.Work{Key: c.Key}, v, []string{model.TagSuperseded}, nil)
+	case im.File.Device != 0:
+		return "", errors.New("virtlvm does not manage that device")
+	}
+	return k.Rules.SupersedeFile(ctx, im.File, c.Key)
+}
+
+// Investigate implements deps.Command. Only the source can complete a migration whose guest has arrived.
+func (k Mover) Investigate(ctx context.Context, c command.Command, p Plan) (_ command.Verdict, err error) {
+	var there usage
+	if p.To == k.Host {
+		there, err = (&receiver{Deps: k.Deps}).usage(ctx, p.request(c))
+	} else {
+		err = k.call(ctx, p.To, routeUsage, p.request(c), &there)
+	}
+	if err != nil || there.Defined || there.Running {
+		return deps.NotYet("guest %s has reached %s, but its copies there remain marked as incomplete until %s finishes the command; wait for that host, or check the guest and run 'virtlvm command resolve'", p.Guest, p.To, p.From), err
+	}
+	if c.Plan, err = deps.EncodePlan(p.MigrationPlan); err != nil {
+		return command.Verdict{}, err
+	}
+	v, err := k.migration().Investigate(ctx, c)
+	if v.Outcome == command.NotDone {
+		v.Reason += p.leftovers()
+	}
+	return v, err
+}

@@ -1,0 +1,77 @@
+package migrate
+
+import (
+	"context"
+	"os"
+	"slices"
+	"strings"
+
+	"virtlvm/internal/command"
+	"virtlvm/internal/command/deps"
+	"virtlvm/internal/libvirt/domain"
+	"virtlvm/internal/libvirt/rpc"
+)
+
+// launch starts the migration once the destination has all images.
+func (k Mover) launch(ctx context.Context, c command.Command, p Plan) error {
+	if err := k.checkSources(ctx, c, p); err != nil {
+		return err
+	}
+	definition, live := k.workspace(c).file("definition.xml"), k.workspace(c).file("live.xml")
+	if err := k.writeXML(ctx, p, rpc.InDefinition, definition); err != nil {
+		return err
+	}
+	if p.Offline {
+		p.Options = []string{"--xml", definition}
+		return k.migration().Start(ctx, c, p.MigrationPlan)
+	}
+	if err := k.writeXML(ctx, p, rpc.InGuest, live); err != nil {
+		return err
+	}
+	p.Options = []string{"--xml", live, "--persistent-xml", definition}
+	var targets []string
+	for _, im := range p.disks() {
+		targets = append(targets, im.Disk)
+	}
+	if len(targets) > 0 { // only the top images: the destination has their backing chains
+		p.Options = append(p.Options, "--copy-storage-inc", "--migrate-disks", strings.Join(targets, ","))
+	}
+	if err := k.growCopies(ctx, c, p); err != nil {
+		return err
+	}
+	if err := k.call(ctx, p.To, routeExpect, p.request(c), &struct{}{}); err != nil {
+		return err
+	}
+	return k.migration().Start(ctx, c, p.MigrationPlan)
+}
+
+// writeXML saves the guest's XML with the paths of the copies. Each disk that QEMU copies must lead to its new image.
+func (k Mover) writeXML(ctx context.Context, p Plan, where rpc.Where, file string) error {
+	doc, err := k.Virt.Migratable(ctx, p.UUID, where)
+	if err != nil {
+		return err
+	}
+	doc, err = rpc.Relocate(doc, func(s rpc.DiskSource) string {
+		return p.newPath(k.pathOf(domain.Source{Path: s.Path, Pool: s.Pool, Volume: s.Volume}))
+	})
+	if err != nil {
+		return err
+	}
+	dom, err := domain.Parse(doc)
+	if err != nil {
+		return err
+	}
+	for _, im := range p.disks() {
+		relocated := func(d domain.Disk) bool { return d.Target == im.Disk && d.Source.Path == im.Copy.path() }
+		if (p.Offline || where == rpc.InGuest) && !slices.ContainsFunc(dom.Disks, relocated) {
+			return deps.InUse("disk %s was changed after the command was submitted; repeat the command", im.Disk)
+		}
+	}
+	return os.WriteFile(file, doc, 0o600)
+}
+
+// pathOf returns the path of an image, or "" if it has none on this host.
+func (k Mover) pathOf(s domain.Source) string {
+	s, _ = k.Resolver.Locate(s)
+	return s.Path
+}

@@ -1,0 +1,162 @@
+package migrate
+
+import (
+	"cmp"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"path/filepath"
+	"slices"
+
+	"virtlvm/internal/api"
+	"virtlvm/internal/command"
+	"virtlvm/internal/command/deps"
+	"virtlvm/internal/libvirt/domain"
+	"virtlvm/internal/libvirt/prereq"
+)
+
+// planner builds the plan of one command.
+type planner struct {
+	Mover
+	args api.GuestMoveArgs
+	dom  *domain.Domain
+	live bool
+	plan Plan
+	// unmatched are the values of --disk that no disk has matched yet.
+	unmatched []string
+}
+
+// Plan implements deps.Command.
+func (k Mover) Plan(ctx context.Context, a api.GuestMoveArgs) (command.Plan, error) {
+	if err := k.checkArgs(a); err != nil {
+		return command.Plan{}, err
+	}
+	g, err := k.Lookup().Resolve(ctx, a.Guest)
+	if err := cmp.Or(err, g.CheckCurrent(), g.CheckNotSaved()); err != nil {
+		return command.Plan{}, err
+	}
+	dom, live, err := k.Local().Find(a.Guest)
+	if err != nil {
+		return command.Plan{}, err
+	}
+	pl := &planner{Mover: k, args: a, dom: dom, live: live, unmatched: slices.Clone(a.Disks)}
+	if err := deps.Refusal(pl.images(ctx)); err != nil {
+		return command.Plan{}, api.NewError(api.KindOf(err), fmt.Sprintf("cannot migrate %s to %s: %v", a.Guest, a.ToHost, err))
+	}
+	return pl.complete(ctx)
+}
+
+func (k Mover) checkArgs(a api.GuestMoveArgs) error {
+	switch err := api.CheckHostName(a.ToHost); {
+	case err != nil:
+		return deps.BadRequest("%v", err)
+	case a.ToVG != "" && a.ToDir != "":
+		return deps.BadRequest("--to-vg and --to-dir cannot be used together")
+	case a.ToDir != "" && !filepath.IsAbs(a.ToDir):
+		return deps.BadRequest("invalid directory %q; specify an absolute path on %s", a.ToDir, a.ToHost)
+	case a.Format != "":
+		return deps.BadRequest("--to-format cannot be used with --to-host; convert the disks in a separate move")
+	case a.ToHost == k.Host:
+		return deps.BadRequest("guest %s is already on %s; omit --to-host to move only its disks", a.Guest, k.Host)
+	}
+	return nil
+}
+
+// images decides which images are copied, and where to.
+func (pl *planner) images(ctx context.Context) error {
+	if _, err := pl.seen(ctx, nil); err != nil {
+		return err
+	}
+	for _, disk := range pl.dom.Disks {
+		if err := pl.disk(ctx, disk); err != nil {
+			return api.NewError(api.KindOf(err), fmt.Sprintf("disk %s: %v", disk.Target, err))
+		}
+	}
+	if len(pl.unmatched) > 0 {
+		return deps.BadRequest("it has no disk %s", pl.unmatched[0])
+	}
+	disks := pl.plan.disks()
+	pl.plan.Images = append(slices.DeleteFunc(pl.plan.Images, func(im image) bool { return !im.Copy.Template }), disks...)
+	return pl.place(ctx)
+}
+
+// place has the destination check the copies, and links each overlay to the copy of its backing image.
+func (pl *planner) place(ctx context.Context) error {
+	q := placement{VG: pl.args.ToVG, Dir: pl.args.ToDir, ByRoot: command.ByRoot(ctx), Copies: pl.plan.request(command.Command{}).Copies}
+	var placed []replica
+	if err := pl.call(ctx, pl.args.ToHost, routePlace, q, &placed); err != nil {
+		return err
+	}
+	if len(placed) != len(q.Copies) {
+		return errAnswer
+	}
+	for i := range placed {
+		pl.plan.Images[i].Copy = placed[i]
+	}
+	for _, im := range pl.plan.Images {
+		for i, l := range im.Below {
+			im.Below[i].Path = cmp.Or(pl.plan.newPath(l.Path), l.Path)
+		}
+	}
+	return nil
+}
+
+var errAnswer = errors.New("the destination's answer is incomplete; compare 'virtlvm version' on both hosts")
+
+// seen asks the destination which images it has.
+func (pl *planner) seen(ctx context.Context, needs []prereq.Need) (seen []bool, err error) {
+	if len(needs) == 0 { // distinguishes an unknown host from an unknown route
+		if _, err := pl.URI(ctx, pl.args.ToHost); err != nil {
+			return nil, err
+		}
+	}
+	err = pl.call(ctx, pl.args.ToHost, routeSees, prereq.Query{Needs: needs}, &seen)
+	if api.KindOf(err) == api.KindNotFound {
+		err = deps.Unsupported("virtlvm on %s is too old to receive disks; upgrade it first", pl.args.ToHost)
+	} else if err == nil && len(seen) != len(needs) {
+		err = errAnswer
+	}
+	return seen, err
+}
+
+// complete adds the migration of everything that is not copied.
+func (pl *planner) complete(ctx context.Context) (command.Plan, error) {
+	p, a := &pl.plan, pl.args
+	var paths []string
+	for _, im := range p.Images {
+		paths = append(paths, im.Layer.Path)
+	}
+	out, err := pl.migration().PlanWithout(ctx, api.MigrateArgs{
+		Guest: a.Guest, To: a.ToHost, Persistent: true, UndefineSource: true, Offline: !pl.live, Bandwidth: a.Bandwidth,
+	}, paths)
+	if err = cmp.Or(err, json.Unmarshal(out.Record, &p.MigrationPlan)); err != nil {
+		return command.Plan{}, err
+	}
+	p.Stateful = p.Stateful || p.Offline // so that virsh does not undefine the guest before the last checks
+	for _, im := range p.Images {
+		p.Volumes = slices.DeleteFunc(p.Volumes, func(name string) bool { return name == im.name() })
+		out.Volumes = append(slices.DeleteFunc(out.Volumes, func(v api.PlannedVolume) bool { return v.Volume == im.name() }), p.row(im))
+		if im.managed() && !slices.ContainsFunc(out.Targets, func(t command.Target) bool { return t.Volume == im.ID }) {
+			out.Targets = append(out.Targets, command.Target{Volume: im.ID, Name: im.name(), Shared: im.Copy.Template})
+		}
+	}
+	out.Once = true
+	out.Record, err = deps.EncodePlan(p)
+	return out, err
+}
+
+func (p Plan) row(im image) api.PlannedVolume {
+	row := api.PlannedVolume{Volume: im.name(), Guest: p.Guest, Disk: im.Disk, Tier: api.TierFull, To: im.Copy.name(), Bytes: im.Copy.Size}
+	switch {
+	case im.Copy.Exists:
+		row.Tier, row.Bytes, row.Reason = api.TierLightweight, 0, p.To+" has a template of that name, which is compared and reused"
+	case im.Copy.Template:
+		row.Reason = "read-only image; it is copied to " + p.To + " once, and the source remains usable"
+	case im.Copy.Mirrored:
+		row.Reason = "QEMU copies the disk to " + p.To + " during the live migration"
+	default:
+		row.Reason = "the disk is copied to " + p.To + " and verified"
+	}
+	return row
+}

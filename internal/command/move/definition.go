@@ -1,0 +1,41 @@
+package move
+
+import (
+	"context"
+	"errors"
+	"fmt"
+
+	"virtlvm/internal/api"
+	"virtlvm/internal/base/model"
+	"virtlvm/internal/command/deps"
+	"virtlvm/internal/libvirt/domain"
+	"virtlvm/internal/libvirt/rpc"
+)
+
+// definedAt returns the location and source of a disk in the guest's definition on this host, or noGuest.
+func (k mover) definedAt(d moveDisk, u diskUser, destID model.VolumeID) (at diskAt, s domain.Source, err error) {
+	all, err := k.Definitions()
+	if err != nil {
+		return "", s, deps.Undetermined("cannot read the definition of guest %s: %v", u.Guest, err)
+	}
+	for _, dom := range all {
+		if dom.Err != nil && dom.Name == u.Guest {
+			return "", s, deps.Undetermined("cannot read the definition of guest %s: %v", u.Guest, dom.Err)
+		}
+		if dom.UUID == u.UUID {
+			see, s, err := k.observeDisk(dom, d, u.Target, destID)
+			return see.disk, s, err
+		}
+	}
+	return noGuest, s, nil
+}
+
+// rewrite changes a disk in the guest's definition. If libvirt refuses, the note asks the operator to do so.
+func (k mover) rewrite(ctx context.Context, d moveDisk, u diskUser, from domain.Source, to rpc.DiskSource) (note string, err error) {
+	err = k.Virt.RedefineDisk(ctx, u.UUID, u.Target, diskSource(from), to)
+	var refused *api.Error
+	if errors.As(err, &refused) && refused.Kind == api.KindInUse {
+		return fmt.Sprintf("; the definition of guest %s still refers to %s: change it with 'virsh edit %s' (%v)", u.Guest, d.Volume, u.Guest, err), nil
+	}
+	return "", err
+}

@@ -1,0 +1,159 @@
+package move
+
+import (
+	"context"
+	"encoding/json"
+
+	"virtlvm/internal/api"
+	"virtlvm/internal/command"
+	"virtlvm/internal/command/deps"
+	"virtlvm/internal/command/guest"
+	"virtlvm/internal/command/migrate"
+)
+
+// guestMove implements guest.move: it moves a guest's disks to a VG or directory, all or none, or migrates the guest.
+type guestMove struct{ mover }
+
+// guestMovePlan is the plan of a move to another VG, or that of a migration.
+type guestMovePlan struct {
+	movePlan
+	Migration   *guest.MigrationPlan `json:"migration,omitempty"`
+	WithVolumes *migrate.Plan        `json:"with_volumes,omitempty"`
+}
+
+// Plan implements deps.Command.
+func (k guestMove) Plan(ctx context.Context, a api.GuestMoveArgs) (command.Plan, error) {
+	if err := deps.CheckBandwidth(a.Bandwidth); err != nil {
+		return command.Plan{}, err
+	}
+	switch {
+	case a.ToVG == "" && a.ToDir == "" && a.ToHost == "":
+		return command.Plan{}, deps.BadRequest("no destination for guest %s; specify --to-vg, --to-dir or --to-host", a.Guest)
+	case a.ToVG != "" && a.ToDir != "":
+		return command.Plan{}, deps.BadRequest("--to-vg and --to-dir cannot be used together")
+	case a.Thin && a.ToVG == "":
+		return command.Plan{}, deps.BadRequest("--thin requires --to-vg")
+	case a.ToHost != "" && a.Name != "":
+		return command.Plan{}, deps.BadRequest("--name cannot be used with --to-host")
+	case a.ToHost != "" && a.ToVG+a.ToDir != "":
+		plan, err := k.withVolumes().Plan(ctx, a)
+		if err == nil {
+			plan.Record, err = deps.EncodePlan(map[string]json.RawMessage{"with_volumes": plan.Record})
+		}
+		return plan, err
+	case a.ToHost != "":
+		return k.toHost(ctx, a)
+	}
+	if err := deps.ThinFormat(a.Thin, &a.Format); err != nil {
+		return command.Plan{}, err
+	}
+	return k.toStorage(ctx, a)
+}
+
+func (k guestMove) toHost(ctx context.Context, a api.GuestMoveArgs) (command.Plan, error) {
+	if len(a.Disks) > 0 || a.Format != "" {
+		return command.Plan{}, deps.BadRequest("--disk and --format cannot be used with --to-host")
+	}
+	_, running, err := k.Local().Find(a.Guest)
+	if err != nil {
+		return command.Plan{}, err
+	}
+	plan, err := guest.Migration(k.mover).Plan(ctx, api.MigrateArgs{
+		Guest: a.Guest, To: a.ToHost, Persistent: true, UndefineSource: true, Offline: !running, Bandwidth: a.Bandwidth,
+	})
+	if err == nil {
+		plan.Record, err = deps.EncodePlan(map[string]json.RawMessage{"migration": plan.Record})
+	}
+	return plan, err
+}
+
+// Start implements deps.Command.
+func (k guestMove) Start(ctx context.Context, c command.Command, p guestMovePlan) error {
+	if p.WithVolumes != nil {
+		return k.withVolumes().Start(ctx, c, *p.WithVolumes)
+	}
+	if p.Migration != nil {
+		return guest.Migration(k.mover).Start(ctx, c, *p.Migration)
+	}
+	return k.mover.Start(ctx, c, p.movePlan)
+}
+
+// Look implements deps.Command.
+func (k guestMove) Look(ctx context.Context, c command.Command, p guestMovePlan) (command.Status, error) {
+	if p.WithVolumes != nil {
+		return k.withVolumes().Look(ctx, c, *p.WithVolumes)
+	}
+	if p.Migration != nil {
+		return guest.Migration(k.mover).Look(ctx, c, *p.Migration)
+	}
+	return k.mover.Look(ctx, c, p.movePlan)
+}
+
+// Finish implements deps.Command.
+func (k guestMove) Finish(ctx context.Context, c command.Command, p guestMovePlan, s command.Status) (command.Verdict, error) {
+	if p.WithVolumes != nil {
+		return k.withVolumes().Finish(ctx, c, *p.WithVolumes, s)
+	}
+	if p.Migration != nil {
+		return guest.Migration(k.mover).Finish(ctx, c, *p.Migration, s)
+	}
+	v, err := k.mover.Finish(ctx, c, p.movePlan, s)
+	if v.Outcome == command.Done {
+		v.Reason += p.leftNote()
+	}
+	return v, err
+}
+
+// Cancel implements deps.Command.
+func (k guestMove) Cancel(ctx context.Context, c command.Command, p guestMovePlan) error {
+	if p.WithVolumes != nil {
+		return k.withVolumes().Cancel(ctx, c, *p.WithVolumes)
+	}
+	if p.Migration != nil {
+		return guest.Migration(k.mover).Cancel(ctx, c, *p.Migration)
+	}
+	return k.mover.Cancel(ctx, c, p.movePlan)
+}
+
+// Investigate implements deps.Command. Without a plan, the only evidence is a guest that is running on the
+// destination.
+func (k guestMove) Investigate(ctx context.Context, c command.Command) (command.Verdict, error) {
+	if p := (guestMovePlan{}); deps.DecodePlan(c, &p) == nil && p.WithVolumes != nil {
+		return k.withVolumes().Investigate(ctx, c, *p.WithVolumes)
+	}
+	var p struct{ Migration json.RawMessage }
+	if deps.DecodePlan(c, &p) == nil && p.Migration != nil {
+		c.Plan = p.Migration
+		return guest.Migration(k.mover).Investigate(ctx, c)
+	}
+	if len(c.Plan) > 0 {
+		return k.mover.Investigate(ctx, c)
+	}
+	var a api.GuestMoveArgs
+	if err := deps.DecodeArgs(c.Args, &a); err != nil {
+		return command.Verdict{}, err
+	}
+	if a.ToHost != "" && a.ToVG+a.ToDir == "" {
+		v, err := guest.Migration(k.mover).Judge(ctx, guest.MigrationPlan{From: c.Executor, MigrateArgs: api.MigrateArgs{Guest: a.Guest, To: a.ToHost}})
+		if err != nil || v.Outcome == command.Done {
+			return v, err
+		}
+	}
+	return deps.NeverAcknowledged(c, "guest "+a.Guest), nil
+}
+
+// Place implements deps.Command.
+func (k guestMove) Place(ctx context.Context, a api.GuestMoveArgs) (string, error) {
+	return k.HostOf(ctx, a.Guest)
+}
+
+// Result implements deps.Command.
+func (k guestMove) Result(ctx context.Context, c command.Command, p guestMovePlan) any {
+	if p.WithVolumes != nil {
+		return k.withVolumes().Result(ctx, c, *p.WithVolumes)
+	}
+	if p.Migration != nil {
+		return guest.Migration(k.mover).Result(ctx, c, *p.Migration)
+	}
+	return k.mover.Result(ctx, c, p.movePlan)
+}

@@ -1,0 +1,110 @@
+package move
+
+import (
+	"cmp"
+	"context"
+
+	"virtlvm/internal/base/model"
+	"virtlvm/internal/command"
+	"virtlvm/internal/command/deps"
+	"virtlvm/internal/disk/storage"
+)
+
+// startRunning creates the destinations and starts the block copies that are not running yet.
+func (k mover) startRunning(ctx context.Context, c command.Command, p movePlan) (err error) {
+	sources := make([]storage.Volume, len(p.Disks)) // all are checked before the first copy begins
+	for i, d := range p.Disks {
+		if sources[i], err = k.reopen(ctx, p, &d); err != nil {
+			return err
+		}
+	}
+	for i, d := range p.Disks {
+		if err := k.startMirror(ctx, c.Key, p, d, sources[i]); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// reopen repeats the checks of the plan.
+func (k mover) reopen(ctx context.Context, p movePlan, d *moveDisk) (storage.Volume, error) {
+	if d.fromFile() {
+		return k.reopenFile(ctx, p, d)
+	}
+	src, err := k.Engine.Lookup(ctx, d.Volume)
+	if err = cmp.Or(err, deps.Unreplaced(src, d.SourceID)); err != nil {
+		return storage.Volume{}, err
+	}
+	return k.movable(ctx, p, d, src)
+}
+
+func (k mover) startMirror(ctx context.Context, key string, p movePlan, d moveDisk, src storage.Volume) (err error) {
+	var dst model.Volume
+	if !d.toFile() {
+		if dst, err = k.createVolume(ctx, p.work(key), d, src, 0, false); err != nil {
+			return err
+		}
+	}
+	if at, err := k.observe(p, d, dst.ID); err != nil || at.disk != onSource || at.mirror {
+		return err
+	}
+	if d.toFile() {
+		err = k.createMirrorFile(ctx, key, d, src)
+	} else {
+		err = k.CreateTarget(ctx, src, deps.Device(d.Dest), d.ToFormat, true)
+	}
+	if by := d.growth(src, dst.Size); err == nil && by > 0 {
+		err = k.grow(ctx, p, d, src.VirtualSize()+by)
+	}
+	if err != nil {
+		return err
+	}
+	return k.Virt.BlockCopy(ctx, p.UUID, d.target(), pathOf(d.Dest), d.ToFormat, p.Bandwidth*deps.Mebibyte)
+}
+
+// grow extends a disk in a file, because QEMU mirrors only between equal sizes. It never truncates one.
+func (k mover) grow(ctx context.Context, p movePlan, d moveDisk, size int64) error {
+	if now, err := k.Virt.Capacity(ctx, p.UUID, d.target()); err != nil || now >= size {
+		return err
+	}
+	return k.Virt.BlockResize(ctx, p.UUID, d.target(), size)
+}
+
+// newSize returns the size of a destination volume. Unless it is thin or converted, it is that of the source volume.
+func (k mover) newSize(ctx context.Context, running string, d moveDisk, content storage.Volume) (int64, error) {
+	extent, _, err := k.Engine.ExtentSize(ctx, deps.VGOf(d.Dest))
+	size, virtual := d.Size, content.VirtualSize()
+	switch {
+	case err != nil:
+		return 0, err
+	case deps.IsThin(d.Tags):
+		return k.thinSize(ctx, running, d, content)
+	case d.fromFile():
+		return k.FileVolumeSize(ctx, content, d.ToFormat, extent)
+	case d.Format == d.ToFormat:
+	case d.ToFormat == deps.FormatQcow2:
+		return k.VolumeSize(ctx, deps.FormatQcow2, virtual, extent)
+	case extent <= 0 || virtual%extent != 0:
+		return 0, deps.BadRequest("the size of the disk on %s (%d bytes) is not a multiple of the extent size of %s (%d bytes), so a raw volume would change it; resize the disk first", d.Volume, virtual, deps.VGOf(d.Dest), extent)
+	default:
+		size = virtual
+	}
+	return deps.RoundUp(size, extent), nil
+}
+
+// abort cancels the active block copies.
+func (k mover) abort(ctx context.Context, p movePlan) error {
+	for _, d := range p.Disks {
+		at, err := k.observe(p, d, model.VolumeID{})
+		if err != nil {
+			return err
+		}
+		if !at.mirror {
+			continue
+		}
+		if err := k.Virt.AbortBlockJob(ctx, p.UUID, d.target()); err != nil {
+			return err
+		}
+	}
+	return nil
+}

@@ -1,0 +1,281 @@
+package move
+
+import (
+	"context"
+	"fmt"
+	"strings"
+
+	"virtlvm/internal/base/model"
+	"virtlvm/internal/command"
+	"virtlvm/internal/command/deps"
+	"virtlvm/internal/engine/activation"
+)
+
+// observedDisk is a disk with its current state and destination.
+type observedDisk struct {
+	moveDisk
+	diskStatus
+	dst destState
+}
+
+// finishRunning concludes a live move. The running guest's disks decide the outcome or, if it has stopped, its
+// definition, which libvirt updates at the pivot. No disk pivots until all are synchronized.
+func (k mover) finishRunning(ctx context.Context, c command.Command, p movePlan, s command.Status) (command.Verdict, error) {
+	var disks []observedDisk
+	copies, behind, ended, pivoted := 0, 0, 0, 0
+	for _, d := range p.Disks {
+		dst, err := k.dest(ctx, c.Key, d)
+		if err != nil {
+			return command.Verdict{}, err
+		}
+		at, err := k.observe(p, d, dst.ID)
+		if err != nil {
+			return command.Verdict{}, err
+		}
+		disks = append(disks, observedDisk{d, at, dst})
+		switch {
+		case at.foreign:
+			return deps.NotYet("waiting for another block job on disk %s of guest %s to finish", d.target(), p.Guest), nil
+		case at.mirror && d.toFile() && !dst.exists: // QEMU keeps writing to a deleted file
+			return deps.NotYet("%s has become unavailable", d.Dest), k.Virt.AbortBlockJob(ctx, p.UUID, d.target())
+		case at.mirror && !at.ready:
+			copies, behind = copies+1, behind+1
+		case at.mirror:
+			copies++
+		case at.disk == onSource:
+			ended++
+		case at.disk == onDest:
+			pivoted++
+		}
+	}
+	switch {
+	case copies > 0 && pivoted == 0 && (c.Cancelled != "" || ended > 0):
+		return deps.NotYet("the copy of %s is being aborted", names(p.Disks)), k.abort(ctx, p)
+	case behind > 0:
+		return deps.NotYet("the copy of %s is not synchronized yet", names(p.Disks)), nil
+	}
+	return k.settleDisks(ctx, c, p, disks, s)
+}
+
+func names(disks []moveDisk) string {
+	all := make([]string, 0, len(disks))
+	for _, d := range disks {
+		all = append(all, d.Volume)
+	}
+	return strings.Join(all, ", ")
+}
+
+// settleDisks pivots the synchronized disks, then completes or rolls back each disk.
+func (k mover) settleDisks(ctx context.Context, c command.Command, p movePlan, disks []observedDisk, s command.Status) (command.Verdict, error) {
+	var moved, notes []string
+	var failed []moveDisk
+	var defined redefinition
+	why := ""
+	// Pivot all disks first: a guest's locks are not released while it has a block job.
+	for i, d := range disks {
+		if !d.mirror {
+			continue
+		}
+		wait, err := k.pivot(ctx, c, p, d)
+		if err != nil || wait != "" {
+			return deps.NotYet("%s", wait), err
+		}
+		disks[i].disk = onDest
+	}
+	for _, d := range disks {
+		complete, reason, err := k.onDest(ctx, d, c.Key)
+		switch {
+		case err != nil:
+			return command.Verdict{}, err
+		case complete:
+			wait, err := k.complete(ctx, c, p, d, &defined)
+			if err != nil || wait != "" {
+				return deps.NotYet("%s", wait), err
+			}
+			moved = append(moved, fmt.Sprintf("disk %s of guest %s is on %s; %s", d.target(), p.Guest, d.Dest, d.leftover(c.Key, "is inactive and tagged")))
+		case reason == "":
+			return deps.NotYet("%s, and it cannot be determined whether %s or %s has the current data; check both and the guest's definition, then run 'virtlvm command resolve'", d.disk, d.Volume, d.Dest), nil
+		default:
+			if late, err := k.beginsLate(ctx, p, d); err != nil || late {
+				return deps.NotYet("libvirt has only just started to copy %s", d.Volume), err
+			}
+			note, err := k.rollBack(ctx, p.work(c.Key), d)
+			if err != nil {
+				return command.Verdict{}, err
+			}
+			failed, notes, why = append(failed, d.moveDisk), append(notes, note), reason
+		}
+	}
+	held, err := deps.ReleaseHolds(ctx, k.Engine, c.Key)
+	if err != nil {
+		return command.Verdict{}, err
+	}
+	if len(failed) == 0 {
+		return defined.verdict(strings.Join(moved, "; ") + held), nil
+	}
+	switch {
+	case c.Cancelled != "":
+		why = "it was cancelled: " + c.Cancelled
+	case s.Began != nil:
+		why = s.Began.Error()
+	}
+	if len(moved) > 0 {
+		held += "; however, " + strings.Join(moved, "; ") + defined.notes
+	}
+	return deps.NotDone("cannot move %s: %s; guest %s continues to use %s%s%s", fromTo(failed), why, p.Guest, names(failed), strings.Join(notes, ""), held), nil
+}
+
+func fromTo(disks []moveDisk) string {
+	all := make([]string, 0, len(disks))
+	for _, d := range disks {
+		all = append(all, d.Volume+" to "+d.Dest)
+	}
+	return strings.Join(all, ", ")
+}
+
+// onDest reports whether a disk without a block copy is on its destination. If not, why is the reason, or "" if the
+// location cannot be determined.
+func (k mover) onDest(ctx context.Context, d observedDisk, key string) (is bool, why string, err error) {
+	made := d.dst.created
+	switch {
+	case d.disk == onDest:
+		return true, "", nil
+	case d.disk == onSource && d.toFile():
+		return false, "the block copy ended before it was synchronized (check that the destination is available and has free space)", nil
+	case d.disk == onSource:
+		return false, "the block copy ended before it was synchronized", nil
+	case made && !d.dst.incomplete:
+		return true, "", nil // complete removed the tag; the guest has since stopped or migrated
+	case !made:
+		// The source is tagged at the pivot, so the destination was current and was removed later.
+		src, err := k.source(ctx, key, d.moveDisk)
+		if err != nil || src.superseded {
+			return false, "", err
+		}
+	}
+	at, _, err := k.definedAt(d.moveDisk, d.Users[0], d.dst.ID)
+	switch {
+	case err != nil || d.dst.pivot:
+		return err == nil && at == onDest, "", err
+	case made && at == onDest:
+		// An operator has pivoted the disk, or changed the definition.
+		return false, "", nil
+	}
+	return false, fmt.Sprintf("%s, and the copy was never synchronized", d.disk), nil
+}
+
+// beginsLate reports whether libvirt has a block copy that the status file does not show yet. libvirt answers the
+// query only after an earlier request that timed out has finished.
+func (k mover) beginsLate(ctx context.Context, p movePlan, d observedDisk) (bool, error) {
+	if d.disk != onSource {
+		return false, nil
+	}
+	job, err := k.Virt.BlockJob(ctx, p.UUID, d.target())
+	if deps.OutcomeUnknown(ctx, err) {
+		return false, err
+	}
+	return err == nil && job.Found && job.Copy, nil
+}
+
+// pivot records the intent in tags and then pivots. Until the outcome is known, neither volume can start a guest,
+// because the source becomes free as soon as the guest leaves it, even if this host fails. A source file is
+// renamed only afterwards, because QEMU may reopen it by name during the pivot.
+func (k mover) pivot(ctx context.Context, c command.Command, p movePlan, d observedDisk) (wait string, err error) {
+	if err := k.markPivot(ctx, p.work(c.Key), d.moveDisk, d.dst); err != nil {
+		return "", err
+	}
+	if err := k.retagSource(ctx, p.work(c.Key), d.moveDisk, []string{model.TagSuperseded}, nil); err != nil {
+		return "", err
+	}
+	if err := k.Virt.Pivot(ctx, p.UUID, d.target()); err != nil {
+		return "", err
+	}
+	at, err := k.observe(p, d.moveDisk, d.dst.ID)
+	if err == nil && (at.disk != onDest || at.mirror) {
+		wait = fmt.Sprintf("waiting for libvirt to record the pivot of disk %s", d.target())
+	} else if err == nil && d.fromFile() {
+		err = k.supersede(ctx, p.work(c.Key), d.moveDisk)
+	}
+	return wait, err
+}
+
+// complete updates the tags, locks and definitions after a pivot.
+func (k mover) complete(ctx context.Context, c command.Command, p movePlan, d observedDisk, defined *redefinition) (wait string, err error) {
+	w := p.work(c.Key)
+	// An operator may have pivoted. Once the destination is complete, the source may have been reused.
+	if d.dst.incomplete {
+		if err := k.supersede(ctx, w, d.moveDisk); err != nil {
+			return "", err
+		}
+	}
+	if err := k.Engine.Settle(ctx, p.UUID); err != nil {
+		return "", err
+	}
+	at, err := k.observe(p, d.moveDisk, d.dst.ID)
+	if err != nil {
+		return "", err
+	}
+	if at.disk == onDest && !d.toFile() && !k.heldBy(d.dst.ID, p.UUID) {
+		return fmt.Sprintf("guest %s does not hold the lock on %s yet", p.Guest, d.Dest), nil
+	}
+	if err := k.markComplete(ctx, w, d.moveDisk, d.dst, defined); err != nil || d.fromFile() {
+		return "", err
+	}
+	src, err := k.source(ctx, c.Key, d.moveDisk)
+	if err != nil || !src.exists {
+		return "", err
+	}
+	a, err := k.Engine.StateOf(ctx, src.Volume)
+	if err == nil && !a.Is(model.ModeOff) {
+		wait = fmt.Sprintf("the source %s is still %s on %s", d.Volume, a, k.Host)
+	}
+	return wait, err
+}
+
+func (k mover) heldBy(id model.VolumeID, uuid string) bool {
+	for _, h := range k.Engine.HoldsOf(id) {
+		if h.Owner == uuid && h.Phase == model.PhaseHeld {
+			return true
+		}
+	}
+	return false
+}
+
+// rollBack leaves the guest as it is and removes the destination. The source loses its superseded tag only if this
+// command set it, because another move may have done so while this host was down.
+func (k mover) rollBack(ctx context.Context, w activation.Work, d observedDisk) (note string, err error) {
+	if d.dst.pivot || d.toFile() && d.disk == onSource {
+		if err := k.retagSource(ctx, w, d.moveDisk, nil, []string{model.TagSuperseded}); err != nil {
+			return "", err
+		}
+	}
+	// End the guest's hold on the destination.
+	if err := k.Engine.Settle(ctx, w.Guest); err != nil {
+		return "", err
+	}
+	return k.discard(ctx, w, d.moveDisk)
+}
+
+// investigate judges one disk from its tags.
+func (k mover) investigate(ctx context.Context, c command.Command, p movePlan, d moveDisk) (command.Verdict, error) {
+	if d.toFile() {
+		return k.investigateFile(ctx, c, d)
+	}
+	dst, err := k.dest(ctx, c.Key, d)
+	switch {
+	case err != nil:
+		return command.Verdict{}, err
+	case !dst.created:
+		return deps.NotDone("cannot move %s to %s: %s became unavailable before it created anything", d.Volume, d.Dest, c.Executor), nil
+	case !p.running():
+		return k.investigateOffline(ctx, c, d, dst)
+	case !dst.incomplete:
+		return deps.Done("disk %s of guest %s is on %s", d.target(), p.Guest, d.Dest), nil
+	case !dst.pivot:
+		if err := k.Engine.Free(ctx, p.work(c.Key), dst.Volume, model.RoleMirror); err != nil {
+			return deps.NotYet("the copy may still be running: %v", err), nil
+		}
+		return deps.NotDone("cannot move %s to %s: %s became unavailable before the pivot; %s is incomplete: remove it with 'virtlvm volume delete %s'", d.Volume, d.Dest, c.Executor, d.Dest, d.Dest), nil
+	}
+	return deps.NotYet("%s became unavailable during the pivot, so it cannot be determined whether %s or %s has the current data; check both, then run 'virtlvm command resolve'", c.Executor, d.Volume, d.Dest), nil
+}

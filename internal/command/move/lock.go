@@ -1,0 +1,138 @@
+package move
+
+import (
+	"context"
+	"fmt"
+	"strings"
+
+	"virtlvm/internal/api"
+	"virtlvm/internal/base/model"
+	"virtlvm/internal/command"
+	"virtlvm/internal/command/deps"
+	"virtlvm/internal/libvirt/domain"
+	"virtlvm/internal/libvirt/rpc"
+)
+
+// planTransfer plans the transfer of a volume's lock to another host.
+func (k mover) planTransfer(ctx context.Context, p movePlan, src model.Volume) (command.Plan, error) {
+	if err := api.CheckHostName(p.ToHost); err != nil {
+		return command.Plan{}, deps.BadRequest("%v", err)
+	}
+	lock, err := k.Locks.Show(ctx, src.Name())
+	if err != nil {
+		return command.Plan{}, err
+	}
+	reason, err := deps.TransferReason(lock, p.ToHost)
+	if err != nil {
+		return command.Plan{}, err
+	}
+	p.Disks = []moveDisk{{Volume: src.Name(), SourceID: src.ID, Size: src.Size}}
+	rec, err := deps.EncodePlan(p)
+	return command.Plan{
+		Targets: []command.Target{deps.VolumeTarget(src, false)}, Record: rec,
+		Volumes: []api.PlannedVolume{{Volume: src.Name(), Tier: p.Tier, To: p.ToHost, Reason: reason}},
+	}, err
+}
+
+// transferred determines the outcome of a transfer from the lease.
+func (k mover) transferred(ctx context.Context, p movePlan, began error) (command.Verdict, error) {
+	volume := p.Disks[0].Volume
+	lock, err := k.Locks.Show(ctx, volume)
+	if err != nil {
+		return command.Verdict{}, err
+	}
+	if lock.Known == api.KnownUnknown || lock.Converting {
+		return deps.NotYet("cannot determine which host holds %s: %s", volume, lock.Problem), nil
+	}
+	var others []string
+	for _, h := range lock.Hosts {
+		switch {
+		case h.Mode == string(model.ModeOff):
+		case h.Host == p.ToHost && h.Mode == string(model.ModeEX):
+			return deps.Done("the lock of %s is on %s", volume, p.ToHost), nil
+		default:
+			others = append(others, h.Host)
+		}
+	}
+	has := "the lock is free"
+	if len(others) > 0 {
+		has = strings.Join(others, ", ") + " holds it"
+	}
+	if began != nil {
+		return deps.NotDone("cannot transfer the lock of %s to %s: %v; %s", volume, p.ToHost, began, has), nil
+	}
+	return deps.NotDone("the lock of %s is not on %s: %s", volume, p.ToHost, has), nil
+}
+
+// poolVG is the volume group behind a storage pool of libvirt.
+func (k mover) poolVG(pool string) (string, error) {
+	ref, isLV, err := k.Resolver.Resolve(domain.Source{Pool: pool, Volume: "x"})
+	switch {
+	case err != nil:
+		return "", deps.BadRequest("%v", err)
+	case !isLV || ref.VG == "":
+		return "", deps.BadRequest("storage pool %s is not a logical pool", pool)
+	}
+	return ref.VG, nil
+}
+
+// planLightweight plans a move between two storage pools of the same VG, which changes only definitions.
+func (k mover) planLightweight(ctx context.Context, p movePlan, src model.Volume) (command.Plan, error) {
+	if p.ToHost != "" {
+		return command.Plan{}, deps.BadRequest("--to-pool and --to-host cannot be used together; run two moves")
+	}
+	d := moveDisk{Volume: src.Name(), SourceID: src.ID, Size: src.Size}
+	if err := k.planUsers(p, &d, k.Engine.Describe(ctx, src, "")); err != nil {
+		return command.Plan{}, err
+	}
+	if len(d.Users) == 0 {
+		return command.Plan{}, deps.InUse("no guest defined on %s uses %s as a disk, so there is no definition to change", k.Host, src.Name())
+	}
+	p.Disks = []moveDisk{d}
+	targets := []command.Target{deps.VolumeTarget(src, true)}
+	var volumes []api.PlannedVolume
+	for _, u := range d.Users {
+		targets = append(targets, deps.GuestTarget(u.UUID, u.Guest))
+		volumes = append(volumes, api.PlannedVolume{
+			Volume: src.Name(), Guest: u.Guest, Disk: u.Target, Tier: p.Tier, To: p.ToPool,
+			Reason: fmt.Sprintf("storage pool %s refers to the same volume group, %s; only the guest's definition changes", p.ToPool, src.VG),
+		})
+	}
+	rec, err := deps.EncodePlan(p)
+	return command.Plan{Targets: targets, Record: rec, Volumes: volumes}, err
+}
+
+// rename changes the name in the definitions.
+func (k mover) rename(ctx context.Context, c command.Command, p movePlan) (command.Verdict, error) {
+	d := p.Disks[0]
+	to := rpc.DiskSource{Pool: p.ToPool, Volume: d.Volume[len(deps.VGOf(d.Volume))+1:]}
+	var texts []string
+	var notes string
+	for _, u := range d.Users {
+		at, from, err := k.definedAt(d, u, model.VolumeID{})
+		switch {
+		case err != nil:
+			return command.Verdict{}, err
+		case at != onSource:
+			return deps.NotDone("disk %s of guest %s is no longer on %s", u.Target, u.Guest, d.Volume), nil
+		case from.Pool != to.Pool || from.Volume != to.Volume:
+			if c.Cancelled != "" {
+				return deps.NotDone("cannot rename disk %s of guest %s: it was cancelled: %s", u.Target, u.Guest, c.Cancelled), nil
+			}
+			note, err := k.rewrite(ctx, d, u, from, to)
+			if err != nil {
+				return command.Verdict{}, err
+			}
+			if note != "" {
+				return deps.NotDone("cannot rename disk %s of guest %s: %s", u.Target, u.Guest, strings.TrimPrefix(note, "; ")), nil
+			}
+		}
+		texts = append(texts, fmt.Sprintf("disk %s of guest %s is %s of storage pool %s", u.Target, u.Guest, to.Volume, p.ToPool))
+		missed, err := k.SpreadDrive(ctx, u.Guest, u.UUID, u.Target, d.Volume)
+		if err != nil {
+			return command.Verdict{}, err
+		}
+		notes += missed
+	}
+	return deps.Done("%s%s", strings.Join(texts, ", "), notes), nil
+}

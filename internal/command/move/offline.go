@@ -1,0 +1,251 @@
+package move
+
+import (
+	"context"
+	"fmt"
+	"path/filepath"
+	"slices"
+	"strings"
+
+	"virtlvm/internal/base/model"
+	"virtlvm/internal/command"
+	"virtlvm/internal/command/deps"
+	"virtlvm/internal/engine/activation"
+)
+
+// offlineStatus adds the progress of the current disk to the size of the finished ones.
+func (k mover) offlineStatus(ctx context.Context, c command.Command, p movePlan) command.Status {
+	s, r := deps.JobStatus(ctx, k.Jobs, c.Key)
+	if s.Where != command.Running {
+		return s
+	}
+	s.Progress.Phase = "copying"
+	step := r.Step
+	for _, d := range p.Disks {
+		s.Progress.Total += d.Size
+		n := p.stepCount(d)
+		switch {
+		case step > n:
+			s.Progress.Done += d.Size
+		case step > 0:
+			if step == n {
+				s.Progress.Phase = "comparing"
+			}
+			if out, _, err := k.Jobs.Output(c.Key); err == nil {
+				s.Progress.Done += d.Size / 1000 * deps.StepProgress(out)
+			}
+		}
+		step -= n
+	}
+	return s
+}
+
+// offlineDisk is a disk with the current state of its ends.
+type offlineDisk struct {
+	moveDisk
+	src sourceState
+	dst destState
+}
+
+// finishOffline commits or aborts an offline move. The commit point is the superseded tag on the first source: no
+// guest can start from it afterwards, so the move must be completed. Until then, the command must have held all
+// volumes exclusively without interruption. tagPivot distinguishes this move from another that tagged the source.
+func (k mover) finishOffline(ctx context.Context, c command.Command, p movePlan, s command.Status) (command.Verdict, error) {
+	r, err := deps.JobResult(ctx, k.Jobs, c.Key)
+	if err != nil {
+		return command.Verdict{}, err
+	}
+	var disks []offlineDisk
+	decided := false
+	for _, d := range p.Disks {
+		o := offlineDisk{moveDisk: d}
+		if o.dst, err = k.dest(ctx, c.Key, d); err != nil {
+			return command.Verdict{}, err
+		}
+		if o.src, err = k.source(ctx, c.Key, d); err != nil && (!d.fromFile() || r.OK()) { // a failed job commits nothing
+			return command.Verdict{}, err
+		}
+		if d.toFile() && o.src.committed && !o.dst.exists {
+			return d.missing(), nil
+		}
+		decided = decided || o.decided()
+		disks = append(disks, o)
+	}
+	if decided {
+		return k.followDecided(ctx, c, p, disks)
+	}
+	reason := ""
+	switch {
+	case !r.OK(), c.Cancelled != "":
+		reason = deps.FailureReason(k.Jobs, c, r, s.Began)
+	default:
+		if reason, err = k.secure(ctx, c.Key, p, disks); err != nil {
+			return command.Verdict{}, err
+		}
+	}
+	if reason != "" {
+		return k.abortOffline(ctx, c, p, disks, reason)
+	}
+	return k.commitOffline(ctx, c, p, disks)
+}
+
+// decided reports whether the move of this disk is committed. Once the copy is complete, the source may have been
+// reused or deleted.
+func (o offlineDisk) decided() bool {
+	if !o.dst.copied() {
+		return false
+	}
+	return !o.dst.incomplete || o.src.committed
+}
+
+// missing is the verdict for a committed move whose destination file cannot be found.
+func (d moveDisk) missing() command.Verdict {
+	return deps.NotYet("%s, the copy of %s, is missing; mount its file system, or check both and run 'virtlvm command resolve'", d.Dest, d.Volume)
+}
+
+// kept returns the note for a verified copy whose move may have been committed. The evidence is lost if the operator
+// has since deleted or overwritten the source.
+func (d moveDisk) kept() string {
+	return fmt.Sprintf("; %s was kept because it may be the only complete copy of %s: check both before you delete either", d.Dest, d.Volume)
+}
+
+// secure prepares the commit. It returns a reason if a source or its copy may have been modified since the copy.
+func (k mover) secure(ctx context.Context, key string, p movePlan, disks []offlineDisk) (reason string, err error) {
+	for n, d := range disks {
+		for i, name := range []string{d.Volume, d.Dest} {
+			if filepath.IsAbs(name) {
+				continue
+			}
+			v := []model.Volume{d.src.Volume, d.dst.Volume}[i]
+			if v.ID == (model.VolumeID{}) {
+				return name + " was removed or replaced", nil
+			}
+			alone, err := k.HeldExclusively(ctx, p.work(key), v)
+			if err != nil {
+				return "", err
+			}
+			if !alone {
+				return fmt.Sprintf("%s may have been modified after the copy because the command lost its exclusive lock (this host restarted, or the lock was released manually)", name), nil
+			}
+		}
+		if err := k.TrimCopy(ctx, p.work(key), d.dst.Volume, d.Tags); err != nil {
+			return "", err
+		}
+		if err := k.secureFiles(ctx, key, d.moveDisk); err != nil {
+			return err.Error(), ctx.Err()
+		}
+		if d.toFile() && !d.dst.exists { // it has just got its name
+			disks[n].dst = destState{exists: true, created: true, incomplete: true}
+		}
+	}
+	return "", nil
+}
+
+// followDecided completes a committed move after a crash, provided that the remaining disks are unchanged.
+func (k mover) followDecided(ctx context.Context, c command.Command, p movePlan, disks []offlineDisk) (command.Verdict, error) {
+	// A copy becomes complete only after all sources are superseded; some may have been deleted since.
+	all := slices.ContainsFunc(disks, func(o offlineDisk) bool {
+		return o.dst.copied() && !o.dst.incomplete
+	})
+	var rest []offlineDisk
+	for _, o := range disks {
+		if o.toFile() && !o.dst.exists {
+			return o.missing(), nil
+		}
+		if !o.decided() && (!all || o.src.exists) {
+			rest = append(rest, o)
+		}
+	}
+	reason, err := k.secure(ctx, c.Key, p, rest)
+	if err != nil {
+		return command.Verdict{}, err
+	}
+	if reason != "" {
+		return deps.NotYet("only some of the disks have moved, and %s; check all volumes and the guest definitions, then run 'virtlvm command resolve'", reason), nil
+	}
+	return k.commitOffline(ctx, c, p, disks)
+}
+
+// commitOffline marks all copies as verified, supersedes all sources, and then completes each copy and updates the
+// definitions.
+func (k mover) commitOffline(ctx context.Context, c command.Command, p movePlan, disks []offlineDisk) (command.Verdict, error) {
+	w := p.work(c.Key)
+	for _, d := range disks {
+		if !d.dst.incomplete {
+			continue // gone, or complete already
+		}
+		if err := k.markPivot(ctx, w, d.moveDisk, d.dst); err != nil {
+			return command.Verdict{}, err
+		}
+	}
+	for _, d := range disks {
+		if !d.dst.incomplete {
+			continue // its source may be in use again
+		}
+		if err := k.supersede(ctx, w, d.moveDisk, tagPivot+c.Key); err != nil {
+			return command.Verdict{}, err
+		}
+	}
+	var moved []string
+	var defined redefinition
+	for _, d := range disks {
+		if err := k.markComplete(ctx, w, d.moveDisk, d.dst, &defined); err != nil {
+			return command.Verdict{}, err
+		}
+		if err := k.retagSource(ctx, w, d.moveDisk, nil, []string{tagPivot + c.Key}); err != nil {
+			return command.Verdict{}, err
+		}
+		text := fmt.Sprintf("%s is a verified copy of %s", d.Dest, d.Volume)
+		for _, u := range d.Users {
+			text += fmt.Sprintf(", and is disk %s of guest %s", u.Target, u.Guest)
+		}
+		moved = append(moved, text+"; "+d.leftover(c.Key, "is tagged"))
+	}
+	held, err := deps.ReleaseHolds(ctx, k.Engine, c.Key)
+	return defined.verdict(strings.Join(moved, "; ") + held), err
+}
+
+// abortOffline removes the unverified copies and releases the holds.
+func (k mover) abortOffline(ctx context.Context, c command.Command, p movePlan, disks []offlineDisk, reason string) (command.Verdict, error) {
+	notes := ""
+	for _, d := range disks {
+		if d.fromFile() {
+			notes += k.sourceFile(c.Key, d.moveDisk).restore(ctx)
+		}
+		if d.dst.copied() {
+			notes += d.kept()
+			continue
+		}
+		note, err := k.discard(ctx, p.work(c.Key), d.moveDisk)
+		if err != nil {
+			return command.Verdict{}, err
+		}
+		notes += note
+	}
+	return k.Conclude(ctx, c.Key, deps.NotDone("cannot move %s: %s%s", fromTo(p.Disks), reason, notes))
+}
+
+// investigateOffline determines the outcome for a disk whose destination was created by an unavailable executor.
+func (k mover) investigateOffline(ctx context.Context, c command.Command, d moveDisk, dst destState) (command.Verdict, error) {
+	if d.fromFile() && dst.incomplete && dst.pivot {
+		return undetermined(c, d), nil // the file may exist only on the executor
+	}
+	src, err := k.source(ctx, c.Key, d)
+	if err != nil {
+		return command.Verdict{}, err
+	}
+	if (offlineDisk{d, src, dst}).decided() {
+		text := fmt.Sprintf("%s is a verified copy of %s", d.Dest, d.Volume)
+		if dst.incomplete {
+			text += fmt.Sprintf("; %s became unavailable before it removed a tag: run 'lvchange --deltag %s%s %s'", c.Executor, model.TagIncomplete, c.Key, d.Dest)
+		}
+		return deps.Done("%s; check the definitions of its guests on %s", text, c.Executor), nil
+	}
+	if err := k.Engine.Free(ctx, activation.Work{Key: c.Key}, dst.Volume, model.RoleWritable); err != nil {
+		return deps.NotYet("the copy may still be running: %v", err), nil
+	}
+	if dst.copied() {
+		return deps.NotDone("cannot move %s to %s: %s is unavailable%s", d.Volume, d.Dest, c.Executor, d.kept()), nil
+	}
+	return deps.NotDone("cannot move %s to %s: %s is unavailable; %s is incomplete: remove it with 'virtlvm volume delete %s'", d.Volume, d.Dest, c.Executor, d.Dest, d.Dest), nil
+}

@@ -1,0 +1,195 @@
+package move
+
+import (
+	"cmp"
+	"context"
+
+	"virtlvm/internal/api"
+	"virtlvm/internal/base/model"
+	"virtlvm/internal/command/deps"
+	"virtlvm/internal/disk/storage"
+	"virtlvm/internal/engine/activation"
+)
+
+// planFull checks that a volume can be copied and adds it to the plan.
+func (k mover) planFull(ctx context.Context, p *movePlan, d *moveDisk, src model.Volume, to destination) error {
+	if err := k.planHolder(ctx, p, src); err != nil {
+		return err
+	}
+	content, err := k.movable(ctx, *p, d, src)
+	if err != nil {
+		return err
+	}
+	return k.planCopy(ctx, p, d, content, to)
+}
+
+// planCopy checks the guests and the destination of a movable source and adds it to the plan.
+func (k mover) planCopy(ctx context.Context, p *movePlan, d *moveDisk, content storage.Volume, to destination) error {
+	if d.Tags = content.ContentTags(); d.Format != d.ToFormat {
+		d.Tags = storage.Layer{Image: api.Image{Format: d.ToFormat}}.Tags()
+	}
+	if p.Thin && !content.Thin() {
+		d.Tags, d.Rewrite = deps.WithThin(d.Tags, content.VirtualSize()), !p.running() && deps.Convertible(content, false) == nil
+	}
+	d.Tags = append(d.Tags, storage.AdministratorTags(content.Volume)...)
+	var err error
+	if to.dir == "" {
+		d.Properties, err = k.Engine.Properties(ctx, content.Volume)
+	}
+	err = cmp.Or(err, k.planUsers(*p, d, content))
+	switch {
+	case err != nil:
+	case len(d.Users) == 0 && (d.fromFile() || to.dir != ""):
+		err = deps.InUse("%s is no longer a disk of a guest on %s; repeat the command", d.Volume, k.Host)
+	case to.dir != "":
+		err = k.planDestFile(ctx, *p, d, content, to.of(*p, *d))
+	default:
+		err = k.planDestination(ctx, *p, d, content, to.of(*p, *d))
+	}
+	if err != nil {
+		return err
+	}
+	d.Note = d.fileNote(content)
+	if p.Thin && p.running() && d.Format == deps.FormatRaw && !d.fromFile() {
+		d.Note += "; QEMU copies every block of a raw volume: run 'virtlvm volume compact' when the guest is shut off"
+	}
+	for _, other := range p.Disks {
+		if other.Dest == d.Dest {
+			return deps.BadRequest("%s and %s would both become %s; move one of them first, with 'virtlvm volume move --name'", other.Volume, d.Volume, d.Dest)
+		}
+	}
+	p.Disks = append(p.Disks, *d)
+	return k.redefinable(ctx, content, to.vg)
+}
+
+// planHolder finds the guest that runs with the volume, if there is one.
+func (k mover) planHolder(ctx context.Context, p *movePlan, src model.Volume) error {
+	var owner *model.Hold
+	for _, h := range k.Engine.HoldsOf(src.ID) {
+		if h.Owner == model.OwnerRetained {
+			continue // gives way
+		}
+		if !model.IsGuest(h.Owner) || owner != nil || h.Phase != model.PhaseHeld {
+			return deps.InUse("%s is held on this host (%s) by %s; a volume can be moved only if it is idle or used by a single running guest", src.Name(), k.Host, h.Subject())
+		}
+		owner = &h
+	}
+	if owner == nil {
+		return k.Engine.Free(ctx, activation.Work{}, src, model.RoleWritable)
+	}
+	g, err := k.Local().Running(owner.Guest)
+	p.Guest, p.UUID = g.Name, g.UUID
+	return err
+}
+
+// movable describes the source and completes the disk's formats, or refuses a move that would lose something.
+func (k mover) movable(ctx context.Context, p movePlan, d *moveDisk, src model.Volume) (storage.Volume, error) {
+	op := storage.Move | storage.Relocate
+	if p.running() {
+		op = storage.MoveLive
+	}
+	content, err := k.Describe(ctx, src, d.Format, op)
+	if err != nil {
+		return content, err
+	}
+	return content, k.convertible(ctx, p, d, content)
+}
+
+// convertible completes the disk's formats, or refuses a conversion that would lose something.
+func (k mover) convertible(ctx context.Context, p movePlan, d *moveDisk, content storage.Volume) (err error) {
+	d.Format = content.Image.Format
+	if err := deps.CheckFormat(&d.ToFormat, d.Format); err != nil || d.Format == d.ToFormat && !d.Rewrite {
+		return err
+	}
+	if err := deps.Convertible(content, false); err != nil || !p.running() || d.Format == deps.FormatRaw {
+		return err
+	}
+	if content.Image.Header.Bitmaps, err = k.Virt.Checkpoints(ctx, p.UUID); err != nil {
+		return err
+	}
+	content.Bitmaps = nil // only the checkpoints count
+	return content.Check(storage.Convert)
+}
+
+// planUsers records the running guest, or else the guests that are defined on this host with the volume.
+func (k mover) planUsers(p movePlan, d *moveDisk, src storage.Volume) error {
+	for _, u := range src.Uses {
+		switch {
+		case u.Part != api.PartDisk || u.Host != k.Host || u.Running != p.running():
+		case u.Saved:
+			return deps.SavedImage(u.Guest, src.Name())
+		case u.Role != string(model.RoleWritable):
+			return deps.Unsupported("disk %s of guest %s (%s) cannot be moved: it is %s", u.Target, u.Guest, src.Name(), u.Role)
+		default:
+			d.Users = append(d.Users, diskUser{Guest: u.Guest, UUID: u.UUID, Target: u.Target})
+		}
+	}
+	if !p.running() {
+		return nil
+	}
+	_, err := deps.RunningUse(src, p.Guest)
+	return err
+}
+
+// planDestination checks the volume to be created.
+func (k mover) planDestination(ctx context.Context, p movePlan, d *moveDisk, src storage.Volume, name string) error {
+	if toVG := deps.VGOf(name); toVG == src.VG {
+		return deps.BadRequest("%s is already in volume group %s; to transfer its lock, specify --to-host", src.Name(), toVG)
+	}
+	vg, lv, err := deps.SplitName(name)
+	if err != nil {
+		return err
+	}
+	d.Dest = vg + "/" + lv
+	rename := "--disk and --name"
+	if !d.fromFile() {
+		rename = "'virtlvm volume move --name'"
+		if _, _, err := k.Engine.ExtentSize(ctx, src.VG); err != nil {
+			return err // the source could not be tagged after the copy
+		}
+	}
+	extent, free, err := k.Engine.ExtentSize(ctx, vg)
+	if err != nil {
+		return err
+	}
+	d.room, err = k.destRoom(ctx, p, *d, src, extent)
+	switch {
+	case err != nil:
+		return err
+	case !d.fromFile() && d.ToFormat == deps.FormatRaw && d.Format == deps.FormatRaw && (extent <= 0 || src.Size%extent != 0):
+		return deps.BadRequest("the size of %s (%d bytes) is not a multiple of the extent size of %s (%d bytes), so the move would change it; extend it first with 'virtlvm volume resize'", src.Name(), src.Size, vg, extent)
+	case d.room > free:
+		return k.NoRoom(ctx, vg, d.room, free)
+	}
+	switch _, err := k.Engine.Lookup(ctx, d.Dest); {
+	case err == nil:
+		return deps.InUse("%s already exists; delete it, or specify another name with %s", d.Dest, rename)
+	case !deps.IsNotFound(err):
+		return err
+	}
+	return nil
+}
+
+// destRoom estimates the size of the destination. A conversion to raw may need less.
+func (k mover) destRoom(ctx context.Context, p movePlan, d moveDisk, content storage.Volume, extent int64) (int64, error) {
+	if deps.IsThin(d.Tags) {
+		return k.thinSize(ctx, p.UUID, d, content)
+	}
+	if d.fromFile() {
+		return k.FileVolumeSize(ctx, content, d.ToFormat, extent)
+	}
+	if d.Format == deps.FormatRaw && d.ToFormat == deps.FormatQcow2 {
+		return k.VolumeSize(ctx, deps.FormatQcow2, d.Size, extent)
+	}
+	if content.Thin() {
+		return deps.RoundUp(content.VirtualSize(), extent), nil
+	}
+	return deps.RoundUp(d.Size, extent), nil
+}
+
+// thinSize returns the size of a thin destination. running is the UUID of the running guest, if any.
+func (k mover) thinSize(ctx context.Context, running string, d moveDisk, content storage.Volume) (int64, error) {
+	return k.ThinCopySize(ctx, deps.VGOf(d.Dest), deps.ThinSource{
+		Volume: content, File: d.File, UUID: running, Target: d.target(), Bytewise: running == "" && d.Format == d.ToFormat && !d.Rewrite,
+	})
+}

@@ -1,0 +1,167 @@
+package move
+
+import (
+	"context"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+	"sync"
+
+	"virtlvm/internal/api"
+	"virtlvm/internal/base/model"
+	"virtlvm/internal/command"
+	"virtlvm/internal/command/deps"
+	"virtlvm/internal/disk/storage"
+	"virtlvm/internal/libvirt/domain"
+	"virtlvm/internal/libvirt/rpc"
+)
+
+// redefine points every definition on this host that uses the source of a move at its destination. Peers call it.
+// Registered guests follow the executor's definition instead.
+func (k mover) redefine(ctx context.Context, _ string, req api.RedefineFileRequest) (api.RedefineAnswer, error) {
+	if err := deps.CheckFormat(&req.Format, deps.FormatRaw); err != nil {
+		return api.RedefineAnswer{}, err
+	}
+	return k.redefineHere(ctx, req, k.Registered, sync.OnceValue(func() error { return k.verifyMove(ctx, req) }))
+}
+
+func (k mover) redefineHere(ctx context.Context, req api.RedefineFileRequest, skip func(uuid string) bool, verify func() error) (a api.RedefineAnswer, err error) {
+	all, err := k.Definitions()
+	if err != nil {
+		return a, deps.Undetermined("cannot read the guest definitions on %s: %v", k.Host, err)
+	}
+	for _, dom := range slices.DeleteFunc(all, func(dom *domain.Domain) bool { return skip(dom.UUID) }) {
+		for _, disk := range dom.Disks {
+			at, err := k.hasMoved(ctx, req, dom.UUID, disk.Source)
+			if at {
+				if err = verify(); err == nil {
+					err = k.Virt.RedefineDisk(ctx, dom.UUID, disk.Target, diskSource(disk.Source), rpc.DiskSource{Path: pathOf(req.To), Format: req.Format})
+				}
+			}
+			switch {
+			case at && (deps.OutcomeUnknown(ctx, err) || api.KindOf(err) == api.KindUnreachable):
+				return a, err
+			case err != nil:
+				a.Failed = append(a.Failed, fmt.Sprintf("guest %s on %s cannot start until disk %s is changed to %s with 'virsh edit': %v", dom.Name, k.Host, disk.Target, pathOf(req.To), err))
+			case at:
+				a.Updated = append(a.Updated, dom.Name)
+			}
+		}
+	}
+	return a, nil
+}
+
+// redefinition is the result of updating the definitions of a cluster.
+type redefinition struct {
+	notes  string
+	failed bool // a definition on a reachable host still uses the source
+}
+
+// redefineAll updates the definitions on every host after a disk has moved.
+func (k mover) redefineAll(ctx context.Context, key string, d moveDisk, r *redefinition) error {
+	if reused, err := k.reused(ctx, key, d); reused || err != nil {
+		return err
+	}
+	req := k.redefineRequest(ctx, key, d)
+	route, body := api.RoutePeerRedefine, any(req.RedefineRequest)
+	if d.fromFile() || d.toFile() {
+		route, body = api.RoutePeerRedefineFile, req
+	}
+	a, err := k.redefineHere(ctx, req, func(string) bool { return false }, func() error { return nil })
+	if err != nil {
+		return err
+	}
+	r.fail(a.Failed)
+	if err := k.publish(ctx, a.Updated, d.Users, r); err != nil {
+		return err
+	}
+	var mu sync.Mutex
+	answers := map[string]api.RedefineAnswer{}
+	missed := k.Updater().Each(ctx, func(host string) error {
+		var a api.RedefineAnswer
+		err := k.Peers.Call(ctx, host, route, body, &a)
+		mu.Lock()
+		defer mu.Unlock()
+		answers[host] = a
+		return err
+	})
+	for _, host := range slices.Sorted(maps.Keys(missed)) {
+		r.notes += fmt.Sprintf("; warning: definitions on %s were not updated (%s): if a guest there uses %s, change it to %s with 'virtlvm guest resolve GUEST --keep %s' or 'virsh edit'",
+			host, deps.OneLine(missed[host].Error()), d.Volume, pathOf(d.Dest), k.Host)
+	}
+	for _, host := range slices.Sorted(maps.Keys(answers)) {
+		if updated := answers[host].Updated; len(updated) > 0 {
+			r.notes += fmt.Sprintf("; %s is now also in the definition of %s on %s", d.Dest, strings.Join(updated, ", "), host)
+		}
+		r.fail(answers[host].Failed)
+	}
+	return ctx.Err()
+}
+
+// publish stores the changed definitions of registered guests, which the other hosts then follow.
+func (k mover) publish(ctx context.Context, updated []string, users []diskUser, r *redefinition) error {
+	for _, u := range users {
+		updated = append(updated, u.Guest)
+	}
+	slices.Sort(updated)
+	for _, name := range slices.Compact(updated) {
+		if e, registered := k.Registry.Lookup(name); registered {
+			if _, err := k.Updater().Publish(ctx, e.UUID, false); err != nil { // the caller reports the hosts that do not answer
+				r.notes += fmt.Sprintf("; warning: the record of guest %s is not updated yet: %v", name, err)
+			}
+		}
+	}
+	return ctx.Err()
+}
+
+// reused reports whether the source is in use again, as it may be after a long interruption.
+func (k mover) reused(ctx context.Context, key string, d moveDisk) (bool, error) {
+	if d.fromFile() {
+		src, err := k.source(ctx, key, d)
+		return src.exists && !src.superseded, err
+	}
+	src, err := k.Engine.Lookup(ctx, d.Volume)
+	if deps.IsNotFound(err) {
+		return false, nil
+	}
+	return src.ID != d.SourceID || !src.HasTag(model.TagSuperseded), err
+}
+
+func (r *redefinition) fail(messages []string) {
+	for _, m := range messages {
+		r.notes, r.failed = r.notes+"; "+m, true
+	}
+}
+
+// verdict is that of a move whose data has arrived: it has not succeeded if it leaves a guest unable to start.
+func (r *redefinition) verdict(moved string) command.Verdict {
+	if r.failed {
+		return deps.NotDone("the data was moved, but not every definition could be updated%s; %s", r.notes, moved)
+	}
+	return deps.Done("%s%s", moved, r.notes)
+}
+
+// redefinable refuses a move that a definition on another host could not follow.
+func (k mover) redefinable(ctx context.Context, src storage.Volume, toVG string) error {
+	hosts, _ := k.Engine.Hosts(ctx) // a lockspace that cannot be read is not judged
+	for _, u := range src.Uses {
+		_, known := hosts[k.Host][toVG]
+		_, member := hosts[u.Host][toVG]
+		switch {
+		case u.Part != api.PartDisk || u.Host == k.Host:
+		case u.UUID == "":
+			return deps.Unsupported("%s %s; the virtlvm release there cannot update that definition: upgrade it, or undefine the guest there", src.Name(), storage.Describe(u))
+		case known && !member:
+			return deps.Unsupported("%s %s; that host has not joined %s: run 'vgchange --lockstart %s' there, or undefine the guest there", src.Name(), storage.Describe(u), toVG, toVG)
+		}
+	}
+	return nil
+}
+
+func diskSource(s domain.Source) rpc.DiskSource {
+	if s.Pool != "" {
+		return rpc.DiskSource{Pool: s.Pool, Volume: s.Volume}
+	}
+	return rpc.DiskSource{Path: s.Path}
+}

@@ -1,0 +1,166 @@
+package move
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"path/filepath"
+	"slices"
+	"strings"
+
+	"virtlvm/internal/api"
+	"virtlvm/internal/base/model"
+	"virtlvm/internal/command"
+	"virtlvm/internal/command/deps"
+	"virtlvm/internal/libvirt/domain"
+)
+
+// guestDisk is a disk on a managed volume or in a file.
+type guestDisk struct {
+	domain.Disk
+	name   string       // "vg/lv", or the path of the file
+	volume model.Volume // zero for a file
+	named  bool         // with --disk
+}
+
+func (d guestDisk) inFile() bool { return filepath.IsAbs(d.name) }
+
+// toStorage plans a move of disks within this host.
+func (k guestMove) toStorage(ctx context.Context, a api.GuestMoveArgs) (command.Plan, error) {
+	g, err := k.Lookup().Resolve(ctx, a.Guest)
+	if err := cmp.Or(err, g.CheckCurrent(), g.CheckNotSaved()); err != nil {
+		return command.Plan{}, err
+	}
+	dom, running, err := k.Local().Find(a.Guest)
+	if err == nil && running {
+		_, err = k.Local().Running(a.Guest)
+	}
+	if err != nil {
+		return command.Plan{}, err
+	}
+	to, err := k.destinationOf(ctx, a)
+	if err != nil {
+		return command.Plan{}, err
+	}
+	disks, err := k.disksOf(ctx, dom, a.Disks)
+	if err != nil {
+		return command.Plan{}, err
+	}
+	p := movePlan{Thin: a.Thin, Tier: api.TierFull, Bandwidth: a.Bandwidth}
+	var stays []api.PlannedVolume
+	for _, disk := range disks {
+		why := k.whyStays(ctx, disk, to, len(a.Disks) > 0)
+		if why == unselectedFile {
+			p.Left = append(p.Left, fmt.Sprintf("%s (%s)", disk.Target, disk.name))
+		}
+		if why != "" {
+			stays = append(stays, api.PlannedVolume{Volume: disk.name, Guest: dom.Name, Disk: disk.Target, Tier: api.TierStays, Reason: why})
+			continue
+		}
+		if running && disk.inFile() { // for a volume, its lock identifies the guest
+			p.Guest, p.UUID = dom.Name, dom.UUID
+		}
+		if err := k.planDisk(ctx, &p, disk, to, a.Format); err != nil {
+			return command.Plan{}, err
+		}
+		if p.running() != running {
+			return command.Plan{}, deps.InUse("the disks of the running guest %s differ from its definition; move them individually with 'virtlvm volume move'", a.Guest)
+		}
+	}
+	if len(p.Disks) == 0 {
+		movable := "managed volume"
+		if to.dir != "" {
+			movable += " or file"
+		}
+		return command.Plan{}, deps.BadRequest("guest %s has no disk to move to %s: each disk is already there or is not a writable %s%s", a.Guest, cmp.Or(a.ToVG, a.ToDir), movable, p.leftNote())
+	}
+	return k.full(ctx, p, a.ToVG, stays)
+}
+
+func (k guestMove) destinationOf(ctx context.Context, a api.GuestMoveArgs) (to destination, err error) {
+	to = destination{vg: a.ToVG, name: a.Name}
+	switch {
+	case a.Name != "" && (len(a.Disks) != 1 || strings.Contains(a.Name, "/")):
+		return to, deps.BadRequest("--name requires exactly one --disk, and a name without a slash")
+	case a.ToDir == "":
+		return to, nil
+	case !filepath.IsAbs(a.ToDir):
+		return to, deps.BadRequest("invalid directory %q; specify an absolute path", a.ToDir)
+	}
+	to.dir, err = k.Files.Resolve(ctx, a.ToDir+"/")
+	return to, deps.Refusal(err)
+}
+
+// disksOf lists the disks that a move may concern. asked are the arguments of --disk.
+func (k guestMove) disksOf(ctx context.Context, dom *domain.Domain, asked []string) (disks []guestDisk, err error) {
+	unmatched := slices.Clone(asked)
+	for _, disk := range dom.Disks {
+		v, managed, err := k.VolumeOf(ctx, dom, disk)
+		if err != nil {
+			return nil, err
+		}
+		d := guestDisk{Disk: disk, name: k.locate(disk.Source)}
+		if managed {
+			d.name, d.volume = v.Name(), v
+		}
+		wanted := func(s string) bool { return s == disk.Target || filepath.Clean(s) == d.name }
+		d.named, unmatched = slices.ContainsFunc(asked, wanted), slices.DeleteFunc(unmatched, wanted)
+		switch {
+		case managed, d.inFile() && disk.Drive() && !strings.HasPrefix(d.name, "/dev/"):
+			disks = append(disks, d)
+		case d.named:
+			return nil, deps.BadRequest("disk %s of guest %s is not on a managed volume or in an image file", disk.Target, dom.Name)
+		}
+	}
+	if len(unmatched) > 0 {
+		return nil, deps.BadRequest("guest %s has no disk %s", dom.Name, unmatched[0])
+	}
+	return disks, nil
+}
+
+const unselectedFile = "a file; select it with --disk to move it"
+
+// whyStays returns "" for a disk that moves.
+func (k guestMove) whyStays(ctx context.Context, d guestDisk, to destination, selective bool) string {
+	switch {
+	case selective && !d.named:
+		return "not selected with --disk"
+	case to.vg != "" && d.volume.VG == to.vg:
+		return "already in that volume group"
+	case !d.named && !d.Drive():
+		return "not a disk"
+	case !d.named && d.Role != model.RoleWritable:
+		return fmt.Sprintf("it is %s", d.Role)
+	case !d.named && d.inFile() && to.vg != "":
+		return unselectedFile
+	case d.inFile() && to.dir != "":
+		if path, err := k.Files.Resolve(ctx, d.name); err == nil && filepath.Dir(path) == to.dir {
+			return "already in that directory"
+		}
+	}
+	return ""
+}
+
+func (k guestMove) planDisk(ctx context.Context, p *movePlan, disk guestDisk, to destination, format string) error {
+	d := moveDisk{Volume: disk.name, SourceID: disk.volume.ID, Size: disk.volume.Size, ToFormat: format}
+	switch {
+	case to.dir != "" && disk.Device == "lun":
+		return deps.Unsupported("disk %s (%s) is a LUN, which cannot be a file; select the other disks with --disk", disk.Target, disk.name)
+	case disk.inFile() && disk.Transient:
+		return deps.Unsupported("disk %s (%s) is transient and cannot be moved; select the other disks with --disk", disk.Target, disk.name)
+	case disk.inFile():
+		return deps.Refusal(k.planFile(ctx, p, &d, disk.Disk, to))
+	}
+	if err := movableVolume(disk.volume); err != nil {
+		return err
+	}
+	return k.planFull(ctx, p, &d, disk.volume, to)
+}
+
+// leftNote names the file disks that --to-vg has not moved.
+func (p movePlan) leftNote() string {
+	if len(p.Left) == 0 {
+		return ""
+	}
+	return fmt.Sprintf("; disks in files were not moved: %s; select them with --disk", strings.Join(p.Left, ", "))
+}

@@ -1,0 +1,140 @@
+package restore
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"time"
+
+	"github.com/google/uuid"
+
+	"virtlvm/internal/api"
+	"virtlvm/internal/backup/backupdir"
+	"virtlvm/internal/base/model"
+	"virtlvm/internal/command/deps"
+	"virtlvm/internal/disk/storage"
+	"virtlvm/internal/engine/activation"
+	"virtlvm/internal/libvirt/gueststate"
+)
+
+// measureTimeout bounds reading the allocation tables of a chain.
+const measureTimeout = 15 * time.Minute
+
+// disk is the plan for one new volume.
+type disk struct {
+	api.ClonedDisk
+	Thin       bool           `json:"thin,omitempty"`
+	Encryption api.Encryption `json:"encryption,omitzero"`
+	Virtual    int64          `json:"virtual"`
+	Need       int64          `json:"need"` // size of the volume in bytes; for a thin one, without its data
+	// Tags and Properties are those that the administrator gave the volume that this one replaces.
+	Tags       []string         `json:"tags,omitempty"`
+	Properties model.Properties `json:"properties,omitzero"`
+}
+
+func (d disk) layer() storage.Layer {
+	return storage.Layer{Image: api.Image{Format: d.Format, Encryption: d.Encryption}}
+}
+
+func (k restorer) planDisks(ctx context.Context, a api.BackupRestoreArgs, p plan, b backupdir.Backup) (disks []disk, err error) {
+	// The original guest gets unique names, which no outdated definition can refer to.
+	var suffix, firstVG string
+	if !p.New {
+		suffix = "-r" + uuid.NewString()[:6]
+	}
+	for _, d := range b.Disks {
+		firstVG = cmp.Or(firstVG, deps.VGOf(d.Source))
+	}
+	need := map[string]int64{}
+	for _, c := range b.Chains {
+		vg := cmp.Or(a.ToVG, deps.VGOf(c.Source), firstVG)
+		if vg == "" {
+			return nil, deps.BadRequest("disk %s was not on a managed volume; specify a volume group with --to-vg", c.Target)
+		}
+		extent, free, err := k.Engine.ExtentSize(ctx, vg)
+		if err != nil {
+			return nil, api.NewError(api.KindOf(err), fmt.Sprintf("%v; select a volume group with --to-vg", err))
+		}
+		d, err := k.planDisk(ctx, a, c, deps.DiskVolumeName(vg, p.Name, c.Target)+suffix)
+		if err != nil {
+			return nil, api.NewError(api.KindOf(err), fmt.Sprintf("cannot restore disk %s: %v", c.Target, err))
+		}
+		if need[vg] += deps.RoundUp(d.Need, extent); need[vg] > free {
+			return nil, deps.NoSpace(vg, need[vg], free)
+		}
+		if !p.New {
+			old := k.replaced(ctx, p, c)
+			d.Tags = storage.AdministratorTags(old)
+			if d.Properties, err = k.Engine.Properties(ctx, old); err != nil {
+				return nil, err
+			}
+		}
+		disks = append(disks, d)
+	}
+	return disks, nil
+}
+
+// replaced returns the volume of a disk in the guest's definition, or else the one that was backed up. It is zero if
+// neither exists.
+func (k restorer) replaced(ctx context.Context, p plan, c backupdir.Chain) model.Volume {
+	if dom, _ := k.defined(p); dom != nil { // oldVolumes reports an unreadable definition
+		for _, d := range dom.Disks {
+			if d.Target != c.Target {
+				continue
+			}
+			if v, managed, _ := k.VolumeOf(ctx, dom, d); managed {
+				return v
+			}
+		}
+	}
+	v, _ := k.Engine.Lookup(ctx, c.Source)
+	return v
+}
+
+func (k restorer) planDisk(ctx context.Context, a api.BackupRestoreArgs, c backupdir.Chain, name string) (d disk, err error) {
+	d = disk{
+		ClonedDisk: api.ClonedDisk{Target: c.Target, From: c.Images[0].File.Path, To: name, Format: c.Format},
+		Thin:       (a.Thin || c.Thin) && !a.Thick && c.Target != gueststate.NVRAM, Encryption: c.Encryption, Virtual: c.VirtualSize,
+	}
+	if _, err := k.Engine.Lookup(ctx, name); !deps.IsNotFound(err) {
+		return d, cmp.Or(err, deps.InUse("%s already exists; choose another name for the guest, or delete that volume", name))
+	}
+	if c.Encrypted() {
+		if d.Encryption.UUID, err = k.Virt.SecretUUID(ctx, c.Encryption); err != nil {
+			return d, deps.BadRequest("it is encrypted, and its libvirt secret must be defined on %s: %v", k.Host, err)
+		}
+	}
+	switch {
+	case d.Thin:
+		d.Format = deps.FormatQcow2
+		d.Need, err = k.ThinSize(ctx, deps.VGOf(name), d.Virtual, deps.EmptySize(c.Spec()))
+	case d.Format == deps.FormatRaw:
+		d.Need, err = k.reader().RawSize(ctx, c)
+	default:
+		d.Need, err = k.VolumeSize(ctx, d.Format, d.Virtual, 0)
+		d.Need += deps.KeySpace(d.layer())
+	}
+	return d, err
+}
+
+// createVolume creates a volume with an empty image that has room for the chain.
+func (k restorer) createVolume(ctx context.Context, w activation.Work, d disk, c backupdir.Chain) (model.Volume, error) {
+	if d.Thin {
+		limited, cancel := context.WithTimeout(ctx, measureTimeout)
+		defer cancel()
+		data, err := k.reader().Measure(limited, c)
+		if err != nil {
+			return model.Volume{}, err
+		}
+		return k.CreateThin(ctx, w, d.To, c.Spec(), data)
+	}
+	extent, _, err := k.Engine.ExtentSize(ctx, deps.VGOf(d.To))
+	if err != nil {
+		return model.Volume{}, err
+	}
+	v, err := k.CreateCopy(ctx, w, d.To, d.Format, d.Need, extent)
+	if err == nil && d.Format == deps.FormatQcow2 {
+		err = k.Images.Create(ctx, deps.Device(d.To), c.Spec())
+	}
+	return v, err
+}

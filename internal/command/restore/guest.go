@@ -1,0 +1,102 @@
+package restore
+
+import (
+	"context"
+
+	"virtlvm/internal/api"
+	"virtlvm/internal/backup/backupdir"
+	"virtlvm/internal/cluster/lookup"
+	"virtlvm/internal/command/deps"
+	"virtlvm/internal/libvirt/domain"
+	"virtlvm/internal/libvirt/domain/derive"
+	"virtlvm/internal/libvirt/gueststate"
+)
+
+// guest is what a restore installs besides the disks. It is secret, so it is read again instead of being stored.
+type guest struct {
+	xml   []byte
+	state map[string]gueststate.Item // by path
+}
+
+func (k restorer) readGuest(ctx context.Context, p plan) (guest, error) {
+	m, err := k.repo(p).Load(ctx, p.Backup)
+	if err != nil {
+		return guest{}, deps.Refusal(err)
+	}
+	source, bundle, err := k.repo(p).Guest(ctx, m)
+	if err != nil {
+		return guest{}, deps.Refusal(err)
+	}
+	g := guest{state: map[string]gueststate.Item{}}
+	if g.xml, err = p.definition(source, m); err != nil {
+		return g, deps.Unsupported("cannot use the definition in backup %s: %v", p.Backup, err)
+	}
+	dom, err := domain.Parse(g.xml)
+	if err != nil || dom.UUID != p.UUID || dom.Name != p.Name {
+		return g, deps.BadRequest("the definition in backup %s is not that of guest %s", p.Backup, p.Name)
+	}
+	all, err := k.Definitions()
+	for _, l := range gueststate.Locations(dom, k.Resolver) {
+		if other := gueststate.OtherUser(l.Path, p.UUID, all, k.Resolver); other != "" {
+			return g, deps.InUse("guest %s already uses %s; specify another name with --name", other, l.Path)
+		}
+		if bundle[l.Name].Exists() {
+			g.state[l.Path] = bundle[l.Name]
+		}
+	}
+	return g, err
+}
+
+func (p plan) definition(source []byte, m backupdir.Manifest) ([]byte, error) {
+	disks, secrets := map[string]derive.Disk{}, map[string]api.Encryption{}
+	for _, d := range p.Disks {
+		disks[d.Target] = derive.Disk{Device: deps.Device(d.To), Format: d.Format}
+		if saved, _ := m.Disk(d.Target); saved.Encrypted() {
+			secrets[d.Target] = saved.Encryption
+		}
+	}
+	doc, err := derive.Restored(source, disks, secrets)
+	switch {
+	case err != nil:
+		return nil, err
+	case !p.New:
+		return derive.WithNewGenID(doc)
+	}
+	return derive.Definition(doc, derive.Guest{Name: p.Name, UUID: p.UUID, Disks: disks})
+}
+
+// defined returns this host's definition of the plan's guest, or nil.
+func (k restorer) defined(p plan) (*domain.Domain, error) {
+	return k.Local().Definition(p.Name, p.UUID)
+}
+
+// checkHosts verifies on all live hosts that the guest is shut off and that no other has its name, and returns the
+// other hosts that define it. It reports an unreachable host, as api.KindUnknown, only if no other host objects.
+func (k restorer) checkHosts(ctx context.Context, p plan) (elsewhere []string, err error) {
+	g, err := k.Lookup().Identify(ctx, lookup.Query{Name: p.Name, UUID: p.UUID})
+	switch {
+	case err != nil && api.KindOf(err) != api.KindNotFound:
+		return nil, deps.Refusal(err)
+	case g.Running():
+		return nil, deps.InUse("guest %s is running on %s; shut it down, or restore to a new guest with --name", p.Name, g.Host)
+	case g.SavedOn != "":
+		return nil, deps.InUse("guest %s has a managed-save image on %s, which would corrupt the restored disks; discard it with 'virsh managedsave-remove'", p.Name, g.SavedOn)
+	}
+	if err := g.CheckRefreshed(); err != nil {
+		return nil, err
+	}
+	for _, c := range g.Copies {
+		if c.Name != p.Name && (c.Host == k.Host || c.Host == g.Host) {
+			return nil, deps.InUse("guest %s has been renamed to %s; rename it back, or restore to a new guest with --name", p.Name, c.Name)
+		}
+		if c.Host != k.Host {
+			elsewhere = append(elsewhere, c.Host)
+		}
+	}
+	if err := g.CheckUnique(); api.KindOf(err) == api.KindInUse {
+		return nil, deps.InUse("%v with --name", err)
+	} else if err != nil {
+		return nil, err
+	}
+	return elsewhere, nil
+}

@@ -1,0 +1,122 @@
+package restore
+
+import (
+	"context"
+	"regexp"
+	"slices"
+
+	"virtlvm/internal/api"
+	"virtlvm/internal/base/model"
+	"virtlvm/internal/command"
+	"virtlvm/internal/command/deps"
+	"virtlvm/internal/engine/activation"
+	"virtlvm/internal/libvirt/domain"
+)
+
+func (p plan) restores(target string) bool {
+	return slices.ContainsFunc(p.Disks, func(d disk) bool { return d.Target == target })
+}
+
+// oldVolumes finds the volumes from which a host could start the guest with its data from before the restore.
+func (k restorer) oldVolumes(ctx context.Context, p plan) (old []command.Target, err error) {
+	dom, err := k.defined(p)
+	if err != nil || p.New {
+		return nil, err
+	}
+	candidates, err := k.candidates(ctx, p, dom)
+	if err != nil {
+		return nil, err
+	}
+	unknown := slices.Clone(p.Elsewhere)
+	for _, v := range candidates {
+		uses := k.Engine.Describe(ctx, v, "").Uses
+		for _, u := range uses {
+			unknown = slices.DeleteFunc(unknown, func(host string) bool { return u.Host == host && u.Guest == p.Name && u.Part == api.PartDisk })
+		}
+		foreign := slices.ContainsFunc(uses, func(u api.VolumeUse) bool { return u.Guest != p.Name })
+		if owner, owned := v.OwningGuest(); foreign || owned && owner != p.UUID || !startable(v) {
+			continue
+		}
+		if err := k.UnlessRetained(ctx, v, k.Readable(ctx, v, false)); err != nil {
+			return nil, err
+		}
+		old = append(old, deps.VolumeTarget(v, false))
+	}
+	if dom == nil && len(unknown) > 0 {
+		return nil, deps.InUse("guest %s is defined on %s with disks that are missing or not in its backups; restore it with --host %[2]s, or undefine it there", p.Name, unknown[0])
+	}
+	return old, nil
+}
+
+// restoredSuffix matches what planDisks appends to the volume names of the original guest.
+var restoredSuffix = regexp.MustCompile(`-r[0-9a-f]{6}$`)
+
+func (p plan) restoredEarlier(v model.Volume) bool {
+	suffix := restoredSuffix.FindString(v.LV)
+	return suffix != "" && slices.ContainsFunc(p.Disks, func(d disk) bool { return v.Name() == deps.DiskVolumeName(v.VG, p.Name, d.Target)+suffix })
+}
+
+func startable(v model.Volume) bool { return deps.CheckCurrent(v) == nil && !v.HasTag(model.TagShared) }
+
+// candidates returns the volumes of the disks that are restored. Unless this host has a current definition, it adds
+// the guest's snapshot layers, the volumes of earlier restores and the sources of its latest backup.
+func (k restorer) candidates(ctx context.Context, p plan, dom *domain.Domain) ([]model.Volume, error) {
+	var names []string
+	current := dom != nil
+	for i := 0; dom != nil && i < len(dom.Disks); i++ {
+		if d := dom.Disks[i]; d.Role == model.RoleWritable && p.restores(d.Target) {
+			v, managed, err := k.VolumeOf(ctx, dom, d)
+			if err != nil && !deps.IsNotFound(err) {
+				return nil, err
+			}
+			names, current = append(names, v.Name()), current && managed && err == nil && startable(v)
+		}
+	}
+	if !current {
+		names = append(names, k.latestSources(ctx, p)...)
+	}
+	all, err := k.Engine.ManagedVolumes(ctx)
+	return slices.DeleteFunc(slices.Clone(all), func(v model.Volume) bool {
+		return !slices.Contains(names, v.Name()) && (current || !v.HasTag(model.TagLayer+p.UUID) && !p.restoredEarlier(v))
+	}), err
+}
+
+func (k restorer) latestSources(ctx context.Context, p plan) (names []string) {
+	ids, _ := k.repo(p).IDs(ctx) // the job fails if the directory is unreadable
+	for _, id := range slices.Backward(ids) {
+		if m, err := k.repo(p).Load(ctx, id); err == nil && m.UUID == p.UUID {
+			for _, d := range m.Disks {
+				if p.restores(d.Target) {
+					names = append(names, d.Source)
+				}
+			}
+			break
+		}
+	}
+	return names
+}
+
+// acquireOld locks the old volumes that still exist, so that no host can start the guest.
+func (k restorer) acquireOld(ctx context.Context, w activation.Work, p plan) (held []model.Volume, err error) {
+	for _, t := range p.Old {
+		v, err := k.Engine.Acquire(ctx, w, t.Name, model.RoleWritable)
+		if deps.IsNotFound(err) {
+			continue
+		}
+		if err == nil {
+			err = deps.Unreplaced(v, t.Volume)
+		}
+		if err != nil {
+			return nil, err
+		}
+		held = append(held, v)
+	}
+	return held, nil
+}
+
+func (p plan) oldNames() (names []string) {
+	for _, t := range p.Old {
+		names = append(names, t.Name)
+	}
+	return names
+}

@@ -1,0 +1,108 @@
+package restore
+
+import (
+	"cmp"
+	"context"
+	"slices"
+
+	"github.com/google/uuid"
+
+	"virtlvm/internal/api"
+	"virtlvm/internal/backup/backupdir"
+	"virtlvm/internal/command"
+	"virtlvm/internal/command/deps"
+	"virtlvm/internal/libvirt/domain/derive"
+)
+
+// restorer implements backup.restore. It writes only new volumes, which remain tagged as incomplete until the
+// definition and state are in place. The definition is the commit point: an earlier failure changes nothing.
+type restorer struct{ deps.Deps }
+
+// plan is the stored plan.
+type plan struct {
+	Dir    string `json:"dir"` // the guest's subdirectory
+	Backup string `json:"backup"`
+	// Name and UUID identify the guest to define, which is the original unless New is set.
+	Name  string `json:"name"`
+	UUID  string `json:"uuid"`
+	New   bool   `json:"new,omitempty"`
+	Disks []disk `json:"disks,omitempty"`
+	// Old are the volumes that the restored disks supersede.
+	Old []command.Target `json:"old,omitempty"`
+	// Elsewhere lists the other hosts that define the guest.
+	Elsewhere []string `json:"elsewhere,omitempty"`
+}
+
+func (k restorer) repo(p plan) backupdir.Repo { return backupdir.Repo{FS: k.Files, Path: p.Dir} }
+
+func (k restorer) reader() backupdir.Reader { return backupdir.Reader{FS: k.Files, Secrets: k.Virt} }
+
+// Place implements deps.Command.
+func (restorer) Place(context.Context, api.BackupRestoreArgs) (string, error) { return "", nil }
+
+func checkArgs(ctx context.Context, a api.BackupRestoreArgs) error {
+	switch err := derive.CheckName(a.Name); {
+	case !command.ByRoot(ctx):
+		return deps.RootOnly("restore a backup, because its guest definition can grant access to any file on the host")
+	case a.Thin && a.Thick:
+		return deps.BadRequest("specify either --thin or --thick")
+	case a.Name != "" && err != nil:
+		return deps.BadRequest("%v", err)
+	}
+	return nil
+}
+
+// Plan implements deps.Command.
+func (k restorer) Plan(ctx context.Context, a api.BackupRestoreArgs) (command.Plan, error) {
+	if err := checkArgs(ctx, a); err != nil {
+		return command.Plan{}, err
+	}
+	r, b, err := k.selectBackup(ctx, a)
+	if err != nil {
+		return command.Plan{}, deps.Refusal(err)
+	}
+	p := plan{Dir: r.Path, Backup: b.ID, Name: cmp.Or(a.Name, b.Guest), UUID: b.UUID, New: a.Name != ""}
+	if p.New {
+		p.UUID = uuid.NewString()
+	}
+	if p.Elsewhere, err = k.checkHosts(ctx, p); err != nil {
+		return command.Plan{}, err
+	}
+	if p.Disks, err = k.planDisks(ctx, a, p, b); err != nil {
+		return command.Plan{}, err
+	}
+	if _, err := k.readGuest(ctx, p); err != nil {
+		return command.Plan{}, err
+	}
+	if p.Old, err = k.oldVolumes(ctx, p); err != nil {
+		return command.Plan{}, err
+	}
+	out := command.Plan{Once: true, Backend: true}
+	out.Targets = append([]command.Target{deps.GuestTarget(p.UUID, p.Name), deps.GuestTarget("name "+p.Name, p.Name)}, p.Old...)
+	for _, d := range p.Disks {
+		out.Targets = append(out.Targets, deps.PlannedTarget(d.To))
+		out.Volumes = append(out.Volumes, api.PlannedVolume{
+			Volume: d.From, Guest: p.Name, Disk: d.Target, Tier: api.TierFull, To: d.To, Bytes: d.Virtual, Reason: "backup " + p.Backup,
+		})
+	}
+	out.Record, err = deps.EncodePlan(p)
+	return out, err
+}
+
+func (k restorer) selectBackup(ctx context.Context, a api.BackupRestoreArgs) (r backupdir.Repo, b backupdir.Backup, err error) {
+	if r, err = guestDir(ctx, k.Deps, a.Dir, a.Guest); err != nil {
+		return r, b, err
+	}
+	ids, err := r.IDs(ctx)
+	if len(ids) == 0 || a.Backup != "" && !slices.Contains(ids, a.Backup) {
+		return r, b, cmp.Or(err, noBackup(k.Deps, a.Dir, a.Guest, a.Backup))
+	}
+	id := cmp.Or(a.Backup, ids[len(ids)-1])
+	switch b, err = r.Checker(backupdir.Headers).Open(ctx, id); {
+	case err != nil:
+		err = deps.BadRequest("cannot restore backup %s: %v; select another one from 'virtlvm backup list'", id, err)
+	case a.Name == "" && b.Guest != a.Guest:
+		err = deps.BadRequest("backup %s belongs to guest %q; restore it to a new guest with --name", id, b.Guest)
+	}
+	return r, b, err
+}

@@ -1,0 +1,46 @@
+package restore
+
+import (
+	"context"
+	"slices"
+
+	"virtlvm/internal/api"
+	"virtlvm/internal/command"
+	"virtlvm/internal/command/deps"
+	"virtlvm/internal/command/job/step"
+)
+
+type verifier struct {
+	directoryCommand[api.BackupVerifyArgs]
+}
+
+// Plan implements deps.Command.
+func (k verifier) Plan(ctx context.Context, a api.BackupVerifyArgs) (command.Plan, error) {
+	repos, err := k.BackupDirs(ctx, a.Dir, a.Guest)
+	if err != nil {
+		return command.Plan{}, err
+	}
+	var dirs []string
+	for _, r := range repos {
+		ids, err := r.IDs(ctx)
+		if err != nil {
+			return command.Plan{}, deps.Refusal(err)
+		}
+		if len(ids) > 0 && a.Backup == "" || slices.Contains(ids, a.Backup) {
+			dirs = append(dirs, r.Path)
+		}
+	}
+	if len(dirs) == 0 {
+		return command.Plan{}, noBackup(k.Deps, a.Dir, a.Guest, a.Backup)
+	}
+	return directoryPlan{Step: step.VerifyBackupsStep(dirs, a.Backup)}.encode(a.Dir, a.Guest)
+}
+
+// Finish implements deps.Command.
+func (k verifier) Finish(ctx context.Context, c command.Command, _ directoryPlan, s command.Status) (command.Verdict, error) {
+	var result api.BackupVerifyResult
+	if failure, err := k.jobResult(ctx, c, s, &result); failure != "" || err != nil {
+		return deps.NotDone("verification failed: %s", failure), err
+	}
+	return deps.WithResult(deps.Done("all checksums match; backups verified: %d", result.Verified), result)
+}

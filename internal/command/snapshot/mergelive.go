@@ -1,0 +1,164 @@
+package snapshot
+
+import (
+	"cmp"
+	"context"
+	"slices"
+	"strings"
+
+	"virtlvm/internal/base/model"
+	"virtlvm/internal/command/deps"
+	"virtlvm/internal/disk/chain"
+	"virtlvm/internal/libvirt/domain"
+)
+
+func committing(d domain.Disk) bool { return strings.HasSuffix(d.Job.Type, "commit") }
+
+// liveDisk returns the disk through which the running guest reads the base, and the depth of the base, or else -1.
+func (m *merger) liveDisk() (domain.Disk, int) {
+	if m.s.running {
+		for _, d := range writable(m.s.dom) {
+			if depth := m.depthOf(d, m.Base); depth >= 0 {
+				return d, depth
+			}
+		}
+	}
+	return domain.Disk{}, -1
+}
+
+// depthOf returns the position of a layer in the chain of a disk, where 0 is the top, or else -1.
+func (k deletion) depthOf(d domain.Disk, l chain.Layer) int {
+	return slices.IndexFunc(append([]domain.Source{d.Source}, d.Backing...), func(s domain.Source) bool {
+		at, _ := k.IsAt(s, l.Volume, l.ID) // an active layer can always be resolved
+		return at
+	})
+}
+
+// reobserve is liveDisk after libvirt has processed all earlier requests, even those that timed out.
+func (m *merger) reobserve(ctx context.Context) (domain.Disk, int, error) {
+	d, _ := m.liveDisk()
+	if _, err := m.Virt.BlockJob(ctx, m.s.UUID, d.Target); deps.Retryable(ctx, err) {
+		return d, 0, err
+	}
+	m.s.dom, m.s.running, _ = m.Local().Find(m.s.Guest)
+	d, depth := m.liveDisk()
+	if depth < 0 { // the next call of Finish finds the reason
+		return d, 0, errMerging
+	}
+	return d, depth, nil
+}
+
+func (m *merger) commitLive(ctx context.Context) error {
+	d, depth, err := m.reobserve(ctx)
+	top := m.depthOf(d, m.Top)
+	switch started := m.Size > 0; {
+	case err != nil:
+		return err
+	case started && depth == 0:
+		return m.apply(ctx)
+	case started && committing(d) && d.MirrorReady && m.c.Cancelled == "" && top == 0 && m.depthOf(domain.Disk{Source: *d.Mirror}, m.Base) == 0:
+		return m.pivot(ctx, d.Target)
+	case started && committing(d):
+		return cmp.Or(m.cancelled(), errMerging)
+	case started && top < 0:
+		return m.switchOver(ctx)
+	case top < 0 || top != depth-1 || d.Job.Type != "" || (top == 0) != m.s.Writable(m.Top.Path):
+		return deps.InUse("disk %s has another block job, or its backing chain was changed with virsh", d.Target)
+	case m.BlockJob:
+		return cmp.Or(m.cancelled(), deps.InUse("the block commit of disk %s failed or was aborted; check the free space in %s and libvirt's log", d.Target, deps.VGOf(m.Base.Volume)))
+	}
+	return m.startLive(ctx, d.Target, top)
+}
+
+func (m *merger) startLive(ctx context.Context, target string, depth int) error {
+	if err := m.ActivatePaused(ctx, m.s.UUID); err != nil {
+		return err
+	}
+	if err := m.prepareBase(ctx); err != nil {
+		return err
+	}
+	if err := m.pruneLive(ctx, target); err != nil {
+		return err
+	}
+	if err := m.invalidate(ctx); err != nil {
+		return err
+	}
+	if err := m.Virt.BlockCommit(ctx, m.s.UUID, target, depth); err != nil {
+		return err
+	}
+	m.BlockJob = true
+	return m.store(ctx)
+}
+
+// pivot switches the guest to the base. The guest is paused until the record says so: if this host failed in between,
+// no other could determine which layer has the latest writes. No LVM command runs during the pause.
+func (m *merger) pivot(ctx context.Context, target string) error {
+	m.Binding, m.BlockJob, m.PivotHost = true, true, m.Host
+	if err := m.store(ctx); err != nil {
+		return err
+	}
+	if err := m.retag(ctx, m.Top, []string{model.TagSuperseded}, nil); err != nil {
+		return err
+	}
+	now, err := m.Guests.Observe()
+	if err != nil {
+		return err
+	}
+	if now.ByUUID[m.s.UUID].State == deps.StateRunning {
+		m.Paused = true
+		if err := m.store(ctx); err != nil {
+			return err
+		}
+		if err := m.Virt.SetPaused(ctx, m.s.UUID, true); err != nil {
+			return err
+		}
+	}
+	if err := m.Virt.Pivot(ctx, m.s.UUID, target); err != nil {
+		return err
+	}
+	if _, depth, err := m.reobserve(ctx); err != nil || depth != 0 {
+		return cmp.Or(err, errMerging)
+	}
+	return m.apply(ctx)
+}
+
+func (m *merger) unpause(ctx context.Context) error {
+	if !m.Paused {
+		return nil
+	}
+	if m.s.running {
+		if err := m.Virt.SetPaused(ctx, m.s.UUID, false); err != nil {
+			return deps.Undetermined("%v", err)
+		}
+	}
+	m.Paused = false
+	return m.store(ctx)
+}
+
+// stopJobs ensures that nothing writes the base any more, and undoes the preparations for a pivot.
+func (m *merger) stopJobs(ctx context.Context) error {
+	if m.Job != "" {
+		_, err := deps.JobResult(ctx, m.Jobs, m.Job)
+		return err
+	}
+	if _, depth := m.liveDisk(); depth < 0 || m.Size == 0 {
+		return nil
+	}
+	d, _, err := m.reobserve(ctx)
+	if err == nil && committing(d) {
+		if err = m.Virt.AbortBlockJob(ctx, m.s.UUID, d.Target); err == nil {
+			d, _, err = m.reobserve(ctx)
+		}
+	}
+	switch top := m.depthOf(d, m.Top); {
+	case err != nil, committing(d), top < 0 && (!m.Binding || m.Paused): // the commit may have completed regardless
+		return cmp.Or(err, errMerging)
+	case top != 0:
+		return nil
+	}
+	if err := m.unpause(ctx); err != nil {
+		return err
+	}
+	m.Binding = false
+	return m.retag(ctx, m.Top, nil, []string{model.TagSuperseded})
+}

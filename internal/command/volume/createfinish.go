@@ -1,0 +1,141 @@
+package volume
+
+import (
+	"context"
+	"fmt"
+
+	"virtlvm/internal/api"
+	"virtlvm/internal/base/model"
+	"virtlvm/internal/command"
+	"virtlvm/internal/command/deps"
+	"virtlvm/internal/engine/activation"
+)
+
+// Finish implements deps.Command. It resumes after a crash and rolls back after a failure.
+func (k volumeCreate) Finish(ctx context.Context, c command.Command, p createPlan, s command.Status) (command.Verdict, error) {
+	ctx = k.Engine.WithSavedReports(ctx)
+	w := activation.Work{Key: c.Key}
+	v, state, err := k.find(ctx, w, p)
+	if err != nil {
+		return command.Verdict{}, err
+	}
+	failed := s.Began
+	if state != complete && failed == nil && c.Cancelled == "" {
+		if failed = k.create(ctx, c, p); ctx.Err() != nil {
+			return command.Verdict{}, ctx.Err()
+		}
+		if v, state, err = k.find(ctx, w, p); err != nil {
+			return command.Verdict{}, err
+		}
+	}
+	if state == complete {
+		return k.complete(ctx, w, p, v)
+	}
+	if kind := api.KindOf(failed); failed != nil && c.Cancelled == "" && (kind == api.KindUnknown || kind == api.KindStuck) {
+		return command.Verdict{}, failed
+	}
+	note := ""
+	if state == incomplete {
+		if note, err = deps.KeptNote(p.Volume, k.Engine.RemoveIncomplete(ctx, w, p.Volume, nil)); err != nil {
+			return command.Verdict{}, err
+		}
+	}
+	held, err := deps.ReleaseHolds(ctx, k.Engine, c.Key)
+	if err != nil {
+		return command.Verdict{}, err
+	}
+	why := "it was cancelled: " + c.Cancelled
+	if failed != nil && c.Cancelled == "" {
+		why = failed.Error()
+	}
+	return deps.NotDone("cannot create %s: %s%s%s", p.Volume, why, note, held), nil
+}
+
+// creationState is the progress of a creation.
+type creationState string
+
+const (
+	absent     creationState = "absent" // or another volume has the name
+	incomplete creationState = "incomplete"
+	complete   creationState = "complete"
+)
+
+func (k volumeCreate) find(ctx context.Context, w activation.Work, p createPlan) (model.Volume, creationState, error) {
+	v, err := k.Engine.Lookup(ctx, p.Volume)
+	switch {
+	case deps.IsNotFound(err):
+		return v, absent, nil
+	case err != nil:
+		return v, "", err
+	case !v.HasTag(model.TagCommand + w.Key):
+		return v, absent, nil
+	case v.HasTag(model.TagIncomplete + w.Key):
+		return v, incomplete, nil
+	}
+	return v, complete, nil
+}
+
+// complete retains the volume's exclusive lock and releases the other holds.
+func (k volumeCreate) complete(ctx context.Context, w activation.Work, p createPlan, v model.Volume) (command.Verdict, error) {
+	k.Engine.RetainVolume(ctx, w, v)
+	note, err := deps.ReleaseHolds(ctx, k.Engine, w.Key)
+	if err != nil {
+		return command.Verdict{}, err
+	}
+	if _, warning := k.WantsZeros(v, p.Zeroing); p.Format == deps.FormatRaw {
+		note += warning
+	}
+	return deps.WithResult(deps.Done("%s, locked exclusively on %s%s", k.summary(p, v), k.Host, note), p.result(v))
+}
+
+// summary describes the new volume, including any rounding.
+func (k volumeCreate) summary(p createPlan, v model.Volume) string {
+	switch {
+	case p.Backing != "":
+		return fmt.Sprintf("created %s (%s, qcow2 overlay on %s)", v.Name(), api.FormatSize(v.Size), p.Backing)
+	case p.Thin:
+		return fmt.Sprintf("created %s (thin, %s allocated for a qcow2 image of %s)", v.Name(), api.FormatSize(v.Size), api.FormatSize(v.TaggedSize()))
+	case p.Format == deps.FormatQcow2:
+		return fmt.Sprintf("created %s (%s allocated for a qcow2 image of %s)", v.Name(), api.FormatSize(v.Size), api.FormatSize(deps.RoundUp(p.Size, deps.Sector)))
+	case v.Size != p.Size:
+		return fmt.Sprintf("created %s (%s, rounded up from %s to whole extents)", v.Name(), api.FormatSize(v.Size), api.FormatSize(p.Size))
+	}
+	return fmt.Sprintf("created %s (%s)", v.Name(), api.FormatSize(v.Size))
+}
+
+// Investigate implements deps.Command. It uses the tags, which are the same on every host.
+func (k volumeCreate) Investigate(ctx context.Context, c command.Command) (command.Verdict, error) {
+	var args api.CreateArgs
+	if err := deps.DecodeArgs(c.Args, &args); err != nil {
+		return command.Verdict{}, err
+	}
+	v, state, err := k.find(ctx, activation.Work{Key: c.Key}, createPlan{CreateArgs: args})
+	if err != nil {
+		return command.Verdict{}, err
+	}
+	switch state {
+	case complete:
+		return deps.Done("created %s", v.Name()), nil
+	case absent:
+		return deps.NotDone("cannot create %s: %s became unavailable before it created anything", args.Volume, c.Executor), nil
+	case incomplete:
+	}
+	if err := k.Engine.Free(ctx, activation.Work{Key: c.Key}, v, model.RoleWritable); err != nil {
+		return deps.NotYet("the command may still be running: %v", err), nil
+	}
+	return deps.NotDone("cannot create %s: %s is unavailable; the volume is incomplete and tagged %s%s: remove it with 'virtlvm volume delete %s'", v.Name(), c.Executor, model.TagIncomplete, c.Key, v.Name()), nil
+}
+
+// Result implements deps.Command.
+func (k volumeCreate) Result(ctx context.Context, _ command.Command, p createPlan) any {
+	v, _ := k.Engine.Lookup(ctx, p.Volume) // the command has succeeded regardless
+	return p.result(v)
+}
+
+func (p createPlan) result(v model.Volume) api.VolumeResult {
+	r := deps.VolumeResult(p.Volume, v, p.Format, deps.RoundUp(p.Size, deps.Sector))
+	if p.Format == deps.FormatRaw {
+		r.VirtualSize = p.Room
+	}
+	return r
+}

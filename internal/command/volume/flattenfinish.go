@@ -1,0 +1,166 @@
+package volume
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+
+	"virtlvm/internal/api"
+	"virtlvm/internal/base/model"
+	"virtlvm/internal/command"
+	"virtlvm/internal/command/deps"
+	"virtlvm/internal/disk/storage"
+	"virtlvm/internal/engine/activation"
+)
+
+// Finish implements deps.Command.
+func (k volumeFlatten) Finish(ctx context.Context, c command.Command, p flattenPlan, s command.Status) (command.Verdict, error) {
+	failed, err := k.copyFailure(ctx, c, p, s)
+	if err != nil {
+		return command.Verdict{}, err
+	}
+	v, err := k.Engine.Lookup(ctx, p.Volume)
+	if err != nil && !deps.IsNotFound(err) {
+		return command.Verdict{}, err
+	}
+	if v.ID != p.ID {
+		return k.Conclude(ctx, c.Key, p.failure("it was removed or replaced"))
+	}
+	w := activation.Work{Key: c.Key}
+	if err := k.giveBack(ctx, w, p, v); err != nil {
+		return command.Verdict{}, err
+	}
+	// The copy may have completed just before the guest stopped or the host failed.
+	if failed != nil && (!p.Linked || !k.selfContained(ctx, v)) {
+		return k.Conclude(ctx, c.Key, p.failure(fmt.Sprintf("%v; its data and backing chain are intact", failed)))
+	}
+	notes, err := k.unlink(ctx, w, p, v)
+	switch {
+	case deps.Retryable(ctx, err):
+		return command.Verdict{}, err
+	case err != nil:
+		return k.Conclude(ctx, c.Key, p.failure(fmt.Sprintf("its data is complete, but references to its backing chain remain: %v; correct the cause, then repeat the command", err)))
+	}
+	return k.Conclude(ctx, c.Key, deps.Done("%s%s", p.summary(), notes))
+}
+
+func (p flattenPlan) failure(reason string) command.Verdict {
+	return deps.NotDone("cannot flatten %s: %s", p.Volume, reason)
+}
+
+func (p flattenPlan) summary() string {
+	if len(p.former()) == 0 {
+		return p.Volume + " has no backing image"
+	}
+	return fmt.Sprintf("flattened %s; it no longer depends on %s, which you can delete unless something else does", p.Volume, strings.Join(p.former(), ", "))
+}
+
+// copyFailure ensures that the copy has ended, and returns why it is not known to have succeeded.
+func (k volumeFlatten) copyFailure(ctx context.Context, c command.Command, p flattenPlan, s command.Status) (failed, err error) {
+	if !p.copies() {
+		return s.Began, nil
+	}
+	if p.User == nil {
+		r, err := deps.JobResult(ctx, k.Jobs, c.Key)
+		if err != nil || r.OK() {
+			return nil, err
+		}
+		return errors.New(deps.FailureReason(k.Jobs, c, r, s.Began)), nil
+	}
+	switch disk, _, err := k.liveDisk(ctx, p); {
+	case err != nil, pulling(disk):
+		return nil, cmp.Or(err, deps.Undetermined("the block pull of disk %s is still running", p.User.Target))
+	case disk != nil && len(disk.Backing) == 0:
+		return nil, nil
+	case c.Cancelled != "":
+		return fmt.Errorf("it was cancelled: %s", c.Cancelled), nil
+	case s.Began != nil:
+		return s.Began, nil
+	case disk == nil:
+		return fmt.Errorf("guest %s stopped running with it on %s; repeat the command to copy the rest", p.User.Guest, k.Host), nil
+	}
+	return fmt.Errorf("the block pull was interrupted or has failed; check libvirt's log and the free space in %s, then repeat the command", deps.VGOf(p.Volume)), nil
+}
+
+// selfContained reports whether the header on the storage is known to name no backing image.
+func (k volumeFlatten) selfContained(ctx context.Context, v model.Volume) bool {
+	start, err := k.Reader(ctx, v)(storage.Range{Length: min(v.Size, 2*deps.Mebibyte)})
+	if err != nil {
+		return false
+	}
+	h, err := storage.ParseHeader(start, deps.FormatQcow2)
+	return err == nil && h.Backing == ""
+}
+
+// giveBack frees the room that the copy into an idle thin volume has not used.
+func (k volumeFlatten) giveBack(ctx context.Context, w activation.Work, p flattenPlan, v model.Volume) error {
+	if !v.Thin() || v.Size <= p.Old || !k.Holds(w, v) {
+		return nil
+	}
+	return k.TrimCopy(ctx, w, v, v.Tags)
+}
+
+// unlink removes what still ties a flat volume to its former chain. The backing tag goes last, because it protects
+// the chain from deletion.
+func (k volumeFlatten) unlink(ctx context.Context, w activation.Work, p flattenPlan, v model.Volume) (notes string, err error) {
+	if p.User != nil {
+		if err := k.Engine.Settle(ctx, p.User.UUID); err != nil { // releases the chain
+			return "", deps.Undetermined("%v", err)
+		}
+	}
+	if notes, err = k.redefine(ctx, v); err != nil {
+		return "", err
+	}
+	for _, name := range append(p.former(), p.Volume) {
+		if err := k.dropLayerTag(ctx, w, name); err != nil {
+			return "", err
+		}
+	}
+	return notes, k.Engine.Retag(ctx, w, v, nil, tagsWith(v, model.TagBacking))
+}
+
+// dropLayerTag makes an ordinary volume of one that is tagged as a layer of snapshots that no longer exist.
+func (k volumeFlatten) dropLayerTag(ctx context.Context, w activation.Work, name string) error {
+	v, _ := k.Engine.Lookup(ctx, name) // a file has no tags, and the tag alone prevents nothing
+	if tags := tagsWith(v, model.TagLayer); len(tags) > 0 && !k.Engine.Describe(ctx, v, "").InSnapshots() {
+		return k.Engine.Retag(ctx, w, v, nil, tags)
+	}
+	return nil
+}
+
+func tagsWith(v model.Volume, prefix string) []string {
+	return slices.DeleteFunc(slices.Clone(v.Tags), func(tag string) bool { return !strings.HasPrefix(tag, prefix) })
+}
+
+// Investigate implements deps.Command. It uses the header and the tags, which are the same on every host.
+func (k volumeFlatten) Investigate(ctx context.Context, c command.Command) (command.Verdict, error) {
+	var p flattenPlan
+	if err := deps.DecodePlanOrArgs(c, &p, &p.FlattenArgs); err != nil {
+		return command.Verdict{}, err
+	}
+	v, err := k.Engine.Lookup(ctx, p.Volume)
+	switch {
+	case deps.IsNotFound(err), err == nil && len(c.Plan) > 0 && v.ID != p.ID:
+		return p.failure("it was removed or replaced"), nil
+	case err != nil:
+		return command.Verdict{}, err
+	}
+	content := k.Engine.Describe(ctx, v, p.Format)
+	declared := slices.ContainsFunc(content.Uses, func(u api.VolumeUse) bool { return len(u.Backing) > 0 })
+	switch {
+	case cmp.Or(content.FormatErr, content.HeaderErr) == nil && !needsCopy(content) && !declared && len(tagsWith(v, model.TagBacking)) == 0:
+		return deps.Done("%s", p.summary()), nil
+	case k.Engine.Free(ctx, activation.Work{Key: c.Key}, v, model.RoleWritable) != nil:
+		return deps.NotYet("the command may still be running: %s is locked", p.Volume), nil
+	}
+	return p.failure(c.Executor + " is unavailable; the data is intact: repeat the command"), nil
+}
+
+// Result implements deps.Command.
+func (k volumeFlatten) Result(ctx context.Context, _ command.Command, p flattenPlan) any {
+	v, _ := k.Engine.Lookup(ctx, p.Volume) // the command has succeeded regardless
+	return api.FlattenResult{Volume: p.Volume, Size: v.Size, FormerBacking: p.former()}
+}

@@ -1,0 +1,138 @@
+package volume
+
+import (
+	"cmp"
+	"context"
+	"slices"
+
+	"virtlvm/internal/base/model"
+	"virtlvm/internal/command"
+	"virtlvm/internal/command/deps"
+	"virtlvm/internal/command/job"
+	"virtlvm/internal/command/job/step"
+	"virtlvm/internal/disk/qemuimg"
+	"virtlvm/internal/disk/storage"
+	"virtlvm/internal/engine/activation"
+	"virtlvm/internal/libvirt/domain"
+	"virtlvm/internal/libvirt/rpc"
+	"virtlvm/internal/libvirt/running"
+)
+
+// Start implements deps.Command.
+func (k volumeFlatten) Start(ctx context.Context, c command.Command, p flattenPlan) (err error) {
+	w := activation.Work{Key: c.Key}
+	var v model.Volume
+	if p.User == nil {
+		v, err = k.Engine.Acquire(ctx, w, p.Volume, model.RoleWritable)
+	} else {
+		v, err = k.Engine.Lookup(ctx, p.Volume)
+	}
+	if err = cmp.Or(err, deps.Unreplaced(v, p.ID)); err != nil || !p.copies() {
+		return err
+	}
+	content, err := k.flattenable(ctx, p, v) // checked again under the lock
+	if err != nil || !needsCopy(content) {
+		return err
+	}
+	if !slices.Equal(layerNames(content.Backing), p.Backing) {
+		return deps.InUse("its backing chain changed after the command was submitted; repeat the command")
+	}
+	need, err := k.room(ctx, p, content)
+	if err == nil {
+		_, err = k.MakeRoom(ctx, w, v, need)
+	}
+	switch {
+	case err != nil:
+		return err
+	case p.User != nil:
+		return k.startPull(ctx, p)
+	}
+	return k.startRebase(ctx, w, content)
+}
+
+func (k volumeFlatten) startRebase(ctx context.Context, w activation.Work, v storage.Volume) error {
+	managed := slices.DeleteFunc(slices.Clone(v.Backing), func(l storage.Layer) bool { return !k.managed(ctx, l) })
+	if err := k.AcquireLayers(ctx, w, managed); err != nil {
+		return err
+	}
+	// qemu-img does not flush before it changes the header. With a write cache, a crash could lose the copied data.
+	rebase := []string{"qemu-img", "rebase", "-p", "-t", "directsync", "-T", "none", "-f", deps.FormatQcow2, "-b", "", qemuimg.ChainName(v.Image, v.Backing)}
+	steps := append([][]string{step.SameStep(v.Volume)}, step.WithKey([][]string{rebase}, v.Image.Encryption)...)
+	return k.Jobs.Start(ctx, job.Job{ID: w.Key, Description: "virtlvm: flatten " + v.Name(), Steps: steps})
+}
+
+func (k volumeFlatten) startPull(ctx context.Context, p flattenPlan) error {
+	switch disk, _, err := k.liveDisk(ctx, p); {
+	case err != nil, pulling(disk):
+		return err
+	case disk == nil:
+		return deps.InUse("guest %s no longer runs with it on %s; repeat the command", p.User.Guest, k.Host)
+	}
+	if err := k.ActivatePaused(ctx, p.User.UUID); err != nil {
+		return err
+	}
+	return k.Virt.BlockPull(ctx, p.User.UUID, p.User.Target)
+}
+
+func pulling(d *domain.Disk) bool { return d != nil && d.Job.Type == "pull" }
+
+// liveDisk returns the planned disk, or nil if the guest no longer runs with the volume here. It asks libvirt first,
+// which answers only after it has processed a request that timed out.
+func (k volumeFlatten) liveDisk(ctx context.Context, p flattenPlan) (*domain.Disk, rpc.BlockJob, error) {
+	job, unanswered := k.Virt.BlockJob(ctx, p.User.UUID, p.User.Target)
+	now, err := k.Guests.Observe()
+	g, present := now.ByUUID[p.User.UUID]
+	switch {
+	case err != nil:
+		return nil, job, deps.Undetermined("cannot determine which guests are running on %s: %v", k.Host, err)
+	case !present || g.Alive == running.Gone:
+		return nil, job, nil
+	case deps.Retryable(ctx, unanswered):
+		return nil, job, unanswered
+	}
+	dom, err := domain.ParseStatus(g.XML)
+	if err != nil {
+		return nil, job, deps.Undetermined("cannot read the disks of guest %s: %v", g.Name, err)
+	}
+	for _, d := range dom.Disks {
+		if at, _ := k.IsAt(d.Source, p.Volume, p.ID); at && d.Target == p.User.Target { // an active volume can be resolved
+			return &d, job, nil
+		}
+	}
+	return nil, job, nil
+}
+
+// Look implements deps.Command.
+func (k volumeFlatten) Look(ctx context.Context, c command.Command, p flattenPlan) (s command.Status, _ error) {
+	s.Where = command.Ended
+	switch {
+	case !p.copies():
+		return s, nil
+	case p.User == nil:
+		s, _ = deps.JobStatus(ctx, k.Jobs, c.Key)
+		if out, _, err := k.Jobs.Output(c.Key); err == nil {
+			s.Progress.Done = p.Bytes / 1000 * deps.StepProgress(out)
+		}
+		s.Progress.Total = p.Bytes
+	default:
+		disk, job, err := k.liveDisk(ctx, p)
+		if err != nil {
+			s.Where, s.Reason = command.Unknown, deps.OneLine(err.Error())
+		} else if pulling(disk) {
+			s.Where, s.Progress.Done, s.Progress.Total = command.Running, job.Done, job.End
+		}
+	}
+	s.Progress.Phase = "copying"
+	return s, nil
+}
+
+// Cancel implements deps.Command.
+func (k volumeFlatten) Cancel(ctx context.Context, c command.Command, p flattenPlan) error {
+	if p.User == nil {
+		return k.Jobs.Stop(ctx, c.Key)
+	}
+	if disk, _, err := k.liveDisk(ctx, p); !pulling(disk) {
+		return err
+	}
+	return k.Virt.AbortBlockJob(ctx, p.User.UUID, p.User.Target)
+}

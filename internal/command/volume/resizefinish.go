@@ -1,0 +1,235 @@
+package volume
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"strings"
+
+	"virtlvm/internal/api"
+	"virtlvm/internal/base/model"
+	"virtlvm/internal/command"
+	"virtlvm/internal/command/deps"
+	"virtlvm/internal/disk/qemuimg"
+	"virtlvm/internal/disk/storage"
+	"virtlvm/internal/engine/activation"
+)
+
+// Finish implements deps.Command.
+func (k volumeResize) Finish(ctx context.Context, c command.Command, p resizePlan, s command.Status) (command.Verdict, error) {
+	w := activation.Work{Key: c.Key}
+	v, err := k.Engine.Lookup(ctx, p.Volume)
+	if err != nil && !deps.IsNotFound(err) {
+		return command.Verdict{}, err
+	}
+	if err == nil && v.ID != p.ID {
+		err = deps.InUse("%s was replaced by another volume after the command was submitted; repeat the command", p.Volume)
+	}
+	if err == nil && v.HasTag(model.TagIncomplete+c.Key) {
+		err = k.zeroAdded(ctx, c, p, v)
+	}
+	how := ""
+	switch {
+	case err == nil && c.Cancelled != "" && v.Size == p.Old && !k.resized(ctx, p, v):
+		err = fmt.Errorf("it was cancelled: %s", c.Cancelled)
+	case err == nil:
+		how, err = k.resize(ctx, c, p, v, s.Began)
+	}
+	if err == nil && v.Thin() && p.Format == deps.FormatQcow2 {
+		err = k.MarkThin(ctx, w, v, p.Size)
+	}
+	if deps.OutcomeUnknown(ctx, err) {
+		return command.Verdict{}, err
+	}
+	if p.Retained {
+		k.Engine.RetainVolume(ctx, w, v)
+	}
+	note, backErr := deps.ReleaseHolds(ctx, k.Engine, c.Key)
+	if backErr != nil {
+		return command.Verdict{}, backErr
+	}
+	if err != nil {
+		what := "cannot resize " + p.Volume + ": "
+		return deps.NotDone("%s%s%s%s", what, strings.TrimPrefix(err.Error(), what), k.grown(ctx, p), note), nil
+	}
+	return deps.Done("%s%s", how, note), nil
+}
+
+// untouched returns nil if only this command has held a volume that is to shrink. began is the error of Start.
+func (k volumeResize) untouched(ctx context.Context, w activation.Work, p resizePlan, v model.Volume, began error) error {
+	if !p.Shrink {
+		return nil
+	}
+	alone, err := k.HeldExclusively(ctx, w, v)
+	switch {
+	case err != nil || alone:
+		return err
+	case began != nil:
+		return errors.New(began.Error()) // drops the error kind, so that it is not retried
+	}
+	return deps.InUse("it may have been modified because the command lost its exclusive lock (this host restarted, or the lock was released manually); repeat the command to shrink it anyway")
+}
+
+// resized reports whether the image has its new size: the daemon may have stopped between that and the verdict.
+func (k volumeResize) resized(ctx context.Context, p resizePlan, v model.Volume) bool {
+	if p.Format == deps.FormatRaw {
+		return v.Size == cmp.Or(p.Room, p.Size) && v.Size != p.Old
+	}
+	return k.Engine.Describe(ctx, v, p.Format).VirtualSize() == deps.RoundUp(p.Size, deps.Sector)
+}
+
+// grown returns a note if the volume was extended but its image or guest was not.
+func (k volumeResize) grown(ctx context.Context, p resizePlan) string {
+	v, err := k.Engine.Lookup(ctx, p.Volume)
+	if err != nil || v.ID != p.ID || v.Size == p.Old || p.Shrink {
+		return ""
+	}
+	return fmt.Sprintf("; the volume itself was extended to %s, and its data is intact: correct the cause, then repeat the command with --size %dB", api.FormatSize(v.Size), p.Size)
+}
+
+// resize runs the remaining steps and describes the result.
+func (k volumeResize) resize(ctx context.Context, c command.Command, p resizePlan, v model.Volume, began error) (string, error) {
+	w := activation.Work{Key: c.Key}
+	user, err := k.UserOf(v)
+	if err != nil {
+		return "", err
+	}
+	if user == nil {
+		if p.Format == deps.FormatRaw && k.resized(ctx, p, v) {
+			return k.summary(p, nil, v.Size), nil // done before a crash; another host may hold it now
+		}
+		if err := k.untouched(ctx, w, p, v, began); err != nil {
+			if !deps.OutcomeUnknown(ctx, err) && k.resized(ctx, p, v) {
+				return k.summary(p, nil, v.Size), nil
+			}
+			return "", err
+		}
+		v, err = k.Engine.Acquire(ctx, w, p.Volume, model.RoleWritable)
+		if err = cmp.Or(err, deps.Unreplaced(v, p.ID), deps.CheckCurrent(v)); err != nil {
+			return "", err
+		}
+	}
+	content, err := k.resizable(ctx, v, p.Format) // checked again under the lock
+	if err == nil && p.Room == 0 {
+		_, err = k.planRoom(ctx, &p, content)
+	}
+	if err != nil {
+		return "", err
+	}
+	return k.apply(ctx, c, p, content, user)
+}
+
+// apply resizes a volume that the command or its running guest holds.
+func (k volumeResize) apply(ctx context.Context, c command.Command, p resizePlan, v storage.Volume, user *deps.User) (string, error) {
+	w, smaller := activation.Work{Key: c.Key}, p.Size < v.VirtualSize()
+	if smaller && v.Size != p.Old && v.Size != p.Room {
+		return "", deps.InUse("it was resized by another command")
+	}
+	if err := checkDirection(p, v, user); err != nil {
+		return "", err
+	}
+	if smaller && p.Format == deps.FormatRaw { // a smaller qcow2 image may still have clusters at the end of its volume
+		return k.summary(p, nil, p.Room), k.Engine.Resize(ctx, w, v.Volume, p.Room)
+	}
+	if user != nil || !deps.Openable(v.Backing) {
+		v.Backing = nil
+	}
+	if err := k.AcquireLayers(ctx, w, v.Backing); api.KindOf(err) == api.KindOutOfScope {
+		v.Backing = nil
+	} else if err != nil {
+		return "", err
+	}
+	warning, err := k.extend(ctx, c, p, v.Volume)
+	switch {
+	case err != nil:
+	case user != nil:
+		err = k.Virt.BlockResize(ctx, user.UUID, user.Target, p.Size)
+	case p.Format == deps.FormatQcow2 && p.Size != v.VirtualSize():
+		err = k.resizeImage(ctx, v, p.Size)
+	}
+	return k.summary(p, user, max(p.Room, v.Size)) + warning, err
+}
+
+// resizeImage resizes an idle qcow2 image. It first removes the bitmaps that a crash has invalidated, with which
+// qemu-img would refuse, and the backup bitmaps that would not record the loss of the data at the end.
+func (k volumeResize) resizeImage(ctx context.Context, v storage.Volume, size int64) error {
+	smaller := size < v.VirtualSize()
+	if smaller && len(v.Bitmaps) < v.Image.Header.Bitmaps {
+		return deps.BadRequest("its dirty bitmaps cannot be read; check the image with 'qemu-img check'")
+	}
+	key, err := passphrase(ctx, k.Deps, v, "resize")
+	for _, b := range v.Bitmaps {
+		if err == nil && (b.InUse || smaller && b.Own()) {
+			err = k.Images.RemoveBitmap(ctx, v.Image, b.Name, key)
+		}
+	}
+	if err != nil {
+		return err
+	}
+	return k.Images.Resize(ctx, qemuimg.ChainName(v.Image, v.Backing), size, smaller, key)
+}
+
+func (k volumeResize) summary(p resizePlan, user *deps.User, room int64) string {
+	text := fmt.Sprintf("resized %s to %s", p.Volume, api.FormatSize(room))
+	if p.Format == deps.FormatQcow2 {
+		text += fmt.Sprintf(" (virtual size %s)", api.FormatSize(deps.RoundUp(p.Size, deps.Sector)))
+	}
+	if user != nil {
+		text += fmt.Sprintf("; guest %s sees the new size on disk %s", user.Guest, user.Target)
+	}
+	return text
+}
+
+// Investigate implements deps.Command. Every host sees the size of the volume, which decides the outcome for a raw
+// disk but not for an image.
+func (k volumeResize) Investigate(ctx context.Context, c command.Command) (command.Verdict, error) {
+	var p resizePlan
+	if err := deps.DecodePlanOrArgs(c, &p, &p.ResizeArgs); err != nil {
+		return command.Verdict{}, err
+	}
+	v, err := k.Engine.Lookup(ctx, p.Volume)
+	switch {
+	case deps.IsNotFound(err), err == nil && len(c.Plan) > 0 && v.ID != p.ID:
+		return deps.NotDone("cannot resize %s: it was removed or replaced", p.Volume), nil
+	case err != nil:
+		return command.Verdict{}, err
+	case p.Add: // only the plan has the absolute size
+		return deps.NeverAcknowledged(c, v.Name()), nil
+	}
+	if known := v.Format(); p.Format == "" && known != "" {
+		p.Format = known
+	}
+	extent, _, err := k.Engine.ExtentSize(ctx, v.VG)
+	if err != nil {
+		return command.Verdict{}, err
+	}
+	room, err := k.VolumeSize(ctx, p.Format, p.Size, extent)
+	room, zeroing := cmp.Or(p.Room, room), v.HasTag(model.TagIncomplete+c.Key)
+	switch {
+	case err != nil:
+		return command.Verdict{}, err
+	case p.Format != deps.FormatQcow2 && v.Size == room && !zeroing:
+		return deps.Done("resized %s to %s", v.Name(), api.FormatSize(v.Size)), nil
+	}
+	// The executor may be alive and have lost only its journal.
+	if err := k.Engine.Free(ctx, activation.Work{Key: c.Key}, v, model.RoleWritable); err != nil {
+		return deps.NotYet("the command may still be running: %v", err), nil
+	}
+	switch {
+	case zeroing:
+		return deps.NotDone("cannot resize %s: %s went down while the added space was being zeroed; the guest's data is intact, but the added space may contain data of deleted volumes: to start the guest, run 'lvchange --deltag %s%s %s'", v.Name(), c.Executor, model.TagIncomplete, c.Key, v.Name()), nil
+	case p.Format != deps.FormatQcow2, !p.Shrink && v.Size < room: // the volume grows before its image
+		return deps.NotDone("cannot resize %s: its size is still %s, and %s is unavailable", v.Name(), api.FormatSize(v.Size), c.Executor), nil
+	}
+	return deps.NotYet("%s is unavailable, and the virtual size of the image on %s (%s allocated) cannot be determined; check it, then run 'virtlvm command resolve'", c.Executor, v.Name(), api.FormatSize(v.Size)), nil
+}
+
+// Result implements deps.Command.
+func (volumeResize) Result(_ context.Context, _ command.Command, p resizePlan) any {
+	v := model.Volume{ID: p.ID, Size: p.Room}
+	if p.Format == deps.FormatQcow2 { // its volume never shrinks
+		v.Size = max(p.Room, p.Old)
+	}
+	return deps.VolumeResult(p.Volume, v, p.Format, p.Size)
+}

@@ -1,0 +1,81 @@
+package volume
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+
+	"virtlvm/internal/base/model"
+	"virtlvm/internal/command"
+	"virtlvm/internal/command/deps"
+	"virtlvm/internal/engine/activation"
+)
+
+// extend enlarges the volume and zeroes the added space of a raw disk. Until that is done the volume is tagged as
+// incomplete, so that no guest can start with the new size and write where zeros are still to come.
+func (k volumeResize) extend(ctx context.Context, c command.Command, p resizePlan, v model.Volume) (warning string, err error) {
+	w, zero := activation.Work{Key: c.Key}, false
+	if p.Format == deps.FormatRaw && p.Room > p.Old {
+		zero, warning = k.WantsZeros(v, p.Zeroing)
+	}
+	if p.Room <= v.Size {
+		return warning, nil
+	}
+	if zero {
+		if v.Size != p.Old {
+			return "", deps.InUse("its size has changed since the command was accepted; repeat the command")
+		}
+		if err := k.Engine.Retag(ctx, w, v, []string{model.TagIncomplete + c.Key}, nil); err != nil {
+			return "", err
+		}
+	}
+	err = k.Engine.Resize(ctx, w, v, p.Room)
+	if !zero || deps.OutcomeUnknown(ctx, err) {
+		return warning, err
+	}
+	if err == nil {
+		v.Size = p.Room
+	}
+	return "", cmp.Or(k.zeroAdded(ctx, c, p, v), err)
+}
+
+// zeroAdded completes what extend has begun. Unless it is to be retried, it leaves the volume untagged.
+func (k volumeResize) zeroAdded(ctx context.Context, c command.Command, p resizePlan, v model.Volume) error {
+	w := activation.Work{Key: c.Key}
+	var failed error
+	if v.Size > p.Old {
+		failed = k.ZeroTail(ctx, c, v, p.Old, func() error { return k.unused(ctx, w, p, v) })
+	}
+	if deps.OutcomeUnknown(ctx, failed) {
+		return failed
+	}
+	if failed != nil {
+		if alone, _ := k.HeldExclusively(ctx, w, v); !alone || v.Size != p.Room || k.Engine.Resize(ctx, w, v, p.Old) != nil {
+			failed = fmt.Errorf("%w; the space after byte %d may contain data of deleted volumes", failed, p.Old)
+		}
+	}
+	if err := k.Engine.Retag(ctx, w, v, nil, []string{model.TagIncomplete + c.Key}); err != nil {
+		return deps.Undetermined("%v", err)
+	}
+	return failed
+}
+
+// unused returns nil if it is certain that nobody has been able to write to the added space.
+func (k volumeResize) unused(ctx context.Context, w activation.Work, p resizePlan, v model.Volume) error {
+	user, err := k.UserOf(v)
+	if err != nil {
+		return err
+	}
+	var unused bool
+	if user == nil {
+		unused, err = k.HeldExclusively(ctx, w, v)
+	} else {
+		var capacity int64
+		capacity, err = k.Virt.Capacity(ctx, user.UUID, user.Target)
+		unused = capacity > 0 && capacity+p.Room-p.Size <= p.Old // Room-Size is the LUKS header
+	}
+	if err == nil && (!unused || v.Size != p.Room) {
+		err = deps.InUse("the added space was not zeroed because it may be in use by now")
+	}
+	return err
+}

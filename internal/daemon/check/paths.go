@@ -1,0 +1,97 @@
+package check
+
+import (
+	"fmt"
+	"maps"
+	"slices"
+
+	"virtlvm/internal/san/lvm"
+)
+
+// Paths describes how this host reaches the physical volumes of the managed VGs.
+type Paths struct {
+	// Maps has the multipath devices by PV name.
+	Maps map[string]Multipath
+	// Twins has the other devices of a SCSI disk that LVM uses directly, by PV name. Fabric is set for such a disk if it
+	// is attached through iSCSI or Fibre Channel.
+	Twins  map[string][]string
+	Fabric map[string]bool
+	// Err is set if multipathd cannot be queried although there are multipath devices.
+	Err error
+}
+
+// Multipath is a multipath device.
+type Multipath struct {
+	Active, Total int // paths
+	// Queue is the time for which I/O is queued when no path is left, in seconds; negative if unlimited.
+	Queue int
+}
+
+func (f *Facts) managedPVs() (all []lvm.PV) {
+	for _, c := range f.managed() {
+		for _, pv := range f.PVs.Value {
+			if pv.VG == c.VG.Name {
+				all = append(all, pv)
+			}
+		}
+	}
+	return all
+}
+
+func checkPaths(f *Facts) Result {
+	if none, ok := f.needVGs(); !ok {
+		return none
+	}
+	if f.PVs.Err != nil {
+		return unknown(f.PVs.Err)
+	}
+	var found findings
+	var good []string
+	for _, pv := range f.managedPVs() {
+		const useMultipath = "enable multipathd, and let LVM use only the multipath device (see lvmdevices(8))"
+		switch m, multipath := f.Paths.Maps[pv.Name]; {
+		case pv.Missing:
+			found.fail("check the zoning and LUN mapping, and add the device with 'lvmdevices --adddev' if this host has a devices file",
+				"%s has a physical volume that this host does not see; guests with volumes on it cannot start here", pv.VG)
+		case len(f.Paths.Twins[pv.Name]) > 0:
+			found.fail(useMultipath, "LVM uses only the path %s of %s, although %s leads to the same LUN", pv.Name, pv.VG, join(f.Paths.Twins[pv.Name], ", "))
+		case f.Paths.Fabric[pv.Name]:
+			found.warn("add a second path, "+useMultipath, "%s of %s has a single path", pv.Name, pv.VG)
+		case !multipath:
+		case f.Paths.Err != nil:
+			found.warn("see 'multipath -ll'", "the paths of %s cannot be determined: %s", pv.Name, f.Paths.Err)
+		case m.Active < max(m.Total, 2):
+			found.warn("restore or add a path; see 'multipath -ll'", "%s of %s has %d of %d paths working", pv.Name, pv.VG, m.Active, m.Total)
+		default:
+			good = append(good, fmt.Sprintf("%s: %d paths", pv.Name, m.Active))
+		}
+	}
+	return found.result("%s", join(good, ", "))
+}
+
+// checkQueueing compares multipath's queueing with the 8 x io_timeout after which sanlock gives up a lockspace.
+func checkQueueing(f *Facts) Result {
+	var found findings
+	queues := map[string]bool{}
+	for _, pv := range f.managedPVs() {
+		m, multipath := f.Paths.Maps[pv.Name]
+		limit := 8 * f.Sanlock.Value.Spaces[pv.VG].IOTimeout
+		if !multipath || limit == 0 || f.Paths.Err != nil {
+			continue
+		}
+		queues[fmt.Sprintf("%d s", m.Queue)] = true
+		fix := fmt.Sprintf("in the overrides section of multipath.conf, set no_path_retry to %d divided by polling_interval", limit)
+		switch {
+		case m.Queue < 0:
+			found.fail(fix, "%s queues I/O indefinitely; if all paths fail, its guests cannot be stopped and the watchdog resets this host", pv.Name)
+		case m.Queue > limit:
+			found.warn(fix, "%s queues I/O for %d s, but sanlock gives up after %d s; the watchdog may reset this host", pv.Name, m.Queue, limit)
+		case m.Queue < limit/2:
+			found.warn(fix, "%s queues I/O for only %d s; guests get I/O errors in an outage that sanlock would survive (%d s)", pv.Name, m.Queue, limit)
+		}
+	}
+	if len(queues) == 0 {
+		return skip("no sanlock lockspace is on a multipath device that can be queried")
+	}
+	return found.result("%s", join(slices.Sorted(maps.Keys(queues)), ", "))
+}

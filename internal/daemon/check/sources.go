@@ -1,0 +1,116 @@
+package check
+
+import (
+	"context"
+	"io/fs"
+	"time"
+
+	"virtlvm/internal/api"
+	"virtlvm/internal/base/model"
+	"virtlvm/internal/base/run"
+	"virtlvm/internal/engine/activation"
+	"virtlvm/internal/engine/status"
+	"virtlvm/internal/libvirt/domain"
+	"virtlvm/internal/libvirt/running"
+	"virtlvm/internal/peer"
+	"virtlvm/internal/san/lease"
+	"virtlvm/internal/san/lvm"
+)
+
+// LVM queries LVM and device-mapper.
+type LVM interface {
+	Version(context.Context) (string, error)
+	Config(ctx context.Context, names ...string) (map[string]string, error)
+	PVs(context.Context) ([]lvm.PV, error)
+	Known(ctx context.Context, vgs ...string) (all map[model.VolumeID]bool, unlocked []string, err error)
+	Devices() (map[string]lvm.Device, error)
+	OpenCounts(context.Context) (map[string]int, error)
+}
+
+// Leases queries lvmlockd and sanlock.
+type Leases interface {
+	Local(context.Context) (lease.Local, error)
+	Lockspaces(context.Context) (all []lease.Lockspace, down bool, err error)
+	Daemon(context.Context) (lease.Daemon, error)
+	Renewals(ctx context.Context, vg string) ([]lease.Renewal, error)
+	Hosts(ctx context.Context, vg string) (map[int]lease.Host, error)
+	DiskHosts(ctx context.Context, vg string) (map[int]string, error)
+}
+
+// Engine is the part of the engine that the checks use.
+type Engine interface {
+	Conditions(context.Context) ([]status.Condition, error)
+	Status(context.Context) api.Status
+	AskMembers(ctx context.Context, vg string) map[string]error
+	Repair(ctx context.Context, r activation.Repair, by string, verify func(context.Context) error) (api.Command, error)
+}
+
+// Guests observes the running guests.
+type Guests interface {
+	Observe() (running.Snapshot, error)
+}
+
+// Resolver maps disk sources to logical volumes.
+type Resolver interface {
+	Resolve(domain.Source) (domain.Ref, bool, error)
+}
+
+// Peers are the other hosts.
+type Peers interface {
+	List(context.Context) ([]api.Peer, error)
+	Probe(ctx context.Context, name string) (peer.Report, error)
+	Each(ctx context.Context, names []string, fn func(ctx context.Context, name string) error) map[string]error
+}
+
+// Journal reads the database concurrently with its writer.
+type Journal interface {
+	Damage(context.Context) (string, error)
+	LastHook(ctx context.Context, bootID string, pid int, start uint64) (time.Time, error)
+	Activated(ctx context.Context, id model.VolumeID) (bool, error)
+	Close() error
+}
+
+// Sources are the inputs of a Checker.
+type Sources struct {
+	LVM      LVM
+	Leases   Leases
+	Engine   Engine
+	Guests   Guests
+	Resolver Resolver
+	Peers    Peers
+	Runner   run.Runner
+	// Journal opens the database; fs.ErrNotExist: there is none.
+	Journal func() (Journal, error)
+
+	Root, Proc, Sys fs.FS // the file system, /proc and /sys
+	// Have reports whether a program is installed.
+	Have func(program string) bool
+	// Stat returns the file information of a socket.
+	Stat func(path string) (fs.FileInfo, error)
+	// Version queries virtlvmd on a socket. On the peer socket it acts as a peer.
+	Version func(ctx context.Context, socket string) error
+	// Space returns the free space in a directory's file system.
+	Space func(path string) Space
+	// Label is the SELinux context of a file, given without the leading slash.
+	Label func(path string) (string, error)
+
+	Alone    bool // virtlvmd is not running
+	Host     string
+	BootID   string
+	Now      func() time.Time
+	Pause    func() // waits between two observations; if nil, only one is made
+	Uptime   func() time.Duration
+	Scope    func() []string            // VGs that the configuration names
+	Members  func() map[string][]string // of VGs with unsafe_claims; nil: there are none
+	Keep     func() time.Duration       // journal retention
+	Config   func() error               // validates the configuration file
+	RunDir   string
+	StateDir string
+	// BreakGlass returns the path of the break-glass file, or "" if it does not exist.
+	BreakGlass func() string
+	Spool      func() api.SpoolSummary
+	// Differing describes the guests whose disks differ between hosts. It is optional.
+	Differing func(context.Context) []string
+	// Registered audits the registered guests. It is optional.
+	Registered func(context.Context) (guests int, warnings []string)
+}

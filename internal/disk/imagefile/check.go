@@ -1,0 +1,111 @@
+package imagefile
+
+import (
+	"bytes"
+	"cmp"
+	"context"
+	"encoding/binary"
+	"encoding/json"
+	"fmt"
+	"io"
+	"slices"
+	"strings"
+
+	"virtlvm/internal/disk/hostfile"
+	"virtlvm/internal/disk/storage"
+)
+
+// exitLeaks is the exit code of qemu-img check for an image that only wastes space.
+const exitLeaks = 3
+
+func damaged(f hostfile.File, why string) error {
+	return invalid(f, "is truncated or damaged: %s; copy it again from its origin", why)
+}
+
+func reaches(f hostfile.File, end int64) error {
+	if end > f.Size {
+		return damaged(f, fmt.Sprintf("it has %d bytes, but the image needs at least %d", f.Size, end))
+	}
+	return nil
+}
+
+// Check reads the metadata of an image to find truncation and corruption. QEMU reads zeros beyond the end of a file,
+// so a truncated image would be copied and verified without an error.
+func (i Image) Check(ctx context.Context, fs *hostfile.FS) error {
+	switch i.Format {
+	case storage.Raw:
+		return nil
+	case storage.Qcow2:
+		start, err := fs.Read(ctx, i.File, 0, maxHeader)
+		if err = cmp.Or(err, reaches(i.File, sector)); err != nil {
+			return err
+		}
+		if h, err := storage.ParseHeader(start, i.Format); err == nil && h.Keys.Length > 0 {
+			return checkEncrypted(ctx, fs, i.File, start, h)
+		}
+	}
+	if err := i.query(ctx, fs, "check", io.Discard); err != nil {
+		return err
+	}
+	if i.Format == VMDK && len(i.Data) > 0 {
+		return i.checkExtents(ctx, fs)
+	}
+	return i.checkMap(ctx, fs)
+}
+
+func (i Image) query(ctx context.Context, fs *hostfile.FS, subcommand string, stdout io.Writer) error {
+	var stderr strings.Builder
+	code, err := fs.Run(ctx, i.Files(), append([]string{"qemu-img"}, i.args(subcommand)...), stdout, &stderr)
+	if code != 0 && code != exitLeaks {
+		return damaged(i.File, firstMessage(stderr.String()))
+	}
+	return err
+}
+
+// checkMap finds an incomplete last cluster, which qemu-img check tolerates.
+func (i Image) checkMap(ctx context.Context, fs *hostfile.FS) error {
+	var out bytes.Buffer
+	if err := i.query(ctx, fs, "map", &out); err != nil {
+		return err
+	}
+	var ranges []struct {
+		Offset *int64
+		Length int64
+		Data   bool
+	}
+	if err := json.Unmarshal(out.Bytes(), &ranges); err != nil {
+		return fmt.Errorf("cannot parse the allocation map of %s: %w", i.File.Path, err)
+	}
+	var end int64
+	for _, r := range ranges {
+		if r.Data && r.Offset != nil {
+			end = max(end, *r.Offset+r.Length)
+		}
+	}
+	return reaches(i.Files()[len(i.Data)], end)
+}
+
+// checkEncrypted follows the cluster tables of a qcow2 image that qemu-img cannot open without its key. The layout
+// is that of QEMU's docs/interop/qcow2.rst.
+func checkEncrypted(ctx context.Context, fs *hostfile.FS, f hostfile.File, start []byte, h storage.Header) error {
+	const offsetMask, maxL1Size = 1<<56 - 512, 32 << 20
+	be := binary.BigEndian
+	offsetIn := func(b []byte) int64 { return int64(be.Uint64(b) & offsetMask) }
+	eachEntry := func(table, length int64, entrySize int, visit func(offset int64) error) error {
+		entries, err := fs.Read(ctx, f, table, length)
+		for err = cmp.Or(err, reaches(f, table+length)); err == nil && len(entries) >= entrySize; entries = entries[entrySize:] {
+			if offset := offsetIn(entries); offset != 0 {
+				err = visit(offset)
+			}
+		}
+		return err
+	}
+	cluster := int64(1) << be.Uint32(start[20:])
+	entrySize, written := 8, cluster
+	if slices.Contains(h.Options, "extended_l2=on") {
+		entrySize, written = 16, cluster/32
+	}
+	return eachEntry(offsetIn(start[40:]), min(int64(be.Uint32(start[36:]))*8, maxL1Size), 8, func(l2 int64) error {
+		return eachEntry(l2, cluster, entrySize, func(data int64) error { return reaches(f, data+min(written, cmp.Or(h.Size%cluster, cluster))) })
+	})
+}

@@ -1,0 +1,100 @@
+package imagefile
+
+import (
+	"bytes"
+	"context"
+	"encoding/binary"
+	"regexp"
+	"strconv"
+	"strings"
+
+	"virtlvm/internal/disk/hostfile"
+)
+
+const vmdkMagic = "KDMV"
+
+// sparseHeader starts a sparse extent. Sizes and offsets are in sectors.
+type sparseHeader struct {
+	_                                           [12]byte
+	Capacity, Grain, Descriptor, DescriptorSize int64
+	_                                           [20]byte
+	FirstGrain                                  int64
+	_                                           [5]byte
+	Compression                                 uint16
+}
+
+func parseSparse(start []byte) (h sparseHeader, ok bool) {
+	_, err := binary.Decode(start, binary.LittleEndian, &h)
+	return h, err == nil && bytes.HasPrefix(start, []byte(vmdkMagic))
+}
+
+var (
+	extentLine = regexp.MustCompile(`(?m)^\s*(RW|RDONLY|NOACCESS)\s.*`)
+	// QEMU silently skips other extents, which shifts the data after them.
+	usableExtent = regexp.MustCompile(`^RW\s+(\d{1,15})\s+(FLAT|VMFS|SPARSE|VMFSSPARSE|SESPARSE)\s+"([^"]+)"\s*(\d{0,15})$`)
+	parentName   = regexp.MustCompile(`parentFileNameHint\s*=\s*"([^"]+)"`)
+	parentID     = regexp.MustCompile(`parentCID\s*=\s*(\w+)`)
+)
+
+func (d *Description) parseVMDK(start []byte, open Opener) error {
+	h, sparse := parseSparse(start)
+	if sparse {
+		// With a capacity of 0, QEMU would open the extents that the embedded descriptor names.
+		if h.Capacity == 0 || h.Descriptor != 1 {
+			return invalid(d.File, "is not a self-contained VMDK image; specify its descriptor file")
+		}
+		start = start[min(sector, len(start)):]
+	}
+	descriptor, _, _ := strings.Cut(string(start), "\x00")
+	if m := parentName.FindStringSubmatch(descriptor); m != nil {
+		d.Header.Backing, d.Header.BackingFormat = m[1], VMDK
+	} else if m := parentID.FindStringSubmatch(descriptor); m != nil && !strings.EqualFold(m[1], "ffffffff") {
+		return invalid(d.File, "depends on a parent image that it does not name; consolidate its snapshots first")
+	}
+	extents := extentLine.FindAllString(descriptor, -1)
+	switch {
+	case len(extents) == 0 || sparse && len(extents) > 1:
+		return invalid(d.File, "is truncated, or only one extent of a VMDK image; check the file, or specify the descriptor file")
+	case sparse:
+		return nil
+	}
+	d.File.ByName = true // QEMU finds the extents relative to it
+	for _, line := range extents {
+		if err := d.addExtent(strings.TrimSpace(line), open); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func (d *Description) addExtent(line string, open Opener) error {
+	m := usableExtent.FindStringSubmatch(line)
+	if m == nil {
+		return invalid(d.File, "has the unsupported extent %q; convert it to a single file first", line)
+	}
+	f, err := open("extent", m[3])
+	if err != nil {
+		return err
+	}
+	d.Data = append(d.Data, f)
+	if m[2] != "FLAT" && m[2] != "VMFS" {
+		return nil
+	}
+	length, _ := strconv.ParseInt(m[1], 10, 64)
+	offset, _ := strconv.ParseInt(m[4], 10, 64)
+	return reaches(f, (offset+length)*sector)
+}
+
+// checkExtents finds a sparse extent that ends within a grain, which qemu-img check overlooks.
+func (i Image) checkExtents(ctx context.Context, fs *hostfile.FS) error {
+	for _, f := range i.Data {
+		start, err := fs.Read(ctx, f, 0, sector)
+		if err != nil {
+			return err
+		}
+		if h, ok := parseSparse(start); ok && h.Compression == 0 && h.Grain > 0 && h.Capacity%h.Grain == 0 && (f.Size/sector-h.FirstGrain)%h.Grain != 0 {
+			return damaged(f, "its last grain is incomplete")
+		}
+	}
+	return nil
+}

@@ -1,0 +1,29 @@
+package storage
+
+import (
+	"fmt"
+
+	"virtlvm/internal/api"
+	"virtlvm/internal/base/model"
+)
+
+// SavedUse returns the use by a guest that writes the volume and has a managed-save image.
+func (v Volume) SavedUse() (api.VolumeUse, bool) {
+	for _, u := range v.Uses {
+		if u.Saved && u.Part == api.PartDisk && u.Role == string(model.RoleWritable) {
+			return u, true
+		}
+	}
+	return api.VolumeUse{}, false
+}
+
+// CheckLockable refuses to let a host lock the volume if its guest is saved on another host. Even a reader would replace
+// that host as the last holder of the lock, after which the guest is not allowed to resume.
+func (v Volume) CheckLockable(host string) error {
+	if u, saved := v.SavedUse(); saved && u.Host != host {
+		return api.NewError(api.KindInUse, fmt.Sprintf(
+			"%s is a disk of guest %s, which has a managed-save image on %s and could not resume after %s had locked the volume; use it with --host %[3]s, or run 'virsh managedsave-remove %[2]s' there",
+			v.Name(), u.Guest, u.Host, host))
+	}
+	return nil
+}

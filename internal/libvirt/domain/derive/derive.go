@@ -1,0 +1,70 @@
+// Package derive creates the definition of a new guest from that of an existing one, so that both can run at the same
+// time. It edits the document tree, because a round trip through libvirtxml would drop unknown elements.
+package derive
+
+import (
+	"errors"
+	"fmt"
+	"strings"
+	"unicode"
+	"unicode/utf8"
+
+	"github.com/beevik/etree"
+
+	"virtlvm/internal/libvirt/domain"
+)
+
+// Guest describes the new guest.
+type Guest struct {
+	Name, UUID string
+	// Disks contains the new storage by domain.Disk.Target. Every writable disk that is not shareable needs an entry.
+	Disks map[string]Disk
+}
+
+// Disk is the block device that replaces the source of a disk or of the NVRAM.
+type Disk struct {
+	Device, Format string
+	// SameChain keeps the declared backing chain. Otherwise libvirt reads the chain from the image header.
+	SameChain bool
+}
+
+// maxName leaves room for the suffixes of the files that libvirt names after a guest.
+const maxName = 200
+
+// CheckName validates the name of a new guest.
+func CheckName(name string) error {
+	var problem string
+	switch {
+	case name == "" || len(name) > maxName:
+		problem = fmt.Sprintf("it must have 1 to %d bytes", maxName)
+	case !utf8.ValidString(name) || strings.ContainsFunc(name, func(r rune) bool { return r == '/' || !unicode.IsPrint(r) }):
+		problem = "it must not contain slashes or unprintable characters"
+	case name[0] == '.' || name[0] == '-' || strings.TrimSpace(name) != name:
+		problem = "it must not begin with a dot, dash or space, or end with a space"
+	default:
+		return nil
+	}
+	return fmt.Errorf("invalid guest name %q: %s", name, problem)
+}
+
+// Definition returns the new guest's XML, which depends only on the arguments. It fails if both guests would write the
+// same storage. The caller supplies the content of the disks and the NVRAM.
+func Definition(source []byte, g Guest) ([]byte, error) {
+	old, err := domain.Parse(source)
+	if err != nil {
+		return nil, err
+	}
+	doc := etree.NewDocument()
+	if err := errors.Join(CheckName(g.Name), doc.ReadFromBytes(source)); err != nil {
+		return nil, err
+	}
+	root := doc.Root()
+	if err := g.checkDevices(root, old); err != nil {
+		return nil, err
+	}
+	g.setIdentity(root, old)
+	g.setDisks(root)
+	g.renameFiles(root, old.Name)
+	doc.WriteSettings = etree.WriteSettings{CanonicalText: true, CanonicalAttrVal: true} // preserves escaped white space
+	return doc.WriteToBytes()
+}

@@ -1,0 +1,102 @@
+package rpc
+
+import (
+	"context"
+	"fmt"
+	"strings"
+
+	"github.com/digitalocean/go-libvirt"
+	"libvirt.org/go/libvirtxml"
+)
+
+// Disk is a block device as a disk of a guest.
+type Disk struct {
+	Device   string // its path
+	Target   string // such as "vdb"; the prefix determines the bus
+	Format   string // "raw", "qcow2"
+	ReadOnly bool
+	Secret   string // UUID of the libvirt secret of a LUKS-encrypted image
+}
+
+// Where selects what a device change applies to.
+type Where string
+
+// To the running guest, or to its definition.
+const (
+	InGuest      Where = "live"
+	InDefinition Where = "config"
+)
+
+func (w Where) flag() uint32 {
+	if w == InDefinition {
+		return uint32(libvirt.DomainDeviceModifyConfig)
+	}
+	return uint32(libvirt.DomainDeviceModifyLive)
+}
+
+// document returns the <disk> element. Host caching is disabled, as live migration on shared storage
+// requires.
+func (d Disk) document() (string, error) {
+	x := libvirtxml.DomainDisk{
+		Device: "disk",
+		Driver: &libvirtxml.DomainDiskDriver{Name: "qemu", Type: d.Format, Cache: "none"},
+		Source: d.source(),
+		Target: &libvirtxml.DomainDiskTarget{Dev: d.Target, Bus: d.bus()},
+	}
+	if d.ReadOnly {
+		x.ReadOnly = &libvirtxml.DomainDiskReadOnly{}
+	}
+	return x.Marshal()
+}
+
+func (d Disk) source() *libvirtxml.DomainDiskSource {
+	s := &libvirtxml.DomainDiskSource{Block: &libvirtxml.DomainDiskSourceBlock{Dev: d.Device}}
+	if d.Secret != "" {
+		s.Encryption = &libvirtxml.DomainDiskEncryption{Format: "luks", Secrets: []libvirtxml.DomainDiskSecret{{Type: "passphrase", UUID: d.Secret}}}
+	}
+	return s
+}
+
+func (d Disk) bus() string {
+	switch {
+	case strings.HasPrefix(d.Target, "sd"):
+		return "scsi"
+	case strings.HasPrefix(d.Target, "hd"):
+		return "ide"
+	case strings.HasPrefix(d.Target, "xvd"):
+		return "xen"
+	}
+	return "virtio"
+}
+
+// AttachDisk attaches a disk. libvirt calls no hook for this, so the device must already be active.
+func (v *Virt) AttachDisk(ctx context.Context, uuid string, disk Disk, where Where) error {
+	return tell(ctx, v, fmt.Sprintf("attach %s as disk %s (%s)", disk.Device, disk.Target, where), uuid, func(l *libvirt.Libvirt, dom libvirt.Domain) error {
+		doc, err := disk.document()
+		if err != nil {
+			return err
+		}
+		return l.DomainAttachDeviceFlags(dom, doc, where.flag())
+	})
+}
+
+// DetachDisk detaches a disk. For a running guest this is asynchronous; the status file shows when the
+// guest has released it.
+func (v *Virt) DetachDisk(ctx context.Context, uuid string, disk Disk, where Where) error {
+	return tell(ctx, v, fmt.Sprintf("detach disk %s (%s)", disk.Target, where), uuid, func(l *libvirt.Libvirt, dom libvirt.Domain) error {
+		doc, err := disk.document()
+		if err != nil {
+			return err
+		}
+		return l.DomainDetachDeviceFlags(dom, doc, where.flag())
+	})
+}
+
+// BlockResize sets the size of a running guest's disk, in bytes. The device must be large enough. It removes
+// inconsistent bitmaps, with which QEMU would refuse.
+func (v *Virt) BlockResize(ctx context.Context, uuid, target string, size int64) error {
+	return tell(ctx, v, "resize disk "+target, uuid, func(l *libvirt.Libvirt, dom libvirt.Domain) error {
+		resize := func() error { return l.DomainBlockResize(dom, target, uint64(size), libvirt.DomainBlockResizeBytes) } //nolint:gosec // bytes of a disk fit
+		return despiteInconsistentBitmaps(resize, func(name string) error { return removeTopBitmap(l, dom, target, name) })
+	})
+}

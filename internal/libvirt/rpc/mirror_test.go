@@ -1,0 +1,70 @@
+package rpc
+
+import (
+	"encoding/xml"
+	"strings"
+	"testing"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+)
+
+func devicesWith(backing string) string {
+	return "<devices><disk type='block'><driver type='qcow2'/><source dev='/dev/vg/a' index='1'><seclabel model='dac' relabel='no'/></source>" +
+		backing + "<target dev='vda'/><encryption format='luks'><secret type='passphrase' uuid='top'/></encryption></disk></devices>"
+}
+
+func TestMirrorXML(t *testing.T) {
+	const plain = "<backingStore type='block'><format type='raw'/><source dev='/dev/vg/base'></source><backingStore/></backingStore>"
+	for name, tt := range map[string]struct {
+		live, defined     string
+		shallow, declared bool
+	}{
+		"no chain":        {live: "<backingStore/>"},
+		"detected chain":  {live: plain, shallow: true},
+		"declared chain":  {plain, plain, true, true},
+		"encrypted chain": {strings.Replace(plain, "</source>", "<encryption format='luks'/></source>", 1), "", true, true},
+	} {
+		domain := func(backing string) []byte { return []byte("<domain>" + devicesWith(backing) + "</domain>") }
+		doc, shallow, err := mirrorXML(domain(tt.live), domain(tt.defined), "vda", "/dev/two/a", "qcow2")
+		require.NoError(t, err, name)
+		assert.Equal(t, tt.shallow, shallow, name)
+		assert.Equal(t, tt.declared, strings.Contains(doc, "/dev/vg/base"), name)
+		assert.Regexp(t, `(?s)<source dev="/dev/two/a">.*relabel="no".*uuid="top".*</source>`, doc, name)
+	}
+}
+
+func TestFileDestination(t *testing.T) {
+	dom := []byte("<domain>" + devicesWith("") + "</domain>")
+	mirror, _, err := mirrorXML(dom, dom, "vda", "/srv/a&b", "qcow2")
+	require.NoError(t, err)
+	defined := replaceSources(dom, "vda", DiskSource{Path: "/dev/vg/a"}, DiskSource{Path: "/srv/a&b"})
+	for _, doc := range []string{mirror, string(defined)} {
+		assert.Regexp(t, `(?s)<disk type="file".*file="/srv/a&amp;b".*relabel=.no.*uuid=.top`, doc)
+	}
+}
+
+func TestReplaceSourcesInSnapshot(t *testing.T) {
+	doc := "<domainsnapshot><disks><disk name='vda'/></disks><domain>" + devicesWith("") + "</domain><inactiveDomain>" + devicesWith("") + "</inactiveDomain></domainsnapshot>"
+	got := replaceSources([]byte(doc), "vda", DiskSource{Path: "/dev/vg/a"}, DiskSource{Path: "/dev/second/a"})
+	var want, have xmlNode
+	require.NoError(t, xml.Unmarshal([]byte(strings.ReplaceAll(doc, "/dev/vg/a", "/dev/second/a")), &want))
+	require.NoError(t, xml.Unmarshal(got, &have))
+	want.assertEqual(t, have)
+}
+
+type xmlNode struct {
+	XMLName  xml.Name
+	Attrs    []xml.Attr `xml:",any,attr"`
+	Children []xmlNode  `xml:",any"`
+}
+
+func (n xmlNode) assertEqual(t *testing.T, other xmlNode) {
+	t.Helper()
+	assert.Equal(t, n.XMLName, other.XMLName)
+	assert.ElementsMatch(t, n.Attrs, other.Attrs)
+	require.Len(t, other.Children, len(n.Children))
+	for i, child := range n.Children {
+		child.assertEqual(t, other.Children[i])
+	}
+}

@@ -1,0 +1,39 @@
+package rpc
+
+import (
+	"cmp"
+	"context"
+	"encoding/json"
+	"errors"
+
+	"github.com/digitalocean/go-libvirt"
+)
+
+type monitorError struct{ Class, Desc string }
+
+func (e *monitorError) Error() string { return e.Desc }
+
+// monitorCommand runs a QMP command for which libvirt has no API. libvirt then reports the guest as tainted.
+func monitorCommand(l *libvirt.Libvirt, dom libvirt.Domain, name string, args map[string]any) error {
+	command, err := json.Marshal(map[string]any{"execute": name, "arguments": args})
+	if err != nil {
+		return err
+	}
+	text, err := l.QEMUDomainMonitorCommand(dom, string(command), 0)
+	var reply struct{ Error *monitorError }
+	if err = cmp.Or(err, json.Unmarshal([]byte(text), &reply)); err == nil && reply.Error != nil {
+		return reply.Error
+	}
+	return err
+}
+
+// ActivateDisks lets QEMU take over the images of a paused guest. It does nothing before QEMU 10.
+func (v *Virt) ActivateDisks(ctx context.Context, uuid string) error {
+	return tell(ctx, v, "activate the disks of the paused guest", uuid, func(l *libvirt.Libvirt, dom libvirt.Domain) error {
+		err := monitorCommand(l, dom, "blockdev-set-active", map[string]any{"active": true})
+		if e, ok := errors.AsType[*monitorError](err); ok && e.Class == "CommandNotFound" {
+			return nil
+		}
+		return err
+	})
+}

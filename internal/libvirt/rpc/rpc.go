@@ -1,0 +1,171 @@
+// Package rpc is a pure Go RPC client for libvirt. It reads information that the status files lack,
+// such as job progress, and copies, attaches, detaches, resizes and redefines disks.
+//
+// Never access a domain while handling a hook call: libvirt waits for the hook, so this would deadlock.
+// Every call has a deadline, because other hooks can also block it.
+package rpc
+
+import (
+	"cmp"
+	"context"
+	"encoding/hex"
+	"errors"
+	"fmt"
+	"io/fs"
+	"net"
+	"path/filepath"
+	"strings"
+	"time"
+
+	"github.com/digitalocean/go-libvirt"
+	"github.com/digitalocean/go-libvirt/socket/dialers"
+
+	"virtlvm/internal/api"
+)
+
+// DefaultTimeout applies if Options.Timeout is zero.
+const DefaultTimeout = 10 * time.Second
+
+// Options configure the connection to libvirt.
+type Options struct {
+	// Dir holds libvirt's sockets, "/run/libvirt".
+	Dir     string
+	Timeout time.Duration // of one call; 0: DefaultTimeout
+
+	uri  libvirt.ConnectURI      // default: the QEMU driver
+	wrap func(net.Conn) net.Conn // see tapped
+}
+
+// Virt accesses the local libvirt. Calls are rare, so each opens a connection, and a libvirt restart
+// affects only calls in progress. It is safe for concurrent use. Errors are *api.Error.
+type Virt struct{ o Options }
+
+// New returns a client without opening a connection.
+func New(o Options) *Virt {
+	if o.Timeout == 0 {
+		o.Timeout = DefaultTimeout
+	}
+	return &Virt{o}
+}
+
+// Sockets in order of preference. libvirtd comes first, because on a host with both, connecting to
+// virtqemud would start a second daemon. With modular daemons, virtproxyd serves the first name.
+// Queries prefer the read-only sockets.
+var (
+	writeSockets = []string{"libvirt-sock", "virtqemud-sock"}
+	readSockets  = []string{"libvirt-sock-ro", "virtqemud-sock-ro", "libvirt-sock", "virtqemud-sock"}
+)
+
+func (v *Virt) dial(ctx context.Context, sockets []string) (net.Conn, error) {
+	var d net.Dialer
+	var failed error
+	for _, name := range sockets {
+		conn, err := d.DialContext(ctx, "unix", filepath.Join(v.o.Dir, name))
+		if err == nil {
+			if v.o.wrap != nil {
+				conn = v.o.wrap(conn)
+			}
+			return conn, nil
+		}
+		if failed == nil || errors.Is(failed, fs.ErrNotExist) {
+			failed = err
+		}
+	}
+	return nil, failed
+}
+
+// call runs do on a new connection. A result that arrives after the deadline is discarded.
+func call[T any](ctx context.Context, v *Virt, what string, sockets []string, do func(*libvirt.Libvirt) (T, error)) (T, error) {
+	type answer struct {
+		value T
+		err   error
+	}
+	ctx, cancel := context.WithTimeout(ctx, v.o.Timeout)
+	defer cancel()
+	conn, err := v.dial(ctx, sockets)
+	if err != nil {
+		var none T
+		return none, api.WrapError(api.KindUnreachable, fmt.Sprintf("cannot %s: libvirt cannot be reached: %v", what, err), err)
+	}
+	// Closing also aborts a pending call, because the library has no deadlines.
+	defer func() { _ = conn.Close() }()
+	l := libvirt.NewWithDialer(dialers.NewAlreadyConnected(conn))
+	done := make(chan answer, 1)
+	go func() {
+		var a answer
+		if a.err = l.ConnectToURI(cmp.Or(v.o.uri, libvirt.QEMUSystem)); a.err == nil {
+			a.value, a.err = do(l)
+		}
+		done <- a
+	}()
+	select {
+	case a := <-done:
+		return a.value, explain(what, a.err)
+	case <-ctx.Done():
+		var none T
+		return none, explain(what, ctx.Err())
+	}
+}
+
+// explain converts a libvirt error to an *api.Error.
+func explain(what string, err error) error {
+	if err == nil {
+		return nil
+	}
+	var typed *api.Error
+	if errors.As(err, &typed) {
+		return err
+	}
+	kind := api.KindInternal
+	text := strings.Join(strings.Fields(err.Error()), " ")
+	var remote libvirt.Error
+	switch {
+	case errors.Is(err, context.DeadlineExceeded), errors.Is(err, context.Canceled):
+		kind, text = api.KindUnknown, "libvirt timed out; it may be waiting for a hook or for another operation on the guest"
+	case errors.As(err, &remote):
+		switch libvirt.ErrorNumber(remote.Code) { //nolint:gosec // libvirt's numbers are small
+		case libvirt.ErrNoDomain:
+			kind = api.KindNotFound
+		case libvirt.ErrOperationInvalid:
+			kind = api.KindInUse
+		default:
+		}
+		text = strings.Join(strings.Fields(remote.Message), " ")
+	case errors.Is(err, libvirt.ErrInterrupted):
+		kind, text = api.KindUnknown, "the connection to libvirt was lost before it responded"
+	}
+	return api.WrapError(kind, fmt.Sprintf("cannot %s: %s", what, text), err)
+}
+
+// ask runs do for the guest with the given UUID.
+func ask[T any](ctx context.Context, v *Virt, what, uuid string, sockets []string, do func(*libvirt.Libvirt, libvirt.Domain) (T, error)) (T, error) {
+	id, err := parseUUID(what, uuid)
+	if err != nil {
+		var none T
+		return none, err
+	}
+	return call(ctx, v, what, sockets, func(l *libvirt.Libvirt) (T, error) {
+		dom, err := l.DomainLookupByUUID(id)
+		if err != nil {
+			var none T
+			return none, err
+		}
+		return do(l, dom)
+	})
+}
+
+// tell is ask for modifications, which return no value.
+func tell(ctx context.Context, v *Virt, what, uuid string, do func(*libvirt.Libvirt, libvirt.Domain) error) error {
+	_, err := ask(ctx, v, what, uuid, writeSockets, func(l *libvirt.Libvirt, dom libvirt.Domain) (struct{}, error) {
+		return struct{}{}, do(l, dom)
+	})
+	return err
+}
+
+func parseUUID(what, uuid string) (id libvirt.UUID, err error) {
+	raw, err := hex.DecodeString(strings.ReplaceAll(uuid, "-", ""))
+	if err != nil || len(raw) != len(id) {
+		return id, api.NewError(api.KindBadRequest, fmt.Sprintf("cannot %s: invalid UUID %q", what, uuid))
+	}
+	return libvirt.UUID(raw), nil
+}

@@ -1,0 +1,51 @@
+package rpc
+
+import (
+	"context"
+	"fmt"
+
+	"github.com/digitalocean/go-libvirt"
+
+	"virtlvm/internal/api"
+)
+
+// Active reports whether a guest is running. Unlike the status file, it also covers a start that is in progress.
+func (v *Virt) Active(ctx context.Context, uuid string) (bool, error) {
+	return ask(ctx, v, "query the state of the guest", uuid, readSockets, func(l *libvirt.Libvirt, dom libvirt.Domain) (bool, error) {
+		active, err := l.DomainIsActive(dom)
+		return active != 0, err
+	})
+}
+
+// Undefine removes the definition of a stopped guest and keeps its NVRAM and TPM state. An unknown guest is not an
+// error. A running guest remains defined, and the error is api.KindInUse.
+func (v *Virt) Undefine(ctx context.Context, uuid string) error {
+	err := tell(ctx, v, "undefine the guest", uuid, func(l *libvirt.Libvirt, dom libvirt.Domain) error {
+		doc, err := l.DomainGetXMLDesc(dom, libvirt.DomainXMLInactive|libvirt.DomainXMLSecure)
+		if err != nil {
+			return err
+		}
+		active, err := l.DomainIsActive(dom)
+		if err != nil {
+			return err
+		}
+		if active == 0 {
+			if err := l.DomainUndefineFlags(dom, libvirt.DomainUndefineKeepNvram|libvirt.DomainUndefineKeepTpm); err != nil {
+				return err
+			}
+			if active, err = l.DomainIsActive(dom); err != nil || active == 0 {
+				return err
+			}
+		}
+		// A concurrent start may have left the guest transient, and libvirt deletes the TPM state of a transient
+		// guest when it stops.
+		if _, err := l.DomainDefineXML(doc); err != nil {
+			return err
+		}
+		return api.NewError(api.KindInUse, fmt.Sprintf("cannot undefine guest %s: it has been started", dom.Name))
+	})
+	if api.KindOf(err) == api.KindNotFound {
+		return nil
+	}
+	return err
+}

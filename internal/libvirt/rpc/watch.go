@@ -1,0 +1,118 @@
+package rpc
+
+import (
+	"context"
+	"errors"
+	"net"
+	"os"
+	"path/filepath"
+	"strconv"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/digitalocean/go-libvirt"
+	"github.com/digitalocean/go-libvirt/socket/dialers"
+	"golang.org/x/sys/unix"
+)
+
+// deviceEvents are the events that can change a guest's set of volumes.
+var deviceEvents = []libvirt.DomainEventID{
+	libvirt.DomainEventIDDeviceAdded, libvirt.DomainEventIDDeviceRemoved, libvirt.DomainEventIDDeviceRemovalFailed,
+	libvirt.DomainEventIDBlockJob, libvirt.DomainEventIDJobCompleted,
+}
+
+// Watch calls changed after each device or job event until ctx is done, as a hint to reread the status
+// files. It connects only while libvirt is running and worth returns true, because a connection would
+// start the daemon and prevent its idle exit. The status files cover any missed events.
+func (v *Virt) Watch(ctx context.Context, worth func() bool, pause time.Duration, changed func()) {
+	v.watch(ctx, deviceEvents, worth, pause, changed)
+}
+
+func (v *Virt) watch(ctx context.Context, ids []libvirt.DomainEventID, worth func() bool, pause time.Duration, changed func()) {
+	for {
+		if sockets := v.serving(); len(sockets) > 0 && worth() {
+			// Retry after any error.
+			_ = v.listen(ctx, sockets, ids, worth, pause, changed)
+		}
+		select {
+		case <-ctx.Done():
+			return
+		case <-time.After(pause):
+		}
+	}
+}
+
+// serving returns the sockets of the running libvirt daemon.
+func (v *Virt) serving() []string {
+	for daemon, sockets := range map[string][]string{
+		"libvirtd":  {"libvirt-sock-ro", "libvirt-sock"},
+		"virtqemud": {"virtqemud-sock-ro", "virtqemud-sock"},
+	} {
+		if v.running(daemon) {
+			return sockets
+		}
+	}
+	return nil
+}
+
+// running reports whether a libvirt daemon is running.
+func (v *Virt) running(daemon string) bool {
+	text, err := os.ReadFile(filepath.Join(filepath.Dir(v.o.Dir), daemon+".pid"))
+	if err != nil {
+		return false
+	}
+	pid, err := strconv.Atoi(strings.TrimSpace(string(text)))
+	return err == nil && pid > 0 && !errors.Is(unix.Kill(pid, 0), unix.ESRCH)
+}
+
+// listen returns when the connection is lost or worth returns false.
+func (v *Virt) listen(ctx context.Context, sockets []string, ids []libvirt.DomainEventID, worth func() bool, pause time.Duration, changed func()) error {
+	conn, err := v.dial(ctx, sockets)
+	if err != nil {
+		return err
+	}
+	var readers sync.WaitGroup
+	defer readers.Wait()
+	defer func() { _ = conn.Close() }() // ends all streams
+	defer context.AfterFunc(ctx, func() { _ = conn.Close() })()
+	l, err := v.subscribe(conn, ids, &readers, changed)
+	if err != nil {
+		return err
+	}
+	changed() // catch up on earlier changes
+	ticks := time.NewTicker(pause)
+	defer ticks.Stop()
+	for {
+		select {
+		case <-l.Disconnected():
+			return nil
+		case <-ticks.C:
+			if !worth() {
+				return nil
+			}
+		}
+	}
+}
+
+// subscribe registers for the events within the call timeout.
+func (v *Virt) subscribe(conn net.Conn, ids []libvirt.DomainEventID, readers *sync.WaitGroup, changed func()) (*libvirt.Libvirt, error) {
+	defer time.AfterFunc(v.o.Timeout, func() { _ = conn.Close() }).Stop()
+	l := libvirt.NewWithDialer(dialers.NewAlreadyConnected(conn))
+	if err := l.ConnectToURI(libvirt.QEMUSystem); err != nil {
+		return nil, err
+	}
+	for _, id := range ids {
+		// The streams end when the connection closes, not through a context.
+		events, err := l.SubscribeEvents(context.Background(), id, nil)
+		if err != nil {
+			return nil, err
+		}
+		readers.Go(func() {
+			for range events {
+				changed()
+			}
+		})
+	}
+	return l, nil
+}

@@ -1,0 +1,165 @@
+package running
+
+import (
+	"bytes"
+	"errors"
+	"fmt"
+	"io"
+	"io/fs"
+	"maps"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+
+	"golang.org/x/sys/unix"
+)
+
+// maxStatus is the largest status file that is read, in bytes.
+const maxStatus = 64 << 20
+
+const statusSuffix = ".xml"
+
+// Observe returns the current state of all guests. An error applies to the whole directory and leaves every guest
+// unknown. Problems with individual files are in Snapshot.Unknown.
+func (o *Observer) Observe() (Snapshot, error) {
+	s := Snapshot{ByUUID: map[string]Guest{}}
+	known := o.known()
+	names, err := o.names(known)
+	if err != nil {
+		return Snapshot{}, err
+	}
+	o.forget(names)
+	for _, name := range names {
+		path := filepath.Join(o.dir, name+statusSuffix)
+		doc, err := readStatus(path)
+		if errors.Is(err, fs.ErrNotExist) {
+			continue
+		}
+		var g Guest
+		if err == nil {
+			g, err = o.parsed(name, doc)
+		}
+		if err == nil && g.Name != name {
+			err = fmt.Errorf("%w: the guest name does not match the file name", errShape)
+		}
+		if err != nil {
+			s.Unknown = append(s.Unknown, UnknownFile{Path: path, Name: name, UUID: g.UUID, Reason: err.Error()})
+			continue
+		}
+		s.add(g, path)
+	}
+	o.outlived(&s, known)
+	for uuid, g := range s.ByUUID {
+		o.checkProcess(&g, known[uuid])
+		if g.Alive == Gone && g.State == "" {
+			delete(s.ByUUID, uuid)
+			continue
+		}
+		s.ByUUID[uuid] = g
+	}
+	o.remember(s)
+	return s, nil
+}
+
+// add adds a guest to the snapshot. If two files have the same UUID, neither is trusted.
+func (s *Snapshot) add(g Guest, path string) {
+	const reason = "two status files have the same UUID"
+	unknown := func(name, path string) {
+		s.Unknown = append(s.Unknown, UnknownFile{Path: path, Name: name, UUID: g.UUID, Reason: reason})
+	}
+	if twin, found := s.ByUUID[g.UUID]; found {
+		delete(s.ByUUID, g.UUID)
+		unknown(twin.Name, filepath.Join(filepath.Dir(path), twin.Name+statusSuffix))
+		unknown(g.Name, path)
+		return
+	}
+	for _, u := range s.Unknown {
+		if u.UUID == g.UUID {
+			unknown(g.Name, path)
+			return
+		}
+	}
+	s.ByUUID[g.UUID] = g
+}
+
+// outlived adds, with an empty State, the guests whose status file has disappeared since the last observation. Their
+// QEMU must be checked, because libvirt removes the file even if it could not kill the process.
+func (o *Observer) outlived(s *Snapshot, known map[string]Guest) {
+	for uuid, g := range known {
+		_, found := s.ByUUID[uuid]
+		unknown := slices.ContainsFunc(s.Unknown, func(u UnknownFile) bool { return u.UUID == uuid || u.Name == g.Name })
+		if found || unknown {
+			continue
+		}
+		s.ByUUID[uuid] = Guest{Name: g.Name, UUID: uuid, PID: g.PID}
+	}
+}
+
+// names returns the sorted names of the guests that may have a status file. Callers open each file by name, which is
+// safe against libvirt's rename.
+func (o *Observer) names(known map[string]Guest) ([]string, error) {
+	set := map[string]struct{}{}
+	for _, g := range known {
+		set[g.Name] = struct{}{}
+	}
+	// A listing during a rename can miss both the old and the new entry. So list twice, count NAME.xml.new as
+	// NAME.xml, and include the guests of the last observation.
+	entries, err := listTwice(o.dir)
+	if err != nil && !errors.Is(err, fs.ErrNotExist) { // the directory is created for the first guest after boot
+		return nil, fmt.Errorf("cannot list guests: %w", err)
+	}
+	for _, name := range entries {
+		base := strings.TrimSuffix(name, ".new")
+		if name, ok := strings.CutSuffix(base, statusSuffix); ok && name != "" {
+			set[name] = struct{}{}
+		}
+	}
+	return slices.Sorted(maps.Keys(set)), nil
+}
+
+// listTwice returns the entries of two consecutive directory listings, unsorted.
+func listTwice(dir string) ([]string, error) {
+	f, err := os.Open(dir)
+	if err != nil {
+		return nil, err
+	}
+	defer func() { _ = f.Close() }()
+	first, err := f.Readdirnames(-1)
+	if err != nil {
+		return nil, err
+	}
+	if _, err := f.Seek(0, io.SeekStart); err != nil {
+		return nil, err
+	}
+	second, err := f.Readdirnames(-1)
+	return append(first, second...), err
+}
+
+// readStatus reads a whole file. It rejects links, which libvirt never creates.
+func readStatus(path string) ([]byte, error) {
+	f, err := os.OpenFile(path, os.O_RDONLY|unix.O_NOFOLLOW|unix.O_NONBLOCK, 0)
+	if errors.Is(err, unix.ELOOP) {
+		return nil, errors.New("it is a symbolic link")
+	}
+	if err != nil {
+		return nil, fmt.Errorf("cannot read status file: %w", err)
+	}
+	defer func() { _ = f.Close() }()
+	info, err := f.Stat()
+	if err != nil {
+		return nil, fmt.Errorf("cannot read status file: %w", err)
+	}
+	if !info.Mode().IsRegular() {
+		return nil, errors.New("it is not a regular file")
+	}
+	if info.Size() > maxStatus {
+		return nil, fmt.Errorf("it is larger than %d MiB", maxStatus>>20)
+	}
+	// The file is replaced rather than modified, so its size is stable.
+	doc := bytes.NewBuffer(make([]byte, 0, info.Size()+bytes.MinRead))
+	if _, err := doc.ReadFrom(io.LimitReader(f, maxStatus)); err != nil {
+		return nil, fmt.Errorf("cannot read status file: %w", err)
+	}
+	return doc.Bytes(), nil
+}

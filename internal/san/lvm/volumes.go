@@ -1,0 +1,62 @@
+package lvm
+
+import (
+	"fmt"
+	"strconv"
+
+	"virtlvm/internal/api"
+	"virtlvm/internal/base/run"
+)
+
+// CreateCmd returns the lvcreate for a plain, tagged volume "vg/lv". size is in bytes and a multiple of the extent
+// size. The volume is activated exclusively on this host and has autoactivation disabled. Its start is zeroed and old
+// signatures are wiped regardless of lvm.conf; -y confirms the wipe.
+func CreateCmd(name string, size int64, tags ...string) run.Cmd {
+	vg, lv, err := SplitName(name)
+	args := []string{"-y", "-aey", "-Zy", "-Wy", "--setautoactivation", "n", "-L", strconv.FormatInt(size, 10) + "b", "-n", lv}
+	for _, tag := range tags {
+		args = append(args, "--addtag", tag)
+	}
+	cmd := run.Cmd{Name: "lvcreate", Args: append(args, vg), Err: err}
+	if err == nil && size <= 0 {
+		cmd.Err = api.NewError(api.KindBadRequest, fmt.Sprintf("cannot create %s with %d bytes", name, size))
+	}
+	return cmd
+}
+
+// RemoveCmd is the lvremove of one volume "vg/lv", active here or not. LVM refuses one that
+// is open here or locked elsewhere.
+func RemoveCmd(name string) run.Cmd {
+	return run.Cmd{Name: "lvremove", Args: []string{"-y", name}, Err: CheckName(name)}
+}
+
+// TagCmd returns the lvchange that adds and deletes tags of volume "vg/lv". It changes only metadata, needs no volume
+// lock and is idempotent.
+func TagCmd(name string, add, del []string) run.Cmd {
+	cmd := run.Cmd{Name: "lvchange", Err: CheckName(name)}
+	for _, tag := range add {
+		cmd.Args = append(cmd.Args, "--addtag", tag)
+	}
+	for _, tag := range del {
+		cmd.Args = append(cmd.Args, "--deltag", tag)
+	}
+	if cmd.Err == nil && len(cmd.Args) == 0 {
+		cmd.Err = api.NewError(api.KindBadRequest, "no tag specified")
+	}
+	cmd.Args = append(cmd.Args, name)
+	return cmd
+}
+
+// ResizeCmd returns the lvextend or lvreduce that resizes volume "vg/lv". size is in bytes and a multiple of the
+// extent size. The volume must be active exclusively on this host or inactive everywhere. lvreduce discards the data
+// beyond the new size, but since 2.03.17 refuses to truncate a file system that it detects.
+func ResizeCmd(name string, size int64, smaller bool) run.Cmd {
+	cmd := run.Cmd{Name: "lvextend", Args: []string{"-L", strconv.FormatInt(size, 10) + "b", name}, Err: CheckName(name)}
+	if smaller {
+		cmd.Name, cmd.Args = "lvreduce", append([]string{"-y"}, cmd.Args...)
+	}
+	if cmd.Err == nil && size <= 0 {
+		cmd.Err = api.NewError(api.KindBadRequest, fmt.Sprintf("cannot resize %s to %d bytes", name, size))
+	}
+	return cmd
+}
