@@ -130,7 +130,7 @@ func (m *Manager) look(ctx context.Context, kind Kind, e journal.Entry) (Status,
 	defer leave()
 	ctx, cancel := context.WithTimeout(ctx, lookTimeout)
 	defer cancel()
-	return kind.Look(ctx, m.command(e))
+	return kind.Status(ctx, m.command(e))
 }
 
 // tend lets the kind write down how far its work has come.

@@ -21,7 +21,7 @@ import (
 // before it calls a method and the result after; it may be killed between any two lines, so
 // each method looks first and does only what is missing.
 //
-// Plan, Start, Look, Finish and Cancel are called on the executor, Investigate on the origin.
+// Plan, Start, Status, Finish and Cancel are called on the executor, Investigate on the origin.
 // For one command they are never called at the same time, but for Cancel, which may come
 // at any time. A ctx that ends means that the daemon stops: return, whatever state things are in.
 //
@@ -33,14 +33,14 @@ type Kind interface {
 
 	// Start begins the work: it prepares (locks, a volume to copy to) and starts the backend,
 	// or may do the work where the plan has no backend. Called once as a rule; again for
-	// a command that had only been accepted when the daemon ended. After an error Look is
+	// a command that had only been accepted when the daemon ended. After an error Status is
 	// called as well: the error alone does not say that nothing has begun.
 	Start(ctx context.Context, c Command) error
 
-	// Look says where the work stands, from the backend itself (the unit's exit record, the
+	// Status says where the work stands, from the backend itself (the unit's exit record, the
 	// job of libvirt) and never from what this process remembers. It changes nothing. Called
 	// every second or so while a backend runs, so it should be cheap.
-	Look(ctx context.Context, c Command) (Status, error)
+	Status(ctx context.Context, c Command) (Status, error)
 
 	// Finish does what remains once the work has ended or is gone (verify, give back locks,
 	// remove what is half made and ours) and judges. Called until the verdict is Done or
@@ -51,7 +51,7 @@ type Kind interface {
 	// rest of the work.
 	Finish(ctx context.Context, c Command, s Status) (Verdict, error)
 
-	// Cancel asks the backend to end and returns; Look sees it end. Also called when a
+	// Cancel asks the backend to end and returns; Status sees it end. Also called when a
 	// connection is lost or the daemon stops, under a deadline of a few seconds. Cancelling
 	// what has ended is no error.
 	Cancel(ctx context.Context, c Command) error
@@ -66,7 +66,7 @@ type Kind interface {
 // Tender is a Kind that has something to write down while its backend runs, such as how far
 // it has come.
 type Tender interface {
-	// Tend is called after each Look that has found the backend running, and never at the same
+	// Tend is called after each Status that has found the backend running, and never at the same
 	// time as another method, but for Cancel. It must be quick as a rule. An error is logged.
 	Tend(ctx context.Context, c Command, s Status) error
 }
@@ -135,7 +135,7 @@ const (
 	Unknown Where = "unknown" // cannot be told now, such as while libvirt restarts
 )
 
-// Status is the state of a command's work as Look observed it.
+// Status is the state of a command's work as Status observed it.
 type Status struct {
 	Where    Where
 	Progress model.Progress
@@ -145,7 +145,7 @@ type Status struct {
 	Reason string
 	// Busy: Tend itself does the work, a part at a time, and is called again without a pause.
 	Busy bool
-	// Began is the error of Start where that is why Look was called; nil after a restart.
+	// Began is the error of Start where that is why Status was called; nil after a restart.
 	Began error
 }
 

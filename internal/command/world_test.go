@@ -146,7 +146,7 @@ func (k fakeKind) Start(_ context.Context, c Command) error {
 	return nil
 }
 
-func (k fakeKind) Look(_ context.Context, c Command) (Status, error) {
+func (k fakeKind) Status(_ context.Context, c Command) (Status, error) {
 	k.d.lives()
 	k.w.mu.Lock()
 	defer k.w.mu.Unlock()

@@ -61,6 +61,7 @@ func setFlag(t *testing.T, name string, value any) {
 // TestAdministrator runs the random administrator of package admin. Each seed is a subtest, so that a long run
 // continues after a failure.
 func TestAdministrator(t *testing.T) {
+	t.Parallel()
 	tally := admin.Tally{}
 	if *adminReplay != "" {
 		s, err := admin.ParseSequence(*adminReplay)
@@ -105,6 +106,7 @@ func TestAdministrator(t *testing.T) {
 }
 
 func TestSnapshotDeleteKeepsAPulledAndDetachedDisk(t *testing.T) {
+	t.Parallel()
 	s, err := admin.ParseSequence("575,virsh.blockpull:998,guest.detach:309")
 	require.NoError(t, err)
 	story, err := administer(t, s, admin.Tally{})
@@ -113,6 +115,7 @@ func TestSnapshotDeleteKeepsAPulledAndDetachedDisk(t *testing.T) {
 }
 
 func TestLastSnapshotStaysWhileItsOnlyDefinitionIsUnavailable(t *testing.T) {
+	t.Parallel()
 	s, err := admin.ParseSequence("598,virsh.destroy:32,virsh.snapshot-create-as:577,write:578,snapshot.create:616,host.recover:195,host.fail:654," +
 		"virsh.edit:981,virsh.edit:355,guest.unregister:275,guest.move:716,snapshot.revert:39,host.fail:907,guest.register:566," +
 		"virsh.undefine:600,guest.move:725,guest.move:778,write:89,virsh.undefine:600,guest.detach:380,snapshot.delete:886," +
@@ -124,6 +127,7 @@ func TestLastSnapshotStaysWhileItsOnlyDefinitionIsUnavailable(t *testing.T) {
 }
 
 func TestOutdatedDefinitionIsNotRegistered(t *testing.T) {
+	t.Parallel()
 	s, err := admin.ParseSequence("305,volume.resize:132,volume.move:410,snapshot.delete:972,volume.flatten:233,volume.create:687,volume.flatten:768," +
 		"backup.list:806,virsh.edit:184,backup.restore:396,virsh.start:693,host.fail:499,virsh.edit:96,host.fail:499," +
 		"snapshot.create:563,snapshot.repair:22,guest.resolve:987,virsh.start:693,host.fail:499,guest.attach:332,host.fail:499," +

@@ -39,6 +39,7 @@ var adminFaults = []adminFault{
 
 // TestAdminMutants builds the product once for each fault, so only make mutants runs it.
 func TestAdminMutants(t *testing.T) {
+	t.Parallel()
 	if *withMutants == "" {
 		t.Skip("only with -mutants")
 	}

@@ -141,6 +141,7 @@ func (r *jobRig) alarmed(reason string) {
 }
 
 func TestJobTargetIsExclusive(t *testing.T) {
+	t.Parallel()
 	for name, c := range map[string]struct{ jobs, mirror, modes string }{
 		"commit":        {commitJob, "", "ex sh ex un"},
 		"active commit": {"", "<mirror type='block' job='active-commit'>" + jobChain("mid", "base") + "</mirror>", "ex ex sh un"},
@@ -187,6 +188,7 @@ func TestJobTargetIsExclusive(t *testing.T) {
 }
 
 func TestUnsafeJobIsCancelled(t *testing.T) {
+	t.Parallel()
 	for reason, prepare := range map[string]func(*jobRig){
 		"shared by kvm-b":                      func(r *jobRig) { r.startSharer(r.b) },
 		"by guest vm2":                         func(r *jobRig) { r.startSharer(r.a) },

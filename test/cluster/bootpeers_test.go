@@ -48,6 +48,7 @@ func shared(t *testing.T, c *Cluster, a, b *Host) {
 
 // The network comes 20 s after libvirt.
 func TestBootBeforeTheNetwork(t *testing.T) {
+	t.Parallel()
 	bootsBeside(t, func(c *Cluster, a, b *Host) { shared(t, c, a, b) }, func(c *Cluster, _, b *Host) {
 		began := time.Now()
 		c.Cut = func(_, _, _ string) bool { return time.Since(began) < 20*time.Second }
@@ -57,6 +58,7 @@ func TestBootBeforeTheNetwork(t *testing.T) {
 
 // A power cut has taken both hosts, and kvm-a is back later.
 func TestBootBeforeTheOthers(t *testing.T) {
+	t.Parallel()
 	for name, test := range map[string]struct {
 		before func(c *Cluster, a, b *Host)
 		guest  string
@@ -85,6 +87,7 @@ func TestBootBeforeTheOthers(t *testing.T) {
 // kvm-a keeps the volume for nobody, and sanlock here cannot say yet that it lives. Storage may have
 // come so late that the host is no longer young when the lockspace starts.
 func TestBootWhereAnotherRetains(t *testing.T) {
+	t.Parallel()
 	for name, test := range map[string]struct {
 		lateBy int           // times 20 s
 		begins time.Duration // after the boot
@@ -111,6 +114,7 @@ func TestBootWhereAnotherRetains(t *testing.T) {
 
 // A guest is migrated back to a host as soon as libvirt answers there.
 func TestMigrateToAHostThatBoots(t *testing.T) {
+	t.Parallel()
 	slow := san.Fault{Kind: san.FaultHang, Tool: "vgchange", Match: "--lockstart", Times: 3} // sanlock lets it in late
 	late := []san.Fault{
 		{Kind: san.FaultGarbage, Host: "kvm-b", Tool: "vgs", Stdout: `{"report":[{"vg":[]}]}`, Times: 10},

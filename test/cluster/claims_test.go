@@ -63,6 +63,7 @@ func cutOff(c *Cluster, host string) (instead func(host string)) {
 }
 
 func TestClaimsKeepOthersAway(t *testing.T) {
+	t.Parallel()
 	_, hosts := claiming(t, "kvm-a", "kvm-b", "kvm-c")
 	a, b := hosts[0], hosts[1]
 	require.NoError(t, a.Virt.Start(ctx, "vm1"))
@@ -82,6 +83,7 @@ func TestClaimsKeepOthersAway(t *testing.T) {
 }
 
 func TestClaimsNotOptedIn(t *testing.T) {
+	t.Parallel()
 	c, hosts := claiming(t, "kvm-a", "kvm-b")
 	for _, h := range c.Hosts {
 		h.members = nil
@@ -96,6 +98,7 @@ func TestClaimsNotOptedIn(t *testing.T) {
 
 // Activated by hand, or by the boot of that host.
 func TestClaimsSeeWhatIsActive(t *testing.T) {
+	t.Parallel()
 	_, hosts := claiming(t, "kvm-a", "kvm-b")
 	a, b := hosts[0], hosts[1]
 	_, err := b.Run("lvchange", "-ay", "vg_plain/vm1")
@@ -112,6 +115,7 @@ func TestClaimsSeeWhatIsActive(t *testing.T) {
 }
 
 func TestClaimsNeedTheSameMembers(t *testing.T) {
+	t.Parallel()
 	_, hosts := claiming(t, "kvm-a", "kvm-b", "kvm-c")
 	a, b := hosts[0], hosts[1]
 	b.setMembers("vg_plain", "kvm-a", "kvm-b")
@@ -128,6 +132,7 @@ func TestClaimsNeedTheSameMembers(t *testing.T) {
 }
 
 func TestClaimsSilenceAndFencing(t *testing.T) {
+	t.Parallel()
 	c, hosts := claiming(t, "kvm-a", "kvm-b", "kvm-c")
 	a, b, other := hosts[0], hosts[1], hosts[2]
 	require.NoError(t, a.Virt.Start(ctx, "vm1"))
@@ -176,6 +181,7 @@ func TestClaimsSilenceAndFencing(t *testing.T) {
 
 // Declared off by mistake: that it is heard of is enough.
 func TestClaimsOfAHostFencedInError(t *testing.T) {
+	t.Parallel()
 	c, hosts := claiming(t, "kvm-a", "kvm-b")
 	a, b := hosts[0], hosts[1]
 	require.NoError(t, a.Virt.Start(ctx, "vm1"))
@@ -191,6 +197,7 @@ func TestClaimsOfAHostFencedInError(t *testing.T) {
 }
 
 func TestClaimsBothAtOnce(t *testing.T) {
+	t.Parallel()
 	rounds := 200
 	if testing.Short() || sampled() {
 		rounds = 20
@@ -221,6 +228,7 @@ func TestClaimsBothAtOnce(t *testing.T) {
 }
 
 func TestClaimsMigrate(t *testing.T) {
+	t.Parallel()
 	_, hosts := claiming(t, "kvm-a", "kvm-b", "kvm-c")
 	a, b, other := hosts[0], hosts[1], hosts[2]
 	require.NoError(t, a.Virt.Start(ctx, "vm1"))
@@ -258,6 +266,7 @@ func TestClaimsMigrate(t *testing.T) {
 }
 
 func TestClaimsOutliveTheDaemon(t *testing.T) {
+	t.Parallel()
 	_, hosts := claiming(t, "kvm-a", "kvm-b")
 	a, b := hosts[0], hosts[1]
 	require.NoError(t, a.Virt.Start(ctx, "vm1"))
@@ -271,6 +280,7 @@ func TestClaimsOutliveTheDaemon(t *testing.T) {
 
 // A guest that ran before virtlvm did claims what it has, if nobody else has it.
 func TestClaimsOfAnAdoptedGuest(t *testing.T) {
+	t.Parallel()
 	_, hosts := claiming(t, "kvm-a", "kvm-b")
 	a, b := hosts[0], hosts[1]
 	a.glass.Store(true)
@@ -285,6 +295,7 @@ func TestClaimsOfAnAdoptedGuest(t *testing.T) {
 }
 
 func TestClaimsChangeNoMetadata(t *testing.T) {
+	t.Parallel()
 	_, hosts := claiming(t, "kvm-a", "kvm-b")
 	a := hosts[0]
 	_, err := a.Engine().Create(ctx, activation.Work{Key: "one"}, "vg_plain/new", 4<<20)
@@ -311,6 +322,7 @@ func (n measured) Call(ctx context.Context, from, to, path string, body []byte) 
 // A volume group of hundreds of volumes is asked about in parts: what is larger than the
 // server takes would be refused each time.
 func TestClaimsOfManyVolumes(t *testing.T) {
+	t.Parallel()
 	c, hosts := claiming(t, "kvm-a", "kvm-b")
 	a, b := hosts[0], hosts[1]
 	for i := range 600 {
@@ -336,6 +348,7 @@ func TestClaimsOfManyVolumes(t *testing.T) {
 
 // Hosts that have neither lvmlockd nor sanlock need none of them for it.
 func TestClaimsWithoutLvmlockd(t *testing.T) {
+	t.Parallel()
 	_, hosts := claiming(t, "kvm-a", "kvm-b")
 	a, b := hosts[0], hosts[1]
 	for _, h := range hosts {
@@ -363,6 +376,7 @@ func TestClaimsWithoutLvmlockd(t *testing.T) {
 // A third member that is silent keeps the destination from claiming what would be lent: so
 // nothing is lent, and the source keeps it to itself.
 func TestClaimsMigrateBesideASilentMember(t *testing.T) {
+	t.Parallel()
 	c, hosts := claiming(t, "kvm-a", "kvm-b", "kvm-c")
 	a, b := hosts[0], hosts[1]
 	require.NoError(t, a.Virt.Start(ctx, "vm1"))

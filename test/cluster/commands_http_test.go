@@ -125,6 +125,7 @@ func (d *door) refused(status int, want string, ask func() (int, string)) {
 
 // What the table of states does not allow cannot be had over the API, whoever asks.
 func TestIllegalTransitionsOverTheAPI(t *testing.T) {
+	t.Parallel()
 	r := newRig(t)
 	gate := make(chan struct{})
 	open := sync.OnceFunc(func() { close(gate) })

@@ -26,6 +26,7 @@ func lockForWriting(t *testing.T, h *Host, paths []string) {
 }
 
 func TestCopyStorageWithALocalDisk(t *testing.T) {
+	t.Parallel()
 	const local = "/local.img"
 	for name, tt := range map[string]struct {
 		copied  []string

@@ -209,6 +209,7 @@ func (r crashRow) crash(t *testing.T, victim string, at func(n int, p Point) boo
 // journal, each LVM command, each call of the other host and each answer. The points are
 // not listed here: they are those of a run that nothing disturbs. A sample is every 15th.
 func TestCrashAtEveryLine(t *testing.T) {
+	t.Parallel()
 	for _, row := range crashRows() {
 		for _, victim := range row.victims {
 			t.Run(row.name+" "+victim, func(t *testing.T) {

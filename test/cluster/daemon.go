@@ -203,17 +203,6 @@ func (j journalctl) Run(context.Context, run.Cmd) (run.Result, error) {
 	return run.Result{Stdout: []byte(lines)}, err
 }
 
-func (d *Daemon) openJournal() env.Journal {
-	h := d.Host
-	if h.c.o.Memory {
-		return h.memory
-	}
-	state := filepath.Join(h.dir, "state")
-	require.NoError(h.c.T, os.MkdirAll(state, 0o750))
-	d.store = journal.New(journal.Options{Path: filepath.Join(state, "virtlvm.db"), Now: h.now})
-	return d.store
-}
-
 // isAlive knows the processes of this host: its libvirtd, which is the test's own process,
 // and the LVM commands, which run in it.
 func (d *Daemon) isAlive(pid int, start uint64) bool {

@@ -26,6 +26,7 @@ var (
 // TestDiskProperty runs random commands on real images. The disk, each snapshot and each backup must have the content
 // of a byte array that received the same writes. A sample is the start of one seed.
 func TestDiskProperty(t *testing.T) {
+	t.Parallel()
 	runs, steps := *diskRuns, *diskSteps
 	if sampled() {
 		runs, steps = 1, steps/4
@@ -140,6 +141,7 @@ func (w *diskWalk) restore(b modelBackup) {
 
 // A restore replaces the disk of a guest. The snapshots of the previous disk must remain usable.
 func TestRestoreOfAGuestWithSnapshots(t *testing.T) {
+	t.Parallel()
 	w := &diskWalk{diskModel: newDiskModel(newRig(t), "raw"), dir: t.TempDir()}
 	w.snapshot("one")
 	w.backUp()
@@ -161,6 +163,7 @@ func TestRestoreOfAGuestWithSnapshots(t *testing.T) {
 
 // Creating, resizing or transferring a volume leaves it locked on a host that need not run the guest's next command.
 func TestGuestCommandsTakeRetainedLocks(t *testing.T) {
+	t.Parallel()
 	for name, run := range map[string]func(*diskWalk){
 		"backup":  (*diskWalk).backUp,
 		"restore": func(w *diskWalk) { w.completes(api.KindBackupRestore, api.BackupRestoreArgs{Guest: "vm1", Dir: w.dir}) },

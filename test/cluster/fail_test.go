@@ -40,6 +40,7 @@ func refused(t *testing.T, h *Host, text string) {
 }
 
 func TestToolsMisbehave(t *testing.T) {
+	t.Parallel()
 	for name, f := range map[string]struct {
 		san.Fault
 		text string // "" : the start succeeds all the same
@@ -92,6 +93,7 @@ func ended(t *testing.T, h *Host) {
 }
 
 func TestStuckCommandStopsItsGroupAlone(t *testing.T) {
+	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		c, h := one(t)
 		require.NoError(t, c.SAN.AddVG(san.VGSpec{Name: "vg_two"}))
@@ -133,6 +135,7 @@ func TestStuckCommandStopsItsGroupAlone(t *testing.T) {
 // Of two commands that hang on a volume group the one that was given up last ends first: the other
 // one may still activate something.
 func TestStuckByTwoCommands(t *testing.T) {
+	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		c, h := one(t)
 		id := fault(t, c, san.Fault{Kind: san.FaultHang, Stuck: true, Tool: "lvchange", Match: "vg_san/vm1", Times: 1})
@@ -155,6 +158,7 @@ func TestStuckByTwoCommands(t *testing.T) {
 }
 
 func TestFailedUnlockIsNotCalledReleased(t *testing.T) {
+	t.Parallel()
 	c, h := one(t)
 	require.NoError(t, h.Virt.Start(ctx, "vm1"))
 	id := fault(t, c, san.Fault{Kind: san.FaultUnlock, Tool: "lvchange", Match: "-an"})
@@ -171,6 +175,7 @@ func TestFailedUnlockIsNotCalledReleased(t *testing.T) {
 }
 
 func TestOpenVolumeIsKept(t *testing.T) {
+	t.Parallel()
 	c, h := one(t)
 	require.NoError(t, h.Virt.Start(ctx, "vm1"))
 	require.NoError(t, h.LVM.Open("vg_san", "vm1", 1)) // a backup, say
@@ -194,6 +199,7 @@ func TestOpenVolumeIsKept(t *testing.T) {
 }
 
 func TestLockdDown(t *testing.T) {
+	t.Parallel()
 	_, h := one(t)
 	require.NoError(t, h.LVM.StopLvmlockd())
 	refused(t, h, "lvmlockd is not running on this host")
@@ -216,6 +222,7 @@ func TestLockdDown(t *testing.T) {
 
 // That lvmlockd runs again is seen by the next look of any kind, not by the next one at everything.
 func TestLockdIsBack(t *testing.T) {
+	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		_, h := one(t)
 		require.NoError(t, h.Virt.Start(ctx, "vm1"))
@@ -231,6 +238,7 @@ func TestLockdIsBack(t *testing.T) {
 }
 
 func TestLockspaceNotStarted(t *testing.T) {
+	t.Parallel()
 	_, h := one(t)
 	require.NoError(t, h.LVM.LockStop("vg_san"))
 	refused(t, h, "run 'vgchange --lockstart vg_san'")
@@ -239,6 +247,7 @@ func TestLockspaceNotStarted(t *testing.T) {
 }
 
 func TestUnknownStatusFileKeepsEverything(t *testing.T) {
+	t.Parallel()
 	_, h := one(t)
 	require.NoError(t, h.Virt.Start(ctx, "vm1"))
 	path := filepath.Join(h.Virt.RunDir(), "vm1.xml")
@@ -255,6 +264,7 @@ func TestUnknownStatusFileKeepsEverything(t *testing.T) {
 }
 
 func TestDatabaseUnwritable(t *testing.T) {
+	t.Parallel()
 	_, h := one(t)
 	require.NoError(t, h.Virt.Start(ctx, "vm1"))
 	lvs(t, h.c, "vm2")
@@ -290,6 +300,7 @@ func (h *Host) mendDatabase(t *testing.T) {
 }
 
 func TestDatabaseLost(t *testing.T) {
+	t.Parallel()
 	for _, how := range []string{"missing", "corrupt"} {
 		t.Run(how, func(t *testing.T) {
 			_, h := one(t)
@@ -312,6 +323,7 @@ func TestDatabaseLost(t *testing.T) {
 }
 
 func TestBadDomains(t *testing.T) {
+	t.Parallel()
 	_, h := one(t)
 	for name, xml := range map[string]string{
 		"empty": "", "truncated": "<domain type='kvm'><name>vm1</na", "not XML": "\xff\xfe\x00", "entities": "<!DOCTYPE d [<!ENTITY x 'y'>]><domain><name>&x;</name></domain>",

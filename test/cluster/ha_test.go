@@ -63,6 +63,7 @@ func (r *rig) haStatus(h *Host) api.ClusterGuest {
 }
 
 func TestHAPowerCut(t *testing.T) {
+	t.Parallel()
 	r, c := haRig(t, api.HAArgs{Hosts: &[]string{"kvm-a", "kvm-c"}})
 	r.putFile(r.a, vm1TPM, "newest")
 	r.supervise(time.Second)
@@ -85,6 +86,7 @@ func TestHAPowerCut(t *testing.T) {
 }
 
 func TestHARestarts(t *testing.T) {
+	t.Parallel()
 	for name, fail := range map[string]func(r *rig){
 		"crashed QEMU": func(r *rig) { require.NoError(r.t, r.a.Virt.Crash(ctx, "vm1")) },
 		"quick reboot": func(r *rig) { r.a.PowerCut(); r.a.Boot(); r.sync() },
@@ -138,6 +140,7 @@ func destroyAfterSwitchover(r *rig) {
 }
 
 func TestHALeavesAlone(t *testing.T) {
+	t.Parallel()
 	for name, c := range map[string]struct {
 		event func(r *rig)
 		want  string
@@ -187,6 +190,7 @@ func TestHALeavesAlone(t *testing.T) {
 
 // Terminating the destination's QEMU aborts a migration, but does not stop the guest.
 func TestHASurvivesAnAbortedArrival(t *testing.T) {
+	t.Parallel()
 	r, _ := haRig(t, api.HAArgs{})
 	require.Error(t, fakevirt.Migrate(ctx, r.a.Virt, r.b.Virt, "vm1", fakevirt.MigrateOptions{Step: func(step fakevirt.Step) error {
 		if step != fakevirt.StepPerforming {
@@ -202,6 +206,7 @@ func TestHASurvivesAnAbortedArrival(t *testing.T) {
 }
 
 func TestHAIgnoresAPartition(t *testing.T) {
+	t.Parallel()
 	r, c := haRig(t, api.HAArgs{})
 	r.c.Cut = func(_, _, _ string) bool { return true }
 	r.supervise(5 * time.Minute)
@@ -210,6 +215,7 @@ func TestHAIgnoresAPartition(t *testing.T) {
 }
 
 func TestHAGivesUp(t *testing.T) {
+	t.Parallel()
 	r, c := haRig(t, api.HAArgs{MaxRestarts: new(3)})
 	tried := map[string]bool{}
 	r.c.Spy = func(host string, call fakevirt.HookCall) {
@@ -230,6 +236,7 @@ func TestHAGivesUp(t *testing.T) {
 }
 
 func TestHAEnableRefuses(t *testing.T) {
+	t.Parallel()
 	r := newRig(t)
 	args := api.HAArgs{Guest: "vm1"}
 	r.rejects(api.KindHAEnable, args, "is not registered")

@@ -46,6 +46,7 @@ func told(t *testing.T, c *Cluster, h *Host) api.Migration {
 }
 
 func TestHandoffIsToldStepByStep(t *testing.T) {
+	t.Parallel()
 	c, a, b := two(t)
 	_, err := a.Engine().Handoff(ctx, "vm1")
 	require.Error(t, err)
@@ -108,6 +109,7 @@ func TestHandoffIsToldStepByStep(t *testing.T) {
 }
 
 func TestHandoffThatFailsIsTold(t *testing.T) {
+	t.Parallel()
 	for name, tt := range map[string]struct {
 		at                  fakevirt.Step
 		source, destination string
@@ -141,6 +143,7 @@ func TestHandoffThatFailsIsTold(t *testing.T) {
 }
 
 func TestHandoffThatIsRefusedIsTold(t *testing.T) {
+	t.Parallel()
 	c, a, b := two(t)
 	require.Error(t, fakevirt.Migrate(ctx, a.Virt, b.Virt, "vm1", fakevirt.MigrateOptions{CopyStorageAll: true}))
 	m := told(t, c, b)
@@ -155,6 +158,7 @@ func TestHandoffThatIsRefusedIsTold(t *testing.T) {
 }
 
 func TestHandoffThatIsDeniedIsTold(t *testing.T) {
+	t.Parallel()
 	c, a, b := two(t)
 	c.Tamper = func(path string, answer any) (any, error) {
 		if path == api.RoutePeerGrant {
@@ -172,6 +176,7 @@ func TestHandoffThatIsDeniedIsTold(t *testing.T) {
 
 // The destination's daemon dies before it has taken anything, and is not there again in time.
 func TestHandoffThatIsInterruptedIsTold(t *testing.T) {
+	t.Parallel()
 	c, a, b := two(t)
 	c.At = func(_ context.Context, d *Daemon, p Point) {
 		if d.Host == b && p == (Point{Kind: "change", What: "lvchange -asy vg_san/vm1"}) {
@@ -186,6 +191,7 @@ func TestHandoffThatIsInterruptedIsTold(t *testing.T) {
 
 // The other host cannot be asked: what this one knows is told all the same.
 func TestHandoffToldWithoutTheOtherHost(t *testing.T) {
+	t.Parallel()
 	c, a, b := two(t)
 	require.NoError(t, fakevirt.Migrate(ctx, a.Virt, b.Virt, "vm1", fakevirt.MigrateOptions{}))
 	told(t, c, a)
@@ -200,6 +206,7 @@ func TestHandoffToldWithoutTheOtherHost(t *testing.T) {
 
 // The daemon dies between the question and the answer, and at each later step: the story goes on.
 func TestHandoffIsToldAcrossRestarts(t *testing.T) {
+	t.Parallel()
 	for _, step := range fakevirt.Steps() {
 		t.Run(string(step), func(t *testing.T) {
 			t.Parallel()
@@ -223,6 +230,7 @@ func TestHandoffIsToldAcrossRestarts(t *testing.T) {
 
 // Nobody is told another's migrations by asking under its own name.
 func TestHandoffIsToldToItsOwnPeer(t *testing.T) {
+	t.Parallel()
 	c, a, b := two(t)
 	require.NoError(t, fakevirt.Migrate(ctx, a.Virt, b.Virt, "vm1", fakevirt.MigrateOptions{}))
 	told(t, c, a)
@@ -236,6 +244,7 @@ func TestHandoffIsToldToItsOwnPeer(t *testing.T) {
 
 // Every call between hosts is in the journal of both.
 func TestCallsBetweenHostsAreJournalled(t *testing.T) {
+	t.Parallel()
 	_, a, b := two(t)
 	require.NoError(t, fakevirt.Migrate(ctx, a.Virt, b.Virt, "vm1", fakevirt.MigrateOptions{}))
 	ends(t, a, "un")

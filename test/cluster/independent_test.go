@@ -15,6 +15,7 @@ import (
 
 // Whichever LVM command blocks on one VG, repeated passes keep adopting and converting in another.
 func TestSlowVGDoesNotDelayOthers(t *testing.T) {
+	t.Parallel()
 	for _, slow := range []string{"^lvchange .*vg_san", "^lvs .*vg_san", "^vgs "} {
 		t.Run(slow, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {

@@ -58,6 +58,7 @@ func whenBroken(t *testing.T, o Options, test func(c *Cluster)) (unsettled []str
 }
 
 func TestSharedForEverIsSeen(t *testing.T) {
+	t.Parallel()
 	o := Options{Break: func(_ *Daemon, deps *engine.Deps) { deps.Peers = alwaysGood{deps.Peers} }}
 	bad := whenBroken(t, o, func(c *Cluster) {
 		require.Error(t, migrate(c, "kvm-a", "kvm-b", fakevirt.MigrateOptions{Step: failAt(fakevirt.StepMigrateHook, errors.New("refused"))}))
@@ -67,6 +68,7 @@ func TestSharedForEverIsSeen(t *testing.T) {
 }
 
 func TestLockLostUnderAGuestIsSeen(t *testing.T) {
+	t.Parallel()
 	bad := ""
 	whenBroken(t, Options{}, func(c *Cluster) {
 		a := c.Hosts["kvm-a"]
@@ -79,6 +81,7 @@ func TestLockLostUnderAGuestIsSeen(t *testing.T) {
 }
 
 func TestGuestThatIsNotSeenIsSeenToBeMissing(t *testing.T) {
+	t.Parallel()
 	o := Options{Break: func(_ *Daemon, deps *engine.Deps) { deps.Guests = blind{} }}
 	bad := whenBroken(t, o, func(*Cluster) { time.Sleep(2 * time.Minute) })
 	require.NotEmpty(t, bad)
@@ -86,6 +89,7 @@ func TestGuestThatIsNotSeenIsSeenToBeMissing(t *testing.T) {
 }
 
 func TestExclusiveIsAlone(t *testing.T) {
+	t.Parallel()
 	ex, sh := san.Held{Volume: "v/l", Lock: "ex", Active: true}, san.Held{Volume: "v/l", Lock: "sh", Active: true}
 	orphan := san.Held{Volume: "v/l", Lock: "orphan ex"}
 	for _, tt := range []struct {

@@ -64,6 +64,7 @@ func onFiles(h *Host, argv []string) (args []string) {
 }
 
 func TestBackupCreateOfStoppedGuest(t *testing.T) {
+	t.Parallel()
 	r, b := newRig(t), new(newBackup)
 	r.images = &realImages{r: r}
 	b.stopped(r)
@@ -76,6 +77,7 @@ func TestBackupCreateOfStoppedGuest(t *testing.T) {
 }
 
 func TestBackupCreateFails(t *testing.T) {
+	t.Parallel()
 	r, b := newRig(t), new(newBackup)
 	b.stopped(r)
 	planned := r.mustAsk(r.a, api.KindBackupCreate, b)
@@ -99,6 +101,7 @@ func TestBackupCreateFails(t *testing.T) {
 }
 
 func TestBackupCreateCrashes(t *testing.T) {
+	t.Parallel()
 	b := new(newBackup)
 	eachCrash(t, b.running, func(t *testing.T, r *rig) {
 		if v := r.mustAsk(r.a, api.KindBackupCreate, b).end(); v.Outcome == command.Done {

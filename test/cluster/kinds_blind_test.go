@@ -15,6 +15,7 @@ import (
 // One look at the volumes fails, whichever it is: a command that says that it is not done has
 // not done it, and what it has made and left is active nowhere.
 func TestALookFails(t *testing.T) {
+	t.Parallel()
 	old := func(r *rig) { r.volume("vg_two", "old", rigSize) }
 	for name, tt := range map[string]struct {
 		kind   string

@@ -72,6 +72,7 @@ func (r *rig) cloned(want bool, volumes ...string) {
 }
 
 func TestCloneKeepsSharedDisks(t *testing.T) {
+	t.Parallel()
 	r := newRig(t)
 	r.volume("vg_san", "iso", rigSize)
 	r.volume("vg_san", "quorum", rigSize)
@@ -86,6 +87,7 @@ func TestCloneKeepsSharedDisks(t *testing.T) {
 }
 
 func TestTemplateAndLinkedClone(t *testing.T) {
+	t.Parallel()
 	r := newRig(t)
 	r.cloneSource()
 	r.rejects(api.KindGuestClone, linkedArgs, "'virtlvm volume template vg_san/vm1'")
@@ -109,6 +111,7 @@ func TestTemplateAndLinkedClone(t *testing.T) {
 }
 
 func TestTemplateSurvivesCrashes(t *testing.T) {
+	t.Parallel()
 	eachCrash(t, func(*rig) {}, func(t *testing.T, r *rig) {
 		r.completes(api.KindVolumeTemplate, templateArgs)
 		assert.ElementsMatch(t, []string{model.TagShared, "virtlvm.format=raw"}, r.tags("vg_san/vm1"))
@@ -117,6 +120,7 @@ func TestTemplateSurvivesCrashes(t *testing.T) {
 }
 
 func TestCloneRefusals(t *testing.T) {
+	t.Parallel()
 	r := newRig(t)
 	r.startVM1()
 	r.rejects(api.KindGuestClone, cloneArgs, "is running on kvm-a")
@@ -141,6 +145,7 @@ func TestCloneRefusals(t *testing.T) {
 }
 
 func TestCloneRollsBack(t *testing.T) {
+	t.Parallel()
 	for message, disturb := range map[string]func(*rig, *work){
 		"cancelled":                       func(_ *rig, w *work) { w.cancel("test") },
 		"definition of guest vm1 changed": func(r *rig, _ *work) { r.cloneSource(Disk{Path: "other"}) },
@@ -164,6 +169,7 @@ func TestCloneRollsBack(t *testing.T) {
 }
 
 func TestCloneIsAllOrNothing(t *testing.T) {
+	t.Parallel()
 	eachCrash(t, func(r *rig) {
 		r.volume("vg_two", "data", rigSize)
 		r.cloneSource(Disk{Path: "/dev/vg_two/data"})
@@ -175,6 +181,7 @@ func TestCloneIsAllOrNothing(t *testing.T) {
 }
 
 func TestCloneCopiesAFileToAVolume(t *testing.T) {
+	t.Parallel()
 	r := newRig(t)
 	r.images = &realImages{r: r}
 	file := t.TempDir() + "/disk.qcow2"

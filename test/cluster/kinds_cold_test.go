@@ -134,6 +134,7 @@ func (w *work) endsAs(want command.Outcome) string {
 }
 
 func TestColdMoveAndBack(t *testing.T) {
+	t.Parallel()
 	r := coldRig(t)
 	assert.Contains(t, r.plan(r.a, api.KindGuestMove, coldMove), api.PlannedVolume{
 		Volume: coldTPMDir, Guest: "vm1", Disk: "tpm", Tier: api.TierFull, To: "kvm-b", Bytes: 4, Reason: "this state is copied and verified",
@@ -154,6 +155,7 @@ func TestColdMoveAndBack(t *testing.T) {
 }
 
 func TestColdMoveLocations(t *testing.T) {
+	t.Parallel()
 	for path, device := range map[string]string{
 		coldTPMDir + "/tpm1.2/tpm-00.permall":     "<tpm><backend type='emulator' version='1.2'/></tpm>",
 		"/srv/tpm/file":                           emulatedTPM("<source type='file' path='/srv/tpm/file'/>"),
@@ -171,6 +173,7 @@ func TestColdMoveLocations(t *testing.T) {
 }
 
 func TestColdMoveLeavesSharedState(t *testing.T) {
+	t.Parallel()
 	r := coldRig(t)
 	r.volume("vg_san", "vars", rigSize)
 	r.extendVM1(r.a, "<nvram type='block'><source dev='/dev/vg_san/vars'/></nvram>", emulatedTPM(""))
@@ -182,6 +185,7 @@ func TestColdMoveLeavesSharedState(t *testing.T) {
 }
 
 func TestColdMoveCrashes(t *testing.T) {
+	t.Parallel()
 	for _, cancelled := range []bool{false, true} {
 		eachCrash(t, withGuestState, func(t *testing.T, r *rig) {
 			w := r.mustAsk(r.a, api.KindGuestMove, coldMove)
@@ -209,6 +213,7 @@ func TestColdMoveCrashes(t *testing.T) {
 
 // Each event happens while the source's daemon is down, just before or after the state was first sent.
 func TestColdMoveInterrupted(t *testing.T) {
+	t.Parallel()
 	startOnB := func(r *rig) {
 		require.NoError(r.t, r.b.Virt.Start(ctx, "vm1"))
 		r.putFile(r.b, coldTPM, "newer")
@@ -245,6 +250,7 @@ func TestColdMoveInterrupted(t *testing.T) {
 }
 
 func TestColdMoveCancelledWhileUnreachable(t *testing.T) {
+	t.Parallel()
 	r := coldRig(t)
 	r.c.Cut = func(_, _, path string) bool { return path == api.RoutePeerState }
 	w := r.mustAsk(r.a, api.KindGuestMove, coldMove)
@@ -260,6 +266,7 @@ func TestColdMoveCancelledWhileUnreachable(t *testing.T) {
 }
 
 func TestColdMoveToOlderRelease(t *testing.T) {
+	t.Parallel()
 	r := coldRig(t)
 	r.outdated.Store(r.b)
 	_, err := r.ask(r.a, api.KindGuestMove, coldMove)
@@ -271,6 +278,7 @@ func TestColdMoveToOlderRelease(t *testing.T) {
 }
 
 func TestColdMovePlannedByOlderRelease(t *testing.T) {
+	t.Parallel()
 	r := coldRig(t)
 	for _, want := range []command.Outcome{notDone, done} {
 		w := r.mustAsk(r.a, api.KindGuestMove, coldMove)
@@ -284,6 +292,7 @@ func TestColdMovePlannedByOlderRelease(t *testing.T) {
 }
 
 func TestColdStateRouteRefuses(t *testing.T) {
+	t.Parallel()
 	r := coldRig(t)
 	for request, want := range map[string]string{
 		`{"uuid":"` + UUID(2) + `","command":"k-1"}`:                                        "is not defined",
@@ -297,6 +306,7 @@ func TestColdStateRouteRefuses(t *testing.T) {
 }
 
 func TestMigrationPrerequisites(t *testing.T) {
+	t.Parallel()
 	disk := func(device, children string) string {
 		return "<disk type='file' device='" + device + "'>" + children + "<target dev='sdb'/></disk>"
 	}
@@ -365,6 +375,7 @@ func TestMigrationPrerequisites(t *testing.T) {
 }
 
 func TestLiveMoveOfPausedGuestCopiesNVRAM(t *testing.T) {
+	t.Parallel()
 	r := coldRig(t)
 	r.startVM1()
 	require.NoError(t, r.a.Virt.Suspend(ctx, "vm1"))
@@ -387,6 +398,7 @@ func TestLiveMoveOfPausedGuestCopiesNVRAM(t *testing.T) {
 }
 
 func TestColdMoveFollowsImageHeaders(t *testing.T) {
+	t.Parallel()
 	r := coldRig(t)
 	define(t, r.a, "vm1", 1, Disk{Path: "vm1", Format: "qcow2"})
 	r.putFile(r.a, "/srv/base", "1")

@@ -36,6 +36,7 @@ func (r *rig) copied(dst string) {
 }
 
 func TestVolumeCopy(t *testing.T) {
+	t.Parallel()
 	r := newRig(t)
 	w := r.mustAsk(r.a, api.KindVolumeCopy, copyArgs)
 	assert.Equal(t, []command.Target{
@@ -67,6 +68,7 @@ func TestVolumeCopy(t *testing.T) {
 }
 
 func TestVolumeCopyCrashes(t *testing.T) {
+	t.Parallel()
 	eachCrash(t, func(*rig) {}, func(t *testing.T, r *rig) {
 		v := r.mustAsk(r.a, api.KindVolumeCopy, copyArgs).end()
 		if v.Outcome == command.Done {
@@ -84,6 +86,7 @@ func TestVolumeCopyCrashes(t *testing.T) {
 
 // The copy fails, as where the disk is full or broken: what was made goes.
 func TestVolumeCopyFails(t *testing.T) {
+	t.Parallel()
 	eachCrash(t, func(*rig) {}, func(t *testing.T, r *rig) {
 		fault(t, r.c, san.Fault{Kind: san.FaultExit, Tool: "qemu-img", Match: "convert", ExitCode: 1, Stderr: "qemu-img: error while writing at byte 4096: No space left on device\n"})
 		v := r.mustAsk(r.a, api.KindVolumeCopy, copyArgs).end()
@@ -98,6 +101,7 @@ func TestVolumeCopyFails(t *testing.T) {
 }
 
 func TestVolumeCopyCancelled(t *testing.T) {
+	t.Parallel()
 	eachCrash(t, func(*rig) {}, func(t *testing.T, r *rig) {
 		fault(t, r.c, san.Fault{Kind: san.FaultHang, Tool: "qemu-img", Match: "convert"})
 		w := r.mustAsk(r.a, api.KindVolumeCopy, copyArgs)
@@ -115,6 +119,7 @@ func TestVolumeCopyCancelled(t *testing.T) {
 
 // What reads differently from what was written is not a copy.
 func TestVolumeCopyDiffers(t *testing.T) {
+	t.Parallel()
 	r := newRig(t)
 	r.jobs["kvm-a"].Gate = func(_ string, step int) {
 		if step == 2 {
@@ -135,6 +140,7 @@ func TestVolumeCopyDiffers(t *testing.T) {
 // The unit was killed, or the host rebooted: two samples of a copy that does not go on are
 // one that has vanished.
 func TestVolumeCopyVanishes(t *testing.T) {
+	t.Parallel()
 	for _, why := range []job.Why{job.Lost, job.Rebooted} {
 		t.Run(string(why), func(t *testing.T) {
 			r := newRig(t)
@@ -164,6 +170,7 @@ func TestVolumeCopyVanishes(t *testing.T) {
 
 // A start that systemd carries out late, after its failure was taken for one, does nothing.
 func TestVolumeCopyStartedLate(t *testing.T) {
+	t.Parallel()
 	r := newRig(t)
 	r.jobs["kvm-a"].StartError = func(string) (bool, error) {
 		return true, api.NewError(api.KindUnknown, "systemd has not said in time that it is started")
@@ -181,6 +188,7 @@ func TestVolumeCopyStartedLate(t *testing.T) {
 // A destination that was there is never removed; while its content is neither the old nor
 // the new one it carries a tag, and no guest is started from it.
 func TestVolumeCopyOverwrites(t *testing.T) {
+	t.Parallel()
 	args := api.CopyArgs{Source: "vg_san/vm1", Destination: "vg_san/vm2", Overwrite: true}
 	rig := func(t *testing.T, size int64) *rig {
 		r := newRig(t)
@@ -254,6 +262,7 @@ func TestVolumeCopyOverwrites(t *testing.T) {
 }
 
 func TestVolumeCopyFormats(t *testing.T) {
+	t.Parallel()
 	r := newRig(t)
 	v := r.mustAsk(r.a, api.KindVolumeCopy, api.CopyArgs{Source: "vg_san/vm1", Destination: "vg_two/q", ToFormat: "qcow2"}).end()
 	require.Equal(t, command.Done, v.Outcome, v.Reason)
@@ -277,6 +286,7 @@ func TestVolumeCopyFormats(t *testing.T) {
 }
 
 func TestVolumeCopyRefuses(t *testing.T) {
+	t.Parallel()
 	r := newRig(t)
 	r.volume("vg_san", "vm2", rigSize)
 	for _, tt := range []struct {
@@ -322,6 +332,7 @@ func TestVolumeCopyRefuses(t *testing.T) {
 // A template that guests on both hosts read is copied shared; a disk that a guest writes is
 // not, whatever is said.
 func TestVolumeCopyShared(t *testing.T) {
+	t.Parallel()
 	r := newRig(t)
 	args := copyArgs
 	args.Shared = true
@@ -344,6 +355,7 @@ func TestVolumeCopyShared(t *testing.T) {
 
 // What was made is not removed where somebody else may need it.
 func TestHalfMadeVolumeStays(t *testing.T) {
+	t.Parallel()
 	for name, tt := range map[string]struct {
 		need func(*rig)
 		want string
@@ -397,6 +409,7 @@ func TestHalfMadeVolumeStays(t *testing.T) {
 
 // The origin finds out what became of a copy from the tags, without the host that ran it.
 func TestVolumeCopyInvestigated(t *testing.T) {
+	t.Parallel()
 	investigate := func(r *rig, w *work) command.Verdict {
 		v, err := r.kind(r.b, api.KindVolumeCopy).Investigate(ctx, w.c)
 		require.NoError(r.t, err)
@@ -427,7 +440,7 @@ func TestVolumeCopyInvestigated(t *testing.T) {
 		r.expire()
 		v = investigate(r, w)
 		assert.Equal(t, command.NotDone, v.Outcome, v.Reason)
-		assert.Contains(t, v.Reason, "vg_two/copy is incomplete and tagged")
+		assert.Contains(t, v.Reason, "these volumes are incomplete: vg_two/copy;")
 	})
 }
 
@@ -436,6 +449,7 @@ func (r *rig) expire() { r.c.Advance(200e9) }
 
 // What was copied over an old volume is not old; zeros are no content that a guest may start from.
 func TestSupersededWrittenOver(t *testing.T) {
+	t.Parallel()
 	r := newRig(t)
 	v := r.mustAsk(r.a, api.KindVolumeMove, moveArgs).end()
 	require.Equal(t, command.Done, v.Outcome, v.Reason)

@@ -72,6 +72,7 @@ func (m *diskModel) verifyFlat() {
 }
 
 func TestFlattenLinkedClone(t *testing.T) {
+	t.Parallel()
 	for _, thin := range []bool{false, true} {
 		stoppedAndRunning(t, fmt.Sprint("thin=", thin), func(t *testing.T, live bool) {
 			m := linkedClone(newRig(t), thin)
@@ -98,6 +99,7 @@ func TestFlattenLinkedClone(t *testing.T) {
 
 // The record of the snapshots is lost, so their layers keep tags that nothing else removes.
 func TestFlattenLeftoverLayers(t *testing.T) {
+	t.Parallel()
 	for _, kind := range []string{"raw", "thin", storage.LUKS} {
 		stoppedAndRunning(t, kind, func(t *testing.T, live bool) {
 			m := twoSnapshots(newRig(t), kind)
@@ -123,6 +125,7 @@ func TestFlattenLeftoverLayers(t *testing.T) {
 }
 
 func TestFlattenUnattachedVolume(t *testing.T) {
+	t.Parallel()
 	m := linkedClone(newRig(t), true)
 	m.undefine(m.a)
 	m.undefine(m.b)
@@ -132,6 +135,7 @@ func TestFlattenUnattachedVolume(t *testing.T) {
 }
 
 func TestFlattenOverFile(t *testing.T) {
+	t.Parallel()
 	m := linkedClone(newRig(t), true)
 	overlay := func(file string) {
 		qemuTool(t, "qemu-img", "rebase", "-u", "-F", "raw", "-b", file, m.data("vg_san/top"))
@@ -146,6 +150,7 @@ func TestFlattenOverFile(t *testing.T) {
 }
 
 func TestFlattenRefusals(t *testing.T) {
+	t.Parallel()
 	m := linkedClone(newRig(t), true)
 	top := api.Image{Path: "/dev/vg_san/top", Format: "qcow2"}
 	m.volume("vg_san", "other", rigSize)
@@ -169,6 +174,7 @@ func TestFlattenRefusals(t *testing.T) {
 }
 
 func TestFlattenInterrupted(t *testing.T) {
+	t.Parallel()
 	for reason, interrupt := range map[string]func(*diskModel, *work){
 		"it was cancelled": func(_ *diskModel, w *work) { w.cancel("by the operator") },
 		"stopped running":  func(m *diskModel, _ *work) { m.power(false) },
@@ -190,6 +196,7 @@ func TestFlattenInterrupted(t *testing.T) {
 
 // virsh leaves the tag and the definitions on other hosts behind.
 func TestFlattenAfterVirshBlockPull(t *testing.T) {
+	t.Parallel()
 	m := linkedClone(newRig(t), false)
 	m.power(true)
 	require.NoError(t, m.blockPull(m.a, "vm1", "vda"))
@@ -199,6 +206,7 @@ func TestFlattenAfterVirshBlockPull(t *testing.T) {
 
 // A host has missed the command, and the former backing volume has other content by now.
 func TestFlattenIgnoresOutdatedChain(t *testing.T) {
+	t.Parallel()
 	m := linkedClone(newRig(t), true)
 	require.NoError(t, os.WriteFile(m.data("vg_san/vm1"), make([]byte, rigSize), 0o600))
 	m.want = m.read("vm1")
@@ -211,6 +219,7 @@ func TestFlattenIgnoresOutdatedChain(t *testing.T) {
 }
 
 func TestFlattenChainThatOnlyDefinitionsName(t *testing.T) {
+	t.Parallel()
 	m := linkedClone(newRig(t), true)
 	qemuTool(t, "qemu-img", "rebase", "-u", "-b", "", m.data("vg_san/top"))
 	m.changeLV("--deltag", model.TagBacking+m.lookUp("vg_san/vm1").ID.LV, "vg_san/top")
@@ -218,6 +227,7 @@ func TestFlattenChainThatOnlyDefinitionsName(t *testing.T) {
 }
 
 func TestFlattenSurvivesCrash(t *testing.T) {
+	t.Parallel()
 	stoppedAndRunning(t, "guest", func(t *testing.T, live bool) {
 		var m *diskModel
 		eachCrash(t, func(r *rig) {
@@ -235,6 +245,7 @@ func TestFlattenSurvivesCrash(t *testing.T) {
 }
 
 func TestFlattenRegisteredGuest(t *testing.T) {
+	t.Parallel()
 	stoppedAndRunning(t, "guest", func(t *testing.T, live bool) {
 		m := linkedClone(newRig(t), true)
 		m.undefine(m.b)

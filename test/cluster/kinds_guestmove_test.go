@@ -76,6 +76,7 @@ func (r *rig) allCatchUp(s command.Status) {
 }
 
 func TestGuestMoveOff(t *testing.T) {
+	t.Parallel()
 	r := newRig(t)
 	r.threeDisks()
 	w := r.mustAsk(r.a, api.KindGuestMove, guestMoveArgs)
@@ -93,6 +94,7 @@ func TestGuestMoveOff(t *testing.T) {
 }
 
 func TestGuestMoveOffCrashes(t *testing.T) {
+	t.Parallel()
 	eachCrash(t, (*rig).threeDisks, func(t *testing.T, r *rig) {
 		v := r.mustAsk(r.a, api.KindGuestMove, guestMoveArgs).end()
 		if v.Outcome != command.Done {
@@ -104,6 +106,7 @@ func TestGuestMoveOffCrashes(t *testing.T) {
 
 // The second of two disks cannot be copied: the first stays where it was, too.
 func TestGuestMoveOffFails(t *testing.T) {
+	t.Parallel()
 	r := newRig(t)
 	r.threeDisks()
 	fault(t, r.c, san.Fault{Kind: san.FaultExit, Tool: "qemu-img", Match: "convert", Nth: 2, ExitCode: 1, Stderr: "qemu-img: error while reading at byte 0: Input/output error\n"})
@@ -115,6 +118,7 @@ func TestGuestMoveOffFails(t *testing.T) {
 
 // Hours after the volumes were made the name of the second one is another volume's: that is not written over.
 func TestGuestMoveOffToANameThatHasChanged(t *testing.T) {
+	t.Parallel()
 	r := newRig(t)
 	r.threeDisks()
 	r.jobs["kvm-a"].Gate = func(_ string, step int) {
@@ -135,6 +139,7 @@ func TestGuestMoveOffToANameThatHasChanged(t *testing.T) {
 }
 
 func TestGuestMoveRunning(t *testing.T) {
+	t.Parallel()
 	r := newRig(t)
 	r.threeDisks()
 	r.startVM1()
@@ -161,6 +166,7 @@ func TestGuestMoveRunning(t *testing.T) {
 }
 
 func TestGuestMoveRunningCrashes(t *testing.T) {
+	t.Parallel()
 	eachCrash(t, func(r *rig) { r.threeDisks(); r.startVM1() }, func(t *testing.T, r *rig) {
 		w := r.mustAsk(r.a, api.KindGuestMove, guestMoveArgs)
 		w.tick = r.allCatchUp
@@ -176,6 +182,7 @@ func TestGuestMoveRunningCrashes(t *testing.T) {
 }
 
 func TestGuestMoveRunningCancelled(t *testing.T) {
+	t.Parallel()
 	eachCrash(t, func(r *rig) { r.threeDisks(); r.startVM1() }, func(t *testing.T, r *rig) {
 		w := r.mustAsk(r.a, api.KindGuestMove, guestMoveArgs)
 		w.tick = func(command.Status) { w.cancel("operator uid 0") }
@@ -187,6 +194,7 @@ func TestGuestMoveRunningCancelled(t *testing.T) {
 
 // The copy of one disk is aborted: that of the other has no use any more.
 func TestGuestMoveRunningAborted(t *testing.T) {
+	t.Parallel()
 	r := newRig(t)
 	r.threeDisks()
 	r.startVM1()
@@ -218,6 +226,7 @@ func (r *rig) plan(h *Host, kind string, args any) []api.PlannedVolume {
 }
 
 func TestPlans(t *testing.T) {
+	t.Parallel()
 	r := newRig(t)
 	r.threeDisks()
 	off := "another volume group; the guest is shut off: qemu-img copies and verifies the data"
@@ -251,6 +260,7 @@ func TestPlans(t *testing.T) {
 }
 
 func TestGuestMoveRefuses(t *testing.T) {
+	t.Parallel()
 	r := newRig(t)
 	r.threeDisks()
 	for _, tt := range []struct {
@@ -273,6 +283,7 @@ func TestGuestMoveRefuses(t *testing.T) {
 
 // Two disks of one name in different volume groups cannot both keep it.
 func TestGuestMoveOntoOneName(t *testing.T) {
+	t.Parallel()
 	r := newRig(t)
 	require.NoError(t, r.c.SAN.AddVG(san.VGSpec{Name: "vg_three"}))
 	r.volume("vg_three", "vm1", rigSize)
@@ -285,6 +296,7 @@ func TestGuestMoveOntoOneName(t *testing.T) {
 // The host dies when the first of two disks is given up for its copy, and another guest writes the second: nobody
 // but a person can tell what shall become of that.
 func TestGuestMoveOffHalfDecided(t *testing.T) {
+	t.Parallel()
 	for name, written := range map[string]bool{"the daemon dies": false, "the host dies": true} {
 		t.Run(name, func(t *testing.T) {
 			r := newRig(t)
@@ -324,6 +336,7 @@ func TestGuestMoveOffHalfDecided(t *testing.T) {
 
 // It dies when the first copy is called complete: by then all sources were given up, and the second one is removed.
 func TestGuestMoveOffAndASourceGoes(t *testing.T) {
+	t.Parallel()
 	r := newRig(t)
 	r.threeDisks()
 	r.mortal()
@@ -356,6 +369,7 @@ func (r *rig) isDefined(h *Host) bool {
 
 // A guest that is off goes with the lock that its host has kept.
 func TestGuestMoveToHostOff(t *testing.T) {
+	t.Parallel()
 	eachCrash(t, func(r *rig) {
 		require.Equal(r.t, command.Done, r.mustAsk(r.a, api.KindVolumeMove, api.MoveArgs{Volume: "vg_san/vm1", ToHost: "kvm-a"}).end().Outcome)
 		require.NoError(r.t, os.Remove(filepath.Join(r.b.dir, "etc/libvirt/qemu/vm1.xml")))
@@ -383,6 +397,7 @@ func TestGuestMoveToHostOff(t *testing.T) {
 }
 
 func TestGuestMigrateOffline(t *testing.T) {
+	t.Parallel()
 	r := newRig(t)
 	offline := api.MigrateArgs{Guest: "vm1", To: "kvm-b", Offline: true}
 	require.NoError(t, os.Remove(filepath.Join(r.b.dir, "etc/libvirt/qemu/vm1.xml")))

@@ -81,6 +81,7 @@ func (r *rig) linearSnapshots(h *Host, n int) {
 }
 
 func TestGuestSnapshotRevertKeepsNewerOnes(t *testing.T) {
+	t.Parallel()
 	r := newRig(t)
 	const name = `a <b> & "c"/$(d)`
 	r.cloneSource()
@@ -122,6 +123,7 @@ func TestGuestSnapshotRevertKeepsNewerOnes(t *testing.T) {
 }
 
 func TestGuestSnapshotOfRunningGuest(t *testing.T) {
+	t.Parallel()
 	r := newRig(t)
 	r.withAgent()
 	r.startVM1()
@@ -137,6 +139,7 @@ func TestGuestSnapshotOfRunningGuest(t *testing.T) {
 }
 
 func TestGuestSnapshotRefusals(t *testing.T) {
+	t.Parallel()
 	r := newRig(t)
 	r.rejects(api.KindSnapshotCreate, ofVM1("a\nb"), "invalid snapshot name")
 	r.rejects(api.KindSnapshotCreate, api.GuestSnapshotArgs{Guest: "other"}, "not defined")
@@ -164,6 +167,7 @@ func TestGuestSnapshotRefusals(t *testing.T) {
 }
 
 func TestGuestSnapshotAfterManualCommit(t *testing.T) {
+	t.Parallel()
 	r := newRig(t)
 	withSnapshot(r)
 	r.tag("vg_san/vm1", model.TagModified)
@@ -175,6 +179,7 @@ func TestGuestSnapshotAfterManualCommit(t *testing.T) {
 }
 
 func TestGuestSnapshotFailureChangesNothing(t *testing.T) {
+	t.Parallel()
 	r := newRig(t)
 	r.volume("vg_two", "data", rigSize)
 	v, err := r.a.Engine().Lookup(ctx, "vg_two/data")
@@ -198,6 +203,7 @@ func TestGuestSnapshotFailureChangesNothing(t *testing.T) {
 }
 
 func TestGuestSnapshotExcludesOtherHosts(t *testing.T) {
+	t.Parallel()
 	r := newRig(t)
 	first, second := r.mustAsk(r.a, api.KindSnapshotCreate, ofVM1("one")), r.mustAsk(r.b, api.KindSnapshotCreate, ofVM1("two"))
 	first.begun = true
@@ -209,6 +215,7 @@ func TestGuestSnapshotExcludesOtherHosts(t *testing.T) {
 }
 
 func TestGuestSnapshotContinuesBitmaps(t *testing.T) {
+	t.Parallel()
 	r := newRig(t)
 	r.images = &realImages{r: r}
 	file := r.data("vg_san/vm1")
@@ -231,6 +238,7 @@ func TestGuestSnapshotContinuesBitmaps(t *testing.T) {
 
 // The daemon is killed at each step. It either restarts, or its host stays down until the other has repaired the guest.
 func TestGuestSnapshotSurvivesCrashes(t *testing.T) {
+	t.Parallel()
 	for name, c := range map[string]struct {
 		kind     string
 		before   func(*rig)

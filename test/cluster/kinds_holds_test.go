@@ -18,6 +18,7 @@ import (
 // command's until the job has ended, and no longer. Only then kvm-c can find out what has become of
 // it, without a person.
 func TestHoldsOfALostRow(t *testing.T) {
+	t.Parallel()
 	for _, name := range []string{"copy", "erase", "move, off", "snapshot"} {
 		k := longKinds()[name]
 		k.after = func(r *rig) {
@@ -60,6 +61,7 @@ func moveRunning(t *testing.T, then func(*rig, *manager, api.Command)) {
 
 // libvirt copies on for a command that nobody knows any more: the guest has both volumes itself.
 func TestHoldsOfALostMove(t *testing.T) {
+	t.Parallel()
 	moveRunning(t, func(r *rig, _ *manager, _ api.Command) {
 		r.a.loseJournal()
 		time.Sleep(10 * time.Minute)
@@ -74,6 +76,7 @@ func TestHoldsOfALostMove(t *testing.T) {
 // Only a person can tell which volume is the real one of a guest that has ended in its pivot. What
 // the command holds is off when that is said.
 func TestHoldsOfAResolvedCommand(t *testing.T) {
+	t.Parallel()
 	moveRunning(t, func(r *rig, m *manager, c api.Command) {
 		r.deaf.Store(true)
 		require.NoError(t, r.a.Virt.CatchUp(ctx, "vm1", "vda"))

@@ -175,6 +175,7 @@ func (f *fakeRegistry) SetStopped(context.Context, string) error {
 }
 
 func TestHostingStartAndStop(t *testing.T) {
+	t.Parallel()
 	r := newHostingRig(t, "deaf")
 	start := func(a api.StartArgs) string { return r.do(r.third, api.KindGuestStart, a) }
 	stop := func(a api.StopArgs) string { return r.do(r.third, api.KindGuestStop, a) }
@@ -201,6 +202,7 @@ func TestHostingStartAndStop(t *testing.T) {
 }
 
 func TestHostingWithASilentHostAndARegistry(t *testing.T) {
+	t.Parallel()
 	r := newRig(t)
 	registry := &fakeRegistry{allowed: []string{"kvm-b"}}
 	r.registry = registry
@@ -223,6 +225,7 @@ func TestHostingWithASilentHostAndARegistry(t *testing.T) {
 }
 
 func TestHostingDrainAndRestore(t *testing.T) {
+	t.Parallel()
 	r := newHostingRig(t, "vm1", "vm2", "vm3", "vm4")
 	drain, mark := api.DrainArgs{Host: "kvm-a"}, placement.MarkIn(r.a.dir)
 	assert.Regexp(t, `^failed: kvm-a is out of placement.*vm4 \(no destination: .*not enough memory.*migrated vm1 to kvm-b, vm2 to kvm-c, vm3 to kvm-b;`,
@@ -250,6 +253,7 @@ func TestHostingDrainAndRestore(t *testing.T) {
 }
 
 func TestHostingDrainRetriesOnce(t *testing.T) {
+	t.Parallel()
 	for failures, want := range map[int32]string{1: "^kvm-a is drained", 2: `^failed: .*not migrated: vm2 \(.*migrated vm1 to kvm-b`} {
 		r := newHostingRig(t, "vm1", "vm2")
 		var tries atomic.Int32
@@ -264,6 +268,7 @@ func TestHostingDrainRetriesOnce(t *testing.T) {
 }
 
 func TestHostingDrainInterrupted(t *testing.T) {
+	t.Parallel()
 	for name, tt := range map[string]struct {
 		disturb func(r *hostingRig, id int64, open func())
 		want    string
@@ -297,6 +302,7 @@ func TestHostingDrainInterrupted(t *testing.T) {
 
 // The power fails between the acceptance of a drain and its first step.
 func TestHostingInvestigated(t *testing.T) {
+	t.Parallel()
 	r := newHostingRig(t, "vm1", "vm2")
 	drain := r.mustAsk(r.a, api.KindHostDrain, api.DrainArgs{Host: "kvm-a"})
 	restore := r.mustAsk(r.a, api.KindHostRestore, api.HostRestoreArgs{Host: "kvm-a"})

@@ -51,6 +51,7 @@ func (r *rig) importAsRoot(a api.ImportArgs) string {
 }
 
 func TestVolumeImportImages(t *testing.T) {
+	t.Parallel()
 	r := newRig(t)
 	r.images = &realImages{r: r}
 	dir := t.TempDir() + "/"
@@ -110,6 +111,7 @@ func TestVolumeImportImages(t *testing.T) {
 }
 
 func TestVolumeImportInterrupted(t *testing.T) {
+	t.Parallel()
 	r := newRig(t)
 	var a api.ImportArgs
 	withImageFile(&a)(r)
@@ -133,6 +135,7 @@ func TestVolumeImportInterrupted(t *testing.T) {
 }
 
 func TestVolumeImportCrashes(t *testing.T) {
+	t.Parallel()
 	var a api.ImportArgs
 	eachCrash(t, withImageFile(&a), func(t *testing.T, r *rig) {
 		v := r.mustAsk(r.a, api.KindVolumeImport, a).end()
@@ -145,6 +148,7 @@ func TestVolumeImportCrashes(t *testing.T) {
 }
 
 func TestVolumeExportFormat(t *testing.T) {
+	t.Parallel()
 	r := newRig(t)
 	r.images = &realImages{r: r}
 	file := t.TempDir() + "/vm1"

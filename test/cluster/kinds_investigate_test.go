@@ -102,6 +102,7 @@ func image(r *rig) {
 // The executor's host dies when it is done, or before it has begun; its origin may have heard
 // what it had planned, or nothing at all. What is not known is never called failed, nor done.
 func TestInvestigated(t *testing.T) {
+	t.Parallel()
 	// TestHostingInvestigated covers these.
 	covered := map[string]bool{api.KindGuestStart: true, api.KindGuestStop: true, api.KindHostDrain: true, api.KindHostRestore: true}
 	for kind := range membership.Kinds(deps.Deps{}) { // see TestRegistrationInvestigated
@@ -169,6 +170,7 @@ func unseen(t *testing.T, c *Cluster, host, vg string) {
 
 // An executor that lives and has lost its journal: its guest has not ended with it.
 func TestInvestigatedOfAHostThatLives(t *testing.T) {
+	t.Parallel()
 	r := newRig(t)
 	r.volume("vg_two", "data", rigSize)
 	r.startVM1()
@@ -195,6 +197,7 @@ func TestInvestigatedOfAHostThatLives(t *testing.T) {
 
 // The same of a resize, which may be under way for as long as that host has the volume.
 func TestResizeInvestigatedOfAHostThatLives(t *testing.T) {
+	t.Parallel()
 	r := newRig(t)
 	r.startVM1()
 	investigate := func() command.Verdict {
@@ -216,6 +219,7 @@ func TestResizeInvestigatedOfAHostThatLives(t *testing.T) {
 // Without lvmlockd no lease tells which hosts are alive: a destination that does not answer may
 // run the guest, until somebody has said that it is off.
 func TestMigrationInvestigatedWithoutLockspaces(t *testing.T) {
+	t.Parallel()
 	c := NewWith(t, Options{Hosts: []string{"kvm-a", "kvm-b"}, VGs: []san.VGSpec{{Name: "vg_plain", LockType: san.LockNone}}})
 	c.Members("vg_plain")
 	r := &rig{t: t, c: c, a: c.Hosts["kvm-a"], b: c.Hosts["kvm-b"], jobs: map[string]*jobtest.InProcess{"kvm-a": {}}, kill: &killer{}}
@@ -242,6 +246,7 @@ func TestMigrationInvestigatedWithoutLockspaces(t *testing.T) {
 
 // A host of a lockspace that cannot be read is not asked, and may run the guest.
 func TestMigrationInvestigatedWhereNotAllHostsAreKnown(t *testing.T) {
+	t.Parallel()
 	r := newRig(t)
 	investigate := func() command.Verdict {
 		v, err := r.kind(r.a, api.KindGuestMigrate).Investigate(ctx, command.Command{

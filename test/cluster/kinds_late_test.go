@@ -31,6 +31,7 @@ func (w *work) comesBack(meanwhile func()) command.Verdict {
 // A host goes down when a copy is compared, and its origin says that it has failed. When it is
 // back somebody copies once more, as was said: the volume is incomplete until that is at its end.
 func TestVolumeCopyComesTooLate(t *testing.T) {
+	t.Parallel()
 	again := api.CopyArgs{Source: "vg_san/vm1", Destination: "vg_san/copy", Overwrite: true}
 	for name, there := range map[string]bool{"made by it": false, "there before": true} {
 		t.Run(name, func(t *testing.T) {
@@ -47,7 +48,7 @@ func TestVolumeCopyComesTooLate(t *testing.T) {
 				t.Cleanup(func() { r.jobs["kvm-b"].Lose("kvm-b-8", job.Lost) })
 			})
 			assert.Equal(t, command.NotDone, v.Outcome)
-			assert.Contains(t, v.Reason, "vg_san/vm1 was copied to vg_san/copy, but this host went down, and another command has since modified the destination")
+			assert.Contains(t, v.Reason, "cannot copy vg_san/vm1 to vg_san/copy: this host went down, and another command has since modified vg_san/copy")
 			require.Contains(t, r.tags("vg_san/copy"), "virtlvm.incomplete=kvm-b-8")
 			r.jobs["kvm-b"].Lose("kvm-b-8", job.Lost)
 			r.jobs["kvm-b"].Wait()
@@ -78,6 +79,7 @@ func TestVolumeCopyComesTooLate(t *testing.T) {
 
 // The same of a snapshot, which it has made itself.
 func TestVolumeSnapshotComesTooLate(t *testing.T) {
+	t.Parallel()
 	r := newRig(t)
 	var next *work
 	v := r.mustAsk(r.a, api.KindVolumeSnapshot, api.SnapshotArgs{Volume: "vg_san/vm1", To: "vg_san/copy"}).comesBack(func() {
@@ -87,12 +89,13 @@ func TestVolumeSnapshotComesTooLate(t *testing.T) {
 		t.Cleanup(func() { r.jobs["kvm-b"].Lose("kvm-b-8", job.Lost) })
 	})
 	assert.Equal(t, command.NotDone, v.Outcome, v.Reason)
-	assert.Contains(t, v.Reason, "another command has since modified the destination; the destination was kept")
+	assert.Contains(t, v.Reason, "another command has since modified vg_san/copy; vg_san/copy was kept")
 	assert.Contains(t, r.tags("vg_san/copy"), "virtlvm.incomplete=kvm-b-8")
 }
 
 // The same of an erasure: what the volume carries since then is not what it has to tell.
 func TestVolumeEraseComesTooLate(t *testing.T) {
+	t.Parallel()
 	toQcow2 := api.CopyArgs{Source: "vg_san/vm1", Destination: "vg_san/old", Overwrite: true, Format: "raw", ToFormat: "qcow2"}
 	large := func(r *rig) {
 		r.volume("vg_san", "old", 2*rigSize)
@@ -149,6 +152,7 @@ func TestVolumeEraseComesTooLate(t *testing.T) {
 // A host goes down when it is to make a volume smaller. When it is back, days later, somebody else may have
 // made that larger, or filled it: it is not cut.
 func TestVolumeResizeComesTooLate(t *testing.T) {
+	t.Parallel()
 	half := api.ResizeArgs{Volume: "vg_san/vm1", Size: rigSize / 2, Shrink: true}
 	for name, tt := range map[string]struct {
 		args      api.ResizeArgs
@@ -181,6 +185,7 @@ func TestVolumeResizeComesTooLate(t *testing.T) {
 // Where a volume that is to be deleted was zeroed by an earlier command, and has changed since
 // this one was asked for, it is not removed unzeroed.
 func TestVolumeDeleteOfAnErased(t *testing.T) {
+	t.Parallel()
 	r := newRig(t)
 	eraseRig(r)
 	_, err := r.a.Run("lvchange", "--addtag", "virtlvm.incomplete=kvm-a-6", "--addtag", "virtlvm.erased=kvm-a-6:8388608", "vg_san/old")
@@ -195,6 +200,7 @@ func TestVolumeDeleteOfAnErased(t *testing.T) {
 
 // A volume that is all zeros already only loses its tags when it is erased.
 func TestVolumeEraseOfAnErased(t *testing.T) {
+	t.Parallel()
 	r := newRig(t)
 	eraseRig(r)
 	fault(t, r.c, san.Fault{Kind: san.FaultExit, Tool: "blkdiscard", Nth: 9, ExitCode: 1, Stderr: "blkdiscard: BLKDISCARD ioctl failed: Operation not supported\n"})
@@ -211,6 +217,7 @@ func TestVolumeEraseOfAnErased(t *testing.T) {
 // A deletion that is tried again, since another host does not answer, keeps the volume from
 // everybody else. One that has lost it removes nothing: somebody may have written to it.
 func TestVolumeDeleteKeepsOthersOut(t *testing.T) {
+	t.Parallel()
 	remove, over := api.DeleteArgs{Volume: "vg_san/old"}, api.CopyArgs{Source: "vg_san/vm1", Destination: "vg_san/old", Overwrite: true}
 	t.Run("tried again", func(t *testing.T) {
 		r := newRig(t)
@@ -243,6 +250,7 @@ func TestVolumeDeleteKeepsOthersOut(t *testing.T) {
 
 // What runs inside of the daemon and was cancelled before it had done anything does nothing.
 func TestCancelledInside(t *testing.T) {
+	t.Parallel()
 	for name, tt := range map[string]struct {
 		kind string
 		args any
@@ -270,4 +278,45 @@ func TestCancelledInside(t *testing.T) {
 			r.released(r.a)
 		})
 	}
+}
+
+// A host fails during a copy, and an administrator starts to overwrite the incomplete destination. When the host returns,
+// no command may remove that volume.
+func TestFailedCommandsKeepADestinationThatAnotherHasWritten(t *testing.T) {
+	t.Parallel()
+	for kind, tt := range map[string]struct {
+		args any
+		to   string
+	}{
+		api.KindVolumeCopy:     {api.CopyArgs{Source: "vg_san/vm1", Destination: "vg_san/copy"}, "vg_san/copy"},
+		api.KindVolumeSnapshot: {api.SnapshotArgs{Volume: "vg_san/vm1", To: "vg_san/copy"}, "vg_san/copy"},
+		api.KindGuestClone:     {cloneArgs, "vg_san/new-vda"},
+		api.KindVolumeMove:     {moveArgs, "vg_two/vm1"},
+	} {
+		t.Run(kind, func(t *testing.T) {
+			r := newRig(t)
+			fault(t, r.c, san.Fault{Kind: san.FaultExit, Tool: "qemu-img", Match: "convert", ExitCode: 1})
+			v := r.mustAsk(r.a, kind, tt.args).comesBack(func() { r.tag(tt.to, "virtlvm.incomplete=kvm-b-8") })
+			assert.Equal(t, command.NotDone, v.Outcome)
+			assert.Contains(t, v.Reason, tt.to+" was kept, because another command has started to write it")
+			assert.True(t, r.exists(tt.to))
+		})
+	}
+}
+
+// An erase removes the incomplete tag of one disk. That must not look as if the clone had passed its commit point.
+func TestFailedCloneIsNotCompletedAfterAnErase(t *testing.T) {
+	t.Parallel()
+	r := newRig(t)
+	r.volume("vg_san", "data", rigSize)
+	for _, h := range r.c.Hosts {
+		define(t, h, "vm1", 1, Disk{Path: "vm1"}, Disk{Path: "data"})
+	}
+	fault(t, r.c, san.Fault{Kind: san.FaultExit, Tool: "qemu-img", Match: "convert", ExitCode: 1})
+	v := r.mustAsk(r.a, api.KindGuestClone, cloneArgs).comesBack(func() {
+		require.Equal(t, command.Done, r.mustAsk(r.b, api.KindVolumeErase, api.EraseArgs{Volume: "vg_san/new-vda"}).end().Outcome)
+	})
+	assert.Equal(t, command.NotDone, v.Outcome)
+	assert.True(t, r.exists("vg_san/new-vda"))
+	assert.False(t, r.exists("vg_san/new-vdb"), "it was never copied")
 }

@@ -14,6 +14,7 @@ import (
 // libvirtd is restarted on either host in the middle of a migration: libvirt gives that up,
 // and where the guest is decides.
 func TestGuestMigrateAndLibvirtRestarts(t *testing.T) {
+	t.Parallel()
 	for _, at := range []fakevirt.Step{fakevirt.StepMigrateHook, fakevirt.StepLaunched, fakevirt.StepPerforming} {
 		for _, host := range []string{"kvm-a", "kvm-b"} {
 			t.Run(string(at)+" "+host, func(t *testing.T) {
@@ -43,6 +44,7 @@ func TestGuestMigrateAndLibvirtRestarts(t *testing.T) {
 
 // A block copy goes on while libvirtd is restarted: it is QEMU's.
 func TestVolumeMoveAndLibvirtRestarts(t *testing.T) {
+	t.Parallel()
 	r := newRig(t)
 	r.startVM1()
 	w := r.mustAsk(r.a, api.KindVolumeMove, moveArgs)

@@ -12,6 +12,7 @@ import (
 
 // The kinds without a backend under the real framework: made, attached, larger, detached.
 func TestVolumeLife(t *testing.T) {
+	t.Parallel()
 	r := newRig(t)
 	r.startVM1()
 	m := r.manage()

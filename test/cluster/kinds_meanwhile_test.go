@@ -38,6 +38,7 @@ func (r *rig) notMovedToX(v command.Verdict) {
 }
 
 func TestVolumeMoveOffMovedMeanwhile(t *testing.T) {
+	t.Parallel()
 	r := newRig(t)
 	w := r.mustAsk(r.a, api.KindVolumeMove, moveToX)
 	r.movesAway("vg_san/vm1")
@@ -50,6 +51,7 @@ func TestVolumeMoveOffMovedMeanwhile(t *testing.T) {
 
 // The host goes down while it copies, and another one moves the volume: that tag is not this move's.
 func TestVolumeMoveOffMovedWhileRebooting(t *testing.T) {
+	t.Parallel()
 	r := newRig(t)
 	fault(t, r.c, san.Fault{Kind: san.FaultHang, Tool: "qemu-img", Match: "vg_two/x"})
 	w := r.mustAsk(r.a, api.KindVolumeMove, moveToX)
@@ -69,6 +71,7 @@ func TestVolumeMoveOffMovedWhileRebooting(t *testing.T) {
 
 // The same with the disk of a running guest: the host that comes back does not take away another move's tag.
 func TestVolumeMoveMovedWhileRebooting(t *testing.T) {
+	t.Parallel()
 	r := newRig(t)
 	r.startVM1()
 	w := r.mustAsk(r.a, api.KindVolumeMove, moveArgs)
@@ -83,6 +86,7 @@ func TestVolumeMoveMovedWhileRebooting(t *testing.T) {
 }
 
 func TestGuestAttachMeanwhile(t *testing.T) {
+	t.Parallel()
 	for want, change := range map[string]func(r *rig){
 		"moved to another volume":        func(r *rig) { r.movesAway("vg_san/data") },
 		"is tagged virtlvm.shared":       func(r *rig) { r.tag("vg_san/data", model.TagShared) },
@@ -116,6 +120,7 @@ func (r *rig) tag(volume, tag string) {
 
 // What has become of a volume since it was asked for is looked at again when the command has it.
 func TestTaggedMeanwhile(t *testing.T) {
+	t.Parallel()
 	half := model.TagIncomplete + "kvm-b-3"
 	for name, tt := range map[string]struct {
 		kind string
@@ -162,6 +167,7 @@ func (w *work) endWhile(f san.Fault, meanwhile func()) command.Verdict {
 // LVM on this host waits while another one moves the volume away: its tag is newer than what was seen
 // before the lock.
 func TestMovedAwayWhileTaken(t *testing.T) {
+	t.Parallel()
 	r := newRig(t)
 	r.startVM1()
 	r.volume("vg_san", "data", rigSize)
@@ -176,6 +182,7 @@ func TestMovedAwayWhileTaken(t *testing.T) {
 // A guest is started while another host ends the move of its volume: refused first, asked for once more
 // when that host has let go.
 func TestStartWhileMovedAway(t *testing.T) {
+	t.Parallel()
 	r := newRig(t)
 	w := r.mustAsk(r.b, api.KindVolumeMove, moveArgs)
 	v, _ := w.once()
@@ -195,6 +202,7 @@ func TestStartWhileMovedAway(t *testing.T) {
 
 // The same where it was over before the start came to the lock, which had to wait.
 func TestStartAfterMovedAway(t *testing.T) {
+	t.Parallel()
 	r := newRig(t)
 	hang := fault(t, r.c, san.Fault{Kind: san.FaultHang, Host: "kvm-a", Tool: "lvchange", Match: "-aey"})
 	started := make(chan error)

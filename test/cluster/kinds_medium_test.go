@@ -54,6 +54,7 @@ func withCDDrives(r *rig) {
 var replaceMedium = api.AttachArgs{Guest: "vm1", Volume: "vg_two/iso", Target: "hdc", Live: true, Config: true}
 
 func TestMediumInsertAndEject(t *testing.T) {
+	t.Parallel()
 	r := newRig(t)
 	withCDDrives(r)
 	v := r.mustAsk(r.a, api.KindGuestAttach, api.AttachArgs{Guest: "vm1", Volume: "vg_two/iso", CDROM: true, Live: true, Config: true}).end()
@@ -79,6 +80,7 @@ func TestMediumInsertAndEject(t *testing.T) {
 }
 
 func TestMediumReplaceCrashes(t *testing.T) {
+	t.Parallel()
 	eachCrash(t, withCDDrives, func(t *testing.T, r *rig) {
 		v := r.mustAsk(r.a, api.KindGuestAttach, replaceMedium).end()
 		require.Equal(t, command.Done, v.Outcome, v.Reason)
@@ -90,6 +92,7 @@ func TestMediumReplaceCrashes(t *testing.T) {
 }
 
 func TestMediumRestoredOnFailure(t *testing.T) {
+	t.Parallel()
 	r := newRig(t)
 	withCDDrives(r)
 	r.clings = true
@@ -101,6 +104,7 @@ func TestMediumRestoredOnFailure(t *testing.T) {
 }
 
 func TestMediumOutsideLVMAndOtherDevices(t *testing.T) {
+	t.Parallel()
 	r := newRig(t)
 	r.volume("vg_two", "vars", rigSize)
 	r.extendVM1(r.a, "<nvram type='block'><source dev='/dev/vg_two/vars'/></nvram>",

@@ -55,6 +55,7 @@ func stoppedAndRunning(t *testing.T, name string, test func(t *testing.T, live b
 }
 
 func TestMergeAfterResizeAndRevert(t *testing.T) {
+	t.Parallel()
 	withoutRace(t)
 	for kind, live := range map[string]bool{"raw": true, "thin": true, "luks": false} {
 		t.Run(kind, func(t *testing.T) {
@@ -155,6 +156,7 @@ func (w *work) killed() (killed bool) {
 }
 
 func TestMergeSurvivesDaemonCrash(t *testing.T) {
+	t.Parallel()
 	mergeCrashes(t, func(m *diskModel, w *work) {
 		m.a.StartDaemon()
 		if v := w.end(); v.Outcome != command.Done {
@@ -164,6 +166,7 @@ func TestMergeSurvivesDaemonCrash(t *testing.T) {
 }
 
 func TestMergeResumesOnAnotherHost(t *testing.T) {
+	t.Parallel()
 	mergeCrashes(t, func(m *diskModel, _ *work) {
 		m.a.PowerCut()
 		m.expire()
@@ -177,6 +180,7 @@ func TestMergeResumesOnAnotherHost(t *testing.T) {
 }
 
 func TestMergeCancelled(t *testing.T) {
+	t.Parallel()
 	m := twoSnapshots(newRig(t), "thin")
 	m.power(true)
 	w := m.mustAsk(m.a, api.KindSnapshotDelete, ofVM1("two"))
@@ -195,6 +199,7 @@ func TestMergeCancelled(t *testing.T) {
 }
 
 func TestMergeContinuesAfterShutdown(t *testing.T) {
+	t.Parallel()
 	m := twoSnapshots(newRig(t), "raw")
 	m.power(true)
 	w := m.mustAsk(m.a, api.KindSnapshotDelete, ofVM1("two"))
@@ -206,6 +211,7 @@ func TestMergeContinuesAfterShutdown(t *testing.T) {
 }
 
 func TestMergeInFullVolumeGroup(t *testing.T) {
+	t.Parallel()
 	m := newDiskModel(newRig(t), "thin")
 	m.snapshot("one")
 	m.write(1, 0, rigSize)
@@ -222,6 +228,7 @@ func TestMergeInFullVolumeGroup(t *testing.T) {
 }
 
 func TestMergeRefusals(t *testing.T) {
+	t.Parallel()
 	m := twoSnapshots(newRig(t), "raw")
 	m.rejects(api.KindSnapshotDelete, ofVM1(""), "specify the snapshot")
 	m.rejects(api.KindSnapshotDelete, ofVM1("three"), "has no snapshot")
@@ -236,6 +243,7 @@ func TestMergeRefusals(t *testing.T) {
 }
 
 func TestMergeBitmaps(t *testing.T) {
+	t.Parallel()
 	withoutRace(t)
 	for kind, kept := range map[string][]string{"raw": nil, "thin": {"virtlvm-new"}} {
 		stoppedAndRunning(t, kind, func(t *testing.T, live bool) {
@@ -258,6 +266,7 @@ func TestMergeBitmaps(t *testing.T) {
 }
 
 func TestMergeKilledDuringPivot(t *testing.T) {
+	t.Parallel()
 	for _, place := range []string{"paused true", "pivot", "pivot and manual resume"} {
 		t.Run(place, func(t *testing.T) {
 			r := newRig(t)
@@ -285,6 +294,7 @@ func TestMergeKilledDuringPivot(t *testing.T) {
 }
 
 func TestMergeTwoDisksAboveTemplate(t *testing.T) {
+	t.Parallel()
 	m := newDiskModel(newRig(t), "raw")
 	m.volume("vg_two", "data", rigSize)
 	m.redefineVM1(Disk{Path: "top", Format: "qcow2"}, Disk{Path: "/dev/vg_two/data"})

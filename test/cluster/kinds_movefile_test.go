@@ -127,6 +127,7 @@ func eachFileMove(t *testing.T, test func(t *testing.T, name string)) {
 }
 
 func TestMoveFileCrashes(t *testing.T) {
+	t.Parallel()
 	eachFileMove(t, func(t *testing.T, name string) {
 		var m fileMove
 		eachCrash(t, func(r *rig) { m = newFileMove(r, name) }, func(t *testing.T, r *rig) {
@@ -138,6 +139,7 @@ func TestMoveFileCrashes(t *testing.T) {
 }
 
 func TestMoveFileCancelled(t *testing.T) {
+	t.Parallel()
 	eachFileMove(t, func(t *testing.T, name string) {
 		m := newFileMove(newRig(t), name)
 		w := m.copied()
@@ -159,6 +161,7 @@ func (m fileMove) copied() *work {
 }
 
 func TestMoveFileDisturbed(t *testing.T) {
+	t.Parallel()
 	vanish := func(m fileMove) { require.NoError(m.t, os.RemoveAll(m.args.ToDir)) }
 	for reason, tt := range map[string]struct {
 		move    string
@@ -187,6 +190,7 @@ func TestMoveFileDisturbed(t *testing.T) {
 }
 
 func TestMoveFileKeepsAFileThatTookTheName(t *testing.T) {
+	t.Parallel()
 	m := newFileMove(newRig(t), "volume to file")
 	w := m.copied()
 	require.NoError(t, os.WriteFile(m.to, nil, 0o600))
@@ -198,6 +202,7 @@ func TestMoveFileKeepsAFileThatTookTheName(t *testing.T) {
 
 // The host fails after QEMU has pivoted, and before libvirt has stored the definition.
 func TestMoveFileKeepsBothAfterUnrecordedPivot(t *testing.T) {
+	t.Parallel()
 	r := newRig(t)
 	r.mortal()
 	m := newFileMove(r, "file to file, running")
@@ -212,6 +217,7 @@ func TestMoveFileKeepsBothAfterUnrecordedPivot(t *testing.T) {
 }
 
 func TestMoveFilePlan(t *testing.T) {
+	t.Parallel()
 	r := newRig(t)
 	refused := func(args api.GuestMoveArgs, text string) {
 		t.Helper()
@@ -249,6 +255,7 @@ func TestMoveFilePlan(t *testing.T) {
 }
 
 func TestMoveFileOfOddSize(t *testing.T) {
+	t.Parallel()
 	r := newRig(t)
 	const size = 5<<20 + 100
 	r.images = &realImages{r: r}
@@ -258,6 +265,7 @@ func TestMoveFileOfOddSize(t *testing.T) {
 }
 
 func TestMoveFileWithRelativeBacking(t *testing.T) {
+	t.Parallel()
 	r := newRig(t)
 	r.images = &realImages{r: r}
 	base := r.vm1InFile("base.img")
@@ -270,6 +278,7 @@ func TestMoveFileWithRelativeBacking(t *testing.T) {
 }
 
 func TestMoveFileTruncated(t *testing.T) {
+	t.Parallel()
 	r := newRig(t)
 	r.images = &realImages{r: r}
 	raw := r.vm1InFile("vm1")

@@ -44,6 +44,7 @@ func (r *rig) notMovedOff() {
 }
 
 func TestVolumeMoveOff(t *testing.T) {
+	t.Parallel()
 	r := newRig(t)
 	w := r.mustAsk(r.a, api.KindVolumeMove, moveArgs)
 	names := []string{}
@@ -71,6 +72,7 @@ func TestVolumeMoveOff(t *testing.T) {
 }
 
 func TestVolumeMoveOffCrashes(t *testing.T) {
+	t.Parallel()
 	eachCrash(t, func(*rig) {}, func(t *testing.T, r *rig) {
 		v := r.mustAsk(r.a, api.KindVolumeMove, moveArgs).end()
 		require.LessOrEqual(t, r.jobs["kvm-a"].Begun(), 1)
@@ -84,6 +86,7 @@ func TestVolumeMoveOffCrashes(t *testing.T) {
 }
 
 func TestVolumeMoveOffFails(t *testing.T) {
+	t.Parallel()
 	eachCrash(t, func(*rig) {}, func(t *testing.T, r *rig) {
 		fault(t, r.c, san.Fault{Kind: san.FaultExit, Tool: "qemu-img", Match: "convert", ExitCode: 1, Stderr: "qemu-img: error while writing at byte 4096: No space left on device\n"})
 		v := r.mustAsk(r.a, api.KindVolumeMove, moveArgs).end()
@@ -96,6 +99,7 @@ func TestVolumeMoveOffFails(t *testing.T) {
 }
 
 func TestVolumeMoveOffCancelled(t *testing.T) {
+	t.Parallel()
 	eachCrash(t, func(*rig) {}, func(t *testing.T, r *rig) {
 		fault(t, r.c, san.Fault{Kind: san.FaultHang, Tool: "qemu-img", Match: "convert"})
 		w := r.mustAsk(r.a, api.KindVolumeMove, moveArgs)
@@ -111,6 +115,7 @@ func TestVolumeMoveOffCancelled(t *testing.T) {
 
 // What reads differently from what was written is no move.
 func TestVolumeMoveOffDiffers(t *testing.T) {
+	t.Parallel()
 	r := newRig(t)
 	r.jobs["kvm-a"].Gate = func(_ string, step int) {
 		if step == 3 { // compare
@@ -130,6 +135,7 @@ func TestVolumeMoveOffDiffers(t *testing.T) {
 // The host dies after the copy and before the move is decided; meanwhile the guest has run
 // elsewhere: what was copied is old, and the source stays the real one.
 func TestVolumeMoveOffAndTheHostDies(t *testing.T) {
+	t.Parallel()
 	r := newRig(t)
 	r.mortal()
 	w := r.mustAsk(r.a, api.KindVolumeMove, moveArgs)
@@ -159,6 +165,7 @@ func TestVolumeMoveOffAndTheHostDies(t *testing.T) {
 // It dies when the move is decided: it is taken to its end, and until then nobody starts
 // from the source.
 func TestVolumeMoveOffAndTheHostDiesDecided(t *testing.T) {
+	t.Parallel()
 	r := newRig(t)
 	r.mortal()
 	w := r.mustAsk(r.a, api.KindVolumeMove, moveArgs)
@@ -181,6 +188,7 @@ func TestVolumeMoveOffAndTheHostDiesDecided(t *testing.T) {
 // It dies when the move is decided, and others are told so: they need the source no more. What was
 // copied is all there is then.
 func TestVolumeMoveOffAndTheSourceGoes(t *testing.T) {
+	t.Parallel()
 	tagged := "Retag vg_san/vm1[virtlvm.superseded virtlvm.pivot=kvm-a-7] []"
 	remove := func(r *rig) {
 		out, err := r.b.Run("lvremove", "-y", "vg_san/vm1")
@@ -238,6 +246,7 @@ func TestVolumeMoveOffAndTheSourceGoes(t *testing.T) {
 }
 
 func TestVolumeMoveOffWhileLibvirtIsDown(t *testing.T) {
+	t.Parallel()
 	r := newRig(t)
 	r.deaf.Store(true)
 	w := r.mustAsk(r.a, api.KindVolumeMove, moveArgs)
@@ -254,6 +263,7 @@ func TestVolumeMoveOffWhileLibvirtIsDown(t *testing.T) {
 }
 
 func TestVolumeMoveOffToQcow2AndBack(t *testing.T) {
+	t.Parallel()
 	r := newRig(t)
 	args := moveArgs
 	args.Format = "qcow2"
@@ -276,6 +286,7 @@ func TestVolumeMoveOffToQcow2AndBack(t *testing.T) {
 
 // A running guest's disk changes its format on the way, too.
 func TestVolumeMoveToQcow2(t *testing.T) {
+	t.Parallel()
 	r := newRig(t)
 	r.startVM1()
 	args := moveArgs
@@ -308,6 +319,7 @@ func (r *rig) definition() *domain.Domain {
 
 // A volume that no guest has moves as well.
 func TestVolumeMoveOfNobody(t *testing.T) {
+	t.Parallel()
 	r := newRig(t)
 	r.volume("vg_san", "idle", rigSize)
 	require.NoError(t, os.WriteFile(r.data("vg_san/idle"), pattern(), 0o600))
@@ -322,6 +334,7 @@ func TestVolumeMoveOfNobody(t *testing.T) {
 }
 
 func TestVolumeMoveToHost(t *testing.T) {
+	t.Parallel()
 	to := api.MoveArgs{Volume: "vg_san/vm1", ToHost: "kvm-b"}
 	t.Run("free", func(t *testing.T) {
 		r := newRig(t)
@@ -362,6 +375,7 @@ func TestVolumeMoveToHost(t *testing.T) {
 }
 
 func TestVolumeMoveRefusesContent(t *testing.T) {
+	t.Parallel()
 	r := newRig(t)
 	for tag, want := range map[string]string{
 		model.TagShared:                 "vg_san/vm1 is tagged virtlvm.shared (a template or cluster disk) and cannot be moved; copy it with 'virtlvm volume copy'",
@@ -379,6 +393,7 @@ func TestVolumeMoveRefusesContent(t *testing.T) {
 // The daemon is down when the copy has ended, an operator takes the locks, and the guest runs elsewhere: what it wrote
 // there counts.
 func TestVolumeMoveOffAndTheLocksAreTaken(t *testing.T) {
+	t.Parallel()
 	for name, lose := range map[string]func(*rig){
 		"by an operator": func(r *rig) {
 			for _, name := range []string{"vg_san/vm1", "vg_two/vm1"} {
@@ -419,6 +434,7 @@ func TestVolumeMoveOffAndTheLocksAreTaken(t *testing.T) {
 // The host dies before its move is decided, and another host moves the volume elsewhere: that the source is old does
 // not make this copy the real one.
 func TestVolumeMoveOffAndAnotherMovesIt(t *testing.T) {
+	t.Parallel()
 	r := newRig(t)
 	r.mortal()
 	w := r.mustAsk(r.a, api.KindVolumeMove, moveArgs)
@@ -442,6 +458,7 @@ func TestVolumeMoveOffAndAnotherMovesIt(t *testing.T) {
 
 // The daemon dies when the volume has moved, and what is left of it is used for something else before it is back.
 func TestVolumeMoveOffAndTheSourceIsUsedAgain(t *testing.T) {
+	t.Parallel()
 	r := newRig(t)
 	r.mortal()
 	w := r.mustAsk(r.a, api.KindVolumeMove, moveArgs)

@@ -31,6 +31,7 @@ func (r *rig) undefine(h *Host) {
 
 // A guest's commands run where it runs, else where it is defined; a volume's where it is held.
 func TestPlace(t *testing.T) {
+	t.Parallel()
 	r := newRig(t, "kvm-c")
 	c := r.c.Hosts["kvm-c"]
 	r.volume("vg_two", "data", rigSize)
@@ -128,6 +129,7 @@ func (r *rig) renamed() {
 
 // The lightweight tier: the same volume by another name.
 func TestVolumeMoveToPool(t *testing.T) {
+	t.Parallel()
 	for name, arm := range map[string]func(*killer){
 		"":              func(*killer) {},
 		"killed before": func(k *killer) { k.arm(1, "", false) },
@@ -153,6 +155,7 @@ func TestVolumeMoveToPool(t *testing.T) {
 
 // A guest that runs goes on as it is, and takes the name at its next start.
 func TestVolumeMoveToPoolRunning(t *testing.T) {
+	t.Parallel()
 	r := newRig(t)
 	r.pools()
 	r.startVM1()
@@ -172,6 +175,7 @@ func TestVolumeMoveToPoolRunning(t *testing.T) {
 }
 
 func TestVolumeMoveToPoolRefuses(t *testing.T) {
+	t.Parallel()
 	r := newRig(t)
 	r.pools()
 	r.volume("vg_san", "idle", rigSize)
@@ -200,6 +204,7 @@ func TestVolumeMoveToPoolRefuses(t *testing.T) {
 // The volume group is full when it is asked for, or only when the new volume is made: nothing
 // has happened then.
 func TestVolumeMoveIntoAFullGroup(t *testing.T) {
+	t.Parallel()
 	for name, running := range map[string]bool{"off": false, "running": true} {
 		t.Run(name, func(t *testing.T) {
 			r := newRig(t)

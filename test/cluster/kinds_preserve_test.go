@@ -44,6 +44,7 @@ func (r *rig) staysTuned(h *Host) {
 }
 
 func TestCommandsKeepTagsAndSettings(t *testing.T) {
+	t.Parallel()
 	thin := api.MoveArgs{Volume: "vg_san/vm1", ToVG: "vg_two", Thin: true}
 	for name, tt := range map[string]struct {
 		kind string
@@ -80,6 +81,7 @@ func TestCommandsKeepTagsAndSettings(t *testing.T) {
 }
 
 func TestRestoreKeepsTagsAndRenewsGenID(t *testing.T) {
+	t.Parallel()
 	r := newRig(t)
 	s, args := r.backupSeries()
 	s.XML = tunedVM1()
@@ -96,6 +98,7 @@ func TestRestoreKeepsTagsAndRenewsGenID(t *testing.T) {
 }
 
 func TestReplacedVolumeStaysReadable(t *testing.T) {
+	t.Parallel()
 	r := newRig(t)
 	s, args := r.backupSeries()
 	s.Add(t, 1)
@@ -126,6 +129,7 @@ func TestReplacedVolumeStaysReadable(t *testing.T) {
 
 // Only the record names the volume: the hosts that define the guest are down.
 func TestRecordProtectsVolumes(t *testing.T) {
+	t.Parallel()
 	r, _ := registeredRig(t)
 	r.a.PowerCut()
 	r.expire()
@@ -146,6 +150,7 @@ func TestRecordProtectsVolumes(t *testing.T) {
 }
 
 func TestSnapshotDefinitionProtectsVolumes(t *testing.T) {
+	t.Parallel()
 	m := newDiskModel(newRig(t), "raw")
 	m.volume("vg_two", "iso", rigSize)
 	m.undefine(m.b)
@@ -158,6 +163,7 @@ func TestSnapshotDefinitionProtectsVolumes(t *testing.T) {
 }
 
 func TestCopyAndCompactRunWhereTheGuestIsSaved(t *testing.T) {
+	t.Parallel()
 	r := newRig(t)
 	sparseImage(r)
 	define(t, r.b, "vm1", 1, Disk{Path: "vm1", Format: "qcow2"})
@@ -171,6 +177,7 @@ func TestCopyAndCompactRunWhereTheGuestIsSaved(t *testing.T) {
 }
 
 func TestOverwriteRespectsTheEndOfADeclaredChain(t *testing.T) {
+	t.Parallel()
 	m := linkedClone(newRig(t), false)
 	m.completes(api.KindVolumeCreate, api.CreateArgs{Volume: "vg_san/overlay", Backing: "vg_san/vm1"})
 	doc := guestXML("vm1", 1, "", strings.Replace(diskXML("top", "qcow2", ""), "<target", "<backingStore/><target", 1))
@@ -180,6 +187,7 @@ func TestOverwriteRespectsTheEndOfADeclaredChain(t *testing.T) {
 }
 
 func TestResizeAfterCrashRemovesInconsistentBitmaps(t *testing.T) {
+	t.Parallel()
 	r := newRig(t)
 	sparseImage(r)
 	image := r.data("vg_san/vm1")
@@ -196,6 +204,7 @@ func TestResizeAfterCrashRemovesInconsistentBitmaps(t *testing.T) {
 }
 
 func TestLeftoverLayerTagIsNoDeadEnd(t *testing.T) {
+	t.Parallel()
 	r := newRig(t)
 	r.volume("vg_san", "layer", rigSize)
 	r.changeLV("--addtag", model.TagFrozen, "--addtag", model.TagShared, "--addtag", model.TagLayer+UUID(9), "vg_san/layer")
@@ -205,6 +214,7 @@ func TestLeftoverLayerTagIsNoDeadEnd(t *testing.T) {
 }
 
 func TestLiveMoveKeepsActivationSkip(t *testing.T) {
+	t.Parallel()
 	r := newRig(t)
 	r.startVM1()
 	r.changeLV("--setactivationskip", "y", "--readahead", "none", "vg_san/vm1")
@@ -216,6 +226,7 @@ func TestLiveMoveKeepsActivationSkip(t *testing.T) {
 
 // The disk was attached to the running guest only, so no definition has it.
 func TestManagedSaveImageProtectsItsOwnDisks(t *testing.T) {
+	t.Parallel()
 	r := newRig(t)
 	r.volume("vg_san", "data", rigSize)
 	r.volume("vg_two", "other", rigSize)
@@ -234,6 +245,7 @@ func TestManagedSaveImageProtectsItsOwnDisks(t *testing.T) {
 }
 
 func TestDetachedVolumeStaysThin(t *testing.T) {
+	t.Parallel()
 	m := newDiskModel(newRig(t), "thin")
 	before := m.tags("vg_two/thin")
 	m.completes(api.KindGuestDetach, api.DetachArgs{Guest: "vm1", Disk: "vda"})

@@ -14,6 +14,7 @@ import (
 // Each LVM program locks and reads the whole VG, so their number decides how long a command takes. The test counts
 // those that run on the command's host, in simulated time.
 func TestProgramsOfCommands(t *testing.T) {
+	t.Parallel()
 	idle, spare := func(*rig) {}, func(r *rig) { r.volume("vg_san", "old", rigSize) }
 	attached := func(r *rig) { withData(r); r.completes(api.KindGuestAttach, attachArgs) }
 	grow := api.ResizeArgs{Volume: "vg_san/vm1", Size: 2 * rigSize}
@@ -26,7 +27,7 @@ func TestProgramsOfCommands(t *testing.T) {
 		"create":         {idle, api.KindVolumeCreate, api.CreateArgs{Volume: "vg_san/new", Size: rigSize}, 3, 2},
 		"resize":         {idle, api.KindVolumeResize, grow, 9, 3},
 		"resize live":    {(*rig).startVM1, api.KindVolumeResize, grow, 8, 1},
-		"copy":           {idle, api.KindVolumeCopy, copyArgs, 9, 5},
+		"copy":           {idle, api.KindVolumeCopy, copyArgs, 10, 5},
 		"snapshot":       {idle, api.KindVolumeSnapshot, snapshotArgs, 9, 5},
 		"snapshot live":  {(*rig).startVM1, api.KindVolumeSnapshot, snapshotArgs, 10, 3},
 		"guest snapshot": {func(r *rig) { r.startVM1(); withSnapshot(r) }, api.KindSnapshotCreate, ofVM1("two"), 4, 4},

@@ -96,6 +96,7 @@ func (r *rig) notRestored() {
 }
 
 func TestBackupRestoreToANewGuest(t *testing.T) {
+	t.Parallel()
 	for _, tt := range []struct {
 		format, options string
 		thin, encrypted bool
@@ -122,6 +123,7 @@ func TestBackupRestoreToANewGuest(t *testing.T) {
 }
 
 func TestBackupRestoreOfAGuestFromAnotherHost(t *testing.T) {
+	t.Parallel()
 	r := newRig(t)
 	s, args := r.backupSeries()
 	ids := s.Add(t, 2)
@@ -143,6 +145,7 @@ func TestBackupRestoreOfAGuestFromAnotherHost(t *testing.T) {
 }
 
 func TestBackupRestoreRefusals(t *testing.T) {
+	t.Parallel()
 	r := newRig(t)
 	s, args := r.backupSeries()
 	r.rejects(api.KindBackupRestore, args, "contains no backup of guest vm1")
@@ -176,6 +179,7 @@ func TestBackupRestoreRefusals(t *testing.T) {
 }
 
 func TestBackupRestoreIsAllOrNothing(t *testing.T) {
+	t.Parallel()
 	s, args := newRig(t).backupSeries()
 	id := s.Add(t, 1)[0]
 	eachCrash(t, func(r *rig) { r.backupSeries() }, func(t *testing.T, r *rig) {

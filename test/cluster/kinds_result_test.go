@@ -22,6 +22,7 @@ func resultOf[T any](r *rig, kind string, args any) (result T) {
 }
 
 func TestCommandResults(t *testing.T) {
+	t.Parallel()
 	r := newRig(t)
 	const name = "vg_san/new"
 	created := resultOf[api.VolumeResult](r, api.KindVolumeCreate, api.CreateArgs{Volume: name, Size: rigSize - 1})

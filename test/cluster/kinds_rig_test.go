@@ -106,7 +106,7 @@ func newRig(t *testing.T, more ...string) *rig {
 	c.Net = direct{c, r.routes}
 	require.NoError(t, c.SAN.AddVG(san.VGSpec{Name: "vg_two"}))
 	r.volume("vg_san", "vm1", rigSize)
-	require.NoError(t, os.WriteFile(r.data("vg_san/vm1"), pattern(), 0o600))
+	require.NoError(t, os.WriteFile(r.data("vg_san/vm1"), patternData, 0o600))
 	for _, h := range c.Hosts {
 		_, err := h.Virt.Define(ctx, XML("vm1", UUID(1), Disk{Path: "vm1"}))
 		require.NoError(t, err)
@@ -157,9 +157,10 @@ func (r *rig) tags(name string) []string {
 	return strings.FieldsFunc(strings.TrimSpace(out), func(c rune) bool { return c == ',' })
 }
 
-func pattern() []byte {
-	return bytes.Repeat([]byte("the content of vm1's disk; "), rigSize/27+1)[:rigSize]
-}
+// pattern returns the content of vg_san/vm1.
+func pattern() []byte { return bytes.Clone(patternData) }
+
+var patternData = bytes.Repeat([]byte("the content of vm1's disk; "), rigSize/27+1)[:rigSize]
 
 // program stands in for programs in units.
 func (r *rig) program(h *Host) func(context.Context, []string, io.Writer, io.Writer) int {
@@ -717,7 +718,7 @@ func (w *work) once() (v command.Verdict, s command.Status) {
 		w.begun = true
 		began = k.Start(ctx, w.command())
 	}
-	s, err := k.Look(ctx, w.command())
+	s, err := k.Status(ctx, w.command())
 	if err == nil && (s.Where == command.Ended || s.Where == command.Gone) {
 		s.Began = began
 		v, err = k.Finish(ctx, w.command(), s)

@@ -48,6 +48,7 @@ func (r *rig) goesOn() {
 }
 
 func TestVolumeSnapshotOfARunningGuest(t *testing.T) {
+	t.Parallel()
 	for name, to := range map[string]struct {
 		args   api.SnapshotArgs
 		format string
@@ -101,6 +102,7 @@ func TestVolumeSnapshotOfARunningGuest(t *testing.T) {
 }
 
 func TestVolumeSnapshotCrashes(t *testing.T) {
+	t.Parallel()
 	var was []byte
 	before := func(r *rig) { was = r.startGuest(); r.duringBackup = func(context.Context) error { return r.writes() } }
 	t.Run("of a running guest", func(t *testing.T) {
@@ -159,6 +161,7 @@ func TestVolumeSnapshotCrashes(t *testing.T) {
 }
 
 func TestVolumeSnapshotToAFileFails(t *testing.T) {
+	t.Parallel()
 	r := newRig(t)
 	dir := t.TempDir()
 	args := api.SnapshotArgs{Volume: "vg_san/vm1", To: filepath.Join(dir, "snap.img")}
@@ -194,6 +197,7 @@ func (r *rig) withAgent() {
 
 // The guest's file systems are thawed by the daemon where the job that has frozen them is gone.
 func TestVolumeSnapshotThaws(t *testing.T) {
+	t.Parallel()
 	r := newRig(t)
 	r.withAgent()
 	r.startGuest()
@@ -218,6 +222,7 @@ func TestVolumeSnapshotThaws(t *testing.T) {
 }
 
 func TestVolumeSnapshotRefuses(t *testing.T) {
+	t.Parallel()
 	r := newRig(t)
 	r.volume("vg_two", "there", rigSize)
 	dir := t.TempDir()
@@ -251,6 +256,7 @@ func TestVolumeSnapshotRefuses(t *testing.T) {
 
 // The job could not thaw the guest, and libvirt is still away when it has ended.
 func TestVolumeSnapshotStillFrozen(t *testing.T) {
+	t.Parallel()
 	for _, ended := range []bool{false, true} {
 		r := newRig(t)
 		r.withAgent()
@@ -278,6 +284,7 @@ func TestVolumeSnapshotStillFrozen(t *testing.T) {
 
 // The agent never answers again: the snapshot is good all the same, and who asked for it hears what to do.
 func TestVolumeSnapshotStaysFrozen(t *testing.T) {
+	t.Parallel()
 	r := newRig(t)
 	r.withAgent()
 	r.startGuest()
@@ -295,6 +302,7 @@ func TestVolumeSnapshotStaysFrozen(t *testing.T) {
 
 // vfat and exFAT know no second name of a file.
 func TestVolumeSnapshotWithoutLinks(t *testing.T) {
+	t.Parallel()
 	r := newRig(t)
 	r.link = func(_, to string) error { return &os.LinkError{Op: "link", New: to, Err: syscall.EPERM} }
 	args := api.SnapshotArgs{Volume: "vg_san/vm1", To: filepath.Join(t.TempDir(), "snap.img")}
@@ -321,6 +329,7 @@ func TestVolumeSnapshotWithoutLinks(t *testing.T) {
 }
 
 func TestVolumeSnapshotDirectory(t *testing.T) {
+	t.Parallel()
 	r := newRig(t)
 	dir, links := t.TempDir(), t.TempDir()
 	require.NoError(t, os.Symlink(dir, links+"/inside"))

@@ -39,6 +39,7 @@ func (m mortalVirt) commitAsAdministrator(guest string) error {
 }
 
 func TestSnapshotDeleteAfterManualPivot(t *testing.T) {
+	t.Parallel()
 	for name, remove := range map[string]func(m *diskModel){
 		"submitted on the other host": func(m *diskModel) {
 			m.submitted(m.b, api.KindSnapshotDelete, ofVM1("one"))
@@ -72,6 +73,7 @@ func TestSnapshotDeleteAfterManualPivot(t *testing.T) {
 }
 
 func TestSnapshotDeleteKeepsADetachedDiskAfterAPivot(t *testing.T) {
+	t.Parallel()
 	m := twoSnapshots(newRig(t), "raw")
 	m.power(true)
 	require.NoError(t, mortalVirt{virtOf{m.a, m.rig}, &killer{}}.commitAsAdministrator("vm1"))
@@ -86,6 +88,7 @@ func TestSnapshotDeleteKeepsADetachedDiskAfterAPivot(t *testing.T) {
 }
 
 func TestSnapshotDeleteRefusesAThawedBase(t *testing.T) {
+	t.Parallel()
 	r := newRig(t)
 	mergeable(r)
 	r.changeLV("--deltag", model.TagFrozen, "--deltag", model.TagShared, "vg_san/vm1")
@@ -93,6 +96,7 @@ func TestSnapshotDeleteRefusesAThawedBase(t *testing.T) {
 }
 
 func TestSnapshotDeleteKeepsADataVolume(t *testing.T) {
+	t.Parallel()
 	m := newDiskModel(newRig(t), "raw")
 	m.volume("vg_san", "data", rigSize)
 	require.NoError(t, os.WriteFile(m.data("vg_san/data"), pattern(), 0o600))
@@ -109,6 +113,7 @@ func TestSnapshotDeleteKeepsADataVolume(t *testing.T) {
 }
 
 func TestSnapshotDeleteAfterBlockPull(t *testing.T) {
+	t.Parallel()
 	m := newDiskModel(newRig(t), "raw")
 	m.snapshot("one")
 	m.write(1, 0, 4096)
@@ -144,6 +149,7 @@ func (m *diskModel) pushOwnOverlay() {
 }
 
 func TestOwnOverlayProtectsItsBackingImage(t *testing.T) {
+	t.Parallel()
 	m := newDiskModel(newRig(t), "raw")
 	m.addOwnOverlay()
 	assert.Equal(t, []string{model.TagFormat + storage.Qcow2}, m.tags("vg_san/own"))
@@ -153,6 +159,7 @@ func TestOwnOverlayProtectsItsBackingImage(t *testing.T) {
 }
 
 func TestSnapshotDeleteAfterTheDiskHasLeftItsLayers(t *testing.T) {
+	t.Parallel()
 	for name, before := range map[string]func(*diskModel){"pivoted": (*diskModel).pivotToBase, "untouched": func(*diskModel) {}} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
@@ -171,6 +178,7 @@ func TestSnapshotDeleteAfterTheDiskHasLeftItsLayers(t *testing.T) {
 }
 
 func TestSnapshotDeleteKeepsTheAdministratorsOverlay(t *testing.T) {
+	t.Parallel()
 	m := newDiskModel(newRig(t), "raw")
 	m.snapshot("one")
 	m.addOwnOverlay()
@@ -194,6 +202,7 @@ func (r *rig) editDefinitions(pattern, replacement string) {
 func (r *rig) exclude() { r.editDefinitions(`(?s)(</disk>.*?<disk) `, "$1 snapshot='no' ") }
 
 func TestSnapshotOmitsAnExcludedDisk(t *testing.T) {
+	t.Parallel()
 	r := newRig(t)
 	r.volume("vg_san", "data", rigSize)
 	r.redefineVM1(Disk{Path: "vm1"}, Disk{Path: "data"})
@@ -210,6 +219,7 @@ func TestSnapshotOmitsAnExcludedDisk(t *testing.T) {
 }
 
 func TestRevertSparesADiskThatWasExcludedLater(t *testing.T) {
+	t.Parallel()
 	r := newRig(t)
 	r.volume("vg_san", "data", rigSize)
 	r.redefineVM1(Disk{Path: "vm1"}, Disk{Path: "data"})
@@ -225,6 +235,7 @@ func TestRevertSparesADiskThatWasExcludedLater(t *testing.T) {
 }
 
 func TestRevertChangesTheGenerationID(t *testing.T) {
+	t.Parallel()
 	const first = "43dc0cf8-809b-4adb-9bea-a9abb5f3d90d"
 	r := newRig(t)
 	r.editDefinitions("</uuid>", "</uuid><genid>"+first+"</genid>")
@@ -240,6 +251,7 @@ func TestRevertChangesTheGenerationID(t *testing.T) {
 }
 
 func TestSnapshotDeleteMergesAnOrphanedChain(t *testing.T) {
+	t.Parallel()
 	m := newDiskModel(newRig(t), "raw")
 	m.snapshot("one")
 	detached := m.declared(m.a)[0][0]
@@ -259,6 +271,7 @@ func TestSnapshotDeleteMergesAnOrphanedChain(t *testing.T) {
 }
 
 func TestLayerThatADefinitionNamesIsKept(t *testing.T) {
+	t.Parallel()
 	r := newRig(t)
 	withSnapshot(r)
 	layer := r.declared(r.a)[0][0]
@@ -276,6 +289,7 @@ func TestLayerThatADefinitionNamesIsKept(t *testing.T) {
 
 // The command is submitted before the daemon has noticed the overlay.
 func TestSnapshotRightAfterOwnOverlay(t *testing.T) {
+	t.Parallel()
 	m := newDiskModel(newRig(t), "raw")
 	m.pushOwnOverlay()
 	m.snapshot("one")

@@ -63,6 +63,7 @@ func compacted(r *rig) {
 }
 
 func TestThinCopies(t *testing.T) {
+	t.Parallel()
 	withoutRace(t)
 	raw := func(r *rig) { r.sparseDisk("raw") }
 	thin := func(r *rig) { sparseImage(r); r.completes(api.KindVolumeCompact, compactArgs) }
@@ -108,6 +109,7 @@ func TestThinCopies(t *testing.T) {
 }
 
 func TestThinLifeCycle(t *testing.T) {
+	t.Parallel()
 	r := newRig(t)
 	r.images = &realImages{r: r}
 	const name = "vg_two/thin"
@@ -132,6 +134,7 @@ func TestThinLifeCycle(t *testing.T) {
 }
 
 func TestCompactKeepsOverlayAndBitmap(t *testing.T) {
+	t.Parallel()
 	r := newRig(t)
 	r.sparseDisk("raw")
 	r.completes(api.KindVolumeTemplate, templateArgs)
@@ -147,6 +150,7 @@ func TestCompactKeepsOverlayAndBitmap(t *testing.T) {
 }
 
 func TestCompactKeepsInternalSnapshots(t *testing.T) {
+	t.Parallel()
 	r := newRig(t)
 	sparseImage(r)
 	qemuTool(t, "qemu-img", "snapshot", "-c", "s", r.data("vg_san/vm1"))
@@ -158,6 +162,7 @@ func TestCompactKeepsInternalSnapshots(t *testing.T) {
 }
 
 func TestCompactSurvivesCrashes(t *testing.T) {
+	t.Parallel()
 	eachCrash(t, sparseImage, func(t *testing.T, r *rig) {
 		if v := r.mustAsk(r.a, api.KindVolumeCompact, compactArgs).end(); v.Outcome != command.Done {
 			require.Contains(t, v.Reason, "before the job started")
@@ -174,6 +179,7 @@ func TestCompactSurvivesCrashes(t *testing.T) {
 
 // The host of a compaction has failed while it overwrote the image.
 func TestCompactResumesOnAnotherHost(t *testing.T) {
+	t.Parallel()
 	r := newRig(t)
 	sparseImage(r)
 	scratch := "virtlvm-compact-" + r.lookUp("vg_san/vm1").ID.LV
@@ -192,6 +198,7 @@ func TestCompactResumesOnAnotherHost(t *testing.T) {
 }
 
 func TestBackupBitmapsDoNotObstruct(t *testing.T) {
+	t.Parallel()
 	r := newRig(t)
 	sparseImage(r)
 	qemuTool(t, "qemu-img", "bitmap", "--add", r.data("vg_san/vm1"), "virtlvm-1")

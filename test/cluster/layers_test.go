@@ -41,6 +41,7 @@ func outdated(t *testing.T, h *Host) string {
 }
 
 func TestLayersFollowTheChain(t *testing.T) {
+	t.Parallel()
 	for chains, want := range map[string]string{
 		"other top mid base":                                 "top.frozen",
 		"file other top mid base":                            "other.frozen top.frozen",
@@ -71,6 +72,7 @@ func TestLayersFollowTheChain(t *testing.T) {
 }
 
 func TestLayersAfterACopyOntoASupersededVolume(t *testing.T) {
+	t.Parallel()
 	withJobRig(t, "pivot", func(r *jobRig) {
 		r.lvchange(r.a, "--addtag", model.TagSuperseded, "vg_san/other")
 		r.run("", "<mirror type='block' job='copy'>"+jobChain("other")+"</mirror>")
@@ -82,6 +84,7 @@ func TestLayersAfterACopyOntoASupersededVolume(t *testing.T) {
 }
 
 func TestLayersOfSnapshots(t *testing.T) {
+	t.Parallel()
 	withJobRig(t, "a command sets its own tags", func(r *jobRig) {
 		_, err := record.Store{Engine: r.a.Engine(), Root: r.a.dir}.Open(ctx, activation.Work{Key: "k", Guest: UUID(1)}, UUID(1), "vm1", "vg_san")
 		require.NoError(r, err)
@@ -98,6 +101,7 @@ func TestLayersOfSnapshots(t *testing.T) {
 }
 
 func TestLayersOfAStoppedGuest(t *testing.T) {
+	t.Parallel()
 	overlay := Disk{Path: "spare", Format: "qcow2"}
 	for name, snapshot := range map[string]func(*testing.T, *Cluster, *Host){
 		"run": func(t *testing.T, _ *Cluster, a *Host) {
@@ -156,6 +160,7 @@ func TestLayersOfAStoppedGuest(t *testing.T) {
 }
 
 func TestLayersIgnoreAnEditedDefinition(t *testing.T) {
+	t.Parallel()
 	_, a, _ := toolHosts(t)
 	require.NoError(t, startTool(a, firstTool, wholeGuest))
 	define(t, a, "vm1", 1, Disk{Path: "base"})

@@ -92,6 +92,7 @@ const mayHaveRun = "guest vm1 is paused on this host after a migration to kvm-b 
 const isHere = "guest vm1 is running on kvm-b, and this host has a paused stale source domain"
 
 func TestLeftOverIsIsolated(t *testing.T) {
+	t.Parallel()
 	c, a, b := two(t)
 	lvs(t, c, "vm2")
 	define(t, a, "vm2", 2, Disk{Path: "vm2"})
@@ -136,6 +137,7 @@ func TestLeftOverIsIsolated(t *testing.T) {
 // What is left here is out of date once the guest has run there: it does not get its
 // volumes back when that one ends.
 func TestIsolatedLeftOverStaysSo(t *testing.T) {
+	t.Parallel()
 	_, a, b := two(t)
 	leftOver(t, a, b)
 	problem(t, a, "isolated from its volumes")
@@ -160,6 +162,7 @@ func TestIsolatedLeftOverStaysSo(t *testing.T) {
 // With leftover = "report" it keeps its shared lock and is reported until it is destroyed: resuming it would write
 // old memory over what the guest has written since.
 func TestLeftOverIsOutOfDate(t *testing.T) {
+	t.Parallel()
 	const outOfDate = "guest vm1 ran on kvm-b and is no longer running there; its source domain on this host is stale: run 'virsh destroy vm1' on kvm-a, never 'virsh resume'"
 	stays := func(t *testing.T, a, b *Host) {
 		t.Helper()
@@ -196,6 +199,7 @@ func TestLeftOverIsOutOfDate(t *testing.T) {
 }
 
 func TestLeftOverIsLeftAlone(t *testing.T) {
+	t.Parallel()
 	t.Run("if so configured", func(t *testing.T) {
 		_, a, b := two(t)
 		a.report.Store(true)
@@ -238,6 +242,7 @@ func TestLeftOverIsLeftAlone(t *testing.T) {
 
 // A volume with an error table is no disk for anybody.
 func TestStartOnAVolumeThatIsCutOff(t *testing.T) {
+	t.Parallel()
 	_, a := one(t)
 	_, err := a.Run("lvchange", "-aey", "vg_san/vm1")
 	require.NoError(t, err)
@@ -251,6 +256,7 @@ func TestStartOnAVolumeThatIsCutOff(t *testing.T) {
 
 // Where the destination cannot tell whether the guest has run there, nobody gets the volumes.
 func TestLeftOverThatMayHaveRun(t *testing.T) {
+	t.Parallel()
 	stays := func(t *testing.T, a *Host, text string) {
 		t.Helper()
 		problem(t, a, text)
@@ -283,6 +289,7 @@ func TestLeftOverThatMayHaveRun(t *testing.T) {
 // The answer about a migration comes when the next one of the guest is under way: that one's volumes stay
 // lent.
 func TestLeftOverOfTheMigrationBefore(t *testing.T) {
+	t.Parallel()
 	c := New(t, "kvm-a", "kvm-b", "kvm-c")
 	a, b, other := c.Hosts["kvm-a"], c.Hosts["kvm-b"], c.Hosts["kvm-c"]
 	lvs(t, c, "vm1")
@@ -322,6 +329,7 @@ func TestLeftOverOfTheMigrationBefore(t *testing.T) {
 // The power of the destination's host fails before its daemon has seen the guest run. What libvirt says of
 // the next start there, which is refused, says nothing of the migration.
 func TestLeftOverAndAPowerCut(t *testing.T) {
+	t.Parallel()
 	for name, back := range map[string]time.Duration{"": 0, "its clock goes back": time.Hour} {
 		t.Run(name, func(t *testing.T) {
 			_, a, b := two(t)
@@ -343,6 +351,7 @@ func TestLeftOverAndAPowerCut(t *testing.T) {
 
 // The journal is lost, and with it that the volumes of a paused guest are lent.
 func TestLeftOverWithoutAJournal(t *testing.T) {
+	t.Parallel()
 	_, a, b := two(t)
 	a.report.Store(true)
 	leftOver(t, a, b)
@@ -366,6 +375,7 @@ func TestLeftOverWithoutAJournal(t *testing.T) {
 // A guest that its user has paused, on volumes that were shared by hand before virtlvm came: no migration has
 // left it over.
 func TestPausedOnASharedVolumeIsNoLeftOver(t *testing.T) {
+	t.Parallel()
 	c := New(t, "kvm-a", "kvm-b")
 	a, b := c.Hosts["kvm-a"], c.Hosts["kvm-b"]
 	lvs(t, c, "vm1")
@@ -389,6 +399,7 @@ func TestPausedOnASharedVolumeIsNoLeftOver(t *testing.T) {
 
 // A guest that had crashed, or slept, before its migration is left over in that state.
 func TestLeftOverOfAPanickedGuest(t *testing.T) {
+	t.Parallel()
 	_, a, b := two(t)
 	require.NoError(t, a.Virt.Panic(ctx, "vm1"))
 	leftOver(t, a, b)

@@ -73,6 +73,7 @@ func refusedMove(t *testing.T, on *Host, to, volume string, kind api.Kind, text 
 
 // The answer from another host is the truth at each step of a migration.
 func TestLockShowThroughAMigration(t *testing.T) {
+	t.Parallel()
 	c, a, b, o := three(t, "vm1")
 	define(t, a, "vm1", 1, Disk{Path: "vm1"})
 	assert.Equal(t, "lease:", shown(t, o, "vg_san/vm1"))
@@ -118,6 +119,7 @@ func TestLockShowThroughAMigration(t *testing.T) {
 }
 
 func TestLocksOfACluster(t *testing.T) {
+	t.Parallel()
 	c, a, b, o := three(t, "vm1", "base", "free", "hand")
 	define(t, a, "vm1", 1, Disk{Path: "vm1"}, Disk{Path: "base", Extra: "<shareable/>"})
 	define(t, b, "vm2", 2, Disk{Path: "base", Extra: "<shareable/>"})
@@ -185,6 +187,7 @@ func TestLocksOfACluster(t *testing.T) {
 
 // A device that is active without its lock shows where everybody is asked.
 func TestLocksShowsDeviceWithoutLock(t *testing.T) {
+	t.Parallel()
 	c, a, _, o := three(t, "vm1")
 	_, err := a.Run("lvchange", "-aey", "vg_san/vm1")
 	require.NoError(t, err)
@@ -197,6 +200,7 @@ func TestLocksShowsDeviceWithoutLock(t *testing.T) {
 }
 
 func TestLockOfAThinVolumeIsItsPools(t *testing.T) {
+	t.Parallel()
 	c, a, _, o := three(t)
 	_, err := c.SAN.AddLV("vg_san", san.LVSpec{Name: "pool", Type: "thin-pool"})
 	require.NoError(t, err)
@@ -209,6 +213,7 @@ func TestLockOfAThinVolumeIsItsPools(t *testing.T) {
 }
 
 func TestTransferIdle(t *testing.T) {
+	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		_, a, b, o := three(t, "vm1", "two")
 		// From nobody, told by a third host; then from holder to holder, told by each.
@@ -250,6 +255,7 @@ func TestTransferIdle(t *testing.T) {
 }
 
 func TestTransferRefused(t *testing.T) {
+	t.Parallel()
 	c, a, b, o := three(t, "vm1", "hand", "open", "tagged")
 	define(t, a, "vm1", 1, Disk{Path: "vm1"})
 	require.NoError(t, a.Virt.Start(ctx, "vm1"))
@@ -297,6 +303,7 @@ func TestTransferRefused(t *testing.T) {
 }
 
 func TestTransferDeadHolderAndTarget(t *testing.T) {
+	t.Parallel()
 	c, a, b, o := three(t, "vm1")
 	move(t, o, "kvm-a", "vg_san/vm1")
 	a.PowerCut()
@@ -329,6 +336,7 @@ func TestTransferDeadHolderAndTarget(t *testing.T) {
 
 // The target fails: the old holder takes it back, as what it was.
 func TestTransferTakenBack(t *testing.T) {
+	t.Parallel()
 	for name, operator := range map[string]bool{"retained": false, "an operator's": true} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
@@ -358,6 +366,7 @@ func TestTransferTakenBack(t *testing.T) {
 
 // An answer that is lost on its way is looked up in the lease.
 func TestTransferAnswerLost(t *testing.T) {
+	t.Parallel()
 	for _, route := range []string{api.RoutePeerRelease, api.RoutePeerRetain} {
 		t.Run(route, func(t *testing.T) {
 			t.Parallel()
@@ -375,6 +384,7 @@ func TestTransferAnswerLost(t *testing.T) {
 // Two transfers of one volume at once, told by several hosts: one holder in the end, never
 // two, and each answer true when it is given.
 func TestTransfersAtOnce(t *testing.T) {
+	t.Parallel()
 	_, a, b, o := three(t, "vm1", "d1", "d2", "d3")
 	hosts := []*Host{a, b, o}
 	move(t, o, "kvm-a", "vg_san/vm1")
@@ -412,6 +422,7 @@ func TestTransfersAtOnce(t *testing.T) {
 
 // A transfer while a guest starts: the guest has the volume, or the transfer; never both.
 func TestTransferWhileAGuestStarts(t *testing.T) {
+	t.Parallel()
 	_, a, b, o := three(t, "vm1")
 	define(t, a, "vm1", 1, Disk{Path: "vm1"})
 	for range 10 {
@@ -436,6 +447,7 @@ func TestTransferWhileAGuestStarts(t *testing.T) {
 }
 
 func TestTransferOfAGuest(t *testing.T) {
+	t.Parallel()
 	c, a, b, o := three(t, "vm1", "data", "other")
 	a.retain.Store(true)
 	define(t, a, "vm1", 1, Disk{Path: "vm1"}, Disk{Path: "data"})

@@ -71,6 +71,7 @@ func (r *rig) currentHosts() (hosts []string) {
 }
 
 func TestStoppedGuestIsWhereItLastRan(t *testing.T) {
+	t.Parallel()
 	r := newRig(t)
 	r.secondDiskOnA()
 	r.runOnce(r.b)
@@ -86,6 +87,7 @@ func TestStoppedGuestIsWhereItLastRan(t *testing.T) {
 }
 
 func TestGuestWithoutRecordedRuns(t *testing.T) {
+	t.Parallel()
 	const nvram = "/var/lib/libvirt/qemu/nvram/vm1_VARS.fd"
 	r := newRig(t)
 	r.runOnce(r.b)
@@ -99,6 +101,7 @@ func TestGuestWithoutRecordedRuns(t *testing.T) {
 }
 
 func TestBackupHasTheDisksOfTheLastRun(t *testing.T) {
+	t.Parallel()
 	r := newRig(t)
 	r.images = &realImages{r: r}
 	r.secondDiskOnA()
@@ -119,6 +122,7 @@ func TestBackupHasTheDisksOfTheLastRun(t *testing.T) {
 }
 
 func TestUndeterminedGuestIsNotDestroyed(t *testing.T) {
+	t.Parallel()
 	r := newRig(t)
 	mergeable(r)
 	r.runOnce(r.b)
@@ -131,6 +135,7 @@ func TestUndeterminedGuestIsNotDestroyed(t *testing.T) {
 }
 
 func TestDifferingDefinitionsAreReportedAndResolved(t *testing.T) {
+	t.Parallel()
 	r := newRig(t)
 	survey := func(h *Host) []string {
 		problems, err := r.lookupOn(h).Survey(ctx)
@@ -160,6 +165,7 @@ func TestDifferingDefinitionsAreReportedAndResolved(t *testing.T) {
 }
 
 func TestDiskChangesReachAllHosts(t *testing.T) {
+	t.Parallel()
 	for _, registered := range []bool{false, true} {
 		t.Run(fmt.Sprint("registered=", registered), func(t *testing.T) {
 			r := newRig(t, "kvm-c")
@@ -182,6 +188,7 @@ func TestDiskChangesReachAllHosts(t *testing.T) {
 }
 
 func TestDiskChangeKeepsAnotherDiskAtItsTarget(t *testing.T) {
+	t.Parallel()
 	r := newRig(t)
 	r.runOnce(r.b)
 	r.secondDiskOnA()
@@ -191,6 +198,7 @@ func TestDiskChangeKeepsAnotherDiskAtItsTarget(t *testing.T) {
 }
 
 func TestNamesakesAndRenamedGuests(t *testing.T) {
+	t.Parallel()
 	r := newRig(t)
 	r.runOnce(r.a)
 	r.domrename(r.a, "new")
@@ -208,6 +216,7 @@ func TestNamesakesAndRenamedGuests(t *testing.T) {
 }
 
 func TestCommandsKeepASavedGuestResumable(t *testing.T) {
+	t.Parallel()
 	r := newRig(t)
 	r.images = &realImages{r: r}
 	r.startVM1()

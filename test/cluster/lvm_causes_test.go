@@ -8,6 +8,7 @@ import (
 )
 
 func TestLVMFlagsAndSettings(t *testing.T) {
+	t.Parallel()
 	for name, tt := range map[string]struct{ flag, list, refusal string }{
 		"activation skip": {flag: "-ky"},
 		"read-only":       {flag: "-pr", refusal: "vg_san/vm1 is not writable on kvm-a: its LVM permission is read-only"},

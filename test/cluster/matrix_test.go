@@ -307,6 +307,7 @@ func documentedMatrix(t *testing.T) map[string][]string {
 // Every command preserves each property or refuses, as the manual says. Under the race detector each row runs one
 // command; make test runs all of them without it.
 func TestStorageMatrix(t *testing.T) {
+	t.Parallel()
 	_, err := exec.LookPath("qemu-img")
 	require.NoError(t, err, "install the package qemu-utils")
 	matrix := documentedMatrix(t)

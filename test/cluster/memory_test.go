@@ -22,6 +22,7 @@ import (
 // TestMemoryIsAsTheDatabase does the same to both journals, whatever it is, and wants the
 // same of them: what they say of open commands and of holds, and what they refuse.
 func TestMemoryIsAsTheDatabase(t *testing.T) {
+	t.Parallel()
 	dir := scratch(t)
 	runs := 0
 	rapid.Check(t, func(rt *rapid.T) {
@@ -133,6 +134,7 @@ func TestMemoryIsAsTheDatabase(t *testing.T) {
 
 // TestDevicesAreAsInSys: what the SAN says of devices is what the engine would read in /sys.
 func TestDevicesAreAsInSys(t *testing.T) {
+	t.Parallel()
 	c := NewWith(t, Options{Hosts: []string{"kvm-a"}})
 	a := c.Hosts["kvm-a"]
 	for _, lv := range []san.LVSpec{{Name: "a-b"}, {Name: "pool", Type: "thin-pool"}, {Name: "thin", Type: "thin", Pool: "pool"}, {Name: "snap", Type: "snapshot", Origin: "a-b"}} {

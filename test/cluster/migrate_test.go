@@ -55,6 +55,7 @@ func neverTwice(t *testing.T, a, b *Host) func(fakevirt.Step) error {
 }
 
 func TestRowA(t *testing.T) {
+	t.Parallel()
 	_, a, b := two(t)
 	var seen []string
 	check := neverTwice(t, a, b)
@@ -75,6 +76,7 @@ func TestRowA(t *testing.T) {
 // What the source lets go of is taken at once: other hints wait for more of them, here for
 // ever, and this one does not.
 func TestTheEndOfAMigrationIsSeenAtOnce(t *testing.T) {
+	t.Parallel()
 	c := NewWith(t, Options{Hosts: []string{"kvm-a", "kvm-b"}, After: func(_ *Daemon, pause time.Duration) <-chan time.Time {
 		if pause == 50*time.Millisecond {
 			return nil
@@ -110,6 +112,7 @@ func failAt(at fakevirt.Step, err error) func(fakevirt.Step) error {
 // Rows b to d: whatever fails before the switch, the source ends with EX and the
 // destination with nothing.
 func TestRowsBToD(t *testing.T) {
+	t.Parallel()
 	for _, step := range fakevirt.Steps() {
 		if step == fakevirt.StepSwitched {
 			break
@@ -128,6 +131,7 @@ func TestRowsBToD(t *testing.T) {
 }
 
 func TestRowBTypeThatCannotBeShared(t *testing.T) {
+	t.Parallel()
 	c := New(t, "kvm-a", "kvm-b")
 	a, b := c.Hosts["kvm-a"], c.Hosts["kvm-b"]
 	_, err := c.SAN.AddLV("vg_san", san.LVSpec{Name: "vm1", Type: "raid1"})
@@ -144,6 +148,7 @@ func TestRowBTypeThatCannotBeShared(t *testing.T) {
 // b2, b3: libvirt gives up after our `migrate` hook, with no further hook; a plain start on
 // the destination at that moment is refused, though the volumes are shared with it.
 func TestRowB2AndB3(t *testing.T) {
+	t.Parallel()
 	_, a, b := two(t)
 	err := fakevirt.Migrate(ctx, a.Virt, b.Virt, "vm1", fakevirt.MigrateOptions{Step: func(s fakevirt.Step) error {
 		if s != fakevirt.StepMigrateHook {
@@ -165,6 +170,7 @@ func TestRowB2AndB3(t *testing.T) {
 
 // e: the daemon of either side dies at every step and comes back.
 func TestRowE(t *testing.T) {
+	t.Parallel()
 	for _, step := range fakevirt.Steps() {
 		for _, victim := range []string{"kvm-a", "kvm-b"} {
 			t.Run(fmt.Sprintf("%s %s", step, victim), func(t *testing.T) {
@@ -193,6 +199,7 @@ func TestRowE(t *testing.T) {
 // f: the relay is cut between any two steps: refused before memory moves; after that both
 // ends finish by themselves.
 func TestRowF(t *testing.T) {
+	t.Parallel()
 	for _, step := range fakevirt.Steps() {
 		t.Run(string(step), func(t *testing.T) {
 			t.Parallel()
@@ -231,6 +238,7 @@ func TestRowF(t *testing.T) {
 
 // g: the destination's host dies while memory moves.
 func TestRowG(t *testing.T) {
+	t.Parallel()
 	c, a, b := two(t)
 	err := fakevirt.Migrate(ctx, a.Virt, b.Virt, "vm1", fakevirt.MigrateOptions{Step: func(s fakevirt.Step) error {
 		if s == fakevirt.StepPerforming {
@@ -250,6 +258,7 @@ func TestRowG(t *testing.T) {
 
 // Until libvirt notices that takes a quarter of an hour: the source ends the migration itself.
 func TestRowGIsEnded(t *testing.T) {
+	t.Parallel()
 	c, a, b := two(t)
 	err := fakevirt.Migrate(ctx, a.Virt, b.Virt, "vm1", fakevirt.MigrateOptions{Step: func(s fakevirt.Step) error {
 		if s != fakevirt.StepPerforming {
@@ -271,6 +280,7 @@ func TestRowGIsEnded(t *testing.T) {
 
 // g: libvirt does not do what it is told.
 func TestRowGIsReported(t *testing.T) {
+	t.Parallel()
 	c, a, b := two(t)
 	err := fakevirt.Migrate(ctx, a.Virt, b.Virt, "vm1", fakevirt.MigrateOptions{Step: func(s fakevirt.Step) error {
 		if s != fakevirt.StepPerforming {
@@ -301,6 +311,7 @@ func aborts(t *testing.T, h *Host) (all []api.Command) {
 
 // A saved guest gives its volumes up, and gets them back where it is restored; nowhere else.
 func TestSaveAndRestore(t *testing.T) {
+	t.Parallel()
 	_, a, b := two(t)
 	require.NoError(t, a.Virt.Save(ctx, "vm1"))
 	ends(t, a, "un")
@@ -332,6 +343,7 @@ func startSaved(h *Host) error {
 
 // What a saved guest remembers of its disk is old when it has run elsewhere since.
 func TestSavedAndRunElsewhere(t *testing.T) {
+	t.Parallel()
 	c, a, b := two(t)
 	managedSave(t, a)
 	require.NoError(t, startSaved(a), "nobody has had its disk")
@@ -362,6 +374,7 @@ func TestSavedAndRunElsewhere(t *testing.T) {
 
 // h: the source's host dies after the switch.
 func TestRowH(t *testing.T) {
+	t.Parallel()
 	c, a, b := two(t)
 	_ = fakevirt.Migrate(ctx, a.Virt, b.Virt, "vm1", fakevirt.MigrateOptions{Step: func(s fakevirt.Step) error {
 		if s == fakevirt.StepSwitched {
@@ -380,6 +393,7 @@ func TestRowH(t *testing.T) {
 
 // i: straight back again, several times.
 func TestRowI(t *testing.T) {
+	t.Parallel()
 	_, a, b := two(t)
 	from, to := a, b
 	for range 4 {
@@ -392,6 +406,7 @@ func TestRowI(t *testing.T) {
 
 // i: ten guests at once, in both directions.
 func TestRowITogether(t *testing.T) {
+	t.Parallel()
 	c := New(t, "kvm-a", "kvm-b")
 	a, b := c.Hosts["kvm-a"], c.Hosts["kvm-b"]
 	at := map[string][2]*Host{}
@@ -420,6 +435,7 @@ func TestRowITogether(t *testing.T) {
 
 // j: variants of a migration.
 func TestRowJ(t *testing.T) {
+	t.Parallel()
 	for name, o := range map[string]fakevirt.MigrateOptions{
 		"p2p": {P2P: true}, "tunnelled": {P2P: true, Tunnelled: true}, "postcopy": {PostCopy: true}, "suspend": {Suspend: true},
 		"persistent": {Persistent: true, UndefineSource: true}, "dname": {DName: "other"},
@@ -459,6 +475,7 @@ func TestRowJ(t *testing.T) {
 
 // k: a chain, a shareable disk, two volume groups, an unmanaged disk.
 func TestRowK(t *testing.T) {
+	t.Parallel()
 	c := New(t, "kvm-a", "kvm-b")
 	a, b := c.Hosts["kvm-a"], c.Hosts["kvm-b"]
 	require.NoError(t, c.SAN.AddVG(san.VGSpec{Name: "vg_two"}))
@@ -486,6 +503,7 @@ func TestRowK(t *testing.T) {
 
 // n: the operator's virsh dies between the switch and its confirmation.
 func TestRowN(t *testing.T) {
+	t.Parallel()
 	_, a, b := two(t)
 	err := fakevirt.Migrate(ctx, a.Virt, b.Virt, "vm1", fakevirt.MigrateOptions{Step: failAt(fakevirt.StepSwitched, fakevirt.ErrClientGone)})
 	require.ErrorIs(t, err, fakevirt.ErrClientGone)
@@ -505,6 +523,7 @@ func TestRowN(t *testing.T) {
 // libvirt on the destination ends a guest whose migration was given up, which takes a while: its job has gone
 // already, and the guest never ran there.
 func TestGivenUpAndNotGoneYet(t *testing.T) {
+	t.Parallel()
 	_, a, b := two(t)
 	isSeen(t, a)
 	require.Error(t, fakevirt.Migrate(ctx, a.Virt, b.Virt, "vm1", fakevirt.MigrateOptions{Step: func(s fakevirt.Step) error {
@@ -533,6 +552,7 @@ func TestGivenUpAndNotGoneYet(t *testing.T) {
 // libvirt on the destination could not kill the QEMU of a migration that was given up, and knows nothing of it any
 // more: it has not arrived.
 func TestGivenUpAndCannotBeKilled(t *testing.T) {
+	t.Parallel()
 	_, a, b := two(t)
 	isSeen(t, a)
 	looks := func() {
@@ -563,6 +583,7 @@ func TestGivenUpAndCannotBeKilled(t *testing.T) {
 // Rule 7: a reader must not slip in while a writer is lent. A host that has just joined cannot
 // tell yet whether the others live: unknown is not gone.
 func TestReaderDuringAMigration(t *testing.T) {
+	t.Parallel()
 	for name, justBooted := range map[string]bool{"": false, "just after a boot": true} {
 		t.Run(name, func(t *testing.T) {
 			c := New(t, "kvm-a", "kvm-b", "kvm-c")
@@ -592,6 +613,7 @@ func TestReaderDuringAMigration(t *testing.T) {
 // The guest ends on the source at each place where its daemon touches the world while it lends:
 // what has been taken off by then is not activated again.
 func TestGuestEndsWhileItIsLent(t *testing.T) {
+	t.Parallel()
 	for n, more := 0, true; more; n++ {
 		if !t.Run(fmt.Sprint(n), func(t *testing.T) { more = guestEndsAt(t, n) }) {
 			return
@@ -639,6 +661,7 @@ func guestEndsAt(t *testing.T, n int) bool {
 }
 
 func TestLendRefusesWithoutAMigration(t *testing.T) {
+	t.Parallel()
 	_, a, _ := two(t)
 	answer, err := a.Engine().Share(ctx, "kvm-b", api.LendRequest{UUID: UUID(1), Guest: "vm1"})
 	require.NoError(t, err)
@@ -652,6 +675,7 @@ func TestLendRefusesWithoutAMigration(t *testing.T) {
 // The connection between the libvirtds breaks between the switch and its confirmation: libvirt
 // lets the guest run on both hosts. With leftover = "report", nobody gets it alone, and both hosts say so.
 func TestGuestRunsTwice(t *testing.T) {
+	t.Parallel()
 	c, a, b := two(t)
 	a.report.Store(true)
 	err := fakevirt.Migrate(ctx, a.Virt, b.Virt, "vm1", fakevirt.MigrateOptions{Step: failAt(fakevirt.StepSwitched, fakevirt.ErrReplyLost)})
@@ -709,6 +733,7 @@ func TestGuestRunsTwice(t *testing.T) {
 // With many volumes the leases of the newest lie beyond what a host has of the volume with the leases, until it takes
 // the lock of one of them.
 func TestMigrateToWhereTheLeaseIsNotSeen(t *testing.T) {
+	t.Parallel()
 	for name, unseen := range map[string]san.Fault{
 		"alone": {Kind: san.FaultExit, ExitCode: 1, Stderr: "Cannot find sector_size and align_size, set with -A and -Z.\n"},
 		// Leases that lie together are read at once, up to the end.

@@ -185,6 +185,7 @@ func overlayOf(t *testing.T, all ...mutant) string {
 
 // The rules that make mutants takes away are where it looks for them.
 func TestMutantsAreFound(t *testing.T) {
+	t.Parallel()
 	for _, m := range slices.Concat(mutants, claimMutants) {
 		overlayOf(t, m)
 	}
@@ -197,6 +198,7 @@ func TestMutantsAreFound(t *testing.T) {
 // cannot fail is worth nothing. It compiles each of them, so it is not part of make test;
 // see make mutants.
 func TestMutants(t *testing.T) {
+	t.Parallel()
 	if *withMutants == "" {
 		t.Skip("only with -mutants")
 	}

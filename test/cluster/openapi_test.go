@@ -59,6 +59,7 @@ func (s *specServer) query() {
 }
 
 func TestOpenAPIConformance(t *testing.T) {
+	t.Parallel()
 	r := newRig(t)
 	r.images = &realImages{r: r}
 	s := newSpecServer(t, r)
@@ -131,6 +132,7 @@ func TestOpenAPIConformance(t *testing.T) {
 }
 
 func TestGeneratedClient(t *testing.T) {
+	t.Parallel()
 	goCommand := func(args ...string) string {
 		var stderr strings.Builder
 		cmd := exec.CommandContext(t.Context(), "go", args...)

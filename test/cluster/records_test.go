@@ -21,6 +21,7 @@ func openRecord(h *Host, key string) (*record.Writer, error) {
 }
 
 func TestRecordLifeCycle(t *testing.T) {
+	t.Parallel()
 	r := newRig(t)
 	_, err := recordsOn(r.b).Find(ctx, "web 9")
 	require.ErrorIs(t, err, record.ErrNone)
@@ -54,6 +55,7 @@ func TestRecordLifeCycle(t *testing.T) {
 }
 
 func TestRecordAndLayersAreProtected(t *testing.T) {
+	t.Parallel()
 	r := newRig(t)
 	wr, err := openRecord(r.a, "k")
 	require.NoError(t, err)

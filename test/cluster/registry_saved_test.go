@@ -32,6 +32,7 @@ func (r *rig) resumeVM1(h *Host) {
 func (r *rig) savedOn(asked *Host) string { return r.registration(asked).Run.SavedOn() }
 
 func TestSavedGuestStartsNowhereElse(t *testing.T) {
+	t.Parallel()
 	for name, prepare := range map[string]func(t *testing.T) *rig{
 		"registered":   func(t *testing.T) *rig { r, _ := registeredRig(t); return r },
 		"unregistered": func(t *testing.T) *rig { return newRig(t) },
@@ -56,6 +57,7 @@ func TestSavedGuestStartsNowhereElse(t *testing.T) {
 }
 
 func TestSavedGuestKeepsItsDisksFromOtherGuests(t *testing.T) {
+	t.Parallel()
 	r := newRig(t)
 	r.startOn(r.a)
 	r.saveVM1(r.a)
@@ -67,6 +69,7 @@ func TestSavedGuestKeepsItsDisksFromOtherGuests(t *testing.T) {
 }
 
 func TestRecordFollowsTheImage(t *testing.T) {
+	t.Parallel()
 	r, c := registeredRig(t)
 	r.startOn(r.b)
 	require.NoError(t, r.b.Virt.Save(ctx, "vm1"))
@@ -89,6 +92,7 @@ func TestRecordFollowsTheImage(t *testing.T) {
 }
 
 func TestSavedGuestIsRegisteredWithItsImage(t *testing.T) {
+	t.Parallel()
 	r := newRig(t)
 	r.startOn(r.b)
 	r.saveVM1(r.b)
@@ -101,6 +105,7 @@ func TestSavedGuestIsRegisteredWithItsImage(t *testing.T) {
 }
 
 func TestHARestartsAGuestSavedAtShutdown(t *testing.T) {
+	t.Parallel()
 	r, c := haRig(t, api.HAArgs{})
 	r.a.goingDown.Store(true)
 	r.saveVM1(r.a)
@@ -122,6 +127,7 @@ func hostFileMissing(path string) bool {
 }
 
 func TestHAResumesIfNoOtherHostHasRestarted(t *testing.T) {
+	t.Parallel()
 	r, _ := haRig(t, api.HAArgs{Hosts: &[]string{"kvm-a"}})
 	r.a.goingDown.Store(true)
 	r.saveVM1(r.a)
@@ -134,6 +140,7 @@ func TestHAResumesIfNoOtherHostHasRestarted(t *testing.T) {
 }
 
 func TestHALeavesASavedGuestAlone(t *testing.T) {
+	t.Parallel()
 	r, c := haRig(t, api.HAArgs{})
 	r.saveVM1(r.a)
 	r.a.PowerCut()
@@ -144,6 +151,7 @@ func TestHALeavesASavedGuestAlone(t *testing.T) {
 }
 
 func TestGuestStartOfASavedGuest(t *testing.T) {
+	t.Parallel()
 	for _, registered := range []bool{false, true} {
 		r := newHostingRig(t)
 		if registered {
@@ -167,6 +175,7 @@ func TestGuestStartOfASavedGuest(t *testing.T) {
 }
 
 func TestDiscardTheImageOfAFailedHost(t *testing.T) {
+	t.Parallel()
 	r, c := registeredRig(t)
 	r.putFile(r.a, "/usr/bin/swtpm", "")
 	r.setMemory(r.a, 100)

@@ -46,6 +46,7 @@ func uefiRig(t *testing.T) (r *rig, c *Host) {
 }
 
 func TestStateEndsWithTheRegistration(t *testing.T) {
+	t.Parallel()
 	r, c := uefiRig(t)
 	c.StopDaemon()
 	r.succeedsOn(r.a, api.KindGuestUnregister, vm1Args)
@@ -61,6 +62,7 @@ func TestStateEndsWithTheRegistration(t *testing.T) {
 }
 
 func TestStateDoesNotPassToANamesake(t *testing.T) {
+	t.Parallel()
 	r, c := uefiRig(t)
 	c.StopDaemon()
 	r.succeedsOn(r.a, api.KindGuestUnregister, vm1Args)
@@ -80,6 +82,7 @@ func TestStateDoesNotPassToANamesake(t *testing.T) {
 }
 
 func TestNVRAMBelongsToOneFirmware(t *testing.T) {
+	t.Parallel()
 	for _, running := range []bool{false, true} {
 		for _, vars := range []string{vm1Vars, vm1Vars + ".4M"} {
 			t.Run(fmt.Sprint(running, filepath.Base(vars)), func(t *testing.T) {
@@ -111,6 +114,7 @@ func TestNVRAMBelongsToOneFirmware(t *testing.T) {
 }
 
 func TestConvertedNVRAMIsAnEdit(t *testing.T) {
+	t.Parallel()
 	r, c := uefiRig(t)
 	r.putFile(r.a, vm1Vars+".4M", "converted")
 	r.defineUEFI(r.a, 1, "4M", vm1Vars+".4M")
@@ -123,6 +127,7 @@ func TestConvertedNVRAMIsAnEdit(t *testing.T) {
 
 // libvirt copies the template after the prepare hook.
 func TestNVRAMResetByLibvirt(t *testing.T) {
+	t.Parallel()
 	r, c := uefiRig(t)
 	r.startOn(r.b)
 	r.putFile(r.b, vm1Vars, "template")
@@ -134,6 +139,7 @@ func TestNVRAMResetByLibvirt(t *testing.T) {
 }
 
 func TestResetState(t *testing.T) {
+	t.Parallel()
 	r, c := uefiRig(t)
 	args := api.ResetStateArgs{Guest: "vm1", NVRAM: true}
 	r.rejects(api.KindGuestResetState, api.ResetStateArgs{Guest: "vm1"}, "--nvram, --tpm or both")
@@ -156,6 +162,7 @@ func TestResetState(t *testing.T) {
 }
 
 func TestResetStateOfAnUnregisteredGuest(t *testing.T) {
+	t.Parallel()
 	r := newRig(t)
 	r.rejects(api.KindGuestResetState, api.ResetStateArgs{Guest: "vm1", TPM: true}, "it has no emulated TPM")
 	r.rejects(api.KindGuestResetState, api.ResetStateArgs{Guest: "vm1", NVRAM: true}, "it does not use UEFI")
@@ -177,6 +184,7 @@ func TestResetStateOfAnUnregisteredGuest(t *testing.T) {
 }
 
 func TestStateThatCannotBeInstalled(t *testing.T) {
+	t.Parallel()
 	for want, obstruct := range map[string]func(r *rig){
 		"guest other uses that path": func(r *rig) { define(r.t, r.b, "other", 7, Disk{Path: vm1Vars}) },
 		"not a directory": func(r *rig) {

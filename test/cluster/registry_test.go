@@ -92,6 +92,7 @@ func (r *rig) startOn(h *Host) {
 func problemsOf(h *Host) string { return strings.Join(h.Engine().Status(ctx).Problems, "\n") }
 
 func TestRegisteredGuestStartsAnywhere(t *testing.T) {
+	t.Parallel()
 	r, c := registeredRig(t)
 	r.hasVersion(50, r.b, c)
 	assert.Equal(t, "off", r.state(r.a, vm1Record))
@@ -111,6 +112,7 @@ func TestRegisteredGuestStartsAnywhere(t *testing.T) {
 }
 
 func TestRegisteredEditIsNeverIgnored(t *testing.T) {
+	t.Parallel()
 	for name, between := range map[string]func(r *rig){
 		"before the editor has stored it": func(*rig) {},
 		"before the starter has read it":  func(r *rig) { r.c.Cut = func(_, _, _ string) bool { return true }; r.a.Daemon().registry.Sync(ctx) },
@@ -133,6 +135,7 @@ func TestRegisteredEditIsNeverIgnored(t *testing.T) {
 }
 
 func TestRegisteredEditWhileRunningElsewhere(t *testing.T) {
+	t.Parallel()
 	r, c := registeredRig(t)
 	r.startOn(r.b)
 	r.edit(r.a, 51)
@@ -154,6 +157,7 @@ func TestRegisteredEditWhileRunningElsewhere(t *testing.T) {
 }
 
 func TestRegisteredConflictKeepsBoth(t *testing.T) {
+	t.Parallel()
 	for keep, want := range map[string]int{"kvm-b": 62, api.KeepStored: 61, "kvm-a": 61} {
 		t.Run(keep, func(t *testing.T) {
 			r, c := registeredRig(t)
@@ -176,6 +180,7 @@ func TestRegisteredConflictKeepsBoth(t *testing.T) {
 }
 
 func TestRegistrationKeepsOtherCopies(t *testing.T) {
+	t.Parallel()
 	r := newRig(t)
 	r.edit(r.b, 40)
 	r.putFile(r.b, vm1TPM, "old")
@@ -194,6 +199,7 @@ func TestRegistrationKeepsOtherCopies(t *testing.T) {
 }
 
 func TestRegisteredGuestReturnsToAFreshHost(t *testing.T) {
+	t.Parallel()
 	r, c := registeredRig(t)
 	r.a.PowerCut()
 	r.b.PowerCut()
@@ -209,6 +215,7 @@ func TestRegisteredGuestReturnsToAFreshHost(t *testing.T) {
 }
 
 func TestUndefineDoesNotDeleteRegisteredState(t *testing.T) {
+	t.Parallel()
 	r, c := registeredRig(t)
 	r.undefine(r.a)
 	require.NoError(t, os.RemoveAll(r.a.dir+gueststate.LibvirtDir+"/swtpm"))
@@ -222,6 +229,7 @@ func TestUndefineDoesNotDeleteRegisteredState(t *testing.T) {
 }
 
 func TestRegisteredGuestMigrates(t *testing.T) {
+	t.Parallel()
 	r, c := registeredRig(t)
 	r.startOn(r.a)
 	require.NoError(t, fakevirt.Migrate(ctx, r.a.Virt, r.b.Virt, "vm1", fakevirt.MigrateOptions{}))
@@ -236,6 +244,7 @@ func TestRegisteredGuestMigrates(t *testing.T) {
 }
 
 func TestRegisteredGuestStopsWithoutDaemon(t *testing.T) {
+	t.Parallel()
 	r, _ := registeredRig(t)
 	r.startOn(r.a)
 	r.a.StopDaemon()
@@ -253,6 +262,7 @@ func TestRegisteredGuestStopsWithoutDaemon(t *testing.T) {
 }
 
 func TestDamagedRecord(t *testing.T) {
+	t.Parallel()
 	r, c := registeredRig(t)
 	data := r.content(vm1Record)
 	copy(data[4096+100:], "damage")
@@ -269,6 +279,7 @@ func TestDamagedRecord(t *testing.T) {
 }
 
 func TestUnregister(t *testing.T) {
+	t.Parallel()
 	for _, running := range []bool{false, true} {
 		r, c := registeredRig(t)
 		r.startOn(r.b)
@@ -288,6 +299,7 @@ func TestUnregister(t *testing.T) {
 }
 
 func TestRegisterRefuses(t *testing.T) {
+	t.Parallel()
 	r := newRig(t)
 	r.rejects(api.KindGuestRegister, api.RegisterArgs{Guest: "nobody"}, "neither running nor defined")
 	r.b.ancient.Store(true)
@@ -305,6 +317,7 @@ func TestRegisterRefuses(t *testing.T) {
 }
 
 func TestRegisterCrashes(t *testing.T) {
+	t.Parallel()
 	// The registry bypasses the killer's engine, so the daemon dies at its LVM commands.
 	eachCrash(t, func(r *rig) { r.edit(r.a, 50) }, func(_ *testing.T, r *rig) {
 		v := r.mustAsk(r.a, api.KindGuestRegister, vm1Args).end()
@@ -319,6 +332,7 @@ func TestRegisterCrashes(t *testing.T) {
 
 // A snapshot and the registry write different sections of one record.
 func TestRegisteredSnapshotRevertsEverywhere(t *testing.T) {
+	t.Parallel()
 	r, c := registeredRig(t)
 	r.succeedsOn(r.a, api.KindSnapshotCreate, api.SnapshotCreateArgs{Guest: "vm1", Name: "one"})
 	r.sync()
@@ -336,6 +350,7 @@ func TestRegisteredSnapshotRevertsEverywhere(t *testing.T) {
 }
 
 func TestRegisteredGuestStaysOffOlderHosts(t *testing.T) {
+	t.Parallel()
 	r, _ := registeredRig(t)
 	r.startOn(r.a)
 	require.ErrorContains(t, fakevirt.Migrate(ctx, r.a.Virt, r.b.Virt, "vm1", fakevirt.MigrateOptions{Step: func(s fakevirt.Step) (err error) {
@@ -348,6 +363,7 @@ func TestRegisteredGuestStaysOffOlderHosts(t *testing.T) {
 
 // The record tells any host what became of a command whose executor is lost.
 func TestRegistrationInvestigated(t *testing.T) {
+	t.Parallel()
 	r := newRig(t)
 	investigate := func(kind string, args any) {
 		w := r.mustAsk(r.a, kind, args)
@@ -385,6 +401,7 @@ func (s *specServer) useRegistry(r *rig) {
 }
 
 func TestRegisteredGuestsAreUnknownWithoutALockspace(t *testing.T) {
+	t.Parallel()
 	r, c := registeredRig(t)
 	c.StopDaemon()
 	require.NoError(t, c.LVM.LockStop("vg_san"))

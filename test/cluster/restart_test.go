@@ -15,6 +15,7 @@ import (
 )
 
 func TestDaemonKilledWhileGuestRuns(t *testing.T) {
+	t.Parallel()
 	_, h := one(t)
 	require.NoError(t, h.Virt.Start(ctx, "vm1"))
 	h.StopDaemon()
@@ -25,6 +26,7 @@ func TestDaemonKilledWhileGuestRuns(t *testing.T) {
 }
 
 func TestStopWhileDaemonIsDown(t *testing.T) {
+	t.Parallel()
 	_, h := one(t)
 	require.NoError(t, h.Virt.Start(ctx, "vm1"))
 	h.StopDaemon()
@@ -40,6 +42,7 @@ func TestStopWhileDaemonIsDown(t *testing.T) {
 // A release that lay in the spool must not end the hold of the guest that was started
 // again meanwhile.
 func TestStaleReleaseKeepsTheRunningGuest(t *testing.T) {
+	t.Parallel()
 	_, h := one(t)
 	require.NoError(t, h.Virt.Start(ctx, "vm1"))
 	h.StopDaemon()
@@ -64,6 +67,7 @@ func TestStaleReleaseKeepsTheRunningGuest(t *testing.T) {
 
 // Between the answer to `prepare` and the first sight of QEMU a stale release ends nothing.
 func TestStaleReleaseDuringAStart(t *testing.T) {
+	t.Parallel()
 	_, h := one(t)
 	old := api.HookCall{Guest: "vm1", UUID: UUID(1), Op: "release", SubOp: "end", Extra: "destroyed", Stamp: h.stamp()}
 	h.c.Advance(time.Second)
@@ -80,6 +84,7 @@ func TestStaleReleaseDuringAStart(t *testing.T) {
 }
 
 func TestStartThatNeverBecomesAGuest(t *testing.T) {
+	t.Parallel()
 	_, h := one(t)
 	xml := XML("vm1", UUID(1), Disk{Path: "vm1"})
 	require.True(t, h.Engine().Hook(ctx, api.HookCall{Guest: "vm1", Op: "prepare", SubOp: "begin", Extra: "-", XML: xml, Stamp: h.stamp()}).Allow)
@@ -93,6 +98,7 @@ func TestStartThatNeverBecomesAGuest(t *testing.T) {
 }
 
 func TestLibvirtdThatAskedIsGone(t *testing.T) {
+	t.Parallel()
 	_, h := one(t)
 	xml := XML("vm1", UUID(1), Disk{Path: "vm1"})
 	stamp := h.stamp()
@@ -104,6 +110,7 @@ func TestLibvirtdThatAskedIsGone(t *testing.T) {
 
 // The hook gives up while its start waits: what was done for it is undone.
 func TestHookGoneBeforeTheVerdict(t *testing.T) {
+	t.Parallel()
 	c, h := one(t)
 	fault(t, c, san.Fault{Kind: san.FaultHang, Tool: "lvchange", Match: "-aey", After: true, For: 300 * time.Millisecond, Times: 1})
 	impatient, cancel := context.WithTimeout(ctx, 50*time.Millisecond)
@@ -118,6 +125,7 @@ func TestHookGoneBeforeTheVerdict(t *testing.T) {
 }
 
 func TestRebootDropsTheHolds(t *testing.T) {
+	t.Parallel()
 	_, h := one(t)
 	require.NoError(t, h.Virt.Start(ctx, "vm1"))
 	h.PowerCut()
@@ -128,6 +136,7 @@ func TestRebootDropsTheHolds(t *testing.T) {
 }
 
 func TestDeadHolder(t *testing.T) {
+	t.Parallel()
 	c := New(t, "kvm-a", "kvm-b")
 	a, b := c.Hosts["kvm-a"], c.Hosts["kvm-b"]
 	lvs(t, c, "vm1")
@@ -146,6 +155,7 @@ func TestDeadHolder(t *testing.T) {
 
 // A guest that ran before virtlvm did is adopted, with the lock it lacks.
 func TestAdoption(t *testing.T) {
+	t.Parallel()
 	for name, before := range map[string][]string{"shared": {"lvchange", "-asy", "vg_san/vm1"}, "exclusive": {"lvchange", "-aey", "vg_san/vm1"}} {
 		t.Run(name, func(t *testing.T) {
 			_, h := one(t)
@@ -165,6 +175,7 @@ func TestAdoption(t *testing.T) {
 }
 
 func TestAdoptionRefusedIsAnAlarm(t *testing.T) {
+	t.Parallel()
 	c := New(t, "kvm-a", "kvm-b")
 	a, b := c.Hosts["kvm-a"], c.Hosts["kvm-b"]
 	lvs(t, c, "vm1")
@@ -190,6 +201,7 @@ func TestAdoptionRefusedIsAnAlarm(t *testing.T) {
 
 // Somebody drops the lock under a running guest: it is taken again.
 func TestLostLockIsTakenAgain(t *testing.T) {
+	t.Parallel()
 	_, h := one(t)
 	require.NoError(t, h.Virt.Start(ctx, "vm1"))
 	_, err := h.Run("lvchange", "-asy", "vg_san/vm1")
@@ -199,6 +211,7 @@ func TestLostLockIsTakenAgain(t *testing.T) {
 }
 
 func TestOperator(t *testing.T) {
+	t.Parallel()
 	c := New(t, "kvm-a", "kvm-b")
 	a, b := c.Hosts["kvm-a"], c.Hosts["kvm-b"]
 	lvs(t, c, "vm1", "other")
@@ -235,6 +248,7 @@ func TestOperator(t *testing.T) {
 
 // Somebody removes by hand what an operator has activated: nobody can give that up any more.
 func TestOperatorsVolumeIsRemoved(t *testing.T) {
+	t.Parallel()
 	c := New(t, "kvm-a")
 	a := c.Hosts["kvm-a"]
 	lvs(t, c, "image")
@@ -248,6 +262,7 @@ func TestOperatorsVolumeIsRemoved(t *testing.T) {
 // A guest that has ignored a `virsh reboot`: libvirt writes its status file, without a process, before
 // the `prepare` hook of its next start.
 func TestStartAfterAnIgnoredReboot(t *testing.T) {
+	t.Parallel()
 	c := NewWith(t, Options{Hosts: []string{"kvm-a", "kvm-b"}, IgnoredReboot: true})
 	a, b := c.Hosts["kvm-a"], c.Hosts["kvm-b"]
 	a.StartDaemon()
@@ -264,6 +279,7 @@ func TestStartAfterAnIgnoredReboot(t *testing.T) {
 
 // Somebody removes a whole volume group in which an operator has a volume.
 func TestOperatorsVolumeGroupIsRemoved(t *testing.T) {
+	t.Parallel()
 	c := New(t, "kvm-a")
 	a := c.Hosts["kvm-a"]
 	lvs(t, c, "image")
@@ -285,6 +301,7 @@ func TestOperatorsVolumeGroupIsRemoved(t *testing.T) {
 
 // A disk on a volume that an operator has activated passes to the guest.
 func TestAttachOfAnOperatorsVolume(t *testing.T) {
+	t.Parallel()
 	c, a, b := two(t)
 	lvs(t, c, "data")
 	_, err := a.Engine().Activate(ctx, api.VolumeRequest{Volume: "vg_san/data"}, "operator uid 0")
@@ -299,6 +316,7 @@ func TestAttachOfAnOperatorsVolume(t *testing.T) {
 
 // With on_crash "preserve" a guest whose system has crashed stays, with its disks open.
 func TestPanickedGuestKeepsItsVolumes(t *testing.T) {
+	t.Parallel()
 	c, a, b := two(t)
 	require.NoError(t, a.Virt.Panic(ctx, "vm1"))
 	c.Advance(10 * time.Minute)

@@ -143,6 +143,7 @@ func (s *scene) path(host string) (all []string) {
 // with each kind: in the middle of its work something is lost, and nothing is guessed. In a
 // sample, each kind has one of them.
 func TestScenarios(t *testing.T) {
+	t.Parallel()
 	const origin, executor = "kvm-c", "kvm-a"
 	done := model.StateCompleted
 	scenarios := map[string]func(s *scene, goOn func()){
@@ -294,6 +295,7 @@ func shortKinds() map[string]longKind {
 // TestScenariosInside are the same with commands that run inside of the daemon: a restart
 // interrupts them, and they go on. As long as kvm-a lives, nobody else judges.
 func TestScenariosInside(t *testing.T) {
+	t.Parallel()
 	const origin, executor = "kvm-c", "kvm-a"
 	done := model.StateCompleted
 	// known: kvm-c has the outcome, which it had to find out if it asked in the meantime.

@@ -235,6 +235,7 @@ func accidents() []broken {
 // A host that is set up right has no WARN and no FAIL; each thing that is broken has its
 // line, on the fake SAN as on a real one.
 func TestCheckFindsWhatIsBroken(t *testing.T) {
+	t.Parallel()
 	c := New(t, "kvm-a", "kvm-b")
 	a := c.Hosts["kvm-a"]
 	for lv, kind := range map[string]string{"vm1": "", "vm2": "", "r1": "raid1"} {
@@ -272,6 +273,7 @@ func TestCheckFindsWhatIsBroken(t *testing.T) {
 
 // A repair is offered, run and verified; the second time there is nothing to repair.
 func TestCheckRepairs(t *testing.T) {
+	t.Parallel()
 	c := New(t, "kvm-a")
 	a := c.Hosts["kvm-a"]
 	s := a.setUp()

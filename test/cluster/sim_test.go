@@ -20,6 +20,7 @@ var showStory = flag.Bool("sim.story", false, "print what happens in each schedu
 
 // TestSim runs random schedules; see sim. rapid prints how to run one again that fails.
 func TestSim(t *testing.T) {
+	t.Parallel()
 	if raceOn {
 		t.Skip("slow with the race detector: make test runs this without; TestSimReplays runs some with it")
 	}
@@ -108,6 +109,7 @@ func (c schedule) run(t TB, bubble func(func(TB)), dice dice) (bad string, story
 
 // TestSimReplays: the same draws make the same run, so that a failure can be looked at.
 func TestSimReplays(t *testing.T) {
+	t.Parallel()
 	for seed := range uint64(10) {
 		t.Run(fmt.Sprint("seed ", seed), func(t *testing.T) {
 			t.Parallel()

@@ -46,6 +46,7 @@ func loseReply(t *testing.T, from, to *Host, before func()) {
 }
 
 func TestResumedSourceIsFenced(t *testing.T) {
+	t.Parallel()
 	t.Run("until it is destroyed", func(t *testing.T) {
 		c, a, b := two(t)
 		loseReply(t, a, b, func() {})
@@ -128,6 +129,7 @@ func TestResumedSourceIsFenced(t *testing.T) {
 
 // The destination's shared lock outlasts a failed migration, which must not count as a takeover.
 func TestResumedSourceOfAFailedMigrationRuns(t *testing.T) {
+	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		c, a, b := two(t)
 		id := fault(t, c, san.Fault{Kind: san.FaultExit, Tool: "lvchange", Match: "-an", Stderr: "  Logical volume vg_san/vm1 in use.\n"})
@@ -144,6 +146,7 @@ func TestResumedSourceOfAFailedMigrationRuns(t *testing.T) {
 
 // A paused source asks again without waiting for the periodic pass, and is isolated although the guest has ended there.
 func TestLeftOverIsIsolatedPromptly(t *testing.T) {
+	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		c, a, b := two(t)
 		var down atomic.Bool

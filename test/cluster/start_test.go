@@ -51,6 +51,7 @@ func settled(t *testing.T, h *Host) {
 }
 
 func TestExclusiveWhileItRuns(t *testing.T) {
+	t.Parallel()
 	c := New(t, "kvm-a", "kvm-b")
 	a, b := c.Hosts["kvm-a"], c.Hosts["kvm-b"]
 	lvs(t, c, "vm1")
@@ -81,6 +82,7 @@ func TestExclusiveWhileItRuns(t *testing.T) {
 }
 
 func TestBothAtOnce(t *testing.T) {
+	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		rounds := 1000
 		if sampled() {
@@ -124,6 +126,7 @@ func qcow2(t *testing.T, c *Cluster, lv, backing, format string) {
 }
 
 func TestQcow2Chain(t *testing.T) {
+	t.Parallel()
 	c := New(t, "kvm-a", "kvm-b")
 	a, b := c.Hosts["kvm-a"], c.Hosts["kvm-b"]
 	lvs(t, c, "top", "mid", "base", "top2")
@@ -143,6 +146,7 @@ func TestQcow2Chain(t *testing.T) {
 }
 
 func TestRawDiskIsNeverRead(t *testing.T) {
+	t.Parallel()
 	c := New(t, "kvm-a")
 	a := c.Hosts["kvm-a"]
 	lvs(t, c, "raw", "victim")
@@ -153,6 +157,7 @@ func TestRawDiskIsNeverRead(t *testing.T) {
 }
 
 func TestChainWithCycle(t *testing.T) {
+	t.Parallel()
 	c := New(t, "kvm-a")
 	a := c.Hosts["kvm-a"]
 	lvs(t, c, "one", "two")
@@ -167,6 +172,7 @@ func TestChainWithCycle(t *testing.T) {
 }
 
 func TestShareable(t *testing.T) {
+	t.Parallel()
 	c := New(t, "kvm-a", "kvm-b")
 	a, b := c.Hosts["kvm-a"], c.Hosts["kvm-b"]
 	lvs(t, c, "quorum")
@@ -188,6 +194,7 @@ func TestShareable(t *testing.T) {
 }
 
 func TestTwoGuestsOneVolume(t *testing.T) {
+	t.Parallel()
 	c := New(t, "kvm-a")
 	a := c.Hosts["kvm-a"]
 	lvs(t, c, "disk")
@@ -206,6 +213,7 @@ func TestTwoGuestsOneVolume(t *testing.T) {
 }
 
 func TestOneOfEightIsHeldElsewhere(t *testing.T) {
+	t.Parallel()
 	c := New(t, "kvm-a", "kvm-b")
 	a, b := c.Hosts["kvm-a"], c.Hosts["kvm-b"]
 	var disks []Disk
@@ -227,6 +235,7 @@ func TestOneOfEightIsHeldElsewhere(t *testing.T) {
 }
 
 func TestAnotherVolumeGroupAtFault(t *testing.T) {
+	t.Parallel()
 	c := New(t, "kvm-a", "kvm-b")
 	a, b := c.Hosts["kvm-a"], c.Hosts["kvm-b"]
 	require.NoError(t, c.SAN.AddVG(san.VGSpec{Name: "zz-2"}))
@@ -247,6 +256,7 @@ func TestAnotherVolumeGroupAtFault(t *testing.T) {
 }
 
 func TestUnmanagedDisks(t *testing.T) {
+	t.Parallel()
 	c := New(t, "kvm-a")
 	a := c.Hosts["kvm-a"]
 	_, err := c.SAN.AddLV("vg_plain", san.LVSpec{Name: "local"})
@@ -260,6 +270,7 @@ func TestUnmanagedDisks(t *testing.T) {
 }
 
 func TestMissingVolume(t *testing.T) {
+	t.Parallel()
 	c := New(t, "kvm-a")
 	a := c.Hosts["kvm-a"]
 	define(t, a, "vm1", 1, Disk{Path: "nosuch"})
@@ -269,6 +280,7 @@ func TestMissingVolume(t *testing.T) {
 }
 
 func TestSameVolumeTwice(t *testing.T) {
+	t.Parallel()
 	c := New(t, "kvm-a")
 	a := c.Hosts["kvm-a"]
 	lvs(t, c, "disk")
@@ -282,6 +294,7 @@ func TestSameVolumeTwice(t *testing.T) {
 }
 
 func TestHundredDisks(t *testing.T) {
+	t.Parallel()
 	c := New(t, "kvm-a")
 	a := c.Hosts["kvm-a"]
 	var disks []Disk
@@ -309,6 +322,7 @@ func TestHundredDisks(t *testing.T) {
 
 // LVM cannot share a thin volume: who only reads it has it exclusively, with others on the same host.
 func TestReaderOfWhatCannotBeShared(t *testing.T) {
+	t.Parallel()
 	c := New(t, "kvm-a", "kvm-b")
 	a, b := c.Hosts["kvm-a"], c.Hosts["kvm-b"]
 	_, err := a.Run("lvcreate", "--type", "thin-pool", "-L", "1g", "-n", "pool", "vg_san")

@@ -30,6 +30,7 @@ func (r *rig) completes(kind string, args any) string {
 
 // What depends on vg_san/old is found wherever it is named, and nothing else blocks its deletion.
 func TestDependents(t *testing.T) {
+	t.Parallel()
 	overlay := func(r *rig, spec san.LVSpec, backing, format string) {
 		_, err := r.c.SAN.AddLV("vg_san", spec)
 		require.NoError(r.t, err)
@@ -90,6 +91,7 @@ func TestDependents(t *testing.T) {
 }
 
 func TestUnrecognisedDiskIsNotCopied(t *testing.T) {
+	t.Parallel()
 	r := newRig(t)
 	require.NoError(t, os.WriteFile(filepath.Join(r.b.dir, "etc/libvirt/qemu/vm1.xml"), guestXML("vm1", 1, "", diskXML("vm1", "raw", "<future/>")), 0o600))
 	for kind, args := range map[string]any{api.KindVolumeMove: moveArgs, api.KindVolumeCopy: copyArgs, api.KindVolumeErase: api.EraseArgs{Volume: "vg_san/vm1"}} {
@@ -99,6 +101,7 @@ func TestUnrecognisedDiskIsNotCopied(t *testing.T) {
 }
 
 func TestMoveConvertsByRemoteDefinition(t *testing.T) {
+	t.Parallel()
 	r := newRig(t)
 	r.image("vg_san/vm1")
 	undefine(t, r.a)
@@ -111,6 +114,7 @@ func TestMoveConvertsByRemoteDefinition(t *testing.T) {
 }
 
 func TestMoveNamesUnreachableHosts(t *testing.T) {
+	t.Parallel()
 	r := newRig(t)
 	r.startVM1()
 	r.b.StopDaemon()
@@ -118,6 +122,7 @@ func TestMoveNamesUnreachableHosts(t *testing.T) {
 }
 
 func TestOverwriteKeepsTheGuestStartable(t *testing.T) {
+	t.Parallel()
 	r := newRig(t)
 	r.volume("vg_two", "plain", rigSize/2)
 	restore := api.CopyArgs{Source: "vg_two/plain", Destination: "vg_san/vm1", Overwrite: true, ToFormat: "qcow2"}

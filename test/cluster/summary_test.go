@@ -13,6 +13,7 @@ import (
 
 // The metrics summary counts holds, changes and passes.
 func TestSummary(t *testing.T) {
+	t.Parallel()
 	_, a, b := two(t) // vm1 runs on A
 	s := a.Engine().Summary()
 	assert.True(t, s.Ready)
@@ -31,6 +32,7 @@ func TestSummary(t *testing.T) {
 }
 
 func TestStatusCountsVolumesImmediately(t *testing.T) {
+	t.Parallel()
 	r := newRig(t)
 	count := func() (n int) {
 		for _, vg := range r.a.Engine().Status(ctx).VGs {

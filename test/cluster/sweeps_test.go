@@ -78,6 +78,7 @@ func selectSweeps() error {
 }
 
 func TestSweepsAreFound(t *testing.T) {
+	t.Parallel()
 	names, err := sweeps()
 	require.NoError(t, err)
 	assert.Subset(t, names, []string{"TestCrashAtEveryLine", "TestGuestSnapshotSurvivesCrashes", "TestMergeSurvivesDaemonCrash"})

@@ -17,6 +17,7 @@ func activateAsOperator(t *testing.T, h *Host, lv, mode string) {
 }
 
 func TestTakeover(t *testing.T) {
+	t.Parallel()
 	c := New(t, "kvm-a")
 	a := c.Hosts["kvm-a"]
 	lvs(t, c, "vm1")
@@ -40,6 +41,7 @@ func TestTakeover(t *testing.T) {
 }
 
 func TestRefusedTakeoverKeepsTheOperatorsHold(t *testing.T) {
+	t.Parallel()
 	c := New(t, "kvm-a", "kvm-b")
 	a, b := c.Hosts["kvm-a"], c.Hosts["kvm-b"]
 	lvs(t, c, "vm1", "data")

@@ -15,6 +15,7 @@ import (
 )
 
 func TestWhere(t *testing.T) {
+	t.Parallel()
 	c, a, b, o := three(t, "vm1", "base", "free")
 	define(t, b, "vm1", 1, Disk{Path: "vm1"}, Disk{Path: "base", Extra: "<shareable/>"})
 	define(t, o, "vm2", 2, Disk{Path: "base", Extra: "<shareable/>"})
@@ -60,6 +61,7 @@ func TestWhere(t *testing.T) {
 }
 
 func TestHostList(t *testing.T) {
+	t.Parallel()
 	c, a, b, o := three(t, "vm1", "base")
 	define(t, b, "vm1", 1, Disk{Path: "vm1"}, Disk{Path: "base", Extra: "<readonly/>"})
 	require.NoError(t, b.Virt.Start(ctx, "vm1"))
@@ -129,6 +131,7 @@ func (l *lazy) String() string { return strings.Join(*l.texts, "\n") }
 
 // What somebody does by hand is noticed; what we do ourselves is not.
 func TestHandmadeChanges(t *testing.T) {
+	t.Parallel()
 	_, h := one(t)
 	look := func() { h.Engine().DevicesChanged(ctx) }
 	lvs(t, h.c, "x", "y", "z")
@@ -168,6 +171,7 @@ func TestHandmadeChanges(t *testing.T) {
 
 // A running guest's volume is named with its guest.
 func TestHandmadeUnderAGuest(t *testing.T) {
+	t.Parallel()
 	_, h := one(t)
 	h.Engine().DevicesChanged(ctx)
 	require.NoError(t, h.Virt.Start(ctx, "vm1"))
@@ -185,6 +189,7 @@ func TestHandmadeUnderAGuest(t *testing.T) {
 
 // What a command makes is ours from the moment in which it is there, before its uuid is known.
 func TestMadeIsNotHandmade(t *testing.T) {
+	t.Parallel()
 	c := NewWith(t, Options{Hosts: []string{"kvm-a"}})
 	h := c.Hosts["kvm-a"]
 	looked := 0

@@ -23,6 +23,7 @@ func (r *rig) hasOldData(name string) bool {
 }
 
 func TestNewSpaceIsZeroed(t *testing.T) {
+	t.Parallel()
 	for name, tt := range map[string]struct {
 		api.Zeroing
 		offload, old, warning bool
@@ -56,6 +57,7 @@ var growZeroed = api.ResizeArgs{Volume: "vg_san/vm1", Size: 2 * rigSize, Zeroing
 
 // Once the guest has the new size it may write there: no retry zeroes that again.
 func TestVolumeResizeZeroedCrashes(t *testing.T) {
+	t.Parallel()
 	eachCrash(t, func(r *rig) { r.c.SAN.OldData = "OLDSECRET"; r.startVM1() }, func(t *testing.T, r *rig) {
 		w, want := r.mustAsk(r.a, api.KindVolumeResize, growZeroed), append(r.content("vg_san/vm1"), make([]byte, rigSize)...)
 		w.restart = func() {
@@ -74,6 +76,7 @@ func TestVolumeResizeZeroedCrashes(t *testing.T) {
 }
 
 func TestSpaceInUseIsNotZeroed(t *testing.T) {
+	t.Parallel()
 	r := newRig(t)
 	r.mortal()
 	r.startVM1()
@@ -87,6 +90,7 @@ func TestSpaceInUseIsNotZeroed(t *testing.T) {
 }
 
 func TestCancelledZeroingIsUndone(t *testing.T) {
+	t.Parallel()
 	r := newRig(t)
 	fault(t, r.c, san.Fault{Kind: san.FaultHang, Tool: "blkdiscard"})
 	large := growZeroed
@@ -105,6 +109,7 @@ func TestCancelledZeroingIsUndone(t *testing.T) {
 }
 
 func TestFailedCopyIsZeroed(t *testing.T) {
+	t.Parallel()
 	for kind, tt := range map[string]struct {
 		args any
 		copy string

@@ -60,20 +60,20 @@ func (c Chain) name() string {
 
 var jsonName = regexp.MustCompile(`'?json:\{.*\}'?`)
 
-func (r Reader) run(ctx context.Context, c Chain, files []hostfile.File, stdout io.Writer, verb string, args ...string) (err error) {
-	argv := []string{"qemu-img", verb, "-f", storage.Qcow2}
+func (r Reader) run(ctx context.Context, c Chain, files []hostfile.File, stdout io.Writer, argv []string) (err error) {
+	verb := argv[1]
 	var key []byte
 	if c.Encrypted() {
 		if key, err = r.Secrets.Passphrase(ctx, c.Encryption); err != nil {
 			return err
 		}
-		argv = append(argv, "--object", "secret,id="+keyID+",file="+hostfile.SecretRef)
+		argv = qemuimg.WithKeyFile(argv, hostfile.SecretRef)
 	}
 	for _, image := range c.Images {
 		files = append(files, image.File)
 	}
 	var stderr strings.Builder
-	code, err := r.FS.RunWithSecret(ctx, files, key, append(argv, args...), stdout, &stderr)
+	code, err := r.FS.RunWithSecret(ctx, files, key, argv, stdout, &stderr)
 	switch message := strings.Join(strings.Fields(jsonName.ReplaceAllString(stderr.String(), "the image")), " "); {
 	case code == 0:
 		return err
@@ -88,7 +88,7 @@ func (r Reader) run(ctx context.Context, c Chain, files []hostfile.File, stdout 
 func (r Reader) Measure(ctx context.Context, c Chain) (int64, error) {
 	var out bytes.Buffer
 	var size struct{ Required int64 }
-	err := r.run(ctx, c, nil, &out, "measure", "--output=json", "-O", storage.Qcow2, c.name())
+	err := r.run(ctx, c, nil, &out, []string{"qemu-img", "measure", "-f", storage.Qcow2, "--output=json", "-O", storage.Qcow2, c.name()})
 	if err == nil {
 		err = json.Unmarshal(out.Bytes(), &size)
 	}
@@ -101,14 +101,17 @@ func (r Reader) CopyToDevice(ctx context.Context, c Chain, device, format string
 }
 
 func (r Reader) flatten(ctx context.Context, c Chain, format string, file qemuimg.Node, files ...hostfile.File) error {
-	to, mode := qemuimg.JSONName(c.node(format, file, nil)), "--target-is-zero"
-	if format == storage.Raw {
-		mode = "-W"
+	cp := qemuimg.Copy{
+		From:  qemuimg.Image{Name: c.name(), Format: storage.Qcow2},
+		To:    qemuimg.Image{Name: qemuimg.JSONName(c.node(format, file, nil)), Format: format},
+		Empty: format == storage.Qcow2,
 	}
-	if err := r.run(ctx, c, files, r.Progress, "convert", "-p", "-n", "-t", "writeback", mode, "-O", format, c.name(), to); err != nil {
+	qemuimg.Announce(r.Progress, "copying "+c.Target, c.VirtualSize)
+	if err := r.run(ctx, c, files, r.Progress, cp.Convert()); err != nil {
 		return err
 	}
-	return r.run(ctx, c, files, r.Progress, "compare", "-p", "-F", format, c.name(), to)
+	qemuimg.Announce(r.Progress, "verifying "+c.Target, c.VirtualSize)
+	return r.run(ctx, c, files, r.Progress, cp.Compare())
 }
 
 // Spec describes an empty qcow2 image for the content of the chain.

@@ -9,6 +9,7 @@ import (
 	"virtlvm/internal/api"
 	"virtlvm/internal/backup/storagedaemon"
 	"virtlvm/internal/disk/hostfile"
+	"virtlvm/internal/disk/qemuimg"
 	"virtlvm/internal/disk/storage"
 )
 
@@ -103,7 +104,9 @@ func (j Job) copyLayers(ctx context.Context, d *disk, top int) error {
 	file := j.repo().Image(j.Manifest.ID, d.Target)
 	image := Layer{Image: api.Image{Format: storage.Qcow2, Encryption: d.Encryption}, File: &file}
 	g.add("image", image, nil, nil)["detect-zeroes"] = "on"
-	progress := func(done float64) { _, _ = fmt.Fprintf(j.Progress, "(%.2f/100%%)\r", 100*done) }
+	qemuimg.Announce(j.Progress, "copying "+d.Target, d.VirtualSize)
+	pass, passes := 0.0, float64(max(1, d.depth-top))
+	progress := func(done float64) { _, _ = fmt.Fprintf(j.Progress, "(%.2f/100%%)\r", 100*(pass+done)/passes) }
 	defer func() { _, _ = fmt.Fprintln(j.Progress) }()
 	return j.open(ctx, g, func(m *storagedaemon.Monitor) {
 		if d.since == "" {
@@ -113,6 +116,7 @@ func (j Job) copyLayers(ctx context.Context, d *disk, top int) error {
 			m.Do("blockdev-add", args{"driver": storage.Raw, "node-name": "window", "file": "image", "size": d.chain[i].Size})
 			m.Job("blockdev-backup", args{"device": layer(i), "target": "window", "sync": "bitmap", "bitmap": d.since, "bitmap-mode": "never"}, progress)
 			m.Do("blockdev-del", args{"node-name": "window"})
+			pass++
 		}
 		// Unlike closing the image, reopening it reports a failed flush.
 		readOnly := g.nodes[len(g.nodes)-1]

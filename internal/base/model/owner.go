@@ -1,6 +1,9 @@
 package model
 
-import "strings"
+import (
+	"slices"
+	"strings"
+)
 
 // Tags that long-running commands leave on volumes. KEY is the command's unique key.
 const (
@@ -77,4 +80,11 @@ func RegistryKey(uuid string) string { return registryKey + strings.ReplaceAll(u
 func IsRegistry(owner string) bool {
 	key, _, ok := CommandOf(owner)
 	return ok && strings.HasPrefix(key, registryKey) && !strings.Contains(key, "-")
+}
+
+// IncompleteByOther reports whether a command other than the one with the key has tagged the volume as incomplete.
+func (v Volume) IncompleteByOther(key string) bool {
+	return slices.ContainsFunc(v.Tags, func(tag string) bool {
+		return strings.HasPrefix(tag, TagIncomplete) && tag != TagIncomplete+key
+	})
 }

@@ -7,7 +7,6 @@ import (
 	"maps"
 	"path/filepath"
 	"slices"
-	"strings"
 
 	"virtlvm/internal/api"
 	"virtlvm/internal/backup/backupdir"
@@ -36,7 +35,6 @@ type createPlan struct {
 	Running bool             `json:"running,omitempty"`
 	Agent   bool             `json:"agent,omitempty"`
 	Volumes []model.VolumeID `json:"volumes,omitempty"`
-	Sizes   []int64          `json:"sizes,omitempty"` // of the disks, in bytes
 	Skipped []string         `json:"skipped,omitempty"`
 	Caveats []string         `json:"caveats,omitempty"`
 }
@@ -81,7 +79,6 @@ func (k backupCreate) Plan(ctx context.Context, a api.BackupCreateArgs) (command
 		p.Volumes = append(p.Volumes, v.ID)
 	}
 	for _, d := range src.disks {
-		p.Sizes = append(p.Sizes, d.VirtualSize)
 		out.Volumes = append(out.Volumes, api.PlannedVolume{
 			Volume: d.Source, Guest: src.Name, Disk: d.Target, Tier: api.TierFull, To: repo.Path, Bytes: d.VirtualSize,
 			Reason: "backup; an increment copies only the changed blocks",
@@ -120,10 +117,7 @@ func (k backupCreate) Start(ctx context.Context, c command.Command, p createPlan
 	if err := k.repo(p).Begin(ctx, &r.Manifest, definition, state); err != nil {
 		return err
 	}
-	return k.Jobs.Start(ctx, job.Job{
-		ID: c.Key, Description: fmt.Sprintf("virtlvm: backup of guest %s to %s", p.Guest, p.Dir),
-		Steps: [][]string{step.GuestBackupStep(r, p.Agent, k.Files.QEMUDir)},
-	})
+	return k.StartJob(ctx, c.Key, fmt.Sprintf("back up guest %s to %s", p.Guest, p.Dir), job.Steps("copying", step.GuestBackupStep(r, p.Agent, k.Files.QEMUDir)))
 }
 
 // definition returns the persistent definition, or the live one if only that describes the disks in the backup.
@@ -199,32 +193,23 @@ func (k backupCreate) plannedSource(ctx context.Context, p createPlan) (source, 
 	return src, err
 }
 
-// Look implements deps.Command.
-func (k backupCreate) Look(ctx context.Context, c command.Command, p createPlan) (command.Status, error) {
-	s, _ := deps.JobStatus(ctx, k.Jobs, c.Key)
-	if s.Where != command.Running {
-		return s, nil
-	}
-	s.Progress.Phase = "copying"
-	out, _, _ := k.Jobs.Output(c.Key) // a stopped guest's job prints one line per disk
-	for i, size := range p.Sizes {
-		s.Progress.Total += size
-		if copied := strings.Count(out, "\n"); i < copied {
-			s.Progress.Done += size
-		} else if i == copied {
-			s.Progress.Done += size / 1000 * deps.StepProgress(out)
-		}
-	}
+// Status implements deps.Command.
+func (k backupCreate) Status(ctx context.Context, c command.Command, p createPlan) (command.Status, error) {
 	if p.Running {
-		s.Progress.Done, s.Progress.Total = c.Progress.Done, cmp.Or(c.Progress.Total, s.Progress.Total)
-		if j, err := k.Virt.JobStats(ctx, p.UUID); err == nil && j.Active {
-			s.Progress.Done, s.Progress.Total = j.Done, j.Total
-		}
+		return liveStatus(ctx, k.Deps, c, p.UUID), nil
 	}
+	s, _ := deps.JobStatus(ctx, k.Jobs, c.Key)
 	return s, nil
 }
 
-// Cancel implements deps.Command.
-func (k backupCreate) Cancel(ctx context.Context, c command.Command, _ createPlan) error {
-	return k.Jobs.Stop(ctx, c.Key)
+// liveStatus returns the status of a job that waits for libvirt's backup of a running guest.
+func liveStatus(ctx context.Context, d deps.Deps, c command.Command, uuid string) command.Status {
+	s, _ := deps.JobStatus(ctx, d.Jobs, c.Key)
+	if s.Where != command.Running {
+		return s
+	}
+	if j, err := d.Virt.JobStats(ctx, uuid); err == nil && j.Active {
+		s.Progress = model.Progress{Phase: "copying", Done: j.Done, Total: j.Total}
+	}
+	return s
 }

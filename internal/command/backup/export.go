@@ -33,8 +33,10 @@ func (k volumeExport) Plan(ctx context.Context, a api.ExportArgs) (command.Plan,
 }
 
 // Investigate implements deps.Command.
-func (volumeExport) Investigate(_ context.Context, c command.Command) (command.Verdict, error) {
+func (k volumeExport) Investigate(ctx context.Context, c command.Command) (command.Verdict, error) {
 	var a api.ExportArgs
-	err := deps.DecodeArgs(c.Args, &a)
-	return fileUnknown(c, "export", a.File), err
+	if err := deps.DecodeArgs(c.Args, &a); err != nil {
+		return command.Verdict{}, err
+	}
+	return k.product(c, snapshotPlan{SnapshotArgs: api.SnapshotArgs{Volume: a.Volume, To: a.File}, Export: true}).Investigate(ctx, k.Deps, c)
 }

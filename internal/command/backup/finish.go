@@ -7,8 +7,9 @@ import (
 	"virtlvm/internal/api"
 	"virtlvm/internal/command"
 	"virtlvm/internal/command/deps"
+	"virtlvm/internal/command/dest"
 	"virtlvm/internal/command/job/step"
-	"virtlvm/internal/engine/activation"
+	"virtlvm/internal/command/produce"
 )
 
 // Finish implements deps.Command.
@@ -23,26 +24,20 @@ func (k volumeSnapshot) Finish(ctx context.Context, c command.Command, p snapsho
 			return command.Verdict{}, err
 		}
 	}
-	w := p.work(c.Key)
 	if p.running() && !p.toFile() { // ends the guest's hold on the backup target
 		if err := k.Engine.Settle(ctx, p.UUID); err != nil {
 			return command.Verdict{}, err
 		}
 	}
+	product, failure := k.product(c, p), ""
+	product.Success += ", " + k.how(c.Key, p) + p.Note + frozen
 	if !r.OK() {
 		if p.running() {
 			resume(ctx, k.Deps, p.UUID, p.Guest)
 		}
-		return k.failed(ctx, w, p, deps.FailureReason(k.Jobs, c, r, s.Began)+frozen)
+		failure = deps.FailureReason(k.Jobs, c, r, s.Began) + frozen
 	}
-	lost, err := k.commit(ctx, w, p)
-	if err != nil {
-		return command.Verdict{}, err
-	}
-	if lost != "" {
-		return k.failed(ctx, w, p, lost+frozen)
-	}
-	return k.Conclude(ctx, w.Key, deps.Done("%s, %s%s", p.success(), k.how(c.Key, p)+p.Note, frozen))
+	return product.Conclude(ctx, k.Deps, c, failure)
 }
 
 // how describes the consistency of the snapshot.
@@ -59,45 +54,19 @@ func (k volumeSnapshot) how(key string, p snapshotPlan) string {
 	return fmt.Sprintf("taken while guest %s was running; the guest agent is unavailable, so the snapshot is crash-consistent", p.Guest)
 }
 
-func (p snapshotPlan) success() string {
+func (k volumeSnapshot) product(c command.Command, p snapshotPlan) produce.Product {
+	out := produce.Product{Outputs: []dest.Dest{k.output(p.work(c.Key), p)}, Action: p.action(), Success: fmt.Sprintf("%s is a snapshot of %s", p.To, p.Volume)}
 	if p.Export {
-		return fmt.Sprintf("exported %s to %s", p.Volume, p.To)
+		out.Success = fmt.Sprintf("exported %s to %s", p.Volume, p.To)
 	}
-	return fmt.Sprintf("%s is a snapshot of %s", p.To, p.Volume)
+	return out
 }
 
-func (p snapshotPlan) failure() string {
+func (p snapshotPlan) action() string {
 	if p.Export {
-		return fmt.Sprintf("cannot export %s to %s", p.Volume, p.To)
+		return fmt.Sprintf("export %s to %s", p.Volume, p.To)
 	}
-	return fmt.Sprintf("cannot create snapshot %s of %s", p.To, p.Volume)
-}
-
-// commit makes the destination usable. lost is the reason if that is impossible.
-func (k volumeSnapshot) commit(ctx context.Context, w activation.Work, p snapshotPlan) (lost string, err error) {
-	if !p.toFile() {
-		return k.CommitCopy(ctx, w, p.To, p.Tags)
-	}
-	// The source must not stay locked while a file server is down.
-	if _, err := deps.ReleaseHolds(ctx, k.Engine, w.Key); err != nil {
-		return "", err
-	}
-	if err = k.Files.Commit(ctx, p.file(), w.Key); err != nil && !deps.OutcomeUnknown(ctx, err) {
-		return err.Error(), nil
-	}
-	return "", err
-}
-
-// failed removes what the command has created, and nothing else.
-func (k volumeSnapshot) failed(ctx context.Context, w activation.Work, p snapshotPlan, reason string) (command.Verdict, error) {
-	var note string
-	var err error
-	if p.toFile() {
-		note = k.DiscardFile(ctx, p.file(), w.Key)
-	} else if note, err = k.AbandonCopy(ctx, w, p.To); err != nil {
-		return command.Verdict{}, err
-	}
-	return k.Conclude(ctx, w.Key, deps.NotDone("%s: %s%s", p.failure(), reason, note))
+	return fmt.Sprintf("create snapshot %s of %s", p.To, p.Volume)
 }
 
 // Investigate implements deps.Command. It reads the tags of a destination volume. A file cannot be checked from
@@ -107,14 +76,7 @@ func (k volumeSnapshot) Investigate(ctx context.Context, c command.Command) (com
 	if err := deps.DecodePlanOrArgs(c, &p, &p.SnapshotArgs); err != nil {
 		return command.Verdict{}, err
 	}
-	if p.toFile() {
-		return fileUnknown(c, "snapshot", p.To), nil
-	}
-	return k.InvestigateCopy(ctx, c, p.To, p.success(), p.failure())
-}
-
-func fileUnknown(c command.Command, what, path string) command.Verdict {
-	return deps.NotYet("%s is unavailable; the %s is complete if %s exists there: check it, then run 'virtlvm command resolve'", c.Executor, what, path)
+	return k.product(c, p).Investigate(ctx, k.Deps, c)
 }
 
 // Result implements deps.Command.

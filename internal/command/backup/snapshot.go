@@ -3,7 +3,6 @@ package backup
 import (
 	"cmp"
 	"context"
-	"fmt"
 	"path/filepath"
 	"strings"
 
@@ -11,6 +10,7 @@ import (
 	"virtlvm/internal/base/model"
 	"virtlvm/internal/command"
 	"virtlvm/internal/command/deps"
+	"virtlvm/internal/command/dest"
 	"virtlvm/internal/command/job"
 	"virtlvm/internal/command/job/step"
 	"virtlvm/internal/disk/hostfile"
@@ -231,11 +231,11 @@ func (k volumeSnapshot) Start(ctx context.Context, c command.Command, p snapshot
 	if err != nil {
 		return err
 	}
-	return k.Jobs.Start(ctx, job.Job{ID: c.Key, Description: fmt.Sprintf("virtlvm: snapshot of %s to %s", p.Volume, p.To), Steps: steps})
+	return k.StartJob(ctx, c.Key, p.action(), steps)
 }
 
 // prepareIdle acquires the source, creates the destination and returns the steps of the job.
-func (k volumeSnapshot) prepareIdle(ctx context.Context, w activation.Work, p snapshotPlan) ([][]string, error) {
+func (k volumeSnapshot) prepareIdle(ctx context.Context, w activation.Work, p snapshotPlan) ([]job.Step, error) {
 	src, err := k.Engine.Acquire(ctx, w, p.Volume, p.copy().Role())
 	if err = cmp.Or(err, deps.Unreplaced(src, p.SourceID), p.checkSource(src)); err != nil {
 		return nil, err
@@ -245,16 +245,12 @@ func (k volumeSnapshot) prepareIdle(ctx context.Context, w activation.Work, p sn
 	if err != nil {
 		return nil, err
 	}
-	if p.toFile() {
-		part := p.file().Part(w.Key)
-		return step.WithFiles(deps.FileSteps(plan, p.file(), w.Key), part), k.Files.Create(ctx, p.file(), w.Key, 0, nil)
-	}
-	room, err := k.createVolume(ctx, w, p, need)
-	return deps.CopySteps(plan, virtual, room, deps.HostDevice), err
+	to, err := k.output(w, p).Create(ctx, dest.Spec{Format: p.ToFormat, Size: need})
+	return to.Fill(plan.Copy(), virtual), err
 }
 
 // prepareRunning creates the image that libvirt's backup job writes to, and returns the steps of the job.
-func (k volumeSnapshot) prepareRunning(ctx context.Context, w activation.Work, p snapshotPlan) ([][]string, error) {
+func (k volumeSnapshot) prepareRunning(ctx context.Context, w activation.Work, p snapshotPlan) ([]job.Step, error) {
 	src, err := k.Engine.Lookup(ctx, p.Volume)
 	if err = cmp.Or(err, deps.Unreplaced(src, p.SourceID)); err != nil {
 		return nil, err
@@ -270,10 +266,10 @@ func (k volumeSnapshot) prepareRunning(ctx context.Context, w activation.Work, p
 	if err != nil {
 		return nil, err
 	}
-	steps := func(image string) [][]string {
-		all := [][]string{step.BackupStep(p.UUID, doc, p.Agent)}
+	steps := func(image string) []job.Step {
+		all := job.Steps("copying", step.BackupStep(p.UUID, doc, p.Agent))
 		if p.ToFormat == deps.FormatQcow2 && !content.Image.Encrypted() { // checking would need the key
-			all = append(all, []string{"qemu-img", "check", "-q", "-f", deps.FormatQcow2, image})
+			all = append(all, job.Steps("verifying", []string{"qemu-img", "check", "-q", "-f", deps.FormatQcow2, image})...)
 		}
 		return all
 	}
@@ -294,45 +290,28 @@ func (k volumeSnapshot) prepareRunning(ctx context.Context, w activation.Work, p
 	if err != nil {
 		return nil, err
 	}
-	if _, err := k.createVolume(ctx, w, p, need); err != nil {
+	extent, _, err := k.Engine.ExtentSize(ctx, deps.VGOf(p.To))
+	if err = cmp.Or(err, p.fits(need, extent)); err != nil {
+		return nil, err
+	}
+	if _, err := k.output(w, p).Create(ctx, dest.Spec{Format: p.ToFormat, Size: need}); err != nil {
 		return nil, err
 	}
 	return steps(deps.Device(p.To)), k.CreateTarget(ctx, content, deps.Device(p.To), p.ToFormat, false)
 }
 
-// createVolume creates the destination volume and returns its size.
-func (k volumeSnapshot) createVolume(ctx context.Context, w activation.Work, p snapshotPlan, need int64) (int64, error) {
-	extent, _, err := k.Engine.ExtentSize(ctx, deps.VGOf(p.To))
-	if err = cmp.Or(err, p.fits(need, extent)); err != nil {
-		return 0, err
+func (k volumeSnapshot) output(w activation.Work, p snapshotPlan) dest.Dest {
+	if p.toFile() {
+		return dest.File{Deps: k.Deps, Key: w.Key, Target: p.file()}
 	}
-	dst, err := k.CreateCopy(ctx, w, p.To, p.ToFormat, need, extent)
-	return dst.Size, err
+	return dest.NewVolume(k.Deps, w, p.To, p.Tags...)
 }
 
-// Look implements deps.Command.
-func (k volumeSnapshot) Look(ctx context.Context, c command.Command, p snapshotPlan) (command.Status, error) {
-	s, r := deps.JobStatus(ctx, k.Jobs, c.Key)
-	if s.Where != command.Running {
-		return s, nil
-	}
-	s.Progress.Total, s.Progress.Phase = p.Size, "copying"
+// Status implements deps.Command.
+func (k volumeSnapshot) Status(ctx context.Context, c command.Command, p snapshotPlan) (command.Status, error) {
 	if p.running() {
-		if j, err := k.Virt.JobStats(ctx, p.UUID); err == nil && j.Active {
-			s.Progress.Done, s.Progress.Total = j.Done, j.Total
-		}
-		return s, nil
+		return liveStatus(ctx, k.Deps, c, p.UUID), nil
 	}
-	if p.toFile() && r.Step > 1 || r.Step == deps.CompareStep(p.copy()) {
-		s.Progress.Phase = "comparing"
-	}
-	if out, _, err := k.Jobs.Output(c.Key); err == nil {
-		s.Progress.Done = p.Size / 1000 * deps.StepProgress(out)
-	}
+	s, _ := deps.JobStatus(ctx, k.Jobs, c.Key)
 	return s, nil
-}
-
-// Cancel implements deps.Command.
-func (k volumeSnapshot) Cancel(ctx context.Context, c command.Command, _ snapshotPlan) error {
-	return k.Jobs.Stop(ctx, c.Key)
 }

@@ -14,16 +14,19 @@ import (
 	"virtlvm/internal/base/model"
 	"virtlvm/internal/command"
 	"virtlvm/internal/command/deps"
+	"virtlvm/internal/command/produce"
 	"virtlvm/internal/libvirt/domain"
 	"virtlvm/internal/libvirt/domain/derive"
 )
 
 // Kinds returns the command types of this package by name.
 func Kinds(d deps.Deps) map[string]command.Kind {
-	return map[string]command.Kind{api.KindGuestClone: deps.Typed(guestClone{d})}
+	return map[string]command.Kind{api.KindGuestClone: produce.Kind(d, guestClone{d})}
 }
 
 type guestClone struct{ deps.Deps }
+
+var _ produce.Publisher[plan] = guestClone{}
 
 // plan is the stored plan.
 type plan struct {
@@ -39,17 +42,17 @@ type plan struct {
 	Caveats []string `json:"caveats,omitempty"`
 }
 
-// copies returns the disks that the job copies.
-func (p plan) copies() []disk {
-	return slices.DeleteFunc(slices.Clone(p.Disks), func(d disk) bool { return d.Overlay })
+// copies reports whether any disk needs a job.
+func (p plan) copies() bool {
+	return slices.ContainsFunc(p.Disks, func(d disk) bool { return !d.Overlay })
 }
 
-// Place implements deps.Command.
+// Place implements produce.Producer.
 func (k guestClone) Place(ctx context.Context, a api.CloneArgs) (string, error) {
 	return k.HostOf(ctx, a.Guest)
 }
 
-// Plan implements deps.Command.
+// Plan implements produce.Producer.
 func (k guestClone) Plan(ctx context.Context, a api.CloneArgs) (command.Plan, error) {
 	if err := cmp.Or(derive.CheckName(a.Name), deps.CheckBandwidth(a.Bandwidth)); err != nil {
 		return command.Plan{}, deps.BadRequest("%v", err)
@@ -76,7 +79,7 @@ func (k guestClone) Plan(ctx context.Context, a api.CloneArgs) (command.Plan, er
 	}
 	reader := deps.GuestTarget(src.UUID, src.Name)
 	reader.Shared = true
-	out := command.Plan{Targets: []command.Target{reader, deps.GuestTarget("name "+a.Name, a.Name)}, Once: true, Backend: len(p.copies()) > 0}
+	out := command.Plan{Targets: []command.Target{reader, deps.GuestTarget("name "+a.Name, a.Name)}, Once: true, Backend: p.copies()}
 	for _, d := range p.Disks {
 		if d.File == nil {
 			out.Targets = append(out.Targets, command.Target{Volume: d.Copy.SourceID, Name: d.From, Shared: d.Copy.Shared})

@@ -3,58 +3,62 @@ package clone
 import (
 	"cmp"
 	"context"
+	"fmt"
 	"slices"
+	"strings"
 
-	"virtlvm/internal/base/model"
+	"virtlvm/internal/api"
+	"virtlvm/internal/cluster/lookup"
 	"virtlvm/internal/command"
-	"virtlvm/internal/command/deps"
+	"virtlvm/internal/command/dest"
 	"virtlvm/internal/command/job"
 	"virtlvm/internal/command/job/step"
+	"virtlvm/internal/command/produce"
 	"virtlvm/internal/disk/imagefile"
 	"virtlvm/internal/engine/activation"
 )
 
-// Start implements deps.Command. It creates all volumes and starts one job for all copies.
-func (k guestClone) Start(ctx context.Context, c command.Command, p plan) error {
-	w := activation.Work{Key: c.Key}
+// Product implements produce.Producer.
+func (k guestClone) Product(c command.Command, p plan) produce.Product {
+	out := produce.Product{
+		Action:  fmt.Sprintf("clone guest %s as %s", p.Guest, p.Name),
+		Success: fmt.Sprintf("guest %s is defined on %s as a clone of %s", p.Name, c.Executor, p.Guest),
+		NoJob:   !p.copies(),
+	}
+	for _, d := range p.Disks {
+		out.Outputs = append(out.Outputs, dest.NewVolume(k.Deps, activation.Work{Key: c.Key}, d.To, d.Copy.Tags...))
+		out.Success += fmt.Sprintf("; %s is %s (%s)", d.Target, d.To, d.method())
+	}
+	if len(p.Shared) > 0 {
+		out.Success += "; shareable disks that both guests write: " + strings.Join(p.Shared, ", ")
+	}
+	out.Success += lookup.Warnings(p.Caveats)
+	return out
+}
+
+// Prepare implements produce.Producer.
+func (k guestClone) Prepare(ctx context.Context, w activation.Work, p plan, outputs []dest.Dest) (steps []job.Step, _ error) {
 	disks, err := k.acquireSources(ctx, w, p)
 	if err != nil {
-		return err
+		return nil, err
 	}
-	job := job.Job{ID: c.Key, Description: "virtlvm: clone a guest as " + p.UUID}
-	for _, d := range disks {
-		v, err := k.createVolume(ctx, w, d)
-		if err != nil {
-			return err
+	for i, d := range disks {
+		spec := dest.Spec{Format: d.Format, Size: d.Need}
+		if d.File != nil {
+			spec.Copied = d.Virtual
 		}
-		job.Steps = append(job.Steps, d.steps(v)...)
+		to, err := outputs[i].Create(ctx, spec)
+		switch {
+		case err != nil:
+			return nil, err
+		case d.File != nil:
+			steps = append(steps, job.Step{Argv: step.CheckStep(imagefile.Image{File: *d.File, Format: d.content.Image.Format})})
+			steps = append(steps, to.Fill(d.Copy.Copy(), d.Virtual, *d.File)...)
+		case !d.Overlay:
+			steps = append(steps, to.Fill(d.Copy.Copy(), cmp.Or(d.head, d.Virtual))...)
+		}
 	}
-	if len(job.Steps) == 0 {
-		return nil
-	}
-	return k.Jobs.Start(ctx, job)
-}
-
-func (k guestClone) createVolume(ctx context.Context, w activation.Work, d disk) (model.Volume, error) {
-	extent, _, err := k.Engine.ExtentSize(ctx, deps.VGOf(d.To))
-	if err != nil {
-		return model.Volume{}, err
-	}
-	if d.File != nil {
-		return k.CreatePadded(ctx, w, d.To, deps.RoundUp(d.Need, extent), d.Virtual)
-	}
-	return k.CreateCopy(ctx, w, d.To, d.Format, d.Need, extent)
-}
-
-func (d disk) steps(to model.Volume) [][]string {
-	if d.Overlay {
-		return nil
-	}
-	steps := deps.CopySteps(d.Copy, cmp.Or(d.head, d.Virtual), to.Size, deps.HostDevice)
-	if d.File != nil {
-		steps = slices.Insert(step.WithFiles(steps, *d.File), 0, step.CheckStep(imagefile.Image{File: *d.File, Format: d.content.Image.Format}))
-	}
-	return steps
+	return steps, nil
 }
 
 // acquireSources acquires the source volumes and their chains, and plans the disks again under these locks.
@@ -89,31 +93,11 @@ func (k guestClone) acquireSources(ctx context.Context, w activation.Work, p pla
 	return now.Disks, nil
 }
 
-// Look implements deps.Command. It reports the progress of the current disk.
-func (k guestClone) Look(ctx context.Context, c command.Command, p plan) (command.Status, error) {
-	if len(p.copies()) == 0 {
-		return command.Status{Where: command.Ended}, nil
+// Result implements produce.Producer.
+func (guestClone) Result(_ context.Context, c command.Command, p plan) any {
+	r := api.CloneResult{Guest: p.Name, UUID: p.UUID, Host: c.Executor}
+	for _, d := range p.Disks {
+		r.Disks = append(r.Disks, d.ClonedDisk)
 	}
-	s, r := deps.JobStatus(ctx, k.Jobs, c.Key)
-	for _, d := range p.copies() {
-		last := len(d.steps(model.Volume{}))
-		if r.Step > last {
-			r.Step -= last
-			continue
-		}
-		s.Progress.Total, s.Progress.Phase = d.Virtual, "copying "+d.Target
-		if r.Step == last {
-			s.Progress.Phase = "comparing " + d.Target
-		}
-		break
-	}
-	if out, _, err := k.Jobs.Output(c.Key); err == nil {
-		s.Progress.Done = s.Progress.Total / 1000 * deps.StepProgress(out)
-	}
-	return s, nil
-}
-
-// Cancel implements deps.Command.
-func (k guestClone) Cancel(ctx context.Context, c command.Command, _ plan) error {
-	return k.Jobs.Stop(ctx, c.Key)
+	return r
 }

@@ -3,12 +3,11 @@ package deps
 import (
 	"cmp"
 	"context"
-	"strconv"
+	"path/filepath"
 
 	"virtlvm/internal/api"
 	"virtlvm/internal/base/model"
-	"virtlvm/internal/disk/hostfile"
-	"virtlvm/internal/disk/storage"
+	"virtlvm/internal/disk/qemuimg"
 	"virtlvm/internal/engine/activation"
 )
 
@@ -34,8 +33,6 @@ type CopyPlan struct {
 // Bytewise reports whether the copy needs no format conversion.
 func (p CopyPlan) Bytewise() bool { return p.Format == FormatRaw && p.ToFormat == FormatRaw }
 
-func (p CopyPlan) sourceName() string { return cmp.Or(p.Chain, Device(p.Source)) }
-
 // CreatesDestination reports whether the destination did not exist at planning.
 func (p CopyPlan) CreatesDestination() bool { return p.Existed == model.VolumeID{} }
 
@@ -60,73 +57,11 @@ func (d Deps) Readable(ctx context.Context, src model.Volume, shared bool) error
 	return d.Engine.Free(ctx, activation.Work{}, src, CopyPlan{CopyArgs: api.CopyArgs{Shared: shared}}.Role())
 }
 
-// HostDevice is QEMU's driver for block devices.
-const HostDevice = "host_device"
-
-// CopySteps returns the qemu-img commands that copy and verify a volume. Formats are never probed, because a guest
-// controls the content of a raw disk. The page cache is bypassed, so that verification reads the storage. Only the
-// virtual size is compared, since the destination may be larger.
-func CopySteps(p CopyPlan, virtual, room int64, driver string) [][]string {
-	src, dst := p.sourceName(), Device(p.Destination)
-	var steps [][]string
-	if p.ToFormat == FormatQcow2 {
-		steps = append(steps, formatStep(dst, virtual, p.Options))
-	}
-	convert := []string{"qemu-img", "convert", "-p", "-n", "-t", "none", "-T", "none", "-f", p.Format, "-O", p.ToFormat}
-	if p.Bandwidth > 0 {
-		convert = append(convert, "-r", strconv.FormatInt(p.Bandwidth*Mebibyte, 10))
-	}
-	compare := []string{"qemu-img", "compare", "-p", "-T", "none"}
-	switch {
-	case p.ToFormat != FormatRaw || room == virtual:
-		compare = append(compare, "-f", p.Format, "-F", p.ToFormat, src, dst)
-	case p.Chain != "":
-		compare = append(compare, "-f", p.Format, "-F", p.ToFormat, src, Head(p.Destination, virtual))
-	default:
-		compare = append(compare, "--image-opts", imageOpts(p.Format, 0, driver, src), imageOpts(FormatRaw, virtual, driver, dst))
-	}
-	return append(steps, append(convert, src, dst), compare)
-}
-
-// CompareStep is the number of the step that compares.
-func CompareStep(p CopyPlan) int {
-	if p.ToFormat == FormatQcow2 {
-		return 3
-	}
-	return 2
-}
-
-// imageOpts returns the argument for --image-opts, limited to size unless that is 0. Volume names contain no comma.
-func imageOpts(format string, size int64, driver, path string) string {
-	opts := "driver=" + format
-	if size > 0 {
-		opts += ",size=" + strconv.FormatInt(size, 10)
-	}
-	return opts + ",file.driver=" + driver + ",file.filename=" + path
-}
-
-func formatStep(device string, size int64, options []string) []string {
-	argv := []string{"qemu-img", "create", "-q", "-f", FormatQcow2}
-	for _, option := range options {
-		if option != storage.OptionV2 { // without zero clusters, the copy would be fully allocated
-			argv = append(argv, "-o", option)
-		}
-	}
-	return append(argv, device, strconv.FormatInt(size, 10))
-}
-
-// FileSteps copy an idle volume to the temporary file of t.
-func FileSteps(p CopyPlan, t hostfile.Target, key string) [][]string {
-	to, cache := t.Part(key).Ref(), "writeback" // qemu-img flushes a file only with an explicit cache mode
-	if t.OnNFS() {
-		cache = "none" // with dirty pages, qemu-img cannot exit and close the volume while the server is down
-	}
-	convert := []string{"qemu-img", "convert", "-p", "-t", cache, "-T", "none", "-f", p.Format, "-O", p.ToFormat}
-	if p.Bandwidth > 0 {
-		convert = append(convert, "-r", strconv.FormatInt(p.Bandwidth*Mebibyte, 10))
-	}
-	return [][]string{
-		append(convert, p.sourceName(), to),
-		{"qemu-img", "compare", "-p", "-f", p.Format, "-F", p.ToFormat, p.sourceName(), to},
+// Copy returns the source and the options of the copy; see dest.Target.Fill.
+func (p CopyPlan) Copy() qemuimg.Copy {
+	return qemuimg.Copy{
+		From:      qemuimg.Image{Name: cmp.Or(p.Chain, Device(p.Source)), Format: p.Format, Direct: !filepath.IsAbs(p.Source)},
+		To:        qemuimg.Image{Format: p.ToFormat},
+		Bandwidth: p.Bandwidth, Options: p.Options,
 	}
 }

@@ -14,6 +14,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"virtlvm/internal/api"
+	"virtlvm/internal/disk/qemuimg"
 )
 
 // TestCost compares the steps of a copy job with a bare qemu-img for `make bench`. It prints
@@ -41,7 +42,9 @@ func TestCost(t *testing.T) {
 		fmt.Println("cost_of copy: qemu-img is not installed")
 		return
 	}
-	steps := CopySteps(CopyPlan{CopyArgs: api.CopyArgs{Source: "vg/a", Destination: "vg/b", Format: FormatRaw, ToFormat: FormatRaw}}, size, size, "file")
+	cp := CopyPlan{CopyArgs: api.CopyArgs{Source: "vg/a", Format: FormatRaw}}.Copy()
+	cp.To = qemuimg.Image{Name: "/dev/vg/b", Format: FormatRaw, Direct: true}
+	steps := [][]string{cp.Convert(), cp.Compare()}
 	for _, argv := range steps {
 		for i, word := range argv {
 			argv[i] = strings.NewReplacer("/dev/vg/a", from, "/dev/vg/b", to).Replace(word)

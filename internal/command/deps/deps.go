@@ -68,7 +68,7 @@ type Engine interface {
 // Jobs runs programs outside of the daemon.
 type Jobs interface {
 	Start(context.Context, job.Job) error
-	Look(ctx context.Context, id string) (job.Report, error)
+	Status(ctx context.Context, id string) (job.Report, error)
 	Output(id string) (stdout, stderr string, err error)
 	Revoke(id string) (begun bool, err error)
 	Stop(ctx context.Context, id string) error

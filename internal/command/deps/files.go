@@ -108,12 +108,3 @@ func (d Deps) CreateFileTarget(ctx context.Context, src storage.Volume, t hostfi
 	}
 	return d.Files.Create(ctx, t, key, size, header)
 }
-
-// DiscardFile removes the file of a failed command. It returns a note if it cannot, because waiting for a file
-// server would keep the command's volumes locked.
-func (d Deps) DiscardFile(ctx context.Context, t hostfile.Target, key string) (note string) {
-	if err := d.Files.Discard(ctx, t, key); err != nil {
-		return fmt.Sprintf("; the incomplete copy %s may remain: %v", t.Part(key).Path, err)
-	}
-	return ""
-}

@@ -4,20 +4,28 @@ import (
 	"context"
 	"fmt"
 	"regexp"
-	"strconv"
 	"strings"
 
 	"virtlvm/internal/command"
 	"virtlvm/internal/command/job"
+	"virtlvm/internal/disk/qemuimg"
 )
 
-// JobStatus turns the state of a job into a Status, without progress.
+// StartJob starts the job of a command. action describes it, as in "copy vg/a to vg/b".
+func (d Deps) StartJob(ctx context.Context, key, action string, steps []job.Step) error {
+	return d.Jobs.Start(ctx, job.Job{ID: key, Description: "virtlvm: " + action, Steps: steps})
+}
+
+// Cancel implements Command for the types whose only background work is their job.
+func (d Deps) Cancel(ctx context.Context, c command.Command) error { return d.Jobs.Stop(ctx, c.Key) }
+
+// JobStatus turns the state of a job into a Status.
 func JobStatus(ctx context.Context, jobs Jobs, key string) (command.Status, job.Report) {
-	r, err := jobs.Look(ctx, key)
+	r, err := jobs.Status(ctx, key)
 	if err != nil {
 		return command.Status{Where: command.Unknown, Reason: OneLine(err.Error())}, r
 	}
-	s := command.Status{Where: command.Running}
+	s := command.Status{Where: command.Running, Progress: r.Progress}
 	switch r.State {
 	case job.Exited:
 		s.Where, s.Reason = command.Ended, r.String()
@@ -30,7 +38,7 @@ func JobStatus(ctx context.Context, jobs Jobs, key string) (command.Status, job.
 
 // JobResult ensures that a job can no longer run, and returns how it ended.
 func JobResult(ctx context.Context, jobs Jobs, key string) (job.Report, error) {
-	r, err := jobs.Look(ctx, key)
+	r, err := jobs.Status(ctx, key)
 	if err != nil {
 		return r, err
 	}
@@ -56,28 +64,12 @@ func MayHaveWritten(r job.Report) bool {
 	return r.Step > 0 || r.State == job.Gone && (r.Why == job.Rebooted || r.Why == job.Lost)
 }
 
-// percent matches the progress output of qemu-img -p, such as "(12.34/100%)".
-var percent = regexp.MustCompile(`\(([0-9]+(?:\.[0-9]+)?)/100%\)`)
-
-// permille is the last progress in the output of qemu-img, 0 where there is none.
-func permille(out string) int64 {
-	all := percent.FindAllStringSubmatch(out, -1)
-	if len(all) == 0 {
-		return 0
-	}
-	f, err := strconv.ParseFloat(all[len(all)-1][1], 64)
-	if err != nil || f < 0 || f > 100 {
-		return 0
-	}
-	return int64(f * 10)
-}
-
 // offset is a line of progress of the zero step.
 var offset = regexp.MustCompile(`(?m)^[0-9]+$`)
 
 // lastMessage returns the last line of output other than progress, preferring standard error.
 func lastMessage(stdout, stderr string) string {
-	for _, text := range []string{stderr, offset.ReplaceAllString(percent.ReplaceAllString(stdout, ""), "")} {
+	for _, text := range []string{stderr, offset.ReplaceAllString(qemuimg.WithoutProgress(stdout), "")} {
 		lines := strings.FieldsFunc(text, func(r rune) bool { return r == '\n' || r == '\r' })
 		for i := len(lines) - 1; i >= 0; i-- {
 			if line := OneLine(lines[i]); line != "" {
@@ -107,6 +99,3 @@ func FailureReason(jobs Jobs, c command.Command, r job.Report, began error) stri
 	}
 	return r.String()
 }
-
-// StepProgress returns the progress of the current step in thousandths. Each step ends its output with a newline.
-func StepProgress(out string) int64 { return permille(out[strings.LastIndexByte(out, '\n')+1:]) }

@@ -21,7 +21,7 @@ func (d Deps) RemoveLayer(ctx context.Context, w activation.Work, v model.Volume
 		if _, owned := now.OwningGuest(); !owned || len(d.Engine.HoldsOf(v.ID)) > 1 {
 			return InUse("%s is in use and was not erased", v.Name())
 		}
-		if err := d.zeroRange(ctx, now, 0); err != nil {
+		if err := d.ZeroRange(ctx, now, 0); err != nil {
 			return err
 		}
 	}

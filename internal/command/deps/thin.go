@@ -3,7 +3,6 @@ package deps
 import (
 	"context"
 	"fmt"
-	"slices"
 
 	"virtlvm/internal/base/model"
 	"virtlvm/internal/disk/qemuimg"
@@ -33,22 +32,6 @@ func EmptySize(spec qemuimg.ImageSpec) int64 {
 		size += 3 * Mebibyte
 	}
 	return size
-}
-
-// CreateThin creates a thin volume with an empty qcow2 image and room for data bytes. As with Engine.Create, the volume
-// is held by the command and tagged as incomplete. A repeated call empties the image again.
-func (d Deps) CreateThin(ctx context.Context, w activation.Work, name string, spec qemuimg.ImageSpec, data int64, tags ...string) (model.Volume, error) {
-	size, err := d.ThinSize(ctx, VGOf(name), spec.Size, EmptySize(spec)+data)
-	if err != nil {
-		return model.Volume{}, err
-	}
-	tags = slices.Concat(tags, model.ThinTags(spec.Size), []string{model.TagFormat + FormatQcow2})
-	slices.Sort(tags)
-	v, err := d.Engine.Create(ctx, w, name, size, slices.Compact(tags)...)
-	if err != nil {
-		return v, err
-	}
-	return v, d.Images.Create(ctx, Device(name), spec)
 }
 
 // MakeRoom extends a volume to at least size bytes, and may take the reserve of its VG. The command, or a guest on

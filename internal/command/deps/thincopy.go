@@ -156,7 +156,7 @@ func (d Deps) Trim(ctx context.Context, w activation.Work, v model.Volume, virtu
 		return nil
 	}
 	if wipe {
-		if err := d.zeroRange(ctx, v, size); err != nil {
+		if err := d.ZeroRange(ctx, v, size); err != nil {
 			return err
 		}
 	}

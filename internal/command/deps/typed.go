@@ -11,15 +11,16 @@ import (
 	"virtlvm/internal/engine/inventory"
 )
 
-// Command is command.Kind and command.Placer with decoded arguments A and a decoded plan P. Investigate decodes for
-// itself, because the origin may have no plan.
+// Command is command.Kind and command.Placer with decoded arguments A and a decoded plan P. Cancel and Investigate
+// decode for themselves, because there may be no plan.
 type Command[A, P any] interface {
 	Place(ctx context.Context, args A) (host string, err error)
 	Plan(ctx context.Context, args A) (command.Plan, error)
 	Start(ctx context.Context, c command.Command, p P) error
-	Look(ctx context.Context, c command.Command, p P) (command.Status, error)
+	Status(ctx context.Context, c command.Command, p P) (command.Status, error)
 	Finish(ctx context.Context, c command.Command, p P, s command.Status) (command.Verdict, error)
-	Cancel(ctx context.Context, c command.Command, p P) error
+	// Cancel must also work for a command whose plan was lost with the journal; see DecodeKnownPlan.
+	Cancel(ctx context.Context, c command.Command) error
 	Investigate(ctx context.Context, c command.Command) (command.Verdict, error)
 	// Result returns the typed result of a command that has succeeded.
 	Result(ctx context.Context, c command.Command, p P) any
@@ -54,12 +55,12 @@ func (t typed[A, P]) Start(ctx context.Context, c command.Command) error {
 	return t.Command.Start(inventory.Reusing(ctx), c, p)
 }
 
-func (t typed[A, P]) Look(ctx context.Context, c command.Command) (command.Status, error) {
+func (t typed[A, P]) Status(ctx context.Context, c command.Command) (command.Status, error) {
 	var p P
 	if err := DecodePlan(c, &p); err != nil {
 		return command.Status{}, err
 	}
-	return t.Command.Look(ctx, c, p)
+	return t.Command.Status(ctx, c, p)
 }
 
 func (t typed[A, P]) Finish(ctx context.Context, c command.Command, s command.Status) (command.Verdict, error) {
@@ -82,15 +83,6 @@ func (t typed[A, P]) Investigate(ctx context.Context, c command.Command) (comman
 		return v, err
 	}
 	return WithResult(v, t.Result(ctx, c, p))
-}
-
-// Cancel also stops the job of a command whose plan was lost with the journal.
-func (t typed[A, P]) Cancel(ctx context.Context, c command.Command) error {
-	var p P
-	if err := DecodePlan(c, &p); err != nil && len(c.Plan) > 0 {
-		return err
-	}
-	return t.Command.Cancel(ctx, c, p)
 }
 
 func (t typed[A, P]) Tend(ctx context.Context, c command.Command, s command.Status) error {
@@ -116,6 +108,14 @@ func DecodePlan(c command.Command, into any) error {
 		return api.NewError(api.KindInternal, fmt.Sprintf("cannot read the plan of command %s: %v", c.Key, err))
 	}
 	return nil
+}
+
+// DecodeKnownPlan is DecodePlan, but leaves into unchanged if there is no plan.
+func DecodeKnownPlan(c command.Command, into any) error {
+	if len(c.Plan) == 0 {
+		return nil
+	}
+	return DecodePlan(c, into)
 }
 
 // DecodePlanOrArgs decodes the plan, or the arguments if the executor never replied. It may still have accepted the

@@ -1,7 +1,6 @@
 package deps
 
 import (
-	"slices"
 	"strings"
 
 	"virtlvm/internal/base/model"
@@ -30,13 +29,6 @@ func EraseTags(v model.Volume, but ...string) []string {
 		}
 	}
 	return all
-}
-
-// IncompleteByOther reports whether another command has tagged the volume as incomplete.
-func IncompleteByOther(v model.Volume, key string) bool {
-	return slices.ContainsFunc(v.Tags, func(tag string) bool {
-		return strings.HasPrefix(tag, model.TagIncomplete) && tag != model.TagIncomplete+key
-	})
 }
 
 // ContentTags returns the tags that describe the image on a volume.

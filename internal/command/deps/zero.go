@@ -62,7 +62,7 @@ func (d Deps) offloadsZeroing(v model.Volume) bool {
 func (d Deps) ZeroTail(ctx context.Context, c command.Command, v model.Volume, from int64, safe func() error) error {
 	small := v.Size-from <= step.ZeroUnit
 	if !small {
-		r, err := d.Jobs.Look(ctx, c.Key)
+		r, err := d.Jobs.Status(ctx, c.Key)
 		switch {
 		case err != nil:
 			return Undetermined("%v", err)
@@ -81,11 +81,9 @@ func (d Deps) ZeroTail(ctx context.Context, c command.Command, v model.Volume, f
 		return err
 	}
 	if small {
-		return d.zeroRange(ctx, v, from)
+		return d.ZeroRange(ctx, v, from)
 	}
-	err := d.Jobs.Start(ctx, job.Job{
-		ID: c.Key, Description: "virtlvm: zero new space of " + v.Name(), Steps: step.ZeroSteps(Device(v.Name()), v.ID.DMUUID(), from, v.Size, 0, false),
-	})
+	err := d.StartJob(ctx, c.Key, "zero new space of "+v.Name(), step.ZeroSteps(Device(v.Name()), v.ID.DMUUID(), from, v.Size, 0, false))
 	if err == nil {
 		return ErrZeroing
 	}
@@ -95,7 +93,7 @@ func (d Deps) ZeroTail(ctx context.Context, c command.Command, v model.Volume, f
 	return err
 }
 
-// ZeroingStatus is Look for a command whose only job zeroes the range from..to.
+// ZeroingStatus is Status for a command whose only job zeroes the range from..to.
 func (d Deps) ZeroingStatus(ctx context.Context, key string, from, to int64) command.Status {
 	if to-from > step.ZeroUnit {
 		if s, _ := JobStatus(ctx, d.Jobs, key); s.Where == command.Running {
@@ -107,8 +105,8 @@ func (d Deps) ZeroingStatus(ctx context.Context, key string, from, to int64) com
 	return command.Status{Where: command.Gone}
 }
 
-// zeroRange zeroes a volume from an offset to its end and waits for that.
-func (d Deps) zeroRange(ctx context.Context, v model.Volume, from int64) error {
+// ZeroRange zeroes a volume from an offset to its end and waits for that.
+func (d Deps) ZeroRange(ctx context.Context, v model.Volume, from int64) error {
 	for ; from < v.Size; from += step.ZeroUnit {
 		// By UUID, so that a rename cannot redirect the writes.
 		if err := d.Images.Zero(ctx, "/dev/disk/by-id/dm-uuid-"+v.ID.DMUUID(), from, min(step.ZeroUnit, v.Size-from)); err != nil {

@@ -189,13 +189,13 @@ func (k guestAttach) planTarget(p *attachPlan, s subject) error {
 // Start implements deps.Command: Finish does it all.
 func (guestAttach) Start(context.Context, command.Command, attachPlan) error { return nil }
 
-// Look implements deps.Command.
-func (guestAttach) Look(context.Context, command.Command, attachPlan) (command.Status, error) {
+// Status implements deps.Command.
+func (guestAttach) Status(context.Context, command.Command, attachPlan) (command.Status, error) {
 	return command.Status{Where: command.Gone}, nil
 }
 
 // Cancel implements deps.Command. Finish handles the cancellation.
-func (guestAttach) Cancel(context.Context, command.Command, attachPlan) error { return nil }
+func (guestAttach) Cancel(context.Context, command.Command) error { return nil }
 
 // Finish implements deps.Command.
 func (k guestAttach) Finish(ctx context.Context, c command.Command, p attachPlan, _ command.Status) (command.Verdict, error) {

@@ -120,13 +120,13 @@ func (k guestDetach) planDisk(ctx context.Context, p *detachPlan, doc *domain.Do
 // Start implements deps.Command: Finish does it all.
 func (guestDetach) Start(context.Context, command.Command, detachPlan) error { return nil }
 
-// Look implements deps.Command.
-func (guestDetach) Look(context.Context, command.Command, detachPlan) (command.Status, error) {
+// Status implements deps.Command.
+func (guestDetach) Status(context.Context, command.Command, detachPlan) (command.Status, error) {
 	return command.Status{Where: command.Gone}, nil
 }
 
 // Cancel implements deps.Command. Finish handles the cancellation.
-func (guestDetach) Cancel(context.Context, command.Command, detachPlan) error { return nil }
+func (guestDetach) Cancel(context.Context, command.Command) error { return nil }
 
 // Finish implements deps.Command. The disk remains in the definition until the running guest has released it.
 func (k guestDetach) Finish(ctx context.Context, c command.Command, p detachPlan, _ command.Status) (command.Verdict, error) {

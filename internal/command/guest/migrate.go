@@ -147,7 +147,7 @@ func (k Migration) Start(ctx context.Context, c command.Command, p MigrationPlan
 	}
 	return k.Jobs.Start(ctx, job.Job{
 		ID: c.Key, Description: fmt.Sprintf("virtlvm: migrate %s to %s", p.Guest, p.To),
-		Steps: [][]string{slices.Insert(step, len(step)-2, p.Options...)}, StopSignal: syscall.SIGINT,
+		Steps: job.Steps("migrating", slices.Insert(step, len(step)-2, p.Options...)), StopSignal: syscall.SIGINT,
 	})
 }
 
@@ -170,8 +170,8 @@ func migrateStep(p MigrationPlan) []string {
 	return append(argv, p.UUID, p.URI)
 }
 
-// Look implements deps.Command.
-func (k Migration) Look(ctx context.Context, c command.Command, p MigrationPlan) (command.Status, error) {
+// Status implements deps.Command.
+func (k Migration) Status(ctx context.Context, c command.Command, p MigrationPlan) (command.Status, error) {
 	s, _ := deps.JobStatus(ctx, k.Jobs, c.Key)
 	if s.Where != command.Running {
 		return s, nil
@@ -188,11 +188,6 @@ func (k Migration) Look(ctx context.Context, c command.Command, p MigrationPlan)
 		}
 	}
 	return s, nil
-}
-
-// Cancel implements deps.Command. virsh aborts the migration unless it is too late.
-func (k Migration) Cancel(ctx context.Context, c command.Command, _ MigrationPlan) error {
-	return k.Jobs.Stop(ctx, c.Key)
 }
 
 // Finish implements deps.Command. The guest's location decides, unless it arrived and has already left again.

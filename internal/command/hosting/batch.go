@@ -201,8 +201,8 @@ func list(prefix string, items []string) string {
 // Start implements deps.Command. Tend submits the migrations.
 func (k batch) Start(_ context.Context, _ command.Command, p batchPlan) error { return k.writeMark(p) }
 
-// Look implements deps.Command.
-func (k batch) Look(ctx context.Context, c command.Command, p batchPlan) (command.Status, error) {
+// Status implements deps.Command.
+func (k batch) Status(ctx context.Context, c command.Command, p batchPlan) (command.Status, error) {
 	t, err := k.tally(ctx, c, p)
 	if len(t.waiting)+len(t.active) == 0 {
 		return command.Status{Where: command.Ended}, err
@@ -217,7 +217,7 @@ func (k batch) Tend(ctx context.Context, c command.Command, _ command.Status) er
 		return err
 	}
 	if c.Cancelled != "" {
-		return k.Cancel(ctx, c, p)
+		return k.Cancel(ctx, c)
 	}
 	t, err := k.tally(ctx, c, p)
 	next, places := slices.DeleteFunc(slices.Clone(t.waiting), func(m move) bool { return m.again }), p.Parallel
@@ -253,7 +253,11 @@ func (k batch) submit(ctx context.Context, c command.Command, p batchPlan, m mov
 }
 
 // Cancel implements deps.Command.
-func (k batch) Cancel(ctx context.Context, c command.Command, p batchPlan) error {
+func (k batch) Cancel(ctx context.Context, c command.Command) error {
+	var p batchPlan
+	if err := deps.DecodeKnownPlan(c, &p); err != nil {
+		return err
+	}
 	t, err := k.tally(ctx, c, p)
 	for _, child := range t.active {
 		if child.Cancelled != "" {

@@ -15,6 +15,7 @@ import (
 	"virtlvm/internal/cluster/lookup"
 	"virtlvm/internal/command"
 	"virtlvm/internal/command/deps"
+	"virtlvm/internal/command/job"
 )
 
 // Kinds returns the command types of this package by name.
@@ -167,6 +168,6 @@ type instance struct {
 
 func (i instance) query() lookup.Query { return query(i.Guest, i.UUID) }
 
-func (i instance) virsh(verb string) [][]string {
-	return [][]string{{"virsh", "-c", cmp.Or(i.URI, "qemu:///system"), verb, "--domain", cmp.Or(i.UUID, i.Guest)}}
+func (i instance) virsh(phase, verb string) []job.Step {
+	return job.Steps(phase, []string{"virsh", "-c", cmp.Or(i.URI, "qemu:///system"), verb, "--domain", cmp.Or(i.UUID, i.Guest)})
 }

@@ -11,7 +11,6 @@ import (
 	"virtlvm/internal/cluster/placement"
 	"virtlvm/internal/command"
 	"virtlvm/internal/command/deps"
-	"virtlvm/internal/command/job"
 )
 
 // start implements guest.start by running virsh in a job. The hook locks the volumes as in any start.
@@ -196,18 +195,17 @@ func (k start) Start(ctx context.Context, c command.Command, p startPlan) error 
 			return err
 		}
 	}
-	return k.Jobs.Start(ctx, job.Job{ID: c.Key, Description: "virtlvm: start " + p.Guest, Steps: p.virsh("start")})
+	return k.StartJob(ctx, c.Key, "start "+p.Guest, p.virsh("starting", "start"))
 }
 
-// Look implements deps.Command.
-func (k start) Look(ctx context.Context, c command.Command, _ startPlan) (command.Status, error) {
+// Status implements deps.Command.
+func (k start) Status(ctx context.Context, c command.Command, _ startPlan) (command.Status, error) {
 	s, _ := deps.JobStatus(ctx, k.Jobs, c.Key)
-	s.Progress.Phase = "starting"
 	return s, nil
 }
 
 // Cancel implements deps.Command. libvirt completes a start even if virsh is stopped, so the command awaits the result.
-func (start) Cancel(context.Context, command.Command, startPlan) error { return nil }
+func (start) Cancel(context.Context, command.Command) error { return nil }
 
 // Finish implements deps.Command.
 func (k start) Finish(ctx context.Context, c command.Command, p startPlan, s command.Status) (command.Verdict, error) {

@@ -117,26 +117,28 @@ func (k stop) Start(ctx context.Context, c command.Command, p stopPlan) error {
 	if p.Force {
 		verb = "destroy"
 	}
-	return k.Jobs.Start(ctx, job.Job{ID: c.Key, Description: "virtlvm: stop " + p.Guest, Steps: p.virsh(verb)})
+	return k.StartJob(ctx, c.Key, "stop "+p.Guest, p.virsh("stopping", verb))
 }
 
-// Look implements deps.Command. It also waits for the release of the volumes, so that a start elsewhere can follow.
-func (k stop) Look(ctx context.Context, c command.Command, p stopPlan) (command.Status, error) {
+// Status implements deps.Command. It also waits for the release of the volumes, so that a start elsewhere can follow.
+func (k stop) Status(ctx context.Context, c command.Command, p stopPlan) (command.Status, error) {
 	if p.Host == "" {
 		return command.Status{Where: command.Ended}, nil
 	}
 	s, r := deps.JobStatus(ctx, k.Jobs, c.Key)
-	s.Progress.Phase = "stopping"
 	if r.OK() && c.Cancelled == "" && k.Now().Sub(c.Created) < p.Timeout {
 		if there, err := k.ask(ctx, p.Host, p.query()); err != nil || there.Running() || len(k.Engine.HoldsBy(p.UUID)) > 0 {
-			s.Where = command.Running
+			s.Where, s.Progress.Phase = command.Running, "waiting for the guest to shut down"
+			if err == nil && !there.Running() {
+				s.Progress.Phase = "waiting for the release of the guest's volumes"
+			}
 		}
 	}
 	return s, nil
 }
 
-// Cancel implements deps.Command. A request cannot be withdrawn from the guest; Look only stops waiting.
-func (stop) Cancel(context.Context, command.Command, stopPlan) error { return nil }
+// Cancel implements deps.Command. A request cannot be withdrawn from the guest; Status only stops waiting.
+func (stop) Cancel(context.Context, command.Command) error { return nil }
 
 // Finish implements deps.Command.
 func (k stop) Finish(ctx context.Context, c command.Command, p stopPlan, s command.Status) (command.Verdict, error) {

@@ -18,6 +18,7 @@ import (
 	"virtlvm/internal/command/deps"
 	"virtlvm/internal/disk/hostfile"
 	"virtlvm/internal/disk/imagefile"
+	"virtlvm/internal/disk/qemuimg"
 )
 
 // BenchmarkCost compares the copy steps of an import, an export and an offline move with a bare qemu-img that flushes
@@ -45,15 +46,19 @@ func BenchmarkCost(b *testing.B) {
 	source, err := fs.Stat(b.Context(), image)
 	require.NoError(b, err)
 	in := plan{ImportArgs: api.ImportArgs{Volume: "vg/lv", ToFormat: "raw"}, Images: []imagefile.Image{{File: source, Format: "qcow2"}}}
-	out := deps.CopyPlan{CopyArgs: api.CopyArgs{Source: "vg/lv", Format: "raw", ToFormat: "qcow2"}}
-	move := deps.CopyPlan{CopyArgs: api.CopyArgs{Destination: "vg/lv", Format: "qcow2", ToFormat: "raw"}, Chain: source.Ref()}
+	lv := qemuimg.Image{Name: "/dev/vg/lv", Format: "raw", Direct: true}
+	imported, _ := in.copy()
+	imported.To = lv
+	out := qemuimg.Copy{From: lv, To: qemuimg.Image{Name: exported.Ref(), Format: "qcow2"}, Create: true}
+	move := deps.CopyPlan{CopyArgs: api.CopyArgs{Source: image, Format: "qcow2"}, Chain: source.Ref()}.Copy()
+	move.To = lv
 
 	fastest := map[string]time.Duration{}
 	for range 5 {
 		for name, run := range map[string]func(){
-			"import":      func() { step(source, in.copyAndCompare()[0]) },
-			"export":      func() { step(exported, deps.FileSteps(out, target, "key")[0]) },
-			"move":        func() { step(source, deps.CopySteps(move, 0, 0, deps.HostDevice)[0]) },
+			"import":      func() { step(source, imported.Convert()) },
+			"export":      func() { step(exported, out.Convert()) },
+			"move":        func() { step(source, move.Convert()) },
 			"convert_in":  func() { convert("-n", "-t", "none", image, volume) },
 			"convert_out": func() { convert("-t", "writeback", "-T", "none", "-O", "qcow2", volume, exported.Path) },
 		} {

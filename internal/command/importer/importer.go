@@ -5,100 +5,87 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"slices"
 
 	"virtlvm/internal/api"
 	"virtlvm/internal/base/model"
 	"virtlvm/internal/command"
 	"virtlvm/internal/command/deps"
+	"virtlvm/internal/command/dest"
 	"virtlvm/internal/command/job"
+	"virtlvm/internal/command/job/step"
+	"virtlvm/internal/command/produce"
+	"virtlvm/internal/disk/hostfile"
+	"virtlvm/internal/disk/imagefile"
 	"virtlvm/internal/disk/qemuimg"
 	"virtlvm/internal/engine/activation"
 )
 
 // Kinds returns the command types of this package by name.
 func Kinds(d deps.Deps) map[string]command.Kind {
-	return map[string]command.Kind{api.KindVolumeImport: deps.Typed(volumeImport{d})}
+	return map[string]command.Kind{api.KindVolumeImport: produce.Kind(d, volumeImport{d})}
 }
 
 type volumeImport struct{ deps.Deps }
 
-// Place implements deps.Command. The path is meaningful only on the host that was asked.
+// Place implements produce.Producer. The path is meaningful only on the host that was asked.
 func (volumeImport) Place(context.Context, api.ImportArgs) (string, error) { return "", nil }
 
-// Start implements deps.Command.
-func (k volumeImport) Start(ctx context.Context, c command.Command, p plan) error {
-	w := activation.Work{Key: c.Key}
+// Product implements produce.Producer.
+func (k volumeImport) Product(c command.Command, p plan) produce.Product {
+	return produce.Product{
+		Outputs: []dest.Dest{dest.NewVolume(k.Deps, activation.Work{Key: c.Key}, p.Volume, p.Tags...)},
+		Action:  fmt.Sprintf("import %s to %s", p.Source, p.Volume),
+		Success: fmt.Sprintf("imported %s to %s, verified%s", p.Source, p.Volume, p.Note),
+	}
+}
+
+// Prepare implements produce.Producer.
+func (k volumeImport) Prepare(ctx context.Context, w activation.Work, p plan, outputs []dest.Dest) ([]job.Step, error) {
 	for _, t := range p.Templates {
 		v, err := k.Engine.Acquire(ctx, w, t.Volume, model.RoleBacking)
 		if err = cmp.Or(err, deps.Unreplaced(v, t.ID), deps.CheckCurrent(v)); err != nil {
-			return err
+			return nil, err
 		}
 	}
-	dst, err := k.CreateCopy(ctx, w, p.Volume, p.ToFormat, p.Need, p.Extent)
-	if err == nil && p.ToFormat == deps.FormatQcow2 && !p.Bytewise {
-		err = k.Images.Create(ctx, deps.Device(p.Volume), qemuimg.ImageSpec{Size: p.Size, Options: p.Options})
+	to, err := outputs[0].Create(ctx, dest.Spec{Format: p.ToFormat, Size: p.Need})
+	var files []hostfile.File
+	for _, image := range p.Images {
+		files = append(files, image.Files()...)
 	}
-	if err != nil {
-		return err
-	}
-	return k.Jobs.Start(ctx, job.Job{ID: c.Key, Description: "virtlvm: import to " + p.Volume, Steps: p.steps(dst)})
+	cp, size := p.copy()
+	return slices.Concat(
+		job.Steps("checking the source", step.CheckStep(p.Images...), step.SameStep(to.Volume)),
+		to.Fill(cp, size, files...),
+		job.Steps("", step.UnchangedStep(files...)),
+	), err
 }
 
-// Look implements deps.Command.
-func (k volumeImport) Look(ctx context.Context, c command.Command, p plan) (command.Status, error) {
-	s, r := deps.JobStatus(ctx, k.Jobs, c.Key)
-	if s.Where != command.Running {
-		return s, nil
+// copy describes the source with its whole chain, and returns the number of bytes to copy.
+func (p plan) copy() (qemuimg.Copy, int64) {
+	if p.Bytewise {
+		file := p.Images[0].File
+		p.Images, p.Templates = []imagefile.Image{{File: file, Format: deps.FormatRaw}}, nil
+		p.ToFormat, p.Size = deps.FormatRaw, deps.RoundUp(file.Size, deps.Sector)
 	}
-	s.Progress.Total, s.Progress.Phase = p.Size, phase(r.Step)
-	if out, _, err := k.Jobs.Output(c.Key); err == nil {
-		s.Progress.Done = p.Size / 1000 * deps.StepProgress(out)
+	var chain qemuimg.Node
+	for _, t := range slices.Backward(p.Templates) {
+		n := qemuimg.Node{"driver": t.Format, "file": qemuimg.Node{"filename": deps.Device(t.Volume), "cache.direct": true}}
+		if t.Format == deps.FormatQcow2 {
+			n["backing"] = chain
+		}
+		chain = n
 	}
-	return s, nil
+	for _, image := range slices.Backward(p.Images) {
+		chain = image.Node(chain)
+	}
+	return qemuimg.Copy{
+		From: qemuimg.Image{Name: qemuimg.JSONName(chain), Format: p.Images[0].Format}, To: qemuimg.Image{Format: p.ToFormat},
+		Bandwidth: p.Bandwidth, Options: p.Options,
+	}, p.Size
 }
 
-// Cancel implements deps.Command.
-func (k volumeImport) Cancel(ctx context.Context, c command.Command, _ plan) error {
-	return k.Jobs.Stop(ctx, c.Key)
-}
-
-func (p plan) success() string {
-	return fmt.Sprintf("imported %s to %s, verified%s", p.Source, p.Volume, p.Note)
-}
-func (p plan) failure() string { return fmt.Sprintf("cannot import %s to %s", p.Source, p.Volume) }
-
-// Finish implements deps.Command. It does not access the source, whose server may be gone.
-func (k volumeImport) Finish(ctx context.Context, c command.Command, p plan, s command.Status) (command.Verdict, error) {
-	r, err := deps.JobResult(ctx, k.Jobs, c.Key)
-	if err != nil {
-		return command.Verdict{}, err
-	}
-	w := activation.Work{Key: c.Key}
-	var reason string
-	if !r.OK() {
-		reason = deps.FailureReason(k.Jobs, c, r, s.Began)
-	} else if reason, err = k.CommitCopy(ctx, w, p.Volume, p.Tags); err != nil {
-		return command.Verdict{}, err
-	} else if reason == "" {
-		return k.Conclude(ctx, c.Key, deps.Done("%s", p.success()))
-	}
-	note, err := k.AbandonCopy(ctx, w, p.Volume)
-	if err != nil {
-		return command.Verdict{}, err
-	}
-	return k.Conclude(ctx, c.Key, deps.NotDone("%s: %s%s", p.failure(), reason, note))
-}
-
-// Investigate implements deps.Command.
-func (k volumeImport) Investigate(ctx context.Context, c command.Command) (command.Verdict, error) {
-	var p plan
-	if err := deps.DecodePlanOrArgs(c, &p, &p.ImportArgs); err != nil {
-		return command.Verdict{}, err
-	}
-	return k.InvestigateCopy(ctx, c, p.Volume, p.success(), p.failure())
-}
-
-// Result implements deps.Command.
+// Result implements produce.Producer.
 func (k volumeImport) Result(ctx context.Context, _ command.Command, p plan) any {
 	v, _ := k.Engine.Lookup(ctx, p.Volume) // the result then lacks the UUID
 	if p.ToFormat == deps.FormatRaw {

@@ -37,7 +37,7 @@ type template struct {
 	Format string         `json:"format"`
 }
 
-// Plan implements deps.Command.
+// Plan implements produce.Producer.
 func (k volumeImport) Plan(ctx context.Context, a api.ImportArgs) (command.Plan, error) {
 	p := plan{ImportArgs: a}
 	if err := k.complete(ctx, &p); err != nil {

@@ -22,6 +22,8 @@ type record struct {
 	Created    time.Time  `json:"created"`
 	Steps      [][]string `json:"steps"`
 	StopSignal int        `json:"stop_signal"`
+	// Phases has an entry for each step. Releases up to 0.1.0-dev-921 wrote none.
+	Phases []Step `json:"phases,omitempty"`
 }
 
 // directory holds the files of one job.

@@ -21,6 +21,8 @@ import (
 	"strings"
 	"syscall"
 	"time"
+
+	"virtlvm/internal/base/model"
 )
 
 // Self is the program name with which a step runs the executable of this process.
@@ -31,9 +33,8 @@ type Job struct {
 	// ID is never reused. It consists of up to 80 letters, digits, dots and hyphens.
 	ID          string
 	Description string // of the unit
-	// Steps are command lines, with programs named without a path. Each runs only if the previous one
-	// succeeded.
-	Steps [][]string
+	// Steps run in order, each only if the previous one succeeded.
+	Steps []Step
 	// StopSignal stops the running step; the default is SIGTERM. SIGKILL is never sent.
 	StopSignal syscall.Signal
 }
@@ -70,6 +71,8 @@ type Report struct {
 	Step  int
 	Began time.Time // of the job
 	Ended time.Time // zero if unknown
+	// Progress is known only while the job runs.
+	Progress model.Progress
 	// Note is systemd's description of an exit that left no record.
 	Note string
 }

@@ -50,13 +50,13 @@ func (j *Jobs) directory(id string) (directory, error) {
 }
 
 // Start starts a job unless it has already started. It is safe to retry after a crash: steps never run
-// twice. After an error the job may still run; call Look.
+// twice. After an error the job may still run; call Status.
 func (j *Jobs) Start(ctx context.Context, job Job) error {
 	d, err := j.directory(job.ID)
 	if err != nil {
 		return err
 	}
-	found, err := j.find(job.Steps)
+	found, err := j.find(commandLines(job.Steps))
 	if err != nil {
 		return fmt.Errorf("cannot start job %s: %w", job.ID, err)
 	}
@@ -66,7 +66,7 @@ func (j *Jobs) Start(ctx context.Context, job Job) error {
 	if job.StopSignal == 0 {
 		job.StopSignal = syscall.SIGTERM
 	}
-	r := record{BootID: j.o.BootID, Created: j.o.Now(), Steps: job.Steps, StopSignal: int(job.StopSignal)}
+	r := record{BootID: j.o.BootID, Created: j.o.Now(), Steps: commandLines(job.Steps), Phases: job.Steps, StopSignal: int(job.StopSignal)}
 	if err := d.create(r, found); err != nil {
 		return fmt.Errorf("cannot start job %s: %w", job.ID, err)
 	}
@@ -127,9 +127,9 @@ func isExecutable(path string) bool {
 	return err == nil && info.Mode().IsRegular() && info.Mode().Perm()&0o111 != 0
 }
 
-// Look returns the status of a job. An error means that the status is unknown, never that the job is
+// Status returns the status of a job. An error means that the status is unknown, never that the job is
 // gone.
-func (j *Jobs) Look(ctx context.Context, id string) (Report, error) {
+func (j *Jobs) Status(ctx context.Context, id string) (Report, error) {
 	d, err := j.directory(id)
 	if err != nil {
 		return Report{}, err
@@ -145,6 +145,10 @@ func (j *Jobs) Look(ctx context.Context, id string) (Report, error) {
 		return Report{}, fmt.Errorf("cannot determine the state of job %s: %w", id, err)
 	}
 	r.Began, r.Step = job.Created, d.step()
+	if r.State == Running {
+		out, _ := d.tail("out") // without it, the step shows no progress
+		r.Progress = Progress(job.Phases, r.Step, out)
+	}
 	return r, nil
 }
 
@@ -219,7 +223,7 @@ func (j *Jobs) Output(id string) (stdout, stderr string, err error) {
 	return stdout, stderr, nil
 }
 
-// Stop signals a job without waiting for it; poll with Look.
+// Stop signals a job without waiting for it; poll with Status.
 func (j *Jobs) Stop(ctx context.Context, id string) error {
 	if _, err := j.directory(id); err != nil {
 		return err
@@ -231,7 +235,7 @@ func (j *Jobs) Stop(ctx context.Context, id string) error {
 }
 
 // Revoke prevents a job from starting, even if systemd has already received the request. If begun is
-// true, it is too late; call Look again.
+// true, it is too late; call Status again.
 func (j *Jobs) Revoke(id string) (begun bool, err error) {
 	d, err := j.directory(id)
 	if err != nil {
@@ -256,7 +260,7 @@ func (j *Jobs) Collect(ctx context.Context, id string) error {
 	if err != nil {
 		return err
 	}
-	r, err := j.Look(ctx, id)
+	r, err := j.Status(ctx, id)
 	if err != nil {
 		return err
 	}

@@ -50,12 +50,12 @@ func (b *bench) program(name, text string) {
 
 func (b *bench) start(steps ...[]string) {
 	b.t.Helper()
-	require.NoError(b.t, b.jobs().Start(ctx, job.Job{ID: "1", Description: "a job", Steps: steps}))
+	require.NoError(b.t, b.jobs().Start(ctx, job.Job{ID: "1", Description: "a job", Steps: job.Steps("", steps...)}))
 }
 
 func (b *bench) look() job.Report {
 	b.t.Helper()
-	r, err := b.jobs().Look(ctx, "1")
+	r, err := b.jobs().Status(ctx, "1")
 	require.NoError(b.t, err)
 	return r
 }
@@ -112,7 +112,7 @@ func TestAStepThatFailsIsTheLast(t *testing.T) {
 
 func TestAProgramThatIsMissing(t *testing.T) {
 	b := newBench(t)
-	err := b.jobs().Start(ctx, job.Job{ID: "1", Steps: [][]string{{"true"}, {"no-such-program"}}})
+	err := b.jobs().Start(ctx, job.Job{ID: "1", Steps: job.Steps("", []string{"true"}, []string{"no-such-program"})})
 	require.ErrorContains(t, err, "cannot start job 1: cannot run no-such-program: not installed in ")
 	assert.Equal(t, job.Missing, b.look().Why)
 }
@@ -170,7 +170,7 @@ func TestStop(t *testing.T) {
 	b := newBench(t)
 	up := filepath.Join(t.TempDir(), "up")
 	b.program("serve", "trap 'echo bye; exit 9' INT; echo >"+up+"; while :; do sleep 0.01; done")
-	require.NoError(t, b.jobs().Start(ctx, job.Job{ID: "1", Steps: [][]string{{"serve"}, {"true"}}, StopSignal: syscall.SIGINT}))
+	require.NoError(t, b.jobs().Start(ctx, job.Job{ID: "1", Steps: job.Steps("", []string{"serve"}, []string{"true"}), StopSignal: syscall.SIGINT}))
 	b.await(up)
 	require.NoError(t, b.jobs().Stop(ctx, "1"))
 	r := b.end()
@@ -292,12 +292,12 @@ func TestGone(t *testing.T) {
 		"nothing was made": {func(*bench) {}, job.Missing},
 		"systemd was down": {func(b *bench) {
 			b.o.Units = broken{}
-			require.Error(t, b.jobs().Start(ctx, job.Job{ID: "1", Steps: [][]string{{"true"}}}))
+			require.Error(t, b.jobs().Start(ctx, job.Job{ID: "1", Steps: job.Steps("", []string{"true"})}))
 			b.o.Units = b.units
 		}, job.NeverRan},
 		"never begun before the reboot": {func(b *bench) {
 			b.o.Units = broken{}
-			require.Error(t, b.jobs().Start(ctx, job.Job{ID: "1", Steps: [][]string{{"true"}}}))
+			require.Error(t, b.jobs().Start(ctx, job.Job{ID: "1", Steps: job.Steps("", []string{"true"})}))
 			b.o.Units, b.o.BootID = b.units, "boot-2"
 		}, job.NeverRan},
 		"rebooted": {func(b *bench) {
@@ -333,7 +333,7 @@ func TestTheRecordSurvivesAReboot(t *testing.T) {
 func TestStartedAnewAfterARebootBeforeItBegan(t *testing.T) {
 	b := newBench(t)
 	b.o.Units = broken{}
-	require.Error(t, b.jobs().Start(ctx, job.Job{ID: "1", Steps: [][]string{{"true"}}}))
+	require.Error(t, b.jobs().Start(ctx, job.Job{ID: "1", Steps: job.Steps("", []string{"true"})}))
 	b.o.Units, b.o.BootID = b.units, "boot-2"
 	b.start([]string{"true"})
 	assert.True(t, b.end().OK())
@@ -352,7 +352,7 @@ func TestNoBus(t *testing.T) {
 	b.o.Units = broken{}
 	assert.True(t, b.look().OK())
 	require.NoError(t, os.Remove(b.file("end")))
-	_, err := b.jobs().Look(ctx, "1")
+	_, err := b.jobs().Status(ctx, "1")
 	require.ErrorContains(t, err, "cannot determine the state of job 1: no bus")
 }
 
@@ -403,15 +403,15 @@ func TestCollectHalfDone(t *testing.T) {
 func TestRefuses(t *testing.T) {
 	b := newBench(t)
 	for _, id := range []string{"", "../x", "a/b", "-1", "a b", strings.Repeat("1", 81), ".."} {
-		require.ErrorContains(t, b.jobs().Start(ctx, job.Job{ID: id, Steps: [][]string{{"true"}}}), "invalid job ID", id)
-		_, err := b.jobs().Look(ctx, id)
+		require.ErrorContains(t, b.jobs().Start(ctx, job.Job{ID: id, Steps: job.Steps("", []string{"true"})}), "invalid job ID", id)
+		_, err := b.jobs().Status(ctx, id)
 		require.Error(t, err, id)
 	}
 	for _, steps := range [][][]string{nil, {{}}, {{"/bin/true"}}, {{"X=1"}}, {{""}}, {{"true", "a\x00b"}}} {
-		require.Error(t, b.jobs().Start(ctx, job.Job{ID: "1", Steps: steps}), "%q", steps)
+		require.Error(t, b.jobs().Start(ctx, job.Job{ID: "1", Steps: job.Steps("", steps...)}), "%q", steps)
 	}
 	b.start([]string{"true"})
-	require.ErrorContains(t, b.jobs().Start(ctx, job.Job{ID: "1", Steps: [][]string{{"false"}}}), "a different job with the same ID")
+	require.ErrorContains(t, b.jobs().Start(ctx, job.Job{ID: "1", Steps: job.Steps("", []string{"false"})}), "a different job with the same ID")
 }
 
 // A crash at any file of the directory leaves either no job or a whole one.
@@ -428,7 +428,7 @@ func TestHalfMadeDirectory(t *testing.T) {
 func TestRevoke(t *testing.T) {
 	b := newBench(t)
 	b.o.Units = broken{}
-	require.Error(t, b.jobs().Start(ctx, job.Job{ID: "1", Steps: [][]string{{"true"}}}))
+	require.Error(t, b.jobs().Start(ctx, job.Job{ID: "1", Steps: job.Steps("", []string{"true"})}))
 	b.o.Units = b.units
 	for range 2 {
 		begun, err := b.jobs().Revoke("1")
@@ -499,7 +499,7 @@ func TestTheRecordHasItsPlace(t *testing.T) {
 	assert.Equal(t, made, info.Size(), "it was not cut off and written anew")
 }
 
-// Look briefly holds a shared lock, for which the job must wait.
+// Status briefly holds a shared lock, for which the job must wait.
 func TestBeginsWhileSomebodyLooks(t *testing.T) {
 	b := newBench(t)
 	b.o.Units = before{b.units, func() {

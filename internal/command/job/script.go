@@ -14,7 +14,7 @@ const (
 // script generates job.sh. The start is synced to disk before the first step, so that a job that never
 // ran is recognizable after a power failure. Each step is recorded before it starts.
 //
-// The script waits for the lock because Look holds it briefly.
+// The script waits for the lock because Status holds it briefly.
 //
 // A stop signal reaches the whole control group. Once the job has started, the shell must survive it to
 // write the exit record. dash and other shells run a trap only after the foreground command exits.

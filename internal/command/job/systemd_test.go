@@ -95,7 +95,7 @@ func TestSystemdStop(t *testing.T) {
 	b := newSystemdBench(t)
 	up := filepath.Join(t.TempDir(), "up")
 	b.program("serve", "trap 'echo bye; exit 9' INT; trap '' TERM; echo >"+up+"; while :; do sleep 0.01; done")
-	require.NoError(t, b.jobs().Start(ctx, job.Job{ID: "1", Steps: [][]string{{"serve"}, {"true"}}, StopSignal: syscall.SIGINT}))
+	require.NoError(t, b.jobs().Start(ctx, job.Job{ID: "1", Steps: job.Steps("", []string{"serve"}, []string{"true"}), StopSignal: syscall.SIGINT}))
 	b.await(up)
 	require.NoError(t, b.jobs().Stop(ctx, "1"))
 	r := b.end()

@@ -122,13 +122,13 @@ func (k base) investigate(ctx context.Context, c command.Command, reached func(e
 // Start implements deps.Command.
 func (base) Start(context.Context, command.Command, plan) error { return nil }
 
-// Look implements deps.Command.
-func (base) Look(context.Context, command.Command, plan) (command.Status, error) {
+// Status implements deps.Command.
+func (base) Status(context.Context, command.Command, plan) (command.Status, error) {
 	return command.Status{Where: command.Ended}, nil
 }
 
 // Cancel implements deps.Command. The work is too short to interrupt; a cancellation only ends the retries.
-func (base) Cancel(context.Context, command.Command, plan) error { return nil }
+func (base) Cancel(context.Context, command.Command) error { return nil }
 
 // Result implements deps.Command.
 func (base) Result(_ context.Context, c command.Command, p plan) any {

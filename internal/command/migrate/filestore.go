@@ -4,6 +4,7 @@ import (
 	"context"
 
 	"virtlvm/internal/command/deps"
+	"virtlvm/internal/command/dest"
 	"virtlvm/internal/disk/hostfile"
 )
 
@@ -81,8 +82,8 @@ func (s fileStore) discard(ctx context.Context) (string, error) {
 			return keptTemplate(s.Copy), s.Files.Remove(ctx, s.part())
 		}
 	}
-	if note := s.DiscardFile(ctx, s.Copy.File, s.Key); note != "" {
-		return note, nil
+	if note, err := (dest.File{Deps: s.Deps, Key: s.Key, Target: s.Copy.File}).Discard(ctx); note != "" || err != nil {
+		return note, err
 	}
-	return s.DiscardFile(ctx, s.marker(), s.Key), nil
+	return dest.File{Deps: s.Deps, Key: s.Key, Target: s.marker()}.Discard(ctx)
 }

@@ -127,14 +127,14 @@ func (k Mover) acquire(ctx context.Context, c command.Command, im image) error {
 
 // launched reports whether the migration's job may have been started.
 func (k Mover) launched(ctx context.Context, c command.Command) bool {
-	r, err := k.Jobs.Look(ctx, c.Key)
+	r, err := k.Jobs.Status(ctx, c.Key)
 	return err != nil || r.Why != job.Missing
 }
 
-// Look implements deps.Command.
-func (k Mover) Look(ctx context.Context, c command.Command, p Plan) (command.Status, error) {
+// Status implements deps.Command.
+func (k Mover) Status(ctx context.Context, c command.Command, p Plan) (command.Status, error) {
 	if k.launched(ctx, c) {
-		return k.migration().Look(ctx, c, p.MigrationPlan)
+		return k.migration().Status(ctx, c, p.MigrationPlan)
 	}
 	at, found := k.workspace(c).load()
 	if !found || at.Failure != "" || c.Cancelled != "" {
@@ -197,11 +197,6 @@ func (k Mover) probe(ctx context.Context, c command.Command, p Plan) error {
 		return err
 	}
 	return nil
-}
-
-// Cancel implements deps.Command. Before the migration's job exists, Look notices the cancellation.
-func (k Mover) Cancel(ctx context.Context, c command.Command, _ Plan) error {
-	return k.Jobs.Stop(ctx, c.Key)
 }
 
 // Result implements deps.Command.

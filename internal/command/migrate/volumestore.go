@@ -10,6 +10,7 @@ import (
 	"virtlvm/internal/api"
 	"virtlvm/internal/base/model"
 	"virtlvm/internal/command/deps"
+	"virtlvm/internal/command/dest"
 	"virtlvm/internal/disk/storage"
 )
 
@@ -18,6 +19,12 @@ import (
 type volumeStore struct {
 	deps.Deps
 	request
+}
+
+func (s volumeStore) volume(tags ...string) dest.Volume {
+	v := dest.NewVolume(s.Deps, s.work(), s.Copy.Volume, append(tags, s.Copy.Tags...)...)
+	v.Properties, v.KeepSize = s.Copy.Properties, true // the guest may be running on it
+	return v
 }
 
 // device returns the path of the volume while the command holds it.
@@ -32,10 +39,11 @@ func (s volumeStore) device() (string, error) {
 
 // own returns the volume if the command created it.
 func (s volumeStore) own(ctx context.Context) (v model.Volume, complete bool, err error) {
-	if v, err = s.Engine.Lookup(ctx, s.Copy.Volume); err == nil && !v.HasTag(model.TagCommand+s.Key) {
-		err = api.NewError(api.KindNotFound, s.Copy.Volume+" was replaced by another volume during the copy")
+	state, v, err := s.volume().State(ctx)
+	if err == nil && state == dest.Absent {
+		err = api.NewError(api.KindNotFound, s.Copy.Volume+" was removed or replaced during the copy")
 	}
-	return v, err == nil && !v.HasTag(model.TagIncomplete+s.Key), err
+	return v, err == nil && state != dest.Incomplete, err
 }
 
 func (s volumeStore) open(ctx context.Context) error {
@@ -51,8 +59,8 @@ func (s volumeStore) open(ctx context.Context) error {
 			return err
 		}
 	}
-	// Space consists of whole extents. An existing volume is accepted only if it is this command's and incomplete.
-	_, err := s.CreateCopy(ctx, s.work(), s.Copy.Volume, s.Copy.Format, s.Copy.Space, 1)
+	// An existing volume is accepted only if it is this command's and incomplete.
+	_, err := s.volume().Create(ctx, dest.Spec{Format: s.Copy.Format, Size: s.Copy.Space})
 	return err
 }
 
@@ -93,7 +101,11 @@ func (s volumeStore) seal(ctx context.Context) error {
 		return err
 	}
 	if s.Copy.Template {
-		return s.complete(ctx, v, model.TagShared)
+		lost, err := s.volume(model.TagShared).Commit(ctx)
+		if lost != "" {
+			return deps.InUse("%s", lost)
+		}
+		return err
 	}
 	// libvirt requires the device to exist before it calls the prepare hook.
 	if err = s.open(ctx); err == nil {
@@ -102,33 +114,21 @@ func (s volumeStore) seal(ctx context.Context) error {
 	return err
 }
 
-func (s volumeStore) complete(ctx context.Context, v model.Volume, tags ...string) error {
-	if err := s.Engine.Inherit(ctx, s.work(), v, s.Copy.Properties); err != nil {
-		return err
-	}
-	return s.Engine.Retag(ctx, s.work(), v, append(tags, s.Copy.Tags...), []string{model.TagIncomplete + s.Key})
-}
-
 func (s volumeStore) modified(ctx context.Context) bool {
 	_, complete, _ := s.own(ctx)
 	return complete
 }
 
 func (s volumeStore) commit(ctx context.Context) error {
-	v, _, err := s.own(ctx)
-	if deps.IsNotFound(err) { // the disk has been moved or deleted since
-		return nil
-	} else if err != nil {
-		return err
-	}
-	return s.complete(ctx, v)
+	_, err := s.volume().Commit(ctx) // the disk may have been moved or deleted since
+	return err
 }
 
 func (s volumeStore) discard(ctx context.Context) (string, error) {
 	if _, complete, _ := s.own(ctx); complete && s.Copy.Template {
 		return keptTemplate(s.Copy), nil
 	}
-	return s.DiscardCopy(ctx, s.work(), s.Copy.Volume)
+	return s.volume().Discard(ctx)
 }
 
 func keptTemplate(c replica) string {

@@ -8,6 +8,7 @@ import (
 	"virtlvm/internal/base/model"
 	"virtlvm/internal/command"
 	"virtlvm/internal/command/deps"
+	"virtlvm/internal/command/dest"
 	"virtlvm/internal/disk/storage"
 	"virtlvm/internal/engine/activation"
 	"virtlvm/internal/libvirt/domain"
@@ -125,16 +126,23 @@ func (k mover) dest(ctx context.Context, key string, d moveDisk) (destState, err
 	return destState{v, err == nil, v.HasTag(model.TagCommand + key), v.HasTag(model.TagIncomplete + key), v.HasTag(tagPivot + key)}, err
 }
 
-// createVolume creates a destination volume. With padded, the space behind the first copied bytes is zeroed.
-func (k mover) createVolume(ctx context.Context, w activation.Work, d moveDisk, content storage.Volume, copied int64, padded bool) (model.Volume, error) {
-	size, err := k.newSize(ctx, w.Guest, d, content)
-	if err != nil {
-		return model.Volume{}, err
+// output returns the destination of a disk. A move commits it by its own protocol; see markComplete and secureFiles.
+func (k mover) output(w activation.Work, d moveDisk) dest.Dest {
+	if d.toFile() {
+		return dest.File{Deps: k.Deps, Key: w.Key, Target: d.Target}
 	}
-	if !padded {
-		copied = size
+	return dest.Volume{Deps: k.Deps, Work: w, Name: d.Dest, Properties: d.Properties, Drop: []string{tagPivot + w.Key}}
+}
+
+// create creates the destination of a disk; see dest.Spec for copied.
+func (k mover) create(ctx context.Context, w activation.Work, d moveDisk, content storage.Volume, copied int64) (_ dest.Target, err error) {
+	spec := dest.Spec{Copied: copied, Tags: d.Tags}
+	if !d.toFile() {
+		if spec.Size, err = k.newSize(ctx, w.Guest, d, content); err != nil {
+			return dest.Target{}, err
+		}
 	}
-	return k.CreatePadded(ctx, w, d.Dest, size, copied, d.Tags...)
+	return k.output(w, d).Create(ctx, spec)
 }
 
 // markPivot records that the guest is about to switch. A file needs that only if its source is superseded afterwards.
@@ -151,20 +159,9 @@ func (k mover) markPivot(ctx context.Context, w activation.Work, d moveDisk, dst
 // markComplete ends the move of a disk whose source is superseded, and updates the definitions.
 func (k mover) markComplete(ctx context.Context, w activation.Work, d moveDisk, dst destState, defined *redefinition) error {
 	if !d.toFile() && dst.exists {
-		if err := k.Engine.Inherit(ctx, w, dst.Volume, d.Properties); err != nil {
-			return err
-		}
-		if err := k.Engine.Retag(ctx, w, dst.Volume, nil, []string{model.TagIncomplete + w.Key, tagPivot + w.Key}); err != nil {
+		if _, err := k.output(w, d).Commit(ctx); err != nil { // the guest has switched, whatever became of the volume since
 			return err
 		}
 	}
 	return k.redefineAll(ctx, w.Key, d, defined)
-}
-
-// discard removes the incomplete destination. The note says what remains.
-func (k mover) discard(ctx context.Context, w activation.Work, d moveDisk) (note string, err error) {
-	if d.toFile() {
-		return k.DiscardFile(ctx, d.Target, w.Key), nil
-	}
-	return k.DiscardCopy(ctx, w, d.Dest)
 }

@@ -78,15 +78,15 @@ func (k guestMove) Start(ctx context.Context, c command.Command, p guestMovePlan
 	return k.mover.Start(ctx, c, p.movePlan)
 }
 
-// Look implements deps.Command.
-func (k guestMove) Look(ctx context.Context, c command.Command, p guestMovePlan) (command.Status, error) {
+// Status implements deps.Command.
+func (k guestMove) Status(ctx context.Context, c command.Command, p guestMovePlan) (command.Status, error) {
 	if p.WithVolumes != nil {
-		return k.withVolumes().Look(ctx, c, *p.WithVolumes)
+		return k.withVolumes().Status(ctx, c, *p.WithVolumes)
 	}
 	if p.Migration != nil {
-		return guest.Migration(k.mover).Look(ctx, c, *p.Migration)
+		return guest.Migration(k.mover).Status(ctx, c, *p.Migration)
 	}
-	return k.mover.Look(ctx, c, p.movePlan)
+	return k.mover.Status(ctx, c, p.movePlan)
 }
 
 // Finish implements deps.Command.
@@ -105,14 +105,15 @@ func (k guestMove) Finish(ctx context.Context, c command.Command, p guestMovePla
 }
 
 // Cancel implements deps.Command.
-func (k guestMove) Cancel(ctx context.Context, c command.Command, p guestMovePlan) error {
-	if p.WithVolumes != nil {
-		return k.withVolumes().Cancel(ctx, c, *p.WithVolumes)
+func (k guestMove) Cancel(ctx context.Context, c command.Command) error {
+	var p guestMovePlan
+	if err := deps.DecodeKnownPlan(c, &p); err != nil {
+		return err
 	}
-	if p.Migration != nil {
-		return guest.Migration(k.mover).Cancel(ctx, c, *p.Migration)
+	if p.WithVolumes != nil || p.Migration != nil {
+		return k.Jobs.Stop(ctx, c.Key)
 	}
-	return k.mover.Cancel(ctx, c, p.movePlan)
+	return k.mover.Cancel(ctx, c)
 }
 
 // Investigate implements deps.Command. Without a plan, the only evidence is a guest that is running on the

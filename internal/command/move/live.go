@@ -7,6 +7,7 @@ import (
 	"virtlvm/internal/base/model"
 	"virtlvm/internal/command"
 	"virtlvm/internal/command/deps"
+	"virtlvm/internal/command/dest"
 	"virtlvm/internal/disk/storage"
 )
 
@@ -39,13 +40,13 @@ func (k mover) reopen(ctx context.Context, p movePlan, d *moveDisk) (storage.Vol
 }
 
 func (k mover) startMirror(ctx context.Context, key string, p movePlan, d moveDisk, src storage.Volume) (err error) {
-	var dst model.Volume
+	var dst dest.Target
 	if !d.toFile() {
-		if dst, err = k.createVolume(ctx, p.work(key), d, src, 0, false); err != nil {
+		if dst, err = k.create(ctx, p.work(key), d, src, 0); err != nil {
 			return err
 		}
 	}
-	if at, err := k.observe(p, d, dst.ID); err != nil || at.disk != onSource || at.mirror {
+	if at, err := k.observe(p, d, dst.Volume.ID); err != nil || at.disk != onSource || at.mirror {
 		return err
 	}
 	if d.toFile() {
@@ -53,7 +54,7 @@ func (k mover) startMirror(ctx context.Context, key string, p movePlan, d moveDi
 	} else {
 		err = k.CreateTarget(ctx, src, deps.Device(d.Dest), d.ToFormat, true)
 	}
-	if by := d.growth(src, dst.Size); err == nil && by > 0 {
+	if by := d.growth(src, dst.Volume.Size); err == nil && by > 0 {
 		err = k.grow(ctx, p, d, src.VirtualSize()+by)
 	}
 	if err != nil {

@@ -253,7 +253,7 @@ func (k mover) rollBack(ctx context.Context, w activation.Work, d observedDisk) 
 	if err := k.Engine.Settle(ctx, w.Guest); err != nil {
 		return "", err
 	}
-	return k.discard(ctx, w, d.moveDisk)
+	return k.output(w, d.moveDisk).Discard(ctx)
 }
 
 // investigate judges one disk from its tags.

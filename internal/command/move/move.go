@@ -261,15 +261,16 @@ func (k mover) Start(ctx context.Context, c command.Command, p movePlan) error {
 	return k.startOffline(ctx, c, p)
 }
 
-// Look implements deps.Command.
-func (k mover) Look(ctx context.Context, c command.Command, p movePlan) (command.Status, error) {
+// Status implements deps.Command.
+func (k mover) Status(ctx context.Context, c command.Command, p movePlan) (command.Status, error) {
 	switch {
 	case p.Tier != api.TierFull:
 		return command.Status{Where: command.Ended}, nil
 	case p.running():
 		return k.liveStatus(ctx, p), nil
 	}
-	return k.offlineStatus(ctx, c, p), nil
+	s, _ := deps.JobStatus(ctx, k.Jobs, c.Key)
+	return s, nil
 }
 
 // Finish implements deps.Command.
@@ -286,7 +287,11 @@ func (k mover) Finish(ctx context.Context, c command.Command, p movePlan, s comm
 }
 
 // Cancel implements deps.Command. A copy that is not there any more needs no end.
-func (k mover) Cancel(ctx context.Context, c command.Command, p movePlan) error {
+func (k mover) Cancel(ctx context.Context, c command.Command) error {
+	var p movePlan
+	if err := deps.DecodeKnownPlan(c, &p); err != nil {
+		return err
+	}
 	switch {
 	case p.Tier != api.TierFull:
 		return nil // it takes only seconds

@@ -13,33 +13,6 @@ import (
 	"virtlvm/internal/engine/activation"
 )
 
-// offlineStatus adds the progress of the current disk to the size of the finished ones.
-func (k mover) offlineStatus(ctx context.Context, c command.Command, p movePlan) command.Status {
-	s, r := deps.JobStatus(ctx, k.Jobs, c.Key)
-	if s.Where != command.Running {
-		return s
-	}
-	s.Progress.Phase = "copying"
-	step := r.Step
-	for _, d := range p.Disks {
-		s.Progress.Total += d.Size
-		n := p.stepCount(d)
-		switch {
-		case step > n:
-			s.Progress.Done += d.Size
-		case step > 0:
-			if step == n {
-				s.Progress.Phase = "comparing"
-			}
-			if out, _, err := k.Jobs.Output(c.Key); err == nil {
-				s.Progress.Done += d.Size / 1000 * deps.StepProgress(out)
-			}
-		}
-		step -= n
-	}
-	return s
-}
-
 // offlineDisk is a disk with the current state of its ends.
 type offlineDisk struct {
 	moveDisk
@@ -216,7 +189,7 @@ func (k mover) abortOffline(ctx context.Context, c command.Command, p movePlan, 
 			notes += d.kept()
 			continue
 		}
-		note, err := k.discard(ctx, p.work(c.Key), d.moveDisk)
+		note, err := k.output(p.work(c.Key), d.moveDisk).Discard(ctx)
 		if err != nil {
 			return command.Verdict{}, err
 		}

@@ -8,6 +8,7 @@ import (
 	"virtlvm/internal/base/model"
 	"virtlvm/internal/command"
 	"virtlvm/internal/command/deps"
+	"virtlvm/internal/command/dest"
 	"virtlvm/internal/command/job"
 	"virtlvm/internal/command/job/step"
 	"virtlvm/internal/disk/imagefile"
@@ -31,7 +32,7 @@ func (p movePlan) copyOf(d moveDisk) deps.CopyPlan {
 // startOffline acquires the sources, creates the destinations and starts a job that copies the disks in sequence.
 func (k mover) startOffline(ctx context.Context, c command.Command, p movePlan) error {
 	w := p.work(c.Key)
-	var copies, rebases [][]string
+	var copies, rebases []job.Step
 	for _, d := range p.Disks {
 		content, err := k.acquireSource(ctx, w, p, &d)
 		if err != nil {
@@ -41,20 +42,17 @@ func (k mover) startOffline(ctx context.Context, c command.Command, p movePlan) 
 		if err != nil {
 			return err
 		}
-		part := d.Target.Part(c.Key)
 		if d.fromFile() {
-			copies = append(copies, step.CheckStep(imagefile.Image{File: d.File, Format: d.Format}))
+			copies = append(copies, job.Step{Argv: step.CheckStep(imagefile.Image{File: d.File, Format: d.Format})})
 		}
-		copies = append(copies, step.WithFiles(steps, d.File, part)...)
+		copies = append(copies, steps...)
 		if d.Rebase {
 			below := content.Backing[0]
-			rebase := []string{"qemu-img", "rebase", "-u", "-t", "writeback", "-f", deps.FormatQcow2, "-F", cmp.Or(content.Image.Header.BackingFormat, below.Format), "-b", below.Path, to}
-			rebases = append(rebases, step.WithFiles([][]string{rebase}, part)...)
+			rebase := []string{"qemu-img", "rebase", "-u", "-t", "writeback", "-f", deps.FormatQcow2, "-F", cmp.Or(content.Image.Header.BackingFormat, below.Format), "-b", below.Path, to.Path()}
+			rebases = append(rebases, step.WithFiles(job.Steps("", rebase), to.File)...)
 		}
 	}
-	return k.Jobs.Start(ctx, job.Job{
-		ID: c.Key, Description: "virtlvm: move " + fromTo(p.Disks), Steps: append(copies, rebases...),
-	})
+	return k.StartJob(ctx, c.Key, "move "+fromTo(p.Disks), append(copies, rebases...))
 }
 
 // acquireSource locks a source volume, and repeats the checks of the plan.
@@ -75,8 +73,8 @@ func (k mover) acquireSource(ctx context.Context, w activation.Work, p movePlan,
 	return k.movable(ctx, p, d, src)
 }
 
-// prepareCopy creates the destination of a disk. It returns the steps that fill it, and its name in them.
-func (k mover) prepareCopy(ctx context.Context, w activation.Work, plan deps.CopyPlan, d moveDisk, content storage.Volume) (steps [][]string, to string, err error) {
+// prepareCopy creates the destination of a disk. It also returns the steps that fill it.
+func (k mover) prepareCopy(ctx context.Context, w activation.Work, plan deps.CopyPlan, d moveDisk, content storage.Volume) (steps []job.Step, to dest.Target, err error) {
 	volumes, virtual := []model.Volume{content.Volume}, content.VirtualSize()
 	if d.fromFile() {
 		volumes, plan.Chain, content.Image.Path = nil, d.File.Ref(), d.File.Ref()
@@ -92,26 +90,12 @@ func (k mover) prepareCopy(ctx context.Context, w activation.Work, plan deps.Cop
 			plan.Chain = deps.Head(d.Volume, virtual)
 		}
 	}
-	if d.toFile() {
-		to = d.Target.Part(w.Key).Ref()
-		steps, err = deps.FileSteps(plan, d.Target, w.Key), k.Files.Create(ctx, d.Target, w.Key, 0, nil)
-	} else {
-		var dst model.Volume
-		dst, err = k.createVolume(ctx, w, d, content, virtual, d.fromFile() && plan.ToFormat == deps.FormatRaw)
-		volumes, to = append(volumes, dst), deps.Device(d.Dest)
-		steps = deps.CopySteps(plan, virtual, dst.Size, deps.HostDevice)
+	var copied int64
+	if d.fromFile() && plan.ToFormat == deps.FormatRaw {
+		copied = virtual
 	}
-	return append([][]string{step.SameStep(volumes...)}, steps...), to, err
-}
-
-// stepCount is the number of steps that check and copy a disk. The last one compares.
-func (p movePlan) stepCount(d moveDisk) int {
-	checks := 1
-	if d.fromFile() {
-		checks++
+	if to, err = k.create(ctx, w, d, content, copied); !d.toFile() {
+		volumes = append(volumes, to.Volume)
 	}
-	if d.toFile() {
-		return checks + len(deps.FileSteps(p.copyOf(d), d.Target, ""))
-	}
-	return checks + deps.CompareStep(p.copyOf(d))
+	return append(job.Steps("", step.SameStep(volumes...)), to.Fill(plan.Copy(), virtual, d.File)...), to, err
 }

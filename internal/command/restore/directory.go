@@ -36,20 +36,16 @@ func (k directoryCommand[A]) Start(ctx context.Context, c command.Command, p dir
 	if p.Step == nil {
 		return nil
 	}
-	return k.Jobs.Start(ctx, job.Job{ID: c.Key, Description: "virtlvm: " + c.Kind, Steps: [][]string{p.Step}})
+	return k.StartJob(ctx, c.Key, c.Kind, job.Steps("reading the backups", p.Step))
 }
 
-// Look implements deps.Command.
-func (k directoryCommand[A]) Look(ctx context.Context, c command.Command, p directoryPlan) (command.Status, error) {
+// Status implements deps.Command.
+func (k directoryCommand[A]) Status(ctx context.Context, c command.Command, p directoryPlan) (command.Status, error) {
 	if p.Step == nil {
 		return command.Status{Where: command.Ended}, nil
 	}
-	return jobStatus(ctx, k.Jobs, c.Key, 0), nil
-}
-
-// Cancel implements deps.Command.
-func (k directoryCommand[A]) Cancel(ctx context.Context, c command.Command, _ directoryPlan) error {
-	return k.Jobs.Stop(ctx, c.Key)
+	s, _ := deps.JobStatus(ctx, k.Jobs, c.Key)
+	return s, nil
 }
 
 // Investigate implements deps.Command.

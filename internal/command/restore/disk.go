@@ -12,8 +12,8 @@ import (
 	"virtlvm/internal/backup/backupdir"
 	"virtlvm/internal/base/model"
 	"virtlvm/internal/command/deps"
+	"virtlvm/internal/command/dest"
 	"virtlvm/internal/disk/storage"
-	"virtlvm/internal/engine/activation"
 	"virtlvm/internal/libvirt/gueststate"
 )
 
@@ -117,24 +117,27 @@ func (k restorer) planDisk(ctx context.Context, a api.BackupRestoreArgs, c backu
 	return d, err
 }
 
-// createVolume creates a volume with an empty image that has room for the chain.
-func (k restorer) createVolume(ctx context.Context, w activation.Work, d disk, c backupdir.Chain) (model.Volume, error) {
+// createImage creates a volume with an empty image that has room for the chain, and the chain's keys.
+func (k restorer) createImage(ctx context.Context, out dest.Dest, d disk, c backupdir.Chain) (model.Volume, error) {
+	spec := dest.Spec{Format: d.Format, Size: d.Need}
 	if d.Thin {
 		limited, cancel := context.WithTimeout(ctx, measureTimeout)
 		defer cancel()
 		data, err := k.reader().Measure(limited, c)
+		if err == nil {
+			spec.Size, err = k.ThinSize(ctx, deps.VGOf(d.To), d.Virtual, deps.EmptySize(c.Spec())+data)
+		}
 		if err != nil {
 			return model.Volume{}, err
 		}
-		return k.CreateThin(ctx, w, d.To, c.Spec(), data)
+		spec.Tags = deps.WithThin([]string{model.TagFormat + deps.FormatQcow2}, d.Virtual)
 	}
-	extent, _, err := k.Engine.ExtentSize(ctx, deps.VGOf(d.To))
-	if err != nil {
-		return model.Volume{}, err
-	}
-	v, err := k.CreateCopy(ctx, w, d.To, d.Format, d.Need, extent)
+	to, err := out.Create(ctx, spec)
 	if err == nil && d.Format == deps.FormatQcow2 {
-		err = k.Images.Create(ctx, deps.Device(d.To), c.Spec())
+		err = k.Images.Create(ctx, to.Path(), c.Spec())
 	}
-	return v, err
+	if err == nil {
+		err = k.reader().CopyKeys(ctx, c, k.Resolver.Root+to.Path(), d.Format)
+	}
+	return to.Volume, err
 }

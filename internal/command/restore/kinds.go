@@ -9,6 +9,7 @@ import (
 	"virtlvm/internal/backup/backupdir"
 	"virtlvm/internal/command"
 	"virtlvm/internal/command/deps"
+	"virtlvm/internal/command/produce"
 )
 
 // Kinds returns the command types of this package by name.
@@ -17,7 +18,7 @@ func Kinds(d deps.Deps) map[string]command.Kind {
 		api.KindBackupList:    deps.Typed(lister{directoryCommand[api.BackupListArgs]{d}}),
 		api.KindBackupVerify:  deps.Typed(verifier{directoryCommand[api.BackupVerifyArgs]{d}}),
 		api.KindBackupPrune:   deps.Typed(pruner{directoryCommand[api.BackupPruneArgs]{d}}),
-		api.KindBackupRestore: deps.Typed(restorer{d}),
+		api.KindBackupRestore: produce.Kind(d, restorer{d}),
 	}
 }
 
@@ -45,14 +46,4 @@ func guestDir(ctx context.Context, d deps.Deps, dir, guest string) (backupdir.Re
 	default:
 		return found[0], nil
 	}
-}
-
-// jobStatus reports the progress of the current qemu-img command, scaled to total bytes.
-func jobStatus(ctx context.Context, jobs deps.Jobs, key string, total int64) command.Status {
-	s, _ := deps.JobStatus(ctx, jobs, key)
-	s.Progress.Phase = "verifying"
-	if out, _, err := jobs.Output(key); err == nil && out != "" {
-		s.Progress.Phase, s.Progress.Total, s.Progress.Done = "copying and comparing", total, total/1000*deps.StepProgress(out)
-	}
-	return s
 }

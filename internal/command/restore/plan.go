@@ -11,12 +11,15 @@ import (
 	"virtlvm/internal/backup/backupdir"
 	"virtlvm/internal/command"
 	"virtlvm/internal/command/deps"
+	"virtlvm/internal/command/produce"
 	"virtlvm/internal/libvirt/domain/derive"
 )
 
 // restorer implements backup.restore. It writes only new volumes, which remain tagged as incomplete until the
 // definition and state are in place. The definition is the commit point: an earlier failure changes nothing.
 type restorer struct{ deps.Deps }
+
+var _ produce.Publisher[plan] = restorer{}
 
 // plan is the stored plan.
 type plan struct {
@@ -37,7 +40,7 @@ func (k restorer) repo(p plan) backupdir.Repo { return backupdir.Repo{FS: k.File
 
 func (k restorer) reader() backupdir.Reader { return backupdir.Reader{FS: k.Files, Secrets: k.Virt} }
 
-// Place implements deps.Command.
+// Place implements produce.Producer.
 func (restorer) Place(context.Context, api.BackupRestoreArgs) (string, error) { return "", nil }
 
 func checkArgs(ctx context.Context, a api.BackupRestoreArgs) error {
@@ -52,7 +55,7 @@ func checkArgs(ctx context.Context, a api.BackupRestoreArgs) error {
 	return nil
 }
 
-// Plan implements deps.Command.
+// Plan implements produce.Producer.
 func (k restorer) Plan(ctx context.Context, a api.BackupRestoreArgs) (command.Plan, error) {
 	if err := checkArgs(ctx, a); err != nil {
 		return command.Plan{}, err

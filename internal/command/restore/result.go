@@ -8,23 +8,31 @@ import (
 	"virtlvm/internal/api"
 	"virtlvm/internal/base/model"
 	"virtlvm/internal/command"
-	"virtlvm/internal/command/deps"
+	"virtlvm/internal/command/dest"
+	"virtlvm/internal/command/produce"
+	"virtlvm/internal/engine/activation"
 	"virtlvm/internal/libvirt/gueststate"
 )
 
-func (p plan) failed(reason string) command.Verdict {
-	return deps.NotDone("cannot restore guest %s from backup %s: %s", p.Name, p.Backup, reason)
-}
-
-func (p plan) done(host string) command.Verdict {
-	v := deps.Done("guest %s was restored on %s from backup %s", p.Name, host, p.Backup)
+// Product implements produce.Producer.
+func (k restorer) Product(c command.Command, p plan) produce.Product {
+	out := produce.Product{
+		Action:  fmt.Sprintf("restore guest %s from backup %s", p.Name, p.Backup),
+		Success: fmt.Sprintf("guest %s was restored on %s from backup %s", p.Name, c.Executor, p.Backup),
+	}
+	if len(p.Disks) == 0 { // the plan is not known
+		out.Action = "restore the guest"
+	}
 	for _, d := range p.Disks {
-		v.Reason += fmt.Sprintf("; %s is %s", d.Target, d.To)
+		v := dest.NewVolume(k.Deps, activation.Work{Key: c.Key}, d.To, append(d.layer().Tags(), d.Tags...)...)
+		v.Properties = d.Properties
+		out.Outputs = append(out.Outputs, v)
+		out.Success += fmt.Sprintf("; %s is %s", d.Target, d.To)
 	}
 	if len(p.Old) > 0 {
-		v.Reason += fmt.Sprintf("; previous volumes, kept and tagged %s: %s", model.TagSuperseded, strings.Join(p.oldNames(), ", "))
+		out.Success += fmt.Sprintf("; previous volumes, kept and tagged %s: %s", model.TagSuperseded, strings.Join(p.oldNames(), ", "))
 	}
-	return v
+	return out
 }
 
 // notes describes what only the executor can observe.
@@ -46,7 +54,7 @@ func (k restorer) notes(p plan, key string) (text string) {
 	return text
 }
 
-// Result implements deps.Command.
+// Result implements produce.Producer.
 func (restorer) Result(_ context.Context, c command.Command, p plan) any {
 	r := api.BackupRestoreResult{Guest: p.Name, UUID: p.UUID, Host: c.Executor, Backup: p.Backup, Replaced: p.oldNames()}
 	for _, d := range p.Disks {

@@ -8,39 +8,35 @@ import (
 
 	"virtlvm/internal/backup/backupdir"
 	"virtlvm/internal/cluster/record"
-	"virtlvm/internal/command"
 	"virtlvm/internal/command/deps"
+	"virtlvm/internal/command/dest"
 	"virtlvm/internal/command/job"
 	"virtlvm/internal/command/job/step"
 	"virtlvm/internal/disk/chain"
 	"virtlvm/internal/engine/activation"
 )
 
-// Start implements deps.Command.
-func (k restorer) Start(ctx context.Context, c command.Command, p plan) error {
-	w := activation.Work{Key: c.Key}
+// Prepare implements produce.Producer.
+func (k restorer) Prepare(ctx context.Context, w activation.Work, p plan, outputs []dest.Dest) ([]job.Step, error) {
 	if err := k.lockGuest(ctx, w, p); err != nil {
-		return err
+		return nil, err
 	}
 	b, err := k.repo(p).Checker(backupdir.Headers).Open(ctx, p.Backup)
 	if err != nil {
-		return deps.Refusal(err)
+		return nil, deps.Refusal(err)
 	}
 	if !slices.EqualFunc(p.Disks, b.Chains, func(d disk, c backupdir.Chain) bool { return d.Target == c.Target && d.Virtual == c.VirtualSize }) {
-		return deps.InUse("the backup changed after the command was submitted; repeat the command")
+		return nil, deps.InUse("the backup changed after the command was submitted; repeat the command")
 	}
-	step := step.RestoreBackup{Dir: p.Dir, ID: p.Backup}
+	restore := step.RestoreBackup{Dir: p.Dir, ID: p.Backup}
 	for i, d := range p.Disks {
-		v, err := k.createVolume(ctx, w, d, b.Chains[i])
-		if err == nil {
-			err = k.reader().CopyKeys(ctx, b.Chains[i], k.Resolver.Root+deps.Device(d.To), d.Format)
-		}
+		v, err := k.createImage(ctx, outputs[i], d, b.Chains[i])
 		if err != nil {
-			return err
+			return nil, err
 		}
-		step.Add(d.Target, d.Format, v)
+		restore.Add(d.Target, d.Format, v)
 	}
-	return k.Jobs.Start(ctx, job.Job{ID: c.Key, Description: "virtlvm: restore backup " + p.Backup, Steps: [][]string{step.Step()}})
+	return job.Steps("verifying the backup", restore.Step()), nil
 }
 
 // lockGuest excludes starts and snapshot commands on all hosts.
@@ -63,18 +59,4 @@ func (k restorer) lockGuest(ctx context.Context, w activation.Work, p plan) erro
 		}
 	}
 	return err
-}
-
-// Look implements deps.Command.
-func (k restorer) Look(ctx context.Context, c command.Command, p plan) (command.Status, error) {
-	var largest int64
-	for _, d := range p.Disks {
-		largest = max(largest, d.Virtual)
-	}
-	return jobStatus(ctx, k.Jobs, c.Key, largest), nil
-}
-
-// Cancel implements deps.Command.
-func (k restorer) Cancel(ctx context.Context, c command.Command, _ plan) error {
-	return k.Jobs.Stop(ctx, c.Key)
 }

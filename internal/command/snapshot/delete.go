@@ -90,8 +90,8 @@ func (k deletion) Start(ctx context.Context, c command.Command, p deletePlan) er
 	return k.save(ctx, s)
 }
 
-// Look implements deps.Command.
-func (k deletion) Look(ctx context.Context, c command.Command, p deletePlan) (command.Status, error) {
+// Status implements deps.Command.
+func (k deletion) Status(ctx context.Context, c command.Command, p deletePlan) (command.Status, error) {
 	if dom, running, _ := k.Local().Find(p.Guest); running && c.Cancelled == "" { // Finish reports errors
 		for _, d := range dom.Disks {
 			if committing(d) && !d.MirrorReady {
@@ -102,8 +102,8 @@ func (k deletion) Look(ctx context.Context, c command.Command, p deletePlan) (co
 	}
 	for _, phase := range []string{phaseMerge, phaseZero} {
 		if id, running, err := k.currentJob(ctx, c.Key, phase); running || err != nil {
-			out, _, _ := k.Jobs.Output(id) // likewise
-			return command.Status{Where: command.Running, Progress: model.Progress{Phase: phase, Done: p.Size / 1000 * deps.StepProgress(out), Total: p.Size}}, err
+			s, _ := deps.JobStatus(ctx, k.Jobs, id)
+			return command.Status{Where: command.Running, Progress: s.Progress}, err
 		}
 	}
 	return command.Status{Where: command.Ended}, nil
@@ -111,7 +111,7 @@ func (k deletion) Look(ctx context.Context, c command.Command, p deletePlan) (co
 
 // Cancel implements deps.Command. Finish aborts a block job, so that this cannot race with the pivot. Zeroing continues,
 // because the guest cannot start until it is complete.
-func (k deletion) Cancel(ctx context.Context, c command.Command, _ deletePlan) error {
+func (k deletion) Cancel(ctx context.Context, c command.Command) error {
 	id, running, err := k.currentJob(ctx, c.Key, phaseMerge)
 	if !running {
 		return err

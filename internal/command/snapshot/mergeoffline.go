@@ -26,13 +26,13 @@ const (
 func (k deletion) currentJob(ctx context.Context, key, phase string) (id string, running bool, err error) {
 	for n := 1; ; n++ {
 		id = command.JobID(key, fmt.Sprint(phase[:1], n))
-		if r, err := k.Jobs.Look(ctx, id); err != nil || r.State == job.Running || r.Why == job.Missing {
+		if r, err := k.Jobs.Status(ctx, id); err != nil || r.State == job.Running || r.Why == job.Missing {
 			return id, r.State == job.Running, err
 		}
 	}
 }
 
-func (m *merger) startJob(ctx context.Context, phase string, steps ...[]string) error {
+func (m *merger) startJob(ctx context.Context, phase string, steps []job.Step) error {
 	id, _, err := m.currentJob(ctx, m.c.Key, phase)
 	if err != nil {
 		return err
@@ -81,7 +81,7 @@ func (m *merger) commitOffline(ctx context.Context) error {
 		return err
 	}
 	commit := []string{"qemu-img", "commit", "-p", "-d", "-t", "none", imageName(layers...)}
-	return m.startJob(ctx, phaseMerge, slices.Concat(before, [][]string{commit}, after)...)
+	return m.startJob(ctx, phaseMerge, slices.Concat(job.Steps("", before...), []job.Step{{Argv: commit, Phase: phaseMerge, Bytes: m.plan.Size}}, job.Steps("", after...)))
 }
 
 // pivoted reports whether libvirt has recorded a pivot in the definition of a guest that has since stopped. The guest

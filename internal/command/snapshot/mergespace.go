@@ -6,6 +6,7 @@ import (
 
 	"virtlvm/internal/base/model"
 	"virtlvm/internal/command/deps"
+	"virtlvm/internal/command/job"
 	"virtlvm/internal/disk/chain"
 	"virtlvm/internal/disk/qemuimg"
 	"virtlvm/internal/disk/storage"
@@ -105,7 +106,7 @@ func (m *merger) fitRaw(ctx context.Context, below storage.Volume) (err error) {
 	if below.Volume, err = m.MakeRoom(ctx, m.s.work, below.Volume, need); err != nil {
 		return err
 	}
-	return m.startJob(ctx, phaseZero, qemuimg.ZeroCommand(below.Image, m.ZeroFrom, below.VirtualSize()-m.ZeroFrom))
+	return m.startJob(ctx, phaseZero, job.Steps(phaseZero, qemuimg.ZeroCommand(below.Image, m.ZeroFrom, below.VirtualSize()-m.ZeroFrom)))
 }
 
 func (m *merger) endZeroing(ctx context.Context, v model.Volume) error {

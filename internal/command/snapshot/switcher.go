@@ -51,13 +51,13 @@ func (k switcher) attempt(ctx context.Context, c command.Command, p switchPlan, 
 	return do(ctx, s)
 }
 
-// Look implements deps.Command.
-func (switcher) Look(context.Context, command.Command, switchPlan) (command.Status, error) {
+// Status implements deps.Command.
+func (switcher) Status(context.Context, command.Command, switchPlan) (command.Status, error) {
 	return command.Status{Where: command.Gone}, nil
 }
 
 // Cancel implements deps.Command. The work is too short to be interrupted.
-func (switcher) Cancel(context.Context, command.Command, switchPlan) error { return nil }
+func (switcher) Cancel(context.Context, command.Command) error { return nil }
 
 // Finish implements deps.Command.
 func (k switcher) Finish(ctx context.Context, c command.Command, p switchPlan, status command.Status) (command.Verdict, error) {

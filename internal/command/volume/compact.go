@@ -152,48 +152,27 @@ func (k volumeCompact) Start(ctx context.Context, c command.Command, p compactPl
 	if err != nil {
 		return err
 	}
-	return k.Jobs.Start(ctx, job.Job{ID: c.Key, Description: "virtlvm: compact " + p.Volume, Steps: rewriteSteps(content, to)})
+	return k.StartJob(ctx, c.Key, "compact "+p.Volume, rewriteSteps(content, to))
 }
 
-// rewriteStep is the number of the step that copies.
-const rewriteStep = 2
-
-func rewriteSteps(v storage.Volume, to model.Volume) [][]string {
+func rewriteSteps(v storage.Volume, to model.Volume) []job.Step {
 	target := v.Image
 	target.Path = deps.Device(to.Name())
-	src, dst := qemuimg.ChainName(v.Image, v.Backing), qemuimg.ChainName(target, v.Backing)
-	convert := []string{"qemu-img", "convert", "-p", "-n", "-t", "none", "-T", "none", "-f", deps.FormatQcow2, "-O", deps.FormatQcow2}
-	if len(v.Backing) > 0 {
-		convert = append(convert, "-B", v.Backing[0].Path) // copies only the top layer
-	} else {
-		convert = append(convert, "--target-is-zero")
+	image := func(top storage.Layer) qemuimg.Image {
+		return qemuimg.Image{Name: qemuimg.ChainName(top, v.Backing), Format: deps.FormatQcow2, Direct: true}
 	}
-	if v.Image.Header.Bitmaps > 0 {
-		convert = append(convert, "--bitmaps", "--skip-broken-bitmaps")
+	cp := qemuimg.Copy{From: image(v.Image), To: image(target), Empty: len(v.Backing) == 0, Bitmaps: v.Image.Header.Bitmaps > 0}
+	if !cp.Empty {
+		cp.Backing = v.Backing[0].Path
 	}
-	return [][]string{
-		step.SameStep(v.Volume, to),
-		append(convert, src, dst),
-		{"qemu-img", "compare", "-p", "-T", "none", "-f", deps.FormatQcow2, "-F", deps.FormatQcow2, src, dst},
-	}
+	return append(job.Steps("", step.SameStep(v.Volume, to)), job.CopySteps(cp, to.Size)...)
 }
 
-// Look implements deps.Command.
-func (k volumeCompact) Look(ctx context.Context, c command.Command, p compactPlan) (command.Status, error) {
+// Status implements deps.Command.
+func (k volumeCompact) Status(ctx context.Context, c command.Command, p compactPlan) (command.Status, error) {
 	if p.Scratch == 0 {
 		return command.Status{Where: command.Ended}, nil
 	}
-	s, r := deps.JobStatus(ctx, k.Jobs, c.Key)
-	if s.Progress.Total, s.Progress.Phase = p.Scratch, "copying"; r.Step > rewriteStep {
-		s.Progress.Phase = "comparing"
-	}
-	if out, _, err := k.Jobs.Output(c.Key); err == nil {
-		s.Progress.Done = p.Scratch / 1000 * deps.StepProgress(out)
-	}
+	s, _ := deps.JobStatus(ctx, k.Jobs, c.Key)
 	return s, nil
-}
-
-// Cancel implements deps.Command.
-func (k volumeCompact) Cancel(ctx context.Context, c command.Command, _ compactPlan) error {
-	return k.Jobs.Stop(ctx, c.Key)
 }

@@ -10,6 +10,7 @@ import (
 
 	"virtlvm/internal/base/model"
 	"virtlvm/internal/command/deps"
+	"virtlvm/internal/command/dest"
 	"virtlvm/internal/disk/storage"
 	"virtlvm/internal/engine/activation"
 )
@@ -70,7 +71,7 @@ func (k volumeCompact) removeScratch(ctx context.Context, w activation.Work, of 
 			return "", err
 		}
 	}
-	return k.DiscardCopy(ctx, w, s.Name())
+	return dest.NewVolume(k.Deps, w, s.Name()).Discard(ctx)
 }
 
 func resumeNote(v model.Volume) string {

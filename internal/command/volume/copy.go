@@ -10,7 +10,9 @@ import (
 	"virtlvm/internal/base/model"
 	"virtlvm/internal/command"
 	"virtlvm/internal/command/deps"
+	"virtlvm/internal/command/dest"
 	"virtlvm/internal/command/job"
+	"virtlvm/internal/command/produce"
 	"virtlvm/internal/disk/storage"
 	"virtlvm/internal/engine/activation"
 )
@@ -19,7 +21,7 @@ import (
 // After a failure, a new destination is removed and an overwritten one remains tagged as incomplete.
 type volumeCopy struct{ deps.Deps }
 
-// Plan implements deps.Command.
+// Plan implements produce.Producer.
 func (k volumeCopy) Plan(ctx context.Context, a api.CopyArgs) (command.Plan, error) {
 	p := deps.CopyPlan{CopyArgs: a}
 	if err := deps.CheckBandwidth(p.Bandwidth); err != nil {
@@ -100,102 +102,59 @@ func (k volumeCopy) planNew(ctx context.Context, p *deps.CopyPlan) (command.Targ
 	return deps.PlannedTarget(p.Destination), nil
 }
 
-// Start implements deps.Command.
-func (k volumeCopy) Start(ctx context.Context, c command.Command, p deps.CopyPlan) error {
-	w := activation.Work{Key: c.Key}
+// Product implements produce.Producer.
+func (k volumeCopy) Product(c command.Command, p deps.CopyPlan) produce.Product {
+	v := dest.NewVolume(k.Deps, activation.Work{Key: c.Key}, p.Destination, p.Tags...)
+	out := produce.Product{
+		Outputs: []dest.Dest{v},
+		Action:  fmt.Sprintf("copy %s to %s", p.Source, p.Destination),
+		Success: fmt.Sprintf("%s is a verified copy of %s", p.Destination, p.Source),
+	}
+	if !p.CreatesDestination() || p.Overwrite && len(c.Plan) == 0 {
+		out.Outputs[0] = dest.Overwritten{Volume: v, ID: p.Existed, Was: p.Was}
+	}
+	return out
+}
+
+// Prepare implements produce.Producer.
+func (k volumeCopy) Prepare(ctx context.Context, w activation.Work, p deps.CopyPlan, outputs []dest.Dest) ([]job.Step, error) {
 	src, err := k.Engine.Acquire(ctx, w, p.Source, p.Role())
-	if err != nil {
-		return err
-	}
-	if src.ID != p.SourceID {
-		return deps.InUse("%s was replaced by another volume after the command was submitted; repeat the command", p.Source)
-	}
-	if err := deps.CheckComplete(src); err != nil { // checked again under the lock
-		return err
+	if err = cmp.Or(err, deps.Unreplaced(src, p.SourceID), deps.CheckComplete(src)); err != nil {
+		return nil, err
 	}
 	virtual, need, err := k.OpenSource(ctx, w, &p, src)
-	if err != nil {
-		return err
+	if err == nil && !p.CreatesDestination() {
+		err = k.acquireDestination(ctx, w, p, need)
 	}
-	dst, err := k.destination(ctx, w, p, need)
 	if err != nil {
-		return err
+		return nil, err
 	}
-	return k.Jobs.Start(ctx, job.Job{
-		ID: c.Key, Description: fmt.Sprintf("virtlvm: copy %s to %s", p.Source, p.Destination),
-		Steps: deps.CopySteps(p, virtual, dst.Size, deps.HostDevice),
-	})
+	to, err := outputs[0].Create(ctx, dest.Spec{Format: p.ToFormat, Size: need})
+	return to.Fill(p.Copy(), virtual), err
 }
 
-// destination creates or acquires the destination, and tags it as incomplete before anything is written.
-func (k volumeCopy) destination(ctx context.Context, w activation.Work, p deps.CopyPlan, need int64) (model.Volume, error) {
-	if p.CreatesDestination() {
-		vg, _, err := deps.SplitName(p.Destination)
-		if err != nil {
-			return model.Volume{}, err
-		}
-		extent, _, err := k.Engine.ExtentSize(ctx, vg)
-		if err != nil {
-			return model.Volume{}, err
-		}
-		return k.CreateCopy(ctx, w, p.Destination, p.ToFormat, need, extent)
-	}
+// acquireDestination locks the volume that is overwritten, and repeats the checks of the plan.
+func (k volumeCopy) acquireDestination(ctx context.Context, w activation.Work, p deps.CopyPlan, need int64) error {
 	dst, err := k.Engine.Acquire(ctx, w, p.Destination, model.RoleWritable)
-	switch {
+	switch err = cmp.Or(err, deps.Unreplaced(dst, p.Existed)); {
 	case err != nil:
-		return dst, err
-	case dst.ID != p.Existed:
-		return dst, deps.InUse("%s was replaced by another volume after the command was submitted; repeat the command", p.Destination)
+		return err
 	case dst.HasTag(model.TagShared):
-		return dst, sharedDestination(dst)
+		return sharedDestination(dst)
 	case dst.Size < need && !deps.IsThin(p.Tags):
-		return dst, tooSmall(dst, need)
+		return tooSmall(dst, need)
 	}
-	if _, err := k.overwritable(ctx, dst); err != nil { // checked again under the lock
-		return dst, err
-	}
-	if dst.Size < need {
-		if _, free, err := k.Engine.ExtentSize(ctx, dst.VG); err != nil || need-dst.Size > free {
-			return dst, cmp.Or(err, k.NoRoom(ctx, dst.VG, need-dst.Size, free))
-		}
-		if dst, err = k.MakeRoom(ctx, w, dst, need); err != nil {
-			return dst, err
-		}
-	}
-	// The copy invalidates any erase progress.
-	var erased []string
-	for _, tag := range dst.Tags {
-		if strings.HasPrefix(tag, model.TagErased) {
-			erased = append(erased, tag)
-		}
-	}
-	return dst, k.Engine.Retag(ctx, w, dst, []string{model.TagIncomplete + w.Key}, erased)
+	_, err = k.overwritable(ctx, dst)
+	return err
 }
 
-// Look implements deps.Command.
-func (k volumeCopy) Look(ctx context.Context, c command.Command, p deps.CopyPlan) (command.Status, error) {
-	s, r := deps.JobStatus(ctx, k.Jobs, c.Key)
-	if s.Where != command.Running {
-		return s, nil
-	}
-	s.Progress.Total, s.Progress.Phase = p.Size, "copying"
-	if r.Step == deps.CompareStep(p) {
-		s.Progress.Phase = "comparing"
-	}
-	out, _, err := k.Jobs.Output(c.Key)
-	if err != nil {
-		return s, nil //nolint:nilerr // only the progress is unknown
-	}
-	s.Progress.Done = p.Size / 1000 * deps.StepProgress(out)
-	return s, nil
+// Result implements produce.Producer.
+func (k volumeCopy) Result(ctx context.Context, _ command.Command, p deps.CopyPlan) any {
+	dst, _ := k.Engine.Lookup(ctx, p.Destination) // the command has succeeded regardless
+	return deps.VolumeResult(p.Destination, dst, model.Volume{Tags: p.Tags}.Format(), 0)
 }
 
-// Cancel implements deps.Command.
-func (k volumeCopy) Cancel(ctx context.Context, c command.Command, _ deps.CopyPlan) error {
-	return k.Jobs.Stop(ctx, c.Key)
-}
-
-// Place implements deps.Command. It selects the holder of the source, or else that of the destination.
+// Place implements produce.Producer. It selects the holder of the source, or else that of the destination.
 func (k volumeCopy) Place(ctx context.Context, a api.CopyArgs) (string, error) {
 	if host := k.ReaderOf(ctx, a.Source); host != "" {
 		return host, nil

@@ -222,14 +222,9 @@ func (k volumeCreate) takeBelow(ctx context.Context, w activation.Work, p *creat
 	return below, k.AcquireLayers(ctx, w, content.Backing)
 }
 
-// Look implements deps.Command.
-func (k volumeCreate) Look(ctx context.Context, c command.Command, p createPlan) (command.Status, error) {
+// Status implements deps.Command.
+func (k volumeCreate) Status(ctx context.Context, c command.Command, p createPlan) (command.Status, error) {
 	return k.ZeroingStatus(ctx, c.Key, 0, p.Room), nil
-}
-
-// Cancel implements deps.Command.
-func (k volumeCreate) Cancel(ctx context.Context, c command.Command, _ createPlan) error {
-	return k.Jobs.Stop(ctx, c.Key)
 }
 
 // Place implements deps.Command: a volume is created on the host that was asked.

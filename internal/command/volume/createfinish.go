@@ -8,6 +8,8 @@ import (
 	"virtlvm/internal/base/model"
 	"virtlvm/internal/command"
 	"virtlvm/internal/command/deps"
+	"virtlvm/internal/command/dest"
+	"virtlvm/internal/command/produce"
 	"virtlvm/internal/engine/activation"
 )
 
@@ -15,27 +17,31 @@ import (
 func (k volumeCreate) Finish(ctx context.Context, c command.Command, p createPlan, s command.Status) (command.Verdict, error) {
 	ctx = k.Engine.WithSavedReports(ctx)
 	w := activation.Work{Key: c.Key}
-	v, state, err := k.find(ctx, w, p)
+	out := dest.NewVolume(k.Deps, w, p.Volume)
+	state, v, err := out.State(ctx)
 	if err != nil {
 		return command.Verdict{}, err
 	}
 	failed := s.Began
-	if state != complete && failed == nil && c.Cancelled == "" {
+	if state == dest.Foreign {
+		failed = deps.InUse("this host went down, and another command has since modified it")
+	}
+	if state != dest.Complete && failed == nil && c.Cancelled == "" {
 		if failed = k.create(ctx, c, p); ctx.Err() != nil {
 			return command.Verdict{}, ctx.Err()
 		}
-		if v, state, err = k.find(ctx, w, p); err != nil {
+		if state, v, err = out.State(ctx); err != nil {
 			return command.Verdict{}, err
 		}
 	}
-	if state == complete {
+	if state == dest.Complete {
 		return k.complete(ctx, w, p, v)
 	}
 	if kind := api.KindOf(failed); failed != nil && c.Cancelled == "" && (kind == api.KindUnknown || kind == api.KindStuck) {
 		return command.Verdict{}, failed
 	}
 	note := ""
-	if state == incomplete {
+	if state != dest.Absent {
 		if note, err = deps.KeptNote(p.Volume, k.Engine.RemoveIncomplete(ctx, w, p.Volume, nil)); err != nil {
 			return command.Verdict{}, err
 		}
@@ -49,30 +55,6 @@ func (k volumeCreate) Finish(ctx context.Context, c command.Command, p createPla
 		why = failed.Error()
 	}
 	return deps.NotDone("cannot create %s: %s%s%s", p.Volume, why, note, held), nil
-}
-
-// creationState is the progress of a creation.
-type creationState string
-
-const (
-	absent     creationState = "absent" // or another volume has the name
-	incomplete creationState = "incomplete"
-	complete   creationState = "complete"
-)
-
-func (k volumeCreate) find(ctx context.Context, w activation.Work, p createPlan) (model.Volume, creationState, error) {
-	v, err := k.Engine.Lookup(ctx, p.Volume)
-	switch {
-	case deps.IsNotFound(err):
-		return v, absent, nil
-	case err != nil:
-		return v, "", err
-	case !v.HasTag(model.TagCommand + w.Key):
-		return v, absent, nil
-	case v.HasTag(model.TagIncomplete + w.Key):
-		return v, incomplete, nil
-	}
-	return v, complete, nil
 }
 
 // complete retains the volume's exclusive lock and releases the other holds.
@@ -109,21 +91,10 @@ func (k volumeCreate) Investigate(ctx context.Context, c command.Command) (comma
 	if err := deps.DecodeArgs(c.Args, &args); err != nil {
 		return command.Verdict{}, err
 	}
-	v, state, err := k.find(ctx, activation.Work{Key: c.Key}, createPlan{CreateArgs: args})
-	if err != nil {
-		return command.Verdict{}, err
-	}
-	switch state {
-	case complete:
-		return deps.Done("created %s", v.Name()), nil
-	case absent:
-		return deps.NotDone("cannot create %s: %s became unavailable before it created anything", args.Volume, c.Executor), nil
-	case incomplete:
-	}
-	if err := k.Engine.Free(ctx, activation.Work{Key: c.Key}, v, model.RoleWritable); err != nil {
-		return deps.NotYet("the command may still be running: %v", err), nil
-	}
-	return deps.NotDone("cannot create %s: %s is unavailable; the volume is incomplete and tagged %s%s: remove it with 'virtlvm volume delete %s'", v.Name(), c.Executor, model.TagIncomplete, c.Key, v.Name()), nil
+	return produce.Product{
+		Outputs: []dest.Dest{dest.NewVolume(k.Deps, activation.Work{Key: c.Key}, args.Volume)},
+		Action:  "create " + args.Volume, Success: "created " + args.Volume,
+	}.Investigate(ctx, k.Deps, c)
 }
 
 // Result implements deps.Command.

@@ -42,7 +42,7 @@ type erasePlan struct {
 }
 
 // steps returns the steps of the job. A fully zeroed volume also gets one, so that it needs no special case.
-func (p erasePlan) steps() [][]string {
+func (p erasePlan) steps() []job.Step {
 	return step.ZeroSteps(deps.Device(p.Volume), p.ID.DMUUID(), p.From, p.Size, p.Throttle, p.Discard)
 }
 
@@ -141,11 +141,11 @@ func (k volumeErase) Start(ctx context.Context, c command.Command, p erasePlan) 
 		return err
 	}
 	k.marks.written(c.Key, p.From, k.Now())
-	return k.Jobs.Start(ctx, job.Job{ID: c.Key, Description: "virtlvm: fill " + p.Volume + " with zeros", Steps: p.steps()})
+	return k.StartJob(ctx, c.Key, "fill "+p.Volume+" with zeros", p.steps())
 }
 
-// Look implements deps.Command.
-func (k volumeErase) Look(ctx context.Context, c command.Command, p erasePlan) (command.Status, error) {
+// Status implements deps.Command.
+func (k volumeErase) Status(ctx context.Context, c command.Command, p erasePlan) (command.Status, error) {
 	if !p.Zero {
 		return command.Status{Where: command.Ended}, nil
 	}
@@ -189,11 +189,6 @@ func (k volumeErase) Tend(ctx context.Context, c command.Command, s command.Stat
 	}
 	k.marks.written(c.Key, s.Progress.Done, k.Now())
 	return nil
-}
-
-// Cancel implements deps.Command.
-func (k volumeErase) Cancel(ctx context.Context, c command.Command, _ erasePlan) error {
-	return k.Jobs.Stop(ctx, c.Key)
 }
 
 // markPause is the minimum interval between offset tags, each of which takes the cluster-wide VG lock.

@@ -33,7 +33,7 @@ func (k volumeErase) Finish(ctx context.Context, c command.Command, p erasePlan,
 	switch {
 	case r.OK() && there && v.Size > p.Size:
 		return k.failed(ctx, w, p, v, there, r, "it was extended during the command")
-	case there && deps.IncompleteByOther(v, c.Key):
+	case there && v.IncompleteByOther(c.Key):
 		return k.refused(ctx, w, p, "another command has since modified it, so it was left unchanged")
 	case r.OK() && k.remove && there && !v.HasTag(model.TagIncomplete+c.Key):
 		return k.refused(ctx, w, p, "it was modified after it had been zeroed, so it was kept")

@@ -47,18 +47,18 @@ func (k volumeFlatten) Start(ctx context.Context, c command.Command, p flattenPl
 	case p.User != nil:
 		return k.startPull(ctx, p)
 	}
-	return k.startRebase(ctx, w, content)
+	return k.startRebase(ctx, w, content, p.Bytes)
 }
 
-func (k volumeFlatten) startRebase(ctx context.Context, w activation.Work, v storage.Volume) error {
+func (k volumeFlatten) startRebase(ctx context.Context, w activation.Work, v storage.Volume, bytes int64) error {
 	managed := slices.DeleteFunc(slices.Clone(v.Backing), func(l storage.Layer) bool { return !k.managed(ctx, l) })
 	if err := k.AcquireLayers(ctx, w, managed); err != nil {
 		return err
 	}
 	// qemu-img does not flush before it changes the header. With a write cache, a crash could lose the copied data.
 	rebase := []string{"qemu-img", "rebase", "-p", "-t", "directsync", "-T", "none", "-f", deps.FormatQcow2, "-b", "", qemuimg.ChainName(v.Image, v.Backing)}
-	steps := append([][]string{step.SameStep(v.Volume)}, step.WithKey([][]string{rebase}, v.Image.Encryption)...)
-	return k.Jobs.Start(ctx, job.Job{ID: w.Key, Description: "virtlvm: flatten " + v.Name(), Steps: steps})
+	steps := step.WithKey([]job.Step{{Argv: rebase, Phase: "copying", Bytes: bytes}}, v.Image.Encryption)
+	return k.StartJob(ctx, w.Key, "flatten "+v.Name(), append(job.Steps("", step.SameStep(v.Volume)), steps...))
 }
 
 func (k volumeFlatten) startPull(ctx context.Context, p flattenPlan) error {
@@ -102,18 +102,14 @@ func (k volumeFlatten) liveDisk(ctx context.Context, p flattenPlan) (*domain.Dis
 	return nil, job, nil
 }
 
-// Look implements deps.Command.
-func (k volumeFlatten) Look(ctx context.Context, c command.Command, p flattenPlan) (s command.Status, _ error) {
+// Status implements deps.Command.
+func (k volumeFlatten) Status(ctx context.Context, c command.Command, p flattenPlan) (s command.Status, _ error) {
 	s.Where = command.Ended
 	switch {
 	case !p.copies():
 		return s, nil
 	case p.User == nil:
 		s, _ = deps.JobStatus(ctx, k.Jobs, c.Key)
-		if out, _, err := k.Jobs.Output(c.Key); err == nil {
-			s.Progress.Done = p.Bytes / 1000 * deps.StepProgress(out)
-		}
-		s.Progress.Total = p.Bytes
 	default:
 		disk, job, err := k.liveDisk(ctx, p)
 		if err != nil {
@@ -127,7 +123,11 @@ func (k volumeFlatten) Look(ctx context.Context, c command.Command, p flattenPla
 }
 
 // Cancel implements deps.Command.
-func (k volumeFlatten) Cancel(ctx context.Context, c command.Command, p flattenPlan) error {
+func (k volumeFlatten) Cancel(ctx context.Context, c command.Command) error {
+	var p flattenPlan
+	if err := deps.DecodeKnownPlan(c, &p); err != nil {
+		return err
+	}
 	if p.User == nil {
 		return k.Jobs.Stop(ctx, c.Key)
 	}

@@ -5,6 +5,7 @@ import (
 	"virtlvm/internal/api"
 	"virtlvm/internal/command"
 	"virtlvm/internal/command/deps"
+	"virtlvm/internal/command/produce"
 )
 
 // Kinds returns the command types of this package by name.
@@ -15,7 +16,7 @@ func Kinds(d deps.Deps) map[string]command.Kind {
 		api.KindVolumeResize:   deps.Typed(volumeResize{d}),
 		api.KindVolumeCompact:  deps.Typed(volumeCompact{d}),
 		api.KindVolumeFlatten:  deps.Typed(volumeFlatten{d}),
-		api.KindVolumeCopy:     deps.Typed(volumeCopy{d}),
+		api.KindVolumeCopy:     produce.Kind(d, volumeCopy{d}),
 		api.KindVolumeTemplate: deps.Typed(volumeTemplate{d}),
 		api.KindVolumeErase:    deps.Typed(volumeErase{d, false, marks}),
 		api.KindVolumeDelete:   deps.Typed(volumeErase{d, true, marks}),

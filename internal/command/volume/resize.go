@@ -178,12 +178,7 @@ func (k volumeResize) Start(ctx context.Context, c command.Command, p resizePlan
 	return err
 }
 
-// Look implements deps.Command.
-func (k volumeResize) Look(ctx context.Context, c command.Command, p resizePlan) (command.Status, error) {
+// Status implements deps.Command.
+func (k volumeResize) Status(ctx context.Context, c command.Command, p resizePlan) (command.Status, error) {
 	return k.ZeroingStatus(ctx, c.Key, p.Old, p.Room), nil
-}
-
-// Cancel implements deps.Command.
-func (k volumeResize) Cancel(ctx context.Context, c command.Command, _ resizePlan) error {
-	return k.Jobs.Stop(ctx, c.Key)
 }

@@ -71,15 +71,21 @@ type ImageSpec struct {
 	ContinueBitmaps bool
 }
 
+// createArgs appends the start of "qemu-img create". It never selects version 2, which has no zero clusters: a copy
+// would allocate the whole image.
+func createArgs(argv, options []string) []string {
+	options = slices.DeleteFunc(slices.Clone(options), func(o string) bool { return o == storage.OptionV2 })
+	return withOptions(append(argv, "create", "-q", "-f", storage.Qcow2), options)
+}
+
 // Create implements deps.Images.
 func (q Tool) Create(ctx context.Context, path string, spec ImageSpec) error {
-	// Version 2 has no zero clusters: a block copy would allocate the whole image.
-	options := slices.DeleteFunc(slices.Clone(spec.Options), func(o string) bool { return o == storage.OptionV2 })
+	options := slices.Clone(spec.Options)
 	var key []byte
 	if spec.Encrypted {
 		key, options = []byte(rand.Text()), append(options, "encrypt.format=luks", "encrypt.iter-time=1", "encrypt.key-secret="+keyID)
 	}
-	args := withOptions([]string{"create", "-q", "-f", storage.Qcow2}, options)
+	args := createArgs(nil, options)
 	if spec.Backing != "" {
 		args = append(args, "-u", "-F", spec.BackingFormat, "-b", spec.Backing)
 	}

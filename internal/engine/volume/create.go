@@ -160,7 +160,7 @@ func (ed *Editor) recoverHold(ctx context.Context, w activation.Work, v model.Vo
 	return err
 }
 
-// createdBy reports whether a volume is an incomplete one that a command created.
+// createdBy reports whether a volume is an incomplete one that a command created, and that no other has written.
 func createdBy(v model.Volume, key string) bool {
-	return v.HasTag(model.TagCommand+key) && v.HasTag(model.TagIncomplete+key)
+	return v.HasTag(model.TagCommand+key) && v.HasTag(model.TagIncomplete+key) && !v.IncompleteByOther(key)
 }

@@ -60,6 +60,9 @@ func (ed *Editor) RemoveIncomplete(ctx context.Context, w activation.Work, name 
 	if err != nil {
 		return err
 	}
+	if v.HasTag(model.TagCommand+w.Key) && v.IncompleteByOther(w.Key) {
+		return api.NewError(api.KindForbidden, name+" was kept, because another command has started to write it")
+	}
 	if !createdBy(v, w.Key) {
 		return api.NewError(api.KindForbidden, fmt.Sprintf("%s does not have the tags of command %s and was not removed", name, w.Key))
 	}

@@ -99,7 +99,7 @@ func (l live) Write(b []byte) (int, error) {
 
 func (p *InProcess) steps(ctx context.Context, j *inProcess) {
 	code := 0
-	for i, argv := range j.job.Steps {
+	for i, step := range j.job.Steps {
 		if p.Gate != nil {
 			p.Gate(j.job.ID, i+1)
 		}
@@ -110,7 +110,7 @@ func (p *InProcess) steps(ctx context.Context, j *inProcess) {
 		p.mu.Lock()
 		j.report.Step = i + 1
 		p.mu.Unlock()
-		code = p.Run(ctx, argv, live{&p.mu, &j.out}, live{&p.mu, &j.err})
+		code = p.Run(ctx, step.Argv, live{&p.mu, &j.out}, live{&p.mu, &j.err})
 		if code != 0 {
 			break
 		}
@@ -122,12 +122,16 @@ func (p *InProcess) steps(ctx context.Context, j *inProcess) {
 	}
 }
 
-// Look does what job.Jobs.Look does.
-func (p *InProcess) Look(_ context.Context, id string) (job.Report, error) {
+// Status does what job.Jobs.Status does.
+func (p *InProcess) Status(_ context.Context, id string) (job.Report, error) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if j := p.jobs[id]; j != nil {
-		return j.report, nil
+		r := j.report
+		if r.State == job.Running {
+			r.Progress = job.Progress(j.job.Steps, r.Step, j.out.String())
+		}
+		return r, nil
 	}
 	return job.Report{State: job.Gone, Why: job.Missing}, nil
 }

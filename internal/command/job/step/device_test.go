@@ -32,7 +32,7 @@ func TestStepsRefuseFiles(t *testing.T) {
 	file, missing := filepath.Join(dir, "file"), filepath.Join(dir, "missing")
 	require.NoError(t, os.WriteFile(file, []byte("data"), 0o600))
 	for path, want := range map[string]string{file: "not a block device", missing: "no such file"} {
-		for _, argv := range append(ZeroSteps(path, "U", 0, 4, 0, true), commandLine("same", same{{path, "U"}})) {
+		for _, argv := range [][]string{ZeroSteps(path, "U", 0, 4, 0, true)[0].Argv, commandLine("same", same{{path, "U"}})} {
 			code, stdout, stderr := runStep(t.Context(), Host{Devices: blockDevices{dir}}, argv)
 			assert.Equal(t, 1, code)
 			assert.Empty(t, stdout)

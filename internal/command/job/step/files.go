@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strings"
 
+	"virtlvm/internal/command/job"
 	"virtlvm/internal/disk/hostfile"
 )
 
@@ -21,12 +22,12 @@ type exitError int
 func (e exitError) Error() string { return fmt.Sprint("exit code ", int(e)) }
 
 // WithFiles wraps each step that contains the Ref of a file, so that its program can open that file.
-func WithFiles(steps [][]string, files ...hostfile.File) [][]string {
+func WithFiles(steps []job.Step, files ...hostfile.File) []job.Step {
 	steps = slices.Clone(steps)
-	for i, argv := range steps {
-		line := strings.Join(argv, " ")
+	for i, s := range steps {
+		line := strings.Join(s.Argv, " ")
 		if used := slices.DeleteFunc(slices.Clone(files), func(f hostfile.File) bool { return !f.ByName && !strings.Contains(line, f.Ref()) }); len(used) > 0 {
-			steps[i] = commandLine("files", &withFiles{used, argv})
+			steps[i].Argv = commandLine("files", &withFiles{used, s.Argv})
 		}
 	}
 	return steps

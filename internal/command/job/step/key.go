@@ -5,6 +5,7 @@ import (
 	"errors"
 
 	"virtlvm/internal/api"
+	"virtlvm/internal/command/job"
 	"virtlvm/internal/disk/hostfile"
 	"virtlvm/internal/disk/qemuimg"
 )
@@ -15,12 +16,13 @@ type withKey struct {
 }
 
 // WithKey wraps qemu-img steps so that they get the passphrase of encrypted images from libvirt when they run.
-func WithKey(steps [][]string, secret api.Encryption) (wrapped [][]string) {
+func WithKey(steps []job.Step, secret api.Encryption) (wrapped []job.Step) {
 	if secret.Format == "" {
 		return steps
 	}
-	for _, argv := range steps {
-		wrapped = append(wrapped, commandLine("key", &withKey{secret, qemuimg.WithKeyFile(argv, hostfile.SecretRef)}))
+	for _, s := range steps {
+		s.Argv = commandLine("key", &withKey{secret, qemuimg.WithKeyFile(s.Argv, hostfile.SecretRef)})
+		wrapped = append(wrapped, s)
 	}
 	return wrapped
 }

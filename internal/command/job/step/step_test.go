@@ -24,7 +24,7 @@ func runStep(ctx context.Context, h Host, argv []string) (code int, stdout, stde
 
 // A newer binary must accept these command lines.
 func TestCommandLines(t *testing.T) {
-	assert.Equal(t, []string{"virtlvmd", "-job-step", "zero", `{"path":"/dev/x","uuid":"U","from":1,"size":2,"throttle":3,"discard":true}`}, ZeroSteps("/dev/x", "U", 1, 2, 3, true)[0])
+	assert.Equal(t, []string{"virtlvmd", "-job-step", "zero", `{"path":"/dev/x","uuid":"U","from":1,"size":2,"throttle":3,"discard":true}`}, ZeroSteps("/dev/x", "U", 1, 2, 3, true)[0].Argv)
 	assert.Equal(t, []string{"backup", `{"uuid":"U","xml":"doc","freeze":true}`}, BackupStep("U", "doc", true)[2:])
 }
 

@@ -7,6 +7,8 @@ import (
 	"strconv"
 	"strings"
 	"time"
+
+	"virtlvm/internal/command/job"
 )
 
 // ZeroUnit is the size of the first chunk that is zeroed without a throttle, in bytes.
@@ -31,8 +33,8 @@ type zero struct {
 // its device-mapper UUID; throttle is in MiB/s, or 0 for no limit.
 //
 // The job prints its offset about once a second and when it ends. Everything below a printed offset has been synced.
-func ZeroSteps(device, uuid string, from, size, throttle int64, discard bool) [][]string {
-	return [][]string{commandLine("zero", zero{volume{device, uuid}, from, size, throttle, discard})}
+func ZeroSteps(device, uuid string, from, size, throttle int64, discard bool) []job.Step {
+	return job.Steps("zeroing", commandLine("zero", zero{volume{device, uuid}, from, size, throttle, discard}))
 }
 
 func (z zero) run(ctx context.Context, h Host) error {

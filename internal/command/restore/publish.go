@@ -1,0 +1,95 @@
+package restore
+
+import (
+	"context"
+	"slices"
+
+	"virtlvm/internal/api"
+	"virtlvm/internal/base/model"
+	"virtlvm/internal/command/definition"
+	"virtlvm/internal/command/deps"
+	"virtlvm/internal/disk/storage"
+	"virtlvm/internal/engine/activation"
+	"virtlvm/internal/libvirt/domain"
+	"virtlvm/internal/libvirt/gueststate"
+)
+
+func (d disk) attachedTo(dom *domain.Domain) bool {
+	return dom != nil && slices.ContainsFunc(dom.Disks, func(at domain.Disk) bool { return at.Source.Path == deps.Device(d.To) })
+}
+
+// Published implements produce.Publisher.
+func (k restorer) Published(_ context.Context, p plan) (bool, error) {
+	dom, err := k.defined(p)
+	return slices.ContainsFunc(p.Disks, func(d disk) bool { return d.attachedTo(dom) }), err
+}
+
+// Publish implements produce.Publisher.
+func (k restorer) Publish(ctx context.Context, _ activation.Work, p plan) error {
+	// Every host answered at planning. One that has failed since must not block the command.
+	elsewhere, err := k.checkHosts(ctx, p)
+	if err != nil && api.KindOf(err) != api.KindUnknown {
+		return err
+	}
+	for _, host := range elsewhere {
+		if !slices.Contains(p.Elsewhere, host) {
+			return deps.InUse("the guest was defined on %s during the restore", host)
+		}
+	}
+	g, err := k.readGuest(ctx, p)
+	if err != nil {
+		return err
+	}
+	return k.Virt.Define(ctx, string(g.xml))
+}
+
+// Withdraw implements produce.Publisher.
+func (restorer) Withdraw(plan) string { return "" }
+
+// Install implements produce.Publisher. It supersedes the old volumes, writes the NVRAM and TPM state, and updates the
+// other hosts.
+func (k restorer) Install(ctx context.Context, w activation.Work, p plan) (note string, _ error) {
+	old, err := k.acquireOld(ctx, w, p)
+	if err != nil {
+		return "", err
+	}
+	for _, v := range old {
+		if err := k.Engine.Retag(ctx, w, v, []string{model.TagSuperseded}, nil); err != nil {
+			return "", err
+		}
+	}
+	g, err := k.readGuest(ctx, p)
+	if err != nil {
+		return "", err
+	}
+	for path, item := range g.state {
+		if err := gueststate.Restore(k.Resolver.Root+path, item, w.Key); err != nil {
+			return "", err
+		}
+	}
+	missed, err := k.spread(ctx, w.Key, p)
+	return k.notes(p, w.Key) + missed, err
+}
+
+// spread gives the restored definition and state to the other hosts that define the guest.
+func (k restorer) spread(ctx context.Context, key string, p plan) (note string, err error) {
+	dom, err := k.defined(p)
+	if dom == nil || p.New {
+		return "", err
+	}
+	doc, err := k.Local().Document(dom.Name)
+	if err != nil {
+		return "", err
+	}
+	change := definition.Change{Guest: dom.Name, UUID: p.UUID, Definition: string(doc), Disks: map[string][]api.Image{}, KeepState: key}
+	if change.State, err = k.Local().State(dom); err != nil {
+		return "", err
+	}
+	for _, d := range dom.Disks {
+		if d.Drive() && p.restores(d.Target) {
+			change.Disks[d.Target] = []api.Image{(&storage.Scanner{Resolver: k.Resolver}).Image(d.Source)}
+		}
+	}
+	report, err := k.Updater().Spread(ctx, change)
+	return report.Note(), err
+}

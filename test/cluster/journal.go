@@ -1,0 +1,47 @@
+package cluster
+
+import (
+	"context"
+	"errors"
+	"os"
+	"path/filepath"
+	"sync"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"virtlvm/internal/engine/env"
+	"virtlvm/internal/journal"
+)
+
+// emptyJournal is a migrated database. Copying it is much faster than running the migrations for every host.
+var emptyJournal = sync.OnceValues(func() ([]byte, error) {
+	dir, err := os.MkdirTemp("", "virtlvm-journal-")
+	if err != nil {
+		return nil, err
+	}
+	defer os.RemoveAll(dir)
+	path := filepath.Join(dir, "virtlvm.db")
+	store := journal.New(journal.Options{Path: path, Now: time.Now})
+	_, err = store.Holds(context.Background())
+	if err = errors.Join(err, store.Close()); err != nil {
+		return nil, err
+	}
+	return os.ReadFile(path)
+})
+
+func (d *Daemon) openJournal() env.Journal {
+	h := d.Host
+	if h.c.o.Memory {
+		return h.memory
+	}
+	path := filepath.Join(h.dir, "state", "virtlvm.db")
+	if err := os.Mkdir(filepath.Dir(path), 0o750); !errors.Is(err, os.ErrExist) {
+		require.NoError(h.c.T, err)
+		empty, err := emptyJournal()
+		require.NoError(h.c.T, err)
+		require.NoError(h.c.T, os.WriteFile(path, empty, 0o600))
+	}
+	d.store = journal.New(journal.Options{Path: path, Now: h.now})
+	return d.store
+}
