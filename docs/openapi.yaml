@@ -2816,7 +2816,7 @@ components:
           type: integer
           format: int64
     Progress:
-      description: Progress is the progress of a running command.
+      description: Progress is the progress of the current phase of a running command. Within a phase, done/total never falls.
       type: object
       required: [done]
       properties:
@@ -2829,7 +2829,7 @@ components:
           type: integer
           format: int64
         left:
-          description: estimated seconds remaining; absent if unknown
+          description: estimated seconds to the end of the phase; absent if unknown
           type: integer
           format: int64
         moved:
@@ -2837,7 +2837,7 @@ components:
           type: string
           format: date-time
         phase:
-          description: current activity
+          description: current activity, or what the command waits for
           type: string
         speed:
           description: bytes per second; absent if unknown

@@ -59,13 +59,13 @@ type Command struct {
 	History        []Transition    `json:"history,omitempty"`        // oldest first; omitted from listings
 }
 
-// Progress is the progress of a running command.
+// Progress is the progress of the current phase of a running command. Within a phase, done/total never falls.
 type Progress struct {
 	Done  int64     `json:"done"`            // bytes
 	Total int64     `json:"total,omitempty"` // bytes; absent if unknown
 	Speed int64     `json:"speed,omitempty"` // bytes per second; absent if unknown
-	Phase string    `json:"phase,omitempty"` // current activity
-	Left  int64     `json:"left,omitempty"`  // estimated seconds remaining; absent if unknown
+	Phase string    `json:"phase,omitempty"` // current activity, or what the command waits for
+	Left  int64     `json:"left,omitempty"`  // estimated seconds to the end of the phase; absent if unknown
 	At    time.Time `json:"at,omitzero"`     // time of the measurement
 	Moved time.Time `json:"moved,omitzero"`  // when the command last advanced
 }

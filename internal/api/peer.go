@@ -12,7 +12,7 @@ const (
 	RoutePeerNamed   = "/v1/peer/named"   // POST WritersQuery -> WritersAnswer; searches guest definitions
 )
 
-// Routes that the source of a migration calls on the destination; see kinds.PeerRoutes for their messages.
+// Routes that the source of a migration calls on the destination; see all.PeerRoutes for their messages.
 const (
 	RoutePeerPrerequisites = "/v1/peer/guest/prerequisites" // could the guest start there?
 	RoutePeerState         = "/v1/peer/guest/state"         // store its NVRAM and TPM state

@@ -1,11 +1,14 @@
 package cli
 
 import (
+	"cmp"
 	"fmt"
+	"slices"
 	"strings"
 	"time"
 
 	"virtlvm/internal/api"
+	"virtlvm/internal/base/model"
 	"virtlvm/internal/cli/layout"
 )
 
@@ -25,15 +28,45 @@ func progressLine(c api.Command, now time.Time) string {
 	return text + after("  ", line(c.Why))
 }
 
-// bar is progressLine for a terminal.
+// bar describes a running command on a terminal, in plain words.
 func bar(c api.Command, now time.Time, width int) string {
 	const cells = 25
-	p := c.Progress
-	if p == nil || p.Total <= 0 {
-		return layout.Clip(progressLine(c, now), width)
+	text := activity(c)
+	if p := c.Progress; text == "" {
+		text = line(cmp.Or(progress(p, now), "working"+after(" on ", remoteExecutor(c))))
+		if p != nil && p.Total > 0 {
+			full := int(percent(p) * cells / 100)
+			text = fmt.Sprintf("[%s%s]  %s", strings.Repeat("#", full), strings.Repeat(".", cells-full), text)
+		}
 	}
-	full := int(min(max(p.Done, 0), p.Total) * cells / p.Total)
-	return layout.Clip(fmt.Sprintf("command %d  [%s%s]  %s", c.ID, strings.Repeat("#", full), strings.Repeat(".", cells-full), line(progress(p, now))), width)
+	return layout.Clip(fmt.Sprintf("command %d  %s", c.ID, text), width)
+}
+
+// activity describes a command whose progress does not apply, and is empty for one that runs.
+func activity(c api.Command) string {
+	executor, why := remoteExecutor(c), after(": ", line(c.Why))
+	switch state := model.CommandState(c.State); {
+	case c.Cancelled != "":
+		return "cancelling"
+	case state == model.StateCreated && c.PeerState == "":
+		return line("waiting for " + executor + " to accept the command")
+	case slices.Contains(unknownStates, state):
+		return "determining the result" + why
+	case slices.Contains(unknownStates, model.CommandState(c.PeerState)):
+		return line("waiting for " + executor + " to determine the result")
+	}
+	return ""
+}
+
+var unknownStates = []model.CommandState{
+	model.StateTimedOut, model.StateInterrupted, model.StateReconciling, model.StateReconcileFailed, model.StateReconcileRetry,
+}
+
+func remoteExecutor(c api.Command) string {
+	if c.Executor == c.Origin {
+		return ""
+	}
+	return c.Executor
 }
 
 // progress formats a sample, such as "42% of 10.00 GiB, 120.00 MiB/s, 49s left".
@@ -51,7 +84,7 @@ func progress(p *api.Progress, now time.Time) string {
 	if p.Phase != "" {
 		parts = append(parts, p.Phase)
 	}
-	if still := p.At.Sub(p.Moved); !p.Moved.IsZero() && still >= stalled {
+	if still := p.At.Sub(p.Moved); !p.Moved.IsZero() && still >= stalled && p.Left == 0 {
 		return strings.Join(append(parts, "stalled for "+duration(still)), ", ")
 	}
 	if p.Speed > 0 {

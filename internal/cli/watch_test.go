@@ -46,7 +46,17 @@ func TestBar(t *testing.T) {
 	c.Progress.Done = 1000
 	assert.Contains(t, bar(c, noon, 79), "[#########################]  100% of")
 	c.Progress = nil
-	assert.Equal(t, "2026-01-02 12:00:00  command 7  PROCESSING_IN_BACKEND", bar(c, noon, 79))
+	assert.Equal(t, "command 7  working", bar(c, noon, 79))
+	for want, other := range map[string]api.Command{
+		"working on kvm-b":                          {State: "CREATED", PeerState: "PROCESSING_IN_BACKEND", Executor: "kvm-b"},
+		"waiting for kvm-b to accept the command":   {State: "CREATED", Executor: "kvm-b"},
+		"waiting for kvm-b to determine the result": {State: "CREATED", PeerState: "RECONCILE_RETRY", Executor: "kvm-b"},
+		"determining the result: kvm-b is dead":     {State: "RECONCILE_RETRY", Why: "kvm-b is dead"},
+		"waiting for lvchange on vg/a":              {State: "PROCESSING", Progress: &api.Progress{Phase: "waiting for lvchange on vg/a"}},
+		"cancelling":                                {State: "PROCESSING_IN_BACKEND", Cancelled: "by root"},
+	} {
+		assert.Equal(t, "command 0  "+want, bar(other, noon, 79))
+	}
 	c.Progress = &api.Progress{Done: 1, Total: 2, Phase: "\x1b[2J"}
 	assert.NotContains(t, bar(c, noon, 79), "\x1b")
 }

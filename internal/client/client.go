@@ -28,13 +28,13 @@ type Options struct {
 // Client talks to one daemon. Safe for concurrent use. The deadline of a call is that of
 // its context.
 type Client struct {
-	look, change *door
+	read, write *pool
 }
 
 // New makes a client. It opens no connection.
 func New(o Options) *Client {
 	if o.Dial != nil {
-		return &Client{look: newRemoteDoor(o.Dial, o.Name), change: newRemoteDoor(o.Dial, o.Name)}
+		return &Client{read: newRemotePool(o.Dial, o.Name), write: newRemotePool(o.Dial, o.Name)}
 	}
 	if o.Socket == "" {
 		o.Socket = api.SocketPath
@@ -42,19 +42,19 @@ func New(o Options) *Client {
 			o.ReadOnlySocket = api.ReadOnlySocketPath
 		}
 	}
-	look := []string{o.Socket}
+	sockets := []string{o.Socket}
 	if o.ReadOnlySocket != "" {
-		look = append(look, o.ReadOnlySocket)
+		sockets = append(sockets, o.ReadOnlySocket)
 	}
 	// Two pools of connections: a request that changes something must never go out on a
 	// connection to the read-only socket.
-	return &Client{look: newDoor(look), change: newDoor([]string{o.Socket})}
+	return &Client{read: newPool(sockets), write: newPool([]string{o.Socket})}
 }
 
 // Close drops idle connections.
 func (c *Client) Close() {
-	c.look.http.CloseIdleConnections()
-	c.change.http.CloseIdleConnections()
+	c.read.http.CloseIdleConnections()
+	c.write.http.CloseIdleConnections()
 }
 
 // Version asks the daemon for its version.

@@ -3,6 +3,7 @@ package client
 import (
 	"bufio"
 	"context"
+	"crypto/rand"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -49,9 +50,27 @@ func (c *Client) AwaitCommand(ctx context.Context, id int64) (api.Command, error
 	return get[api.Command](ctx, c, commandRoute(api.RouteCommand, id), url.Values{"fresh": {"1"}, "wait": {"1"}})
 }
 
-// Run asks for a command, and returns when it is in the journal.
+// Run submits a command with a new idempotency key, and returns once it is in the journal. If the connection breaks, as in
+// a restart of the daemon, it repeats the request: the daemon then returns the command that it has already accepted.
 func (c *Client) Run(ctx context.Context, req api.CommandRequest) (api.Command, error) {
-	return post[api.Command](ctx, c, api.RouteCommands, req)
+	// With the canonical name, net/http would repeat the request by itself, even to a daemon that ignores the key.
+	header := http.Header{strings.ToLower(api.HeaderIdempotencyKey): {rand.Text()}}
+	command, err := roundTrip[api.Command](ctx, c.write, http.MethodPost, api.RouteCommands, nil, header, req)
+	if !errors.Is(err, errBroken) || !c.honoursKeys(ctx) {
+		return command, err
+	}
+	command, again := roundTrip[api.Command](ctx, c.write, http.MethodPost, api.RouteCommands, nil, header, req)
+	if kind := api.KindOf(again); kind == api.KindUnreachable || kind == api.KindDatabase {
+		return command, err // the first request may have been accepted
+	}
+	return command, again
+}
+
+// honoursKeys reports whether the daemon responds, and stores idempotency keys.
+func (c *Client) honoursKeys(ctx context.Context) bool {
+	const firstSchema = 9 // that of 0.1.0-dev-921
+	v, err := c.Version(ctx)
+	return err == nil && v.Schema >= firstSchema
 }
 
 // Plan tells what a command would do.
@@ -90,15 +109,15 @@ func (c *Client) Follow(ctx context.Context, after int64, each func(api.Event) e
 	if err != nil {
 		return api.NewError(api.KindInternal, fmt.Sprintf("cannot build the request: %v", err))
 	}
-	resp, err := c.look.http.Do(req)
+	resp, err := c.read.http.Do(req)
 	if err != nil {
-		return c.look.explain(ctx, false, err)
+		return c.read.explain(ctx, false, err)
 	}
 	defer resp.Body.Close()
 	if resp.StatusCode != http.StatusOK {
 		data, err := io.ReadAll(io.LimitReader(resp.Body, maxAnswer))
 		if err != nil {
-			return c.look.explain(ctx, false, err)
+			return c.read.explain(ctx, false, err)
 		}
 		return refusal(resp, data)
 	}
@@ -121,7 +140,7 @@ func (c *Client) Follow(ctx context.Context, after int64, each func(api.Event) e
 	if err == nil {
 		err = errors.New("the stream has ended")
 	}
-	return c.look.explain(ctx, false, err)
+	return c.read.explain(ctx, false, err)
 }
 
 func commandRoute(route string, id int64) string {

@@ -11,12 +11,12 @@ import (
 	"virtlvm/internal/api"
 )
 
-// explain turns a failure of the connection into an *api.Error with the fix.
-//
-// Before the connection stood, nothing was asked: the daemon is unreachable. After it,
-// a request that changes something may have been carried out: the outcome is unknown.
-// changed tells the latter.
-func (d *door) explain(ctx context.Context, changed bool, err error) error {
+// errBroken means that the connection broke after a request was sent.
+var errBroken = errors.New("the connection broke")
+
+// explain turns a connection failure into an *api.Error with a remedy. changed means that a request which changes state
+// may have been sent; its outcome is then unknown. Otherwise the daemon is unreachable.
+func (d *pool) explain(ctx context.Context, changed bool, err error) error {
 	var dial *dialError
 	if errors.As(err, &dial) && ctx.Err() == nil {
 		return dial.explain()
@@ -31,7 +31,7 @@ func (d *door) explain(ctx context.Context, changed bool, err error) error {
 	if !changed {
 		return api.NewError(api.KindUnreachable, fmt.Sprintf("virtlvmd%s %s; see `systemctl status virtlvmd`%s", d.where, why, d.where))
 	}
-	return api.NewError(api.KindUnknown, fmt.Sprintf("virtlvmd%s %s, so the outcome is unknown and the operation may still be running; see `virtlvm command list`", d.where, why))
+	return api.WrapError(api.KindUnknown, fmt.Sprintf("virtlvmd%s %s, so the outcome is unknown and the operation may still be running; see `virtlvm command list`", d.where, why), errBroken)
 }
 
 func (e *dialError) explain() error {

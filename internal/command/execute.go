@@ -1,6 +1,7 @@
 package command
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -10,6 +11,7 @@ import (
 
 	"virtlvm/internal/api"
 	"virtlvm/internal/base/model"
+	"virtlvm/internal/base/view"
 	"virtlvm/internal/journal"
 )
 
@@ -20,6 +22,7 @@ func (m *Manager) execute(ctx context.Context, e journal.Entry) (pause time.Dura
 		return lookPause, true
 	}
 	defer leave()
+	ctx = m.trackWaits(ctx, e)
 	wasDown := e.BootID != m.BootID // this host, since the command was accepted
 	switch {
 	case e.State == model.StateStarted && wasDown:
@@ -64,7 +67,11 @@ func (m *Manager) begin(ctx context.Context, e journal.Entry) (time.Duration, bo
 	if e.Cancelled != "" { // in the last moment
 		return m.end(ctx, e, Verdict{Outcome: NotDone, Reason: "the command had not started"})
 	}
-	within, cancel := context.WithTimeout(ctx, e.Deadline.Sub(now))
+	viewing := view.Ensure(view.With(ctx, m.takeView(e.ID)))
+	if !e.Backend { // Finish follows at once; after a job, it must read everything again
+		ctx = viewing
+	}
+	within, cancel := context.WithTimeout(viewing, e.Deadline.Sub(now))
 	defer cancel()
 	err = kind.Start(within, m.command(e))
 	m.untold(e.ID)
@@ -192,6 +199,7 @@ func (m *Manager) goesOn(ctx context.Context, e journal.Entry, s Status) (time.D
 // cannotTell: neither running nor ended for sure.
 func (m *Manager) cannotTell(ctx context.Context, e journal.Entry, reason string) (time.Duration, bool) {
 	tries := m.setTries(e.ID, 1)
+	m.noteBlocked(e, reason)
 	switch {
 	case e.State == model.StateBackend && m.overdue(e):
 		_, _ = m.move(ctx, e, model.StateDangled, "deadline exceeded"+colon(reason), nil)
@@ -347,16 +355,10 @@ func (m *Manager) overdue(e journal.Entry) bool { return !m.Now().Before(e.Deadl
 
 // command is an entry as its kind sees it.
 func (m *Manager) command(e journal.Entry) Command {
-	m.mu.Lock()
-	p, known := m.progress[e.ID]
-	m.mu.Unlock()
-	if !known {
-		p = e.Progress
-	}
 	return Command{
 		Key: keyOf(e), ID: e.ID, Kind: e.Kind, Args: e.Args, Plan: e.Plan, Targets: e.Targets, State: e.State,
 		Origin: e.Origin, Executor: e.Executor, Cause: e.Cause, Created: e.Created, Deadline: e.Deadline,
-		OnDisconnect: e.OnDisconnect, Cancelled: e.Cancelled, Progress: p,
+		OnDisconnect: e.OnDisconnect, Cancelled: e.Cancelled, Progress: cmp.Or(m.progressOf(e.ID), e.Progress),
 	}
 }
 

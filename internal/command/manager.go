@@ -8,6 +8,7 @@ import (
 
 	"virtlvm/internal/api"
 	"virtlvm/internal/base/model"
+	"virtlvm/internal/base/view"
 	"virtlvm/internal/journal"
 )
 
@@ -91,7 +92,7 @@ type Manager struct {
 	running  bool
 	next     time.Time // when Run wakes up by itself
 	tasks    map[int64]*task
-	progress map[int64]model.Progress
+	progress map[int64]*tracker
 	sequence int64                // the last one given out
 	deaf     map[string]time.Time // hosts that could not be reached, and when
 	origins  map[string]*contact
@@ -113,6 +114,7 @@ type task struct {
 	told  bool   // its backend was asked to end
 	// When its origin has last said that it waits for what becomes of it here, see api.PeerCommand.
 	awaited time.Time
+	view    *view.View // of the plan, until the command starts
 }
 
 // New makes a manager. Resume must be called before anything else.
@@ -124,7 +126,7 @@ func New(o Options) *Manager {
 	return &Manager{
 		ended:   make(chan struct{}),
 		Options: o, wake: make(chan struct{}, 1), looks: make(chan struct{}, parallel), asks: make(chan struct{}, parallel), watch: make(chan time.Duration, 1),
-		tasks: map[int64]*task{}, progress: map[int64]model.Progress{}, deaf: map[string]time.Time{},
+		tasks: map[int64]*task{}, progress: map[int64]*tracker{}, deaf: map[string]time.Time{},
 		origins: map[string]*contact{}, notices: map[string][]int64{}, entered: map[string]bool{},
 	}
 }
@@ -282,13 +284,26 @@ func (m *Manager) step(ctx context.Context, id int64) (pause time.Duration, keep
 }
 
 // adopt looks after a command from now on.
-func (m *Manager) adopt(e journal.Entry) {
+func (m *Manager) adopt(e journal.Entry) { m.adoptWith(e, nil) }
+
+// adoptWith is adopt for a command that was planned just now, with what its plan has read.
+func (m *Manager) adoptWith(e journal.Entry, planned *view.View) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	if m.tasks[e.ID] == nil {
-		m.tasks[e.ID] = &task{due: m.Now(), peer: other(e), frail: e.OnDisconnect == model.DisconnectCancel && e.Side == model.SideExecutor}
+		m.tasks[e.ID] = &task{due: m.Now(), view: planned, peer: other(e), frail: e.OnDisconnect == model.DisconnectCancel && e.Side == model.SideExecutor}
 	}
 	m.poke()
+}
+
+// takeView hands out the view of a command's plan once.
+func (m *Manager) takeView(id int64) (v *view.View) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	if t := m.tasks[id]; t != nil {
+		v, t.view = t.view, nil
+	}
+	return v
 }
 
 // hint makes a command due at once.

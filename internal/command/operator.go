@@ -8,6 +8,7 @@ import (
 
 	"virtlvm/internal/api"
 	"virtlvm/internal/base/model"
+	"virtlvm/internal/base/view"
 	"virtlvm/internal/journal"
 )
 
@@ -19,6 +20,7 @@ const longestTimeout = 30 * 24 * time.Hour
 
 // submit creates a new command. digest accompanies an idempotency key.
 func (m *Manager) submit(ctx context.Context, req api.CommandRequest, by, digest string) (api.Command, error) {
+	ctx = view.New(ctx)
 	if err := m.place(ctx, &req); err != nil {
 		return api.Command{}, err
 	}
@@ -40,12 +42,13 @@ func (m *Manager) submit(ctx context.Context, req api.CommandRequest, by, digest
 		return api.Command{}, err
 	}
 	m.Log.Info("accepted a command", "command_id", e.ID, "kind", e.Kind, "cause", by)
-	m.adopt(e)
+	m.adoptWith(e, view.Of(ctx))
 	return m.Journal.Command(ctx, e.ID)
 }
 
 // Preview tells what a command would do, and does nothing. An error is what would refuse it.
 func (m *Manager) Preview(ctx context.Context, req api.CommandRequest) (api.CommandPlan, error) {
+	ctx = view.New(ctx)
 	if err := m.place(ctx, &req); err != nil {
 		return api.CommandPlan{}, err
 	}
@@ -376,10 +379,8 @@ func (m *Manager) List(ctx context.Context, f api.CommandFilter) ([]api.Command,
 }
 
 func (m *Manager) overlay(c *api.Command) {
-	m.mu.Lock()
-	defer m.mu.Unlock()
-	if p, known := m.progress[c.ID]; known && c.Finished.IsZero() {
-		c.Progress = journal.ProgressOf(p)
+	if p := journal.ProgressOf(m.progressOf(c.ID)); p != nil && c.Finished.IsZero() {
+		c.Progress = p
 	}
 }
 

@@ -61,6 +61,7 @@ func (m *Manager) waitFor(ctx context.Context, e journal.Entry, why string, aske
 		return 0, true
 	}
 	if asked != nil {
+		m.noteBlocked(e, oneLine(asked.Error()))
 		m.remark(ctx, e, oneLine(asked.Error()))
 	}
 	return m.Interval, true
@@ -175,7 +176,7 @@ func (m *Manager) refusal(ctx context.Context, e journal.Entry, why error) {
 
 // heard takes what the executor says into the journal.
 func (m *Manager) heard(ctx context.Context, e journal.Entry, r api.PeerReport) (journal.Entry, error) {
-	m.heardProgress(e.ID, r.Progress)
+	m.heardProgress(e, r.Progress)
 	before := e
 	e, err := m.Journal.Change(ctx, e.ID, func(e *journal.Entry) error {
 		if e.State.Final() {

@@ -9,6 +9,7 @@ import (
 
 	"virtlvm/internal/api"
 	"virtlvm/internal/base/model"
+	"virtlvm/internal/base/view"
 	"virtlvm/internal/journal"
 )
 
@@ -46,6 +47,7 @@ func (m *Manager) peerRun(ctx context.Context, peer string, q api.PeerCommand) (
 	if q.Cancelled != "" {
 		return api.PeerReport{}, api.NewError(api.KindBadRequest, "cancelled before it started: "+q.Cancelled)
 	}
+	ctx = view.New(ctx)
 	plan, err := kind.Plan(withCause(ctx, q.Cause), q.Args)
 	if err != nil {
 		return api.PeerReport{}, err
@@ -121,7 +123,7 @@ func (m *Manager) accept(ctx context.Context, e journal.Entry, q api.PeerCommand
 		return m.again(ctx, e, q, err)
 	}
 	m.Log.Info("accepted a command from a peer", "command_id", e.ID, "kind", e.Kind, "host", e.Origin, "state", e.State)
-	m.adopt(e)
+	m.adoptWith(e, view.Of(ctx))
 	return m.report(e), nil
 }
 

@@ -2,6 +2,7 @@ package command
 
 import (
 	"context"
+	"slices"
 	"time"
 
 	"virtlvm/internal/api"
@@ -9,20 +10,37 @@ import (
 	"virtlvm/internal/journal"
 )
 
-// keepProgress is how often the progress of a running command is written.
-const keepProgress = 30 * time.Second
+const (
+	keepProgress = 30 * time.Second // between two writes of a command's progress to the journal
+	showWait     = 2 * time.Second  // a shorter wait is not worth mentioning
+)
 
-// note remembers how far a running command has come. The journal gets it now and then: it is
-// only to be shown, and to be compared with after a restart.
+// tracker contains the progress of a command. Manager.mu guards it.
+type tracker struct {
+	estimator
+	waits   []*wait // in progress, oldest first
+	blocked *wait   // why the last attempt could not conclude the command
+}
+
+type wait struct {
+	text  string
+	since time.Time
+}
+
+// trackerOf returns the tracker of a command, which continues from the journal after a restart. The caller holds m.mu.
+func (m *Manager) trackerOf(e journal.Entry) *tracker {
+	if m.progress[e.ID] == nil {
+		m.progress[e.ID] = &tracker{estimator: estimator{shown: e.Progress}}
+	}
+	return m.progress[e.ID]
+}
+
+// note takes a sample of a running command.
 func (m *Manager) note(ctx context.Context, e journal.Entry, p model.Progress) {
 	now := m.Now()
 	m.mu.Lock()
-	last, known := m.progress[e.ID]
-	if !known {
-		last = e.Progress
-	}
-	p = advance(last, p, now)
-	m.progress[e.ID] = p
+	t := m.trackerOf(e)
+	p, t.blocked = t.add(p, now), nil
 	m.mu.Unlock()
 	if now.Sub(e.Progress.At) < keepProgress {
 		return
@@ -32,32 +50,55 @@ func (m *Manager) note(ctx context.Context, e journal.Entry, p model.Progress) {
 	}
 }
 
-// advance completes a sample with what the last one tells.
-func advance(last, p model.Progress, now time.Time) model.Progress {
-	p.At, p.Moved = now.Round(time.Millisecond), last.Moved
-	if p.Moved.IsZero() || p.Done != last.Done || p.Phase != last.Phase {
-		p.Moved = p.At
-	}
-	if p.Speed == 0 && last.Phase == p.Phase && p.Done >= last.Done && !last.At.IsZero() {
-		took := p.At.Sub(last.At).Seconds()
-		if took <= 0 {
-			p.Speed = last.Speed
-			return p
-		}
-		p.Speed = int64(float64(p.Done-last.Done) / took)
-		if last.Speed > 0 { // smooth: the older samples count for two thirds
-			p.Speed = (2*last.Speed + p.Speed) / 3
-		}
-	}
-	return p
-}
-
-// heardProgress remembers what the executor says.
-func (m *Manager) heardProgress(id int64, p *api.Progress) {
-	if p == nil {
-		return
-	}
+// noteBlocked records why a command is neither running nor concluded.
+func (m *Manager) noteBlocked(e journal.Entry, reason string) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	m.progress[id] = model.Progress{Done: p.Done, Total: p.Total, Speed: p.Speed, Phase: p.Phase, At: p.At, Moved: p.Moved}
+	m.trackerOf(e).blocked = &wait{text: "waiting" + colon(reason)}
+}
+
+// trackWaits returns a context whose waits appear in the progress of a command.
+func (m *Manager) trackWaits(ctx context.Context, e journal.Entry) context.Context {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	t := m.trackerOf(e)
+	return api.WithWaits(ctx, func(what string) func() {
+		w := &wait{"waiting for " + what, m.Now()}
+		m.mu.Lock()
+		defer m.mu.Unlock()
+		t.waits = append(t.waits, w)
+		return func() {
+			m.mu.Lock()
+			defer m.mu.Unlock()
+			t.waits = slices.DeleteFunc(t.waits, func(other *wait) bool { return other == w })
+		}
+	})
+}
+
+// progressOf returns the latest progress of a command, or what it waits for. It is zero if only the journal knows.
+func (m *Manager) progressOf(id int64) model.Progress {
+	now := m.Now()
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	t := m.progress[id]
+	if t == nil {
+		return model.Progress{}
+	}
+	for _, w := range append(slices.Clone(t.waits), t.blocked) {
+		if w != nil && now.Sub(w.since) >= showWait {
+			return model.Progress{Phase: w.text}
+		}
+	}
+	return t.shown
+}
+
+// heardProgress takes over the progress that the executor has estimated.
+func (m *Manager) heardProgress(e journal.Entry, p *api.Progress) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	if p == nil {
+		delete(m.progress, e.ID)
+		return
+	}
+	m.progress[e.ID] = &tracker{estimator: estimator{shown: model.Progress(*p)}}
 }

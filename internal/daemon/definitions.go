@@ -9,9 +9,9 @@ import (
 	"golang.org/x/sync/singleflight"
 
 	"virtlvm/internal/api"
+	"virtlvm/internal/base/view"
 	"virtlvm/internal/cluster/lookup"
 	"virtlvm/internal/daemon/server"
-	"virtlvm/internal/engine/inventory"
 )
 
 const (
@@ -44,7 +44,7 @@ func (d *Daemon) differingDefinitions(ctx context.Context) []string {
 	}
 	select {
 	case <-s.flight.DoChan("", func() (any, error) {
-		ctx, cancel := context.WithTimeout(inventory.Reusing(context.Background()), surveyTimeout)
+		ctx, cancel := context.WithTimeout(view.New(context.Background()), surveyTimeout)
 		defer cancel()
 		problems, err := d.kindDeps(d.jobs).Lookup().Survey(ctx) // the check guests.definitions reports unreadable ones
 		s.mu.Lock()

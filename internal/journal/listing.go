@@ -135,16 +135,12 @@ func scanCommand(rows *sql.Rows) (api.Command, error) {
 	return c, err
 }
 
-// ProgressOf is a progress as the API tells it; nil if nothing is known.
+// ProgressOf converts progress for the API. It is nil if nothing is known.
 func ProgressOf(p model.Progress) *api.Progress {
 	if p == (model.Progress{}) {
 		return nil
 	}
-	a := &api.Progress{Done: p.Done, Total: p.Total, Speed: p.Speed, Phase: p.Phase, At: p.At, Moved: p.Moved}
-	if p.Speed > 0 && p.Total > p.Done {
-		a.Left = (p.Total - p.Done + p.Speed - 1) / p.Speed
-	}
-	return a
+	return new(api.Progress(p))
 }
 
 func (s *Store) history(ctx context.Context, id int64) ([]api.Transition, error) {

@@ -1,6 +1,9 @@
 package cluster
 
 import (
+	"cmp"
+	"context"
+	"strings"
 	"sync/atomic"
 	"testing"
 
@@ -237,7 +240,12 @@ func TestVolumeDeleteKeepsOthersOut(t *testing.T) {
 	t.Run("its host went down", func(t *testing.T) {
 		r := newRig(t)
 		eraseRig(r)
-		v := r.mustAsk(r.a, api.KindVolumeDelete, remove).comesBack(func() {
+		w := r.mustAsk(r.a, api.KindVolumeDelete, remove)
+		var silent atomic.Bool
+		silent.Store(true) // otherwise Start would remove the idle volume at once
+		r.c.Cut = func(_, to, path string) bool { return silent.Load() && to == "kvm-b" && path == api.RoutePeerNamed }
+		v := w.comesBack(func() {
+			silent.Store(false)
 			require.Equal(t, command.Done, r.mustAsk(r.b, api.KindVolumeCopy, over).end().Outcome)
 		})
 		assert.Equal(t, command.NotDone, v.Outcome, v.Reason)
@@ -319,4 +327,35 @@ func TestFailedCloneIsNotCompletedAfterAnErase(t *testing.T) {
 	assert.Equal(t, command.NotDone, v.Outcome)
 	assert.True(t, r.exists("vg_san/new-vda"))
 	assert.False(t, r.exists("vg_san/new-vdb"), "it was never copied")
+}
+
+// An idle volume is removed without being activated, so lvremove itself must notice what has happened since the checks.
+func TestIdleVolumeChangesBeforeItsRemoval(t *testing.T) {
+	t.Parallel()
+	for name, tt := range map[string]struct {
+		meanwhile []string
+		refusal   string
+	}{
+		"it becomes a template":  {[]string{"lvchange", "--addtag", "virtlvm.shared", "vg_san/old"}, "is tagged virtlvm.shared"},
+		"another host locks it":  {[]string{"lvchange", "-aey", "vg_san/old"}, "held exclusively by kvm-b"},
+		"another volume changes": {[]string{"lvchange", "--addtag", "x", "vg_san/vm1"}, ""},
+	} {
+		t.Run(name, func(t *testing.T) {
+			r := newRig(t)
+			eraseRig(r)
+			w := r.mustAsk(r.a, api.KindVolumeDelete, api.DeleteArgs{Volume: "vg_san/old"})
+			var disturbed atomic.Bool
+			r.c.At = func(_ context.Context, _ *Daemon, p Point) {
+				if p.Kind == "change" && strings.HasPrefix(p.What, "lvremove -y -S") && !disturbed.Swap(true) {
+					_, err := r.b.Run(tt.meanwhile...)
+					assert.NoError(t, err)
+				}
+			}
+			v := w.end()
+			require.True(t, disturbed.Load())
+			assert.Equal(t, tt.refusal != "", r.exists("vg_san/old"))
+			assert.Contains(t, v.Reason, cmp.Or(tt.refusal, "deleted vg_san/old"))
+			r.released(r.a)
+		})
+	}
 }

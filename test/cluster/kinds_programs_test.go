@@ -1,6 +1,15 @@
 package cluster
 
 import (
+	"bytes"
+	"context"
+	"encoding/json"
+	"fmt"
+	"io"
+	"maps"
+	"os"
+	"slices"
+	"strings"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -9,52 +18,241 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"virtlvm/internal/api"
+	"virtlvm/internal/base/model"
+	"virtlvm/internal/command/all"
+	"virtlvm/internal/command/deps"
+	"virtlvm/test/san"
 )
 
-// Each LVM program locks and reads the whole VG, so their number decides how long a command takes. The test counts
-// those that run on the command's host, in simulated time.
+// cost counts the programs of one command.
+type cost struct {
+	reports int // lvs and vgs, each of which locks and reads whole VGs
+	changes int // the other LVM commands
+	queries int // lvmlockctl, sanlock, dmsetup and the rest
+	peer    int // all programs on the other host
+}
+
+// budgets are the most programs that each step of programStory may run.
+var budgets = map[string]cost{
+	"backup.create":           {2, 2, 11, 0},
+	"backup.restore":          {4, 3, 8, 0},
+	"guest.attach":            {6, 0, 2, 2},
+	"guest.clone":             {15, 4, 16, 4},
+	"guest.detach":            {1, 0, 2, 0},
+	"guest.migrate":           {1, 0, 0, 0},
+	"guest.migrate cold":      {4, 0, 10, 5},
+	"guest.move":              {20, 8, 21, 6},
+	"guest.register":          {10, 4, 12, 5},
+	"guest.reset-state":       {4, 0, 2, 0},
+	"guest.resolve":           {6, 3, 16, 4},
+	"guest.start":             {1, 0, 4, 0},
+	"guest.stop":              {0, 0, 2, 2},
+	"guest.unregister":        {6, 3, 16, 9},
+	"ha.disable":              {5, 2, 16, 4},
+	"ha.enable":               {5, 2, 18, 9},
+	"host.drain":              {2, 0, 2, 5},
+	"host.restore":            {1, 0, 4, 2},
+	"snapshot.create":         {4, 4, 15, 0},
+	"snapshot.create first":   {5, 4, 14, 0},
+	"snapshot.create stopped": {6, 5, 16, 0},
+	"snapshot.delete":         {26, 9, 38, 11},
+	"snapshot.repair":         {6, 2, 9, 0},
+	"snapshot.revert":         {18, 7, 31, 4},
+	"volume.compact":          {11, 3, 32, 8},
+	"volume.copy":             {9, 3, 22, 2},
+	"volume.create":           {3, 2, 1, 0},
+	"volume.create overlay":   {11, 4, 8, 4},
+	"volume.create thin":      {3, 2, 1, 0},
+	"volume.delete":           {5, 1, 9, 4},
+	"volume.erase":            {13, 4, 16, 4},
+	"volume.export":           {7, 2, 11, 2},
+	"volume.flatten":          {14, 3, 25, 6},
+	"volume.import":           {4, 3, 4, 0},
+	"volume.move":             {20, 8, 26, 10},
+	"volume.move live":        {15, 5, 18, 6},
+	"volume.resize":           {6, 1, 19, 4},
+	"volume.resize live":      {8, 1, 8, 4},
+	"volume.snapshot":         {10, 4, 17, 8},
+	"volume.snapshot live":    {10, 3, 12, 4},
+	"volume.template":         {10, 3, 22, 10},
+}
+
+// Each LVM program takes cluster-wide locks, so their number decides how long a command takes. The hooks that libvirt calls
+// during a command have tests of their own.
 func TestProgramsOfCommands(t *testing.T) {
 	t.Parallel()
-	idle, spare := func(*rig) {}, func(r *rig) { r.volume("vg_san", "old", rigSize) }
-	attached := func(r *rig) { withData(r); r.completes(api.KindGuestAttach, attachArgs) }
-	grow := api.ResizeArgs{Volume: "vg_san/vm1", Size: 2 * rigSize}
-	for name, tt := range map[string]struct {
-		before           func(*rig)
-		kind             string
-		args             any
-		reports, changes int
-	}{
-		"create":         {idle, api.KindVolumeCreate, api.CreateArgs{Volume: "vg_san/new", Size: rigSize}, 3, 2},
-		"resize":         {idle, api.KindVolumeResize, grow, 9, 3},
-		"resize live":    {(*rig).startVM1, api.KindVolumeResize, grow, 8, 1},
-		"copy":           {idle, api.KindVolumeCopy, copyArgs, 10, 5},
-		"snapshot":       {idle, api.KindVolumeSnapshot, snapshotArgs, 9, 5},
-		"snapshot live":  {(*rig).startVM1, api.KindVolumeSnapshot, snapshotArgs, 10, 3},
-		"guest snapshot": {func(r *rig) { r.startVM1(); withSnapshot(r) }, api.KindSnapshotCreate, ofVM1("two"), 4, 4},
-		"move":           {idle, api.KindVolumeMove, moveArgs, 15, 8},
-		"move live":      {(*rig).startVM1, api.KindVolumeMove, moveArgs, 16, 5},
-		"guest move":     {idle, api.KindGuestMove, guestMoveArgs, 15, 8},
-		"erase":          {spare, api.KindVolumeErase, api.EraseArgs{Volume: "vg_san/old"}, 10, 4},
-		"delete":         {spare, api.KindVolumeDelete, api.DeleteArgs{Volume: "vg_san/old"}, 10, 2},
-		"attach":         {withData, api.KindGuestAttach, attachArgs, 6, 1},
-		"detach":         {attached, api.KindGuestDetach, api.DetachArgs{Guest: "vm1", Disk: "vdb"}, 2, 1},
-		"migrate":        {(*rig).startVM1, api.KindGuestMigrate, migrateArgs, 1, 2},
-		"cold migration": {idle, api.KindGuestMigrate, api.MigrateArgs{Guest: "vm1", To: "kvm-b", Offline: true}, 4, 0},
-	} {
-		t.Run(name, func(t *testing.T) {
-			synctest.Test(t, func(t *testing.T) {
-				r := newRig(t)
-				r.volume("vg_two", "other", rigSize)
-				tt.before(r)
-				time.Sleep(time.Second)
-				synctest.Wait()
-				r.a.programs.take()
-				r.completes(tt.kind, tt.args)
-				ran := r.a.programs.take()
-				require.NotEmpty(t, ran)
-				assert.LessOrEqual(t, ran["lvs"]+ran["vgs"], tt.reports, "%v", ran)
-				assert.LessOrEqual(t, ran["lvchange"]+ran["lvcreate"]+ran["lvextend"]+ran["lvremove"], tt.changes, "%v", ran)
-			})
-		})
+	few, many := countPrograms(t, 1), countPrograms(t, 3)
+	for _, name := range slices.Sorted(maps.Keys(few)) {
+		got, most := few[name], budgets[name]
+		assert.True(t, got.reports <= most.reports && got.changes <= most.changes && got.queries <= most.queries && got.peer <= most.peer,
+			"%s runs %+v, but its budget is %+v; -sim.story lists the programs", name, got, most)
+		assert.Equal(t, got, many[name], "%s depends on the number of volumes or guests", name)
 	}
+	for kind := range all.All(deps.Deps{}) {
+		assert.Contains(t, few, kind, "add the command type to programStory")
+	}
+}
+
+// programRig runs commands through the managers of both hosts, in simulated time.
+type programRig struct {
+	*rig
+	manager *manager
+	costs   map[string]cost
+}
+
+// countPrograms runs programStory among n bystanders of each sort.
+func countPrograms(t *testing.T, n int) map[string]cost {
+	costs := map[string]cost{}
+	// qemu-storage-daemon needs the real clock, so its jobs run outside the bubble.
+	outside, done := make(chan func()), make(chan struct{})
+	defer close(outside)
+	go func() {
+		for run := range outside {
+			run()
+			done <- struct{}{}
+		}
+	}()
+	synctest.Test(t, func(t *testing.T) {
+		r := &programRig{rig: newRig(t), costs: costs}
+		r.images = &realImages{r: r.rig}
+		program := r.program(r.a)
+		r.jobs["kvm-a"].Run = func(ctx context.Context, argv []string, stdout, stderr io.Writer) (code int) {
+			if len(argv) < 3 || argv[2] != "guest-backup" {
+				return program(ctx, argv, stdout, stderr)
+			}
+			outside <- func() { code = program(context.Background(), argv, stdout, stderr) }
+			<-done
+			return code
+		}
+		for _, h := range []*Host{r.b, r.a} {
+			r.setMemory(h, 1000)
+			r.manager = r.manageOn(h, peers{h.Daemon()}, time.After)
+			defer r.manager.stop()
+		}
+		for i := range n {
+			r.addBystanders(i)
+		}
+		r.programStory()
+	})
+	return costs
+}
+
+// addBystanders adds volumes and guests that no command of the story concerns.
+func (r *programRig) addBystanders(i int) {
+	name := func(sort string) string { return fmt.Sprint(sort, i) }
+	r.volume("vg_two", name("spare"), rigSize)
+	r.volume("vg_san", name("stopped"), rigSize)
+	require.NoError(r.t, os.WriteFile(r.data("vg_san/"+name("stopped")), san.Qcow2Image(rigSize, "", ""), 0o600))
+	r.volume("vg_san", name("running"), rigSize)
+	r.volume("vg_san", name("registered"), rigSize)
+	for _, h := range r.c.Hosts {
+		define(r.t, h, name("stopped"), 100+i, Disk{Path: name("stopped"), Format: "qcow2"})
+	}
+	define(r.t, r.b, name("running"), 200+i, Disk{Path: name("running")})
+	require.NoError(r.t, r.b.Virt.Start(ctx, name("running")))
+	define(r.t, r.a, name("registered"), 300+i, Disk{Path: name("registered")})
+	r.submit(api.KindGuestRegister, api.RegisterArgs{Guest: name("registered")})
+}
+
+func (r *programRig) submit(kind string, args any) {
+	r.t.Helper()
+	doc, err := json.Marshal(args)
+	require.NoError(r.t, err)
+	c, err := r.manager.Request(context.WithValue(ctx, tracedKey{}, true), api.CommandRequest{Kind: kind, Args: doc}, "operator uid 0")
+	require.NoError(r.t, err, kind)
+	for range 600 {
+		synctest.Wait()
+		if c, err = r.manager.View(ctx, c.ID, false); err != nil || model.CommandState(c.State).Final() {
+			break
+		}
+		_ = r.a.Virt.CatchUp(ctx, "vm1", "vda") // if there is a block copy
+		time.Sleep(time.Second)
+	}
+	require.NoError(r.t, err)
+	require.Equal(r.t, string(model.StateCompleted), c.State, "%s: %s", kind, c.Error)
+}
+
+// count runs a command on settled hosts. name starts with its type.
+func (r *programRig) count(name string, args any) {
+	r.t.Helper()
+	time.Sleep(5 * time.Second)
+	synctest.Wait()
+	r.a.programs.takeTraced()
+	r.b.programs.takeTraced()
+	r.submit(strings.Fields(name)[0], args)
+	here, there := r.a.programs.takeTraced(), r.b.programs.takeTraced()
+	c := cost{peer: len(there)}
+	for _, line := range here {
+		switch program := strings.Fields(line)[0]; {
+		case program == "lvs" || program == "vgs":
+			c.reports++
+		case strings.HasPrefix(program, "lv") && program != "lvmlockctl":
+			c.changes++
+		default:
+			c.queries++
+		}
+	}
+	if r.costs[name] = c; *showStory {
+		r.t.Logf("%s: %+v\n%s\npeer:\n%s", name, c, strings.Join(here, "\n"), strings.Join(there, "\n"))
+	}
+}
+
+// programStory runs every command type.
+func (r *programRig) programStory() {
+	r.volume("vg_san", "old", rigSize)
+	file, dir := r.t.TempDir()+"/a.raw", r.t.TempDir()
+	r.count("volume.create", api.CreateArgs{Volume: "vg_san/a", Size: rigSize})
+	r.count("volume.resize", api.ResizeArgs{Volume: "vg_san/a", Size: 2 * rigSize})
+	r.count("volume.create thin", api.CreateArgs{Volume: "vg_two/thin", Size: rigSize, Thin: true})
+	r.count("volume.compact", api.CompactArgs{Volume: "vg_two/thin"})
+	r.count("volume.copy", api.CopyArgs{Source: "vg_san/a", Destination: "vg_san/b"})
+	r.count("volume.export", api.ExportArgs{Volume: "vg_san/a", File: file})
+	r.count("volume.import", api.ImportArgs{Source: file, Volume: "vg_san/imported"})
+	r.count("volume.template", api.TemplateArgs{Volume: "vg_san/imported"})
+	r.count("volume.create overlay", api.CreateArgs{Volume: "vg_san/overlay", Backing: "vg_san/imported"})
+	r.count("volume.flatten", api.FlattenArgs{Volume: "vg_san/overlay"})
+	r.count("volume.snapshot", api.SnapshotArgs{Volume: "vg_san/a", To: "vg_san/c"})
+	r.count("volume.move", api.MoveArgs{Volume: "vg_san/b", ToVG: "vg_two"})
+	r.count("volume.erase", api.EraseArgs{Volume: "vg_two/b"})
+	r.count("volume.delete", api.DeleteArgs{Volume: "vg_san/old"})
+
+	r.runOnce(r.a)
+	r.count("guest.attach", api.AttachArgs{Guest: "vm1", Volume: "vg_san/a"})
+	r.count("guest.move", api.GuestMoveArgs{Guest: "vm1", ToVG: "vg_two", Disks: []string{"vdb"}})
+	r.count("guest.detach", api.DetachArgs{Guest: "vm1", Disk: "vdb"})
+	r.count("guest.clone", cloneArgs)
+	r.count("guest.migrate cold", api.MigrateArgs{Guest: "new", To: "kvm-b", Offline: true})
+	r.count("backup.create", api.BackupCreateArgs{Guest: "vm1", Dir: dir})
+	r.count("backup.list", api.BackupListArgs{Dir: dir})
+	r.count("backup.verify", api.BackupVerifyArgs{Dir: dir})
+	r.count("backup.prune", api.BackupPruneArgs{Guest: "vm1", Dir: dir, Keep: 1})
+	r.count("backup.restore", api.BackupRestoreArgs{Guest: "vm1", Dir: dir, Name: "restored"})
+	r.count("snapshot.create stopped", ofVM1("one"))
+	r.count("snapshot.revert", ofVM1("one"))
+	r.count("snapshot.repair", repairArgs)
+	r.count("snapshot.delete", ofVM1("one"))
+
+	r.images = nil // the jobs of a running guest are simulated
+	r.count("guest.start", api.StartArgs{Guest: "vm1", On: "kvm-a"})
+	r.count("volume.resize live", api.ResizeArgs{Volume: "vg_san/vm1", Size: 2 * rigSize})
+	r.count("volume.snapshot live", snapshotArgs)
+	r.count("volume.move live", moveArgs)
+	r.count("host.drain", api.DrainArgs{Host: "kvm-a"})
+	r.count("host.restore", api.HostRestoreArgs{Host: "kvm-a"})
+	r.count("snapshot.create first", ofVM1("two"))
+	r.count("snapshot.create", ofVM1("three"))
+	r.count("guest.migrate", migrateArgs)
+	r.count("guest.stop", api.StopArgs{Guest: "vm1", Force: true})
+
+	r.volume("vg_san", "vm9", rigSize)
+	define(r.t, r.a, "vm9", 9, Disk{Path: "vm9"})
+	vm9 := api.RegisterArgs{Guest: "vm9"}
+	r.count("guest.register", vm9)
+	r.count("ha.enable", api.HAArgs{Guest: "vm9"})
+	r.count("ha.disable", vm9)
+	r.tag("vg_san/"+model.RecordLV(UUID(9)), model.TagEdited+"kvm-x")
+	r.count("guest.resolve", api.ResolveEditArgs{Guest: "vm9", Keep: api.KeepStored})
+	r.count("guest.unregister", vm9)
+	r.defineOn(r.a, bytes.Replace(XML("vm8", UUID(8)), []byte("</devices>"), []byte("<tpm><backend type='emulator' version='2.0'/></tpm></devices>"), 1))
+	r.count("guest.reset-state", api.ResetStateArgs{Guest: "vm8", TPM: true})
 }

@@ -49,7 +49,7 @@ func (r *rig) manageOn(h *Host, others command.Peers, after func(time.Duration) 
 	})
 	r.managers.Store(h, m)
 	require.NoError(r.t, m.Resume(ctx))
-	within, cancel := context.WithCancel(ctx)
+	within, cancel := context.WithCancel(context.WithValue(ctx, tracedKey{}, true))
 	done := make(chan struct{})
 	go func() {
 		defer close(done)

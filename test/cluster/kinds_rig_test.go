@@ -294,7 +294,7 @@ func (v virtOf) slowly(do func() error) error {
 }
 
 func (v virtOf) JobStats(context.Context, string) (rpc.Job, error) {
-	return rpc.Job{Active: true, Done: 1, Remaining: 2}, nil
+	return rpc.Job{Active: true, Total: 3, Done: 1, Remaining: 2}, nil
 }
 
 func (v virtOf) BlockJob(_ context.Context, uuid, target string) (job rpc.BlockJob, err error) {
@@ -815,4 +815,8 @@ func (r *rig) state(h *Host, name string) string {
 	a, err := h.Engine().StateOf(ctx, v)
 	require.NoError(r.t, err)
 	return a.String()
+}
+
+func (m mortalEngine) RemoveIdle(ctx context.Context, w activation.Work, v model.Volume) (bool, error) {
+	return guarded(m.k, "RemoveIdle", func() (bool, error) { return m.Engine.RemoveIdle(ctx, w, v) })
 }

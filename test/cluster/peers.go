@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"virtlvm/internal/api"
+	"virtlvm/internal/base/view"
 	"virtlvm/internal/peer"
 )
 
@@ -57,7 +58,7 @@ func (n direct) Call(ctx context.Context, from, to, path string, body []byte) ([
 	if !known || n.c.Cut != nil && n.c.Cut(from, to, path) {
 		return nil, unreachable(to)
 	}
-	work, back := n.c.child(ctx, path+" on "+to)
+	work, back := n.c.child(view.With(ctx, nil), path+" on "+to)
 	var routes []api.PeerRoute
 	if n.routes != nil {
 		routes = n.routes(host)

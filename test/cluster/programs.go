@@ -2,6 +2,7 @@ package cluster
 
 import (
 	"context"
+	"strings"
 	"sync"
 
 	"virtlvm/internal/base/run"
@@ -11,6 +12,8 @@ import (
 type programs struct {
 	mu  sync.Mutex
 	ran map[string]int
+	// traced are the command lines that ran on behalf of a traced context.
+	traced []string
 }
 
 // noting is a Runner that notes what it runs.
@@ -27,6 +30,9 @@ func (n notingRunner) Run(ctx context.Context, cmd run.Cmd) (run.Result, error) 
 		n.programs.ran = map[string]int{}
 	}
 	n.programs.ran[cmd.Name]++
+	if ctx.Value(tracedKey{}) != nil {
+		n.programs.traced = append(n.programs.traced, strings.Join(cmd.Argv(), " "))
+	}
 	n.programs.mu.Unlock()
 	return n.Runner.Run(ctx, cmd)
 }
@@ -38,4 +44,15 @@ func (p *programs) take() map[string]int {
 	ran := p.ran
 	p.ran = nil
 	return ran
+}
+
+type tracedKey struct{}
+
+// takeTraced returns the traced command lines since the last call.
+func (p *programs) takeTraced() []string {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	traced := p.traced
+	p.traced = nil
+	return traced
 }

@@ -46,6 +46,7 @@ func vgFields() map[string]field {
 		"vg_tags":             text("VG Tags", func(r row) string { return strings.Join(r.vg.Tags, ",") }),
 		"vg_autoactivation":   text("AutoAct", func(r row) string { return enabled(!r.vg.NoAutoactivation) }),
 		"vg_shared":           text("Shared", func(r row) string { return word(r.vg.shared(), "shared") }),
+		"vg_seqno":            count("Seq", func(r row) int { return r.vg.sequence() }),
 		"vg_size":             size("VSize", func(r row) int64 { return r.vg.Size }),
 		"vg_free":             size("VFree", func(r row) int64 { return r.vg.free() }),
 		"vg_extent_size":      size("Ext", func(row) int64 { return extentSize }),

@@ -2,7 +2,9 @@ package san
 
 import (
 	"fmt"
+	"hash/crc32"
 	"os"
+	"strconv"
 	"strings"
 )
 
@@ -12,15 +14,31 @@ func (c *call) lvremove() int {
 	if !ok {
 		return exitUsage
 	}
-	if len(o.rest) == 0 || o.has("select") {
+	sequence, conditional := strings.CutPrefix(o.last("select"), "vg_seqno=")
+	if len(o.rest) == 0 || o.has("select") && !conditional {
 		return c.noCommand()
 	}
 	yes := o.has("yes") || o.has("force")
-	return c.eachLV(o.rest, vgWrite, func(l *lvCall) int { l.wait(delayMetadata); return l.remove(yes) })
+	return c.eachLV(o.rest, vgWrite, func(l *lvCall) int { l.wait(delayMetadata); return l.remove(yes, sequence) })
 }
 
-func (l *lvCall) remove(yes bool) int {
+// sequence stands in for vg_seqno. It changes with the metadata, but does not count.
+func (vg *vgState) sequence() int {
+	var sum uint32
+	for _, lv := range vg.LVs {
+		for _, text := range append([]string{lv.Name, lv.UUID, strconv.FormatInt(lv.Size, 10)}, lv.Tags...) {
+			sum = crc32.Update(sum, crc32.IEEETable, []byte(text))
+		}
+	}
+	return int(sum>>1) + 1
+}
+
+// remove does nothing if a sequence number is given and the VG has another.
+func (l *lvCall) remove(yes bool, sequence string) int {
 	return l.update(func(st *state, hs *hostState, vg *vgState, lv *lvState) int {
+		if sequence != "" && sequence != strconv.Itoa(vg.sequence()) {
+			return exitOK
+		}
 		if lv.Attr != "" {
 			l.warn("Operation not permitted on hidden LV %s.", l.full())
 			return exitFailed

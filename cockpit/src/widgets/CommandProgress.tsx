@@ -18,7 +18,7 @@ function Bar({ command: { progress, why } }: { command: Command }) {
   const still = (Date.parse(progress?.at ?? "") - Date.parse(progress?.moved ?? "")) / 1000;
   const text = [
     progress?.phase ?? why ?? "working",
-    still >= 30 && `stalled for ${formatDuration(still)}`,
+    still >= 30 && !progress?.left && `stalled for ${formatDuration(still)}`,
     progress?.speed && `${formatSize(progress.speed)}/s`,
     progress?.left && `${formatDuration(progress.left)} left`,
   ]

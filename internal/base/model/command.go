@@ -92,11 +92,11 @@ type Target struct {
 
 // Progress is a sample of a command's progress. The zero value means unknown.
 type Progress struct {
-	Done  int64 `json:"done"`            // bytes
-	Total int64 `json:"total,omitempty"` // bytes; 0: not known. May grow while it runs
-	// Speed in bytes per second; 0: not known, then it is taken from two samples.
-	Speed int64  `json:"speed,omitempty"`
-	Phase string `json:"phase,omitempty"` // current activity, such as "comparing"
+	Done  int64  `json:"done"`            // bytes
+	Total int64  `json:"total,omitempty"` // bytes; 0 if unknown
+	Speed int64  `json:"speed,omitempty"` // bytes per second; 0 if unknown
+	Phase string `json:"phase,omitempty"` // current activity, such as "verifying"
+	Left  int64  `json:"left,omitempty"`  // estimated seconds to the end of the phase; 0 if unknown
 	// At is the time of the sample, and Moved that of the last change of Done or Phase. Their difference reveals a
 	// stall.
 	At    time.Time `json:"at,omitzero"`

@@ -56,7 +56,9 @@ type Volume struct {
 	LockType string // of the VG: "sanlock", "dlm", "none"
 	// VGExtentSize, VGSize and VGFree are in bytes.
 	VGExtentSize, VGSize, VGFree int64
-	SegType                      string // of the first segment: "linear", "striped", "thin", "raid1", ...
+	// VGSequence is the number that LVM increments with each change to the VG's metadata; 0 if it was not read.
+	VGSequence int64
+	SegType    string // of the first segment: "linear", "striped", "thin", "raid1", ...
 	// LeaseOffset is the byte offset of the volume's lease in the VG's lvmlock volume,
 	// 0 for a dlm lock, and -1 where it has none (a thin volume's lock is its pool's).
 	LeaseOffset int64

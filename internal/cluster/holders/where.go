@@ -59,6 +59,21 @@ func (l *Locks) Where(ctx context.Context, name, op, on string) (api.Endpoint, e
 	return l.idleHost(ctx, e, v, hosts)
 }
 
+// Holder returns the other host that alone holds the lock of a volume, or "" if there is none or that is unknown.
+// Unlike Where, it reads nothing but the lock.
+func (l *Locks) Holder(ctx context.Context, name string) string {
+	v, err := l.Catalog.Lookup(ctx, name)
+	if err != nil || !v.HasLock() {
+		return ""
+	}
+	all, _ := l.Leases.HoldersAll(ctx, v.VG, []model.Volume{v})
+	holders := all[v.LockLV]
+	if len(holders) != 1 || holders[0].Self || holders[0].State != model.HostLive {
+		return ""
+	}
+	return holders[0].Host
+}
+
 // holderFor selects the holder that runs the operation. Host is empty if the volume has no holder.
 func (l *Locks) holderFor(e api.Endpoint, seen observedLock, hosts map[int]lease.Host) (api.Endpoint, error) {
 	var sharing []api.LockHost

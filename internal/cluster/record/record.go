@@ -13,8 +13,8 @@ import (
 
 	"virtlvm/internal/api"
 	"virtlvm/internal/base/model"
+	"virtlvm/internal/base/view"
 	"virtlvm/internal/engine/activation"
-	"virtlvm/internal/engine/inventory"
 	"virtlvm/internal/san/lvm"
 )
 
@@ -62,7 +62,7 @@ func (s Store) Read(ctx context.Context, uuid, vg string) (Record, error) {
 
 // Find is Read for a guest that need not be defined. guest is its UUID, or its name when the record was last saved.
 func (s Store) Find(ctx context.Context, guest string) (Record, error) {
-	ctx = inventory.Reusing(ctx)
+	ctx = view.Ensure(ctx)
 	all, err := s.Engine.ManagedVolumes(ctx)
 	if err != nil {
 		return Record{}, err
@@ -146,7 +146,7 @@ func (s Store) read(ctx context.Context, v model.Volume) (rec Record, err error)
 		if !errors.Is(err, errDamaged) && !errors.Is(err, io.ErrUnexpectedEOF) {
 			break
 		}
-		inventory.Reread(ctx)
+		view.Refresh(ctx)
 	}
 	return rec, s.readError(ctx, v, err)
 }

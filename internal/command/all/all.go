@@ -3,10 +3,12 @@
 package all
 
 import (
+	"context"
 	"maps"
 	"slices"
 
 	"virtlvm/internal/api"
+	"virtlvm/internal/base/view"
 	"virtlvm/internal/command"
 	"virtlvm/internal/command/backup"
 	"virtlvm/internal/command/clone"
@@ -40,6 +42,12 @@ func All(d deps.Deps) map[string]command.Kind {
 // PeerRoutes lists the requests that commands on other hosts send to this one.
 // A peer that predates a route answers it with api.KindNotFound, so handlers do not use that kind.
 func PeerRoutes(d deps.Deps) []api.PeerRoute {
-	return slices.Concat(d.PlacementRoutes(), guest.PeerRoutes(d), migrate.PeerRoutes(d), move.PeerRoutes(d), d.Updater().PeerRoutes(),
+	routes := slices.Concat(d.PlacementRoutes(), guest.PeerRoutes(d), migrate.PeerRoutes(d), move.PeerRoutes(d), d.Updater().PeerRoutes(),
 		[]api.PeerRoute{d.Lookup().PeerRoute()})
+	for i, route := range routes {
+		routes[i].Handle = func(ctx context.Context, peer string, decode func(any) error) (any, error) {
+			return route.Handle(view.New(ctx), peer, decode)
+		}
+	}
+	return routes
 }

@@ -40,8 +40,6 @@ type Engine interface {
 	Free(ctx context.Context, w activation.Work, v model.Volume, role model.Role) error
 	Acquire(ctx context.Context, w activation.Work, name string, role model.Role) (model.Volume, error)
 	ReleaseHolds(ctx context.Context, key string) error
-	SaveReports(ctx context.Context)
-	WithSavedReports(ctx context.Context) context.Context
 	Readers(ctx context.Context, root, vg string) func(lv string) storage.Reader
 	Space(ctx context.Context, vg string) (capacity.Group, error)
 	ExtentSize(ctx context.Context, vg string) (extent, free int64, err error)
@@ -56,6 +54,7 @@ type Engine interface {
 	RemoveIncomplete(ctx context.Context, w activation.Work, name string, wipe func(model.Volume) error) error
 	Expendable(ctx context.Context, v model.Volume, removed bool) error
 	Remove(ctx context.Context, w activation.Work, v model.Volume) error
+	RemoveIdle(ctx context.Context, w activation.Work, v model.Volume) (removed bool, err error)
 	Settle(ctx context.Context, uuid string) error
 	ExpectArrival(uuid string, a migration.Arrival)
 	ForgetArrival(uuid string)

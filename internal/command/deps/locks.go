@@ -15,6 +15,7 @@ import (
 type Locks interface {
 	Show(ctx context.Context, volume string) (api.Lock, error)
 	Where(ctx context.Context, volume, op, on string) (api.Endpoint, error)
+	Holder(ctx context.Context, volume string) string
 	Transfer(ctx context.Context, req api.TransferRequest, by string) (api.TransferResult, error)
 }
 

@@ -5,7 +5,6 @@ import (
 
 	"virtlvm/internal/api"
 	"virtlvm/internal/cluster/placement"
-	"virtlvm/internal/engine/inventory"
 	"virtlvm/internal/libvirt/prereq"
 )
 
@@ -20,6 +19,6 @@ func (d Deps) Placement() placement.Local {
 // PlacementRoutes returns the route through which other hosts have this one evaluated.
 func (d Deps) PlacementRoutes() []api.PeerRoute {
 	return []api.PeerRoute{api.NewPeerRoute(placement.Route, func(ctx context.Context, _ string, q placement.Query) ([]placement.Fit, error) {
-		return d.Placement().Evaluate(inventory.Reusing(ctx), q.Guests...), nil
+		return d.Placement().Evaluate(ctx, q.Guests...), nil
 	})}
 }

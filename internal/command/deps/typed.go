@@ -7,8 +7,8 @@ import (
 	"fmt"
 
 	"virtlvm/internal/api"
+	"virtlvm/internal/base/view"
 	"virtlvm/internal/command"
-	"virtlvm/internal/engine/inventory"
 )
 
 // Command is command.Kind and command.Placer with decoded arguments A and a decoded plan P. Cancel and Investigate
@@ -26,7 +26,8 @@ type Command[A, P any] interface {
 	Result(ctx context.Context, c command.Command, p P) any
 }
 
-// Typed adapts a Command to the command framework. Each call reads from LVM only what may have changed.
+// Typed adapts a Command to the command framework. Every call that reads the VGs has a view: the
+// command's, or else one of its own.
 func Typed[A, P any](c Command[A, P]) command.Kind { return typed[A, P]{c} }
 
 type typed[A, P any] struct{ Command[A, P] }
@@ -36,7 +37,7 @@ func (t typed[A, P]) Place(ctx context.Context, args json.RawMessage) (string, e
 	if DecodeArgs(args, &a) != nil {
 		return "", nil // Plan reports it
 	}
-	return t.Command.Place(inventory.Reusing(ctx), a)
+	return t.Command.Place(view.Ensure(ctx), a)
 }
 
 func (t typed[A, P]) Plan(ctx context.Context, args json.RawMessage) (command.Plan, error) {
@@ -44,7 +45,7 @@ func (t typed[A, P]) Plan(ctx context.Context, args json.RawMessage) (command.Pl
 	if err := DecodeArgs(args, &a); err != nil {
 		return command.Plan{}, err
 	}
-	return t.Command.Plan(inventory.Reusing(ctx), a)
+	return t.Command.Plan(view.Ensure(ctx), a)
 }
 
 func (t typed[A, P]) Start(ctx context.Context, c command.Command) error {
@@ -52,7 +53,7 @@ func (t typed[A, P]) Start(ctx context.Context, c command.Command) error {
 	if err := DecodePlan(c, &p); err != nil {
 		return err
 	}
-	return t.Command.Start(inventory.Reusing(ctx), c, p)
+	return t.Command.Start(view.Ensure(ctx), c, p)
 }
 
 func (t typed[A, P]) Status(ctx context.Context, c command.Command) (command.Status, error) {
@@ -68,7 +69,7 @@ func (t typed[A, P]) Finish(ctx context.Context, c command.Command, s command.St
 	if err := DecodePlan(c, &p); err != nil {
 		return command.Verdict{}, err
 	}
-	ctx = inventory.Reusing(ctx)
+	ctx = view.Ensure(ctx)
 	v, err := t.Command.Finish(ctx, c, p, s)
 	if err != nil || v.Outcome != command.Done || v.Answer != nil {
 		return v, err

@@ -9,6 +9,7 @@ import (
 	"syscall"
 
 	"virtlvm/internal/api"
+	"virtlvm/internal/base/model"
 	"virtlvm/internal/command"
 	"virtlvm/internal/command/deps"
 	"virtlvm/internal/command/job"
@@ -182,9 +183,10 @@ func (k Migration) Status(ctx context.Context, c command.Command, p MigrationPla
 	}
 	// libvirt does not respond during a hook or a restart, but the migration continues.
 	if j, err := k.Virt.JobStats(ctx, p.UUID); err == nil && j.Active {
-		s.Progress.Done, s.Progress.Total, s.Progress.Speed = j.Done, j.Done+j.Remaining, j.Speed
+		// The bytes sent say little: they exclude empty pages, and include those that are sent again.
+		s.Progress.Done, s.Progress.Total, s.Progress.Speed = max(0, j.Total-j.Remaining), j.Total, j.Speed
 		if j.Iteration > 1 {
-			s.Progress.Phase = fmt.Sprintf("migrating, pass %d", j.Iteration)
+			s.Progress = model.Progress{Phase: fmt.Sprintf("migrating, pass %d, %s of changed memory to send", j.Iteration, api.FormatSize(j.Remaining)), Speed: j.Speed}
 		}
 	}
 	return s, nil

@@ -48,7 +48,11 @@ func (k volumeImport) Prepare(ctx context.Context, w activation.Work, p plan, ou
 			return nil, err
 		}
 	}
-	to, err := outputs[0].Create(ctx, dest.Spec{Format: p.ToFormat, Size: p.Need})
+	spec := dest.Spec{Format: p.ToFormat, Size: p.Need}
+	if backing, found := (model.Volume{Tags: p.Tags}).HasTagOf(model.TagBacking); found {
+		spec.Tags = []string{model.TagBacking + backing} // from the start, so that a deletion of that volume sees it
+	}
+	to, err := outputs[0].Create(ctx, spec)
 	var files []hostfile.File
 	for _, image := range p.Images {
 		files = append(files, image.Files()...)

@@ -11,7 +11,6 @@ import (
 	"virtlvm/internal/command/deps"
 	"virtlvm/internal/command/guest"
 	"virtlvm/internal/disk/hostfile"
-	"virtlvm/internal/engine/inventory"
 	"virtlvm/internal/libvirt/prereq"
 )
 
@@ -49,7 +48,7 @@ func (r *receiver) place(ctx context.Context, _ string, q placement) ([]replica,
 	if q.VG != "" {
 		place = r.placeVolumes
 	}
-	if err := place(inventory.Reusing(command.WithRoot(ctx, q.ByRoot)), q); err != nil {
+	if err := place(command.WithRoot(ctx, q.ByRoot), q); err != nil {
 		return nil, err
 	}
 	defined, err := r.Definitions()

@@ -65,15 +65,12 @@ func (k deletion) Plan(ctx context.Context, a api.GuestSnapshotArgs) (command.Pl
 		v, _, _ := k.volumeOf(ctx, step.Top) // without it only the progress is missing
 		p.Size = max(p.Size, v.Size)
 	}
-	k.Engine.SaveReports(ctx)
 	rec, err := deps.EncodePlan(p)
 	return command.Plan{Targets: s.targets(), Record: rec, Backend: true}, err
 }
 
 // Start implements deps.Command.
 func (k deletion) Start(ctx context.Context, c command.Command, p deletePlan) error {
-	ctx = k.Engine.WithSavedReports(ctx)
-	defer k.Engine.SaveReports(ctx)
 	s, err := k.open(ctx, c.Key, p.Guest)
 	if err != nil || !p.existsIn(s.Tree) {
 		return err
@@ -96,7 +93,7 @@ func (k deletion) Status(ctx context.Context, c command.Command, p deletePlan) (
 		for _, d := range dom.Disks {
 			if committing(d) && !d.MirrorReady {
 				job, _ := k.Virt.BlockJob(ctx, dom.UUID, d.Target) // without it only the progress is missing
-				return command.Status{Where: command.Running, Progress: model.Progress{Phase: phaseMerge, Done: job.Done, Total: job.End}}, nil
+				return command.Status{Where: command.Running, Progress: model.Progress{Phase: phaseMerge + " " + d.Source.Path, Done: job.Done, Total: job.End}}, nil
 			}
 		}
 	}
@@ -121,7 +118,7 @@ func (k deletion) Cancel(ctx context.Context, c command.Command) error {
 
 // Finish implements deps.Command.
 func (k deletion) Finish(ctx context.Context, c command.Command, p deletePlan, status command.Status) (command.Verdict, error) {
-	v, err := k.resume(k.Engine.WithSavedReports(ctx), c, p, status.Began)
+	v, err := k.resume(ctx, c, p, status.Began)
 	switch {
 	case errors.Is(err, errMerging):
 		return command.Verdict{Outcome: command.NotYet, Reason: err.Error(), Running: true}, nil

@@ -7,9 +7,9 @@ import (
 	"slices"
 
 	"virtlvm/internal/api"
+	"virtlvm/internal/base/view"
 	"virtlvm/internal/command/deps"
 	"virtlvm/internal/disk/chain"
-	"virtlvm/internal/engine/inventory"
 )
 
 // Lister returns the handler of api.RouteSnapshots.
@@ -21,7 +21,7 @@ func (k base) list(ctx context.Context, guest string) ([]api.GuestSnapshot, erro
 	if guest == "" {
 		return nil, deps.BadRequest("no guest was specified")
 	}
-	ctx = inventory.Reusing(ctx)
+	ctx = view.New(ctx)
 	all := []api.GuestSnapshot{}
 	s, err := k.load(ctx, guest)
 	if deps.IsNotFound(err) {
@@ -39,7 +39,7 @@ func (k base) list(ctx context.Context, guest string) ([]api.GuestSnapshot, erro
 		s.Snapshots = append(s.Snapshots, *p.New)
 	}
 	for _, snap := range s.Snapshots {
-		v := view(s.Tree, snap)
+		v := describe(s.Tree, snap)
 		if p == nil {
 			if v.Problem, err = k.damage(ctx, s.Tree, &snap); err != nil {
 				v.Problem = err.Error()
@@ -52,7 +52,7 @@ func (k base) list(ctx context.Context, guest string) ([]api.GuestSnapshot, erro
 	return all, nil
 }
 
-func view(t *chain.Tree, s chain.Snapshot) api.GuestSnapshot {
+func describe(t *chain.Tree, s chain.Snapshot) api.GuestSnapshot {
 	v := api.GuestSnapshot{
 		Name: s.Name, Description: s.Description, Parent: s.Parent, Created: s.Created,
 		Current: s.Name == t.Current, Running: s.Running, Quiesced: s.Quiesced, Problem: s.Damage,

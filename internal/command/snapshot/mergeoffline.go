@@ -81,7 +81,7 @@ func (m *merger) commitOffline(ctx context.Context) error {
 		return err
 	}
 	commit := []string{"qemu-img", "commit", "-p", "-d", "-t", "none", imageName(layers...)}
-	return m.startJob(ctx, phaseMerge, slices.Concat(job.Steps("", before...), []job.Step{{Argv: commit, Phase: phaseMerge, Bytes: m.plan.Size}}, job.Steps("", after...)))
+	return m.startJob(ctx, phaseMerge, slices.Concat(job.Steps("", before...), []job.Step{{Argv: commit, Phase: phaseMerge + " " + m.Top.Volume, Bytes: m.plan.Size}}, job.Steps("", after...)))
 }
 
 // pivoted reports whether libvirt has recorded a pivot in the definition of a guest that has since stopped. The guest

@@ -30,15 +30,12 @@ type switchPlan struct {
 
 func (k switcher) accept(ctx context.Context, s *subject, p switchPlan) (command.Plan, error) {
 	p.Guest, p.UUID, p.VG = s.Guest, s.UUID, s.vg
-	k.Engine.SaveReports(ctx)
 	rec, err := deps.EncodePlan(p)
 	return command.Plan{Targets: s.targets(), Record: rec, Once: true}, cmp.Or(err, s.checkNoDeletion())
 }
 
 // attempt calls do with the record locked, unless the command has already taken effect.
 func (k switcher) attempt(ctx context.Context, c command.Command, p switchPlan, do func(context.Context, *subject) error) error {
-	ctx = k.Engine.WithSavedReports(ctx)
-	defer k.Engine.SaveReports(ctx)
 	s, err := k.open(ctx, c.Key, p.Guest)
 	switch {
 	case err != nil || slices.Contains(s.Commands, c.Key):
@@ -61,7 +58,6 @@ func (switcher) Cancel(context.Context, command.Command) error { return nil }
 
 // Finish implements deps.Command.
 func (k switcher) Finish(ctx context.Context, c command.Command, p switchPlan, status command.Status) (command.Verdict, error) {
-	ctx = k.Engine.WithSavedReports(ctx)
 	s, note, err := k.settleOwn(ctx, c.Key, p)
 	if deps.Retryable(ctx, err) || api.KindOf(err) == api.KindLocking { // as before the lockspace has started
 		return command.Verdict{}, err

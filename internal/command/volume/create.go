@@ -64,9 +64,6 @@ func (k volumeCreate) Plan(ctx context.Context, a api.CreateArgs) (command.Plan,
 			return command.Plan{}, k.NoRoom(ctx, vg, p.Room, free)
 		}
 	}
-	if p.Backing == "" {
-		k.Engine.SaveReports(ctx) // if another host takes the name meanwhile, lvcreate refuses it
-	}
 	rec, err := deps.EncodePlan(p)
 	return command.Plan{Targets: targets, Record: rec}, err
 }

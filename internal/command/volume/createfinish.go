@@ -15,7 +15,6 @@ import (
 
 // Finish implements deps.Command. It resumes after a crash and rolls back after a failure.
 func (k volumeCreate) Finish(ctx context.Context, c command.Command, p createPlan, s command.Status) (command.Verdict, error) {
-	ctx = k.Engine.WithSavedReports(ctx)
 	w := activation.Work{Key: c.Key}
 	out := dest.NewVolume(k.Deps, w, p.Volume)
 	state, v, err := out.State(ctx)

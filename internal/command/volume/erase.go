@@ -17,11 +17,12 @@ import (
 	"virtlvm/internal/command/job"
 	"virtlvm/internal/command/job/step"
 	"virtlvm/internal/engine/activation"
+	"virtlvm/internal/engine/inventory"
 )
 
 // volumeErase implements volume.erase and volume.delete. A job zeroes the volume under an exclusive lock, and the
 // command then releases or removes it. Meanwhile a tag records the offset reached, so that another command on any
-// host can resume.
+// host can resume. The search for dependents covers all VGs, so they are listed together.
 type volumeErase struct {
 	deps.Deps
 	remove bool // it is volume.delete
@@ -52,7 +53,7 @@ func (k volumeErase) Plan(ctx context.Context, args json.RawMessage) (command.Pl
 	if err != nil {
 		return command.Plan{}, err
 	}
-	v, err := k.Engine.Lookup(ctx, p.Volume)
+	v, err := k.Engine.Lookup(inventory.Together(ctx), p.Volume)
 	if err != nil {
 		return command.Plan{}, err
 	}
@@ -123,7 +124,13 @@ func (k volumeErase) mark(ctx context.Context, key string, v model.Volume, at in
 
 // Start implements deps.Command.
 func (k volumeErase) Start(ctx context.Context, c command.Command, p erasePlan) error {
-	v, err := k.Engine.Acquire(ctx, activation.Work{Key: c.Key}, p.Volume, model.RoleWritable)
+	w, together := activation.Work{Key: c.Key}, inventory.Together(ctx)
+	if v, err := k.Engine.Lookup(together, p.Volume); err == nil && !p.Zero && v.ID == p.ID && v.Size == p.Size {
+		if removed, err := k.Engine.RemoveIdle(ctx, w, v); removed || err != nil {
+			return err
+		}
+	}
+	v, err := k.Engine.Acquire(together, w, p.Volume, model.RoleWritable)
 	if err == nil && p.Zero {
 		err = cmp.Or(checkNotScratch(ctx, k.Deps, v), k.Engine.Expendable(ctx, v, k.remove))
 	}
@@ -232,5 +239,5 @@ func (k volumeErase) Place(ctx context.Context, args json.RawMessage) (string, e
 	if err != nil {
 		return "", nil //nolint:nilerr // Plan reports it
 	}
-	return k.HolderOf(ctx, p.Volume), nil
+	return k.Locks.Holder(inventory.Together(ctx), p.Volume), nil
 }

@@ -9,6 +9,7 @@ import (
 
 	"virtlvm/internal/api"
 	"virtlvm/internal/base/model"
+	"virtlvm/internal/base/view"
 	"virtlvm/internal/engine/env"
 	"virtlvm/internal/engine/executor"
 	"virtlvm/internal/engine/hold"
@@ -81,11 +82,12 @@ func (co *Commands) Free(ctx context.Context, w Work, v model.Volume, role model
 	if err != nil || !co.Locks.For(v.VG).Protects(v) {
 		return err
 	}
-	holders, err := co.Locks.Holders(ctx, v)
+	// A listing is cheaper than sanlock's tool, and what it can miss makes Acquire fail.
+	holders, err := co.Locks.HoldersOf(ctx, v.VG, []model.Volume{v}, locking.Hints{Listing: true})
 	if err != nil {
-		return api.NewError(api.KindLocking, fmt.Sprintf("cannot determine who holds %s: %v", v.Name(), err))
+		return err
 	}
-	for _, h := range holders {
+	for _, h := range holders[v.LockLV] {
 		if !h.Self && (h.Mode == model.ModeEX || role.Mode() == model.ModeEX) {
 			return co.Locks.ExplainHeld(ctx, v)
 		}
@@ -94,7 +96,8 @@ func (co *Commands) Free(ctx context.Context, w Work, v model.Volume, role model
 }
 
 // Acquire acquires a volume for a command, requesting it from a host that merely retains it. It is idempotent, and returns
-// the metadata as read under the lock.
+// the metadata as read under the lock. A new exclusive lock empties the command's view, so that every check before an
+// irreversible step reads what is true under that lock.
 func (co *Commands) Acquire(ctx context.Context, w Work, name string, role model.Role) (model.Volume, error) {
 	if err := co.CatchUp(ctx, w); err != nil {
 		return model.Volume{}, err
@@ -104,7 +107,14 @@ func (co *Commands) Acquire(ctx context.Context, w Work, name string, role model
 	if err != nil {
 		return v, err
 	}
-	if err := co.Acquirer.acquireOne(ctx, Request{Owner: w.Owner()}, v, role); err != nil {
+	held := slices.ContainsFunc(co.Holds.HoldsOf(v.ID), func(h model.Hold) bool {
+		return h.Phase == model.PhaseHeld && h.Mode == model.ModeEX
+	})
+	err = co.Acquirer.acquireOne(ctx, Request{Owner: w.Owner()}, v, role)
+	if !held && role.Mode() == model.ModeEX {
+		view.Refresh(ctx)
+	}
+	if err != nil {
 		return v, err
 	}
 	return co.Catalog.Lookup(ctx, name)

@@ -9,6 +9,7 @@ import (
 	"virtlvm/internal/api"
 	"virtlvm/internal/base/batch"
 	"virtlvm/internal/base/model"
+	"virtlvm/internal/base/view"
 	"virtlvm/internal/engine/env"
 	"virtlvm/internal/engine/executor"
 	"virtlvm/internal/engine/health"
@@ -49,7 +50,7 @@ func (lp *LockdProtocol) acquire(ctx context.Context, t Request, vg string, need
 
 // acquireBatch runs one lvchange per mode for all members, and then rolls back those that have failed.
 func (lp *LockdProtocol) acquireBatch(ctx context.Context, vg string, members []*member, before inventory.Observation) {
-	each(inventory.Reusing(ctx), members, func(ctx context.Context, m *member) error { return lp.admit(ctx, vg, m, before) })
+	each(view.New(ctx), members, func(ctx context.Context, m *member) error { return lp.admit(ctx, vg, m, before) })
 	lp.confirmActive(ctx, members)
 	for _, mode := range []model.LockMode{model.ModeEX, model.ModeSH} {
 		lp.lvchange(ctx, "activate", mode, members)
@@ -80,7 +81,7 @@ func (lp *LockdProtocol) acquireBatch(ctx context.Context, vg string, members []
 // recheckBatch does the content check of acquireContended for all members with one listing. A member that does not pass
 // is refused there.
 func (lp *LockdProtocol) recheckBatch(ctx context.Context, vg string, members []*member) {
-	each(inventory.Reusing(ctx), members, func(ctx context.Context, m *member) error {
+	each(view.New(ctx), members, func(ctx context.Context, m *member) error {
 		due := !m.listed.IsZero() && lp.Now().Sub(m.listed) > listingMaxAge
 		if due && lp.Acquirer.recheckContent(ctx, vg, m.needs) == nil {
 			for i := range m.acquired {

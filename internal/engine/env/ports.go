@@ -48,9 +48,10 @@ type LVM interface {
 	VGs(ctx context.Context, names ...string) ([]lvm.VG, error)
 	Inventory(ctx context.Context, vgs ...string) (vols []model.Volume, missing, unlocked []string, err error)
 	Devices() (map[string]lvm.Device, error)
-	Segments(ctx context.Context, vg string) (map[string][]lvm.Extent, error)
 	DeviceSize(lvm.Device) (int64, error)
-	FirstExtents(ctx context.Context, vg string) (map[string]lvm.Extent, error)
+	ExtentStarts(ctx context.Context, vg string) (map[string]int64, error)
+	Placement(ctx context.Context, vg string, starts map[string]int64) (lvm.Placement, error)
+	AllVolumes(ctx context.Context) (vols []model.Volume, unlocked []string, err error)
 	OpenCounts(context.Context) (map[string]int, error)
 	Table(ctx context.Context, device string) (lvm.Table, error)
 }

@@ -61,6 +61,7 @@ func (s *Signals) Ready() bool {
 
 // AwaitReady waits for the first pass.
 func (s *Signals) AwaitReady(ctx context.Context) error {
+	defer api.WaitingFor(ctx, "the initial scan of this host")()
 	select {
 	case <-s.ready:
 	case <-ctx.Done():

@@ -3,6 +3,7 @@
 package executor
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"strings"
@@ -103,9 +104,11 @@ func (ex *Executor) Begin(ctx context.Context, kind string, cmd run.Cmd, targets
 	}
 	ex.Activity.Begin(targets)
 	began := ex.Now()
-	ex.Queues.touch(e.vg)
+	ex.Queues.touch(e.vg, kind == "deactivate")
+	done := api.WaitingFor(ctx, cmd.Name+" on "+cmp.Or(strings.Join(model.Names(targets), ", "), ex.Host))
 	res, rerr := ex.Runner.Run(ctx, cmd)
-	ex.Queues.touch(e.vg)
+	done()
+	ex.Queues.touch(e.vg, kind == "deactivate")
 	e.Res, e.Err = res, lvm.Classify(cmd, res, rerr)
 	var te *run.TimeoutError
 	if errors.As(rerr, &te) {

@@ -27,6 +27,7 @@ func (rm *Remote) Call(ctx context.Context, host, path string, in, out any) erro
 	if !rm.Configured() {
 		return ErrNoPeers
 	}
+	defer api.WaitingFor(ctx, host+" to respond")()
 	began := rm.Now()
 	err := rm.Peers.Call(ctx, host, path, in, out)
 	c := CauseOf(ctx)

@@ -8,6 +8,7 @@ import (
 
 	"virtlvm/internal/api"
 	"virtlvm/internal/base/model"
+	"virtlvm/internal/base/view"
 	"virtlvm/internal/engine/message"
 	"virtlvm/internal/journal"
 )
@@ -78,7 +79,7 @@ func PeerQuery[A any](ctx context.Context, ex *Executor, peer, what string, do f
 	}
 	c := &Cause{Text: "peer " + peer, Record: true}
 	began := ex.Now()
-	answer, err := do(WithCause(ctx, c))
+	answer, err := do(view.New(WithCause(ctx, c)))
 	ex.RecordPeer(context.WithoutCancel(ctx), c, what, began, answer, err)
 	return answer, err
 }

@@ -39,7 +39,7 @@ type vgQueue struct {
 	stuck []*stuck      // oldest first; guarded by Queues.mu
 	// version counts lock acquisitions and the starts and ends of commands. It is guarded by Queues.mu.
 	version  uint64
-	changes  uint64           // counts the starts and ends of commands only
+	changes  uint64           // see Changes
 	watchers map[*func()]bool // see Watch
 }
 
@@ -75,6 +75,7 @@ func (qs *Queues) Lock(ctx context.Context, vg string) (unlock func(), err error
 	default:
 	}
 	defer qs.Watch(ctx, vg)()
+	defer api.WaitingFor(ctx, "another operation on volume group "+vg)()
 	select {
 	case <-q.lock:
 		return qs.locked(vg, q)
@@ -109,8 +110,8 @@ func (qs *Queues) Versions() map[string]uint64 {
 	return all
 }
 
-// touch invalidates earlier observations of a VG.
-func (qs *Queues) touch(vg string) {
+// touch invalidates earlier observations of a VG. A release leaves its listing valid.
+func (qs *Queues) touch(vg string, release bool) {
 	if vg == "" {
 		return
 	}
@@ -118,7 +119,9 @@ func (qs *Queues) touch(vg string) {
 	defer qs.mu.Unlock()
 	q := qs.queue(vg)
 	q.version++
-	q.changes++
+	if !release {
+		q.changes++
+	}
 	for report := range q.watchers {
 		(*report)()
 	}
@@ -137,14 +140,16 @@ func (qs *Queues) Watch(ctx context.Context, vg string) (stop func()) {
 	}
 }
 
-// Changes returns a counter that increases whenever a command on a VG starts or ends.
-func (qs *Queues) Changes(vg string) uint64 {
+// Changes returns a counter for each VG that increases whenever a command starts or ends that may change its metadata,
+// or that acquires a lock.
+func (qs *Queues) Changes() map[string]uint64 {
 	qs.mu.Lock()
 	defer qs.mu.Unlock()
-	if q := qs.vgs[vg]; q != nil {
-		return q.changes
+	all := make(map[string]uint64, len(qs.vgs))
+	for vg, q := range qs.vgs {
+		all[vg] = q.changes
 	}
-	return 0
+	return all
 }
 
 // Check fails if an LVM command hangs on a VG.

@@ -10,7 +10,6 @@ import (
 	"slices"
 	"strings"
 	"sync"
-	"sync/atomic"
 
 	"virtlvm/internal/api"
 	"virtlvm/internal/base/batch"
@@ -29,7 +28,6 @@ type Catalog struct {
 	CatalogDeps
 
 	readers batch.Queue[**Listing]
-	saved   atomic.Pointer[reads]
 
 	mu      sync.Mutex
 	listed  map[string]*Listing // latest listing of each VG
@@ -98,7 +96,12 @@ func (inv *Listing) Unshareable(v model.Volume) string {
 
 // List reads the volumes of a VG. It returns nil if LVM does not see the VG.
 func (ct *Catalog) List(ctx context.Context, vg string) (*Listing, error) {
-	return reuse(ctx, ct, "volumes", vg, func() (*Listing, error) {
+	return shared(ctx, ct, "volumes", vg, func() (*Listing, error) {
+		if ctx.Value(togetherKey{}) != nil {
+			if inv := ct.listAll(ctx)[vg]; inv != nil {
+				return inv, nil
+			}
+		}
 		return batch.Read(ctx, ct.Resumed, &ct.readers, vg, func(ctx context.Context) (*Listing, error) { return ct.list(ctx, vg) })
 	})
 }
@@ -128,14 +131,20 @@ func (ct *Catalog) list(ctx context.Context, vg string) (*Listing, error) {
 	if len(missing) > 0 {
 		return nil, nil //nolint:nilnil // no such VG is an answer, not an error
 	}
-	inv := &Listing{VG: vg, ByName: map[string]model.Volume{}, Unlocked: len(unlocked) > 0}
-	for _, v := range vols {
-		inv.ByName[v.LV], inv.lockType = v, v.LockType
+	var lockType string
+	if len(vols) > 0 {
+		lockType = vols[0].LockType
+	} else if lockType, err = ct.lockTypeOf(ctx, vg); err != nil { // lvs prints nothing for an empty VG
+		return nil, err
 	}
-	if len(vols) == 0 { // lvs prints nothing for an empty VG
-		if inv.lockType, err = ct.lockTypeOf(ctx, vg); err != nil {
-			return nil, err
-		}
+	return ct.register(vg, lockType, vols, len(unlocked) > 0), nil
+}
+
+// register makes volumes the latest listing of their VG.
+func (ct *Catalog) register(vg, lockType string, vols []model.Volume, unlocked bool) *Listing {
+	inv := &Listing{VG: vg, ByName: map[string]model.Volume{}, lockType: lockType, Unlocked: unlocked}
+	for _, v := range vols {
+		inv.ByName[v.LV] = v
 	}
 	ct.Scope.SetLockType(vg, inv.lockType)
 	ct.Scope.SetVolumeCount(vg, len(inv.ByName))
@@ -152,7 +161,21 @@ func (ct *Catalog) list(ctx context.Context, vg string) (*Listing, error) {
 	ct.mu.Lock()
 	defer ct.mu.Unlock()
 	ct.listed[vg] = inv
-	return inv, nil
+	return inv
+}
+
+// Forget takes a removed volume out of the latest listing of its VG, and gives that to the context's view.
+func (ct *Catalog) Forget(ctx context.Context, gone model.Volume) {
+	inv := ct.LastListing(gone.VG)
+	if inv.ByName[gone.LV].ID != gone.ID {
+		return
+	}
+	rest := slices.DeleteFunc(inv.volumes(), func(v model.Volume) bool { return v.ID == gone.ID })
+	for i := range rest {
+		rest[i].VGFree += gone.Size
+	}
+	inv = ct.register(inv.VG, inv.lockType, rest, inv.Unlocked)
+	_, _ = shared(ctx, ct, "volumes", inv.VG, func() (*Listing, error) { return inv, nil })
 }
 
 func (ct *Catalog) lockTypeOf(ctx context.Context, name string) (string, error) {
@@ -174,11 +197,15 @@ func (ct *Catalog) Inventory(ctx context.Context, vg string) ([]model.Volume, er
 	if err != nil || inv == nil {
 		return nil, err
 	}
+	return inv.volumes(), nil
+}
+
+func (inv *Listing) volumes() []model.Volume {
 	all := make([]model.Volume, 0, len(inv.ByName))
 	for _, name := range slices.Sorted(maps.Keys(inv.ByName)) {
 		all = append(all, inv.ByName[name])
 	}
-	return all, nil
+	return all
 }
 
 // Lookup finds a managed volume by "vg/lv".
@@ -269,26 +296,4 @@ func BackingOf(v model.Volume) string {
 func (ct *Catalog) Children(ctx context.Context, v model.Volume) ([]model.Volume, error) {
 	all, err := ct.ManagedVolumes(ctx)
 	return slices.DeleteFunc(all, func(child model.Volume) bool { return BackingOf(child) != v.ID.LV }), err
-}
-
-// ManagedVolumes lists the volumes of all VGs in scope.
-func (ct *Catalog) ManagedVolumes(ctx context.Context) ([]model.Volume, error) {
-	vgs, err := ct.ScopedVGs(ctx, "")
-	if err != nil {
-		return nil, err
-	}
-	var all []model.Volume
-	for _, vg := range vgs {
-		inv, err := ct.List(ctx, vg)
-		if err != nil {
-			return nil, err
-		}
-		if inv == nil {
-			continue
-		}
-		for _, name := range slices.Sorted(maps.Keys(inv.ByName)) {
-			all = append(all, inv.ByName[name])
-		}
-	}
-	return all, nil
 }

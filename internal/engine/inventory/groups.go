@@ -16,27 +16,37 @@ import (
 // Groups lists the VGs of this host. If LVM's global lock is unavailable, for example because a vgremove hangs
 // elsewhere, it lists those with a started lockspace. While a listing hangs, further calls fail immediately.
 func (ct *Catalog) Groups(ctx context.Context) ([]lvm.VG, error) {
-	return reuse(ctx, ct, "groups", "", func() ([]lvm.VG, error) { return ct.groups(ctx) })
+	return shared(ctx, ct, "groups", "", func() ([]lvm.VG, error) { return ct.groups(ctx) })
+}
+
+// hungListing returns the timeout of a listing of all VGs that is still running, or nil.
+func (ct *Catalog) hungListing() *run.TimeoutError {
+	ct.mu.Lock()
+	defer ct.mu.Unlock()
+	if ct.listing != nil {
+		select {
+		case <-ct.listing.Done:
+			ct.listing = nil
+		default:
+		}
+	}
+	return ct.listing
+}
+
+func (ct *Catalog) setHungListing(timeout *run.TimeoutError) {
+	ct.mu.Lock()
+	defer ct.mu.Unlock()
+	ct.listing = timeout
 }
 
 func (ct *Catalog) groups(ctx context.Context) ([]lvm.VG, error) {
-	ct.mu.Lock()
-	hangs := ct.listing
-	ct.mu.Unlock()
-	if hangs != nil {
-		select {
-		case <-hangs.Done:
-		default:
-			return nil, hangs
-		}
+	if hung := ct.hungListing(); hung != nil {
+		return nil, hung
 	}
 	all, err := ct.LVM.VGs(ctx)
 	ct.Health.Set("volume groups", err)
-	var timeout *run.TimeoutError
-	_ = errors.As(err, &timeout) // nil for other errors
-	ct.mu.Lock()
-	ct.listing = timeout
-	ct.mu.Unlock()
+	timeout, _ := errors.AsType[*run.TimeoutError](err)
+	ct.setHungListing(timeout)
 	if !withoutGlobalLock(err) {
 		return all, err
 	}

@@ -4,9 +4,11 @@ package locking
 
 import (
 	"context"
+	"maps"
 	"time"
 
 	"virtlvm/internal/base/model"
+	"virtlvm/internal/base/view"
 	"virtlvm/internal/engine/env"
 	"virtlvm/internal/san/lease"
 )
@@ -72,7 +74,12 @@ func (lk *Locks) Source(vg string) string { return lk.For(vg).Capabilities().Sou
 
 // Hosts returns the hosts that share a VG, by host ID.
 func (lk *Locks) Hosts(ctx context.Context, vg string) (map[int]lease.Host, error) {
-	return lk.For(vg).Hosts(ctx, vg)
+	type key struct {
+		locks *Locks
+		vg    string
+	}
+	hosts, err := view.Read(ctx, key{lk, vg}, view.Stamp{At: lk.Uptime()}, func() (map[int]lease.Host, error) { return lk.For(vg).Hosts(ctx, vg) })
+	return maps.Clone(hosts), err
 }
 
 // Holders returns the hosts that hold the lock of a volume.

@@ -10,6 +10,7 @@ import (
 
 	"virtlvm/internal/api"
 	"virtlvm/internal/base/model"
+	"virtlvm/internal/base/view"
 	"virtlvm/internal/engine/env"
 	"virtlvm/internal/engine/health"
 	"virtlvm/internal/san/lease"
@@ -93,6 +94,7 @@ func (cl *Cluster) Off(ctx context.Context, host string) bool {
 
 // lockspaces returns the hosts by VG and host ID. With an error, the result is partial.
 func (cl *Cluster) lockspaces(ctx context.Context) (map[string]map[int]lease.Host, error) {
+	ctx = view.Ensure(ctx)
 	known := cl.Scope.VGs()
 	byVG := map[string]map[int]lease.Host{}
 	var failed error

@@ -9,9 +9,9 @@ import (
 
 	"virtlvm/internal/api"
 	"virtlvm/internal/base/model"
+	"virtlvm/internal/base/view"
 	"virtlvm/internal/engine/activation"
 	"virtlvm/internal/engine/executor"
-	"virtlvm/internal/engine/inventory"
 	"virtlvm/internal/engine/message"
 	"virtlvm/internal/journal"
 	"virtlvm/internal/san/lvm"
@@ -78,7 +78,7 @@ func (ed *Editor) ChangeTags(ctx context.Context, v model.Volume, add, del []str
 // command holds it and that it is closed. An error of kind unknown means that the size no longer matches v or that LVM
 // is still running.
 func (ed *Editor) Resize(ctx context.Context, w activation.Work, v model.Volume, size int64) error {
-	inventory.Reread(ctx)
+	view.Refresh(ctx)
 	ctx = w.Context(ctx)
 	now, unlock, err := ed.lockForChange(ctx, v)
 	if err != nil {

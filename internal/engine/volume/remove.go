@@ -1,6 +1,7 @@
 package volume
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -8,6 +9,8 @@ import (
 
 	"virtlvm/internal/api"
 	"virtlvm/internal/base/model"
+	"virtlvm/internal/base/run"
+	"virtlvm/internal/base/view"
 	"virtlvm/internal/engine/activation"
 	"virtlvm/internal/engine/executor"
 	"virtlvm/internal/engine/hold"
@@ -27,12 +30,15 @@ func (ed *Editor) Remove(ctx context.Context, w activation.Work, v model.Volume)
 	if err != nil {
 		return err
 	}
+	// The exclusive lock keeps others out until the volume is gone.
+	if now, err = ed.Commands.Acquire(ctx, w, v.Name(), model.RoleWritable); err != nil {
+		return err
+	}
 	if err := ed.Inspector.Expendable(ctx, now, true); err != nil {
 		return err
 	}
-	inventory.Reread(ctx)
-	// The exclusive lock keeps others out until the volume is gone.
-	if now, err = ed.Commands.Acquire(ctx, w, v.Name(), model.RoleWritable); err != nil {
+	view.Refresh(ctx) // a tag can be changed without the volume's lock
+	if now, err = ed.Catalog.Lookup(ctx, v.Name()); err != nil {
 		return err
 	}
 	if !slices.Equal(now.Tags, v.Tags) {
@@ -43,6 +49,36 @@ func (ed *Editor) Remove(ctx context.Context, w activation.Work, v model.Volume)
 	}
 	ed.Log.Info("removed a volume", "volume", v.Name(), "uuid", v.ID.LV, "command", w.Key)
 	return ed.removed(ctx, w)
+}
+
+// RemoveIdle removes an expendable volume without activating it, which would take longer than the removal. lvremove
+// acquires the volume's lock itself, and acts only if the VG is unchanged since v was listed. After any obstacle
+// the volume remains: the caller then acquires it and calls Remove, which explains the refusal.
+func (ed *Editor) RemoveIdle(ctx context.Context, w activation.Work, v model.Volume) (removed bool, _ error) {
+	if v.VGSequence == 0 || !ed.Commands.Locks.For(v.VG).Capabilities().Lockd || len(ed.Holds.HoldsOf(v.ID)) > 0 {
+		return false, nil
+	}
+	ctx = w.Context(ctx)
+	if ed.Scope.CheckMutable(v.VG) != nil || ed.Inspector.Expendable(ctx, v, true) != nil {
+		return false, nil
+	}
+	unlock, err := ed.Queues.Lock(ctx, v.VG)
+	if err != nil {
+		return false, err
+	}
+	defer unlock()
+	devices, err := ed.Inspector.LVM.Devices()
+	if _, active := devices[v.ID.DMUUID()]; err != nil || active || len(ed.Holds.HoldsOf(v.ID)) > 0 {
+		return false, err
+	}
+	remains, err := ed.lvremove(context.WithoutCancel(ctx), v, lvm.RemoveUnchangedCmd(v.Name(), v.VGSequence))
+	if remains {
+		return false, nil
+	}
+	if err == nil {
+		ed.Log.Info("removed a volume", "volume", v.Name(), "uuid", v.ID.LV, "command", w.Key)
+	}
+	return err == nil, err
 }
 
 // RemoveIncomplete removes an incomplete volume that the command created, if it exists. The volume must carry the command's
@@ -75,7 +111,7 @@ func (ed *Editor) RemoveIncomplete(ctx context.Context, w activation.Work, name 
 	if err := ed.Inspector.unreferenced(ctx, v); err != nil {
 		return err
 	}
-	inventory.Reread(ctx)
+	view.Refresh(ctx)
 	// The exclusive lock keeps others out until the volume is gone.
 	if v, err = ed.Commands.Acquire(ctx, w, name, model.RoleMirror); err != nil {
 		return err
@@ -144,22 +180,30 @@ func (ed *Editor) remove(ctx context.Context, w activation.Work, v model.Volume,
 	if err := ed.soleUser(ctx, w, v); err != nil {
 		return err
 	}
-	e, err := ed.Executor.Begin(ctx, "remove", lvm.RemoveCmd(v.Name()), []model.Volume{v}, journal.HoldChange{}, executor.Journalled)
+	_, err = ed.lvremove(ctx, v, lvm.RemoveCmd(v.Name()))
+	return err
+}
+
+// lvremove runs cmd, and reads the VG again unless LVM names the volume as removed. remains is set if it certainly
+// still exists. The caller holds the VG lock.
+func (ed *Editor) lvremove(ctx context.Context, v model.Volume, cmd run.Cmd) (remains bool, _ error) {
+	e, err := ed.Executor.Begin(ctx, "remove", cmd, []model.Volume{v}, journal.HoldChange{}, executor.Journalled)
 	if err != nil {
-		return err
+		return false, err
 	}
-	_, found, err = ed.Catalog.FindLocked(ctx, v.VG, v.LV)
-	ed.Executor.Finish(ctx, e, err == nil && !found, outcome(v.Name(), found))
-	if err == nil && found {
-		err = e.Err
-		if err == nil {
-			err = errors.New("LVM reported success, but the volume still exists")
-		}
+	if e.Err == nil && lvm.ReportsRemoval(e.Res, v.LV) {
+		ed.Catalog.Forget(ctx, v)
+	} else {
+		_, remains, err = ed.Catalog.FindLocked(ctx, v.VG, v.LV)
+	}
+	ed.Executor.Finish(ctx, e, err == nil && !remains, outcome(v.Name(), remains))
+	if remains {
+		err = cmp.Or(e.Err, errors.New("LVM reported success, but the volume still exists"))
 	}
 	if err != nil {
-		return api.NewError(executor.KindOf(err), fmt.Sprintf("cannot remove %s: %v", v.Name(), err))
+		err = api.NewError(executor.KindOf(err), fmt.Sprintf("cannot remove %s: %v", v.Name(), err))
 	}
-	return nil
+	return remains, err
 }
 
 // soleUser returns nil if only the command holds the volume and nothing has it open.

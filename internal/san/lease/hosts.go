@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"virtlvm/internal/base/model"
+	"virtlvm/internal/base/view"
 )
 
 // Host is a host of a lockspace as this host's sanlock sees it.
@@ -43,23 +44,31 @@ const (
 //
 // It returns an error of kind locking if the lockspace is not started or sanlock is not running.
 func (r *Reader) Hosts(ctx context.Context, vg string) (map[int]Host, error) {
-	hosts, err := r.hosts(ctx, vg)
+	hosts, err := r.sharedHosts(ctx, vg)
 	if err != nil {
 		return nil, wrapError(err, "cannot read the hosts of volume group %s", vg)
 	}
 	return hosts, nil
 }
 
-func (r *Reader) hosts(ctx context.Context, vg string) (map[int]Host, error) {
-	at := r.monotonic()
+// sharedHosts takes sanlock's reports from the context's view, if it has them.
+func (r *Reader) sharedHosts(ctx context.Context, vg string) (map[int]Host, error) {
+	// The time of the view's first report.
+	at, _ := view.Read(ctx, r, view.Stamp{At: r.monotonic()}, func() (time.Duration, error) { return r.monotonic(), nil })
 	hosts, err := r.readHosts(ctx, vg)
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	delete(r.known, vg)
-	if err == nil {
+	if err != nil {
+		delete(r.known, vg)
+	} else if at >= r.known[vg].at {
 		r.known[vg] = knownHosts{maps.Clone(hosts), at}
 	}
 	return hosts, err
+}
+
+// hosts reads the table anew, whatever the context's view contains, because it must be newer than a lease.
+func (r *Reader) hosts(ctx context.Context, vg string) (map[int]Host, error) {
+	return r.sharedHosts(view.With(ctx, nil), vg)
 }
 
 // knownHosts is the cached host table of a lockspace, with the time it was read.
@@ -75,8 +84,19 @@ func (k knownHosts) names(h model.Holder, now, age time.Duration) bool {
 	return ok && host.Gen == h.Gen && host.Name != "" && (host.Self || host.State == model.HostLive && now-k.at <= age)
 }
 
+// status runs a "sanlock client" action that reports all lockspaces, once per view.
+func (r *Reader) status(ctx context.Context, args ...string) (string, error) {
+	type key struct {
+		reader *Reader
+		action string
+	}
+	return view.Read(ctx, key{r, args[0]}, view.Stamp{At: r.monotonic()}, func() (string, error) {
+		return r.sanlock(ctx, append([]string{"client"}, args...)...)
+	})
+}
+
 func (r *Reader) readHosts(ctx context.Context, vg string) (map[int]Host, error) {
-	out, err := r.sanlock(ctx, "client", "host_status", "-D")
+	out, err := r.status(ctx, "host_status", "-D")
 	if err != nil {
 		return nil, err
 	}
@@ -84,7 +104,7 @@ func (r *Reader) readHosts(ctx context.Context, vg string) (map[int]Host, error)
 	if err != nil {
 		return nil, err
 	}
-	if out, err = r.sanlock(ctx, "client", "gets", "-h", "1"); err != nil {
+	if out, err = r.status(ctx, "gets", "-h", "1"); err != nil {
 		return nil, err
 	}
 	seen, err := parseGets(out, lockspacePrefix+vg)

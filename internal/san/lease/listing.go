@@ -15,7 +15,7 @@ import (
 func (r *Reader) List(ctx context.Context, vg string, offsets map[string]int64) (map[string][]model.Holder, error) {
 	rest := maps.Clone(offsets) // after a timeout, the reads outlive this call
 	found, err := withDisk(ctx, r, vg, func(ctx context.Context, disk leaseDisk) (map[string][]model.Holder, error) {
-		hosts, err := r.hosts(ctx, vg)
+		hosts, err := r.sharedHosts(ctx, vg)
 		if err != nil {
 			return nil, wrapError(err, "cannot determine whether the lock holders in %s are alive", vg)
 		}

@@ -20,39 +20,19 @@ type Extent struct {
 // firstDevice matches the first entry of the field "devices": "/dev/sdb(17)".
 var firstDevice = regexp.MustCompile(`^(/.+?)\((\d+)\)`)
 
-// FirstExtents locates the start of each volume of a VG, by LV name. A VG that does not exist has no volumes.
-func (l *LVM) FirstExtents(ctx context.Context, vg string) (map[string]Extent, error) {
-	starts, err := l.extentStarts(ctx, vg)
-	if err != nil {
-		return nil, err
-	}
-	segments, err := l.reportRows(ctx, "lvs", "lv_name,origin,segtype,seg_start,stripe_size,vg_extent_size,devices", vg)
-	if err != nil {
-		return nil, err
-	}
-	extents := map[string]Extent{}
-	for _, r := range segments {
-		start, err := r.bytes("seg_start")
-		if err == nil && start == 0 {
-			extents[r.text("lv_name")], err = firstExtent(r, starts)
-		}
-		if err != nil {
-			return nil, badRow("lvs", err)
-		}
-	}
-	return extents, nil
+// Placement locates the volumes of a VG on its physical volumes, by LV name.
+type Placement struct {
+	First    map[string]Extent   // the start of each volume
+	Segments map[string][]Extent // all areas of each linear volume, in order
 }
 
-// Segments locates all areas of each linear volume of a VG, in order, by LV name. It omits other volumes.
-func (l *LVM) Segments(ctx context.Context, vg string) (map[string][]Extent, error) {
-	starts, err := l.extentStarts(ctx, vg)
-	if err != nil {
-		return nil, err
-	}
+// Placement locates the volumes of a VG. starts is the result of ExtentStarts. A VG that does not exist has no volumes.
+func (l *LVM) Placement(ctx context.Context, vg string, starts map[string]int64) (Placement, error) {
 	rows, err := l.reportRows(ctx, "lvs", "lv_name,origin,segtype,seg_start,seg_size,stripe_size,vg_extent_size,devices", vg)
 	if err != nil {
-		return nil, err
+		return Placement{}, err
 	}
+	p := Placement{map[string]Extent{}, map[string][]Extent{}}
 	byStart, other := map[string]map[int64]Extent{}, map[string]bool{}
 	for _, r := range rows {
 		name := r.text("lv_name")
@@ -60,7 +40,10 @@ func (l *LVM) Segments(ctx context.Context, vg string) (map[string][]Extent, err
 		start, startErr := r.bytes("seg_start")
 		size, sizeErr := r.bytes("seg_size")
 		if err := errors.Join(err, startErr, sizeErr); err != nil {
-			return nil, badRow("lvs", err)
+			return Placement{}, badRow("lvs", err)
+		}
+		if start == 0 {
+			p.First[name] = area
 		}
 		if byStart[name] == nil {
 			byStart[name] = map[int64]Extent{}
@@ -68,20 +51,19 @@ func (l *LVM) Segments(ctx context.Context, vg string) (map[string][]Extent, err
 		byStart[name][start] = Extent{area.Device, area.Offset, size}
 		other[name] = other[name] || area.Device == "" || r.text("segtype") != "linear"
 	}
-	segments := map[string][]Extent{}
 	for name, areas := range byStart {
 		if other[name] {
 			continue
 		}
 		for _, start := range slices.Sorted(maps.Keys(areas)) {
-			segments[name] = append(segments[name], areas[start])
+			p.Segments[name] = append(p.Segments[name], areas[start])
 		}
 	}
-	return segments, nil
+	return p, nil
 }
 
-// extentStarts returns the offset of the first extent on each physical volume of a VG.
-func (l *LVM) extentStarts(ctx context.Context, vg string) (map[string]int64, error) {
+// ExtentStarts returns the offset of the first extent on each physical volume of a VG.
+func (l *LVM) ExtentStarts(ctx context.Context, vg string) (map[string]int64, error) {
 	pvs, err := l.reportRows(ctx, "vgs", "pv_name,pe_start", vg)
 	if err != nil {
 		return nil, err

@@ -82,6 +82,18 @@ func (l *LVM) Inventory(ctx context.Context, vgs ...string) (vols []model.Volume
 	return vols, missing, readUnlocked(string(res.Stderr)), nil
 }
 
+// AllVolumes reads every visible VG with one lvs call, for which LVM acquires its global lock. unlocked is as for
+// Inventory.
+func (l *LVM) AllVolumes(ctx context.Context) (vols []model.Volume, unlocked []string, err error) {
+	cmd := reportCmd("lvs", lvFields+",vg_seqno")
+	res, err := l.runner.Run(ctx, cmd)
+	res = withLog(res)
+	if err = Classify(cmd, res, err); err == nil {
+		vols, err = parseVolumes(res)
+	}
+	return vols, readUnlocked(string(res.Stderr)), err
+}
+
 func parseVolumes(res run.Result) ([]model.Volume, error) {
 	rep, err := parseReport("lvs", res.Stdout)
 	if err != nil {
@@ -101,6 +113,7 @@ func parseVolumes(res run.Result) ([]model.Volume, error) {
 			vol.VGExtentSize, _ = r.bytes("vg_extent_size") // a start does not depend on these
 			vol.VGSize, _ = r.bytes("vg_size")
 			vol.VGFree, _ = r.bytes("vg_free")
+			vol.VGSequence, _ = strconv.ParseInt(r.text("vg_seqno"), 10, 64)
 			// The segment type makes LVM print a row for each segment of a volume.
 			if !seen[vol.ID] {
 				seen[vol.ID] = true

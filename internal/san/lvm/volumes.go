@@ -1,6 +1,7 @@
 package lvm
 
 import (
+	"bytes"
 	"fmt"
 	"strconv"
 
@@ -28,6 +29,18 @@ func CreateCmd(name string, size int64, tags ...string) run.Cmd {
 // is open here or locked elsewhere.
 func RemoveCmd(name string) run.Cmd {
 	return run.Cmd{Name: "lvremove", Args: []string{"-y", name}, Err: CheckName(name)}
+}
+
+// RemoveUnchangedCmd is RemoveCmd on the condition that the metadata of the VG still has a sequence number. LVM tests
+// that under the VG's lock, and otherwise exits with 0 and removes nothing.
+func RemoveUnchangedCmd(name string, sequence int64) run.Cmd {
+	return run.Cmd{Name: "lvremove", Args: []string{"-y", "-S", fmt.Sprint("vg_seqno=", sequence), name}, Err: CheckName(name)}
+}
+
+// ReportsRemoval reports whether lvremove has announced the removal of a volume, which it does after the commit of the
+// metadata. A configuration can silence that message.
+func ReportsRemoval(res run.Result, lv string) bool {
+	return bytes.Contains(res.Stdout, fmt.Appendf(nil, "Logical volume %q successfully removed", lv))
 }
 
 // TagCmd returns the lvchange that adds and deletes tags of volume "vg/lv". It changes only metadata, needs no volume

@@ -6,16 +6,25 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"strconv"
 	"strings"
 	"time"
 
 	"virtlvm/internal/api"
 	"virtlvm/internal/backup/backupdir"
 	"virtlvm/internal/base/model"
+	"virtlvm/internal/disk/qemuimg"
 )
 
 func (h Host) backupReader() backupdir.Reader {
 	return backupdir.Reader{FS: h.Files, Secrets: h.Secrets, Progress: h.Stdout}
+}
+
+// share locks a directory whose backups the step is about to verify.
+func (h Host) share(ctx context.Context, r backupdir.Repo) (release func()) {
+	qemuimg.Announce(h.Stdout, "waiting for a prune of "+strconv.Quote(r.Path), 0)
+	defer qemuimg.Announce(h.Stdout, "verifying checksums", 0)
+	return r.Share(ctx)
 }
 
 type verifyBackups struct {
@@ -33,7 +42,7 @@ func (s *verifyBackups) run(ctx context.Context, h Host) error {
 	var result api.BackupVerifyResult
 	var problems []string
 	for _, dir := range s.Dirs {
-		n, err := s.verify(ctx, backupdir.Repo{FS: h.Files, Path: dir})
+		n, err := s.verify(ctx, h, backupdir.Repo{FS: h.Files, Path: dir})
 		if result.Verified += n; err != nil {
 			problems = append(problems, err.Error())
 		}
@@ -47,8 +56,8 @@ func (s *verifyBackups) run(ctx context.Context, h Host) error {
 	return json.NewEncoder(h.Stdout).Encode(result)
 }
 
-func (s *verifyBackups) verify(ctx context.Context, r backupdir.Repo) (n int, err error) {
-	defer r.Share(ctx)()
+func (s *verifyBackups) verify(ctx context.Context, h Host, r backupdir.Repo) (n int, err error) {
+	defer h.share(ctx, r)()
 	ids := []string{s.ID}
 	if s.ID == "" {
 		if ids, err = r.IDs(ctx); err != nil {
@@ -101,7 +110,7 @@ func (s *RestoreBackup) Step() []string { return commandLine("restore-backup", s
 
 func (s *RestoreBackup) run(ctx context.Context, h Host) error {
 	r := backupdir.Repo{FS: h.Files, Path: s.Dir}
-	defer r.Share(ctx)()
+	defer h.share(ctx, r)()
 	b, err := r.Checker(backupdir.Contents).Open(ctx, s.ID)
 	if err != nil {
 		return err

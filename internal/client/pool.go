@@ -6,6 +6,7 @@ import (
 	"encoding/json"
 	"fmt"
 	"io"
+	"maps"
 	"net"
 	"net/http"
 	"net/http/httptrace"
@@ -16,26 +17,25 @@ import (
 	"virtlvm/internal/base/version"
 )
 
-// maxAnswer bounds what is read of an answer: far above 100,000 volumes, and a wrong
-// program behind the socket cannot fill the memory.
+// maxAnswer limits the size of a response. It is far above that for 100,000 volumes.
 const maxAnswer = 256 << 20
 
-// door is a pool of connections to the first of some sockets that can be opened.
-type door struct {
+// pool contains the connections to the first of several sockets that can be opened.
+type pool struct {
 	sockets []string
 	where   string // "", or " on HOST" where the daemon is another host's
 	http    *http.Client
 }
 
-func newDoor(sockets []string) *door {
-	d := &door{sockets: sockets}
+func newPool(sockets []string) *pool {
+	d := &pool{sockets: sockets}
 	d.open(d.dial)
 	return d
 }
 
-// newRemoteDoor is a pool of connections to the daemon of another host.
-func newRemoteDoor(dial func(context.Context) (net.Conn, error), name string) *door {
-	d := &door{where: " on " + name}
+// newRemotePool connects to the daemon of another host.
+func newRemotePool(dial func(context.Context) (net.Conn, error), name string) *pool {
+	d := &pool{where: " on " + name}
 	d.open(func(ctx context.Context, _, _ string) (net.Conn, error) {
 		conn, err := dial(ctx)
 		if err != nil {
@@ -46,7 +46,7 @@ func newRemoteDoor(dial func(context.Context) (net.Conn, error), name string) *d
 	return d
 }
 
-func (d *door) open(dial func(ctx context.Context, network, addr string) (net.Conn, error)) {
+func (d *pool) open(dial func(ctx context.Context, network, addr string) (net.Conn, error)) {
 	d.http = &http.Client{
 		Transport: &http.Transport{DialContext: dial, DisableCompression: true},
 		// The daemon never redirects; following one would leave the socket.
@@ -63,9 +63,8 @@ type dialError struct {
 func (e *dialError) Error() string { return fmt.Sprintf("cannot connect to %s: %v", e.socket, e.err) }
 func (e *dialError) Unwrap() error { return e.err }
 
-// dial opens the first socket that lets us in. The first failure is the one to report:
-// it is about the socket that an administrator is meant to use.
-func (d *door) dial(ctx context.Context, _, _ string) (net.Conn, error) {
+// dial connects to the first socket that accepts. It reports the first failure, which concerns the main socket.
+func (d *pool) dial(ctx context.Context, _, _ string) (net.Conn, error) {
 	var first error
 	for _, socket := range d.sockets {
 		var dialer net.Dialer
@@ -81,19 +80,20 @@ func (d *door) dial(ctx context.Context, _, _ string) (net.Conn, error) {
 }
 
 func get[T any](ctx context.Context, c *Client, route string, query url.Values) (T, error) {
-	return roundTrip[T](ctx, c.look, http.MethodGet, route, query, nil)
+	return roundTrip[T](ctx, c.read, http.MethodGet, route, query, nil, nil)
 }
 
 func post[T any](ctx context.Context, c *Client, route string, body any) (T, error) {
-	return roundTrip[T](ctx, c.change, http.MethodPost, route, nil, body)
+	return roundTrip[T](ctx, c.write, http.MethodPost, route, nil, nil, body)
 }
 
-func roundTrip[T any](ctx context.Context, d *door, method, route string, query url.Values, body any) (T, error) {
+func roundTrip[T any](ctx context.Context, d *pool, method, route string, query url.Values, header http.Header, body any) (T, error) {
 	var out T
 	req, err := newRequest(ctx, method, route, query, body)
 	if err != nil {
 		return out, api.NewError(api.KindInternal, fmt.Sprintf("cannot build the request: %v", err))
 	}
+	maps.Copy(req.Header, header)
 	// Nothing is sent without a connection, and another is taken only where nothing was written
 	// to the last.
 	changed := false

@@ -1,0 +1,37 @@
+package view
+
+import (
+	"context"
+	"errors"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/assert"
+)
+
+func TestRead(t *testing.T) {
+	reads := 0
+	read := func(ctx context.Context, key string, now Stamp) int {
+		n, _ := Read(ctx, key, now, func() (int, error) { reads++; return reads, nil })
+		return n
+	}
+	assert.Equal(t, 1, read(t.Context(), "a", Stamp{}))
+	assert.Equal(t, 2, read(t.Context(), "a", Stamp{}), "nothing is shared without a view")
+
+	ctx := New(t.Context())
+	assert.Equal(t, 3, read(ctx, "a", Stamp{}))
+	assert.Equal(t, 3, read(Ensure(ctx), "a", Stamp{At: time.Second}))
+	assert.Equal(t, 4, read(ctx, "b", Stamp{}))
+	assert.Equal(t, 5, read(ctx, "a", Stamp{Version: 1}), "this host has changed it")
+	assert.Equal(t, 6, read(ctx, "a", Stamp{Version: 1, At: maxAge}), "it is too old")
+	assert.Equal(t, 7, read(With(ctx, nil), "b", Stamp{}))
+	Refresh(ctx)
+	assert.Equal(t, 8, read(ctx, "b", Stamp{}))
+
+	_, err := Read(ctx, "c", Stamp{}, func() (int, error) { return 0, errors.New("timeout") })
+	assert.Error(t, err)
+	assert.Equal(t, 9, read(ctx, "c", Stamp{}), "an error is not kept")
+
+	_, _ = Read(ctx, "d", Stamp{}, func() (int, error) { Refresh(ctx); return 0, nil })
+	assert.Equal(t, 10, read(ctx, "d", Stamp{}), "the read started before the refresh")
+}
