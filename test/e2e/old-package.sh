@@ -1,8 +1,8 @@
 #!/bin/bash
-# Prints the path of the .deb of the previous release, which the package suite upgrades from.
+# Prints the path of the .deb of the release that the package suite upgrades from: the commit E2E_OLD, or the latest.
 # It is built from the git history once and cached under XDG_CACHE_HOME.
 set -euo pipefail
-commit=553d5dd66884915f6d4733a0817ad6158abafbc7
+commit=${E2E_OLD:-5282abb}
 version=0.0.1 # older than every other build; the scenarios recognize the package by it
 repo=$(cd "$(dirname "$0")/../.." && pwd)
 cache=${XDG_CACHE_HOME:-$HOME/.cache}/virtlvm-e2e
@@ -10,7 +10,7 @@ deb=$cache/virtlvm-$commit.deb
 
 if [ ! -s "$deb" ]; then
     git -C "$repo" cat-file -e "$commit^{commit}" 2>/dev/null || {
-        echo "e2e: cannot build the previous release: commit ${commit:0:7} is not in the git history of $repo;" \
+        echo "e2e: cannot build the old release: commit ${commit:0:7} is not in the git history of $repo;" \
             "in a shallow clone, run 'git fetch --unshallow'" >&2
         exit 1
     }

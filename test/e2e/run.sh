@@ -13,6 +13,7 @@
 #   STEPS=N, SEED=N        length (default 150) and seed (default 1) of the soak suite; REPLAY=SEQUENCE replaces them
 #   E2E_LOGS=DIR           evidence of failures (default test/e2e/logs)
 #   E2E_PACKAGES=DIR       with new.deb and new.rpm, to use in place of `make packages`
+#   E2E_OLD=COMMIT         release that the package suite upgrades from (default: the latest)
 #   E2E_TIMEOUT=DURATION   bound of the whole run, as Go writes it
 #   E2E_HOLD=1             keep the hosts up afterwards until an interrupt
 #   E2E_ATTACH=DIR         run on the hosts that another run holds, with the build installed there

@@ -27,6 +27,7 @@ func TestPackage(t *testing.T) {
 	run(t,
 		scenario{"install_adopts", installAdopts, false},
 		scenario{"upgrade_running", upgradeRunning, false},
+		scenario{"upgrade_commands", upgradeCommands, false},
 		scenario{"two_versions", twoVersions, true},
 		scenario{"remove_running", removeRunning, false},
 		scenario{"own_hook_kept", ownHookKept, false},
@@ -51,6 +52,9 @@ func (e *env) install(deb string) string {
 	out, err := e.a.InstallDeb(e.ctx, deb)
 	require.NoError(e, err)
 	e.Logf("dpkg -i:\n%s", out)
+	if strings.Contains(out, "Run: systemctl reload libvirtd") { // an idle libvirtd exits, and may have restarted without a hook
+		e.must(e.a, "systemctl reload libvirtd")
+	}
 	return out
 }
 
@@ -86,10 +90,10 @@ func installAdopts(e *env) {
 	e.released(v)
 }
 
-// oldVersion is the version that old-package.sh gives the previous release.
+// oldVersion is the version that old-package.sh gives the old release.
 const oldVersion = "0.0.1"
 
-// installOld gives A the previous release with a journal that this release has created. The
+// installOld gives A the old release with a journal that this release has created. The
 // returned function upgrades A again, once; defer it so that a failure also ends on the new build.
 func (e *env) installOld() (upgrade func()) {
 	e.Helper()
@@ -130,7 +134,7 @@ func (e *env) history(guest string, v cluster.Volume) (calls []api.HookRecord, c
 	return calls, changes
 }
 
-// upgradeRunning: an upgrade from the previous release keeps a running guest, its lock and the journal.
+// upgradeRunning: an upgrade from the old release keeps a running guest, its lock and the journal.
 func upgradeRunning(e *env) {
 	v := e.one
 	upgrade := e.installOld()

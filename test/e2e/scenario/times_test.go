@@ -23,6 +23,7 @@ func TestTimes(t *testing.T) {
 		scenario{"times_start", timesStart, false},
 		scenario{"times_storm", timesStorm, false},
 		scenario{"times_create", timesCreate, false},
+		scenario{"times_delete", timesDelete, false},
 		scenario{"times_migrate", timesMigrate, true},
 	)
 }
@@ -136,7 +137,24 @@ func timesCreate(e *env) {
 		ours = append(ours, create("virtlvm volume create %s/%s --size 4M"))
 		bare = append(bare, create("lvcreate -qq -y -aey -L 4M %s -n %s"))
 	}
-	e.compare("create", ours, bare, 3)
+	e.compare("create", ours, bare, 2)
+}
+
+// timesDelete alternates `virtlvm volume delete` with lvremove, on inactive volumes.
+func timesDelete(e *env) {
+	remove := func(command string) time.Duration {
+		name := cluster.VG + "/deleted"
+		e.must(e.a, "lvcreate -qq -y -aey -L 4M -n deleted "+cluster.VG+" && lvchange -an "+name)
+		settle()
+		took := e.took(e.a, command+" "+name)
+		e.must(e.a, "! lvs "+name)
+		return took
+	}
+	var ours, bare []time.Duration
+	for range rounds {
+		ours, bare = append(ours, remove("virtlvm volume delete")), append(bare, remove("lvremove -y"))
+	}
+	e.compare("delete", ours, bare, 5)
 }
 
 // hookDuration is how long a guest's latest hook call of an operation took on a host.

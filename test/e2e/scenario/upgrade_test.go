@@ -1,0 +1,63 @@
+//go:build e2e
+
+package scenario
+
+import (
+	"fmt"
+	"strings"
+
+	"github.com/stretchr/testify/require"
+
+	"virtlvm/internal/api"
+	"virtlvm/test/e2e/cluster"
+)
+
+// upgradeCommands upgrades a host while commands of the old release are in progress. Their jobs are suspended, so that
+// the new daemon finds each of them running, and must finish it from the old plan, job directory and tags.
+func upgradeCommands(e *env) {
+	defer e.unmake("up-src", "up-copy", "up-old", "up-disk", "up-import", "up-clone-vda", "up-cancelled")
+	defer e.must(e.a, "rm -f /root/up.raw")
+	defer e.removeGuests("up-")
+	upgrade := e.installOld()
+	defer upgrade()
+	e.must(e.a, "head -c 32M /dev/urandom >/root/up.raw && for lv in up-src up-old up-disk; do "+
+		"lvcreate -qq -y -aey -L 32M -n $lv vg_san && dd if=/root/up.raw of=/dev/vg_san/$lv bs=1M oflag=direct status=none && lvchange -an vg_san/$lv; done")
+	const cancelled = "volume copy vg_san/up-src --to-volume vg_san/up-cancelled --shared"
+	outputs := map[string]string{ // by command
+		"volume copy vg_san/up-src --to-volume vg_san/up-copy --shared": "up-copy", "volume erase vg_san/up-old": "up-old", cancelled: "",
+	}
+	if strings.Contains(e.must(e.a, "virtlvm volume --help"), "import") { // not in 0.1.0-dev-595
+		e.define(disk("up-guest", cluster.Volume{Name: "up-disk"}), e.a)
+		outputs["volume import /root/up.raw vg_san/up-import"], outputs["guest clone up-guest up-clone"] = "up-import", "up-clone-vda"
+	}
+	const jobs = "$(systemctl list-units --plain --no-legend 'virtlvm-job-*' | cut -d' ' -f1)"
+	ids := map[string]int64{}
+	for command := range outputs {
+		var c api.Command
+		require.NoError(e, e.a.Ask(e.ctx, &c, append(strings.Fields(command), "--bandwidth", "1", "--detach")...))
+		ids[command] = c.ID
+		e.await(e.a, fmt.Sprintf("systemctl freeze virtlvm-job-%s-%d.service", c.Origin, c.Sequence))
+	}
+
+	upgrade()
+	for command, id := range ids {
+		var c api.Command
+		require.NoError(e, e.a.Ask(e.ctx, &c, "command", "show", fmt.Sprint(id)))
+		require.Zero(e, c.Finished, command)
+	}
+	e.must(e.a, "systemctl thaw "+jobs)
+	e.must(e.a, fmt.Sprintf("virtlvm command cancel %[1]d; ! virtlvm command watch %[1]d && ! lvs vg_san/up-cancelled", ids[cancelled]))
+	delete(outputs, cancelled)
+	for command, lv := range outputs {
+		e.Log(e.must(e.a, fmt.Sprint("virtlvm command watch ", ids[command])))
+		want := "/root/up.raw"
+		if lv == "up-old" {
+			want = "/dev/zero"
+		}
+		e.must(e.a, fmt.Sprintf("lvchange -aey vg_san/%[1]s && cmp -n 32M %[2]s /dev/vg_san/%[1]s && lvchange -an vg_san/%[1]s", lv, want))
+		require.NotContains(e, e.tags(cluster.Volume{Name: lv}), "incomplete")
+	}
+	if len(outputs) > 2 {
+		e.start(e.a, "up-clone")
+	}
+}
