@@ -41,7 +41,9 @@ UNTAGGED = 0.1.0-dev$(shell n=$$(git rev-list --count HEAD 2>/dev/null) && echo 
 VERSION ?= $(or $(patsubst v%,%,$(shell git describe --tags --match 'v*' --dirty 2>/dev/null)),$(UNTAGGED))
 COMMIT  ?= $(or $(shell git rev-parse --short=12 HEAD 2>/dev/null),unknown)
 LDFLAGS := -s -w -X virtlvm/internal/base/version.Version=$(VERSION) -X virtlvm/internal/base/version.Commit=$(COMMIT)
-GOBUILD := $(GO) build -trimpath -buildvcs=false -ldflags '$(LDFLAGS)'
+# With the same flags, the programs, the tests and the linters share the build cache, also between checkouts.
+export GOFLAGS += -trimpath -buildvcs=false
+GOBUILD := $(GO) build -ldflags '$(LDFLAGS)'
 
 # The tools are pinned in tools/go.mod and built from source: nothing is installed.
 TOOL := $(GO) tool -modfile=tools/go.mod
@@ -73,7 +75,8 @@ test-tools: setup
 	@tools/need.sh qemu-img:qemu-utils qemu-io:qemu-utils qemu-storage-daemon:qemu-system-common
 
 # go vet runs in make check. Without the GORACE setting, every program that a test runs sleeps for a second at exit.
-GOTEST = $(GO) test -vet=off -timeout 70m $(TESTFLAGS)
+# Many tests wait for timers, so more run at once than there are processors.
+GOTEST = $(GO) test -vet=off -timeout 70m -parallel 6 $(TESTFLAGS)
 .PHONY: test-cluster test-units test-race test-sweeps
 test-cluster:
 	$(GOTEST) ./test/cluster -sweeps.sample -rapid.seed=1
