@@ -307,7 +307,7 @@ func (m *Manager) Resolve(ctx context.Context, id int64, req api.ResolveRequest,
 		return api.Command{}, err
 	}
 	if why == "" {
-		return api.Command{}, api.NewError(api.KindBadRequest, "a reason (--why) is required; it is recorded in the journal")
+		return api.Command{}, api.NewError(api.KindBadRequest, "a reason (--reason) is required; it is recorded in the journal")
 	}
 	e, err := m.Journal.Entry(ctx, id)
 	if err != nil {
@@ -421,5 +421,5 @@ func (m *Manager) problem(ctx context.Context, id int64) string {
 			about += " " + t.Name
 		}
 	}
-	return fmt.Sprintf("command %d (%s%s): its outcome could not be determined (%s); inspect its targets, then run 'virtlvm command resolve %d --as completed|failed --why ...'", id, e.Kind, about, e.Why, id)
+	return fmt.Sprintf("command %d (%s%s): its outcome could not be determined (%s); inspect its targets, then run 'virtlvm command resolve %d --as completed|failed --reason ...'", id, e.Kind, about, e.Why, id)
 }

@@ -60,7 +60,7 @@ func (c *Config) Claims() map[string][]string {
 	return all
 }
 
-// Scope selects the managed volume groups. The caller also requires lock type sanlock or
+// Scope selects the managed volume groups. The caller also requires lock type sanlock or dlm, or
 // VG.UnsafeClaims.
 type Scope struct {
 	VolumeGroups []string // names; empty: every shared volume group

@@ -162,7 +162,7 @@ func TestIllegalTransitionsOverTheAPI(t *testing.T) {
 		d.refused(http.StatusBadRequest, fmt.Sprintf(runs, there.ID), ack(as))
 	}
 	d.refused(http.StatusBadRequest, `a command can be resolved as completed or as failed, not as "RECONCILED"`, operator(here.ID, "resolve", `{"as":"RECONCILED","why":"x"}`))
-	d.refused(http.StatusBadRequest, "a reason (--why) is required; it is recorded in the journal", operator(here.ID, "resolve", `{"as":"failed","why":" \n"}`))
+	d.refused(http.StatusBadRequest, "a reason (--reason) is required; it is recorded in the journal", operator(here.ID, "resolve", `{"as":"failed","why":" \n"}`))
 	d.refused(http.StatusBadRequest, fmt.Sprintf("command %d has not ended on kvm-a (PROCESSING_IN_BACKEND)", there.ID), ack(""))
 	d.refused(http.StatusBadRequest, `a command can be resolved as completed or as failed, not as "RECONCILE_SKIPPED"`, ack("RECONCILE_SKIPPED"))
 	d.refused(http.StatusNotFound, "there is no background command 4711; see 'virtlvm command list'", operator(4711, "cancel", `{}`))

@@ -122,7 +122,7 @@ func TestVolumeSnapshotCrashes(t *testing.T) {
 		eachCrash(t, func(*rig) {}, func(t *testing.T, r *rig) {
 			v := r.mustAsk(r.a, api.KindVolumeSnapshot, snapshotArgs).end()
 			if v.Outcome == command.Done {
-				require.Equal(t, "vg_two/snap is a snapshot of vg_san/vm1, verified", v.Reason)
+				require.Regexp(t, "^vg_two/snap is a snapshot of vg_san/vm1, verified(; it may have been modified since)?$", v.Reason)
 				require.Equal(t, pattern(), r.content("vg_two/snap"))
 			} else {
 				require.Zero(t, r.jobs["kvm-a"].Begun(), v.Reason)

@@ -35,7 +35,7 @@ func Audit(ctx context.Context, r Registry, survey Surveyor) (registered int, wa
 		case err == nil:
 			able = append(able, host)
 		case api.KindOf(err) == api.KindNotFound:
-			warnings = append(warnings, host+" runs an older release, which ignores registered definitions and state")
+			warnings = append(warnings, host+" runs an older release (0.1.0-dev-595-g553d5dd), which ignores registered definitions and state")
 		case len(protected) > 0:
 			warnings = append(warnings, fmt.Sprintf("%s cannot restart guests: %v", host, err))
 		}
