@@ -221,6 +221,7 @@ func (d *Daemon) background(ctx context.Context) {
 		d.commands.Run(ctx)
 	}()
 	go d.watchNetwork(ctx)
+	go d.connectPeers(ctx)
 	go d.sweepJobs(ctx, d.jobs)
 	changed := make(chan struct{}, 1)
 	go func() {

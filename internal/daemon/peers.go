@@ -61,6 +61,19 @@ func (d *Daemon) newPeers() *peer.Peers {
 	})
 }
 
+// connectPeers logs in to the other hosts after the start, because a login takes longer than most commands. Hosts that boot
+// together need a second or third attempt. More could make a site's intrusion prevention ban a host that has no key yet.
+func (d *Daemon) connectPeers(ctx context.Context) {
+	for _, pause := range []time.Duration{10 * time.Second, 20 * time.Second, time.Minute} {
+		select {
+		case <-time.After(pause):
+			d.peers.Connect(ctx)
+		case <-ctx.Done():
+			return
+		}
+	}
+}
+
 // caller sends peer requests for the engine and the lock manager.
 type caller struct{ d *Daemon }
 

@@ -36,6 +36,17 @@ func TestCallsShareAConnection(t *testing.T) {
 	assert.Less(t, h.opened.Load(), int32(5))
 }
 
+func TestConnectOpensTheConnectionOfTheNextCall(t *testing.T) {
+	h := newHost(t, echo)
+	p := knowing(t, h)
+	p.Connect(t.Context())
+	require.EqualValues(t, 1, h.opened.Load())
+	require.Eventually(t, func() bool { // the transport needs a moment to take a connection back
+		before := h.opened.Load()
+		return post(t, p) == nil && h.opened.Load() == before
+	}, time.Minute, time.Millisecond)
+}
+
 // Between two calls the connection dies: the next one is sent once, on a new one.
 func TestBrokenConnectionIsReopened(t *testing.T) {
 	var served atomic.Int32

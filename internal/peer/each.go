@@ -2,10 +2,13 @@ package peer
 
 import (
 	"context"
+	"net/http"
 	"sync"
 	"time"
 
 	"golang.org/x/sync/errgroup"
+
+	"virtlvm/internal/api"
 )
 
 // Each calls fn for every host, limited by peers.parallel and with call_timeout for each, and waits for
@@ -37,4 +40,22 @@ func (p *Peers) EachWithin(ctx context.Context, limit time.Duration, names []str
 	}
 	_ = all.Wait() // errors are kept per host
 	return results
+}
+
+// Connect opens a connection to each known host that has none, so that the next call need not wait for a login. It reports
+// no failure; a call that needs the host does.
+func (p *Peers) Connect(ctx context.Context) {
+	peers, _ := p.List(ctx) // it may be incomplete
+	names := make([]string, len(peers))
+	for i, peer := range peers {
+		names[i] = peer.Name
+	}
+	p.Each(ctx, names, func(ctx context.Context, name string) error {
+		l, err := p.link(name)
+		if err == nil {
+			defer l.rest()
+			_, err = l.once(ctx, http.MethodGet, api.RouteVersion, nil)
+		}
+		return err
+	})
 }
