@@ -96,8 +96,10 @@ func (k sequence[A, P]) finishGuest(ctx context.Context, c command.Command, p P,
 	published, err := k.publisher.Published(ctx, p)
 	var failure string
 	if err == nil && !published {
-		// Another command can remove the tag too, so a complete output proves nothing unless the job has succeeded.
-		if failure, err = k.failure(ctx, c, s, product); err == nil && failure == "" && !installed {
+		// The guest may have been changed since a command that had done everything. Less proves nothing, because an erase
+		// also removes the tag.
+		finished := installed && len(outputs.in(dest.Incomplete)) == 0
+		if failure, err = k.failure(ctx, c, s, product); err == nil && failure == "" && !finished {
 			failure, err = k.publish(ctx, c, p, outputs)
 		}
 	}
