@@ -391,6 +391,21 @@ linters:
           allow:
             - virtlvm/internal/command/job
             - virtlvm/internal/command/definition
+        command-dest:
+          files: ["**/internal/command/dest/*.go", "!$test"]
+          list-mode: lax
+          deny: *commands
+          allow:
+            - virtlvm/internal/command/job
+            - virtlvm/internal/command/deps
+        command-produce:
+          files: ["**/internal/command/produce/*.go", "!$test"]
+          list-mode: lax
+          deny: *commands
+          allow:
+            - virtlvm/internal/command/job
+            - virtlvm/internal/command/deps
+            - virtlvm/internal/command/dest
         command-types:
           files: ["**/internal/command/backup/*.go", "**/internal/command/clone/*.go", "**/internal/command/guest/*.go", "**/internal/command/hosting/*.go", "**/internal/command/importer/*.go", "**/internal/command/membership/*.go", "**/internal/command/restore/*.go", "**/internal/command/snapshot/*.go", "**/internal/command/volume/*.go", "!$test"]
           list-mode: lax
@@ -399,6 +414,8 @@ linters:
             - virtlvm/internal/command/job
             - virtlvm/internal/command/definition
             - virtlvm/internal/command/deps
+            - virtlvm/internal/command/dest
+            - virtlvm/internal/command/produce
         command-migrate:
           files: ["**/internal/command/migrate/*.go", "!$test"]
           list-mode: lax
@@ -407,6 +424,8 @@ linters:
             - virtlvm/internal/command/job
             - virtlvm/internal/command/definition
             - virtlvm/internal/command/deps
+            - virtlvm/internal/command/dest
+            - virtlvm/internal/command/produce
             - virtlvm/internal/command/guest
         command-move:
           files: ["**/internal/command/move/*.go", "!$test"]
@@ -416,6 +435,8 @@ linters:
             - virtlvm/internal/command/job
             - virtlvm/internal/command/definition
             - virtlvm/internal/command/deps
+            - virtlvm/internal/command/dest
+            - virtlvm/internal/command/produce
             - virtlvm/internal/command/guest
             - virtlvm/internal/command/migrate
         programs-never-imported:

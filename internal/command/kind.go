@@ -1,11 +1,9 @@
-// Package command runs commands that outlive a connection, the daemon and the host that asked:
-// it keeps their journal and state machine, hands them to other hosts, and finds out what
-// became of them when nobody can say.
+// Package command runs commands that outlive a connection, the daemon and the submitting host. It keeps their journal
+// and state machine, sends them to other hosts, and determines their result after a failure.
 //
-// Every command has an origin, the daemon that was asked, and an executor, the daemon that
-// runs it; each has a row of its own, which is one and the same where both are this host. What
-// a command does is a Kind. Nothing is guessed: a command whose outcome is not known is looked
-// at until it is, or until a person decides.
+// Every command has an origin, the daemon that received it, and an executor, the daemon that runs it. Each has a journal
+// row, which is the same row if both are this host. A Kind does the work. No result is guessed: a command whose outcome is
+// unknown is observed until it is known, or until an administrator resolves it.
 package command
 
 import (
@@ -17,82 +15,66 @@ import (
 	"virtlvm/internal/base/model"
 )
 
-// Kind is one sort of command, such as the migration of a guest. The framework writes a state
-// before it calls a method and the result after; it may be killed between any two lines, so
-// each method looks first and does only what is missing.
+// Kind is a command type, such as the migration of a guest. The manager journals a state before it calls a method, and the
+// result afterwards. The daemon can die between any two lines, so each method observes first and does only what is
+// missing.
 //
-// Plan, Start, Status, Finish and Cancel are called on the executor, Investigate on the origin.
-// For one command they are never called at the same time, but for Cancel, which may come
-// at any time. A ctx that ends means that the daemon stops: return, whatever state things are in.
+// Investigate runs on the origin, and all other methods on the executor. For one command they never run concurrently,
+// except Cancel. If ctx ends, the daemon is stopping, and the method must return whatever the state of its work.
 //
-// Errors are *api.Error with the one line for an administrator, or wrap one.
+// An error is, or wraps, an *api.Error with one line for an administrator.
 type Kind interface {
-	// Plan checks a request and names its exact targets. It changes nothing. An error refuses
-	// the command: then there is no row of it.
+	// Plan validates a request and names its exact targets. It changes nothing. An error refuses the command, which is
+	// then not journalled.
 	Plan(ctx context.Context, args json.RawMessage) (Plan, error)
 
-	// Start begins the work: it prepares (locks, a volume to copy to) and starts the backend,
-	// or may do the work where the plan has no backend. Called once as a rule; again for
-	// a command that had only been accepted when the daemon ended. After an error Status is
-	// called as well: the error alone does not say that nothing has begun.
+	// Start acquires locks, creates destinations and starts the backend. Without a backend, it may do all the work. It is
+	// repeated only for a command that had merely been accepted when the daemon stopped. An error does not prove that
+	// nothing has started, so Status follows regardless.
 	Start(ctx context.Context, c Command) error
 
-	// Status says where the work stands, from the backend itself (the unit's exit record, the
-	// job of libvirt) and never from what this process remembers. It changes nothing. Called
-	// every second or so while a backend runs, so it should be cheap.
+	// Status reads the state of the work from the backend, such as a job's exit record or libvirt, and never from
+	// memory. It changes nothing, and must be cheap, because it is called about once a second.
 	Status(ctx context.Context, c Command) (Status, error)
 
-	// Finish does what remains once the work has ended or is gone (verify, give back locks,
-	// remove what is half made and ours) and judges. Called until the verdict is Done or
-	// NotDone. An error, like NotYet, means: not known yet, call again later.
+	// Finish verifies the work, commits or removes what it has created, releases the locks and returns the verdict. It is
+	// repeated after an error or NotYet. Without a backend, it may do the rest of the work.
 	//
-	// s.Where is Ended or Gone. Gone is no failure: a migration that is gone may have
-	// succeeded; what can be observed decides. For a kind without a backend Finish may do the
-	// rest of the work.
+	// s.Where is Ended or Gone. Gone does not mean failure: a migration whose job is gone may have succeeded.
 	Finish(ctx context.Context, c Command, s Status) (Verdict, error)
 
-	// Cancel asks the backend to end and returns; Status sees it end. Also called when a
-	// connection is lost or the daemon stops, under a deadline of a few seconds. Cancelling
-	// what has ended is no error.
+	// Cancel asks the backend to stop, without waiting. It is also called, with a deadline of a few seconds, when the origin
+	// is lost or the daemon stops. Cancelling finished work is not an error.
 	Cancel(ctx context.Context, c Command) error
 
-	// Investigate finds out on the origin what became of a command whose executor is dead or
-	// does not know: by asking other hosts, the lease on disk, and so on. It looks and changes
-	// nothing. c.Plan is empty if the executor never answered. An error: could not be
-	// looked at, tried again later.
+	// Investigate determines the result of a command whose executor is dead or does not know it, from the shared storage
+	// and the other hosts. It changes nothing, and is repeated after an error. c.Plan is empty if the executor never replied.
 	Investigate(ctx context.Context, c Command) (Verdict, error)
 }
 
-// Tender is a Kind that has something to write down while its backend runs, such as how far
-// it has come.
+// Tender is a Kind that has work of its own while its backend runs, such as recording a checkpoint.
 type Tender interface {
-	// Tend is called after each Status that has found the backend running, and never at the same
-	// time as another method, but for Cancel. It must be quick as a rule. An error is logged.
+	// Tend follows each Status that has found the backend running. It should be quick. An error is logged.
 	Tend(ctx context.Context, c Command, s Status) error
 }
 
-// Plan is a request that was checked.
+// Plan is a validated request.
 type Plan struct {
-	// Targets are what the command is about. A command is refused while another one that has
-	// not ended has the same target, unless both only read it.
+	// Targets exclude other unfinished commands with the same target, unless both only read it.
 	Targets []Target
-	// Record is what the kind has found out and will need later, such as the guest's uuid; it
-	// is kept with the command as Command.Plan, also on the origin.
+	// Record contains what the type needs later, such as a guest's UUID. Both hosts store it as Command.Plan.
 	Record json.RawMessage
-	// Volumes is what it would do with each volume, for those who ask before.
+	// Volumes and Guests describe what the command would do, for --plan.
 	Volumes []api.PlannedVolume
-	// Guests is what it would do with each guest.
-	Guests []api.PlannedGuest
-	// Once: it says what was so before the command, and made after that it would be wrong.
+	Guests  []api.PlannedGuest
+	// Once means that the plan records the state before the command, so it cannot be made again after a lost journal.
 	Once bool
-	// Backend: the work goes on outside of the daemon once Start has returned, and survives
-	// its end. Else Start and Finish do all of it.
+	// Backend means that the work continues outside the daemon after Start, and survives a restart.
 	Backend bool
 }
 
-// Placer is a Kind that can tell where a request should run for which nobody has named a
-// host. "": here. It changes nothing; what it says may be out of date a moment later, so
-// that Plan on that host decides.
+// Placer is a Kind that selects the executor of a request that names none; "" means this host. Place changes nothing. Its
+// answer can be outdated a moment later, so Plan on that host decides.
 type Placer interface {
 	Place(ctx context.Context, args json.RawMessage) (host string, err error)
 }
@@ -102,7 +84,7 @@ type Target = model.Target
 
 // Command is a command as its Kind sees it.
 type Command struct {
-	// Key is unique for ever and on all hosts, also after a lost database: ORIGIN-SEQUENCE.
+	// Key is unique on all hosts and never reused, even after a lost journal: ORIGIN-SEQUENCE.
 	// Name units, files and tags after it. Letters, digits, dots and dashes, at most 80.
 	Key      string
 	ID       int64 // of the row on this host, for messages
@@ -124,18 +106,18 @@ type Command struct {
 	Progress model.Progress
 }
 
-// Where says where the work of a command stands.
+// Where is the state of a command's backend.
 type Where string
 
-// Where the work stands.
+// States of a backend.
 const (
 	Running Where = "running" // the backend works
 	Ended   Where = "ended"   // it has ended and left its exit record
 	Gone    Where = "gone"    // there is no backend and no record: never begun, or lost
-	Unknown Where = "unknown" // cannot be told now, such as while libvirt restarts
+	Unknown Where = "unknown" // cannot be determined now, such as while libvirt restarts
 )
 
-// Status is the state of a command's work as Status observed it.
+// Status is the observed state of a command's work.
 type Status struct {
 	Where    Where
 	Progress model.Progress
@@ -145,7 +127,7 @@ type Status struct {
 	Reason string
 	// Busy: Tend itself does the work, a part at a time, and is called again without a pause.
 	Busy bool
-	// Began is the error of Start where that is why Status was called; nil after a restart.
+	// Began is the error of Start, if Start has just failed. It is nil after a restart.
 	Began error
 }
 
@@ -154,22 +136,21 @@ type Outcome string
 
 // Outcomes.
 const (
-	Done    Outcome = "done"     // what was asked for is so
-	NotDone Outcome = "not done" // it is not, and nothing half made is left or it is reported
-	NotYet  Outcome = "not yet"  // not known; look again later
+	Done    Outcome = "done"     // it has succeeded
+	NotDone Outcome = "not done" // it has failed, and partial work was removed or is reported
+	NotYet  Outcome = "not yet"  // unknown; the method is called again
 )
 
-// Verdict is how a command ended, or that it cannot be told yet.
+// Verdict is how a command ended, or that this is not known yet.
 type Verdict struct {
 	Outcome Outcome
 	Answer  json.RawMessage // for the origin; may be nil
-	// Reason is one line: why it was not done or cannot be told yet; for Done, what was
-	// reached.
+	// Reason is one line: why it failed or is not known yet; for Done, what it achieved.
 	Reason string
-	// Running: NotYet, and nothing is wrong: it is looked at for as long as it takes.
+	// Running marks a NotYet that is not a fault: the command is monitored for as long as it takes.
 	Running bool
 }
 
 // DefaultTimeout is the deadline of a command that names none. A deadline kills nothing: the
-// command becomes DANGLED_IN_BACKEND and is looked at until it ends.
+// command becomes DANGLED_IN_BACKEND and is monitored until it ends.
 const DefaultTimeout = 24 * time.Hour

@@ -200,7 +200,7 @@ func TestGuestDetachClings(t *testing.T) {
 	r := newRig(t)
 	withData(r)
 	require.Equal(t, command.Done, r.mustAsk(r.a, api.KindGuestAttach, attachArgs).end().Outcome)
-	r.clings = true
+	r.ignoresDetach = true
 	w := r.mustAsk(r.a, api.KindGuestDetach, api.DetachArgs{Guest: "vm1", Disk: "vdb", Live: true, Config: true})
 	w.c.Created = r.a.now()
 	assert.Equal(t, "waiting for guest vm1 to release disk vdb", w.tries(3).Reason)

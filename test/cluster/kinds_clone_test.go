@@ -153,7 +153,10 @@ func TestCloneRollsBack(t *testing.T) {
 			_, err := r.b.Virt.Define(ctx, XML("new", UUID(2)))
 			require.NoError(r.t, err)
 		},
-		"invalid XML": func(r *rig, _ *work) { r.away = api.NewError(api.KindInternal, "invalid XML"); r.deaf.Store(true) },
+		"invalid XML": func(r *rig, _ *work) {
+			r.away = api.NewError(api.KindInternal, "invalid XML")
+			r.unresponsive.Store(true)
+		},
 	} {
 		t.Run(message, func(t *testing.T) {
 			r := newRig(t)

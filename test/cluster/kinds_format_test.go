@@ -149,7 +149,7 @@ func TestGuestDetachAndItMigrates(t *testing.T) {
 	r := newRig(t)
 	withData(r)
 	require.Equal(t, command.Done, r.mustAsk(r.a, api.KindGuestAttach, attachArgs).end().Outcome)
-	r.clings = true
+	r.ignoresDetach = true
 	w := r.mustAsk(r.a, api.KindGuestDetach, api.DetachArgs{Guest: "vm1", Disk: "vdb", Live: true})
 	w.c.Created = r.a.now()
 	w.tries(1)
@@ -165,7 +165,7 @@ func TestGuestDetachAndItEnds(t *testing.T) {
 	r := newRig(t)
 	withData(r)
 	require.Equal(t, command.Done, r.mustAsk(r.a, api.KindGuestAttach, attachArgs).end().Outcome)
-	r.clings = true
+	r.ignoresDetach = true
 	w := r.mustAsk(r.a, api.KindGuestDetach, api.DetachArgs{Guest: "vm1", Disk: "vdb", Live: true, Config: true})
 	w.c.Created = r.a.now()
 	w.tries(1)

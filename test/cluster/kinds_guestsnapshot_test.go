@@ -194,7 +194,7 @@ func TestGuestSnapshotFailureChangesNothing(t *testing.T) {
 	before := r.declared(r.a)
 	r.putFile(r.a, "/vm1_VARS.fd", "later")
 	r.away = api.NewError(api.KindInternal, "unsupported machine type")
-	r.deaf.Store(true)
+	r.unresponsive.Store(true)
 	assert.Equal(t, command.NotDone, r.mustAsk(r.a, api.KindSnapshotRevert, ofVM1("one")).end().Outcome)
 	assert.Equal(t, before, r.declared(r.a))
 	variables, _ := os.ReadFile(r.a.dir + "/vm1_VARS.fd")

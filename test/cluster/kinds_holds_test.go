@@ -78,11 +78,11 @@ func TestHoldsOfALostMove(t *testing.T) {
 func TestHoldsOfAResolvedCommand(t *testing.T) {
 	t.Parallel()
 	moveRunning(t, func(r *rig, m *manager, c api.Command) {
-		r.deaf.Store(true)
+		r.unresponsive.Store(true)
 		require.NoError(t, r.a.Virt.CatchUp(ctx, "vm1", "vda"))
 		time.Sleep(10 * time.Second)
 		require.NoError(t, r.a.Virt.Destroy(ctx, "vm1"))
-		r.deaf.Store(false)
+		r.unresponsive.Store(false)
 		require.Eventually(t, func() bool {
 			var err error
 			c, err = m.View(ctx, c.ID, false)

@@ -97,11 +97,11 @@ func TestGuestAttachMeanwhile(t *testing.T) {
 			r.startVM1()
 			r.volume("vg_san", "data", rigSize)
 			w := r.mustAsk(r.a, api.KindGuestAttach, api.AttachArgs{Guest: "vm1", Volume: "vg_san/data", Live: true, Config: true})
-			r.deaf.Store(true)
+			r.unresponsive.Store(true)
 			v, _ := w.once()
 			require.Equal(t, command.NotYet, v.Outcome)
 			change(r)
-			r.deaf.Store(false)
+			r.unresponsive.Store(false)
 			v = w.end()
 			assert.Equal(t, command.NotDone, v.Outcome, v.Reason)
 			assert.Contains(t, v.Reason, want)
@@ -189,7 +189,7 @@ func TestStartWhileMovedAway(t *testing.T) {
 	require.NotEqual(t, command.Done, v.Outcome)
 	r.c.Cut = func(_, to, path string) bool {
 		if to == "kvm-b" && path == api.RoutePeerRelease {
-			r.deaf.Store(true) // libvirt waits for the hook
+			r.unresponsive.Store(true) // libvirt waits for the hook
 			v = w.end()
 		}
 		return false

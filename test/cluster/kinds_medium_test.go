@@ -25,7 +25,7 @@ func (v virtOf) Drive(ctx context.Context, uuid, target string, where rpc.Where)
 func (m mortalVirt) UpdateDrive(ctx context.Context, uuid, element string, where rpc.Where) error {
 	return guardedErr(m.k, "update drive "+string(where), func() error {
 		return m.call(uuid, func(name string) error {
-			if m.r.clings && where == rpc.InGuest {
+			if m.r.ignoresDetach && where == rpc.InGuest {
 				return errors.New("the tray is locked")
 			}
 			return m.h.Virt.UpdateDrive(ctx, name, element, where == rpc.InDefinition)
@@ -95,7 +95,7 @@ func TestMediumRestoredOnFailure(t *testing.T) {
 	t.Parallel()
 	r := newRig(t)
 	withCDDrives(r)
-	r.clings = true
+	r.ignoresDetach = true
 	v := r.mustAsk(r.a, api.KindGuestAttach, replaceMedium).end()
 	require.Equal(t, command.NotDone, v.Outcome, v.Reason)
 	assert.Equal(t, "/dev/vg_two/old", r.disks()["hdc"])

@@ -167,11 +167,11 @@ func TestVolumeMoveWhileLibvirtIsDown(t *testing.T) {
 	w.tick = func(s command.Status) {
 		if s.Where == command.Running {
 			r.catchUp(s)
-			r.deaf.Store(true)
+			r.unresponsive.Store(true)
 			return
 		}
 		if tries++; tries == 5 {
-			r.deaf.Store(false)
+			r.unresponsive.Store(false)
 		}
 	}
 	assert.Equal(t, command.Done, w.end().Outcome)
@@ -184,7 +184,7 @@ func TestVolumeMoveRefusedByLibvirt(t *testing.T) {
 	r := newRig(t)
 	r.startVM1()
 	r.away = api.NewError(api.KindUnreachable, "libvirt cannot be reached")
-	r.deaf.Store(true)
+	r.unresponsive.Store(true)
 	v := r.mustAsk(r.a, api.KindVolumeMove, moveArgs).end()
 	assert.Equal(t, command.NotDone, v.Outcome)
 	assert.Equal(t, "cannot move vg_san/vm1 to vg_two/vm1: libvirt cannot be reached; guest vm1 continues to use vg_san/vm1", v.Reason)
@@ -208,12 +208,12 @@ func TestVolumeMoveNeverBegins(t *testing.T) {
 	t.Parallel()
 	r := newRig(t)
 	r.startVM1()
-	r.deaf.Store(true)
+	r.unresponsive.Store(true)
 	w := r.mustAsk(r.a, api.KindVolumeMove, moveArgs)
 	v := w.tries(3)
 	require.Equal(t, command.NotYet, v.Outcome, v.Reason)
 	require.True(t, r.exists("vg_two/vm1"))
-	r.deaf.Store(false)
+	r.unresponsive.Store(false)
 	v = w.end()
 	require.Equal(t, command.NotDone, v.Outcome, v.Reason)
 	r.notMoved()

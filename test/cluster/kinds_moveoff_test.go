@@ -248,14 +248,14 @@ func TestVolumeMoveOffAndTheSourceGoes(t *testing.T) {
 func TestVolumeMoveOffWhileLibvirtIsDown(t *testing.T) {
 	t.Parallel()
 	r := newRig(t)
-	r.deaf.Store(true)
+	r.unresponsive.Store(true)
 	w := r.mustAsk(r.a, api.KindVolumeMove, moveArgs)
 	tries := 0
 	w.tick = func(s command.Status) {
 		if s.Where == command.Ended {
 			tries++
 		}
-		r.deaf.Store(tries < 5)
+		r.unresponsive.Store(tries < 5)
 	}
 	assert.Equal(t, command.Done, w.end().Outcome)
 	assert.GreaterOrEqual(t, tries, 5)

@@ -183,12 +183,12 @@ func TestVolumeResizeFails(t *testing.T) {
 	t.Run("libvirt does not answer", func(t *testing.T) {
 		r := newRig(t)
 		r.startVM1()
-		r.deaf.Store(true)
+		r.unresponsive.Store(true)
 		w := r.mustAsk(r.a, api.KindVolumeResize, grow)
 		tries := 0
 		w.tick = func(command.Status) {
 			if tries++; tries == 3 {
-				r.deaf.Store(false)
+				r.unresponsive.Store(false)
 			}
 		}
 		assert.Equal(t, command.Done, w.end().Outcome)

@@ -57,8 +57,8 @@ type rig struct {
 	grown int64
 	// copies counts the block copies that were begun.
 	copies int
-	// deaf: libvirt answers no call of the daemon on host a.
-	deaf atomic.Bool
+	// unresponsive makes every libvirt call of the daemon on host a time out.
+	unresponsive atomic.Bool
 	// away is the error of such a call; nil: it is not answered in time.
 	away *api.Error
 	// slow: libvirt begins a copy, or attaches a disk, once when nobody waits for its answer any more.
@@ -72,13 +72,13 @@ type rig struct {
 	staysFrozen bool
 	// link, if there is one, gives a file its name in place of os.Link.
 	link func(from, to string) error
-	// clings: no running guest lets go of a disk.
-	clings bool
+	// ignoresDetach makes running guests keep a disk that is being detached.
+	ignoresDetach bool
 	// detached, if there is one, is called when a running guest has let go of a disk.
 	detached func()
 	// unreadable: no definition can be read.
 	unreadable atomic.Bool
-	// outdated is a host whose release predates kinds.PeerRoutes.
+	// outdated is a host whose release predates all.PeerRoutes.
 	outdated atomic.Pointer[Host]
 	// beforeUndefine, if set, is called before a guest is undefined.
 	beforeUndefine func()
@@ -267,11 +267,11 @@ type virtOf struct {
 	r *rig
 }
 
-var errDeaf = api.NewError(api.KindUnknown, "libvirt has not answered in time")
+var errUnresponsive = api.NewError(api.KindUnknown, "libvirt has not answered in time")
 
 func (v virtOf) call(uuid string, f func(name string) error) error {
-	if v.r.deaf.Load() && v.h == v.r.a {
-		return cmp.Or(v.r.away, errDeaf)
+	if v.r.unresponsive.Load() && v.h == v.r.a {
+		return cmp.Or(v.r.away, errUnresponsive)
 	}
 	if late := v.r.late; late != nil { // one after the other
 		v.r.late = nil
@@ -290,7 +290,7 @@ func (v virtOf) slowly(do func() error) error {
 	}
 	v.r.slow = false
 	v.r.late = func() { require.NoError(v.r.t, do()) }
-	return errDeaf
+	return errUnresponsive
 }
 
 func (v virtOf) JobStats(context.Context, string) (rpc.Job, error) {
@@ -357,7 +357,7 @@ func (v virtOf) AttachDisk(ctx context.Context, uuid string, d rpc.Disk, where r
 }
 
 func (v virtOf) DetachDisk(ctx context.Context, uuid string, d rpc.Disk, where rpc.Where) error {
-	if v.r.clings && where == rpc.InGuest {
+	if v.r.ignoresDetach && where == rpc.InGuest {
 		return nil
 	}
 	err := v.call(uuid, func(name string) error { return v.h.Virt.Detach(ctx, name, d.Target, where == rpc.InDefinition) })

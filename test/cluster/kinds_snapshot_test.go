@@ -266,7 +266,7 @@ func TestVolumeSnapshotStillFrozen(t *testing.T) {
 		w.once()
 		r.jobs["kvm-a"].Wait()
 		r.away = api.NewError(api.KindUnreachable, "libvirt cannot be reached")
-		r.deaf.Store(true)
+		r.unresponsive.Store(true)
 		if ended {
 			require.NoError(t, r.a.Virt.Destroy(ctx, "vm1"))
 			require.Equal(t, command.Done, w.end().Outcome, "nobody is frozen any more")
@@ -274,7 +274,7 @@ func TestVolumeSnapshotStillFrozen(t *testing.T) {
 		}
 		v := w.tries(2)
 		assert.Equal(t, command.NotYet, v.Outcome, v.Reason)
-		r.deaf.Store(false)
+		r.unresponsive.Store(false)
 		v = w.end()
 		assert.Equal(t, command.Done, v.Outcome, v.Reason)
 		assert.Equal(t, 1, r.thawed)
@@ -292,7 +292,7 @@ func TestVolumeSnapshotStaysFrozen(t *testing.T) {
 	w := r.mustAsk(r.a, api.KindVolumeSnapshot, snapshotArgs)
 	w.once()
 	r.jobs["kvm-a"].Wait()
-	r.deaf.Store(true)
+	r.unresponsive.Store(true)
 	require.Equal(t, command.NotYet, w.tries(2).Outcome)
 	r.c.Advance(10 * time.Minute)
 	v := w.end()

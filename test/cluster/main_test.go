@@ -15,8 +15,7 @@ import (
 // work takes its time. What has a deadline of its own runs in a bubble of testing/synctest.
 const patience = 3 * time.Minute
 
-// TestMain lets memory grow: what a simulation allocates lives shortly, and to collect it
-// early is a fifth of its time.
+// TestMain collects garbage less often, because that takes a fifth of a simulation's time.
 func TestMain(m *testing.M) {
 	debug.SetGCPercent(400)
 	flag.Parse()

@@ -266,8 +266,8 @@ func shortKinds() map[string]longKind {
 	deaf := func(first func(*rig)) func(*rig) (func(), func() bool) {
 		return func(r *rig) (func(), func() bool) {
 			first(r)
-			r.deaf.Store(true)
-			return func() { r.deaf.Store(false) }, func() bool { return true }
+			r.unresponsive.Store(true)
+			return func() { r.unresponsive.Store(false) }, func() bool { return true }
 		}
 	}
 	return map[string]longKind{
