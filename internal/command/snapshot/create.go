@@ -59,7 +59,7 @@ func (k creation) Plan(ctx context.Context, a api.SnapshotCreateArgs) (command.P
 	if excluded := k.excluded(s); len(excluded) > 0 {
 		p.Note = fmt.Sprintf("; not included because of snapshot='no': %s%s", strings.Join(excluded, ", "), p.Note)
 	}
-	return k.accept(ctx, s, p)
+	return k.accept(s, p)
 }
 
 // intend checks the guest, adds its disks to the tree and describes the operation.

@@ -27,7 +27,7 @@ func (k repair) Plan(ctx context.Context, a api.SnapshotRepairArgs) (command.Pla
 	if s.vg == "" {
 		return command.Plan{}, deps.BadRequest("guest %s has no snapshots, and no disk on an existing managed volume; run the command on a host where it can start", s.Guest)
 	}
-	return k.accept(ctx, s, switchPlan{})
+	return k.accept(s, switchPlan{})
 }
 
 // Start implements deps.Command. Finish does the work, which can be repeated at any time.

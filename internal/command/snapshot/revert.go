@@ -42,7 +42,7 @@ func (k reversion) Plan(ctx context.Context, a api.GuestSnapshotArgs) (command.P
 	if excluded := k.excluded(s); len(excluded) > 0 {
 		p.Note = "; not reverted because of snapshot='no': " + strings.Join(excluded, ", ")
 	}
-	return k.accept(ctx, s, p)
+	return k.accept(s, p)
 }
 
 // check returns a snapshot if the guest can be reverted to it.

@@ -28,7 +28,7 @@ type switchPlan struct {
 	Note string          `json:"note,omitempty"` // for the result
 }
 
-func (k switcher) accept(ctx context.Context, s *subject, p switchPlan) (command.Plan, error) {
+func (k switcher) accept(s *subject, p switchPlan) (command.Plan, error) {
 	p.Guest, p.UUID, p.VG = s.Guest, s.UUID, s.vg
 	rec, err := deps.EncodePlan(p)
 	return command.Plan{Targets: s.targets(), Record: rec, Once: true}, cmp.Or(err, s.checkNoDeletion())
