@@ -296,7 +296,6 @@ func TestGuestMoveOntoOneName(t *testing.T) {
 // The host dies when the first of two disks is given up for its copy, and another guest writes the second: nobody
 // but a person can tell what shall become of that.
 func TestGuestMoveOffHalfDecided(t *testing.T) {
-	t.Parallel()
 	for name, written := range map[string]bool{"the daemon dies": false, "the host dies": true} {
 		t.Run(name, func(t *testing.T) {
 			r := newRig(t)

@@ -76,7 +76,6 @@ func TestHoldsOfALostMove(t *testing.T) {
 // Only a person can tell which volume is the real one of a guest that has ended in its pivot. What
 // the command holds is off when that is said.
 func TestHoldsOfAResolvedCommand(t *testing.T) {
-	t.Parallel()
 	moveRunning(t, func(r *rig, m *manager, c api.Command) {
 		r.unresponsive.Store(true)
 		require.NoError(t, r.a.Virt.CatchUp(ctx, "vm1", "vda"))

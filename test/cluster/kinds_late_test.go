@@ -343,7 +343,8 @@ func TestIdleVolumeChangesBeforeItsRemoval(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			r := newRig(t)
 			eraseRig(r)
-			w := r.mustAsk(r.a, api.KindVolumeDelete, api.DeleteArgs{Volume: "vg_san/old"})
+			r.a.StopDaemon() // they read At without a lock
+			r.b.StopDaemon()
 			var disturbed atomic.Bool
 			r.c.At = func(_ context.Context, _ *Daemon, p Point) {
 				if p.Kind == "change" && strings.HasPrefix(p.What, "lvremove -y -S") && !disturbed.Swap(true) {
@@ -351,7 +352,9 @@ func TestIdleVolumeChangesBeforeItsRemoval(t *testing.T) {
 					assert.NoError(t, err)
 				}
 			}
-			v := w.end()
+			r.a.StartDaemon()
+			r.b.StartDaemon()
+			v := r.mustAsk(r.a, api.KindVolumeDelete, api.DeleteArgs{Volume: "vg_san/old"}).end()
 			require.True(t, disturbed.Load())
 			assert.Equal(t, tt.refusal != "", r.exists("vg_san/old"))
 			assert.Contains(t, v.Reason, cmp.Or(tt.refusal, "deleted vg_san/old"))

@@ -17,7 +17,6 @@ import (
 // TestMoveCost is for `make bench`: what a move costs that copies nothing, by the size of the
 // volume. There it prints "SIZE MILLISECONDS" of the median.
 func TestMoveCost(t *testing.T) {
-	t.Parallel()
 	rounds, bench := 1, os.Getenv("VIRTLVM_BENCH") != ""
 	if bench {
 		rounds = 15

@@ -289,7 +289,6 @@ func TestLeftOverThatMayHaveRun(t *testing.T) {
 // The answer about a migration comes when the next one of the guest is under way: that one's volumes stay
 // lent.
 func TestLeftOverOfTheMigrationBefore(t *testing.T) {
-	t.Parallel()
 	c := New(t, "kvm-a", "kvm-b", "kvm-c")
 	a, b, other := c.Hosts["kvm-a"], c.Hosts["kvm-b"], c.Hosts["kvm-c"]
 	lvs(t, c, "vm1")
@@ -329,7 +328,6 @@ func TestLeftOverOfTheMigrationBefore(t *testing.T) {
 // The power of the destination's host fails before its daemon has seen the guest run. What libvirt says of
 // the next start there, which is refused, says nothing of the migration.
 func TestLeftOverAndAPowerCut(t *testing.T) {
-	t.Parallel()
 	for name, back := range map[string]time.Duration{"": 0, "its clock goes back": time.Hour} {
 		t.Run(name, func(t *testing.T) {
 			_, a, b := two(t)

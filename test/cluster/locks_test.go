@@ -303,7 +303,6 @@ func TestTransferRefused(t *testing.T) {
 }
 
 func TestTransferDeadHolderAndTarget(t *testing.T) {
-	t.Parallel()
 	c, a, b, o := three(t, "vm1")
 	move(t, o, "kvm-a", "vg_san/vm1")
 	a.PowerCut()

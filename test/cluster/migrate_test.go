@@ -76,7 +76,6 @@ func TestRowA(t *testing.T) {
 // What the source lets go of is taken at once: other hints wait for more of them, here for
 // ever, and this one does not.
 func TestTheEndOfAMigrationIsSeenAtOnce(t *testing.T) {
-	t.Parallel()
 	c := NewWith(t, Options{Hosts: []string{"kvm-a", "kvm-b"}, After: func(_ *Daemon, pause time.Duration) <-chan time.Time {
 		if pause == 50*time.Millisecond {
 			return nil
@@ -238,7 +237,6 @@ func TestRowF(t *testing.T) {
 
 // g: the destination's host dies while memory moves.
 func TestRowG(t *testing.T) {
-	t.Parallel()
 	c, a, b := two(t)
 	err := fakevirt.Migrate(ctx, a.Virt, b.Virt, "vm1", fakevirt.MigrateOptions{Step: func(s fakevirt.Step) error {
 		if s == fakevirt.StepPerforming {
@@ -258,7 +256,6 @@ func TestRowG(t *testing.T) {
 
 // Until libvirt notices that takes a quarter of an hour: the source ends the migration itself.
 func TestRowGIsEnded(t *testing.T) {
-	t.Parallel()
 	c, a, b := two(t)
 	err := fakevirt.Migrate(ctx, a.Virt, b.Virt, "vm1", fakevirt.MigrateOptions{Step: func(s fakevirt.Step) error {
 		if s != fakevirt.StepPerforming {
@@ -374,7 +371,6 @@ func TestSavedAndRunElsewhere(t *testing.T) {
 
 // h: the source's host dies after the switch.
 func TestRowH(t *testing.T) {
-	t.Parallel()
 	c, a, b := two(t)
 	_ = fakevirt.Migrate(ctx, a.Virt, b.Virt, "vm1", fakevirt.MigrateOptions{Step: func(s fakevirt.Step) error {
 		if s == fakevirt.StepSwitched {
@@ -523,7 +519,6 @@ func TestRowN(t *testing.T) {
 // libvirt on the destination ends a guest whose migration was given up, which takes a while: its job has gone
 // already, and the guest never ran there.
 func TestGivenUpAndNotGoneYet(t *testing.T) {
-	t.Parallel()
 	_, a, b := two(t)
 	isSeen(t, a)
 	require.Error(t, fakevirt.Migrate(ctx, a.Virt, b.Virt, "vm1", fakevirt.MigrateOptions{Step: func(s fakevirt.Step) error {
@@ -552,7 +547,6 @@ func TestGivenUpAndNotGoneYet(t *testing.T) {
 // libvirt on the destination could not kill the QEMU of a migration that was given up, and knows nothing of it any
 // more: it has not arrived.
 func TestGivenUpAndCannotBeKilled(t *testing.T) {
-	t.Parallel()
 	_, a, b := two(t)
 	isSeen(t, a)
 	looks := func() {
@@ -613,7 +607,6 @@ func TestReaderDuringAMigration(t *testing.T) {
 // The guest ends on the source at each place where its daemon touches the world while it lends:
 // what has been taken off by then is not activated again.
 func TestGuestEndsWhileItIsLent(t *testing.T) {
-	t.Parallel()
 	for n, more := 0, true; more; n++ {
 		if !t.Run(fmt.Sprint(n), func(t *testing.T) { more = guestEndsAt(t, n) }) {
 			return
@@ -675,7 +668,6 @@ func TestLendRefusesWithoutAMigration(t *testing.T) {
 // The connection between the libvirtds breaks between the switch and its confirmation: libvirt
 // lets the guest run on both hosts. With leftover = "report", nobody gets it alone, and both hosts say so.
 func TestGuestRunsTwice(t *testing.T) {
-	t.Parallel()
 	c, a, b := two(t)
 	a.report.Store(true)
 	err := fakevirt.Migrate(ctx, a.Virt, b.Virt, "vm1", fakevirt.MigrateOptions{Step: failAt(fakevirt.StepSwitched, fakevirt.ErrReplyLost)})

@@ -20,7 +20,6 @@ func activateExternally(t *testing.T, h *Host, volumes ...string) func() {
 }
 
 func TestPoolStartReleasesOnlyItsOwnIdleVolumes(t *testing.T) {
-	t.Parallel()
 	c := New(t, "kvm-a")
 	a := c.Hosts["kvm-a"]
 	lvs(t, c, "idle", "manual", "later", "shared", "vm1", "open")

@@ -163,7 +163,6 @@ func TestRefusedWhileTheOtherReaderEnds(t *testing.T) {
 
 // While a start waits its volume is removed, and its name given to another one: that is not touched.
 func TestANameThatChangesDuringAStart(t *testing.T) {
-	t.Parallel()
 	c := New(t, "kvm-a", "kvm-b")
 	a, b := c.Hosts["kvm-a"], c.Hosts["kvm-b"]
 	lvs(t, c, "vm1", "slow")

@@ -3,6 +3,7 @@ package cluster
 import (
 	"context"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/stretchr/testify/assert"
@@ -84,7 +85,6 @@ func TestStaleReleaseDuringAStart(t *testing.T) {
 }
 
 func TestStartThatNeverBecomesAGuest(t *testing.T) {
-	t.Parallel()
 	_, h := one(t)
 	xml := XML("vm1", UUID(1), Disk{Path: "vm1"})
 	require.True(t, h.Engine().Hook(ctx, api.HookCall{Guest: "vm1", Op: "prepare", SubOp: "begin", Extra: "-", XML: xml, Stamp: h.stamp()}).Allow)
@@ -111,17 +111,19 @@ func TestLibvirtdThatAskedIsGone(t *testing.T) {
 // The hook gives up while its start waits: what was done for it is undone.
 func TestHookGoneBeforeTheVerdict(t *testing.T) {
 	t.Parallel()
-	c, h := one(t)
-	fault(t, c, san.Fault{Kind: san.FaultHang, Tool: "lvchange", Match: "-aey", After: true, For: 300 * time.Millisecond, Times: 1})
-	impatient, cancel := context.WithTimeout(ctx, 50*time.Millisecond)
-	defer cancel()
-	xml := XML("vm1", UUID(1), Disk{Path: "vm1"})
-	h.Engine().Hook(impatient, api.HookCall{Guest: "vm1", Op: "prepare", SubOp: "begin", Extra: "-", XML: xml, Stamp: h.stamp()})
-	settled(t, h)
-	assert.Equal(t, "un", h.Mode("vm1"))
-	calls, err := h.Store().HookCalls(ctx, 1, "")
-	require.NoError(t, err)
-	assert.Equal(t, "gone", calls[0].Verdict)
+	synctest.Test(t, func(t *testing.T) {
+		c, h := one(t)
+		fault(t, c, san.Fault{Kind: san.FaultHang, Tool: "lvchange", Match: "-aey", After: true, For: 300 * time.Millisecond, Times: 1})
+		impatient, cancel := context.WithTimeout(ctx, 50*time.Millisecond)
+		defer cancel()
+		xml := XML("vm1", UUID(1), Disk{Path: "vm1"})
+		h.Engine().Hook(impatient, api.HookCall{Guest: "vm1", Op: "prepare", SubOp: "begin", Extra: "-", XML: xml, Stamp: h.stamp()})
+		settled(t, h)
+		assert.Equal(t, "un", h.Mode("vm1"))
+		calls, err := h.Store().HookCalls(ctx, 1, "")
+		require.NoError(t, err)
+		assert.Equal(t, "gone", calls[0].Verdict)
+	})
 }
 
 func TestRebootDropsTheHolds(t *testing.T) {

@@ -94,7 +94,6 @@ func TestSafetyStartOverALivingQEMU(t *testing.T) {
 // A pass goes on with the snapshot it made before it waited for lvs: a guest that stopped
 // meanwhile is adopted again, and its lock taken back.
 func TestSafetyStaleLookTakesALockBack(t *testing.T) {
-	t.Parallel()
 	c := New(t, "kvm-a", "kvm-b")
 	a, b := c.Hosts["kvm-a"], c.Hosts["kvm-b"]
 	lvs(t, c, "vm1")
@@ -114,7 +113,6 @@ func TestSafetyStaleLookTakesALockBack(t *testing.T) {
 // The same with the snapshot older than a minute (a hung lvs takes 70 s): the hold of a
 // guest that started meanwhile is ended while the guest runs.
 func TestSafetyStaleLookEndsARunningGuest(t *testing.T) {
-	t.Parallel()
 	c := New(t, "kvm-a")
 	a := c.Hosts["kvm-a"]
 	lvs(t, c, "vm1", "vm2")
@@ -229,7 +227,6 @@ func TestSafetySanlockDead(t *testing.T) {
 
 // A database that could not be read when the daemon started is emptied when it works again.
 func TestSafetyHoldsSurviveAnUnreadableDatabase(t *testing.T) {
-	t.Parallel()
 	c := New(t, "kvm-a")
 	a := c.Hosts["kvm-a"]
 	lvs(t, c, "disk")
@@ -278,7 +275,6 @@ func (h *Host) loseJournal() {
 // The database is found corrupt while in use and begun anew: what memory holds is never
 // written to the new one.
 func TestSafetyNewDatabaseGetsTheHolds(t *testing.T) {
-	t.Parallel()
 	c := New(t, "kvm-a")
 	a := c.Hosts["kvm-a"]
 	lvs(t, c, "disk")
@@ -369,7 +365,6 @@ func TestSafetyReadsHaveTheConfiguredDeadline(t *testing.T) {
 
 // A VG that the administrator takes out of scope while guests run is still worked on.
 func TestSafetyVGTakenOutOfScope(t *testing.T) {
-	t.Parallel()
 	c := New(t, "kvm-a")
 	a := c.Hosts["kvm-a"]
 	lvs(t, c, "disk")
@@ -408,7 +403,6 @@ func TestSafetyThinPoolLockLeftBehind(t *testing.T) {
 
 // Active block commit: the status file names the base as backing and as mirror.
 func TestSafetyActiveCommitIsNoDoubleUse(t *testing.T) {
-	t.Parallel()
 	c := New(t, "kvm-a")
 	a := c.Hosts["kvm-a"]
 	lvs(t, c, "top", "base")
@@ -470,7 +464,6 @@ func TestSafetyEndingButOpen(t *testing.T) {
 // kill -9 between the start of an lvchange and the write of its pid: the next daemon must
 // not look before that command has ended, whatever it hears of the guest meanwhile.
 func TestSafetyLeftoverWithoutPid(t *testing.T) {
-	t.Parallel()
 	later := func(end func()) { time.AfterFunc(500*time.Millisecond, end) }
 	t.Run("nobody tells", func(t *testing.T) { leftoverWithoutPid(t, func(_ *Host, end func()) { later(end) }) })
 	t.Run("its guest is released", func(t *testing.T) {
@@ -732,7 +725,6 @@ func TestSafetyStartBesideAForgottenQEMU(t *testing.T) {
 
 // A volume group whose look hangs costs the others no time, and no more than one process.
 func TestSafetyListingThatHangs(t *testing.T) {
-	t.Parallel()
 	c := NewWith(t, Options{Hosts: pair(), Timeout: 2 * time.Second})
 	a, b := c.Hosts["kvm-a"], c.Hosts["kvm-b"]
 	a.StartDaemon()
