@@ -2,7 +2,7 @@ package api
 
 import "context"
 
-// WaitFunc is told what an operation waits for, and returns the function that ends the wait.
+// WaitFunc reports the reason for a wait and returns the function that marks its end.
 type WaitFunc func(what string) (done func())
 
 type waitKey struct{}
