@@ -76,3 +76,15 @@ func (h *FS) syncDirectory(dir *node) error {
 	}
 	return nil
 }
+
+// IsDirectory reports whether a resolved path, which must exist, is a directory.
+func (h *FS) IsDirectory(ctx context.Context, path string) (bool, error) {
+	return bounded(ctx, h, "read", path, func() (bool, error) {
+		n, err := h.walk(path)
+		if err != nil {
+			return false, err
+		}
+		defer n.close()
+		return n.is(unix.S_IFDIR), nil
+	})
+}

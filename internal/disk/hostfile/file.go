@@ -1,6 +1,7 @@
 package hostfile
 
 import (
+	"cmp"
 	"context"
 	"crypto/sha256"
 	"errors"
@@ -25,8 +26,43 @@ type File struct {
 	Modified  int64  `json:"modified,omitempty"`  // Unix time in nanoseconds; 0 for a device
 	// Untrusted confines the programs that open the file.
 	Untrusted bool `json:"untrusted,omitempty"`
-	// ByName means that programs are given Path instead of Ref. Only root may request that.
+	// ByName means that programs are given Path instead of Ref. Unless they are confined, only root may request that.
 	ByName bool `json:"by_name,omitempty"`
+	// Member, if set, restricts the file to a member of the archive at Path. Size is then that of the member.
+	Member Member `json:"member,omitzero"`
+}
+
+// Member is the position of a file in an uncompressed archive, in bytes.
+type Member struct {
+	Name        string `json:"name"`
+	Offset      int64  `json:"offset"`
+	ArchiveSize int64  `json:"archive_size"`
+}
+
+// Window returns the member of the archive f that has size bytes at an offset.
+func (f File) Window(name string, offset, size int64) File {
+	f.Member = Member{Name: name, Offset: offset, ArchiveSize: f.Size}
+	f.Size, f.Allocated = size, min(size, f.Allocated)
+	return f
+}
+
+// IsMember reports whether f is the result of Window.
+func (f File) IsMember() bool { return f.Member != Member{} }
+
+// Name returns the path, or for a member of an archive "NAME in PATH".
+func (f File) Name() string {
+	if f.IsMember() {
+		return f.Member.Name + " in " + f.Path
+	}
+	return f.Path
+}
+
+// content returns a reader for length bytes at an offset, which ends with the file or member.
+func (f File) content(open *os.File, offset, length int64) io.Reader {
+	if f.IsMember() {
+		return io.NewSectionReader(io.NewSectionReader(open, f.Member.Offset, f.Size), offset, length)
+	}
+	return io.NewSectionReader(open, offset, length)
 }
 
 func (f File) temporary() bool { return f.Inode == 0 }
@@ -74,10 +110,22 @@ func (h *FS) StatResolved(ctx context.Context, path string) (File, error) {
 // Unchanged returns an error if a file was modified or replaced since Stat.
 func (h *FS) Unchanged(ctx context.Context, f File) error {
 	now, err := h.StatResolved(ctx, f.Path)
-	if err == nil && (now.Inode != f.Inode || now.Size != f.Size || now.Modified != f.Modified) {
+	if err == nil && (now.Inode != f.Inode || now.Size != cmp.Or(f.Member.ArchiveSize, f.Size) || now.Modified != f.Modified) {
 		return describe("copy", f.Path, errors.New("it was modified after the command was submitted; stop the program that writes to it"))
 	}
 	return err
+}
+
+// OnlyRootWrites reports whether a file belongs to root, or the user of this process, and nobody else may write to it.
+func (h *FS) OnlyRootWrites(ctx context.Context, f File) (bool, error) {
+	return bounded(ctx, h, "read", f.Path, func() (bool, error) {
+		n, err := h.open(f)
+		if err != nil {
+			return false, err
+		}
+		defer n.close()
+		return (n.Uid == 0 || int(n.Uid) == os.Geteuid()) && n.Mode&0o022 == 0, nil
+	})
 }
 
 func (h *FS) open(f File) (*node, error) {
@@ -107,7 +155,7 @@ func (h *FS) withOpen(f File, flags int, do func(*os.File) error) error {
 func (h *FS) Read(ctx context.Context, f File, offset, length int64) ([]byte, error) {
 	return bounded(ctx, h, "read", f.Path, func() (data []byte, err error) {
 		err = h.withOpen(f, os.O_RDONLY, func(open *os.File) (err error) {
-			data, err = io.ReadAll(io.NewSectionReader(open, offset, length))
+			data, err = io.ReadAll(f.content(open, offset, length))
 			return err
 		})
 		return data, err

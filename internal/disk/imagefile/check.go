@@ -74,7 +74,7 @@ func (i Image) checkMap(ctx context.Context, fs *hostfile.FS) error {
 		Data   bool
 	}
 	if err := json.Unmarshal(out.Bytes(), &ranges); err != nil {
-		return fmt.Errorf("cannot parse the allocation map of %s: %w", i.File.Path, err)
+		return fmt.Errorf("cannot parse the allocation map of %s: %w", i.File.Name(), err)
 	}
 	var end int64
 	for _, r := range ranges {

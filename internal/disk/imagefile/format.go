@@ -65,7 +65,7 @@ func formatByContent(start []byte) string {
 // decideFormat checks a declared format against the content. Without a declaration, name and content must agree.
 // A raw disk can contain anything, so that declaration is always accepted.
 func decideFormat(f hostfile.File, content, declared string) (string, error) {
-	named := FormatByName(f.Path)
+	named := FormatByName(cmp.Or(f.Member.Name, f.Path))
 	switch {
 	case f.Size == 0:
 		return "", invalid(f, "is empty")

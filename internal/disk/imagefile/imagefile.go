@@ -42,7 +42,7 @@ type Description struct {
 type Opener func(role, name string) (hostfile.File, error)
 
 func invalid(f hostfile.File, format string, args ...any) error {
-	return api.NewError(api.KindBadRequest, f.Path+" "+fmt.Sprintf(format, args...))
+	return api.NewError(api.KindBadRequest, f.Name()+" "+fmt.Sprintf(format, args...))
 }
 
 // Inspect reads the header of an image. The format may be empty. It does not follow the backing file.
@@ -99,8 +99,14 @@ func fileNode(f hostfile.File) qemuimg.Node {
 	if f.ByName {
 		return qemuimg.Node{"filename": f.Path}
 	}
-	return qemuimg.Node{"filename": f.Ref()}
+	n := qemuimg.Node{"filename": f.Ref()}
+	if f.IsMember() { // QEMU requires whole sectors, to which tar pads each member
+		return qemuimg.Node{"driver": storage.Raw, "offset": f.Member.Offset, "size": wholeSectors(f.Size), "file": n}
+	}
+	return n
 }
+
+func wholeSectors(size int64) int64 { return (size + sector - 1) / sector * sector }
 
 func (i Image) args(subcommand string) []string {
 	return []string{subcommand, "--output=json", "-f", i.Format, qemuimg.JSONName(i.Node(nil))}
@@ -110,7 +116,7 @@ func (i Image) args(subcommand string) []string {
 func (d Description) VirtualSize(ctx context.Context, fs *hostfile.FS) (int64, error) {
 	switch d.Format {
 	case storage.Raw:
-		return (d.File.Size + sector - 1) / sector * sector, nil
+		return wholeSectors(d.File.Size), nil
 	case storage.Qcow2:
 		return d.Header.Size / sector * sector, nil
 	}

@@ -34,6 +34,7 @@ var (
 	usableExtent = regexp.MustCompile(`^RW\s+(\d{1,15})\s+(FLAT|VMFS|SPARSE|VMFSSPARSE|SESPARSE)\s+"([^"]+)"\s*(\d{0,15})$`)
 	parentName   = regexp.MustCompile(`parentFileNameHint\s*=\s*"([^"]+)"`)
 	parentID     = regexp.MustCompile(`parentCID\s*=\s*(\w+)`)
+	keySafe      = regexp.MustCompile(`(?mi)^\s*encryption\.keySafe\s*=`)
 )
 
 func (d *Description) parseVMDK(start []byte, open Opener) error {
@@ -46,6 +47,9 @@ func (d *Description) parseVMDK(start []byte, open Opener) error {
 		start = start[min(sector, len(start)):]
 	}
 	descriptor, _, _ := strings.Cut(string(start), "\x00")
+	if keySafe.MatchString(descriptor) { // QEMU would copy the ciphertext
+		return invalid(d.File, "is encrypted; decrypt the guest in VMware first")
+	}
 	if m := parentName.FindStringSubmatch(descriptor); m != nil {
 		d.Header.Backing, d.Header.BackingFormat = m[1], VMDK
 	} else if m := parentID.FindStringSubmatch(descriptor); m != nil && !strings.EqualFold(m[1], "ffffffff") {
@@ -57,6 +61,8 @@ func (d *Description) parseVMDK(start []byte, open Opener) error {
 		return invalid(d.File, "is truncated, or only one extent of a VMDK image; check the file, or specify the descriptor file")
 	case sparse:
 		return nil
+	case d.File.IsMember():
+		return invalid(d.File, "keeps its data in other files, which cannot be read from an archive; unpack the archive with 'tar -xf'")
 	}
 	d.File.ByName = true // QEMU finds the extents relative to it
 	for _, line := range extents {
