@@ -3,6 +3,7 @@ package step
 import (
 	"context"
 
+	"virtlvm/internal/disk/appliance"
 	"virtlvm/internal/disk/hostfile"
 	"virtlvm/internal/disk/imagefile"
 )
@@ -31,6 +32,22 @@ func UnchangedStep(files ...hostfile.File) []string {
 func (s unchanged) run(ctx context.Context, h Host) error {
 	for _, f := range s {
 		if err := h.Files.Unchanged(ctx, f); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+type checkManifest []appliance.Digest
+
+// ManifestStep returns a step that fails unless each file has the digest that its manifest states.
+func ManifestStep(digests ...appliance.Digest) []string {
+	return commandLine("manifest", checkManifest(digests))
+}
+
+func (s checkManifest) run(ctx context.Context, h Host) error {
+	for _, d := range s {
+		if err := d.Verify(ctx, h.Files); err != nil {
 			return err
 		}
 	}

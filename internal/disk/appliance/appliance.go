@@ -1,0 +1,209 @@
+// Package appliance reads a guest from another hypervisor: an OVA, an OVF, a VMware directory, or a libvirt definition
+// with its files.
+//
+// The source is untrusted. Only the values of a Guest are taken from it, and its files must lie beside its descriptor.
+package appliance
+
+import (
+	"errors"
+	"fmt"
+	"net"
+	"slices"
+	"strconv"
+	"strings"
+
+	"virtlvm/internal/api"
+	"virtlvm/internal/disk/hostfile"
+	"virtlvm/internal/disk/imagefile"
+)
+
+// Limits beyond which a descriptor is taken to be damaged.
+const (
+	maxCPUs   = 4096
+	minMemory = 4 << 20
+	maxMemory = 64 << 40
+	maxDisks  = 256
+	maxNICs   = 32
+)
+
+// Guest describes a source independently of its format. Sizes are in bytes.
+type Guest struct {
+	Name string // any text, or empty
+	CPUs int
+	// Cores per socket and Threads per core. Their product divides CPUs.
+	Cores, Threads int
+	Memory         int64
+
+	UEFI, SecureBoot, TPM bool
+	Q35                   bool // the chipset is Q35 rather than i440FX or similar
+	HasSATA               bool // there is a SATA controller, so the guest probably has its driver
+	LocalTime             bool // the real-time clock does not show UTC
+
+	Disks []Disk // in the order in which the guest sees them
+	NICs  []NIC
+	// Dropped names what the source has and this description lacks.
+	Dropped []string
+
+	// Descriptor is the OVF, VMX or XML file.
+	Descriptor hostfile.File
+	// Digests are the entries of the manifest that remain to be verified.
+	Digests []Digest
+}
+
+// Controller is a type of disk controller, by the name that users see.
+type Controller string
+
+// Disk controllers. Any other value is the source's name for a controller that QEMU lacks.
+const (
+	IDE        Controller = "IDE"
+	SATA       Controller = "SATA"
+	NVMe       Controller = "NVMe"
+	Virtio     Controller = "virtio"
+	VirtioSCSI Controller = "virtio-scsi"
+	PVSCSI     Controller = "PVSCSI"
+	LSISAS     Controller = "LSI Logic SAS"
+	LSILogic   Controller = "LSI Logic Parallel" // the 53C1030 of VMware and VirtualBox
+	LSI53C895A Controller = "LSI 53C895A"        // what libvirt calls lsilogic under QEMU; its driver differs
+	BusLogic   Controller = "BusLogic"
+)
+
+// scsiController translates the name of a SCSI controller in any of the formats.
+func scsiController(name string) Controller {
+	switch strings.ToLower(name) {
+	case "pvscsi", "vmpvscsi", "virtualscsi":
+		return PVSCSI
+	case "lsisas1068", "lsilogicsas":
+		return LSISAS
+	case "lsilogic":
+		return LSILogic
+	case "buslogic":
+		return BusLogic
+	case "virtio", "virtioscsi", "virtio-scsi", "virtio_scsi", "virtio-transitional", "virtio-non-transitional":
+		return VirtioSCSI
+	}
+	return Controller(strings.TrimSpace("SCSI " + printable(name)))
+}
+
+// Disk is a hard disk.
+type Disk struct {
+	Controller Controller
+	Boot       bool // the firmware tries it first
+	// Image has no backing file. It is zero for a blank disk.
+	Image imagefile.Description
+	// Capacity is the size that the descriptor states, or 0.
+	Capacity int64
+
+	ref reference
+}
+
+// Blank reports whether the disk has only a Capacity.
+func (d Disk) Blank() bool { return d.ref.name == "" }
+
+// reference is an image as a descriptor names it.
+type reference struct {
+	name   string
+	format string // empty if unknown
+	size   int64  // of the file; 0 if unknown
+}
+
+// NIC is a network interface.
+type NIC struct {
+	Model   string // libvirt's name if there is one; in lower case
+	MAC     string // in lower case with colons, or empty
+	Network string
+	Down    bool // the cable is unplugged
+}
+
+// nicModel translates the name of a network card in any of the formats.
+func nicModel(name string) string {
+	switch name = strings.ToLower(name); name {
+	case "pcnet32", "vlance", "flexible", "am79c970a", "am79c973":
+		return "pcnet"
+	case "82540em", "82543gc", "82545em", "e1000-82545em":
+		return "e1000"
+	case "virtio-net", "virtionet", "virtio-transitional", "virtio-non-transitional":
+		return "virtio"
+	}
+	return printable(name)
+}
+
+func invalid(format string, args ...any) error {
+	return api.NewError(api.KindBadRequest, fmt.Sprintf(format, args...))
+}
+
+// printable makes text from a source fit for a one-line message.
+func printable(text string) string {
+	quoted := strconv.Quote(fmt.Sprintf("%.200s", text))
+	return quoted[1 : len(quoted)-1]
+}
+
+func (g *Guest) drop(format string, args ...any) {
+	if what := fmt.Sprintf(format, args...); !slices.Contains(g.Dropped, what) {
+		g.Dropped = append(g.Dropped, what)
+	}
+}
+
+// complete checks and normalizes what a parser has found. Like theirs, its errors follow the name of the descriptor.
+func (g *Guest) complete() error {
+	switch {
+	case g.CPUs < 1 || g.CPUs > maxCPUs:
+		return fmt.Errorf("states %d CPUs; correct it", g.CPUs)
+	case g.Memory == 0:
+		return errors.New("states no memory size; correct it")
+	case g.Memory < minMemory || g.Memory > maxMemory:
+		return fmt.Errorf("states %d bytes of memory; correct it", g.Memory)
+	case len(g.Disks) == 0:
+		return errors.New("describes no hard disk; use 'virtlvm guest create' for such a guest")
+	case len(g.Disks) > maxDisks || len(g.NICs) > maxNICs:
+		return fmt.Errorf("has more than %d disks or %d network interfaces; remove some", maxDisks, maxNICs)
+	}
+	g.Cores, g.Threads = max(g.Cores, 1), max(g.Threads, 1)
+	if g.Cores > g.CPUs || g.Threads > g.CPUs || g.CPUs%(g.Cores*g.Threads) != 0 {
+		g.drop("the CPU topology, which does not fit %d CPUs", g.CPUs)
+		g.Cores, g.Threads = 1, 1
+	}
+	if g.SecureBoot = g.SecureBoot && g.UEFI; g.UEFI {
+		g.drop("the UEFI variables (boot entries and enrolled keys)")
+	}
+	if g.TPM {
+		g.drop("the content of the TPM (BitLocker will ask for its recovery key)")
+	}
+	return g.completeMACs()
+}
+
+func (g *Guest) completeMACs() error {
+	for i, nic := range g.NICs {
+		if nic.MAC == "" {
+			continue
+		}
+		mac, err := net.ParseMAC(nic.MAC)
+		if err != nil || len(mac) != 6 || mac[0]&1 != 0 {
+			return fmt.Errorf("has the invalid MAC address %q; correct or remove it", nic.MAC)
+		}
+		if slices.ContainsFunc(g.NICs[:i], func(other NIC) bool { return other.MAC == mac.String() }) {
+			return fmt.Errorf("has the MAC address %s twice; correct or remove one", mac)
+		}
+		g.NICs[i].MAC = mac.String()
+	}
+	return nil
+}
+
+// isWindows judges the name of an operating system. Windows keeps the real-time clock in local time.
+func isWindows(os string) bool {
+	os = strings.ToLower(os)
+	return strings.HasPrefix(os, "win") || strings.HasPrefix(os, "longhorn") || strings.Contains(os, "windows")
+}
+
+// checkArchitecture refuses the names that VMware and VirtualBox give to operating systems for Arm.
+func checkArchitecture(os string) error {
+	if lower := strings.ToLower(os); strings.HasPrefix(lower, "arm") || strings.Contains(lower, "_arm") {
+		return fmt.Errorf("describes a guest for Arm (%q); only x86 guests can be imported", os)
+	}
+	return nil
+}
+
+// scale multiplies a quantity by its unit. It fails for a negative, zero or overflowing result.
+func scale(quantity string, unit int64) (int64, bool) {
+	n, err := strconv.ParseInt(strings.TrimSpace(quantity), 10, 64)
+	return n * unit, err == nil && n > 0 && unit > 0 && n <= (1<<62)/unit
+}

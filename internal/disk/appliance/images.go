@@ -1,0 +1,49 @@
+package appliance
+
+import (
+	"context"
+	"strings"
+
+	"virtlvm/internal/disk/hostfile"
+	"virtlvm/internal/disk/imagefile"
+)
+
+// inspect sets the image of each disk.
+func (s *reading) inspect(ctx context.Context, find func(name string) (hostfile.File, error)) error {
+	for i, d := range s.Disks {
+		if d.Blank() {
+			continue
+		}
+		f, err := find(d.ref.name)
+		if err == nil {
+			s.Disks[i].Image, err = s.inspectImage(ctx, f, d.ref)
+		}
+		if err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func (s *reading) inspectImage(ctx context.Context, f hostfile.File, ref reference) (d imagefile.Description, err error) {
+	switch {
+	case f.Size < ref.size:
+		return d, invalid("%s is truncated: it has %d bytes, but the descriptor states %d; copy it again from its origin", f.Name(), f.Size, ref.size)
+	case ref.format != "" && !imagefile.Supported(ref.format):
+		return d, invalid("%s is in the unsupported format %s; convert it with 'qemu-img convert', and correct the descriptor", f.Name(), printable(ref.format))
+	}
+	d, err = imagefile.Inspect(ctx, s.Files, f, ref.format, func(role, name string) (hostfile.File, error) {
+		if f.IsMember() || !strings.HasPrefix(f.Path, strings.TrimSuffix(s.dir.path, "/")+"/") {
+			return hostfile.File{}, invalid("%s names the %s %q; make the image self-contained with 'qemu-img convert'", f.Name(), role, name)
+		}
+		return s.dir.open(f, name)
+	})
+	d.File.Untrusted = true
+	switch {
+	case err != nil || d.Header.Backing == "":
+		return d, err
+	case d.Format == imagefile.VMDK:
+		return d, invalid("%s is a snapshot or linked clone of %q; delete the snapshots in VMware, or export the guest as an OVF", f.Name(), d.Header.Backing)
+	}
+	return d, invalid("%s names the backing file %q; make the image self-contained with 'qemu-img convert'", f.Name(), d.Header.Backing)
+}
