@@ -84,3 +84,14 @@ func CheckCurrent(v model.Volume) error {
 	}
 	return nil
 }
+
+// CheckTemplate returns nil if a volume may be used as a backing image.
+func CheckTemplate(below model.Volume) error {
+	if err := CheckCurrent(below); err != nil {
+		return err
+	}
+	if !below.Template() {
+		return BadRequest("%s is not a template, so a guest could modify it and corrupt its overlays; mark it with 'virtlvm volume template %s'", below.Name(), below.Name())
+	}
+	return nil
+}

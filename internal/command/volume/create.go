@@ -107,7 +107,7 @@ func (k volumeCreate) planBacking(ctx context.Context, p *createPlan) (model.Vol
 
 // describeTemplate checks a template and completes the plan's backing format.
 func (k volumeCreate) describeTemplate(ctx context.Context, p *createPlan, below model.Volume) (storage.Volume, error) {
-	if err := template(below); err != nil {
+	if err := deps.CheckTemplate(below); err != nil {
 		return storage.Volume{}, err
 	}
 	content, err := k.Describe(ctx, below, p.BackingFormat, storage.Clone)
@@ -118,17 +118,6 @@ func (k volumeCreate) describeTemplate(ctx context.Context, p *createPlan, below
 	}
 	p.BackingFormat = content.Image.Format
 	return content, err
-}
-
-// template returns nil if a volume may be used as a backing image.
-func template(below model.Volume) error {
-	if err := deps.CheckCurrent(below); err != nil {
-		return err
-	}
-	if !below.Template() {
-		return deps.BadRequest("%s is not a template, so a guest could modify it and corrupt its overlays; mark it with 'virtlvm volume template %s'", below.Name(), below.Name())
-	}
-	return nil
 }
 
 // Start implements deps.Command: Finish does it all.

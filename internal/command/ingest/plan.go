@@ -1,4 +1,5 @@
-package importer
+// Package ingest plans and runs the copy of one disk image to a new volume. The image is a file, a block device or a template.
+package ingest
 
 import (
 	"cmp"
@@ -14,20 +15,27 @@ import (
 	"virtlvm/internal/disk/storage"
 )
 
-// plan is the stored plan. Sizes are in bytes.
-type plan struct {
+// Planner inspects images and prepares their copies.
+type Planner struct{ deps.Deps }
+
+// Plan is the stored plan of one copy. Sizes are in bytes.
+type Plan struct {
 	api.ImportArgs
 	// Images and then Templates form the backing chain, top first.
 	Images    []imagefile.Image `json:"images"`
 	Templates []template        `json:"templates,omitempty"`
 	// Bytewise copies a qcow2 file as it is, because a conversion would lose something.
-	Bytewise bool     `json:"bytewise,omitempty"`
-	Size     int64    `json:"size"`              // as a guest sees it
-	Need     int64    `json:"need"`              // on the volume
-	Extent   int64    `json:"extent"`            // of the volume group
-	Options  []string `json:"options,omitempty"` // see storage.Header
-	Tags     []string `json:"tags,omitempty"`
-	Note     string   `json:"note,omitempty"` // appended to the result
+	Bytewise bool `json:"bytewise,omitempty"`
+	// Encrypted is set if the image needs a key, which the guest itself may supply.
+	Encrypted bool `json:"-"`
+	// Empty copies nothing. The new image is an overlay on the templates, if there are any.
+	Empty   bool     `json:"empty,omitempty"`
+	Size    int64    `json:"size"`              // as a guest sees it
+	Need    int64    `json:"need"`              // on the volume
+	Extent  int64    `json:"extent"`            // of the volume group
+	Options []string `json:"options,omitempty"` // see storage.Header
+	Tags    []string `json:"tags,omitempty"`
+	Note    string   `json:"note,omitempty"` // appended to the result
 }
 
 // template is a backing image on a managed volume.
@@ -37,23 +45,31 @@ type template struct {
 	Format string         `json:"format"`
 }
 
-// Plan implements produce.Producer.
-func (k volumeImport) Plan(ctx context.Context, a api.ImportArgs) (command.Plan, error) {
-	p := plan{ImportArgs: a}
-	if err := k.complete(ctx, &p); err != nil {
-		return command.Plan{}, deps.Refusal(err)
-	}
+// Targets returns the new volume and the templates that the copy reads.
+func (p Plan) Targets() []command.Target {
 	targets := []command.Target{deps.PlannedTarget(p.Volume)}
 	for _, t := range p.Templates {
 		targets = append(targets, command.Target{Volume: t.ID, Name: t.Volume, Shared: true})
 	}
-	rec, err := deps.EncodePlan(p)
-	return command.Plan{Targets: targets, Record: rec, Backend: true, Volumes: []api.PlannedVolume{
-		{Volume: p.Source, Tier: api.TierFull, To: p.Volume, Bytes: p.Size, Reason: "the source is " + p.Images[0].Format + p.Note},
-	}}, err
+	return targets
 }
 
-func (k volumeImport) complete(ctx context.Context, p *plan) (err error) {
+// SourceFormat returns the format of the top image.
+func (p Plan) SourceFormat() string {
+	if len(p.Images) == 0 {
+		return p.Templates[0].Format
+	}
+	return p.Images[0].Format
+}
+
+// File plans the copy of a file or block device. A size other than 0 enlarges a qcow2 volume's disk.
+func (k Planner) File(ctx context.Context, a api.ImportArgs, size int64) (Plan, error) {
+	p := Plan{ImportArgs: a, Size: size}
+	err := k.complete(ctx, &p)
+	return p, deps.Refusal(err)
+}
+
+func (k Planner) complete(ctx context.Context, p *Plan) (err error) {
 	switch err := cmp.Or(deps.CheckBandwidth(p.Bandwidth), deps.CheckFormat(&p.ToFormat, ""), deps.ThinFormat(p.Thin, &p.ToFormat)); {
 	case err != nil:
 		return err
@@ -72,11 +88,15 @@ func (k volumeImport) complete(ctx context.Context, p *plan) (err error) {
 	if err := p.chooseMethod(top); err != nil {
 		return err
 	}
-	return k.planSpace(ctx, p, top)
+	size, err := top.VirtualSize(ctx, k.Files)
+	if err != nil {
+		return err
+	}
+	return k.planSpace(ctx, p, size, top)
 }
 
 // chooseMethod decides the format and tags of the volume, and refuses a copy that would lose a property of the image.
-func (p *plan) chooseMethod(top imagefile.Description) error {
+func (p *Plan) chooseMethod(top imagefile.Description) error {
 	ignored := top.Content != top.Format
 	if ignored && top.Content == imagefile.FormatByName(top.File.Path) && (p.ToFormat == "" || p.Thin) {
 		return deps.BadRequest("%s is a %s image, not raw; omit --format, or add --to-format raw to copy the file byte for byte", p.Source, top.Content)
@@ -89,6 +109,7 @@ func (p *plan) chooseMethod(top imagefile.Description) error {
 	p.Note = "; the volume's format is " + p.ToFormat
 	switch {
 	case top.Content == storage.LUKS || top.Header.Keys.Length > 0:
+		p.Encrypted = true
 		p.Note += "; it is encrypted: attach it with --secret, unless the guest decrypts it"
 	case ignored:
 		p.Note += fmt.Sprintf("; the %s header of the source is treated as guest data", top.Content)
@@ -121,12 +142,22 @@ func lostByConversion(d imagefile.Description) string {
 	return ""
 }
 
-func (k volumeImport) planSpace(ctx context.Context, p *plan, top imagefile.Description) (err error) {
-	if p.Size, err = top.VirtualSize(ctx, k.Files); err != nil {
-		return err
+// setSize sets the size of the disk to that of its source, unless a larger one was requested.
+func (p *Plan) setSize(source int64) error {
+	switch p.Size = cmp.Or(p.Size, source); {
+	case source <= 0 || source > deps.MaxSize:
+		return deps.BadRequest("%s has the invalid disk size of %d bytes; check the image", p.Source, source)
+	case p.Size < source:
+		return deps.BadRequest("the disk cannot be smaller than %s (%s requested, %s required); specify a larger --size, or omit it", p.Source, api.FormatSize(p.Size), api.FormatSize(source))
+	case p.Size > source && p.Bytewise:
+		return deps.Unsupported("%s cannot be enlarged while it is copied; omit --size, or rewrite it with 'qemu-img convert' first", p.Source)
 	}
-	if p.Size <= 0 || p.Size > deps.MaxSize {
-		return deps.BadRequest("%s has the invalid disk size of %d bytes; check the image", p.Source, p.Size)
+	return nil
+}
+
+func (k Planner) planSpace(ctx context.Context, p *Plan, size int64, top imagefile.Description) (err error) {
+	if err := p.setSize(size); err != nil {
+		return err
 	}
 	if p.Need, err = k.VolumeSize(ctx, p.ToFormat, p.Size, deps.Sector, p.Options...); err != nil {
 		return err
@@ -153,9 +184,11 @@ func (k volumeImport) planSpace(ctx context.Context, p *plan, top imagefile.Desc
 }
 
 // planThin sizes the volume for the data of the image.
-func (k volumeImport) planThin(ctx context.Context, p *plan) (err error) {
-	used := p.Images[0].File.Size
-	if !p.Bytewise {
+func (k Planner) planThin(ctx context.Context, p *Plan) (err error) {
+	var used int64
+	if p.Bytewise {
+		used = p.Images[0].File.Size
+	} else {
 		var data int64
 		for _, image := range p.Images {
 			size, err := image.DataSize(ctx, k.Files, deps.ClusterSize(p.Options))

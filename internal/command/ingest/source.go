@@ -1,4 +1,4 @@
-package importer
+package ingest
 
 import (
 	"cmp"
@@ -20,7 +20,7 @@ import (
 )
 
 // planChain adds the source and its backing chain to the plan, and returns the description of the source.
-func (k volumeImport) planChain(ctx context.Context, p *plan) (imagefile.Description, error) {
+func (k Planner) planChain(ctx context.Context, p *Plan) (imagefile.Description, error) {
 	top, err := k.addImage(ctx, p, p.Source, p.Format)
 	for above := top; err == nil && above.Header.Backing != ""; {
 		above, err = k.addBacking(ctx, p, above)
@@ -28,7 +28,7 @@ func (k volumeImport) planChain(ctx context.Context, p *plan) (imagefile.Descrip
 	return top, err
 }
 
-func (k volumeImport) addImage(ctx context.Context, p *plan, path, format string) (imagefile.Description, error) {
+func (k Planner) addImage(ctx context.Context, p *Plan, path, format string) (imagefile.Description, error) {
 	f, err := k.idleFile(ctx, path)
 	if err != nil {
 		return imagefile.Description{}, err
@@ -49,7 +49,7 @@ func (k volumeImport) addImage(ctx context.Context, p *plan, path, format string
 }
 
 // addBacking returns an empty description if the rest of the chain is on managed volumes.
-func (k volumeImport) addBacking(ctx context.Context, p *plan, above imagefile.Description) (d imagefile.Description, err error) {
+func (k Planner) addBacking(ctx context.Context, p *Plan, above imagefile.Description) (d imagefile.Description, err error) {
 	path, err := p.external(above.File, "backing file", above.Header.Backing)
 	if err != nil {
 		return d, err
@@ -60,7 +60,7 @@ func (k volumeImport) addBacking(ctx context.Context, p *plan, above imagefile.D
 	}
 	v, managed, err := k.managedVolume(ctx, path)
 	if managed {
-		err = k.addTemplates(ctx, p, v, format)
+		_, err = k.addTemplates(ctx, p, v, format)
 	} else if err == nil {
 		d, err = k.addImage(ctx, p, path, format)
 	}
@@ -73,26 +73,26 @@ func (k volumeImport) addBacking(ctx context.Context, p *plan, above imagefile.D
 	return d, err
 }
 
-func (k volumeImport) addTemplates(ctx context.Context, p *plan, v model.Volume, format string) error {
+func (k Planner) addTemplates(ctx context.Context, p *Plan, v model.Volume, format string) (storage.Volume, error) {
 	content, err := k.Describe(ctx, v, format, storage.Clone)
 	if err = cmp.Or(err, k.Readable(ctx, v, true)); err != nil {
-		return err
+		return content, err
 	}
 	chain := append([]storage.Layer{content.Image}, content.Backing...)
 	if !deps.Openable(chain) {
-		return deps.Unsupported("%s depends on an image that is not a plain volume; merge the chain with 'qemu-img convert' first", v.Name())
+		return content, deps.Unsupported("%s depends on an image that is not a plain volume; merge the chain with 'qemu-img convert' first", v.Name())
 	}
 	for _, l := range chain {
 		if v, err = k.Engine.Lookup(ctx, l.Volume); err != nil {
-			return err
+			return content, err
 		}
 		p.Templates = append(p.Templates, template{v.Name(), v.ID, l.Format})
 	}
-	return nil
+	return content, nil
 }
 
 // external returns the path of a file that an image names, if the request allows it.
-func (p plan) external(image hostfile.File, role, name string) (string, error) {
+func (p Plan) external(image hostfile.File, role, name string) (string, error) {
 	first, _, _ := strings.Cut(name, "/")
 	switch {
 	case !p.AllowExternal:
@@ -106,7 +106,7 @@ func (p plan) external(image hostfile.File, role, name string) (string, error) {
 }
 
 // idleFile resolves a source that nothing is writing to. A managed volume must not be read without its lock.
-func (k volumeImport) idleFile(ctx context.Context, path string) (hostfile.File, error) {
+func (k Planner) idleFile(ctx context.Context, path string) (hostfile.File, error) {
 	f, fileErr := k.SourceFile(ctx, path)
 	switch v, managed, err := k.managedVolume(ctx, cmp.Or(f.Path, path)); {
 	case managed:
@@ -117,7 +117,7 @@ func (k volumeImport) idleFile(ctx context.Context, path string) (hostfile.File,
 	return f, k.Files.Idle(ctx, f)
 }
 
-func (k volumeImport) managedVolume(ctx context.Context, path string) (v model.Volume, managed bool, err error) {
+func (k Planner) managedVolume(ctx context.Context, path string) (v model.Volume, managed bool, err error) {
 	if !strings.HasPrefix(path, "/dev/") {
 		return v, false, nil
 	}

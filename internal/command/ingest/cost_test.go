@@ -1,4 +1,4 @@
-package importer
+package ingest
 
 import (
 	"bytes"
@@ -45,7 +45,7 @@ func BenchmarkCost(b *testing.B) {
 	convert("-t", "writeback", "-O", "qcow2", volume, image)
 	source, err := fs.Stat(b.Context(), image)
 	require.NoError(b, err)
-	in := plan{ImportArgs: api.ImportArgs{Volume: "vg/lv", ToFormat: "raw"}, Images: []imagefile.Image{{File: source, Format: "qcow2"}}}
+	in := Plan{ImportArgs: api.ImportArgs{Volume: "vg/lv", ToFormat: "raw"}, Images: []imagefile.Image{{File: source, Format: "qcow2"}}}
 	lv := qemuimg.Image{Name: "/dev/vg/lv", Format: "raw", Direct: true}
 	imported, _ := in.copy()
 	imported.To = lv
