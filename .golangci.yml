@@ -399,7 +399,7 @@ linters:
             - virtlvm/internal/command/job
             - virtlvm/internal/command/deps
         command-produce:
-          files: ["**/internal/command/produce/*.go", "!$test"]
+          files: ["**/internal/command/produce/*.go", "**/internal/command/ingest/*.go", "!$test"]
           list-mode: lax
           deny: *commands
           allow:
@@ -407,7 +407,7 @@ linters:
             - virtlvm/internal/command/deps
             - virtlvm/internal/command/dest
         command-types:
-          files: ["**/internal/command/backup/*.go", "**/internal/command/clone/*.go", "**/internal/command/guest/*.go", "**/internal/command/hosting/*.go", "**/internal/command/importer/*.go", "**/internal/command/membership/*.go", "**/internal/command/restore/*.go", "**/internal/command/snapshot/*.go", "**/internal/command/volume/*.go", "!$test"]
+          files: ["**/internal/command/backup/*.go", "**/internal/command/clone/*.go", "**/internal/command/guest/*.go", "**/internal/command/hosting/*.go", "**/internal/command/importer/*.go", "**/internal/command/membership/*.go", "**/internal/command/provision/*.go", "**/internal/command/restore/*.go", "**/internal/command/snapshot/*.go", "**/internal/command/volume/*.go", "!$test"]
           list-mode: lax
           deny: *commands
           allow:
@@ -416,6 +416,7 @@ linters:
             - virtlvm/internal/command/deps
             - virtlvm/internal/command/dest
             - virtlvm/internal/command/produce
+            - virtlvm/internal/command/ingest
         command-migrate:
           files: ["**/internal/command/migrate/*.go", "!$test"]
           list-mode: lax

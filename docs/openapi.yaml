@@ -263,6 +263,27 @@ paths:
           content:
             application/json: {schema: {$ref: "#/components/schemas/ClusterGuests"}}
         default: {$ref: "#/components/responses/Failure"}
+  /v1/guests/addresses:
+    get:
+      operationId: listGuestAddresses
+      tags: [guest]
+      summary: List the IP addresses of a guest
+      description: >-
+        Asks the host on which the guest runs. The addresses come from the guest agent, or else from libvirt's DHCP
+        leases or the host's ARP table.
+      x-access: read
+      parameters:
+        - name: guest
+          in: query
+          required: true
+          description: Name of the guest.
+          schema: {type: string}
+      responses:
+        "200":
+          description: The addresses; none if the guest is shut off.
+          content:
+            application/json: {schema: {type: array, items: {$ref: "#/components/schemas/GuestAddress"}}}
+        default: {$ref: "#/components/responses/Failure"}
   /v1/snapshots:
     get:
       operationId: listSnapshots
@@ -1114,6 +1135,7 @@ components:
             - $ref: '#/components/schemas/BackupVerifyResult'
             - $ref: '#/components/schemas/DiskResult'
             - $ref: '#/components/schemas/CloneResult'
+            - $ref: '#/components/schemas/NewGuestResult'
             - $ref: '#/components/schemas/MoveResult'
             - $ref: '#/components/schemas/RegisterResult'
             - $ref: '#/components/schemas/ResetStateResult'
@@ -1127,7 +1149,7 @@ components:
             - $ref: '#/components/schemas/FlattenResult'
             - $ref: '#/components/schemas/TemplateResult'
         args:
-          description: arguments as submitted
+          description: arguments as submitted, with confidential values redacted
           type: object
         argv:
           description: command line of a step
@@ -1236,6 +1258,9 @@ components:
       type: object
       required: [kind, host, targets, volumes]
       properties:
+        definition:
+          description: Definition is the libvirt XML of the guest, for the command types that create one.
+          type: string
         guests:
           description: Guests is present for the command types that start, stop or distribute guests.
           type: array
@@ -1262,6 +1287,7 @@ components:
         - $ref: '#/components/schemas/BackupVerifyRequest'
         - $ref: '#/components/schemas/GuestAttachRequest'
         - $ref: '#/components/schemas/GuestCloneRequest'
+        - $ref: '#/components/schemas/GuestCreateRequest'
         - $ref: '#/components/schemas/GuestDetachRequest'
         - $ref: '#/components/schemas/GuestMigrateRequest'
         - $ref: '#/components/schemas/GuestMoveRequest'
@@ -1300,6 +1326,7 @@ components:
           backup.verify: '#/components/schemas/BackupVerifyRequest'
           guest.attach: '#/components/schemas/GuestAttachRequest'
           guest.clone: '#/components/schemas/GuestCloneRequest'
+          guest.create: '#/components/schemas/GuestCreateRequest'
           guest.detach: '#/components/schemas/GuestDetachRequest'
           guest.migrate: '#/components/schemas/GuestMigrateRequest'
           guest.move: '#/components/schemas/GuestMoveRequest'
@@ -1694,6 +1721,26 @@ components:
         volumes:
           type: array
           items: {$ref: '#/components/schemas/GuestDisk'}
+    GuestAddress:
+      description: GuestAddress is an IP address of a running guest.
+      type: object
+      required: [address, source]
+      properties:
+        address:
+          type: string
+        interface:
+          description: its name in the guest, if the agent reports it
+          type: string
+        mac:
+          type: string
+        prefix:
+          description: length of the network prefix, if known
+          type: integer
+          format: int64
+        source:
+          description: one of "agent", "lease", "arp"
+          type: string
+          enum: [agent, lease, arp]
     GuestAttachRequest:
       description: Submits guest.attach. The type of the result is DiskResult.
       x-result: DiskResult
@@ -1732,6 +1779,89 @@ components:
         kind:
           type: string
           enum: [guest.clone]
+        on_disconnect:
+          description: Action when the executor loses its connection to the origin or its daemon stops, one of "continue", "cancel". The default is to continue. The client's own connection has no effect.
+          type: string
+          enum: [continue, cancel]
+        timeout:
+          description: Seconds until the command is reported as overdue, at most 30 days. Expiry does not stop the command.
+          type: integer
+          format: int64
+    GuestCreateArgs:
+      description: GuestCreateArgs creates and registers a guest with one thin disk. Either image or cdrom is required.
+      type: object
+      required: [name]
+      additionalProperties: false
+      properties:
+        bandwidth:
+          description: MiB/s; unlimited by default
+          type: integer
+          format: int64
+        cdrom:
+          description: 'Installation medium: the absolute path of an ISO image on the executor, which is copied, or a volume as "vg/lv".'
+          type: string
+        cpus:
+          description: 1 by default
+          type: integer
+          format: int64
+        ha:
+          description: enable automatic restart
+          type: boolean
+        image:
+          description: 'Content of the disk: the absolute path of an image on the executor, or a template as "vg/lv".'
+          type: string
+        linked:
+          description: use the template as a backing image instead of copying it
+          type: boolean
+        memory:
+          description: bytes; 1 GiB by default
+          type: integer
+          format: int64
+        name:
+          type: string
+        network_config:
+          description: Content of cloud-init's network-config. It is confidential too.
+          type: string
+        networks:
+          description: A libvirt network or a bridge for each interface, or the single value "none". By default the cluster's only network.
+          type: array
+          items: {type: string}
+        size:
+          description: of the disk in bytes; by default that of the image, or else 20 GiB
+          type: integer
+          format: int64
+        ssh_keys:
+          description: Public keys for cloud-init, each a line of authorized_keys.
+          type: array
+          items: {type: string}
+        start:
+          description: start the guest on the most suitable host
+          type: boolean
+        tpm:
+          type: boolean
+        uefi:
+          type: boolean
+        user_data:
+          description: 'Content of cloud-init''s user-data. It is confidential: the journal shows it as "(redacted)".'
+          type: string
+        vg:
+          description: by default that of the template, or else the only managed volume group
+          type: string
+    GuestCreateRequest:
+      description: Submits guest.create. The type of the result is NewGuestResult.
+      x-result: NewGuestResult
+      type: object
+      required: [kind, args]
+      additionalProperties: false
+      properties:
+        args:
+          $ref: '#/components/schemas/GuestCreateArgs'
+        executor:
+          description: Host that runs the command. By default the command type selects a suitable host, or else this one.
+          type: string
+        kind:
+          type: string
+          enum: [guest.create]
         on_disconnect:
           description: Action when the executor loses its connection to the origin or its daemon stops, one of "continue", "cancel". The default is to continue. The client's own connection has no effect.
           type: string
@@ -2687,6 +2817,44 @@ components:
           description: '"vda"'
           type: string
         to:
+          type: string
+    NewGuestDisk:
+      description: NewGuestDisk is a volume that was created for a new guest.
+      type: object
+      required: [target, volume, format, size]
+      properties:
+        format:
+          type: string
+        from:
+          description: the file or template
+          type: string
+        size:
+          description: as the guest sees it, in bytes
+          type: integer
+          format: int64
+        target:
+          description: such as "vda"
+          type: string
+        volume:
+          description: '"vg/lv"'
+          type: string
+    NewGuestResult:
+      description: NewGuestResult is the result of the commands that create a guest.
+      type: object
+      required: [guest, uuid, host, registered, disks]
+      properties:
+        disks:
+          type: array
+          items: {$ref: '#/components/schemas/NewGuestDisk'}
+        guest:
+          type: string
+        host:
+          description: host that has defined the guest
+          type: string
+        registered:
+          description: false if the volume group does not use sanlock
+          type: boolean
+        uuid:
           type: string
     Peer:
       description: Peer is another host.

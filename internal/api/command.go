@@ -43,7 +43,7 @@ type Command struct {
 	Sequence     int64           `json:"sequence,omitempty"`   // request number, unique on the origin
 	PeerState    string          `json:"peer_state,omitempty"` // on the origin, the state that the executor last reported
 	PeerID       int64           `json:"peer_id,omitempty"`    // on the origin, the command's ID on the executor
-	Args         json.RawMessage `json:"args,omitempty"`       // arguments as submitted
+	Args         json.RawMessage `json:"args,omitempty"`       // arguments as submitted, with confidential values redacted
 	Deadline     time.Time       `json:"deadline,omitzero"`
 	OnDisconnect string          `json:"on_disconnect,omitempty"` // "continue", "cancel"
 	Cancelled    string          `json:"cancelled,omitempty"`     // who requested cancellation, and why
@@ -157,6 +157,8 @@ type PeerPlan struct {
 	Kind  string          `json:"kind"`
 	Args  json.RawMessage `json:"args"`
 	Cause string          `json:"cause,omitempty"` // initiator; absent means not root
+	// Confidential is that of PeerCommand.
+	Confidential map[string]string `json:"confidential,omitempty"`
 }
 
 // PeerCommand is the complete command, which the origin includes in every request. Repeating it is safe.
@@ -171,6 +173,8 @@ type PeerCommand struct {
 	Cancelled    string          `json:"cancelled,omitempty"` // reason for cancellation, if requested
 	// Waits promises that the origin leaves recovery to the executor as long as the executor is alive.
 	Waits bool `json:"waits,omitempty"`
+	// Confidential contains the values of the redacted arguments. Only the first request has them.
+	Confidential map[string]string `json:"confidential,omitempty"`
 }
 
 // PeerReport is the executor's record of a command.

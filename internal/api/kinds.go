@@ -73,6 +73,8 @@ type CommandPlan struct {
 	Volumes []PlannedVolume `json:"volumes"` // empty if the command type has no per-volume plan
 	// Guests is present for the command types that start, stop or distribute guests.
 	Guests []PlannedGuest `json:"guests,omitempty"`
+	// Definition is the libvirt XML of the guest, for the command types that create one.
+	Definition string `json:"definition,omitempty"`
 }
 
 // PlannedVolume is what a command would do with one volume.

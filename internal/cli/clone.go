@@ -32,7 +32,7 @@ func (p *program) guestCloneCommand() *cli.Command {
 		summary: "Clone a guest that is shut off",
 		text: "Defines the guest NAME on the host of GUEST, with a new UUID, new MAC addresses, an empty TPM and a copy of " +
 			"the UEFI variables. Each writable disk is copied to a new volume, such as `NAME-vda`, and verified. Both guests " +
-			"use the same read-only and shareable disks. If the command fails, the new volumes are removed.\n\n" +
+			"use the same read-only and shareable disks. A cloud-init seed gets a new instance ID and host name. If the command fails, the new volumes are removed.\n\n" +
 			"With --linked, a disk that is a template gets a qcow2 overlay instead of a copy; see `virtlvm volume template`.",
 		example: "virtlvm guest clone debian web1 --linked",
 		flags: backgroundFlags(

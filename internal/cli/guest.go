@@ -1,6 +1,7 @@
 package cli
 
 import (
+	"slices"
 	"strings"
 
 	"github.com/urfave/cli/v2"
@@ -10,9 +11,7 @@ import (
 )
 
 func (p *program) guestCommand() *cli.Command {
-	return noun("guest", "Manage guests",
-		p.guestListCommand(),
-		p.guestShowCommand(),
+	return noun("guest", "Manage guests", slices.Concat([]*cli.Command{p.guestListCommand(), p.guestShowCommand()}, p.newGuestCommands(), []*cli.Command{
 		p.guestStartCommand(),
 		p.guestStopCommand(),
 		p.guestMigrateCommand(),
@@ -25,7 +24,7 @@ func (p *program) guestCommand() *cli.Command {
 		p.guestUnregisterCommand(),
 		p.guestResolveCommand(),
 		p.guestResetStateCommand(),
-	)
+	})...)
 }
 
 func (p *program) guestListCommand() *cli.Command {

@@ -5,6 +5,7 @@ import (
 	"context"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/urfave/cli/v2"
 
@@ -15,8 +16,9 @@ import (
 // guestDetails is the JSON of `guest show`.
 type guestDetails struct {
 	api.Guest
-	Hosts       []api.GuestEntry `json:"hosts"`
-	Unreachable []string         `json:"unreachable,omitempty"`
+	Hosts       []api.GuestEntry   `json:"hosts"`
+	Unreachable []string           `json:"unreachable,omitempty"`
+	Addresses   []api.GuestAddress `json:"addresses,omitempty"`
 
 	local bool // it runs or holds volumes on the host that answered
 }
@@ -26,15 +28,27 @@ func (p *program) guestShowCommand() *cli.Command {
 		name:    "guest show",
 		args:    "GUEST",
 		summary: "Show details of a guest",
-		text: "Shows the hosts on which a guest runs or is defined. For a guest that runs on this host, also shows its " +
-			"volumes and whether it can migrate.",
+		text: "Shows the hosts on which a guest runs or is defined, and its IP addresses if the guest agent or libvirt knows " +
+			"them. For a guest that runs on this host, also shows its volumes and whether it can migrate.",
 		example: "virtlvm guest show vm1",
 		run: func(c *cli.Context, args []string) error {
 			return request(p, c, quick, func(d *client.Client, ctx context.Context) (guestDetails, error) {
-				return findGuest(ctx, d, args[0])
+				g, err := findGuest(ctx, d, args[0])
+				if err == nil && g.State != api.GuestShutOff {
+					g.Addresses = addressesOf(ctx, d, args[0])
+				}
+				return g, err
 			}, p.guest)
 		},
 	}.command()
+}
+
+// addressesOf ignores errors: libvirt or the agent may be unresponsive, and an older daemon lacks the route.
+func addressesOf(ctx context.Context, d *client.Client, guest string) []api.GuestAddress {
+	ctx, cancel := context.WithTimeout(ctx, 8*time.Second)
+	defer cancel()
+	all, _ := d.GuestAddresses(ctx, guest)
+	return all
 }
 
 func findGuest(ctx context.Context, d *client.Client, name string) (guestDetails, error) {
@@ -78,6 +92,9 @@ func (p *program) guest(g guestDetails) error {
 	}
 	for _, host := range g.Unreachable {
 		p.field("host", host+" (unknown)")
+	}
+	for _, a := range g.Addresses {
+		p.field("address", a.Address+after("/", identifier(a.Prefix))+" ("+cell(cmp.Or(a.Interface, a.MAC, a.Source))+")")
 	}
 	if g.local {
 		p.field("pid", identifier(g.PID))

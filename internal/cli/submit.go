@@ -37,10 +37,13 @@ func (p *program) submit(c *cli.Context, kind string, arguments any) error {
 	}
 	defer done()
 	req := api.CommandRequest{Kind: kind, Args: encoded, Executor: executor, OnDisconnect: c.String("on-disconnect")}
-	if c.Bool("plan") {
+	if c.Bool("plan") || c.Bool("print-xml") {
 		plan, err := limited(c, slow, func(ctx context.Context) (api.CommandPlan, error) { return conn.Plan(ctx, req) })
 		if err != nil {
 			return err
+		}
+		if c.Bool("print-xml") {
+			return show(p, c, plan, p.definition)
 		}
 		return show(p, c, plan, p.plan)
 	}
@@ -73,6 +76,11 @@ func (p *program) plan(plan api.CommandPlan) error {
 	p.field("to copy", exactSize(total))
 	p.printf("\n")
 	return p.table("VOLUME|GUEST|DISK|TIER|TO|COPY|REASON", rows)
+}
+
+func (p *program) definition(plan api.CommandPlan) error {
+	p.printf("%s\n", plan.Definition)
+	return nil
 }
 
 // outcome prints the result of a finished command.

@@ -2,6 +2,7 @@ package client
 
 import (
 	"context"
+	"net/url"
 
 	"virtlvm/internal/api"
 )
@@ -14,4 +15,9 @@ func (c *Client) GuestDirectory(ctx context.Context) (api.GuestDirectory, error)
 // ClusterGuests lists each guest of the cluster once, with its host, registration and restart status.
 func (c *Client) ClusterGuests(ctx context.Context) (api.ClusterGuests, error) {
 	return get[api.ClusterGuests](ctx, c, api.RouteClusterGuests, nil)
+}
+
+// GuestAddresses lists the IP addresses of a guest.
+func (c *Client) GuestAddresses(ctx context.Context, guest string) ([]api.GuestAddress, error) {
+	return get[[]api.GuestAddress](ctx, c, api.RouteGuestAddresses, url.Values{"guest": {guest}})
 }

@@ -67,7 +67,7 @@ func (m *Manager) begin(ctx context.Context, e journal.Entry) (time.Duration, bo
 	if e.Cancelled != "" { // in the last moment
 		return m.end(ctx, e, Verdict{Outcome: NotDone, Reason: "the command had not started"})
 	}
-	viewing := view.Ensure(view.With(ctx, m.takeView(e.ID)))
+	viewing := view.Ensure(m.takeCarried(ctx, e.ID))
 	if !e.Backend { // Finish follows at once; after a job, it must read everything again
 		ctx = viewing
 	}

@@ -14,6 +14,7 @@ import (
 // Request accepts a command. It returns after the commit and, for a remote executor, after the
 // first attempt to deliver it. A repeated idempotency key returns the existing command.
 func (m *Manager) Request(ctx context.Context, req api.CommandRequest, by string) (api.Command, error) {
+	ctx = redact(ctx, &req)
 	if req.IdempotencyKey == "" {
 		return m.submit(ctx, req, by, "")
 	}

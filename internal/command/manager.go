@@ -114,7 +114,7 @@ type task struct {
 	told  bool   // its backend was asked to end
 	// When its origin has last said that it waits for what becomes of it here, see api.PeerCommand.
 	awaited time.Time
-	view    *view.View // of the plan, until the command starts
+	carried carried // until the command starts
 }
 
 // New makes a manager. Resume must be called before anything else.
@@ -284,26 +284,35 @@ func (m *Manager) step(ctx context.Context, id int64) (pause time.Duration, keep
 }
 
 // adopt looks after a command from now on.
-func (m *Manager) adopt(e journal.Entry) { m.adoptWith(e, nil) }
+func (m *Manager) adopt(e journal.Entry) { m.adoptWith(e, carried{}) }
 
 // adoptWith is adopt for a command that was planned just now, with what its plan has read.
-func (m *Manager) adoptWith(e journal.Entry, planned *view.View) {
+func (m *Manager) adoptWith(e journal.Entry, planned carried) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	if m.tasks[e.ID] == nil {
-		m.tasks[e.ID] = &task{due: m.Now(), view: planned, peer: other(e), frail: e.OnDisconnect == model.DisconnectCancel && e.Side == model.SideExecutor}
+		m.tasks[e.ID] = &task{due: m.Now(), carried: planned, peer: other(e), frail: e.OnDisconnect == model.DisconnectCancel && e.Side == model.SideExecutor}
 	}
 	m.poke()
 }
 
-// takeView hands out the view of a command's plan once.
-func (m *Manager) takeView(id int64) (v *view.View) {
+// carried is what a command takes from its plan to its start, in memory only.
+type carried struct {
+	view         *view.View
+	confidential map[string]string
+}
+
+func carriedBy(ctx context.Context) carried { return carried{view.Of(ctx), confidentialOf(ctx)} }
+
+// takeCarried adds to a context what a command has carried from its plan, once.
+func (m *Manager) takeCarried(ctx context.Context, id int64) context.Context {
 	m.mu.Lock()
 	defer m.mu.Unlock()
+	var c carried
 	if t := m.tasks[id]; t != nil {
-		v, t.view = t.view, nil
+		c, t.carried = t.carried, carried{}
 	}
-	return v
+	return WithConfidential(view.With(ctx, c.view), c.confidential)
 }
 
 // hint makes a command due at once.

@@ -42,20 +42,20 @@ func (m *Manager) submit(ctx context.Context, req api.CommandRequest, by, digest
 		return api.Command{}, err
 	}
 	m.Log.Info("accepted a command", "command_id", e.ID, "kind", e.Kind, "cause", by)
-	m.adoptWith(e, view.Of(ctx))
+	m.adoptWith(e, carriedBy(ctx))
 	return m.Journal.Command(ctx, e.ID)
 }
 
 // Preview tells what a command would do, and does nothing. An error is what would refuse it.
 func (m *Manager) Preview(ctx context.Context, req api.CommandRequest) (api.CommandPlan, error) {
-	ctx = view.New(ctx)
+	ctx = view.New(redact(ctx, &req))
 	if err := m.place(ctx, &req); err != nil {
 		return api.CommandPlan{}, err
 	}
 	if _, _, err := m.newEntry(req, ""); err != nil {
 		return api.CommandPlan{}, err
 	}
-	q := api.PeerPlan{Kind: req.Kind, Args: req.Args, Cause: req.Cause}
+	q := api.PeerPlan{Kind: req.Kind, Args: req.Args, Cause: req.Cause, Confidential: confidentialOf(ctx)}
 	if req.Executor == "" || req.Executor == m.Host {
 		return m.plan(ctx, q)
 	}
@@ -80,11 +80,11 @@ func (m *Manager) plan(ctx context.Context, q api.PeerPlan) (api.CommandPlan, er
 	if !known {
 		return api.CommandPlan{}, unknownKind(q.Kind, m.Host)
 	}
-	plan, err := kind.Plan(withCause(ctx, q.Cause), q.Args)
+	plan, err := kind.Plan(WithConfidential(withCause(ctx, q.Cause), q.Confidential), q.Args)
 	if err != nil {
 		return api.CommandPlan{}, err
 	}
-	answer := api.CommandPlan{Kind: q.Kind, Host: m.Host, Targets: []string{}, Volumes: plan.Volumes, Guests: plan.Guests}
+	answer := api.CommandPlan{Kind: q.Kind, Host: m.Host, Targets: []string{}, Volumes: plan.Volumes, Guests: plan.Guests, Definition: plan.Definition}
 	for _, t := range plan.Targets {
 		answer.Targets = append(answer.Targets, t.Name)
 	}

@@ -47,7 +47,7 @@ func (m *Manager) peerRun(ctx context.Context, peer string, q api.PeerCommand) (
 	if q.Cancelled != "" {
 		return api.PeerReport{}, api.NewError(api.KindBadRequest, "cancelled before it started: "+q.Cancelled)
 	}
-	ctx = view.New(ctx)
+	ctx = view.New(WithConfidential(ctx, q.Confidential))
 	plan, err := kind.Plan(withCause(ctx, q.Cause), q.Args)
 	if err != nil {
 		return api.PeerReport{}, err
@@ -123,7 +123,7 @@ func (m *Manager) accept(ctx context.Context, e journal.Entry, q api.PeerCommand
 		return m.again(ctx, e, q, err)
 	}
 	m.Log.Info("accepted a command from a peer", "command_id", e.ID, "kind", e.Kind, "host", e.Origin, "state", e.State)
-	m.adoptWith(e, view.Of(ctx))
+	m.adoptWith(e, carriedBy(ctx))
 	return m.report(e), nil
 }
 

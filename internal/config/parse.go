@@ -11,12 +11,14 @@ import (
 	"unicode/utf8"
 
 	"github.com/pelletier/go-toml/v2"
+
+	"virtlvm/internal/config/parse"
 )
 
 // Parse parses a configuration; name identifies it in messages. The error is an *Error with all
 // problems, or with only the first syntax error.
 func Parse(name string, data []byte) (*Config, error) {
-	data, err := decodeText(data)
+	data, err := parse.Text(data)
 	if err != nil {
 		return nil, newError([]Problem{{File: name, Line: 1, Message: err.Error()}})
 	}

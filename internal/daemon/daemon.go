@@ -26,6 +26,7 @@ import (
 	"virtlvm/internal/cluster/holders"
 	"virtlvm/internal/command"
 	"virtlvm/internal/command/all"
+	"virtlvm/internal/command/guest"
 	"virtlvm/internal/command/job"
 	"virtlvm/internal/command/snapshot"
 	"virtlvm/internal/config"
@@ -179,6 +180,7 @@ func (d *Daemon) serve(listeners map[net.Listener]string) {
 		BootID: d.parts.bootID, Handoff: peerAPI(d.engine), Locks: d.locks, Peers: d.listPeers, PeerAllowed: d.peerAllowed, PeerConns: d.peerConns,
 		Drained: d.kindDeps(d.jobs).Placement().Mark.Drained,
 		Checker: d.newChecker(false), Directory: d.guestDirectory, Cluster: d.clusterGuests, Snapshots: snapshot.Lister(d.kindDeps(d.jobs)),
+		Addresses: guest.Addresses(d.kindDeps(d.jobs)),
 	})
 	srv.HandlePeers(api.NewPeerRoute(api.RoutePeerGuestDirectory, d.localGuests))
 	srv.HandlePeers(api.NewPeerRoute(api.RoutePeerExtend, d.engine.Extender.ExtendIncoming))

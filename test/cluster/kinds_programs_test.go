@@ -38,6 +38,7 @@ var budgets = map[string]cost{
 	"backup.restore":          {4, 3, 8, 0},
 	"guest.attach":            {6, 0, 2, 2},
 	"guest.clone":             {15, 4, 16, 4},
+	"guest.create":            {16, 8, 14, 2},
 	"guest.detach":            {1, 0, 2, 0},
 	"guest.migrate":           {1, 0, 0, 0},
 	"guest.migrate cold":      {4, 0, 10, 5},
@@ -231,6 +232,8 @@ func (r *programRig) programStory() {
 	r.count("snapshot.revert", ofVM1("one"))
 	r.count("snapshot.repair", repairArgs)
 	r.count("snapshot.delete", ofVM1("one"))
+
+	r.provisionStory()
 
 	r.images = nil // the jobs of a running guest are simulated
 	r.count("guest.start", api.StartArgs{Guest: "vm1", On: "kvm-a"})

@@ -23,6 +23,7 @@ import (
 	"virtlvm/docs"
 	"virtlvm/internal/api"
 	"virtlvm/internal/cluster/ha"
+	guestcommand "virtlvm/internal/command/guest"
 	"virtlvm/internal/command/snapshot"
 	"virtlvm/internal/daemon/server"
 )
@@ -63,6 +64,7 @@ func newSpecServer(t *testing.T, r *rig) *specServer {
 		Log:       slog.New(slog.DiscardHandler),
 		Spool:     func() api.SpoolSummary { return api.SpoolSummary{} },
 		Metrics:   func(context.Context, io.Writer) error { return nil },
+		Addresses: guestcommand.Addresses(r.deps(r.a, r.a.Daemon(), r.kill)),
 		Snapshots: snapshot.Lister(r.deps(r.a, r.a.Daemon(), r.kill)),
 		Cluster: func(ctx context.Context) (api.ClusterGuests, error) {
 			return ha.Overview(ctx, r.a.Daemon().registry, api.GuestDirectory{}), nil

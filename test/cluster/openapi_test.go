@@ -47,7 +47,7 @@ func (s *specServer) run(kind string, args any) string {
 // query calls every GET operation that needs no command ID or guest.
 func (s *specServer) query() {
 	for path, item := range s.spec.Paths.Map() {
-		if item.Get == nil || path == api.RouteCommand || path == api.RouteHandoff || path == api.RouteSnapshots {
+		if item.Get == nil || path == api.RouteCommand || path == api.RouteHandoff || path == api.RouteSnapshots || path == api.RouteGuestAddresses {
 			continue
 		}
 		if item.Get.Parameters.GetByInAndName("query", "volume") != nil {
@@ -90,6 +90,7 @@ func TestOpenAPIConformance(t *testing.T) {
 	s.run(api.KindSnapshotRepair, repairArgs)
 	s.call(200, "/v1/snapshots?guest=vm1", nil)
 	s.run(api.KindSnapshotDelete, ofVM1("one"))
+	s.useProvisioning(r)
 	r.images = nil // the backup of a running guest is simulated
 	r.startVM1()
 	s.query()

@@ -6,6 +6,8 @@ const (
 	TagFormat = "virtlvm.format="
 	// TagBacking + LV uuid identifies the backing volume of a qcow2 image.
 	TagBacking = "virtlvm.backing="
+	// TagMedium marks an installation medium that was copied for one guest, and is deleted with its last user.
+	TagMedium = "virtlvm.medium"
 )
 
 // Format returns the tagged format, or "".

@@ -15,7 +15,8 @@ import (
 	"virtlvm/internal/engine/activation"
 )
 
-const initialSize = 4 << 20
+// InitialSize is the size of a new record in bytes, before it is rounded up to whole extents.
+const InitialSize = 4 << 20
 
 // Writer is a record that a command holds exclusively. It is valid until the command releases its holds.
 type Writer struct {
@@ -88,7 +89,7 @@ func (s Store) create(ctx context.Context, w activation.Work, uuid, vg string) (
 		return model.Volume{}, err
 	}
 	// TagShared prevents older releases from changing or deleting the volume.
-	return s.Engine.CreateComplete(ctx, w, VolumeName(vg, uuid), roundUp(initialSize, extent), model.TagRecord+uuid, model.TagShared)
+	return s.Engine.CreateComplete(ctx, w, VolumeName(vg, uuid), roundUp(InitialSize, extent), model.TagRecord+uuid, model.TagShared)
 }
 
 func (s Store) path(v model.Volume) string { return s.Root + "/dev/" + v.Name() }

@@ -19,6 +19,7 @@ import (
 	"virtlvm/internal/command/membership"
 	"virtlvm/internal/command/migrate"
 	"virtlvm/internal/command/move"
+	"virtlvm/internal/command/provision"
 	"virtlvm/internal/command/restore"
 	"virtlvm/internal/command/snapshot"
 	"virtlvm/internal/command/volume"
@@ -31,6 +32,7 @@ func All(d deps.Deps) map[string]command.Kind {
 	maps.Copy(all, restore.Kinds(d))
 	maps.Copy(all, clone.Kinds(d))
 	maps.Copy(all, importer.Kinds(d))
+	maps.Copy(all, provision.Kinds(d))
 	maps.Copy(all, guest.Kinds(d))
 	maps.Copy(all, hosting.Kinds(d))
 	maps.Copy(all, membership.Kinds(d))
@@ -42,7 +44,7 @@ func All(d deps.Deps) map[string]command.Kind {
 // PeerRoutes lists the requests that commands on other hosts send to this one.
 // A peer that predates a route answers it with api.KindNotFound, so handlers do not use that kind.
 func PeerRoutes(d deps.Deps) []api.PeerRoute {
-	routes := slices.Concat(d.PlacementRoutes(), guest.PeerRoutes(d), migrate.PeerRoutes(d), move.PeerRoutes(d), d.Updater().PeerRoutes(),
+	routes := slices.Concat(d.PlacementRoutes(), provision.PeerRoutes(d), guest.PeerRoutes(d), migrate.PeerRoutes(d), move.PeerRoutes(d), d.Updater().PeerRoutes(),
 		[]api.PeerRoute{d.Lookup().PeerRoute()})
 	for i, route := range routes {
 		routes[i].Handle = func(ctx context.Context, peer string, decode func(any) error) (any, error) {

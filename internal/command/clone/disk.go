@@ -10,6 +10,7 @@ import (
 	"virtlvm/internal/command/deps"
 	"virtlvm/internal/disk/hostfile"
 	"virtlvm/internal/disk/qemuimg"
+	"virtlvm/internal/disk/seed"
 	"virtlvm/internal/disk/storage"
 	"virtlvm/internal/libvirt/domain"
 	"virtlvm/internal/libvirt/gueststate"
@@ -23,8 +24,9 @@ type disk struct {
 	// File is the source unless that is a managed volume.
 	File    *hostfile.File `json:"file,omitempty"`
 	Overlay bool           `json:"overlay,omitempty"`
-	Virtual int64          `json:"virtual"` // bytes to copy, or the virtual size of the overlay
-	Need    int64          `json:"need"`    // minimum size of the volume in bytes
+	Seed    bool           `json:"seed,omitempty"` // of cloud-init
+	Virtual int64          `json:"virtual"`        // bytes to copy, or the virtual size of the overlay
+	Need    int64          `json:"need"`           // minimum size of the volume in bytes
 
 	content storage.Volume // of the source; not stored
 	head    int64          // if set, only so many bytes are copied; not stored
@@ -71,8 +73,9 @@ func (k guestClone) planDisk(ctx context.Context, a api.CloneArgs, src *domain.D
 		return d, false, deps.BadRequest("%s is not a managed volume; specify the volume group for its copy with --to-vg", d.From)
 	}
 	d.Target, d.To, d.Format, d.content = from.Target, deps.DiskVolumeName(vg, a.Name, from.Target), content.Image.Format, content
-	thin := (a.Thin || content.Thin()) && from.Drive()
-	d.Overlay = a.Linked && d.Copy.Shared && from.Drive()
+	d.Seed = from.Serial == seed.Serial
+	thin := (a.Thin || content.Thin()) && from.Drive() && !d.Seed
+	d.Overlay = a.Linked && d.Copy.Shared && from.Drive() && !d.Seed
 	d.Copy.Source, d.Copy.Destination, d.Copy.Bandwidth, d.Copy.Flatten = d.From, d.To, a.Bandwidth, !a.Linked && d.File == nil
 	switch {
 	case d.Overlay:

@@ -18,44 +18,46 @@ func (k guestClone) Published(_ context.Context, p plan) (bool, error) {
 }
 
 // Publish implements produce.Publisher. It writes the overlays and the variable stores, and then defines the guest.
-func (k guestClone) Publish(ctx context.Context, w activation.Work, p plan) (err error) {
+func (k guestClone) Publish(ctx context.Context, w activation.Work, p plan) (note string, err error) {
 	for _, d := range p.Disks {
 		if d.Overlay {
 			err = k.Images.Create(ctx, deps.Device(d.To), qemuimg.ImageSpec{Size: d.Virtual, Backing: d.Backing, BackingFormat: d.Copy.Format})
+		} else if d.Seed {
+			note, err = k.reidentify(ctx, p, d)
 		} else if d.File != nil { // no lock protects it
 			err = deps.Refusal(k.Files.Unchanged(ctx, *d.File))
 		}
 		if err != nil {
-			return err
+			return "", err
 		}
 	}
 	src, err := k.plannedSource(p)
 	if err != nil {
-		return err
+		return "", err
 	}
 	// Every host answered at planning. One that has failed since must not block the command.
 	if _, err := k.checkHosts(ctx, p); err != nil && api.KindOf(err) != api.KindUnknown {
-		return err
+		return "", err
 	}
 	for _, f := range p.State {
 		if err := k.copyState(f, w.Key); err != nil {
-			return err
+			return "", err
 		}
 	}
 	doc, err := p.definition(src)
 	if err != nil {
-		return err
+		return "", err
 	}
-	return k.Virt.Define(ctx, string(doc))
+	return note, k.Virt.Define(ctx, string(doc))
 }
 
 // Install implements produce.Publisher.
 func (guestClone) Install(context.Context, activation.Work, plan) (string, error) { return "", nil }
 
 // Withdraw implements produce.Publisher.
-func (k guestClone) Withdraw(p plan) (note string) {
+func (k guestClone) Withdraw(_ context.Context, _ activation.Work, p plan) (note string, _ error) {
 	for _, f := range p.State {
 		note += k.discardState(f)
 	}
-	return note
+	return note, nil
 }

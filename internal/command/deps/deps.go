@@ -22,9 +22,11 @@ import (
 	"virtlvm/internal/engine/activation"
 	"virtlvm/internal/engine/migration"
 	"virtlvm/internal/libvirt/domain"
+	"virtlvm/internal/libvirt/platform"
 	"virtlvm/internal/libvirt/prereq"
 	"virtlvm/internal/libvirt/rpc"
 	"virtlvm/internal/san/lease"
+	"virtlvm/internal/san/lvm"
 )
 
 // Engine is the part of the engine that commands use.
@@ -33,6 +35,8 @@ type Engine interface {
 	record.Engine
 	lookup.Cluster
 	Lookup(ctx context.Context, name string) (model.Volume, error)
+	ManagedVGs(ctx context.Context, only string) ([]string, error)
+	Groups(ctx context.Context) ([]lvm.VG, error)
 	HoldsOf(id model.VolumeID) []model.Hold
 	HoldsBy(owner string) []model.Hold
 	Holding() []string
@@ -76,6 +80,9 @@ type Jobs interface {
 // Virt is the libvirt RPC client. libvirt may be slow or down.
 type Virt interface {
 	prereq.Libvirt
+	Platform(ctx context.Context) (platform.Host, error)
+	BaselineCPU(ctx context.Context, domainType string, cpus []string) (string, error)
+	Addresses(ctx context.Context, uuid string) ([]api.GuestAddress, error)
 	Define(ctx context.Context, xml string) error
 	Active(ctx context.Context, uuid string) (bool, error)
 	Undefine(ctx context.Context, uuid string) error

@@ -23,5 +23,6 @@ func PeerRoutes(d deps.Deps) []api.PeerRoute {
 		api.NewPeerRoute(api.RoutePeerPrerequisites, Migration{d}.checkPrerequisites),
 		api.NewPeerRoute(api.RoutePeerState, state.receive),
 		api.NewPeerRoute(api.RoutePeerWithdraw, state.withdraw),
+		addressRoute(d),
 	}
 }

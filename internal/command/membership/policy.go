@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"fmt"
-	"maps"
 	"reflect"
 	"slices"
 	"strings"
@@ -106,25 +105,9 @@ func (k enable) checkState(ctx context.Context, e registration.Entry, p *registr
 
 // checkHosts requires a watchdog on the guest's host and on those that may restart it.
 func (k enable) checkHosts(ctx context.Context, e registration.Entry, p *registration.Policy) (note string, err error) {
-	hosts, able := k.Registry.Watchdogs(ctx, e.Volume.VG), 0
-	for _, host := range slices.Sorted(maps.Keys(hosts)) {
-		runs := e.Guest.Run.Open && e.Guest.Run.Host.Name == host
-		switch err := hosts[host]; {
-		case !p.Allows(host) && !runs:
-		case err == nil:
-			able++
-		case api.KindOf(err) == api.KindUnsupported:
-			return "", deps.Unsupported("%s has no working watchdog (%v), so it could keep writing after its leases have expired; run 'virtlvm setup' there", host, err)
-		case api.KindOf(err) == api.KindNotFound:
-			note += fmt.Sprintf("; warning: %s cannot restart it until its virtlvm is upgraded", host)
-		default:
-			note += fmt.Sprintf("; warning: %s was not checked (%s)", host, deps.OneLine(err.Error()))
-		}
-	}
-	if able < 2 {
-		note += "; warning: no second host is known to be able to restart it"
-	}
-	return note, nil
+	return k.CheckWatchdogs(ctx, e.Volume.VG, func(host string) bool {
+		return p.Allows(host) || e.Guest.Run.Open && e.Guest.Run.Host.Name == host
+	})
 }
 
 // Finish implements deps.Command.

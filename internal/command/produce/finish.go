@@ -94,24 +94,27 @@ func (k sequence[A, P]) finishGuest(ctx context.Context, c command.Command, p P,
 		return o.state != dest.Absent && !o.volume.HasTag(model.TagIncomplete+c.Key)
 	})
 	published, err := k.publisher.Published(ctx, p)
-	var failure string
+	var note, failure string
 	if err == nil && !published {
 		// The guest may have been changed since a command that had done everything. Less proves nothing, because an erase
 		// also removes the tag.
 		finished := installed && len(outputs.in(dest.Incomplete)) == 0
 		if failure, err = k.failure(ctx, c, s, product); err == nil && failure == "" && !finished {
-			failure, err = k.publish(ctx, c, p, outputs)
+			note, failure, err = k.publish(ctx, c, p, outputs)
 		}
 	}
 	if err != nil {
 		return command.Verdict{}, err
 	}
 	if failure != "" {
-		return product.Conclude(ctx, k.Deps, c, failure+k.publisher.Withdraw(p))
+		if note, err = k.publisher.Withdraw(ctx, w, p); err != nil {
+			return command.Verdict{}, err
+		}
+		return product.Conclude(ctx, k.Deps, c, failure+note)
 	}
-	var note, lost string
+	var more, lost string
 	if !installed {
-		note, err = k.publisher.Install(ctx, w, p)
+		more, err = k.publisher.Install(ctx, w, p)
 	}
 	if err == nil {
 		_, lost, err = product.commit(ctx, k.Deps, c)
@@ -122,23 +125,27 @@ func (k sequence[A, P]) finishGuest(ctx context.Context, c command.Command, p P,
 	case err != nil:
 		lost = err.Error()
 	case lost == "":
-		return k.Conclude(ctx, c.Key, deps.Done("%s%s", product.Success, note))
+		v, err := k.Conclude(ctx, c.Key, deps.Done("%s%s%s", product.Success, note, more))
+		if err != nil {
+			return v, err
+		}
+		return k.runNext(ctx, c, v, product.Next)
 	}
 	return k.Conclude(ctx, c.Key, product.failed(lost+"; the guest is defined on "+k.Host+" but cannot start: repeat the command, after undefining the guest if it is a new one, and delete what remains of "+outputs.String()))
 }
 
 // publish passes the commit point, or returns why the command has failed.
-func (k sequence[A, P]) publish(ctx context.Context, c command.Command, p P, outputs observed) (failure string, err error) {
+func (k sequence[A, P]) publish(ctx context.Context, c command.Command, p P, outputs observed) (note, failure string, err error) {
 	if c.Cancelled != "" {
-		return "it was cancelled: " + c.Cancelled, nil
+		return "", "it was cancelled: " + c.Cancelled, nil
 	}
 	w := activation.Work{Key: c.Key}
 	// Holds end with a reboot, and when a rollback begins.
 	if i := slices.IndexFunc(outputs, func(o output) bool { return !k.Holds(w, o.volume) }); i >= 0 {
-		return "the command was interrupted before " + outputs[i].name + " was complete; repeat it", nil
+		return "", "the command was interrupted before " + outputs[i].name + " was complete; repeat it", nil
 	}
-	if err = k.publisher.Publish(ctx, w, p); err != nil && !deps.Retryable(ctx, err) {
-		return err.Error(), nil
+	if note, err = k.publisher.Publish(ctx, w, p); err != nil && !deps.Retryable(ctx, err) {
+		return "", err.Error(), nil
 	}
-	return "", err
+	return note, "", err
 }

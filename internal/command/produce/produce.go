@@ -6,6 +6,7 @@ import (
 	"context"
 	"encoding/json"
 
+	"virtlvm/internal/api"
 	"virtlvm/internal/command"
 	"virtlvm/internal/command/deps"
 	"virtlvm/internal/command/dest"
@@ -30,6 +31,8 @@ type Product struct {
 	Action  string // such as "import a.img to vg/a"; it names the job and starts the reason of a failure
 	Success string // the reason of the verdict
 	NoJob   bool   // Prepare returns no steps
+	// Next are commands that a Publisher submits after its success, one after the other. A failure does not undo it.
+	Next []api.CommandRequest
 }
 
 // Publisher is a Producer whose commit point is the definition of a guest. Before that, a failure discards the outputs.
@@ -38,11 +41,11 @@ type Publisher[P any] interface {
 	// Published reports whether the commit point has been passed.
 	Published(ctx context.Context, p P) (bool, error)
 	// Publish passes it. The job has succeeded, and the command has held all outputs without interruption.
-	Publish(ctx context.Context, w activation.Work, p P) error
+	Publish(ctx context.Context, w activation.Work, p P) (note string, err error)
 	// Install does what remains before the guest may start. It is not repeated once an output has been committed.
 	Install(ctx context.Context, w activation.Work, p P) (note string, err error)
 	// Withdraw removes what a failed Publish has left. The note says what remains.
-	Withdraw(p P) (note string)
+	Withdraw(ctx context.Context, w activation.Work, p P) (note string, err error)
 }
 
 // Kind turns a Producer, which may also be a Publisher, into a command type.

@@ -25,26 +25,26 @@ func (k restorer) Published(_ context.Context, p plan) (bool, error) {
 }
 
 // Publish implements produce.Publisher.
-func (k restorer) Publish(ctx context.Context, _ activation.Work, p plan) error {
+func (k restorer) Publish(ctx context.Context, _ activation.Work, p plan) (string, error) {
 	// Every host answered at planning. One that has failed since must not block the command.
 	elsewhere, err := k.checkHosts(ctx, p)
 	if err != nil && api.KindOf(err) != api.KindUnknown {
-		return err
+		return "", err
 	}
 	for _, host := range elsewhere {
 		if !slices.Contains(p.Elsewhere, host) {
-			return deps.InUse("the guest was defined on %s during the restore", host)
+			return "", deps.InUse("the guest was defined on %s during the restore", host)
 		}
 	}
 	g, err := k.readGuest(ctx, p)
 	if err != nil {
-		return err
+		return "", err
 	}
-	return k.Virt.Define(ctx, string(g.xml))
+	return "", k.Virt.Define(ctx, string(g.xml))
 }
 
 // Withdraw implements produce.Publisher.
-func (restorer) Withdraw(plan) string { return "" }
+func (restorer) Withdraw(context.Context, activation.Work, plan) (string, error) { return "", nil }
 
 // Install implements produce.Publisher. It supersedes the old volumes, writes the NVRAM and TPM state, and updates the
 // other hosts.

@@ -1,4 +1,4 @@
-package config
+package parse
 
 import (
 	"bytes"
@@ -7,8 +7,8 @@ import (
 	"unicode/utf16"
 )
 
-// decodeText converts a file as editors save it to UTF-8 with LF line endings and no byte order mark.
-func decodeText(data []byte) ([]byte, error) {
+// Text converts a file as editors save it to UTF-8 with LF line endings and no byte order mark.
+func Text(data []byte) ([]byte, error) {
 	for _, order := range []binary.ByteOrder{binary.LittleEndian, binary.BigEndian} {
 		if len(data) < 2 || order.Uint16(data) != '\uFEFF' {
 			continue

@@ -39,8 +39,8 @@ func (s *Server) peerCommandRoutes() []route {
 		return nil
 	}
 	return []route{
-		{"POST " + api.RoutePeerCommand, AccessPeer, peerHandler(c.PeerRun)},
-		{"POST " + api.RoutePeerCommandPlan, AccessPeer, peerHandler(c.PeerPlan)},
+		{"POST " + api.RoutePeerCommand, AccessPeer, limitedPeerHandler(maxCommandBody, c.PeerRun)},
+		{"POST " + api.RoutePeerCommandPlan, AccessPeer, limitedPeerHandler(maxCommandBody, c.PeerPlan)},
 		{"POST " + api.RoutePeerCommandAsk, AccessPeer, peerHandler(c.PeerAsk)},
 		{"POST " + api.RoutePeerCommandAck, AccessPeer, peerHandler(func(ctx context.Context, peer string, q api.PeerAck) (struct{}, error) {
 			return struct{}{}, c.PeerAck(ctx, peer, q)
@@ -133,7 +133,7 @@ func idempotencyKey(r *http.Request) (string, error) {
 
 func (s *Server) runCommand(r *http.Request) (any, error) {
 	var req api.CommandRequest
-	if err := decode(r, maxSmallBody, &req); err != nil {
+	if err := decode(r, maxCommandBody, &req); err != nil {
 		return nil, err
 	}
 	key, err := idempotencyKey(r)
@@ -147,7 +147,7 @@ func (s *Server) runCommand(r *http.Request) (any, error) {
 
 func (s *Server) planCommand(r *http.Request) (any, error) {
 	var req api.CommandRequest
-	if err := decode(r, maxSmallBody, &req); err != nil {
+	if err := decode(r, maxCommandBody, &req); err != nil {
 		return nil, err
 	}
 	req.Cause = callerOf(r.Context()).String()

@@ -71,9 +71,13 @@ func (s *Server) heard(r route) func(*http.Request) (any, error) {
 
 // peerHandler adapts a typed peer operation to a handler.
 func peerHandler[Q, A any](answer func(context.Context, string, Q) (A, error)) func(*http.Request) (any, error) {
+	return limitedPeerHandler(maxSmallBody, answer)
+}
+
+func limitedPeerHandler[Q, A any](limit int64, answer func(context.Context, string, Q) (A, error)) func(*http.Request) (any, error) {
 	return func(r *http.Request) (any, error) {
 		var q Q
-		if err := decode(r, maxSmallBody, &q); err != nil {
+		if err := decode(r, limit, &q); err != nil {
 			return nil, err
 		}
 		return answer(r.Context(), callerOf(r.Context()).peerName(), q)

@@ -20,6 +20,7 @@ func (p *parser) disk(x *element) error {
 		Cache:         x.get("driver@cache"),
 		Transient:     x.first("transient") != nil,
 		NoSnapshot:    x.get("@snapshot") == "no",
+		Serial:        x.get("serial"),
 		StartupPolicy: x.get("source@startupPolicy"),
 		Source:        p.source(x, "source", x.get("driver@type")),
 		Unknown:       unrecognised(x),

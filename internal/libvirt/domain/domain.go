@@ -77,6 +77,7 @@ type Disk struct {
 	Unknown       []string
 	Transient     bool
 	NoSnapshot    bool // snapshot='no'
+	Serial        string
 	StartupPolicy string
 	// Job is the running job, if any. The images that only the job writes have RoleMirror.
 	Job Job

@@ -1,0 +1,13 @@
+package api
+
+// RouteGuestAddresses lists the IP addresses of a guest on any host.
+const RouteGuestAddresses = "/v1/guests/addresses" // GET ?guest=NAME -> []GuestAddress
+
+// GuestAddress is an IP address of a running guest.
+type GuestAddress struct {
+	Address   string `json:"address"`
+	Prefix    int    `json:"prefix,omitempty"` // length of the network prefix, if known
+	MAC       string `json:"mac,omitempty"`
+	Interface string `json:"interface,omitempty"` // its name in the guest, if the agent reports it
+	Source    string `json:"source"`              // one of "agent", "lease", "arp"
+}

@@ -1,0 +1,70 @@
+package api
+
+import "strings"
+
+// Command types that create guests.
+const (
+	KindGuestCreate = "guest.create" // GuestCreateArgs -> NewGuestResult
+)
+
+// GuestCreateArgs creates and registers a guest with one thin disk. Either image or cdrom is required.
+type GuestCreateArgs struct {
+	Name string `json:"name"`
+	// Content of the disk: the absolute path of an image on the executor, or a template as "vg/lv".
+	Image  string `json:"image,omitempty"`
+	Linked bool   `json:"linked,omitempty"` // use the template as a backing image instead of copying it
+	// Installation medium: the absolute path of an ISO image on the executor, which is copied, or a volume as "vg/lv".
+	CDROM  string `json:"cdrom,omitempty"`
+	Size   int64  `json:"size,omitempty"`   // of the disk in bytes; by default that of the image, or else 20 GiB
+	Memory int64  `json:"memory,omitempty"` // bytes; 1 GiB by default
+	CPUs   int    `json:"cpus,omitempty"`   // 1 by default
+	// A libvirt network or a bridge for each interface, or the single value "none". By default the cluster's only network.
+	Networks []string `json:"networks,omitempty"`
+	VG       string   `json:"vg,omitempty"` // by default that of the template, or else the only managed volume group
+	UEFI     bool     `json:"uefi,omitempty"`
+	TPM      bool     `json:"tpm,omitempty"`
+	HA       bool     `json:"ha,omitempty"`    // enable automatic restart
+	Start    bool     `json:"start,omitempty"` // start the guest on the most suitable host
+	// Public keys for cloud-init, each a line of authorized_keys.
+	SSHKeys []string `json:"ssh_keys,omitempty"`
+	// Content of cloud-init's user-data. It is confidential: the journal shows it as "(redacted)".
+	UserData string `json:"user_data,omitempty"`
+	// Content of cloud-init's network-config. It is confidential too.
+	NetworkConfig string `json:"network_config,omitempty"`
+	Bandwidth     int64  `json:"bandwidth,omitempty"` // MiB/s; unlimited by default
+}
+
+// The confidential arguments, and what the journal stores in their place.
+const (
+	ArgUserData      = "user_data"
+	ArgNetworkConfig = "network_config"
+	Redacted         = "(redacted)"
+)
+
+// ConfidentialArg reports whether an argument of any command type is confidential. It ignores case, as JSON decoding does.
+func ConfidentialArg(name string) (canonical string, ok bool) {
+	for _, canonical := range []string{ArgUserData, ArgNetworkConfig} {
+		if strings.EqualFold(name, canonical) {
+			return canonical, true
+		}
+	}
+	return "", false
+}
+
+// NewGuestResult is the result of the commands that create a guest.
+type NewGuestResult struct {
+	Guest      string         `json:"guest"`
+	UUID       string         `json:"uuid"`
+	Host       string         `json:"host"`       // host that has defined the guest
+	Registered bool           `json:"registered"` // false if the volume group does not use sanlock
+	Disks      []NewGuestDisk `json:"disks"`
+}
+
+// NewGuestDisk is a volume that was created for a new guest.
+type NewGuestDisk struct {
+	Target string `json:"target"` // such as "vda"
+	Volume string `json:"volume"` // "vg/lv"
+	Format string `json:"format"`
+	Size   int64  `json:"size"`           // as the guest sees it, in bytes
+	From   string `json:"from,omitempty"` // the file or template
+}

@@ -1,0 +1,189 @@
+package cli
+
+import (
+	"fmt"
+	"io"
+	"os"
+	"strings"
+	"unicode/utf8"
+
+	"github.com/urfave/cli/v2"
+
+	"virtlvm/internal/api"
+	"virtlvm/internal/config/parse"
+)
+
+// newGuestCommands are the commands that create a guest.
+func (p *program) newGuestCommands() []*cli.Command {
+	return []*cli.Command{p.guestCreateCommand()}
+}
+
+// newGuestFlags adds the options that all of newGuestCommands have.
+func newGuestFlags(flags ...cli.Flag) []cli.Flag {
+	return backgroundFlags(append(flags,
+		boolFlag("ha", "Enable automatic restart"),
+		boolFlag("start", "Start the guest on the most suitable host"),
+		bandwidthFlag("the copy"),
+		boolFlag("print-xml", "Print the definition without changing anything"),
+		planFlag(),
+	)...)
+}
+
+func (p *program) guestCreateCommand() *cli.Command {
+	return spec{
+		name:    "guest create",
+		args:    "NAME",
+		needs:   "--image IMAGE|--cdrom ISO",
+		summary: "Create a guest from an image or an installation medium",
+		text: "Creates and registers a guest with the thin disk `NAME-vda`, virtio devices, a guest agent channel, a serial " +
+			"console, a VNC display on localhost, and a CPU model and machine type that all hosts can run. The guest can " +
+			"migrate at once. If the command fails, nothing remains, except that a guest which cannot start is kept. Change " +
+			"other properties afterwards with `virsh edit`.\n\n" +
+			"--ssh-key, --user-data and --network-config add a cloud-init seed as the disk `NAME-vdb`. A cloud image needs one " +
+			"of them to allow a login. These three files are read by the CLI, and `-` is standard input. Images and " +
+			"installation media are read on the selected host.\n\n" + filePolicy,
+		example: "virtlvm guest create web1 --image debian-13-generic-amd64.qcow2 --size 20G --ssh-key ~/.ssh/id_ed25519.pub --start",
+		flags: newGuestFlags(
+			valueFlag("image", "Copy `IMAGE`, a file or a template, to the disk", ""),
+			boolFlag("linked", "Use the template as a backing image instead of copying it"),
+			valueFlag("cdrom", "Install from `ISO`, a volume or a file, which is copied to a volume", ""),
+			valueFlag("size", "`SIZE` of the disk", "that of the image, otherwise 20G"),
+			valueFlag("memory", "`SIZE` of the memory, in MiB or with a unit", "1G"),
+			&cli.IntFlag{Name: "cpus", Aliases: []string{"vcpus"}, Usage: "Number `N` of virtual CPUs", Value: 1},
+			&cli.StringSliceFlag{Name: "network", Usage: "Connect to `NETWORK`, a libvirt network, a bridge or none; can be repeated", DefaultText: "the only network"},
+			valueFlag("vg", "Create the volumes in the volume group `VG`", "that of the template, or the only one"),
+			boolFlag("uefi", "Boot with UEFI instead of the BIOS"),
+			boolFlag("tpm", "Add an emulated TPM 2.0"),
+			&cli.StringSliceFlag{Name: "ssh-key", Usage: "Authorize the public keys in `FILE` for the default user; can be repeated"},
+			valueFlag("user-data", "Pass `FILE` to cloud-init as user-data", ""),
+			valueFlag("network-config", "Pass `FILE` to cloud-init as the network configuration", ""),
+		),
+		run: func(c *cli.Context, args []string) error {
+			a := api.GuestCreateArgs{
+				Name: args[0], Linked: c.Bool("linked"), CPUs: c.Int("cpus"), Networks: c.StringSlice("network"), VG: c.String("vg"),
+				UEFI: c.Bool("uefi"), TPM: c.Bool("tpm"), HA: c.Bool("ha"), Start: c.Bool("start"), Bandwidth: c.Int64("bandwidth"),
+			}
+			for _, read := range []func(*cli.Context, *api.GuestCreateArgs) error{readHardware, readSources, readCloudInit} {
+				if err := read(c, &a); err != nil {
+					return err
+				}
+			}
+			return p.submit(c, api.KindGuestCreate, a)
+		},
+	}.command()
+}
+
+func readHardware(c *cli.Context, a *api.GuestCreateArgs) error {
+	if a.CPUs < 1 {
+		return usageError("--cpus must be at least 1")
+	}
+	for name, bytes := range map[string]*int64{"size": &a.Size, "memory": &a.Memory} {
+		if !c.IsSet(name) {
+			continue
+		}
+		size, err := parse.Size(c.String(name))
+		switch *bytes = size.Bytes; {
+		case err != nil:
+			return usageError("--%s: %v", name, err)
+		case size.Sign != 0:
+			return usageError("--%s: specify the size without a sign", name)
+		case size.Unitless && name == "memory" && size.Bytes < 1<<24: // as for virt-install
+			*bytes <<= 20
+		}
+	}
+	return nil
+}
+
+func readSources(c *cli.Context, a *api.GuestCreateArgs) (err error) {
+	if given(c, "image", "cdrom") == 0 {
+		return misuse(c, "--image or --cdrom is required")
+	}
+	if a.Image, err = fileOrVolume(c, c.String("image")); err == nil {
+		a.CDROM, err = fileOrVolume(c, c.String("cdrom"))
+	}
+	return err
+}
+
+// fileOrVolume returns the absolute path of a file, or VG/LV. A name that can be both is a volume if that exists.
+func fileOrVolume(c *cli.Context, text string) (string, error) {
+	if text == "" {
+		return "", nil
+	}
+	if name, ok := parse.Volume(text); ok && !strings.HasPrefix(text, ".") {
+		_, err := askCluster(c, getVolume(name))
+		if _, missing := os.Stat(text); err == nil || missing != nil && !strings.HasPrefix(text, "/") {
+			return name, nil
+		}
+	}
+	return absoluteFile(c, text)
+}
+
+func readCloudInit(c *cli.Context, a *api.GuestCreateArgs) (err error) {
+	for _, file := range c.StringSlice("ssh-key") {
+		keys, err := readPublicKeys(c, file)
+		if err != nil {
+			return err
+		}
+		a.SSHKeys = append(a.SSHKeys, keys...)
+	}
+	for name, text := range map[string]*string{"user-data": &a.UserData, "network-config": &a.NetworkConfig} {
+		if c.IsSet(name) && err == nil {
+			*text, err = readText(c, name, c.String(name))
+		}
+	}
+	return err
+}
+
+// readPublicKeys returns the keys in a file, or the argument if it is a key itself.
+func readPublicKeys(c *cli.Context, file string) (keys []string, err error) {
+	text := file
+	if !strings.Contains(file, " AAAA") {
+		if text, err = readText(c, "ssh-key", file); err != nil {
+			return nil, err
+		}
+	}
+	for line := range strings.Lines(text) {
+		if line = strings.TrimSpace(line); line != "" && line[0] != '#' {
+			keys = append(keys, line)
+		}
+	}
+	for _, key := range keys {
+		if !strings.Contains(key, "AAAA") || strings.Contains(text, "PRIVATE KEY") { // it must not reach the journal
+			keys = nil
+		}
+	}
+	if len(keys) == 0 {
+		return nil, usageError("--ssh-key: %s is not a public key in the format of OpenSSH; specify a file such as ~/.ssh/id_ed25519.pub", file)
+	}
+	return keys, nil
+}
+
+// readText returns the file of an option as UTF-8 with Unix line endings.
+func readText(c *cli.Context, option, path string) (string, error) {
+	const limit = 256 << 10
+	in := c.App.Reader
+	if path != "-" {
+		f, err := os.Open(path)
+		if err != nil {
+			return "", usageError("--%s: %v", option, err)
+		}
+		defer func() { _ = f.Close() }()
+		in = f
+	}
+	data, err := io.ReadAll(io.LimitReader(in, limit+1))
+	if len(data) > limit {
+		err = fmt.Errorf("the file is larger than %d KiB", limit>>10)
+	}
+	if err == nil {
+		data, err = parse.Text(data)
+	}
+	switch {
+	case err != nil:
+		return "", usageError("--%s: cannot read %s: %v", option, path, err)
+	case !utf8.Valid(data):
+		return "", usageError("--%s: %s is not UTF-8 text; convert it with iconv", option, path)
+	case strings.TrimSpace(string(data)) == "":
+		return "", usageError("--%s: %s is empty", option, path)
+	}
+	return string(data), nil
+}

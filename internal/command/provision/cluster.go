@@ -1,0 +1,110 @@
+package provision
+
+import (
+	"context"
+	"fmt"
+	"path/filepath"
+	"slices"
+	"strings"
+
+	"virtlvm/internal/api"
+	"virtlvm/internal/command/deps"
+	"virtlvm/internal/engine/env"
+	"virtlvm/internal/libvirt/platform"
+)
+
+// routePlatform is the peer route that answers with a platform.Host.
+const routePlatform = "/v1/peer/platform"
+
+// PeerRoutes lists the requests that this package answers for other hosts.
+func PeerRoutes(d deps.Deps) []api.PeerRoute {
+	return []api.PeerRoute{api.NewPeerRoute(routePlatform, func(ctx context.Context, _ string, _ struct{}) (platform.Host, error) {
+		return base{d}.platform(ctx)
+	})}
+}
+
+func (k base) platform(ctx context.Context) (h platform.Host, err error) {
+	if h, err = k.Virt.Platform(ctx); err != nil {
+		return h, err
+	}
+	bridges, _ := filepath.Glob(k.Resolver.Root + "/sys/class/net/*/bridge") // the pattern is valid
+	for _, path := range bridges {
+		h.Bridges = append(h.Bridges, filepath.Base(filepath.Dir(path)))
+	}
+	h.Networks, err = k.Virt.ActiveNetworks(ctx)
+	return h, err
+}
+
+// cluster is the hosts that a new guest must be able to run on. This host is the first.
+type cluster struct {
+	names []string
+	hosts []platform.Host
+	// warnings name the hosts that were left out.
+	warnings []string
+}
+
+// survey asks all hosts what they offer.
+func (k base) survey(ctx context.Context, live, down []string) (c cluster, _ error) {
+	type reply struct {
+		platform.Host
+		err error
+	}
+	live = slices.Insert(slices.DeleteFunc(live, func(host string) bool { return host == k.Host }), 0, k.Host)
+	replies := env.Map(live, func(host string) (r reply) {
+		if host == k.Host {
+			r.Host, r.err = k.platform(ctx)
+		} else {
+			r.err = k.Peers.Call(ctx, host, routePlatform, struct{}{}, &r.Host)
+		}
+		return r
+	})
+	leftOut := func(host, why string) {
+		c.warnings = append(c.warnings, fmt.Sprintf("%s may be unable to run the guest: %s", host, why))
+	}
+	for i, r := range replies {
+		switch {
+		case r.err != nil && i == 0:
+			return c, deps.Refusal(r.err)
+		case api.KindOf(r.err) == api.KindNotFound:
+			leftOut(live[i], "its virtlvm is too old to report its capabilities")
+		case r.err != nil:
+			leftOut(live[i], deps.OneLine(r.err.Error()))
+		case r.Type != "kvm" && replies[0].Type == "kvm":
+			leftOut(live[i], "it has no KVM")
+		default:
+			c.names, c.hosts = append(c.names, live[i]), append(c.hosts, r.Host)
+		}
+	}
+	for _, host := range down {
+		leftOut(host, "it is down, so it was not checked")
+	}
+	if replies[0].Type != "kvm" {
+		c.warnings = append(c.warnings, k.Host+" has no KVM, so the guest is emulated and slow")
+	}
+	return c, nil
+}
+
+// lacking lists the hosts that do not satisfy a condition, or returns "".
+func (c cluster) lacking(ok func(platform.Host) bool) string {
+	var names []string
+	for i, h := range c.hosts {
+		if !ok(h) {
+			names = append(names, c.names[i])
+		}
+	}
+	return strings.Join(names, " and ")
+}
+
+// check refuses hardware that one of the hosts cannot provide.
+func (c cluster) check(s spec) error {
+	if hosts := c.lacking(func(h platform.Host) bool { return h.UEFI || !s.uefi }); hosts != "" {
+		return deps.Unsupported("libvirt on %s has no UEFI firmware; install the package ovmf or edk2-ovmf", hosts)
+	}
+	if hosts := c.lacking(func(h platform.Host) bool { return h.TPM || !s.tpm }); hosts != "" {
+		return deps.Unsupported("libvirt on %s cannot emulate a TPM; install the packages swtpm and swtpm-tools", hosts)
+	}
+	if hosts := c.lacking(func(h platform.Host) bool { return h.MaxCPUs == 0 || s.cpus <= h.MaxCPUs }); hosts != "" {
+		return deps.Unsupported("%s cannot run a guest with %d CPUs; specify fewer", hosts, s.cpus)
+	}
+	return nil
+}

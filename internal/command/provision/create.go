@@ -1,0 +1,154 @@
+package provision
+
+import (
+	"cmp"
+	"context"
+	"path/filepath"
+	"slices"
+	"strings"
+
+	"libvirt.org/go/libvirtxml"
+
+	"virtlvm/internal/api"
+	"virtlvm/internal/base/model"
+	"virtlvm/internal/command"
+	"virtlvm/internal/command/deps"
+	"virtlvm/internal/command/ingest"
+	"virtlvm/internal/disk/storage"
+)
+
+// Defaults of guest.create, in bytes.
+const (
+	defaultMemory = 1 << 30
+	defaultSize   = 20 << 30
+)
+
+// guestCreate implements guest.create.
+type guestCreate struct{ base }
+
+// Place implements produce.Producer. A path is meaningful only on the host that was asked.
+func (guestCreate) Place(context.Context, api.GuestCreateArgs) (string, error) { return "", nil }
+
+// Plan implements produce.Producer.
+func (k guestCreate) Plan(ctx context.Context, a api.GuestCreateArgs) (command.Plan, error) {
+	cloudInit, err := planSeed(ctx, a)
+	if err = cmp.Or(checkCreateArgs(a), err); err != nil {
+		return command.Plan{}, err
+	}
+	if isVolume(a.Image) {
+		vg, _, err := deps.SplitName(a.Image)
+		if a.VG = cmp.Or(a.VG, vg); err != nil {
+			return command.Plan{}, err
+		}
+	}
+	d, err := k.begin(ctx, spec{
+		name: a.Name, vg: a.VG, memory: cmp.Or(a.Memory, defaultMemory), cpus: cmp.Or(a.CPUs, 1), uefi: a.UEFI, tpm: a.TPM, ha: a.HA, start: a.Start,
+	})
+	if err == nil {
+		err = addInterfaces(d, a.Networks)
+	}
+	if err == nil {
+		err = k.addSystemDisk(ctx, d, a)
+	}
+	if err == nil && a.CDROM != "" {
+		err = k.addCDROM(ctx, d, a)
+	}
+	if err == nil && cloudInit != nil {
+		err = k.addSeed(ctx, d, "vdb", cloudInit)
+	}
+	if err != nil {
+		return command.Plan{}, err
+	}
+	return k.finish(ctx, d)
+}
+
+func isVolume(source string) bool { return source != "" && !filepath.IsAbs(source) }
+
+func checkCreateArgs(a api.GuestCreateArgs) error {
+	switch {
+	case a.Image == "" && a.CDROM == "":
+		return deps.BadRequest("specify the content of the disk with --image, or an installation medium with --cdrom")
+	case a.Linked && !isVolume(a.Image):
+		return deps.BadRequest("--linked requires a template as --image; create one with 'virtlvm volume import' and 'virtlvm volume template'")
+	case !isVolume(a.Image) && strings.EqualFold(filepath.Ext(a.Image), ".iso"):
+		return deps.BadRequest("%s is an installation medium; specify it with --cdrom", a.Image)
+	case !isVolume(a.Image) && slices.Contains([]string{".ova", ".ovf", ".vmx"}, strings.ToLower(filepath.Ext(a.Image))):
+		return deps.BadRequest("%s describes a whole guest; use 'virtlvm guest import'", a.Image)
+	case a.Size != 0 && a.Size < deps.Mebibyte, a.Size > deps.MaxSize:
+		return deps.BadRequest("invalid disk size of %s; specify at least 1 MiB, with a unit such as 20G", api.FormatSize(a.Size))
+	case len(a.Networks) > 1 && slices.Contains(a.Networks, noNetwork):
+		return deps.BadRequest("--network none cannot be combined with another network")
+	}
+	return deps.CheckBandwidth(a.Bandwidth)
+}
+
+func addInterfaces(d *draft, networks []string) error {
+	if len(networks) == 0 {
+		networks = []string{""}
+	}
+	for _, name := range networks {
+		if name == noNetwork {
+			continue
+		}
+		if err := d.addInterface(name, "virtio", ""); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func (k guestCreate) addSystemDisk(ctx context.Context, d *draft, a api.GuestCreateArgs) error {
+	const target = "vda"
+	p, err := k.planSystemDisk(ctx, a, d.volumeName(target), deps.RoundUp(a.Size, deps.Sector))
+	if err != nil {
+		return err
+	}
+	if p.Encrypted {
+		return deps.Unsupported("%s is encrypted; copy it with 'virtlvm volume import', and attach it with 'virtlvm guest attach --secret'", a.Image)
+	}
+	p.Bandwidth = a.Bandwidth
+	d.addDisk(disk{Target: target, Plan: p}, "virtio").Boot = &libvirtxml.DomainDeviceBoot{Order: 1}
+	return nil
+}
+
+func (k guestCreate) planSystemDisk(ctx context.Context, a api.GuestCreateArgs, volume string, size int64) (ingest.Plan, error) {
+	switch {
+	case a.Image == "":
+		return k.images().Blank(ctx, volume, cmp.Or(size, defaultSize))
+	case !isVolume(a.Image):
+		return k.images().File(ctx, api.ImportArgs{Source: a.Image, Volume: volume, Thin: true}, size)
+	}
+	template, err := k.Engine.Lookup(ctx, a.Image)
+	if err != nil {
+		return ingest.Plan{}, err
+	}
+	return k.images().Template(ctx, template, volume, size, a.Linked)
+}
+
+// addCDROM adds the installation medium, from which the guest boots as long as its disk is not bootable. A file is copied
+// to the shared storage.
+func (k guestCreate) addCDROM(ctx context.Context, d *draft, a api.GuestCreateArgs) error {
+	const target, bus = "sda", "sata"
+	var x *libvirtxml.DomainDisk
+	if isVolume(a.CDROM) {
+		v, err := k.Engine.Lookup(ctx, a.CDROM)
+		if err != nil {
+			return err
+		}
+		content, err := k.Describe(ctx, v, "", storage.Copy)
+		if err = cmp.Or(err, deps.CheckCurrent(v), k.UnlessRetained(ctx, v, k.Readable(ctx, v, true))); err != nil {
+			return err
+		}
+		x = d.addDrive(target, bus, v.Name(), content.Image.Format)
+	} else {
+		p, err := k.images().File(ctx, api.ImportArgs{Source: a.CDROM, Volume: d.volumeName(target), ToFormat: deps.FormatRaw, Bandwidth: a.Bandwidth}, 0)
+		if err != nil {
+			return err
+		}
+		p.Tags = append(p.Tags, model.TagMedium)
+		x = d.addDisk(disk{Target: target, Plan: p}, bus)
+	}
+	x.Device, x.ReadOnly, x.Boot = "cdrom", &libvirtxml.DomainDiskReadOnly{}, &libvirtxml.DomainDeviceBoot{Order: 2}
+	x.Driver.Discard, x.Driver.DiscardNoUnref = "", ""
+	return nil
+}

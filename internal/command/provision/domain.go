@@ -1,0 +1,111 @@
+package provision
+
+import (
+	"cmp"
+	"context"
+	"slices"
+
+	"libvirt.org/go/libvirtxml"
+
+	"virtlvm/internal/command/deps"
+	"virtlvm/internal/libvirt/platform"
+)
+
+// commonXML is the part of the definition that is the same for every guest. Nothing in it is local to a host.
+const commonXML = `<domain>
+  <features><acpi/><apic/></features>
+  <clock offset='utc'>
+    <timer name='rtc' tickpolicy='catchup'/><timer name='pit' tickpolicy='delay'/><timer name='hpet' present='no'/>
+  </clock>
+  <pm><suspend-to-mem enabled='no'/><suspend-to-disk enabled='no'/></pm>
+  <devices>
+    <controller type='usb' model='qemu-xhci'/>
+    <serial type='pty'/>
+    <console type='pty'><target type='serial'/></console>
+    <channel type='unix'><target type='virtio' name='org.qemu.guest_agent.0'/></channel>
+    <input type='tablet' bus='usb'/>
+    <graphics type='vnc' autoport='yes'><listen type='address' address='127.0.0.1'/></graphics>
+    <video><model type='vga'/></video>
+    <memballoon model='virtio'/>
+    <rng model='virtio'><backend model='random'>/dev/urandom</backend></rng>
+  </devices>
+</domain>`
+
+// rootPorts is the number of PCI Express slots of a Q35 guest. libvirt adds only one spare, which allows one hotplug.
+const rootPorts = 14
+
+// newDomain returns the definition of a guest without disks and interfaces.
+func (k base) newDomain(ctx context.Context, d *draft, s spec) (dom *libvirtxml.Domain, err error) {
+	dom = &libvirtxml.Domain{}
+	if err := dom.Unmarshal(commonXML); err != nil {
+		return nil, err
+	}
+	family := cmp.Or(s.family, platform.Q35)
+	machine := platform.Machine(d.hosts, family)
+	if machine == "" {
+		return nil, deps.Unsupported("the hosts have no %s machine type in common; install the same QEMU on all of them", family)
+	}
+	dom.Type, dom.Name, dom.UUID = d.hosts[0].Type, d.Name, d.UUID
+	dom.Memory = &libvirtxml.DomainMemory{Value: uint(deps.RoundUp(s.memory, deps.Mebibyte) / deps.Mebibyte), Unit: "MiB"} //nolint:gosec // checked by begin
+	dom.VCPU = &libvirtxml.DomainVCPU{Value: uint(s.cpus)}                                                                 //nolint:gosec // checked by begin
+	dom.OS = &libvirtxml.DomainOS{Type: &libvirtxml.DomainOSType{Arch: platform.Arch, Machine: machine, Type: "hvm"}}
+	if s.uefi {
+		dom.OS.Firmware, dom.OS.FirmwareInfo = "efi", &libvirtxml.DomainOSFirmwareInfo{
+			Features: []libvirtxml.DomainOSFirmwareFeature{{Name: "enrolled-keys", Enabled: map[bool]string{true: "yes", false: "no"}[s.secureBoot]}},
+		}
+	}
+	if s.tpm {
+		dom.Devices.TPMs = []libvirtxml.DomainTPM{{Model: "tpm-crb", Backend: &libvirtxml.DomainTPMBackend{Emulator: &libvirtxml.DomainTPMBackendEmulator{Version: "2.0"}}}}
+	}
+	if family == platform.Q35 {
+		dom.Devices.Controllers = append(dom.Devices.Controllers, libvirtxml.DomainController{Type: "pci", Model: "pcie-root"})
+		dom.Devices.Controllers = append(dom.Devices.Controllers, slices.Repeat([]libvirtxml.DomainController{{Type: "pci", Model: "pcie-root-port"}}, rootPorts)...)
+	}
+	if dom.CPU, err = k.commonCPU(ctx, d); err != nil {
+		return nil, err
+	}
+	dom.CPU.Topology = &libvirtxml.DomainCPUTopology{Sockets: 1, Cores: s.cpus, Threads: 1} // Windows limits the sockets
+	return dom, nil
+}
+
+// commonCPU returns libvirt's baseline of all hosts or, where there is none, an old model that they all can run.
+func (k base) commonCPU(ctx context.Context, d *draft) (*libvirtxml.DomainCPU, error) {
+	var cpus []string
+	for _, h := range d.hosts {
+		cpus = append(cpus, h.CPU)
+	}
+	cpu := &libvirtxml.DomainCPU{}
+	doc, err := k.Virt.BaselineCPU(ctx, d.hosts[0].Type, cpus)
+	if err == nil {
+		return cpu, cpu.Unmarshal(doc)
+	}
+	model := platform.PortableModel(d.hosts)
+	if model == "" || deps.Retryable(ctx, err) {
+		return nil, deps.Refusal(err)
+	}
+	d.Warnings = append(d.Warnings, "the guest has the old CPU model "+model+" ("+err.Error()+")")
+	return &libvirtxml.DomainCPU{Mode: "custom", Match: "exact", Model: &libvirtxml.DomainCPUModel{Value: model, Fallback: "forbid"}}, nil
+}
+
+// addDisk adds a new volume to the plan and the definition, and returns its element.
+func (d *draft) addDisk(v disk, bus string) *libvirtxml.DomainDisk {
+	d.Disks = append(d.Disks, v)
+	return d.addDrive(v.Target, bus, v.Volume, v.ToFormat)
+}
+
+// addDrive adds a volume to the definition. The element is valid until the next call.
+func (d *draft) addDrive(target, bus, volume, format string) *libvirtxml.DomainDisk {
+	const keepsClusters = 8_001_000 // the first QEMU with discard-no-unref
+	x := libvirtxml.DomainDisk{
+		Device: "disk",
+		Driver: &libvirtxml.DomainDiskDriver{Name: "qemu", Type: format, Cache: "none", IO: "native", Discard: "unmap"},
+		Source: &libvirtxml.DomainDiskSource{Block: &libvirtxml.DomainDiskSourceBlock{Dev: deps.Device(volume)}},
+		Target: &libvirtxml.DomainDiskTarget{Dev: target, Bus: bus},
+	}
+	if format == deps.FormatQcow2 && platform.All(d.hosts, func(h platform.Host) bool { return h.QEMU >= keepsClusters }) {
+		x.Driver.DiscardNoUnref = "on" // otherwise discards fragment the image, which can then outgrow its volume
+	}
+	disks := &d.domain.Devices.Disks
+	*disks = append(*disks, x)
+	return &(*disks)[len(*disks)-1]
+}

@@ -1,0 +1,183 @@
+package provision
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"os"
+	"slices"
+	"strings"
+
+	"github.com/google/uuid"
+	"libvirt.org/go/libvirtxml"
+
+	"virtlvm/internal/api"
+	"virtlvm/internal/base/model"
+	"virtlvm/internal/cluster/lookup"
+	"virtlvm/internal/cluster/placement"
+	"virtlvm/internal/cluster/record"
+	"virtlvm/internal/command"
+	"virtlvm/internal/command/deps"
+	"virtlvm/internal/libvirt/domain/derive"
+	"virtlvm/internal/libvirt/gueststate"
+	"virtlvm/internal/san/lvm"
+)
+
+// spec is what every command asks of a new guest.
+type spec struct {
+	name, vg  string // vg is optional
+	family    string // of the machine type; Q35 by default
+	memory    int64  // bytes
+	cpus      int
+	uefi, tpm bool
+	// secureBoot enrolls the usual keys, so that UEFI boots only signed systems.
+	secureBoot bool
+	ha, start  bool
+}
+
+// draft is a plan in the making. A command gets it from begin, adds its disks and interfaces, and calls finish.
+type draft struct {
+	plan
+	cluster
+	domain *libvirtxml.Domain
+}
+
+// begin checks a spec against all hosts, and returns a guest without disks and interfaces.
+func (k base) begin(ctx context.Context, s spec) (*draft, error) {
+	const leastMemory = 16 << 20
+	switch err := derive.CheckName(s.name); {
+	case err != nil:
+		return nil, deps.BadRequest("%v", err)
+	case s.memory < leastMemory || s.memory > 1<<50:
+		return nil, deps.BadRequest("invalid memory size of %s; specify at least %s, with a unit such as 2G", api.FormatSize(s.memory), api.FormatSize(leastMemory))
+	case s.cpus < 1:
+		return nil, deps.BadRequest("invalid number of CPUs %d; specify at least 1", s.cpus)
+	}
+	vg, err := k.chooseVG(ctx, s.vg)
+	if err != nil {
+		return nil, err
+	}
+	d := &draft{plan: plan{Name: s.name, UUID: uuid.NewString(), VG: vg.Name, Register: vg.LockType == model.LockSanlock, HA: s.ha, Start: s.start}}
+	live, down, _ := k.Engine.Membership(ctx) // checkName refuses a list that is incomplete
+	checked := make(chan error, 1)
+	go func(p plan) { checked <- k.checkName(ctx, p) }(d.plan)
+	d.cluster, err = k.survey(ctx, live, down)
+	if err = cmp.Or(<-checked, err); err != nil {
+		return nil, err
+	}
+	if err := cmp.Or(d.check(s), k.checkNVRAM(s), k.checkHA(ctx, d.plan), k.checkMemory(ctx, d, s)); err != nil {
+		return nil, err
+	}
+	d.domain, err = k.newDomain(ctx, d, s)
+	return d, err
+}
+
+func (k base) chooseVG(ctx context.Context, name string) (lvm.VG, error) {
+	managed, err := k.Engine.ManagedVGs(ctx, name)
+	switch {
+	case err != nil:
+		return lvm.VG{}, err
+	case len(managed) == 0:
+		return lvm.VG{}, deps.BadRequest("%s has no managed volume group; create or join one with 'virtlvm setup'", k.Host)
+	case len(managed) > 1:
+		return lvm.VG{}, deps.BadRequest("there are several volume groups (%s); select one with --vg", strings.Join(managed, ", "))
+	}
+	all, err := k.Engine.Groups(ctx)
+	if i := slices.IndexFunc(all, func(vg lvm.VG) bool { return vg.Name == managed[0] }); i >= 0 {
+		return all[i], nil
+	}
+	return lvm.VG{}, cmp.Or(err, deps.BadRequest("volume group %s was removed", managed[0]))
+}
+
+// checkName verifies that no host and no record has another guest with the name.
+func (k base) checkName(ctx context.Context, p plan) error {
+	g, err := k.Lookup().Identify(ctx, lookup.Query{Name: p.Name, UUID: p.UUID})
+	if err != nil && api.KindOf(err) != api.KindNotFound {
+		return err
+	}
+	err = g.CheckUnique()
+	if e, found := k.Registry.Lookup(p.Name); found && e.UUID != p.UUID && api.KindOf(err) != api.KindInUse {
+		return deps.InUse("another guest named %s is registered; specify an unused name", p.Name)
+	}
+	return err
+}
+
+// checkNVRAM refuses the name of an undefined guest whose UEFI variables libvirt would hand to the new one.
+func (k base) checkNVRAM(s spec) error {
+	for _, suffix := range []string{"_VARS.fd", "_VARS.qcow2"} {
+		path := gueststate.LibvirtDir + "/qemu/nvram/" + s.name + suffix
+		if _, err := os.Lstat(k.Resolver.Root + path); err == nil && s.uefi {
+			return deps.InUse("%s already exists on %s; specify another name, or remove that file", path, k.Host)
+		}
+	}
+	return nil
+}
+
+func (k base) checkHA(ctx context.Context, p plan) error {
+	if !p.HA {
+		return nil
+	}
+	if !p.Register {
+		return deps.Unsupported("automatic restart requires sanlock, which %s does not use; omit --ha", p.VG)
+	}
+	_, err := k.CheckWatchdogs(ctx, p.VG, func(string) bool { return true }) // ha.enable repeats the warnings
+	return err
+}
+
+// checkMemory refuses a guest that is to be started, but for which no host has the memory.
+func (k base) checkMemory(ctx context.Context, d *draft, s spec) error {
+	if !s.start {
+		return nil
+	}
+	bare := fmt.Appendf(nil, "<domain type='kvm'><name>%[1]s</name><uuid>%[1]s</uuid><memory unit='b'>%d</memory></domain>", d.UUID, s.memory)
+	if choice := k.Placement().Survey(ctx, k.Peers, d.names, placement.Guest{Name: d.UUID, Definition: bare}).Choose(0, nil); choice.Host == "" {
+		return deps.Unsupported("cannot start guest %s on %s; specify less memory, or omit --start", s.name, choice)
+	}
+	return nil
+}
+
+// volumeName returns the name of the volume for a disk.
+func (d *draft) volumeName(target string) string { return deps.DiskVolumeName(d.VG, d.Name, target) }
+
+// finish verifies that the volumes can be created, and returns the plan.
+func (k base) finish(ctx context.Context, d *draft) (out command.Plan, err error) {
+	if err := k.checkVolumes(ctx, d.plan); err != nil {
+		return out, err
+	}
+	if d.Definition, err = d.domain.Marshal(); err != nil {
+		return out, err
+	}
+	d.Warnings = slices.Concat(d.warnings, d.Warnings)
+	// The guest itself is not a target, so that the commands which enable its restart and start it are accepted.
+	out = command.Plan{Targets: []command.Target{deps.GuestTarget("name "+d.Name, d.Name)}, Definition: d.Definition, Once: true}
+	for _, disk := range d.Disks {
+		v := api.PlannedVolume{Volume: disk.Source, Guest: d.Name, Disk: disk.Target, Tier: api.TierLightweight, To: disk.Volume, Reason: disk.method()}
+		if disk.copied() {
+			v.Tier, v.Bytes, out.Backend = api.TierFull, disk.Size, true
+		}
+		out.Targets, out.Volumes = append(out.Targets, disk.Targets()...), append(out.Volumes, v)
+	}
+	out.Record, err = deps.EncodePlan(d.plan)
+	return out, err
+}
+
+func (k base) checkVolumes(ctx context.Context, p plan) error {
+	extent, free, err := k.Engine.ExtentSize(ctx, p.VG)
+	if err != nil {
+		return err
+	}
+	var need int64
+	if p.Register {
+		need = deps.RoundUp(record.InitialSize, extent)
+	}
+	for _, d := range p.Disks {
+		if _, err := k.Engine.Lookup(ctx, d.Volume); !deps.IsNotFound(err) {
+			return cmp.Or(err, deps.InUse("%s already exists; specify another name for the guest, or delete that volume", d.Volume))
+		}
+		need += deps.RoundUp(d.Need, extent)
+	}
+	if need > free {
+		return k.NoRoom(ctx, p.VG, need, free)
+	}
+	return nil
+}

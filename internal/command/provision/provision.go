@@ -1,0 +1,129 @@
+// Package provision implements the commands that bring a new guest into the cluster. Each plans its own disks and
+// devices; the rest is shared. The new volumes remain incomplete until the guest is registered. That is the commit
+// point: an earlier failure removes everything, and a later one is retried.
+package provision
+
+import (
+	"context"
+	"encoding/json"
+	"fmt"
+	"slices"
+
+	"virtlvm/internal/api"
+	"virtlvm/internal/cluster/lookup"
+	"virtlvm/internal/command"
+	"virtlvm/internal/command/deps"
+	"virtlvm/internal/command/dest"
+	"virtlvm/internal/command/ingest"
+	"virtlvm/internal/command/job"
+	"virtlvm/internal/command/produce"
+	"virtlvm/internal/engine/activation"
+)
+
+// Kinds returns the command types of this package by name.
+func Kinds(d deps.Deps) map[string]command.Kind {
+	return map[string]command.Kind{
+		api.KindGuestCreate: produce.Kind(d, guestCreate{base{d}}),
+	}
+}
+
+// base implements produce.Producer, except for Place and Plan, and produce.Publisher.
+type base struct{ deps.Deps }
+
+var _ produce.Publisher[plan] = base{}
+
+// plan is the stored plan.
+type plan struct {
+	Name       string `json:"name"`
+	UUID       string `json:"uuid"`
+	VG         string `json:"vg"`
+	Definition string `json:"definition"`
+	Disks      []disk `json:"disks"`
+	// Register is set unless the volume group cannot store records.
+	Register bool `json:"register,omitempty"`
+	HA       bool `json:"ha,omitempty"`
+	Start    bool `json:"start,omitempty"`
+	// Note is appended to the result, and so are the Warnings.
+	Note     string   `json:"note,omitempty"`
+	Warnings []string `json:"warnings,omitempty"`
+}
+
+// disk is the plan for one new volume.
+type disk struct {
+	Target string `json:"target"`
+	ingest.Plan
+	Seed *seedPlan `json:"seed,omitempty"`
+}
+
+func (d disk) copied() bool { return !d.Empty && d.Seed == nil }
+
+func (d disk) method() string {
+	switch {
+	case d.Seed != nil:
+		return "cloud-init seed"
+	case d.copied():
+		return "copy of " + d.Source
+	case d.Source != "":
+		return "overlay on " + d.Source
+	}
+	return "empty"
+}
+
+// Product implements produce.Producer.
+func (k base) Product(c command.Command, p plan) produce.Product {
+	out := produce.Product{
+		Action:  "create guest " + p.Name,
+		Success: fmt.Sprintf("guest %s was created and registered", p.Name),
+		NoJob:   !slices.ContainsFunc(p.Disks, disk.copied),
+	}
+	if !p.Register {
+		out.Success = fmt.Sprintf("guest %s was created on %s; it is not registered, because %s does not use sanlock", p.Name, c.Executor, p.VG)
+	}
+	for _, d := range p.Disks {
+		v := dest.NewVolume(k.Deps, activation.Work{Key: c.Key}, d.Volume, d.Tags...)
+		v.KeepSize = !d.copied()
+		out.Outputs = append(out.Outputs, v)
+		out.Success += fmt.Sprintf("; %s is %s (%s, %s)", d.Target, d.Volume, api.FormatSize(d.Size), d.method())
+	}
+	out.Success += p.Note + lookup.Warnings(p.Warnings)
+	if p.HA {
+		out.Next = append(out.Next, request(api.KindHAEnable, api.HAArgs{Guest: p.Name}))
+	}
+	if p.Start {
+		out.Next = append(out.Next, request(api.KindGuestStart, api.StartArgs{Guest: p.Name}))
+	}
+	return out
+}
+
+func request(kind string, args any) api.CommandRequest {
+	doc, _ := json.Marshal(args) // a struct of strings
+	return api.CommandRequest{Kind: kind, Args: doc}
+}
+
+// Prepare implements produce.Producer.
+func (k base) Prepare(ctx context.Context, w activation.Work, p plan, outputs []dest.Dest) (steps []job.Step, err error) {
+	for i, d := range p.Disks {
+		var more []job.Step
+		if d.Seed != nil {
+			err = k.writeSeed(ctx, p, d, outputs[i])
+		} else {
+			more, err = k.images().Prepare(ctx, w, d.Plan, outputs[i])
+		}
+		if err != nil {
+			return nil, err
+		}
+		steps = append(steps, more...)
+	}
+	return steps, nil
+}
+
+func (k base) images() ingest.Planner { return ingest.Planner(k) }
+
+// Result implements produce.Producer.
+func (base) Result(_ context.Context, c command.Command, p plan) any {
+	r := api.NewGuestResult{Guest: p.Name, UUID: p.UUID, Host: c.Executor, Registered: p.Register}
+	for _, d := range p.Disks {
+		r.Disks = append(r.Disks, api.NewGuestDisk{Target: d.Target, Volume: d.Volume, Format: d.ToFormat, Size: d.Size, From: d.Source})
+	}
+	return r
+}

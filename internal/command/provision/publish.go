@@ -1,0 +1,90 @@
+package provision
+
+import (
+	"context"
+	"fmt"
+	"slices"
+
+	"virtlvm/internal/api"
+	"virtlvm/internal/base/model"
+	"virtlvm/internal/cluster/record"
+	"virtlvm/internal/command/deps"
+	"virtlvm/internal/engine/activation"
+	"virtlvm/internal/libvirt/domain"
+)
+
+// Published implements produce.Publisher.
+func (k base) Published(ctx context.Context, p plan) (bool, error) {
+	if !p.Register {
+		return k.defined(p)
+	}
+	v, err := k.Engine.Lookup(ctx, record.VolumeName(p.VG, p.UUID))
+	if deps.IsNotFound(err) {
+		return false, nil
+	}
+	return v.HasTag(model.TagRegistered), err
+}
+
+func (k base) defined(p plan) (bool, error) {
+	all, err := k.Definitions()
+	return slices.ContainsFunc(all, func(g *domain.Domain) bool { return g.UUID == p.UUID }), err
+}
+
+// Publish implements produce.Publisher.
+func (k base) Publish(ctx context.Context, w activation.Work, p plan) (note string, err error) {
+	if slices.ContainsFunc(p.Disks, disk.copied) {
+		// Every host answered at planning. One that has failed during the copy must not block the command.
+		if err := k.checkName(ctx, p); err != nil && api.KindOf(err) != api.KindUnknown {
+			return "", err
+		}
+	}
+	if err := k.Virt.Define(ctx, p.Definition); err != nil || !p.Register {
+		return "", err
+	}
+	w.Guest = p.UUID
+	if note, err = k.Registry.Register(ctx, w, p.UUID, p.Name, p.VG); err == nil || deps.Retryable(ctx, err) {
+		return note, err
+	}
+	switch published, unknown := k.Published(ctx, p); {
+	case unknown != nil:
+		return "", deps.Undetermined("%v", unknown)
+	case published:
+		return fmt.Sprintf("; warning: the other hosts may not have its definition yet (%v)", err), nil
+	}
+	return "", err
+}
+
+// Install implements produce.Publisher.
+func (base) Install(context.Context, activation.Work, plan) (string, error) { return "", nil }
+
+// Withdraw implements produce.Publisher.
+func (k base) Withdraw(ctx context.Context, w activation.Work, p plan) (note string, err error) {
+	defined, err := k.defined(p)
+	if err != nil {
+		return "", err
+	}
+	if p.Register {
+		if note, err = deps.KeptNote(record.VolumeName(p.VG, p.UUID), k.discardRecord(ctx, w, p)); err != nil {
+			return "", err
+		}
+	}
+	if defined {
+		if err = k.Virt.Undefine(ctx, p.UUID); err != nil && !deps.Retryable(ctx, err) {
+			return fmt.Sprintf("%s; its definition remains on %s: %v", note, k.Host, err), nil
+		}
+	}
+	return note, err
+}
+
+func (k base) discardRecord(ctx context.Context, w activation.Work, p plan) error {
+	name := record.VolumeName(p.VG, p.UUID)
+	if _, err := k.Engine.Lookup(ctx, name); deps.IsNotFound(err) {
+		return nil
+	}
+	w.Guest = p.UUID
+	v, err := k.Engine.Acquire(ctx, w, name, model.RoleMirror)
+	if err != nil {
+		return err
+	}
+	return k.Records().Discard(ctx, w, v)
+}

@@ -1,0 +1,124 @@
+// Package platform describes the virtual hardware that a host offers, and finds what several hosts have in common. It
+// does no I/O.
+package platform
+
+import (
+	"errors"
+	"fmt"
+	"slices"
+
+	"libvirt.org/go/libvirtxml"
+)
+
+// Arch is the architecture of new guests. Q35 and I440FX are QEMU's aliases of its two families of machine types.
+const (
+	Arch   = "x86_64"
+	Q35    = "q35"
+	I440FX = "pc"
+)
+
+// Host is what a host offers. It is sent to other hosts.
+type Host struct {
+	Type string `json:"type"` // of a domain: "kvm", or "qemu" without hardware virtualization
+	QEMU uint64 `json:"qemu"` // major * 1,000,000 + minor * 1,000 + release
+	// Machines maps each machine type to itself, and each alias to its machine type.
+	Machines map[string]string `json:"machines"`
+	CPU      string            `json:"cpu,omitempty"` // the host model as a <cpu> element
+	Models   []string          `json:"models"`        // the named CPU models that it can run
+	MaxCPUs  int               `json:"max_cpus"`
+	UEFI     bool              `json:"uefi,omitempty"`
+	TPM      bool              `json:"tpm,omitempty"`
+	Networks []string          `json:"networks,omitempty"` // libvirt's active networks
+	Bridges  []string          `json:"bridges,omitempty"`
+}
+
+// Parse reads the output of `virsh capabilities` and `virsh domcapabilities`.
+func Parse(capabilities, domainCapabilities string) (Host, error) {
+	var host libvirtxml.Caps
+	var guest libvirtxml.DomainCaps
+	if err := errors.Join(host.Unmarshal(capabilities), guest.Unmarshal(domainCapabilities)); err != nil {
+		return Host{}, err
+	}
+	if host.Host.CPU != nil && host.Host.CPU.Arch != Arch {
+		return Host{}, fmt.Errorf("its architecture is %s, and guests can be created only on %s; define them with virsh", host.Host.CPU.Arch, Arch)
+	}
+	h := Host{Type: guest.Domain, Machines: machines(host, guest.Domain)}
+	if guest.VCPU != nil {
+		h.MaxCPUs = int(guest.VCPU.Max) //nolint:gosec // a few thousand at most
+	}
+	h.UEFI = guest.OS != nil && offers(guest.OS.Enums, "firmware", "efi")
+	h.TPM = guest.Devices != nil && guest.Devices.TPM != nil && offers(guest.Devices.TPM.Enums, "backendModel", "emulator")
+	if guest.CPU == nil {
+		return h, nil
+	}
+	err := h.readCPU(guest.CPU.Modes)
+	return h, err
+}
+
+func machines(caps libvirtxml.Caps, domainType string) map[string]string {
+	var all []libvirtxml.CapsGuestMachine
+	for _, g := range caps.Guests {
+		for _, d := range g.Arch.Domains {
+			if g.Arch.Name == Arch && d.Type == domainType {
+				all = slices.Concat(all, g.Arch.Machines, d.Machines)
+			}
+		}
+	}
+	names := map[string]string{}
+	for _, m := range all {
+		if names[m.Name] = m.Name; m.Canonical != "" {
+			names[m.Name], names[m.Canonical] = m.Canonical, m.Canonical
+		}
+	}
+	return names
+}
+
+func offers(enums []libvirtxml.DomainCapsEnum, name, value string) bool {
+	return slices.ContainsFunc(enums, func(e libvirtxml.DomainCapsEnum) bool { return e.Name == name && slices.Contains(e.Values, value) })
+}
+
+func (h *Host) readCPU(modes []libvirtxml.DomainCapsCPUMode) (err error) {
+	for _, mode := range modes {
+		for _, m := range mode.Models {
+			if m.Usable == "yes" {
+				h.Models = append(h.Models, m.Name)
+			}
+		}
+		if mode.Name != "host-model" || len(mode.Models) == 0 {
+			continue
+		}
+		cpu := libvirtxml.DomainCPU{Mode: "custom", Match: "exact", Model: &libvirtxml.DomainCPUModel{Value: mode.Models[0].Name}, Vendor: mode.Vendor}
+		for _, f := range mode.Features {
+			cpu.Features = append(cpu.Features, libvirtxml.DomainCPUFeature{Policy: f.Policy, Name: f.Name})
+		}
+		h.CPU, err = cpu.Marshal()
+	}
+	return err
+}
+
+// Machine returns the newest machine type of a family that all hosts have, or "". That is the default of the host with the
+// oldest QEMU.
+func Machine(hosts []Host, family string) string {
+	for _, h := range hosts {
+		if name := h.Machines[family]; All(hosts, func(other Host) bool { return other.Machines[name] != "" }) {
+			return name
+		}
+	}
+	return ""
+}
+
+// PortableModel returns a CPU model that all hosts can run even if their vendors differ, or "". Nehalem is the oldest
+// model with x86-64-v2, which some operating systems require.
+func PortableModel(hosts []Host) string {
+	for _, model := range []string{"Westmere", "Nehalem", "qemu64", "kvm64"} {
+		if All(hosts, func(h Host) bool { return slices.Contains(h.Models, model) }) {
+			return model
+		}
+	}
+	return ""
+}
+
+// All reports whether every host satisfies a condition.
+func All(hosts []Host, ok func(Host) bool) bool {
+	return !slices.ContainsFunc(hosts, func(h Host) bool { return !ok(h) })
+}

@@ -1,0 +1,42 @@
+package rpc
+
+import (
+	"context"
+	"time"
+
+	"github.com/digitalocean/go-libvirt"
+
+	"virtlvm/internal/libvirt/platform"
+)
+
+// probing returns a client for calls before which libvirt may have to probe QEMU.
+func (v *Virt) probing() *Virt {
+	o := v.o
+	o.Timeout = max(o.Timeout, time.Minute)
+	return &Virt{o}
+}
+
+// Platform returns what this host offers to a new guest.
+func (v *Virt) Platform(ctx context.Context) (platform.Host, error) {
+	return call(ctx, v.probing(), "read the capabilities of the host", writeSockets, func(l *libvirt.Libvirt) (h platform.Host, _ error) {
+		host, err := l.ConnectGetCapabilities()
+		if err != nil {
+			return h, err
+		}
+		guest, err := l.ConnectGetDomainCapabilities(nil, libvirt.OptString{platform.Arch}, libvirt.OptString{platform.Q35}, nil, 0)
+		if err != nil {
+			return h, err
+		}
+		if h, err = platform.Parse(host, guest); err == nil {
+			h.QEMU, err = l.ConnectGetVersion()
+		}
+		return h, err
+	})
+}
+
+// BaselineCPU returns the <cpu> element with the most features that all of the given ones have, and that can migrate.
+func (v *Virt) BaselineCPU(ctx context.Context, domainType string, cpus []string) (string, error) {
+	return call(ctx, v.probing(), "compute a common CPU model", writeSockets, func(l *libvirt.Libvirt) (string, error) {
+		return l.ConnectBaselineHypervisorCPU(nil, libvirt.OptString{platform.Arch}, nil, libvirt.OptString{domainType}, cpus, uint32(libvirt.ConnectBaselineCPUMigratable))
+	})
+}

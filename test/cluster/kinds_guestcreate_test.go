@@ -1,0 +1,321 @@
+package cluster
+
+import (
+	"bytes"
+	"context"
+	"encoding/json"
+	"fmt"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
+	"virtlvm/internal/api"
+	"virtlvm/internal/base/model"
+	"virtlvm/internal/command"
+	"virtlvm/internal/command/deps"
+	"virtlvm/internal/libvirt/platform"
+	"virtlvm/test/san"
+)
+
+func (v virtOf) Platform(context.Context) (platform.Host, error) {
+	return platform.Host{
+		Type: "kvm", QEMU: 10_000_000, CPU: "<cpu><model>Skylake</model></cpu>", Models: []string{"Nehalem"}, MaxCPUs: 255, UEFI: true, TPM: true,
+		Machines: map[string]string{"q35": "pc-q35-10.0", "pc-q35-10.0": "pc-q35-10.0", "pc-q35-7.2": "pc-q35-7.2", "pc": "pc-i440fx-10.0", "pc-i440fx-10.0": "pc-i440fx-10.0"},
+	}, nil
+}
+
+func (virtOf) BaselineCPU(_ context.Context, _ string, cpus []string) (string, error) {
+	if len(slices.Compact(slices.Clone(cpus))) > 1 {
+		return "", api.NewError(api.KindInternal, "CPU vendors do not match")
+	}
+	return cpus[0], nil
+}
+
+func (v virtOf) Addresses(context.Context, string) ([]api.GuestAddress, error) {
+	return []api.GuestAddress{{Address: "192.0.2.1", Interface: v.h.Name, Source: "agent"}}, nil
+}
+
+// otherPlatform changes what a host offers.
+type otherPlatform struct {
+	deps.Virt
+	change   func(*platform.Host)
+	networks []string
+}
+
+func (o otherPlatform) Platform(ctx context.Context) (platform.Host, error) {
+	h, err := o.Virt.Platform(ctx)
+	o.change(&h)
+	return h, err
+}
+
+func (o otherPlatform) ActiveNetworks(context.Context) ([]string, error) { return o.networks, nil }
+
+func (r *rig) setPlatform(of *Host, change func(*platform.Host), networks ...string) {
+	r.adapt = func(h *Host, d *deps.Deps) {
+		if of == nil || h == of {
+			d.Virt = otherPlatform{d.Virt, change, networks}
+		}
+	}
+}
+
+const testKey = "ssh-ed25519 AAAAC3NzaC1lZDI1NTE5AAAAIAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAA me@example"
+
+// createArgs creates the guest web from the template vg_san/base.
+func createArgs(change ...func(*api.GuestCreateArgs)) api.GuestCreateArgs {
+	a := api.GuestCreateArgs{Name: "web", Image: "vg_san/base", Linked: true, Memory: 48 << 20, SSHKeys: []string{testKey}}
+	for _, c := range change {
+		c(&a)
+	}
+	return a
+}
+
+func (r *rig) addTemplate() {
+	_, err := r.c.SAN.AddLV("vg_san", san.LVSpec{Name: "base", Size: rigSize, Tags: []string{model.TagShared, model.TagFormat + "raw"}})
+	require.NoError(r.t, err)
+	require.NoError(r.t, os.WriteFile(r.data("vg_san/base"), patternData, 0o600))
+}
+
+func (r *rig) definitionOf(h *Host, guest string) string {
+	doc, _ := os.ReadFile(filepath.Join(h.dir, "etc/libvirt/qemu", guest+".xml"))
+	return string(doc)
+}
+
+// created checks that a new guest exists completely, with the given volumes, or that nothing of it does.
+func (r *rig) created(want bool, guest string, volumes ...string) {
+	r.t.Helper()
+	r.b.Daemon().registry.Rescan(ctx)
+	require.NoError(r.t, r.b.Daemon().registry.Refresh(ctx, guest))
+	all, err := r.b.Engine().ManagedVolumes(ctx)
+	require.NoError(r.t, err)
+	assert.Equal(r.t, want, slices.ContainsFunc(all, func(v model.Volume) bool { return strings.HasPrefix(v.LV, model.RecordLV("")) }), "the record")
+	for _, h := range r.c.Hosts {
+		assert.Equal(r.t, want, r.definitionOf(h, guest) != "", "the definition on %s", h.Name)
+	}
+	for _, name := range volumes {
+		if require.Equal(r.t, want, r.exists(name), name); want {
+			assert.Contains(r.t, r.definitionOf(r.b, guest), "/dev/"+name)
+			assert.NotContains(r.t, fmt.Sprint(r.tags(name)), model.TagIncomplete)
+		}
+	}
+	assert.Empty(r.t, r.a.Engine().Holding())
+}
+
+func (r *programRig) provisionStory() {
+	r.addTemplate()
+	r.count("guest.create", createArgs())
+}
+
+func (s *specServer) useProvisioning(r *rig) {
+	r.addTemplate()
+	s.run(api.KindGuestCreate, createArgs())
+	s.call(200, api.RouteGuestAddresses+"?guest=vm1", nil)
+}
+
+func TestGuestCreateFromEachSource(t *testing.T) {
+	t.Parallel()
+	file := t.TempDir() + "/disk.img"
+	require.NoError(t, os.WriteFile(file, patternData, 0o600))
+	for name, change := range map[string]func(*api.GuestCreateArgs){
+		"linked":   func(*api.GuestCreateArgs) {},
+		"template": func(a *api.GuestCreateArgs) { a.Linked = false },
+		"file":     func(a *api.GuestCreateArgs) { a.Linked, a.Image, a.VG = false, file, "vg_san" },
+	} {
+		t.Run(name, func(t *testing.T) {
+			r := newRig(t)
+			r.images = &realImages{r: r}
+			r.addTemplate()
+			r.completes(api.KindGuestCreate, createArgs(change, func(a *api.GuestCreateArgs) { a.Size = 1 << 30 }))
+			r.created(true, "web", "vg_san/web-vda", "vg_san/web-vdb")
+			assert.Subset(t, r.tags("vg_san/web-vda"), []string{model.TagThin, model.TagSize + "1073741824"})
+			if name != "linked" {
+				qemuTool(t, "qemu-img", "compare", file, r.data("vg_san/web-vda"))
+			}
+			assert.Contains(t, string(r.content("vg_san/web-vdb")), testKey)
+			require.NoError(t, r.b.Virt.Start(ctx, "web"))
+		})
+	}
+}
+
+func TestGuestCreateCopiesTheInstallationMedium(t *testing.T) {
+	t.Parallel()
+	r := newRig(t)
+	r.images = &realImages{r: r}
+	iso := t.TempDir() + "/install.iso"
+	require.NoError(t, os.WriteFile(iso, patternData, 0o600))
+	r.completes(api.KindGuestCreate, api.GuestCreateArgs{Name: "a <b> & c", CDROM: iso, VG: "vg_san"})
+	medium := deps.DiskVolumeName("vg_san", "a <b> & c", "sda")
+	r.created(true, "a <b> & c", medium)
+	assert.Contains(t, r.tags(medium), model.TagMedium)
+	assert.True(t, bytes.Equal(patternData, r.content(medium)))
+
+	r.completes(api.KindGuestCreate, api.GuestCreateArgs{Name: "second", CDROM: medium, VG: "vg_san"})
+	assert.Contains(t, r.definitionOf(r.b, "second"), medium)
+}
+
+func TestGuestCreateFitsAllHosts(t *testing.T) {
+	t.Parallel()
+	r := newRig(t)
+	r.addTemplate()
+	r.setPlatform(r.b, func(h *platform.Host) {
+		h.QEMU, h.CPU, h.Machines = 7_002_000, "<cpu><model>EPYC</model></cpu>", map[string]string{"q35": "pc-q35-7.2", "pc-q35-7.2": "pc-q35-7.2"}
+	}, "default", "other")
+	assert.Contains(t, r.completes(api.KindGuestCreate, createArgs()), "old CPU model Nehalem")
+	doc := r.definitionOf(r.b, "web")
+	assert.Regexp(t, `(?s)machine=.pc-q35-7.2.*>Nehalem<.*network=.default`, doc)
+	assert.NotContains(t, doc, "discard_no_unref")
+
+	r.outdated.Store(r.b)
+	assert.Contains(t, r.completes(api.KindGuestCreate, createArgs(func(a *api.GuestCreateArgs) { a.Name = "next" })), "kvm-b may be unable to run the guest")
+}
+
+func TestGuestCreateRefusals(t *testing.T) {
+	t.Parallel()
+	r := newRig(t)
+	r.addTemplate()
+	r.volume("vg_san", "lv-vdb", rigSize)
+	r.defineOn(r.b, XML("remote", UUID(2)))
+	r.setMemory(r.a, 10)
+	r.setMemory(r.b, 10)
+	r.setPlatform(r.b, func(h *platform.Host) { h.UEFI, h.TPM = false, false }, "default", "only-b")
+	nvram := r.a.dir + "/var/lib/libvirt/qemu/nvram/web_VARS.fd"
+	type args = api.GuestCreateArgs
+	for message, change := range map[string]func(*args){
+		"already exists on kvm-a":          func(a *args) { a.Name = "vm1" },
+		"already exists on kvm-b":          func(a *args) { a.Name = "remote" },
+		"vg_san/lv-vdb already exists":     func(a *args) { a.Name = "lv" },
+		"invalid guest name":               func(a *args) { a.Name = "../x" },
+		"cannot be smaller than":           func(a *args) { a.Size = rigSize / 2 },
+		"invalid disk size":                func(a *args) { a.Size = 20 },
+		"invalid memory size":              func(a *args) { a.Memory = -1 },
+		"with 1000 CPUs":                   func(a *args) { a.CPUs = 1000 },
+		`is named "lan"`:                   func(a *args) { a.Networks = []string{"lan"} },
+		"only-b is not active on kvm-a":    func(a *args) { a.Networks = []string{"only-b"} },
+		"kvm-b has no UEFI":                func(a *args) { a.UEFI = true },
+		"kvm-b cannot emulate a TPM":       func(a *args) { a.TPM = true },
+		"not enough memory":                func(a *args) { a.Start = true },
+		"is not a template":                func(a *args) { a.Image = "vg_san/vm1" },
+		"--linked requires a template":     func(a *args) { a.Image = "/srv/a.img" },
+		"specify it with --cdrom":          func(a *args) { a.Image, a.Linked = "/srv/a.iso", false },
+		"several volume groups":            func(a *args) { a.Image, a.Linked = "/srv/a.img", false },
+		"is not a public key":              func(a *args) { a.SSHKeys = []string{"ssh-rsa x"} },
+		"because it is not journalled":     func(a *args) { a.UserData = api.Redacted },
+		"free":                             func(a *args) { a.Size = 1 << 58 },
+		"specify the content of the disk ": func(a *args) { a.Image = "" },
+	} {
+		r.rejects(api.KindGuestCreate, createArgs(change), message)
+	}
+	r.setPlatform(nil, func(*platform.Host) {}, "lan", "wan")
+	r.rejects(api.KindGuestCreate, createArgs(), "several networks (lan, wan)")
+	r.adapt = nil
+	require.NoError(t, os.MkdirAll(filepath.Dir(nvram), 0o700))
+	require.NoError(t, os.WriteFile(nvram, nil, 0o600))
+	r.rejects(api.KindGuestCreate, createArgs(func(a *args) { a.UEFI = true }), "web_VARS.fd already exists")
+	r.created(false, "web", "vg_san/web-vda")
+	r.b.StopDaemon()
+	r.rejects(api.KindGuestCreate, createArgs(), "cannot determine whether another host")
+}
+
+func TestGuestCreateRollsBack(t *testing.T) {
+	t.Parallel()
+	for message, disturb := range map[string]func(*rig, *work){
+		"cancelled":               func(_ *rig, w *work) { w.cancel("test") },
+		"already exists on kvm-b": func(r *rig, _ *work) { r.defineOn(r.b, XML("web", UUID(2))) },
+		"virtlvm-record-": func(r *rig, _ *work) {
+			fault(r.t, r.c, san.Fault{Kind: san.FaultExit, Host: "kvm-a", Tool: "lvchange", Match: model.TagRegistered})
+		},
+	} {
+		t.Run(message, func(t *testing.T) {
+			r := newRig(t)
+			r.images = &realImages{r: r}
+			r.addTemplate()
+			w := r.mustAsk(r.a, api.KindGuestCreate, createArgs(func(a *api.GuestCreateArgs) { a.Linked = false }))
+			w.begun = true
+			require.NoError(t, r.kind(r.a, w.kind).Start(ctx, w.c))
+			disturb(r, w)
+			assert.Contains(t, w.end().Reason, message)
+			_ = r.b.Virt.UndefineStopped(ctx, "web") // the namesake, if any
+			r.created(false, "web", "vg_san/web-vda", "vg_san/web-vdb")
+		})
+	}
+}
+
+func TestGuestCreateIsAllOrNothing(t *testing.T) {
+	t.Parallel()
+	eachCrash(t, (*rig).addTemplate, func(_ *testing.T, r *rig) {
+		v := r.mustAsk(r.a, api.KindGuestCreate, createArgs()).end()
+		r.created(v.Outcome == command.Done || r.kill.hit == "", "web", "vg_san/web-vda", "vg_san/web-vdb")
+	})
+}
+
+func TestCloneGetsANewInstanceID(t *testing.T) {
+	t.Parallel()
+	r := newRig(t)
+	r.images = &realImages{r: r}
+	r.addTemplate()
+	r.completes(api.KindGuestCreate, createArgs())
+	original := r.content("vg_san/web-vdb")
+	w := r.mustAsk(r.a, api.KindGuestClone, api.CloneArgs{Guest: "web", Name: "Web 2", Linked: true, Thin: true})
+	require.Contains(t, w.end().Reason, "new instance ID")
+	var result api.CloneResult
+	require.NoError(t, json.Unmarshal(w.result, &result))
+	copied := string(r.content(result.Disks[1].To))
+	assert.True(t, strings.Contains(copied, fmt.Sprintf("instance-id: %q\nlocal-hostname: \"web-2\"", result.UUID)) && strings.Contains(copied, testKey))
+	assert.True(t, bytes.Equal(original, r.content("vg_san/web-vdb")))
+}
+
+// The command is submitted on one host, runs on the other, and is followed by ha.enable and guest.start.
+func TestUserDataReachesOnlyTheSeed(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		const password = "correct-horse"
+		r := &programRig{rig: newRig(t)}
+		r.addTemplate()
+		for _, h := range []*Host{r.b, r.a} {
+			r.setMemory(h, 1000)
+			r.manager = r.manageOn(h, peers{h.Daemon()}, time.After)
+			defer r.manager.stop()
+		}
+		request := func(userData string) api.CommandRequest {
+			doc, err := json.Marshal(createArgs(func(a *api.GuestCreateArgs) { a.UserData, a.HA, a.Start = userData, true, true }))
+			require.NoError(t, err)
+			return api.CommandRequest{Kind: api.KindGuestCreate, Args: doc, Executor: "kvm-b", IdempotencyKey: fmt.Sprint(len(userData))}
+		}
+		_, err := r.manager.Request(ctx, request("#cloud-config\n- "+password), "operator uid 0")
+		require.ErrorContains(t, err, "invalid user-data")
+		valid := request("#cloud-config\npassword: " + password)
+		plan, err := r.manager.Preview(ctx, valid)
+		require.NoError(t, err)
+		assert.Contains(t, plan.Definition, "<name>web</name>")
+		c, err := r.manager.Request(ctx, valid, "operator uid 0")
+		require.NoError(t, err)
+		r.manager.AwaitEnd(ctx, c.ID)
+		c, err = r.manager.View(ctx, c.ID, false)
+		require.NoError(t, err)
+		assert.Regexp(t, "was created and registered.*is restarted automatically.*was started on", c.Outcome, c.Error)
+		assert.Contains(t, string(c.Args), api.Redacted)
+
+		assert.True(t, bytes.Contains(r.content("vg_san/web-vdb"), []byte(password)))
+		for _, h := range r.c.Hosts {
+			assert.NotContains(t, h.log.String(), password)
+			require.NoError(t, filepath.WalkDir(h.dir, func(path string, e os.DirEntry, err error) error {
+				if err == nil && e.Type().IsRegular() {
+					data, _ := os.ReadFile(path) // it may have been removed meanwhile
+					assert.False(t, bytes.Contains(data, []byte(password)), path)
+				}
+				return nil
+			}))
+			all, err := r.managerOf(h).List(ctx, api.CommandFilter{Limit: 1000})
+			require.NoError(t, err)
+			text, err := json.Marshal(all)
+			require.NoError(t, err)
+			assert.NotContains(t, string(text), password)
+		}
+	})
+}
