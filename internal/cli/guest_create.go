@@ -111,8 +111,11 @@ func fileOrVolume(c *cli.Context, text string) (string, error) {
 	}
 	if name, ok := parse.Volume(text); ok && !strings.HasPrefix(text, ".") {
 		_, err := askCluster(c, getVolume(name))
-		if _, missing := os.Stat(text); err == nil || missing != nil && !strings.HasPrefix(text, "/") {
+		switch _, missing := os.Stat(text); {
+		case err == nil:
 			return name, nil
+		case missing != nil && !strings.HasPrefix(text, "/"):
+			return "", fmt.Errorf("there is no file %s, and no such volume: %w", text, err)
 		}
 	}
 	return absoluteFile(c, text)

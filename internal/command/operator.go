@@ -71,7 +71,9 @@ func (m *Manager) Preview(ctx context.Context, req api.CommandRequest) (api.Comm
 func (m *Manager) PeerPlan(ctx context.Context, peer string, q api.PeerPlan) (api.CommandPlan, error) {
 	began := m.Now()
 	answer, err := m.plan(ctx, q)
-	m.notePeer(ctx, peer, []string{"plan", q.Kind, string(q.Args)}, began, fmt.Sprintf("%+v", answer), err)
+	noted := answer
+	noted.Definition = "" // any local user can read the journal
+	m.notePeer(ctx, peer, []string{"plan", q.Kind, string(q.Args)}, began, fmt.Sprintf("%+v", noted), err)
 	return answer, err
 }
 

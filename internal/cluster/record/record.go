@@ -127,15 +127,18 @@ func tagged(all []model.Volume, tag string) []model.Volume {
 	return slices.DeleteFunc(slices.Clone(all), func(v model.Volume) bool { return !v.HasTag(tag) })
 }
 
+var errNotLocated = api.NewError(api.KindUnsupported, "the volume is being moved or removed, or is not linear")
+
 func (s Store) reader(ctx context.Context, v model.Volume) (io.ReaderAt, error) {
 	segments, err := s.Engine.Segments(ctx, v.VG)
 	if err == nil && len(segments[v.LV]) == 0 {
-		err = api.NewError(api.KindUnsupported, "the volume is being moved or removed, or is not linear")
+		err = errNotLocated
 	}
 	return segmentReader(ctx, s.Root, segments[v.LV]), err
 }
 
-// read retries, because a concurrent writer can reuse the area of the payload or extend the volume.
+// read retries, because a concurrent writer can reuse the area of the payload or extend the volume, and because the
+// volume may be on a physical volume that the view does not know yet.
 func (s Store) read(ctx context.Context, v model.Volume) (rec Record, err error) {
 	const attempts = 3
 	for range attempts {
@@ -143,7 +146,7 @@ func (s Store) read(ctx context.Context, v model.Volume) (rec Record, err error)
 		if r, err = s.reader(ctx, v); err == nil {
 			rec, _, err = load(r, v)
 		}
-		if !errors.Is(err, errDamaged) && !errors.Is(err, io.ErrUnexpectedEOF) {
+		if !errors.Is(err, errDamaged) && !errors.Is(err, io.ErrUnexpectedEOF) && !errors.Is(err, errNotLocated) {
 			break
 		}
 		view.Refresh(ctx)

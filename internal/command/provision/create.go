@@ -150,5 +150,6 @@ func (k guestCreate) addCDROM(ctx context.Context, d *draft, a api.GuestCreateAr
 	}
 	x.Device, x.ReadOnly, x.Boot = "cdrom", &libvirtxml.DomainDiskReadOnly{}, &libvirtxml.DomainDeviceBoot{Order: 2}
 	x.Driver.Discard, x.Driver.DiscardNoUnref = "", ""
+	x.Source.StartupPolicy = "optional" // backups omit the medium, and a restored guest must start without it
 	return nil
 }
