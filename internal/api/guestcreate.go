@@ -58,6 +58,9 @@ type NewGuestResult struct {
 	Host       string         `json:"host"`       // host that has defined the guest
 	Registered bool           `json:"registered"` // false if the volume group does not use sanlock
 	Disks      []NewGuestDisk `json:"disks"`
+	// Of an imported guest: the devices that have another model now, and what it no longer has.
+	Replaced []string `json:"replaced,omitempty"`
+	Dropped  []string `json:"dropped,omitempty"`
 }
 
 // NewGuestDisk is a volume that was created for a new guest.

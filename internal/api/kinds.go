@@ -75,6 +75,8 @@ type CommandPlan struct {
 	Guests []PlannedGuest `json:"guests,omitempty"`
 	// Definition is the libvirt XML of the guest, for the command types that create one.
 	Definition string `json:"definition,omitempty"`
+	// Notes are warnings, and what an import would replace or drop.
+	Notes []string `json:"notes,omitempty"`
 }
 
 // PlannedVolume is what a command would do with one volume.

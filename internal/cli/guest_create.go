@@ -15,7 +15,7 @@ import (
 
 // newGuestCommands are the commands that create a guest.
 func (p *program) newGuestCommands() []*cli.Command {
-	return []*cli.Command{p.guestCreateCommand()}
+	return []*cli.Command{p.guestCreateCommand(), p.guestImportCommand()}
 }
 
 // newGuestFlags adds the options that all of newGuestCommands have.

@@ -74,6 +74,9 @@ func (p *program) plan(plan api.CommandPlan) error {
 		rows = append(rows, []string{v.Volume, v.Guest, v.Disk, v.Tier, v.To, api.FormatSize(v.Bytes), v.Reason})
 	}
 	p.field("to copy", exactSize(total))
+	for _, note := range plan.Notes {
+		p.field("note", cell(note))
+	}
 	p.printf("\n")
 	return p.table("VOLUME|GUEST|DISK|TIER|TO|COPY|REASON", rows)
 }

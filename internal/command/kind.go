@@ -69,6 +69,8 @@ type Plan struct {
 	Guests  []api.PlannedGuest
 	// Definition is the XML of the guest that the command would create, for --print-xml.
 	Definition string
+	// Notes are what else --plan should show.
+	Notes []string
 	// Once means that the plan records the state before the command, so it cannot be made again after a lost journal.
 	Once bool
 	// Backend means that the work continues outside the daemon after Start, and survives a restart.

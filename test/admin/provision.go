@@ -10,6 +10,7 @@ const publicKey = "ssh-ed25519 AAAAC3NzaC1lZDI1NTE5AAAAIAAAAAAAAAAAAAAAAAAAAAAAA
 func provisionActions() map[string]action {
 	return map[string]action{
 		api.KindGuestCreate: {2, (*administrator).createGuest},
+		api.KindGuestImport: {2, (*administrator).importGuest},
 	}
 }
 

@@ -110,11 +110,13 @@ func (r *rig) created(want bool, guest string, volumes ...string) {
 func (r *programRig) provisionStory() {
 	r.addTemplate()
 	r.count("guest.create", createArgs())
+	r.count("guest.import", rawSource(r.t, nicWith(importedMAC, "default")))
 }
 
 func (s *specServer) useProvisioning(r *rig) {
 	r.addTemplate()
 	s.run(api.KindGuestCreate, createArgs())
+	s.run(api.KindGuestImport, rawSource(r.t, ""))
 	s.call(200, api.RouteGuestAddresses+"?guest=vm1", nil)
 }
 

@@ -44,17 +44,23 @@ func (d Deps) authorize(ctx context.Context, resolved, requested string) (string
 	return "", RootOnly("use %s, which is outside volumes.snapshot_dirs and libvirt's directory pools on %s %q", requested, d.Host, allowed)
 }
 
-// SourceFile resolves a file or block device that the caller of Plan wants to read, and checks that it may.
-func (d Deps) SourceFile(ctx context.Context, path string) (hostfile.File, error) {
+// SourcePath resolves a path that the caller of Plan wants to read, and checks that it may read the directory that contains it.
+func (d Deps) SourcePath(ctx context.Context, path string) (string, error) {
 	if !validPath(path) {
-		return hostfile.File{}, BadRequest("invalid source %q: specify the absolute path of a file or block device", path)
+		return "", BadRequest("invalid source %q: specify the absolute path of a file or block device", path)
 	}
 	resolved, err := d.Files.Resolve(ctx, path)
 	if err == nil {
 		_, err = d.authorize(ctx, resolved, path)
 	}
+	return resolved, Refusal(err)
+}
+
+// SourceFile is SourcePath for a file or block device.
+func (d Deps) SourceFile(ctx context.Context, path string) (hostfile.File, error) {
+	resolved, err := d.SourcePath(ctx, path)
 	if err != nil {
-		return hostfile.File{}, Refusal(err)
+		return hostfile.File{}, err
 	}
 	f, err := d.Files.StatResolved(ctx, resolved)
 	if f.Device != 0 && !command.ByRoot(ctx) {

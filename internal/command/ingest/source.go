@@ -29,7 +29,7 @@ func (k Planner) planChain(ctx context.Context, p *Plan) (imagefile.Description,
 }
 
 func (k Planner) addImage(ctx context.Context, p *Plan, path, format string) (imagefile.Description, error) {
-	f, err := k.idleFile(ctx, path)
+	f, err := k.IdleFile(ctx, path)
 	if err != nil {
 		return imagefile.Description{}, err
 	}
@@ -41,7 +41,7 @@ func (k Planner) addImage(ctx context.Context, p *Plan, path, format string) (im
 		if err != nil {
 			return hostfile.File{}, err
 		}
-		return k.idleFile(ctx, path)
+		return k.IdleFile(ctx, path)
 	})
 	d.File.Untrusted = d.Format != deps.FormatRaw && !command.ByRoot(ctx)
 	p.Images = append(p.Images, d.Image)
@@ -105,8 +105,8 @@ func (p Plan) external(image hostfile.File, role, name string) (string, error) {
 	return filepath.Dir(image.Path) + "/" + name, nil
 }
 
-// idleFile resolves a source that nothing is writing to. A managed volume must not be read without its lock.
-func (k Planner) idleFile(ctx context.Context, path string) (hostfile.File, error) {
+// IdleFile resolves a source that nothing is writing to. A managed volume must not be read without its lock.
+func (k Planner) IdleFile(ctx context.Context, path string) (hostfile.File, error) {
 	f, fileErr := k.SourceFile(ctx, path)
 	switch v, managed, err := k.managedVolume(ctx, cmp.Or(f.Path, path)); {
 	case managed:

@@ -20,7 +20,7 @@ const routePlatform = "/v1/peer/platform"
 func PeerRoutes(d deps.Deps) []api.PeerRoute {
 	return []api.PeerRoute{api.NewPeerRoute(routePlatform, func(ctx context.Context, _ string, _ struct{}) (platform.Host, error) {
 		return base{d}.platform(ctx)
-	})}
+	}), api.NewPeerRoute(routeImport, base{d}.answerImport)}
 }
 
 func (k base) platform(ctx context.Context) (h platform.Host, err error) {

@@ -149,7 +149,7 @@ func (k base) finish(ctx context.Context, d *draft) (out command.Plan, err error
 	}
 	d.Warnings = slices.Concat(d.warnings, d.Warnings)
 	// The guest itself is not a target, so that the commands which enable its restart and start it are accepted.
-	out = command.Plan{Targets: []command.Target{deps.GuestTarget("name "+d.Name, d.Name)}, Definition: d.Definition, Once: true}
+	out = command.Plan{Targets: []command.Target{deps.GuestTarget("name "+d.Name, d.Name)}, Definition: d.Definition, Notes: d.Warnings, Once: true}
 	for _, disk := range d.Disks {
 		v := api.PlannedVolume{Volume: disk.Source, Guest: d.Name, Disk: disk.Target, Tier: api.TierLightweight, To: disk.Volume, Reason: disk.method()}
 		if disk.copied() {

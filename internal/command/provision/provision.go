@@ -24,6 +24,7 @@ import (
 func Kinds(d deps.Deps) map[string]command.Kind {
 	return map[string]command.Kind{
 		api.KindGuestCreate: produce.Kind(d, guestCreate{base{d}}),
+		api.KindGuestImport: produce.Kind(d, guestImport{base{d}}),
 	}
 }
 
@@ -44,8 +45,9 @@ type plan struct {
 	HA       bool `json:"ha,omitempty"`
 	Start    bool `json:"start,omitempty"`
 	// Note is appended to the result, and so are the Warnings.
-	Note     string   `json:"note,omitempty"`
-	Warnings []string `json:"warnings,omitempty"`
+	Note     string     `json:"note,omitempty"`
+	Warnings []string   `json:"warnings,omitempty"`
+	Import   importPlan `json:"import,omitzero"`
 }
 
 // disk is the plan for one new volume.
@@ -121,7 +123,7 @@ func (k base) images() ingest.Planner { return ingest.Planner(k) }
 
 // Result implements produce.Producer.
 func (base) Result(_ context.Context, c command.Command, p plan) any {
-	r := api.NewGuestResult{Guest: p.Name, UUID: p.UUID, Host: c.Executor, Registered: p.Register}
+	r := api.NewGuestResult{Guest: p.Name, UUID: p.UUID, Host: c.Executor, Registered: p.Register, Replaced: p.Import.Replaced, Dropped: p.Import.Dropped}
 	for _, d := range p.Disks {
 		r.Disks = append(r.Disks, api.NewGuestDisk{Target: d.Target, Volume: d.Volume, Format: d.ToFormat, Size: d.Size, From: d.Source})
 	}

@@ -1,11 +1,13 @@
 package appliance
 
 import (
+	"cmp"
 	"context"
 	"strings"
 
 	"virtlvm/internal/disk/hostfile"
 	"virtlvm/internal/disk/imagefile"
+	"virtlvm/internal/disk/storage"
 )
 
 // inspect sets the image of each disk.
@@ -16,7 +18,7 @@ func (s *reading) inspect(ctx context.Context, find func(name string) (hostfile.
 		}
 		f, err := find(d.ref.name)
 		if err == nil {
-			s.Disks[i].Image, err = s.inspectImage(ctx, f, d.ref)
+			s.Disks[i].Image, err = s.inspectImage(ctx, f, d)
 		}
 		if err != nil {
 			return err
@@ -25,7 +27,8 @@ func (s *reading) inspect(ctx context.Context, find func(name string) (hostfile.
 	return nil
 }
 
-func (s *reading) inspectImage(ctx context.Context, f hostfile.File, ref reference) (d imagefile.Description, err error) {
+func (s *reading) inspectImage(ctx context.Context, f hostfile.File, disk Disk) (d imagefile.Description, err error) {
+	ref := disk.ref
 	switch {
 	case f.Size < ref.size:
 		return d, invalid("%s is truncated: it has %d bytes, but the descriptor states %d; copy it again from its origin", f.Name(), f.Size, ref.size)
@@ -40,8 +43,14 @@ func (s *reading) inspectImage(ctx context.Context, f hostfile.File, ref referen
 	})
 	d.File.Untrusted = true
 	switch {
-	case err != nil || d.Header.Backing == "":
+	case err != nil:
 		return d, err
+	case d.Content != d.Format && d.Content == imagefile.FormatByName(cmp.Or(f.Member.Name, f.Path)):
+		return d, invalid("%s is a %s image, but %s declares it as raw; correct that", f.Name(), d.Content, s.Descriptor.Name())
+	case d.Format == storage.Raw && f.Size < disk.Capacity:
+		return d, invalid("%s is truncated: it has %d bytes, but its disk has %d; copy it again from its origin", f.Name(), f.Size, disk.Capacity)
+	case d.Header.Backing == "":
+		return d, nil
 	case d.Format == imagefile.VMDK:
 		return d, invalid("%s is a snapshot or linked clone of %q; delete the snapshots in VMware, or export the guest as an OVF", f.Name(), d.Header.Backing)
 	}

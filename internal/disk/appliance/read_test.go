@@ -196,6 +196,8 @@ func TestReadRefuses(t *testing.T) {
 		{`"system.vmdk", which is missing`, ova(ovf.with("system.vmdk", ""))},
 		{"system.vmdk in .* is truncated or damaged", ova(ovf.with("system.vmdk", image(t, raw, "vmdk")[:1<<18], "z", raw))},
 		{"but the descriptor states 9999999", ovf.with("lab.ovf", fixture(t, "virtualbox.ovf", `ovf:id="f1"`, `ovf:id="f1" ovf:size="9999999"`))},
+		{"but its disk has 1048576", ovf.with("lab.ovf", fixture(t, "virtualbox.ovf", "system.vmdk", "a.raw"), "a.raw", raw[:4096])},
+		{"declares it as raw", files{"a.xml": fixture(t, "wiki.xml", "wiki-sda", "a.vmdk", "qcow2", "raw"), "a.vmdk": vmdk}},
 		{"a path outside the archive", ova(ovf.with("../x", "x"))},
 		{"a path outside the archive", ova(ovf.with("/x", "x"))},
 		{"link or special file", ova(ovf.with("system.vmdk", "-> /etc/shadow"))},

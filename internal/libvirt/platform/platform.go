@@ -19,8 +19,9 @@ const (
 
 // Host is what a host offers. It is sent to other hosts.
 type Host struct {
-	Type string `json:"type"` // of a domain: "kvm", or "qemu" without hardware virtualization
-	QEMU uint64 `json:"qemu"` // major * 1,000,000 + minor * 1,000 + release
+	Type     string `json:"type"`               // of a domain: "kvm", or "qemu" without hardware virtualization
+	QEMU     uint64 `json:"qemu"`               // major * 1,000,000 + minor * 1,000 + release
+	Emulator string `json:"emulator,omitempty"` // the path of QEMU
 	// Machines maps each machine type to itself, and each alias to its machine type.
 	Machines map[string]string `json:"machines"`
 	CPU      string            `json:"cpu,omitempty"` // the host model as a <cpu> element
@@ -42,7 +43,7 @@ func Parse(capabilities, domainCapabilities string) (Host, error) {
 	if host.Host.CPU != nil && host.Host.CPU.Arch != Arch {
 		return Host{}, fmt.Errorf("its architecture is %s, and guests can be created only on %s; define them with virsh", host.Host.CPU.Arch, Arch)
 	}
-	h := Host{Type: guest.Domain, Machines: machines(host, guest.Domain)}
+	h := Host{Type: guest.Domain, Emulator: guest.Path, Machines: machines(host, guest.Domain)}
 	if guest.VCPU != nil {
 		h.MaxCPUs = int(guest.VCPU.Max) //nolint:gosec // a few thousand at most
 	}

@@ -1,0 +1,215 @@
+package provision
+
+import (
+	"cmp"
+	"context"
+	"path/filepath"
+	"slices"
+	"strings"
+
+	"virtlvm/internal/api"
+	"virtlvm/internal/command"
+	"virtlvm/internal/command/deps"
+	"virtlvm/internal/command/dest"
+	"virtlvm/internal/command/ingest"
+	"virtlvm/internal/command/job"
+	"virtlvm/internal/command/job/step"
+	"virtlvm/internal/command/produce"
+	"virtlvm/internal/disk/appliance"
+	"virtlvm/internal/disk/hostfile"
+	"virtlvm/internal/engine/activation"
+	"virtlvm/internal/libvirt/domain/derive"
+)
+
+// guestImport implements guest.import.
+type guestImport struct{ base }
+
+// importPlan is the part of the stored plan that only guest.import has.
+type importPlan struct {
+	Descriptor hostfile.File      `json:"descriptor"`
+	Digests    []appliance.Digest `json:"digests,omitempty"`
+	MACs       []string           `json:"macs,omitempty"`
+	Conversion *conversion        `json:"conversion,omitempty"`
+	// Replaced names the devices that have another model now, and Dropped what the guest no longer has.
+	Replaced []string `json:"replaced,omitempty"`
+	Dropped  []string `json:"dropped,omitempty"`
+}
+
+// changes returns a sentence for each of Replaced and Dropped.
+func (p importPlan) changes() []string {
+	all := slices.Clone(p.Replaced)
+	for _, what := range p.Dropped {
+		all = append(all, "dropped "+what)
+	}
+	return all
+}
+
+// Place implements produce.Producer. A path is meaningful only on the host that was asked.
+func (guestImport) Place(context.Context, api.GuestImportArgs) (string, error) { return "", nil }
+
+// Plan implements produce.Producer.
+func (k guestImport) Plan(ctx context.Context, a api.GuestImportArgs) (command.Plan, error) {
+	d, err := k.draft(ctx, a)
+	if err != nil {
+		return command.Plan{}, deps.Refusal(err)
+	}
+	out, err := k.finish(ctx, d)
+	out.Backend, out.Notes = true, append(d.Import.changes(), out.Notes...)
+	return out, err
+}
+
+func (k guestImport) draft(ctx context.Context, a api.GuestImportArgs) (*draft, error) {
+	if err := deps.CheckBandwidth(a.Bandwidth); err != nil {
+		return nil, err
+	}
+	p := importPlan{}
+	if a.Convert {
+		program, err := k.findConverter(ctx)
+		if err != nil {
+			return nil, err
+		}
+		p.Conversion = &conversion{Program: program}
+	}
+	g, err := k.read(ctx, a.Source)
+	if err != nil {
+		return nil, err
+	}
+	name, err := guestName(a, g)
+	if err != nil {
+		return nil, err
+	}
+	d, err := k.begin(ctx, spec{
+		name: name, vg: a.VG, family: machineFamily(g), memory: g.Memory, cpus: g.CPUs,
+		uefi: g.UEFI, secureBoot: g.SecureBoot, tpm: g.TPM, ha: a.HA, start: a.Start,
+	})
+	if err != nil {
+		return nil, err
+	}
+	p.Descriptor, p.Digests, p.Dropped = g.Descriptor, g.Digests, g.Dropped
+	d.Import = p
+	networks, err := d.mapNetworks(g.NICs, a.Networks)
+	if err != nil {
+		return nil, err
+	}
+	for _, nic := range g.NICs {
+		if nic.MAC != "" && networks[nic.Network] != noNetwork {
+			d.Import.MACs = append(d.Import.MACs, nic.MAC)
+		}
+	}
+	lacking, err := k.inspectHosts(ctx, d.names, hostQuery{UUID: d.UUID, MACs: d.Import.MACs, Devices: optionalDevices(g)})
+	if err != nil {
+		return nil, err
+	}
+	hw := hardware{draft: d, source: g, lacking: lacking}
+	hw.setProcessorAndClock()
+	if err := hw.addInterfaces(networks); err != nil {
+		return nil, err
+	}
+	for i, from := range g.Disks {
+		model := hw.controller(from)
+		target := hw.nextTarget(model)
+		p, err := k.planDisk(ctx, from, d.volumeName(target), a)
+		if err != nil {
+			return nil, err
+		}
+		hw.attach(disk{Target: target, Plan: p}, model, i)
+	}
+	if a.Convert {
+		d.Import.Conversion.Domain, err = conversionDomain(d.Disks, g)
+	}
+	return d, err
+}
+
+// read describes a source that the caller may read.
+func (k guestImport) read(ctx context.Context, source string) (appliance.Guest, error) {
+	path, err := k.SourcePath(ctx, source)
+	if err != nil {
+		return appliance.Guest{}, err
+	}
+	r := appliance.Reader{Files: k.Files}
+	if command.ByRoot(ctx) {
+		r.External = func(path string) (hostfile.File, error) { return k.images().IdleFile(ctx, path) }
+	}
+	return r.Read(ctx, path)
+}
+
+func guestName(a api.GuestImportArgs, g appliance.Guest) (string, error) {
+	if a.Name != "" {
+		return a.Name, nil
+	}
+	file := filepath.Base(g.Descriptor.Path)
+	name := cmp.Or(strings.TrimSpace(g.Name), strings.TrimSuffix(file, filepath.Ext(file)))
+	if err := derive.CheckName(name); err != nil {
+		return "", deps.BadRequest("%s has an %v; specify another with --name", a.Source, err)
+	}
+	return name, nil
+}
+
+func (k guestImport) planDisk(ctx context.Context, from appliance.Disk, volume string, a api.GuestImportArgs) (ingest.Plan, error) {
+	if from.Capacity > deps.MaxSize {
+		return ingest.Plan{}, deps.BadRequest("%s states the invalid disk size of %d bytes; correct it", a.Source, from.Capacity)
+	}
+	capacity := deps.RoundUp(from.Capacity, deps.Sector)
+	if from.Blank() {
+		return k.images().Blank(ctx, volume, capacity)
+	}
+	p, err := k.images().Inspected(ctx, from.Image, volume, capacity)
+	if p.Bandwidth = a.Bandwidth; err != nil || !a.Convert {
+		return p, err
+	}
+	// Nothing extends the volume while virt-v2v writes to it. It is trimmed when it is committed.
+	full, err := k.VolumeSize(ctx, p.ToFormat, p.Size, deps.Sector, p.Options...)
+	if p.Bytewise {
+		full += p.Need
+	}
+	p.Need = max(p.Need, full)
+	return p, err
+}
+
+// Product implements produce.Producer.
+func (k guestImport) Product(c command.Command, p plan) produce.Product {
+	out := k.base.Product(c, p)
+	out.Action, out.NoJob = "import guest "+p.Name, false
+	if p.Import.Conversion != nil {
+		out.Success += "; virt-v2v installed virtio drivers"
+	}
+	for _, replaced := range p.Import.Replaced {
+		out.Success += "; " + replaced
+	}
+	if len(p.Import.Dropped) > 0 {
+		out.Success += "; dropped " + strings.Join(p.Import.Dropped, ", ")
+	}
+	return out
+}
+
+// Prepare implements produce.Producer.
+func (k guestImport) Prepare(ctx context.Context, w activation.Work, p plan, outputs []dest.Dest) (steps []job.Step, _ error) {
+	if len(p.Import.Digests) > 0 {
+		steps = job.Steps("checking the manifest", step.ManifestStep(p.Import.Digests...))
+	}
+	copies, err := k.base.Prepare(ctx, w, p, outputs)
+	if err != nil {
+		return nil, err
+	}
+	// VMware rewrites the descriptor when it starts the guest, perhaps after the first disk was copied.
+	steps = slices.Concat(steps, copies, job.Steps("", step.UnchangedStep(p.Import.Descriptor)))
+	if p.Import.Conversion == nil {
+		return steps, nil
+	}
+	converting, err := k.conversionSteps(ctx, p)
+	return append(steps, converting...), err
+}
+
+// Publish implements produce.Publisher. Another guest may have taken a MAC address during the copy.
+func (k guestImport) Publish(ctx context.Context, w activation.Work, p plan) (note string, err error) {
+	if len(p.Import.MACs) > 0 {
+		live, _, err := k.Engine.Membership(ctx, p.VG)
+		if err == nil {
+			_, err = k.inspectHosts(ctx, append(live, k.Host), hostQuery{UUID: p.UUID, MACs: p.Import.MACs})
+		}
+		if api.KindOf(err) == api.KindInUse { // as for the name, a host that has failed must not block the command
+			return "", err
+		}
+	}
+	return k.base.Publish(ctx, w, p)
+}

@@ -1,0 +1,193 @@
+package provision
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+
+	"libvirt.org/go/libvirtxml"
+
+	"virtlvm/internal/disk/appliance"
+	"virtlvm/internal/libvirt/platform"
+)
+
+// emulation is how libvirt and QEMU provide a disk controller. All of them can migrate, unlike QEMU's NVMe controller.
+type emulation struct {
+	bus, prefix string // of the disk's target
+	scsiModel   string
+	// device is QEMU's name of a controller that some builds lack. Most builds of OVMF cannot boot from these.
+	device string
+}
+
+var emulations = map[appliance.Controller]emulation{
+	appliance.IDE:        {bus: "ide", prefix: "hd"},
+	appliance.SATA:       {bus: "sata", prefix: "sd"},
+	appliance.Virtio:     {bus: "virtio", prefix: "vd"},
+	appliance.VirtioSCSI: {bus: "scsi", prefix: "sd", scsiModel: "virtio-scsi"},
+	appliance.PVSCSI:     {bus: "scsi", prefix: "sd", scsiModel: "vmpvscsi", device: "pvscsi"},
+	appliance.LSISAS:     {bus: "scsi", prefix: "sd", scsiModel: "lsisas1068", device: "mptsas1068"},
+	appliance.LSI53C895A: {bus: "scsi", prefix: "sd", scsiModel: "lsilogic", device: "lsi53c895a"},
+}
+
+// Network cards, which libvirt and QEMU name alike. Some builds of QEMU lack the optional ones.
+var (
+	commonNICs   = []string{"virtio", "e1000", "e1000e", "rtl8139"}
+	optionalNICs = []string{"vmxnet3", "pcnet"}
+)
+
+const (
+	fallbackNIC = "e1000"
+	ideDrives   = 4
+	scsiTargets = 7 // per controller; all models and SeaBIOS support that many
+)
+
+// machineFamily returns i440FX unless the guest needs Q35. It is closest to the chipset of VMware and VirtualBox, and has IDE.
+func machineFamily(g appliance.Guest) string {
+	if g.Q35 || g.UEFI {
+		return platform.Q35
+	}
+	return platform.I440FX
+}
+
+// optionalDevices returns the devices of a source that some builds of QEMU lack.
+func optionalDevices(g appliance.Guest) (devices []string) {
+	for _, d := range g.Disks {
+		if device := emulations[d.Controller].device; device != "" {
+			devices = append(devices, device)
+		}
+	}
+	for _, nic := range g.NICs {
+		if slices.Contains(optionalNICs, nic.Model) {
+			devices = append(devices, nic.Model)
+		}
+	}
+	return devices
+}
+
+// hardware gives a draft the devices for which the source's guest has drivers.
+type hardware struct {
+	*draft
+	source  appliance.Guest
+	lacking []string // see optionalDevices
+	// scsi lists the model of each SCSI controller, and the number of its disks.
+	scsi []scsiController
+}
+
+type scsiController struct {
+	model string
+	disks uint
+}
+
+func (h *hardware) converted() bool { return h.Import.Conversion != nil }
+
+func (h *hardware) setProcessorAndClock() {
+	g := h.source
+	h.domain.CPU.Topology = &libvirtxml.DomainCPUTopology{Sockets: g.CPUs / g.Cores / g.Threads, Cores: g.Cores, Threads: g.Threads}
+	if g.LocalTime {
+		h.domain.Clock.Offset = "localtime"
+	}
+}
+
+// addInterfaces adds the interfaces whose network is not mapped to none.
+func (h *hardware) addInterfaces(networks map[string]string) error {
+	for i, nic := range h.source.NICs {
+		if networks[nic.Network] == noNetwork {
+			h.Import.Dropped = append(h.Import.Dropped, fmt.Sprintf("interface %d, to %q", i+1, nic.Network))
+			continue
+		}
+		model := nic.Model
+		switch {
+		case h.converted():
+			model = "virtio"
+		case !slices.Contains(commonNICs, model) && !slices.Contains(optionalNICs, model) || slices.Contains(h.lacking, model):
+			model = fallbackNIC
+			if nic.Model != "" {
+				h.Import.Replaced = append(h.Import.Replaced, fmt.Sprintf("interface %d is %s instead of %s", i+1, model, nic.Model))
+			}
+		}
+		if err := h.addInterface(networks[nic.Network], model, nic.MAC); err != nil {
+			return err
+		}
+		if all := h.domain.Devices.Interfaces; nic.Down {
+			all[len(all)-1].Link = &libvirtxml.DomainInterfaceLink{State: "down"}
+			h.Note += ", with the link down as in the source"
+		}
+	}
+	return nil
+}
+
+// controller chooses the controller of the next disk. The substitute is SATA if the guest has used it or cannot have
+// IDE. Otherwise it is IDE, which every guest of VMware and VirtualBox has.
+func (h *hardware) controller(d appliance.Disk) appliance.Controller {
+	e, emulated := emulations[d.Controller]
+	hasIDE := machineFamily(h.source) == platform.I440FX && h.disksNamed("hd") < ideDrives
+	switch {
+	case h.converted():
+		return appliance.Virtio
+	case d.Controller == appliance.IDE && hasIDE:
+		return appliance.IDE
+	case d.Controller != appliance.IDE && emulated && (e.device == "" || !h.source.UEFI && !slices.Contains(h.lacking, e.device)):
+		return d.Controller
+	case hasIDE && !h.source.HasSATA && d.Controller != appliance.NVMe:
+		return appliance.IDE
+	}
+	return appliance.SATA
+}
+
+func (h *hardware) disksNamed(prefix string) (n int) {
+	for _, d := range h.Disks {
+		if strings.HasPrefix(d.Target, prefix) {
+			n++
+		}
+	}
+	return n
+}
+
+// nextTarget returns an unused target, such as sda or vdab.
+func (h *hardware) nextTarget(c appliance.Controller) string {
+	return targetName(emulations[c].prefix, h.disksNamed(emulations[c].prefix))
+}
+
+func targetName(prefix string, index int) string {
+	const letters = "abcdefghijklmnopqrstuvwxyz"
+	if index >= len(letters) {
+		prefix = targetName(prefix, index/len(letters)-1)
+	}
+	return prefix + string(letters[index%len(letters)])
+}
+
+// attach adds the volume for the source's disk with an index.
+func (h *hardware) attach(v disk, c appliance.Controller, index int) {
+	from, e := h.source.Disks[index], emulations[c]
+	if c != from.Controller && !h.converted() {
+		h.Import.Replaced = append(h.Import.Replaced, fmt.Sprintf("%s is on %s instead of %s", v.Target, c, from.Controller))
+	}
+	x := h.addDisk(v, e.bus)
+	order := index + 1
+	switch first := slices.IndexFunc(h.source.Disks, func(d appliance.Disk) bool { return d.Boot }); {
+	case index == first:
+		order = 1
+	case index < first:
+		order++
+	}
+	x.Boot = &libvirtxml.DomainDeviceBoot{Order: uint(order)} //nolint:gosec // a position in a list
+	if e.scsiModel != "" {
+		x.Address = &libvirtxml.DomainAddress{Drive: h.scsiAddress(e.scsiModel)}
+	}
+}
+
+// scsiAddress gives each disk its own SCSI target. libvirt would make them the LUNs of one, which not every driver scans.
+func (h *hardware) scsiAddress(model string) *libvirtxml.DomainAddressDrive {
+	i := slices.IndexFunc(h.scsi, func(c scsiController) bool { return c.model == model && c.disks < scsiTargets })
+	if i < 0 {
+		i, h.scsi = len(h.scsi), append(h.scsi, scsiController{model: model})
+	}
+	index, target := uint(i), h.scsi[i].disks //nolint:gosec // a position in a list
+	if h.scsi[i].disks++; target == 0 {
+		h.domain.Devices.Controllers = append(h.domain.Devices.Controllers, libvirtxml.DomainController{Type: "scsi", Index: &index, Model: model})
+	}
+	if model == "lsilogic" { // for this model, libvirt's unit is the target
+		return &libvirtxml.DomainAddressDrive{Controller: &index, Unit: &target}
+	}
+	return &libvirtxml.DomainAddressDrive{Controller: &index, Target: &target}
+}

@@ -1,0 +1,116 @@
+package provision
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"regexp"
+	"slices"
+	"strings"
+
+	"virtlvm/internal/base/run"
+	"virtlvm/internal/command/deps"
+	"virtlvm/internal/engine/env"
+)
+
+// routeImport is the peer route that answers a hostQuery with a hostAnswer.
+const routeImport = "/v1/peer/import-check"
+
+// hostQuery asks whether an imported guest fits on a host.
+type hostQuery struct {
+	UUID    string   `json:"uuid"`
+	MACs    []string `json:"macs,omitempty"`
+	Devices []string `json:"devices,omitempty"` // QEMU's names
+}
+
+type hostAnswer struct {
+	// Owners maps each MAC address that another guest has to the name of that guest.
+	Owners  map[string]string `json:"owners,omitempty"`
+	Lacking []string          `json:"lacking,omitempty"` // devices
+}
+
+// inspectHosts refuses a MAC address that is in use, and returns the devices that the QEMU of some host lacks.
+func (k base) inspectHosts(ctx context.Context, hosts []string, q hostQuery) (lacking []string, _ error) {
+	if len(q.MACs)+len(q.Devices) == 0 {
+		return nil, nil
+	}
+	type reply struct {
+		hostAnswer
+		err error
+	}
+	hosts = slices.Compact(slices.Sorted(slices.Values(hosts)))
+	var failure error
+	for i, r := range env.Map(hosts, func(host string) (r reply) {
+		if host == k.Host {
+			r.hostAnswer, r.err = k.answerImport(ctx, "", q)
+		} else {
+			r.err = k.Peers.Call(ctx, host, routeImport, q, &r.hostAnswer)
+		}
+		return r
+	}) {
+		for _, mac := range q.MACs {
+			if owner, taken := r.Owners[mac]; taken {
+				return nil, deps.InUse("guest %s on %s already has the MAC address %s; for a second copy use 'virtlvm guest clone', otherwise change one of the addresses", owner, hosts[i], mac)
+			}
+		}
+		if r.err != nil {
+			failure = cmp.Or(failure, deps.Undetermined("cannot check the MAC addresses and devices on %s: %v", hosts[i], r.err))
+		}
+		lacking = append(lacking, r.Lacking...)
+	}
+	return lacking, failure
+}
+
+func (k base) answerImport(ctx context.Context, _ string, q hostQuery) (a hostAnswer, err error) {
+	if len(q.MACs) > 0 {
+		a.Owners, err = k.macOwners(q)
+	}
+	if err == nil && len(q.Devices) > 0 {
+		a.Lacking = k.lackingDevices(ctx, q.Devices)
+	}
+	return a, err
+}
+
+// macElement matches XML as libvirt writes it.
+var macElement = regexp.MustCompile(`<mac address=["']([[:xdigit:]:]{17})`)
+
+// macOwners searches the definitions and the running guests of this host.
+func (k base) macOwners(q hostQuery) (map[string]string, error) {
+	owners := map[string]string{}
+	search := func(name, uuid string, doc []byte) {
+		for _, m := range macElement.FindAllSubmatch(doc, -1) {
+			if mac := strings.ToLower(string(m[1])); uuid != q.UUID && slices.Contains(q.MACs, mac) {
+				owners[mac] = name
+			}
+		}
+	}
+	defined, err := k.Definitions()
+	if err != nil {
+		return nil, err
+	}
+	for _, g := range defined {
+		doc, _ := k.Lookup().Document(g.Name) // it may have been undefined meanwhile
+		search(g.Name, g.UUID, doc)
+	}
+	running, err := k.Guests.Observe()
+	for _, g := range running.ByUUID {
+		search(g.Name, g.UUID, g.XML)
+	}
+	return owners, err
+}
+
+// lackingDevices asks QEMU, because libvirt's capabilities list neither SCSI controllers nor network cards. If QEMU does
+// not answer, libvirt still refuses an unknown device later.
+func (k base) lackingDevices(ctx context.Context, devices []string) []string {
+	h, err := k.Virt.Platform(ctx)
+	var res run.Result
+	if err == nil && h.Emulator != "" {
+		res, err = k.Files.Runner().Run(ctx, run.Cmd{Name: h.Emulator, Args: []string{"-machine", "none", "-device", "help"}})
+	}
+	if err != nil || len(res.Stdout) == 0 {
+		k.Log.Warn("cannot list the devices of QEMU", "emulator", h.Emulator, "err", err)
+		return nil
+	}
+	list := string(res.Stdout)
+	return slices.DeleteFunc(slices.Clone(devices), func(name string) bool { return strings.Contains(list, fmt.Sprintf("name %q", name)) })
+}

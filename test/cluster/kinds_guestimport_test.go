@@ -1,0 +1,344 @@
+package cluster
+
+import (
+	"context"
+	"crypto/sha256"
+	"encoding/json"
+	"fmt"
+	"io"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+	"libvirt.org/go/libvirtxml"
+
+	"virtlvm/internal/api"
+	"virtlvm/internal/base/model"
+	"virtlvm/internal/command"
+	"virtlvm/internal/command/deps"
+	"virtlvm/internal/libvirt/platform"
+)
+
+const (
+	importedMAC = "00:50:56:00:00:01"
+	shopOVF     = `<Envelope>
+  <References><File id="f" href="shop.vmdk"/></References>
+  <DiskSection><Disk diskId="d" fileRef="f"/><Disk diskId="blank" capacity="1073741824"/></DiskSection>
+  <VirtualSystem id="shop"><VirtualHardwareSection>
+    <Item><ResourceType>3</ResourceType><VirtualQuantity>4</VirtualQuantity><CoresPerSocket>2</CoresPerSocket></Item>
+    <Item><ResourceType>4</ResourceType><VirtualQuantity>64</VirtualQuantity></Item>
+    <Item><InstanceID>1</InstanceID><ResourceType>6</ResourceType><ResourceSubType>VirtualSCSI</ResourceSubType></Item>
+    <Item><ResourceType>17</ResourceType><Parent>1</Parent><HostResource>ovf:/disk/d</HostResource></Item>
+    <Item><ResourceType>17</ResourceType><Parent>1</Parent><HostResource>ovf:/disk/blank</HostResource></Item>
+    <Item><ResourceType>10</ResourceType><ResourceSubType>VmxNet3</ResourceSubType><Address>` + importedMAC + `</Address><Connection>VM Network</Connection></Item>
+    <Item><ResourceType>35</ResourceType><ElementName>Sound</ElementName></Item>
+  </VirtualHardwareSection></VirtualSystem>
+</Envelope>`
+)
+
+var shopVolumes = []string{"vg_san/shop-sda", "vg_san/shop-sdb"}
+
+func writeFiles(t *testing.T, dir string, files map[string]string) {
+	for name, content := range files {
+		require.NoError(t, os.WriteFile(dir+"/"+name, []byte(content), 0o600))
+	}
+}
+
+// packOVA returns the arguments that import an OVA with a manifest. Its disk is also beside it, as shop.raw.
+func packOVA(t *testing.T, disk func(vmdk []byte)) api.GuestImportArgs {
+	dir := t.TempDir()
+	writeFiles(t, dir, map[string]string{"shop.raw": string(patternData)})
+	qemuTool(t, "qemu-img", "convert", "-O", "vmdk", "-o", "subformat=streamOptimized", dir+"/shop.raw", dir+"/shop.vmdk")
+	vmdk, err := os.ReadFile(dir + "/shop.vmdk")
+	require.NoError(t, err)
+	manifest := fmt.Sprintf("SHA256(shop.vmdk)= %x\n", sha256.Sum256(vmdk))
+	disk(vmdk)
+	writeFiles(t, dir, map[string]string{"shop.ovf": shopOVF, "shop.mf": manifest, "shop.vmdk": string(vmdk)})
+	require.NoError(t, exec.Command("tar", "-C", dir, "--remove-files", "-cf", dir+"/shop.ova", "shop.ovf", "shop.mf", "shop.vmdk").Run())
+	return api.GuestImportArgs{Source: dir + "/shop.ova", VG: "vg_san"}
+}
+
+func intact([]byte) {}
+
+// rawSource returns the arguments that import the guest wiki from a libvirt definition.
+func rawSource(t *testing.T, devices string) api.GuestImportArgs {
+	dir := t.TempDir()
+	writeFiles(t, dir, map[string]string{"disk": string(patternData), "wiki.xml": `<domain type='kvm'>
+  <name>wiki</name><memory unit='M'>48</memory><os><type>hvm</type></os>
+  <devices><disk type='file'><source file='disk'/><target dev='vda'/></disk>` + devices + `</devices></domain>`})
+	return api.GuestImportArgs{Source: dir + "/wiki.xml", VG: "vg_san"}
+}
+
+func nicWith(mac, network string) string {
+	return fmt.Sprintf("<interface type='network'><mac address='%s'/><source network='%s'/></interface>", mac, network)
+}
+
+func guestWithImportedMAC(name string) []byte {
+	return []byte(strings.Replace(string(XML(name, UUID(2))), "</devices>", nicWith(importedMAC, "default")+"</devices>", 1))
+}
+
+func newImportRig(t *testing.T) *rig {
+	r := newRig(t)
+	r.images = &realImages{r: r}
+	return r
+}
+
+// planImport returns the plan of an import, and the command that would run it.
+func (r *rig) planImport(a api.GuestImportArgs, byRoot bool) (command.Plan, *work, error) {
+	doc, err := json.Marshal(a)
+	require.NoError(r.t, err)
+	p, err := r.kind(r.a, api.KindGuestImport).Plan(command.WithRoot(ctx, byRoot), doc)
+	r.asked++
+	c := command.Command{Key: fmt.Sprint("kvm-a-", 6+r.asked), Kind: api.KindGuestImport, Args: doc, Plan: p.Record, Executor: "kvm-a", State: model.StateBackend}
+	return p, &work{r: r, h: r.a, kind: c.Kind, c: c}, err
+}
+
+// devicesOf summarizes the machine type, disks and interfaces of a definition.
+func devicesOf(t *testing.T, definition string) string {
+	var dom libvirtxml.Domain
+	require.NoError(t, dom.Unmarshal(definition))
+	parts := []string{dom.OS.Type.Machine}
+	for _, d := range dom.Devices.Disks {
+		bus := d.Target.Bus
+		if bus == "scsi" {
+			at := d.Address.Drive
+			i := slices.IndexFunc(dom.Devices.Controllers, func(c libvirtxml.DomainController) bool { return c.Type == bus && *c.Index == *at.Controller })
+			bus = fmt.Sprintf("%s%d:%d", dom.Devices.Controllers[i].Model, *at.Controller, *at.Target)
+		}
+		parts = append(parts, fmt.Sprintf("%s=%s,%d", d.Target.Dev, bus, d.Boot.Order))
+	}
+	for _, nic := range dom.Devices.Interfaces {
+		parts = append(parts, nic.Model.Type+"@"+nic.Source.Network.Network)
+	}
+	return strings.Join(parts, " ")
+}
+
+func TestGuestImportOVA(t *testing.T) {
+	t.Parallel()
+	r := newImportRig(t)
+	a := packOVA(t, intact)
+	p, w, err := r.planImport(a, false)
+	require.NoError(t, err)
+	assert.Equal(t, []string{`dropped the device "Sound"`}, p.Notes)
+	assert.Regexp(t, `was created and registered; sda is .*copy of shop.vmdk in .*; dropped the device "Sound"`, w.end().Reason)
+
+	r.created(true, "shop", shopVolumes...)
+	qemuTool(t, "qemu-img", "compare", strings.Replace(a.Source, ".ova", ".raw", 1), r.data(shopVolumes[0]))
+	assert.Contains(t, r.tags(shopVolumes[1]), model.TagSize+"1073741824")
+	doc := r.definitionOf(r.b, "shop")
+	assert.Equal(t, "pc-i440fx-10.0 sda=vmpvscsi0:0,1 sdb=vmpvscsi0:1,2 vmxnet3@default", devicesOf(t, doc))
+	assert.Regexp(t, `(?s)>64</memory>.*>4</vcpu>.*sockets=.2. cores=.2.*`+importedMAC, doc)
+	require.NoError(t, r.b.Virt.Start(ctx, "shop"))
+
+	a.Name = "second"
+	r.rejects(api.KindGuestImport, a, "guest shop on kvm-a already has the MAC address "+importedMAC)
+	a.Networks = []string{"VM Network=none"}
+	assert.Contains(t, r.completes(api.KindGuestImport, a), `interface 1, to "VM Network"`)
+}
+
+// fakePrograms lets a test answer for the programs that the daemon of a host runs itself.
+func (r *rig) fakePrograms(answer func(h *Host, argv []string, stdout io.Writer) (code int, answered bool)) {
+	r.adapt = func(h *Host, d *deps.Deps) {
+		d.Virt = otherPlatform{d.Virt, func(p *platform.Host) { p.Emulator = "/usr/bin/kvm" }, []string{"default", "lan"}}
+		others := d.Files.Exec
+		d.Files.Exec = func(ctx context.Context, argv []string, stdout, stderr io.Writer) int {
+			if code, answered := answer(h, argv, stdout); answered {
+				return code
+			}
+			return others(ctx, argv, stdout, stderr)
+		}
+	}
+}
+
+func TestGuestImportChoosesDevices(t *testing.T) {
+	t.Parallel()
+	r, dir := newImportRig(t), t.TempDir()
+	qemuTool(t, "qemu-img", "create", "-f", "vmdk", dir+"/image", "1M")
+	r.fakePrograms(func(h *Host, argv []string, stdout io.Writer) (int, bool) {
+		if argv[0] != "/usr/bin/kvm" {
+			return 0, false
+		}
+		_, _ = io.WriteString(stdout, `name "pvscsi", name "vmxnet3"`+map[*Host]string{r.a: `, name "mptsas1068", name "pcnet"`}[h])
+		return 0, true
+	})
+	const pc, q35 = "pc-i440fx-10.0 ", "pc-q35-10.0 "
+	for _, tt := range []struct{ devices, settings, want, note string }{
+		{"ide0:0 sata0:0", "", pc + "sda=sata,1 hda=ide,2", ""},
+		{"scsi0:0 scsi0:1 scsi0:2", "scsi0.virtualDev=pvscsi bios.hddOrder=scsi0:1", pc + "sda=vmpvscsi0:0,2 sdb=vmpvscsi0:1,1 sdc=vmpvscsi0:2,3", ""},
+		{"scsi0:0 scsi0:1 scsi0:2 scsi0:3 scsi0:4", "scsi0.virtualDev=lsilogic", pc + "hda=ide,1 hdb=ide,2 hdc=ide,3 hdd=ide,4 sda=sata,5", "hda is on IDE instead of LSI Logic Parallel"},
+		{"scsi0:0 sata0", "scsi0.virtualDev=lsisas1068", pc + "sda=sata,1", "sda is on SATA instead of LSI Logic SAS"}, // kvm-b lacks it
+		{"nvme0:0", "", pc + "sda=sata,1", "sda is on SATA instead of NVMe"},
+		{"scsi0:0 ide0:0", "scsi0.virtualDev=pvscsi firmware=efi", q35 + "sda=sata,1 sdb=sata,2", "sda is on SATA instead of PVSCSI"},
+		{"ide0:0 ethernet0 ethernet1", "ethernet0.virtualDev=vmxnet3 ethernet1.virtualDev=vlance", pc + "hda=ide,1 vmxnet3@lan e1000@lan", "interface 2 is e1000 instead of pcnet"},
+	} {
+		vmx := "memsize=64\n" + strings.ReplaceAll(tt.settings, " ", "\n")
+		for device := range strings.FieldsSeq(tt.devices) {
+			file := strings.Replace(device, ":", "-", 1) + ".vmdk"
+			_ = os.Link(dir+"/image", dir+"/"+file) // an earlier case may have made it
+			vmx += fmt.Sprintf("\n%[1]s.present=TRUE\n%[1]s.fileName=%s", device, file)
+		}
+		writeFiles(t, dir, map[string]string{"mail.vmx": vmx})
+		p, _, err := r.planImport(api.GuestImportArgs{Source: dir, VG: "vg_san", Networks: []string{"lan"}}, false)
+		require.NoError(t, err)
+		assert.Equal(t, tt.want, devicesOf(t, p.Definition))
+		assert.Equal(t, tt.note, append(p.Notes, "")[0])
+	}
+}
+
+func TestGuestImportKeepsFirmwareAndTakesNothingElseFromADefinition(t *testing.T) {
+	t.Parallel()
+	r := newImportRig(t)
+	a := rawSource(t, `<emulator>/hostile</emulator><tpm><backend type='passthrough'><device path='/hostile'/></backend></tpm>
+		<serial type='file'><source path='/hostile'/></serial><hostdev><source><block>/hostile</block></source></hostdev></devices>
+		<q:commandline xmlns:q='q'><q:arg value='/hostile'/></q:commandline><clock offset='localtime'/><devices>`)
+	doc, err := os.ReadFile(a.Source)
+	require.NoError(t, err)
+	doc = []byte(strings.Replace(string(doc), "<os>", "<os><loader type='pflash' secure='yes'>/hostile</loader><nvram>/hostile</nvram>", 1))
+	require.NoError(t, os.WriteFile(a.Source, doc, 0o600))
+	p, _, err := r.planImport(a, true)
+	require.NoError(t, err)
+	assert.NotContains(t, p.Definition, "hostile")
+	assert.Regexp(t, `(?s)firmware=.efi.*enabled=.yes. name=.enrolled-keys.*localtime.*<tpm`, p.Definition)
+	assert.Subset(t, p.Notes, []string{"dropped <q:commandline>", "dropped <hostdev>"})
+}
+
+func TestGuestImportMapsNetworks(t *testing.T) {
+	t.Parallel()
+	r := newImportRig(t)
+	r.setPlatform(nil, func(*platform.Host) {}, "lan", "wan")
+	a := rawSource(t, nicWith(importedMAC, "lan")+nicWith("00:50:56:00:00:02", "VLAN=7, prod"))
+	for mappings, want := range map[string]string{
+		"VLAN=7, prod=network=wan": "rtl8139@lan rtl8139@wan",
+		"wan":                      "rtl8139@wan rtl8139@wan",
+		"lan=none|lan":             ",1 rtl8139@lan",
+		"lan=wan":                  `no network for "VLAN=7, prod"`,
+		"LAN=wan":                  "matches no network of the source",
+		"lan=wan|lan=lan":          `invalid --network "lan=lan"`,
+		"lan=|wan":                 `invalid --network "lan="`,
+		"dmz":                      `no active network or bridge is named "dmz"`,
+	} {
+		a.Networks = strings.Split(mappings, "|")
+		if p, _, err := r.planImport(a, false); err != nil {
+			assert.ErrorContains(t, err, want)
+		} else {
+			assert.Contains(t, devicesOf(t, p.Definition), want)
+		}
+	}
+}
+
+func TestGuestImportRefusals(t *testing.T) {
+	t.Parallel()
+	r := newImportRig(t)
+	ova, cut := packOVA(t, intact), packOVA(t, intact)
+	require.NoError(t, os.Truncate(cut.Source, 20000))
+	outside := t.TempDir() + "/secret"
+	require.NoError(t, os.WriteFile(outside, patternData, 0o600))
+	naming := func(path string) string {
+		return rawSource(t, "<disk type='file'><source file='"+path+"'/><target dev='vdb'/></disk>").Source
+	}
+	type args = api.GuestImportArgs
+	for message, change := range map[string]func(*args){
+		"is truncated":                       func(a *args) { a.Source = cut.Source },
+		"only root may use /nonexistent.ova": func(a *args) { a.Source = "/nonexistent.ova" },
+		"no such file":                       func(a *args) { a.Source += ".ova" },
+		"guest create --image":               func(a *args) { a.Source = outside },
+		"outside its directory":              func(a *args) { a.Source = naming(outside) },
+		"already exists on kvm-a":            func(a *args) { a.Name = "vm1" },
+		"only root may specify --convert":    func(a *args) { a.Convert = true },
+		"invalid bandwidth":                  func(a *args) { a.Bandwidth = -1 },
+	} {
+		a := ova
+		change(&a)
+		r.rejects(api.KindGuestImport, a, message)
+	}
+	_, _, err := r.planImport(args{Source: naming("/dev/vg_san/vm1"), VG: "vg_san"}, true)
+	assert.ErrorContains(t, err, "is the managed volume")
+	_, _, err = r.planImport(args{Source: ova.Source, VG: "vg_san", Convert: true}, true)
+	assert.ErrorContains(t, err, "install the package virt-v2v")
+	r.defineOn(r.b, guestWithImportedMAC("other"))
+	r.rejects(api.KindGuestImport, ova, "guest other on kvm-b already has the MAC address")
+	r.created(false, "shop", shopVolumes...)
+}
+
+func TestGuestImportRollsBack(t *testing.T) {
+	t.Parallel()
+	r := newImportRig(t)
+	fails := func(a api.GuestImportArgs, at int, disturb func(job string) error, want string) {
+		r.jobs["kvm-a"].Gate = func(job string, step int) {
+			if step == at {
+				assert.NoError(t, disturb(job))
+			}
+		}
+		v := r.mustAsk(r.a, api.KindGuestImport, a).end()
+		assert.Equal(t, command.NotDone, v.Outcome)
+		assert.Contains(t, v.Reason, want)
+		r.created(false, "shop", shopVolumes...)
+	}
+	fails(packOVA(t, func(vmdk []byte) { vmdk[len(vmdk)-1]++ }), 0, nil, "does not match the SHA256 digest")
+	const manifest, compare, last = 1, 6, 8
+	a := packOVA(t, intact)
+	for _, at := range []int{manifest, compare, last} {
+		fails(a, at, func(job string) error { return r.jobs["kvm-a"].Stop(ctx, job) }, "terminated")
+	}
+	fails(a, compare, func(string) error { return exec.Command("qemu-io", "-c", "write 0 512", r.data(shopVolumes[0])).Run() }, "mismatch")
+	fails(a, last, func(string) error { return os.Truncate(a.Source, 1<<20) }, "was modified")
+	fails(packOVA(t, intact), last, func(string) error {
+		_, err := r.b.Virt.Define(ctx, guestWithImportedMAC("other"))
+		return err
+	}, "already has the MAC address")
+}
+
+func TestGuestImportCancelled(t *testing.T) {
+	t.Parallel()
+	r := newImportRig(t)
+	w := r.mustAsk(r.a, api.KindGuestImport, packOVA(t, intact))
+	w.begun = true
+	require.NoError(t, r.kind(r.a, w.kind).Start(ctx, w.c))
+	w.cancel("test")
+	assert.Contains(t, w.end().Reason, "cancelled")
+	r.created(false, "shop", shopVolumes...)
+}
+
+func TestGuestImportIsAllOrNothing(t *testing.T) {
+	t.Parallel()
+	a := rawSource(t, nicWith(importedMAC, "default"))
+	eachCrash(t, func(r *rig) { r.images = &realImages{r: r} }, func(t *testing.T, r *rig) {
+		v := r.mustAsk(r.a, api.KindGuestImport, a).end()
+		r.created(v.Outcome == command.Done || r.kill.hit == "", "wiki", "vg_san/wiki-vda")
+		if v.Outcome == command.Done {
+			qemuTool(t, "qemu-img", "compare", filepath.Dir(a.Source)+"/disk", r.data("vg_san/wiki-vda"))
+		}
+	})
+}
+
+func TestGuestImportConverts(t *testing.T) {
+	t.Parallel()
+	r := newImportRig(t)
+	r.fakePrograms(func(_ *Host, argv []string, _ io.Writer) (int, bool) { return 0, argv[0] == "virt-v2v-in-place" })
+	a := packOVA(t, intact)
+	a.Convert, a.Networks = true, []string{"lan"}
+	var exitCode int
+	r.jobs["kvm-a"].Run = func(ctx context.Context, argv []string, stdout, stderr io.Writer) int {
+		if !slices.Contains(argv, "v2v") {
+			return r.program(r.a)(ctx, argv, stdout, stderr)
+		}
+		assert.Regexp(t, `qcow2.*/dev/vg_san/shop-vda.*scsi.*/dev/vg_san/shop-vdb`, argv[len(argv)-1])
+		assert.Empty(t, r.definitionOf(r.a, "shop"), "the commit point comes later")
+		qemuTool(t, "qemu-io", "-c", "write -P 7 0 512", r.data("vg_san/shop-vda"))
+		return exitCode
+	}
+	for _, exitCode = range []int{1, 0} {
+		_, w, err := r.planImport(a, true)
+		require.NoError(t, err)
+		v := w.end()
+		require.Equal(t, exitCode == 0, v.Outcome == command.Done, v.Reason)
+		r.created(exitCode == 0, "shop", "vg_san/shop-vda", "vg_san/shop-vdb")
+	}
+	assert.Equal(t, "pc-i440fx-10.0 vda=virtio,1 vdb=virtio,2 virtio@lan", devicesOf(t, r.definitionOf(r.b, "shop")))
+	qemuTool(t, "qemu-io", "-c", "read -P 7 0 512", r.data("vg_san/shop-vda"))
+}
