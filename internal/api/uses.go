@@ -32,6 +32,7 @@ const (
 
 // VolumeUse is one dependency of a guest on a volume.
 type VolumeUse struct {
+	Volume  string `json:"volume,omitempty"` // "vg/lv"
 	Host    string `json:"host"`
 	Guest   string `json:"guest"`
 	UUID    string `json:"uuid,omitempty"`   // of the guest; empty if its host runs an older release

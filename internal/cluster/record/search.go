@@ -31,8 +31,9 @@ func (r readOnlyEngine) Segments(ctx context.Context, vg string) (map[string][]l
 	return r.catalog.Segments(ctx, vg)
 }
 
-// Search finds the references to v in the records among all volumes. live returns the hosts that are up.
-func Search(ctx context.Context, catalog *inventory.Catalog, s *storage.Scanner, all []model.Volume, v model.Volume, live func() []string) (out storage.Records) {
+// Search finds the references to each of vols in the records among all volumes. live returns the hosts that are up.
+func Search(ctx context.Context, catalog *inventory.Catalog, s *storage.Scanner, all, vols []model.Volume, live func() []string) []storage.Records {
+	found := make([]storage.Records, len(vols))
 	store := Store{Engine: readOnlyEngine{catalog: catalog}, Root: s.Resolver.Root}
 	segments := map[string]map[string][]lvm.Extent{}
 	for _, lv := range all {
@@ -43,19 +44,22 @@ func Search(ctx context.Context, catalog *inventory.Catalog, s *storage.Scanner,
 		if segments[lv.VG] == nil {
 			segments[lv.VG], _ = catalog.Segments(ctx, lv.VG) // ReadChanged tries again
 		}
-		r, err := store.ReadChanged(ctx, lv, segments[lv.VG][lv.LV], 0)
-		if err == nil {
-			err = errors.Join(searchRegistration(ctx, s, r, v, live(), &out), searchSnapshots(ctx, s, r, v, &out))
-		}
-		switch {
-		case err == nil, errors.Is(err, ErrNone):
-		case v.HasTag(model.TagLayer + uuid):
-			out.Layer = uuid
-		case !IsDamaged(err): // no guest can be recovered from a damaged record
-			out.Err = cmp.Or(out.Err, err)
+		r, unread := store.ReadChanged(ctx, lv, segments[lv.VG][lv.LV], 0)
+		for i, v := range vols {
+			out, err := &found[i], unread
+			if err == nil {
+				err = errors.Join(searchRegistration(ctx, s, r, v, live(), out), searchSnapshots(ctx, s, r, v, out))
+			}
+			switch {
+			case err == nil, errors.Is(err, ErrNone):
+			case v.HasTag(model.TagLayer + uuid):
+				out.Layer = uuid
+			case !IsDamaged(err): // no guest can be recovered from a damaged record
+				out.Err = cmp.Or(out.Err, err)
+			}
 		}
 	}
-	return out
+	return found
 }
 
 func searchRegistration(ctx context.Context, s *storage.Scanner, r Record, v model.Volume, live []string, out *storage.Records) error {

@@ -88,6 +88,20 @@ func rules() []rule {
 	}
 }
 
+// Obstacle returns the first property that rules out an operation, as the end of the sentence "VOLUME ...", or "". It
+// returns the refusal instead if that property cannot be determined.
+func (v Volume) Obstacle(op Operation) (string, error) {
+	for _, r := range rules() {
+		if op&r.refused == 0 {
+			continue
+		}
+		if property := r.has(v); property != "" && r.kind != api.KindUnknown {
+			return property, nil
+		}
+	}
+	return "", v.Check(op)
+}
+
 // Check returns nil if the operation preserves every property of the volume and harms none of its dependents.
 func (v Volume) Check(op Operation) error {
 	for _, r := range rules() {

@@ -120,6 +120,22 @@ func (co *Commands) Acquire(ctx context.Context, w Work, name string, role model
 	return co.Catalog.Lookup(ctx, name)
 }
 
+// AcquireAll acquires volumes exclusively, with one activation per VG. It is idempotent. The caller must list them again,
+// because they may have changed before they were locked.
+func (co *Commands) AcquireAll(ctx context.Context, w Work, vols []model.Volume) error {
+	defer view.Refresh(ctx)
+	needs := map[string][]model.Need{}
+	for _, v := range vols {
+		needs[v.VG] = append(needs[v.VG], model.Need{Volume: v, Role: model.RoleMirror})
+	}
+	for _, vg := range slices.Sorted(maps.Keys(needs)) {
+		if _, err := co.Acquirer.acquireContended(w.Context(ctx), Request{Owner: w.Owner()}, vg, needs[vg]); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
 // ReleaseHolds releases the holds of a command and waits for the deactivation. After an error, reconciliation continues to
 // retry.
 func (co *Commands) ReleaseHolds(ctx context.Context, key string) error {

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 	"time"
 
@@ -84,17 +85,18 @@ func (vf *Verifier) openUnheld(ctx context.Context, owner string, needs []model.
 }
 
 // MustBeClosed fails if a volume is open. It retries briefly, because udev opens a device after each change.
-func (vf *Verifier) MustBeClosed(ctx context.Context, v model.Volume) error {
+func (vf *Verifier) MustBeClosed(ctx context.Context, vols ...model.Volume) error {
 	for try := 0; ; try++ {
 		open, err := vf.LVM.OpenCounts(ctx)
 		if err != nil {
-			return api.NewError(executor.KindOf(err), fmt.Sprintf("cannot determine whether %s is open on %s: %v", v.Name(), vf.Host, err))
+			return api.NewError(executor.KindOf(err), fmt.Sprintf("cannot determine whether %s is open on %s: %v", vols[0].Name(), vf.Host, err))
 		}
-		if open[v.ID.DMUUID()] == 0 {
+		i := slices.IndexFunc(vols, func(v model.Volume) bool { return open[v.ID.DMUUID()] > 0 })
+		if i < 0 {
 			return nil
 		}
 		if try == 4 {
-			return usageError(api.KindInUse, v, "is open", vf.Host, "", vf.usedBy(v))
+			return usageError(api.KindInUse, vols[i], "is open", vf.Host, "", vf.usedBy(vols[i]))
 		}
 		<-vf.After(250 * time.Millisecond)
 	}

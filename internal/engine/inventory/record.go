@@ -23,7 +23,21 @@ func (ct *Catalog) CachedRecord(uuid string) (model.Volume, bool) {
 	return model.Volume{}, false
 }
 
-// ForgetRecord removes a guest's record from the last listing of a VG that has disappeared.
+// CachedTagged returns the volumes that have a tag according to the latest listings.
+func (ct *Catalog) CachedTagged(tag string) (all []model.Volume) {
+	ct.mu.Lock()
+	defer ct.mu.Unlock()
+	for _, inv := range ct.listed {
+		for _, v := range inv.ByName {
+			if v.HasTag(tag) {
+				all = append(all, v)
+			}
+		}
+	}
+	return all
+}
+
+// ForgetRecord removes a guest's record from the last listing of a VG, because the VG or the guest is gone.
 func (ct *Catalog) ForgetRecord(vg, uuid string) {
 	ct.mu.Lock()
 	defer ct.mu.Unlock()

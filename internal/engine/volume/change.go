@@ -1,6 +1,7 @@
 package volume
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -25,15 +26,20 @@ func (ed *Editor) lockForChange(ctx context.Context, v model.Volume) (now model.
 	if unlock, err = ed.Queues.Lock(ctx, v.VG); err != nil {
 		return now, nil, err
 	}
-	now, found, err := ed.Catalog.FindLocked(context.WithoutCancel(ctx), v.VG, v.LV)
-	if err == nil && (!found || now.ID != v.ID) {
-		err = api.NewError(api.KindNotFound, fmt.Sprintf("volume %s (UUID %s) no longer exists", v.Name(), v.ID.LV))
-	}
-	if err != nil {
+	if now, err = ed.reread(context.WithoutCancel(ctx), v); err != nil {
 		unlock()
 		return now, nil, err
 	}
 	return now, unlock, nil
+}
+
+// reread returns the current metadata of a volume. The caller holds the VG lock.
+func (ed *Editor) reread(ctx context.Context, v model.Volume) (model.Volume, error) {
+	now, found, err := ed.Catalog.FindLocked(ctx, v.VG, v.LV)
+	if err == nil && (!found || now.ID != v.ID) {
+		err = api.NewError(api.KindNotFound, fmt.Sprintf("volume %s (UUID %s) no longer exists", v.Name(), v.ID.LV))
+	}
+	return now, err
 }
 
 // Retag adds and deletes tags of a volume. It is idempotent.
@@ -43,35 +49,59 @@ func (ed *Editor) Retag(ctx context.Context, w activation.Work, v model.Volume, 
 
 // ChangeTags is Retag outside of a command.
 func (ed *Editor) ChangeTags(ctx context.Context, v model.Volume, add, del []string) error {
-	now, unlock, err := ed.lockForChange(ctx, v)
+	return ed.changeTags(ctx, []model.Volume{v}, add, del)
+}
+
+// RetagAll is Retag for many volumes, with one lvchange per VG. After an error, some of them may be tagged.
+func (ed *Editor) RetagAll(ctx context.Context, w activation.Work, vols []model.Volume, add, del []string) error {
+	for _, group := range byVG(vols) {
+		if err := ed.changeTags(w.Context(ctx), group, add, del); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// changeTags tags volumes of one VG.
+func (ed *Editor) changeTags(ctx context.Context, vols []model.Volume, add, del []string) error {
+	ctx = view.Ensure(ctx)
+	_, unlock, err := ed.lockForChange(ctx, vols[0])
 	if err != nil {
 		return err
 	}
 	defer unlock()
 	ctx = context.WithoutCancel(ctx)
-	tagged := func(v model.Volume) bool {
-		missing := func(tag string) bool { return !v.HasTag(tag) }
-		return !slices.ContainsFunc(add, missing) && !slices.ContainsFunc(del, v.HasTag)
+	var state []string
+	// untagged returns the volumes that still need the change.
+	untagged := func() (rest []model.Volume, _ error) {
+		state = nil
+		for _, v := range vols {
+			now, err := ed.reread(ctx, v)
+			if err != nil {
+				return nil, err
+			}
+			state = append(state, strings.TrimSpace(v.Name()+" tagged "+strings.Join(now.Tags, ",")))
+			if slices.ContainsFunc(add, func(tag string) bool { return !now.HasTag(tag) }) || slices.ContainsFunc(del, now.HasTag) {
+				rest = append(rest, v)
+			}
+		}
+		return rest, nil
 	}
-	if tagged(now) {
-		return nil
+	if vols, err = untagged(); len(vols) == 0 {
+		return err
 	}
-	e, err := ed.Executor.Begin(ctx, "tag", lvm.TagCmd(v.Name(), add, del), []model.Volume{v}, journal.HoldChange{}, executor.Journalled)
+	e, err := ed.Executor.Begin(ctx, "tag", lvm.TagAllCmd(model.Names(vols), add, del), vols, journal.HoldChange{}, executor.Journalled)
 	if err != nil {
 		return err
 	}
-	now, _, err = ed.Catalog.FindLocked(ctx, v.VG, v.LV)
-	done := err == nil && tagged(now)
-	ed.Executor.Finish(ctx, e, done, strings.TrimSpace(v.Name()+" tagged "+strings.Join(now.Tags, ",")))
-	switch {
-	case done:
+	rest, err := untagged()
+	done := err == nil && len(rest) == 0
+	ed.Executor.Finish(ctx, e, done, strings.Join(state, "; "))
+	if done {
 		return nil
-	case e.Err != nil:
-		return api.NewError(executor.KindOf(e.Err), fmt.Sprintf("cannot tag %s: %v", v.Name(), e.Err))
-	case err == nil:
-		err = errors.New("LVM reported success, but the tags were not updated")
 	}
-	return api.NewError(executor.KindOf(err), fmt.Sprintf("cannot tag %s: %v", v.Name(), err))
+	err = cmp.Or(e.Err, err, errors.New("LVM reported success, but the tags were not updated"))
+	return api.NewError(executor.KindOf(err), fmt.Sprintf("cannot tag %s: %v", strings.Join(model.Names(vols), ", "), err))
 }
 
 // Resize sets the size of a volume that the command or a guest holds exclusively. Shrinking requires that only the

@@ -40,8 +40,8 @@ type Inspector struct {
 	Records     RecordSearch
 }
 
-// RecordSearch finds the references to v in the guest records among all volumes. live returns the hosts that are up.
-type RecordSearch func(ctx context.Context, c *inventory.Catalog, s *storage.Scanner, all []model.Volume, v model.Volume, live func() []string) storage.Records
+// RecordSearch finds the references to each of vols in the guest records among all volumes. live returns the hosts that are up.
+type RecordSearch func(ctx context.Context, c *inventory.Catalog, s *storage.Scanner, all, vols []model.Volume, live func() []string) []storage.Records
 
 // Describe returns the storage model of a volume: its content, and its dependents on all live hosts. format is the
 // administrator's --format, if any. What cannot be determined is recorded in the result; see storage.Volume.Check.
@@ -61,7 +61,7 @@ func (ins *Inspector) Inspect(ctx context.Context, v model.Volume, format string
 	}
 	out.Overlays = s.Overlays(ctx, all, v)
 	if err == nil {
-		out.Records = sync.OnceValue(func() storage.Records { return ins.records(ctx, s, all, v) })
+		out.Records = sync.OnceValue(func() storage.Records { return ins.records(ctx, s, all, v)[0] })
 	}
 	return out
 }
@@ -71,13 +71,13 @@ func (ins *Inspector) unreferenced(ctx context.Context, v model.Volume) error {
 	s := ins.scanner(true)
 	out := ins.clusterUses(ctx, s, v, true)
 	all, err := ins.Catalog.ManagedVolumes(ctx)
-	out.Records = func() storage.Records { return ins.records(ctx, s, all, v) }
+	out.Records = func() storage.Records { return ins.records(ctx, s, all, v)[0] }
 	return cmp.Or(out.Unreferenced(), err)
 }
 
-func (ins *Inspector) records(ctx context.Context, s *storage.Scanner, all []model.Volume, v model.Volume) storage.Records {
-	return ins.Records(ctx, ins.Catalog, s, all, v, sync.OnceValue(func() []string {
-		peers, _ := ins.Cluster.HostsWith(ctx, v.VG) // clusterUses reports the error
+func (ins *Inspector) records(ctx context.Context, s *storage.Scanner, all []model.Volume, vols ...model.Volume) []storage.Records {
+	return ins.Records(ctx, ins.Catalog, s, all, vols, sync.OnceValue(func() []string {
+		peers, _ := ins.Cluster.HostsWith(ctx, vols[0].VG) // usesOf reports the error
 		return append(peers, ins.Host)
 	}))
 }
@@ -118,36 +118,77 @@ func (ins *Inspector) whileActive(ctx context.Context, volume string, read func(
 
 // clusterUses fills in the Uses of a volume.
 func (ins *Inspector) clusterUses(ctx context.Context, s *storage.Scanner, v model.Volume, passive bool) storage.Volume {
-	out := storage.Volume{Volume: v}
-	if out.Uses, out.Incomplete = ins.localUses(ctx, s, v); !ins.Remote.Configured() {
-		return out
+	uses, incomplete := ins.usesOf(ctx, s, passive, v)
+	return storage.Volume{Volume: v, Uses: uses, Incomplete: incomplete}
+}
+
+// usesOf lists the uses of volumes on all live hosts, with one request to each. incomplete says why some may be missing.
+func (ins *Inspector) usesOf(ctx context.Context, s *storage.Scanner, passive bool, vols ...model.Volume) (uses []api.VolumeUse, incomplete error) {
+	if uses, incomplete = ins.localUses(ctx, s, vols); !ins.Remote.Configured() {
+		return uses, incomplete
 	}
 	unknown := func(format string, args ...any) {
-		out.Incomplete = cmp.Or(out.Incomplete, error(api.NewError(api.KindUnknown, fmt.Sprintf(format, args...))))
+		incomplete = cmp.Or(incomplete, error(api.NewError(api.KindUnknown, fmt.Sprintf(format, args...))))
 	}
-	hosts, err := ins.Cluster.HostsWith(ctx, v.VG)
-	if err != nil {
-		unknown("cannot determine which hosts may have a guest that uses %s: %v", v.Name(), err)
+	var hosts []string
+	for _, group := range byVG(vols) {
+		there, err := ins.Cluster.HostsWith(ctx, group[0].VG)
+		if err != nil {
+			unknown("cannot determine which hosts may have a guest that uses %s: %v", group[0].Name(), err)
+		}
+		hosts = append(hosts, there...)
 	}
-	q := api.WritersQuery{Volumes: []api.LentVolume{{VGUUID: v.ID.VG, LVUUID: v.ID.LV, Name: v.Name()}}, Passive: passive}
+	slices.Sort(hosts)
+	hosts = slices.Compact(hosts)
 	for _, host := range hosts {
-		var a api.WritersAnswer
-		if err := ins.Remote.Call(ctx, host, api.RoutePeerNamed, q, &a); err != nil {
-			unknown("cannot determine whether a guest on %s uses %s: %s", host, v.Name(), executor.PeerMessage(err))
-			continue
+		there, err := ins.peerUses(ctx, host, passive, vols)
+		if err != nil {
+			unknown("cannot determine whether a guest on %s uses %s: %s", host, vols[0].Name(), executor.PeerMessage(err))
 		}
-		if len(a.Uses) == 0 && a.Guest != "" { // an older release reports one guest and no details
-			a.Uses = []api.VolumeUse{{Host: host, Guest: a.Guest, Part: api.PartDisk, Saved: a.Saved, Image: api.Image{Format: a.Format}}}
-		}
-		out.Uses = append(out.Uses, a.Uses...)
+		uses = append(uses, there...)
 	}
 	// Where a guest runs, libvirt has reported the chain that other hosts cannot read.
-	for _, u := range slices.Clone(out.Uses) {
+	for _, u := range slices.Clone(uses) {
 		if u.Part == api.PartUnreadableChain && ins.runsOnOtherHost(ctx, u, hosts) {
-			out.Uses = slices.DeleteFunc(out.Uses, func(o api.VolumeUse) bool { return o.Part == u.Part && o.UUID == u.UUID })
+			uses = slices.DeleteFunc(uses, func(o api.VolumeUse) bool { return o.Part == u.Part && o.UUID == u.UUID })
 		}
 	}
-	return out
+	return uses, incomplete
+}
+
+// peerUses asks one host. An older release does not say which volume a use refers to, so it is then asked about each.
+func (ins *Inspector) peerUses(ctx context.Context, host string, passive bool, vols []model.Volume) (uses []api.VolumeUse, _ error) {
+	q := api.WritersQuery{Passive: passive}
+	for _, v := range vols {
+		q.Volumes = append(q.Volumes, api.LentVolume{VGUUID: v.ID.VG, LVUUID: v.ID.LV, Name: v.Name()})
+	}
+	var a api.WritersAnswer
+	if err := ins.Remote.Call(ctx, host, api.RoutePeerNamed, q, &a); err != nil {
+		return nil, err
+	}
+	if len(a.Uses) == 0 && a.Guest != "" { // the oldest release reports one guest and no details
+		a.Uses = []api.VolumeUse{{Host: host, Guest: a.Guest, Part: api.PartDisk, Saved: a.Saved, Image: api.Image{Format: a.Format}}}
+	}
+	if len(a.Uses) == 0 || a.Uses[0].Volume != "" {
+		return a.Uses, nil
+	}
+	if len(vols) == 1 {
+		return attributed(a.Uses, vols[0]), nil
+	}
+	for i := range vols {
+		one, err := ins.peerUses(ctx, host, passive, vols[i:i+1])
+		if uses = append(uses, one...); err != nil {
+			return uses, err
+		}
+	}
+	return uses, nil
+}
+
+func attributed(uses []api.VolumeUse, v model.Volume) []api.VolumeUse {
+	for i := range uses {
+		uses[i].Volume = v.Name()
+	}
+	return uses
 }
 
 func (ins *Inspector) runsOnOtherHost(ctx context.Context, u api.VolumeUse, peers []string) bool {
@@ -161,7 +202,7 @@ func (ins *Inspector) runsOnOtherHost(ctx context.Context, u api.VolumeUse, peer
 }
 
 // localUses lists the uses by the guests that are defined on this host, then by those that run here.
-func (ins *Inspector) localUses(ctx context.Context, s *storage.Scanner, v model.Volume) ([]api.VolumeUse, error) {
+func (ins *Inspector) localUses(ctx context.Context, s *storage.Scanner, vols []model.Volume) ([]api.VolumeUse, error) {
 	defined, err := ins.Definitions()
 	guests, observeErr := ins.Guests.Observe()
 	if err = cmp.Or(err, observeErr); err != nil {
@@ -169,17 +210,22 @@ func (ins *Inspector) localUses(ctx context.Context, s *storage.Scanner, v model
 	}
 	var uses []api.VolumeUse
 	for _, d := range defined {
-		own := s.Uses(ctx, d, v, api.VolumeUse{Host: ins.Host})
-		if saved := d.SavedConfig(); saved != nil && !slices.ContainsFunc(own, func(u api.VolumeUse) bool { return u.Problem == "" }) {
-			own = append(own, s.Uses(ctx, saved, v, api.VolumeUse{Host: ins.Host})...)
+		saved := d.SavedConfig()
+		for _, v := range vols {
+			own := s.Uses(ctx, d, v, api.VolumeUse{Host: ins.Host})
+			if saved != nil && !slices.ContainsFunc(own, func(u api.VolumeUse) bool { return u.Problem == "" }) {
+				own = append(own, s.Uses(ctx, saved, v, api.VolumeUse{Host: ins.Host})...)
+			}
+			uses = append(uses, attributed(own, v)...)
 		}
-		uses = append(uses, own...)
 	}
 	for _, uuid := range slices.Sorted(maps.Keys(guests.ByUUID)) {
 		g := guests.ByUUID[uuid]
 		// The locks of a guest protect its volumes even if its status file is unreadable.
 		if d, err := domain.ParseStatus(g.XML); err == nil && g.Alive != running.Gone {
-			uses = append(uses, s.Uses(ctx, d, v, api.VolumeUse{Host: ins.Host, Running: true})...)
+			for _, v := range vols {
+				uses = append(uses, attributed(s.Uses(ctx, d, v, api.VolumeUse{Host: ins.Host, Running: true}), v)...)
+			}
 		}
 	}
 	return uses, nil
@@ -188,22 +234,19 @@ func (ins *Inspector) localUses(ctx context.Context, s *storage.Scanner, v model
 // Named answers a host that asks which guests of this host depend on some volumes.
 func (ins *Inspector) Named(ctx context.Context, peer string, q api.WritersQuery) (api.WritersAnswer, error) {
 	return executor.PeerQuery(ctx, ins.Executor, peer, "named", func(ctx context.Context) (a api.WritersAnswer, err error) {
-		s := ins.scanner(q.Passive)
+		var vols []model.Volume
 		for _, asked := range q.Volumes {
 			v := model.Volume{ID: model.VolumeID{VG: asked.VGUUID, LV: asked.LVUUID}}
 			v.VG, v.LV, _ = strings.Cut(asked.Name, "/")
-			uses, err := ins.localUses(ctx, s, v)
-			if err != nil {
-				return a, err
-			}
-			a.Uses = append(a.Uses, uses...)
-			for _, u := range uses { // the summary that older releases read
-				if u.Part != api.PartUnreadableChain && (a.Guest == "" || u.Saved) {
-					a.Volume, a.Guest, a.Saved, a.Format = asked.Name, u.Guest, u.Saved, u.Format
-				}
+			vols = append(vols, v)
+		}
+		a.Uses, err = ins.localUses(ctx, ins.scanner(q.Passive), vols)
+		for _, u := range a.Uses { // the summary that older releases read
+			if u.Part != api.PartUnreadableChain && (a.Guest == "" || u.Saved) {
+				a.Volume, a.Guest, a.Saved, a.Format = u.Volume, u.Guest, u.Saved, u.Format
 			}
 		}
-		return a, nil
+		return a, err
 	})
 }
 
@@ -213,30 +256,39 @@ func (ins *Inspector) Expendable(ctx context.Context, v model.Volume, removed bo
 	if err := ins.Signals.AwaitReady(ctx); err != nil {
 		return err
 	}
-	refuse := func(why string) error { return api.NewError(api.KindUnsupported, v.Name()+" "+why) }
-	if v.Template() {
-		return refuse(fmt.Sprintf("is tagged %s (a template or cluster disk) and may be in use on another host; if it is unused, run 'virtlvm volume template --undo %s'", model.TagShared, v.Name()))
-	}
-	inv, err := ins.Catalog.List(ctx, v.VG)
-	switch {
+	switch why, err := ins.protected(ctx, v); {
 	case err != nil:
 		return err
-	case inv == nil || inv.Unlocked:
-		return api.NewError(api.KindLocking, fmt.Sprintf("cannot lock volume group %s to read its metadata", v.VG))
-	}
-	if !v.HasLock() || v.LockLV != v.ID.LV || v.Pool != "" || v.Origin != "" {
-		return refuse(fmt.Sprintf("has no lock of its own (type %s) and is protected by the lock of its pool or origin; use the LVM commands directly", v.SegType))
-	}
-	for _, other := range inv.ByName {
-		if other.Origin == v.LV || other.Pool == v.LV {
-			return refuse(fmt.Sprintf("is the origin or thin pool of %s; remove that volume first", other.Name()))
-		}
+	case why != "":
+		return api.NewError(api.KindUnsupported, v.Name()+" "+why)
 	}
 	op := storage.Overwrite
 	if removed {
 		op = storage.Delete
 	}
 	return ins.Describe(ctx, v, "").Check(op)
+}
+
+// protected completes the sentence "VOLUME ..." if its LVM metadata rules out its removal.
+func (ins *Inspector) protected(ctx context.Context, v model.Volume) (why string, _ error) {
+	if v.Template() {
+		return fmt.Sprintf("is tagged %s (a template or cluster disk) and may be in use on another host; if it is unused, run 'virtlvm volume template --undo %s'", model.TagShared, v.Name()), nil
+	}
+	inv, err := ins.Catalog.List(ctx, v.VG)
+	switch {
+	case err != nil:
+		return "", err
+	case inv == nil || inv.Unlocked:
+		return "", api.NewError(api.KindLocking, fmt.Sprintf("cannot lock volume group %s to read its metadata", v.VG))
+	case !v.HasLock() || v.LockLV != v.ID.LV || v.Pool != "" || v.Origin != "":
+		return fmt.Sprintf("has no lock of its own (type %s) and is protected by the lock of its pool or origin; use the LVM commands directly", v.SegType), nil
+	}
+	for _, other := range inv.ByName {
+		if other.Origin == v.LV || other.Pool == v.LV {
+			return fmt.Sprintf("is the origin or thin pool of %s; remove that volume first", other.Name()), nil
+		}
+	}
+	return "", nil
 }
 
 // CheckNotBacking fails if a guest other than the given one is known to use a volume as a backing image. A stopped

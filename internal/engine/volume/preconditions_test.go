@@ -40,7 +40,7 @@ func TestResizeAndRemovePreconditions(t *testing.T) {
 		ed := &Editor{Holds: h.Holds(enginetest.Hold(tt.owner, "a", model.PhaseHeld)), Observer: newObserver(h), Verifier: &activation.Verifier{Env: h.Env, LVM: h}}
 		assert.Equal(t, tt.grow, ed.resizable(t.Context(), w, v, false) == nil, "%+v", tt)
 		assert.Equal(t, tt.shrink, ed.resizable(t.Context(), w, v, true) == nil, "%+v", tt)
-		assert.Equal(t, tt.sole, ed.soleUser(t.Context(), w, v) == nil, "%+v", tt)
+		assert.Equal(t, tt.sole, ed.SoleUser(t.Context(), w, v) == nil, "%+v", tt)
 	}
 }
 

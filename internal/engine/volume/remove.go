@@ -117,7 +117,7 @@ func (ed *Editor) RemoveIncomplete(ctx context.Context, w activation.Work, name 
 		return err
 	}
 	if wipe != nil && createdBy(v, w.Key) {
-		if err = ed.soleUser(ctx, w, v); err == nil {
+		if err = ed.SoleUser(ctx, w, v); err == nil {
 			err = wipe(v)
 		}
 		if err != nil {
@@ -177,7 +177,7 @@ func (ed *Editor) remove(ctx context.Context, w activation.Work, v model.Volume,
 	if now.ID != v.ID || !may(now) {
 		return api.NewError(api.KindInUse, fmt.Sprintf("%s changed during the operation and was not removed", v.Name()))
 	}
-	if err := ed.soleUser(ctx, w, v); err != nil {
+	if err := ed.SoleUser(ctx, w, v); err != nil {
 		return err
 	}
 	_, err = ed.lvremove(ctx, v, lvm.RemoveCmd(v.Name()))
@@ -206,12 +206,14 @@ func (ed *Editor) lvremove(ctx context.Context, v model.Volume, cmd run.Cmd) (re
 	return remains, err
 }
 
-// soleUser returns nil if only the command holds the volume and nothing has it open.
-func (ed *Editor) soleUser(ctx context.Context, w activation.Work, v model.Volume) error {
-	for _, h := range ed.Holds.HoldsOf(v.ID) {
-		if h.Owner != w.Owner() {
-			return api.NewError(api.KindInUse, fmt.Sprintf("%s is also held on this host by %s and was not removed", v.Name(), h.Subject()))
+// SoleUser returns nil if only the command holds the volumes and nothing has them open.
+func (ed *Editor) SoleUser(ctx context.Context, w activation.Work, vols ...model.Volume) error {
+	for _, v := range vols {
+		for _, h := range ed.Holds.HoldsOf(v.ID) {
+			if h.Owner != w.Owner() {
+				return api.NewError(api.KindInUse, fmt.Sprintf("%s is also held on this host by %s and was not removed", v.Name(), h.Subject()))
+			}
 		}
 	}
-	return ed.Verifier.MustBeClosed(ctx, v)
+	return ed.Verifier.MustBeClosed(ctx, vols...)
 }

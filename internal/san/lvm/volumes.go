@@ -25,10 +25,12 @@ func CreateCmd(name string, size int64, tags ...string) run.Cmd {
 	return cmd
 }
 
-// RemoveCmd is the lvremove of one volume "vg/lv", active here or not. LVM refuses one that
-// is open here or locked elsewhere.
-func RemoveCmd(name string) run.Cmd {
-	return run.Cmd{Name: "lvremove", Args: []string{"-y", name}, Err: CheckName(name)}
+// RemoveCmd is the lvremove of volumes, each "vg/lv", active here or not. LVM refuses one that is open here or locked
+// elsewhere, and continues with the others.
+func RemoveCmd(names ...string) run.Cmd {
+	cmd := onVolumes("-y", names)
+	cmd.Name = "lvremove"
+	return cmd
 }
 
 // RemoveUnchangedCmd is RemoveCmd on the condition that the metadata of the VG still has a sequence number. LVM tests
@@ -45,8 +47,12 @@ func ReportsRemoval(res run.Result, lv string) bool {
 
 // TagCmd returns the lvchange that adds and deletes tags of volume "vg/lv". It changes only metadata, needs no volume
 // lock and is idempotent.
-func TagCmd(name string, add, del []string) run.Cmd {
-	cmd := run.Cmd{Name: "lvchange", Err: CheckName(name)}
+func TagCmd(name string, add, del []string) run.Cmd { return TagAllCmd([]string{name}, add, del) }
+
+// TagAllCmd is TagCmd for several volumes. LVM commits each of them separately.
+func TagAllCmd(names, add, del []string) run.Cmd {
+	cmd := onVolumes("", names)
+	cmd.Args = nil
 	for _, tag := range add {
 		cmd.Args = append(cmd.Args, "--addtag", tag)
 	}
@@ -56,7 +62,7 @@ func TagCmd(name string, add, del []string) run.Cmd {
 	if cmd.Err == nil && len(cmd.Args) == 0 {
 		cmd.Err = api.NewError(api.KindBadRequest, "no tag specified")
 	}
-	cmd.Args = append(cmd.Args, name)
+	cmd.Args = append(cmd.Args, names...)
 	return cmd
 }
 
