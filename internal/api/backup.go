@@ -27,7 +27,8 @@ type BackupCreateArgs struct {
 // Backup describes one backup of a guest.
 type Backup struct {
 	ID      string       `json:"id"`
-	Guest   string       `json:"guest"`
+	Guest   string       `json:"guest"`          // its name at that time
+	UUID    string       `json:"uuid,omitempty"` // of the guest
 	Created time.Time    `json:"created,omitzero"`
 	Host    string       `json:"host,omitempty"`
 	Type    string       `json:"type,omitempty"` // incremental if any disk is, one of "full", "incremental"

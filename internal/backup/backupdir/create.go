@@ -5,6 +5,7 @@ import (
 	"context"
 	"crypto/rand"
 	"fmt"
+	"path/filepath"
 	"time"
 
 	"virtlvm/internal/disk/hostfile"
@@ -51,6 +52,9 @@ func (r Repo) usableParent(ctx context.Context, id, uuid string) (parent *Manife
 func (r Repo) Begin(ctx context.Context, m *Manifest, definition []byte, state gueststate.Bundle) error {
 	if err := r.FS.Mkdir(ctx, r.Path); err != nil {
 		return err
+	}
+	if name := filepath.Base(r.Path); name != GuestDir(m.Guest) {
+		m.Directory = name
 	}
 	m.Definition, m.State = checksumOf(definition), map[string]State{}
 	for location, item := range state {

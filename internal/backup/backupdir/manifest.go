@@ -24,6 +24,7 @@ type Manifest struct {
 	ID         string           `json:"id"`
 	Guest      string           `json:"guest"`
 	UUID       string           `json:"uuid"`
+	Directory  string           `json:"directory,omitempty"` // name of the subdirectory, unless that is GuestDir(Guest)
 	Host       string           `json:"host"`
 	Command    string           `json:"command,omitempty"` // key of the command that created it
 	Created    time.Time        `json:"created"`

@@ -18,6 +18,8 @@ const abandonedAfter = 24 * time.Hour
 type Retention struct {
 	Keep    int  `json:"keep"` // number of intact backups
 	NoMerge bool `json:"no_merge,omitempty"`
+	// UUID, if set, spares the backups of other guests, which an earlier release may have put in the same directory.
+	UUID string `json:"uuid,omitempty"`
 }
 
 // Prune removes old and abandoned backups. Every backup that has a manifest remains restorable at each step. The
@@ -32,13 +34,21 @@ func (r Repo) Prune(ctx context.Context, policy Retention, reader Reader, now ti
 	if err != nil {
 		return result, err
 	}
+	others := map[string]bool{}
+	for _, id := range ids {
+		m, err := r.Load(ctx, id)
+		others[id] = err == nil && policy.UUID != "" && m.UUID != policy.UUID
+	}
+	other := func(id string) bool { return others[id] }
+	ids = slices.DeleteFunc(ids, other)
 	before := r.usage(ctx)
 	oldest, damaged, unusable := r.retain(ctx, ids, policy.Keep)
-	err = r.sweep(ctx, oldest, now) // first, to free space for the merge
+	err = r.sweep(ctx, oldest, other, now) // first, to free space for the merge
 	if err == nil && oldest != "" && !policy.NoMerge {
-		err = cmp.Or(r.detach(ctx, reader, oldest), r.sweep(ctx, oldest, now))
+		err = cmp.Or(r.detach(ctx, reader, oldest), r.sweep(ctx, oldest, other, now))
 	}
 	left, listErr := r.IDs(ctx)
+	left = slices.DeleteFunc(left, other)
 	result = api.BackupPruneResult{Removed: len(ids) - len(left), Kept: len(left), Freed: max(0, before-r.usage(ctx))}
 	if damaged > 0 {
 		result.Notes = append(result.Notes, fmt.Sprintf("damaged backups that were kept and not counted: %d (see 'virtlvm backup verify')", damaged))
@@ -83,7 +93,7 @@ func (r Repo) detach(ctx context.Context, reader Reader, id string) error {
 }
 
 // sweep removes what the backups from oldest onwards do not need. It removes increments before their parents.
-func (r Repo) sweep(ctx context.Context, oldest string, now time.Time) error {
+func (r Repo) sweep(ctx context.Context, oldest string, spared func(id string) bool, now time.Time) error {
 	names, err := r.files(ctx)
 	if err != nil {
 		return err
@@ -93,7 +103,7 @@ func (r Repo) sweep(ctx context.Context, oldest string, now time.Time) error {
 		ids = append(ids, idOf(name))
 	}
 	needed, overtaken := map[string]bool{}, false
-	for _, id := range slices.Backward(slices.Compact(ids)) {
+	for _, id := range slices.Backward(slices.DeleteFunc(slices.Compact(ids), spared)) {
 		files := slices.DeleteFunc(slices.Clone(names), func(name string) bool { return !strings.HasPrefix(name, id) })
 		m, unreadable := r.Load(ctx, id)
 		switch kept := needed[id] || id >= oldest; {

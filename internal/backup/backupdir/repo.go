@@ -131,7 +131,7 @@ func (r Repo) Guest(ctx context.Context, m Manifest) (definition []byte, state g
 
 // View describes a backup for the API.
 func (r Repo) View(m Manifest) api.Backup {
-	b := api.Backup{ID: m.ID, Guest: m.Guest, Created: m.Created, Host: m.Host, Type: api.BackupFull}
+	b := api.Backup{ID: m.ID, Guest: m.Guest, UUID: m.UUID, Created: m.Created, Host: m.Host, Type: api.BackupFull}
 	for _, d := range m.Disks {
 		if b.Size += d.Size; d.Parent != "" {
 			b.Type = api.BackupIncremental

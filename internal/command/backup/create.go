@@ -58,7 +58,7 @@ func (k backupCreate) Plan(ctx context.Context, a api.BackupCreateArgs) (command
 	if err != nil {
 		return command.Plan{}, err
 	}
-	repo, err := k.BackupDir(ctx, a.Dir, src.Name, src.running)
+	repo, err := k.BackupDir(ctx, a.Dir, src.Name, src.UUID, src.running)
 	if err != nil {
 		return command.Plan{}, err
 	}

@@ -32,31 +32,103 @@ func (d Deps) openBackupRoot(ctx context.Context, dir string) (r backupRoot, err
 	return r, Refusal(err)
 }
 
-// BackupDir returns a guest's part of a backup directory, if the caller of Plan may use it. forQEMU means that the
-// guest will open files in it.
-func (d Deps) BackupDir(ctx context.Context, dir, guest string, forQEMU bool) (backupdir.Repo, error) {
+// subdirectories identifies the guest of each subdirectory that passes a test.
+func (d Deps) subdirectories(ctx context.Context, root backupRoot, selected func(name string) bool) (all []backupdir.Owned, err error) {
+	for _, e := range root.entries {
+		if !e.IsDir() || e.Name() == "lost+found" || !selected(e.Name()) {
+			continue
+		}
+		o, err := backupdir.Repo{FS: d.Files, Path: filepath.Join(root.path, e.Name())}.Owner(ctx)
+		if err != nil {
+			return nil, Refusal(err)
+		}
+		all = append(all, o)
+	}
+	return all, nil
+}
+
+// ownDir finds the subdirectory with the backups of a guest: under its name or, after a rename, under an earlier one. It
+// does not take an administrator's copy of a subdirectory for the original.
+func (d Deps) ownDir(ctx context.Context, root backupRoot, guest, uuid string) (own backupdir.Owned, found bool, err error) {
+	named := func(name string) bool {
+		return name == backupdir.GuestDir(guest) || name == backupdir.NamesakeDir(guest, uuid)
+	}
+	for _, selected := range []func(string) bool{named, func(name string) bool { return !named(name) }} {
+		all, err := d.subdirectories(ctx, root, selected)
+		if err != nil {
+			return own, false, err
+		}
+		if i := slices.IndexFunc(all, func(o backupdir.Owned) bool { return o.UUID == uuid && (o.Original || named(filepath.Base(o.Path))) }); i >= 0 {
+			return all[i], true, nil
+		}
+	}
+	return own, false, nil
+}
+
+// BackupDir returns the subdirectory for a guest's next backup, if the caller of Plan may use it. That is never one with
+// the backups of another guest. forQEMU means that the guest will open files in it.
+func (d Deps) BackupDir(ctx context.Context, dir, guest, uuid string, forQEMU bool) (backupdir.Repo, error) {
 	root, err := d.openBackupRoot(ctx, dir)
 	if err != nil {
 		return backupdir.Repo{}, err
 	}
-	name := backupdir.GuestDir(guest)
-	r, deepest := backupdir.Repo{FS: d.Files, Path: filepath.Join(root.path, name)}, root.path
-	if slices.ContainsFunc(root.entries, func(e fs.DirEntry) bool { return e.Name() == name }) {
-		deepest = r.Path
-	}
-	if forQEMU && !command.ByRoot(ctx) {
-		err = d.Files.Protected(ctx, root.allowedBy, deepest)
-	}
-	return r, Refusal(err)
-}
-
-// BackupDirs returns the existing subdirectory of a guest, or all subdirectories if guest is empty.
-func (d Deps) BackupDirs(ctx context.Context, dir, guest string) (all []backupdir.Repo, err error) {
-	root, err := d.openBackupRoot(ctx, dir)
-	for _, e := range root.entries {
-		if e.IsDir() && (guest == "" && e.Name() != "lost+found" || e.Name() == backupdir.GuestDir(guest)) {
-			all = append(all, backupdir.Repo{FS: d.Files, Path: filepath.Join(root.path, e.Name())})
+	own, found, err := d.ownDir(ctx, root, guest, uuid)
+	if err == nil && !found {
+		if own, err = (backupdir.Repo{FS: d.Files, Path: filepath.Join(root.path, backupdir.GuestDir(guest))}).Owner(ctx); own.UUID != "" {
+			own.Path = filepath.Join(root.path, backupdir.NamesakeDir(guest, uuid))
 		}
 	}
-	return all, err
+	deepest := root.path
+	if slices.ContainsFunc(root.entries, func(e fs.DirEntry) bool { return e.Name() == filepath.Base(own.Path) }) {
+		deepest = own.Path
+	}
+	if err == nil && forQEMU && !command.ByRoot(ctx) {
+		err = d.Files.Protected(ctx, root.allowedBy, deepest)
+	}
+	return own.Repo, Refusal(err)
+}
+
+// Backups are the subdirectories that a guest's name or UUID selects.
+type Backups struct {
+	// UUID is that of the guest which has the name now, if there is one.
+	UUID string
+	// Own contains the subdirectory of that guest. Earlier contains those of other guests that had the name.
+	Own, Earlier []backupdir.Owned
+}
+
+// Preferred returns the backups of the existing guest, or the earlier ones if it has none.
+func (b Backups) Preferred() []backupdir.Owned {
+	if len(b.Own) > 0 {
+		return b.Own
+	}
+	return b.Earlier
+}
+
+// All returns all subdirectories, the guest's own first.
+func (b Backups) All() []backupdir.Owned { return slices.Concat(b.Own, b.Earlier) }
+
+// BackupDirs finds the backups of a guest, which need not exist. If guest is empty, all subdirectories count as earlier ones.
+func (d Deps) BackupDirs(ctx context.Context, dir, guest string) (b Backups, err error) {
+	root, err := d.openBackupRoot(ctx, dir)
+	if err != nil {
+		return b, err
+	}
+	if guest != "" {
+		if g, err := d.Lookup().Resolve(ctx, guest); err == nil { // a recovery must not depend on the cluster
+			b.UUID = g.UUID
+		}
+	}
+	if b.UUID != "" {
+		own, found, err := d.ownDir(ctx, root, guest, b.UUID)
+		if err != nil {
+			return b, err
+		} else if found {
+			b.Own = append(b.Own, own)
+		}
+	}
+	all, err := d.subdirectories(ctx, root, func(name string) bool { return len(b.Own) == 0 || name != filepath.Base(b.Own[0].Path) })
+	b.Earlier = slices.DeleteFunc(all, func(o backupdir.Owned) bool {
+		return guest != "" && filepath.Base(o.Path) != backupdir.GuestDir(guest) && (!o.Original || o.Guest != guest && o.UUID != guest)
+	})
+	return b, err
 }

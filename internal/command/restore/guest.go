@@ -56,6 +56,9 @@ func (p plan) definition(source []byte, m backupdir.Manifest) ([]byte, error) {
 		}
 	}
 	doc, err := derive.Restored(source, disks, secrets)
+	if err == nil && !p.New && m.Guest != p.Name {
+		doc, err = derive.Renamed(doc, p.Name)
+	}
 	switch {
 	case err != nil:
 		return nil, err
@@ -87,7 +90,7 @@ func (k restorer) checkHosts(ctx context.Context, p plan) (elsewhere []string, e
 	}
 	for _, c := range g.Copies {
 		if c.Name != p.Name && (c.Host == k.Host || c.Host == g.Host) {
-			return nil, deps.InUse("guest %s has been renamed to %s; rename it back, or restore to a new guest with --name", p.Name, c.Name)
+			return nil, deps.InUse("guest %s has been renamed to %s; restore it under that name, or to a new guest with --name", p.Name, c.Name)
 		}
 		if c.Host != k.Host {
 			elsewhere = append(elsewhere, c.Host)

@@ -4,6 +4,7 @@ package restore
 
 import (
 	"context"
+	"slices"
 
 	"virtlvm/internal/api"
 	"virtlvm/internal/backup/backupdir"
@@ -33,17 +34,33 @@ func noBackup(d deps.Deps, dir, guest, id string) error {
 	return api.NewError(api.KindNotFound, dir+" on "+d.Host+" contains no "+what+"; see 'virtlvm backup list'")
 }
 
-// guestDir returns the existing directory with a guest's backups.
-func guestDir(ctx context.Context, d deps.Deps, dir, guest string) (backupdir.Repo, error) {
-	if guest == "" {
-		return backupdir.Repo{}, deps.BadRequest("specify a guest")
+// containing returns the subdirectories that have a backup, or the preferred ones that have any if id is empty.
+func containing(ctx context.Context, b deps.Backups, id string) (found []backupdir.Owned, _ error) {
+	candidates := b.All()
+	if id == "" {
+		candidates = b.Preferred()
 	}
-	switch found, err := d.BackupDirs(ctx, dir, guest); {
-	case err != nil:
-		return backupdir.Repo{}, err
+	for _, r := range candidates {
+		ids, err := r.IDs(ctx)
+		if err != nil {
+			return nil, deps.Refusal(err)
+		}
+		if len(ids) > 0 && id == "" || slices.Contains(ids, id) {
+			found = append(found, r)
+		}
+	}
+	return found, nil
+}
+
+// only returns the subdirectory that a request selects, unless that is ambiguous.
+func only(d deps.Deps, found []backupdir.Owned, dir, guest, id string) (backupdir.Owned, error) {
+	switch {
+	case guest == "":
+		return backupdir.Owned{}, deps.BadRequest("specify a guest")
 	case len(found) == 0:
-		return backupdir.Repo{}, noBackup(d, dir, guest, "")
-	default:
-		return found[0], nil
+		return backupdir.Owned{}, noBackup(d, dir, guest, id)
+	case len(found) > 1 && id == "":
+		return backupdir.Owned{}, deps.BadRequest("%s contains the backups of several guests that were named %s; specify the UUID of one (%s or %s)", dir, guest, found[0].UUID, found[1].UUID)
 	}
+	return found[0], nil
 }

@@ -21,7 +21,7 @@ func (k lister) Plan(ctx context.Context, a api.BackupListArgs) (command.Plan, e
 		return command.Plan{}, err
 	}
 	var p directoryPlan
-	for _, r := range repos {
+	for _, r := range repos.Preferred() {
 		p.Dirs = append(p.Dirs, r.Path)
 	}
 	return p.encode(a.Dir, a.Guest)

@@ -3,7 +3,6 @@ package restore
 import (
 	"cmp"
 	"context"
-	"slices"
 
 	"github.com/google/uuid"
 
@@ -60,11 +59,11 @@ func (k restorer) Plan(ctx context.Context, a api.BackupRestoreArgs) (command.Pl
 	if err := checkArgs(ctx, a); err != nil {
 		return command.Plan{}, err
 	}
-	r, b, err := k.selectBackup(ctx, a)
+	r, b, name, err := k.selectBackup(ctx, a)
 	if err != nil {
 		return command.Plan{}, deps.Refusal(err)
 	}
-	p := plan{Dir: r.Path, Backup: b.ID, Name: cmp.Or(a.Name, b.Guest), UUID: b.UUID, New: a.Name != ""}
+	p := plan{Dir: r.Path, Backup: b.ID, Name: cmp.Or(a.Name, name), UUID: b.UUID, New: a.Name != ""}
 	if p.New {
 		p.UUID = uuid.NewString()
 	}
@@ -92,20 +91,33 @@ func (k restorer) Plan(ctx context.Context, a api.BackupRestoreArgs) (command.Pl
 	return out, err
 }
 
-func (k restorer) selectBackup(ctx context.Context, a api.BackupRestoreArgs) (r backupdir.Repo, b backupdir.Backup, err error) {
-	if r, err = guestDir(ctx, k.Deps, a.Dir, a.Guest); err != nil {
-		return r, b, err
+// selectBackup also returns the name that the backup's guest has now, or had at its latest backup.
+func (k restorer) selectBackup(ctx context.Context, a api.BackupRestoreArgs) (r backupdir.Owned, b backupdir.Backup, name string, err error) {
+	all, err := k.BackupDirs(ctx, a.Dir, a.Guest)
+	if err != nil {
+		return r, b, "", err
+	}
+	found, err := containing(ctx, all, a.Backup)
+	if err == nil {
+		r, err = only(k.Deps, found, a.Dir, a.Guest, a.Backup)
+	}
+	if err != nil {
+		return r, b, "", err
 	}
 	ids, err := r.IDs(ctx)
-	if len(ids) == 0 || a.Backup != "" && !slices.Contains(ids, a.Backup) {
-		return r, b, cmp.Or(err, noBackup(k.Deps, a.Dir, a.Guest, a.Backup))
+	if len(ids) == 0 {
+		return r, b, "", cmp.Or(err, noBackup(k.Deps, a.Dir, a.Guest, a.Backup))
 	}
 	id := cmp.Or(a.Backup, ids[len(ids)-1])
 	switch b, err = r.Checker(backupdir.Headers).Open(ctx, id); {
 	case err != nil:
 		err = deps.BadRequest("cannot restore backup %s: %v; select another one from 'virtlvm backup list'", id, err)
-	case a.Name == "" && b.Guest != a.Guest:
+	case b.UUID == all.UUID, b.Guest == a.Guest, b.UUID == r.UUID && r.Guest == a.Guest:
+		name = a.Guest
+	case b.UUID == a.Guest:
+		name = r.Guest
+	case a.Name == "":
 		err = deps.BadRequest("backup %s belongs to guest %q; restore it to a new guest with --name", id, b.Guest)
 	}
-	return r, b, err
+	return r, b, name, err
 }

@@ -19,11 +19,18 @@ func (k pruner) Plan(ctx context.Context, a api.BackupPruneArgs) (command.Plan, 
 	if a.Keep < 1 {
 		return command.Plan{}, deps.BadRequest("invalid number of backups to keep: %d; specify at least 1", a.Keep)
 	}
-	r, err := guestDir(ctx, k.Deps, a.Dir, a.Guest)
+	found, err := k.BackupDirs(ctx, a.Dir, a.Guest)
 	if err != nil {
 		return command.Plan{}, err
 	}
-	return directoryPlan{Step: step.PruneBackupsStep(r, backupdir.Retention{Keep: a.Keep, NoMerge: a.NoMerge})}.encode(a.Dir, a.Guest)
+	r, err := only(k.Deps, found.Preferred(), a.Dir, a.Guest, "")
+	if err != nil {
+		return command.Plan{}, err
+	}
+	if found.UUID != "" && r.UUID != "" && r.UUID != found.UUID {
+		return command.Plan{}, deps.BadRequest("the backups in %s belong to an earlier guest named %s; to prune them, specify its UUID %s", r.Path, a.Guest, r.UUID)
+	}
+	return directoryPlan{Step: step.PruneBackupsStep(r.Repo, backupdir.Retention{Keep: a.Keep, NoMerge: a.NoMerge, UUID: r.UUID})}.encode(a.Dir, a.Guest)
 }
 
 // Finish implements deps.Command.

@@ -2,7 +2,6 @@ package restore
 
 import (
 	"context"
-	"slices"
 
 	"virtlvm/internal/api"
 	"virtlvm/internal/command"
@@ -20,15 +19,13 @@ func (k verifier) Plan(ctx context.Context, a api.BackupVerifyArgs) (command.Pla
 	if err != nil {
 		return command.Plan{}, err
 	}
+	found, err := containing(ctx, repos, a.Backup)
+	if err != nil {
+		return command.Plan{}, err
+	}
 	var dirs []string
-	for _, r := range repos {
-		ids, err := r.IDs(ctx)
-		if err != nil {
-			return command.Plan{}, deps.Refusal(err)
-		}
-		if len(ids) > 0 && a.Backup == "" || slices.Contains(ids, a.Backup) {
-			dirs = append(dirs, r.Path)
-		}
+	for _, r := range found {
+		dirs = append(dirs, r.Path)
 	}
 	if len(dirs) == 0 {
 		return command.Plan{}, noBackup(k.Deps, a.Dir, a.Guest, a.Backup)
