@@ -656,6 +656,7 @@ components:
           type: array
           items: {$ref: '#/components/schemas/BackupDisk'}
         guest:
+          description: its name at that time
           type: string
         host:
           type: string
@@ -672,6 +673,9 @@ components:
           description: incremental if any disk is, one of "full", "incremental"
           type: string
           enum: [full, incremental]
+        uuid:
+          description: of the guest
+          type: string
     BackupCreateArgs:
       description: BackupCreateArgs backs up a guest's disks, definition, NVRAM and TPM state.
       type: object
@@ -1136,8 +1140,10 @@ components:
             - $ref: '#/components/schemas/DiskResult'
             - $ref: '#/components/schemas/CloneResult'
             - $ref: '#/components/schemas/NewGuestResult'
+            - $ref: '#/components/schemas/GuestDeleteResult'
             - $ref: '#/components/schemas/MoveResult'
             - $ref: '#/components/schemas/RegisterResult'
+            - $ref: '#/components/schemas/GuestRenameResult'
             - $ref: '#/components/schemas/ResetStateResult'
             - $ref: '#/components/schemas/StartResult'
             - $ref: '#/components/schemas/StopResult'
@@ -1261,8 +1267,11 @@ components:
         definition:
           description: Definition is the libvirt XML of the guest, for the command types that create one.
           type: string
+        digest:
+          description: Digest identifies the guest and the volumes of a deletion. Pass it as the argument "confirmed".
+          type: string
         guests:
-          description: Guests is present for the command types that start, stop or distribute guests.
+          description: Guests is present for the command types that start, stop, distribute, delete or rename guests.
           type: array
           items: {$ref: '#/components/schemas/PlannedGuest'}
         host:
@@ -1270,6 +1279,10 @@ components:
           type: string
         kind:
           type: string
+        notes:
+          description: Notes are warnings, and what an import would replace or drop.
+          type: array
+          items: {type: string}
         targets:
           type: array
           items: {type: string}
@@ -1288,10 +1301,13 @@ components:
         - $ref: '#/components/schemas/GuestAttachRequest'
         - $ref: '#/components/schemas/GuestCloneRequest'
         - $ref: '#/components/schemas/GuestCreateRequest'
+        - $ref: '#/components/schemas/GuestDeleteRequest'
         - $ref: '#/components/schemas/GuestDetachRequest'
+        - $ref: '#/components/schemas/GuestImportRequest'
         - $ref: '#/components/schemas/GuestMigrateRequest'
         - $ref: '#/components/schemas/GuestMoveRequest'
         - $ref: '#/components/schemas/GuestRegisterRequest'
+        - $ref: '#/components/schemas/GuestRenameRequest'
         - $ref: '#/components/schemas/GuestResetStateRequest'
         - $ref: '#/components/schemas/GuestResolveRequest'
         - $ref: '#/components/schemas/GuestStartRequest'
@@ -1327,10 +1343,13 @@ components:
           guest.attach: '#/components/schemas/GuestAttachRequest'
           guest.clone: '#/components/schemas/GuestCloneRequest'
           guest.create: '#/components/schemas/GuestCreateRequest'
+          guest.delete: '#/components/schemas/GuestDeleteRequest'
           guest.detach: '#/components/schemas/GuestDetachRequest'
+          guest.import: '#/components/schemas/GuestImportRequest'
           guest.migrate: '#/components/schemas/GuestMigrateRequest'
           guest.move: '#/components/schemas/GuestMoveRequest'
           guest.register: '#/components/schemas/GuestRegisterRequest'
+          guest.rename: '#/components/schemas/GuestRenameRequest'
           guest.reset-state: '#/components/schemas/GuestResetStateRequest'
           guest.resolve: '#/components/schemas/GuestResolveRequest'
           guest.start: '#/components/schemas/GuestStartRequest'
@@ -1870,6 +1889,64 @@ components:
           description: Seconds until the command is reported as overdue, at most 30 days. Expiry does not stop the command.
           type: integer
           format: int64
+    GuestDeleteArgs:
+      description: GuestDeleteArgs deletes a stopped guest on all hosts, with its snapshots and the volumes that only it uses.
+      type: object
+      required: [guest]
+      additionalProperties: false
+      properties:
+        confirmed:
+          description: The digest of a plan. The command is refused if it would now delete another guest or other volumes.
+          type: string
+        guest:
+          description: name
+          type: string
+        keep_volumes:
+          description: delete no volume
+          type: boolean
+    GuestDeleteRequest:
+      description: Submits guest.delete. The type of the result is GuestDeleteResult.
+      x-result: GuestDeleteResult
+      type: object
+      required: [kind, args]
+      additionalProperties: false
+      properties:
+        args:
+          $ref: '#/components/schemas/GuestDeleteArgs'
+        executor:
+          description: Host that runs the command. By default the command type selects a suitable host, or else this one.
+          type: string
+        kind:
+          type: string
+          enum: [guest.delete]
+        on_disconnect:
+          description: Action when the executor loses its connection to the origin or its daemon stops, one of "continue", "cancel". The default is to continue. The client's own connection has no effect.
+          type: string
+          enum: [continue, cancel]
+        timeout:
+          description: Seconds until the command is reported as overdue, at most 30 days. Expiry does not stop the command.
+          type: integer
+          format: int64
+    GuestDeleteResult:
+      description: GuestDeleteResult is the result of guest.delete.
+      type: object
+      required: [guest, uuid]
+      properties:
+        deleted:
+          description: '"vg/lv"'
+          type: array
+          items: {type: string}
+        guest:
+          type: string
+        kept:
+          type: array
+          items: {$ref: '#/components/schemas/KeptImage'}
+        not_reached:
+          description: Hosts that were not reached. They remove their copies of the guest when they return.
+          type: array
+          items: {type: string}
+        uuid:
+          type: string
     GuestDetachRequest:
       description: Submits guest.detach. The type of the result is DiskResult.
       x-result: DiskResult
@@ -1986,6 +2063,61 @@ components:
           items: {$ref: '#/components/schemas/Migration'}
         uuid:
           type: string
+    GuestImportArgs:
+      description: GuestImportArgs creates and registers a guest from the export of another hypervisor. Its disks become thin volumes.
+      type: object
+      required: [source]
+      additionalProperties: false
+      properties:
+        bandwidth:
+          description: MiB/s; unlimited by default
+          type: integer
+          format: int64
+        convert:
+          description: install virtio drivers with virt-v2v; only root may
+          type: boolean
+        ha:
+          description: enable automatic restart
+          type: boolean
+        name:
+          description: by default the name in the source
+          type: string
+        networks:
+          description: Each is "OLD=NEW", or "NEW" for all other networks of the source. NEW is a libvirt network, a bridge, or "none" to drop the interface. By default a network keeps its name, or the source's only network becomes the cluster's only one.
+          type: array
+          items: {type: string}
+        source:
+          description: 'Absolute path on the executor: an .ova, .ovf, .vmx or libvirt .xml file, or a directory that contains one of them.'
+          type: string
+        start:
+          description: start the guest on the most suitable host
+          type: boolean
+        vg:
+          description: by default the only managed volume group
+          type: string
+    GuestImportRequest:
+      description: Submits guest.import. The type of the result is NewGuestResult.
+      x-result: NewGuestResult
+      type: object
+      required: [kind, args]
+      additionalProperties: false
+      properties:
+        args:
+          $ref: '#/components/schemas/GuestImportArgs'
+        executor:
+          description: Host that runs the command. By default the command type selects a suitable host, or else this one.
+          type: string
+        kind:
+          type: string
+          enum: [guest.import]
+        on_disconnect:
+          description: Action when the executor loses its connection to the origin or its daemon stops, one of "continue", "cancel". The default is to continue. The client's own connection has no effect.
+          type: string
+          enum: [continue, cancel]
+        timeout:
+          description: Seconds until the command is reported as overdue, at most 30 days. Expiry does not stop the command.
+          type: integer
+          format: int64
     GuestMigrateRequest:
       description: Submits guest.migrate. The type of the result is MoveResult.
       x-result: MoveResult
@@ -2091,6 +2223,55 @@ components:
           description: Seconds until the command is reported as overdue, at most 30 days. Expiry does not stop the command.
           type: integer
           format: int64
+    GuestRenameArgs:
+      description: GuestRenameArgs renames a stopped guest on all hosts. Its volumes keep their names.
+      type: object
+      required: [guest, name]
+      additionalProperties: false
+      properties:
+        guest:
+          description: current name
+          type: string
+        name:
+          description: new name
+          type: string
+    GuestRenameRequest:
+      description: Submits guest.rename. The type of the result is GuestRenameResult.
+      x-result: GuestRenameResult
+      type: object
+      required: [kind, args]
+      additionalProperties: false
+      properties:
+        args:
+          $ref: '#/components/schemas/GuestRenameArgs'
+        executor:
+          description: Host that runs the command. By default the command type selects a suitable host, or else this one.
+          type: string
+        kind:
+          type: string
+          enum: [guest.rename]
+        on_disconnect:
+          description: Action when the executor loses its connection to the origin or its daemon stops, one of "continue", "cancel". The default is to continue. The client's own connection has no effect.
+          type: string
+          enum: [continue, cancel]
+        timeout:
+          description: Seconds until the command is reported as overdue, at most 30 days. Expiry does not stop the command.
+          type: integer
+          format: int64
+    GuestRenameResult:
+      description: GuestRenameResult is the result of guest.rename.
+      type: object
+      required: [guest, uuid]
+      properties:
+        guest:
+          description: new name
+          type: string
+        not_reached:
+          description: Hosts that were not reached. They rename their copies of the guest when they return.
+          type: array
+          items: {type: string}
+        uuid:
+          type: string
     GuestResetStateRequest:
       description: Submits guest.reset-state. The type of the result is ResetStateResult.
       x-result: ResetStateResult
@@ -2619,6 +2800,16 @@ components:
           type: string
         text:
           type: string
+    KeptImage:
+      description: KeptImage is a volume or file of a deleted guest that still exists.
+      type: object
+      required: [volume, reason]
+      properties:
+        reason:
+          type: string
+        volume:
+          description: '"vg/lv", or a path'
+          type: string
     Kind:
       description: Kind classifies an error for programs. Each kind has one HTTP status and one exit code; both are stable.
       type: string
@@ -2846,6 +3037,9 @@ components:
         disks:
           type: array
           items: {$ref: '#/components/schemas/NewGuestDisk'}
+        dropped:
+          type: array
+          items: {type: string}
         guest:
           type: string
         host:
@@ -2854,6 +3048,10 @@ components:
         registered:
           description: false if the volume group does not use sanlock
           type: boolean
+        replaced:
+          description: 'Of an imported guest: the devices that have another model now, and what it no longer has.'
+          type: array
+          items: {type: string}
         uuid:
           type: string
     Peer:
@@ -2934,7 +3132,7 @@ components:
           description: why this tier applies
           type: string
         tier:
-          description: '"stays", "transfer" (lock), "lightweight" (definition) or "full" (data copy)'
+          description: '"stays", "transfer" (lock), "lightweight" (definition), "full" (data copy) or "delete"'
           type: string
         to:
           description: volume, file, host or pool

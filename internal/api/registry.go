@@ -11,6 +11,8 @@ const (
 	RoutePeerRegistryDiscard = "/v1/peer/registry/discard" // remove a guest's managed-save image
 	RoutePeerRegistryReset   = "/v1/peer/registry/reset"   // remove a guest's NVRAM or TPM state
 	RoutePeerRegistryEnding  = "/v1/peer/registry/ending"  // how a registration has ended
+	RoutePeerRegistryPurge   = "/v1/peer/registry/purge"   // remove all that a host has of a deleted guest
+	RoutePeerRegistryRename  = "/v1/peer/registry/rename"  // rename a host's copy of an unregistered guest
 	RoutePeerRegistryAbandon = "/v1/peer/registry/abandon" // end a registration whose volume group is gone
 )
 

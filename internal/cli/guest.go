@@ -17,6 +17,8 @@ func (p *program) guestCommand() *cli.Command {
 		p.guestMigrateCommand(),
 		p.guestMoveCommand(),
 		p.guestCloneCommand(),
+		p.guestRenameCommand(),
+		p.guestDeleteCommand(),
 		p.guestAttachCommand(),
 		p.guestDetachCommand(),
 		p.guestHandoffCommand(),

@@ -104,6 +104,28 @@ func TestDestructiveCommandsAsk(t *testing.T) {
 	ends(onTerminal(t, 80, "volume resize vg/a --size +1G --shrink --detach"), true)
 }
 
+func TestGuestDeleteSubmitsWhatWasConfirmed(t *testing.T) {
+	f := newFakeCluster(t)
+	f.respond(api.RouteCommandPlan, api.CommandPlan{Digest: "abc", Volumes: []api.PlannedVolume{
+		{Volume: "vg/a", Disk: "vda", Tier: api.TierDelete, Reason: "disk"},
+		{Volume: "vg/iso", Disk: "sda", Tier: api.TierStays, Reason: "it is a template"},
+	}})
+	const remove = "guest delete vm1 --detach"
+	s := onTerminal(t, 80, remove)
+	assert.Regexp(t, `(?s)vg/a +vda +delete.*vg/iso +sda +keep +it is a template.*Delete guest vm1\?`, s.answer(t, "n\n"))
+	_, out := s.wait()
+	assert.Contains(t, out, "was not changed")
+	assert.Contains(t, f.lastRequest(), api.RouteCommandPlan)
+
+	s = onTerminal(t, 80, remove)
+	s.answer(t, "y\n")
+	s.wait()
+	assert.Contains(t, f.lastRequest(), `"confirmed":"abc"`)
+
+	onTerminal(t, 80, remove+" --yes --keep-volumes").wait()
+	assert.Contains(t, f.lastRequest(), `{"guest":"vm1","keep_volumes":true}`)
+}
+
 func TestFixAsksForEachRepair(t *testing.T) {
 	f := newFakeCluster(t)
 	f.respond(api.RouteCheck, json.RawMessage(`[{"results": [{"state": "WARN", "repairs": [{"id": "a"}, {"id": "b"}]}]}]`))

@@ -71,6 +71,8 @@ type Plan struct {
 	Definition string
 	// Notes are what else --plan should show.
 	Notes []string
+	// Digest identifies what the command would destroy, for a caller that asks for confirmation.
+	Digest string
 	// Once means that the plan records the state before the command, so it cannot be made again after a lost journal.
 	Once bool
 	// Backend means that the work continues outside the daemon after Start, and survives a restart.

@@ -25,6 +25,7 @@ func (d *Daemon) newRegistry() *guestsync.Registry {
 		Resolver:    d.parts.resolver,
 		Definitions: paths.Definitions,
 		Saved:       paths.ManagedSave,
+		State:       paths.StateDir,
 		Dir:         filepath.Join(paths.StateDir, "registry"),
 		Watchdog:    d.newChecker(false).Watchdog,
 		GoingDown:   d.hostGoesDown,

@@ -32,7 +32,7 @@ func withBackup(run func(*administrator, *backup)) func(*administrator) {
 func (a *administrator) createBackup() {
 	g := a.anyGuest()
 	command(a, api.KindBackupCreate, api.BackupCreateArgs{Guest: g.name, Dir: a.Dir, Full: a.chance(10)}, func(r api.Backup, c api.Command) {
-		b := &backup{id: r.ID, guest: r.Guest, of: g, contents: g.contents()}
+		b := &backup{id: r.ID, of: g, contents: g.contents()}
 		a.backups = append(a.backups, b)
 		if g.home == a.failed && strings.Contains(c.Outcome, a.failed) {
 			b.contents, b.restored = nil, true
@@ -48,9 +48,17 @@ func (a *administrator) createBackup() {
 	})
 }
 
-func (a *administrator) backupIDs(guest string) (ids []string) {
+// subject returns the name of a backup's guest, or its UUID if no live host has the guest's current definition.
+func (a *administrator) subject(b *backup) string {
+	if slices.Contains(a.guests, b.of) && a.current(b.of) != nil {
+		return b.of.name
+	}
+	return b.of.uuid
+}
+
+func (a *administrator) backupIDs(g *guest) (ids []string) {
 	for _, b := range a.backups {
-		if b.guest == guest {
+		if b.of == g {
 			ids = append(ids, b.id)
 		}
 	}
@@ -58,25 +66,25 @@ func (a *administrator) backupIDs(guest string) (ids []string) {
 }
 
 func (a *administrator) listBackups(b *backup) {
-	ok := command(a, api.KindBackupList, api.BackupListArgs{Guest: b.guest, Dir: a.Dir}, func(r api.BackupList, _ api.Command) {
-		if want := a.backupIDs(b.guest); !slices.EqualFunc(r.Backups, want, func(b api.Backup, id string) bool { return b.ID == id && b.Problem == "" }) {
+	ok := command(a, api.KindBackupList, api.BackupListArgs{Guest: a.subject(b), Dir: a.Dir}, func(r api.BackupList, _ api.Command) {
+		if want := a.backupIDs(b.of); !slices.EqualFunc(r.Backups, want, func(b api.Backup, id string) bool { return b.ID == id && b.Problem == "" }) {
 			violated("the backups differ from the model: got %+v, want %v", r.Backups, want)
 		}
 	})
 	if !ok {
-		violated("backups cannot be listed: %s", b.guest)
+		violated("backups cannot be listed: %s", b.of.name)
 	}
 }
 
 func (a *administrator) verifyBackups(b *backup) {
-	if !a.neutral(api.KindBackupVerify, api.BackupVerifyArgs{Guest: b.guest, Dir: a.Dir}) {
-		violated("a backup is damaged: %s", b.guest)
+	if !a.neutral(api.KindBackupVerify, api.BackupVerifyArgs{Guest: a.subject(b), Dir: a.Dir}) {
+		violated("a backup is damaged: %s", b.of.name)
 	}
 }
 
 func (a *administrator) prune(b *backup) {
-	ids := a.backupIDs(b.guest)
-	command(a, api.KindBackupPrune, api.BackupPruneArgs{Guest: b.guest, Dir: a.Dir, Keep: 1 + a.random.IntN(len(ids))}, func(r api.BackupPruneResult, _ api.Command) {
+	ids := a.backupIDs(b.of)
+	command(a, api.KindBackupPrune, api.BackupPruneArgs{Guest: a.subject(b), Dir: a.Dir, Keep: 1 + a.random.IntN(len(ids))}, func(r api.BackupPruneResult, _ api.Command) {
 		a.backups = slices.DeleteFunc(a.backups, func(b *backup) bool { return slices.Contains(ids[:r.Removed], b.id) })
 		for _, kept := range a.backups {
 			if r.Removed > 0 && kept.id == ids[r.Removed] {
@@ -100,7 +108,7 @@ func (a *administrator) restoreAny(b *backup) {
 }
 
 func (a *administrator) restore(b *backup, name string) bool {
-	args := api.BackupRestoreArgs{Guest: b.guest, Dir: a.Dir, Backup: b.id, Name: name, Thin: a.chance(30)}
+	args := api.BackupRestoreArgs{Guest: a.subject(b), Dir: a.Dir, Backup: b.id, Name: name, Thin: a.chance(30)}
 	return command(a, api.KindBackupRestore, args, func(r api.BackupRestoreResult, _ api.Command) {
 		if b.restored = true; name != "" {
 			a.addGuest(r.UUID, r.Host, b.contents)

@@ -24,6 +24,8 @@ func guestActions() map[string]action {
 		api.KindGuestMigrate:    {3, (*administrator).migrateGuest},
 		api.KindGuestMove:       {2, (*administrator).moveGuest},
 		api.KindGuestClone:      {1, (*administrator).cloneGuest},
+		api.KindGuestDelete:     {2, (*administrator).deleteGuest},
+		api.KindGuestRename:     {2, (*administrator).renameGuest},
 		api.KindGuestAttach:     {6, (*administrator).attach},
 		api.KindGuestDetach:     {3, (*administrator).detach},
 		api.KindGuestRegister:   {2, func(a *administrator) { a.register(a.anyGuest()) }},
@@ -47,8 +49,10 @@ func (a *administrator) setUp() {
 }
 
 // newGuest defines a guest on one host, and usually on the others too.
-func (a *administrator) newGuest() {
-	g := &guest{name: a.newName("g"), home: a.anyHost(), disks: map[string]*disk{}, snapshots: map[string]snapshot{}}
+func (a *administrator) newGuest() { a.newNamedGuest(a.newName("g")) }
+
+func (a *administrator) newNamedGuest(name string) {
+	g := &guest{name: name, home: a.anyHost(), disks: map[string]*disk{}, snapshots: map[string]snapshot{}}
 	g.uuid = fmt.Sprintf("%s%012d", UUIDPrefix, a.serial)
 	disks := ""
 	for len(g.disks) == 0 || len(g.disks) == 1 && len(a.guests) > 0 && a.chance(40) {

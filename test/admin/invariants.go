@@ -40,6 +40,9 @@ func (a *administrator) checkOnce() {
 		a.checkPower(g)
 		a.checkDisks(g)
 	}
+	for _, g := range a.deleted {
+		a.checkDeleted(g)
+	}
 	for _, name := range keys(a.spare) {
 		a.compare("a spare volume differs from its model", name, Disk{Layers: []Layer{a.spare[name].top}}, a.spare[name].content)
 	}
@@ -194,7 +197,7 @@ func (a *administrator) finish() {
 	}
 	for _, b := range a.backups {
 		if !b.restored && !a.restore(b, a.newName("g")) {
-			violated("a backup cannot be restored: %s of %s", b.id, b.guest)
+			violated("a backup cannot be restored: %s of %s", b.id, b.of.name)
 		}
 	}
 	for len(a.guests) > 0 {

@@ -38,10 +38,10 @@ type snapshot struct {
 }
 
 type backup struct {
-	id, guest string // the name under which it is stored
-	of        *guest
-	contents  map[string]content // by target
-	restored  bool
+	id       string
+	of       *guest
+	contents map[string]content // by target
+	restored bool
 }
 
 type file struct {
@@ -59,6 +59,7 @@ type administrator struct {
 	serial int
 
 	guests  []*guest
+	deleted []*guest
 	latest  *guest           // of the previous step
 	spare   map[string]*disk // by volume
 	kept    map[string]bool  // volumes that only volume.delete may remove

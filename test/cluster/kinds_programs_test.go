@@ -35,15 +35,19 @@ type cost struct {
 // budgets are the most programs that each step of programStory may run.
 var budgets = map[string]cost{
 	"backup.create":           {2, 2, 11, 0},
+	"backup.prune":            {0, 0, 2, 0},
 	"backup.restore":          {4, 3, 8, 0},
 	"guest.attach":            {6, 0, 2, 2},
 	"guest.clone":             {15, 4, 16, 4},
 	"guest.create":            {16, 8, 14, 2},
+	"guest.delete":            {13, 3, 9, 8},
+	"guest.delete layered":    {15, 5, 25, 8},
 	"guest.detach":            {1, 0, 2, 0},
 	"guest.migrate":           {1, 0, 0, 0},
 	"guest.migrate cold":      {4, 0, 10, 5},
 	"guest.move":              {20, 8, 21, 6},
 	"guest.register":          {10, 4, 12, 5},
+	"guest.rename":            {6, 2, 9, 0},
 	"guest.reset-state":       {4, 0, 2, 0},
 	"guest.resolve":           {6, 3, 16, 4},
 	"guest.start":             {1, 0, 4, 0},
@@ -99,6 +103,8 @@ type programRig struct {
 	*rig
 	manager *manager
 	costs   map[string]cost
+	// bystanders is also the number of snapshots of a guest that is deleted.
+	bystanders int
 }
 
 // countPrograms runs programStory among n bystanders of each sort.
@@ -114,7 +120,7 @@ func countPrograms(t *testing.T, n int) map[string]cost {
 		}
 	}()
 	synctest.Test(t, func(t *testing.T) {
-		r := &programRig{rig: newRig(t), costs: costs}
+		r := &programRig{rig: newRig(t), costs: costs, bystanders: n}
 		r.images = &realImages{r: r.rig}
 		program := r.program(r.a)
 		r.jobs["kvm-a"].Run = func(ctx context.Context, argv []string, stdout, stderr io.Writer) (code int) {
@@ -258,4 +264,13 @@ func (r *programRig) programStory() {
 	r.count("guest.unregister", vm9)
 	r.defineOn(r.a, bytes.Replace(XML("vm8", UUID(8)), []byte("</devices>"), []byte("<tpm><backend type='emulator' version='2.0'/></tpm></devices>"), 1))
 	r.count("guest.reset-state", api.ResetStateArgs{Guest: "vm8", TPM: true})
+	r.count("guest.rename", api.GuestRenameArgs{Guest: "vm9", Name: "vm10"})
+	r.count("guest.delete", api.GuestDeleteArgs{Guest: "vm10"})
+	r.volume("vg_san", "layered", rigSize)
+	define(r.t, r.a, "layered", 20, Disk{Path: "layered"})
+	r.submit(api.KindGuestRegister, api.RegisterArgs{Guest: "layered"})
+	for i := range r.bystanders {
+		r.submit(api.KindSnapshotCreate, api.GuestSnapshotArgs{Guest: "layered", Name: fmt.Sprint("s", i)})
+	}
+	r.count("guest.delete layered", api.GuestDeleteArgs{Guest: "layered"})
 }

@@ -101,6 +101,10 @@ func TestOpenAPIConformance(t *testing.T) {
 
 	s.useHosting(r)
 	s.useRegistry(r)
+	r.volume("vg_san", "brief", rigSize)
+	define(t, r.a, "brief", 40, Disk{Path: "brief"})
+	s.run(api.KindGuestRename, api.GuestRenameArgs{Guest: "brief", Name: "briefer"})
+	s.run(api.KindGuestDelete, api.GuestDeleteArgs{Guest: "briefer"})
 
 	s.call(200, api.RouteActivate, api.VolumeRequest{Volume: "vg_san/c", Mode: "sh"})
 	for range 2 {

@@ -26,7 +26,7 @@ func (d *Daemon) wireRegistry(deps engine.Deps) {
 	}
 	d.registry = guestsync.New(e, guestsync.Options{
 		Libvirt: registryVirt{d}, Guests: deps.Guests, Resolver: deps.Disks.Resolver, Watchdog: watchdog, GoingDown: h.goingDown.Load,
-		Definitions: filepath.Join(h.dir, "etc/libvirt/qemu"), Dir: filepath.Join(h.dir, "state/registry"),
+		Definitions: filepath.Join(h.dir, "etc/libvirt/qemu"), Dir: filepath.Join(h.dir, "state/registry"), State: h.dir,
 	})
 	d.supervisor = &ha.Supervisor{
 		Env: e.Env, Health: e.Health, Registry: d.registry, Unable: watchdog,
@@ -62,6 +62,27 @@ func (v registryVirt) Define(ctx context.Context, xml string) error {
 
 func (v registryVirt) Undefine(ctx context.Context, uuid string) error {
 	return v.do(ctx, "undefine", uuid, func(name string) error { return v.d.Host.Virt.UndefineStopped(ctx, name) })
+}
+
+func (v registryVirt) Purge(ctx context.Context, uuid string) error {
+	return v.do(ctx, "undefine", uuid, func(name string) error {
+		if name == "" {
+			return nil
+		}
+		if err := v.d.Host.Virt.UndefineStopped(ctx, name); err != nil {
+			return err
+		}
+		return os.RemoveAll(filepath.Join(v.d.Host.savedDir(), name+".save"))
+	})
+}
+
+func (v registryVirt) Rename(ctx context.Context, uuid, to string) error {
+	return v.do(ctx, "domrename", uuid, func(name string) error {
+		if name == to {
+			return nil
+		}
+		return v.d.Host.Virt.Rename(ctx, name, to)
+	})
 }
 
 func (v registryVirt) Start(ctx context.Context, uuid string) error {

@@ -10,6 +10,10 @@ const (
 	TagEdited = "virtlvm.edited="
 	// TagStopped + the serial number of a run marks a record that lacks the deliberate stop of that run.
 	TagStopped = "virtlvm.stopped="
+	// TagDeleted + host name marks the record of a guest that was deleted while that host was unavailable.
+	TagDeleted = "virtlvm.deleted="
+	// TagRenamed + host name marks the record of a guest that has an outdated name on that host.
+	TagRenamed = "virtlvm.renamed="
 	// TagLayer + guest UUID marks a volume that the guest's snapshot tree refers to, including a current top layer.
 	TagLayer = "virtlvm.layer="
 	// TagFrozen marks a former top layer. It remains valid as a backing image, but not as a writable disk.
@@ -40,6 +44,13 @@ func (v Volume) OwningGuest() (uuid string, owned bool) {
 		return uuid, true
 	}
 	return v.HasTagOf(TagLayer)
+}
+
+// AwaitsHost reports whether a record tells a host about a deletion or a rename. It must remain until that host has read it.
+func (v Volume) AwaitsHost() bool {
+	_, deleted := v.HasTagOf(TagDeleted)
+	_, renamed := v.HasTagOf(TagRenamed)
+	return deleted || renamed
 }
 
 // RecordLV returns the LV name of a guest's record.

@@ -15,6 +15,8 @@ const (
 	// TagErased + KEY:BYTES: that command has zeroed the first BYTES. It is valid only if TagIncomplete + KEY is the
 	// only TagIncomplete.
 	TagErased = "virtlvm.erased="
+	// TagDeleting + UUID:KEY: that command is deleting the volume together with that guest.
+	TagDeleting = "virtlvm.deleting="
 	// TagSuperseded marks the outdated source of a move. No guest can start from it.
 	TagSuperseded = "virtlvm.superseded"
 )

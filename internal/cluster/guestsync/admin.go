@@ -31,6 +31,7 @@ func (r *Registry) Lookup(guest string) (registration.Entry, bool) {
 // Rescan reads all records again.
 func (r *Registry) Rescan(ctx context.Context) {
 	r.complete.Store(r.Scan(ctx, r.e.Scope.KnownVGs()...))
+	r.followNotices(ctx)
 	r.followEndings(ctx)
 }
 
@@ -147,6 +148,9 @@ func tagsWith(v model.Volume, prefix string) []string {
 func (r *Registry) Register(ctx context.Context, w activation.Work, uuid, name, vg string) (note string, err error) {
 	wr, err := r.records.Open(ctx, w, uuid, name, vg)
 	if err != nil {
+		return "", err
+	}
+	if err := r.CheckNotDeleted(uuid); err != nil {
 		return "", err
 	}
 	if !wr.Volume.HasTag(model.TagRegistered) {

@@ -114,6 +114,9 @@ func (n *note) agreeOnDefinition(stored string, d registration.Definition) {
 
 // installed recognizes the result of an installation, which libvirt may have reformatted.
 func (n *note) installed(local copyOf) {
+	if local.domain != nil && local.domain.Name == n.Renaming {
+		n.Definition, n.Renaming, n.Installing, n.Offered = registration.Superseded(local.definition.Digest), "", "", nil
+	}
 	if n.Installing != "" && local.domain != nil && local.definition.Digest != n.Definition.Local {
 		n.agreeOnDefinition(n.Installing, local.definition)
 	}

@@ -12,6 +12,7 @@ import (
 const (
 	topicGuest  = "registered guest "
 	topicFormer = "unregistered guest "
+	topicNotice = "notice for guest "
 	topicScan   = "records of "
 )
 

@@ -29,6 +29,9 @@ import (
 type Libvirt interface {
 	Define(ctx context.Context, xml string) error
 	Undefine(ctx context.Context, uuid string) error
+	// Purge is Undefine that also removes the managed-save image and the snapshot and checkpoint metadata.
+	Purge(ctx context.Context, uuid string) error
+	Rename(ctx context.Context, uuid, name string) error
 	Start(ctx context.Context, uuid string) error
 	RemoveManagedSave(ctx context.Context, uuid string) error
 	// ShutoffReason returns the reason in the words of the release hook, or "" while the guest is active.
@@ -42,6 +45,7 @@ type Options struct {
 	Resolver    *domain.Resolver
 	Definitions string // libvirt's directory
 	Saved       string // libvirt's directory of managed-save images; by default the usual one
+	State       string // virtlvm's state directory
 	Dir         string // for this host's notes and copies of conflicting definitions
 	// Watchdog returns an error unless this host is reset when it loses its leases.
 	Watchdog func(context.Context) error
@@ -64,7 +68,10 @@ type Registry struct {
 	kicked  env.Flag
 	slots   chan struct{} // limits the guests that are reconciled at once
 
-	complete atomic.Bool // the latest Rescan could list every VG
+	notices chan struct{} // serializes followNotices
+
+	purges   atomic.Uint64 // counts the guests that were purged here
+	complete atomic.Bool   // the latest Rescan could list every VG
 
 	mu     sync.Mutex
 	guests map[string]*guest // by UUID
@@ -80,6 +87,7 @@ type guest struct {
 	retryAt  time.Time // of a reconciliation that has failed
 	announce bool      // other hosts should read the record
 	since    time.Time // start of the run on this host
+	purged   uint64    // the value of Registry.purges after its purge
 	restart  *restart  // an automatic restart in progress
 }
 
@@ -91,7 +99,7 @@ func New(e *engine.Engine, o Options) *Registry {
 		Options: o, Interrupted: make(env.Flag, 1), e: e, notes: &notes{dir: o.Dir}, kicked: make(env.Flag, 1),
 		former: &notes{dir: filepath.Join(o.Dir, "former")},
 		files:  &files{dir: o.Definitions, saved: saved, resolver: o.Resolver, host: e.Host}, hosts: &hosts{e: e, watchdog: o.Watchdog},
-		slots: make(chan struct{}, parallel), guests: map[string]*guest{},
+		slots: make(chan struct{}, parallel), notices: make(chan struct{}, 1), guests: map[string]*guest{},
 		records: record.Store{Root: o.Resolver.Root, Engine: recordEngine{e.Catalog, e.Commands, e.Editor}},
 	}
 	e.Hooks.Registry, e.Resolver.RecordVG = r, func(uuid string) string { return r.notes.get(uuid).VG }

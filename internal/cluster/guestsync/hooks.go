@@ -29,6 +29,9 @@ const endTimeout = 40 * time.Second
 // Starting implements lifecycle.Registry. It refuses a definition that is not the newest, brings the state up to date
 // and opens the run.
 func (r *Registry) Starting(ctx context.Context, dom *domain.Domain) error {
+	if err := r.CheckNotDeleted(dom.UUID); err != nil { // Preparing is not called for a migration
+		return err
+	}
 	h, held := r.recordHold(dom.UUID)
 	if !held {
 		if r.memory(dom.UUID).restart != nil {

@@ -1,9 +1,11 @@
 package guestsync
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 
 	"virtlvm/internal/api"
 	"virtlvm/internal/cluster/record/registration"
@@ -47,10 +49,8 @@ func (r *Registry) installDefinition(ctx context.Context, e registration.Entry) 
 	if other, err := r.files.readFile(e.Name); err == nil && other.domain.UUID != e.UUID {
 		return inUse("another guest (UUID %s) has its name on %s; rename one of them with 'virsh domrename', undefine the other, or unregister this one on another host", other.domain.UUID, r.e.Host)
 	}
-	if local.domain != nil && local.domain.Name != e.Name { // libvirt cannot rename a guest by defining it
-		if err := r.Libvirt.Undefine(ctx, e.UUID); err != nil {
-			return fmt.Errorf("cannot rename it from %s: %w", local.domain.Name, err)
-		}
+	if local.domain != nil && local.domain.Name != e.Name {
+		return r.installRenamed(ctx, e, local)
 	}
 	var before registration.Base
 	err = r.agree(e.UUID, changes{}, func(n *note) {
@@ -76,6 +76,34 @@ func (r *Registry) installDefinition(ctx context.Context, e registration.Entry) 
 			r.e.Log.Info("installed the newest definition of a registered guest", "guest", e.Name)
 		}
 	}))
+}
+
+// installRenamed installs a stored definition that has another name. libvirt cannot rename a guest by defining it.
+func (r *Registry) installRenamed(ctx context.Context, e registration.Entry, former copyOf) error {
+	if err := r.agree(e.UUID, changes{}, func(n *note) { n.Renaming = e.Name }); err != nil {
+		return err
+	}
+	if err := r.Libvirt.Rename(ctx, e.UUID, e.Name); err != nil {
+		return fmt.Errorf("cannot rename it from %s: %w", former.domain.Name, err)
+	}
+	if now, err := r.files.read(e.UUID, e.Name); err != nil || now.domain == nil || now.domain.Name != e.Name {
+		return cmp.Or(err, errLater)
+	}
+	if err := r.installDefinition(ctx, e); err != nil {
+		return err
+	}
+	// A new guest with the former name must not inherit the state at the former paths.
+	now, err := r.files.read(e.UUID, e.Name)
+	if err != nil {
+		return err
+	}
+	files := map[string]string{}
+	for _, l := range former.state {
+		if !slices.ContainsFunc(now.state, func(o gueststate.Location) bool { return o.Path == l.Path }) {
+			files[l.Path] = r.notes.get(e.UUID).Files[l.Path]
+		}
+	}
+	return r.removeState(e.UUID, files)
 }
 
 // installState replaces outdated local state by the record's, and updates c accordingly. The caller has the guest's

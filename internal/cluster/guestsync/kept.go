@@ -18,7 +18,7 @@ func (r *Registry) copyPath(name string, d registration.Definition) string {
 	return filepath.Join(r.Dir, "kept", filepath.Base(fmt.Sprintf("%s.%s.%.8s.xml", name, d.Host, d.Digest)))
 }
 
-// keepCopy writes a definition to a file that virtlvm never removes.
+// keepCopy writes a definition to a file that remains until the guest is deleted.
 func (r *Registry) keepCopy(name string, d registration.Definition) error {
 	path := r.copyPath(name, d)
 	if _, err := os.Stat(path); err == nil {

@@ -36,6 +36,8 @@ type note struct {
 	Files map[string]string `json:"files,omitempty"`
 	// Installing is the digest of a stored definition that libvirt may have received.
 	Installing string `json:"installing,omitempty"`
+	// Renaming is the name that libvirt may have given to an outdated definition.
+	Renaming string `json:"renaming,omitempty"`
 	// Created is set if the guest was not defined here before its registration.
 	Created bool `json:"created,omitempty"`
 

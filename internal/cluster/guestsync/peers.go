@@ -69,7 +69,8 @@ func (r *Registry) answerSync(ctx context.Context, _ string, q syncRequest) (non
 	case q.Pull:
 		err = r.inTurn(ctx, q.UUID, func() error { return r.storeRunning(ctx, q.UUID, true) })
 	case q.Scan:
-		r.followEndings(ctx) // an unregistered guest may still have the name
+		r.followNotices(ctx) // a deleted, renamed or unregistered guest may still have the name
+		r.followEndings(ctx)
 		err = r.report(q.UUID, r.reconcile(ctx, q.UUID, false))
 	}
 	if r.kicked.Set(); err != nil {
@@ -88,6 +89,8 @@ func (r *Registry) PeerRoutes() []api.PeerRoute {
 		api.NewPeerRoute(api.RoutePeerRegistryDiscard, r.answerDiscard),
 		api.NewPeerRoute(api.RoutePeerRegistryReset, r.answerReset),
 		api.NewPeerRoute(api.RoutePeerRegistryEnding, r.answerEnding),
+		api.NewPeerRoute(api.RoutePeerRegistryPurge, r.answerPurge),
+		api.NewPeerRoute(api.RoutePeerRegistryRename, r.answerRename),
 		api.NewPeerRoute(api.RoutePeerRegistryAbandon, r.answerAbandon),
 	}
 }

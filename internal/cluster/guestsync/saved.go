@@ -96,6 +96,9 @@ func (r *Registry) withImage(dom *domain.Domain, g *registration.Guest) registra
 // Preparing implements lifecycle.Registry. It refuses a start that would invalidate a managed-save image, or resume from
 // an outdated one.
 func (r *Registry) Preparing(ctx context.Context, dom *domain.Domain, images []inventory.Image) error {
+	if err := r.CheckNotDeleted(dom.UUID); err != nil {
+		return err
+	}
 	q := savedQuery{UUID: dom.UUID}
 	var disks []model.Volume
 	var g *registration.Guest

@@ -44,6 +44,7 @@ func (r *Registry) knownIn(vg string) (uuids []string) {
 }
 
 func (r *Registry) scan(ctx context.Context, vg string, known []string) error {
+	purges := r.purges.Load()
 	inv, err := r.e.Catalog.List(ctx, vg)
 	if err != nil {
 		return err
@@ -63,7 +64,7 @@ func (r *Registry) scan(ctx context.Context, vg string, known []string) error {
 	}
 	found := map[string]model.Volume{}
 	for _, v := range inv.ByName {
-		if uuid, ok := v.HasTagOf(model.TagRecord); ok && v.HasTag(model.TagRegistered) && v.LV == model.RecordLV(uuid) {
+		if uuid, ok := v.HasTagOf(model.TagRecord); ok && v.HasTag(model.TagRegistered) && v.LV == model.RecordLV(uuid) && !v.HasTag(model.TagDeleted+r.e.Host) {
 			found[uuid] = v
 		}
 	}
@@ -83,6 +84,9 @@ func (r *Registry) scan(ctx context.Context, vg string, known []string) error {
 	r.hosts.hasWatchdog(ctx, retryPause)
 	for uuid, v := range found {
 		r.with(uuid, func(g *guest) {
+			if g.purged > purges { // the listing predates its deletion
+				return
+			}
 			if g.entry.Volume.ID != v.ID {
 				g.entry = registration.Entry{UUID: uuid}
 			}

@@ -150,6 +150,7 @@ func (l Lookup) answer(ctx context.Context, _ string, q Query) (answer, error) {
 		_ = l.Registry.Refresh(ctx, e.UUID) // the host's status shows a failure, and the copy then differs from the record
 	}
 	copies, err := l.Copies(q)
+	copies = slices.DeleteFunc(copies, l.deleted)
 	for i, c := range copies {
 		copies[i].Registered = l.isRegistered(c.UUID)
 	}

@@ -31,6 +31,7 @@ type Peers interface {
 // Registry provides the records of registered guests.
 type Registry interface {
 	Lookup(guest string) (registration.Entry, bool)
+	CheckNotDeleted(uuid string) error
 	Rescan(ctx context.Context)
 	Refresh(ctx context.Context, guest string) error
 }
@@ -53,6 +54,11 @@ func (l Lookup) registration(guest string) (registration.Entry, bool) {
 func (l Lookup) isRegistered(guest string) bool {
 	_, registered := l.registration(guest)
 	return registered
+}
+
+// deleted reports whether a copy on this host is the remainder of a deleted guest.
+func (l Lookup) deleted(c Copy) bool {
+	return !c.Running() && l.Registry.CheckNotDeleted(c.UUID) != nil
 }
 
 // Place returns the host on which a command for a guest should run, or "" for this one. Errors that the command's plan
@@ -93,7 +99,7 @@ func (l Lookup) Resolve(ctx context.Context, name string) (Guest, error) {
 func (l Lookup) Identify(ctx context.Context, q Query) (Guest, error) {
 	name := q.Name
 	local, err := l.Copies(q)
-	local = slices.DeleteFunc(local, func(c Copy) bool { return q.UUID != "" && c.UUID != q.UUID })
+	local = slices.DeleteFunc(local, func(c Copy) bool { return q.UUID != "" && c.UUID != q.UUID || l.deleted(c) })
 	switch e, registered := l.registration(name); {
 	case err != nil:
 		return Guest{}, err

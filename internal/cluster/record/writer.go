@@ -186,13 +186,17 @@ func (wr *Writer) RemoveIfEmpty(ctx context.Context) error {
 	return wr.store.Discard(ctx, wr.work, wr.Volume)
 }
 
-// Discard erases and removes a record that the command holds exclusively, even if it is unreadable.
+// Discard erases and removes a record that the command holds exclusively, even if it is unreadable. A record whose tags
+// await a host is only erased.
 func (s Store) Discard(ctx context.Context, w activation.Work, v model.Volume) error {
 	_, err := withDevice(ctx, s.path(v), func(d device) (int, error) {
 		return d.WriteAt(make([]byte, v.Size-dataStart), dataStart)
 	})
 	if err != nil {
 		return fmt.Errorf("cannot erase the guest record %s: %w", v.Name(), err)
+	}
+	if v.AwaitsHost() {
+		return nil
 	}
 	return s.Engine.RemoveOwned(ctx, w, v)
 }

@@ -12,6 +12,7 @@ import (
 	"virtlvm/internal/command"
 	"virtlvm/internal/command/backup"
 	"virtlvm/internal/command/clone"
+	"virtlvm/internal/command/deletion"
 	"virtlvm/internal/command/deps"
 	"virtlvm/internal/command/guest"
 	"virtlvm/internal/command/hosting"
@@ -20,6 +21,7 @@ import (
 	"virtlvm/internal/command/migrate"
 	"virtlvm/internal/command/move"
 	"virtlvm/internal/command/provision"
+	"virtlvm/internal/command/rename"
 	"virtlvm/internal/command/restore"
 	"virtlvm/internal/command/snapshot"
 	"virtlvm/internal/command/volume"
@@ -31,12 +33,14 @@ func All(d deps.Deps) map[string]command.Kind {
 	maps.Copy(all, backup.Kinds(d))
 	maps.Copy(all, restore.Kinds(d))
 	maps.Copy(all, clone.Kinds(d))
+	maps.Copy(all, deletion.Kinds(d))
 	maps.Copy(all, importer.Kinds(d))
 	maps.Copy(all, provision.Kinds(d))
 	maps.Copy(all, guest.Kinds(d))
 	maps.Copy(all, hosting.Kinds(d))
 	maps.Copy(all, membership.Kinds(d))
 	maps.Copy(all, move.Kinds(d))
+	maps.Copy(all, rename.Kinds(d))
 	maps.Copy(all, snapshot.Kinds(d))
 	return all
 }

@@ -59,6 +59,11 @@ type Engine interface {
 	Expendable(ctx context.Context, v model.Volume, removed bool) error
 	Remove(ctx context.Context, w activation.Work, v model.Volume) error
 	RemoveIdle(ctx context.Context, w activation.Work, v model.Volume) (removed bool, err error)
+	AcquireAll(ctx context.Context, w activation.Work, vols []model.Volume) error
+	SoleUser(ctx context.Context, w activation.Work, vols ...model.Volume) error
+	RetagAll(ctx context.Context, w activation.Work, vols []model.Volume, add, del []string) error
+	RemoveAll(ctx context.Context, w activation.Work, vols []model.Volume, tag string) error
+	Needed(ctx context.Context, guest string, vols []model.Volume, overlays map[string][]string) (map[string]string, error)
 	Settle(ctx context.Context, uuid string) error
 	ExpectArrival(uuid string, a migration.Arrival)
 	ForgetArrival(uuid string)

@@ -1,6 +1,54 @@
 package deps
 
-import "virtlvm/internal/cluster/record"
+import (
+	"context"
+	"errors"
+	"maps"
+	"slices"
+
+	"virtlvm/internal/cluster/record"
+	"virtlvm/internal/disk/chain"
+	"virtlvm/internal/engine/activation"
+)
 
 // Records returns the store of guest records on the shared storage.
 func (d Deps) Records() record.Store { return record.Store{Engine: d.Engine, Root: d.Resolver.Root} }
+
+// SnapshotSection is the part of a guest's record that contains its snapshot tree.
+const SnapshotSection = "snapshots"
+
+// SnapshotTree decodes the tree in a record. It refuses unknown fields, which saving the tree would drop.
+func SnapshotTree(r record.Record) (*chain.Tree, error) {
+	t := chain.New(r.Name, r.UUID)
+	if doc, ok := r.Sections[SnapshotSection]; ok {
+		if err := DecodeArgs(doc, t); err != nil {
+			return nil, Unsupported("cannot read the snapshots of guest %s in %s; if a newer release wrote them, upgrade virtlvm on this host (%v)", r.Name, r.Volume.Name(), err)
+		}
+	}
+	return t, nil
+}
+
+// RecordVG selects the VG for a new record of a guest with some images. It prefers that of a disk, because a start lists it.
+func (d Deps) RecordVG(ctx context.Context, images []string) (string, error) {
+	for _, name := range images {
+		if v, err := d.Engine.Lookup(ctx, name); err == nil {
+			return v.VG, nil
+		}
+	}
+	hosts, err := d.Engine.Hosts(ctx)
+	if vgs := slices.Sorted(maps.Keys(hosts)); len(vgs) > 0 {
+		return vgs[0], nil
+	}
+	return "", errors.Join(err, Unsupported("%s has no shared volume group through which it could reach the other hosts; see 'virtlvm status'", d.Host))
+}
+
+// RemoveEmptyRecord removes a record without content, which a failed command may have created.
+func (d Deps) RemoveEmptyRecord(ctx context.Context, w activation.Work, uuid string) error {
+	wr, err := d.Records().Open(ctx, w, uuid, "", "")
+	if errors.Is(err, record.ErrNone) {
+		return nil
+	} else if err != nil {
+		return err
+	}
+	return wr.RemoveIfEmpty(ctx)
+}

@@ -22,6 +22,8 @@ type Registry interface {
 	Unregister(ctx context.Context, w activation.Work, uuid, volume string) (note string, err error)
 	DiscardSaved(ctx context.Context, uuid string, hosts []string) error
 	ResetState(ctx context.Context, uuid string, state, hosts []string) (failed map[string]string, err error)
+	Delete(ctx context.Context, w activation.Work, uuid, name, vg string) (missed map[string]error, err error)
+	RenameCopies(ctx context.Context, w activation.Work, uuid, from, to, vg string) (missed map[string]error, err error)
 	Stranded(ctx context.Context, uuid string) (vg string)
 	Abandon(ctx context.Context, uuid, vg string) (note string, err error)
 	Watchdogs(ctx context.Context, vg string) map[string]error

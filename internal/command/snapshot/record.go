@@ -14,20 +14,6 @@ import (
 	"virtlvm/internal/engine/activation"
 )
 
-// section is the part of a guest's record that contains the tree.
-const section = "snapshots"
-
-// decodeTree refuses unknown fields, which saving the tree would drop.
-func decodeTree(r record.Record) (*chain.Tree, error) {
-	t := chain.New(r.Name, r.UUID)
-	if doc, ok := r.Sections[section]; ok {
-		if err := deps.DecodeArgs(doc, t); err != nil {
-			return nil, deps.Unsupported("cannot read the snapshots of guest %s in %s; if a newer release wrote them, upgrade virtlvm on this host (%v)", r.Name, r.Volume.Name(), err)
-		}
-	}
-	return t, nil
-}
-
 // load reads a guest and its record without a lock.
 func (k base) load(ctx context.Context, guest string) (*subject, error) {
 	if err := k.Registry.Refresh(ctx, guest); err != nil {
@@ -68,7 +54,7 @@ func (k base) identify(ctx context.Context, guest string) (*subject, error) {
 
 // adopt takes the tree from a record. The guest may have been renamed.
 func (s *subject) adopt(r record.Record) (err error) {
-	if s.Tree, err = decodeTree(r); err == nil && s.dom != nil {
+	if s.Tree, err = deps.SnapshotTree(r); err == nil && s.dom != nil {
 		s.Guest, s.UUID = s.dom.Name, s.dom.UUID
 	}
 	return err
@@ -90,11 +76,11 @@ func (k base) lock(ctx context.Context, key string, s *subject) (err error) {
 // save stores the tree, or removes it if nothing depends on it.
 func (base) save(ctx context.Context, s *subject) (err error) {
 	if len(s.Snapshots) == 0 && len(s.Garbage) == 0 && s.Pending == nil {
-		delete(s.record.Sections, section)
+		delete(s.record.Sections, deps.SnapshotSection)
 		if len(s.record.Sections) == 0 {
 			return s.record.RemoveIfEmpty(ctx)
 		}
-	} else if s.record.Sections[section], err = json.Marshal(s.Tree); err != nil {
+	} else if s.record.Sections[deps.SnapshotSection], err = json.Marshal(s.Tree); err != nil {
 		return err
 	}
 	return s.record.Save(ctx)

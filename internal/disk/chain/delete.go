@@ -112,3 +112,6 @@ func (t *Tree) Detached(path string) bool {
 func (t *Tree) inSnapshot(l Layer) bool {
 	return !l.Foreign && slices.ContainsFunc(slices.Collect(maps.Keys(t.Layers)), func(top string) bool { return t.Frozen(top) && t.Reads(top, l.Path) })
 }
+
+// InSnapshots reports whether a snapshot reads a layer, or one of the guest's layers below it.
+func (t *Tree) InSnapshots(path string) bool { return slices.ContainsFunc(t.Chain(path), t.inSnapshot) }

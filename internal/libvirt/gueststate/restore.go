@@ -208,3 +208,18 @@ func Replace(path string, item Item, label string) error {
 	}
 	return err
 }
+
+// Purge deletes the state at a path, and all that was set aside next to it under any label.
+func Purge(path string) error {
+	dir, name := filepath.Split(filepath.Clean(path))
+	entries, err := os.ReadDir(dir)
+	if errors.Is(err, fs.ErrNotExist) {
+		return nil
+	}
+	for _, e := range entries {
+		if e.Name() == name || strings.HasPrefix(e.Name(), name+".replaced-") {
+			err = errors.Join(err, Remove(dir+e.Name()))
+		}
+	}
+	return errors.Join(err, os.RemoveAll(dir+name+".virtlvm-tmp"))
+}

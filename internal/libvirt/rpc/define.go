@@ -13,3 +13,14 @@ func (v *Virt) Define(ctx context.Context, xml string) error {
 	})
 	return err
 }
+
+// Rename renames a stopped guest that has no managed-save image. libvirt keeps its autostart setting.
+func (v *Virt) Rename(ctx context.Context, uuid, name string) error {
+	return tell(ctx, v, "rename the guest", uuid, func(l *libvirt.Libvirt, dom libvirt.Domain) error {
+		if dom.Name == name {
+			return nil
+		}
+		_, err := l.DomainRename(dom, libvirt.OptString{name}, 0)
+		return err
+	})
+}

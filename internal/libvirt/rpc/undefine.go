@@ -19,7 +19,14 @@ func (v *Virt) Active(ctx context.Context, uuid string) (bool, error) {
 
 // Undefine removes the definition of a stopped guest and keeps its NVRAM and TPM state. An unknown guest is not an
 // error. A running guest remains defined, and the error is api.KindInUse.
-func (v *Virt) Undefine(ctx context.Context, uuid string) error {
+func (v *Virt) Undefine(ctx context.Context, uuid string) error { return v.undefine(ctx, uuid, 0) }
+
+// Purge is Undefine that also removes the managed-save image, and libvirt's metadata of snapshots and checkpoints.
+func (v *Virt) Purge(ctx context.Context, uuid string) error {
+	return v.undefine(ctx, uuid, libvirt.DomainUndefineManagedSave|libvirt.DomainUndefineSnapshotsMetadata|libvirt.DomainUndefineCheckpointsMetadata)
+}
+
+func (v *Virt) undefine(ctx context.Context, uuid string, flags libvirt.DomainUndefineFlagsValues) error {
 	err := tell(ctx, v, "undefine the guest", uuid, func(l *libvirt.Libvirt, dom libvirt.Domain) error {
 		doc, err := l.DomainGetXMLDesc(dom, libvirt.DomainXMLInactive|libvirt.DomainXMLSecure)
 		if err != nil {
@@ -30,7 +37,7 @@ func (v *Virt) Undefine(ctx context.Context, uuid string) error {
 			return err
 		}
 		if active == 0 {
-			if err := l.DomainUndefineFlags(dom, libvirt.DomainUndefineKeepNvram|libvirt.DomainUndefineKeepTpm); err != nil {
+			if err := l.DomainUndefineFlags(dom, flags|libvirt.DomainUndefineKeepNvram|libvirt.DomainUndefineKeepTpm); err != nil {
 				return err
 			}
 			if active, err = l.DomainIsActive(dom); err != nil || active == 0 {

@@ -55,6 +55,9 @@ func (r Runs) Last(uuid string) time.Time {
 	return f.Time
 }
 
+// Forget removes the mark of a guest.
+func (r Runs) Forget(uuid string) error { return os.RemoveAll(r.path(uuid)) }
+
 // Prune removes the old marks of guests that no longer exist on this host. A recent one may belong to a guest that is
 // being defined again.
 func (r Runs) Prune(exists func(uuid string) bool) (failed error) {

@@ -1,0 +1,157 @@
+package guestsync
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+
+	"virtlvm/internal/api"
+	"virtlvm/internal/base/model"
+	"virtlvm/internal/base/view"
+	"virtlvm/internal/cluster/record"
+	"virtlvm/internal/engine/activation"
+	"virtlvm/internal/engine/env"
+)
+
+// A notice is a tag on a guest's record that tells one host about a deletion or a rename that it has missed. The host
+// applies it and deletes the tag. A record that has nothing else is removed with its last notice.
+
+var errDown = errors.New("it is down")
+
+// CheckNotDeleted refuses a guest that was deleted while this host was unavailable. It runs no program: a start has just
+// listed the VGs of the guest.
+func (r *Registry) CheckNotDeleted(uuid string) error {
+	if slices.ContainsFunc(r.e.Catalog.CachedTagged(model.TagDeleted+r.e.Host), func(v model.Volume) bool { return v.LV == model.RecordLV(uuid) }) {
+		return inUse("the guest was deleted while %s was unavailable, and this host is about to remove its definition; see 'virtlvm status'", r.e.Host)
+	}
+	return nil
+}
+
+// post leaves a notice for each host. It creates a missing record in vg.
+func (r *Registry) post(ctx context.Context, w activation.Work, uuid, name, vg, notice string, hosts map[string]error) error {
+	if len(hosts) == 0 {
+		return nil
+	}
+	var tags []string
+	for host := range hosts {
+		tags = append(tags, notice+host)
+	}
+	slices.Sort(tags)
+	wr, err := r.records.Open(ctx, w, uuid, name, vg)
+	if err == nil {
+		err = wr.Save(ctx) // the name
+	}
+	if err != nil {
+		return err
+	}
+	return r.e.Editor.Retag(ctx, w, wr.Volume, tags, nil)
+}
+
+// members returns the other live hosts, and an error for each host that is down.
+func (r *Registry) members(ctx context.Context, vg string) (live []string, missed map[string]error, err error) {
+	live, down, err := r.e.Cluster.Membership(ctx)
+	if err != nil {
+		live, down, err = r.e.Cluster.Membership(ctx, vg)
+	}
+	if err != nil {
+		return nil, nil, undetermined("%v", err)
+	}
+	missed = map[string]error{}
+	for _, host := range down {
+		missed[host] = errDown
+	}
+	return slices.DeleteFunc(live, func(host string) bool { return host == r.e.Host }), missed, nil
+}
+
+// tell sends a request about a guest to some hosts, and returns the errors. A host whose release lacks the route counts
+// only if it defines the guest.
+func (r *Registry) tell(ctx context.Context, hosts []string, route, uuid string, q any) map[string]error {
+	failed := map[string]error{}
+	for i, err := range env.Map(hosts, func(host string) error {
+		ctx := r.e.Branch(ctx, "tells "+host)
+		err := r.e.Remote.Call(ctx, host, route, q, &struct{}{})
+		var there api.GuestAnswer
+		if api.KindOf(err) == api.KindNotFound && r.e.Remote.Call(ctx, host, api.RoutePeerGuest, api.GuestQuery{UUID: uuid}, &there) == nil && !there.Defined {
+			return nil
+		}
+		return err
+	}) {
+		if err != nil {
+			failed[hosts[i]] = errors.New(peerProblem(err))
+		}
+	}
+	return failed
+}
+
+// followNotices applies the notices for this host that the latest listings contain.
+func (r *Registry) followNotices(ctx context.Context) {
+	select {
+	case r.notices <- struct{}{}:
+		defer func() { <-r.notices }()
+	case <-ctx.Done():
+		return
+	}
+	for _, notice := range []string{model.TagDeleted, model.TagRenamed} {
+		for _, v := range r.e.Catalog.CachedTagged(notice + r.e.Host) {
+			uuid, _ := v.HasTagOf(model.TagRecord)
+			if checkUUID(uuid) != nil {
+				continue
+			}
+			var problem error
+			if err := r.followNotice(view.New(ctx), uuid, v.VG, notice); err != nil {
+				problem = fmt.Errorf("guest %s was deleted or renamed while this host was unavailable, and its copy here cannot be updated: %w", r.nameOf(uuid), err)
+			}
+			r.e.Health.Set(topicNotice+uuid, problem)
+		}
+	}
+}
+
+func (r *Registry) followNotice(ctx context.Context, uuid, vg, notice string) error {
+	v, found, err := r.e.Catalog.FindLocked(ctx, vg, model.RecordLV(uuid))
+	if !found || !v.HasTag(notice+r.e.Host) {
+		return err
+	}
+	switch {
+	case notice == model.TagDeleted:
+		err = r.purge(ctx, purgeQuery{UUID: uuid})
+	case !v.HasTag(model.TagRegistered): // otherwise the stored definition has the name
+		var rec record.Record
+		if rec, err = r.records.Read(ctx, uuid, vg); err == nil {
+			err = r.rename(ctx, renameQuery{UUID: uuid, To: rec.Name}, true)
+		}
+	}
+	if err == nil {
+		err = r.e.Editor.Retag(ctx, work(uuid), v, nil, []string{notice + r.e.Host})
+	}
+	if err != nil {
+		return err
+	}
+	if v.HasTag(model.TagRegistered) {
+		r.Scan(ctx, vg)
+		return nil
+	}
+	return r.inTurn(ctx, uuid, func() error {
+		defer r.release(ctx, uuid)
+		err := r.removeIfEmpty(ctx, work(uuid), uuid)
+		if locked(err) { // by a command, or by another host that does the same
+			return nil
+		}
+		return err
+	})
+}
+
+// removeIfEmpty removes a record that has neither sections nor notices.
+func (r *Registry) removeIfEmpty(ctx context.Context, w activation.Work, uuid string) error {
+	rec, err := r.records.Read(ctx, uuid, "")
+	if err == nil && len(rec.Sections) == 0 && !rec.Volume.AwaitsHost() {
+		var wr *record.Writer
+		if wr, err = r.records.Open(ctx, w, uuid, "", ""); err == nil {
+			err = wr.RemoveIfEmpty(ctx)
+		}
+	}
+	if errors.Is(err, record.ErrNone) {
+		return nil
+	}
+	return err
+}
