@@ -1,8 +1,10 @@
 package hostfile
 
 import (
+	"encoding/json"
 	"errors"
 	"fmt"
+	"os"
 	"os/exec"
 	"regexp"
 	"runtime"
@@ -18,15 +20,27 @@ const (
 	fullAccess = readAccess | unix.LANDLOCK_ACCESS_FS_WRITE_FILE
 
 	// systemPaths are what qemu-img and its libraries read.
-	systemPaths = "/usr /lib /lib64 /sys /proc/sys/crypto /etc/ld.so.cache /etc/gnutls /etc/crypto-policies /dev/null /dev/random /dev/urandom"
+	systemPaths = "/usr /lib /lib64 /sys /proc/sys/crypto /etc/ld.so.cache /etc/gnutls /etc/crypto-policies /dev/random /dev/urandom"
 )
 
 var volumePath = regexp.MustCompile(`/dev/[\w+.-]+/[\w+.-]+`)
 
-// runConfined runs a program that can open only the nodes, the volumes in its arguments and system files. The owner
+// volumesIn returns the volumes that a command line names. A part of a file's path that looks like one does not count.
+func volumesIn(argv []string, files []File) []string {
+	line := strings.Join(argv, " ")
+	for _, f := range slices.SortedFunc(slices.Values(files), func(a, b File) int { return len(b.Path) - len(a.Path) }) {
+		if f.ByName {
+			escaped, _ := json.Marshal(f.Path) // a string
+			line = strings.NewReplacer(string(escaped), " ", f.Path, " ").Replace(line)
+		}
+	}
+	return volumePath.FindAllString(line, -1)
+}
+
+// runConfined runs a program that can open only the nodes, the volumes and system files. The owner
 // of an image can rewrite its header after inspection, and qemu-img has no option to ignore data files and extents.
 // On a kernel without landlock(7), the program is not confined.
-func runConfined(cmd *exec.Cmd, nodes []*node) error {
+func runConfined(cmd *exec.Cmd, nodes []*node, volumes []string) error {
 	if path := cmd.SysProcAttr.Chroot; path != "" { // a confined process cannot follow /proc/PID/root
 		root, err := openNode(unix.AT_FDCWD, path, unix.O_DIRECTORY)
 		if err != nil {
@@ -38,7 +52,7 @@ func runConfined(cmd *exec.Cmd, nodes []*node) error {
 	done := make(chan error)
 	go func() {
 		runtime.LockOSThread() // never unlocked, so the thread ends with the goroutine
-		if err := confineThread(cmd, nodes); err != nil {
+		if err := confineThread(cmd, nodes, volumes); err != nil {
 			done <- fmt.Errorf("cannot restrict file access: %w", err)
 			return
 		}
@@ -48,7 +62,7 @@ func runConfined(cmd *exec.Cmd, nodes []*node) error {
 }
 
 //nolint:gosec // x/sys has no wrappers for these system calls
-func confineThread(cmd *exec.Cmd, nodes []*node) error {
+func confineThread(cmd *exec.Cmd, nodes []*node, volumes []string) error {
 	version, _, errno := unix.Syscall(unix.SYS_LANDLOCK_CREATE_RULESET, 0, 0, unix.LANDLOCK_CREATE_RULESET_VERSION)
 	if errno != 0 {
 		return nil
@@ -74,7 +88,7 @@ func confineThread(cmd *exec.Cmd, nodes []*node) error {
 	}
 	for access, paths := range map[uint64][]string{
 		readAccess: slices.Concat(strings.Fields(systemPaths), []string{cmd.Path}),
-		fullAccess: volumePath.FindAllString(strings.Join(cmd.Args, " "), -1),
+		fullAccess: append(volumes, os.DevNull), // QEMU probes for file locks on it
 	} {
 		for _, path := range paths {
 			if n, err := openNode(unix.AT_FDCWD, path, 0); err == nil {

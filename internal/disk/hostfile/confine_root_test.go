@@ -20,3 +20,9 @@ func TestConfinedProgramEntersTheRootOfAnotherProcess(t *testing.T) {
 	}
 	require.Zero(t, code)
 }
+
+func TestPathOfAFileGrantsNoVolume(t *testing.T) {
+	f := File{Path: `/srv/a "b" /dev/mapper/root/disk.vmdk`, ByName: true}
+	argv := []string{"qemu-img", f.Path, `json:{"filename":"/srv/a \"b\" /dev/mapper/root/disk.vmdk"}`, "/dev/vg/new"}
+	require.Equal(t, []string{"/dev/vg/new"}, volumesIn(argv, []File{f}))
+}

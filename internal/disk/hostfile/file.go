@@ -26,7 +26,7 @@ type File struct {
 	Modified  int64  `json:"modified,omitempty"`  // Unix time in nanoseconds; 0 for a device
 	// Untrusted confines the programs that open the file.
 	Untrusted bool `json:"untrusted,omitempty"`
-	// ByName means that programs are given Path instead of Ref. Unless they are confined, only root may request that.
+	// ByName means that programs open Path instead of Ref. Unless they are confined, only root may request that.
 	ByName bool `json:"by_name,omitempty"`
 	// Member, if set, restricts the file to a member of the archive at Path. Size is then that of the member.
 	Member Member `json:"member,omitzero"`

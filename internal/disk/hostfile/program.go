@@ -75,7 +75,7 @@ func (h *FS) RunWithSecret(ctx context.Context, files []File, secret []byte, arg
 	var messages strings.Builder
 	cmd.Stdout, cmd.Stderr, cmd.ExtraFiles = stdout, &messages, append(cmd.ExtraFiles, secrets...)
 	if slices.ContainsFunc(files, func(f File) bool { return f.Untrusted }) {
-		err = runConfined(cmd, nodes)
+		err = runConfined(cmd, nodes, volumesIn(argv, files))
 	} else {
 		err = cmd.Run()
 	}

@@ -82,6 +82,7 @@ func (d *Description) addExtent(line string, open Opener) error {
 	if err != nil {
 		return err
 	}
+	f.ByName = true
 	d.Data = append(d.Data, f)
 	if m[2] != "FLAT" && m[2] != "VMFS" {
 		return nil
