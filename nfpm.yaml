@@ -40,6 +40,8 @@ overrides:
       - qemu-utils
       - openssh-client
       - openssh-server
+    suggests:
+      - virt-v2v
     scripts:
       postinstall: packaging/deb/postinst
       preremove: packaging/deb/prerm
@@ -62,6 +64,8 @@ overrides:
       - qemu-img
       - openssh-clients
       - openssh-server
+    suggests:
+      - virt-v2v
     scripts:
       postinstall: packaging/rpm/post
       preremove: packaging/rpm/preun
