@@ -19,8 +19,7 @@ const controlSocket = "control"
 func Attach(ctx context.Context, opts Options) (*Cluster, error) {
 	c := newCluster(opts)
 	return c, c.All(func(h *Host) error {
-		// ssh needs a valid port, but uses only the master connection.
-		h.attached, h.machine.ssh = true, 1
+		h.attached = true
 		if err := h.askHolder(ctx, "exists"); err != nil {
 			return fmt.Errorf("no run holds %s in %s: %w", h.Name, opts.Dir, err)
 		}

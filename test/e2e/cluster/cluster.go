@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"os"
-	"os/exec"
 	"path/filepath"
 	"sync"
 	"sync/atomic"
@@ -41,7 +40,7 @@ type Cluster struct {
 
 func newCluster(opts Options) *Cluster {
 	host := func(name string, id int) *Host {
-		return &Host{Name: name, ID: id, profile: opts.Profile, log: opts.Log, machine: &machine{id: id, image: opts.Image, dir: opts.Dir, options: opts.Profile.kernelOptions()}}
+		return &Host{Name: name, ID: id, profile: opts.Profile, log: opts.Log, machine: &machine{id: id, image: opts.Image, dir: opts.Dir, uml: opts.Profile.UML, options: opts.Profile.kernelOptions()}}
 	}
 	c := &Cluster{A: host("kvm-a", 1), B: host("kvm-b", 2), Profile: opts.Profile, opts: opts}
 	if opts.ThirdHost {
@@ -60,6 +59,9 @@ func (c *Cluster) Hosts() []*Host {
 
 // wire assigns the machines' ports and connects their network.
 func (c *Cluster) wire() (err error) {
+	if c.Profile.UML {
+		return c.wireTaps()
+	}
 	if c.C != nil { // first, so that it takes none of the ports below
 		if c.network, err = newSwitch(); err != nil {
 			return err
@@ -100,7 +102,7 @@ type Host struct {
 	profile  Profile
 	machine  *machine
 	launch   *launcher
-	qemu     *child
+	qemu     *child                // QEMU, or the User-Mode Linux kernel
 	ssh      atomic.Pointer[child] // the kept connection; nil while there is none
 	log      func(format string, args ...any)
 }
@@ -118,10 +120,16 @@ func Start(ctx context.Context, opts Options) (*Cluster, error) {
 		return nil, fmt.Errorf("the path of the run folder is too long for sockets: %s", opts.Dir)
 	}
 	launch := newLauncher()
-	accel := pickAccel(ctx, launch, opts.Image)
+	accel := "none"
+	if !opts.Profile.UML {
+		accel = pickAccel(ctx, launch, opts.Image)
+	}
 	sizes := []int64{4 << 30, 8 << 30} // the second holds the 1,000 volumes of the scale suite
 	if opts.Profile.ISCSI {
 		sizes[0] = 8 << 30 // for leases of 8 MiB
+	}
+	if opts.Profile.UML {
+		sizes[0] = 24 << 30 // for operating systems
 	}
 	for i, name := range lunFiles() {
 		if err := makeLUN(filepath.Join(opts.Dir, name), sizes[i]); err != nil {
@@ -215,7 +223,7 @@ func (h *Host) Boot(ctx context.Context) error {
 		return fmt.Errorf("cannot start %s: %w", h.Name, err)
 	}
 	defer log.Close()
-	cmd := exec.Command(h.machine.program(), h.machine.args()...)
+	cmd := h.machine.command()
 	cmd.Stdout, cmd.Stderr = log, log
 	if h.qemu, err = h.launch.start(cmd); err != nil {
 		return err
@@ -235,7 +243,11 @@ func (h *Host) Kill() error {
 	if master := h.ssh.Swap(nil); master != nil {
 		errs = append(errs, master.stop(2*time.Second))
 	}
-	if h.qemu != nil && !h.qemu.ended() {
+	switch {
+	case h.qemu == nil || h.qemu.ended():
+	case h.machine.uml: // it would shut down in order on SIGTERM
+		errs = append(errs, h.qemu.kill())
+	default:
 		// "quit" ends the machine at once but closes the overlay in order; if the monitor
 		// does not answer, the process is killed all the same.
 		if err := qmpQuit(h.machine.path("qmp")); err != nil {

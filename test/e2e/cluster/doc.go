@@ -1,4 +1,4 @@
-// Package cluster runs real KVM hosts (kvm-a, kvm-b and optionally kvm-c) in QEMU: systemd,
+// Package cluster runs real KVM hosts (kvm-a, kvm-b and optionally kvm-c) in QEMU or as User-Mode Linux: systemd,
 // libvirtd, LVM with lvmlockd and sanlock, and one SAN volume group that all see. It
 // starts and stops the hosts, cuts their power, runs commands on them over ssh, makes
 // volumes and guests, and reads locks from lvmlockd and from the leases on disk.

@@ -26,6 +26,13 @@ func newLauncher() *launcher {
 	return l
 }
 
+// do runs a function on the launcher's thread.
+func (l *launcher) do(job func() error) error {
+	done := make(chan error)
+	l.jobs <- func() { done <- job() }
+	return <-done
+}
+
 // child is a process that lives until it ends by itself or is told to.
 type child struct {
 	cmd  *exec.Cmd
@@ -35,10 +42,11 @@ type child struct {
 // start runs cmd in the background, in a process group of its own: an interrupt typed at
 // the terminal must reach only us, we then end the children in order.
 func (l *launcher) start(cmd *exec.Cmd) (*child, error) {
-	cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true, Pdeathsig: syscall.SIGKILL}
-	started := make(chan error)
-	l.jobs <- func() { started <- cmd.Start() }
-	if err := <-started; err != nil {
+	if cmd.SysProcAttr == nil {
+		cmd.SysProcAttr = &syscall.SysProcAttr{}
+	}
+	cmd.SysProcAttr.Setpgid, cmd.SysProcAttr.Pdeathsig = true, syscall.SIGKILL
+	if err := l.do(cmd.Start); err != nil {
 		return nil, fmt.Errorf("cannot start %s: %w", cmd.Path, err)
 	}
 	c := &child{cmd: cmd, done: make(chan struct{})}
@@ -80,6 +88,11 @@ func (c *child) stop(grace time.Duration) error {
 	if c.wait(grace) {
 		return nil
 	}
+	return c.kill()
+}
+
+// kill ends the process with SIGKILL.
+func (c *child) kill() error {
 	if err := c.cmd.Process.Kill(); err != nil && !errors.Is(err, os.ErrProcessDone) {
 		return fmt.Errorf("cannot kill process %d: %w", c.cmd.Process.Pid, err)
 	}

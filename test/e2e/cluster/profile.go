@@ -2,6 +2,7 @@ package cluster
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"strings"
 	"time"
@@ -14,16 +15,21 @@ type Profile struct {
 	RHEL  bool // LVM's devices file and the .rpm
 	// SELinux loads Debian's policy in permissive mode; denials are in the kernel's log.
 	SELinux bool
+	// UML runs the hosts as User-Mode Linux, whose guests are fast enough to boot an operating system.
+	UML bool
 }
 
 // ParseProfile reads a list such as "iscsi,rhel".
 func ParseProfile(list string) (p Profile, err error) {
-	known := map[string]*bool{"iscsi": &p.ISCSI, "dlm": &p.DLM, "rhel": &p.RHEL, "selinux": &p.SELinux}
+	known := map[string]*bool{"iscsi": &p.ISCSI, "dlm": &p.DLM, "rhel": &p.RHEL, "selinux": &p.SELinux, "uml": &p.UML}
 	for name := range strings.FieldsFuncSeq(list, func(r rune) bool { return r == ',' }) {
 		if known[name] == nil {
-			return p, fmt.Errorf("unknown profile %q; use iscsi, dlm, rhel or selinux", name)
+			return p, fmt.Errorf("unknown profile %q; use iscsi, dlm, rhel, selinux or uml", name)
 		}
 		*known[name] = true
+	}
+	if p.UML && list != "uml" {
+		return p, errors.New("the profile uml cannot be combined with others")
 	}
 	return p, nil
 }
@@ -33,12 +39,15 @@ func (p Profile) Device(lun int) string {
 	if p.ISCSI {
 		return fmt.Sprintf("/dev/mapper/360000000000000000e0000000001%04d", lun) // the WWID that tgt assigns
 	}
+	if p.UML {
+		return fmt.Sprintf("/dev/ubd%c", 'a'+lun)
+	}
 	return fmt.Sprintf("/dev/vd%c", 'a'+lun)
 }
 
-// IOTimeout is sanlock's io_timeout. Leases of 8 MiB need the default.
+// IOTimeout is sanlock's io_timeout. Leases of 8 MiB need the default, and so do hosts with busy guests.
 func (p Profile) IOTimeout() time.Duration {
-	if p.ISCSI {
+	if p.ISCSI || p.UML {
 		return 10 * time.Second
 	}
 	return 2 * time.Second

@@ -24,6 +24,7 @@ type machine struct {
 	id      int    // 1 to 3; host_id too
 	image   string // folder made by image/build.sh
 	dir     string // run folder
+	uml     bool   // User-Mode Linux, which needs neither an accelerator nor ports
 	accel   string // "kvm" or "tcg"
 	ssh     int    // TCP port on 127.0.0.1 that leads to the host's port 22
 	net     int    // UDP port on 127.0.0.1 where frames arrive
@@ -36,15 +37,30 @@ func (m *machine) path(suffix string) string {
 	return filepath.Join(m.dir, fmt.Sprintf("host%d.%s", m.id, suffix))
 }
 
-// createDisk makes the host's root disk: a fresh overlay, so that the image is never
+// address is that of eth0, where the harness logs in.
+func (m *machine) address() string { return fmt.Sprintf("10.0.2.1%d", m.id) }
+
+// createDisk makes the host's root disk: a fresh overlay or copy, so that the image is never
 // written to.
 func (m *machine) createDisk(ctx context.Context) error {
-	out, err := exec.CommandContext(ctx, "qemu-img", "create", "-q", "-f", "qcow2",
-		"-b", filepath.Join(m.image, "base.ext4"), "-F", "raw", m.path("qcow2")).CombinedOutput()
+	base := filepath.Join(m.image, "base.ext4")
+	cmd := exec.CommandContext(ctx, "qemu-img", "create", "-q", "-f", "qcow2", "-b", base, "-F", "raw", m.path("qcow2"))
+	if m.uml {
+		cmd = exec.CommandContext(ctx, "cp", "--sparse=always", "--no-preserve=mode", base, m.path("ext4"))
+	}
+	out, err := cmd.CombinedOutput()
 	if err != nil {
 		return fmt.Errorf("cannot create the root disk of host %d: %w: %s", m.id, err, out)
 	}
 	return nil
+}
+
+// command starts the machine.
+func (m *machine) command() *exec.Cmd {
+	if m.uml {
+		return m.umlCommand()
+	}
+	return exec.Command(m.program(), m.args()...)
 }
 
 // program is this machine's QEMU, or where a processor is emulated that of the image, which may be much quicker.
@@ -63,7 +79,7 @@ func (m *machine) args() []string {
 	if m.accel == "kvm" {
 		accel, cpu = "kvm", "host"
 	}
-	user := fmt.Sprintf("user,id=n0,restrict=on,hostfwd=tcp:127.0.0.1:%d-:22", m.ssh)
+	user := fmt.Sprintf("user,id=n0,restrict=on,hostfwd=tcp:127.0.0.1:%d-%s:22", m.ssh, m.address())
 	var luns []string
 	if m.target != 0 {
 		for _, portal := range []string{PortalA, PortalB} {

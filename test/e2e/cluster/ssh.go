@@ -26,29 +26,34 @@ type Result struct {
 func (r Result) Output() string { return strings.TrimSpace(r.Stdout + r.Stderr) }
 
 // sshArgs are the options of every ssh call. The host key is not checked: the port is on
-// this machine's loopback and was opened by our own QEMU.
+// this machine's loopback or in a private network namespace, and belongs to our own machine.
 func (h *Host) sshArgs(extra ...string) []string {
 	args := []string{
-		"-F", "none", "-q", "-i", filepath.Join(h.machine.image, "id_e2e"), "-p", strconv.Itoa(h.machine.ssh),
+		"-F", "none", "-q", "-i", filepath.Join(h.machine.image, "id_e2e"),
 		"-o", "IdentitiesOnly=yes", "-o", "BatchMode=yes", "-o", "StrictHostKeyChecking=no",
 		"-o", "UserKnownHostsFile=/dev/null", "-o", "ConnectTimeout=5", "-o", "ServerAliveInterval=10",
 		"-o", "ControlPath=" + h.machine.path("ssh"),
 	}
-	if h.attached { // fail while the host is off, rather than connect
-		args = append(args, "-o", "ProxyCommand=false")
+	// Without the master connection, these hosts are out of reach: fail rather than connect.
+	if h.attached || h.machine.uml {
+		return append(args, append([]string{"-o", "ProxyCommand=false"}, extra...)...)
 	}
-	return append(args, extra...)
+	return append(args, append([]string{"-p", strconv.Itoa(h.machine.ssh)}, extra...)...)
 }
 
 // connect waits until root can log in, and keeps that one connection for all commands:
 // a new one costs more than a second under emulation.
 func (h *Host) connect(ctx context.Context) error {
+	args := h.sshArgs("-o", "ControlMaster=yes", "-N", "root@127.0.0.1")
+	if h.machine.uml { // the master runs in the hosts' network namespace; ssh uses the first value of an option
+		args = append([]string{"-o", "ProxyCommand=none", "-o", "HostName=" + h.machine.address()}, args...)
+	}
 	for ctx.Err() == nil {
 		if h.qemu.ended() {
-			return fmt.Errorf("QEMU of %s has ended: %s; see %s and %s", h.Name, h.qemu.cmd.ProcessState,
+			return fmt.Errorf("the machine of %s has ended: %s; see %s and %s", h.Name, h.qemu.cmd.ProcessState,
 				h.machine.path("console"), h.machine.path("qemu.log"))
 		}
-		master, err := h.launch.start(exec.Command("ssh", h.sshArgs("-o", "ControlMaster=yes", "-N", "root@127.0.0.1")...))
+		master, err := h.launch.start(exec.Command("ssh", args...))
 		if err != nil {
 			return err
 		}

@@ -1,5 +1,5 @@
 # shellcheck shell=bash
-# Finds a Debian mirror in this machine's own apt sources. Sourced by build.sh.
+# Finds a Debian mirror in this machine's own apt sources. Sourced by cache.sh.
 
 # apt_uris prints "URI SUITES COMPONENTS" (lists joined by commas) for each enabled deb
 # entry, one-line files first, then deb822 ones.

@@ -100,7 +100,7 @@ func runSuite(ctx context.Context, m *testing.M) (code int, err error) {
 	if err := c.ApplyProfile(ctx); err != nil {
 		return 1, errors.Join(err, collect("setup"))
 	}
-	if haHosts() {
+	if haHosts() || opts.Profile.UML {
 		if err := c.UseWatchdogs(ctx); err != nil {
 			return 1, errors.Join(err, collect("setup"))
 		}
