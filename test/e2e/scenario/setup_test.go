@@ -62,6 +62,8 @@ func gettingStarted(e *env) {
 	require.NoError(e, err)
 	blocks := tutorialBlock.FindAllStringSubmatch(string(page), -1)
 	require.Len(e, blocks, strings.Count(string(page), "```")/2, "every block must name its hosts")
+	// These hosts cannot boot an operating system, so an empty image stands for the cloud image.
+	e.must(e.a, "qemu-img create -q -f qcow2 debian.qcow2 16M && ssh-keygen -yf .ssh/id_ed25519 >.ssh/id_ed25519.pub")
 	for i, block := range blocks {
 		where, commands := block[1], block[2]
 		require.NoError(e, e.c.All(func(h *cluster.Host) error {
@@ -78,11 +80,11 @@ func gettingStarted(e *env) {
 			return err
 		}))
 	}
-	assert.Contains(e, e.must(e.b, "virsh domstate --reason vm1"), "running (migrated)")
-	volumes, err := e.c.Volumes(e.ctx, "vm1")
+	assert.Contains(e, e.must(e.a, "virsh domstate --reason vm1"), "running (migrated)")
+	volumes, err := e.c.Volumes(e.ctx, "vm1-vda")
 	require.NoError(e, err)
-	e.holds(e.b, volumes[0], cluster.ModeEX)
-	e.refused(e.a, "vm1", "kvm-b")
+	e.holds(e.a, volumes[0], cluster.ModeEX)
+	e.refused(e.b, "vm1", "kvm-a")
 	assert.NotContains(e, e.must(e.a, "virtlvm check --cluster"), "FAIL")
 }
 
@@ -134,5 +136,5 @@ func setupSecondGroup(e *env) {
 	out := e.must(e.a, "virtlvm setup --yes --vg vg_two")
 	assert.Contains(e, out, "lvmdevices --adddev /dev/vdc")
 	assert.Empty(e, strings.TrimSpace(e.must(e.a, "vgs --noheadings -o vg_autoactivation vg_two")))
-	assert.Contains(e, e.must(e.b, "virsh domstate vm1"), "running")
+	assert.Contains(e, e.must(e.a, "virsh domstate vm1"), "running")
 }
