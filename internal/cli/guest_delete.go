@@ -46,7 +46,7 @@ func (p *program) confirmDeletion(c *cli.Context, a api.GuestDeleteArgs) (digest
 		return conn.Plan(ctx, api.CommandRequest{Kind: api.KindGuestDelete, Args: encoded, Executor: executor})
 	})
 	if err == nil {
-		err = p.deletionPlan(plan)
+		err = p.guestChangePlan(plan)
 	}
 	if err != nil {
 		return "", err
@@ -57,8 +57,8 @@ func (p *program) confirmDeletion(c *cli.Context, a api.GuestDeleteArgs) (digest
 	return plan.Digest, nil
 }
 
-// deletionPlan prints the plan of a command that deletes or renames a guest.
-func (p *program) deletionPlan(plan api.CommandPlan) error {
+// guestChangePlan prints the plan of a command that deletes or renames a guest.
+func (p *program) guestChangePlan(plan api.CommandPlan) error {
 	for _, g := range plan.Guests {
 		p.paragraph("", cell("guest "+g.Guest+": "+g.Reason))
 	}

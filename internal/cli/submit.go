@@ -66,7 +66,7 @@ func (p *program) submit(c *cli.Context, kind string, arguments any) error {
 func (p *program) plan(plan api.CommandPlan) error {
 	p.field("runs on", plan.Host)
 	if plan.Kind == api.KindGuestDelete || plan.Kind == api.KindGuestRename {
-		return p.deletionPlan(plan)
+		return p.guestChangePlan(plan)
 	}
 	if len(plan.Guests) > 0 || plan.Kind == api.KindHostDrain || plan.Kind == api.KindHostRestore {
 		return p.guestPlan(plan)

@@ -2,10 +2,12 @@ package cluster
 
 import (
 	"bytes"
+	"context"
 	"fmt"
 	"io/fs"
 	"os"
 	"path/filepath"
+	"regexp"
 	"slices"
 	"strings"
 	"testing"
@@ -16,6 +18,7 @@ import (
 	"virtlvm/internal/api"
 	"virtlvm/internal/base/model"
 	"virtlvm/internal/command"
+	"virtlvm/internal/disk/storage"
 	"virtlvm/test/san"
 )
 
@@ -212,6 +215,55 @@ func TestGuestDeleteKeepsVolumes(t *testing.T) {
 		r.completes(api.KindVolumeDelete, api.DeleteArgs{Volume: name})
 	}
 	r.deleted()
+}
+
+func TestGuestDeleteKeepsTheEncryptionKnown(t *testing.T) {
+	t.Parallel()
+	r := newRig(t)
+	r.undefine(r.b)
+	define(t, r.a, "vm1", 1, Disk{Path: "vm1", Extra: "<encryption format='luks'><secret type='passphrase' uuid='" + UUID(7) + "'/></encryption>"})
+	assert.Contains(t, r.completes(api.KindGuestDelete, keepVM1), "the libvirt secret "+UUID(7)+" stays")
+	assert.Equal(t, []string{storage.TagLUKS + UUID(7)}, r.tags("vg_san/vm1"))
+}
+
+// olderUses answers like the releases that do not say which volume a use refers to.
+type olderUses struct{ direct }
+
+func (n olderUses) Call(ctx context.Context, from, to, path string, body []byte) ([]byte, error) {
+	answer, err := n.direct.Call(ctx, from, to, path, body)
+	if path == api.RoutePeerNamed {
+		answer = regexp.MustCompile(`\{"volume":"[^"]*","host"`).ReplaceAll(answer, []byte(`{"host"`))
+	}
+	return answer, err
+}
+
+func TestGuestDeleteAsksAnOlderHostAboutEachVolume(t *testing.T) {
+	t.Parallel()
+	r := newRig(t)
+	r.c.Net = olderUses{direct{r.c, r.routes}}
+	r.outdated.Store(r.b)
+	r.undefine(r.b)
+	r.volume("vg_san", "both", rigSize)
+	define(t, r.a, "vm1", 1, Disk{Path: "vm1"}, Disk{Path: "both"})
+	define(t, r.b, "other", 2, Disk{Path: "both"})
+	r.completes(api.KindGuestDelete, deleteVM1)
+	r.deleted("vg_san/both")
+}
+
+// A host that cannot apply a notice says so, and tries again.
+func TestNoticeWaitsForARunningGuest(t *testing.T) {
+	t.Parallel()
+	r := newRig(t)
+	r.fails(r.b)
+	r.completes(api.KindGuestRename, api.GuestRenameArgs{Guest: "vm1", Name: "new"})
+	r.returns(r.b)
+	r.startOn(r.b)
+	r.sync()
+	assert.Contains(t, problemsOf(r.b), "it is running or saved on kvm-b")
+	require.NoError(t, r.b.Virt.Destroy(ctx, "vm1"))
+	r.sync()
+	assert.Equal(t, "new", nameOf(r.b, UUID(1)))
+	assert.NotContains(t, problemsOf(r.b), "renamed")
 }
 
 func TestGuestDeleteRefuses(t *testing.T) {

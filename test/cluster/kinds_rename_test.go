@@ -193,4 +193,11 @@ func TestBackupsFollowTheGuest(t *testing.T) {
 	r.completes(api.KindBackupRestore, api.BackupRestoreArgs{Guest: "old", Dir: dir})
 	assert.Equal(t, "old", nameOf(r.a, UUID(1)))
 	assert.Equal(t, []string{first.ID}, list("archive"))
+
+	// Earlier releases put the backups of both guests in one subdirectory.
+	require.NoError(t, os.RemoveAll(dir+"/archive/.lock"))
+	require.NoError(t, os.CopyFS(dir+"/vm1."+UUID(2), os.DirFS(dir+"/archive")))
+	latest = backUp("vm1")
+	r.completes(api.KindBackupPrune, api.BackupPruneArgs{Guest: "vm1", Dir: dir, Keep: 1})
+	assert.Equal(t, []string{first.ID, latest.ID}, list("vm1"))
 }

@@ -67,8 +67,11 @@ func (r *Registry) dropRecord(ctx context.Context, w activation.Work, uuid strin
 	if err != nil {
 		return err
 	}
+	if !wr.Volume.AwaitsHost() {
+		return wr.RemoveIfEmpty(ctx) // until then, a repetition finds it by the name
+	}
 	wr.Name = "" // a new guest may take it
-	if err := wr.RemoveIfEmpty(ctx); err != nil || !wr.Volume.AwaitsHost() {
+	if err := wr.RemoveIfEmpty(ctx); err != nil {
 		return err
 	}
 	return r.e.Editor.Retag(ctx, w, wr.Volume, nil, tagsWith(wr.Volume, model.TagDeleting))

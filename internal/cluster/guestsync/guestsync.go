@@ -68,7 +68,8 @@ type Registry struct {
 	kicked  env.Flag
 	slots   chan struct{} // limits the guests that are reconciled at once
 
-	notices chan struct{} // serializes followNotices
+	notices   chan struct{} // serializes followNotices, and guards unapplied
+	unapplied []string      // guests whose notices have failed
 
 	purges   atomic.Uint64 // counts the guests that were purged here
 	complete atomic.Bool   // the latest Rescan could list every VG

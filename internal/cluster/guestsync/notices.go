@@ -92,18 +92,25 @@ func (r *Registry) followNotices(ctx context.Context) {
 	case <-ctx.Done():
 		return
 	}
+	problems := map[string]error{}
+	for _, uuid := range r.unapplied { // a notice can also be withdrawn
+		problems[uuid] = nil
+	}
+	r.unapplied = nil
 	for _, notice := range []string{model.TagDeleted, model.TagRenamed} {
 		for _, v := range r.e.Catalog.CachedTagged(notice + r.e.Host) {
 			uuid, _ := v.HasTagOf(model.TagRecord)
 			if checkUUID(uuid) != nil {
 				continue
 			}
-			var problem error
 			if err := r.followNotice(view.New(ctx), uuid, v.VG, notice); err != nil {
-				problem = fmt.Errorf("guest %s was deleted or renamed while this host was unavailable, and its copy here cannot be updated: %w", r.nameOf(uuid), err)
+				problems[uuid] = fmt.Errorf("guest %s was deleted or renamed while this host was unavailable, and its copy here cannot be updated: %w", r.nameOf(uuid), err)
+				r.unapplied = append(r.unapplied, uuid)
 			}
-			r.e.Health.Set(topicNotice+uuid, problem)
 		}
+	}
+	for uuid, problem := range problems {
+		r.e.Health.Set(topicNotice+uuid, problem)
 	}
 }
 
@@ -133,25 +140,10 @@ func (r *Registry) followNotice(ctx context.Context, uuid, vg, notice string) er
 	}
 	return r.inTurn(ctx, uuid, func() error {
 		defer r.release(ctx, uuid)
-		err := r.removeIfEmpty(ctx, work(uuid), uuid)
+		err := r.records.RemoveIfEmpty(ctx, work(uuid), uuid)
 		if locked(err) { // by a command, or by another host that does the same
 			return nil
 		}
 		return err
 	})
-}
-
-// removeIfEmpty removes a record that has neither sections nor notices.
-func (r *Registry) removeIfEmpty(ctx context.Context, w activation.Work, uuid string) error {
-	rec, err := r.records.Read(ctx, uuid, "")
-	if err == nil && len(rec.Sections) == 0 && !rec.Volume.AwaitsHost() {
-		var wr *record.Writer
-		if wr, err = r.records.Open(ctx, w, uuid, "", ""); err == nil {
-			err = wr.RemoveIfEmpty(ctx)
-		}
-	}
-	if errors.Is(err, record.ErrNone) {
-		return nil
-	}
-	return err
 }

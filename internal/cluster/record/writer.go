@@ -186,6 +186,21 @@ func (wr *Writer) RemoveIfEmpty(ctx context.Context) error {
 	return wr.store.Discard(ctx, wr.work, wr.Volume)
 }
 
+// RemoveIfEmpty removes the record of a guest if it has neither sections nor notices. Otherwise, it takes no lock.
+func (s Store) RemoveIfEmpty(ctx context.Context, w activation.Work, uuid string) error {
+	rec, err := s.Read(ctx, uuid, "")
+	if errors.Is(err, ErrNone) || err == nil && len(rec.Sections) == 0 && !rec.Volume.AwaitsHost() { // the volume may be blank
+		var wr *Writer
+		if wr, err = s.Open(ctx, w, uuid, "", ""); err == nil {
+			err = wr.RemoveIfEmpty(ctx)
+		}
+	}
+	if errors.Is(err, ErrNone) {
+		return nil
+	}
+	return err
+}
+
 // Discard erases and removes a record that the command holds exclusively, even if it is unreadable. A record whose tags
 // await a host is only erased.
 func (s Store) Discard(ctx context.Context, w activation.Work, v model.Volume) error {

@@ -152,7 +152,7 @@ func (k deleter) Finish(ctx context.Context, c command.Command, p plan, s comman
 
 // abort ends a command that has not reached its commit point.
 func (k deleter) abort(ctx context.Context, w activation.Work, p plan, began error) (command.Verdict, error) {
-	if err := k.RemoveEmptyRecord(ctx, w, p.UUID); deps.Retryable(ctx, err) {
+	if err := k.Records().RemoveIfEmpty(ctx, w, p.UUID); deps.Retryable(ctx, err) {
 		return command.Verdict{}, err
 	}
 	if began == nil {

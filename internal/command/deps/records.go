@@ -8,7 +8,6 @@ import (
 
 	"virtlvm/internal/cluster/record"
 	"virtlvm/internal/disk/chain"
-	"virtlvm/internal/engine/activation"
 )
 
 // Records returns the store of guest records on the shared storage.
@@ -40,15 +39,4 @@ func (d Deps) RecordVG(ctx context.Context, images []string) (string, error) {
 		return vgs[0], nil
 	}
 	return "", errors.Join(err, Unsupported("%s has no shared volume group through which it could reach the other hosts; see 'virtlvm status'", d.Host))
-}
-
-// RemoveEmptyRecord removes a record without content, which a failed command may have created.
-func (d Deps) RemoveEmptyRecord(ctx context.Context, w activation.Work, uuid string) error {
-	wr, err := d.Records().Open(ctx, w, uuid, "", "")
-	if errors.Is(err, record.ErrNone) {
-		return nil
-	} else if err != nil {
-		return err
-	}
-	return wr.RemoveIfEmpty(ctx)
 }
