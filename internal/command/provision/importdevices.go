@@ -170,7 +170,7 @@ func (h *hardware) attach(v disk, c appliance.Controller, index int) {
 	case index < first:
 		order++
 	}
-	x.Boot = &libvirtxml.DomainDeviceBoot{Order: uint(order)} //nolint:gosec // a position in a list
+	x.Boot = &libvirtxml.DomainDeviceBoot{Order: uint(order)}
 	if e.scsiModel != "" {
 		x.Address = &libvirtxml.DomainAddress{Drive: h.scsiAddress(e.scsiModel)}
 	}
@@ -182,7 +182,7 @@ func (h *hardware) scsiAddress(model string) *libvirtxml.DomainAddressDrive {
 	if i < 0 {
 		i, h.scsi = len(h.scsi), append(h.scsi, scsiController{model: model})
 	}
-	index, target := uint(i), h.scsi[i].disks //nolint:gosec // a position in a list
+	index, target := uint(i), h.scsi[i].disks
 	if h.scsi[i].disks++; target == 0 {
 		h.domain.Devices.Controllers = append(h.domain.Devices.Controllers, libvirtxml.DomainController{Type: "scsi", Index: &index, Model: model})
 	}

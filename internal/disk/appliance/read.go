@@ -76,7 +76,10 @@ func (r Reader) locate(ctx context.Context, source string) (dir folder, descript
 }
 
 func (f folder) only(extensions []string, advice string) (string, error) {
-	switch names := f.withExtension(extensions...); len(names) {
+	names := slices.DeleteFunc(f.withExtension(extensions...), func(name string) bool {
+		return strings.HasSuffix(name, "-aux.xml") // ESXi keeps one beside the .vmx file
+	})
+	switch len(names) {
 	case 0:
 		return "", invalid("%s contains no %s file; check that it is a complete export of a guest", f.path, strings.Join(extensions, " or "))
 	case 1:

@@ -158,7 +158,7 @@ func vmwareDirectory(t *testing.T, raw string) files {
 	sparse := image(t, raw, "vmdk")
 	return files{
 		"mail.vmx": fixture(t, "mail.vmx"), "mail.vmsd": `.encoding = "UTF-8"`, "spool.vmdk": sparse, "boot.vmdk": sparse,
-		"system.vmdk": flatDescriptor("system-flat.vmdk"), "system-flat.vmdk": raw,
+		"system.vmdk": flatDescriptor("system-flat.vmdk"), "system-flat.vmdk": raw, "mail-aux.xml": "<ConfigRoot/>",
 	}
 }
 
