@@ -13,6 +13,7 @@
 # make e2e        Test setup, starts, migration, upgrades and reboots on two QEMU hosts (as root)
 # make e2e-SUITE  Run one end-to-end suite, such as e2e-smoke or e2e-setup
 # make e2e-soak   Run 150 steps of the random administrator on two QEMU hosts
+# make e2e-linux  Create, migrate, back up, restore and import a Debian guest on two User-Mode Linux hosts
 # make e2e-full   Run all end-to-end suites
 # make packages   Build the .deb and the .rpm in build/packages
 # make packages-web  Build cockpit-virtlvm as a .deb and an .rpm in build/packages
@@ -192,7 +193,7 @@ e2e-full: setup
 	test/e2e/run.sh smoke migrate rows locks commands volumes adopt thin guests package reboot times conformance
 	test/e2e/run.sh ha
 
-E2E_SUITES := $(addprefix e2e-,setup smoke migrate rows locks commands volumes adopt thin guests package reboot times conformance ha scale soak)
+E2E_SUITES := $(addprefix e2e-,setup smoke migrate rows locks commands volumes adopt thin guests package reboot times conformance ha linux scale soak)
 .PHONY: $(E2E_SUITES)
 $(E2E_SUITES): e2e-%: setup
 	test/e2e/run.sh $*

@@ -2,13 +2,13 @@
 # run.sh [SUITE...] - runs end-to-end suites ("smoke" by default) on emulated KVM hosts.
 #
 # Suites: smoke, migrate, locks, commands, volumes, adopt, thin, guests, package, reboot, times, rows,
-# conformance, scale, soak; paths, dlm and rhel, which need their profiles; and setup and ha, which must each run alone.
-# ha boots three hosts with watchdogs, and
+# conformance, scale, soak; paths, dlm and rhel, which need their profiles; and setup, ha and linux, which must each run alone.
+# ha boots three hosts with watchdogs, linux two User-Mode Linux hosts with watchdogs, and
 # the others two. Run as root on a Debian machine with Go. The script builds the host
 # image if needed, builds the packages, boots the hosts, installs the .deb, runs the scenarios and
 # always cleans up. Environment:
 #   SUITE=RELEASE          Debian release of the hosts: trixie, bookworm or testing
-#   PROFILE=LIST           any of iscsi, dlm, rhel and selinux, separated by commas; see cluster/profile.go
+#   PROFILE=LIST           any of iscsi, dlm, rhel and selinux, separated by commas, or uml; see cluster/profile.go
 #   E2E_RUN=REGEX          only scenarios whose name matches
 #   STEPS=N, SEED=N        length (default 150) and seed (default 1) of the soak suite; REPLAY=SEQUENCE replaces them
 #   E2E_LOGS=DIR           evidence of failures (default test/e2e/logs)
@@ -46,6 +46,14 @@ for suite; do
         tests='HA.*' minutes=120
         export E2E_HA=1
         ;;
+    linux)
+        (($# == 1)) || {
+            echo "run.sh: the linux suite needs User-Mode Linux hosts; run it alone" >&2
+            exit 2
+        }
+        tests='Linux.*' minutes=120
+        export PROFILE=uml
+        ;;
     *)
         echo "run.sh: there is no suite $suite" >&2
         exit 2
@@ -61,7 +69,7 @@ export E2E_LOGS=${E2E_LOGS:-$here/logs}
     exit 1
 }
 need=()
-for pair in qemu-system-x86_64:qemu-system-x86 qemu-img:qemu-utils ssh:openssh-client gcc:gcc; do
+for pair in qemu-system-x86_64:qemu-system-x86 qemu-img:qemu-utils ssh:openssh-client ip:iproute2 gcc:gcc; do
     command -v "${pair%%:*}" >/dev/null || need+=("${pair#*:}")
 done
 [ -e /usr/share/seabios/bios-256k.bin ] || need+=(seabios)
@@ -73,6 +81,12 @@ if ((${#need[@]})); then
     echo "e2e: installing ${need[*]}"
     apt-get update -qq
     DEBIAN_FRONTEND=noninteractive apt-get install -y -qq --no-install-recommends "${need[@]}" >/dev/null
+fi
+
+# User-Mode Linux maps each page of a process separately, so the kernel's default would limit a guest to 256 MiB.
+if [ "${PROFILE:-}" = uml ] && (($(</proc/sys/vm/max_map_count) < 1048576)); then
+    echo "e2e: raising vm.max_map_count to 1048576"
+    echo 1048576 >/proc/sys/vm/max_map_count
 fi
 
 # On disk rather than in memory: the overlays grow to some hundred MiB.
@@ -112,6 +126,10 @@ if [[ $tests == *Package* ]]; then
 fi
 E2E_IMAGE=$("$here/image/build.sh")
 export E2E_IMAGE
+if [[ $tests == Linux* ]]; then
+    E2E_CLOUD_IMAGE=$("$here/cloudimage/build.sh")
+    export E2E_CLOUD_IMAGE
+fi
 export E2E_OLD_DEB E2E_NEW_DEB=${E2E_PACKAGES:-$scratch}/new.deb
 if [[ -z ${E2E_PACKAGES:-} && (-z ${E2E_ATTACH:-} || -n $E2E_OLD_DEB) ]]; then
     make -C "$repo" --no-print-directory packages BUILD="$scratch/build" LINTIAN=true >"$scratch/make.log" 2>&1 || {
