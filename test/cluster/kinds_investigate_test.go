@@ -43,6 +43,8 @@ func lostKinds(dir string) map[string]lostKind {
 	data := func(r *rig) { r.volume("vg_two", "data", rigSize) }
 	in, out, toDir := new(api.ImportArgs), new(api.ExportArgs), new(api.GuestMoveArgs)
 	backups, created := new(backupCommands), new(newBackup)
+	imported := new(api.GuestImportArgs)
+	appliance := func(r *rig) { r.images, *imported = &realImages{r: r}, rawSource(r.t, "") }
 	blind := &[2]command.Outcome{notYet, notYet}
 	return map[string]lostKind{
 		"migrate":                    {api.KindGuestMigrate, migrateArgs, (*rig).startVM1, done, notDone, nil},
@@ -70,6 +72,8 @@ func lostKinds(dir string) map[string]lostKind {
 		"compact":                    {api.KindVolumeCompact, compactArgs, sparseImage, done, notDone, blind},
 		"flatten":                    {api.KindVolumeFlatten, flattenArgs, func(r *rig) { linkedClone(r, false) }, done, notDone, nil},
 		"clone":                      {api.KindGuestClone, cloneArgs, none, done, notDone, blind},
+		"guest create":               {api.KindGuestCreate, createArgs(), (*rig).addTemplate, done, notDone, blind},
+		"guest import":               {api.KindGuestImport, imported, appliance, done, notDone, blind},
 		"guest delete":               {api.KindGuestDelete, deleteVM1, none, done, notDone, blind},
 		"guest delete, keep":         {api.KindGuestDelete, keepVM1, none, done, notDone, blind},
 		"guest delete, only there":   {api.KindGuestDelete, keepVM1, func(r *rig) { off(r); r.undefine(r.c.Hosts["kvm-c"]) }, notYet, notYet, nil},

@@ -47,7 +47,7 @@ func (k base) newDomain(ctx context.Context, d *draft, s spec) (dom *libvirtxml.
 	}
 	dom.Type, dom.Name, dom.UUID = d.hosts[0].Type, d.Name, d.UUID
 	dom.Memory = &libvirtxml.DomainMemory{Value: uint(deps.RoundUp(s.memory, deps.Mebibyte) / deps.Mebibyte), Unit: "MiB"} //nolint:gosec // checked by begin
-	dom.VCPU = &libvirtxml.DomainVCPU{Value: uint(s.cpus)}                                                                 //nolint:gosec // checked by begin
+	dom.VCPU = &libvirtxml.DomainVCPU{Value: uint(s.cpus)}
 	dom.OS = &libvirtxml.DomainOS{Type: &libvirtxml.DomainOSType{Arch: platform.Arch, Machine: machine, Type: "hvm"}}
 	if s.uefi {
 		dom.OS.Firmware, dom.OS.FirmwareInfo = "efi", &libvirtxml.DomainOSFirmwareInfo{

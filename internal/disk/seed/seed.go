@@ -54,7 +54,7 @@ func (c Content) Image() (_ []byte, err error) {
 	if err != nil {
 		return nil, err
 	}
-	memory := os.NewFile(uintptr(fd), "seed") //nolint:gosec // a descriptor is not negative
+	memory := os.NewFile(uintptr(fd), "seed")
 	defer func() { err = errors.Join(err, memory.Close()) }()
 	if err := errors.Join(memory.Truncate(Size), c.format(memory)); err != nil {
 		return nil, err

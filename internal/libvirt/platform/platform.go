@@ -45,7 +45,7 @@ func Parse(capabilities, domainCapabilities string) (Host, error) {
 	}
 	h := Host{Type: guest.Domain, Emulator: guest.Path, Machines: machines(host, guest.Domain)}
 	if guest.VCPU != nil {
-		h.MaxCPUs = int(guest.VCPU.Max) //nolint:gosec // a few thousand at most
+		h.MaxCPUs = int(guest.VCPU.Max)
 	}
 	h.UEFI = guest.OS != nil && offers(guest.OS.Enums, "firmware", "efi")
 	h.TPM = guest.Devices != nil && guest.Devices.TPM != nil && offers(guest.Devices.TPM.Enums, "backendModel", "emulator")
@@ -90,7 +90,7 @@ func (h *Host) readCPU(modes []libvirtxml.DomainCapsCPUMode) (err error) {
 		}
 		cpu := libvirtxml.DomainCPU{Mode: "custom", Match: "exact", Model: &libvirtxml.DomainCPUModel{Value: mode.Models[0].Name}, Vendor: mode.Vendor}
 		for _, f := range mode.Features {
-			cpu.Features = append(cpu.Features, libvirtxml.DomainCPUFeature{Policy: f.Policy, Name: f.Name})
+			cpu.Features = append(cpu.Features, libvirtxml.DomainCPUFeature(f))
 		}
 		h.CPU, err = cpu.Marshal()
 	}
