@@ -114,6 +114,12 @@ func TestGuestDelete(t *testing.T) {
 			r.putFile(r.a, coldNVRAM+".replaced-conflict.1", "old")
 			r.putFile(r.a, "/bitmaps/"+UUID(1)+"/vda/b", "")
 		},
+		"restored twice": func(r *rig) {
+			s, args := r.backupSeries()
+			for _, args.Backup = range s.Add(r.t, 2) {
+				r.completes(api.KindBackupRestore, args)
+			}
+		},
 		"detached disk of a snapshot": func(r *rig) {
 			r.volume("vg_two", "data", rigSize)
 			r.completes(api.KindGuestAttach, api.AttachArgs{Guest: "vm1", Volume: "vg_two/data", Config: true})

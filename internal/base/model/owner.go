@@ -19,6 +19,8 @@ const (
 	TagDeleting = "virtlvm.deleting="
 	// TagSuperseded marks the outdated source of a move. No guest can start from it.
 	TagSuperseded = "virtlvm.superseded"
+	// TagReplaced + guest UUID accompanies TagSuperseded on a disk that a restore has replaced. It is deleted with that guest.
+	TagReplaced = "virtlvm.replaced="
 )
 
 // HasTagOf reports whether the volume carries a tag that begins with prefix, and what

@@ -39,6 +39,7 @@ func (k deleter) images(ctx context.Context, g lookup.Guest, dom *domain.Domain,
 			return nil, err
 		}
 	}
+	inv.addReplaced(all)
 	inv.addSnapshots(tree)
 	inv.addRemainder(g, all)
 
@@ -145,6 +146,15 @@ func topStays(g lookup.Guest, d domain.Disk, v model.Volume) string {
 		}
 	}
 	return ""
+}
+
+// addReplaced adds the previous disks that restores have kept, unless an administrator has made them usable again.
+func (inv *inventory) addReplaced(all []model.Volume) {
+	for _, v := range all {
+		if v.HasTag(model.TagReplaced+inv.uuid) && v.HasTag(model.TagSuperseded) {
+			inv.add(image{Name: v.Name(), What: "previous disk that a restore has replaced"})
+		}
+	}
 }
 
 // addSnapshots adds the layers of other branches and of detached disks, and those of unfinished snapshot commands.

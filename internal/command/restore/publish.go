@@ -54,7 +54,7 @@ func (k restorer) Install(ctx context.Context, w activation.Work, p plan) (note 
 		return "", err
 	}
 	for _, v := range old {
-		if err := k.Engine.Retag(ctx, w, v, []string{model.TagSuperseded}, nil); err != nil {
+		if err := k.Engine.Retag(ctx, w, v, []string{model.TagSuperseded, model.TagReplaced + p.UUID}, nil); err != nil {
 			return "", err
 		}
 	}
