@@ -69,7 +69,10 @@ func (k base) awaitGuest(ctx context.Context, s *subject) (note string, err erro
 func (k base) holdRetired(ctx context.Context, s *subject) (held []model.Volume, err error) {
 	for _, path := range s.Pending.Retired {
 		v, found, err := k.volumeOf(ctx, s.Layers[path])
-		if found && !k.Holds(s.work, v) {
+		if found && s.running && len(k.Engine.HoldsOf(v.ID)) == 0 { // virsh has only just added it
+			err = k.Engine.Settle(ctx, s.UUID)
+		}
+		if found && err == nil && !k.Holds(s.work, v) {
 			v, err = k.Engine.Acquire(ctx, s.work, v.Name(), model.RoleWritable)
 		}
 		if err != nil {
