@@ -113,8 +113,9 @@ func (h *Host) startLockspace(ctx context.Context, vg string) error {
 	var last string
 	for range 10 {
 		s, err := h.State(ctx)
-		if err == nil && s.Lockspaces["lvm_"+vg] {
-			return nil
+		if err == nil && s.Lockspaces["lvm_"+vg] { // virtlvmd may still be starting it
+			_, err := h.Must(ctx, "while vgs "+vg+" 2>&1 | grep -q 'lock start in progress'; do sleep 2; done")
+			return err
 		}
 		r, err := h.Run(ctx, "udevadm settle --timeout=10; vgchange --lockstart "+vg)
 		if err != nil {

@@ -31,6 +31,8 @@ func TestGuests(t *testing.T) {
 		{"leftover_nvram", leftoverNVRAM},
 		{"record_vg_removed", recordVGRemoved},
 		{"rename_running", renameRunning},
+		{"create_with_seed", createWithSeed},
+		{"create_with_medium", createWithMedium},
 	} {
 		all = append(all, scenario{c.name, func(e *env) {
 			defer e.removeGuests(subjectName)

@@ -5,6 +5,7 @@ package scenario
 import (
 	"encoding/json"
 	"strconv"
+	"strings"
 	"testing"
 	"time"
 
@@ -19,19 +20,20 @@ func TestLinux(t *testing.T) {
 	run(t, scenario{"life_cycle", linuxLifeCycle, true}, scenario{"import_ova", importOVA, true})
 }
 
-// inventoryScript lists what a guest can leave in the VG and on a host. libvirt keeps its own caches and DHCP leases.
+// inventoryScript lists what a guest can leave in the VG and on a host. libvirt keeps its DHCP leases and the
+// runtime directory of a guest that lost power, and virtlvmd removes finished jobs later.
 const inventoryScript = `set -e
 vgs --noheadings --units b -o vg_free,vg_tags ` + cluster.VG + `
 lvs --noheadings --units b -o lv_name,lv_size,lv_tags ` + cluster.VG + `
 virsh -q list --all --name
 virtlvm guest list --cluster
-find /etc/libvirt /var/lib/libvirt /var/lib/virtlvm -type f -not -path '*/dnsmasq/*' -not -name 'journal.db*' | sort`
+find /etc/libvirt /var/lib/libvirt /var/lib/virtlvm -type f -not -path '*/dnsmasq/*' -not -path '*/domain-*' -not -path '*/jobs/*' | sort`
 
-func (e *env) inventory() map[string]string {
+func (e *env) inventory() map[string][]string {
 	e.Helper()
-	all := map[string]string{}
+	all := map[string][]string{}
 	for _, h := range e.hosts {
-		all[h.Name] = e.must(h, inventoryScript)
+		all[h.Name] = strings.Split(e.must(h, inventoryScript), "\n")
 	}
 	return all
 }

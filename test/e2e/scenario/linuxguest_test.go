@@ -185,7 +185,8 @@ func (e *env) assertCleanDisk(h *cluster.Host, export string, r row) {
 	const dir = "/var/tmp/e2e-disk"
 	defer e.must(h, "rm -rf "+dir)
 	e.must(h, "mkdir "+dir+" && raw="+dir+"/raw && "+export)
-	root := fmt.Sprintf("'%s/raw?offset=%d'", dir, rootOffset)
+	root := e.must(h, fmt.Sprintf("losetup --find --show --read-only --offset %d %s/raw", rootOffset, dir))
+	defer e.must(h, "losetup --detach "+root)
 	assert.NotContains(e, e.must(h, "dumpe2fs -h "+root), "needs_recovery")
 	fsck, err := h.Run(e.ctx, "e2fsck -fn "+root)
 	require.NoError(e, err)

@@ -25,6 +25,9 @@ func TestTimes(t *testing.T) {
 		scenario{"times_create", timesCreate, false},
 		scenario{"times_delete", timesDelete, false},
 		scenario{"times_migrate", timesMigrate, true},
+		scenario{"times_guest_create", timesGuestCreate, true},
+		scenario{"times_guest_delete", timesGuestDelete, true},
+		scenario{"times_guest_import", timesGuestImport, true},
 	)
 }
 
@@ -63,6 +66,12 @@ func (e *env) compare(name string, ours, bare []time.Duration, most float64) {
 	e.value(name+"_virtlvm", median(ours))
 	e.value(name+"_lvm", median(bare))
 	e.ratio(name+"_ratio", median(ours).Seconds()/median(bare).Seconds(), most)
+}
+
+// compareOnce is compare for operations that take too long to repeat.
+func (e *env) compareOnce(name string, ours, bare time.Duration, most float64) {
+	e.Helper()
+	e.compare(name, []time.Duration{ours}, []time.Duration{bare}, most)
 }
 
 func timesStart(e *env) {
