@@ -184,6 +184,19 @@ func TestGuestDeleteKeepsWhatIsNotItsOwn(t *testing.T) {
 	assert.Equal(t, "data", hostFile(r.a, "/disk.raw"))
 }
 
+// Without a definition, a restore knows the previous volume only by its name, which another volume may have by now.
+func TestGuestDeleteKeepsANamesakeOfARestoredDisk(t *testing.T) {
+	t.Parallel()
+	r := newRig(t)
+	s, args := r.backupSeries()
+	s.Add(t, 1)
+	r.undefine(r.a)
+	r.undefine(r.b)
+	r.completes(api.KindBackupRestore, args)
+	r.submitted(r.a, api.KindGuestDelete, deleteVM1)
+	r.deleted("vg_san/vm1")
+}
+
 func TestGuestDeleteKeepsTheChainOfAnotherGuest(t *testing.T) {
 	t.Parallel()
 	r := newRig(t)

@@ -17,15 +17,16 @@ func (p plan) restores(target string) bool {
 	return slices.ContainsFunc(p.Disks, func(d disk) bool { return d.Target == target })
 }
 
-// oldVolumes finds the volumes from which a host could start the guest with its data from before the restore.
-func (k restorer) oldVolumes(ctx context.Context, p plan) (old []command.Target, err error) {
+// oldVolumes finds the volumes from which a host could start the guest with its data from before the restore. own
+// names those that a definition or a tag, rather than only their name, connects with the guest.
+func (k restorer) oldVolumes(ctx context.Context, p plan) (old []command.Target, own []string, err error) {
 	dom, err := k.defined(p)
 	if err != nil || p.New {
-		return nil, err
+		return nil, nil, err
 	}
 	candidates, err := k.candidates(ctx, p, dom)
 	if err != nil {
-		return nil, err
+		return nil, nil, err
 	}
 	unknown := slices.Clone(p.Elsewhere)
 	for _, v := range candidates {
@@ -38,14 +39,17 @@ func (k restorer) oldVolumes(ctx context.Context, p plan) (old []command.Target,
 			continue
 		}
 		if err := k.UnlessRetained(ctx, v, k.Readable(ctx, v, false)); err != nil {
-			return nil, err
+			return nil, nil, err
 		}
 		old = append(old, deps.VolumeTarget(v, false))
+		if len(uses) > 0 || v.HasTag(model.TagLayer+p.UUID) {
+			own = append(own, v.Name())
+		}
 	}
 	if dom == nil && len(unknown) > 0 {
-		return nil, deps.InUse("guest %s is defined on %s with disks that are missing or not in its backups; restore it with --host %[2]s, or undefine it there", p.Name, unknown[0])
+		return nil, nil, deps.InUse("guest %s is defined on %s with disks that are missing or not in its backups; restore it with --host %[2]s, or undefine it there", p.Name, unknown[0])
 	}
-	return old, nil
+	return old, own, nil
 }
 
 // restoredSuffix matches what planDisks appends to the volume names of the original guest.

@@ -31,6 +31,8 @@ type plan struct {
 	Disks []disk `json:"disks,omitempty"`
 	// Old are the volumes that the restored disks supersede.
 	Old []command.Target `json:"old,omitempty"`
+	// Own names those of Old that are known to be the guest's.
+	Own []string `json:"own,omitempty"`
 	// Elsewhere lists the other hosts that define the guest.
 	Elsewhere []string `json:"elsewhere,omitempty"`
 }
@@ -76,7 +78,7 @@ func (k restorer) Plan(ctx context.Context, a api.BackupRestoreArgs) (command.Pl
 	if _, err := k.readGuest(ctx, p); err != nil {
 		return command.Plan{}, err
 	}
-	if p.Old, err = k.oldVolumes(ctx, p); err != nil {
+	if p.Old, p.Own, err = k.oldVolumes(ctx, p); err != nil {
 		return command.Plan{}, err
 	}
 	out := command.Plan{Once: true, Backend: true}

@@ -54,7 +54,11 @@ func (k restorer) Install(ctx context.Context, w activation.Work, p plan) (note 
 		return "", err
 	}
 	for _, v := range old {
-		if err := k.Engine.Retag(ctx, w, v, []string{model.TagSuperseded, model.TagReplaced + p.UUID}, nil); err != nil {
+		tags := []string{model.TagSuperseded}
+		if slices.Contains(p.Own, v.Name()) {
+			tags = append(tags, model.TagReplaced+p.UUID)
+		}
+		if err := k.Engine.Retag(ctx, w, v, tags, nil); err != nil {
 			return "", err
 		}
 	}
