@@ -76,7 +76,7 @@ func lostKinds(dir string) map[string]lostKind {
 		"guest import":               {api.KindGuestImport, imported, appliance, done, notDone, blind},
 		"guest delete":               {api.KindGuestDelete, deleteVM1, none, done, notDone, blind},
 		"guest delete, keep":         {api.KindGuestDelete, keepVM1, none, done, notDone, blind},
-		"guest delete, only there":   {api.KindGuestDelete, keepVM1, func(r *rig) { off(r); r.undefine(r.c.Hosts["kvm-c"]) }, notYet, notYet, nil},
+		"guest delete, only there":   {api.KindGuestDelete, keepVM1, (*rig).undefineElsewhere, notYet, notYet, nil},
 		"guest rename":               {api.KindGuestRename, renameVM1, none, done, notDone, blind},
 		"backup create":              {api.KindBackupCreate, created, created.running, done, notYet, blind},
 		"backup list":                {api.KindBackupList, &backups.read, backups.prepare, notYet, notYet, nil},

@@ -29,6 +29,15 @@ func (r *rig) undefine(h *Host) {
 	require.NoError(r.t, os.Remove(filepath.Join(h.dir, "etc/libvirt/qemu/vm1.xml")))
 }
 
+// undefineElsewhere leaves vm1 defined only on kvm-a.
+func (r *rig) undefineElsewhere() {
+	for _, h := range r.c.Hosts {
+		if h != r.a {
+			r.undefine(h)
+		}
+	}
+}
+
 // A guest's commands run where it runs, else where it is defined; a volume's where it is held.
 func TestPlace(t *testing.T) {
 	t.Parallel()
