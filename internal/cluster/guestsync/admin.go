@@ -164,11 +164,14 @@ func (r *Registry) Register(ctx context.Context, w activation.Work, uuid, name, 
 	if err := r.settle(ctx, uuid); err != nil {
 		return "", err
 	}
+	// The record is complete, so all hosts can read it at once.
+	missed := make(chan map[string]error, 1)
+	go func(ctx context.Context) {
+		missed <- r.notify(ctx, wr.Volume.VG, syncRequest{UUID: uuid, Scan: true})
+	}(r.e.Branch(ctx, "announces "+uuid))
 	r.Scan(ctx, wr.Volume.VG)
-	if err := r.Refresh(ctx, uuid); err != nil {
-		return "", err
-	}
-	return hostNote(r.notify(ctx, wr.Volume.VG, syncRequest{UUID: uuid, Scan: true}), "does not have its definition yet"), nil
+	err = r.Refresh(ctx, uuid)
+	return hostNote(<-missed, "does not have its definition yet"), err
 }
 
 func (r *Registry) create(ctx context.Context, wr *record.Writer) error {
