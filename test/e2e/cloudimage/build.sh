@@ -37,6 +37,7 @@ echo localhost >"$root/etc/hostname"
 rm -rf "$root"/etc/ssh/ssh_host_* "$root"/etc/resolv.conf "$root"/etc/apt/{sources.list,apt.conf.d/99mmdebstrap}
 
 say "initramfs"
+rm -f "$root"/boot/initrd.img-* # unused, but virt-v2v would try to rebuild it
 kernel=$(ls "$root/usr/lib/modules")
 mkdir -p "$tmp"/initramfs/{bin,proc,sys,dev,new,lib/modules/"$kernel"}
 cp "$here/init" "$tmp/initramfs/"

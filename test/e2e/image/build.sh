@@ -69,6 +69,8 @@ say "configuration"
 ssh-keygen -q -t ed25519 -N '' -C virtlvm-e2e -f "$out/id_e2e"
 configure_root "$root" "$out/id_e2e"
 [ "$variant" != uml ] || configure_uml "$root"
+# libguestfs boots its appliance with the kernel in /boot.
+[ "$variant" != uml ] || install -D -m 644 "$out/vmlinuz" "$root/boot/vmlinuz-$kver"
 say "initramfs for kernel $kver"
 make_initrd "$root" "$kver" "$here/init" "$(find "$tmp/b" -path '*bin/busybox' -type f)" "$tmp/ird" "$out/initrd.img"
 take_emulator "$root" "$out/emulator"

@@ -17,7 +17,7 @@ import (
 )
 
 func TestLinux(t *testing.T) {
-	run(t, scenario{"life_cycle", linuxLifeCycle, true}, scenario{"import_ova", importOVA, true})
+	run(t, scenario{"life_cycle", linuxLifeCycle, true}, scenario{"import_ova", importOVA, true}, scenario{"convert_ova", convertOVA, true})
 }
 
 // inventoryScript lists what a guest can leave in the VG and on a host. libvirt keeps its DHCP leases and the
@@ -108,12 +108,18 @@ func linuxLifeCycle(e *env) {
 }
 
 // importOVA boots the cloud image from an appliance, which has no cloud-init seed and so no key to log in with.
-func importOVA(e *env) {
+func importOVA(e *env) { e.bootAppliance("", "hda") }
+
+// convertOVA lets virt-v2v change the appliance to virtio devices.
+func convertOVA(e *env) { e.bootAppliance("--convert", "vda") }
+
+func (e *env) bootAppliance(options, target string) {
 	const name = "appliance" // as in cloudimage/debian.ovf, like the values below
 	before := e.inventory()
 	defer e.removeLinux(name)
-	e.step(e.a, "virtlvm guest import "+e.cloudFile(e.a, "debian.ova")+" --network 'VM Network=default' --start")
+	e.step(e.a, "virtlvm guest import "+e.cloudFile(e.a, "debian.ova")+" --network 'VM Network=default' --start "+options)
 	g := e.linux(name)
+	assert.Contains(e, e.must(g.host, "virsh domblklist "+name), target)
 	assert.Regexp(e, `(?s)CPU\(s\): +1\n.*Max memory: +393216 KiB`, e.must(g.host, "virsh dominfo "+name))
 	assert.Contains(e, e.must(g.host, "ip neighbour show "+g.address), "00:50:56:00:e2:e0")
 	g.stop()
