@@ -5,45 +5,83 @@ import (
 	"slices"
 )
 
-// MappedSize returns how much guest data a qcow2 image stores, uncompressed and without its internal snapshots. Each
-// block of unit bytes that contains any data counts in full, as in a copy with that cluster size.
-func MappedSize(read Reader, unit int64) (size int64, err error) {
-	const offsetMask, maxL1 = 1<<56 - 512, 32 << 20
-	padded := func(r Range) ([]byte, error) { // a file can end within its last table
-		b, err := read(r)
-		return append(slices.Clip(b), make([]byte, r.Length-int64(len(b)))...), err
-	}
-	header, err := padded(Range{Length: 512})
+// offsetMask selects the position in the file from an L1 or L2 entry.
+const offsetMask = 1<<56 - 512
+
+// mapping translates the guest offsets of a qcow2 image. The layout is in QEMU's docs/interop/qcow2.rst.
+type mapping struct {
+	read           Reader
+	cluster, entry int64 // sizes of a cluster and of an L2 entry
+	area           Range // of the L1 table
+	l1             []byte
+}
+
+// padded returns zeros beyond the end, because a file can end within its last table.
+func (read Reader) padded(r Range) ([]byte, error) {
+	b, err := read(r)
+	return append(slices.Clip(b), make([]byte, r.Length-int64(len(b)))...), err
+}
+
+func readMapping(read Reader) (m mapping, _ error) {
+	const maxL1 = 32 << 20
+	header, err := read.padded(Range{Length: 512})
 	if err != nil {
-		return 0, err
+		return m, err
 	}
-	cluster, _, _, err := refcountLayout(header)
-	area := Range{int63(header[40:]), int64(binary.BigEndian.Uint32(header[36:])) * 8}
-	if err != nil || area.Length > maxL1 {
-		return 0, ErrFormat
+	m = mapping{read: read, entry: 8, area: Range{int63(header[40:]), int64(binary.BigEndian.Uint32(header[36:])) * 8}}
+	if m.cluster, _, _, err = refcountLayout(header); err != nil || m.area.Length > maxL1 {
+		return m, ErrFormat
 	}
-	l1, err := padded(area)
-	if err != nil {
-		return 0, err
+	if header[7] == 3 && header[79]&featureExtendedL2 != 0 {
+		m.entry = 16
 	}
-	entry, last := int64(8), int64(-1)
-	if unit = max(unit, cluster); header[7] == 3 && header[79]&featureExtendedL2 != 0 {
-		entry = 16
+	m.l1, err = read.padded(m.area)
+	return m, err
+}
+
+// span returns the number of guest bytes that one L2 table maps.
+func (m mapping) span() int64 { return m.cluster / m.entry * m.cluster }
+
+// table returns the position and content of the L2 table for a guest offset, or nil.
+func (m mapping) table(guest int64) (offset int64, entries []byte, err error) {
+	if i := guest / m.span() * 8; i < m.area.Length {
+		offset = int63(m.l1[i:]) & offsetMask
 	}
-	for i := range area.Length / 8 {
-		offset := int63(l1[i*8:]) & offsetMask
-		if offset == 0 {
-			continue
-		}
-		l2, err := padded(Range{offset, cluster})
+	if offset != 0 {
+		entries, err = m.read.padded(Range{offset, m.cluster})
+	}
+	return offset, entries, err
+}
+
+// each visits the L2 entries that are in use, in the order of their guest offsets.
+func (m mapping) each(visit func(guest, entry int64)) error {
+	for i := range m.area.Length / 8 {
+		_, entries, err := m.table(i * m.span())
 		if err != nil {
-			return 0, err
+			return err
 		}
-		for j := range cluster / entry {
-			if block := (i*cluster/entry + j) * cluster / unit; block != last && int63(l2[j*entry:])&offsetMask != 0 {
-				size, last = size+unit, block
+		for j := range int64(len(entries)) / m.entry {
+			if entry := int63(entries[j*m.entry:]); entry != 0 {
+				visit(i*m.span()+j*m.cluster, entry)
 			}
 		}
 	}
-	return size, nil
+	return nil
+}
+
+// MappedSize returns how much guest data a qcow2 image stores, uncompressed and without its internal snapshots. Each
+// block of unit bytes that contains any data counts in full, as in a copy with that cluster size.
+func MappedSize(read Reader, unit int64) (size int64, _ error) {
+	m, err := readMapping(read)
+	if err != nil {
+		return 0, err
+	}
+	unit = max(unit, m.cluster)
+	last := int64(-1)
+	err = m.each(func(guest, entry int64) {
+		if guest/unit != last && entry&offsetMask != 0 {
+			size, last = size+unit, guest/unit
+		}
+	})
+	return size, err
 }

@@ -1,6 +1,7 @@
 package storage
 
 import (
+	"cmp"
 	"context"
 	"encoding/binary"
 	"errors"
@@ -23,50 +24,58 @@ func ReadUsage(ctx context.Context, path string) (Usage, error) {
 }
 
 // ParseUsage is ReadUsage with a function that reads the image. The layout is in QEMU's docs/interop/qcow2.rst.
-func ParseUsage(read Reader) (u Usage, err error) {
-	whole := func(r Range) ([]byte, error) {
+func ParseUsage(read Reader) (u Usage, _ error) {
+	tables, err := eachReferenced(func(r Range) ([]byte, error) {
 		b, err := read(r)
 		if err == nil && int64(len(b)) < r.Length {
 			err = ErrFormat
 		}
 		return b, err
+	}, func(cluster Range) { u.Used, u.End = u.Used+cluster.Length, cluster.Offset+cluster.Length })
+	if err != nil || u.End <= tables[0].Offset { // the table must count itself
+		return Usage{}, cmp.Or(err, ErrFormat)
 	}
-	header, err := whole(Range{Length: 512})
+	return u, nil
+}
+
+// eachReferenced visits the allocated clusters in order. It returns the locations of the refcount table and its blocks.
+// read must return whole ranges.
+func eachReferenced(read Reader, visit func(Range)) (tables []Range, _ error) {
+	header, err := read(Range{Length: 512})
 	if err != nil {
-		return u, err
+		return nil, err
 	}
 	cluster, bits, area, err := refcountLayout(header)
 	if err != nil {
-		return u, err
+		return nil, err
 	}
 	const featureDirty = 1
 	if header[7] == 3 && header[79]&(featureDirty|featureCorrupt) != 0 {
-		return u, errors.New("the reference counts of the image are out of date; repair them with 'qemu-img check -r all'")
+		return nil, errors.New("the reference counts of the image are out of date; repair them with 'qemu-img check -r all'")
 	}
-	table, err := whole(area)
+	table, err := read(area)
 	if err != nil {
-		return u, err
+		return nil, err
 	}
+	tables = []Range{area}
 	perBlock := cluster * 8 / bits
 	for i := range area.Length / 8 {
-		offset := int63(table[i*8:]) &^ 511
-		if offset == 0 {
+		at := Range{int63(table[i*8:]) &^ 511, cluster}
+		if at.Offset == 0 {
 			continue
 		}
-		block, err := whole(Range{offset, cluster})
+		block, err := read(at)
 		if err != nil {
-			return Usage{}, err
+			return nil, err
 		}
+		tables = append(tables, at)
 		for j := range perBlock {
 			if referenced(block, j, bits) {
-				u.Used, u.End = u.Used+cluster, (i*perBlock+j+1)*cluster
+				visit(Range{(i*perBlock + j) * cluster, cluster})
 			}
 		}
 	}
-	if u.End <= area.Offset { // the table must count itself
-		return Usage{}, ErrFormat
-	}
-	return u, nil
+	return tables, nil
 }
 
 // refcountLayout returns the cluster size, the width of a reference count and the location of their table.
