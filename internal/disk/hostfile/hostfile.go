@@ -123,5 +123,5 @@ func describe(verb, path string, err error) error {
 	case errors.Is(err, unix.ESTALE), errors.Is(err, unix.EIO):
 		advice = "; check the mount and its server"
 	}
-	return api.NewError(kind, fmt.Sprintf("cannot %s %s: %v%s", verb, path, err, advice))
+	return api.WrapError(kind, fmt.Sprintf("cannot %s %s: %v%s", verb, path, err, advice), err)
 }

@@ -84,7 +84,7 @@ func (h *FS) MarkedUsed(t Target, key string) bool { return h.receipt(t.Part(key
 // Unlocked returns an error if a process has a lock on a file, as QEMU has on each open image. NFS shows the locks
 // of other hosts too. A file system without locks passes.
 func (h *FS) Unlocked(ctx context.Context, f File) error {
-	return h.do(ctx, "move", f.Path, func() error {
+	return h.do(ctx, "use", f.Path, func() error {
 		return h.withOpen(f, os.O_RDONLY, func(open *os.File) error {
 			lock := unix.Flock_t{Type: unix.F_WRLCK}
 			if unix.FcntlFlock(open.Fd(), unix.F_OFD_GETLK, &lock) == nil && lock.Type != unix.F_UNLCK {
