@@ -22,6 +22,18 @@ type BackupCreateArgs struct {
 	Guest string `json:"guest"`
 	Dir   string `json:"dir"`            // absolute path of the backup directory on the guest's host
 	Full  bool   `json:"full,omitempty"` // start a new chain
+	// ExcludeDisks lists the targets of disks to leave out, in addition to those of backup.exclude.
+	ExcludeDisks []string `json:"exclude_disks,omitempty"`
+	// Scheduled is set by a backup policy.
+	Scheduled *ScheduledBackup `json:"scheduled,omitempty"`
+}
+
+// ScheduledBackup identifies a run of a policy. If the directory has its backup already, that is the result.
+type ScheduledBackup struct {
+	Policy string    `json:"policy"`
+	Due    time.Time `json:"due"`
+	UUID   string    `json:"uuid"`            // of the guest
+	Mount  string    `json:"mount,omitempty"` // mount point that the directory must be on
 }
 
 // Backup describes one backup of a guest.
@@ -35,6 +47,9 @@ type Backup struct {
 	Size    int64        `json:"size"`           // bytes in its own images
 	Disks   []BackupDisk `json:"disks,omitempty"`
 	Problem string       `json:"problem,omitempty"` // why it cannot be restored
+	Policy  string       `json:"policy,omitempty"`  // that created it
+	// Excluded lists the targets of the disks that were left out on request.
+	Excluded []string `json:"excluded,omitempty"`
 }
 
 // BackupDisk is the image of one disk in a backup.
@@ -80,6 +95,10 @@ type BackupRestoreArgs struct {
 	ToVG   string `json:"to_vg,omitempty"`  // volume group of the new volumes; by default that of each original
 	Thin   bool   `json:"thin,omitempty"`   // create thin volumes; by default each is allocated like its original
 	Thick  bool   `json:"thick,omitempty"`  // create fully allocated volumes
+	// Start starts the guest from the backup, on thin overlays. The data is copied while the guest runs.
+	Start bool `json:"start,omitempty"`
+	// Disk is the target of one disk to restore to a new volume. No guest is changed or defined.
+	Disk string `json:"disk,omitempty"`
 }
 
 // BackupRestoreResult is the result of backup.restore.
@@ -91,14 +110,39 @@ type BackupRestoreResult struct {
 	Disks  []ClonedDisk `json:"disks,omitempty"`
 	// Replaced lists the guest's previous volumes, which are kept.
 	Replaced []string `json:"replaced,omitempty"`
+	// Excluded lists the targets of the disks that the backup does not contain.
+	Excluded []string `json:"excluded,omitempty"`
 }
 
 // BackupPruneArgs removes the old backups of a guest.
 type BackupPruneArgs struct {
 	Guest   string `json:"guest"`
 	Dir     string `json:"dir"`                // absolute path of the backup directory
-	Keep    int    `json:"keep"`               // number of latest backups to keep, at least 1
+	Keep    int    `json:"keep,omitempty"`     // the same as keep_last
 	NoMerge bool   `json:"no_merge,omitempty"` // keep the backups that those depend on, instead of merging them
+	Retention
+	// TimeZone, such as "Europe/Berlin", is where days begin; by default that of the host.
+	TimeZone string `json:"time_zone,omitempty"`
+}
+
+// KeepUnlimited is a count of a Retention that keeps a backup of every period.
+const KeepUnlimited = -1
+
+// Retention keeps a backup if any rule does. A count of -1 is unlimited.
+type Retention struct {
+	Last    int `json:"keep_last,omitempty"`    // number of latest backups
+	Daily   int `json:"keep_daily,omitempty"`   // number of days with backups, of which the latest is kept
+	Weekly  int `json:"keep_weekly,omitempty"`  // likewise for ISO weeks
+	Monthly int `json:"keep_monthly,omitempty"` // likewise for months
+	Yearly  int `json:"keep_yearly,omitempty"`  // likewise for years
+}
+
+// PlannedBackup is what backup.prune would do with one backup.
+type PlannedBackup struct {
+	ID      string    `json:"id"`
+	Created time.Time `json:"created,omitzero"`
+	Keep    bool      `json:"keep"`
+	Reason  string    `json:"reason,omitempty"` // why it is kept
 }
 
 // BackupPruneResult is the result of backup.prune.

@@ -74,6 +74,8 @@ type CommandPlan struct {
 	Volumes []PlannedVolume `json:"volumes"` // empty if the command type has no per-volume plan
 	// Guests is present for the command types that start, stop, distribute, delete or rename guests.
 	Guests []PlannedGuest `json:"guests,omitempty"`
+	// Backups is present for backup.prune, oldest first.
+	Backups []PlannedBackup `json:"backups,omitempty"`
 	// Definition is the libvirt XML of the guest, for the command types that create one.
 	Definition string `json:"definition,omitempty"`
 	// Notes are warnings, and what an import would replace or drop.

@@ -1,0 +1,103 @@
+package api
+
+import (
+	"fmt"
+	"time"
+)
+
+// Routes for scheduled backups.
+const (
+	RouteBackupPolicies = "/v1/backup/policies" // GET -> []BackupPolicy
+	RouteBackupStatus   = "/v1/backup/status"   // GET -> []BackupStatus
+)
+
+// Command types for scheduled backups.
+const (
+	KindBackupPolicySet    = "backup.policy-set"    // BackupPolicySetArgs -> BackupPolicy
+	KindBackupPolicyDelete = "backup.policy-delete" // BackupPolicyDeleteArgs -> BackupPolicy
+	KindBackupExclude      = "backup.exclude"       // BackupExcludeArgs -> BackupExcludeResult
+)
+
+// Never is a schedule without any run.
+const Never = "never"
+
+// BackupPolicy backs up guests on a schedule.
+type BackupPolicy struct {
+	Name     string   `json:"name"`
+	Guests   []string `json:"guests"`           // names and shell patterns
+	Except   []string `json:"except,omitempty"` // names and shell patterns
+	Dir      string   `json:"dir"`              // absolute path of the backup directory on every host
+	Mount    string   `json:"mount,omitempty"`  // mount point that the directory must be on
+	Schedule string   `json:"schedule"`         // a calendar event as in systemd.time(7), or "never"
+	Verify   string   `json:"verify"`           // likewise, for the verification of all backups
+	TimeZone string   `json:"time_zone"`        // of the schedules and the retention periods
+	Retention
+	Parallel int       `json:"parallel"` // a run waits while its host has this many runs of any policy
+	Since    time.Time `json:"since"`    // when the schedules or the selection of guests last changed
+}
+
+// NoBackupPolicy is the error for a policy that does not exist.
+func NoBackupPolicy(name string) error {
+	return NewError(KindNotFound, fmt.Sprintf("backup policy %q does not exist; see 'virtlvm backup policy list'", name))
+}
+
+// BackupPolicySetArgs creates a policy, or changes the given settings of one. It requires root.
+type BackupPolicySetArgs struct {
+	Name     string    `json:"name"`
+	Guests   []string  `json:"guests,omitempty"`       // names and shell patterns; all guests by default
+	Except   *[]string `json:"except,omitempty"`       // names and shell patterns
+	Dir      string    `json:"dir,omitempty"`          // required for a new policy
+	Schedule string    `json:"schedule,omitempty"`     // "daily" by default
+	Verify   string    `json:"verify,omitempty"`       // "monthly" by default
+	TimeZone string    `json:"time_zone,omitempty"`    // by default, that of the host
+	Last     *int      `json:"keep_last,omitempty"`    // as for backup.prune; without any rule, all backups are kept
+	Daily    *int      `json:"keep_daily,omitempty"`   // number of days
+	Weekly   *int      `json:"keep_weekly,omitempty"`  // number of weeks
+	Monthly  *int      `json:"keep_monthly,omitempty"` // number of months
+	Yearly   *int      `json:"keep_yearly,omitempty"`  // number of years
+	Parallel *int      `json:"parallel,omitempty"`     // 2 by default
+}
+
+// BackupPolicyDeleteArgs deletes a policy, but not its backups. It requires root.
+type BackupPolicyDeleteArgs struct {
+	Name string `json:"name"`
+}
+
+// BackupExcludeArgs leaves disks of a guest out of all its future backups.
+type BackupExcludeArgs struct {
+	Guest string   `json:"guest"`
+	Disks []string `json:"disks"`          // targets, such as "vdb"
+	Undo  bool     `json:"undo,omitempty"` // include the disks again
+}
+
+// BackupExcludeResult is the result of backup.exclude.
+type BackupExcludeResult struct {
+	Guest    string   `json:"guest"`
+	Excluded []string `json:"excluded,omitempty"` // all disks that are left out now
+}
+
+// States of a BackupStatus.
+const (
+	BackupNoPolicy = "no policy"
+	BackupPending  = "pending"
+	BackupOK       = "ok"
+	BackupDue      = "due"
+	BackupOverdue  = "overdue"
+	BackupFailed   = "failed"
+)
+
+// BackupStatus is the state of a guest under one policy, or of a guest without any.
+type BackupStatus struct {
+	Guest  string `json:"guest"`
+	UUID   string `json:"uuid"`
+	Policy string `json:"policy,omitempty"`
+	Dir    string `json:"dir,omitempty"`
+	// One of "no policy", "pending", "ok", "due", "overdue", "failed".
+	State        string    `json:"state"`
+	Overdue      bool      `json:"overdue,omitempty"` // also set if the state is "failed"
+	LastSuccess  time.Time `json:"last_success,omitzero"`
+	LastVerified time.Time `json:"last_verified,omitzero"`
+	NextRun      time.Time `json:"next_run,omitzero"`  // in the past while a backup is waiting or running
+	Problem      string    `json:"problem,omitempty"`  // why the state is "failed" or "overdue"
+	Excluded     []string  `json:"excluded,omitempty"` // targets of the disks that are left out
+}

@@ -1,0 +1,76 @@
+// Package retention decides which backups to keep. The rules have the meaning that they have in restic 0.17 and later.
+package retention
+
+import (
+	"fmt"
+	"slices"
+	"time"
+
+	"virtlvm/internal/api"
+)
+
+// rule keeps the latest backup in each of the latest periods that have one.
+type rule struct {
+	name   string
+	count  int
+	period func(t time.Time, age int) string // age counts the later backups
+}
+
+func rules(k api.Retention) []rule {
+	by := func(layout string) func(time.Time, int) string {
+		return func(t time.Time, _ int) string { return t.Format(layout) }
+	}
+	return []rule{
+		{"last", k.Last, func(_ time.Time, age int) string { return fmt.Sprint(age + 1) }},
+		{"daily", k.Daily, by(time.DateOnly)},
+		{"weekly", k.Weekly, func(t time.Time, _ int) string { year, week := t.ISOWeek(); return fmt.Sprintf("%d-W%02d", year, week) }},
+		{"monthly", k.Monthly, by("2006-01")},
+		{"yearly", k.Yearly, by("2006")},
+	}
+}
+
+// Check refuses a negative count other than api.KeepUnlimited.
+func Check(k api.Retention) error {
+	for _, r := range rules(k) {
+		if r.count < api.KeepUnlimited {
+			return api.NewError(api.KindBadRequest, fmt.Sprintf("invalid value %d for --keep-%s; specify a positive number, or unlimited", r.count, r.name))
+		}
+	}
+	return nil
+}
+
+// Apply returns the reasons to keep each backup, given their times, oldest first. Periods begin at midnight in the
+// location of each time. satisfied means that no rule would keep a still older backup.
+func Apply(k api.Retention, times []time.Time) (reasons [][]string, satisfied bool) {
+	reasons, satisfied = make([][]string, len(times)), true
+	for _, r := range rules(k) {
+		var previous string
+		for i, t := range slices.Backward(times) {
+			period := r.period(t, len(times)-1-i)
+			if r.count == 0 || period == previous && i > 0 {
+				continue
+			}
+			reason := r.name + " " + period
+			if period == previous {
+				reason = "oldest " + r.name
+			}
+			reasons[i], previous, r.count = append(reasons[i], reason), period, r.count-1
+		}
+		satisfied = satisfied && r.count == 0
+	}
+	return reasons, satisfied
+}
+
+// Union returns the rules that keep whatever a or b keeps. Without any rule, all backups are kept.
+func Union(a, b api.Retention) api.Retention {
+	if a == (api.Retention{}) || b == (api.Retention{}) {
+		return api.Retention{}
+	}
+	more := func(a, b int) int {
+		if min(a, b) == api.KeepUnlimited {
+			return api.KeepUnlimited
+		}
+		return max(a, b)
+	}
+	return api.Retention{Last: more(a.Last, b.Last), Daily: more(a.Daily, b.Daily), Weekly: more(a.Weekly, b.Weekly), Monthly: more(a.Monthly, b.Monthly), Yearly: more(a.Yearly, b.Yearly)}
+}
