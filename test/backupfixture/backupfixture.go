@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"os"
 	"os/exec"
+	"strings"
 	"sync"
 	"testing"
 	"time"
@@ -28,8 +29,20 @@ type Series struct {
 	Key        string // the passphrase, if Disk is encrypted
 	XML        []byte
 	State      gueststate.Bundle
+	// Later is added to the time of new backups, which is otherwise the same for all.
+	Later time.Duration
+	// Options are further creation options of new images, each with a leading comma.
+	Options string
+	// Writes, if set, replace the block that a backup changes.
+	Writes []Write
 	// Content is that of the disk, by backup.
 	Content map[string][]byte
+}
+
+// Write fills whole blocks with a pattern. Zeros are stored as zero clusters.
+type Write struct {
+	Block, Blocks int
+	Pattern       byte
 }
 
 // Passphrase implements backupdir.Secrets.
@@ -50,7 +63,7 @@ var emptyImages sync.Map
 
 func (s *Series) createImage(t *testing.T, path string) {
 	t.Helper()
-	options := fmt.Sprint("size=", s.Disk.VirtualSize)
+	options := fmt.Sprint("size=", s.Disk.VirtualSize, s.Options)
 	if s.Disk.Encrypted() {
 		options += ",encrypt.format=luks,encrypt.iter-time=1,encrypt.key-secret=key"
 	}
@@ -70,7 +83,7 @@ func (s *Series) Begin(t *testing.T, full bool) backupdir.Manifest {
 	t.Helper()
 	id, parent, _, err := s.Next(t.Context(), s.UUID, time.Now())
 	require.NoError(t, err)
-	m := backupdir.Manifest{ID: id, Guest: s.Name, UUID: s.UUID, Created: time.Now(), Disks: []backupdir.Disk{s.Disk}}
+	m := backupdir.Manifest{ID: id, Guest: s.Name, UUID: s.UUID, Created: time.Date(2026, 3, 1, 12, 0, 0, 0, time.UTC).Add(s.Later), Disks: []backupdir.Disk{s.Disk}}
 	require.NoError(t, s.Repo.Begin(t.Context(), &m, s.XML, s.State))
 	path, content := s.Image(id, s.Disk.Target).Path, make([]byte, s.Disk.VirtualSize)
 	var key string
@@ -85,9 +98,15 @@ func (s *Series) Begin(t *testing.T, full bool) backupdir.Manifest {
 		copy(content, s.Content[parent.ID])
 	}
 	pattern := byte(len(s.Content)%255 + 1)
-	offset := int(pattern%3) * block
-	run(t, "qemu-io", s.secret(), "-t", "unsafe", "-c", fmt.Sprintf("write -P %d %d %d", pattern, offset, block), name)
-	copy(content[offset:], bytes.Repeat([]byte{pattern}, block))
+	writes, argv := s.Writes, []string{"qemu-io", s.secret(), "-t", "unsafe", name}
+	if writes == nil {
+		writes = []Write{{int(pattern % 3), 1, pattern}}
+	}
+	for _, w := range writes {
+		argv = append(argv, "-c", strings.Replace(fmt.Sprintf("write -P %d %d %d", w.Pattern, w.Block*block, w.Blocks*block), "-P 0", "-z", 1))
+		copy(content[w.Block*block:], bytes.Repeat([]byte{w.Pattern}, w.Blocks*block))
+	}
+	run(t, argv...)
 	s.Content[id] = content
 	return m
 }

@@ -32,7 +32,11 @@ func newSeries(t *testing.T) *backupfixture.Series {
 }
 
 func prune(ctx context.Context, s *backupfixture.Series, keep int) (api.BackupPruneResult, error) {
-	return s.Prune(ctx, backupdir.Retention{Keep: keep}, backupdir.Reader{FS: s.FS, Secrets: s, Progress: io.Discard}, time.Now())
+	return pruneBy(ctx, s, api.Retention{Last: keep})
+}
+
+func pruneBy(ctx context.Context, s *backupfixture.Series, keep api.Retention) (api.BackupPruneResult, error) {
+	return s.Prune(ctx, backupdir.Retention{Retention: keep}, backupdir.Reader{FS: s.FS, Secrets: s, Progress: io.Discard}, time.Now())
 }
 
 // intact checks all backups and returns their IDs.
@@ -68,7 +72,7 @@ func TestDamageIsNamedAndSurvivesPrune(t *testing.T) {
 		}},
 		{".manifest.json", " is missing", remove},
 		{".manifest.json", ": it is damaged", edit("vm1", "vm2")},
-		{".manifest.json", ": it has version 2", edit(`"version": 1`, `"version": 2`)},
+		{".manifest.json", ": it has version 3", edit(`"version": 2`, `"version": 3`)},
 	} {
 		t.Run(tt.suffix+tt.message, func(t *testing.T) {
 			s := newSeries(t)
@@ -113,16 +117,13 @@ func TestNextStartsANewChain(t *testing.T) {
 	m, err := s.Load(t.Context(), s.Add(t, 2)[1])
 	require.NoError(t, err)
 	content := s.Content[m.ID]
-	for i := range backupdir.MaxDepth - 3 {
+	for i := range 70 {
 		m, err = s.Repeat(t.Context(), m, fmt.Sprintf("30000101T000000Z-%06x", i), s.XML)
 		require.NoError(t, err)
 	}
 	s.Content[m.ID] = content
 	last := s.Add(t, 1)
-	assert.Contains(t, why("1"), "limit of 64")
-	_, err = prune(t.Context(), s, 1)
-	require.NoError(t, err)
-	assert.Equal(t, last, intact(t, s))
+	s.Matches(t, last[0], "driver=qcow2,file.filename="+s.Image(last[0], "vda").Path)
 	assert.Empty(t, why("1"))
 	assert.Contains(t, why("2"), "different guest")
 	require.NoError(t, os.Remove(s.Image(last[0], "vda").Path))
@@ -139,27 +140,32 @@ func (o observer) Deadline() (time.Time, bool) { o.observe(); return o.Context.D
 
 func TestPruneCanStopAtAnyStep(t *testing.T) {
 	s := newSeries(t)
-	ids := s.Add(t, 2)
+	ids := s.Add(t, 1)
+	require.NoError(t, s.Downgrade(t.Context(), ids[0]))
 	s.Disk.VirtualSize *= 2
+	ids = append(ids, s.Add(t, 1)...)
+	s.Later = 48 * time.Hour
 	ids = append(ids, s.Add(t, 2)...)
+	keep, kept := api.Retention{Daily: 2}, []string{ids[1], ids[3]} // at the base and in mid-chain
 	var states []string
 	var last string
-	result, err := prune(observer{t.Context(), func() {
+	result, err := pruneBy(observer{t.Context(), func() {
 		if now := fmt.Sprint(os.ReadDir(s.Path)); now != last {
 			last, states = now, append(states, t.TempDir())
 			require.NoError(t, os.CopyFS(states[len(states)-1], os.DirFS(s.Path)))
 		}
-	}}, s, 2)
+	}}, s, keep)
 	require.NoError(t, err)
 	assert.Equal(t, 2, result.Removed)
 	assert.Positive(t, result.Freed)
-	require.Greater(t, len(states), 10)
+	require.Greater(t, len(states), 20)
 	for _, s.Path = range states {
-		assert.Subset(t, intact(t, s), ids[2:])
-		_, err := prune(t.Context(), s, 2)
+		assert.Subset(t, intact(t, s), kept)
+		_, err := pruneBy(t.Context(), s, keep)
 		require.NoError(t, err)
-		assert.Equal(t, ids[2:], intact(t, s))
-		assert.Equal(t, last, fmt.Sprint(os.ReadDir(s.Path)))
+		assert.Equal(t, kept, intact(t, s))
+		files, _ := filepath.Glob(s.Path + "/2*")
+		assert.Len(t, files, 8, "each has a manifest, a definition, an image and its sums")
 	}
 }
 

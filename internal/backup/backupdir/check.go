@@ -8,8 +8,8 @@ import (
 	"slices"
 	"strings"
 
+	"virtlvm/internal/api"
 	"virtlvm/internal/disk/hostfile"
-	"virtlvm/internal/disk/imagefile"
 	"virtlvm/internal/disk/storage"
 )
 
@@ -28,18 +28,39 @@ type Backup struct {
 	Chains []Chain // in the order of Disks
 }
 
+// Chain finds a disk by its target. The result is zero if the backup does not contain it.
+func (b Backup) Chain(target string) Chain {
+	if i := slices.IndexFunc(b.Chains, func(c Chain) bool { return c.Target == target }); i >= 0 {
+		return b.Chains[i]
+	}
+	return Chain{}
+}
+
 // Chain is a disk with its images, newest first.
 type Chain struct {
 	Disk
-	Images []imagefile.Description
+	Images []Link
 }
+
+// Link is the image of a disk in one backup.
+type Link struct {
+	ID string // of the backup
+	Disk
+	File   hostfile.File
+	Header storage.Header
+}
+
+func (l Link) name() string { return ImageName(l.ID, l.Target) }
 
 // Checker checks backups. It reads each file once, however many backups depend on it.
 type Checker struct {
 	repo      Repo
 	level     Level
 	manifests memo[Manifest]
-	images    memo[imagefile.Description]
+	images    memo[Link]
+	contents  memo[struct{}]
+	// thorough names the files whose contents are checked at any level.
+	thorough map[string]bool
 }
 
 type memo[T any] map[string]func() (T, error)
@@ -54,7 +75,7 @@ func (m memo[T]) get(key string, compute func() (T, error)) (T, error) {
 
 // Checker returns a new Checker.
 func (r Repo) Checker(level Level) Checker {
-	return Checker{r, level, memo[Manifest]{}, memo[imagefile.Description]{}}
+	return Checker{r, level, memo[Manifest]{}, memo[Link]{}, memo[struct{}]{}, map[string]bool{}}
 }
 
 func mismatch(path string) error { return refuse("%s is damaged: its checksum does not match", path) }
@@ -63,6 +84,20 @@ func mismatch(path string) error { return refuse("%s is damaged: its checksum do
 func (c Checker) Open(ctx context.Context, id string) (Backup, error) {
 	b, problems := c.check(ctx, id)
 	return b, cmp.Or(problems...)
+}
+
+// OpenDisk is Open for one disk, unless target is empty. It ignores damage to the other files.
+func (c Checker) OpenDisk(ctx context.Context, id, target string) (Backup, error) {
+	if target == "" {
+		return c.Open(ctx, id)
+	}
+	m, err := c.repo.Load(ctx, id)
+	d, found := m.Disk(target)
+	if !found {
+		return Backup{}, cmp.Or(err, refuse("it does not contain a disk %q", target))
+	}
+	images, problems := c.chain(ctx, m, d)
+	return Backup{m, []Chain{{d, images}}}, cmp.Or(problems...)
 }
 
 // Verify returns an error that names each bad file and the backups that it affects.
@@ -85,11 +120,14 @@ func (c Checker) Verify(ctx context.Context, ids []string) error {
 }
 
 func (c Checker) load(ctx context.Context, id string) (Manifest, error) {
-	return c.manifests.get(id, func() (Manifest, error) { return c.repo.Load(ctx, id) })
+	return c.manifests.get(id, func() (Manifest, error) { return c.repo.loadAny(ctx, id) })
 }
 
 func (c Checker) check(ctx context.Context, id string) (Backup, []error) {
 	m, err := c.load(ctx, id)
+	if m.retired {
+		_, err = c.repo.Load(ctx, id)
+	}
 	if err != nil {
 		return Backup{}, []error{err}
 	}
@@ -109,16 +147,19 @@ func (c Checker) attachments(ctx context.Context, m Manifest) (problems []error)
 
 func (c Checker) chains(ctx context.Context, m Manifest) (chains []Chain, problems []error) {
 	for _, d := range m.Disks {
-		images, bad := c.chain(ctx, m.ID, d)
+		images, bad := c.chain(ctx, m, d)
 		chains, problems = append(chains, Chain{d, images}), append(problems, bad...)
 	}
 	return chains, problems
 }
 
-func (c Checker) chain(ctx context.Context, id string, d Disk) (images []imagefile.Description, problems []error) {
+func (c Checker) chain(ctx context.Context, m Manifest, d Disk) (images []Link, problems []error) {
 	for range MaxDepth {
-		name := ImageName(id, d.Target)
-		image, err := c.images.get(name, func() (imagefile.Description, error) { return c.image(ctx, name, d) })
+		name := ImageName(m.ID, d.Target)
+		image, err := c.images.get(name, func() (Link, error) { return c.image(ctx, m, d) })
+		if err == nil {
+			err = c.content(name, func() error { return c.repo.verifyImage(ctx, image) })
+		}
 		if images = append(images, image); err != nil {
 			problems = append(problems, err)
 		}
@@ -130,51 +171,96 @@ func (c Checker) chain(ctx context.Context, id string, d Disk) (images []imagefi
 		if !found || below.Encrypted() != d.Encrypted() {
 			return nil, append(problems, cmp.Or(err, refuse("backup %s has no matching base for %s", d.Parent, c.repo.path(name))))
 		}
-		id, d = parent.ID, below
+		m, d = parent, below
 	}
 	return nil, append(problems, refuse("the chain of disk %s has more than %d images", d.Target, MaxDepth))
 }
 
+// content verifies a file if the level requires that.
+func (c Checker) content(name string, verify func() error) (err error) {
+	if c.level == Contents || c.thorough[name] {
+		_, err = c.contents.get(name, func() (struct{}, error) { return struct{}{}, verify() })
+	}
+	return err
+}
+
+func checkSize(f hostfile.File, want int64) error {
+	if f.Size != want {
+		return refuse("%s is damaged: it has %d bytes instead of %d", f.Path, f.Size, want)
+	}
+	return nil
+}
+
 func (c Checker) file(ctx context.Context, name string, want Checksum) error {
 	f, err := c.repo.stat(ctx, name)
-	switch {
-	case err != nil:
+	if err := cmp.Or(err, checkSize(f, want.Size)); err != nil {
 		return err
-	case f.Size != want.Size:
-		return refuse("%s is damaged: it has %d bytes instead of %d", f.Path, f.Size, want.Size)
-	case c.level == Headers:
-		return nil
 	}
-	if got, err := c.repo.checksum(ctx, f); err != nil || got != want {
+	return c.content(name, func() error { return c.repo.verifyFile(ctx, f, want) })
+}
+
+func (r Repo) verifyFile(ctx context.Context, f hostfile.File, want Checksum) error {
+	if sum, _, err := r.FS.Checksum(ctx, f); err != nil || sum != want.SHA256 {
 		return cmp.Or(err, mismatch(f.Path))
 	}
 	return nil
 }
 
-func (c Checker) image(ctx context.Context, name string, d Disk) (imagefile.Description, error) {
-	image, err := c.repo.inspect(ctx, name)
-	if err := cmp.Or(c.file(ctx, name, d.Checksum), err); err != nil {
-		return image, err
+// verifyImage compares an image with its checksums. Where it can, it marks a damaged one, so that no increment is based on it.
+func (r Repo) verifyImage(ctx context.Context, l Link) error {
+	want, err := r.loadSums(ctx, l.File, l)
+	if err == nil && l.Blocks != "" {
+		err = r.compare(ctx, l.File, want, everyBlock)
+	}
+	if err == nil {
+		_ = r.remove(ctx, l.name()+damagedSuffix)
+	} else if api.KindOf(err) == api.KindBadRequest {
+		_, _ = r.create(ctx, l.name()+damagedSuffix, nil, false)
+	}
+	return err
+}
+
+// image checks the size and the header of an image.
+func (c Checker) image(ctx context.Context, m Manifest, d Disk) (Link, error) {
+	l, err := c.repo.inspect(ctx, ImageName(m.ID, d.Target))
+	if l.ID, l.Disk = m.ID, d; m.retired { // a merge may have enlarged it
+		d.Size, d.VirtualSize = max(d.Size, l.File.Size), max(d.VirtualSize, l.Header.Size)
+	}
+	if l.File.Inode != 0 {
+		err = cmp.Or(checkSize(l.File, d.Size), err)
 	}
 	var backing string
 	if d.Parent != "" {
 		backing = ImageName(d.Parent, d.Target)
 	}
-	switch h := image.Header; {
+	switch h := l.Header; {
+	case err != nil:
 	case h.Backing != backing || backing != "" && h.BackingFormat != storage.Qcow2:
-		return image, refuse("%s is damaged: its backing file is %q instead of the qcow2 image %q", image.File.Path, h.Backing, backing)
+		err = refuse("%s is damaged: its backing file is %q instead of the qcow2 image %q", l.File.Path, h.Backing, backing)
 	case h.Size != d.VirtualSize || h.Keys.Length > 0 != d.Encrypted():
-		return image, refuse("%s is damaged: its virtual size or encryption differs from the manifest", image.File.Path)
+		err = refuse("%s is damaged: its virtual size or encryption differs from the manifest", l.File.Path)
+	case d.Blocks != "":
+		err = c.file(ctx, sumsName(m.ID, d.Target, d.Checksum), Checksum{Size: int64(blocksIn(l.Size)) * sumSize, SHA256: d.Blocks})
 	}
-	return image, nil
+	return l, err
 }
 
-func (r Repo) inspect(ctx context.Context, name string) (imagefile.Description, error) {
-	f, err := r.stat(ctx, name)
-	if err != nil {
-		return imagefile.Description{}, err
+// inspect returns the file and the header of an image.
+func (r Repo) inspect(ctx context.Context, name string) (l Link, err error) {
+	if l.File, err = r.stat(ctx, name); err != nil {
+		return Link{}, err
 	}
-	return imagefile.Inspect(ctx, r.FS, f, storage.Qcow2, func(role, name string) (hostfile.File, error) {
-		return hostfile.File{}, refuse("%s is not a backup image: it refers to the %s %q", f.Path, role, name)
-	})
+	start, err := r.FS.Read(ctx, l.File, 0, blockSize) // no backup has larger clusters
+	if err != nil {
+		return l, err
+	}
+	switch l.Header, err = storage.ParseHeader(start, storage.Qcow2); {
+	case err != nil:
+		return l, refuse("%s is damaged: %v", l.File.Path, err)
+	case l.Header.External:
+		return l, refuse("%s is not a backup image: it refers to the data file %q", l.File.Path, l.Header.DataFile)
+	case l.Header.Unrecognised != "":
+		return l, refuse("%s is not a backup image: it has %s", l.File.Path, l.Header.Unrecognised)
+	}
+	return l, nil
 }

@@ -12,12 +12,12 @@ import (
 	"virtlvm/internal/libvirt/gueststate"
 )
 
-// MaxDepth is the largest number of images in a chain.
-const MaxDepth = 64
+// MaxDepth is the largest number of images in a chain. libvirt allows 200, and a guest must be able to start from it.
+const MaxDepth = 192
 
 // Next returns the ID for a new backup, which sorts last even if the hosts' clocks differ. parent is the latest
 // backup if increments can be based on it; otherwise why gives the reason.
-func (r Repo) Next(ctx context.Context, uuid string, now time.Time) (id string, parent *Manifest, why string, err error) {
+func (r Repo) Next(ctx context.Context, uuid string, now time.Time) (id string, parent *Backup, why string, err error) {
 	ids, err := r.IDs(ctx)
 	why = "there is no earlier backup"
 	if len(ids) > 0 {
@@ -32,7 +32,7 @@ func (r Repo) Next(ctx context.Context, uuid string, now time.Time) (id string, 
 	return fmt.Sprintf("%s-%x", now.UTC().Format(idTime), unique), parent, why, err
 }
 
-func (r Repo) usableParent(ctx context.Context, id, uuid string) (parent *Manifest, why string) {
+func (r Repo) usableParent(ctx context.Context, id, uuid string) (parent *Backup, why string) {
 	b, err := r.Checker(Headers).Open(ctx, id)
 	switch {
 	case err != nil:
@@ -40,12 +40,7 @@ func (r Repo) usableParent(ctx context.Context, id, uuid string) (parent *Manife
 	case b.UUID != uuid:
 		return nil, "the previous backup is of a different guest with the same name"
 	}
-	for _, chain := range b.Chains {
-		if len(chain.Images) >= MaxDepth {
-			return nil, fmt.Sprintf("the chain has reached the limit of %d backups", MaxDepth)
-		}
-	}
-	return &b.Manifest, ""
+	return &b, ""
 }
 
 // Begin creates the directory, stores the guest's definition and state, and adds them to the manifest.
@@ -105,7 +100,7 @@ func (r Repo) Commit(ctx context.Context, m Manifest) (err error) {
 		return err
 	}
 	for i, d := range m.Disks {
-		if m.Disks[i].Checksum, err = r.checksum(ctx, r.Image(m.ID, d.Target)); err != nil {
+		if m.Disks[i].Checksum, err = r.seal(ctx, r.Image(m.ID, d.Target), nil, m.ID, d.Target); err != nil {
 			return err
 		}
 	}
@@ -116,25 +111,24 @@ func (r Repo) Commit(ctx context.Context, m Manifest) (err error) {
 	return r.store(ctx, m)
 }
 
-func (r Repo) checksum(ctx context.Context, f hostfile.File) (c Checksum, err error) {
-	c.SHA256, c.Size, err = r.FS.Checksum(ctx, f)
-	return c, err
-}
-
-// store writes a manifest atomically and durably.
 func (r Repo) store(ctx context.Context, m Manifest) error {
 	data, err := m.encode()
 	if err != nil {
 		return err
 	}
-	f, err := r.create(ctx, m.ID+manifestSuffix+tempSuffix, data, false)
+	return r.replace(ctx, m.fileName(), data)
+}
+
+// replace writes a file atomically and durably.
+func (r Repo) replace(ctx context.Context, name string, data []byte) error {
+	f, err := r.create(ctx, name+tempSuffix, data, false)
+	if err == nil {
+		err = r.verifyFile(ctx, f, checksumOf(data))
+	}
 	if err != nil {
 		return err
 	}
-	if written, err := r.checksum(ctx, f); err != nil || written != checksumOf(data) {
-		return cmp.Or(err, mismatch(f.Path))
-	}
-	return r.FS.Replace(ctx, f.Path, r.path(m.ID+manifestSuffix))
+	return r.FS.Replace(ctx, f.Path, r.path(name))
 }
 
 // Abort removes the files of a backup, unless it was committed.

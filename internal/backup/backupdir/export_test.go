@@ -3,6 +3,8 @@ package backupdir
 import (
 	"bytes"
 	"context"
+	"encoding/json"
+	"errors"
 	"os"
 )
 
@@ -23,4 +25,24 @@ func (r Repo) Repeat(ctx context.Context, m Manifest, id string, definition []by
 		return m, err
 	}
 	return m, r.store(ctx, m)
+}
+
+// Downgrade rewrites a backup as release 5282abb stored it.
+func (r Repo) Downgrade(ctx context.Context, id string) error {
+	m, err := r.Load(ctx, id)
+	if err != nil {
+		return err
+	}
+	for i, d := range m.Disks {
+		image, err := os.ReadFile(r.Image(id, d.Target).Path)
+		if err := errors.Join(err, r.remove(ctx, sumsName(id, d.Target, d.Checksum))); err != nil {
+			return err
+		}
+		m.Disks[i].Checksum = checksumOf(image)
+	}
+	m.Version, m.SHA256 = 1, ""
+	data, _ := json.Marshal(m)
+	m.SHA256 = checksumOf(data).SHA256
+	data, _ = json.Marshal(m)
+	return r.replace(ctx, m.fileName(), data)
 }

@@ -60,7 +60,7 @@ func (c Chain) name() string {
 
 var jsonName = regexp.MustCompile(`'?json:\{.*\}'?`)
 
-func (r Reader) run(ctx context.Context, c Chain, files []hostfile.File, stdout io.Writer, argv []string) (err error) {
+func (r Reader) run(ctx context.Context, c Chain, stdout io.Writer, argv []string) (err error) {
 	verb := argv[1]
 	var key []byte
 	if c.Encrypted() {
@@ -69,6 +69,7 @@ func (r Reader) run(ctx context.Context, c Chain, files []hostfile.File, stdout 
 		}
 		argv = qemuimg.WithKeyFile(argv, hostfile.SecretRef)
 	}
+	var files []hostfile.File
 	for _, image := range c.Images {
 		files = append(files, image.File)
 	}
@@ -88,7 +89,7 @@ func (r Reader) run(ctx context.Context, c Chain, files []hostfile.File, stdout 
 func (r Reader) Measure(ctx context.Context, c Chain) (int64, error) {
 	var out bytes.Buffer
 	var size struct{ Required int64 }
-	err := r.run(ctx, c, nil, &out, []string{"qemu-img", "measure", "-f", storage.Qcow2, "--output=json", "-O", storage.Qcow2, c.name()})
+	err := r.run(ctx, c, &out, []string{"qemu-img", "measure", "-f", storage.Qcow2, "--output=json", "-O", storage.Qcow2, c.name()})
 	if err == nil {
 		err = json.Unmarshal(out.Bytes(), &size)
 	}
@@ -97,21 +98,18 @@ func (r Reader) Measure(ctx context.Context, c Chain) (int64, error) {
 
 // CopyToDevice copies a chain to a new image on a device, and compares the two. See CopyKeys for an encrypted chain.
 func (r Reader) CopyToDevice(ctx context.Context, c Chain, device, format string) error {
-	return r.flatten(ctx, c, format, qemuimg.Node{"filename": device, "cache.direct": true})
-}
-
-func (r Reader) flatten(ctx context.Context, c Chain, format string, file qemuimg.Node, files ...hostfile.File) error {
+	file := qemuimg.Node{"filename": device, "cache.direct": true}
 	cp := qemuimg.Copy{
 		From:  qemuimg.Image{Name: c.name(), Format: storage.Qcow2},
 		To:    qemuimg.Image{Name: qemuimg.JSONName(c.node(format, file, nil)), Format: format},
 		Empty: format == storage.Qcow2,
 	}
 	qemuimg.Announce(r.Progress, "copying "+c.Target, c.VirtualSize)
-	if err := r.run(ctx, c, files, r.Progress, cp.Convert()); err != nil {
+	if err := r.run(ctx, c, r.Progress, cp.Convert()); err != nil {
 		return err
 	}
 	qemuimg.Announce(r.Progress, "verifying "+c.Target, c.VirtualSize)
-	return r.run(ctx, c, files, r.Progress, cp.Compare())
+	return r.run(ctx, c, r.Progress, cp.Compare())
 }
 
 // Spec describes an empty qcow2 image for the content of the chain.

@@ -13,8 +13,8 @@ import (
 	"virtlvm/internal/disk/storage"
 )
 
-// Version is the format of the manifests that this release reads and writes.
-const Version = 1
+// Version is the format of the manifests that this release writes. It reads all earlier ones.
+const Version = 2
 
 const maxVirtualSize = 1 << 61
 
@@ -33,21 +33,31 @@ type Manifest struct {
 	Disks      []Disk           `json:"disks"`
 	Definition Checksum         `json:"definition"`
 	State      map[string]State `json:"state,omitempty"` // by gueststate.Location.Name
+	// Excluded lists the targets of the disks that were left out on request.
+	Excluded []string `json:"excluded,omitempty"`
+	// Policy and Due identify the scheduled run that created it.
+	Policy string    `json:"policy,omitempty"`
+	Due    time.Time `json:"due,omitzero"`
 	// SHA256 is the checksum of the manifest's file with this value empty.
 	SHA256 string `json:"manifest_sha256"`
+
+	// retired is set once a merge may have written to its images. They then serve only as backing images.
+	retired bool
 }
 
 // Checksum identifies the content of a file.
 type Checksum struct {
 	Size   int64  `json:"size"`
-	SHA256 string `json:"sha256"`
+	SHA256 string `json:"sha256,omitempty"`
+	// Blocks takes the place of SHA256 for an image. It is the SHA-256 of the file with its sums.
+	Blocks string `json:"blocks,omitempty"`
 }
 
 // Disk describes the image of one disk.
 type Disk struct {
 	Target      string         `json:"target"`
 	Source      string         `json:"source"` // "vg/lv" or a path
-	Format      string         `json:"format"` // of the source; the image is always qcow2
+	Format      string         `json:"format"` // of the source before any snapshot; the image is always qcow2
 	Thin        bool           `json:"thin,omitempty"`
 	VirtualSize int64          `json:"virtual_size"`
 	Encryption  api.Encryption `json:"encryption,omitzero"`
@@ -57,8 +67,21 @@ type Disk struct {
 	Layers      []string       `json:"layers,omitempty"` // names of the images in the source's chain
 	Keys        string         `json:"keys,omitempty"`   // digest of the source's LUKS header
 	Checksum
-	// Merged is the full image that is about to replace the increment. The image's header shows whether it has.
-	Merged Checksum `json:"merged,omitzero"`
+	// Merged is the image that is about to replace the increment. The image's header shows whether it has.
+	Merged Merged `json:"merged,omitzero"`
+}
+
+// Merged describes the image of a parent into which an increment was merged.
+type Merged struct {
+	Checksum
+	Parent string `json:"parent,omitempty"`
+}
+
+func (d Disk) afterMerge() Disk {
+	if d.Checksum, d.Parent, d.Merged = d.Merged.Checksum, d.Merged.Parent, (Merged{}); d.Parent == "" {
+		d.Reason = "earlier backups were merged into it"
+	}
+	return d
 }
 
 // State describes the archive of a gueststate.Item.
@@ -76,6 +99,20 @@ func (m Manifest) Disk(target string) (Disk, bool) {
 		return m.Disks[i], true
 	}
 	return Disk{}, false
+}
+
+// with returns a copy in which a disk is replaced.
+func (m Manifest) with(d Disk) Manifest {
+	m.Disks = slices.Clone(m.Disks)
+	m.Disks[slices.IndexFunc(m.Disks, func(old Disk) bool { return old.Target == d.Target })] = d
+	return m
+}
+
+func (m Manifest) fileName() string {
+	if m.retired {
+		return m.ID + retiredSuffix
+	}
+	return m.ID + manifestSuffix
 }
 
 // attachments returns the files other than images by name.
@@ -104,6 +141,8 @@ func (m Manifest) validate() error {
 			return fmt.Errorf("invalid or repeated disk %q", d.Target)
 		case d.Parent != "" && (!validID(d.Parent) || d.Parent >= m.ID):
 			return fmt.Errorf("the parent %q of disk %s is not an earlier backup", d.Parent, d.Target)
+		case d.Size < 0 || d.Blocks != "" && idOf(sumsName(m.ID, d.Target, d.Checksum)) != m.ID:
+			return fmt.Errorf("invalid checksum of disk %s", d.Target)
 		case d.VirtualSize <= 0 || d.VirtualSize > maxVirtualSize || d.Format != storage.Raw && d.Format != storage.Qcow2:
 			return fmt.Errorf("invalid size or format of disk %s", d.Target)
 		}

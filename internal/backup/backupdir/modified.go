@@ -1,25 +1,32 @@
 package backupdir
 
-import (
-	"cmp"
-	"context"
-)
+import "context"
 
-// VerifyModified verifies the checksums of a backup if an image that it depends on is newer than its manifest. It is
-// meant for jobs.
-func (r Repo) VerifyModified(ctx context.Context, id string) error {
-	manifest, statErr := r.stat(ctx, id+manifestSuffix)
-	b, err := r.Checker(Headers).Open(ctx, id)
-	if err = cmp.Or(statErr, err); err != nil {
-		return err
-	}
-	for _, chain := range b.Chains {
-		for _, image := range chain.Images {
-			if image.File.Modified >= manifest.Modified {
-				_, err := r.Checker(Contents).Open(ctx, id)
-				return err
-			}
+// VerifyModified verifies those images of a backup that may have been modified. It is meant for jobs.
+func (r Repo) VerifyModified(ctx context.Context, b Backup) error {
+	for _, l := range r.modified(ctx, b, memo[int64]{}) {
+		if err := r.verifyImage(ctx, l); err != nil {
+			return err
 		}
 	}
 	return nil
+}
+
+// modified returns the images that are marked as damaged, or no older than every manifest of their chain from theirs
+// onwards. Whoever wrote one of those had verified the images that were modified until then.
+func (r Repo) modified(ctx context.Context, b Backup, times memo[int64]) (all []Link) {
+	for _, chain := range b.Chains {
+		var checked int64
+		for _, l := range chain.Images {
+			written, _ := times.get(l.ID, func() (int64, error) { // 0 for a retired backup
+				f, err := r.stat(ctx, l.ID+manifestSuffix)
+				return f.Modified, err
+			})
+			_, unmarked := r.stat(ctx, l.name()+damagedSuffix)
+			if checked = max(checked, written); l.File.Modified >= checked || unmarked == nil {
+				all = append(all, l)
+			}
+		}
+	}
+	return all
 }

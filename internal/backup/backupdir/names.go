@@ -11,13 +11,16 @@ import (
 const (
 	idTime         = "20060102T150405Z"
 	manifestSuffix = ".manifest.json"
+	retiredSuffix  = ".retired.json"
+	sumsSuffix     = ".sums"
+	damagedSuffix  = ".damaged"
 	tempSuffix     = ".tmp"
 	lockName       = ".lock"
 )
 
 // fileName matches every file that a backup can have, and captures its ID. The targets are those of libvirt's schema.
-var fileName = regexp.MustCompile(`^(\d{8}T\d{6}Z-[0-9a-f]{6})\.(?:manifest\.json|xml|` +
-	`(?:(?:fd|hd|sd|vd|xvd|ubd|nvme)\w+|nvram)\.qcow2|(?:nvram|varstore|pstore|tpm)\.tar\.gz)(?:\.tmp)?$`)
+var fileName = regexp.MustCompile(`^(\d{8}T\d{6}Z-[0-9a-f]{6})\.(?:(?:manifest|retired)\.json|xml|` +
+	`(?:(?:fd|hd|sd|vd|xvd|ubd|nvme)\w+|nvram)\.(?:qcow2|qcow2\.damaged|[0-9a-f]{16}\.sums)|(?:nvram|varstore|pstore|tpm)\.tar\.gz)(?:\.tmp)?$`)
 
 // idOf returns the backup that a file belongs to, or "".
 func idOf(name string) string {
@@ -31,6 +34,11 @@ func validID(id string) bool { return id != "" && idOf(id+manifestSuffix) == id 
 
 // ImageName returns the name of a disk's image, which is also the backing file name in the next increment.
 func ImageName(id, target string) string { return id + "." + target + ".qcow2" }
+
+// sumsName depends on the content, so that the sums before and after a merge can exist together.
+func sumsName(id, target string, c Checksum) string {
+	return fmt.Sprintf("%s.%s.%.16s%s", id, target, c.Blocks, sumsSuffix)
+}
 
 func definitionName(id string) string { return id + ".xml" }
 

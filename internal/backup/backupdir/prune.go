@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"maps"
 	"slices"
 	"strings"
 	"time"
@@ -14,14 +15,6 @@ import (
 // abandonedAfter is the idle time after which the latest uncommitted backup no longer counts as in progress.
 const abandonedAfter = 24 * time.Hour
 
-// Retention selects the backups that Prune keeps.
-type Retention struct {
-	Keep    int  `json:"keep"` // number of intact backups
-	NoMerge bool `json:"no_merge,omitempty"`
-	// UUID, if set, spares the backups of other guests, which an earlier release may have put in the same directory.
-	UUID string `json:"uuid,omitempty"`
-}
-
 // Prune removes old and abandoned backups. Every backup that has a manifest remains restorable at each step. The
 // latest one is always kept, so a backup in progress never loses its parent.
 func (r Repo) Prune(ctx context.Context, policy Retention, reader Reader, now time.Time) (result api.BackupPruneResult, err error) {
@@ -30,96 +23,99 @@ func (r Repo) Prune(ctx context.Context, policy Retention, reader Reader, now ti
 		return result, err
 	}
 	defer unlock()
-	ids, err := r.IDs(ctx)
+	s, err := r.verifiedSelection(ctx, policy)
 	if err != nil {
 		return result, err
 	}
-	others := map[string]bool{}
-	for _, id := range ids {
-		m, err := r.Load(ctx, id)
-		others[id] = err == nil && policy.UUID != "" && m.UUID != policy.UUID
-	}
-	other := func(id string) bool { return others[id] }
-	ids = slices.DeleteFunc(ids, other)
 	before := r.usage(ctx)
-	oldest, damaged, unusable := r.retain(ctx, ids, policy.Keep)
-	err = r.sweep(ctx, oldest, other, now) // first, to free space for the merge
-	if err == nil && oldest != "" && !policy.NoMerge {
-		err = cmp.Or(r.detach(ctx, reader, oldest), r.sweep(ctx, oldest, other, now))
+	for _, p := range policy.Released {
+		err = cmp.Or(err, r.Unpin(ctx, p))
+	}
+	if err = cmp.Or(err, r.sweep(ctx, s, now)); err == nil && len(s.merges()) > 0 { // the sweep frees space for the merges
+		err = cmp.Or(r.mergeAll(ctx, reader, s.merges()), r.sweep(ctx, s, now))
 	}
 	left, listErr := r.IDs(ctx)
-	left = slices.DeleteFunc(left, other)
-	result = api.BackupPruneResult{Removed: len(ids) - len(left), Kept: len(left), Freed: max(0, before-r.usage(ctx))}
-	if damaged > 0 {
-		result.Notes = append(result.Notes, fmt.Sprintf("damaged backups that were kept and not counted: %d (see 'virtlvm backup verify')", damaged))
-	}
-	if older := slices.Index(left, oldest); older > 0 {
-		result.Notes = append(result.Notes, fmt.Sprintf("older backups that are still needed or have an unreadable manifest: %d", older))
-	}
+	result, unusable := s.result(left)
+	result.Freed = max(0, before-r.usage(ctx))
 	return result, cmp.Or(ctx.Err(), err, listErr, unusable)
 }
 
-// retain returns the oldest backup to keep, or "" for all, and the number of later ones that are damaged. unusable is
-// set if the latest one is.
-func (r Repo) retain(ctx context.Context, ids []string, keep int) (oldest string, damaged int, unusable error) {
-	if len(ids) <= keep {
-		return "", 0, nil
-	}
-	checker := r.Checker(Contents)
-	for i, id := range slices.Backward(ids) {
-		if _, err := checker.Open(ctx, id); err != nil {
-			if damaged++; i == len(ids)-1 {
-				unusable = fmt.Errorf("the latest backup is unusable: %w; run 'virtlvm backup create --full'", err)
-			}
-		} else if keep--; keep == 0 {
-			return id, damaged, unusable
+// verifiedSelection selects until it has verified all that the selection relies on, because damaged backups do not count.
+func (r Repo) verifiedSelection(ctx context.Context, policy Retention) (selection, error) {
+	for checker := r.Checker(Headers); ; {
+		s, err := checker.selectBackups(ctx, policy)
+		if err != nil {
+			return s, err
+		}
+		verified := len(checker.thorough)
+		for _, name := range s.toVerify(ctx) {
+			checker.thorough[name] = true
+		}
+		if len(checker.thorough) == verified {
+			return s, nil
 		}
 	}
-	return "", damaged, unusable
 }
 
-// detach makes a verified backup independent of earlier ones.
-func (r Repo) detach(ctx context.Context, reader Reader, id string) error {
-	b, err := r.Checker(Headers).Open(ctx, id)
-	for i, d := range b.Disks {
-		if err == nil && d.Parent != "" {
-			err = r.merge(ctx, reader, b, i)
+// result counts the backups. unusable is set if the latest one is.
+func (s selection) result(left []string) (result api.BackupPruneResult, unusable error) {
+	damaged := 0
+	for i, b := range s.all {
+		if !slices.Contains(left, b.ID) {
+			result.Removed++
+		} else if result.Kept++; s.damage[b.ID] != nil {
+			if damaged++; i == len(s.all)-1 {
+				unusable = fmt.Errorf("the latest backup is unusable: %w; run 'virtlvm backup create --full'", s.damage[b.ID])
+			}
 		}
 	}
-	if err != nil {
-		return fmt.Errorf("cannot merge earlier backups into %s, so they were kept: %w; correct that, or start a new chain with 'virtlvm backup create --full'", id, err)
+	if damaged > 0 {
+		result.Notes = append(result.Notes, fmt.Sprintf("damaged backups that were kept and not counted: %d (see 'virtlvm backup verify')", damaged))
+	}
+	if needed := result.Kept - len(s.wanted) - damaged; needed > 0 {
+		result.Notes = append(result.Notes, fmt.Sprintf("older backups that are still needed: %d (see --plan)", needed))
+	}
+	return result, unusable
+}
+
+func (r Repo) mergeAll(ctx context.Context, reader Reader, increments []Link) error {
+	for _, l := range increments {
+		if err := r.merge(ctx, reader, l.ID, l.Target); err != nil {
+			return fmt.Errorf("cannot merge earlier backups into %s, so their files were kept: %w; correct that, or start a new chain with 'virtlvm backup create --full'", l.ID, err)
+		}
 	}
 	return nil
 }
 
-// sweep removes what the backups from oldest onwards do not need. It removes increments before their parents.
-func (r Repo) sweep(ctx context.Context, oldest string, spared func(id string) bool, now time.Time) error {
+// sweep removes what the backups that stay do not need. It removes increments before their parents.
+func (r Repo) sweep(ctx context.Context, s selection, now time.Time) error {
 	names, err := r.files(ctx)
 	if err != nil {
 		return err
 	}
-	var ids []string
+	files := map[string][]string{}
 	for _, name := range names {
-		ids = append(ids, idOf(name))
+		files[idOf(name)] = append(files[idOf(name)], name)
 	}
 	needed, overtaken := map[string]bool{}, false
-	for _, id := range slices.Backward(slices.DeleteFunc(slices.Compact(ids), spared)) {
-		files := slices.DeleteFunc(slices.Clone(names), func(name string) bool { return !strings.HasPrefix(name, id) })
-		m, unreadable := r.Load(ctx, id)
-		switch kept := needed[id] || id >= oldest; {
-		case notFound(unreadable) && !needed[id]:
-			if overtaken || r.idle(ctx, files, now) {
+	for _, id := range slices.Backward(slices.Sorted(maps.Keys(files))) {
+		m, unreadable := r.loadAny(ctx, id)
+		damage, selected := s.damage[id]
+		switch kept := needed[id] || s.stays[id] != "" || unreadable == nil && !selected && !m.retired; {
+		case notFound(unreadable) && !kept:
+			if overtaken || r.idle(ctx, files[id], now) {
 				err = r.Abort(ctx, id)
 			}
-		case unreadable != nil && kept: // it may depend on any earlier backup
+		case unreadable != nil && (needed[id] || damage == nil && !notFound(unreadable) && kept): // it may depend on any earlier backup
 			return ctx.Err()
+		case unreadable != nil:
 		case kept:
-			overtaken, err = true, r.removeTemporary(ctx, files)
+			overtaken, err = true, r.removeObsolete(ctx, m, files[id])
 			for _, d := range m.Disks {
 				needed[d.Parent] = true
 			}
-		case unreadable == nil:
-			err = r.discard(ctx, id)
+		default:
+			err = r.discard(ctx, m)
 		}
 		if err != nil {
 			return err
@@ -128,20 +124,22 @@ func (r Repo) sweep(ctx context.Context, oldest string, spared func(id string) b
 	return nil
 }
 
-func (r Repo) discard(ctx context.Context, id string) error {
+func (r Repo) discard(ctx context.Context, m Manifest) error {
 	// The first flush covers the rename of a merge that was interrupted.
 	if err := r.FS.SyncDirectory(ctx, r.Path); err != nil {
 		return err
 	}
-	if err := cmp.Or(r.remove(ctx, id+manifestSuffix), r.FS.SyncDirectory(ctx, r.Path)); err != nil {
+	if err := cmp.Or(r.remove(ctx, m.fileName()), r.FS.SyncDirectory(ctx, r.Path)); err != nil {
 		return err
 	}
-	return r.Abort(ctx, id)
+	return r.Abort(ctx, m.ID)
 }
 
-func (r Repo) removeTemporary(ctx context.Context, names []string) (err error) {
+// removeObsolete removes the temporary files of a backup, and the sums of its earlier images.
+func (r Repo) removeObsolete(ctx context.Context, m Manifest, names []string) (err error) {
 	for _, name := range names {
-		if strings.HasSuffix(name, tempSuffix) {
+		current := slices.ContainsFunc(m.Disks, func(d Disk) bool { return name == sumsName(m.ID, d.Target, d.Checksum) })
+		if strings.HasSuffix(name, tempSuffix) || strings.HasSuffix(name, sumsSuffix) && !current {
 			err = cmp.Or(err, r.remove(ctx, name))
 		}
 	}

@@ -6,7 +6,9 @@ import (
 	"context"
 	"fmt"
 	"path/filepath"
+	"slices"
 	"strings"
+	"time"
 
 	"virtlvm/internal/api"
 	"virtlvm/internal/disk/hostfile"
@@ -80,35 +82,64 @@ func (r Repo) IDs(ctx context.Context) (ids []string, err error) {
 
 // Load reads a manifest. The error has api.KindNotFound if the backup does not exist.
 func (r Repo) Load(ctx context.Context, id string) (Manifest, error) {
+	return r.load(ctx, id, manifestSuffix)
+}
+
+// loadAny also finds a retired backup.
+func (r Repo) loadAny(ctx context.Context, id string) (Manifest, error) {
+	m, missing := r.Load(ctx, id)
+	if notFound(missing) {
+		if m, err := r.load(ctx, id, retiredSuffix); !notFound(err) {
+			return m, err
+		}
+	}
+	return m, missing
+}
+
+func (r Repo) load(ctx context.Context, id, suffix string) (Manifest, error) {
 	if !validID(id) {
 		return Manifest{}, refuse("invalid backup ID %q; see 'virtlvm backup list'", id)
 	}
-	data, err := r.read(ctx, id+manifestSuffix, maxManifest)
+	data, err := r.read(ctx, id+suffix, maxManifest)
 	if err != nil {
 		return Manifest{}, err
 	}
 	m, err := decode(id, data)
-	if err != nil {
-		return Manifest{}, refuse("cannot use %s: %v", r.path(id+manifestSuffix), err)
+	if err == nil {
+		m.retired, err = suffix == retiredSuffix, r.resolveMerges(ctx, m)
 	}
-	for i, d := range m.Disks {
-		if d.Merged == (Checksum{}) {
-			continue
-		}
-		image, err := r.inspect(ctx, ImageName(id, d.Target))
-		if err != nil {
-			return Manifest{}, refuse("%v", err)
-		}
-		if m.Disks[i].Merged = (Checksum{}); image.Header.Backing == "" {
-			m.Disks[i] = d.afterMerge()
-		}
+	if err != nil {
+		return Manifest{}, refuse("cannot use %s: %v", r.path(id+suffix), err)
 	}
 	return m, nil
 }
 
-func (d Disk) afterMerge() Disk {
-	d.Checksum, d.Merged, d.Parent, d.Reason = d.Merged, Checksum{}, "", "earlier backups were merged into it"
-	return d
+// resolveMerges determines which image a disk has after an interrupted merge.
+func (r Repo) resolveMerges(ctx context.Context, m Manifest) error {
+	for i, d := range m.Disks {
+		if d.Merged == (Merged{}) {
+			continue
+		}
+		image, err := r.inspect(ctx, ImageName(m.ID, d.Target))
+		if err != nil {
+			return err
+		}
+		if m.Disks[i].Merged = (Merged{}); image.Header.Backing != ImageName(d.Parent, d.Target) {
+			m.Disks[i] = d.afterMerge()
+		}
+	}
+	return m.validate()
+}
+
+// Scheduled returns the backup of a policy's run, if that is the policy's latest one.
+func (r Repo) Scheduled(ctx context.Context, policy string, due time.Time) (_ Manifest, found bool, _ error) {
+	ids, err := r.IDs(ctx)
+	for _, id := range slices.Backward(ids) {
+		if m, err := r.Load(ctx, id); m.Policy == policy || api.KindOf(err) == api.KindUnknown {
+			return m, m.Due.Equal(due), err
+		}
+	}
+	return Manifest{}, false, err
 }
 
 // Guest returns the verified definition and state of a backup.
@@ -131,7 +162,7 @@ func (r Repo) Guest(ctx context.Context, m Manifest) (definition []byte, state g
 
 // View describes a backup for the API.
 func (r Repo) View(m Manifest) api.Backup {
-	b := api.Backup{ID: m.ID, Guest: m.Guest, UUID: m.UUID, Created: m.Created, Host: m.Host, Type: api.BackupFull}
+	b := api.Backup{ID: m.ID, Guest: m.Guest, UUID: m.UUID, Created: m.Created, Host: m.Host, Type: api.BackupFull, Policy: m.Policy, Excluded: m.Excluded}
 	for _, d := range m.Disks {
 		if b.Size += d.Size; d.Parent != "" {
 			b.Type = api.BackupIncremental

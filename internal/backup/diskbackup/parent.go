@@ -15,7 +15,7 @@ import (
 const lostBitmap = "the dirty bitmap of the previous backup is missing or invalid, as after a crash, revert or restore"
 
 // parent returns the backup that increments can be based on, or why there is none.
-func (j Job) parent(ctx context.Context) (parent *backupdir.Manifest, why string, err error) {
+func (j Job) parent(ctx context.Context) (parent *backupdir.Backup, why string, err error) {
 	if j.Full {
 		return nil, "a full backup was requested", nil
 	}
@@ -23,7 +23,7 @@ func (j Job) parent(ctx context.Context) (parent *backupdir.Manifest, why string
 	if _, parent, why, err = j.repo().Next(ctx, j.Manifest.UUID, j.Manifest.Created); parent == nil || err != nil {
 		return nil, why, err
 	}
-	if err := j.repo().VerifyModified(ctx, parent.ID); err != nil {
+	if err := j.repo().VerifyModified(ctx, *parent); err != nil {
 		return nil, fmt.Sprintf("the previous backup is unusable: %v", err), ctx.Err()
 	}
 	return parent, "", nil
@@ -42,14 +42,14 @@ func (j Job) inspect(ctx context.Context, d *disk) error {
 }
 
 // selectParent makes the backup of a disk incremental, or records why it is not.
-func (j Job) selectParent(ctx context.Context, d *disk, parent *backupdir.Manifest, why string) error {
+func (j Job) selectParent(ctx context.Context, d *disk, parent *backupdir.Backup, why string) error {
 	if d.untracked() == "" {
 		d.Bitmap = bitmapName(j.Manifest.ID, d.Target)
 	}
 	if d.Reason = cmp.Or(d.untracked(), why); d.Reason != "" {
 		return nil
 	}
-	base, _ := parent.Disk(d.Target)
+	base := parent.Chain(d.Target)
 	if d.Reason = d.mismatch(base); d.Reason != "" {
 		return nil
 	}
@@ -61,7 +61,7 @@ func (j Job) selectParent(ctx context.Context, d *disk, parent *backupdir.Manife
 		}
 		d.found[0][name] = valid
 	}
-	if d.depth, d.Reason = d.span(name, base); d.Reason == "" {
+	if d.depth, d.Reason = d.span(name, base.Disk); d.Reason == "" {
 		d.Parent, d.since = parent.ID, name
 	}
 	return nil
@@ -83,10 +83,12 @@ func (d *disk) untracked() string {
 }
 
 // mismatch returns why an image cannot be the base of an increment, or "".
-func (d *disk) mismatch(base backupdir.Disk) string {
+func (d *disk) mismatch(base backupdir.Chain) string {
 	switch {
 	case base.Target == "":
 		return "the disk is not in the previous backup"
+	case len(base.Images) >= backupdir.MaxDepth:
+		return fmt.Sprintf("the chain has reached the limit of %d backups", backupdir.MaxDepth)
 	case base.Bitmap == "":
 		return "the disk had no dirty bitmap at the previous backup"
 	case base.VirtualSize > d.VirtualSize:

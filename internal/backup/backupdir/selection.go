@@ -1,0 +1,174 @@
+package backupdir
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"virtlvm/internal/api"
+	"virtlvm/internal/backup/retention"
+)
+
+// Retention selects the backups that Prune keeps.
+type Retention struct {
+	api.Retention
+	Keep    int  `json:"keep,omitempty"` // the same as Last
+	NoMerge bool `json:"no_merge,omitempty"`
+	// TimeZone is where days begin; by default, that of this host.
+	TimeZone string `json:"time_zone,omitempty"`
+	// UUID, if set, spares the backups of other guests, which an earlier release may have put in the same directory.
+	UUID string `json:"uuid,omitempty"`
+	// Released are the pins whose volumes no longer need them.
+	Released []Pin `json:"released,omitempty"`
+}
+
+// selection is the outcome of a Retention, as far as a Checker knows the backups to be intact.
+type selection struct {
+	checker Checker
+	all     []Backup          // of the guest, oldest first
+	damage  map[string]error  // by ID
+	wanted  []Backup          // by a rule
+	stays   map[string]string // the reasons, by ID
+	frozen  map[string]bool   // these stay together with all that they depend on
+}
+
+func (c Checker) selectBackups(ctx context.Context, policy Retention) (s selection, _ error) {
+	s = selection{checker: c, damage: map[string]error{}, stays: map[string]string{}, frozen: map[string]bool{}}
+	ids, err := c.repo.IDs(ctx)
+	pins, pinErr := c.repo.Pins(ctx)
+	if err := cmp.Or(err, pinErr); err != nil {
+		return s, err
+	}
+	for _, id := range ids {
+		b, err := c.Open(ctx, id)
+		switch b.ID = id; {
+		case api.KindOf(err) == api.KindUnknown || ctx.Err() != nil:
+			return s, cmp.Or(ctx.Err(), err)
+		case b.Version > 0 && policy.UUID != "" && b.UUID != policy.UUID:
+			s.freeze(ctx, id, "it belongs to another guest")
+		default:
+			s.all, s.damage[id] = append(s.all, b), err
+		}
+	}
+	if err := s.applyRules(ctx, policy); err != nil {
+		return s, err
+	}
+	for _, p := range pins {
+		if !slices.Contains(policy.Released, p) {
+			s.freeze(ctx, p.ID, "a guest was started from it and is still being restored ("+p.name()+")")
+		}
+	}
+	s.freezeBranches(ctx)
+	return s, nil
+}
+
+func (s *selection) applyRules(ctx context.Context, policy Retention) error {
+	zone, err := time.LoadLocation(cmp.Or(policy.TimeZone, "Local"))
+	if policy.Last = cmp.Or(policy.Last, policy.Keep); err != nil || policy.Retention == (api.Retention{}) {
+		return refuse("cannot select backups: no rule is specified, or the time zone %q is unknown", policy.TimeZone)
+	}
+	intact := slices.DeleteFunc(slices.Clone(s.all), func(b Backup) bool { return s.damage[b.ID] != nil })
+	var times []time.Time
+	for _, b := range intact {
+		times = append(times, b.Created.In(zone))
+	}
+	reasons, satisfied := retention.Apply(policy.Retention, times)
+	for i, b := range intact {
+		if reasons[i] != nil {
+			s.wanted, s.stays[b.ID] = append(s.wanted, b), strings.Join(reasons[i], ", ")
+		}
+	}
+	var unreadable string
+	for _, b := range slices.Backward(s.all) {
+		switch recent := !satisfied || b.ID > s.wanted[0].ID; {
+		case s.damage[b.ID] != nil && (recent || b.Version == 0):
+			if s.freeze(ctx, b.ID, "not counted: "+s.damage[b.ID].Error()); recent && b.Version == 0 {
+				unreadable = b.ID
+			}
+		case unreadable != "":
+			s.freeze(ctx, b.ID, fmt.Sprintf("backup %s, whose manifest is unreadable, may depend on it", unreadable))
+		case policy.NoMerge && s.stays[b.ID] != "":
+			s.freeze(ctx, b.ID, "")
+		}
+	}
+	return nil
+}
+
+// freeze keeps a backup, and those that it depends on, as they are.
+func (s selection) freeze(ctx context.Context, id, why string) {
+	if id == "" || s.frozen[id] {
+		return
+	}
+	s.frozen[id], s.stays[id] = true, cmp.Or(s.stays[id], why)
+	m, _ := s.checker.load(ctx, id) // applyRules handles an unreadable one
+	for _, d := range m.Disks {
+		s.freeze(ctx, d.Parent, "backup "+id+" depends on it")
+	}
+}
+
+// freezeBranches keeps an image with two increments, which can result from combining copies of a directory.
+func (s selection) freezeBranches(ctx context.Context) {
+	child := map[string]string{}
+	for _, l := range s.merges() {
+		base := ImageName(l.Parent, l.Target)
+		if child[base] = cmp.Or(child[base], l.ID); child[base] != l.ID {
+			s.freeze(ctx, l.Parent, "several backups depend on it")
+		}
+	}
+}
+
+// merges returns the increments to merge with their parents, in order.
+func (s selection) merges() (all []Link) {
+	for _, b := range s.wanted {
+		for _, c := range b.Chains {
+			n := slices.IndexFunc(c.Images, func(l Link) bool { return l.Parent == "" || s.stays[l.Parent] != "" })
+			all = append(all, c.Images[:n]...)
+		}
+	}
+	slices.SortStableFunc(all, func(a, b Link) int { return cmp.Compare(a.ID, b.ID) })
+	return all
+}
+
+// toVerify names the files that must be intact before anything is removed: the increments to merge, modified images, and
+// the chains that take the place of an independent one.
+func (s selection) toVerify(ctx context.Context) (names []string) {
+	links, merged := s.merges(), map[string]bool{}
+	for _, l := range links {
+		merged[ImageName(l.Parent, l.Target)] = true
+	}
+	if len(links) == 0 && !slices.ContainsFunc(s.all, func(b Backup) bool { return s.stays[b.ID] == "" }) {
+		return nil
+	}
+	dropped, times := map[string]bool{}, memo[int64]{} // dropped has the targets of the images that are simply removed
+	for i, b := range s.all {
+		for _, c := range b.Chains {
+			if s.stays[b.ID] == "" {
+				dropped[c.Target] = dropped[c.Target] || !merged[ImageName(b.ID, c.Target)]
+			} else if dropped[c.Target] {
+				links = append(links, c.Images...)
+			}
+		}
+		if i+1 == len(s.all) || slices.ContainsFunc(s.all[i+1].Disks, func(d Disk) bool { return d.Parent != b.ID }) { // a chain ends
+			links = append(links, s.checker.repo.modified(ctx, b, times)...)
+		}
+		for name := range b.attachments() {
+			names = append(names, name)
+		}
+	}
+	for _, l := range links {
+		names = append(names, l.name())
+	}
+	return names
+}
+
+// PlanPrune returns what Prune would do if it found no further damage.
+func (r Repo) PlanPrune(ctx context.Context, policy Retention) (plan []api.PlannedBackup, _ error) {
+	s, err := r.Checker(Headers).selectBackups(ctx, policy)
+	for _, b := range s.all {
+		plan = append(plan, api.PlannedBackup{ID: b.ID, Created: b.Created, Keep: s.stays[b.ID] != "", Reason: s.stays[b.ID]})
+	}
+	return plan, err
+}
