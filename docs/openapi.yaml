@@ -284,6 +284,30 @@ paths:
           content:
             application/json: {schema: {type: array, items: {$ref: "#/components/schemas/GuestAddress"}}}
         default: {$ref: "#/components/responses/Failure"}
+  /v1/backup/policies:
+    get:
+      operationId: listBackupPolicies
+      tags: [guest]
+      summary: List the backup policies
+      x-access: read
+      responses:
+        "200":
+          description: The policies, by name.
+          content:
+            application/json: {schema: {type: array, items: {$ref: "#/components/schemas/BackupPolicy"}}}
+        default: {$ref: "#/components/responses/Failure"}
+  /v1/backup/status:
+    get:
+      operationId: listBackupStatus
+      tags: [guest]
+      summary: List the state of the scheduled backups of all guests
+      x-access: read
+      responses:
+        "200":
+          description: One entry for each guest and policy, and one for each guest without a policy.
+          content:
+            application/json: {schema: {type: array, items: {$ref: "#/components/schemas/BackupStatus"}}}
+        default: {$ref: "#/components/responses/Failure"}
   /v1/snapshots:
     get:
       operationId: listSnapshots
@@ -655,12 +679,19 @@ components:
         disks:
           type: array
           items: {$ref: '#/components/schemas/BackupDisk'}
+        excluded:
+          description: Excluded lists the targets of the disks that were left out on request.
+          type: array
+          items: {type: string}
         guest:
           description: its name at that time
           type: string
         host:
           type: string
         id:
+          type: string
+        policy:
+          description: that created it
           type: string
         problem:
           description: why it cannot be restored
@@ -685,11 +716,18 @@ components:
         dir:
           description: absolute path of the backup directory on the guest's host
           type: string
+        exclude_disks:
+          description: ExcludeDisks lists the targets of disks to leave out, in addition to those of backup.exclude.
+          type: array
+          items: {type: string}
         full:
           description: start a new chain
           type: boolean
         guest:
           type: string
+        scheduled:
+          description: Scheduled is set by a backup policy.
+          allOf: [{$ref: '#/components/schemas/ScheduledBackup'}]
     BackupCreateRequest:
       description: Submits backup.create. The type of the result is Backup.
       x-result: Backup
@@ -740,6 +778,55 @@ components:
           description: bytes
           type: integer
           format: int64
+    BackupExcludeArgs:
+      description: BackupExcludeArgs leaves disks of a guest out of all its future backups.
+      type: object
+      required: [guest, disks]
+      additionalProperties: false
+      properties:
+        disks:
+          description: targets, such as "vdb"
+          type: array
+          items: {type: string}
+        guest:
+          type: string
+        undo:
+          description: include the disks again
+          type: boolean
+    BackupExcludeRequest:
+      description: Submits backup.exclude. The type of the result is BackupExcludeResult.
+      x-result: BackupExcludeResult
+      type: object
+      required: [kind, args]
+      additionalProperties: false
+      properties:
+        args:
+          $ref: '#/components/schemas/BackupExcludeArgs'
+        executor:
+          description: Host that runs the command. By default the command type selects a suitable host, or else this one.
+          type: string
+        kind:
+          type: string
+          enum: [backup.exclude]
+        on_disconnect:
+          description: Action when the executor loses its connection to the origin or its daemon stops, one of "continue", "cancel". The default is to continue. The client's own connection has no effect.
+          type: string
+          enum: [continue, cancel]
+        timeout:
+          description: Seconds until the command is reported as overdue, at most 30 days. Expiry does not stop the command.
+          type: integer
+          format: int64
+    BackupExcludeResult:
+      description: BackupExcludeResult is the result of backup.exclude.
+      type: object
+      required: [guest]
+      properties:
+        excluded:
+          description: all disks that are left out now
+          type: array
+          items: {type: string}
+        guest:
+          type: string
     BackupList:
       description: BackupList is the result of backup.list.
       type: object
@@ -784,10 +871,174 @@ components:
           description: Seconds until the command is reported as overdue, at most 30 days. Expiry does not stop the command.
           type: integer
           format: int64
+    BackupPolicy:
+      description: BackupPolicy backs up guests on a schedule.
+      type: object
+      required: [name, guests, dir, schedule, verify, time_zone, parallel, since]
+      properties:
+        dir:
+          description: absolute path of the backup directory on every host
+          type: string
+        except:
+          description: names and shell patterns
+          type: array
+          items: {type: string}
+        guests:
+          description: names and shell patterns
+          type: array
+          items: {type: string}
+        keep_daily:
+          description: number of days with backups, of which the latest is kept
+          type: integer
+          format: int64
+        keep_last:
+          description: number of latest backups
+          type: integer
+          format: int64
+        keep_monthly:
+          description: likewise for months
+          type: integer
+          format: int64
+        keep_weekly:
+          description: likewise for ISO weeks
+          type: integer
+          format: int64
+        keep_yearly:
+          description: likewise for years
+          type: integer
+          format: int64
+        mount:
+          description: mount point that the directory must be on
+          type: string
+        name:
+          type: string
+        parallel:
+          description: a run waits while its host has this many runs of any policy
+          type: integer
+          format: int64
+        schedule:
+          description: a calendar event as in systemd.time(7), or "never"
+          type: string
+        since:
+          description: when the schedules or the selection of guests last changed
+          type: string
+          format: date-time
+        time_zone:
+          description: of the schedules and the retention periods
+          type: string
+        verify:
+          description: likewise, for the verification of all backups
+          type: string
+    BackupPolicyDeleteArgs:
+      description: BackupPolicyDeleteArgs deletes a policy, but not its backups. It requires root.
+      type: object
+      required: [name]
+      additionalProperties: false
+      properties:
+        name:
+          type: string
+    BackupPolicyDeleteRequest:
+      description: Submits backup.policy-delete. The type of the result is BackupPolicy.
+      x-result: BackupPolicy
+      type: object
+      required: [kind, args]
+      additionalProperties: false
+      properties:
+        args:
+          $ref: '#/components/schemas/BackupPolicyDeleteArgs'
+        executor:
+          description: Host that runs the command. By default the command type selects a suitable host, or else this one.
+          type: string
+        kind:
+          type: string
+          enum: [backup.policy-delete]
+        on_disconnect:
+          description: Action when the executor loses its connection to the origin or its daemon stops, one of "continue", "cancel". The default is to continue. The client's own connection has no effect.
+          type: string
+          enum: [continue, cancel]
+        timeout:
+          description: Seconds until the command is reported as overdue, at most 30 days. Expiry does not stop the command.
+          type: integer
+          format: int64
+    BackupPolicySetArgs:
+      description: BackupPolicySetArgs creates a policy, or changes the given settings of one. It requires root.
+      type: object
+      required: [name]
+      additionalProperties: false
+      properties:
+        dir:
+          description: required for a new policy
+          type: string
+        except:
+          description: names and shell patterns
+          type: array
+          items: {type: string}
+        guests:
+          description: names and shell patterns; all guests by default
+          type: array
+          items: {type: string}
+        keep_daily:
+          description: number of days
+          type: integer
+          format: int64
+        keep_last:
+          description: as for backup.prune; without any rule, all backups are kept
+          type: integer
+          format: int64
+        keep_monthly:
+          description: number of months
+          type: integer
+          format: int64
+        keep_weekly:
+          description: number of weeks
+          type: integer
+          format: int64
+        keep_yearly:
+          description: number of years
+          type: integer
+          format: int64
+        name:
+          type: string
+        parallel:
+          description: 2 by default
+          type: integer
+          format: int64
+        schedule:
+          description: '"daily" by default'
+          type: string
+        time_zone:
+          description: by default, that of the host
+          type: string
+        verify:
+          description: '"monthly" by default'
+          type: string
+    BackupPolicySetRequest:
+      description: Submits backup.policy-set. The type of the result is BackupPolicy.
+      x-result: BackupPolicy
+      type: object
+      required: [kind, args]
+      additionalProperties: false
+      properties:
+        args:
+          $ref: '#/components/schemas/BackupPolicySetArgs'
+        executor:
+          description: Host that runs the command. By default the command type selects a suitable host, or else this one.
+          type: string
+        kind:
+          type: string
+          enum: [backup.policy-set]
+        on_disconnect:
+          description: Action when the executor loses its connection to the origin or its daemon stops, one of "continue", "cancel". The default is to continue. The client's own connection has no effect.
+          type: string
+          enum: [continue, cancel]
+        timeout:
+          description: Seconds until the command is reported as overdue, at most 30 days. Expiry does not stop the command.
+          type: integer
+          format: int64
     BackupPruneArgs:
       description: BackupPruneArgs removes the old backups of a guest.
       type: object
-      required: [guest, dir, keep]
+      required: [guest, dir]
       additionalProperties: false
       properties:
         dir:
@@ -796,12 +1047,35 @@ components:
         guest:
           type: string
         keep:
-          description: number of latest backups to keep, at least 1
+          description: the same as keep_last
+          type: integer
+          format: int64
+        keep_daily:
+          description: number of days with backups, of which the latest is kept
+          type: integer
+          format: int64
+        keep_last:
+          description: number of latest backups
+          type: integer
+          format: int64
+        keep_monthly:
+          description: likewise for months
+          type: integer
+          format: int64
+        keep_weekly:
+          description: likewise for ISO weeks
+          type: integer
+          format: int64
+        keep_yearly:
+          description: likewise for years
           type: integer
           format: int64
         no_merge:
           description: keep the backups that those depend on, instead of merging them
           type: boolean
+        time_zone:
+          description: TimeZone, such as "Europe/Berlin", is where days begin; by default that of the host.
+          type: string
     BackupPruneRequest:
       description: Submits backup.prune. The type of the result is BackupPruneResult.
       x-result: BackupPruneResult
@@ -858,12 +1132,18 @@ components:
         dir:
           description: absolute path of the backup directory
           type: string
+        disk:
+          description: Disk is the target of one disk to restore to a new volume. No guest is changed or defined.
+          type: string
         guest:
           description: the guest that was backed up
           type: string
         name:
           description: name of a new guest; by default the original guest is restored
           type: string
+        start:
+          description: Start starts the guest from the backup, on thin overlays. The data is copied while the guest runs.
+          type: boolean
         thick:
           description: create fully allocated volumes
           type: boolean
@@ -907,6 +1187,10 @@ components:
         disks:
           type: array
           items: {$ref: '#/components/schemas/ClonedDisk'}
+        excluded:
+          description: Excluded lists the targets of the disks that the backup does not contain.
+          type: array
+          items: {type: string}
         guest:
           type: string
         host:
@@ -916,6 +1200,43 @@ components:
           description: Replaced lists the guest's previous volumes, which are kept.
           type: array
           items: {type: string}
+        uuid:
+          type: string
+    BackupStatus:
+      description: BackupStatus is the state of a guest under one policy, or of a guest without any.
+      type: object
+      required: [guest, uuid, state]
+      properties:
+        dir:
+          type: string
+        excluded:
+          description: targets of the disks that are left out
+          type: array
+          items: {type: string}
+        guest:
+          type: string
+        last_success:
+          type: string
+          format: date-time
+        last_verified:
+          type: string
+          format: date-time
+        next_run:
+          description: in the past while a backup is waiting or running
+          type: string
+          format: date-time
+        overdue:
+          description: also set if the state is "failed"
+          type: boolean
+        policy:
+          type: string
+        problem:
+          description: why the state is "failed" or "overdue"
+          type: string
+        state:
+          description: One of "no policy", "pending", "ok", "due", "overdue", "failed".
+          type: string
+          enum: [no policy, pending, ok, due, overdue, failed]
         uuid:
           type: string
     BackupVerifyArgs:
@@ -1133,7 +1454,9 @@ components:
           type: object
           anyOf:
             - $ref: '#/components/schemas/Backup'
+            - $ref: '#/components/schemas/BackupExcludeResult'
             - $ref: '#/components/schemas/BackupList'
+            - $ref: '#/components/schemas/BackupPolicy'
             - $ref: '#/components/schemas/BackupPruneResult'
             - $ref: '#/components/schemas/BackupRestoreResult'
             - $ref: '#/components/schemas/BackupVerifyResult'
@@ -1264,6 +1587,10 @@ components:
       type: object
       required: [kind, host, targets, volumes]
       properties:
+        backups:
+          description: Backups is present for backup.prune, oldest first.
+          type: array
+          items: {$ref: '#/components/schemas/PlannedBackup'}
         definition:
           description: Definition is the libvirt XML of the guest, for the command types that create one.
           type: string
@@ -1294,7 +1621,10 @@ components:
       description: CommandRequest submits a background command.
       oneOf:
         - $ref: '#/components/schemas/BackupCreateRequest'
+        - $ref: '#/components/schemas/BackupExcludeRequest'
         - $ref: '#/components/schemas/BackupListRequest'
+        - $ref: '#/components/schemas/BackupPolicyDeleteRequest'
+        - $ref: '#/components/schemas/BackupPolicySetRequest'
         - $ref: '#/components/schemas/BackupPruneRequest'
         - $ref: '#/components/schemas/BackupRestoreRequest'
         - $ref: '#/components/schemas/BackupVerifyRequest'
@@ -1336,7 +1666,10 @@ components:
       discriminator:
         mapping:
           backup.create: '#/components/schemas/BackupCreateRequest'
+          backup.exclude: '#/components/schemas/BackupExcludeRequest'
           backup.list: '#/components/schemas/BackupListRequest'
+          backup.policy-delete: '#/components/schemas/BackupPolicyDeleteRequest'
+          backup.policy-set: '#/components/schemas/BackupPolicySetRequest'
           backup.prune: '#/components/schemas/BackupPruneRequest'
           backup.restore: '#/components/schemas/BackupRestoreRequest'
           backup.verify: '#/components/schemas/BackupVerifyRequest'
@@ -3095,6 +3428,21 @@ components:
         ssh_dir:
           description: directory of the key and the known hosts, see virtlvm.toml(5)
           type: string
+    PlannedBackup:
+      description: PlannedBackup is what backup.prune would do with one backup.
+      type: object
+      required: [id, keep]
+      properties:
+        created:
+          type: string
+          format: date-time
+        id:
+          type: string
+        keep:
+          type: boolean
+        reason:
+          description: why it is kept
+          type: string
     PlannedGuest:
       description: PlannedGuest is what a command would do with one guest.
       type: object
@@ -3345,6 +3693,22 @@ components:
           enum: [completed, failed]
         why:
           description: reason, recorded in the journal
+          type: string
+    ScheduledBackup:
+      description: ScheduledBackup identifies a run of a policy. If the directory has its backup already, that is the result.
+      type: object
+      required: [policy, due, uuid]
+      properties:
+        due:
+          type: string
+          format: date-time
+        mount:
+          description: mount point that the directory must be on
+          type: string
+        policy:
+          type: string
+        uuid:
+          description: of the guest
           type: string
     SnapshotArgs:
       description: SnapshotArgs creates a full point-in-time copy of a volume, which a running guest may be using.

@@ -15,6 +15,9 @@ func (p *program) backupCommand() *cli.Command {
 		p.backupVerifyCommand(),
 		p.backupRestoreCommand(),
 		p.backupPruneCommand(),
+		p.backupPolicyCommand(),
+		p.backupStatusCommand(),
+		p.backupExcludeCommand(),
 	)
 }
 
@@ -52,10 +55,11 @@ func (p *program) backupCreateCommand() *cli.Command {
 		flags: backgroundFlags(
 			valueFlag("to-dir", "Backup directory `DIR`", "", "dir"),
 			boolFlag("full", "Create a full backup even if an increment is possible"),
+			&cli.StringSliceFlag{Name: "exclude-disk", Usage: "Leave out the disk `TARGET`, such as vdb; can be repeated"},
 		),
 		prepare: prepareBackupDir("to-dir"),
 		run: func(c *cli.Context, args []string) error {
-			return p.submit(c, api.KindBackupCreate, api.BackupCreateArgs{Guest: args[0], Dir: c.String("to-dir"), Full: c.Bool("full")})
+			return p.submit(c, api.KindBackupCreate, api.BackupCreateArgs{Guest: args[0], Dir: c.String("to-dir"), Full: c.Bool("full"), ExcludeDisks: listOption(c, "exclude-disk")})
 		},
 	}.command()
 }
@@ -87,6 +91,8 @@ func (p *program) backupRestoreCommand() *cli.Command {
 			"and TPM state. If GUEST still exists, it must be shut off. Its previous volumes are kept, but no guest can " +
 			"start from them.\n\n" +
 			"With --name, a new guest with its own UUID and MAC addresses is defined, and GUEST is not affected. " +
+			"With --start, the guest runs from the backup at once, and the directory must remain available until `virtlvm status` " +
+			"no longer mentions the restore. " +
 			"Only root can restore a backup.",
 		example: "virtlvm backup restore vm1 --dir /srv/backup --name vm1-test",
 		flags: backgroundFlags(
@@ -95,42 +101,34 @@ func (p *program) backupRestoreCommand() *cli.Command {
 			valueFlag("to-vg", "Create the volumes in the volume group `VG`", "that of each original"),
 			boolFlag("thin", "Create thin qcow2 volumes, whatever the originals were"),
 			boolFlag("thick", "Create fully allocated volumes, whatever the originals were"),
+			boolFlag("start", "Start the guest on thin overlays, and copy the data while it runs"),
+			valueFlag("disk", "Restore only the disk `TARGET` to a new volume, and change no guest", ""),
 			planFlag(),
 		),
 		prepare: prepareBackupDir("dir"),
 		run: func(c *cli.Context, args []string) error {
-			if c.IsSet("name") && c.String("name") == "" || len(args) > 1 && args[1] == "" {
-				return misuse(c, "NAME and BACKUP must not be empty")
+			if c.IsSet("name") && c.String("name") == "" || c.IsSet("disk") && c.String("disk") == "" || len(args) > 1 && args[1] == "" {
+				return misuse(c, "TARGET, NAME and BACKUP must not be empty")
 			}
 			return p.submit(c, api.KindBackupRestore, api.BackupRestoreArgs{
 				Guest: args[0], Dir: c.String("dir"), Backup: optional(args[1:]), Name: c.String("name"), ToVG: c.String("to-vg"),
-				Thin: c.Bool("thin"), Thick: c.Bool("thick"),
+				Thin: c.Bool("thin"), Thick: c.Bool("thick"), Start: c.Bool("start"), Disk: c.String("disk"),
 			})
 		},
 	}.command()
 }
 
-func (p *program) backupPruneCommand() *cli.Command {
+func (p *program) backupExcludeCommand() *cli.Command {
 	return spec{
-		name:    "backup prune",
-		args:    "GUEST",
-		needs:   "--dir DIR --keep N",
-		summary: "Remove old backups",
-		text: "Keeps the latest N backups that pass verification, and removes older ones and the files of interrupted " +
-			"backups. If the oldest kept backup is an increment, it is first merged into a full backup, which needs " +
-			"temporary space for one disk. The command can be interrupted at any time.",
-		example: "virtlvm backup prune vm1 --dir /srv/backup --keep 7",
-		flags: backgroundFlags(
-			backupDirFlag(),
-			&cli.IntFlag{Name: "keep", Usage: "Keep the latest `N` backups", DefaultText: "none"},
-			boolFlag("no-merge", "Rewrite no image; also keep the backups that the latest N depend on"),
-		),
-		prepare: prepareBackupDir("dir"),
+		name:    "backup exclude",
+		args:    "GUEST TARGET...",
+		summary: "Leave disks out of all backups of a guest",
+		text: "TARGET is the name of a disk in the guest's definition, such as vdb. The setting is stored on the shared storage, " +
+			"and applies to scheduled and manual backups. `virtlvm backup status` shows it.",
+		example: "virtlvm backup exclude vm1 vdb",
+		flags:   backgroundFlags(boolFlag("undo", "Include the disks again")),
 		run: func(c *cli.Context, args []string) error {
-			if c.Int("keep") < 1 {
-				return misuse(c, "--keep is required and must be at least 1")
-			}
-			return p.submit(c, api.KindBackupPrune, api.BackupPruneArgs{Guest: args[0], Dir: c.String("dir"), Keep: c.Int("keep"), NoMerge: c.Bool("no-merge")})
+			return p.submit(c, api.KindBackupExclude, api.BackupExcludeArgs{Guest: args[0], Disks: args[1:], Undo: c.Bool("undo")})
 		},
 	}.command()
 }

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"encoding/json"
+	"strings"
 	"time"
 
 	"github.com/urfave/cli/v2"
@@ -54,10 +55,7 @@ func (p *program) fetchBackups(c *cli.Context, args api.BackupListArgs) (list ap
 
 func (p *program) backups(list api.BackupList) error {
 	return p.table("GUEST|BACKUP|CREATED|TYPE|SIZE|NOTE", collect(list.Backups, func(b api.Backup) []string {
-		var created, note string
-		if !b.Created.IsZero() {
-			created = b.Created.Local().Format(time.DateTime)
-		}
+		var note string
 		if b.Problem != "" {
 			note = "unusable: " + b.Problem
 		}
@@ -66,6 +64,9 @@ func (p *program) backups(list api.BackupList) error {
 				note = d.Target + ": " + d.Reason
 			}
 		}
-		return []string{b.Guest, b.ID, created, b.Type, api.FormatSize(b.Size), note}
+		if len(b.Excluded) > 0 {
+			note = strings.TrimSpace(note + " (without " + strings.Join(b.Excluded, ", ") + ")")
+		}
+		return []string{b.Guest, b.ID, backupTime(b.Created), b.Type, api.FormatSize(b.Size), note}
 	}))
 }

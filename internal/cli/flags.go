@@ -2,6 +2,7 @@ package cli
 
 import (
 	"slices"
+	"strings"
 
 	"github.com/urfave/cli/v2"
 )
@@ -59,4 +60,15 @@ func dashed(name string) string {
 		return "-" + name
 	}
 	return "--" + name
+}
+
+// listOption returns the values of an option that can be repeated, and that takes comma-separated lists.
+func listOption(c *cli.Context, name string) []string {
+	values := []string{}
+	for value := range strings.SplitSeq(strings.Join(c.StringSlice(name), ","), ",") {
+		if value = strings.TrimSpace(value); value != "" {
+			values = append(values, value)
+		}
+	}
+	return values
 }

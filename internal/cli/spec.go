@@ -148,7 +148,7 @@ func optional(args []string) string {
 // noun groups verbs.
 func noun(name, summary string, verbs ...*cli.Command) *cli.Command {
 	return &cli.Command{
-		Name: name, Usage: summary, UsageText: "virtlvm " + name + " COMMAND [ARGUMENTS] [OPTIONS]",
+		Name: name[strings.LastIndexByte(name, ' ')+1:], Usage: summary, UsageText: "virtlvm " + name + " COMMAND [ARGUMENTS] [OPTIONS]",
 		Description: description("Run `virtlvm help "+name+" COMMAND` for details of a command.", describeCommand(nil, verbs[0]).Example),
 		Subcommands: verbs,
 		Action:      func(c *cli.Context) error { return unknownVerb(c.Command, c.Args().First()) },

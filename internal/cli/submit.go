@@ -65,6 +65,9 @@ func (p *program) submit(c *cli.Context, kind string, arguments any) error {
 
 func (p *program) plan(plan api.CommandPlan) error {
 	p.field("runs on", plan.Host)
+	if plan.Kind == api.KindBackupPrune {
+		return p.prunePlan(plan)
+	}
 	if plan.Kind == api.KindGuestDelete || plan.Kind == api.KindGuestRename {
 		return p.guestChangePlan(plan)
 	}

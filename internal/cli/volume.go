@@ -153,7 +153,12 @@ func volumeState(v api.Volume) string {
 	if t.HasTag(model.TagSuperseded) {
 		all = append(all, "superseded")
 	}
-	if _, ok := t.HasTagOf(model.TagRecord); ok {
+	if t.HasTag(model.TagRestoring) {
+		all = append(all, "restoring")
+	}
+	if owner, ok := t.HasTagOf(model.TagRecord); owner == model.ClusterRecord {
+		all = append(all, "backup policies")
+	} else if ok {
 		all = append(all, "guest record")
 	}
 	if t.Frozen() {

@@ -64,9 +64,10 @@ type Plan struct {
 	Targets []Target
 	// Record contains what the type needs later, such as a guest's UUID. Both hosts store it as Command.Plan.
 	Record json.RawMessage
-	// Volumes and Guests describe what the command would do, for --plan.
+	// Volumes, Guests and Backups describe what the command would do, for --plan.
 	Volumes []api.PlannedVolume
 	Guests  []api.PlannedGuest
+	Backups []api.PlannedBackup
 	// Definition is the XML of the guest that the command would create, for --print-xml.
 	Definition string
 	// Notes are what else --plan should show.

@@ -86,7 +86,7 @@ func (m *Manager) plan(ctx context.Context, q api.PeerPlan) (api.CommandPlan, er
 	if err != nil {
 		return api.CommandPlan{}, err
 	}
-	answer := api.CommandPlan{Kind: q.Kind, Host: m.Host, Targets: []string{}, Volumes: plan.Volumes, Guests: plan.Guests, Definition: plan.Definition, Notes: plan.Notes, Digest: plan.Digest}
+	answer := api.CommandPlan{Kind: q.Kind, Host: m.Host, Targets: []string{}, Volumes: plan.Volumes, Guests: plan.Guests, Backups: plan.Backups, Definition: plan.Definition, Notes: plan.Notes, Digest: plan.Digest}
 	for _, t := range plan.Targets {
 		answer.Targets = append(answer.Targets, t.Name)
 	}

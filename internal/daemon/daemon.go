@@ -23,6 +23,7 @@ import (
 	"virtlvm/internal/base/run"
 	"virtlvm/internal/base/version"
 	"virtlvm/internal/cluster/guestsync"
+	"virtlvm/internal/cluster/ha"
 	"virtlvm/internal/cluster/holders"
 	"virtlvm/internal/command"
 	"virtlvm/internal/command/all"
@@ -30,6 +31,7 @@ import (
 	"virtlvm/internal/command/job"
 	"virtlvm/internal/command/snapshot"
 	"virtlvm/internal/config"
+	"virtlvm/internal/daemon/autobackup"
 	"virtlvm/internal/daemon/server"
 	"virtlvm/internal/engine"
 	"virtlvm/internal/journal"
@@ -72,6 +74,8 @@ type Daemon struct {
 	peers      *peer.Peers
 	jobs       *job.Jobs
 	commands   *command.Manager
+	backups    *autobackup.Scheduler
+	supervisor *ha.Supervisor
 	looked     chan struct{} // closed when nothing of the commands runs any more
 	host       string        // this host's name among its peers
 	booted     atomic.Bool   // lockspaces are started, or were long enough ago
@@ -161,6 +165,7 @@ func (d *Daemon) start(ctx context.Context, listeners map[net.Listener]string) (
 	d.engine.Load(ctx)
 	d.jobs = d.newJobs()
 	d.commands = d.newCommands()
+	d.backups, d.supervisor = d.newScheduler(), d.newSupervisor()
 	if err := d.commands.Resume(ctx); err != nil {
 		d.log.Error("cannot read the commands; new commands are refused until the journal is readable", "err", err)
 	}
@@ -180,11 +185,11 @@ func (d *Daemon) serve(listeners map[net.Listener]string) {
 		BootID: d.parts.bootID, Handoff: peerAPI(d.engine), Locks: d.locks, Peers: d.listPeers, PeerAllowed: d.peerAllowed, PeerConns: d.peerConns,
 		Drained: d.kindDeps(d.jobs).Placement().Mark.Drained,
 		Checker: d.newChecker(false), Directory: d.guestDirectory, Cluster: d.clusterGuests, Snapshots: snapshot.Lister(d.kindDeps(d.jobs)),
-		Addresses: guest.Addresses(d.kindDeps(d.jobs)),
+		Addresses: guest.Addresses(d.kindDeps(d.jobs)), Backups: d.backups,
 	})
 	srv.HandlePeers(api.NewPeerRoute(api.RoutePeerGuestDirectory, d.localGuests))
 	srv.HandlePeers(api.NewPeerRoute(api.RoutePeerExtend, d.engine.Extender.ExtendIncoming))
-	srv.HandlePeers(append(d.registry.PeerRoutes(), d.engine.Locks.DLM.PeerRoute())...)
+	srv.HandlePeers(append(d.registry.PeerRoutes(), d.engine.Locks.DLM.PeerRoute(), d.backups.PeerRoute())...)
 	srv.HandlePeers(all.PeerRoutes(d.kindDeps(d.jobs))...)
 	for l, name := range listeners {
 		h := srv.HTTP(name == nameReadWrite)
@@ -207,7 +212,8 @@ func (d *Daemon) background(ctx context.Context) {
 	interval := d.config.Load().Reconcile.Interval
 	go d.engine.Run(ctx, interval)
 	go d.registry.Run(ctx, interval)
-	go d.supervise(ctx)
+	go d.supervisor.Run(ctx, d.registry.Interrupted)
+	go d.runBackups(ctx)
 	go d.startLockspaces(ctx)
 	go d.watchSpool(ctx)
 	go d.locks.WatchHosts(ctx)

@@ -40,6 +40,8 @@ func (d *Daemon) writeMetrics(ctx context.Context, w io.Writer) error {
 	_, unresolved, _ := d.commands.Summary(ctx)
 	s.gauge("virtlvm_problems", "Problems that `virtlvm status` shows.", float64(now.Problems+len(unresolved)+len(d.engine.Reporter.SpaceWarnings())))
 	s.space(d.engine.Reporter)
+	s.backups(d.backups.LastStatus())
+	s.restarts(d.supervisor)
 	s.gauge("virtlvm_break_glass", "1 while the hook allows every start without protection.", flag(d.settings().BreakGlass()))
 	passes := newCounter(s, "virtlvm_reconcile_passes_total", "Reconciliation passes by outcome.", "outcome")
 	for outcome, n := range now.Passes {

@@ -32,9 +32,8 @@ func (d *Daemon) newRegistry() *guestsync.Registry {
 	})
 }
 
-// supervise restarts guests automatically until ctx ends.
-func (d *Daemon) supervise(ctx context.Context) {
-	s := &ha.Supervisor{
+func (d *Daemon) newSupervisor() *ha.Supervisor {
+	return &ha.Supervisor{
 		Env: d.engine.Env, Health: d.engine.Health, Registry: d.registry, Evaluate: d.kindDeps(d.jobs).Placement().Evaluate,
 		Unable: func(ctx context.Context) error {
 			if d.hostGoesDown() {
@@ -43,7 +42,17 @@ func (d *Daemon) supervise(ctx context.Context) {
 			return d.registry.Watchdog(ctx)
 		},
 	}
-	s.Run(ctx, d.registry.Interrupted)
+}
+
+// restarts reports the automatic restarts of this host, and the state of all guests that have them enabled.
+func (s scrape) restarts(from *ha.Supervisor) {
+	total := newCounter(s, "virtlvm_ha_restarts_total", "Automatic restarts that this host has attempted, by outcome.", "outcome")
+	total.WithLabelValues("ok").Add(float64(from.Restarted.Load()))
+	total.WithLabelValues("failed").Add(float64(from.Failed.Load()))
+	states := s.gauges("virtlvm_ha_guest_state", "1 for the current state of a guest with automatic restart.", "guest", "state")
+	for guest, state := range from.States() {
+		states.WithLabelValues(validLabel(guest), state).Set(1)
+	}
 }
 
 // clusterGuests answers api.RouteClusterGuests.

@@ -21,6 +21,15 @@ tests:
       - {series: 'virtlvm_vg_low_space{instance="bad"}', values: 1x30}
       - {series: 'virtlvm_peer_errors_total{instance="good",kind="unreachable"}', values: 0x25 1x5}
       - {series: 'virtlvm_peer_errors_total{instance="bad",kind="unreachable"}', values: 0+1x30}
+      - {series: 'virtlvm_backup_overdue{instance="good",guest="a"}', values: 0x30}
+      - {series: 'virtlvm_backup_overdue{instance="good",guest="b"}', values: 1x30}
+      - {series: 'virtlvm_backup_overdue{instance="bad",guest="b"}', values: 1x30}
+      - {series: 'virtlvm_backup_failed{instance="good",guest="a"}', values: 0x25 1x5}
+      - {series: 'virtlvm_backup_failed{instance="good",guest="b"}', values: 1x30}
+      - {series: 'virtlvm_ha_guest_state{instance="good",guest="a",state="protected"}', values: 1x30}
+      - {series: 'virtlvm_ha_guest_state{instance="good",guest="b",state="failed"}', values: 1x30}
+      - {series: 'virtlvm_ha_restarts_total{instance="good",outcome="ok"}', values: 0x30}
+      - {series: 'virtlvm_ha_restarts_total{instance="bad",outcome="ok"}', values: 0x20 1x10}
     promql_expr_test:
       - expr: count by (alertname, instance) (ALERTS{alertstate="firing"})
         eval_time: 30m
@@ -34,3 +43,7 @@ tests:
           - {labels: '{alertname="VirtlvmVolumePending",instance="bad"}', value: 1}
           - {labels: '{alertname="VirtlvmLowSpace",instance="bad"}', value: 1}
           - {labels: '{alertname="VirtlvmPeerErrors",instance="bad"}', value: 1}
+          - {labels: '{alertname="VirtlvmBackupOverdue"}', value: 1}
+          - {labels: '{alertname="VirtlvmBackupFailed"}', value: 1}
+          - {labels: '{alertname="VirtlvmGuestDown"}', value: 1}
+          - {labels: '{alertname="VirtlvmGuestRestarted",instance="bad"}', value: 1}

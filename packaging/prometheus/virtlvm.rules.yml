@@ -64,3 +64,31 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} cannot reach {{ $labels.host }}"
           description: Run "virtlvm peer test".
+      # Every host reports the guests of the whole cluster, so these rules drop the instance.
+      - alert: VirtlvmBackupOverdue
+        expr: max without (instance) (virtlvm_backup_overdue) == 1
+        for: 5m
+        labels: {severity: critical}
+        annotations:
+          summary: The backup of {{ $labels.guest }} by the policy {{ $labels.policy }} is overdue
+          description: Run "virtlvm backup status".
+      - alert: VirtlvmBackupFailed
+        expr: max without (instance) (virtlvm_backup_failed) == 1
+        for: 15m
+        labels: {severity: warning}
+        annotations:
+          summary: The backup policy {{ $labels.policy }} has failed for {{ $labels.guest }}
+          description: Run "virtlvm backup status".
+      - alert: VirtlvmGuestDown
+        expr: max without (instance, state) (virtlvm_ha_guest_state{state=~"restarting|failed|blocked"}) == 1
+        for: 5m
+        labels: {severity: critical}
+        annotations:
+          summary: "{{ $labels.guest }} has failed and was not restarted"
+          description: Run "virtlvm ha status".
+      - alert: VirtlvmGuestRestarted
+        expr: increase(virtlvm_ha_restarts_total{outcome="ok"}[1h]) > 0
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} has restarted a guest after a failure"
+          description: Run "virtlvm events" and "virtlvm host list".

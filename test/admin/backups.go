@@ -9,11 +9,14 @@ import (
 
 func backupActions() map[string]action {
 	return map[string]action{
-		api.KindBackupCreate:  {5, (*administrator).createBackup},
-		api.KindBackupList:    {1, withBackup((*administrator).listBackups)},
-		api.KindBackupVerify:  {1, withBackup((*administrator).verifyBackups)},
-		api.KindBackupPrune:   {1, withBackup((*administrator).prune)},
-		api.KindBackupRestore: {2, withBackup((*administrator).restoreAny)},
+		api.KindBackupCreate:       {5, (*administrator).createBackup},
+		api.KindBackupList:         {1, withBackup((*administrator).listBackups)},
+		api.KindBackupVerify:       {1, withBackup((*administrator).verifyBackups)},
+		api.KindBackupPrune:        {1, withBackup((*administrator).prune)},
+		api.KindBackupRestore:      {2, withBackup((*administrator).restoreAny)},
+		api.KindBackupExclude:      {1, (*administrator).backUpWithoutDisk},
+		api.KindBackupPolicySet:    {1, (*administrator).setPolicy},
+		api.KindBackupPolicyDelete: {1, (*administrator).deletePolicy},
 	}
 }
 
@@ -28,11 +31,39 @@ func withBackup(run func(*administrator, *backup)) func(*administrator) {
 	}
 }
 
-// createBackup accepts a missing disk only if the result names it, or the host that could not be asked.
-func (a *administrator) createBackup() {
+const policyName = "admin"
+
+// setPolicy makes the daemons track all guests. The policy never runs, because the model could not follow its backups.
+func (a *administrator) setPolicy() {
+	a.neutral(api.KindBackupPolicySet, api.BackupPolicySetArgs{Name: policyName, Dir: a.Dir, Schedule: api.Never, Last: new(a.random.IntN(3))})
+}
+
+func (a *administrator) deletePolicy() {
+	a.neutral(api.KindBackupPolicyDelete, api.BackupPolicyDeleteArgs{Name: policyName})
+}
+
+// backUpWithoutDisk excludes a disk for one backup.
+func (a *administrator) backUpWithoutDisk() {
 	g := a.anyGuest()
+	if len(g.contents()) == 0 {
+		return
+	}
+	args := api.BackupExcludeArgs{Guest: g.name, Disks: []string{pick(a, keys(g.contents()))}}
+	if !a.neutral(api.KindBackupExclude, args) {
+		return
+	}
+	a.backUp(g)
+	if args.Undo = true; !a.neutral(api.KindBackupExclude, args) {
+		violated("a disk cannot be included again: %s of %s", args.Disks[0], g.name)
+	}
+}
+
+func (a *administrator) createBackup() { a.backUp(a.anyGuest()) }
+
+// backUp accepts a missing disk only if the result names it, or the host that could not be asked.
+func (a *administrator) backUp(g *guest) {
 	command(a, api.KindBackupCreate, api.BackupCreateArgs{Guest: g.name, Dir: a.Dir, Full: a.chance(10)}, func(r api.Backup, c api.Command) {
-		b := &backup{id: r.ID, of: g, contents: g.contents()}
+		b := &backup{id: r.ID, of: g, contents: g.contents(), partial: len(r.Excluded) > 0}
 		a.backups = append(a.backups, b)
 		if g.home == a.failed && strings.Contains(c.Outcome, a.failed) {
 			b.contents, b.restored = nil, true
@@ -98,7 +129,7 @@ func (a *administrator) prune(b *backup) {
 func (a *administrator) restoreAny(b *backup) {
 	switch {
 	case b.contents == nil:
-	case slices.Contains(a.guests, b.of) && a.chance(60):
+	case slices.Contains(a.guests, b.of) && !b.partial && a.chance(60):
 		a.stop(b.of)
 		a.restore(b, "")
 	default:

@@ -200,6 +200,7 @@ func (a *administrator) finish() {
 			violated("a backup cannot be restored: %s of %s", b.id, b.of.name)
 		}
 	}
+	a.deletePolicy()
 	for len(a.guests) > 0 {
 		a.remove(a.guests[0])
 	}

@@ -38,6 +38,7 @@ type snapshot struct {
 }
 
 type backup struct {
+	partial  bool // a disk was excluded
 	id       string
 	of       *guest
 	contents map[string]content // by target

@@ -17,8 +17,10 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"virtlvm/internal/api"
+	"virtlvm/internal/command/deps"
 	"virtlvm/internal/command/job/jobtest"
 	"virtlvm/internal/command/snapshot"
+	"virtlvm/internal/daemon/autobackup"
 	"virtlvm/test/admin"
 	"virtlvm/test/fakevirt"
 	"virtlvm/test/san"
@@ -34,7 +36,7 @@ type adminSim struct {
 	rawSizes sync.Map
 }
 
-func newAdminSim(t *testing.T, hosts []string) *adminSim {
+func newAdminSim(t *testing.T, hosts []string, adapt ...func(*Host, *deps.Deps)) *adminSim {
 	dir := t.TempDir() // commands do not accept files in /dev/shm
 	info, err := os.Stat(dir)
 	require.NoError(t, err)
@@ -55,7 +57,13 @@ func newAdminSim(t *testing.T, hosts []string) *adminSim {
 			}
 		},
 	})
-	s.rig = &rig{t: t, c: c, a: c.Hosts[hosts[0]], jobs: map[string]*jobtest.InProcess{}, kill: &killer{}, adapt: s.useQEMU}
+	s.rig = &rig{t: t, c: c, a: c.Hosts[hosts[0]], jobs: map[string]*jobtest.InProcess{}, kill: &killer{}}
+	s.adapt = func(h *Host, d *deps.Deps) {
+		s.useQEMU(h, d)
+		for _, change := range adapt {
+			change(h, d)
+		}
+	}
 	s.images = &realImages{r: s.rig}
 	c.Net = direct{c, s.routes}
 	for _, host := range hosts {
@@ -86,6 +94,7 @@ func (s *adminSim) launch(h *Host) {
 	loops, cancel := context.WithCancel(ctx)
 	go d.registry.Run(loops, time.Minute)
 	go d.supervisor.Run(loops, nil)
+	go (&autobackup.Restores{Env: d.supervisor.Env, Health: d.supervisor.Health, Deps: s.deps(h, d, s.kill)}).Run(loops)
 	s.stop[h] = func() { cancel(); m.stop() }
 }
 

@@ -3,6 +3,7 @@ package cluster
 import (
 	"context"
 	"slices"
+	"strings"
 
 	"virtlvm/internal/disk/storage"
 	"virtlvm/internal/libvirt/domain"
@@ -55,7 +56,9 @@ func (r *rig) liveLayers(h *Host, guest, target string) (layers []storage.Layer,
 		}
 	}
 	for i := range layers {
-		layers[i].Path = h.dir + layers[i].Path
+		if strings.HasPrefix(layers[i].Path, "/dev/") {
+			layers[i].Path = h.dir + layers[i].Path
+		}
 	}
 	return layers, err
 }

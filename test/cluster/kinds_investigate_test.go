@@ -45,6 +45,7 @@ func lostKinds(dir string) map[string]lostKind {
 	backups, created := new(backupCommands), new(newBackup)
 	imported := new(api.GuestImportArgs)
 	appliance := func(r *rig) { r.images, *imported = &realImages{r: r}, rawSource(r.t, "") }
+	nightly := api.BackupPolicySetArgs{Name: "nightly", Dir: dir}
 	blind := &[2]command.Outcome{notYet, notYet}
 	return map[string]lostKind{
 		"migrate":                    {api.KindGuestMigrate, migrateArgs, (*rig).startVM1, done, notDone, nil},
@@ -83,6 +84,9 @@ func lostKinds(dir string) map[string]lostKind {
 		"backup verify":              {api.KindBackupVerify, &backups.read, backups.prepare, notYet, notYet, nil},
 		"backup prune":               {api.KindBackupPrune, &backups.prune, backups.prepare, notYet, notYet, nil},
 		"backup restore":             {api.KindBackupRestore, &backups.restore, backups.prepare, done, notDone, blind},
+		"policy set":                 {api.KindBackupPolicySet, nightly, none, done, notDone, blind},
+		"policy delete":              {api.KindBackupPolicyDelete, deleteNightly, func(r *rig) { r.completes(api.KindBackupPolicySet, nightly) }, done, notDone, blind},
+		"backup exclude":             {api.KindBackupExclude, excludeVDA, none, done, notDone, blind},
 		"template":                   {api.KindVolumeTemplate, api.TemplateArgs{Volume: "vg_two/old", Format: "raw"}, full, done, notDone, nil},
 		"import":                     {api.KindVolumeImport, in, withImageFile(in), done, notDone, nil},
 		"export":                     {api.KindVolumeExport, out, withImageFile(out), notYet, notYet, nil},

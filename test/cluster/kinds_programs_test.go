@@ -35,6 +35,9 @@ type cost struct {
 // budgets are the most programs that each step of programStory may run.
 var budgets = map[string]cost{
 	"backup.create":           {2, 2, 11, 0},
+	"backup.exclude":          {4, 2, 9, 0},
+	"backup.policy-delete":    {4, 2, 13, 0},
+	"backup.policy-set":       {2, 2, 6, 0},
 	"backup.prune":            {0, 0, 2, 0},
 	"backup.restore":          {4, 3, 8, 0},
 	"guest.attach":            {6, 0, 2, 2},
@@ -235,6 +238,9 @@ func (r *programRig) programStory() {
 	r.count("backup.verify", api.BackupVerifyArgs{Dir: dir})
 	r.count("backup.prune", api.BackupPruneArgs{Guest: "vm1", Dir: dir, Keep: 1})
 	r.count("backup.restore", api.BackupRestoreArgs{Guest: "vm1", Dir: dir, Name: "restored"})
+	r.count("backup.policy-set", api.BackupPolicySetArgs{Name: "nightly", Dir: dir})
+	r.count("backup.exclude", api.BackupExcludeArgs{Guest: "vm1", Disks: []string{"vda"}, Undo: true})
+	r.count("backup.policy-delete", deleteNightly)
 	r.count("snapshot.create stopped", ofVM1("one"))
 	r.count("snapshot.revert", ofVM1("one"))
 	r.count("snapshot.repair", repairArgs)

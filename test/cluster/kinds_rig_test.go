@@ -30,6 +30,8 @@ import (
 	"virtlvm/internal/command/deps"
 	"virtlvm/internal/command/job"
 	"virtlvm/internal/command/job/jobtest"
+	"virtlvm/internal/daemon/autobackup"
+	"virtlvm/internal/disk/hostfile"
 	"virtlvm/internal/disk/qemuimg"
 	"virtlvm/internal/engine/activation"
 	"virtlvm/internal/engine/env"
@@ -88,6 +90,8 @@ type rig struct {
 	asked int
 	// managers maps a host to its latest *command.Manager.
 	managers sync.Map
+	// schedulers maps a host to its latest *autobackup.Scheduler.
+	schedulers sync.Map
 	// registry, if set, replaces the daemon's.
 	registry deps.Registry
 	// adapt, if set, changes the dependencies of the commands on a host.
@@ -171,6 +175,11 @@ func (r *rig) program(h *Host) func(context.Context, []string, io.Writer, io.Wri
 		if argv[0] == "qemu-img" && r.images != nil {
 			return r.images.exec(argv, stdout, stderr)
 		}
+		if argv[0] == "systemd-analyze" {
+			code, err := new(hostfile.FS).Run(context.Background(), nil, argv, stdout, stderr)
+			require.NoError(r.t, err)
+			return code
+		}
 		if argv[0] == "qemu-storage-daemon" {
 			return storageDaemon(ctx, h, argv, stderr)
 		}
@@ -227,7 +236,11 @@ func (r *rig) routes(h *Host) []api.PeerRoute {
 	if d == nil || r.outdated.Load() == h {
 		return r.commandRoutes(h)
 	}
-	return append(all.PeerRoutes(r.deps(h, d, &killer{})), r.commandRoutes(h)...)
+	routes := append(all.PeerRoutes(r.deps(h, d, &killer{})), r.commandRoutes(h)...)
+	if s, ok := r.schedulers.Load(h); ok {
+		routes = append(routes, s.(*autobackup.Scheduler).PeerRoute())
+	}
+	return routes
 }
 
 func (r *rig) deps(h *Host, d *Daemon, kill *killer) deps.Deps {
@@ -649,7 +662,7 @@ func (r *rig) ask(h *Host, kind string, args any) (*work, error) {
 	r.t.Helper()
 	doc, err := json.Marshal(args)
 	require.NoError(r.t, err)
-	p, err := r.kind(h, kind).Plan(command.WithRoot(ctx, kind == api.KindBackupRestore), doc)
+	p, err := r.kind(h, kind).Plan(command.WithRoot(ctx, needsRoot(kind)), doc)
 	if err != nil {
 		return nil, err
 	}
@@ -819,4 +832,8 @@ func (r *rig) state(h *Host, name string) string {
 
 func (m mortalEngine) RemoveIdle(ctx context.Context, w activation.Work, v model.Volume) (bool, error) {
 	return guarded(m.k, "RemoveIdle", func() (bool, error) { return m.Engine.RemoveIdle(ctx, w, v) })
+}
+
+func needsRoot(kind string) bool {
+	return kind == api.KindBackupRestore || strings.HasPrefix(kind, "backup.policy-")
 }

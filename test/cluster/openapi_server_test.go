@@ -65,6 +65,7 @@ func newSpecServer(t *testing.T, r *rig) *specServer {
 		Spool:     func() api.SpoolSummary { return api.SpoolSummary{} },
 		Metrics:   func(context.Context, io.Writer) error { return nil },
 		Addresses: guestcommand.Addresses(r.deps(r.a, r.a.Daemon(), r.kill)),
+		Backups:   r.newScheduler(r.a),
 		Snapshots: snapshot.Lister(r.deps(r.a, r.a.Daemon(), r.kill)),
 		Cluster: func(ctx context.Context) (api.ClusterGuests, error) {
 			return ha.Overview(ctx, r.a.Daemon().registry, api.GuestDirectory{}), nil

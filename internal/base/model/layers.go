@@ -22,6 +22,9 @@ const (
 	TagModified = "virtlvm.modified"
 )
 
+// ClusterRecord takes the place of a guest's UUID in the record of the cluster's own settings. libvirt gives it to no guest.
+const ClusterRecord = "00000000-0000-0000-0000-000000000000"
+
 // FrozenTags returns the tags of a frozen layer, which are added and deleted together. TagShared is for older
 // releases: it is the only tag with which they accept a volume as a backing image and refuse it as a writable disk.
 func FrozenTags() []string { return []string{TagFrozen, TagShared} }

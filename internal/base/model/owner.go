@@ -21,6 +21,8 @@ const (
 	TagSuperseded = "virtlvm.superseded"
 	// TagReplaced + guest UUID accompanies TagSuperseded on a disk that a restore has replaced. It is deleted with that guest.
 	TagReplaced = "virtlvm.replaced="
+	// TagRestoring marks an overlay whose backing chain is a backup, until that has been copied into it.
+	TagRestoring = "virtlvm.restoring"
 )
 
 // HasTagOf reports whether the volume carries a tag that begins with prefix, and what

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"path/filepath"
 
+	"virtlvm/internal/backup/backupdir"
 	"virtlvm/internal/base/model"
 	"virtlvm/internal/libvirt/domain"
 	"virtlvm/internal/libvirt/gueststate"
@@ -23,6 +24,7 @@ func (r *Registry) LocalDisk(dom *domain.Domain) string {
 			lun := gueststate.Within(source.Path, "/dev/disk") || gueststate.Within(source.Path, "/dev/mapper") // it may be shared
 			switch {
 			case isLV && (ref.VG == "" || r.e.Scope.IsManaged(ref.VG)), source.Path == "", lun && !isLV:
+			case backupdir.IDOf(source.Path) != "": // a backup is the same on every host that has it
 			case isLV, gueststate.Within(source.Path, "/dev"), gueststate.Local(filepath.Dir(r.Resolver.Root + source.Path)):
 				return fmt.Sprintf("disk %s is on local storage (%s)", disk.Target, source.Path)
 			}

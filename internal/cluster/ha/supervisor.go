@@ -12,10 +12,12 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"sync/atomic"
 	"time"
 
 	"golang.org/x/sync/errgroup"
 
+	"virtlvm/internal/api"
 	"virtlvm/internal/base/model"
 	"virtlvm/internal/cluster/placement"
 	"virtlvm/internal/cluster/record/registration"
@@ -59,6 +61,10 @@ type Supervisor struct {
 	// Unable returns why this host must not restart any guest, such as a missing watchdog.
 	Unable func(context.Context) error
 
+	// Restarted and Failed count this host's attempts. Any goroutine may read them, and call States.
+	Restarted, Failed atomic.Uint64
+	states            atomic.Value
+
 	turns map[string]turn          // by UUID, of the guests that are due
 	fits  map[string]placement.Fit // by the digest of the definition
 	fitAt time.Duration            // uptime
@@ -89,12 +95,17 @@ func (s *Supervisor) Pass(ctx context.Context) time.Duration {
 	next, tables := idlePause, s.read(ctx)
 	turns, problems := map[string]turn{}, map[string]error{}
 	var due, soon []registration.Entry
+	states := map[string]string{}
 	for _, e := range s.Registry.Entries() {
 		table := tables[e.Volume.VG]
-		if e.Guest == nil || e.Err != nil || table == nil {
+		if e.Guest == nil || e.Guest.HA == nil {
 			continue
 		}
-		switch condition := e.Guest.Condition(table); condition {
+		if states[e.Name] = api.Unknown; e.Err != nil || table == nil {
+			continue
+		}
+		condition := e.Guest.Condition(table)
+		switch states[e.Name] = string(condition); condition {
 		case registration.Waiting:
 			host, _ := e.Guest.Run.Host.In(table)
 			left := max(time.Duration(host.FreeIn)*time.Second, time.Second)
@@ -112,6 +123,7 @@ func (s *Supervisor) Pass(ctx context.Context) time.Duration {
 	}
 	began := s.Uptime()
 	s.turns = turns
+	s.states.Store(states)
 	s.evaluate(ctx, append(soon, due...))
 	s.restart(ctx, due)
 	next -= s.Uptime() - began
@@ -120,6 +132,12 @@ func (s *Supervisor) Pass(ctx context.Context) time.Duration {
 	}
 	s.report(problems)
 	return max(next, 200*time.Millisecond)
+}
+
+// States returns the condition of each guest at the last pass, by name.
+func (s *Supervisor) States() map[string]string {
+	states, _ := s.states.Load().(map[string]string)
+	return states
 }
 
 func (s *Supervisor) report(problems map[string]error) {
@@ -270,8 +288,10 @@ func (s *Supervisor) start(ctx context.Context, batch []registration.Entry) {
 	_ = group.Wait() // the errors are in errs
 	for i, e := range batch {
 		if errs[i] == nil {
+			s.Restarted.Add(1)
 			delete(s.turns, e.UUID)
 		} else {
+			s.Failed.Add(1)
 			s.failed(e, errs[i])
 		}
 	}

@@ -20,6 +20,7 @@ import (
 	"virtlvm/internal/command/membership"
 	"virtlvm/internal/command/migrate"
 	"virtlvm/internal/command/move"
+	"virtlvm/internal/command/policies"
 	"virtlvm/internal/command/provision"
 	"virtlvm/internal/command/rename"
 	"virtlvm/internal/command/restore"
@@ -32,6 +33,7 @@ func All(d deps.Deps) map[string]command.Kind {
 	all := volume.Kinds(d)
 	maps.Copy(all, backup.Kinds(d))
 	maps.Copy(all, restore.Kinds(d))
+	maps.Copy(all, policies.Kinds(d))
 	maps.Copy(all, clone.Kinds(d))
 	maps.Copy(all, deletion.Kinds(d))
 	maps.Copy(all, importer.Kinds(d))

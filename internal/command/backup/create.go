@@ -54,11 +54,12 @@ func (k backupCreate) Plan(ctx context.Context, a api.BackupCreateArgs) (command
 	if err := cmp.Or(err, g.CheckCurrent(), g.CheckNotSavedElsewhere()); err != nil {
 		return command.Plan{}, err
 	}
-	src, err := k.readSource(ctx, a.Guest)
+	src, err := k.selectSource(ctx, a, g.UUID)
 	if err != nil {
 		return command.Plan{}, err
 	}
-	repo, err := k.BackupDir(ctx, a.Dir, src.Name, src.UUID, src.running)
+	a.ExcludeDisks = src.excluded
+	repo, err := k.selectDirectory(ctx, a, src)
 	if err != nil {
 		return command.Plan{}, err
 	}
@@ -88,6 +89,45 @@ func (k backupCreate) Plan(ctx context.Context, a api.BackupCreateArgs) (command
 	return out, err
 }
 
+// selectSource reads the guest without the disks that the request or the cluster's settings exclude.
+func (k backupCreate) selectSource(ctx context.Context, a api.BackupCreateArgs, uuid string) (source, error) {
+	if a.Scheduled != nil && a.Scheduled.UUID != uuid {
+		return source{}, deps.InUse("another guest is named %s on %s; rename one of them", a.Guest, k.Host)
+	}
+	settings, err := k.Policies().ReadIfListed(ctx)
+	if err != nil { // too many disks are better than no backup
+		k.Log.Warn("cannot determine which disks to leave out of a backup", "guest", a.Guest, "err", err)
+	}
+	src, err := k.readSource(ctx, a.Guest, slices.Concat(a.ExcludeDisks, settings.Guests[uuid].Excluded))
+	for _, target := range a.ExcludeDisks {
+		if err == nil && !slices.Contains(src.excluded, target) {
+			err = deps.NoDisk(a.Guest, target)
+		}
+	}
+	if err == nil && len(src.disks) == 0 && len(src.excluded) > 0 {
+		err = deps.BadRequest("all disks of guest %s are excluded, so there is nothing to back up; include one, or except the guest from its policy", a.Guest)
+	}
+	return src, err
+}
+
+func (k backupCreate) selectDirectory(ctx context.Context, a api.BackupCreateArgs, src source) (backupdir.Repo, error) {
+	if _, _, err := k.BackupMount(ctx, a.Dir, cmp.Or(a.Scheduled, &api.ScheduledBackup{}).Mount); err != nil {
+		return backupdir.Repo{}, err
+	}
+	return k.BackupDir(ctx, a.Dir, src.Name, src.UUID, src.running)
+}
+
+// manifest returns that of the command's backup. For a scheduled one, another command may have created it.
+func (k backupCreate) manifest(ctx context.Context, p createPlan) (backupdir.Manifest, error) {
+	m, missing := k.repo(p).Load(ctx, p.ID)
+	if api.KindOf(missing) == api.KindNotFound && p.Scheduled != nil {
+		if m, found, err := k.repo(p).Scheduled(ctx, p.Scheduled.Policy, p.Scheduled.Due); found || err != nil {
+			return m, err
+		}
+	}
+	return m, missing
+}
+
 // Start implements deps.Command.
 func (k backupCreate) Start(ctx context.Context, c command.Command, p createPlan) error {
 	if s, _ := deps.JobStatus(ctx, k.Jobs, c.Key); s.Where == command.Running || s.Where == command.Ended {
@@ -97,9 +137,16 @@ func (k backupCreate) Start(ctx context.Context, c command.Command, p createPlan
 	if err != nil {
 		return err
 	}
+	// The guest's locks now exclude other backups of it, so a scheduled one is created only once.
+	if _, err := k.manifest(ctx, p); api.KindOf(err) != api.KindNotFound {
+		return err
+	}
 	r := diskbackup.Request{
 		Dir: p.Path, Root: k.Resolver.Root, Full: p.Full, Chains: map[string][]diskbackup.Layer{}, Ledger: filepath.Join(k.Dirs.Receipts, "..", "bitmaps", p.UUID),
-		Manifest: backupdir.Manifest{ID: p.ID, Guest: src.Name, UUID: p.UUID, Host: k.Host, Command: c.Key, Created: k.Now().UTC(), Running: p.Running},
+		Manifest: backupdir.Manifest{ID: p.ID, Guest: src.Name, UUID: p.UUID, Host: k.Host, Command: c.Key, Created: k.Now().UTC(), Running: p.Running, Excluded: src.excluded},
+	}
+	if p.Scheduled != nil {
+		r.Manifest.Policy, r.Manifest.Due = p.Scheduled.Policy, p.Scheduled.Due
 	}
 	for _, d := range src.disks {
 		r.Manifest.Disks, r.Chains[d.Target] = append(r.Manifest.Disks, d.Disk), d.chain
@@ -170,7 +217,7 @@ func (k backupCreate) prepareTop(ctx context.Context, w activation.Work, v model
 	if v.Frozen() {
 		return deps.InUse("%s is an outdated snapshot layer, but the definition on %s still uses it as disk %s; run 'virtlvm snapshot repair' for the guest", v.Name(), k.Host, d.Target)
 	}
-	if err := deps.CheckCurrent(v); err != nil || d.Format != deps.FormatQcow2 {
+	if err := deps.CheckCurrent(v); err != nil || d.chain[0].Format != deps.FormatQcow2 {
 		return err
 	}
 	const bytesPerBitmapByte, tables = 8 << 16, 256 << 10
@@ -185,7 +232,7 @@ func (k backupCreate) prepareTop(ctx context.Context, w activation.Work, v model
 }
 
 func (k backupCreate) plannedSource(ctx context.Context, p createPlan) (source, error) {
-	src, err := k.readSource(ctx, p.Guest)
+	src, err := k.readSource(ctx, p.Guest, p.ExcludeDisks)
 	same := slices.EqualFunc(src.volumes(), p.Volumes, func(v sourceVolume, id model.VolumeID) bool { return v.ID == id })
 	if err == nil && (!same || src.UUID != p.UUID || src.running != p.Running) {
 		err = deps.InUse("the guest was started, stopped or changed after the command was submitted; repeat the command")

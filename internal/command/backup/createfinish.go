@@ -36,7 +36,7 @@ func (k backupCreate) Finish(ctx context.Context, c command.Command, p createPla
 	if err != nil {
 		return command.Verdict{}, err
 	}
-	m, err := k.repo(p).Load(ctx, p.ID)
+	m, err := k.manifest(ctx, p)
 	switch {
 	case err == nil:
 		return k.done(p, m, frozen+open)
@@ -78,6 +78,9 @@ func (k backupCreate) releaseGuest(ctx context.Context, p createPlan) error {
 func (k backupCreate) done(p createPlan, m backupdir.Manifest, note string) (command.Verdict, error) {
 	b := k.repo(p).View(m)
 	parts := []string{fmt.Sprintf("created %s backup %s of guest %s in %s on %s (%s)", b.Type, b.ID, p.Guest, p.Dir, m.Host, api.FormatSize(b.Size))}
+	if m.ID != p.ID {
+		return deps.WithResult(deps.Done("%s had already created backup %s of guest %s for this run%s", m.Host, m.ID, p.Guest, note), b)
+	}
 	for _, d := range m.Disks {
 		if d.Parent == "" {
 			parts = append(parts, fmt.Sprintf("%s was copied in full because %s", d.Target, d.Reason))
@@ -103,7 +106,7 @@ func (k backupCreate) Investigate(ctx context.Context, c command.Command) (comma
 	if err := deps.DecodePlanOrArgs(c, &p, &p.BackupCreateArgs); err != nil {
 		return command.Verdict{}, err
 	}
-	if m, err := k.repo(p).Load(ctx, p.ID); err == nil {
+	if m, err := k.manifest(ctx, p); err == nil {
 		return k.done(p, m, "")
 	}
 	return deps.NotYet("%s is unavailable; the backup of guest %s is complete if 'virtlvm backup list' shows it in %s there: check that, then run 'virtlvm command resolve'",
@@ -112,7 +115,7 @@ func (k backupCreate) Investigate(ctx context.Context, c command.Command) (comma
 
 // Result implements deps.Command.
 func (k backupCreate) Result(ctx context.Context, _ command.Command, p createPlan) any {
-	if m, err := k.repo(p).Load(ctx, p.ID); err == nil {
+	if m, err := k.manifest(ctx, p); err == nil {
 		return k.repo(p).View(m)
 	}
 	return api.Backup{ID: p.ID, Guest: p.Guest}

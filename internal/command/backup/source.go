@@ -23,12 +23,14 @@ type source struct {
 	running, agent bool
 	disks          []sourceDisk
 	skipped        []string // the other disks, each with the reason
+	excluded       []string // targets of those that were left out on request
 }
 
 type sourceDisk struct {
 	backupdir.Disk
 	chain   []diskbackup.Layer
 	volumes []sourceVolume
+	own     int // number of layers down to the original disk
 }
 
 // sourceVolume is a managed volume with the role in which the backup of a stopped guest holds it.
@@ -44,7 +46,7 @@ func (s source) volumes() (all []sourceVolume) {
 	return all
 }
 
-func (k backupCreate) readSource(ctx context.Context, guest string) (s source, err error) {
+func (k backupCreate) readSource(ctx context.Context, guest string, exclude []string) (s source, err error) {
 	if s.Domain, s.running, err = k.Local().Find(guest); err != nil {
 		return s, err
 	}
@@ -56,14 +58,16 @@ func (k backupCreate) readSource(ctx context.Context, guest string) (s source, e
 		s.agent = g.State == deps.StateRunning && domain.HasAgent(g.XML)
 	}
 	for _, drive := range s.Drives {
-		if drive.Device == "disk" && !slices.ContainsFunc(s.Disks, func(d domain.Disk) bool { return d.Target == drive.Target && !d.Source.Empty() }) {
-			return s, deps.Unsupported("cannot back up guest %s: disk %s is not a file or block device; use 'virtlvm volume export' for its other disks", guest, drive.Target)
+		if slices.Contains(exclude, drive.Target) {
+			s.excluded, s.skipped = append(s.excluded, drive.Target), append(s.skipped, drive.Target+" (excluded)")
+		} else if drive.Device == "disk" && !slices.ContainsFunc(s.Disks, func(d domain.Disk) bool { return d.Target == drive.Target && !d.Source.Empty() }) {
+			return s, deps.Unsupported("cannot back up guest %s: disk %s is not a file or block device; leave it out with --exclude-disk, or with 'virtlvm backup exclude %[1]s %[2]s'", guest, drive.Target)
 		}
 	}
 	inFile := slices.ContainsFunc(gueststate.Locations(s.Domain, k.Resolver), func(l gueststate.Location) bool { return l.Name == gueststate.NVRAM })
 	for _, from := range s.Disks {
 		switch {
-		case from.Device == "cdrom" || !from.Drive() && (from.Device != gueststate.NVRAM || inFile):
+		case slices.Contains(s.excluded, from.Target), from.Device == "cdrom" || !from.Drive() && (from.Device != gueststate.NVRAM || inFile):
 		case from.Device == "lun":
 			s.skipped = append(s.skipped, from.Target+" (passthrough LUN)")
 		case from.Role != model.RoleWritable:
@@ -87,7 +91,7 @@ func (k backupCreate) readDisk(ctx context.Context, s source, from domain.Disk) 
 	if err != nil {
 		return d, deps.BadRequest("%v; check the image and its declared format", err)
 	}
-	d.Target, d.Format = from.Target, chain[0].Format
+	d.Target = from.Target
 	for _, l := range chain {
 		if err := k.addLayer(ctx, s, &d, l); err != nil {
 			return d, err
@@ -125,7 +129,11 @@ func (k backupCreate) addLayer(ctx context.Context, s source, d *sourceDisk, l s
 		layer.File, content.Size = &f, deps.RoundUp(f.Size, deps.Sector)
 	}
 	if d.chain = append(d.chain, layer); top {
-		d.Source, d.Thin, d.VirtualSize = name, v.Thin(), content.VirtualSize()
+		d.Source, d.VirtualSize = name, content.VirtualSize()
+	}
+	// The original disk is the lowest of the layers that the guest's snapshots have frozen.
+	if owner, owned := v.OwningGuest(); top || d.own == len(d.chain)-1 && v.Frozen() && (!owned || owner == s.UUID) {
+		d.own, d.Format, d.Thin = len(d.chain), l.Format, v.Thin()
 	}
 	return nil
 }

@@ -5,6 +5,7 @@ import (
 	"io/fs"
 	"path/filepath"
 	"slices"
+	"strings"
 
 	"virtlvm/internal/backup/backupdir"
 	"virtlvm/internal/command"
@@ -30,6 +31,16 @@ func (d Deps) openBackupRoot(ctx context.Context, dir string) (r backupRoot, err
 		err = BadRequest("the backup directory %s does not exist on %s; create or mount it", dir, d.Host)
 	}
 	return r, Refusal(err)
+}
+
+// BackupMount resolves a backup directory, and returns the mount point of its file system. That is empty for the root
+// file system. It fails if the directory should be on another one, such as that at expected.
+func (d Deps) BackupMount(ctx context.Context, dir, expected string) (path, mount string, err error) {
+	root, err := d.openBackupRoot(ctx, dir)
+	if err == nil {
+		mount, err = d.Files.CheckMounted(ctx, root.path, expected)
+	}
+	return root.path, strings.TrimSuffix(mount, "/"), Refusal(err)
 }
 
 // subdirectories identifies the guest of each subdirectory that passes a test.

@@ -172,3 +172,13 @@ func RunningUse(v storage.Volume, guest string) (api.VolumeUse, error) {
 	}
 	return api.VolumeUse{}, cmp.Or(v.Incomplete, Unsupported("%s is not the top image of a disk of the running guest %s", v.Name(), guest))
 }
+
+// StoredBacking returns the backing image that the qcow2 header of a volume names, or "".
+func (d Deps) StoredBacking(ctx context.Context, v model.Volume) (string, error) {
+	start, err := d.Reader(ctx, v)(storage.Range{Length: min(v.Size, 2*Mebibyte)})
+	if err != nil {
+		return "", err
+	}
+	h, err := storage.ParseHeader(start, FormatQcow2)
+	return h.Backing, err
+}

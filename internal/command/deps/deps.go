@@ -36,6 +36,7 @@ type Engine interface {
 	lookup.Cluster
 	Lookup(ctx context.Context, name string) (model.Volume, error)
 	ManagedVGs(ctx context.Context, only string) ([]string, error)
+	CachedTagged(tag string) []model.Volume
 	Groups(ctx context.Context) ([]lvm.VG, error)
 	HoldsOf(id model.VolumeID) []model.Hold
 	HoldsBy(owner string) []model.Hold

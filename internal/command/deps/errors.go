@@ -67,3 +67,8 @@ func OutcomeUnknown(ctx context.Context, err error) bool {
 func Unsupported(format string, args ...any) error {
 	return api.NewError(api.KindUnsupported, fmt.Sprintf(format, args...))
 }
+
+// NoDisk is the refusal of a target that a guest does not have.
+func NoDisk(guest, target string) error {
+	return BadRequest("guest %s has no disk %q; see 'virsh domblklist %[1]s'", guest, target)
+}

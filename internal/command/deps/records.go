@@ -6,12 +6,16 @@ import (
 	"maps"
 	"slices"
 
+	"virtlvm/internal/cluster/policy"
 	"virtlvm/internal/cluster/record"
 	"virtlvm/internal/disk/chain"
 )
 
 // Records returns the store of guest records on the shared storage.
 func (d Deps) Records() record.Store { return record.Store{Engine: d.Engine, Root: d.Resolver.Root} }
+
+// Policies returns the store of the backup policies.
+func (d Deps) Policies() policy.Store { return policy.Store{Records: d.Records(), Engine: d.Engine} }
 
 // SnapshotSection is the part of a guest's record that contains its snapshot tree.
 const SnapshotSection = "snapshots"
@@ -35,7 +39,7 @@ func (d Deps) RecordVG(ctx context.Context, images []string) (string, error) {
 		}
 	}
 	hosts, err := d.Engine.Hosts(ctx)
-	if vgs := slices.Sorted(maps.Keys(hosts)); len(vgs) > 0 {
+	if vgs := slices.Sorted(maps.Keys(hosts[d.Host])); len(vgs) > 0 {
 		return vgs[0], nil
 	}
 	return "", errors.Join(err, Unsupported("%s has no shared volume group through which it could reach the other hosts; see 'virtlvm status'", d.Host))

@@ -2,6 +2,7 @@ package produce
 
 import (
 	"context"
+	"encoding/json"
 	"fmt"
 	"time"
 
@@ -10,6 +11,12 @@ import (
 	"virtlvm/internal/command"
 	"virtlvm/internal/command/deps"
 )
+
+// Request returns an element of Product.Next.
+func Request(kind string, args any) api.CommandRequest {
+	doc, _ := json.Marshal(args) // a struct of strings
+	return api.CommandRequest{Kind: kind, Args: doc}
+}
 
 // runNext runs the commands that follow a success, and adds their results to its verdict. An idempotency key ties each
 // to this command, so that it is submitted only once.
@@ -26,7 +33,7 @@ func (k sequence[A, P]) runNext(ctx context.Context, c command.Command, v comman
 		case err != nil:
 			return deps.NotDone("%s; the guest remains, but %s failed: %v", v.Reason, req.Kind, err), nil
 		case !model.CommandState(child.State).Final():
-			return deps.NotYet("waiting for command %d (%s)", child.ID, req.Kind), nil
+			return deps.NotYet("command %d (%s) has not finished", child.ID, req.Kind), nil
 		case child.Error != "":
 			return deps.NotDone("%s; the guest remains, but %s failed: %s", v.Reason, req.Kind, child.Error), nil
 		}

@@ -5,7 +5,6 @@ package provision
 
 import (
 	"context"
-	"encoding/json"
 	"fmt"
 	"slices"
 
@@ -89,17 +88,12 @@ func (k base) Product(c command.Command, p plan) produce.Product {
 	}
 	out.Success += p.Note + lookup.Warnings(p.Warnings)
 	if p.HA {
-		out.Next = append(out.Next, request(api.KindHAEnable, api.HAArgs{Guest: p.Name}))
+		out.Next = append(out.Next, produce.Request(api.KindHAEnable, api.HAArgs{Guest: p.Name}))
 	}
 	if p.Start {
-		out.Next = append(out.Next, request(api.KindGuestStart, api.StartArgs{Guest: p.Name}))
+		out.Next = append(out.Next, produce.Request(api.KindGuestStart, api.StartArgs{Guest: p.Name}))
 	}
 	return out
-}
-
-func request(kind string, args any) api.CommandRequest {
-	doc, _ := json.Marshal(args) // a struct of strings
-	return api.CommandRequest{Kind: kind, Args: doc}
 }
 
 // Prepare implements produce.Producer.

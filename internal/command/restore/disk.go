@@ -27,6 +27,8 @@ type disk struct {
 	Encryption api.Encryption `json:"encryption,omitzero"`
 	Virtual    int64          `json:"virtual"`
 	Need       int64          `json:"need"` // size of the volume in bytes; for a thin one, without its data
+	// Overlay means that the backup is its backing chain until the guest runs. Need then includes the data.
+	Overlay bool `json:"overlay,omitempty"`
 	// Tags and Properties are those that the administrator gave the volume that this one replaces.
 	Tags       []string         `json:"tags,omitempty"`
 	Properties model.Properties `json:"properties,omitzero"`
@@ -39,7 +41,7 @@ func (d disk) layer() storage.Layer {
 func (k restorer) planDisks(ctx context.Context, a api.BackupRestoreArgs, p plan, b backupdir.Backup) (disks []disk, err error) {
 	// The original guest gets unique names, which no outdated definition can refer to.
 	var suffix, firstVG string
-	if !p.New {
+	if !p.New || p.Only != "" {
 		suffix = "-r" + uuid.NewString()[:6]
 	}
 	for _, d := range b.Disks {
@@ -94,7 +96,7 @@ func (k restorer) replaced(ctx context.Context, p plan, c backupdir.Chain) model
 func (k restorer) planDisk(ctx context.Context, a api.BackupRestoreArgs, c backupdir.Chain, name string) (d disk, err error) {
 	d = disk{
 		ClonedDisk: api.ClonedDisk{Target: c.Target, From: c.Images[0].File.Path, To: name, Format: c.Format},
-		Thin:       (a.Thin || c.Thin) && !a.Thick && c.Target != gueststate.NVRAM, Encryption: c.Encryption, Virtual: c.VirtualSize,
+		Thin:       (a.Thin || a.Start || c.Thin) && !a.Thick && c.Target != gueststate.NVRAM, Encryption: c.Encryption, Virtual: c.VirtualSize,
 	}
 	if _, err := k.Engine.Lookup(ctx, name); !deps.IsNotFound(err) {
 		return d, cmp.Or(err, deps.InUse("%s already exists; choose another name for the guest, or delete that volume", name))
@@ -106,8 +108,13 @@ func (k restorer) planDisk(ctx context.Context, a api.BackupRestoreArgs, c backu
 	}
 	switch {
 	case d.Thin:
-		d.Format = deps.FormatQcow2
-		d.Need, err = k.ThinSize(ctx, deps.VGOf(name), d.Virtual, deps.EmptySize(c.Spec()))
+		used := deps.EmptySize(c.Spec())
+		if d.Format, d.Overlay = deps.FormatQcow2, a.Start; d.Overlay {
+			for _, image := range c.Images { // measuring the data would take the longer, the larger the disk is
+				used += image.Size
+			}
+		}
+		d.Need, err = k.ThinSize(ctx, deps.VGOf(name), d.Virtual, used)
 	case d.Format == deps.FormatRaw:
 		d.Need, err = k.reader().RawSize(ctx, c)
 	default:
@@ -119,8 +126,13 @@ func (k restorer) planDisk(ctx context.Context, a api.BackupRestoreArgs, c backu
 
 // createImage creates a volume with an empty image that has room for the chain, and the chain's keys.
 func (k restorer) createImage(ctx context.Context, out dest.Dest, d disk, c backupdir.Chain) (model.Volume, error) {
-	spec := dest.Spec{Format: d.Format, Size: d.Need}
+	spec, image := dest.Spec{Format: d.Format, Size: d.Need}, c.Spec()
 	if d.Thin {
+		spec.Tags = deps.WithThin([]string{model.TagFormat + deps.FormatQcow2}, d.Virtual)
+	}
+	if d.Overlay {
+		spec.Tags, image.Backing, image.BackingFormat = append(spec.Tags, model.TagRestoring), d.From, deps.FormatQcow2
+	} else if d.Thin {
 		limited, cancel := context.WithTimeout(ctx, measureTimeout)
 		defer cancel()
 		data, err := k.reader().Measure(limited, c)
@@ -130,11 +142,10 @@ func (k restorer) createImage(ctx context.Context, out dest.Dest, d disk, c back
 		if err != nil {
 			return model.Volume{}, err
 		}
-		spec.Tags = deps.WithThin([]string{model.TagFormat + deps.FormatQcow2}, d.Virtual)
 	}
 	to, err := out.Create(ctx, spec)
 	if err == nil && d.Format == deps.FormatQcow2 {
-		err = k.Images.Create(ctx, to.Path(), c.Spec())
+		err = k.Images.Create(ctx, to.Path(), image)
 	}
 	if err == nil {
 		err = k.reader().CopyKeys(ctx, c, k.Resolver.Root+to.Path(), d.Format)

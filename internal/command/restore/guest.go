@@ -28,7 +28,7 @@ func (k restorer) readGuest(ctx context.Context, p plan) (guest, error) {
 		return guest{}, deps.Refusal(err)
 	}
 	g := guest{state: map[string]gueststate.Item{}}
-	if g.xml, err = p.definition(source, m); err != nil {
+	if g.xml, err = k.definition(ctx, p, source, m); err != nil {
 		return g, deps.Unsupported("cannot use the definition in backup %s: %v", p.Backup, err)
 	}
 	dom, err := domain.Parse(g.xml)
@@ -45,6 +45,55 @@ func (k restorer) readGuest(ctx context.Context, p plan) (guest, error) {
 		}
 	}
 	return g, err
+}
+
+// definition adapts that of the backup to the new volumes.
+func (k restorer) definition(ctx context.Context, p plan, source []byte, m backupdir.Manifest) ([]byte, error) {
+	doc, err := k.withoutExcluded(p, source)
+	if err == nil {
+		doc, err = p.definition(doc, m)
+	}
+	if err != nil || !p.Start {
+		return doc, err
+	}
+	// With the chains declared, no host needs to read the share in a hook, and libvirt knows the secret of every image.
+	b, err := k.repo(p).Checker(backupdir.Headers).Open(ctx, p.Backup)
+	if err != nil {
+		return nil, err
+	}
+	chains := map[string][]api.Image{}
+	for _, d := range p.Disks {
+		c := b.Chain(d.Target)
+		chains[d.Target] = []api.Image{{Path: deps.Device(d.To), Format: d.Format, Encryption: c.Encryption}}
+		for _, l := range c.Images {
+			chains[d.Target] = append(chains[d.Target], api.Image{Path: l.File.Path, Format: deps.FormatQcow2, Encryption: c.Encryption})
+		}
+	}
+	return derive.WithChains(doc, p.Name, chains)
+}
+
+// withoutExcluded gives the disks that the backup lacks their current definition, or removes them. Their source at the
+// time of the backup may belong to another guest.
+func (k restorer) withoutExcluded(p plan, source []byte) ([]byte, error) {
+	if len(p.Excluded) == 0 {
+		return source, nil
+	}
+	var current map[string]string
+	dom, err := k.defined(p)
+	if dom != nil {
+		var doc []byte
+		if doc, err = k.Local().Document(dom.Name); err == nil {
+			current, err = derive.Drives(doc)
+		}
+	}
+	if err != nil {
+		return nil, err
+	}
+	drives := map[string]string{}
+	for _, target := range p.Excluded {
+		drives[target] = current[target]
+	}
+	return derive.WithDrives(source, drives, true)
 }
 
 func (p plan) definition(source []byte, m backupdir.Manifest) ([]byte, error) {

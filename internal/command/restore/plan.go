@@ -35,6 +35,11 @@ type plan struct {
 	Own []string `json:"own,omitempty"`
 	// Elsewhere lists the other hosts that define the guest.
 	Elsewhere []string `json:"elsewhere,omitempty"`
+	// Only is the target of the one disk to restore. New is then set, but no guest is defined.
+	Only  string `json:"only,omitempty"`
+	Start bool   `json:"start,omitempty"`
+	// Excluded lists the targets of the disks that the backup lacks.
+	Excluded []string `json:"excluded,omitempty"`
 }
 
 func (k restorer) repo(p plan) backupdir.Repo { return backupdir.Repo{FS: k.Files, Path: p.Dir} }
@@ -50,6 +55,10 @@ func checkArgs(ctx context.Context, a api.BackupRestoreArgs) error {
 		return deps.RootOnly("restore a backup, because its guest definition can grant access to any file on the host")
 	case a.Thin && a.Thick:
 		return deps.BadRequest("specify either --thin or --thick")
+	case a.Start && a.Thick:
+		return deps.BadRequest("--start needs thin volumes; omit --thick or --start")
+	case a.Disk != "" && (a.Start || a.Name != ""):
+		return deps.BadRequest("--disk restores only a volume, so it cannot be combined with --start or --name")
 	case a.Name != "" && err != nil:
 		return deps.BadRequest("%v", err)
 	}
@@ -65,24 +74,19 @@ func (k restorer) Plan(ctx context.Context, a api.BackupRestoreArgs) (command.Pl
 	if err != nil {
 		return command.Plan{}, deps.Refusal(err)
 	}
-	p := plan{Dir: r.Path, Backup: b.ID, Name: cmp.Or(a.Name, name), UUID: b.UUID, New: a.Name != ""}
-	if p.New {
-		p.UUID = uuid.NewString()
-	}
-	if p.Elsewhere, err = k.checkHosts(ctx, p); err != nil {
-		return command.Plan{}, err
-	}
-	if p.Disks, err = k.planDisks(ctx, a, p, b); err != nil {
-		return command.Plan{}, err
-	}
-	if _, err := k.readGuest(ctx, p); err != nil {
-		return command.Plan{}, err
-	}
-	if p.Old, p.Own, err = k.oldVolumes(ctx, p); err != nil {
-		return command.Plan{}, err
-	}
+	p := plan{Dir: r.Path, Backup: b.ID, Name: cmp.Or(a.Name, name, b.Guest), UUID: b.UUID, New: a.Name+a.Disk != "", Only: a.Disk, Start: a.Start}
 	out := command.Plan{Once: true, Backend: true}
-	out.Targets = append([]command.Target{deps.GuestTarget(p.UUID, p.Name), deps.GuestTarget("name "+p.Name, p.Name)}, p.Old...)
+	if p.Only != "" {
+		p.Disks, err = k.planDisks(ctx, a, p, b)
+	} else {
+		out.Targets, err = k.planGuest(ctx, a, &p, b)
+	}
+	if err != nil {
+		return command.Plan{}, err
+	}
+	for _, target := range p.Excluded {
+		out.Notes = append(out.Notes, "disk "+target+" is not in the backup")
+	}
 	for _, d := range p.Disks {
 		out.Targets = append(out.Targets, deps.PlannedTarget(d.To))
 		out.Volumes = append(out.Volumes, api.PlannedVolume{
@@ -91,6 +95,27 @@ func (k restorer) Plan(ctx context.Context, a api.BackupRestoreArgs) (command.Pl
 	}
 	out.Record, err = deps.EncodePlan(p)
 	return out, err
+}
+
+// planGuest completes the plan for a whole guest, and returns its targets except for the new volumes.
+func (k restorer) planGuest(ctx context.Context, a api.BackupRestoreArgs, p *plan, b backupdir.Backup) (targets []command.Target, err error) {
+	if p.Excluded = b.Excluded; p.New {
+		p.UUID = uuid.NewString()
+	}
+	if p.Elsewhere, err = k.checkHosts(ctx, *p); err != nil {
+		return nil, err
+	}
+	if p.Disks, err = k.planDisks(ctx, a, *p, b); err != nil {
+		return nil, err
+	}
+	if _, err := k.readGuest(ctx, *p); err != nil {
+		return nil, err
+	}
+	p.Old, p.Own, err = k.oldVolumes(ctx, *p)
+	if !p.Start { // that would exclude the command which starts the guest; the locks of its volumes and record remain
+		targets = append(targets, deps.GuestTarget(p.UUID, p.Name))
+	}
+	return append(append(targets, deps.GuestTarget("name "+p.Name, p.Name)), p.Old...), err
 }
 
 // selectBackup also returns the name that the backup's guest has now, or had at its latest backup.
@@ -111,14 +136,14 @@ func (k restorer) selectBackup(ctx context.Context, a api.BackupRestoreArgs) (r 
 		return r, b, "", cmp.Or(err, noBackup(k.Deps, a.Dir, a.Guest, a.Backup))
 	}
 	id := cmp.Or(a.Backup, ids[len(ids)-1])
-	switch b, err = r.Checker(backupdir.Headers).Open(ctx, id); {
+	switch b, err = r.Checker(backupdir.Headers).OpenDisk(ctx, id, a.Disk); {
 	case err != nil:
 		err = deps.BadRequest("cannot restore backup %s: %v; select another one from 'virtlvm backup list'", id, err)
 	case b.UUID == all.UUID, b.Guest == a.Guest, b.UUID == r.UUID && r.Guest == a.Guest:
 		name = a.Guest
 	case b.UUID == a.Guest:
 		name = r.Guest
-	case a.Name == "":
+	case a.Name == "" && a.Disk == "":
 		err = deps.BadRequest("backup %s belongs to guest %q; restore it to a new guest with --name", id, b.Guest)
 	}
 	return r, b, name, err

@@ -1,13 +1,19 @@
 package restore
 
 import (
+	"cmp"
 	"context"
+	"slices"
 
 	"virtlvm/internal/api"
 	"virtlvm/internal/backup/backupdir"
+	"virtlvm/internal/backup/retention"
+	"virtlvm/internal/base/model"
+	"virtlvm/internal/base/view"
 	"virtlvm/internal/command"
 	"virtlvm/internal/command/deps"
 	"virtlvm/internal/command/job/step"
+	"virtlvm/internal/san/lvm"
 )
 
 type pruner struct {
@@ -16,8 +22,14 @@ type pruner struct {
 
 // Plan implements deps.Command.
 func (k pruner) Plan(ctx context.Context, a api.BackupPruneArgs) (command.Plan, error) {
-	if a.Keep < 1 {
-		return command.Plan{}, deps.BadRequest("invalid number of backups to keep: %d; specify at least 1", a.Keep)
+	if a.Keep < 0 || a.Keep > 0 && a.Last != 0 {
+		return command.Plan{}, deps.BadRequest("invalid number of backups to keep: %d; specify at least 1, with either --keep or --keep-last", a.Keep)
+	}
+	if a.Last = cmp.Or(a.Last, a.Keep); a.Retention == (api.Retention{}) {
+		return command.Plan{}, deps.BadRequest("no backup would be kept; specify at least 1 for --keep-last or another rule")
+	}
+	if err := retention.Check(a.Retention); err != nil {
+		return command.Plan{}, err
 	}
 	found, err := k.BackupDirs(ctx, a.Dir, a.Guest)
 	if err != nil {
@@ -30,7 +42,31 @@ func (k pruner) Plan(ctx context.Context, a api.BackupPruneArgs) (command.Plan, 
 	if found.UUID != "" && r.UUID != "" && r.UUID != found.UUID {
 		return command.Plan{}, deps.BadRequest("the backups in %s belong to an earlier guest named %s; to prune them, specify its UUID %s", r.Path, a.Guest, r.UUID)
 	}
-	return directoryPlan{Step: step.PruneBackupsStep(r.Repo, backupdir.Retention{Keep: a.Keep, NoMerge: a.NoMerge, UUID: r.UUID})}.encode(a.Dir, a.Guest)
+	policy := backupdir.Retention{Retention: a.Retention, TimeZone: a.TimeZone, NoMerge: a.NoMerge, UUID: r.UUID, Released: k.releasedPins(ctx, r.Repo)}
+	out, err := directoryPlan{Step: step.PruneBackupsStep(r.Repo, policy)}.encode(a.Dir, a.Guest)
+	if err == nil {
+		out.Backups, err = r.PlanPrune(ctx, policy)
+	}
+	return out, deps.Refusal(err)
+}
+
+// releasedPins returns the pins whose volumes are known to be deleted or completely restored. A volume is tagged before
+// it gets its pin, so the volumes are listed last.
+func (k pruner) releasedPins(ctx context.Context, r backupdir.Repo) []backupdir.Pin {
+	pins, _ := r.Pins(ctx) // after an error, all remain
+	if len(pins) == 0 {
+		return nil
+	}
+	view.Refresh(ctx)
+	groups, _ := k.Engine.Groups(ctx)
+	return slices.DeleteFunc(pins, func(p backupdir.Pin) bool {
+		i := slices.IndexFunc(groups, func(g lvm.VG) bool { return g.UUID == p.Volume.VG })
+		if i < 0 {
+			return true
+		}
+		all, _ := k.Engine.Inventory(ctx, groups[i].Name)
+		return all == nil || slices.ContainsFunc(all, func(v model.Volume) bool { return v.ID == p.Volume && v.HasTag(model.TagRestoring) })
+	})
 }
 
 // Finish implements deps.Command.

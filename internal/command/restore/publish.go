@@ -20,12 +20,18 @@ func (d disk) attachedTo(dom *domain.Domain) bool {
 
 // Published implements produce.Publisher.
 func (k restorer) Published(_ context.Context, p plan) (bool, error) {
+	if p.Only != "" {
+		return false, nil
+	}
 	dom, err := k.defined(p)
 	return slices.ContainsFunc(p.Disks, func(d disk) bool { return d.attachedTo(dom) }), err
 }
 
 // Publish implements produce.Publisher.
 func (k restorer) Publish(ctx context.Context, _ activation.Work, p plan) (string, error) {
+	if p.Only != "" {
+		return "", nil
+	}
 	// Every host answered at planning. One that has failed since must not block the command.
 	elsewhere, err := k.checkHosts(ctx, p)
 	if err != nil && api.KindOf(err) != api.KindUnknown {
@@ -49,6 +55,9 @@ func (restorer) Withdraw(context.Context, activation.Work, plan) (string, error)
 // Install implements produce.Publisher. It supersedes the old volumes, writes the NVRAM and TPM state, and updates the
 // other hosts.
 func (k restorer) Install(ctx context.Context, w activation.Work, p plan) (note string, _ error) {
+	if p.Only != "" {
+		return "", nil
+	}
 	old, err := k.acquireOld(ctx, w, p)
 	if err != nil {
 		return "", err
@@ -91,7 +100,9 @@ func (k restorer) spread(ctx context.Context, key string, p plan) (note string, 
 	}
 	for _, d := range dom.Disks {
 		if d.Drive() && p.restores(d.Target) {
-			change.Disks[d.Target] = []api.Image{(&storage.Scanner{Resolver: k.Resolver}).Image(d.Source)}
+			for _, source := range append([]domain.Source{d.Source}, d.Backing...) {
+				change.Disks[d.Target] = append(change.Disks[d.Target], (&storage.Scanner{Resolver: k.Resolver}).Image(source))
+			}
 		}
 	}
 	report, err := k.Updater().Spread(ctx, change)

@@ -3,6 +3,7 @@ package restore
 import (
 	"context"
 	"fmt"
+	"slices"
 	"strings"
 
 	"virtlvm/internal/api"
@@ -11,6 +12,7 @@ import (
 	"virtlvm/internal/command/dest"
 	"virtlvm/internal/command/produce"
 	"virtlvm/internal/engine/activation"
+	"virtlvm/internal/libvirt/domain"
 	"virtlvm/internal/libvirt/gueststate"
 )
 
@@ -20,12 +22,20 @@ func (k restorer) Product(c command.Command, p plan) produce.Product {
 		Action:  fmt.Sprintf("restore guest %s from backup %s", p.Name, p.Backup),
 		Success: fmt.Sprintf("guest %s was restored on %s from backup %s", p.Name, c.Executor, p.Backup),
 	}
+	if p.Only != "" {
+		out.Action = fmt.Sprintf("restore disk %s from backup %s", p.Only, p.Backup)
+		out.Success = fmt.Sprintf("a disk of guest %s was restored from backup %s, and is not attached", p.Name, p.Backup)
+	}
+	if p.Start {
+		out.Success = fmt.Sprintf("guest %s was defined on %s with backup %s, which is copied while the guest runs", p.Name, c.Executor, p.Backup)
+		out.Next = append(out.Next, produce.Request(api.KindGuestStart, api.StartArgs{Guest: p.Name, On: c.Executor}))
+	}
 	if len(p.Disks) == 0 { // the plan is not known
 		out.Action = "restore the guest"
 	}
 	for _, d := range p.Disks {
 		v := dest.NewVolume(k.Deps, activation.Work{Key: c.Key}, d.To, append(d.layer().Tags(), d.Tags...)...)
-		v.Properties = d.Properties
+		v.Properties, v.KeepSize = d.Properties, d.Overlay
 		out.Outputs = append(out.Outputs, v)
 		out.Success += fmt.Sprintf("; %s is %s", d.Target, d.To)
 	}
@@ -46,6 +56,13 @@ func (k restorer) notes(p plan, key string) (text string) {
 			text += fmt.Sprintf("; warning: %s is not attached, because disk %s was not in the persistent definition", d.To, d.Target)
 		}
 	}
+	for _, target := range p.Excluded {
+		result := "the guest does not have it"
+		if slices.ContainsFunc(dom.Drives, func(d domain.Drive) bool { return d.Target == target }) {
+			result = "it keeps its current content"
+		}
+		text += fmt.Sprintf("; disk %s was left out of the backup, so %s", target, result)
+	}
 	for _, l := range gueststate.Locations(dom, k.Resolver) {
 		for _, name := range gueststate.Replaced(k.Resolver.Root+l.Path, key) {
 			text += fmt.Sprintf("; the previous %s state is in %s", l.Name, strings.TrimPrefix(name, k.Resolver.Root))
@@ -56,7 +73,7 @@ func (k restorer) notes(p plan, key string) (text string) {
 
 // Result implements produce.Producer.
 func (restorer) Result(_ context.Context, c command.Command, p plan) any {
-	r := api.BackupRestoreResult{Guest: p.Name, UUID: p.UUID, Host: c.Executor, Backup: p.Backup, Replaced: p.oldNames()}
+	r := api.BackupRestoreResult{Guest: p.Name, UUID: p.UUID, Host: c.Executor, Backup: p.Backup, Replaced: p.oldNames(), Excluded: p.Excluded}
 	for _, d := range p.Disks {
 		r.Disks = append(r.Disks, d.ClonedDisk)
 	}

@@ -21,7 +21,7 @@ func (k restorer) Prepare(ctx context.Context, w activation.Work, p plan, output
 	if err := k.lockGuest(ctx, w, p); err != nil {
 		return nil, err
 	}
-	b, err := k.repo(p).Checker(backupdir.Headers).Open(ctx, p.Backup)
+	b, err := k.repo(p).Checker(backupdir.Headers).OpenDisk(ctx, p.Backup, p.Only)
 	if err != nil {
 		return nil, deps.Refusal(err)
 	}
@@ -34,7 +34,11 @@ func (k restorer) Prepare(ctx context.Context, w activation.Work, p plan, output
 		if err != nil {
 			return nil, err
 		}
-		restore.Add(d.Target, d.Format, v)
+		if d.Overlay {
+			restore.Pins = append(restore.Pins, v.ID)
+		} else {
+			restore.Add(d.Target, d.Format, v)
+		}
 	}
 	return job.Steps("verifying the backup", restore.Step()), nil
 }

@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"virtlvm/internal/api"
+	"virtlvm/internal/backup/backupdir"
 	"virtlvm/internal/base/model"
 	"virtlvm/internal/command"
 	"virtlvm/internal/command/deps"
@@ -125,7 +126,7 @@ func (k volumeFlatten) outdatedChain(ctx context.Context, v storage.Volume) bool
 	}
 	_, linked := v.HasTagOf(model.TagBacking)
 	_, err := k.Engine.Lookup(ctx, v.Backing[0].Volume)
-	return linked || deps.IsNotFound(err) || slices.ContainsFunc(v.Uses, func(u api.VolumeUse) bool { return u.Part == api.PartDisk && len(u.Backing) == 0 })
+	return linked || v.HasTag(model.TagRestoring) || deps.IsNotFound(err) || slices.ContainsFunc(v.Uses, func(u api.VolumeUse) bool { return u.Part == api.PartDisk && len(u.Backing) == 0 })
 }
 
 // declaredBacking returns the images that any definition declares below the volume.
@@ -193,6 +194,10 @@ func (k volumeFlatten) backingData(ctx context.Context, v storage.Volume) (data 
 		size := k.LayerData(ctx, l.Volume, l.Format, v.VirtualSize(), v.Image.Header.Options)
 		if l.Format == deps.FormatQcow2 && l.Header.Size > 0 {
 			size = min(size, l.Header.Size)
+		}
+		if backupdir.IDOf(l.Path) != "" { // it is not compressed
+			f, _ := k.Files.Stat(ctx, l.Path) // the copy reports an error
+			size = min(size, f.Size)
 		}
 		data += size
 	}

@@ -5,14 +5,15 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"path/filepath"
 	"slices"
 	"strings"
 
 	"virtlvm/internal/api"
+	"virtlvm/internal/backup/backupdir"
 	"virtlvm/internal/base/model"
 	"virtlvm/internal/command"
 	"virtlvm/internal/command/deps"
-	"virtlvm/internal/disk/storage"
 	"virtlvm/internal/engine/activation"
 )
 
@@ -55,6 +56,9 @@ func (p flattenPlan) summary() string {
 	if len(p.former()) == 0 {
 		return p.Volume + " has no backing image"
 	}
+	if id := backupdir.IDOf(p.former()[0]); id != "" {
+		return fmt.Sprintf("%s is completely restored, and no longer depends on backup %s", p.Volume, id)
+	}
 	return fmt.Sprintf("flattened %s; it no longer depends on %s, which you can delete unless something else does", p.Volume, strings.Join(p.former(), ", "))
 }
 
@@ -87,12 +91,8 @@ func (k volumeFlatten) copyFailure(ctx context.Context, c command.Command, p fla
 
 // selfContained reports whether the header on the storage is known to name no backing image.
 func (k volumeFlatten) selfContained(ctx context.Context, v model.Volume) bool {
-	start, err := k.Reader(ctx, v)(storage.Range{Length: min(v.Size, 2*deps.Mebibyte)})
-	if err != nil {
-		return false
-	}
-	h, err := storage.ParseHeader(start, deps.FormatQcow2)
-	return err == nil && h.Backing == ""
+	backing, err := k.StoredBacking(ctx, v)
+	return err == nil && backing == ""
 }
 
 // giveBack frees the room that the copy into an idle thin volume has not used.
@@ -119,7 +119,13 @@ func (k volumeFlatten) unlink(ctx context.Context, w activation.Work, p flattenP
 			return "", err
 		}
 	}
-	return notes, k.Engine.Retag(ctx, w, v, nil, tagsWith(v, model.TagBacking))
+	if err := k.Engine.Retag(ctx, w, v, nil, append(tagsWith(v, model.TagBacking), tagsWith(v, model.TagRestoring)...)); err != nil {
+		return "", err
+	}
+	if image := cmp.Or(p.former()...); backupdir.IDOf(image) != "" { // otherwise the next prune removes the pin
+		_ = backupdir.Repo{FS: k.Files, Path: filepath.Dir(image)}.Unpin(ctx, backupdir.Pin{ID: backupdir.IDOf(image), Volume: v.ID})
+	}
+	return notes, nil
 }
 
 // dropLayerTag makes an ordinary volume of one that is tagged as a layer of snapshots that no longer exist.

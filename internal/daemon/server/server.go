@@ -48,6 +48,11 @@ type Options struct {
 	Directory func(context.Context) (api.GuestDirectory, error)
 	// Cluster lists each guest of the cluster once.
 	Cluster func(context.Context) (api.ClusterGuests, error)
+	// Backups describes the scheduled backups.
+	Backups interface {
+		Policies(context.Context) ([]api.BackupPolicy, error)
+		Status(context.Context) ([]api.BackupStatus, error)
+	}
 	// Addresses lists the IP addresses of a guest.
 	Addresses func(ctx context.Context, guest string) ([]api.GuestAddress, error)
 	// Snapshots lists the snapshots of a guest.
@@ -119,6 +124,8 @@ func (s *Server) routes() []route {
 		{"GET " + api.RouteGuestDirectory, AccessRead, func(r *http.Request) (any, error) { return s.Directory(r.Context()) }},
 		{"GET " + api.RouteClusterGuests, AccessRead, func(r *http.Request) (any, error) { return s.Cluster(r.Context()) }},
 		{"GET " + api.RouteSnapshots, AccessRead, func(r *http.Request) (any, error) { return s.Snapshots(r.Context(), r.URL.Query().Get("guest")) }},
+		{"GET " + api.RouteBackupPolicies, AccessRead, func(r *http.Request) (any, error) { return s.Backups.Policies(r.Context()) }},
+		{"GET " + api.RouteBackupStatus, AccessRead, func(r *http.Request) (any, error) { return s.Backups.Status(r.Context()) }},
 		{"GET " + api.RouteGuestAddresses, AccessRead, func(r *http.Request) (any, error) { return s.Addresses(r.Context(), r.URL.Query().Get("guest")) }},
 		{"GET " + api.RouteHandoff, AccessRead, s.handoff},
 		{"GET " + api.RouteCommands, AccessRead, s.commands},

@@ -52,6 +52,8 @@ func rules() []rule {
 	const inUse, unsupported = api.KindInUse, api.KindUnsupported
 	const flattenFirst = "flatten that disk ('virtlvm volume flatten', or 'virsh blockpull' for a file) or remove it from the guest first"
 	return []rule{
+		{^Operation(0), inUse, clusterRecord, "it is removed with the last policy ('virtlvm backup policy delete') and excluded disk ('virtlvm backup exclude --undo')"},
+		{(interpret | Overwrite) &^ (Grow | Flatten), inUse, restoring, "wait until the data has been copied or, if the guest is shut off, copy it with 'virtlvm volume flatten'"},
 		{^Operation(0), inUse, guestRecord, "it is removed once the guest has no snapshots ('virtlvm snapshot delete') and is not registered ('virtlvm guest unregister'); if that is so already, run 'virtlvm snapshot repair' with the UUID"},
 		{invalidate | MoveLive | Protect | Flatten, inUse, snapshotLayer, "delete them with 'virtlvm snapshot delete' first"},
 		{invalidate | Grow | MoveLive | Write | Flatten, inUse, overlaid, "delete or flatten that volume first"},
@@ -136,6 +138,14 @@ func usedAs(parts ...api.Part) func(Volume) string {
 		u, ok := v.Use(parts...)
 		return when(ok, "%s", Describe(u))
 	}
+}
+
+func clusterRecord(v Volume) string {
+	return when(v.HasTag(model.TagRecord+model.ClusterRecord), "contains the backup policies")
+}
+
+func restoring(v Volume) string {
+	return when(v.HasTag(model.TagRestoring), "is still being restored from a backup")
 }
 
 func guestRecord(v Volume) string {

@@ -111,6 +111,8 @@ func cannotBeShared(holds []model.Hold, read func(vg, uuid string) (*inventory.L
 			return nil, err
 		case inv == nil || inv.ByName[lv].ID != h.Volume:
 			why = append(why, "volume "+h.Name+" is no longer listed by LVM")
+		case inv.ByName[lv].HasTag(model.TagRestoring):
+			why = append(why, h.Name+" is still being restored from a backup (try again when that has finished)")
 		default:
 			if is := inv.Unshareable(inv.ByName[lv]); is != "" {
 				why = append(why, h.Name+" is "+is+", which LVM cannot share between two hosts")

@@ -20,6 +20,7 @@ const (
 const (
 	callTimeout    = time.Minute
 	pollInterval   = time.Second
+	shortestPoll   = 100 * time.Millisecond
 	thawAttempts   = 5
 	maxFailedPolls = 300 // consecutive; allows for a restart of libvirtd
 )
@@ -109,7 +110,7 @@ func (b *backup) thaw(ctx context.Context, h Host) error {
 
 // wait polls until the backup has ended, even if the step is stopped.
 func (b *backup) wait(ctx context.Context, h Host) error {
-	for failures := 0; ; {
+	for failures, waited := 0, time.Duration(0); ; {
 		job, err := b.query(ctx, h.Libvirt.JobStats)
 		switch {
 		case err == nil && !job.Backup:
@@ -129,8 +130,10 @@ func (b *backup) wait(ctx context.Context, h Host) error {
 				return err
 			}
 		}
-		_ = b.thaw(ctx, h) // run has logged the failure
-		h.Sleep(context.WithoutCancel(ctx), pollInterval)
+		_ = b.thaw(ctx, h)                                // run has logged the failure
+		pause := min(shortestPoll+waited/4, pollInterval) // an increment often takes a fraction of a second
+		h.Sleep(context.WithoutCancel(ctx), pause)
+		waited += pause
 	}
 }
 

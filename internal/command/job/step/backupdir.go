@@ -4,10 +4,9 @@ import (
 	"context"
 	"encoding/json"
 	"errors"
-	"fmt"
-	"slices"
 	"strconv"
 	"strings"
+	"syscall"
 	"time"
 
 	"virtlvm/internal/api"
@@ -92,6 +91,8 @@ type RestoreBackup struct {
 	Dir   string         `json:"dir"`
 	ID    string         `json:"id"`
 	Disks []restoredDisk `json:"disks"`
+	// Pins are the volumes that have the backup as their backing chain instead.
+	Pins []model.VolumeID `json:"pins,omitempty"`
 }
 
 type restoredDisk struct {
@@ -111,18 +112,24 @@ func (s *RestoreBackup) Step() []string { return commandLine("restore-backup", s
 func (s *RestoreBackup) run(ctx context.Context, h Host) error {
 	r := backupdir.Repo{FS: h.Files, Path: s.Dir}
 	defer h.share(ctx, r)()
-	b, err := r.Checker(backupdir.Contents).Open(ctx, s.ID)
-	if err != nil {
-		return err
+	for _, v := range s.Pins {
+		if err := r.Pin(ctx, backupdir.Pin{ID: s.ID, Volume: v}); err != nil && !errors.Is(err, syscall.EROFS) {
+			return err
+		}
 	}
-	if !slices.EqualFunc(s.Disks, b.Chains, func(d restoredDisk, c backupdir.Chain) bool { return d.Target == c.Target }) {
-		return fmt.Errorf("backup %s changed after the command was submitted", s.ID)
+	var chains []backupdir.Chain
+	for _, d := range s.Disks {
+		b, err := r.Checker(backupdir.Contents).OpenDisk(ctx, s.ID, d.Target)
+		if err != nil {
+			return err
+		}
+		chains = append(chains, b.Chain(d.Target))
 	}
 	for i, d := range s.Disks {
 		if err := h.Devices.Verify(d.Path, d.UUID); err != nil {
 			return err
 		}
-		if err := h.backupReader().CopyToDevice(ctx, b.Chains[i], d.Path, d.Format); err != nil {
+		if err := h.backupReader().CopyToDevice(ctx, chains[i], d.Path, d.Format); err != nil {
 			return err
 		}
 	}

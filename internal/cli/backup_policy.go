@@ -1,0 +1,167 @@
+package cli
+
+import (
+	"cmp"
+	"context"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/urfave/cli/v2"
+
+	"virtlvm/internal/api"
+	"virtlvm/internal/client"
+)
+
+func (p *program) backupPolicyCommand() *cli.Command {
+	return noun("backup policy", "Back up guests on a schedule", p.policySetCommand(), p.policyListCommand(), p.policyShowCommand(), p.policyDeleteCommand())
+}
+
+func (p *program) policySetCommand() *cli.Command {
+	return spec{
+		name:    "backup policy set",
+		args:    "NAME",
+		summary: "Create or change a backup policy",
+		text: "The policy is stored on the shared storage. At each scheduled time, every selected guest is backed up on its " +
+			"host and then pruned. A new policy needs --dir, which must be mounted at the same path on all hosts. " +
+			"An existing one keeps the settings that are not specified.\n\n" +
+			"CALENDAR is a calendar event as in systemd.time(7), or never. N is a number or unlimited; without any " +
+			"rule, all backups are kept. Only root can set a policy.",
+		example: "virtlvm backup policy set nightly --dir /srv/backup --schedule 02:00 --keep-daily 7 --keep-weekly 4",
+		flags: backgroundFlags(append([]cli.Flag{
+			backupDirFlag(),
+			&cli.StringSliceFlag{Name: "guests", Aliases: []string{"guest"}, Usage: "Select the guests in `LIST`, by name or by a pattern such as 'web*'; can be repeated", DefaultText: "all"},
+			boolFlag("all", "Select all guests"),
+			&cli.StringSliceFlag{Name: "except", Usage: "Leave out the guests in `LIST`; an empty one removes the exceptions"},
+			valueFlag("schedule", "Create backups at `CALENDAR`", "daily"),
+			valueFlag("verify", "Verify all backups at `CALENDAR`", "monthly"),
+			valueFlag("time-zone", "`ZONE` of the schedules and rules, such as Europe/Berlin", "that of the host"),
+			valueFlag("parallel", "Run at most `NUMBER` backups at a time on each host", "2"),
+		}, retentionFlags()...)...),
+		prepare: func(c *cli.Context) error {
+			for _, name := range []string{"schedule", "verify", "time-zone"} {
+				if c.IsSet(name) && strings.TrimSpace(c.String(name)) == "" {
+					return misuse(c, "--%s must not be empty", name)
+				}
+			}
+			if !c.IsSet("dir") {
+				return nil
+			}
+			return prepareBackupDir("dir")(c)
+		},
+		run: p.setPolicy,
+	}.command()
+}
+
+func (p *program) setPolicy(c *cli.Context, args []string) error {
+	keep, err := retentionOptions(c)
+	if err != nil {
+		return err
+	}
+	a := api.BackupPolicySetArgs{
+		Name: args[0], Dir: c.String("dir"), Guests: listOption(c, "guests"), Schedule: c.String("schedule"), Verify: c.String("verify"), TimeZone: c.String("time-zone"),
+		Last: keep[0], Daily: keep[1], Weekly: keep[2], Monthly: keep[3], Yearly: keep[4],
+	}
+	if c.IsSet("guests") && (c.Bool("all") || len(a.Guests) == 0) {
+		return misuse(c, "specify either --all, or --guests with at least one name or pattern")
+	}
+	if c.Bool("all") || slices.Equal(a.Guests, []string{"all"}) {
+		a.Guests = []string{"*"}
+	}
+	if c.IsSet("except") {
+		a.Except = new(listOption(c, "except"))
+	}
+	if a.Parallel, err = optionalNumber(c, "parallel"); err != nil {
+		return err
+	}
+	return p.submit(c, api.KindBackupPolicySet, a)
+}
+
+func (p *program) policyListCommand() *cli.Command {
+	return spec{
+		name:    "backup policy list",
+		summary: "List the backup policies",
+		text:    "Every host has the same policies. For their results, see `virtlvm backup status`.",
+		example: "virtlvm backup policy list",
+		run: func(c *cli.Context, _ []string) error {
+			return requestList(p, c, slow, "backup policies", (*client.Client).BackupPolicies, func(all []api.BackupPolicy) error {
+				return p.table("POLICY|GUESTS|DIRECTORY|SCHEDULE|KEEP", collect(all, func(b api.BackupPolicy) []string {
+					return []string{b.Name, policyGuests(b), b.Dir, b.Schedule, retentionText(b.Retention)}
+				}))
+			})
+		},
+	}.command()
+}
+
+func policyGuests(b api.BackupPolicy) string {
+	text := strings.Join(b.Guests, ", ")
+	if text == "*" {
+		text = "all"
+	}
+	if len(b.Except) > 0 {
+		text += " except " + strings.Join(b.Except, ", ")
+	}
+	return text
+}
+
+func retentionText(r api.Retention) string {
+	var rules []string
+	for i, n := range []int{r.Last, r.Daily, r.Weekly, r.Monthly, r.Yearly} {
+		if name := strings.TrimPrefix(retentionFlags()[i].Names()[0], "keep-"); n == api.KeepUnlimited {
+			rules = append(rules, name+" "+unlimited)
+		} else if n > 0 {
+			rules = append(rules, name+" "+strconv.Itoa(n))
+		}
+	}
+	return cmp.Or(strings.Join(rules, ", "), "all")
+}
+
+func (p *program) policyShowCommand() *cli.Command {
+	return spec{
+		name:    "backup policy show",
+		args:    "NAME",
+		summary: "Show the settings of a backup policy",
+		text:    "A backup fails unless the directory is on the file system that is shown as its mount.",
+		example: "virtlvm backup policy show nightly",
+		run: func(c *cli.Context, args []string) error {
+			return request(p, c, slow, func(conn *client.Client, ctx context.Context) (api.BackupPolicy, error) {
+				all, err := conn.BackupPolicies(ctx)
+				if i := slices.IndexFunc(all, func(b api.BackupPolicy) bool { return b.Name == args[0] }); i >= 0 {
+					return all[i], nil
+				}
+				return api.BackupPolicy{}, cmp.Or(err, api.NoBackupPolicy(args[0]))
+			}, p.policy)
+		},
+	}.command()
+}
+
+func (p *program) policy(b api.BackupPolicy) error {
+	for _, f := range [][2]string{
+		{"policy", b.Name},
+		{"guests", policyGuests(b)},
+		{"directory", b.Dir},
+		{"mount", cmp.Or(b.Mount, "any")},
+		{"schedule", b.Schedule},
+		{"verify", b.Verify},
+		{"time zone", b.TimeZone},
+		{"keep", retentionText(b.Retention)},
+		{"parallel", strconv.Itoa(b.Parallel)},
+	} {
+		p.field(f[0], cell(f[1]))
+	}
+	return nil
+}
+
+func (p *program) policyDeleteCommand() *cli.Command {
+	return spec{
+		name:    "backup policy delete",
+		args:    "NAME",
+		summary: "Delete a backup policy",
+		text:    "Its backups remain, and one that is in progress is completed. Only root can delete a policy.",
+		example: "virtlvm backup policy delete nightly",
+		flags:   backgroundFlags(),
+		run: func(c *cli.Context, args []string) error {
+			return p.submit(c, api.KindBackupPolicyDelete, api.BackupPolicyDeleteArgs{Name: args[0]})
+		},
+	}.command()
+}

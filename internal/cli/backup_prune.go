@@ -1,0 +1,87 @@
+package cli
+
+import (
+	"cmp"
+	"time"
+
+	"github.com/urfave/cli/v2"
+
+	"virtlvm/internal/api"
+)
+
+const unlimited = "unlimited"
+
+func retentionFlags() []cli.Flag {
+	return []cli.Flag{
+		valueFlag("keep-last", "Keep the latest `N` backups", "", "keep"),
+		valueFlag("keep-daily", "Keep the latest backup of each of the last `N` days that have one", ""),
+		valueFlag("keep-weekly", "Likewise for `N` weeks", ""),
+		valueFlag("keep-monthly", "Likewise for `N` months", ""),
+		valueFlag("keep-yearly", "Likewise for `N` years", ""),
+	}
+}
+
+// retentionOptions returns the values of retentionFlags, in their order. One that is not specified is nil.
+func retentionOptions(c *cli.Context) (counts []*int, err error) {
+	for _, f := range retentionFlags() {
+		n, name := new(api.KeepUnlimited), f.Names()[0]
+		if c.String(name) != unlimited {
+			if n, err = optionalNumber(c, name); err != nil || n != nil && *n < 0 {
+				return nil, misuse(c, "--%s must be a number of at least 1, 0 for none, or %s", name, unlimited)
+			}
+		}
+		counts = append(counts, n)
+	}
+	return counts, nil
+}
+
+func (p *program) backupPruneCommand() *cli.Command {
+	return spec{
+		name:    "backup prune",
+		args:    "GUEST",
+		needs:   "--dir DIR --keep-last N",
+		summary: "Remove old backups",
+		text: "Keeps each backup that one of the rules selects, and removes the others and the files of interrupted backups. " +
+			"The rules are those of restic, and N can be unlimited. Data that a kept backup still needs is merged with its " +
+			"increment. The command can be interrupted at any time. With --plan, it shows why each backup stays.",
+		example: "virtlvm backup prune vm1 --dir /srv/backup --keep-daily 7 --keep-weekly 4",
+		flags: backgroundFlags(append(retentionFlags(),
+			backupDirFlag(),
+			boolFlag("no-merge", "Modify no image; also keep the backups that the selected ones depend on"),
+			planFlag(),
+		)...),
+		prepare: prepareBackupDir("dir"),
+		run: func(c *cli.Context, args []string) error {
+			counts, err := retentionOptions(c)
+			if err != nil {
+				return err
+			}
+			a := api.BackupPruneArgs{Guest: args[0], Dir: c.String("dir"), NoMerge: c.Bool("no-merge")}
+			for i, rule := range []*int{&a.Last, &a.Daily, &a.Weekly, &a.Monthly, &a.Yearly} {
+				*rule = *cmp.Or(counts[i], rule)
+			}
+			if a.Retention == (api.Retention{}) {
+				return misuse(c, "--keep-last or another rule is required and must be at least 1")
+			}
+			if a.Last > 0 { // every release understands this field
+				a.Keep, a.Last = a.Last, 0
+			}
+			return p.submit(c, api.KindBackupPrune, a)
+		},
+	}.command()
+}
+
+func (p *program) prunePlan(plan api.CommandPlan) error {
+	p.printf("\n")
+	return p.table("BACKUP|CREATED|ACTION|REASON", collect(plan.Backups, func(b api.PlannedBackup) []string {
+		return []string{b.ID, backupTime(b.Created), map[bool]string{true: "keep", false: "remove"}[b.Keep], b.Reason}
+	}))
+}
+
+// backupTime returns "" for the zero time.
+func backupTime(t time.Time) string {
+	if t.IsZero() {
+		return ""
+	}
+	return t.Local().Format(time.DateTime)
+}

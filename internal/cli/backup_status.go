@@ -1,0 +1,47 @@
+package cli
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/urfave/cli/v2"
+
+	"virtlvm/internal/api"
+	"virtlvm/internal/client"
+)
+
+func (p *program) backupStatusCommand() *cli.Command {
+	return spec{
+		name:    "backup status",
+		args:    "[GUEST]",
+		summary: "Show the scheduled backups of all guests",
+		text: "STATE is no policy, pending (before the first run), ok, due (waiting or running), overdue or failed. " +
+			"Backups that no policy has created do not count.",
+		example: "virtlvm backup status",
+		run: func(c *cli.Context, args []string) error {
+			return requestList(p, c, slow, "guests", func(conn *client.Client, ctx context.Context) ([]api.BackupStatus, error) {
+				all, err := conn.BackupStatus(ctx)
+				all = slices.DeleteFunc(all, func(s api.BackupStatus) bool { return len(args) > 0 && s.Guest != args[0] })
+				if err == nil && len(args) > 0 && len(all) == 0 {
+					err = api.NewError(api.KindNotFound, fmt.Sprintf("guest %s was not found; see `virtlvm guest list --cluster`", args[0]))
+				}
+				return all, err
+			}, p.backupStatus)
+		},
+	}.command()
+}
+
+func (p *program) backupStatus(all []api.BackupStatus) error {
+	err := p.table("GUEST|POLICY|STATE|LAST SUCCESS|LAST VERIFIED|NEXT RUN|EXCLUDED", collect(all, func(s api.BackupStatus) []string {
+		return []string{s.Guest, s.Policy, s.State, backupTime(s.LastSuccess), backupTime(s.LastVerified), backupTime(s.NextRun), strings.Join(s.Excluded, ",")}
+	}))
+	for _, s := range all {
+		if s.Problem != "" {
+			p.printf("\n")
+			p.paragraph("", cell(s.Guest+" ("+s.Policy+"): "+s.Problem))
+		}
+	}
+	return err
+}

@@ -1,0 +1,140 @@
+// Package policy stores the backup policies of a cluster and the results of their runs on the shared storage, and
+// determines what is due. The format is described in docs/reference/records.md.
+package policy
+
+import (
+	"path"
+	"slices"
+	"time"
+
+	"virtlvm/internal/api"
+	"virtlvm/internal/backup/retention"
+)
+
+// Version is the format of a Document. A reader refuses a higher one, because writing it back could lose fields.
+const Version = 1
+
+// Document is everything that is stored.
+type Document struct {
+	Version  int                         `json:"version"`
+	Policies map[string]api.BackupPolicy `json:"policies"` // by name
+	Guests   map[string]Guest            `json:"guests"`   // by UUID
+}
+
+// Guest is a guest that has a policy or excluded disks.
+type Guest struct {
+	Name string `json:"name"`
+	// Host is one that has the guest. While it is unavailable, the guest does not count as deleted.
+	Host     string          `json:"host"`
+	Excluded []string        `json:"excluded,omitempty"` // targets of disks
+	Runs     map[string]Runs `json:"runs,omitempty"`     // by policy
+}
+
+// Runs are the results of one policy for one guest.
+type Runs struct {
+	// Selected is the name under which the policy lists the guest. It outlasts a rename.
+	Selected string `json:"selected,omitempty"`
+	Backup   Task   `json:"backup"`
+	Verify   Task   `json:"verify"`
+	// PruneError is that of the prune after the last backup.
+	PruneError string `json:"prune_error,omitempty"`
+}
+
+// Task is work that recurs. It is due at the first scheduled time after Covered, so missed runs collapse into one.
+type Task struct {
+	Covered   time.Time `json:"covered"`
+	Succeeded time.Time `json:"succeeded,omitzero"`
+	// Failures counts the attempts since then. Failed and Error describe the last one.
+	Failures int       `json:"failures,omitempty"`
+	Failed   time.Time `json:"failed,omitzero"`
+	Error    string    `json:"error,omitempty"`
+}
+
+func matches(patterns []string, name string) bool {
+	return slices.ContainsFunc(patterns, func(pattern string) bool {
+		matched, _ := path.Match(pattern, name) // a name need not be a valid pattern
+		return matched || pattern == name
+	})
+}
+
+// selectedBy reports whether a policy applies to a guest.
+func (g Guest) selectedBy(p api.BackupPolicy) bool {
+	return (matches(p.Guests, g.Name) || slices.Contains(p.Guests, g.Runs[p.Name].Selected)) && !matches(p.Except, g.Name)
+}
+
+// Under returns a guest with its current name and the policies that now select it. Their runs up to the time since do
+// not concern a guest that is new to them.
+func (d Document) Under(uuid, name string, since time.Time) Guest {
+	g := d.Guests[uuid]
+	g.Name = name
+	var selected map[string]Runs
+	for _, p := range d.Policies {
+		if !g.selectedBy(p) {
+			continue
+		}
+		r, known := g.Runs[p.Name]
+		if !known {
+			r.Backup.Covered = later(since, p.Since)
+			r.Verify.Covered = r.Backup.Covered
+		}
+		if slices.Contains(p.Guests, name) {
+			r.Selected = name
+		}
+		if selected == nil {
+			selected = map[string]Runs{}
+		}
+		selected[p.Name] = r
+	}
+	g.Runs = selected
+	return g
+}
+
+// Put stores a guest, or forgets one about which there is nothing to remember.
+func (d Document) Put(uuid string, g Guest) {
+	if d.Guests[uuid] = g; len(g.Runs)+len(g.Excluded) == 0 {
+		delete(d.Guests, uuid)
+	}
+}
+
+// Set stores a policy. Results from another directory are forgotten.
+func (d Document) Set(p api.BackupPolicy) {
+	moved := d.Policies[p.Name].Dir != p.Dir
+	d.Policies[p.Name] = p
+	for _, g := range d.Guests {
+		if r, known := g.Runs[p.Name]; known && moved {
+			g.Runs[p.Name] = Runs{Selected: r.Selected, Backup: Task{Covered: r.Backup.Covered}, Verify: Task{Covered: r.Verify.Covered}}
+		}
+	}
+	d.reselect()
+}
+
+// Delete removes a policy with its results.
+func (d Document) Delete(name string) {
+	delete(d.Policies, name)
+	d.reselect()
+}
+
+func (d Document) reselect() {
+	for uuid, g := range d.Guests {
+		d.Put(uuid, d.Under(uuid, g.Name, time.Time{}))
+	}
+}
+
+// Retention returns what to keep of a guest's backups under a policy. Policies with the same directory share a chain, so
+// none may remove what another keeps.
+func (d Document) Retention(uuid string, p api.BackupPolicy) api.Retention {
+	keep := p.Retention
+	for name := range d.Guests[uuid].Runs {
+		if other := d.Policies[name]; other.Dir == p.Dir {
+			keep = retention.Union(keep, other.Retention)
+		}
+	}
+	return keep
+}
+
+func later(a, b time.Time) time.Time {
+	if a.After(b) {
+		return a
+	}
+	return b
+}

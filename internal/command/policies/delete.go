@@ -1,0 +1,43 @@
+package policies
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+
+	"virtlvm/internal/api"
+	"virtlvm/internal/cluster/policy"
+	"virtlvm/internal/command"
+	"virtlvm/internal/command/deps"
+)
+
+// deleter implements backup.policy-delete.
+type deleter struct {
+	editor[api.BackupPolicyDeleteArgs, deletePlan]
+}
+
+type deletePlan struct{ api.BackupPolicy }
+
+func (p deletePlan) apply(d policy.Document) error {
+	d.Delete(p.Name)
+	return nil
+}
+
+func (p deletePlan) summary() string {
+	return fmt.Sprintf("backup policy %s is deleted; its backups remain in %s", p.Name, p.Dir)
+}
+
+func (p deletePlan) result() any { return p.BackupPolicy }
+
+// Plan implements deps.Command.
+func (k deleter) Plan(ctx context.Context, a api.BackupPolicyDeleteArgs) (command.Plan, error) {
+	if !command.ByRoot(ctx) {
+		return command.Plan{}, deps.RootOnly("delete a backup policy")
+	}
+	d, err := k.Policies().Read(ctx)
+	p, found := d.Policies[a.Name]
+	if !found {
+		return command.Plan{}, cmp.Or(err, api.NoBackupPolicy(a.Name))
+	}
+	return encode(deletePlan{p}, a.Name)
+}

@@ -1,0 +1,111 @@
+// Package policies implements the commands that change the backup policies and the disks that backups leave out.
+package policies
+
+import (
+	"context"
+	"encoding/json"
+	"time"
+
+	"virtlvm/internal/api"
+	"virtlvm/internal/cluster/policy"
+	"virtlvm/internal/command"
+	"virtlvm/internal/command/deps"
+	"virtlvm/internal/engine/activation"
+	"virtlvm/internal/engine/env"
+)
+
+// Kinds returns the command types of this package by name.
+func Kinds(d deps.Deps) map[string]command.Kind {
+	return map[string]command.Kind{
+		api.KindBackupPolicySet:    deps.Typed(setter{editor[api.BackupPolicySetArgs, setPlan]{d}}),
+		api.KindBackupPolicyDelete: deps.Typed(deleter{editor[api.BackupPolicyDeleteArgs, deletePlan]{d}}),
+		api.KindBackupExclude:      deps.Typed(excluder{editor[api.BackupExcludeArgs, excludePlan]{d}}),
+	}
+}
+
+// edit is the stored plan of a command. Applying it twice is the same as applying it once.
+type edit interface {
+	apply(policy.Document) error
+	summary() string
+	result() any
+}
+
+// editor implements deps.Command, except for Plan. It does its work in Finish, which can be repeated.
+type editor[A any, P edit] struct{ deps.Deps }
+
+func encode(p edit, name string) (command.Plan, error) {
+	record, err := deps.EncodePlan(p)
+	return command.Plan{Targets: []command.Target{deps.GuestTarget("backup settings "+name, name)}, Record: record, Notes: []string{p.summary()}, Once: true}, err
+}
+
+// Place implements deps.Command.
+func (editor[A, P]) Place(context.Context, A) (string, error) { return "", nil }
+
+// Start implements deps.Command.
+func (editor[A, P]) Start(context.Context, command.Command, P) error { return nil }
+
+// Status implements deps.Command.
+func (editor[A, P]) Status(context.Context, command.Command, P) (command.Status, error) {
+	return command.Status{Where: command.Ended}, nil
+}
+
+// Cancel implements deps.Command. A cancellation only ends the retries.
+func (editor[A, P]) Cancel(context.Context, command.Command) error { return nil }
+
+// Result implements deps.Command.
+func (editor[A, P]) Result(_ context.Context, _ command.Command, p P) any { return p.result() }
+
+// Finish implements deps.Command.
+func (k editor[A, P]) Finish(ctx context.Context, c command.Command, p P, _ command.Status) (command.Verdict, error) {
+	vg, err := k.RecordVG(ctx, nil)
+	if err == nil {
+		_, err = k.Policies().Update(ctx, activation.Work{Key: c.Key}, vg, p.apply)
+	}
+	switch {
+	case deps.Retryable(ctx, err) && (c.Cancelled == "" || ctx.Err() != nil):
+		return command.Verdict{}, err
+	case err != nil:
+		return k.Conclude(ctx, c.Key, deps.NotDone("cannot update the backup policies: %v", err))
+	}
+	return k.Conclude(ctx, c.Key, deps.Done("%s%s", p.summary(), k.announce(ctx)))
+}
+
+// announce makes the other hosts read the document now instead of within a minute or two.
+func (k editor[A, P]) announce(ctx context.Context) (warnings string) {
+	ctx, cancel := context.WithTimeout(ctx, 30*time.Second)
+	defer cancel()
+	live, _, _ := k.Engine.Membership(ctx)
+	for i, old := range env.Map(live, func(host string) bool {
+		return host != k.Host && api.KindOf(k.Peers.Call(ctx, host, policy.Route, policy.Notice{Changed: true}, &struct{}{})) == api.KindNotFound
+	}) {
+		if old {
+			warnings += "; warning: " + live[i] + " runs an older release, which ignores policies and excluded disks; upgrade it"
+		}
+	}
+	return warnings
+}
+
+// Investigate implements deps.Command. The command has succeeded if it would change nothing.
+func (k editor[A, P]) Investigate(ctx context.Context, c command.Command) (command.Verdict, error) {
+	var p P
+	if len(c.Plan) == 0 {
+		return deps.NeverAcknowledged(c, "'virtlvm backup status'"), nil
+	}
+	if err := deps.DecodePlan(c, &p); err != nil {
+		return command.Verdict{}, err
+	}
+	d, err := k.Policies().Read(ctx)
+	if err != nil {
+		return command.Verdict{}, err
+	}
+	if before := asJSON(d); p.apply(d) == nil && asJSON(d) == before {
+		return deps.Done("%s", p.summary()), nil
+	}
+	return deps.NotDone("%s became unavailable before it had updated the backup policies; repeat the command", c.Executor), nil
+}
+
+// asJSON makes stored values comparable.
+func asJSON(v any) string {
+	text, _ := json.Marshal(v) // plain data
+	return string(text)
+}

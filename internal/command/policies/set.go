@@ -1,0 +1,166 @@
+package policies
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"path"
+	"regexp"
+	"slices"
+	"strings"
+	"time"
+
+	"virtlvm/internal/api"
+	"virtlvm/internal/backup/calendar"
+	"virtlvm/internal/backup/retention"
+	"virtlvm/internal/cluster/lookup"
+	"virtlvm/internal/cluster/policy"
+	"virtlvm/internal/command"
+	"virtlvm/internal/command/deps"
+)
+
+// setter implements backup.policy-set.
+type setter struct {
+	editor[api.BackupPolicySetArgs, setPlan]
+}
+
+type setPlan struct {
+	Old      api.BackupPolicy `json:"old,omitzero"`
+	New      api.BackupPolicy `json:"new"`
+	Next     string           `json:"next"` // time of the next run
+	Warnings []string         `json:"warnings,omitempty"`
+}
+
+func (p setPlan) apply(d policy.Document) error {
+	if now := asJSON(d.Policies[p.New.Name]); now != asJSON(p.Old) && now != asJSON(p.New) {
+		return deps.InUse("policy %s was changed after the command was submitted; repeat the command", p.New.Name)
+	}
+	d.Set(p.New)
+	return nil
+}
+
+func (p setPlan) summary() string {
+	return fmt.Sprintf("backup policy %s is set; next run: %s%s", p.New.Name, p.Next, lookup.Warnings(p.Warnings))
+}
+
+func (p setPlan) result() any { return p.New }
+
+var validName = regexp.MustCompile(`^\w[\w.-]{0,63}$`)
+
+// Plan implements deps.Command.
+func (k setter) Plan(ctx context.Context, a api.BackupPolicySetArgs) (command.Plan, error) {
+	switch {
+	case !command.ByRoot(ctx):
+		return command.Plan{}, deps.RootOnly("set a backup policy, because it runs as root")
+	case !validName.MatchString(a.Name):
+		return command.Plan{}, deps.BadRequest("invalid policy name %q; use up to 64 letters, digits, dots, dashes and underscores", a.Name)
+	}
+	d, err := k.Policies().Read(ctx)
+	if err != nil {
+		return command.Plan{}, err
+	}
+	p := setPlan{Old: d.Policies[a.Name]}
+	if p.New, err = merged(p.Old, a); err != nil {
+		return command.Plan{}, err
+	}
+	if p.New.Since = p.Old.Since; timing(p.New) != timing(p.Old) {
+		p.New.Since = k.Now().UTC()
+	}
+	if err := cmp.Or(check(p.New), k.planSchedules(ctx, &p), k.planDirectory(ctx, &p, a.Dir)); err != nil {
+		return command.Plan{}, err
+	}
+	if p.New.Retention == (api.Retention{}) {
+		p.Warnings = append(p.Warnings, "it has no retention rule, so it never removes a backup")
+	}
+	p.Warnings = append(p.Warnings, k.unknownGuests(ctx, a.Guests)...)
+	return encode(p, a.Name)
+}
+
+// timing is what decides when a guest is due.
+func timing(p api.BackupPolicy) string {
+	return asJSON([]any{p.Guests, p.Except, p.Schedule, p.Verify, p.TimeZone})
+}
+
+// merged applies the arguments, except for the directory, to a policy or to the defaults.
+func merged(p api.BackupPolicy, a api.BackupPolicySetArgs) (api.BackupPolicy, error) {
+	if p.Name == "" {
+		p = api.BackupPolicy{Name: a.Name, Guests: []string{"*"}, Schedule: "daily", Verify: "monthly", TimeZone: calendar.LocalZone(), Parallel: 2}
+	}
+	schedule, zone := calendar.Split(cmp.Or(a.Schedule, p.Schedule))
+	verify, verifyZone := calendar.Split(cmp.Or(a.Verify, p.Verify))
+	p.Schedule, p.Verify, p.TimeZone = schedule, verify, cmp.Or(a.TimeZone, zone, p.TimeZone)
+	if cmp.Or(zone, p.TimeZone) != p.TimeZone || cmp.Or(verifyZone, p.TimeZone) != p.TimeZone {
+		return p, deps.BadRequest("both schedules of a policy use its time zone, %s; specify another one only with --time-zone", p.TimeZone)
+	}
+	if a.Guests != nil {
+		p.Guests = a.Guests
+	}
+	p.Except = *cmp.Or(a.Except, &p.Except)
+	for setting, value := range map[*int]*int{&p.Last: a.Last, &p.Daily: a.Daily, &p.Weekly: a.Weekly, &p.Monthly: a.Monthly, &p.Yearly: a.Yearly, &p.Parallel: a.Parallel} {
+		*setting = *cmp.Or(value, setting)
+	}
+	return p, nil
+}
+
+func check(p api.BackupPolicy) error {
+	for _, pattern := range slices.Concat(p.Guests, p.Except) {
+		if _, err := path.Match(pattern, ""); err != nil || pattern == "" {
+			return deps.BadRequest("invalid guest pattern %q; specify a name, or a pattern such as 'web*'", pattern)
+		}
+	}
+	switch {
+	case len(p.Guests) == 0:
+		return deps.BadRequest("specify at least one guest or pattern")
+	case p.Parallel < 1:
+		return deps.BadRequest("invalid number of parallel backups: %d; specify at least 1", p.Parallel)
+	case !calendar.ValidZone(p.TimeZone):
+		return deps.BadRequest("unknown time zone %q; see 'timedatectl list-timezones'", p.TimeZone)
+	}
+	return retention.Check(p.Retention)
+}
+
+func (k setter) planSchedules(ctx context.Context, p *setPlan) error {
+	c := calendar.Calendar{Runner: k.Files.Runner()}
+	for _, event := range []string{p.New.Verify, p.New.Schedule} {
+		if p.Next = api.Never; event == api.Never {
+			continue
+		}
+		next, err := c.Next(ctx, event, p.New.TimeZone, k.Now())
+		if next.IsZero() {
+			return cmp.Or(err, deps.BadRequest("the schedule %q has no run in the future; correct it, or specify %q", event, api.Never))
+		}
+		zone, _ := time.LoadLocation(p.New.TimeZone) // Next has loaded it
+		p.Next = next.In(zone).Format(time.DateTime + " MST")
+	}
+	return nil
+}
+
+// planDirectory records the mount that a directory is on. Specifying it again while that is missing is refused.
+func (k setter) planDirectory(ctx context.Context, p *setPlan, dir string) (err error) {
+	switch {
+	case dir == "" && p.Old.Dir == "":
+		return deps.BadRequest("policy %s does not exist; to create it, specify its backup directory with --dir", p.New.Name)
+	case dir == "":
+		return nil
+	}
+	if p.New.Dir, p.New.Mount, err = k.BackupMount(ctx, dir, ""); err == nil && p.New.Dir == p.Old.Dir {
+		_, _, err = k.BackupMount(ctx, dir, p.Old.Mount)
+	}
+	if p.New.Mount == "" {
+		p.Warnings = append(p.Warnings, fmt.Sprintf("%s is on the root file system of %s; if it should be a share, mount that and repeat the command", dir, k.Host))
+	}
+	return err
+}
+
+// unknownGuests warns about the names that may be misspelled.
+func (k setter) unknownGuests(ctx context.Context, patterns []string) (warnings []string) {
+	for _, name := range patterns {
+		if strings.ContainsAny(name, `*?[\`) {
+			continue
+		}
+		if _, err := k.Lookup().Resolve(ctx, name); api.KindOf(err) == api.KindNotFound {
+			warnings = append(warnings, "there is no guest "+name+" yet")
+		}
+	}
+	return warnings
+}

@@ -1,0 +1,138 @@
+package autobackup
+
+import (
+	"bytes"
+	"cmp"
+	"context"
+	"crypto/sha256"
+	"fmt"
+	"maps"
+	"slices"
+	"time"
+
+	"virtlvm/internal/api"
+	"virtlvm/internal/cluster/policy"
+	"virtlvm/internal/cluster/record/registration"
+)
+
+const noticeTimeout = 10 * time.Second
+
+// spread is a hash on which all hosts agree.
+func spread(values ...any) []byte {
+	sum := sha256.Sum256(fmt.Appendln(nil, values...))
+	return sum[:]
+}
+
+// dispatch starts those of the ready runs that belong to this host, as far as it has room for them.
+func (s *Scheduler) dispatch(ctx context.Context, d policy.Document, ready []policy.Run, cluster func() (api.ClusterGuests, error)) error {
+	s.mu.Lock()
+	maps.DeleteFunc(s.assigned, func(uuid string, _ bool) bool {
+		return !slices.ContainsFunc(ready, func(r policy.Run) bool { return r.UUID == uuid })
+	})
+	s.mu.Unlock()
+	for _, r := range ready { // what an earlier daemon has submitted counts towards the limit
+		if _, found, _ := s.Commands.Submitted(ctx, keyOf(r, r.Kind())); found {
+			s.start(ctx, d, r, nil)
+		}
+	}
+	hosts := map[string]error{s.Host: nil} // the answers to an empty notice
+	for _, r := range ready {
+		if !s.hasRoom(r) {
+			continue
+		}
+		all, err := cluster()
+		if err != nil {
+			return err
+		}
+		if i := slices.IndexFunc(all.Guests, func(g api.ClusterGuest) bool { return g.UUID == r.UUID }); i >= 0 {
+			if mine, obstacle := s.claim(ctx, r, all.Guests[i], hosts); mine {
+				s.start(ctx, d, r, obstacle)
+			}
+		}
+	}
+	return nil
+}
+
+func (s *Scheduler) hasRoom(r policy.Run) bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	running := 0
+	for _, a := range s.attempts {
+		if a.result == nil {
+			running++
+		}
+	}
+	_, busy := s.attempts[r.UUID]
+	return !busy && running < r.Policy.Parallel
+}
+
+// claim decides whether this host makes an attempt. With an obstacle, the attempt only records that.
+func (s *Scheduler) claim(ctx context.Context, r policy.Run, g api.ClusterGuest, hosts map[string]error) (mine bool, obstacle error) {
+	unable := func(host string) error {
+		if _, asked := hosts[host]; !asked {
+			hosts[host] = s.notify(ctx, host, policy.Notice{})
+		}
+		return hosts[host]
+	}
+	s.mu.Lock()
+	assigned := s.assigned[r.UUID]
+	s.mu.Unlock()
+	switch {
+	case g.Host == s.Host:
+		return true, nil
+	case g.Host != "": // if that host does not answer, the backup becomes overdue
+		return api.KindOf(unable(g.Host)) == api.KindUnsupported, unable(g.Host)
+	case g.HA != nil && g.Wanted == "running" && g.HA.State != string(registration.Failed):
+		return false, nil // its locks would delay the restart
+	case assigned:
+		return true, nil
+	}
+	// One of the hosts of a stopped guest is responsible, and another one after each failure.
+	able := slices.DeleteFunc(slices.Clone(g.DefinedOn), func(host string) bool { return unable(host) != nil })
+	slices.SortFunc(able, func(a, b string) int { return bytes.Compare(spread(r.UUID, a), spread(r.UUID, b)) })
+	if len(able) > 0 && able[r.Failures%len(able)] != s.Host {
+		return false, nil
+	}
+	host, err := s.Lookup.Place(ctx, r.Guest)
+	if host != "" {
+		err = cmp.Or(unable(host), s.notify(ctx, host, policy.Notice{Guest: r.UUID}))
+	}
+	return host == "" || err != nil, err
+}
+
+func (s *Scheduler) notify(ctx context.Context, host string, n policy.Notice) error {
+	ctx, cancel := context.WithTimeout(ctx, noticeTimeout)
+	defer cancel()
+	err := s.Lookup.Peers.Call(ctx, host, policy.Route, n, &struct{}{})
+	if api.KindOf(err) == api.KindNotFound {
+		return api.NewError(api.KindUnsupported, fmt.Sprintf("the guest is on %s, whose release does not run backup policies; upgrade that host, or migrate the guest", host))
+	}
+	return err
+}
+
+// start makes an attempt in the background, unless the guest has one.
+func (s *Scheduler) start(ctx context.Context, d policy.Document, r policy.Run, obstacle error) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if _, busy := s.attempts[r.UUID]; busy {
+		return
+	}
+	s.attempts[r.UUID] = attempt{run: r}
+	s.workers.Go(func() {
+		var result policy.Result
+		if obstacle == nil {
+			result, obstacle = s.execute(ctx, r, d.Retention(r.UUID, r.Policy))
+		}
+		if obstacle != nil {
+			result = policy.Result{At: s.Now().UTC(), Error: obstacle.Error()}
+		}
+		if ctx.Err() != nil {
+			return // the commands continue
+		}
+		s.mu.Lock()
+		defer s.mu.Unlock()
+		s.attempts[r.UUID] = attempt{r, &result}
+		delete(s.assigned, r.UUID)
+		s.wake.Set()
+	})
+}

@@ -1,0 +1,168 @@
+// Package autobackup submits the backup commands that nobody types: the runs of policies, and the copies that complete
+// a restore whose guest has already started.
+//
+// There is no leader. Every host reads the policies and their results from the shared storage, and runs what is due for
+// its own guests. If two hosts take the same run, the guest's locks order them, and the second finds the backup of the
+// first in the directory.
+package autobackup
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"maps"
+	"sync"
+	"time"
+
+	"virtlvm/internal/api"
+	"virtlvm/internal/base/view"
+	"virtlvm/internal/cluster/lookup"
+	"virtlvm/internal/cluster/policy"
+	"virtlvm/internal/engine/activation"
+	"virtlvm/internal/engine/env"
+	"virtlvm/internal/engine/health"
+)
+
+const (
+	// interval is the longest time between two passes.
+	interval = time.Minute
+	// contentionPause is the least time before the record's lock is tried again.
+	contentionPause = 2 * time.Second
+)
+
+// Options are the dependencies of a Scheduler.
+type Options struct {
+	*env.Env
+	Health   *health.Board
+	Store    policy.Store
+	Calendar policy.Calendar
+	Commands Commands
+	Lookup   lookup.Lookup
+	// Guests lists the guests of the cluster.
+	Guests func(context.Context) (api.ClusterGuests, error)
+}
+
+// Scheduler runs the policies on one host. Only one goroutine may call Run or Pass.
+type Scheduler struct {
+	Options
+
+	wake    env.Flag
+	workers sync.WaitGroup
+	passed  time.Time // start of the last pass that has stored its findings
+
+	mu       sync.Mutex
+	attempts map[string]attempt // by the UUID of the guest, until their results are stored
+	assigned map[string]bool    // UUIDs; see policy.Notice
+	status   []api.BackupStatus
+}
+
+// attempt is a run that this host has started.
+type attempt struct {
+	run    policy.Run
+	result *policy.Result // nil while it is in progress
+}
+
+// New returns a Scheduler.
+func New(o Options) *Scheduler {
+	return &Scheduler{Options: o, wake: make(env.Flag, 1), attempts: map[string]attempt{}, assigned: map[string]bool{}}
+}
+
+// Run runs the policies until ctx ends. The next daemon finds the commands that are still in progress.
+func (s *Scheduler) Run(ctx context.Context) {
+	defer s.Wait()
+	for ctx.Err() == nil {
+		select {
+		case <-s.After(s.Pass(ctx)):
+		case <-s.wake:
+		case <-ctx.Done():
+		}
+	}
+}
+
+// Wait waits for the runs that Pass has started. The next pass stores their results.
+func (s *Scheduler) Wait() { s.workers.Wait() }
+
+// Pass stores results, starts what is due, and returns the time until the next pass is needed.
+func (s *Scheduler) Pass(ctx context.Context) time.Duration {
+	next, err := s.pass(ctx)
+	if ctx.Err() == nil {
+		s.Health.Set(topicPolicies, err)
+	}
+	return max(time.Second, min(next, interval))
+}
+
+func (s *Scheduler) pass(background context.Context) (time.Duration, error) {
+	ctx, now := view.New(background), s.Now()
+	cluster := sync.OnceValues(func() (api.ClusterGuests, error) { return s.Guests(ctx) })
+	d, err := s.Store.ReadIfListed(ctx)
+	if err != nil {
+		return interval, err
+	}
+	next := interval
+	d, unstored := s.store(ctx, d, cluster)
+	if unstored == nil {
+		s.passed = now
+	} else if api.KindOf(unstored) == api.KindUnknown && now.Sub(s.passed) < 10*interval {
+		next, unstored = contentionPause*time.Duration(64+int(spread(s.Host, now)[0]))/64, nil
+	}
+	runs, err := d.Runs(ctx, s.Calendar, now)
+	s.report(d.Status(runs, now))
+	var ready []policy.Run
+	for _, r := range runs {
+		if r.Ready(now) {
+			ready = append(ready, r)
+		} else if !r.Due.IsZero() {
+			next = min(next, r.At.Sub(s.Now()))
+		}
+	}
+	return next, cmp.Or(err, unstored, s.dispatch(background, d, ready, cluster))
+}
+
+// store writes the results of this host, and the guests that are new, renamed or deleted. If that fails, it returns
+// the document unchanged.
+func (s *Scheduler) store(ctx context.Context, d policy.Document, cluster func() (api.ClusterGuests, error)) (policy.Document, error) {
+	s.mu.Lock()
+	finished := maps.Clone(s.attempts)
+	s.mu.Unlock()
+	maps.DeleteFunc(finished, func(_ string, a attempt) bool { return a.result == nil })
+	changed, unknown := s.changedGuests(ctx, d, cluster)
+	if len(finished)+len(changed) == 0 {
+		return d, unknown
+	}
+	// The key is that of no journalled command, so a hold that a crash leaves behind is released as abandoned.
+	stored, err := s.Store.Update(ctx, activation.Work{Key: fmt.Sprint("backup.policies-", s.Now().UnixNano())}, "", func(d policy.Document) error {
+		for _, a := range finished {
+			d.Record(a.run, *a.result)
+		}
+		for uuid, g := range changed {
+			s.track(d, uuid, g)
+		}
+		return nil
+	})
+	if err != nil {
+		return d, err
+	}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for uuid := range finished {
+		delete(s.attempts, uuid)
+	}
+	return stored, unknown
+}
+
+// PeerRoute takes the notices of other hosts.
+func (s *Scheduler) PeerRoute() api.PeerRoute {
+	return api.NewPeerRoute(policy.Route, func(ctx context.Context, _ string, n policy.Notice) (none struct{}, _ error) {
+		if n.Changed {
+			_, _ = s.Store.Records.Engine.ManagedVolumes(ctx) // the record may be new; the pass reports a failure
+			s.wake.Set()
+		}
+		s.mu.Lock()
+		defer s.mu.Unlock()
+		if n.Guest != "" && !s.assigned[n.Guest] {
+			s.assigned[n.Guest] = true
+			s.wake.Set()
+		}
+		return none, nil
+	})
+}
