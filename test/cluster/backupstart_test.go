@@ -14,9 +14,10 @@ import (
 	"virtlvm/internal/base/model"
 	"virtlvm/internal/command"
 	"virtlvm/internal/command/deps"
-	"virtlvm/test/admin"
 	"virtlvm/test/backupfixture"
 )
+
+const clusterBytes = 64 << 10
 
 func (s *backupSim) backUp(exclude ...string) api.Command {
 	return s.Submit("kvm-b", api.KindBackupCreate, api.BackupCreateArgs{Guest: "vm1", Dir: s.dir, ExcludeDisks: exclude})
@@ -37,7 +38,7 @@ func TestStartedRestoreSurvivesItsHost(t *testing.T) {
 		s.must(api.KindHAEnable, api.HAArgs{Guest: "vm1"})
 		s.startOn(s.a)
 		for block := range int64(3) {
-			s.Write("kvm-a", "vm1", "vda", block*admin.BlockSize, byte(block+1))
+			s.Write("kvm-a", "vm1", "vda", block*clusterBytes, byte(block+1))
 			require.Empty(t, s.backUp().Error)
 		}
 		s.must(api.KindGuestStop, api.StopArgs{Guest: "vm1", Force: true})
@@ -47,7 +48,7 @@ func TestStartedRestoreSurvivesItsHost(t *testing.T) {
 		sums, _ := filepath.Glob(s.dir + "/vm1/" + source.ID + "*.sums")
 		backupfixture.Flip(t, sums[0])
 		volume := s.restore(api.BackupRestoreArgs{Backup: source.ID, Start: true}).Disks[0].To
-		s.Write("kvm-a", "vm1", "vda", 3*admin.BlockSize, 9)
+		s.Write("kvm-a", "vm1", "vda", 3*clusterBytes, 9)
 		time.Sleep(10 * time.Second)
 		assert.Regexp(t, "restore of guest vm1 .* checksum", fmt.Sprint(s.a.Engine().Reporter.Health.Problems()))
 		assert.Contains(t, s.Submit("kvm-a", api.KindGuestMigrate, migrateArgs).Error, "being restored")
@@ -64,7 +65,7 @@ func TestStartedRestoreSurvivesItsHost(t *testing.T) {
 		assert.Contains(t, s.must(api.KindBackupPrune, prune).Outcome, "removed: 2")
 		content := s.flatContent(volume)
 		for block, want := range []byte{1, 2, 0, 9} {
-			assert.Equal(t, want, content[block*admin.BlockSize])
+			assert.Equal(t, want, content[block*clusterBytes])
 		}
 		s.recover(s.a)
 		assert.NotContains(t, s.definitionOf(s.a, "vm1")+s.definitionOf(s.b, "vm1"), source.ID)
