@@ -407,7 +407,7 @@ linters:
             - virtlvm/internal/command/deps
             - virtlvm/internal/command/dest
         command-types:
-          files: ["**/internal/command/backup/*.go", "**/internal/command/clone/*.go", "**/internal/command/deletion/*.go", "**/internal/command/guest/*.go", "**/internal/command/hosting/*.go", "**/internal/command/importer/*.go", "**/internal/command/membership/*.go", "**/internal/command/policies/*.go", "**/internal/command/provision/*.go", "**/internal/command/rename/*.go", "**/internal/command/restore/*.go", "**/internal/command/snapshot/*.go", "**/internal/command/volume/*.go", "!$test"]
+          files: ["**/internal/command/backup/*.go", "**/internal/command/clone/*.go", "**/internal/command/deletion/*.go", "**/internal/command/guest/*.go", "**/internal/command/hosting/*.go", "**/internal/command/importer/*.go", "**/internal/command/membership/*.go", "**/internal/command/policies/*.go", "**/internal/command/provision/*.go", "**/internal/command/rename/*.go", "**/internal/command/restore/*.go", "**/internal/command/snapshot/*.go", "**/internal/command/vg/*.go", "**/internal/command/volume/*.go", "!$test"]
           list-mode: lax
           deny: *commands
           allow:
@@ -417,6 +417,14 @@ linters:
             - virtlvm/internal/command/dest
             - virtlvm/internal/command/produce
             - virtlvm/internal/command/ingest
+            - virtlvm/internal/command/vacate
+        command-vacate:
+          files: ["**/internal/command/vacate/*.go", "!$test"]
+          list-mode: lax
+          deny: *commands
+          allow:
+            - virtlvm/internal/command/deps
+            - virtlvm/internal/command/produce
         command-migrate:
           files: ["**/internal/command/migrate/*.go", "!$test"]
           list-mode: lax

@@ -191,9 +191,10 @@ e2e: setup
 e2e-full: setup
 	test/e2e/run.sh setup
 	test/e2e/run.sh smoke migrate rows locks commands volumes adopt thin guests package reboot times conformance
+	test/e2e/run.sh storage
 	test/e2e/run.sh ha
 
-E2E_SUITES := $(addprefix e2e-,setup smoke migrate rows locks commands volumes adopt thin guests package reboot times conformance ha linux scale soak)
+E2E_SUITES := $(addprefix e2e-,setup smoke migrate rows locks commands volumes adopt thin guests package reboot times conformance storage ha linux scale soak)
 .PHONY: $(E2E_SUITES)
 $(E2E_SUITES): e2e-%: setup
 	test/e2e/run.sh $*
@@ -202,6 +203,7 @@ $(E2E_SUITES): e2e-%: setup
 .PHONY: e2e-iscsi e2e-dlm e2e-rhel e2e-testing
 e2e-iscsi: setup
 	PROFILE=iscsi test/e2e/run.sh smoke migrate paths
+	PROFILE=iscsi E2E_RUN=luns test/e2e/run.sh storage
 e2e-dlm: setup
 	PROFILE=dlm test/e2e/run.sh dlm
 e2e-rhel: setup

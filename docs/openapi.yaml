@@ -308,6 +308,18 @@ paths:
           content:
             application/json: {schema: {type: array, items: {$ref: "#/components/schemas/BackupStatus"}}}
         default: {$ref: "#/components/responses/Failure"}
+  /v1/vgs:
+    get:
+      operationId: listVolumeGroups
+      tags: [volume]
+      summary: List the volume groups with their LUNs, as every host sees them
+      x-access: read
+      responses:
+        "200":
+          description: The managed volume groups.
+          content:
+            application/json: {schema: {type: array, items: {$ref: "#/components/schemas/VolumeGroup"}}}
+        default: {$ref: "#/components/responses/Failure"}
   /v1/snapshots:
     get:
       operationId: listSnapshots
@@ -1472,6 +1484,7 @@ components:
             - $ref: '#/components/schemas/StopResult'
             - $ref: '#/components/schemas/HostResult'
             - $ref: '#/components/schemas/GuestSnapshotResult'
+            - $ref: '#/components/schemas/VGResult'
             - $ref: '#/components/schemas/VolumeResult'
             - $ref: '#/components/schemas/EraseResult'
             - $ref: '#/components/schemas/SnapshotResult'
@@ -1651,6 +1664,12 @@ components:
         - $ref: '#/components/schemas/SnapshotDeleteRequest'
         - $ref: '#/components/schemas/SnapshotRepairRequest'
         - $ref: '#/components/schemas/SnapshotRevertRequest'
+        - $ref: '#/components/schemas/VGCreateRequest'
+        - $ref: '#/components/schemas/VGEvacuateRequest'
+        - $ref: '#/components/schemas/VGExtendRequest'
+        - $ref: '#/components/schemas/VGGrowRequest'
+        - $ref: '#/components/schemas/VGReduceRequest'
+        - $ref: '#/components/schemas/VGRemoveRequest'
         - $ref: '#/components/schemas/VolumeCompactRequest'
         - $ref: '#/components/schemas/VolumeCopyRequest'
         - $ref: '#/components/schemas/VolumeCreateRequest'
@@ -1660,6 +1679,8 @@ components:
         - $ref: '#/components/schemas/VolumeFlattenRequest'
         - $ref: '#/components/schemas/VolumeImportRequest'
         - $ref: '#/components/schemas/VolumeMoveRequest'
+        - $ref: '#/components/schemas/VolumePVMoveRequest'
+        - $ref: '#/components/schemas/VolumeRelocateRequest'
         - $ref: '#/components/schemas/VolumeResizeRequest'
         - $ref: '#/components/schemas/VolumeSnapshotRequest'
         - $ref: '#/components/schemas/VolumeTemplateRequest'
@@ -1696,6 +1717,12 @@ components:
           snapshot.delete: '#/components/schemas/SnapshotDeleteRequest'
           snapshot.repair: '#/components/schemas/SnapshotRepairRequest'
           snapshot.revert: '#/components/schemas/SnapshotRevertRequest'
+          vg.create: '#/components/schemas/VGCreateRequest'
+          vg.evacuate: '#/components/schemas/VGEvacuateRequest'
+          vg.extend: '#/components/schemas/VGExtendRequest'
+          vg.grow: '#/components/schemas/VGGrowRequest'
+          vg.reduce: '#/components/schemas/VGReduceRequest'
+          vg.remove: '#/components/schemas/VGRemoveRequest'
           volume.compact: '#/components/schemas/VolumeCompactRequest'
           volume.copy: '#/components/schemas/VolumeCopyRequest'
           volume.create: '#/components/schemas/VolumeCreateRequest'
@@ -1705,6 +1732,8 @@ components:
           volume.flatten: '#/components/schemas/VolumeFlattenRequest'
           volume.import: '#/components/schemas/VolumeImportRequest'
           volume.move: '#/components/schemas/VolumeMoveRequest'
+          volume.pvmove: '#/components/schemas/VolumePVMoveRequest'
+          volume.relocate: '#/components/schemas/VolumeRelocateRequest'
           volume.resize: '#/components/schemas/VolumeResizeRequest'
           volume.snapshot: '#/components/schemas/VolumeSnapshotRequest'
           volume.template: '#/components/schemas/VolumeTemplateRequest'
@@ -1731,7 +1760,7 @@ components:
           type: integer
           format: int64
     CompactArgs:
-      description: CompactArgs returns the unused space of an idle qcow2 volume to its volume group.
+      description: CompactArgs returns the unused space of a qcow2 volume to its volume group.
       type: object
       required: [volume]
       additionalProperties: false
@@ -2480,6 +2509,9 @@ components:
       required: [guest]
       additionalProperties: false
       properties:
+        backing:
+          description: with to_vg, also copy the templates and other backing images
+          type: boolean
         bandwidth:
           description: MiB/s per disk; unlimited by default
           type: integer
@@ -3027,6 +3059,24 @@ components:
           description: Seconds until the command is reported as overdue, at most 30 days. Expiry does not stop the command.
           type: integer
           format: int64
+    HostLUN:
+      description: HostLUN is a LUN as one host sees it.
+      type: object
+      required: [host]
+      properties:
+        device:
+          type: string
+        host:
+          type: string
+        paths:
+          type: array
+          items: {$ref: '#/components/schemas/LUNPath'}
+        problem:
+          type: string
+        size:
+          description: bytes
+          type: integer
+          format: int64
     HostRestoreArgs:
       description: HostRestoreArgs returns a drained host to service and migrates its guests back.
       type: object
@@ -3147,6 +3197,48 @@ components:
       description: Kind classifies an error for programs. Each kind has one HTTP status and one exit code; both are stable.
       type: string
       enum: [internal, bad_request, forbidden, not_found, held, in_use, unsupported, locking, stuck, unknown, database, unreachable, out_of_scope, busy, key_reused]
+    LUN:
+      description: LUN is a physical volume of a VG.
+      type: object
+      required: [uuid, size, used, hosts]
+      properties:
+        closed:
+          description: no space is allocated on it
+          type: boolean
+        hosts:
+          type: array
+          items: {$ref: '#/components/schemas/HostLUN'}
+        leases:
+          description: it holds the VG's leases
+          type: boolean
+        size:
+          description: bytes that the VG uses of it
+          type: integer
+          format: int64
+        used:
+          description: bytes in volumes
+          type: integer
+          format: int64
+        uuid:
+          description: of the physical volume
+          type: string
+        wwid:
+          description: absent if the device has none
+          type: string
+    LUNPath:
+      description: LUNPath is a path from a host to a LUN.
+      type: object
+      required: [device, size]
+      properties:
+        device:
+          type: string
+        size:
+          description: bytes
+          type: integer
+          format: int64
+        state:
+          description: the kernel's, such as "running"
+          type: string
     Lock:
       description: Lock describes the holders of a volume across the cluster.
       type: object
@@ -3387,6 +3479,18 @@ components:
           items: {type: string}
         uuid:
           type: string
+    PVMoveArgs:
+      description: PVMoveArgs is a step of vg.reduce. It moves the extents of a volume off a LUN.
+      type: object
+      required: [volume, pv]
+      additionalProperties: false
+      properties:
+        pv:
+          description: UUID of the physical volume
+          type: string
+        volume:
+          description: '"vg/lv"'
+          type: string
     Peer:
       description: Peer is another host.
       type: object
@@ -3594,6 +3698,33 @@ components:
           type: boolean
         uuid:
           type: string
+    RelocateArgs:
+      description: RelocateArgs is a step of vg.evacuate, vg.reduce and volume.compact. It copies the selected images of a guest or a volume, and all images above them, and switches to the copies.
+      type: object
+      additionalProperties: false
+      properties:
+        bandwidth:
+          description: MiB/s per volume; unlimited by default
+          type: integer
+          format: int64
+        compact:
+          description: make the copies of disks thin, and as small as possible
+          type: boolean
+        from_vg:
+          description: selects the images in this VG
+          type: string
+        guest:
+          type: string
+        to_vg:
+          description: by default, a copy is in the VG of its original
+          type: string
+        volume:
+          description: '"vg/lv", instead of a guest'
+          type: string
+        volumes:
+          description: selects these images
+          type: array
+          items: {type: string}
     Repair:
       description: Repair is a safe corrective command that a check offers.
       type: object
@@ -4192,6 +4323,195 @@ components:
           description: number of volumes
           type: integer
           format: int64
+    VGArgs:
+      description: VGArgs names a volume group. The commands that take it require root.
+      type: object
+      required: [vg]
+      additionalProperties: false
+      properties:
+        vg:
+          type: string
+    VGCreateRequest:
+      description: Submits vg.create. The type of the result is VGResult.
+      x-result: VGResult
+      type: object
+      required: [kind, args]
+      additionalProperties: false
+      properties:
+        args:
+          $ref: '#/components/schemas/VGDeviceArgs'
+        executor:
+          description: Host that runs the command. By default the command type selects a suitable host, or else this one.
+          type: string
+        kind:
+          type: string
+          enum: [vg.create]
+        on_disconnect:
+          description: Action when the executor loses its connection to the origin or its daemon stops, one of "continue", "cancel". The default is to continue. The client's own connection has no effect.
+          type: string
+          enum: [continue, cancel]
+        timeout:
+          description: Seconds until the command is reported as overdue, at most 30 days. Expiry does not stop the command.
+          type: integer
+          format: int64
+    VGDeviceArgs:
+      description: VGDeviceArgs names a volume group and a LUN. The commands that take it require root.
+      type: object
+      required: [vg, device]
+      additionalProperties: false
+      properties:
+        device:
+          description: a path on the executor, or a WWID
+          type: string
+        vg:
+          type: string
+    VGEvacuateArgs:
+      description: VGEvacuateArgs moves all volumes of a VG to another one, and deletes the originals.
+      type: object
+      required: [vg]
+      additionalProperties: false
+      properties:
+        bandwidth:
+          description: MiB/s per volume; unlimited by default
+          type: integer
+          format: int64
+        reopen:
+          description: move nothing, and let the VG take new volumes again
+          type: boolean
+        to_vg:
+          type: string
+        vg:
+          type: string
+    VGEvacuateRequest:
+      description: Submits vg.evacuate. The type of the result is VGResult.
+      x-result: VGResult
+      type: object
+      required: [kind, args]
+      additionalProperties: false
+      properties:
+        args:
+          $ref: '#/components/schemas/VGEvacuateArgs'
+        executor:
+          description: Host that runs the command. By default the command type selects a suitable host, or else this one.
+          type: string
+        kind:
+          type: string
+          enum: [vg.evacuate]
+        on_disconnect:
+          description: Action when the executor loses its connection to the origin or its daemon stops, one of "continue", "cancel". The default is to continue. The client's own connection has no effect.
+          type: string
+          enum: [continue, cancel]
+        timeout:
+          description: Seconds until the command is reported as overdue, at most 30 days. Expiry does not stop the command.
+          type: integer
+          format: int64
+    VGExtendRequest:
+      description: Submits vg.extend. The type of the result is VGResult.
+      x-result: VGResult
+      type: object
+      required: [kind, args]
+      additionalProperties: false
+      properties:
+        args:
+          $ref: '#/components/schemas/VGDeviceArgs'
+        executor:
+          description: Host that runs the command. By default the command type selects a suitable host, or else this one.
+          type: string
+        kind:
+          type: string
+          enum: [vg.extend]
+        on_disconnect:
+          description: Action when the executor loses its connection to the origin or its daemon stops, one of "continue", "cancel". The default is to continue. The client's own connection has no effect.
+          type: string
+          enum: [continue, cancel]
+        timeout:
+          description: Seconds until the command is reported as overdue, at most 30 days. Expiry does not stop the command.
+          type: integer
+          format: int64
+    VGGrowRequest:
+      description: Submits vg.grow. The type of the result is VGResult.
+      x-result: VGResult
+      type: object
+      required: [kind, args]
+      additionalProperties: false
+      properties:
+        args:
+          $ref: '#/components/schemas/VGArgs'
+        executor:
+          description: Host that runs the command. By default the command type selects a suitable host, or else this one.
+          type: string
+        kind:
+          type: string
+          enum: [vg.grow]
+        on_disconnect:
+          description: Action when the executor loses its connection to the origin or its daemon stops, one of "continue", "cancel". The default is to continue. The client's own connection has no effect.
+          type: string
+          enum: [continue, cancel]
+        timeout:
+          description: Seconds until the command is reported as overdue, at most 30 days. Expiry does not stop the command.
+          type: integer
+          format: int64
+    VGReduceRequest:
+      description: Submits vg.reduce. The type of the result is VGResult.
+      x-result: VGResult
+      type: object
+      required: [kind, args]
+      additionalProperties: false
+      properties:
+        args:
+          $ref: '#/components/schemas/VGDeviceArgs'
+        executor:
+          description: Host that runs the command. By default the command type selects a suitable host, or else this one.
+          type: string
+        kind:
+          type: string
+          enum: [vg.reduce]
+        on_disconnect:
+          description: Action when the executor loses its connection to the origin or its daemon stops, one of "continue", "cancel". The default is to continue. The client's own connection has no effect.
+          type: string
+          enum: [continue, cancel]
+        timeout:
+          description: Seconds until the command is reported as overdue, at most 30 days. Expiry does not stop the command.
+          type: integer
+          format: int64
+    VGRemoveRequest:
+      description: Submits vg.remove. The type of the result is VGResult.
+      x-result: VGResult
+      type: object
+      required: [kind, args]
+      additionalProperties: false
+      properties:
+        args:
+          $ref: '#/components/schemas/VGArgs'
+        executor:
+          description: Host that runs the command. By default the command type selects a suitable host, or else this one.
+          type: string
+        kind:
+          type: string
+          enum: [vg.remove]
+        on_disconnect:
+          description: Action when the executor loses its connection to the origin or its daemon stops, one of "continue", "cancel". The default is to continue. The client's own connection has no effect.
+          type: string
+          enum: [continue, cancel]
+        timeout:
+          description: Seconds until the command is reported as overdue, at most 30 days. Expiry does not stop the command.
+          type: integer
+          format: int64
+    VGResult:
+      description: VGResult is the result of the commands for volume groups.
+      type: object
+      required: [vg, size, free]
+      properties:
+        free:
+          description: bytes
+          type: integer
+          format: int64
+        size:
+          description: bytes; 0 if the VG no longer exists
+          type: integer
+          format: int64
+        vg:
+          type: string
     Version:
       description: Version identifies a build and its protocol.
       type: object
@@ -4263,6 +4583,10 @@ components:
         open:
           description: open on this host
           type: boolean
+        reclaimable:
+          description: estimated bytes that volume.compact would return; only for thin volumes
+          type: integer
+          format: int64
         size:
           description: allocated bytes
           type: integer
@@ -4456,6 +4780,38 @@ components:
           description: Seconds until the command is reported as overdue, at most 30 days. Expiry does not stop the command.
           type: integer
           format: int64
+    VolumeGroup:
+      description: VolumeGroup is a managed VG.
+      type: object
+      required: [name, uuid, lock_type, size, free, volumes, luns]
+      properties:
+        evacuating:
+          description: it takes no new volumes
+          type: boolean
+        free:
+          description: bytes
+          type: integer
+          format: int64
+        global_lock:
+          description: it contains LVM's global lock
+          type: boolean
+        lock_type:
+          type: string
+        luns:
+          type: array
+          items: {$ref: '#/components/schemas/LUN'}
+        name:
+          type: string
+        size:
+          description: bytes
+          type: integer
+          format: int64
+        uuid:
+          type: string
+        volumes:
+          description: number of volumes
+          type: integer
+          format: int64
     VolumeImportRequest:
       description: Submits volume.import. The type of the result is VolumeResult.
       x-result: VolumeResult
@@ -4494,6 +4850,52 @@ components:
         kind:
           type: string
           enum: [volume.move]
+        on_disconnect:
+          description: Action when the executor loses its connection to the origin or its daemon stops, one of "continue", "cancel". The default is to continue. The client's own connection has no effect.
+          type: string
+          enum: [continue, cancel]
+        timeout:
+          description: Seconds until the command is reported as overdue, at most 30 days. Expiry does not stop the command.
+          type: integer
+          format: int64
+    VolumePVMoveRequest:
+      description: Submits volume.pvmove. The type of the result is VGResult.
+      x-result: VGResult
+      type: object
+      required: [kind, args]
+      additionalProperties: false
+      properties:
+        args:
+          $ref: '#/components/schemas/PVMoveArgs'
+        executor:
+          description: Host that runs the command. By default the command type selects a suitable host, or else this one.
+          type: string
+        kind:
+          type: string
+          enum: [volume.pvmove]
+        on_disconnect:
+          description: Action when the executor loses its connection to the origin or its daemon stops, one of "continue", "cancel". The default is to continue. The client's own connection has no effect.
+          type: string
+          enum: [continue, cancel]
+        timeout:
+          description: Seconds until the command is reported as overdue, at most 30 days. Expiry does not stop the command.
+          type: integer
+          format: int64
+    VolumeRelocateRequest:
+      description: Submits volume.relocate. The type of the result is MoveResult.
+      x-result: MoveResult
+      type: object
+      required: [kind, args]
+      additionalProperties: false
+      properties:
+        args:
+          $ref: '#/components/schemas/RelocateArgs'
+        executor:
+          description: Host that runs the command. By default the command type selects a suitable host, or else this one.
+          type: string
+        kind:
+          type: string
+          enum: [volume.relocate]
         on_disconnect:
           description: Action when the executor loses its connection to the origin or its daemon stops, one of "continue", "cancel". The default is to continue. The client's own connection has no effect.
           type: string

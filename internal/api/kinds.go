@@ -55,6 +55,7 @@ type GuestMoveArgs struct {
 	Format    string   `json:"format,omitempty"`    // new format, one of "raw", "qcow2"; unchanged by default
 	Bandwidth int64    `json:"bandwidth,omitempty"` // MiB/s per disk; unlimited by default
 	Thin      bool     `json:"thin,omitempty"`      // create thin volumes; by default only for thin sources
+	Backing   bool     `json:"backing,omitempty"`   // with to_vg, also copy the templates and other backing images
 }
 
 // Tiers of a move, cheapest first.

@@ -92,6 +92,7 @@ type Volume struct {
 	Children []string `json:"children,omitempty"` // overlays that use this volume as their backing image
 
 	VirtualSize int64    `json:"virtual_size,omitempty"` // bytes that a guest sees; in listings, only for thin volumes
+	Reclaimable int64    `json:"reclaimable,omitempty"`  // estimated bytes that volume.compact would return; only for thin volumes
 	Used        int64    `json:"used,omitempty"`         // bytes of data and metadata in a qcow2 image; in listings, only for thin volumes
 	Thin        bool     `json:"thin,omitempty"`         // the volume grows on demand
 	Encrypted   bool     `json:"encrypted,omitempty"`    // omitted from listings

@@ -41,7 +41,7 @@ type ResizeArgs struct {
 	Zeroing
 }
 
-// CompactArgs returns the unused space of an idle qcow2 volume to its volume group.
+// CompactArgs returns the unused space of a qcow2 volume to its volume group.
 type CompactArgs struct {
 	Volume string `json:"volume"`           // "vg/lv"
 	Format string `json:"format,omitempty"` // current format, one of "raw", "qcow2"; by default the recorded format

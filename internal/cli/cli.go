@@ -87,7 +87,7 @@ func (p *program) commands() []*cli.Command {
 	return slices.Concat(
 		subject("Monitoring", p.statusCommand(), p.checkCommand(), p.eventsCommand(), p.hooksCommand()),
 		subject("Guests", p.guestCommand(), p.snapshotCommand(), p.backupCommand(), p.haCommand()),
-		subject("Volumes", p.volumeCommand(), p.runCommand()),
+		subject("Volumes", p.volumeCommand(), p.vgCommand(), p.runCommand()),
 		subject("Locks", p.lockCommand()),
 		subject("Hosts", p.hostCommand(), p.peerCommand()),
 		subject("Journal and background commands", p.commandCommand()),

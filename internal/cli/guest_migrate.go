@@ -59,7 +59,7 @@ func (p *program) guestMoveCommand() *cli.Command {
 		summary: "Move a guest to a volume group, a directory or another host",
 		text: "With --to-vg or --to-dir, copies the guest's disks to new volumes or files that are named after their sources. " +
 			"The guest switches to them only after all disks have been copied. --to-vg moves a disk in a file only if you select " +
-			"it with --disk. See also `virtlvm volume move`.\n\n" +
+			"it with --disk. It takes the snapshots along and, without --disk, the guest's record. See also `virtlvm volume move`.\n\n" +
 			"With --to-host alone, no disk data is copied. A running guest is migrated live; for a guest that is shut off, the " +
 			"NVRAM, TPM state and retained locks are transferred. The definition moves to the destination. Add --to-vg or " +
 			"--to-dir to copy the disks that the destination cannot access.\n\n" +
@@ -72,6 +72,7 @@ func (p *program) guestMoveCommand() *cli.Command {
 			valueFlag("to-host", "Destination `HOST`", ""),
 			&cli.StringSliceFlag{Name: "disk", Usage: "Move only `DISK`, a target such as vda, a volume or a file; can be repeated", DefaultText: "the writable disks outside the destination"},
 			thinFlag(),
+			boolFlag("with-backing", "With --to-vg, also copy templates and other backing images, and link the disks to the copies"),
 			valueFlag("name", "`NAME` of the new volume or file, with a single --disk", "derived from the source"),
 			valueFlag("to-format", "`FORMAT` of the new disks: raw or qcow2", "unchanged", "format"),
 			bandwidthFlag("each transfer"),
@@ -89,7 +90,7 @@ func (p *program) guestMoveCommand() *cli.Command {
 			}
 			move := api.GuestMoveArgs{
 				Guest: args[0], Thin: c.Bool("thin"), ToVG: c.String("to-vg"), ToDir: c.String("to-dir"), ToHost: c.String("to-host"),
-				Name: c.String("name"), Format: c.String("to-format"), Bandwidth: c.Int64("bandwidth"),
+				Name: c.String("name"), Format: c.String("to-format"), Bandwidth: c.Int64("bandwidth"), Backing: c.Bool("with-backing"),
 			}
 			for _, disk := range c.StringSlice("disk") {
 				if !filepath.IsAbs(disk) || strings.HasPrefix(disk, "/dev/") {

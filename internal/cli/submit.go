@@ -4,6 +4,7 @@ import (
 	"context"
 	"encoding/json"
 	"fmt"
+	"strings"
 	"time"
 
 	"github.com/urfave/cli/v2"
@@ -79,9 +80,15 @@ func (p *program) plan(plan api.CommandPlan) error {
 		total += v.Bytes
 		rows = append(rows, []string{v.Volume, v.Guest, v.Disk, v.Tier, v.To, api.FormatSize(v.Bytes), v.Reason})
 	}
-	p.field("to copy", exactSize(total))
+	copies := len(rows) > 0 || !strings.HasPrefix(plan.Kind, "vg.")
+	if copies {
+		p.field("to copy", exactSize(total))
+	}
 	for _, note := range plan.Notes {
 		p.field("note", cell(note))
+	}
+	if !copies {
+		return nil
 	}
 	p.printf("\n")
 	return p.table("VOLUME|GUEST|DISK|TIER|TO|COPY|REASON", rows)

@@ -61,13 +61,13 @@ func (p *program) volumeListCommand(local bool) *cli.Command {
 func (p *program) volumeList(volumes []api.Volume) error {
 	sizes, thin := "SIZE", slices.ContainsFunc(volumes, func(v api.Volume) bool { return v.Thin })
 	if thin {
-		sizes += "|VIRTUAL|USED"
+		sizes += "|VIRTUAL|USED|RECLAIMABLE"
 	}
 	rows := make([][]string, 0, len(volumes))
 	for _, v := range volumes {
 		row := []string{v.Name, api.FormatSize(v.Size)}
 		if thin {
-			row = append(row, knownSize(v.VirtualSize), knownSize(v.Used))
+			row = append(row, knownSize(v.VirtualSize), knownSize(v.Used), knownSize(v.Reclaimable))
 		}
 		rows = append(rows, append(row, format(v), v.Backing, holders(v), volumeState(v)))
 	}

@@ -23,9 +23,10 @@ func (p *program) volumeCompactCommand() *cli.Command {
 		name:    "volume compact",
 		args:    "VOLUME",
 		summary: "Return unused space to the volume group",
-		text: "Rewrites the qcow2 image of a guest that is shut off without its discarded and zeroed blocks, and reduces the " +
-			"logical volume. The volume is thin afterwards.\n\n" +
-			"Rewriting temporarily needs free space for the data. Without it, and for an image with encryption or internal " +
+		text: "Rewrites a qcow2 image without its discarded and zeroed blocks, and reduces the " +
+			"logical volume. The volume is thin afterwards. `virtlvm volume list` shows an estimate of the gain.\n\n" +
+			"Rewriting temporarily needs free space for the data. The disk of a running guest is copied twice, and keeps its name " +
+			"but not its UUID. For an idle volume without that space, or with encryption or internal " +
 			"snapshots, only the space behind the image is returned. If the host fails, repeat the command on any host.",
 		example: "virtlvm volume compact vg_san/vm1",
 		flags:   backgroundFlags(formatFlag("format", "the volume", declaredFormat)),

@@ -30,6 +30,7 @@ import (
 	"virtlvm/internal/command/guest"
 	"virtlvm/internal/command/job"
 	"virtlvm/internal/command/snapshot"
+	"virtlvm/internal/command/vg"
 	"virtlvm/internal/config"
 	"virtlvm/internal/daemon/autobackup"
 	"virtlvm/internal/daemon/server"
@@ -185,7 +186,7 @@ func (d *Daemon) serve(listeners map[net.Listener]string) {
 		BootID: d.parts.bootID, Handoff: peerAPI(d.engine), Locks: d.locks, Peers: d.listPeers, PeerAllowed: d.peerAllowed, PeerConns: d.peerConns,
 		Drained: d.kindDeps(d.jobs).Placement().Mark.Drained,
 		Checker: d.newChecker(false), Directory: d.guestDirectory, Cluster: d.clusterGuests, Snapshots: snapshot.Lister(d.kindDeps(d.jobs)),
-		Addresses: guest.Addresses(d.kindDeps(d.jobs)), Backups: d.backups,
+		Addresses: guest.Addresses(d.kindDeps(d.jobs)), Backups: d.backups, VolumeGroups: vg.Lister(d.kindDeps(d.jobs)),
 	})
 	srv.HandlePeers(api.NewPeerRoute(api.RoutePeerGuestDirectory, d.localGuests))
 	srv.HandlePeers(api.NewPeerRoute(api.RoutePeerExtend, d.engine.Extender.ExtendIncoming))
@@ -214,6 +215,7 @@ func (d *Daemon) background(ctx context.Context) {
 	go d.registry.Run(ctx, interval)
 	go d.supervisor.Run(ctx, d.registry.Interrupted)
 	go d.runBackups(ctx)
+	go d.watchLUNs(ctx)
 	go d.startLockspaces(ctx)
 	go d.watchSpool(ctx)
 	go d.locks.WatchHosts(ctx)

@@ -15,6 +15,7 @@ import (
 	"virtlvm/internal/command/job"
 	"virtlvm/internal/disk/qemuimg"
 	"virtlvm/internal/libvirt/domain"
+	"virtlvm/internal/san/lun"
 )
 
 // newJobs creates the backend that runs programs outside the daemon.
@@ -44,6 +45,8 @@ func (d *Daemon) kindDeps(jobs *job.Jobs) deps.Deps {
 		Images:      qemuimg.Tool{Inspector: &domain.Inspector{Runner: runner}, Runner: runner},
 		Peers:       caller{d},
 		Locks:       d.locks,
+		LUNs:        lun.Host{Runner: runner, Root: cfg.Paths.Root},
+		Lockspaces:  d.engine.Lockspaces,
 		Registry:    d.registry,
 		Host:        d.host,
 		URI:         d.libvirtURI,

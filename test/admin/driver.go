@@ -34,6 +34,8 @@ type Site struct {
 	Hosts []string
 	VGs   [2]string
 	Dir   string // an empty directory that all hosts share
+	// SpareLUN is the WWID of a blank LUN, if there is one.
+	SpareLUN string
 	// HotUnplug is set if a running guest releases a disk on request, which takes an operating system.
 	HotUnplug bool
 	// Retries is how often a violation is checked again, a second later, because Observe cannot wait for the daemons.

@@ -20,7 +20,7 @@ type action struct {
 
 func actions() map[string]action {
 	all := guestActions()
-	for _, more := range []map[string]action{provisionActions(), volumeActions(), snapshotActions(), backupActions(), virshActions(), hostActions()} {
+	for _, more := range []map[string]action{provisionActions(), volumeActions(), snapshotActions(), backupActions(), virshActions(), hostActions(), storageActions()} {
 		maps.Copy(all, more)
 	}
 	return all

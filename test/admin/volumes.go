@@ -91,7 +91,7 @@ func (a *administrator) resize() {
 }
 
 func (a *administrator) compact() {
-	d := a.idleVolume()
+	d := a.anyVolume()
 	a.neutral(api.KindVolumeCompact, api.CompactArgs{Volume: d.top.Volume, Format: d.top.Format})
 }
 

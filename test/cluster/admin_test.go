@@ -38,7 +38,7 @@ func administer(t *testing.T, s admin.Sequence, tally admin.Tally) (story string
 		}
 		sim := newAdminSim(t, hosts)
 		err = admin.Run(sim, admin.Site{
-			Hosts: hosts, VGs: [2]string{"vg_san", "vg_two"}, Dir: sim.dir, HotUnplug: true,
+			Hosts: hosts, VGs: [2]string{"vg_san", "vg_two"}, Dir: sim.dir, HotUnplug: true, SpareLUN: spareLUN,
 			URI:  func(host string) string { return host },
 			Logf: func(format string, args ...any) { fmt.Fprintf(&b, format+"\n", args...) },
 		}, s, tally)

@@ -37,7 +37,7 @@ type qemuHost struct {
 
 func (s *adminSim) useQEMU(h *Host, d *deps.Deps) {
 	q := qemuHost{h, s}
-	d.Virt = qemuVirt{mortalVirt{virtOf{h, s.rig}, s.kill}, q}
+	d.Virt = qemuVirt{d.Virt.(mortalVirt), q}
 	d.Images = qemuimg.Tool{Inspector: &domain.Inspector{Runner: q.tools()}, Runner: q.tools()}
 	d.Files, d.FileDirs = q.files(), func() []string { return []string{s.dir} }
 }
@@ -238,12 +238,12 @@ func (v qemuVirt) BlockJob(ctx context.Context, uuid, target string) (rpc.BlockJ
 	return v.mortalVirt.BlockJob(ctx, uuid, target)
 }
 
-func (v qemuVirt) BlockCopy(ctx context.Context, uuid, target, device, format string, _ int64) error {
+func (v qemuVirt) BlockCopy(ctx context.Context, uuid, target, device, format string, _ int64, backing ...string) error {
 	return v.call(uuid, func(guest string) error {
 		if v.q.disk(guest, target).Layers[0].Format != format { // otherwise the fake copies the bytes
 			v.q.copyTo(guest, target, device, format)
 		}
-		return v.h.Virt.BlockCopy(ctx, guest, target, device, format)
+		return v.h.Virt.BlockCopy(ctx, guest, target, device, format, backing...)
 	})
 }
 

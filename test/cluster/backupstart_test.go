@@ -72,6 +72,13 @@ func TestStartedRestoreSurvivesItsHost(t *testing.T) {
 	})
 }
 
+// noSteps gives commands a manager that refuses all others.
+func (r *rig) noSteps() {
+	r.adapt = func(_ *Host, d *deps.Deps) {
+		d.Commands = func() *command.Manager { return command.New(command.Options{Journal: r.b.Store(), Now: time.Now}) }
+	}
+}
+
 func TestStartedRestoreCrashes(t *testing.T) {
 	t.Parallel()
 	var b backupCommands
@@ -79,9 +86,7 @@ func TestStartedRestoreCrashes(t *testing.T) {
 		b.prepare(r)
 		b.restore.Start = true
 		r.showToGuests(b.read.Dir)
-		r.adapt = func(_ *Host, d *deps.Deps) { // without any command type, it refuses the start
-			d.Commands = func() *command.Manager { return command.New(command.Options{Journal: r.b.Store(), Now: time.Now}) }
-		}
+		r.noSteps()
 	}, func(t *testing.T, r *rig) {
 		v := r.mustAsk(r.a, api.KindBackupRestore, b.restore).end()
 		defer func(hit string) { r.kill.hit = hit }(r.kill.hit)

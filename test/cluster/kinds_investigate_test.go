@@ -19,6 +19,7 @@ import (
 	"virtlvm/internal/command/deps"
 	"virtlvm/internal/command/job/jobtest"
 	"virtlvm/internal/command/membership"
+	"virtlvm/internal/command/vg"
 	"virtlvm/test/san"
 )
 
@@ -63,6 +64,7 @@ func lostKinds(dir string) map[string]lostKind {
 		"copy over":                  {api.KindVolumeCopy, api.CopyArgs{Source: "vg_san/vm1", Destination: "vg_two/old", Overwrite: true}, full, notYet, notYet, nil},
 		"move":                       {api.KindVolumeMove, moveArgs, none, done, notDone, nil},
 		"move, other name":           {api.KindVolumeMove, api.MoveArgs{Volume: "/dev/vg_san/vm1", ToVG: "vg_two", Name: "x"}, none, done, notDone, nil},
+		"relocate":                   {api.KindVolumeRelocate, relocateVM1, none, done, notDone, blind},
 		"move lock":                  {api.KindVolumeMove, api.MoveArgs{Volume: "vg_san/vm1", ToHost: "kvm-b"}, none, done, notDone, nil},
 		"create":                     {api.KindVolumeCreate, api.CreateArgs{Volume: "vg_two/new", Size: rigSize}, none, done, notDone, nil},
 		"create image":               {api.KindVolumeCreate, api.CreateArgs{Volume: "vg_two/new", Size: rigSize, Format: "qcow2"}, none, done, notDone, nil},
@@ -118,6 +120,9 @@ func TestInvestigated(t *testing.T) {
 	// TestHostingInvestigated covers these.
 	covered := map[string]bool{api.KindGuestStart: true, api.KindGuestStop: true, api.KindHostDrain: true, api.KindHostRestore: true}
 	for kind := range membership.Kinds(deps.Deps{}) { // see TestRegistrationInvestigated
+		covered[kind] = true
+	}
+	for kind := range vg.Kinds(deps.Deps{}) { // see TestStorageInvestigated
 		covered[kind] = true
 	}
 	for name, tt := range lostKinds(t.TempDir()) {

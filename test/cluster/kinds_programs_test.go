@@ -247,6 +247,7 @@ func (r *programRig) programStory() {
 	r.count("snapshot.delete", ofVM1("one"))
 
 	r.provisionStory()
+	r.storageStory(r.count)
 
 	r.images = nil // the jobs of a running guest are simulated
 	r.count("guest.start", api.StartArgs{Guest: "vm1", On: "kvm-a"})

@@ -94,6 +94,7 @@ type rig struct {
 	schedulers sync.Map
 	// registry, if set, replaces the daemon's.
 	registry deps.Registry
+	array    array
 	// adapt, if set, changes the dependencies of the commands on a host.
 	adapt func(*Host, *deps.Deps)
 }
@@ -174,6 +175,10 @@ func (r *rig) program(h *Host) func(context.Context, []string, io.Writer, io.Wri
 		}
 		if argv[0] == "qemu-img" && r.images != nil {
 			return r.images.exec(argv, stdout, stderr)
+		}
+		if argv[0] == "pvmove" {
+			require.NoError(r.t, arrayPort{&r.array, h, r.c, &killer{}}.Run(ctx, argv...))
+			return 0
 		}
 		if argv[0] == "systemd-analyze" {
 			code, err := new(hostfile.FS).Run(context.Background(), nil, argv, stdout, stderr)
@@ -260,6 +265,7 @@ func (r *rig) deps(h *Host, d *Daemon, kill *killer) deps.Deps {
 			all, err := domain.ReadDefinitions(filepath.Join(h.dir, "etc/libvirt/qemu"))
 			return all, errors.Join(err, domain.MarkSaved(all, h.savedDir()))
 		},
+		LUNs: arrayPort{&r.array, h, r.c, kill}, Lockspaces: d.engine.Lockspaces,
 		Resolver: &domain.Resolver{Root: h.dir},
 		Images:   qemuimg.Tool{Inspector: &domain.Inspector{Runner: runner}, Runner: runner},
 		Peers:    mortalPeers{peers{d}, kill}, Locks: mortalLocks{d.locks, kill}, Host: h.Name,
@@ -329,13 +335,13 @@ func (v virtOf) BlockJob(_ context.Context, uuid, target string) (job rpc.BlockJ
 	})
 }
 
-func (v virtOf) BlockCopy(ctx context.Context, uuid, target, device, format string, _ int64) error {
+func (v virtOf) BlockCopy(ctx context.Context, uuid, target, device, format string, _ int64, backing ...string) error {
 	v.r.copies++
 	if v.r.images != nil {
 		v.r.images.mirror(device)
 	}
 	return v.slowly(func() error {
-		return v.call(uuid, func(name string) error { return v.h.Virt.BlockCopy(ctx, name, target, device, format) })
+		return v.call(uuid, func(name string) error { return v.h.Virt.BlockCopy(ctx, name, target, device, format, backing...) })
 	})
 }
 
@@ -597,8 +603,8 @@ type mortalVirt struct {
 	k *killer
 }
 
-func (m mortalVirt) BlockCopy(ctx context.Context, uuid, target, device, format string, n int64) error {
-	return guardedErr(m.k, "block copy", func() error { return m.virtOf.BlockCopy(ctx, uuid, target, device, format, n) })
+func (m mortalVirt) BlockCopy(ctx context.Context, uuid, target, device, format string, n int64, backing ...string) error {
+	return guardedErr(m.k, "block copy", func() error { return m.virtOf.BlockCopy(ctx, uuid, target, device, format, n, backing...) })
 }
 
 func (m mortalVirt) BlockResize(ctx context.Context, uuid, target string, size int64) error {
@@ -835,5 +841,5 @@ func (m mortalEngine) RemoveIdle(ctx context.Context, w activation.Work, v model
 }
 
 func needsRoot(kind string) bool {
-	return kind == api.KindBackupRestore || strings.HasPrefix(kind, "backup.policy-")
+	return kind == api.KindBackupRestore || kind == api.KindVolumePVMove || strings.HasPrefix(kind, "backup.policy-") || strings.HasPrefix(kind, "vg.")
 }

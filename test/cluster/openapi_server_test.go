@@ -25,6 +25,7 @@ import (
 	"virtlvm/internal/cluster/ha"
 	guestcommand "virtlvm/internal/command/guest"
 	"virtlvm/internal/command/snapshot"
+	"virtlvm/internal/command/vg"
 	"virtlvm/internal/daemon/server"
 )
 
@@ -61,12 +62,13 @@ func newSpecServer(t *testing.T, r *rig) *specServer {
 	t.Cleanup(m.stop)
 	srv := server.New(server.Options{
 		Engine: r.a.Engine(), Commands: m.Manager, Journal: r.a.Store(), Locks: r.a.Locks(), Checker: fixedChecker{},
-		Log:       slog.New(slog.DiscardHandler),
-		Spool:     func() api.SpoolSummary { return api.SpoolSummary{} },
-		Metrics:   func(context.Context, io.Writer) error { return nil },
-		Addresses: guestcommand.Addresses(r.deps(r.a, r.a.Daemon(), r.kill)),
-		Backups:   r.newScheduler(r.a),
-		Snapshots: snapshot.Lister(r.deps(r.a, r.a.Daemon(), r.kill)),
+		Log:          slog.New(slog.DiscardHandler),
+		Spool:        func() api.SpoolSummary { return api.SpoolSummary{} },
+		Metrics:      func(context.Context, io.Writer) error { return nil },
+		Addresses:    guestcommand.Addresses(r.deps(r.a, r.a.Daemon(), r.kill)),
+		VolumeGroups: vg.Lister(r.deps(r.a, r.a.Daemon(), r.kill)),
+		Backups:      r.newScheduler(r.a),
+		Snapshots:    snapshot.Lister(r.deps(r.a, r.a.Daemon(), r.kill)),
 		Cluster: func(ctx context.Context) (api.ClusterGuests, error) {
 			return ha.Overview(ctx, r.a.Daemon().registry, api.GuestDirectory{}), nil
 		},

@@ -91,6 +91,7 @@ func TestOpenAPIConformance(t *testing.T) {
 	s.call(200, "/v1/snapshots?guest=vm1", nil)
 	s.run(api.KindSnapshotDelete, ofVM1("one"))
 	s.useProvisioning(r)
+	r.storageStory(func(kind string, args any) { s.run(kind, args) })
 	r.images = nil // the backup of a running guest is simulated
 	r.startVM1()
 	s.query()

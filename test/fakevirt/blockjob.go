@@ -10,6 +10,8 @@ import (
 	"strings"
 
 	"libvirt.org/go/libvirtxml"
+
+	"virtlvm/internal/disk/storage"
 )
 
 // A block copy goes as in libvirt's qemuDomainBlockCopyCommon and qemu_blockjob.c:
@@ -23,8 +25,8 @@ import (
 // Each guest has one at most here.
 
 // BlockCopy begins to copy a disk to a block device or file, as virDomainBlockCopy with
-// VIR_DOMAIN_BLOCK_COPY_TRANSIENT_JOB. The error is *Error.
-func (h *Host) BlockCopy(ctx context.Context, name, target, device, format string) error {
+// VIR_DOMAIN_BLOCK_COPY_TRANSIENT_JOB. backing replaces the paths of the backing images. The error is *Error.
+func (h *Host) BlockCopy(ctx context.Context, name, target, device, format string, backing ...string) error {
 	return failed("", h.onDisk(ctx, name, target, func(s *status, d *libvirtxml.DomainDisk) error {
 		if d.Mirror != nil {
 			return fmt.Errorf("block copy still active: disk '%s' already in active block job", target)
@@ -38,6 +40,12 @@ func (h *Host) BlockCopy(ctx context.Context, name, target, device, format strin
 		d.Mirror = &libvirtxml.DomainDiskMirror{
 			Job: "copy", Format: &libvirtxml.DomainDiskFormat{Type: format},
 			Source: Relocated(d.Source, device),
+		}
+		from, to := d.BackingStore, &d.Mirror.BackingStore
+		for _, path := range backing {
+			*to = new(*from)
+			(*to).Source = Relocated(from.Source, path)
+			from, to = from.BackingStore, &(*to).BackingStore
 		}
 		return h.writeStatus(*s)
 	}))
@@ -73,6 +81,9 @@ func (h *Host) Pivot(ctx context.Context, name, target string) error {
 		if err != nil {
 			return err
 		}
+		if err := h.reopenChain(d, s.PID); err != nil {
+			return err
+		}
 		format := d.Mirror.Format.Type
 		if err := h.repoint(name, target, old, Path(d.Mirror.Source), format); err != nil {
 			return err
@@ -89,6 +100,16 @@ func (h *Host) Pivot(ctx context.Context, name, target string) error {
 		}
 		return h.writeStatus(*s)
 	}))
+}
+
+// reopenChain switches to the backing images of a copy, if it has its own.
+func (h *Host) reopenChain(d *libvirtxml.DomainDisk, pid int) (err error) {
+	for from, to := d.BackingStore, d.Mirror.BackingStore; to != nil && to.Source != nil; from, to = from.BackingStore, to.BackingStore {
+		_, missing := os.Stat(h.o.Root + Path(to.Source))
+		err = errors.Join(err, missing, h.unmarkOpen(Path(from.Source), pid), h.markOpen(Path(to.Source), pid))
+		d.BackingStore = d.Mirror.BackingStore
+	}
+	return err
 }
 
 // AbortCopy ends a copy and leaves the guest where it was. The error is *Error.
@@ -142,7 +163,10 @@ func (h *Host) copyDisk(d *libvirtxml.DomainDisk) error {
 	if err != nil {
 		return err
 	}
-	_, err = io.Copy(dst, src)
+	backing, _, _ := readBacking(dst.Name()) // QEMU leaves that of the destination
+	if _, err = io.Copy(dst, src); err == nil && d.Mirror.BackingStore != nil {
+		err = storage.RewriteBacking(context.Background(), dst.Name(), backing)
+	}
 	return errors.Join(err, dst.Close())
 }
 

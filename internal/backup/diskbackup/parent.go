@@ -6,8 +6,10 @@ import (
 	"fmt"
 	"path/filepath"
 	"slices"
+	"strings"
 
 	"virtlvm/internal/backup/backupdir"
+	"virtlvm/internal/base/model"
 	"virtlvm/internal/disk/storage"
 	"virtlvm/internal/libvirt/gueststate"
 )
@@ -36,7 +38,7 @@ func (j Job) inspect(ctx context.Context, d *disk) error {
 		if err != nil { // they count as missing
 			j.Warn(d.wrap(err))
 		}
-		d.found, d.Layers = append(d.found, found), append(d.Layers, filepath.Base(l.Path))
+		d.found, d.Layers = append(d.found, found), append(d.Layers, strings.TrimSuffix(filepath.Base(l.Path), model.InterimSuffix))
 	}
 	return d.readKeys(ctx, j.Root)
 }

@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"virtlvm/internal/api"
+	"virtlvm/internal/san/lun"
 	"virtlvm/internal/san/lvm"
 )
 
@@ -41,7 +42,7 @@ func (p *planner) readGroups(ctx context.Context) error {
 		return refuse(api.KindNotFound, "volume group %s was not found; check that its storage is attached and passes the filter in lvm.conf, or create it with --device", p.opts.VG)
 	}
 	p.create = true
-	return p.requireBlank(ctx, p.opts.Devices)
+	return p.luns().RequireBlank(ctx, p.opts.Devices, true)
 }
 
 func exported(vg lvm.Layout) bool { return strings.Contains(vg.Attr, "x") }
@@ -81,8 +82,8 @@ func (p *planner) checkJoinable(vg lvm.Layout) error {
 		return refuse(api.KindUnsupported, "volume group %s is exported; see vgimport(8)", vg.Name)
 	}
 	for _, device := range p.opts.Devices {
-		if !slices.ContainsFunc(vg.PVs, func(pv string) bool { return p.resolve(pv) == p.resolve(device) }) {
-			return refuse(api.KindBadRequest, "volume group %s already exists on %s and does not include %s; omit --device to join it, or use vgextend(8) to add the device", vg.Name, strings.Join(vg.PVs, ", "), device)
+		if !slices.ContainsFunc(vg.PVs, func(pv string) bool { return p.luns().Resolve(pv) == p.luns().Resolve(device) }) {
+			return refuse(api.KindBadRequest, "volume group %s already exists on %s and does not include %s; omit --device to join it, or use 'virtlvm vg extend' to add the device", vg.Name, strings.Join(vg.PVs, ", "), device)
 		}
 	}
 	return nil
@@ -116,7 +117,7 @@ func (p *planner) planGroups(ctx context.Context) error {
 }
 
 func (p *planner) createGroup(ctx context.Context, argv []string) error {
-	if err := p.requireBlank(ctx, p.opts.Devices); err != nil {
+	if err := p.luns().RequireBlank(ctx, p.opts.Devices, true); err != nil {
 		return err
 	}
 	// A failed attempt leaves a PV label that a later run would refuse, so the retries ignore cancellation.
@@ -154,3 +155,5 @@ func (h *Host) requireJoined(ctx context.Context, vg string) error {
 	}
 	return cmp.Or(err, refuse(api.KindLocking, "the lockspace of %s did not start; see 'journalctl -u lvmlockd -u sanlock -u wdmd'", vg))
 }
+
+func (h *Host) luns() lun.Host { return lun.Host{Runner: h.Runner, Root: h.Root} }

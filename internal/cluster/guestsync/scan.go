@@ -62,19 +62,24 @@ func (r *Registry) scan(ctx context.Context, vg string, known []string) error {
 	if inv == nil || inv.Unlocked {
 		return undetermined("it is not visible, or its lockspace is not started")
 	}
+	var unfollowed error
 	found := map[string]model.Volume{}
 	for _, v := range inv.ByName {
 		if uuid, ok := v.HasTagOf(model.TagRecord); ok && v.HasTag(model.TagRegistered) && v.LV == model.RecordLV(uuid) && !v.HasTag(model.TagDeleted+r.e.Host) {
-			found[uuid] = v
+			if !v.Retired() {
+				found[uuid] = v
+			} else if _, err := r.records.Successor(ctx, v); err != nil {
+				unfollowed = err
+			}
 		}
 	}
 	for _, uuid := range known {
-		if _, still := found[uuid]; !still {
-			r.forget(uuid)
+		if _, still := found[uuid]; !still && unfollowed == nil {
+			unfollowed = r.followRecord(ctx, uuid, vg)
 		}
 	}
 	if len(found) == 0 {
-		return nil
+		return unfollowed
 	}
 	segments, err := r.e.Catalog.Segments(ctx, vg)
 	if err != nil {
@@ -87,7 +92,10 @@ func (r *Registry) scan(ctx context.Context, vg string, known []string) error {
 			if g.purged > purges { // the listing predates its deletion
 				return
 			}
-			if g.entry.Volume.ID != v.ID {
+			if g.entry.Volume.CopyOf(v) { // the listing predates its move
+				return
+			}
+			if g.entry.Volume.ID != v.ID && !v.CopyOf(g.entry.Volume) {
 				g.entry = registration.Entry{UUID: uuid}
 			}
 			g.entry.Volume, g.segments = v, segments[v.LV]
@@ -96,7 +104,7 @@ func (r *Registry) scan(ctx context.Context, vg string, known []string) error {
 			}
 		})
 	}
-	return r.Reread(ctx, vg)
+	return cmp.Or(r.Reread(ctx, vg), unfollowed)
 }
 
 // Reread reads the known records of a VG without running LVM. It gives up if the storage does not respond.

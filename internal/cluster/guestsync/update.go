@@ -31,8 +31,9 @@ func work(uuid string) activation.Work {
 
 // recordHold returns the guest's own hold on its record.
 func (r *Registry) recordHold(uuid string) (model.Hold, bool) {
+	current, _ := r.e.Catalog.CachedRecord(uuid)
 	for _, h := range r.e.Holds.HoldsBy(uuid) {
-		if h.IsRecord() && h.Phase != model.PhaseEnding {
+		if h.IsRecord() && h.Phase != model.PhaseEnding && !current.CopyOf(model.Volume{ID: h.Volume}) {
 			return h, true
 		}
 	}
@@ -94,6 +95,9 @@ func (r *Registry) release(ctx context.Context, uuid string) {
 // update reads a record that is active here, and saves what change has altered, even if change fails. Only a caller
 // that knows the lock to be exclusive may alter anything.
 func (r *Registry) update(ctx context.Context, uuid string, v model.Volume, change func(*draft) error) error {
+	if v.Retired() {
+		return record.ErrMoved
+	}
 	wr, err := r.records.OpenHeld(ctx, work(uuid), v)
 	if err != nil {
 		return err
@@ -162,7 +166,7 @@ func (r *Registry) adopt(uuid string, rec record.Record) error {
 		return err
 	}
 	r.with(uuid, func(g *guest) {
-		if g.entry.Volume.ID != rec.Volume.ID || rec.Generation >= g.entry.Generation {
+		if !g.entry.Volume.CopyOf(rec.Volume) && (g.entry.Volume.ID != rec.Volume.ID || rec.Generation >= g.entry.Generation) {
 			g.entry = registration.Entry{UUID: uuid, Name: rec.Name, Volume: rec.Volume, Generation: rec.Generation, Guest: d.Guest}
 		}
 	})

@@ -39,6 +39,7 @@ type Engine interface {
 	Acquire(ctx context.Context, w activation.Work, name string, role model.Role) (model.Volume, error)
 	CreateComplete(ctx context.Context, w activation.Work, name string, size int64, tags ...string) (model.Volume, error)
 	Resize(ctx context.Context, w activation.Work, v model.Volume, size int64) error
+	Retag(ctx context.Context, w activation.Work, v model.Volume, add, del []string) error
 	RemoveOwned(ctx context.Context, w activation.Work, v model.Volume) error
 }
 
@@ -67,6 +68,7 @@ func (s Store) Find(ctx context.Context, guest string) (Record, error) {
 	if err != nil {
 		return Record{}, err
 	}
+	all = slices.DeleteFunc(slices.Clone(all), model.Volume.Retired)
 	found := tagged(all, model.TagRecord+guest)
 	if len(found) == 0 {
 		if found, err = s.named(ctx, all, guest); len(found) == 0 {
@@ -113,6 +115,8 @@ func (s Store) locate(ctx context.Context, uuid, vg string) (v model.Volume, err
 	switch {
 	case err != nil:
 		return v, err
+	case slices.ContainsFunc(found, model.Volume.Retired):
+		return s.Successor(ctx, found[slices.IndexFunc(found, model.Volume.Retired)])
 	case len(found) == 1:
 		return found[0], nil
 	case len(found) > 1:

@@ -49,6 +49,9 @@ func (s Store) Open(ctx context.Context, w activation.Work, uuid, name, vg strin
 	if err != nil {
 		return nil, err
 	}
+	if v.Retired() {
+		return nil, ErrMoved
+	}
 	wr, err := s.load(ctx, w, v)
 	wr.Name = cmp.Or(name, wr.Name)
 	if create && errors.Is(err, errBlank) {

@@ -25,6 +25,7 @@ import (
 	"virtlvm/internal/command/rename"
 	"virtlvm/internal/command/restore"
 	"virtlvm/internal/command/snapshot"
+	"virtlvm/internal/command/vg"
 	"virtlvm/internal/command/volume"
 )
 
@@ -44,6 +45,7 @@ func All(d deps.Deps) map[string]command.Kind {
 	maps.Copy(all, move.Kinds(d))
 	maps.Copy(all, rename.Kinds(d))
 	maps.Copy(all, snapshot.Kinds(d))
+	maps.Copy(all, vg.Kinds(d))
 	return all
 }
 
@@ -51,7 +53,7 @@ func All(d deps.Deps) map[string]command.Kind {
 // A peer that predates a route answers it with api.KindNotFound, so handlers do not use that kind.
 func PeerRoutes(d deps.Deps) []api.PeerRoute {
 	routes := slices.Concat(d.PlacementRoutes(), provision.PeerRoutes(d), guest.PeerRoutes(d), migrate.PeerRoutes(d), move.PeerRoutes(d), d.Updater().PeerRoutes(),
-		[]api.PeerRoute{d.Lookup().PeerRoute()})
+		[]api.PeerRoute{d.Lookup().PeerRoute(), vg.PeerRoute(d)})
 	for i, route := range routes {
 		routes[i].Handle = func(ctx context.Context, peer string, decode func(any) error) (any, error) {
 			return route.Handle(view.New(ctx), peer, decode)

@@ -53,7 +53,7 @@ type Engine interface {
 	Describe(ctx context.Context, v model.Volume, format string) storage.Volume
 	Chain(ctx context.Context, disk domain.Disk) ([]storage.Layer, error)
 	RetainVolume(ctx context.Context, w activation.Work, v model.Volume)
-	Retag(ctx context.Context, w activation.Work, v model.Volume, add, del []string) error
+	Evacuating(ctx context.Context, vg string) bool
 	Properties(ctx context.Context, v model.Volume) (model.Properties, error)
 	Inherit(ctx context.Context, w activation.Work, v model.Volume, want model.Properties) error
 	RemoveIncomplete(ctx context.Context, w activation.Work, name string, wipe func(model.Volume) error) error
@@ -100,7 +100,7 @@ type Virt interface {
 	SetPaused(ctx context.Context, uuid string, paused bool) error
 	DefineCheckpoint(ctx context.Context, uuid, target, name string) (valid bool, err error)
 	RemoveBitmap(ctx context.Context, uuid, target, name string) error
-	BlockCopy(ctx context.Context, uuid, target, device, format string, bandwidth int64) error
+	BlockCopy(ctx context.Context, uuid, target, device, format string, bandwidth int64, backing ...string) error
 	Pivot(ctx context.Context, uuid, target string) error
 	AbortBlockJob(ctx context.Context, uuid, target string) error
 	Written(ctx context.Context, uuid, target string) (int64, error)
@@ -154,6 +154,8 @@ type Deps struct {
 	Images      Images
 	Peers       lookup.Peers
 	Locks       Locks
+	LUNs        LUNs
+	Lockspaces  Lockspaces
 	Host        string
 	Dirs        Dirs
 	Virsh       run.Runner // runs virsh commands that are too short for a job

@@ -34,13 +34,15 @@ func SnapshotTree(r record.Record) (*chain.Tree, error) {
 // RecordVG selects the VG for a new record of a guest with some images. It prefers that of a disk, because a start lists it.
 func (d Deps) RecordVG(ctx context.Context, images []string) (string, error) {
 	for _, name := range images {
-		if v, err := d.Engine.Lookup(ctx, name); err == nil {
+		if v, err := d.Engine.Lookup(ctx, name); err == nil && !d.Engine.Evacuating(ctx, v.VG) {
 			return v.VG, nil
 		}
 	}
 	hosts, err := d.Engine.Hosts(ctx)
-	if vgs := slices.Sorted(maps.Keys(hosts[d.Host])); len(vgs) > 0 {
-		return vgs[0], nil
+	for _, vg := range slices.Sorted(maps.Keys(hosts[d.Host])) {
+		if !d.Engine.Evacuating(ctx, vg) {
+			return vg, nil
+		}
 	}
 	return "", errors.Join(err, Unsupported("%s has no shared volume group through which it could reach the other hosts; see 'virtlvm status'", d.Host))
 }

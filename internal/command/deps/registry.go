@@ -20,6 +20,8 @@ type Registry interface {
 	Resolve(ctx context.Context, uuid, host string) error
 	Register(ctx context.Context, w activation.Work, uuid, name, vg string) (note string, err error)
 	Unregister(ctx context.Context, w activation.Work, uuid, volume string) (note string, err error)
+	MoveRecord(ctx context.Context, w activation.Work, uuid, vg string) error
+	AnnounceRecord(ctx context.Context, uuid, vg string)
 	DiscardSaved(ctx context.Context, uuid string, hosts []string) error
 	ResetState(ctx context.Context, uuid string, state, hosts []string) (failed map[string]string, err error)
 	Delete(ctx context.Context, w activation.Work, uuid, name, vg string) (missed map[string]error, err error)

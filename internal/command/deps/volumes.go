@@ -95,3 +95,11 @@ func CheckTemplate(below model.Volume) error {
 	}
 	return nil
 }
+
+// CheckPlain refuses a volume that is more than its bytes.
+func CheckPlain(v model.Volume) error {
+	if v.SegType != "linear" && v.SegType != "striped" || v.Origin != "" {
+		return Unsupported("%s is an LVM snapshot or has the type %s, which a copy would lose; copy and remove it by hand", v.Name(), v.SegType)
+	}
+	return nil
+}

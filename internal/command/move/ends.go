@@ -71,7 +71,7 @@ func (k mover) source(ctx context.Context, key string, d moveDisk) (sourceState,
 		return sourceState{}, nil
 	}
 	superseded := v.HasTag(model.TagSuperseded)
-	return sourceState{v, err == nil, superseded, superseded && v.HasTag(tagPivot+key)}, err
+	return sourceState{v, err == nil, superseded, superseded && v.HasTag(model.TagPivot+key)}, err
 }
 
 // supersede prevents guests from starting from the source. A volume gets any further tags in the same step.
@@ -109,7 +109,7 @@ type destState struct {
 	exists       bool
 	created      bool // by this command
 	incomplete   bool
-	pivot        bool // see tagPivot
+	pivot        bool // see model.TagPivot
 }
 
 // copied reports whether an offline move has verified the destination and may have switched to it.
@@ -123,7 +123,7 @@ func (k mover) dest(ctx context.Context, key string, d moveDisk) (destState, err
 	if deps.IsNotFound(err) {
 		return destState{}, nil
 	}
-	return destState{v, err == nil, v.HasTag(model.TagCommand + key), v.HasTag(model.TagIncomplete + key), v.HasTag(tagPivot + key)}, err
+	return destState{v, err == nil, v.HasTag(model.TagCommand + key), v.HasTag(model.TagIncomplete + key), v.HasTag(model.TagPivot + key)}, err
 }
 
 // output returns the destination of a disk. A move commits it by its own protocol; see markComplete and secureFiles.
@@ -131,12 +131,15 @@ func (k mover) output(w activation.Work, d moveDisk) dest.Dest {
 	if d.toFile() {
 		return dest.File{Deps: k.Deps, Key: w.Key, Target: d.Target}
 	}
-	return dest.Volume{Deps: k.Deps, Work: w, Name: d.Dest, Properties: d.Properties, Drop: []string{tagPivot + w.Key}}
+	return dest.Volume{Deps: k.Deps, Work: w, Name: d.Dest, Properties: d.Properties, Drop: []string{model.TagPivot + w.Key}}
 }
 
 // create creates the destination of a disk; see dest.Spec for copied.
 func (k mover) create(ctx context.Context, w activation.Work, d moveDisk, content storage.Volume, copied int64) (_ dest.Target, err error) {
 	spec := dest.Spec{Copied: copied, Tags: d.Tags}
+	if d.Chain != nil {
+		spec.Tags = k.withBackingTag(ctx, d.Tags, d.Chain[1].Path)
+	}
 	if !d.toFile() {
 		if spec.Size, err = k.newSize(ctx, w.Guest, d, content); err != nil {
 			return dest.Target{}, err
@@ -153,15 +156,23 @@ func (k mover) markPivot(ctx context.Context, w activation.Work, d moveDisk, dst
 	if d.toFile() {
 		return nil
 	}
-	return k.Engine.Retag(ctx, w, dst.Volume, []string{tagPivot + w.Key}, nil)
+	return k.Engine.Retag(ctx, w, dst.Volume, []string{model.TagPivot + w.Key}, nil)
 }
 
 // markComplete ends the move of a disk whose source is superseded, and updates the definitions.
-func (k mover) markComplete(ctx context.Context, w activation.Work, d moveDisk, dst destState, defined *redefinition) error {
+func (k mover) markComplete(ctx context.Context, w activation.Work, p movePlan, d moveDisk, dst destState, defined *redefinition) error {
+	if p.Relocation != nil && dst.incomplete { // until then, nothing can start the guest
+		if err := k.adoptCopies(ctx, w, p, d, dst.Volume); err != nil {
+			return err
+		}
+	}
 	if !d.toFile() && dst.exists {
 		if _, err := k.output(w, d).Commit(ctx); err != nil { // the guest has switched, whatever became of the volume since
 			return err
 		}
 	}
-	return k.redefineAll(ctx, w.Key, d, defined)
+	if err := k.redefineAll(ctx, w.Key, d, defined); err != nil || d.Chain == nil {
+		return err
+	}
+	return k.redefineChain(ctx, d)
 }

@@ -33,6 +33,8 @@ func (k guestMove) Plan(ctx context.Context, a api.GuestMoveArgs) (command.Plan,
 		return command.Plan{}, deps.BadRequest("--to-vg and --to-dir cannot be used together")
 	case a.Thin && a.ToVG == "":
 		return command.Plan{}, deps.BadRequest("--thin requires --to-vg")
+	case a.Backing && (a.ToVG == "" || a.ToHost != ""):
+		return command.Plan{}, deps.BadRequest("--with-backing requires --to-vg, and cannot be used with --to-host")
 	case a.ToHost != "" && a.Name != "":
 		return command.Plan{}, deps.BadRequest("--name cannot be used with --to-host")
 	case a.ToHost != "" && a.ToVG+a.ToDir != "":

@@ -10,8 +10,9 @@ import (
 // Kinds returns the command types of this package by name.
 func Kinds(d deps.Deps) map[string]command.Kind {
 	return map[string]command.Kind{
-		api.KindVolumeMove: deps.Typed(volumeMove{mover{d}}),
-		api.KindGuestMove:  deps.Typed(guestMove{mover{d}}),
+		api.KindVolumeMove:     deps.Typed(volumeMove{mover{d}}),
+		api.KindVolumeRelocate: deps.Typed(relocator{mover{d}}),
+		api.KindGuestMove:      deps.Typed(guestMove{mover{d}}),
 	}
 }
 

@@ -49,6 +49,10 @@ func (k mover) startMirror(ctx context.Context, key string, p movePlan, d moveDi
 	if at, err := k.observe(p, d, dst.Volume.ID); err != nil || at.disk != onSource || at.mirror {
 		return err
 	}
+	var backing []string
+	for i := 1; i < len(d.Chain) && i <= len(src.Backing); i++ {
+		backing, src.Backing[i-1].Path = append(backing, d.Chain[i].Path), d.Chain[i].Path
+	}
 	if d.toFile() {
 		err = k.createMirrorFile(ctx, key, d, src)
 	} else {
@@ -60,7 +64,7 @@ func (k mover) startMirror(ctx context.Context, key string, p movePlan, d moveDi
 	if err != nil {
 		return err
 	}
-	return k.Virt.BlockCopy(ctx, p.UUID, d.target(), pathOf(d.Dest), d.ToFormat, p.Bandwidth*deps.Mebibyte)
+	return k.Virt.BlockCopy(ctx, p.UUID, d.target(), pathOf(d.Dest), d.ToFormat, p.Bandwidth*deps.Mebibyte, backing...)
 }
 
 // grow extends a disk in a file, because QEMU mirrors only between equal sizes. It never truncates one.

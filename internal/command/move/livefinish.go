@@ -106,12 +106,8 @@ func (k mover) settleDisks(ctx context.Context, c command.Command, p movePlan, d
 			failed, notes, why = append(failed, d.moveDisk), append(notes, note), reason
 		}
 	}
-	held, err := deps.ReleaseHolds(ctx, k.Engine, c.Key)
-	if err != nil {
-		return command.Verdict{}, err
-	}
 	if len(failed) == 0 {
-		return defined.verdict(strings.Join(moved, "; ") + held), nil
+		return defined.verdict(strings.Join(moved, "; ")), nil
 	}
 	switch {
 	case c.Cancelled != "":
@@ -120,9 +116,9 @@ func (k mover) settleDisks(ctx context.Context, c command.Command, p movePlan, d
 		why = s.Began.Error()
 	}
 	if len(moved) > 0 {
-		held += "; however, " + strings.Join(moved, "; ") + defined.notes
+		notes = append(notes, "; however, "+strings.Join(moved, "; ")+defined.notes)
 	}
-	return deps.NotDone("cannot move %s: %s; guest %s continues to use %s%s%s", fromTo(failed), why, p.Guest, names(failed), strings.Join(notes, ""), held), nil
+	return deps.NotDone("cannot move %s: %s; guest %s continues to use %s%s", fromTo(failed), why, p.Guest, names(failed), strings.Join(notes, "")), nil
 }
 
 func fromTo(disks []moveDisk) string {
@@ -218,7 +214,7 @@ func (k mover) complete(ctx context.Context, c command.Command, p movePlan, d ob
 	if at.disk == onDest && !d.toFile() && !k.heldBy(d.dst.ID, p.UUID) {
 		return fmt.Sprintf("guest %s does not hold the lock on %s yet", p.Guest, d.Dest), nil
 	}
-	if err := k.markComplete(ctx, w, d.moveDisk, d.dst, defined); err != nil || d.fromFile() {
+	if err := k.markComplete(ctx, w, p, d.moveDisk, d.dst, defined); err != nil || d.fromFile() {
 		return "", err
 	}
 	src, err := k.source(ctx, c.Key, d.moveDisk)

@@ -37,6 +37,8 @@ type movePlan struct {
 	Left []string `json:"left,omitempty"`
 	// Thin requests thin volumes for all disks.
 	Thin bool `json:"thin,omitempty"`
+	// Relocation is set if the move includes more than the disks.
+	Relocation *relocation `json:"relocation,omitempty"`
 }
 
 // moveDisk is one volume or file that moves.
@@ -61,6 +63,11 @@ type moveDisk struct {
 	Rewrite bool `json:"rewrite,omitempty"`
 	// Rebase stores the absolute path of the backing image in the copy.
 	Rebase bool `json:"-"`
+	// Chain is the destination with its backing chain, if that moves too. Root is as in image.
+	Chain []api.Image `json:"chain,omitempty"`
+	Root  string      `json:"root,omitempty"`
+	// Sparse sizes a thin destination by the data of the source, regardless of how far QEMU has written.
+	Sparse bool `json:"sparse,omitempty"`
 	// Note is appended to the plan and the result.
 	Note string `json:"note,omitempty"`
 
@@ -84,10 +91,6 @@ func (d moveDisk) target() string {
 	}
 	return d.Users[0].Target
 }
-
-// tagPivot + KEY marks the destination from before the pivot (or, offline, before the source is superseded) until the
-// move is complete. Without it, the source of an incomplete move is certainly current.
-const tagPivot = "virtlvm.pivot="
 
 // volumeMove is volume.move.
 type volumeMove struct{ mover }
@@ -203,7 +206,10 @@ func (k mover) full(ctx context.Context, p movePlan, toVG string, stays []api.Pl
 		})
 		need += d.room
 	}
-	if toVG != "" && len(p.Disks) > 1 {
+	if r := p.Relocation; r != nil {
+		targets, volumes, need = append(targets, r.targets(p)...), append(volumes, r.describe()...), need+r.room(toVG)
+	}
+	if toVG != "" && (len(p.Disks) > 1 || p.Relocation != nil) {
 		_, free, err := k.Engine.ExtentSize(ctx, toVG)
 		if err != nil || need > free {
 			return command.Plan{}, cmp.Or(err, k.NoRoom(ctx, toVG, need, free))
@@ -255,10 +261,12 @@ func (k mover) Start(ctx context.Context, c command.Command, p movePlan) error {
 		return k.TransferLock(ctx, c, p.Disks[0].Volume, p.ToHost)
 	case p.Tier == api.TierLightweight:
 		return nil // Finish does it all
+	case p.Relocation != nil:
+		return k.startRelocation(ctx, c, p)
 	case p.running():
 		return k.startRunning(ctx, c, p)
 	}
-	return k.startOffline(ctx, c, p)
+	return k.startOffline(ctx, c, p, nil)
 }
 
 // Status implements deps.Command.
@@ -266,6 +274,8 @@ func (k mover) Status(ctx context.Context, c command.Command, p movePlan) (comma
 	switch {
 	case p.Tier != api.TierFull:
 		return command.Status{Where: command.Ended}, nil
+	case p.Relocation != nil:
+		return k.relocationStatus(ctx, c, p), nil
 	case p.running():
 		return k.liveStatus(ctx, p), nil
 	}
@@ -280,7 +290,19 @@ func (k mover) Finish(ctx context.Context, c command.Command, p movePlan, s comm
 		return k.transferred(ctx, p, s.Began)
 	case p.Tier == api.TierLightweight:
 		return k.rename(ctx, c, p)
-	case p.running():
+	case p.Relocation != nil:
+		return k.finishRelocation(ctx, c, p, s)
+	}
+	v, err := k.finishDisks(ctx, c, p, s)
+	if err != nil || v.Outcome == command.NotYet {
+		return v, err
+	}
+	return k.Conclude(ctx, c.Key, v)
+}
+
+// finishDisks commits or aborts a full move, but keeps the command's holds.
+func (k mover) finishDisks(ctx context.Context, c command.Command, p movePlan, s command.Status) (command.Verdict, error) {
+	if p.running() {
 		return k.finishRunning(ctx, c, p, s)
 	}
 	return k.finishOffline(ctx, c, p, s)
@@ -295,6 +317,8 @@ func (k mover) Cancel(ctx context.Context, c command.Command) error {
 	switch {
 	case p.Tier != api.TierFull:
 		return nil // it takes only seconds
+	case p.running() && p.Relocation != nil:
+		return cmp.Or(k.abort(ctx, p), k.Jobs.Stop(ctx, c.Key))
 	case p.running():
 		return k.abort(ctx, p)
 	}
@@ -312,6 +336,9 @@ func (k mover) Investigate(ctx context.Context, c command.Command) (command.Verd
 		return k.transferred(ctx, p, nil)
 	case api.TierLightweight:
 		return deps.NotYet("the definition of the guest is on %s: see 'virsh dumpxml --inactive' there", c.Executor), nil
+	}
+	if len(p.Disks) == 0 {
+		return k.investigateImages(ctx, c, p)
 	}
 	return eachDisk(p, func(d moveDisk) (command.Verdict, error) { return k.investigate(ctx, c, p, d) })
 }
@@ -352,6 +379,9 @@ func (mover) Result(_ context.Context, _ command.Command, p movePlan) any {
 		if d.Dest != "" {
 			r.Disks = append(r.Disks, api.MovedDisk{From: d.Volume, To: d.Dest, Target: d.target(), Format: d.ToFormat})
 		}
+	}
+	for _, im := range cmp.Or(p.Relocation, &relocation{}).Images {
+		r.Disks = append(r.Disks, api.MovedDisk{From: im.Volume, To: im.Dest, Format: im.Format})
 	}
 	return r
 }

@@ -22,7 +22,7 @@ type offlineDisk struct {
 
 // finishOffline commits or aborts an offline move. The commit point is the superseded tag on the first source: no
 // guest can start from it afterwards, so the move must be completed. Until then, the command must have held all
-// volumes exclusively without interruption. tagPivot distinguishes this move from another that tagged the source.
+// volumes exclusively without interruption. model.TagPivot distinguishes this move from another that tagged the source.
 func (k mover) finishOffline(ctx context.Context, c command.Command, p movePlan, s command.Status) (command.Verdict, error) {
 	r, err := deps.JobResult(ctx, k.Jobs, c.Key)
 	if err != nil {
@@ -155,17 +155,17 @@ func (k mover) commitOffline(ctx context.Context, c command.Command, p movePlan,
 		if !d.dst.incomplete {
 			continue // its source may be in use again
 		}
-		if err := k.supersede(ctx, w, d.moveDisk, tagPivot+c.Key); err != nil {
+		if err := k.supersede(ctx, w, d.moveDisk, model.TagPivot+c.Key); err != nil {
 			return command.Verdict{}, err
 		}
 	}
 	var moved []string
 	var defined redefinition
 	for _, d := range disks {
-		if err := k.markComplete(ctx, w, d.moveDisk, d.dst, &defined); err != nil {
+		if err := k.markComplete(ctx, w, p, d.moveDisk, d.dst, &defined); err != nil {
 			return command.Verdict{}, err
 		}
-		if err := k.retagSource(ctx, w, d.moveDisk, nil, []string{tagPivot + c.Key}); err != nil {
+		if err := k.retagSource(ctx, w, d.moveDisk, nil, []string{model.TagPivot + c.Key}); err != nil {
 			return command.Verdict{}, err
 		}
 		text := fmt.Sprintf("%s is a verified copy of %s", d.Dest, d.Volume)
@@ -174,11 +174,10 @@ func (k mover) commitOffline(ctx context.Context, c command.Command, p movePlan,
 		}
 		moved = append(moved, text+"; "+d.leftover(c.Key, "is tagged"))
 	}
-	held, err := deps.ReleaseHolds(ctx, k.Engine, c.Key)
-	return defined.verdict(strings.Join(moved, "; ") + held), err
+	return defined.verdict(strings.Join(moved, "; ")), nil
 }
 
-// abortOffline removes the unverified copies and releases the holds.
+// abortOffline removes the unverified copies.
 func (k mover) abortOffline(ctx context.Context, c command.Command, p movePlan, disks []offlineDisk, reason string) (command.Verdict, error) {
 	notes := ""
 	for _, d := range disks {
@@ -195,7 +194,7 @@ func (k mover) abortOffline(ctx context.Context, c command.Command, p movePlan, 
 		}
 		notes += note
 	}
-	return k.Conclude(ctx, c.Key, deps.NotDone("cannot move %s: %s%s", fromTo(p.Disks), reason, notes))
+	return deps.NotDone("cannot move %s: %s%s", fromTo(p.Disks), reason, notes), nil
 }
 
 // investigateOffline determines the outcome for a disk whose destination was created by an unavailable executor.
@@ -208,6 +207,9 @@ func (k mover) investigateOffline(ctx context.Context, c command.Command, d move
 		return command.Verdict{}, err
 	}
 	if (offlineDisk{d, src, dst}).decided() {
+		if dst.incomplete && (d.Chain != nil || d.Root != "") {
+			return deps.NotYet("%s became unavailable while %s and its backing images were switched; it completes the move when it returns", c.Executor, d.Volume), nil
+		}
 		text := fmt.Sprintf("%s is a verified copy of %s", d.Dest, d.Volume)
 		if dst.incomplete {
 			text += fmt.Sprintf("; %s became unavailable before it removed a tag: run 'lvchange --deltag %s%s %s'", c.Executor, model.TagIncomplete, c.Key, d.Dest)

@@ -29,10 +29,11 @@ func (p movePlan) copyOf(d moveDisk) deps.CopyPlan {
 	}
 }
 
-// startOffline acquires the sources, creates the destinations and starts a job that copies the disks in sequence.
-func (k mover) startOffline(ctx context.Context, c command.Command, p movePlan) error {
+// startOffline acquires the sources, creates the destinations and starts a job that copies the disks in sequence,
+// after the given steps.
+func (k mover) startOffline(ctx context.Context, c command.Command, p movePlan, copies []job.Step) error {
 	w := p.work(c.Key)
-	var copies, rebases []job.Step
+	var rebases []job.Step
 	for _, d := range p.Disks {
 		content, err := k.acquireSource(ctx, w, p, &d)
 		if err != nil {

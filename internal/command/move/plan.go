@@ -32,6 +32,9 @@ func (k mover) planCopy(ctx context.Context, p *movePlan, d *moveDisk, content s
 		d.Tags, d.Rewrite = deps.WithThin(d.Tags, content.VirtualSize()), !p.running() && deps.Convertible(content, false) == nil
 	}
 	d.Tags = append(d.Tags, storage.AdministratorTags(content.Volume)...)
+	if p.Relocation != nil && !d.fromFile() {
+		d.Tags = append(d.Tags, model.TagCopyOf+d.SourceID.LV)
+	}
 	var err error
 	if to.dir == "" {
 		d.Properties, err = k.Engine.Properties(ctx, content.Volume)
@@ -88,6 +91,12 @@ func (k mover) movable(ctx context.Context, p movePlan, d *moveDisk, src model.V
 	if p.running() {
 		op = storage.MoveLive
 	}
+	if r := p.Relocation; r != nil { // it takes care of the snapshots
+		src.Tags = withoutTags(src.Tags, model.TagLayer+r.UUID)
+	}
+	if d.Chain != nil {
+		op &^= storage.Relocate
+	}
 	content, err := k.Describe(ctx, src, d.Format, op)
 	if err != nil {
 		return content, err
@@ -133,7 +142,7 @@ func (k mover) planUsers(p movePlan, d *moveDisk, src storage.Volume) error {
 
 // planDestination checks the volume to be created.
 func (k mover) planDestination(ctx context.Context, p movePlan, d *moveDisk, src storage.Volume, name string) error {
-	if toVG := deps.VGOf(name); toVG == src.VG {
+	if toVG := deps.VGOf(name); toVG == src.VG && p.Relocation == nil {
 		return deps.BadRequest("%s is already in volume group %s; to transfer its lock, specify --to-host", src.Name(), toVG)
 	}
 	vg, lv, err := deps.SplitName(name)
@@ -189,7 +198,9 @@ func (k mover) destRoom(ctx context.Context, p movePlan, d moveDisk, content sto
 
 // thinSize returns the size of a thin destination. running is the UUID of the running guest, if any.
 func (k mover) thinSize(ctx context.Context, running string, d moveDisk, content storage.Volume) (int64, error) {
-	return k.ThinCopySize(ctx, deps.VGOf(d.Dest), deps.ThinSource{
-		Volume: content, File: d.File, UUID: running, Target: d.target(), Bytewise: running == "" && d.Format == d.ToFormat && !d.Rewrite,
-	})
+	s := deps.ThinSource{Volume: content, File: d.File, UUID: running, Target: d.target(), Bytewise: running == "" && d.Format == d.ToFormat && !d.Rewrite}
+	if d.Sparse {
+		s.UUID = ""
+	}
+	return k.ThinCopySize(ctx, deps.VGOf(d.Dest), s)
 }

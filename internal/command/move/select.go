@@ -25,16 +25,20 @@ type guestDisk struct {
 
 func (d guestDisk) inFile() bool { return filepath.IsAbs(d.name) }
 
+func (k mover) movableGuest(ctx context.Context, name string) (dom *domain.Domain, running bool, _ error) {
+	g, err := k.Lookup().Resolve(ctx, name)
+	if err := cmp.Or(err, g.CheckCurrent(), g.CheckNotSaved()); err != nil {
+		return nil, false, err
+	}
+	if dom, running, err = k.Local().Find(name); err == nil && running {
+		_, err = k.Local().Running(name)
+	}
+	return dom, running, err
+}
+
 // toStorage plans a move of disks within this host.
 func (k guestMove) toStorage(ctx context.Context, a api.GuestMoveArgs) (command.Plan, error) {
-	g, err := k.Lookup().Resolve(ctx, a.Guest)
-	if err := cmp.Or(err, g.CheckCurrent(), g.CheckNotSaved()); err != nil {
-		return command.Plan{}, err
-	}
-	dom, running, err := k.Local().Find(a.Guest)
-	if err == nil && running {
-		_, err = k.Local().Running(a.Guest)
-	}
+	dom, running, err := k.movableGuest(ctx, a.Guest)
 	if err != nil {
 		return command.Plan{}, err
 	}
@@ -47,6 +51,13 @@ func (k guestMove) toStorage(ctx context.Context, a api.GuestMoveArgs) (command.
 		return command.Plan{}, err
 	}
 	p := movePlan{Thin: a.Thin, Tier: api.TierFull, Bandwidth: a.Bandwidth}
+	images, err := k.companions(ctx, &p, a, dom, disks)
+	if err != nil {
+		return command.Plan{}, err
+	}
+	if running && p.Relocation != nil {
+		p.Guest, p.UUID = dom.Name, dom.UUID
+	}
 	var stays []api.PlannedVolume
 	for _, disk := range disks {
 		why := k.whyStays(ctx, disk, to, len(a.Disks) > 0)
@@ -60,14 +71,14 @@ func (k guestMove) toStorage(ctx context.Context, a api.GuestMoveArgs) (command.
 		if running && disk.inFile() { // for a volume, its lock identifies the guest
 			p.Guest, p.UUID = dom.Name, dom.UUID
 		}
-		if err := k.planDisk(ctx, &p, disk, to, a.Format); err != nil {
+		if err := k.planDisk(ctx, &p, images.disk(disk, a.Format), disk, to); err != nil {
 			return command.Plan{}, err
 		}
 		if p.running() != running {
 			return command.Plan{}, deps.InUse("the disks of the running guest %s differ from its definition; move them individually with 'virtlvm volume move'", a.Guest)
 		}
 	}
-	if len(p.Disks) == 0 {
+	if len(p.Disks) == 0 && p.Relocation.empty() {
 		movable := "managed volume"
 		if to.dir != "" {
 			movable += " or file"
@@ -92,7 +103,7 @@ func (k guestMove) destinationOf(ctx context.Context, a api.GuestMoveArgs) (to d
 }
 
 // disksOf lists the disks that a move may concern. asked are the arguments of --disk.
-func (k guestMove) disksOf(ctx context.Context, dom *domain.Domain, asked []string) (disks []guestDisk, err error) {
+func (k mover) disksOf(ctx context.Context, dom *domain.Domain, asked []string) (disks []guestDisk, err error) {
 	unmatched := slices.Clone(asked)
 	for _, disk := range dom.Disks {
 		v, managed, err := k.VolumeOf(ctx, dom, disk)
@@ -141,8 +152,7 @@ func (k guestMove) whyStays(ctx context.Context, d guestDisk, to destination, se
 	return ""
 }
 
-func (k guestMove) planDisk(ctx context.Context, p *movePlan, disk guestDisk, to destination, format string) error {
-	d := moveDisk{Volume: disk.name, SourceID: disk.volume.ID, Size: disk.volume.Size, ToFormat: format}
+func (k mover) planDisk(ctx context.Context, p *movePlan, d moveDisk, disk guestDisk, to destination) error {
 	switch {
 	case to.dir != "" && disk.Device == "lun":
 		return deps.Unsupported("disk %s (%s) is a LUN, which cannot be a file; select the other disks with --disk", disk.Target, disk.name)

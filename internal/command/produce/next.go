@@ -12,9 +12,9 @@ import (
 	"virtlvm/internal/command/deps"
 )
 
-// Request returns an element of Product.Next.
+// Request returns the request for a command that another one submits.
 func Request(kind string, args any) api.CommandRequest {
-	doc, _ := json.Marshal(args) // a struct of strings
+	doc, _ := json.Marshal(args) // plain data
 	return api.CommandRequest{Kind: kind, Args: doc}
 }
 

@@ -74,6 +74,9 @@ func (k base) begin(ctx context.Context, s spec) (*draft, error) {
 
 func (k base) chooseVG(ctx context.Context, name string) (lvm.VG, error) {
 	managed, err := k.Engine.ManagedVGs(ctx, name)
+	if len(managed) > 1 {
+		managed = slices.DeleteFunc(managed, func(vg string) bool { return k.Engine.Evacuating(ctx, vg) })
+	}
 	switch {
 	case err != nil:
 		return lvm.VG{}, err

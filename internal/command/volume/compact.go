@@ -16,7 +16,7 @@ import (
 	"virtlvm/internal/engine/activation"
 )
 
-// volumeCompact implements volume.compact. A job rewrites the image to a scratch volume and verifies it. Finish copies
+// volumeCompact compacts an idle volume. A job rewrites the image to a scratch volume and verifies it. Finish copies
 // it back, so that the volume keeps its name and UUID, and then reduces the volume.
 type volumeCompact struct{ deps.Deps }
 
@@ -28,6 +28,7 @@ type compactPlan struct {
 	// Scratch is the size of the scratch volume, or 0 if there is no job. Note then gives the reason.
 	Scratch int64  `json:"scratch,omitempty"`
 	Note    string `json:"note,omitempty"`
+	Live    bool   `json:"live,omitempty"` // see compactor
 }
 
 // Place implements deps.Command.
@@ -43,9 +44,6 @@ func (k volumeCompact) Plan(ctx context.Context, a api.CompactArgs) (command.Pla
 	}
 	a.Volume = v.Name()
 	p := compactPlan{CompactArgs: a, ID: v.ID, Old: v.Size}
-	if user, _ := k.UserOf(v); user != nil { // Free reports any other holder
-		return command.Plan{}, deps.InUse("cannot compact %s while guest %s is running; shut down the guest first", v.Name(), user.Guest)
-	}
 	s, err := findScratch(ctx, k.Deps, v)
 	if err = cmp.Or(err, k.Engine.Free(ctx, activation.Work{}, v, model.RoleWritable)); err == nil && !s.pending {
 		err = k.planRewrite(ctx, &p, v, s)

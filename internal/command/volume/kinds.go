@@ -14,7 +14,7 @@ func Kinds(d deps.Deps) map[string]command.Kind {
 	return map[string]command.Kind{
 		api.KindVolumeCreate:   deps.Typed(volumeCreate{d}),
 		api.KindVolumeResize:   deps.Typed(volumeResize{d}),
-		api.KindVolumeCompact:  deps.Typed(volumeCompact{d}),
+		api.KindVolumeCompact:  deps.Typed(compactor{volumeCompact{d}}),
 		api.KindVolumeFlatten:  deps.Typed(volumeFlatten{d}),
 		api.KindVolumeCopy:     produce.Kind(d, volumeCopy{d}),
 		api.KindVolumeTemplate: deps.Typed(volumeTemplate{d}),

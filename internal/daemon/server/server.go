@@ -53,6 +53,8 @@ type Options struct {
 		Policies(context.Context) ([]api.BackupPolicy, error)
 		Status(context.Context) ([]api.BackupStatus, error)
 	}
+	// VolumeGroups lists the VGs with their LUNs.
+	VolumeGroups func(context.Context) ([]api.VolumeGroup, error)
 	// Addresses lists the IP addresses of a guest.
 	Addresses func(ctx context.Context, guest string) ([]api.GuestAddress, error)
 	// Snapshots lists the snapshots of a guest.
@@ -124,6 +126,7 @@ func (s *Server) routes() []route {
 		{"GET " + api.RouteGuestDirectory, AccessRead, func(r *http.Request) (any, error) { return s.Directory(r.Context()) }},
 		{"GET " + api.RouteClusterGuests, AccessRead, func(r *http.Request) (any, error) { return s.Cluster(r.Context()) }},
 		{"GET " + api.RouteSnapshots, AccessRead, func(r *http.Request) (any, error) { return s.Snapshots(r.Context(), r.URL.Query().Get("guest")) }},
+		{"GET " + api.RouteVolumeGroups, AccessRead, func(r *http.Request) (any, error) { return s.VolumeGroups(r.Context()) }},
 		{"GET " + api.RouteBackupPolicies, AccessRead, func(r *http.Request) (any, error) { return s.Backups.Policies(r.Context()) }},
 		{"GET " + api.RouteBackupStatus, AccessRead, func(r *http.Request) (any, error) { return s.Backups.Status(r.Context()) }},
 		{"GET " + api.RouteGuestAddresses, AccessRead, func(r *http.Request) (any, error) { return s.Addresses(r.Context(), r.URL.Query().Get("guest")) }},

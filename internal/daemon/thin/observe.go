@@ -41,7 +41,8 @@ func (g *guest) track() (unheld bool) {
 		im := cmp.Or(find(before, ref), &image{})
 		im.volume, im.disk, im.jobTarget = held[i], l.disk, l.jobTarget
 		im.expected = 0
-		if top, _, _ := g.Resolve(domain.Source{Path: l.mirrorOf}); find(before, top) != nil {
+		// An interim copy is created with room for the data, which can be far less than the source image.
+		if top, _, _ := g.Resolve(domain.Source{Path: l.mirrorOf}); find(before, top) != nil && !im.volume.Interim() {
 			im.expected = find(before, top).end
 		}
 		g.images = append(g.images, im)

@@ -69,6 +69,40 @@ func (m mapping) each(visit func(guest, entry int64)) error {
 	return nil
 }
 
+// hasData is false for a zero cluster, which keeps its place in the file after a discard with discard_no_unref.
+func hasData(entry int64) bool {
+	const zero, compressed = 1, 1 << 62
+	return entry&offsetMask != 0 && entry&(zero|compressed) != zero
+}
+
+// EstimateCopy estimates the size of the data and L2 tables in a copy of a qcow2 image. It reads a limited sample of the
+// tables, so it is exact only for a small image.
+func EstimateCopy(read Reader) (int64, error) {
+	const sample = 32
+	m, err := readMapping(read)
+	if err != nil {
+		return 0, err
+	}
+	var tables, taken, clusters int64
+	for entry := range slices.Chunk(m.l1, 8) {
+		tables += min(1, int63(entry)&offsetMask)
+	}
+	seen := int64(0)
+	for entry := range slices.Chunk(m.l1, 8) {
+		if seen += min(1, int63(entry)&offsetMask); int63(entry)&offsetMask != 0 && seen*sample > taken*tables {
+			taken++
+		} else {
+			clear(entry)
+		}
+	}
+	err = m.each(func(_, entry int64) {
+		if hasData(entry) {
+			clusters++
+		}
+	})
+	return (clusters*tables/max(1, taken) + tables) * m.cluster, err
+}
+
 // MappedSize returns how much guest data a qcow2 image stores, uncompressed and without its internal snapshots. Each
 // block of unit bytes that contains any data counts in full, as in a copy with that cluster size.
 func MappedSize(read Reader, unit int64) (size int64, _ error) {
@@ -79,7 +113,7 @@ func MappedSize(read Reader, unit int64) (size int64, _ error) {
 	unit = max(unit, m.cluster)
 	last := int64(-1)
 	err = m.each(func(guest, entry int64) {
-		if guest/unit != last && entry&offsetMask != 0 {
+		if guest/unit != last && hasData(entry) {
 			size, last = size+unit, guest/unit
 		}
 	})

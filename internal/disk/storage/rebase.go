@@ -1,8 +1,15 @@
 package storage
 
 import (
+	"bytes"
+	"cmp"
+	"context"
 	"encoding/binary"
+	"errors"
 	"fmt"
+	"os"
+
+	"virtlvm/internal/base/directio"
 )
 
 // SetBacking changes the name of the backing image in the first cluster of a qcow2 overlay. Unlike qemu-img, it works
@@ -21,4 +28,23 @@ func SetBacking(start []byte, name string) error {
 	copy(start[offset:], name)
 	binary.BigEndian.PutUint32(start[16:], uint32(len(name))) //nolint:gosec // at most longestName
 	return nil
+}
+
+// RewriteBacking is SetBacking for an image on an active device that nothing has open. It is idempotent.
+func RewriteBacking(ctx context.Context, path, name string) error {
+	const largestCluster = 2 << 20
+	before, err := Read(ctx, path, Range{Length: largestCluster})
+	after := bytes.Clone(before)
+	if err = cmp.Or(err, SetBacking(after, name)); err != nil || bytes.Equal(before, after) {
+		return err
+	}
+	f, err := directio.Open(path, os.O_RDWR)
+	if err != nil {
+		return err
+	}
+	err = directio.WithBuffer(len(after), func(buffer []byte) error {
+		_, err := f.WriteAt(buffer[:copy(buffer, after)], 0)
+		return err
+	})
+	return errors.Join(err, f.Sync(), f.Close())
 }

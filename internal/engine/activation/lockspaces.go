@@ -8,6 +8,7 @@ import (
 
 	"virtlvm/internal/api"
 	"virtlvm/internal/base/model"
+	"virtlvm/internal/base/view"
 	"virtlvm/internal/engine/env"
 	"virtlvm/internal/engine/executor"
 	"virtlvm/internal/engine/health"
@@ -171,12 +172,30 @@ func (ls *Lockspaces) Survey(ctx context.Context) {
 
 // Stop stops the lockspace of a VG unless a volume is still active or locked.
 func (ls *Lockspaces) Stop(ctx context.Context, vg string) error {
+	return ls.stop(ctx, vg, "host shutdown")
+}
+
+// Join starts the lockspace of a VG that is new to this host.
+func (ls *Lockspaces) Join(ctx context.Context, vg string) error {
+	defer ls.Survey(view.New(ctx))
+	return ls.startLockspace(ctx, vg, "volume group joined")
+}
+
+// Leave is Stop for a VG that is being removed.
+func (ls *Lockspaces) Leave(ctx context.Context, vg string) error {
+	if _, err := ls.Catalog.List(view.New(ctx), vg); err != nil { // the last listing must not keep any volume
+		return err
+	}
+	return ls.stop(ctx, vg, "volume group removed")
+}
+
+func (ls *Lockspaces) stop(ctx context.Context, vg, cause string) error {
 	unlock, err := ls.Queues.Lock(ctx, vg)
 	if err != nil {
 		return err
 	}
 	defer unlock()
-	ctx = executor.WithCause(ctx, &executor.Cause{Text: "host shutdown"})
+	ctx = executor.WithCause(ctx, &executor.Cause{Text: cause})
 	now, err := ls.Observer.Observe(ctx)
 	if err != nil {
 		return err

@@ -141,7 +141,7 @@ func (x *Extender) extendHere(ctx context.Context, v model.Volume, size int64) (
 		return x.run(ctx, "refresh", lvm.RefreshCmd(v.Name()), v, now.Size)
 	case now.Pool != "": // allocated from a thin pool
 	case now.VGFree == 0:
-		return 0, fmt.Errorf("volume group %s is full; delete volumes or add storage with 'vgextend'", v.VG)
+		return 0, fmt.Errorf("volume group %s is full; delete volumes or add storage with 'virtlvm vg extend'", v.VG)
 	default:
 		size = min(size, now.Size+now.VGFree)
 	}

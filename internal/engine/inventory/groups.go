@@ -8,6 +8,7 @@ import (
 	"slices"
 
 	"virtlvm/internal/api"
+	"virtlvm/internal/base/model"
 	"virtlvm/internal/base/run"
 	"virtlvm/internal/engine/executor"
 	"virtlvm/internal/san/lvm"
@@ -130,4 +131,14 @@ func (ct *Catalog) groupOf(ctx context.Context, vg string) ([]lvm.VG, error) {
 		}
 	}
 	return ct.Groups(ctx)
+}
+
+// Evacuating reports whether a VG takes no new volumes. It runs LVM only if the last survey has said so.
+func (ct *Catalog) Evacuating(ctx context.Context, vg string) bool {
+	tagged := func(g lvm.VG) bool { return g.Name == vg && slices.Contains(g.Tags, model.TagEvacuating) }
+	if !slices.ContainsFunc(ct.Scope.VGs(), tagged) {
+		return false
+	}
+	all, err := ct.Groups(ctx)
+	return err != nil || slices.ContainsFunc(all, tagged)
 }

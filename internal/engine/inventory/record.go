@@ -12,15 +12,26 @@ import (
 )
 
 // CachedRecord returns the record of a registered guest according to the latest listings.
-func (ct *Catalog) CachedRecord(uuid string) (model.Volume, bool) {
+func (ct *Catalog) CachedRecord(uuid string) (record model.Volume, found bool) {
 	ct.mu.Lock()
 	defer ct.mu.Unlock()
 	for _, inv := range ct.listed {
-		if v := inv.ByName[model.RecordLV(uuid)]; v.HasTag(model.TagRegistered) {
-			return v, true
+		if v := inv.ByName[model.RecordLV(uuid)]; v.HasTag(model.TagRegistered) && (!found || record.Retired() || v.CopyOf(record)) {
+			record, found = v, true
 		}
 	}
-	return model.Volume{}, false
+	return record, found
+}
+
+// MovedRecord looks for the record of a registered guest that is no longer in a VG.
+func (ct *Catalog) MovedRecord(ctx context.Context, uuid, from string) (_ model.Volume, found bool, _ error) {
+	all, err := ct.ManagedVolumes(ctx)
+	for _, v := range all {
+		if v.VG != from && v.LV == model.RecordLV(uuid) && v.HasTag(model.TagRegistered) && !v.Retired() {
+			return v, true, nil
+		}
+	}
+	return model.Volume{}, false, err
 }
 
 // CachedTagged returns the volumes that have a tag according to the latest listings.
@@ -70,11 +81,21 @@ func (rs *Resolver) Record(ctx context.Context, uuid string, located []Image) ([
 			return nil, err
 		}
 	}
-	if inv == nil {
+	if v = (model.Volume{}); inv != nil {
+		v = inv.ByName[im.Ref.LV]
+	}
+	if !v.HasTag(model.TagRegistered) || v.Retired() {
+		if moved, found, err := rs.Catalog.MovedRecord(ctx, uuid, vg); err != nil {
+			return nil, err
+		} else if found {
+			v, im.Ref.VG = moved, moved.VG
+		}
+	}
+	if inv == nil && v.VG == "" {
 		return nil, api.NewError(api.KindLocking, fmt.Sprintf("the guest is registered in volume group %s, which was not found on this host; "+
 			"check its storage paths or, if the volume group was removed, run 'virtlvm guest unregister' for the guest on this host", vg))
 	}
-	if v = inv.ByName[im.Ref.LV]; !v.HasTag(model.TagRegistered) {
+	if !v.HasTag(model.TagRegistered) {
 		return nil, nil
 	}
 	im.Need = model.Need{Volume: v, Role: model.RoleMirror, Disk: im.Disk}

@@ -8,6 +8,7 @@ import (
 	"virtlvm/internal/disk/capacity"
 	"virtlvm/internal/disk/storage"
 	"virtlvm/internal/engine/inventory"
+	"virtlvm/internal/san/lvm"
 )
 
 // Spaces returns the capacity of the managed VGs without any I/O.
@@ -70,4 +71,22 @@ func (rp *Reporter) usedBy(v model.Volume) int64 {
 	value, _ := rp.used.Load(v.VG)
 	used, _ := value.(map[model.VolumeID]int64)
 	return used[v.ID]
+}
+
+// reclaimable estimates the space that compacting each writable thin volume of a VG would return, by LV name.
+func (rp *Reporter) reclaimable(ctx context.Context, inv *inventory.Listing) map[string]int64 {
+	all, open := map[string]int64{}, rp.Catalog.Readers(ctx, rp.Disks.Resolver.Root, inv.VG)
+	space := rp.Catalog.KnownSpace(lvm.VG{Name: inv.VG})
+	for _, v := range inv.ByName {
+		if !v.Thin() || v.Retired() || v.Template() {
+			continue
+		}
+		const otherMetadata = 1 << 20
+		g := space
+		g.Extent, g.Free = v.VGExtentSize, g.Free+v.Size
+		if size, err := storage.EstimateCopy(open(v.LV)); err == nil {
+			all[v.LV] = max(0, v.Size-g.ThinSize(v.TaggedSize(), size+otherMetadata))
+		}
+	}
+	return all
 }

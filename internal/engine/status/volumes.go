@@ -10,6 +10,7 @@ import (
 
 	"virtlvm/internal/api"
 	"virtlvm/internal/base/model"
+	"virtlvm/internal/base/view"
 	"virtlvm/internal/disk/storage"
 	"virtlvm/internal/engine/executor"
 	"virtlvm/internal/engine/inventory"
@@ -51,7 +52,9 @@ func (rp *Reporter) volumesOf(ctx context.Context, vg string) ([]api.Volume, err
 		return all, nil
 	}
 	holders, holdersErr := rp.Locks.HoldersAll(ctx, vg, slices.Collect(maps.Values(inv.ByName)))
+	ctx = view.Ensure(ctx)
 	rp.measure(ctx, inv)
+	reclaimable := rp.reclaimable(ctx, inv)
 	known := rp.Locks.For(vg).Capabilities().Source
 	for _, name := range slices.Sorted(maps.Keys(inv.ByName)) {
 		v := inv.ByName[name]
@@ -60,7 +63,7 @@ func (rp *Reporter) volumesOf(ctx context.Context, vg string) ([]api.Volume, err
 			Name: v.Name(), UUID: v.ID.LV, Type: v.SegType, Size: v.Size, Wanted: string(model.ModeOff), Actual: a.String(),
 			Open: open[v.ID.DMUUID()] > 0, Holders: []api.Holder{}, Known: known, Guests: []string{},
 			Tags: v.Tags, Format: v.Format(), Backing: inventory.BackingOf(v),
-			Thin: v.Thin(), VirtualSize: v.TaggedSize(), Used: rp.usedBy(v),
+			Thin: v.Thin(), VirtualSize: v.TaggedSize(), Used: rp.usedBy(v), Reclaimable: reclaimable[name],
 		}
 		held, ok := holders[v.LockLV]
 		if !ok {

@@ -36,8 +36,9 @@ func (v *Virt) Capacity(ctx context.Context, uuid, target string) (int64, error)
 
 // BlockCopy starts copying a running guest's disk to an existing block device or file. A qcow2 image
 // must already exist there. Once synchronized, the job mirrors writes until Pivot or AbortBlockJob. It
-// is transient and does not resume after the guest stops.
-func (v *Virt) BlockCopy(ctx context.Context, uuid, target, path, format string, bandwidth int64) error {
+// is transient and does not resume after the guest stops. backing, if given, has the paths of copies of the disk's backing
+// images, which must be complete by the pivot.
+func (v *Virt) BlockCopy(ctx context.Context, uuid, target, path, format string, bandwidth int64, backing ...string) error {
 	live, err := v.Live(ctx, uuid)
 	if err != nil {
 		return err
@@ -46,7 +47,7 @@ func (v *Virt) BlockCopy(ctx context.Context, uuid, target, path, format string,
 	if err != nil {
 		return err
 	}
-	doc, shallow, err := mirrorXML(live, defined, target, path, format)
+	doc, shallow, err := mirrorXML(live, defined, target, path, format, backing...)
 	if err != nil {
 		return explain("copy disk "+target, err)
 	}

@@ -11,19 +11,40 @@ import (
 // mirrorXML describes the destination of a block copy. libvirt gives a destination only what this document states,
 // and puts it into the definition at the pivot, so it starts from the running disk: encryption, security labels and
 // cache settings carry over. shallow is set if the disk has a backing chain, which the copy will share.
-func mirrorXML(live, defined []byte, target, path, format string) (doc string, shallow bool, err error) {
+func mirrorXML(live, defined []byte, target, path, format string, backing ...string) (doc string, shallow bool, err error) {
 	disk, err := diskOf(live, target)
 	if err != nil {
 		return "", false, err
 	}
 	// The new header names the chain. It is declared only where headers may not be enough.
 	stored, err := diskOf(defined, target)
-	declare := err == nil && hasImage(stored.BackingStore)
+	declare := err == nil && hasImage(stored.BackingStore) || len(backing) > 0
 	for b := disk.BackingStore; hasImage(b); b = b.BackingStore {
 		shallow, b.Index = true, 0
 		declare = declare || b.Source != nil && b.Source.Encryption != nil
+		if len(backing) > 0 {
+			if isDevice(backing[0]) {
+				b.Source = relocated(*b.Source, backing[0])
+			}
+			backing = backing[1:]
+		}
 	}
-	source, block := *disk.Source, libvirtxml.DomainDiskSourceBlock{Dev: path}
+	source := relocated(*disk.Source, path)
+	source.Encryption = cmp.Or(source.Encryption, disk.Encryption)
+	mirror := libvirtxml.DomainDisk{Device: "disk", Source: source, Driver: &libvirtxml.DomainDiskDriver{Name: "qemu", Type: format}}
+	if disk.Driver != nil && disk.Driver.Type == format {
+		mirror.Driver.MetadataCache = disk.Driver.MetadataCache
+	}
+	if shallow && declare {
+		mirror.BackingStore = disk.BackingStore
+	}
+	doc, err = mirror.Marshal()
+	return doc, shallow, err
+}
+
+// relocated keeps everything about a source except its location.
+func relocated(source libvirtxml.DomainDiskSource, path string) *libvirtxml.DomainDiskSource {
+	block := libvirtxml.DomainDiskSourceBlock{Dev: path}
 	switch {
 	case source.Block != nil:
 		block.SecLabel = source.Block.SecLabel
@@ -36,16 +57,7 @@ func mirrorXML(live, defined []byte, target, path, format string) (doc string, s
 	if !isDevice(path) {
 		source.Block, source.File = nil, &libvirtxml.DomainDiskSourceFile{File: path, SecLabel: block.SecLabel}
 	}
-	source.Encryption = cmp.Or(source.Encryption, disk.Encryption)
-	mirror := libvirtxml.DomainDisk{Device: "disk", Source: &source, Driver: &libvirtxml.DomainDiskDriver{Name: "qemu", Type: format}}
-	if disk.Driver != nil && disk.Driver.Type == format {
-		mirror.Driver.MetadataCache = disk.Driver.MetadataCache
-	}
-	if shallow && declare {
-		mirror.BackingStore = disk.BackingStore
-	}
-	doc, err = mirror.Marshal()
-	return doc, shallow, err
+	return &source
 }
 
 func hasImage(b *libvirtxml.DomainDiskBackingStore) bool { return b != nil && b.Format != nil }

@@ -1,6 +1,7 @@
 package cluster
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"os"
@@ -25,29 +26,45 @@ func (c *Cluster) startTarget(ctx context.Context, l *launcher) (port int, err e
 	if err != nil {
 		return 0, err
 	}
-	command := func(ctx context.Context, program string, args ...string) *exec.Cmd {
-		cmd := exec.CommandContext(ctx, filepath.Join(c.opts.Image, "emulator", program), args...)
-		cmd.Env = append(os.Environ(), "TGT_IPC_SOCKET="+filepath.Join(c.opts.Dir, "tgt"))
-		return cmd
-	}
-	if c.target, err = l.start(command(context.WithoutCancel(ctx), "tgtd", "-f", "--iscsi", "portal=127.0.0.1:"+strconv.Itoa(ports[0]))); err != nil {
+	if c.target, err = l.start(c.tgt(context.WithoutCancel(ctx), "tgtd", "-f", "--iscsi", "portal=127.0.0.1:"+strconv.Itoa(ports[0]))); err != nil {
 		return 0, err
 	}
-	steps := [][]string{strings.Fields("-o new -m target -T " + targetName), strings.Fields("-o bind -m target -I 127.0.0.1")}
+	err = cmp.Or(c.tgtadm(ctx, "-o new -m target -T "+targetName), c.tgtadm(ctx, "-o bind -m target -I 127.0.0.1"))
 	for i, name := range lunFiles() {
-		steps = append(steps, append(strings.Fields("-o new -m logicalunit --blocksize 4096 -l "+strconv.Itoa(i+1)), "-b", filepath.Join(c.opts.Dir, name)))
+		err = cmp.Or(err, c.export(ctx, i+1, filepath.Join(c.opts.Dir, name)))
 	}
-	for _, step := range steps {
-		if err := Eventually(ctx, 30*time.Second, func() error {
-			if out, err := command(ctx, "tgtadm", append([]string{"-L", "iscsi", "-t", "1"}, step...)...).CombinedOutput(); err != nil {
-				return fmt.Errorf("cannot configure the iSCSI target: %w: %s", err, out)
-			}
-			return nil
-		}); err != nil {
-			return 0, err
+	return ports[0], err
+}
+
+func (c *Cluster) tgt(ctx context.Context, program string, args ...string) *exec.Cmd {
+	cmd := exec.CommandContext(ctx, filepath.Join(c.opts.Image, "emulator", program), args...)
+	cmd.Env = append(os.Environ(), "TGT_IPC_SOCKET="+filepath.Join(c.opts.Dir, "tgt"))
+	return cmd
+}
+
+func (c *Cluster) tgtadm(ctx context.Context, words string, more ...string) error {
+	return Eventually(ctx, 30*time.Second, func() error {
+		if out, err := c.tgt(ctx, "tgtadm", append(strings.Fields("-L iscsi -t 1 "+words), more...)...).CombinedOutput(); err != nil {
+			return fmt.Errorf("cannot configure the iSCSI target: %w: %s", err, out)
 		}
+		return nil
+	})
+}
+
+func (c *Cluster) export(ctx context.Context, lun int, file string) error {
+	return c.tgtadm(ctx, "-o new -m logicalunit --blocksize 4096 -l "+strconv.Itoa(lun), "-b", file)
+}
+
+// SetLUN creates or enlarges a LUN without telling the hosts. It must be idle, because tgt reads the size only at an export.
+func (c *Cluster) SetLUN(ctx context.Context, lun int, size int64) error {
+	file := filepath.Join(c.opts.Dir, fmt.Sprintf("san%d.raw", lun))
+	_, err := os.Stat(file)
+	if err == nil {
+		err = c.tgtadm(ctx, "-o delete -m logicalunit -l "+strconv.Itoa(lun))
+	} else {
+		err = os.WriteFile(file, nil, 0o600)
 	}
-	return ports[0], nil
+	return cmp.Or(err, os.Truncate(file, size), c.export(ctx, lun, file))
 }
 
 // CutPaths resets a host's connections to iSCSI portals and keeps it from reconnecting.

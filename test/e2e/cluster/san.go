@@ -57,10 +57,7 @@ func (c *Cluster) MakeSecond(ctx context.Context) error {
 	return err
 }
 
-// StopSecond removes its volumes, which nobody may use any more, and leaves its lockspace on
-// all hosts. The volume group stays: a vgremove has hung in lvmlockd more than once, whether
-// virtlvmd ran or not, with the global lock in its hand and its own lock of the volume group
-// still in sanlock's, which then waits for lvmlockd to end.
+// StopSecond removes the volumes of the second VG, and stops its lockspace on all hosts.
 func (c *Cluster) StopSecond(ctx context.Context) error {
 	if there, err := c.hasSecond(ctx); err != nil || !there {
 		return err

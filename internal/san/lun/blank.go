@@ -1,70 +1,44 @@
-package setup
+package lun
 
 import (
 	"bytes"
 	"cmp"
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
 	"os"
-	"path/filepath"
 	"slices"
 	"strings"
 
 	"virtlvm/internal/api"
 )
 
-// blockDevice is a row of lsblk. A device with several parents has one row for each.
-type blockDevice struct {
-	Name       string `json:"name"`
-	Kernel     string `json:"kname"`
-	Parent     string `json:"pkname"`
-	Type       string `json:"type"`
-	WWN        string `json:"wwn"`
-	FSType     string `json:"fstype"`
-	Mountpoint string `json:"mountpoint"`
-	ReadOnly   bool   `json:"ro"`
-	Size       int64  `json:"size"`
-	SectorSize int64  `json:"phy-sec"`
-}
-
-// resolve follows the symbolic links in a device path.
-func (h *Host) resolve(device string) string {
-	path, err := filepath.EvalSymlinks(h.path(device))
+// RequireBlank fails unless every device is known to be unused and free of signatures. forLeases means that it is to be
+// the first of a VG.
+func (h Host) RequireBlank(ctx context.Context, devices []string, forLeases bool) error {
+	all, err := h.list(ctx)
 	if err != nil {
-		return h.path(device)
+		return err
 	}
-	return path
-}
-
-// requireBlank fails unless every device is known to be unused and free of signatures.
-func (h *Host) requireBlank(ctx context.Context, devices []string) error {
-	var listing struct{ BlockDevices []blockDevice }
-	out, err := h.output(ctx, "lsblk", "--json", "--list", "--paths", "--bytes", "--output", "NAME,KNAME,PKNAME,TYPE,WWN,FSTYPE,MOUNTPOINT,RO,SIZE,PHY-SEC")
-	if err == nil {
-		err = json.Unmarshal([]byte(out), &listing)
-	}
-	if err != nil {
-		return fmt.Errorf("cannot list the block devices: %w", err)
-	}
-	all, seen := listing.BlockDevices, map[int]bool{}
+	seen := map[int]bool{}
 	for _, device := range devices {
-		path := h.resolve(device)
-		i := slices.IndexFunc(all, func(d blockDevice) bool { return h.resolve(d.Kernel) == path || h.resolve(d.Name) == path })
+		i := h.index(all, device)
 		switch {
-		case i < 0 || !filepath.IsAbs(device):
-			return refuse(api.KindNotFound, "%q is not a block device; specify a full path as listed by 'lsblk --paths'", device)
+		case i < 0:
+			return api.NewError(api.KindNotFound, fmt.Sprintf("%q is not a block device; specify a full path as listed by 'lsblk --paths'", device))
 		case seen[i]:
-			return refuse(api.KindBadRequest, "device %s is specified more than once", all[i].Name)
+			return api.NewError(api.KindBadRequest, fmt.Sprintf("device %s is specified more than once", all[i].Name))
 		}
 		seen[i] = true
 		if err = cmp.Or(all[i].checkPaths(all), all[i].checkUnused(all)); err == nil {
-			err = cmp.Or(h.checkSignatures(ctx, device), checkHeader(path), all[i].checkSize())
+			err = cmp.Or(h.checkSignatures(ctx, device), checkHeader(h.Resolve(device)))
+		}
+		if err == nil && forLeases {
+			err = all[i].checkSize()
 		}
 		if err != nil {
-			return api.WrapError(api.KindInUse, fmt.Sprintf("cannot create a volume group on %s: %v", device, err), err)
+			return api.WrapError(api.KindInUse, fmt.Sprintf("cannot use %s for a volume group: %v", device, err), err)
 		}
 	}
 	return nil
@@ -124,7 +98,7 @@ func (d blockDevice) checkSize() error {
 }
 
 // checkSignatures probes the device itself: the udev data that lsblk shows misses writes by other hosts.
-func (h *Host) checkSignatures(ctx context.Context, device string) error {
+func (h Host) checkSignatures(ctx context.Context, device string) error {
 	out, err := h.output(ctx, "wipefs", "--no-act", "--noheadings", "--output", "TYPE", device)
 	if err != nil {
 		return fmt.Errorf("cannot probe it for signatures: %w", err)

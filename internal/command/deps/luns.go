@@ -1,0 +1,90 @@
+package deps
+
+import (
+	"cmp"
+	"context"
+	"maps"
+	"slices"
+
+	"virtlvm/internal/api"
+	"virtlvm/internal/base/model"
+	"virtlvm/internal/disk/storage"
+	"virtlvm/internal/san/lun"
+)
+
+// LUNs is lun.Host.
+type LUNs interface {
+	PVs(ctx context.Context) ([]lun.PV, error)
+	Residents(ctx context.Context, pv lun.PV) ([]string, error)
+	Find(ctx context.Context, device string) (lun.Device, error)
+	Resize(ctx context.Context, d lun.Device) error
+	RequireBlank(ctx context.Context, devices []string, forLeases bool) error
+	Admit(ctx context.Context, d lun.Device) error
+	Dismiss(ctx context.Context, pvUUID string) error
+	GlobalLock(ctx context.Context) (vg string, err error)
+	Run(ctx context.Context, argv ...string) error
+}
+
+// Lockspaces is the part of activation.Lockspaces that commands use.
+type Lockspaces interface {
+	Join(ctx context.Context, vg string) error
+	Leave(ctx context.Context, vg string) error
+	Survey(ctx context.Context)
+}
+
+// RouteStorage is the peer route for VGs and LUNs. An empty request only finds out whether a host supports it.
+const RouteStorage = "/v1/peer/storage"
+
+// CallStorage sends a request to RouteStorage.
+func (d Deps) CallStorage(ctx context.Context, host string, request, answer any) error {
+	err := d.Peers.Call(ctx, host, RouteStorage, request, answer)
+	if api.KindOf(err) == api.KindNotFound {
+		return Unsupported("it runs an older release, which cannot follow changes of the storage; upgrade it")
+	}
+	return err
+}
+
+// CheckAllFollow verifies that every live host of one VG also has another, and knows that records can move.
+func (d Deps) CheckAllFollow(ctx context.Context, from, to string) error {
+	hosts, err := d.Engine.Hosts(ctx)
+	for _, host := range slices.Sorted(maps.Keys(hosts)) {
+		in := func(vg string) bool { h, joined := hosts[host][vg]; return joined && h.State != model.HostDead }
+		if in(from) && !in(to) {
+			return InUse("%s uses %s but has not joined %s, so it could no longer run the guests; run 'virtlvm setup --vg %[3]s' there", host, from, to)
+		}
+		if in(from) && host != d.Host {
+			if err := d.CallStorage(ctx, host, struct{}{}, &struct{}{}); err != nil {
+				return InUse("%s: %v", host, err)
+			}
+		}
+	}
+	return err
+}
+
+// FindPV finds a physical volume of this host by its UUID.
+func (d Deps) FindPV(ctx context.Context, uuid string) (lun.PV, error) {
+	all, err := d.LUNs.PVs(ctx)
+	if i := slices.IndexFunc(all, func(pv lun.PV) bool { return pv.UUID == uuid && pv.Device.Path != "" }); i >= 0 {
+		return all[i], nil
+	}
+	return lun.PV{}, cmp.Or(err, error(ErrNoPV))
+}
+
+// ErrNoPV means that this host's LVM does not see a physical volume.
+var ErrNoPV = api.NewError(api.KindBadRequest, "LVM does not see the physical volume; check the LUN's paths, and the filter in lvm.conf")
+
+// PVMoveObstacle returns why pvmove cannot move a volume, or would harm its guest.
+func PVMoveObstacle(v storage.Volume) error {
+	for _, u := range v.Uses {
+		switch {
+		case u.Saved:
+			return SavedImage(u.Guest, v.Name())
+		case !u.Running:
+		case u.Role != string(model.RoleWritable) || u.Part == api.PartBacking:
+			return InUse("guest %s has a shared lock on %s, but pvmove needs an exclusive one", u.Guest, v.Name())
+		case v.Thin():
+			return InUse("guest %s would pause, because %s cannot grow while pvmove moves it", u.Guest, v.Name())
+		}
+	}
+	return nil
+}

@@ -1,0 +1,120 @@
+package move
+
+import (
+	"bytes"
+	"cmp"
+	"context"
+	"errors"
+	"slices"
+
+	"virtlvm/internal/base/model"
+	"virtlvm/internal/cluster/record"
+	"virtlvm/internal/command"
+	"virtlvm/internal/command/deps"
+	"virtlvm/internal/command/dest"
+	"virtlvm/internal/command/job"
+	"virtlvm/internal/command/job/step"
+	"virtlvm/internal/disk/qemuimg"
+	"virtlvm/internal/disk/storage"
+	"virtlvm/internal/engine/activation"
+)
+
+// startRelocation copies the images beside the block copies of a running guest, whose new backing chain QEMU opens only at
+// the pivot.
+func (k mover) startRelocation(ctx context.Context, c command.Command, p movePlan) error {
+	w, r := p.work(c.Key), p.Relocation
+	if r.Tree != "" { // the lock excludes snapshot commands
+		switch wr, err := k.Records().Open(ctx, w, r.UUID, "", ""); {
+		case errors.Is(err, record.ErrNone):
+		case err != nil || treeDigest(wr.Record) != r.Tree:
+			return cmp.Or(err, deps.InUse("the snapshots of guest %s changed after the command was submitted; repeat the command", r.Guest))
+		}
+	}
+	var steps []job.Step
+	for _, im := range r.Images {
+		more, err := k.prepareImage(ctx, w, im, p.Bandwidth)
+		if err != nil {
+			return err
+		}
+		steps = append(steps, more...)
+	}
+	if !p.running() && len(p.Disks) > 0 {
+		return k.startOffline(ctx, c, p, steps)
+	}
+	if err := k.startRunning(ctx, c, p); err != nil || len(steps) == 0 {
+		return err
+	}
+	return k.StartJob(ctx, c.Key, "copy "+r.Images[len(r.Images)-1].Volume+" with its backing images", steps)
+}
+
+// prepareImage locks an image and creates its copy. It returns the steps that fill and verify that.
+func (k mover) prepareImage(ctx context.Context, w activation.Work, im image, bandwidth int64) ([]job.Step, error) {
+	src, err := k.Engine.Acquire(ctx, w, im.Volume, im.Role)
+	if err := cmp.Or(err, deps.Unreplaced(src, im.ID), deps.CheckComplete(src)); err != nil {
+		return nil, err
+	}
+	length := src.Size
+	if im.Format == deps.FormatQcow2 {
+		length = k.ImageEnd(ctx, src)
+	}
+	if im.Copied {
+		return k.verifyCopy(ctx, w, im, src, length)
+	}
+	tags := []string{model.TagCopyOf + im.ID.LV}
+	if _, linked := src.HasTagOf(model.TagBacking); linked {
+		tags = k.withBackingTag(ctx, append(tags, model.TagBacking), im.Backing)
+	}
+	to, err := dest.NewVolume(k.Deps, w, im.Dest).Create(ctx, dest.Spec{Size: src.Size, Tags: tags})
+	cp := qemuimg.Copy{From: rawRange(im.Volume, 0, length), To: qemuimg.Image{Format: deps.FormatRaw}, Bandwidth: bandwidth}
+	return append(job.Steps("", step.SameStep(src, to.Volume)), to.Fill(cp, length)...), err
+}
+
+func rawRange(volume string, from, to int64) qemuimg.Image {
+	n := qemuimg.Node{"driver": deps.FormatRaw, "offset": from, "size": to - from, "file": qemuimg.Node{"filename": deps.Device(volume)}}
+	return qemuimg.Image{Name: qemuimg.JSONName(n), Format: deps.FormatRaw, Direct: true}
+}
+
+// verifyCopy compares an earlier copy with its original, because either may have changed since. It compares the headers
+// itself, and returns the step for the rest.
+func (k mover) verifyCopy(ctx context.Context, w activation.Work, im image, src model.Volume, length int64) ([]job.Step, error) {
+	dst, err := k.Engine.Acquire(ctx, w, im.Dest, model.RoleBacking)
+	if err != nil {
+		return nil, err
+	}
+	head := storage.Range{Length: min(length, deps.Mebibyte) / 2}
+	want, err := k.Reader(ctx, src)(head)
+	got, unread := k.Reader(ctx, dst)(head)
+	if err = cmp.Or(err, unread); err == nil && im.Backing != "" {
+		err = storage.SetBacking(want, im.Backing)
+	}
+	if err != nil || !dst.CopyOf(src) || !bytes.Equal(want, got) {
+		return nil, cmp.Or(err, deps.InUse("%s is no longer an exact copy of %s; delete or rename it", im.Dest, im.Volume))
+	}
+	cp := qemuimg.Copy{From: rawRange(im.Volume, head.Length, length), To: rawRange(im.Dest, head.Length, length)}
+	return append(job.Steps("", step.SameStep(src, dst)), job.Step{Argv: cp.Compare(), Phase: "verifying", Bytes: length}), nil
+}
+
+// withBackingTag makes the backing tag, if there is one, refer to the volume at a path.
+func (k mover) withBackingTag(ctx context.Context, tags []string, path string) []string {
+	rest := withoutTags(tags, model.TagBacking)
+	if below, err := k.Engine.Lookup(ctx, path); err == nil && !slices.Equal(rest, tags) { // the header protects it too
+		return append(rest, model.TagBacking+below.ID.LV)
+	}
+	return rest
+}
+
+// hasJob reports whether a relocation copies anything with qemu-img.
+func (p movePlan) hasJob() bool {
+	return len(p.Relocation.Images) > 0 || !p.running() && len(p.Disks) > 0
+}
+
+func (k mover) relocationStatus(ctx context.Context, c command.Command, p movePlan) command.Status {
+	s, r := command.Status{Where: command.Ended}, job.Report{}
+	if p.hasJob() {
+		s, r = deps.JobStatus(ctx, k.Jobs, c.Key)
+	}
+	if p.running() && len(p.Disks) > 0 && (r.OK() || !p.hasJob()) {
+		return k.liveStatus(ctx, p)
+	}
+	return s
+}

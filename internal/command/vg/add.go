@@ -1,0 +1,166 @@
+package vg
+
+import (
+	"cmp"
+	"context"
+	"crypto/rand"
+	"errors"
+	"fmt"
+	"strings"
+
+	"virtlvm/internal/api"
+	"virtlvm/internal/base/model"
+	"virtlvm/internal/base/view"
+	"virtlvm/internal/command"
+	"virtlvm/internal/command/deps"
+	"virtlvm/internal/san/lun"
+)
+
+// adder implements vg.create and vg.extend. It labels the LUN with a planned UUID, and uses it only once every host has
+// read that label.
+type adder struct {
+	change[api.VGDeviceArgs]
+	create bool
+}
+
+func (k adder) hosts(ctx context.Context, p plan) (cluster, error) {
+	if k.create {
+		return k.hostsOf(ctx, "")
+	}
+	return k.hostsOf(ctx, p.VG)
+}
+
+// Plan implements deps.Command.
+func (k adder) Plan(ctx context.Context, a api.VGDeviceArgs) (command.Plan, error) {
+	p, err := k.planGroup(ctx, a.VG)
+	if err != nil {
+		return command.Plan{}, err
+	}
+	hosts, err := k.hosts(ctx, p)
+	if err == nil {
+		p.LUN, err = k.probe(ctx, hosts, a.Device)
+	}
+	if err != nil {
+		return command.Plan{}, err
+	}
+	id := rand.Text() + rand.Text()
+	p.PV = strings.Join([]string{id[:6], id[6:10], id[10:14], id[14:18], id[18:22], id[22:26], id[26:32]}, "-")
+	return p.encode(targetSpace, fmt.Sprintf("%s, %s, becomes part of %s on %s%s", label(p.LUN), api.FormatSize(p.LUN.Size), p.VG, hosts, hosts.warnings()))
+}
+
+func (k adder) planGroup(ctx context.Context, vg string) (p plan, _ error) {
+	if !k.create {
+		return k.planFor(ctx, vg)
+	}
+	if err := checkRequest(ctx, vg); err != nil {
+		return p, err
+	}
+	hosts, err := k.hostsOf(ctx, "")
+	if err != nil {
+		return p, err
+	}
+	answers, err := hosts.askAll(ctx, request{Op: opList})
+	for i, a := range answers {
+		for _, pv := range a.PVs {
+			if pv.VG == vg {
+				return p, deps.InUse("volume group %s already exists on %s; choose another name, or use 'virtlvm vg extend'", vg, hosts.live[i])
+			}
+		}
+	}
+	p.VG = vg
+	return p, err
+}
+
+// probe verifies that a LUN is blank. Without a WWID, the other hosts can find it only by its label.
+func (k adder) probe(ctx context.Context, hosts cluster, device string) (lun.Device, error) {
+	d, err := k.find(ctx, device)
+	if err == nil {
+		err = k.LUNs.RequireBlank(ctx, []string{d.Path}, k.create)
+	}
+	if err != nil {
+		return d, err
+	}
+	q := request{Op: opProbe, LUN: d}
+	if d.WWID == "" {
+		q = request{}
+	}
+	if err := hosts.others().tell(ctx, q); err != nil {
+		return d, deps.InUse("not every host can use %s: %v", label(d), err)
+	}
+	return d, nil
+}
+
+// Finish implements deps.Command.
+func (k adder) Finish(ctx context.Context, c command.Command, p plan, _ command.Status) (command.Verdict, error) {
+	hosts, err := k.hosts(ctx, p)
+	if err != nil {
+		return command.Verdict{}, err
+	}
+	failure := k.add(ctx, c, p, hosts)
+	added, err := k.added(ctx, p)
+	if err != nil || !added && deps.OutcomeUnknown(ctx, failure) {
+		return command.Verdict{}, cmp.Or(err, failure)
+	}
+	if !added {
+		return deps.NotDone("cannot use %s for volume group %s: %v%s", label(p.LUN), p.VG, failure, cluster{}.warnings(hosts.erase(ctx, p.PV))), ctx.Err()
+	}
+	if err = hosts.tell(ctx, request{Op: opJoin, VG: p.VG}); err == nil && k.create {
+		err = k.awaitMembers(ctx, p.VG, len(hosts.live))
+	}
+	return deps.Done("volume group %s includes %s on %s, and has %s free%s", p.VG, label(p.LUN), hosts,
+		api.FormatSize(k.result(ctx, p.VG).Free), hosts.warnings(err)), ctx.Err()
+}
+
+func (k adder) add(ctx context.Context, c command.Command, p plan, hosts cluster) error {
+	pv, err := k.FindPV(ctx, p.PV)
+	if errors.Is(err, deps.ErrNoPV) && c.Cancelled == "" {
+		pv.Name, err = k.writeLabel(ctx, p, hosts)
+	}
+	if err = cmp.Or(cancelled(c), err); err != nil || pv.VG != "" {
+		return err
+	}
+	if err := hosts.others().tell(ctx, request{Op: opAdmit, PV: p.PV, LUN: p.LUN}); err != nil {
+		return err
+	}
+	if k.create {
+		return k.run(ctx, "vgcreate", "--shared", "--setautoactivation", "n", "--addtag", model.TagAllHosts, p.VG, pv.Name)
+	}
+	return k.run(ctx, "vgextend", p.VG, pv.Name)
+}
+
+// writeLabel also adds the LUN to this host's devices file. Without --yes, LVM itself refuses a signature too.
+func (k adder) writeLabel(ctx context.Context, p plan, hosts cluster) (path string, _ error) {
+	d, err := k.probe(ctx, hosts, cmp.Or(p.LUN.WWID, p.LUN.Path))
+	if err := cmp.Or(err, sameSize(d, p.LUN)); err != nil {
+		return "", err
+	}
+	return d.Path, k.run(ctx, "pvcreate", "--uuid", p.PV, "--norestorefile", d.Path)
+}
+
+func (k adder) added(ctx context.Context, p plan) (bool, error) {
+	pv, err := k.FindPV(ctx, p.PV)
+	if errors.Is(err, deps.ErrNoPV) {
+		return false, nil
+	}
+	return pv.VG == p.VG, err
+}
+
+// awaitMembers waits for the lease renewal at which sanlock notices the other hosts.
+func (s san) awaitMembers(ctx context.Context, vg string, n int) error {
+	return retry(ctx, 90, func() error {
+		joined, err := s.hostsOf(view.New(ctx), vg)
+		if err == nil && len(joined.live) < n {
+			err = fmt.Errorf("so far, the lockspace lists only %s; see 'virtlvm host list'", joined)
+		}
+		return err
+	}, "")
+}
+
+// Investigate implements deps.Command.
+func (k adder) Investigate(ctx context.Context, c command.Command) (command.Verdict, error) {
+	v, err := investigate(c, func(p plan) (bool, error) { return k.added(ctx, p) })
+	if v.Outcome == command.NotDone {
+		v.Reason += "; if 'pvs' lists the LUN without a volume group, run 'pvremove' on it first"
+	}
+	return v, err
+}

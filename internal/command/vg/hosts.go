@@ -1,0 +1,233 @@
+package vg
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"virtlvm/internal/api"
+	"virtlvm/internal/base/model"
+	"virtlvm/internal/base/view"
+	"virtlvm/internal/command/deps"
+	"virtlvm/internal/engine/env"
+	"virtlvm/internal/san/lun"
+)
+
+// request is sent to deps.RouteStorage. Every operation can be repeated.
+type request struct {
+	Op  string     `json:"op,omitempty"`
+	VG  string     `json:"vg,omitempty"`
+	PV  string     `json:"pv,omitempty"` // UUID
+	LUN lun.Device `json:"lun,omitzero"` // as the sender sees it
+}
+
+const (
+	opList    = "list"    // answer with all physical volumes
+	opProbe   = "probe"   // verify that LUN is visible and blank
+	opAdmit   = "admit"   // verify that LVM finds PV on LUN
+	opDismiss = "dismiss" // forget PV
+	opResize  = "resize"  // reread the sizes of the physical volumes of VG, and answer with them
+	opJoin    = "join"    // start the lockspace of VG
+	opLeave   = "leave"   // stop it
+	opSurvey  = "survey"  // list the VGs again
+)
+
+type answer struct {
+	PVs []lun.PV `json:"pvs,omitempty"`
+	// Problem is in the body because a peer takes an error of kind not_found for a missing route.
+	Problem string `json:"problem,omitempty"`
+}
+
+// PeerRoute serves the commands of other hosts.
+func PeerRoute(d deps.Deps) api.PeerRoute {
+	return api.NewPeerRoute(deps.RouteStorage, func(ctx context.Context, _ string, q request) (answer, error) {
+		return newSAN(d).ask(ctx, d.Host, q), nil
+	})
+}
+
+func (s san) ask(ctx context.Context, host string, q request) (a answer) {
+	timeout := 10 * time.Minute // for the start of a lockspace
+	if q.Op == opList || q.Op == opSurvey || q.Op == "" {
+		timeout = 30 * time.Second
+	}
+	ctx, cancel := context.WithTimeout(view.New(ctx), timeout)
+	defer cancel()
+	var err error
+	if host == s.Host {
+		a.PVs, err = s.serve(ctx, q)
+	} else {
+		err = s.CallStorage(ctx, host, q, &a)
+	}
+	if err != nil {
+		a.Problem = deps.OneLine(err.Error())
+	}
+	return a
+}
+
+func (s san) serve(ctx context.Context, q request) (_ []lun.PV, err error) {
+	switch q.Op {
+	case "":
+	case opList:
+		return s.LUNs.PVs(ctx)
+	case opResize:
+		return s.resize(ctx, q.VG)
+	case opProbe:
+		var d lun.Device
+		if d, err = s.find(ctx, q.LUN.WWID); err == nil {
+			err = cmp.Or(sameSize(d, q.LUN), s.LUNs.RequireBlank(ctx, []string{d.Path}, false))
+		}
+	case opAdmit:
+		err = s.admit(ctx, q.PV, q.LUN)
+	case opDismiss:
+		err = s.LUNs.Dismiss(ctx, q.PV)
+	case opJoin, opLeave:
+		if _, err = s.Engine.ManagedVGs(ctx, q.VG); err == nil && q.Op == opJoin {
+			err = retry(ctx, 3, func() error { return s.Lockspaces.Join(ctx, q.VG) }, "") // udev can be late
+		} else if err == nil {
+			err = s.Lockspaces.Leave(ctx, q.VG)
+		}
+	case opSurvey:
+		s.Lockspaces.Survey(ctx)
+	default:
+		err = fmt.Errorf("it does not support the operation %q; upgrade it", q.Op)
+	}
+	return nil, err
+}
+
+// find returns a device with its current size.
+func (s san) find(ctx context.Context, device string) (lun.Device, error) {
+	d, err := s.LUNs.Find(ctx, device)
+	if err == nil {
+		err = s.LUNs.Resize(ctx, d)
+	}
+	if err != nil {
+		return d, err
+	}
+	return s.LUNs.Find(ctx, d.Path)
+}
+
+func sameSize(d, want lun.Device) error {
+	if d.Size != want.Size {
+		return deps.InUse("%s has %s there instead of %s; check the LUN on the array, and its paths", d.Path, api.FormatSize(d.Size), api.FormatSize(want.Size))
+	}
+	return nil
+}
+
+// admit makes a physical volume usable. That LVM then finds its UUID proves that the hosts mean the same LUN.
+func (s san) admit(ctx context.Context, uuid string, want lun.Device) error {
+	if want.WWID != "" {
+		d, err := s.find(ctx, want.WWID)
+		if err == nil {
+			err = s.LUNs.Admit(ctx, d)
+		}
+		if err != nil {
+			return err
+		}
+	}
+	pv, err := s.FindPV(ctx, uuid)
+	return cmp.Or(err, sameSize(pv.Device, want))
+}
+
+func (s san) resize(ctx context.Context, vg string) ([]lun.PV, error) {
+	pvs, err := s.pvsOf(ctx, vg)
+	for i, pv := range pvs {
+		if pv.Device.Path == "" {
+			return nil, fmt.Errorf("%s: %w", pv.UUID, deps.ErrNoPV)
+		}
+		if pvs[i].Device, err = s.find(ctx, pv.Device.Path); err != nil {
+			break
+		}
+	}
+	return pvs, err
+}
+
+// cluster is the hosts that a change concerns.
+type cluster struct {
+	san
+	live, down []string
+}
+
+// hostsOf returns the hosts that have ever joined a VG or, for "", any VG.
+func (s san) hostsOf(ctx context.Context, vg string) (cluster, error) {
+	live, down, err := s.Engine.Membership(ctx)
+	joined, unread := s.Engine.Hosts(ctx)
+	c := cluster{s, []string{s.Host}, down}
+	for _, host := range live {
+		switch h, member := joined[host][vg]; {
+		case host == s.Host:
+		case vg == "" || member && h.State != model.HostDead:
+			c.live = append(c.live, host)
+		case member:
+			c.down = append(c.down, host)
+		}
+	}
+	if err = cmp.Or(err, unread); err != nil {
+		err = api.NewError(api.KindLocking, "the hosts of the cluster cannot be determined: "+deps.OneLine(err.Error()))
+	}
+	return c, err
+}
+
+// askAll sends a request to all live hosts at once. The answers are in their order, this host's first.
+func (c cluster) askAll(ctx context.Context, q request) ([]answer, error) {
+	defer view.Refresh(ctx)
+	var problems []string
+	answers := env.Map(c.live, func(host string) answer { return c.ask(ctx, host, q) })
+	for i, a := range answers {
+		if a.Problem != "" {
+			problems = append(problems, c.live[i]+": "+a.Problem)
+		}
+	}
+	if len(problems) > 0 {
+		return answers, deps.InUse("%s", strings.Join(problems, "; "))
+	}
+	return answers, nil
+}
+
+func (c cluster) tell(ctx context.Context, q request) error {
+	_, err := c.askAll(ctx, q)
+	return err
+}
+
+func (c cluster) others() cluster { return cluster{san: c.san, live: c.live[1:]} }
+
+func (c cluster) String() string { return strings.Join(slices.Sorted(slices.Values(c.live)), ", ") }
+
+// warnings names the hosts that are down, and those that could not follow a change.
+func (c cluster) warnings(errs ...error) (text string) {
+	if len(c.down) > 0 {
+		text = "; warning: down: " + strings.Join(c.down, ", ") + "; a host that returns catches up, or reports a problem in 'virtlvm status'"
+	}
+	if err := errors.Join(errs...); err != nil {
+		text += "; warning: " + deps.OneLine(err.Error())
+	}
+	return text
+}
+
+// erase removes the label of a physical volume that is in no VG, so that its LUN is blank again.
+func (c cluster) erase(ctx context.Context, uuid string) error {
+	pv, err := c.FindPV(ctx, uuid)
+	if err == nil && pv.VG != "" {
+		return deps.InUse("%s belongs to volume group %s", pv.Name, pv.VG)
+	}
+	if err != nil && !errors.Is(err, deps.ErrNoPV) {
+		return err
+	}
+	// A devices file finds the entry by the label, but hides a device without an entry from pvremove.
+	missed := c.others().tell(ctx, request{Op: opDismiss, PV: uuid})
+	if err = c.LUNs.Dismiss(ctx, uuid); pv.Name != "" {
+		err = cmp.Or(c.run(ctx, "pvremove", "--devices", pv.Name, pv.Name), err)
+	}
+	return cmp.Or(err, missed)
+}
+
+// label names a LUN in a message.
+func label(d lun.Device) string {
+	if d.WWID == "" {
+		return d.Path
+	}
+	return fmt.Sprintf("%s (WWID %s)", d.Path, d.WWID)
+}

@@ -1,0 +1,130 @@
+package vg
+
+import (
+	"cmp"
+	"context"
+	"slices"
+
+	"virtlvm/internal/api"
+	"virtlvm/internal/base/model"
+	"virtlvm/internal/command"
+	"virtlvm/internal/command/deps"
+	"virtlvm/internal/command/job"
+	"virtlvm/internal/engine/activation"
+	"virtlvm/internal/san/lun"
+)
+
+// extentMover implements volume.pvmove. The same pvmove command also resumes an interrupted one.
+type extentMover struct{ deps.Deps }
+
+type extentPlan struct {
+	api.PVMoveArgs
+	Guest string `json:"guest,omitempty"` // UUID of the one that holds the volume
+}
+
+// Place implements deps.Command.
+func (k extentMover) Place(ctx context.Context, a api.PVMoveArgs) (string, error) {
+	return k.HolderOf(ctx, a.Volume), nil
+}
+
+// Plan implements deps.Command.
+func (k extentMover) Plan(ctx context.Context, a api.PVMoveArgs) (command.Plan, error) {
+	if _, err := newSAN(k.Deps).planFor(ctx, deps.VGOf(a.Volume)); err != nil {
+		return command.Plan{}, err
+	}
+	v, pv, there, err := k.observe(ctx, a)
+	if err != nil || !there {
+		return command.Plan{}, cmp.Or(err, deps.BadRequest("%s has no extents on %s", a.Volume, pv.Name))
+	}
+	p, targets := extentPlan{PVMoveArgs: a}, []command.Target{deps.VolumeTarget(v, false)}
+	for _, h := range k.Engine.HoldsOf(v.ID) {
+		if model.IsGuest(h.Owner) {
+			p.Guest, targets = h.Owner, append(targets, deps.GuestTarget(h.Owner, h.Guest))
+		}
+	}
+	record, err := deps.EncodePlan(p)
+	return command.Plan{Targets: targets, Record: record, Backend: true, Once: true}, cmp.Or(err, k.obstacle(ctx, v))
+}
+
+func (k extentMover) obstacle(ctx context.Context, v model.Volume) error {
+	if _, isRecord := v.HasTagOf(model.TagRecord); isRecord || v.Moving {
+		return nil
+	}
+	return deps.PVMoveObstacle(k.Engine.Describe(ctx, v, ""))
+}
+
+// observe reports whether the volume still depends on the physical volume.
+func (k extentMover) observe(ctx context.Context, a api.PVMoveArgs) (v model.Volume, pv lun.PV, there bool, err error) {
+	if v, err = k.Engine.Lookup(ctx, a.Volume); err == nil {
+		pv, err = k.FindPV(ctx, a.PV)
+	}
+	if err != nil || pv.VG != v.VG {
+		return v, pv, false, err
+	}
+	names, err := k.LUNs.Residents(ctx, pv)
+	return v, pv, v.Moving || slices.Contains(names, v.LV), err
+}
+
+// Start implements deps.Command.
+func (k extentMover) Start(ctx context.Context, c command.Command, p extentPlan) error {
+	v, err := k.Engine.Acquire(ctx, activation.Work{Key: c.Key, Guest: p.Guest}, p.Volume, model.RoleMirror)
+	if err != nil {
+		return err
+	}
+	pv, err := k.FindPV(ctx, p.PV)
+	if err := cmp.Or(err, k.obstacle(ctx, v)); err != nil {
+		return err
+	}
+	return k.StartJob(ctx, c.Key, "move "+p.Volume+" off "+pv.Name, job.Steps("moving extents", []string{"pvmove", "--interval", "1", "--name", p.Volume, pv.Name}))
+}
+
+// Status implements deps.Command.
+func (k extentMover) Status(ctx context.Context, c command.Command, _ extentPlan) (command.Status, error) {
+	s, _ := deps.JobStatus(ctx, k.Jobs, c.Key)
+	return s, nil
+}
+
+// Finish implements deps.Command.
+func (k extentMover) Finish(ctx context.Context, c command.Command, p extentPlan, s command.Status) (command.Verdict, error) {
+	r, err := deps.JobResult(ctx, k.Jobs, c.Key)
+	if err != nil {
+		return command.Verdict{}, err
+	}
+	v, pv, there, err := k.observe(ctx, p.PVMoveArgs)
+	if deps.IsNotFound(err) {
+		return k.Conclude(ctx, c.Key, deps.NotDone("%s was removed", p.Volume))
+	}
+	if err == nil && v.Moving { // lvmpolld would continue without the job
+		if _, held := k.Engine.Acquire(ctx, activation.Work{Key: c.Key, Guest: p.Guest}, p.Volume, model.RoleMirror); held == nil {
+			err = newSAN(k.Deps).run(ctx, "pvmove", "--abort", "--name", p.Volume, pv.Name)
+		}
+	}
+	if err != nil {
+		return command.Verdict{}, err
+	}
+	if uuid, isRecord := v.HasTagOf(model.TagRecord); isRecord {
+		k.Registry.AnnounceRecord(ctx, uuid, v.VG)
+	}
+	if there {
+		return k.Conclude(ctx, c.Key, deps.NotDone("cannot move %s off %s: %s", p.Volume, pv.Name, deps.FailureReason(k.Jobs, c, r, s.Began)))
+	}
+	return k.Conclude(ctx, c.Key, deps.Done("moved %s off %s", p.Volume, pv.Name))
+}
+
+// Investigate implements deps.Command.
+func (k extentMover) Investigate(ctx context.Context, c command.Command) (command.Verdict, error) {
+	var a api.PVMoveArgs
+	if err := deps.DecodeArgs(c.Args, &a); err != nil {
+		return command.Verdict{}, err
+	}
+	_, pv, there, err := k.observe(ctx, a)
+	if there || deps.IsNotFound(err) {
+		return deps.NotDone("%s became unavailable before %s had moved; repeat 'virtlvm vg reduce'", c.Executor, a.Volume), nil
+	}
+	return deps.Done("moved %s off %s", a.Volume, pv.Name), err
+}
+
+// Result implements deps.Command.
+func (k extentMover) Result(ctx context.Context, _ command.Command, p extentPlan) any {
+	return newSAN(k.Deps).result(ctx, deps.VGOf(p.Volume))
+}

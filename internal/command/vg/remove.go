@@ -1,0 +1,155 @@
+package vg
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+
+	"virtlvm/internal/api"
+	"virtlvm/internal/base/model"
+	"virtlvm/internal/command"
+	"virtlvm/internal/command/deps"
+	"virtlvm/internal/san/lun"
+)
+
+// remover implements vg.remove.
+type remover struct{ change[api.VGArgs] }
+
+// Plan implements deps.Command.
+func (k remover) Plan(ctx context.Context, a api.VGArgs) (command.Plan, error) {
+	p, err := k.planFor(ctx, a.VG)
+	if err == nil {
+		err = k.checkEmpty(ctx, p.VG)
+	}
+	if err != nil {
+		return command.Plan{}, err
+	}
+	hosts, err := k.hostsOf(ctx, p.VG)
+	pvs, unread := k.pvsOf(ctx, p.VG)
+	global, unknown := k.LUNs.GlobalLock(ctx)
+	if err = cmp.Or(err, unread, unknown); err == nil {
+		p.Heir, err = k.successor(ctx, p.VG)
+	}
+	if err != nil {
+		return command.Plan{}, err
+	}
+	notes := []string{fmt.Sprintf("%s is removed on %s%s", p.VG, hosts, hosts.warnings())}
+	for _, pv := range pvs {
+		p.LUN, p.PVs, notes = pv.Device, append(p.PVs, pv.UUID), append(notes, label(pv.Device)+" becomes blank")
+	}
+	if p.Hosts = hosts.live; global == p.VG {
+		notes = append(notes, "the global lock moves to "+p.Heir)
+	} else {
+		p.Heir = ""
+	}
+	return p.encode(targetVolumes, notes...)
+}
+
+func (k remover) checkEmpty(ctx context.Context, vg string) error {
+	g, err := k.group(ctx, vg)
+	if g.Volumes == 0 {
+		return err
+	}
+	all, _ := k.Engine.Inventory(ctx, vg) // only examples
+	return deps.InUse("volume group %s still has volumes (%d, such as %s); delete them, or move them with 'virtlvm vg evacuate'",
+		vg, g.Volumes, strings.Join(model.Names(all[:min(len(all), 3)]), ", "))
+}
+
+// successor returns a VG that all hosts of another have joined. They find each other in its lockspace.
+func (k remover) successor(ctx context.Context, vg string) (string, error) {
+	others, err := k.Engine.ManagedVGs(ctx, "")
+	old, _ := k.group(ctx, vg) // the view has it
+	for _, name := range others {
+		if g, _ := k.group(ctx, name); name != vg && g.LockType == old.LockType && !slices.Contains(g.Tags, model.TagEvacuating) {
+			if err = k.CheckAllFollow(ctx, vg, name); err == nil {
+				return name, nil
+			}
+		}
+	}
+	return "", cmp.Or(err, deps.InUse("%s is the last shared volume group that is not being evacuated, and the cluster needs one; run 'virtlvm vg create' first", vg))
+}
+
+// Finish implements deps.Command.
+func (k remover) Finish(ctx context.Context, c command.Command, p plan, _ command.Status) (command.Verdict, error) {
+	hosts, err := k.hostsOf(ctx, "")
+	gone, unknown := k.gone(ctx, p)
+	if err != nil && !gone || unknown != nil {
+		return command.Verdict{}, cmp.Or(unknown, err)
+	}
+	hosts.live = slices.DeleteFunc(slices.Clone(p.Hosts), func(h string) bool { return slices.Contains(hosts.down, h) })
+	if !gone {
+		if err := k.remove(ctx, c, p, hosts); err != nil {
+			if !deps.OutcomeUnknown(ctx, err) {
+				err = fmt.Errorf("%w%s", err, cluster{}.warnings(hosts.tell(ctx, request{Op: opJoin, VG: p.VG})))
+			}
+			return failed(ctx, "remove", p.VG, err)
+		}
+	}
+	missed, note := []error{hosts.tell(ctx, request{Op: opSurvey})}, ""
+	for _, uuid := range p.PVs {
+		missed = append(missed, hosts.erase(ctx, uuid))
+	}
+	if p.Heir != "" {
+		note = "; the global lock is in " + p.Heir
+	}
+	return deps.Done("removed volume group %s on %s; its LUNs can be unmapped on the array%s%s", p.VG, hosts, note, hosts.warnings(missed...)), ctx.Err()
+}
+
+func (k remover) remove(ctx context.Context, c command.Command, p plan, hosts cluster) error {
+	global, err := k.LUNs.GlobalLock(ctx)
+	if err == nil && global == "" { // an interrupted move comes before anything that can fail
+		err = k.moveGlobalLock(ctx, p)
+	}
+	if err := cmp.Or(err, cancelled(c), k.checkEmpty(ctx, p.VG)); err != nil {
+		return err
+	}
+	// A host that has left looks for the global lock again when it next needs it.
+	if err := cmp.Or(k.Lockspaces.Join(ctx, p.VG), hosts.others().tell(ctx, request{Op: opLeave, VG: p.VG})); err != nil {
+		return err
+	}
+	if err := k.moveGlobalLock(ctx, p); err != nil {
+		return err
+	}
+	// sanlock notices their absence at its next renewal. Without --yes, vgremove also refuses a VG with volumes.
+	// lvmlockd before 2.03.33 can hang if vgremove holds the VG lock, for which no other host can compete now (decision 80).
+	return retry(ctx, 90, func() error { return k.run(ctx, "vgremove", "--lockopt", "skipvg", p.VG) }, "not stopped on other hosts")
+}
+
+// moveGlobalLock follows lvmlockd(8). lvmlockctl fails while an LVM command of this host has the lock.
+func (k remover) moveGlobalLock(ctx context.Context, p plan) error {
+	return retry(ctx, 30, func() error {
+		global, err := k.LUNs.GlobalLock(ctx)
+		if err != nil || p.Heir == "" || global != "" && global != p.VG {
+			return err
+		}
+		if global == p.VG {
+			err = k.run(ctx, "lvmlockctl", "--gl-disable", p.VG)
+		}
+		if err == nil {
+			err = k.run(ctx, "lvmlockctl", "--gl-enable", p.Heir)
+		}
+		if global, _ = k.LUNs.GlobalLock(ctx); global != p.Heir {
+			return fmt.Errorf("the global lock has not moved to %s; see 'virtlvm check'%s", p.Heir, cluster{}.warnings(err))
+		}
+		return nil
+	}, "")
+}
+
+// gone reports whether the VG was removed. It is not enough that it is invisible.
+func (k remover) gone(ctx context.Context, p plan) (bool, error) {
+	pvs, err := k.LUNs.PVs(ctx)
+	if err != nil || slices.ContainsFunc(pvs, func(pv lun.PV) bool { return pv.VG == p.VG && slices.Contains(p.PVs, pv.UUID) }) {
+		return false, err
+	}
+	if _, err := k.LUNs.Find(ctx, cmp.Or(p.LUN.WWID, p.LUN.Path)); err != nil {
+		return false, deps.Undetermined("this host does not see the LUNs of %s: %v", p.VG, err)
+	}
+	return true, nil
+}
+
+// Investigate implements deps.Command.
+func (k remover) Investigate(ctx context.Context, c command.Command) (command.Verdict, error) {
+	return investigate(c, func(p plan) (bool, error) { return k.gone(ctx, p) })
+}

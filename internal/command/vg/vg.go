@@ -1,0 +1,173 @@
+// Package vg implements the commands that create, extend, grow, reduce, evacuate and remove volume groups. Each does its
+// work in Finish, which observes first and can be repeated.
+package vg
+
+import (
+	"cmp"
+	"context"
+	"slices"
+	"strings"
+	"time"
+
+	"virtlvm/internal/api"
+	"virtlvm/internal/base/view"
+	"virtlvm/internal/command"
+	"virtlvm/internal/command/deps"
+	"virtlvm/internal/command/vacate"
+	"virtlvm/internal/san/lun"
+	"virtlvm/internal/san/lvm"
+)
+
+// Kinds returns the command types of this package by name.
+func Kinds(d deps.Deps) map[string]command.Kind {
+	s := newSAN(d)
+	return map[string]command.Kind{
+		api.KindVGCreate:     deps.Typed(adder{change[api.VGDeviceArgs]{s}, true}),
+		api.KindVGExtend:     deps.Typed(adder{change[api.VGDeviceArgs]{s}, false}),
+		api.KindVGGrow:       deps.Typed(grower{change[api.VGArgs]{s}}),
+		api.KindVGReduce:     deps.Typed(reducer{change[api.VGDeviceArgs]{s}}),
+		api.KindVGEvacuate:   deps.Typed(evacuator{change[api.VGEvacuateArgs]{s}}),
+		api.KindVGRemove:     deps.Typed(remover{change[api.VGArgs]{s}}),
+		api.KindVolumePVMove: deps.Typed(extentMover{d}),
+	}
+}
+
+// san is the shared storage, seen from this host.
+type san struct{ vacate.Sequence }
+
+func newSAN(d deps.Deps) san { return san{vacate.Sequence{Deps: d}} }
+
+// plan is the stored plan of all commands for a VG.
+type plan struct {
+	vacate.Goal
+	Size int64      `json:"size,omitempty"` // of the VG, before
+	LUN  lun.Device `json:"lun,omitzero"`
+	// For a removal: the physical volumes, the hosts that leave, and the VG that gets the global lock.
+	PVs   []string `json:"pvs,omitempty"`
+	Hosts []string `json:"hosts,omitempty"`
+	Heir  string   `json:"heir,omitempty"`
+}
+
+func (p plan) encode(target string, notes ...string) (command.Plan, error) {
+	record, err := deps.EncodePlan(p)
+	return command.Plan{Targets: []command.Target{deps.GuestTarget(target+" "+p.VG, p.VG)}, Record: record, Notes: notes, Once: true}, err
+}
+
+// Targets in a VG. They differ so that space can be added while volumes move.
+const (
+	targetSpace   = "space of"
+	targetVolumes = "volumes of"
+)
+
+// change implements the common part of deps.Command.
+type change[A any] struct{ san }
+
+// Place implements deps.Command.
+func (change[A]) Place(context.Context, A) (string, error) { return "", nil }
+
+// Start implements deps.Command.
+func (change[A]) Start(context.Context, command.Command, plan) error { return nil }
+
+// Status implements deps.Command.
+func (k change[A]) Status(ctx context.Context, c command.Command, _ plan) (command.Status, error) {
+	return k.Sequence.Status(ctx, c)
+}
+
+// Result implements deps.Command.
+func (k change[A]) Result(ctx context.Context, _ command.Command, p plan) any {
+	return k.result(ctx, p.VG)
+}
+
+func (s san) result(ctx context.Context, vg string) api.VGResult {
+	g, _ := s.group(ctx, vg) // the command has succeeded regardless
+	return api.VGResult{VG: vg, Size: g.Size, Free: g.Free}
+}
+
+// group returns the zero VG if there is none of that name.
+func (s san) group(ctx context.Context, name string) (lvm.VG, error) {
+	all, err := s.Engine.Groups(ctx)
+	if i := slices.IndexFunc(all, func(g lvm.VG) bool { return g.Name == name }); i >= 0 {
+		return all[i], err
+	}
+	return lvm.VG{}, err
+}
+
+func checkRequest(ctx context.Context, vg string) error {
+	if !command.ByRoot(ctx) {
+		return deps.RootOnly("change a volume group")
+	}
+	if err := lvm.CheckVG(vg); err != nil {
+		return deps.BadRequest("%v", err)
+	}
+	return nil
+}
+
+// planFor starts the plan for an existing VG.
+func (s san) planFor(ctx context.Context, vg string) (plan, error) {
+	if err := checkRequest(ctx, vg); err != nil {
+		return plan{}, err
+	}
+	_, unmanaged := s.Engine.ManagedVGs(ctx, vg)
+	g, err := s.group(ctx, vg)
+	if err = cmp.Or(unmanaged, err); err == nil && g.LockType == "none" {
+		err = deps.Unsupported("volume group %s does not use lvmlockd, so nothing protects its metadata from other hosts; change it with LVM while they are idle", vg)
+	}
+	return plan{Goal: vacate.Goal{VG: vg}, Size: g.Size}, err
+}
+
+// pvsOf returns the physical volumes of a VG.
+func (s san) pvsOf(ctx context.Context, vg string) ([]lun.PV, error) {
+	all, err := s.LUNs.PVs(ctx)
+	return slices.DeleteFunc(all, func(pv lun.PV) bool { return pv.VG != vg }), err
+}
+
+// run changes the storage. It retries while another host has a lock, or udev has not created the lease volume's link.
+func (s san) run(ctx context.Context, argv ...string) error {
+	defer view.Refresh(ctx)
+	return retry(ctx, 10, func() error { return s.LUNs.Run(ctx, argv...) }, "held by other host", "init failed")
+}
+
+// retry repeats an attempt, a second apart, while its error contains one of some texts.
+func retry(ctx context.Context, attempts int, try func() error, texts ...string) error {
+	for {
+		err := try()
+		if attempts--; err == nil || attempts == 0 || !slices.ContainsFunc(texts, func(t string) bool { return strings.Contains(err.Error(), t) }) {
+			return err
+		}
+		select {
+		case <-time.After(time.Second):
+		case <-ctx.Done():
+			return ctx.Err()
+		}
+	}
+}
+
+// failed ends a command, unless the error leaves its outcome open.
+func failed(ctx context.Context, action, vg string, err error) (command.Verdict, error) {
+	if deps.OutcomeUnknown(ctx, err) {
+		return command.Verdict{}, err
+	}
+	return deps.NotDone("cannot %s volume group %s: %v", action, vg, err), nil
+}
+
+func cancelled(c command.Command) error {
+	if c.Cancelled != "" {
+		return deps.InUse("it was cancelled")
+	}
+	return nil
+}
+
+// investigate is deps.Command.Investigate for a command that has succeeded if the storage is in a certain state.
+func investigate(c command.Command, reached func(plan) (bool, error)) (command.Verdict, error) {
+	var p plan
+	if len(c.Plan) == 0 {
+		return deps.NeverAcknowledged(c, "'virtlvm vg list'"), nil
+	}
+	if err := deps.DecodePlan(c, &p); err != nil {
+		return command.Verdict{}, err
+	}
+	if done, err := reached(p); done || err != nil {
+		return deps.Done("volume group %s was changed as requested; see 'virtlvm vg list'", p.VG), err
+	}
+	return deps.NotDone("%s became unavailable before it had finished with volume group %s; repeat the command", c.Executor, p.VG), nil
+}

@@ -1,0 +1,68 @@
+package vg
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+
+	"virtlvm/internal/base/model"
+	"virtlvm/internal/base/view"
+	"virtlvm/internal/command/deps"
+)
+
+// CatchUp makes the LUNs usable that other hosts have added or grown without this one. It returns what is still wrong,
+// and whether any host has answered. inScope selects the VGs.
+func CatchUp(ctx context.Context, d deps.Deps, inScope func(vg string) bool) (compared bool, problems error) {
+	s, seen := newSAN(d), map[string]bool{}
+	hosts, _ := s.hostsOf(ctx, "")                       // any host will do
+	answers, _ := hosts.askAll(ctx, request{Op: opList}) // likewise
+	managed, err := s.Engine.ManagedVGs(ctx, "")
+	if err != nil || answers[0].Problem != "" {
+		return false, nil //nolint:nilerr // the engine reports that LVM fails
+	}
+	for _, a := range answers[1:] {
+		compared = compared || a.Problem == ""
+		for _, pv := range a.PVs {
+			known := slices.Contains(managed, pv.VG)
+			wanted := known || inScope(pv.VG) && slices.Contains(strings.Split(pv.VGTags, ","), model.TagAllHosts)
+			if !wanted || seen[pv.UUID] || pv.Problem() != "" || answers[0].pv(pv.UUID).Problem() == "" {
+				continue
+			}
+			seen[pv.UUID] = true
+			err := s.admit(ctx, pv.UUID, pv.Device)
+			if err == nil && !known {
+				_, err = s.serve(view.New(ctx), request{Op: opJoin, VG: pv.VG})
+			}
+			if err != nil {
+				problems = errors.Join(problems, fmt.Errorf("this host cannot use LUN %s of volume group %s, so guests may fail to start and thin volumes to grow: %w",
+					cmp.Or(pv.Device.WWID, pv.UUID), pv.VG, err))
+			}
+		}
+	}
+	return compared, problems
+}
+
+// ManualMoves describes what pvmove does to the guests of this host, unless a command has started it.
+func ManualMoves(ctx context.Context, d deps.Deps) (problems error) {
+	all, _ := d.Engine.ManagedVolumes(view.New(ctx)) // the engine reports that LVM fails
+	for _, v := range all {
+		holds := d.Engine.HoldsOf(v.ID)
+		if !v.Moving || !v.Thin() && slices.ContainsFunc(holds, func(h model.Hold) bool { _, _, ours := model.CommandOf(h.Owner); return ours }) {
+			continue
+		}
+		effect := "cannot migrate"
+		if v.Thin() {
+			effect = "cannot migrate, and will pause when the volume needs to grow,"
+		}
+		for _, h := range holds {
+			if model.IsGuest(h.Owner) {
+				problems = errors.Join(problems, fmt.Errorf("pvmove is moving %s, so guest %s %s until that ends; run 'pvmove --abort' on the source device, and use 'virtlvm vg reduce'",
+					v.Name(), h.Guest, effect))
+			}
+		}
+	}
+	return problems
+}

@@ -1,0 +1,81 @@
+package lun
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"slices"
+	"time"
+
+	"virtlvm/internal/api"
+	"virtlvm/internal/base/directio"
+)
+
+// Find returns the device with a path or a WWID. If there is none, it scans the SCSI hosts, and gives udev and multipathd
+// some time.
+func (h Host) Find(ctx context.Context, device string) (Device, error) {
+	const attempts = 6
+	for attempt := 1; ; attempt++ {
+		all, err := h.list(ctx)
+		if err != nil {
+			return Device{}, err
+		}
+		d, last := h.describe(all, device), attempt == attempts || ctx.Err() != nil
+		if d.Path != "" && (last || filepath.IsAbs(device) || all[h.index(all, d.Path)].checkPaths(all) == nil) {
+			return d, nil
+		}
+		scanners, _ := filepath.Glob(filepath.Join(h.Root, "/sys/class/scsi_host/*/scan")) // the pattern is valid
+		if last || len(scanners) == 0 {
+			return d, api.NewError(api.KindBadRequest, fmt.Sprintf("there is no block device %s, even after a SCSI scan; check the name, and the LUN's mapping on the array", device))
+		}
+		if attempt == 1 {
+			_ = trigger(ctx, "- - -", scanners...) // an adapter that cannot scan does not have the LUN
+		}
+		time.Sleep(time.Second)
+		_ = h.Run(ctx, "udevadm", "settle", "--timeout=30") // only the result counts
+	}
+}
+
+// trigger writes to those of some sysfs attributes that exist.
+func trigger(ctx context.Context, value string, paths ...string) error {
+	_, err := directio.Await(ctx, 2*time.Minute, func(context.Context) (_ struct{}, failed error) {
+		for _, path := range paths {
+			f, err := os.OpenFile(path, os.O_WRONLY, 0)
+			if err == nil {
+				_, err = f.WriteString(value)
+				err = cmp.Or(err, f.Close())
+			}
+			if !errors.Is(err, fs.ErrNotExist) {
+				failed = cmp.Or(failed, err)
+			}
+		}
+		return struct{}{}, failed
+	})
+	return err
+}
+
+// Resize makes the kernel read the size of a LUN again. It enlarges a multipath map only if all paths agree.
+func (h Host) Resize(ctx context.Context, d Device) error {
+	for _, p := range d.Paths {
+		if err := trigger(ctx, "1", h.sysfs(p.Device, "device/rescan")); err != nil {
+			return fmt.Errorf("cannot rescan the path %s of %s: %w", p.Device, d.Path, err)
+		}
+	}
+	d, err := h.Find(ctx, d.Path)
+	if err != nil || len(d.Paths) == 0 {
+		return err
+	}
+	first := d.Paths[0]
+	if i := slices.IndexFunc(d.Paths, func(p api.LUNPath) bool { return p.Size != first.Size }); i >= 0 {
+		return fmt.Errorf("the paths of %s differ in size: %s has %s, and %s has %s; repair the path that is out of date",
+			d.Path, first.Device, api.FormatSize(first.Size), d.Paths[i].Device, api.FormatSize(d.Paths[i].Size))
+	}
+	if first.Size <= d.Size {
+		return nil
+	}
+	return h.Run(ctx, "multipathd", "resize", "map", filepath.Base(d.Path))
+}

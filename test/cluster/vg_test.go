@@ -1,0 +1,139 @@
+package cluster
+
+import (
+	"testing"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
+	"virtlvm/internal/api"
+	"virtlvm/internal/command/vg"
+	"virtlvm/test/san"
+)
+
+var (
+	extendSAN = api.VGDeviceArgs{VG: "vg_san", Device: spareLUN}
+	createNew = api.VGDeviceArgs{VG: "vg_new", Device: spareLUN}
+)
+
+func (r *rig) lun(wwid string) (l arrayLUN) {
+	r.array.edit(wwid, func(found *arrayLUN) { l = *found })
+	return l
+}
+
+// storageStory runs every command type for VGs, in a new one.
+func (r *rig) storageStory(run func(kind string, args any)) {
+	second := api.VGDeviceArgs{VG: "vg_new", Device: "second"}
+	r.array.edit(spareLUN, func(*arrayLUN) { r.array.luns[second.Device] = &arrayLUN{size: lunSize} })
+	run(api.KindVGCreate, createNew)
+	r.volume("vg_new", "p", rigSize)
+	r.volume("vg_new", "q", rigSize)
+	run(api.KindVGExtend, second)
+	r.array.edit(spareLUN, func(l *arrayLUN) { l.size *= 2 })
+	run(api.KindVGGrow, api.VGArgs{VG: "vg_new"})
+	run(api.KindVolumePVMove, api.PVMoveArgs{Volume: "vg_new/p", PV: r.lun(second.Device).pv.UUID})
+	run(api.KindVGReduce, second)
+	run(api.KindVolumeRelocate, api.RelocateArgs{Volume: "vg_new/p", FromVG: "vg_new", ToVG: "vg_two"})
+	run(api.KindVGEvacuate, api.VGEvacuateArgs{VG: "vg_new", ToVG: "vg_two"})
+	run(api.KindVGRemove, api.VGArgs{VG: "vg_new"})
+}
+
+func TestStorageInvestigated(t *testing.T) {
+	t.Parallel()
+	withBackupSim(t, func(t *testing.T, s *backupSim) {
+		s.storageStory(func(kind string, args any) {
+			c := s.mustAsk(s.a, kind, args).c
+			before, err := s.kind(s.b, kind).Investigate(ctx, c)
+			require.NoError(t, err, kind)
+			assert.Equal(t, notDone, before.Outcome, kind)
+			ended := s.must(kind, args)
+			assert.NotContains(t, ended.Outcome, "warning")
+			entry, _, err := s.a.Store().EntryOf(ctx, ended.Origin, ended.Sequence)
+			require.NoError(t, err)
+			c.Plan = entry.Plan
+			after, err := s.kind(s.b, kind).Investigate(ctx, c)
+			require.NoError(t, err, kind)
+			assert.Equal(t, done, after.Outcome, kind)
+		})
+	})
+}
+
+func TestLUNMustBeTheSameOnAllHosts(t *testing.T) {
+	t.Parallel()
+	withBackupSim(t, func(t *testing.T, s *backupSim) {
+		refused := func(kind string, args any, want string) {
+			t.Helper()
+			assert.Contains(t, s.Submit("kvm-a", kind, args).Error, want)
+		}
+		for want, broken := range map[string]arrayLUN{
+			"kvm-b: there is no block device":    {unmapped: "kvm-b"},
+			"64.00 GiB there instead of 128.00":  {stale: "kvm-b"},
+			"kvm-b: LVM does not see the physic": {filtered: "kvm-b"},
+		} {
+			broken.size = 2 * lunSize
+			s.array.edit(spareLUN, func(l *arrayLUN) { *l = broken })
+			refused(api.KindVGExtend, extendSAN, want)
+			refused(api.KindVGCreate, createNew, want)
+			assert.Zero(t, s.lun(spareLUN).pv, "it stays blank")
+		}
+		s.array.edit("vg_san", func(l *arrayLUN) { l.size, l.stale = 2*lunSize, "kvm-b" })
+		refused(api.KindVGGrow, api.VGArgs{VG: "vg_san"}, "kvm-a and kvm-b disagree")
+		assert.EqualValues(t, lunSize, s.lun("vg_san").pv.Size)
+
+		refused(api.KindVGExtend, api.VGDeviceArgs{VG: "vg_san", Device: "vg_two"}, "signature")
+		refused(api.KindVGCreate, extendSAN, "already exists")
+		refused(api.KindVGCreate, api.VGDeviceArgs{VG: "--force", Device: spareLUN}, "--force")
+		refused(api.KindVGReduce, extendSAN, "is not a LUN of")
+		refused(api.KindVGReduce, api.VGDeviceArgs{VG: "vg_san", Device: "vg_san"}, "vg evacuate")
+		s.outdated.Store(s.b)
+		refused(api.KindVGExtend, extendSAN, "older release")
+		refused(api.KindVGEvacuate, evacuateSAN, "older release")
+		refused(api.KindVGRemove, api.VGArgs{VG: "vg_two"}, "older release")
+	})
+}
+
+func TestReturningHostReportsAMissingLUN(t *testing.T) {
+	t.Parallel()
+	withBackupSim(t, func(t *testing.T, s *backupSim) {
+		s.array.edit(spareLUN, func(l *arrayLUN) { l.unmapped = "kvm-b" })
+		s.Fail("kvm-b")
+		assert.Contains(t, s.must(api.KindVGExtend, extendSAN).Outcome, "down: kvm-b")
+		s.recover(s.b)
+		catchUp := func() error {
+			_, err := vg.CatchUp(ctx, s.deps(s.b, s.b.Daemon(), s.kill), func(string) bool { return true })
+			return err
+		}
+		require.ErrorContains(t, catchUp(), "cannot use LUN spare of volume group vg_san")
+		s.array.edit(spareLUN, func(l *arrayLUN) { l.unmapped = "" })
+		require.NoError(t, catchUp())
+	})
+}
+
+func TestManualPVMoveIsReported(t *testing.T) {
+	t.Parallel()
+	r := newRig(t)
+	_, err := r.c.SAN.AddLV("vg_san", san.LVSpec{Name: "vm2", Size: rigSize, Moving: true})
+	require.NoError(t, err)
+	define(t, r.a, "vm2", 2, Disk{Path: "vm2"})
+	require.NoError(t, r.a.Virt.Start(ctx, "vm2"))
+	require.ErrorContains(t, vg.ManualMoves(ctx, r.deps(r.a, r.a.Daemon(), r.kill)), "guest vm2 cannot migrate")
+}
+
+func TestVGChangesCrash(t *testing.T) {
+	t.Parallel()
+	eachCrash(t, func(r *rig) {
+		r.array.edit(spareLUN, func(*arrayLUN) { r.array.global = "vg_two" })
+		r.noSteps()
+	}, func(t *testing.T, r *rig) {
+		at, after := r.kill.at, r.kill.after
+		for kind, args := range map[string]any{api.KindVGExtend: extendSAN, api.KindVGRemove: api.VGArgs{VG: "vg_two"}} {
+			r.kill.arm(0, "", false)
+			w := r.mustAsk(r.a, kind, args)
+			r.kill.arm(at, "", after)
+			w.endsAs(done)
+		}
+		assert.Equal(t, "vg_san", r.array.global)
+		assert.Equal(t, "vg_san", r.lun(spareLUN).pv.VG)
+		assert.Zero(t, r.lun("vg_two").pv)
+	})
+}

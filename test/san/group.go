@@ -1,0 +1,31 @@
+package san
+
+import (
+	"errors"
+	"fmt"
+)
+
+// ResizeVG adds bytes to a VG, or takes them away.
+func (s *SAN) ResizeVG(name string, by int64) error {
+	return s.update(func(st *state) error {
+		st.VGs[name].Size += by
+		return nil
+	})
+}
+
+// RemoveVG is vgremove(8) without --yes.
+func (h *Host) RemoveVG(name string) error {
+	return h.san.update(func(st *state) error {
+		for _, other := range st.Hosts {
+			if other.Name != h.Name() && !other.Down && other.Spaces[name] != nil {
+				return fmt.Errorf("lockspace for %q not stopped on other hosts", name)
+			}
+		}
+		vg := st.VGs[name]
+		if vg == nil || len(vg.LVs) > 0 {
+			return errors.New("volume group not removed")
+		}
+		defer delete(st.VGs, name)
+		return h.san.stopLockspace(st.Hosts[h.Name()], vg)
+	})
+}
