@@ -16,8 +16,10 @@ import (
 	"virtlvm/internal/api"
 	"virtlvm/internal/base/run"
 	"virtlvm/internal/base/run/runtest"
+	"virtlvm/internal/cluster/ha"
 	"virtlvm/internal/command"
 	"virtlvm/internal/config"
+	"virtlvm/internal/daemon/autobackup"
 	"virtlvm/internal/engine"
 	"virtlvm/internal/engine/env"
 	"virtlvm/internal/journal"
@@ -60,6 +62,8 @@ func TestTextfile(t *testing.T) {
 		host: "kvm-a", counters: newCounters(), store: journal.New(journal.Options{Path: filepath.Join(dir, "virtlvm.db")}),
 		engine: engine.New(engine.Deps{Now: time.Now, Settings: func() env.Settings { return env.Settings{} }}),
 	}
+	d.supervisor = &ha.Supervisor{}
+	d.backups = autobackup.New(autobackup.Options{Env: d.engine.Env})
 	d.config.Store(cfg)
 	d.commands = command.New(command.Options{Journal: d.store})
 	require.NoError(t, d.store.Open(t.Context()))

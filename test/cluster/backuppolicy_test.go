@@ -21,7 +21,7 @@ import (
 
 const oneDay = 24 * time.Hour
 
-// The expected dates are those that restic 0.18 keeps of daily snapshots with these rules.
+// As in restic, the oldest backup stays while a rule has periods left.
 func TestPolicyYear(t *testing.T) {
 	t.Parallel()
 	days, want := 365, "01-01 07-31 08-31 09-30 10-31 11-30 12-12 12-19 12-26 12-29 12-30 12-31"

@@ -3,6 +3,7 @@ package cluster
 import (
 	"flag"
 	"fmt"
+	"os"
 	"path"
 	"strings"
 	"testing"
@@ -14,6 +15,7 @@ import (
 	"virtlvm/internal/api"
 	"virtlvm/internal/base/model"
 	"virtlvm/internal/command"
+	"virtlvm/test/admin"
 )
 
 var (
@@ -157,7 +159,7 @@ func TestRelocationCrashes(t *testing.T) {
 		for at, hit := stride, true; hit; at += stride {
 			hit = false
 			t.Run(fmt.Sprint(fault, " at ", at), func(t *testing.T) {
-				withBackupSim(t, func(t *testing.T, s *backupSim) {
+				withBackupSim(t, func(_ *testing.T, s *backupSim) {
 					s.populate()
 					if fault == "host, stopped guest" {
 						s.must(api.KindGuestStop, api.StopArgs{Guest: "vm1", Force: true})
@@ -217,4 +219,24 @@ func (s *backupSim) crashRelocation(at int, powerCut bool) (written byte) {
 		s.must(api.KindVolumeDelete, api.DeleteArgs{Volume: "vg_two/" + top})
 	}
 	return written
+}
+
+func TestEvacuationSparesAnUndeclaredChain(t *testing.T) {
+	t.Parallel()
+	withBackupSim(t, func(t *testing.T, s *backupSim) {
+		for name, backing := range map[string]string{"base": "", "mid": "/dev/vg_san/base", "top": "/dev/vg_san/mid"} {
+			s.volume("vg_san", name, rigSize)
+			image := s.data("vg_san/" + name)
+			if qemuTool(t, "qemu-img", "create", "-f", "qcow2", image, "1M"); backing != "" {
+				qemuTool(t, "qemu-img", "rebase", "-u", "-F", "qcow2", "-b", backing, image)
+			}
+			require.NoError(t, os.Truncate(image, rigSize))
+		}
+		assert.Contains(t, s.Submit("kvm-a", api.KindVGEvacuate, evacuateSAN).Error, "vg_san/base (vg_san/mid has no known format")
+		require.NoError(t, s.Run("kvm-a", "", "lvchange", "--addtag", model.TagFormat+"qcow2", "vg_san/mid", "vg_two/top"))
+		s.must(api.KindVGEvacuate, evacuateSAN)
+		chain, err := s.Observe().Chain(admin.Disk{Layers: []admin.Layer{{Volume: "vg_two/top", Format: "qcow2"}}})
+		require.NoError(t, err)
+		assert.Equal(t, "vg_two/base", chain[2].Volume)
+	})
 }

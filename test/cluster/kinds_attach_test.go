@@ -54,6 +54,10 @@ func (r *rig) attached() {
 // notAttached: nothing has happened.
 func (r *rig) notAttached() {
 	r.t.Helper()
+	// A pass that has observed the guest just before a detach adopts the volume again, until the next one.
+	for end := time.Now().Add(patience); len(r.a.Engine().HoldsBy(UUID(1))) > 1 && time.Now().Before(end); time.Sleep(10 * time.Millisecond) {
+		r.a.Engine().Kick()
+	}
 	require.Equal(r.t, "off", r.state(r.a, "vg_two/data"))
 	require.Equal(r.t, map[string]string{"vda": "/dev/vg_san/vm1"}, r.disks())
 	r.released(r.a)

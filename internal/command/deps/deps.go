@@ -51,6 +51,7 @@ type Engine interface {
 	Create(ctx context.Context, w activation.Work, name string, size int64, tags ...string) (model.Volume, error)
 	Resize(ctx context.Context, w activation.Work, v model.Volume, size int64) error
 	Describe(ctx context.Context, v model.Volume, format string) storage.Volume
+	DescribeAll(ctx context.Context, vols []model.Volume) []storage.Volume
 	Chain(ctx context.Context, disk domain.Disk) ([]storage.Layer, error)
 	RetainVolume(ctx context.Context, w activation.Work, v model.Volume)
 	Evacuating(ctx context.Context, vg string) bool

@@ -1,7 +1,6 @@
 package vacate
 
 import (
-	"cmp"
 	"context"
 	"iter"
 	"slices"
@@ -171,71 +170,4 @@ func Guests(v storage.Volume) (names []string) {
 	}
 	slices.Sort(names)
 	return slices.Compact(names)
-}
-
-// Describe returns the plan, and the space that the pending volumes need.
-func (s Survey) Describe(ctx context.Context) (plan []api.PlannedVolume, need int64) {
-	for _, v := range s.Pending {
-		content := s.Engine.Describe(ctx, v, "")
-		row := api.PlannedVolume{Volume: v.Name(), Guest: strings.Join(Guests(content), ", "), Tier: api.TierFull, To: cmp.Or(s.ToVG, s.VG), Bytes: v.Size}
-		switch err := s.obstacle(content); {
-		case s.PV != "" && deps.PVMoveObstacle(content) == nil:
-			row.Reason = "pvmove moves it"
-		case err != nil:
-			row.Tier, row.To, row.Bytes, row.Reason = api.TierStays, "", 0, "cannot move: "+err.Error()
-		case s.Copied(v):
-			row.Tier, row.Bytes, row.Reason = api.TierLightweight, 0, "its copy exists"
-		case s.ToVG == "":
-			row.Reason = "it is in use, so it is copied twice, to keep its name"
-		default:
-			row.Reason = "it is copied, and the original is deleted"
-		}
-		plan, need = append(plan, row), need+row.Bytes
-	}
-	for _, v := range s.Spent {
-		plan = append(plan, api.PlannedVolume{Volume: v.Name(), Tier: api.TierDelete, Reason: "an earlier move has left it"})
-	}
-	return plan, need
-}
-
-// obstacle predicts the refusals that no other step will remove.
-func (s Survey) obstacle(v storage.Volume) error {
-	name := v.CopyName(cmp.Or(s.ToVG, s.VG))
-	if other := s.find(func(o model.Volume) bool { return o.Name() == name }); other.VG != "" && !other.CopyOf(v.Volume) {
-		return deps.InUse("%s already exists", name)
-	}
-	if isRecord(v.Volume) {
-		return nil
-	}
-	for _, u := range v.Uses {
-		switch {
-		case u.Saved:
-			return deps.SavedImage(u.Guest, v.Name())
-		case u.Part == api.PartDevice, u.Part == api.PartData, u.Running && u.Role == string(model.RoleShareable):
-			return deps.InUse("it %s", storage.Describe(u))
-		}
-	}
-	return cmp.Or(deps.CheckComplete(v.Volume), deps.CheckPlain(v.Volume), v.Check(storage.Copy))
-}
-
-// Detour estimates the temporary space for the volumes that pvmove cannot move: one guest's images exist twice.
-func (s Survey) Detour(ctx context.Context) (most int64) {
-	byGuest, seen := map[string]int64{}, map[string]bool{}
-	for queue := slices.Clone(s.Pending); len(queue) > 0; queue = queue[1:] {
-		v := s.Engine.Describe(ctx, queue[0], "")
-		if seen[v.Name()] || deps.PVMoveObstacle(v) == nil {
-			continue
-		}
-		seen[v.Name()] = true
-		for _, guest := range Guests(v) {
-			byGuest[guest] += v.Size
-			most = max(most, byGuest[guest])
-		}
-		for _, o := range s.all {
-			if slices.Contains(v.Overlays, o.Name()) {
-				queue = append(queue, o)
-			}
-		}
-	}
-	return most
 }

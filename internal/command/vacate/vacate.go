@@ -104,8 +104,12 @@ func (s Sequence) Advance(ctx context.Context, c command.Command, goal Goal) (co
 	if err != nil {
 		return command.Verdict{}, err
 	}
-	obstacles, refused := map[string]string{}, map[string]string{}
+	obstacles, refused, pinned := map[string]string{}, map[string]string{}, now.pinned(ctx)
 	for volume, req := range now.candidates(ctx) {
+		if pinned[volume] != nil {
+			obstacles[volume] = pinned[volume].Error()
+			continue
+		}
 		id := req.Kind + string(req.Args)
 		if refused[id] == "" {
 			refused[id] = exhausted(done, req)

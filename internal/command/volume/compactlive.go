@@ -30,8 +30,10 @@ func (k compactor) Plan(ctx context.Context, a api.CompactArgs) (command.Plan, e
 	}
 	if a.Volume = v.Name(); v.Interim() {
 		a.Volume = strings.TrimSuffix(a.Volume, model.InterimSuffix)
-	} else if _, err := k.compactable(ctx, v, a.Format); err != nil {
+	} else if content, err := k.compactable(ctx, v, a.Format); err != nil {
 		return command.Plan{}, err
+	} else if content.Image.Header.Snapshots > 0 {
+		return command.Plan{}, deps.InUse("cannot compact %s, because a live copy would lose its internal snapshots; shut down the guest first", v.Name())
 	}
 	rec, err := deps.EncodePlan(compactPlan{CompactArgs: a, ID: v.ID, Old: v.Size, Live: true})
 	// The volume itself is the target of the steps.

@@ -96,7 +96,7 @@ func (ed *Editor) create(ctx context.Context, w activation.Work, vg, lv string, 
 func (ed *Editor) lvcreate(ctx context.Context, want model.Volume, tags []string) (model.Volume, error) {
 	if ed.Catalog.Evacuating(ctx, want.VG) {
 		return model.Volume{}, api.NewError(api.KindInUse, fmt.Sprintf(
-			"cannot create %s: volume group %s is being evacuated; use another one, or run 'virtlvm vg evacuate %[2]s --reopen'", want.Name(), want.VG))
+			"volume group %s is being evacuated and takes no new volumes; use another one, or run 'virtlvm vg evacuate %[1]s --reopen'", want.VG))
 	}
 	if err := ed.Catalog.KnownSpace(lvm.VG{Name: want.VG}).CheckReserve(want.Size); err != nil {
 		return model.Volume{}, err

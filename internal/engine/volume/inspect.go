@@ -51,19 +51,36 @@ func (ins *Inspector) Describe(ctx context.Context, v model.Volume, format strin
 
 // Inspect is Describe, but activates no volume on any host if passive is set.
 func (ins *Inspector) Inspect(ctx context.Context, v model.Volume, format string, passive bool) storage.Volume {
+	return ins.inspect(ctx, format, passive, v)[0]
+}
+
+// DescribeAll is Describe for many volumes, with few requests to each host.
+func (ins *Inspector) DescribeAll(ctx context.Context, vols []model.Volume) (all []storage.Volume) {
+	const perRequest = 50
+	for part := range slices.Chunk(vols, perRequest) {
+		all = append(all, ins.inspect(ctx, "", false, part...)...)
+	}
+	return all
+}
+
+func (ins *Inspector) inspect(ctx context.Context, format string, passive bool, vols ...model.Volume) (described []storage.Volume) {
 	s := ins.scanner(passive)
-	out := ins.clusterUses(ctx, s, v, passive)
-	s.Resolve(ctx, &out, format)
-	out.Bitmaps = storage.ReadBitmaps(ins.Catalog.Readers(ctx, s.Resolver.Root, v.VG)(v.LV), out.Image.Header)
+	uses, incomplete := ins.usesOf(ctx, s, passive, vols...)
 	all, err := ins.Catalog.ManagedVolumes(ctx)
-	if err != nil && out.Incomplete == nil {
-		out.Incomplete = api.NewError(api.KindOf(err), fmt.Sprintf("cannot determine which volumes depend on %s: %v", v.Name(), err))
+	records := sync.OnceValue(func() []storage.Records { return ins.records(ctx, s, all, vols...) })
+	for i, v := range vols {
+		out := storage.Volume{Volume: v, Incomplete: incomplete}
+		out.Uses = slices.DeleteFunc(slices.Clone(uses), func(u api.VolumeUse) bool { return u.Volume != v.Name() })
+		s.Resolve(ctx, &out, format)
+		out.Bitmaps = storage.ReadBitmaps(ins.Catalog.Readers(ctx, s.Resolver.Root, v.VG)(v.LV), out.Image.Header)
+		if out.Overlays = s.Overlays(ctx, all, v); err == nil {
+			out.Records = func() storage.Records { return records()[i] }
+		} else if out.Incomplete == nil {
+			out.Incomplete = api.NewError(api.KindOf(err), fmt.Sprintf("cannot determine which volumes depend on %s: %v", v.Name(), err))
+		}
+		described = append(described, out)
 	}
-	out.Overlays = s.Overlays(ctx, all, v)
-	if err == nil {
-		out.Records = sync.OnceValue(func() storage.Records { return ins.records(ctx, s, all, v)[0] })
-	}
-	return out
+	return described
 }
 
 // unreferenced is storage.Volume.Unreferenced for a volume whose content need not be valid.

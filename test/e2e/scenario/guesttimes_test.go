@@ -7,9 +7,13 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"slices"
 	"time"
 
 	"github.com/stretchr/testify/require"
+
+	"virtlvm/internal/base/model"
+	"virtlvm/test/e2e/cluster"
 )
 
 // timesGuestCreate compares a linked `guest create` with the three commands that it replaces, for two sizes of template.
@@ -72,4 +76,19 @@ printf '%s\n' 'displayName = "timed"' 'memsize = "64"' 'guestOS = "other"' 'ide0
 	e.value("guest_import_verification", verify)
 	e.compareOnce("guest_import", whole-verify, convert, 1.2)
 	e.must(e.a, "virtlvm guest delete timed --yes")
+}
+
+// timesRestoreStart compares the start of a minimal guest from its backup with its usual start.
+func timesRestoreStart(e *env) {
+	defer e.removeGuests("timed")
+	defer e.must(e.a, "rm -r /srv/timed")
+	v := e.make(e.a, "timed", "--format qcow2 --size 1G")
+	e.must(e.a, "mkdir /srv/timed && qemu-io -f qcow2 -c 'write -P 7 1M 256M' "+v.Path())
+	e.define(cluster.Guest{Name: "timed", Disks: []cluster.Disk{{Source: v.Path(), Format: "qcow2"}}}, e.a)
+	bare := e.starts(e.a, "timed")
+	e.must(e.a, "virtlvm backup create timed --to-dir /srv/timed && virtlvm guest delete timed --yes")
+	settle()
+	e.compareOnce("restore_start", e.took(e.a, "virtlvm backup restore timed --dir /srv/timed --start"), slices.Min(bare), 3)
+	e.await(e.a, "sleep 5; ! lvs -o lv_tags | grep "+model.TagRestoring)
+	e.await(e.a, "virtlvm guest stop timed --force && virtlvm guest delete timed --yes")
 }

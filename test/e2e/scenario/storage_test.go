@@ -8,6 +8,7 @@ import (
 	"strconv"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
@@ -153,7 +154,10 @@ func evacuationSpeed(e *env) {
 	const images = " /dev/vg_two/st-timed /dev/vg_san/st-timed"
 	e.step(e.b, "virtlvm vg create vg_two "+e.c.Profile.Device(2))
 	e.must(e.a, "for vg in vg_two vg_san; do lvcreate -qq -y -aey -L 2G -n st-timed $vg; done; yes | dd of=/dev/vg_two/st-timed bs=4M count=512 iflag=fullblock oflag=direct")
-	convert := e.took(e.a, "qemu-img convert -n -t none -T none -f raw -O raw"+images+"; sync /dev/vg_san/st-timed")
+	var convert time.Duration
+	for range 2 { // the first one allocates the LUN's sparse file
+		convert = e.took(e.a, "qemu-img convert -n -t none -T none -f raw -O raw"+images+"; sync /dev/vg_san/st-timed")
+	}
 	verify := e.took(e.a, "qemu-img compare -T none -f raw -F raw"+images)
 	e.must(e.a, "lvremove -qq -y vg_san/st-timed && lvchange -an vg_two/st-timed")
 	settle()
@@ -174,6 +178,8 @@ func replaceSAN(e *env) {
 	}
 	e.must(e.a, "virtlvm backup policy set st --schedule never --dir "+dir)
 	require.True(e, e.group(e.a, cluster.VG).GlobalLock)
+	overlays := " virtlvm.format=qcow2 " + e.mid.Full() + " " + e.top.Full()
+	e.must(e.a, "lvchange --addtag"+overlays)
 
 	var cloneEnd int
 	end := g.during(func() { cloneEnd = clone.during(func() { e.replaceVG(cluster.VG, cluster.Second, 2) }) })
@@ -193,6 +199,7 @@ func replaceSAN(e *env) {
 	e.must(e.a, "virtlvm guest delete st-main --yes && virtlvm guest delete st-clone --yes && lvremove -qq -y vg_two/st-base")
 
 	e.replaceVG(cluster.Second, cluster.VG, 1)
+	e.must(e.a, "lvchange --deltag"+overlays)
 	d := &suite.disks
 	for _, v := range []*cluster.Volume{&d.one, &d.two, &d.base, &d.mid, &d.top} {
 		moved, err := e.c.Volumes(e.ctx, v.Name)

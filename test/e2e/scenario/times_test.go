@@ -28,6 +28,7 @@ func TestTimes(t *testing.T) {
 		scenario{"times_guest_create", timesGuestCreate, true},
 		scenario{"times_guest_delete", timesGuestDelete, true},
 		scenario{"times_guest_import", timesGuestImport, true},
+		scenario{"times_restore_start", timesRestoreStart, true},
 	)
 }
 
