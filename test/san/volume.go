@@ -84,6 +84,9 @@ func (s *SAN) AddVG(spec VGSpec) error {
 		}
 		st.VGs[vg.Name] = vg
 		for _, h := range st.hostsByID() {
+			if h.Down {
+				continue
+			}
 			if err := s.startLockspace(h, vg, s.now(st).Add(-longAgo)); err != nil {
 				return err
 			}
