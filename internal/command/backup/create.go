@@ -239,24 +239,3 @@ func (k backupCreate) plannedSource(ctx context.Context, p createPlan) (source, 
 	}
 	return src, err
 }
-
-// Status implements deps.Command.
-func (k backupCreate) Status(ctx context.Context, c command.Command, p createPlan) (command.Status, error) {
-	if p.Running {
-		return liveStatus(ctx, k.Deps, c, p.UUID), nil
-	}
-	s, _ := deps.JobStatus(ctx, k.Jobs, c.Key)
-	return s, nil
-}
-
-// liveStatus returns the status of a job that waits for libvirt's backup of a running guest.
-func liveStatus(ctx context.Context, d deps.Deps, c command.Command, uuid string) command.Status {
-	s, _ := deps.JobStatus(ctx, d.Jobs, c.Key)
-	if s.Where != command.Running {
-		return s
-	}
-	if j, err := d.Virt.JobStats(ctx, uuid); err == nil && j.Active {
-		s.Progress = model.Progress{Phase: "copying", Done: j.Done, Total: j.Total}
-	}
-	return s
-}

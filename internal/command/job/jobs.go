@@ -223,6 +223,21 @@ func (j *Jobs) Output(id string) (stdout, stderr string, err error) {
 	return stdout, stderr, nil
 }
 
+// Await returns shortly after a job has written its exit record, or when ctx ends.
+func (j *Jobs) Await(ctx context.Context, id string) {
+	d, invalid := j.directory(id)
+	for {
+		select {
+		case <-ctx.Done():
+			return
+		case <-time.After(50 * time.Millisecond):
+		}
+		if _, err := os.Stat(d.path("end")); err == nil || invalid != nil {
+			return
+		}
+	}
+}
+
 // Stop signals a job without waiting for it; poll with Status.
 func (j *Jobs) Stop(ctx context.Context, id string) error {
 	if _, err := j.directory(id); err != nil {

@@ -1,0 +1,48 @@
+package backup
+
+import (
+	"context"
+	"time"
+
+	"virtlvm/internal/base/model"
+	"virtlvm/internal/command"
+	"virtlvm/internal/command/deps"
+)
+
+// awaiter is job.Jobs. An increment is so short that the pause between two polls would be a large part of it.
+type awaiter interface {
+	Await(ctx context.Context, id string)
+}
+
+// Status implements deps.Command.
+func (k backupCreate) Status(ctx context.Context, c command.Command, p createPlan) (s command.Status, _ error) {
+	if p.Running {
+		s = liveStatus(ctx, k.Deps, c, p.UUID)
+	} else {
+		s, _ = deps.JobStatus(ctx, k.Jobs, c.Key)
+	}
+	_, s.Busy = k.Jobs.(awaiter)
+	return s, nil
+}
+
+// Tend implements command.Tender.
+func (k backupCreate) Tend(ctx context.Context, c command.Command, _ command.Status) error {
+	if jobs, ok := k.Jobs.(awaiter); ok {
+		ctx, cancel := context.WithTimeout(ctx, 2*time.Second)
+		defer cancel()
+		jobs.Await(ctx, c.Key)
+	}
+	return nil
+}
+
+// liveStatus returns the status of a job that waits for libvirt's backup of a running guest.
+func liveStatus(ctx context.Context, d deps.Deps, c command.Command, uuid string) command.Status {
+	s, _ := deps.JobStatus(ctx, d.Jobs, c.Key)
+	if s.Where != command.Running {
+		return s
+	}
+	if j, err := d.Virt.JobStats(ctx, uuid); err == nil && j.Active {
+		s.Progress = model.Progress{Phase: "copying", Done: j.Done, Total: j.Total}
+	}
+	return s
+}
