@@ -35,7 +35,7 @@ type Device struct {
 	Paths []api.LUNPath `json:"paths"`
 }
 
-// blockDevice is a row of lsblk. A device with several parents has one row for each.
+// blockDevice is a row of lsblk. Depending on its version, it lists only one parent of a device.
 type blockDevice struct {
 	Name       string `json:"name"`
 	Kernel     string `json:"kname"`
@@ -58,7 +58,7 @@ func (h Host) Run(ctx context.Context, argv ...string) error {
 func (h Host) output(ctx context.Context, argv ...string) (string, error) {
 	res, err := h.Runner.Run(ctx, run.Cmd{Name: argv[0], Args: argv[1:], Timeout: timeout})
 	if exit, ok := errors.AsType[*run.ExitError](err); ok {
-		err = fmt.Errorf("%s exited with status %d: %s", argv[0], exit.ExitCode, strings.TrimSuffix(strings.Join(strings.Fields(exit.Stderr), " "), "."))
+		err = fmt.Errorf("%s exited with status %d: %s", argv[0], exit.ExitCode, strings.TrimSuffix(strings.Join(strings.Fields(cmp.Or(exit.Stderr, string(res.Stdout))), " "), "."))
 	} else if _, ok := errors.AsType[*run.TimeoutError](err); ok {
 		err = api.WrapError(api.KindUnknown, err.Error(), err)
 	}
@@ -132,10 +132,8 @@ func (h Host) describe(all []blockDevice, device string) Device {
 	}
 	found := Device{Path: all[i].Name, WWID: h.wwid(all, all[i]), Size: all[i].Size}
 	for _, d := range all {
-		below := func(m blockDevice) bool {
-			return m.Type == "mpath" && m.Kernel == all[i].Kernel && m.Parent == d.Kernel
-		}
-		if d.Type == "disk" && (d.Kernel == all[i].Kernel || slices.ContainsFunc(all, below)) {
+		_, unrelated := os.Lstat(h.sysfs(all[i].Kernel, "slaves/"+filepath.Base(d.Kernel)))
+		if d.Type == "disk" && (d.Kernel == all[i].Kernel || all[i].Type == "mpath" && unrelated == nil) {
 			found.Paths = append(found.Paths, api.LUNPath{Device: d.Kernel, State: h.attribute(d.Kernel, "device/state"), Size: d.Size})
 		}
 	}

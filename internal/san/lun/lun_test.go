@@ -35,12 +35,10 @@ func newMachine(t *testing.T) (*machine, Host) {
 	for _, name := range []string{"sda", "sdb", "sdc", "vda", "vdb", "vdc"} {
 		m.devices = append(m.devices, blockDevice{Name: "/dev/" + name, Kernel: "/dev/" + name, Type: "disk", Size: 1 << 30})
 	}
-	for _, parent := range []string{"/dev/sda", "/dev/sdb"} {
-		m.devices = append(m.devices, blockDevice{Name: "/dev/mapper/mpatha", Kernel: "/dev/dm-0", Parent: parent, Type: "mpath", Size: 1 << 30})
-	}
+	m.devices = append(m.devices, blockDevice{Name: "/dev/mapper/mpatha", Kernel: "/dev/dm-0", Parent: "/dev/sda", Type: "mpath", Size: 1 << 30})
 	for name, value := range map[string]string{
 		"sda/device/wwid": "naa.600a", "sdb/device/wwid": "naa.600a", "dm-0/dm/uuid": "mpath-3600a", "sdc/device/wwid": "naa.600c",
-		"vda/serial": "same", "vdb/serial": "same", "vdc/serial": "LUN1", "sdb/device/rescan": "",
+		"vda/serial": "same", "vdb/serial": "same", "vdc/serial": "LUN1", "sdb/device/rescan": "", "dm-0/slaves/sda": "", "dm-0/slaves/sdb": "",
 	} {
 		path := filepath.Join(h.Root, "sys/class/block", name)
 		require.NoError(t, os.MkdirAll(filepath.Dir(path), 0o755))

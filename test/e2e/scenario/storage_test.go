@@ -109,6 +109,7 @@ func changeLUNs(e *env) {
 		require.NoError(e, e.c.SetLUN(e.ctx, 3, 2<<30))
 		e.step(e.b, "virtlvm vg grow vg_san")
 		assert.Equal(e, before+1<<30, e.group(e.a, cluster.VG).Size)
+		assert.Len(e, e.group(e.b, cluster.VG).LUNs[1].Hosts[0].Paths, 2)
 	}
 	assert.NotContains(e, e.step(e.b, "virtlvm vg show vg_san"), "\n- ")
 	assert.Contains(e, e.step(e.a, "! virtlvm vg reduce vg_san "+first+" 2>&1"), "vg evacuate")
