@@ -1,6 +1,6 @@
 package api
 
-// RouteVolumeGroups lists the managed VGs with their LUNs, as every host sees them.
+// RouteVolumeGroups lists the managed VGs, their LUNs, and the devices on each host.
 const RouteVolumeGroups = "/v1/vgs" // GET -> []VolumeGroup
 
 // Command types for volume groups.
