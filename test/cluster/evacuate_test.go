@@ -1,6 +1,7 @@
 package cluster
 
 import (
+	"encoding/json"
 	"flag"
 	"fmt"
 	"os"
@@ -238,5 +239,32 @@ func TestEvacuationSparesAnUndeclaredChain(t *testing.T) {
 		chain, err := s.Observe().Chain(admin.Disk{Layers: []admin.Layer{{Volume: "vg_two/top", Format: "qcow2"}}})
 		require.NoError(t, err)
 		assert.Equal(t, "vg_two/base", chain[2].Volume)
+	})
+}
+
+func TestCancelledMovesCanBeRepeated(t *testing.T) {
+	t.Parallel()
+	withBackupSim(t, func(t *testing.T, s *backupSim) {
+		cancelAndRepeat := func(kind string, args any) {
+			doc, err := json.Marshal(args)
+			require.NoError(t, err)
+			m := s.managerOf(s.a)
+			c, err := m.Request(ctx, api.CommandRequest{Kind: kind, Args: doc}, "operator uid 0")
+			require.NoError(t, err)
+			time.Sleep(time.Millisecond) // a step is waiting for its job
+			_, err = m.Cancel(ctx, c.ID, api.CancelRequest{}, "operator uid 0")
+			require.NoError(t, err)
+			m.AwaitEnd(ctx, c.ID)
+			c, err = m.View(ctx, c.ID, false)
+			require.NoError(t, err)
+			assert.Regexp(t, "cancelled.*repeat the command", c.Error)
+			assert.NotEqual(t, "u--", s.lun(spareLUN).pv.Attr, "the LUN stays closed")
+			s.must(kind, args)
+		}
+		s.populate()
+		s.must(api.KindVGExtend, extendSAN)
+		cancelAndRepeat(api.KindVGReduce, extendSAN)
+		cancelAndRepeat(api.KindVGEvacuate, evacuateSAN)
+		s.checkPopulation("vg_two")
 	})
 }
