@@ -1,18 +1,36 @@
 package domain
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"io/fs"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
+	"sync/atomic"
+	"syscall"
+	"time"
 )
 
 // ReadDefinitions reads the persistent guests of libvirt's QEMU driver from its directory ("/etc/libvirt/qemu", one
 // NAME.xml each) without calling libvirt. A missing directory means that there are none. A file that cannot be read
 // or parsed yields a Domain with Err set.
-func ReadDefinitions(dir string) ([]*Domain, error) {
+func ReadDefinitions(dir string) ([]*Domain, error) { return new(Definitions).Read(dir) }
+
+// Definitions is ReadDefinitions with a cache. It is safe for concurrent use.
+type Definitions struct {
+	parsed atomic.Pointer[map[fileVersion]*Domain]
+}
+
+type fileVersion struct {
+	inode   uint64
+	changed int64
+}
+
+// Read parses only the files that have changed. The images of the disks are shared, and must not be modified.
+func (c *Definitions) Read(dir string) ([]*Domain, error) {
 	entries, err := os.ReadDir(dir)
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil, nil
@@ -21,15 +39,31 @@ func ReadDefinitions(dir string) ([]*Domain, error) {
 		return nil, fmt.Errorf("cannot list the guest definitions: %w", err)
 	}
 	var all []*Domain
+	parsed := make(map[fileVersion]*Domain, len(entries))
+	earlier := *cmp.Or(c.parsed.Load(), &parsed)
+	settled := time.Now().Add(-time.Second).UnixNano() // a newer file can change again with the same timestamp
 	for _, e := range entries {
 		if e.IsDir() || !strings.HasSuffix(e.Name(), ".xml") {
 			continue
 		}
-		// A file that has disappeared belongs to a guest that was just undefined.
-		if d := readDefinition(filepath.Join(dir, e.Name())); !errors.Is(d.Err, fs.ErrNotExist) {
-			all = append(all, d)
+		var st syscall.Stat_t
+		path := filepath.Join(dir, e.Name())
+		stable := syscall.Stat(path, &st) == nil && st.Ctim.Nano() < settled
+		version := fileVersion{st.Ino, st.Ctim.Nano()}
+		d := earlier[version]
+		if d == nil {
+			d = readDefinition(path)
+		}
+		if stable && d.Err == nil {
+			parsed[version] = d
+		}
+		if !errors.Is(d.Err, fs.ErrNotExist) { // the guest was just undefined
+			own := *d
+			own.Disks = slices.Clone(d.Disks)
+			all = append(all, &own)
 		}
 	}
+	c.parsed.Store(&parsed)
 	return all, nil
 }
 

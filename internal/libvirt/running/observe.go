@@ -24,7 +24,7 @@ const statusSuffix = ".xml"
 // unknown. Problems with individual files are in Snapshot.Unknown.
 func (o *Observer) Observe() (Snapshot, error) {
 	s := Snapshot{ByUUID: map[string]Guest{}}
-	known := o.known()
+	known, version := o.known(), o.version()
 	names, err := o.names(known)
 	if err != nil {
 		return Snapshot{}, err
@@ -59,6 +59,7 @@ func (o *Observer) Observe() (Snapshot, error) {
 		s.ByUUID[uuid] = g
 	}
 	o.remember(s)
+	o.rememberPresent(version, s)
 	return s, nil
 }
 

@@ -18,6 +18,7 @@ package running
 import (
 	"maps"
 	"sync"
+	"sync/atomic"
 	"time"
 )
 
@@ -115,6 +116,8 @@ func (s Snapshot) Liveness(uuid, name string) Liveness {
 
 // Observer observes the guests of this host. It is safe for concurrent use.
 type Observer struct {
+	present atomic.Pointer[present]
+
 	dir, proc string
 	// fallback is the interval at which Watch signals in the absence of events.
 	fallback time.Duration
