@@ -37,7 +37,7 @@ func (h *Host) Define(ctx context.Context, xml []byte) (name string, err error) 
 		return "", failed(what, err)
 	}
 	for _, other := range names {
-		have, err := h.definition(other)
+		have, err := h.identify(other)
 		if err != nil {
 			return "", failed(what, err)
 		}

@@ -66,6 +66,8 @@ type Options struct {
 	IgnoredReboot bool
 	// Documents may be shared by hosts; nil: the XML of domains is written and read each time.
 	Documents *Documents
+	// Large caches what listings read, as libvirt does. It needs the real clock.
+	Large bool
 	// OldQEMU cannot forget what the host has cached of a disk (before 4.0).
 	OldQEMU bool
 	// Now gives migrations the time of their begin; default time.Now.
@@ -93,6 +95,7 @@ type Host struct {
 	o Options
 	// migrations out of this host, by the guest's uuid: what aborts each (context.CancelFunc).
 	migrations sync.Map
+	identified sync.Map // see once
 }
 
 // New makes a host, or finds the one that Options.Dir holds already.

@@ -195,26 +195,16 @@ func (h *Host) List() ([]Guest, error) {
 	slices.Sort(names)
 	var guests []Guest
 	for _, name := range slices.Compact(names) {
-		s, found, err := h.readStatus(name)
-		if err != nil {
-			return nil, err
+		describe := h.identify
+		if slices.Contains(running, name) {
+			describe = h.identifyRunning
 		}
-		if found {
-			g := Guest{Name: name, UUID: s.Domain.UUID, State: s.State, PID: s.PID}
-			if s.Domain.ID != nil {
-				g.ID = *s.Domain.ID
-			}
+		switch g, err := describe(name); {
+		case err == nil:
 			guests = append(guests, g)
-			continue
-		}
-		dom, err := h.definition(name)
-		if errors.Is(err, errNotFound) {
-			continue // has ended, or was undefined, since
-		}
-		if err != nil {
+		case !errors.Is(err, errNotFound): // it has ended, or was undefined, meanwhile
 			return nil, err
 		}
-		guests = append(guests, Guest{Name: name, UUID: dom.UUID, State: "shut off"})
 	}
 	return guests, nil
 }

@@ -40,3 +40,25 @@ func (v *Virt) BaselineCPU(ctx context.Context, domainType string, cpus []string
 		return l.ConnectBaselineHypervisorCPU(nil, libvirt.OptString{platform.Arch}, nil, libvirt.OptString{domainType}, cpus, uint32(libvirt.ConnectBaselineCPUMigratable))
 	})
 }
+
+// Provides returns why QEMU on this host cannot provide the virtual hardware, or nil.
+func (v *Virt) Provides(ctx context.Context, n platform.Virtual) error {
+	optional := func(s string) libvirt.OptString {
+		if s == "" {
+			return nil
+		}
+		return libvirt.OptString{s}
+	}
+	emulator, arch, machine, kind := optional(n.Emulator), optional(n.Arch), optional(n.Machine), optional(n.Type)
+	_, err := call(ctx, v.probing(), "provide the guest's hardware", writeSockets, func(l *libvirt.Libvirt) (int32, error) {
+		caps, err := l.ConnectGetDomainCapabilities(emulator, arch, machine, kind, 0)
+		if err != nil {
+			return 0, err
+		}
+		if settled, err := n.Check(caps); settled || err != nil {
+			return 0, err
+		}
+		return l.ConnectCompareHypervisorCPU(emulator, arch, machine, kind, n.CPU, uint32(libvirt.ConnectCompareCPUFailIncompatible))
+	})
+	return err
+}

@@ -158,7 +158,7 @@ func (c *cli) command(ctx context.Context, args []string) error {
 	case len(args) == 1 && args[0] == "list":
 		return list(host, stdout)
 	case len(args) == 1 && args[0] == "serve":
-		return c.serve(ctx)
+		return host.Serve(ctx)
 	case len(args) == 1 && args[0] == "reconnect":
 		return host.Reconnect(ctx)
 	case len(args) == 2 && args[0] == "define":

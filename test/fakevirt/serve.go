@@ -1,4 +1,4 @@
-package main
+package fakevirt
 
 import (
 	"cmp"
@@ -13,19 +13,22 @@ import (
 	"slices"
 	"strings"
 	"sync"
-
-	"virtlvm/test/fakevirt"
 )
 
 // Procedures of libvirt's remote protocol (src/remote/remote_protocol.x).
 const (
-	procOpen       = 1
-	procClose      = 2
-	procCreate     = 9
-	procDefineXML  = 11
-	procLookupUUID = 24
-	procAuthList   = 66
-	procGetState   = 212
+	procOpen               = 1
+	procClose              = 2
+	procVersion            = 4
+	procCapabilities       = 7
+	procCreate             = 9
+	procDefineXML          = 11
+	procLookupUUID         = 24
+	procAuthList           = 66
+	procGetState           = 212
+	procDomainCapabilities = 342
+	procCompareCPU         = 393
+	procBaselineCPU        = 394
 )
 
 // A message begins with its length, program, version, procedure, type, serial and status.
@@ -40,14 +43,23 @@ const (
 	codeNoDomain = 42
 )
 
+// All hosts have the same hardware.
+const (
+	capabilities = `<capabilities><guest><arch name='x86_64'><machine canonical='pc-q35-10.0'>q35</machine>
+<machine canonical='pc-i440fx-10.0'>pc</machine><domain type='qemu'/></arch></guest></capabilities>`
+	domainCapabilities = `<domainCapabilities><domain>qemu</domain><vcpu max='255'/>
+<os supported='yes'><enum name='firmware'><value>efi</value></enum></os>
+<cpu><mode name='host-model'><model>Nehalem</model></mode><mode name='custom'><model usable='yes'>Nehalem</model></mode></cpu></domainCapabilities>`
+)
+
 // states are the values of virDomainState.
 var states = map[string]int{"running": 1, "paused": 3, "shutoff": 5, "shut off": 5}
 
 var errNoDomain = errors.New("Domain not found") //nolint:staticcheck // libvirt's words
 
-// serve answers RPC calls on libvirt-sock, next to the status file directory, until ctx ends.
-func (c *cli) serve(ctx context.Context) error {
-	l, err := net.Listen("unix", filepath.Join(filepath.Dir(c.host.RunDir()), "libvirt-sock"))
+// Serve answers RPC calls on libvirt-sock, next to the status file directory, until ctx ends.
+func (h *Host) Serve(ctx context.Context) error {
+	l, err := net.Listen("unix", filepath.Join(filepath.Dir(h.RunDir()), "libvirt-sock"))
 	if err != nil {
 		return err
 	}
@@ -65,14 +77,14 @@ func (c *cli) serve(ctx context.Context) error {
 		clients.Go(func() {
 			defer conn.Close()
 			defer context.AfterFunc(ctx, func() { _ = conn.Close() })()
-			for c.answer(ctx, conn) == nil {
+			for h.answer(ctx, conn) == nil {
 			}
 		})
 	}
 }
 
 // answer reads one call and writes its reply.
-func (c *cli) answer(ctx context.Context, conn net.Conn) error {
+func (h *Host) answer(ctx context.Context, conn net.Conn) error {
 	var head [headerSize]byte
 	if _, err := io.ReadFull(conn, head[:]); err != nil {
 		return err
@@ -86,7 +98,7 @@ func (c *cli) answer(ctx context.Context, conn net.Conn) error {
 		return err
 	}
 	status := 0
-	body, err := c.call(ctx, binary.BigEndian.Uint32(head[12:]), args)
+	body, err := h.procedure(ctx, binary.BigEndian.Uint32(head[12:]), args)
 	if err != nil {
 		code := codeInternal
 		if errors.Is(err, errNoDomain) {
@@ -99,32 +111,42 @@ func (c *cli) answer(ctx context.Context, conn net.Conn) error {
 	return err
 }
 
-// call carries out a procedure and returns its encoded result. A domain argument begins with its name.
-func (c *cli) call(ctx context.Context, proc uint32, args []byte) ([]byte, error) {
+// procedure carries out a procedure and returns its encoded result. A domain argument begins with its name.
+func (h *Host) procedure(ctx context.Context, proc uint32, args []byte) ([]byte, error) {
 	switch proc {
 	case procAuthList:
 		return xdr(1, 0), nil // one method: none
 	case procOpen, procClose:
 		return nil, nil
+	case procVersion:
+		return xdr(0, 10_000_000), nil
+	case procCapabilities:
+		return xdr(capabilities), nil
+	case procDomainCapabilities:
+		return xdr(domainCapabilities), nil
+	case procCompareCPU:
+		return xdr(1), nil // identical
+	case procBaselineCPU:
+		return xdr("<cpu mode='custom'><model>Nehalem</model></cpu>"), nil
 	case procLookupUUID:
-		return c.describe(domain, func(g fakevirt.Guest) bool { return slices.Equal(rawUUID(g), args) })
+		return h.describe(encodeDomain, func(g Guest) bool { return slices.Equal(rawUUID(g), args) })
 	case procGetState:
-		return c.describe(state, named(firstString(args)))
+		return h.describe(encodeState, named(firstString(args)))
 	case procCreate:
-		return nil, c.host.Start(ctx, firstString(args))
+		return nil, h.Start(ctx, firstString(args))
 	case procDefineXML:
-		name, err := c.host.Define(ctx, []byte(firstString(args)))
+		name, err := h.Define(ctx, []byte(firstString(args)))
 		if err != nil {
 			return nil, err
 		}
-		return c.describe(domain, named(name))
+		return h.describe(encodeDomain, named(name))
 	}
 	return nil, fmt.Errorf("unknown procedure: %d", proc)
 }
 
 // describe encodes the guest that matches.
-func (c *cli) describe(encode func(fakevirt.Guest) []byte, matches func(fakevirt.Guest) bool) ([]byte, error) {
-	guests, err := c.host.List()
+func (h *Host) describe(encode func(Guest) []byte, matches func(Guest) bool) ([]byte, error) {
+	guests, err := h.List()
 	if err != nil {
 		return nil, err
 	}
@@ -135,16 +157,16 @@ func (c *cli) describe(encode func(fakevirt.Guest) []byte, matches func(fakevirt
 	return encode(guests[i]), nil
 }
 
-func named(name string) func(fakevirt.Guest) bool {
-	return func(g fakevirt.Guest) bool { return g.Name == name }
+func named(name string) func(Guest) bool {
+	return func(g Guest) bool { return g.Name == name }
 }
 
-func domain(g fakevirt.Guest) []byte { return xdr(g.Name, rawUUID(g), cmp.Or(g.ID, -1)) }
+func encodeDomain(g Guest) []byte { return xdr(g.Name, rawUUID(g), cmp.Or(g.ID, -1)) }
 
-// state gives the reason "unknown", as libvirt does after a restart.
-func state(g fakevirt.Guest) []byte { return xdr(states[g.State], 0) }
+// encodeState gives the reason "unknown", as libvirt does after a restart.
+func encodeState(g Guest) []byte { return xdr(states[g.State], 0) }
 
-func rawUUID(g fakevirt.Guest) []byte {
+func rawUUID(g Guest) []byte {
 	raw, _ := hex.DecodeString(strings.ReplaceAll(g.UUID, "-", "")) // an invalid one matches no lookup
 	return raw
 }

@@ -1,0 +1,89 @@
+package platform
+
+import (
+	"cmp"
+	"encoding/xml"
+	"errors"
+	"fmt"
+	"slices"
+
+	"libvirt.org/go/libvirtxml"
+)
+
+// Needs is the hardware that a guest needs from its host. It is sent to other hosts.
+type Needs struct {
+	Virtual
+	// Passthrough is set if the guest gets its host's CPU, and HostModel if it gets a model that resembles it.
+	Passthrough bool     `json:"passthrough,omitempty"`
+	HostModel   bool     `json:"host_model,omitempty"`
+	Devices     []Device `json:"devices,omitempty"`
+}
+
+// Virtual is the part of Needs that QEMU provides.
+type Virtual struct {
+	Type     string `json:"type"`
+	Emulator string `json:"emulator,omitempty"`
+	Arch     string `json:"arch,omitempty"`
+	Machine  string `json:"machine,omitempty"`
+	CPU      string `json:"cpu,omitempty"` // a <cpu> element; empty if any CPU will do
+	CPUs     uint   `json:"cpus,omitempty"`
+	UEFI     bool   `json:"uefi,omitempty"` // libvirt selects the firmware
+}
+
+// NeedsOf reads a <domain> document. What cannot be parsed is left to libvirt.
+func NeedsOf(definition []byte) Needs {
+	var doc struct {
+		Type       string               `xml:"type,attr"`
+		CPUs       uint                 `xml:"vcpu"`
+		OS         libvirtxml.DomainOS  `xml:"os"`
+		CPU        libvirtxml.DomainCPU `xml:"cpu"`
+		Emulator   string               `xml:"devices>emulator"`
+		Hostdevs   []hostdev            `xml:"devices>hostdev"`
+		Interfaces []hostdev            `xml:"devices>interface"`
+	}
+	_ = xml.Unmarshal(definition, &doc)
+	system, cpu := cmp.Or(doc.OS.Type, &libvirtxml.DomainOSType{}), doc.CPU
+	n := Needs{
+		Virtual:     Virtual{Type: doc.Type, Emulator: doc.Emulator, Arch: system.Arch, Machine: system.Machine, CPUs: doc.CPUs, UEFI: doc.OS.Firmware == "efi"},
+		Passthrough: cpu.Mode == "host-passthrough" || cpu.Mode == "maximum", HostModel: cpu.Mode == "host-model",
+	}
+	// With check='none', QEMU drops the features that the host lacks.
+	if !n.Passthrough && !n.HostModel && cpu.Model != nil && cpu.Check != "none" {
+		n.CPU, _ = (&libvirtxml.DomainCPU{Mode: "custom", Match: cpu.Match, Model: cpu.Model, Vendor: cpu.Vendor, Features: cpu.Features}).Marshal()
+	}
+	for _, h := range append(doc.Hostdevs, doc.Interfaces...) {
+		if d := h.device(); d.Name != "" && h.Source.Policy != "optional" {
+			n.Devices = append(n.Devices, d)
+		}
+	}
+	return n
+}
+
+// Check compares the needs with the domain capabilities for their machine type. settled is false if libvirt must still
+// compare the CPU. That comparison rejects some models that the capabilities list as usable.
+func (v Virtual) Check(domainCapabilities string) (settled bool, _ error) {
+	var caps libvirtxml.DomainCaps
+	switch err := caps.Unmarshal(domainCapabilities); {
+	case err != nil:
+		return false, err
+	case caps.VCPU != nil && v.CPUs > caps.VCPU.Max:
+		return false, fmt.Errorf("it has %d CPUs, and the limit is %d", v.CPUs, caps.VCPU.Max)
+	case v.UEFI && (caps.OS == nil || !offers(caps.OS.Enums, "firmware", "efi")):
+		return false, errors.New("there is no UEFI firmware for its machine type; install OVMF")
+	}
+	var cpu libvirtxml.DomainCPU
+	var host Host
+	usable := caps.CPU != nil && host.readCPU(caps.CPU.Modes) == nil && cpu.Unmarshal(v.CPU) == nil && cpu.Model != nil &&
+		slices.Contains(host.Models, cpu.Model.Value) && cpu.Vendor == "" &&
+		!slices.ContainsFunc(cpu.Features, func(f libvirtxml.DomainCPUFeature) bool { return f.Policy != "disable" })
+	return v.CPU == "" || usable, nil
+}
+
+// Model returns the name of the model in a <cpu> element.
+func Model(element string) string {
+	var cpu libvirtxml.DomainCPU
+	if cpu.Unmarshal(element) != nil || cpu.Model == nil {
+		return ""
+	}
+	return cpu.Model.Value
+}
