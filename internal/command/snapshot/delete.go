@@ -141,6 +141,8 @@ func (k deletion) resume(ctx context.Context, c command.Command, p deletePlan, b
 	switch {
 	case deps.IsNotFound(err), err == nil && !held && !s.stored:
 		return k.withoutRecord(ctx, c, p)
+	case api.KindOf(err) == api.KindHeld && !held && k.elsewhere(ctx, p.Guest):
+		return p.failure(errors.New("the guest was restarted on another host"), "; repeat the command"), nil
 	case err != nil:
 		return command.Verdict{}, err
 	case own():
@@ -150,6 +152,12 @@ func (k deletion) resume(ctx context.Context, c command.Command, p deletePlan, b
 	}
 	_, note, err := switcher(k).settleOwn(ctx, c.Key, switchPlan{SnapshotCreateArgs: api.SnapshotCreateArgs{Guest: p.Guest}}) // an empty record may remain
 	return p.success(note), err
+}
+
+// elsewhere reports whether a guest runs on another host, where it keeps its record locked.
+func (k deletion) elsewhere(ctx context.Context, guest string) bool {
+	g, err := k.Lookup().Resolve(ctx, guest)
+	return err == nil && g.Running() && g.Host != k.Host
 }
 
 // withoutRecord judges a deletion whose record was not found. That proves nothing if its VG is unavailable.
