@@ -1298,6 +1298,18 @@ components:
           description: number of backups
           type: integer
           format: int64
+    BalanceArgs:
+      description: BalanceArgs separates the members of keep-apart groups and evens out the memory of the hosts.
+      type: object
+      additionalProperties: false
+      properties:
+        auto_converge:
+          description: throttle a guest that changes memory faster than it is copied
+          type: boolean
+        parallel:
+          description: number of simultaneous migrations, at most 64; 4 by default
+          type: integer
+          format: int64
     CancelRequest:
       description: CancelRequest cancels a running command.
       type: object
@@ -1411,6 +1423,29 @@ components:
         to:
           description: '"vg/lv"'
           type: string
+    ClusterBalanceRequest:
+      description: Submits cluster.balance. The type of the result is HostResult.
+      x-result: HostResult
+      type: object
+      required: [kind, args]
+      additionalProperties: false
+      properties:
+        args:
+          $ref: '#/components/schemas/BalanceArgs'
+        executor:
+          description: Host that runs the command. By default the command type selects a suitable host, or else this one.
+          type: string
+        kind:
+          type: string
+          enum: [cluster.balance]
+        on_disconnect:
+          description: Action when the executor loses its connection to the origin or its daemon stops, one of "continue", "cancel". The default is to continue. The client's own connection has no effect.
+          type: string
+          enum: [continue, cancel]
+        timeout:
+          description: Seconds until the command is reported as overdue, at most 30 days. Expiry does not stop the command.
+          type: integer
+          format: int64
     ClusterGuest:
       description: ClusterGuest is a guest of the cluster.
       type: object
@@ -1456,6 +1491,56 @@ components:
           description: Hosts that did not answer. Their unregistered guests are missing.
           type: array
           items: {type: string}
+    ClusterShutdownRequest:
+      description: Submits cluster.shutdown. The type of the result is HostResult.
+      x-result: HostResult
+      type: object
+      required: [kind, args]
+      additionalProperties: false
+      properties:
+        args:
+          $ref: '#/components/schemas/ShutdownArgs'
+        executor:
+          description: Host that runs the command. By default the command type selects a suitable host, or else this one.
+          type: string
+        kind:
+          type: string
+          enum: [cluster.shutdown]
+        on_disconnect:
+          description: Action when the executor loses its connection to the origin or its daemon stops, one of "continue", "cancel". The default is to continue. The client's own connection has no effect.
+          type: string
+          enum: [continue, cancel]
+        timeout:
+          description: Seconds until the command is reported as overdue, at most 30 days. Expiry does not stop the command.
+          type: integer
+          format: int64
+    ClusterStartArgs:
+      description: ClusterStartArgs starts the guests that cluster.shutdown has stopped, the highest priority first.
+      type: object
+      additionalProperties: false
+    ClusterStartRequest:
+      description: Submits cluster.start. The type of the result is HostResult.
+      x-result: HostResult
+      type: object
+      required: [kind, args]
+      additionalProperties: false
+      properties:
+        args:
+          $ref: '#/components/schemas/ClusterStartArgs'
+        executor:
+          description: Host that runs the command. By default the command type selects a suitable host, or else this one.
+          type: string
+        kind:
+          type: string
+          enum: [cluster.start]
+        on_disconnect:
+          description: Action when the executor loses its connection to the origin or its daemon stops, one of "continue", "cancel". The default is to continue. The client's own connection has no effect.
+          type: string
+          enum: [continue, cancel]
+        timeout:
+          description: Seconds until the command is reported as overdue, at most 30 days. Expiry does not stop the command.
+          type: integer
+          format: int64
     Command:
       description: 'Command is a journal record: a background command, or a step such as one LVM call. A background command has a record on its origin and on its executor. It has ended once `finished` is present, and it succeeded if `error` is then absent.'
       type: object
@@ -1472,6 +1557,7 @@ components:
             - $ref: '#/components/schemas/BackupPruneResult'
             - $ref: '#/components/schemas/BackupRestoreResult'
             - $ref: '#/components/schemas/BackupVerifyResult'
+            - $ref: '#/components/schemas/HostResult'
             - $ref: '#/components/schemas/DiskResult'
             - $ref: '#/components/schemas/CloneResult'
             - $ref: '#/components/schemas/NewGuestResult'
@@ -1482,7 +1568,6 @@ components:
             - $ref: '#/components/schemas/ResetStateResult'
             - $ref: '#/components/schemas/StartResult'
             - $ref: '#/components/schemas/StopResult'
-            - $ref: '#/components/schemas/HostResult'
             - $ref: '#/components/schemas/GuestSnapshotResult'
             - $ref: '#/components/schemas/VGResult'
             - $ref: '#/components/schemas/VolumeResult'
@@ -1641,6 +1726,9 @@ components:
         - $ref: '#/components/schemas/BackupPruneRequest'
         - $ref: '#/components/schemas/BackupRestoreRequest'
         - $ref: '#/components/schemas/BackupVerifyRequest'
+        - $ref: '#/components/schemas/ClusterBalanceRequest'
+        - $ref: '#/components/schemas/ClusterShutdownRequest'
+        - $ref: '#/components/schemas/ClusterStartRequest'
         - $ref: '#/components/schemas/GuestAttachRequest'
         - $ref: '#/components/schemas/GuestCloneRequest'
         - $ref: '#/components/schemas/GuestCreateRequest'
@@ -1694,6 +1782,9 @@ components:
           backup.prune: '#/components/schemas/BackupPruneRequest'
           backup.restore: '#/components/schemas/BackupRestoreRequest'
           backup.verify: '#/components/schemas/BackupVerifyRequest'
+          cluster.balance: '#/components/schemas/ClusterBalanceRequest'
+          cluster.shutdown: '#/components/schemas/ClusterShutdownRequest'
+          cluster.start: '#/components/schemas/ClusterStartRequest'
           guest.attach: '#/components/schemas/GuestAttachRequest'
           guest.clone: '#/components/schemas/GuestCloneRequest'
           guest.create: '#/components/schemas/GuestCreateRequest'
@@ -2390,6 +2481,13 @@ components:
       type: object
       required: [state, priority, restarts, max_restarts]
       properties:
+        apart:
+          description: its keep-apart group
+          type: string
+        delay:
+          description: seconds from its start to that of lower priorities
+          type: integer
+          format: int64
         detail:
           type: string
         hosts:
@@ -2807,6 +2905,13 @@ components:
       required: [guest]
       additionalProperties: false
       properties:
+        apart:
+          description: keep-apart group, whose members run on different hosts; empty means none
+          type: string
+        delay:
+          description: seconds from its start to that of lower priorities, at most 3600; default 0
+          type: integer
+          format: int64
         guest:
           type: string
         hosts:
@@ -3116,7 +3221,7 @@ components:
           type: integer
           format: int64
     HostResult:
-      description: HostResult is the result of host.drain and host.restore.
+      description: HostResult is the result of the commands for all guests of a host or of the cluster.
       type: object
       required: [host, guests]
       properties:
@@ -3349,7 +3454,7 @@ components:
           description: libvirt URI of the destination; qemu+ssh://HOST/system by default
           type: string
     MigratedGuest:
-      description: MigratedGuest is a guest that has changed its host.
+      description: MigratedGuest is a guest that has changed its host. One that was started has no `from`, and one that was stopped no `to`.
       type: object
       required: [guest, from, to]
       properties:
@@ -3841,6 +3946,18 @@ components:
         uuid:
           description: of the guest
           type: string
+    ShutdownArgs:
+      description: ShutdownArgs stops all guests of all hosts, the lowest priority first.
+      type: object
+      additionalProperties: false
+      properties:
+        force:
+          description: power off a guest that has not shut down by then
+          type: boolean
+        timeout:
+          description: seconds to wait for each guest; 300 by default
+          type: integer
+          format: int64
     SnapshotArgs:
       description: SnapshotArgs creates a full point-in-time copy of a volume, which a running guest may be using.
       type: object

@@ -13,6 +13,10 @@ const (
 	KindGuestStop   = "guest.stop"   // StopArgs -> StopResult
 	KindHostDrain   = "host.drain"   // DrainArgs -> HostResult
 	KindHostRestore = "host.restore" // HostRestoreArgs -> HostResult
+
+	KindClusterBalance  = "cluster.balance"  // BalanceArgs -> HostResult
+	KindClusterShutdown = "cluster.shutdown" // ShutdownArgs -> HostResult
+	KindClusterStart    = "cluster.start"    // ClusterStartArgs -> HostResult
 )
 
 // Defaults of arguments.
@@ -64,13 +68,28 @@ type HostRestoreArgs struct {
 	AutoConverge bool   `json:"auto_converge,omitempty"` // throttle a guest that changes memory faster than it is copied
 }
 
-// HostResult is the result of host.drain and host.restore.
+// BalanceArgs separates the members of keep-apart groups and evens out the memory of the hosts.
+type BalanceArgs struct {
+	Parallel     int  `json:"parallel,omitempty"`      // number of simultaneous migrations, at most 64; 4 by default
+	AutoConverge bool `json:"auto_converge,omitempty"` // throttle a guest that changes memory faster than it is copied
+}
+
+// ShutdownArgs stops all guests of all hosts, the lowest priority first.
+type ShutdownArgs struct {
+	Timeout int64 `json:"timeout,omitempty"` // seconds to wait for each guest; 300 by default
+	Force   bool  `json:"force,omitempty"`   // power off a guest that has not shut down by then
+}
+
+// ClusterStartArgs starts the guests that cluster.shutdown has stopped, the highest priority first.
+type ClusterStartArgs struct{}
+
+// HostResult is the result of the commands for all guests of a host or of the cluster.
 type HostResult struct {
 	Host   string          `json:"host"`
 	Guests []MigratedGuest `json:"guests"`
 }
 
-// MigratedGuest is a guest that has changed its host.
+// MigratedGuest is a guest that has changed its host. One that was started has no `from`, and one that was stopped no `to`.
 type MigratedGuest struct {
 	Guest string `json:"guest"`
 	From  string `json:"from"`

@@ -45,6 +45,8 @@ type HAArgs struct {
 	Priority    *int      `json:"priority,omitempty"`     // higher priorities restart first; default 0
 	Hosts       *[]string `json:"hosts,omitempty"`        // hosts that may restart the guest; empty means all
 	MaxRestarts *int      `json:"max_restarts,omitempty"` // restarts without ten minutes of uptime in between; default 5
+	Apart       *string   `json:"apart,omitempty"`        // keep-apart group, whose members run on different hosts; empty means none
+	Delay       *int64    `json:"delay,omitempty"`        // seconds from its start to that of lower priorities, at most 3600; default 0
 }
 
 // RegisterResult is the result of the commands that change a registration.
@@ -85,6 +87,8 @@ type GuestHA struct {
 	Hosts       []string `json:"hosts,omitempty"` // allowed hosts; absent means all
 	Restarts    int      `json:"restarts"`        // since the guest last ran for ten minutes
 	MaxRestarts int      `json:"max_restarts"`    // number of restarts after which the guest counts as failed
+	Apart       string   `json:"apart,omitempty"` // its keep-apart group
+	Delay       int64    `json:"delay,omitempty"` // seconds from its start to that of lower priorities
 }
 
 // RestartHost describes a host's ability to restart guests.

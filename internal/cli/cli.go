@@ -89,7 +89,7 @@ func (p *program) commands() []*cli.Command {
 		subject("Guests", p.guestCommand(), p.snapshotCommand(), p.backupCommand(), p.haCommand()),
 		subject("Volumes", p.volumeCommand(), p.vgCommand(), p.runCommand()),
 		subject("Locks", p.lockCommand()),
-		subject("Hosts", p.hostCommand(), p.peerCommand()),
+		subject("Hosts", p.hostCommand(), p.clusterCommand(), p.peerCommand()),
 		subject("Journal and background commands", p.commandCommand()),
 		subject("Installation", p.setupCommand(p.localHost), p.configCommand(), p.versionCommand()),
 		subject("Used by other programs", p.relayCommand(), p.leaseLostCommand()),

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"math"
 	"slices"
 	"strconv"
 	"strings"
@@ -26,10 +27,12 @@ func (p *program) haEnableCommand() *cli.Command {
 		text: "When the guest's host or QEMU fails, a surviving host starts the guest as soon as its locks are free. A guest that " +
 			"was shut down on purpose stays down. Every host involved needs a watchdog, and all disks must be on shared " +
 			"storage. Repeat the command to change a setting or to reset the count of restarts.",
-		example: "virtlvm ha enable db1 --priority 10 --hosts kvm-a,kvm-b",
+		example: "virtlvm ha enable db1 --priority 10 --delay 30s --apart databases",
 		flags: backgroundFlags(
 			valueFlag("priority", "Restart guests with a higher `NUMBER` first", "0"),
 			valueFlag("hosts", "Restart the guest only on the hosts in the comma-separated `LIST`; an empty one means all", "all"),
+			valueFlag("apart", "Keep the guest on another host than the other members of `GROUP`, where possible; an empty name leaves the group", "none"),
+			valueFlag("delay", "After starting the guest, wait `DURATION` before starting lower priorities", "0s"),
 			valueFlag("max-restarts", "Give up after `NUMBER` restarts without ten minutes of uptime in between", "5"),
 		),
 		run: func(c *cli.Context, args []string) (err error) {
@@ -42,6 +45,12 @@ func (p *program) haEnableCommand() *cli.Command {
 			}
 			if a.Hosts, err = optionalHosts(c, "hosts"); err != nil {
 				return err
+			}
+			if c.IsSet("apart") {
+				a.Apart = new(strings.TrimSpace(c.String("apart")))
+			}
+			if c.IsSet("delay") {
+				a.Delay = new(int64(math.Ceil(c.Duration("delay").Seconds())))
 			}
 			return p.submit(c, api.KindHAEnable, a)
 		},
@@ -110,14 +119,24 @@ func (p *program) haStatusCommand() *cli.Command {
 	}.command()
 }
 
+// haGuests shows groups and delays only if a guest has one.
 func (p *program) haGuests(guests []api.ClusterGuest) error {
-	return p.table("GUEST|STATE|HOST|HA|PRIORITY|RESTARTS|ALLOWED HOSTS|DETAIL", collect(guests, func(g api.ClusterGuest) []string {
-		if g.HA == nil {
+	headings := "GUEST|STATE|HOST|HA|PRIORITY|RESTARTS|ALLOWED HOSTS|"
+	related := slices.ContainsFunc(guests, func(g api.ClusterGuest) bool { return g.HA != nil && (g.HA.Apart != "" || g.HA.Delay > 0) })
+	if related {
+		headings += "APART|DELAY|"
+	}
+	return p.table(headings+"DETAIL", collect(guests, func(g api.ClusterGuest) []string {
+		if g.HA == nil { // the one guest that was asked for
 			return []string{g.Name, g.State, g.Host, "disabled", "", "", "", g.Problem}
 		}
-		return []string{
+		row := []string{
 			g.Name, g.State, g.Host, g.HA.State, strconv.Itoa(g.HA.Priority), fmt.Sprintf("%d of %d", g.HA.Restarts, g.HA.MaxRestarts),
-			cmp.Or(strings.Join(g.HA.Hosts, ","), "all"), cmp.Or(g.HA.Detail, g.Problem),
+			cmp.Or(strings.Join(g.HA.Hosts, ","), "all"),
 		}
+		if related {
+			row = append(row, g.HA.Apart, fmt.Sprint(g.HA.Delay, "s"))
+		}
+		return append(row, cmp.Or(g.HA.Detail, g.Problem))
 	}))
 }

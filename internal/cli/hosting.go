@@ -1,6 +1,7 @@
 package cli
 
 import (
+	"cmp"
 	"math"
 
 	"github.com/urfave/cli/v2"
@@ -14,7 +15,7 @@ func (p *program) guestStartCommand() *cli.Command {
 		args:    "GUEST",
 		summary: "Start a guest on a suitable host",
 		text: "Starts the guest on the host with the most available memory, among those that define it, are not drained, " +
-			"and have its volume groups, networks and secrets. The result gives the verdict on each host. A guest that " +
+			"and have its hardware, volume groups, networks and secrets. Hosts without other members of its keep-apart group come first. The result gives the verdict on each host. A guest that " +
 			"is already running on any host is refused. A guest with a managed-save image resumes on the host that has it. You can submit the command on any host.",
 		example: "virtlvm guest start vm1 --on kvm-b",
 		flags: backgroundFlags(
@@ -42,13 +43,21 @@ func (p *program) guestStopCommand() *cli.Command {
 			planFlag(),
 		),
 		run: func(c *cli.Context, args []string) error {
-			timeout := int64(math.Ceil(c.Duration("shutdown-timeout").Seconds()))
-			if c.IsSet("shutdown-timeout") && timeout < 1 {
-				return usageError("--shutdown-timeout must be greater than zero; to power the guest off, use --force")
+			timeout, err := shutdownTimeout(c)
+			if err != nil {
+				return err
 			}
 			return p.submit(c, api.KindGuestStop, api.StopArgs{Guest: args[0], Force: c.Bool("force"), Timeout: timeout})
 		},
 	}.command()
+}
+
+func shutdownTimeout(c *cli.Context) (seconds int64, _ error) {
+	seconds = int64(math.Ceil(c.Duration("shutdown-timeout").Seconds()))
+	if c.IsSet("shutdown-timeout") && seconds < 1 {
+		return 0, usageError("--shutdown-timeout must be greater than zero; to power the guest off, use --force")
+	}
+	return seconds, nil
 }
 
 // batchFlags adds the options of the commands that migrate several guests.
@@ -98,8 +107,9 @@ func (p *program) hostRestoreCommand() *cli.Command {
 // guestPlan prints the plan of a command that starts, stops or migrates guests.
 func (p *program) guestPlan(plan api.CommandPlan) error {
 	p.printf("\n")
+	p.bullets("WARNINGS", plan.Notes)
 	if len(plan.Guests) == 0 {
-		p.printf("no guests to migrate\n")
+		p.printf("no guests to %s\n", cmp.Or(map[string]string{api.KindClusterShutdown: "stop", api.KindClusterStart: "start"}[plan.Kind], "migrate"))
 		return nil
 	}
 	err := p.table("GUEST|FROM|TO|REASON", collect(plan.Guests, func(g api.PlannedGuest) []string { return []string{g.Guest, g.From, g.To, g.Reason} }))

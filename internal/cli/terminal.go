@@ -62,10 +62,12 @@ func (p *program) confirm(c *cli.Context, question string) bool {
 	return false
 }
 
-// confirmLoss asks before data on a volume is destroyed, unless --yes is specified or input or output is
-// redirected. question contains one %s for the volume.
+// mayAsk is false if --yes is specified, or if input or output is redirected.
+func (p *program) mayAsk(c *cli.Context) bool { return !c.Bool("yes") && p.width > 0 && terminal(p.in) }
+
+// confirmLoss asks before data on a volume is destroyed. question contains one %s for the volume.
 func (p *program) confirmLoss(c *cli.Context, volume, question string) error {
-	if c.Bool("yes") || p.width == 0 || !terminal(p.in) {
+	if !p.mayAsk(c) {
 		return nil
 	}
 	label := volume

@@ -157,7 +157,7 @@ func volumeState(v api.Volume) string {
 		all = append(all, "restoring")
 	}
 	if owner, ok := t.HasTagOf(model.TagRecord); owner == model.ClusterRecord {
-		all = append(all, "backup policies")
+		all = append(all, "cluster record")
 	} else if ok {
 		all = append(all, "guest record")
 	}

@@ -96,7 +96,7 @@ func (d *Daemon) newChecker(alone bool) *check.Checker {
 			}
 			return cfg.Paths.BreakGlass
 		},
-		Spool: d.countSpool, Registered: d.auditRegistered, Differing: d.differingDefinitions,
+		Spool: d.countSpool, Registered: d.auditRegistered, Ties: d.hardwareTies, Differing: d.differingDefinitions,
 	}, d.peers)
 }
 

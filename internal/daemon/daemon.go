@@ -37,6 +37,7 @@ import (
 	"virtlvm/internal/engine"
 	"virtlvm/internal/journal"
 	"virtlvm/internal/journal/spool"
+	"virtlvm/internal/libvirt/domain"
 	"virtlvm/internal/libvirt/running"
 	"virtlvm/internal/peer"
 )
@@ -71,6 +72,7 @@ type Daemon struct {
 	exec       *run.Exec
 	counters   *counters
 	observer   *running.Observer
+	defined    domain.Definitions
 	pools      poolDriver
 	peers      *peer.Peers
 	jobs       *job.Jobs
@@ -79,7 +81,7 @@ type Daemon struct {
 	supervisor *ha.Supervisor
 	looked     chan struct{} // closed when nothing of the commands runs any more
 	host       string        // this host's name among its peers
-	booted     atomic.Bool   // lockspaces are started, or were long enough ago
+	booted     atomic.Bool   // the boot window has ended
 	live       struct {
 		mu    sync.Mutex
 		names []string
@@ -216,7 +218,8 @@ func (d *Daemon) background(ctx context.Context) {
 	go d.supervisor.Run(ctx, d.registry.Interrupted)
 	go d.runBackups(ctx)
 	go d.watchLUNs(ctx)
-	go d.startLockspaces(ctx)
+	go d.engine.Lockspaces.StartLockspaces(ctx)
+	go d.endBootWindow(ctx)
 	go d.watchSpool(ctx)
 	go d.locks.WatchHosts(ctx)
 	go d.watchDevices(ctx)

@@ -68,6 +68,7 @@ func (d *Daemon) newEngine() (*engine.Engine, error) {
 			Inspector: &domain.Inspector{Runner: looks},
 		},
 		Definitions: d.definitions,
+		Lockspaces:  filepath.Join(cfg.Paths.RunDir, "lockspaces"),
 		Runs:        running.RunsIn(d.config.Load().Paths.StateDir),
 		Saved:       func(guest string) (bool, error) { return domain.IsSaved(d.config.Load().Paths.ManagedSave, guest) },
 

@@ -68,7 +68,7 @@ func (d *Daemon) kindDeps(jobs *job.Jobs) deps.Deps {
 
 func (d *Daemon) definitions() ([]*domain.Domain, error) {
 	paths := d.config.Load().Paths
-	all, err := domain.ReadDefinitions(paths.Definitions)
+	all, err := d.defined.Read(paths.Definitions)
 	if err != nil {
 		return nil, err
 	}

@@ -22,8 +22,10 @@ func (d *Daemon) newRegistry() *guestsync.Registry {
 	return guestsync.New(d.engine, guestsync.Options{
 		Libvirt:     rpc.New(rpc.Options{Dir: filepath.Dir(paths.LibvirtRun), Timeout: registryTimeout}),
 		Guests:      d.observer,
+		Absent:      d.observer.Absent,
 		Resolver:    d.parts.resolver,
 		Definitions: paths.Definitions,
+		Defined:     d.definitions,
 		Saved:       paths.ManagedSave,
 		State:       paths.StateDir,
 		Dir:         filepath.Join(paths.StateDir, "registry"),
@@ -75,4 +77,15 @@ func (d *Daemon) auditRegistered(ctx context.Context) (guests int, warnings []st
 	return ha.Audit(ctx, d.registry, func(ctx context.Context, hosts []string, guests ...placement.Guest) placement.Survey {
 		return d.kindDeps(d.jobs).Placement().Survey(ctx, caller{d}, hosts, guests...)
 	})
+}
+
+// hardwareTies is check.Sources.Ties.
+func (d *Daemon) hardwareTies(ctx context.Context) placement.Ties {
+	if d.registry == nil {
+		return placement.Ties{}
+	}
+	k := d.kindDeps(d.jobs)
+	hosts, _ := k.Engine.LiveHosts(ctx) // other checks report that
+	groups := k.Members(ctx)
+	return k.Placement().Ties(ctx, k.Peers, hosts, func(uuid string) placement.Rules { return k.Rules(uuid, groups) })
 }

@@ -15,6 +15,7 @@ import (
 	"virtlvm/internal/api"
 	"virtlvm/internal/base/atomicfile"
 	"virtlvm/internal/base/run"
+	"virtlvm/internal/engine/inventory"
 )
 
 // notify sends a state to systemd (sd_notify(3)). Without systemd it does nothing.
@@ -57,11 +58,11 @@ func (d *Daemon) hostGoesDown() bool {
 	return strings.TrimSpace(string(res.Stdout)) == "stopping"
 }
 
-// startLockspaces starts the lockspaces that were not started at boot, including those on storage that
-// appears late. Until it finishes, the hook's deadline is extended so that autostart guests can wait.
-func (d *Daemon) startLockspaces(ctx context.Context) {
-	d.engine.Lockspaces.StartLockspaces(ctx)
-	if ctx.Err() != nil {
+// endBootWindow ends the extension of the hook's deadline that lets autostart guests wait for their storage.
+func (d *Daemon) endBootWindow(ctx context.Context) {
+	select {
+	case <-time.After(inventory.BootWindow - uptime()):
+	case <-ctx.Done():
 		return
 	}
 	d.booted.Store(true)

@@ -44,6 +44,7 @@ type Deps struct {
 	Definitions func() ([]*domain.Domain, error)
 	Runs        running.Runs
 	Records     volume.RecordSearch
+	Lockspaces  string // directory of the activation.LockspaceHistory
 	// Saved reports whether a guest has a managed save image. It is optional.
 	Saved  func(guest string) (bool, error)
 	Runner run.Runner // runs the commands that change state
@@ -245,6 +246,7 @@ func (e *Engine) wireActivation(d Deps) {
 	e.Lockspaces = &activation.Lockspaces{
 		Env: e.Env, Signals: e.Signals, Health: e.Health, Queues: e.Queues, Executor: e.Executor,
 		Scope: e.Scope, Cluster: e.Cluster, Observer: e.Observer, Catalog: e.Catalog,
+		History: &activation.LockspaceHistory{Dir: d.Lockspaces}, Joined: make(env.Flag, 1),
 	}
 	e.Recovery = &activation.Recovery{Env: e.Env, Holds: e.Holds, Executor: e.Executor, Observer: e.Observer, Journal: d.Journal}
 }

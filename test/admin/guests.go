@@ -291,11 +291,11 @@ func (a *administrator) unregister(g *guest) bool {
 }
 
 func (a *administrator) setRestart(g *guest, on bool) {
-	kind := api.KindHADisable
+	kind, args := api.KindHADisable, api.HAArgs{Guest: g.name}
 	if on {
-		kind = api.KindHAEnable
+		kind, args.Apart = api.KindHAEnable, new("all")
 	}
-	command(a, kind, api.RegisterArgs{Guest: g.name}, func(struct{}, api.Command) { g.restarts = on })
+	command(a, kind, args, func(struct{}, api.Command) { g.restarts = on })
 }
 
 // resetState first gives the guest a TPM.

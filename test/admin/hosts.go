@@ -1,6 +1,8 @@
 package admin
 
 import (
+	"slices"
+
 	"virtlvm/internal/api"
 )
 
@@ -11,6 +13,31 @@ func hostActions() map[string]action {
 		"host.reinstall":    {1, (*administrator).reinstall},
 		api.KindHostDrain:   {1, func(a *administrator) { a.neutral(api.KindHostDrain, api.DrainArgs{Host: a.anyHost()}) }},
 		api.KindHostRestore: {1, func(a *administrator) { a.neutral(api.KindHostRestore, api.HostRestoreArgs{Host: a.anyHost()}) }},
+
+		api.KindClusterBalance:  {1, func(a *administrator) { a.neutral(api.KindClusterBalance, api.BalanceArgs{}) }},
+		api.KindClusterShutdown: {1, func(a *administrator) { a.shutDown() }},
+		api.KindClusterStart:    {1, (*administrator).restartCluster},
+	}
+}
+
+// shutDown stops all guests, and returns those that were running.
+func (a *administrator) shutDown() (ran []*guest) {
+	running := func(g *guest) bool { return g.running }
+	for _, g := range a.guests {
+		if g.running && a.definition(g.home, g) != nil {
+			ran = append(ran, g)
+		}
+	}
+	if ok := a.neutral(api.KindClusterShutdown, api.ShutdownArgs{Timeout: 5, Force: true}); (ok || a.failed == "") && slices.ContainsFunc(a.guests, running) {
+		violated("a guest still runs after cluster.shutdown")
+	}
+	return ran
+}
+
+func (a *administrator) restartCluster() {
+	ran := a.shutDown()
+	if a.neutral(api.KindClusterStart, api.ClusterStartArgs{}) && slices.ContainsFunc(ran, func(g *guest) bool { return !g.running }) {
+		violated("cluster.start succeeded, but left a guest stopped")
 	}
 }
 

@@ -42,8 +42,6 @@ func bootedAt(host string, at *time.Time) func(*Daemon, *engine.Deps) {
 func booting(t *testing.T, ago time.Duration, fault san.Fault, times int, test func(h *Host)) {
 	t.Helper()
 	synctest.Test(t, func(t *testing.T) {
-		ctx, cancel := context.WithCancel(ctx)
-		defer cancel()
 		booted := time.Now().Add(-ago)
 		c := NewWith(t, Options{Hosts: []string{"kvm-a"}, Timeout: 20 * time.Second, Patience: time.Minute + bootWait, Break: bootedAt("kvm-a", &booted)})
 		h := c.Hosts["kvm-a"]
@@ -56,9 +54,16 @@ func booting(t *testing.T, ago time.Duration, fault san.Fault, times int, test f
 		}
 		h.scope = func(vg string) bool { return vg != "foreign" }
 		h.StartDaemon()
-		go h.Engine().StartLockspaces(ctx)
+		h.Daemon().startLockspaces()
 		test(h)
 	})
+}
+
+// startLockspaces runs that loop for as long as the daemon lives.
+func (d *Daemon) startLockspaces() {
+	ctx, cancel := context.WithCancel(ctx)
+	go func() { <-d.dead; cancel() }()
+	go d.engine.StartLockspaces(ctx)
 }
 
 // noLink is what lvmlockd says at boot, before udev has made the link of the lease volume.
@@ -115,11 +120,10 @@ func TestBootWithoutLockspace(t *testing.T) {
 		require.ErrorContains(t, err, "run 'vgchange --lockstart vg_san'")
 		assert.InDelta(t, bootWait.Seconds(), time.Since(began).Seconds(), 5)
 		assert.Equal(t, "un", h.Mode(vm1))
-		time.Sleep(10 * time.Minute) // the daemon gives up as well
 	})
 }
 
-// Later a lockspace that is stopped is somebody's will: nobody waits for it, or starts it.
+// A daemon that is first started long after the boot leaves a stopped lockspace alone.
 func TestLongAfterBoot(t *testing.T) {
 	t.Parallel()
 	booting(t, 11*time.Minute, noLink(), 0, func(h *Host) {
@@ -178,4 +182,27 @@ func TestBootOfAGuestWithAnotherDevice(t *testing.T) {
 			})
 		})
 	}
+}
+
+// The array returns an hour after the host. Neither that nor an administrator's stop is forgotten when the daemon restarts.
+func TestStorageAfterTheBootWindow(t *testing.T) {
+	t.Parallel()
+	none := san.Fault{Kind: san.FaultGarbage, Tool: "vgs", Stdout: `{"report":[{"vg":[]}]}`}
+	booting(t, time.Minute, none, 10_000, func(h *Host) {
+		restart := func() {
+			h.StopDaemon()
+			h.StartDaemon()
+			h.Daemon().startLockspaces()
+			time.Sleep(time.Minute)
+		}
+		time.Sleep(time.Hour)
+		require.NotContains(t, lockspaces(t, h), "LS sanlock lvm_vg_san")
+		restart()
+		require.NoError(t, h.c.SAN.ClearFaults())
+		time.Sleep(time.Minute)
+		require.Contains(t, lockspaces(t, h), "LS sanlock lvm_vg_san")
+		require.NoError(t, h.LVM.LockStop("vg_san"))
+		restart()
+		assert.NotContains(t, lockspaces(t, h), "LS sanlock lvm_vg_san")
+	})
 }

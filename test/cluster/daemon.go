@@ -147,11 +147,12 @@ func (d *Daemon) deps() engine.Deps {
 			}
 			return all, domain.MarkSaved(all, h.savedDir())
 		},
-		Runs:   running.RunsIn(h.dir),
-		Saved:  func(guest string) (bool, error) { return domain.IsSaved(h.savedDir(), guest) },
-		Runner: runner{d, "change"},
-		Log:    slog.New(slog.NewTextHandler(h.log, &slog.HandlerOptions{Level: slog.LevelDebug})),
-		Host:   h.Name, BootID: h.bootID(), Now: h.now, Uptime: h.uptime,
+		Lockspaces: filepath.Join(h.dir, "run", h.bootID()),
+		Runs:       running.RunsIn(h.dir),
+		Saved:      func(guest string) (bool, error) { return domain.IsSaved(h.savedDir(), guest) },
+		Runner:     runner{d, "change"},
+		Log:        slog.New(slog.NewTextHandler(h.log, &slog.HandlerOptions{Level: slog.LevelDebug})),
+		Host:       h.Name, BootID: h.bootID(), Now: h.now, Uptime: h.uptime,
 		Alive: d.isAlive, Find: d.find, After: d.after,
 		Resumed: func(ctx context.Context) { d.at(ctx, Point{Kind: "look", What: "resumed"}) },
 		Branch: func(ctx context.Context, what string) context.Context {

@@ -31,6 +31,8 @@ func (v virtOf) Platform(context.Context) (platform.Host, error) {
 	}, nil
 }
 
+func (virtOf) Provides(context.Context, platform.Virtual) error { return nil }
+
 func (virtOf) BaselineCPU(_ context.Context, _ string, cpus []string) (string, error) {
 	if len(slices.Compact(slices.Clone(cpus))) > 1 {
 		return "", api.NewError(api.KindInternal, "CPU vendors do not match")

@@ -79,6 +79,11 @@ func (s *specServer) useHosting(r *rig) {
 	s.run(api.KindGuestStop, api.StopArgs{Guest: "vm9", Force: true})
 	s.run(api.KindHostDrain, api.DrainArgs{Host: "kvm-a"})
 	s.run(api.KindHostRestore, api.HostRestoreArgs{Host: "kvm-a"})
+	require.NoError(s.t, r.b.Virt.Destroy(ctx, "vm1")) // kvm-b runs no commands
+	s.run(api.KindClusterBalance, api.BalanceArgs{})
+	s.run(api.KindClusterShutdown, api.ShutdownArgs{})
+	s.run(api.KindClusterStart, api.ClusterStartArgs{})
+	require.NoError(s.t, r.b.Virt.Start(ctx, "vm1"))
 }
 
 // hostingRig has three hosts with command managers. kvm-b has room for two guests and kvm-c for one.
@@ -309,11 +314,15 @@ func TestHostingInvestigated(t *testing.T) {
 	drain := r.mustAsk(r.a, api.KindHostDrain, api.DrainArgs{Host: "kvm-a"})
 	restore := r.mustAsk(r.a, api.KindHostRestore, api.HostRestoreArgs{Host: "kvm-a"})
 	stop := r.mustAsk(r.a, api.KindGuestStop, api.StopArgs{Guest: "vm1"})
+	r.setMemory(r.b, 300)
+	balance := r.mustAsk(r.a, api.KindClusterBalance, api.BalanceArgs{})
+	shutdown := r.mustAsk(r.a, api.KindClusterShutdown, api.ShutdownArgs{})
+	startup := r.mustAsk(r.a, api.KindClusterStart, api.ClusterStartArgs{})
 	start := &work{kind: api.KindGuestStart, c: command.Command{Args: json.RawMessage(`{"guest":"vm1"}`), Executor: "kvm-a"}}
 	r.on[r.a].stop()
 	r.a.PowerCut()
 	r.expire()
-	for w, want := range map[*work]command.Outcome{drain: notDone, restore: notYet, stop: done, start: notDone} {
+	for w, want := range map[*work]command.Outcome{drain: notDone, restore: notYet, stop: done, start: notDone, balance: notDone, shutdown: done, startup: notYet} {
 		v, err := r.kind(r.b, w.kind).Investigate(ctx, w.c)
 		if err != nil {
 			v.Outcome = notYet

@@ -17,6 +17,7 @@ import (
 	"virtlvm/internal/command"
 	"virtlvm/internal/command/all"
 	"virtlvm/internal/command/deps"
+	"virtlvm/internal/command/hosting"
 	"virtlvm/internal/command/job/jobtest"
 	"virtlvm/internal/command/membership"
 	"virtlvm/internal/command/vg"
@@ -117,8 +118,10 @@ func image(r *rig) {
 // what it had planned, or nothing at all. What is not known is never called failed, nor done.
 func TestInvestigated(t *testing.T) {
 	t.Parallel()
-	// TestHostingInvestigated covers these.
-	covered := map[string]bool{api.KindGuestStart: true, api.KindGuestStop: true, api.KindHostDrain: true, api.KindHostRestore: true}
+	covered := map[string]bool{}
+	for kind := range hosting.Kinds(deps.Deps{}) { // see TestHostingInvestigated
+		covered[kind] = true
+	}
 	for kind := range membership.Kinds(deps.Deps{}) { // see TestRegistrationInvestigated
 		covered[kind] = true
 	}

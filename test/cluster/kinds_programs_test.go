@@ -40,6 +40,9 @@ var budgets = map[string]cost{
 	"backup.policy-set":       {2, 2, 6, 0},
 	"backup.prune":            {0, 0, 2, 0},
 	"backup.restore":          {4, 3, 8, 0},
+	"cluster.balance":         {0, 0, 2, 0},
+	"cluster.shutdown":        {11, 2, 12, 2},
+	"cluster.start":           {5, 2, 15, 10},
 	"guest.attach":            {6, 0, 2, 2},
 	"guest.clone":             {15, 4, 16, 4},
 	"guest.create":            {19, 8, 14, 7},
@@ -103,7 +106,9 @@ func TestProgramsOfCommands(t *testing.T) {
 		got, most := few[name], budgets[name]
 		assert.True(t, got.reports <= most.reports && got.changes <= most.changes && got.queries <= most.queries && got.peer <= most.peer,
 			"%s runs %+v, but its budget is %+v; -sim.story lists the programs", name, got, most)
-		assert.Equal(t, got, many[name], "%s depends on the number of volumes or guests", name)
+		if !strings.HasPrefix(name, "cluster.") { // these act on the bystanders
+			assert.Equal(t, got, many[name], "%s depends on the number of volumes or guests", name)
+		}
 	}
 	for kind := range all.All(deps.Deps{}) {
 		assert.Contains(t, few, kind, "add the command type to programStory")
@@ -264,10 +269,13 @@ func (r *programRig) programStory() {
 	r.count("volume.move live", moveArgs)
 	r.count("host.drain", api.DrainArgs{Host: "kvm-a"})
 	r.count("host.restore", api.HostRestoreArgs{Host: "kvm-a"})
+	r.count("cluster.balance", api.BalanceArgs{})
 	r.count("snapshot.create first", ofVM1("two"))
 	r.count("snapshot.create", ofVM1("three"))
 	r.count("guest.migrate", migrateArgs)
 	r.count("guest.stop", api.StopArgs{Guest: "vm1", Force: true})
+	r.count("cluster.shutdown", api.ShutdownArgs{})
+	r.count("cluster.start", api.ClusterStartArgs{})
 
 	r.volume("vg_san", "vm9", rigSize)
 	define(r.t, r.a, "vm9", 9, Disk{Path: "vm9"})

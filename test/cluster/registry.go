@@ -26,7 +26,7 @@ func (d *Daemon) wireRegistry(deps engine.Deps) {
 	}
 	d.registry = guestsync.New(e, guestsync.Options{
 		Libvirt: registryVirt{d}, Guests: deps.Guests, Resolver: deps.Disks.Resolver, Watchdog: watchdog, GoingDown: h.goingDown.Load,
-		Definitions: filepath.Join(h.dir, "etc/libvirt/qemu"), Dir: filepath.Join(h.dir, "state/registry"), State: h.dir,
+		Defined: deps.Definitions, Definitions: filepath.Join(h.dir, "etc/libvirt/qemu"), Dir: filepath.Join(h.dir, "state/registry"), State: h.dir,
 	})
 	d.supervisor = &ha.Supervisor{
 		Env: e.Env, Health: e.Health, Registry: d.registry, Unable: watchdog,

@@ -21,6 +21,7 @@ import (
 	"virtlvm/internal/base/model"
 	"virtlvm/internal/cluster/record"
 	"virtlvm/internal/cluster/record/registration"
+	"virtlvm/internal/command/deps"
 	"virtlvm/internal/engine/activation"
 	"virtlvm/test/fakevirt"
 	"virtlvm/test/san"
@@ -34,8 +35,12 @@ var (
 // haBatch is the number of consecutive schedules on one cluster, each starting where the previous one has ended.
 const haBatch = 25
 
+// One batch in fleetShare runs on a fleet, whose schedules cost much more.
+const fleetShare = 40
+
 // TestSimHA runs random schedules of operations and faults on a guest with automatic restart. It checks that the guest
-// never has two writers, never starts after a deliberate stop or with outdated state, and runs in the end.
+// never has two writers, never starts after a deliberate stop or with outdated state, and runs in the end. On a fleet, it
+// also checks priorities and keep-apart groups, and interrupts real drains and merges.
 func TestSimHA(t *testing.T) {
 	t.Parallel()
 	batches, seed := (*haSchedules+haBatch-1)/haBatch, *haSeed
@@ -50,6 +55,16 @@ func TestSimHA(t *testing.T) {
 	for i := range uint64(batches) {
 		t.Run(fmt.Sprint("seed ", seed+i), func(t *testing.T) {
 			t.Parallel()
+			if (seed+i)%fleetShare == 2 {
+				withFleet(t, func(_ *testing.T, f *fleet) {
+					s := &fleetSim{fleet: f, rand: rand.New(rand.NewPCG(seed+i, 0)), tally: counts}
+					f.step = slowMigrations
+					for range haBatch {
+						s.schedule()
+					}
+				}, func(_ *Host, d *deps.Deps) { d.Virt = slowMerges{d.Virt} })
+				return
+			}
 			synctest.Test(t, func(t *testing.T) {
 				s := newHASim(t, seed+i, counts)
 				for range haBatch {
@@ -206,11 +221,14 @@ func (s *haSim) runner() *Host {
 
 // tick lets time pass, and then the registries and supervisors act in a random order.
 func (s *haSim) tick(d time.Duration) {
+	scans := !time.Now().Truncate(time.Minute).Equal(time.Now().Add(d).Truncate(time.Minute))
 	time.Sleep(d)
 	for _, i := range s.rand.Perm(len(s.hosts)) {
 		onDaemon(s.hosts[i], func(d *Daemon) {
 			if len(d.registry.Entries()) == 0 {
 				d.registry.Rescan(ctx)
+			} else if scans { // the part of the periodic scan that restarts depend on
+				_ = d.registry.Reread(ctx, "vg_san")
 			}
 			d.registry.Flush(ctx)
 			d.supervisor.Pass(ctx)
@@ -247,8 +265,8 @@ func (s *haSim) schedule() {
 	}{
 		{"power cut at rest", s.powerCut, true},
 		{"power cut during a migration", s.migrateAndCut, true},
-		{"power cut during a drain", s.drainAndCut, true},
-		{"power cut during a merge", s.mergeAndCut, true},
+		{"power cut after a migration", s.arriveAndCut, true},
+		{"power cut with two writers of the record", s.shareAndCut, true},
 		{"power cut during a record write", s.tearAndCut, true},
 		{"quick reboot", func(h *Host) { s.powerCut(h); s.repair(h) }, true},
 		{"crash of QEMU", func(h *Host) { require.NoError(s.t, h.Virt.Crash(ctx, "vm1")) }, true},
@@ -402,16 +420,16 @@ func (s *haSim) migrateAndCut(h *Host) {
 	s.migrate(h, to, []*Host{h, to}[s.rand.IntN(2)])
 }
 
-// drainAndCut cuts a host right after the migration that empties one, before the registries have acted.
-func (s *haSim) drainAndCut(h *Host) {
+// arriveAndCut cuts a host right after the migration that empties one, before the registries have acted.
+func (s *haSim) arriveAndCut(h *Host) {
 	to := s.other(h)
 	s.migrate(h, to, nil)
 	time.Sleep(time.Duration(s.rand.IntN(2)) * time.Second)
 	s.powerCut([]*Host{h, to}[s.rand.IntN(2)])
 }
 
-// mergeAndCut cuts the power while a command holds the guest's volumes and has written its own section of the record.
-func (s *haSim) mergeAndCut(h *Host) {
+// shareAndCut cuts the power while a command holds the guest's volumes and has written its own section of the record.
+func (s *haSim) shareAndCut(h *Host) {
 	e, w := h.Daemon().engine, activation.Work{Key: "merge", Guest: UUID(1)}
 	if s.settled() {
 		wr, err := record.Store{Engine: e, Root: h.dir}.Open(context.Background(), w, UUID(1), "vm1", "")

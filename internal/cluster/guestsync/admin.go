@@ -11,6 +11,7 @@ import (
 
 	"virtlvm/internal/api"
 	"virtlvm/internal/base/model"
+	"virtlvm/internal/cluster/placement"
 	"virtlvm/internal/cluster/record"
 	"virtlvm/internal/cluster/record/registration"
 	"virtlvm/internal/engine/activation"
@@ -19,13 +20,33 @@ import (
 )
 
 // Lookup returns a registered guest by name or UUID, as it was last read.
-func (r *Registry) Lookup(guest string) (registration.Entry, bool) {
-	for _, e := range r.Entries() {
-		if e.Name == guest || e.UUID == guest {
-			return e, true
+func (r *Registry) Lookup(guest string) (e registration.Entry, found bool) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if g := r.guests[guest]; g != nil && g.entry.Volume.VG != "" {
+		return g.entry, true
+	}
+	for uuid, g := range r.guests {
+		if g.entry.Name == guest && g.entry.Volume.VG != "" && (!found || uuid < e.UUID) {
+			e, found = g.entry, true
 		}
 	}
-	return registration.Entry{}, false
+	return e, found
+}
+
+// Members reads the records of the guests in keep-apart groups again, and returns the hosts that run them, by group.
+func (r *Registry) Members(ctx context.Context) placement.Groups {
+	groups := placement.Groups{}
+	for _, e := range r.Entries() {
+		if e.Policy().Apart == "" {
+			continue
+		}
+		r.reread(ctx, e.UUID)
+		if e = r.memory(e.UUID).entry; e.Guest != nil && e.Guest.Run.Open {
+			groups.Put(e.Policy().Apart, e.Name, e.Guest.Run.Host.Name)
+		}
+	}
+	return groups
 }
 
 // Rescan reads all records again.

@@ -226,8 +226,16 @@ func (r *Registry) pull(ctx context.Context, uuid, name string, hosts []string, 
 	})
 }
 
+// observe returns a snapshot that is valid for one guest. Most registered guests run on other hosts.
+func (r *Registry) observe(uuid string) (running.Snapshot, error) {
+	if r.Absent != nil && r.Absent(uuid) {
+		return running.Snapshot{}, nil
+	}
+	return r.Guests.Observe()
+}
+
 func (r *Registry) liveness(uuid string) running.Liveness {
-	snap, err := r.Guests.Observe()
+	snap, err := r.observe(uuid)
 	if err != nil {
 		return running.Unknown
 	}

@@ -121,7 +121,7 @@ func (r *Registry) purge(ctx context.Context, q purgeQuery) error {
 
 // purgeState removes the NVRAM and TPM state of a guest with the copies that were set aside, unless another guest uses it.
 func (r *Registry) purgeState(uuid string, local copyOf, shared bool) error {
-	all, err := domain.ReadDefinitions(r.Definitions)
+	all, err := r.Defined()
 	if err != nil {
 		return err
 	}

@@ -21,6 +21,7 @@ import (
 // files reads this host's copies of definitions and state.
 type files struct {
 	dir      string
+	all      func() ([]*domain.Domain, error)
 	saved    string // directory of managed-save images
 	resolver *domain.Resolver
 	host     string
@@ -66,7 +67,7 @@ func (f *files) read(uuid, name string) (copyOf, error) {
 }
 
 func (f *files) search(uuid, name string) (copyOf, error) {
-	here := lookup.Host{Name: f.host, Definitions: func() ([]*domain.Domain, error) { return domain.ReadDefinitions(f.dir) }}
+	here := lookup.Host{Name: f.host, Definitions: f.all}
 	d, err := here.Definition(name, uuid)
 	if d == nil {
 		return copyOf{}, err
@@ -127,19 +128,37 @@ func (f *files) fingerprint(uuid string) string {
 	return fingerprint(paths...)
 }
 
+// hasState reports whether a guest keeps state in files, which change without a trace in libvirt's directories.
+func (f *files) hasState(uuid string) bool {
+	const definitionAndImage = 2
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	return len(f.watched[uuid]) > definitionAndImage
+}
+
+// directories changes when libvirt writes any definition or managed-save image.
+func (f *files) directories() string { return stamp(os.Stat(f.dir)) + stamp(os.Stat(f.saved)) }
+
 func fingerprint(paths ...string) string {
 	var b strings.Builder
 	for _, path := range paths {
-		if target, err := filepath.EvalSymlinks(path); err == nil {
-			path = target
+		info, err := os.Stat(path)
+		if b.WriteString(stamp(info, err)); err != nil || !info.IsDir() {
+			continue
 		}
-		_ = filepath.Walk(path, func(file string, info fs.FileInfo, err error) error { // a missing file is a state too
-			if err == nil {
-				st, _ := info.Sys().(*syscall.Stat_t)
-				_, _ = fmt.Fprintln(&b, file, st.Ino, st.Size, st.Ctim)
-			}
+		_ = filepath.Walk(path+"/", func(_ string, info fs.FileInfo, err error) error { // the slash follows a link
+			b.WriteString(stamp(info, err))
 			return nil
 		})
 	}
 	return b.String()
+}
+
+// stamp identifies the version of a file. A missing file is a version too.
+func stamp(info fs.FileInfo, err error) string {
+	if err != nil {
+		return "\n"
+	}
+	st, _ := info.Sys().(*syscall.Stat_t)
+	return fmt.Sprintln(st.Ino, st.Size, st.Ctim.Nano())
 }

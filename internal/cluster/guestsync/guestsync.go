@@ -21,6 +21,7 @@ import (
 	"virtlvm/internal/engine/env"
 	"virtlvm/internal/libvirt/domain"
 	"virtlvm/internal/libvirt/gueststate"
+	"virtlvm/internal/libvirt/running"
 	"virtlvm/internal/san/lvm"
 )
 
@@ -40,13 +41,17 @@ type Libvirt interface {
 
 // Options are the dependencies of a Registry.
 type Options struct {
-	Libvirt     Libvirt
-	Guests      env.Guests
+	Libvirt Libvirt
+	Guests  env.Guests
+	// Absent is running.Observer.Absent. It is optional.
+	Absent      func(uuid string) bool
 	Resolver    *domain.Resolver
 	Definitions string // libvirt's directory
-	Saved       string // libvirt's directory of managed-save images; by default the usual one
-	State       string // virtlvm's state directory
-	Dir         string // for this host's notes and copies of conflicting definitions
+	// Defined reads the definitions in that directory.
+	Defined func() ([]*domain.Domain, error)
+	Saved   string // libvirt's directory of managed-save images; by default the usual one
+	State   string // virtlvm's state directory
+	Dir     string // for this host's notes and copies of conflicting definitions
 	// Watchdog returns an error unless this host is reset when it loses its leases.
 	Watchdog func(context.Context) error
 	// GoingDown reports whether this host is shutting down.
@@ -56,7 +61,7 @@ type Options struct {
 // Registry is safe for concurrent use.
 type Registry struct {
 	Options
-	// Interrupted is raised when a guest that should be running has ended.
+	// Interrupted is raised when a guest that should be running has ended, or a member of a keep-apart group has changed.
 	Interrupted env.Flag
 
 	e       *engine.Engine
@@ -71,8 +76,10 @@ type Registry struct {
 	notices   chan struct{} // serializes followNotices, and guards unapplied
 	unapplied []string      // guests whose notices have failed
 
-	purges   atomic.Uint64 // counts the guests that were purged here
-	complete atomic.Bool   // the latest Rescan could list every VG
+	observed atomic.Pointer[running.Snapshot] // the guests of the engine's last pass
+	scans    atomic.Uint64                    // counts the calls of Scan
+	purges   atomic.Uint64                    // counts the guests that were purged here
+	complete atomic.Bool                      // the latest Rescan could list every VG
 
 	mu     sync.Mutex
 	guests map[string]*guest // by UUID
@@ -84,7 +91,7 @@ type guest struct {
 	entry    registration.Entry
 	segments []lvm.Extent
 
-	checked  string    // the local situation at the last reconciliation; see Registry.situation
+	checked  situation // at the last reconciliation; zero requests one
 	retryAt  time.Time // of a reconciliation that has failed
 	announce bool      // other hosts should read the record
 	since    time.Time // start of the run on this host
@@ -99,11 +106,17 @@ func New(e *engine.Engine, o Options) *Registry {
 	r := &Registry{
 		Options: o, Interrupted: make(env.Flag, 1), e: e, notes: &notes{dir: o.Dir}, kicked: make(env.Flag, 1),
 		former: &notes{dir: filepath.Join(o.Dir, "former")},
-		files:  &files{dir: o.Definitions, saved: saved, resolver: o.Resolver, host: e.Host}, hosts: &hosts{e: e, watchdog: o.Watchdog},
+		files:  &files{dir: o.Definitions, all: o.Defined, saved: saved, resolver: o.Resolver, host: e.Host}, hosts: &hosts{e: e, watchdog: o.Watchdog},
 		slots: make(chan struct{}, parallel), notices: make(chan struct{}, 1), guests: map[string]*guest{},
 		records: record.Store{Root: o.Resolver.Root, Engine: recordEngine{e.Catalog, e.Commands, e.Editor}},
 	}
 	e.Hooks.Registry, e.Resolver.RecordVG = r, func(uuid string) string { return r.notes.get(uuid).VG }
+	next := e.OnGuests
+	e.OnGuests = func(ctx context.Context, snap running.Snapshot) {
+		if r.observed.Store(&snap); next != nil {
+			next(ctx, snap)
+		}
+	}
 	return r
 }
 
@@ -130,14 +143,14 @@ func (r *Registry) memory(uuid string) (copied guest) {
 func (r *Registry) Entries() (all []registration.Entry) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	for g := range maps.Values(r.guests) {
+	all = make([]registration.Entry, 0, len(r.guests))
+	for _, g := range slices.SortedFunc(maps.Values(r.guests), func(a, b *guest) int {
+		return cmp.Or(cmp.Compare(a.entry.Name, b.entry.Name), cmp.Compare(a.entry.UUID, b.entry.UUID))
+	}) {
 		if g.entry.Volume.VG != "" {
 			all = append(all, g.entry)
 		}
 	}
-	slices.SortFunc(all, func(a, b registration.Entry) int {
-		return cmp.Or(cmp.Compare(a.Name, b.Name), cmp.Compare(a.UUID, b.UUID))
-	})
 	return all
 }
 

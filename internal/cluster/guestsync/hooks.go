@@ -120,6 +120,7 @@ func (r *Registry) admit(ctx context.Context, d *draft, dom *domain.Domain) (cha
 		d.Run.Attempts = nil
 	}
 	d.Run.Begin(self)
+	d.Run.Starting = automatic
 	return c, nil
 }
 
@@ -189,7 +190,7 @@ func (r *Registry) Started(ctx context.Context, uuid string) {
 	r.logFailure(uuid, r.notes.update(uuid, func(n *note) { n.Spent = spent }))
 	r.logFailure(uuid, r.inTurn(ctx, uuid, func() error {
 		return r.update(ctx, uuid, r.volumeOf(h), func(d *draft) error {
-			d.Run.Wanted = true
+			d.Run.Wanted, d.Run.Starting = true, false
 			return nil
 		})
 	}))

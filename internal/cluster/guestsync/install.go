@@ -129,7 +129,7 @@ func (r *Registry) installState(d *draft, local copyOf, c changes) error {
 }
 
 func (r *Registry) replaceState(dom *domain.Domain, l gueststate.Location, item gueststate.Item, keep bool) error {
-	all, err := domain.ReadDefinitions(r.Definitions)
+	all, err := r.Defined()
 	if err != nil {
 		return err
 	}

@@ -5,8 +5,10 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"strings"
 	"time"
 
+	"virtlvm/internal/base/model"
 	"virtlvm/internal/engine/env"
 	"virtlvm/internal/engine/hold"
 	"virtlvm/internal/engine/inventory"
@@ -14,7 +16,7 @@ import (
 )
 
 const (
-	// pollInterval bounds how long a change to a definition, NVRAM or TPM state goes unnoticed.
+	// pollInterval bounds how long a change to a definition, or to the state of a running guest, goes unnoticed.
 	pollInterval = time.Second
 	// Pauses before a reconciliation is repeated because the guest was in transition, or because it has failed.
 	retryPause   = 3 * time.Second
@@ -30,6 +32,7 @@ func (r *Registry) Run(ctx context.Context, interval time.Duration) {
 	workers := env.NewWorkers(r.e.Env)
 	defer workers.Wait()
 	var scanned time.Duration
+	var swept string
 	for ctx.Err() == nil {
 		pause := interval
 		if !r.complete.Load() && r.e.Uptime() < inventory.BootWindow {
@@ -39,10 +42,14 @@ func (r *Registry) Run(ctx context.Context, interval time.Duration) {
 			scanned = r.e.Uptime()
 			workers.Go(ctx, "scan", r.Rescan)
 		}
-		if r.poll(ctx, workers) {
+		now := fmt.Sprint(r.scans.Load(), r.files.directories())
+		if r.poll(ctx, workers, now != swept) {
 			pause = pollInterval
 		}
+		swept = now
 		select {
+		case <-r.e.Lockspaces.Joined:
+			scanned = 0
 		case <-r.kicked:
 		case <-r.e.After(pause):
 		case <-ctx.Done():
@@ -63,29 +70,58 @@ func (r *Registry) Flush(ctx context.Context) {
 	}
 }
 
-// poll starts the reconciliation of the guests that need it, and reports whether any guest is registered.
-func (r *Registry) poll(ctx context.Context, workers *env.Workers) bool {
-	entries := r.Entries()
-	if len(entries) == 0 {
-		return false
-	}
-	snap, _ := r.Guests.Observe() // reconcile reports an error
-	for _, e := range entries {
-		if r.due(e.UUID, snap) {
-			workers.Go(ctx, e.UUID, func(ctx context.Context) { r.visit(ctx, e.UUID) })
+// poll starts the reconciliation of the guests that need it, and reports whether any guest is registered. Unless it
+// sweeps, it reads only the state files of the guests that run here.
+func (r *Registry) poll(ctx context.Context, workers *env.Workers, sweep bool) (registered bool) {
+	snap, now := *cmp.Or(r.observed.Load(), &running.Snapshot{}), r.e.Now()
+	held := map[string]hold.State{}
+	for h := range r.e.Holds.All() {
+		if h.IsRecord() && h.Phase != model.PhaseEnding {
+			held[h.Owner] = hold.StateOf(h)
 		}
 	}
-	return true
+	var suspects []string
+	r.mu.Lock()
+	for uuid, g := range r.guests {
+		if g.entry.Volume.VG == "" {
+			continue
+		}
+		registered = true
+		last := &g.checked
+		changed := last.generation != g.entry.Generation || last.unreadable != (g.entry.Err != nil) || last.held != held[uuid] ||
+			last.held != "" && (last.state != snap.ByUUID[uuid].State || r.files.hasState(uuid))
+		if sweep || changed || g.announce || !g.retryAt.IsZero() && !now.Before(g.retryAt) {
+			suspects = append(suspects, uuid)
+		}
+	}
+	r.mu.Unlock()
+	for _, uuid := range suspects {
+		if r.due(uuid, snap) {
+			workers.Go(ctx, uuid, func(ctx context.Context) { r.visit(ctx, uuid) })
+		}
+	}
+	return registered
 }
 
-// situation summarizes everything local on which the reconciliation of a guest depends.
-func (r *Registry) situation(m guest, snap running.Snapshot) string {
-	uuid, held := m.entry.UUID, hold.State("")
-	if h, ok := r.recordHold(uuid); ok {
-		held = hold.StateOf(h)
+// situation is everything on which the reconciliation of a guest depends.
+type situation struct {
+	generation         uint64
+	unreadable         bool
+	held               hold.State
+	alive              running.Liveness
+	tags, state, files string
+}
+
+func (r *Registry) situation(m guest, snap running.Snapshot) situation {
+	e, g := m.entry, snap.ByUUID[m.entry.UUID]
+	s := situation{
+		generation: e.Generation, unreadable: e.Err != nil, alive: g.Alive,
+		tags: strings.Join(e.Volume.Tags, ","), state: g.State, files: r.files.fingerprint(e.UUID),
 	}
-	g := snap.ByUUID[uuid]
-	return fmt.Sprint(m.entry.Generation, m.entry.Err, m.entry.Volume.Tags, held, g.Alive, g.State, r.files.fingerprint(uuid))
+	if h, ok := r.recordHold(e.UUID); ok {
+		s.held = hold.StateOf(h)
+	}
+	return s
 }
 
 func (r *Registry) due(uuid string, snap running.Snapshot) bool {
@@ -95,27 +131,27 @@ func (r *Registry) due(uuid string, snap running.Snapshot) bool {
 
 // recheck requests the reconciliation of a guest.
 func (r *Registry) recheck(uuid string) {
-	r.with(uuid, func(g *guest) { g.checked = "" })
+	r.with(uuid, func(g *guest) { g.checked = situation{} })
 	r.kicked.Set()
 }
 
 // visit reconciles a guest if that is due, and tells the other hosts about changes.
 func (r *Registry) visit(ctx context.Context, uuid string) {
-	snap, _ := r.Guests.Observe() // reconcile reports an error
-	if !r.due(uuid, snap) {
-		return
-	}
 	select {
 	case r.slots <- struct{}{}:
 		defer func() { <-r.slots }()
 	case <-ctx.Done():
 		return
 	}
+	snap, _ := r.observe(uuid) // reconcile reports an error
+	if !r.due(uuid, snap) {
+		return
+	}
 	if m := r.memory(uuid); !m.retryAt.IsZero() {
 		r.reread(ctx, uuid)
 	}
-	situation := r.situation(r.memory(uuid), snap)
-	r.with(uuid, func(g *guest) { g.checked, g.retryAt = situation, time.Time{} })
+	now := r.situation(r.memory(uuid), snap)
+	r.with(uuid, func(g *guest) { g.checked, g.retryAt = now, time.Time{} })
 	_ = r.report(uuid, r.reconcile(ctx, uuid, false))
 	r.announce(ctx, uuid)
 }

@@ -48,7 +48,7 @@ func (r *Registry) reconcile(ctx context.Context, uuid string, pull bool) error 
 
 // store writes what the record lacks, if this host can lock it.
 func (r *Registry) store(ctx context.Context, e registration.Entry, pull bool) error {
-	snap, err := r.Guests.Observe()
+	snap, err := r.observe(e.UUID)
 	if err != nil {
 		return err
 	}
@@ -102,7 +102,7 @@ func (r *Registry) storeRunning(ctx context.Context, uuid string, pull bool) err
 		if !d.Run.Open || d.Run.Host.Name != self.Name || d.Run.Host.Boot != self.Boot || stopTagged(d.volume, d.Run) {
 			d.Run.Begin(self)
 		}
-		if d.Run.Host, d.Run.Wanted = self, true; stable {
+		if d.Run.Host, d.Run.Wanted, d.Run.Starting = self, true, false; stable {
 			d.Run.Attempts = nil
 		}
 		d.takeState(c)
@@ -114,7 +114,7 @@ func (r *Registry) storeRunning(ctx context.Context, uuid string, pull bool) err
 		}
 		return nil
 	}
-	if known := m.entry.Guest; pull || c.hasEdit(known) || differs(c, known) || !known.Run.Open || !known.Run.Wanted ||
+	if known := m.entry.Guest; pull || c.hasEdit(known) || differs(c, known) || !known.Run.Open || !known.Run.Wanted || known.Run.Starting ||
 		known.Run.Host != self || stopTagged(m.entry.Volume, known.Run) || stable && len(known.Run.Attempts) > 0 {
 		if err := r.lockedUpdate(ctx, uuid, change); err != nil {
 			return err

@@ -63,7 +63,7 @@ func (r *Registry) rename(ctx context.Context, q renameQuery, late bool) error {
 	if local.domain.Name != q.To {
 		q.From = local.domain.Name
 	}
-	all, err := domain.ReadDefinitions(r.Definitions)
+	all, err := r.Defined()
 	if err != nil {
 		return err
 	}

@@ -6,7 +6,6 @@ import (
 	"slices"
 
 	"virtlvm/internal/api"
-	"virtlvm/internal/libvirt/domain"
 	"virtlvm/internal/libvirt/gueststate"
 )
 
@@ -77,7 +76,7 @@ func (r *Registry) resetFiles(q resetQuery) error {
 	case saved && !outdated, r.inTransition(q.UUID):
 		return fmt.Errorf("it has been started or saved on %s; shut it down first", r.e.Host)
 	}
-	all, err := domain.ReadDefinitions(r.Definitions)
+	all, err := r.Defined()
 	if err != nil {
 		return err
 	}

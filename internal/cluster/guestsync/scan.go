@@ -24,19 +24,21 @@ func (r *Registry) Scan(ctx context.Context, vgs ...string) (complete bool) {
 		}
 		r.e.Health.Set(topicScan+vg, err)
 	}
+	r.scans.Add(1)
 	r.kicked.Set()
 	return complete
 }
 
 // knownIn returns the guests that this host believes to be registered in a VG.
 func (r *Registry) knownIn(vg string) (uuids []string) {
-	for uuid, in := range r.notes.all() {
+	noted := r.notes.all()
+	for uuid, in := range noted {
 		if in == vg {
 			uuids = append(uuids, uuid)
 		}
 	}
 	for _, e := range r.Entries() {
-		if e.Volume.VG == vg && !slices.Contains(uuids, e.UUID) {
+		if e.Volume.VG == vg && noted[e.UUID] != vg {
 			uuids = append(uuids, e.UUID)
 		}
 	}
@@ -87,6 +89,7 @@ func (r *Registry) scan(ctx context.Context, vg string, known []string) error {
 	}
 	_, _ = r.hosts.table(ctx, vg, retryPause) // keeps starts from having to ask
 	r.hosts.hasWatchdog(ctx, retryPause)
+	self, _ := r.hosts.self(ctx, vg) // reconcile reports an error
 	for uuid, v := range found {
 		r.with(uuid, func(g *guest) {
 			if g.purged > purges { // the listing predates its deletion
@@ -99,22 +102,27 @@ func (r *Registry) scan(ctx context.Context, vg string, known []string) error {
 				g.entry = registration.Entry{UUID: uuid}
 			}
 			g.entry.Volume, g.segments = v, segments[v.LV]
-			if run := g.entry.Guest; run != nil && run.Run.Open && run.Run.Host.Name == r.e.Host {
-				g.checked = "" // the run depends on time and on the state of this host
+			if run := g.entry.Guest; run != nil && run.Run.Open && run.Run.Host.Name == r.e.Host && (run.Run.Host != self || len(run.Run.Attempts) > 0) {
+				g.checked = situation{} // the run depends on time and on the state of this host
 			}
 		})
 	}
 	return cmp.Or(r.Reread(ctx, vg), unfollowed)
 }
 
-// Reread reads the known records of a VG without running LVM. It gives up if the storage does not respond.
-func (r *Registry) Reread(ctx context.Context, vg string) error {
-	for _, e := range r.Entries() {
-		if e.Volume.VG != vg {
-			continue
+// Reread reads the given records, or else all known ones of a VG, without running LVM. It gives up if the storage does not
+// respond.
+func (r *Registry) Reread(ctx context.Context, vg string, uuids ...string) error {
+	if len(uuids) == 0 {
+		for _, e := range r.Entries() {
+			if e.Volume.VG == vg {
+				uuids = append(uuids, e.UUID)
+			}
 		}
-		r.reread(ctx, e.UUID)
-		if err := r.memory(e.UUID).entry.Err; errors.Is(err, context.DeadlineExceeded) {
+	}
+	for _, uuid := range uuids {
+		r.reread(ctx, uuid)
+		if err := r.memory(uuid).entry.Err; errors.Is(err, context.DeadlineExceeded) {
 			return err
 		}
 	}

@@ -144,11 +144,14 @@ func (d *draft) encoded() registration.Sections {
 
 // visible summarizes what other hosts act on. They fetch state only from a closed run.
 func (d *draft) visible() string {
-	state := d.State
+	state, host := d.State, ""
 	if d.Run.Open {
 		state = nil
 	}
-	return fmt.Sprint(d.Definition.Digest, d.ConflictHosts(), d.HA, state, d.Run.Wanted && !d.Run.Open, len(d.Run.Attempts), d.Run.SavedOn())
+	if d.Run.Open && d.HA != nil && (d.HA.Apart != "" || d.Run.Host.Boot == "") { // the latter after a handover
+		host = d.Run.Host.Name
+	}
+	return fmt.Sprint(d.Definition.Digest, d.ConflictHosts(), d.HA, host, state, d.Run.Wanted && !d.Run.Open, len(d.Run.Attempts), d.Run.SavedOn())
 }
 
 func decode(uuid string, rec record.Record) (*draft, error) {
@@ -170,7 +173,7 @@ func (r *Registry) adopt(uuid string, rec record.Record) error {
 			g.entry = registration.Entry{UUID: uuid, Name: rec.Name, Volume: rec.Volume, Generation: rec.Generation, Guest: d.Guest}
 		}
 	})
-	if d.HA != nil && d.Run.Wanted && !d.Run.Open {
+	if d.HA != nil && (d.Run.Wanted && !d.Run.Open || d.HA.Apart != "") {
 		r.Interrupted.Set()
 	}
 	return nil

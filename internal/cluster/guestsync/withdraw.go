@@ -11,7 +11,6 @@ import (
 	"virtlvm/internal/api"
 	"virtlvm/internal/cluster/record/registration"
 	"virtlvm/internal/engine/env"
-	"virtlvm/internal/libvirt/domain"
 	"virtlvm/internal/libvirt/gueststate"
 )
 
@@ -164,7 +163,7 @@ func (r *Registry) withdraw(ctx context.Context, uuid, ending string) error {
 // removeState deletes the state files of a guest that is no longer defined here. files has the digest that the record
 // once had for each path. Other content may be the only copy, and is set aside.
 func (r *Registry) removeState(uuid string, files map[string]string) error {
-	all, err := domain.ReadDefinitions(r.Definitions)
+	all, err := r.Defined()
 	if err != nil {
 		return err
 	}

@@ -8,7 +8,6 @@ import (
 
 	"virtlvm/internal/api"
 	"virtlvm/internal/cluster/placement"
-	"virtlvm/internal/cluster/record/registration"
 )
 
 // Surveyor asks hosts whether they can run guests.
@@ -17,16 +16,30 @@ type Surveyor func(ctx context.Context, hosts []string, guests ...placement.Gues
 // Audit counts the registered guests and returns what would go wrong with them: hosts that ignore registrations or have
 // no watchdog, and guests for which the survivors of a host failure have no room.
 func Audit(ctx context.Context, r Registry, survey Surveyor) (registered int, warnings []string) {
-	entries, hosts := r.Entries(), map[string]error{}
-	var protected []registration.Entry
-	asked := map[string]bool{}
-	for _, e := range entries {
-		if !asked[e.Volume.VG] {
-			asked[e.Volume.VG] = true
-			maps.Copy(hosts, r.Watchdogs(ctx, e.Volume.VG))
+	warnings, shortfalls := Takeover(ctx, r, survey)
+	for _, host := range slices.Sorted(maps.Keys(shortfalls)) {
+		for _, text := range shortfalls[host] {
+			warnings = append(warnings, fmt.Sprintf("if %s fails, %s", host, text))
 		}
+	}
+	return len(r.Entries()), warnings
+}
+
+// Takeover simulates the failure of each host that runs protected guests. shortfalls has an entry for each, which lists the
+// guests that would stay down. warnings are about the hosts that cannot restart any guest.
+func Takeover(ctx context.Context, r Registry, survey Surveyor) (warnings []string, shortfalls map[string][]string) {
+	hosts, asked := map[string]error{}, map[string]bool{}
+	for _, e := range r.Entries() {
+		if vg := e.Volume.VG; !asked[vg] {
+			asked[vg] = true
+			maps.Copy(hosts, r.Watchdogs(ctx, vg))
+			_ = r.Reread(ctx, vg) // otherwise the last known hosts apply
+		}
+	}
+	var protected []guest
+	for _, e := range r.Entries() {
 		if e.Guest != nil && e.Guest.HA != nil && e.Guest.Run.Open {
-			protected = append(protected, e)
+			protected = append(protected, guest{Entry: &e})
 		}
 	}
 	var able []string
@@ -41,36 +54,36 @@ func Audit(ctx context.Context, r Registry, survey Surveyor) (registered int, wa
 		}
 	}
 	if len(protected) == 0 {
-		return len(entries), warnings
+		return warnings, nil
 	}
-	slices.SortStableFunc(protected, byPriority)
-	answers, failed := survey(ctx, able, placementGuests(protected)...), map[string]bool{}
+	answers := survey(ctx, able, placementGuests(byPriority(protected))...)
 	for _, c := range answers {
 		for i, fit := range c.Fits {
 			c.Fits[i] = fit.Installing()
 		}
 	}
-	for _, e := range protected {
-		if host := e.Guest.Run.Host.Name; !failed[host] {
-			failed[host] = true
-			warnings = append(warnings, shortfalls(host, protected, answers)...)
+	shortfalls = map[string][]string{}
+	for _, g := range protected {
+		if host := g.Guest.Run.Host.Name; shortfalls[host] == nil {
+			shortfalls[host] = stranded(host, protected, answers)
 		}
 	}
-	return len(entries), warnings
+	return warnings, shortfalls
 }
 
-// shortfalls simulates the failure of a host.
-func shortfalls(failed string, protected []registration.Entry, answers placement.Survey) (warnings []string) {
+// stranded simulates the failure of a host.
+func stranded(failed string, protected []guest, answers placement.Survey) []string {
 	survivors := slices.DeleteFunc(slices.Clone(answers), func(c *placement.Candidate) bool { return c.Host == failed })
 	survivors.Reset()
-	for i, e := range protected {
-		if e.Guest.Run.Host.Name != failed {
+	all := []string{}
+	for i, g := range protected {
+		if g.Guest.Run.Host.Name != failed {
 			continue
 		}
-		choice := survivors.Choose(i, e.Guest.HA.Hosts)
+		choice := survivors.Choose(i, placement.Rules{Allowed: g.Guest.HA.Hosts})
 		if survivors.Promise(i, choice.Host); choice.Host == "" {
-			warnings = append(warnings, fmt.Sprintf("if %s fails, no host can restart %s: %s", failed, e.Name, choice))
+			all = append(all, fmt.Sprintf("no host can restart %s: %s", g.Name, choice))
 		}
 	}
-	return warnings
+	return all
 }

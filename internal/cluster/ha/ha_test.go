@@ -3,6 +3,8 @@ package ha
 import (
 	"context"
 	"log/slog"
+	"slices"
+	"strings"
 	"sync"
 	"testing"
 	"time"
@@ -23,6 +25,8 @@ type cluster struct {
 	entries   []registration.Entry
 	watchdogs map[string]error
 
+	reads int // of all records
+
 	mu      sync.Mutex
 	started []string
 }
@@ -36,7 +40,6 @@ func (c *cluster) add(name string, priority int, hosts ...string) {
 }
 
 func (c *cluster) Entries() []registration.Entry                      { return c.entries }
-func (*cluster) Reread(context.Context, string) error                 { return nil }
 func (*cluster) Rejoin(context.Context, string) error                 { return nil }
 func (*cluster) Problem(string) string                                { return "" }
 func (c *cluster) Watchdogs(context.Context, string) map[string]error { return c.watchdogs }
@@ -49,7 +52,42 @@ func (c *cluster) Restart(_ context.Context, uuid string) error {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.started = append(c.started, uuid)
+	c.guest(uuid).Run.Begin(registration.Host{Name: "b", ID: 2})
 	return nil
+}
+
+func (c *cluster) guest(uuid string) *registration.Guest {
+	return c.entries[slices.IndexFunc(c.entries, func(e registration.Entry) bool { return e.UUID == uuid })].Guest
+}
+
+func (c *cluster) Reread(_ context.Context, _ string, uuids ...string) error {
+	if len(uuids) == 0 {
+		c.reads++
+	}
+	return nil
+}
+
+// supervisor returns that of b, and a function that lets it run for some time.
+func (c *cluster) supervisor() (*Supervisor, func(time.Duration)) {
+	now := time.Hour
+	e := &env.Env{
+		Host: "b", Log: slog.New(slog.DiscardHandler), Uptime: func() time.Duration { return now },
+		Branch: func(ctx context.Context, _ string) context.Context { return ctx },
+	}
+	s := &Supervisor{Env: e, Health: health.NewBoard(e), Registry: c, Unable: func(context.Context) error { return nil }}
+	s.Evaluate = func(_ context.Context, guests ...placement.Guest) []placement.Fit {
+		return slices.Repeat([]placement.Fit{{Memory: 2 << 30, Free: int64(5-2*len(c.started)) << 30}}, len(guests))
+	}
+	return s, func(d time.Duration) {
+		for end := now + d; now < end; {
+			now += s.Pass(context.Background())
+		}
+	}
+}
+
+func (c *cluster) orders() map[string][]string {
+	table, _ := c.Hosts(context.Background(), "")
+	return orders(tables{"": table}.guests(c.entries))
 }
 
 // fits gives each guest 2 GiB, on a host with 5.
@@ -66,12 +104,11 @@ func TestPrioritiesGetTheMemory(t *testing.T) {
 	c.add("middle", 0, "b")
 	c.add("high", 7, "b")
 	c.add("elsewhere", 9, "c")
-	e := &env.Env{
-		Host: "b", Log: slog.New(slog.DiscardHandler), Uptime: func() time.Duration { return time.Hour },
-		Branch: func(ctx context.Context, _ string) context.Context { return ctx },
-	}
-	s := &Supervisor{Env: e, Health: health.NewBoard(e), Registry: c, Evaluate: fits, Unable: func(context.Context) error { return nil }}
-	s.Pass(t.Context())
+	s, run := c.supervisor()
+	run(patience)
+	assert.Empty(t, c.started, "they wait for the highest priority")
+	run(time.Minute)
+	assert.Equal(t, 1, c.reads, "the hosts have not changed")
 	assert.Equal(t, []string{"high", "middle"}, c.started)
 	assert.Equal(t, []string{"cannot restart guest low on b: not enough memory: 2.00 GiB required, 1.00 GiB available"}, s.Health.Problems())
 }
@@ -79,11 +116,28 @@ func TestPrioritiesGetTheMemory(t *testing.T) {
 func TestOrderPrefersUntriedHosts(t *testing.T) {
 	c := &cluster{}
 	c.add("vm", 0)
-	table, _ := c.Hosts(t.Context(), "")
-	order := Order(c.entries[0], table)
+	order := c.orders()["vm"]
 	assert.ElementsMatch(t, []string{"b", "c"}, order)
-	c.entries[0].Guest.Run.Attempts = []registration.Attempt{{Host: order[0]}}
-	assert.Equal(t, []string{order[1], order[0]}, Order(c.entries[0], table))
+	c.entries[0].Guest.Run.Attempts = []registration.Attempt{{Host: order[0], Error: "failed"}}
+	assert.Equal(t, []string{order[1], order[0]}, c.orders()["vm"])
+}
+
+// Hosts notice a failure at different times, and must still agree.
+func TestOrderIsStableDuringRestarts(t *testing.T) {
+	c := &cluster{}
+	for name := range strings.SplitSeq("pqrstuvw", "") {
+		c.add(name, 0)
+	}
+	want := c.orders()
+	for uuid, order := range want {
+		if order[0] == "b" {
+			c.guest(uuid).Run.Attempts = []registration.Attempt{{Host: "b"}}
+			_ = c.Restart(t.Context(), uuid)
+			delete(want, uuid)
+		}
+	}
+	assert.Len(t, want, 4)
+	assert.Equal(t, want, c.orders())
 }
 
 // answers lets each host answer placement.Route with fits.

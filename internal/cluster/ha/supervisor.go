@@ -6,19 +6,18 @@
 package ha
 
 import (
-	"cmp"
 	"context"
 	"crypto/sha256"
 	"errors"
 	"fmt"
 	"slices"
+	"sync"
 	"sync/atomic"
 	"time"
 
 	"golang.org/x/sync/errgroup"
 
 	"virtlvm/internal/api"
-	"virtlvm/internal/base/model"
 	"virtlvm/internal/cluster/placement"
 	"virtlvm/internal/cluster/record/registration"
 	"virtlvm/internal/engine/env"
@@ -31,19 +30,24 @@ const (
 	idlePause = 10 * time.Second
 	// stagger separates the attempts of two hosts.
 	stagger = 10 * time.Second
+	// For joinWindow after a host has joined a lockspace, joinStagger applies, because hosts notice that at different times.
+	joinWindow  = 3 * time.Minute
+	joinStagger = 40 * time.Second
+	// apartWait is added to the last turn before a host runs a second member of a keep-apart group that others could take.
+	apartWait = time.Minute
 	// backoff is added for each restart since the guest last ran stably.
 	backoff = 5 * time.Second
 	// fitMaxAge is how long an evaluation of this host is used. It is made ahead of the expiry of a host's leases.
 	fitMaxAge = 30 * time.Second
-	// parallel is the number of guests of one priority that start at once.
-	parallel = 4
+	// parallel is the number of guests of one priority that start at once, and so share LVM commands.
+	parallel = 64
 	topic    = "restart "
 )
 
 // Registry is the part of guestsync.Registry that this package uses.
 type Registry interface {
 	Entries() []registration.Entry
-	Reread(ctx context.Context, vg string) error
+	Reread(ctx context.Context, vg string, uuids ...string) error
 	Hosts(ctx context.Context, vg string) (map[int]lease.Host, error)
 	Rejoin(ctx context.Context, vg string) error
 	Restart(ctx context.Context, uuid string) error
@@ -65,17 +69,18 @@ type Supervisor struct {
 	Restarted, Failed atomic.Uint64
 	states            atomic.Value
 
-	turns map[string]turn          // by UUID, of the guests that are due
-	fits  map[string]placement.Fit // by the digest of the definition
-	fitAt time.Duration            // uptime
-	// rejoinAt is the uptime of the next attempt to start a VG's lockspace.
-	rejoinAt map[string]time.Duration
+	turns    map[string]turn          // by UUID, of the guests that are due
+	fits     map[string]placement.Fit // by the digest of the definition
+	fitAt    time.Duration            // uptime
+	watch    watch
+	sequence sequence
 }
 
 // turn is when this host tries to restart a guest after one particular failure.
 type turn struct {
 	failure string
 	at      time.Duration // uptime
+	crowded time.Duration // replaces at while this host has more members of its group than another
 	problem error         // of this host's last attempt
 }
 
@@ -92,46 +97,59 @@ func (s *Supervisor) Run(ctx context.Context, wake <-chan struct{}) {
 
 // Pass restarts the guests whose turn has come, and returns the time until the next pass is needed.
 func (s *Supervisor) Pass(ctx context.Context) time.Duration {
-	next, tables := idlePause, s.read(ctx)
-	turns, problems := map[string]turn{}, map[string]error{}
-	var due, soon []registration.Entry
-	states := map[string]string{}
-	for _, e := range s.Registry.Entries() {
-		table := tables[e.Volume.VG]
-		if e.Guest == nil || e.Guest.HA == nil {
-			continue
-		}
-		if states[e.Name] = api.Unknown; e.Err != nil || table == nil {
-			continue
-		}
-		condition := e.Guest.Condition(table)
-		switch states[e.Name] = string(condition); condition {
+	entries := s.watch.read(ctx, s.Env, s.Registry)
+	guests, began := s.watch.tables.guests(entries), s.Uptime()
+	s.publish(entries, guests)
+	lowest, order := s.sequence.lowest(guests, began), sync.OnceValue(func() map[string][]string { return orders(guests) })
+	next, turns, problems := idlePause, map[string]turn{}, map[string]error{}
+	var ready, soon []guest
+	for _, g := range guests {
+		switch g.condition {
 		case registration.Waiting:
-			host, _ := e.Guest.Run.Host.In(table)
+			host, _ := g.Guest.Run.Host.In(g.table)
 			left := max(time.Duration(host.FreeIn)*time.Second, time.Second)
 			if next = min(next, left); left <= fitMaxAge/2 {
-				soon = append(soon, e)
+				soon = append(soon, g)
 			}
 		case registration.Due:
-			if e.Guest.HA.Allows(s.Host) {
-				due, turns[e.UUID] = append(due, e), s.turnOf(e, table)
+			if g.Guest.HA.Priority < lowest {
+				next = min(next, 2*time.Second)
+			} else if g.Guest.HA.Allows(s.Host) {
+				ready, turns[g.UUID] = append(ready, g), s.turnOf(g, order)
 			}
 		case registration.Failed, registration.Unsafe:
-			problems[e.UUID] = fmt.Errorf("guest %s is not restarted: %s", e.Name, detail(e, condition, table))
+			problems[g.UUID] = fmt.Errorf("guest %s is not restarted: %s", g.Name, g.detail(nil))
 		case registration.Disabled, registration.Stopped, registration.Protected:
 		}
 	}
-	began := s.Uptime()
 	s.turns = turns
-	s.states.Store(states)
-	s.evaluate(ctx, append(soon, due...))
-	s.restart(ctx, due)
+	groups := running(guests)
+	for group, violation := range groups.Violations() {
+		problems["group "+group] = fmt.Errorf("%s; separate them with 'virtlvm cluster balance'", violation)
+	}
+	s.evaluate(ctx, append(soon, ready...))
+	if s.restart(ctx, ready, groups) {
+		next = 0 // the next priority may be waiting
+	}
 	next -= s.Uptime() - began
 	for uuid, t := range s.turns {
 		next, problems[uuid] = min(next, t.at-s.Uptime()), t.problem
 	}
 	s.report(problems)
 	return max(next, 200*time.Millisecond)
+}
+
+func (s *Supervisor) publish(entries []registration.Entry, guests []guest) {
+	states := make(map[string]string, len(guests))
+	for _, e := range entries {
+		if e.Guest != nil && e.Guest.HA != nil {
+			states[e.Name] = api.Unknown
+		}
+	}
+	for _, g := range guests {
+		states[g.Name] = string(g.condition)
+	}
+	s.states.Store(states)
 }
 
 // States returns the condition of each guest at the last pass, by name.
@@ -149,77 +167,27 @@ func (s *Supervisor) report(problems map[string]error) {
 	s.Health.ClearExcept(topic, keep)
 }
 
-// read refreshes the host tables, and then the records, of the VGs with protected guests. The order matters: a record
-// that is read after its host's death contains the last thing that host did.
-func (s *Supervisor) read(ctx context.Context) map[string]map[int]lease.Host {
-	tables, seen := map[string]map[int]lease.Host{}, map[string]bool{}
-	for _, e := range s.Registry.Entries() {
-		vg := e.Volume.VG
-		if seen[vg] || e.Guest == nil || e.Guest.HA == nil {
-			continue
-		}
-		seen[vg] = true
-		switch table, err := s.Registry.Hosts(ctx, vg); {
-		case s.Registry.Reread(ctx, vg) != nil:
-		case err == nil:
-			tables[vg] = table
-		default:
-			s.rejoin(ctx, vg)
-		}
-	}
-	return tables
-}
-
-// rejoin brings this host back once its storage responds again. If all hosts have lost it, nobody else can restart
-// the guests.
-func (s *Supervisor) rejoin(ctx context.Context, vg string) {
-	readable := slices.ContainsFunc(s.Registry.Entries(), func(e registration.Entry) bool { return e.Volume.VG == vg && e.Err == nil })
-	if !readable || s.Uptime() < s.rejoinAt[vg] {
-		return
-	}
-	if err := s.Registry.Rejoin(ctx, vg); err != nil {
-		s.Log.Warn("cannot start the lockspace for automatic restarts; will retry", "vg", vg, "err", err)
-		if s.rejoinAt == nil {
-			s.rejoinAt = map[string]time.Duration{}
-		}
-		s.rejoinAt[vg] = s.Uptime() + time.Minute
-	}
-}
-
-func (s *Supervisor) turnOf(e registration.Entry, table map[int]lease.Host) turn {
-	run := e.Guest.Run
-	failure := fmt.Sprint(run.Serial, len(run.Attempts))
-	if t := s.turns[e.UUID]; t.failure == failure {
+func (s *Supervisor) turnOf(g guest, orders func() map[string][]string) turn {
+	run := g.Guest.Run
+	failure := fmt.Sprint(run.Serial, len(run.Attempts), g.candidates())
+	if t := s.turns[g.UUID]; t.failure == failure {
 		return t
 	}
-	rank := max(0, slices.Index(Order(e, table), s.Host))
-	return turn{failure: failure, at: s.Uptime() + time.Duration(rank)*stagger + time.Duration(len(run.Attempts))*backoff}
-}
-
-// Order returns the live, allowed hosts in the order in which they try to restart a guest. Every host computes the same
-// order: those with fewer restarts first, then the guest's last host, then by a hash that spreads the guests.
-func Order(e registration.Entry, table map[int]lease.Host) (hosts []string) {
-	for _, h := range table {
-		if h.State != model.HostDead && h.State != model.HostFail && e.Guest.HA.Allows(h.Name) {
-			hosts = append(hosts, h.Name)
-		}
+	order, step := orders()[g.UUID], stagger
+	if s.Uptime()-s.watch.joinedAt < joinWindow {
+		step = joinStagger
 	}
-	key := func(host string) string {
-		tried := 0
-		for _, a := range e.Guest.Run.Attempts {
-			if a.Host == host {
-				tried++
-			}
-		}
-		return fmt.Sprintf("%04d %t %x", tried, host != e.Guest.Run.Host.Name, sha256.Sum256([]byte(e.UUID+host)))
+	first := s.Uptime() + time.Duration(len(run.Attempts))*backoff
+	return turn{
+		failure: failure,
+		at:      first + time.Duration(max(0, slices.Index(order, s.Host)))*step,
+		crowded: first + time.Duration(len(order)+slices.Index(order, s.Host))*step + apartWait,
 	}
-	slices.SortFunc(hosts, func(a, b string) int { return cmp.Compare(key(a), key(b)) })
-	return hosts
 }
 
 // evaluate determines whether this host can run the guests, unless that is known.
-func (s *Supervisor) evaluate(ctx context.Context, entries []registration.Entry) {
-	missing := func(e registration.Entry) bool { _, ok := s.fits[e.Guest.Definition.Digest]; return !ok }
+func (s *Supervisor) evaluate(ctx context.Context, entries []guest) {
+	missing := func(e guest) bool { _, ok := s.fits[e.Guest.Definition.Digest]; return !ok }
 	if len(entries) == 0 || s.Uptime()-s.fitAt < fitMaxAge && !slices.ContainsFunc(entries, missing) {
 		return
 	}
@@ -236,46 +204,43 @@ func (s *Supervisor) evaluate(ctx context.Context, entries []registration.Entry)
 	}
 }
 
-func placementGuests(entries []registration.Entry) (all []placement.Guest) {
+func placementGuests(entries []guest) (all []placement.Guest) {
 	for _, e := range entries {
 		all = append(all, placement.Guest{Name: e.Name, Definition: []byte(e.Guest.Definition.XML)})
 	}
 	return all
 }
 
-func byPriority(a, b registration.Entry) int {
-	return cmp.Compare(b.Guest.HA.Priority, a.Guest.HA.Priority)
-}
-
-// restart starts guests in the order of their priorities. Memory is kept for a guest of higher priority even while it
-// is another host's turn, because that host may be unable to run it.
-func (s *Supervisor) restart(ctx context.Context, due []registration.Entry) {
-	slices.SortStableFunc(due, byPriority)
-	var promised, reserved int64
-	var batch []registration.Entry
-	started := false
-	for i, e := range due {
-		fit, t := s.fits[e.Guest.Definition.Digest], s.turns[e.UUID]
-		switch against := fit.Against(promised); {
-		case s.Uptime() < t.at && against == "":
-			reserved += fit.Memory
+// restart starts the guests whose turn has come, and reports whether there were any. Higher priorities get the memory first.
+func (s *Supervisor) restart(ctx context.Context, ready []guest, groups placement.Groups) bool {
+	promised := map[bool]int64{}
+	var batch []guest
+	for _, g := range byPriority(ready) {
+		fit, t, group := s.fits[g.Guest.Definition.Digest], s.turns[g.UUID], g.Guest.HA.Apart
+		better := func(host string) bool {
+			return len(groups.Beside(group, g.Name, host)) < len(groups.Beside(group, g.Name, s.Host))
+		}
+		switch against := fit.Against(promised[fit.Huge]); {
 		case s.Uptime() < t.at:
 		case against != "":
-			s.failed(e, errors.New(against))
+			s.failed(g, errors.New(against))
+		case s.Uptime() < t.crowded && slices.ContainsFunc(g.candidates(), better):
+			t.at = s.Uptime() + backoff
+			s.turns[g.UUID] = t
 		default:
-			batch, promised, started = append(batch, e), promised+fit.Memory, true
-		}
-		if i+1 == len(due) || byPriority(e, due[i+1]) != 0 {
-			s.start(ctx, batch)
-			batch, promised, reserved = nil, promised+reserved, 0
+			batch = append(batch, g)
+			promised[fit.Huge] += fit.Memory
+			groups.Put(group, g.Name, s.Host)
 		}
 	}
-	if started {
+	if len(batch) > 0 {
+		s.start(ctx, batch)
 		s.fits = nil // the free memory has changed
 	}
+	return len(batch) > 0
 }
 
-func (s *Supervisor) start(ctx context.Context, batch []registration.Entry) {
+func (s *Supervisor) start(ctx context.Context, batch []guest) {
 	var group errgroup.Group
 	group.SetLimit(parallel)
 	errs := make([]error, len(batch))
@@ -298,7 +263,7 @@ func (s *Supervisor) start(ctx context.Context, batch []registration.Entry) {
 }
 
 // failed schedules another attempt. The offset differs between hosts, so that two which have collided drift apart.
-func (s *Supervisor) failed(e registration.Entry, why error) {
+func (s *Supervisor) failed(e guest, why error) {
 	t := s.turns[e.UUID]
 	offset := sha256.Sum256(fmt.Append(nil, e.UUID, s.Host, s.Uptime()))
 	t.at = s.Uptime() + stagger + stagger*time.Duration(offset[0])/256

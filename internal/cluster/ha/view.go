@@ -36,7 +36,7 @@ func Overview(ctx context.Context, r Registry, directory api.GuestDirectory) api
 			g.State = api.Unknown // only a record can rule out the hosts that did not answer
 		}
 	}
-	tables := map[string]map[int]lease.Host{}
+	tables := tables{}
 	for _, e := range r.Entries() {
 		vg := e.Volume.VG
 		if _, read := tables[vg]; !read {
@@ -45,14 +45,16 @@ func Overview(ctx context.Context, r Registry, directory api.GuestDirectory) api
 			}
 		}
 	}
-	for _, e := range r.Entries() {
+	entries := r.Entries()
+	order := orders(tables.guests(entries))
+	for _, e := range entries {
 		g := guest(e.UUID, e.Name)
 		g.Registered, g.Problem = true, r.Problem(e.UUID)
 		if e.Err != nil {
 			g.Problem = e.Err.Error()
 		}
 		if e.Guest != nil {
-			describe(g, e, tables[e.Volume.VG])
+			describe(g, e, tables[e.Volume.VG], order[e.UUID])
 		}
 	}
 	all := api.ClusterGuests{Host: directory.Host, Guests: []api.ClusterGuest{}, Unreachable: directory.Unreachable}
@@ -64,7 +66,7 @@ func Overview(ctx context.Context, r Registry, directory api.GuestDirectory) api
 }
 
 // describe adds what the record says about a guest.
-func describe(g *api.ClusterGuest, e registration.Entry, table map[int]lease.Host) {
+func describe(g *api.ClusterGuest, e registration.Entry, table map[int]lease.Host, order []string) {
 	run, condition := e.Guest.Run, e.Guest.Condition(table)
 	lost, rejoined := run.Host.Lost(table)
 	down := rejoined || lost && run.Host.Watchdog || slices.Contains(g.DefinedOn, run.Host.Name)
@@ -83,7 +85,7 @@ func describe(g *api.ClusterGuest, e registration.Entry, table map[int]lease.Hos
 		return
 	}
 	g.HA = &api.GuestHA{
-		State: string(condition), Detail: detail(e, condition, table),
+		State: string(condition), Detail: guest{&e, table, condition}.detail(order), Apart: p.Apart, Delay: p.Delay,
 		Priority: p.Priority, Hosts: p.Hosts, Restarts: len(run.Attempts), MaxRestarts: p.MaxRestarts,
 	}
 	if table == nil || e.Err != nil {
@@ -91,25 +93,25 @@ func describe(g *api.ClusterGuest, e registration.Entry, table map[int]lease.Hos
 	}
 }
 
-// detail explains a condition.
-func detail(e registration.Entry, condition registration.Condition, table map[int]lease.Host) string {
-	run, lastError := e.Guest.Run, ""
+// detail explains the condition. order is that of the hosts for a restart.
+func (g guest) detail(order []string) string {
+	run, lastError := g.Guest.Run, ""
 	if n := len(run.Attempts); n > 0 && run.Attempts[n-1].Error != "" {
 		lastError = fmt.Sprintf(" (on %s: %s)", run.Attempts[n-1].Host, run.Attempts[n-1].Error)
 	}
-	switch condition {
+	switch g.condition {
 	case registration.Waiting:
-		host, _ := run.Host.In(table)
+		host, _ := run.Host.In(g.table)
 		return fmt.Sprintf("%s has stopped renewing its leases, which expire in about %s", run.Host.Name, time.Duration(host.FreeIn)*time.Second)
 	case registration.Due:
-		if order := Order(e, table); len(order) > 0 {
-			return "the hosts try in this order: " + strings.Join(order, ", ") + lastError
+		if len(order) > 0 {
+			return "after any higher priorities, the hosts try in this order: " + strings.Join(order, ", ") + lastError
 		}
 		return "none of its allowed hosts is live"
 	case registration.Failed:
-		return fmt.Sprintf("it has failed after %d restarts%s; correct the cause, then run 'virtlvm guest start %s'", len(run.Attempts), lastError, e.Name)
+		return fmt.Sprintf("it has failed after %d restarts%s; correct the cause, then run 'virtlvm guest start %s'", len(run.Attempts), lastError, g.Name)
 	case registration.Unsafe:
-		return fmt.Sprintf("%s had no watchdog and may still be writing; power it off, then run 'virtlvm guest start %s'", run.Host.Name, e.Name)
+		return fmt.Sprintf("%s had no watchdog and may still be writing; power it off, then run 'virtlvm guest start %s'", run.Host.Name, g.Name)
 	case registration.Protected:
 		if !run.Host.Watchdog {
 			return run.Host.Name + " has no watchdog, so only a crash of QEMU or a reboot is covered"

@@ -3,6 +3,7 @@
 package placement
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -13,8 +14,10 @@ import (
 	"strings"
 
 	"virtlvm/internal/api"
+	"virtlvm/internal/base/view"
 	"virtlvm/internal/libvirt/domain"
 	"virtlvm/internal/libvirt/gueststate"
+	"virtlvm/internal/libvirt/platform"
 	"virtlvm/internal/libvirt/prereq"
 )
 
@@ -23,6 +26,8 @@ type Guest struct {
 	Name string `json:"name"`
 	// Definition is its <domain> document. Without one, each host evaluates its own definition.
 	Definition []byte `json:"definition,omitempty"`
+	// CPU replaces the definition's CPU for a running guest; see Local.Live.
+	CPU *string `json:"cpu,omitempty"`
 }
 
 // Fit is a host's verdict on a guest.
@@ -59,13 +64,15 @@ func (f Fit) Against(promised int64) string {
 type Local struct {
 	Name          string
 	Host          prereq.Host
+	Hypervisor    Hypervisor
 	Mark          MarkFile
 	DefinitionDir string // libvirt's, with GUEST.xml
 }
 
-// Evaluate returns one Fit per guest. It changes nothing and contacts no other host. It may call libvirt's network,
-// storage and secret drivers, so it must not run in a hook.
+// Evaluate returns one Fit per guest. It changes nothing and contacts no other host. It calls libvirt,
+// so it must not run in a hook.
 func (l Local) Evaluate(ctx context.Context, guests ...Guest) []Fit {
+	ctx = view.Ensure(ctx)
 	var general []string
 	switch mark, err := l.Mark.Read(); {
 	case err != nil:
@@ -73,31 +80,33 @@ func (l Local) Evaluate(ctx context.Context, guests ...Guest) []Fit {
 	case !mark.Drained.IsZero():
 		general = append(general, fmt.Sprintf("it is drained; see 'virtlvm host restore %s'", l.Name))
 	}
-	normal, huge, err := availableMemory(l.Host.Resolver.Root + "/proc/meminfo")
+	memory, err := l.Memory()
 	if err != nil {
 		general = append(general, err.Error())
 	}
-	starter := &prereq.Starter{Host: l.Host}
+	starter, lacks := &prereq.Starter{Host: l.Host}, l.hardwareCheck(ctx)
 	fits := make([]Fit, len(guests))
 	for i, g := range guests {
 		f := &fits[i]
 		text, dom, err := l.definition(g)
 		if err == nil {
-			f.Memory, f.Huge, err = requiredMemory(text)
+			f.Memory, f.Huge, err = RequiredMemory(text)
 		}
 		if err != nil {
 			f.Problems = []string{err.Error()}
 			continue
 		}
-		f.UUID, f.Free, f.Problems = dom.UUID, normal, general
+		f.UUID, f.Free, f.Problems = dom.UUID, memory.Free, general
 		if f.Huge {
-			f.Free = huge
+			f.Free = memory.FreeHuge
 		}
 		for _, state := range gueststate.Locations(dom, l.Host.Resolver) {
 			f.Stateful = f.Stateful || !state.Implicit
 		}
 		if len(general) == 0 {
-			f.Problems = starter.Problems(ctx, dom, text)
+			needs := platform.NeedsOf(text)
+			needs.CPU = *cmp.Or(g.CPU, &needs.CPU)
+			f.Problems = append(starter.Problems(ctx, dom, text), lacks(needs)...)
 		}
 		if _, here, err := l.definition(Guest{Name: g.Name}); len(g.Definition) > 0 && err == nil && here.UUID != dom.UUID {
 			f.Problems = append(slices.Clip(f.Problems), "another guest has that name there; rename one of them with 'virsh domrename'")

@@ -8,12 +8,19 @@ import (
 	"strings"
 )
 
-// availableMemory returns the bytes of normal memory and of default-size huge pages that a new guest can use; see
-// proc_meminfo(5).
-func availableMemory(meminfo string) (normal, huge int64, err error) {
-	text, err := os.ReadFile(meminfo)
+// Memory is that of a host, in bytes. Free and FreeHuge are what a new guest can use of normal memory and of huge pages of
+// the default size.
+type Memory struct {
+	Total    int64 `json:"total"`
+	Free     int64 `json:"free"`
+	FreeHuge int64 `json:"free_huge"`
+}
+
+// Memory reads proc_meminfo(5).
+func (l Local) Memory() (Memory, error) {
+	text, err := os.ReadFile(l.Host.Resolver.Root + "/proc/meminfo")
 	if err != nil {
-		return 0, 0, fmt.Errorf("cannot determine the available memory: %w", err)
+		return Memory{}, fmt.Errorf("cannot determine the available memory: %w", err)
 	}
 	values := map[string]int64{}
 	for line := range strings.Lines(string(text)) {
@@ -23,12 +30,15 @@ func availableMemory(meminfo string) (normal, huge int64, err error) {
 			values[name] = n
 		}
 	}
-	return values["MemAvailable:"] << 10, (values["HugePages_Free:"] - values["HugePages_Rsvd:"]) * values["Hugepagesize:"] << 10, nil
+	return Memory{
+		Total: values["MemTotal:"] << 10, Free: values["MemAvailable:"] << 10,
+		FreeHuge: (values["HugePages_Free:"] - values["HugePages_Rsvd:"]) * values["Hugepagesize:"] << 10,
+	}, nil
 }
 
-// requiredMemory returns the bytes that a guest has at boot, and whether they are huge pages of the default size. It
+// RequiredMemory returns the bytes that a guest has at boot, and whether they are huge pages of the default size. It
 // returns 0 for pages of an explicit size, which meminfo may not count.
-func requiredMemory(definition []byte) (size int64, huge bool, err error) {
+func RequiredMemory(definition []byte) (size int64, huge bool, err error) {
 	var doc struct {
 		Memory struct {
 			Unit  string `xml:"unit,attr"`

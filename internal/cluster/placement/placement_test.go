@@ -33,7 +33,7 @@ func TestRequiredMemory(t *testing.T) {
 		"<memory unit='MB'>2</memory>":    2e6,
 		"<memory unit='G'> 2 </memory>":   2 << 30,
 	} {
-		got, _, err := requiredMemory([]byte("<domain>" + element + "</domain>"))
+		got, _, err := RequiredMemory([]byte("<domain>" + element + "</domain>"))
 		require.NoError(t, err)
 		assert.Equal(t, want, got, element)
 	}
@@ -55,12 +55,12 @@ func (p freeMemory) Call(_ context.Context, host, _ string, _, out any) error {
 
 func TestChoose(t *testing.T) {
 	s := Local{}.Survey(t.Context(), freeMemory{"a": 4, "b": 5}, []string{"a", "b", "old", "silent"}, Guest{}, Guest{})
-	assert.Equal(t, "b", s.Choose(0, nil).Host)
-	assert.Equal(t, "a", s.Choose(0, []string{"a", "old"}).Host)
+	assert.Equal(t, "b", s.Choose(0, Rules{}).Host)
+	assert.Equal(t, "a", s.Choose(0, Rules{Allowed: []string{"a", "old"}}).Host)
 	s.Promise(0, "b")
-	assert.Equal(t, "a", s.Choose(1, nil).Host)
+	assert.Equal(t, "a", s.Choose(1, Rules{}).Host)
 	s.Promise(0, "a")
-	none := s.Choose(1, nil)
+	none := s.Choose(1, Rules{})
 	assert.Empty(t, none.Host)
 	assert.Regexp(t, `^a \(not enough memory.*b \(not enough memory.*old \(.*too old.*silent \(.*unknown: timed out\)$`, none.String())
 }

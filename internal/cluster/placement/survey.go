@@ -3,6 +3,7 @@ package placement
 import (
 	"context"
 	"fmt"
+	"math"
 	"slices"
 	"strings"
 	"sync"
@@ -88,24 +89,41 @@ func (c Choice) String() string {
 	return strings.Join(all, ", ")
 }
 
-// Choose selects, for the guest with the given index, the fit host with the most available memory. If allowed is not
-// nil, only those hosts qualify.
-func (s Survey) Choose(guest int, allowed []string) (choice Choice) {
-	best, most := -1, int64(-1)
+// Reason is the verdict on the chosen host, or on all hosts if none fits.
+func (c Choice) Reason() string {
+	for _, v := range c.Hosts {
+		if v.Host == c.Host {
+			return v.Reason
+		}
+	}
+	return "no destination: " + c.String()
+}
+
+// Choose selects, for the guest with the given index, the fit host with the fewest members of its group, and among those
+// the one with the most available memory.
+func (s Survey) Choose(guest int, rules Rules) (choice Choice) {
+	best, fewest, most := -1, math.MaxInt, int64(-1)
 	for i, c := range s {
 		fit := c.Fits[guest]
 		free := fit.Free - c.promised[fit.Huge]
 		v := api.HostVerdict{Host: c.Host, Reason: fit.Against(c.promised[fit.Huge])}
 		switch {
-		case allowed != nil && !slices.Contains(allowed, c.Host):
+		case !rules.Allows(c.Host):
 			v.Reason = "it is not one of the guest's allowed hosts"
 		case v.Reason == "":
 			v.Fit, v.Reason = true, api.FormatSize(free)+" of memory available"
 			if c.Outdated { // the caller has cleared its problem
 				v.Reason = "it was named explicitly, but its virtlvm is too old to be evaluated"
 			}
-			if free > most {
-				best, most = i, free
+			others := rules.Beside(c.Host)
+			if len(others) > 0 {
+				v.Reason += fmt.Sprintf(", but it has %s of keep-apart group %s", strings.Join(others, " and "), rules.Group)
+			}
+			if c.Host == rules.Preferred {
+				free = math.MaxInt64
+			}
+			if len(others) < fewest || len(others) == fewest && free > most {
+				best, fewest, most = i, len(others), free
 			}
 		}
 		choice.Hosts = append(choice.Hosts, v)

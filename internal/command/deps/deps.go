@@ -12,6 +12,7 @@ import (
 	"virtlvm/internal/base/model"
 	"virtlvm/internal/base/run"
 	"virtlvm/internal/cluster/lookup"
+	"virtlvm/internal/cluster/placement"
 	"virtlvm/internal/cluster/record"
 	"virtlvm/internal/command"
 	"virtlvm/internal/command/job"
@@ -22,7 +23,6 @@ import (
 	"virtlvm/internal/engine/activation"
 	"virtlvm/internal/engine/migration"
 	"virtlvm/internal/libvirt/domain"
-	"virtlvm/internal/libvirt/platform"
 	"virtlvm/internal/libvirt/prereq"
 	"virtlvm/internal/libvirt/rpc"
 	"virtlvm/internal/san/lease"
@@ -87,8 +87,7 @@ type Jobs interface {
 // Virt is the libvirt RPC client. libvirt may be slow or down.
 type Virt interface {
 	prereq.Libvirt
-	Platform(ctx context.Context) (platform.Host, error)
-	BaselineCPU(ctx context.Context, domainType string, cpus []string) (string, error)
+	placement.Hypervisor
 	Addresses(ctx context.Context, uuid string) ([]api.GuestAddress, error)
 	Define(ctx context.Context, xml string) error
 	Active(ctx context.Context, uuid string) (bool, error)

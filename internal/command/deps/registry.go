@@ -2,9 +2,11 @@ package deps
 
 import (
 	"context"
+	"sync"
 
 	"virtlvm/internal/base/model"
 	"virtlvm/internal/cluster/lookup"
+	"virtlvm/internal/cluster/placement"
 	"virtlvm/internal/cluster/record/registration"
 	"virtlvm/internal/command/definition"
 	"virtlvm/internal/engine/activation"
@@ -16,6 +18,8 @@ type Registry interface {
 	lookup.Registry
 	definition.Registry
 	Change(ctx context.Context, uuid string, change func(*registration.Guest) error) error
+	Entries() []registration.Entry
+	Members(context.Context) placement.Groups
 	SetStopped(ctx context.Context, uuid string) error
 	Resolve(ctx context.Context, uuid, host string) error
 	Register(ctx context.Context, w activation.Work, uuid, name, vg string) (note string, err error)
@@ -39,10 +43,17 @@ func (d Deps) Registered(guest string) bool {
 	return registered
 }
 
-// AllowedHosts returns the hosts to which a guest is restricted, or nil.
-func (d Deps) AllowedHosts(uuid string) []string {
-	if e, _ := d.Registry.Lookup(uuid); e.Guest != nil && e.Guest.HA != nil {
-		return e.Guest.HA.Hosts
+// Rules returns what the policy of a guest says about its host. groups is called only for a member of a group.
+func (d Deps) Rules(uuid string, groups func() placement.Groups) placement.Rules {
+	e, _ := d.Registry.Lookup(uuid)
+	r := placement.Rules{Allowed: e.Policy().Hosts, Guest: e.Name, Group: e.Policy().Apart}
+	if r.Group != "" {
+		r.Groups = groups()
 	}
-	return nil
+	return r
+}
+
+// Members returns a function that reads the hosts of the keep-apart groups when they are first needed.
+func (d Deps) Members(ctx context.Context) func() placement.Groups {
+	return sync.OnceValue(func() placement.Groups { return d.Registry.Members(ctx) })
 }

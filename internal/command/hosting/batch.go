@@ -1,7 +1,6 @@
 package hosting
 
 import (
-	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -13,33 +12,47 @@ import (
 
 	"virtlvm/internal/api"
 	"virtlvm/internal/base/model"
-	"virtlvm/internal/cluster/placement"
 	"virtlvm/internal/command"
 	"virtlvm/internal/command/deps"
 )
 
-// batch is what a drain and a restore share. It migrates each guest with a guest.migrate command of its own, which
-// survives failures as any other. An idempotency key ties that command to the batch, so it is submitted only once.
+// batch applies an action to several guests, each with a command of its own, which survives failures as any other. An
+// idempotency key ties that command to the batch, so it is submitted only once.
 type batch struct {
 	cluster
-	// record updates the mark before the first migration. It must be repeatable.
-	record func(*placement.Mark, batchPlan, time.Time)
-	// refused maps the keys of migrations that were not accepted to the reason. A restarted daemon tries them again.
+	action
+	// prepare, if set, precedes each round of submissions. It must be repeatable.
+	prepare func(context.Context, command.Command, batchPlan) error
+	// refused maps the keys of commands that were not accepted to the reason. A restarted daemon tries them again.
 	refused *sync.Map
 }
 
-func newBatch(c cluster, record func(*placement.Mark, batchPlan, time.Time)) batch {
-	return batch{c, record, &sync.Map{}}
+// action is what a batch does with each guest.
+type action struct {
+	noun, verb, ongoing, past string
+	request                   func(batchPlan, move) api.CommandRequest
+	// retries reports whether a failure is followed by a second attempt. Unless together is set, those run one at a time.
+	retries  func(batchPlan) bool
+	together bool
+}
+
+func request(kind, executor string, args any) api.CommandRequest {
+	doc, _ := json.Marshal(args) // plain data
+	return api.CommandRequest{Kind: kind, Args: doc, Executor: executor}
 }
 
 type batchPlan struct {
 	Host         string `json:"host"`
 	Parallel     int    `json:"parallel"`
 	AutoConverge bool   `json:"auto_converge,omitempty"`
-	Moves        []move `json:"moves"`
+	Moves        []move `json:"moves"` // sorted by stage
+	// Timeout and Force are those of api.ShutdownArgs.
+	Timeout int64    `json:"timeout,omitempty"`
+	Force   bool     `json:"force,omitempty"`
+	Notes   []string `json:"notes,omitempty"`
 }
 
-// move is one guest of a batch. Without a destination it stays, for the stated reason.
+// move is one guest of a batch. Unless it has a destination or stops, it stays as it is, for the stated reason.
 type move struct {
 	api.PlannedGuest
 	UUID       string `json:"uuid"`
@@ -48,47 +61,28 @@ type move struct {
 	// Temporary: a drain creates the definition on the destination, and a restore removes it again.
 	Temporary bool `json:"temporary,omitempty"`
 	Undefine  bool `json:"undefine,omitempty"`
+	Stops     bool `json:"stops,omitempty"`
+	// A stage begins when those before it have ended, and the Delay in seconds after each of their guests has passed.
+	Stage int   `json:"stage,omitempty"`
+	Delay int64 `json:"delay,omitempty"`
 
 	again bool // the second attempt
 }
 
-func (k batch) newPlan(host string, parallel int, autoConverge bool) (batchPlan, error) {
-	const most = 64
-	switch {
-	case host != k.Host:
-		return batchPlan{}, deps.BadRequest("the command for host %q cannot run on %s; omit --host", host, k.Host)
-	case parallel < 0 || parallel > most:
-		return batchPlan{}, deps.BadRequest("invalid number of parallel migrations %d; specify 1 to %d", parallel, most)
-	}
-	return batchPlan{Host: host, Parallel: cmp.Or(parallel, api.DefaultParallelMigrations), AutoConverge: autoConverge}, nil
+func (m move) planned() bool { return m.To != "" || m.Stops }
+
+func (p batchPlan) warnings() string {
+	return strings.Join(append([]string{""}, p.Notes...), "; warning: ")
 }
 
-func placeOn(host string) (string, error) {
-	if err := api.CheckHostName(host); err != nil {
-		return "", deps.BadRequest("%v", err)
-	}
-	return host, nil
-}
-
-// plan has the host as its target, so that drains and restores exclude each other.
+// plan has the host as its target, so that its batches exclude each other.
 func (p batchPlan) plan() (command.Plan, error) {
 	rec, err := deps.EncodePlan(p)
-	plan := command.Plan{Targets: []command.Target{deps.GuestTarget("host "+p.Host, p.Host)}, Record: rec, Backend: true, Once: true}
+	plan := command.Plan{Targets: []command.Target{deps.GuestTarget("host "+p.Host, p.Host)}, Record: rec, Backend: true, Once: true, Notes: p.Notes}
 	for _, m := range p.Moves {
 		plan.Guests = append(plan.Guests, m.PlannedGuest)
 	}
 	return plan, err
-}
-
-func (p batchPlan) request(m move) api.CommandRequest {
-	args, _ := json.Marshal(api.MigrateArgs{Guest: m.Guest, To: m.To, Persistent: m.Persistent, UndefineSource: m.Undefine, AutoConverge: p.AutoConverge})
-	return api.CommandRequest{Kind: api.KindGuestMigrate, Args: args, Executor: m.From}
-}
-
-// preview returns why a migration would be refused.
-func (k batch) preview(ctx context.Context, p batchPlan, m move) error {
-	_, err := k.Commands().Preview(ctx, p.request(m))
-	return err
 }
 
 // inParallel calls do with 0 to n-1, a few at a time.
@@ -105,20 +99,6 @@ func inParallel(n int, do func(i int)) {
 	all.Wait()
 }
 
-func (k batch) updateMark(change func(*placement.Mark)) error {
-	file := k.Placement().Mark
-	mark, err := file.Read()
-	if err != nil {
-		return err
-	}
-	change(&mark)
-	return file.Write(mark)
-}
-
-func (k batch) writeMark(p batchPlan) error {
-	return k.updateMark(func(m *placement.Mark) { k.record(m, p, k.Now()) })
-}
-
 func keyOf(c command.Command, m move) string {
 	if m.again {
 		return "command " + c.Key + " " + m.UUID + " again"
@@ -126,12 +106,11 @@ func keyOf(c command.Command, m move) string {
 	return "command " + c.Key + " " + m.UUID
 }
 
-// attempt returns the current attempt at a move and its command, if that has been submitted. Parallel migrations can
-// fail merely because they overload a host, so a failed one is tried once more, alone.
+// attempt returns the current attempt at a move and its command, if that has been submitted.
 func (k batch) attempt(ctx context.Context, c command.Command, p batchPlan, m move) (_ move, child api.Command, found bool, err error) {
 	child, found, err = k.Commands().Submitted(ctx, keyOf(c, m))
 	failed := found && model.CommandState(child.State).Final() && child.Error != "" && child.Cancelled == ""
-	if !failed || p.Parallel == 1 || len(p.Moves) == 1 {
+	if !failed || !k.retries(p) {
 		return m, child, found, err
 	}
 	retry := m
@@ -145,7 +124,8 @@ func (k batch) attempt(ctx context.Context, c command.Command, p batchPlan, m mo
 
 // tally sorts the moves of a batch by their state.
 type tally struct {
-	waiting  []move
+	waiting  []move // of the current stage
+	later    int    // number of those that wait for their stage
 	active   []api.Command
 	moved    []move
 	failed   map[string]string // reasons by guest name
@@ -154,9 +134,12 @@ type tally struct {
 
 func (k batch) tally(ctx context.Context, c command.Command, p batchPlan) (tally, error) {
 	t := tally{failed: map[string]string{}}
-	var migrating, staying []string
-	for _, m := range p.Moves {
-		if m.To == "" {
+	var ongoing, staying []string
+	var pause time.Duration
+	held := false
+	for i, m := range p.Moves {
+		held = held || i > 0 && m.Stage != p.Moves[i-1].Stage && (len(t.waiting)+len(t.active) > 0 || pause > 0)
+		if !m.planned() {
 			t.failed[m.Guest], staying = m.Reason, append(staying, m.Guest)
 			continue
 		}
@@ -170,24 +153,31 @@ func (k batch) tally(ctx context.Context, c command.Command, p batchPlan) (tally
 		case !found && refused:
 			t.failed[m.Guest] = fmt.Sprint(refusal)
 		case !found && c.Cancelled != "":
-			t.failed[m.Guest] = "its migration had not started"
+			t.failed[m.Guest] = "its " + k.noun + " had not started"
+		case !found && held:
+			t.later, done = t.later+1, 0
 		case !found:
 			t.waiting, done = append(t.waiting, m), 0
 		case child.State == string(model.StateReconcileSkip):
 			t.failed[m.Guest] = fmt.Sprintf("the result is unknown; see 'virtlvm command show %d'", child.ID)
 		case !model.CommandState(child.State).Final():
-			t.active, migrating, done = append(t.active, child), append(migrating, m.Guest), 0
+			t.active, ongoing, done = append(t.active, child), append(ongoing, m.Guest), 0
 			if sample := child.Progress; sample != nil && sample.Total > 0 {
 				done = int64(float64(m.Memory) * float64(sample.Done) / float64(sample.Total))
 			}
 		case child.Error != "":
 			t.failed[m.Guest] = child.Error
 		default:
-			t.moved = append(t.moved, m)
+			if t.moved = append(t.moved, m); m.Delay > 0 {
+				pause = max(pause, time.Duration(m.Delay)*time.Second-k.Now().Sub(child.Finished))
+			}
 		}
 		t.progress.Done += done
 	}
-	t.progress.Phase = fmt.Sprintf("%d of %d guests migrated%s%s", len(t.moved), len(p.Moves), list(", migrating ", migrating), list(", cannot move ", staying))
+	t.progress.Phase = fmt.Sprintf("%d of %d guests %s%s%s", len(t.moved), len(p.Moves), k.past, list(", "+k.ongoing+" ", ongoing), list(", cannot "+k.verb+" ", staying))
+	if pause > 0 && len(t.active) == 0 {
+		t.progress.Phase += ", waiting before the next priority"
+	}
 	return t, nil
 }
 
@@ -198,13 +188,18 @@ func list(prefix string, items []string) string {
 	return prefix + strings.Join(items, ", ")
 }
 
-// Start implements deps.Command. Tend submits the migrations.
-func (k batch) Start(_ context.Context, _ command.Command, p batchPlan) error { return k.writeMark(p) }
+// Start implements deps.Command. Tend submits the commands.
+func (k batch) Start(ctx context.Context, c command.Command, p batchPlan) error {
+	if k.prepare == nil {
+		return nil
+	}
+	return k.prepare(ctx, c, p)
+}
 
 // Status implements deps.Command.
 func (k batch) Status(ctx context.Context, c command.Command, p batchPlan) (command.Status, error) {
 	t, err := k.tally(ctx, c, p)
-	if len(t.waiting)+len(t.active) == 0 {
+	if len(t.waiting)+len(t.active)+t.later == 0 {
 		return command.Status{Where: command.Ended}, err
 	}
 	return command.Status{Where: command.Running, Progress: t.progress}, err
@@ -220,7 +215,7 @@ func (k batch) Tend(ctx context.Context, c command.Command, _ command.Status) er
 		return k.Cancel(ctx, c)
 	}
 	t, err := k.tally(ctx, c, p)
-	next, places := slices.DeleteFunc(slices.Clone(t.waiting), func(m move) bool { return m.again }), p.Parallel
+	next, places := slices.DeleteFunc(slices.Clone(t.waiting), func(m move) bool { return m.again && !k.together }), p.Parallel
 	if len(next) == 0 {
 		next, places = t.waiting, 1
 	}
@@ -228,9 +223,9 @@ func (k batch) Tend(ctx context.Context, c command.Command, _ command.Status) er
 	if err != nil || n <= 0 {
 		return err
 	}
-	unmarked := k.writeMark(p) // the daemon may have been killed before Start
+	unprepared := k.Start(ctx, c, p) // the daemon may have been killed before Start
 	inParallel(n, func(i int) {
-		m, err := next[i], unmarked
+		m, err := next[i], unprepared
 		if err == nil {
 			err = k.submit(ctx, c, p, m)
 		}
@@ -242,11 +237,11 @@ func (k batch) Tend(ctx context.Context, c command.Command, _ command.Status) er
 }
 
 func (k batch) submit(ctx context.Context, c command.Command, p batchPlan, m move) error {
+	req := k.request(p, m)
 	var hello api.Hello
-	if m.To != k.Host && k.Peers.Call(ctx, m.To, api.RoutePeerHello, struct{}{}, &hello) == nil && hello.Drained {
+	if req.Kind == api.KindGuestMigrate && m.To != k.Host && k.Peers.Call(ctx, m.To, api.RoutePeerHello, struct{}{}, &hello) == nil && hello.Drained {
 		return fmt.Errorf("its destination %s has been drained meanwhile", m.To)
 	}
-	req := p.request(m)
 	req.IdempotencyKey = keyOf(c, m)
 	_, err := k.Commands().Request(ctx, req, fmt.Sprintf("%s, %s %d", c.Cause, c.Kind, c.ID))
 	return err
@@ -280,17 +275,6 @@ func (k batch) forget(c command.Command, p batchPlan) {
 	}
 }
 
-// Result implements deps.Command.
-func (batch) Result(_ context.Context, _ command.Command, p batchPlan) any {
-	r := api.HostResult{Host: p.Host, Guests: []api.MigratedGuest{}}
-	for _, m := range p.Moves {
-		if m.To != "" {
-			r.Guests = append(r.Guests, api.MigratedGuest{Guest: m.Guest, From: m.From, To: m.To})
-		}
-	}
-	return r
-}
-
 // whereNow finds the host of each guest of a batch whose executor has failed; it is "" for a guest that runs nowhere.
 func (k batch) whereNow(ctx context.Context, c command.Command) (moves []move, hosts []string, err error) {
 	var p batchPlan
@@ -311,4 +295,19 @@ func (k batch) whereNow(ctx context.Context, c command.Command) (moves []move, h
 		}
 	}
 	return p.Moves, hosts, nil
+}
+
+// investigate judges a batch whose executor has failed by the host of each guest.
+func (k batch) investigate(ctx context.Context, c command.Command, reached func(m move, host string) bool) (command.Verdict, error) {
+	moves, hosts, err := k.whereNow(ctx, c)
+	var left []string
+	for i, m := range moves {
+		if !reached(m, hosts[i]) {
+			left = append(left, m.Guest)
+		}
+	}
+	if len(left) > 0 {
+		return deps.NotDone("%s failed before these guests were %s: %s; repeat the command", c.Executor, k.past, strings.Join(left, ", ")), err
+	}
+	return deps.Done("all guests were %s before %s failed", k.past, c.Executor), err
 }

@@ -1,23 +1,19 @@
 package hosting
 
 import (
-	"bytes"
 	"cmp"
 	"context"
-	"encoding/xml"
-	"errors"
 	"fmt"
 	"maps"
-	"path/filepath"
 	"slices"
 	"strings"
+	"sync"
 	"time"
 
 	"virtlvm/internal/api"
 	"virtlvm/internal/cluster/placement"
 	"virtlvm/internal/command"
 	"virtlvm/internal/command/deps"
-	"virtlvm/internal/libvirt/domain"
 	"virtlvm/internal/libvirt/running"
 )
 
@@ -54,13 +50,14 @@ func (k drain) Plan(ctx context.Context, a api.DrainArgs) (command.Plan, error) 
 	var asked []placement.Guest
 	for _, name := range slices.Sorted(maps.Keys(running)) {
 		c := &candidate{move: move{PlannedGuest: api.PlannedGuest{Guest: name, From: k.Host}, UUID: running[name]}, index: len(asked)}
-		definition, err := k.examine(c)
+		live, err := k.examine(ctx, k.Host, name)
 		if err != nil {
 			c.Reason = deps.OneLine(err.Error())
 			p.Moves = append(p.Moves, c.move)
 			continue
 		}
-		candidates, asked = append(candidates, c), append(asked, placement.Guest{Name: name, Definition: definition})
+		c.Persistent = live.Persistent
+		candidates, asked = append(candidates, c), append(asked, live.Guest)
 	}
 	k.assign(ctx, p, k.Placement().Survey(ctx, k.Peers, hosts, asked...), candidates, a.To != "")
 	for _, c := range candidates {
@@ -90,52 +87,8 @@ func (k drain) runningHere() (map[string]string, error) {
 // candidate is a guest that needs a destination.
 type candidate struct {
 	move
-	index    int // in the survey
-	allowed  []string
+	index    int    // in the survey
 	accepted string // the last destination for which the migration was planned successfully
-}
-
-// examine returns the live definition of a guest, or why no host could receive it.
-func (k drain) examine(c *candidate) ([]byte, error) {
-	g, err := k.Local().Running(c.Guest)
-	if err != nil {
-		return nil, err
-	}
-	dom, err := domain.ParseStatus(g.XML)
-	if err != nil {
-		return nil, err
-	}
-	if len(dom.MigrationBlockers) > 0 {
-		return nil, errors.New(strings.Join(dom.MigrationBlockers, "; "))
-	}
-	if n, _ := domain.CountSnapshots(filepath.Join(k.Dirs.Metadata, "snapshot"), c.Guest); n > 0 {
-		return nil, errors.New("libvirt does not migrate a guest with its own snapshots; see 'virsh snapshot-delete'")
-	}
-	defined, err := k.Local().Defined(c.Guest)
-	if err != nil {
-		return nil, err
-	}
-	c.Persistent = defined != nil
-	c.allowed = k.AllowedHosts(c.UUID)
-	return liveDefinition(g.XML)
-}
-
-// liveDefinition returns the <domain> element of a status document.
-func liveDefinition(status []byte) ([]byte, error) {
-	for d, depth := xml.NewDecoder(bytes.NewReader(status)), 0; ; {
-		begin := d.InputOffset()
-		token, err := d.Token()
-		if e, ok := token.(xml.StartElement); ok {
-			if depth++; depth > 1 {
-				if err = d.Skip(); e.Name.Local == "domain" {
-					return status[begin:d.InputOffset()], err
-				}
-			}
-		}
-		if err != nil {
-			return nil, fmt.Errorf("cannot read its status file: %w", err)
-		}
-	}
 }
 
 // assign chooses destinations, for the largest guest first, and has guest.migrate check them. A refusal rules out
@@ -149,11 +102,13 @@ func (k drain) assign(ctx context.Context, p batchPlan, survey placement.Survey,
 		}
 	}
 	slices.SortStableFunc(all, func(a, b *candidate) int { return cmp.Compare(b.Memory, a.Memory) })
+	members := k.Members(ctx)
 	for {
 		survey.Reset()
+		groups := sync.OnceValue(func() placement.Groups { return members().Clone() })
 		var unchecked []*candidate
 		for _, c := range all {
-			if c.choose(survey); c.To != "" && c.To != c.accepted {
+			if c.choose(survey, c.index, k.Rules(c.UUID, groups)); c.To != "" && c.To != c.accepted {
 				unchecked = append(unchecked, c)
 			}
 		}
@@ -175,15 +130,12 @@ func (k drain) assign(ctx context.Context, p batchPlan, survey placement.Survey,
 	}
 }
 
-func (c *candidate) choose(survey placement.Survey) {
-	choice := survey.Choose(c.index, c.allowed)
-	survey.Promise(c.index, choice.Host)
-	c.To, c.Hosts, c.Reason = choice.Host, choice.Hosts, "no destination: "+choice.String()
-	for _, v := range choice.Hosts {
-		if v.Host == c.To {
-			c.Reason = v.Reason
-		}
-	}
+// choose selects the destination of the guest with an index in the survey.
+func (m *move) choose(survey placement.Survey, index int, rules placement.Rules) {
+	choice := survey.Choose(index, rules)
+	survey.Promise(index, choice.Host)
+	rules.Put(choice.Host)
+	m.To, m.Hosts, m.Reason = choice.Host, choice.Hosts, choice.Reason()
 }
 
 // recordDrain keeps the guests of an earlier drain, so that a restore brings back all of them.
@@ -210,16 +162,13 @@ func (k drain) Finish(ctx context.Context, c command.Command, p batchPlan, _ com
 		return command.Verdict{}, err
 	}
 	k.forget(c, p)
-	if err := k.writeMark(p); err != nil {
+	if err := k.Start(ctx, c, p); err != nil {
 		return deps.NotDone("cannot drain %s: %v", p.Host, err), nil
 	}
 	for name := range running {
 		t.failed[name] = cmp.Or(t.failed[name], "it started or arrived during the drain")
 	}
-	var moved []string
-	for _, m := range t.moved {
-		moved = append(moved, m.Guest+" to "+m.To)
-	}
+	moved := t.destinations()
 	if len(t.failed) > 0 {
 		return deps.NotDone("%s is out of placement, but these guests were not migrated: %s%s; stop them, or correct the cause and repeat the command, or undo it with 'virtlvm host restore %[1]s'",
 			p.Host, t.failures(), list("; migrated ", moved)), nil
@@ -239,6 +188,13 @@ func (k drain) savedNote() string {
 	return list("; warning: these guests are saved here, and can resume only after 'virtlvm host restore': ", names)
 }
 
+func (t tally) destinations() (all []string) {
+	for _, m := range t.moved {
+		all = append(all, m.Guest+" to "+m.To)
+	}
+	return all
+}
+
 func (t tally) failures() string {
 	var all []string
 	for _, name := range slices.Sorted(maps.Keys(t.failed)) {
@@ -249,15 +205,5 @@ func (t tally) failures() string {
 
 // Investigate implements deps.Command.
 func (k drain) Investigate(ctx context.Context, c command.Command) (command.Verdict, error) {
-	moves, hosts, err := k.whereNow(ctx, c)
-	var left []string
-	for i, m := range moves {
-		if m.To == "" || hosts[i] != m.To {
-			left = append(left, m.Guest)
-		}
-	}
-	if len(left) > 0 {
-		return deps.NotDone("the drain of %s was interrupted; not running on their destinations: %s", c.Executor, strings.Join(left, ", ")), err
-	}
-	return deps.Done("all guests of %s are running on their destinations", c.Executor), err
+	return k.investigate(ctx, c, func(m move, host string) bool { return m.planned() && host == m.To })
 }

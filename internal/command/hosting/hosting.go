@@ -1,5 +1,4 @@
-// Package hosting implements the commands that decide where guests run: guest.start, guest.stop, host.drain and
-// host.restore.
+// Package hosting implements the commands that decide where guests run, for one guest, a host or the whole cluster.
 package hosting
 
 import (
@@ -24,8 +23,12 @@ func Kinds(d deps.Deps) map[string]command.Kind {
 	return map[string]command.Kind{
 		api.KindGuestStart:  deps.Typed(start{c}),
 		api.KindGuestStop:   deps.Typed(stop{c}),
-		api.KindHostDrain:   deps.Typed(drain{newBatch(c, recordDrain)}),
-		api.KindHostRestore: deps.Typed(restore{newBatch(c, recordRestore)}),
+		api.KindHostDrain:   deps.Typed(drain{migrations(c, recordDrain)}),
+		api.KindHostRestore: deps.Typed(restore{migrations(c, recordRestore)}),
+
+		api.KindClusterBalance:  deps.Typed(balance{migrations(c, nil)}),
+		api.KindClusterShutdown: deps.Typed(newShutdown(c)),
+		api.KindClusterStart:    deps.Typed(newStartup(c)),
 	}
 }
 

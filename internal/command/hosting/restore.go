@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"os"
-	"path/filepath"
 	"slices"
 	"strings"
 	"time"
@@ -18,8 +17,11 @@ import (
 // restore implements host.restore on the host that returns to service.
 type restore struct{ batch }
 
-// notRunning is the reason of a guest that has stopped since the drain, which is not a failure.
-const notRunning = "it is no longer running"
+// Reasons for which a guest does not return, and which are not failures.
+const (
+	notRunning = "it is no longer running"
+	keptApart  = "it would share the host with its keep-apart group"
+)
 
 // Place implements deps.Command.
 func (restore) Place(_ context.Context, a api.HostRestoreArgs) (string, error) {
@@ -66,9 +68,6 @@ func (k restore) planReturn(ctx context.Context, p batchPlan, g placement.Moved,
 	if m.From, m.To, m.Reason = running[0], k.Host, "it ran here before the drain"; m.From == k.Host {
 		return nil
 	}
-	if allowed := k.AllowedHosts(g.UUID); allowed != nil && !slices.Contains(allowed, k.Host) {
-		return errors.New(k.Host + " is not one of its allowed hosts")
-	}
 	m.Persistent = w.answers[m.From].Defined
 	if m.Undefine = m.Persistent && g.Temporary && g.To == m.From && !k.Registered(g.UUID); m.Undefine && k.preview(ctx, p, *m) == nil {
 		return nil
@@ -77,13 +76,25 @@ func (k restore) planReturn(ctx context.Context, p batchPlan, g placement.Moved,
 	return k.preview(ctx, p, *m)
 }
 
-// checkFit keeps away the guests for which this host lacks memory or anything else, by its definitions of them.
+// checkFit keeps away the guests that their rules exclude from this host, or for which it lacks memory or anything else.
 func (k restore) checkFit(ctx context.Context, moves []move) {
 	var checked []*move
 	var asked []placement.Guest
+	groups := k.Members(ctx)
 	for i, m := range moves {
-		if _, err := os.Stat(filepath.Join(k.Dirs.Definitions, m.Guest+".xml")); err == nil && m.To != "" {
-			checked, asked = append(checked, &moves[i]), append(asked, placement.Guest{Name: m.Guest})
+		switch rules := k.Rules(m.UUID, groups); {
+		case m.To == "":
+		case !rules.Allows(k.Host):
+			moves[i].To, moves[i].Reason = "", k.Host+" is not one of its allowed hosts"
+		case len(rules.Beside(k.Host)) > len(rules.Beside(m.From)):
+			moves[i].To, moves[i].Reason = "", keptApart
+		default:
+			rules.Put(k.Host)
+			live, unknown := k.examine(ctx, m.From, m.Guest) // for an older release, this host's definition must do
+			if _, err := os.Stat(k.Local().Path(m.Guest)); err == nil || unknown == nil {
+				live.Name = m.Guest
+				checked, asked = append(checked, &moves[i]), append(asked, live.Guest)
+			}
 		}
 	}
 	local := k.Placement()
@@ -108,13 +119,14 @@ func (k restore) Finish(ctx context.Context, c command.Command, p batchPlan, _ c
 		return command.Verdict{}, err
 	}
 	k.forget(c, p)
-	var moved, stopped []string
+	var moved []string
+	excused := map[string][]string{}
 	for _, m := range t.moved {
 		moved = append(moved, m.Guest+" from "+m.From)
 	}
 	for _, m := range p.Moves {
-		if m.Reason == notRunning {
-			stopped = append(stopped, m.Guest)
+		if m.Reason == notRunning || m.Reason == keptApart {
+			excused[m.Reason] = append(excused[m.Reason], m.Guest)
 			delete(t.failed, m.Guest)
 		}
 	}
@@ -124,7 +136,7 @@ func (k restore) Finish(ctx context.Context, c command.Command, p batchPlan, _ c
 	}); err != nil {
 		return deps.NotDone("cannot restore %s: %v", p.Host, err), nil
 	}
-	notes := list("; migrated ", moved) + list("; no longer running: ", stopped)
+	notes := list("; migrated ", moved) + list("; no longer running: ", excused[notRunning]) + list("; kept apart from their groups: ", excused[keptApart])
 	if len(t.failed) > 0 {
 		return deps.NotDone("%s is in service, but these guests did not return: %s%s; leave them where they are, or correct the cause and repeat the command", p.Host, t.failures(), notes), nil
 	}
@@ -136,7 +148,7 @@ func (k restore) Investigate(ctx context.Context, c command.Command) (command.Ve
 	moves, hosts, err := k.whereNow(ctx, c)
 	var away []string
 	for i, m := range moves {
-		if hosts[i] != c.Executor && m.Reason != notRunning {
+		if hosts[i] != c.Executor && m.Reason != notRunning && m.Reason != keptApart {
 			away = append(away, m.Guest)
 		}
 	}

@@ -100,11 +100,11 @@ func (k start) choose(ctx context.Context, a api.StartArgs) (p startPlan, err er
 	if p.UUID, err = k.narrow(ctx, a, survey, w, saved); err != nil {
 		return p, err
 	}
-	allowed, err := k.allowed(p.instance)
+	rules, err := k.rules(ctx, p.instance)
 	if err != nil {
 		return p, err
 	}
-	choice := survey.Choose(0, allowed)
+	choice := survey.Choose(0, rules)
 	if p.Host, p.Hosts = choice.Host, choice.Hosts; p.Host == "" {
 		if len(saved) > 0 {
 			return p, deps.Unsupported("cannot resume guest %s on %s; %s", a.Guest, choice, discardAdvice)
@@ -117,16 +117,16 @@ func (k start) choose(ctx context.Context, a api.StartArgs) (p startPlan, err er
 	return p, k.checkStopped(ctx, a.Guest, w)
 }
 
-// allowed returns the guest's allowed hosts. An outdated host reports no UUID, so the local definition supplies it.
-func (k start) allowed(i instance) ([]string, error) {
+// rules returns the guest's placement rules. An outdated host reports no UUID, so the local definition supplies it.
+func (k start) rules(ctx context.Context, i instance) (placement.Rules, error) {
 	if i.UUID == "" {
 		dom, err := k.Local().Defined(i.Guest)
 		if dom == nil {
-			return nil, err
+			return placement.Rules{}, err
 		}
 		i.UUID = dom.UUID
 	}
-	return k.AllowedHosts(i.UUID), nil
+	return k.Rules(i.UUID, k.Members(ctx)), nil
 }
 
 const discardAdvice = "to boot it without its saved memory, add --discard-saved"

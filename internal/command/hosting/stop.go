@@ -49,12 +49,11 @@ func (k stop) Place(ctx context.Context, a api.StopArgs) (string, error) {
 
 // Plan implements deps.Command. Its target excludes no other command, so that a stop is never refused for one.
 func (k stop) Plan(ctx context.Context, a api.StopArgs) (command.Plan, error) {
-	const longest = 24 * 60 * 60
-	switch {
+	switch err := checkShutdownTimeout(a.Timeout); {
 	case a.Guest == "":
 		return command.Plan{}, deps.BadRequest("no guest is specified")
-	case a.Timeout < 0 || a.Timeout > longest:
-		return command.Plan{}, deps.BadRequest("invalid shutdown timeout of %d seconds; specify at most 24 hours", a.Timeout)
+	case err != nil:
+		return command.Plan{}, err
 	case a.Force && a.Timeout != 0:
 		return command.Plan{}, deps.BadRequest("--force stops guest %s immediately; omit --shutdown-timeout", a.Guest)
 	}
@@ -77,6 +76,13 @@ func (k stop) Plan(ctx context.Context, a api.StopArgs) (command.Plan, error) {
 	target.Shared = true
 	rec, err := deps.EncodePlan(p)
 	return command.Plan{Targets: []command.Target{target}, Record: rec, Backend: p.Host != "", Once: true, Guests: []api.PlannedGuest{row}}, err
+}
+
+func checkShutdownTimeout(seconds int64) error {
+	if seconds < 0 || seconds > 24*60*60 {
+		return deps.BadRequest("invalid shutdown timeout of %d seconds; specify at most 24 hours", seconds)
+	}
+	return nil
 }
 
 // find depends on other hosts only if the guest does not run on this one.

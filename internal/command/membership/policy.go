@@ -5,6 +5,7 @@ import (
 	"context"
 	"fmt"
 	"reflect"
+	"regexp"
 	"slices"
 	"strings"
 
@@ -19,7 +20,10 @@ import (
 const (
 	defaultRestarts = 5
 	maxRestarts     = 100
+	maxDelay        = 3600 // seconds
 )
+
+var validGroup = regexp.MustCompile(`^(\w[\w.-]{0,63})?$`)
 
 // enable is ha.enable.
 type enable struct{ base }
@@ -53,6 +57,11 @@ func (k enable) Plan(ctx context.Context, a api.HAArgs) (command.Plan, error) {
 	if err != nil {
 		return command.Plan{}, api.NewError(api.KindOf(err), fmt.Sprintf("cannot enable automatic restart of %s: %v", e.Name, err))
 	}
+	if run := e.Guest.Run; p.Policy.Apart != "" && run.Open {
+		if others := k.Registry.Members(ctx).Beside(p.Policy.Apart, e.Name, run.Host.Name); len(others) > 0 {
+			p.Note += fmt.Sprintf("; warning: it shares %s with %s; separate them with 'virtlvm cluster balance'", run.Host.Name, strings.Join(others, " and "))
+		}
+	}
 	return p.encode()
 }
 
@@ -62,6 +71,12 @@ func (k enable) policy(ctx context.Context, a api.HAArgs, current *registration.
 	p.Priority, p.MaxRestarts = *cmp.Or(a.Priority, &p.Priority), *cmp.Or(a.MaxRestarts, &p.MaxRestarts)
 	if p.MaxRestarts < 1 || p.MaxRestarts > maxRestarts {
 		return nil, deps.BadRequest("invalid number of restarts %d; specify 1 to %d", p.MaxRestarts, maxRestarts)
+	}
+	if p.Apart = *cmp.Or(a.Apart, &p.Apart); !validGroup.MatchString(p.Apart) {
+		return nil, deps.BadRequest("invalid keep-apart group %q; specify one name of up to 64 letters, digits, dots, dashes and underscores", p.Apart)
+	}
+	if p.Delay = *cmp.Or(a.Delay, &p.Delay); p.Delay < 0 || p.Delay > maxDelay {
+		return nil, deps.BadRequest("invalid delay of %d seconds; specify at most one hour", p.Delay)
 	}
 	if a.Hosts == nil {
 		return &p, nil

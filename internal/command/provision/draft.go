@@ -133,7 +133,7 @@ func (k base) checkMemory(ctx context.Context, d *draft, s spec) error {
 		return nil
 	}
 	bare := fmt.Appendf(nil, "<domain type='kvm'><name>%[1]s</name><uuid>%[1]s</uuid><memory unit='b'>%d</memory></domain>", d.UUID, s.memory)
-	if choice := k.Placement().Survey(ctx, k.Peers, d.names, placement.Guest{Name: d.UUID, Definition: bare}).Choose(0, nil); choice.Host == "" {
+	if choice := k.Placement().Survey(ctx, k.Peers, d.names, placement.Guest{Name: d.UUID, Definition: bare}).Choose(0, placement.Rules{}); choice.Host == "" {
 		return deps.Unsupported("cannot start guest %s on %s; specify less memory, or omit --start", s.name, choice)
 	}
 	return nil

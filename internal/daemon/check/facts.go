@@ -5,6 +5,7 @@ import (
 
 	"virtlvm/internal/api"
 	"virtlvm/internal/base/model"
+	"virtlvm/internal/cluster/placement"
 	"virtlvm/internal/engine/status"
 	"virtlvm/internal/libvirt/running"
 	"virtlvm/internal/san/lease"
@@ -56,6 +57,7 @@ type Facts struct {
 	DiskHosts   map[string]Got[map[int]string]     // by VG, of others whose lease volume is active
 	Watchdog    Got[Watchdog]
 	Registered  Registered
+	Ties        placement.Ties
 	Differing   []string // guests whose disks differ between hosts
 	DLM         DLM
 	Paths       Paths

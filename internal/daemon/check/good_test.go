@@ -6,6 +6,7 @@ import (
 
 	"virtlvm/internal/api"
 	"virtlvm/internal/base/model"
+	"virtlvm/internal/cluster/placement"
 	"virtlvm/internal/engine/status"
 	"virtlvm/internal/libvirt/running"
 	"virtlvm/internal/san/lease"
@@ -41,6 +42,7 @@ func good() *Facts {
 	libvirtd := Process{Name: "libvirtd", PID: 300, Start: 6000, Began: boot.Add(time.Minute)}
 	return &Facts{
 		Registered: Registered{Guests: 1},
+		Ties:       placement.Ties{Model: "Nehalem", Compared: []string{"kvm-a"}},
 		Host:       "kvm-a", Now: now, BootAt: boot, Keep: 30 * 24 * time.Hour,
 		LVMVersion: Got[string]{Value: "2.03.33"},
 		LVMConfig: Got[map[string]string]{Value: map[string]string{

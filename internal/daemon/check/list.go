@@ -202,6 +202,11 @@ func All() []Check {
 				"the survivors of a host failure lack the memory, volume groups, networks or secrets for its guests.",
 			"Upgrade the host, run `virtlvm setup` on it, or make room for the guests.", checkRegistered,
 		}, {
+			"guests.hardware", groupGuests, "guests tied to hosts",
+			"WARN: a host lacks the CPU features, machine type, firmware or host devices of a guest, or a guest takes its host's CPU " +
+				"and the hosts' CPUs differ. The result names the common CPU model.",
+			"Give the guest the common CPU model or an older machine type, or restrict it with `virtlvm ha enable --hosts`.", checkTies,
+		}, {
 			"volumes.dm_without_lock", groupVolumes, "active volumes without a lock",
 			"Another host can write to the volume at the same time.",
 			"Stop using the volume and run `lvchange -an VG/LV`, or acquire the lock with `lvchange -aey VG/LV`.", checkDMWithoutLock,

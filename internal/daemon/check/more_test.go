@@ -126,6 +126,7 @@ func moreRows() []row {
 
 		{"guests.block_jobs", "into a shared one", job(model.Actual{Lock: model.ModeSH, Active: true}), f, "guest vm1: the commit job on vda writes to vg_san/vm2 without an exclusive lock (sh)", "--abort"},
 		{"guests.disks_agree", "differing", func(f *Facts) { f.Differing = []string{"kvm-b lacks disk vdb"} }, w, "kvm-b lacks disk vdb", "guest resolve"},
+		{"guests.hardware", "tied", func(f *Facts) { f.Ties.Warnings = []string{"vm1 cannot run on kvm-b"} }, w, "vm1 cannot run on kvm-b", "CPU model is Nehalem"},
 		{"guests.registered", "no room", func(f *Facts) { f.Registered.Warnings = []string{"if kvm-a fails, no host can restart vm1"} }, w, "no host can restart vm1", "free memory"},
 		{"guests.block_jobs", "into one of its own", job(model.Actual{Lock: model.ModeEX, Active: true}), p, "", ""},
 		{"guests.block_jobs", "not known", func(f *Facts) { f.Jobs = []BlockJob{{Guest: "vm1", Disk: "vda", Type: "commit", Err: errBroken}} }, w, "guest vm1: cannot determine the target of the commit job on vda: broken in two lines", ""},

@@ -8,6 +8,7 @@ import (
 	"virtlvm/internal/api"
 	"virtlvm/internal/base/model"
 	"virtlvm/internal/base/run"
+	"virtlvm/internal/cluster/placement"
 	"virtlvm/internal/engine/activation"
 	"virtlvm/internal/engine/status"
 	"virtlvm/internal/libvirt/domain"
@@ -111,6 +112,8 @@ type Sources struct {
 	Spool      func() api.SpoolSummary
 	// Differing describes the guests whose disks differ between hosts. It is optional.
 	Differing func(context.Context) []string
+	// Ties compares the hardware of the hosts. It is optional.
+	Ties func(context.Context) placement.Ties
 	// Registered audits the registered guests. It is optional.
 	Registered func(context.Context) (guests int, warnings []string)
 }

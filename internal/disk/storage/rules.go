@@ -141,7 +141,7 @@ func usedAs(parts ...api.Part) func(Volume) string {
 }
 
 func clusterRecord(v Volume) string {
-	return when(v.HasTag(model.TagRecord+model.ClusterRecord), "contains the backup policies")
+	return when(v.HasTag(model.TagRecord+model.ClusterRecord), "contains the backup policies or the guests of a cluster shutdown")
 }
 
 func restoring(v Volume) string {

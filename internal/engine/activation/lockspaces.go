@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"time"
 
 	"virtlvm/internal/api"
 	"virtlvm/internal/base/model"
@@ -30,52 +29,9 @@ type Lockspaces struct {
 	Cluster  *locking.Cluster
 	Observer *inventory.Observer
 	Catalog  *inventory.Catalog
-}
-
-// lateStorage is the interval at which new VGs are searched for during the boot window.
-const lateStorage = 30 * time.Second
-
-// StartLockspaces starts the lockspaces of the managed VGs. It retries throughout the boot window, because storage may
-// appear late, but starts each lockspace only once.
-func (ls *Lockspaces) StartLockspaces(ctx context.Context) {
-	started := map[string]bool{}
-	for ls.Uptime() < inventory.BootWindow {
-		pause := ls.Settings().LockstartRetry
-		if ls.startLockspaces(ctx, started) && len(started) > 0 {
-			pause = max(pause, lateStorage)
-		}
-		select {
-		case <-ls.After(pause):
-		case <-ctx.Done():
-			return
-		}
-	}
-}
-
-// startLockspaces starts the managed VGs whose UUID is not in started, and adds them.
-func (ls *Lockspaces) startLockspaces(ctx context.Context, started map[string]bool) (all bool) {
-	vgs, err := ls.Catalog.Groups(ctx)
-	if err != nil {
-		return false
-	}
-	all = true
-	before := len(started)
-	for _, vg := range vgs {
-		if ours, _ := ls.Scope.Manages(vg.Name, vg.LockType); !ours || started[vg.UUID] {
-			continue
-		}
-		if err := ls.startLockspace(ctx, vg.Name, "lockspace not started after boot"); err != nil {
-			all = false
-			ls.Health.SetVG(vg.Name, err)
-			continue
-		}
-		started[vg.UUID] = true
-		ls.Health.SetVG(vg.Name, nil)
-	}
-	if all && len(started) > before {
-		ls.Signals.Kick()
-	}
-	return all
+	History  *LockspaceHistory
+	// Joined is raised when StartLockspaces has started a lockspace.
+	Joined env.Flag
 }
 
 // Rejoin starts a lockspace that lvmlockd has dropped after a loss of the storage. Its lease volume is then still
@@ -160,6 +116,9 @@ func (ls *Lockspaces) Survey(ctx context.Context) {
 		if ours, _ := ls.Scope.Manages(vg.Name, vg.LockType); !ours {
 			continue
 		}
+		if now.Started(vg.Name) {
+			ls.History.add(vg.UUID)
+		}
 		if !now.Locks.LockdRunning && !now.Claimed[vg.Name] {
 			lockd = now.Usable(vg.Name)
 		} else {
@@ -185,6 +144,9 @@ func (ls *Lockspaces) Join(ctx context.Context, vg string) error {
 func (ls *Lockspaces) Leave(ctx context.Context, vg string) error {
 	if _, err := ls.Catalog.List(view.New(ctx), vg); err != nil { // the last listing must not keep any volume
 		return err
+	}
+	if uuid, err := ls.Catalog.UUIDOf(ctx, vg); err == nil {
+		ls.History.add(uuid)
 	}
 	return ls.stop(ctx, vg, "volume group removed")
 }

@@ -14,8 +14,7 @@ type Boot struct {
 	Observer *Observer
 }
 
-// BootWindow is how long after boot virtlvm starts lockspaces, because the distribution's unit can fail and does not
-// retry. Later, a stopped lockspace is considered intentional.
+// BootWindow is how long after boot a start waits for its storage and lockspace.
 const BootWindow = 10 * time.Minute
 
 // autostartWindow is how long after boot libvirt may still be autostarting guests.

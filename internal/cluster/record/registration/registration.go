@@ -20,8 +20,9 @@ const Version = 1
 
 // The sections of a record. State is separate, so that it need not be kept in memory.
 const (
-	guestSection = "guest"
-	statePrefix  = "state/"
+	guestSection     = "guest"
+	placementSection = "placement"
+	statePrefix      = "state/"
 )
 
 // Sections is the content of a record.
@@ -51,6 +52,20 @@ type Policy struct {
 	Priority    int      `json:"priority"`
 	Hosts       []string `json:"hosts,omitempty"` // empty: all
 	MaxRestarts int      `json:"max_restarts"`
+	Placement
+}
+
+// Placement is the part of a Policy that relates a guest to others.
+type Placement struct {
+	Apart string `json:"apart,omitempty"` // the keep-apart group
+	Delay int64  `json:"delay,omitempty"` // seconds from its start to that of lower priorities
+}
+
+// storedPlacement is a section of its own, because release 5282abb drops unknown fields when it writes a Guest.
+type storedPlacement struct {
+	Version int    `json:"version"`
+	ID      string `json:"id"` // of the registration
+	Placement
 }
 
 // Entry is a registered guest as one host last read it.
@@ -64,12 +79,24 @@ type Entry struct {
 	Err error
 }
 
+// Policy returns the restart policy, which is zero if there is none.
+func (e Entry) Policy() Policy {
+	if e.Guest == nil || e.Guest.HA == nil {
+		return Policy{}
+	}
+	return *e.Guest.HA
+}
+
 // Decode reads the registration in a record. It fails if there is none.
 func Decode(s Sections) (*Guest, error) {
 	var g Guest
+	var p storedPlacement
 	err := json.Unmarshal(s[guestSection], &g)
+	if json.Unmarshal(s[placementSection], &p) == nil && p.ID == g.ID && g.HA != nil {
+		g.HA.Placement = p.Placement
+	}
 	switch {
-	case g.Version > Version:
+	case max(g.Version, p.Version) > Version:
 		return nil, api.NewError(api.KindUnsupported, "it was written by a newer version of virtlvm; upgrade this host")
 	case err != nil, g.Version < 1, g.Definition.XML == "":
 		return nil, api.NewError(api.KindInternal, "it contains no valid registration; run 'virtlvm guest unregister' and register the guest again")
@@ -79,12 +106,21 @@ func Decode(s Sections) (*Guest, error) {
 
 // Encode stores the registration in a record.
 func (g *Guest) Encode(s Sections) {
-	s[guestSection], _ = json.Marshal(g) // plain data
+	rest := *g
+	delete(s, placementSection)
+	if g.HA != nil && g.HA.Placement != (Placement{}) {
+		s[placementSection], _ = json.Marshal(storedPlacement{Version, g.ID, g.HA.Placement}) // plain data
+		rest.HA = new(*g.HA)
+		rest.HA.Placement = Placement{}
+	}
+	s[guestSection], _ = json.Marshal(rest)
 }
 
 // Remove deletes the registration and the state from a record.
 func Remove(s Sections) {
-	maps.DeleteFunc(s, func(name string, _ []byte) bool { return name == guestSection || strings.HasPrefix(name, statePrefix) })
+	maps.DeleteFunc(s, func(name string, _ []byte) bool {
+		return name == guestSection || name == placementSection || strings.HasPrefix(name, statePrefix)
+	})
 }
 
 // Item returns a piece of state, which is the zero Item if the record has none.

@@ -68,3 +68,15 @@ func TestDecode(t *testing.T) {
 	_, err = Decode(Sections{"guest": []byte(`{"version":2,"definition":[]}`)})
 	require.ErrorContains(t, err, "newer version")
 }
+
+// Release 5282abb rewrites the section of the guest with the fields that it knows, and preserves other sections.
+func TestPlacementIsASectionOfItsOwn(t *testing.T) {
+	g, s := &Guest{Version: Version, ID: "one", Definition: Definition{XML: "x"}, HA: &Policy{Placement: Placement{Apart: "pair"}}}, Sections{}
+	g.Encode(s)
+	assert.NotContains(t, string(s[guestSection]), "pair")
+	read, _ := Decode(s)
+	assert.Equal(t, g, read)
+	s[guestSection] = []byte(`{"version":1,"id":"two","definition":{"xml":"x"},"ha":{}}`)
+	read, _ = Decode(s)
+	assert.Equal(t, &Policy{}, read.HA, "it belongs to an earlier registration")
+}

@@ -15,6 +15,8 @@ type Run struct {
 	Serial uint64 `json:"serial"`
 	Open   bool   `json:"open"`
 	Host   Host   `json:"host"`
+	// Starting is set during an automatic restart, until QEMU runs.
+	Starting bool `json:"starting,omitempty"`
 	// End is the reason why the run was closed.
 	End string `json:"end,omitempty"`
 	// Attempts are the automatic restarts since the guest last ran stably.
@@ -53,11 +55,13 @@ func Deliberate(reason string) bool {
 }
 
 // Begin opens a new run.
-func (r *Run) Begin(h Host) { r.Serial, r.Open, r.Host, r.End = r.Serial+1, true, h, "" }
+func (r *Run) Begin(h Host) {
+	r.Serial, r.Open, r.Starting, r.Host, r.End = r.Serial+1, true, false, h, ""
+}
 
 // Close ends the run.
 func (r *Run) Close(reason string) {
-	r.Open, r.End = false, reason
+	r.Open, r.Starting, r.End = false, false, reason
 	if Deliberate(reason) {
 		r.Wanted, r.Attempts = false, nil
 	}

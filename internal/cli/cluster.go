@@ -1,0 +1,68 @@
+package cli
+
+import (
+	"errors"
+
+	"github.com/urfave/cli/v2"
+
+	"virtlvm/internal/api"
+)
+
+func (p *program) clusterCommand() *cli.Command {
+	return noun("cluster", "Stop, start and balance all guests", p.clusterShutdownCommand(), p.clusterStartCommand(), p.clusterBalanceCommand())
+}
+
+func (p *program) clusterShutdownCommand() *cli.Command {
+	return spec{
+		name:    "cluster shutdown",
+		summary: "Shut down all guests on all hosts",
+		text: "Stops the guests, the lowest priority first, and stores their list on the shared storage for `virtlvm cluster start`. " +
+			"They are not restarted automatically. If any guest may still be running, the command names it and fails, and you " +
+			"can repeat it. It does not power off the hosts. In a terminal, it asks for confirmation.",
+		example: "virtlvm cluster shutdown --shutdown-timeout 2m --force",
+		flags: backgroundFlags(
+			valueFlag("shutdown-timeout", "Wait at most `DURATION` for each guest", "5m"),
+			boolFlag("force", "Power off the guests that have not shut down by then; they lose unsaved data"),
+			boolFlag("yes", "Do not ask for confirmation"),
+			planFlag(),
+		),
+		run: func(c *cli.Context, _ []string) error {
+			timeout, err := shutdownTimeout(c)
+			if err != nil {
+				return err
+			}
+			if !c.Bool("plan") && p.mayAsk(c) && !p.confirm(c, "Shut down all guests on all hosts?") {
+				return errors.New("cancelled; no guest was stopped")
+			}
+			return p.submit(c, api.KindClusterShutdown, api.ShutdownArgs{Timeout: timeout, Force: c.Bool("force")})
+		},
+	}.command()
+}
+
+func (p *program) clusterStartCommand() *cli.Command {
+	return spec{
+		name:    "cluster start",
+		summary: "Start the guests that a cluster shutdown has stopped",
+		text: "Starts the guests, the highest priority first, on their former hosts. A registered guest goes to another host if " +
+			"necessary. If a guest cannot start, the command names it and fails; repeat it to try again.",
+		example: "virtlvm cluster start --plan",
+		flags:   backgroundFlags(planFlag()),
+		run: func(c *cli.Context, _ []string) error {
+			return p.submit(c, api.KindClusterStart, api.ClusterStartArgs{})
+		},
+	}.command()
+}
+
+func (p *program) clusterBalanceCommand() *cli.Command {
+	return spec{
+		name:    "cluster balance",
+		summary: "Even out memory and separate keep-apart groups",
+		text: "Migrates as few guests as it can, until the members of keep-apart groups run on different hosts and guests have " +
+			"a similar share of each host's memory. Drained hosts are left out. virtlvm never balances by itself.",
+		example: "virtlvm cluster balance --plan",
+		flags:   batchFlags(),
+		run: func(c *cli.Context, _ []string) error {
+			return p.submit(c, api.KindClusterBalance, api.BalanceArgs{Parallel: c.Int("parallel"), AutoConverge: c.Bool("auto-converge")})
+		},
+	}.command()
+}

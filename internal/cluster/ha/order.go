@@ -1,0 +1,98 @@
+package ha
+
+import (
+	"cmp"
+	"crypto/sha256"
+	"fmt"
+	"slices"
+
+	"virtlvm/internal/base/model"
+	"virtlvm/internal/cluster/placement"
+	"virtlvm/internal/cluster/record/registration"
+)
+
+// candidates returns the allowed hosts that may be alive.
+func (g guest) candidates() (hosts []string) {
+	for _, h := range g.table {
+		if h.State != model.HostDead && h.State != model.HostFail && g.Guest.HA.Allows(h.Name) {
+			hosts = append(hosts, h.Name)
+		}
+	}
+	slices.Sort(hosts)
+	return hosts
+}
+
+// byPriority sorts guests, the highest priority first.
+func byPriority(guests []guest) []guest {
+	slices.SortStableFunc(guests, func(a, b guest) int { return cmp.Compare(b.Guest.HA.Priority, a.Guest.HA.Priority) })
+	return guests
+}
+
+// running returns the hosts of the members of keep-apart groups that are not to be restarted.
+func running(guests []guest) placement.Groups {
+	groups := placement.Groups{}
+	for _, g := range guests {
+		if g.Guest.HA.Apart != "" && g.stage() >= starting {
+			groups.Put(g.Guest.HA.Apart, g.Name, g.Guest.Run.Host.Name)
+		}
+	}
+	return groups
+}
+
+// spread assigns guests to hosts, one after the other.
+type spread struct {
+	groups placement.Groups
+	load   map[string]int // guests by host
+	total  int
+}
+
+// orders returns, by UUID, the order in which the hosts try to restart each guest. Every host computes the same from the
+// shared storage, even if some restarts have happened meanwhile: such a guest counts only from its place in the sequence.
+func orders(guests []guest) map[string][]string {
+	s := spread{groups: running(guests), load: map[string]int{}}
+	var affected []guest
+	for _, g := range guests {
+		switch stage := g.stage(); {
+		case stage == down:
+			continue
+		case stage == up && len(g.Guest.Run.Attempts) == 0:
+			s.load[g.Guest.Run.Host.Name]++
+		default:
+			affected = append(affected, g)
+		}
+		s.total++
+	}
+	all := map[string][]string{}
+	for _, g := range byPriority(affected) {
+		host := g.Guest.Run.Host.Name
+		if g.stage() < starting {
+			all[g.UUID] = s.order(g)
+			host = cmp.Or(all[g.UUID]...)
+			s.groups.Put(g.Guest.HA.Apart, g.Name, host)
+		}
+		s.load[host]++
+	}
+	return all
+}
+
+// order prefers the hosts that have not failed at the guest, then those without members of its group, then its last
+// host, and then those with the fewest guests. After its own failure, the last host takes only its share.
+func (s spread) order(g guest) []string {
+	hosts, run, keys := g.candidates(), g.Guest.Run, map[string]string{}
+	crashed := !run.Open && run.End != registration.EndHostFailed && run.End != registration.EndHostShutdown
+	for _, host := range hosts {
+		failed, tried := 0, 0
+		for _, a := range run.Attempts {
+			if a.Host == host && a.Error != "" {
+				failed++
+			} else if a.Host == host && crashed {
+				tried++
+			}
+		}
+		stays := host == run.Host.Name && (crashed || s.load[host]*len(hosts) < s.total)
+		keys[host] = fmt.Sprintf("%04d %04d %04d %t %06d %x",
+			failed, len(s.groups.Beside(g.Guest.HA.Apart, g.Name, host)), tried, !stays, s.load[host], sha256.Sum256([]byte(g.UUID+host)))
+	}
+	slices.SortFunc(hosts, func(a, b string) int { return cmp.Compare(keys[a], keys[b]) })
+	return hosts
+}

@@ -1,0 +1,63 @@
+package ha
+
+import (
+	"math"
+	"time"
+)
+
+const (
+	// patience is how long lower priorities wait for guests that make no progress. It exceeds sanlock's default expiry.
+	patience = 3 * time.Minute
+	// flapping is the number of recent restarts from which nothing waits for a guest.
+	flapping = 3
+)
+
+// sequence holds restarts back until the guests of higher priority run, on whichever host. It times them by this host's
+// own observations, because clocks are unreliable after a power failure.
+type sequence struct{ seen map[string]sighting }
+
+type sighting struct {
+	serial  uint64
+	stage   stage
+	since   time.Duration // uptime
+	until   time.Duration // end of its delay
+	skipped bool
+}
+
+// lowest returns the lowest priority that may start now.
+func (s *sequence) lowest(guests []guest, now time.Duration) int {
+	seen, progress := map[string]sighting{}, map[int]time.Duration{}
+	var tracked []guest
+	for _, g := range guests {
+		run, stage, last := &g.Guest.Run, g.stage(), s.seen[g.UUID]
+		n := len(run.Attempts)
+		if stage == down || stage == up && n == 0 && last.until <= now || n >= flapping || n > 0 && run.Attempts[n-1].Error != "" {
+			continue
+		}
+		if last.serial != run.Serial || last.stage != stage {
+			last = sighting{serial: run.Serial, stage: stage, since: now}
+			if stage == up {
+				last.until = now + time.Duration(g.Guest.HA.Delay)*time.Second
+			}
+		}
+		tracked = append(tracked, g)
+		seen[g.UUID], progress[g.Guest.HA.Priority] = last, max(progress[g.Guest.HA.Priority], last.since, last.until)
+	}
+	s.seen = seen
+	lowest := math.MinInt
+	for _, g := range byPriority(tracked) {
+		last := seen[g.UUID]
+		stalled := true
+		for priority, at := range progress {
+			stalled = stalled && (priority < g.Guest.HA.Priority || now-at > patience)
+		}
+		if stalled && !last.skipped && last.stage != up { // the next priority gets its own time
+			last.skipped, last.since, progress[g.Guest.HA.Priority-1] = true, now, now
+			seen[g.UUID] = last
+		}
+		if now < last.until || last.stage != up && !last.skipped && len(g.candidates()) > 0 {
+			lowest = max(lowest, g.Guest.HA.Priority)
+		}
+	}
+	return lowest
+}

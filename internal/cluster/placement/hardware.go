@@ -1,0 +1,65 @@
+package placement
+
+import (
+	"context"
+	"fmt"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+
+	"virtlvm/internal/libvirt/platform"
+)
+
+// Hypervisor is the part of rpc.Virt that describes a host's hardware.
+type Hypervisor interface {
+	Provides(context.Context, platform.Virtual) error
+	Platform(context.Context) (platform.Host, error)
+	BaselineCPU(ctx context.Context, domainType string, cpus []string) (string, error)
+}
+
+// hardwareCheck returns a function that lists the hardware that this host lacks. It asks libvirt once for equal guests.
+func (l Local) hardwareCheck(ctx context.Context) func(platform.Needs) []string {
+	asked := map[platform.Virtual]error{}
+	return func(n platform.Needs) (problems []string) {
+		if _, known := asked[n.Virtual]; !known {
+			asked[n.Virtual] = l.Hypervisor.Provides(ctx, n.Virtual)
+		}
+		if err := asked[n.Virtual]; err != nil {
+			problems = append(problems, err.Error())
+		}
+		for _, d := range n.Devices {
+			if !l.has(d) {
+				problems = append(problems, fmt.Sprintf("it lacks the guest's %s", d.Name))
+			}
+		}
+		return problems
+	}
+}
+
+func (l Local) has(d platform.Device) bool {
+	root := l.Host.Resolver.Root
+	if d.Product == "" {
+		_, err := os.Stat(root + d.Path)
+		return err == nil
+	}
+	files, _ := filepath.Glob(root + "/sys/bus/usb/devices/*/uevent") // the pattern is valid
+	return slices.ContainsFunc(files, func(file string) bool {
+		text, _ := os.ReadFile(file) // the device may have been unplugged
+		return strings.Contains(string(text), d.Product)
+	})
+}
+
+// Live describes a guest that runs here, by its live definition, for the evaluation of other hosts. A CPU that is passed
+// through needs all that this host's has. A CPU that fails the comparison even here cannot be judged by it.
+func (l Local) Live(ctx context.Context, name string, definition []byte) Guest {
+	n := platform.NeedsOf(definition)
+	if n.Passthrough {
+		host, _ := l.Hypervisor.Platform(ctx) // then libvirt decides during the migration
+		n.CPU = host.CPU
+	}
+	if n.CPU != "" && l.Hypervisor.Provides(ctx, n.Virtual) != nil {
+		n.CPU = ""
+	}
+	return Guest{Name: name, Definition: definition, CPU: &n.CPU}
+}

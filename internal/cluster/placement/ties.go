@@ -1,0 +1,101 @@
+package placement
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+
+	"virtlvm/internal/engine/env"
+	"virtlvm/internal/libvirt/platform"
+)
+
+// HardwareRoute is the peer route that answers a list of platform.Needs with Hardware.
+const HardwareRoute = "/v1/peer/placement/hardware"
+
+// Hardware is what a host offers, and what it lacks for each guest of a query.
+type Hardware struct {
+	Offers platform.Host `json:"offers"`
+	Lacks  [][]string    `json:"lacks"`
+}
+
+// Hardware evaluates this host, even if it is drained.
+func (l Local) Hardware(ctx context.Context, _ string, needs []platform.Needs) (h Hardware, err error) {
+	if h.Offers, err = l.Hypervisor.Platform(ctx); err != nil {
+		return h, err
+	}
+	lacks := l.hardwareCheck(ctx)
+	for _, n := range needs {
+		h.Lacks = append(h.Lacks, lacks(n))
+	}
+	return h, nil
+}
+
+// Ties is the comparison of the hosts' hardware.
+type Ties struct {
+	Model     string   // the CPU model that all compared hosts can run; empty if there is none
+	Compared  []string // hosts
+	Unchecked []string
+	Warnings  []string
+}
+
+// Ties finds the guests that are defined here and that some of their allowed hosts cannot run.
+func (l Local) Ties(ctx context.Context, peers Peers, hosts []string, rules func(uuid string) Rules) (t Ties) {
+	defined, _ := l.Host.Definitions() // another check reports unreadable definitions
+	needs := make([]platform.Needs, len(defined))
+	for i, d := range defined {
+		text, _, _ := l.definition(Guest{Name: d.Name})
+		needs[i] = platform.NeedsOf(text)
+	}
+	answers := map[string]Hardware{}
+	var offers []platform.Host
+	for i, h := range env.Map(hosts, func(host string) (h Hardware) {
+		if host == l.Name {
+			h, _ = l.Hardware(ctx, host, needs) // an empty answer is reported
+		} else {
+			_ = peers.Call(ctx, host, HardwareRoute, needs, &h)
+		}
+		return h
+	}) {
+		if h.Offers.Type == "" || len(h.Lacks) != len(needs) {
+			t.Unchecked = append(t.Unchecked, hosts[i])
+			continue
+		}
+		answers[hosts[i]], offers, t.Compared = h, append(offers, h.Offers), append(t.Compared, hosts[i])
+	}
+	if len(offers) > 0 {
+		t.Model = l.commonModel(ctx, offers)
+	}
+	for i, d := range defined {
+		r := rules(d.UUID)
+		var lacking, cpus []string
+		for _, host := range slices.DeleteFunc(slices.Clone(t.Compared), func(host string) bool { return !r.Allows(host) }) {
+			if cpus = append(cpus, answers[host].Offers.CPU); len(answers[host].Lacks[i]) > 0 {
+				lacking = append(lacking, fmt.Sprintf("%s (%s)", host, strings.Join(answers[host].Lacks[i], "; ")))
+			}
+		}
+		switch n := needs[i]; {
+		case len(lacking) > 0:
+			t.Warnings = append(t.Warnings, fmt.Sprintf("%s cannot run on %s", d.Name, strings.Join(lacking, ", ")))
+		case len(n.Devices) > 0 && r.Allowed == nil && len(cpus) > 1:
+			t.Warnings = append(t.Warnings, fmt.Sprintf("%s uses %s, which may be a different device on another host", d.Name, n.Devices[0].Name))
+		case (n.Passthrough || n.HostModel) && len(slices.Compact(cpus)) > 1:
+			t.Warnings = append(t.Warnings, d.Name+" takes its host's CPU, and the hosts' CPUs differ, so it cannot migrate between all of them")
+		}
+	}
+	return t
+}
+
+func (l Local) commonModel(ctx context.Context, hosts []platform.Host) string {
+	var cpus []string
+	for _, h := range hosts {
+		cpus = append(cpus, h.CPU)
+	}
+	baseline, _ := l.Hypervisor.BaselineCPU(ctx, hosts[0].Type, cpus) // it fails if the vendors differ
+	model := platform.Model(baseline)
+	if model != "" && !platform.All(hosts, func(h platform.Host) bool { return slices.Contains(h.Models, model) }) {
+		model += " without some features (see 'virsh hypervisor-cpu-baseline')"
+	}
+	return cmp.Or(model, platform.PortableModel(hosts))
+}

@@ -1,0 +1,128 @@
+package hosting
+
+import (
+	"context"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+
+	"virtlvm/internal/api"
+	"virtlvm/internal/cluster/placement"
+	"virtlvm/internal/command"
+	"virtlvm/internal/command/deps"
+)
+
+// balance implements cluster.balance.
+type balance struct{ batch }
+
+// Place implements deps.Command.
+func (balance) Place(context.Context, api.BalanceArgs) (string, error) { return "", nil }
+
+// mobility is what the hosts have said about a guest that a balance wants to move.
+type mobility struct {
+	live     liveGuest
+	against  map[string]string // by destination; nil until the hosts were asked
+	accepted string            // the last destination for which the migration was planned successfully
+}
+
+// Plan implements deps.Command. Only the guests that would move are examined; a refusal repeats the choice.
+func (k balance) Plan(ctx context.Context, a api.BalanceArgs) (command.Plan, error) {
+	p, err := k.newPlan(k.Host, a.Parallel, a.AutoConverge)
+	if err != nil {
+		return command.Plan{}, err
+	}
+	loads, missing := Loads(ctx, k.Deps)
+	for host, err := range missing {
+		p.Notes = append(p.Notes, fmt.Sprintf("%s is left out: %s", host, deps.OneLine(err.Error())))
+	}
+	known, current := map[string]*mobility{}, placement.Groups{}
+	var hosts []string
+	for _, l := range loads {
+		hosts = append(hosts, l.Host)
+		for _, g := range l.Guests {
+			if known[g.UUID] != nil {
+				return command.Plan{}, deps.InUse("cannot balance the cluster while guest %s is migrating; repeat the command afterwards", g.Name)
+			}
+			known[g.UUID] = &mobility{}
+			k.Rules(g.UUID, func() placement.Groups { return current }).Put(l.Host)
+		}
+	}
+	loads = slices.DeleteFunc(loads, func(l placement.Load) bool { return l.Drained })
+	for ctx.Err() == nil {
+		groups := current.Clone()
+		moves := placement.Balance(loads,
+			func(uuid string) placement.Rules { return k.Rules(uuid, func() placement.Groups { return groups }) },
+			func(uuid, to string) bool { return known[uuid].against[to] == "" })
+		p.Moves = make([]move, len(moves))
+		inParallel(len(moves), func(i int) { p.Moves[i] = k.check(ctx, p, moves[i], hosts, known[moves[i].UUID]) })
+		if !slices.ContainsFunc(p.Moves, func(m move) bool { return known[m.UUID].accepted != m.To }) {
+			for _, violation := range groups.Violations() {
+				p.Notes = append(p.Notes, violation+", and no other host can take one of them")
+			}
+			p.Notes = append(p.Notes, refusals(known)...)
+			slices.Sort(p.Notes)
+			return p.plan()
+		}
+	}
+	return command.Plan{}, ctx.Err()
+}
+
+// check has the hosts evaluate a move, and notes their answers.
+func (k balance) check(ctx context.Context, p batchPlan, wanted placement.Move, hosts []string, g *mobility) move {
+	if g.against == nil {
+		var err error
+		g.live, err = k.examine(ctx, wanted.From, wanted.Name)
+		g.live.Name, g.against = wanted.Name, map[string]string{}
+		others := slices.DeleteFunc(slices.Clone(hosts), func(host string) bool { return host == wanted.From })
+		for _, c := range k.Placement().Survey(ctx, k.Peers, others, g.live.Guest) {
+			if g.against[c.Host] = c.Fits[0].Against(0); err != nil {
+				g.against[c.Host] = deps.OneLine(err.Error())
+			}
+		}
+	}
+	m := move{
+		PlannedGuest: api.PlannedGuest{Guest: wanted.Name, From: wanted.From, To: wanted.To, Reason: wanted.Reason},
+		UUID:         wanted.UUID, Memory: wanted.Memory, Persistent: g.live.Persistent,
+	}
+	if g.accepted != m.To && g.against[m.To] == "" {
+		if err := k.preview(ctx, p, m); err != nil {
+			g.against[m.To] = deps.OneLine(err.Error())
+		} else {
+			g.accepted = m.To
+		}
+	}
+	return m
+}
+
+// refusals describes the guests that should have moved.
+func refusals(known map[string]*mobility) (notes []string) {
+	for _, g := range known {
+		reasons := slices.DeleteFunc(slices.Compact(slices.Sorted(maps.Values(g.against))), func(r string) bool { return r == "" })
+		if g.accepted == "" && len(reasons) > 0 {
+			notes = append(notes, fmt.Sprintf("%s cannot move: %s", g.live.Name, strings.Join(reasons, "; ")))
+		}
+	}
+	return notes
+}
+
+// Finish implements deps.Command.
+func (k balance) Finish(ctx context.Context, c command.Command, p batchPlan, _ command.Status) (command.Verdict, error) {
+	t, err := k.tally(ctx, c, p)
+	if err != nil {
+		return command.Verdict{}, err
+	}
+	k.forget(c, p)
+	switch {
+	case len(t.failed) > 0:
+		return deps.NotDone("these guests were not migrated: %s%s; correct the cause and repeat the command", t.failures(), list("; migrated ", t.destinations())), nil
+	case len(t.moved) == 0:
+		return deps.Done("no migration would improve the balance%s", p.warnings()), nil
+	}
+	return deps.Done("%s%s", list("migrated ", t.destinations()), p.warnings()), nil
+}
+
+// Investigate implements deps.Command.
+func (k balance) Investigate(ctx context.Context, c command.Command) (command.Verdict, error) {
+	return k.investigate(ctx, c, func(m move, host string) bool { return host == m.To })
+}

@@ -1,0 +1,130 @@
+package hosting
+
+import (
+	"bytes"
+	"cmp"
+	"context"
+	"encoding/xml"
+	"errors"
+	"fmt"
+	"path/filepath"
+	"slices"
+	"strings"
+
+	"virtlvm/internal/api"
+	"virtlvm/internal/cluster/placement"
+	"virtlvm/internal/command/deps"
+	"virtlvm/internal/libvirt/domain"
+	"virtlvm/internal/libvirt/running"
+)
+
+// Peer routes that describe the guests that a host runs.
+const (
+	routeLoad = "/v1/peer/placement/load"
+	routeLive = "/v1/peer/placement/live"
+)
+
+// PeerRoutes lists the requests that these commands send to other hosts.
+func PeerRoutes(d deps.Deps) []api.PeerRoute {
+	k := cluster{d}
+	return []api.PeerRoute{
+		api.NewPeerRoute(routeLoad, func(context.Context, string, struct{}) (placement.Load, error) { return k.load() }),
+		api.NewPeerRoute(routeLive, func(ctx context.Context, _ string, g placement.Guest) (liveGuest, error) {
+			live, err := k.examine(ctx, k.Host, g.Name)
+			if err != nil {
+				err = deps.Unsupported("%v", err) // "not found" would mean an older release
+			}
+			return live, err
+		}),
+	}
+}
+
+// Loads asks the live hosts for their memory and their running guests. missing has the error of each that does not answer.
+func Loads(ctx context.Context, d deps.Deps) (loads []placement.Load, missing map[string]error) {
+	k := cluster{d}
+	hosts := slices.Sorted(slices.Values(k.members(ctx).names))
+	answers, errs := make([]placement.Load, len(hosts)), make([]error, len(hosts))
+	inParallel(len(hosts), func(i int) {
+		if hosts[i] == k.Host {
+			answers[i], errs[i] = k.load()
+		} else if errs[i] = k.Peers.Call(ctx, hosts[i], routeLoad, struct{}{}, &answers[i]); deps.IsNotFound(errs[i]) {
+			errs[i] = errors.New("its virtlvm is too old; upgrade it")
+		}
+	})
+	missing = map[string]error{}
+	for i, host := range hosts {
+		if answers[i].Host = host; errs[i] == nil {
+			loads = append(loads, answers[i])
+		} else {
+			missing[host] = errs[i]
+		}
+	}
+	return loads, missing
+}
+
+func (k cluster) load() (placement.Load, error) {
+	memory, unread := k.Placement().Memory()
+	snap, err := k.Guests.Observe()
+	l := placement.Load{Memory: memory, Drained: k.Placement().Mark.Drained()}
+	for _, g := range snap.ByUUID {
+		if g.Alive != running.Gone {
+			definition, _ := liveDefinition(g.XML) // examine reports the error
+			size, huge, _ := placement.RequiredMemory(definition)
+			l.Guests = append(l.Guests, placement.Resident{Name: g.Name, UUID: g.UUID, Memory: size, Huge: huge})
+		}
+	}
+	slices.SortFunc(l.Guests, func(a, b placement.Resident) int { return cmp.Compare(a.Name, b.Name) })
+	return l, cmp.Or(unread, err)
+}
+
+// liveGuest is a running guest that can migrate. Its definition can contain passwords.
+type liveGuest struct {
+	placement.Guest
+	Persistent bool `json:"persistent"`
+}
+
+// examine describes a guest that runs on a host, or returns why no other host could receive it.
+func (k cluster) examine(ctx context.Context, host, name string) (live liveGuest, _ error) {
+	if host != k.Host {
+		err := k.Peers.Call(ctx, host, routeLive, placement.Guest{Name: name}, &live)
+		return live, err
+	}
+	g, err := k.Local().Running(name)
+	if err != nil {
+		return live, err
+	}
+	dom, err := domain.ParseStatus(g.XML)
+	if err != nil {
+		return live, err
+	}
+	if len(dom.MigrationBlockers) > 0 {
+		return live, errors.New(strings.Join(dom.MigrationBlockers, "; "))
+	}
+	if n, _ := domain.CountSnapshots(filepath.Join(k.Dirs.Metadata, "snapshot"), name); n > 0 {
+		return live, errors.New("libvirt does not migrate a guest with its own snapshots; see 'virsh snapshot-delete'")
+	}
+	defined, err := k.Local().Defined(name)
+	if err != nil {
+		return live, err
+	}
+	definition, err := liveDefinition(g.XML)
+	return liveGuest{k.Placement().Live(ctx, name, definition), defined != nil}, err
+}
+
+// liveDefinition returns the <domain> element of a status document.
+func liveDefinition(status []byte) ([]byte, error) {
+	for d, depth := xml.NewDecoder(bytes.NewReader(status)), 0; ; {
+		begin := d.InputOffset()
+		token, err := d.Token()
+		if e, ok := token.(xml.StartElement); ok {
+			if depth++; depth > 1 {
+				if err = d.Skip(); e.Name.Local == "domain" {
+					return status[begin:d.InputOffset()], err
+				}
+			}
+		}
+		if err != nil {
+			return nil, fmt.Errorf("cannot read its status file: %w", err)
+		}
+	}
+}

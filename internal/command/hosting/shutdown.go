@@ -1,0 +1,179 @@
+package hosting
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"maps"
+	"math"
+	"slices"
+	"sync"
+
+	"virtlvm/internal/api"
+	"virtlvm/internal/base/view"
+	"virtlvm/internal/cluster/lookup"
+	"virtlvm/internal/command"
+	"virtlvm/internal/command/deps"
+)
+
+// shutdown implements cluster.shutdown. Each stop is deliberate, so nothing restarts the guest.
+type shutdown struct {
+	batch
+	listed *sync.Map // the result of storing the roster, by the key of the command
+}
+
+func newShutdown(c cluster) shutdown {
+	k := shutdown{listed: &sync.Map{}, batch: batch{cluster: c, refused: &sync.Map{}, action: action{
+		noun: "shutdown", verb: "stop", ongoing: "stopping", past: "stopped",
+		request: func(p batchPlan, m move) api.CommandRequest {
+			a, executor := api.StopArgs{Guest: m.Guest, Timeout: p.Timeout}, ""
+			if m.again {
+				a.Force, a.Timeout = true, 0
+			}
+			if slices.ContainsFunc(p.Moves, func(o move) bool { return o.Guest == m.Guest && o.UUID != m.UUID }) {
+				executor = m.From
+			}
+			return request(api.KindGuestStop, executor, a)
+		},
+		retries: func(p batchPlan) bool { return p.Force }, together: true,
+	}}}
+	k.prepare = func(ctx context.Context, c command.Command, p batchPlan) error {
+		if _, tried := k.listed.Load(c.Key); !tried {
+			k.listed.Store(c.Key, k.list(ctx, c, p)) // a failure must not prevent the stops; Finish tries again
+		}
+		return ctx.Err()
+	}
+	return k
+}
+
+// Place implements deps.Command.
+func (shutdown) Place(context.Context, api.ShutdownArgs) (string, error) { return "", nil }
+
+// Plan implements deps.Command.
+func (k shutdown) Plan(ctx context.Context, a api.ShutdownArgs) (command.Plan, error) {
+	const parallelPerHost = 32
+	if err := checkShutdownTimeout(a.Timeout); err != nil {
+		return command.Plan{}, err
+	}
+	moves, silent := k.active(ctx)
+	p := batchPlan{Host: k.Host, Parallel: parallelPerHost * len(k.members(ctx).names), Timeout: a.Timeout, Force: a.Force, Moves: moves}
+	for _, host := range slices.Sorted(maps.Keys(silent)) {
+		p.Notes = append(p.Notes, fmt.Sprintf("the guests of %s cannot be listed: %s", host, deps.OneLine(silent[host].Error())))
+	}
+	return p.plan()
+}
+
+// active returns the guests that run or would be restarted, in the order in which they stop.
+func (k shutdown) active(ctx context.Context) (moves []move, silent map[string]error) {
+	k.Registry.Rescan(ctx)
+	all := k.census(ctx)
+	byUUID := map[string]move{}
+	for _, e := range k.Registry.Entries() {
+		if e.Guest != nil && e.Guest.HA != nil && e.Guest.Run.Wanted {
+			row := api.PlannedGuest{Guest: e.Name, Reason: "its automatic restart is cancelled"}
+			byUUID[e.UUID] = move{PlannedGuest: row, UUID: e.UUID, Stops: true, Persistent: true, Stage: math.MinInt32}
+		}
+	}
+	for _, c := range all.Copies {
+		if !c.Running() {
+			continue
+		}
+		e, registered := k.Registry.Lookup(c.UUID)
+		m := move{UUID: cmp.Or(c.UUID, c.Name), Stops: true, Persistent: c.Defined || registered, Stage: e.Policy().Priority}
+		if m.Guest, m.From, m.Reason = c.Name, c.Host, fmt.Sprint("priority ", m.Stage); !m.Persistent {
+			m.Reason += "; it is transient, so it cannot be started again"
+		}
+		byUUID[m.UUID] = m
+	}
+	return slices.SortedFunc(maps.Values(byUUID), byStage), all.Silent
+}
+
+func byStage(a, b move) int {
+	return cmp.Or(cmp.Compare(a.Stage, b.Stage), cmp.Compare(a.Guest, b.Guest))
+}
+
+// census returns the copies of all guests. A host whose release cannot list its guests counts as silent.
+func (k cluster) census(ctx context.Context) lookup.Answers {
+	all, err := k.Lookup().Everywhere(ctx, lookup.Query{})
+	if err != nil {
+		all.Silent[k.Host] = err
+	}
+	for _, host := range all.Answered {
+		if host == k.Host || slices.ContainsFunc(all.Copies, func(c lookup.Copy) bool { return c.Host == host }) {
+			continue
+		}
+		if !deps.IsNotFound(k.Peers.Call(ctx, host, lookup.Route, lookup.Query{}, &struct{}{})) {
+			continue
+		}
+		var entries []api.GuestEntry // of release 5282abb
+		if err := k.Peers.Call(ctx, host, api.RoutePeerGuestDirectory, struct{}{}, &entries); err != nil {
+			all.Silent[host] = fmt.Errorf("its virtlvm is too old: %w", err)
+		}
+		for _, e := range entries {
+			c := lookup.Copy{Host: host, Name: e.Name, UUID: e.UUID, Defined: true}
+			if e.State != api.GuestShutOff {
+				c.State = e.State
+			}
+			all.Copies = append(all.Copies, c)
+		}
+	}
+	return all
+}
+
+// list adds the guests to those of an earlier shutdown, so that a repetition loses none.
+func (k shutdown) list(ctx context.Context, c command.Command, p batchPlan) error {
+	if len(p.Moves) == 0 {
+		return nil
+	}
+	return k.updateRoster(ctx, c, func(guests map[string]stoppedGuest) {
+		for _, m := range p.Moves {
+			if m.Persistent {
+				guests[m.UUID] = stoppedGuest{m.Guest, m.From, c.Created.UTC()}
+			}
+		}
+	})
+}
+
+// Finish implements deps.Command. The shutdown has succeeded only if no host has a guest left.
+func (k shutdown) Finish(ctx context.Context, c command.Command, p batchPlan, _ command.Status) (command.Verdict, error) {
+	t, err := k.tally(ctx, c, p)
+	if err != nil {
+		return command.Verdict{}, err
+	}
+	next := "'virtlvm cluster start' starts the guests again"
+	if failure, tried := k.listed.LoadAndDelete(c.Key); !tried || failure != nil {
+		if err := k.list(ctx, c, p); err != nil {
+			next = fmt.Sprintf("warning: the list of guests was not stored (%v), so start each of them yourself%s", err, list(": ", names(t.moved)))
+		}
+	}
+	moves, silent := k.active(view.New(ctx))
+	left := tally{failed: map[string]string{}}
+	for _, m := range moves {
+		left.failed[m.Guest] = cmp.Or(t.failed[m.Guest], "it was started during the shutdown")
+	}
+	for host, err := range silent {
+		left.failed["those of "+host] = deps.OneLine(err.Error())
+	}
+	k.forget(c, p)
+	if len(left.failed) > 0 {
+		return deps.NotDone("these guests may still be running: %s; repeat the command before you power off the hosts; %s", left.failures(), next), ctx.Err()
+	}
+	forced := slices.DeleteFunc(t.moved, func(m move) bool { return !m.again })
+	return deps.Done("no guest is running, and the hosts can be powered off%s%s; %s", list("; stopped ", names(p.Moves)), list("; powered off by force: ", names(forced)), next), ctx.Err()
+}
+
+func names(moves []move) (all []string) {
+	for _, m := range moves {
+		all = append(all, m.Guest)
+	}
+	return all
+}
+
+// Investigate implements deps.Command.
+func (k shutdown) Investigate(ctx context.Context, c command.Command) (command.Verdict, error) {
+	moves, silent := k.active(ctx)
+	if len(moves)+len(silent) > 0 {
+		return deps.NotDone("%s failed during the shutdown%s; repeat the command", c.Executor, list(", and these guests are not stopped: ", names(moves))), nil
+	}
+	return deps.Done("no guest is running"), nil
+}
