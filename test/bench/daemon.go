@@ -95,18 +95,20 @@ func (d *daemon) firstLook(ctx context.Context) error {
 }
 
 // rss is the daemon's resident memory in MiB.
-func (d *daemon) rss() (float64, error) {
+func (d *daemon) rss() (float64, error) { return d.memory("VmRSS:") }
+
+func (d *daemon) memory(field string) (float64, error) {
 	status, err := os.ReadFile(fmt.Sprintf("/proc/%d/status", d.cmd.Process.Pid))
 	if err != nil {
 		return 0, err
 	}
 	for line := range strings.Lines(string(status)) {
-		if f := strings.Fields(line); len(f) == 3 && f[0] == "VmRSS:" {
+		if f := strings.Fields(line); len(f) == 3 && f[0] == field {
 			kib, err := strconv.Atoi(f[1])
 			return float64(kib) / 1024, err
 		}
 	}
-	return 0, errors.New("no VmRSS in the daemon's status")
+	return 0, errors.New("no " + field + " in the daemon's status")
 }
 
 // cpu returns the daemon's CPU time without its children, summed over its threads, which never exit

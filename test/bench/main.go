@@ -53,23 +53,24 @@ type plan struct {
 	mib        int // of the volume that is copied
 
 	storm, running, transient int // guests
+	hosts, registered         int // of the large cluster
 
 	only string // the one part to run; empty: all
 }
 
 // limit bounds a run that hangs.
-const limit = 10 * time.Minute
+const limit = 20 * time.Minute
 
 var (
 	whole = plan{
 		part: 16 * time.Second, startups: 10, unmanaged: 200, sizes: []int{1, 8, 32}, managed: 40,
 		appends: 500, rows: 1_000_000, compare: 60, migrations: 20, mib: 512,
-		storm: 100, running: 500, transient: 10_000,
+		storm: 100, running: 500, transient: 10_000, hosts: 16, registered: 1000,
 	}
 	quick = plan{
 		part: time.Second, startups: 3, unmanaged: 25, sizes: []int{1, 8, 32}, managed: 5,
 		appends: 60, rows: 50_000, compare: 8, migrations: 3, mib: 64,
-		storm: 10, running: 50, transient: 500,
+		storm: 10, running: 50, transient: 500, hosts: 3, registered: 60,
 	}
 )
 
@@ -138,7 +139,7 @@ func measure(ctx context.Context, p plan, keep bool, out io.Writer) (err error) 
 }
 
 // partNames lists the parts that can run alone, in the order of a whole run.
-var partNames = []string{"overhead", "transient", "storm", "guests", "files"}
+var partNames = []string{"overhead", "transient", "storm", "guests", "files", "cluster"}
 
 // steps returns the measurements of the selected parts.
 func (b *bench) steps() (steps []func(context.Context) error) {
@@ -151,6 +152,7 @@ func (b *bench) steps() (steps []func(context.Context) error) {
 		"storm":     {b.storm},
 		"guests":    {b.runningGuests},
 		"files":     {b.fileCosts},
+		"cluster":   {b.clusters},
 	}
 	for _, name := range partNames {
 		if b.plan.only == "" || b.plan.only == name {

@@ -2,6 +2,7 @@ package main
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -35,6 +36,7 @@ type host struct {
 	dir   string // in memory
 	tools *tools
 	state string // journal directory, on disk
+	proc  string // a simulated /proc, if it has one
 	env   []string
 	api   *client.Client
 
@@ -143,11 +145,24 @@ func (s *stage) newState(h *host) (err error) {
 	if h.state, err = os.MkdirTemp(s.disk, h.san.Name()+"-"); err != nil {
 		return fmt.Errorf("cannot make a folder: %w", err)
 	}
+	names, err := s.san.Hosts()
+	if err != nil {
+		return err
+	}
+	var peers []string
+	for _, name := range names {
+		if name != h.san.Name() {
+			peers = append(peers, fmt.Sprintf(`%s = "unix://%s/%[1]s/run/peer.sock"`, name, filepath.Dir(h.dir)))
+		}
+	}
 	text := fmt.Sprintf(`[paths]
 root = %[1]q
 state_dir = %[2]q
 run_dir = "%[1]s/run"
 libvirt_run = "%[1]s/run/libvirt/qemu"
+definitions = "%[1]s/etc/libvirt/qemu"
+managed_save = "%[1]s/var/lib/libvirt/qemu/save"
+proc = %[4]q
 pool_dirs = []
 sys = "%[1]s/sys"
 dev = "%[1]s/dev"
@@ -156,16 +171,13 @@ break_glass = "%[1]s/break-glass"
 socket_group = ""
 
 [peers]
-hosts = { %[3]s = "unix://%[4]s/run/peer.sock" }
-`, h.dir, h.state, other(h.san.Name()), filepath.Join(filepath.Dir(h.dir), other(h.san.Name())))
+hosts = { %[3]s }
+`, h.dir, h.state, strings.Join(peers, ", "), cmp.Or(h.proc, "/proc"))
 	if err := os.WriteFile(h.path("virtlvm.toml"), []byte(text), 0o600); err != nil {
 		return fmt.Errorf("cannot configure %s: %w", h.san.Name(), err)
 	}
 	return nil
 }
-
-// other is the name of the other host.
-func other(name string) string { return map[string]string{"kvm-a": "kvm-b", "kvm-b": "kvm-a"}[name] }
 
 func (h *host) path(name string) string { return filepath.Join(h.dir, name) }
 
