@@ -300,6 +300,7 @@ install-files:
 	install -D -m 0644 -t $(DESTDIR)$(mandir)/man8 packaging/man/virtlvm.8 packaging/man/virtlvmd.8
 	install -D -m 0644 -t $(DESTDIR)$(mandir)/man5 packaging/man/virtlvm.toml.5
 	install -D -m 0644 -t $(DESTDIR)/usr/share/virtlvm/prometheus packaging/prometheus/virtlvm.rules.yml
+	install -D -m 0644 -t $(DESTDIR)/usr/share/virtlvm/ansible packaging/ansible/rolling-update.yml
 	tools/install-docs.sh $(DESTDIR)$(docdir)
 	install -D -m 0644 packaging/completion/virtlvm.bash $(DESTDIR)$(bashdir)/virtlvm
 	install -D -m 0644 packaging/completion/_virtlvm $(DESTDIR)$(zshdir)/_virtlvm
