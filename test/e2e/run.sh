@@ -43,7 +43,7 @@ for suite; do
             echo "run.sh: the ha suite needs three hosts with watchdogs; run it alone" >&2
             exit 2
         }
-        tests='HA.*' minutes=120
+        tests='HA.*' minutes=240
         export E2E_HA=1
         ;;
     linux)
@@ -73,6 +73,7 @@ for pair in qemu-system-x86_64:qemu-system-x86 qemu-img:qemu-utils ssh:openssh-c
     command -v "${pair%%:*}" >/dev/null || need+=("${pair#*:}")
 done
 [ -e /usr/share/seabios/bios-256k.bin ] || need+=(seabios)
+[ -z "${E2E_HA:-}" ] || command -v ansible-playbook >/dev/null || need+=(ansible-core)
 if ((${#need[@]})); then
     [ "$(id -u)" = 0 ] || {
         echo "run.sh: missing Debian packages: ${need[*]}" >&2

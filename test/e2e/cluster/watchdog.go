@@ -8,6 +8,10 @@ import (
 // watchdogScript restarts sanlock under wdmd. The image's init reads /etc/e2e-watchdog at each later boot.
 const watchdogScript = `set -e
 touch /etc/e2e-watchdog
+# User-Mode Linux defaults to nowayout, with which wdmd's probe resets a host that joins no lockspace within a minute.
+echo 'options softdog nowayout=0' >/etc/modprobe.d/e2e-softdog.conf
+modprobe -r softdog
+modprobe softdog
 systemctl stop lvmlockd.service sanlock.service
 sed -i 's/use_watchdog = 0/use_watchdog = 1/' /etc/sanlock/sanlock.conf
 [ ! -e /etc/default/sanlock ] || sed -i 's/-w 0//' /etc/default/sanlock # Debian 12 has it there

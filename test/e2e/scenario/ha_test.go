@@ -129,7 +129,8 @@ func automaticRestart(e *env) {
 
 	// A partition that outlasts the leases restarts nothing.
 	e.must(e.a, "ip link set eth1 down")
-	time.Sleep(90 * time.Second)
+	expiry := 8*e.c.Profile.IOTimeout() + time.Minute // see docs/how-to/restart-guests.md
+	time.Sleep(expiry + 15*time.Second)
 	e.Log(e.must(e.b, "virtlvm ha status"))
 	for guest := range disks {
 		require.Equal(e, []*cluster.Host{e.a}, e.runners(guest))
@@ -145,7 +146,7 @@ func automaticRestart(e *env) {
 		require.NoError(e, err)
 	}
 	require.NoError(e, e.a.Kill())
-	time.Sleep(40 * time.Second)
+	time.Sleep(expiry / 2)
 	status := e.must(e.b, "virtlvm ha status vm1")
 	e.Log(status)
 	require.Regexp(e, `vm1\s+unknown\s+kvm-a\s+waiting`, status)
@@ -153,8 +154,7 @@ func automaticRestart(e *env) {
 	host, at := e.restartedAt("vm1", e.a.Name, began)
 	lastLive, err := strconv.ParseFloat(e.must(host, `sanlock client host_status -D | awk -F= '/^[0-9]+ / { on = /^1 / } on && /last_live=/ { print $2 }'`), 64)
 	require.NoError(e, err)
-	const expiry = 8*2 + 60 // see docs/how-to/restart-guests.md
-	took := time.Duration((at - lastLive - expiry) * float64(time.Second))
+	took := time.Duration((at - lastLive - expiry.Seconds()) * float64(time.Second))
 	e.value("restart_after_expiry", took)
 	e.value("restart_virsh", bare)
 	e.ratio("restart_ratio", took.Seconds()/bare.Seconds(), 1.5)
