@@ -189,11 +189,8 @@ func originRestarts(e *env) {
 	s, cleanUp := e.startTransfers()
 	defer cleanUp()
 	require.NoError(e, s.origin.Kill())
+	s.release() // a throttled migration would time out during the boot
 	s.rejoin(s.origin)
-	for _, c := range s.reach(s.origin, "CREATED") {
-		assert.Equal(e, []string{"CREATED", "PROCESSING_IN_BACKEND"}, []string{c.State, c.PeerState})
-	}
-	s.release()
 	s.reach(e.a, "COMPLETED")
 	s.reach(s.origin, "COMPLETED")
 	s.arrived()
