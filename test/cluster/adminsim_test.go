@@ -29,9 +29,10 @@ import (
 // adminSim is an admin.Driver for simulated hosts. It runs in a synctest bubble, with the daemons' real loops.
 type adminSim struct {
 	*rig
-	dir    string
-	stop   map[*Host]func() // ends the loops
-	parsed map[string]admin.Domain
+	dir     string
+	stop    map[*Host]func() // ends the loops
+	daemons []*Daemon        // including the dead ones
+	parsed  map[string]admin.Domain
 	// rawSizes has the sizes of the raw volumes of running guests, as QEMU knows them.
 	rawSizes sync.Map
 }
@@ -83,6 +84,9 @@ func newAdminSim(t *testing.T, hosts []string, adapt ...func(*Host, *deps.Deps))
 			h.StopDaemon()
 		}
 		time.Sleep(time.Hour) // lets all timers expire
+		for _, d := range s.daemons {
+			_ = d.store.Close() // a call that was in progress at a power cut opens the journal again
+		}
 	})
 	return s
 }
@@ -90,6 +94,7 @@ func newAdminSim(t *testing.T, hosts []string, adapt ...func(*Host, *deps.Deps))
 func (s *adminSim) launch(h *Host) {
 	h.StartDaemon()
 	d := h.Daemon()
+	s.daemons = append(s.daemons, d)
 	m := s.manageOn(h, peers{d}, time.After)
 	loops, cancel := context.WithCancel(ctx)
 	go d.registry.Run(loops, time.Minute)
