@@ -40,6 +40,9 @@ func (c *call) dump(st *state, vg *vgState, offset, length int64) {
 	b, now := &c.out, c.san.now(st)
 	fmt.Fprintf(b, "%8s %36s %48s %10s %4s %4s %s\n", "offset", "lockspace", "resource", "timestamp", "own", "gen", "lver")
 	end := int64(lockLVSize)
+	for off := range vg.Leases { // LVM extends a full lease volume
+		end = max(end, (off/lockLVSize+1)*lockLVSize)
+	}
 	if length > 0 {
 		end = min(end, offset+length)
 	}
