@@ -6,6 +6,7 @@ import (
 	"flag"
 	"fmt"
 	"os"
+	"runtime/debug"
 
 	"virtlvm/internal/base/version"
 	"virtlvm/internal/command/job/step"
@@ -24,6 +25,9 @@ func main() {
 	if *showVersion {
 		fmt.Printf("virtlvmd %s (%s)\n", version.Version, version.Commit)
 		return
+	}
+	if os.Getenv("GOGC") == "" { // the daemon is mostly idle, and the host's memory is for guests
+		debug.SetGCPercent(40)
 	}
 	run := func() error { return daemon.Run(*path, daemon.Platform{}) }
 	if *check {

@@ -22,7 +22,7 @@ var errDown = errors.New("it is down")
 // CheckNotDeleted refuses a guest that was deleted while this host was unavailable. It runs no program: a start has just
 // listed the VGs of the guest.
 func (r *Registry) CheckNotDeleted(uuid string) error {
-	if slices.ContainsFunc(r.e.Catalog.CachedTagged(model.TagDeleted+r.e.Host), func(v model.Volume) bool { return v.LV == model.RecordLV(uuid) }) {
+	if r.e.Catalog.CachedHasTag(model.RecordLV(uuid), model.TagDeleted+r.e.Host) {
 		return inUse("the guest was deleted while %s was unavailable, and this host is about to remove its definition; see 'virtlvm status'", r.e.Host)
 	}
 	return nil

@@ -31,10 +31,15 @@ func (g *Guest) pickActive() bool {
 		g.pick(OriginSaved, g.Copies, func(c Copy) bool { return c.Saved })
 }
 
+// pickRegistered prefers this host among the idle copies of a registered guest.
+func (g *Guest) pickRegistered(here string) {
+	_ = g.pickActive() || g.pick(OriginRecord, g.Copies, func(c Copy) bool { return c.Host == here }) ||
+		g.pick(OriginRecord, g.Copies, func(Copy) bool { return true })
+}
+
 // chooseRegistered selects a copy of a registered guest. All hosts that answered have just read the record.
 func (l Lookup) chooseRegistered(ctx context.Context, g *Guest, e registration.Entry) {
-	_ = g.pickActive() || g.pick(OriginRecord, g.Copies, func(c Copy) bool { return c.Host == l.Name }) ||
-		g.pick(OriginRecord, g.Copies, func(Copy) bool { return true })
+	g.pickRegistered(l.Name)
 	if g.Registered = true; !g.Running() {
 		g.unrefreshed = l.Registry.Refresh(ctx, g.UUID)
 	}

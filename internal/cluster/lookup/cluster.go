@@ -59,6 +59,16 @@ func (a Answers) Differing(from string) (hosts []string) {
 	return hosts
 }
 
+// byGuest groups the copies by UUID or, without one, by name.
+func (a Answers) byGuest() map[string][]Copy {
+	guests := map[string][]Copy{}
+	for _, c := range a.Copies {
+		key := cmp.Or(c.UUID, c.Name)
+		guests[key] = append(guests[key], c)
+	}
+	return guests
+}
+
 // Everywhere asks all hosts in parallel. It suffices to know the hosts of one of vgs. The error is that of this host.
 func (l Lookup) Everywhere(ctx context.Context, q Query, vgs ...string) (Answers, error) {
 	live, down, err := l.Cluster.Membership(ctx)
@@ -143,7 +153,7 @@ func (l Lookup) PeerRoute() api.PeerRoute { return api.NewPeerRoute(Route, l.ans
 // refreshTimeout bounds the installation of a definition, for which libvirt may first probe QEMU.
 const refreshTimeout = 30 * time.Second
 
-func (l Lookup) answer(ctx context.Context, _ string, q Query) (answer, error) {
+func (l Lookup) answer(ctx context.Context, caller string, q Query) (answer, error) {
 	if e, registered := l.registration(cmp.Or(q.UUID, q.Name)); registered && q.Refresh {
 		ctx, cancel := context.WithTimeout(ctx, refreshTimeout)
 		defer cancel()
@@ -153,6 +163,9 @@ func (l Lookup) answer(ctx context.Context, _ string, q Query) (answer, error) {
 	copies = slices.DeleteFunc(copies, l.deleted)
 	for i, c := range copies {
 		copies[i].Registered = l.isRegistered(c.UUID)
+	}
+	if q.Brief && caller != l.Name {
+		copies = slices.DeleteFunc(copies, func(c Copy) bool { return c.Registered && !c.Running() && !c.Saved })
 	}
 	return answer{copies, time.Now()}, err
 }

@@ -19,10 +19,14 @@ type Query struct {
 	UUID string `json:"uuid,omitempty"`
 	// Refresh makes each host reconcile its copy of a registered guest with the record first.
 	Refresh bool `json:"refresh,omitempty"`
+	// Brief lets other hosts omit their idle copies of registered guests, which every host has.
+	Brief bool `json:"brief,omitempty"`
 }
 
+func (q Query) all() bool { return q == Query{Brief: q.Brief} }
+
 func (q Query) selects(name, uuid string) bool {
-	return q == Query{} || q.Name != "" && name == q.Name || q.UUID != "" && uuid == q.UUID
+	return q.all() || q.Name != "" && name == q.Name || q.UUID != "" && uuid == q.UUID
 }
 
 // Copy is what one host has of a guest. It contains no secrets.
@@ -66,7 +70,7 @@ func (h Host) Copies(q Query) ([]Copy, error) {
 	defined, err := h.definitions()
 	for _, d := range defined {
 		if q.selects(d.Name, d.UUID) {
-			byName[d.Name] = h.describe(d, q != Query{} && snap.Liveness(d.UUID, d.Name) == running.Gone)
+			byName[d.Name] = h.describe(d, !q.all() && snap.Liveness(d.UUID, d.Name) == running.Gone)
 		}
 	}
 	present := func(name, uuid, state string) {

@@ -5,6 +5,7 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+	"sync"
 
 	"virtlvm/internal/api"
 	"virtlvm/internal/libvirt/domain"
@@ -147,4 +148,14 @@ func inUse(format string, args ...any) error {
 
 func notFound(format string, args ...any) error {
 	return api.NewError(api.KindNotFound, fmt.Sprintf(format, args...))
+}
+
+type observer func() (running.Snapshot, error)
+
+func (o observer) Observe() (running.Snapshot, error) { return o() }
+
+// Frozen returns a Host that reads the guests only once, for a listing.
+func (h Host) Frozen() Host {
+	h.Guests, h.Definitions = observer(sync.OnceValues(h.Guests.Observe)), sync.OnceValues(h.Definitions)
+	return h
 }

@@ -1,6 +1,7 @@
 package lookup
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"slices"
@@ -15,12 +16,13 @@ func (l Lookup) Survey(ctx context.Context) (problems []string, err error) {
 	if err != nil || len(own) == 0 {
 		return nil, err
 	}
-	all, err := l.Everywhere(ctx, Query{})
+	all, err := l.Everywhere(ctx, Query{Brief: true})
 	if err != nil {
 		return nil, err
 	}
+	guests := all.byGuest()
 	for _, c := range own {
-		g := Guest{Copies: slices.DeleteFunc(slices.Clone(all.Copies), func(o Copy) bool { return o.UUID != c.UUID || !o.described() })}
+		g := Guest{Copies: slices.DeleteFunc(slices.Clone(guests[c.UUID]), func(o Copy) bool { return !o.described() })}
 		if !disagree(g.Copies) {
 			continue
 		}
@@ -33,4 +35,21 @@ func (l Lookup) Survey(ctx context.Context) (problems []string, err error) {
 			c.Name, strings.Join(g.Differences(), "; "), used, resolveAdvice(c.Name, keep)))
 	}
 	return problems, nil
+}
+
+// CurrentCopies returns the current copy of each guest with a name, or of all guests, sorted by name. It is for display:
+// unlike Resolve, it does not wait until a host has installed the latest record.
+func (l Lookup) CurrentCopies(ctx context.Context, name string) (current []Copy, _ error) {
+	all, err := l.Everywhere(ctx, Query{Name: name, Brief: name == ""})
+	for uuid, copies := range all.byGuest() {
+		g := Guest{Copies: copies}
+		if l.isRegistered(uuid) {
+			g.pickRegistered(l.Name)
+		} else {
+			l.choose(ctx, &g)
+		}
+		current = append(current, g.Copy)
+	}
+	slices.SortFunc(current, func(a, b Copy) int { return cmp.Or(cmp.Compare(a.Name, b.Name), cmp.Compare(a.UUID, b.UUID)) })
+	return current, err
 }

@@ -48,6 +48,18 @@ func (ct *Catalog) CachedTagged(tag string) (all []model.Volume) {
 	return all
 }
 
+// CachedHasTag reports whether a volume with an LV name has a tag in the last listing of any VG.
+func (ct *Catalog) CachedHasTag(lv, tag string) bool {
+	ct.mu.Lock()
+	defer ct.mu.Unlock()
+	for _, inv := range ct.listed {
+		if inv.ByName[lv].HasTag(tag) {
+			return true
+		}
+	}
+	return false
+}
+
 // ForgetRecord removes a guest's record from the last listing of a VG, because the VG or the guest is gone.
 func (ct *Catalog) ForgetRecord(vg, uuid string) {
 	ct.mu.Lock()
