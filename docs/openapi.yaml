@@ -284,6 +284,118 @@ paths:
           content:
             application/json: {schema: {type: array, items: {$ref: "#/components/schemas/GuestAddress"}}}
         default: {$ref: "#/components/responses/Failure"}
+  /v1/alarms:
+    get:
+      operationId: listAlarms
+      tags: [host]
+      summary: List what needs attention on all hosts
+      x-access: read
+      responses:
+        "200":
+          description: The alarms, critical ones first.
+          content:
+            application/json: {schema: {type: array, items: {$ref: "#/components/schemas/Alarm"}}}
+        default: {$ref: "#/components/responses/Failure"}
+  /v1/check/alarms:
+    get:
+      operationId: listCheckAlarms
+      tags: [host]
+      summary: Check all hosts and list the failures and warnings
+      x-access: write
+      responses:
+        "200":
+          description: The alarms, critical ones first.
+          content:
+            application/json: {schema: {type: array, items: {$ref: "#/components/schemas/Alarm"}}}
+        default: {$ref: "#/components/responses/Failure"}
+  /v1/cluster/resources:
+    get:
+      operationId: listGuestResources
+      tags: [guest]
+      summary: List the CPUs, memory, addresses and drives of guests
+      x-access: read
+      parameters:
+        - name: guest
+          in: query
+          description: Name of a guest; all guests by default.
+          schema: {type: string}
+      responses:
+        "200":
+          description: The guests of the hosts that answered, by name.
+          content:
+            application/json: {schema: {type: array, items: {$ref: "#/components/schemas/GuestResources"}}}
+        default: {$ref: "#/components/responses/Failure"}
+  /v1/cluster/capacity:
+    get:
+      operationId: listCapacity
+      tags: [host]
+      summary: List the memory of the hosts and simulate the failure of each
+      x-access: read
+      responses:
+        "200":
+          description: The live hosts, by name.
+          content:
+            application/json: {schema: {type: array, items: {$ref: "#/components/schemas/HostCapacity"}}}
+        default: {$ref: "#/components/responses/Failure"}
+  /v1/cluster/networks:
+    get:
+      operationId: listNetworks
+      tags: [host]
+      summary: List the networks that a new guest can use
+      x-access: read
+      responses:
+        "200":
+          description: The libvirt networks, and then the bridges, that all hosts have.
+          content:
+            application/json: {schema: {type: array, items: {type: string}}}
+        default: {$ref: "#/components/responses/Failure"}
+  /v1/cluster/commands:
+    get:
+      operationId: listClusterCommands
+      tags: [command]
+      summary: List the commands of all live hosts
+      description: >-
+        A command that both its origin and its executor would list appears only for the executor.
+      x-access: read
+      parameters:
+        - name: limit
+          in: query
+          description: Number of newest commands per host. Older unfinished ones are added.
+          schema: {type: integer, minimum: 0, maximum: 500, default: 100}
+        - name: submitted
+          in: query
+          description: Omit the steps and queries that hooks and commands cause.
+          schema: {type: boolean, default: false}
+      responses:
+        "200":
+          description: One entry per host.
+          content:
+            application/json: {schema: {type: array, items: {$ref: "#/components/schemas/HostCommands"}}}
+        default: {$ref: "#/components/responses/Failure"}
+  /v1/backups:
+    get:
+      operationId: listBackups
+      tags: [guest]
+      summary: List the backups in all known directories
+      description: >-
+        Reads the directories of the policies, and on each host the last ten directories of its manual backups.
+        Users other than root can read only the directories in which they may create backups.
+      x-access: write
+      parameters:
+        - name: uuid
+          in: query
+          description: List all backups of this guest, instead of the latest of each guest.
+          schema: {type: string}
+        - name: dir
+          in: query
+          description: Absolute path of a further directory on this host.
+          schema: {type: string}
+      responses:
+        "200":
+          description: One entry per directory and host.
+          content:
+            application/json: {schema: {type: array, items: {$ref: "#/components/schemas/BackupDirectory"}}}
+        default: {$ref: "#/components/responses/Failure"}
   /v1/backup/policies:
     get:
       operationId: listBackupPolicies
@@ -536,12 +648,13 @@ paths:
         - $ref: "#/components/parameters/CommandID"
         - name: wait
           in: query
-          description: Maximum number of seconds to wait for the command to end.
+          description: Maximum number of seconds to wait for the command to end. Not with `host`.
           schema: {type: integer, minimum: 0, maximum: 300, default: 0}
         - name: fresh
           in: query
           description: Request the latest progress from a remote executor first.
           schema: {type: boolean, default: false}
+        - $ref: "#/components/parameters/JournalHost"
       responses:
         "200":
           description: The command, whether or not it has ended.
@@ -556,6 +669,7 @@ paths:
       x-access: write
       parameters:
         - $ref: "#/components/parameters/CommandID"
+        - $ref: "#/components/parameters/JournalHost"
       requestBody:
         required: true
         content: {application/json: {schema: {$ref: "#/components/schemas/CancelRequest"}}}
@@ -615,6 +729,11 @@ paths:
         default: {$ref: "#/components/responses/Failure"}
 components:
   parameters:
+    JournalHost:
+      name: host
+      in: query
+      description: The host whose journal has the ID; this one by default.
+      schema: {type: string}
     CommandID:
       name: id
       in: path
@@ -647,6 +766,29 @@ components:
         application/json: {schema: {$ref: "#/components/schemas/Error"}}
   # Generated from internal/api by `UPDATE=1 go test ./test/openapi`. Do not edit below this line.
   schemas:
+    Alarm:
+      description: Alarm is a condition that needs attention.
+      type: object
+      required: [kind, severity, title]
+      properties:
+        detail:
+          type: string
+        hosts:
+          description: the hosts that report it
+          type: array
+          items: {type: string}
+        kind:
+          description: such as "break-glass", "pending", "problem", "host", "guest" or "check"
+          type: string
+        remedy:
+          description: absent if the detail includes it
+          type: string
+        severity:
+          description: one of "critical", "warning"
+          type: string
+          enum: [critical, warning]
+        title:
+          type: string
     AttachArgs:
       description: AttachArgs attaches a volume to a guest.
       type: object
@@ -763,6 +905,23 @@ components:
           description: Seconds until the command is reported as overdue, at most 30 days. Expiry does not stop the command.
           type: integer
           format: int64
+    BackupDirectory:
+      description: BackupDirectory is a backup directory as one host sees it.
+      type: object
+      required: [host, backups]
+      properties:
+        backups:
+          description: by guest, oldest first
+          type: array
+          items: {$ref: '#/components/schemas/Backup'}
+        dir:
+          description: absent if the host did not answer
+          type: string
+        host:
+          description: the executor for commands that use these backups
+          type: string
+        problem:
+          type: string
     BackupDisk:
       description: BackupDisk is the image of one disk in a backup.
       type: object
@@ -2457,6 +2616,35 @@ components:
           type: string
         wanted:
           type: string
+    GuestDrive:
+      description: GuestDrive is a disk or a CD drive. Its sizes are known only for a managed volume.
+      type: object
+      required: [target, device]
+      properties:
+        allocated:
+          description: bytes of the volume and the guest's snapshot layers below it
+          type: integer
+          format: int64
+        device:
+          description: '"disk", "cdrom", "floppy" or "lun"'
+          type: string
+        format:
+          description: such as "raw"
+          type: string
+        size:
+          description: bytes that the guest sees
+          type: integer
+          format: int64
+        source:
+          description: '"vg/lv" or a path; absent for an empty drive and a network disk'
+          type: string
+        target:
+          description: such as "vda"
+          type: string
+        used:
+          description: bytes of those that contain data; only for a thin volume
+          type: integer
+          format: int64
     GuestEntry:
       description: GuestEntry identifies a guest on one host.
       type: object
@@ -2781,6 +2969,32 @@ components:
           description: Seconds until the command is reported as overdue, at most 30 days. Expiry does not stop the command.
           type: integer
           format: int64
+    GuestResources:
+      description: GuestResources describes the live configuration of a guest, or its current definition if it is shut off.
+      type: object
+      required: [name, uuid]
+      properties:
+        addresses:
+          type: array
+          items: {$ref: '#/components/schemas/GuestAddress'}
+        cpus:
+          description: number of virtual CPUs
+          type: integer
+          format: int64
+        drives:
+          type: array
+          items: {$ref: '#/components/schemas/GuestDrive'}
+        memory:
+          description: bytes at boot
+          type: integer
+          format: int64
+        name:
+          type: string
+        problem:
+          description: why something is missing
+          type: string
+        uuid:
+          type: string
     GuestSnapshot:
       description: GuestSnapshot describes a snapshot of a guest.
       type: object
@@ -2983,6 +3197,9 @@ components:
           format: int64
         host:
           type: string
+        label:
+          description: the state, for display
+          type: string
         problem:
           description: why the host could not be queried
           type: string
@@ -3002,6 +3219,9 @@ components:
           type: string
           format: date-time
         detail:
+          type: string
+        label:
+          description: the step, for display
           type: string
         step:
           type: string
@@ -3123,6 +3343,54 @@ components:
           description: volume groups whose lockspaces it has joined
           type: array
           items: {type: string}
+    HostCapacity:
+      description: HostCapacity describes the memory of a live host, and the effect of its failure.
+      type: object
+      required: [host, memory, free, assigned, guests, takeover]
+      properties:
+        assigned:
+          description: bytes of the running guests
+          type: integer
+          format: int64
+        free:
+          description: bytes that a new guest can use, including huge pages
+          type: integer
+          format: int64
+        guests:
+          description: number of running guests
+          type: integer
+          format: int64
+        host:
+          type: string
+        memory:
+          description: bytes
+          type: integer
+          format: int64
+        problem:
+          description: why the numbers are 0
+          type: string
+        shortfalls:
+          description: the guests that would stay down, and why
+          type: array
+          items: {type: string}
+        takeover:
+          description: Whether the other hosts could restart its HA guests, one of "possible", "incomplete", "no HA guests", "unknown".
+          type: string
+          enum: [possible, incomplete, no HA guests, unknown]
+    HostCommands:
+      description: HostCommands lists the unfinished and the newest commands in the journal of a host.
+      type: object
+      required: [host, commands]
+      properties:
+        commands:
+          description: newest first
+          type: array
+          items: {$ref: '#/components/schemas/Command'}
+        host:
+          type: string
+        problem:
+          description: why they cannot be listed
+          type: string
     HostDaemon:
       description: HostDaemon describes the daemon of a host.
       type: object
@@ -3476,6 +3744,9 @@ components:
           $ref: '#/components/schemas/HandoffSide'
         source:
           $ref: '#/components/schemas/HandoffSide'
+        summary:
+          description: the result, for display
+          type: string
     MoveArgs:
       description: MoveArgs moves a volume to another volume group, host or storage pool.
       type: object
@@ -4186,6 +4457,10 @@ components:
       type: object
       required: [host, boot_id, version, started, ready, break_glass, database, lockd, vgs, guests, holds, pending, problems, spool, commands]
       properties:
+        alarms:
+          description: the problems, and what the other fields imply
+          type: array
+          items: {$ref: '#/components/schemas/Alarm'}
         boot_id:
           type: string
         break_glass:
@@ -4712,6 +4987,9 @@ components:
           description: LVM tags
           type: array
           items: {type: string}
+        template:
+          description: no guest can write to it
+          type: boolean
         thin:
           description: the volume grows on demand
           type: boolean

@@ -17,7 +17,8 @@ type GuestHandoff struct {
 
 // Migration is one live migration attempt, as recorded by both hosts.
 type Migration struct {
-	Attempt     string      `json:"attempt"` // identifier shared by both hosts
+	Attempt     string      `json:"attempt"`           // identifier shared by both hosts
+	Summary     string      `json:"summary,omitempty"` // the result, for display
 	Source      HandoffSide `json:"source"`
 	Destination HandoffSide `json:"destination"`
 }
@@ -32,7 +33,8 @@ const (
 // HandoffSide is one host's record of a migration.
 type HandoffSide struct {
 	Host    string        `json:"host"`
-	State   string        `json:"state"` // "under way", "end not seen", "unknown", or the name of the last step
+	State   string        `json:"state"`           // "under way", "end not seen", "unknown", or the name of the last step
+	Label   string        `json:"label,omitempty"` // the state, for display
 	Steps   []HandoffStep `json:"steps"`
 	Problem string        `json:"problem,omitempty"` // why the host could not be queried
 	Ahead   time.Duration `json:"ahead,omitempty"`   // clock offset from this host in nanoseconds, rounded to seconds
@@ -41,7 +43,8 @@ type HandoffSide struct {
 // HandoffStep is one step of a migration.
 type HandoffStep struct {
 	Step   string    `json:"step"`
-	At     time.Time `json:"at"` // by the clock of the recording host
+	Label  string    `json:"label,omitempty"` // the step, for display
+	At     time.Time `json:"at"`              // by the clock of the recording host
 	Detail string    `json:"detail,omitempty"`
 }
 

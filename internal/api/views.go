@@ -19,6 +19,7 @@ type Status struct {
 	Pending    []Unwanted     `json:"pending"`          // volumes not in their wanted mode
 	Problems   []string       `json:"problems"`         // conditions that need attention
 	Events     []Incident     `json:"events,omitempty"` // recent incidents since the daemon started, newest first
+	Alarms     []Alarm        `json:"alarms,omitempty"` // the problems, and what the other fields imply
 	Spool      SpoolSummary   `json:"spool"`
 	Commands   CommandSummary `json:"commands"`
 }
@@ -95,6 +96,7 @@ type Volume struct {
 	Reclaimable int64    `json:"reclaimable,omitempty"`  // estimated bytes that volume.compact would return; only for thin volumes
 	Used        int64    `json:"used,omitempty"`         // bytes of data and metadata in a qcow2 image; in listings, only for thin volumes
 	Thin        bool     `json:"thin,omitempty"`         // the volume grows on demand
+	Template    bool     `json:"template,omitempty"`     // no guest can write to it
 	Encrypted   bool     `json:"encrypted,omitempty"`    // omitted from listings
 	UsedBy      []string `json:"used_by,omitempty"`      // one sentence per dependent guest; omitted from listings
 }

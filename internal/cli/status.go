@@ -3,13 +3,12 @@ package cli
 import (
 	"cmp"
 	"fmt"
-	"slices"
-	"strings"
 	"time"
 
 	"github.com/urfave/cli/v2"
 
 	"virtlvm/internal/api"
+	"virtlvm/internal/base/summary"
 	"virtlvm/internal/client"
 )
 
@@ -39,26 +38,22 @@ func (p *program) statusCommand() *cli.Command {
 	}.command()
 }
 
-func needsAttention(s api.Status) bool {
-	return s.BreakGlass || len(s.Pending) > 0 || len(statusProblems(s)) > 0
+func alarmsOf(s api.Status) []api.Alarm {
+	if s.Alarms == nil { // an older daemon sends none
+		return summary.OfStatus(s)
+	}
+	return s.Alarms
 }
 
-// statusProblems adds what other fields imply to the problems that the daemon reports.
-func statusProblems(s api.Status) []string {
-	var problems []string
-	add := func(applies bool, subject, text string) {
-		if applies && !slices.ContainsFunc(s.Problems, func(reported string) bool { return strings.Contains(reported, text) }) {
-			problems = append(problems, subject+": "+text)
+func needsAttention(s api.Status) bool { return len(alarmsOf(s)) > 0 }
+
+func statusProblems(s api.Status) (problems []string) {
+	for _, a := range alarmsOf(s) {
+		if a.Kind == summary.KindProblem {
+			problems = append(problems, summary.Text(a))
 		}
 	}
-	add(!s.Ready, "daemon", "the initial scan of guests and volumes has not finished")
-	add(s.Database != "ok", "database", s.Database)
-	add(s.Lockd != "ok", "locks", s.Lockd)
-	add(s.Spool.Broken > 0, "spool", fmt.Sprintf("unreadable hook events (%d); run `virtlvm check`", s.Spool.Broken))
-	for _, vg := range s.VGs {
-		add(vg.Stuck != "", "volume group "+vg.Name, vg.Stuck)
-	}
-	return append(problems, s.Problems...)
+	return problems
 }
 
 func (p *program) status(s api.Status, verbose bool) error {

@@ -19,9 +19,9 @@ func WithRoot(ctx context.Context, root bool) context.Context {
 	return context.WithValue(ctx, rootKey{}, root)
 }
 
-// withCause derives ByRoot from the cause of a command. The origin's server builds the cause from the credentials of
+// WithCause derives ByRoot from the cause of a command. The origin's server builds the cause from the credentials of
 // the socket, and every release stores and forwards it. The user of an unprivileged daemon counts as root.
-func withCause(ctx context.Context, cause string) context.Context {
+func WithCause(ctx context.Context, cause string) context.Context {
 	var uid int
 	_, err := fmt.Sscanf(cause, "operator uid %d", &uid)
 	return WithRoot(ctx, err == nil && (uid == 0 || uid == os.Geteuid()))

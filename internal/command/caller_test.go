@@ -12,6 +12,6 @@ func TestByRoot(t *testing.T) {
 		"operator uid 0": true, "operator uid 0 on kvm-b": true,
 		"": false, "operator": false, "operator on kvm-b": false, "operator uid 987654 on kvm-b": false, "host kvm-b": false,
 	} {
-		assert.Equal(t, want, ByRoot(withCause(t.Context(), cause)), cause)
+		assert.Equal(t, want, ByRoot(WithCause(t.Context(), cause)), cause)
 	}
 }

@@ -159,7 +159,7 @@ func (m *Manager) planAgain(ctx context.Context, kind Kind, e journal.Entry) (jo
 	if e.Planned {
 		return e, nil
 	}
-	plan, err := kind.Plan(withCause(ctx, e.Cause), e.Args)
+	plan, err := kind.Plan(WithCause(ctx, e.Cause), e.Args)
 	if err != nil {
 		return e, err
 	}

@@ -32,7 +32,7 @@ func (m *Manager) submit(ctx context.Context, req api.CommandRequest, by, digest
 	if e.Executor != m.Host {
 		return m.runElsewhere(ctx, e)
 	}
-	plan, err := kind.Plan(withCause(ctx, by), e.Args)
+	plan, err := kind.Plan(WithCause(ctx, by), e.Args)
 	if err != nil {
 		return api.Command{}, err
 	}
@@ -82,7 +82,7 @@ func (m *Manager) plan(ctx context.Context, q api.PeerPlan) (api.CommandPlan, er
 	if !known {
 		return api.CommandPlan{}, unknownKind(q.Kind, m.Host)
 	}
-	plan, err := kind.Plan(WithConfidential(withCause(ctx, q.Cause), q.Confidential), q.Args)
+	plan, err := kind.Plan(WithConfidential(WithCause(ctx, q.Cause), q.Confidential), q.Args)
 	if err != nil {
 		return api.CommandPlan{}, err
 	}

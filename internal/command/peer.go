@@ -48,7 +48,7 @@ func (m *Manager) peerRun(ctx context.Context, peer string, q api.PeerCommand) (
 		return api.PeerReport{}, api.NewError(api.KindBadRequest, "cancelled before it started: "+q.Cancelled)
 	}
 	ctx = view.New(WithConfidential(ctx, q.Confidential))
-	plan, err := kind.Plan(withCause(ctx, q.Cause), q.Args)
+	plan, err := kind.Plan(WithCause(ctx, q.Cause), q.Args)
 	if err != nil {
 		return api.PeerReport{}, err
 	}

@@ -6,6 +6,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io"
 	"log/slog"
 	"net"
 	"net/http"
@@ -33,6 +34,7 @@ import (
 	"virtlvm/internal/command/vg"
 	"virtlvm/internal/config"
 	"virtlvm/internal/daemon/autobackup"
+	"virtlvm/internal/daemon/overview"
 	"virtlvm/internal/daemon/server"
 	"virtlvm/internal/engine"
 	"virtlvm/internal/journal"
@@ -56,6 +58,8 @@ type Platform struct {
 	Units job.Units // systemd by default
 	// LibvirtURI, if set, returns the URI of a peer whose address is a socket.
 	LibvirtURI func(host string) string
+	// Exec, if set, runs the programs that open image files.
+	Exec func(ctx context.Context, argv []string, stdout, stderr io.Writer) int
 }
 
 // Daemon is virtlvmd.
@@ -179,6 +183,7 @@ func (d *Daemon) start(ctx context.Context, listeners map[net.Listener]string) (
 }
 
 func (d *Daemon) serve(listeners map[net.Listener]string) {
+	cluster := &overview.Cluster{Deps: d.kindDeps(d.jobs), Registry: d.registry, Hosts: d.locks.HostList, Guests: d.clusterGuests, Volumes: d.engine.Reporter.Volumes}
 	srv := server.New(server.Options{
 		Engine: meteredEngine{surveyingEngine{serverAPI(d.engine), d}, d.counters}, Metrics: d.writeMetrics, Commands: d.commands, Journal: d.store, Log: d.log, Spool: d.countSpool,
 		Version: api.Version{
@@ -188,8 +193,10 @@ func (d *Daemon) serve(listeners map[net.Listener]string) {
 		BootID: d.parts.bootID, Handoff: peerAPI(d.engine), Locks: d.locks, Peers: d.listPeers, PeerAllowed: d.peerAllowed, PeerConns: d.peerConns,
 		Drained: d.kindDeps(d.jobs).Placement().Mark.Drained,
 		Checker: d.newChecker(false), Directory: d.guestDirectory, Cluster: d.clusterGuests, Snapshots: snapshot.Lister(d.kindDeps(d.jobs)),
-		Addresses: guest.Addresses(d.kindDeps(d.jobs)), Backups: d.backups, VolumeGroups: vg.Lister(d.kindDeps(d.jobs)),
+		Addresses: guest.Addresses(d.kindDeps(d.jobs)), Backups: d.backups, VolumeGroups: vg.Lister(d.kindDeps(d.jobs)), Overview: cluster,
 	})
+	cluster.Status = srv.Status
+	srv.HandlePeers(cluster.PeerRoutes()...)
 	srv.HandlePeers(api.NewPeerRoute(api.RoutePeerGuestDirectory, d.localGuests))
 	srv.HandlePeers(api.NewPeerRoute(api.RoutePeerExtend, d.engine.Extender.ExtendIncoming))
 	srv.HandlePeers(append(d.registry.PeerRoutes(), d.engine.Locks.DLM.PeerRoute(), d.backups.PeerRoute())...)

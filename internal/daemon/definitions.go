@@ -69,7 +69,7 @@ func (e surveyingEngine) Status(ctx context.Context) api.Status {
 	status := e.Engine.Status(ctx)
 	ctx, cancel := context.WithTimeout(ctx, statusWait)
 	defer cancel()
-	if status.Ready {
+	if status.Ready && !server.FromPeer(ctx) { // a host that asks all others has its own survey
 		status.Problems = append(status.Problems, e.d.differingDefinitions(ctx)...)
 	}
 	return status

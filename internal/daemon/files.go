@@ -10,8 +10,8 @@ import (
 
 // newFiles gives commands the same view of image files as their jobs and libvirt. The daemon's own mount namespace
 // has a private /tmp and a read-only /home.
-func newFiles(paths config.Paths) *hostfile.FS {
-	files := &hostfile.FS{Receipts: filepath.Join(paths.StateDir, "files"), QEMUDir: paths.ManagedSave, Tools: paths.Tools}
+func (p Platform) newFiles(paths config.Paths) *hostfile.FS {
+	files := &hostfile.FS{Receipts: filepath.Join(paths.StateDir, "files"), QEMUDir: paths.ManagedSave, Tools: paths.Tools, Exec: p.Exec}
 	const initRoot = "/proc/1/root"
 	if os.Getppid() == 1 && os.Getenv("INVOCATION_ID") != "" { // a systemd service
 		if _, err := os.Stat(initRoot); err == nil {

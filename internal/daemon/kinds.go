@@ -52,7 +52,7 @@ func (d *Daemon) kindDeps(jobs *job.Jobs) deps.Deps {
 		URI:         d.libvirtURI,
 		ZeroFirst:   func(vg string) bool { return d.config.Load().Volumes.ZeroFirst(vg) },
 		Now:         time.Now,
-		Files:       newFiles(cfg.Paths),
+		Files:       d.platform.newFiles(cfg.Paths),
 		FileDirs:    func() []string { return d.config.Load().Volumes.SnapshotDirs },
 		Log:         d.log,
 		Commands:    func() *command.Manager { return d.commands },

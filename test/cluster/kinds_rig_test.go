@@ -242,6 +242,9 @@ func (r *rig) routes(h *Host) []api.PeerRoute {
 		return r.commandRoutes(h)
 	}
 	routes := append(all.PeerRoutes(r.deps(h, d, &killer{})), r.commandRoutes(h)...)
+	if r.managerOf(h) != nil {
+		routes = append(routes, r.overview(h, d).PeerRoutes()...)
+	}
 	if s, ok := r.schedulers.Load(h); ok {
 		routes = append(routes, s.(*autobackup.Scheduler).PeerRoute())
 	}

@@ -46,6 +46,11 @@ func (fixedChecker) Check(context.Context) (api.CheckReport, error) {
 	return api.CheckReport{Results: []api.CheckResult{{State: api.CheckWarn, Repairs: []api.Repair{{Argv: []string{"vgchange"}}}}}}, nil
 }
 
+func (c fixedChecker) Cluster(ctx context.Context) ([]api.CheckReport, error) {
+	report, err := c.Check(ctx)
+	return []api.CheckReport{report}, err
+}
+
 func (fixedChecker) Fix(context.Context, string, string) (api.Command, error) {
 	return api.Command{}, api.NewError(api.KindNotFound, "nothing to repair")
 }
@@ -67,6 +72,7 @@ func newSpecServer(t *testing.T, r *rig) *specServer {
 		Metrics:      func(context.Context, io.Writer) error { return nil },
 		Addresses:    guestcommand.Addresses(r.deps(r.a, r.a.Daemon(), r.kill)),
 		VolumeGroups: vg.Lister(r.deps(r.a, r.a.Daemon(), r.kill)),
+		Overview:     r.overview(r.a, r.a.Daemon()),
 		Backups:      r.newScheduler(r.a),
 		Snapshots:    snapshot.Lister(r.deps(r.a, r.a.Daemon(), r.kill)),
 		Cluster: func(ctx context.Context) (api.ClusterGuests, error) {

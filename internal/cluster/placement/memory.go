@@ -1,11 +1,12 @@
 package placement
 
 import (
-	"cmp"
 	"encoding/xml"
 	"fmt"
 	"os"
 	"strings"
+
+	"virtlvm/internal/libvirt/domain"
 )
 
 // Memory is that of a host, in bytes. Free and FreeHuge are what a new guest can use of normal memory and of huge pages of
@@ -54,13 +55,5 @@ func RequiredMemory(definition []byte) (size int64, huge bool, err error) {
 	if doc.Huge != nil && len(doc.Huge.Pages) > 0 {
 		return 0, false, nil
 	}
-	unit, base := strings.ToLower(cmp.Or(doc.Memory.Unit, "KiB")), int64(1024)
-	if unit[1:] == "b" { // KB, MB and so on
-		base = 1000
-	}
-	size = doc.Memory.Value
-	for range strings.IndexByte("bkmgtpe", unit[0]) {
-		size *= base
-	}
-	return size, doc.Huge != nil, nil
+	return domain.MemoryBytes(doc.Memory.Value, doc.Memory.Unit), doc.Huge != nil, nil
 }

@@ -5,6 +5,7 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"path/filepath"
 	"strings"
 
 	"virtlvm/internal/api"
@@ -39,6 +40,7 @@ func (k backupCreate) Finish(ctx context.Context, c command.Command, p createPla
 	m, err := k.manifest(ctx, p)
 	switch {
 	case err == nil:
+		k.remember(p)
 		return k.done(p, m, frozen+open)
 	case ctx.Err() != nil || r.OK() && deps.OutcomeUnknown(ctx, err):
 		return command.Verdict{}, err
@@ -53,6 +55,16 @@ func (k backupCreate) Finish(ctx context.Context, c command.Command, p createPla
 		reason += fmt.Sprintf("; incomplete files of backup %s may remain: %v", p.ID, err)
 	}
 	return deps.NotDone("cannot back up guest %s to %s: %s%s", p.Guest, p.Dir, reason, frozen+open), nil
+}
+
+// remember lets listings find a backup that belongs to no policy.
+func (k backupCreate) remember(p createPlan) {
+	if p.Scheduled != nil {
+		return
+	}
+	if err := k.RecentBackupDirs().Add(filepath.Dir(p.Path)); err != nil {
+		k.Log.Warn("cannot record the backup directory", "dir", p.Dir, "err", err)
+	}
 }
 
 // releaseGuest aborts the libvirt job that a killed step has left behind, and deletes the checkpoint metadata.

@@ -143,3 +143,8 @@ func (d Deps) BackupDirs(ctx context.Context, dir, guest string) (b Backups, err
 	})
 	return b, err
 }
+
+// RecentBackupDirs are the directories of this host's manual backups.
+func (d Deps) RecentBackupDirs() backupdir.Recent {
+	return backupdir.Recent(filepath.Join(d.Dirs.State, "backup-dirs.json"))
+}

@@ -2,6 +2,7 @@ package provision
 
 import (
 	"cmp"
+	"context"
 	"slices"
 	"strings"
 
@@ -22,6 +23,15 @@ func (c cluster) common(of func(platform.Host) []string) []string {
 	return slices.DeleteFunc(slices.Sorted(slices.Values(of(c.hosts[0]))), func(name string) bool {
 		return !platform.All(c.hosts, func(h platform.Host) bool { return slices.Contains(of(h), name) })
 	})
+}
+
+// Networks lists the libvirt networks, and then the bridges, that all the hosts have.
+func Networks(ctx context.Context, d deps.Deps, hosts []string) ([]string, error) {
+	c, err := base{d}.survey(ctx, hosts, nil)
+	if err != nil {
+		return nil, err
+	}
+	return append(append([]string{}, c.common(networksOf)...), c.common(bridgesOf)...), nil
 }
 
 // defaultNetwork returns the only libvirt network of the cluster or, if it has none, the only bridge.

@@ -1,6 +1,7 @@
 package restore
 
 import (
+	"cmp"
 	"context"
 	"path/filepath"
 
@@ -36,20 +37,53 @@ func (k lister) Finish(ctx context.Context, _ command.Command, p directoryPlan, 
 		if err != nil {
 			return deps.NotDone("%v", err), ctx.Err()
 		}
-		checker := r.Checker(backupdir.Headers)
-		for _, id := range ids {
-			b, err := checker.Open(ctx, id)
-			view := api.Backup{ID: id, Guest: filepath.Base(dir)}
-			if b.ID != "" {
-				view = r.View(b.Manifest)
-			}
-			if err != nil {
-				if view.Problem = err.Error(); api.KindOf(err) == api.KindUnknown {
-					return deps.NotDone("%v", err), ctx.Err()
-				}
-			}
-			list.Backups = append(list.Backups, view)
+		found, err := describe(ctx, r, ids)
+		if err != nil {
+			return deps.NotDone("%v", err), ctx.Err()
 		}
+		list.Backups = append(list.Backups, found...)
 	}
 	return deps.WithResult(deps.Done("backups found: %d", len(list.Backups)), list)
+}
+
+// describe fails only if the storage does not respond.
+func describe(ctx context.Context, r backupdir.Repo, ids []string) (all []api.Backup, _ error) {
+	checker := r.Checker(backupdir.Headers)
+	for _, id := range ids {
+		b, err := checker.Open(ctx, id)
+		view := api.Backup{ID: id, Guest: filepath.Base(r.Path)}
+		if b.ID != "" {
+			view = r.View(b.Manifest)
+		}
+		if err != nil {
+			if view.Problem = err.Error(); api.KindOf(err) == api.KindUnknown {
+				return nil, err
+			}
+		}
+		all = append(all, view)
+	}
+	return all, nil
+}
+
+// Browse lists the backups of a guest in a directory or, without a UUID, the latest backup of each guest.
+func Browse(ctx context.Context, d deps.Deps, dir, uuid string) (all []api.Backup, _ error) {
+	repos, err := d.BackupDirs(ctx, dir, "")
+	for _, r := range repos.All() {
+		if uuid != "" && r.UUID != uuid {
+			continue
+		}
+		ids, unlisted := r.IDs(ctx)
+		if uuid == "" {
+			ids = ids[max(0, len(ids)-1):]
+		}
+		found, stalled := describe(ctx, r.Repo, ids)
+		for _, b := range found {
+			b.UUID = cmp.Or(b.UUID, r.UUID)
+			all = append(all, b)
+		}
+		if err = cmp.Or(stalled, unlisted, err); api.KindOf(err) == api.KindUnknown {
+			break
+		}
+	}
+	return all, err
 }

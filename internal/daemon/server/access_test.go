@@ -13,6 +13,8 @@ func TestAccessTable(t *testing.T) {
 	odd := map[string]Access{
 		"GET /v1/version":       AccessAny,
 		"GET /v1/check":         AccessWrite, // it starts a dozen programs and calls all hosts
+		"GET /v1/check/alarms":  AccessWrite,
+		"GET /v1/backups":       AccessWrite, // it reads directories that the caller names
 		"POST /v1/hook":         AccessRoot,  // libvirt's
 		"POST /v1/hosts/fenced": AccessRoot,  // nothing can prove it
 	}

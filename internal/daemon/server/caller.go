@@ -90,3 +90,6 @@ func (c caller) String() string {
 	}
 	return fmt.Sprintf("operator uid %d", c.uid)
 }
+
+// FromPeer reports whether a request comes from another host.
+func FromPeer(ctx context.Context) bool { return callerOf(ctx).peer != nil }

@@ -5,6 +5,7 @@ import (
 	"net/http"
 
 	"virtlvm/internal/api"
+	"virtlvm/internal/base/summary"
 )
 
 // Checker validates the configuration of hosts.
@@ -23,6 +24,10 @@ func (s *Server) checkRoutes() []route {
 	}
 	return []route{
 		{"GET " + api.RouteCheck, AccessWrite, s.check},
+		{"GET " + api.RouteCheckAlarms, AccessWrite, func(r *http.Request) (any, error) {
+			reports, err := s.Checker.Cluster(r.Context())
+			return summary.Merge(summary.OfChecks(reports)), err
+		}},
 		{"POST " + api.RouteRepair, AccessWrite, s.fix},
 		{"GET " + api.RoutePeerCheck, AccessPeer, func(r *http.Request) (any, error) {
 			return s.Checker.CheckFor(r.Context(), callerOf(r.Context()).peerName())

@@ -81,6 +81,9 @@ func (s *Server) command(r *http.Request) (any, error) {
 	if err != nil {
 		return nil, err
 	}
+	if host := r.URL.Query().Get("host"); host != "" {
+		return s.Overview.Command(r.Context(), host, id, fresh)
+	}
 	return s.Commands.View(r.Context(), id, fresh)
 }
 
@@ -92,6 +95,9 @@ func (s *Server) awaitCommand(r *http.Request) error {
 	}
 	if _, err := boolean(r, "fresh"); err != nil { // report it before waiting
 		return err
+	}
+	if query := r.URL.Query(); query.Has("host") && query.Has("wait") {
+		return badRequest("the query parameters host and wait cannot be combined")
 	}
 	seconds := int64(1)
 	if wait, err := boolean(r, "wait"); err != nil {
@@ -162,6 +168,9 @@ func (s *Server) cancelCommand(r *http.Request) (any, error) {
 	var req api.CancelRequest
 	if err := decode(r, maxSmallBody, &req); err != nil {
 		return nil, err
+	}
+	if host := r.URL.Query().Get("host"); host != "" {
+		return s.Overview.Cancel(r.Context(), host, id, req, callerOf(r.Context()).String())
 	}
 	return s.Commands.Cancel(r.Context(), id, req, callerOf(r.Context()).String())
 }

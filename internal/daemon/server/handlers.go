@@ -1,10 +1,12 @@
 package server
 
 import (
+	"context"
 	"net/http"
 
 	"virtlvm/docs"
 	"virtlvm/internal/api"
+	"virtlvm/internal/base/summary"
 )
 
 func (s *Server) version(r *http.Request) (any, error) {
@@ -13,18 +15,22 @@ func (s *Server) version(r *http.Request) (any, error) {
 	return v, nil
 }
 
-func (s *Server) status(r *http.Request) (any, error) {
-	st := s.Engine.Status(r.Context())
+func (s *Server) status(r *http.Request) (any, error) { return s.Status(r.Context()), nil }
+
+// Status answers api.RouteStatus.
+func (s *Server) Status(ctx context.Context) api.Status {
+	st := s.Engine.Status(ctx)
 	st.Version, st.Spool, st.Drained = s.Version, s.Spool(), s.drained()
-	summary, problems, err := s.Commands.Summary(r.Context())
+	counts, problems, err := s.Commands.Summary(ctx)
 	if err != nil { // Status.Database reports the cause
 		s.Log.Debug("cannot count the commands", "err", err)
 	}
-	st.Commands, st.Problems = summary, append(st.Problems, problems...)
+	st.Commands, st.Problems = counts, append(st.Problems, problems...)
 	if s.Checker != nil {
 		st.Problems = append(st.Problems, s.Checker.ConfigProblems(st)...)
 	}
-	return st, nil
+	st.Alarms = summary.OfStatus(st)
+	return st
 }
 
 func (s *Server) drained() bool { return s.Drained != nil && s.Drained() }
@@ -40,7 +46,9 @@ func (s *Server) volume(r *http.Request) (any, error) {
 func (s *Server) guests(r *http.Request) (any, error) { return s.Engine.ListGuests(r.Context()) }
 
 func (s *Server) handoff(r *http.Request) (any, error) {
-	return s.Engine.Handoff(r.Context(), r.URL.Query().Get("guest"))
+	h, err := s.Engine.Handoff(r.Context(), r.URL.Query().Get("guest"))
+	summary.LabelMigrations(h.Migrations)
+	return h, err
 }
 
 func (s *Server) hooks(r *http.Request) (any, error) {

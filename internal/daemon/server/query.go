@@ -17,20 +17,24 @@ type parameters struct{ required, optional []string }
 
 // queryParameters lists the routes that accept any. A test compares it with docs/openapi.yaml.
 var queryParameters = map[string]parameters{
-	"GET " + api.RouteVolumes:        {optional: []string{"vg"}},
-	"GET " + api.RouteVolume:         {required: []string{"volume"}},
-	"GET " + api.RouteHandoff:        {required: []string{"guest"}},
-	"GET " + api.RouteGuestAddresses: {required: []string{"guest"}},
-	"GET " + api.RouteSnapshots:      {required: []string{"guest"}},
-	"GET " + api.RouteCommands:       {optional: []string{"limit", "before", "state", "since", "submitted"}},
-	"GET " + api.RouteCommand:        {optional: []string{"wait", "fresh"}},
-	"GET " + api.RouteEvents:         {optional: []string{"after", "limit", "follow"}},
-	"GET " + api.RouteHooks:          {optional: []string{"limit", "guest"}},
-	"GET " + api.RouteLocks:          {optional: []string{"vg", "cluster"}},
-	"GET " + api.RouteLock:           {required: []string{"volume"}},
-	"GET " + api.RouteStale:          {optional: []string{"vg"}},
-	"GET " + api.RouteWhere:          {required: []string{"volume"}, optional: []string{"op", "on"}},
-	"GET " + api.RouteCheck:          {optional: []string{"cluster"}},
+	"GET " + api.RouteVolumes:         {optional: []string{"vg"}},
+	"GET " + api.RouteVolume:          {required: []string{"volume"}},
+	"GET " + api.RouteHandoff:         {required: []string{"guest"}},
+	"GET " + api.RouteGuestAddresses:  {required: []string{"guest"}},
+	"GET " + api.RouteSnapshots:       {required: []string{"guest"}},
+	"GET " + api.RouteCommands:        {optional: []string{"limit", "before", "state", "since", "submitted"}},
+	"GET " + api.RouteCommand:         {optional: []string{"wait", "fresh", "host"}},
+	"POST " + api.RouteCommandCancel:  {optional: []string{"host"}},
+	"GET " + api.RouteClusterCommands: {optional: []string{"limit", "submitted"}},
+	"GET " + api.RouteGuestResources:  {optional: []string{"guest"}},
+	"GET " + api.RouteBackups:         {optional: []string{"uuid", "dir"}},
+	"GET " + api.RouteEvents:          {optional: []string{"after", "limit", "follow"}},
+	"GET " + api.RouteHooks:           {optional: []string{"limit", "guest"}},
+	"GET " + api.RouteLocks:           {optional: []string{"vg", "cluster"}},
+	"GET " + api.RouteLock:            {required: []string{"volume"}},
+	"GET " + api.RouteStale:           {optional: []string{"vg"}},
+	"GET " + api.RouteWhere:           {required: []string{"volume"}, optional: []string{"op", "on"}},
+	"GET " + api.RouteCheck:           {optional: []string{"cluster"}},
 }
 
 // checkQuery refuses malformed, unknown, repeated and missing query parameters.

@@ -66,6 +66,7 @@ type Options struct {
 	PeerAllowed func(ctx context.Context, name string) error
 	PeerConns   func(host string, open int) // receives a peer's number of open connections
 	Handoff     Handoff
+	Overview    Overview
 	Locks       Locks
 	Metrics     func(context.Context, io.Writer) error // writes the Prometheus text format
 	Checker     Checker
@@ -147,7 +148,7 @@ func (s *Server) routes() []route {
 		{"POST " + api.RouteProcessHold, AccessWrite, s.holdForProcess},
 		{"POST " + api.RouteProcessRelease, AccessWrite, s.releaseProcess},
 		{"POST " + api.RouteFenced, AccessRoot, s.fenced},
-	}, s.handoffRoutes(), s.lockRoutes(), s.peerCommandRoutes(), s.checkRoutes())
+	}, s.handoffRoutes(), s.lockRoutes(), s.peerCommandRoutes(), s.checkRoutes(), s.overviewRoutes())
 }
 
 // may returns an error unless the caller has the required access.

@@ -63,7 +63,7 @@ func (rp *Reporter) volumesOf(ctx context.Context, vg string) ([]api.Volume, err
 			Name: v.Name(), UUID: v.ID.LV, Type: v.SegType, Size: v.Size, Wanted: string(model.ModeOff), Actual: a.String(),
 			Open: open[v.ID.DMUUID()] > 0, Holders: []api.Holder{}, Known: known, Guests: []string{},
 			Tags: v.Tags, Format: v.Format(), Backing: inventory.BackingOf(v),
-			Thin: v.Thin(), VirtualSize: v.TaggedSize(), Used: rp.usedBy(v), Reclaimable: reclaimable[name],
+			Template: v.Template(), Thin: v.Thin(), VirtualSize: v.TaggedSize(), Used: rp.usedBy(v), Reclaimable: reclaimable[name],
 		}
 		held, ok := holders[v.LockLV]
 		if !ok {

@@ -14,6 +14,9 @@ import (
 type Domain struct {
 	Name string // verbatim; any characters, never empty
 	UUID string // lower case, with dashes
+	// CPUs and Memory (bytes) are those at boot, or 0 if the document has no valid value.
+	CPUs   int
+	Memory int64
 	// Disks lists the storage that may be on a logical volume. It omits empty drives and network, NVMe, vhost-user and
 	// directory disks.
 	Disks []Disk

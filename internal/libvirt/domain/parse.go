@@ -1,9 +1,11 @@
 package domain
 
 import (
+	"cmp"
 	"encoding/xml"
 	"errors"
 	"fmt"
+	"strconv"
 	"strings"
 )
 
@@ -145,7 +147,25 @@ func (p *parser) domain() (*element, error) {
 		}
 		return p.collect(dom, e)
 	})
-	return dom, err
+	if err != nil {
+		return nil, err
+	}
+	p.out.CPUs, _ = strconv.Atoi(cmp.Or(dom.get("vcpu@current"), dom.get("vcpu")))
+	memory, _ := strconv.ParseInt(dom.get("memory"), 10, 64)
+	p.out.Memory = MemoryBytes(memory, dom.get("memory@unit"))
+	return dom, nil
+}
+
+// MemoryBytes converts a size in one of libvirt's units, by default KiB.
+func MemoryBytes(size int64, unit string) int64 {
+	unit, base := strings.ToLower(cmp.Or(unit, "KiB")), int64(1024)
+	if unit[1:] == "b" { // KB, MB and so on
+		base = 1000
+	}
+	for range strings.IndexByte("bkmgtpe", unit[0]) {
+		size *= base
+	}
+	return size
 }
 
 // collect reads an element and appends it to parent.

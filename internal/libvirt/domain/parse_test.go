@@ -68,7 +68,8 @@ func TestParseFixtures(t *testing.T) {
 		d, err := ParseStatus(fixture(t, "status/libvirt-11.3-vm1-running.xml"))
 		require.NoError(t, err)
 		assert.Equal(t, &Domain{
-			Name: "vm1", UUID: "11111111-2222-3333-4444-555555555555", Drives: []Drive{{Target: "vda", Bus: "virtio", Device: "disk"}}, Disks: []Disk{live},
+			Name: "vm1", UUID: "11111111-2222-3333-4444-555555555555", CPUs: 1, Memory: 48 << 20,
+			Drives: []Drive{{Target: "vda", Bus: "virtio", Device: "disk"}}, Disks: []Disk{live},
 		}, d)
 	})
 }

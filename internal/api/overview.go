@@ -1,0 +1,85 @@
+package api
+
+// Routes that combine the answers of all hosts.
+const (
+	RouteAlarms          = "/v1/alarms"            // GET -> []Alarm
+	RouteCheckAlarms     = "/v1/check/alarms"      // GET -> []Alarm
+	RouteGuestResources  = "/v1/cluster/resources" // GET ?guest=NAME -> []GuestResources
+	RouteCapacity        = "/v1/cluster/capacity"  // GET -> []HostCapacity
+	RouteNetworks        = "/v1/cluster/networks"  // GET -> []string
+	RouteClusterCommands = "/v1/cluster/commands"  // GET -> []HostCommands
+	RouteBackups         = "/v1/backups"           // GET ?uuid=UUID&dir=DIR -> []BackupDirectory
+)
+
+// Severities of an Alarm.
+const (
+	SeverityCritical = "critical"
+	SeverityWarning  = "warning"
+)
+
+// Alarm is a condition that needs attention.
+type Alarm struct {
+	Kind     string   `json:"kind"`     // such as "break-glass", "pending", "problem", "host", "guest" or "check"
+	Severity string   `json:"severity"` // one of "critical", "warning"
+	Title    string   `json:"title"`
+	Detail   string   `json:"detail,omitempty"`
+	Remedy   string   `json:"remedy,omitempty"` // absent if the detail includes it
+	Hosts    []string `json:"hosts,omitempty"`  // the hosts that report it
+}
+
+// GuestResources describes the live configuration of a guest, or its current definition if it is shut off.
+type GuestResources struct {
+	Name      string         `json:"name"`
+	UUID      string         `json:"uuid"`
+	CPUs      int            `json:"cpus,omitempty"`   // number of virtual CPUs
+	Memory    int64          `json:"memory,omitempty"` // bytes at boot
+	Addresses []GuestAddress `json:"addresses,omitempty"`
+	Drives    []GuestDrive   `json:"drives,omitempty"`
+	Problem   string         `json:"problem,omitempty"` // why something is missing
+}
+
+// GuestDrive is a disk or a CD drive. Its sizes are known only for a managed volume.
+type GuestDrive struct {
+	Target    string `json:"target"`              // such as "vda"
+	Device    string `json:"device"`              // "disk", "cdrom", "floppy" or "lun"
+	Source    string `json:"source,omitempty"`    // "vg/lv" or a path; absent for an empty drive and a network disk
+	Format    string `json:"format,omitempty"`    // such as "raw"
+	Size      int64  `json:"size,omitempty"`      // bytes that the guest sees
+	Allocated int64  `json:"allocated,omitempty"` // bytes of the volume and the guest's snapshot layers below it
+	Used      int64  `json:"used,omitempty"`      // bytes of those that contain data; only for a thin volume
+}
+
+// Values of HostCapacity.Takeover, besides Unknown.
+const (
+	TakeoverPossible   = "possible"
+	TakeoverIncomplete = "incomplete"
+	TakeoverUnneeded   = "no HA guests"
+)
+
+// HostCapacity describes the memory of a live host, and the effect of its failure.
+type HostCapacity struct {
+	Host     string `json:"host"`
+	Memory   int64  `json:"memory"`   // bytes
+	Free     int64  `json:"free"`     // bytes that a new guest can use, including huge pages
+	Assigned int64  `json:"assigned"` // bytes of the running guests
+	Guests   int    `json:"guests"`   // number of running guests
+	// Whether the other hosts could restart its HA guests, one of "possible", "incomplete", "no HA guests", "unknown".
+	Takeover   string   `json:"takeover"`
+	Shortfalls []string `json:"shortfalls,omitempty"` // the guests that would stay down, and why
+	Problem    string   `json:"problem,omitempty"`    // why the numbers are 0
+}
+
+// HostCommands lists the unfinished and the newest commands in the journal of a host.
+type HostCommands struct {
+	Host     string    `json:"host"`
+	Commands []Command `json:"commands"`          // newest first
+	Problem  string    `json:"problem,omitempty"` // why they cannot be listed
+}
+
+// BackupDirectory is a backup directory as one host sees it.
+type BackupDirectory struct {
+	Host    string   `json:"host"`          // the executor for commands that use these backups
+	Dir     string   `json:"dir,omitempty"` // absent if the host did not answer
+	Backups []Backup `json:"backups"`       // by guest, oldest first
+	Problem string   `json:"problem,omitempty"`
+}

@@ -1,0 +1,72 @@
+package overview
+
+import (
+	"cmp"
+	"context"
+	"slices"
+
+	"virtlvm/internal/api"
+	"virtlvm/internal/base/view"
+	"virtlvm/internal/command"
+	"virtlvm/internal/command/restore"
+	"virtlvm/internal/engine/env"
+)
+
+type backupsQuery struct {
+	UUID string `json:"uuid,omitempty"`
+	By   string `json:"by"`
+	// Shared are the directories that the caller reads itself.
+	Shared []string `json:"shared,omitempty"`
+}
+
+// Backups answers api.RouteBackups. This host reads dir and the directories of the policies, and every host reads
+// those of its manual backups. A backup that several hosts see is listed for the first.
+func (c *Cluster) Backups(ctx context.Context, uuid, dir, by string) []api.BackupDirectory {
+	ctx = view.Ensure(ctx)
+	q, all := backupsQuery{UUID: uuid, By: by}, []api.BackupDirectory{}
+	stored, err := c.Deps.Policies().Read(ctx)
+	if err != nil {
+		all = append(all, api.BackupDirectory{Host: c.Deps.Host, Problem: problem(err)})
+	}
+	for _, p := range stored.Policies {
+		q.Shared = append(q.Shared, p.Dir)
+	}
+	q.Shared = slices.Compact(slices.Sorted(slices.Values(q.Shared)))
+	if all = append(all, c.read(ctx, q, q.Shared)...); dir != "" && !slices.Contains(q.Shared, dir) {
+		all = append(all, c.read(ctx, q, []string{dir})...)
+	}
+	for _, r := range askAll(ctx, c.Deps, c.liveHosts(ctx), routeBackups, c.localBackups, q) {
+		if all = append(all, r.answer...); r.err != nil {
+			all = append(all, api.BackupDirectory{Host: r.host, Problem: problem(r.err)})
+		}
+	}
+	listed := map[[3]string]bool{}
+	for i, d := range all {
+		all[i].Backups = []api.Backup{}
+		for _, b := range d.Backups {
+			if key := [3]string{d.Dir, cmp.Or(b.UUID, b.Guest), b.ID}; !listed[key] {
+				listed[key], all[i].Backups = true, append(all[i].Backups, b)
+			}
+		}
+	}
+	return all
+}
+
+func (c *Cluster) localBackups(ctx context.Context, _ string, q backupsQuery) ([]api.BackupDirectory, error) {
+	dirs, err := c.Deps.RecentBackupDirs().List()
+	dirs = slices.DeleteFunc(dirs, func(dir string) bool {
+		if slices.Contains(q.Shared, dir) {
+			return true
+		}
+		_, err := c.Deps.Files.List(ctx, dir)
+		return api.KindOf(err) == api.KindNotFound // such as a removed USB disk
+	})
+	return c.read(ctx, q, dirs), err
+}
+
+func (c *Cluster) read(ctx context.Context, q backupsQuery, dirs []string) []api.BackupDirectory {
+	return env.Map(dirs, func(dir string) api.BackupDirectory {
+		backups, err := restore.Browse(command.WithCause(ctx, q.By), c.Deps, dir, q.UUID)
+		return api.BackupDirectory{Host: c.Deps.Host, Dir: dir, Backups: backups, Problem: problem(err)}
+	})
+}

@@ -1,0 +1,94 @@
+package overview
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+
+	"virtlvm/internal/api"
+	"virtlvm/internal/base/model"
+	"virtlvm/internal/command/deps"
+)
+
+// maxOpen bounds the unfinished commands of one host.
+const maxOpen = 500
+
+type commandsQuery struct {
+	Limit     int  `json:"limit"`
+	Submitted bool `json:"submitted"`
+}
+
+// Commands answers api.RouteClusterCommands. A command that two hosts list is left to its executor, which knows its progress,
+// unless the origin waits for an operator.
+func (c *Cluster) Commands(ctx context.Context, limit int, submitted bool) (all []api.HostCommands) {
+	key := func(c api.Command) string { return fmt.Sprint(c.Origin, " ", c.Sequence) }
+	replies, executed := askAll(ctx, c.Deps, c.liveHosts(ctx), routeCommands, c.localCommands, commandsQuery{limit, submitted}), map[string]bool{}
+	for _, r := range replies {
+		for _, command := range r.answer {
+			if command.Side == string(model.SideExecutor) {
+				executed[key(command)] = true
+			}
+		}
+	}
+	for _, r := range replies {
+		own := slices.DeleteFunc(r.answer, func(c api.Command) bool {
+			return c.Side == string(model.SideOrigin) && executed[key(c)] && c.State != string(model.StateReconcileSkip)
+		})
+		all = append(all, api.HostCommands{Host: r.host, Commands: append([]api.Command{}, own...), Problem: problem(r.err)})
+	}
+	return all
+}
+
+func (c *Cluster) localCommands(ctx context.Context, _ string, q commandsQuery) ([]api.Command, error) {
+	open, unread := c.Deps.Commands().List(ctx, api.CommandFilter{Limit: maxOpen, Submitted: q.Submitted, States: []string{api.StateOpen}})
+	newest, err := c.Deps.Commands().List(ctx, api.CommandFilter{Limit: q.Limit, Submitted: q.Submitted})
+	all := append(newest, open...)
+	slices.SortStableFunc(all, func(a, b api.Command) int { return cmp.Compare(b.ID, a.ID) })
+	return slices.CompactFunc(all, func(a, b api.Command) bool { return a.ID == b.ID }), cmp.Or(unread, err)
+}
+
+type commandQuery struct {
+	ID     int64              `json:"id"`
+	Fresh  bool               `json:"fresh,omitempty"`
+	Cancel *api.CancelRequest `json:"cancel,omitempty"`
+	By     string             `json:"by,omitempty"`
+}
+
+// Command shows a command in the journal of a host.
+func (c *Cluster) Command(ctx context.Context, host string, id int64, fresh bool) (api.Command, error) {
+	return c.command(ctx, host, commandQuery{ID: id, Fresh: fresh})
+}
+
+// Cancel cancels a command in the journal of a host.
+func (c *Cluster) Cancel(ctx context.Context, host string, id int64, req api.CancelRequest, by string) (api.Command, error) {
+	return c.command(ctx, host, commandQuery{ID: id, Cancel: &req, By: by})
+}
+
+func (c *Cluster) command(ctx context.Context, host string, q commandQuery) (api.Command, error) {
+	if host != c.Deps.Host && !slices.Contains(c.liveHosts(ctx), host) { // a user must not make the daemon connect elsewhere
+		return api.Command{}, api.NewError(api.KindNotFound, fmt.Sprintf("%q is not a live host; see 'virtlvm host list'", host))
+	}
+	r := ask(ctx, c.Deps, host, routeCommand, c.localCommand, q)
+	switch {
+	case errors.Is(r.err, errOlder):
+		r.err = deps.Unsupported("cannot access command %d on %s: %v", q.ID, host, r.err)
+	case r.err == nil && r.answer.ID == 0:
+		r.err = api.NewError(api.KindNotFound, fmt.Sprintf("the journal of %s has no command %d", host, q.ID))
+	}
+	return r.answer, r.err
+}
+
+// localCommand returns the zero value for an unknown ID, because "not found" would mean an older release.
+func (c *Cluster) localCommand(ctx context.Context, caller string, q commandQuery) (found api.Command, err error) {
+	if q.Cancel == nil {
+		found, err = c.Deps.Commands().View(ctx, q.ID, q.Fresh)
+	} else {
+		found, err = c.Deps.Commands().Cancel(ctx, q.ID, *q.Cancel, deps.OneLine(q.By)+" on "+caller)
+	}
+	if deps.IsNotFound(err) {
+		return api.Command{}, nil
+	}
+	return found, err
+}

@@ -1,0 +1,95 @@
+// Package overview answers the queries that combine all hosts. It keeps no state. A host that does not answer is
+// reported in the result, and delays it only briefly.
+package overview
+
+import (
+	"context"
+	"errors"
+	"slices"
+	"time"
+
+	"virtlvm/internal/api"
+	"virtlvm/internal/base/view"
+	"virtlvm/internal/cluster/ha"
+	"virtlvm/internal/command/deps"
+	"virtlvm/internal/command/provision"
+	"virtlvm/internal/engine/env"
+)
+
+const (
+	routeAlarms    = "/v1/peer/overview/alarms"
+	routeResources = "/v1/peer/overview/resources"
+	routeBackups   = "/v1/peer/overview/backups"
+	routeCommands  = "/v1/peer/overview/commands"
+	routeCommand   = "/v1/peer/overview/command"
+
+	peerTimeout = 15 * time.Second
+)
+
+var errOlder = errors.New("its virtlvm is too old; upgrade it")
+
+// Cluster implements server.Overview. The functions answer the routes of the same names.
+type Cluster struct {
+	Deps     deps.Deps
+	Registry ha.Registry
+	Status   func(context.Context) api.Status
+	Hosts    func(context.Context) ([]api.Host, error)
+	Guests   func(context.Context) (api.ClusterGuests, error)
+	Volumes  func(ctx context.Context, vg string) ([]api.Volume, error)
+}
+
+// PeerRoutes answers the same queries of other hosts.
+func (c *Cluster) PeerRoutes() []api.PeerRoute {
+	return []api.PeerRoute{
+		api.NewPeerRoute(routeAlarms, c.localAlarms), api.NewPeerRoute(routeResources, c.localResources),
+		api.NewPeerRoute(routeBackups, c.localBackups), api.NewPeerRoute(routeCommands, c.localCommands),
+		api.NewPeerRoute(routeCommand, c.localCommand),
+	}
+}
+
+// Networks answers api.RouteNetworks.
+func (c *Cluster) Networks(ctx context.Context) ([]string, error) {
+	return provision.Networks(view.Ensure(ctx), c.Deps, c.liveHosts(ctx))
+}
+
+// liveHosts returns this host, followed by the others.
+func (c *Cluster) liveHosts(ctx context.Context) []string {
+	live, _, _ := c.Deps.Engine.Membership(ctx) // an unreadable lockspace is an alarm
+	others := slices.DeleteFunc(slices.Sorted(slices.Values(live)), func(host string) bool { return host == c.Deps.Host })
+	return append([]string{c.Deps.Host}, others...)
+}
+
+type reply[A any] struct {
+	host   string
+	answer A
+	err    error
+}
+
+// handler answers a query on this host.
+type handler[Q, A any] func(ctx context.Context, caller string, q Q) (A, error)
+
+// ask sends a query to one host, which may be this one.
+func ask[Q, A any](ctx context.Context, d deps.Deps, host, route string, local handler[Q, A], q Q) (r reply[A]) {
+	if r.host = host; host == d.Host {
+		r.answer, r.err = local(ctx, host, q)
+		return r
+	}
+	ctx, cancel := context.WithTimeout(ctx, peerTimeout)
+	defer cancel()
+	if r.err = d.Peers.Call(ctx, host, route, q, &r.answer); deps.IsNotFound(r.err) {
+		r.err = errOlder
+	}
+	return r
+}
+
+// askAll sends a query to several hosts in parallel.
+func askAll[Q, A any](ctx context.Context, d deps.Deps, hosts []string, route string, local handler[Q, A], q Q) []reply[A] {
+	return env.Map(hosts, func(host string) reply[A] { return ask(ctx, d, host, route, local, q) })
+}
+
+func problem(err error) string {
+	if err == nil {
+		return ""
+	}
+	return deps.OneLine(err.Error())
+}

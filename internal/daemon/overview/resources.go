@@ -1,0 +1,117 @@
+package overview
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"maps"
+	"slices"
+	"time"
+
+	"golang.org/x/sync/errgroup"
+
+	"virtlvm/internal/api"
+	"virtlvm/internal/base/model"
+	"virtlvm/internal/base/view"
+	"virtlvm/internal/disk/storage"
+	"virtlvm/internal/engine/env"
+	"virtlvm/internal/libvirt/domain"
+)
+
+// A guest agent that hangs must neither delay the listing nor occupy all of libvirt's workers.
+const (
+	addressTimeout = 8 * time.Second
+	addressQueries = 4
+)
+
+type resourcesQuery struct {
+	Names []string `json:"names"`
+}
+
+// Resources answers api.RouteGuestResources. The host with the current copy of a guest describes it.
+func (c *Cluster) Resources(ctx context.Context, guest string) ([]api.GuestResources, error) {
+	ctx = view.Ensure(ctx)
+	current, err := c.Deps.Lookup().CurrentCopies(ctx, guest)
+	if err != nil {
+		return nil, err
+	}
+	names, replies := map[string][]string{}, map[string]reply[map[string]api.GuestResources]{}
+	for _, g := range current {
+		names[g.Host] = append(names[g.Host], g.Name)
+	}
+	for _, r := range env.Map(slices.Collect(maps.Keys(names)), func(host string) reply[map[string]api.GuestResources] {
+		return ask(ctx, c.Deps, host, routeResources, c.localResources, resourcesQuery{names[host]})
+	}) {
+		replies[r.host] = r
+	}
+	listing, unlisted := c.Volumes(ctx, "")
+	all, volumes := []api.GuestResources{}, map[string]api.Volume{}
+	for _, v := range listing {
+		volumes[v.Name] = v
+	}
+	for _, g := range current {
+		r := replies[g.Host].answer[g.Name]
+		r.Name, r.UUID, r.Problem = g.Name, g.UUID, cmp.Or(r.Problem, problem(unlisted))
+		if err := replies[g.Host].err; err != nil {
+			r.Problem = fmt.Sprintf("cannot ask %s: %s", g.Host, problem(err))
+		}
+		for i := range r.Drives {
+			measure(&r.Drives[i], g.UUID, volumes)
+		}
+		all = append(all, r)
+	}
+	return all, nil
+}
+
+// measure adds the sizes of a drive. A template does not count, because several guests share it.
+func measure(d *api.GuestDrive, uuid string, volumes map[string]api.Volume) {
+	top, counted := volumes[d.Source], map[string]bool{}
+	if d.Size = top.VirtualSize; d.Format == storage.Raw {
+		d.Size = top.Size
+	}
+	for v := top; !counted[v.Name] && (v.Name == top.Name || slices.Contains(v.Tags, model.TagLayer+uuid)); v = volumes[v.Backing] {
+		counted[v.Name] = true
+		if d.Allocated += v.Size; top.Used > 0 {
+			d.Used += cmp.Or(v.Used, v.Size)
+		}
+	}
+}
+
+func (c *Cluster) localResources(ctx context.Context, _ string, q resourcesQuery) (map[string]api.GuestResources, error) {
+	ctx, cancel := context.WithTimeout(ctx, addressTimeout)
+	defer cancel()
+	here, described := c.Deps.Local().Frozen(), make([]api.GuestResources, len(q.Names))
+	var queries errgroup.Group
+	queries.SetLimit(addressQueries)
+	for i, name := range q.Names {
+		dom, running, err := here.Find(name)
+		if err != nil {
+			described[i].Problem = problem(err)
+			continue
+		}
+		if described[i] = c.describe(dom); running {
+			queries.Go(func() error {
+				described[i].Addresses, _ = c.Deps.Virt.Addresses(ctx, dom.UUID) // the rest is known without libvirt
+				return nil
+			})
+		}
+	}
+	err, all := queries.Wait(), map[string]api.GuestResources{}
+	for i, name := range q.Names {
+		all[name] = described[i]
+	}
+	return all, err
+}
+
+func (c *Cluster) describe(dom *domain.Domain) api.GuestResources {
+	r := api.GuestResources{CPUs: dom.CPUs, Memory: dom.Memory}
+	for _, drive := range dom.Drives {
+		d := api.GuestDrive{Target: drive.Target, Device: cmp.Or(drive.Device, "disk")}
+		if i := slices.IndexFunc(dom.Disks, func(disk domain.Disk) bool { return disk.Target == d.Target }); i >= 0 {
+			source := dom.Disks[i].Source
+			d.Source, d.Format = c.Deps.Local().ImageName(source), cmp.Or(source.Format, storage.Raw)
+		}
+		r.Drives = append(r.Drives, d)
+	}
+	return r
+}

@@ -1,0 +1,51 @@
+package server
+
+import (
+	"context"
+	"net/http"
+
+	"virtlvm/internal/api"
+)
+
+// Overview combines the answers of all hosts. by is the caller, as the cause of a command names it.
+type Overview interface {
+	Alarms(context.Context) []api.Alarm
+	Resources(ctx context.Context, guest string) ([]api.GuestResources, error)
+	Capacity(context.Context) []api.HostCapacity
+	Networks(context.Context) ([]string, error)
+	Backups(ctx context.Context, uuid, dir, by string) []api.BackupDirectory
+	Commands(ctx context.Context, limit int, submitted bool) []api.HostCommands
+	Command(ctx context.Context, host string, id int64, fresh bool) (api.Command, error)
+	Cancel(ctx context.Context, host string, id int64, req api.CancelRequest, by string) (api.Command, error)
+}
+
+// maxHostLimit bounds the commands of each host.
+const maxHostLimit = 500
+
+func (s *Server) overviewRoutes() []route {
+	o := s.Overview
+	return []route{
+		{"GET " + api.RouteAlarms, AccessRead, func(r *http.Request) (any, error) { return o.Alarms(r.Context()), nil }},
+		{"GET " + api.RouteCapacity, AccessRead, func(r *http.Request) (any, error) { return o.Capacity(r.Context()), nil }},
+		{"GET " + api.RouteNetworks, AccessRead, func(r *http.Request) (any, error) { return o.Networks(r.Context()) }},
+		{"GET " + api.RouteGuestResources, AccessRead, func(r *http.Request) (any, error) {
+			return o.Resources(r.Context(), r.URL.Query().Get("guest"))
+		}},
+		{"GET " + api.RouteBackups, AccessWrite, func(r *http.Request) (any, error) {
+			return o.Backups(r.Context(), r.URL.Query().Get("uuid"), r.URL.Query().Get("dir"), callerOf(r.Context()).String()), nil
+		}},
+		{"GET " + api.RouteClusterCommands, AccessRead, s.clusterCommands},
+	}
+}
+
+func (s *Server) clusterCommands(r *http.Request) (any, error) {
+	limit, err := number(r, "limit", defaultLimit, maxHostLimit)
+	if err != nil {
+		return nil, err
+	}
+	submitted, err := boolean(r, "submitted")
+	if err != nil {
+		return nil, err
+	}
+	return s.Overview.Commands(r.Context(), int(limit), submitted), nil
+}

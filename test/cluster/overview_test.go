@@ -1,0 +1,109 @@
+package cluster
+
+import (
+	"context"
+	"os"
+	"testing"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
+	"virtlvm/internal/api"
+	"virtlvm/internal/base/summary"
+	"virtlvm/internal/cluster/ha"
+	"virtlvm/internal/daemon/overview"
+)
+
+func (r *rig) overview(h *Host, d *Daemon) *overview.Cluster {
+	return &overview.Cluster{
+		Deps: r.deps(h, d, &killer{}), Registry: d.registry, Hosts: d.locks.HostList, Volumes: d.engine.Volumes,
+		Status: func(ctx context.Context) api.Status {
+			return api.Status{Alarms: summary.OfStatus(d.engine.Status(ctx))}
+		},
+		Guests: func(ctx context.Context) (api.ClusterGuests, error) {
+			return ha.Overview(ctx, d.registry, api.GuestDirectory{}), nil
+		},
+	}
+}
+
+func TestOverviewOfAnotherHost(t *testing.T) {
+	t.Parallel()
+	r := newHostingRig(t, "only")
+	o := r.overview(r.b, r.b.Daemon())
+	describe := func() api.GuestResources {
+		all, err := o.Resources(ctx, "only")
+		require.NoError(t, err)
+		require.Len(t, all, 1)
+		return all[0]
+	}
+	drives := []api.GuestDrive{{Target: "vda", Device: "disk", Source: "vg_san/only", Format: "raw", Size: rigSize, Allocated: rigSize}}
+	assert.Equal(t, drives, describe().Drives)
+	assert.EqualValues(t, 48<<20, describe().Memory)
+	assert.EqualValues(t, 48<<20, o.Capacity(ctx)[0].Assigned)
+	require.NoError(t, r.a.Virt.Destroy(ctx, "only"))
+	assert.Equal(t, drives, describe().Drives)
+
+	r.outdated.Store(r.a)
+	assert.Contains(t, o.Commands(ctx, 10, true)[1].Problem, "too old")
+	assert.Equal(t, api.Unknown, o.Capacity(ctx)[0].Takeover)
+	_, err := o.Command(ctx, "kvm-a", 1, false)
+	require.ErrorContains(t, err, "too old")
+
+	r.a.StopDaemon()
+	assert.Equal(t, "kvm-a is unreachable", o.Alarms(ctx)[0].Title)
+	assert.NotEmpty(t, o.Backups(ctx, "", "", "operator uid 0")[0].Problem)
+}
+
+func TestOverviewListsACommandOnceAndCancelsIt(t *testing.T) {
+	t.Parallel()
+	r := newHostingRig(t, "vm1")
+	o := r.overview(r.third, r.third.Daemon())
+	require.Contains(t, r.do(r.b, api.KindGuestStop, api.StopArgs{Guest: "vm1"}), "stopped on kvm-a")
+	counts := map[string]int{}
+	for _, h := range o.Commands(ctx, 10, true) {
+		counts[h.Host] = len(h.Commands)
+	}
+	assert.Equal(t, map[string]int{"kvm-a": 1, "kvm-b": 0, "kvm-c": 0}, counts)
+
+	r.startVM1()
+	open := r.holdMigrations()
+	drain, err := r.on[r.a].Request(ctx, api.CommandRequest{Kind: api.KindHostDrain, Args: []byte(`{"host":"kvm-a"}`)}, "operator uid 0")
+	require.NoError(t, err)
+	r.awaitPhase(drain.ID, "vm1")
+	_, err = o.Cancel(ctx, "kvm-a", drain.ID, api.CancelRequest{}, "operator uid 5")
+	require.NoError(t, err)
+	open()
+	assert.Contains(t, r.await(r.a, drain.ID).Cancelled, "uid 5 on kvm-c")
+
+	for host, reason := range map[string]string{"kvm-a": "has no command 9999", "kvm-x": "not a live host"} {
+		_, err = o.Command(ctx, host, 9999, false)
+		require.ErrorContains(t, err, reason)
+	}
+}
+
+func TestOverviewFindsTheBackupsOfADeletedGuest(t *testing.T) {
+	t.Parallel()
+	r, dir := newHostingRig(t), t.TempDir()
+	r.images = &realImages{r: r.rig}
+	r.on[r.a].stop()
+	r.startManager(r.a)
+	r.runOnce(r.a)
+	for range 2 {
+		require.Contains(t, r.do(r.a, api.KindBackupCreate, api.BackupCreateArgs{Guest: "vm1", Dir: dir}), "created")
+	}
+	require.NotRegexp(t, "^(failed|refused)", r.do(r.a, api.KindGuestDelete, api.GuestDeleteArgs{Guest: "vm1"}))
+	count := func(uuid, other string) map[string]int {
+		found := map[string]int{}
+		for _, d := range r.overview(r.b, r.b.Daemon()).Backups(ctx, uuid, other, "operator uid 0") {
+			assert.Empty(t, d.Problem)
+			found[d.Host] += len(d.Backups)
+		}
+		return found
+	}
+	assert.Equal(t, map[string]int{"kvm-a": 2}, count(UUID(1), ""))
+	assert.Equal(t, map[string]int{"kvm-a": 1}, count("", ""), "only the latest")
+	assert.Equal(t, map[string]int{"kvm-a": 0, "kvm-b": 2}, count(UUID(1), dir))
+	assert.Equal(t, map[string]int{"kvm-a": 0}, count(UUID(2), ""))
+	require.NoError(t, os.RemoveAll(dir))
+	assert.Empty(t, count("", ""))
+}
