@@ -157,6 +157,7 @@ cockpit/src/api/schema.d.ts: docs/openapi.yaml cockpit/node_modules
 web: cockpit/node_modules
 	$(NPX) tsx build.ts
 web-stage: web
+	@tools/need.sh qemu-img:qemu-utils qemu-storage-daemon:qemu-system-common systemd-analyze:systemd
 	@tools/need.sh gcc:gcc /usr/include/stdlib.h:libc6-dev cockpit-bridge:cockpit-bridge
 	@mkdir -p $(BUILD)
 	@flock $(BUILD)/.demo.lock $(MAKE) --no-print-directory build fakes

@@ -12,6 +12,7 @@ record=     # the volume of vm1's record, once it is registered
 uuid=5f0c7b8e-3f0e-4a52-9c0b-2f6d1a7e9b41
 virtlvmd=virtlvmd # the daemon's program
 expiry=12s        # sanlock would need more than a minute to declare a host dead
+equip=:           # a function that completes a host before its daemon starts
 declare -A daemon=()
 
 # build_stage BUILD creates the hosts with the programs in BUILD and starts their daemons.
@@ -34,6 +35,7 @@ build_stage() {
 	done
 	for host in "${hosts[@]}"; do
 		build_host "$host"
+		"$equip" "$host"
 		start_daemon "$host"
 	done
 }
@@ -89,6 +91,7 @@ build_host() {
 		  <name>vm1</name>
 		  <uuid>$uuid</uuid>
 		  <memory unit='MiB'>48</memory>
+		  <vcpu>1</vcpu>
 		  <os><type arch='x86_64' machine='pc'>hvm</type></os>
 		  <devices>
 		    <disk type='block' device='disk'>

@@ -26,6 +26,7 @@ const (
 	procLookupUUID         = 24
 	procAuthList           = 66
 	procGetState           = 212
+	procListNetworks       = 283
 	procDomainCapabilities = 342
 	procCompareCPU         = 393
 	procBaselineCPU        = 394
@@ -124,6 +125,8 @@ func (h *Host) procedure(ctx context.Context, proc uint32, args []byte) ([]byte,
 		return xdr(capabilities), nil
 	case procDomainCapabilities:
 		return xdr(domainCapabilities), nil
+	case procListNetworks:
+		return xdr(1, "default", make([]byte, 16), 1), nil
 	case procCompareCPU:
 		return xdr(1), nil // identical
 	case procBaselineCPU:
@@ -141,7 +144,7 @@ func (h *Host) procedure(ctx context.Context, proc uint32, args []byte) ([]byte,
 		}
 		return h.describe(encodeDomain, named(name))
 	}
-	return nil, fmt.Errorf("unknown procedure: %d", proc)
+	return h.domainProcedure(ctx, proc, args)
 }
 
 // describe encodes the guest that matches.

@@ -72,7 +72,10 @@ func (c *call) pvs() int {
 	var lines [][]string
 	err := c.view(func(st *state, _ *hostState) error {
 		for i, vg := range st.vgsByName() {
-			values := map[string]string{"pv_name": fmt.Sprintf("/dev/vd%c", 'b'+i%25), "vg_name": vg.Name}
+			values := map[string]string{
+				"pv_name": fmt.Sprintf("/dev/vd%c", 'b'+i%25), "vg_name": vg.Name, "vg_tags": strings.Join(vg.Tags, ","), "pv_uuid": vg.UUID,
+				"pv_attr": "a--", "pe_start": "0", "pv_size": fmt.Sprint(vg.Size), "pv_used": fmt.Sprint(vg.Size - vg.free()), "lv_name": lockLVName,
+			}
 			var line []string
 			for _, col := range cols {
 				line = append(line, values[col])
