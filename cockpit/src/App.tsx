@@ -1,25 +1,34 @@
 import { Bullseye, EmptyState, EmptyStateBody, Flex, Label, Nav, NavItem, NavList, Spinner } from "@patternfly/react-core";
 import { ActionHost } from "./actions/ActionButton";
 import { ClientContext, useClient, useConnection, useEvents } from "./api/session";
-import { href, useRoute, type View } from "./route";
+import { href, useRoute, views } from "./route";
+import { Backups } from "./views/Backups";
+import { BackupsOf } from "./views/BackupTimeline";
 import { CommandDetails, Commands } from "./views/Commands";
-import { GuestDetails, Guests } from "./views/Guests";
+import { GuestDetails } from "./views/GuestDetails";
+import { Guests } from "./views/Guests";
+import { Hosts } from "./views/Hosts";
 import { Overview } from "./views/Overview";
+import { Storage } from "./views/Storage";
 import { VolumeDetails, Volumes } from "./views/Volumes";
 
-const titles: Record<View, string> = { overview: "Overview", guests: "Guests", volumes: "Volumes", commands: "Commands" };
-
-function Content({ view, name }: ReturnType<typeof useRoute>) {
+function Content({ view, name, at }: ReturnType<typeof useRoute>) {
   useEvents(useClient());
   switch (view) {
     case "overview":
       return <Overview />;
     case "guests":
-      return name === null ? <Guests /> : <GuestDetails name={name} />;
+      return name ? <GuestDetails name={name} /> : <Guests />;
+    case "hosts":
+      return <Hosts />;
+    case "storage":
+      return <Storage />;
     case "volumes":
-      return name === null ? <Volumes /> : <VolumeDetails name={name} />;
+      return name ? <VolumeDetails name={name} /> : <Volumes />;
+    case "backups":
+      return name ? <BackupsOf uuid={name} dir={at} /> : <Backups dir={at} />;
     case "commands":
-      return name === null ? <Commands /> : <CommandDetails id={Number(name)} />;
+      return name ? <CommandDetails id={Number(name)} host={at} /> : <Commands />;
   }
 }
 
@@ -50,9 +59,9 @@ export function App() {
         <header>
           <Nav variant="horizontal" aria-label="Views">
             <NavList>
-              {(Object.keys(titles) as View[]).map((view) => (
+              {views.map((view) => (
                 <NavItem key={view} to={href(view)} isActive={view === route.view}>
-                  {titles[view]}
+                  {view.replace(/^./, (first) => first.toUpperCase())}
                 </NavItem>
               ))}
             </NavList>

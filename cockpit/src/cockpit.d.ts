@@ -22,7 +22,7 @@ interface CockpitHttpOptions {
 
 declare const cockpit: {
   hidden: boolean;
-  manifests: { virtlvm?: { config?: { run_dir?: string } } };
+  manifests: { virtlvm?: { config?: { run_dir?: string; hosts?: Record<string, string> } } };
   http(socket: string, options: { superuser?: "try" }): { request(options: CockpitHttpOptions): CockpitHttpRequest };
   addEventListener(event: "visibilitychange", listener: () => void): void;
 };

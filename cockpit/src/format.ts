@@ -23,3 +23,21 @@ export function formatDuration(seconds: number): string {
 const dateTime = new Intl.DateTimeFormat(undefined, { dateStyle: "medium", timeStyle: "medium" });
 
 export const formatTime = (time: string) => dateTime.format(new Date(time));
+
+const relative = new Intl.RelativeTimeFormat("en");
+
+/** Returns a text such as "3 hours ago" or "in 2 days". */
+export function formatAge(time: string, now = Date.now()): string {
+  const minutes = Math.trunc((Date.parse(time) - now) / 60_000);
+  if (minutes === 0) return "just now";
+  if (Math.abs(minutes) < 120) return relative.format(minutes, "minute");
+  const hours = Math.trunc(minutes / 60);
+  return Math.abs(hours) < 48 ? relative.format(hours, "hour") : relative.format(Math.trunc(hours / 24), "day");
+}
+
+export function parseInteger(text: string, least?: number): number {
+  if (!/^-?\d{1,9}$/.test(text) || Number(text) < (least ?? -Infinity)) {
+    throw new Error(`invalid number "${text}"; specify a whole number${least === undefined ? "" : ` of at least ${least}`}`);
+  }
+  return Number(text);
+}

@@ -1,10 +1,12 @@
 import { useSyncExternalStore } from "react";
 
-export type View = "overview" | "guests" | "volumes" | "commands";
+export const views = ["overview", "guests", "hosts", "storage", "volumes", "backups", "commands"] as const;
+export type View = (typeof views)[number];
 
-/** Returns the address of a view, or of one object in it. */
-export function href(view: View, name?: string | number): string {
-  return name === undefined ? `#/${view}` : `#/${view}?name=${encodeURIComponent(name)}`;
+/** Returns the address of a view, or of one object in it. `at` is the host of a command, or the directory of backups. */
+export function href(view: View, name?: string | number, at?: string): string {
+  const parts = Object.entries({ name, at }).flatMap(([key, value]) => (value ? `${key}=${encodeURIComponent(value)}` : []));
+  return parts.length > 0 ? `#/${view}?${parts.join("&")}` : `#/${view}`;
 }
 
 function subscribe(changed: () => void) {
@@ -12,8 +14,18 @@ function subscribe(changed: () => void) {
   return () => removeEventListener("hashchange", changed);
 }
 
-export function useRoute(): { view: View; name: string | null } {
+export function useRoute(): { view: View; name?: string; at?: string } {
   const [path, query] = useSyncExternalStore(subscribe, () => location.hash).split("?");
-  const view = (["guests", "volumes", "commands"] as const).find((v) => path === href(v)) ?? "overview";
-  return { view, name: new URLSearchParams(query).get("name") };
+  const { name, at } = Object.fromEntries(new URLSearchParams(query));
+  return { view: views.find((view) => path === href(view)) ?? "overview", name, at };
+}
+
+/** Derives the address of a host's Cockpit from that of this page. */
+export function cockpitOf(host: string, connected: string, page: string): string {
+  const url = new URL(page);
+  const root = url.pathname.replace(/\/cockpit\/[@$].*/, "");
+  if (host === connected) return url.origin + root;
+  if (!`${url.hostname}.`.startsWith(`${connected}.`)) return `https://${encodeURIComponent(host)}:9090`;
+  url.hostname = host + url.hostname.slice(connected.length);
+  return url.origin + root;
 }

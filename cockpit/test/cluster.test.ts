@@ -5,7 +5,7 @@ import { chmodSync, mkdirSync, readFileSync, symlinkSync, writeFileSync } from "
 import { after, before, test } from "node:test";
 import { promisify } from "node:util";
 import type { Page } from "playwright-core";
-import { button, confirm, open, row, screenshot, section, serve, stopAll, visit } from "./harness";
+import { act, button, confirm, enter, inspect, open, row, section, serve, stopAll, visit } from "./harness";
 
 let page: Page;
 let work: string;
@@ -21,12 +21,26 @@ before(async () => {
 });
 after(stopAll);
 
-test("the overview shows hosts, guests, capacity and failed checks", async () => {
+test("the overview shows hosts, guests, capacity and no alarms", async () => {
   await cell("kvm-a", "web").waitFor();
   await cell("kvm-b", "db").waitFor();
   await section(page, "Volume groups").getByRole("progressbar", { name: "vg_san" }).waitFor();
-  await section(page, "Alarms").getByText("Remedy:").first().waitFor(); // a simulated host fails some checks
-  await screenshot(page, "overview");
+  await section(page, "Alarms").getByRole("heading", { level: 3 }).first().waitFor();
+  assert.match(await section(page, "Alarms").innerText(), /No alarms/);
+  await inspect(page, "overview");
+});
+
+test("the guests show their resources, also while stopped, and link to their consoles", async () => {
+  await visit(page, "Guests");
+  await cell("web", "4 GiB").waitFor();
+  await row(page, "web")
+    .getByText(/just now|ago/)
+    .waitFor();
+  assert.match(await row(page, "web").innerText(), /of 3 GiB\s+\d+\.\d+\.\d+\.\d+/);
+  assert.match(await row(page, "test").innerText(), /shut off\s+1\s+2 GiB\s.* of 3 GiB/);
+  const link = await row(page, "web").getByRole("link", { name: "Console" }).getAttribute("href");
+  assert.equal(link, "https://kvm-a:9090/machines#/vm?name=web&connection=system");
+  await inspect(page, "guests");
 });
 
 test("a migration with virsh appears live, with a timeline of both hosts", async () => {
@@ -34,14 +48,13 @@ test("a migration with virsh appears live, with a timeline of both hosts", async
   await cell("web", "kvm-a").waitFor();
   await on("kvm-a", "virsh", "migrate", "--live", "web", "qemu+ssh://kvm-b/system");
   await cell("web", "kvm-b").waitFor();
-  await screenshot(page, "guests");
   await visit(page, "Guests", "web");
   const timeline = section(page, "Live migrations");
   await timeline.getByRole("columnheader", { name: /kvm-a \(source\)/ }).waitFor();
   await timeline.getByRole("columnheader", { name: /kvm-b \(destination\) exclusive/ }).waitFor();
   await timeline.getByText("acquired").waitFor();
-  await cell("vg_san/web", "exclusive").waitFor();
-  await screenshot(page, "guest");
+  await cell("vg_san/web-vda", "exclusive").waitFor();
+  await inspect(page, "guest");
 });
 
 test("a guest is migrated after its plan was shown", async () => {
@@ -49,9 +62,9 @@ test("a guest is migrated after its plan was shown", async () => {
   await button(row(page, "db"), "Migrate").click();
   await page.getByRole("combobox", { name: "Destination" }).selectOption("kvm-a");
   await button(page, "Show plan").click();
-  await page.getByRole("dialog").getByRole("gridcell", { name: "vg_san/db" }).waitFor();
+  await page.getByRole("dialog").getByRole("gridcell", { name: "vg_san/db-vda" }).first().waitFor();
   assert.match(await on("kvm-b", "virsh", "list"), /db +running/);
-  await screenshot(page, "plan");
+  await inspect(page, "plan");
   await confirm(page, "Migrate");
   assert.match(await on("kvm-a", "virsh", "list"), /db +running/);
 });
@@ -77,22 +90,22 @@ test("a volume is created, and deleted only after its name was typed", async () 
   await button(page, "Create volume").click();
   const dialog = page.getByRole("dialog");
   await dialog.getByRole("combobox", { name: "Volume group" }).selectOption("vg_san");
-  await dialog.getByLabel("Name").fill("web");
+  await dialog.getByLabel("Name").fill("web-vda");
   await dialog.getByLabel("Size").fill("64");
   await button(page, "Show plan").click();
   await dialog.getByText('invalid size "64"').waitFor();
   await dialog.getByLabel("Size").fill("64M");
   await button(page, "Show plan").click();
-  await dialog.getByText("vg_san/web already exists").waitFor();
+  await dialog.getByText("vg_san/web-vda already exists").waitFor();
   assert.ok(await button(dialog, "Create volume").isDisabled());
   await button(page, "Back").click();
   await dialog.getByLabel("Name").fill("data");
-  await screenshot(page, "create");
+  await inspect(page, "create");
   await button(page, "Show plan").click();
   await confirm(page, "Create volume");
-  await cell("vg_san/data", "64 MiB").waitFor();
-  await cell("vg_san/db", "db").waitFor(); // a guest on the other host
-  await screenshot(page, "volumes");
+  await row(page, "vg_san/data").getByText("64 MiB").first().waitFor();
+  await cell("vg_san/mail-vda", "mail").waitFor(); // a guest on the other host
+  await inspect(page, "volumes");
 
   await visit(page, "Volumes", "vg_san/data");
   await button(page, "Delete").click();
@@ -102,7 +115,7 @@ test("a volume is created, and deleted only after its name was typed", async () 
   assert.ok(await button(dialog, "Delete").isDisabled());
   assert.match(await on("kvm-a", "virtlvm", "volume", "list"), /vg_san\/data/);
   await confirmation.fill("vg_san/data");
-  await screenshot(page, "delete");
+  await inspect(page, "delete");
   await confirm(page, "Delete");
   assert.doesNotMatch(await on("kvm-a", "virtlvm", "volume", "list"), /vg_san\/data/);
 });
@@ -110,15 +123,126 @@ test("a volume is created, and deleted only after its name was typed", async () 
 test("a command is found and shows its history", async () => {
   await visit(page, "Commands");
   await row(page, "volume.create").waitFor();
+  await row(page, "kvm-a").first().waitFor();
   assert.equal(await row(page, "activate").count(), 0);
-  await screenshot(page, "commands");
+  await inspect(page, "commands");
   await page.getByText("Show steps and queries").click();
   await row(page, "activate").first().waitFor();
+  await page.getByText("Show steps and queries").click();
   await page.getByLabel("Search commands").fill("volume.create data");
   await row(page, "volume.delete").waitFor({ state: "detached" });
   await row(page, "volume.create").getByRole("link").click();
   await section(page, "History").getByText("COMPLETED").waitFor();
-  await screenshot(page, "command");
+  await inspect(page, "command");
+});
+
+test("a guest is created from an image, changed, backed up, deleted and restored", async () => {
+  await visit(page, "Guests");
+  await button(page, "Create guest").click();
+  await page.getByRole("combobox", { name: "Network" }).waitFor();
+  await inspect(page, "create-guest");
+  await enter(page, { Name: "new", "Image file": `${work}/linux.qcow2`, CPUs: "3", Memory: "512M" });
+  await confirm(page, "Create guest");
+  await section(page, "new").getByText("512 MiB").waitFor();
+  await act(page, "Add disk", { Size: "1G" });
+  await confirm(page, "Attach volume");
+  await act(row(page, "vg_san/new-vdb"), "Resize", { "New size": "2G" });
+  await row(page, "vg_san/new-vdb").getByText("of 2 GiB").waitFor();
+  await act(row(page, "vg_san/new-vdb"), "Detach");
+  await row(page, "vg_san/new-vdb").waitFor({ state: "detached" });
+  await act(page, "Rename", { "New name": "app" });
+  await act(section(page, "Backups of app"), "Back up", {});
+  await act(page, "Verify");
+  await act(section(page, "app"), "Delete", {}, "app");
+  assert.doesNotMatch(await on("kvm-a", "virtlvm", "volume", "list"), /new-vda/);
+
+  await visit(page, "Backups", "app");
+  await act(page, "Restore", {});
+  await section(page, "app").getByText("512 MiB").waitFor();
+  await act(page, "Clone", { Name: "twin" });
+  await row(page, "vg_san/twin-vda").waitFor();
+  assert.match(await section(page, "twin").innerText(), /CPUs\s+3/);
+});
+
+test("guests are created from a template and from an ISO image, and imported", async () => {
+  await visit(page, "Volumes");
+  await act(page, "Import image", { File: `${work}/linux.qcow2`, Name: "gold" });
+  await act(page, "Mark as template");
+  await visit(page, "Guests");
+  await act(page, "Create guest", { Name: "linked", Source: "Template", Template: "vg_san/gold", Linked: true });
+  assert.match(await on("kvm-a", "virtlvm", "volume", "show", "vg_san/linked-vda"), /vg_san\/gold/);
+
+  writeFileSync(`${work}/setup.iso`, Buffer.alloc(1 << 20).fill("\x01CD001", 32768, 32774));
+  await visit(page, "Guests");
+  await act(page, "Create guest", { Name: "blank", Source: "ISO image", "ISO file": `${work}/setup.iso` });
+  await act(page, "Eject");
+  await act(page, "Insert", { Volume: "vg_san/vm2" });
+  await act(row(page, "vg_san/vm2"), "Eject");
+
+  const disk = `<disk type="file"><driver type="qcow2"/><source file="${work}/linux.qcow2"/><target dev="vda"/></disk>`;
+  const machine = `<name>foreign</name><memory unit="MiB">768</memory><os><type>hvm</type></os>`;
+  writeFileSync(`${work}/foreign.xml`, `<domain type="kvm">${machine}<devices>${disk}</devices></domain>`);
+  await visit(page, "Guests");
+  await act(page, "Import guest", { File: `${work}/foreign.xml` });
+  await cell("foreign", "768 MiB").waitFor();
+});
+
+test("several guests are started, migrated, backed up and shut down", async () => {
+  await visit(page, "Guests");
+  const [selected, names] = [page.getByRole("group", { name: "Selected guests" }), ["staging", "test"]];
+  const allShow = (text: string | RegExp) => Promise.all(names.map((name) => row(page, name).getByText(text).waitFor()));
+  for (const name of names) await page.getByLabel(`Select ${name}`).check();
+  await act(selected, "Start", { Host: "kvm-b" });
+  await allShow("running");
+  await inspect(page, "selection");
+  await act(selected, "Migrate", {});
+  await allShow("kvm-a");
+  await act(selected, "Back up", {});
+  await allShow(/just now|ago/);
+  await act(selected, "Shut down");
+  await allShow("shut off");
+});
+
+test("a policy is created for the guests without one, edited and deleted", async () => {
+  await visit(page, "Backups");
+  const uncovered = section(page, "Guests without a policy");
+  await uncovered.getByRole("link", { name: "test" }).waitFor();
+  await row(page, "db")
+    .getByText(/just now|ago/)
+    .first()
+    .waitFor();
+  await inspect(page, "backups");
+  await act(page, "Create policy for them", { Name: "rest", Schedule: "never" });
+  await uncovered.waitFor({ state: "detached" });
+  await act(row(page, "rest"), "Edit", { "Keep daily": "", "Keep yearly": "unlimited" });
+  await cell("rest", "4 weekly, unlimited yearly").waitFor();
+  await act(row(page, "rest"), "Delete", undefined, "rest");
+  await uncovered.waitFor();
+  await visit(page, "Guests", "db");
+  await section(page, "Backups of db").getByText("incremental").first().waitFor();
+  await section(page, "Snapshots").getByText("before-upgrade").waitFor();
+  await inspect(page, "timeline");
+});
+
+test("storage and hosts show their capacity, and the cluster is balanced after its plan was shown", async () => {
+  await visit(page, "Storage");
+  await section(page, "vg_san")
+    .getByRole("gridcell", { name: /kvm-a.*running.*kvm-b.*running/ })
+    .waitFor();
+  await inspect(page, "storage");
+  await on("kvm-a", "virtlvm", "guest", "migrate", "dns2", "--to-host", "kvm-a");
+  await visit(page, "Hosts");
+  await cell("kvm-a", "possible").waitFor();
+  assert.match(await row(page, "kvm-a").innerText(), /GiB used, .* GiB free/);
+  await inspect(page, "hosts");
+  await button(page, "Balance").click();
+  await page
+    .getByRole("dialog")
+    .getByRole("gridcell", { name: /^dns\d$/ })
+    .waitFor();
+  await inspect(page, "balance");
+  await confirm(page, "Balance");
+  assert.match(await on("kvm-b", "virsh", "list"), /dns\d +running/);
 });
 
 test("a guest's name stays text", async () => {
@@ -149,8 +273,8 @@ test("a user without access to the read-write socket cannot act", async () => {
   }
   const viewer = await open((await serve("cockpit.sh", directory, root ? { SESSION_USER: "nobody" } : {})).url);
   await viewer.getByText("Read-only").waitFor();
-  await row(viewer, "kvm-a").getByText("db").waitFor();
-  await screenshot(viewer, "read-only");
+  await row(viewer, "kvm-a").getByText(/^dns/).waitFor();
+  await inspect(viewer, "read-only");
   const actions = viewer.getByRole("button", { name: /Drain|Check|Start|Shut|Power|Migrate|HA|Create|Back|Resize|Delete/ });
   assert.equal(await actions.count(), 0);
   for (const [view, name] of [
@@ -164,17 +288,25 @@ test("a user without access to the read-write socket cannot act", async () => {
     await section(viewer, name).waitFor();
     assert.equal(await actions.count(), 0);
   }
+  for (const [view, name] of [
+    ["Hosts", "kvm-a"],
+    ["Backups", "web"],
+  ] as const) {
+    await visit(viewer, view);
+    await row(viewer, name).waitFor();
+    assert.equal(await actions.count(), 0);
+  }
   await viewer.close();
 });
 
 test("a host dies, and its protected guest is restarted", async () => {
   await visit(page, "Overview");
-  await cell("kvm-a", "vm1").waitFor();
+  const guest = await row(page, "kvm-a").getByText(/^dns/).innerText();
   await run("power-off", "kvm-a");
   await cell("kvm-a", "unreachable").waitFor();
   await row(page, "kvm-a").getByText("unknown").first().waitFor();
-  await screenshot(page, "failing");
+  await inspect(page, "failing");
   await section(page, "Alarms").getByText("kvm-a is down").waitFor();
-  await cell("kvm-b", "vm1").waitFor();
-  await screenshot(page, "dead");
+  await cell("kvm-b", guest).waitFor();
+  await inspect(page, "dead");
 });

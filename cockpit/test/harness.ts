@@ -1,9 +1,11 @@
 // Starts the servers and the browser of a test file. `make test-web` sets BUILD and COCKPIT_WS.
+import axe from "axe-core";
 import assert from "node:assert/strict";
 import { execFileSync, spawn } from "node:child_process";
 import { once } from "node:events";
 import { createServer, type AddressInfo } from "node:net";
-import { chromium, type Browser, type Page } from "playwright-core";
+import { chromium, type Browser, type Locator, type Page } from "playwright-core";
+import type { View } from "../src/route";
 
 const cleanups: (() => Promise<unknown>)[] = [];
 const pageErrors: string[] = [];
@@ -42,6 +44,7 @@ export async function serve(script: "web.sh" | "cockpit.sh", argument: string, e
   throw new Error(`${script} ended without a URL: ${output}`);
 }
 
+const viewport = { width: 1280, height: 720 };
 let browser: Browser | undefined;
 
 export async function open(url: string): Promise<Page> {
@@ -51,7 +54,7 @@ export async function open(url: string): Promise<Page> {
     cleanups.push(() => launched.close());
     browser = launched;
   }
-  const page = await browser.newPage({ viewport: { width: 1200, height: 720 }, locale: "en-GB" });
+  const page = await browser.newPage({ viewport, locale: "en-GB" });
   page.setDefaultTimeout(120_000); // only a failing test waits this long
   page.on("pageerror", (error) => pageErrors.push(error.message));
   page.on("dialog", (dialog) => {
@@ -61,15 +64,23 @@ export async function open(url: string): Promise<Page> {
   page.on("console", (message) => {
     if (message.text().includes("Content Security Policy")) pageErrors.push(message.text());
   });
+  await page.addInitScript(axe.source);
   await page.goto(url);
+  // Contrast must not be measured during a transition.
+  await page.evaluate(() => {
+    const sheet = new CSSStyleSheet();
+    sheet.replaceSync("*, ::before, ::after { transition: none !important; animation: none !important }");
+    document.adoptedStyleSheets = [sheet];
+  });
   return page;
 }
 
 /** Shows a view without reloading the page, and closes a dialog that an earlier test has left open. */
-export async function visit(page: Page, view: "Overview" | "Guests" | "Volumes" | "Commands", name?: string) {
+export async function visit(page: Page, view: Capitalize<View>, name?: string) {
   await page.keyboard.press("Escape");
   await page.getByRole("navigation", { name: "Views" }).getByRole("link", { name: view }).click();
-  if (name) await page.getByRole("link", { name, exact: true }).click();
+  await page.locator("nav [aria-current=page]", { hasText: view }).waitFor();
+  if (name) await row(page, name).getByRole("link", { name, exact: true }).first().click();
 }
 
 export const section = (page: Page, name: string) => page.getByRole("region", { name, exact: true });
@@ -80,22 +91,58 @@ export const row = (page: Page, cell: string) =>
 
 export const button = (parent: Pick<Page, "getByRole">, name: string) => parent.getByRole("button", { name, exact: true });
 
-/** Confirms the plan in the open dialog and waits for the command to succeed. */
-export async function confirm(page: Page, verb: string) {
-  const dialog = page.getByRole("dialog");
-  await dialog.getByText(/Runs on|Danger alert/).waitFor();
-  assert.match(await dialog.innerText(), /Runs on/);
-  await button(dialog, verb).click();
-  await dialog
-    .getByText(/The command succeeded|Danger alert/)
-    .first()
-    .waitFor();
-  assert.match(await dialog.innerText(), /The command succeeded/);
-  await button(dialog, "Done").click();
+/** Fills in the fields of the open dialog by their labels, and asks for the plan. */
+export async function enter(page: Page, values: Record<string, string | boolean> = {}) {
+  for (const [label, value] of Object.entries(values)) {
+    const field = page.getByRole("dialog").getByLabel(new RegExp(`^${label}[\\s*]*$`));
+    if (typeof value === "boolean") await field.setChecked(value);
+    else if (await field.evaluate((element) => element.tagName === "SELECT")) await field.selectOption(value);
+    else await field.fill(value);
+  }
+  await button(page, "Show plan").click();
 }
 
-/** Saves a picture if SCREENSHOTS names a directory. */
-export async function screenshot(page: Page, name: string) {
+/** Confirms the plan in the open dialog, with a name if it asks for one, and waits for all commands to succeed. */
+export async function confirm(page: Page, verb: string, name?: string) {
+  const dialog = page.getByRole("dialog");
+  async function reach(goal: Locator) {
+    await goal.or(dialog.getByText("Danger alert")).first().waitFor();
+    assert.doesNotMatch(await dialog.innerText(), /Danger alert|\s--[a-z]/);
+  }
+  await reach(dialog.getByText("Runs on", { exact: true }));
+  if (name) await dialog.getByLabel(`Type ${name} to confirm`).fill(name);
+  await button(dialog, verb).click();
+  const done = dialog.getByRole("button", { name: /^(Done|Next)$/ });
+  await reach(done);
+  await done.click();
+}
+
+/** Runs the action of a button. `values` is absent if it has no form. */
+export async function act(parent: Page | Locator, verb: string, values?: Record<string, string | boolean>, name?: string) {
+  const opener = button(parent, verb);
+  await opener.click();
+  if (values) await enter(opener.page(), values);
+  await confirm(opener.page(), verb, name);
+}
+
+/** Requires that axe-core finds nothing serious in either theme. Saves pictures if SCREENSHOTS names a directory. */
+export async function inspect(page: Page, name: string) {
   const directory = process.env.SCREENSHOTS;
-  if (directory) await page.screenshot({ path: `${directory}/${name}.png`, fullPage: true, animations: "disabled" });
+  const save = (variant: string) =>
+    directory && page.screenshot({ path: `${directory}/${name}-${variant}.png`, fullPage: true, animations: "disabled" });
+  for (const theme of ["dark", "light"] as const) {
+    await page.emulateMedia({ colorScheme: theme });
+    await page.locator("html.pf-v6-theme-dark").waitFor({ state: theme === "dark" ? "attached" : "detached" });
+    const { violations } = await page.evaluate<axe.AxeResults>("axe.run({ resultTypes: ['violations'], preload: false })");
+    const serious = violations.filter(({ impact }) => impact === "serious" || impact === "critical");
+    await save(theme);
+    assert.deepEqual(
+      serious.flatMap(({ nodes }) => nodes.map((node) => `${name} (${theme}): ${node.html} ${node.failureSummary ?? ""}`)),
+      [],
+    );
+  }
+  if (!directory) return;
+  await page.setViewportSize({ ...viewport, width: 768 });
+  await save("narrow");
+  await page.setViewportSize(viewport);
 }

@@ -3,7 +3,7 @@ import assert from "node:assert/strict";
 import { mkdtempSync, rmSync } from "node:fs";
 import { after, before, test } from "node:test";
 import type { Page } from "playwright-core";
-import { button, confirm, open, row, screenshot, section, serve, stopAll, visit } from "./harness";
+import { act, button, confirm, enter, inspect, open, row, section, serve, stopAll, visit } from "./harness";
 import { command, GiB, guest, host, lock, snapshot, status, StubDaemon, volume } from "./stub";
 
 const directory = mkdtempSync("/tmp/virtlvm-web.");
@@ -28,10 +28,10 @@ test("an empty cluster, and a daemon that stops and returns", async () => {
   await page.getByText("No alarms").waitFor();
   await visit(page, "Guests");
   await page.getByText("No guests").waitFor();
-  await screenshot(page, "empty");
+  await inspect(page, "empty");
   await daemon.stop();
   await page.getByText("virtlvmd is not responding").waitFor();
-  await screenshot(page, "daemon-down");
+  await inspect(page, "daemon-down");
   daemon.respond(guests(guest("vm1")));
   await daemon.start();
   await row(page, "vm1").waitFor();
@@ -49,6 +49,7 @@ test("a failing host counts down, and an overcommitted volume group says so", as
   const vg = { name: "vg", uuid: "vg", in_scope: true, lock_type: "sanlock", lockspace: "started", held: 0, volumes: 9 };
   daemon.respond({
     "/v1/hosts": [host("kvm-a"), host("kvm-b", { state: "fail", free_in: 50, daemon: undefined, exclusive: -1 })],
+    "/v1/alarms": [{ kind: "host", severity: "critical", title: "kvm-b has stopped renewing its leases", remedy: "Wait." }],
     "/v1/status": status({ vgs: [{ ...vg, size: 100 * GiB, free: 30 * GiB, reserve: 5 * GiB, overcommit: 1.8 }] }),
   });
   await visit(page, "Overview");
@@ -57,19 +58,20 @@ test("a failing host counts down, and an overcommitted volume group says so", as
     .getByText(/Leases expire in \d+ s/)
     .waitFor();
   await page.getByText("Overcommitted: 180%").waitFor();
-  await screenshot(page, "countdown");
+  await inspect(page, "countdown");
 });
 
 test("the theme follows the system and Cockpit's setting", async () => {
   const dark = page.locator("html.pf-v6-theme-dark");
   await page.emulateMedia({ colorScheme: "dark" });
   await dark.waitFor();
-  await screenshot(page, "dark");
   await page.evaluate(() => {
     localStorage.setItem("shell:style", "light");
     dispatchEvent(new Event("storage"));
   });
   await dark.waitFor({ state: "detached" });
+  await page.evaluate(() => localStorage.clear());
+  await page.emulateMedia({ colorScheme: "light" });
 });
 
 test("unknown holders are not shown as free, and a failed listing hides old data", async () => {
@@ -90,7 +92,7 @@ test("a chain is a tree, and a volume is resized", async () => {
   const chain = section(page, "Backing chain");
   await chain.locator("li li li").getByText("vg/top").waitFor();
   assert.equal(await chain.getByRole("listitem").count(), all.length);
-  await screenshot(page, "volume");
+  await inspect(page, "volume");
   await button(page, "Resize").click();
   await page.getByLabel("New size").fill("1.5G");
   await page.keyboard.press("Enter");
@@ -104,7 +106,7 @@ test("snapshots are a tree, and a revert needs the guest's name", async () => {
   await visit(page, "Guests", "vm1");
   const upgraded = section(page, "Snapshots").locator("li li", { hasText: "upgraded" });
   await upgraded.waitFor();
-  await screenshot(page, "snapshots");
+  await inspect(page, "snapshots");
   await button(upgraded, "Revert").click();
   await page.getByLabel("Type vm1 to confirm").fill("vm1");
   await confirm(page, "Revert");
@@ -115,6 +117,7 @@ test("a submission whose response is lost is repeated with the same key", async 
   daemon.respond(guests(guest("vm1")));
   await visit(page, "Guests", "vm1");
   await button(page, "Enable HA").click();
+  await enter(page);
   daemon.lose = 1;
   const dialog = page.getByRole("dialog");
   await button(dialog, "Enable HA").click();
@@ -126,22 +129,122 @@ test("a submission whose response is lost is repeated with the same key", async 
   assert.notEqual(repeated?.key, earlier?.key);
 });
 
-test("a running command shows its progress and can be cancelled", async () => {
+test("another host's command shows its progress and can be cancelled", async () => {
   const progress = { done: GiB, total: 4 * GiB, phase: "copying", speed: GiB / 8, left: 24 };
   daemon.respond({
-    "/v1/commands": [
-      command({ state: "PROCESSING_IN_BACKEND", progress }),
-      command({ id: 6, state: "RECONCILED", error: "the host rebooted" }),
+    "/v1/cluster/commands": [
+      { host: "kvm-a", commands: [command({ state: "RECONCILED", error: "the host rebooted" })] },
+      { host: "kvm-b", commands: [command({ state: "PROCESSING_IN_BACKEND", progress })] },
+      { host: "kvm-c", commands: [], problem: "timeout" },
     ],
   });
   await visit(page, "Commands");
-  assert.equal(await row(page, "7").getByRole("progressbar").getAttribute("aria-valuenow"), "25");
-  await row(page, "6").getByText("failed").waitFor();
-  await screenshot(page, "progress");
+  assert.equal(await row(page, "kvm-b").getByRole("progressbar").getAttribute("aria-valuenow"), "25");
+  await page.getByText("Cannot list the commands of kvm-c").waitFor();
+  await row(page, "kvm-a").getByText("failed").waitFor();
+  await inspect(page, "progress");
   await button(page, "Cancel command").click();
   await button(page, "Cancelling").waitFor();
   while (daemon.posted.at(-1)?.path === "/v1/commands") await page.waitForTimeout(50);
-  assert.equal(daemon.posted.at(-1)?.path, "/v1/commands/7/cancel");
+  assert.equal(daemon.posted.at(-1)?.path, "/v1/commands/7/cancel?host=kvm-b");
+});
+
+test("storage shows the paths of each host, and is extended, grown, reduced, evacuated and compacted", async () => {
+  const lun = (wwid: string, state: string) => ({
+    ...{ wwid, uuid: wwid, size: 100 * GiB, used: 40 * GiB },
+    hosts: ["kvm-a", "kvm-b"].map((name, i) => ({
+      host: name,
+      device: `/dev/mapper/${wwid}`,
+      paths: [
+        { device: "/dev/sdb", size: 100 * GiB, state: "running" },
+        { device: "/dev/sdc", size: 100 * GiB, state: i ? state : "running" },
+      ],
+    })),
+  });
+  const group = (name: string, volumes: number) => ({
+    name,
+    uuid: name,
+    lock_type: "sanlock",
+    volumes,
+    size: 200 * GiB,
+    free: 120 * GiB,
+  });
+  const vgs = [
+    { ...group("old", 3), luns: [{ ...lun("36001", "running"), leases: true }, lun("36002", "offline")] },
+    { ...group("new", 0), luns: [], evacuating: true },
+  ];
+  daemon.respond({
+    ...guests(guest("vm1")),
+    "/v1/cluster/resources": [{ name: "vm1", uuid: "vm1" }],
+    "/v1/vgs": vgs,
+    "/v1/status": status({
+      vgs: vgs.map((vg) => ({ ...vg, in_scope: true, lockspace: "started", held: 0, reserve: 0, overcommit: 0.4 })),
+    }),
+    "/v1/volumes": [volume("old/a", { size: 8 * GiB, reclaimable: 3 * GiB }), volume("old/b")],
+  });
+  await visit(page, "Storage");
+  await row(page, "36002").getByText("offline").waitFor();
+  await page.getByText("Compaction would return about 3 GiB").waitFor();
+  await inspect(page, "multipath");
+  daemon.posted.length = 0;
+  await act(page, "Create volume group", { Name: "third", LUN: "36004" });
+  await act(section(page, "old"), "Extend", { LUN: "36003" });
+  await act(section(page, "old"), "Grow");
+  await act(section(page, "old"), "Remove");
+  await act(page, "Reopen");
+  await act(page, "Evacuate", { Destination: "new" }, "old");
+  await act(section(page, "new"), "Remove", undefined, "new");
+  await act(page, "Compact");
+  await visit(page, "Guests", "vm1");
+  await act(page, "Move disks", { Destination: "new" });
+  assert.deepEqual(
+    daemon.posted.map(({ body }) => body),
+    [
+      { kind: "vg.create", args: { vg: "third", device: "36004" } },
+      { kind: "vg.extend", args: { vg: "old", device: "36003" } },
+      { kind: "vg.grow", args: { vg: "old" } },
+      { kind: "vg.reduce", args: { vg: "old", device: "36002" } },
+      { kind: "vg.evacuate", args: { vg: "new", reopen: true } },
+      { kind: "vg.evacuate", args: { vg: "old", to_vg: "new" } },
+      { kind: "vg.remove", args: { vg: "new" } },
+      { kind: "volume.compact", args: { volume: "old/a" } },
+      { kind: "guest.move", args: { guest: "vm1", to_vg: "new" } },
+    ],
+  );
+});
+
+test("a host that the others cannot replace says why, and the cluster is drained, stopped and started", async () => {
+  const memory = { memory: 64 * GiB, free: GiB, assigned: 60 * GiB, guests: 2 };
+  daemon.respond({
+    "/v1/hosts": [host("kvm-a"), host("kvm-b", { daemon: undefined })],
+    "/v1/cluster/capacity": [
+      { ...memory, host: "kvm-a", takeover: "incomplete", shortfalls: ["db stays down"] },
+      { ...memory, host: "kvm-b", takeover: "unknown", problem: "timeout" },
+    ],
+  });
+  await visit(page, "Hosts");
+  await page.getByText("If kvm-a fails, db stays down").waitFor();
+  assert.doesNotMatch(await row(page, "kvm-b").innerText(), /free/);
+  await inspect(page, "shortfall");
+  await act(page, "Drain", {});
+  assert.deepEqual(submitted(), { kind: "host.drain", args: { host: "kvm-a" } });
+  await act(page, "Shut down all guests", {}, "all");
+  assert.deepEqual(submitted(), { kind: "cluster.shutdown", args: { force: false } });
+  await act(page, "Start after shutdown");
+  assert.deepEqual(submitted(), { kind: "cluster.start", args: {} });
+});
+
+test("a guest starts from a backup on the host that has it, after its name was typed", async () => {
+  const backup = { guest: "old-name", uuid: "vm1", id: "20270101T020000Z", size: GiB };
+  daemon.respond({
+    ...guests(guest("vm1", { state: "shut off", host: undefined })),
+    "/v1/backups": [{ host: "kvm-b", dir: "/mnt", backups: [backup, { ...backup, id: "x", problem: "a file is missing" }] }],
+  });
+  await visit(page, "Guests", "vm1");
+  await page.getByText("a file is missing").waitFor();
+  await act(page, "Restore", { "Start from the backup": true }, "vm1");
+  const args = { guest: "vm1", dir: "/mnt", backup: backup.id, start: true };
+  assert.deepEqual(submitted(), { kind: "backup.restore", executor: "kvm-b", args });
 });
 
 test("500 guests and 5,000 volumes are searchable and render one page at a time", async () => {

@@ -62,7 +62,7 @@ export class StubDaemon {
     if (request.method === "POST") {
       void json(request).then((body) => {
         if (path.endsWith("/plan")) return send({ host: "kvm-a", kind: "", targets: [], volumes: [] });
-        this.posted.push({ path, body, key: request.headers["idempotency-key"] });
+        this.posted.push({ path: request.url ?? "", body, key: request.headers["idempotency-key"] });
         return this.lose-- > 0 ? response.destroy() : send(command());
       });
     } else if (path === "/v1/events") {
@@ -80,9 +80,11 @@ export class StubDaemon {
   /** Replaces the responses and sends an event. */
   respond(responses: Responses) {
     this.responses = {
-      ...{ "/v1/version": version, "/v1/status": status(), "/v1/hosts": [host("kvm-a")], "/v1/check": [] },
+      ...{ "/v1/version": version, "/v1/status": status(), "/v1/hosts": [host("kvm-a")], "/v1/vgs": [] },
+      ...{ "/v1/alarms": [], "/v1/check/alarms": [], "/v1/cluster/resources": [], "/v1/cluster/capacity": [] },
+      ...{ "/v1/backups": [], "/v1/backup/status": [], "/v1/backup/policies": [], "/v1/cluster/networks": [] },
       ...{ "/v1/cluster/guests": { host: "kvm-a", guests: [] }, "/v1/volumes": [], "/v1/locks": [], "/v1/snapshots": [] },
-      ...{ "/v1/commands": [], "/v1/commands/{id}": command() },
+      ...{ "/v1/cluster/commands": [], "/v1/commands/{id}": command() },
       ...responses,
     };
     for (const stream of this.streams) stream.write("id: 1\ndata: {}\n\n");

@@ -1,9 +1,9 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { statusAlarms } from "../src/alarms";
 import { forest, type TreeNode } from "../src/forest";
-import { formatSize, parseSize } from "../src/format";
-import { status } from "./stub";
+import { formatAge, formatSize, parseInteger, parseSize } from "../src/format";
+import { cockpitOf } from "../src/route";
+import { withoutFlags } from "../src/wording";
 
 test("sizes need a unit and are binary", () => {
   assert.deepEqual(["1k", " 512M ", "1.5 GiB"].map(parseSize), [1024, 512 * 1024 ** 2, 1.5 * 1024 ** 3]);
@@ -20,10 +20,28 @@ test("a forest keeps orphans and the members of a cycle", () => {
   assert.equal(text(forest(items, (item) => parents.get(item.name))), "a(b())orphan()x(y())");
 });
 
-test("a failure that is also listed as a problem raises one alarm", () => {
-  const alarms = statusAlarms(status({ database: "disk is full", problems: ["journal: disk is full", "vg_san is nearly full"] }));
-  assert.deepEqual(
-    alarms.map((alarm) => alarm.detail),
-    ["disk is full", "vg_san is nearly full"],
-  );
+test("numbers are whole, and ages are rounded down", () => {
+  assert.equal(parseInteger("-3"), -3);
+  for (const text of ["", "0", "1.5", "1e3", "two"]) assert.throws(() => parseInteger(text, 1), /invalid number/, text);
+  const ages = [-0.5, -119, -47.9 * 60, 72 * 60].map((minutes) => formatAge(new Date(minutes * 60_000).toISOString(), 0));
+  assert.deepEqual(ages, ["just now", "119 minutes ago", "47 hours ago", "in 3 days"]);
+});
+
+test("messages name fields instead of flags", () => {
+  for (const [message, expected] of Object.entries({
+    "vg is full; specify --to-vg": "vg is full; specify “Volume group”",
+    "vm1 is running; shut it down, or use --force": "vm1 is running; shut it down",
+    "created vg/a (not zeroed; see --zero)": "created vg/a",
+    "--linked needs a template": "“linked” needs a template",
+    'invalid name "a --b"; rename a--b': 'invalid name "a --b"; rename a--b',
+  })) {
+    assert.equal(withoutFlags(message, new Map([["to-vg", "Volume group"]])).text, expected);
+  }
+});
+
+test("another host's Cockpit has the domain and port of this one", () => {
+  const page = (origin: string) => `${origin}/cockpit/@localhost/virtlvm/index.html`;
+  assert.equal(cockpitOf("kvm-a", "kvm-a", page("https://192.0.2.1/admin")), "https://192.0.2.1/admin");
+  assert.equal(cockpitOf("kvm-b", "kvm-a", page("https://kvm-a.example.org:8443")), "https://kvm-b.example.org:8443");
+  assert.equal(cockpitOf("kvm-b", "kvm-a", page("https://kvm-a1:8443")), "https://kvm-b:9090");
 });

@@ -1,8 +1,8 @@
-import { Button } from "@patternfly/react-core";
+import { Button, Flex } from "@patternfly/react-core";
 import { createContext, useContext, useState, type ReactNode } from "react";
 import { useClient } from "../api/session";
+import type { Action } from "./action";
 import { ActionDialog } from "./ActionDialog";
-import type { Action } from "./catalog";
 
 const Open = createContext<((action: Action) => void) | null>(null);
 
@@ -12,7 +12,7 @@ export function ActionHost({ children }: { children: ReactNode }) {
   return (
     <Open.Provider value={setAction}>
       {children}
-      {action && <ActionDialog action={action} close={() => setAction(undefined)} />}
+      {action && <ActionDialog key={action.title} action={action} close={() => setAction(undefined)} open={setAction} />}
     </Open.Provider>
   );
 }
@@ -26,10 +26,29 @@ export function ActionButton({ action, inline }: { action: Action; inline?: bool
       variant={inline ? "link" : "secondary"}
       size={inline ? "default" : "sm"}
       isInline={inline}
-      isDanger={Boolean(action.destroys)}
+      isDanger={action.destroys && !action.destroys.unless}
       onClick={() => open?.(action)}
     >
       {action.verb}
     </Button>
+  );
+}
+
+interface Props {
+  of: (Action | false | undefined)[];
+  inline?: boolean;
+  children?: ReactNode;
+}
+
+export function ActionButtons({ of, inline, children }: Props) {
+  return (
+    <Flex
+      className="nowrap"
+      columnGap={{ default: inline ? "columnGapMd" : "columnGapSm" }}
+      rowGap={{ default: inline ? "rowGapNone" : "rowGapSm" }}
+    >
+      {children}
+      {of.map((action) => action && <ActionButton key={action.verb} action={action} inline={inline} />)}
+    </Flex>
   );
 }

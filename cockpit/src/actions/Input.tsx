@@ -1,19 +1,34 @@
-import { Checkbox, FormGroup, FormHelperText, FormSelect, FormSelectOption, TextInput } from "@patternfly/react-core";
+import { Checkbox, FormGroup, FormHelperText, FormSelect, FormSelectOption, TextArea, TextInput } from "@patternfly/react-core";
+import { useEffect } from "react";
 import { useLive } from "../api/session";
 import { Loaded } from "../widgets/Loaded";
-import type { Field } from "./catalog";
+import type { Field } from "./action";
+import { isAttachable, isTemplate } from "./volumes";
 
 interface Props {
   field: Field;
-  value: string;
+  /** Undefined until the field has had a value. */
+  value?: string;
   set: (value: string) => void;
 }
 
-function Choice({ field, value, set, names }: Props & { names: string[] }) {
+/** Fills in a required field for which there is only one candidate. */
+function useOnly({ field, value, set }: Props, [first, ...others]: string[]) {
+  useEffect(() => {
+    if (value === undefined && !field.optional && first && others.length === 0) set(first);
+  });
+}
+
+function Choice({ names, ...props }: Props & { names: string[] }) {
+  const { field, value = "", set } = props;
+  const offered = [...new Set(names)].filter((name) => name !== field.except);
+  useOnly(props, offered);
   return (
     <FormSelect id={field.name} value={value} onChange={(_, name) => set(name)}>
-      <FormSelectOption value="" label={field.optional ? "Automatic" : "Select"} />
-      {names.map((name) => (
+      {!field.choices && (
+        <FormSelectOption value="" label={field.optional ? "Automatic" : offered.length > 0 ? "Select" : "None available"} />
+      )}
+      {offered.map((name) => (
         <FormSelectOption key={name} value={name} label={name} />
       ))}
     </FormSelect>
@@ -23,7 +38,7 @@ function Choice({ field, value, set, names }: Props & { names: string[] }) {
 function HostChoice(props: Props) {
   return (
     <Loaded query={useLive("/v1/hosts")} what="the hosts">
-      {(hosts) => <Choice {...props} names={hosts.map((host) => host.name).filter((name) => name !== props.field.except)} />}
+      {(hosts) => <Choice {...props} names={hosts.map((host) => host.name)} />}
     </Loaded>
   );
 }
@@ -36,16 +51,75 @@ function GroupChoice(props: Props) {
   );
 }
 
+function NetworkChoice(props: Props) {
+  return (
+    <Loaded query={useLive("/v1/cluster/networks")} what="the networks">
+      {(names) => <Choice {...props} names={[...names, "none"]} />}
+    </Loaded>
+  );
+}
+
+function VolumeChoice(props: Props) {
+  const suits = props.field.type === "template" ? isTemplate : isAttachable;
+  return (
+    <Loaded query={useLive("/v1/volumes")} what="the volumes">
+      {(volumes) => <Choice {...props} names={volumes.filter(suits).map((volume) => volume.name)} />}
+    </Loaded>
+  );
+}
+
+function Line({ field, value = "", set, list }: Props & { list?: string }) {
+  return <TextInput id={field.name} value={value} list={list} autoComplete="off" onChange={(_, text) => set(text)} />;
+}
+
+function Lines({ field, value = "", set }: Props) {
+  return <TextArea id={field.name} value={value} rows={2} resizeOrientation="vertical" onChange={(_, text) => set(text)} />;
+}
+
+function Directory(props: Props) {
+  const known = [...new Set(useLive("/v1/backups").data?.flatMap(({ dir }) => dir ?? []))];
+  useOnly(props, known);
+  return (
+    <>
+      <Line {...props} list="directories" />
+      <datalist id="directories">
+        {known.map((dir) => (
+          <option key={dir} value={dir} />
+        ))}
+      </datalist>
+    </>
+  );
+}
+
+const controls = {
+  lines: Lines,
+  host: HostChoice,
+  vg: GroupChoice,
+  network: NetworkChoice,
+  template: VolumeChoice,
+  volume: VolumeChoice,
+  directory: Directory,
+};
+
 export function Input(props: Props) {
   const { field, value, set } = props;
   if (field.type === "checkbox") {
-    return <Checkbox id={field.name} label={field.label} isChecked={Boolean(value)} onChange={(_, on) => set(on ? "on" : "")} />;
+    return (
+      <FormGroup>
+        <Checkbox
+          id={field.name}
+          label={field.label}
+          description={field.help}
+          isChecked={Boolean(value)}
+          onChange={(_, on) => set(on ? "on" : "")}
+        />
+      </FormGroup>
+    );
   }
+  const Control = field.type ? controls[field.type] : Line;
   return (
     <FormGroup fieldId={field.name} label={field.label} isRequired={!field.optional}>
-      {field.type === "host" && <HostChoice {...props} />}
-      {field.type === "vg" && <GroupChoice {...props} />}
-      {!field.type && <TextInput id={field.name} value={value} autoComplete="off" onChange={(_, text) => set(text)} />}
+      {field.choices ? <Choice {...props} names={field.choices} /> : <Control {...props} />}
       {field.help && <FormHelperText className="subtle">{field.help}</FormHelperText>}
     </FormGroup>
   );

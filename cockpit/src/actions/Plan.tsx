@@ -1,33 +1,56 @@
+import { Alert } from "@patternfly/react-core";
 import type { CommandRequest, Schemas } from "../api/types";
 import { formatSize } from "../format";
 import { Rows } from "../widgets/Listing";
+import { Message } from "../widgets/Message";
 import { Facts } from "../widgets/Section";
 
-export function Plan({ plan, request }: { plan: Schemas["CommandPlan"]; request: CommandRequest }) {
+const distinct = (texts: string[]) => [...new Set(texts)];
+
+const effectOf = ({ tier, bytes }: Schemas["PlannedVolume"]) =>
+  tier === "delete" ? "deleted" : bytes ? `${formatSize(bytes)} to copy` : tier === "stays" ? "kept" : "nothing to copy";
+
+/** The plans of commands of one type. */
+export function Plan({ plans, request }: { plans: Schemas["CommandPlan"][]; request: CommandRequest }) {
   const size = "size" in request.args && request.args.size;
+  const guests = plans.flatMap((plan) => plan.guests ?? []);
+  const volumes = plans.flatMap((plan) => plan.volumes);
   return (
     <>
       <Facts
-        facts={{ Command: plan.kind, "Runs on": plan.host, Affects: plan.targets.join(", "), Size: size && formatSize(size) }}
+        facts={{
+          Command: request.kind,
+          "Runs on": distinct(plans.map((plan) => plan.host)).join(", "),
+          Affects: distinct(plans.flatMap((plan) => plan.targets)).join(", "),
+          Size: size && formatSize(size),
+        }}
       />
-      {plan.guests && (
+      {distinct(plans.flatMap((plan) => plan.notes ?? [])).map((note) => (
+        <Alert key={note} variant="info" isInline isPlain component="p" title={<Message text={note} />} />
+      ))}
+      {(guests.length > 0 || request.kind.startsWith("cluster.")) && (
         <Rows
           what="affected guests"
-          rows={plan.guests}
-          id={(row) => row.guest}
-          columns={{ Guest: (row) => row.guest, From: (row) => row.from, To: (row) => row.to, Reason: (row) => row.reason }}
+          rows={guests}
+          id={(row) => guests.indexOf(row)}
+          columns={{
+            Guest: (row) => row.guest,
+            From: (row) => row.from,
+            To: (row) => row.to,
+            Reason: (row) => <Message text={row.reason} />,
+          }}
         />
       )}
-      {plan.volumes.length > 0 && (
+      {volumes.length > 0 && (
         <Rows
           what="affected volumes"
-          rows={plan.volumes}
-          id={(row) => `${row.volume} ${row.to}`}
+          rows={volumes}
+          id={(row) => volumes.indexOf(row)}
           columns={{
             Volume: (row) => row.volume,
             To: (row) => row.to,
-            Copies: (row) => (row.bytes ? formatSize(row.bytes) : "nothing"),
-            Reason: (row) => row.reason,
+            Data: effectOf,
+            Reason: (row) => <Message text={row.reason} />,
           }}
         />
       )}

@@ -8,6 +8,11 @@ export class ApiError extends Error {
   ) {
     super(message);
   }
+
+  /** Whether the daemon has certainly refused the request. */
+  get answered() {
+    return !["timeout", "unknown", undefined].includes(this.kind);
+  }
 }
 
 function toError(socket: string, error: CockpitHttpError, body = ""): ApiError {
@@ -18,6 +23,11 @@ function toError(socket: string, error: CockpitHttpError, body = ""): ApiError {
   } catch {
     return new ApiError(body || error.message, "internal");
   }
+}
+
+function pathOf(route: string, { id, ...parameters }: { id?: number }): string {
+  const query = new URLSearchParams(Object.entries<string>(parameters).filter(([, value]) => value)).toString();
+  return route.replace("{id}", String(id)) + (query && `?${query}`);
 }
 
 /** The HTTP API on one of virtlvmd's sockets. */
@@ -32,19 +42,17 @@ export class Client {
   }
 
   get<Route extends GetRoute>(route: Route, parameters?: Query<Route>): Promise<Result<Route>> {
-    const { id, ...rest } = (parameters ?? {}) as Record<string, string>;
-    const query = new URLSearchParams(rest).toString();
-    return this.send({ method: "GET", path: route.replace("{id}", String(id)) + (query && `?${query}`), body: "" });
+    return this.send({ method: "GET", path: pathOf(route, parameters ?? {}), body: "" });
   }
 
   /** Posts a request. With an idempotency `key`, a repeated submission returns the first command. */
   post<Route extends PostRoute>(
     route: Route,
     body: Body<Route>,
-    { id, key }: { id?: number; key?: string } = {},
+    { key, ...parameters }: { id?: number; host?: string; key?: string } = {},
   ): Promise<Result<Route, "post">> {
     const headers = { "Content-Type": "application/json", ...(key && { "Idempotency-Key": key }) };
-    return this.send({ method: "POST", path: route.replace("{id}", String(id)), body: JSON.stringify(body), headers });
+    return this.send({ method: "POST", path: pathOf(route, parameters), body: JSON.stringify(body), headers });
   }
 
   /** Calls `changed` for events and `ended` when the stream breaks. Returns a function that closes the stream. */

@@ -1,4 +1,11 @@
-import { useQuery, useQueryClient, type Query as Cached, type QueryClient } from "@tanstack/react-query";
+import {
+  queryOptions,
+  useQueries,
+  useQuery,
+  useQueryClient,
+  type Query as Cached,
+  type QueryClient,
+} from "@tanstack/react-query";
 import { createContext, useContext, useEffect } from "react";
 import { ApiError, Client } from "./client";
 import type { GetRoute, Query } from "./types";
@@ -25,7 +32,15 @@ export function useConnection() {
 // The event stream covers only this host's journal, so the rest of the cluster is polled, in seconds.
 // The slow routes run LVM, or add records to the journals of other hosts.
 const intervals: Partial<Record<GetRoute, number>> = {
-  "/v1/commands": 2,
+  "/v1/alarms": 10,
+  "/v1/backups": 60,
+  "/v1/backup/policies": 30,
+  "/v1/backup/status": 30,
+  "/v1/cluster/capacity": 30,
+  "/v1/cluster/commands": 3,
+  "/v1/cluster/networks": 60,
+  "/v1/cluster/resources": 30,
+  "/v1/vgs": 30,
   "/v1/commands/{id}": 1,
   "/v1/volumes": 30,
   "/v1/volumes/show": 30,
@@ -49,7 +64,22 @@ export function useLive<Route extends GetRoute>(route: Route, parameters?: Query
       return client.get(route, parameters).finally(() => durations.set(route, Math.min(performance.now() - began, 10_000)));
     },
     refetchInterval: () => pause(route, intervals[route] ?? 5),
+    enabled: client.writable || route !== "/v1/backups",
     gcTime: 0, // a view that is opened again must not begin with old data
+  });
+}
+
+/** Follows commands of the connected host until they have ended. */
+export function useCommands(ids: number[]) {
+  const client = useClient();
+  return useQueries({
+    queries: ids.map((id) =>
+      queryOptions({
+        queryKey: ["command", id],
+        queryFn: () => client.get("/v1/commands/{id}", { id, fresh: true }),
+        refetchInterval: ({ state }) => !state.data?.finished && Math.max(500, 100 * ids.length),
+      }),
+    ),
   });
 }
 
@@ -58,7 +88,7 @@ export function useChecks() {
   const client = useClient();
   return useQuery({
     queryKey: ["checks"],
-    queryFn: () => client.get("/v1/check", { cluster: true }),
+    queryFn: () => client.get("/v1/check/alarms"),
     enabled: client.writable,
     staleTime: Infinity,
   });

@@ -4,11 +4,16 @@ import type { components, paths } from "./schema";
 export type Schemas = components["schemas"];
 export type Command = Schemas["Command"];
 export type CommandRequest = Schemas["CommandRequest"];
+export type Drive = Schemas["GuestDrive"];
 export type Guest = Schemas["ClusterGuest"];
 export type Host = Schemas["Host"];
 export type Lock = Schemas["Lock"];
+export type Policy = Schemas["BackupPolicy"];
+export type Resources = Schemas["GuestResources"];
 export type Status = Schemas["Status"];
 export type Volume = Schemas["Volume"];
+
+export const isOff = (guest: Guest) => guest.state === "shut off";
 
 type Operation<Route extends keyof paths, Method extends "get" | "post"> = NonNullable<paths[Route][Method]>;
 type Json<T> = T extends { content: { "application/json": infer Body } } ? Body : never;

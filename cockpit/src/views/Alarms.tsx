@@ -1,35 +1,26 @@
 import { Alert, Button, Spinner } from "@patternfly/react-core";
 import type { UseQueryResult } from "@tanstack/react-query";
 import { useState } from "react";
-import { checkAlarms, guestAlarms, hostAlarms, statusAlarms, type Alarm } from "../alarms";
 import { useChecks, useClient, useLive } from "../api/session";
+import type { Schemas } from "../api/types";
 import { Section } from "../widgets/Section";
 
-function from<T>(query: UseQueryResult<T>, what: string, derive: (data: T) => Alarm[]): Alarm[] {
-  if (!query.isError) return query.data ? derive(query.data) : [];
-  return [
-    { severity: "danger", title: `${what} cannot be determined`, detail: query.error.message, remedy: 'Run "virtlvm check".' },
-  ];
+type Alarm = Schemas["Alarm"];
+
+function from(query: UseQueryResult<Alarm[]>, what: string): Alarm[] {
+  if (!query.isError) return query.data ?? [];
+  return [{ kind: "unknown", severity: "critical", title: `Cannot load ${what}`, detail: query.error.message }];
 }
 
 const shownAtFirst = 4;
 
 export function Alarms() {
   const { writable } = useClient();
-  const [status, hosts, guests, checks] = [
-    useLive("/v1/status"),
-    useLive("/v1/hosts"),
-    useLive("/v1/cluster/guests"),
-    useChecks(),
-  ];
+  const [live, checks] = [useLive("/v1/alarms"), useChecks()];
   const [expanded, setExpanded] = useState(false);
-  const alarms = [
-    ...from(hosts, "The state of the hosts", hostAlarms),
-    ...from(status, "The status of this host", statusAlarms),
-    ...from(guests, "The state of the guests", (cluster) => guestAlarms(cluster.guests)),
-    ...(writable ? from(checks, "The result of the checks", checkAlarms) : []),
-  ].sort((a, b) => a.severity.localeCompare(b.severity));
-  const loading = [status, hosts, guests, checks].some((query) => query.isLoading);
+  const alarms = [...from(live, "the alarms"), ...(writable ? from(checks, "the checks") : [])];
+  alarms.sort((a, b) => a.severity.localeCompare(b.severity));
+  const loading = live.isLoading || checks.isLoading;
   const checkAgain = writable && (
     <Button
       variant="secondary"
@@ -44,11 +35,21 @@ export function Alarms() {
   return (
     <Section title="Alarms" actions={checkAgain}>
       {alarms.slice(0, expanded ? undefined : shownAtFirst).map((alarm, i) => (
-        <Alert key={i} variant={alarm.severity} isInline isPlain component="h3" title={alarm.title}>
+        <Alert
+          key={i}
+          variant={alarm.severity === "critical" ? "danger" : "warning"}
+          isInline
+          isPlain
+          component="h3"
+          title={alarm.title}
+        >
           {alarm.detail && <p>{alarm.detail}</p>}
-          <p>
-            <strong>Remedy:</strong> {alarm.remedy}
-          </p>
+          {alarm.remedy && (
+            <p>
+              <strong>Remedy:</strong> {alarm.remedy}
+            </p>
+          )}
+          {alarm.hosts && <p className="subtle">Reported by {alarm.hosts.join(", ")}</p>}
         </Alert>
       ))}
       {alarms.length > shownAtFirst && (

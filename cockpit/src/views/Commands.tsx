@@ -1,67 +1,86 @@
 import { Switch } from "@patternfly/react-core";
 import { useState } from "react";
 import { useLive } from "../api/session";
+import type { Schemas } from "../api/types";
 import { formatTime } from "../format";
+import { href } from "../route";
 import { CommandProgress, resultOf } from "../widgets/CommandProgress";
-import { Link } from "../widgets/Link";
 import { Listing, Rows } from "../widgets/Listing";
 import { Loaded } from "../widgets/Loaded";
+import { Message } from "../widgets/Message";
 import { Facts, Section } from "../widgets/Section";
 import { State } from "../widgets/State";
+import { Warning } from "../widgets/Warning";
 
-const limit = 500;
+const limit = 100;
+
+/** Lists the unfinished commands first, and then the newest. */
+function merge(hosts: Schemas["HostCommands"][]) {
+  return hosts
+    .flatMap(({ host, commands }) => commands.map((command) => ({ ...command, host })))
+    .sort((a, b) => Number(!b.finished) - Number(!a.finished) || Date.parse(b.created) - Date.parse(a.created));
+}
+
+const abridge = (names: string[]) =>
+  names.length > 3 ? `${names.slice(0, 2).join(", ")} and ${names.length - 2} more` : names.join(", ");
 
 export function Commands() {
   const [steps, setSteps] = useState(false);
-  // An unfinished command can be older than the newest entries.
-  const open = useLive("/v1/commands", { state: ["open"], submitted: !steps }).data ?? [];
   return (
     <Section
       title="Commands"
       actions={<Switch label="Show steps and queries" isChecked={steps} onChange={(_, on) => setSteps(on)} />}
     >
-      <p className="subtle">
-        The unfinished and the {limit} newest commands that were submitted on or run by the connected host.
-      </p>
-      <Loaded query={useLive("/v1/commands", { limit, submitted: !steps })} what="the commands">
-        {(newest) => (
-          <Listing
-            what="commands"
-            rows={[...new Map([...open, ...newest].map((command) => [command.id, command])).values()]}
-            id={(command) => command.id}
-            text={(command) => [
-              String(command.id),
-              command.kind,
-              resultOf(command),
-              command.executor,
-              command.cause,
-              ...command.targets,
-            ]}
-            columns={{
-              ID: (command) => <Link view="commands" name={command.id} />,
-              Started: (command) => <time>{formatTime(command.created)}</time>,
-              Command: (command) => command.kind,
-              Targets: (command) => command.targets.join(", "),
-              State: (command) => <State state={resultOf(command)} />,
-              Result: (command) => <CommandProgress command={command} />,
-            }}
-          />
+      <p className="subtle">The unfinished and the {limit} newest commands of each live host.</p>
+      <Loaded query={useLive("/v1/cluster/commands", { limit, submitted: !steps })} what="the commands">
+        {(hosts) => (
+          <>
+            {hosts.map(({ host, problem }) => (
+              <Warning key={host} text={problem && `Cannot list the commands of ${host}: ${problem}`} />
+            ))}
+            <Listing
+              what="commands"
+              rows={merge(hosts)}
+              id={(command) => `${command.host} ${command.id}`}
+              text={(command) => [
+                String(command.id),
+                command.kind,
+                resultOf(command),
+                command.host,
+                command.cause,
+                ...command.targets,
+              ]}
+              secondary={["Targets"]}
+              columns={{
+                Command: ({ id, host, kind }) => (
+                  <a className="nowrap" href={href("commands", id, host)}>
+                    {kind}
+                  </a>
+                ),
+                Host: (command) => <span className="nowrap">{command.executor ?? command.host}</span>,
+                Started: (command) => <time>{formatTime(command.created)}</time>,
+                Targets: (command) => <span className="message">{abridge(command.targets)}</span>,
+                State: (command) => <State state={resultOf(command)} />,
+                Result: (command) => <CommandProgress command={command} host={command.host} />,
+              }}
+            />
+          </>
         )}
       </Loaded>
     </Section>
   );
 }
 
-export function CommandDetails({ id }: { id: number }) {
+export function CommandDetails({ id, host }: { id: number; host?: string }) {
   return (
-    <Loaded query={useLive("/v1/commands/{id}", { id, fresh: true })} what={`command ${id}`}>
+    <Loaded query={useLive("/v1/commands/{id}", { id, host, fresh: true })} what={`command ${id}`}>
       {(command) => (
         <>
-          <Section title={`Command ${id}: ${command.kind}`}>
+          <Section title={`Command ${id}${host ? ` of ${host}` : ""}: ${command.kind}`}>
             <Facts
               facts={{
                 State: <State state={resultOf(command)} />,
-                Result: <CommandProgress command={command} />,
+                Result: <CommandProgress command={command} host={host} />,
                 Targets: command.targets.join(", "),
                 "Submitted on": command.origin,
                 "Runs on": command.executor,
@@ -81,7 +100,7 @@ export function CommandDetails({ id }: { id: number }) {
               columns={{
                 Time: (change) => <time>{formatTime(change.time)}</time>,
                 State: (change) => change.to,
-                Cause: (change) => change.cause,
+                Cause: (change) => <Message text={change.cause} />,
               }}
             />
           </Section>

@@ -1,56 +1,61 @@
-import { Alert, Flex } from "@patternfly/react-core";
-import { ActionButton } from "../actions/ActionButton";
-import * as actions from "../actions/catalog";
+import type { ReactNode } from "react";
+import { ActionButtons } from "../actions/ActionButton";
+import { backUp } from "../actions/backups";
+import { migrate, shutDown, start } from "../actions/guests";
+import { createGuest, importGuest } from "../actions/newGuests";
+import { useLastBackups } from "../api/backups";
 import { useLive } from "../api/session";
-import type { Guest } from "../api/types";
-import { Holders } from "../widgets/Holders";
+import { isOff, type Guest, type Resources } from "../api/types";
+import { formatSize } from "../format";
+import { BackupAge } from "../widgets/BackupAge";
+import { ConsoleLink } from "../widgets/ConsoleLink";
 import { Link } from "../widgets/Link";
-import { Listing, Rows } from "../widgets/Listing";
-import { Loaded } from "../widgets/Loaded";
-import { Facts, Section } from "../widgets/Section";
+import { Listing } from "../widgets/Listing";
+import { current, Loaded } from "../widgets/Loaded";
+import { Section } from "../widgets/Section";
 import { State } from "../widgets/State";
-import { Migrations } from "./Migrations";
-import { Snapshots } from "./Snapshots";
+import { Warning } from "../widgets/Warning";
+import { describeUse } from "./Disks";
 
-const isOff = (guest: Guest) => guest.state === "shut off";
-
-function Buttons({ of, inline }: { of: actions.Action[]; inline?: boolean }) {
-  return (
-    <Flex gap={{ default: inline ? "gapMd" : "gapSm" }}>
-      {of.map((action) => (
-        <ActionButton key={action.verb} action={action} inline={inline} />
-      ))}
-    </Flex>
-  );
-}
-
-function mainActions(guest: Guest) {
-  if (isOff(guest)) return [actions.start(guest)];
-  // The daemon decides whether a guest on an unreachable host can be started.
-  if (guest.state === "unknown") return [actions.start(guest), actions.shutDown(guest)];
-  return [actions.migrate(guest), actions.shutDown(guest)];
-}
-
-function otherActions(guest: Guest) {
+/** Each action applies to the guests whose state allows it. The daemon decides for a guest on an unreachable host. */
+export function mainActions(...guests: Guest[]) {
+  const startable = guests.filter((guest) => isOff(guest) || guest.state === "unknown");
+  const running = guests.filter((guest) => !startable.includes(guest));
+  const stoppable = guests.filter((guest) => !isOff(guest));
   return [
-    actions.backUp(guest),
-    guest.ha ? actions.disableHA(guest) : guest.registered ? actions.enableHA(guest) : actions.register(guest),
-    isOff(guest) ? actions.migrate(guest) : actions.powerOff(guest),
+    startable.length > 0 && start(...startable),
+    running.length > 0 && migrate(...running),
+    stoppable.length > 0 && shutDown(...stoppable),
   ];
 }
 
-function Unreachable({ hosts }: { hosts?: string[] }) {
-  if (!hosts?.length) return null;
+export function Unreachable({ hosts = [] }: { hosts?: string[] }) {
+  return <Warning text={hosts.length > 0 && `No response from ${hosts.join(", ")}; unregistered guests there are not listed`} />;
+}
+
+export const restartOf = ({ ha }: Guest) => (ha ? <State state={ha.state} /> : <span className="subtle">off</span>);
+
+const addressesOf = (resources?: Resources) => resources?.addresses?.map(({ address }) => address) ?? [];
+
+function FirstAddress({ all: [first, ...others] }: { all: string[] }) {
   return (
-    <Alert variant="warning" isInline title={`No response from ${hosts.join(", ")}; unregistered guests there are not listed`} />
+    <span title={others.join("\n")}>
+      {first} {others.length > 0 && <span className="subtle">+{others.length}</span>}
+    </span>
   );
 }
 
-const restartOf = ({ ha }: Guest) => (ha ? <State state={ha.state} /> : <span className="subtle">off</span>);
-
 export function Guests() {
+  const resources = useLive("/v1/cluster/resources");
+  const byUUID = new Map(current(resources)?.map((guest) => [guest.uuid, guest]));
+  const lastBackup = useLastBackups();
+  const described = (render: (resources: Resources) => ReactNode) => (guest: Guest) => {
+    const found = byUUID.get(guest.uuid);
+    return <span className="nowrap">{found && render(found)}</span>;
+  };
   return (
-    <Section title="Guests">
+    <Section title="Guests" actions={<ActionButtons of={[createGuest, importGuest]} />}>
+      <Warning text={resources.isError && `Cannot load the resources of the guests: ${resources.error.message}`} />
       <Loaded query={useLive("/v1/cluster/guests")} what="the guests">
         {(cluster) => (
           <>
@@ -59,89 +64,33 @@ export function Guests() {
               what="guests"
               rows={cluster.guests}
               id={(guest) => guest.uuid + guest.name}
-              text={(guest) => [guest.name, guest.state, guest.host, guest.ha?.state]}
+              text={(guest) => [guest.name, guest.state, guest.host, guest.ha?.state, ...addressesOf(byUUID.get(guest.uuid))]}
+              bulk={(guests) => (
+                <div role="group" aria-label="Selected guests">
+                  <ActionButtons of={[...mainActions(...guests), backUp(...guests)]} />
+                </div>
+              )}
+              secondary={["CPUs", "Memory", "Disks", "HA"]}
               columns={{
                 Name: (guest) => <Link view="guests" name={guest.name} />,
                 State: (guest) => <State state={guest.state} />,
-                Host: (guest) => guest.host,
-                Definition: (guest) => (guest.registered ? "registered" : guest.defined_on.join(", ") || "transient"),
+                Host: (guest) => <span className="nowrap">{guest.host}</span>,
+                CPUs: described(({ cpus }) => cpus),
+                Memory: described(({ memory }) => memory && formatSize(memory)),
+                Disks: described(({ drives = [] }) => describeUse(drives.filter(({ device }) => device !== "cdrom"))),
+                Address: described((found) => <FirstAddress all={addressesOf(found)} />),
                 HA: restartOf,
-                Actions: (guest) => <Buttons inline of={mainActions(guest)} />,
+                "Last backup": (guest) => <BackupAge {...lastBackup(guest.uuid)} />,
+                Actions: (guest) => (
+                  <ActionButtons inline of={mainActions(guest)}>
+                    {guest.host && <ConsoleLink inline guest={guest} />}
+                  </ActionButtons>
+                ),
               }}
             />
           </>
         )}
       </Loaded>
     </Section>
-  );
-}
-
-function HeldVolumes({ guest }: { guest: Guest }) {
-  const locks = useLive("/v1/locks", { cluster: true });
-  if (guest.state === "unknown") return <State state="unknown" />;
-  return (
-    <Loaded query={locks} what="the locks">
-      {(all) => (
-        <Rows
-          what="locked volumes"
-          rows={all.filter((lock) => lock.hosts.some((host) => host.guests.includes(guest.name)))}
-          id={(lock) => lock.uuid}
-          columns={{
-            Volume: (lock) => <Link view="volumes" name={lock.volume} />,
-            "Held by": (lock) => <Holders holders={lock.hosts} known={lock.known} />,
-          }}
-        />
-      )}
-    </Loaded>
-  );
-}
-
-function Details({ guest, ambiguous }: { guest: Guest; ambiguous: boolean }) {
-  return (
-    <>
-      <Section title={guest.name} actions={!ambiguous && <Buttons of={[...mainActions(guest), ...otherActions(guest)]} />}>
-        {ambiguous && <Alert variant="warning" isInline title="Several guests have this name; rename one of them" />}
-        {guest.problem && <Alert variant="warning" isInline title={guest.problem} />}
-        <Facts
-          facts={{
-            State: <State state={guest.state} />,
-            Host: guest.host,
-            "Defined on": guest.defined_on.join(", "),
-            Registered: guest.registered ? "yes" : "no",
-            HA: (
-              <>
-                {restartOf(guest)} {guest.ha?.detail}
-              </>
-            ),
-            UUID: guest.uuid,
-          }}
-        />
-      </Section>
-      <div className="tiles">
-        <Section title="Locked volumes">
-          <HeldVolumes guest={guest} />
-        </Section>
-        <Snapshots guest={guest.name} />
-      </div>
-      <Migrations guest={guest.name} />
-    </>
-  );
-}
-
-export function GuestDetails({ name }: { name: string }) {
-  return (
-    <Loaded query={useLive("/v1/cluster/guests")} what="the guests">
-      {(cluster) => {
-        const found = cluster.guests.filter((guest) => guest.name === name);
-        if (found.length > 0)
-          return found.map((guest) => <Details key={guest.uuid} guest={guest} ambiguous={found.length > 1} />);
-        return (
-          <Section title={name}>
-            <Unreachable hosts={cluster.unreachable} />
-            <p>No reachable host has a guest with this name.</p>
-          </Section>
-        );
-      }}
-    </Loaded>
   );
 }

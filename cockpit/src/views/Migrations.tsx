@@ -5,22 +5,9 @@ import { useLive } from "../api/session";
 import type { Schemas } from "../api/types";
 import { formatTime } from "../format";
 import { Loaded } from "../widgets/Loaded";
+import { Message } from "../widgets/Message";
 import { Section } from "../widgets/Section";
 import { State } from "../widgets/State";
-
-// The names that the manual and the CLI use for the stored steps.
-const labels = new Map([
-  ["asked", "requested"],
-  ["lent", "shared"],
-  ["taken", "acquired"],
-  ["moving", "transferring"],
-  ["gone", "stopped"],
-  ["nothing lent", "not shared"],
-  ["taken back", "reverted"],
-  ["left over", "stale domain"],
-  ["under way", "in progress"],
-]);
-const label = (step: string) => labels.get(step) ?? step;
 
 /** The steps of both hosts in one sequence, corrected for the offset of each host's clock. */
 function Timeline({ migration }: { migration: Schemas["Migration"] }) {
@@ -33,14 +20,14 @@ function Timeline({ migration }: { migration: Schemas["Migration"] }) {
     <Table variant="compact" borders={false} gridBreakPoint="" className="timeline">
       <Caption>
         From {migration.source.host} to {migration.destination.host}
-        {first && `, ${formatTime(first.at)}`}
+        {first && `, ${formatTime(first.at)}`}: {migration.summary}
       </Caption>
       <Thead>
         <Tr>
           <Th>Time</Th>
           {lanes.map((lane, i) => (
             <Th key={i} modifier="wrap">
-              {lane.host} ({i === 0 ? "source" : "destination"}) <State state={label(lane.state)} />
+              {lane.host} ({i === 0 ? "source" : "destination"}) <State state={lane.label ?? lane.state} />
               {lane.problem && <Alert variant="warning" isInline isPlain title={lane.problem} />}
             </Th>
           ))}
@@ -54,7 +41,10 @@ function Timeline({ migration }: { migration: Schemas["Migration"] }) {
               <Td key={i} className="lane">
                 {lane === step.lane && (
                   <>
-                    <strong>{label(step.step)}</strong> <span className="subtle">{step.detail}</span>
+                    <strong>{step.label}</strong>{" "}
+                    <span className="subtle">
+                      <Message text={step.detail} />
+                    </span>
                   </>
                 )}
               </Td>

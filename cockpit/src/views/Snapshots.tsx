@@ -1,6 +1,6 @@
-import { Alert, Flex } from "@patternfly/react-core";
+import { Flex } from "@patternfly/react-core";
 import { ActionButton } from "../actions/ActionButton";
-import { createSnapshot, deleteSnapshot, revert } from "../actions/catalog";
+import { createSnapshot, deleteSnapshot, revert } from "../actions/snapshots";
 import { useLive } from "../api/session";
 import type { Schemas } from "../api/types";
 import { forest } from "../forest";
@@ -9,6 +9,7 @@ import { Loaded } from "../widgets/Loaded";
 import { Section } from "../widgets/Section";
 import { State } from "../widgets/State";
 import { Tree } from "../widgets/Tree";
+import { Warning } from "../widgets/Warning";
 
 function Snapshot({ guest, snapshot }: { guest: string; snapshot: Schemas["GuestSnapshot"] }) {
   return (
@@ -21,7 +22,7 @@ function Snapshot({ guest, snapshot }: { guest: string; snapshot: Schemas["Guest
         <ActionButton inline action={deleteSnapshot(guest, snapshot.name)} />
       </Flex>
       <div>{snapshot.description}</div>
-      {snapshot.problem && <Alert variant="warning" isInline isPlain title={snapshot.problem} />}
+      <Warning text={snapshot.problem} />
     </>
   );
 }

@@ -1,7 +1,7 @@
 import { Alert } from "@patternfly/react-core";
 import { useMemo } from "react";
-import { ActionButton } from "../actions/ActionButton";
-import { createVolume, deleteVolume, resize } from "../actions/catalog";
+import { ActionButtons } from "../actions/ActionButton";
+import { createVolume, deleteVolume, importVolume, isTemplate, resize, toggleTemplate } from "../actions/volumes";
 import { useLive } from "../api/session";
 import type { Lock, Volume } from "../api/types";
 import { contains, forest } from "../forest";
@@ -10,11 +10,13 @@ import { Holders } from "../widgets/Holders";
 import { Link, Links } from "../widgets/Link";
 import { Listing } from "../widgets/Listing";
 import { current, Loaded } from "../widgets/Loaded";
+import { Message } from "../widgets/Message";
 import { Facts, Section } from "../widgets/Section";
 import { State } from "../widgets/State";
 import { Tree } from "../widgets/Tree";
 
-const formatOf = (volume: Volume) => (volume.format ?? "raw") + (volume.thin ? ", thin" : "");
+const formatOf = (volume: Volume) =>
+  (volume.format ?? "raw") + (volume.thin ? ", thin" : "") + (isTemplate(volume) ? ", template" : "");
 
 const guestsOf = (lock?: Lock) => [...new Set(lock?.hosts.flatMap((host) => host.guests))];
 
@@ -33,7 +35,7 @@ export function Volumes() {
   const all = current(locks);
   const lockOf = useMemo(() => new Map(all?.map((lock) => [lock.uuid, lock])), [all]);
   return (
-    <Section title="Volumes" actions={<ActionButton action={createVolume} />}>
+    <Section title="Volumes" actions={<ActionButtons of={[createVolume(), importVolume]} />}>
       <Loaded query={useLive("/v1/volumes")} what="the volumes">
         {(volumes) => (
           <Listing
@@ -53,7 +55,7 @@ export function Volumes() {
                 formatSize(volume.size) + (volume.virtual_size ? ` of ${formatSize(volume.virtual_size)}` : ""),
               "Held by": (volume) => <Holders holders={volume.holders} known={volume.known} />,
               Guests: (volume) => !locks.isPending && <Users lock={lockOf.get(volume.uuid)} />,
-              Note: (volume) => volume.note,
+              Note: (volume) => <Message text={volume.note} />,
             }}
           />
         )}
@@ -97,11 +99,11 @@ export function VolumeDetails({ name }: { name: string }) {
         <>
           <Section
             title={volume.name}
-            actions={[resize(volume), deleteVolume(volume)].map((action) => (
-              <ActionButton key={action.verb} action={action} />
-            ))}
+            actions={
+              <ActionButtons of={[resize(volume.name, volume.virtual_size), toggleTemplate(volume), deleteVolume(volume)]} />
+            }
           >
-            {volume.note && <Alert variant="info" isInline title={volume.note} />}
+            {volume.note && <Alert variant="info" isInline title={<Message text={volume.note} />} />}
             <Facts
               facts={{
                 Format: formatOf(volume) + (volume.encrypted ? ", encrypted" : ""),

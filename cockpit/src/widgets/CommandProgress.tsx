@@ -3,6 +3,7 @@ import { useMutation } from "@tanstack/react-query";
 import { useClient } from "../api/session";
 import type { Command } from "../api/types";
 import { formatDuration, formatSize } from "../format";
+import { Message } from "./Message";
 
 /** Summarizes the state. RECONCILED can be a success or a failure. */
 export function resultOf(command: Command) {
@@ -32,11 +33,11 @@ function Bar({ command: { progress, why } }: { command: Command }) {
   );
 }
 
-/** The progress of a running command with a button to cancel it, or else its outcome. */
-export function CommandProgress({ command }: { command: Command }) {
+/** The progress of a running command with a button to cancel it, or else its outcome. `host` has its journal. */
+export function CommandProgress({ command, host }: { command: Command; host?: string }) {
   const client = useClient();
-  const cancel = useMutation({ mutationFn: () => client.post("/v1/commands/{id}/cancel", {}, { id: command.id }) });
-  if (resultOf(command) !== "in progress") return command.error ?? command.outcome ?? command.why;
+  const cancel = useMutation({ mutationFn: () => client.post("/v1/commands/{id}/cancel", {}, { id: command.id, host }) });
+  if (resultOf(command) !== "in progress") return <Message text={command.error ?? command.outcome ?? command.why} />;
   const cancelling = cancel.isPending || cancel.isSuccess || Boolean(command.cancelled);
   return (
     <div>

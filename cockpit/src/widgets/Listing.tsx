@@ -1,4 +1,4 @@
-import { EmptyState, Flex, FlexItem, Pagination, SearchInput } from "@patternfly/react-core";
+import { Checkbox, Flex, FlexItem, Pagination, SearchInput } from "@patternfly/react-core";
 import { Table, Tbody, Td, Th, Thead, Tr } from "@patternfly/react-table";
 import { useState, type ReactNode } from "react";
 import { useClient } from "../api/session";
@@ -9,42 +9,56 @@ interface Props<Row> {
   id: (row: Row) => string | number;
   /** The cells by title. Read-only users do not get the column "Actions". */
   columns: Record<string, (row: Row) => ReactNode>;
+  /** The columns that a narrow window does not get. */
+  secondary?: string[];
 }
 
-export function Rows<Row>({ what, rows, id, columns }: Props<Row>) {
+export function Rows<Row>({ what, rows, id, columns, secondary }: Props<Row>) {
   const { writable } = useClient();
   const shown = Object.entries(columns).filter(([title]) => writable || title !== "Actions");
-  if (rows.length === 0) return <EmptyState variant="xs" headingLevel="h3" titleText={`No ${what}`} />;
+  const classOf = (title: string) => (title === "Select" ? "select" : secondary?.includes(title) ? "secondary" : undefined);
+  if (rows.length === 0) return <p className="subtle">No {what}</p>;
   return (
-    <Table variant="compact" aria-label={what}>
-      <Thead>
-        <Tr>
-          {shown.map(([title]) => (
-            <Th key={title} modifier="nowrap">
-              {title}
-            </Th>
-          ))}
-        </Tr>
-      </Thead>
-      <Tbody>
-        {rows.map((row) => (
-          <Tr key={id(row)}>
-            {shown.map(([title, cell]) => (
-              <Td key={title} dataLabel={title}>
-                <div>{cell(row)}</div>
-              </Td>
+    <div className="scrolls" tabIndex={0}>
+      <Table variant="compact" gridBreakPoint="" aria-label={what}>
+        <Thead>
+          <Tr>
+            {shown.map(([title]) => (
+              <Th key={title} modifier="nowrap" className={classOf(title)}>
+                <span className={title === "Select" ? "pf-v6-screen-reader" : undefined}>{title}</span>
+              </Th>
             ))}
           </Tr>
-        ))}
-      </Tbody>
-    </Table>
+        </Thead>
+        <Tbody>
+          {rows.map((row) => (
+            <Tr key={id(row)}>
+              {shown.map(([title, cell]) => (
+                <Td key={title} className={classOf(title)}>
+                  {cell(row)}
+                </Td>
+              ))}
+            </Tr>
+          ))}
+        </Tbody>
+      </Table>
+    </div>
   );
 }
 
 const pageSize = 50;
 
+interface ListingProps<Row> extends Props<Row> {
+  /** The first entry names the row. */
+  text: (row: Row) => (string | undefined)[];
+  /** Makes the rows selectable, and renders the actions for those that are selected and match the search. */
+  bulk?: (selected: Row[]) => ReactNode;
+}
+
 /** A table that renders one page of the rows whose `text` contains every search term. */
-export function Listing<Row>({ text, ...table }: Props<Row> & { text: (row: Row) => (string | undefined)[] }) {
+export function Listing<Row>({ text, bulk, ...table }: ListingProps<Row>) {
+  const selectable = useClient().writable && bulk;
+  const [marked, setMarked] = useState<ReadonlySet<string | number>>(new Set());
   const [search, setSearch] = useState("");
   const [wantedPage, setPage] = useState(1);
   const terms = search.toLowerCase().split(/\s+/).filter(Boolean);
@@ -58,9 +72,19 @@ export function Listing<Row>({ text, ...table }: Props<Row> & { text: (row: Row)
     setSearch(value);
     setPage(1);
   };
+  const selected = found.filter((row) => marked.has(table.id(row)));
+  const select = (rows: Row[]) => setMarked(new Set(rows.map(table.id)));
+  const Select = (row: Row) => (
+    <input
+      type="checkbox"
+      aria-label={`Select ${text(row)[0] ?? ""}`}
+      checked={selected.includes(row)}
+      onChange={({ target }) => select(target.checked ? [...selected, row] : selected.filter((other) => other !== row))}
+    />
+  );
   return (
     <>
-      <Flex>
+      <Flex alignItems={{ default: "alignItemsCenter" }}>
         <div>
           <SearchInput
             aria-label={`Search ${table.what}`}
@@ -70,21 +94,33 @@ export function Listing<Row>({ text, ...table }: Props<Row> & { text: (row: Row)
             onClear={() => find("")}
           />
         </div>
+        {selectable && (
+          <Checkbox
+            id="select-all"
+            label={selected.length > 0 ? `${selected.length} selected` : "Select all"}
+            isChecked={selected.length > 0 && (selected.length === found.length || null)}
+            onChange={() => select(selected.length > 0 ? [] : found)}
+          />
+        )}
+        {selected.length > 0 && bulk?.(selected)}
         <FlexItem align={{ default: "alignRight" }} className="subtle" role="status">
           {found.length > pageSize && `${first + 1}–${Math.min(first + pageSize, found.length)} of `}
           {found.length} {found.length === 1 ? "row" : "rows"}
         </FlexItem>
-        <Pagination
-          isCompact
-          itemCount={found.length}
-          perPage={pageSize}
-          perPageOptions={[]}
-          page={page}
-          onSetPage={(_, next) => setPage(next)}
-        />
+        {found.length > pageSize && (
+          <Pagination
+            isCompact
+            itemCount={found.length}
+            perPage={pageSize}
+            perPageOptions={[]}
+            page={page}
+            onSetPage={(_, next) => setPage(next)}
+          />
+        )}
       </Flex>
       <Rows
         {...table}
+        columns={selectable ? { Select, ...table.columns } : table.columns}
         what={terms.length > 0 ? `matching ${table.what}` : table.what}
         rows={found.slice(first, first + pageSize)}
       />

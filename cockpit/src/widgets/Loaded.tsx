@@ -1,6 +1,7 @@
 import { Alert, Bullseye, Spinner } from "@patternfly/react-core";
 import type { UseQueryResult } from "@tanstack/react-query";
 import type { ReactNode } from "react";
+import { Message } from "./Message";
 
 interface Props<T> {
   query: UseQueryResult<T>;
@@ -13,7 +14,7 @@ export function Loaded<T>({ query, what, children }: Props<T>) {
   if (query.isError) {
     return (
       <Alert variant="danger" isInline title={`Cannot load ${what}`}>
-        {query.error.message}
+        <Message text={query.error.message} />
       </Alert>
     );
   }

@@ -1,10 +1,14 @@
 import { Label, type LabelProps } from "@patternfly/react-core";
 
 const colors = new Map<string, LabelProps["color"]>([
-  ...["live", "running", "protected", "succeeded"].map((state) => [state, "green"] as const),
-  ...["fail", "dead", "failed", "crashed", "blocked"].map((state) => [state, "red"] as const),
-  ...["unknown", "unreachable", "unresolved", "paused", "waiting"].map((state) => [state, "orange"] as const),
-  ...["in progress", "restarting", "drained", "current"].map((state) => [state, "blue"] as const),
+  ...["live", "running", "protected", "succeeded", "ok", "possible"].map((state) => [state, "green"] as const),
+  ...["fail", "dead", "failed", "crashed", "blocked", "unusable", "offline", "transport-offline"].map(
+    (state) => [state, "red"] as const,
+  ),
+  ...["unknown", "unreachable", "unresolved", "paused", "waiting", "overdue", "incomplete"].map(
+    (state) => [state, "orange"] as const,
+  ),
+  ...["in progress", "restarting", "drained", "current", "due", "evacuating"].map((state) => [state, "blue"] as const),
 ]);
 
 /** The state of a host, guest or command. */

@@ -1,0 +1,64 @@
+import { Alert, Button } from "@patternfly/react-core";
+import { useCommands } from "../api/session";
+import { href } from "../route";
+import { CommandProgress, resultOf } from "../widgets/CommandProgress";
+import { Loaded } from "../widgets/Loaded";
+import type { Submission } from "./Confirm";
+import { Refusal, Step } from "./Step";
+
+const alerts = {
+  "in progress": { variant: "info", title: "The command continues if you close this dialog" },
+  succeeded: { variant: "success", title: "The command succeeded" },
+  failed: { variant: "danger", title: "The command failed" },
+  cancelled: { variant: "warning", title: "The command was cancelled" },
+  unknown: { variant: "warning", title: "The result is not known yet" },
+  unresolved: { variant: "danger", title: "The result cannot be determined" },
+} as const;
+
+interface Props {
+  submitted: Submission[];
+  close: () => void;
+  /** Replaces `close` once all commands have succeeded. */
+  finish: () => void;
+  continues: boolean;
+}
+
+export function Watch({ submitted, close, finish, continues }: Props) {
+  const accepted = submitted.filter((one) => "id" in one);
+  const commands = useCommands(accepted.map(({ id }) => id));
+  const succeeded = commands.every(({ data }) => data && resultOf(data) === "succeeded");
+  const several = submitted.length > 1;
+  const buttons = (
+    <>
+      <Button type="submit" autoFocus>
+        {!succeeded ? "Close" : continues ? "Next" : "Done"}
+      </Button>
+      <Button variant="link" component="a" href={href("commands", several ? undefined : accepted[0]?.id)} onClick={close}>
+        Show history
+      </Button>
+    </>
+  );
+  return (
+    <Step submit={succeeded ? finish : close} buttons={buttons}>
+      {submitted.map((one, i) => "error" in one && <Refusal key={i} title={`${one.guest} was skipped`} error={one.error} />)}
+      {commands.map((query, i) => (
+        <Loaded key={i} query={query} what="the command">
+          {(command) => {
+            const { variant, title } = alerts[resultOf(command)];
+            return (
+              <Alert
+                isInline
+                isLiveRegion
+                component="h2"
+                variant={variant}
+                title={several ? `${accepted[i]?.guest ?? ""}: ${title}` : title}
+              >
+                <CommandProgress command={command} />
+              </Alert>
+            );
+          }}
+        </Loaded>
+      ))}
+    </Step>
+  );
+}

@@ -1,0 +1,71 @@
+// An action describes a dialog: what it asks for, and the commands that it submits.
+import type { CommandRequest } from "../api/types";
+
+/** Returns the text of a field. It is empty for a cleared checkbox and for a field that is not shown. */
+export type Value = (field: string) => string;
+
+export interface Field {
+  /** The CLI's option with the same meaning, if any, so that messages can show the label in its place. */
+  name: string;
+  label: string;
+  /** One line of text by default. The types after "lines" offer the objects of the cluster. */
+  type?: "checkbox" | "lines" | "host" | "vg" | "network" | "template" | "volume" | "directory";
+  /** Fixed choices. */
+  choices?: string[];
+  initial?: string;
+  optional?: boolean;
+  help?: string;
+  /** A name that is not offered. */
+  except?: string;
+  shownIf?: (value: Value) => boolean;
+  /** It is listed under "More options". */
+  advanced?: boolean;
+}
+
+export interface Action {
+  verb: string;
+  title: string;
+  explanation?: string;
+  fields?: Field[];
+  /** What is lost, and the name that the user must type. */
+  destroys?: { warning: string; name: string; unless?: (value: Value) => boolean };
+  /** Several commands are independent of each other. Throws if a value is invalid. */
+  request: (value: Value) => CommandRequest | CommandRequest[];
+  /** The action that follows a success. */
+  next?: (value: Value) => Action;
+  /** The address to show after a success. */
+  destination?: (value: Value) => string;
+}
+
+export const sizeHelp = "A number and a binary unit, such as 512M or 20G.";
+
+export const checkbox = (name: string, label: string, more?: Partial<Field>): Field => ({
+  name,
+  label,
+  type: "checkbox",
+  ...more,
+});
+
+/** Returns undefined for an empty field, so that the command's default applies. */
+export const ifSet = <T>(text: string, parse: (text: string) => T) => (text ? parse(text) : undefined);
+
+export const lines = (text: string) =>
+  text
+    .split("\n")
+    .map((line) => line.trim())
+    .filter(Boolean);
+
+/** Names one object, or counts several. */
+export const subject = (guests: { name: string }[]) =>
+  guests.length === 1 ? (guests[0]?.name ?? "") : `${guests.length} guests`;
+
+/** Reads what the user has entered. */
+export function reader(fields: Field[], entered: Record<string, string>): Value {
+  const value: Value = (name) => {
+    const field = fields.find((other) => other.name === name);
+    if (!field || field.shownIf?.(value) === false) return "";
+    const text = entered[name] ?? field.initial ?? "";
+    return field.type === "lines" && text.trim() ? text : text.trim();
+  };
+  return value;
+}

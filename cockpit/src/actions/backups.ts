@@ -1,0 +1,135 @@
+import type { FoundBackup } from "../api/backups";
+import type { Policy } from "../api/types";
+import { formatTime, parseInteger } from "../format";
+import { href } from "../route";
+import { checkbox, lines, subject, type Action, type Field } from "./action";
+
+export const backUp = (...guests: { name: string }[]): Action => ({
+  verb: "Back up",
+  title: `Back up ${subject(guests)}`,
+  fields: [
+    { name: "dir", label: "Directory", type: "directory", help: "An absolute path on the guest's host." },
+    checkbox("full", "Full backup", { help: "Even if an incremental one is possible." }),
+  ],
+  request: (value) =>
+    guests.map(({ name }) => ({ kind: "backup.create", args: { guest: name, dir: value("dir"), full: Boolean(value("full")) } })),
+});
+
+/** `current` is the name of the guest, unless it has been deleted. */
+const select = (backup: FoundBackup, current?: string) => ({
+  guest: current ?? backup.guest,
+  dir: backup.dir,
+  backup: backup.id,
+});
+
+export const restoreBackup = (backup: FoundBackup, current?: string): Action => ({
+  verb: "Restore",
+  title: `Restore ${current ?? backup.guest} as of ${backup.created ? formatTime(backup.created) : backup.id}`,
+  fields: [
+    {
+      name: "name",
+      label: "New name",
+      optional: true,
+      help: "Creates a separate guest. Leave it empty to restore the original.",
+    },
+    { name: "to-vg", label: "Volume group", type: "vg", optional: true },
+    checkbox("start", "Start from the backup", { help: "The guest runs at once, while its data is copied to the SAN." }),
+  ],
+  destroys: current
+    ? {
+        name: current,
+        warning: "The guest's definition and disks are replaced. Its present volumes are kept until you delete them.",
+        unless: (value) => ![current, ""].includes(value("name")),
+      }
+    : undefined,
+  request: (value) => ({
+    kind: "backup.restore",
+    executor: backup.reader,
+    args: {
+      ...select(backup, current),
+      name: value("name") || undefined,
+      to_vg: value("to-vg") || undefined,
+      start: Boolean(value("start")),
+    },
+  }),
+  destination: (value) => href("guests", value("name") || (current ?? backup.guest)),
+});
+
+export const verify = (backup: FoundBackup, current?: string): Action => ({
+  verb: "Verify",
+  title: `Verify the checksums of backup ${backup.id}`,
+  request: () => ({ kind: "backup.verify", executor: backup.reader, args: select(backup, current) }),
+});
+
+export const periods = ["last", "daily", "weekly", "monthly", "yearly"] as const;
+
+export const formatKeep = (count?: number) => (count === -1 ? "unlimited" : count ? String(count) : "");
+const parseKeep = (text: string) => (text === "unlimited" ? -1 : parseInteger(text || "0", 0));
+
+function policyAction(policy: Partial<Policy>, taken: string[] = []): Pick<Action, "fields" | "request"> {
+  const keep = periods.map((period): Field => ({
+    name: `keep-${period}`,
+    label: `Keep ${period}`,
+    optional: true,
+    initial: formatKeep(policy[`keep_${period}`]),
+    help: period === "yearly" ? "Each is a number, or unlimited. If all are empty, every backup is kept." : undefined,
+  }));
+  return {
+    fields: [
+      { name: "name", label: "Name", shownIf: () => !policy.name },
+      { name: "dir", label: "Directory", type: "directory", initial: policy.dir, help: "An absolute path that all hosts share." },
+      {
+        name: "guests",
+        label: "Guests",
+        type: "lines",
+        initial: policy.guests?.join("\n"),
+        help: "One name or pattern per line.",
+      },
+      { name: "except", label: "Except", type: "lines", initial: policy.except?.join("\n"), optional: true },
+      { name: "schedule", label: "Schedule", initial: policy.schedule, help: "Such as daily, 02:00, Sat 22:00 or never." },
+      ...keep,
+      { name: "verify", label: "Verification", initial: policy.verify, advanced: true, help: "A schedule as well." },
+      { name: "time-zone", label: "Time zone", initial: policy.time_zone, optional: true, advanced: true },
+    ],
+    request: (value) => {
+      if (taken.includes(value("name")))
+        throw new Error(`policy ${value("name")} already exists; edit it, or choose another name`);
+      return {
+        kind: "backup.policy-set",
+        args: {
+          name: policy.name ?? value("name"),
+          dir: value("dir"),
+          guests: lines(value("guests")),
+          except: lines(value("except")),
+          schedule: value("schedule"),
+          verify: value("verify"),
+          time_zone: value("time-zone") || undefined,
+          ...Object.fromEntries(periods.map((period) => [`keep_${period}`, parseKeep(value(`keep-${period}`))])),
+        },
+      };
+    },
+  };
+}
+
+export const createPolicy = (existing: Policy[], guests?: string[]): Action => ({
+  verb: guests ? "Create policy for them" : "Create policy",
+  title: "Create a backup policy",
+  ...policyAction(
+    { guests: guests ?? ["*"], schedule: "02:00", verify: "monthly", keep_daily: 7, keep_weekly: 4 },
+    existing.map(({ name }) => name),
+  ),
+});
+
+export const editPolicy = (policy: Policy): Action => ({
+  verb: "Edit",
+  title: `Edit backup policy ${policy.name}`,
+  explanation: "If it keeps fewer backups, its next run removes the others.",
+  ...policyAction(policy),
+});
+
+export const deletePolicy = ({ name }: Policy): Action => ({
+  verb: "Delete",
+  title: `Delete backup policy ${name}`,
+  destroys: { name, warning: "It creates no more backups. The existing ones are kept." },
+  request: () => ({ kind: "backup.policy-delete", args: { name } }),
+});

@@ -1,0 +1,89 @@
+// Actions for existing guests.
+import type { Guest } from "../api/types";
+import { parseInteger } from "../format";
+import { href } from "../route";
+import { checkbox, ifSet, subject, type Action } from "./action";
+
+export const start = (...guests: Guest[]): Action => ({
+  verb: "Start",
+  title: `Start ${subject(guests)}`,
+  fields: [
+    { name: "on", label: "Host", type: "host", optional: true },
+    checkbox("discard-saved", "Discard saved memory", { advanced: true, help: "A saved guest boots instead of resuming." }),
+  ],
+  request: (value) =>
+    guests.map(({ name }) => ({
+      kind: "guest.start",
+      args: { guest: name, on: value("on") || undefined, discard_saved: ifSet(value("discard-saved"), Boolean) },
+    })),
+});
+
+export const shutDown = (...guests: Guest[]): Action => ({
+  verb: "Shut down",
+  title: `Shut down ${subject(guests)}`,
+  request: () => guests.map(({ name }) => ({ kind: "guest.stop", args: { guest: name } })),
+});
+
+export const powerOff = ({ name: guest }: Guest): Action => ({
+  verb: "Power off",
+  title: `Power off ${guest}`,
+  destroys: { name: guest, warning: "The guest loses all data that it has not written to its disks." },
+  request: () => ({ kind: "guest.stop", args: { guest, force: true } }),
+});
+
+export const migrate = (...guests: Guest[]): Action => ({
+  verb: "Migrate",
+  title: `Migrate ${subject(guests)}`,
+  fields: [
+    {
+      name: "to-host",
+      label: "Destination",
+      type: "host",
+      except: guests.every(({ host }) => host === guests[0]?.host) ? guests[0]?.host : undefined,
+      help: "The definition moves with the guest.",
+    },
+  ],
+  request: (value) =>
+    guests
+      .filter(({ host }) => host !== value("to-host"))
+      .map(({ name }) => ({ kind: "guest.move", args: { guest: name, to_host: value("to-host") } })),
+});
+
+export const register = ({ name: guest }: Guest): Action => ({
+  verb: "Register",
+  title: `Register ${guest}, so that any host can start it`,
+  request: () => ({ kind: "guest.register", args: { guest } }),
+});
+
+export const enableHA = ({ name: guest, ha }: Guest): Action => ({
+  verb: ha ? "Edit HA" : "Enable HA",
+  title: `Restart ${guest} automatically if its host fails`,
+  fields: [
+    { name: "priority", label: "Priority", initial: String(ha?.priority ?? 0), help: "Higher priorities restart first." },
+    { name: "apart", label: "Keep-apart group", initial: ha?.apart, optional: true, help: "Its members run on different hosts." },
+  ],
+  request: (value) => ({ kind: "ha.enable", args: { guest, priority: parseInteger(value("priority")), apart: value("apart") } }),
+});
+
+export const disableHA = ({ name: guest }: Guest): Action => ({
+  verb: "Disable HA",
+  title: `Disable the automatic restart of ${guest}`,
+  request: () => ({ kind: "ha.disable", args: { guest } }),
+});
+
+export const rename = ({ name: guest }: Guest): Action => ({
+  verb: "Rename",
+  title: `Rename ${guest}`,
+  fields: [{ name: "name", label: "New name", help: "Its volumes keep their names." }],
+  request: (value) => ({ kind: "guest.rename", args: { guest, name: value("name") } }),
+  destination: (value) => href("guests", value("name")),
+});
+
+export const deleteGuest = ({ name: guest }: Guest): Action => ({
+  verb: "Delete",
+  title: `Delete ${guest}`,
+  fields: [checkbox("keep-volumes", "Keep its volumes")],
+  destroys: { name: guest, warning: "The guest, its snapshots and the deleted volumes are lost. Its backups are kept." },
+  request: (value) => ({ kind: "guest.delete", args: { guest, keep_volumes: Boolean(value("keep-volumes")) } }),
+  destination: () => href("guests"),
+});

@@ -1,0 +1,78 @@
+import type { Volume } from "../api/types";
+import { formatSize, parseSize } from "../format";
+import { href } from "../route";
+import { checkbox, sizeHelp, type Action, type Field, type Value } from "./action";
+
+const zero = checkbox("zero", "Zero the new space", { help: "For a raw volume, even if that is slow." });
+const thin = checkbox("thin", "Thin", { initial: "on", help: "A qcow2 volume that grows on demand." });
+
+const naming = (vg?: string, name?: string): Field[] => [
+  { name: "vg", label: "Volume group", type: "vg", initial: vg },
+  { name: "name", label: "Name", initial: name },
+];
+
+export const volumeName = (value: Value) => `${value("vg")}/${value("name")}`;
+
+export const isTemplate = (volume: Volume) => Boolean(volume.template) && !volume.tags?.includes("virtlvm.medium");
+
+/** Excludes what is certainly refused. The daemon checks the rest. */
+export const isAttachable = ({ holders, children, tags }: Volume) =>
+  !children && !holders.some(({ mode }) => mode === "ex") && !tags?.some((tag) => tag.startsWith("virtlvm.record="));
+
+export const createVolume = (vg?: string, name?: string): Action => ({
+  verb: "Create volume",
+  title: "Create a volume",
+  fields: [
+    ...naming(vg, name),
+    { name: "size", label: "Size", help: sizeHelp },
+    thin,
+    { ...zero, shownIf: (value) => !value("thin") },
+  ],
+  request: (value) => ({
+    kind: "volume.create",
+    args: {
+      volume: volumeName(value),
+      size: parseSize(value("size")),
+      thin: Boolean(value("thin")),
+      zero: Boolean(value("zero")),
+    },
+  }),
+});
+
+export const importVolume: Action = {
+  verb: "Import image",
+  title: "Copy a disk or ISO image to a new volume",
+  fields: [{ name: "source", label: "File", help: "An absolute path on the connected host." }, ...naming(), thin],
+  request: (value) => ({
+    kind: "volume.import",
+    args: { source: value("source"), volume: volumeName(value), thin: Boolean(value("thin")) },
+  }),
+  destination: (value) => href("volumes", volumeName(value)),
+};
+
+export const resize = (volume: string, size?: number): Action => ({
+  verb: "Resize",
+  title: `Resize ${volume}`,
+  fields: [{ name: "size", label: "New size", help: (size ? `At least ${formatSize(size)}. ` : "") + sizeHelp }, zero],
+  request: (value) => ({ kind: "volume.resize", args: { volume, size: parseSize(value("size")), zero: Boolean(value("zero")) } }),
+});
+
+export const toggleTemplate = (volume: Volume): Action => ({
+  verb: volume.template ? "Unmark template" : "Mark as template",
+  title: `Make ${volume.name} ${volume.template ? "an ordinary volume" : "a read-only template for new guests"}`,
+  request: () => ({ kind: "volume.template", args: { volume: volume.name, undo: volume.template } }),
+});
+
+export const compact = ({ name: volume }: Volume): Action => ({
+  verb: "Compact",
+  title: `Return the unused space of ${volume}`,
+  request: () => ({ kind: "volume.compact", args: { volume } }),
+});
+
+export const deleteVolume = ({ name: volume }: Volume): Action => ({
+  verb: "Delete",
+  title: `Delete ${volume}`,
+  destroys: { name: volume, warning: "All data on the volume is lost." },
+  request: () => ({ kind: "volume.delete", args: { volume } }),
+  destination: () => href("volumes"),
+});

@@ -1,0 +1,86 @@
+import { ActionButton, ActionButtons } from "../actions/ActionButton";
+import { backUp, restoreBackup, verify } from "../actions/backups";
+import { newestFirst, type FoundBackup } from "../api/backups";
+import { useClient, useLive } from "../api/session";
+import type { Schemas } from "../api/types";
+import { formatSize, formatTime } from "../format";
+import { Age } from "../widgets/Age";
+import { Loaded } from "../widgets/Loaded";
+import { Section } from "../widgets/Section";
+import { State } from "../widgets/State";
+import { Warning } from "../widgets/Warning";
+
+export function DirectoryProblems({ directories = [] }: { directories?: Schemas["BackupDirectory"][] }) {
+  return directories.map(({ host, dir, problem }, i) => (
+    <Warning key={i} text={problem && `Cannot read ${dir ?? "the backup directories"} on ${host}: ${problem}`} />
+  ));
+}
+
+function Entry({ backup, current }: { backup: FoundBackup; current?: string }) {
+  const { created, type, size, policy, dir, reader, excluded, problem } = backup;
+  const origin = policy ? `policy ${policy} in ${dir}` : `manual in ${dir} on ${reader}`;
+  return (
+    <li className={type}>
+      <ActionButtons inline of={problem ? [] : [restoreBackup(backup, current), verify(backup, current)]}>
+        <strong>{created ? formatTime(created) : backup.id}</strong>
+        {created && <Age time={created} />}
+        <State state={problem ? "unusable" : (type ?? "unknown")} />
+      </ActionButtons>
+      <div className="subtle">
+        {formatSize(size)}, {origin}
+        {excluded && `, without ${excluded.join(", ")}`}
+      </div>
+      <Warning text={problem} />
+    </li>
+  );
+}
+
+interface Props {
+  uuid: string;
+  /** The name of the guest, unless it has been deleted. */
+  current?: string;
+  /** A further directory to search. */
+  dir?: string;
+}
+
+export function BackupTimeline({ uuid, current, dir }: Props) {
+  const query = useLive("/v1/backups", { uuid, dir });
+  const backups = newestFirst(query.data);
+  const { writable } = useClient();
+  return (
+    <Section
+      title={`Backups of ${current ?? backups[0]?.guest ?? uuid}`}
+      actions={current && <ActionButton action={backUp({ name: current })} />}
+    >
+      {writable ? (
+        <Loaded query={query} what="the backups">
+          {(directories) => (
+            <>
+              <DirectoryProblems directories={directories} />
+              {backups.length === 0 ? (
+                <p className="subtle">No backups found</p>
+              ) : (
+                <ol className="backups">
+                  {backups.map((backup) => (
+                    <Entry key={backup.dir + backup.id} backup={backup} current={current} />
+                  ))}
+                </ol>
+              )}
+            </>
+          )}
+        </Loaded>
+      ) : (
+        <p className="subtle">Reading the backup directories needs administrative access.</p>
+      )}
+    </Section>
+  );
+}
+
+/** The backups of a guest that need not exist. */
+export function BackupsOf({ uuid, dir }: Props) {
+  return (
+    <Loaded query={useLive("/v1/cluster/guests")} what="the guests">
+      {({ guests }) => <BackupTimeline uuid={uuid} dir={dir} current={guests.find((guest) => guest.uuid === uuid)?.name} />}
+    </Loaded>
+  );
+}

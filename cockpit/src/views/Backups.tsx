@@ -1,0 +1,120 @@
+import { SearchInput } from "@patternfly/react-core";
+import { useState } from "react";
+import { ActionButton, ActionButtons } from "../actions/ActionButton";
+import { createPolicy, deletePolicy, editPolicy, formatKeep, periods } from "../actions/backups";
+import { newestFirst, useLastBackups } from "../api/backups";
+import { useClient, useLive } from "../api/session";
+import type { Policy, Schemas } from "../api/types";
+import { href } from "../route";
+import { Age } from "../widgets/Age";
+import { BackupAge } from "../widgets/BackupAge";
+import { Links } from "../widgets/Link";
+import { Listing, Rows } from "../widgets/Listing";
+import { current, Loaded } from "../widgets/Loaded";
+import { Section } from "../widgets/Section";
+import { State } from "../widgets/State";
+import { Warning } from "../widgets/Warning";
+import { DirectoryProblems } from "./BackupTimeline";
+
+const retentionOf = (policy: Policy) =>
+  periods.flatMap((period) => (policy[`keep_${period}`] ? `${formatKeep(policy[`keep_${period}`])} ${period}` : [])).join(", ") ||
+  "all";
+
+function Policies({ policies }: { policies: Policy[] }) {
+  return (
+    <Rows
+      what="policies"
+      rows={policies}
+      id={(policy) => policy.name}
+      columns={{
+        Name: (policy) => <strong>{policy.name}</strong>,
+        Guests: ({ guests, except }) => guests.join(", ").replace(/^\*$/, "all") + (except ? ` except ${except.join(", ")}` : ""),
+        Schedule: (policy) => `${policy.schedule} (${policy.time_zone})`,
+        Keeps: retentionOf,
+        Directory: (policy) => <span className="message">{policy.dir}</span>,
+        Actions: (policy) => <ActionButtons inline of={[editPolicy(policy), deletePolicy(policy)]} />,
+      }}
+    />
+  );
+}
+
+/** Adds a directory that no host has used lately, such as that of a lost cluster. */
+function OtherDirectory({ dir = "" }: { dir?: string }) {
+  const [text, setText] = useState(dir);
+  if (!useClient().writable) return null;
+  return (
+    <div>
+      <SearchInput
+        aria-label="Open another directory"
+        placeholder="Open another directory"
+        submitSearchButtonLabel="Open"
+        value={text}
+        onChange={(_, value) => setText(value)}
+        onSearch={() => (location.hash = href("backups", undefined, text.trim()))}
+      />
+    </div>
+  );
+}
+
+type Row = Omit<Schemas["BackupStatus"], "state"> & { state: string };
+
+function ByGuest({ status, dir }: { status: Row[]; dir?: string }) {
+  const directories = useLive("/v1/backups", dir ? { dir } : undefined);
+  const lastBackup = useLastBackups(dir);
+  const rows = [...status];
+  for (const { guest, uuid } of newestFirst(current(directories))) {
+    if (uuid && !rows.some((row) => row.uuid === uuid)) rows.push({ guest, uuid, state: "guest not found" });
+  }
+  return (
+    <>
+      <Warning text={directories.error?.message} />
+      <DirectoryProblems directories={current(directories)} />
+      <Listing
+        what="guests"
+        rows={rows}
+        id={(row) => `${row.uuid} ${row.policy ?? ""}`}
+        text={(row) => [row.guest, row.policy, row.state]}
+        columns={{
+          Guest: (row) => <a href={href("backups", row.uuid, dir)}>{row.guest}</a>,
+          Policy: (row) => row.policy,
+          State: (row) => (
+            <>
+              <State state={row.state} /> <Warning text={row.problem} />
+            </>
+          ),
+          "Last backup": (row) => <BackupAge {...lastBackup(row.uuid)} />,
+          "Next run": (row) => row.next_run && <Age time={row.next_run} />,
+          Verified: (row) => row.last_verified && <Age time={row.last_verified} />,
+        }}
+      />
+    </>
+  );
+}
+
+export function Backups({ dir }: { dir?: string }) {
+  const [policies, status] = [useLive("/v1/backup/policies"), useLive("/v1/backup/status")];
+  const existing = current(policies);
+  const uncovered = current(status)?.flatMap(({ guest, state }) => (state === "no policy" ? guest : [])) ?? [];
+  return (
+    <>
+      <Section title="Policies" actions={existing && <ActionButton action={createPolicy(existing)} />}>
+        <Loaded query={policies} what="the policies">
+          {(all) => <Policies policies={all} />}
+        </Loaded>
+      </Section>
+      {uncovered.length > 0 && (
+        <Section
+          title="Guests without a policy"
+          actions={existing && <ActionButton action={createPolicy(existing, uncovered)} />}
+        >
+          <Links view="guests" names={uncovered} limit={50} />
+        </Section>
+      )}
+      <Section title="Backups by guest" actions={<OtherDirectory dir={dir} />}>
+        <Loaded query={status} what="the state of the backups">
+          {(all) => <ByGuest status={all} dir={dir} />}
+        </Loaded>
+      </Section>
+    </>
+  );
+}

@@ -1,0 +1,64 @@
+import { ActionButtons } from "../actions/ActionButton";
+import { addDisk, attach, detach, insert, moveDisks, volumeOf } from "../actions/disks";
+import { resize } from "../actions/volumes";
+import { useLive } from "../api/session";
+import type { Drive, Guest } from "../api/types";
+import { formatSize } from "../format";
+import { Holders } from "../widgets/Holders";
+import { Link } from "../widgets/Link";
+import { Rows } from "../widgets/Listing";
+import { current } from "../widgets/Loaded";
+import { Meter } from "../widgets/Meter";
+import { Section } from "../widgets/Section";
+
+/** Sums up drives. One that is not thin counts as full. */
+export function describeUse(drives: Drive[]): string {
+  const total = (of: (drive: Drive) => number | undefined) =>
+    drives.reduce((sum, drive) => sum + (of(drive) ?? drive.allocated ?? 0), 0);
+  const size = total((drive) => drive.size);
+  if (size === 0) return "";
+  return drives.some(({ used }) => used) ? `${formatSize(total(({ used }) => used))} of ${formatSize(size)}` : formatSize(size);
+}
+
+function actionsOf(guest: Guest, drive: Drive) {
+  const volume = volumeOf(drive);
+  if (drive.device === "cdrom") return [drive.source ? detach(guest, drive) : insert(guest, drive)];
+  return volume ? [resize(volume, drive.size), detach(guest, drive)] : [];
+}
+
+function Source({ drive }: { drive: Drive }) {
+  const volume = volumeOf(drive);
+  if (volume) return <Link view="volumes" name={volume} />;
+  return <span className="message">{drive.source ?? (drive.device === "cdrom" ? "empty" : "not a volume or file")}</span>;
+}
+
+export function Disks({ guest, drives }: { guest: Guest; drives: Drive[] }) {
+  const locks = current(useLive("/v1/locks"));
+  return (
+    <Section title="Disks" actions={<ActionButtons of={[addDisk(guest, drives), attach(guest), moveDisks(guest)]} />}>
+      <Rows
+        what="disks"
+        rows={drives}
+        id={(drive) => drive.target}
+        secondary={["Format"]}
+        columns={{
+          Drive: ({ target, device }) => <span className="nowrap">{target + (device === "cdrom" ? " (CD)" : "")}</span>,
+          Source: (drive) => <Source drive={drive} />,
+          Format: (drive) => drive.format,
+          Use: (drive) =>
+            drive.used && drive.size ? (
+              <Meter name={`Use of ${drive.target}`} used={drive.used} total={drive.size} text={describeUse([drive])} />
+            ) : (
+              describeUse([drive])
+            ),
+          Allocated: ({ allocated }) => allocated && formatSize(allocated),
+          "Held by": ({ source }) => {
+            const lock = locks?.find(({ volume }) => volume === source);
+            return lock && <Holders holders={lock.hosts} known={lock.known} />;
+          },
+          Actions: (drive) => <ActionButtons inline of={actionsOf(guest, drive)} />,
+        }}
+      />
+    </Section>
+  );
+}

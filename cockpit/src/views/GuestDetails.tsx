@@ -1,0 +1,122 @@
+import { ActionButtons } from "../actions/ActionButton";
+import { deleteGuest, disableHA, enableHA, migrate, powerOff, register, rename } from "../actions/guests";
+import { clone } from "../actions/newGuests";
+import { useLastBackups } from "../api/backups";
+import { useLive } from "../api/session";
+import { isOff, type Guest, type Resources } from "../api/types";
+import { formatSize } from "../format";
+import { BackupAge } from "../widgets/BackupAge";
+import { ConsoleLink } from "../widgets/ConsoleLink";
+import { current, Loaded } from "../widgets/Loaded";
+import { Message } from "../widgets/Message";
+import { Facts, Section } from "../widgets/Section";
+import { State } from "../widgets/State";
+import { Warning } from "../widgets/Warning";
+import { BackupTimeline } from "./BackupTimeline";
+import { Disks } from "./Disks";
+import { mainActions, restartOf, Unreachable } from "./Guests";
+import { Migrations } from "./Migrations";
+import { Snapshots } from "./Snapshots";
+
+function actionsOf(guest: Guest) {
+  return [
+    ...mainActions(guest),
+    guest.registered ? enableHA(guest) : register(guest),
+    guest.ha && disableHA(guest),
+    ...(isOff(guest)
+      ? [!guest.registered && migrate(guest), clone(guest), rename(guest), deleteGuest(guest)]
+      : [powerOff(guest)]),
+  ];
+}
+
+function Summary({ guest, resources }: { guest: Guest; resources?: Resources }) {
+  const { ha } = guest;
+  const lastBackup = useLastBackups()(guest.uuid);
+  return (
+    <div className="tiles">
+      <Facts
+        facts={{
+          State: <State state={guest.state} />,
+          Host: guest.host,
+          CPUs: resources?.cpus,
+          Memory: resources?.memory && formatSize(resources.memory),
+          Addresses: resources?.addresses?.map((nic, i) => (
+            <div key={i}>
+              {nic.address} <span className="subtle">{nic.interface ?? nic.mac}</span>
+            </div>
+          )),
+        }}
+      />
+      <Facts
+        facts={{
+          HA: (
+            <>
+              {restartOf(guest)} {ha && `priority ${ha.priority}`}
+              {ha?.apart && `, keep-apart group ${ha.apart}`}
+              {ha?.detail && (
+                <div>
+                  <Message text={ha.detail} />
+                </div>
+              )}
+            </>
+          ),
+          "Last backup": <BackupAge {...lastBackup} />,
+          Definition: guest.registered ? "registered" : `only on ${guest.defined_on.join(", ")}`,
+          UUID: guest.uuid,
+        }}
+      />
+    </div>
+  );
+}
+
+function Details({ guest }: { guest: Guest }) {
+  const query = useLive("/v1/cluster/resources", { guest: guest.name });
+  const resources = current(query)?.find(({ uuid }) => uuid === guest.uuid);
+  return (
+    <>
+      <Section
+        title={guest.name}
+        actions={
+          <ActionButtons of={actionsOf(guest)}>
+            <ConsoleLink guest={guest} />
+          </ActionButtons>
+        }
+      >
+        <Warning text={guest.problem} />
+        <Warning text={resources?.problem} />
+        <Summary guest={guest} resources={resources} />
+      </Section>
+      <Loaded query={query} what="the disks">
+        {() => resources && (resources.drives ?? !resources.problem) && <Disks guest={guest} drives={resources.drives ?? []} />}
+      </Loaded>
+      <Snapshots guest={guest.name} />
+      <BackupTimeline uuid={guest.uuid} current={guest.name} />
+      <Migrations guest={guest.name} />
+    </>
+  );
+}
+
+export function GuestDetails({ name }: { name: string }) {
+  return (
+    <Loaded query={useLive("/v1/cluster/guests")} what="the guests">
+      {(cluster) => {
+        const found = cluster.guests.filter((guest) => guest.name === name);
+        if (found[0] && found.length === 1) return <Details guest={found[0]} />;
+        // Commands name their guest, so namesakes get no actions.
+        return (
+          <Section title={name}>
+            <Unreachable hosts={cluster.unreachable} />
+            <p>
+              {found[0]
+                ? "Several guests have this name; rename one on its host."
+                : "No reachable host has a guest with this name."}
+            </p>
+            {found.map((guest) => (
+              <Summary key={guest.uuid} guest={guest} />
+            ))}
+          </Section>
+        );
+      }}
+    </Loaded>
+  );
+}

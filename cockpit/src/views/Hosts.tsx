@@ -1,0 +1,75 @@
+import type { ReactNode } from "react";
+import { ActionButton, ActionButtons } from "../actions/ActionButton";
+import { balance, drain, restore, shutDownCluster, startCluster } from "../actions/hosts";
+import { useLive } from "../api/session";
+import type { Host, Schemas } from "../api/types";
+import { formatSize } from "../format";
+import { HostState } from "../widgets/HostState";
+import { Rows } from "../widgets/Listing";
+import { current, Loaded } from "../widgets/Loaded";
+import { Meter } from "../widgets/Meter";
+import { Section } from "../widgets/Section";
+import { State } from "../widgets/State";
+import { Warning } from "../widgets/Warning";
+
+type Capacity = Schemas["HostCapacity"];
+
+function Memory({ host, memory, free }: Capacity) {
+  const text = `${formatSize(memory - free)} used, ${formatSize(free)} free`;
+  return (
+    <Meter
+      name={`Memory of ${host}`}
+      used={memory - free}
+      total={memory}
+      text={text}
+      variant={free < memory / 10 ? "danger" : undefined}
+    />
+  );
+}
+
+function Shortfalls({ host, shortfalls = [], problem }: Capacity) {
+  return (
+    <>
+      <Warning text={problem && `Cannot ask ${host}: ${problem}`} />
+      {shortfalls.map((text) => (
+        <Warning key={text} text={`If ${host} fails, ${text}`} />
+      ))}
+    </>
+  );
+}
+
+export function Hosts() {
+  const [hosts, capacities] = [useLive("/v1/hosts"), useLive("/v1/cluster/capacity")];
+  const known = (render: (capacity: Capacity) => ReactNode) => (host: Host) => {
+    const capacity = current(capacities)?.find((other) => other.host === host.name && !other.problem);
+    return capacity && host.daemon ? render(capacity) : !capacities.isPending && <State state="unknown" />;
+  };
+  return (
+    <Section title="Hosts" actions={<ActionButtons of={[balance, startCluster, shutDownCluster]} />}>
+      <Loaded query={hosts} what="the hosts">
+        {(rows) => (
+          <Rows
+            what="hosts"
+            rows={rows}
+            id={(host) => `${host.host_id} ${host.name}`}
+            secondary={["Version"]}
+            columns={{
+              Host: (host) => <strong className="nowrap">{host.name}</strong>,
+              State: (host) => <HostState host={host} observed={hosts.dataUpdatedAt} />,
+              Memory: known((capacity) => <Memory {...capacity} />),
+              Guests: known(({ guests, assigned }) => (guests > 0 ? `${guests} with ${formatSize(assigned)}` : "none")),
+              Takeover: known(({ takeover }) => <State state={takeover} />),
+              Version: (host) => host.daemon?.version,
+              Actions: ({ name, daemon }) =>
+                daemon && <ActionButton inline action={daemon.drained ? restore(name) : drain(name)} />,
+            }}
+          />
+        )}
+      </Loaded>
+      <p className="subtle">Takeover tells whether the other hosts could restart all HA guests of a host if it failed now.</p>
+      <Loaded query={capacities} what="the capacity">
+        {(all) => all.map((capacity) => <Shortfalls key={capacity.host} {...capacity} />)}
+      </Loaded>
+    </Section>
+  );
+}

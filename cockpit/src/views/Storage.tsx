@@ -1,0 +1,109 @@
+import { ActionButton, ActionButtons } from "../actions/ActionButton";
+import { createGroup, evacuate, extend, grow, reduce, removeGroup, reopen } from "../actions/groups";
+import { compact } from "../actions/volumes";
+import { useLive } from "../api/session";
+import type { Schemas, Volume } from "../api/types";
+import { formatSize } from "../format";
+import { Capacity } from "../widgets/Capacity";
+import { Link } from "../widgets/Link";
+import { Listing, Rows } from "../widgets/Listing";
+import { current, Loaded } from "../widgets/Loaded";
+import { Meter } from "../widgets/Meter";
+import { Section } from "../widgets/Section";
+import { State } from "../widgets/State";
+import { Warning } from "../widgets/Warning";
+
+function Paths({ host, device, paths = [], problem }: Schemas["HostLUN"]) {
+  return (
+    <div className="paths">
+      <strong>{host}</strong> <span className="subtle message">{device}</span>
+      <div className="paths">
+        {paths.map((path) => (
+          <span key={path.device} className="nowrap">
+            {path.device !== device && path.device} {path.state && <State state={path.state} />}
+          </span>
+        ))}
+      </div>
+      <Warning text={problem} />
+    </div>
+  );
+}
+
+function Group({ group: { name, luns, evacuating, volumes, size, free } }: { group: Schemas["VolumeGroup"] }) {
+  const status = current(useLive("/v1/status"));
+  const space = status?.vgs.find((vg) => vg.name === name);
+  const actions = [extend(name), grow(name), evacuating && reopen(name), volumes > 0 ? evacuate(name) : removeGroup(name)];
+  return (
+    <Section title={name} actions={<ActionButtons of={actions} />}>
+      <Warning text={evacuating && "It is being evacuated, and takes no new volumes"} />
+      {space && <Capacity vg={{ ...space, size, free }} title={`${volumes} ${volumes === 1 ? "volume" : "volumes"}`} />}
+      <Rows
+        what="LUNs"
+        rows={luns}
+        id={(lun) => lun.uuid}
+        columns={{
+          LUN: (lun) => (
+            <>
+              <span className="message">{lun.wwid ?? lun.uuid}</span> {lun.leases && <State state="leases" />}{" "}
+              {lun.closed && <State state="not allocatable" />}
+            </>
+          ),
+          Allocated: (lun) => (
+            <Meter
+              name="Allocated space"
+              used={lun.used}
+              total={lun.size}
+              text={`${formatSize(lun.used)} of ${formatSize(lun.size)}`}
+            />
+          ),
+          Paths: (lun) => lun.hosts.map((host) => <Paths key={host.host} {...host} />),
+          ...(luns.length > 1 && {
+            Actions: (lun: Schemas["LUN"]) => {
+              const device = lun.wwid ?? lun.hosts.find(({ host }) => host === status?.host)?.device;
+              return device && !lun.leases && <ActionButton inline action={reduce(name, device)} />;
+            },
+          }),
+        }}
+      />
+    </Section>
+  );
+}
+
+const gain = (volume: Volume) => volume.reclaimable ?? 0;
+
+function Reclaimable({ volumes }: { volumes: Volume[] }) {
+  if (volumes.length === 0) return <p className="subtle">Compaction would return no space.</p>;
+  return (
+    <>
+      <p>Compaction would return about {formatSize(volumes.reduce((sum, volume) => sum + gain(volume), 0))}.</p>
+      <Listing
+        what="volumes"
+        rows={volumes}
+        id={(volume) => volume.uuid}
+        text={(volume) => [volume.name]}
+        columns={{
+          Volume: (volume) => <Link view="volumes" name={volume.name} />,
+          Allocated: (volume) => formatSize(volume.size),
+          Reclaimable: (volume) => formatSize(gain(volume)),
+          Actions: (volume) => <ActionButton inline action={compact(volume)} />,
+        }}
+      />
+    </>
+  );
+}
+
+export function Storage() {
+  return (
+    <>
+      <ActionButtons of={[createGroup]} />
+      <Loaded query={useLive("/v1/vgs")} what="the volume groups">
+        {(groups) => groups.map((group) => <Group key={group.uuid} group={group} />)}
+      </Loaded>
+      <Section title="Reclaimable space">
+        <Loaded query={useLive("/v1/volumes")} what="the volumes">
+          {(volumes) => <Reclaimable volumes={volumes.filter(gain).sort((a, b) => gain(b) - gain(a))} />}
+        </Loaded>
+      </Section>
+    </>
+  );
+}

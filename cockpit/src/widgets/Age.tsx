@@ -1,0 +1,9 @@
+import { formatAge, formatTime } from "../format";
+
+export function Age({ time }: { time: string }) {
+  return (
+    <time dateTime={time} title={formatTime(time)}>
+      {formatAge(time)}
+    </time>
+  );
+}
