@@ -54,7 +54,7 @@ export function Volumes() {
               Allocated: (volume) =>
                 formatSize(volume.size) + (volume.virtual_size ? ` of ${formatSize(volume.virtual_size)}` : ""),
               "Held by": (volume) => <Holders holders={volume.holders} known={volume.known} />,
-              Guests: (volume) => !locks.isPending && <Users lock={lockOf.get(volume.uuid)} />,
+              "Running guests": (volume) => !locks.isPending && <Users lock={lockOf.get(volume.uuid)} />,
               Note: (volume) => <Message text={volume.note} />,
             }}
           />
