@@ -12,15 +12,15 @@ vendor: virtlvm
 license: Apache-2.0
 description: |
   Cockpit page for KVM clusters that use virtlvm
-  Shows the hosts, guests, volumes and locks of a virtlvm cluster in Cockpit,
-  and starts, migrates, snapshots and backs up guests.
+  Shows and manages the guests, hosts, storage and backups of a virtlvm cluster
+  from any one of its hosts.
 
 overrides:
   deb:
     depends: ["virtlvm (>= ${PKG_VERSION})", "cockpit-bridge (>= 287)"]
   rpm:
     depends: ["virtlvm >= ${PKG_VERSION}", "cockpit-bridge >= 287"]
-recommends: [cockpit-ws, cockpit-system]
+recommends: [cockpit-ws, cockpit-system, cockpit-machines]
 rpm:
   summary: Cockpit page for KVM clusters that use virtlvm
 
