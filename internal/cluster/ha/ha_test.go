@@ -113,6 +113,39 @@ func TestPrioritiesGetTheMemory(t *testing.T) {
 	assert.Equal(t, []string{"cannot restart guest low on b: not enough memory: 2.00 GiB required, 1.00 GiB available"}, s.Health.Problems())
 }
 
+// expiring is a cluster in which the leases of a end after some seconds.
+type expiring struct {
+	*cluster
+	left func() int
+}
+
+func (c expiring) Hosts(ctx context.Context, vg string) (map[int]lease.Host, error) {
+	table, err := c.cluster.Hosts(ctx, vg)
+	if c.left() > 0 {
+		table[1] = lease.Host{Name: "a", State: model.HostFail, FreeIn: c.left()}
+	}
+	return table, err
+}
+
+func TestHostIsEvaluatedOnceAndWellBeforeTheExpiry(t *testing.T) {
+	for expiry := 40; expiry < 50; expiry++ {
+		c := &cluster{}
+		c.add("vm", 0, "b")
+		s, run := c.supervisor()
+		began := s.Uptime()
+		left := func() int { return expiry - int((s.Uptime() - began).Seconds()) }
+		var leads []int
+		s.Registry, s.Evaluate = expiring{c, left}, func(ctx context.Context, guests ...placement.Guest) []placement.Fit {
+			leads = append(leads, left())
+			return fits(ctx, guests...)
+		}
+		run(time.Minute)
+		assert.Equal(t, []string{"vm"}, c.started)
+		assert.Len(t, leads, 1)
+		assert.Greater(t, slices.Min(leads), 15)
+	}
+}
+
 func TestOrderPrefersUntriedHosts(t *testing.T) {
 	c := &cluster{}
 	c.add("vm", 0)

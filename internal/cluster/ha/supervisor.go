@@ -37,8 +37,10 @@ const (
 	apartWait = time.Minute
 	// backoff is added for each restart since the guest last ran stably.
 	backoff = 5 * time.Second
-	// fitMaxAge is how long an evaluation of this host is used. It is made ahead of the expiry of a host's leases.
+	// fitMaxAge is how long an evaluation of this host is used.
 	fitMaxAge = 30 * time.Second
+	// The first pass within fitLead of the expiry of a host's leases makes it, because an idle libvirt must start first.
+	fitLead = 25 * time.Second
 	// parallel is the number of guests of one priority that start at once, and so share LVM commands.
 	parallel = 64
 	topic    = "restart "
@@ -108,7 +110,7 @@ func (s *Supervisor) Pass(ctx context.Context) time.Duration {
 		case registration.Waiting:
 			host, _ := g.Guest.Run.Host.In(g.table)
 			left := max(time.Duration(host.FreeIn)*time.Second, time.Second)
-			if next = min(next, left); left <= fitMaxAge/2 {
+			if next = min(next, left); left <= fitLead {
 				soon = append(soon, g)
 			}
 		case registration.Due:
