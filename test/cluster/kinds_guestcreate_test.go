@@ -57,6 +57,14 @@ func (o otherPlatform) Platform(ctx context.Context) (platform.Host, error) {
 	return h, err
 }
 
+func (o otherPlatform) Provides(ctx context.Context, needs platform.Virtual) error {
+	h, err := o.Platform(ctx)
+	if needs.Type == "kvm" && h.Type != "kvm" {
+		return api.NewError(api.KindInternal, "the accel 'kvm' is not supported")
+	}
+	return err
+}
+
 func (o otherPlatform) ActiveNetworks(context.Context) ([]string, error) { return o.networks, nil }
 
 func (r *rig) setPlatform(of *Host, change func(*platform.Host), networks ...string) {
@@ -322,4 +330,14 @@ func TestUserDataReachesOnlyTheSeed(t *testing.T) {
 			assert.NotContains(t, string(text), password)
 		}
 	})
+}
+
+func TestGuestCreateStartsWithoutKVM(t *testing.T) {
+	t.Parallel()
+	r := newRig(t)
+	r.addTemplate()
+	r.setMemory(r.a, 100)
+	r.setPlatform(nil, func(h *platform.Host) { h.Type = "qemu" }, "default")
+	_, err := r.ask(r.a, api.KindGuestCreate, createArgs(func(a *api.GuestCreateArgs) { a.Start = true }))
+	require.NoError(t, err)
 }

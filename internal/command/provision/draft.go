@@ -65,11 +65,13 @@ func (k base) begin(ctx context.Context, s spec) (*draft, error) {
 	if err = cmp.Or(<-checked, err); err != nil {
 		return nil, err
 	}
-	if err := cmp.Or(d.check(s), k.checkNVRAM(s), k.checkHA(ctx, d.plan), k.checkMemory(ctx, d, s)); err != nil {
+	if err := cmp.Or(d.check(s), k.checkNVRAM(s), k.checkHA(ctx, d.plan)); err != nil {
 		return nil, err
 	}
-	d.domain, err = k.newDomain(ctx, d, s)
-	return d, err
+	if d.domain, err = k.newDomain(ctx, d, s); err != nil {
+		return nil, err
+	}
+	return d, k.checkMemory(ctx, d, s)
 }
 
 func (k base) chooseVG(ctx context.Context, name string) (lvm.VG, error) {
@@ -132,7 +134,7 @@ func (k base) checkMemory(ctx context.Context, d *draft, s spec) error {
 	if !s.start {
 		return nil
 	}
-	bare := fmt.Appendf(nil, "<domain type='kvm'><name>%[1]s</name><uuid>%[1]s</uuid><memory unit='b'>%d</memory></domain>", d.UUID, s.memory)
+	bare := fmt.Appendf(nil, "<domain type='%s'><name>%[2]s</name><uuid>%[2]s</uuid><memory unit='b'>%d</memory></domain>", d.domain.Type, d.UUID, s.memory)
 	if choice := k.Placement().Survey(ctx, k.Peers, d.names, placement.Guest{Name: d.UUID, Definition: bare}).Choose(0, placement.Rules{}); choice.Host == "" {
 		return deps.Unsupported("cannot start guest %s on %s; specify less memory, or omit --start", s.name, choice)
 	}
