@@ -11,7 +11,7 @@ const distinct = (texts: string[]) => [...new Set(texts)];
 const place = (name = "") => <span className={name.includes("/") ? undefined : "nowrap"}>{name}</span>;
 
 const effectOf = ({ tier, bytes }: Schemas["PlannedVolume"]) =>
-  tier === "delete" ? "deleted" : bytes ? `${formatSize(bytes)} to copy` : tier === "stays" ? "kept" : "nothing to copy";
+  tier === "delete" ? "deleted" : bytes ? `up to ${formatSize(bytes)} to copy` : tier === "stays" ? "kept" : "nothing to copy";
 
 /** The plans of commands of one type. */
 export function Plan({ plans, request }: { plans: Schemas["CommandPlan"][]; request: CommandRequest }) {
