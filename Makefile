@@ -171,7 +171,7 @@ demo-web: web-stage
 # SCREENSHOTS=DIR saves a picture of each view.
 test-web: check-web web-stage
 	@tools/need.sh "$${CHROMIUM:-chromium}:chromium"
-	$(WITH_WS) && export BUILD=$(abspath $(BUILD)) && $(NPX) tsx --test --test-concurrency=1 --test-reporter=spec test/*.test.ts
+	$(WITH_WS) && export BUILD=$(abspath $(BUILD)) && $(NPX) tsx --test --test-concurrency=2 --test-reporter=spec test/*.test.ts
 check-web: cockpit/src/api/schema.d.ts
 	$(NPX) prettier --check .
 	$(NPX) tsc

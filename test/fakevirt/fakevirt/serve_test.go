@@ -44,6 +44,6 @@ func TestServe(t *testing.T) {
 	require.NoError(t, err)
 	assert.Empty(t, reason)
 
-	_, err = v.ActiveNetworks(ctx)
+	_, err = v.JobStats(ctx, uuid)
 	assert.Error(t, err, "an unknown procedure")
 }
