@@ -23,7 +23,7 @@ func (p *program) clusterShutdownCommand() *cli.Command {
 		flags: backgroundFlags(
 			valueFlag("shutdown-timeout", "Wait at most `DURATION` for each guest", "5m"),
 			boolFlag("force", "Power off the guests that have not shut down by then; they lose unsaved data"),
-			boolFlag("yes", "Do not ask for confirmation"),
+			yesFlag(),
 			planFlag(),
 		),
 		run: func(c *cli.Context, _ []string) error {

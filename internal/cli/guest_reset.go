@@ -33,7 +33,7 @@ func (p *program) guestResetStateCommand() *cli.Command {
 				return misuse(c, "specify --nvram, --tpm or both")
 			}
 			question := fmt.Sprintf("Delete the %s of guest %s? The stored keys will be lost.", strings.Join(what, " and "), a.Guest)
-			if !c.Bool("yes") && p.width > 0 && terminal(p.in) && !p.confirm(c, question) {
+			if p.mayAsk(c) && !p.confirm(c, question) {
 				return fmt.Errorf("cancelled; %s was not changed", a.Guest)
 			}
 			return p.submit(c, api.KindGuestResetState, a)
