@@ -17,6 +17,7 @@ import (
 )
 
 func TestThinExtension(t *testing.T) {
+	defer withoutSecond(t)
 	run(t,
 		scenario{"extension_delay", extensionDelay, false},
 		scenario{"extension_speed", extensionSpeed, false},
@@ -177,6 +178,7 @@ func extensionFaults(e *env) {
 
 // extensionCopy outgrows the planned size of a copy while the guest migrates to another VG.
 func extensionCopy(e *env) {
+	e.second()
 	g := startGrowing(e, "36M", "128M")
 	defer e.must(e.b, "! lvs vg_two/grow || { virsh undefine grow; virtlvm volume delete --yes vg_two/grow; }")
 	defer g.remove()

@@ -40,9 +40,12 @@ func restoreFromNFS(e *env) {
 
 	const state = "cat " + nvram + " /var/lib/libvirt/swtpm/$(virsh -q domuuid kept-1)/tpm2/*.permall | sha256sum"
 	before := e.must(e.a, state)
-	e.must(e.a, "virsh -q destroy "+guest)
+	e.must(e.a, "virsh -q destroy kept-1 && virsh dumpxml kept-1 >/tmp/kept-1.xml && echo changed >>"+nvram)
 	e.Log(e.must(e.b, "virtlvm backup restore kept-1 --thin --dir "+dir))
-	require.Equal(e, before, e.must(e.b, state))
-	require.Contains(e, e.must(e.a, "! virsh start kept-1 2>&1"), "superseded")
+	for _, h := range e.hosts {
+		require.Equal(e, before, e.must(h, state), h.Name)
+		require.Contains(e, e.must(h, "virsh domblklist "+guest), disk.Path()+"-vda-r", h.Name)
+	}
+	require.Contains(e, e.must(e.a, "! virsh create /tmp/kept-1.xml 2>&1"), "superseded")
 	e.must(e.b, "virsh -q start --paused kept-1 && qemu-io -r -U -f qcow2 -c 'read -P 1 1M 64k' -c 'read -P 2 2M 64k' "+disk.Path()+"-vda-r*")
 }
