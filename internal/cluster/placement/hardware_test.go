@@ -10,6 +10,7 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
+	"virtlvm/internal/libvirt/domain"
 	"virtlvm/internal/libvirt/platform"
 )
 
@@ -44,7 +45,7 @@ func TestCPUOfRunningGuest(t *testing.T) {
 
 func TestHostDevices(t *testing.T) {
 	l := Local{Hypervisor: oneCPU{}}
-	l.Host.Resolver.Root = t.TempDir()
+	l.Host.Resolver = &domain.Resolver{Root: t.TempDir()}
 	needs := platform.NeedsOf([]byte(`<domain><devices>
 <hostdev mode='subsystem' type='pci'><source><address domain='0x0000' bus='0x3b' slot='0x00' function='0x1'/></source></hostdev>
 <hostdev mode='subsystem' type='usb'><source><vendor id='0x0529'/><product id='0x0001'/></source></hostdev>
