@@ -75,7 +75,8 @@ func (m *machine) program() string {
 // they see each other's writes in this machine's page cache at once. All of it is thrown
 // away in the end, so nothing waits for writes to reach a disk.
 func (m *machine) args() []string {
-	accel, cpu := "tcg,thread=multi,tb-size=768", "max"
+	// With emulated SVM, a host would offer KVM to its guests, which can abort the emulator in tcg_handle_interrupt.
+	accel, cpu := "tcg,thread=multi,tb-size=768", "max,svm=off"
 	if m.accel == "kvm" {
 		accel, cpu = "kvm", "host"
 	}
