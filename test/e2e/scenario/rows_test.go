@@ -315,8 +315,11 @@ func rowI(e *env) {
 func rowJ(e *env) {
 	guest, v := e.running()
 	from, to := e.a, e.b
+	// A small guest can converge before virsh reacts to the end of the first pass, so this prolongs that pass and switches during it.
+	e.must(from, "virsh qemu-monitor-command vm1 --hmp migrate_set_parameter zero-page-detection none") // ignored before QEMU 9
+	e.must(from, "systemd-run -qG sh -c "+cluster.Quote(
+		"while job=`virsh domjobinfo vm1`; do echo $job | grep -q 'Memory processed' && exec virsh migrate-postcopy vm1; sleep 2; done"))
 	for _, options := range []string{
-		// So slow that memory never has moved before the CPUs do.
 		"--postcopy --postcopy-after-precopy --bandwidth 1", "--p2p", "--p2p --tunnelled", "--persistent --undefinesource", "--suspend",
 	} {
 		const events = "/run/e2e-events"
