@@ -6,7 +6,7 @@ import (
 	"github.com/stretchr/testify/assert"
 )
 
-const smallGuest = " --memory 64M --network none"
+const smallGuest = " --vg vg_san --memory 64M --network none"
 
 // createWithSeed follows a UEFI guest with a TPM and secret user-data through migration, cloning, renaming and deletion.
 func createWithSeed(s *subject) {

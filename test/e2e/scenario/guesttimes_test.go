@@ -38,7 +38,7 @@ func timesGuestCreate(e *env) {
 func timesGuestDelete(e *env) {
 	defer e.removeGuests("timed")
 	remove := func(snapshots int) time.Duration {
-		e.must(e.a, "qemu-img create -q -f qcow2 /root/timed.qcow2 16M && virtlvm guest create timed --network none --image /root/timed.qcow2")
+		e.must(e.a, "qemu-img create -q -f qcow2 /root/timed.qcow2 16M && virtlvm guest create timed --vg vg_san --network none --image /root/timed.qcow2")
 		for i := range snapshots {
 			e.must(e.a, fmt.Sprint("virtlvm snapshot create timed s", i))
 		}
@@ -72,7 +72,7 @@ printf '%s\n' 'displayName = "timed"' 'memsize = "64"' 'guestOS = "other"' 'ide0
 	verify := e.took(e.a, "qemu-img compare -T none /srv/timed/timed.vmdk "+volume)
 	e.must(e.a, "lvremove -qq -y "+volume)
 	settle()
-	whole := e.took(e.a, "virtlvm guest import /srv/timed")
+	whole := e.took(e.a, "virtlvm guest import /srv/timed --vg vg_san")
 	e.value("guest_import_verification", verify)
 	e.compareOnce("guest_import", whole-verify, convert, 1.2)
 	e.must(e.a, "virtlvm guest delete timed --yes")

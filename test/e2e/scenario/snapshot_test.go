@@ -67,7 +67,8 @@ func snapshotCost(e *env) {
 		return n
 	}
 	seconds := func(command string) float64 {
-		return number("sleep 5; top=$(virsh -q domblklist large | grep -o '/dev/.*'); t=$(date +%s%N); "+command+" >&2 && echo $(($(date +%s%N) - t))") / 1e9
+		// The daemon needs the pause to tag and extend the layers of a bare snapshot.
+		return number("sleep 15; top=$(virsh -q domblklist large | grep -o '/dev/.*'); t=$(date +%s%N); "+command+" >&2 && echo $(($(date +%s%N) - t))") / 1e9
 	}
 	first := seconds("virtlvm snapshot create large first")
 	size := number("blockdev --getsize64 /dev/vg_san/large-layer-*")

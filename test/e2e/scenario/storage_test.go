@@ -95,6 +95,7 @@ func (e *env) group(h *cluster.Host, name string) (g api.VolumeGroup) {
 
 // changeLUNs adds a LUN, grows it on the iSCSI profile, and removes it from under a running guest.
 func changeLUNs(e *env) {
+	e.wipeSecond()
 	first, added := e.c.Profile.Device(1), e.c.Profile.Device(2)
 	name := added
 	if e.c.Profile.ISCSI {
@@ -153,6 +154,7 @@ func liveCompact(e *env) {
 // evacuationSpeed compares the evacuation of one volume with qemu-img. The time of a bare comparison is subtracted.
 func evacuationSpeed(e *env) {
 	const images = " /dev/vg_two/st-timed /dev/vg_san/st-timed"
+	e.wipeSecond()
 	e.step(e.b, "virtlvm vg create vg_two "+e.c.Profile.Device(2))
 	e.must(e.a, "for vg in vg_two vg_san; do lvcreate -qq -y -aey -L 2G -n st-timed $vg; done; yes | dd of=/dev/vg_two/st-timed bs=4M count=512 iflag=fullblock oflag=direct")
 	var convert time.Duration
@@ -170,6 +172,7 @@ func evacuationSpeed(e *env) {
 
 // replaceSAN evacuates and removes the VG with the global lock. At the end, it creates that again for other scenarios.
 func replaceSAN(e *env) {
+	e.wipeSecond()
 	dir, template := e.nfsShare(e.b, e.hosts...), e.fillerTemplate()
 	g, clone := e.startFiller(e.a, "st-main", template), e.startFiller(e.b, "st-clone", template+" --linked")
 	snapshots := map[string]int{}

@@ -106,7 +106,7 @@ func (n *normalizer) lease(m []string) string {
 	offset, resource, stamp, own, gen, lver := m[1], m[3], m[4], m[5], m[6], m[7]
 	if name := n.known(strings.TrimSpace(resource)); name != strings.TrimSpace(resource) {
 		resource = fmt.Sprintf("%*s", len(resource), name)
-		offset = strings.Repeat("O", len(offset))
+		offset = "OOOOOOOO" // it has more digits in a VG that once had many volumes
 	}
 	if stamp != "0000000000" {
 		stamp = "TTTTTTTTTT"
