@@ -173,7 +173,7 @@ test("storage shows the paths of each host, and is extended, grown, reduced, eva
     { ...group("old", 3), luns: [{ ...lun("36001", "running"), leases: true }, lun("36002", "offline")] },
     { ...group("new", 0), luns: [], evacuating: true },
   ];
-  daemon.respond({
+  const responses = {
     ...guests(guest("vm1")),
     "/v1/cluster/resources": [{ name: "vm1", uuid: "vm1" }],
     "/v1/vgs": vgs,
@@ -181,7 +181,8 @@ test("storage shows the paths of each host, and is extended, grown, reduced, eva
       vgs: vgs.map((vg) => ({ ...vg, in_scope: true, lockspace: "started", held: 0, reserve: 0, overcommit: 0.4 })),
     }),
     "/v1/volumes": [volume("old/a", { size: 8 * GiB, reclaimable: 3 * GiB }), volume("old/b")],
-  });
+  };
+  daemon.respond(responses);
   await visit(page, "Storage");
   await row(page, "36002").getByText("offline").waitFor();
   await page.getByText("Compaction would return about 3 GiB").waitFor();
@@ -191,7 +192,11 @@ test("storage shows the paths of each host, and is extended, grown, reduced, eva
   await act(section(page, "old"), "Extend", { LUN: "36003" });
   await act(section(page, "old"), "Grow");
   await act(section(page, "old"), "Remove");
+  await button(page, "Evacuate").click();
+  assert.equal(await page.getByLabel("Destination").textContent(), "None available");
+  await page.keyboard.press("Escape");
   await act(page, "Reopen");
+  daemon.respond({ ...responses, "/v1/vgs": vgs.map((vg) => ({ ...vg, evacuating: false })) });
   await act(page, "Evacuate", { Destination: "new" }, "old");
   await act(section(page, "new"), "Remove", undefined, "new");
   await act(page, "Compact");

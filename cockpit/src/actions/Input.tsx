@@ -44,9 +44,11 @@ function HostChoice(props: Props) {
 }
 
 function GroupChoice(props: Props) {
+  // This query asks all hosts, so the dialog does not wait for it.
+  const closed = new Set(useLive("/v1/vgs").data?.flatMap((vg) => (vg.evacuating ? vg.name : [])));
   return (
     <Loaded query={useLive("/v1/status")} what="the volume groups">
-      {({ vgs }) => <Choice {...props} names={vgs.filter((vg) => vg.in_scope).map((vg) => vg.name)} />}
+      {({ vgs }) => <Choice {...props} names={vgs.filter((vg) => vg.in_scope && !closed.has(vg.name)).map((vg) => vg.name)} />}
     </Loaded>
   );
 }
