@@ -127,6 +127,9 @@ test("a command is found and shows its history", async () => {
   assert.equal(await row(page, "activate").count(), 0);
   await inspect(page, "commands");
   await page.getByText("Show steps and queries").click();
+  await page.getByLabel("Search commands").fill("activate");
+  // Earlier activations may no longer be among the newest commands.
+  for (const verb of ["activate", "deactivate"]) await on("kvm-a", "virtlvm", "volume", verb, "vg_san/vm2");
   await row(page, "activate").first().waitFor();
   await page.getByText("Show steps and queries").click();
   await page.getByLabel("Search commands").fill("volume.create data");
