@@ -66,10 +66,10 @@ func newAdminSim(t *testing.T, hosts []string, adapt ...func(*Host, *deps.Deps))
 		}
 	}
 	s.images = &realImages{r: s.rig}
-	c.Net = direct{c, s.routes}
+	c.Net.Set(direct{c, s.routes})
 	for _, host := range hosts {
 		h := c.Hosts[host]
-		h.abortBlockJob = virtOf{h, s.rig}.AbortBlockJob
+		h.abortBlockJob.Set(virtOf{h, s.rig}.AbortBlockJob)
 		s.jobs[host] = &jobtest.InProcess{Run: qemuHost{h, s}.exec}
 		s.setMemory(h, 1024)
 	}

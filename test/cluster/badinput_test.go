@@ -36,13 +36,13 @@ func TestLentVolumesThatDoNotMatch(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			c, a, b := two(t)
-			c.Tamper = func(_ string, answer any) (any, error) {
+			c.Tamper.Set(func(_ string, answer any) (any, error) {
 				if lent, ok := answer.(api.LendAnswer); ok {
 					tt.change(&lent)
 					return lent, nil
 				}
 				return answer, nil
-			}
+			})
 			err := fakevirt.Migrate(ctx, a.Virt, b.Virt, "vm1", fakevirt.MigrateOptions{Step: neverTwice(t, a, b)})
 			if tt.want == "" {
 				require.NoError(t, err)
@@ -96,7 +96,7 @@ func TestClocksHoursApart(t *testing.T) {
 	c, a, b := two(t)
 	for h, skew := range map[*Host]time.Duration{a: -3 * time.Hour, b: 5 * time.Hour} {
 		h.StopDaemon()
-		h.Skew = skew
+		h.Skew.Set(skew)
 		h.StartDaemon()
 	}
 	for range 2 {
@@ -141,12 +141,12 @@ func TestTwoHostsWithOneName(t *testing.T) {
 func TestOlderPeer(t *testing.T) {
 	t.Parallel()
 	c, a, b := two(t)
-	c.Tamper = func(path string, answer any) (any, error) {
+	c.Tamper.Set(func(path string, answer any) (any, error) {
 		if path == api.RoutePeerHandoff {
 			return nil, api.NewError(api.KindNotFound, "this virtlvmd does not know POST "+path+" (protocol 1.0)")
 		}
 		return answer, nil
-	}
+	})
 	require.NoError(t, fakevirt.Migrate(ctx, a.Virt, b.Virt, "vm1", fakevirt.MigrateOptions{}))
 	ends(t, b, "ex")
 	m := told(t, c, b)

@@ -38,11 +38,11 @@ func withJobRig(t *testing.T, name string, test func(*jobRig)) {
 		synctest.Test(t, func(t *testing.T) {
 			c := New(t, "kvm-a", "kvm-b")
 			r := &jobRig{T: t, c: c, a: c.Hosts["kvm-a"], b: c.Hosts["kvm-b"]}
-			r.a.abortJob = func(context.Context, string) error { return r.cancel() }
-			r.a.abortBlockJob = func(_ context.Context, uuid, target string) error {
+			r.a.abortJob.Set(func(context.Context, string) error { return r.cancel() })
+			r.a.abortBlockJob.Set(func(_ context.Context, uuid, target string) error {
 				assert.Equal(t, UUID(1)+" vda", uuid+" "+target)
 				return r.cancel()
-			}
+			})
 			lvs(t, c, "top", "mid", "base", "other")
 			qcow2(t, c, "top", "/dev/vg_san/mid", "qcow2")
 			qcow2(t, c, "mid", "/dev/vg_san/base", "raw")

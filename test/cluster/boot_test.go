@@ -52,7 +52,7 @@ func booting(t *testing.T, ago time.Duration, fault san.Fault, times int, test f
 			_, err := c.SAN.AddFault(fault)
 			require.NoError(t, err)
 		}
-		h.scope = func(vg string) bool { return vg != "foreign" }
+		h.scope.Set(func(vg string) bool { return vg != "foreign" })
 		h.StartDaemon()
 		h.Daemon().startLockspaces()
 		test(h)

@@ -51,7 +51,7 @@ func TestBootBeforeTheNetwork(t *testing.T) {
 	t.Parallel()
 	bootsBeside(t, func(c *Cluster, a, b *Host) { shared(t, c, a, b) }, func(c *Cluster, _, b *Host) {
 		began := time.Now()
-		c.Cut = func(_, _, _ string) bool { return time.Since(began) < 20*time.Second }
+		c.Cut.Set(func(_, _, _ string) bool { return time.Since(began) < 20*time.Second })
 		assert.NoError(t, b.Virt.Start(ctx, "g2"))
 	})
 }

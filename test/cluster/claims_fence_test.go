@@ -49,12 +49,12 @@ func TestClaimsOfAFencedHostThatRefuses(t *testing.T) {
 func TestClaimsOfAFencedHostThatCannotTell(t *testing.T) {
 	t.Parallel()
 	_, b, heal, cut := fencedInError(t)
-	b.c.Tamper = func(path string, answer any) (any, error) {
+	b.c.Tamper.Set(func(path string, answer any) (any, error) {
 		if path == api.RoutePeerClaims {
 			return nil, api.NewError(api.KindUnknown, "virtlvmd has not finished its initial scan of this host")
 		}
 		return answer, nil
-	}
+	})
 	heal()
 	startFails(t, b, "kvm-a, a member of vg_plain, refused the request: virtlvmd has not finished its initial scan")
 	stillCounts(t, b, cut)
@@ -77,12 +77,12 @@ func TestClaimsOfAHostThatAsksMeanwhile(t *testing.T) {
 	t.Parallel()
 	c, hosts := claiming(t, "kvm-a", "kvm-b")
 	b := hosts[1]
-	c.Cut = func(_, to, path string) bool {
+	c.Cut.Set(func(_, to, path string) bool {
 		if path == api.RoutePeerHello {
 			require.NoError(t, b.Engine().Heard(ctx, "kvm-a"))
 		}
 		return to == "kvm-a"
-	}
+	})
 	_, err := b.Engine().DeclareFenced(ctx, api.FencedRequest{Host: "kvm-a"}, "tester")
 	require.ErrorContains(t, err, "kvm-a has just sent a request, so it is running")
 	assert.Empty(t, b.Engine().FencedHosts())
@@ -145,12 +145,12 @@ func TestClaimsThatMakeNoSense(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			c, hosts := claiming(t, "kvm-a", "kvm-b")
 			require.NoError(t, hosts[0].Virt.Start(ctx, "vm1"))
-			c.Tamper = func(path string, answer any) (any, error) {
+			c.Tamper.Set(func(path string, answer any) (any, error) {
 				if path == api.RoutePeerClaims {
 					return garbage, nil
 				}
 				return answer, nil
-			}
+			})
 			startFails(t, hosts[1], "kvm-a, a member of vg_plain, reported invalid claims")
 			assert.Equal(t, []string{"kvm-a"}, active(hosts))
 		})
@@ -195,14 +195,14 @@ func TestClaimsOfTwoOperatorsAtOnce(t *testing.T) {
 	require.NoError(t, a.Virt.Start(ctx, "vm1"))
 	asking := make(chan chan struct{}, 2)
 	var calls atomic.Int32
-	c.Cut = func(from, _, path string) bool {
+	c.Cut.Set(func(from, _, path string) bool {
 		if from == "kvm-b" && path == api.RoutePeerClaims && calls.Add(1) <= 2 {
 			goOn := make(chan struct{})
 			asking <- goOn
 			<-goOn
 		}
 		return false
-	}
+	})
 	failed := make(chan error, 2)
 	activate := func() {
 		_, err := b.Engine().Activate(ctx, api.VolumeRequest{Volume: "vg_plain/vm1"}, "tester")
@@ -239,7 +239,7 @@ func TestClaimsLeftByDeadDaemons(t *testing.T) {
 	dying := map[string]bool{"kvm-a": true, "kvm-b": true}
 	var died sync.WaitGroup
 	died.Add(2)
-	c.At = func(_ context.Context, d *Daemon, p Point) {
+	c.At.Set(func(_ context.Context, d *Daemon, p Point) {
 		if p.Kind != "call" || p.After {
 			return
 		}
@@ -251,7 +251,7 @@ func TestClaimsLeftByDeadDaemons(t *testing.T) {
 			d.Kill()
 			died.Done()
 		}
-	}
+	})
 	for _, h := range hosts {
 		go func() { _, _ = h.Engine().Activate(ctx, api.VolumeRequest{Volume: "vg_plain/vm1"}, "tester") }()
 	}

@@ -58,7 +58,7 @@ func startFails(t *testing.T, h *Host, why string) {
 func cutOff(c *Cluster, host string) (instead func(host string)) {
 	var off atomic.Value
 	off.Store(host)
-	c.Cut = func(from, to, _ string) bool { return from == off.Load() || to == off.Load() }
+	c.Cut.Set(func(from, to, _ string) bool { return from == off.Load() || to == off.Load() })
 	return func(host string) { off.Store(host) }
 }
 
@@ -172,9 +172,9 @@ func TestClaimsSilenceAndFencing(t *testing.T) {
 	startFails(t, a, "kvm-b, a member of vg_plain, did not report its claims")
 
 	// The site's own word.
-	b.fenceStatus = func(string) (bool, error) { return false, errors.New("no answer from the power switch") }
+	b.fenceStatus.Set(func(string) (bool, error) { return false, errors.New("no answer from the power switch") })
 	startFails(t, b, "kvm-a, a member of vg_plain, did not report its claims")
-	b.fenceStatus = func(host string) (bool, error) { return host == "kvm-a", nil }
+	b.fenceStatus.Set(func(host string) (bool, error) { return host == "kvm-a", nil })
 	require.NoError(t, b.Virt.Start(ctx, "vm1"))
 	startFails(t, a, "kvm-b, a member of vg_plain, did not report its claims")
 }
@@ -331,7 +331,7 @@ func TestClaimsOfManyVolumes(t *testing.T) {
 	}
 	require.NoError(t, b.Virt.Start(ctx, "vm1"))
 	var most atomic.Int64
-	c.Net = measured{direct{c: c}, &most}
+	c.Net.Set(measured{direct{c: c}, &most})
 	vols, err := a.Engine().Volumes(ctx, "vg_plain")
 	require.NoError(t, err)
 	assert.Len(t, vols, 601)

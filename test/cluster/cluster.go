@@ -47,21 +47,21 @@ type Cluster struct {
 	SAN   *san.SAN
 	Hosts map[string]*Host
 	// Cut says whether a call between two hosts is lost, Lost whether its answer is; nil: none.
-	Cut, Lost func(from, to, path string) bool
+	Cut, Lost Setting[func(from, to, path string) bool]
 	// Tamper changes what a host answers another; nil: nothing is.
-	Tamper func(path string, answer any) (any, error)
+	Tamper Setting[func(path string, answer any) (any, error)]
 	// At is told of each place where a daemon touches the world: it may wait there, or kill
 	// the daemon. Nil: nobody is told. See Point.
-	At func(ctx context.Context, d *Daemon, p Point)
+	At Setting[func(ctx context.Context, d *Daemon, p Point)]
 	// Spy is told of each hook call; may be nil.
-	Spy func(host string, call fakevirt.HookCall)
+	Spy Setting[func(host string, call fakevirt.HookCall)]
 	// Granted is told of the domain that a `migrate` hook gives back; may be nil.
 	Granted func(host, guest string, xml []byte)
 	// Pause is told where several operations may go on at the same time: when a daemon has
 	// died, or a hook has waited long enough. It may wait. Nil: nobody is told.
 	Pause func(ctx context.Context, what string)
 	// Net carries the calls between hosts; nil: they go straight to the other engine.
-	Net Net
+	Net Setting[Net]
 	o   Options
 
 	watch  sync.Mutex
@@ -104,7 +104,7 @@ type Host struct {
 	LVM  *san.Host
 	Virt *fakevirt.Host
 	// Skew is how far its wall clock is from the others'.
-	Skew time.Duration
+	Skew Setting[time.Duration]
 
 	c        *Cluster
 	dir      string
@@ -112,29 +112,29 @@ type Host struct {
 	boot     int
 	libvirtd uint64 // start time of its libvirtd
 	log      *lockedBuffer
-	scope    func(string) bool
+	scope    Setting[func(string) bool]
 	// timeout of one LVM command.
-	timeout time.Duration
+	timeout Setting[time.Duration]
 	// mortal, where not nil, stands between the next daemon and what it changes, so that a
 	// test can end it half-way.
 	mortal mortal
 	// processes contains the run.Process of each live program of `virtlvm run`.
 	processes sync.Map
 	// orphan is a command of an earlier daemon that still runs, nil when there is none.
-	orphan func() []string
+	orphan Setting[func() []string]
 	glass  atomic.Bool
-	retain atomic.Bool // [locks] release = "retain"
-	alone  string      // why it knows no other host, "" if it does
-	report atomic.Bool // [migration] leftover = "report"
+	retain atomic.Bool     // [locks] release = "retain"
+	alone  Setting[string] // why it knows no other host, "" if it does
+	report atomic.Bool     // [migration] leftover = "report"
 	// unguarded: it has no watchdog. goingDown: it is shutting down. ancient: its release predates registration.
 	unguarded, goingDown, ancient atomic.Bool
 	// abortJob is its libvirt's, for a test to stand before it.
-	abortJob      func(ctx context.Context, uuid string) error
-	abortBlockJob func(ctx context.Context, uuid, target string) error
-	ahead         time.Duration // of the clock that it tells others
+	abortJob      Setting[func(ctx context.Context, uuid string) error]
+	abortBlockJob Setting[func(ctx context.Context, uuid, target string) error]
+	ahead         Setting[time.Duration] // of the clock that it tells others
 	// members of each VG with unsafe_claims; fenceStatus is the site's command.
 	members     map[string][]string
-	fenceStatus func(host string) (bool, error)
+	fenceStatus Setting[func(host string) (bool, error)]
 	programs    programs // those that the daemon has run
 	memory      *Memory  // the journal, where that is in memory
 	mu          sync.Mutex
@@ -199,11 +199,11 @@ func (c *Cluster) Now() time.Time { return time.Now().Add(time.Duration(c.skew.L
 func (c *Cluster) Advance(d time.Duration) { c.skew.Add(int64(d)) }
 
 func (c *Cluster) newHost(name string) *Host {
-	h := &Host{
-		Name: name, c: c, boot: 1, libvirtd: 1, log: &lockedBuffer{}, timeout: c.o.Timeout,
-		orphan: func() []string { return nil }, scope: func(string) bool { return true }, up: make(chan struct{}),
-		fenceStatus: func(string) (bool, error) { return false, nil },
-	}
+	h := &Host{Name: name, c: c, boot: 1, libvirtd: 1, log: &lockedBuffer{}, up: make(chan struct{})}
+	h.timeout.Set(c.o.Timeout)
+	h.orphan.Set(func() []string { return nil })
+	h.scope.Set(func(string) bool { return true })
+	h.fenceStatus.Set(func(string) (bool, error) { return false, nil })
 	h.memory = &Memory{now: h.now}
 	var err error
 	h.LVM, err = c.SAN.Host(name)
@@ -222,11 +222,11 @@ func (c *Cluster) newHost(name string) *Host {
 	}
 	h.Virt, err = fakevirt.New(o)
 	require.NoError(c.T, err)
-	h.abortJob = h.Virt.AbortJob
-	h.abortBlockJob = func(_ context.Context, uuid, target string) error {
+	h.abortJob.Set(h.Virt.AbortJob)
+	h.abortBlockJob.Set(func(_ context.Context, uuid, target string) error {
 		c.T.Errorf("%s unexpectedly cancelled the job on disk %s of guest %s", name, target, uuid)
 		return nil
-	}
+	})
 	c.T.Cleanup(func() {
 		h.StopDaemon()
 		if c.T.Failed() {
@@ -237,7 +237,7 @@ func (c *Cluster) newHost(name string) *Host {
 }
 
 // now is the host's wall clock.
-func (h *Host) now() time.Time { return h.c.Now().Add(h.Skew) }
+func (h *Host) now() time.Time { return h.c.Now().Add(h.Skew.Get()) }
 
 // Engine of the running daemon.
 func (h *Host) Engine() *Engine {

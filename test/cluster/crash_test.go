@@ -169,7 +169,7 @@ func (r crashRow) crash(t *testing.T, victim string, at func(n int, p Point) boo
 
 		var mu sync.Mutex
 		over := false
-		c.At = func(_ context.Context, d *Daemon, p Point) {
+		c.At.Set(func(_ context.Context, d *Daemon, p Point) {
 			mu.Lock()
 			defer mu.Unlock()
 			if bad := c.Unsafe(nobody); bad != "" {
@@ -187,7 +187,7 @@ func (r crashRow) crash(t *testing.T, victim string, at func(n int, p Point) boo
 				time.Sleep(time.Second) // RestartSec of the unit
 				d.Host.Launch()
 			}()
-		}
+		})
 		err := r.act(c)
 		time.Sleep(2 * time.Second) // it has been started again
 		c.awaitSettled(5 * time.Minute)

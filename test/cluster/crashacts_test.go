@@ -30,7 +30,7 @@ func leavesOneOver(c *Cluster) error {
 // linkDown is a migration during which the hosts cannot reach each other for a minute.
 func linkDown(c *Cluster) error {
 	var down atomic.Bool
-	c.Cut = func(string, string, string) bool { return down.Load() }
+	c.Cut.Set(func(string, string, string) bool { return down.Load() })
 	return moves(fakevirt.MigrateOptions{Step: doAt(fakevirt.StepPerforming, func() error {
 		down.Store(true)
 		time.AfterFunc(time.Minute, func() { down.Store(false) })
@@ -77,11 +77,11 @@ func thereAndBack(c *Cluster) error {
 func hooksTwice(c *Cluster) error {
 	b := c.Hosts["kvm-b"]
 	var last fakevirt.HookCall
-	c.Spy = func(host string, call fakevirt.HookCall) {
+	c.Spy.Set(func(host string, call fakevirt.HookCall) {
 		if host == b.Name {
 			last = call
 		}
-	}
+	})
 	return moves(fakevirt.MigrateOptions{Step: func(s fakevirt.Step) error {
 		switch s {
 		case fakevirt.StepPrepareHook, fakevirt.StepStartHook, fakevirt.StepStartedHook:

@@ -127,12 +127,12 @@ func (d *Daemon) drainSpool(ctx context.Context) (any bool) {
 func (d *Daemon) deps() engine.Deps {
 	h := d.Host
 	looks := executor.Recorder{
-		Runner: runner{d, "look"}, Now: h.now, BootID: h.bootID(), Timeout: func() time.Duration { return h.timeout },
+		Runner: runner{d, "look"}, Now: h.now, BootID: h.bootID(), Timeout: h.timeout.Get,
 	}
 	deps := engine.Deps{
 		Records: record.Search,
 		Journal: pointJournal{d.openJournal(), d},
-		Peers:   peers{d}, Alone: func(context.Context) string { return h.alone },
+		Peers:   peers{d}, Alone: func(context.Context) string { return h.alone.Get() },
 		LVM:    lvm.New(looks, h.LVM.SysDir()),
 		Leases: leases{h.leases(looks), d},
 		Guests: observer{running.New(h.Virt.RunDir(), filepath.Join(h.dir, "proc")), d},
@@ -164,14 +164,14 @@ func (d *Daemon) deps() engine.Deps {
 			return ctx
 		},
 		Unopened:      h.unopened,
-		AbortJob:      func(ctx context.Context, uuid string) error { return h.abortJob(ctx, uuid) },
+		AbortJob:      func(ctx context.Context, uuid string) error { return h.abortJob.Get()(ctx, uuid) },
 		SetPaused:     h.setPaused,
-		AbortBlockJob: func(ctx context.Context, uuid, target string) error { return h.abortBlockJob(ctx, uuid, target) },
+		AbortBlockJob: func(ctx context.Context, uuid, target string) error { return h.abortBlockJob.Get()(ctx, uuid, target) },
 		Snapshots:     func(guest string) (int, error) { return domain.CountSnapshots(filepath.Join(h.dir, "snapshot"), guest) },
-		FenceStatus:   func(_ context.Context, host string) (bool, error) { return h.fenceStatus(host) },
+		FenceStatus:   func(_ context.Context, host string) (bool, error) { return h.fenceStatus.Get()(host) },
 		Settings: func() env.Settings {
 			return env.Settings{
-				Scope: h.scope, CommandTimeout: h.timeout, LockstartRetry: 50 * time.Millisecond,
+				Scope: h.scope.Get(), CommandTimeout: h.timeout.Get(), LockstartRetry: 50 * time.Millisecond,
 				JournalKeep: time.Hour, BreakGlass: h.glass.Load, IsolateLeftovers: !h.report.Load(), Retain: h.retain.Load(),
 				Claims: h.claims(),
 			}
@@ -216,7 +216,7 @@ func (d *Daemon) isAlive(pid int, start uint64) bool {
 	case pid == os.Getpid():
 		return start == h.libvirtdStart()
 	case pid == orphanPID:
-		return h.orphan() != nil
+		return h.orphan.Get()() != nil
 	}
 	return h.LVM.Alive(pid, start)
 }
@@ -228,7 +228,7 @@ func (h *Host) libvirtdStart() uint64 {
 }
 
 func (d *Daemon) find(argv []string) []run.Process {
-	if o := d.Host.orphan(); o != nil && equal(o, argv) {
+	if o := d.Host.orphan.Get()(); o != nil && equal(o, argv) {
 		return []run.Process{{PID: orphanPID}}
 	}
 	return d.Host.LVM.Find(argv)

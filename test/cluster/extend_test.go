@@ -144,13 +144,13 @@ func TestExtensionIsRequiredOfADestination(t *testing.T) {
 	}), refusal)
 	assert.Equal(t, "ex", r.a.Mode("vm1"))
 
-	r.c.Tamper = func(_ string, answer any) (any, error) {
+	r.c.Tamper.Set(func(_ string, answer any) (any, error) {
 		if hello, ok := answer.(api.Hello); ok {
 			hello.Version.Extends = false
 			return hello, nil
 		}
 		return answer, nil
-	}
+	})
 	_, err := r.ask(r.a, api.KindGuestMigrate, api.MigrateArgs{Guest: "vm1", To: "kvm-b"})
 	assert.ErrorContains(t, err, refusal)
 }

@@ -48,11 +48,11 @@ func withFleet(t *testing.T, test func(*testing.T, *fleet), adapt ...func(*Host,
 			{Guest: "web2", Priority: new(0), Apart: new("web")},
 		}}
 		synctest.Wait()
-		f.c.Spy = func(_ string, call fakevirt.HookCall) {
+		f.c.Spy.Set(func(_ string, call fakevirt.HookCall) {
 			f.mu.Lock()
 			defer f.mu.Unlock()
 			f.boots = append(f.boots, boot{call.Guest, call.Op, time.Now()})
-		}
+		})
 		for _, name := range names {
 			f.hosts = append(f.hosts, f.c.Hosts[name])
 		}

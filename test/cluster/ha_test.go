@@ -68,7 +68,7 @@ func TestHAPowerCut(t *testing.T) {
 	r.putFile(r.a, vm1TPM, "newest")
 	r.supervise(time.Second)
 	r.a.PowerCut()
-	r.c.Cut = func(_, _, _ string) bool { return true }
+	r.c.Cut.Set(func(_, _, _ string) bool { return true })
 	r.supervise(50 * time.Second)
 	assert.Nil(t, r.runner())
 	assert.Equal(t, "waiting", r.haStatus(r.b).HA.State)
@@ -133,7 +133,7 @@ func destroyAfterSwitchover(r *rig) {
 		}
 		return nil
 	}})
-	r.c.Cut = func(_, _, _ string) bool { return true }
+	r.c.Cut.Set(func(_, _, _ string) bool { return true })
 	r.b.Daemon().engine.Hooks.Tracker.Sync(ctx, UUID(1))
 	require.NoError(r.t, r.b.Virt.Destroy(ctx, "vm1"))
 	r.b.PowerCut()
@@ -208,7 +208,7 @@ func TestHASurvivesAnAbortedArrival(t *testing.T) {
 func TestHAIgnoresAPartition(t *testing.T) {
 	t.Parallel()
 	r, c := haRig(t, api.HAArgs{})
-	r.c.Cut = func(_, _, _ string) bool { return true }
+	r.c.Cut.Set(func(_, _, _ string) bool { return true })
 	r.supervise(5 * time.Minute)
 	assert.Equal(t, r.a, r.runner())
 	assert.Zero(t, r.haStatus(c).HA.Restarts)
@@ -218,16 +218,16 @@ func TestHAGivesUp(t *testing.T) {
 	t.Parallel()
 	r, c := haRig(t, api.HAArgs{MaxRestarts: new(3)})
 	tried := map[string]bool{}
-	r.c.Spy = func(host string, call fakevirt.HookCall) {
+	r.c.Spy.Set(func(host string, call fakevirt.HookCall) {
 		if call.Op == "prepare" {
 			tried[host] = true
 			r.c.Hosts[host].qemus.FailNext.Store(true)
 		}
-	}
+	})
 	require.NoError(t, r.a.Virt.Crash(ctx, "vm1"))
 	r.until("it has failed", func() bool { r.supervise(time.Second); return r.haStatus(c).HA.State == "failed" })
 	assert.Len(t, tried, 3, "each host has had its turn")
-	r.c.Spy = nil
+	r.c.Spy.Set(nil)
 	r.supervise(time.Minute)
 	assert.Nil(t, r.runner())
 	assert.Contains(t, problemsOf(r.b), "guest vm1 is not restarted: it has failed after 3 restarts (on kvm-")

@@ -160,12 +160,12 @@ func TestHandoffThatIsRefusedIsTold(t *testing.T) {
 func TestHandoffThatIsDeniedIsTold(t *testing.T) {
 	t.Parallel()
 	c, a, b := two(t)
-	c.Tamper = func(path string, answer any) (any, error) {
+	c.Tamper.Set(func(path string, answer any) (any, error) {
 		if path == api.RoutePeerGrant {
 			return api.GrantAnswer{Reason: "libvirt is not migrating it"}, nil
 		}
 		return answer, nil
-	}
+	})
 	require.Error(t, fakevirt.Migrate(ctx, a.Virt, b.Virt, "vm1", fakevirt.MigrateOptions{}))
 	m := told(t, c, b)
 	assert.Equal(t, "asked, taken, denied", steps(m.Destination))
@@ -178,11 +178,11 @@ func TestHandoffThatIsDeniedIsTold(t *testing.T) {
 func TestHandoffThatIsInterruptedIsTold(t *testing.T) {
 	t.Parallel()
 	c, a, b := two(t)
-	c.At = func(_ context.Context, d *Daemon, p Point) {
+	c.At.Set(func(_ context.Context, d *Daemon, p Point) {
 		if d.Host == b && p == (Point{Kind: "change", What: "lvchange -asy vg_san/vm1"}) {
 			d.Kill()
 		}
-	}
+	})
 	require.Error(t, fakevirt.Migrate(ctx, a.Virt, b.Virt, "vm1", fakevirt.MigrateOptions{}))
 	b.StartDaemon()
 	assert.Equal(t, "asked, interrupted", steps(told(t, c, b).Destination))

@@ -11,8 +11,8 @@ import (
 
 // hook is what hooks/qemu does, without the process: verdicts, spooling, break-glass.
 func (h *Host) hook(ctx context.Context, fc fakevirt.HookCall) fakevirt.HookResult {
-	if h.c.Spy != nil {
-		h.c.Spy(h.Name, fc)
+	if spy := h.c.Spy.Get(); spy != nil {
+		spy(h.Name, fc)
 	}
 	call := api.HookCall{Guest: fc.Guest, Op: fc.Op, SubOp: fc.SubOp, Extra: fc.Extra, XML: fc.XML, Bypassed: h.glass.Load(), Stamp: h.stamp()}
 	if h.c.o.Tamper != nil {

@@ -24,12 +24,12 @@ func TestSlowVGDoesNotDelayOthers(t *testing.T) {
 				var armed, blocked atomic.Bool
 				resume, match := make(chan struct{}), regexp.MustCompile(slow)
 				defer close(resume)
-				c.At = func(_ context.Context, _ *Daemon, p Point) {
+				c.At.Set(func(_ context.Context, _ *Daemon, p Point) {
 					if armed.Load() && match.MatchString(p.What) {
 						blocked.Store(true)
 						<-resume
 					}
-				}
+				})
 				secondVG(t, c)
 				h.StartDaemon()
 				define(t, h, "vm2", 2, Disk{Path: "/dev/vg_two/data"})

@@ -252,7 +252,7 @@ func TestColdMoveInterrupted(t *testing.T) {
 func TestColdMoveCancelledWhileUnreachable(t *testing.T) {
 	t.Parallel()
 	r := coldRig(t)
-	r.c.Cut = func(_, _, path string) bool { return path == api.RoutePeerState }
+	r.c.Cut.Set(func(_, _, path string) bool { return path == api.RoutePeerState })
 	w := r.mustAsk(r.a, api.KindGuestMove, coldMove)
 	w.tick = func(s command.Status) {
 		if s.Where == command.Ended {

@@ -167,11 +167,11 @@ func TestVolumeCreateLeavesNothingActive(t *testing.T) {
 	}{
 		"killed when it was made": {func(r *rig) { r.kill.arm(0, made, true) }, "it was cancelled: operator uid 1"},
 		"its lock cannot be verified": {func(r *rig) {
-			r.c.At = func(_ context.Context, _ *Daemon, p Point) {
+			r.c.At.Set(func(_ context.Context, _ *Daemon, p Point) {
 				if p.After && p.What == made {
 					fault(t, r.c, san.Fault{Kind: san.FaultExit, Host: "kvm-a", Tool: "lvmlockctl", Times: 1})
 				}
-			}
+			})
 		}, "cannot read this host's locks"},
 	} {
 		t.Run(name, func(t *testing.T) {

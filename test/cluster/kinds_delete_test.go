@@ -259,7 +259,7 @@ func (n olderUses) Call(ctx context.Context, from, to, path string, body []byte)
 func TestGuestDeleteAsksAnOlderHostAboutEachVolume(t *testing.T) {
 	t.Parallel()
 	r := newRig(t)
-	r.c.Net = olderUses{direct{r.c, r.routes}}
+	r.c.Net.Set(olderUses{direct{r.c, r.routes}})
 	r.outdated.Store(r.b)
 	r.undefine(r.b)
 	r.volume("vg_san", "both", rigSize)

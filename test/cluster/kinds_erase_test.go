@@ -474,7 +474,7 @@ func TestVolumeDeleteIsOvertaken(t *testing.T) {
 		var job atomic.Value
 		var used atomic.Bool
 		r.jobs["kvm-a"].Gate = func(id string, _ int) { job.Store(id) }
-		r.c.At = func(_ context.Context, d *Daemon, p Point) {
+		r.c.At.Set(func(_ context.Context, d *Daemon, p Point) {
 			id, begun := job.Load().(string)
 			if d.Host != r.a || !p.After || !strings.HasPrefix(p.What, "lvs ") || !begun {
 				return
@@ -487,7 +487,7 @@ func TestVolumeDeleteIsOvertaken(t *testing.T) {
 				assert.NoError(t, err)
 				used.Store(true)
 			}
-		}
+		})
 		v := r.mustAsk(r.a, api.KindVolumeDelete, deleteArgs).end()
 		assert.True(t, used.Load())
 		assert.Equal(t, command.NotDone, v.Outcome)

@@ -264,11 +264,11 @@ func TestHostingDrainRetriesOnce(t *testing.T) {
 	for failures, want := range map[int32]string{1: "^kvm-a is drained", 2: `^failed: .*not migrated: vm2 \(.*migrated vm1 to kvm-b`} {
 		r := newHostingRig(t, "vm1", "vm2")
 		var tries atomic.Int32
-		r.c.Spy = func(host string, call fakevirt.HookCall) {
+		r.c.Spy.Set(func(host string, call fakevirt.HookCall) {
 			if host == "kvm-c" && call.Op == "prepare" && tries.Add(1) <= failures {
 				r.third.qemus.FailNext.Store(true)
 			}
-		}
+		})
 		assert.Regexp(t, want, r.do(r.a, api.KindHostDrain, api.DrainArgs{Host: "kvm-a"}))
 		assert.EqualValues(t, 2, tries.Load())
 	}

@@ -246,7 +246,7 @@ func TestMigrationInvestigatedWithoutLockspaces(t *testing.T) {
 	r.a.StartDaemon()
 	r.b.StartDaemon()
 	var silent atomic.Bool
-	c.Cut = func(_, to, _ string) bool { return silent.Load() && to == "kvm-b" }
+	c.Cut.Set(func(_, to, _ string) bool { return silent.Load() && to == "kvm-b" })
 	investigate := func() command.Verdict {
 		v, err := r.kind(r.a, api.KindGuestMigrate).Investigate(ctx, command.Command{
 			Key: "kvm-a-7", Args: json.RawMessage(`{"guest":"vm1","to":"kvm-b"}`), Plan: json.RawMessage(`{"guest":"vm1","to":"kvm-b","from":"kvm-a","uuid":"` + UUID(1) + `"}`), Executor: "kvm-a",

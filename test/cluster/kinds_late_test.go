@@ -228,7 +228,7 @@ func TestVolumeDeleteKeepsOthersOut(t *testing.T) {
 		w := r.mustAsk(r.a, api.KindVolumeDelete, remove)
 		var silent atomic.Bool
 		silent.Store(true)
-		r.c.Cut = func(_, to, path string) bool { return silent.Load() && to == "kvm-b" && path == api.RoutePeerNamed }
+		r.c.Cut.Set(func(_, to, path string) bool { return silent.Load() && to == "kvm-b" && path == api.RoutePeerNamed })
 		v := w.tries(2)
 		require.Equal(t, command.NotYet, v.Outcome, v.Reason)
 		_, err := r.ask(r.b, api.KindVolumeCopy, over)
@@ -243,7 +243,7 @@ func TestVolumeDeleteKeepsOthersOut(t *testing.T) {
 		w := r.mustAsk(r.a, api.KindVolumeDelete, remove)
 		var silent atomic.Bool
 		silent.Store(true) // otherwise Start would remove the idle volume at once
-		r.c.Cut = func(_, to, path string) bool { return silent.Load() && to == "kvm-b" && path == api.RoutePeerNamed }
+		r.c.Cut.Set(func(_, to, path string) bool { return silent.Load() && to == "kvm-b" && path == api.RoutePeerNamed })
 		v := w.comesBack(func() {
 			silent.Store(false)
 			require.Equal(t, command.Done, r.mustAsk(r.b, api.KindVolumeCopy, over).end().Outcome)
@@ -346,12 +346,12 @@ func TestIdleVolumeChangesBeforeItsRemoval(t *testing.T) {
 			r.a.StopDaemon() // they read At without a lock
 			r.b.StopDaemon()
 			var disturbed atomic.Bool
-			r.c.At = func(_ context.Context, _ *Daemon, p Point) {
+			r.c.At.Set(func(_ context.Context, _ *Daemon, p Point) {
 				if p.Kind == "change" && strings.HasPrefix(p.What, "lvremove -y -S") && !disturbed.Swap(true) {
 					_, err := r.b.Run(tt.meanwhile...)
 					assert.NoError(t, err)
 				}
-			}
+			})
 			r.a.StartDaemon()
 			r.b.StartDaemon()
 			v := r.mustAsk(r.a, api.KindVolumeDelete, api.DeleteArgs{Volume: "vg_san/old"}).end()

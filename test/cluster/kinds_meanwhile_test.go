@@ -187,13 +187,13 @@ func TestStartWhileMovedAway(t *testing.T) {
 	w := r.mustAsk(r.b, api.KindVolumeMove, moveArgs)
 	v, _ := w.once()
 	require.NotEqual(t, command.Done, v.Outcome)
-	r.c.Cut = func(_, to, path string) bool {
+	r.c.Cut.Set(func(_, to, path string) bool {
 		if to == "kvm-b" && path == api.RoutePeerRelease {
 			r.unresponsive.Store(true) // libvirt waits for the hook
 			v = w.end()
 		}
 		return false
-	}
+	})
 	err := r.a.Virt.Start(ctx, "vm1")
 	require.Equal(t, command.Done, v.Outcome, v.Reason)
 	require.ErrorContains(t, err, "vg_san/vm1 is tagged virtlvm.superseded")

@@ -344,7 +344,7 @@ func TestGuestMigrateAndTheDestinationIsSilent(t *testing.T) {
 	t.Parallel()
 	r := newRig(t)
 	var silent atomic.Bool // the daemons ask each other all the time
-	r.c.Cut = func(string, string, string) bool { return silent.Load() }
+	r.c.Cut.Set(func(string, string, string) bool { return silent.Load() })
 	r.startVM1()
 	w := r.mustAsk(r.a, api.KindGuestMigrate, migrateArgs)
 	r.step = func(s fakevirt.Step) error {
@@ -366,7 +366,7 @@ func TestGuestMigrateRefuses(t *testing.T) {
 	t.Parallel()
 	r := newRig(t)
 	var silent atomic.Bool
-	r.c.Cut = func(_, to, _ string) bool { return silent.Load() && to == "kvm-b" }
+	r.c.Cut.Set(func(_, to, _ string) bool { return silent.Load() && to == "kvm-b" })
 	for _, tt := range []struct {
 		args api.MigrateArgs
 		want string

@@ -108,7 +108,7 @@ func newRig(t *testing.T, more ...string) *rig {
 	t.Helper()
 	c := New(t, append([]string{"kvm-a", "kvm-b"}, more...)...)
 	r := &rig{t: t, c: c, a: c.Hosts["kvm-a"], b: c.Hosts["kvm-b"], jobs: map[string]*jobtest.InProcess{}, kill: &killer{}}
-	c.Net = direct{c, r.routes}
+	c.Net.Set(direct{c, r.routes})
 	require.NoError(t, c.SAN.AddVG(san.VGSpec{Name: "vg_two"}))
 	r.volume("vg_san", "vm1", rigSize)
 	require.NoError(t, os.WriteFile(r.data("vg_san/vm1"), patternData, 0o600))

@@ -70,14 +70,14 @@ func (r *rig) oneSetOfDisks(v command.Verdict, live bool) {
 // sending stalls the copy of a stopped guest's disk, which precedes the migration's job.
 func sending(r *rig) (open func(), there func() bool) {
 	var opened, stalled atomic.Bool
-	cut := r.c.Cut
-	r.c.Cut = func(from, to, path string) bool {
+	cut := r.c.Cut.Get()
+	r.c.Cut.Set(func(from, to, path string) bool {
 		if strings.HasSuffix(path, "/copy/write") && !opened.Load() {
 			stalled.Store(true)
 			return true
 		}
 		return cut != nil && cut(from, to, path)
-	}
+	})
 	return func() { opened.Store(true) }, stalled.Load
 }
 

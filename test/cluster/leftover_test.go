@@ -210,7 +210,7 @@ func TestLeftOverIsLeftAlone(t *testing.T) {
 	})
 	t.Run("where the destination cannot be asked", func(t *testing.T) {
 		c, a, b := two(t)
-		c.Cut = func(from, to, _ string) bool { return from == "kvm-a" && to == "kvm-b" }
+		c.Cut.Set(func(from, to, _ string) bool { return from == "kvm-a" && to == "kvm-b" })
 		leftOver(t, a, b)
 		problem(t, a, "guest vm1 is paused on this host after a migration to kvm-b, which cannot be queried; check where the guest is running before you resume it (cannot reach kvm-b: no answer)")
 		assert.True(t, canWrite(a, "vm1"))
@@ -299,13 +299,13 @@ func TestLeftOverOfTheMigrationBefore(t *testing.T) {
 	goOn := sync.OnceFunc(func() { close(answer) })
 	defer goOn()
 	var again atomic.Bool
-	c.Cut = func(from, to, path string) bool {
+	c.Cut.Set(func(from, to, path string) bool {
 		if from == "kvm-a" && to == "kvm-b" && path == api.RoutePeerGuest && !again.Swap(true) {
 			close(asked)
 			<-answer
 		}
 		return false
-	}
+	})
 	require.Error(t, fakevirt.Migrate(ctx, a.Virt, b.Virt, "vm1", fakevirt.MigrateOptions{Step: failAt(fakevirt.StepPerforming, assert.AnError)}))
 	a.Engine().Kick()
 	<-asked
@@ -333,7 +333,7 @@ func TestLeftOverAndAPowerCut(t *testing.T) {
 			_, a, b := two(t)
 			leftOverWithout(t, a, b, b)
 			b.PowerCut()
-			b.Skew = -back
+			b.Skew.Set(-back)
 			b.Boot()
 			problem(t, a, mayHaveRun)
 			require.Error(t, b.Virt.Start(ctx, "vm1"))

@@ -161,19 +161,19 @@ func TestLocksOfACluster(t *testing.T) {
 			assert.Equal(t, strings.Replace(whole[volume], "lease", "peers", 1), want, volume)
 		}
 		// One who does not answer makes it unknown, never free.
-		c.Cut = func(_, to, _ string) bool { return to == "kvm-b" }
+		c.Cut.Set(func(_, to, _ string) bool { return to == "kvm-b" })
 		found := list(false)
 		assert.Equal(t, "unknown: silent kvm-b", found["vg_san/free"])
 		assert.Equal(t, "unknown: silent kvm-b", found["vg_san/hand"])
 		assert.Equal(t, "unknown: kvm-a(sh,live,active yes,open yes,guest vm1)silent kvm-b", found["vg_san/base"])
 		assert.Equal(t, "peers: kvm-a(ex,live,active yes,open yes,guest vm1)silent kvm-b", found["vg_san/vm1"], "who holds it exclusively holds it alone")
-		c.Cut = nil
+		c.Cut.Set(nil)
 		require.NoError(t, c.SAN.ClearFaults(id))
 	}
 
 	// Of one volume the recorded host is asked first, and is enough.
 	id := fault(t, c, san.Fault{Kind: san.FaultExit, Host: "kvm-c", Tool: "sanlock", Match: "direct", ExitCode: 1})
-	c.Cut = func(_, to, _ string) bool { return to == "kvm-b" }
+	c.Cut.Set(func(_, to, _ string) bool { return to == "kvm-b" })
 	assert.Equal(t, "hint: kvm-a(ex,live,active yes,open yes,guest vm1)", shown(t, o, "vg_san/vm1"))
 	k, err := o.Locks().Show(ctx, "vg_san/hand")
 	require.NoError(t, err)
@@ -181,7 +181,7 @@ func TestLocksOfACluster(t *testing.T) {
 	require.NotNil(t, k.Recorded)
 	assert.Equal(t, "kvm-b sh", k.Recorded.Host+" "+k.Recorded.Mode)
 	assert.NotEmpty(t, k.Problem)
-	c.Cut = nil
+	c.Cut.Set(nil)
 	require.NoError(t, c.SAN.ClearFaults(id))
 }
 
@@ -372,7 +372,7 @@ func TestTransferAnswerLost(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				c, a, b, o := three(t, "vm1")
 				move(t, o, "kvm-a", "vg_san/vm1")
-				c.Lost = func(_, _, path string) bool { return path == route }
+				c.Lost.Set(func(_, _, path string) bool { return path == route })
 				assert.True(t, move(t, o, "kvm-b", "vg_san/vm1")[0].Moved)
 				assert.Equal(t, "un ex", a.Mode("vm1")+" "+b.Mode("vm1"))
 			})
@@ -453,10 +453,10 @@ func TestTransferOfAGuest(t *testing.T) {
 	_, err := o.Locks().Transfer(ctx, api.TransferRequest{Guest: "vm1", To: "kvm-b"}, "test")
 	assert.Equal(t, api.KindNotFound, api.KindOf(err))
 	runAndStop(t, a)
-	c.Cut = func(_, to, _ string) bool { return to == "kvm-b" }
+	c.Cut.Set(func(_, to, _ string) bool { return to == "kvm-b" })
 	_, err = o.Locks().Transfer(ctx, api.TransferRequest{Guest: "vm1", To: "kvm-b"}, "test")
 	assert.Equal(t, api.KindUnknown, api.KindOf(err), "who knows what kvm-b has of it")
-	c.Cut = nil
+	c.Cut.Set(nil)
 	for _, to := range []*Host{b, a, o} { // it goes on being the guest's
 		r, err := o.Locks().Transfer(ctx, api.TransferRequest{Guest: "vm1", To: to.Name}, "test")
 		require.NoError(t, err)

@@ -205,11 +205,11 @@ func TestRowF(t *testing.T) {
 			c, a, b := two(t)
 			var mu sync.Mutex
 			cut := false
-			c.Cut = func(string, string, string) bool {
+			c.Cut.Set(func(string, string, string) bool {
 				mu.Lock()
 				defer mu.Unlock()
 				return cut
-			}
+			})
 			check := neverTwice(t, a, b)
 			err := fakevirt.Migrate(ctx, a.Virt, b.Virt, "vm1", fakevirt.MigrateOptions{Step: func(s fakevirt.Step) error {
 				if s == step {
@@ -283,7 +283,7 @@ func TestRowGIsReported(t *testing.T) {
 		if s != fakevirt.StepPerforming {
 			return nil
 		}
-		a.abortJob = func(context.Context, string) error { return errors.New("libvirt does not answer") }
+		a.abortJob.Set(func(context.Context, string) error { return errors.New("libvirt does not answer") })
 		b.PowerCut()
 		c.Advance(5 * time.Minute)
 		problem(t, a, "destination host kvm-b failed during the migration of guest vm1, and libvirt could not abort the migration (libvirt does not answer); run 'virsh domjobabort vm1' on kvm-a")
@@ -313,7 +313,7 @@ func TestSaveAndRestore(t *testing.T) {
 	require.NoError(t, a.Virt.Save(ctx, "vm1"))
 	ends(t, a, "un")
 	var ops []string
-	a.c.Spy = func(_ string, call fakevirt.HookCall) { ops = append(ops, call.Op) }
+	a.c.Spy.Set(func(_ string, call fakevirt.HookCall) { ops = append(ops, call.Op) })
 	require.NoError(t, a.Virt.Restore(ctx, "vm1"))
 	assert.Equal(t, []string{"restore", "prepare", "start", "started"}, ops)
 	assert.Equal(t, "ex", a.Mode("vm1"))
@@ -345,9 +345,9 @@ func TestSavedAndRunElsewhere(t *testing.T) {
 	managedSave(t, a)
 	require.NoError(t, startSaved(a), "nobody has had its disk")
 	managedSave(t, a)
-	c.Cut = func(_, _, _ string) bool { return true } // otherwise kvm-b would learn of the image
+	c.Cut.Set(func(_, _, _ string) bool { return true }) // otherwise kvm-b would learn of the image
 	require.NoError(t, b.Virt.Start(ctx, "vm1"))
-	c.Cut = nil
+	c.Cut.Set(nil)
 	require.ErrorContains(t, startSaved(a), "vg_san/vm1 is held exclusively by kvm-b")
 	// libvirt would take the guest in and keep the image, for its next start.
 	require.ErrorContains(t, fakevirt.Migrate(ctx, b.Virt, a.Virt, "vm1", fakevirt.MigrateOptions{}),
@@ -621,7 +621,7 @@ func guestEndsAt(t *testing.T, n int) bool {
 	var met atomic.Int32
 	var lent atomic.Bool
 	ended := make(chan error, 1)
-	c.At = func(_ context.Context, d *Daemon, p Point) {
+	c.At.Set(func(_ context.Context, d *Daemon, p Point) {
 		if d.Host != a || lent.Load() {
 			return
 		}
@@ -638,7 +638,7 @@ func guestEndsAt(t *testing.T, n int) bool {
 		case <-over:
 		case <-time.After(50 * time.Millisecond):
 		}
-	}
+	})
 	err := fakevirt.Migrate(ctx, a.Virt, b.Virt, "vm1", fakevirt.MigrateOptions{})
 	if int(met.Load()) <= n {
 		require.NoError(t, err)
@@ -694,14 +694,14 @@ func TestGuestRunsTwice(t *testing.T) {
 	a.StopDaemon()
 	a.StartDaemon()
 	require.Eventually(t, func() bool { return alarm(a, "kvm-b") }, time.Minute, 20*time.Millisecond)
-	c.Cut = func(string, string, string) bool { return true }
+	c.Cut.Set(func(string, string, string) bool { return true })
 	c.Advance(61 * time.Second)
 	require.Eventually(t, func() bool {
 		a.Engine().Kick()
 		p := a.Engine().Status(ctx).Problems
 		return len(p) == 1 && p[0] == "cannot determine whether guest vm1 is also running on kvm-b, which shares its volumes: cannot reach kvm-b: no answer"
 	}, time.Minute, 20*time.Millisecond, "%v", a.Engine().Status(ctx).Problems)
-	c.Cut = nil
+	c.Cut.Set(nil)
 	require.Eventually(t, func() bool { return alarm(a, "kvm-b") }, time.Minute, 20*time.Millisecond)
 	c.Advance(-time.Hour) // the clock is set back
 	for range 5 {

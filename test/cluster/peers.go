@@ -40,8 +40,8 @@ func (p peers) Call(ctx context.Context, host, path string, in, out any) error {
 }
 
 func (c *Cluster) net() Net {
-	if c.Net != nil {
-		return c.Net
+	if net := c.Net.Get(); net != nil {
+		return net
 	}
 	return direct{c: c}
 }
@@ -55,7 +55,7 @@ type direct struct {
 
 func (n direct) Call(ctx context.Context, from, to, path string, body []byte) ([]byte, error) {
 	host, known := n.c.Hosts[to]
-	if !known || n.c.Cut != nil && n.c.Cut(from, to, path) {
+	if cut := n.c.Cut.Get(); !known || cut != nil && cut(from, to, path) {
 		return nil, unreachable(to)
 	}
 	work, back := n.c.child(view.With(ctx, nil), path+" on "+to)
@@ -65,7 +65,7 @@ func (n direct) Call(ctx context.Context, from, to, path string, body []byte) ([
 	}
 	answer, err := host.serve(work, from, path, body, routes...)
 	back()
-	if n.c.Lost != nil && n.c.Lost(from, to, path) {
+	if lost := n.c.Lost.Get(); lost != nil && lost(from, to, path) {
 		return nil, brokenOff(to)
 	}
 	return answer, err
@@ -110,7 +110,7 @@ func (h *Host) serve(ctx context.Context, from, path string, body []byte, routes
 			routes = append(d.registry.PeerRoutes(), routes...)
 		}
 		if path == api.RoutePeerHello {
-			r.data, r.err = h.answer(path)(api.Hello{Version: api.Version{Version: "1.2.4", Host: h.Name, Extends: true}, Now: h.c.Now().Add(h.ahead), BootID: h.bootID()}, nil)
+			r.data, r.err = h.answer(path)(api.Hello{Version: api.Version{Version: "1.2.4", Host: h.Name, Extends: true}, Now: h.c.Now().Add(h.ahead.Get()), BootID: h.bootID()}, nil)
 		} else if i := slices.IndexFunc(routes, func(r api.PeerRoute) bool { return r.Path == path }); i >= 0 {
 			r.data, r.err = h.answer(path)(routes[i].Handle(ctx, from, func(q any) error { return json.Unmarshal(body, q) }))
 		} else {
@@ -131,8 +131,8 @@ func (h *Host) serve(ctx context.Context, from, path string, body []byte, routes
 // answer makes what goes back of what the engine said.
 func (h *Host) answer(path string) func(any, error) ([]byte, error) {
 	return func(answer any, err error) ([]byte, error) {
-		if err == nil && h.c.Tamper != nil {
-			answer, err = h.c.Tamper(path, answer)
+		if tamper := h.c.Tamper.Get(); err == nil && tamper != nil {
+			answer, err = tamper(path, answer)
 		}
 		if err != nil {
 			return nil, &peer.RemoteError{Peer: h.Name, Err: &api.Error{Kind: api.KindOf(err), Message: err.Error(), Usage: api.UsageOf(err)}}

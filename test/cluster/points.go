@@ -33,8 +33,8 @@ func (p Point) String() string {
 // at tells the test, and ends the goroutine if the daemon is dead by then.
 func (d *Daemon) at(ctx context.Context, p Point) {
 	d.alive()
-	if d.c.At != nil {
-		d.c.At(ctx, d, p)
+	if at := d.c.At.Get(); at != nil {
+		at(ctx, d, p)
 		d.alive()
 	}
 }

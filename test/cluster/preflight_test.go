@@ -159,9 +159,9 @@ func TestCannotMigrateMeanwhile(t *testing.T) {
 		assert.True(t, guestOf(t, b).CanMigrate)
 
 		// No host to go to, and a volume that is not as it should be.
-		b.alone = "there is no other host"
-		assert.Equal(t, []string{b.alone}, guestOf(t, b).CannotMigrate)
-		b.alone = ""
+		b.alone.Set("there is no other host")
+		assert.Equal(t, []string{b.alone.Get()}, guestOf(t, b).CannotMigrate)
+		b.alone.Set("")
 		synctest.Wait() // no look is under way, and none begins before time passes
 		_, err := b.Run("lvchange", "-asy", "vg_san/vm1")
 		require.NoError(t, err)

@@ -231,7 +231,7 @@ func TestProgramsOnTheWay(t *testing.T) {
 				}
 				require.NoError(t, a.Virt.Start(ctx, vm1))
 				way := &onTheWay{}
-				c.At = way.at
+				c.At.Set(way.at)
 				hook, promoted := moveCounting(t, c, way, a, b)
 				assert.Equal(t, map[string]int{ // nothing is known on kvm-b
 					"kvm-b lvs": 1, "kvm-b sanlock": 3, "kvm-b lvchange": 1, "kvm-b lvmlockctl": 1, "kvm-b journal": 5,

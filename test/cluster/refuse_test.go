@@ -74,7 +74,7 @@ func TestLendOutOfScope(t *testing.T) {
 	t.Parallel()
 	c, a, b := two(t)
 	a.StopDaemon()
-	a.scope = func(string) bool { return false }
+	a.scope.Set(func(string) bool { return false })
 	a.StartDaemon()
 	require.ErrorContains(t, migrate(c, "kvm-a", "kvm-b", fakevirt.MigrateOptions{}), "vg_san is no longer managed on kvm-a; see [scope]")
 	assert.Equal(t, "ex un", a.Mode("vm1")+" "+b.Mode("vm1"))
@@ -88,20 +88,20 @@ func TestReaderBesideAMigration(t *testing.T) {
 		b := c.Hosts["kvm-b"]
 		define(t, b, "reader", 3, Disk{Path: vm1, Extra: "<readonly/>"})
 		read, moved := make(chan error, 1), make(chan struct{})
-		c.Tamper = func(path string, answer any) (any, error) {
+		c.Tamper.Set(func(path string, answer any) (any, error) {
 			if path == api.RoutePeerLend {
 				go func() { read <- b.Virt.Start(ctx, "reader") }()
 				time.Sleep(time.Second)
 				assert.Equal(t, "sh", b.Mode(vm1))
 			}
 			return answer, nil
-		}
-		c.Cut = func(_, to, path string) bool {
+		})
+		c.Cut.Set(func(_, to, path string) bool {
 			if path == api.RoutePeerWriters && to == "kvm-a" {
 				<-moved
 			}
 			return false
-		}
+		})
 		require.NoError(t, migrate(c, "kvm-a", "kvm-c", fakevirt.MigrateOptions{}))
 		close(moved)
 		require.ErrorContains(t, <-read, "vg_san/vm1 is in use for writing by guest vm1, which is being migrated from or to kvm-c")

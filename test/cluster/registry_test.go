@@ -105,7 +105,7 @@ func TestRegisteredGuestStartsAnywhere(t *testing.T) {
 	r.putFile(r.b, vm1TPM, "second")
 	require.NoError(t, r.b.Virt.Shutdown(ctx, "vm1"))
 	assert.Equal(t, "off", r.state(r.b, vm1Record))
-	r.c.Cut = func(_, _, _ string) bool { return true }
+	r.c.Cut.Set(func(_, _, _ string) bool { return true })
 	r.startOn(r.a)
 	assert.Equal(t, "second", hostFile(r.a, vm1TPM), "the state comes from the storage alone")
 	assert.Empty(t, gueststate.Replaced(r.a.dir+filepath.Dir(filepath.Dir(vm1TPM)), "conflict"))
@@ -115,7 +115,7 @@ func TestRegisteredEditIsNeverIgnored(t *testing.T) {
 	t.Parallel()
 	for name, between := range map[string]func(r *rig){
 		"before the editor has stored it": func(*rig) {},
-		"before the starter has read it":  func(r *rig) { r.c.Cut = func(_, _, _ string) bool { return true }; r.a.Daemon().registry.Sync(ctx) },
+		"before the starter has read it":  func(r *rig) { r.c.Cut.Set(func(_, _, _ string) bool { return true }); r.a.Daemon().registry.Sync(ctx) },
 	} {
 		t.Run(name, func(t *testing.T) {
 			r, c := registeredRig(t)
@@ -144,7 +144,7 @@ func TestRegisteredEditWhileRunningElsewhere(t *testing.T) {
 	r.sync()
 	r.hasVersion(52, r.a, r.b, c)
 
-	r.c.Cut = func(from, to, _ string) bool { return from == "kvm-a" || to == "kvm-a" }
+	r.c.Cut.Set(func(from, to, _ string) bool { return from == "kvm-a" || to == "kvm-a" })
 	r.edit(r.a, 53)
 	r.sync()
 	assert.Contains(t, problemsOf(r.a), "the edit of its definition on this host is not stored yet")
@@ -252,11 +252,11 @@ func TestRegisteredGuestStopsWithoutDaemon(t *testing.T) {
 	require.NoError(t, r.a.Virt.Shutdown(ctx, "vm1"))
 	r.a.StartDaemon()
 	r.until("released", func() bool { return r.state(r.a, vm1Record) == "off" && r.state(r.a, "vg_san/vm1") == "off" })
-	r.c.Cut = func(_, _, _ string) bool { return true }
+	r.c.Cut.Set(func(_, _, _ string) bool { return true })
 	if r.registration(r.b).Run.Open {
 		require.ErrorContains(t, r.b.Virt.Start(ctx, "vm1"), "has not stored its final NVRAM and TPM state")
 	}
-	r.c.Cut = nil
+	r.c.Cut.Set(nil)
 	r.startOn(r.b)
 	assert.Equal(t, "last", hostFile(r.b, vm1TPM))
 }

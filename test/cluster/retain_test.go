@@ -118,11 +118,11 @@ func TestRetainedIsGivenUpOnlyWhenClosed(t *testing.T) {
 	assert.Contains(t, shown(t, b, "vg_san/vm1"), "retained vm1", "it goes on being retained")
 	require.NoError(t, a.LVM.CloseVolume("vg_san", "vm1", 0))
 
-	c.Cut = func(string, string, string) bool { return true }
+	c.Cut.Set(func(string, string, string) bool { return true })
 	err = b.Virt.Start(ctx, "vm1")
 	require.Error(t, err)
 	assert.Contains(t, err.Error(), "(release request to kvm-a failed: cannot reach kvm-a: no answer)")
-	c.Cut = nil
+	c.Cut.Set(nil)
 
 	id := fault(t, c, san.Fault{Kind: san.FaultUnlock, Host: "kvm-a", Tool: "lvchange", Match: "-an"})
 	require.Error(t, b.Virt.Start(ctx, "vm1"), "it said that it was off, and was not")

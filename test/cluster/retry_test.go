@@ -52,12 +52,12 @@ func TestLateAnswerAboutTheMigrationBefore(t *testing.T) {
 	inBubble(t, pair(), func(t *testing.T, c *Cluster) {
 		late := make(chan struct{})
 		var held atomic.Bool
-		c.Tamper = func(path string, answer any) (any, error) {
+		c.Tamper.Set(func(path string, answer any) (any, error) {
 			if g, ok := answer.(api.GrantAnswer); ok && path == api.RoutePeerGrant && !g.Good && held.CompareAndSwap(false, true) {
 				<-late
 			}
 			return answer, nil
-		}
+		})
 		givenUp(t, c)
 		time.Sleep(2 * time.Second)
 		require.True(t, held.Load(), "kvm-b has asked")

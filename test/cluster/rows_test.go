@@ -65,11 +65,11 @@ func TestRowLHooksTwice(t *testing.T) {
 		again := func(op string, xml []byte) api.HookVerdict {
 			return b.Engine().Hook(ctx, api.HookCall{Guest: vm1, UUID: UUID(1), Op: op, SubOp: "begin", Extra: "-", XML: xml, Stamp: b.stamp()})
 		}
-		c.Spy = func(host string, call fakevirt.HookCall) {
+		c.Spy.Set(func(host string, call fakevirt.HookCall) {
 			if host == "kvm-b" && call.Op == "prepare" {
 				migrating = call.XML
 			}
-		}
+		})
 		require.NoError(t, migrate(c, "kvm-a", "kvm-b", fakevirt.MigrateOptions{Step: func(s fakevirt.Step) error {
 			switch s {
 			case fakevirt.StepPrepareHook:
@@ -258,7 +258,7 @@ func TestRowP(t *testing.T) {
 	inBubble(t, []string{"kvm-a", "kvm-b", "kvm-c"}, func(t *testing.T, c *Cluster) {
 		a, b, other := c.Hosts["kvm-a"], c.Hosts["kvm-b"], c.Hosts["kvm-c"]
 		err := migrate(c, "kvm-a", "kvm-b", fakevirt.MigrateOptions{PostCopy: true, Step: safely(c, fakevirt.StepPostCopy, func() error {
-			c.Cut = func(string, string, string) bool { return true }
+			c.Cut.Set(func(string, string, string) bool { return true })
 			return assert.AnError
 		})})
 		require.Error(t, err)
@@ -271,7 +271,7 @@ func TestRowP(t *testing.T) {
 			h.StopDaemon()
 			h.StartDaemon()
 		}
-		c.Cut = nil
+		c.Cut.Set(nil)
 		time.Sleep(10 * time.Minute)
 		assert.Equal(t, []string{"sh", "sh"}, []string{a.Mode(vm1), b.Mode(vm1)})
 		require.NoError(t, a.Virt.Destroy(ctx, vm1))

@@ -370,7 +370,7 @@ func TestSafetyVGTakenOutOfScope(t *testing.T) {
 	lvs(t, c, "disk")
 	var out atomic.Bool
 	a.StopDaemon()
-	a.scope = func(string) bool { return !out.Load() }
+	a.scope.Set(func(string) bool { return !out.Load() })
 	a.StartDaemon()
 	define(t, a, "vm1", 1, Disk{Path: "disk"})
 	require.NoError(t, a.Virt.Start(ctx, "vm1"))
@@ -540,14 +540,14 @@ func leftoverWithoutPid(t *testing.T, meanwhile func(a *Host, end func())) {
 	done := make(chan struct{})
 	go func() { defer close(done); _, _ = a.Run("lvchange", "-aey", "vg_san/disk") }()
 	hit(t, c, hang)
-	a.orphan = func() []string {
+	a.orphan.Set(func() []string {
 		select {
 		case <-done:
 			return nil
 		default:
 			return []string{"lvchange", "-aey", "vg_san/disk"}
 		}
-	}
+	})
 	<-a.Launch().serving
 	meanwhile(a, func() { _ = c.SAN.ClearFaults(hang) })
 	<-done
@@ -634,7 +634,7 @@ func TestSafetyCommandThatBeginsIsNoLeftover(t *testing.T) {
 	a := c.Hosts["kvm-a"]
 	a.StartDaemon()
 	seen := ""
-	c.At = func(_ context.Context, d *Daemon, p Point) {
+	c.At.Set(func(_ context.Context, d *Daemon, p Point) {
 		if p.Kind != "journal" || !strings.HasPrefix(p.What, "begin lvcreate") || !p.After {
 			return
 		}
@@ -646,7 +646,7 @@ func TestSafetyCommandThatBeginsIsNoLeftover(t *testing.T) {
 		all, err := a.Store().Commands(ctx, api.CommandFilter{Limit: 1})
 		require.NoError(t, err)
 		seen = all[0].State
-	}
+	})
 	_, err := a.Engine().Create(ctx, activation.Work{Key: "kvm-a-1"}, "vg_san/new", 4<<20)
 	require.NoError(t, err)
 	assert.Equal(t, "STARTED", seen)
@@ -785,7 +785,7 @@ func TestEndedOutOfScope(t *testing.T) {
 	secondVG(t, c)
 	var out atomic.Bool
 	b.StopDaemon()
-	b.scope = func(vg string) bool { return vg != "vg_two" || !out.Load() }
+	b.scope.Set(func(vg string) bool { return vg != "vg_two" || !out.Load() })
 	b.StartDaemon()
 	define(t, b, "vm1", 1, Disk{Path: "vm1"}, Disk{Path: "/dev/vg_two/data"})
 	require.NoError(t, b.Virt.Start(ctx, "vm1"))

@@ -53,7 +53,7 @@ func (l line) Call(ctx context.Context, host, path string, in, out any) error {
 		return peers{l.h.Daemon()}.Call(ctx, host, path, in, out)
 	}
 	m := l.s.manager(host)
-	if m == nil || l.s.c.Cut(l.h.Name, host, path) {
+	if m == nil || l.s.c.Cut.Get()(l.h.Name, host, path) {
 		return unreachable(host)
 	}
 	body, err := json.Marshal(in)
@@ -227,7 +227,7 @@ func play(t *testing.T, k longKind, begun model.CommandState, short bool, happen
 	const origin, executor = "kvm-c", "kvm-a"
 	synctest.Test(t, func(t *testing.T) {
 		s := &scene{rig: newRig(t, origin), all: k.all, managers: map[string]*manager{}, ids: map[string]int64{}}
-		s.c.Cut = func(from, to, _ string) bool { return s.cut.Load() && (from == origin || to == origin) }
+		s.c.Cut.Set(func(from, to, _ string) bool { return s.cut.Load() && (from == origin || to == origin) })
 		goOn, there := k.before(s.rig)
 		goOn = sync.OnceFunc(goOn)
 		defer goOn()

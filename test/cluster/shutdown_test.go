@@ -193,12 +193,12 @@ func TestHostGoesDownWithALeftoverThatHangs(t *testing.T) {
 		require.NoError(t, err)
 		a.StopDaemon()
 		var ended atomic.Bool
-		a.orphan = func() []string {
+		a.orphan.Set(func() []string {
 			if ended.Load() {
 				return nil
 			}
 			return argv
-		}
+		})
 		require.NoError(t, a.Virt.KillQEMU(ctx, vm1))
 		require.NoError(t, a.Virt.KillQEMU(ctx, "vm2"))
 		d := a.Launch()
@@ -234,7 +234,7 @@ func TestHostGoesDownWithAHoldOutOfScope(t *testing.T) {
 		require.NoError(t, a.LVM.Open("vg_san", vm1, 4711))
 		require.NoError(t, a.Virt.Destroy(ctx, vm1))
 		a.StopDaemon()
-		a.scope = func(string) bool { return false }
+		a.scope.Set(func(string) bool { return false })
 		a.StartDaemon()
 		assert.Less(t, shutdown(a), 5*time.Second)
 		assert.Equal(t, "ex", a.Mode(vm1))

@@ -131,19 +131,19 @@ func newSim(t TB, hosts []string, o swarm, dice dice, tally *tally, docs *fakevi
 		Documents: docs,
 	})
 	s.SAN.Wait = s.program
-	s.At = s.at
+	s.At.Set(s.at)
 	s.Pause = s.pause
 	s.Granted = func(host, guest string, xml []byte) {
 		s.mu.Lock()
 		defer s.mu.Unlock()
 		s.granted[host+" "+guest] = xml
 	}
-	s.Net = s
+	s.Net.Set(s)
 	for i, name := range hosts {
 		h := s.Hosts[name]
 		h.report.Store(!o.isolate)
 		if o.skew {
-			h.Skew = time.Duration(3*i-4) * time.Hour
+			h.Skew.Set(time.Duration(3*i-4) * time.Hour)
 		}
 	}
 	s.define()

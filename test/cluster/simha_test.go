@@ -118,7 +118,7 @@ func newHASim(t *testing.T, seed uint64, counts *tally) *haSim {
 	s.Watch(Guest{Name: "vm1", UUID: UUID(1), Needs: map[string]string{"vg_san/vm1": "ex"}})
 	s.writeState(s.hosts[0])
 	s.register(s.hosts[0])
-	s.Spy = s.spy
+	s.Spy.Set(s.spy)
 	return s
 }
 
@@ -310,7 +310,7 @@ func (s *haSim) converge() {
 		s.tick(40 * time.Second)
 	}
 	s.require(s.wanted || s.runner() == nil, "the stopped guest runs")
-	s.Cut = nil
+	s.Cut.Set(nil)
 	h := s.runner()
 	clear(s.lost)
 	if h != nil {
@@ -470,7 +470,7 @@ func (s *haSim) tearAndCut(h *Host) {
 
 // corrupt damages both headers, crashes the guest, and has the administrator register it again.
 func (s *haSim) corrupt(h *Host) {
-	if !s.settled() || len(s.off)+len(s.lost) > 0 || s.Cut != nil {
+	if !s.settled() || len(s.off)+len(s.lost) > 0 || s.Cut.Get() != nil {
 		return
 	}
 	s.overwrite(61, 4096+61)
@@ -512,7 +512,7 @@ func (s *haSim) loseAllStorage(*Host) {
 // partition cuts the management network. A guest that runs must be left alone.
 func (s *haSim) partition(h *Host) {
 	settled := s.settled()
-	s.Cut = func(_, _, _ string) bool { return true }
+	s.Cut.Set(func(_, _, _ string) bool { return true })
 	s.tick(90 * time.Second)
 	s.require(!settled || s.runner() == h, "a partition has moved the guest")
 }

@@ -80,7 +80,7 @@ func TestResumedSourceIsFenced(t *testing.T) {
 	t.Run("after a partition and a restart", func(t *testing.T) {
 		c, a, b := two(t)
 		var down atomic.Bool
-		c.Cut = func(string, string, string) bool { return down.Load() }
+		c.Cut.Set(func(string, string, string) bool { return down.Load() })
 		loseReply(t, a, b, func() { down.Store(true) })
 		require.Eventually(t, func() bool {
 			a.Engine().Kick()
@@ -150,7 +150,7 @@ func TestLeftOverIsIsolatedPromptly(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c, a, b := two(t)
 		var down atomic.Bool
-		c.Cut = func(_, _, path string) bool { return down.Load() && path == api.RoutePeerGuest }
+		c.Cut.Set(func(_, _, path string) bool { return down.Load() && path == api.RoutePeerGuest })
 		down.Store(true)
 		leftOver(t, a, b)
 		a.Engine().Kick()

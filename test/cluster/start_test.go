@@ -302,7 +302,7 @@ func TestHundredDisks(t *testing.T) {
 		lvs(t, c, fmt.Sprintf("d%d", i))
 		disks = append(disks, Disk{Path: fmt.Sprintf("d%d", i)})
 	}
-	a.timeout = time.Minute // the fake is slow with many volumes under the race detector
+	a.timeout.Set(time.Minute) // the fake is slow with many volumes under the race detector
 	xml := XML("vm1", UUID(1), disks...)
 	_, err := a.Virt.Define(ctx, xml)
 	require.NoError(t, err)

@@ -65,7 +65,7 @@ func TestHostList(t *testing.T) {
 	c, a, b, o := three(t, "vm1", "base")
 	define(t, b, "vm1", 1, Disk{Path: "vm1"}, Disk{Path: "base", Extra: "<readonly/>"})
 	require.NoError(t, b.Virt.Start(ctx, "vm1"))
-	b.ahead = 3 * time.Second
+	b.ahead.Set(3 * time.Second)
 	a.StopDaemon()
 	all, err := o.Locks().HostList(ctx)
 	require.NoError(t, err)
@@ -193,12 +193,12 @@ func TestMadeIsNotHandmade(t *testing.T) {
 	c := NewWith(t, Options{Hosts: []string{"kvm-a"}})
 	h := c.Hosts["kvm-a"]
 	looked := 0
-	c.At = func(ctx context.Context, d *Daemon, p Point) {
+	c.At.Set(func(ctx context.Context, d *Daemon, p Point) {
 		if p.After && strings.Contains(p.What, "lvcreate ") {
 			d.engine.DevicesChanged(ctx)
 			looked++
 		}
-	}
+	})
 	h.StartDaemon()
 	v, err := h.Engine().Create(ctx, activation.Work{Key: "kvm-a-1"}, "vg_san/new", 4<<20)
 	require.NoError(t, err)
