@@ -67,8 +67,12 @@ func TestProgramsOfAStartAndAStop(t *testing.T) {
 	for _, n := range []int{1, 8} {
 		t.Run(fmt.Sprint(n), func(t *testing.T) {
 			a, _ := many(t, n)
-			require.NoError(t, a.Virt.Start(ctx, "vm1"))
-			require.NoError(t, a.Virt.Destroy(ctx, "vm1"))
+			for range 3 { // the first start gives the leases an owner, and the second reads the host table
+				settled(t, a)
+				require.NoError(t, a.Virt.Start(ctx, "vm1"))
+				require.NoError(t, a.Virt.Destroy(ctx, "vm1"))
+			}
+			// The fake SAN has no lease volume, so sanlock reads the lease.
 			atMost(t, a, "prepare", map[string]int{"lvs": 1, "lvmlockctl": 2, "lvchange": 1, "sanlock": 1})
 			atMost(t, a, "start", map[string]int{"lvmlockctl": 1})
 			atMost(t, a, "started", map[string]int{"lvmlockctl": 1})

@@ -1,9 +1,7 @@
 package lease
 
 import (
-	"cmp"
 	"context"
-	"fmt"
 	"maps"
 	"slices"
 	"time"
@@ -37,21 +35,6 @@ func (r *Reader) Holders(ctx context.Context, vg string, offset int64, lvUUID st
 		return nil, wrapError(err, "cannot determine whether the holders of volume %s in %s are alive", lvUUID, vg)
 	}
 	return living(named, hosts), nil
-}
-
-// LastOwner returns the most recent exclusive or shared holder of a volume, which may still hold it. sanlock keeps
-// this information in a free lease. self is set if it was this host or there was none.
-func (r *Reader) LastOwner(ctx context.Context, vg string, offset int64, lvUUID string) (host string, self bool, err error) {
-	row, err := r.lease(ctx, vg, offset, lvUUID)
-	if err != nil || row.owner == 0 {
-		return "", err == nil, err
-	}
-	hosts, err := r.hosts(ctx, vg)
-	if err != nil {
-		return "", false, err
-	}
-	h := hosts[row.owner]
-	return cmp.Or(h.Name, fmt.Sprintf("the host with host_id %d", row.owner)), h.Self, nil
 }
 
 // lease reads one lease and verifies that it belongs to the volume.
