@@ -34,5 +34,5 @@ func (a *administrator) writeFile(name, text string) {
 		must(os.WriteFile(name, []byte(text), 0o600))
 		return
 	}
-	must(a.driver.Run(a.anyHost(), text, "tee", name))
+	must(a.driver.Run(a.anyHost(), text, "runuser", "-u", "libvirt-qemu", "tee", name)) // the export squashes root
 }
