@@ -57,6 +57,8 @@ func TestFind(t *testing.T) {
 		assert.Equal(t, want, [2]string{d.Path, d.WWID}, device)
 		assert.Equal(t, want[0] == "", err != nil, device)
 	}
+	_, err := h.Find(t.Context(), "")
+	require.ErrorContains(t, err, "no device was given")
 }
 
 func TestMapGrowsOnlyWithAllPaths(t *testing.T) {

@@ -18,6 +18,9 @@ import (
 // Find returns the device with a path or a WWID. If there is none, it scans the SCSI hosts, and gives udev and multipathd
 // some time.
 func (h Host) Find(ctx context.Context, device string) (Device, error) {
+	if device == "" {
+		return Device{}, api.NewError(api.KindBadRequest, "no device was given; specify the LUN's path or WWID")
+	}
 	const attempts = 6
 	for attempt := 1; ; attempt++ {
 		all, err := h.list(ctx)
