@@ -204,6 +204,7 @@ func (a *administrator) finish() {
 	for len(a.guests) > 0 {
 		a.remove(a.guests[0])
 	}
+	a.neutral(api.KindClusterStart, api.ClusterStartArgs{}) // removes the record of a cluster shutdown
 	for len(a.ownVolumes()) > 0 {
 		if !a.deleteUnused() {
 			violated("volumes cannot be deleted: %v", a.ownVolumes())

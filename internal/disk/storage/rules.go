@@ -52,7 +52,7 @@ func rules() []rule {
 	const inUse, unsupported = api.KindInUse, api.KindUnsupported
 	const flattenFirst = "flatten that disk ('virtlvm volume flatten', or 'virsh blockpull' for a file) or remove it from the guest first"
 	return []rule{
-		{^Operation(0), inUse, clusterRecord, "it is removed with the last policy ('virtlvm backup policy delete') and excluded disk ('virtlvm backup exclude --undo')"},
+		{^Operation(0), inUse, clusterRecord, "it is removed with the last policy ('virtlvm backup policy delete') and excluded disk ('virtlvm backup exclude --undo'), once 'virtlvm cluster start' has run"},
 		{(interpret | Overwrite) &^ (Grow | Flatten), inUse, restoring, "wait until the data has been copied or, if the guest is shut off, copy it with 'virtlvm volume flatten'"},
 		{^Operation(0), inUse, guestRecord, "it is removed once the guest has no snapshots ('virtlvm snapshot delete') and is not registered ('virtlvm guest unregister'); if that is so already, run 'virtlvm snapshot repair' with the UUID"},
 		{invalidate | MoveLive | Protect | Flatten, inUse, snapshotLayer, "delete them with 'virtlvm snapshot delete' first"},
