@@ -23,6 +23,8 @@ type Options struct {
 	Image string // folder made by image/build.sh
 	Dir   string // run folder: overlays, LUN, consoles, sockets; the caller removes it
 	Log   func(format string, args ...any)
+	// Crashed is called when the kernel or the emulator of a host fails.
+	Crashed func(error)
 
 	Profile   Profile
 	ThirdHost bool // adds kvm-c
@@ -40,7 +42,7 @@ type Cluster struct {
 
 func newCluster(opts Options) *Cluster {
 	host := func(name string, id int) *Host {
-		return &Host{Name: name, ID: id, profile: opts.Profile, log: opts.Log, machine: &machine{id: id, image: opts.Image, dir: opts.Dir, uml: opts.Profile.UML, options: opts.Profile.kernelOptions()}}
+		return &Host{Name: name, ID: id, profile: opts.Profile, log: opts.Log, crashed: opts.Crashed, machine: &machine{id: id, image: opts.Image, dir: opts.Dir, uml: opts.Profile.UML, options: opts.Profile.kernelOptions()}}
 	}
 	c := &Cluster{A: host("kvm-a", 1), B: host("kvm-b", 2), Profile: opts.Profile, opts: opts}
 	if opts.ThirdHost {
@@ -105,6 +107,7 @@ type Host struct {
 	qemu     *child                // QEMU, or the User-Mode Linux kernel
 	ssh      atomic.Pointer[child] // the kept connection; nil while there is none
 	log      func(format string, args ...any)
+	crashed  func(error)
 }
 
 // Start boots all hosts at once and waits for ssh on each. On an error nothing is left
@@ -223,11 +226,16 @@ func (h *Host) Boot(ctx context.Context) error {
 		return fmt.Errorf("cannot start %s: %w", h.Name, err)
 	}
 	defer log.Close()
-	cmd := h.machine.command()
+	cmd, printed := h.machine.command(), len(h.machine.console(0))
 	cmd.Stdout, cmd.Stderr = log, log
 	if h.qemu, err = h.launch.start(cmd); err != nil {
 		return err
 	}
+	go func(process *child) {
+		if err := h.machine.awaitCrash(process, printed); err != nil {
+			h.crashed(fmt.Errorf("%s has died: %w", h.Name, err))
+		}
+	}(h.qemu)
 	ctx, cancel := context.WithTimeout(ctx, bootTime)
 	defer cancel()
 	return h.connect(ctx)

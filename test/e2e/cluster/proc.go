@@ -6,6 +6,7 @@ import (
 	"os"
 	"os/exec"
 	"runtime"
+	"sync/atomic"
 	"syscall"
 	"time"
 )
@@ -37,6 +38,8 @@ func (l *launcher) do(job func() error) error {
 type child struct {
 	cmd  *exec.Cmd
 	done chan struct{} // closed when the process has been reaped
+	// stopped is set before the harness signals the process.
+	stopped atomic.Bool
 }
 
 // start runs cmd in the background, in a process group of its own: an interrupt typed at
@@ -82,6 +85,7 @@ func (c *child) stop(grace time.Duration) error {
 	if c.ended() {
 		return nil
 	}
+	c.stopped.Store(true)
 	if err := c.cmd.Process.Signal(syscall.SIGTERM); err != nil && !errors.Is(err, os.ErrProcessDone) {
 		return fmt.Errorf("cannot signal process %d: %w", c.cmd.Process.Pid, err)
 	}
@@ -93,6 +97,7 @@ func (c *child) stop(grace time.Duration) error {
 
 // kill ends the process with SIGKILL.
 func (c *child) kill() error {
+	c.stopped.Store(true)
 	if err := c.cmd.Process.Kill(); err != nil && !errors.Is(err, os.ErrProcessDone) {
 		return fmt.Errorf("cannot kill process %d: %w", c.cmd.Process.Pid, err)
 	}

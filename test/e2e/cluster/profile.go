@@ -53,12 +53,13 @@ func (p Profile) IOTimeout() time.Duration {
 	return 2 * time.Second
 }
 
-// kernelOptions turns off auditing, which is slow, unless it is needed to log SELinux denials.
+// kernelOptions lifts the rate limit of the kernel's log, which would drop the denials of AppArmor and SELinux.
 func (p Profile) kernelOptions() string {
+	const logAll = "sysctl.kernel.printk_ratelimit=0"
 	if p.SELinux {
-		return "security=selinux"
+		return logAll + " security=selinux"
 	}
-	return "audit=0"
+	return logAll
 }
 
 func (p Profile) sectorSize() int64 {

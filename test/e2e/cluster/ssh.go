@@ -50,8 +50,7 @@ func (h *Host) connect(ctx context.Context) error {
 	}
 	for ctx.Err() == nil {
 		if h.qemu.ended() {
-			return fmt.Errorf("the machine of %s has ended: %s; see %s and %s", h.Name, h.qemu.cmd.ProcessState,
-				h.machine.path("console"), h.machine.path("qemu.log"))
+			return fmt.Errorf("the machine of %s has ended (%s):\n%s", h.Name, h.qemu.cmd.ProcessState, h.machine.lastOutput())
 		}
 		master, err := h.launch.start(exec.Command("ssh", args...))
 		if err != nil {
@@ -103,6 +102,8 @@ func (h *Host) RunInput(ctx context.Context, command string, stdin io.Reader) (R
 	case errors.As(err, &exit) && exit.ExitCode() >= 0 && (exit.ExitCode() != 255 || h.Running()):
 		// 255 is ssh's code for a lost connection, but lvmlockctl uses it too.
 		r.Exit = exit.ExitCode()
+	case err != nil && !h.Running():
+		return r, fmt.Errorf("cannot run %q on %s, which is down: %w; its console ends with:\n%s", command, h.Name, err, h.machine.lastOutput())
 	case err != nil:
 		return r, fmt.Errorf("cannot run %q on %s: %w: %s", command, h.Name, err, r.Output())
 	}

@@ -21,7 +21,7 @@ func (m *machine) umlCommand() *exec.Cmd {
 	// Each system call is a switch between two processes, which is much faster on one processor.
 	// The kernel reboots by executing its own name. With the name true, the machine ends instead, as with QEMU's -no-reboot.
 	cmd := exec.Command("taskset", "-c", strconv.Itoa(m.processor()),
-		"bash", "-c", `exec -a true "$@" >>"$0"`, m.path("console"), filepath.Join(m.image, "emulator", "linux.uml"),
+		"bash", "-c", `exec -a true "$@" >>"$0"`, m.path("console"), filepath.Join(m.image, "uml", "linux.uml"),
 		fmt.Sprintf("mem=%dM", umlMemory), "initrd="+filepath.Join(m.image, "initrd.img"), "ubda="+m.path("ext4"),
 		"uml_dir="+m.dir, "con0=null,fd:1", "con=null", "quiet", "net.ifnames=0", "panic=-1", m.options,
 		"initcall_blacklist=harddog_miscdev_init", // it would take /dev/watchdog from softdog

@@ -5,7 +5,8 @@
 #   vmlinuz      Debian's cloud kernel
 #   initrd.img   busybox; loads virtio, gives the host its identity, switches root
 #   id_e2e       ssh key of root on both hosts
-#   emulator/    the QEMU of that Debian, and for PROFILE=uml its User-Mode Linux; both run on this machine
+#   emulator/    the QEMU of that Debian, which runs on this machine
+#   uml/         User-Mode Linux, for PROFILE=uml
 #   packages.txt what is installed, with versions
 #
 # Everything comes from Debian packages. The folder is named by a hash of this recipe, so
@@ -68,13 +69,16 @@ chroot "$root" depmod "$kver"
 say "configuration"
 ssh-keygen -q -t ed25519 -N '' -C virtlvm-e2e -f "$out/id_e2e"
 configure_root "$root" "$out/id_e2e"
-[ "$variant" != uml ] || configure_uml "$root"
-# libguestfs boots its appliance with the kernel in /boot.
-[ "$variant" != uml ] || install -D -m 644 "$out/vmlinuz" "$root/boot/vmlinuz-$kver"
+if [ "$variant" = uml ]; then
+    fetch_uml "$tmp/uml"
+    configure_uml "$root" "$tmp/uml"
+    take_uml "$tmp/uml" "$out/uml" "$image/uml"
+    # libguestfs boots its appliance with the kernel in /boot.
+    install -D -m 644 "$out/vmlinuz" "$root/boot/vmlinuz-$kver"
+fi
 say "initramfs for kernel $kver"
 make_initrd "$root" "$kver" "$here/init" "$(find "$tmp/b" -path '*bin/busybox' -type f)" "$tmp/ird" "$out/initrd.img"
 take_emulator "$root" "$out/emulator"
-[ "$variant" != uml ] || take_uml "$root" "$out/emulator" "$image/emulator"
 [ "$variant" != profile ] || take_programs "$root" "$out/emulator" /usr/sbin/tgtd /usr/sbin/tgtadm /usr/bin/nc.openbsd
 # SELinux labels have no effect unless the profile enables it.
 [ "$variant" != profile ] || chroot "$root" setfiles -m -F /etc/selinux/default/contexts/files/file_contexts / >&2

@@ -53,21 +53,26 @@ begin_image() {
     mkdir "$out"
 }
 
-# bootstrap SUITE PACKAGES OPTION... installs Debian in $root. The options are those of mmdebstrap.
-bootstrap() {
-    local suite=$1 packages=$2
+# debian SUITE DIR OPTION... runs mmdebstrap.
+debian() {
+    local suite=$1 dir=$2
     shift 2
     MIRROR=${MIRROR:-$(debian_mirror "$suite")}
     say "packages of $suite from $MIRROR"
     apt-config dump --format '%f "%v";%n' Acquire::http Acquire::https Acquire::Check-Valid-Until >"$tmp/apt.conf"
-    mmdebstrap --mode=root --variant=minbase --format=directory --architectures=amd64 \
+    mmdebstrap --mode=root --format=directory --architectures=amd64 \
         --aptopt="$tmp/apt.conf" --aptopt='APT::Install-Recommends "false"' \
         --dpkgopt='path-exclude=/usr/share/man/*' --dpkgopt='path-exclude=/usr/share/locale/*' \
         --dpkgopt='path-exclude=/usr/share/doc/*' --dpkgopt=force-unsafe-io \
-        --include="$packages" "$@" "$suite" "$root" "$MIRROR" >"$tmp/log" 2>&1 9>&- || {
+        "$@" "$suite" "$dir" "$MIRROR" >"$tmp/log" 2>&1 9>&- || {
         tail -30 "$tmp/log" >&2
         die "mmdebstrap failed"
     }
+}
+
+# bootstrap SUITE PACKAGES OPTION... installs Debian in $root. The options are those of mmdebstrap.
+bootstrap() {
+    debian "$1" "$root" --variant=minbase --include="$2" "${@:3}"
     # shellcheck disable=SC2016 # the format is dpkg's
     chroot "$root" dpkg-query -W -f '${Package} ${Version}\n' >"$out/packages.txt"
 }

@@ -11,7 +11,7 @@ take_programs() {
         cp "$root$program" "$out/lib/"
         while read -r file; do
             cp -L "$root$file" "$out/lib/"
-        done < <(chroot "$root" ldd "$program" | awk '$3 ~ /^\// { print $3 } $1 ~ /^\// { print $1 }')
+        done < <(chroot "$root" /lib64/ld-linux-x86-64.so.2 --list "$program" | awk '$3 ~ /^\// { print $3 } $1 ~ /^\// { print $1 }')
         cat >"$out/${program##*/}" <<R
 #!/bin/sh
 here=\${0%/*}

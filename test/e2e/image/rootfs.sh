@@ -33,9 +33,6 @@ global {
 	use_lvmlockd = 1
 	system_id_source = "none"
 }
-activation {
-	monitoring = 0
-}
 C
     install -d "$root/etc/sanlock" "$root/etc/systemd/system/lvmlockd.service.d"
     # A short I/O timeout makes a dead host's leases free in 80 s in place of 140 s.
@@ -44,17 +41,14 @@ C
 ExecStart=
 ExecStart=/usr/sbin/lvmlockd --foreground --sanlock-timeout 2
 C
-    # QEMU runs as the distribution's unprivileged user. The scenario "confined" adds AppArmor.
-    echo 'security_driver = "none"' >>"$root/etc/libvirt/qemu.conf"
 
     # On a busy machine an emulated boot can take several times its usual minute.
     install -d "$root/etc/systemd/system.conf.d"
     printf '[Manager]\nDefaultTimeoutStartSec=300s\nDefaultDeviceTimeoutSec=300s\n' >"$root/etc/systemd/system.conf.d/e2e.conf"
 
-    # Nothing that costs boot time under emulation, or acts by itself in the background.
-    for unit in apparmor.service apt-daily.timer apt-daily-upgrade.timer dpkg-db-backup.timer e2scrub_all.timer \
-        e2scrub_reap.service fstrim.timer libvirt-guests.service lvm2-monitor.service wdmd.service \
-        systemd-networkd-wait-online.service systemd-pstore.service; do
+    # docs/development/testing.md lists the differences from a fresh installation.
+    for unit in apt-daily.timer apt-daily-upgrade.timer dpkg-db-backup.timer e2scrub_all.timer e2scrub_reap.service \
+        fstrim.timer wdmd.service systemd-networkd-wait-online.service systemd-pstore.service; do
         ln -sf /dev/null "$root/etc/systemd/system/$unit"
     done
     # Scenarios and profiles start these themselves. Not every release has all of them.

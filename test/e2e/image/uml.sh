@@ -1,11 +1,17 @@
 # shellcheck shell=bash
 # Adapts the host image to User-Mode Linux. Sourced by build.sh.
 
-# configure_uml ROOT installs the kernel's modules, and prepares the host for guests with an operating system.
+# fetch_uml DIR unpacks User-Mode Linux and its libraries from Debian testing. Version 6.12, which Debian 13 has, panics
+# on processors with AMX.
+fetch_uml() {
+    debian testing "$1" --variant=extract --include=base-files,user-mode-linux
+}
+
+# configure_uml ROOT UML installs the modules from the directory UML, and prepares the host for guests with an operating system.
 configure_uml() {
-    local root=$1 version
-    version=$(ls "$root/usr/lib/uml/modules")
-    mv "$root/usr/lib/uml/modules/$version" "$root/usr/lib/modules/"
+    local root=$1 uml=$2 version
+    version=$(ls "$uml/usr/lib/uml/modules")
+    mv "$uml/usr/lib/uml/modules/$version" "$root/usr/lib/modules/"
     chroot "$root" depmod "$version"
     sed -i 's,/dev/vd,/dev/ubd,' "$root/etc/fstab" "$root/etc/lvm/lvm.conf"
     ln -sf /dev/null "$root/etc/systemd/system/getty.target"
@@ -27,7 +33,7 @@ X
     ln -sf ../default.xml "$root/etc/libvirt/qemu/networks/autostart/"
 }
 
-# take_uml ROOT OUT FINAL copies the kernel into OUT, which will be renamed to FINAL. It cannot be started through the
+# take_uml UML OUT FINAL copies the kernel into OUT, which will be renamed to FINAL. It cannot be started through the
 # dynamic loader, because it lays out its memory behind its own heap, so the loader's path is written into it.
 take_uml() {
     local root=$1 out=$2 final=$3

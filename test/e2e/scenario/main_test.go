@@ -62,13 +62,15 @@ func runSuite(ctx context.Context, m *testing.M) (code int, err error) {
 		ctx, cancel = context.WithTimeoutCause(ctx, d-3*time.Minute, errors.New("the suite's time is over"))
 		defer cancel()
 	}
+	ctx, crashed := context.WithCancelCause(ctx)
+	defer crashed(nil)
 	suite.ctx, suite.logs = ctx, os.Getenv("E2E_LOGS")
 	suite.debs = cluster.Debs{Old: os.Getenv("E2E_OLD_DEB"), New: os.Getenv("E2E_NEW_DEB")}
 	begin := time.Now()
 	say := func(format string, args ...any) {
 		fmt.Printf("e2e %4.0fs  %s\n", time.Since(begin).Seconds(), fmt.Sprintf(format, args...))
 	}
-	opts := cluster.Options{Image: os.Getenv("E2E_IMAGE"), Dir: os.Getenv("E2E_DIR"), Log: say, ThirdHost: haHosts()}
+	opts := cluster.Options{Image: os.Getenv("E2E_IMAGE"), Dir: os.Getenv("E2E_DIR"), Log: say, Crashed: crashed, ThirdHost: haHosts()}
 	if opts.Profile, err = cluster.ParseProfile(os.Getenv("PROFILE")); err != nil {
 		return 1, err
 	}
@@ -132,7 +134,7 @@ func runSuite(ctx context.Context, m *testing.M) (code int, err error) {
 		// They can be removed only where nothing of them is left.
 		err = c.RemoveVolumes(ctx, suite.disks.all()...)
 	}
-	return code, err
+	return code, errors.Join(err, context.Cause(ctx))
 }
 
 // stockHosts reports whether the suite itself installs virtlvm and creates the volume group.

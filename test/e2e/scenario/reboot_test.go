@@ -105,8 +105,9 @@ func (e *env) libvirtGuests(h *cluster.Host) time.Duration {
 func rebootRunning(e *env) {
 	e.define(disk("deaf1", e.one), e.a, e.b)
 	e.define(disk("deaf2", e.two), e.a)
-	e.must(e.a, `printf 'ON_BOOT=ignore\nON_SHUTDOWN=shutdown\nSHUTDOWN_TIMEOUT=15\nPARALLEL_SHUTDOWN=2\n' >/etc/default/libvirt-guests
-systemctl unmask -q libvirt-guests.service && systemctl start libvirt-guests.service`)
+	e.must(e.a, `cp /etc/default/libvirt-guests /root/
+printf 'ON_BOOT=ignore\nON_SHUTDOWN=shutdown\nSHUTDOWN_TIMEOUT=15\nPARALLEL_SHUTDOWN=2\n' >/etc/default/libvirt-guests
+systemctl start libvirt-guests.service`)
 	e.start(e.a, "deaf1")
 	e.start(e.a, "deaf2")
 	e.must(e.a, "virtlvm activate "+e.base.Full())
@@ -127,7 +128,7 @@ systemctl unmask -q libvirt-guests.service && systemctl start libvirt-guests.ser
 	rounds := e.libvirtGuests(e.a)
 	e.Logf("libvirt-guests took %.0f s of that for its 15 rounds", rounds.Seconds())
 	require.LessOrEqual(e, took-max(0, rounds-15*time.Second), 90*time.Second, "the host took too long to go down")
-	e.must(e.a, "systemctl stop libvirt-guests.service; systemctl mask -q libvirt-guests.service; rm /etc/default/libvirt-guests")
+	e.must(e.a, "mv /root/libvirt-guests /etc/default/")
 	e.released(e.one, e.two, e.base)
 }
 

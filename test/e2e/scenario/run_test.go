@@ -4,6 +4,7 @@ package scenario
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"sync"
 	"testing"
@@ -121,7 +122,7 @@ func tidy(t *testing.T, s scenario) {
 			})
 		})
 	}
-	if err == nil {
+	if err = errors.Join(err, hosts(func(h *cluster.Host) error { return h.CheckConfinement(ctx) })); err == nil {
 		return
 	}
 	t.Error(err)

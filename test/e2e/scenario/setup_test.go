@@ -26,6 +26,7 @@ func TestSetup(t *testing.T) {
 	} {
 		if !t.Run(s.name, func(t *testing.T) {
 			s.run(&env{T: t, ctx: suite.ctx, c: c, a: c.A, b: c.B, hosts: []*cluster.Host{c.A, c.B}})
+			require.NoError(t, c.All(func(h *cluster.Host) error { return h.CheckConfinement(suite.ctx) }))
 		}) {
 			require.NoError(t, collect(s.name))
 			return

@@ -1,0 +1,26 @@
+package cluster
+
+import (
+	"context"
+	"fmt"
+	"strings"
+)
+
+// CheckConfinement fails unless libvirt confines its guests with AppArmor, and nothing was denied since the last call.
+func (h *Host) CheckConfinement(ctx context.Context) error {
+	if h.profile.UML || h.profile.SELinux {
+		return nil
+	}
+	out, err := h.Must(ctx, `grep -qx 'libvirtd (enforce)' /sys/kernel/security/apparmor/profiles &&
+journalctl -q -o cat --cursor-file=/var/lib/e2e-denials _TRANSPORT=kernel`)
+	var denied []string
+	for line := range strings.Lines(out) {
+		if strings.Contains(line, `apparmor="DENIED"`) {
+			denied = append(denied, line)
+		}
+	}
+	if len(denied) > 0 {
+		return fmt.Errorf("unexpected AppArmor denials on %s:\n%s", h.Name, strings.Join(denied, ""))
+	}
+	return err
+}
