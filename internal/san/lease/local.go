@@ -63,7 +63,7 @@ func (r *Reader) Local(ctx context.Context) (Local, error) {
 		}
 		return local, nil
 	}
-	if local.Orphans, err = parseOrphans(out); err != nil {
+	if local.Orphans, err = parseOrphans(out, local.VGs); err != nil {
 		return Local{}, wrapError(err, "cannot read this host's orphaned locks")
 	}
 	return local, nil
@@ -210,21 +210,25 @@ func (r *Reader) mayHaveOrphans(local Local) bool {
 //
 //	r lvm_VG:LV-UUID:PATH:OFFSET:VERSION p PID ORPHAN
 //
-// where VERSION is SH for a shared one.
-func parseOrphans(out string) ([]Orphan, error) {
+// where VERSION is SH for a shared one. In a VG that lvmlockd has not listed as started, every lease counts: a new
+// lvmlockd may have adopted it since that listing, and it would otherwise appear to be released.
+func parseOrphans(out string, listed map[string]LocalVG) ([]Orphan, error) {
 	if !strings.HasPrefix(out, "daemon ") {
 		return nil, parseError("cannot parse the output of sanlock client status: %s", quoted(firstLine(out)))
 	}
 	var orphans []Orphan
 	for line := range strings.Lines(out) {
 		f := strings.Fields(line)
-		if len(f) < 2 || f[0] != "r" || f[len(f)-1] != "ORPHAN" {
+		if len(f) < 2 || f[0] != "r" {
 			continue
 		}
 		parts := strings.Split(f[1], ":")
 		vg, ours := strings.CutPrefix(parts[0], lockspacePrefix)
 		if !ours {
 			continue // belongs to another sanlock client
+		}
+		if f[len(f)-1] != "ORPHAN" && listed[vg].Started {
+			continue
 		}
 		if len(parts) < 5 {
 			return nil, parseError("cannot parse an orphaned sanlock lock: %s", quoted(line))

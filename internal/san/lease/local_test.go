@@ -108,8 +108,7 @@ func TestLocalStates(t *testing.T) {
 			want: lease.Local{LockdRunning: true, VGs: map[string]lease.LocalVG{"vg_san": san}},
 		},
 		"orphans that are none of ours": {
-			info: "", status: "daemon x\nr other:vm1:/dev/x:0:1 p 5 ORPHAN\nr lvm_vg_san:VGLK:/dev/mapper/vg_san-lvmlock:69206016:1 p 0 ORPHAN\n" +
-				"r lvm_vg_san:" + lv1 + ":/dev/mapper/vg_san-lvmlock:70254592:3 p 236\n",
+			info: "", status: "daemon x\nr other:vm1:/dev/x:0:1 p 5 ORPHAN\nr lvm_vg_san:VGLK:/dev/mapper/vg_san-lvmlock:69206016:1 p 0 ORPHAN\n",
 			want: lease.Local{LockdRunning: true, VGs: map[string]lease.LocalVG{}},
 		},
 	}

@@ -198,7 +198,7 @@ func FuzzDaemonOutput(f *testing.F) {
 		for _, space := range daemon.Spaces {
 			require.GreaterOrEqual(t, space.HostID, 0)
 		}
-		orphans, _ := parseOrphans(first)
+		orphans, _ := parseOrphans(first, nil)
 		for _, o := range orphans {
 			require.Contains(t, first, o.LV)
 		}
