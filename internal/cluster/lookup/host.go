@@ -5,9 +5,9 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
-	"sync"
 
 	"virtlvm/internal/api"
+	"virtlvm/internal/base/lazy"
 	"virtlvm/internal/libvirt/domain"
 	"virtlvm/internal/libvirt/gueststate"
 	"virtlvm/internal/libvirt/running"
@@ -156,6 +156,6 @@ func (o observer) Observe() (running.Snapshot, error) { return o() }
 
 // Frozen returns a Host that reads the guests only once, for a listing.
 func (h Host) Frozen() Host {
-	h.Guests, h.Definitions = observer(sync.OnceValues(h.Guests.Observe)), sync.OnceValues(h.Definitions)
+	h.Guests, h.Definitions = observer(lazy.Values(h.Guests.Observe)), lazy.Values(h.Definitions)
 	return h
 }

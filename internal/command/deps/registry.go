@@ -2,8 +2,8 @@ package deps
 
 import (
 	"context"
-	"sync"
 
+	"virtlvm/internal/base/lazy"
 	"virtlvm/internal/base/model"
 	"virtlvm/internal/cluster/lookup"
 	"virtlvm/internal/cluster/placement"
@@ -55,5 +55,5 @@ func (d Deps) Rules(uuid string, groups func() placement.Groups) placement.Rules
 
 // Members returns a function that reads the hosts of the keep-apart groups when they are first needed.
 func (d Deps) Members(ctx context.Context) func() placement.Groups {
-	return sync.OnceValue(func() placement.Groups { return d.Registry.Members(ctx) })
+	return lazy.Value(func() placement.Groups { return d.Registry.Members(ctx) })
 }

@@ -15,6 +15,7 @@ import (
 	"time"
 
 	"virtlvm/internal/api"
+	"virtlvm/internal/base/lazy"
 	"virtlvm/internal/base/view"
 	"virtlvm/internal/cluster/lookup"
 	"virtlvm/internal/cluster/policy"
@@ -93,7 +94,7 @@ func (s *Scheduler) Pass(ctx context.Context) time.Duration {
 
 func (s *Scheduler) pass(background context.Context) (time.Duration, error) {
 	ctx, now := view.New(background), s.Now()
-	cluster := sync.OnceValues(func() (api.ClusterGuests, error) { return s.Guests(ctx) })
+	cluster := lazy.Values(func() (api.ClusterGuests, error) { return s.Guests(ctx) })
 	d, err := s.Store.ReadIfListed(ctx)
 	if err != nil {
 		return interval, err

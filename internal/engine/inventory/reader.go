@@ -2,8 +2,8 @@ package inventory
 
 import (
 	"context"
-	"sync"
 
+	"virtlvm/internal/base/lazy"
 	"virtlvm/internal/disk/storage"
 	"virtlvm/internal/san/lvm"
 )
@@ -11,7 +11,7 @@ import (
 // Readers returns a function that opens the volumes of a VG by LV name, without a lock. A linear volume is read from
 // its physical volumes, so it need not be active, and its deactivation is not delayed. root is the prefix of all paths.
 func (ct *Catalog) Readers(ctx context.Context, root, vg string) func(lv string) storage.Reader {
-	segments := sync.OnceValue(func() (all map[string][]lvm.Extent) {
+	segments := lazy.Value(func() (all map[string][]lvm.Extent) {
 		all, _ = ct.Segments(ctx, vg) // on an error, only active volumes can be read
 		return all
 	})

@@ -8,9 +8,9 @@ import (
 	"maps"
 	"slices"
 	"strings"
-	"sync"
 
 	"virtlvm/internal/api"
+	"virtlvm/internal/base/lazy"
 	"virtlvm/internal/base/model"
 	"virtlvm/internal/disk/storage"
 	"virtlvm/internal/engine/activation"
@@ -67,7 +67,7 @@ func (ins *Inspector) inspect(ctx context.Context, format string, passive bool, 
 	s := ins.scanner(passive)
 	uses, incomplete := ins.usesOf(ctx, s, passive, vols...)
 	all, err := ins.Catalog.ManagedVolumes(ctx)
-	records := sync.OnceValue(func() []storage.Records { return ins.records(ctx, s, all, vols...) })
+	records := lazy.Value(func() []storage.Records { return ins.records(ctx, s, all, vols...) })
 	for i, v := range vols {
 		out := storage.Volume{Volume: v, Incomplete: incomplete}
 		out.Uses = slices.DeleteFunc(slices.Clone(uses), func(u api.VolumeUse) bool { return u.Volume != v.Name() })
@@ -93,7 +93,7 @@ func (ins *Inspector) unreferenced(ctx context.Context, v model.Volume) error {
 }
 
 func (ins *Inspector) records(ctx context.Context, s *storage.Scanner, all []model.Volume, vols ...model.Volume) []storage.Records {
-	return ins.Records(ctx, ins.Catalog, s, all, vols, sync.OnceValue(func() []string {
+	return ins.Records(ctx, ins.Catalog, s, all, vols, lazy.Value(func() []string {
 		peers, _ := ins.Cluster.HostsWith(ctx, vols[0].VG) // usesOf reports the error
 		return append(peers, ins.Host)
 	}))

@@ -1,8 +1,7 @@
 package prereq
 
 import (
-	"sync"
-
+	"virtlvm/internal/base/lazy"
 	"virtlvm/internal/libvirt/domain"
 	"virtlvm/internal/libvirt/gueststate"
 )
@@ -10,7 +9,7 @@ import (
 // StateProblems lists why the daemon could not install a guest's NVRAM or TPM state on this host.
 func (s *Starter) StateProblems(guest *domain.Domain) (problems []string) {
 	if s.definitions == nil {
-		s.definitions = sync.OnceValues(s.Definitions)
+		s.definitions = lazy.Values(s.Definitions)
 	}
 	host := s.Host
 	host.Definitions = s.definitions

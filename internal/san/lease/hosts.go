@@ -4,9 +4,9 @@ import (
 	"cmp"
 	"context"
 	"maps"
-	"sync"
 	"time"
 
+	"virtlvm/internal/base/lazy"
 	"virtlvm/internal/base/model"
 	"virtlvm/internal/base/view"
 )
@@ -124,7 +124,7 @@ func (r *Reader) readHosts(ctx context.Context, vg string) (map[int]Host, error)
 
 // applyWatchdogTimeout completes FreeIn. It queries sanlock only if a host is failing.
 func (r *Reader) applyWatchdogTimeout(ctx context.Context, hosts map[int]Host) {
-	daemon := sync.OnceValues(func() (Daemon, error) { return r.Daemon(ctx) })
+	daemon := lazy.Values(func() (Daemon, error) { return r.Daemon(ctx) })
 	for id, h := range hosts {
 		if h.FreeIn > 0 {
 			d, _ := daemon() // the default applies

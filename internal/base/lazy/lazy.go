@@ -1,0 +1,34 @@
+// Package lazy computes values on first use. Unlike sync.OnceValue, it does not turn runtime.Goexit into a panic. That is
+// how the simulation kills a daemon, at any call to the outside.
+package lazy
+
+import (
+	"sync"
+)
+
+// Value returns a function that calls f until it has returned once, and then repeats its result.
+func Value[T any](f func() T) func() T {
+	var mu sync.Mutex
+	var value T
+	return func() T {
+		mu.Lock()
+		defer mu.Unlock()
+		if f != nil {
+			value, f = f(), nil
+		}
+		return value
+	}
+}
+
+// Values is Value for a function that can fail. The error is repeated too.
+func Values[T any](f func() (T, error)) func() (T, error) {
+	var value T
+	compute := Value(func() (err error) {
+		value, err = f()
+		return err
+	})
+	return func() (T, error) {
+		err := compute()
+		return value, err
+	}
+}
