@@ -1,6 +1,7 @@
 package daemon
 
 import (
+	"cmp"
 	"context"
 	"time"
 
@@ -16,7 +17,7 @@ func (d *Daemon) surveySpace(ctx context.Context) {
 	for warned := map[string]bool{}; ; {
 		d.engine.Reporter.SurveySpace(ctx)
 		for _, g := range d.engine.Reporter.Spaces() {
-			text := g.Warning()
+			text := cmp.Or(g.Warning(), g.Metadata.Warning(g.Name))
 			if text != "" && !warned[g.Name] {
 				d.log.Warn("problem", "topic", "capacity", "problem", text)
 			}
@@ -37,6 +38,8 @@ func (s scrape) space(from *status.Reporter) {
 	reserve := s.gauges("virtlvm_vg_reserve_bytes", "Space that only existing thin volumes may take.", "vg")
 	overcommit := s.gauges("virtlvm_vg_overcommit_ratio", "Size of all volumes when full, divided by that of the volume group.", "vg")
 	low := s.gauges("virtlvm_vg_low_space", "1 while thin volumes may soon fill the volume group.", "vg")
+	metadata := s.gauges("virtlvm_vg_metadata_size_bytes", "Largest size that the LVM metadata of a volume group can have.", "vg")
+	metadataFree := s.gauges("virtlvm_vg_metadata_free_bytes", "Space by which the LVM metadata of a volume group can grow.", "vg")
 	virtual := s.gauges("virtlvm_volume_virtual_bytes", "Size of a thin volume as its guest sees it.", "volume")
 	allocated := s.gauges("virtlvm_volume_allocated_bytes", "Space that a thin volume takes in its volume group.", "volume")
 	used := s.gauges("virtlvm_volume_used_bytes", "Data and metadata in the image of a thin volume.", "volume")
@@ -46,6 +49,8 @@ func (s scrape) space(from *status.Reporter) {
 		reserve.WithLabelValues(g.Name).Set(float64(g.Reserve()))
 		overcommit.WithLabelValues(g.Name).Set(g.Overcommit())
 		low.WithLabelValues(g.Name).Set(flag(g.Warning() != ""))
+		metadata.WithLabelValues(g.Name).Set(float64(g.Metadata.Limit))
+		metadataFree.WithLabelValues(g.Name).Set(float64(g.Metadata.Free))
 		for _, v := range from.ThinVolumes(g.Name) {
 			virtual.WithLabelValues(v.Name).Set(float64(v.VirtualSize))
 			allocated.WithLabelValues(v.Name).Set(float64(v.Size))

@@ -10,6 +10,7 @@ import (
 	"virtlvm/internal/engine"
 	"virtlvm/internal/libvirt/domain"
 	"virtlvm/internal/libvirt/running"
+	"virtlvm/internal/san/lvm"
 )
 
 // newThinMonitor wires the monitor that extends qcow2 volumes.
@@ -19,6 +20,7 @@ func (d *Daemon) newThinMonitor(e *engine.Engine) *thin.Monitor {
 	return &thin.Monitor{
 		Libvirt: d.newVirt(), Volumes: e.Extender, Health: e.Health, Log: d.log, Resolve: resolver.Resolve,
 		Policy: func() capacity.Policy { return d.config.Load().Thin },
+		Free:   func(vg string) int64 { return e.Catalog.KnownSpace(lvm.VG{Name: vg}).Free },
 		Status: func(g running.Guest) (*domain.Domain, error) {
 			doc, err := e.Tracker.ReadStatus(g)
 			return doc.Domain, err

@@ -19,6 +19,10 @@ tests:
       - {series: 'virtlvm_pending_oldest_seconds{instance="bad"}', values: 0+60x30}
       - {series: 'virtlvm_vg_low_space{instance="good"}', values: 0x30}
       - {series: 'virtlvm_vg_low_space{instance="bad"}', values: 1x30}
+      - {series: 'virtlvm_vg_metadata_size_bytes{instance="good"}', values: 100x30}
+      - {series: 'virtlvm_vg_metadata_free_bytes{instance="good"}', values: 31x30}
+      - {series: 'virtlvm_vg_metadata_size_bytes{instance="bad"}', values: 100x30}
+      - {series: 'virtlvm_vg_metadata_free_bytes{instance="bad"}', values: 29x30}
       - {series: 'virtlvm_peer_errors_total{instance="good",kind="unreachable"}', values: 0x25 1x5}
       - {series: 'virtlvm_peer_errors_total{instance="bad",kind="unreachable"}', values: 0+1x30}
       - {series: 'virtlvm_backup_overdue{instance="good",guest="a"}', values: 0x30}
@@ -42,6 +46,7 @@ tests:
           - {labels: '{alertname="VirtlvmProblems",instance="bad"}', value: 1}
           - {labels: '{alertname="VirtlvmVolumePending",instance="bad"}', value: 1}
           - {labels: '{alertname="VirtlvmLowSpace",instance="bad"}', value: 1}
+          - {labels: '{alertname="VirtlvmLowMetadataSpace",instance="bad"}', value: 1}
           - {labels: '{alertname="VirtlvmPeerErrors",instance="bad"}', value: 1}
           - {labels: '{alertname="VirtlvmBackupOverdue"}', value: 1}
           - {labels: '{alertname="VirtlvmBackupFailed"}', value: 1}

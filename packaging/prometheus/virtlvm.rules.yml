@@ -57,6 +57,13 @@ groups:
         annotations:
           summary: The volume group {{ $labels.vg }} is low on space
           description: Extend it or delete volumes. Guests with thin volumes pause when it is full.
+      - alert: VirtlvmLowMetadataSpace
+        expr: virtlvm_vg_metadata_free_bytes / virtlvm_vg_metadata_size_bytes < 0.3
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: The LVM metadata area of the volume group {{ $labels.vg }} is filling up
+          description: No volume can grow once it is full. Run "virtlvm check" for the remedy.
       - alert: VirtlvmPeerErrors
         expr: increase(virtlvm_peer_errors_total{kind="unreachable"}[10m]) > 0
         for: 15m

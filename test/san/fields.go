@@ -49,6 +49,8 @@ func vgFields() map[string]field {
 		"vg_seqno":            count("Seq", func(r row) int { return r.vg.sequence() }),
 		"vg_size":             size("VSize", func(r row) int64 { return r.vg.Size }),
 		"vg_free":             size("VFree", func(r row) int64 { return r.vg.free() }),
+		"vg_mda_size":         size("VMdaSize", func(row) int64 { return metadataArea }),
+		"vg_mda_free":         size("VMdaFree", func(r row) int64 { return r.vg.metadataFree() }),
 		"vg_extent_size":      size("Ext", func(row) int64 { return extentSize }),
 		"vg_extent_count":     count("#Ext", func(r row) int { return int(r.vg.Size / extentSize) }),
 		"vg_free_count":       count("Free", func(r row) int { return int(r.vg.free() / extentSize) }),
@@ -251,3 +253,11 @@ func word(is bool, s string) string {
 }
 
 func enabled(is bool) string { return word(is, "enabled") }
+
+// metadataArea is LVM's default, in bytes.
+const metadataArea = 1020 << 10
+
+// metadataFree counts only the tags of the VG, with which a test can fill the area.
+func (vg *vgState) metadataFree() int64 {
+	return max(0, metadataArea/2-2048-int64(len(strings.Join(vg.Tags, ""))))
+}

@@ -1,6 +1,10 @@
 package thin
 
-import "time"
+import (
+	"time"
+
+	"virtlvm/internal/disk/capacity"
+)
 
 const mebibyte = 1 << 20
 
@@ -11,6 +15,7 @@ type gauge struct {
 	snapshots int64 // internal ones
 	memory    int64 // of the guest; an internal snapshot stores it in the image
 	step      int64 // the minimum extension
+	vgFree    int64 // in the VG, at its latest listing
 	jobTarget bool  // a full target fails its job instead of pausing it
 	expected  int64 // data that the job is going to copy
 
@@ -92,5 +97,6 @@ func (g *gauge) target(extra int64) int64 {
 	if g.end > g.limit() {
 		return g.size
 	}
-	return max(g.size, min(g.limit(), extra+max(g.size+g.step, max(g.end, min(g.expected, g.virtual))+g.headroom(), g.end+g.ahead(2.5))))
+	step := max(g.step, capacity.Stride(g.size, g.full(), g.vgFree))
+	return max(g.size, min(g.limit(), extra+max(g.size+step, max(g.end, min(g.expected, g.virtual))+g.headroom(), g.end+g.ahead(2.5))))
 }

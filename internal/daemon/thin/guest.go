@@ -82,6 +82,9 @@ func (g *guest) handle(ctx context.Context, events []rpc.Allocation) {
 
 // extend reports whether the volume has grown.
 func (g *guest) extend(ctx context.Context, im *image, extra int64) bool {
+	if g.Free != nil {
+		im.vgFree = g.Free(im.volume.VG)
+	}
 	began, target := time.Now(), im.target(extra)
 	if im.failed = nil; target == im.size {
 		if im.end > im.size {

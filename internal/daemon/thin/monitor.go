@@ -47,6 +47,7 @@ type Monitor struct {
 	Health  Health
 	Log     *slog.Logger
 	Policy  func() capacity.Policy
+	Free    func(vg string) int64 // bytes, without I/O; optional
 	Resolve func(domain.Source) (domain.Ref, bool, error)
 	Status  func(running.Guest) (*domain.Domain, error) // parses the status file
 	Header  func(context.Context, model.Volume) (storage.Header, error)

@@ -31,13 +31,18 @@ func (p Policy) Headroom(virtual, free int64) int64 {
 	return min(cmp.Or(p.Step, DefaultStep), max(minHeadroom, min(virtual/4, free/8)))
 }
 
+// Stride returns the least extension of a large volume. Each extension can add a segment to the metadata of the VG, so it
+// rises with the volume's size. It is limited by the size of the full image, and leaves most free space to other volumes.
+func Stride(size, full, free int64) int64 { return max(0, min(size/16, 64<<30, full-size, free/8)) }
+
 // Group is the capacity of a volume group.
 type Group struct {
 	Policy
 	Name               string
 	Extent, Size, Free int64
 	// Growth is what the thin volumes would add if their guests wrote every block.
-	Growth int64
+	Growth   int64
+	Metadata Metadata
 }
 
 // Add accounts for the growth of a volume.

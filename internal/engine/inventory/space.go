@@ -3,6 +3,7 @@ package inventory
 import (
 	"context"
 	"fmt"
+	"slices"
 
 	"virtlvm/internal/api"
 	"virtlvm/internal/disk/capacity"
@@ -50,10 +51,29 @@ func (ct *Catalog) LastListing(vg string) *Listing {
 
 // KnownSpace returns the capacity of a VG according to its latest listing, without any I/O.
 func (ct *Catalog) KnownSpace(vg lvm.VG) capacity.Group {
-	g := capacity.Group{Policy: ct.Settings().Thin, Name: vg.Name, Extent: vg.ExtentSize, Size: vg.Size, Free: vg.Free}
+	g := capacity.Group{Policy: ct.Settings().Thin, Name: vg.Name, Extent: vg.ExtentSize, Size: vg.Size, Free: vg.Free, Metadata: metadataOf(vg)}
 	for _, v := range ct.LastListing(vg.Name).ByName {
 		g.Size, g.Free = v.VGSize, v.VGFree
 		g.Add(v)
 	}
 	return g
+}
+
+func metadataOf(vg lvm.VG) capacity.Metadata {
+	return capacity.MetadataOf(vg.MetadataArea, vg.MetadataFree)
+}
+
+// CheckMetadata refuses a new volume that would take from the reserved metadata space of a VG. It runs LVM only if the
+// last survey found that space low.
+func (ct *Catalog) CheckMetadata(ctx context.Context, vg string) error {
+	if !slices.ContainsFunc(ct.Scope.VGs(), func(g lvm.VG) bool { return g.Name == vg && metadataOf(g).Low() }) {
+		return nil
+	}
+	all, err := ct.Groups(ctx)
+	for _, g := range all {
+		if g.Name == vg && metadataOf(g).Reserved() {
+			return api.NewError(api.KindBadRequest, metadataOf(g).Warning(vg)+"; "+capacity.MetadataRemedy)
+		}
+	}
+	return err
 }

@@ -27,6 +27,9 @@ func (rp *Reporter) SpaceWarnings() (all []string) {
 		if text := g.Warning(); text != "" {
 			all = append(all, text+"; "+capacity.Remedy)
 		}
+		if text := g.Metadata.Warning(g.Name); text != "" {
+			all = append(all, text+"; "+capacity.MetadataRemedy)
+		}
 	}
 	return all
 }

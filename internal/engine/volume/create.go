@@ -98,7 +98,7 @@ func (ed *Editor) lvcreate(ctx context.Context, want model.Volume, tags []string
 		return model.Volume{}, api.NewError(api.KindInUse, fmt.Sprintf(
 			"volume group %s is being evacuated and takes no new volumes; use another one, or run 'virtlvm vg evacuate %[1]s --reopen'", want.VG))
 	}
-	if err := ed.Catalog.KnownSpace(lvm.VG{Name: want.VG}).CheckReserve(want.Size); err != nil {
+	if err := cmp.Or(ed.Catalog.KnownSpace(lvm.VG{Name: want.VG}).CheckReserve(want.Size), ed.Catalog.CheckMetadata(ctx, want.VG)); err != nil {
 		return model.Volume{}, err
 	}
 	e, err := ed.Executor.Begin(ctx, "create", lvm.CreateCmd(want.Name(), want.Size, tags...), []model.Volume{want}, journal.HoldChange{}, executor.Journalled)

@@ -25,11 +25,13 @@ type VG struct {
 	Attr           string
 	Tags           []string
 	Volumes        int // visible volumes
+	// MetadataArea is the size of the smallest metadata area in use, and MetadataFree how far the metadata can grow, in bytes.
+	MetadataArea, MetadataFree int64
 }
 
 // Fields of the two reports, see vgs(8) and lvs(8).
 const (
-	vgFields = "vg_name,vg_uuid,vg_lock_type,vg_autoactivation,vg_extent_size,vg_size,vg_free,vg_attr,vg_tags,lv_count"
+	vgFields = "vg_name,vg_uuid,vg_lock_type,vg_autoactivation,vg_extent_size,vg_size,vg_free,vg_attr,vg_tags,lv_count,vg_mda_size,vg_mda_free"
 	lvFields = "vg_name,vg_uuid,vg_lock_type,lv_name,lv_uuid,lv_lockargs,segtype,lv_tags,origin,pool_lv,lv_size,lv_allocation_locked,vg_extent_size,vg_size,vg_free"
 )
 
@@ -190,6 +192,8 @@ func parseVG(r row) (VG, error) {
 	vg.Free, errs[3] = r.bytes("vg_free")
 	vg.Volumes, _ = strconv.Atoi(r.text("lv_count")) // for display only
 	vg.Size, _ = r.bytes("vg_size")
+	vg.MetadataArea, _ = r.bytes("vg_mda_size")
+	vg.MetadataFree, _ = r.bytes("vg_mda_free")
 	return vg, errors.Join(errs[:]...)
 }
 
