@@ -36,7 +36,7 @@ func TestSetupChangesNothingWithoutConsent(t *testing.T) {
 	m := new(setuptest.Cluster).Add(t, "kvm-a")
 	before := m.Files()
 	for command, want := range map[string]string{
-		createVG + " --plan --yes":         "vgcreate --shared --setautoactivation n vg_san /dev/sdb",
+		createVG + " --plan --yes":         "vgcreate --shared --setautoactivation n --metadatasize=128m vg_san /dev/sdb",
 		"setup --plan --host-id 010":       "Plan for host kvm-a (host_id 10):",
 		createVG:                           "add --yes",
 		"--json " + createVG:               "add --plan or --yes",

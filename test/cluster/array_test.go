@@ -23,9 +23,11 @@ const (
 // array simulates the LUNs below the SAN. At first, there is spareLUN and one that is named after each VG. It has no
 // allocator: all volumes of a VG count as being on a LUN that is added to it.
 type array struct {
-	mu     sync.Mutex
-	luns   map[string]*arrayLUN // by WWID
-	global string               // the VG with the global lock
+	mu      sync.Mutex
+	luns    map[string]*arrayLUN // by WWID
+	global  string               // the VG with the global lock
+	version string               // of LVM; 2.03.31 by default
+	removal []string             // the last vgremove
 }
 
 type arrayLUN struct {
@@ -122,6 +124,10 @@ func (arrayPort) Resize(context.Context, lun.Device) error { return nil }
 func (arrayPort) Admit(context.Context, lun.Device) error  { return nil }
 func (arrayPort) Dismiss(context.Context, string) error    { return nil }
 
+func (p arrayPort) LVMVersion(context.Context) (string, error) {
+	return cmp.Or(p.version, "2.03.31"), nil
+}
+
 func (p arrayPort) GlobalLock(context.Context) (string, error) {
 	defer p.lock()()
 	return p.global, nil
@@ -143,6 +149,7 @@ func (p arrayPort) Run(_ context.Context, argv ...string) error {
 			return errors.New("global lock failed")
 		}
 		if argv[0] == "vgremove" {
+			p.removal = argv
 			return p.removeVG(last)
 		}
 		return p.change(p.luns[strings.TrimPrefix(last, "/dev/"+p.h.Name+"/")], argv[len(argv)-2], argv)

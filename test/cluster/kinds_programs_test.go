@@ -75,7 +75,7 @@ var budgets = map[string]cost{
 	"vg.extend":               {4, 0, 8, 6},
 	"vg.grow":                 {5, 0, 7, 4},
 	"vg.reduce":               {31, 2, 20, 14},
-	"vg.remove":               {4, 0, 9, 10},
+	"vg.remove":               {5, 0, 11, 10},
 	"volume.compact":          {11, 3, 32, 8},
 	"volume.copy":             {9, 3, 22, 2},
 	"volume.create":           {3, 2, 1, 0},

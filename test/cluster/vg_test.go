@@ -1,6 +1,8 @@
 package cluster
 
 import (
+	"fmt"
+	"slices"
 	"testing"
 
 	"github.com/stretchr/testify/assert"
@@ -136,4 +138,39 @@ func TestVGChangesCrash(t *testing.T) {
 		assert.Equal(t, "vg_san", r.lun(spareLUN).pv.VG)
 		assert.Zero(t, r.lun("vg_two").pv)
 	})
+}
+
+func TestVGRemoveSkipsTheLockOnlyWhereLVMHangs(t *testing.T) {
+	t.Parallel()
+	for version, skips := range map[string]bool{"2.03.16": false, "2.03.31": true, "2.03.32": true, "2.03.33": false} {
+		r := newRig(t)
+		r.noSteps()
+		r.a.Engine().Lockspaces.Survey(ctx)
+		r.array.version = version
+		r.completes(api.KindVGRemove, api.VGArgs{VG: "vg_two"})
+		assert.Equal(t, skips, slices.Contains(r.array.removal, "skipvg"), version)
+	}
+}
+
+func TestLastMetadataSpaceIsKeptForGrowthAndDeletion(t *testing.T) {
+	t.Parallel()
+	r := newRig(t)
+	fill := func(from, toKB int) {
+		argv := []string{"vgchange"}
+		for i := from; i < toKB; i++ {
+			argv = append(argv, "--addtag", fmt.Sprintf("%01000d", i))
+		}
+		_, err := r.a.Run(append(argv, "vg_san")...)
+		require.NoError(t, err)
+	}
+	assert.Empty(t, r.a.Engine().Reporter.SpaceWarnings())
+	fill(0, 380)
+	r.a.Engine().Lockspaces.Survey(ctx)
+	assert.Contains(t, fmt.Sprint(r.a.Engine().Reporter.SpaceWarnings()), "metadata area of volume group vg_san is 73% full")
+	r.completes(api.KindVolumeCreate, api.CreateArgs{Volume: "vg_san/early", Size: rigSize})
+	fill(380, 480)
+	assert.Contains(t, r.mustAsk(r.a, api.KindVolumeCreate, api.CreateArgs{Volume: "vg_san/late", Size: rigSize}).end().Reason, "reserved for growth and deletion")
+	assert.False(t, r.exists("vg_san/late"))
+	r.completes(api.KindVolumeResize, api.ResizeArgs{Volume: "vg_san/early", Size: 2 * rigSize})
+	r.completes(api.KindVolumeDelete, api.DeleteArgs{Volume: "vg_san/early"})
 }

@@ -109,7 +109,7 @@ func (p *planner) planGroups(ctx context.Context) error {
 	}
 	if p.create {
 		// Without --yes and --force, LVM itself also refuses to overwrite a signature.
-		argv := append([]string{"lvm", "vgcreate", "--shared", "--setautoactivation", "n", p.opts.VG}, p.opts.Devices...)
+		argv := append([]string{"lvm", "vgcreate", "--shared", "--setautoactivation", "n", lun.MetadataOption, p.opts.VG}, p.opts.Devices...)
 		p.add(fmt.Sprintf("Create shared volume group %s on %s", p.opts.VG, strings.Join(p.opts.Devices, ", ")),
 			func(ctx context.Context) error { return p.createGroup(ctx, argv) }, strings.Join(argv[1:], " "))
 	}

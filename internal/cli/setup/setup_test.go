@@ -104,7 +104,7 @@ func TestCreate(t *testing.T) {
 	assert.Equal(t, want, f.Files())
 	assert.Equal(t, []string{
 		"modprobe softdog", "systemctl enable --now wdmd", "systemctl restart sanlock", "systemctl enable --now lvmlockd",
-		"lvm vgcreate --shared --setautoactivation n vg_san /dev/sdb", "vgchange --lockstart vg_san",
+		"lvm vgcreate --shared --setautoactivation n --metadatasize=128m vg_san /dev/sdb", "vgchange --lockstart vg_san",
 		"systemctl restart virtlvmd", "systemctl try-reload-or-restart libvirtd",
 	}, f.Changes)
 }
@@ -242,8 +242,8 @@ func TestDeviceRefusals(t *testing.T) {
 		"mounted on /srv":         func(f *fixture) { f.Devices[0]["mountpoint"] = "/srv" },
 		"read-only":               func(f *fixture) { f.Devices[0]["ro"] = true },
 		"type lvm":                func(f *fixture) { f.Devices[0]["type"] = "lvm" },
-		"need 1024 MiB":           func(f *fixture) { f.Devices[0]["phy-sec"] = 4096 },
-		"configure multipathd": func(f *fixture) {
+		"needs 1160 MiB":          func(f *fixture) { f.Devices[0]["phy-sec"] = 4096 },
+		"multipath -a": func(f *fixture) {
 			f.AddDevice("/dev/sdb1", "part", "/dev/sdb")
 			f.Devices[0]["fstype"], f.opts.Devices = "mpath_member", []string{"/dev/sdb1"}
 		},

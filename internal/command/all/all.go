@@ -46,7 +46,7 @@ func All(d deps.Deps) map[string]command.Kind {
 	maps.Copy(all, rename.Kinds(d))
 	maps.Copy(all, snapshot.Kinds(d))
 	maps.Copy(all, vg.Kinds(d))
-	return all
+	return restrict(all)
 }
 
 // PeerRoutes lists the requests that commands on other hosts send to this one.

@@ -22,6 +22,7 @@ type LUNs interface {
 	Admit(ctx context.Context, d lun.Device) error
 	Dismiss(ctx context.Context, pvUUID string) error
 	GlobalLock(ctx context.Context) (vg string, err error)
+	LVMVersion(ctx context.Context) (string, error)
 	Run(ctx context.Context, argv ...string) error
 }
 

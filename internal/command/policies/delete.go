@@ -8,7 +8,6 @@ import (
 	"virtlvm/internal/api"
 	"virtlvm/internal/cluster/policy"
 	"virtlvm/internal/command"
-	"virtlvm/internal/command/deps"
 )
 
 // deleter implements backup.policy-delete.
@@ -31,9 +30,6 @@ func (p deletePlan) result() any { return p.BackupPolicy }
 
 // Plan implements deps.Command.
 func (k deleter) Plan(ctx context.Context, a api.BackupPolicyDeleteArgs) (command.Plan, error) {
-	if !command.ByRoot(ctx) {
-		return command.Plan{}, deps.RootOnly("delete a backup policy")
-	}
 	d, err := k.Policies().Read(ctx)
 	p, found := d.Policies[a.Name]
 	if !found {

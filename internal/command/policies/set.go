@@ -49,10 +49,7 @@ var validName = regexp.MustCompile(`^\w[\w.-]{0,63}$`)
 
 // Plan implements deps.Command.
 func (k setter) Plan(ctx context.Context, a api.BackupPolicySetArgs) (command.Plan, error) {
-	switch {
-	case !command.ByRoot(ctx):
-		return command.Plan{}, deps.RootOnly("set a backup policy, because it runs as root")
-	case !validName.MatchString(a.Name):
+	if !validName.MatchString(a.Name) {
 		return command.Plan{}, deps.BadRequest("invalid policy name %q; use up to 64 letters, digits, dots, dashes and underscores", a.Name)
 	}
 	d, err := k.Policies().Read(ctx)

@@ -49,10 +49,8 @@ func (k restorer) reader() backupdir.Reader { return backupdir.Reader{FS: k.File
 // Place implements produce.Producer.
 func (restorer) Place(context.Context, api.BackupRestoreArgs) (string, error) { return "", nil }
 
-func checkArgs(ctx context.Context, a api.BackupRestoreArgs) error {
+func checkArgs(a api.BackupRestoreArgs) error {
 	switch err := derive.CheckName(a.Name); {
-	case !command.ByRoot(ctx):
-		return deps.RootOnly("restore a backup, because its guest definition can grant access to any file on the host")
 	case a.Thin && a.Thick:
 		return deps.BadRequest("specify either --thin or --thick")
 	case a.Start && a.Thick:
@@ -67,7 +65,7 @@ func checkArgs(ctx context.Context, a api.BackupRestoreArgs) error {
 
 // Plan implements produce.Producer.
 func (k restorer) Plan(ctx context.Context, a api.BackupRestoreArgs) (command.Plan, error) {
-	if err := checkArgs(ctx, a); err != nil {
+	if err := checkArgs(a); err != nil {
 		return command.Plan{}, err
 	}
 	r, b, name, err := k.selectBackup(ctx, a)

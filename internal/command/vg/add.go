@@ -52,7 +52,7 @@ func (k adder) planGroup(ctx context.Context, vg string) (p plan, _ error) {
 	if !k.create {
 		return k.planFor(ctx, vg)
 	}
-	if err := checkRequest(ctx, vg); err != nil {
+	if err := checkName(vg); err != nil {
 		return p, err
 	}
 	hosts, err := k.hostsOf(ctx, "")
@@ -134,7 +134,7 @@ func (k adder) writeLabel(ctx context.Context, p plan, hosts cluster) (path stri
 	if err := cmp.Or(err, sameSize(d, p.LUN)); err != nil {
 		return "", err
 	}
-	return d.Path, k.run(ctx, "pvcreate", "--uuid", p.PV, "--norestorefile", d.Path)
+	return d.Path, k.run(ctx, "pvcreate", "--uuid", p.PV, "--norestorefile", lun.MetadataOption, d.Path)
 }
 
 func (k adder) added(ctx context.Context, p plan) (bool, error) {

@@ -231,3 +231,17 @@ func label(d lun.Device) string {
 	}
 	return fmt.Sprintf("%s (WWID %s)", d.Path, d.WWID)
 }
+
+// unmapAdvice names what must precede the unmapping of LUNs. LVM's scans would wait for a multipath map without paths.
+func unmapAdvice(luns ...lun.Device) string {
+	var commands []string
+	for _, d := range luns {
+		if d.Multipath {
+			commands = append(commands, fmt.Sprintf("'multipath -w %s; multipath -f %s'", d.WWID, "/dev/disk/by-id/dm-uuid-mpath-"+d.WWID))
+		}
+	}
+	if len(commands) == 0 {
+		return ""
+	}
+	return " after you have run " + strings.Join(commands, " and ") + " on every host"
+}

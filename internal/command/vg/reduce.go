@@ -88,7 +88,7 @@ func (k reducer) Finish(ctx context.Context, c command.Command, p plan, _ comman
 		return v, ctx.Err()
 	}
 	hosts, err := k.hostsOf(ctx, p.VG)
-	return deps.Done("removed %s from volume group %s; it can be unmapped on the array%s%s", label(p.LUN), p.VG, v.Reason,
+	return deps.Done("removed %s from volume group %s; it can be unmapped on the array%s%s%s", label(p.LUN), p.VG, unmapAdvice(p.LUN), v.Reason,
 		hosts.warnings(err, hosts.erase(ctx, p.PV))), ctx.Err()
 }
 

@@ -9,6 +9,7 @@ import (
 
 	"virtlvm/internal/api"
 	"virtlvm/internal/base/model"
+	"virtlvm/internal/base/view"
 	"virtlvm/internal/command"
 	"virtlvm/internal/command/deps"
 	"virtlvm/internal/san/lun"
@@ -37,6 +38,7 @@ func (k remover) Plan(ctx context.Context, a api.VGArgs) (command.Plan, error) {
 	}
 	notes := []string{fmt.Sprintf("%s is removed on %s%s", p.VG, hosts, hosts.warnings())}
 	for _, pv := range pvs {
+		p.Devices = append(p.Devices, pv.Device)
 		p.LUN, p.PVs, notes = pv.Device, append(p.PVs, pv.UUID), append(notes, label(pv.Device)+" becomes blank")
 	}
 	if p.Hosts = hosts.live; global == p.VG {
@@ -87,12 +89,12 @@ func (k remover) Finish(ctx context.Context, c command.Command, p plan, _ comman
 			return failed(ctx, "remove", p.VG, err)
 		}
 	}
-	missed, note := []error{hosts.tell(ctx, request{Op: opSurvey})}, ""
+	missed, note := []error{hosts.tell(ctx, request{Op: opSurvey})}, unmapAdvice(p.Devices...)
 	for _, uuid := range p.PVs {
 		missed = append(missed, hosts.erase(ctx, uuid))
 	}
 	if p.Heir != "" {
-		note = "; the global lock is in " + p.Heir
+		note += "; the global lock is in " + p.Heir
 	}
 	return deps.Done("removed volume group %s on %s; its LUNs can be unmapped on the array%s%s", p.VG, hosts, note, hosts.warnings(missed...)), ctx.Err()
 }
@@ -113,8 +115,32 @@ func (k remover) remove(ctx context.Context, c command.Command, p plan, hosts cl
 		return err
 	}
 	// sanlock notices their absence at its next renewal. Without --yes, vgremove also refuses a VG with volumes.
-	// lvmlockd before 2.03.33 can hang if vgremove holds the VG lock, for which no other host can compete now (decision 80).
-	return retry(ctx, 90, func() error { return k.run(ctx, "vgremove", "--lockopt", "skipvg", p.VG) }, "not stopped on other hosts")
+	return retry(ctx, 90, func() error { return k.vgremove(view.New(ctx), p.VG) }, notStopped)
+}
+
+// notStopped is part of LVM's refusal to remove a VG that other hosts use.
+const notStopped = "not stopped on other hosts"
+
+// vgremove omits the VG lock where lvmlockd would hang with it, and only if no other host can take it (decision 80).
+func (k remover) vgremove(ctx context.Context, vg string) error {
+	g, unread := k.group(ctx, vg)
+	version, err := k.LUNs.LVMVersion(ctx)
+	if err := cmp.Or(unread, err); err != nil {
+		return err
+	}
+	if g.LockType != model.LockSanlock || version != "2.03.31" && version != "2.03.32" {
+		return k.run(ctx, "vgremove", vg)
+	}
+	hosts, err := k.Engine.Hosts(ctx)
+	if _, listed := hosts[k.Host][vg]; !listed {
+		return deps.InUse("the hosts in its lockspace cannot be determined; see 'virtlvm host list'%s", cluster{}.warnings(err))
+	}
+	for name, joined := range hosts {
+		if h, member := joined[vg]; member && name != k.Host && h.State != model.HostDead {
+			return deps.InUse("its lockspace is %s; run 'vgchange --lockstop %s' on %s", notStopped, vg, name)
+		}
+	}
+	return k.run(ctx, "vgremove", "--lockopt", "skipvg", vg)
 }
 
 // moveGlobalLock follows lvmlockd(8). lvmlockctl fails while an LVM command of this host has the lock.

@@ -43,9 +43,10 @@ type plan struct {
 	Size int64      `json:"size,omitempty"` // of the VG, before
 	LUN  lun.Device `json:"lun,omitzero"`
 	// For a removal: the physical volumes, the hosts that leave, and the VG that gets the global lock.
-	PVs   []string `json:"pvs,omitempty"`
-	Hosts []string `json:"hosts,omitempty"`
-	Heir  string   `json:"heir,omitempty"`
+	PVs     []string     `json:"pvs,omitempty"`
+	Devices []lun.Device `json:"devices,omitempty"`
+	Hosts   []string     `json:"hosts,omitempty"`
+	Heir    string       `json:"heir,omitempty"`
 }
 
 func (p plan) encode(target string, notes ...string) (command.Plan, error) {
@@ -92,10 +93,7 @@ func (s san) group(ctx context.Context, name string) (lvm.VG, error) {
 	return lvm.VG{}, err
 }
 
-func checkRequest(ctx context.Context, vg string) error {
-	if !command.ByRoot(ctx) {
-		return deps.RootOnly("change a volume group")
-	}
+func checkName(vg string) error {
 	if err := lvm.CheckVG(vg); err != nil {
 		return deps.BadRequest("%v", err)
 	}
@@ -104,7 +102,7 @@ func checkRequest(ctx context.Context, vg string) error {
 
 // planFor starts the plan for an existing VG.
 func (s san) planFor(ctx context.Context, vg string) (plan, error) {
-	if err := checkRequest(ctx, vg); err != nil {
+	if err := checkName(vg); err != nil {
 		return plan{}, err
 	}
 	_, unmanaged := s.Engine.ManagedVGs(ctx, vg)

@@ -2,6 +2,7 @@ package check
 
 import (
 	"fmt"
+	"strconv"
 
 	"virtlvm/internal/api"
 	"virtlvm/internal/disk/capacity"
@@ -19,6 +20,30 @@ func checkCapacity(f *Facts) Result {
 			found.fail(capacity.Remedy, "%s (overcommit %.2f)", g.Warning(), g.Overcommit())
 		default:
 			found.warn(capacity.Remedy, "%s (overcommit %.2f)", g.Warning(), g.Overcommit())
+		}
+	}
+	if len(fine)+len(found.details) == 0 {
+		return skip("no managed volume group can be read")
+	}
+	return found.result("%s", join(fine, "; "))
+}
+
+func checkMetadata(f *Facts) Result {
+	var found findings
+	var fine []string
+	bufferKiB, _ := strconv.ParseInt(f.LVMConfig.Value["io_memory_size"], 10, 64) // other checks report a failure of lvmconfig
+	for _, c := range f.managed() {
+		switch m := capacity.MetadataOf(c.VG.MetadataArea, c.VG.MetadataFree); {
+		case m.Limit == 0, f.VGs.Err != nil:
+		case m.Reserved():
+			found.fail(capacity.MetadataRemedy, "%s", m.Warning(c.VG.Name))
+		case m.Low():
+			found.warn(capacity.MetadataRemedy, "%s", m.Warning(c.VG.Name))
+		case bufferKiB > 0 && m.Used() > bufferKiB<<10/2:
+			found.warn("double global/io_memory_size in lvm.conf on every host", "the metadata of %s takes %s, and LVM can process only %s",
+				c.VG.Name, api.FormatSize(m.Used()), api.FormatSize(bufferKiB<<10))
+		default:
+			fine = append(fine, fmt.Sprintf("%s: %s of %s used", c.VG.Name, api.FormatSize(m.Used()), api.FormatSize(m.Limit)))
 		}
 	}
 	if len(fine)+len(found.details) == 0 {

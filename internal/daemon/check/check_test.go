@@ -151,6 +151,13 @@ func rows() []row {
 		{"lvm.capacity", "overcommitted", func(f *Facts) { f.san().Space = overcommitted(50 * mib) }, p, "overcommit 2.50", ""},
 		{"lvm.capacity", "unlisted", func(f *Facts) { f.VGs.Err = errBroken }, s, "", ""},
 
+		{"lvm.metadata", "ample", metadata(128*mib, 63*mib), p, "1.00 MiB of 64.00 MiB used", ""},
+		{"lvm.metadata", "low", metadata(mib, mib/8), w, "75% full", "Enlarge the metadata area"},
+		{"lvm.metadata", "reserved", metadata(mib, 45000), f, "are refused", "Enlarge the metadata area"},
+		{"lvm.metadata", "beyond the buffer", metadata(128*mib, 59*mib), w, "can process only 8.00 MiB", "io_memory_size"},
+		{"lvm.metadata", "unlisted", func(f *Facts) { f.VGs.Err = errBroken }, s, "", ""},
+		{"lvm.paths", "NVMe", func(f *Facts) { f.Paths.FailedNVMe = []string{"a path is connecting"} }, w, "is connecting", "nvme list-subsys"},
+
 		{"lvm.devices", "scan_lvs", func(f *Facts) { f.LVMConfig.Value["scan_lvs"] = "1" }, w, "LVM on this host scans guest volumes", "scan_lvs = 0"},
 		{"lvm.devices", "a guest's VG", func(f *Facts) {
 			f.PVs.Value = append(f.PVs.Value, lvm.PV{Name: "/dev/vg_san/vm1", VG: "vg_guest"})
@@ -437,4 +444,10 @@ const docsHead = `# Host checks
 
 func overcommitted(free int64) capacity.Group {
 	return capacity.Group{Policy: capacity.Policy{WarnPercent: 80}, Name: "vg_san", Size: 100 * mib, Free: free, Growth: 200 * mib}
+}
+
+func metadata(area, free int64) func(*Facts) {
+	return func(f *Facts) {
+		f.san().VG.MetadataArea, f.san().VG.MetadataFree, f.LVMConfig.Value["io_memory_size"] = area, free, "8192"
+	}
 }

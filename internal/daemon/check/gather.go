@@ -72,7 +72,7 @@ func (s *Sources) gatherVGs(ctx context.Context, f *Facts) {
 
 func (s *Sources) gatherLVM(ctx context.Context, f *Facts) {
 	f.LVMVersion = got(s.LVM.Version(ctx))
-	f.LVMConfig = got(s.LVM.Config(ctx, "global/use_lvmlockd", "global/lvmlockctl_kill_command", "global/sanlock_lv_extend", "local/host_id", "devices/scan_lvs"))
+	f.LVMConfig = got(s.LVM.Config(ctx, "global/use_lvmlockd", "global/lvmlockctl_kill_command", "global/sanlock_lv_extend", "local/host_id", "devices/scan_lvs", "global/io_memory_size"))
 	f.KillFound = s.killFound(f.LVMConfig.Value["lvmlockctl_kill_command"])
 	f.PVs = got(s.LVM.PVs(ctx))
 }

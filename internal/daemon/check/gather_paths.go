@@ -9,6 +9,7 @@ import (
 	"strings"
 
 	"virtlvm/internal/base/run"
+	"virtlvm/internal/san/lun"
 	"virtlvm/internal/san/lvm"
 )
 
@@ -46,6 +47,11 @@ func (s *Sources) gatherPaths(ctx context.Context, f *Facts) {
 
 // gatherDisk examines a PV on a SCSI disk or one of its partitions.
 func (s *Sources) gatherDisk(pv string, p *Paths) {
+	for _, nvme := range lun.NVMePaths(s.Sys, pv, 0) {
+		if nvme.State != lun.NVMeLive {
+			p.FailedNVMe = append(p.FailedNVMe, fmt.Sprintf("the path %s of %s is %s", nvme.Device, pv, nvme.State))
+		}
+	}
 	disk := strings.TrimRight(path.Base(pv), "0123456789")
 	wwid := func(disk string) string {
 		text, _ := fs.ReadFile(s.Sys, "block/"+disk+"/device/wwid")

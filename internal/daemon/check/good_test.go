@@ -49,7 +49,7 @@ func good() *Facts {
 			"use_lvmlockd": "1", "host_id": "1", "scan_lvs": "0", "sanlock_lv_extend": "256", "lvmlockctl_kill_command": "",
 		}},
 		VGs: Got[[]status.Condition]{Value: []status.Condition{{
-			VG:      lvm.VG{Name: "vg_san", UUID: sanUUID, LockType: "sanlock", Free: 1024 * mib},
+			VG:      lvm.VG{Name: "vg_san", UUID: sanUUID, LockType: "sanlock", Free: 1024 * mib, MetadataArea: 128 * mib, MetadataFree: 63 * mib},
 			Managed: true, Started: true,
 			Volumes: []status.VolumeCondition{
 				volume("vm1", lv1UUID, 70254592, on, true),

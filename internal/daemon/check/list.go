@@ -87,6 +87,11 @@ func All() []Check {
 				"it is full. A guest pauses when its volume cannot grow.",
 			"Extend the volume group, delete volumes or snapshots, or run `virtlvm volume compact`.", checkCapacity,
 		}, {
+			"lvm.metadata", groupLVM, "free metadata space",
+			"WARN if the metadata area of a volume group is 70% full, or the metadata exceeds half of LVM's `io_memory_size`. FAIL at " +
+				"90%, from which new volumes are refused. No volume can grow once the area is full.",
+			"Delete volumes or snapshots, enlarge the metadata area, or increase `io_memory_size`.", checkMetadata,
+		}, {
 			"lvm.devices", groupLVM, "nested volume groups",
 			"If the host's LVM detects a volume group inside a guest disk, it keeps the volume open and can modify guest data.",
 			"Set `scan_lvs = 0`, and list only host disks in the devices file or filter.", checkDevices,

@@ -16,6 +16,8 @@ type Paths struct {
 	// is attached through iSCSI or Fibre Channel.
 	Twins  map[string][]string
 	Fabric map[string]bool
+	// FailedNVMe describes the paths of native NVMe multipath that do not work.
+	FailedNVMe []string
 	// Err is set if multipathd cannot be queried although there are multipath devices.
 	Err error
 }
@@ -47,6 +49,9 @@ func checkPaths(f *Facts) Result {
 	}
 	var found findings
 	var good []string
+	for _, failed := range f.Paths.FailedNVMe {
+		found.warn("restore the path; see 'nvme list-subsys'", "%s", failed)
+	}
 	for _, pv := range f.managedPVs() {
 		const useMultipath = "enable multipathd, and let LVM use only the multipath device (see lvmdevices(8))"
 		switch m, multipath := f.Paths.Maps[pv.Name]; {

@@ -31,11 +31,11 @@ func (h Host) RequireBlank(ctx context.Context, devices []string, forLeases bool
 			return api.NewError(api.KindBadRequest, fmt.Sprintf("device %s is specified more than once", all[i].Name))
 		}
 		seen[i] = true
-		if err = cmp.Or(all[i].checkPaths(all), all[i].checkUnused(all)); err == nil {
+		if err = cmp.Or(h.checkPaths(all, all[i]), all[i].checkUnused(all)); err == nil {
 			err = cmp.Or(h.checkSignatures(ctx, device), checkHeader(h.Resolve(device)))
 		}
-		if err == nil && forLeases {
-			err = all[i].checkSize()
+		if err == nil {
+			err = all[i].checkSize(forLeases)
 		}
 		if err != nil {
 			return api.WrapError(api.KindInUse, fmt.Sprintf("cannot use %s for a volume group: %v", device, err), err)
@@ -45,20 +45,21 @@ func (h Host) RequireBlank(ctx context.Context, devices []string, forLeases bool
 }
 
 // checkPaths rejects a single path to a LUN that has several, and a partition on such a path.
-func (d blockDevice) checkPaths(all []blockDevice) error {
+func (h Host) checkPaths(all []blockDevice, d blockDevice) error {
 	multipath := d.FSType == "mpath_member"
 	for _, other := range all {
 		switch {
 		case other.Type == "mpath" && other.Parent == d.Kernel:
 			return fmt.Errorf("it is one path of a multipath device; use %s", other.Name)
 		case d.Type == "part" && other.Kernel == d.Parent:
-			return other.checkPaths(all)
+			return h.checkPaths(all, other)
 		case d.Type == "disk" && other.Type == "disk" && d.WWN != "" && other.WWN == d.WWN && other.Kernel != d.Kernel:
 			multipath = true
 		}
 	}
 	if multipath {
-		return errors.New("it is one of several paths to the same LUN; configure multipathd and use the device in /dev/mapper")
+		return fmt.Errorf("it is one of several paths to the same LUN, which has no multipath device; on every host, start multipathd and run "+
+			"'multipath -a %s && multipathd reconfigure', then use the WWID or the device in /dev/mapper", cmp.Or(h.wwid(all, d), d.Name))
 	}
 	return nil
 }
@@ -85,14 +86,15 @@ func (d blockDevice) checkUnused(all []blockDevice) error {
 }
 
 // checkSize prevents a vgcreate that would fail after writing its metadata.
-func (d blockDevice) checkSize() error {
-	const metadataMiB = 8
-	leaseMiB := int64(256)
-	if d.SectorSize == 4096 {
-		leaseMiB = 1024
+func (d blockDevice) checkSize(forLeases bool) error {
+	needMiB := int64(metadataMiB + 8) // with the alignment and one extent
+	if forLeases && d.SectorSize == 4096 {
+		needMiB += 1024
+	} else if forLeases {
+		needMiB += 256
 	}
-	if d.Size < (leaseMiB+metadataMiB)<<20 {
-		return fmt.Errorf("it is too small (%d MiB), because the leases alone need %d MiB; choose a larger device", d.Size>>20, leaseMiB)
+	if d.Size < needMiB<<20 {
+		return fmt.Errorf("it is too small (%d MiB), because LVM's own data needs %d MiB; choose a larger device", d.Size>>20, needMiB)
 	}
 	return nil
 }

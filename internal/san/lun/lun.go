@@ -33,6 +33,8 @@ type Device struct {
 	WWID  string        `json:"wwid"` // as multipath writes it; the serial number of a virtio disk
 	Size  int64         `json:"size"`
 	Paths []api.LUNPath `json:"paths"`
+	// Multipath is set for a map of multipathd.
+	Multipath bool `json:"multipath,omitempty"`
 }
 
 // blockDevice is a row of lsblk. Depending on its version, it lists only one parent of a device.
@@ -130,7 +132,10 @@ func (h Host) describe(all []blockDevice, device string) Device {
 	if i < 0 {
 		return Device{}
 	}
-	found := Device{Path: all[i].Name, WWID: h.wwid(all, all[i]), Size: all[i].Size}
+	found := Device{Path: all[i].Name, WWID: h.wwid(all, all[i]), Size: all[i].Size, Multipath: all[i].Type == "mpath"}
+	if found.Paths = NVMePaths(os.DirFS(h.Root+"/sys"), all[i].Kernel, found.Size); len(found.Paths) > 0 {
+		return found
+	}
 	for _, d := range all {
 		_, unrelated := os.Lstat(h.sysfs(all[i].Kernel, "slaves/"+filepath.Base(d.Kernel)))
 		if d.Type == "disk" && (d.Kernel == all[i].Kernel || all[i].Type == "mpath" && unrelated == nil) {

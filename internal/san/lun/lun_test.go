@@ -3,10 +3,12 @@ package lun
 import (
 	"context"
 	"encoding/json"
+	"fmt"
 	"os"
 	"path/filepath"
 	"strings"
 	"testing"
+	"testing/fstest"
 
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
@@ -72,4 +74,23 @@ func TestMapGrowsOnlyWithAllPaths(t *testing.T) {
 	m.devices[1].Size *= 2
 	require.NoError(t, h.Resize(t.Context(), d))
 	assert.Equal(t, []string{"multipathd resize map mpatha"}, m.ran)
+}
+
+func TestLUNWithoutAMapNamesTheCommand(t *testing.T) {
+	m, h := newMachine(t)
+	m.devices = m.devices[:2]
+	m.devices[0].WWN, m.devices[1].WWN = "0x600a", "0x600a"
+	require.ErrorContains(t, h.RequireBlank(t.Context(), []string{"/dev/sda"}, false), "multipath -a 3600a")
+}
+
+func TestNVMePaths(t *testing.T) {
+	sysfs := fstest.MapFS{}
+	for name, value := range map[string]string{
+		"nvme0/state": "live", "nvme0/nvme1c0n2/ana_state": "non-optimized", "nvme0/nvme1c0n12/ana_state": "optimized",
+		"nvme1/state": "connecting", "nvme1/nvme1c1n2/ana_state": "optimized", "nvme2/state": "live", "nvme2/nvme1c2n2/ana_state": "inaccessible",
+	} {
+		sysfs["block/nvme1n2/device/"+name] = &fstest.MapFile{Data: []byte(value + "\n")}
+	}
+	assert.Equal(t, "[{nvme1c0n2 live 7} {nvme1c1n2 connecting 7} {nvme1c2n2 inaccessible 7}]", fmt.Sprint(NVMePaths(sysfs, "/dev/nvme1n2", 7)))
+	assert.Empty(t, NVMePaths(sysfs, "/dev/sda", 7))
 }

@@ -16,6 +16,12 @@ import (
 // LeaseVolume is the hidden volume with the leases of a VG.
 const LeaseVolume = "lvmlock"
 
+// MetadataOption gives a new physical volume a metadata area of metadataMiB (decision 84).
+const (
+	MetadataOption = "--metadatasize=128m"
+	metadataMiB    = 128
+)
+
 // PV is a physical volume. Sizes are in bytes.
 type PV struct {
 	UUID   string `json:"pv_uuid"`
@@ -117,4 +123,9 @@ func (h Host) GlobalLock(ctx context.Context) (vg string, _ error) {
 		}
 	}
 	return vg, err
+}
+
+// LVMVersion returns a version such as "2.03.31".
+func (h Host) LVMVersion(ctx context.Context) (string, error) {
+	return lvm.New(h.Runner, h.Root).Version(ctx)
 }

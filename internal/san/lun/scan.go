@@ -28,7 +28,7 @@ func (h Host) Find(ctx context.Context, device string) (Device, error) {
 			return Device{}, err
 		}
 		d, last := h.describe(all, device), attempt == attempts || ctx.Err() != nil
-		if d.Path != "" && (last || filepath.IsAbs(device) || all[h.index(all, d.Path)].checkPaths(all) == nil) {
+		if d.Path != "" && (last || filepath.IsAbs(device) || h.checkPaths(all, all[h.index(all, d.Path)]) == nil) {
 			return d, nil
 		}
 		scanners, _ := filepath.Glob(filepath.Join(h.Root, "/sys/class/scsi_host/*/scan")) // the pattern is valid
