@@ -184,8 +184,9 @@ func (d *Daemon) start(ctx context.Context, listeners map[net.Listener]string) (
 
 func (d *Daemon) serve(listeners map[net.Listener]string) {
 	cluster := &overview.Cluster{Deps: d.kindDeps(d.jobs), Registry: d.registry, Hosts: d.locks.HostList, Guests: d.clusterGuests, Volumes: d.engine.Reporter.Volumes}
+	confining := confiningEngine{serverAPI(d.engine), d.kindDeps(d.jobs), d.profiles()}
 	srv := server.New(server.Options{
-		Engine: meteredEngine{surveyingEngine{serverAPI(d.engine), d}, d.counters}, Metrics: d.writeMetrics, Commands: d.commands, Journal: d.store, Log: d.log, Spool: d.countSpool,
+		Engine: meteredEngine{surveyingEngine{confining, d}, d.counters}, Metrics: d.writeMetrics, Commands: d.commands, Journal: d.store, Log: d.log, Spool: d.countSpool,
 		Version: api.Version{
 			Version: version.Version, Commit: version.Commit, Schema: journal.SchemaVersion(),
 			ProtocolMajor: api.ProtocolMajor, ProtocolMinor: api.ProtocolMinor, Host: d.host, Extends: true,
@@ -233,6 +234,7 @@ func (d *Daemon) background(ctx context.Context) {
 	go d.watchLibvirt(ctx)
 	go d.watchPools(ctx)
 	go d.surveySpace(ctx)
+	go d.pruneArchives(ctx)
 	go d.writeTextfiles(ctx)
 	go d.watchdog(ctx)
 	d.looked = make(chan struct{})

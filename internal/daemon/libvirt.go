@@ -19,7 +19,7 @@ func (d *Daemon) watchLibvirt(ctx context.Context) {
 
 // newVirt creates a libvirt client. The sockets are in the parent of the status directory.
 func (d *Daemon) newVirt() *rpc.Virt {
-	return rpc.New(rpc.Options{Dir: filepath.Dir(d.config.Load().Paths.LibvirtRun)})
+	return rpc.New(rpc.Options{Dir: filepath.Dir(d.config.Load().Paths.LibvirtRun), Profiles: d.profiles()})
 }
 
 // countSnapshots counts a guest's libvirt snapshots, whose directory is beside that of the managed-save images.

@@ -273,7 +273,7 @@ func (v qemuVirt) DefineCheckpoint(_ context.Context, uuid, target, name string)
 	return v.q.defineCheckpoint(uuid, target, name)
 }
 
-func (v qemuVirt) RemoveBitmap(_ context.Context, uuid, target, name string) error {
+func (v qemuVirt) RemoveBitmap(_ context.Context, uuid, target, name string, _ ...string) error {
 	return v.q.removeBitmap(uuid, target, name)
 }
 
@@ -308,6 +308,6 @@ func (l qemuSteps) DefineCheckpoint(_ context.Context, uuid, target, name string
 	return l.q.defineCheckpoint(uuid, target, name)
 }
 
-func (l qemuSteps) RemoveBitmap(_ context.Context, uuid, target, name string) error {
+func (l qemuSteps) RemoveBitmap(_ context.Context, uuid, target, name string, _ ...string) error {
 	return l.q.removeBitmap(uuid, target, name)
 }

@@ -111,10 +111,11 @@ func (m mortalVirt) DefineCheckpoint(_ context.Context, uuid, _, name string) (b
 	return slices.Contains(m.r.bitmapsIn(m.r.layerFiles(nameOf(m.h, uuid))[0]), name), nil
 }
 
-func (m mortalVirt) RemoveBitmap(_ context.Context, uuid, _, name string) error {
-	for _, l := range m.r.layerFiles(nameOf(m.h, uuid)) {
+func (m mortalVirt) RemoveBitmap(_ context.Context, uuid, _, name string, backing ...string) error {
+	for i, l := range m.r.layerFiles(nameOf(m.h, uuid)) {
 		if slices.Contains(m.r.bitmapsIn(l), name) {
 			assert.Equal(m.r.t, "ex", m.r.state(m.h, l.Volume), l.Volume)
+			assert.Equal(m.r.t, i > 0, slices.Contains(backing, deps.Device(l.Volume)), "write access to %s", l.Volume)
 			m.r.editBitmap(l, name, "--remove")
 		}
 	}

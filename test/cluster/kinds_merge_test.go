@@ -2,6 +2,7 @@ package cluster
 
 import (
 	"bytes"
+	"context"
 	"fmt"
 	"os"
 	"strings"
@@ -12,6 +13,7 @@ import (
 
 	"virtlvm/internal/api"
 	"virtlvm/internal/command"
+	"virtlvm/internal/command/deps"
 )
 
 // twoSnapshots gives vm1 the snapshots one and two, with overlapping writes in all three layers.
@@ -310,4 +312,34 @@ func TestMergeTwoDisksAboveTemplate(t *testing.T) {
 	assert.Equal(t, [][]string{{"vg_san/top", "vg_san/vm1"}}, m.declared(m.a))
 	assert.True(t, bytes.Equal(pattern(), m.content("vg_san/vm1")))
 	assert.Empty(t, m.tags("vg_two/data"))
+}
+
+// refusedCommits records the write access that a merge asks for, and refuses its block job.
+type refusedCommits struct {
+	deps.Virt
+	granted *[][]string
+}
+
+func (v refusedCommits) Confine(_ context.Context, _, _ string, writable ...string) error {
+	*v.granted = append(*v.granted, writable)
+	return nil
+}
+
+func (refusedCommits) BlockCommit(context.Context, string, string, int) error {
+	return api.NewError(api.KindInternal, "Permission denied")
+}
+
+func TestRefusedMergeKeepsTheSnapshot(t *testing.T) {
+	t.Parallel()
+	m := twoSnapshots(newRig(t), "thin")
+	m.snapshot("three")
+	m.power(true)
+	var granted [][]string
+	m.adapt = func(_ *Host, d *deps.Deps) { d.Virt = refusedCommits{d.Virt, &granted} }
+	assert.Contains(t, m.mustAsk(m.a, api.KindSnapshotDelete, ofVM1("one")).end().Reason, "Permission denied; the snapshot is intact")
+	layers := m.layerFiles("vm1")
+	assert.Equal(t, [][]string{{deps.Device(layers[3].Volume), deps.Device(layers[1].Volume)}, nil}, granted)
+	m.power(false)
+	m.revert("one")
+	m.verify()
 }

@@ -183,7 +183,8 @@ func TestOverwriteRespectsTheEndOfADeclaredChain(t *testing.T) {
 	doc := guestXML("vm1", 1, "", strings.Replace(diskXML("top", "qcow2", ""), "<target", "<backingStore/><target", 1))
 	_, err := m.b.Virt.Define(ctx, doc)
 	require.NoError(t, err)
-	m.rejects(api.KindVolumeCopy, api.CopyArgs{Source: "vg_san/overlay", Destination: "vg_san/top", Overwrite: true}, "expects no backing image")
+	m.completes(api.KindVolumeCopy, api.CopyArgs{Source: "vg_san/overlay", Destination: "vg_san/top", Overwrite: true})
+	assert.Equal(t, [][]string{{"vg_san/top", "vg_san/vm1"}}, m.declared(m.b))
 }
 
 func TestResizeAfterCrashRemovesInconsistentBitmaps(t *testing.T) {

@@ -373,10 +373,12 @@ func (v virtOf) BlockResize(ctx context.Context, uuid, target string, size int64
 func (v virtOf) AttachDisk(ctx context.Context, uuid string, d rpc.Disk, where rpc.Where) error {
 	return v.slowly(func() error {
 		return v.call(uuid, func(name string) error {
-			return v.h.Virt.Attach(ctx, name, fakevirt.Device{Path: d.Device, Target: d.Target, Format: d.Format, ReadOnly: d.ReadOnly, Secret: d.Secret}, where == rpc.InDefinition)
+			return v.h.Virt.Attach(ctx, name, fakevirt.Device{Path: d.Device, Target: d.Target, Format: d.Format, ReadOnly: d.ReadOnly, Secret: d.Secret, Backing: rpc.BackingStore(d.Chain)}, where == rpc.InDefinition)
 		})
 	})
 }
+
+func (virtOf) Confine(context.Context, string, string, ...string) error { return nil }
 
 func (v virtOf) DetachDisk(ctx context.Context, uuid string, d rpc.Disk, where rpc.Where) error {
 	if v.r.ignoresDetach && where == rpc.InGuest {

@@ -19,6 +19,7 @@ type Device struct {
 	Path, Target, Format string
 	Secret               string // UUID, of an encrypted disk
 	ReadOnly             bool
+	Backing              *libvirtxml.DomainDiskBackingStore
 }
 
 // Attach gives a guest a disk, as virDomainAttachDeviceFlags: to the running guest, or to its
@@ -27,7 +28,7 @@ func (h *Host) Attach(ctx context.Context, name string, d Device, config bool) e
 	disk := libvirtxml.DomainDisk{
 		Device: "disk", Driver: &libvirtxml.DomainDiskDriver{Name: "qemu", Type: d.Format},
 		Source: &libvirtxml.DomainDiskSource{Block: &libvirtxml.DomainDiskSourceBlock{Dev: d.Path}},
-		Target: &libvirtxml.DomainDiskTarget{Dev: d.Target, Bus: "virtio"},
+		Target: &libvirtxml.DomainDiskTarget{Dev: d.Target, Bus: "virtio"}, BackingStore: d.Backing,
 	}
 	if d.Secret != "" {
 		disk.Source.Encryption = &libvirtxml.DomainDiskEncryption{Format: "luks", Secrets: []libvirtxml.DomainDiskSecret{{Type: "passphrase", UUID: d.Secret}}}

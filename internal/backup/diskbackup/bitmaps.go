@@ -106,10 +106,14 @@ func (j Job) removeBitmap(ctx context.Context, d *disk, name string) error {
 			m.Do("block-dirty-bitmap-remove", args{"node": node, "name": name})
 		})
 	}
+	var backing []string
 	for i, l := range d.chain {
-		if _, present := d.found[i][name]; present && l.Shared {
+		switch _, present := d.found[i][name]; {
+		case present && l.Shared:
 			return nil
+		case present && i > 0:
+			backing = append(backing, l.Path)
 		}
 	}
-	return j.Libvirt.RemoveBitmap(ctx, j.Manifest.UUID, d.Target, name)
+	return j.Libvirt.RemoveBitmap(ctx, j.Manifest.UUID, d.Target, name, backing...)
 }

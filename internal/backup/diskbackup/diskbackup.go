@@ -50,7 +50,7 @@ type Libvirt interface {
 	Passphrase(ctx context.Context, e api.Encryption) ([]byte, error)
 	AddBitmap(ctx context.Context, uuid, target, name string) error
 	CopyBitmap(ctx context.Context, uuid, target, from, to string) error
-	RemoveBitmap(ctx context.Context, uuid, target, name string) error
+	RemoveBitmap(ctx context.Context, uuid, target, name string, backing ...string) error
 	DefineCheckpoint(ctx context.Context, uuid, target, name string) (bool, error)
 }
 

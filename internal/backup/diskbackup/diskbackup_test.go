@@ -176,7 +176,7 @@ func (r *running) AddBitmap(_ context.Context, _, _, name string) error {
 	return r.bitmap(name, "--add")
 }
 
-func (r *running) RemoveBitmap(_ context.Context, _, _, name string) error {
+func (r *running) RemoveBitmap(_ context.Context, _, _, name string, _ ...string) error {
 	return r.bitmap(name, "--remove")
 }
 

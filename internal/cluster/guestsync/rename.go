@@ -57,7 +57,7 @@ func (r *Registry) answerRename(ctx context.Context, _ string, q renameQuery) (n
 // a new guest may have the former name, and with it the former path on a shared file system.
 func (r *Registry) rename(ctx context.Context, q renameQuery, late bool) error {
 	local, err := r.files.read(q.UUID, q.To)
-	if err := cmp.Or(derive.CheckName(q.To), err); err != nil || local.domain == nil {
+	if err := cmp.Or(derive.CheckFileName(q.To), err); err != nil || local.domain == nil {
 		return err
 	}
 	if local.domain.Name != q.To {

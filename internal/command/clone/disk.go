@@ -3,6 +3,7 @@ package clone
 import (
 	"cmp"
 	"context"
+	"slices"
 	"strings"
 
 	"virtlvm/internal/api"
@@ -27,7 +28,10 @@ type disk struct {
 	Seed    bool           `json:"seed,omitempty"` // of cloud-init
 	Virtual int64          `json:"virtual"`        // bytes to copy, or the virtual size of the overlay
 	Need    int64          `json:"need"`           // minimum size of the volume in bytes
+	// Chain is the new volume with its backing images, unless the definition of the source already declares those.
+	Chain []api.Image `json:"chain,omitempty"`
 
+	from    domain.Disk    // not stored
 	content storage.Volume // of the source; not stored
 	head    int64          // if set, only so many bytes are copied; not stored
 }
@@ -73,7 +77,7 @@ func (k guestClone) planDisk(ctx context.Context, a api.CloneArgs, src *domain.D
 		return d, false, deps.BadRequest("%s is not a managed volume; specify the volume group for its copy with --to-vg", d.From)
 	}
 	d.Target, d.To, d.Format, d.content = from.Target, deps.DiskVolumeName(vg, a.Name, from.Target), content.Image.Format, content
-	d.Seed = from.Serial == seed.Serial
+	d.from, d.Seed = from, from.Serial == seed.Serial
 	thin := (a.Thin || content.Thin()) && from.Drive() && !d.Seed
 	d.Overlay = a.Linked && d.Copy.Shared && from.Drive() && !d.Seed
 	d.Copy.Source, d.Copy.Destination, d.Copy.Bandwidth, d.Copy.Flatten = d.From, d.To, a.Bandwidth, !a.Linked && d.File == nil
@@ -86,6 +90,22 @@ func (k guestClone) planDisk(ctx context.Context, a api.CloneArgs, src *domain.D
 		err = k.planCopy(ctx, &d, content)
 	}
 	return d, true, err
+}
+
+// admit checks the backing images of a new volume, and sets its Chain.
+func (k guestClone) admit(ctx context.Context, d *disk) (err error) {
+	switch {
+	case d.Overlay:
+		if d.Chain, err = k.Admit(ctx, d.content.Layers(), 1+len(d.from.Backing)); d.Chain != nil {
+			d.Chain = slices.Insert(d.Chain, 0, api.Image{Format: d.Format})
+		}
+	case d.Backing != "":
+		d.Chain, err = k.AdmitDisk(ctx, d.from)
+	}
+	if d.Chain != nil {
+		d.Chain[0].Path = deps.Device(d.To)
+	}
+	return err
 }
 
 func (k guestClone) describeVolume(ctx context.Context, d *disk, v model.Volume, from domain.Disk) (storage.Volume, error) {

@@ -68,6 +68,9 @@ func (k guestClone) Plan(ctx context.Context, a api.CloneArgs) (command.Plan, er
 	}
 	p.Digest, p.Caveats = src.digest(), g.Caveats()
 	kept, err := k.planDisks(ctx, &p, src.Domain)
+	for i := 0; err == nil && i < len(p.Disks); i++ {
+		err = k.admit(ctx, &p.Disks[i])
+	}
 	if err == nil {
 		p.State, err = k.planState(p, src)
 	}

@@ -82,12 +82,14 @@ func (k guestClone) checkHosts(ctx context.Context, p plan) (lookup.Guest, error
 // definition returns the XML of the new guest.
 func (p plan) definition(src source) ([]byte, error) {
 	g := derive.Guest{Name: p.Name, UUID: p.UUID, Disks: map[string]derive.Disk{}}
+	chains := map[string][]api.Image{}
 	for _, d := range p.Disks {
+		chains[d.Target] = d.Chain
 		g.Disks[d.Target] = derive.Disk{Device: deps.Device(d.To), Format: d.Format, SameChain: !d.Overlay && d.Copy.Bytewise()}
 	}
 	doc, err := derive.Definition(src.xml, g)
 	if err != nil {
 		return nil, deps.Unsupported("cannot clone guest %s: %v", src.Name, err)
 	}
-	return doc, nil
+	return derive.WithChains(doc, p.Name, chains)
 }

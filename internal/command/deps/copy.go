@@ -14,6 +14,11 @@ import (
 // CopyPlan is the stored plan.
 type CopyPlan struct {
 	api.CopyArgs
+	// Admitted is the result of Admit for a source whose header a guest will read from the destination. With Redeclare,
+	// the definitions get its backing chain, or else none.
+	Admitted  []api.Image `json:"admitted,omitempty"`
+	Redeclare bool        `json:"redeclare,omitempty"`
+
 	SourceID model.VolumeID `json:"source_id"`
 	// Existed identifies a destination that is overwritten.
 	Existed model.VolumeID `json:"existed,omitzero"`

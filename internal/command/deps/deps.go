@@ -95,11 +95,12 @@ type Virt interface {
 	Migratable(ctx context.Context, uuid string, where rpc.Where) ([]byte, error)
 	JobStats(ctx context.Context, uuid string) (rpc.Job, error)
 	BlockJob(ctx context.Context, uuid, target string) (rpc.BlockJob, error)
+	Confine(ctx context.Context, uuid, target string, writable ...string) error
 	BlockCommit(ctx context.Context, uuid, target string, depth int) error
 	BlockPull(ctx context.Context, uuid, target string) error
 	SetPaused(ctx context.Context, uuid string, paused bool) error
 	DefineCheckpoint(ctx context.Context, uuid, target, name string) (valid bool, err error)
-	RemoveBitmap(ctx context.Context, uuid, target, name string) error
+	RemoveBitmap(ctx context.Context, uuid, target, name string, backing ...string) error
 	BlockCopy(ctx context.Context, uuid, target, device, format string, bandwidth int64, backing ...string) error
 	Pivot(ctx context.Context, uuid, target string) error
 	AbortBlockJob(ctx context.Context, uuid, target string) error

@@ -26,6 +26,8 @@ type attachPlan struct {
 	api.AttachArgs
 	UUID string
 	ID   model.VolumeID
+	// Chain is the result of deps.Admit.
+	Chain []api.Image `json:",omitempty"`
 	// PreviousDrive is the <disk> element of the CD drive in the definition, restored on failure.
 	PreviousDrive string `json:",omitempty"`
 }
@@ -33,7 +35,7 @@ type attachPlan struct {
 func (p attachPlan) work(key string) activation.Work { return activation.Work{Key: key, Guest: p.UUID} }
 
 func (p attachPlan) disk() rpc.Disk {
-	return rpc.Disk{Device: deps.Device(p.Volume), Target: p.Target, Format: p.Format, ReadOnly: p.ReadOnly, Secret: p.Secret}
+	return rpc.Disk{Device: deps.Device(p.Volume), Target: p.Target, Format: p.Format, ReadOnly: p.ReadOnly, Secret: p.Secret, Chain: p.Chain}
 }
 
 func (p attachPlan) role() model.Role {
@@ -93,6 +95,10 @@ func (k guestAttach) planVolume(ctx context.Context, p *attachPlan, v model.Volu
 		}
 	}
 	content, err := k.attachable(ctx, *p, v)
+	if err == nil || content.HeaderErr != nil { // the refusal reveals nothing about a foreign file
+		chain, refused := k.AdmitPortable(ctx, content)
+		p.Chain, err = chain, cmp.Or(refused, err)
+	}
 	if err != nil {
 		return err
 	}
@@ -114,15 +120,6 @@ func (k guestAttach) attachable(ctx context.Context, p attachPlan, v model.Volum
 			return content, deps.InUse("%s is still tagged as a snapshot layer of guest %s; run 'virtlvm volume flatten %[1]s' first", v.Name(), guest)
 		}
 		return content, deps.InUse("%s belongs to the snapshots of guest %s; attach a copy ('virtlvm volume snapshot') instead", v.Name(), guest)
-	}
-	// QEMU opens whatever a header names, and another guest may have written that header.
-	for _, l := range content.Backing {
-		if !l.Encrypted() && !deps.Openable([]storage.Layer{l}) {
-			return content, deps.Unsupported("%s has the backing image %q, which is not a plain image on a volume named /dev/VG/LV; if you trust it, attach the disk with 'virsh attach-device'", v.Name(), l.Path)
-		}
-		if _, unmanaged := k.Engine.Lookup(ctx, l.Volume); unmanaged != nil {
-			return content, api.NewError(api.KindOf(unmanaged), fmt.Sprintf("backing image %q of %s: %v", l.Path, v.Name(), unmanaged))
-		}
 	}
 	return content, err
 }
@@ -276,7 +273,10 @@ func (k guestAttach) take(ctx context.Context, c command.Command, p attachPlan) 
 		return err
 	}
 	content, err := k.attachable(ctx, p, v)
-	if err != nil {
+	if err == nil && p.Chain == nil { // planned by an earlier release
+		_, err = k.AdmitPortable(ctx, content)
+	}
+	if err = cmp.Or(err, deps.StillAdmitted(content.Layers(), p.Chain)); err != nil {
 		return err
 	}
 	return k.AcquireLayers(ctx, w, content.Backing)

@@ -24,6 +24,8 @@ type Plan struct {
 	// Images and then Templates form the backing chain, top first.
 	Images    []imagefile.Image `json:"images"`
 	Templates []template        `json:"templates,omitempty"`
+	// Chain is the result of deps.Admit for the Templates.
+	Chain []api.Image `json:"-"`
 	// Bytewise copies a qcow2 file as it is, because a conversion would lose something.
 	Bytewise bool `json:"bytewise,omitempty"`
 	// Encrypted is set if the image needs a key, which the guest itself may supply.

@@ -78,11 +78,10 @@ func (k Planner) addTemplates(ctx context.Context, p *Plan, v model.Volume, form
 	if err = cmp.Or(err, k.Readable(ctx, v, true)); err != nil {
 		return content, err
 	}
-	chain := append([]storage.Layer{content.Image}, content.Backing...)
-	if !deps.Openable(chain) {
-		return content, deps.Unsupported("%s depends on an image that is not a plain volume; merge the chain with 'qemu-img convert' first", v.Name())
+	if p.Chain, err = k.AdmitPortable(ctx, content); err != nil {
+		return content, err
 	}
-	for _, l := range chain {
+	for _, l := range content.Layers() {
 		if v, err = k.Engine.Lookup(ctx, l.Volume); err != nil {
 			return content, err
 		}

@@ -66,6 +66,8 @@ type moveDisk struct {
 	// Chain is the destination with its backing chain, if that moves too. Root is as in image.
 	Chain []api.Image `json:"chain,omitempty"`
 	Root  string      `json:"root,omitempty"`
+	// Declare is the result of deps.AdmitDisk for a file of a stopped guest.
+	Declare []api.Image `json:"declare,omitempty"`
 	// Sparse sizes a thin destination by the data of the source, regardless of how far QEMU has written.
 	Sparse bool `json:"sparse,omitempty"`
 	// Note is appended to the plan and the result.

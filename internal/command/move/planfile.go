@@ -34,6 +34,9 @@ func (k mover) planFile(ctx context.Context, p *movePlan, d *moveDisk, disk doma
 	}
 	d.Size = deps.RoundUp(d.File.Size, deps.Sector)
 	content, err := k.movableFile(ctx, *p, d, disk)
+	if err == nil && !p.running() && len(content.Backing) > 0 {
+		d.Declare, err = k.AdmitDisk(ctx, disk)
+	}
 	if err != nil {
 		return err
 	}

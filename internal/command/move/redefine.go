@@ -1,6 +1,7 @@
 package move
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"maps"
@@ -9,6 +10,7 @@ import (
 	"sync"
 
 	"virtlvm/internal/api"
+	"virtlvm/internal/base/lazy"
 	"virtlvm/internal/base/model"
 	"virtlvm/internal/command"
 	"virtlvm/internal/command/deps"
@@ -23,7 +25,7 @@ func (k mover) redefine(ctx context.Context, _ string, req api.RedefineFileReque
 	if err := deps.CheckFormat(&req.Format, deps.FormatRaw); err != nil {
 		return api.RedefineAnswer{}, err
 	}
-	return k.redefineHere(ctx, req, k.Registered, sync.OnceValue(func() error { return k.verifyMove(ctx, req) }))
+	return k.redefineHere(ctx, req, k.Registered, lazy.Value(func() error { return k.verifyMove(ctx, req) }))
 }
 
 func (k mover) redefineHere(ctx context.Context, req api.RedefineFileRequest, skip func(uuid string) bool, verify func() error) (a api.RedefineAnswer, err error) {
@@ -96,7 +98,23 @@ func (k mover) redefineAll(ctx context.Context, key string, d moveDisk, r *redef
 		}
 		r.fail(answers[host].Failed)
 	}
-	return ctx.Err()
+	return cmp.Or(k.declare(ctx, d), ctx.Err())
+}
+
+// declare adds the backing chain of a file that has become a volume, whose header AppArmor's helper cannot read. A host
+// that misses it still has a correct definition.
+func (k mover) declare(ctx context.Context, d moveDisk) error {
+	if d.Declare == nil || d.toFile() {
+		return nil
+	}
+	v, err := k.Engine.Lookup(ctx, d.Dest)
+	if err == nil {
+		_, _, err = k.Redeclare(ctx, v, d.Declare[1:])
+	}
+	if deps.IsNotFound(err) {
+		return nil
+	}
+	return err
 }
 
 // publish stores the changed definitions of registered guests, which the other hosts then follow.

@@ -106,8 +106,12 @@ func (k relocator) planVolume(ctx context.Context, p *movePlan, a api.RelocateAr
 	}
 	s := imageSet{mover: k.mover, relocation: &relocation{}, tree: chain.New("", ""), selected: selected}
 	p.Relocation = s.relocation
-	if _, moved, err := s.addChain(ctx, append([]storage.Layer{content.Image}, content.Backing...)); err != nil || !moved {
+	images, moved, err := s.addChain(ctx, content.Layers())
+	if err != nil || !moved {
 		return err
+	}
+	if slices.ContainsFunc(content.Uses, func(u api.VolumeUse) bool { return len(u.Backing) > 0 }) {
+		s.Backing = images[1:]
 	}
 	// Only guests that read it may keep running.
 	subject := &s.Images[len(s.Images)-1]

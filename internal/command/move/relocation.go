@@ -17,6 +17,8 @@ type relocation struct {
 	Guest  string  `json:"guest,omitempty"`
 	UUID   string  `json:"uuid,omitempty"`
 	Images []image `json:"images,omitempty"` // parents first
+	// Backing is the new backing chain of a volume that is the subject, if a definition declares the old one.
+	Backing []api.Image `json:"backing,omitempty"`
 	// Tree is the digest of the guest's snapshots.
 	Tree string `json:"tree,omitempty"`
 	// Record moves to RecordVG, after everything else.

@@ -30,6 +30,11 @@ func (k mover) replaceVolume(ctx context.Context, w activation.Work, r *relocati
 		return "", err
 	}
 	var defined redefinition
+	if len(r.Backing) > 0 { // first, because a repetition finds the guests by the source
+		if defined.notes, _, err = k.Redeclare(ctx, src, r.Backing); err != nil {
+			return "", err
+		}
+	}
 	if err := k.redefineAll(ctx, w.Key, moveDisk{Volume: im.Volume, SourceID: im.ID, Dest: im.Dest, Format: im.Format, ToFormat: im.Format}, &defined); err != nil {
 		return "", err
 	}

@@ -13,6 +13,7 @@ import (
 	"virtlvm/internal/command/produce"
 	"virtlvm/internal/engine/activation"
 	"virtlvm/internal/libvirt/domain"
+	"virtlvm/internal/libvirt/domain/derive"
 	"virtlvm/internal/libvirt/gueststate"
 )
 
@@ -41,6 +42,9 @@ func (k restorer) Product(c command.Command, p plan) produce.Product {
 	}
 	if len(p.Old) > 0 {
 		out.Success += fmt.Sprintf("; previous volumes, kept and tagged %s: %s", model.TagSuperseded, strings.Join(p.oldNames(), ", "))
+	}
+	if p.Only == "" && derive.SimplifyName(p.Name) != p.Name {
+		out.Success += "; warning: AppArmor does not let a guest with this name start; run 'virtlvm guest rename'"
 	}
 	return out
 }

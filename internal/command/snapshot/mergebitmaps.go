@@ -100,7 +100,8 @@ func (m *merger) pruneLive(ctx context.Context, target string) error {
 	if err := cmp.Or(topErr, err); err != nil || len(lost) == 0 {
 		return err
 	}
-	if _, err := m.holdReaders(ctx); err != nil {
+	layers, err := m.holdReaders(ctx)
+	if err != nil {
 		return err
 	}
 	// libvirt also writes the lower layers that contain such a bitmap.
@@ -111,9 +112,24 @@ func (m *merger) pruneLive(ctx context.Context, target string) error {
 		if err := m.hold(ctx, l); err != nil {
 			return err
 		}
+		layers = append(layers, l)
 	}
-	for _, name := range lost {
-		if err := m.Virt.RemoveBitmap(ctx, m.s.UUID, target, name); err != nil {
+	return m.removeLive(ctx, target, lost, layers[1:])
+}
+
+func (m *merger) removeLive(ctx context.Context, target string, names []string, backing []chain.Layer) error {
+	containing := map[string][]string{}
+	for _, l := range backing {
+		own, err := m.bitmapsOf(ctx, l)
+		if err != nil {
+			return err
+		}
+		for name := range own {
+			containing[name] = append(containing[name], l.Path)
+		}
+	}
+	for _, name := range names {
+		if err := m.Virt.RemoveBitmap(ctx, m.s.UUID, target, name, containing[name]...); err != nil {
 			return err
 		}
 	}

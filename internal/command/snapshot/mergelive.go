@@ -67,27 +67,44 @@ func (m *merger) commitLive(ctx context.Context) error {
 	case m.BlockJob:
 		return cmp.Or(m.cancelled(), deps.InUse("the block commit of disk %s failed or was aborted; check the free space in %s and libvirt's log", d.Target, deps.VGOf(m.Base.Volume)))
 	}
-	return m.startLive(ctx, d.Target, top)
+	return m.startLive(ctx, d, top)
 }
 
-func (m *merger) startLive(ctx context.Context, target string, depth int) error {
+func (m *merger) startLive(ctx context.Context, d domain.Disk, depth int) error {
 	if err := m.ActivatePaused(ctx, m.s.UUID); err != nil {
 		return err
 	}
 	if err := m.prepareBase(ctx); err != nil {
 		return err
 	}
-	if err := m.pruneLive(ctx, target); err != nil {
+	if err := m.pruneLive(ctx, d.Target); err != nil {
 		return err
 	}
+	written := []string{m.Base.Path}
+	if depth > 1 { // QEMU updates the header of the image above the top layer
+		written = append(written, d.Backing[depth-2].Path)
+	}
+	if err := m.Virt.Confine(ctx, m.s.UUID, d.Target, written...); err != nil {
+		return err
+	}
+	damage := m.s.Find(m.plan.Name).Damage
 	if err := m.invalidate(ctx); err != nil {
 		return err
 	}
-	if err := m.Virt.BlockCommit(ctx, m.s.UUID, target, depth); err != nil {
+	if err := m.Virt.BlockCommit(ctx, m.s.UUID, d.Target, depth); err != nil {
+		if !deps.Retryable(ctx, err) && m.untouched(ctx, depth) {
+			m.s.Find(m.plan.Name).Damage = damage
+		}
 		return err
 	}
 	m.BlockJob = true
 	return m.store(ctx)
+}
+
+// untouched reports whether a refused commit has certainly not started: the guest still runs, with its chain and no job.
+func (m *merger) untouched(ctx context.Context, depth int) bool {
+	d, _, err := m.reobserve(ctx)
+	return err == nil && !committing(d) && m.depthOf(d, m.Top) == depth
 }
 
 // pivot switches the guest to the base. The guest is paused until the record says so: if this host failed in between,
@@ -150,10 +167,14 @@ func (m *merger) stopJobs(ctx context.Context) error {
 			d, _, err = m.reobserve(ctx)
 		}
 	}
-	switch top := m.depthOf(d, m.Top); {
-	case err != nil, committing(d), top < 0 && (!m.Binding || m.Paused): // the commit may have completed regardless
+	top := m.depthOf(d, m.Top)
+	if err != nil || committing(d) || top < 0 && (!m.Binding || m.Paused) { // the commit may have completed regardless
 		return cmp.Or(err, errMerging)
-	case top != 0:
+	}
+	if err := m.Virt.Confine(ctx, m.s.UUID, d.Target); err != nil {
+		m.Log.Warn("cannot revoke the write access of a failed merge", "guest", m.s.Guest, "err", err)
+	}
+	if top != 0 {
 		return nil
 	}
 	if err := m.unpause(ctx); err != nil {

@@ -81,7 +81,10 @@ func (k volumeCopy) planDestination(ctx context.Context, p *deps.CopyPlan, src s
 	if err == nil && p.Bytewise() && !deps.IsThin(p.Tags) && dst.Size < src.Size {
 		err = tooSmall(dst, src.Size)
 	}
-	return deps.VolumeTarget(dst, false), cmp.Or(err, replaceable(*p, src, old))
+	if err = cmp.Or(err, replaceable(*p, src, old)); err == nil {
+		err = k.admit(ctx, p, old)
+	}
+	return deps.VolumeTarget(dst, false), err
 }
 
 // planNew checks a destination to be created. The size of a conversion is known only once the header is read under
@@ -111,7 +114,10 @@ func (k volumeCopy) Product(c command.Command, p deps.CopyPlan) produce.Product 
 		Success: fmt.Sprintf("%s is a verified copy of %s", p.Destination, p.Source),
 	}
 	if !p.CreatesDestination() || p.Overwrite && len(c.Plan) == 0 {
-		out.Outputs[0] = dest.Overwritten{Volume: v, ID: p.Existed, Was: p.Was}
+		old := dest.Overwritten{Volume: v, ID: p.Existed, Was: p.Was}
+		if out.Outputs[0] = old; p.Redeclare {
+			out.Outputs[0] = redeclared{old, p.Admitted[min(1, len(p.Admitted)):]}
+		}
 	}
 	return out
 }
@@ -145,7 +151,7 @@ func (k volumeCopy) acquireDestination(ctx context.Context, w activation.Work, p
 		return tooSmall(dst, need)
 	}
 	_, err = k.overwritable(ctx, dst)
-	return err
+	return cmp.Or(err, k.readmit(ctx, p))
 }
 
 // Result implements produce.Producer.

@@ -111,7 +111,7 @@ func (k volumeFlatten) unlink(ctx context.Context, w activation.Work, p flattenP
 			return "", deps.Undetermined("%v", err)
 		}
 	}
-	if notes, err = k.redefine(ctx, v); err != nil {
+	if notes, _, err = k.Redeclare(ctx, v, nil); err != nil {
 		return "", err
 	}
 	for _, name := range append(p.former(), p.Volume) {

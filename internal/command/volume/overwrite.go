@@ -48,10 +48,6 @@ func replaceable(p deps.CopyPlan, src, dst storage.Volume) error {
 			expects = "format " + u.Format
 		case u.Sliced || u.DataFile != "":
 			expects = "a <slice> or an external data file"
-		case len(u.Backing) > 0 && (len(src.Backing) == 0 || src.Backing[0].Path != u.Backing[0].Path):
-			expects = "the backing image " + u.Backing[0].Path
-		case len(u.Backing) == 0 && u.ChainEnd && len(src.Backing) > 0:
-			expects = "no backing image (it has an empty <backingStore>)"
 		}
 		if expects != "" {
 			return deps.Unsupported("%s %s and expects %s; it could not use a copy of %s: change or detach that disk first", dst.Name(), storage.Describe(u), expects, src.Name())

@@ -123,6 +123,9 @@ func origin(u api.VolumeUse) string {
 	return fmt.Sprintf("guest %s on %s", u.Guest, u.Host)
 }
 
+// Layers returns the image with its backing chain.
+func (v Volume) Layers() []Layer { return append([]Layer{v.Image}, v.Backing...) }
+
 // VirtualSize is the size that a guest sees, in bytes.
 func (v Volume) VirtualSize() int64 {
 	if v.Image.Format == Qcow2 {

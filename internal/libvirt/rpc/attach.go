@@ -3,10 +3,14 @@ package rpc
 import (
 	"context"
 	"fmt"
+	"slices"
 	"strings"
 
 	"github.com/digitalocean/go-libvirt"
 	"libvirt.org/go/libvirtxml"
+
+	"virtlvm/internal/api"
+	"virtlvm/internal/libvirt/domain"
 )
 
 // Disk is a block device as a disk of a guest.
@@ -16,6 +20,8 @@ type Disk struct {
 	Format   string // "raw", "qcow2"
 	ReadOnly bool
 	Secret   string // UUID of the libvirt secret of a LUKS-encrypted image
+	// Chain is the image with its backing images. Without it, libvirt reads them from the headers.
+	Chain []api.Image
 }
 
 // Where selects what a device change applies to.
@@ -43,10 +49,25 @@ func (d Disk) document() (string, error) {
 		Source: d.source(),
 		Target: &libvirtxml.DomainDiskTarget{Dev: d.Target, Bus: d.bus()},
 	}
+	x.BackingStore = BackingStore(d.Chain)
 	if d.ReadOnly {
 		x.ReadOnly = &libvirtxml.DomainDiskReadOnly{}
 	}
 	return x.Marshal()
+}
+
+// BackingStore declares the unencrypted images below the top of a chain, and its end. It is nil for a raw image.
+func BackingStore(chain []api.Image) *libvirtxml.DomainDiskBackingStore {
+	if len(chain) == 0 || !domain.HasHeader(chain[0].Format) {
+		return nil
+	}
+	store := &libvirtxml.DomainDiskBackingStore{}
+	for _, image := range slices.Backward(chain[1:]) {
+		store = &libvirtxml.DomainDiskBackingStore{
+			Format: &libvirtxml.DomainDiskFormat{Type: image.Format}, Source: relocated(libvirtxml.DomainDiskSource{}, image.Path), BackingStore: store,
+		}
+	}
+	return store
 }
 
 func (d Disk) source() *libvirtxml.DomainDiskSource {
@@ -71,7 +92,7 @@ func (d Disk) bus() string {
 
 // AttachDisk attaches a disk. libvirt calls no hook for this, so the device must already be active.
 func (v *Virt) AttachDisk(ctx context.Context, uuid string, disk Disk, where Where) error {
-	return tell(ctx, v, fmt.Sprintf("attach %s as disk %s (%s)", disk.Device, disk.Target, where), uuid, func(l *libvirt.Libvirt, dom libvirt.Domain) error {
+	return v.tellDisk(ctx, fmt.Sprintf("attach %s as disk %s (%s)", disk.Device, disk.Target, where), uuid, disk.Target, nil, func(l *libvirt.Libvirt, dom libvirt.Domain) error {
 		doc, err := disk.document()
 		if err != nil {
 			return err

@@ -48,7 +48,7 @@ func TestChangeMedium(t *testing.T) {
 	require.ErrorContains(t, err, "no such drive")
 	drive, err := v.Drive(ctx, uuid, "sda", InDefinition)
 	require.NoError(t, err)
-	for medium, want := range map[Disk]string{{}: `<disk type="file"`, {Device: "/dev/vg/iso", Format: "raw"}: `dev="/dev/vg/iso"`} {
+	for want, medium := range map[string]Disk{`<disk type="file"`: {}, `dev="/dev/vg/iso"`: {Device: "/dev/vg/iso", Format: "raw"}} {
 		element, err := WithMedium(drive, medium)
 		require.NoError(t, err)
 		for _, part := range []string{want, `type="raw" cache="none"`, `bus="sata">`, `order="2"`, `startupPolicy="optional"`} {

@@ -36,7 +36,7 @@ func (v *Virt) Drive(ctx context.Context, uuid, target string, where Where) (str
 
 // UpdateDrive replaces a <disk> element. In a running guest only the medium can change.
 func (v *Virt) UpdateDrive(ctx context.Context, uuid, element string, where Where) error {
-	return tell(ctx, v, fmt.Sprintf("change the medium (%s)", where), uuid, func(l *libvirt.Libvirt, dom libvirt.Domain) error {
+	return tell(ctx, v.patient(), fmt.Sprintf("change the medium (%s)", where), uuid, func(l *libvirt.Libvirt, dom libvirt.Domain) error {
 		return l.DomainUpdateDeviceFlags(dom, element, libvirt.DomainDeviceModifyFlags(where.flag())) //nolint:gosec // one of two small constants
 	})
 }
@@ -61,6 +61,6 @@ func WithMedium(element string, medium Disk) (string, error) {
 	if x.Target != nil {
 		x.Target.Tray = "" // libvirt refuses an open tray for a block device
 	}
-	x.Source, x.Driver.Type, x.BackingStore, x.Encryption, x.Auth = source, format, nil, nil, nil
+	x.Source, x.Driver.Type, x.BackingStore, x.Encryption, x.Auth = source, format, BackingStore(medium.Chain), nil, nil
 	return x.Marshal()
 }

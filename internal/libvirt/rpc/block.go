@@ -43,11 +43,7 @@ func (v *Virt) BlockCopy(ctx context.Context, uuid, target, path, format string,
 	if err != nil {
 		return err
 	}
-	defined, err := v.Definition(ctx, uuid)
-	if err != nil {
-		return err
-	}
-	doc, shallow, err := mirrorXML(live, defined, target, path, format, backing...)
+	doc, shallow, err := mirrorXML(live, target, path, format, backing...)
 	if err != nil {
 		return explain("copy disk "+target, err)
 	}
@@ -59,7 +55,7 @@ func (v *Virt) BlockCopy(ctx context.Context, uuid, target, path, format string,
 	if bandwidth > 0 {
 		params = append(params, libvirt.TypedParam{Field: libvirt.DomainBlockCopyBandwidth, Value: *libvirt.NewTypedParamValueUllong(uint64(bandwidth))})
 	}
-	return tell(ctx, v, "start copying disk "+target, uuid, func(l *libvirt.Libvirt, dom libvirt.Domain) error {
+	return v.tellDisk(ctx, "start copying disk "+target, uuid, target, nil, func(l *libvirt.Libvirt, dom libvirt.Domain) error {
 		return l.DomainBlockCopy(dom, target, doc, params, flags)
 	})
 }
@@ -67,17 +63,15 @@ func (v *Virt) BlockCopy(ctx context.Context, uuid, target, path, format string,
 // Pivot switches the guest to a synchronized copy. libvirt also updates the persistent definition if it
 // has the same source.
 func (v *Virt) Pivot(ctx context.Context, uuid, target string) error {
-	return v.blockJobAbort(ctx, "pivot disk "+target, uuid, target, libvirt.DomainBlockJobAbortPivot)
+	return v.tellDisk(ctx, "pivot disk "+target, uuid, target, nil, func(l *libvirt.Libvirt, dom libvirt.Domain) error {
+		return l.DomainBlockJobAbort(dom, target, libvirt.DomainBlockJobAbortPivot)
+	})
 }
 
 // AbortBlockJob cancels the block job on a disk. The guest keeps its current source.
 func (v *Virt) AbortBlockJob(ctx context.Context, uuid, target string) error {
-	return v.blockJobAbort(ctx, "abort the block job on disk "+target, uuid, target, 0)
-}
-
-func (v *Virt) blockJobAbort(ctx context.Context, what, uuid, target string, flags libvirt.DomainBlockJobAbortFlags) error {
-	return tell(ctx, v, what, uuid, func(l *libvirt.Libvirt, dom libvirt.Domain) error {
-		return l.DomainBlockJobAbort(dom, target, flags)
+	return tell(ctx, v.patient(), "abort the block job on disk "+target, uuid, func(l *libvirt.Libvirt, dom libvirt.Domain) error {
+		return l.DomainBlockJobAbort(dom, target, 0)
 	})
 }
 

@@ -35,9 +35,9 @@ func (v *Virt) AddBitmap(ctx context.Context, uuid, target, name string) error {
 }
 
 // RemoveBitmap removes a bitmap, if it exists, from every layer of a running guest's disk. QEMU writes to each backing
-// image that contains it.
-func (v *Virt) RemoveBitmap(ctx context.Context, uuid, target, name string) error {
-	return tell(ctx, v, fmt.Sprintf("remove the dirty bitmap %s from disk %s", name, target), uuid, func(l *libvirt.Libvirt, dom libvirt.Domain) error {
+// image that contains it; backing must list their paths.
+func (v *Virt) RemoveBitmap(ctx context.Context, uuid, target, name string, backing ...string) error {
+	return v.tellDisk(ctx, fmt.Sprintf("remove the dirty bitmap %s from disk %s", name, target), uuid, target, backing, func(l *libvirt.Libvirt, dom libvirt.Domain) error {
 		c, err := checkpoint(l, dom, target, name, libvirt.DomainCheckpointCreateRedefine)
 		if err != nil {
 			return err

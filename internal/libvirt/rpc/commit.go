@@ -8,9 +8,9 @@ import (
 )
 
 // BlockCommit starts to commit the image at a depth of a disk's chain into its backing image. A commit of the top
-// image, at depth 0, mirrors writes until Pivot or AbortBlockJob. Any other completes by itself.
+// image, at depth 0, mirrors writes until Pivot or AbortBlockJob. Any other completes by itself. Call Confine first.
 func (v *Virt) BlockCommit(ctx context.Context, uuid, target string, depth int) error {
-	return tell(ctx, v, "start the block commit of disk "+target, uuid, func(l *libvirt.Libvirt, dom libvirt.Domain) error {
+	return tell(ctx, v.patient(), "start the block commit of disk "+target, uuid, func(l *libvirt.Libvirt, dom libvirt.Domain) error {
 		if depth == 0 {
 			return l.DomainBlockCommit(dom, target, nil, nil, 0, libvirt.DomainBlockCommitShallow|libvirt.DomainBlockCommitActive)
 		}

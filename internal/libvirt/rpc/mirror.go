@@ -11,17 +11,13 @@ import (
 // mirrorXML describes the destination of a block copy. libvirt gives a destination only what this document states,
 // and puts it into the definition at the pivot, so it starts from the running disk: encryption, security labels and
 // cache settings carry over. shallow is set if the disk has a backing chain, which the copy will share.
-func mirrorXML(live, defined []byte, target, path, format string, backing ...string) (doc string, shallow bool, err error) {
+func mirrorXML(live []byte, target, path, format string, backing ...string) (doc string, shallow bool, err error) {
 	disk, err := diskOf(live, target)
 	if err != nil {
 		return "", false, err
 	}
-	// The new header names the chain. It is declared only where headers may not be enough.
-	stored, err := diskOf(defined, target)
-	declare := err == nil && hasImage(stored.BackingStore) || len(backing) > 0
 	for b := disk.BackingStore; hasImage(b); b = b.BackingStore {
 		shallow, b.Index = true, 0
-		declare = declare || b.Source != nil && b.Source.Encryption != nil
 		if len(backing) > 0 {
 			if isDevice(backing[0]) {
 				b.Source = relocated(*b.Source, backing[0])
@@ -35,7 +31,7 @@ func mirrorXML(live, defined []byte, target, path, format string, backing ...str
 	if disk.Driver != nil && disk.Driver.Type == format {
 		mirror.Driver.MetadataCache = disk.Driver.MetadataCache
 	}
-	if shallow && declare {
+	if shallow {
 		mirror.BackingStore = disk.BackingStore
 	}
 	doc, err = mirror.Marshal()

@@ -16,27 +16,23 @@ func devicesWith(backing string) string {
 
 func TestMirrorXML(t *testing.T) {
 	const plain = "<backingStore type='block'><format type='raw'/><source dev='/dev/vg/base'></source><backingStore/></backingStore>"
-	for name, tt := range map[string]struct {
-		live, defined     string
-		shallow, declared bool
-	}{
-		"no chain":        {live: "<backingStore/>"},
-		"detected chain":  {live: plain, shallow: true},
-		"declared chain":  {plain, plain, true, true},
-		"encrypted chain": {strings.Replace(plain, "</source>", "<encryption format='luks'/></source>", 1), "", true, true},
+	for name, backing := range map[string]string{
+		"no chain":        "<backingStore/>",
+		"plain chain":     plain,
+		"encrypted chain": strings.Replace(plain, "</source>", "<encryption format='luks'/></source>", 1),
 	} {
 		domain := func(backing string) []byte { return []byte("<domain>" + devicesWith(backing) + "</domain>") }
-		doc, shallow, err := mirrorXML(domain(tt.live), domain(tt.defined), "vda", "/dev/two/a", "qcow2")
+		doc, shallow, err := mirrorXML(domain(backing), "vda", "/dev/two/a", "qcow2")
 		require.NoError(t, err, name)
-		assert.Equal(t, tt.shallow, shallow, name)
-		assert.Equal(t, tt.declared, strings.Contains(doc, "/dev/vg/base"), name)
+		assert.Equal(t, name != "no chain", shallow, name)
+		assert.Equal(t, shallow, strings.Contains(doc, "/dev/vg/base"), name)
 		assert.Regexp(t, `(?s)<source dev="/dev/two/a">.*relabel="no".*uuid="top".*</source>`, doc, name)
 	}
 }
 
 func TestFileDestination(t *testing.T) {
 	dom := []byte("<domain>" + devicesWith("") + "</domain>")
-	mirror, _, err := mirrorXML(dom, dom, "vda", "/srv/a&b", "qcow2")
+	mirror, _, err := mirrorXML(dom, "vda", "/srv/a&b", "qcow2")
 	require.NoError(t, err)
 	defined := replaceSources(dom, "vda", DiskSource{Path: "/dev/vg/a"}, DiskSource{Path: "/srv/a&b"})
 	for _, doc := range []string{mirror, string(defined)} {

@@ -2,16 +2,12 @@ package rpc
 
 import (
 	"context"
-	"time"
 
 	"github.com/digitalocean/go-libvirt"
 	"libvirt.org/go/libvirtxml"
 
 	"virtlvm/internal/api"
 )
-
-// switchTimeout allows QEMU to flush the disks and to derive the keys of encrypted overlays.
-const switchTimeout = 2 * time.Minute
 
 // SwitchToOverlays atomically redirects the writes of a running guest to existing, empty overlays, given by disk target.
 // targets lists all its drives. libvirt continues the dirty bitmaps in them and keeps no snapshot metadata.
@@ -29,9 +25,7 @@ func (v *Virt) SwitchToOverlays(ctx context.Context, uuid string, targets []stri
 		}
 		snapshot.Disks.Disks = append(snapshot.Disks.Disks, disk)
 	}
-	patient := *v
-	patient.o.Timeout = max(v.o.Timeout, switchTimeout)
-	return tell(ctx, &patient, "switch the disks to their overlays", uuid, func(l *libvirt.Libvirt, dom libvirt.Domain) error {
+	return tell(ctx, v.patient(), "switch the disks to their overlays", uuid, func(l *libvirt.Libvirt, dom libvirt.Domain) error {
 		doc, err := snapshot.Marshal()
 		if err == nil {
 			_, err = l.DomainSnapshotCreateXML(dom, doc, uint32(flags))

@@ -21,6 +21,7 @@ import (
 	"github.com/digitalocean/go-libvirt/socket/dialers"
 
 	"virtlvm/internal/api"
+	"virtlvm/internal/libvirt/apparmor"
 )
 
 // DefaultTimeout applies if Options.Timeout is zero.
@@ -29,8 +30,9 @@ const DefaultTimeout = 10 * time.Second
 // Options configure the connection to libvirt.
 type Options struct {
 	// Dir holds libvirt's sockets, "/run/libvirt".
-	Dir     string
-	Timeout time.Duration // of one call; 0: DefaultTimeout
+	Dir      string
+	Timeout  time.Duration // of one call; 0: DefaultTimeout
+	Profiles apparmor.Profiles
 
 	uri  libvirt.ConnectURI      // default: the QEMU driver
 	wrap func(net.Conn) net.Conn // see tapped

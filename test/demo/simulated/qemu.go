@@ -68,7 +68,7 @@ func (q qemu) AddBitmap(ctx context.Context, uuid, target, name string) error {
 	return err
 }
 
-func (q qemu) RemoveBitmap(ctx context.Context, uuid, target, name string) error {
+func (q qemu) RemoveBitmap(ctx context.Context, uuid, target, name string, _ ...string) error {
 	exists, err := q.DefineCheckpoint(ctx, uuid, target, name)
 	if exists {
 		_, err = q.image(ctx, uuid, target, "bitmap", "--remove", disk, name)

@@ -21,6 +21,7 @@ import (
 	"virtlvm/internal/backup/backupdir"
 	"virtlvm/internal/command/job"
 	"virtlvm/internal/disk/hostfile"
+	"virtlvm/internal/libvirt/apparmor"
 	"virtlvm/internal/libvirt/rpc"
 )
 
@@ -74,11 +75,13 @@ func parse(args []string) (step, error) {
 
 // Main runs a step on the local host and returns its exit code. args are the arguments after Flag.
 func Main(args []string) int {
+	files := &hostfile.FS{}
+	profiles := apparmor.Profiles{Runner: files.Runner(), Resolve: files.Resolve}
 	return Host{
 		// The backup step sets the deadline of each call.
-		Libvirt: rpc.New(rpc.Options{Dir: "/run/libvirt", Timeout: math.MaxInt64}),
+		Libvirt: rpc.New(rpc.Options{Dir: "/run/libvirt", Timeout: math.MaxInt64, Profiles: profiles}),
 		Secrets: rpc.New(rpc.Options{Dir: "/run/libvirt", Timeout: time.Minute}),
-		Devices: blockDevices{sysfs: "/sys"}, Files: &hostfile.FS{}, Sleep: sleep, Stdout: os.Stdout, Stderr: os.Stderr,
+		Devices: blockDevices{sysfs: "/sys"}, Files: files, Sleep: sleep, Stdout: os.Stdout, Stderr: os.Stderr,
 	}.Run(untilSignal(), args)
 }
 

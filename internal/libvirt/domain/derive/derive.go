@@ -31,8 +31,28 @@ type Disk struct {
 // maxName leaves room for the suffixes of the files that libvirt names after a guest.
 const maxName = 200
 
+// unconfinable are the characters with which libvirt cannot create a guest's AppArmor profile. It refuses most of them
+// (valid_name in virt-aa-helper.c), and does not escape the backslash.
+const unconfinable = `[]{}?^,"*\`
+
 // CheckName validates the name of a new guest.
 func CheckName(name string) error {
+	if strings.ContainsAny(name, unconfinable) {
+		return fmt.Errorf("invalid guest name %q: a guest with any of the characters %s in its name cannot start under AppArmor", name, unconfinable)
+	}
+	return CheckFileName(name)
+}
+
+// SimplifyName replaces the characters that would keep a guest from starting with spaces.
+func SimplifyName(name string) string {
+	if !strings.ContainsAny(name, unconfinable) {
+		return name
+	}
+	return strings.Join(strings.FieldsFunc(name, func(r rune) bool { return strings.ContainsRune(unconfinable+" ", r) }), " ")
+}
+
+// CheckFileName validates a name that an earlier release may have accepted.
+func CheckFileName(name string) error {
 	var problem string
 	switch {
 	case name == "" || len(name) > maxName:
@@ -55,7 +75,7 @@ func Definition(source []byte, g Guest) ([]byte, error) {
 		return nil, err
 	}
 	doc := etree.NewDocument()
-	if err := errors.Join(CheckName(g.Name), doc.ReadFromBytes(source)); err != nil {
+	if err := errors.Join(CheckFileName(g.Name), doc.ReadFromBytes(source)); err != nil {
 		return nil, err
 	}
 	root := doc.Root()

@@ -1,0 +1,115 @@
+package deps
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"slices"
+
+	"virtlvm/internal/api"
+	"virtlvm/internal/command"
+	"virtlvm/internal/disk/storage"
+	"virtlvm/internal/libvirt/domain"
+)
+
+// Admit is the gate for an existing image that enters a guest's definition. QEMU opens whatever a header names, and a
+// guest can write a header to its raw disk, so the caller of Plan must have the right to use every image of the chain.
+// The first trusted layers were named by the caller or by a definition.
+//
+// Admit returns the chain that the definition must declare, top first. The result is nil if root uses a chain that
+// cannot be declared, such as one with a network image.
+func (d Deps) Admit(ctx context.Context, chain []storage.Layer, trusted int) (declared []api.Image, _ error) {
+	subject := cmp.Or(chain[0].Volume, chain[0].Path)
+	for i, l := range chain {
+		var err error
+		switch what := undeclarable(l, i < trusted); {
+		case what != "" && command.ByRoot(ctx):
+			return nil, nil
+		case what != "":
+			return nil, RootOnly("give a guest %s, which depends on %s", subject, what)
+		case i >= trusted:
+			l.Path, err = d.admitBacking(ctx, l)
+		}
+		if err != nil {
+			return nil, api.NewError(api.KindOf(err), fmt.Sprintf("backing image %q of %s: %v", chain[i].Path, subject, err))
+		}
+		declared = append(declared, l.Image)
+	}
+	return declared, nil
+}
+
+func undeclarable(l storage.Layer, trusted bool) string {
+	switch {
+	case l.Header.External, l.DataFile != "":
+		return fmt.Sprintf("the external data file %q", l.DataFile)
+	case l.Path == "":
+		return "a network image"
+	case !trusted && (l.Sliced || l.Encrypted() || l.Format != FormatRaw && l.Format != FormatQcow2):
+		return fmt.Sprintf("%q, which is not a plain raw or qcow2 image", l.Path)
+	}
+	return ""
+}
+
+// admitBacking returns a path to a backing image that the caller cannot redirect.
+func (d Deps) admitBacking(ctx context.Context, l storage.Layer) (string, error) {
+	if l.Volume == "" {
+		return d.GuestFile(ctx, l.Path)
+	}
+	_, err := d.Engine.Lookup(ctx, l.Volume)
+	if api.KindOf(err) == api.KindOutOfScope && command.ByRoot(ctx) {
+		err = nil
+	}
+	return Device(l.Volume), err
+}
+
+// GuestFile checks that the caller of Plan may let a guest read a file, and returns the path to use.
+func (d Deps) GuestFile(ctx context.Context, path string) (string, error) {
+	if command.ByRoot(ctx) {
+		return path, nil
+	}
+	f, err := d.SourceFile(ctx, path)
+	if err != nil {
+		return "", err
+	}
+	top, err := d.authorize(ctx, f.Path, path)
+	if err == nil && d.Files.Protected(ctx, top, f.Path) != nil {
+		err = RootOnly("give a guest %s, because other users may be able to change or replace it", path)
+	}
+	return f.Path, err
+}
+
+// AdmitPortable is Admit for a volume that every host must be able to open. Even root may use only managed volumes.
+func (d Deps) AdmitPortable(ctx context.Context, v storage.Volume) ([]api.Image, error) {
+	for _, l := range v.Backing {
+		if !Openable([]storage.Layer{l}) {
+			return nil, Unsupported("%s has the backing image %q, which is not a plain image on a volume named /dev/VG/LV; "+
+				"if you trust it, run 'virtlvm volume flatten' first, or attach the disk with 'virsh attach-device'", v.Name(), l.Path)
+		}
+	}
+	return d.Admit(command.WithRoot(ctx, false), v.Layers(), 1)
+}
+
+// AdmitDisk is Admit for a disk of an existing guest. The result is also nil if its definition lacks no image.
+func (d Deps) AdmitDisk(ctx context.Context, disk domain.Disk) ([]api.Image, error) {
+	if disk.ChainEnd {
+		return nil, nil
+	}
+	chain, err := d.Engine.Chain(ctx, disk)
+	switch declared := 1 + len(disk.Backing); {
+	case err != nil && !command.ByRoot(ctx):
+		return nil, BadRequest("cannot check the backing chain of disk %s: %v", disk.Target, err)
+	case err == nil && len(chain) > declared:
+		return d.Admit(ctx, chain, declared)
+	}
+	return nil, nil
+}
+
+// StillAdmitted fails if a chain, read under its lock, differs from a result of Admit.
+func StillAdmitted(chain []storage.Layer, admitted []api.Image) error {
+	if admitted == nil || slices.EqualFunc(chain, admitted, func(l storage.Layer, was api.Image) bool {
+		return !l.Header.External && l.Format == was.Format && (l.Path == was.Path || Device(l.Volume) == was.Path)
+	}) {
+		return nil
+	}
+	return InUse("the backing chain of %s changed after the command was submitted, or contains a symbolic link; check it with 'virtlvm volume show'", chain[0].Path)
+}
