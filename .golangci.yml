@@ -12,12 +12,15 @@ linters:
     - bodyclose
     - depguard
     - errorlint
+    - forbidigo
     - gosec
     - misspell
     - nolintlint
     - revive
     - unparam
   settings:
+    forbidigo:
+      forbid: [{pattern: ^sync\.OnceValue, msg: "use package lazy, which survives a simulated kill"}]
     depguard:
       # A group imports only itself and the groups above it in ARCHITECTURE.md.
       # In lax mode the longest prefix wins, so `allow` opens holes in `deny`.
@@ -496,9 +499,9 @@ linters:
     presets: [std-error-handling]
     rules:
       - path: _test\.go
-        linters: [gosec]
+        linters: [gosec, forbidigo]
       - path: ^test/
-        linters: [gosec]
+        linters: [gosec, forbidigo]
 
 issues:
   max-issues-per-linter: 0

@@ -2431,6 +2431,9 @@ components:
         cdrom:
           description: 'Installation medium: the absolute path of an ISO image on the executor, which is copied, or a volume as "vg/lv".'
           type: string
+        cpu:
+          description: A CPU model, "host-model" or "host-passthrough", then any of ",+FEATURE" and ",-FEATURE". By default the best model of all hosts.
+          type: string
         cpus:
           description: 1 by default
           type: integer
@@ -2444,6 +2447,9 @@ components:
         linked:
           description: use the template as a backing image instead of copying it
           type: boolean
+        machine:
+          description: '"q35", "pc", or one of their versions'
+          type: string
         memory:
           description: bytes; 1 GiB by default
           type: integer
@@ -2724,9 +2730,15 @@ components:
         convert:
           description: install virtio drivers with virt-v2v; only root may
           type: boolean
+        cpu:
+          description: A CPU model, "host-model" or "host-passthrough", then any of ",+FEATURE" and ",-FEATURE". By default the best model of all hosts.
+          type: string
         ha:
           description: enable automatic restart
           type: boolean
+        machine:
+          description: '"q35", "pc", or one of their versions'
+          type: string
         name:
           description: by default the name in the source
           type: string

@@ -18,6 +18,9 @@ type GuestCreateArgs struct {
 	Size   int64  `json:"size,omitempty"`   // of the disk in bytes; by default that of the image, or else 20 GiB
 	Memory int64  `json:"memory,omitempty"` // bytes; 1 GiB by default
 	CPUs   int    `json:"cpus,omitempty"`   // 1 by default
+	// A CPU model, "host-model" or "host-passthrough", then any of ",+FEATURE" and ",-FEATURE". By default the best model of all hosts.
+	CPU     string `json:"cpu,omitempty"`
+	Machine string `json:"machine,omitempty"` // "q35", "pc", or one of their versions
 	// A libvirt network or a bridge for each interface, or the single value "none". By default the cluster's only network.
 	Networks []string `json:"networks,omitempty"`
 	VG       string   `json:"vg,omitempty"` // by default that of the template, or else the only managed volume group

@@ -11,6 +11,9 @@ type GuestImportArgs struct {
 	Source string `json:"source"`
 	Name   string `json:"name,omitempty"` // by default the name in the source
 	VG     string `json:"vg,omitempty"`   // by default the only managed volume group
+	// A CPU model, "host-model" or "host-passthrough", then any of ",+FEATURE" and ",-FEATURE". By default the best model of all hosts.
+	CPU     string `json:"cpu,omitempty"`
+	Machine string `json:"machine,omitempty"` // "q35", "pc", or one of their versions
 	// Each is "OLD=NEW", or "NEW" for all other networks of the source. NEW is a libvirt network, a bridge, or "none" to
 	// drop the interface. By default a network keeps its name, or the source's only network becomes the cluster's only one.
 	Networks  []string `json:"networks,omitempty"`

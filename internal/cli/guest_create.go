@@ -21,6 +21,8 @@ func (p *program) newGuestCommands() []*cli.Command {
 // newGuestFlags adds the options that all of newGuestCommands have.
 func newGuestFlags(flags ...cli.Flag) []cli.Flag {
 	return backgroundFlags(append(flags,
+		valueFlag("cpu", "CPU `MODEL`, host-model or host-passthrough, then any of ,+FEATURE and ,-FEATURE", "the best model of all hosts"),
+		valueFlag("machine", "Machine `TYPE`: q35, pc, or one of their versions", "chosen for the guest"),
 		boolFlag("ha", "Enable automatic restart"),
 		boolFlag("start", "Start the guest on the most suitable host"),
 		bandwidthFlag("the copy"),
@@ -62,6 +64,7 @@ func (p *program) guestCreateCommand() *cli.Command {
 			a := api.GuestCreateArgs{
 				Name: args[0], Linked: c.Bool("linked"), CPUs: c.Int("cpus"), Networks: c.StringSlice("network"), VG: c.String("vg"),
 				UEFI: c.Bool("uefi"), TPM: c.Bool("tpm"), HA: c.Bool("ha"), Start: c.Bool("start"), Bandwidth: c.Int64("bandwidth"),
+				CPU: c.String("cpu"), Machine: c.String("machine"),
 			}
 			for _, read := range []func(*cli.Context, *api.GuestCreateArgs) error{readHardware, readSources, readCloudInit} {
 				if err := read(c, &a); err != nil {

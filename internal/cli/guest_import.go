@@ -50,6 +50,7 @@ func (p *program) guestImportCommand() *cli.Command {
 			return p.submit(c, api.KindGuestImport, api.GuestImportArgs{
 				Source: source, Name: c.String("name"), VG: c.String("vg"), Networks: networks,
 				Convert: c.Bool("convert"), HA: c.Bool("ha"), Start: c.Bool("start"), Bandwidth: c.Int64("bandwidth"),
+				CPU: c.String("cpu"), Machine: c.String("machine"),
 			})
 		},
 	}.command()

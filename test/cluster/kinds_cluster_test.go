@@ -108,7 +108,7 @@ func TestPlacementByHardware(t *testing.T) {
 		f.must(api.KindHAEnable, api.HAArgs{Guest: "db", Hosts: &[]string{"kvm-a", "kvm-c"}})
 		d := f.deps(f.a, f.a.Daemon(), f.kill)
 		ties := d.Placement().Ties(ctx, d.Peers, sortedKeys(f.c.Hosts), func(uuid string) placement.Rules { return d.Rules(uuid, d.Members(ctx)) })
-		assert.Contains(t, ties.Model, "Skylake")
+		assert.Contains(t, ties.Model, "Nehalem")
 		require.Len(t, ties.Warnings, 4)
 		assert.Equal(t, "dc1 cannot run on kvm-b (the machine 'pc' is not supported)", ties.Warnings[0])
 	}, func(h *Host, d *deps.Deps) {

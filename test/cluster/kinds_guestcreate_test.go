@@ -33,13 +33,6 @@ func (v virtOf) Platform(context.Context) (platform.Host, error) {
 
 func (virtOf) Provides(context.Context, platform.Virtual) error { return nil }
 
-func (virtOf) BaselineCPU(_ context.Context, _ string, cpus []string) (string, error) {
-	if len(slices.Compact(slices.Clone(cpus))) > 1 {
-		return "", api.NewError(api.KindInternal, "CPU vendors do not match")
-	}
-	return cpus[0], nil
-}
-
 func (v virtOf) Addresses(context.Context, string) ([]api.GuestAddress, error) {
 	return []api.GuestAddress{{Address: "192.0.2.1", Interface: v.h.Name, Source: "agent"}}, nil
 }
@@ -178,13 +171,60 @@ func TestGuestCreateFitsAllHosts(t *testing.T) {
 	r.setPlatform(r.b, func(h *platform.Host) {
 		h.QEMU, h.CPU, h.Machines = 7_002_000, "<cpu><model>EPYC</model></cpu>", map[string]string{"q35": "pc-q35-7.2", "pc-q35-7.2": "pc-q35-7.2"}
 	}, "default", "other")
-	assert.Contains(t, r.completes(api.KindGuestCreate, createArgs()), "old CPU model Nehalem")
+	r.completes(api.KindGuestCreate, createArgs())
 	doc := r.definitionOf(r.b, "web")
 	assert.Regexp(t, `(?s)machine=.pc-q35-7.2.*>Nehalem<.*network=.default`, doc)
 	assert.NotContains(t, doc, "discard_no_unref")
 
 	r.outdated.Store(r.b)
 	assert.Contains(t, r.completes(api.KindGuestCreate, createArgs(func(a *api.GuestCreateArgs) { a.Name = "next" })), "kvm-b may be unable to run the guest")
+}
+
+func TestNewGuestHardwareChoices(t *testing.T) {
+	t.Parallel()
+	r := newRig(t)
+	r.addTemplate()
+	r.setPlatform(r.b, func(h *platform.Host) { h.Deprecated = []string{"pc-i440fx-10.0"} }, "default")
+	chosen := createArgs(func(a *api.GuestCreateArgs) { a.CPU, a.Machine = "host-model", "pc" })
+	assert.Contains(t, r.completes(api.KindGuestCreate, chosen), "pc-i440fx-10.0 is deprecated")
+	assert.Regexp(t, `(?s)pc-i440fx-10.0.*host-model.*disable. name=.vmx`, r.definitionOf(r.b, "web"))
+	assert.NotContains(t, r.definitionOf(r.b, "web"), "pcie-root")
+
+	r.images = &realImages{r: r}
+	imported := rawSource(t, "")
+	imported.Name = "bios"
+	assert.Contains(t, r.completes(api.KindGuestImport, imported), "i440FX is deprecated")
+	assert.Contains(t, r.definitionOf(r.b, "bios"), "pc-q35-10.0")
+}
+
+// strictComparison rejects every CPU, although guests start.
+type strictComparison struct{ deps.Virt }
+
+func (strictComparison) Provides(_ context.Context, needs platform.Virtual) error {
+	if needs.CPU != "" {
+		return api.NewError(api.KindInternal, "Host CPU does not provide required features: topoext")
+	}
+	return nil
+}
+
+func TestStartIsTriedIfEveryHostFailsOnlyTheCPUComparison(t *testing.T) {
+	t.Parallel()
+	r := newRig(t)
+	r.addTemplate()
+	r.completes(api.KindGuestCreate, createArgs())
+	r.created(true, "web")
+	r.setMemory(r.a, 1000)
+	r.setMemory(r.b, 500)
+	for want, strict := range map[string][]*Host{"kvm-b": {r.a}, "kvm-a": {r.a, r.b}} {
+		r.adapt = func(h *Host, d *deps.Deps) {
+			if slices.Contains(strict, h) {
+				d.Virt = strictComparison{d.Virt}
+			}
+		}
+		host, err := r.kind(r.a, api.KindGuestStart).(command.Placer).Place(ctx, []byte(`{"guest":"web"}`))
+		require.NoError(t, err)
+		assert.Equal(t, want, host)
+	}
 }
 
 func TestGuestCreateRefusals(t *testing.T) {
@@ -203,6 +243,10 @@ func TestGuestCreateRefusals(t *testing.T) {
 		"already exists on kvm-b":          func(a *args) { a.Name = "remote" },
 		"vg_san/lv-vdb already exists":     func(a *args) { a.Name = "lv" },
 		"invalid guest name":               func(a *args) { a.Name = "../x" },
+		"cannot start under AppArmor":      func(a *args) { a.Name = "web [old]" },
+		"the best common one is Nehalem":   func(a *args) { a.CPU = "EPYC" },
+		"invalid machine type":             func(a *args) { a.Machine = "microvm" },
+		"no pc-q35-3.0 machine type":       func(a *args) { a.Machine = "pc-q35-3.0" },
 		"cannot be smaller than":           func(a *args) { a.Size = rigSize / 2 },
 		"invalid disk size":                func(a *args) { a.Size = 20 },
 		"invalid memory size":              func(a *args) { a.Memory = -1 },

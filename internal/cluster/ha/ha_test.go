@@ -198,3 +198,18 @@ func TestAudit(t *testing.T) {
 		"if a fails, no host can restart low: b (not enough memory: 2.00 GiB required, 1.00 GiB available)",
 	}, warnings)
 }
+
+func TestDoubtfulCPUIsTriedLastAndOnce(t *testing.T) {
+	c := &cluster{}
+	c.add("new", 0)
+	c.add("tried", 0)
+	c.guest("tried").Run.Attempts = []registration.Attempt{{Host: "b", Error: "incompatible"}}
+	s, run := c.supervisor()
+	s.Evaluate = func(_ context.Context, guests ...placement.Guest) []placement.Fit {
+		return slices.Repeat([]placement.Fit{{Problems: []string{"topoext"}, CPUProblem: "topoext"}}, len(guests))
+	}
+	run(2 * stagger)
+	assert.Empty(t, c.started)
+	run(10 * time.Minute)
+	assert.Equal(t, []string{"new"}, c.started)
+}

@@ -22,6 +22,14 @@ func (g guest) candidates() (hosts []string) {
 	return hosts
 }
 
+// mayTry reports whether a host may attempt a restart although its CPU seems unsuitable. It may fail once, and after
+// any failure it leaves the last attempt to a suitable host that may return.
+func (g guest) mayTry(host string) bool {
+	attempts := g.Guest.Run.Attempts
+	last := len(attempts)+1 >= g.Guest.HA.MaxRestarts
+	return !slices.ContainsFunc(attempts, func(a registration.Attempt) bool { return a.Error != "" && (last || a.Host == host) })
+}
+
 // byPriority sorts guests, the highest priority first.
 func byPriority(guests []guest) []guest {
 	slices.SortStableFunc(guests, func(a, b guest) int { return cmp.Compare(b.Guest.HA.Priority, a.Guest.HA.Priority) })

@@ -11,13 +11,13 @@ import (
 	"errors"
 	"fmt"
 	"slices"
-	"sync"
 	"sync/atomic"
 	"time"
 
 	"golang.org/x/sync/errgroup"
 
 	"virtlvm/internal/api"
+	"virtlvm/internal/base/lazy"
 	"virtlvm/internal/cluster/placement"
 	"virtlvm/internal/cluster/record/registration"
 	"virtlvm/internal/engine/env"
@@ -80,10 +80,11 @@ type Supervisor struct {
 
 // turn is when this host tries to restart a guest after one particular failure.
 type turn struct {
-	failure string
-	at      time.Duration // uptime
-	crowded time.Duration // replaces at while this host has more members of its group than another
-	problem error         // of this host's last attempt
+	failure    string
+	at         time.Duration // uptime
+	crowded    time.Duration // replaces at while this host has more members of its group than another
+	lastResort time.Duration // from then on, every host that fits has had its turn
+	problem    error         // of this host's last attempt
 }
 
 // Run supervises until ctx ends. wake requests an early pass.
@@ -102,7 +103,7 @@ func (s *Supervisor) Pass(ctx context.Context) time.Duration {
 	entries := s.watch.read(ctx, s.Env, s.Registry)
 	guests, began := s.watch.tables.guests(entries), s.Uptime()
 	s.publish(entries, guests)
-	lowest, order := s.sequence.lowest(guests, began), sync.OnceValue(func() map[string][]string { return orders(guests) })
+	lowest, order := s.sequence.lowest(guests, began), lazy.Value(func() map[string][]string { return orders(guests) })
 	next, turns, problems := idlePause, map[string]turn{}, map[string]error{}
 	var ready, soon []guest
 	for _, g := range guests {
@@ -180,10 +181,12 @@ func (s *Supervisor) turnOf(g guest, orders func() map[string][]string) turn {
 		step = joinStagger
 	}
 	first := s.Uptime() + time.Duration(len(run.Attempts))*backoff
+	lastResort := first + time.Duration(len(order)+slices.Index(order, s.Host))*step
 	return turn{
-		failure: failure,
-		at:      first + time.Duration(max(0, slices.Index(order, s.Host)))*step,
-		crowded: first + time.Duration(len(order)+slices.Index(order, s.Host))*step + apartWait,
+		failure:    failure,
+		at:         first + time.Duration(max(0, slices.Index(order, s.Host)))*step,
+		crowded:    lastResort + apartWait,
+		lastResort: lastResort,
 	}
 }
 
@@ -221,6 +224,9 @@ func (s *Supervisor) restart(ctx context.Context, ready []guest, groups placemen
 		fit, t, group := s.fits[g.Guest.Definition.Digest], s.turns[g.UUID], g.Guest.HA.Apart
 		better := func(host string) bool {
 			return len(groups.Beside(group, g.Name, host)) < len(groups.Beside(group, g.Name, s.Host))
+		}
+		if s.Uptime() >= t.lastResort && g.mayTry(s.Host) {
+			fit = fit.Trying()
 		}
 		switch against := fit.Against(promised[fit.Huge]); {
 		case s.Uptime() < t.at:

@@ -15,7 +15,6 @@ import (
 type Hypervisor interface {
 	Provides(context.Context, platform.Virtual) error
 	Platform(context.Context) (platform.Host, error)
-	BaselineCPU(ctx context.Context, domainType string, cpus []string) (string, error)
 }
 
 // hardwareCheck returns a function that lists the hardware that this host lacks. It asks libvirt once for equal guests.

@@ -41,6 +41,8 @@ type Fit struct {
 	Stateful bool `json:"stateful,omitempty"`
 	// Problems are the reasons against the host, except for memory; see Against.
 	Problems []string `json:"problems,omitempty"`
+	// CPUProblem is the one among the Problems of a stopped guest that comes from the comparison of its CPU; see Trying.
+	CPUProblem string `json:"cpu_problem,omitempty"`
 	// StateProblems are the reasons why the daemon could not install the guest's state there; see Installing.
 	StateProblems []string `json:"state_problems,omitempty"`
 }
@@ -48,6 +50,13 @@ type Fit struct {
 // Installing returns the verdict for a start that needs the state from the guest's record.
 func (f Fit) Installing() Fit {
 	f.Problems, f.StateProblems = slices.Concat(f.Problems, f.StateProblems), nil
+	return f
+}
+
+// Trying returns the verdict for a start that no other host can make. The comparison of a CPU is stricter than a start,
+// so libvirt has the last word.
+func (f Fit) Trying() Fit {
+	f.Problems = slices.DeleteFunc(slices.Clone(f.Problems), func(problem string) bool { return problem == f.CPUProblem })
 	return f
 }
 
@@ -106,7 +115,11 @@ func (l Local) Evaluate(ctx context.Context, guests ...Guest) []Fit {
 		if len(general) == 0 {
 			needs := platform.NeedsOf(text)
 			needs.CPU = *cmp.Or(g.CPU, &needs.CPU)
-			f.Problems = append(starter.Problems(ctx, dom, text), lacks(needs)...)
+			missing := lacks(needs)
+			f.Problems = append(starter.Problems(ctx, dom, text), missing...)
+			if needs.CPU = ""; g.CPU == nil && len(missing) > 0 && len(lacks(needs)) == 0 {
+				f.CPUProblem = missing[0]
+			}
 		}
 		if _, here, err := l.definition(Guest{Name: g.Name}); len(g.Definition) > 0 && err == nil && here.UUID != dom.UUID {
 			f.Problems = append(slices.Clip(f.Problems), "another guest has that name there; rename one of them with 'virsh domrename'")

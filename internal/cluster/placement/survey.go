@@ -134,6 +134,17 @@ func (s Survey) Choose(guest int, rules Rules) (choice Choice) {
 	return choice
 }
 
+// ChooseOrTry is Choose, but falls back to a host that fails only the comparison of a stopped guest's CPU.
+func (s Survey) ChooseOrTry(guest int, rules Rules) Choice {
+	if choice := s.Choose(guest, rules); choice.Host != "" {
+		return choice
+	}
+	for _, c := range s {
+		c.Fits[guest] = c.Fits[guest].Trying()
+	}
+	return s.Choose(guest, rules)
+}
+
 // Promise reserves a guest's memory on a host for the following choices.
 func (s Survey) Promise(guest int, host string) {
 	if c := s.Host(host); c != nil {

@@ -1,7 +1,6 @@
 package placement
 
 import (
-	"cmp"
 	"context"
 	"fmt"
 	"slices"
@@ -32,6 +31,18 @@ func (l Local) Hardware(ctx context.Context, _ string, needs []platform.Needs) (
 	return h, nil
 }
 
+// AskHardware returns the Hardware of each host. It is zero for one that does not answer.
+func (l Local) AskHardware(ctx context.Context, peers Peers, hosts []string, needs []platform.Needs) []Hardware {
+	return env.Map(hosts, func(host string) (h Hardware) {
+		if host == l.Name {
+			h, _ = l.Hardware(ctx, host, needs)
+		} else {
+			_ = peers.Call(ctx, host, HardwareRoute, needs, &h)
+		}
+		return h
+	})
+}
+
 // Ties is the comparison of the hosts' hardware.
 type Ties struct {
 	Model     string   // the CPU model that all compared hosts can run; empty if there is none
@@ -50,23 +61,14 @@ func (l Local) Ties(ctx context.Context, peers Peers, hosts []string, rules func
 	}
 	answers := map[string]Hardware{}
 	var offers []platform.Host
-	for i, h := range env.Map(hosts, func(host string) (h Hardware) {
-		if host == l.Name {
-			h, _ = l.Hardware(ctx, host, needs) // an empty answer is reported
-		} else {
-			_ = peers.Call(ctx, host, HardwareRoute, needs, &h)
-		}
-		return h
-	}) {
+	for i, h := range l.AskHardware(ctx, peers, hosts, needs) {
 		if h.Offers.Type == "" || len(h.Lacks) != len(needs) {
 			t.Unchecked = append(t.Unchecked, hosts[i])
 			continue
 		}
 		answers[hosts[i]], offers, t.Compared = h, append(offers, h.Offers), append(t.Compared, hosts[i])
 	}
-	if len(offers) > 0 {
-		t.Model = l.commonModel(ctx, offers)
-	}
+	t.Model = platform.BestModel(offers)
 	for i, d := range defined {
 		r := rules(d.UUID)
 		var lacking, cpus []string
@@ -85,17 +87,4 @@ func (l Local) Ties(ctx context.Context, peers Peers, hosts []string, rules func
 		}
 	}
 	return t
-}
-
-func (l Local) commonModel(ctx context.Context, hosts []platform.Host) string {
-	var cpus []string
-	for _, h := range hosts {
-		cpus = append(cpus, h.CPU)
-	}
-	baseline, _ := l.Hypervisor.BaselineCPU(ctx, hosts[0].Type, cpus) // it fails if the vendors differ
-	model := platform.Model(baseline)
-	if model != "" && !platform.All(hosts, func(h platform.Host) bool { return slices.Contains(h.Models, model) }) {
-		model += " without some features (see 'virsh hypervisor-cpu-baseline')"
-	}
-	return cmp.Or(model, platform.PortableModel(hosts))
 }

@@ -7,10 +7,10 @@ import (
 	"maps"
 	"slices"
 	"strings"
-	"sync"
 	"time"
 
 	"virtlvm/internal/api"
+	"virtlvm/internal/base/lazy"
 	"virtlvm/internal/cluster/placement"
 	"virtlvm/internal/command"
 	"virtlvm/internal/command/deps"
@@ -105,7 +105,7 @@ func (k drain) assign(ctx context.Context, p batchPlan, survey placement.Survey,
 	members := k.Members(ctx)
 	for {
 		survey.Reset()
-		groups := sync.OnceValue(func() placement.Groups { return members().Clone() })
+		groups := lazy.Value(func() placement.Groups { return members().Clone() })
 		var unchecked []*candidate
 		for _, c := range all {
 			if c.choose(survey, c.index, k.Rules(c.UUID, groups)); c.To != "" && c.To != c.accepted {
@@ -132,7 +132,7 @@ func (k drain) assign(ctx context.Context, p batchPlan, survey placement.Survey,
 
 // choose selects the destination of the guest with an index in the survey.
 func (m *move) choose(survey placement.Survey, index int, rules placement.Rules) {
-	choice := survey.Choose(index, rules)
+	choice := survey.ChooseOrTry(index, rules)
 	survey.Promise(index, choice.Host)
 	rules.Put(choice.Host)
 	m.To, m.Hosts, m.Reason = choice.Host, choice.Hosts, choice.Reason()

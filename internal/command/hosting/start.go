@@ -104,7 +104,7 @@ func (k start) choose(ctx context.Context, a api.StartArgs) (p startPlan, err er
 	if err != nil {
 		return p, err
 	}
-	choice := survey.Choose(0, rules)
+	choice := survey.ChooseOrTry(0, rules)
 	if p.Host, p.Hosts = choice.Host, choice.Hosts; p.Host == "" {
 		if len(saved) > 0 {
 			return p, deps.Unsupported("cannot resume guest %s on %s; %s", a.Guest, choice, discardAdvice)

@@ -3,11 +3,13 @@ package provision
 import (
 	"context"
 	"fmt"
+	"os"
 	"path/filepath"
 	"slices"
 	"strings"
 
 	"virtlvm/internal/api"
+	"virtlvm/internal/base/run"
 	"virtlvm/internal/command/deps"
 	"virtlvm/internal/engine/env"
 	"virtlvm/internal/libvirt/platform"
@@ -30,6 +32,12 @@ func (k base) platform(ctx context.Context) (h platform.Host, err error) {
 	bridges, _ := filepath.Glob(k.Resolver.Root + "/sys/class/net/*/bridge") // the pattern is valid
 	for _, path := range bridges {
 		h.Bridges = append(h.Bridges, filepath.Base(filepath.Dir(path)))
+	}
+	if _, err := os.Stat(k.Resolver.Root + "/sys/class/net/ovs-system"); err == nil {
+		res, err := k.Virsh.Run(ctx, run.Cmd{Name: "ovs-vsctl", Args: []string{"--timeout=10", "list-br"}})
+		if h.Switches = strings.Fields(string(res.Stdout)); err != nil { // other networks remain usable
+			k.Log.Warn("cannot list the Open vSwitch bridges", "err", err)
+		}
 	}
 	h.Networks, err = k.Virt.ActiveNetworks(ctx)
 	return h, err

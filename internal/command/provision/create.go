@@ -15,6 +15,7 @@ import (
 	"virtlvm/internal/command/deps"
 	"virtlvm/internal/command/ingest"
 	"virtlvm/internal/disk/storage"
+	"virtlvm/internal/libvirt/rpc"
 )
 
 // Defaults of guest.create, in bytes.
@@ -43,6 +44,7 @@ func (k guestCreate) Plan(ctx context.Context, a api.GuestCreateArgs) (command.P
 	}
 	d, err := k.begin(ctx, spec{
 		name: a.Name, vg: a.VG, memory: cmp.Or(a.Memory, defaultMemory), cpus: cmp.Or(a.CPUs, 1), uefi: a.UEFI, tpm: a.TPM, ha: a.HA, start: a.Start,
+		cpu: a.CPU, machine: a.Machine,
 	})
 	if err == nil {
 		err = addInterfaces(d, a.Networks)
@@ -139,7 +141,12 @@ func (k guestCreate) addCDROM(ctx context.Context, d *draft, a api.GuestCreateAr
 		if err = cmp.Or(err, deps.CheckCurrent(v), k.UnlessRetained(ctx, v, k.Readable(ctx, v, true))); err != nil {
 			return err
 		}
+		chain, err := k.Admit(ctx, content.Layers(), 1)
+		if err != nil {
+			return err
+		}
 		x = d.addDrive(target, bus, v.Name(), content.Image.Format)
+		x.BackingStore = rpc.BackingStore(chain)
 	} else {
 		p, err := k.images().File(ctx, api.ImportArgs{Source: a.CDROM, Volume: d.volumeName(target), ToFormat: deps.FormatRaw, Bandwidth: a.Bandwidth}, 0)
 		if err != nil {

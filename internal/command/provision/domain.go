@@ -1,14 +1,14 @@
 package provision
 
 import (
-	"cmp"
-	"context"
 	"slices"
 
 	"libvirt.org/go/libvirtxml"
 
+	"virtlvm/internal/api"
 	"virtlvm/internal/command/deps"
 	"virtlvm/internal/libvirt/platform"
+	"virtlvm/internal/libvirt/rpc"
 )
 
 // commonXML is the part of the definition that is the same for every guest. Nothing in it is local to a host.
@@ -35,15 +35,14 @@ const commonXML = `<domain>
 const rootPorts = 14
 
 // newDomain returns the definition of a guest without disks and interfaces.
-func (k base) newDomain(ctx context.Context, d *draft, s spec) (dom *libvirtxml.Domain, err error) {
+func (d *draft) newDomain(s spec) (dom *libvirtxml.Domain, err error) {
 	dom = &libvirtxml.Domain{}
 	if err := dom.Unmarshal(commonXML); err != nil {
 		return nil, err
 	}
-	family := cmp.Or(s.family, platform.Q35)
-	machine := platform.Machine(d.hosts, family)
-	if machine == "" {
-		return nil, deps.Unsupported("the hosts have no %s machine type in common; install the same QEMU on all of them", family)
+	machine, err := d.chooseMachine(s)
+	if err != nil {
+		return nil, err
 	}
 	dom.Type, dom.Name, dom.UUID = d.hosts[0].Type, d.Name, d.UUID
 	dom.Memory = &libvirtxml.DomainMemory{Value: uint(deps.RoundUp(s.memory, deps.Mebibyte) / deps.Mebibyte), Unit: "MiB"} //nolint:gosec // checked by begin
@@ -57,40 +56,25 @@ func (k base) newDomain(ctx context.Context, d *draft, s spec) (dom *libvirtxml.
 	if s.tpm {
 		dom.Devices.TPMs = []libvirtxml.DomainTPM{{Model: "tpm-crb", Backend: &libvirtxml.DomainTPMBackend{Emulator: &libvirtxml.DomainTPMBackendEmulator{Version: "2.0"}}}}
 	}
-	if family == platform.Q35 {
+	if platform.Family(machine) == platform.Q35 {
 		dom.Devices.Controllers = append(dom.Devices.Controllers, libvirtxml.DomainController{Type: "pci", Model: "pcie-root"})
 		dom.Devices.Controllers = append(dom.Devices.Controllers, slices.Repeat([]libvirtxml.DomainController{{Type: "pci", Model: "pcie-root-port"}}, rootPorts)...)
 	}
-	if dom.CPU, err = k.commonCPU(ctx, d); err != nil {
+	if dom.CPU, err = d.chooseCPU(s); err != nil {
 		return nil, err
 	}
 	dom.CPU.Topology = &libvirtxml.DomainCPUTopology{Sockets: 1, Cores: s.cpus, Threads: 1} // Windows limits the sockets
 	return dom, nil
 }
 
-// commonCPU returns libvirt's baseline of all hosts or, where there is none, an old model that they all can run.
-func (k base) commonCPU(ctx context.Context, d *draft) (*libvirtxml.DomainCPU, error) {
-	var cpus []string
-	for _, h := range d.hosts {
-		cpus = append(cpus, h.CPU)
-	}
-	cpu := &libvirtxml.DomainCPU{}
-	doc, err := k.Virt.BaselineCPU(ctx, d.hosts[0].Type, cpus)
-	if err == nil {
-		return cpu, cpu.Unmarshal(doc)
-	}
-	model := platform.PortableModel(d.hosts)
-	if model == "" || deps.Retryable(ctx, err) {
-		return nil, deps.Refusal(err)
-	}
-	d.Warnings = append(d.Warnings, "the guest has the old CPU model "+model+" ("+err.Error()+")")
-	return &libvirtxml.DomainCPU{Mode: "custom", Match: "exact", Model: &libvirtxml.DomainCPUModel{Value: model, Fallback: "forbid"}}, nil
-}
-
 // addDisk adds a new volume to the plan and the definition, and returns its element.
 func (d *draft) addDisk(v disk, bus string) *libvirtxml.DomainDisk {
 	d.Disks = append(d.Disks, v)
-	return d.addDrive(v.Target, bus, v.Volume, v.ToFormat)
+	x := d.addDrive(v.Target, bus, v.Volume, v.ToFormat)
+	if v.Empty && len(v.Chain) > 0 {
+		x.BackingStore = rpc.BackingStore(append([]api.Image{{Format: v.ToFormat}}, v.Chain...))
+	}
+	return x
 }
 
 // addDrive adds a volume to the definition. The element is valid until the next call.

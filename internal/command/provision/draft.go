@@ -25,11 +25,12 @@ import (
 
 // spec is what every command asks of a new guest.
 type spec struct {
-	name, vg  string // vg is optional
-	family    string // of the machine type; Q35 by default
-	memory    int64  // bytes
-	cpus      int
-	uefi, tpm bool
+	name, vg     string // vg is optional
+	cpu, machine string // as requested; optional
+	legacy       bool   // prefer i440FX to Q35
+	memory       int64  // bytes
+	cpus         int
+	uefi, tpm    bool
 	// secureBoot enrolls the usual keys, so that UEFI boots only signed systems.
 	secureBoot bool
 	ha, start  bool
@@ -68,7 +69,7 @@ func (k base) begin(ctx context.Context, s spec) (*draft, error) {
 	if err := cmp.Or(d.check(s), k.checkNVRAM(s), k.checkHA(ctx, d.plan)); err != nil {
 		return nil, err
 	}
-	if d.domain, err = k.newDomain(ctx, d, s); err != nil {
+	if d.domain, err = d.newDomain(s); err != nil {
 		return nil, err
 	}
 	return d, k.checkMemory(ctx, d, s)
@@ -150,6 +151,9 @@ func (k base) finish(ctx context.Context, d *draft) (out command.Plan, err error
 		return out, err
 	}
 	if d.Definition, err = d.domain.Marshal(); err != nil {
+		return out, err
+	}
+	if err := k.checkHardware(ctx, d); err != nil {
 		return out, err
 	}
 	d.Warnings = slices.Concat(d.warnings, d.Warnings)

@@ -3,6 +3,7 @@ package provision
 import (
 	"cmp"
 	"context"
+	"fmt"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -79,13 +80,16 @@ func (k guestImport) draft(ctx context.Context, a api.GuestImportArgs) (*draft, 
 		return nil, err
 	}
 	d, err := k.begin(ctx, spec{
-		name: name, vg: a.VG, family: machineFamily(g), memory: g.Memory, cpus: g.CPUs,
+		name: name, vg: a.VG, cpu: a.CPU, machine: a.Machine, legacy: prefersI440FX(g), memory: g.Memory, cpus: g.CPUs,
 		uefi: g.UEFI, secureBoot: g.SecureBoot, tpm: g.TPM, ha: a.HA, start: a.Start,
 	})
 	if err != nil {
 		return nil, err
 	}
 	p.Descriptor, p.Digests, p.Dropped = g.Descriptor, g.Digests, g.Dropped
+	if a.Name == "" && derive.SimplifyName(g.Name) != g.Name {
+		p.Replaced = append(p.Replaced, fmt.Sprintf("the name %q became %q, because AppArmor does not allow some of its characters", g.Name, name))
+	}
 	d.Import = p
 	networks, err := d.mapNetworks(g.NICs, a.Networks)
 	if err != nil {
@@ -138,7 +142,7 @@ func guestName(a api.GuestImportArgs, g appliance.Guest) (string, error) {
 		return a.Name, nil
 	}
 	file := filepath.Base(g.Descriptor.Path)
-	name := cmp.Or(strings.TrimSpace(g.Name), strings.TrimSuffix(file, filepath.Ext(file)))
+	name := derive.SimplifyName(cmp.Or(strings.TrimSpace(g.Name), strings.TrimSuffix(file, filepath.Ext(file))))
 	if err := derive.CheckName(name); err != nil {
 		return "", deps.BadRequest("%s has an %v; specify another with --name", a.Source, err)
 	}

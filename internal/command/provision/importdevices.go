@@ -41,13 +41,8 @@ const (
 	scsiTargets = 7 // per controller; all models and SeaBIOS support that many
 )
 
-// machineFamily returns i440FX unless the guest needs Q35. It is closest to the chipset of VMware and VirtualBox, and has IDE.
-func machineFamily(g appliance.Guest) string {
-	if g.Q35 || g.UEFI {
-		return platform.Q35
-	}
-	return platform.I440FX
-}
+// prefersI440FX is true unless the guest needs Q35. i440FX is closest to the chipset of VMware and VirtualBox, and has IDE.
+func prefersI440FX(g appliance.Guest) bool { return !g.Q35 && !g.UEFI }
 
 // optionalDevices returns the devices of a source that some builds of QEMU lack.
 func optionalDevices(g appliance.Guest) (devices []string) {
@@ -120,7 +115,7 @@ func (h *hardware) addInterfaces(networks map[string]string) error {
 // IDE. Otherwise it is IDE, which every guest of VMware and VirtualBox has.
 func (h *hardware) controller(d appliance.Disk) appliance.Controller {
 	e, emulated := emulations[d.Controller]
-	hasIDE := machineFamily(h.source) == platform.I440FX && h.disksNamed("hd") < ideDrives
+	hasIDE := platform.Family(h.domain.OS.Type.Machine) == platform.I440FX && h.disksNamed("hd") < ideDrives
 	switch {
 	case h.converted():
 		return appliance.Virtio

@@ -16,7 +16,7 @@ import (
 const noNetwork = "none"
 
 func networksOf(h platform.Host) []string { return h.Networks }
-func bridgesOf(h platform.Host) []string  { return h.Bridges }
+func bridgesOf(h platform.Host) []string  { return slices.Concat(h.Bridges, h.Switches) }
 
 // common returns the names that all hosts have.
 func (c cluster) common(of func(platform.Host) []string) []string {
@@ -37,6 +37,9 @@ func Networks(ctx context.Context, d deps.Deps, hosts []string) ([]string, error
 // defaultNetwork returns the only libvirt network of the cluster or, if it has none, the only bridge.
 func (c cluster) defaultNetwork() (string, error) {
 	all := c.common(networksOf)
+	if len(all) == 0 {
+		all = c.common(func(h platform.Host) []string { return h.Bridges })
+	}
 	if len(all) == 0 {
 		all = c.common(bridgesOf)
 	}
@@ -84,8 +87,26 @@ func (d *draft) addInterface(name, model, mac string) (err error) {
 	if mac != "" {
 		nic.MAC = &libvirtxml.DomainInterfaceMAC{Address: mac}
 	}
-	nic.Source, err = d.network(name)
+	if nic.Source, err = d.network(name); err == nil && nic.Source.Bridge != nil {
+		err = d.setVirtualPort(&nic)
+	}
 	d.domain.Devices.Interfaces = append(d.domain.Devices.Interfaces, nic)
 	d.Note += "; it is connected to " + name
 	return err
+}
+
+// setVirtualPort marks an interface on an Open vSwitch bridge.
+func (c cluster) setVirtualPort(nic *libvirtxml.DomainInterface) error {
+	name := nic.Source.Bridge.Bridge
+	isSwitch := func(h platform.Host) bool { return slices.Contains(h.Switches, name) }
+	if !slices.ContainsFunc(c.hosts, isSwitch) {
+		return nil
+	}
+	if hosts := c.lacking(isSwitch); hosts != "" {
+		return deps.BadRequest("%s is a Linux bridge on %s, but an Open vSwitch bridge elsewhere; define a libvirt network for it on each host", name, hosts)
+	}
+	nic.VirtualPort = &libvirtxml.DomainInterfaceVirtualPort{
+		Params: &libvirtxml.DomainInterfaceVirtualPortParams{OpenVSwitch: &libvirtxml.DomainInterfaceVirtualPortParamsOpenVSwitch{}},
+	}
+	return nil
 }

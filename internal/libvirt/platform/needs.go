@@ -26,8 +26,10 @@ type Virtual struct {
 	Arch     string `json:"arch,omitempty"`
 	Machine  string `json:"machine,omitempty"`
 	CPU      string `json:"cpu,omitempty"` // a <cpu> element; empty if any CPU will do
-	CPUs     uint   `json:"cpus,omitempty"`
-	UEFI     bool   `json:"uefi,omitempty"` // libvirt selects the firmware
+	// Lenient is set if a start accepts any feature of the physical CPU, even if QEMU does not report it.
+	Lenient bool `json:"lenient,omitempty"`
+	CPUs    uint `json:"cpus,omitempty"`
+	UEFI    bool `json:"uefi,omitempty"` // libvirt selects the firmware
 }
 
 // NeedsOf reads a <domain> document. What cannot be parsed is left to libvirt.
@@ -47,8 +49,9 @@ func NeedsOf(definition []byte) Needs {
 		Virtual:     Virtual{Type: doc.Type, Emulator: doc.Emulator, Arch: system.Arch, Machine: system.Machine, CPUs: doc.CPUs, UEFI: doc.OS.Firmware == "efi"},
 		Passthrough: cpu.Mode == "host-passthrough" || cpu.Mode == "maximum", HostModel: cpu.Mode == "host-model",
 	}
-	// With check='none', QEMU drops the features that the host lacks.
-	if !n.Passthrough && !n.HostModel && cpu.Model != nil && cpu.Check != "none" {
+	// With check='none', QEMU drops the features that the host lacks. A KVM guest is still better off where it has them.
+	if !n.Passthrough && !n.HostModel && cpu.Model != nil && (cpu.Check != "none" || n.Type == "kvm") {
+		n.Lenient = n.Type == "kvm" && cpu.Check != "full"
 		n.CPU, _ = (&libvirtxml.DomainCPU{Mode: "custom", Match: cpu.Match, Model: cpu.Model, Vendor: cpu.Vendor, Features: cpu.Features}).Marshal()
 	}
 	for _, h := range append(doc.Hostdevs, doc.Interfaces...) {
@@ -75,15 +78,6 @@ func (v Virtual) Check(domainCapabilities string) (settled bool, _ error) {
 	var host Host
 	usable := caps.CPU != nil && host.readCPU(caps.CPU.Modes) == nil && cpu.Unmarshal(v.CPU) == nil && cpu.Model != nil &&
 		slices.Contains(host.Models, cpu.Model.Value) && cpu.Vendor == "" &&
-		!slices.ContainsFunc(cpu.Features, func(f libvirtxml.DomainCPUFeature) bool { return f.Policy != "disable" })
+		!slices.ContainsFunc(cpu.Features, func(f libvirtxml.DomainCPUFeature) bool { return f.Policy != "disable" && f.Policy != "optional" })
 	return v.CPU == "" || usable, nil
-}
-
-// Model returns the name of the model in a <cpu> element.
-func Model(element string) string {
-	var cpu libvirtxml.DomainCPU
-	if cpu.Unmarshal(element) != nil || cpu.Model == nil {
-		return ""
-	}
-	return cpu.Model.Value
 }

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"strings"
 
 	"libvirt.org/go/libvirtxml"
 )
@@ -23,14 +24,17 @@ type Host struct {
 	QEMU     uint64 `json:"qemu"`               // major * 1,000,000 + minor * 1,000 + release
 	Emulator string `json:"emulator,omitempty"` // the path of QEMU
 	// Machines maps each machine type to itself, and each alias to its machine type.
-	Machines map[string]string `json:"machines"`
-	CPU      string            `json:"cpu,omitempty"` // the host model as a <cpu> element
-	Models   []string          `json:"models"`        // the named CPU models that it can run
-	MaxCPUs  int               `json:"max_cpus"`
-	UEFI     bool              `json:"uefi,omitempty"`
-	TPM      bool              `json:"tpm,omitempty"`
-	Networks []string          `json:"networks,omitempty"` // libvirt's active networks
-	Bridges  []string          `json:"bridges,omitempty"`
+	Machines   map[string]string `json:"machines"`
+	Deprecated []string          `json:"deprecated,omitempty"` // machine types and CPU models
+	Features   []string          `json:"features,omitempty"`   // of CPU, including those of its model
+	CPU        string            `json:"cpu,omitempty"`        // the host model as a <cpu> element
+	Models     []string          `json:"models"`               // the named CPU models that it can run
+	MaxCPUs    int               `json:"max_cpus"`
+	UEFI       bool              `json:"uefi,omitempty"`
+	TPM        bool              `json:"tpm,omitempty"`
+	Networks   []string          `json:"networks,omitempty"` // libvirt's active networks
+	Bridges    []string          `json:"bridges,omitempty"`
+	Switches   []string          `json:"switches,omitempty"` // Open vSwitch bridges
 }
 
 // Parse reads the output of `virsh capabilities` and `virsh domcapabilities`.
@@ -43,7 +47,8 @@ func Parse(capabilities, domainCapabilities string) (Host, error) {
 	if host.Host.CPU != nil && host.Host.CPU.Arch != Arch {
 		return Host{}, fmt.Errorf("its architecture is %s, and guests can be created only on %s; define them with virsh", host.Host.CPU.Arch, Arch)
 	}
-	h := Host{Type: guest.Domain, Emulator: guest.Path, Machines: machines(host, guest.Domain)}
+	h := Host{Type: guest.Domain, Emulator: guest.Path}
+	h.readMachines(host)
 	if guest.VCPU != nil {
 		h.MaxCPUs = int(guest.VCPU.Max)
 	}
@@ -56,11 +61,11 @@ func Parse(capabilities, domainCapabilities string) (Host, error) {
 	return h, err
 }
 
-func machines(caps libvirtxml.Caps, domainType string) map[string]string {
+func (h *Host) readMachines(caps libvirtxml.Caps) {
 	var all []libvirtxml.CapsGuestMachine
 	for _, g := range caps.Guests {
 		for _, d := range g.Arch.Domains {
-			if g.Arch.Name == Arch && d.Type == domainType {
+			if g.Arch.Name == Arch && d.Type == h.Type {
 				all = slices.Concat(all, g.Arch.Machines, d.Machines)
 			}
 		}
@@ -70,8 +75,11 @@ func machines(caps libvirtxml.Caps, domainType string) map[string]string {
 		if names[m.Name] = m.Name; m.Canonical != "" {
 			names[m.Name], names[m.Canonical] = m.Canonical, m.Canonical
 		}
+		if m.Deprecated == "yes" {
+			h.Deprecated = append(h.Deprecated, names[m.Name])
+		}
 	}
-	return names
+	h.Machines = names
 }
 
 func offers(enums []libvirtxml.DomainCapsEnum, name, value string) bool {
@@ -83,6 +91,9 @@ func (h *Host) readCPU(modes []libvirtxml.DomainCapsCPUMode) (err error) {
 		for _, m := range mode.Models {
 			if m.Usable == "yes" {
 				h.Models = append(h.Models, m.Name)
+			}
+			if m.Deprecated == "yes" {
+				h.Deprecated = append(h.Deprecated, m.Name)
 			}
 		}
 		if mode.Name != "host-model" || len(mode.Models) == 0 {
@@ -98,7 +109,7 @@ func (h *Host) readCPU(modes []libvirtxml.DomainCapsCPUMode) (err error) {
 }
 
 // Machine returns the newest machine type of a family that all hosts have, or "". That is the default of the host with the
-// oldest QEMU.
+// oldest QEMU. A versioned machine type stands for itself.
 func Machine(hosts []Host, family string) string {
 	for _, h := range hosts {
 		if name := h.Machines[family]; All(hosts, func(other Host) bool { return other.Machines[name] != "" }) {
@@ -108,15 +119,20 @@ func Machine(hosts []Host, family string) string {
 	return ""
 }
 
-// PortableModel returns a CPU model that all hosts can run even if their vendors differ, or "". Nehalem is the oldest
-// model with x86-64-v2, which some operating systems require.
-func PortableModel(hosts []Host) string {
-	for _, model := range []string{"Westmere", "Nehalem", "qemu64", "kvm64"} {
-		if All(hosts, func(h Host) bool { return slices.Contains(h.Models, model) }) {
-			return model
-		}
+// Family returns Q35 or I440FX for one of their machine types or aliases, and otherwise "".
+func Family(machine string) string {
+	switch {
+	case machine == Q35, strings.HasPrefix(machine, "pc-q35-"):
+		return Q35
+	case machine == I440FX, strings.HasPrefix(machine, "pc-i440fx-"):
+		return I440FX
 	}
 	return ""
+}
+
+// Deprecated reports whether the QEMU of any host has announced the removal of a machine type or CPU model.
+func Deprecated(hosts []Host, name string) bool {
+	return slices.ContainsFunc(hosts, func(h Host) bool { return slices.Contains(h.Deprecated, name) })
 }
 
 // All reports whether every host satisfies a condition.

@@ -33,7 +33,7 @@ func TestCommonPlatform(t *testing.T) {
 	assert.Equal(t, "pc-q35-10.0", Machine([]Host{h, h}, Q35))
 	assert.Equal(t, "pc-q35-7.2", Machine([]Host{h, old}, Q35))
 	assert.Empty(t, Machine([]Host{h, old}, I440FX))
-	assert.Equal(t, "Nehalem", PortableModel([]Host{old, h}))
+	assert.Equal(t, "Nehalem", BestModel([]Host{old, h}))
 
 	_, err = Parse(strings.Replace(capabilities, "<arch>x86_64", "<arch>aarch64", 1), domainCapabilities)
 	require.ErrorContains(t, err, "its architecture is aarch64")

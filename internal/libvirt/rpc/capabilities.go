@@ -27,17 +27,15 @@ func (v *Virt) Platform(ctx context.Context) (platform.Host, error) {
 		if err != nil {
 			return h, err
 		}
-		if h, err = platform.Parse(host, guest); err == nil {
-			h.QEMU, err = l.ConnectGetVersion()
+		if h, err = platform.Parse(host, guest); err != nil {
+			return h, err
 		}
+		const expand = uint32(libvirt.ConnectBaselineCPUExpandFeatures)
+		// If this fails, only the features beyond the host's model are known.
+		expanded, _ := l.ConnectBaselineHypervisorCPU(nil, libvirt.OptString{platform.Arch}, nil, libvirt.OptString{h.Type}, []string{h.CPU}, expand)
+		h.Features = platform.Features(expanded)
+		h.QEMU, err = l.ConnectGetVersion()
 		return h, err
-	})
-}
-
-// BaselineCPU returns the <cpu> element with the most features that all of the given ones have, and that can migrate.
-func (v *Virt) BaselineCPU(ctx context.Context, domainType string, cpus []string) (string, error) {
-	return call(ctx, v.probing(), "compute a common CPU model", writeSockets, func(l *libvirt.Libvirt) (string, error) {
-		return l.ConnectBaselineHypervisorCPU(nil, libvirt.OptString{platform.Arch}, nil, libvirt.OptString{domainType}, cpus, uint32(libvirt.ConnectBaselineCPUMigratable))
 	})
 }
 
@@ -58,7 +56,13 @@ func (v *Virt) Provides(ctx context.Context, n platform.Virtual) error {
 		if settled, err := n.Check(caps); settled || err != nil {
 			return 0, err
 		}
-		return l.ConnectCompareHypervisorCPU(emulator, arch, machine, kind, n.CPU, uint32(libvirt.ConnectCompareCPUFailIncompatible))
+		_, err = l.ConnectCompareHypervisorCPU(emulator, arch, machine, kind, n.CPU, uint32(libvirt.ConnectCompareCPUFailIncompatible))
+		if err != nil && n.Lenient {
+			if _, physical := l.ConnectCompareCPU(n.CPU, libvirt.ConnectCompareCPUFailIncompatible); physical == nil {
+				return 0, nil
+			}
+		}
+		return 0, err
 	})
 	return err
 }
