@@ -13,6 +13,9 @@ set -euo pipefail
 
 # The minimum glibc version, derived from the daemon's symbols.
 GLIBC=$(LC_ALL=C objdump -T "$BUILD/virtlvmd" | grep -o 'GLIBC_[0-9.]*' | sed 's/GLIBC_//' | sort -uV | tail -n 1)
+if ! printf '%s\n' "$GLIBC" 2.34 | sort -VC; then
+	echo "packages: warning: the daemon needs glibc $GLIBC, but RHEL 9 has 2.34 and Debian 12 has 2.36; build on your oldest distribution" >&2
+fi
 STAGE=$BUILD/stage
 ARCH=$("$go" env GOARCH)
 export ARCH GLIBC STAGE
