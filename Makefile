@@ -184,18 +184,19 @@ packages-web: web
 e2e-image:
 	test/e2e/image/build.sh
 
-# The setup suite needs unconfigured hosts, and the ha suite three, so each boots its own.
+# The setup and readme suites need unconfigured hosts, and the ha suite three, so each boots its own.
 .PHONY: e2e e2e-full
 e2e: setup
 	test/e2e/run.sh setup
 	test/e2e/run.sh smoke migrate commands locks package reboot times
 e2e-full: setup
 	test/e2e/run.sh setup
+	test/e2e/run.sh readme
 	test/e2e/run.sh smoke migrate rows locks commands volumes adopt thin guests package reboot times conformance
-	test/e2e/run.sh storage
+	test/e2e/run.sh storage stock
 	test/e2e/run.sh ha
 
-E2E_SUITES := $(addprefix e2e-,setup smoke migrate rows locks commands volumes adopt thin guests package reboot times conformance storage ha linux scale soak)
+E2E_SUITES := $(addprefix e2e-,setup readme smoke migrate rows locks commands volumes adopt thin guests package reboot times conformance storage stock ha linux scale soak)
 .PHONY: $(E2E_SUITES)
 $(E2E_SUITES): e2e-%: setup
 	test/e2e/run.sh $*

@@ -145,7 +145,7 @@ func TestVGRemoveSkipsTheLockOnlyWhereLVMHangs(t *testing.T) {
 	for version, skips := range map[string]bool{"2.03.16": false, "2.03.31": true, "2.03.32": true, "2.03.33": false} {
 		r := newRig(t)
 		r.noSteps()
-		r.a.Engine().Lockspaces.Survey(ctx)
+		r.a.Engine().Survey(ctx)
 		r.array.version = version
 		r.completes(api.KindVGRemove, api.VGArgs{VG: "vg_two"})
 		assert.Equal(t, skips, slices.Contains(r.array.removal, "skipvg"), version)
@@ -163,10 +163,10 @@ func TestLastMetadataSpaceIsKeptForGrowthAndDeletion(t *testing.T) {
 		_, err := r.a.Run(append(argv, "vg_san")...)
 		require.NoError(t, err)
 	}
-	assert.Empty(t, r.a.Engine().Reporter.SpaceWarnings())
+	assert.Empty(t, r.a.Engine().SpaceWarnings())
 	fill(0, 380)
-	r.a.Engine().Lockspaces.Survey(ctx)
-	assert.Contains(t, fmt.Sprint(r.a.Engine().Reporter.SpaceWarnings()), "metadata area of volume group vg_san is 73% full")
+	r.a.Engine().Survey(ctx)
+	assert.Contains(t, fmt.Sprint(r.a.Engine().SpaceWarnings()), "metadata area of volume group vg_san is 73% full")
 	r.completes(api.KindVolumeCreate, api.CreateArgs{Volume: "vg_san/early", Size: rigSize})
 	fill(380, 480)
 	assert.Contains(t, r.mustAsk(r.a, api.KindVolumeCreate, api.CreateArgs{Volume: "vg_san/late", Size: rigSize}).end().Reason, "reserved for growth and deletion")

@@ -2,7 +2,7 @@
 # run.sh [SUITE...] - runs end-to-end suites ("smoke" by default) on emulated KVM hosts.
 #
 # Suites: smoke, migrate, locks, commands, volumes, adopt, thin, guests, package, reboot, times, rows,
-# conformance, storage, scale, soak; paths, dlm and rhel, which need their profiles; and setup, ha and linux, which must each run alone.
+# conformance, storage, stock, scale, soak; paths, dlm and rhel, which need their profiles; and setup, readme, ha and linux, which must each run alone.
 # ha boots three hosts with watchdogs, linux two User-Mode Linux hosts with watchdogs, and
 # the others two. Run as root on a Debian machine with Go. The script builds the host
 # image if needed, builds the packages, boots the hosts, installs the .deb, runs the scenarios and
@@ -26,16 +26,16 @@ tests=
 minutes=$((35 * $# + 15))
 for suite; do
     case $suite in
-    smoke | migrate | commands | volumes | guests | package | reboot | rows | times | conformance | storage | scale | paths | dlm | rhel) tests+=${tests:+|}${suite^} ;;
+    smoke | migrate | commands | volumes | guests | package | reboot | rows | times | conformance | storage | stock | scale | paths | dlm | rhel) tests+=${tests:+|}${suite^} ;;
     adopt | thin) tests+="${tests:+|}${suite^}.*" minutes=$((minutes + 20)) ;; # several test functions
     soak) tests+=${tests:+|}Soak minutes=$((minutes + ${STEPS:-150})) ;;
     locks) tests+=${tests:+|}${suite^} minutes=$((minutes + 30)) ;; # it waits for dead hosts, and boots them
-    setup)
+    setup | readme)
         (($# == 1)) || {
-            echo "run.sh: the setup suite needs unconfigured hosts; run it alone" >&2
+            echo "run.sh: the $suite suite needs unconfigured hosts; run it alone" >&2
             exit 2
         }
-        tests=Setup minutes=45
+        tests=${suite^} minutes=45
         export E2E_STOCK=1
         ;;
     ha)

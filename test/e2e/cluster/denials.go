@@ -3,8 +3,12 @@ package cluster
 import (
 	"context"
 	"fmt"
+	"regexp"
 	"strings"
 )
+
+// expectedDenial matches QEMU's optional queries of a block device's limits, which Debian's profile denies to any guest.
+var expectedDenial = regexp.MustCompile(`name="/sys/devices/\S+/queue/\w+" .* denied_mask="r"`)
 
 // CheckConfinement fails unless libvirt confines its guests with AppArmor, and nothing was denied since the last call.
 func (h *Host) CheckConfinement(ctx context.Context) error {
@@ -15,7 +19,7 @@ func (h *Host) CheckConfinement(ctx context.Context) error {
 journalctl -q -o cat --cursor-file=/var/lib/e2e-denials _TRANSPORT=kernel`)
 	var denied []string
 	for line := range strings.Lines(out) {
-		if strings.Contains(line, `apparmor="DENIED"`) {
+		if strings.Contains(line, `apparmor="DENIED"`) && !expectedDenial.MatchString(line) {
 			denied = append(denied, line)
 		}
 	}

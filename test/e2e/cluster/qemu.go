@@ -15,8 +15,8 @@ import (
 
 const qemuBinary = "qemu-system-x86_64"
 
-// Memory of one host in MiB: 180 MiB are used after boot, a guest needs some 70 more.
-const hostMemory = 1024
+// hostMemory is in MiB. It has room for a guest with the default of guest create.
+const hostMemory = 2048
 
 // machine is the virtual hardware of one host. Its ports stay the same for its life, so
 // that a host can be started again while the others run.

@@ -34,12 +34,17 @@ func backupChain(e *env) {
 	}
 	write(1)
 	backup("full")
-	e.must(e.a, "virtnbdbackup -d saved -l full -o "+third)
+	e.must(e.a, nbdBackup(guest)+" -l full -o "+third)
 	write(2)
 	e.must(e.a, "virtlvm snapshot create saved")
 	backup("incremental")
 	write(3)
-	e.must(e.a, "virtnbdbackup -d saved -l inc -o "+third+" && virtnbdrestore -i "+third+" -o "+third+"/restored && qemu-io -r "+third+"/restored/saved*"+reads)
+	e.must(e.a, nbdBackup(guest)+" -l inc -o "+third+" && virtnbdrestore -i "+third+" -o "+third+"/restored && qemu-io -r "+third+"/restored/saved*"+reads)
 	e.must(e.a, "virsh -q checkpoint-delete saved virtnbdbackup.0 --children && virsh -q destroy saved")
 	backup("incremental")
+}
+
+// nbdBackup returns virtnbdbackup with its socket in a directory where AppArmor lets the guest's QEMU create one.
+func nbdBackup(guest string) string {
+	return fmt.Sprintf("virtnbdbackup -d %s -f /var/lib/libvirt/qemu/domain-$(virsh domid %[1]s)-%[1]s/nbd", guest)
 }

@@ -32,12 +32,12 @@ func commitAndBackup(e *env) {
 		}))
 	}
 
-	e.must(e.a, "virsh blockcommit jobs vda --active")
+	e.must(e.a, allowCommit("jobs", base.Path())+"virsh blockcommit jobs vda --active")
 	e.holds(e.a, base, cluster.ModeEX)
 	e.must(e.a, "virsh blockjob jobs vda --abort")
 	e.holds(e.a, base, cluster.ModeSH)
 
-	e.must(e.a, `echo "<domainbackup mode='pull'><server transport='unix' socket='/tmp/jobs.sock'/><disks><disk name='vda' type='block'>`+
+	e.must(e.a, `echo "<domainbackup mode='pull'><server transport='unix' socket='/var/lib/libvirt/qemu/domain-$(virsh domid jobs)-jobs/nbd'/><disks><disk name='vda' type='block'>`+
 		`<scratch dev='`+scratch.Path()+`'/></disk></disks></domainbackup>" | virsh backup-begin jobs /dev/stdin`)
 	await("virtlvm guests | grep 'jobscratch *mirror *held *ex *ex'")
 	e.must(e.a, "virsh domjobabort jobs")
@@ -45,8 +45,13 @@ func commitAndBackup(e *env) {
 
 	e.must(e.b, "lvchange -asy "+base.Full())
 	defer e.must(e.b, "lvchange -an "+base.Full())
-	e.must(e.a, "virsh blockcommit jobs vda --active")
+	e.must(e.a, allowCommit("jobs", base.Path())+"virsh blockcommit jobs vda --active")
 	await("(virtlvm status || true) | grep 'ALARM.*jobbase.*kvm-b.*the job was cancelled'")
 	require.Contains(e, e.must(e.a, "virsh blockjob jobs vda"), "No current block job")
 	e.holds(e.a, base, cluster.ModeSH)
+}
+
+// allowCommit follows README.AppArmor, because libvirt's own profile denies virsh a commit into a backing image.
+func allowCommit(guest string, base string) string {
+	return fmt.Sprintf(`sed -i "\|deny \"$(realpath %s)\"|d" /etc/apparmor.d/libvirt/libvirt-$(virsh domuuid %s).files; `, base, guest)
 }

@@ -31,7 +31,6 @@ func TestPackage(t *testing.T) {
 		scenario{"two_versions", twoVersions, true},
 		scenario{"remove_running", removeRunning, false},
 		scenario{"own_hook_kept", ownHookKept, false},
-		scenario{"confined", confined, true},
 	)
 }
 

@@ -16,14 +16,19 @@ import (
 
 // TestSetup starts from the distribution's configuration. Each scenario builds on the previous ones.
 func TestSetup(t *testing.T) {
-	c := suite.cluster
-	for _, s := range []scenario{
+	inOrder(t, []scenario{
 		{name: "stock_configuration", run: restoreStock},
 		{name: "getting_started", run: gettingStarted},
 		{name: "rerun", run: setupAgain},
 		{name: "refusals", run: setupRefusals},
 		{name: "second_group", run: setupSecondGroup},
-	} {
+	})
+}
+
+// inOrder runs scenarios without a clean-up between them, until one fails.
+func inOrder(t *testing.T, scenarios []scenario) {
+	c := suite.cluster
+	for _, s := range scenarios {
 		if !t.Run(s.name, func(t *testing.T) {
 			s.run(&env{T: t, ctx: suite.ctx, c: c, a: c.A, b: c.B, hosts: []*cluster.Host{c.A, c.B}})
 			require.NoError(t, c.All(func(h *cluster.Host) error { return h.CheckConfinement(suite.ctx) }))
@@ -55,6 +60,13 @@ systemctl start sanlock lvmlockd
 	}))
 }
 
+const (
+	// These hosts cannot boot an operating system, so an empty image stands for the cloud image.
+	cloudImageScript = "qemu-img create -q -f qcow2 debian.qcow2 16M && ssh-keygen -yf .ssh/id_ed25519 >.ssh/id_ed25519.pub"
+	// An SSH login between emulated hosts can take ten seconds.
+	slowLogins = "[peers]\nconnect_timeout = \"30s\"\n"
+)
+
 // tutorialBlock matches a block of commands and the line that names its hosts.
 var tutorialBlock = regexp.MustCompile("(?s)\nOn (both hosts|`kvm-[ab]`):\n\n```sh\n(.*?)```")
 
@@ -63,8 +75,7 @@ func gettingStarted(e *env) {
 	require.NoError(e, err)
 	blocks := tutorialBlock.FindAllStringSubmatch(string(page), -1)
 	require.Len(e, blocks, strings.Count(string(page), "```")/2, "every block must name its hosts")
-	// These hosts cannot boot an operating system, so an empty image stands for the cloud image.
-	e.must(e.a, "qemu-img create -q -f qcow2 debian.qcow2 16M && ssh-keygen -yf .ssh/id_ed25519 >.ssh/id_ed25519.pub")
+	e.must(e.a, cloudImageScript)
 	for i, block := range blocks {
 		where, commands := block[1], block[2]
 		require.NoError(e, e.c.All(func(h *cluster.Host) error {
@@ -75,8 +86,7 @@ func gettingStarted(e *env) {
 			out, err := h.Must(e.ctx, "echo y | script -qec "+cluster.Quote("set -e\n"+commands)+" /dev/null")
 			e.Logf("%s# %s%s", h.Name, commands, out)
 			if i == 0 && err == nil {
-				// An SSH login between emulated hosts can take ten seconds.
-				err = h.WriteFile(e.ctx, "/etc/virtlvm/virtlvm.toml", []byte("[peers]\nconnect_timeout = \"30s\"\n"))
+				err = h.WriteFile(e.ctx, "/etc/virtlvm/virtlvm.toml", []byte(slowLogins))
 			}
 			return err
 		}))
