@@ -49,7 +49,8 @@ func (s Sequence) Survey(ctx context.Context, goal Goal) (now Survey, err error)
 			if selected(v) {
 				records = append(records, v)
 			}
-		case (selected(v) || detour) && now.replaced(v), (selected(original) || detour) && now.abandoned(v):
+		// What a move to another VG has left is not for the removal of a LUN to delete.
+		case (selected(v) && goal.PV == "" || detour) && now.replaced(v), (selected(original) || detour) && now.abandoned(v):
 			now.Spent = append(now.Spent, v)
 		case selected(v), detour && twin.Interim() && deps.CheckComplete(twin) == nil:
 			now.Pending = append(now.Pending, v)
@@ -127,7 +128,7 @@ func (s Survey) stepsFor(ctx context.Context, v model.Volume, interim bool) (ste
 	if !isRecord(v) {
 		content = s.Engine.Describe(ctx, v, "")
 	}
-	if s.PV != "" && !interim && !s.Copied(v) && (v.Moving || deps.PVMoveObstacle(content) == nil) {
+	if s.PV != "" && !interim && (!s.Copied(v) || s.replaced(v)) && (v.Moving || deps.PVMoveObstacle(content) == nil) {
 		return append(steps, produce.Request(api.KindVolumePVMove, api.PVMoveArgs{Volume: v.Name(), PV: s.PV}))
 	}
 	a := api.RelocateArgs{Bandwidth: s.Bandwidth, Compact: s.LV != ""}
