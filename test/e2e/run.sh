@@ -126,7 +126,9 @@ if [[ $tests == *Package* ]]; then
     E2E_OLD_DEB=$("$here/old-package.sh")
 fi
 E2E_IMAGE=$("$here/image/build.sh")
-export E2E_IMAGE
+export E2E_IMAGE E2E_EMULATOR=$E2E_IMAGE
+# Debian 12's QEMU is much slower, and does not run without its modules.
+[ "${SUITE:-}" != bookworm ] || E2E_EMULATOR=$(SUITE=trixie "$here/image/build.sh")
 if [[ $tests == Linux* ]]; then
     E2E_CLOUD_IMAGE=$("$here/cloudimage/build.sh")
     export E2E_CLOUD_IMAGE

@@ -20,9 +20,10 @@ const bootTime = 10 * time.Minute
 
 // Options say where things are.
 type Options struct {
-	Image string // folder made by image/build.sh
-	Dir   string // run folder: overlays, LUN, consoles, sockets; the caller removes it
-	Log   func(format string, args ...any)
+	Image    string // folder made by image/build.sh
+	Emulator string // the image whose QEMU emulates the hosts
+	Dir      string // run folder: overlays, LUN, consoles, sockets; the caller removes it
+	Log      func(format string, args ...any)
 	// Crashed is called when the kernel or the emulator of a host fails.
 	Crashed func(error)
 
@@ -42,7 +43,7 @@ type Cluster struct {
 
 func newCluster(opts Options) *Cluster {
 	host := func(name string, id int) *Host {
-		return &Host{Name: name, ID: id, profile: opts.Profile, log: opts.Log, crashed: opts.Crashed, machine: &machine{id: id, image: opts.Image, dir: opts.Dir, uml: opts.Profile.UML, options: opts.Profile.kernelOptions()}}
+		return &Host{Name: name, ID: id, profile: opts.Profile, log: opts.Log, crashed: opts.Crashed, machine: &machine{id: id, image: opts.Image, emulator: opts.Emulator, dir: opts.Dir, uml: opts.Profile.UML, options: opts.Profile.kernelOptions()}}
 	}
 	c := &Cluster{A: host("kvm-a", 1), B: host("kvm-b", 2), Profile: opts.Profile, opts: opts}
 	if opts.ThirdHost {

@@ -21,16 +21,17 @@ const hostMemory = 2048
 // machine is the virtual hardware of one host. Its ports stay the same for its life, so
 // that a host can be started again while the others run.
 type machine struct {
-	id      int    // 1 to 3; host_id too
-	image   string // folder made by image/build.sh
-	dir     string // run folder
-	uml     bool   // User-Mode Linux, which needs neither an accelerator nor ports
-	accel   string // "kvm" or "tcg"
-	ssh     int    // TCP port on 127.0.0.1 that leads to the host's port 22
-	net     int    // UDP port on 127.0.0.1 where frames arrive
-	options string // of the kernel
-	peerNet int    // where frames go: the other host's port, or the switch's
-	target  int    // TCP port of the iSCSI target on 127.0.0.1; 0 if the LUNs are virtio disks
+	id       int    // 1 to 3; host_id too
+	image    string // folder made by image/build.sh
+	emulator string // see Options
+	dir      string // run folder
+	uml      bool   // User-Mode Linux, which needs neither an accelerator nor ports
+	accel    string // "kvm" or "tcg"
+	ssh      int    // TCP port on 127.0.0.1 that leads to the host's port 22
+	net      int    // UDP port on 127.0.0.1 where frames arrive
+	options  string // of the kernel
+	peerNet  int    // where frames go: the other host's port, or the switch's
+	target   int    // TCP port of the iSCSI target on 127.0.0.1; 0 if the LUNs are virtio disks
 }
 
 func (m *machine) path(suffix string) string {
@@ -66,7 +67,7 @@ func (m *machine) command() *exec.Cmd {
 // program is this machine's QEMU, or where a processor is emulated that of the image, which may be much quicker.
 func (m *machine) program() string {
 	if m.accel == "tcg" {
-		return filepath.Join(m.image, "emulator", qemuBinary)
+		return filepath.Join(m.emulator, "emulator", qemuBinary)
 	}
 	return qemuBinary
 }

@@ -40,7 +40,7 @@ func backupChain(e *env) {
 	backup("incremental")
 	write(3)
 	e.must(e.a, nbdBackup(guest)+" -l inc -o "+third+" && virtnbdrestore -i "+third+" -o "+third+"/restored && qemu-io -r "+third+"/restored/saved*"+reads)
-	e.must(e.a, "virsh -q checkpoint-delete saved virtnbdbackup.0 --children && virsh -q destroy saved")
+	e.must(e.a, allowWrites(guest, "/dev/vg_san/saved")+"virsh -q checkpoint-delete saved virtnbdbackup.0 --children && virsh -q destroy saved")
 	backup("incremental")
 }
 

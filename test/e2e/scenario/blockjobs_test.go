@@ -32,7 +32,7 @@ func commitAndBackup(e *env) {
 		}))
 	}
 
-	e.must(e.a, allowCommit("jobs", base.Path())+"virsh blockcommit jobs vda --active")
+	e.must(e.a, allowWrites("jobs", base.Path())+"virsh blockcommit jobs vda --active")
 	e.holds(e.a, base, cluster.ModeEX)
 	e.must(e.a, "virsh blockjob jobs vda --abort")
 	e.holds(e.a, base, cluster.ModeSH)
@@ -45,13 +45,13 @@ func commitAndBackup(e *env) {
 
 	e.must(e.b, "lvchange -asy "+base.Full())
 	defer e.must(e.b, "lvchange -an "+base.Full())
-	e.must(e.a, allowCommit("jobs", base.Path())+"virsh blockcommit jobs vda --active")
+	e.must(e.a, allowWrites("jobs", base.Path())+"virsh blockcommit jobs vda --active")
 	await("(virtlvm status || true) | grep 'ALARM.*jobbase.*kvm-b.*the job was cancelled'")
 	require.Contains(e, e.must(e.a, "virsh blockjob jobs vda"), "No current block job")
 	e.holds(e.a, base, cluster.ModeSH)
 }
 
-// allowCommit follows README.AppArmor, because libvirt's own profile denies virsh a commit into a backing image.
-func allowCommit(guest string, base string) string {
+// allowWrites follows README.AppArmor, because libvirt's own profile keeps virsh from writing a backing image.
+func allowWrites(guest string, base string) string {
 	return fmt.Sprintf(`sed -i "\|deny \"$(realpath %s)\"|d" /etc/apparmor.d/libvirt/libvirt-$(virsh domuuid %s).files; `, base, guest)
 }

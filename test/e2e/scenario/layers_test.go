@@ -30,7 +30,7 @@ func outdatedLayers(e *env) {
 	require.Contains(e, refusal(), "layerbase is an outdated layer")
 
 	copyDefinition()
-	e.Log(e.must(e.a, "virsh start layers --paused; "+allowCommit("layers", base.Path())+"virsh 'blockcommit layers vda --active --pivot; destroy layers' 2>&1"))
+	e.Log(e.must(e.a, "virsh start layers --paused; "+allowWrites("layers", base.Path())+"virsh 'blockcommit layers vda --active --pivot; destroy layers' 2>&1"))
 	require.Contains(e, refusal(), "layertop is tagged virtlvm.superseded")
 
 	copyDefinition()
