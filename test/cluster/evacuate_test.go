@@ -233,6 +233,8 @@ func TestEvacuationSparesAnUndeclaredChain(t *testing.T) {
 			}
 			require.NoError(t, os.Truncate(image, rigSize))
 		}
+		// Former data behind the image. The base is copied as a qcow2 backing image, and later verified as a raw volume.
+		qemuTool(t, "qemu-io", "-f", "raw", "-c", fmt.Sprintf("write -P 9 %d 512", rigSize-512), s.data("vg_san/base"))
 		assert.Contains(t, s.Submit("kvm-a", api.KindVGEvacuate, evacuateSAN).Error, "vg_san/base (vg_san/mid has no known format")
 		require.NoError(t, s.Run("kvm-a", "", "lvchange", "--addtag", model.TagFormat+"qcow2", "vg_san/mid", "vg_two/top"))
 		s.must(api.KindVGEvacuate, evacuateSAN)

@@ -60,6 +60,9 @@ func (k mover) prepareImage(ctx context.Context, w activation.Work, im image, ba
 	if im.Copied {
 		return k.verifyCopy(ctx, w, im, src, length)
 	}
+	if src.Format() != deps.FormatQcow2 { // without its overlay it counts as raw, and a later move compares all of it
+		length = src.Size
+	}
 	tags := []string{model.TagCopyOf + im.ID.LV}
 	if _, linked := src.HasTagOf(model.TagBacking); linked {
 		tags = k.withBackingTag(ctx, append(tags, model.TagBacking), im.Backing)
