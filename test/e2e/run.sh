@@ -26,8 +26,9 @@ tests=
 minutes=$((35 * $# + 15))
 for suite; do
     case $suite in
-    smoke | migrate | commands | volumes | guests | package | reboot | rows | times | conformance | storage | stock | scale | paths | dlm | rhel) tests+=${tests:+|}${suite^} ;;
+    smoke | migrate | commands | volumes | guests | package | reboot | rows | times | conformance | stock | scale | paths | dlm | rhel) tests+=${tests:+|}${suite^} ;;
     adopt | thin) tests+="${tests:+|}${suite^}.*" minutes=$((minutes + 20)) ;; # several test functions
+    storage) tests+=${tests:+|}Storage minutes=$((minutes + 70)) ;; # it replaces a VG beside two busy guests
     soak) tests+=${tests:+|}Soak minutes=$((minutes + ${STEPS:-150})) ;;
     locks) tests+=${tests:+|}${suite^} minutes=$((minutes + 30)) ;; # it waits for dead hosts, and boots them
     setup | readme)
