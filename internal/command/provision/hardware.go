@@ -25,7 +25,7 @@ func (d *draft) chooseMachine(s spec) (string, error) {
 	case family == "":
 		return "", deps.BadRequest("invalid machine type %q; specify q35, pc, or one of their versions from 'virsh capabilities'", s.machine)
 	case machine == "":
-		return "", deps.Unsupported("the hosts have no %s machine type in common; install the same QEMU on all of them, or specify another --machine", wanted)
+		return "", deps.Unsupported("no %s machine type is supported by all hosts; install the same QEMU version on every host, or specify another --machine", wanted)
 	case s.secureBoot && family != platform.Q35:
 		return "", deps.BadRequest("Secure Boot requires the machine type q35; omit --machine")
 	}

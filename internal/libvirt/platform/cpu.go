@@ -97,7 +97,7 @@ func GuestCPU(hosts []Host, request string) (*libvirtxml.DomainCPU, error) {
 		return nil, errors.New("host-passthrough requires KVM; specify another --cpu")
 	case model == Passthrough, model == HostModel:
 	case model == "":
-		return nil, errors.New("the hosts have no known CPU model in common; specify one from 'virsh domcapabilities' with --cpu")
+		return nil, errors.New("no known CPU model is supported by all hosts; specify one from 'virsh domcapabilities' with --cpu")
 	case !usable(hosts, model):
 		return nil, fmt.Errorf("not every host can run the CPU model %q; the best common one is %s, and 'virsh domcapabilities' lists others", model, cmp.Or(BestModel(hosts), "unknown"))
 	default:

@@ -20,9 +20,9 @@ const bootTime = 10 * time.Minute
 
 // Options say where things are.
 type Options struct {
-	Image    string // folder made by image/build.sh
+	Image    string // directory created by image/build.sh
 	Emulator string // the image whose QEMU emulates the hosts
-	Dir      string // run folder: overlays, LUN, consoles, sockets; the caller removes it
+	Dir      string // run directory: overlays, LUN, consoles, sockets; the caller removes it
 	Log      func(format string, args ...any)
 	// Crashed is called when the kernel or the emulator of a host fails.
 	Crashed func(error)
@@ -121,7 +121,7 @@ func Start(ctx context.Context, opts Options) (*Cluster, error) {
 	}
 	// A unix socket's path has at most 107 bytes, and ssh adds 17 while it makes one.
 	if len(opts.Dir) > 75 {
-		return nil, fmt.Errorf("the path of the run folder is too long for sockets: %s", opts.Dir)
+		return nil, fmt.Errorf("the path of the run directory is too long for sockets: %s", opts.Dir)
 	}
 	launch := newLauncher()
 	accel := "none"

@@ -22,9 +22,9 @@ const hostMemory = 2048
 // that a host can be started again while the others run.
 type machine struct {
 	id       int    // 1 to 3; host_id too
-	image    string // folder made by image/build.sh
+	image    string // directory created by image/build.sh
 	emulator string // see Options
-	dir      string // run folder
+	dir      string // run directory
 	uml      bool   // User-Mode Linux, which needs neither an accelerator nor ports
 	accel    string // "kvm" or "tcg"
 	ssh      int    // TCP port on 127.0.0.1 that leads to the host's port 22
