@@ -33,7 +33,11 @@ type Command struct {
 	Stderr   string    `json:"stderr,omitempty"`
 	Error    string    `json:"error,omitempty"`   // why the command failed
 	Outcome  string    `json:"outcome,omitempty"` // human-readable result
-	PID      int       `json:"pid,omitempty"`     // process ID of a step's program
+	// Summary is the error or the outcome of a background command as short lines, without the warnings.
+	Summary []string `json:"summary,omitempty"`
+	// Warnings include those of its sub-commands. The error or the outcome ends with their messages.
+	Warnings []Warning `json:"warnings,omitempty"`
+	PID      int       `json:"pid,omitempty"` // process ID of a step's program
 
 	// The remaining fields are empty for a step.
 
@@ -191,6 +195,7 @@ type PeerReport struct {
 	Answer   json.RawMessage `json:"answer,omitempty"`
 	Error    string          `json:"error,omitempty"`
 	Outcome  string          `json:"outcome,omitempty"`
+	Warnings []Warning       `json:"warnings"` // nil in the report of an earlier release
 }
 
 // PeerTarget is a target; see model.Target.

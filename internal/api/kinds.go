@@ -82,7 +82,8 @@ type CommandPlan struct {
 	// Notes are warnings, and what an import would replace or drop.
 	Notes []string `json:"notes,omitempty"`
 	// Digest identifies the guest and the volumes of a deletion. Pass it as the argument "confirmed".
-	Digest string `json:"digest,omitempty"`
+	Digest   string    `json:"digest,omitempty"`
+	Warnings []Warning `json:"warnings,omitempty"`
 }
 
 // PlannedVolume is what a command would do with one volume.

@@ -1,9 +1,11 @@
 package cli
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"fmt"
+	"slices"
 	"strings"
 	"time"
 
@@ -65,6 +67,7 @@ func (p *program) submit(c *cli.Context, kind string, arguments any) error {
 }
 
 func (p *program) plan(plan api.CommandPlan) error {
+	defer p.warnings(slices.DeleteFunc(plan.Warnings, func(w api.Warning) bool { return slices.Contains(plan.Notes, w.Message) }))
 	p.field("runs on", plan.Host)
 	if plan.Kind == api.KindBackupPrune {
 		return p.prunePlan(plan)
@@ -101,8 +104,22 @@ func (p *program) definition(plan api.CommandPlan) error {
 
 // outcome prints the result of a finished command.
 func (p *program) outcome(c api.Command) error {
-	p.paragraph("", fmt.Sprintf("%s (command %d)", cell(result(c)), c.ID))
+	lines := c.Summary
+	if len(lines) == 0 {
+		lines = []string{result(c)}
+	}
+	p.paragraph("", fmt.Sprintf("%s (command %d)", cell(lines[0]), c.ID))
+	for _, text := range lines[1:] {
+		p.paragraph("  ", text)
+	}
+	p.warnings(c.Warnings)
 	return nil
+}
+
+func (p *program) warnings(all []api.Warning) {
+	for _, w := range all {
+		p.paragraph("warning: ", w.Message)
+	}
 }
 
 // verdict returns an error unless the command has succeeded.
@@ -114,7 +131,7 @@ func verdict(c api.Command) error {
 		}
 		fallthrough
 	case model.StateFailed:
-		return api.NewError(api.KindInternal, fmt.Sprintf("command %d failed: %s", c.ID, result(c)))
+		return api.NewError(api.KindInternal, fmt.Sprintf("command %d failed: %s", c.ID, cmp.Or(strings.Join(c.Summary, "; "), result(c))))
 	}
 	return api.NewError(api.KindUnknown, fmt.Sprintf("command %d has not finished (%s) and its result is unknown; see `virtlvm command show %d`", c.ID, c.State, c.ID))
 }

@@ -94,6 +94,8 @@ func (w *watcher) show(c api.Command) (ended bool, err error) {
 	err = verdict(c)
 	if err == nil && !w.json {
 		err = w.p.outcome(c)
+	} else if !w.json {
+		w.p.warnings(c.Warnings)
 	}
 	return true, err
 }

@@ -269,6 +269,7 @@ func (m *Manager) step(ctx context.Context, id int64) (pause time.Duration, keep
 		// A journal that was begun anew knows nothing of it.
 		return lookPause, api.KindOf(err) != api.KindNotFound
 	}
+	ctx = m.recordWarnings(ctx, e)
 	switch {
 	case e.State.Final() && e.Acknowledged:
 		return 0, false

@@ -32,7 +32,7 @@ func (m *Manager) submit(ctx context.Context, req api.CommandRequest, by, digest
 	if e.Executor != m.Host {
 		return m.runElsewhere(ctx, e)
 	}
-	plan, err := kind.Plan(WithCause(ctx, by), e.Args)
+	plan, err := kind.Plan(api.CollectWarnings(WithCause(ctx, by), &e.Warnings), e.Args)
 	if err != nil {
 		return api.Command{}, err
 	}
@@ -82,11 +82,12 @@ func (m *Manager) plan(ctx context.Context, q api.PeerPlan) (api.CommandPlan, er
 	if !known {
 		return api.CommandPlan{}, unknownKind(q.Kind, m.Host)
 	}
-	plan, err := kind.Plan(WithConfidential(WithCause(ctx, q.Cause), q.Confidential), q.Args)
+	var warnings []api.Warning
+	plan, err := kind.Plan(WithConfidential(WithCause(api.CollectWarnings(ctx, &warnings), q.Cause), q.Confidential), q.Args)
 	if err != nil {
 		return api.CommandPlan{}, err
 	}
-	answer := api.CommandPlan{Kind: q.Kind, Host: m.Host, Targets: []string{}, Volumes: plan.Volumes, Guests: plan.Guests, Backups: plan.Backups, Definition: plan.Definition, Notes: plan.Notes, Digest: plan.Digest}
+	answer := api.CommandPlan{Kind: q.Kind, Host: m.Host, Targets: []string{}, Volumes: plan.Volumes, Guests: plan.Guests, Backups: plan.Backups, Definition: plan.Definition, Notes: plan.Notes, Digest: plan.Digest, Warnings: warnings}
 	for _, t := range plan.Targets {
 		answer.Targets = append(answer.Targets, t.Name)
 	}

@@ -205,6 +205,7 @@ func (m *Manager) heard(ctx context.Context, e journal.Entry, r api.PeerReport) 
 		if r.Error != "" {
 			v = Verdict{Outcome: NotDone, Answer: r.Answer, Reason: r.Error}
 		}
+		v.Reason, e.Warnings = api.SplitWarnings(v.Reason, r.Warnings)
 		return conclude(e, v)
 	})
 	if err != nil {

@@ -48,12 +48,13 @@ func (m *Manager) peerRun(ctx context.Context, peer string, q api.PeerCommand) (
 		return api.PeerReport{}, api.NewError(api.KindBadRequest, "cancelled before it started: "+q.Cancelled)
 	}
 	ctx = view.New(WithConfidential(ctx, q.Confidential))
-	plan, err := kind.Plan(WithCause(ctx, q.Cause), q.Args)
+	var warnings []api.Warning
+	plan, err := kind.Plan(api.CollectWarnings(WithCause(ctx, q.Cause), &warnings), q.Args)
 	if err != nil {
 		return api.PeerReport{}, err
 	}
 	e := m.peerEntry(ctx, peer, q)
-	e.State, e.Why = model.StateStarted, "accepted"
+	e.State, e.Why, e.Warnings = model.StateStarted, "accepted", warnings
 	e.Planned, e.Plan, e.Targets, e.Backend = true, plan.Record, plan.Targets, plan.Backend
 	return m.accept(ctx, e, q)
 }
@@ -157,7 +158,8 @@ func (m *Manager) report(e journal.Entry) api.PeerReport {
 		r.Targets = append(r.Targets, api.PeerTarget{VGUUID: t.Volume.VG, LVUUID: t.Volume.LV, Name: t.Name, Shared: t.Shared})
 	}
 	if r.Final {
-		r.Answer, r.Error, r.Outcome = e.Answer, e.Error, e.Outcome
+		r.Answer, r.Error, r.Outcome = e.Answer, api.JoinWarnings(e.Error, e.Warnings), api.JoinWarnings(e.Outcome, e.Warnings)
+		r.Warnings = append([]api.Warning{}, e.Warnings...)
 	}
 	return r
 }

@@ -45,6 +45,7 @@ type Entry struct {
 	Progress       model.Progress
 	Answer         json.RawMessage
 	Error, Outcome string
+	Warnings       []api.Warning
 	Why            string
 	Acknowledged   bool
 	// IdempotencyKey is unique unless empty. RequestDigest identifies the request that used it.
@@ -77,7 +78,7 @@ func (e *Entry) Remark(what string) {
 
 const entryColumns = `id, side, kind, state, args, planned, plan, backend, origin, sequence, executor, peer_state, peer_id, peer_generation,
 	cause, boot_id, created_ms, changed_ms, finished_ms, deadline_ms, on_disconnect, cancelled, attempts, next_ms, progress, answer, error, outcome, why, acknowledged,
-	idempotency_key, request_digest`
+	idempotency_key, request_digest, warnings`
 
 // AddEntry writes a new command. One with the same origin and sequence is no error: it is
 // returned as it is, existed true. A command that has not ended and has the same target
@@ -112,11 +113,11 @@ func (s *Store) insertEntry(ctx context.Context, tx *sql.Tx, e Entry) (Entry, er
 		return Entry{}, err
 	}
 	_, err = tx.ExecContext(ctx, `INSERT INTO command (id, kind, state, argv, cause, boot_id, created_ms, changed_ms, why, side, origin, sequence, executor,
-		peer_generation, args, planned, plan, backend, deadline_ms, on_disconnect, cancelled, acknowledged, idempotency_key, request_digest)
-		VALUES (?, ?, ?, '[]', ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?)`,
+		peer_generation, args, planned, plan, backend, deadline_ms, on_disconnect, cancelled, acknowledged, idempotency_key, request_digest, warnings)
+		VALUES (?, ?, ?, '[]', ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?)`,
 		e.ID, e.Kind, e.State, text(e.Cause), e.BootID, e.Created.UnixMilli(), now.UnixMilli(), text(e.Why), e.Side, e.Origin, e.Sequence, e.Executor,
 		e.PeerGeneration, object(e.Args), e.Planned, string(e.Plan), e.Backend, millis(e.Deadline), e.OnDisconnect, text(e.Cancelled), e.Acknowledged,
-		e.IdempotencyKey, e.RequestDigest)
+		e.IdempotencyKey, e.RequestDigest, warningList{&e.Warnings})
 	if err != nil {
 		return Entry{}, err
 	}
@@ -180,9 +181,9 @@ func (s *Store) writeEntry(ctx context.Context, tx *sql.Tx, e *Entry, targets bo
 		progress = string(data)
 	}
 	if _, err := tx.ExecContext(ctx, `UPDATE command SET planned = ?, plan = ?, backend = ?, peer_state = ?, peer_id = ?, peer_generation = ?, finished_ms = ?,
-		deadline_ms = ?, cancelled = ?, attempts = ?, next_ms = ?, progress = ?, answer = ?, error = ?, outcome = ?, acknowledged = ?, idempotency_key = ? WHERE id = ?`,
+		deadline_ms = ?, cancelled = ?, attempts = ?, next_ms = ?, progress = ?, answer = ?, error = ?, outcome = ?, acknowledged = ?, idempotency_key = ?, warnings = ? WHERE id = ?`,
 		e.Planned, string(e.Plan), e.Backend, e.PeerState, e.PeerID, e.PeerGeneration, millis(e.Finished), millis(e.Deadline), text(e.Cancelled),
-		e.Attempts, millis(e.Next), progress, string(e.Answer), text(e.Error), text(e.Outcome), e.Acknowledged, e.IdempotencyKey, e.ID); err != nil {
+		e.Attempts, millis(e.Next), progress, string(e.Answer), text(e.Error), text(e.Outcome), e.Acknowledged, e.IdempotencyKey, warningList{&e.Warnings}, e.ID); err != nil {
 		return err
 	}
 	if !targets {
@@ -280,7 +281,7 @@ func scanEntry(rows *sql.Rows) (Entry, error) {
 	var created, changed, finished, deadline, next int64
 	if err := rows.Scan(&e.ID, &e.Side, &e.Kind, &e.State, &args, &e.Planned, &plan, &e.Backend, &e.Origin, &e.Sequence, &e.Executor, &e.PeerState, &e.PeerID,
 		&e.PeerGeneration, &e.Cause, &e.BootID, &created, &changed, &finished, &deadline, &e.OnDisconnect, &e.Cancelled, &e.Attempts, &next, &progress, &answer,
-		&e.Error, &e.Outcome, &e.Why, &e.Acknowledged, &e.IdempotencyKey, &e.RequestDigest); err != nil {
+		&e.Error, &e.Outcome, &e.Why, &e.Acknowledged, &e.IdempotencyKey, &e.RequestDigest, warningList{&e.Warnings}); err != nil {
 		return e, err
 	}
 	e.Created, e.Changed, e.Finished, e.Deadline, e.Next = fromMillis(created), fromMillis(changed), fromMillis(finished), fromMillis(deadline), fromMillis(next)

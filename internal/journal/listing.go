@@ -1,6 +1,7 @@
 package journal
 
 import (
+	"cmp"
 	"context"
 	"database/sql"
 	"encoding/json"
@@ -12,7 +13,7 @@ import (
 )
 
 const commandColumns = `id, kind, state, argv, coalesce(hook_call, 0), cause, pid, created_ms, finished_ms, exit_code, stderr, error, outcome,
-	side, origin, executor, sequence, peer_state, peer_id, args, deadline_ms, on_disconnect, cancelled, why, changed_ms, attempts, next_ms, progress, answer, acknowledged`
+	side, origin, executor, sequence, peer_state, peer_id, args, deadline_ms, on_disconnect, cancelled, why, changed_ms, attempts, next_ms, progress, answer, acknowledged, warnings`
 
 // Commands lists rows of the journal, newest first, at most f.Limit.
 func (s *Store) Commands(ctx context.Context, f api.CommandFilter) ([]api.Command, error) {
@@ -113,7 +114,7 @@ func scanCommand(rows *sql.Rows) (api.Command, error) {
 	var acknowledged bool
 	if err := rows.Scan(&c.ID, &c.Kind, &c.State, &argv, &c.HookCall, &c.Cause, &c.PID, &created, &finished, &c.ExitCode, &c.Stderr, &c.Error, &c.Outcome,
 		&c.Side, &c.Origin, &c.Executor, &c.Sequence, &c.PeerState, &c.PeerID, &args, &deadline, &c.OnDisconnect, &c.Cancelled, &c.Why, &changed,
-		&c.Attempts, &next, &progress, &answer, &acknowledged); err != nil {
+		&c.Attempts, &next, &progress, &answer, &acknowledged, warningList{&c.Warnings}); err != nil {
 		return c, err
 	}
 	c.Created, c.Finished = fromMillis(created), fromMillis(finished)
@@ -124,6 +125,8 @@ func scanCommand(rows *sql.Rows) (api.Command, error) {
 		c.Side, c.OnDisconnect = "", ""
 		return c, nil
 	}
+	c.Summary = api.Lines(cmp.Or(c.Error, c.Outcome))
+	c.Error, c.Outcome = api.JoinWarnings(c.Error, c.Warnings), api.JoinWarnings(c.Outcome, c.Warnings)
 	c.Deadline, c.Changed, c.Next = fromMillis(deadline), fromMillis(changed), fromMillis(next)
 	c.Args, c.Answer, c.Unacknowledged = raw(args), raw(answer), !acknowledged
 	if progress == "" {

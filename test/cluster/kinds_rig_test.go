@@ -662,6 +662,8 @@ type work struct {
 	mu sync.Mutex
 	// result is the typed result, which once takes out of the verdict.
 	result json.RawMessage
+	// warnings are appended to the reason of the verdict, as in the journal.
+	warnings []api.Warning
 	// tick is called each time that nothing is decided yet.
 	tick func(command.Status)
 	// restart is what happens to the host when its daemon has died; nil: it is started.
@@ -673,12 +675,13 @@ func (r *rig) ask(h *Host, kind string, args any) (*work, error) {
 	r.t.Helper()
 	doc, err := json.Marshal(args)
 	require.NoError(r.t, err)
-	p, err := r.kind(h, kind).Plan(command.WithRoot(ctx, needsRoot(kind)), doc)
+	var warnings []api.Warning
+	p, err := r.kind(h, kind).Plan(command.WithRoot(api.CollectWarnings(ctx, &warnings), needsRoot(kind)), doc)
 	if err != nil {
 		return nil, err
 	}
 	r.asked++
-	return &work{r: r, h: h, kind: kind, c: command.Command{
+	return &work{r: r, h: h, kind: kind, warnings: warnings, c: command.Command{
 		Key: fmt.Sprint(h.Name, "-", 6+r.asked), ID: 7, Kind: kind, Args: doc, Plan: p.Record, Targets: p.Targets, Origin: h.Name, Executor: h.Name,
 		State: model.StateBackend,
 	}}, nil
@@ -737,6 +740,7 @@ func (w *work) once() (v command.Verdict, s command.Status) {
 		}
 	}()
 	k := w.r.kind(w.h, w.kind)
+	ctx := api.CollectWarnings(ctx, &w.warnings)
 	var began error
 	if !w.begun {
 		w.begun = true
@@ -746,7 +750,7 @@ func (w *work) once() (v command.Verdict, s command.Status) {
 	if err == nil && (s.Where == command.Ended || s.Where == command.Gone) {
 		s.Began = began
 		v, err = k.Finish(ctx, w.command(), s)
-		w.result, v.Answer = v.Answer, nil
+		w.result, v.Answer, v.Reason = v.Answer, nil, api.JoinWarnings(v.Reason, w.warnings)
 	}
 	if tender, ok := k.(command.Tender); ok && err == nil && s.Where == command.Running {
 		err = tender.Tend(ctx, w.command(), s)

@@ -33,11 +33,27 @@ function Bar({ command: { progress, why } }: { command: Command }) {
   );
 }
 
+function Outcome({ command: { summary, warnings, error, outcome, why } }: { command: Command }) {
+  const lines = error ? [summary?.join("; ") ?? error] : (summary ?? [outcome ?? why]);
+  return (
+    <>
+      {lines.map((line, index) => (
+        <div key={index}>
+          <Message text={line} />
+        </div>
+      ))}
+      {warnings?.map(({ message }, index) => (
+        <Alert key={index} variant="warning" isInline isPlain title={message} />
+      ))}
+    </>
+  );
+}
+
 /** The progress of a running command with a button to cancel it, or else its outcome. `host` has its journal. */
 export function CommandProgress({ command, host }: { command: Command; host?: string }) {
   const client = useClient();
   const cancel = useMutation({ mutationFn: () => client.post("/v1/commands/{id}/cancel", {}, { id: command.id, host }) });
-  if (resultOf(command) !== "in progress") return <Message text={command.error ?? command.outcome ?? command.why} />;
+  if (resultOf(command) !== "in progress") return <Outcome command={command} />;
   const cancelling = cancel.isPending || cancel.isSuccess || Boolean(command.cancelled);
   return (
     <div>

@@ -165,25 +165,25 @@ func tagsWith(v model.Volume, prefix string) []string {
 }
 
 // Register stores this host's copy of a guest in its record, which it creates in vg if necessary. The guest runs here,
-// or the command holds its disks. The tag is the commit point. The note names the hosts that could not define it.
-func (r *Registry) Register(ctx context.Context, w activation.Work, uuid, name, vg string) (note string, err error) {
+// or the command holds its disks. The tag is the commit point.
+func (r *Registry) Register(ctx context.Context, w activation.Work, uuid, name, vg string) (err error) {
 	wr, err := r.records.Open(ctx, w, uuid, name, vg)
 	if err != nil {
-		return "", err
+		return err
 	}
 	if err := r.CheckNotDeleted(uuid); err != nil {
-		return "", err
+		return err
 	}
 	if !wr.Volume.HasTag(model.TagRegistered) {
 		if err := r.create(ctx, wr); err != nil {
-			return "", err
+			return err
 		}
 		if err := r.e.Editor.Retag(ctx, w, wr.Volume, []string{model.TagRegistered}, nil); err != nil {
-			return "", err
+			return err
 		}
 	}
 	if err := r.settle(ctx, uuid); err != nil {
-		return "", err
+		return err
 	}
 	// The record is complete, so all hosts can read it at once.
 	missed := make(chan map[string]error, 1)
@@ -192,7 +192,8 @@ func (r *Registry) Register(ctx context.Context, w activation.Work, uuid, name, 
 	}(r.e.Branch(ctx, "announces "+uuid))
 	r.Scan(ctx, wr.Volume.VG)
 	err = r.Refresh(ctx, uuid)
-	return hostNote(<-missed, "does not have its definition yet"), err
+	warnHosts(ctx, <-missed, "does not have its definition yet")
+	return err
 }
 
 func (r *Registry) create(ctx context.Context, wr *record.Writer) error {
@@ -222,18 +223,18 @@ func (r *Registry) create(ctx context.Context, wr *record.Writer) error {
 }
 
 // Unregister removes the registration from a record, even a damaged one, and leaves the newest copy on this host.
-func (r *Registry) Unregister(ctx context.Context, w activation.Work, uuid, volume string) (note string, err error) {
+func (r *Registry) Unregister(ctx context.Context, w activation.Work, uuid, volume string) (err error) {
 	v, err := r.e.Commands.Acquire(ctx, w, volume, model.RoleMirror)
 	if err != nil {
-		return "", err
+		return err
 	}
 	wr, unread := r.records.OpenHeld(ctx, w, v)
 	if unread != nil && !record.IsDamaged(unread) {
-		return "", unread
+		return unread
 	}
 	if unread == nil && v.HasTag(model.TagRegistered) {
 		if err := r.keepNewest(ctx, uuid, wr.Record); err != nil {
-			return "", err
+			return err
 		}
 	}
 	ending := endingKept
@@ -241,24 +242,25 @@ func (r *Registry) Unregister(ctx context.Context, w activation.Work, uuid, volu
 		ending = endingAbandoned
 	}
 	if err := r.keep(uuid, ending); err != nil {
-		return "", err
+		return err
 	}
 	if err := r.e.Editor.Retag(ctx, w, v, nil, slices.Concat(tagsWith(v, model.TagEdited), tagsWith(v, model.TagStopped), []string{model.TagRegistered})); err != nil {
-		return "", err
+		return err
 	}
 	r.forget(uuid)
 	if unread != nil {
-		return "; its record was unreadable, so check its definition and state on " + r.e.Host, r.discard(ctx, w, uuid, v)
+		api.Warn(ctx, api.WarnState, r.e.Host, "its record was unreadable, so check its definition and state on %s", r.e.Host)
+		return r.discard(ctx, w, uuid, v)
 	}
-	note = hostNote(r.notify(ctx, v.VG, syncRequest{UUID: uuid, Scan: true, Withdraw: true}), "may still have a copy of its definition")
+	warnHosts(ctx, r.notify(ctx, v.VG, syncRequest{UUID: uuid, Scan: true, Withdraw: true}), "may still have a copy of its definition")
 	registration.Remove(wr.Sections)
 	if err := cmp.Or(wr.Save(ctx), r.settle(ctx, uuid)); err != nil {
-		return "", err
+		return err
 	}
 	if _, held := r.recordHold(uuid); held { // a job of the guest postpones the release; an empty record is harmless
-		return note, nil
+		return nil
 	}
-	return note, wr.RemoveIfEmpty(ctx)
+	return wr.RemoveIfEmpty(ctx)
 }
 
 // settle makes a running guest hold its record or release it, even if it has only just started.
@@ -312,9 +314,8 @@ func (r *Registry) discard(ctx context.Context, w activation.Work, uuid string, 
 	return err
 }
 
-func hostNote(failed map[string]error, consequence string) (note string) {
+func warnHosts(ctx context.Context, failed map[string]error, consequence string) {
 	for _, host := range slices.Sorted(maps.Keys(failed)) {
-		note += fmt.Sprintf("; warning: %s %s (%s)", host, consequence, peerProblem(failed[host]))
+		api.Warn(ctx, api.WarnNotUpdated, host, "%s %s (%s)", host, consequence, peerProblem(failed[host]))
 	}
-	return note
 }

@@ -26,6 +26,9 @@ func (r *Registry) Restart(ctx context.Context, uuid string) error {
 	attempt := &restart{}
 	r.with(uuid, func(g *guest) { g.restart = attempt })
 	failed := r.Libvirt.Start(ctx, uuid)
+	if failed != nil {
+		failed = api.WrapError(api.KindOf(failed), message.HookCause(failed.Error()), failed)
+	}
 	var counted bool
 	r.with(uuid, func(g *guest) { g.restart, counted = nil, attempt.counted })
 	switch kind := api.KindOf(failed); {

@@ -206,10 +206,9 @@ func (r *Registry) forgetStranded(uuid, vg string) {
 }
 
 // Abandon ends the registration of a guest whose record is in a VG that no live host finds. Every host keeps its copy.
-// The note names the hosts that were not told.
-func (r *Registry) Abandon(ctx context.Context, uuid, vg string) (note string, err error) {
+func (r *Registry) Abandon(ctx context.Context, uuid, vg string) (err error) {
 	if _, held := r.recordHold(uuid); held {
-		return "", inUse("it is running and holds its record; restore the paths to volume group %s, or stop the guest first", vg)
+		return inUse("it is running and holds its record; restore the paths to volume group %s, or stop the guest first", vg)
 	}
 	hosts, failed := r.otherHosts(ctx), map[string]error{}
 	for _, q := range []abandonQuery{{UUID: uuid, VG: vg}, {UUID: uuid, VG: vg, Commit: true}} {
@@ -218,12 +217,13 @@ func (r *Registry) Abandon(ctx context.Context, uuid, vg string) (note string, e
 			if err := r.e.Remote.Call(ctx, host, api.RoutePeerRegistryAbandon, q, &visible); err != nil {
 				failed[host] = err
 			} else if visible {
-				return "", inUse("its record is in volume group %s, which %s can access but %s cannot; restore the storage paths, or unregister it with --host %[2]s", vg, host, r.e.Host)
+				return inUse("its record is in volume group %s, which %s can access but %s cannot; restore the storage paths, or unregister it with --host %[2]s", vg, host, r.e.Host)
 			}
 		}
 	}
 	r.forgetStranded(uuid, vg)
-	return hostNote(failed, "may still consider it registered"), nil
+	warnHosts(ctx, failed, "may still consider it registered")
+	return nil
 }
 
 // abandonQuery is the request of api.RoutePeerRegistryAbandon, which is answered with whether the record is visible.

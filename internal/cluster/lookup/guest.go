@@ -203,14 +203,6 @@ func (g Guest) Caveats() (all []string) {
 	return all
 }
 
-// Warnings formats caveats for the result of a command.
-func Warnings(caveats []string) (text string) {
-	for _, c := range caveats {
-		text += "; warning: " + c
-	}
-	return text
-}
-
 func resolveAdvice(guest, host string) string {
 	return fmt.Sprintf("select the right definition with 'virtlvm guest resolve %s --keep %s'", guest, host)
 }

@@ -36,7 +36,6 @@ type createPlan struct {
 	Agent   bool             `json:"agent,omitempty"`
 	Volumes []model.VolumeID `json:"volumes,omitempty"`
 	Skipped []string         `json:"skipped,omitempty"`
-	Caveats []string         `json:"caveats,omitempty"`
 }
 
 func (k backupCreate) repo(p createPlan) backupdir.Repo {
@@ -63,7 +62,8 @@ func (k backupCreate) Plan(ctx context.Context, a api.BackupCreateArgs) (command
 	if err != nil {
 		return command.Plan{}, err
 	}
-	p := createPlan{BackupCreateArgs: a, UUID: src.UUID, Path: repo.Path, Running: src.running, Agent: src.agent, Skipped: src.skipped, Caveats: g.Caveats()}
+	p := createPlan{BackupCreateArgs: a, UUID: src.UUID, Path: repo.Path, Running: src.running, Agent: src.agent, Skipped: src.skipped}
+	api.WarnAll(ctx, api.WarnNotChecked, g.Caveats())
 	if p.ID, _, _, err = repo.Next(ctx, src.UUID, k.Now()); err != nil {
 		return command.Plan{}, deps.Refusal(err)
 	}

@@ -10,7 +10,6 @@ import (
 
 	"virtlvm/internal/api"
 	"virtlvm/internal/backup/backupdir"
-	"virtlvm/internal/cluster/lookup"
 	"virtlvm/internal/command"
 	"virtlvm/internal/command/deps"
 	"virtlvm/internal/disk/storage"
@@ -109,7 +108,7 @@ func (k backupCreate) done(p createPlan, m backupdir.Manifest, note string) (com
 	if len(p.Skipped) > 0 {
 		parts = append(parts, "not included: "+strings.Join(p.Skipped, ", "))
 	}
-	return deps.WithResult(deps.Done("%s%s", strings.Join(parts, "; "), lookup.Warnings(p.Caveats)+note), b)
+	return deps.WithResult(deps.Done("%s%s", strings.Join(parts, "; "), note), b)
 }
 
 // Investigate implements deps.Command. The manifest is visible here only if the directory is shared.

@@ -38,8 +38,6 @@ type plan struct {
 	State  []stateFile `json:"state,omitempty"`
 	// Shared lists the targets of the shareable disks, which both guests write.
 	Shared []string `json:"shared,omitempty"`
-	// Caveats say what the clone may lack.
-	Caveats []string `json:"caveats,omitempty"`
 }
 
 // copies reports whether any disk needs a job.
@@ -66,7 +64,8 @@ func (k guestClone) Plan(ctx context.Context, a api.CloneArgs) (command.Plan, er
 	if err != nil {
 		return command.Plan{}, err
 	}
-	p.Digest, p.Caveats = src.digest(), g.Caveats()
+	p.Digest = src.digest()
+	api.WarnAll(ctx, api.WarnNotChecked, g.Caveats())
 	kept, err := k.planDisks(ctx, &p, src.Domain)
 	for i := 0; err == nil && i < len(p.Disks); i++ {
 		err = k.admit(ctx, &p.Disks[i])

@@ -8,7 +8,6 @@ import (
 	"strings"
 
 	"virtlvm/internal/api"
-	"virtlvm/internal/cluster/lookup"
 	"virtlvm/internal/command"
 	"virtlvm/internal/command/dest"
 	"virtlvm/internal/command/job"
@@ -32,7 +31,6 @@ func (k guestClone) Product(c command.Command, p plan) produce.Product {
 	if len(p.Shared) > 0 {
 		out.Success += "; shareable disks that both guests write: " + strings.Join(p.Shared, ", ")
 	}
-	out.Success += lookup.Warnings(p.Caveats)
 	return out
 }
 

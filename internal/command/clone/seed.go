@@ -2,8 +2,8 @@ package clone
 
 import (
 	"context"
-	"fmt"
 
+	"virtlvm/internal/api"
 	"virtlvm/internal/command/deps"
 	"virtlvm/internal/disk/seed"
 )
@@ -13,7 +13,8 @@ import (
 func (k guestClone) reidentify(ctx context.Context, p plan, d disk) (note string, err error) {
 	found, err := seed.Reidentify(ctx, k.Resolver.Root+deps.Device(d.To), seed.Identity{UUID: p.UUID, Name: p.Name})
 	if !found {
-		return fmt.Sprintf("; warning: %s no longer contains the cloud-init seed, so the clone keeps the instance ID of %s", d.Target, p.Guest), err
+		api.Warn(ctx, api.WarnOther, "", "%s no longer contains the cloud-init seed, so the clone keeps the instance ID of %s", d.Target, p.Guest)
+		return "", err
 	}
 	return "; cloud-init gets a new instance ID and host name, with the same user-data and network configuration", nil
 }

@@ -72,9 +72,9 @@ type Updater struct {
 
 // Apply makes a change on this host and then on the others. It can be repeated. The error is that of this host or of
 // the record.
-func (u Updater) Apply(ctx context.Context, c Change) (Report, error) {
+func (u Updater) Apply(ctx context.Context, c Change) error {
 	if err := u.Here(ctx, c); err != nil {
-		return Report{}, err
+		return err
 	}
 	return u.Spread(ctx, c)
 }

@@ -20,16 +20,16 @@ type Drive struct {
 }
 
 // SpreadDrive copies the present state of a drive from this host's definition to the other hosts. image is Drive.Image.
-func (u Updater) SpreadDrive(ctx context.Context, guest, uuid, target, image string) (Report, error) {
+func (u Updater) SpreadDrive(ctx context.Context, guest, uuid, target, image string) error {
 	dom, elements, err := u.drives(guest, uuid)
 	if dom == nil {
-		return Report{}, err
+		return err
 	}
 	return u.Spread(ctx, Change{Guest: dom.Name, UUID: uuid, Drives: []Drive{{target, elements[target], image}}})
 }
 
 // SpreadDisks makes this host's copy of a guest the current one, and gives its disks to the other hosts.
-func (u Updater) SpreadDisks(ctx context.Context, guest, uuid string) (Report, error) {
+func (u Updater) SpreadDisks(ctx context.Context, guest, uuid string) error {
 	dom, elements, err := u.drives(guest, uuid)
 	if err == nil && dom == nil {
 		err = inUse("guest %s is not defined on %s", guest, u.Lookup.Name)
@@ -38,7 +38,7 @@ func (u Updater) SpreadDisks(ctx context.Context, guest, uuid string) (Report, e
 		err = u.Lookup.Runs.Mark(uuid)
 	}
 	if err != nil {
-		return Report{}, err
+		return err
 	}
 	c := Change{Guest: dom.Name, UUID: uuid, AllDisks: true}
 	for _, d := range u.Lookup.Disks(dom) {

@@ -4,36 +4,21 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"maps"
 	"slices"
-	"strings"
 
 	"virtlvm/internal/api"
 	"virtlvm/internal/cluster/lookup"
 	"virtlvm/internal/engine/env"
 )
 
-// Report names the hosts that a change has not reached.
-type Report struct {
-	Missed map[string]error // by host
-	remedy string
-}
-
-// Note returns the warnings for the result of a command.
-func (r Report) Note() (text string) {
-	for _, host := range slices.Sorted(maps.Keys(r.Missed)) {
-		text += fmt.Sprintf("; warning: %s was not updated (%s): %s", host, strings.Join(strings.Fields(r.Missed[host].Error()), " "), r.remedy)
-	}
-	return text
-}
-
 var (
 	errDown     = errors.New("the host is down")
 	errOutdated = errors.New("its virtlvm must be upgraded")
 )
 
-// Spread makes a change on the other hosts, after the caller has made it on this one.
-func (u Updater) Spread(ctx context.Context, c Change) (Report, error) {
+// Spread makes a change on the other hosts, after the caller has made it on this one. It warns about those that
+// it has not reached.
+func (u Updater) Spread(ctx context.Context, c Change) error {
 	if _, registered := u.Lookup.Registry.Lookup(c.UUID); registered {
 		return u.Publish(ctx, c.UUID, c.Definition != "" && len(c.OnlyWith) == 0)
 	}
@@ -42,7 +27,8 @@ func (u Updater) Spread(ctx context.Context, c Change) (Report, error) {
 		remedy = "virtlvm snapshot repair " + c.Guest
 	}
 	missed := u.Each(ctx, func(host string) error { return u.Send(ctx, host, c) })
-	return Report{missed, fmt.Sprintf("if guest %s is defined there, run '%s' before you start it there", c.Guest, remedy)}, ctx.Err()
+	api.WarnMissed(ctx, missed, fmt.Sprintf("if guest %s is defined there, run '%s' before you start it there", c.Guest, remedy))
+	return ctx.Err()
 }
 
 // Send makes a change on one other host.
@@ -79,13 +65,13 @@ func (u Updater) Each(ctx context.Context, update func(host string) error) map[s
 
 // Publish stores this host's definition of a registered guest in the record, and waits for the other hosts to install
 // it. withState also replaces the NVRAM and TPM state.
-func (u Updater) Publish(ctx context.Context, uuid string, withState bool) (Report, error) {
+func (u Updater) Publish(ctx context.Context, uuid string, withState bool) error {
 	if err := u.Registry.Publish(ctx, uuid, withState); err != nil {
-		return Report{}, err
+		return err
 	}
 	all, err := u.Lookup.Everywhere(ctx, lookup.Query{UUID: uuid, Refresh: true})
 	if err != nil {
-		return Report{}, err
+		return err
 	}
 	for _, host := range all.Down {
 		all.Silent[host] = errDown
@@ -93,5 +79,6 @@ func (u Updater) Publish(ctx context.Context, uuid string, withState bool) (Repo
 	for _, host := range all.Differing(u.Lookup.Name) {
 		all.Silent[host] = errors.New("see 'virtlvm status' there")
 	}
-	return Report{all.Silent, "it takes the definition from the guest's record before the guest starts there"}, nil
+	api.WarnMissed(ctx, all.Silent, "it takes the definition from the guest's record before the guest starts there")
+	return nil
 }

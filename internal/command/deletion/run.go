@@ -141,7 +141,8 @@ func (k deleter) Finish(ctx context.Context, c command.Command, p plan, s comman
 	case err != nil:
 		return k.Conclude(ctx, c.Key, deps.NotDone("the deletion of guest %s is incomplete: %v; to finish it, repeat the command on any host", p.Guest, err))
 	}
-	v, err := k.Conclude(ctx, c.Key, deps.Done("%s%s", p.summary(), deps.MissedNote(missed, "it removes its copy of the guest when it can")))
+	api.WarnMissed(ctx, missed, "it removes its copy of the guest when it can")
+	v, err := k.Conclude(ctx, c.Key, deps.Done("%s", p.summary()))
 	if err != nil {
 		return v, err
 	}
@@ -313,7 +314,8 @@ func (k deleter) Investigate(ctx context.Context, c command.Command) (command.Ve
 	}
 	_, err = k.find(ctx, lookup.Query{Name: p.Guest, UUID: p.UUID})
 	if api.KindOf(err) == api.KindNotFound && len(doomed) == 0 {
-		return deps.Done("%s; warning: %s became unavailable, and removes its copy of the guest when it returns", p.summary(), c.Executor), nil
+		api.Warn(ctx, api.WarnNotUpdated, c.Executor, "%s became unavailable, and removes its copy of the guest when it returns", c.Executor)
+		return deps.Done("%s", p.summary()), nil
 	}
 	return deps.NotDone("the deletion of guest %s is incomplete, because %s became unavailable; to finish it, repeat the command on any host", p.Guest, c.Executor), nil
 }

@@ -9,6 +9,7 @@ import (
 	"virtlvm/internal/command"
 	"virtlvm/internal/command/job"
 	"virtlvm/internal/disk/qemuimg"
+	"virtlvm/internal/engine/message"
 )
 
 // StartJob starts the job of a command. action describes it, as in "copy vg/a to vg/b".
@@ -95,6 +96,9 @@ func FailureReason(jobs Jobs, c command.Command, r job.Report, began error) stri
 		return r.String()
 	}
 	if words := lastMessage(stdout, stderr); words != "" {
+		if cause := message.HookCause(words); cause != words {
+			return cause
+		}
 		return fmt.Sprintf("%s (%s)", words, r)
 	}
 	return r.String()

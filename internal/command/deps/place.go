@@ -2,7 +2,6 @@ package deps
 
 import (
 	"context"
-	"fmt"
 
 	"virtlvm/internal/api"
 	"virtlvm/internal/cluster/lookup"
@@ -27,14 +26,12 @@ func (d Deps) Updater() definition.Updater {
 	return definition.Updater{Lookup: d.Lookup(), Libvirt: d.Virt, Registry: d.Registry, VolumeOf: d.VolumeOf, Log: d.Log}
 }
 
-// SpreadDrive is definition.Updater.SpreadDrive for a command that has succeeded on this host. The note names the hosts
-// that were not updated.
-func (d Deps) SpreadDrive(ctx context.Context, guest, uuid, target, volume string) (note string, err error) {
-	report, err := d.Updater().SpreadDrive(ctx, guest, uuid, target, volume)
-	if err != nil && ctx.Err() == nil {
-		return fmt.Sprintf("; warning: the other hosts were not updated yet: %v", err), nil
+// SpreadDrive is definition.Updater.SpreadDrive for a command that has succeeded on this host, so a failure is a warning.
+func (d Deps) SpreadDrive(ctx context.Context, guest, uuid, target, volume string) error {
+	if err := d.Updater().SpreadDrive(ctx, guest, uuid, target, volume); err != nil {
+		api.Warn(ctx, api.WarnNotUpdated, "", "the other hosts were not updated yet: %v", err)
 	}
-	return report.Note(), err
+	return ctx.Err()
 }
 
 // HostOf returns the host on which a command for a guest runs; "" means this one.

@@ -22,8 +22,8 @@ type Registry interface {
 	Members(context.Context) placement.Groups
 	SetStopped(ctx context.Context, uuid string) error
 	Resolve(ctx context.Context, uuid, host string) error
-	Register(ctx context.Context, w activation.Work, uuid, name, vg string) (note string, err error)
-	Unregister(ctx context.Context, w activation.Work, uuid, volume string) (note string, err error)
+	Register(ctx context.Context, w activation.Work, uuid, name, vg string) error
+	Unregister(ctx context.Context, w activation.Work, uuid, volume string) error
 	MoveRecord(ctx context.Context, w activation.Work, uuid, vg string) error
 	AnnounceRecord(ctx context.Context, uuid, vg string)
 	DiscardSaved(ctx context.Context, uuid string, hosts []string) error
@@ -31,7 +31,7 @@ type Registry interface {
 	Delete(ctx context.Context, w activation.Work, uuid, name, vg string) (missed map[string]error, err error)
 	RenameCopies(ctx context.Context, w activation.Work, uuid, from, to, vg string) (missed map[string]error, err error)
 	Stranded(ctx context.Context, uuid string) (vg string)
-	Abandon(ctx context.Context, uuid, vg string) (note string, err error)
+	Abandon(ctx context.Context, uuid, vg string) error
 	Watchdogs(ctx context.Context, vg string) map[string]error
 	LocalDisk(dom *domain.Domain) string
 	LastHolder(ctx context.Context, v model.Volume) string

@@ -1,10 +1,6 @@
 package deps
 
 import (
-	"fmt"
-	"maps"
-	"slices"
-
 	"virtlvm/internal/api"
 	"virtlvm/internal/cluster/lookup"
 )
@@ -31,12 +27,4 @@ func (d Deps) CheckShutOff(g lookup.Guest, verb string) error {
 		}
 	}
 	return nil
-}
-
-// MissedNote warns about the hosts that a change has not reached. consequence says what such a host does about it.
-func MissedNote(missed map[string]error, consequence string) (note string) {
-	for _, host := range slices.Sorted(maps.Keys(missed)) {
-		note += fmt.Sprintf("; warning: %s was not updated (%s): %s", host, OneLine(missed[host].Error()), consequence)
-	}
-	return note
 }

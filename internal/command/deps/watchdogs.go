@@ -2,16 +2,15 @@ package deps
 
 import (
 	"context"
-	"fmt"
 	"maps"
 	"slices"
 
 	"virtlvm/internal/api"
 )
 
-// CheckWatchdogs requires a watchdog on the hosts of a VG that matter for the automatic restart of a guest. The note warns
+// CheckWatchdogs requires a watchdog on the hosts of a VG that matter for the automatic restart of a guest. It warns
 // about hosts that cannot be relied on.
-func (d Deps) CheckWatchdogs(ctx context.Context, vg string, matters func(host string) bool) (note string, err error) {
+func (d Deps) CheckWatchdogs(ctx context.Context, vg string, matters func(host string) bool) (err error) {
 	hosts, able := d.Registry.Watchdogs(ctx, vg), 0
 	for _, host := range slices.Sorted(maps.Keys(hosts)) {
 		switch err := hosts[host]; {
@@ -19,15 +18,15 @@ func (d Deps) CheckWatchdogs(ctx context.Context, vg string, matters func(host s
 		case err == nil:
 			able++
 		case api.KindOf(err) == api.KindUnsupported:
-			return "", Unsupported("%s has no working watchdog (%v), so it could keep writing after its leases have expired; run 'virtlvm setup' there", host, err)
+			return Unsupported("%s has no working watchdog (%v), so it could keep writing after its leases have expired; run 'virtlvm setup' there", host, err)
 		case api.KindOf(err) == api.KindNotFound:
-			note += fmt.Sprintf("; warning: %s cannot restart it until its virtlvm is upgraded", host)
+			api.Warn(ctx, api.WarnOutdated, host, "%s cannot restart it until its virtlvm is upgraded", host)
 		default:
-			note += fmt.Sprintf("; warning: %s was not checked (%s)", host, OneLine(err.Error()))
+			api.Warn(ctx, api.WarnNotChecked, host, "%s was not checked (%s)", host, OneLine(err.Error()))
 		}
 	}
 	if able < 2 {
-		note += "; warning: no second host is known to be able to restart it"
+		api.Warn(ctx, api.WarnPlacement, "", "no second host is known to be able to restart it")
 	}
-	return note, nil
+	return nil
 }

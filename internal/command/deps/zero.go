@@ -30,13 +30,14 @@ func SyncPath(path string) error {
 // ErrZeroing is returned while a job zeroes a range; the command is continued when the job has ended.
 var ErrZeroing = Undetermined("zeroing is in progress")
 
-// WantsZeros reports whether new raw space on an active volume is to be zeroed, or else returns the warning for it.
-func (d Deps) WantsZeros(v model.Volume, z api.Zeroing) (wanted bool, warning string) {
+// WantsZeros reports whether new raw space on an active volume is to be zeroed. It warns if that is left out unasked.
+func (d Deps) WantsZeros(ctx context.Context, v model.Volume, z api.Zeroing) bool {
 	if z.Zero || z.NoZero || d.offloadsZeroing(v) {
-		return !z.NoZero, ""
+		return !z.NoZero
 	}
-	return false, "; warning: the new space was not zeroed because the storage does not offload zeroing, so a guest can read data of deleted volumes there" +
-		" (--zero writes the zeros, --no-zero suppresses this warning)"
+	api.Warn(ctx, api.WarnNotZeroed, "", "the new space was not zeroed because the storage does not offload zeroing, so a guest can read data of deleted volumes there"+
+		" (--zero writes the zeros, --no-zero suppresses this warning)")
+	return false
 }
 
 // CheckZeroing refuses contradictory zeroing options.

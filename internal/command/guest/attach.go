@@ -208,11 +208,9 @@ func (k guestAttach) Finish(ctx context.Context, c command.Command, p attachPlan
 		return command.Verdict{}, err
 	}
 	if p.Config {
-		missed, err := k.SpreadDrive(ctx, p.Guest, p.UUID, p.Target, p.Volume)
-		if err != nil {
+		if err := k.SpreadDrive(ctx, p.Guest, p.UUID, p.Target, p.Volume); err != nil {
 			return command.Verdict{}, err
 		}
-		note += missed
 	}
 	if p.CDROM {
 		return deps.Done("inserted %s into CD drive %s of guest %s%s%s", p.Volume, p.Target, p.Guest, places(p.Live, p.Config), note), nil

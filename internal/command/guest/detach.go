@@ -180,11 +180,9 @@ func (k guestDetach) Finish(ctx context.Context, c command.Command, p detachPlan
 		}
 	}
 	if p.Config {
-		missed, err := k.SpreadDrive(ctx, p.Guest, p.UUID, p.Target, p.Volume)
-		if err != nil {
+		if err := k.SpreadDrive(ctx, p.Guest, p.UUID, p.Target, p.Volume); err != nil {
 			return command.Verdict{}, err
 		}
-		note += missed
 	}
 	if p.Eject {
 		return deps.Done("ejected the medium from CD drive %s of guest %s%s%s", p.Target, p.Guest, places(p.Live, p.Config), note), nil

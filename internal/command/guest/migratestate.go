@@ -160,7 +160,10 @@ func (k Migration) prepareState(ctx context.Context, c command.Command, p Migrat
 // liveStateNote concludes the state handling of a live migration and returns what the result must mention.
 func (k Migration) liveStateNote(ctx context.Context, c command.Command, p MigrationPlan, outcome command.Outcome) (note string) {
 	if outcome == command.Done {
-		note = p.Warnings
+		_, warnings := api.SplitWarnings(p.Warnings, nil) // the format of the stored plan
+		for _, w := range warnings {
+			api.Warn(ctx, api.WarnState, p.To, "%s", w.Message)
+		}
 	}
 	if len(p.State) == 0 || outcome == command.NotYet {
 		return note

@@ -113,13 +113,14 @@ func (k balance) Finish(ctx context.Context, c command.Command, p batchPlan, _ c
 		return command.Verdict{}, err
 	}
 	k.forget(c, p)
+	api.WarnAll(ctx, api.WarnPlacement, p.Notes)
 	switch {
 	case len(t.failed) > 0:
 		return deps.NotDone("these guests were not migrated: %s%s; correct the cause and repeat the command", t.failures(), list("; migrated ", t.destinations())), nil
 	case len(t.moved) == 0:
-		return deps.Done("no migration would improve the balance%s", p.warnings()), nil
+		return deps.Done("no migration would improve the balance"), nil
 	}
-	return deps.Done("%s%s", list("migrated ", t.destinations()), p.warnings()), nil
+	return deps.Done("%s", list("migrated ", t.destinations())), nil
 }
 
 // Investigate implements deps.Command.

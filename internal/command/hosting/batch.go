@@ -2,7 +2,6 @@ package hosting
 
 import (
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"slices"
@@ -36,11 +35,6 @@ type action struct {
 	together bool
 }
 
-func request(kind, executor string, args any) api.CommandRequest {
-	doc, _ := json.Marshal(args) // plain data
-	return api.CommandRequest{Kind: kind, Args: doc, Executor: executor}
-}
-
 type batchPlan struct {
 	Host         string `json:"host"`
 	Parallel     int    `json:"parallel"`
@@ -70,10 +64,6 @@ type move struct {
 }
 
 func (m move) planned() bool { return m.To != "" || m.Stops }
-
-func (p batchPlan) warnings() string {
-	return strings.Join(append([]string{""}, p.Notes...), "; warning: ")
-}
 
 // plan has the host as its target, so that its batches exclude each other.
 func (p batchPlan) plan() (command.Plan, error) {
@@ -106,27 +96,27 @@ func keyOf(c command.Command, m move) string {
 	return "command " + c.Key + " " + m.UUID
 }
 
-// attempt returns the current attempt at a move and its command, if that has been submitted.
-func (k batch) attempt(ctx context.Context, c command.Command, p batchPlan, m move) (_ move, child api.Command, found bool, err error) {
-	child, found, err = k.Commands().Submitted(ctx, keyOf(c, m))
-	failed := found && model.CommandState(child.State).Final() && child.Error != "" && child.Cancelled == ""
-	if !failed || !k.retries(p) {
-		return m, child, found, err
+// attempt returns the current attempt at a move, and its command.
+func (k batch) attempt(ctx context.Context, c command.Command, p batchPlan, m move) (move, command.Child, error) {
+	children := k.Commands().Children(c)
+	first, err := children.Find(ctx, keyOf(c, m))
+	if first.Status != command.ChildFailed || first.Cancelled != "" || !k.retries(p) {
+		return m, first, err
 	}
 	retry := m
 	retry.again = true
-	second, found, err := k.Commands().Submitted(ctx, keyOf(c, retry))
-	if !found && c.Cancelled != "" {
-		return m, child, true, err
+	second, err := children.Find(ctx, keyOf(c, retry))
+	if second.Status == command.ChildAbsent && c.Cancelled != "" {
+		return m, first, err
 	}
-	return retry, second, found, err
+	return retry, second, err
 }
 
 // tally sorts the moves of a batch by their state.
 type tally struct {
 	waiting  []move // of the current stage
 	later    int    // number of those that wait for their stage
-	active   []api.Command
+	active   []command.Child
 	moved    []move
 	failed   map[string]string // reasons by guest name
 	progress model.Progress
@@ -143,12 +133,12 @@ func (k batch) tally(ctx context.Context, c command.Command, p batchPlan) (tally
 			t.failed[m.Guest], staying = m.Reason, append(staying, m.Guest)
 			continue
 		}
-		m, child, found, err := k.attempt(ctx, c, p, m)
+		m, child, err := k.attempt(ctx, c, p, m)
 		if err != nil {
 			return t, err
 		}
 		t.progress.Total += m.Memory
-		done := m.Memory
+		done, found := m.Memory, child.Status != command.ChildAbsent
 		switch refusal, refused := k.refused.Load(keyOf(c, m)); {
 		case !found && refused:
 			t.failed[m.Guest] = fmt.Sprint(refusal)
@@ -158,15 +148,13 @@ func (k batch) tally(ctx context.Context, c command.Command, p batchPlan) (tally
 			t.later, done = t.later+1, 0
 		case !found:
 			t.waiting, done = append(t.waiting, m), 0
-		case child.State == string(model.StateReconcileSkip):
-			t.failed[m.Guest] = fmt.Sprintf("the result is unknown; see 'virtlvm command show %d'", child.ID)
-		case !model.CommandState(child.State).Final():
+		case child.Status == command.ChildRunning:
 			t.active, ongoing, done = append(t.active, child), append(ongoing, m.Guest), 0
 			if sample := child.Progress; sample != nil && sample.Total > 0 {
 				done = int64(float64(m.Memory) * float64(sample.Done) / float64(sample.Total))
 			}
-		case child.Error != "":
-			t.failed[m.Guest] = child.Error
+		case child.Status != command.ChildDone:
+			t.failed[m.Guest] = child.Result()
 		default:
 			if t.moved = append(t.moved, m); m.Delay > 0 {
 				pause = max(pause, time.Duration(m.Delay)*time.Second-k.Now().Sub(child.Finished))
@@ -242,8 +230,7 @@ func (k batch) submit(ctx context.Context, c command.Command, p batchPlan, m mov
 	if req.Kind == api.KindGuestMigrate && m.To != k.Host && k.Peers.Call(ctx, m.To, api.RoutePeerHello, struct{}{}, &hello) == nil && hello.Drained {
 		return fmt.Errorf("its destination %s has been drained meanwhile", m.To)
 	}
-	req.IdempotencyKey = keyOf(c, m)
-	_, err := k.Commands().Request(ctx, req, fmt.Sprintf("%s, %s %d", c.Cause, c.Kind, c.ID))
+	_, err := k.Commands().Children(c).Ensure(ctx, keyOf(c, m), req)
 	return err
 }
 
@@ -254,16 +241,7 @@ func (k batch) Cancel(ctx context.Context, c command.Command) error {
 		return err
 	}
 	t, err := k.tally(ctx, c, p)
-	for _, child := range t.active {
-		if child.Cancelled != "" {
-			continue
-		}
-		_, failed := k.Commands().Cancel(ctx, child.ID, api.CancelRequest{}, fmt.Sprintf("%s %d", c.Kind, c.ID))
-		if api.KindOf(failed) != api.KindBadRequest { // it has ended, or is being reconciled
-			err = errors.Join(err, failed)
-		}
-	}
-	return err
+	return errors.Join(err, k.Commands().Children(c).Cancel(ctx, t.active...))
 }
 
 // forget drops the refusals of a batch that has ended.

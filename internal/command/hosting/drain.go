@@ -168,16 +168,17 @@ func (k drain) Finish(ctx context.Context, c command.Command, p batchPlan, _ com
 	for name := range running {
 		t.failed[name] = cmp.Or(t.failed[name], "it started or arrived during the drain")
 	}
+	k.warnSaved(ctx)
 	moved := t.destinations()
 	if len(t.failed) > 0 {
 		return deps.NotDone("%s is out of placement, but these guests were not migrated: %s%s; stop them, or correct the cause and repeat the command, or undo it with 'virtlvm host restore %[1]s'",
 			p.Host, t.failures(), list("; migrated ", moved)), nil
 	}
-	return deps.Done("%s is drained%s", p.Host, cmp.Or(list("; migrated ", moved), "; no guest was running")+k.savedNote()), nil
+	return deps.Done("%s is drained%s", p.Host, cmp.Or(list("; migrated ", moved), "; no guest was running")), nil
 }
 
-// savedNote names the guests that stay behind with their managed-save images.
-func (k drain) savedNote() string {
+// warnSaved names the guests that stay behind with their managed-save images.
+func (k drain) warnSaved(ctx context.Context) {
 	all, _ := k.Definitions() // only for a warning
 	var names []string
 	for _, d := range all {
@@ -185,7 +186,9 @@ func (k drain) savedNote() string {
 			names = append(names, d.Name)
 		}
 	}
-	return list("; warning: these guests are saved here, and can resume only after 'virtlvm host restore': ", names)
+	if len(names) > 0 {
+		api.Warn(ctx, api.WarnPlacement, k.Host, "these guests are saved here, and can resume only after 'virtlvm host restore': %s", strings.Join(names, ", "))
+	}
 }
 
 func (t tally) destinations() (all []string) {

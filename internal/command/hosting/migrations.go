@@ -17,7 +17,7 @@ func migrations(c cluster, record func(*placement.Mark, batchPlan, time.Time)) b
 	k := batch{cluster: c, refused: &sync.Map{}, action: action{
 		noun: "migration", verb: "move", ongoing: "migrating", past: "migrated",
 		request: func(p batchPlan, m move) api.CommandRequest {
-			return request(api.KindGuestMigrate, m.From, api.MigrateArgs{Guest: m.Guest, To: m.To, Persistent: m.Persistent, UndefineSource: m.Undefine, AutoConverge: p.AutoConverge})
+			return command.NewRequest(api.KindGuestMigrate, m.From, api.MigrateArgs{Guest: m.Guest, To: m.To, Persistent: m.Persistent, UndefineSource: m.Undefine, AutoConverge: p.AutoConverge})
 		},
 		// Parallel migrations can fail merely because they overload a host.
 		retries: func(p batchPlan) bool { return p.Parallel > 1 && len(p.Moves) > 1 },

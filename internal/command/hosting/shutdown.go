@@ -33,7 +33,7 @@ func newShutdown(c cluster) shutdown {
 			if slices.ContainsFunc(p.Moves, func(o move) bool { return o.Guest == m.Guest && o.UUID != m.UUID }) {
 				executor = m.From
 			}
-			return request(api.KindGuestStop, executor, a)
+			return command.NewRequest(api.KindGuestStop, executor, a)
 		},
 		retries: func(p batchPlan) bool { return p.Force }, together: true,
 	}}}
@@ -143,7 +143,8 @@ func (k shutdown) Finish(ctx context.Context, c command.Command, p batchPlan, _ 
 	next := "'virtlvm cluster start' starts the guests again"
 	if failure, tried := k.listed.LoadAndDelete(c.Key); !tried || failure != nil {
 		if err := k.list(ctx, c, p); err != nil {
-			next = fmt.Sprintf("warning: the list of guests was not stored (%v), so start each of them yourself%s", err, list(": ", names(t.moved)))
+			api.Warn(ctx, api.WarnOther, "", "the list of guests was not stored (%v)", err)
+			next = "start each guest yourself" + list(": ", names(t.moved))
 		}
 	}
 	moves, silent := k.active(view.New(ctx))

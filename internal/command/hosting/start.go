@@ -229,7 +229,7 @@ func (k start) Finish(ctx context.Context, c command.Command, p startPlan, s com
 		v.Reason += "; considered " + placement.Choice{Hosts: p.Hosts}.String()
 	}
 	if p.URI != "" {
-		v.Reason += "; warning: its virtlvm is too old to check the guest's requirements or to extend thin volumes"
+		api.Warn(ctx, api.WarnOutdated, p.Host, "its virtlvm is too old to check the guest's requirements or to extend thin volumes")
 	}
 	return v, nil
 }

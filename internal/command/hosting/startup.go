@@ -28,7 +28,7 @@ func newStartup(c cluster) startup {
 	return startup{batch{cluster: c, refused: &sync.Map{}, action: action{
 		noun: "start", verb: "start", ongoing: "starting", past: "started",
 		request: func(_ batchPlan, m move) api.CommandRequest {
-			return request(api.KindGuestStart, "", api.StartArgs{Guest: m.Guest, On: m.To})
+			return command.NewRequest(api.KindGuestStart, "", api.StartArgs{Guest: m.Guest, On: m.To})
 		},
 		retries: func(p batchPlan) bool { return len(p.Moves) > 1 },
 	}}}
@@ -133,7 +133,7 @@ func (k startup) Finish(ctx context.Context, c command.Command, p batchPlan, _ c
 		}
 	})
 	if err != nil {
-		notes += fmt.Sprintf("; warning: the list of stopped guests was not updated (%v); repeat the command", err)
+		api.Warn(ctx, api.WarnOther, "", "the list of stopped guests was not updated (%v); repeat the command", err)
 	}
 	k.forget(c, p)
 	if len(t.failed) > 0 {

@@ -85,15 +85,14 @@ func (k base) holder(ctx context.Context, guest string) string {
 }
 
 // conclude turns the result of the work into a verdict. what names the work for a failure.
-func (k base) conclude(ctx context.Context, c command.Command, what string, done command.Verdict, work func() (note string, err error)) (command.Verdict, error) {
-	note, err := work()
+func (k base) conclude(ctx context.Context, c command.Command, what string, done command.Verdict, work func() error) (command.Verdict, error) {
+	err := work()
 	switch {
 	case deps.Retryable(ctx, err) && c.Cancelled == "":
 		return command.Verdict{}, err
 	case err != nil:
 		return k.Conclude(ctx, c.Key, deps.NotDone("cannot %s: %v", what, err))
 	}
-	done.Reason += note
 	return k.Conclude(ctx, c.Key, done)
 }
 

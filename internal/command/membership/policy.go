@@ -52,14 +52,14 @@ func (k enable) Plan(ctx context.Context, a api.HAArgs) (command.Plan, error) {
 		err = k.checkState(ctx, e, p.Policy)
 	}
 	if err == nil {
-		p.Note, err = k.checkHosts(ctx, e, p.Policy)
+		err = k.checkHosts(ctx, e, p.Policy)
 	}
 	if err != nil {
 		return command.Plan{}, api.NewError(api.KindOf(err), fmt.Sprintf("cannot enable automatic restart of %s: %v", e.Name, err))
 	}
 	if run := e.Guest.Run; p.Policy.Apart != "" && run.Open {
 		if others := k.Registry.Members(ctx).Beside(p.Policy.Apart, e.Name, run.Host.Name); len(others) > 0 {
-			p.Note += fmt.Sprintf("; warning: it shares %s with %s; separate them with 'virtlvm cluster balance'", run.Host.Name, strings.Join(others, " and "))
+			api.Warn(ctx, api.WarnPlacement, run.Host.Name, "it shares %s with %s; separate them with 'virtlvm cluster balance'", run.Host.Name, strings.Join(others, " and "))
 		}
 	}
 	return p.encode()
@@ -119,7 +119,7 @@ func (k enable) checkState(ctx context.Context, e registration.Entry, p *registr
 }
 
 // checkHosts requires a watchdog on the guest's host and on those that may restart it.
-func (k enable) checkHosts(ctx context.Context, e registration.Entry, p *registration.Policy) (note string, err error) {
+func (k enable) checkHosts(ctx context.Context, e registration.Entry, p *registration.Policy) (err error) {
 	return k.CheckWatchdogs(ctx, e.Volume.VG, func(host string) bool {
 		return p.Allows(host) || e.Guest.Run.Open && e.Guest.Run.Host.Name == host
 	})
@@ -127,8 +127,8 @@ func (k enable) checkHosts(ctx context.Context, e registration.Entry, p *registr
 
 // Finish implements deps.Command.
 func (k enable) Finish(ctx context.Context, c command.Command, p plan, _ command.Status) (command.Verdict, error) {
-	return k.conclude(ctx, c, "enable automatic restart of "+p.Guest, deps.Done("guest %s is restarted automatically", p.Guest), func() (string, error) {
-		return p.Note, k.Registry.Change(ctx, p.UUID, func(g *registration.Guest) error {
+	return k.conclude(ctx, c, "enable automatic restart of "+p.Guest, deps.Done("guest %s is restarted automatically", p.Guest), func() error {
+		return k.Registry.Change(ctx, p.UUID, func(g *registration.Guest) error {
 			if g.HA == nil && !g.Run.Open { // a failure from before is not a reason to start it now
 				g.Run.Wanted = false
 			}
@@ -164,8 +164,8 @@ func (k disable) Plan(ctx context.Context, a api.RegisterArgs) (command.Plan, er
 
 // Finish implements deps.Command.
 func (k disable) Finish(ctx context.Context, c command.Command, p plan, _ command.Status) (command.Verdict, error) {
-	return k.conclude(ctx, c, "disable automatic restart of "+p.Guest, deps.Done("guest %s is not restarted automatically", p.Guest), func() (string, error) {
-		return "", k.Registry.Change(ctx, p.UUID, func(g *registration.Guest) error {
+	return k.conclude(ctx, c, "disable automatic restart of "+p.Guest, deps.Done("guest %s is not restarted automatically", p.Guest), func() error {
+		return k.Registry.Change(ctx, p.UUID, func(g *registration.Guest) error {
 			g.HA, g.Run.Attempts = nil, nil
 			return nil
 		})

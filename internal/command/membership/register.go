@@ -9,7 +9,6 @@ import (
 
 	"virtlvm/internal/api"
 	"virtlvm/internal/base/model"
-	"virtlvm/internal/cluster/lookup"
 	"virtlvm/internal/cluster/record"
 	"virtlvm/internal/cluster/record/registration"
 	"virtlvm/internal/command"
@@ -60,7 +59,8 @@ func (k register) Plan(ctx context.Context, a api.RegisterArgs) (command.Plan, e
 	if err != nil {
 		return command.Plan{}, api.NewError(api.KindOf(err), fmt.Sprintf("cannot register %s: %v", a.Guest, err))
 	}
-	p := plan{Guest: dom.Name, UUID: dom.UUID, Record: record.VolumeName(disks[0].VG, dom.UUID), Disks: model.Names(disks), Note: lookup.Warnings(g.Caveats())}
+	p := plan{Guest: dom.Name, UUID: dom.UUID, Record: record.VolumeName(disks[0].VG, dom.UUID), Disks: model.Names(disks)}
+	api.WarnAll(ctx, api.WarnNotChecked, g.Caveats())
 	return p.encode()
 }
 
@@ -126,7 +126,7 @@ func (k register) Finish(ctx context.Context, c command.Command, p plan, _ comma
 	if len(p.Disks) == 0 {
 		return deps.Done("guest %s is already registered", p.Guest), nil
 	}
-	return k.conclude(ctx, c, "register "+p.Guest, deps.Done("guest %s is registered%s", p.Guest, p.Note), func() (string, error) {
+	return k.conclude(ctx, c, "register "+p.Guest, deps.Done("guest %s is registered", p.Guest), func() error {
 		w := activation.Work{Key: c.Key, Guest: p.UUID}
 		_, running, err := k.Local().Find(p.Guest)
 		for _, name := range p.Disks {
@@ -135,7 +135,7 @@ func (k register) Finish(ctx context.Context, c command.Command, p plan, _ comma
 			}
 		}
 		if err != nil {
-			return "", err
+			return err
 		}
 		vg, _, _ := strings.Cut(p.Record, "/")
 		return k.Registry.Register(ctx, w, p.UUID, p.Guest, vg)
@@ -189,18 +189,18 @@ func (k unregister) Plan(ctx context.Context, a api.RegisterArgs) (command.Plan,
 func (k unregister) Finish(ctx context.Context, c command.Command, p plan, _ command.Status) (command.Verdict, error) {
 	if vg, _, _ := strings.Cut(p.Record, "/"); p.Stranded {
 		done := deps.Done("guest %s is no longer registered; volume group %s with its record was not found, so every host keeps its definition and state", p.Guest, vg)
-		return k.conclude(ctx, c, "unregister "+p.Guest, done, func() (string, error) { return k.Registry.Abandon(ctx, p.UUID, vg) })
+		return k.conclude(ctx, c, "unregister "+p.Guest, done, func() error { return k.Registry.Abandon(ctx, p.UUID, vg) })
 	}
 	done := deps.Done("guest %s is no longer registered; %s has its newest definition and state", p.Guest, k.Host)
-	return k.conclude(ctx, c, "unregister "+p.Guest, done, func() (string, error) {
-		note, err := k.Registry.Unregister(ctx, activation.Work{Key: c.Key, Guest: p.UUID}, p.UUID, p.Record)
+	return k.conclude(ctx, c, "unregister "+p.Guest, done, func() error {
+		err := k.Registry.Unregister(ctx, activation.Work{Key: c.Key, Guest: p.UUID}, p.UUID, p.Record)
 		if deps.IsNotFound(err) { // an earlier attempt has removed the record
-			note, err = "", nil
+			err = nil
 		}
 		if err != nil {
-			return "", err
+			return err
 		}
-		return note, k.Local().Runs.Mark(p.UUID) // a host that was down may have run it with an older definition
+		return k.Local().Runs.Mark(p.UUID) // a host that was down may have run it with an older definition
 	})
 }
 
@@ -255,8 +255,8 @@ func (k resolve) Finish(ctx context.Context, c command.Command, p plan, _ comman
 	if p.Keep != "" {
 		done = deps.Done("guest %s has the definition that was edited on %s", p.Guest, p.Keep)
 	}
-	return k.conclude(ctx, c, "resolve the edits of "+p.Guest, done, func() (string, error) {
-		return "", k.Registry.Resolve(ctx, p.UUID, p.Keep)
+	return k.conclude(ctx, c, "resolve the edits of "+p.Guest, done, func() error {
+		return k.Registry.Resolve(ctx, p.UUID, p.Keep)
 	})
 }
 

@@ -110,10 +110,10 @@ func (k reset) checkStopped(ctx context.Context, p plan) (answered []string, mis
 // Finish implements deps.Command.
 func (k reset) Finish(ctx context.Context, c command.Command, p plan, _ command.Status) (command.Verdict, error) {
 	result := api.ResetStateResult{Guest: p.Guest, UUID: p.UUID}
-	v, err := k.conclude(ctx, c, "reset the state of "+p.Guest, deps.Done("the %s state of guest %s was reset", strings.Join(p.State, " and "), p.Guest), func() (note string, err error) {
+	v, err := k.conclude(ctx, c, "reset the state of "+p.Guest, deps.Done("the %s state of guest %s was reset", strings.Join(p.State, " and "), p.Guest), func() (err error) {
 		answered, missed, err := k.checkStopped(ctx, p)
 		if err != nil {
-			return "", err
+			return err
 		}
 		failed, err := k.Registry.ResetState(ctx, p.UUID, p.State, answered)
 		maps.Copy(missed, failed)
@@ -123,9 +123,9 @@ func (k reset) Finish(ctx context.Context, c command.Command, p plan, _ command.
 		}
 		result.NotReached = slices.Sorted(maps.Keys(missed))
 		for _, host := range result.NotReached {
-			note += fmt.Sprintf("; warning: %s was not reset (%s): %s", host, missed[host], consequence)
+			api.Warn(ctx, api.WarnNotUpdated, host, "%s was not reset (%s): %s", host, missed[host], consequence)
 		}
-		return note, err
+		return err
 	})
 	if err != nil || v.Outcome != command.Done {
 		return v, err

@@ -42,8 +42,7 @@ func (k resolve) planCopies(ctx context.Context, a api.ResolveEditArgs) (command
 }
 
 func (k resolve) finishCopies(ctx context.Context, c command.Command, p plan) (command.Verdict, error) {
-	return k.conclude(ctx, c, "resolve the definitions of "+p.Guest, deps.Done("guest %s has the disks that are defined on %s%s", p.Guest, p.Keep, p.Note), func() (string, error) {
-		report, err := k.Updater().SpreadDisks(ctx, p.Guest, p.UUID)
-		return report.Note(), err
+	return k.conclude(ctx, c, "resolve the definitions of "+p.Guest, deps.Done("guest %s has the disks that are defined on %s%s", p.Guest, p.Keep, p.Note), func() error {
+		return k.Updater().SpreadDisks(ctx, p.Guest, p.UUID)
 	})
 }

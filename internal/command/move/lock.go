@@ -107,7 +107,6 @@ func (k mover) rename(ctx context.Context, c command.Command, p movePlan) (comma
 	d := p.Disks[0]
 	to := rpc.DiskSource{Pool: p.ToPool, Volume: d.Volume[len(deps.VGOf(d.Volume))+1:]}
 	var texts []string
-	var notes string
 	for _, u := range d.Users {
 		at, from, err := k.definedAt(d, u, model.VolumeID{})
 		switch {
@@ -128,11 +127,9 @@ func (k mover) rename(ctx context.Context, c command.Command, p movePlan) (comma
 			}
 		}
 		texts = append(texts, fmt.Sprintf("disk %s of guest %s is %s of storage pool %s", u.Target, u.Guest, to.Volume, p.ToPool))
-		missed, err := k.SpreadDrive(ctx, u.Guest, u.UUID, u.Target, d.Volume)
-		if err != nil {
+		if err := k.SpreadDrive(ctx, u.Guest, u.UUID, u.Target, d.Volume); err != nil {
 			return command.Verdict{}, err
 		}
-		notes += missed
 	}
-	return deps.Done("%s%s", strings.Join(texts, ", "), notes), nil
+	return deps.Done("%s", strings.Join(texts, ", ")), nil
 }

@@ -75,9 +75,10 @@ func (k mover) redefineAll(ctx context.Context, key string, d moveDisk, r *redef
 		return err
 	}
 	r.fail(a.Failed)
-	if err := k.publish(ctx, a.Updated, d.Users, r); err != nil {
+	if err := k.publish(ctx, a.Updated, d.Users); err != nil {
 		return err
 	}
+	registered := len(d.Users) == 1 && k.Registered(d.Users[0].UUID)
 	var mu sync.Mutex
 	answers := map[string]api.RedefineAnswer{}
 	missed := k.Updater().Each(ctx, func(host string) error {
@@ -88,8 +89,11 @@ func (k mover) redefineAll(ctx context.Context, key string, d moveDisk, r *redef
 		answers[host] = a
 		return err
 	})
+	if registered { // publish has reported them
+		clear(missed)
+	}
 	for _, host := range slices.Sorted(maps.Keys(missed)) {
-		r.notes += fmt.Sprintf("; warning: definitions on %s were not updated (%s): if a guest there uses %s, change it to %s with 'virtlvm guest resolve GUEST --keep %s' or 'virsh edit'",
+		api.Warn(ctx, api.WarnNotUpdated, host, "definitions on %s were not updated (%s): if a guest there uses %s, change it to %s with 'virtlvm guest resolve GUEST --keep %s' or 'virsh edit'",
 			host, deps.OneLine(missed[host].Error()), d.Volume, pathOf(d.Dest), k.Host)
 	}
 	for _, host := range slices.Sorted(maps.Keys(answers)) {
@@ -109,7 +113,7 @@ func (k mover) declare(ctx context.Context, d moveDisk) error {
 	}
 	v, err := k.Engine.Lookup(ctx, d.Dest)
 	if err == nil {
-		_, _, err = k.Redeclare(ctx, v, d.Declare[1:])
+		_, err = k.Redeclare(ctx, v, d.Declare[1:])
 	}
 	if deps.IsNotFound(err) {
 		return nil
@@ -118,15 +122,15 @@ func (k mover) declare(ctx context.Context, d moveDisk) error {
 }
 
 // publish stores the changed definitions of registered guests, which the other hosts then follow.
-func (k mover) publish(ctx context.Context, updated []string, users []diskUser, r *redefinition) error {
+func (k mover) publish(ctx context.Context, updated []string, users []diskUser) error {
 	for _, u := range users {
 		updated = append(updated, u.Guest)
 	}
 	slices.Sort(updated)
 	for _, name := range slices.Compact(updated) {
 		if e, registered := k.Registry.Lookup(name); registered {
-			if _, err := k.Updater().Publish(ctx, e.UUID, false); err != nil { // the caller reports the hosts that do not answer
-				r.notes += fmt.Sprintf("; warning: the record of guest %s is not updated yet: %v", name, err)
+			if err := k.Updater().Publish(ctx, e.UUID, false); err != nil {
+				api.Warn(ctx, api.WarnNotUpdated, "", "the record of guest %s is not updated yet: %v", name, err)
 			}
 		}
 	}

@@ -188,7 +188,7 @@ func (k mover) redefineChain(ctx context.Context, d moveDisk) (failed error) {
 	images := slices.Clone(d.Chain)
 	images[0].Path = pathOf(d.Dest)
 	for _, u := range d.Users { // redefineAll has reported the hosts that do not answer
-		_, err := k.Updater().Apply(ctx, definition.Change{Guest: u.Guest, UUID: u.UUID, Disks: map[string][]api.Image{u.Target: images}, SameTop: true})
+		err := k.Updater().Apply(api.WithWarnings(ctx, func(api.Warning) {}), definition.Change{Guest: u.Guest, UUID: u.UUID, Disks: map[string][]api.Image{u.Target: images}, SameTop: true})
 		failed = cmp.Or(failed, err)
 	}
 	return failed

@@ -2,7 +2,6 @@ package move
 
 import (
 	"context"
-	"fmt"
 	"strings"
 
 	"virtlvm/internal/api"
@@ -31,7 +30,7 @@ func (k mover) replaceVolume(ctx context.Context, w activation.Work, r *relocati
 	}
 	var defined redefinition
 	if len(r.Backing) > 0 { // first, because a repetition finds the guests by the source
-		if defined.notes, _, err = k.Redeclare(ctx, src, r.Backing); err != nil {
+		if _, err = k.Redeclare(ctx, src, r.Backing); err != nil {
 			return "", err
 		}
 	}
@@ -43,7 +42,7 @@ func (k mover) replaceVolume(ctx context.Context, w activation.Work, r *relocati
 			continue
 		}
 		if err := k.followVolume(ctx, activation.Work{Key: w.Key, Guest: u.UUID}, u, im, copies[deps.Device(im.Volume)]); err != nil {
-			defined.notes += fmt.Sprintf("; warning: guest %s still refers to %s: %v", u.Guest, im.Volume, err)
+			api.Warn(ctx, api.WarnNotUpdated, k.Host, "guest %s still refers to %s: %v", u.Guest, im.Volume, err)
 		}
 	}
 	return defined.notes, ctx.Err()

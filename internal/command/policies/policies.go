@@ -67,11 +67,12 @@ func (k editor[A, P]) Finish(ctx context.Context, c command.Command, p P, _ comm
 	case err != nil:
 		return k.Conclude(ctx, c.Key, deps.NotDone("cannot update the backup policies: %v", err))
 	}
-	return k.Conclude(ctx, c.Key, deps.Done("%s%s", p.summary(), k.announce(ctx)))
+	k.announce(ctx)
+	return k.Conclude(ctx, c.Key, deps.Done("%s", p.summary()))
 }
 
 // announce makes the other hosts read the document now instead of within a minute or two.
-func (k editor[A, P]) announce(ctx context.Context) (warnings string) {
+func (k editor[A, P]) announce(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(ctx, 30*time.Second)
 	defer cancel()
 	live, _, _ := k.Engine.Membership(ctx)
@@ -79,10 +80,9 @@ func (k editor[A, P]) announce(ctx context.Context) (warnings string) {
 		return host != k.Host && api.KindOf(k.Peers.Call(ctx, host, policy.Route, policy.Notice{Changed: true}, &struct{}{})) == api.KindNotFound
 	}) {
 		if old {
-			warnings += "; warning: " + live[i] + " runs an older release, which ignores policies and excluded disks; upgrade it"
+			api.Warn(ctx, api.WarnOutdated, live[i], "%s runs an older release, which ignores policies and excluded disks; upgrade it", live[i])
 		}
 	}
-	return warnings
 }
 
 // Investigate implements deps.Command. The command has succeeded if it would change nothing.

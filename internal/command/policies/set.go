@@ -13,7 +13,6 @@ import (
 	"virtlvm/internal/api"
 	"virtlvm/internal/backup/calendar"
 	"virtlvm/internal/backup/retention"
-	"virtlvm/internal/cluster/lookup"
 	"virtlvm/internal/cluster/policy"
 	"virtlvm/internal/command"
 	"virtlvm/internal/command/deps"
@@ -25,10 +24,9 @@ type setter struct {
 }
 
 type setPlan struct {
-	Old      api.BackupPolicy `json:"old,omitzero"`
-	New      api.BackupPolicy `json:"new"`
-	Next     string           `json:"next"` // time of the next run
-	Warnings []string         `json:"warnings,omitempty"`
+	Old  api.BackupPolicy `json:"old,omitzero"`
+	New  api.BackupPolicy `json:"new"`
+	Next string           `json:"next"` // time of the next run
 }
 
 func (p setPlan) apply(d policy.Document) error {
@@ -40,7 +38,7 @@ func (p setPlan) apply(d policy.Document) error {
 }
 
 func (p setPlan) summary() string {
-	return fmt.Sprintf("backup policy %s is set; next run: %s%s", p.New.Name, p.Next, lookup.Warnings(p.Warnings))
+	return fmt.Sprintf("backup policy %s is set; next run: %s", p.New.Name, p.Next)
 }
 
 func (p setPlan) result() any { return p.New }
@@ -67,9 +65,9 @@ func (k setter) Plan(ctx context.Context, a api.BackupPolicySetArgs) (command.Pl
 		return command.Plan{}, err
 	}
 	if p.New.Retention == (api.Retention{}) {
-		p.Warnings = append(p.Warnings, "it has no retention rule, so it never removes a backup")
+		api.Warn(ctx, api.WarnOther, "", "it has no retention rule, so it never removes a backup")
 	}
-	p.Warnings = append(p.Warnings, k.unknownGuests(ctx, a.Guests)...)
+	api.WarnAll(ctx, api.WarnOther, k.unknownGuests(ctx, a.Guests))
 	return encode(p, a.Name)
 }
 
@@ -144,7 +142,7 @@ func (k setter) planDirectory(ctx context.Context, p *setPlan, dir string) (err 
 		_, _, err = k.BackupMount(ctx, dir, p.Old.Mount)
 	}
 	if p.New.Mount == "" {
-		p.Warnings = append(p.Warnings, fmt.Sprintf("%s is on the root file system of %s; if it should be a share, mount that and repeat the command", dir, k.Host))
+		api.Warn(ctx, api.WarnOther, k.Host, "%s is on the root file system of %s; if it should be a share, mount that and repeat the command", dir, k.Host)
 	}
 	return err
 }

@@ -47,7 +47,7 @@ func (k base) platform(ctx context.Context) (h platform.Host, err error) {
 type cluster struct {
 	names []string
 	hosts []platform.Host
-	// warnings name the hosts that were left out.
+	// warnings name the hosts that were left out, and hardware that limits where the guest can run.
 	warnings []string
 }
 

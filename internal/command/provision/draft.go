@@ -126,8 +126,7 @@ func (k base) checkHA(ctx context.Context, p plan) error {
 	if !p.Register {
 		return deps.Unsupported("automatic restart requires sanlock, which %s does not use; omit --ha", p.VG)
 	}
-	_, err := k.CheckWatchdogs(ctx, p.VG, func(string) bool { return true }) // ha.enable repeats the warnings
-	return err
+	return k.CheckWatchdogs(api.WithWarnings(ctx, func(api.Warning) {}), p.VG, func(string) bool { return true }) // ha.enable repeats the warnings
 }
 
 // checkMemory refuses a guest that is to be started, but for which no host has the memory.
@@ -156,9 +155,9 @@ func (k base) finish(ctx context.Context, d *draft) (out command.Plan, err error
 	if err := k.checkHardware(ctx, d); err != nil {
 		return out, err
 	}
-	d.Warnings = slices.Concat(d.warnings, d.Warnings)
+	api.WarnAll(ctx, api.WarnPlacement, d.warnings)
 	// The guest itself is not a target, so that the commands which enable its restart and start it are accepted.
-	out = command.Plan{Targets: []command.Target{deps.GuestTarget("name "+d.Name, d.Name)}, Definition: d.Definition, Notes: d.Warnings, Once: true}
+	out = command.Plan{Targets: []command.Target{deps.GuestTarget("name "+d.Name, d.Name)}, Definition: d.Definition, Notes: d.warnings, Once: true}
 	for _, disk := range d.Disks {
 		v := api.PlannedVolume{Volume: disk.Source, Guest: d.Name, Disk: disk.Target, Tier: api.TierLightweight, To: disk.Volume, Reason: disk.method()}
 		if disk.copied() {

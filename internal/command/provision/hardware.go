@@ -18,7 +18,7 @@ func (d *draft) chooseMachine(s spec) (string, error) {
 	if old := platform.Machine(d.hosts, platform.I440FX); wanted == "i440fx" || s.machine == "" && s.legacy && old != "" && !platform.Deprecated(d.hosts, old) {
 		wanted = platform.I440FX
 	} else if s.machine == "" && s.legacy {
-		d.Warnings = append(d.Warnings, "the guest has the chipset Q35, because i440FX is deprecated or missing; if it does not boot, import it with --machine pc")
+		d.warnings = append(d.warnings, "the guest has the chipset Q35, because i440FX is deprecated or missing; if it does not boot, import it with --machine pc")
 	}
 	machine := platform.Machine(d.hosts, wanted)
 	switch family := platform.Family(wanted); {
@@ -41,14 +41,14 @@ func (d *draft) chooseCPU(s spec) (*libvirtxml.DomainCPU, error) {
 	case cpu.Model != nil:
 		d.warnIfDeprecated("CPU model", cpu.Model.Value)
 	case d.lacking(func(h platform.Host) bool { return h.CPU == d.hosts[0].CPU }) != "":
-		d.Warnings = append(d.Warnings, "the hosts' CPUs differ, so a guest with "+cpu.Mode+" cannot migrate between all of them")
+		d.warnings = append(d.warnings, "the hosts' CPUs differ, so a guest with "+cpu.Mode+" cannot migrate between all of them")
 	}
 	return cpu, nil
 }
 
 func (d *draft) warnIfDeprecated(what, name string) {
 	if platform.Deprecated(d.hosts, name) {
-		d.Warnings = append(d.Warnings, fmt.Sprintf("the %s %s is deprecated, so the guest may not start after an upgrade of QEMU", what, name))
+		d.warnings = append(d.warnings, fmt.Sprintf("the %s %s is deprecated, so the guest may not start after an upgrade of QEMU", what, name))
 	}
 }
 

@@ -9,7 +9,6 @@ import (
 	"slices"
 
 	"virtlvm/internal/api"
-	"virtlvm/internal/cluster/lookup"
 	"virtlvm/internal/command"
 	"virtlvm/internal/command/deps"
 	"virtlvm/internal/command/dest"
@@ -43,10 +42,9 @@ type plan struct {
 	Register bool `json:"register,omitempty"`
 	HA       bool `json:"ha,omitempty"`
 	Start    bool `json:"start,omitempty"`
-	// Note is appended to the result, and so are the Warnings.
-	Note     string     `json:"note,omitempty"`
-	Warnings []string   `json:"warnings,omitempty"`
-	Import   importPlan `json:"import,omitzero"`
+	// Note is appended to the result.
+	Note   string     `json:"note,omitempty"`
+	Import importPlan `json:"import,omitzero"`
 }
 
 // disk is the plan for one new volume.
@@ -86,12 +84,12 @@ func (k base) Product(c command.Command, p plan) produce.Product {
 		out.Outputs = append(out.Outputs, v)
 		out.Success += fmt.Sprintf("; %s is %s (%s, %s)", d.Target, d.Volume, api.FormatSize(d.Size), d.method())
 	}
-	out.Success += p.Note + lookup.Warnings(p.Warnings)
+	out.Success += p.Note
 	if p.HA {
-		out.Next = append(out.Next, produce.Request(api.KindHAEnable, api.HAArgs{Guest: p.Name}))
+		out.Next = append(out.Next, command.NewRequest(api.KindHAEnable, "", api.HAArgs{Guest: p.Name}))
 	}
 	if p.Start {
-		out.Next = append(out.Next, produce.Request(api.KindGuestStart, api.StartArgs{Guest: p.Name}))
+		out.Next = append(out.Next, command.NewRequest(api.KindGuestStart, "", api.StartArgs{Guest: p.Name}))
 	}
 	return out
 }

@@ -42,14 +42,15 @@ func (k base) Publish(ctx context.Context, w activation.Work, p plan) (note stri
 		return "", err
 	}
 	w.Guest = p.UUID
-	if note, err = k.Registry.Register(ctx, w, p.UUID, p.Name, p.VG); err == nil || deps.Retryable(ctx, err) {
-		return note, err
+	if err = k.Registry.Register(ctx, w, p.UUID, p.Name, p.VG); err == nil || deps.Retryable(ctx, err) {
+		return "", err
 	}
 	switch published, unknown := k.Published(ctx, p); {
 	case unknown != nil:
 		return "", deps.Undetermined("%v", unknown)
 	case published:
-		return fmt.Sprintf("; warning: the other hosts may not have its definition yet (%v)", err), nil
+		api.Warn(ctx, api.WarnNotUpdated, "", "the other hosts may not have its definition yet (%v)", err)
+		return "", nil
 	}
 	return "", err
 }

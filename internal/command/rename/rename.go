@@ -151,7 +151,8 @@ func (k renamer) Finish(ctx context.Context, c command.Command, p plan, _ comman
 	w := activation.Work{Key: c.Key}
 	missed, err := k.rename(ctx, c, p)
 	if err == nil {
-		v, err := k.Conclude(ctx, c.Key, deps.Done("renamed guest %s to %s%s", p.From, p.To, deps.MissedNote(missed, "it renames its copy when it can")))
+		api.WarnMissed(ctx, missed, "it renames its copy when it can")
+		v, err := k.Conclude(ctx, c.Key, deps.Done("renamed guest %s to %s", p.From, p.To))
 		if err != nil {
 			return v, err
 		}

@@ -80,23 +80,22 @@ func (k restorer) Install(ctx context.Context, w activation.Work, p plan) (note 
 			return "", err
 		}
 	}
-	missed, err := k.spread(ctx, w.Key, p)
-	return k.notes(p, w.Key) + missed, err
+	return k.notes(ctx, p, w.Key), k.spread(ctx, w.Key, p)
 }
 
 // spread gives the restored definition and state to the other hosts that define the guest.
-func (k restorer) spread(ctx context.Context, key string, p plan) (note string, err error) {
+func (k restorer) spread(ctx context.Context, key string, p plan) (err error) {
 	dom, err := k.defined(p)
 	if dom == nil || p.New {
-		return "", err
+		return err
 	}
 	doc, err := k.Local().Document(dom.Name)
 	if err != nil {
-		return "", err
+		return err
 	}
 	change := definition.Change{Guest: dom.Name, UUID: p.UUID, Definition: string(doc), Disks: map[string][]api.Image{}, KeepState: key}
 	if change.State, err = k.Local().State(dom); err != nil {
-		return "", err
+		return err
 	}
 	for _, d := range dom.Disks {
 		if d.Drive() && p.restores(d.Target) {
@@ -105,6 +104,5 @@ func (k restorer) spread(ctx context.Context, key string, p plan) (note string, 
 			}
 		}
 	}
-	report, err := k.Updater().Spread(ctx, change)
-	return report.Note(), err
+	return k.Updater().Spread(ctx, change)
 }

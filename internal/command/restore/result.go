@@ -29,7 +29,7 @@ func (k restorer) Product(c command.Command, p plan) produce.Product {
 	}
 	if p.Start {
 		out.Success = fmt.Sprintf("guest %s was defined on %s with backup %s, which is copied while the guest runs", p.Name, c.Executor, p.Backup)
-		out.Next = append(out.Next, produce.Request(api.KindGuestStart, api.StartArgs{Guest: p.Name, On: c.Executor}))
+		out.Next = append(out.Next, command.NewRequest(api.KindGuestStart, "", api.StartArgs{Guest: p.Name, On: c.Executor}))
 	}
 	if len(p.Disks) == 0 { // the plan is not known
 		out.Action = "restore the guest"
@@ -43,21 +43,21 @@ func (k restorer) Product(c command.Command, p plan) produce.Product {
 	if len(p.Old) > 0 {
 		out.Success += fmt.Sprintf("; previous volumes, kept and tagged %s: %s", model.TagSuperseded, strings.Join(p.oldNames(), ", "))
 	}
-	if p.Only == "" && derive.SimplifyName(p.Name) != p.Name {
-		out.Success += "; warning: AppArmor does not let a guest with this name start; run 'virtlvm guest rename'"
-	}
 	return out
 }
 
 // notes describes what only the executor can observe.
-func (k restorer) notes(p plan, key string) (text string) {
+func (k restorer) notes(ctx context.Context, p plan, key string) (text string) {
+	if derive.SimplifyName(p.Name) != p.Name {
+		api.Warn(ctx, api.WarnOther, "", "AppArmor does not let a guest with this name start; run 'virtlvm guest rename'")
+	}
 	dom, _ := k.defined(p)
 	if dom == nil {
 		return ""
 	}
 	for _, d := range p.Disks {
 		if !d.attachedTo(dom) {
-			text += fmt.Sprintf("; warning: %s is not attached, because disk %s was not in the persistent definition", d.To, d.Target)
+			api.Warn(ctx, api.WarnOther, "", "%s is not attached, because disk %s was not in the persistent definition", d.To, d.Target)
 		}
 	}
 	for _, target := range p.Excluded {

@@ -11,7 +11,6 @@ import (
 
 	"virtlvm/internal/api"
 	"virtlvm/internal/base/model"
-	"virtlvm/internal/cluster/lookup"
 	"virtlvm/internal/command"
 	"virtlvm/internal/command/deps"
 	"virtlvm/internal/disk/chain"
@@ -55,9 +54,10 @@ func (k creation) Plan(ctx context.Context, a api.SnapshotCreateArgs) (command.P
 			return command.Plan{}, err
 		}
 	}
-	p := switchPlan{SnapshotCreateArgs: a, Op: chain.Create, Note: lookup.Warnings(s.current.Caveats())}
+	p := switchPlan{SnapshotCreateArgs: a, Op: chain.Create}
+	api.WarnAll(ctx, api.WarnNotChecked, s.current.Caveats())
 	if excluded := k.excluded(s); len(excluded) > 0 {
-		p.Note = fmt.Sprintf("; not included because of snapshot='no': %s%s", strings.Join(excluded, ", "), p.Note)
+		p.Note = "; not included because of snapshot='no': " + strings.Join(excluded, ", ")
 	}
 	return k.accept(s, p)
 }

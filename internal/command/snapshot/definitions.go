@@ -37,26 +37,25 @@ func (k base) pendingChange(ctx context.Context, s *subject) (definition.Change,
 	return definition.Change{Guest: s.Guest, UUID: s.UUID, Disks: next.Images(), Definition: snap.Definition, State: snap.State}, nil
 }
 
-// redefine points the definitions on all hosts at the active layers. The note names the hosts that were not updated.
-func (k base) redefine(ctx context.Context, s *subject, t *chain.Tree) (note string, err error) {
+// redefine points the definitions on all hosts at the active layers.
+func (k base) redefine(ctx context.Context, s *subject, t *chain.Tree) (err error) {
 	c, err := k.layerChange(ctx, s, t)
 	if err != nil {
-		return "", err
+		return err
 	}
-	report, err := k.Updater().Apply(ctx, c)
-	return report.Note(), err
+	return k.Updater().Apply(ctx, c)
 }
 
 // redefineAll is redefine for all usable disks that the guest has on this host. That includes disks without snapshots,
 // whose layers virsh or a deletion may have changed.
-func (k base) redefineAll(ctx context.Context, s *subject) (note string, err error) {
+func (k base) redefineAll(ctx context.Context, s *subject) (err error) {
 	change, err := k.layerChange(ctx, s, s.Tree)
 	if err != nil {
-		return "", err
+		return err
 	}
 	dom, _, err := k.Local().Find(s.Guest)
 	if err != nil && !deps.IsNotFound(err) {
-		return "", err
+		return err
 	}
 	if dom == nil || dom.UUID != s.UUID {
 		dom = &domain.Domain{}
@@ -64,14 +63,13 @@ func (k base) redefineAll(ctx context.Context, s *subject) (note string, err err
 	for _, d := range writable(dom) {
 		images, err := k.declarableChain(ctx, dom, d)
 		if err != nil {
-			return "", err
+			return err
 		}
 		if len(images) > 0 {
 			change.Disks[d.Target] = images
 		}
 	}
-	report, err := k.Updater().Apply(ctx, change)
-	return report.Note(), err
+	return k.Updater().Apply(ctx, change)
 }
 
 // declarableChain returns the chain of a usable disk on a volume, unless a definition cannot describe it.

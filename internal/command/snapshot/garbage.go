@@ -89,7 +89,7 @@ func (s *subject) isGarbage(volume string) bool {
 func (k base) checkUnreferenced(ctx context.Context, s *subject, l chain.Layer, v model.Volume) error {
 	content := k.Engine.Describe(ctx, v, l.Format)
 	if content.Unreferenced() != nil && content.Incomplete == nil {
-		if _, err := k.redefineAll(ctx, s); err != nil {
+		if err := k.redefineAll(ctx, s); err != nil {
 			return err
 		}
 		content = k.Engine.Describe(ctx, v, l.Format)

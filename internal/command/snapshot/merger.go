@@ -216,7 +216,7 @@ func (m *merger) switchOver(ctx context.Context) error {
 	}
 	next := m.s.Clone()
 	next.Apply(m.plan.Name, m.Step)
-	if err := m.publish(ctx, next); err != nil {
+	if err := m.redefine(ctx, m.s, next); err != nil {
 		return err
 	}
 	return m.apply(ctx)
@@ -234,12 +234,6 @@ func (m *merger) relink(ctx context.Context, l chain.Layer) error {
 		}
 	}
 	return m.retag(ctx, l, []string{model.TagBacking + m.Base.ID.LV}, []string{model.TagBacking + m.Top.ID.LV})
-}
-
-func (m *merger) publish(ctx context.Context, t *chain.Tree) error {
-	note, err := m.redefine(ctx, m.s, t)
-	m.note(note)
-	return err
 }
 
 func (m *merger) note(text string) {
@@ -296,7 +290,7 @@ func (m *merger) promote(ctx context.Context) error {
 	if m.s.Writable(m.Base.Path) {
 		del = append(del, model.FrozenTags()...)
 		m.note(fmt.Sprintf("; %s replaces %s", m.Base.Volume, m.Top.Volume))
-		if err := m.publish(ctx, m.s.Tree); err != nil {
+		if err := m.redefine(ctx, m.s, m.s.Tree); err != nil {
 			return err
 		}
 	}

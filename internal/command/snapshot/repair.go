@@ -37,9 +37,9 @@ func (repair) Start(context.Context, command.Command, switchPlan) error { return
 func (k repair) Finish(ctx context.Context, c command.Command, p switchPlan, _ command.Status) (command.Verdict, error) {
 	v := deps.Done("the definitions of guest %s refer to its current layers", p.Guest)
 	err := k.attempt(ctx, c, p, func(ctx context.Context, s *subject) error {
-		hostNote, failed := k.publish(ctx, s)
+		failed := k.publish(ctx, s)
 		note, err := k.tidyUp(ctx, s)
-		v.Reason += hostNote + note
+		v.Reason += note
 		return cmp.Or(failed, err)
 	})
 	if deps.Retryable(ctx, err) {
@@ -52,27 +52,27 @@ func (k repair) Finish(ctx context.Context, c command.Command, p switchPlan, _ c
 }
 
 // publish updates the definitions from the guest on this host if that is current, and otherwise from the record.
-func (k repair) publish(ctx context.Context, s *subject) (string, error) {
+func (k repair) publish(ctx context.Context, s *subject) error {
 	if s.dom != nil && s.outdated == "" {
 		return k.redefineAll(ctx, s)
 	}
 	if s.dom == nil && len(s.Snapshots) == 0 { // only unused layers are left
-		return "", nil
+		return nil
 	}
 	current := len(s.Active) > 0
 	for _, top := range s.Active {
 		v, found, err := k.volumeOf(ctx, s.Layers[top])
 		if err != nil {
-			return "", err
+			return err
 		}
 		current = current && found && !v.Retired()
 	}
 	if !current {
-		return "", deps.InUse("its current layers are not recorded, and no reachable host has a valid definition; start the host on which it last ran, revert to a snapshot, or correct its disks with 'virsh edit'")
+		return deps.InUse("its current layers are not recorded, and no reachable host has a valid definition; start the host on which it last ran, revert to a snapshot, or correct its disks with 'virsh edit'")
 	}
 	if s.dom == nil {
 		if err := k.define(ctx, s); err != nil {
-			return "", err
+			return err
 		}
 	}
 	return k.redefine(ctx, s, s.Tree)

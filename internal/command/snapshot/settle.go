@@ -2,10 +2,10 @@ package snapshot
 
 import (
 	"context"
-	"fmt"
 	"maps"
 	"slices"
 
+	"virtlvm/internal/api"
 	"virtlvm/internal/base/model"
 	"virtlvm/internal/command/deps"
 	"virtlvm/internal/disk/chain"
@@ -17,8 +17,7 @@ import (
 // A running guest shows which is right. Otherwise a tag on a retired layer decides: it is set when the overlays are
 // complete and before anything writes them, and the guest cannot have started from its previous disks since.
 func (k base) settle(ctx context.Context, s *subject) (string, error) {
-	thawNote, err := k.awaitGuest(ctx, s)
-	if err != nil {
+	if err := k.awaitGuest(ctx, s); err != nil {
 		return "", err
 	}
 	old, err := k.holdRetired(ctx, s)
@@ -29,8 +28,7 @@ func (k base) settle(ctx context.Context, s *subject) (string, error) {
 	if s.switched() || !s.running && s.Pending.Ready && (len(old) == 0 || slices.ContainsFunc(old, model.Volume.Retired)) {
 		finish = k.complete
 	}
-	note, err := finish(ctx, s, old)
-	return thawNote + note, err
+	return finish(ctx, s, old)
 }
 
 // switched reports whether the guest has an overlay of the pending operation.
@@ -39,30 +37,30 @@ func (s *subject) switched() bool {
 }
 
 // awaitGuest thaws a running guest, and observes it once libvirt has processed an abandoned request to switch.
-func (k base) awaitGuest(ctx context.Context, s *subject) (note string, err error) {
+func (k base) awaitGuest(ctx context.Context, s *subject) (err error) {
 	if !s.running || !s.Pending.Ready {
-		return "", nil
+		return nil
 	}
 	if s.Pending.Thaw {
 		if err := k.Virt.Thaw(ctx, s.UUID); deps.Retryable(ctx, err) {
-			return "", err
+			return err
 		} else if err != nil {
-			note = fmt.Sprintf("; warning: %v; if they are frozen, run 'virsh domfsthaw %s'", err, s.Guest)
+			api.Warn(ctx, api.WarnOther, "", "%v; if they are frozen, run 'virsh domfsthaw %s'", err, s.Guest)
 		}
 	}
 	if s.switched() {
-		return note, nil
+		return nil
 	}
 	for target := range s.Pending.Overlays {
 		if _, err := k.Virt.Capacity(ctx, s.UUID, target); deps.Retryable(ctx, err) {
-			return "", err
+			return err
 		}
 	}
 	if _, err := k.Local().Running(s.Guest); err != nil {
-		return "", deps.Undetermined("%v", err)
+		return deps.Undetermined("%v", err)
 	}
 	s.dom, s.running, err = k.Local().Find(s.Guest)
-	return note, err
+	return err
 }
 
 // holdRetired acquires the retired layers that exist, which proves that no other host uses them.
@@ -119,8 +117,7 @@ func (k base) complete(ctx context.Context, s *subject, old []model.Volume) (str
 	if err != nil {
 		return "", err
 	}
-	report, err := k.Updater().Apply(ctx, change)
-	if err != nil {
+	if err := k.Updater().Apply(ctx, change); err != nil {
 		return "", err
 	}
 	next := *s
@@ -129,10 +126,9 @@ func (k base) complete(ctx context.Context, s *subject, old []model.Volume) (str
 		return "", err
 	}
 	if s.Tree = next.Tree; len(s.Garbage) == 0 {
-		return report.Note(), nil
+		return "", nil
 	}
-	note, err := k.tidyUp(ctx, s)
-	return report.Note() + note, err
+	return k.tidyUp(ctx, s)
 }
 
 func (k base) undo(ctx context.Context, s *subject, old []model.Volume) (string, error) {

@@ -8,8 +8,8 @@ import (
 
 	"virtlvm/internal/api"
 	"virtlvm/internal/base/model"
+	"virtlvm/internal/command"
 	"virtlvm/internal/command/deps"
-	"virtlvm/internal/command/produce"
 	"virtlvm/internal/disk/storage"
 )
 
@@ -108,7 +108,7 @@ func (s Survey) abandoned(v model.Volume) bool {
 func (s Survey) candidates(ctx context.Context) iter.Seq2[string, api.CommandRequest] {
 	return func(yield func(string, api.CommandRequest) bool) {
 		for _, v := range slices.Backward(s.Spent) {
-			if !yield(v.Name(), produce.Request(api.KindVolumeDelete, api.DeleteArgs{Volume: v.Name()})) {
+			if !yield(v.Name(), command.NewRequest(api.KindVolumeDelete, "", api.DeleteArgs{Volume: v.Name()})) {
 				return
 			}
 		}
@@ -129,7 +129,7 @@ func (s Survey) stepsFor(ctx context.Context, v model.Volume, interim bool) (ste
 		content = s.Engine.Describe(ctx, v, "")
 	}
 	if s.PV != "" && !interim && (!s.Copied(v) || s.replaced(v)) && (v.Moving || deps.PVMoveObstacle(content) == nil) {
-		return append(steps, produce.Request(api.KindVolumePVMove, api.PVMoveArgs{Volume: v.Name(), PV: s.PV}))
+		return append(steps, command.NewRequest(api.KindVolumePVMove, "", api.PVMoveArgs{Volume: v.Name(), PV: s.PV}))
 	}
 	a := api.RelocateArgs{Bandwidth: s.Bandwidth, Compact: s.LV != ""}
 	switch {
@@ -142,11 +142,11 @@ func (s Survey) stepsFor(ctx context.Context, v model.Volume, interim bool) (ste
 	}
 	guests := Guests(content)
 	for _, a.Guest = range guests {
-		steps = append(steps, produce.Request(api.KindVolumeRelocate, a))
+		steps = append(steps, command.NewRequest(api.KindVolumeRelocate, "", a))
 	}
 	if a.Guest = ""; len(guests) == 0 {
 		for _, a.Volume = range append(content.Overlays, v.Name()) {
-			steps = append(steps, produce.Request(api.KindVolumeRelocate, a))
+			steps = append(steps, command.NewRequest(api.KindVolumeRelocate, "", a))
 		}
 	}
 	return steps

@@ -6,11 +6,9 @@ package vacate
 import (
 	"cmp"
 	"context"
-	"encoding/json"
 	"fmt"
 	"maps"
 	"slices"
-	"strconv"
 	"strings"
 	"time"
 
@@ -36,30 +34,26 @@ type Sequence struct{ deps.Deps }
 
 func stepKey(c command.Command, n int) string { return fmt.Sprintf("command %s step %d", c.Key, n) }
 
-// steps returns those that a command has submitted, and the one that has not ended, if any.
-func (s Sequence) steps(ctx context.Context, c command.Command) (all []api.Command, open *api.Command, _ error) {
+// steps returns those that a command has submitted, and the last of them.
+func (s Sequence) steps(ctx context.Context, c command.Command) (all []command.Child, last command.Child, _ error) {
 	for {
-		step, found, err := s.Commands().Submitted(ctx, stepKey(c, len(all)))
-		if !found {
-			return all, open, err
+		step, err := s.Commands().Children(c).Find(ctx, stepKey(c, len(all)))
+		if step.Status == command.ChildAbsent {
+			return all, last, err
 		}
-		if all, open = append(all, step), nil; !model.CommandState(step.State).Final() && step.State != string(model.StateReconcileSkip) {
-			open = &step
-		}
+		all, last = append(all, step), step
 	}
 }
 
 // Status is deps.Command.Status. It reports the progress of the current step.
 func (s Sequence) Status(ctx context.Context, c command.Command) (command.Status, error) {
 	all, open, err := s.steps(ctx, c)
-	if open == nil || c.Cancelled != "" && open.State != string(model.StateBackend) && s.Engine.Off(ctx, open.Executor) {
+	if open.Status != command.ChildRunning || c.Cancelled != "" && open.State != string(model.StateBackend) && s.Engine.Off(ctx, open.Executor) {
 		return command.Status{Where: command.Ended, Busy: true}, err
 	}
-	var subject struct{ Guest, Volume string }
-	_ = json.Unmarshal(open.Args, &subject) // it is only shown
-	progress := model.Progress{Phase: fmt.Sprintf("step %d: %s of %s on %s (command %d)", len(all), open.Kind, subject.Guest+subject.Volume, open.Executor, open.ID)}
-	if step, err := s.Commands().View(ctx, open.ID, false); err == nil && step.Progress != nil {
-		progress.Done, progress.Total = step.Progress.Done, step.Progress.Total
+	progress := model.Progress{Phase: fmt.Sprintf("step %d: %s of %s on %s (command %d)", len(all), open.Kind, open.Subject(), open.Executor, open.ID)}
+	if open.Progress != nil {
+		progress.Done, progress.Total = open.Progress.Done, open.Progress.Total
 	}
 	return command.Status{Where: command.Running, Progress: progress, Busy: true}, nil
 }
@@ -67,27 +61,19 @@ func (s Sequence) Status(ctx context.Context, c command.Command) (command.Status
 // Tend implements command.Tender. It waits for the current step, so that the next one follows without a pause.
 func (s Sequence) Tend(ctx context.Context, c command.Command, _ command.Status) error {
 	_, open, err := s.steps(ctx, c)
-	if open == nil {
-		return err
+	if err == nil {
+		_, err = s.Commands().Children(c).Await(ctx, open, 3*time.Second)
 	}
-	within, cancel := context.WithTimeout(ctx, 3*time.Second)
-	defer cancel()
-	if s.Commands().AwaitEnd(within, open.ID); within.Err() != nil {
-		_, _ = s.Commands().View(ctx, open.ID, true) // for its progress
-		if c.Cancelled != "" {
-			return s.Cancel(ctx, c)
-		}
+	if err == nil && c.Cancelled != "" {
+		return s.Cancel(ctx, c)
 	}
-	return nil
+	return err
 }
 
 // Cancel is deps.Command.Cancel.
 func (s Sequence) Cancel(ctx context.Context, c command.Command) error {
 	_, open, err := s.steps(ctx, c)
-	if open != nil {
-		_, err = s.Commands().Cancel(ctx, open.ID, api.CancelRequest{}, c.Cause)
-	}
-	return err
+	return cmp.Or(err, s.Commands().Children(c).Cancel(ctx, open))
 }
 
 // Advance submits the next step, and is NotYet if there was one. It is Done when the goal is reached, and otherwise names
@@ -115,9 +101,8 @@ func (s Sequence) Advance(ctx context.Context, c command.Command, goal Goal) (co
 			refused[id] = exhausted(done, req)
 		}
 		if refused[id] == "" {
-			req.IdempotencyKey = stepKey(c, len(done))
-			_, err := s.Commands().Request(ctx, req, fmt.Sprintf("%s, %s %d", c.Cause, c.Kind, c.ID))
-			if _, journalled, _ := s.Commands().Submitted(ctx, req.IdempotencyKey); err == nil || journalled {
+			_, err := s.Commands().Children(c).Ensure(ctx, stepKey(c, len(done)), req)
+			if err == nil {
 				return command.Verdict{Outcome: command.NotYet, Reason: "a step is running", Running: true}, nil
 			}
 			refused[id] = err.Error()
@@ -129,21 +114,21 @@ func (s Sequence) Advance(ctx context.Context, c command.Command, goal Goal) (co
 	if len(obstacles) > 0 {
 		return deps.NotDone("%s; correct that, and repeat the command", summarize(obstacles)), ctx.Err()
 	}
-	return deps.Done("%s", warnings(done)), ctx.Err()
+	return command.Verdict{Outcome: command.Done}, ctx.Err()
 }
 
 // exhausted returns why a step is not tried again, or "". Names recur, so a step can be needed more than once, and one
 // that was refused may succeed after others.
-func exhausted(done []api.Command, req api.CommandRequest) (why string) {
+func exhausted(done []command.Child, req api.CommandRequest) (why string) {
 	const mostRuns, mostFailures = 6, 2
 	runs, failures, progressed := 0, 0, false
 	for _, c := range done {
-		succeeded := c.Error == "" && model.CommandState(c.State).Final()
+		succeeded := c.Status == command.ChildDone
 		if progressed = progressed || succeeded; c.Kind != req.Kind || string(c.Args) != string(req.Args) {
 			continue
 		}
 		if runs, why = runs+1, fmt.Sprintf("command %d has not had the expected effect", c.ID); !succeeded {
-			failures, progressed, why = failures+1, false, fmt.Sprintf("command %d: %s", c.ID, cmp.Or(c.Error, "its outcome is unknown"))
+			failures, progressed, why = failures+1, false, fmt.Sprintf("command %d: %s", c.ID, c.Result())
 		}
 	}
 	if runs < mostRuns && (failures == 0 || failures < mostFailures && progressed) {
@@ -165,18 +150,4 @@ func summarize(obstacles map[string]string) string {
 	}
 	slices.Sort(parts)
 	return fmt.Sprintf("volumes that remain: %d: %s", len(obstacles), strings.Join(parts[:min(len(parts), mostReasons)], "; "))
-}
-
-// warnings refers to the steps whose results have any.
-func warnings(done []api.Command) string {
-	var ids []string
-	for _, c := range done {
-		if strings.Contains(c.Outcome, "warning: ") {
-			ids = append(ids, strconv.FormatInt(c.ID, 10))
-		}
-	}
-	if len(ids) == 0 {
-		return ""
-	}
-	return "; warning: see 'virtlvm command show' for the warnings of the commands " + strings.Join(ids, ", ")
 }

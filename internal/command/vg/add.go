@@ -45,7 +45,8 @@ func (k adder) Plan(ctx context.Context, a api.VGDeviceArgs) (command.Plan, erro
 	}
 	id := rand.Text() + rand.Text()
 	p.PV = strings.Join([]string{id[:6], id[6:10], id[10:14], id[14:18], id[18:22], id[22:26], id[26:32]}, "-")
-	return p.encode(targetSpace, fmt.Sprintf("%s, %s, becomes part of %s on %s%s", label(p.LUN), api.FormatSize(p.LUN.Size), p.VG, hosts, hosts.warnings()))
+	hosts.warn(ctx)
+	return p.encode(targetSpace, fmt.Sprintf("%s, %s, becomes part of %s on %s", label(p.LUN), api.FormatSize(p.LUN.Size), p.VG, hosts))
 }
 
 func (k adder) planGroup(ctx context.Context, vg string) (p plan, _ error) {
@@ -102,13 +103,15 @@ func (k adder) Finish(ctx context.Context, c command.Command, p plan, _ command.
 		return command.Verdict{}, cmp.Or(err, failure)
 	}
 	if !added {
-		return deps.NotDone("cannot use %s for volume group %s: %v%s", label(p.LUN), p.VG, failure, cluster{}.warnings(hosts.erase(ctx, p.PV))), ctx.Err()
+		cluster{}.warn(ctx, hosts.erase(ctx, p.PV))
+		return deps.NotDone("cannot use %s for volume group %s: %v", label(p.LUN), p.VG, failure), ctx.Err()
 	}
 	if err = hosts.tell(ctx, request{Op: opJoin, VG: p.VG}); err == nil && k.create {
 		err = k.awaitMembers(ctx, p.VG, len(hosts.live))
 	}
-	return deps.Done("volume group %s includes %s on %s, and has %s free%s", p.VG, label(p.LUN), hosts,
-		api.FormatSize(k.result(ctx, p.VG).Free), hosts.warnings(err)), ctx.Err()
+	hosts.warn(ctx, err)
+	return deps.Done("volume group %s includes %s on %s, and has %s free", p.VG, label(p.LUN), hosts,
+		api.FormatSize(k.result(ctx, p.VG).Free)), ctx.Err()
 }
 
 func (k adder) add(ctx context.Context, c command.Command, p plan, hosts cluster) error {

@@ -26,7 +26,8 @@ func (k grower) Plan(ctx context.Context, a api.VGArgs) (command.Plan, error) {
 	if err := cmp.Or(err, hosts.tell(ctx, request{})); err != nil {
 		return command.Plan{}, err
 	}
-	return p.encode(targetSpace, fmt.Sprintf("the LUNs of %s are rescanned on %s, and it grows if all see the same sizes%s", p.VG, hosts, hosts.warnings()))
+	hosts.warn(ctx)
+	return p.encode(targetSpace, fmt.Sprintf("the LUNs of %s are rescanned on %s, and it grows if all see the same sizes", p.VG, hosts))
 }
 
 // Finish implements deps.Command.
@@ -42,8 +43,8 @@ func (k grower) Finish(ctx context.Context, c command.Command, p plan, _ command
 	if g.Size <= p.Size {
 		return deps.Done("volume group %s remains at %s, because none of its LUNs has grown", p.VG, api.FormatSize(p.Size)), err
 	}
-	return deps.Done("volume group %s has grown from %s to %s on %s%s", p.VG, api.FormatSize(p.Size), api.FormatSize(g.Size), hosts,
-		hosts.warnings(hosts.tell(ctx, request{Op: opSurvey}))), ctx.Err()
+	hosts.warn(ctx, hosts.tell(ctx, request{Op: opSurvey}))
+	return deps.Done("volume group %s has grown from %s to %s on %s", p.VG, api.FormatSize(p.Size), api.FormatSize(g.Size), hosts), ctx.Err()
 }
 
 func (k grower) grow(ctx context.Context, hosts cluster, vg string) error {

@@ -196,15 +196,14 @@ func (c cluster) others() cluster { return cluster{san: c.san, live: c.live[1:]}
 
 func (c cluster) String() string { return strings.Join(slices.Sorted(slices.Values(c.live)), ", ") }
 
-// warnings names the hosts that are down, and those that could not follow a change.
-func (c cluster) warnings(errs ...error) (text string) {
-	if len(c.down) > 0 {
-		text = "; warning: down: " + strings.Join(c.down, ", ") + "; a host that returns catches up, or reports a problem in 'virtlvm status'"
+// warn reports the hosts that are down, and those that could not follow a change.
+func (c cluster) warn(ctx context.Context, errs ...error) {
+	for _, host := range c.down {
+		api.Warn(ctx, api.WarnNotUpdated, host, "%s is down; when it returns, it catches up or reports a problem in 'virtlvm status'", host)
 	}
 	if err := errors.Join(errs...); err != nil {
-		text += "; warning: " + deps.OneLine(err.Error())
+		api.Warn(ctx, api.WarnNotUpdated, "", "%v", err)
 	}
-	return text
 }
 
 // erase removes the label of a physical volume that is in no VG, so that its LUN is blank again.

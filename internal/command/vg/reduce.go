@@ -84,12 +84,12 @@ func (k reducer) Finish(ctx context.Context, c command.Command, p plan, _ comman
 		if pv, err = k.FindPV(ctx, p.PV); err == nil && !pv.Allocatable() {
 			err = k.run(ctx, "pvchange", "--allocatable", "y", pv.Name)
 		}
-		v.Reason += cluster{}.warnings(err)
+		cluster{}.warn(ctx, err)
 		return v, ctx.Err()
 	}
 	hosts, err := k.hostsOf(ctx, p.VG)
-	return deps.Done("removed %s from volume group %s; it can be unmapped on the array%s%s%s", label(p.LUN), p.VG, unmapAdvice(p.LUN), v.Reason,
-		hosts.warnings(err, hosts.erase(ctx, p.PV))), ctx.Err()
+	hosts.warn(ctx, err, hosts.erase(ctx, p.PV))
+	return deps.Done("removed %s from volume group %s; it can be unmapped on the array%s%s", label(p.LUN), p.VG, unmapAdvice(p.LUN), v.Reason), ctx.Err()
 }
 
 // empty takes the next step, or removes the physical volume from the VG.

@@ -36,7 +36,8 @@ func (k remover) Plan(ctx context.Context, a api.VGArgs) (command.Plan, error) {
 	if err != nil {
 		return command.Plan{}, err
 	}
-	notes := []string{fmt.Sprintf("%s is removed on %s%s", p.VG, hosts, hosts.warnings())}
+	hosts.warn(ctx)
+	notes := []string{fmt.Sprintf("%s is removed on %s", p.VG, hosts)}
 	for _, pv := range pvs {
 		p.Devices = append(p.Devices, pv.Device)
 		p.LUN, p.PVs, notes = pv.Device, append(p.PVs, pv.UUID), append(notes, label(pv.Device)+" becomes blank")
@@ -84,7 +85,7 @@ func (k remover) Finish(ctx context.Context, c command.Command, p plan, _ comman
 	if !gone {
 		if err := k.remove(ctx, c, p, hosts); err != nil {
 			if !deps.OutcomeUnknown(ctx, err) {
-				err = fmt.Errorf("%w%s", err, cluster{}.warnings(hosts.tell(ctx, request{Op: opJoin, VG: p.VG})))
+				hosts.warn(ctx, hosts.tell(ctx, request{Op: opJoin, VG: p.VG}))
 			}
 			return failed(ctx, "remove", p.VG, err)
 		}
@@ -96,7 +97,8 @@ func (k remover) Finish(ctx context.Context, c command.Command, p plan, _ comman
 	if p.Heir != "" {
 		note += "; the global lock is in " + p.Heir
 	}
-	return deps.Done("removed volume group %s on %s; its LUNs can be unmapped on the array%s%s", p.VG, hosts, note, hosts.warnings(missed...)), ctx.Err()
+	hosts.warn(ctx, missed...)
+	return deps.Done("removed volume group %s on %s; its LUNs can be unmapped on the array%s", p.VG, hosts, note), ctx.Err()
 }
 
 func (k remover) remove(ctx context.Context, c command.Command, p plan, hosts cluster) error {
@@ -133,7 +135,8 @@ func (k remover) vgremove(ctx context.Context, vg string) error {
 	}
 	hosts, err := k.Engine.Hosts(ctx)
 	if _, listed := hosts[k.Host][vg]; !listed {
-		return deps.InUse("the hosts in its lockspace cannot be determined; see 'virtlvm host list'%s", cluster{}.warnings(err))
+		cluster{}.warn(ctx, err)
+		return deps.InUse("the hosts in its lockspace cannot be determined; see 'virtlvm host list'")
 	}
 	for name, joined := range hosts {
 		if h, member := joined[vg]; member && name != k.Host && h.State != model.HostDead {
@@ -157,7 +160,8 @@ func (k remover) moveGlobalLock(ctx context.Context, p plan) error {
 			err = k.run(ctx, "lvmlockctl", "--gl-enable", p.Heir)
 		}
 		if global, _ = k.LUNs.GlobalLock(ctx); global != p.Heir {
-			return fmt.Errorf("the global lock has not moved to %s; see 'virtlvm check'%s", p.Heir, cluster{}.warnings(err))
+			cluster{}.warn(ctx, err)
+			return fmt.Errorf("the global lock has not moved to %s; see 'virtlvm check'", p.Heir)
 		}
 		return nil
 	}, "")

@@ -159,7 +159,7 @@ func (k volumeCreate) create(ctx context.Context, c command.Command, p createPla
 	}
 	if p.Format == deps.FormatQcow2 {
 		err = k.format(ctx, p)
-	} else if zero, _ := k.WantsZeros(v, p.Zeroing); zero {
+	} else if k.WantsZeros(ctx, v, p.Zeroing) {
 		err = k.ZeroTail(ctx, c, v, 0, func() error { return nil })
 	}
 	if err != nil {

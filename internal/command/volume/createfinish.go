@@ -63,9 +63,6 @@ func (k volumeCreate) complete(ctx context.Context, w activation.Work, p createP
 	if err != nil {
 		return command.Verdict{}, err
 	}
-	if _, warning := k.WantsZeros(v, p.Zeroing); p.Format == deps.FormatRaw {
-		note += warning
-	}
 	return deps.WithResult(deps.Done("%s, locked exclusively on %s%s", k.summary(p, v), k.Host, note), p.result(v))
 }
 

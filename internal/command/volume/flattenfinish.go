@@ -38,14 +38,14 @@ func (k volumeFlatten) Finish(ctx context.Context, c command.Command, p flattenP
 	if failed != nil && (!p.Linked || !k.selfContained(ctx, v)) {
 		return k.Conclude(ctx, c.Key, p.failure(fmt.Sprintf("%v; its data and backing chain are intact", failed)))
 	}
-	notes, err := k.unlink(ctx, w, p, v)
+	err = k.unlink(ctx, w, p, v)
 	switch {
 	case deps.Retryable(ctx, err):
 		return command.Verdict{}, err
 	case err != nil:
 		return k.Conclude(ctx, c.Key, p.failure(fmt.Sprintf("its data is complete, but references to its backing chain remain: %v; correct the cause, then repeat the command", err)))
 	}
-	return k.Conclude(ctx, c.Key, deps.Done("%s%s", p.summary(), notes))
+	return k.Conclude(ctx, c.Key, deps.Done("%s", p.summary()))
 }
 
 func (p flattenPlan) failure(reason string) command.Verdict {
@@ -105,27 +105,27 @@ func (k volumeFlatten) giveBack(ctx context.Context, w activation.Work, p flatte
 
 // unlink removes what still ties a flat volume to its former chain. The backing tag goes last, because it protects
 // the chain from deletion.
-func (k volumeFlatten) unlink(ctx context.Context, w activation.Work, p flattenPlan, v model.Volume) (notes string, err error) {
+func (k volumeFlatten) unlink(ctx context.Context, w activation.Work, p flattenPlan, v model.Volume) (err error) {
 	if p.User != nil {
 		if err := k.Engine.Settle(ctx, p.User.UUID); err != nil { // releases the chain
-			return "", deps.Undetermined("%v", err)
+			return deps.Undetermined("%v", err)
 		}
 	}
-	if notes, _, err = k.Redeclare(ctx, v, nil); err != nil {
-		return "", err
+	if _, err = k.Redeclare(ctx, v, nil); err != nil {
+		return err
 	}
 	for _, name := range append(p.former(), p.Volume) {
 		if err := k.dropLayerTag(ctx, w, name); err != nil {
-			return "", err
+			return err
 		}
 	}
 	if err := k.Engine.Retag(ctx, w, v, nil, append(tagsWith(v, model.TagBacking), tagsWith(v, model.TagRestoring)...)); err != nil {
-		return "", err
+		return err
 	}
 	if image := cmp.Or(p.former()...); backupdir.IDOf(image) != "" { // otherwise the next prune removes the pin
 		_ = backupdir.Repo{FS: k.Files, Path: filepath.Dir(image)}.Unpin(ctx, backupdir.Pin{ID: backupdir.IDOf(image), Volume: v.ID})
 	}
-	return notes, nil
+	return nil
 }
 
 // dropLayerTag makes an ordinary volume of one that is tagged as a layer of snapshots that no longer exist.

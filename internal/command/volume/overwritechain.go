@@ -89,13 +89,13 @@ func (d redeclared) Commit(ctx context.Context) (lost string, _ error) {
 		return "", err
 	}
 	if state == dest.Incomplete {
-		switch note, stale, err := d.Redeclare(ctx, v, d.backing); {
+		switch stale, err := d.Redeclare(ctx, v, d.backing); {
 		case deps.Retryable(ctx, err):
 			return "", err
 		case err != nil:
 			return fmt.Sprint("cannot declare its backing chain: ", err), nil
 		case stale:
-			return "not every definition has its new backing chain" + note, nil
+			return "not every definition has its new backing chain", nil
 		}
 	}
 	return d.Overwritten.Commit(ctx)

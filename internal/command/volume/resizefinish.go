@@ -140,7 +140,7 @@ func (k volumeResize) apply(ctx context.Context, c command.Command, p resizePlan
 	} else if err != nil {
 		return "", err
 	}
-	warning, err := k.extend(ctx, c, p, v.Volume)
+	err := k.extend(ctx, c, p, v.Volume)
 	switch {
 	case err != nil:
 	case user != nil:
@@ -148,7 +148,7 @@ func (k volumeResize) apply(ctx context.Context, c command.Command, p resizePlan
 	case p.Format == deps.FormatQcow2 && p.Size != v.VirtualSize():
 		err = k.resizeImage(ctx, v, p.Size)
 	}
-	return k.summary(p, user, max(p.Room, v.Size)) + warning, err
+	return k.summary(p, user, max(p.Room, v.Size)), err
 }
 
 // resizeImage resizes an idle qcow2 image. It first removes the bitmaps that a crash has invalidated, with which

@@ -13,30 +13,30 @@ import (
 
 // extend enlarges the volume and zeroes the added space of a raw disk. Until that is done the volume is tagged as
 // incomplete, so that no guest can start with the new size and write where zeros are still to come.
-func (k volumeResize) extend(ctx context.Context, c command.Command, p resizePlan, v model.Volume) (warning string, err error) {
+func (k volumeResize) extend(ctx context.Context, c command.Command, p resizePlan, v model.Volume) (err error) {
 	w, zero := activation.Work{Key: c.Key}, false
 	if p.Format == deps.FormatRaw && p.Room > p.Old {
-		zero, warning = k.WantsZeros(v, p.Zeroing)
+		zero = k.WantsZeros(ctx, v, p.Zeroing)
 	}
 	if p.Room <= v.Size {
-		return warning, nil
+		return nil
 	}
 	if zero {
 		if v.Size != p.Old {
-			return "", deps.InUse("its size has changed since the command was accepted; repeat the command")
+			return deps.InUse("its size has changed since the command was accepted; repeat the command")
 		}
 		if err := k.Engine.Retag(ctx, w, v, []string{model.TagIncomplete + c.Key}, nil); err != nil {
-			return "", err
+			return err
 		}
 	}
 	err = k.Engine.Resize(ctx, w, v, p.Room)
 	if !zero || deps.OutcomeUnknown(ctx, err) {
-		return warning, err
+		return err
 	}
 	if err == nil {
 		v.Size = p.Room
 	}
-	return "", cmp.Or(k.zeroAdded(ctx, c, p, v), err)
+	return cmp.Or(k.zeroAdded(ctx, c, p, v), err)
 }
 
 // zeroAdded completes what extend has begun. Unless it is to be retried, it leaves the volume untagged.

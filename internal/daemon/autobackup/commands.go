@@ -4,44 +4,34 @@ import (
 	"context"
 	"encoding/json"
 	"fmt"
+	"time"
 
 	"virtlvm/internal/api"
-	"virtlvm/internal/base/model"
 	"virtlvm/internal/cluster/policy"
+	"virtlvm/internal/command"
+	"virtlvm/internal/engine/health"
 )
-
-// Commands is the part of command.Manager that this package uses.
-type Commands interface {
-	Submitted(ctx context.Context, key string) (api.Command, bool, error)
-	Request(ctx context.Context, req api.CommandRequest, by string) (api.Command, error)
-	AwaitEnd(ctx context.Context, id int64)
-	View(ctx context.Context, id int64, fresh bool) (api.Command, error)
-}
 
 // submitter runs commands on this host for root, who has set the policy or started the restore.
 type submitter struct {
-	Commands
+	commands      command.Submitter
+	health        *health.Board
 	host, purpose string
 }
 
-// run waits for the command with an idempotency key, which it submits if necessary.
-func (s submitter) run(ctx context.Context, key, kind string, args any) (api.Command, error) {
-	c, found, err := s.Submitted(ctx, key)
-	if err == nil && !found {
-		doc, _ := json.Marshal(args) // plain data
-		c, err = s.Request(ctx, api.CommandRequest{Kind: kind, Args: doc, Executor: s.host, IdempotencyKey: key}, "operator uid 0, "+s.purpose)
-	}
-	if err == nil {
-		s.AwaitEnd(ctx, c.ID)
-		c, err = s.View(ctx, c.ID, false)
+// run waits for the command with an idempotency key, which it submits if necessary. Its warnings become events.
+func (s submitter) run(ctx context.Context, key, kind string, args any) (command.Child, error) {
+	ctx = api.WithWarnings(ctx, func(w api.Warning) { s.health.Event(api.EventGuest, "", s.purpose+": warning: "+w.Message) })
+	children := command.Children{Commands: s.commands, Cause: "operator uid 0, " + s.purpose}
+	c, err := children.Ensure(ctx, key, command.NewRequest(kind, s.host, args))
+	for err == nil && c.Status == command.ChildRunning {
+		c, err = children.Await(ctx, c, time.Hour)
 	}
 	switch {
 	case err != nil:
 		return c, fmt.Errorf("%s on %s: %w", kind, s.host, err)
-	case !model.CommandState(c.State).Final():
-		return c, fmt.Errorf("command %d on %s has not finished", c.ID, s.host)
-	case c.Error != "":
-		return c, fmt.Errorf("command %d on %s: %s", c.ID, s.host, c.Error)
+	case c.Status != command.ChildDone:
+		return c, fmt.Errorf("command %d on %s: %s", c.ID, s.host, c.Result())
 	}
 	return c, nil
 }
@@ -54,8 +44,8 @@ func keyOf(r policy.Run, kind string) string {
 // execute runs the commands of an attempt.
 func (s *Scheduler) execute(ctx context.Context, r policy.Run, keep api.Retention) (result policy.Result, _ error) {
 	p := r.Policy
-	run := func(kind string, args any) (api.Command, error) {
-		return submitter{s.Commands, s.Host, "backup policy " + p.Name}.run(ctx, keyOf(r, kind), kind, args)
+	run := func(kind string, args any) (command.Child, error) {
+		return submitter{s.Commands, s.Health, s.Host, "backup policy " + p.Name}.run(ctx, keyOf(r, kind), kind, args)
 	}
 	if r.Verify {
 		_, err := run(api.KindBackupVerify, api.BackupVerifyArgs{Guest: r.Guest, Dir: p.Dir})

@@ -19,6 +19,7 @@ import (
 	"virtlvm/internal/base/view"
 	"virtlvm/internal/cluster/lookup"
 	"virtlvm/internal/cluster/policy"
+	"virtlvm/internal/command"
 	"virtlvm/internal/engine/activation"
 	"virtlvm/internal/engine/env"
 	"virtlvm/internal/engine/health"
@@ -37,7 +38,7 @@ type Options struct {
 	Health   *health.Board
 	Store    policy.Store
 	Calendar policy.Calendar
-	Commands Commands
+	Commands command.Submitter
 	Lookup   lookup.Lookup
 	// Guests lists the guests of the cluster.
 	Guests func(context.Context) (api.ClusterGuests, error)

@@ -3,6 +3,7 @@ package message
 
 import (
 	"fmt"
+	"regexp"
 	"strconv"
 	"strings"
 	"unicode"
@@ -39,3 +40,8 @@ func List(names []string) string {
 	}
 	return fmt.Sprintf("%s and %d more", strings.Join(names[:limit], ", "), len(names)-limit)
 }
+
+var hookFailure = regexp.MustCompile(`(?s)^.*?Hook script execution failed: .*?Child process \(.*?\) unexpected exit status \d+: (?:virtlvm: )?`)
+
+// HookCause removes what libvirt puts before the message of a hook that has refused an operation.
+func HookCause(s string) string { return hookFailure.ReplaceAllString(s, "") }

@@ -1,0 +1,143 @@
+package command
+
+import (
+	"cmp"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"time"
+
+	"virtlvm/internal/api"
+	"virtlvm/internal/base/model"
+)
+
+// Submitter is the part of a Manager that Children use.
+type Submitter interface {
+	Submitted(ctx context.Context, key string) (api.Command, bool, error)
+	Request(ctx context.Context, req api.CommandRequest, by string) (api.Command, error)
+	AwaitEnd(ctx context.Context, id int64)
+	View(ctx context.Context, id int64, fresh bool) (api.Command, error)
+	Cancel(ctx context.Context, id int64, req api.CancelRequest, by string) (api.Command, error)
+}
+
+// Children runs sub-commands. Each has an idempotency key, so that a restarted daemon finds it again. The warnings of
+// one that has ended become those of the caller's context.
+type Children struct {
+	Commands Submitter
+	Cause    string
+}
+
+// Children returns the runner for the sub-commands of a command.
+func (m *Manager) Children(parent Command) Children {
+	return Children{m, fmt.Sprintf("%s, %s %d", parent.Cause, parent.Kind, parent.ID)}
+}
+
+// ChildState summarizes the state of a sub-command.
+type ChildState int
+
+// States of a sub-command.
+const (
+	ChildAbsent ChildState = iota // not submitted
+	ChildRunning
+	ChildDone
+	ChildFailed
+	ChildUnknown // an administrator must resolve it
+)
+
+// Child is a sub-command.
+type Child struct {
+	api.Command
+	Status ChildState
+}
+
+// Subject returns the guest or the volume in its arguments.
+func (c Child) Subject() string {
+	var args struct{ Guest, Volume string }
+	_ = json.Unmarshal(c.Args, &args) // it is only shown
+	return cmp.Or(args.Guest, args.Volume, c.Kind)
+}
+
+// Result returns its outcome or the reason of its failure, without the warnings.
+func (c Child) Result() string {
+	if c.Status == ChildUnknown {
+		return fmt.Sprintf("the result is unknown; see 'virtlvm command show %d'", c.ID)
+	}
+	result, _ := api.SplitWarnings(cmp.Or(c.Error, c.Outcome), append([]api.Warning{}, c.Warnings...))
+	return result
+}
+
+// NewRequest returns the request for a sub-command. executor may be empty.
+func NewRequest(kind, executor string, args any) api.CommandRequest {
+	doc, _ := json.Marshal(args) // plain data
+	return api.CommandRequest{Kind: kind, Args: doc, Executor: executor}
+}
+
+func childOf(ctx context.Context, c api.Command) Child {
+	child := Child{c, ChildDone}
+	switch state := model.CommandState(c.State); {
+	case state == model.StateReconcileSkip:
+		child.Status = ChildUnknown
+	case !state.Final():
+		return Child{c, ChildRunning}
+	case c.Error != "":
+		child.Status = ChildFailed
+	}
+	for _, w := range c.Warnings {
+		api.Warn(ctx, w.Code, w.Host, "%s: %s", child.Subject(), w.Message)
+	}
+	return child
+}
+
+// Find returns the sub-command with a key.
+func (r Children) Find(ctx context.Context, key string) (Child, error) {
+	c, found, err := r.Commands.Submitted(ctx, key)
+	if err != nil || !found {
+		return Child{}, err
+	}
+	return childOf(ctx, c), nil
+}
+
+// Ensure is Find, but submits a sub-command that is absent. An error means that it was not accepted.
+func (r Children) Ensure(ctx context.Context, key string, req api.CommandRequest) (Child, error) {
+	if child, err := r.Find(ctx, key); err != nil || child.Status != ChildAbsent {
+		return child, err
+	}
+	req.IdempotencyKey = key
+	c, refusal := r.Commands.Request(ctx, req, r.Cause)
+	if refusal == nil {
+		return childOf(ctx, c), nil
+	}
+	if child, _ := r.Find(ctx, key); child.Status != ChildAbsent { // it is journalled, and its delivery is repeated
+		return child, nil
+	}
+	return Child{}, refusal
+}
+
+// Await returns a sub-command when it has ended, or with its latest progress after a timeout.
+func (r Children) Await(ctx context.Context, child Child, timeout time.Duration) (Child, error) {
+	if child.Status != ChildRunning {
+		return child, nil
+	}
+	within, cancel := context.WithTimeout(ctx, timeout)
+	defer cancel()
+	r.Commands.AwaitEnd(within, child.ID)
+	c, err := r.Commands.View(ctx, child.ID, within.Err() != nil)
+	if err != nil {
+		return child, err
+	}
+	return childOf(ctx, c), ctx.Err()
+}
+
+// Cancel cancels the sub-commands that are running.
+func (r Children) Cancel(ctx context.Context, children ...Child) (failed error) {
+	for _, child := range children {
+		if child.Status != ChildRunning || child.Cancelled != "" {
+			continue
+		}
+		if _, err := r.Commands.Cancel(ctx, child.ID, api.CancelRequest{}, r.Cause); api.KindOf(err) != api.KindBadRequest { // it has ended, or is being reconciled
+			failed = errors.Join(failed, err)
+		}
+	}
+	return failed
+}

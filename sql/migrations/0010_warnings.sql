@@ -1,0 +1,2 @@
+-- The warnings of a background command, as a JSON array.
+ALTER TABLE command ADD COLUMN warnings TEXT NOT NULL DEFAULT '';
