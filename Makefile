@@ -1,11 +1,13 @@
 # make build      Build the hook, the daemon and the CLI in build/
 # make demo       Start, migrate and automatically restart a guest on two simulated hosts (no root needed)
 # make test       Run the tests that need neither root nor virtual machines
-# make test-full  Run them with the race detector, and the crash sweeps in full
+# make test-full  Run them with the race detector, the crash sweeps in full, and the tests of the demo and the packages
 # make demo-web   Serve the Cockpit page for two simulated hosts
 # make test-web   Lint and type-check the Cockpit page, and test it in Chromium
 # make sim        Run 3,500 random schedules on simulated hosts
 # make admin      Run 1,000 sequences of the random administrator on simulated hosts
+# make hostile    Run 1,000 sequences with simultaneous commands, cancellations and power cuts
+# make powercuts  Cut the power at every point of every command type on simulated hosts
 # make fuzz       Fuzz each parser for two minutes
 # make mutants    Verify that the simulation detects removed safety rules
 # make check      Check formatting, linters, scripts, vulnerabilities, modules and man pages
@@ -71,18 +73,20 @@ setup:
 test: test-tools
 	@$(MAKE) --no-print-directory -j2 test-cluster test-units
 test-full: test-tools
-	@$(MAKE) --no-print-directory -j3 test-race test-sweeps
+	@$(MAKE) --no-print-directory -j3 test-race test-sweeps test-programs
 test-tools: setup
 	@tools/need.sh qemu-img:qemu-utils qemu-io:qemu-utils qemu-storage-daemon:qemu-system-common systemd-analyze:systemd
 
 # go vet runs in make check. Without the GORACE setting, every program that a test runs sleeps for a second at exit.
 # Many tests wait for timers, so more run at once than there are processors.
 GOTEST = $(GO) test -vet=off -timeout 70m -parallel 6 $(TESTFLAGS)
-.PHONY: test-cluster test-units test-race test-sweeps
+.PHONY: test-cluster test-units test-programs test-race test-sweeps
 test-cluster:
 	$(GOTEST) ./test/cluster -sweeps.sample -rapid.seed=1
 test-units:
-	$(GOTEST) $$($(GO) list ./... | grep -vx virtlvm/test/cluster)
+	$(GOTEST) $$($(GO) list ./... | grep -vxE 'virtlvm/(test/cluster|test/demo|packaging)')
+test-programs:
+	$(GOTEST) ./test/demo ./packaging
 test-race:
 	@GORACE="$(GORACE) atexit_sleep_ms=0" $(MAKE) --no-print-directory TESTFLAGS=-race test-cluster test-units
 test-sweeps:
@@ -103,10 +107,18 @@ sim: setup
 # SEQUENCES sequences from SEED on, in SHARDS processes. REPLAY=SEQUENCE runs one that a failure has printed.
 SEQUENCES ?= 1000
 SHARDS ?= $(shell nproc)
-.PHONY: admin
-admin: test-tools
+.PHONY: admin hostile
+admin: export ADMIN_TEST = TestAdministrator
+hostile: export ADMIN_TEST = TestHostileDay
+admin hostile: test-tools
 	$(GO) test -vet=off -c -o $(BUILD)/admin/cluster.test ./test/cluster
 	@tools/admin.sh '$(abspath $(BUILD))/admin' '$(or $(SEED),1)' '$(SEQUENCES)' '$(SHARDS)' '$(REPLAY)' $(SIMFLAGS)
+
+# KIND=REGEX selects command types. Each runs on up to VARIANTS different guests.
+VARIANTS ?= 3
+.PHONY: powercuts
+powercuts: test-tools
+	$(GOTEST) -count=1 ./test/cluster -run '^TestPowerCuts$$/$(KIND)' -cuts.variants $(VARIANTS)
 
 # FUZZ=REGEX selects tests. make test runs only their seeds.
 FUZZTIME ?= 2m

@@ -811,6 +811,9 @@ components:
         live:
           description: change the running guest; the default if it is running
           type: boolean
+        persistent:
+          description: Persistent changes the definition, and also the guest if it is running.
+          type: boolean
         read_only:
           type: boolean
         secret:
@@ -1829,6 +1832,10 @@ components:
           enum: [CREATED, STARTED, PROCESSING, PROCESSING_IN_BACKEND, COMPLETED, FAILED, TIMED_OUT, INTERRUPTED, DANGLED_IN_BACKEND, RECONCILING, RECONCILED, RECONCILE_FAILED, RECONCILE_RETRY, RECONCILE_SKIPPED]
         stderr:
           type: string
+        summary:
+          description: Summary is the error or the outcome of a background command as short lines, without the warnings.
+          type: array
+          items: {type: string}
         targets:
           description: affected volumes ("vg/lv") and guests
           type: array
@@ -1836,6 +1843,10 @@ components:
         unacknowledged:
           description: the other host has not confirmed the result yet
           type: boolean
+        warnings:
+          description: Warnings include those of its sub-commands. The error or the outcome ends with their messages.
+          type: array
+          items: {$ref: '#/components/schemas/Warning'}
         why:
           description: reason for the current state
           type: string
@@ -1874,6 +1885,9 @@ components:
           description: empty if the command type has no per-volume plan
           type: array
           items: {$ref: '#/components/schemas/PlannedVolume'}
+        warnings:
+          type: array
+          items: {$ref: '#/components/schemas/Warning'}
     CommandRequest:
       description: CommandRequest submits a background command.
       oneOf:
@@ -2121,6 +2135,9 @@ components:
           type: string
         live:
           description: change the running guest; the default if it is running
+          type: boolean
+        persistent:
+          description: Persistent changes the definition, and also the guest if it is running.
           type: boolean
     DiskResult:
       description: DiskResult is the result of guest.attach and guest.detach.
@@ -2656,6 +2673,10 @@ components:
       type: object
       required: [name, uuid, host, state]
       properties:
+        disk_changes:
+          description: DiskChanges says how the disks of a running guest differ from its definition on Host.
+          type: array
+          items: {type: string}
         host:
           type: string
         id:
@@ -3415,6 +3436,10 @@ components:
         drained:
           description: the host is out of placement
           type: boolean
+        lacks:
+          description: features that only a later release has
+          type: array
+          items: {type: string}
         latency:
           description: round-trip time in nanoseconds; 0 for this host
           type: integer
@@ -4927,6 +4952,10 @@ components:
         extends:
           description: the daemon extends thin volumes
           type: boolean
+        features:
+          description: Features names what the daemon can do, such as "command-recovery". Earlier releases omit it.
+          type: array
+          items: {type: string}
         host:
           description: name of the daemon's host in the cluster
           type: string
@@ -5417,3 +5446,17 @@ components:
           description: Seconds until the command is reported as overdue, at most 30 days. Expiry does not stop the command.
           type: integer
           format: int64
+    Warning:
+      description: Warning is a problem that did not fail a command.
+      type: object
+      required: [code, message]
+      properties:
+        code:
+          description: 'Code is stable: "host_not_updated", "host_not_checked", "host_outdated", "live_only", "not_zeroed", "state_at_risk", "placement", "leftover", "recovered" or "other". Later releases may add codes.'
+          type: string
+        host:
+          description: the host that it concerns
+          type: string
+        message:
+          description: one human-readable line; the wording can change
+          type: string

@@ -1,10 +1,10 @@
 #!/bin/bash
-# admin.sh DIR SEED SEQUENCES SHARDS REPLAY [FLAG...] - runs TestAdministrator from DIR/cluster.test, for make admin.
+# admin.sh DIR SEED SEQUENCES SHARDS REPLAY [FLAG...] - runs $ADMIN_TEST from DIR/cluster.test, for make admin and make hostile.
 set -euo pipefail
 dir=$1 seed=$2 sequences=$3 shards=$4 replay=$5
 shift 5
 cd "$(dirname "$0")/../test/cluster"
-test=("$dir/cluster.test" -test.run '^TestAdministrator$' -test.v -test.timeout 0)
+test=("$dir/cluster.test" -test.run "^${ADMIN_TEST:?}\$" -test.v -test.timeout 0)
 [ -z "$replay" ] || exec "${test[@]}" -admin.replay "$replay" "$@"
 
 rm -f "$dir"/*.log
@@ -21,6 +21,6 @@ for pid in "${pids[@]}"; do
 done
 awk '/ of +[0-9]+ succeeded$/ { ok[$1] += $2; tried[$1] += $4 }
     END { for (a in ok) printf "%-26s %6d of %6d succeeded\n", a, ok[a], tried[a] }' "$dir"/*.log | sort
-grep -hE '^ +(replay: |[a-z_]+\.go:[0-9]+: violation: |Messages: |--- FAIL)|^panic: ' "$dir"/*.log || true
+grep -hE '^ +(replay: |([a-z_]+\.go:[0-9]+: )?violation: |Messages: |--- FAIL)|^panic: ' "$dir"/*.log || true
 echo "admin: $(cat "$dir"/*.log | grep -c '^ *--- PASS: .*/seed=') of $((each * shards)) sequences passed in $SECONDS s"
 exit "$status"

@@ -46,6 +46,8 @@ type Version struct {
 	Host          string `json:"host,omitempty"`    // name of the daemon's host in the cluster
 	Peer          string `json:"peer,omitempty"`    // the caller's host name; only on the peer socket
 	Extends       bool   `json:"extends,omitempty"` // the daemon extends thin volumes
+	// Features names what the daemon can do, such as "command-recovery". Earlier releases omit it.
+	Features []string `json:"features,omitempty"`
 }
 
 // HookSettings is the configuration that the hook reads without contacting the daemon.

@@ -21,6 +21,8 @@ type GuestEntry struct {
 	Host  string `json:"host"`
 	ID    int    `json:"id,omitempty"` // libvirt's ID of a running guest on Host
 	State string `json:"state"`        // libvirt's state, GuestShutOff or Unknown
+	// DiskChanges says how the disks of a running guest differ from its definition on Host.
+	DiskChanges []string `json:"disk_changes,omitempty"`
 }
 
 // GuestShutOff is the state of a guest that is defined but not running.

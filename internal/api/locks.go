@@ -152,6 +152,7 @@ type HostDaemon struct {
 	Latency time.Duration `json:"latency"`           // round-trip time in nanoseconds; 0 for this host
 	Clock   time.Duration `json:"clock_difference"`  // nanoseconds by which its clock is ahead, within half the latency
 	Drained bool          `json:"drained,omitempty"` // the host is out of placement
+	Lacks   []string      `json:"lacks,omitempty"`   // features that only a later release has
 }
 
 // Incident is a change that the daemon observed but did not cause.

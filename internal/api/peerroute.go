@@ -19,6 +19,10 @@ func NewPeerRoute[Q, A any](path string, answer func(ctx context.Context, peer s
 		if err := decode(&q); err != nil {
 			return nil, err
 		}
-		return answer(ctx, peer, q)
+		a, err := answer(ctx, peer, q)
+		if Outdated(err) { // every release takes that kind for a missing route
+			err = NewError(KindInUse, err.Error())
+		}
+		return a, err
 	}}
 }

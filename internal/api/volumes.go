@@ -73,6 +73,8 @@ type AttachArgs struct {
 	Secret   string `json:"secret,omitempty"` // UUID of the libvirt secret of a LUKS volume; by default the recorded one
 	// CDROM inserts the volume into a CD drive: Target, or the first empty one. A Target that is a CD drive implies it.
 	CDROM bool `json:"cdrom,omitempty"`
+	// Persistent changes the definition, and also the guest if it is running.
+	Persistent bool `json:"persistent,omitempty"`
 }
 
 // DetachArgs detaches a disk from a guest.
@@ -81,4 +83,6 @@ type DetachArgs struct {
 	Disk   string `json:"disk"`             // "vg/lv", or the disk's target
 	Live   bool   `json:"live,omitempty"`   // change the running guest; the default if it is running
 	Config bool   `json:"config,omitempty"` // change the definition; the default if the guest is shut off
+	// Persistent changes the definition, and also the guest if it is running.
+	Persistent bool `json:"persistent,omitempty"`
 }

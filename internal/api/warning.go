@@ -4,7 +4,6 @@ import (
 	"context"
 	"fmt"
 	"maps"
-	"regexp"
 	"slices"
 	"strings"
 	"sync"
@@ -96,15 +95,4 @@ func SplitWarnings(text string, all []Warning) (result string, _ []Warning) {
 		all = append(all, Warning{Code: WarnOther, Message: message})
 	}
 	return parts[0], all
-}
-
-// clause matches the text up to a semicolon outside of double quotes and parentheses.
-var clause = regexp.MustCompile(`(?:"(?:\\.|[^"\\])*"|\([^()]*\)|;\S|[^;])+`)
-
-// Lines splits a result into its statements.
-func Lines(result string) (lines []string) {
-	for _, line := range clause.FindAllString(result, -1) {
-		lines = append(lines, strings.TrimSpace(line))
-	}
-	return lines
 }

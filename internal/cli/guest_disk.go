@@ -11,7 +11,8 @@ import (
 // diskFlags adds the options that attach and detach share.
 func diskFlags(flags ...cli.Flag) []cli.Flag {
 	return backgroundFlags(append(flags,
-		boolFlag("live", "Change the running guest (the default if it is running)"),
+		boolFlag("persistent", "Change the definition, and also the guest if it is running"),
+		boolFlag("live", "Change the running guest, until it stops (the default if it is running)"),
 		boolFlag("config", "Change the persistent definition (the default if the guest is shut off)"),
 	)...)
 }
@@ -25,7 +26,7 @@ func (p *program) guestAttachCommand() *cli.Command {
 			"changes are reverted. Use this command instead of `virsh attach-disk`, which does not activate volumes.\n\n" +
 			"Unless --host is specified, the command runs on the host where the guest is running or defined. If --target " +
 			"is a CD drive, the volume replaces its medium and is read-only.",
-		example: "virtlvm guest attach vm1 vg_san/data --live --config",
+		example: "virtlvm guest attach vm1 vg_san/data --persistent",
 		flags: diskFlags(
 			valueFlag("target", "`NAME` of the disk in the guest, such as vdb", "the first unused name"),
 			boolFlag("cdrom", "Insert the volume into the first empty CD drive, or into --target"),
@@ -35,7 +36,7 @@ func (p *program) guestAttachCommand() *cli.Command {
 		),
 		run: func(c *cli.Context, args []string) error {
 			return p.submit(c, api.KindGuestAttach, api.AttachArgs{
-				Guest: args[0], Volume: args[1], Target: strings.TrimPrefix(c.String("target"), "/dev/"), Live: c.Bool("live"), Config: c.Bool("config"),
+				Guest: args[0], Volume: args[1], Target: strings.TrimPrefix(c.String("target"), "/dev/"), Live: c.Bool("live"), Config: c.Bool("config"), Persistent: c.Bool("persistent"),
 				Format: c.String("format"), ReadOnly: c.Bool("read-only"), CDROM: c.Bool("cdrom"), Secret: c.String("secret"),
 			})
 		},
@@ -50,10 +51,10 @@ func (p *program) guestDetachCommand() *cli.Command {
 		text: "DISK is a target such as vdb, or a volume. If a running guest does not release the disk within one minute, " +
 			"the command fails without further changes. The lock is released once the disk is detached. For a CD drive, " +
 			"the medium is ejected and the drive remains.",
-		example: "virtlvm guest detach vm1 vdb --live --config",
+		example: "virtlvm guest detach vm1 vdb --persistent",
 		flags:   diskFlags(),
 		run: func(c *cli.Context, args []string) error {
-			return p.submit(c, api.KindGuestDetach, api.DetachArgs{Guest: args[0], Disk: args[1], Live: c.Bool("live"), Config: c.Bool("config")})
+			return p.submit(c, api.KindGuestDetach, api.DetachArgs{Guest: args[0], Disk: args[1], Live: c.Bool("live"), Config: c.Bool("config"), Persistent: c.Bool("persistent")})
 		},
 	}.command()
 }

@@ -3,6 +3,7 @@ package cli
 import (
 	"cmp"
 	"context"
+	"fmt"
 	"slices"
 	"strings"
 	"time"
@@ -10,6 +11,7 @@ import (
 	"github.com/urfave/cli/v2"
 
 	"virtlvm/internal/api"
+	"virtlvm/internal/base/model"
 	"virtlvm/internal/client"
 )
 
@@ -20,6 +22,8 @@ type guestDetails struct {
 	Unreachable []string           `json:"unreachable,omitempty"`
 	Addresses   []api.GuestAddress `json:"addresses,omitempty"`
 
+	Leftovers []leftover `json:"leftovers,omitempty"`
+
 	local bool // it runs or holds volumes on the host that answered
 }
 
@@ -29,13 +33,17 @@ func (p *program) guestShowCommand() *cli.Command {
 		args:    "GUEST",
 		summary: "Show details of a guest",
 		text: "Shows the hosts on which a guest runs or is defined, and its IP addresses if the guest agent or libvirt knows " +
-			"them. For a guest that runs on this host, also shows its volumes and whether it can migrate.",
+			"them. For a guest that runs on this host, also shows its volumes and whether it can migrate.\n\n" +
+			"It names the disks that differ from the definition, and the volumes that moves, restores and reverts have left.",
 		example: "virtlvm guest show vm1",
 		run: func(c *cli.Context, args []string) error {
 			return request(p, c, quick, func(d *client.Client, ctx context.Context) (guestDetails, error) {
 				g, err := findGuest(ctx, d, args[0])
 				if err == nil && g.State != api.GuestShutOff {
 					g.Addresses = addressesOf(ctx, d, args[0])
+				}
+				if err == nil {
+					g.Leftovers = leftoversOf(ctx, d, g.UUID)
 				}
 				return g, err
 			}, p.guest)
@@ -48,6 +56,26 @@ func addressesOf(ctx context.Context, d *client.Client, guest string) []api.Gues
 	ctx, cancel := context.WithTimeout(ctx, 8*time.Second)
 	defer cancel()
 	all, _ := d.GuestAddresses(ctx, guest)
+	return all
+}
+
+// leftover is a volume that a command has left of a guest.
+type leftover struct {
+	Volume string `json:"volume"`
+	Size   int64  `json:"size"`
+	Reason string `json:"reason"`
+}
+
+// leftoversOf returns nothing if the storage does not respond, so that the rest is still shown.
+func leftoversOf(ctx context.Context, d *client.Client, uuid string) (all []leftover) {
+	ctx, cancel := context.WithTimeout(ctx, 15*time.Second)
+	defer cancel()
+	volumes, _ := d.Volumes(ctx, "")
+	for _, v := range volumes {
+		if reason := (model.Volume{Tags: v.Tags}).Leftover(uuid); reason != "" {
+			all = append(all, leftover{v.Name, v.Size, reason})
+		}
+	}
 	return all
 }
 
@@ -100,6 +128,14 @@ func (p *program) guest(g guestDetails) error {
 		p.field("pid", identifier(g.PID))
 		p.field("job", g.Job)
 		p.field("migration", cmp.Or(after("not possible: ", strings.Join(g.CannotMigrate, "; ")), "possible"))
+	}
+	for _, e := range g.Hosts {
+		for _, change := range e.DiskChanges {
+			p.field("changed", change)
+		}
+	}
+	for _, l := range g.Leftovers {
+		p.field("leftover", fmt.Sprintf("%s, %s (%s)", l.Volume, api.FormatSize(l.Size), l.Reason))
 	}
 	if g.Note != "" {
 		p.field("note", g.Note)

@@ -75,7 +75,7 @@ func hostRow(h api.Host) []string {
 		age = fmt.Sprintf("%ds ago", h.Age)
 	}
 	if h.Daemon != nil {
-		version = h.Daemon.Version
+		version, h.Problem = h.Daemon.Version, cmp.Or(h.Problem, after("lacks ", strings.Join(h.Daemon.Lacks, ", ")))
 		if h.Daemon.Drained {
 			state = strings.TrimPrefix(state+", drained", ", ")
 		}

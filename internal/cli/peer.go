@@ -163,7 +163,7 @@ func probe(ctx context.Context, known api.Peers, urls map[string]string, names [
 	for i, name := range names {
 		r, err := reports[name], failed[name]
 		results[i] = peerResult{Name: name, URL: urls[name], OK: err == nil, Connect: r.Connect, Latency: r.Latency}
-		if r.Version != (api.Version{}) {
+		if r.Version.ProtocolMajor != 0 {
 			results[i].Version = &r.Version
 		}
 		if err != nil {

@@ -129,6 +129,20 @@ func (r Children) Await(ctx context.Context, child Child, timeout time.Duration)
 	return childOf(ctx, c), ctx.Err()
 }
 
+// Follow submits a sub-command, or passes on the cancellation of its parent, and then waits for a while.
+func (r Children) Follow(ctx context.Context, parent Command, key string, req api.CommandRequest) (child Child, err error) {
+	if parent.Cancelled == "" {
+		child, err = r.Ensure(ctx, key, req)
+	} else if child, err = r.Find(ctx, key); err == nil {
+		err = r.Cancel(ctx, child)
+	}
+	if err != nil || child.Status == ChildAbsent {
+		return child, cmp.Or(err, errors.New("it was cancelled before it began"))
+	}
+	defer api.WaitingFor(ctx, fmt.Sprintf("command %d (%s)", child.ID, child.Kind))()
+	return r.Await(ctx, child, 30*time.Second)
+}
+
 // Cancel cancels the sub-commands that are running.
 func (r Children) Cancel(ctx context.Context, children ...Child) (failed error) {
 	for _, child := range children {

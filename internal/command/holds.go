@@ -2,6 +2,7 @@ package command
 
 import (
 	"context"
+	"slices"
 	"strconv"
 	"strings"
 
@@ -79,6 +80,20 @@ func (m *Manager) enter(key string) (leave func(), alone bool) {
 		defer m.mu.Unlock()
 		delete(m.entered, key)
 	}, true
+}
+
+// Adopt lets the caller act for a command of any host until leave, and hold volumes under its key. alone is false while
+// this host executes the command with its locks.
+func (m *Manager) Adopt(ctx context.Context, key string) (leave func(), alone bool) {
+	if leave, alone = m.enter(key); !alone || !slices.Contains(m.Holds.Holding(), key) {
+		return leave, alone
+	}
+	origin, sequence, _ := ParseKey(key)
+	if e, found, err := m.Journal.EntryOf(ctx, origin, sequence); err != nil || found && e.Executor == m.Host && !e.State.Final() {
+		leave()
+		return nil, false
+	}
+	return leave, true
 }
 
 // ParseKey takes Command.Key apart.

@@ -189,7 +189,7 @@ func (d *Daemon) serve(listeners map[net.Listener]string) {
 		Engine: meteredEngine{surveyingEngine{confining, d}, d.counters}, Metrics: d.writeMetrics, Commands: d.commands, Journal: d.store, Log: d.log, Spool: d.countSpool,
 		Version: api.Version{
 			Version: version.Version, Commit: version.Commit, Schema: journal.SchemaVersion(),
-			ProtocolMajor: api.ProtocolMajor, ProtocolMinor: api.ProtocolMinor, Host: d.host, Extends: true,
+			ProtocolMajor: api.ProtocolMajor, ProtocolMinor: api.ProtocolMinor, Host: d.host, Extends: true, Features: api.Features(),
 		},
 		BootID: d.parts.bootID, Handoff: peerAPI(d.engine), Locks: d.locks, Peers: d.listPeers, PeerAllowed: d.peerAllowed, PeerConns: d.peerConns,
 		Drained: d.kindDeps(d.jobs).Placement().Mark.Drained,

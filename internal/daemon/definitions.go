@@ -2,7 +2,10 @@ package daemon
 
 import (
 	"context"
+	"fmt"
+	"maps"
 	"slices"
+	"strings"
 	"sync"
 	"time"
 
@@ -12,6 +15,7 @@ import (
 	"virtlvm/internal/base/view"
 	"virtlvm/internal/cluster/lookup"
 	"virtlvm/internal/daemon/server"
+	"virtlvm/internal/engine/message"
 )
 
 const (
@@ -67,6 +71,11 @@ type surveyingEngine struct {
 // Status implements server.Engine.
 func (e surveyingEngine) Status(ctx context.Context) api.Status {
 	status := e.Engine.Status(ctx)
+	changes := e.d.kindDeps(e.d.jobs).Local().DiskChanges()
+	for _, guest := range slices.Sorted(maps.Keys(changes)) {
+		status.Problems = append(status.Problems, fmt.Sprintf("the disks of guest %s change at its next start: %s; align them with 'virtlvm guest attach' or 'virtlvm guest detach'",
+			message.Quote(guest), strings.Join(changes[guest], "; ")))
+	}
 	ctx, cancel := context.WithTimeout(ctx, statusWait)
 	defer cancel()
 	if status.Ready && !server.FromPeer(ctx) { // a host that asks all others has its own survey

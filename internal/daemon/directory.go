@@ -55,7 +55,11 @@ func (d *Daemon) localGuests(context.Context, string, struct{}) ([]api.GuestEntr
 	if err != nil {
 		return nil, fmt.Errorf("cannot list the running guests on %s: %w", d.host, err)
 	}
-	return guestEntries(d.host, defined, snapshot), nil
+	entries, changes := guestEntries(d.host, defined, snapshot), d.kindDeps(d.jobs).Local().DiskChanges()
+	for i := range entries {
+		entries[i].DiskChanges = changes[entries[i].Name]
+	}
+	return entries, nil
 }
 
 func guestEntries(host string, defined []*domain.Domain, snapshot running.Snapshot) []api.GuestEntry {

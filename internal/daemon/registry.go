@@ -10,6 +10,7 @@ import (
 	"virtlvm/internal/cluster/guestsync"
 	"virtlvm/internal/cluster/ha"
 	"virtlvm/internal/cluster/placement"
+	"virtlvm/internal/command/recovery"
 	"virtlvm/internal/libvirt/rpc"
 )
 
@@ -30,7 +31,10 @@ func (d *Daemon) newRegistry() *guestsync.Registry {
 		State:       paths.StateDir,
 		Dir:         filepath.Join(paths.StateDir, "registry"),
 		Watchdog:    d.newChecker(false).Watchdog,
-		GoingDown:   d.hostGoesDown,
+		Recover: func(ctx context.Context, uuid string) (bool, error) {
+			return recovery.Guest(ctx, d.kindDeps(d.jobs), uuid)
+		},
+		GoingDown: d.hostGoesDown,
 	})
 }
 

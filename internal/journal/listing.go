@@ -10,6 +10,7 @@ import (
 
 	"virtlvm/internal/api"
 	"virtlvm/internal/base/model"
+	"virtlvm/internal/base/summary"
 )
 
 const commandColumns = `id, kind, state, argv, coalesce(hook_call, 0), cause, pid, created_ms, finished_ms, exit_code, stderr, error, outcome,
@@ -125,7 +126,7 @@ func scanCommand(rows *sql.Rows) (api.Command, error) {
 		c.Side, c.OnDisconnect = "", ""
 		return c, nil
 	}
-	c.Summary = api.Lines(cmp.Or(c.Error, c.Outcome))
+	c.Summary = summary.Lines(cmp.Or(c.Error, c.Outcome))
 	c.Error, c.Outcome = api.JoinWarnings(c.Error, c.Warnings), api.JoinWarnings(c.Outcome, c.Warnings)
 	c.Deadline, c.Changed, c.Next = fromMillis(deadline), fromMillis(changed), fromMillis(next)
 	c.Args, c.Answer, c.Unacknowledged = raw(args), raw(answer), !acknowledged

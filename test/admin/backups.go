@@ -22,6 +22,9 @@ func backupActions() map[string]action {
 
 func withBackup(run func(*administrator, *backup)) func(*administrator) {
 	return func(a *administrator) {
+		if a.hostile { // earlier ones may be those of another guest, or pruned
+			a.backups = nil
+		}
 		if len(a.backups) == 0 {
 			a.createBackup()
 		}
@@ -39,6 +42,9 @@ func (a *administrator) setPolicy() {
 }
 
 func (a *administrator) deletePolicy() {
+	if a.hostile {
+		a.setPolicy()
+	}
 	a.neutral(api.KindBackupPolicyDelete, api.BackupPolicyDeleteArgs{Name: policyName})
 }
 

@@ -9,7 +9,7 @@ import (
 
 // deleteGuest deletes a guest, and often gives its name to a new one.
 func (a *administrator) deleteGuest() {
-	if len(a.guests) < 2 {
+	if len(a.guests) < 2 && !a.hostile {
 		a.newGuest()
 	}
 	g := a.reachableGuest()
@@ -37,7 +37,7 @@ func (a *administrator) deleteGuest() {
 // forget removes a deleted guest from the model. The checks that follow find any volume that another disk still needed.
 func (a *administrator) forget(g *guest, r api.GuestDeleteResult) {
 	for _, name := range r.Deleted {
-		if d := a.spare[name]; d != nil && (d.owner != g || d.template || len(g.snapshots) == 0) {
+		if d := a.spare[name]; d != nil && (d.owner != g || d.template || a.failed == "") {
 			violated("guest.delete deleted a spare volume: %s", name)
 		}
 		delete(a.kept, name)

@@ -3,6 +3,7 @@ package admin
 import (
 	"encoding/xml"
 	"fmt"
+	"path"
 	"slices"
 	"strings"
 
@@ -14,6 +15,7 @@ type Domain struct {
 	Name, UUID string
 	Disks      []Disk
 	XML        string
+	Paused     bool
 }
 
 // Disk is a disk of a Domain.
@@ -27,16 +29,22 @@ type Disk struct {
 
 // Layer is an image on a volume.
 type Layer struct {
-	Volume string // "vg/lv"
+	Volume string // "vg/lv", or the path of a backup
 	Format string
 }
 
 // Path returns the device of the layer.
-func (l Layer) Path() string { return "/dev/" + l.Volume }
+func (l Layer) Path() string {
+	if path.IsAbs(l.Volume) {
+		return l.Volume
+	}
+	return "/dev/" + l.Volume
+}
 
 type imageXML struct {
 	Source struct {
-		Dev string `xml:"dev,attr"`
+		Dev  string `xml:"dev,attr"`
+		File string `xml:"file,attr"`
 	} `xml:"source"`
 	Driver  typeXML   `xml:"driver"`
 	Format  typeXML   `xml:"format"`
@@ -57,7 +65,8 @@ type domainXML struct {
 			Dev string `xml:"dev,attr"`
 		} `xml:"target"`
 	} `xml:"devices>disk"`
-	Live *domainXML `xml:"domain"`
+	State string     `xml:"state,attr"`
+	Live  *domainXML `xml:"domain"`
 }
 
 // ParseDomain parses a definition or a status file. It shares no code with the product, whose reading is under test.
@@ -66,15 +75,16 @@ func ParseDomain(doc string) (Domain, error) {
 	if err := xml.Unmarshal([]byte(doc), &x); err != nil {
 		return Domain{}, fmt.Errorf("cannot parse a domain: %w", err)
 	}
+	paused := x.State == "paused"
 	if x.Live != nil {
 		x = *x.Live
 	}
-	dom := Domain{Name: x.Name, UUID: x.UUID, XML: doc}
+	dom := Domain{Name: x.Name, UUID: x.UUID, XML: doc, Paused: paused}
 	for _, d := range x.Disks {
 		disk := Disk{Target: d.Target.Dev, NoSnapshot: d.Snapshot == "no"}
 		for image := &d.imageXML; image != nil; image = image.Backing {
-			if disk.Closed = image.Source.Dev == ""; !disk.Closed {
-				disk.Layers = append(disk.Layers, Layer{strings.TrimPrefix(image.Source.Dev, "/dev/"), image.Driver.Type + image.Format.Type})
+			if disk.Closed = image.Source.Dev+image.Source.File == ""; !disk.Closed {
+				disk.Layers = append(disk.Layers, Layer{strings.TrimPrefix(image.Source.Dev+image.Source.File, "/dev/"), image.Driver.Type + image.Format.Type})
 			}
 		}
 		dom.Disks = append(dom.Disks, disk)

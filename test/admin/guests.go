@@ -29,7 +29,7 @@ func guestActions() map[string]action {
 		api.KindGuestAttach:     {6, (*administrator).attach},
 		api.KindGuestDetach:     {3, (*administrator).detach},
 		api.KindGuestRegister:   {2, func(a *administrator) { a.register(a.anyGuest()) }},
-		api.KindGuestUnregister: {2, func(a *administrator) { a.unregister(a.anyGuest()) }},
+		api.KindGuestUnregister: {2, func(a *administrator) { a.unregister(a.unprotectedGuest()) }},
 		api.KindGuestResolve:    {1, (*administrator).resolve},
 		api.KindGuestResetState: {1, (*administrator).resetState},
 		api.KindHAEnable:        {1, func(a *administrator) { a.setRestart(a.registeredGuest(), true) }},
@@ -54,10 +54,10 @@ func (a *administrator) newGuest() { a.newNamedGuest(a.newName("g")) }
 func (a *administrator) newNamedGuest(name string) {
 	g := &guest{name: name, home: a.anyHost(), disks: map[string]*disk{}, snapshots: map[string]snapshot{}}
 	g.uuid = fmt.Sprintf("%s%012d", UUIDPrefix, a.serial)
-	disks := ""
-	for len(g.disks) == 0 || len(g.disks) == 1 && len(a.guests) > 0 && a.chance(40) {
+	disks, varied := "", len(a.guests) > 0 || a.hostile
+	for len(g.disks) == 0 || len(g.disks) == 1 && varied && a.chance(40) {
 		create := a.rawVolume
-		if len(a.guests) > 0 && a.chance(40) {
+		if varied && a.chance(40) {
 			create = a.createVolume
 		}
 		d, target := create(), g.freeTarget()
@@ -138,6 +138,15 @@ func (a *administrator) reachableGuest() *guest {
 	return g
 }
 
+// unprotectedGuest returns a guest that usually has no automatic restart.
+func (a *administrator) unprotectedGuest() *guest {
+	g := a.anyGuest()
+	if g.restarts && a.chance(70) {
+		a.setRestart(g, false)
+	}
+	return g
+}
+
 func (a *administrator) registeredGuest() *guest {
 	g := a.anyGuest()
 	if !g.registered {
@@ -155,19 +164,26 @@ func (a *administrator) write(g *guest) {
 	if a.mustStart(g); !g.running {
 		return
 	}
-	for _, target := range keys(g.disks) {
-		a.serial++
-		c, value := []byte(g.disks[target].content), byte('a'+a.serial%26)
-		n := a.random.IntN(len(c))
-		a.driver.Write(g.home, g.name, target, int64(n)*mib+blockOffset, value)
-		c[n] = value
-		g.disks[target].content = content(c)
-		a.Logf("    %s: %s writes to %s, which becomes %q", g.home, g.name, target, c)
-	}
+	a.writeBlocks(g, g.home, *a.current(g))
 	a.tally.count("write", true)
 	a.observe()
 	if !wasRunning && a.chance(60) {
 		a.stop(g)
+	}
+}
+
+func (a *administrator) writeBlocks(g *guest, host string, dom Domain) {
+	for _, target := range keys(g.disks) {
+		if dom.Disk(target) == nil { // a command is detaching it
+			continue
+		}
+		a.serial++
+		c, value := []byte(g.disks[target].content), byte('a'+a.serial%26)
+		n := a.random.IntN(len(c))
+		a.driver.Write(host, dom.Name, target, int64(n)*mib+blockOffset, value)
+		c[n] = value
+		g.disks[target].content = content(c)
+		a.Logf("    %s: %s writes to %s, which becomes %q", host, dom.Name, target, c)
 	}
 }
 

@@ -6,6 +6,8 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"os"
+	"path"
 	"slices"
 	"strings"
 )
@@ -54,6 +56,10 @@ type image struct {
 
 func (s State) open(l Layer) (image, error) {
 	i := image{Layer: l, ReaderAt: s.Volumes[l.Volume]}
+	if path.IsAbs(l.Volume) {
+		data, _ := os.ReadFile(l.Volume) // a missing file has no header
+		i.ReaderAt = bytes.NewReader(data)
+	}
 	if i.ReaderAt == nil {
 		return i, fmt.Errorf("volume %s does not exist", l.Volume)
 	}

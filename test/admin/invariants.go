@@ -15,6 +15,10 @@ func isInternal(volume string) bool {
 
 // check compares the observed state with the model.
 func (a *administrator) check() {
+	if a.hostile {
+		a.follow()
+		return
+	}
 	err := attempt(a.checkOnce)
 	for n := 0; err != nil && n < a.Retries; n++ {
 		a.Logf("    not yet: %v", err)
@@ -147,7 +151,7 @@ func (a *administrator) rehome(g *guest, c api.Command) {
 }
 
 func (a *administrator) checkSnapshots(g *guest) {
-	if a.current(g) == nil {
+	if a.hostile || a.current(g) == nil {
 		return
 	}
 	all, err := a.driver.Snapshots(g.home, g.name)

@@ -30,6 +30,9 @@ type guest struct {
 	restarts                   bool             // automatically
 	disks                      map[string]*disk // by target
 	snapshots                  map[string]snapshot
+	// On a hostile day:
+	medium    string // the first volume in its CD drive
+	rewritten bool   // a command may have replaced its data
 }
 
 type snapshot struct {
@@ -70,6 +73,11 @@ type administrator struct {
 	failed  string              // the host that is down
 	left    []Domain            // its definitions
 	old     map[string][]Domain // by host, an old copy of its definitions
+
+	hostile            bool
+	wanted             string // the command type that submit intercepts
+	scheduled, drained bool   // a backup policy runs; a host may be out of placement
+	lostHost           bool   // a host has lost power, possibly with a guest that only it knew
 }
 
 // violation is the panic that ends a sequence.
@@ -148,7 +156,7 @@ func (a *administrator) current(g *guest) *Domain {
 
 // anyGuest prefers the guest of the previous step, because faults need several steps on one guest.
 func (a *administrator) anyGuest() *guest {
-	if a.chance(20) {
+	if !a.hostile && a.chance(20) {
 		a.latest = pick(a, a.guests)
 	}
 	return a.latest
@@ -214,7 +222,7 @@ func command[R any](a *administrator, kind string, args any, apply func(R, api.C
 	host, before := a.anyHost(), a.state
 	text, err := json.Marshal(args)
 	must(err)
-	c := a.driver.Submit(host, kind, args)
+	c := a.submit(host, kind, args)
 	a.Logf("    %s: %s %s: %s", host, kind, text, cmp.Or(c.Error, c.Outcome))
 	if c.Error == "" && c.Finished.IsZero() {
 		violated("a command does not end: %s is %s: %s", kind, c.State, c.Why)
@@ -227,7 +235,7 @@ func command[R any](a *administrator, kind string, args any, apply func(R, api.C
 			violated("%s has no result: %w", kind, err)
 		}
 		apply(result, c)
-	} else {
+	} else if !a.hostile {
 		for _, name := range keys(a.state.Volumes) {
 			if before.Volumes[name] == nil && !isInternal(name) {
 				violated("a command that failed left a volume: %s", name)

@@ -131,7 +131,7 @@ func (t Tally) Idle() []string {
 
 func (t Tally) String() string {
 	var b strings.Builder
-	for _, name := range Actions() {
+	for _, name := range append(Actions(), PowerCuts, Restarts, Cancellations) {
 		fmt.Fprintf(&b, "%-26s %6d of %6d succeeded\n", name, t[name].Succeeded, t[name].Tried)
 	}
 	return b.String()
@@ -139,13 +139,7 @@ func (t Tally) String() string {
 
 // Run runs a sequence and returns the first violation of an invariant. Without one, it leaves no guest or volume behind.
 func Run(driver Driver, site Site, s Sequence, tally Tally) error {
-	a := &administrator{
-		Site: site, driver: driver, tally: tally, state: driver.Observe(),
-		spare: map[string]*disk{}, kept: map[string]bool{}, foreign: map[string]bool{}, old: map[string][]Domain{},
-	}
-	for name := range a.state.Volumes {
-		a.foreign[name] = true
-	}
+	a := newAdministrator(driver, site, tally)
 	step := func(name string, seed uint64, run func(*administrator)) {
 		a.Logf("%s", name)
 		began := time.Now()
@@ -161,4 +155,15 @@ func Run(driver Driver, site Site, s Sequence, tally Tally) error {
 		}
 		step("clean-up", 0, (*administrator).finish)
 	})
+}
+
+func newAdministrator(driver Driver, site Site, tally Tally) *administrator {
+	a := &administrator{
+		Site: site, driver: driver, tally: tally, state: driver.Observe(),
+		spare: map[string]*disk{}, kept: map[string]bool{}, foreign: map[string]bool{}, old: map[string][]Domain{},
+	}
+	for name := range a.state.Volumes {
+		a.foreign[name] = true
+	}
+	return a
 }

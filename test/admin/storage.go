@@ -56,7 +56,7 @@ func (a *administrator) borrowVG() {
 func (a *administrator) relocate(kind string, args any, vg string) bool {
 	a.recoverHost()
 	host, before := a.anyHost(), a.state
-	c := a.driver.Submit(host, kind, args)
+	c := a.submit(host, kind, args)
 	a.Logf("    %s: %s %+v: %s", host, kind, args, cmp.Or(c.Error, c.Outcome))
 	if c.Error == "" && c.Finished.IsZero() {
 		violated("a command does not end: %s is %s: %s", kind, c.State, c.Why)

@@ -25,23 +25,34 @@ const enoughSequences = 200
 
 // administer runs a sequence on new hosts, and returns what it did.
 func administer(t *testing.T, s admin.Sequence, tally admin.Tally) (story string, err error) {
+	return onSimulatedHosts(t, s.Seed, func(sim *adminSim, site admin.Site) error {
+		site.Logf("%s", s)
+		return admin.Run(sim, site, s, tally)
+	})
+}
+
+// onSimulatedHosts calls run with two new hosts, or three for every fourth seed, and returns its log.
+func onSimulatedHosts(t *testing.T, seed uint64, run func(*adminSim, admin.Site) error) (story string, err error) {
 	var b strings.Builder
 	synctest.Test(t, func(t *testing.T) {
 		defer func() {
 			if t.Failed() {
-				t.Logf("%s\n%s", s, &b)
+				t.Log(&b)
 			}
 		}()
 		hosts := []string{"kvm-a", "kvm-b"}
-		if s.Seed%4 == 0 {
+		if seed%4 == 0 {
 			hosts = append(hosts, "kvm-c")
 		}
 		sim := newAdminSim(t, hosts)
-		err = admin.Run(sim, admin.Site{
+		for _, h := range sim.c.Hosts {
+			sim.putFile(h, "/usr/bin/swtpm", "")
+		}
+		err = run(sim, admin.Site{
 			Hosts: hosts, VGs: [2]string{"vg_san", "vg_two"}, Dir: sim.dir, HotUnplug: true, SpareLUN: spareLUN,
 			URI:  func(host string) string { return host },
 			Logf: func(format string, args ...any) { fmt.Fprintf(&b, format+"\n", args...) },
-		}, s, tally)
+		})
 		if *showStory {
 			for _, host := range hosts {
 				fmt.Fprintf(&b, "log of %s:\n%s", host, sim.c.Hosts[host].log)

@@ -33,7 +33,7 @@ var adminFaults = []adminFault{
 	{"backup-stale-definition", "silently omitted a disk", []mutant{
 		{"backs up where it is submitted", "../command/backup/create.go", "return k.HostOf(ctx, a.Guest)", `return "", nil`},
 		{"accepts an outdated definition", "../command/backup/create.go", "g.CheckCurrent(), g.CheckNotSavedElsewhere()", "g.CheckNotSavedElsewhere()"},
-		{"does not name the differences", "../command/backup/create.go", ", Caveats: g.Caveats()", ""},
+		{"does not name the differences", "../command/backup/create.go", "api.WarnAll(ctx, api.WarnNotChecked, g.Caveats())", ""},
 	}},
 }
 

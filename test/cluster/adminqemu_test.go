@@ -38,6 +38,7 @@ type qemuHost struct {
 func (s *adminSim) useQEMU(h *Host, d *deps.Deps) {
 	q := qemuHost{h, s}
 	d.Virt = qemuVirt{d.Virt.(mortalVirt), q}
+	d.LUNs = pointLUNs{d.LUNs, q}
 	d.Images = qemuimg.Tool{Inspector: &domain.Inspector{Runner: q.tools()}, Runner: q.tools()}
 	d.Files, d.FileDirs = q.files(), func() []string { return []string{s.dir} }
 }
@@ -46,6 +47,12 @@ func (q qemuHost) tools() *realImages { return &realImages{r: &rig{t: q.s.t, a: 
 
 func (q qemuHost) files() *hostfile.FS {
 	return &hostfile.FS{Receipts: q.h.dir + "/files", Exec: q.exec, Timeout: patience}
+}
+
+// step runs one step of a job.
+func (q qemuHost) step(ctx context.Context, argv []string, stdout, stderr io.Writer) (code int) {
+	q.s.point(q.h, strings.Join(argv, " "), func() { code = q.exec(ctx, argv, stdout, stderr) })
+	return code
 }
 
 func (q qemuHost) exec(ctx context.Context, argv []string, stdout, stderr io.Writer) int {

@@ -19,6 +19,7 @@ import (
 	"virtlvm/internal/api"
 	"virtlvm/internal/command/deps"
 	"virtlvm/internal/command/job/jobtest"
+	"virtlvm/internal/command/recovery"
 	"virtlvm/internal/command/snapshot"
 	"virtlvm/internal/daemon/autobackup"
 	"virtlvm/test/admin"
@@ -29,10 +30,11 @@ import (
 // adminSim is an admin.Driver for simulated hosts. It runs in a synctest bubble, with the daemons' real loops.
 type adminSim struct {
 	*rig
-	dir     string
-	stop    map[*Host]func() // ends the loops
-	daemons []*Daemon        // including the dead ones
-	parsed  map[string]admin.Domain
+	dir        string
+	stop       map[*Host]func() // ends the loops
+	daemons    []*Daemon        // including the dead ones
+	scheduling chan struct{}    // closed to let the hosts run backup policies
+	parsed     map[string]admin.Domain
 	// rawSizes has the sizes of the raw volumes of running guests, as QEMU knows them.
 	rawSizes sync.Map
 }
@@ -43,7 +45,7 @@ func newAdminSim(t *testing.T, hosts []string, adapt ...func(*Host, *deps.Deps))
 	require.NoError(t, err)
 	time.Sleep(time.Until(info.ModTime())) // the bubble's clock begins in 2000, and that of files does not
 
-	s := &adminSim{dir: dir, stop: map[*Host]func(){}, parsed: map[string]admin.Domain{}}
+	s := &adminSim{dir: dir, scheduling: make(chan struct{}), stop: map[*Host]func(){}, parsed: map[string]admin.Domain{}}
 	var locks sync.Map
 	c := NewWith(t, Options{
 		Hosts: hosts, VGs: []san.VGSpec{{Name: "vg_san"}, {Name: "vg_two"}},
@@ -58,7 +60,7 @@ func newAdminSim(t *testing.T, hosts []string, adapt ...func(*Host, *deps.Deps))
 			}
 		},
 	})
-	s.rig = &rig{t: t, c: c, a: c.Hosts[hosts[0]], jobs: map[string]*jobtest.InProcess{}, kill: &killer{}}
+	s.rig = &rig{t: t, c: c, a: c.Hosts[hosts[0]], jobs: map[string]*jobtest.InProcess{}, kill: &killer{}, sim: s}
 	s.adapt = func(h *Host, d *deps.Deps) {
 		s.useQEMU(h, d)
 		for _, change := range adapt {
@@ -70,7 +72,7 @@ func newAdminSim(t *testing.T, hosts []string, adapt ...func(*Host, *deps.Deps))
 	for _, host := range hosts {
 		h := c.Hosts[host]
 		h.abortBlockJob.Set(virtOf{h, s.rig}.AbortBlockJob)
-		s.jobs[host] = &jobtest.InProcess{Run: qemuHost{h, s}.exec}
+		s.jobs[host] = &jobtest.InProcess{Run: qemuHost{h, s}.step}
 		s.setMemory(h, 1024)
 	}
 	for _, host := range hosts {
@@ -97,9 +99,25 @@ func (s *adminSim) launch(h *Host) {
 	s.daemons = append(s.daemons, d)
 	m := s.manageOn(h, peers{d}, time.After)
 	loops, cancel := context.WithCancel(ctx)
+	d.registry.Recover = func(ctx context.Context, uuid string) (bool, error) {
+		return recovery.Guest(ctx, s.deps(h, d, s.kill), uuid)
+	}
+	go func() {
+		<-d.dead
+		cancel()
+	}()
 	go d.registry.Run(loops, time.Minute)
 	go d.supervisor.Run(loops, nil)
 	go (&autobackup.Restores{Env: d.supervisor.Env, Health: d.supervisor.Health, Deps: s.deps(h, d, s.kill)}).Run(loops)
+	go func() {
+		select {
+		case <-s.scheduling:
+			scheduler := s.newScheduler(h)
+			scheduler.Env = d.supervisor.Env
+			scheduler.Run(loops)
+		case <-loops.Done():
+		}
+	}()
 	s.stop[h] = func() { cancel(); m.stop() }
 }
 
@@ -180,6 +198,9 @@ func (s *adminSim) Observe() admin.State {
 		state.Hosts[h.Name] = host
 		for _, dom := range host.Running {
 			for _, d := range dom.Disks {
+				if len(d.Layers) == 0 {
+					continue
+				}
 				size, _ := state.Size(d.Layers[0])
 				s.rawSizes.Store(d.Layers[0].Volume, size)
 			}
@@ -249,11 +270,12 @@ func (s *adminSim) Reinstall(host string, definitions []admin.Domain) {
 		require.NoError(s.t, os.WriteFile(path, []byte(d.XML), 0o600))
 		require.NoError(s.t, os.Chtimes(path, then, then))
 	}
-	s.jobs[host] = &jobtest.InProcess{Run: qemuHost{h, s}.exec}
+	s.jobs[host] = &jobtest.InProcess{Run: qemuHost{h, s}.step}
 }
 
 func (s *adminSim) Recover(host string) {
 	s.c.Hosts[host].PowerOn()
+	_, _ = s.c.Hosts[host].Run("vgchange", "--lockstart") // as lvmlocks.service does, for new VGs too
 	s.launch(s.c.Hosts[host])
 	time.Sleep(20 * time.Second) // the other hosts see its new generation
 }

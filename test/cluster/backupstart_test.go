@@ -26,6 +26,7 @@ func (s *backupSim) backUp(exclude ...string) api.Command {
 // showToGuests copies a directory below the root of each host, where the hooks and the fake libvirt look for images.
 func (r *rig) showToGuests(dir string) {
 	for _, h := range r.c.Hosts {
+		require.NoError(r.t, os.RemoveAll(h.dir+dir))
 		require.NoError(r.t, os.CopyFS(h.dir+dir, os.DirFS(dir)))
 	}
 }

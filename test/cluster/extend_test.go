@@ -146,7 +146,7 @@ func TestExtensionIsRequiredOfADestination(t *testing.T) {
 
 	r.c.Tamper.Set(func(_ string, answer any) (any, error) {
 		if hello, ok := answer.(api.Hello); ok {
-			hello.Version.Extends = false
+			hello.Version.Extends, hello.Version.Features = false, nil
 			return hello, nil
 		}
 		return answer, nil

@@ -120,7 +120,8 @@ func TestGuestAttachLate(t *testing.T) {
 	withData(r)
 	r.slow = true
 	v := r.mustAsk(r.a, api.KindGuestAttach, api.AttachArgs{Guest: "vm1", Volume: "vg_two/data", Live: true}).end()
-	require.Equal(t, command.Verdict{Outcome: command.Done, Reason: "guest vm1 now uses vg_two/data as disk vdb"}, v)
+	require.Equal(t, command.Done, v.Outcome)
+	require.Contains(t, v.Reason, "guest vm1 now uses vg_two/data as disk vdb; warning: the definition of guest vm1 is unchanged")
 }
 
 // What fails is undone, in the definition as well.

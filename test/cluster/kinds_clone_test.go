@@ -130,12 +130,11 @@ func TestCloneRefusals(t *testing.T) {
 
 	r = newRig(t)
 	r.cloneSource()
-	r.volume("vg_san", "lv-vda", rigSize)
 	require.NoError(t, os.WriteFile(r.a.dir+"/file_VARS.fd", nil, 0o600))
 	_, err = r.b.Virt.Define(ctx, XML("remote", UUID(2)))
 	require.NoError(t, err)
 	for name, message := range map[string]string{
-		"vm1": "already exists on kvm-a", "remote": "already exists on kvm-b", "lv": "vg_san/lv-vda already exists",
+		"vm1": "already exists on kvm-a", "remote": "already exists on kvm-b",
 		"file": "/file_VARS.fd already exists", "../x": "invalid guest name",
 	} {
 		r.rejects(api.KindGuestClone, api.CloneArgs{Guest: "vm1", Name: name}, message)

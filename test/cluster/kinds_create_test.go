@@ -214,7 +214,7 @@ func TestVolumeCreateRefuses(t *testing.T) {
 		{api.CreateArgs{Volume: "vg_two/x_tdata", Size: 1}, "the name is reserved for internal LVM volumes"},
 		{api.CreateArgs{Volume: "vg_none/new", Size: 1}, "volume group vg_none was not found on this host"},
 		{api.CreateArgs{Volume: "vg_plain/new", Size: 1}, "volume group vg_plain is not managed by virtlvm (lock type none)"},
-		{api.CreateArgs{Volume: "vg_san/vm1", Size: 1}, "vg_san/vm1 already exists; specify another name, or delete that volume"},
+		{api.CreateArgs{Volume: "vg_san/vm1", Size: 1}, "vg_san/vm1 already exists; specify another name"},
 		{api.CreateArgs{Volume: "vg_two/new", Size: 1 << 50}, "not enough free space in volume group vg_two"},
 		{api.CreateArgs{Volume: "vg_two/new", Size: 1, Format: "vmdk"}, `unsupported format "vmdk"; specify raw or qcow2`},
 		{api.CreateArgs{Volume: "vg_two/new", Size: 1, BackingFormat: "raw"}, "--backing-format requires --backing"},
@@ -256,7 +256,7 @@ func TestVolumeCreateRefuses(t *testing.T) {
 	w := r.mustAsk(r.a, api.KindVolumeCreate, api.CreateArgs{Volume: "vg_two/late", Size: rigSize})
 	r.volume("vg_two", "late", rigSize)
 	v := w.end()
-	assert.Equal(t, "cannot create vg_two/late: vg_two/late already exists; choose another name, or delete the existing volume", v.Reason)
+	assert.Equal(t, "cannot create vg_two/late: vg_two/late already exists; choose another name", v.Reason)
 	assert.True(t, r.exists("vg_two/late"))
 }
 

@@ -120,12 +120,6 @@ func TestGuestDelete(t *testing.T) {
 				r.completes(api.KindBackupRestore, args)
 			}
 		},
-		"detached disk of a snapshot": func(r *rig) {
-			r.volume("vg_two", "data", rigSize)
-			r.completes(api.KindGuestAttach, api.AttachArgs{Guest: "vm1", Volume: "vg_two/data", Config: true})
-			withSnapshot(r)
-			r.completes(api.KindGuestDetach, api.DetachArgs{Guest: "vm1", Disk: "vdb", Config: true})
-		},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()

@@ -231,7 +231,6 @@ func TestGuestCreateRefusals(t *testing.T) {
 	t.Parallel()
 	r := newRig(t)
 	r.addTemplate()
-	r.volume("vg_san", "lv-vdb", rigSize)
 	r.defineOn(r.b, XML("remote", UUID(2)))
 	r.setMemory(r.a, 10)
 	r.setMemory(r.b, 10)
@@ -241,7 +240,6 @@ func TestGuestCreateRefusals(t *testing.T) {
 	for message, change := range map[string]func(*args){
 		"already exists on kvm-a":          func(a *args) { a.Name = "vm1" },
 		"already exists on kvm-b":          func(a *args) { a.Name = "remote" },
-		"vg_san/lv-vdb already exists":     func(a *args) { a.Name = "lv" },
 		"invalid guest name":               func(a *args) { a.Name = "../x" },
 		"cannot start under AppArmor":      func(a *args) { a.Name = "web [old]" },
 		"the best common one is Nehalem":   func(a *args) { a.CPU = "EPYC" },

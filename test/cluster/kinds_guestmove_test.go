@@ -6,7 +6,6 @@ import (
 	"os"
 	"path/filepath"
 	"testing"
-	"time"
 
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
@@ -296,6 +295,7 @@ func TestGuestMoveOntoOneName(t *testing.T) {
 // The host dies when the first of two disks is given up for its copy, and another guest writes the second: nobody
 // but a person can tell what shall become of that.
 func TestGuestMoveOffHalfDecided(t *testing.T) {
+	t.Parallel()
 	for name, written := range map[string]bool{"the daemon dies": false, "the host dies": true} {
 		t.Run(name, func(t *testing.T) {
 			r := newRig(t)
@@ -317,16 +317,10 @@ func TestGuestMoveOffHalfDecided(t *testing.T) {
 				require.NoError(t, r.b.Virt.Destroy(ctx, "vm2"))
 				r.boot()
 			}
-			for range 10_000 { // the job takes its time
-				if w.tries(1); r.kill.hit != "" {
-					break
-				}
-				time.Sleep(time.Millisecond)
-			}
+			v := w.end()
 			require.NotEmpty(t, r.kill.hit)
-			v := w.tries(2)
-			assert.Equal(t, command.NotYet, v.Outcome, v.Reason)
-			assert.Contains(t, v.Reason, "only some of the disks have moved, and vg_san/data may have been modified after the copy")
+			assert.Equal(t, command.NotDone, v.Outcome, v.Reason)
+			assert.Empty(t, r.tags("vg_san/vm1"))
 			assert.Empty(t, r.tags("vg_san/data"))
 			assert.NoError(t, r.b.Virt.Start(ctx, "vm2"))
 		})

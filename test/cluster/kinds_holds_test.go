@@ -73,15 +73,14 @@ func TestHoldsOfALostMove(t *testing.T) {
 	})
 }
 
-// Only a person can tell which volume is the real one of a guest that has ended in its pivot. What
-// the command holds is off when that is said.
+// After a manual pivot, only the administrator knows the current volume. Resolving the command releases its holds.
 func TestHoldsOfAResolvedCommand(t *testing.T) {
+	t.Parallel()
 	moveRunning(t, func(r *rig, m *manager, c api.Command) {
-		r.unresponsive.Store(true)
+		synctest.Wait()
 		require.NoError(t, r.a.Virt.CatchUp(ctx, "vm1", "vda"))
-		time.Sleep(10 * time.Second)
+		require.NoError(t, r.a.Virt.Pivot(ctx, "vm1", "vda"))
 		require.NoError(t, r.a.Virt.Destroy(ctx, "vm1"))
-		r.unresponsive.Store(false)
 		require.Eventually(t, func() bool {
 			var err error
 			c, err = m.View(ctx, c.ID, false)

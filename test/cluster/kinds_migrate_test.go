@@ -210,7 +210,7 @@ func TestGuestMigrateFails(t *testing.T) {
 			v := w.end()
 			assert.Equal(t, command.NotDone, v.Outcome)
 			assert.Contains(t, v.Reason, tt.want)
-			assert.Contains(t, v.Reason, "(exit code 1)", "virsh's own words are there")
+			assert.Regexp(t, `\(exit code 1\)|exclusively: cannot start vm1`, v.Reason, "the message of virsh or of the hook")
 			if r.b.Daemon() == nil {
 				r.b.StartDaemon()
 			}

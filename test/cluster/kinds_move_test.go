@@ -269,13 +269,12 @@ func TestVolumeMoveAndTheGuestEnds(t *testing.T) {
 		require.NoError(t, r.a.Virt.Start(ctx, "vm1"))
 	})
 	t.Run("before the pivot", func(t *testing.T) {
-		// Nobody can tell that apart from libvirtd dying with the pivot: both volumes stay.
 		r, w := pivoting(t, false, nil)
-		v := w.tries(20)
-		assert.Equal(t, command.NotYet, v.Outcome)
-		assert.Contains(t, v.Reason, "it cannot be determined whether vg_san/vm1 or vg_two/vm1 has the current data")
-		assert.True(t, r.exists("vg_two/vm1"))
-		assert.Contains(t, r.tags("vg_two/vm1"), "virtlvm.pivot=kvm-a-7")
+		v := w.end()
+		assert.Equal(t, command.NotDone, v.Outcome)
+		assert.Contains(t, v.Reason, "the guest stopped before it had switched")
+		assert.Equal(t, []string{"vg_san/vm1"}, r.volumeNames())
+		require.NoError(t, r.b.Virt.Start(ctx, "vm1"))
 	})
 	// The definition alone does not tell somebody else's pivot from a path that was there before, or
 	// that somebody has typed: what is copied by half must never pass for the real one.
@@ -371,7 +370,7 @@ func TestVolumeMoveRefuses(t *testing.T) {
 	}{
 		{r.a, api.MoveArgs{Volume: "vg_san/vm1", ToVG: "vg_san"}, "vg_san/vm1 is already in volume group vg_san; to transfer its lock, specify --to-host"},
 		{r.a, api.MoveArgs{Volume: "vg_san/vm1", ToVG: "vg_none"}, "volume group vg_none was not found on this host"},
-		{r.a, api.MoveArgs{Volume: "vg_san/vm1", ToVG: "vg_two", Name: "taken"}, "vg_two/taken already exists; delete it, or specify another name with 'virtlvm volume move --name'"},
+		{r.a, api.MoveArgs{Volume: "vg_san/vm1", ToVG: "vg_two", Name: "taken"}, "vg_two/taken already exists; specify another name with 'virtlvm volume move --name'"},
 		{r.a, api.MoveArgs{Volume: "vg_san/vm1", ToVG: "-f"}, `invalid logical volume "-f/vm1": the volume group name begins with a dash`},
 		{r.a, api.MoveArgs{Volume: "vg_san/vm1"}, "no destination for vg_san/vm1; specify --to-vg, --to-host or --to-pool"},
 		{r.a, api.MoveArgs{Volume: "vg_san/vm1", ToVG: "vg_two", ToHost: "kvm-b"}, "cannot move vg_san/vm1 to volume group vg_two and transfer its lock to kvm-b in one command; run two moves"},

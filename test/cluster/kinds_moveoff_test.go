@@ -175,8 +175,8 @@ func TestVolumeMoveOffAndTheHostDiesDecided(t *testing.T) {
 		r.expire()
 		v, err := r.kind(r.b, api.KindVolumeMove).Investigate(ctx, w.c)
 		require.NoError(t, err)
-		assert.Equal(t, command.Done, v.Outcome)
-		assert.Contains(t, v.Reason, "'lvchange --deltag virtlvm.incomplete=kvm-a-7 vg_two/vm1'")
+		assert.Equal(t, command.NotYet, v.Outcome)
+		assert.Contains(t, v.Reason, "'virtlvm guest start vm1'")
 		require.ErrorContains(t, r.b.Virt.Start(ctx, "vm1"), "virtlvm.superseded")
 		r.boot()
 	}
@@ -222,7 +222,7 @@ func TestVolumeMoveOffAndTheSourceGoes(t *testing.T) {
 				r.expire()
 				v, err := r.kind(r.b, api.KindVolumeMove).Investigate(ctx, w.c)
 				require.NoError(t, err)
-				require.Equal(t, command.Done, v.Outcome, v.Reason)
+				require.Equal(t, tt.done, v.Outcome == command.Done, v.Reason)
 				tt.goes(r)
 				if !tt.done {
 					v, err = r.kind(r.b, api.KindVolumeMove).Investigate(ctx, w.c)
@@ -462,7 +462,7 @@ func TestVolumeMoveOffAndTheSourceIsUsedAgain(t *testing.T) {
 	r := newRig(t)
 	r.mortal()
 	w := r.mustAsk(r.a, api.KindVolumeMove, moveArgs)
-	r.kill.arm(0, "redefine disk", true)
+	r.kill.arm(0, "Retag vg_two/vm1[] [virtlvm.incomplete=kvm-a-7 virtlvm.pivot=kvm-a-7]", true)
 	w.restart = func() {
 		r.a.StartDaemon()
 		settled(t, r.a)

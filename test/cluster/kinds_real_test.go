@@ -42,8 +42,12 @@ func (r *rig) manage() *manager {
 // manageOn is manage for any host whose daemon runs.
 func (r *rig) manageOn(h *Host, others command.Peers, after func(time.Duration) <-chan time.Time) *manager {
 	r.t.Helper()
+	var hosts command.Hosts = noHosts{}
+	if r.sim != nil {
+		hosts = liveness{h.Daemon()}
+	}
 	m := command.New(command.Options{
-		Journal: h.Store(), Peers: others, Hosts: noHosts{}, Kinds: r.kinds(h),
+		Journal: h.Store(), Peers: others, Hosts: hosts, Kinds: r.kinds(h),
 		Holds: deps.Holds{Engine: h.Engine(), Jobs: r.jobs[h.Name]}, Host: h.Name, BootID: h.bootID(),
 		Log: slog.New(slog.NewTextHandler(h.log, nil)), Now: time.Now, Interval: time.Minute, After: after,
 	})

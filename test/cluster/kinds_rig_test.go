@@ -95,6 +95,8 @@ type rig struct {
 	// registry, if set, replaces the daemon's.
 	registry deps.Registry
 	array    array
+	// sim is set if the daemons run their real loops.
+	sim *adminSim
 	// adapt, if set, changes the dependencies of the commands on a host.
 	adapt func(*Host, *deps.Deps)
 }
@@ -154,8 +156,15 @@ func (r *rig) exists(name string) bool {
 	return err == nil
 }
 
-// tags of a volume as LVM on host b shows them.
-func (r *rig) tags(name string) []string {
+// tags is allTags without the attribution of leftovers, which has its own tests.
+func (r *rig) tags(name string) []string { return unattributed(r.allTags(name)) }
+
+func unattributed(tags []string) []string {
+	return slices.DeleteFunc(slices.Clone(tags), func(tag string) bool { return strings.HasPrefix(tag, model.TagLeftover) })
+}
+
+// allTags returns the tags of a volume as LVM on host b shows them.
+func (r *rig) allTags(name string) []string {
 	r.t.Helper()
 	out, err := r.b.Run("lvs", "--noheadings", "-o", "lv_tags", name)
 	require.NoError(r.t, err, out)
@@ -299,7 +308,13 @@ func (v virtOf) call(uuid string, f func(name string) error) error {
 		v.r.late = nil
 		late()
 	}
-	if err := f(nameOf(v.h, uuid)); err != nil {
+	var err error
+	if do := func() { err = f(nameOf(v.h, uuid)) }; v.r.sim == nil {
+		do()
+	} else {
+		v.r.sim.point(v.h, "libvirt", do)
+	}
+	if err != nil {
 		return api.NewError(api.KindInternal, err.Error())
 	}
 	return nil
@@ -424,13 +439,14 @@ var errKilled = errors.New("the daemon was killed")
 // killer ends the daemon at one place: before or after a call that a kind makes, or a
 // command that the engine runs.
 type killer struct {
-	mu    sync.Mutex
-	at    int    // the place; 0: none
-	name  string // or the first call of that name
-	after bool
-	n     int
-	dead  bool
-	hit   string // what it hit
+	mu     sync.Mutex
+	at     int    // the place; 0: none
+	name   string // or the first call of that name
+	after  bool
+	n      int
+	passed int // the value of n when it was disarmed
+	dead   bool
+	hit    string // what it hit
 }
 
 func (k *killer) step(what string, after bool) {
@@ -450,7 +466,10 @@ func (k *killer) step(what string, after bool) {
 func (k *killer) arm(at int, name string, after bool) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
-	k.at, k.name, k.after, k.n = at, name, after, 0
+	k.at, k.name, k.after, k.n, k.passed = at, name, after, 0, max(k.n, k.passed)
+	if at > 0 {
+		k.passed = 0
+	}
 }
 
 func (k *killer) isDead() bool {
@@ -558,7 +577,7 @@ func (m mortalEngine) RetainVolume(ctx context.Context, w activation.Work, v mod
 }
 
 func (m mortalEngine) Retag(ctx context.Context, w activation.Work, v model.Volume, add, del []string) error {
-	return guardedErr(m.k, fmt.Sprint("Retag ", v.Name(), add, del), func() error { return m.Engine.Retag(ctx, w, v, add, del) })
+	return guardedErr(m.k, fmt.Sprint("Retag ", v.Name(), unattributed(add), unattributed(del)), func() error { return m.Engine.Retag(ctx, w, v, add, del) })
 }
 
 func (m mortalEngine) RemoveIncomplete(ctx context.Context, w activation.Work, name string, wipe func(model.Volume) error) error {
@@ -793,38 +812,36 @@ func (w *work) cancel(why string) {
 	_ = w.r.kind(w.h, w.kind).Cancel(ctx, w.command())
 }
 
-// eachCrash runs a story once for each place where the daemon of host a can die, before and
-// after, until there is no such place. Nobody dies in what is done before. A sample is
-// every sixteenth place.
+// eachCrash runs a story with the daemon of host a killed before and after each point. A first run counts the points, and
+// a sample is spread evenly over them. The function before runs without a crash.
 func eachCrash(t *testing.T, before func(*rig), story func(*testing.T, *rig)) {
 	t.Helper()
-	step := 1
-	if sampled() {
-		step = 16
-	}
-	for _, after := range []bool{false, true} {
-		for at := 1; ; at += step {
-			hit := ""
-			t.Run(fmt.Sprintf("%d after=%v", at, after), func(t *testing.T) {
-				r := newRig(t)
-				r.mortal()
-				before(r)
-				r.kill.arm(at, "", after)
-				story(t, r)
-				hit = r.kill.hit
-				if t.Failed() {
-					t.Logf("killed at: %s", hit)
+	run := func(at int, after bool) (points int) {
+		t.Run(fmt.Sprintf("%d after=%v", at, after), func(t *testing.T) {
+			r := newRig(t)
+			r.mortal()
+			before(r)
+			r.kill.arm(at, "", after)
+			defer func() {
+				r.kill.arm(0, "", false)
+				if points = r.kill.passed; t.Failed() {
+					t.Logf("killed at: %s", r.kill.hit)
 				}
-			})
-			if t.Failed() {
-				return
-			}
-			if hit == "" {
-				require.Greater(t, at, 2, "nothing was killed")
-				t.Logf("fewer than %d places, after=%v", at, after)
-				break
-			}
-		}
+			}()
+			story(t, r)
+		})
+		return points
+	}
+	const never = 9999
+	crashes := 2 * run(never, false)
+	require.Greater(t, crashes, 2, "the story has no crash points")
+	runs := crashes
+	if sampled() {
+		runs = max(3, crashes/20)
+	}
+	for i := 0; i < runs && !t.Failed(); i++ {
+		n := (2*i + 1) * crashes / (2 * runs)
+		run(1+n/2, n%2 == 1)
 	}
 }
 

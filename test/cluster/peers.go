@@ -110,7 +110,7 @@ func (h *Host) serve(ctx context.Context, from, path string, body []byte, routes
 			routes = append(d.registry.PeerRoutes(), routes...)
 		}
 		if path == api.RoutePeerHello {
-			r.data, r.err = h.answer(path)(api.Hello{Version: api.Version{Version: "1.2.4", Host: h.Name, Extends: true}, Now: h.c.Now().Add(h.ahead.Get()), BootID: h.bootID()}, nil)
+			r.data, r.err = h.answer(path)(api.Hello{Version: api.Version{Version: "1.2.4", Host: h.Name, Extends: true, Features: api.Features()}, Now: h.c.Now().Add(h.ahead.Get()), BootID: h.bootID()}, nil)
 		} else if i := slices.IndexFunc(routes, func(r api.PeerRoute) bool { return r.Path == path }); i >= 0 {
 			r.data, r.err = h.answer(path)(routes[i].Handle(ctx, from, func(q any) error { return json.Unmarshal(body, q) }))
 		} else {

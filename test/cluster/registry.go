@@ -27,6 +27,7 @@ func (d *Daemon) wireRegistry(deps engine.Deps) {
 	d.registry = guestsync.New(e, guestsync.Options{
 		Libvirt: registryVirt{d}, Guests: deps.Guests, Resolver: deps.Disks.Resolver, Watchdog: watchdog, GoingDown: h.goingDown.Load,
 		Defined: deps.Definitions, Definitions: filepath.Join(h.dir, "etc/libvirt/qemu"), Dir: filepath.Join(h.dir, "state/registry"), State: h.dir,
+		Recover: func(context.Context, string) (bool, error) { return false, nil }, // a test with commands replaces it
 	})
 	d.supervisor = &ha.Supervisor{
 		Env: e.Env, Health: e.Health, Registry: d.registry, Unable: watchdog,

@@ -113,6 +113,7 @@ func TestSafetyStaleLookTakesALockBack(t *testing.T) {
 // The same with the snapshot older than a minute (a hung lvs takes 70 s): the hold of a
 // guest that started meanwhile is ended while the guest runs.
 func TestSafetyStaleLookEndsARunningGuest(t *testing.T) {
+	t.Parallel()
 	c := New(t, "kvm-a")
 	a := c.Hosts["kvm-a"]
 	lvs(t, c, "vm1", "vm2")
@@ -725,6 +726,7 @@ func TestSafetyStartBesideAForgottenQEMU(t *testing.T) {
 
 // A volume group whose look hangs costs the others no time, and no more than one process.
 func TestSafetyListingThatHangs(t *testing.T) {
+	t.Parallel()
 	c := NewWith(t, Options{Hosts: pair(), Timeout: 2 * time.Second})
 	a, b := c.Hosts["kvm-a"], c.Hosts["kvm-b"]
 	a.StartDaemon()

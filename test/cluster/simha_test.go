@@ -157,7 +157,7 @@ func onDaemon(h *Host, f func(*Daemon)) {
 
 func (s *haSim) register(h *Host) {
 	d, w := h.Daemon(), activation.Work{Key: "register", Guest: UUID(1)}
-	_, err := d.registry.Register(ctx, w, UUID(1), "vm1", "vg_san")
+	err := d.registry.Register(ctx, w, UUID(1), "vm1", "vg_san")
 	require.NoError(s.t, errors.Join(err, d.engine.ReleaseHolds(ctx, w.Key)))
 	require.NoError(s.t, d.registry.Change(ctx, UUID(1), func(g *registration.Guest) error {
 		g.HA = &registration.Policy{MaxRestarts: 1000}
@@ -478,7 +478,7 @@ func (s *haSim) corrupt(h *Host) {
 	s.tick(30 * time.Second)
 	s.require(s.runner() == nil, "the guest starts with a corrupt record")
 	d, w := h.Daemon(), activation.Work{Key: "unregister", Guest: UUID(1)}
-	_, err := d.registry.Unregister(ctx, w, UUID(1), vm1Record)
+	err := d.registry.Unregister(ctx, w, UUID(1), vm1Record)
 	require.NoError(s.t, errors.Join(err, d.engine.ReleaseHolds(ctx, w.Key)))
 	s.wanted = false
 	s.register(h)

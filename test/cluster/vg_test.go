@@ -49,7 +49,7 @@ func TestStorageInvestigated(t *testing.T) {
 			require.NoError(t, err, kind)
 			assert.Equal(t, notDone, before.Outcome, kind)
 			ended := s.must(kind, args)
-			assert.NotContains(t, ended.Outcome, "warning")
+			assert.Equal(t, kind == api.KindVGEvacuate, len(ended.Warnings) > 0, "it deletes what the relocation has left: %s", ended.Outcome)
 			entry, _, err := s.a.Store().EntryOf(ctx, ended.Origin, ended.Sequence)
 			require.NoError(t, err)
 			c.Plan = entry.Plan
@@ -99,7 +99,7 @@ func TestReturningHostReportsAMissingLUN(t *testing.T) {
 	withBackupSim(t, func(t *testing.T, s *backupSim) {
 		s.array.edit(spareLUN, func(l *arrayLUN) { l.unmapped = "kvm-b" })
 		s.Fail("kvm-b")
-		assert.Contains(t, s.must(api.KindVGExtend, extendSAN).Outcome, "down: kvm-b")
+		assert.Contains(t, s.must(api.KindVGExtend, extendSAN).Outcome, "kvm-b is down")
 		s.recover(s.b)
 		catchUp := func() error {
 			_, err := vg.CatchUp(ctx, s.deps(s.b, s.b.Daemon(), s.kill), func(string) bool { return true })

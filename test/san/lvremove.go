@@ -24,7 +24,7 @@ func (c *call) lvremove() int {
 
 // sequence stands in for vg_seqno. It changes with the metadata, but does not count.
 func (vg *vgState) sequence() int {
-	var sum uint32
+	sum := vg.Retagged
 	for _, lv := range vg.LVs {
 		for _, text := range append([]string{lv.Name, lv.UUID, strconv.FormatInt(lv.Size, 10)}, lv.Tags...) {
 			sum = crc32.Update(sum, crc32.IEEETable, []byte(text))

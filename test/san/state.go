@@ -65,6 +65,7 @@ type vgState struct {
 	Name, UUID, LockType string
 	Size                 int64
 	NoAutoactivation     bool
+	Retagged             uint32 // counts the calls of lvchange, which may cancel each other
 	Tags                 []string
 	LVs                  []*lvState         // in metadata order
 	LockLV               *lvState           // "lvmlock", sanlock only

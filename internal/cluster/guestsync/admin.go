@@ -188,6 +188,7 @@ func (r *Registry) Register(ctx context.Context, w activation.Work, uuid, name, 
 	// The record is complete, so all hosts can read it at once.
 	missed := make(chan map[string]error, 1)
 	go func(ctx context.Context) {
+		defer close(missed)
 		missed <- r.notify(ctx, wr.Volume.VG, syncRequest{UUID: uuid, Scan: true})
 	}(r.e.Branch(ctx, "announces "+uuid))
 	r.Scan(ctx, wr.Volume.VG)

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"virtlvm/internal/api"
+	"virtlvm/internal/base/model"
 	"virtlvm/internal/cluster/record/registration"
 	"virtlvm/internal/engine/env"
 	"virtlvm/internal/libvirt/domain"
@@ -156,7 +157,7 @@ func (c changes) hasState(g *registration.Guest) bool {
 
 // mergeDefinition adds a host's edit to the record.
 func (d *draft) mergeDefinition(c changes) {
-	if dom, err := domain.Parse([]byte(c.Definition.XML)); err == nil && dom.UUID == d.uuid {
+	if dom, err := domain.Parse([]byte(c.Definition.XML)); err == nil && dom.UUID == d.uuid && !d.volume.HasTag(model.TagOverruled+c.Definition.Host) {
 		d.Merge(c.Definition, c.of(d.Guest).Base)
 	}
 }

@@ -82,10 +82,7 @@ func (r *Registry) answerPurge(ctx context.Context, _ string, q purgeQuery) (non
 	if err := checkUUID(q.UUID); err != nil {
 		return none, err
 	}
-	if err := r.purge(ctx, q); err != nil {
-		return none, inUse("%v", err) // "not found" would mean an older release
-	}
-	return none, nil
+	return none, r.purge(ctx, q)
 }
 
 // purge removes all that this host has of a deleted guest. The definition goes after the state, because it has the paths.

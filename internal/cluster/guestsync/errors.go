@@ -31,9 +31,3 @@ func checkUUID(s string) error {
 	}
 	return nil
 }
-
-// locked reports whether an error means that somebody else holds a volume.
-func locked(err error) bool {
-	kind := api.KindOf(err)
-	return kind == api.KindHeld || kind == api.KindInUse
-}

@@ -54,6 +54,8 @@ type Options struct {
 	Dir     string // for this host's notes and copies of conflicting definitions
 	// Watchdog returns an error unless this host is reset when it loses its leases.
 	Watchdog func(context.Context) error
+	// Recover is recovery.Guest.
+	Recover func(ctx context.Context, uuid string) (found bool, err error)
 	// GoingDown reports whether this host is shutting down.
 	GoingDown func() bool
 }
@@ -71,6 +73,7 @@ type Registry struct {
 	files   *files
 	hosts   *hosts
 	kicked  env.Flag
+	refused chan string   // UUIDs of guests whose disks an interrupted command may have blocked
 	slots   chan struct{} // limits the guests that are reconciled at once
 
 	notices   chan struct{} // serializes followNotices, and guards unapplied
@@ -91,12 +94,13 @@ type guest struct {
 	entry    registration.Entry
 	segments []lvm.Extent
 
-	checked  situation // at the last reconciliation; zero requests one
-	retryAt  time.Time // of a reconciliation that has failed
-	announce bool      // other hosts should read the record
-	since    time.Time // start of the run on this host
-	purged   uint64    // the value of Registry.purges after its purge
-	restart  *restart  // an automatic restart in progress
+	checked    situation // at the last reconciliation; zero requests one
+	retryAt    time.Time // of a reconciliation that has failed
+	announce   bool      // other hosts should read the record
+	since      time.Time // start of the run on this host
+	purged     uint64    // the value of Registry.purges after its purge
+	unfinished bool      // its record names an unfinished command
+	restart    *restart  // an automatic restart in progress
 }
 
 // New creates the registry of a host and connects it to the engine, which must not be running yet.
@@ -107,7 +111,7 @@ func New(e *engine.Engine, o Options) *Registry {
 		Options: o, Interrupted: make(env.Flag, 1), e: e, notes: &notes{dir: o.Dir}, kicked: make(env.Flag, 1),
 		former: &notes{dir: filepath.Join(o.Dir, "former")},
 		files:  &files{dir: o.Definitions, all: o.Defined, saved: saved, resolver: o.Resolver, host: e.Host}, hosts: &hosts{e: e, watchdog: o.Watchdog},
-		slots: make(chan struct{}, parallel), notices: make(chan struct{}, 1), guests: map[string]*guest{},
+		slots: make(chan struct{}, parallel), refused: make(chan string, parallel), notices: make(chan struct{}, 1), guests: map[string]*guest{},
 		records: record.Store{Root: o.Resolver.Root, Engine: recordEngine{e.Catalog, e.Commands, e.Editor}},
 	}
 	e.Hooks.Registry, e.Resolver.RecordVG = r, func(uuid string) string { return r.notes.get(uuid).VG }

@@ -144,7 +144,7 @@ func (r *Registry) mergeOthers(ctx context.Context, d *draft, name string, autom
 		case reply.err == nil:
 			d.mergeStopped(reply.changes)
 			heard = append(heard, reply.host)
-		case api.KindOf(reply.err) == api.KindNotFound:
+		case api.Outdated(reply.err):
 			heard = append(heard, reply.host)
 		}
 	}

@@ -50,6 +50,8 @@ func (r *Registry) Run(ctx context.Context, interval time.Duration) {
 		select {
 		case <-r.e.Lockspaces.Joined:
 			scanned = 0
+		case uuid := <-r.refused:
+			workers.Go(ctx, "recovers "+uuid, func(ctx context.Context) { _, _ = r.recoverCommands(ctx, uuid) })
 		case <-r.kicked:
 		case <-r.e.After(pause):
 		case <-ctx.Done():

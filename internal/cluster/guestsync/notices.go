@@ -72,7 +72,7 @@ func (r *Registry) tell(ctx context.Context, hosts []string, route, uuid string,
 		ctx := r.e.Branch(ctx, "tells "+host)
 		err := r.e.Remote.Call(ctx, host, route, q, &struct{}{})
 		var there api.GuestAnswer
-		if api.KindOf(err) == api.KindNotFound && r.e.Remote.Call(ctx, host, api.RoutePeerGuest, api.GuestQuery{UUID: uuid}, &there) == nil && !there.Defined {
+		if api.Outdated(err) && r.e.Remote.Call(ctx, host, api.RoutePeerGuest, api.GuestQuery{UUID: uuid}, &there) == nil && !there.Defined {
 			return nil
 		}
 		return err
@@ -141,7 +141,7 @@ func (r *Registry) followNotice(ctx context.Context, uuid, vg, notice string) er
 	return r.inTurn(ctx, uuid, func() error {
 		defer r.release(ctx, uuid)
 		err := r.records.RemoveIfEmpty(ctx, work(uuid), uuid)
-		if locked(err) { // by a command, or by another host that does the same
+		if record.Locked(err) { // by a command, or by another host that does the same
 			return nil
 		}
 		return err

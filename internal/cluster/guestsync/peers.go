@@ -73,10 +73,8 @@ func (r *Registry) answerSync(ctx context.Context, _ string, q syncRequest) (non
 		r.followEndings(ctx)
 		err = r.report(q.UUID, r.reconcile(ctx, q.UUID, false))
 	}
-	if r.kicked.Set(); err != nil {
-		return none, inUse("%v", err) // "not found" would mean an older release
-	}
-	return none, nil
+	r.kicked.Set()
+	return none, err
 }
 
 // PeerRoutes returns the requests that the registries of other hosts send.

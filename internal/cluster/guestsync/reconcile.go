@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"virtlvm/internal/base/model"
+	"virtlvm/internal/cluster/record"
 	"virtlvm/internal/cluster/record/registration"
 	"virtlvm/internal/libvirt/gueststate"
 	"virtlvm/internal/libvirt/running"
@@ -30,6 +31,9 @@ func (r *Registry) reconcile(ctx context.Context, uuid string, pull bool) error 
 	if n := r.notes.get(uuid); n.ID == e.Guest.ID && e.Generation < n.Generation {
 		return undetermined("the record %s is older than one that this host has seen; if the storage was restored, unregister the guest and register it again", e.Volume.Name())
 	}
+	if err := r.dropOverruled(ctx, e); err != nil {
+		return err
+	}
 	stored := r.store(ctx, e, pull)
 	offered := errors.Join(r.offerEdit(ctx, uuid, stored), r.offerStop(ctx, uuid))
 	e = r.memory(uuid).entry
@@ -40,7 +44,7 @@ func (r *Registry) reconcile(ctx context.Context, uuid string, pull bool) error 
 	for _, c := range e.Guest.Conflicts {
 		kept = errors.Join(kept, r.keepCopy(e.Name, c))
 	}
-	if locked(stored) {
+	if record.Locked(stored) {
 		stored = errLater
 	}
 	return cmp.Or(r.dropOutdatedImage(ctx, e), r.installDefinition(ctx, e), offered, kept, r.fetchState(ctx, uuid), stored)
@@ -219,7 +223,7 @@ func (r *Registry) offerEdit(ctx context.Context, uuid string, stored error) err
 		return e, err == nil && e.Guest != nil && c.hasEdit(e.Guest)
 	}
 	e, waits := pending()
-	if waits && locked(stored) {
+	if waits && record.Locked(stored) {
 		r.notify(ctx, e.Volume.VG, syncRequest{UUID: uuid, Pull: true})
 		r.reread(ctx, uuid)
 		e, waits = pending()
@@ -231,7 +235,7 @@ func (r *Registry) offerEdit(ctx context.Context, uuid string, stored error) err
 		if !tagged {
 			err = r.retag(ctx, e, tag, nil)
 		}
-		if locked(stored) {
+		if record.Locked(stored) {
 			stored = errors.New("its record is locked, and the holder is migrating it or does not respond")
 		}
 		return errors.Join(fmt.Errorf("the edit of its definition on this host is not stored yet: %w", stored), err)

@@ -47,10 +47,7 @@ func (r *Registry) answerRename(ctx context.Context, _ string, q renameQuery) (n
 	if err := checkUUID(q.UUID); err != nil {
 		return none, err
 	}
-	if err := r.rename(ctx, q, false); err != nil {
-		return none, inUse("%v", err) // "not found" would mean an older release
-	}
-	return none, nil
+	return none, r.rename(ctx, q, false)
 }
 
 // rename renames this host's copy of a guest. Its NVRAM is complete at the path in the definition at every step. If late,

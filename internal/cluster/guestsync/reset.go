@@ -59,7 +59,7 @@ func (r *Registry) answerReset(ctx context.Context, _ string, q resetQuery) (non
 	}
 	defer r.recheck(q.UUID)
 	if err := r.inTurn(ctx, q.UUID, func() error { return r.resetFiles(q) }); err != nil {
-		return none, inUse("%v", err) // "not found" would mean an older release
+		return none, err
 	}
 	r.reread(ctx, q.UUID)
 	return none, nil

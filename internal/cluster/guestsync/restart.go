@@ -7,7 +7,10 @@ import (
 	"slices"
 
 	"virtlvm/internal/api"
+	"virtlvm/internal/base/model"
+	"virtlvm/internal/cluster/record"
 	"virtlvm/internal/cluster/record/registration"
+	"virtlvm/internal/engine/activation"
 	"virtlvm/internal/engine/inventory"
 	"virtlvm/internal/engine/message"
 )
@@ -23,14 +26,22 @@ func (r *Registry) Restart(ctx context.Context, uuid string) error {
 		return api.NewError(api.KindNotFound, "the guest is not registered")
 	}
 	r.logFailure(uuid, cmp.Or(r.dropOutdatedImage(ctx, e), r.installDefinition(ctx, e))) // the hook refuses what is outdated
-	attempt := &restart{}
-	r.with(uuid, func(g *guest) { g.restart = attempt })
-	failed := r.Libvirt.Start(ctx, uuid)
-	if failed != nil {
-		failed = api.WrapError(api.KindOf(failed), message.HookCause(failed.Error()), failed)
+	var unrecovered error
+	if r.memory(uuid).unfinished {
+		if _, unrecovered = r.recoverCommands(ctx, uuid); record.Locked(unrecovered) && r.e.Commands.Free(ctx, activation.Work{}, e.Volume, model.RoleMirror) != nil {
+			return unrecovered // the executor or another host is at work
+		}
 	}
-	var counted bool
-	r.with(uuid, func(g *guest) { g.restart, counted = nil, attempt.counted })
+	counted, failed := r.attempt(ctx, uuid)
+	if failed != nil && !counted && unrecovered == nil {
+		var found bool
+		if found, unrecovered = r.recoverCommands(ctx, uuid); found && unrecovered == nil {
+			counted, failed = r.attempt(ctx, uuid)
+		}
+	}
+	if failed != nil && !counted && unrecovered != nil {
+		failed = unrecovered
+	}
 	switch kind := api.KindOf(failed); {
 	case failed == nil:
 		r.e.Health.Event(api.EventGuest, e.Name, fmt.Sprintf("restarted %s, which last ran on %s (%s)", e.Name, e.Guest.Run.Host.Name, whyEnded(e.Guest.Run)))
@@ -39,11 +50,22 @@ func (r *Registry) Restart(ctx context.Context, uuid string) error {
 	case !counted && r.disksLocked(ctx, e):
 		r.logFailure(uuid, r.yield(ctx, e))
 	default:
-		if err := r.countFailure(ctx, e, counted, failed); !locked(err) {
+		if err := r.countFailure(ctx, e, counted, failed); !record.Locked(err) {
 			r.logFailure(uuid, err)
 		}
 	}
 	return failed
+}
+
+// attempt starts a guest. counted is set if the hook has admitted it.
+func (r *Registry) attempt(ctx context.Context, uuid string) (counted bool, failed error) {
+	attempt := &restart{}
+	r.with(uuid, func(g *guest) { g.restart = attempt })
+	if failed = r.Libvirt.Start(ctx, uuid); failed != nil {
+		failed = api.WrapError(api.KindOf(failed), message.HookCause(failed.Error()), failed)
+	}
+	r.with(uuid, func(g *guest) { g.restart, counted = nil, attempt.counted })
+	return counted, failed
 }
 
 func whyEnded(run registration.Run) string {
@@ -92,7 +114,7 @@ func (r *Registry) disksLocked(ctx context.Context, e registration.Entry) bool {
 func (r *Registry) yield(ctx context.Context, e registration.Entry) error {
 	for host, err := range r.Watchdogs(ctx, e.Volume.VG) {
 		var there api.GuestAnswer
-		if api.KindOf(err) != api.KindNotFound || r.e.Remote.Call(ctx, host, api.RoutePeerGuest, api.GuestQuery{UUID: e.UUID}, &there) != nil || !there.Present {
+		if !api.Outdated(err) || r.e.Remote.Call(ctx, host, api.RoutePeerGuest, api.GuestQuery{UUID: e.UUID}, &there) != nil || !there.Present {
 			continue
 		}
 		return r.Change(ctx, e.UUID, func(g *registration.Guest) error {

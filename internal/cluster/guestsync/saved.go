@@ -114,6 +114,7 @@ func (r *Registry) Preparing(ctx context.Context, dom *domain.Domain, images []i
 			disks, q.Volumes = append(disks, v), append(q.Volumes, v.Name())
 		}
 	}
+	r.recoverLater(dom.UUID, disks)
 	resumes, err := r.checkImage(ctx, dom, g)
 	if err != nil || resumes || len(disks) == 0 || r.memory(dom.UUID).restart != nil {
 		return err
@@ -178,7 +179,7 @@ func (r *Registry) askSaved(ctx context.Context, host, name string, q savedQuery
 	}
 	ctx, cancel := context.WithTimeout(r.e.Branch(ctx, "images of "+host), savedTimeout)
 	defer cancel()
-	if err = r.e.Remote.Call(ctx, host, api.RoutePeerRegistrySaved, q, &a); api.KindOf(err) == api.KindNotFound { // an older release
+	if err = r.e.Remote.Call(ctx, host, api.RoutePeerRegistrySaved, q, &a); api.Outdated(err) {
 		var there api.GuestAnswer
 		if err = r.e.Remote.Call(ctx, host, api.RoutePeerGuest, api.GuestQuery{UUID: q.UUID}, &there); there.Saved {
 			a.Guest = name
@@ -296,7 +297,7 @@ func (r *Registry) answerDiscard(ctx context.Context, _ string, q savedQuery) (n
 
 // peerProblem explains the failure of a call to another host.
 func peerProblem(err error) string {
-	if api.KindOf(err) == api.KindNotFound {
+	if api.Outdated(err) {
 		return "its virtlvm must be upgraded"
 	}
 	return executor.PeerMessage(err)

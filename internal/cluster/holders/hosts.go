@@ -288,7 +288,7 @@ func (l *Locks) hello(ctx context.Context, name string) (*api.HostDaemon, error)
 			return nil, err
 		}
 		took := l.Now().Sub(began)
-		d = &api.HostDaemon{Version: answer.Version.Version, Latency: took, Clock: answer.Now.Sub(began.Add(took / 2)), Drained: answer.Drained}
+		d = &api.HostDaemon{Version: answer.Version.Version, Latency: took, Clock: answer.Now.Sub(began.Add(took / 2)), Drained: answer.Drained, Lacks: append([]string(nil), answer.Version.Lacks()...)}
 	}
 	return d, nil
 }

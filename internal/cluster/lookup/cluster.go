@@ -108,7 +108,7 @@ func (l Lookup) Ask(ctx context.Context, host string, q Query) ([]Copy, error) {
 		return here.Copies, err
 	}
 	var a answer
-	if err := l.Peers.Call(ctx, host, Route, q, &a); api.KindOf(err) == api.KindNotFound {
+	if err := l.Peers.Call(ctx, host, Route, q, &a); api.Outdated(err) {
 		return l.askOlder(ctx, host, q)
 	} else if err != nil {
 		return nil, err

@@ -59,7 +59,7 @@ func (l Local) Survey(ctx context.Context, peers Peers, hosts []string, guests .
 func (c *Candidate) ask(ctx context.Context, peers Peers, guests []Guest) {
 	var problem string
 	switch err := peers.Call(ctx, c.Host, Route, Query{guests}, &c.Fits); {
-	case api.KindOf(err) == api.KindNotFound:
+	case api.Outdated(err):
 		c.Outdated, problem = true, "its virtlvm is too old to be evaluated; upgrade it, or name the host explicitly"
 	case err != nil:
 		problem = fmt.Sprintf("its state is unknown: %v", err)

@@ -1,12 +1,9 @@
 package policy
 
 import (
-	"bytes"
 	"cmp"
 	"context"
-	"encoding/json"
 	"errors"
-	"fmt"
 
 	"virtlvm/internal/api"
 	"virtlvm/internal/base/model"
@@ -14,7 +11,13 @@ import (
 	"virtlvm/internal/engine/activation"
 )
 
-const section = "backup"
+var section = record.Section[Document]{
+	Name: "backup", What: "backup policies", Version: Version,
+	New: func(record.Record) *Document {
+		return &Document{Version: Version, Policies: map[string]api.BackupPolicy{}, Guests: map[string]Guest{}}
+	},
+	Empty: func(d *Document) bool { return len(d.Policies)+len(d.Guests) == 0 },
+}
 
 // Route is the peer route that takes a Notice.
 const Route = "/v1/peer/backup/notice"
@@ -29,7 +32,6 @@ type Notice struct {
 // Engine is the part of the engine that a Store uses.
 type Engine interface {
 	CachedTagged(tag string) []model.Volume
-	ReleaseHolds(ctx context.Context, key string) error
 }
 
 // Store keeps the Document in the record of the cluster.
@@ -67,39 +69,21 @@ func (s Store) ReadIfListed(ctx context.Context) (Document, error) {
 }
 
 func decode(r record.Record) (Document, error) {
-	d := Document{Version: Version, Policies: map[string]api.BackupPolicy{}, Guests: map[string]Guest{}}
-	if data, found := r.Sections[section]; found {
-		if err := json.Unmarshal(data, &d); err != nil || d.Version != Version {
-			return Document{}, api.NewError(api.KindUnsupported, fmt.Sprintf("cannot read the backup policies in %s: a newer version of virtlvm has written them; upgrade this host", r.Volume.Name()))
-		}
-	}
-	return d, nil
+	d, err := section.Read(r)
+	return *d, err
 }
 
-// Update changes the document under the record's lock, and releases all holds of w. A missing record is created in vg,
-// unless that is empty, and an empty one is removed.
-func (s Store) Update(ctx context.Context, w activation.Work, vg string, change func(Document) error) (d Document, err error) {
-	defer func() { _ = s.Engine.ReleaseHolds(context.WithoutCancel(ctx), w.Key) }() // reconciliation retries
-	wr, err := s.Records.Open(ctx, w, model.ClusterRecord, "", vg)
-	if errors.Is(err, record.ErrNone) {
+// Update changes the document under the record's lock, for which it does not wait. A missing record is created in one of
+// vgs, if any are given.
+func (s Store) Update(ctx context.Context, w activation.Work, vgs []string, change func(Document) error) (d Document, err error) {
+	err = s.Records.WithCluster(ctx, w, vgs, 0, func(wr *record.Writer) error {
+		return section.Update(ctx, wr, func(stored *Document) error {
+			d = *stored
+			return change(d)
+		})
+	})
+	if errors.Is(err, record.ErrNone) && len(vgs) == 0 {
 		return decode(record.Record{})
-	} else if kind := api.KindOf(err); kind == api.KindHeld || kind == api.KindInUse {
-		return d, api.WrapError(api.KindUnknown, fmt.Sprintf("the backup policies are being updated: %v", cmp.Or(errors.Unwrap(err), err)), err)
-	} else if err != nil {
-		return d, err
 	}
-	if d, err = decode(wr.Record); err != nil {
-		return d, err
-	}
-	refusal := change(d)
-	if len(d.Policies)+len(d.Guests) == 0 {
-		delete(wr.Sections, section)
-		return d, cmp.Or(wr.Save(ctx), wr.RemoveIfEmpty(ctx), refusal)
-	}
-	data, err := json.Marshal(d)
-	if err = cmp.Or(refusal, err); err != nil || bytes.Equal(data, wr.Sections[section]) {
-		return d, err
-	}
-	wr.Sections[section] = data
-	return d, wr.Save(ctx)
+	return d, err
 }

@@ -40,6 +40,7 @@ type Engine interface {
 	CreateComplete(ctx context.Context, w activation.Work, name string, size int64, tags ...string) (model.Volume, error)
 	Resize(ctx context.Context, w activation.Work, v model.Volume, size int64) error
 	Retag(ctx context.Context, w activation.Work, v model.Volume, add, del []string) error
+	ReleaseVolume(ctx context.Context, w activation.Work, lv string)
 	RemoveOwned(ctx context.Context, w activation.Work, v model.Volume) error
 }
 
@@ -93,10 +94,14 @@ func (s Store) named(ctx context.Context, all []model.Volume, name string) (foun
 		if err == nil {
 			h, _, err = readHeader(r, v.ID.LV)
 		}
-		if err == nil && h.guest() == name {
+		rec := Record{Name: h.guest()}
+		if err != nil { // it may have been created, moved or removed meanwhile
+			rec, err = s.read(ctx, v)
+		}
+		if err == nil && rec.Name == name {
 			found = append(found, v)
 		}
-		if err = s.readError(ctx, v, err); !errors.Is(err, ErrNone) {
+		if !errors.Is(err, ErrNone) {
 			unreadable = cmp.Or(unreadable, err)
 		}
 	}
@@ -154,6 +159,13 @@ func (s Store) read(ctx context.Context, v model.Volume) (rec Record, err error)
 			break
 		}
 		view.Refresh(ctx)
+		all, _ := s.Engine.ManagedVolumes(ctx) // readError reports a failure
+		if i := slices.IndexFunc(all, func(now model.Volume) bool {
+			_, tagged := now.HasTagOf(model.TagRecord)
+			return tagged && now.CopyOf(v)
+		}); i >= 0 {
+			v = all[i] // it has moved
+		}
 	}
 	return rec, s.readError(ctx, v, err)
 }
@@ -182,7 +194,21 @@ func (s Store) readError(ctx context.Context, v model.Volume, err error) error {
 			return cmp.Or(err, error(ErrNone))
 		}
 	}
+	if !errors.Is(err, context.DeadlineExceeded) && s.gone(ctx, v) {
+		return ErrNone
+	}
 	return unreadable(v, err)
+}
+
+// gone reports whether a record has been removed since it was listed, rather than moved.
+func (s Store) gone(ctx context.Context, v model.Volume) bool {
+	view.Refresh(ctx)
+	all, err := s.Engine.ManagedVolumes(ctx)
+	if err != nil || slices.ContainsFunc(all, func(now model.Volume) bool { return now.ID == v.ID || now.CopyOf(v) }) {
+		return false
+	}
+	_, _, err = s.Engine.ExtentSize(ctx, v.VG) // a VG that is unavailable proves nothing
+	return err == nil
 }
 
 func unreadable(v model.Volume, err error) error {

@@ -3,14 +3,13 @@ package record
 import (
 	"cmp"
 	"context"
-	"encoding/json"
 	"errors"
+	"fmt"
 	"slices"
 
 	"virtlvm/internal/api"
 	"virtlvm/internal/base/model"
 	"virtlvm/internal/cluster/record/registration"
-	"virtlvm/internal/disk/chain"
 	"virtlvm/internal/disk/storage"
 	"virtlvm/internal/engine/inventory"
 	"virtlvm/internal/libvirt/domain"
@@ -29,6 +28,10 @@ func (r readOnlyEngine) ManagedVolumes(ctx context.Context) ([]model.Volume, err
 
 func (r readOnlyEngine) Segments(ctx context.Context, vg string) (map[string][]lvm.Extent, error) {
 	return r.catalog.Segments(ctx, vg)
+}
+
+func (r readOnlyEngine) ExtentSize(ctx context.Context, vg string) (extent, free int64, _ error) {
+	return r.catalog.ExtentSize(ctx, vg)
 }
 
 // Search finds the references to each of vols in the records among all volumes. live returns the hosts that are up.
@@ -85,13 +88,13 @@ func searchRegistration(ctx context.Context, s *storage.Scanner, r Record, v mod
 }
 
 func searchSnapshots(ctx context.Context, s *storage.Scanner, r Record, v model.Volume, out *storage.Records) error {
-	doc, found := r.Sections["snapshots"]
-	if !found {
-		return nil
+	tree, err := Snapshots.Read(r)
+	intent, unread := Intents.Read(r)
+	if err := cmp.Or(err, unread); err != nil {
+		return err
 	}
-	var tree chain.Tree
-	if err := json.Unmarshal(doc, &tree); err != nil {
-		return api.NewError(api.KindUnknown, r.Volume.Name()+": "+err.Error())
+	if v.HasTag(model.TagIncomplete+intent.Command) && slices.Contains(intent.Switched, v.Name()) {
+		return api.NewError(api.KindInUse, fmt.Sprintf("%s has the newest data of guest %s, whose move is unfinished; run 'virtlvm guest start %[2]s' to complete it", v.Name(), r.Name))
 	}
 	if tree.Pending != nil && v.HasTag(model.TagLayer+r.UUID) {
 		out.Layer = r.Name

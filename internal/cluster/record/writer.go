@@ -22,10 +22,11 @@ const InitialSize = 4 << 20
 type Writer struct {
 	Record
 
-	store Store
-	work  activation.Work
-	saved header
-	base  map[string][]byte // the sections of saved
+	store   Store
+	work    activation.Work
+	saved   header
+	base    map[string][]byte // the sections of saved
+	removed bool
 }
 
 var errChanged = errors.New("it has changed since it was opened")
@@ -43,8 +44,8 @@ func (s Store) Open(ctx context.Context, w activation.Work, uuid, name, vg strin
 	default:
 		return nil, err
 	}
-	if kind := api.KindOf(err); kind == api.KindHeld || kind == api.KindInUse {
-		return nil, api.WrapError(kind, fmt.Sprintf("another operation on guest %s is in progress: %v", cmp.Or(name, uuid), err), err)
+	if Locked(err) {
+		return nil, api.WrapError(api.KindOf(err), fmt.Sprintf("another operation on guest %s is in progress: %v", cmp.Or(name, uuid), err), err)
 	}
 	if err != nil {
 		return nil, err
@@ -180,13 +181,15 @@ func (wr *Writer) grow(ctx context.Context, need int64) error {
 // RemoveIfEmpty removes a record without sections, and with it the lock. It first erases the earlier generations,
 // which can contain TPM state.
 func (wr *Writer) RemoveIfEmpty(ctx context.Context) error {
-	if len(wr.Sections) > 0 {
+	if len(wr.Sections) > 0 || wr.removed {
 		return nil
 	}
 	if err := wr.Save(ctx); err != nil || len(wr.Sections) > 0 {
 		return err
 	}
-	return wr.store.Discard(ctx, wr.work, wr.Volume)
+	err := wr.store.Discard(ctx, wr.work, wr.Volume)
+	wr.removed = err == nil && !wr.Volume.AwaitsHost()
+	return err
 }
 
 // RemoveIfEmpty removes the record of a guest if it has neither sections nor notices. Otherwise, it takes no lock.

@@ -50,7 +50,6 @@ func All(d deps.Deps) map[string]command.Kind {
 }
 
 // PeerRoutes lists the requests that commands on other hosts send to this one.
-// A peer that predates a route answers it with api.KindNotFound, so handlers do not use that kind.
 func PeerRoutes(d deps.Deps) []api.PeerRoute {
 	routes := slices.Concat(d.PlacementRoutes(), hosting.PeerRoutes(d), provision.PeerRoutes(d), guest.PeerRoutes(d), migrate.PeerRoutes(d), move.PeerRoutes(d), d.Updater().PeerRoutes(),
 		[]api.PeerRoute{d.Lookup().PeerRoute(), vg.PeerRoute(d)})

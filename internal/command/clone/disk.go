@@ -76,7 +76,7 @@ func (k guestClone) planDisk(ctx context.Context, a api.CloneArgs, src *domain.D
 	if vg == "" {
 		return d, false, deps.BadRequest("%s is not a managed volume; specify the volume group for its copy with --to-vg", d.From)
 	}
-	d.Target, d.To, d.Format, d.content = from.Target, deps.DiskVolumeName(vg, a.Name, from.Target), content.Image.Format, content
+	d.Target, d.To, d.Format, d.content = from.Target, k.NewDiskName(ctx, vg, a.Name, from.Target), content.Image.Format, content
 	d.from, d.Seed = from, from.Serial == seed.Serial
 	thin := (a.Thin || content.Thin()) && from.Drive() && !d.Seed
 	d.Overlay = a.Linked && d.Copy.Shared && from.Drive() && !d.Seed

@@ -124,7 +124,7 @@ func (k guestClone) planDisks(ctx context.Context, p *plan, src *domain.Domain) 
 	return kept, nil
 }
 
-// checkVolumes verifies that the sources are free, and that the new volumes have unused names and fit.
+// checkVolumes verifies that the sources are free, and that the new volumes fit.
 func (k guestClone) checkVolumes(ctx context.Context, p plan) error {
 	need := map[string]int64{}
 	for _, d := range p.Disks {
@@ -132,9 +132,6 @@ func (k guestClone) checkVolumes(ctx context.Context, p plan) error {
 			if err := k.UnlessRetained(ctx, d.content.Volume, k.Readable(ctx, d.content.Volume, d.Copy.Shared)); err != nil {
 				return err
 			}
-		}
-		if _, err := k.Engine.Lookup(ctx, d.To); !deps.IsNotFound(err) {
-			return cmp.Or(err, deps.InUse("%s already exists; choose another name for the clone, or delete that volume", d.To))
 		}
 		vg := deps.VGOf(d.To)
 		extent, free, err := k.Engine.ExtentSize(ctx, vg)

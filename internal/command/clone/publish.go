@@ -31,24 +31,28 @@ func (k guestClone) Publish(ctx context.Context, w activation.Work, p plan) (not
 			return "", err
 		}
 	}
+	return note, k.WithNames(ctx, w, func() error { return k.define(ctx, w, p) })
+}
+
+func (k guestClone) define(ctx context.Context, w activation.Work, p plan) error {
 	src, err := k.plannedSource(p)
 	if err != nil {
-		return "", err
+		return err
 	}
 	// Every host answered at planning. One that has failed since must not block the command.
 	if _, err := k.checkHosts(ctx, p); err != nil && api.KindOf(err) != api.KindUnknown {
-		return "", err
+		return err
 	}
 	for _, f := range p.State {
 		if err := k.copyState(f, w.Key); err != nil {
-			return "", err
+			return err
 		}
 	}
 	doc, err := p.definition(src)
 	if err != nil {
-		return "", err
+		return err
 	}
-	return note, k.Virt.Define(ctx, string(doc))
+	return k.Virt.Define(ctx, string(doc))
 }
 
 // Install implements produce.Publisher.

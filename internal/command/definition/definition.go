@@ -93,10 +93,7 @@ func (u Updater) answer(ctx context.Context, _ string, c Change) (none struct{},
 			return none, api.NewError(api.KindBadRequest, fmt.Sprintf("disk %s of guest %s has no image", target, c.Guest))
 		}
 	}
-	if err := u.apply(ctx, c, false); err != nil {
-		return none, inUse("%v", err) // "not found" would mean an older release
-	}
-	return none, nil
+	return none, u.apply(ctx, c, false)
 }
 
 func (u Updater) apply(ctx context.Context, c Change, create bool) error {

@@ -34,7 +34,7 @@ func (u Updater) Spread(ctx context.Context, c Change) error {
 // Send makes a change on one other host.
 func (u Updater) Send(ctx context.Context, host string, c Change) error {
 	err := u.Lookup.Peers.Call(ctx, host, c.route(), c, &struct{}{})
-	if api.KindOf(err) != api.KindNotFound {
+	if !api.Outdated(err) {
 		return err
 	}
 	var there api.GuestAnswer

@@ -30,7 +30,7 @@ func (k deleter) images(ctx context.Context, g lookup.Guest, dom *domain.Domain,
 	for _, v := range all {
 		inv.volumes[v.Name()] = v
 	}
-	tree, err := deps.SnapshotTree(rec)
+	tree, err := record.Snapshots.Read(rec)
 	if err != nil {
 		return nil, err
 	}
@@ -39,8 +39,8 @@ func (k deleter) images(ctx context.Context, g lookup.Guest, dom *domain.Domain,
 			return nil, err
 		}
 	}
-	inv.addReplaced(all)
-	inv.addSnapshots(tree)
+	inv.addLeftovers(all)
+	inv.addSnapshots(tree, dom != nil)
 	inv.addRemainder(g, all)
 
 	var candidates []model.Volume
@@ -85,6 +85,12 @@ func (inv *inventory) add(im image) {
 
 func (inv *inventory) index(name string) int {
 	return slices.IndexFunc(inv.images, func(im image) bool { return im.Name == name })
+}
+
+// doomed reports whether an interrupted deletion of the guest has marked a volume.
+func (inv *inventory) doomed(name string) bool {
+	key, marked := inv.volumes[name].HasTagOf(model.TagDeleting + inv.uuid + ":")
+	return marked && inv.volumes[name].HasTag(model.TagIncomplete+key)
 }
 
 func (inv *inventory) link(below, above string) {
@@ -135,6 +141,8 @@ func topStays(g lookup.Guest, d domain.Disk, v model.Volume) string {
 		return "it is shareable"
 	case d.Role != model.RoleWritable && !v.HasTag(model.TagMedium):
 		return "it is read-only, and was not made for this guest"
+	case v.HasTag(model.TagDetached + g.UUID):
+		return "it was detached from the running guest"
 	case d.Transient:
 		return "it is the base of a transient disk"
 	case g.Registered, d.Device != "disk", v.HasTag(model.TagLayer + g.UUID):
@@ -148,17 +156,17 @@ func topStays(g lookup.Guest, d domain.Disk, v model.Volume) string {
 	return ""
 }
 
-// addReplaced adds the previous disks that restores have kept, unless an administrator has made them usable again.
-func (inv *inventory) addReplaced(all []model.Volume) {
+// addLeftovers adds what moves, restores and snapshot commands have kept, unless it has been made usable again.
+func (inv *inventory) addLeftovers(all []model.Volume) {
 	for _, v := range all {
-		if v.HasTag(model.TagReplaced+inv.uuid) && v.HasTag(model.TagSuperseded) {
-			inv.add(image{Name: v.Name(), What: "previous disk that a restore has replaced"})
+		if what := v.Leftover(inv.uuid); what != "" {
+			inv.add(image{Name: v.Name(), What: what})
 		}
 	}
 }
 
 // addSnapshots adds the layers of other branches and of detached disks, and those of unfinished snapshot commands.
-func (inv *inventory) addSnapshots(tree *chain.Tree) {
+func (inv *inventory) addSnapshots(tree *chain.Tree, defined bool) {
 	exists := func(l chain.Layer) bool {
 		v, found := inv.volumes[l.Volume]
 		return found && (v.ID == l.ID || l.ID == model.VolumeID{} && v.HasTag(model.TagLayer+inv.uuid))
@@ -175,8 +183,8 @@ func (inv *inventory) addSnapshots(tree *chain.Tree) {
 		switch {
 		case !tree.InSnapshots(path):
 			im.Stays = "it is detached, and in no snapshot"
-		case tree.Writable(path):
-			im.What = "DETACHED DISK that is based on a snapshot"
+		case tree.Writable(path) && !inv.volumes[l.Volume].Retired() && !inv.doomed(l.Volume) && (defined || tree.Detached(path)):
+			im.Stays = "it was detached"
 		}
 		inv.add(im)
 	}
@@ -195,10 +203,9 @@ func (inv *inventory) addSnapshots(tree *chain.Tree) {
 // addRemainder adds what only a tag or an outdated definition connects with the guest.
 func (inv *inventory) addRemainder(g lookup.Guest, all []model.Volume) {
 	for _, v := range all {
-		key, marked := v.HasTagOf(model.TagDeleting + inv.uuid + ":")
 		switch {
 		case inv.index(v.Name()) >= 0:
-		case marked && v.HasTag(model.TagIncomplete+key):
+		case inv.doomed(v.Name()):
 			inv.add(image{Name: v.Name(), What: "remainder of an interrupted deletion"})
 		case v.HasTag(model.TagLayer + inv.uuid):
 			inv.add(image{Name: v.Name(), Stays: "it is tagged as a layer of the guest, but is in none of its snapshots"})

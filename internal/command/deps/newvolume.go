@@ -5,7 +5,9 @@ import (
 	"crypto/sha256"
 	"fmt"
 	"regexp"
+	"slices"
 
+	"virtlvm/internal/base/model"
 	"virtlvm/internal/san/lvm"
 )
 
@@ -34,4 +36,23 @@ func DiskVolumeName(vg, guest, target string) string {
 		return name
 	}
 	return fmt.Sprintf("%s/guest-%.32s-%.4x-%s", vg, notAlphanumeric.ReplaceAllString(guest, "."), sha256.Sum256([]byte(guest)), target)
+}
+
+// NewDiskName is DiskVolumeName with a number appended if a volume has that name, such as the disk of a renamed guest. All
+// VGs count, so that both volumes can move.
+func (d Deps) NewDiskName(ctx context.Context, vg, guest, target string) string {
+	all, _ := d.Engine.ManagedVolumes(ctx) // the creation refuses a name that is taken
+	name := DiskVolumeName(vg, guest, target)
+	for n := 2; slices.ContainsFunc(all, func(v model.Volume) bool { return vg+"/"+v.LV == name }); n++ {
+		name = fmt.Sprint(DiskVolumeName(vg, guest, target), "-", n)
+	}
+	return name
+}
+
+// Taken is the refusal of a name that a volume has. It suggests a deletion only if that volume is outdated.
+func Taken(v model.Volume, remedy string) error {
+	if v.HasTag(model.TagSuperseded) {
+		return InUse("%s already exists, and is outdated; remove it with 'virtlvm volume delete', or %s", v.Name(), remedy)
+	}
+	return InUse("%s already exists; %s", v.Name(), remedy)
 }

@@ -1,14 +1,17 @@
 package deps
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"maps"
 	"slices"
+	"time"
 
+	"virtlvm/internal/api"
 	"virtlvm/internal/cluster/policy"
 	"virtlvm/internal/cluster/record"
-	"virtlvm/internal/disk/chain"
+	"virtlvm/internal/engine/activation"
 )
 
 // Records returns the store of guest records on the shared storage.
@@ -17,20 +20,6 @@ func (d Deps) Records() record.Store { return record.Store{Engine: d.Engine, Roo
 // Policies returns the store of the backup policies.
 func (d Deps) Policies() policy.Store { return policy.Store{Records: d.Records(), Engine: d.Engine} }
 
-// SnapshotSection is the part of a guest's record that contains its snapshot tree.
-const SnapshotSection = "snapshots"
-
-// SnapshotTree decodes the tree in a record. It refuses unknown fields, which saving the tree would drop.
-func SnapshotTree(r record.Record) (*chain.Tree, error) {
-	t := chain.New(r.Name, r.UUID)
-	if doc, ok := r.Sections[SnapshotSection]; ok {
-		if err := DecodeArgs(doc, t); err != nil {
-			return nil, Unsupported("cannot read the snapshots of guest %s in %s; if a newer release wrote them, upgrade virtlvm on this host (%v)", r.Name, r.Volume.Name(), err)
-		}
-	}
-	return t, nil
-}
-
 // RecordVG selects the VG for a new record of a guest with some images. It prefers that of a disk, because a start lists it.
 func (d Deps) RecordVG(ctx context.Context, images []string) (string, error) {
 	for _, name := range images {
@@ -38,11 +27,32 @@ func (d Deps) RecordVG(ctx context.Context, images []string) (string, error) {
 			return v.VG, nil
 		}
 	}
+	vgs, err := d.OpenVGs(ctx)
+	return cmp.Or(vgs...), err
+}
+
+// OpenVGs returns the shared VGs of this host that take new volumes, sorted by name. It fails if there is none.
+func (d Deps) OpenVGs(ctx context.Context) ([]string, error) {
 	hosts, err := d.Engine.Hosts(ctx)
-	for _, vg := range slices.Sorted(maps.Keys(hosts[d.Host])) {
-		if !d.Engine.Evacuating(ctx, vg) {
-			return vg, nil
-		}
+	if vgs := slices.DeleteFunc(slices.Sorted(maps.Keys(hosts[d.Host])), func(vg string) bool { return d.Engine.Evacuating(ctx, vg) }); len(vgs) > 0 {
+		return vgs, nil
 	}
-	return "", errors.Join(err, Unsupported("%s has no shared volume group through which it could reach the other hosts; see 'virtlvm status'", d.Host))
+	return nil, errors.Join(err, Unsupported("%s has no shared volume group through which it could reach the other hosts; see 'virtlvm status'", d.Host))
+}
+
+// WithNames calls publish, which checks a guest's name and then defines the guest, while no other command in the cluster
+// does so. An error of kind unknown means that the caller must try again.
+func (d Deps) WithNames(ctx context.Context, w activation.Work, publish func() error) error {
+	vgs, _ := d.OpenVGs(ctx) // the record may exist regardless
+	called := false
+	err := d.Records().WithCluster(ctx, w, vgs, time.Minute, func(*record.Writer) error {
+		called = true
+		return publish()
+	})
+	if called || Retryable(ctx, err) {
+		return err
+	}
+	// A full VG or a damaged record must not prevent a restore.
+	api.Warn(ctx, api.WarnNotChecked, "", "simultaneous commands may have taken the same name: %v", err)
+	return publish()
 }

@@ -18,6 +18,7 @@ type Registry interface {
 	lookup.Registry
 	definition.Registry
 	Change(ctx context.Context, uuid string, change func(*registration.Guest) error) error
+	Overrule(ctx context.Context, record model.Volume, host string) error
 	Entries() []registration.Entry
 	Members(context.Context) placement.Groups
 	SetStopped(ctx context.Context, uuid string) error

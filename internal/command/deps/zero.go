@@ -30,14 +30,17 @@ func SyncPath(path string) error {
 // ErrZeroing is returned while a job zeroes a range; the command is continued when the job has ended.
 var ErrZeroing = Undetermined("zeroing is in progress")
 
-// WantsZeros reports whether new raw space on an active volume is to be zeroed. It warns if that is left out unasked.
-func (d Deps) WantsZeros(ctx context.Context, v model.Volume, z api.Zeroing) bool {
-	if z.Zero || z.NoZero || d.offloadsZeroing(v) {
-		return !z.NoZero
+// WantsZeros reports whether new raw space on an active volume is to be zeroed.
+func (d Deps) WantsZeros(v model.Volume, z api.Zeroing) bool {
+	return !z.NoZero && (z.Zero || d.offloadsZeroing(v))
+}
+
+// WarnUnzeroed warns if new raw space was not zeroed, unless the administrator has asked for that.
+func (d Deps) WarnUnzeroed(ctx context.Context, v model.Volume, z api.Zeroing) {
+	if !z.NoZero && !d.WantsZeros(v, z) {
+		api.Warn(ctx, api.WarnNotZeroed, "", "the new space was not zeroed because the storage does not offload zeroing, so a guest can read data of deleted volumes there"+
+			" (--zero writes the zeros, --no-zero suppresses this warning)")
 	}
-	api.Warn(ctx, api.WarnNotZeroed, "", "the new space was not zeroed because the storage does not offload zeroing, so a guest can read data of deleted volumes there"+
-		" (--zero writes the zeros, --no-zero suppresses this warning)")
-	return false
 }
 
 // CheckZeroing refuses contradictory zeroing options.

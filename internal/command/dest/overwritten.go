@@ -64,7 +64,8 @@ func (d Overwritten) Commit(ctx context.Context) (lost string, err error) {
 	if v.HasTag(model.TagSuperseded) {
 		stale = append(stale, model.TagSuperseded)
 	}
-	return d.commit(ctx, state, v, stale)
+	uuid, _ := v.HasTagOf(model.TagLeftover)
+	return d.commit(ctx, state, v, append(stale, model.LeftoverTags(uuid)...))
 }
 
 // Discard implements Dest. The volume remains tagged as incomplete if it may have been written.

@@ -20,6 +20,8 @@ type Volume struct {
 	Properties model.Properties
 	// Drop are further tags that Commit removes.
 	Drop []string
+	// Guest is the UUID of the existing guest, if any, whose leftover it is until it is committed.
+	Guest string
 	// KeepSize prevents Commit from trimming a thin volume.
 	KeepSize bool
 }
@@ -39,7 +41,7 @@ func (d Volume) Create(ctx context.Context, s Spec) (Target, error) {
 	if err != nil {
 		return Target{}, err
 	}
-	v, err := d.Engine.Create(ctx, d.Work, d.Name, deps.RoundUp(s.Size, extent), s.Tags...)
+	v, err := d.Engine.Create(ctx, d.Work, d.Name, deps.RoundUp(s.Size, extent), slices.Concat(s.Tags, model.LeftoverTags(d.Guest))...)
 	if s.Format == deps.FormatRaw {
 		s.Copied = cmp.Or(s.Copied, s.Size)
 	}
@@ -77,7 +79,7 @@ func (d Volume) Commit(ctx context.Context) (lost string, err error) {
 	if err != nil {
 		return "", err
 	}
-	return d.commit(ctx, state, v, slices.Clone(d.Drop))
+	return d.commit(ctx, state, v, slices.Concat(d.Drop, model.LeftoverTags(d.Guest)))
 }
 
 func (d Volume) commit(ctx context.Context, state State, v model.Volume, stale []string) (lost string, err error) {

@@ -20,7 +20,7 @@ func Addresses(d deps.Deps) func(ctx context.Context, guest string) ([]api.Guest
 		case g.Host == d.Host:
 			all, err = d.Virt.Addresses(ctx, g.UUID)
 		default:
-			if err = d.Peers.Call(ctx, g.Host, routeAddresses, api.GuestQuery{UUID: g.UUID}, &all); api.KindOf(err) == api.KindNotFound {
+			if err = d.Peers.Call(ctx, g.Host, routeAddresses, api.GuestQuery{UUID: g.UUID}, &all); api.Outdated(err) {
 				err = nil // an older release, or the guest has just stopped
 			}
 		}

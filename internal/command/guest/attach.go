@@ -12,6 +12,7 @@ import (
 	"virtlvm/internal/command/deps"
 	"virtlvm/internal/disk/storage"
 	"virtlvm/internal/engine/activation"
+	"virtlvm/internal/engine/message"
 	"virtlvm/internal/libvirt/domain"
 	"virtlvm/internal/libvirt/rpc"
 )
@@ -48,7 +49,7 @@ func (p attachPlan) role() model.Role {
 // Plan implements deps.Command.
 func (k guestAttach) Plan(ctx context.Context, a api.AttachArgs) (command.Plan, error) {
 	p := attachPlan{AttachArgs: a}
-	s, err := subjectOf(ctx, k.Deps, p.Guest, &p.Live, &p.Config)
+	s, err := subjectOf(ctx, k.Deps, p.Guest, p.Persistent, &p.Live, &p.Config)
 	if err != nil {
 		return command.Plan{}, err
 	}
@@ -156,15 +157,16 @@ func (k guestAttach) planTarget(p *attachPlan, s subject) error {
 			taken[drive.Target] = true
 		}
 		for _, disk := range doc.Disks {
-			if !asked {
-				continue
-			}
 			at, err := k.IsAt(disk.Source, p.Volume, p.ID)
 			if err != nil {
 				return err
 			}
-			if at {
+			if at && asked {
 				return deps.InUse("guest %s already uses %s as disk %s", p.Guest, p.Volume, disk.Target)
+			}
+			if at && !p.CDROM && cmp.Or(p.Target, disk.Target) == disk.Target && driveOf(s.affected(p.Live, p.Config)[0], disk.Target).Target == "" {
+				p.Target = disk.Target // it completes a change that was only live, or only in the definition
+				return nil
 			}
 		}
 	}
@@ -212,6 +214,16 @@ func (k guestAttach) Finish(ctx context.Context, c command.Command, p attachPlan
 			return command.Verdict{}, err
 		}
 	}
+	if _, defined, _ := observeDisk(k.Deps, p.Guest, p.UUID, p.Target, p.Volume, p.ID); !p.Config && !defined {
+		repeat := fmt.Sprintf("attach %s %s --target %s", message.Quote(p.Guest), p.Volume, p.Target)
+		if p.ReadOnly && !p.CDROM {
+			repeat += " --read-only"
+		}
+		warnLiveOnly(ctx, k.Deps, p.Guest, p.UUID, repeat)
+	}
+	if v, _ := k.Engine.Lookup(ctx, p.Volume); v.HasTag(model.TagDetached + p.UUID) {
+		_ = k.Engine.Retag(ctx, p.work(c.Key), v, nil, []string{model.TagDetached + p.UUID}) // the tag only protects the volume
+	}
 	if p.CDROM {
 		return deps.Done("inserted %s into CD drive %s of guest %s%s%s", p.Volume, p.Target, p.Guest, places(p.Live, p.Config), note), nil
 	}
@@ -233,6 +245,9 @@ func (k guestAttach) attach(ctx context.Context, c command.Command, p attachPlan
 		}
 	}
 	if !p.Live {
+		if err := k.ConfirmReference(ctx, p.work(c.Key), p.Volume, p.ID); err != nil {
+			return cmp.Or(k.restoreDefinition(ctx, p), err)
+		}
 		return nil
 	}
 	if !live {
@@ -311,7 +326,7 @@ func (k guestAttach) Investigate(ctx context.Context, c command.Command) (comman
 
 // Place implements deps.Command.
 func (k guestAttach) Place(ctx context.Context, a api.AttachArgs) (string, error) {
-	return k.HostOf(ctx, a.Guest)
+	return placeDisk(ctx, k.Deps, a.Guest, a.Persistent)
 }
 
 // Result implements deps.Command.

@@ -13,6 +13,7 @@ import (
 	"virtlvm/internal/command/deps"
 	"virtlvm/internal/disk/storage"
 	"virtlvm/internal/engine/activation"
+	"virtlvm/internal/engine/message"
 	"virtlvm/internal/libvirt/domain"
 	"virtlvm/internal/libvirt/rpc"
 	"virtlvm/internal/libvirt/running"
@@ -32,6 +33,8 @@ type detachPlan struct {
 	Format string
 	// Tags record on the volume what only the definition says about it.
 	Tags []string `json:",omitempty"`
+	// Spare is set if the disk remains in the definition; see model.TagDetached.
+	Spare bool `json:",omitempty"`
 	// Eject is set for a CD drive. Volume is empty if its medium is not a managed volume.
 	Eject bool `json:",omitempty"`
 }
@@ -46,7 +49,7 @@ const unplugTimeout = time.Minute
 // Plan implements deps.Command.
 func (k guestDetach) Plan(ctx context.Context, a api.DetachArgs) (command.Plan, error) {
 	p := detachPlan{DetachArgs: a}
-	s, err := subjectOf(ctx, k.Deps, p.Guest, &p.Live, &p.Config)
+	s, err := subjectOf(ctx, k.Deps, p.Guest, p.Persistent, &p.Live, &p.Config)
 	if err == nil && s.running == nil {
 		err = s.current.CheckNotSaved() // otherwise nothing would show that the image needs the volume
 	}
@@ -54,6 +57,9 @@ func (k guestDetach) Plan(ctx context.Context, a api.DetachArgs) (command.Plan, 
 		return command.Plan{}, err
 	}
 	p.UUID = s.uuid
+	if p.Persistent && !a.Live && p.Live && !k.has(ctx, p, s.running) && k.has(ctx, p, s.defined) { // it was detached live before
+		p.Live = false
+	}
 	doc := s.affected(p.Live, p.Config)[0]
 	targets := []command.Target{deps.GuestTarget(p.UUID, p.Guest)}
 	drive := driveOf(doc, p.Disk)
@@ -68,8 +74,15 @@ func (k guestDetach) Plan(ctx context.Context, a api.DetachArgs) (command.Plan, 
 		return command.Plan{}, err
 	}
 	p.Eject = driveOf(doc, p.Target).Device == deviceCDROM
+	p.Spare = !p.Config && !p.Eject && s.defined != nil && k.has(ctx, p, s.defined)
 	rec, err := deps.EncodePlan(p)
 	return command.Plan{Targets: targets, Record: rec}, err
+}
+
+// has reports whether a configuration contains the disk or medium.
+func (k guestDetach) has(ctx context.Context, p detachPlan, doc *domain.Domain) bool {
+	drive := driveOf(doc, p.Disk)
+	return drive.Target != "" && !drive.Empty || k.planDisk(ctx, &p, doc) == nil
 }
 
 // notDetachable refuses a device that is not a <disk> element.
@@ -150,6 +163,11 @@ func (k guestDetach) Finish(ctx context.Context, c command.Command, p detachPlan
 		}
 	}
 	note := k.remember(ctx, c.Key, p)
+	if p.Spare {
+		if err := k.Engine.Retag(ctx, activation.Work{Key: c.Key}, deps.VolumeOf(model.Hold{Volume: p.ID, Name: p.Volume}), []string{model.TagDetached + p.UUID}, nil); err != nil {
+			api.Warn(ctx, api.WarnLiveOnly, "", "'virtlvm guest delete' would delete %s with the guest: %v", p.Volume, err)
+		}
+	}
 	if p.Live && live {
 		err := k.remove(ctx, p, rpc.InGuest)
 		if deps.OutcomeUnknown(ctx, err) {
@@ -183,6 +201,9 @@ func (k guestDetach) Finish(ctx context.Context, c command.Command, p detachPlan
 		if err := k.SpreadDrive(ctx, p.Guest, p.UUID, p.Target, p.Volume); err != nil {
 			return command.Verdict{}, err
 		}
+	}
+	if !p.Config && config {
+		warnLiveOnly(ctx, k.Deps, p.Guest, p.UUID, fmt.Sprintf("detach %s %s", message.Quote(p.Guest), p.Target))
 	}
 	if p.Eject {
 		return deps.Done("ejected the medium from CD drive %s of guest %s%s%s", p.Target, p.Guest, places(p.Live, p.Config), note), nil
@@ -276,7 +297,7 @@ func (k guestDetach) Investigate(ctx context.Context, c command.Command) (comman
 
 // Place implements deps.Command.
 func (k guestDetach) Place(ctx context.Context, a api.DetachArgs) (string, error) {
-	return k.HostOf(ctx, a.Guest)
+	return placeDisk(ctx, k.Deps, a.Guest, a.Persistent)
 }
 
 // Result implements deps.Command.

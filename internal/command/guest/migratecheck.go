@@ -171,7 +171,7 @@ func (k Migration) present(ctx context.Context, p *MigrationPlan, needs []prereq
 		return a, false, nil
 	}
 	switch err = k.Peers.Call(ctx, p.To, api.RoutePeerPrerequisites, prereq.Query{UUID: p.UUID, Needs: needs}, &a); {
-	case api.KindOf(err) == api.KindNotFound:
+	case api.Outdated(err):
 		return a, true, nil
 	case len(a.Problems) > 0:
 		err = errors.New("on " + p.To + ", " + strings.Join(a.Problems, "; also, "))

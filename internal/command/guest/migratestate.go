@@ -36,7 +36,7 @@ func (k Migration) sendState(ctx context.Context, c command.Command, p Migration
 		}
 	}
 	err = k.Peers.Call(ctx, p.To, api.RoutePeerState, stateRequest{p.UUID, c.Key, sent}, &a)
-	if api.KindOf(err) == api.KindNotFound && len(sent) == 0 {
+	if api.Outdated(err) && len(sent) == 0 {
 		err = nil // an older release, which has nothing to receive
 	}
 	return sent, a, err

@@ -16,8 +16,7 @@ func (k Migration) checkThin(ctx context.Context, to string, guest *domain.Domai
 		if disk.Role != model.RoleWritable || disk.Source.Format != deps.FormatQcow2 {
 			continue
 		}
-		var hello api.Hello
-		if err := k.Peers.Call(ctx, to, api.RoutePeerHello, struct{}{}, &hello); err != nil || hello.Version.Extends {
+		if err := k.Require(ctx, api.FeatureThin, to); api.KindOf(err) != api.KindUnsupported {
 			return err
 		}
 		ref, isLV, _ := k.Resolver.Resolve(disk.Source) // the prerequisites have reported any error

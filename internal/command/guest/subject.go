@@ -3,6 +3,7 @@ package guest
 import (
 	"context"
 
+	"virtlvm/internal/api"
 	"virtlvm/internal/base/model"
 	"virtlvm/internal/cluster/lookup"
 	"virtlvm/internal/command"
@@ -20,9 +21,12 @@ type subject struct {
 }
 
 // subjectOf finds a guest by name and resolves --live and --config. It refuses a guest with an active libvirt job.
-func subjectOf(ctx context.Context, d deps.Deps, name string, live, config *bool) (s subject, err error) {
+func subjectOf(ctx context.Context, d deps.Deps, name string, persistent bool, live, config *bool) (s subject, err error) {
 	if s.current, err = d.Lookup().Resolve(ctx, name); err != nil {
 		return s, err
+	}
+	if persistent {
+		*live, *config = *live || s.current.Running(), true
 	}
 	elsewhere := s.current.Running() && s.current.Host != d.Host
 	if err := s.current.CheckHere(); err != nil && (!elsewhere || !*config || *live) { // its definition can be changed on any host
@@ -123,4 +127,21 @@ func (s subject) affected(live, config bool) (docs []*domain.Domain) {
 		docs = append(docs, s.defined)
 	}
 	return docs
+}
+
+// placeDisk selects the host for an attach or detach.
+func placeDisk(ctx context.Context, d deps.Deps, guest string, persistent bool) (string, error) {
+	host, err := d.HostOf(ctx, guest)
+	if err == nil && persistent {
+		err = d.Require(ctx, api.FeaturePersistent, host)
+	}
+	return host, err
+}
+
+// warnLiveOnly warns about a change that the guest's definition lacks. repeat is the command that adds it.
+func warnLiveOnly(ctx context.Context, d deps.Deps, guest, uuid, repeat string) {
+	if dom, _ := d.Local().Definition(guest, uuid); dom != nil {
+		api.Warn(ctx, api.WarnLiveOnly, "", "the definition of guest %s is unchanged, so its next start, even an automatic one, undoes this; "+
+			"to keep the change, run 'virtlvm guest %s --config', and use --persistent in future", guest, repeat)
+	}
 }

@@ -30,11 +30,7 @@ func PeerRoutes(d deps.Deps) []api.PeerRoute {
 	return []api.PeerRoute{
 		api.NewPeerRoute(routeLoad, func(context.Context, string, struct{}) (placement.Load, error) { return k.load() }),
 		api.NewPeerRoute(routeLive, func(ctx context.Context, _ string, g placement.Guest) (liveGuest, error) {
-			live, err := k.examine(ctx, k.Host, g.Name)
-			if err != nil {
-				err = deps.Unsupported("%v", err) // "not found" would mean an older release
-			}
-			return live, err
+			return k.examine(ctx, k.Host, g.Name)
 		}),
 	}
 }

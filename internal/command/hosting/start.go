@@ -11,6 +11,7 @@ import (
 	"virtlvm/internal/cluster/placement"
 	"virtlvm/internal/command"
 	"virtlvm/internal/command/deps"
+	"virtlvm/internal/command/recovery"
 )
 
 // start implements guest.start by running virsh in a job. The hook locks the volumes as in any start.
@@ -193,6 +194,9 @@ func (k start) Start(ctx context.Context, c command.Command, p startPlan) error 
 	if p.URI == "" {
 		if err := k.Registry.Refresh(ctx, p.UUID); err != nil {
 			return err
+		}
+		if _, err := recovery.Guest(ctx, k.Deps, p.UUID); err != nil {
+			api.Warn(ctx, api.WarnOther, "", "%v", err)
 		}
 	}
 	return k.StartJob(ctx, c.Key, "start "+p.Guest, p.virsh("starting", "start"))

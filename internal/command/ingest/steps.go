@@ -30,6 +30,11 @@ func (k Planner) Prepare(ctx context.Context, w activation.Work, p Plan, out des
 		spec.Tags = []string{model.TagBacking + backing} // from the start, so that a deletion of that volume sees it
 	}
 	to, err := out.Create(ctx, spec)
+	for _, t := range p.Templates {
+		if err == nil && len(spec.Tags) > 0 && deps.VGOf(t.Volume) != to.Volume.VG {
+			err = k.ConfirmReference(ctx, w, t.Volume, t.ID)
+		}
+	}
 	if err != nil {
 		return nil, err
 	}

@@ -93,7 +93,7 @@ func (k register) eligible(ctx context.Context, dom *domain.Domain, running bool
 	}
 	for host, err := range k.Registry.Watchdogs(ctx, disks[0].VG) {
 		var there api.GuestAnswer
-		if api.KindOf(err) == api.KindNotFound && k.Peers.Call(ctx, host, api.RoutePeerGuest, api.GuestQuery{UUID: dom.UUID}, &there) == nil && there.Defined {
+		if api.Outdated(err) && k.Peers.Call(ctx, host, api.RoutePeerGuest, api.GuestQuery{UUID: dom.UUID}, &there) == nil && there.Defined {
 			return nil, deps.Unsupported("it is also defined on %s, whose virtlvm is too old to keep that definition up to date; upgrade that host, or undefine the guest there", host)
 		}
 	}

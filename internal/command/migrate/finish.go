@@ -133,7 +133,7 @@ func (k Mover) commit(ctx context.Context, c command.Command, p Plan, v command.
 		case im.Copy.Template:
 			v.Reason += fmt.Sprintf("; %s was copied to %s", im.name(), im.Copy.name())
 		default:
-			note, err := k.supersede(ctx, c, im)
+			note, err := k.supersede(ctx, c, p.UUID, im)
 			if deps.Retryable(ctx, err) && im.managed() {
 				return v, err
 			} else if err != nil {
@@ -178,11 +178,11 @@ func (k Mover) undefine(ctx context.Context, p Plan) error {
 }
 
 // supersede marks a source so that no guest starts from it, and describes what remains.
-func (k Mover) supersede(ctx context.Context, c command.Command, im image) (string, error) {
+func (k Mover) supersede(ctx context.Context, c command.Command, guest string, im image) (string, error) {
 	switch {
 	case im.managed():
 		v := deps.VolumeOf(model.Hold{Volume: im.ID, Name: im.Layer.Volume})
-		return im.name() + ", tagged " + model.TagSuperseded, k.Engine.Retag(ctx, activation.Work{Key: c.Key}, v, []string{model.TagSuperseded}, nil)
+		return im.name() + ", tagged " + model.TagSuperseded, k.Engine.Retag(ctx, activation.Work{Key: c.Key}, v, []string{model.TagSuperseded, model.TagLeftover + guest}, nil)
 	case im.File.Device != 0:
 		return "", errors.New("virtlvm does not manage that device")
 	}

@@ -87,7 +87,7 @@ func (r *receiver) placeVolume(ctx context.Context, c *replica, extent int64) er
 		reuse(c, v.Size)
 		return deps.CheckCurrent(v)
 	case err == nil:
-		return cmp.Or(deps.CheckComplete(v), deps.InUse("%s already exists; delete or rename it, or specify another volume group", c.Volume))
+		return cmp.Or(deps.CheckComplete(v), deps.Taken(v, "specify another volume group"))
 	case !deps.IsNotFound(err):
 		return err
 	}

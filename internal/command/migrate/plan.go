@@ -112,7 +112,7 @@ func (pl *planner) seen(ctx context.Context, needs []prereq.Need) (seen []bool, 
 		}
 	}
 	err = pl.call(ctx, pl.args.ToHost, routeSees, prereq.Query{Needs: needs}, &seen)
-	if api.KindOf(err) == api.KindNotFound {
+	if api.Outdated(err) {
 		err = deps.Unsupported("virtlvm on %s is too old to receive disks; upgrade it first", pl.args.ToHost)
 	} else if err == nil && len(seen) != len(needs) {
 		err = errAnswer

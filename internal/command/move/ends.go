@@ -1,6 +1,7 @@
 package move
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"path/filepath"
@@ -79,7 +80,12 @@ func (k mover) supersede(ctx context.Context, w activation.Work, d moveDisk, mor
 	if d.fromFile() {
 		return k.sourceFile(w.Key, d).supersede(ctx)
 	}
-	return k.retagSource(ctx, w, d, append([]string{model.TagSuperseded}, more...), nil)
+	return k.retagSource(ctx, w, d, append(d.outdatedTags(), more...), nil)
+}
+
+// outdatedTags are those of a source volume after the move.
+func (d moveDisk) outdatedTags() []string {
+	return append([]string{model.TagSuperseded}, model.LeftoverTags(cmp.Or(d.Users...).UUID)...)
 }
 
 // retagSource does nothing unless the source is a volume that still exists.
@@ -131,7 +137,7 @@ func (k mover) output(w activation.Work, d moveDisk) dest.Dest {
 	if d.toFile() {
 		return dest.File{Deps: k.Deps, Key: w.Key, Target: d.Target}
 	}
-	return dest.Volume{Deps: k.Deps, Work: w, Name: d.Dest, Properties: d.Properties, Drop: []string{model.TagPivot + w.Key}}
+	return dest.Volume{Deps: k.Deps, Work: w, Name: d.Dest, Properties: d.Properties, Drop: []string{model.TagPivot + w.Key}, Guest: cmp.Or(d.Users...).UUID}
 }
 
 // create creates the destination of a disk; see dest.Spec for copied.
@@ -159,20 +165,23 @@ func (k mover) markPivot(ctx context.Context, w activation.Work, d moveDisk, dst
 	return k.Engine.Retag(ctx, w, dst.Volume, []string{model.TagPivot + w.Key}, nil)
 }
 
-// markComplete ends the move of a disk whose source is superseded, and updates the definitions.
+// markComplete ends the move of a disk whose source is superseded. It commits the destination last, so that the guest
+// cannot start until its snapshots and definitions are up to date.
 func (k mover) markComplete(ctx context.Context, w activation.Work, p movePlan, d moveDisk, dst destState, defined *redefinition) error {
-	if p.Relocation != nil && dst.incomplete { // until then, nothing can start the guest
+	if !dst.incomplete && !d.toFile() && p.Owner.UUID != "" && k.Registered(p.Owner.UUID) { // the guest may have changed since
+		return nil
+	}
+	if p.Relocation != nil && dst.incomplete {
 		if err := k.adoptCopies(ctx, w, p, d, dst.Volume); err != nil {
 			return err
 		}
 	}
-	if !d.toFile() && dst.exists {
-		if _, err := k.output(w, d).Commit(ctx); err != nil { // the guest has switched, whatever became of the volume since
-			return err
-		}
+	err := k.redefineAll(ctx, w.Key, d, defined)
+	if err == nil && d.Chain != nil {
+		err = k.redefineChain(ctx, d)
 	}
-	if err := k.redefineAll(ctx, w.Key, d, defined); err != nil || d.Chain == nil {
-		return err
+	if err == nil && !d.toFile() && dst.exists {
+		_, err = k.output(w, d).Commit(ctx) // the guest has switched, whatever became of the volume since
 	}
-	return k.redefineChain(ctx, d)
+	return err
 }

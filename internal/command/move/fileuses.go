@@ -31,7 +31,7 @@ func (k mover) fileUses(ctx context.Context, f hostfile.File, written bool) (use
 			continue
 		}
 		var there []api.VolumeUse
-		if err := k.Peers.Call(ctx, host, api.RoutePeerFileUses, id, &there); err != nil && api.KindOf(err) != api.KindNotFound {
+		if err := k.Peers.Call(ctx, host, api.RoutePeerFileUses, id, &there); err != nil && !api.Outdated(err) {
 			incomplete = deps.InUse("cannot determine whether a guest on %s uses %s: %v", host, f.Path, err)
 		}
 		uses = append(uses, there...)

@@ -19,6 +19,7 @@ type guestMovePlan struct {
 	movePlan
 	Migration   *guest.MigrationPlan `json:"migration,omitempty"`
 	WithVolumes *migrate.Plan        `json:"with_volumes,omitempty"`
+	Stages      []api.GuestMoveArgs  `json:"stages,omitempty"`
 }
 
 // Plan implements deps.Command.
@@ -38,6 +39,9 @@ func (k guestMove) Plan(ctx context.Context, a api.GuestMoveArgs) (command.Plan,
 	case a.ToHost != "" && a.Name != "":
 		return command.Plan{}, deps.BadRequest("--name cannot be used with --to-host")
 	case a.ToHost != "" && a.ToVG+a.ToDir != "":
+		if plan, err := k.planStages(ctx, a); plan.Record != nil || err != nil {
+			return plan, err
+		}
 		plan, err := k.withVolumes().Plan(ctx, a)
 		if err == nil {
 			plan.Record, err = deps.EncodePlan(map[string]json.RawMessage{"with_volumes": plan.Record})
@@ -71,6 +75,9 @@ func (k guestMove) toHost(ctx context.Context, a api.GuestMoveArgs) (command.Pla
 
 // Start implements deps.Command.
 func (k guestMove) Start(ctx context.Context, c command.Command, p guestMovePlan) error {
+	if p.Stages != nil {
+		return nil
+	}
 	if p.WithVolumes != nil {
 		return k.withVolumes().Start(ctx, c, *p.WithVolumes)
 	}
@@ -93,6 +100,9 @@ func (k guestMove) Status(ctx context.Context, c command.Command, p guestMovePla
 
 // Finish implements deps.Command.
 func (k guestMove) Finish(ctx context.Context, c command.Command, p guestMovePlan, s command.Status) (command.Verdict, error) {
+	if p.Stages != nil {
+		return k.finishStages(ctx, c, p.Stages)
+	}
 	if p.WithVolumes != nil {
 		return k.withVolumes().Finish(ctx, c, *p.WithVolumes, s)
 	}
@@ -123,6 +133,8 @@ func (k guestMove) Cancel(ctx context.Context, c command.Command) error {
 func (k guestMove) Investigate(ctx context.Context, c command.Command) (command.Verdict, error) {
 	if p := (guestMovePlan{}); deps.DecodePlan(c, &p) == nil && p.WithVolumes != nil {
 		return k.withVolumes().Investigate(ctx, c, *p.WithVolumes)
+	} else if p.Stages != nil {
+		return deps.NotDone("%s is unavailable; see 'virtlvm guest show %s' for what has moved", c.Executor, p.Stages[0].Guest), nil
 	}
 	var p struct{ Migration json.RawMessage }
 	if deps.DecodePlan(c, &p) == nil && p.Migration != nil {

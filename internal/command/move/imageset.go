@@ -31,7 +31,7 @@ type imageSet struct {
 }
 
 func treeDigest(r record.Record) string {
-	return fmt.Sprintf("%.16x", sha256.Sum256(r.Sections[deps.SnapshotSection]))
+	return fmt.Sprintf("%.16x", sha256.Sum256(r.Sections[record.Snapshots.Name]))
 }
 
 // imagesOf starts the plan for a guest. It also returns the guest's record, which is zero if there is none.
@@ -41,7 +41,7 @@ func (k mover) imagesOf(ctx context.Context, dom *domain.Domain) (*imageSet, mod
 		return nil, rec.Volume, err
 	}
 	s := &imageSet{mover: k, relocation: &relocation{Guest: dom.Name, UUID: dom.UUID, Tree: treeDigest(rec)}, chains: map[string][]api.Image{}}
-	if s.tree, err = deps.SnapshotTree(rec); err == nil && (s.tree.Pending != nil || len(s.tree.Garbage) > 0) {
+	if s.tree, err = record.Snapshots.Read(rec); err == nil && (s.tree.Pending != nil || len(s.tree.Garbage) > 0) {
 		err = deps.InUse("a snapshot command of guest %s is unfinished; wait for it, or run 'virtlvm snapshot repair'", dom.Name)
 	}
 	return s, rec.Volume, err
@@ -134,7 +134,7 @@ func (s *imageSet) add(ctx context.Context, im image, v model.Volume) error {
 	}
 	dst, err := s.Engine.Lookup(ctx, im.Dest)
 	if im.Copied = dst.CopyOf(v) && deps.CheckComplete(dst) == nil; !im.Copied && !deps.IsNotFound(err) {
-		return cmp.Or(err, deps.InUse("cannot move %s: %s already exists; delete or rename it", v.Name(), im.Dest))
+		return cmp.Or(err, fmt.Errorf("cannot move %s: %w", v.Name(), deps.Taken(dst, "move that volume to another volume group first")))
 	}
 	s.Images = append(s.Images, im)
 	return nil

@@ -48,6 +48,11 @@ func (k mover) finishRunning(ctx context.Context, c command.Command, p movePlan,
 			pivoted++
 		}
 	}
+	if behind > 0 || copies > 0 && pivoted == 0 && (c.Cancelled != "" || ended > 0) {
+		if err := k.commitSwitch(ctx, p.work(c.Key), p, disks, nil); err != nil { // an earlier attempt may have paused the guest
+			return command.Verdict{}, err
+		}
+	}
 	switch {
 	case copies > 0 && pivoted == 0 && (c.Cancelled != "" || ended > 0):
 		return deps.NotYet("the copy of %s is being aborted", names(p.Disks)), k.abort(ctx, p)
@@ -72,15 +77,8 @@ func (k mover) settleDisks(ctx context.Context, c command.Command, p movePlan, d
 	var defined redefinition
 	why := ""
 	// Pivot all disks first: a guest's locks are not released while it has a block job.
-	for i, d := range disks {
-		if !d.mirror {
-			continue
-		}
-		wait, err := k.pivot(ctx, c, p, d)
-		if err != nil || wait != "" {
-			return deps.NotYet("%s", wait), err
-		}
-		disks[i].disk = onDest
+	if err := k.pivot(ctx, p.work(c.Key), p, disks); err != nil {
+		return command.Verdict{}, err
 	}
 	for _, d := range disks {
 		complete, reason, err := k.onDest(ctx, d, c.Key)
@@ -140,6 +138,8 @@ func (k mover) onDest(ctx context.Context, d observedDisk, key string) (is bool,
 		return false, "the block copy ended before it was synchronized (check that the destination is available and has free space)", nil
 	case d.disk == onSource:
 		return false, "the block copy ended before it was synchronized", nil
+	case d.dst.undone():
+		return false, "the guest stopped before it had switched", nil
 	case made && !d.dst.incomplete:
 		return true, "", nil // complete removed the tag; the guest has since stopped or migrated
 	case !made:
@@ -151,6 +151,7 @@ func (k mover) onDest(ctx context.Context, d observedDisk, key string) (is bool,
 	}
 	at, _, err := k.definedAt(d.moveDisk, d.Users[0], d.dst.ID)
 	switch {
+	case err == nil && d.dst.pivot && at != onDest && k.sourceCurrent(ctx, key, d.moveDisk):
 	case err != nil || d.dst.pivot:
 		return err == nil && at == onDest, "", err
 	case made && at == onDest:
@@ -171,28 +172,6 @@ func (k mover) beginsLate(ctx context.Context, p movePlan, d observedDisk) (bool
 		return false, err
 	}
 	return err == nil && job.Found && job.Copy, nil
-}
-
-// pivot records the intent in tags and then pivots. Until the outcome is known, neither volume can start a guest,
-// because the source becomes free as soon as the guest leaves it, even if this host fails. A source file is
-// renamed only afterwards, because QEMU may reopen it by name during the pivot.
-func (k mover) pivot(ctx context.Context, c command.Command, p movePlan, d observedDisk) (wait string, err error) {
-	if err := k.markPivot(ctx, p.work(c.Key), d.moveDisk, d.dst); err != nil {
-		return "", err
-	}
-	if err := k.retagSource(ctx, p.work(c.Key), d.moveDisk, []string{model.TagSuperseded}, nil); err != nil {
-		return "", err
-	}
-	if err := k.Virt.Pivot(ctx, p.UUID, d.target()); err != nil {
-		return "", err
-	}
-	at, err := k.observe(p, d.moveDisk, d.dst.ID)
-	if err == nil && (at.disk != onDest || at.mirror) {
-		wait = fmt.Sprintf("waiting for libvirt to record the pivot of disk %s", d.target())
-	} else if err == nil && d.fromFile() {
-		err = k.supersede(ctx, p.work(c.Key), d.moveDisk)
-	}
-	return wait, err
 }
 
 // complete updates the tags, locks and definitions after a pivot.
@@ -241,9 +220,12 @@ func (k mover) heldBy(id model.VolumeID, uuid string) bool {
 // command set it, because another move may have done so while this host was down.
 func (k mover) rollBack(ctx context.Context, w activation.Work, d observedDisk) (note string, err error) {
 	if d.dst.pivot || d.toFile() && d.disk == onSource {
-		if err := k.retagSource(ctx, w, d.moveDisk, nil, []string{model.TagSuperseded}); err != nil {
+		if err := k.retagSource(ctx, w, d.moveDisk, nil, d.outdatedTags()); err != nil {
 			return "", err
 		}
+	}
+	if err := k.undoDefinition(ctx, d.moveDisk, d.dst); err != nil {
+		return "", err
 	}
 	// End the guest's hold on the destination.
 	if err := k.Engine.Settle(ctx, w.Guest); err != nil {
@@ -264,7 +246,7 @@ func (k mover) investigate(ctx context.Context, c command.Command, p movePlan, d
 	case !dst.created:
 		return deps.NotDone("cannot move %s to %s: %s became unavailable before it created anything", d.Volume, d.Dest, c.Executor), nil
 	case !p.running():
-		return k.investigateOffline(ctx, c, d, dst)
+		return k.investigateOffline(ctx, c, p, d, dst)
 	case !dst.incomplete:
 		return deps.Done("disk %s of guest %s is on %s", d.target(), p.Guest, d.Dest), nil
 	case !dst.pivot:
@@ -272,6 +254,9 @@ func (k mover) investigate(ctx context.Context, c command.Command, p movePlan, d
 			return deps.NotYet("the copy may still be running: %v", err), nil
 		}
 		return deps.NotDone("cannot move %s to %s: %s became unavailable before the pivot; %s is incomplete: remove it with 'virtlvm volume delete %s'", d.Volume, d.Dest, c.Executor, d.Dest, d.Dest), nil
+	}
+	if k.intended(ctx, c.Key, p) {
+		return awaitingStart(c, p), nil
 	}
 	return deps.NotYet("%s became unavailable during the pivot, so it cannot be determined whether %s or %s has the current data; check both, then run 'virtlvm command resolve'", c.Executor, d.Volume, d.Dest), nil
 }

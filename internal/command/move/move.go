@@ -37,6 +37,8 @@ type movePlan struct {
 	Left []string `json:"left,omitempty"`
 	// Thin requests thin volumes for all disks.
 	Thin bool `json:"thin,omitempty"`
+	// Owner is the guest whose record gets the intent. It is zero for a volume without a guest.
+	Owner deps.User `json:"owner,omitzero"`
 	// Relocation is set if the move includes more than the disks.
 	Relocation *relocation `json:"relocation,omitempty"`
 }
@@ -218,7 +220,7 @@ func (k mover) full(ctx context.Context, p movePlan, toVG string, stays []api.Pl
 		}
 	}
 	for _, u := range p.users() {
-		targets = append(targets, deps.GuestTarget(u.UUID, u.Guest))
+		targets, p.Owner = append(targets, deps.GuestTarget(u.UUID, u.Guest)), cmp.Or(p.Owner, deps.User(u))
 	}
 	rec, err := deps.EncodePlan(p)
 	return command.Plan{Targets: targets, Record: rec, Backend: true, Volumes: volumes}, err
@@ -287,7 +289,9 @@ func (k mover) Status(ctx context.Context, c command.Command, p movePlan) (comma
 
 // Finish implements deps.Command.
 func (k mover) Finish(ctx context.Context, c command.Command, p movePlan, s command.Status) (command.Verdict, error) {
-	switch {
+	switch err := k.recoverOwn(ctx, c.Key, p); {
+	case err != nil:
+		return command.Verdict{}, err
 	case p.Tier == api.TierTransfer:
 		return k.transferred(ctx, p, s.Began)
 	case p.Tier == api.TierLightweight:
@@ -304,10 +308,15 @@ func (k mover) Finish(ctx context.Context, c command.Command, p movePlan, s comm
 
 // finishDisks commits or aborts a full move, but keeps the command's holds.
 func (k mover) finishDisks(ctx context.Context, c command.Command, p movePlan, s command.Status) (command.Verdict, error) {
+	finish := k.finishOffline
 	if p.running() {
-		return k.finishRunning(ctx, c, p, s)
+		finish = k.finishRunning
 	}
-	return k.finishOffline(ctx, c, p, s)
+	v, err := finish(ctx, c, p, s)
+	if err != nil || v.Outcome == command.NotYet {
+		return v, err
+	}
+	return v, k.EndIntent(ctx, p.work(c.Key), p.Owner.UUID)
 }
 
 // Cancel implements deps.Command. A copy that is not there any more needs no end.

@@ -52,7 +52,7 @@ func (k mover) finishOffline(ctx context.Context, c command.Command, p movePlan,
 	case !r.OK(), c.Cancelled != "":
 		reason = deps.FailureReason(k.Jobs, c, r, s.Began)
 	default:
-		if reason, err = k.secure(ctx, c.Key, p, disks); err != nil {
+		if reason, err = k.prepareCommit(ctx, c.Key, p, disks); err != nil {
 			return command.Verdict{}, err
 		}
 	}
@@ -82,7 +82,18 @@ func (d moveDisk) kept() string {
 	return fmt.Sprintf("; %s was kept because it may be the only complete copy of %s: check both before you delete either", d.Dest, d.Volume)
 }
 
-// secure prepares the commit. It returns a reason if a source or its copy may have been modified since the copy.
+// prepareCommit secures the disks and stores the intent, or returns why the move must be aborted.
+func (k mover) prepareCommit(ctx context.Context, key string, p movePlan, disks []offlineDisk) (reason string, err error) {
+	if reason, err = k.secure(ctx, key, p, disks); reason != "" || err != nil {
+		return reason, err
+	}
+	if _, err = k.intend(ctx, p.work(key), p); err != nil && !deps.Retryable(ctx, err) {
+		return err.Error(), nil
+	}
+	return "", err
+}
+
+// secure returns a reason if a source or its copy may have been modified since the copy.
 func (k mover) secure(ctx context.Context, key string, p movePlan, disks []offlineDisk) (reason string, err error) {
 	for n, d := range disks {
 		for i, name := range []string{d.Volume, d.Dest} {
@@ -198,7 +209,7 @@ func (k mover) abortOffline(ctx context.Context, c command.Command, p movePlan, 
 }
 
 // investigateOffline determines the outcome for a disk whose destination was created by an unavailable executor.
-func (k mover) investigateOffline(ctx context.Context, c command.Command, d moveDisk, dst destState) (command.Verdict, error) {
+func (k mover) investigateOffline(ctx context.Context, c command.Command, p movePlan, d moveDisk, dst destState) (command.Verdict, error) {
 	if d.fromFile() && dst.incomplete && dst.pivot {
 		return undetermined(c, d), nil // the file may exist only on the executor
 	}
@@ -207,14 +218,13 @@ func (k mover) investigateOffline(ctx context.Context, c command.Command, d move
 		return command.Verdict{}, err
 	}
 	if (offlineDisk{d, src, dst}).decided() {
-		if dst.incomplete && (d.Chain != nil || d.Root != "") {
-			return deps.NotYet("%s became unavailable while %s and its backing images were switched; it completes the move when it returns", c.Executor, d.Volume), nil
+		if dst.incomplete && k.intended(ctx, c.Key, p) {
+			return awaitingStart(c, p), nil
 		}
-		text := fmt.Sprintf("%s is a verified copy of %s", d.Dest, d.Volume)
 		if dst.incomplete {
-			text += fmt.Sprintf("; %s became unavailable before it removed a tag: run 'lvchange --deltag %s%s %s'", c.Executor, model.TagIncomplete, c.Key, d.Dest)
+			return deps.NotYet("%s became unavailable while it switched to %s, and completes the move when it returns; until then, %s has the same data for 'virtlvm volume copy'", c.Executor, d.Dest, d.Volume), nil
 		}
-		return deps.Done("%s; check the definitions of its guests on %s", text, c.Executor), nil
+		return deps.Done("%s is a verified copy of %s; check the definitions of its guests on %s", d.Dest, d.Volume, c.Executor), nil
 	}
 	if err := k.Engine.Free(ctx, activation.Work{Key: c.Key}, dst.Volume, model.RoleWritable); err != nil {
 		return deps.NotYet("the copy may still be running: %v", err), nil

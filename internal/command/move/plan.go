@@ -170,9 +170,9 @@ func (k mover) planDestination(ctx context.Context, p movePlan, d *moveDisk, src
 	case d.room > free:
 		return k.NoRoom(ctx, vg, d.room, free)
 	}
-	switch _, err := k.Engine.Lookup(ctx, d.Dest); {
+	switch v, err := k.Engine.Lookup(ctx, d.Dest); {
 	case err == nil:
-		return deps.InUse("%s already exists; delete it, or specify another name with %s", d.Dest, rename)
+		return deps.Taken(v, "specify another name with "+rename)
 	case !deps.IsNotFound(err):
 		return err
 	}

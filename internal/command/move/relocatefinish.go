@@ -3,7 +3,6 @@ package move
 import (
 	"cmp"
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"slices"
@@ -16,6 +15,7 @@ import (
 	"virtlvm/internal/command/definition"
 	"virtlvm/internal/command/deps"
 	"virtlvm/internal/command/dest"
+	"virtlvm/internal/disk/chain"
 	"virtlvm/internal/disk/storage"
 	"virtlvm/internal/engine/activation"
 )
@@ -106,7 +106,7 @@ func (k mover) adoptCopies(ctx context.Context, w activation.Work, p movePlan, d
 // adopt commits the copies of images, and puts them and the given ones into the guest's snapshots.
 func (k mover) adopt(ctx context.Context, w activation.Work, r *relocation, images []image, copies map[string]model.Volume) (err error) {
 	for _, im := range images {
-		if copies[deps.Device(im.Volume)], err = k.commitImage(ctx, w, im); err != nil {
+		if copies[deps.Device(im.Volume)], err = k.commitImage(ctx, w, r.UUID, im); err != nil {
 			return err
 		}
 	}
@@ -125,8 +125,8 @@ func (k mover) adopt(ctx context.Context, w activation.Work, r *relocation, imag
 }
 
 // commitImage gives a copy the tags and properties of its original.
-func (k mover) commitImage(ctx context.Context, w activation.Work, im image) (model.Volume, error) {
-	out := dest.Volume{Deps: k.Deps, Work: w, Name: im.Dest, KeepSize: true}
+func (k mover) commitImage(ctx context.Context, w activation.Work, guest string, im image) (model.Volume, error) {
+	out := dest.Volume{Deps: k.Deps, Work: w, Name: im.Dest, KeepSize: true, Guest: guest}
 	if state, _, err := out.State(ctx); err != nil || state != dest.Incomplete {
 		v, unread := k.Engine.Lookup(ctx, im.Dest)
 		return v, cmp.Or(err, unread)
@@ -145,20 +145,15 @@ func (k mover) commitImage(ctx context.Context, w activation.Work, im image) (mo
 
 func (k mover) updateTree(ctx context.Context, w activation.Work, uuid string, copies map[string]model.Volume) error {
 	wr, err := k.Records().Open(ctx, w, uuid, "", "")
-	if errors.Is(err, record.ErrNone) || err == nil && wr.Sections[deps.SnapshotSection] == nil {
+	if errors.Is(err, record.ErrNone) || err == nil && wr.Sections[record.Snapshots.Name] == nil {
 		return nil
 	} else if err != nil {
 		return err
 	}
-	tree, err := deps.SnapshotTree(wr.Record)
-	if err != nil {
-		return err
-	}
-	tree.Relocate(copies)
-	if wr.Sections[deps.SnapshotSection], err = json.Marshal(tree); err != nil {
-		return err
-	}
-	return wr.Save(ctx)
+	return record.Snapshots.Update(ctx, wr, func(tree *chain.Tree) error {
+		tree.Relocate(copies)
+		return nil
+	})
 }
 
 // retireLayer supersedes the original of a snapshot layer, unless another guest is based on it.
@@ -176,11 +171,11 @@ func (k mover) retireLayer(ctx context.Context, w activation.Work, uuid string, 
 
 // retire leaves an original that no guest can start from, and that can be deleted.
 func (k mover) retire(ctx context.Context, w activation.Work, v model.Volume) error {
-	del := model.FrozenTags()
+	add, del := []string{model.TagSuperseded}, model.FrozenTags()
 	if uuid, tagged := v.HasTagOf(model.TagLayer); tagged {
-		del = append(del, model.TagLayer+uuid)
+		add, del = append(add, model.TagLeftover+uuid), append(del, model.TagLayer+uuid)
 	}
-	return k.Engine.Retag(ctx, w, v, []string{model.TagSuperseded}, del)
+	return k.Engine.Retag(ctx, w, v, add, del)
 }
 
 // redefineChain replaces the backing images that the definitions may declare.

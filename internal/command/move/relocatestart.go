@@ -32,7 +32,7 @@ func (k mover) startRelocation(ctx context.Context, c command.Command, p movePla
 	}
 	var steps []job.Step
 	for _, im := range r.Images {
-		more, err := k.prepareImage(ctx, w, im, p.Bandwidth)
+		more, err := k.prepareImage(ctx, w, r.UUID, im, p.Bandwidth)
 		if err != nil {
 			return err
 		}
@@ -48,7 +48,7 @@ func (k mover) startRelocation(ctx context.Context, c command.Command, p movePla
 }
 
 // prepareImage locks an image and creates its copy. It returns the steps that fill and verify that.
-func (k mover) prepareImage(ctx context.Context, w activation.Work, im image, bandwidth int64) ([]job.Step, error) {
+func (k mover) prepareImage(ctx context.Context, w activation.Work, guest string, im image, bandwidth int64) ([]job.Step, error) {
 	src, err := k.Engine.Acquire(ctx, w, im.Volume, im.Role)
 	if err := cmp.Or(err, deps.Unreplaced(src, im.ID), deps.CheckComplete(src)); err != nil {
 		return nil, err
@@ -67,7 +67,7 @@ func (k mover) prepareImage(ctx context.Context, w activation.Work, im image, ba
 	if _, linked := src.HasTagOf(model.TagBacking); linked {
 		tags = k.withBackingTag(ctx, append(tags, model.TagBacking), im.Backing)
 	}
-	to, err := dest.NewVolume(k.Deps, w, im.Dest).Create(ctx, dest.Spec{Size: src.Size, Tags: tags})
+	to, err := dest.Volume{Deps: k.Deps, Work: w, Name: im.Dest, Guest: guest}.Create(ctx, dest.Spec{Size: src.Size, Tags: tags})
 	cp := qemuimg.Copy{From: rawRange(im.Volume, 0, length), To: qemuimg.Image{Format: deps.FormatRaw}, Bandwidth: bandwidth}
 	return append(job.Steps("", step.SameStep(src, to.Volume)), to.Fill(cp, length)...), err
 }
@@ -91,7 +91,7 @@ func (k mover) verifyCopy(ctx context.Context, w activation.Work, im image, src 
 		err = storage.SetBacking(want, im.Backing)
 	}
 	if err != nil || !dst.CopyOf(src) || !bytes.Equal(want, got) {
-		return nil, cmp.Or(err, deps.InUse("%s is no longer an exact copy of %s; delete or rename it", im.Dest, im.Volume))
+		return nil, cmp.Or(err, deps.InUse("%s is no longer an exact copy of %s; move it to another volume group first", im.Dest, im.Volume))
 	}
 	cp := qemuimg.Copy{From: rawRange(im.Volume, head.Length, length), To: rawRange(im.Dest, head.Length, length)}
 	return append(job.Steps("", step.SameStep(src, dst)), job.Step{Argv: cp.Compare(), Phase: "verifying", Bytes: length}), nil

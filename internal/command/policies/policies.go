@@ -57,9 +57,9 @@ func (editor[A, P]) Result(_ context.Context, _ command.Command, p P) any { retu
 
 // Finish implements deps.Command.
 func (k editor[A, P]) Finish(ctx context.Context, c command.Command, p P, _ command.Status) (command.Verdict, error) {
-	vg, err := k.RecordVG(ctx, nil)
+	vgs, err := k.OpenVGs(ctx)
 	if err == nil {
-		_, err = k.Policies().Update(ctx, activation.Work{Key: c.Key}, vg, p.apply)
+		_, err = k.Policies().Update(ctx, activation.Work{Key: c.Key}, vgs, p.apply)
 	}
 	switch {
 	case deps.Retryable(ctx, err) && (c.Cancelled == "" || ctx.Err() != nil):
@@ -77,7 +77,7 @@ func (k editor[A, P]) announce(ctx context.Context) {
 	defer cancel()
 	live, _, _ := k.Engine.Membership(ctx)
 	for i, old := range env.Map(live, func(host string) bool {
-		return host != k.Host && api.KindOf(k.Peers.Call(ctx, host, policy.Route, policy.Notice{Changed: true}, &struct{}{})) == api.KindNotFound
+		return host != k.Host && api.Outdated(k.Peers.Call(ctx, host, policy.Route, policy.Notice{Changed: true}, &struct{}{}))
 	}) {
 		if old {
 			api.Warn(ctx, api.WarnOutdated, live[i], "%s runs an older release, which ignores policies and excluded disks; upgrade it", live[i])

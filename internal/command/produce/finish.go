@@ -110,6 +110,9 @@ func (k sequence[A, P]) finishGuest(ctx context.Context, c command.Command, p P,
 		if note, err = k.publisher.Withdraw(ctx, w, p); err != nil {
 			return command.Verdict{}, err
 		}
+		if err := k.EndIntent(ctx, w, product.Guest); err != nil {
+			return command.Verdict{}, err
+		}
 		return product.Conclude(ctx, k.Deps, c, failure+note)
 	}
 	var more, lost string
@@ -118,6 +121,9 @@ func (k sequence[A, P]) finishGuest(ctx context.Context, c command.Command, p P,
 	}
 	if err == nil {
 		_, lost, err = product.commit(ctx, k.Deps, c)
+	}
+	if !deps.Retryable(ctx, err) {
+		err = cmp.Or(k.EndIntent(ctx, w, product.Guest), err)
 	}
 	switch {
 	case deps.Retryable(ctx, err):

@@ -31,6 +31,7 @@ type Product struct {
 	Action  string // such as "import a.img to vg/a"; it names the job and starts the reason of a failure
 	Success string // the reason of the verdict
 	NoJob   bool   // Prepare returns no steps
+	Guest   string // UUID of the guest in whose record Publish stores an intent
 	// Next are commands that a Publisher submits after its success, one after the other. A failure does not undo it.
 	Next []api.CommandRequest
 }

@@ -73,7 +73,7 @@ func (k base) survey(ctx context.Context, live, down []string) (c cluster, _ err
 		switch {
 		case r.err != nil && i == 0:
 			return c, deps.Refusal(r.err)
-		case api.KindOf(r.err) == api.KindNotFound:
+		case api.Outdated(r.err):
 			leftOut(live[i], "its virtlvm is too old to report its capabilities")
 		case r.err != nil:
 			leftOut(live[i], deps.OneLine(r.err.Error()))

@@ -101,7 +101,7 @@ func addInterfaces(d *draft, networks []string) error {
 
 func (k guestCreate) addSystemDisk(ctx context.Context, d *draft, a api.GuestCreateArgs) error {
 	const target = "vda"
-	p, err := k.planSystemDisk(ctx, a, d.volumeName(target), deps.RoundUp(a.Size, deps.Sector))
+	p, err := k.planSystemDisk(ctx, a, k.NewDiskName(ctx, d.VG, d.Name, target), deps.RoundUp(a.Size, deps.Sector))
 	if err != nil {
 		return err
 	}
@@ -146,9 +146,9 @@ func (k guestCreate) addCDROM(ctx context.Context, d *draft, a api.GuestCreateAr
 			return err
 		}
 		x = d.addDrive(target, bus, v.Name(), content.Image.Format)
-		x.BackingStore = rpc.BackingStore(chain)
+		x.BackingStore, d.Medium = rpc.BackingStore(chain), deps.VolumeTarget(v, true)
 	} else {
-		p, err := k.images().File(ctx, api.ImportArgs{Source: a.CDROM, Volume: d.volumeName(target), ToFormat: deps.FormatRaw, Bandwidth: a.Bandwidth}, 0)
+		p, err := k.images().File(ctx, api.ImportArgs{Source: a.CDROM, Volume: k.NewDiskName(ctx, d.VG, d.Name, target), ToFormat: deps.FormatRaw, Bandwidth: a.Bandwidth}, 0)
 		if err != nil {
 			return err
 		}

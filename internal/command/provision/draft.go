@@ -61,7 +61,10 @@ func (k base) begin(ctx context.Context, s spec) (*draft, error) {
 	d := &draft{plan: plan{Name: s.name, UUID: uuid.NewString(), VG: vg.Name, Register: vg.LockType == model.LockSanlock, HA: s.ha, Start: s.start}}
 	live, down, _ := k.Engine.Membership(ctx) // checkName refuses a list that is incomplete
 	checked := make(chan error, 1)
-	go func(p plan) { checked <- k.checkName(ctx, p) }(d.plan)
+	go func(p plan) {
+		defer close(checked)
+		checked <- k.checkName(ctx, p)
+	}(d.plan)
 	d.cluster, err = k.survey(ctx, live, down)
 	if err = cmp.Or(<-checked, err); err != nil {
 		return nil, err
@@ -141,9 +144,6 @@ func (k base) checkMemory(ctx context.Context, d *draft, s spec) error {
 	return nil
 }
 
-// volumeName returns the name of the volume for a disk.
-func (d *draft) volumeName(target string) string { return deps.DiskVolumeName(d.VG, d.Name, target) }
-
 // finish verifies that the volumes can be created, and returns the plan.
 func (k base) finish(ctx context.Context, d *draft) (out command.Plan, err error) {
 	if err := k.checkVolumes(ctx, d.plan); err != nil {
@@ -179,9 +179,6 @@ func (k base) checkVolumes(ctx context.Context, p plan) error {
 		need = deps.RoundUp(record.InitialSize, extent)
 	}
 	for _, d := range p.Disks {
-		if _, err := k.Engine.Lookup(ctx, d.Volume); !deps.IsNotFound(err) {
-			return cmp.Or(err, deps.InUse("%s already exists; specify another name for the guest, or delete that volume", d.Volume))
-		}
 		need += deps.RoundUp(d.Need, extent)
 	}
 	if need > free {

@@ -112,7 +112,7 @@ func (k guestImport) draft(ctx context.Context, a api.GuestImportArgs) (*draft, 
 	for i, from := range g.Disks {
 		model := hw.controller(from)
 		target := hw.nextTarget(model)
-		p, err := k.planDisk(ctx, from, d.volumeName(target), a)
+		p, err := k.planDisk(ctx, from, k.NewDiskName(ctx, d.VG, d.Name, target), a)
 		if err != nil {
 			return nil, err
 		}

@@ -42,6 +42,8 @@ type plan struct {
 	Register bool `json:"register,omitempty"`
 	HA       bool `json:"ha,omitempty"`
 	Start    bool `json:"start,omitempty"`
+	// Medium is an existing volume in the CD drive.
+	Medium command.Target `json:"medium,omitzero"`
 	// Note is appended to the result.
 	Note   string     `json:"note,omitempty"`
 	Import importPlan `json:"import,omitzero"`

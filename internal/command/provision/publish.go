@@ -32,13 +32,17 @@ func (k base) defined(p plan) (bool, error) {
 
 // Publish implements produce.Publisher.
 func (k base) Publish(ctx context.Context, w activation.Work, p plan) (note string, err error) {
-	if slices.ContainsFunc(p.Disks, disk.copied) {
-		// Every host answered at planning. One that has failed during the copy must not block the command.
+	err = k.WithNames(ctx, w, func() error {
+		// Every host answered at planning. One that has failed since must not block the command.
 		if err := k.checkName(ctx, p); err != nil && api.KindOf(err) != api.KindUnknown {
-			return "", err
+			return err
 		}
+		return k.Virt.Define(ctx, p.Definition)
+	})
+	if err == nil && p.Medium.Name != "" {
+		err = k.ConfirmReference(ctx, w, p.Medium.Name, p.Medium.Volume)
 	}
-	if err := k.Virt.Define(ctx, p.Definition); err != nil || !p.Register {
+	if err != nil || !p.Register {
 		return "", err
 	}
 	w.Guest = p.UUID

@@ -48,7 +48,7 @@ func (p seedPlan) content(ctx context.Context) (c seed.Content, _ error) {
 func (k base) addSeed(ctx context.Context, d *draft, target string, p *seedPlan) error {
 	extent, _, err := k.Engine.ExtentSize(ctx, d.VG)
 	size := deps.RoundUp(seed.Size, extent)
-	volume := ingest.Plan{ImportArgs: api.ImportArgs{Volume: d.volumeName(target), ToFormat: deps.FormatRaw}, Size: size, Need: size}
+	volume := ingest.Plan{ImportArgs: api.ImportArgs{Volume: k.NewDiskName(ctx, d.VG, d.Name, target), ToFormat: deps.FormatRaw}, Size: size, Need: size}
 	x := d.addDisk(disk{Target: target, Plan: volume, Seed: p}, "virtio")
 	x.Serial, x.Snapshot, x.Driver.Discard = seed.Serial, "no", ""
 	return err

@@ -5,7 +5,6 @@ package rename
 import (
 	"cmp"
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"maps"
@@ -149,7 +148,11 @@ func (k renamer) committed(ctx context.Context, p plan) (bool, error) {
 // Finish implements deps.Command.
 func (k renamer) Finish(ctx context.Context, c command.Command, p plan, _ command.Status) (command.Verdict, error) {
 	w := activation.Work{Key: c.Key}
-	missed, err := k.rename(ctx, c, p)
+	var missed map[string]error
+	err := k.WithNames(ctx, w, func() (err error) {
+		missed, err = k.rename(ctx, c, p)
+		return err
+	})
 	if err == nil {
 		api.WarnMissed(ctx, missed, "it renames its copy when it can")
 		v, err := k.Conclude(ctx, c.Key, deps.Done("renamed guest %s to %s", p.From, p.To))
@@ -169,7 +172,7 @@ func (k renamer) Finish(ctx context.Context, c command.Command, p plan, _ comman
 
 func (k renamer) rename(ctx context.Context, c command.Command, p plan) (missed map[string]error, err error) {
 	w := activation.Work{Key: c.Key}
-	if !k.Registered(p.UUID) && len(k.Engine.HoldsBy(w.Owner())) == 0 {
+	if !k.Registered(p.UUID) && len(k.Engine.HoldsBy(w.Owner())) <= 1 { // that on the record of the cluster
 		k.Registry.Rescan(ctx) // a daemon that has just started may not have read the records
 	}
 	committed, err := k.committed(ctx, p)
@@ -211,8 +214,8 @@ func (k renamer) prepare(ctx context.Context, c command.Command, p plan) error {
 	}
 	w := activation.Work{Key: c.Key}
 	if wr, err := k.Records().Open(ctx, w, p.UUID, "", ""); err == nil {
-		if tree, err := deps.SnapshotTree(wr.Record); err != nil || tree.Pending != nil {
-			return cmp.Or(err, deps.InUse("a snapshot command was interrupted; run 'virtlvm snapshot repair %s' first", p.From))
+		if err := deps.CheckFinished(wr.Record); err != nil {
+			return err
 		}
 	} else if !errors.Is(err, record.ErrNone) {
 		return err
@@ -241,7 +244,7 @@ func (k renamer) renameSnapshots(ctx context.Context, w activation.Work, p plan)
 	} else if err != nil {
 		return err
 	}
-	tree, err := deps.SnapshotTree(wr.Record)
+	tree, err := record.Snapshots.Read(wr.Record)
 	if err != nil {
 		return err
 	}
@@ -250,13 +253,8 @@ func (k renamer) renameSnapshots(ctx context.Context, w activation.Work, p plan)
 			tree.Snapshots[i].Definition = string(doc)
 		}
 	}
-	if _, stored := wr.Sections[deps.SnapshotSection]; stored {
-		tree.Guest = p.To
-		if wr.Sections[deps.SnapshotSection], err = json.Marshal(tree); err != nil {
-			return err
-		}
-	}
-	return wr.Save(ctx)
+	tree.Guest = p.To
+	return record.Snapshots.Save(ctx, wr, tree)
 }
 
 // install makes the hosts read the record of a registered guest, and returns those that still have another name.

@@ -57,7 +57,11 @@ func (k restorer) planDisks(ctx context.Context, a api.BackupRestoreArgs, p plan
 		if err != nil {
 			return nil, api.NewError(api.KindOf(err), fmt.Sprintf("%v; select a volume group with --to-vg", err))
 		}
-		d, err := k.planDisk(ctx, a, c, deps.DiskVolumeName(vg, p.Name, c.Target)+suffix)
+		name := deps.DiskVolumeName(vg, p.Name, c.Target) + suffix
+		if suffix == "" {
+			name = k.NewDiskName(ctx, vg, p.Name, c.Target)
+		}
+		d, err := k.planDisk(ctx, a, c, name)
 		if err != nil {
 			return nil, api.NewError(api.KindOf(err), fmt.Sprintf("cannot restore disk %s: %v", c.Target, err))
 		}
@@ -97,9 +101,6 @@ func (k restorer) planDisk(ctx context.Context, a api.BackupRestoreArgs, c backu
 	d = disk{
 		ClonedDisk: api.ClonedDisk{Target: c.Target, From: c.Images[0].File.Path, To: name, Format: c.Format},
 		Thin:       (a.Thin || a.Start || c.Thin) && !a.Thick && c.Target != gueststate.NVRAM, Encryption: c.Encryption, Virtual: c.VirtualSize,
-	}
-	if _, err := k.Engine.Lookup(ctx, name); !deps.IsNotFound(err) {
-		return d, cmp.Or(err, deps.InUse("%s already exists; choose another name for the guest, or delete that volume", name))
 	}
 	if c.Encrypted() {
 		if d.Encryption.UUID, err = k.Virt.SecretUUID(ctx, c.Encryption); err != nil {

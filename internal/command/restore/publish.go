@@ -28,25 +28,37 @@ func (k restorer) Published(_ context.Context, p plan) (bool, error) {
 }
 
 // Publish implements produce.Publisher.
-func (k restorer) Publish(ctx context.Context, _ activation.Work, p plan) (string, error) {
+func (k restorer) Publish(ctx context.Context, w activation.Work, p plan) (string, error) {
 	if p.Only != "" {
 		return "", nil
 	}
+	if !p.New {
+		if _, err := k.Intend(ctx, w, deps.User{Guest: p.Name, UUID: p.UUID}, api.KindBackupRestore, p, p.oldNames()); err != nil {
+			return "", err
+		}
+	}
+	if dom, _ := k.defined(p); dom != nil && dom.Name == p.Name {
+		return "", k.define(ctx, p)
+	}
+	return "", k.WithNames(ctx, w, func() error { return k.define(ctx, p) })
+}
+
+func (k restorer) define(ctx context.Context, p plan) error {
 	// Every host answered at planning. One that has failed since must not block the command.
 	elsewhere, err := k.checkHosts(ctx, p)
 	if err != nil && api.KindOf(err) != api.KindUnknown {
-		return "", err
+		return err
 	}
 	for _, host := range elsewhere {
 		if !slices.Contains(p.Elsewhere, host) {
-			return "", deps.InUse("the guest was defined on %s during the restore", host)
+			return deps.InUse("the guest was defined on %s during the restore", host)
 		}
 	}
 	g, err := k.readGuest(ctx, p)
 	if err != nil {
-		return "", err
+		return err
 	}
-	return "", k.Virt.Define(ctx, string(g.xml))
+	return k.Virt.Define(ctx, string(g.xml))
 }
 
 // Withdraw implements produce.Publisher.

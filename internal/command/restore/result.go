@@ -27,6 +27,9 @@ func (k restorer) Product(c command.Command, p plan) produce.Product {
 		out.Action = fmt.Sprintf("restore disk %s from backup %s", p.Only, p.Backup)
 		out.Success = fmt.Sprintf("a disk of guest %s was restored from backup %s, and is not attached", p.Name, p.Backup)
 	}
+	if !p.New && p.Only == "" {
+		out.Guest = p.UUID
+	}
 	if p.Start {
 		out.Success = fmt.Sprintf("guest %s was defined on %s with backup %s, which is copied while the guest runs", p.Name, c.Executor, p.Backup)
 		out.Next = append(out.Next, command.NewRequest(api.KindGuestStart, "", api.StartArgs{Guest: p.Name, On: c.Executor}))
@@ -36,7 +39,7 @@ func (k restorer) Product(c command.Command, p plan) produce.Product {
 	}
 	for _, d := range p.Disks {
 		v := dest.NewVolume(k.Deps, activation.Work{Key: c.Key}, d.To, append(d.layer().Tags(), d.Tags...)...)
-		v.Properties, v.KeepSize = d.Properties, d.Overlay
+		v.Properties, v.KeepSize, v.Guest = d.Properties, d.Overlay, out.Guest
 		out.Outputs = append(out.Outputs, v)
 		out.Success += fmt.Sprintf("; %s is %s", d.Target, d.To)
 	}

@@ -2,7 +2,6 @@ package restore
 
 import (
 	"context"
-	"encoding/json"
 	"errors"
 	"slices"
 
@@ -12,7 +11,6 @@ import (
 	"virtlvm/internal/command/dest"
 	"virtlvm/internal/command/job"
 	"virtlvm/internal/command/job/step"
-	"virtlvm/internal/disk/chain"
 	"virtlvm/internal/engine/activation"
 )
 
@@ -48,13 +46,18 @@ func (k restorer) lockGuest(ctx context.Context, w activation.Work, p plan) erro
 	if p.New {
 		return nil
 	}
-	var tree chain.Tree
 	switch r, err := k.Records().Open(ctx, w, p.UUID, "", ""); {
 	case errors.Is(err, record.ErrNone):
 	case err != nil:
 		return err
-	case json.Unmarshal(r.Sections["snapshots"], &tree) == nil && tree.Pending != nil: // its repair would redefine the guest
-		return deps.InUse("'virtlvm snapshot %s' of %q was interrupted; repeat it first, or restore to a new guest with --name", tree.Pending.Op, tree.Pending.Snapshot)
+	default:
+		tree, err := record.Snapshots.Read(r.Record)
+		if tree.Pending != nil { // its repair would redefine the guest
+			err = deps.InUse("'virtlvm snapshot %s' of %q was interrupted; repeat it first, or restore to a new guest with --name", tree.Pending.Op, tree.Pending.Snapshot)
+		}
+		if err != nil {
+			return err
+		}
 	}
 	old, err := k.acquireOld(ctx, w, p)
 	for _, v := range old {

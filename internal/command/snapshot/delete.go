@@ -148,6 +148,7 @@ func (k deletion) resume(ctx context.Context, c command.Command, p deletePlan, b
 	case own():
 		return (&merger{deletion: k, s: s, c: c, plan: p}).run(ctx)
 	case p.existsIn(s.Tree):
+		k.catchUp(ctx, s)
 		return p.failure(cmp.Or(began, errors.New("the command was interrupted; repeat it")), ""), nil
 	}
 	_, note, err := switcher(k).settleOwn(ctx, c.Key, switchPlan{SnapshotCreateArgs: api.SnapshotCreateArgs{Guest: p.Guest}}) // an empty record may remain

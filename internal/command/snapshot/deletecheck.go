@@ -64,6 +64,9 @@ func (k deletion) checkStep(ctx context.Context, s *subject, step chain.Step, sw
 		return err
 	}
 	below, baseErr := k.describePrivate(ctx, s, step.Base)
+	if top.HeaderErr != nil && top.HasTag(model.TagReplaced+s.UUID) && s.Detached(step.Top.Path) {
+		return deps.InUse("cannot merge the outdated layer %s: %v; the guest does not use it, so remove it with 'virtlvm volume delete %[1]s' first", top.Name(), top.HeaderErr)
+	}
 	if err := cmp.Or(err, baseErr, top.FormatErr, top.HeaderErr, below.FormatErr); err != nil {
 		return err
 	}

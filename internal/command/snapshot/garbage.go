@@ -50,7 +50,7 @@ func (k base) dispose(ctx context.Context, s *subject, l chain.Layer) (note stri
 	case !byCommand || !l.Generated():
 		// Its backing image changes or disappears, so it is no longer a valid image.
 		return fmt.Sprintf("; %s was not created by virtlvm, so it is kept although it is no longer needed", l.Volume),
-			k.Engine.Retag(ctx, s.work, v, []string{model.TagSuperseded}, append(deps.ContentTags(v), s.layerTags()...))
+			k.Engine.Retag(ctx, s.work, v, []string{model.TagSuperseded, model.TagLeftover + s.UUID}, append(deps.ContentTags(v), s.layerTags()...))
 	}
 	if _, owned := v.OwningGuest(); !owned { // see reclaim
 		if err := k.Engine.Retag(ctx, s.work, v, []string{model.TagLayer + s.UUID}, nil); err != nil {
@@ -73,9 +73,9 @@ func (k base) releaseDisk(ctx context.Context, s *subject, l chain.Layer, v mode
 	}
 	note, add := fmt.Sprintf("; %s is kept as an unattached volume", l.Volume), []string(nil)
 	if i := slices.IndexFunc(all, func(o model.Volume) bool { return l.Generates(o.Name()) && !s.isGarbage(o.Name()) }); i >= 0 {
-		note, add = fmt.Sprintf("; %s is kept, but its newer data is in %s", l.Volume, all[i].Name()), []string{model.TagSuperseded}
+		note, add = fmt.Sprintf("; %s is kept, but its newer data is in %s", l.Volume, all[i].Name()), []string{model.TagSuperseded, model.TagLeftover + s.UUID}
 	} else if v.HasTag(model.TagModified) && v.Frozen() { // it was the guest's disk again, until virsh added an overlay
-		note, add = fmt.Sprintf("; %s is kept, but is outdated", l.Volume), []string{model.TagSuperseded}
+		note, add = fmt.Sprintf("; %s is kept, but is outdated", l.Volume), []string{model.TagSuperseded, model.TagLeftover + s.UUID}
 	}
 	return note, k.Engine.Retag(ctx, s.work, v, add, s.layerTags())
 }

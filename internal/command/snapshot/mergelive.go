@@ -107,8 +107,7 @@ func (m *merger) untouched(ctx context.Context, depth int) bool {
 	return err == nil && !committing(d) && m.depthOf(d, m.Top) == depth
 }
 
-// pivot switches the guest to the base. The guest is paused until the record says so: if this host failed in between,
-// no other could determine which layer has the latest writes. No LVM command runs during the pause.
+// pivot switches the guest to the base.
 func (m *merger) pivot(ctx context.Context, target string) error {
 	m.Binding, m.BlockJob, m.PivotHost = true, true, m.Host
 	if err := m.store(ctx); err != nil {
@@ -117,39 +116,16 @@ func (m *merger) pivot(ctx context.Context, target string) error {
 	if err := m.retag(ctx, m.Top, []string{model.TagSuperseded}, nil); err != nil {
 		return err
 	}
-	now, err := m.Guests.Observe()
-	if err != nil {
-		return err
-	}
-	if now.ByUUID[m.s.UUID].State == deps.StateRunning {
-		m.Paused = true
-		if err := m.store(ctx); err != nil {
-			return err
+	return m.switcher().Run(ctx, []string{target}, func(ctx context.Context) error {
+		if _, depth, err := m.reobserve(ctx); err != nil || depth != 0 {
+			return cmp.Or(err, errMerging)
 		}
-		if err := m.Virt.SetPaused(ctx, m.s.UUID, true); err != nil {
-			return err
-		}
-	}
-	if err := m.Virt.Pivot(ctx, m.s.UUID, target); err != nil {
-		return err
-	}
-	if _, depth, err := m.reobserve(ctx); err != nil || depth != 0 {
-		return cmp.Or(err, errMerging)
-	}
-	return m.apply(ctx)
+		return m.apply(ctx)
+	})
 }
 
-func (m *merger) unpause(ctx context.Context) error {
-	if !m.Paused {
-		return nil
-	}
-	if m.s.running {
-		if err := m.Virt.SetPaused(ctx, m.s.UUID, false); err != nil {
-			return deps.Undetermined("%v", err)
-		}
-	}
-	m.Paused = false
-	return m.store(ctx)
+func (m *merger) switcher() deps.Switch {
+	return deps.Switch{Deps: m.Deps, UUID: m.s.UUID, Paused: &m.Paused, Save: m.store}
 }
 
 // stopJobs ensures that nothing writes the base any more, and undoes the preparations for a pivot.
@@ -177,7 +153,7 @@ func (m *merger) stopJobs(ctx context.Context) error {
 	if top != 0 {
 		return nil
 	}
-	if err := m.unpause(ctx); err != nil {
+	if err := m.switcher().Resume(ctx); err != nil {
 		return err
 	}
 	m.Binding = false

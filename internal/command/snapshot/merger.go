@@ -121,7 +121,7 @@ func (m *merger) begin(ctx context.Context, step chain.Step) error {
 	}
 	if step.Commits() {
 		top, err := m.requireVolume(ctx, step.Top)
-		m.Step, m.Inherited = step, slices.DeleteFunc([]string{model.TagSuperseded, model.TagModified}, func(tag string) bool { return !top.HasTag(tag) })
+		m.Step, m.Inherited = step, slices.DeleteFunc([]string{model.TagSuperseded, model.TagModified, model.TagReplaced + m.s.UUID, model.TagDetached + m.s.UUID}, func(tag string) bool { return !top.HasTag(tag) })
 		if m.s.Writable(step.Top.Path) && top.Frozen() && !top.HasTag(model.TagSuperseded) { // its overlay has been flattened
 			m.Inherited = append(m.Inherited, model.TagSuperseded)
 		}
@@ -210,7 +210,7 @@ func (m *merger) switchOver(ctx context.Context) error {
 		return m.apply(ctx)
 	}
 	for _, child := range m.s.Children(m.Top.Path) {
-		if err := m.relink(ctx, child); err != nil {
+		if err := m.relink(ctx, child, m.Top, m.Base); err != nil {
 			return err
 		}
 	}
@@ -222,18 +222,18 @@ func (m *merger) switchOver(ctx context.Context) error {
 	return m.apply(ctx)
 }
 
-// relink makes the base the backing image of a layer. QEMU has updated the header of a layer that it has open.
-func (m *merger) relink(ctx context.Context, l chain.Layer) error {
+// relink replaces the backing image of a layer. QEMU has updated the header of a layer that it has open.
+func (m *merger) relink(ctx context.Context, l, from, to chain.Layer) error {
 	if !m.s.running || !m.s.dom.HasImage(l.Path) {
 		key, err := m.passphraseOf(ctx, l)
 		if err == nil {
-			err = m.Images.Rebase(ctx, l.Image, m.Base.Path, driverOf(m.Base), key)
+			err = m.Images.Rebase(ctx, l.Image, to.Path, driverOf(to), key)
 		}
 		if err != nil {
 			return err
 		}
 	}
-	return m.retag(ctx, l, []string{model.TagBacking + m.Base.ID.LV}, []string{model.TagBacking + m.Top.ID.LV})
+	return m.retag(ctx, l, []string{model.TagBacking + to.ID.LV}, []string{model.TagBacking + from.ID.LV})
 }
 
 func (m *merger) note(text string) {
@@ -276,7 +276,7 @@ func (m *merger) collectEarly(ctx context.Context) error {
 
 // promote gives the base the role of the top layer.
 func (m *merger) promote(ctx context.Context) error {
-	if err := m.unpause(ctx); err != nil {
+	if err := m.switcher().Resume(ctx); err != nil {
 		return err
 	}
 	v, err := m.requireVolume(ctx, m.Base)

@@ -3,13 +3,11 @@ package snapshot
 import (
 	"cmp"
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
 
 	"virtlvm/internal/api"
 	"virtlvm/internal/cluster/record"
-	"virtlvm/internal/command/deps"
 	"virtlvm/internal/disk/chain"
 	"virtlvm/internal/engine/activation"
 )
@@ -54,7 +52,7 @@ func (k base) identify(ctx context.Context, guest string) (*subject, error) {
 
 // adopt takes the tree from a record. The guest may have been renamed.
 func (s *subject) adopt(r record.Record) (err error) {
-	if s.Tree, err = deps.SnapshotTree(r); err == nil && s.dom != nil {
+	if s.Tree, err = record.Snapshots.Read(r); err == nil && s.dom != nil {
 		s.Guest, s.UUID = s.dom.Name, s.dom.UUID
 	}
 	return err
@@ -74,14 +72,6 @@ func (k base) lock(ctx context.Context, key string, s *subject) (err error) {
 }
 
 // save stores the tree, or removes it if nothing depends on it.
-func (base) save(ctx context.Context, s *subject) (err error) {
-	if len(s.Snapshots) == 0 && len(s.Garbage) == 0 && s.Pending == nil {
-		delete(s.record.Sections, deps.SnapshotSection)
-		if len(s.record.Sections) == 0 {
-			return s.record.RemoveIfEmpty(ctx)
-		}
-	} else if s.record.Sections[deps.SnapshotSection], err = json.Marshal(s.Tree); err != nil {
-		return err
-	}
-	return s.record.Save(ctx)
+func (base) save(ctx context.Context, s *subject) error {
+	return record.Snapshots.Save(ctx, s.record, s.Tree)
 }

@@ -80,12 +80,15 @@ func (k switcher) settleOwn(ctx context.Context, key string, p switchPlan) (s *s
 	if len(k.Engine.HoldsBy(model.CommandOwner(key, p.UUID))) > 0 {
 		s, err = k.identify(ctx, p.Guest)
 	} else if s, err = k.load(ctx, p.Guest); err == nil && (!s.stored || !own() && !untidy()) {
+		k.catchUp(ctx, s)
 		return s, "", nil
 	}
 	if err == nil {
 		err = k.lock(ctx, key, s)
 	}
 	switch {
+	case record.Locked(err) && s != nil && !own(): // the guest runs elsewhere by now
+		err = nil
 	case err != nil:
 	case own():
 		note, err = k.settle(ctx, s)
@@ -144,7 +147,7 @@ func (k switcher) Investigate(ctx context.Context, c command.Command) (command.V
 	case !k.Engine.Off(ctx, c.Executor):
 		return deps.NotYet("%s may still be running the command; see 'virtlvm snapshot list %s'", c.Executor, p.Guest), nil
 	case s.Pending != nil && s.Pending.Command == c.Key:
-		return deps.NotDone("%s failed during the command; complete or undo it with 'virtlvm snapshot repair %s'", c.Executor, p.Guest), nil
+		return deps.NotDone("%s failed during the command; the next start of the guest completes or undoes it, and so does 'virtlvm snapshot repair %s'", c.Executor, p.Guest), nil
 	}
 	return deps.NotDone("%s failed before the command finished; repeat it", c.Executor), nil
 }

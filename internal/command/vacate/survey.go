@@ -2,6 +2,7 @@ package vacate
 
 import (
 	"context"
+	"fmt"
 	"iter"
 	"slices"
 	"strings"
@@ -90,6 +91,15 @@ func (s Survey) find(matches func(model.Volume) bool) model.Volume {
 // Copied reports whether a volume has a complete copy.
 func (s Survey) Copied(v model.Volume) bool {
 	return slices.ContainsFunc(s.all, func(o model.Volume) bool { return o.CopyOf(v) && deps.CheckComplete(o) == nil })
+}
+
+// copiedBy reports whether one of some steps has created the copy of a volume.
+func (s Survey) copiedBy(steps []command.Child, name string) bool {
+	v := s.find(func(v model.Volume) bool { return v.Name() == name })
+	twin := s.find(func(o model.Volume) bool { return o.CopyOf(v) })
+	return slices.ContainsFunc(steps, func(c command.Child) bool {
+		return twin.HasTag(fmt.Sprint(model.TagCommand, c.Origin, "-", c.Sequence))
+	})
 }
 
 func (s Survey) replaced(v model.Volume) bool {

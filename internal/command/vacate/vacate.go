@@ -103,6 +103,9 @@ func (s Sequence) Advance(ctx context.Context, c command.Command, goal Goal) (co
 		if refused[id] == "" {
 			_, err := s.Commands().Children(c).Ensure(ctx, stepKey(c, len(done)), req)
 			if err == nil {
+				if req.Kind == api.KindVolumeDelete && !now.copiedBy(done, volume) {
+					api.Warn(ctx, api.WarnLeftover, "", "step %d deletes %s, which an earlier move had left", len(done)+1, volume)
+				}
 				return command.Verdict{Outcome: command.NotYet, Reason: "a step is running", Running: true}, nil
 			}
 			refused[id] = err.Error()

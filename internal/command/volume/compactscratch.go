@@ -75,7 +75,7 @@ func (k volumeCompact) removeScratch(ctx context.Context, w activation.Work, of 
 }
 
 func resumeNote(v model.Volume) string {
-	return fmt.Sprintf("; its data is safe in %s, but no guest can start from it until you run 'virtlvm volume compact %s' on any host", scratchName(v), v.Name())
+	return fmt.Sprintf("; its data is safe in %s, and 'virtlvm guest start' or 'virtlvm volume compact %s' on any host copies it back", scratchName(v), v.Name())
 }
 
 // copyBack overwrites a volume that the command holds with the image on its scratch volume.

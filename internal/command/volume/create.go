@@ -44,7 +44,7 @@ func (k volumeCreate) Plan(ctx context.Context, a api.CreateArgs) (command.Plan,
 	}
 	switch there, err := k.Engine.Lookup(ctx, p.Volume); {
 	case err == nil:
-		return command.Plan{}, deps.InUse("%s already exists; specify another name, or delete that volume", there.Name())
+		return command.Plan{}, deps.Taken(there, "specify another name")
 	case !deps.IsNotFound(err):
 		return command.Plan{}, err
 	}
@@ -159,7 +159,7 @@ func (k volumeCreate) create(ctx context.Context, c command.Command, p createPla
 	}
 	if p.Format == deps.FormatQcow2 {
 		err = k.format(ctx, p)
-	} else if k.WantsZeros(ctx, v, p.Zeroing) {
+	} else if k.WantsZeros(v, p.Zeroing) {
 		err = k.ZeroTail(ctx, c, v, 0, func() error { return nil })
 	}
 	if err != nil {

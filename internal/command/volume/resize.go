@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"slices"
 
 	"virtlvm/internal/api"
 	"virtlvm/internal/base/model"
@@ -31,6 +32,8 @@ type resizePlan struct {
 	Old            int64 // size of the volume before
 	Room           int64 // size that the volume needs; 0 in the plans of older releases
 	Retained       bool  // this host retained the lock without a user
+	// Resumes is set if a failed host has left an extension of the volume unfinished.
+	Resumes bool `json:"resumes,omitempty"`
 }
 
 // Plan implements deps.Command.
@@ -41,6 +44,9 @@ func (k volumeResize) Plan(ctx context.Context, a api.ResizeArgs) (command.Plan,
 		return command.Plan{}, err
 	}
 	p.Volume, p.ID, p.Old = v.Name(), v.ID, v.Size
+	if key := Interrupted(v); v.HasTag(tagExtending + key) {
+		p.Resumes, v.Tags = true, slices.DeleteFunc(slices.Clone(v.Tags), func(tag string) bool { return slices.Contains(extensionTags(key), tag) })
+	}
 	if err := cmp.Or(deps.CheckZeroing(p.Zeroing), deps.CheckCurrent(v)); err != nil {
 		return command.Plan{}, err
 	}
@@ -119,7 +125,7 @@ func (k volumeResize) planSize(ctx context.Context, p *resizePlan, v storage.Vol
 	}
 	p.Shrink = p.Shrink && sees > p.Size // a planned extension never turns into a shrink
 	switch {
-	case sees == p.Size:
+	case sees == p.Size && !p.Resumes:
 		return deps.BadRequest("the size of %s is already %s", v.Name(), api.FormatSize(sees))
 	case p.Room-v.Size > free:
 		return k.NoRoom(ctx, v.VG, p.Room-v.Size, free)
@@ -171,6 +177,15 @@ func checkDirection(p resizePlan, v storage.Volume, user *deps.User) error {
 
 // Start implements deps.Command. It acquires a volume that may shrink; Finish does the rest.
 func (k volumeResize) Start(ctx context.Context, c command.Command, p resizePlan) error {
+	if p.Resumes {
+		v, err := k.Engine.Lookup(ctx, p.Volume)
+		if err == nil && Interrupted(v) != "" {
+			err = Recover(ctx, k.Deps, v)
+		}
+		if err != nil {
+			return err
+		}
+	}
 	if !p.Shrink {
 		return nil
 	}

@@ -218,7 +218,7 @@ func (k volumeResize) Investigate(ctx context.Context, c command.Command) (comma
 	}
 	switch {
 	case zeroing:
-		return deps.NotDone("cannot resize %s: %s went down while the added space was being zeroed; the guest's data is intact, but the added space may contain data of deleted volumes: to start the guest, run 'lvchange --deltag %s%s %s'", v.Name(), c.Executor, model.TagIncomplete, c.Key, v.Name()), nil
+		return deps.NotDone("cannot resize %s: %s went down while the added space was being zeroed; the guest's data is intact, but the added space may contain data of deleted volumes; start its guest with 'virtlvm guest start', or repeat the command", v.Name(), c.Executor), nil
 	case p.Format != deps.FormatQcow2, !p.Shrink && v.Size < room: // the volume grows before its image
 		return deps.NotDone("cannot resize %s: its size is still %s, and %s is unavailable", v.Name(), api.FormatSize(v.Size), c.Executor), nil
 	}

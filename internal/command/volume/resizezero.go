@@ -16,7 +16,12 @@ import (
 func (k volumeResize) extend(ctx context.Context, c command.Command, p resizePlan, v model.Volume) (err error) {
 	w, zero := activation.Work{Key: c.Key}, false
 	if p.Format == deps.FormatRaw && p.Room > p.Old {
-		zero = k.WantsZeros(ctx, v, p.Zeroing)
+		zero = k.WantsZeros(v, p.Zeroing)
+		defer func() {
+			if err == nil {
+				k.WarnUnzeroed(ctx, v, p.Zeroing)
+			}
+		}()
 	}
 	if p.Room <= v.Size {
 		return nil
@@ -25,7 +30,7 @@ func (k volumeResize) extend(ctx context.Context, c command.Command, p resizePla
 		if v.Size != p.Old {
 			return deps.InUse("its size has changed since the command was accepted; repeat the command")
 		}
-		if err := k.Engine.Retag(ctx, w, v, []string{model.TagIncomplete + c.Key}, nil); err != nil {
+		if err := k.Engine.Retag(ctx, w, v, extensionTags(c.Key), nil); err != nil {
 			return err
 		}
 	}
@@ -54,7 +59,7 @@ func (k volumeResize) zeroAdded(ctx context.Context, c command.Command, p resize
 			failed = fmt.Errorf("%w; the space after byte %d may contain data of deleted volumes", failed, p.Old)
 		}
 	}
-	if err := k.Engine.Retag(ctx, w, v, nil, []string{model.TagIncomplete + c.Key}); err != nil {
+	if err := k.Engine.Retag(ctx, w, v, nil, extensionTags(c.Key)); err != nil {
 		return deps.Undetermined("%v", err)
 	}
 	return failed
@@ -78,4 +83,11 @@ func (k volumeResize) unused(ctx context.Context, w activation.Work, p resizePla
 		err = deps.InUse("the added space was not zeroed because it may be in use by now")
 	}
 	return err
+}
+
+// tagExtending + KEY accompanies the incomplete tag of that command, and means that only the added space is affected.
+const tagExtending = "virtlvm.extending="
+
+func extensionTags(key string) []string {
+	return []string{model.TagIncomplete + key, tagExtending + key}
 }

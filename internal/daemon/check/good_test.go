@@ -92,7 +92,7 @@ func good() *Facts {
 			"u1": {Name: "vm1", UUID: "u1", Alive: running.Alive, Start: 100000},
 		}}},
 		Ours:    map[model.VolumeID]bool{},
-		Peers:   Got[[]Peer]{Value: []Peer{{Name: "kvm-b", Asked: true, Version: api.Version{Version: "0.2.0", ProtocolMajor: api.ProtocolMajor, ProtocolMinor: api.ProtocolMinor, Extends: true}}}},
+		Peers:   Got[[]Peer]{Value: []Peer{{Name: "kvm-b", Asked: true, Version: api.Version{Version: "0.2.0", ProtocolMajor: api.ProtocolMajor, ProtocolMinor: api.ProtocolMinor, Extends: true, Features: api.Features()}}}},
 		Status:  api.Status{Ready: true, Database: "ok"},
 		Sockets: []Socket{{Path: "/run/virtlvm/virtlvm.sock", Mode: "0660"}},
 		Spaces:  []Space{{Path: "/var/lib/virtlvm", Free: 5000 * mib, Files: 1 << 20}},

@@ -22,8 +22,10 @@ func checkPeers(f *Facts) Result {
 			found.fail("run 'virtlvm peer test "+p.Name+"'", "%s", p.Err)
 		case v.ProtocolMajor != api.ProtocolMajor || v.ProtocolMinor != api.ProtocolMinor:
 			found.warn("upgrade virtlvm on the older host", "%s uses protocol %d.%d, but this host uses %d.%d", p.Name, v.ProtocolMajor, v.ProtocolMinor, api.ProtocolMajor, api.ProtocolMinor)
-		case !v.Extends:
+		case !v.Has(api.FeatureThin):
 			found.warn("upgrade virtlvm on "+p.Name, "%s (%s) cannot extend thin volumes; do not start guests with thin volumes or snapshots there", p.Name, v.Version)
+		case len(v.Lacks()) > 0:
+			found.warn("upgrade virtlvm on "+p.Name, "%s (%s) lacks %s", p.Name, v.Version, strings.Join(v.Lacks(), ", "))
 		default:
 			good = append(good, fmt.Sprintf("%s (%s)", p.Name, v.Version))
 		}

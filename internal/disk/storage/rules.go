@@ -51,14 +51,16 @@ type rule struct {
 func rules() []rule {
 	const inUse, unsupported = api.KindInUse, api.KindUnsupported
 	const flattenFirst = "flatten that disk ('virtlvm volume flatten', or 'virsh blockpull' for a file) or remove it from the guest first"
+	const snapshotsFirst = "delete them with 'virtlvm snapshot delete' first"
 	return []rule{
 		{^Operation(0), inUse, clusterRecord, "it is removed with the last policy ('virtlvm backup policy delete') and excluded disk ('virtlvm backup exclude --undo'), once 'virtlvm cluster start' has run"},
 		{(interpret | Overwrite) &^ (Grow | Flatten), inUse, restoring, "wait until the data has been copied or, if the guest is shut off, copy it with 'virtlvm volume flatten'"},
 		{^Operation(0), inUse, guestRecord, "it is removed once the guest has no snapshots ('virtlvm snapshot delete') and is not registered ('virtlvm guest unregister'); if that is so already, run 'virtlvm snapshot repair' with the UUID"},
-		{invalidate | MoveLive | Protect | Flatten, inUse, snapshotLayer, "delete them with 'virtlvm snapshot delete' first"},
+		{Delete, inUse, unlessReplaced(snapshotLayer), snapshotsFirst},
+		{invalidate&^Delete | MoveLive | Protect | Flatten, inUse, snapshotLayer, snapshotsFirst},
 		{invalidate | Grow | MoveLive | Write | Flatten, inUse, overlaid, "delete or flatten that volume first"},
 		{invalidate | Grow | MoveLive | Write | Flatten, inUse, usedAs(api.PartBacking), flattenFirst},
-		{invalidate | MoveLive | Protect, inUse, leftoverLayer, "to make it an ordinary volume, run 'virtlvm volume flatten'"},
+		{invalidate | MoveLive | Protect, inUse, unlessReplaced(leftoverLayer), "to make it an ordinary volume, run 'virtlvm volume flatten'"},
 		{invalidate | Grow | MoveLive | Write | SnapshotLive | Protect | Flatten, inUse, usedAs(api.PartData, api.PartDevice), "remove that device from the guest first"},
 		{Grow | Shrink | Move | MoveLive | Overwrite | Write, inUse, frozen, "use the guest's current volume or, if nothing depends on this one, run 'virtlvm volume template --undo' on it"},
 		{invalidate | Grow | Protect | Flatten | Write, inUse, saved, "start the guest, or discard its saved state"},
@@ -253,4 +255,14 @@ func relativeBacking(v Volume) string {
 	name := v.Image.Header.Backing
 	return when(len(v.Backing) > 0 && name != "" && name[0] != '/' && !strings.Contains(name, v.Backing[0].Path),
 		"refers to its backing image by the relative name %q, which would be wrong at the destination", name)
+}
+
+// unlessReplaced exempts a top layer that a restore has replaced from a rule. No snapshot reads it, and it may be destroyed.
+func unlessReplaced(has func(Volume) string) func(Volume) string {
+	return func(v Volume) string {
+		if uuid, _ := v.HasTagOf(model.TagLayer); v.HasTag(model.TagReplaced+uuid) && v.HasTag(model.TagSuperseded) && !v.Frozen() {
+			return ""
+		}
+		return has(v)
+	}
 }

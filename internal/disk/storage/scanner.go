@@ -8,6 +8,7 @@ import (
 	"io/fs"
 
 	"virtlvm/internal/api"
+	"virtlvm/internal/base/view"
 	"virtlvm/internal/libvirt/domain"
 	"virtlvm/internal/san/lvm"
 )
@@ -21,6 +22,9 @@ type Scanner struct {
 	FirstExtents func(ctx context.Context, vg string) (map[string]lvm.Extent, error)
 	// WhileActive calls read while a volume is active. It is the fallback for thin, RAID and cached volumes.
 	WhileActive func(ctx context.Context, volume string, read func() error) error
+
+	// Incomplete reports whether a command is replacing the content of a volume. It is optional.
+	Incomplete func(ctx context.Context, volume string) bool
 
 	extents map[string]map[string]lvm.Extent
 	headers map[api.Image]Header
@@ -87,7 +91,13 @@ func (s *Scanner) layer(ctx context.Context, image api.Image) (l Layer, err erro
 	}
 	var cached bool
 	if l.Header, cached = s.headers[image]; !cached {
-		if l.Header, err = s.header(ctx, image.Path, ref, format); err != nil {
+		if l.Header, err = s.header(ctx, image.Path, ref, format); err != nil && ref.VG != "" && !absent(err) && !errors.Is(err, context.DeadlineExceeded) {
+			// Another command may have deactivated, moved or removed the volume.
+			view.Refresh(ctx)
+			delete(s.extents, ref.VG)
+			l.Header, err = s.header(ctx, image.Path, ref, format)
+		}
+		if err != nil {
 			return l, err
 		}
 		s.headers[image] = l.Header

@@ -59,7 +59,7 @@ func (s *Scanner) diskUses(ctx context.Context, disk domain.Disk, v model.Volume
 			return []api.VolumeUse{base}
 		}
 	}
-	if unreadable == nil || absent(unreadable) || disk.ChainEnd {
+	if unreadable == nil || absent(unreadable) || disk.ChainEnd || s.Incomplete != nil && s.Incomplete(ctx, chain[0].Volume) {
 		return nil
 	}
 	base.Part, base.Problem = api.PartUnreadableChain, unreadable.Error()

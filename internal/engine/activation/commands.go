@@ -153,6 +153,15 @@ func (co *Commands) ReleaseHolds(ctx context.Context, key string) error {
 	return nil
 }
 
+// ReleaseVolume releases a command's hold on the volume with an LV name. Reconciliation retries a failed deactivation.
+func (co *Commands) ReleaseVolume(ctx context.Context, w Work, lv string) {
+	own := func(h model.Hold) bool { return h.Owner == w.Owner() && h.Target().LV == lv }
+	for _, h := range co.Holds.Where(own) {
+		co.Holds.ApplyWhere(w.Context(ctx), hold.Release, own)
+		co.Reconciler.ReconcileVG(w.Context(ctx), h.VG())
+	}
+}
+
 // commandVGs returns the names of the volumes that a command holds, by VG.
 func (co *Commands) commandVGs(key string) map[string][]string {
 	all := map[string][]string{}

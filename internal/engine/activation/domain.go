@@ -98,6 +98,8 @@ func (aq *Acquirer) acquireMissing(ctx context.Context, t Request, needs []model
 	return all, nil
 }
 
+const afterHostFailure = " (if a host failed during a command, 'virtlvm guest start' completes or undoes that first)"
+
 // checkContent refuses to start a guest from an incomplete or outdated volume.
 func checkContent(v model.Volume, role model.Role) error {
 	if guest, ok := v.HasTagOf(model.TagRecord); ok && role != model.RoleMirror {
@@ -105,21 +107,21 @@ func checkContent(v model.Volume, role model.Role) error {
 	}
 	if v.Frozen() && (role == model.RoleWritable || role == model.RoleShareable) {
 		return api.NewError(api.KindHeld, fmt.Sprintf(
-			"%s is an outdated layer: a snapshot froze it, and newer data is in an overlay; run 'virtlvm snapshot repair' for the guest or, if virsh took the snapshot, copy the definition from the host that took it (to write to the volume anyway and invalidate its overlays, run 'lvchange --deltag %s --deltag %s %[1]s')",
-			v.Name(), model.TagFrozen, model.TagShared))
+			"%s is an outdated layer: a snapshot froze it, and newer data is in an overlay; run 'virtlvm snapshot repair' for the guest or, if virsh took the snapshot, copy the definition from the host that took it%s",
+			v.Name(), afterHostFailure))
 	}
 	if v.HasTag(model.TagCompacting) {
 		return api.NewError(api.KindHeld, fmt.Sprintf("%s is being compacted; if that was interrupted, run 'virtlvm volume compact %[1]s'", v.Name()))
 	}
 	if key, ok := v.HasTagOf(model.TagIncomplete); ok {
 		return api.NewError(api.KindHeld, fmt.Sprintf(
-			"%s is incomplete: command %s is still writing to it or has failed; check the command with 'virtlvm command list' (to use the volume anyway, run 'lvchange --deltag %s%s %s')",
-			v.Name(), key, model.TagIncomplete, key, v.Name()))
+			"%s is incomplete: command %s is still writing to it or has failed; check the command with 'virtlvm command list'%s",
+			v.Name(), key, afterHostFailure))
 	}
 	if v.HasTag(model.TagSuperseded) && role != model.RoleReadOnly { // an administrator may recover files from it
 		return api.NewError(api.KindHeld, fmt.Sprintf(
-			"%s is tagged %s: its data was moved to another volume and this copy is out of date; update the disk in the guest definition (to use the volume anyway, run 'lvchange --deltag %s %s')",
-			v.Name(), model.TagSuperseded, model.TagSuperseded, v.Name()))
+			"%s is tagged %s: its data was moved to another volume and this copy is out of date; update the disk in the guest definition%s",
+			v.Name(), model.TagSuperseded, afterHostFailure))
 	}
 	return nil
 }

@@ -49,7 +49,7 @@ func (x *Extender) extendMigrating(ctx context.Context, h model.Hold, size int64
 		return x.extendHere(ctx, h.Target(), size)
 	case err == nil:
 		return x.run(ctx, "refresh", lvm.RefreshCmd(h.Name), h.Target(), answer.Size)
-	case !executor.Answered(err), executor.Unreachable(err), api.KindOf(err) == api.KindNotFound:
+	case !executor.Answered(err), executor.Unreachable(err), api.Outdated(err):
 		return 0, fmt.Errorf("%w: %w", ErrDestination, err)
 	default:
 		return 0, err

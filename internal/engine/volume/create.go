@@ -81,7 +81,7 @@ func (ed *Editor) create(ctx context.Context, w activation.Work, vg, lv string, 
 	}
 	incomplete := model.TagIncomplete + w.Key
 	if err == nil && (!v.HasTag(model.TagCommand+w.Key) || v.HasTag(incomplete) != slices.Contains(tags, incomplete)) {
-		return v, false, api.NewError(api.KindInUse, fmt.Sprintf("%s already exists; choose another name, or delete the existing volume", v.Name()))
+		return v, false, api.NewError(api.KindInUse, fmt.Sprintf("%s already exists; choose another name", v.Name()))
 	}
 	now, unusable := ed.Observer.Observe(ctx)
 	if unusable == nil {

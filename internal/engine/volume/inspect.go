@@ -116,6 +116,11 @@ func (ins *Inspector) Chain(ctx context.Context, disk domain.Disk) ([]storage.La
 
 func (ins *Inspector) scanner(passive bool) *storage.Scanner {
 	s := &storage.Scanner{Resolver: ins.Disks.Resolver, FirstExtents: ins.Catalog.FirstExtents, WhileActive: ins.whileActive}
+	s.Incomplete = func(ctx context.Context, name string) bool {
+		v, _ := ins.Catalog.Lookup(ctx, name) // without its tags, the volume counts as complete
+		_, incomplete := v.HasTagOf(model.TagIncomplete)
+		return incomplete && !v.HasTag(model.TagCompacting)
+	}
 	if passive {
 		s.WhileActive = func(context.Context, string, func() error) error { return errors.New("the volume is not active") }
 	}

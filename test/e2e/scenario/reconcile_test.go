@@ -134,7 +134,7 @@ func (s *transfers) arrived() {
 	require.Equal(s, []*cluster.Host{s.b}, s.runners("vm1"))
 	s.over(s.b, "vm1", s.one)
 	to := s.inSecond(s.two.Name)
-	assert.Equal(s, "virtlvm.superseded", s.tags(s.two))
+	assert.Contains(s, s.tags(s.two), "virtlvm.superseded")
 	assert.Contains(s, s.must(s.b, "virsh domblklist vm2"), to.Path())
 	require.NoError(s, s.a.CheckDisk(s.ctx, to, "raw", 0x6d, 8<<20, 24<<20))
 	s.over(s.a, "vm2", to)

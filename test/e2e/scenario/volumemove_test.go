@@ -113,7 +113,7 @@ func (e *env) movedAway(guest string, from, to cluster.Volume) {
 	e.released(from)
 	e.counts(e.a, to)
 	require.NoError(e, e.a.CheckDisk(e.ctx, to, "raw", 0x6d, 8<<20, 4<<20))
-	require.Equal(e, "virtlvm.superseded", e.tags(from))
+	require.Contains(e, e.tags(from), "virtlvm.superseded")
 	require.NotContains(e, e.tags(to), "incomplete")
 	for _, option := range []string{"", " --inactive"} {
 		doc := e.must(e.a, "virsh -q dumpxml "+guest+option)
@@ -201,7 +201,7 @@ func moveOff(e *env) {
 	e.Logf("to qcow2: %s", e.must(e.b, "virtlvm guest move "+guest+" --to-vg "+cluster.Second+" --format qcow2"))
 	to := e.inSecond(from.Name)
 	e.released(from, to)
-	require.Equal(e, "virtlvm.superseded", e.tags(from))
+	require.Contains(e, e.tags(from), "virtlvm.superseded")
 	require.Contains(e, e.must(e.a, "virsh -q dumpxml --inactive "+guest), to.Path())
 	e.start(e.a, guest)
 	e.alone(e.a, to)

@@ -5,6 +5,8 @@ import (
 	"context"
 	"errors"
 	"io"
+	"maps"
+	"slices"
 	"sync"
 	"time"
 
@@ -179,6 +181,16 @@ func (p *InProcess) Lose(id string, why job.Why) {
 	j.lost = true
 	j.report.State, j.report.Why = job.Gone, why
 	j.stop()
+}
+
+// LoseAll is Lose for every job.
+func (p *InProcess) LoseAll(why job.Why) {
+	p.mu.Lock()
+	ids := slices.Collect(maps.Keys(p.jobs))
+	p.mu.Unlock()
+	for _, id := range ids {
+		p.Lose(id, why)
+	}
 }
 
 // Wait returns when no job runs any more.

@@ -1,0 +1,33 @@
+package model
+
+// Tags that connect a volume with a guest that does not use it.
+const (
+	// TagLeftover + guest UUID marks what a move, restore or snapshot command has left. It counts only while the volume
+	// is superseded or incomplete.
+	TagLeftover = "virtlvm.leftover="
+	// TagDetached + guest UUID marks a disk that was detached from the running guest, but not from its definition.
+	TagDetached = "virtlvm.detached="
+)
+
+// LeftoverTags returns the tags that attribute a leftover to a guest, or none if uuid is empty.
+func LeftoverTags(uuid string) []string {
+	if uuid == "" {
+		return nil
+	}
+	return []string{TagLeftover + uuid}
+}
+
+// Leftover describes a volume that a command has left of a guest, or returns "".
+func (v Volume) Leftover(uuid string) string {
+	_, incomplete := v.HasTagOf(TagIncomplete)
+	switch superseded := v.HasTag(TagSuperseded); {
+	case superseded && v.HasTag(TagReplaced+uuid):
+		return "previous disk that a restore has replaced"
+	case !v.HasTag(TagLeftover + uuid):
+	case incomplete:
+		return "incomplete copy of a move or restore"
+	case superseded:
+		return "outdated volume that a move or snapshot command has kept"
+	}
+	return ""
+}

@@ -1,0 +1,81 @@
+package record
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"math/rand/v2"
+	"strings"
+	"time"
+
+	"virtlvm/internal/api"
+	"virtlvm/internal/base/model"
+	"virtlvm/internal/base/view"
+	"virtlvm/internal/engine/activation"
+)
+
+// ErrNoPlace means that the cluster has no record, and that no volume group takes one.
+var ErrNoPlace = errors.New("cannot create the record of the cluster")
+
+// WithCluster calls use while the record of the cluster is locked. A missing record is created in the first of vgs that
+// takes it, and an empty one is removed afterwards. The error is of kind unknown if others keep the lock beyond timeout.
+func (s Store) WithCluster(ctx context.Context, w activation.Work, vgs []string, timeout time.Duration, use func(*Writer) error) error {
+	wr, err := s.lockCluster(ctx, w, vgs, timeout)
+	if err == nil {
+		view.Refresh(ctx)
+		err = use(wr)
+		_ = wr.RemoveIfEmpty(ctx) // an empty record is harmless, and its next user removes it
+	}
+	s.Engine.ReleaseVolume(context.WithoutCancel(ctx), w, model.RecordLV(model.ClusterRecord))
+	return err
+}
+
+func (s Store) lockCluster(ctx context.Context, w activation.Work, vgs []string, timeout time.Duration) (*Writer, error) {
+	defer api.WaitingFor(ctx, "the record of the cluster")()
+	for deadline := time.Now().Add(timeout); ; view.Refresh(ctx) {
+		wr, busy, err := s.tryCluster(ctx, w, vgs)
+		if !busy {
+			return wr, err
+		}
+		if !time.Now().Before(deadline) {
+			return nil, api.WrapError(api.KindUnknown, fmt.Sprintf("the record of the cluster is being updated: %v", cmp.Or(errors.Unwrap(err), err)), err)
+		}
+		select {
+		case <-time.After(time.Second/2 + rand.N(2*time.Second)): // contenders drift apart
+		case <-ctx.Done():
+			return nil, ctx.Err()
+		}
+	}
+}
+
+// tryCluster is busy if another command holds, creates, moves or removes the record.
+func (s Store) tryCluster(ctx context.Context, w activation.Work, vgs []string) (wr *Writer, busy bool, err error) {
+	v, err := s.locate(ctx, model.ClusterRecord, "")
+	if err == nil {
+		wr, err = s.Open(ctx, w, model.ClusterRecord, "", "")
+		return wr, err != nil && (Locked(err) || errors.Is(err, ErrMoved) || s.gone(ctx, v)), err
+	}
+	if !errors.Is(err, ErrNone) || len(vgs) == 0 {
+		return nil, Locked(err), err
+	}
+	for _, vg := range vgs {
+		wr, err = s.Open(ctx, w, model.ClusterRecord, "", vg)
+		view.Refresh(ctx)
+		switch _, unique := s.locate(ctx, model.ClusterRecord, ""); {
+		case err == nil && unique == nil:
+			return wr, false, nil
+		case err == nil: // another host has created one in another VG
+			return nil, true, errors.Join(unique, wr.RemoveIfEmpty(ctx))
+		case !errors.Is(unique, ErrNone), strings.Contains(err.Error(), "already exists"):
+			return nil, true, err
+		}
+	}
+	return nil, false, fmt.Errorf("%w: %w", ErrNoPlace, err)
+}
+
+// Locked reports whether an error means that a guest or another command holds a volume.
+func Locked(err error) bool {
+	kind := api.KindOf(err)
+	return kind == api.KindHeld || kind == api.KindInUse
+}

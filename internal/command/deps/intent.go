@@ -1,0 +1,149 @@
+package deps
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"slices"
+
+	"virtlvm/internal/api"
+	"virtlvm/internal/base/model"
+	"virtlvm/internal/cluster/record"
+	"virtlvm/internal/engine/activation"
+	"virtlvm/internal/libvirt/domain"
+)
+
+// Intent is the record.Intent of a command that holds the guest's record.
+type Intent struct {
+	*record.Intent
+	writer *record.Writer
+}
+
+// Stored is false for a guest that cannot have a record. Only the executor can then finish the command.
+func (i Intent) Stored() bool { return i.writer != nil }
+
+// Save writes the intent, without an LVM command.
+func (i Intent) Save(ctx context.Context) error {
+	if !i.Stored() {
+		return nil
+	}
+	return record.Intents.Save(ctx, i.writer, i.Intent)
+}
+
+// Intend locks a guest's record and stores the intent of a command in it, or returns the stored one. A missing record is
+// created beside one of the given volumes. The command calls EndIntent once the guest can start again.
+func (d Deps) Intend(ctx context.Context, w activation.Work, g User, kind string, plan any, volumes []string) (i Intent, err error) {
+	i.Intent = &record.Intent{}
+	if g.UUID == "" {
+		return i, nil
+	}
+	i.writer, err = d.Records().Open(ctx, w, g.UUID, "", "")
+	if errors.Is(err, record.ErrNone) {
+		for _, name := range volumes {
+			if i.writer, err = d.Records().Open(ctx, w, g.UUID, g.Guest, VGOf(name)); err == nil || Retryable(ctx, err) {
+				break
+			}
+		}
+		if err != nil && !Retryable(ctx, err) {
+			d.Log.Warn("cannot create a guest record, so only this host can finish the command", "guest", g.Guest, "command", w.Key, "err", err)
+			return i, nil
+		}
+	}
+	if err == nil {
+		i.Intent, err = record.Intents.Read(i.writer.Record)
+	}
+	switch {
+	case err != nil, i.Command == w.Key:
+		return i, err
+	case i.Command != "" && kind != api.KindBackupRestore && w.Guest == "" && d.blocked(ctx, g): // otherwise that intent is obsolete
+		return i, CheckFinished(i.writer.Record)
+	}
+	*i.Intent = record.Intent{Version: i.Version, Command: w.Key, Kind: kind, Host: d.Host}
+	if i.Plan, err = EncodePlan(plan); err != nil {
+		return i, err
+	}
+	return i, i.Save(ctx)
+}
+
+// blocked reports whether the tags of a disk may keep a guest from starting.
+func (d Deps) blocked(ctx context.Context, g User) bool {
+	dom, _ := d.Local().Definition(g.Guest, g.UUID)
+	return dom == nil || slices.ContainsFunc(dom.Disks, func(disk domain.Disk) bool {
+		v, _, err := d.VolumeOf(ctx, dom, disk)
+		return err != nil || CheckCurrent(v) != nil
+	})
+}
+
+// HoldsRecord reports whether a command holds the record of a guest.
+func (d Deps) HoldsRecord(w activation.Work, uuid string) bool {
+	return slices.ContainsFunc(d.Engine.HoldsBy(w.Owner()), func(h model.Hold) bool {
+		return h.Phase == model.PhaseHeld && h.Target().LV == model.RecordLV(uuid)
+	})
+}
+
+// EndIntent removes the intent of a command, and a record that has existed only for it. If the guest runs elsewhere by
+// now, its next start does so.
+func (d Deps) EndIntent(ctx context.Context, w activation.Work, uuid string) error {
+	if uuid == "" {
+		return nil
+	}
+	if !d.HoldsRecord(w, uuid) {
+		rec, _ := d.Records().Read(ctx, uuid, "") // an obsolete intent is harmless
+		if intent, _ := record.Intents.Read(rec); intent.Command != w.Key && (rec.Volume.VG == "" || len(rec.Sections) > 0) {
+			return nil
+		}
+	}
+	wr, err := d.Records().Open(ctx, w, uuid, "", "")
+	if err == nil {
+		err = record.Intents.Update(ctx, wr, func(i *record.Intent) error {
+			if i.Command == w.Key {
+				i.Command = ""
+			}
+			return nil
+		})
+	}
+	if record.Locked(err) || errors.Is(err, record.ErrNone) {
+		return nil
+	}
+	return err
+}
+
+// CheckFinished refuses a guest whose record names an unfinished command.
+func CheckFinished(rec record.Record) error {
+	intent, err := rec.Unfinished()
+	if intent.Command != "" {
+		return InUse("command %s (%s) is running or was interrupted; to complete or undo it, run 'virtlvm guest start %s' first", intent.Command, intent.Kind, rec.Name)
+	}
+	return err
+}
+
+// Recovery completes or undoes an interrupted command of a guest that runs nowhere. w holds the guest's record.
+type Recovery func(ctx context.Context, d Deps, w activation.Work, intent *record.Intent) error
+
+// TakeOver runs the recovery of the command with a key, if that is still unfinished, and releases all its holds. The
+// lock of the record proves that its executor has stopped working on it.
+func (d Deps) TakeOver(ctx context.Context, uuid, key string, finish Recovery) error {
+	err := d.takeOver(ctx, activation.Work{Key: key, Guest: uuid}, finish)
+	_, unreleased := ReleaseHolds(context.WithoutCancel(ctx), d.Engine, key)
+	return cmp.Or(err, unreleased)
+}
+
+func (d Deps) takeOver(ctx context.Context, w activation.Work, finish Recovery) error {
+	wr, err := d.Records().Open(ctx, w, w.Guest, "", "")
+	if errors.Is(err, record.ErrNone) {
+		return nil
+	} else if err != nil {
+		return err
+	}
+	intent, err := wr.Unfinished()
+	if err != nil || intent.Command != w.Key {
+		return err
+	}
+	if err := d.Registry.Overrule(ctx, wr.Volume, intent.Host); err != nil {
+		return err
+	}
+	if err := finish(ctx, d, w, intent); err != nil {
+		return err
+	}
+	return d.EndIntent(ctx, w, w.Guest)
+}

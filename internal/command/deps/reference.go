@@ -1,0 +1,38 @@
+package deps
+
+import (
+	"cmp"
+	"context"
+	"slices"
+
+	"virtlvm/internal/api"
+	"virtlvm/internal/base/model"
+	"virtlvm/internal/base/view"
+	"virtlvm/internal/cluster/record"
+	"virtlvm/internal/engine/activation"
+)
+
+// tagReferenced exists only for a moment, to change the sequence number of a VG.
+const tagReferenced = "virtlvm.referenced"
+
+// ConfirmReference follows a new reference to a volume in a definition or an overlay. It fails if a deletion that has missed
+// the reference has removed the volume, or still could; see decision 71.
+func (d Deps) ConfirmReference(ctx context.Context, w activation.Work, name string, id model.VolumeID) error {
+	view.Refresh(ctx)
+	v, err := d.Engine.Lookup(ctx, name)
+	if err = cmp.Or(err, Unreplaced(v, id)); err != nil || v.Template() {
+		return err
+	}
+	if record.Locked(d.Engine.Free(ctx, w, v, model.RoleReadOnly)) && !d.Holds(w, v) {
+		lock, _ := d.Locks.Show(ctx, name) // a deletion needs an answer from this host too
+		if slices.ContainsFunc(lock.Hosts, func(h api.LockHost) bool { return h.Use == api.UseCommand }) {
+			return InUse("another command has locked %s exclusively; wait for it, and repeat this one", name)
+		}
+	}
+	tag := []string{tagReferenced}
+	err = cmp.Or(d.Engine.Retag(ctx, w, v, tag, nil), d.Engine.Retag(ctx, w, v, nil, tag))
+	if IsNotFound(err) || Retryable(ctx, err) {
+		return err
+	}
+	return nil // the VG cannot be changed, or another command has changed the tag at the same time
+}

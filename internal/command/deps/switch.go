@@ -1,0 +1,71 @@
+package deps
+
+import (
+	"cmp"
+	"context"
+
+	"virtlvm/internal/libvirt/running"
+)
+
+// Switch moves a running guest to the targets of its synchronized block jobs. The guest is paused from before the first
+// pivot until the result is on the shared storage. If this host fails before that, the old disks have all writes, and
+// afterwards the new ones. No LVM command runs during the pause.
+type Switch struct {
+	Deps
+	UUID string
+	// Paused points into the state that Save writes to the guest's record. Without a record it is nil.
+	Paused *bool
+	Save   func(context.Context) error
+}
+
+// Run pivots the disks, calls commit and resumes the guest. commit records which disks have switched, also after a refused
+// pivot. Run must be repeated after an error, with the disks that still have a job, or be followed by Resume.
+func (s Switch) Run(ctx context.Context, targets []string, commit func(context.Context) error) error {
+	began := s.Now()
+	if err := s.pause(ctx, targets); err != nil {
+		return err
+	}
+	var refused error
+	for i := 0; i < len(targets) && refused == nil; i++ {
+		refused = s.Virt.Pivot(ctx, s.UUID, targets[i])
+	}
+	if Retryable(ctx, refused) { // it may still take effect
+		return refused
+	}
+	if err := commit(ctx); err != nil {
+		return cmp.Or(refused, err)
+	}
+	err := cmp.Or(s.Resume(ctx), refused)
+	if err == nil && len(targets) > 0 {
+		s.Log.Info("switched disks", "guest", s.UUID, "disks", targets, "pause", s.Now().Sub(began))
+	}
+	return err
+}
+
+func (s Switch) pause(ctx context.Context, targets []string) error {
+	now, err := s.Guests.Observe()
+	if err != nil || s.Paused == nil || len(targets) == 0 || now.ByUUID[s.UUID].State != StateRunning {
+		return err
+	}
+	*s.Paused = true
+	if err := s.Save(ctx); err != nil {
+		return err
+	}
+	return s.Virt.SetPaused(ctx, s.UUID, true)
+}
+
+// Resume ends the pause, if Run has begun it.
+func (s Switch) Resume(ctx context.Context) error {
+	if s.Paused == nil || !*s.Paused {
+		return nil
+	}
+	now, err := s.Guests.Observe()
+	if err == nil && now.Liveness(s.UUID, "") != running.Gone {
+		err = s.Virt.SetPaused(ctx, s.UUID, false)
+	}
+	if err != nil {
+		return Undetermined("%v", err)
+	}
+	*s.Paused = false
+	return s.Save(ctx)
+}

@@ -1,0 +1,54 @@
+package move
+
+import (
+	"context"
+	"encoding/json"
+	"fmt"
+	"strings"
+
+	"virtlvm/internal/api"
+	"virtlvm/internal/command"
+	"virtlvm/internal/command/deps"
+)
+
+// A migration that copies disks switches them inside QEMU, where no record can follow. A guest with automatic restart is
+// therefore moved in two stages, each of which any host can finish: first its disks, and then the guest.
+
+// planStages returns such a plan, or none if the guest needs none or this host cannot write the destination.
+func (k guestMove) planStages(ctx context.Context, a api.GuestMoveArgs) (plan command.Plan, _ error) {
+	if e, _ := k.Registry.Lookup(a.Guest); e.Guest == nil || e.Guest.HA == nil {
+		return plan, nil
+	}
+	disks, host := a, api.GuestMoveArgs{Guest: a.Guest, ToHost: a.ToHost, Bandwidth: a.Bandwidth}
+	disks.ToHost = ""
+	if a.ToVG != "" && len(a.Disks) > 0 {
+		first, err := k.Plan(ctx, disks)
+		if _, refusal := k.Plan(ctx, host); err == nil && refusal == nil { // the guest is the target of the stages
+			plan = command.Plan{Targets: []command.Target{deps.GuestTarget("move of "+a.Guest, a.Guest)}, Volumes: first.Volumes, Backend: true, Once: true}
+			plan.Record, err = deps.EncodePlan(guestMovePlan{Stages: []api.GuestMoveArgs{disks, host}})
+			return plan, err
+		}
+	}
+	api.Warn(ctx, api.WarnState, "", "automatic restart does not cover the failure of a host while disks are copied to %s", a.ToHost)
+	return plan, nil
+}
+
+// finishStages submits the next stage, or combines the results of both.
+func (k guestMove) finishStages(ctx context.Context, c command.Command, stages []api.GuestMoveArgs) (command.Verdict, error) {
+	var results []string
+	var result api.MoveResult
+	for i, args := range stages {
+		child, err := k.Commands().Children(c).Follow(ctx, c, fmt.Sprintf("command %s step %d", c.Key, i), command.NewRequest(api.KindGuestMove, "", args))
+		switch {
+		case child.Status == command.ChildRunning, ctx.Err() != nil:
+			return command.Verdict{Outcome: command.NotYet, Reason: "a step is running", Running: true}, nil
+		case err != nil:
+			return deps.NotDone("%s", strings.Join(append([]string{err.Error()}, results...), "; ")), nil
+		case child.Status != command.ChildDone:
+			return deps.NotDone("%s", strings.Join(append([]string{child.Result()}, results...), "; ")), nil
+		}
+		results = append(results, child.Result())
+		_ = json.Unmarshal(child.Answer, &result) // each stage fills in its own fields
+	}
+	return deps.WithResult(deps.Done("%s", strings.Join(results, "; ")), result)
+}

@@ -1,0 +1,194 @@
+package cluster
+
+import (
+	"context"
+	"fmt"
+	"math/rand/v2"
+	"runtime"
+	"slices"
+	"strings"
+	"sync"
+	"testing/synctest"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"virtlvm/internal/api"
+	"virtlvm/internal/base/model"
+	"virtlvm/internal/command"
+	"virtlvm/internal/command/deps"
+	"virtlvm/internal/command/job"
+	"virtlvm/test/admin"
+)
+
+// disturber counts the points of a hostile round, and acts at the selected ones.
+type disturber struct {
+	s *adminSim
+	admin.Disturbance
+	jitter bool
+	cancel chan struct{}
+	cut    chan *Host
+
+	mu      sync.Mutex
+	random  *rand.Rand
+	result  admin.Aftermath
+	records string // their headers at the last point
+}
+
+// recordHeaders changes whenever a record is written, which runs no program.
+func (s *adminSim) recordHeaders() (all string) {
+	volumes := s.volumes()
+	for _, name := range sortedKeys(volumes) {
+		if header := make([]byte, 128); strings.Contains(name, model.RecordLV("")) {
+			_, _ = volumes[name].ReadAt(header, 0)
+			all += string(header)
+		}
+	}
+	return all
+}
+
+func (x *disturber) at(_ context.Context, d *Daemon, p Point) {
+	if p.Kind == "journal" || p.Kind == "answer" {
+		return
+	}
+	x.mu.Lock()
+	if records := x.s.recordHeaders(); x.result.Cut == "" && (p.Kind == "change" && p.After || records != x.records) {
+		x.records = records
+		if x.result.Points++; x.result.Points == x.CancelAt {
+			close(x.cancel)
+		}
+		if x.result.Points == x.CutAt {
+			x.result.Cut, x.result.At = d.Host.Name, p.String()
+			d.Kill()
+			x.cut <- d.Host
+		}
+	}
+	delay := time.Duration(x.random.ExpFloat64() * float64(20*time.Millisecond))
+	x.mu.Unlock()
+	if x.jitter && !d.gone() && p.What != "resumed" {
+		time.Sleep(delay)
+	}
+}
+
+// Disturb implements admin.HostileDriver.
+func (s *adminSim) Disturb(requests []admin.Request, trouble admin.Disturbance) admin.Aftermath {
+	x := &disturber{
+		s: s, Disturbance: trouble, jitter: len(requests) > 1, cancel: make(chan struct{}), cut: make(chan *Host, 1),
+		random: rand.New(rand.NewPCG(trouble.Seed, 0)), records: s.recordHeaders(),
+	}
+	if slices.ContainsFunc(requests, func(r admin.Request) bool { return r.Kind == api.KindBackupRestore }) {
+		s.showToGuests(s.dir)
+	}
+	s.c.At.Set(x.at)
+	waiting, stop := context.WithTimeout(ctx, 20*time.Minute)
+	defer stop()
+	commands, ended := make([]api.Command, len(requests)), make(chan struct{})
+	var all sync.WaitGroup
+	for i, r := range requests {
+		all.Go(func() { commands[i] = x.submit(waiting, r, i == 0) })
+	}
+	go func() {
+		all.Wait()
+		time.Sleep(2 * time.Second) // the registry stores what the commands have changed
+		close(ended)
+	}()
+	select {
+	case h := <-x.cut:
+		x.cut <- h
+	case <-ended:
+	}
+	s.c.At.Set(nil)
+	x.mu.Lock()
+	result := x.result
+	x.CutAt = 0
+	x.mu.Unlock()
+	if result.Cut != "" {
+		s.cutPower(<-x.cut, trouble.Dying)
+		stop()
+	}
+	<-ended
+	result.Commands = commands
+	return result
+}
+
+func (x *disturber) submit(waiting context.Context, r admin.Request, cancellable bool) api.Command {
+	m := x.s.managerOf(x.s.c.Hosts[r.Host])
+	c, err := m.Request(waiting, command.NewRequest(r.Kind, "", r.Args), "operator uid 0")
+	if err != nil {
+		return api.Command{Error: err.Error()}
+	}
+	if cancellable {
+		go func() {
+			select {
+			case <-x.cancel:
+				_, _ = m.Cancel(waiting, c.ID, api.CancelRequest{}, "operator uid 0") // it may have ended
+			case <-waiting.Done():
+			}
+		}()
+	}
+	m.AwaitEnd(waiting, c.ID)
+	result, _ := m.View(ctx, c.ID, false) // the host may have lost power
+	return result
+}
+
+// cutPower lets the guests of a host whose daemon has been killed write for the last time.
+func (s *adminSim) cutPower(h *Host, dying func(string, admin.Domain)) {
+	synctest.Wait()
+	for _, dom := range s.domains(h.Virt.RunDir()) {
+		if !dom.Paused {
+			dying(h.Name, dom)
+		}
+	}
+	h.PowerCut()
+	s.jobs[h.Name].LoseAll(job.Rebooted)
+	s.stop[h]()
+	delete(s.stop, h)
+	time.Sleep(90 * time.Second)
+}
+
+// point is a change that libvirt or a job makes for a command. A host without power makes none.
+func (s *adminSim) point(h *Host, what string, do func()) {
+	d := h.Daemon()
+	if d == nil {
+		runtime.Goexit()
+	}
+	around(ctx, d, "change", what, func() (none struct{}) { do(); return none })
+}
+
+// RunPolicies implements admin.HostileDriver.
+func (s *adminSim) RunPolicies() { close(s.scheduling) }
+
+// Wait implements admin.HostileDriver.
+func (*adminSim) Wait(d time.Duration) { time.Sleep(d) }
+
+// Unfinished implements admin.HostileDriver.
+func (s *adminSim) Unfinished() (open []string) {
+	for h := range s.stop {
+		tasks, err := h.Store().Tasks(ctx)
+		require.NoError(s.t, err)
+		for _, task := range tasks {
+			if c, _ := s.managerOf(h).View(ctx, task.ID, false); c.Finished.IsZero() && !strings.Contains(c.Cause, "backup policy") {
+				open = append(open, fmt.Sprintf("%s on %s is %s: %s %+v", c.Kind, h.Name, c.State, c.Why, c.Progress))
+			}
+		}
+	}
+	return open
+}
+
+// liveness is command.Hosts by the host table.
+type liveness struct{ d *Daemon }
+
+func (liveness) Generation(context.Context, string) string { return "" }
+
+func (l liveness) Dead(ctx context.Context, host, _ string) bool { return l.d.engine.Off(ctx, host) }
+
+// pointLUNs makes a point of each change to a VG.
+type pointLUNs struct {
+	deps.LUNs
+	q qemuHost
+}
+
+func (l pointLUNs) Run(ctx context.Context, argv ...string) (err error) {
+	l.q.s.point(l.q.h, strings.Join(argv, " "), func() { err = l.LUNs.Run(ctx, argv...) })
+	return err
+}
