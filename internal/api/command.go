@@ -179,6 +179,8 @@ type PeerCommand struct {
 	Waits bool `json:"waits,omitempty"`
 	// Confidential contains the values of the redacted arguments. Only the first request has them.
 	Confidential map[string]string `json:"confidential,omitempty"`
+	// Age is the time since Created by the origin's clock, in seconds, rounded up. Earlier releases omit it.
+	Age int64 `json:"age,omitempty"`
 }
 
 // PeerReport is the executor's record of a command.

@@ -358,7 +358,7 @@ func (m *Manager) command(e journal.Entry) Command {
 	return Command{
 		Key: keyOf(e), ID: e.ID, Kind: e.Kind, Args: e.Args, Plan: e.Plan, Targets: e.Targets, State: e.State,
 		Origin: e.Origin, Executor: e.Executor, Cause: e.Cause, Created: e.Created, Deadline: e.Deadline,
-		OnDisconnect: e.OnDisconnect, Cancelled: e.Cancelled, Progress: cmp.Or(m.progressOf(e.ID), e.Progress),
+		OnDisconnect: e.OnDisconnect, Cancelled: e.Cancelled, Rebooted: e.BootID != m.BootID, Progress: cmp.Or(m.progressOf(e.ID), e.Progress),
 	}
 }
 

@@ -109,6 +109,8 @@ type Command struct {
 	OnDisconnect model.Disconnect
 	// Cancelled is why it was asked to end; "" if it was not.
 	Cancelled string
+	// Rebooted is set if this host was restarted after it had accepted the command.
+	Rebooted bool
 	// Progress is the last one known.
 	Progress model.Progress
 }

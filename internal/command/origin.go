@@ -112,7 +112,7 @@ func (m *Manager) ask(ctx context.Context, e journal.Entry, route string, waits 
 	err := m.call(ctx, e.Executor, route, api.PeerCommand{
 		Sequence: e.Sequence, Kind: e.Kind, Args: e.Args, Cause: e.Cause, Created: e.Created,
 		Timeout: max(1, int64(e.Deadline.Sub(m.Now()).Seconds())), OnDisconnect: string(e.OnDisconnect), Cancelled: e.Cancelled, Waits: waits,
-		Confidential: confidentialOf(ctx),
+		Confidential: confidentialOf(ctx), Age: int64(m.Now().Sub(e.Created).Seconds()) + 1,
 	}, &report)
 	return report, err
 }

@@ -88,6 +88,10 @@ func (m *Manager) PeerAsk(ctx context.Context, peer string, q api.PeerCommand) (
 	e := m.peerEntry(ctx, peer, q)
 	e.State, e.Why = model.StateDangled, peer+" requested its status, but the command never arrived or its record was lost"
 	e.Cancelled = q.Cancelled
+	// A journal that is older than the command would contain it. The row keeps a delayed request from starting.
+	if age, err := m.Journal.Age(ctx); err == nil && q.Age > 0 && age > time.Duration(q.Age)*time.Second+acceptTimeout {
+		e.State, e.Cancelled = model.StateStarted, m.Host+" never accepted the request"
+	}
 	return m.accept(ctx, e, q)
 }
 

@@ -90,7 +90,7 @@ func (s *Store) AddEntry(ctx context.Context, e Entry) (added Entry, existed boo
 		if existed = err == nil; existed || !errors.Is(err, sql.ErrNoRows) {
 			return err
 		}
-		if err := taken(ctx, tx, e.Targets); err != nil {
+		if err := taken(ctx, tx, e); err != nil {
 			return err
 		}
 		added, err = s.insertEntry(ctx, tx, e)
@@ -202,14 +202,16 @@ func setTargets(ctx context.Context, tx *sql.Tx, id int64, targets []model.Targe
 	return nil
 }
 
-// taken is an error if another command that has not ended has one of the targets.
-func taken(ctx context.Context, tx *sql.Tx, targets []model.Target) error {
-	for _, t := range targets {
+// taken is an error if another command that has not ended has one of the targets. A start disregards the commands
+// whose executor is another host and has failed, because it completes or undoes them.
+func taken(ctx context.Context, tx *sql.Tx, e Entry) error {
+	for _, t := range e.Targets {
 		var id int64
 		var kind, state string
 		err := tx.QueryRowContext(ctx, `SELECT c.id, c.kind, c.state FROM command c JOIN command_target t ON t.command = c.id
 			WHERE c.state <> 'COMPLETED' AND c.state IN (`+openStates+`) AND c.side <> 'step' AND t.vg_uuid = ? AND t.lv_uuid = ? AND NOT (t.shared AND ?)
-			ORDER BY c.id LIMIT 1`, t.Volume.VG, t.Volume.LV, t.Shared).Scan(&id, &kind, &state)
+			AND NOT (? AND c.side = 'origin' AND c.state <> 'CREATED')
+			ORDER BY c.id LIMIT 1`, t.Volume.VG, t.Volume.LV, t.Shared, e.Kind == api.KindGuestStart).Scan(&id, &kind, &state)
 		if errors.Is(err, sql.ErrNoRows) {
 			continue
 		}

@@ -2,8 +2,10 @@ package admin
 
 import (
 	"cmp"
+	"fmt"
 	"math/rand/v2"
 	"slices"
+	"strings"
 	"time"
 
 	"virtlvm/internal/api"
@@ -73,6 +75,7 @@ func HostileDay(driver HostileDriver, site Site, seed uint64, tally Tally) error
 	kinds = append(slices.Compact(slices.Clone(kinds)), kinds...) // more weight for the rare ones
 	return attempt(func() {
 		d.setUp(2 + d.random.IntN(2))
+		driver.Wait(time.Minute) // a new journal cannot tell whether it has missed a request
 		if d.chance(15) {
 			driver.RunPolicies()
 			d.neutral(api.KindBackupPolicySet, api.BackupPolicySetArgs{Name: "frequent", Dir: d.Dir, Schedule: "*:0/5", Last: new(2)})
@@ -181,7 +184,7 @@ func (d day) checkIndependence(requests []Request, results []api.Command) {
 		}
 	}
 	for i, r := range requests {
-		if results[i].Error != "" && len(requests) > 1 && d.neutral(r.Kind, r.Args) {
+		if results[i].Error != "" && len(requests) > 1 && d.driver.Submit(r.Host, r.Kind, r.Args).Error == "" {
 			violated("a command failed because of those on other guests: %s: %s", r.Kind, results[i].Error)
 		}
 	}
@@ -189,6 +192,7 @@ func (d day) checkIndependence(requests []Request, results []api.Command) {
 
 // startAll starts the remaining guests with one typed command each, and lets all write.
 func (d day) startAll(requests []Request) {
+	d.await(func() bool { return !strings.Contains(fmt.Sprint(d.driver.Unfinished()), api.KindClusterShutdown) })
 	d.guests = slices.DeleteFunc(d.guests, func(g *guest) bool { return !g.running && affects(requests, g, destroys) })
 	for _, g := range d.guests {
 		if len(d.definers(g)) == 0 && d.failed != "" && !g.registered {
@@ -202,18 +206,18 @@ func (d day) startAll(requests []Request) {
 
 // start tries again only while the hosts are busy with commands.
 func (d day) start(g *guest, host string) {
-	for _, host := range d.liveHosts() {
-		if d.drained {
-			d.neutral(api.KindHostRestore, api.HostRestoreArgs{Host: host})
-		}
-	}
-	d.drained = d.drained && d.failed != ""
+	defer func() { d.drained = d.drained && d.failed != "" }()
 	d.await(func() bool {
 		idle := len(d.driver.Unfinished()) == 0 && !d.scheduled
+		for _, host := range d.liveHosts() {
+			if d.drained {
+				d.neutral(api.KindHostRestore, api.HostRestoreArgs{Host: host})
+			}
+		}
 		return g.running || d.neutral(api.KindGuestStart, api.StartArgs{Guest: g.name, On: host}) || idle
 	})
 	if !g.running {
-		violated("a guest cannot be started: %s", g.name)
+		violated("a guest cannot be started: %s; unfinished commands: %v", g.name, d.driver.Unfinished())
 	}
 }
 

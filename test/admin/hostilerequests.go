@@ -55,6 +55,10 @@ func (d day) request(kind string, g *guest) (requests []Request) {
 	case api.KindHostRestore:
 		d.drained = true
 		d.neutral(api.KindHostDrain, api.DrainArgs{Host: g.home})
+	case api.KindVolumeFlatten:
+		if !g.registered { // otherwise, only one host knows the overlay that virsh adds
+			d.register(g)
+		}
 	case api.KindVolumeDelete:
 		d.rawVolume()
 	}

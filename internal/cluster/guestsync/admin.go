@@ -130,6 +130,9 @@ func (r *Registry) Publish(ctx context.Context, uuid string, withState bool) err
 		}
 		return nil
 	})
+	if record.Locked(err) && !withState { // the guest's host must have the edit before it makes the next one
+		err = r.offerEdit(ctx, uuid, err)
+	}
 	if err != nil {
 		return err
 	}

@@ -112,7 +112,7 @@ func (r *Registry) storeRunning(ctx context.Context, uuid string, pull bool) err
 		d.takeState(c)
 		d.mergeDefinition(c)
 		if pull {
-			for _, reply := range r.pull(ctx, uuid, m.entry.Name, r.hosts.others(ctx, h.VG(), recent), pullTimeout) {
+			for _, reply := range r.pull(ctx, uuid, m.entry.Name, r.hosts.others(ctx, h.VG(), 0), pullTimeout) { // the editor may have just returned
 				d.mergeDefinition(reply.changes)
 			}
 		}

@@ -42,7 +42,7 @@ func (l Local) Survey(ctx context.Context, peers Peers, hosts []string, guests .
 	var s Survey
 	var asked sync.WaitGroup
 	for _, host := range hosts {
-		c := &Candidate{Host: host, promised: map[bool]int64{}}
+		c := &Candidate{Host: host, Fits: make([]Fit, len(guests)), promised: map[bool]int64{}}
 		s = append(s, c)
 		asked.Go(func() {
 			if host == l.Name {

@@ -54,7 +54,7 @@ func (s Store) tryCluster(ctx context.Context, w activation.Work, vgs []string) 
 	v, err := s.locate(ctx, model.ClusterRecord, "")
 	if err == nil {
 		wr, err = s.Open(ctx, w, model.ClusterRecord, "", "")
-		return wr, err != nil && (Locked(err) || errors.Is(err, ErrMoved) || s.gone(ctx, v)), err
+		return wr, err != nil && (Locked(err) || errors.Is(err, ErrMoved) || vanished(err) || s.gone(ctx, v)), err
 	}
 	if !errors.Is(err, ErrNone) || len(vgs) == 0 {
 		return nil, Locked(err), err
@@ -67,7 +67,7 @@ func (s Store) tryCluster(ctx context.Context, w activation.Work, vgs []string) 
 			return wr, false, nil
 		case err == nil: // another host has created one in another VG
 			return nil, true, errors.Join(unique, wr.RemoveIfEmpty(ctx))
-		case !errors.Is(unique, ErrNone), strings.Contains(err.Error(), "already exists"):
+		case !errors.Is(unique, ErrNone), vanished(err), strings.Contains(err.Error(), "already exists"):
 			return nil, true, err
 		}
 	}
@@ -78,4 +78,9 @@ func (s Store) tryCluster(ctx context.Context, w activation.Work, vgs []string) 
 func Locked(err error) bool {
 	kind := api.KindOf(err)
 	return kind == api.KindHeld || kind == api.KindInUse
+}
+
+// vanished reports whether the record of the cluster, rather than its VG, was not found.
+func vanished(err error) bool {
+	return api.KindOf(err) == api.KindNotFound && strings.Contains(err.Error(), model.RecordLV(model.ClusterRecord))
 }

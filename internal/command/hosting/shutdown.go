@@ -38,6 +38,9 @@ func newShutdown(c cluster) shutdown {
 		retries: func(p batchPlan) bool { return p.Force }, together: true,
 	}}}
 	k.prepare = func(ctx context.Context, c command.Command, p batchPlan) error {
+		if c.Rebooted { // the guests may have been started on purpose since
+			return fmt.Errorf("%s was restarted during the shutdown", k.Host)
+		}
 		if _, tried := k.listed.Load(c.Key); !tried {
 			k.listed.Store(c.Key, k.list(ctx, c, p)) // a failure must not prevent the stops; Finish tries again
 		}

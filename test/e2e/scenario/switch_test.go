@@ -55,7 +55,7 @@ qemu-io -r -U -t none -f qcow2 -c 'read -q -P %d 1M 4k' $(virsh -q domblklist sw
 		}
 	}
 	e.returns(down)
-	e.step(down, "virtlvm guest stop sw --force && virtlvm guest start sw --on "+down.Name+" && virtlvm command list | grep -E 'snapshot|guest.move'")
+	e.step(down, "virtlvm guest stop sw --force && virtlvm guest start sw --on "+down.Name+" && virtlvm command list --limit 1000 | grep -E 'snapshot|guest.move'")
 	e.step(down, "virtlvm volume move "+cluster.Second+"/sw-vda --to-vg "+cluster.VG+" --name sw-back && journalctl -u virtlvmd -q -o cat -g 'switched disks'")
 	assert.Contains(e, e.step(down, "virtlvm guest stop sw --force && virtlvm guest delete sw --yes"), cluster.VG+"/sw-vda", "the leftover of the first move")
 }
@@ -64,5 +64,5 @@ qemu-io -r -U -t none -f qcow2 -c 'read -q -P %d 1M 4k' $(virsh -q domblklist sw
 func (e *env) returns(h *cluster.Host) {
 	e.rejoin(h)
 	e.until(h, "vgchange --lockstart")
-	e.until(h, "! virtlvm command list | grep -E '(PROCESSING|INTERRUPTED|DANGLED|RECONCIL(E_|ING)).* (snapshot|guest)\\.'")
+	e.until(h, "! virtlvm command list --limit 1000 | grep -E '(PROCESSING|INTERRUPTED|DANGLED|RECONCIL(E_|ING)).* (snapshot|guest)\\.'")
 }
