@@ -149,7 +149,7 @@ func (d day) round(requests []Request, trouble Disturbance) Aftermath {
 	d.observe()
 	for _, g := range wanted {
 		if d.await(func() bool { return g.running }); !g.running {
-			violated("a guest with automatic restart stays down: %s", g.name)
+			violated("a guest with automatic restart stays down: %s; a typed start gives: %s", g.name, d.driver.Submit(d.anyHost(), api.KindGuestStart, api.StartArgs{Guest: g.name}).Error)
 		}
 		if slices.Contains(interrupted, g) {
 			d.tally.count(Restarts, true)
@@ -159,7 +159,7 @@ func (d day) round(requests []Request, trouble Disturbance) Aftermath {
 		d.checkIndependence(requests, result.Commands)
 	}
 	d.startAll(requests)
-	d.checkReturn()
+	d.checkReturn(requests)
 	for _, r := range requests {
 		if r.Kind == api.KindHADisable {
 			r.guest.restarts = false
@@ -192,6 +192,7 @@ func (d day) checkIndependence(requests []Request, results []api.Command) {
 
 // startAll starts the remaining guests with one typed command each, and lets all write.
 func (d day) startAll(requests []Request) {
+	d.repeatResolutions(requests)
 	d.await(func() bool { return !strings.Contains(fmt.Sprint(d.driver.Unfinished()), api.KindClusterShutdown) })
 	d.guests = slices.DeleteFunc(d.guests, func(g *guest) bool { return !g.running && affects(requests, g, destroys) })
 	for _, g := range d.guests {
@@ -201,6 +202,15 @@ func (d day) startAll(requests []Request) {
 		d.start(g, "")
 		g.rewritten = false
 		d.writeBlocks(g, g.home, *d.current(g))
+	}
+}
+
+// repeatResolutions ends the conflicts that were provoked for an interrupted guest.resolve.
+func (d day) repeatResolutions(requests []Request) {
+	for _, r := range requests {
+		if r.Kind == api.KindGuestResolve {
+			d.neutral(r.Kind, api.ResolveEditArgs{Guest: r.guest.name, Keep: api.KeepStored})
+		}
 	}
 }
 
@@ -222,12 +232,13 @@ func (d day) start(g *guest, host string) {
 }
 
 // checkReturn verifies that a host which returns ends its commands, disturbs no guest, and can run each.
-func (d day) checkReturn() {
+func (d day) checkReturn(requests []Request) {
 	host, ran := d.failed, slices.DeleteFunc(slices.Clone(d.guests), func(g *guest) bool { return !g.running })
 	d.recoverHost()
 	if d.await(func() bool { return len(d.driver.Unfinished()) == 0 }); len(d.driver.Unfinished()) > 0 {
 		violated("commands do not end: %v", d.driver.Unfinished())
 	}
+	d.repeatResolutions(requests)
 	for _, g := range ran {
 		if !g.running {
 			violated("a host that returned has stopped a guest: %s", g.name)

@@ -144,6 +144,11 @@ func (s *adminSim) cutPower(h *Host, dying func(string, admin.Domain)) {
 	s.stop[h]()
 	delete(s.stop, h)
 	time.Sleep(90 * time.Second)
+	for other := range s.stop { // libvirt's keepalive ends the migrations from that host
+		for _, dom := range s.domains(other.Virt.RunDir()) {
+			require.NoError(s.t, other.Virt.ConnectionLost(ctx, dom.Name))
+		}
+	}
 }
 
 // point is a change that libvirt or a job makes for a command. A host without power makes none.

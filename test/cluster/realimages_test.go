@@ -66,7 +66,7 @@ func (q *realImages) Run(ctx context.Context, cmd run.Cmd) (run.Result, error) {
 	return res, nil
 }
 
-var devicePath = regexp.MustCompile(`/dev/vg_\w+/[\w-]+`)
+var devicePath = regexp.MustCompile(`/dev/vg_\w+/[\w.-]+`)
 
 func (q *realImages) exec(argv []string, stdout, stderr io.Writer) int {
 	assert.NotContains(q.r.t, strings.Join(argv, " "), diskPassphrase)

@@ -117,15 +117,18 @@ func (k drain) assign(ctx context.Context, p batchPlan, survey placement.Survey,
 		}
 		inParallel(len(unchecked), func(i int) {
 			c := unchecked[i]
+			fit := &survey.Host(c.To).Fits[c.index]
+			before := fit.Problems
+			fit.Problems = []string{"the migration was not checked"} // every round makes progress, however the check ends
 			there, err := k.ask(ctx, c.To, query(c.Guest, c.UUID))
 			if err == nil {
 				err = k.preview(ctx, p, c.move)
 			}
 			if err != nil {
-				survey.Host(c.To).Fits[c.index].Problems = []string{err.Error()}
+				fit.Problems = []string{err.Error()}
 				return
 			}
-			c.accepted, c.Temporary = c.To, c.Persistent && !there.Defined
+			fit.Problems, c.accepted, c.Temporary = before, c.To, c.Persistent && !there.Defined
 		})
 	}
 }
