@@ -114,7 +114,7 @@ func live(t *testing.T, k lostKind, story []mishap) {
 			for _, tag := range r.tags(volume.Name) {
 				if strings.HasPrefix(tag, model.TagIncomplete) {
 					require.Equal(t, notDone, v.Outcome, "%s is tagged %s: %s", volume.Name, tag, v.Reason)
-					require.Regexp(t, volume.Name+" remains| is incomplete|tagged "+tag, v.Reason, "%s is left with %s", volume.Name, tag)
+					require.Regexp(t, volume.Name+" remains| was kept because| is incomplete|tagged "+tag, v.Reason, "%s is left with %s", volume.Name, tag)
 				}
 			}
 		}

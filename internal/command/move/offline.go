@@ -195,7 +195,7 @@ func (k mover) abortOffline(ctx context.Context, c command.Command, p movePlan, 
 		if d.fromFile() {
 			notes += k.sourceFile(c.Key, d.moveDisk).restore(ctx)
 		}
-		if d.dst.copied() {
+		if d.dst.copied() && (!d.dst.incomplete || d.src.committed || !k.Holds(p.work(c.Key), d.src.Volume)) { // otherwise the source is intact
 			notes += d.kept()
 			continue
 		}
