@@ -23,6 +23,12 @@ import (
 // finishRelocation lets the disks switch once the images are ready. Each disk takes its images along; see adoptCopies.
 func (k mover) finishRelocation(ctx context.Context, c command.Command, p movePlan, s command.Status) (command.Verdict, error) {
 	w, r := p.work(c.Key), p.Relocation
+	if c.Rebooted && r.UUID == "" { // hand over the definitions that were changed here, before the next move changes them elsewhere
+		k.Registry.Rescan(ctx)
+		for _, e := range k.Registry.Entries() {
+			_ = k.Registry.Refresh(ctx, e.UUID) // the registry reports and repeats a failure
+		}
+	}
 	failure, err := k.linkCopies(ctx, c, p, s)
 	if err != nil {
 		return command.Verdict{}, err
