@@ -75,7 +75,7 @@ test: test-tools
 test-full: test-tools
 	@$(MAKE) --no-print-directory -j3 test-race test-sweeps test-programs
 test-tools: setup
-	@tools/need.sh qemu-img:qemu-utils qemu-io:qemu-utils qemu-storage-daemon:qemu-system-common systemd-analyze:systemd
+	@tools/need.sh qemu-img:qemu-utils qemu-io:qemu-utils qemu-storage-daemon:qemu-system-common systemd-analyze:systemd libnbd.so.0:libnbd0
 
 # go vet runs in make check. Without the GORACE setting, every program that a test runs sleeps for a second at exit.
 # Many tests wait for timers, so more run at once than there are processors.
@@ -169,7 +169,7 @@ cockpit/src/api/schema.d.ts: docs/openapi.yaml cockpit/node_modules
 web: cockpit/node_modules
 	$(NPX) tsx build.ts
 web-stage: web
-	@tools/need.sh qemu-img:qemu-utils qemu-storage-daemon:qemu-system-common systemd-analyze:systemd
+	@tools/need.sh qemu-img:qemu-utils qemu-storage-daemon:qemu-system-common systemd-analyze:systemd libnbd.so.0:libnbd0
 	@tools/need.sh gcc:gcc /usr/include/stdlib.h:libc6-dev cockpit-bridge:cockpit-bridge
 	@mkdir -p $(BUILD)
 	@flock $(BUILD)/.demo.lock $(MAKE) --no-print-directory build fakes

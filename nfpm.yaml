@@ -38,6 +38,7 @@ overrides:
       - lvm2-lockd
       - sanlock
       - qemu-utils
+      - libnbd0
       - openssh-client
       - openssh-server
     suggests:
@@ -62,6 +63,7 @@ overrides:
       - lvm2-lockd
       - sanlock
       - qemu-img
+      - libnbd
       - openssh-clients
       - openssh-server
     suggests:

@@ -1,12 +1,13 @@
 #!/bin/bash
 # Installs missing Debian packages. Without root or apt-get, lists them and fails.
-# usage: need.sh WHAT:PACKAGE...     WHAT is a program name or an absolute path
+# usage: need.sh WHAT:PACKAGE...     WHAT is a program, a shared library or an absolute path
 set -euo pipefail
 
 missing=()
 for pair in "$@"; do
 	what=${pair%%:*}
 	case $what in
+	*.so.*) [[ $(/sbin/ldconfig -p) == *"$what "* ]] || missing+=("${pair#*:}") ;;
 	/*) [ -e "$what" ] || missing+=("${pair#*:}") ;;
 	*) command -v "$what" >/dev/null || missing+=("${pair#*:}") ;;
 	esac

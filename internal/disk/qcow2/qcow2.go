@@ -1,0 +1,172 @@
+// Package qcow2 writes a new image from its start to its end, which QEMU cannot: only the header is written twice. A
+// backup can thus compute the checksums of its file in passing. See docs/interop/qcow2 in QEMU's source for the format.
+package qcow2
+
+import (
+	"bytes"
+	"cmp"
+	"encoding/binary"
+	"io"
+	"math/bits"
+	"slices"
+)
+
+// DefaultCluster is the usual and largest cluster size, in bytes.
+const DefaultCluster = 64 << 10
+
+const (
+	entrySize = 8
+	copied    = 1 << 63 // the reference count is 1
+	readsZero = 1
+)
+
+// Spec describes an image.
+type Spec struct {
+	Size    int64  // virtual, in bytes
+	Cluster int64  // DefaultCluster if 0
+	Backing string // name of a qcow2 image
+	Keys    []byte // the LUKS header of an encrypted image
+	// Encrypt encrypts data in place for an offset in the file.
+	Encrypt func(offset int64, data []byte) error
+}
+
+// Output is an empty file. WriteAt only replaces a part of the first cluster.
+type Output interface {
+	io.Writer
+	io.WriterAt
+}
+
+// Writer writes one image. It takes whole clusters in ascending order, and ignores all calls after an error.
+type Writer struct {
+	spec   Spec
+	out    Output
+	end    int64 // of the file
+	l1, l2 []byte
+	table  int64 // index of l2 in l1; -1 before the first cluster
+	err    error
+}
+
+// NewWriter begins an image.
+func NewWriter(out Output, spec Spec) *Writer {
+	spec.Cluster = cmp.Or(spec.Cluster, DefaultCluster)
+	w := &Writer{spec: spec, out: out, l2: make([]byte, spec.Cluster), table: -1}
+	w.l1 = make([]byte, count(spec.Size, w.span())*entrySize)
+	w.add(w.l2) // the place of the header
+	w.add(spec.Keys)
+	return w
+}
+
+func count(n, unit int64) int64 { return (n + unit - 1) / unit }
+
+// span returns the number of bytes that an L2 table maps.
+func (w *Writer) span() int64 { return w.spec.Cluster / entrySize * w.spec.Cluster }
+
+// add appends data in whole clusters, and returns its offset.
+func (w *Writer) add(data []byte) int64 {
+	at := w.end
+	w.end += count(int64(len(data)), w.spec.Cluster) * w.spec.Cluster
+	for _, part := range [][]byte{data, make([]byte, w.end-at-int64(len(data)))} {
+		if w.err == nil && len(part) > 0 {
+			_, w.err = w.out.Write(part)
+		}
+	}
+	return at
+}
+
+func put(table []byte, index, offset int64, flags uint64) {
+	binary.BigEndian.PutUint64(table[index*entrySize:], uint64(offset)|flags) //nolint:gosec // never negative
+}
+
+// set maps the cluster at a virtual offset.
+func (w *Writer) set(virtual, offset int64, flags uint64) {
+	if table := virtual / w.span(); table != w.table {
+		w.endTable()
+		w.table = table
+	}
+	put(w.l2, virtual%w.span()/w.spec.Cluster, offset, flags)
+}
+
+func (w *Writer) endTable() {
+	if w.table >= 0 {
+		put(w.l1, w.table, w.add(w.l2), copied)
+		clear(w.l2)
+	}
+}
+
+// Data stores clusters, as far as they lie within the image. It may modify data.
+func (w *Writer) Data(virtual int64, data []byte) error {
+	data = data[:min(int64(len(data)), count(w.spec.Size-virtual, w.spec.Cluster)*w.spec.Cluster)]
+	if w.spec.Keys != nil && w.err == nil {
+		w.err = w.spec.Encrypt(w.end, data)
+	}
+	at := w.add(data)
+	for n := int64(0); n < int64(len(data)); n += w.spec.Cluster {
+		w.set(virtual+n, at+n, copied)
+	}
+	return w.err
+}
+
+// Zero makes clusters read as zeros, which takes no space without a backing image.
+func (w *Writer) Zero(virtual, length int64) error {
+	for at := virtual; w.spec.Backing != "" && at < min(virtual+length, w.spec.Size); at += w.spec.Cluster {
+		w.set(at, 0, readsZero)
+	}
+	return w.err
+}
+
+// Close writes the remaining tables and the header.
+func (w *Writer) Close() error {
+	w.endTable()
+	l1 := w.add(w.l1)
+	header := w.header(l1, w.addRefcounts())
+	if w.err == nil {
+		_, w.err = w.out.WriteAt(header, 0)
+	}
+	return w.err
+}
+
+// addRefcounts counts one reference to each cluster, including those that it adds. It returns the offset of their table,
+// which ends the file.
+func (w *Writer) addRefcounts() int64 {
+	cluster := w.spec.Cluster
+	perBlock, blocks, total := cluster/2, int64(0), w.end/cluster
+	for blocks*perBlock < total {
+		blocks = count(total, perBlock)
+		total = w.end/cluster + blocks + count(blocks*entrySize, cluster)
+	}
+	table, ones := make([]byte, blocks*entrySize), bytes.Repeat([]byte{0, 1}, int(perBlock))
+	for i := range blocks {
+		put(table, i, w.add(ones[:2*min(perBlock, total-i*perBlock)]), 0)
+	}
+	return w.add(table)
+}
+
+//nolint:gosec // the values fit their fields
+func (w *Writer) header(l1, refcounts int64) []byte {
+	const length, luks, backingFormat, cryptoHeader = 104, 2, 0xe2792aca, 0x0537be77
+	h, be, s := make([]byte, length), binary.BigEndian, w.spec
+	copy(h, "QFI\xfb\x00\x00\x00\x03")
+	be.PutUint32(h[20:], uint32(bits.TrailingZeros64(uint64(s.Cluster))))
+	be.PutUint64(h[24:], uint64(s.Size))
+	be.PutUint32(h[36:], uint32(len(w.l1)/entrySize))
+	be.PutUint64(h[40:], uint64(l1))
+	be.PutUint64(h[48:], uint64(refcounts))
+	be.PutUint32(h[56:], uint32((w.end-refcounts)/s.Cluster))
+	be.PutUint32(h[96:], 4) // 16 bits per reference count
+	be.PutUint32(h[100:], length)
+	extend := func(kind uint32, data []byte) {
+		h = slices.Concat(be.AppendUint32(be.AppendUint32(h, kind), uint32(len(data))), data, make([]byte, -len(data)&7))
+	}
+	if s.Backing != "" {
+		extend(backingFormat, []byte("qcow2"))
+	}
+	if s.Keys != nil {
+		be.PutUint32(h[32:], luks)
+		extend(cryptoHeader, be.AppendUint64(be.AppendUint64(nil, uint64(s.Cluster)), uint64(len(s.Keys))))
+	}
+	if extend(0, nil); s.Backing != "" {
+		be.PutUint64(h[8:], uint64(len(h)))
+		be.PutUint32(h[16:], uint32(len(s.Backing)))
+	}
+	return append(h, s.Backing...)
+}
