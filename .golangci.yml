@@ -410,7 +410,7 @@ linters:
             - virtlvm/internal/command/deps
             - virtlvm/internal/command/dest
         command-types:
-          files: ["**/internal/command/backup/*.go", "**/internal/command/clone/*.go", "**/internal/command/deletion/*.go", "**/internal/command/guest/*.go", "**/internal/command/hosting/*.go", "**/internal/command/importer/*.go", "**/internal/command/membership/*.go", "**/internal/command/policies/*.go", "**/internal/command/provision/*.go", "**/internal/command/rename/*.go", "**/internal/command/restore/*.go", "**/internal/command/snapshot/*.go", "**/internal/command/vg/*.go", "**/internal/command/volume/*.go", "!$test"]
+          files: ["**/internal/command/backup/*.go", "**/internal/command/clone/*.go", "**/internal/command/deletion/*.go", "**/internal/command/guest/*.go", "**/internal/command/hosting/*.go", "**/internal/command/importer/*.go", "**/internal/command/membership/*.go", "**/internal/command/policies/*.go", "**/internal/command/provision/*.go", "**/internal/command/rename/*.go", "**/internal/command/snapshot/*.go", "**/internal/command/vg/*.go", "**/internal/command/volume/*.go", "!$test"]
           list-mode: lax
           deny: *commands
           allow:
@@ -421,6 +421,18 @@ linters:
             - virtlvm/internal/command/produce
             - virtlvm/internal/command/ingest
             - virtlvm/internal/command/vacate
+            - virtlvm/internal/command/recovery
+        command-restore:
+          files: ["**/internal/command/restore/*.go", "!$test"]
+          list-mode: lax
+          deny: *commands
+          allow:
+            - virtlvm/internal/command/job
+            - virtlvm/internal/command/definition
+            - virtlvm/internal/command/deps
+            - virtlvm/internal/command/dest
+            - virtlvm/internal/command/produce
+            - virtlvm/internal/command/provision
         command-vacate:
           files: ["**/internal/command/vacate/*.go", "!$test"]
           list-mode: lax

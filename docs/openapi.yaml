@@ -870,6 +870,10 @@ components:
       required: [guest, dir]
       additionalProperties: false
       properties:
+        bandwidth:
+          description: MiB/s to and from the directory; 0 for no limit
+          type: integer
+          format: int64
         dir:
           description: absolute path of the backup directory on the guest's host
           type: string
@@ -900,6 +904,46 @@ components:
         kind:
           type: string
           enum: [backup.create]
+        on_disconnect:
+          description: Action when the executor loses its connection to the origin or its daemon stops, one of "continue", "cancel". The default is to continue. The client's own connection has no effect.
+          type: string
+          enum: [continue, cancel]
+        timeout:
+          description: Seconds until the command is reported as overdue, at most 30 days. Expiry does not stop the command.
+          type: integer
+          format: int64
+    BackupDeleteArgs:
+      description: BackupDeleteArgs removes one backup. Data that later backups need is merged into them.
+      type: object
+      required: [guest, dir, backup]
+      additionalProperties: false
+      properties:
+        backup:
+          description: ID
+          type: string
+        dependents:
+          description: Dependents also removes the increments that are based on it.
+          type: boolean
+        dir:
+          description: absolute path of the backup directory
+          type: string
+        guest:
+          type: string
+    BackupDeleteRequest:
+      description: Submits backup.delete. The type of the result is BackupPruneResult.
+      x-result: BackupPruneResult
+      type: object
+      required: [kind, args]
+      additionalProperties: false
+      properties:
+        args:
+          $ref: '#/components/schemas/BackupDeleteArgs'
+        executor:
+          description: Host that runs the command. By default the command type selects a suitable host, or else this one.
+          type: string
+        kind:
+          type: string
+          enum: [backup.delete]
         on_disconnect:
           description: Action when the executor loses its connection to the origin or its daemon stops, one of "continue", "cancel". The default is to continue. The client's own connection has no effect.
           type: string
@@ -1050,6 +1094,14 @@ components:
       type: object
       required: [name, guests, dir, schedule, verify, time_zone, parallel, since]
       properties:
+        bandwidth:
+          description: MiB/s to and from the directory; 0 for no limit
+          type: integer
+          format: int64
+        created:
+          description: it prunes no earlier backup
+          type: string
+          format: date-time
         dir:
           description: absolute path of the backup directory on every host
           type: string
@@ -1097,6 +1149,9 @@ components:
           description: when the schedules or the selection of guests last changed
           type: string
           format: date-time
+        test:
+          description: the schedule on which the latest backups are booted
+          type: string
         time_zone:
           description: of the schedules and the retention periods
           type: string
@@ -1140,6 +1195,10 @@ components:
       required: [name]
       additionalProperties: false
       properties:
+        bandwidth:
+          description: MiB/s for each run; 0 for no limit
+          type: integer
+          format: int64
         dir:
           description: required for a new policy
           type: string
@@ -1180,6 +1239,9 @@ components:
         schedule:
           description: '"daily" by default'
           type: string
+        test:
+          description: '"never" by default'
+          type: string
         time_zone:
           description: by default, that of the host
           type: string
@@ -1215,6 +1277,10 @@ components:
       required: [guest, dir]
       additionalProperties: false
       properties:
+        bandwidth:
+          description: MiB/s to and from the directory; 0 for no limit
+          type: integer
+          format: int64
         dir:
           description: absolute path of the backup directory
           type: string
@@ -1247,6 +1313,13 @@ components:
         no_merge:
           description: keep the backups that those depend on, instead of merging them
           type: boolean
+        policy:
+          description: Policy restricts the command to the backups that a policy with this name has created.
+          type: string
+        since:
+          description: Since further restricts it to the runs of that policy from this time on.
+          type: string
+          format: date-time
         time_zone:
           description: TimeZone, such as "Europe/Berlin", is where days begin; by default that of the host.
           type: string
@@ -1274,7 +1347,7 @@ components:
           type: integer
           format: int64
     BackupPruneResult:
-      description: BackupPruneResult is the result of backup.prune.
+      description: BackupPruneResult is the result of backup.prune and backup.delete.
       type: object
       required: [removed, kept, freed]
       properties:
@@ -1300,9 +1373,16 @@ components:
       required: [guest, dir]
       additionalProperties: false
       properties:
+        allow_damaged:
+          description: AllowDamaged restores a backup regardless of its checksums.
+          type: boolean
         backup:
           description: ID; the latest by default
           type: string
+        bandwidth:
+          description: MiB/s to and from the directory; 0 for no limit
+          type: integer
+          format: int64
         dir:
           description: absolute path of the backup directory
           type: string
@@ -1315,6 +1395,9 @@ components:
         name:
           description: name of a new guest; by default the original guest is restored
           type: string
+        network:
+          description: Network replaces the networks of all interfaces; "none" removes the interfaces.
+          type: string
         start:
           description: Start starts the guest from the backup, on thin overlays. The data is copied while the guest runs.
           type: boolean
@@ -1325,7 +1408,7 @@ components:
           description: create thin volumes; by default each is allocated like its original
           type: boolean
         to_vg:
-          description: volume group of the new volumes; by default that of each original
+          description: volume group of the new volumes; by default where the guest is now
           type: string
     BackupRestoreRequest:
       description: Submits backup.restore. The type of the result is BackupRestoreResult.
@@ -1389,7 +1472,15 @@ components:
           items: {type: string}
         guest:
           type: string
+        last_booted:
+          description: LastTested is the time of the last backup.test that did not fail, and LastBooted that of the last confirmed one.
+          type: string
+          format: date-time
         last_success:
+          type: string
+          format: date-time
+        last_tested:
+          description: LastTested is the time of the last backup.test that did not fail, and LastBooted that of the last confirmed one.
           type: string
           format: date-time
         last_verified:
@@ -1408,10 +1499,67 @@ components:
           description: why the state is "failed" or "overdue"
           type: string
         state:
-          description: One of "no policy", "pending", "ok", "due", "overdue", "failed".
+          description: One of "no policy", "pending", "ok", "due", "overdue", "failed", "suspended".
           type: string
-          enum: [no policy, pending, ok, due, overdue, failed]
+          enum: [no policy, pending, ok, due, overdue, failed, suspended]
         uuid:
+          type: string
+    BackupTestArgs:
+      description: BackupTestArgs boots a backup as a temporary guest without a network. It requires root.
+      type: object
+      required: [guest]
+      additionalProperties: false
+      properties:
+        backup:
+          description: ID; the latest by default
+          type: string
+        dir:
+          description: by default, that of the guest's policy or of this host's manual backups
+          type: string
+        guest:
+          type: string
+        timeout:
+          description: Timeout is the time for the boot in seconds; by default 600 for a guest that is known to have an agent.
+          type: integer
+          format: int64
+    BackupTestRequest:
+      description: Submits backup.test. The type of the result is BackupTestResult.
+      x-result: BackupTestResult
+      type: object
+      required: [kind, args]
+      additionalProperties: false
+      properties:
+        args:
+          $ref: '#/components/schemas/BackupTestArgs'
+        executor:
+          description: Host that runs the command. By default the command type selects a suitable host, or else this one.
+          type: string
+        kind:
+          type: string
+          enum: [backup.test]
+        on_disconnect:
+          description: Action when the executor loses its connection to the origin or its daemon stops, one of "continue", "cancel". The default is to continue. The client's own connection has no effect.
+          type: string
+          enum: [continue, cancel]
+        timeout:
+          description: Seconds until the command is reported as overdue, at most 30 days. Expiry does not stop the command.
+          type: integer
+          format: int64
+    BackupTestResult:
+      description: BackupTestResult is the result of backup.test, which fails if an expected guest agent does not connect.
+      type: object
+      required: [guest, backup, confirmed]
+      properties:
+        backup:
+          description: ID
+          type: string
+        confirmed:
+          description: the guest agent has connected
+          type: boolean
+        guest:
+          type: string
+        screenshot:
+          description: absolute path
           type: string
     BackupVerifyArgs:
       description: BackupVerifyArgs compares the files of backups with their checksums.
@@ -1422,6 +1570,10 @@ components:
         backup:
           description: ID; all backups by default
           type: string
+        bandwidth:
+          description: MiB/s to and from the directory; 0 for no limit
+          type: integer
+          format: int64
         dir:
           description: absolute path of the backup directory
           type: string
@@ -1713,11 +1865,12 @@ components:
           type: object
           anyOf:
             - $ref: '#/components/schemas/Backup'
+            - $ref: '#/components/schemas/BackupPruneResult'
             - $ref: '#/components/schemas/BackupExcludeResult'
             - $ref: '#/components/schemas/BackupList'
             - $ref: '#/components/schemas/BackupPolicy'
-            - $ref: '#/components/schemas/BackupPruneResult'
             - $ref: '#/components/schemas/BackupRestoreResult'
+            - $ref: '#/components/schemas/BackupTestResult'
             - $ref: '#/components/schemas/BackupVerifyResult'
             - $ref: '#/components/schemas/HostResult'
             - $ref: '#/components/schemas/DiskResult'
@@ -1892,12 +2045,14 @@ components:
       description: CommandRequest submits a background command.
       oneOf:
         - $ref: '#/components/schemas/BackupCreateRequest'
+        - $ref: '#/components/schemas/BackupDeleteRequest'
         - $ref: '#/components/schemas/BackupExcludeRequest'
         - $ref: '#/components/schemas/BackupListRequest'
         - $ref: '#/components/schemas/BackupPolicyDeleteRequest'
         - $ref: '#/components/schemas/BackupPolicySetRequest'
         - $ref: '#/components/schemas/BackupPruneRequest'
         - $ref: '#/components/schemas/BackupRestoreRequest'
+        - $ref: '#/components/schemas/BackupTestRequest'
         - $ref: '#/components/schemas/BackupVerifyRequest'
         - $ref: '#/components/schemas/ClusterBalanceRequest'
         - $ref: '#/components/schemas/ClusterShutdownRequest'
@@ -1948,12 +2103,14 @@ components:
       discriminator:
         mapping:
           backup.create: '#/components/schemas/BackupCreateRequest'
+          backup.delete: '#/components/schemas/BackupDeleteRequest'
           backup.exclude: '#/components/schemas/BackupExcludeRequest'
           backup.list: '#/components/schemas/BackupListRequest'
           backup.policy-delete: '#/components/schemas/BackupPolicyDeleteRequest'
           backup.policy-set: '#/components/schemas/BackupPolicySetRequest'
           backup.prune: '#/components/schemas/BackupPruneRequest'
           backup.restore: '#/components/schemas/BackupRestoreRequest'
+          backup.test: '#/components/schemas/BackupTestRequest'
           backup.verify: '#/components/schemas/BackupVerifyRequest'
           cluster.balance: '#/components/schemas/ClusterBalanceRequest'
           cluster.shutdown: '#/components/schemas/ClusterShutdownRequest'
@@ -3957,6 +4114,9 @@ components:
           type: string
         keep:
           type: boolean
+        policy:
+          description: that created it
+          type: string
         reason:
           description: why it is kept
           type: string
@@ -5452,7 +5612,7 @@ components:
       required: [code, message]
       properties:
         code:
-          description: 'Code is stable: "host_not_updated", "host_not_checked", "host_outdated", "live_only", "not_zeroed", "state_at_risk", "placement", "leftover", "recovered" or "other". Later releases may add codes.'
+          description: 'Code is stable: "host_not_updated", "host_not_checked", "host_outdated", "live_only", "not_zeroed", "state_at_risk", "placement", "leftover", "recovered", "protection_reduced" or "other". Later releases may add codes.'
           type: string
         host:
           description: the host that it concerns

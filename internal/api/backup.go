@@ -9,6 +9,8 @@ const (
 	KindBackupVerify  = "backup.verify"  // BackupVerifyArgs -> BackupVerifyResult
 	KindBackupRestore = "backup.restore" // BackupRestoreArgs -> BackupRestoreResult
 	KindBackupPrune   = "backup.prune"   // BackupPruneArgs -> BackupPruneResult
+	KindBackupDelete  = "backup.delete"  // BackupDeleteArgs -> BackupPruneResult
+	KindBackupTest    = "backup.test"    // BackupTestArgs -> BackupTestResult
 )
 
 // Types of backups.
@@ -26,6 +28,7 @@ type BackupCreateArgs struct {
 	ExcludeDisks []string `json:"exclude_disks,omitempty"`
 	// Scheduled is set by a backup policy.
 	Scheduled *ScheduledBackup `json:"scheduled,omitempty"`
+	Bandwidth int64            `json:"bandwidth,omitempty"` // MiB/s to and from the directory; 0 for no limit
 }
 
 // ScheduledBackup identifies a run of a policy. If the directory has its backup already, that is the result.
@@ -76,9 +79,10 @@ type BackupList struct {
 
 // BackupVerifyArgs compares the files of backups with their checksums.
 type BackupVerifyArgs struct {
-	Guest  string `json:"guest,omitempty"`  // all guests by default
-	Dir    string `json:"dir"`              // absolute path of the backup directory
-	Backup string `json:"backup,omitempty"` // ID; all backups by default
+	Guest     string `json:"guest,omitempty"`     // all guests by default
+	Dir       string `json:"dir"`                 // absolute path of the backup directory
+	Backup    string `json:"backup,omitempty"`    // ID; all backups by default
+	Bandwidth int64  `json:"bandwidth,omitempty"` // MiB/s to and from the directory; 0 for no limit
 }
 
 // BackupVerifyResult is the result of backup.verify, which fails if a backup is damaged.
@@ -92,13 +96,18 @@ type BackupRestoreArgs struct {
 	Dir    string `json:"dir"`              // absolute path of the backup directory
 	Backup string `json:"backup,omitempty"` // ID; the latest by default
 	Name   string `json:"name,omitempty"`   // name of a new guest; by default the original guest is restored
-	ToVG   string `json:"to_vg,omitempty"`  // volume group of the new volumes; by default that of each original
+	ToVG   string `json:"to_vg,omitempty"`  // volume group of the new volumes; by default where the guest is now
 	Thin   bool   `json:"thin,omitempty"`   // create thin volumes; by default each is allocated like its original
 	Thick  bool   `json:"thick,omitempty"`  // create fully allocated volumes
 	// Start starts the guest from the backup, on thin overlays. The data is copied while the guest runs.
 	Start bool `json:"start,omitempty"`
 	// Disk is the target of one disk to restore to a new volume. No guest is changed or defined.
-	Disk string `json:"disk,omitempty"`
+	Disk      string `json:"disk,omitempty"`
+	Bandwidth int64  `json:"bandwidth,omitempty"` // MiB/s to and from the directory; 0 for no limit
+	// Network replaces the networks of all interfaces; "none" removes the interfaces.
+	Network string `json:"network,omitempty"`
+	// AllowDamaged restores a backup regardless of its checksums.
+	AllowDamaged bool `json:"allow_damaged,omitempty"`
 }
 
 // BackupRestoreResult is the result of backup.restore.
@@ -122,7 +131,12 @@ type BackupPruneArgs struct {
 	NoMerge bool   `json:"no_merge,omitempty"` // keep the backups that those depend on, instead of merging them
 	Retention
 	// TimeZone, such as "Europe/Berlin", is where days begin; by default that of the host.
-	TimeZone string `json:"time_zone,omitempty"`
+	TimeZone  string `json:"time_zone,omitempty"`
+	Bandwidth int64  `json:"bandwidth,omitempty"` // MiB/s to and from the directory; 0 for no limit
+	// Policy restricts the command to the backups that a policy with this name has created.
+	Policy string `json:"policy,omitempty"`
+	// Since further restricts it to the runs of that policy from this time on.
+	Since time.Time `json:"since,omitzero"`
 }
 
 // KeepUnlimited is a count of a Retention that keeps a backup of every period.
@@ -143,12 +157,42 @@ type PlannedBackup struct {
 	Created time.Time `json:"created,omitzero"`
 	Keep    bool      `json:"keep"`
 	Reason  string    `json:"reason,omitempty"` // why it is kept
+	Policy  string    `json:"policy,omitempty"` // that created it
 }
 
-// BackupPruneResult is the result of backup.prune.
+// BackupPruneResult is the result of backup.prune and backup.delete.
 type BackupPruneResult struct {
 	Removed int      `json:"removed"`         // number of backups
 	Kept    int      `json:"kept"`            // number of backups
 	Freed   int64    `json:"freed"`           // bytes
 	Notes   []string `json:"notes,omitempty"` // why more backups were kept than requested
+}
+
+// BackupDeleteArgs removes one backup. Data that later backups need is merged into them.
+type BackupDeleteArgs struct {
+	Guest  string `json:"guest"`
+	Dir    string `json:"dir"`    // absolute path of the backup directory
+	Backup string `json:"backup"` // ID
+	// Dependents also removes the increments that are based on it.
+	Dependents bool `json:"dependents,omitempty"`
+}
+
+// TestGuestPrefix begins the name of the temporary guest of backup.test.
+const TestGuestPrefix = "virtlvm-test-"
+
+// BackupTestArgs boots a backup as a temporary guest without a network. It requires root.
+type BackupTestArgs struct {
+	Guest  string `json:"guest"`
+	Dir    string `json:"dir,omitempty"`    // by default, that of the guest's policy or of this host's manual backups
+	Backup string `json:"backup,omitempty"` // ID; the latest by default
+	// Timeout is the time for the boot in seconds; by default 600 for a guest that is known to have an agent.
+	Timeout int64 `json:"timeout,omitempty"`
+}
+
+// BackupTestResult is the result of backup.test, which fails if an expected guest agent does not connect.
+type BackupTestResult struct {
+	Guest      string `json:"guest"`
+	Backup     string `json:"backup"`               // ID
+	Confirmed  bool   `json:"confirmed"`            // the guest agent has connected
+	Screenshot string `json:"screenshot,omitempty"` // absolute path
 }

@@ -32,8 +32,11 @@ type BackupPolicy struct {
 	Verify   string   `json:"verify"`           // likewise, for the verification of all backups
 	TimeZone string   `json:"time_zone"`        // of the schedules and the retention periods
 	Retention
-	Parallel int       `json:"parallel"` // a run waits while its host has this many runs of any policy
-	Since    time.Time `json:"since"`    // when the schedules or the selection of guests last changed
+	Parallel  int       `json:"parallel"`            // a run waits while its host has this many runs of any policy
+	Since     time.Time `json:"since"`               // when the schedules or the selection of guests last changed
+	Test      string    `json:"test,omitempty"`      // the schedule on which the latest backups are booted
+	Bandwidth int64     `json:"bandwidth,omitempty"` // MiB/s to and from the directory; 0 for no limit
+	Created   time.Time `json:"created,omitzero"`    // it prunes no earlier backup
 }
 
 // NoBackupPolicy is the error for a policy that does not exist.
@@ -43,19 +46,21 @@ func NoBackupPolicy(name string) error {
 
 // BackupPolicySetArgs creates a policy, or changes the given settings of one. It requires root.
 type BackupPolicySetArgs struct {
-	Name     string    `json:"name"`
-	Guests   []string  `json:"guests,omitempty"`       // names and shell patterns; all guests by default
-	Except   *[]string `json:"except,omitempty"`       // names and shell patterns
-	Dir      string    `json:"dir,omitempty"`          // required for a new policy
-	Schedule string    `json:"schedule,omitempty"`     // "daily" by default
-	Verify   string    `json:"verify,omitempty"`       // "monthly" by default
-	TimeZone string    `json:"time_zone,omitempty"`    // by default, that of the host
-	Last     *int      `json:"keep_last,omitempty"`    // as for backup.prune; without any rule, all backups are kept
-	Daily    *int      `json:"keep_daily,omitempty"`   // number of days
-	Weekly   *int      `json:"keep_weekly,omitempty"`  // number of weeks
-	Monthly  *int      `json:"keep_monthly,omitempty"` // number of months
-	Yearly   *int      `json:"keep_yearly,omitempty"`  // number of years
-	Parallel *int      `json:"parallel,omitempty"`     // 2 by default
+	Name      string    `json:"name"`
+	Guests    []string  `json:"guests,omitempty"`       // names and shell patterns; all guests by default
+	Except    *[]string `json:"except,omitempty"`       // names and shell patterns
+	Dir       string    `json:"dir,omitempty"`          // required for a new policy
+	Schedule  string    `json:"schedule,omitempty"`     // "daily" by default
+	Verify    string    `json:"verify,omitempty"`       // "monthly" by default
+	TimeZone  string    `json:"time_zone,omitempty"`    // by default, that of the host
+	Last      *int      `json:"keep_last,omitempty"`    // as for backup.prune; without any rule, all backups are kept
+	Daily     *int      `json:"keep_daily,omitempty"`   // number of days
+	Weekly    *int      `json:"keep_weekly,omitempty"`  // number of weeks
+	Monthly   *int      `json:"keep_monthly,omitempty"` // number of months
+	Yearly    *int      `json:"keep_yearly,omitempty"`  // number of years
+	Parallel  *int      `json:"parallel,omitempty"`     // 2 by default
+	Test      string    `json:"test,omitempty"`         // "never" by default
+	Bandwidth *int64    `json:"bandwidth,omitempty"`    // MiB/s for each run; 0 for no limit
 }
 
 // BackupPolicyDeleteArgs deletes a policy, but not its backups. It requires root.
@@ -78,12 +83,13 @@ type BackupExcludeResult struct {
 
 // States of a BackupStatus.
 const (
-	BackupNoPolicy = "no policy"
-	BackupPending  = "pending"
-	BackupOK       = "ok"
-	BackupDue      = "due"
-	BackupOverdue  = "overdue"
-	BackupFailed   = "failed"
+	BackupNoPolicy  = "no policy"
+	BackupPending   = "pending"
+	BackupOK        = "ok"
+	BackupDue       = "due"
+	BackupOverdue   = "overdue"
+	BackupFailed    = "failed"
+	BackupSuspended = "suspended"
 )
 
 // BackupStatus is the state of a guest under one policy, or of a guest without any.
@@ -92,7 +98,7 @@ type BackupStatus struct {
 	UUID   string `json:"uuid"`
 	Policy string `json:"policy,omitempty"`
 	Dir    string `json:"dir,omitempty"`
-	// One of "no policy", "pending", "ok", "due", "overdue", "failed".
+	// One of "no policy", "pending", "ok", "due", "overdue", "failed", "suspended".
 	State        string    `json:"state"`
 	Overdue      bool      `json:"overdue,omitempty"` // also set if the state is "failed"
 	LastSuccess  time.Time `json:"last_success,omitzero"`
@@ -100,4 +106,7 @@ type BackupStatus struct {
 	NextRun      time.Time `json:"next_run,omitzero"`  // in the past while a backup is waiting or running
 	Problem      string    `json:"problem,omitempty"`  // why the state is "failed" or "overdue"
 	Excluded     []string  `json:"excluded,omitempty"` // targets of the disks that are left out
+	// LastTested is the time of the last backup.test that did not fail, and LastBooted that of the last confirmed one.
+	LastTested time.Time `json:"last_tested,omitzero"`
+	LastBooted time.Time `json:"last_booted,omitzero"`
 }

@@ -7,19 +7,20 @@ import (
 
 // Features are the names under which a daemon lists what it can do. A released name never changes its meaning.
 const (
-	FeatureThin       = "thin-volumes"      // it extends them
-	FeatureRegistry   = "registered-guests" // records, placement and automatic restart
-	FeaturePolicies   = "backup-policies"
-	FeatureLifecycle  = "guest-lifecycle"  // guest create, rename and delete
-	FeatureRecovery   = "command-recovery" // a start finishes the command of a failed host
-	FeatureNames      = "unique-names"
-	FeaturePersistent = "persistent-attach"
-	FeatureWarnings   = "warnings"
+	FeatureThin        = "thin-volumes"      // it extends them
+	FeatureRegistry    = "registered-guests" // records, placement and automatic restart
+	FeaturePolicies    = "backup-policies"
+	FeatureLifecycle   = "guest-lifecycle"  // guest create, rename and delete
+	FeatureRecovery    = "command-recovery" // a start finishes the command of a failed host
+	FeatureNames       = "unique-names"
+	FeaturePersistent  = "persistent-attach"
+	FeatureWarnings    = "warnings"
+	FeatureBackupTests = "backup-tests" // also bandwidth limits, and policies that prune only their own backups
 )
 
 // Features returns those of this release, oldest first.
 func Features() []string {
-	return []string{FeatureThin, FeatureRegistry, FeaturePolicies, FeatureLifecycle, FeatureRecovery, FeatureNames, FeaturePersistent, FeatureWarnings}
+	return []string{FeatureThin, FeatureRegistry, FeaturePolicies, FeatureLifecycle, FeatureRecovery, FeatureNames, FeaturePersistent, FeatureWarnings, FeatureBackupTests}
 }
 
 // Has reports whether a daemon has a feature. It derives those of the releases that list none.

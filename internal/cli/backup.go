@@ -1,7 +1,9 @@
 package cli
 
 import (
+	"math"
 	"path/filepath"
+	"slices"
 
 	"github.com/urfave/cli/v2"
 
@@ -13,8 +15,10 @@ func (p *program) backupCommand() *cli.Command {
 		p.backupCreateCommand(),
 		p.backupListCommand(),
 		p.backupVerifyCommand(),
+		p.backupTestCommand(),
 		p.backupRestoreCommand(),
 		p.backupPruneCommand(),
+		p.backupDeleteCommand(),
 		p.backupPolicyCommand(),
 		p.backupStatusCommand(),
 		p.backupExcludeCommand(),
@@ -56,10 +60,13 @@ func (p *program) backupCreateCommand() *cli.Command {
 			valueFlag("to-dir", "Backup directory `DIR`", "", "dir"),
 			boolFlag("full", "Create a full backup even if an increment is possible"),
 			&cli.StringSliceFlag{Name: "exclude-disk", Usage: "Leave out the disk `TARGET`, such as vdb; can be repeated"},
+			bandwidthFlag("writing"),
 		),
 		prepare: prepareBackupDir("to-dir"),
 		run: func(c *cli.Context, args []string) error {
-			return p.submit(c, api.KindBackupCreate, api.BackupCreateArgs{Guest: args[0], Dir: c.String("to-dir"), Full: c.Bool("full"), ExcludeDisks: listOption(c, "exclude-disk")})
+			return p.submit(c, api.KindBackupCreate, api.BackupCreateArgs{
+				Guest: args[0], Dir: c.String("to-dir"), Full: c.Bool("full"), ExcludeDisks: listOption(c, "exclude-disk"), Bandwidth: c.Int64("bandwidth"),
+			})
 		},
 	}.command()
 }
@@ -73,12 +80,44 @@ func (p *program) backupVerifyCommand() *cli.Command {
 		text: "Reads every file that the backups depend on. The command fails if one is missing or damaged, and names the " +
 			"file and the backups that it affects. Encrypted images need no key.",
 		example: "virtlvm backup verify vm1 --dir /srv/backup",
-		flags:   backgroundFlags(backupDirFlag()),
+		flags:   backgroundFlags(backupDirFlag(), bandwidthFlag("reading")),
 		prepare: prepareBackupDir("dir"),
 		run: func(c *cli.Context, args []string) error {
-			return p.submit(c, api.KindBackupVerify, api.BackupVerifyArgs{Guest: optional(args), Dir: c.String("dir"), Backup: c.Args().Get(1)})
+			return p.submit(c, api.KindBackupVerify, api.BackupVerifyArgs{Guest: optional(args), Dir: c.String("dir"), Backup: c.Args().Get(1), Bandwidth: c.Int64("bandwidth")})
 		},
 	}.command()
+}
+
+func (p *program) backupTestCommand() *cli.Command {
+	return spec{
+		name:    "backup test",
+		args:    "GUEST [BACKUP]",
+		summary: "Check that a backup boots",
+		text: "Boots a backup, by default the latest, as a temporary guest without a network, and waits for its guest agent. " +
+			"Without an agent, the boot is unconfirmed. Only a screenshot remains, next to the backup. Neither GUEST nor " +
+			"the backup is changed. Only root can test a backup.",
+		example: "virtlvm backup test vm1",
+		flags: backgroundFlags(
+			valueFlag("dir", "Backup directory `DIR`", "the known one with the latest backup", "from-dir"),
+			valueFlag("boot-timeout", "Wait at most `DURATION` for the agent", "10m if the guest is known to have one"),
+			planFlag(),
+		),
+		prepare: optionalBackupDir,
+		run: func(c *cli.Context, args []string) error {
+			seconds := int64(math.Ceil(c.Duration("boot-timeout").Seconds()))
+			if c.IsSet("boot-timeout") && seconds < 1 {
+				return misuse(c, "--boot-timeout must be greater than zero")
+			}
+			return p.submit(c, api.KindBackupTest, api.BackupTestArgs{Guest: args[0], Dir: c.String("dir"), Backup: optional(args[1:]), Timeout: seconds})
+		},
+	}.command()
+}
+
+func optionalBackupDir(c *cli.Context) error {
+	if !c.IsSet("dir") {
+		return nil
+	}
+	return prepareBackupDir("dir")(c)
 }
 
 func (p *program) backupRestoreCommand() *cli.Command {
@@ -98,21 +137,25 @@ func (p *program) backupRestoreCommand() *cli.Command {
 		flags: backgroundFlags(
 			backupDirFlag(),
 			valueFlag("name", "Restore to a new guest called `NAME`", "", "to-guest"),
-			valueFlag("to-vg", "Create the volumes in the volume group `VG`", "that of each original"),
+			valueFlag("to-vg", "Create the volumes in the volume group `VG`", "where the guest is now"),
 			boolFlag("thin", "Create thin qcow2 volumes, whatever the originals were"),
 			boolFlag("thick", "Create fully allocated volumes, whatever the originals were"),
 			boolFlag("start", "Start the guest on thin overlays, and copy the data while it runs"),
 			valueFlag("disk", "Restore only the disk `TARGET` to a new volume, and change no guest", ""),
+			valueFlag("network", "Connect all interfaces to `NETWORK`, or remove them with none", "as in the backup"),
+			boolFlag("allow-damaged", "Ignore the checksums of the disks"),
+			bandwidthFlag("reading"),
 			planFlag(),
 		),
 		prepare: prepareBackupDir("dir"),
 		run: func(c *cli.Context, args []string) error {
-			if c.IsSet("name") && c.String("name") == "" || c.IsSet("disk") && c.String("disk") == "" || len(args) > 1 && args[1] == "" {
-				return misuse(c, "TARGET, NAME and BACKUP must not be empty")
+			if slices.ContainsFunc([]string{"name", "disk", "network"}, func(name string) bool { return c.IsSet(name) && c.String(name) == "" }) || len(args) > 1 && args[1] == "" {
+				return misuse(c, "NETWORK, TARGET, NAME and BACKUP must not be empty")
 			}
 			return p.submit(c, api.KindBackupRestore, api.BackupRestoreArgs{
 				Guest: args[0], Dir: c.String("dir"), Backup: optional(args[1:]), Name: c.String("name"), ToVG: c.String("to-vg"),
 				Thin: c.Bool("thin"), Thick: c.Bool("thick"), Start: c.Bool("start"), Disk: c.String("disk"),
+				Network: c.String("network"), AllowDamaged: c.Bool("allow-damaged"), Bandwidth: c.Int64("bandwidth"),
 			})
 		},
 	}.command()
@@ -123,7 +166,7 @@ func (p *program) backupExcludeCommand() *cli.Command {
 		name:    "backup exclude",
 		args:    "GUEST TARGET...",
 		summary: "Leave disks out of all backups of a guest",
-		text: "TARGET is the name of a disk in the guest's definition, such as vdb. The setting is stored on the shared storage, " +
+		text: "TARGET is the name of a disk in the guest's definition, such as vdb. The setting follows the disk, " +
 			"and applies to scheduled and manual backups. `virtlvm backup status` shows it.",
 		example: "virtlvm backup exclude vm1 vdb",
 		flags:   backgroundFlags(boolFlag("undo", "Include the disks again")),

@@ -18,7 +18,7 @@ func (p *program) backupListCommand() *cli.Command {
 		args:    "[GUEST]",
 		needs:   "--dir DIR",
 		summary: "List the backups in a directory",
-		text:    "Lists backups, oldest first. NOTE shows a missing or truncated file, or why a backup is full. To find other damage, run `virtlvm backup verify`.",
+		text:    "Lists backups, oldest first. NOTE shows known damage, or why a backup is full. To find other damage, run `virtlvm backup verify`.",
 		example: "virtlvm backup list vm1 --dir /srv/backup",
 		flags:   []cli.Flag{backupDirFlag()},
 		prepare: prepareBackupDir("dir"),

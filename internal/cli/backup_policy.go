@@ -3,6 +3,7 @@ package cli
 import (
 	"cmp"
 	"context"
+	"fmt"
 	"slices"
 	"strconv"
 	"strings"
@@ -23,7 +24,7 @@ func (p *program) policySetCommand() *cli.Command {
 		args:    "NAME",
 		summary: "Create or change a backup policy",
 		text: "The policy is stored on the shared storage. At each scheduled time, every selected guest is backed up on its " +
-			"host and then pruned. A new policy needs --dir, which must be mounted at the same path on all hosts. " +
+			"host, and the policy's own backups are pruned. A new policy needs --dir, which must be mounted at the same path on all hosts. " +
 			"An existing one keeps the settings that are not specified.\n\n" +
 			"CALENDAR is a calendar event as in systemd.time(7), or never. N is a number or unlimited; without any " +
 			"rule, all backups are kept. Only root can set a policy.",
@@ -35,19 +36,18 @@ func (p *program) policySetCommand() *cli.Command {
 			&cli.StringSliceFlag{Name: "except", Usage: "Leave out the guests in `LIST`; an empty one removes the exceptions"},
 			valueFlag("schedule", "Create backups at `CALENDAR`", "daily"),
 			valueFlag("verify", "Verify all backups at `CALENDAR`", "monthly"),
+			valueFlag("test", "Boot the latest backup of each guest at `CALENDAR`", api.Never),
+			bandwidthFlag("each run"),
 			valueFlag("time-zone", "`ZONE` of the schedules and rules, such as Europe/Berlin", "that of the host"),
 			valueFlag("parallel", "Run at most `NUMBER` backups at a time on each host", "2"),
 		}, retentionFlags()...)...),
 		prepare: func(c *cli.Context) error {
-			for _, name := range []string{"schedule", "verify", "time-zone"} {
+			for _, name := range []string{"schedule", "verify", "test", "time-zone"} {
 				if c.IsSet(name) && strings.TrimSpace(c.String(name)) == "" {
 					return misuse(c, "--%s must not be empty", name)
 				}
 			}
-			if !c.IsSet("dir") {
-				return nil
-			}
-			return prepareBackupDir("dir")(c)
+			return optionalBackupDir(c)
 		},
 		run: p.setPolicy,
 	}.command()
@@ -60,7 +60,10 @@ func (p *program) setPolicy(c *cli.Context, args []string) error {
 	}
 	a := api.BackupPolicySetArgs{
 		Name: args[0], Dir: c.String("dir"), Guests: listOption(c, "guests"), Schedule: c.String("schedule"), Verify: c.String("verify"), TimeZone: c.String("time-zone"),
-		Last: keep[0], Daily: keep[1], Weekly: keep[2], Monthly: keep[3], Yearly: keep[4],
+		Last: keep[0], Daily: keep[1], Weekly: keep[2], Monthly: keep[3], Yearly: keep[4], Test: c.String("test"),
+	}
+	if c.IsSet("bandwidth") {
+		a.Bandwidth = new(c.Int64("bandwidth"))
 	}
 	if c.IsSet("guests") && (c.Bool("all") || len(a.Guests) == 0) {
 		return misuse(c, "specify either --all, or --guests with at least one name or pattern")
@@ -136,6 +139,10 @@ func (p *program) policyShowCommand() *cli.Command {
 }
 
 func (p *program) policy(b api.BackupPolicy) error {
+	bandwidth := unlimited
+	if b.Bandwidth > 0 {
+		bandwidth = fmt.Sprint(b.Bandwidth, " MiB/s")
+	}
 	for _, f := range [][2]string{
 		{"policy", b.Name},
 		{"guests", policyGuests(b)},
@@ -143,6 +150,8 @@ func (p *program) policy(b api.BackupPolicy) error {
 		{"mount", cmp.Or(b.Mount, "any")},
 		{"schedule", b.Schedule},
 		{"verify", b.Verify},
+		{"test", cmp.Or(b.Test, api.Never)},
+		{"bandwidth", bandwidth},
 		{"time zone", b.TimeZone},
 		{"keep", retentionText(b.Retention)},
 		{"parallel", strconv.Itoa(b.Parallel)},

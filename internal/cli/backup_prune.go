@@ -2,6 +2,7 @@ package cli
 
 import (
 	"cmp"
+	"errors"
 	"time"
 
 	"github.com/urfave/cli/v2"
@@ -48,6 +49,8 @@ func (p *program) backupPruneCommand() *cli.Command {
 		flags: backgroundFlags(append(retentionFlags(),
 			backupDirFlag(),
 			boolFlag("no-merge", "Modify no image; also keep the backups that the selected ones depend on"),
+			valueFlag("policy", "Consider only the backups of the policy `NAME`, which may be deleted", "all backups"),
+			bandwidthFlag("reading and writing"),
 			planFlag(),
 		)...),
 		prepare: prepareBackupDir("dir"),
@@ -56,7 +59,10 @@ func (p *program) backupPruneCommand() *cli.Command {
 			if err != nil {
 				return err
 			}
-			a := api.BackupPruneArgs{Guest: args[0], Dir: c.String("dir"), NoMerge: c.Bool("no-merge")}
+			a := api.BackupPruneArgs{Guest: args[0], Dir: c.String("dir"), NoMerge: c.Bool("no-merge"), Policy: c.String("policy"), Bandwidth: c.Int64("bandwidth")}
+			if c.IsSet("policy") && a.Policy == "" {
+				return misuse(c, "--policy must not be empty")
+			}
 			for i, rule := range []*int{&a.Last, &a.Daily, &a.Weekly, &a.Monthly, &a.Yearly} {
 				*rule = *cmp.Or(counts[i], rule)
 			}
@@ -67,6 +73,30 @@ func (p *program) backupPruneCommand() *cli.Command {
 				a.Keep, a.Last = a.Last, 0
 			}
 			return p.submit(c, api.KindBackupPrune, a)
+		},
+	}.command()
+}
+
+func (p *program) backupDeleteCommand() *cli.Command {
+	return spec{
+		name:    "backup delete",
+		args:    "GUEST BACKUP",
+		needs:   "--dir DIR",
+		summary: "Remove one backup",
+		text:    "Data that later backups need is merged into them. A damaged backup cannot be merged, so it can be removed only with its dependents.",
+		example: "virtlvm backup delete vm1 20260301T020000Z-5f1c9a --dir /srv/backup",
+		flags:   backgroundFlags(backupDirFlag(), boolFlag("with-dependents", "Also remove the increments that are based on it"), yesFlag(), planFlag()),
+		prepare: prepareBackupDir("dir"),
+		run: func(c *cli.Context, args []string) error {
+			a := api.BackupDeleteArgs{Guest: args[0], Dir: c.String("dir"), Backup: args[1], Dependents: c.Bool("with-dependents")}
+			what := "backup " + a.Backup + " of guest " + a.Guest
+			if a.Dependents {
+				what += " with all increments that are based on it"
+			}
+			if p.mayAsk(c) && !c.Bool("plan") && !p.confirm(c, "Delete "+what+"?") {
+				return errors.New("cancelled; no backup was deleted")
+			}
+			return p.submit(c, api.KindBackupDelete, a)
 		},
 	}.command()
 }

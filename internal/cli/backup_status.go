@@ -17,7 +17,7 @@ func (p *program) backupStatusCommand() *cli.Command {
 		name:    "backup status",
 		args:    "[GUEST]",
 		summary: "Show the scheduled backups of all guests",
-		text: "STATE is no policy, pending (before the first run), ok, due (waiting or running), overdue or failed. " +
+		text: "STATE is no policy, pending (before the first run), ok, due (waiting or running), overdue, failed or suspended. " +
 			"Backups that no policy has created do not count.",
 		example: "virtlvm backup status",
 		run: func(c *cli.Context, args []string) error {
@@ -34,8 +34,12 @@ func (p *program) backupStatusCommand() *cli.Command {
 }
 
 func (p *program) backupStatus(all []api.BackupStatus) error {
-	err := p.table("GUEST|POLICY|STATE|LAST SUCCESS|LAST VERIFIED|NEXT RUN|EXCLUDED", collect(all, func(s api.BackupStatus) []string {
-		return []string{s.Guest, s.Policy, s.State, backupTime(s.LastSuccess), backupTime(s.LastVerified), backupTime(s.NextRun), strings.Join(s.Excluded, ",")}
+	err := p.table("GUEST|POLICY|STATE|LAST SUCCESS|LAST VERIFIED|LAST BOOTED|NEXT RUN|EXCLUDED", collect(all, func(s api.BackupStatus) []string {
+		booted := backupTime(s.LastBooted)
+		if booted == "" && !s.LastTested.IsZero() {
+			booted = "unconfirmed"
+		}
+		return []string{s.Guest, s.Policy, s.State, backupTime(s.LastSuccess), backupTime(s.LastVerified), booted, backupTime(s.NextRun), strings.Join(s.Excluded, ",")}
 	}))
 	for _, s := range all {
 		if s.Problem != "" {

@@ -69,7 +69,7 @@ func (p *program) submit(c *cli.Context, kind string, arguments any) error {
 func (p *program) plan(plan api.CommandPlan) error {
 	defer p.warnings(slices.DeleteFunc(plan.Warnings, func(w api.Warning) bool { return slices.Contains(plan.Notes, w.Message) }))
 	p.field("runs on", plan.Host)
-	if plan.Kind == api.KindBackupPrune {
+	if plan.Kind == api.KindBackupPrune || plan.Kind == api.KindBackupDelete {
 		return p.prunePlan(plan)
 	}
 	if plan.Kind == api.KindGuestDelete || plan.Kind == api.KindGuestRename {

@@ -1,6 +1,10 @@
 package command
 
-import "context"
+import (
+	"context"
+
+	"virtlvm/internal/base/model"
+)
 
 // AwaitEnd returns when a command has ended, when it cannot be read, or when ctx ends.
 func (m *Manager) AwaitEnd(ctx context.Context, id int64) {
@@ -24,4 +28,23 @@ func (m *Manager) announceEnd() {
 	defer m.mu.Unlock()
 	close(m.ended)
 	m.ended = make(chan struct{})
+}
+
+// Interrupt cancels the selected commands that this host executes, waits for their end, and reports whether there were any.
+func (m *Manager) Interrupt(ctx context.Context, why string, selected func(Command) bool) bool {
+	tasks, _ := m.Journal.Tasks(ctx) // without the journal, nothing can be cancelled
+	var ids []int64
+	for _, t := range tasks {
+		if t.Side == model.SideOrigin || t.State.Final() {
+			continue
+		}
+		if e, err := m.Journal.Entry(ctx, t.ID); err == nil && selected(m.command(e)) {
+			_, _ = m.cancel(ctx, e, why) // it has ended, or the cancellation is repeated
+			ids = append(ids, e.ID)
+		}
+	}
+	for _, id := range ids {
+		m.AwaitEnd(ctx, id)
+	}
+	return len(ids) > 0
 }

@@ -86,6 +86,12 @@ type Placer interface {
 	Place(ctx context.Context, args json.RawMessage) (host string, err error)
 }
 
+// Preempter is a Kind that takes precedence over other commands. The origin calls Preempt before it places and plans a
+// request, but not for a preview.
+type Preempter interface {
+	Preempt(ctx context.Context, args json.RawMessage)
+}
+
 // Target is a volume or a guest.
 type Target = model.Target
 

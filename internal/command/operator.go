@@ -4,6 +4,7 @@ import (
 	"context"
 	"encoding/json"
 	"fmt"
+	"strings"
 	"time"
 
 	"virtlvm/internal/api"
@@ -21,6 +22,9 @@ const longestTimeout = 30 * 24 * time.Hour
 // submit creates a new command. digest accompanies an idempotency key.
 func (m *Manager) submit(ctx context.Context, req api.CommandRequest, by, digest string) (api.Command, error) {
 	ctx = view.New(ctx)
+	if p, ok := m.Kinds[req.Kind].(Preempter); ok {
+		p.Preempt(ctx, req.Args)
+	}
 	if err := m.place(ctx, &req); err != nil {
 		return api.Command{}, err
 	}
@@ -405,6 +409,9 @@ func (m *Manager) Summary(ctx context.Context) (api.CommandSummary, []string, er
 			s.Unresolved++
 		default:
 			s.Running++
+			if phase := m.progressOf(t.ID).Phase; strings.HasPrefix(phase, model.PhaseStalled) {
+				problems = append(problems, fmt.Sprintf("command %d is %s, which does not respond; check its mount and server", t.ID, phase))
+			}
 		}
 	}
 	if s.Skipped > named {

@@ -10,6 +10,7 @@ import (
 	"virtlvm/internal/cluster/guestsync"
 	"virtlvm/internal/cluster/ha"
 	"virtlvm/internal/cluster/placement"
+	"virtlvm/internal/command/backup"
 	"virtlvm/internal/command/recovery"
 	"virtlvm/internal/libvirt/rpc"
 )
@@ -33,6 +34,9 @@ func (d *Daemon) newRegistry() *guestsync.Registry {
 		Watchdog:    d.newChecker(false).Watchdog,
 		Recover: func(ctx context.Context, uuid string) (bool, error) {
 			return recovery.Guest(ctx, d.kindDeps(d.jobs), uuid)
+		},
+		Yield: func(ctx context.Context, guest string) bool {
+			return backup.Yield(ctx, d.kindDeps(d.jobs), backup.Claim{Guest: guest, For: api.KindGuestStart})
 		},
 		GoingDown: d.hostGoesDown,
 	})

@@ -94,6 +94,7 @@ func TestCommitRefusesReferencesOutsideTheChain(t *testing.T) {
 	for option, message := range map[string]string{"backing_fmt=raw,backing_file=": "its backing file", "data_file=": "refers to the data file"} {
 		m := s.Begin(t, true)
 		require.NoError(t, exec.Command("qemu-img", "create", "-u", "-f", "qcow2", "-o", option+other, s.Image(m.ID, "vda").Path, "1M").Run())
+		require.NoError(t, os.Truncate(s.Image(m.ID, "vda").Path, m.Disks[0].Size))
 		require.ErrorContains(t, s.Commit(t.Context(), m), message)
 		m.Disks[0].Parent = m.ID
 		require.ErrorContains(t, s.Commit(t.Context(), m), "not an earlier backup")
@@ -109,7 +110,7 @@ func TestCommitRefusesReferencesOutsideTheChain(t *testing.T) {
 func TestNextStartsANewChain(t *testing.T) {
 	s := newSeries(t)
 	why := func(uuid string) string {
-		_, _, why, err := s.Next(t.Context(), uuid, time.Time{})
+		_, why, err := s.Parent(t.Context(), uuid)
 		require.NoError(t, err)
 		return why
 	}

@@ -3,6 +3,7 @@ package backupdir
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"maps"
 	"slices"
@@ -18,8 +19,9 @@ type Level int
 
 // Levels of checking.
 const (
-	Headers  Level = iota // manifests, file sizes and image headers
-	Contents              // also checksums; for jobs only
+	Structure Level = iota // manifests, file sizes and image headers
+	Headers                // also the damage that a verification has found
+	Contents               // the structure and the checksums; for jobs only
 )
 
 // Backup is a backup that has passed a check.
@@ -61,6 +63,7 @@ type Checker struct {
 	contents  memo[struct{}]
 	// thorough names the files whose contents are checked at any level.
 	thorough map[string]bool
+	listing  memo[[]string]
 }
 
 type memo[T any] map[string]func() (T, error)
@@ -75,10 +78,15 @@ func (m memo[T]) get(key string, compute func() (T, error)) (T, error) {
 
 // Checker returns a new Checker.
 func (r Repo) Checker(level Level) Checker {
-	return Checker{r, level, memo[Manifest]{}, memo[Link]{}, memo[struct{}]{}, map[string]bool{}}
+	return Checker{r, level, memo[Manifest]{}, memo[Link]{}, memo[struct{}]{}, map[string]bool{}, memo[[]string]{}}
 }
 
-func mismatch(path string) error { return refuse("%s is damaged: its checksum does not match", path) }
+// ErrDamaged is the cause of an error about a file whose content differs from its checksum.
+var ErrDamaged = errors.New("is damaged")
+
+func mismatch(path string) error {
+	return api.WrapError(api.KindBadRequest, path+" is damaged: its checksum does not match", ErrDamaged)
+}
 
 // Open checks a backup and the images that it depends on. A readable manifest is returned despite an error.
 func (c Checker) Open(ctx context.Context, id string) (Backup, error) {
@@ -106,6 +114,9 @@ func (c Checker) Verify(ctx context.Context, ids []string) error {
 	for _, id := range ids {
 		_, problems := c.check(ctx, id)
 		for _, p := range problems {
+			if api.KindOf(p) == api.KindUnknown { // a timeout is no damage
+				return cmp.Or(ctx.Err(), p)
+			}
 			affected[p.Error()] = append(affected[p.Error()], id)
 		}
 	}
@@ -158,7 +169,7 @@ func (c Checker) chain(ctx context.Context, m Manifest, d Disk) (images []Link, 
 		name := ImageName(m.ID, d.Target)
 		image, err := c.images.get(name, func() (Link, error) { return c.image(ctx, m, d) })
 		if err == nil {
-			err = c.content(name, func() error { return c.repo.verifyImage(ctx, image) })
+			err = c.content(ctx, name, func() error { return c.repo.verifyImage(ctx, image) })
 		}
 		if images = append(images, image); err != nil {
 			problems = append(problems, err)
@@ -177,11 +188,27 @@ func (c Checker) chain(ctx context.Context, m Manifest, d Disk) (images []Link, 
 }
 
 // content verifies a file if the level requires that.
-func (c Checker) content(name string, verify func() error) (err error) {
-	if c.level == Contents || c.thorough[name] {
-		_, err = c.contents.get(name, func() (struct{}, error) { return struct{}{}, verify() })
+func (c Checker) content(ctx context.Context, name string, verify func() error) error {
+	names, err := c.listing.get("", func() ([]string, error) { return c.repo.files(ctx) })
+	switch _, marked := slices.BinarySearch(names, name+damagedSuffix); {
+	case err != nil:
+	case c.level == Contents || c.thorough[name]:
+		_, err = c.contents.get(name, func() (struct{}, error) { return struct{}{}, c.repo.mark(ctx, name, verify()) })
+		if err == nil && marked {
+			_ = c.repo.remove(ctx, name+damagedSuffix) // the medium may be read-only
+		}
+	case c.level == Headers && marked:
+		return mismatch(c.repo.path(name))
 	}
 	return err
+}
+
+// mark returns the result of a file's verification. It records damage, unless the directory is read-only.
+func (r Repo) mark(ctx context.Context, name string, result error) error {
+	if errors.Is(result, ErrDamaged) {
+		_, _ = r.create(ctx, name+damagedSuffix, nil, false)
+	}
+	return result
 }
 
 func checkSize(f hostfile.File, want int64) error {
@@ -196,7 +223,7 @@ func (c Checker) file(ctx context.Context, name string, want Checksum) error {
 	if err := cmp.Or(err, checkSize(f, want.Size)); err != nil {
 		return err
 	}
-	return c.content(name, func() error { return c.repo.verifyFile(ctx, f, want) })
+	return c.content(ctx, name, func() error { return c.repo.verifyFile(ctx, f, want) })
 }
 
 func (r Repo) verifyFile(ctx context.Context, f hostfile.File, want Checksum) error {
@@ -206,18 +233,14 @@ func (r Repo) verifyFile(ctx context.Context, f hostfile.File, want Checksum) er
 	return nil
 }
 
-// verifyImage compares an image with its checksums. Where it can, it marks a damaged one, so that no increment is based on it.
+// verifyImage compares an image with its checksums.
 func (r Repo) verifyImage(ctx context.Context, l Link) error {
-	want, err := r.loadSums(ctx, l.File, l)
-	if err == nil && l.Blocks != "" {
-		err = r.compare(ctx, l.File, want, everyBlock)
+	if l.Blocks == "" { // version 1
+		return r.verifyFile(ctx, l.File, l.Checksum)
 	}
-	if err == nil {
-		_ = r.remove(ctx, l.name()+damagedSuffix)
-	} else if api.KindOf(err) == api.KindBadRequest {
-		_, _ = r.create(ctx, l.name()+damagedSuffix, nil, false)
-	}
-	return err
+	return r.eachSums(ctx, l, l.Size, func(image *hostfile.Handle, s sums) error {
+		return s.compare(image, l.File.Path, func(int) bool { return true })
+	})
 }
 
 // image checks the size and the header of an image.

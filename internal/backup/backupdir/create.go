@@ -8,6 +8,7 @@ import (
 	"path/filepath"
 	"time"
 
+	"virtlvm/internal/api"
 	"virtlvm/internal/disk/hostfile"
 	"virtlvm/internal/libvirt/gueststate"
 )
@@ -15,32 +16,40 @@ import (
 // MaxDepth is the largest number of images in a chain. libvirt allows 200, and a guest must be able to start from it.
 const MaxDepth = 192
 
-// Next returns the ID for a new backup, which sorts last even if the hosts' clocks differ. parent is the latest
-// backup if increments can be based on it; otherwise why gives the reason.
-func (r Repo) Next(ctx context.Context, uuid string, now time.Time) (id string, parent *Backup, why string, err error) {
+// Next returns the ID for a new backup, which sorts last even if the hosts' clocks differ.
+func (r Repo) Next(ctx context.Context, now time.Time) (string, error) {
 	ids, err := r.IDs(ctx)
-	why = "there is no earlier backup"
 	if len(ids) > 0 {
-		latest := ids[len(ids)-1]
-		if at, _ := time.Parse(idTime, latest[:len(idTime)]); now.Before(at.Add(time.Second)) {
+		if at, _ := time.Parse(idTime, ids[len(ids)-1][:len(idTime)]); now.Before(at.Add(time.Second)) {
 			now = at.Add(time.Second)
 		}
-		parent, why = r.usableParent(ctx, latest, uuid)
 	}
 	var unique [3]byte
 	_, _ = rand.Read(unique[:]) // never fails
-	return fmt.Sprintf("%s-%x", now.UTC().Format(idTime), unique), parent, why, err
+	return fmt.Sprintf("%s-%x", now.UTC().Format(idTime), unique), err
 }
 
-func (r Repo) usableParent(ctx context.Context, id, uuid string) (parent *Backup, why string) {
-	b, err := r.Checker(Headers).Open(ctx, id)
-	switch {
-	case err != nil:
-		return nil, fmt.Sprintf("the previous backup is unusable: %v", err)
-	case b.UUID != uuid:
-		return nil, "the previous backup is of a different guest with the same name"
+// Parent returns the latest backup if increments can be based on it, and otherwise the reason. It is meant for jobs.
+func (r Repo) Parent(ctx context.Context, uuid string) (parent *Backup, why string, _ error) {
+	defer r.Share(ctx)()
+	ids, err := r.IDs(ctx)
+	if len(ids) == 0 {
+		return nil, "there is no earlier backup", err
 	}
-	return &b, ""
+	b, err := r.Checker(Headers).Open(ctx, ids[len(ids)-1])
+	if err == nil && b.UUID != uuid {
+		return nil, "the previous backup is of a different guest with the same name", nil
+	}
+	if err == nil {
+		err = r.verifyModified(ctx, b)
+	}
+	switch {
+	case ctx.Err() != nil, api.KindOf(err) == api.KindUnknown: // a timeout must not end the chain
+		return nil, "", cmp.Or(ctx.Err(), err)
+	case err != nil:
+		return nil, fmt.Sprintf("the previous backup is unusable: %v", err), nil
+	}
+	return &b, "", nil
 }
 
 // Begin creates the directory, stores the guest's definition and state, and adds them to the manifest.
@@ -85,24 +94,14 @@ func (r Repo) Image(id, target string) hostfile.File {
 	return hostfile.File{Path: r.path(ImageName(id, target))}
 }
 
-// CreateImage creates the image of a disk so that QEMU can open it by its path.
-func (r Repo) CreateImage(ctx context.Context, id, target string, header []byte) (hostfile.File, error) {
-	return r.create(ctx, ImageName(id, target), header, true)
-}
-
-// Commit flushes and checks the files of a backup, and then writes its manifest. It reads the new images completely.
-func (r Repo) Commit(ctx context.Context, m Manifest) (err error) {
+// Commit checks the files of a backup, and then writes its manifest.
+func (r Repo) Commit(ctx context.Context, m Manifest) error {
 	if err := m.validate(); err != nil {
 		return fmt.Errorf("cannot complete backup %s: %w", m.ID, err)
 	}
 	defer r.Share(ctx)()
 	if _, err := r.Load(ctx, m.ID); !notFound(err) {
 		return err
-	}
-	for i, d := range m.Disks {
-		if m.Disks[i].Checksum, err = r.seal(ctx, r.Image(m.ID, d.Target), nil, m.ID, d.Target); err != nil {
-			return err
-		}
 	}
 	_, problems := r.Checker(Headers).chains(ctx, m)
 	if err := cmp.Or(append(problems, r.Checker(Contents).attachments(ctx, m)...)...); err != nil {

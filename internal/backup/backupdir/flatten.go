@@ -50,13 +50,14 @@ func (c Chain) node(format string, file, backing qemuimg.Node) qemuimg.Node {
 	return n
 }
 
-func (c Chain) name() string {
-	var n qemuimg.Node
+func (c Chain) top() (n qemuimg.Node) {
 	for _, image := range slices.Backward(c.Images) {
 		n = c.node(storage.Qcow2, qemuimg.Node{"filename": image.File.Ref()}, n)
 	}
-	return qemuimg.JSONName(n)
+	return n
 }
+
+func (c Chain) name() string { return qemuimg.JSONName(c.top()) }
 
 var jsonName = regexp.MustCompile(`'?json:\{.*\}'?`)
 
@@ -104,12 +105,18 @@ func (r Reader) CopyToDevice(ctx context.Context, c Chain, device, format string
 		To:    qemuimg.Image{Name: qemuimg.JSONName(c.node(format, file, nil)), Format: format},
 		Empty: format == storage.Qcow2,
 	}
+	var limit []string
+	if r.FS.Bandwidth > 0 { // qemu-img compare has no option for that
+		throttled := qemuimg.Node{"driver": "throttle", "throttle-group": "limit", "file": c.top()}
+		cp.From = qemuimg.Image{Name: qemuimg.JSONName(throttled), Format: "throttle"}
+		limit = []string{"--object", fmt.Sprint("throttle-group,id=limit,limits.bps-total=", r.FS.Bandwidth)}
+	}
 	qemuimg.Announce(r.Progress, "copying "+c.Target, c.VirtualSize)
-	if err := r.run(ctx, c, r.Progress, cp.Convert()); err != nil {
+	if err := r.run(ctx, c, r.Progress, slices.Insert(cp.Convert(), 2, limit...)); err != nil {
 		return err
 	}
 	qemuimg.Announce(r.Progress, "verifying "+c.Target, c.VirtualSize)
-	return r.run(ctx, c, r.Progress, cp.Compare())
+	return r.run(ctx, c, r.Progress, slices.Insert(cp.Compare(), 2, limit...))
 }
 
 // Spec describes an empty qcow2 image for the content of the chain.

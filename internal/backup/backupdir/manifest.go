@@ -38,6 +38,11 @@ type Manifest struct {
 	// Policy and Due identify the scheduled run that created it.
 	Policy string    `json:"policy,omitempty"`
 	Due    time.Time `json:"due,omitzero"`
+	// Agent is set if the guest agent was connected.
+	Agent bool `json:"agent,omitempty"`
+	// Registered and HA are the guest's settings in the cluster. Registered is nil in the backups of earlier releases.
+	Registered *bool       `json:"registered,omitempty"`
+	HA         *api.HAArgs `json:"ha,omitempty"`
 	// SHA256 is the checksum of the manifest's file with this value empty.
 	SHA256 string `json:"manifest_sha256"`
 
@@ -162,10 +167,12 @@ func (m Manifest) encode() ([]byte, error) {
 	return append(data, '\n'), errors.Join(err, m.validate())
 }
 
+var errNewer = errors.New("requires a newer virtlvm")
+
 func decode(id string, data []byte) (m Manifest, err error) {
 	switch err := json.Unmarshal(data, &m); {
 	case m.Version > Version:
-		return m, fmt.Errorf("it has version %d, which requires a newer virtlvm", m.Version)
+		return m, fmt.Errorf("it has version %d, which %w", m.Version, errNewer)
 	case err != nil:
 		return m, fmt.Errorf("it is damaged: %w", err)
 	case checksumOf(bytes.Replace(data, []byte(m.SHA256), nil, 1)).SHA256 != m.SHA256:

@@ -4,11 +4,12 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"fmt"
 	"io"
-	"os"
 
 	"golang.org/x/sys/unix"
 
+	"virtlvm/internal/disk/hostfile"
 	"virtlvm/internal/disk/qemuimg"
 	"virtlvm/internal/disk/storage"
 )
@@ -29,20 +30,19 @@ func (r Repo) merge(ctx context.Context, reader Reader, id, target string) error
 		return err
 	}
 	chain, top, base := Chain{d, images}, images[0], images[1]
-	stable, err := r.prepareMerge(ctx, reader, chain)
-	if err == nil {
-		err = r.retire(ctx, parent, base, stable)
+	if base.Checksum, err = r.prepareMerge(ctx, reader, chain); err == nil {
+		err = r.retire(ctx, parent, base)
 	}
 	if err != nil {
 		return err
 	}
 	images[0].File.Inode, images[1].File.Inode = 0, 0 // qemu-img opens both for writing
 	qemuimg.Announce(reader.Progress, "merging "+target, top.Size)
-	if err := reader.run(ctx, chain, reader.Progress, []string{"qemu-img", "commit", "-p", "-d", "-t", "writeback", "-f", storage.Qcow2, chain.name()}); err != nil {
+	if err := reader.run(ctx, chain, reader.Progress, []string{"qemu-img", "commit", "-p", "-d", "-r", fmt.Sprint(r.FS.Bandwidth), "-t", "writeback", "-f", storage.Qcow2, chain.name()}); err != nil {
 		return err
 	}
 	d.Merged.Parent = base.Parent
-	if d.Merged.Checksum, err = r.seal(ctx, images[1].File, stable, id, target); err != nil {
+	if d.Merged.Checksum, err = r.seal(ctx, base, id); err != nil {
 		return err
 	}
 	if err := r.store(ctx, m.with(d)); err != nil { // it accepts either image
@@ -54,44 +54,48 @@ func (r Repo) merge(ctx context.Context, reader Reader, id, target string) error
 	return r.store(ctx, m.with(d.afterMerge()))
 }
 
-// prepareMerge checks that a merge can succeed. It returns the sums of the blocks of the base that will not change.
-func (r Repo) prepareMerge(ctx context.Context, reader Reader, c Chain) (sums, error) {
+// prepareMerge checks that a merge can succeed. It stores the sums of the blocks of the base that will not change.
+func (r Repo) prepareMerge(ctx context.Context, reader Reader, c Chain) (stable Checksum, err error) {
 	top, base := c.Images[0], c.Images[1]
-	for _, l := range c.Images[:2] {
-		if err := r.FS.Unlocked(ctx, l.File); err != nil {
-			return nil, err
+	err = cmp.Or(r.FS.Unlocked(ctx, top.File), r.FS.Unlocked(ctx, base.File))
+	if err == nil && c.Encrypted() { // this opens the images with the passphrase
+		err = reader.run(ctx, c, io.Discard, []string{"qemu-img", "map", "--output=json", "--max-length=512", "-f", storage.Qcow2, c.name()})
+	}
+	if err == nil && base.Blocks == "" { // version 1
+		if err = r.verifyImage(ctx, base); err == nil {
+			base.Checksum, err = r.seal(ctx, base, base.ID)
 		}
 	}
-	if c.Encrypted() { // this opens the images with the passphrase
-		if err := reader.run(ctx, c, io.Discard, []string{"qemu-img", "map", "--output=json", "--max-length=512", "-f", storage.Qcow2, c.name()}); err != nil {
-			return nil, err
-		}
-	}
-	stable, err := r.loadSums(ctx, base.File, base)
 	if err != nil {
-		return nil, err
+		return stable, err
 	}
 	footprint, err := r.footprint(ctx, top, base)
+	if err == nil {
+		_, err = r.FS.Plan(ctx, base.File.Path+tempSuffix, footprint.Added+2*sumSize*int64(blocksIn(base.Size)), true)
+	}
 	if err != nil {
-		return nil, err
+		return stable, err
 	}
-	// A block gets a new sum, so damage in a part of it that remains must be found now.
-	changed := changedBlocks(footprint, len(stable))
-	if err := r.compare(ctx, base.File, stable, func(i int) bool { replaced, ok := changed[i]; return ok && replaced < blockSize }); err != nil {
-		return nil, err
-	}
-	for i := range changed {
-		stable[i] = unknown
-	}
-	if _, err := r.FS.Plan(ctx, base.File.Path+tempSuffix, footprint.Added+2*sumSize*int64(len(stable)), true); err != nil {
-		return nil, err
+	changed := changedBlocks(footprint, blocksIn(base.Size))
+	stable, err = r.editSums(ctx, base, base.Size, base.ID, func(image *hostfile.Handle, s sums) error {
+		// A block gets a new sum, so damage in a part of it that remains must be found now.
+		err := s.compare(image, base.File.Path, func(i int) bool { replaced, ok := changed[i]; return ok && replaced < blockSize })
+		for i := range s.values {
+			if _, ok := changed[s.first+i]; ok {
+				s.values[i] = unknown
+			}
+		}
+		return err
+	})
+	if err != nil {
+		return stable, r.mark(ctx, base.name(), err)
 	}
 	return stable, cmp.Or(r.FS.Unshare(ctx, top.File, top.File.Path+tempSuffix), r.FS.Unshare(ctx, base.File, base.File.Path+tempSuffix))
 }
 
 func (r Repo) footprint(ctx context.Context, top, base Link) (f storage.Footprint, err error) {
-	err = r.FS.Use(ctx, top.File, func(from *os.File) error {
-		return r.FS.Use(ctx, base.File, func(to *os.File) (err error) {
+	err = r.FS.Use(ctx, top.File, func(from *hostfile.Handle) error {
+		return r.FS.Use(ctx, base.File, func(to *hostfile.Handle) (err error) {
 			f, err = storage.CommitFootprint(tableReader(from), tableReader(to), base.File.Size)
 			return err
 		})
@@ -99,8 +103,8 @@ func (r Repo) footprint(ctx context.Context, top, base Link) (f storage.Footprin
 	return f, err
 }
 
-func tableReader(f *os.File) storage.Reader {
-	advise(f, unix.FADV_RANDOM)
+func tableReader(f *hostfile.Handle) storage.Reader {
+	f.Advise(unix.FADV_RANDOM)
 	return func(r storage.Range) ([]byte, error) {
 		data := make([]byte, r.Length)
 		n, err := f.ReadAt(data, r.Offset)
@@ -127,10 +131,7 @@ func changedBlocks(f storage.Footprint, n int) map[int]int64 {
 }
 
 // retire ends a backup's existence as a restore point, and records which blocks of one of its images remain valid.
-func (r Repo) retire(ctx context.Context, m Manifest, l Link, stable sums) (err error) {
-	if l.Checksum, err = r.storeSums(ctx, stable, l.Size, l.ID, l.Target); err != nil {
-		return err
-	}
+func (r Repo) retire(ctx context.Context, m Manifest, l Link) error {
 	if !m.retired {
 		if err := r.FS.Replace(ctx, r.path(m.fileName()), r.path(m.ID+retiredSuffix)); err != nil {
 			return err

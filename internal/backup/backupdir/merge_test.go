@@ -90,15 +90,17 @@ func TestPruneVerifiesTheChainThatStays(t *testing.T) {
 	old := s.Add(t, 1)[0]
 	full := s.Begin(t, true)
 	require.NoError(t, s.Commit(t.Context(), full))
-	latest, err := s.Checker(backupdir.Headers).Open(t.Context(), s.Add(t, 1)[0])
-	require.NoError(t, err)
+	s.Add(t, 1)
 	rot(t, s.Image(full.ID, "vda").Path)
-	require.NoError(t, s.VerifyModified(t.Context(), latest))
+	_, why, err := s.Parent(t.Context(), s.UUID)
+	require.NoError(t, err)
+	require.Empty(t, why)
 
 	_, err = prune(t.Context(), s, 2)
 	require.ErrorContains(t, err, "the latest backup is unusable")
 	require.NoError(t, s.Checker(backupdir.Contents).Verify(t.Context(), []string{old}))
-	require.ErrorContains(t, s.VerifyModified(t.Context(), latest), "checksum", "the next backup must be full")
+	_, why, _ = s.Parent(t.Context(), s.UUID)
+	require.Contains(t, why, "checksum", "the next backup must be full")
 }
 
 // The limit on the file size kills qemu-img in the middle of its writes, as a full share would.

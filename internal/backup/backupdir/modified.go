@@ -2,17 +2,17 @@ package backupdir
 
 import "context"
 
-// VerifyModified verifies those images of a backup that may have been modified. It is meant for jobs.
-func (r Repo) VerifyModified(ctx context.Context, b Backup) error {
+// verifyModified verifies those images of a backup that may have been modified. It is meant for jobs.
+func (r Repo) verifyModified(ctx context.Context, b Backup) error {
 	for _, l := range r.modified(ctx, b, memo[int64]{}) {
 		if err := r.verifyImage(ctx, l); err != nil {
-			return err
+			return r.mark(ctx, l.name(), err)
 		}
 	}
 	return nil
 }
 
-// modified returns the images that are marked as damaged, or no older than every manifest of their chain from theirs
+// modified returns the images that are no older than every manifest of their chain from theirs
 // onwards. Whoever wrote one of those had verified the images that were modified until then.
 func (r Repo) modified(ctx context.Context, b Backup, times memo[int64]) (all []Link) {
 	for _, chain := range b.Chains {
@@ -22,8 +22,7 @@ func (r Repo) modified(ctx context.Context, b Backup, times memo[int64]) (all []
 				f, err := r.stat(ctx, l.ID+manifestSuffix)
 				return f.Modified, err
 			})
-			_, unmarked := r.stat(ctx, l.name()+damagedSuffix)
-			if checked = max(checked, written); l.File.Modified >= checked || unmarked == nil {
+			if checked = max(checked, written); l.File.Modified >= checked {
 				all = append(all, l)
 			}
 		}

@@ -15,8 +15,8 @@ import (
 // abandonedAfter is the idle time after which the latest uncommitted backup no longer counts as in progress.
 const abandonedAfter = 24 * time.Hour
 
-// Prune removes old and abandoned backups. Every backup that has a manifest remains restorable at each step. The
-// latest one is always kept, so a backup in progress never loses its parent.
+// Prune removes old and abandoned backups. Every backup that has a manifest remains restorable at each step. Every
+// rule keeps the latest one, so a backup in progress never loses its parent.
 func (r Repo) Prune(ctx context.Context, policy Retention, reader Reader, now time.Time) (result api.BackupPruneResult, err error) {
 	unlock, err := r.lock(ctx, true)
 	if err != nil {
@@ -31,11 +31,21 @@ func (r Repo) Prune(ctx context.Context, policy Retention, reader Reader, now ti
 	for _, p := range policy.Released {
 		err = cmp.Or(err, r.Unpin(ctx, p))
 	}
+	for _, b := range slices.Backward(s.all) {
+		if err == nil && s.damage[b.ID] != nil && slices.Contains(policy.Delete, b.ID) && !s.needs(b.ID) { // the sweep may stop at damage
+			err = r.discard(ctx, b.Manifest)
+		}
+	}
 	if err = cmp.Or(err, r.sweep(ctx, s, now)); err == nil && len(s.merges()) > 0 { // the sweep frees space for the merges
 		err = cmp.Or(r.mergeAll(ctx, reader, s.merges()), r.sweep(ctx, s, now))
 	}
 	left, listErr := r.IDs(ctx)
 	result, unusable := s.result(left)
+	if policy.Delete != nil {
+		if unusable = nil; slices.Contains(left, policy.Delete[0]) {
+			unusable = refuse("backup %s remains, because a later manifest is unreadable; delete that backup first", policy.Delete[0])
+		}
+	}
 	result.Freed = max(0, before-r.usage(ctx))
 	return result, cmp.Or(ctx.Err(), err, listErr, unusable)
 }
@@ -55,6 +65,11 @@ func (r Repo) verifiedSelection(ctx context.Context, policy Retention) (selectio
 			return s, nil
 		}
 	}
+}
+
+// needs reports whether an image of a backup will be merged.
+func (s selection) needs(id string) bool {
+	return slices.ContainsFunc(s.merges(), func(l Link) bool { return l.Parent == id })
 }
 
 // result counts the backups. unusable is set if the latest one is.

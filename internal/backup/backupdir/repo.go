@@ -3,6 +3,7 @@
 package backupdir
 
 import (
+	"bytes"
 	"context"
 	"fmt"
 	"path/filepath"
@@ -108,8 +109,10 @@ func (r Repo) load(ctx context.Context, id, suffix string) (Manifest, error) {
 	if err == nil {
 		m.retired, err = suffix == retiredSuffix, r.resolveMerges(ctx, m)
 	}
-	if err != nil {
-		return Manifest{}, refuse("cannot use %s: %v", r.path(id+suffix), err)
+	if api.KindOf(err) == api.KindUnknown {
+		return Manifest{}, err
+	} else if err != nil {
+		return Manifest{}, api.WrapError(api.KindBadRequest, fmt.Sprintf("cannot use %s: %v", r.path(id+suffix), err), err)
 	}
 	return m, nil
 }
@@ -172,7 +175,19 @@ func (r Repo) View(m Manifest) api.Backup {
 			Parent: d.Parent, Reason: d.Reason, Encrypted: d.Encrypted(),
 		})
 	}
+	if len(m.Disks) == 0 {
+		b.Problem = "it contains no disk"
+	}
 	return b
+}
+
+// SaveScreenshot stores the screen of a backup's test, and returns its path.
+func (r Repo) SaveScreenshot(ctx context.Context, id string, picture []byte) (string, error) {
+	name := id + ".screenshot.png"
+	if bytes.HasPrefix(picture, []byte("P6")) {
+		name = id + ".screenshot.ppm"
+	}
+	return r.path(name), r.replace(ctx, name, picture)
 }
 
 // lock waits for the directory's lock. Only Prune takes it exclusively.

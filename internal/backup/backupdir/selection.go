@@ -3,6 +3,7 @@ package backupdir
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"slices"
 	"strings"
@@ -23,6 +24,14 @@ type Retention struct {
 	UUID string `json:"uuid,omitempty"`
 	// Released are the pins whose volumes no longer need them.
 	Released []Pin `json:"released,omitempty"`
+	// Policy, if set, spares all backups but those of its runs from Since on.
+	Policy string    `json:"policy,omitempty"`
+	Since  time.Time `json:"since,omitzero"`
+	// Disks contains the targets and sources of the guest's disks, each of which keeps its last intact backup.
+	// If it is nil, they are unknown, and all do.
+	Disks []string `json:"disks"`
+	// Delete replaces all rules with the IDs of the backups to remove.
+	Delete []string `json:"delete,omitempty"`
 }
 
 // selection is the outcome of a Retention, as far as a Checker knows the backups to be intact.
@@ -30,7 +39,7 @@ type selection struct {
 	checker Checker
 	all     []Backup          // of the guest, oldest first
 	damage  map[string]error  // by ID
-	wanted  []Backup          // by a rule
+	wanted  []Backup          // the intact ones that stay for their own sake
 	stays   map[string]string // the reasons, by ID
 	frozen  map[string]bool   // these stay together with all that they depend on
 }
@@ -53,16 +62,68 @@ func (c Checker) selectBackups(ctx context.Context, policy Retention) (s selecti
 			s.all, s.damage[id] = append(s.all, b), err
 		}
 	}
-	if err := s.applyRules(ctx, policy); err != nil {
+	if policy.Delete != nil {
+		s.spare(ctx, "it was not named", func(b Backup) bool { return !slices.Contains(policy.Delete, b.ID) })
+	} else if err := s.applyRules(ctx, policy); err != nil {
 		return s, err
 	}
+	s.freezeDependencies(ctx, policy)
 	for _, p := range pins {
 		if !slices.Contains(policy.Released, p) {
 			s.freeze(ctx, p.ID, "a guest was started from it and is still being restored ("+p.name()+")")
 		}
 	}
 	s.freezeBranches(ctx)
+	for _, id := range policy.Delete {
+		if errors.Is(s.damage[id], errNewer) {
+			return s, s.damage[id]
+		} else if why := s.stays[id]; why != "" {
+			return s, refuse("cannot delete backup %s: %s; damaged increments can be deleted with it by --with-dependents", id, why)
+		}
+	}
 	return s, nil
+}
+
+// spare keeps the backups that pass a test, which sees the latest first.
+func (s *selection) spare(ctx context.Context, why string, test func(Backup) bool) {
+	for _, b := range slices.Backward(s.all) {
+		switch {
+		case !test(b) || s.stays[b.ID] != "":
+		case s.damage[b.ID] != nil:
+			s.freeze(ctx, b.ID, why)
+		default:
+			s.wanted, s.stays[b.ID] = append(s.wanted, b), why
+		}
+	}
+}
+
+// spareLastCopies keeps the latest backups of each of the guest's disks, down to the first intact one.
+func (s *selection) spareLastCopies(ctx context.Context, disks []string) {
+	covered := map[string]bool{}
+	s.spare(ctx, "it is the last backup of one of the guest's disks", func(b Backup) (needed bool) {
+		for _, d := range b.Disks {
+			for _, name := range []string{d.Target, d.Source} {
+				if !covered[name] && (slices.Contains(disks, name) || disks == nil && name == d.Target) {
+					needed, covered[name] = true, s.damage[b.ID] == nil
+				}
+			}
+		}
+		return needed
+	})
+}
+
+// freezeDependencies keeps what must not be merged.
+func (s selection) freezeDependencies(ctx context.Context, policy Retention) {
+	for _, b := range s.wanted {
+		if policy.NoMerge {
+			s.freeze(ctx, b.ID, "")
+		}
+	}
+	for i, b := range s.all {
+		if b.Version == 0 && policy.Delete != nil && i > 0 && s.stays[b.ID] != "" {
+			s.freeze(ctx, s.all[i-1].ID, fmt.Sprintf("backup %s, whose manifest is unreadable, may depend on it", b.ID))
+		}
+	}
 }
 
 func (s *selection) applyRules(ctx context.Context, policy Retention) error {
@@ -70,7 +131,10 @@ func (s *selection) applyRules(ctx context.Context, policy Retention) error {
 	if policy.Last = cmp.Or(policy.Last, policy.Keep); err != nil || policy.Retention == (api.Retention{}) {
 		return refuse("cannot select backups: no rule is specified, or the time zone %q is unknown", policy.TimeZone)
 	}
-	intact := slices.DeleteFunc(slices.Clone(s.all), func(b Backup) bool { return s.damage[b.ID] != nil })
+	foreign := func(b Backup) bool {
+		return policy.Policy != "" && (b.Policy != policy.Policy || b.Due.Before(policy.Since))
+	}
+	intact := slices.DeleteFunc(slices.Clone(s.all), func(b Backup) bool { return s.damage[b.ID] != nil || foreign(b) })
 	var times []time.Time
 	for _, b := range intact {
 		times = append(times, b.Created.In(zone))
@@ -90,10 +154,10 @@ func (s *selection) applyRules(ctx context.Context, policy Retention) error {
 			}
 		case unreadable != "":
 			s.freeze(ctx, b.ID, fmt.Sprintf("backup %s, whose manifest is unreadable, may depend on it", unreadable))
-		case policy.NoMerge && s.stays[b.ID] != "":
-			s.freeze(ctx, b.ID, "")
 		}
 	}
+	s.spare(ctx, "policy "+policy.Policy+" has not created it", foreign)
+	s.spareLastCopies(ctx, policy.Disks)
 	return nil
 }
 
@@ -168,7 +232,22 @@ func (s selection) toVerify(ctx context.Context) (names []string) {
 func (r Repo) PlanPrune(ctx context.Context, policy Retention) (plan []api.PlannedBackup, _ error) {
 	s, err := r.Checker(Headers).selectBackups(ctx, policy)
 	for _, b := range s.all {
-		plan = append(plan, api.PlannedBackup{ID: b.ID, Created: b.Created, Keep: s.stays[b.ID] != "", Reason: s.stays[b.ID]})
+		plan = append(plan, api.PlannedBackup{ID: b.ID, Created: b.Created, Keep: s.stays[b.ID] != "", Reason: s.stays[b.ID], Policy: b.Policy})
 	}
 	return plan, err
+}
+
+// WithDependents returns a backup and the increments that are based on it.
+func (r Repo) WithDependents(ctx context.Context, id string) ([]string, error) {
+	names, err := r.files(ctx)
+	ids := []string{id}
+	for _, name := range names {
+		if strings.HasSuffix(name, manifestSuffix) || strings.HasSuffix(name, retiredSuffix) {
+			m, _ := r.loadAny(ctx, idOf(name)) // an unreadable one prevents the deletion
+			if slices.ContainsFunc(m.Disks, func(d Disk) bool { return slices.Contains(ids, d.Parent) }) {
+				ids = append(ids, m.ID)
+			}
+		}
+	}
+	return ids, err
 }

@@ -3,12 +3,10 @@ package backupdir
 import (
 	"cmp"
 	"context"
-	"crypto/sha256"
 	"encoding/binary"
-	"encoding/hex"
 	"errors"
 	"io"
-	"os"
+	"strings"
 
 	"github.com/cespare/xxhash/v2"
 	"golang.org/x/sys/unix"
@@ -23,22 +21,26 @@ const (
 	unknown = 0
 )
 
-// sums are the checksums of the blocks of an image file. A merge replaces only those of the blocks that it writes.
-type sums []uint64
+// sums are the checksums of consecutive blocks of an image file. A merge replaces only those of the blocks that it writes.
+type sums struct {
+	first  int // number of the first block
+	values []uint64
+}
 
 func blocksIn(size int64) int { return int((size + blockSize - 1) / blockSize) }
 
 func sumOf(block []byte) uint64 { return max(xxhash.Sum64(block), unknown+1) }
 
-// scan reads the selected ones of the first n blocks of a file.
-func scan(ctx context.Context, f *os.File, n int, selected func(i int) bool, visit func(i int, block []byte)) error {
+// scan reads the selected blocks of an image. Its callbacks receive indexes into the values.
+func (s sums) scan(f io.ReaderAt, selected func(i int) bool, visit func(i int, block []byte)) error {
 	const perRead = 32
+	n := len(s.values)
 	buffer := make([]byte, min(n, perRead)*blockSize)
-	for first, end := 0, 0; first < n && ctx.Err() == nil; first = max(end, first+1) {
+	for first, end := 0, 0; first < n; first = max(end, first+1) {
 		for end = first; end < min(n, first+perRead) && selected(end); {
 			end++
 		}
-		length, err := f.ReadAt(buffer[:(end-first)*blockSize], int64(first)*blockSize)
+		length, err := f.ReadAt(buffer[:(end-first)*blockSize], int64(s.first+first)*blockSize)
 		if err != nil && !errors.Is(err, io.EOF) {
 			return err
 		}
@@ -46,74 +48,98 @@ func scan(ctx context.Context, f *os.File, n int, selected func(i int) bool, vis
 			visit(first+i, buffer[min(length, i*blockSize):min(length, (i+1)*blockSize)])
 		}
 	}
-	return ctx.Err()
+	return nil
 }
 
-func everyBlock(int) bool { return true }
-
-// advise is only a hint to the page cache, so it cannot fail.
-func advise(f *os.File, advice int) { _ = unix.Fadvise(int(f.Fd()), 0, 0, advice) }
-
 // compare reads the selected blocks of an image from the storage, and fails unless they have their sums.
-func (r Repo) compare(ctx context.Context, image hostfile.File, want sums, selected func(i int) bool) error {
-	return r.FS.Use(ctx, image, func(f *os.File) (damage error) {
-		advise(f, unix.FADV_DONTNEED)
-		err := scan(ctx, f, len(want), func(i int) bool { return damage == nil && want[i] != unknown && selected(i) }, func(i int, block []byte) {
-			if sumOf(block) != want[i] {
-				damage = mismatch(image.Path)
+func (s sums) compare(f *hostfile.Handle, path string, selected func(block int) bool) (damage error) {
+	f.Advise(unix.FADV_DONTNEED)
+	err := s.scan(f, func(i int) bool { return damage == nil && s.values[i] != unknown && selected(s.first+i) }, func(i int, block []byte) {
+		if sumOf(block) != s.values[i] {
+			damage = mismatch(path)
+		}
+	})
+	return cmp.Or(err, damage)
+}
+
+// eachSums visits the verified sums for the first size bytes of an image, 8 GiB at a time. Those that are not stored
+// are unknown.
+func (r Repo) eachSums(ctx context.Context, l Link, size int64, visit func(image *hostfile.Handle, s sums) error) error {
+	const perVisit = 1 << 17
+	var stored io.ReaderAt = strings.NewReader("")
+	if l.Blocks != "" {
+		f, err := r.stat(ctx, sumsName(l.ID, l.Target, l.Checksum))
+		if err == nil {
+			err = r.verifyFile(ctx, f, Checksum{SHA256: l.Blocks})
+		}
+		if err != nil {
+			return err
+		}
+		open, err := r.FS.Open(ctx, f)
+		if err != nil {
+			return err
+		}
+		defer open.Close()
+		stored = open
+	}
+	return r.FS.Use(ctx, l.File, func(image *hostfile.Handle) error {
+		for first := 0; first < blocksIn(size); first += perVisit {
+			s := sums{first, make([]uint64, min(perVisit, blocksIn(size)-first))}
+			data := make([]byte, len(s.values)*sumSize)
+			if _, err := stored.ReadAt(data, int64(first)*sumSize); err != nil && !errors.Is(err, io.EOF) {
+				return err
 			}
-		})
-		return cmp.Or(err, damage)
+			_, _ = binary.Decode(data, binary.BigEndian, s.values) // the sizes match
+			if err := visit(image, s); err != nil {
+				return err
+			}
+		}
+		return nil
 	})
 }
 
-// seal flushes an image that QEMU has just written, computes the sums that are not known, and stores them for the backup
-// id. It reads through the page cache, so that the sums describe what was written, at no further I/O.
-func (r Repo) seal(ctx context.Context, image hostfile.File, known sums, id, target string) (Checksum, error) {
-	var size int64
-	var all sums
-	if err := r.FS.Use(ctx, image, func(f *os.File) (err error) {
-		if size, err = f.Seek(0, io.SeekEnd); err != nil {
-			return err
-		}
-		all = make(sums, blocksIn(size))
-		if copy(all, known) > 0 {
-			advise(f, unix.FADV_RANDOM)
-		}
-		flushed := make(chan error)
-		go func() { flushed <- f.Sync() }()
-		err = scan(ctx, f, len(all), func(i int) bool { return all[i] == unknown }, func(i int, block []byte) { all[i] = sumOf(block) })
-		return cmp.Or(<-flushed, err)
-	}); err != nil {
+// editSums is eachSums, and stores the edited sums for the backup id.
+func (r Repo) editSums(ctx context.Context, l Link, size int64, id string, edit func(*hostfile.Handle, sums) error) (Checksum, error) {
+	return r.storeSums(ctx, id, l.Target, func(out *hostfile.Handle) (int64, error) {
+		return size, r.eachSums(ctx, l, size, func(image *hostfile.Handle, s sums) error {
+			if err := edit(image, s); err != nil {
+				return err
+			}
+			return binary.Write(out, binary.BigEndian, s.values)
+		})
+	})
+}
+
+// seal flushes an image that QEMU has written, computes the sums that are not known, and stores them for the backup id.
+func (r Repo) seal(ctx context.Context, l Link, id string) (_ Checksum, err error) {
+	if l.File, err = r.stat(ctx, l.name()); err != nil {
 		return Checksum{}, err
 	}
-	return r.storeSums(ctx, all, size, id, target)
-}
-
-func (r Repo) storeSums(ctx context.Context, s sums, size int64, id, target string) (Checksum, error) {
-	data, _ := binary.Append(nil, binary.BigEndian, []uint64(s)) // the type has a fixed size
-	c := Checksum{Size: size, Blocks: checksumOf(data).SHA256}
-	return c, r.replace(ctx, sumsName(id, target, c), data)
-}
-
-// loadSums returns the sums of an image. For one of version 1, it reads and verifies the whole file.
-func (r Repo) loadSums(ctx context.Context, image hostfile.File, l Link) (sums, error) {
-	all := make(sums, blocksIn(l.Size))
-	if l.Blocks == "" {
-		return all, r.FS.Use(ctx, image, func(f *os.File) error {
-			advise(f, unix.FADV_DONTNEED)
-			whole := sha256.New()
-			err := scan(ctx, f, len(all), everyBlock, func(i int, block []byte) { all[i] = sumOf(block); whole.Write(block) })
-			if err == nil && hex.EncodeToString(whole.Sum(nil)) != l.SHA256 {
-				return mismatch(image.Path)
-			}
+	return r.editSums(ctx, l, l.File.Size, id, func(image *hostfile.Handle, s sums) error {
+		if err := image.Sync(); err != nil {
 			return err
+		}
+		image.Advise(unix.FADV_RANDOM)
+		return s.scan(image, func(i int) bool { return s.values[i] == unknown }, func(i int, block []byte) { s.values[i] = sumOf(block) })
+	})
+}
+
+// storeSums creates a file of sums atomically and durably. write returns the size of their image.
+func (r Repo) storeSums(ctx context.Context, id, target string, write func(*hostfile.Handle) (int64, error)) (c Checksum, _ error) {
+	f, err := r.create(ctx, sumsName(id, target, Checksum{Blocks: "0000000000000000"})+tempSuffix, nil, false)
+	if err == nil {
+		err = r.FS.Use(ctx, f, func(out *hostfile.Handle) (err error) {
+			if c.Size, err = write(out); err != nil {
+				return err
+			}
+			return out.Sync()
 		})
 	}
-	name := sumsName(l.ID, l.Target, l.Checksum)
-	data, err := r.read(ctx, name, int64(len(all))*sumSize)
-	if _, short := binary.Decode(data, binary.BigEndian, []uint64(all)); short != nil || checksumOf(data).SHA256 != l.Blocks {
-		return nil, cmp.Or(err, mismatch(r.path(name)))
+	if err == nil {
+		c.Blocks, _, err = r.FS.Checksum(ctx, f)
 	}
-	return all, nil
+	if err != nil {
+		return c, err
+	}
+	return c, r.FS.Replace(ctx, f.Path, r.path(sumsName(id, target, c)))
 }

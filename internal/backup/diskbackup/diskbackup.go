@@ -10,7 +10,6 @@ import (
 	"context"
 	"fmt"
 	"io"
-	"slices"
 
 	"virtlvm/internal/api"
 	"virtlvm/internal/backup/backupdir"
@@ -28,6 +27,10 @@ type Request struct {
 	Full     bool               `json:"full,omitempty"`
 	// Ledger is a local directory for the names of the guest's bitmaps.
 	Ledger string `json:"ledger"`
+	// Scratch contains the device of each running disk's scratch volume, by target.
+	Scratch map[string]string `json:"scratch,omitempty"`
+	// Socket is a path at which the guest's QEMU may listen.
+	Socket string `json:"socket,omitempty"`
 	// Root is the prefix of device paths. It is empty on a real host.
 	Root string `json:"root,omitempty"`
 }
@@ -60,8 +63,8 @@ type Job struct {
 	Request
 	Files   *hostfile.FS
 	Libvirt Libvirt
-	// Push runs libvirt's backup job to its end. It calls prepare just before the job starts.
-	Push func(ctx context.Context, disks []rpc.BackupDisk, prepare func() error) (frozen bool, err error)
+	// Pull calls read while the libvirt backup that doc describes is running.
+	Pull func(ctx context.Context, doc string, read func(context.Context) error) (frozen bool, err error)
 	// Progress receives percentages in the format of qemu-img.
 	Progress io.Writer
 	// Warn receives the errors that do not affect the backup.
@@ -118,7 +121,7 @@ func (j Job) Run(ctx context.Context) error {
 	return err
 }
 
-// prepare selects the parent of each disk and creates its empty image.
+// prepare selects the parent of each disk.
 func (j Job) prepare(ctx context.Context, disks []*disk) error {
 	parent, why, err := j.parent(ctx)
 	if err != nil {
@@ -129,12 +132,6 @@ func (j Job) prepare(ctx context.Context, disks []*disk) error {
 		if err == nil {
 			err = j.selectParent(ctx, d, parent, why)
 		}
-		if err == nil {
-			err = j.createImage(ctx, d)
-		}
-		if err == nil && d.live && d.grownAboveSnapshot() {
-			err = j.copyFrozenLayers(ctx, d)
-		}
 		if err != nil {
 			return d.wrap(err)
 		}
@@ -142,51 +139,33 @@ func (j Job) prepare(ctx context.Context, disks []*disk) error {
 	return nil
 }
 
+// copy adds the next bitmap to a running disk before the instant of its backup, so that it misses no write.
 func (j Job) copy(ctx context.Context, disks []*disk) (frozen bool, err error) {
-	var pushed []rpc.BackupDisk
+	var exports []rpc.PullDisk
 	for _, d := range disks {
 		if d.live {
-			image := j.repo().Image(j.Manifest.ID, d.Target)
-			pushed = append(pushed, rpc.BackupDisk{Target: d.Target, To: image.Path, Format: storage.Qcow2, Encryption: d.Encryption, Since: d.since})
-		} else if err := j.copyLayers(ctx, d, 0); err != nil {
-			return false, d.wrap(fmt.Errorf("cannot copy %s: %w", d.Source, err))
+			exports = append(exports, rpc.PullDisk{})
+			exports[len(exports)-1], err = j.prepareExport(ctx, d)
+		} else {
+			err = j.exportLayers(ctx, d, 0, func(from source) error { return j.copyDisk(ctx, d, from) })
+		}
+		if err == nil {
+			err = j.addBitmap(ctx, d, d.Bitmap)
+		}
+		if err != nil {
+			return false, d.wrap(err)
 		}
 	}
-	track := func() error {
-		for _, d := range disks {
-			if err := j.addBitmap(ctx, d, d.Bitmap); err != nil {
-				return d.wrap(err)
+	doc, err := rpc.PullXML(j.Socket, exports...)
+	if len(exports) == 0 || err != nil {
+		return false, err
+	}
+	return j.Pull(ctx, doc, func(ctx context.Context) (err error) {
+		for i := 0; i < len(disks) && err == nil; i++ {
+			if d := disks[i]; d.live {
+				err = d.wrap(j.copyLive(ctx, d))
 			}
 		}
-		return nil
-	}
-	if len(pushed) == 0 {
-		return false, track()
-	}
-	return j.Push(ctx, pushed, track)
-}
-
-// grownAboveSnapshot reports whether the parts of the bitmap differ in size, so that libvirt cannot merge them.
-func (d *disk) grownAboveSnapshot() bool {
-	return slices.ContainsFunc(d.chain[:d.depth], func(l Layer) bool { return l.Size != d.VirtualSize })
-}
-
-// copyFrozenLayers copies the changes in the backing images, and leaves only those in the top layer to libvirt. If
-// that fails, for example because the passphrase is private, the backup becomes a full one.
-func (j Job) copyFrozenLayers(ctx context.Context, d *disk) error {
-	top := d.Bitmap + "-top"
-	err := j.copyLayers(ctx, d, 1)
-	if err == nil {
-		err = j.addBitmap(ctx, d, top)
-	}
-	if err == nil {
-		err = j.Libvirt.CopyBitmap(ctx, j.Manifest.UUID, d.Target, d.since, top)
-	}
-	if err == nil {
-		d.since = top
-		_, err = j.Libvirt.DefineCheckpoint(ctx, j.Manifest.UUID, d.Target, top)
 		return err
-	}
-	d.Parent, d.since, d.Reason = "", "", fmt.Sprintf("the disk was resized after a snapshot, and its dirty bitmaps cannot be combined: %v", err)
-	return j.createImage(ctx, d)
+	})
 }

@@ -4,19 +4,19 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"io"
 	"os"
 	"os/exec"
 	"strings"
+	"sync"
 	"testing"
 
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
+	"libvirt.org/go/libvirtxml"
 
-	"virtlvm/internal/backup/storagedaemon"
 	"virtlvm/internal/disk/hostfile"
 	"virtlvm/internal/disk/storage"
-	"virtlvm/internal/libvirt/rpc"
+	"virtlvm/test/fakevirt"
 	"virtlvm/test/fastluks"
 )
 
@@ -126,20 +126,14 @@ type onWrite func()
 
 func (f onWrite) Write(p []byte) (int, error) { f(); return len(p), nil }
 
-// limitFileSize runs the storage daemon as if the backup directory were nearly full.
-func limitFileSize(ctx context.Context, argv []string, stdout, stderr io.Writer) int {
-	if argv[0] == storagedaemon.Program {
-		argv = append([]string{"env", "--ignore-signal=XFSZ", "prlimit", "--fsize=300000"}, argv...)
-	}
-	code, _ := new(hostfile.FS).Run(ctx, nil, argv, stdout, stderr)
-	return code
-}
-
 func TestFailureKeepsTheChain(t *testing.T) {
 	for message, fail := range map[string]func(j *Job, cancel func()){
-		"canceled":       func(j *Job, cancel func()) { j.Progress = onWrite(cancel) },
-		"File too large": func(j *Job, _ func()) { j.Files = &hostfile.FS{Exec: limitFileSize} },
-		"is damaged":     func(j *Job, _ func()) { j.Manifest.Definition.Size++ },
+		"canceled": func(j *Job, cancel func()) { j.Progress = onWrite(cancel) },
+		"does not respond": func(j *Job, _ func()) {
+			j.Files = &hostfile.FS{}
+			j.Progress = onWrite(sync.OnceFunc(func() { j.Files.Timeout = -1 }))
+		},
+		"is damaged": func(j *Job, _ func()) { j.Manifest.Definition.Size++ },
 	} {
 		t.Run(message, func(t *testing.T) {
 			g, s := started(t)
@@ -164,7 +158,11 @@ type running struct {
 
 func (g *guest) start() *running {
 	r := &running{guest: g, end: func() error { return nil }}
-	g.adjust = func(j *Job) { j.Manifest.Running, j.Libvirt, j.Push = true, r, r.push }
+	g.adjust = func(j *Job) {
+		j.Manifest.Running, j.Libvirt, j.Pull = true, r, r.pull
+		j.Socket, j.Scratch = g.dir+"/nbd", map[string]string{g.target: g.dir + "/scratch"}
+		require.NoError(g.t, os.WriteFile(g.dir+"/scratch", nil, 0o600))
+	}
 	return r
 }
 
@@ -188,11 +186,42 @@ func (r *running) DefineCheckpoint(_ context.Context, _, _, name string) (bool, 
 	return r.bitmap(name, "--enable") == nil, nil
 }
 
-func (r *running) push(_ context.Context, disks []rpc.BackupDisk, prepare func() error) (bool, error) {
-	require.NoError(r.t, prepare())
-	r.since = disks[0].Since
-	r.run("qemu-img", "convert", "-n", "-Oqcow2", r.top, disks[0].To)
-	return false, r.end()
+func (r *running) pull(ctx context.Context, doc string, read func(context.Context) error) (bool, error) {
+	var backup libvirtxml.DomainBackup
+	require.NoError(r.t, backup.Unmarshal(doc))
+	r.since = backup.Pull.Disks.Disks[0].Incremental
+	stop, err := fakevirt.Export(ctx, "", backup.Pull, passphrase, func(string) (all []fakevirt.ExportLayer) {
+		for _, l := range r.chain(r.top, r.format) {
+			all = append(all, fakevirt.ExportLayer{File: l.Path, Format: l.Format})
+		}
+		return all
+	})
+	require.NoError(r.t, err)
+	defer stop()
+	return false, errors.Join(read(ctx), r.end())
+}
+
+func TestRunningGuestCopiesOnlyDataAndChanges(t *testing.T) {
+	g, _ := started(t)
+	assert.Less(t, g.start().backup(increment).Size, int64(512<<10))
+
+	g = newGuest(t, storage.Raw, "8M")
+	g.io("write -P 0 0 8M", "write 1M 4k")
+	assert.Less(t, g.start().backup("raw disk").Size, int64(512<<10))
+
+	g = newGuest(t, storage.Qcow2, "8T")
+	g.io("write 7T 4k")
+	s, err := g.start().try(t.Context())
+	require.NoError(t, err)
+	assert.Less(t, s.Size, int64(1<<20))
+	g.run("qemu-io", "-cread -P 0xcd 7T 4k", s.path)
+}
+
+func TestScratchOfEncryptedDiskIsEncrypted(t *testing.T) {
+	g := newGuest(t, storage.LUKS, "8M", "-okey-secret=key,iter-time=1")
+	g.io("write 1M 5M")
+	g.start().backup("raw disk")
+	assert.Contains(t, g.run("qemu-img", "info", g.dir+"/scratch"), "encrypted: yes")
 }
 
 func TestRunningGuestAfterFailureAndKill(t *testing.T) {

@@ -29,7 +29,7 @@ const (
 // guest has one disk in real image files.
 type guest struct {
 	Libvirt
-	t           *testing.T
+	t           testing.TB
 	dir, target string
 	repo        backupdir.Repo
 	top, format string
@@ -37,7 +37,7 @@ type guest struct {
 	backups     int
 }
 
-func newGuest(t *testing.T, format, size string, options ...string) *guest {
+func newGuest(t testing.TB, format, size string, options ...string) *guest {
 	g := &guest{t: t, dir: t.TempDir(), target: "vda", format: format, adjust: func(*Job) {}}
 	g.top, g.repo = g.dir+"/disk", backupdir.Repo{FS: &hostfile.FS{}, Path: g.dir + "/a, b: 'c'"}
 	g.run("qemu-img", slices.Concat([]string{"create", keyObject, "-f", format}, options, []string{g.top, size})...)
@@ -116,7 +116,7 @@ type saved struct {
 
 func (g *guest) try(ctx context.Context) (saved, error) {
 	g.backups++
-	id, _, _, err := g.repo.Next(ctx, "", time.Unix(int64(g.backups), 0))
+	id, err := g.repo.Next(ctx, time.Unix(int64(g.backups), 0))
 	require.NoError(g.t, err)
 	chain := g.chain(g.top, g.format)
 	j := Job{Files: g.repo.FS, Libvirt: g, Progress: io.Discard, Warn: func(err error) { g.t.Error(err) }, Request: Request{

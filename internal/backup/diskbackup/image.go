@@ -3,10 +3,11 @@ package diskbackup
 import (
 	"context"
 	"crypto/sha256"
+	"errors"
 	"fmt"
+	"os"
 
-	"virtlvm/internal/backup/backupdir"
-	"virtlvm/internal/disk/qemuimg"
+	"virtlvm/internal/disk/qcow2"
 	"virtlvm/internal/disk/storage"
 )
 
@@ -49,25 +50,11 @@ func incrementCluster(virtual int64) int64 {
 	return cluster
 }
 
-// createImage creates the empty image of a disk. libvirt would name the guest's volume as its backing file.
-func (j Job) createImage(ctx context.Context, d *disk) error {
-	spec := qemuimg.ImageSpec{Size: d.VirtualSize, Encrypted: d.keys != nil}
-	if d.Parent != "" {
-		spec.Backing, spec.BackingFormat = backupdir.ImageName(d.Parent, d.Target), storage.Qcow2
-		spec.Options = []string{fmt.Sprint("cluster_size=", incrementCluster(d.VirtualSize))}
-	}
-	image, err := qemuimg.Scratch(func(path string) error { return qemuimg.Tool{Runner: j.Files.Runner()}.Create(ctx, path, spec) })
+// formatScratch writes the image in which QEMU keeps the data that a running guest overwrites. It has the disk's keys.
+func (j Job) formatScratch(d *disk) error {
+	f, err := os.OpenFile(j.Root+j.Scratch[d.Target], os.O_WRONLY, 0)
 	if err != nil {
 		return err
 	}
-	if spec.Encrypted {
-		h, err := storage.ParseHeader(image, storage.Qcow2)
-		if err != nil || h.Keys.Length < keysSize {
-			return fmt.Errorf("cannot copy the LUKS header of %s: qemu-img reserved only %d bytes", d.Source, h.Keys.Length)
-		}
-		image = append(image, make([]byte, max(0, h.Keys.Offset+keysSize-int64(len(image))))...)
-		copy(image[h.Keys.Offset:], d.keys)
-	}
-	_, err = j.repo().CreateImage(ctx, j.Manifest.ID, d.Target, image)
-	return err
+	return errors.Join(qcow2.NewWriter(f, qcow2.Spec{Size: d.VirtualSize, Keys: d.keys}).Close(), f.Sync(), f.Close())
 }

@@ -7,9 +7,9 @@ import (
 	"maps"
 
 	"virtlvm/internal/api"
+	"virtlvm/internal/backup/nbd"
 	"virtlvm/internal/backup/storagedaemon"
 	"virtlvm/internal/disk/hostfile"
-	"virtlvm/internal/disk/qemuimg"
 	"virtlvm/internal/disk/storage"
 )
 
@@ -37,8 +37,8 @@ type graph struct {
 	secrets map[string]api.Encryption
 }
 
-// add adds an image and returns its node. backing is the name of a node, or nil.
-func (g *graph) add(name string, l Layer, backing any, access args) args {
+// add adds an image. backing is the name of a node, or nil.
+func (g *graph) add(name string, l Layer, backing any, access args) {
 	file, files := l.protocol()
 	file["node-name"] = name + "-file"
 	node := args{"driver": l.Format, "node-name": name, "file": file["node-name"]}
@@ -56,7 +56,6 @@ func (g *graph) add(name string, l Layer, backing any, access args) args {
 	}
 	text, _ := json.Marshal(file) // strings, booleans and maps only
 	g.files, g.options, g.nodes = append(g.files, files...), append(g.options, "--blockdev", string(text)), append(g.nodes, node)
-	return node
 }
 
 func newGraph() *graph { return &graph{secrets: map[string]api.Encryption{}} }
@@ -92,35 +91,19 @@ func (j Job) editTop(ctx context.Context, d *disk, edit func(m *storagedaemon.Mo
 	return nil
 }
 
-// copyLayers copies a disk as its layer number top shows it. An increment takes one pass for each part of its bitmap,
-// oldest first, because parts of different sizes cannot be merged.
-func (j Job) copyLayers(ctx context.Context, d *disk, top int) error {
+// exportLayers calls use with a disk as its layer number top shows it.
+func (j Job) exportLayers(ctx context.Context, d *disk, top int, use func(source) error) error {
 	g, layer := newGraph(), func(i int) string { return fmt.Sprint("layer", i) }
 	var backing any
 	for i := len(d.chain) - 1; i >= top; i-- {
 		g.add(layer(i), d.chain[i], backing, args{"read-only": true, "force-share": j.Manifest.Running})
 		backing = layer(i)
 	}
-	file := j.repo().Image(j.Manifest.ID, d.Target)
-	image := Layer{Image: api.Image{Format: storage.Qcow2, Encryption: d.Encryption}, File: &file}
-	g.add("image", image, nil, nil)["detect-zeroes"] = "on"
-	qemuimg.Announce(j.Progress, "copying "+d.Target, d.VirtualSize)
-	pass, passes := 0.0, float64(max(1, d.depth-top))
-	progress := func(done float64) { _, _ = fmt.Fprintf(j.Progress, "(%.2f/100%%)\r", 100*(pass+done)/passes) }
-	defer func() { _, _ = fmt.Fprintln(j.Progress) }()
 	return j.open(ctx, g, func(m *storagedaemon.Monitor) {
-		if d.since == "" {
-			m.Job("blockdev-backup", args{"device": layer(top), "target": "image", "sync": "full"}, progress)
+		from := source{data: nbd.Export{Socket: m.Export("disk", args{"node-name": layer(top)}), Name: "disk"}}
+		for i := top; i < d.depth; i++ {
+			from.changes = append(from.changes, nbd.Export{Socket: m.Export(layer(i), args{"bitmaps": []string{d.since}}), Name: layer(i), Bitmap: d.since})
 		}
-		for i := d.depth - 1; i >= top; i-- {
-			m.Do("blockdev-add", args{"driver": storage.Raw, "node-name": "window", "file": "image", "size": d.chain[i].Size})
-			m.Job("blockdev-backup", args{"device": layer(i), "target": "window", "sync": "bitmap", "bitmap": d.since, "bitmap-mode": "never"}, progress)
-			m.Do("blockdev-del", args{"node-name": "window"})
-			pass++
-		}
-		// Unlike closing the image, reopening it reports a failed flush.
-		readOnly := g.nodes[len(g.nodes)-1]
-		readOnly["read-only"] = true
-		m.Do("blockdev-reopen", args{"options": []args{readOnly}})
+		m.Then(func() error { return use(from) })
 	})
 }

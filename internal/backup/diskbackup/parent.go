@@ -21,14 +21,7 @@ func (j Job) parent(ctx context.Context) (parent *backupdir.Backup, why string, 
 	if j.Full {
 		return nil, "a full backup was requested", nil
 	}
-	defer j.repo().Share(ctx)()
-	if _, parent, why, err = j.repo().Next(ctx, j.Manifest.UUID, j.Manifest.Created); parent == nil || err != nil {
-		return nil, why, err
-	}
-	if err := j.repo().VerifyModified(ctx, *parent); err != nil {
-		return nil, fmt.Sprintf("the previous backup is unusable: %v", err), ctx.Err()
-	}
-	return parent, "", nil
+	return j.repo().Parent(ctx, j.Manifest.UUID)
 }
 
 // inspect reads the LUKS header and the stored bitmaps of a disk.

@@ -60,17 +60,3 @@ func Apply(k api.Retention, times []time.Time) (reasons [][]string, satisfied bo
 	}
 	return reasons, satisfied
 }
-
-// Union returns the rules that keep whatever a or b keeps. Without any rule, all backups are kept.
-func Union(a, b api.Retention) api.Retention {
-	if a == (api.Retention{}) || b == (api.Retention{}) {
-		return api.Retention{}
-	}
-	more := func(a, b int) int {
-		if min(a, b) == api.KeepUnlimited {
-			return api.KeepUnlimited
-		}
-		return max(a, b)
-	}
-	return api.Retention{Last: more(a.Last, b.Last), Daily: more(a.Daily, b.Daily), Weekly: more(a.Weekly, b.Weekly), Monthly: more(a.Monthly, b.Monthly), Yearly: more(a.Yearly, b.Yearly)}
-}

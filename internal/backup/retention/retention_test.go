@@ -36,8 +36,3 @@ func TestApply(t *testing.T) {
 	assert.Equal(t, [][]string{{"oldest yearly"}, nil, nil, {"yearly 2025"}, nil, {"weekly 2026-W01"}, {"weekly 2026-W02", "yearly 2026"}}, reasons)
 	assert.False(t, satisfied)
 }
-
-func TestUnion(t *testing.T) {
-	assert.Equal(t, api.Retention{Last: 3, Daily: -1, Weekly: 1}, Union(api.Retention{Last: 3, Daily: 9}, api.Retention{Daily: -1, Weekly: 1}))
-	assert.Zero(t, Union(api.Retention{Last: 3}, api.Retention{}))
-}

@@ -1,5 +1,5 @@
-// Package storagedaemon controls a private qemu-storage-daemon. Unlike qemu-img, it can copy the blocks of a dirty
-// bitmap, and it closes its images cleanly on SIGTERM.
+// Package storagedaemon controls a private qemu-storage-daemon. Unlike qemu-img, it can export several images with
+// their dirty bitmaps, and it closes its images cleanly on SIGTERM.
 package storagedaemon
 
 import (
@@ -9,12 +9,12 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"maps"
 	"net"
 	"os"
 	"path/filepath"
 	"slices"
 	"strings"
-	"time"
 
 	"virtlvm/internal/disk/hostfile"
 )
@@ -27,9 +27,11 @@ type Args = map[string]any
 
 // Monitor is a QMP connection. After a failure it ignores further commands, and Run returns the error.
 type Monitor struct {
-	in  *json.Decoder
-	out *json.Encoder
-	err error
+	in      *json.Decoder
+	out     *json.Encoder
+	err     error
+	socket  string // of the NBD server
+	serving bool
 }
 
 // Run starts the daemon with options that may contain the Ref of files, calls use, and waits for the daemon to exit.
@@ -59,7 +61,7 @@ func Run(ctx context.Context, fs *hostfile.FS, files []hostfile.File, options []
 	conn, err := listener.Accept()
 	if err == nil {
 		defer func() { _ = conn.Close() }()
-		m := &Monitor{in: json.NewDecoder(conn), out: json.NewEncoder(conn)}
+		m := &Monitor{in: json.NewDecoder(conn), out: json.NewEncoder(conn), socket: filepath.Join(dir, "nbd")}
 		m.Do("qmp_capabilities", Args{})
 		use(m)
 		err = m.err
@@ -74,9 +76,7 @@ func Run(ctx context.Context, fs *hostfile.FS, files []hostfile.File, options []
 }
 
 // Do runs a command.
-func (m *Monitor) Do(command string, args Args) { m.query(command, args, new(any)) }
-
-func (m *Monitor) query(command string, args Args, result any) {
+func (m *Monitor) Do(command string, args Args) {
 	if m.err != nil {
 		return
 	}
@@ -93,32 +93,24 @@ func (m *Monitor) query(command string, args Args, result any) {
 		m.err = fmt.Errorf("lost the connection to %s: %w", Program, err)
 	case reply.Error != nil:
 		m.err = errors.New(reply.Error.Desc)
-	default:
-		m.err = json.Unmarshal(reply.Return, result)
 	}
 }
 
-// Job runs a block job to its end, and reports the completed fraction.
-func (m *Monitor) Job(command string, args Args, progress func(float64)) {
-	const id = "job"
-	args["job-id"], args["auto-dismiss"] = id, false
-	m.Do(command, args)
-	for pause := time.Millisecond; m.err == nil; pause = min(2*pause, time.Second) {
-		time.Sleep(pause)
-		var jobs [1]struct {
-			Status, Error string
-			Done          float64 `json:"current-progress"`
-			Total         float64 `json:"total-progress"`
-		}
-		m.query("query-jobs", Args{}, &jobs)
-		switch job := jobs[0]; {
-		case job.Error != "":
-			m.err = errors.New(job.Error)
-		case job.Status == "concluded":
-			m.Do("job-dismiss", Args{"id": id})
-			return
-		case job.Total > 0:
-			progress(job.Done / job.Total)
-		}
+// Export adds an NBD export, by default of the node with its name, and returns the path of the socket.
+func (m *Monitor) Export(name string, options Args) string {
+	if !m.serving {
+		m.serving = true
+		m.Do("nbd-server-start", Args{"addr": Args{"type": "unix", "data": Args{"path": m.socket}}})
+	}
+	export := Args{"type": "nbd", "id": "export-" + name, "name": name, "node-name": name}
+	maps.Copy(export, options)
+	m.Do("block-export-add", export)
+	return m.socket
+}
+
+// Then runs a function as if it were a command.
+func (m *Monitor) Then(do func() error) {
+	if m.err == nil {
+		m.err = do()
 	}
 }

@@ -111,3 +111,6 @@ const (
 	DisconnectContinue Disconnect = "continue" // the command continues and its result is kept
 	DisconnectCancel   Disconnect = "cancel"   // its backend is cancelled
 )
+
+// PhaseStalled + directory is the phase of a job whose file system does not respond.
+const PhaseStalled = "waiting for the file system of "

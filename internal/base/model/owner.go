@@ -2,6 +2,7 @@ package model
 
 import (
 	"slices"
+	"strconv"
 	"strings"
 )
 
@@ -23,6 +24,12 @@ const (
 	TagReplaced = "virtlvm.replaced="
 	// TagRestoring marks an overlay whose backing chain is a backup, until that has been copied into it.
 	TagRestoring = "virtlvm.restoring"
+	// TagRestoringRate + MiB/s limits that copy.
+	TagRestoringRate = TagRestoring + "-rate="
+	// TagScratch marks a volume that is worthless once the command of its TagCommand no longer holds it.
+	TagScratch = "virtlvm.scratch"
+	// TagExcluded + guest UUID leaves the disk that is based on the volume out of that guest's backups.
+	TagExcluded = "virtlvm.excluded="
 )
 
 // HasTagOf reports whether the volume carries a tag that begins with prefix, and what
@@ -93,4 +100,14 @@ func (v Volume) IncompleteByOther(key string) bool {
 	return slices.ContainsFunc(v.Tags, func(tag string) bool {
 		return strings.HasPrefix(tag, TagIncomplete) && tag != TagIncomplete+key
 	})
+}
+
+// ScratchPrefix begins the name of a volume with TagScratch.
+const ScratchPrefix = "virtlvm-scratch-"
+
+// RestoringRate returns the value of TagRestoringRate, or 0.
+func (v Volume) RestoringRate() int64 {
+	text, _ := v.HasTagOf(TagRestoringRate)
+	rate, _ := strconv.ParseInt(text, 10, 31)
+	return rate
 }

@@ -54,6 +54,8 @@ type Options struct {
 	Dir     string // for this host's notes and copies of conflicting definitions
 	// Watchdog returns an error unless this host is reset when it loses its leases.
 	Watchdog func(context.Context) error
+	// Yield, if set, interrupts the scheduled backup of a stopped guest.
+	Yield func(ctx context.Context, guest string) bool
 	// Recover is recovery.Guest.
 	Recover func(ctx context.Context, uuid string) (found bool, err error)
 	// GoingDown reports whether this host is shutting down.

@@ -26,6 +26,11 @@ const (
 // endTimeout bounds the release hook's wait for the record.
 const endTimeout = 40 * time.Second
 
+// Contended implements lifecycle.Registry.
+func (r *Registry) Contended(ctx context.Context, guest string) bool {
+	return r.Yield != nil && r.Yield(ctx, guest)
+}
+
 // Starting implements lifecycle.Registry. It refuses a definition that is not the newest, brings the state up to date
 // and opens the run.
 func (r *Registry) Starting(ctx context.Context, dom *domain.Domain) error {

@@ -5,6 +5,7 @@ import (
 	"context"
 	"fmt"
 	"slices"
+	"strings"
 	"time"
 
 	"virtlvm/internal/api"
@@ -24,11 +25,11 @@ type Calendar interface {
 	Next(ctx context.Context, event, zone string, after time.Time) (time.Time, error)
 }
 
-// Run is the next backup or verification of a guest.
+// Run is the next backup, verification or test of a guest.
 type Run struct {
 	Policy      api.BackupPolicy
 	UUID, Guest string
-	Verify      bool
+	Kind        string // of its first command
 	Task
 	// Due is its scheduled time, which identifies it on all hosts. It is zero if the schedule has no further run.
 	Due time.Time
@@ -39,40 +40,40 @@ type Run struct {
 // Ready reports whether the run should be attempted.
 func (r Run) Ready(now time.Time) bool { return !r.Due.IsZero() && !now.Before(r.At) }
 
-// Runs returns the next runs of all guests: backups before verifications, and otherwise the earliest first.
+// Runs returns the next runs of all guests: backups before tests and verifications, and otherwise the earliest first.
 func (d Document) Runs(ctx context.Context, c Calendar, now time.Time) (all []Run, failed error) {
 	for uuid, g := range d.Guests {
 		for name, runs := range g.Runs {
-			for _, r := range []Run{{Task: runs.Backup}, {Task: runs.Verify, Verify: true}} {
-				if r.Verify && runs.Backup.Succeeded.IsZero() {
+			for kind, task := range runs.tasks() {
+				if kind != api.KindBackupCreate && runs.Backup.Succeeded.IsZero() {
 					continue
 				}
-				r.Policy, r.UUID, r.Guest = d.Policies[name], uuid, g.Name
+				r := Run{Policy: d.Policies[name], UUID: uuid, Guest: g.Name, Kind: kind, Task: *task}
 				failed = cmp.Or(failed, r.schedule(ctx, c, now))
 				all = append(all, r)
 			}
 		}
 	}
 	slices.SortFunc(all, func(a, b Run) int {
-		return cmp.Or(cmp.Compare(a.Kind(), b.Kind()), a.At.Compare(b.At), cmp.Compare(a.Guest, b.Guest), cmp.Compare(a.Policy.Name, b.Policy.Name))
+		return cmp.Or(cmp.Compare(a.Kind, b.Kind), a.At.Compare(b.At), cmp.Compare(a.Guest, b.Guest), cmp.Compare(a.Policy.Name, b.Policy.Name))
 	})
 	return all, failed
 }
 
-// Kind returns the type of the run's first command.
-func (r Run) Kind() string {
-	if r.Verify {
-		return api.KindBackupVerify
-	}
-	return api.KindBackupCreate
+// tasks are by Run.Kind.
+func (r *Runs) tasks() map[string]*Task {
+	return map[string]*Task{api.KindBackupCreate: &r.Backup, api.KindBackupVerify: &r.Verify, api.KindBackupTest: &r.Test}
 }
 
 func (r *Run) schedule(ctx context.Context, c Calendar, now time.Time) (err error) {
 	event, longestPause := r.Policy.Schedule, 4*time.Hour
-	if r.Verify {
+	switch r.Kind {
+	case api.KindBackupVerify:
 		event, longestPause = r.Policy.Verify, 24*time.Hour
+	case api.KindBackupTest:
+		event, longestPause = cmp.Or(r.Policy.Test, api.Never), 24*time.Hour
 	}
-	if r.Due, err = c.Next(ctx, event, r.Policy.TimeZone, r.Covered); r.Due.IsZero() {
+	if r.Due, err = c.Next(ctx, event, r.Policy.TimeZone, cmp.Or(r.Covered, r.Policy.Since)); r.Due.IsZero() {
 		return err
 	}
 	following, err := c.Next(ctx, event, r.Policy.TimeZone, r.Due)
@@ -90,51 +91,84 @@ func (r *Run) schedule(ctx context.Context, c Calendar, now time.Time) (err erro
 // Result is the outcome of an attempt.
 type Result struct {
 	// At is the time of the backup, or when the verification or the failed attempt ended.
-	At                time.Time
-	Error, PruneError string
+	At          time.Time
+	Error, Flaw string
+	// Interrupted means that the attempt has given way to a guest, which is no failure.
+	Interrupted bool
+	Excluded    []string // from the backup
 }
 
 // Record stores the result of an attempt, unless the run has succeeded elsewhere or its policy no longer applies.
 func (d Document) Record(run Run, result Result) {
 	runs, selected := d.Guests[run.UUID].Runs[run.Policy.Name]
-	task := &runs.Backup
-	if run.Verify {
-		task = &runs.Verify
-	}
+	task := runs.tasks()[run.Kind]
 	switch {
 	case !selected || !task.Covered.Equal(run.Covered) || d.Policies[run.Policy.Name].Dir != run.Policy.Dir:
 		return
+	case result.Interrupted:
+		task.Failures, task.Failed = max(task.Failures, run.Failures+1), result.At
 	case result.Error != "":
 		task.Failures, task.Failed, task.Error = max(task.Failures, run.Failures+1), result.At, result.Error
 	default:
 		if *task = (Task{Covered: result.At, Succeeded: result.At}); run.Due.Sub(result.At) <= clockTolerance {
 			task.Covered = later(result.At, run.Due)
 		}
-		if !run.Verify {
-			runs.PruneError = result.PruneError
+		if g := d.Guests[run.UUID]; run.Kind == api.KindBackupCreate {
+			if runs.Flaw = result.Flaw; g.ByDisk {
+				g.Excluded = result.Excluded
+				d.Guests[run.UUID] = g
+			}
 		}
 	}
 	d.Guests[run.UUID].Runs[run.Policy.Name] = runs
 }
 
-// Status describes the guests that have runs.
+// SetDamage records what is known to be wrong with a guest's backups in a directory, and reports whether that is news.
+// deleted lists backups whose failed tests no longer count.
+func (d Document) SetDamage(uuid, dir, damage string, deleted []string) (changed bool) {
+	for name, before := range d.Guests[uuid].Runs {
+		runs := before
+		if runs.Verify.Error = damage; damage == "" && strings.Contains(runs.Flaw, "damaged") {
+			runs.Flaw = ""
+		}
+		if slices.ContainsFunc(deleted, func(id string) bool { return strings.Contains(runs.Test.Error, id) }) {
+			runs.Test.Error = ""
+		}
+		if d.Policies[name].Dir == dir && runs != before {
+			d.Guests[uuid].Runs[name], changed = runs, true
+		}
+	}
+	return changed
+}
+
+// Status describes a guest regardless of any policy.
+func (g Guest) Status(uuid string) api.BackupStatus {
+	return api.BackupStatus{Guest: g.Name, UUID: uuid, State: api.BackupNoPolicy, Excluded: g.Excluded, LastTested: g.Tested, LastBooted: g.Booted}
+}
+
+// Status describes the guests of the document.
 func (d Document) Status(all []Run, now time.Time) (list []api.BackupStatus) {
+	for uuid, g := range d.Guests {
+		if len(g.Runs) == 0 {
+			list = append(list, g.Status(uuid))
+		}
+	}
 	for _, r := range all {
-		if r.Verify {
+		if r.Kind != api.KindBackupCreate {
 			continue
 		}
-		runs := d.Guests[r.UUID].Runs[r.Policy.Name]
-		s := api.BackupStatus{
-			Guest: r.Guest, UUID: r.UUID, Policy: r.Policy.Name, Dir: r.Policy.Dir, Excluded: d.Guests[r.UUID].Excluded, State: api.BackupOK,
-			LastSuccess: r.Succeeded, LastVerified: runs.Verify.Succeeded, NextRun: r.At,
-			Overdue: !r.Due.IsZero() && now.After(r.Overdue), Problem: cmp.Or(r.Error, runs.Verify.Error, runs.PruneError),
-		}
+		runs, s := d.Guests[r.UUID].Runs[r.Policy.Name], d.Guests[r.UUID].Status(r.UUID)
+		s.Policy, s.Dir, s.State = r.Policy.Name, r.Policy.Dir, api.BackupOK
+		s.LastSuccess, s.LastVerified, s.NextRun = r.Succeeded, runs.Verify.Succeeded, r.At
+		s.Overdue, s.Problem = !r.Due.IsZero() && now.After(r.Overdue), cmp.Or(r.Error, runs.Verify.Error, runs.Test.Error, runs.Flaw)
 		switch {
 		case s.Problem != "":
 			s.State = api.BackupFailed
 		case s.Overdue:
 			s.State, s.Problem = api.BackupOverdue, fmt.Sprintf("the backup that was due at %s UTC has not finished; check the guest's host and its 'virtlvm command list'", r.Due.Format(time.DateTime))
-		case r.Ready(now):
+		case r.Policy.Schedule == api.Never:
+			s.State = api.BackupSuspended
+		case r.Ready(now), r.Failures > 0:
 			s.State = api.BackupDue
 		case r.Succeeded.IsZero():
 			s.State = api.BackupPending

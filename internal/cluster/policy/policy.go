@@ -5,10 +5,10 @@ package policy
 import (
 	"path"
 	"slices"
+	"strings"
 	"time"
 
 	"virtlvm/internal/api"
-	"virtlvm/internal/backup/retention"
 )
 
 // Version is the format of a Document. A reader refuses a higher one, because writing it back could lose fields.
@@ -21,13 +21,14 @@ type Document struct {
 	Guests   map[string]Guest            `json:"guests"`   // by UUID
 }
 
-// Guest is a guest that has a policy or excluded disks.
+// Guest is a guest that has a policy, excluded disks or a tested backup.
 type Guest struct {
 	Name string `json:"name"`
 	// Host is one that has the guest. While it is unavailable, the guest does not count as deleted.
-	Host     string          `json:"host"`
-	Excluded []string        `json:"excluded,omitempty"` // targets of disks
-	Runs     map[string]Runs `json:"runs,omitempty"`     // by policy
+	Host           string          `json:"host"`
+	Excluded       []string        `json:"excluded,omitempty"` // targets of disks
+	Runs           map[string]Runs `json:"runs,omitempty"`     // by policy
+	GuestAdditions `json:"-"`
 }
 
 // Runs are the results of one policy for one guest.
@@ -36,8 +37,9 @@ type Runs struct {
 	Selected string `json:"selected,omitempty"`
 	Backup   Task   `json:"backup"`
 	Verify   Task   `json:"verify"`
-	// PruneError is that of the prune after the last backup.
-	PruneError string `json:"prune_error,omitempty"`
+	Test     Task   `json:"-"` // see additions
+	// Flaw is what was wrong with the last backup, or with the prune after it.
+	Flaw string `json:"prune_error,omitempty"`
 }
 
 // Task is work that recurs. It is due at the first scheduled time after Covered, so missed runs collapse into one.
@@ -59,7 +61,8 @@ func matches(patterns []string, name string) bool {
 
 // selectedBy reports whether a policy applies to a guest.
 func (g Guest) selectedBy(p api.BackupPolicy) bool {
-	return (matches(p.Guests, g.Name) || slices.Contains(p.Guests, g.Runs[p.Name].Selected)) && !matches(p.Except, g.Name)
+	return (matches(p.Guests, g.Name) || slices.Contains(p.Guests, g.Runs[p.Name].Selected)) && !matches(p.Except, g.Name) &&
+		!strings.HasPrefix(g.Name, api.TestGuestPrefix)
 }
 
 // Under returns a guest with its current name and the policies that now select it. Their runs up to the time since do
@@ -91,7 +94,7 @@ func (d Document) Under(uuid, name string, since time.Time) Guest {
 
 // Put stores a guest, or forgets one about which there is nothing to remember.
 func (d Document) Put(uuid string, g Guest) {
-	if d.Guests[uuid] = g; len(g.Runs)+len(g.Excluded) == 0 {
+	if d.Guests[uuid] = g; len(g.Runs)+len(g.Excluded) == 0 && g.Tested.IsZero() && !g.ByDisk {
 		delete(d.Guests, uuid)
 	}
 }
@@ -120,16 +123,14 @@ func (d Document) reselect() {
 	}
 }
 
-// Retention returns what to keep of a guest's backups under a policy. Policies with the same directory share a chain, so
-// none may remove what another keeps.
-func (d Document) Retention(uuid string, p api.BackupPolicy) api.Retention {
-	keep := p.Retention
-	for name := range d.Guests[uuid].Runs {
-		if other := d.Policies[name]; other.Dir == p.Dir {
-			keep = retention.Union(keep, other.Retention)
+// Protects reports whether a policy that is not suspended selects a guest with a name.
+func (d Document) Protects(uuid, name string) bool {
+	for policy := range d.Under(uuid, name, time.Time{}).Runs {
+		if d.Policies[policy].Schedule != api.Never {
+			return true
 		}
 	}
-	return keep
+	return false
 }
 
 func later(a, b time.Time) time.Time {

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"time"
 
 	"virtlvm/internal/api"
 	"virtlvm/internal/base/model"
@@ -38,6 +39,8 @@ type Engine interface {
 type Store struct {
 	Records record.Store
 	Engine  Engine
+	// Wait is how long Update waits for the lock of the record.
+	Wait time.Duration
 }
 
 // Read returns the document, which is empty if there is none. It takes no lock.
@@ -70,17 +73,25 @@ func (s Store) ReadIfListed(ctx context.Context) (Document, error) {
 
 func decode(r record.Record) (Document, error) {
 	d, err := section.Read(r)
-	return *d, err
+	more, unread := additionsSection.Read(r)
+	more.addTo(*d)
+	return *d, cmp.Or(err, unread)
 }
 
-// Update changes the document under the record's lock, for which it does not wait. A missing record is created in one of
+// Update changes the document under the record's lock. A missing record is created in one of
 // vgs, if any are given.
 func (s Store) Update(ctx context.Context, w activation.Work, vgs []string, change func(Document) error) (d Document, err error) {
-	err = s.Records.WithCluster(ctx, w, vgs, 0, func(wr *record.Writer) error {
-		return section.Update(ctx, wr, func(stored *Document) error {
-			d = *stored
-			return change(d)
-		})
+	err = s.Records.WithCluster(ctx, w, vgs, s.Wait, func(wr *record.Writer) (err error) {
+		if d, err = decode(wr.Record); err != nil {
+			return err
+		}
+		if err := change(d); err != nil {
+			return err
+		}
+		if err := additionsSection.Put(wr, additionsOf(d)); err != nil {
+			return err
+		}
+		return section.Save(ctx, wr, &d)
 	})
 	if errors.Is(err, record.ErrNone) && len(vgs) == 0 {
 		return decode(record.Record{})

@@ -42,7 +42,7 @@ func (s Store) lockCluster(ctx context.Context, w activation.Work, vgs []string,
 			return nil, api.WrapError(api.KindUnknown, fmt.Sprintf("the record of the cluster is being updated: %v", cmp.Or(errors.Unwrap(err), err)), err)
 		}
 		select {
-		case <-time.After(time.Second/2 + rand.N(2*time.Second)): // contenders drift apart
+		case <-time.After(time.Second/2 + rand.N(2*time.Second)): //nolint:gosec // jitter, so that contenders drift apart
 		case <-ctx.Done():
 			return nil, ctx.Err()
 		}

@@ -53,11 +53,17 @@ func (s Section[T]) Read(r Record) (*T, error) {
 	return doc, nil
 }
 
+// Put replaces the document, or removes an empty one, at the next Save of any section.
+func (s Section[T]) Put(wr *Writer, doc *T) (err error) {
+	if delete(wr.Sections, s.Name); !s.Empty(doc) {
+		wr.Sections[s.Name], err = json.Marshal(doc)
+	}
+	return err
+}
+
 // Save stores a document. It removes an empty one, and then a record without sections.
-func (s Section[T]) Save(ctx context.Context, wr *Writer, doc *T) (err error) {
-	if s.Empty(doc) {
-		delete(wr.Sections, s.Name)
-	} else if wr.Sections[s.Name], err = json.Marshal(doc); err != nil {
+func (s Section[T]) Save(ctx context.Context, wr *Writer, doc *T) error {
+	if err := s.Put(wr, doc); err != nil {
 		return err
 	}
 	switch {

@@ -46,13 +46,13 @@ func All(d deps.Deps) map[string]command.Kind {
 	maps.Copy(all, rename.Kinds(d))
 	maps.Copy(all, snapshot.Kinds(d))
 	maps.Copy(all, vg.Kinds(d))
-	return restrict(all)
+	return prioritize(d, restrict(all))
 }
 
 // PeerRoutes lists the requests that commands on other hosts send to this one.
 func PeerRoutes(d deps.Deps) []api.PeerRoute {
 	routes := slices.Concat(d.PlacementRoutes(), hosting.PeerRoutes(d), provision.PeerRoutes(d), guest.PeerRoutes(d), migrate.PeerRoutes(d), move.PeerRoutes(d), d.Updater().PeerRoutes(),
-		[]api.PeerRoute{d.Lookup().PeerRoute(), vg.PeerRoute(d)})
+		[]api.PeerRoute{d.Lookup().PeerRoute(), vg.PeerRoute(d), backup.PeerRoute(d), policies.PeerRoute(d)})
 	for i, route := range routes {
 		routes[i].Handle = func(ctx context.Context, peer string, decode func(any) error) (any, error) {
 			return route.Handle(view.New(ctx), peer, decode)

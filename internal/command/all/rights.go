@@ -16,12 +16,14 @@ func rights() map[string]string {
 	const members, changeVG = "", "change a volume group"
 	return map[string]string{
 		api.KindBackupCreate:       members,
+		api.KindBackupDelete:       members,
 		api.KindBackupExclude:      members,
 		api.KindBackupList:         members,
 		api.KindBackupPolicyDelete: "delete a backup policy",
 		api.KindBackupPolicySet:    "set a backup policy, because it runs as root",
 		api.KindBackupPrune:        members,
 		api.KindBackupRestore:      "restore a backup, because its guest definition can grant access to any file on the host",
+		api.KindBackupTest:         "test a backup, because that runs its guest definition",
 		api.KindBackupVerify:       members,
 		api.KindClusterBalance:     members,
 		api.KindClusterShutdown:    members,

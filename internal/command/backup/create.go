@@ -7,6 +7,7 @@ import (
 	"maps"
 	"path/filepath"
 	"slices"
+	"strings"
 
 	"virtlvm/internal/api"
 	"virtlvm/internal/backup/backupdir"
@@ -16,6 +17,7 @@ import (
 	"virtlvm/internal/command/deps"
 	"virtlvm/internal/command/job"
 	"virtlvm/internal/command/job/step"
+	"virtlvm/internal/disk/qemuimg"
 	"virtlvm/internal/disk/storage"
 	"virtlvm/internal/engine/activation"
 	"virtlvm/internal/libvirt/domain"
@@ -50,7 +52,7 @@ func (k backupCreate) Place(ctx context.Context, a api.BackupCreateArgs) (string
 // Plan implements deps.Command.
 func (k backupCreate) Plan(ctx context.Context, a api.BackupCreateArgs) (command.Plan, error) {
 	g, err := k.Lookup().Resolve(ctx, a.Guest)
-	if err := cmp.Or(err, g.CheckCurrent(), g.CheckNotSavedElsewhere()); err != nil {
+	if err := cmp.Or(deps.CheckBandwidth(a.Bandwidth), err, g.CheckCurrent(), g.CheckNotSavedElsewhere()); err != nil {
 		return command.Plan{}, err
 	}
 	src, err := k.selectSource(ctx, a, g.UUID)
@@ -64,7 +66,7 @@ func (k backupCreate) Plan(ctx context.Context, a api.BackupCreateArgs) (command
 	}
 	p := createPlan{BackupCreateArgs: a, UUID: src.UUID, Path: repo.Path, Running: src.running, Agent: src.agent, Skipped: src.skipped}
 	api.WarnAll(ctx, api.WarnNotChecked, g.Caveats())
-	if p.ID, _, _, err = repo.Next(ctx, src.UUID, k.Now()); err != nil {
+	if p.ID, err = repo.Next(ctx, k.Now()); err != nil {
 		return command.Plan{}, deps.Refusal(err)
 	}
 	out := command.Plan{Targets: []command.Target{deps.GuestTarget(src.UUID, src.Name)}, Backend: true, Once: true}
@@ -94,11 +96,22 @@ func (k backupCreate) selectSource(ctx context.Context, a api.BackupCreateArgs, 
 	if a.Scheduled != nil && a.Scheduled.UUID != uuid {
 		return source{}, deps.InUse("another guest is named %s on %s; rename one of them", a.Guest, k.Host)
 	}
+	dom, _, err := k.Local().Find(a.Guest)
+	if err != nil {
+		return source{}, err
+	}
 	settings, err := k.Policies().ReadIfListed(ctx)
 	if err != nil { // too many disks are better than no backup
 		k.Log.Warn("cannot determine which disks to leave out of a backup", "guest", a.Guest, "err", err)
 	}
-	src, err := k.readSource(ctx, a.Guest, slices.Concat(a.ExcludeDisks, settings.Guests[uuid].Excluded))
+	excluded := k.ExcludedDisks(ctx, dom, settings.Guests[uuid])
+	if len(excluded) > 0 && !settings.Guests[uuid].ByDisk {
+		api.Warn(ctx, api.WarnProtection, "", "any disk at %s is left out; to tie that to the present disks, run 'virtlvm backup exclude %s %[1]s'", strings.Join(excluded, " "), a.Guest)
+	}
+	src, err := k.readSource(ctx, a.Guest, slices.Concat(a.ExcludeDisks, excluded))
+	if len(src.disks) == 0 {
+		api.Warn(ctx, api.WarnProtection, "", "the backup contains no disk, only the definition and state of guest %s", a.Guest)
+	}
 	for _, target := range a.ExcludeDisks {
 		if err == nil && !slices.Contains(src.excluded, target) {
 			err = deps.NoDisk(a.Guest, target)
@@ -114,7 +127,7 @@ func (k backupCreate) selectDirectory(ctx context.Context, a api.BackupCreateArg
 	if _, _, err := k.BackupMount(ctx, a.Dir, cmp.Or(a.Scheduled, &api.ScheduledBackup{}).Mount); err != nil {
 		return backupdir.Repo{}, err
 	}
-	return k.BackupDir(ctx, a.Dir, src.Name, src.UUID, src.running)
+	return k.BackupDir(ctx, a.Dir, src.Name, src.UUID)
 }
 
 // manifest returns that of the command's backup. For a scheduled one, another command may have created it.
@@ -148,6 +161,11 @@ func (k backupCreate) Start(ctx context.Context, c command.Command, p createPlan
 	if p.Scheduled != nil {
 		r.Manifest.Policy, r.Manifest.Due = p.Scheduled.Policy, p.Scheduled.Due
 	}
+	e, registered := k.Registry.Lookup(p.UUID)
+	r.Manifest.Agent, r.Manifest.Registered = src.agent, &registered
+	if ha := e.Policy(); e.Guest != nil && e.Guest.HA != nil {
+		r.Manifest.HA = &api.HAArgs{Guest: src.Name, Priority: &ha.Priority, Hosts: &ha.Hosts, MaxRestarts: &ha.MaxRestarts, Apart: &ha.Apart, Delay: &ha.Delay}
+	}
 	for _, d := range src.disks {
 		r.Manifest.Disks, r.Chains[d.Target] = append(r.Manifest.Disks, d.Disk), d.chain
 	}
@@ -164,7 +182,29 @@ func (k backupCreate) Start(ctx context.Context, c command.Command, p createPlan
 	if err := k.repo(p).Begin(ctx, &r.Manifest, definition, state); err != nil {
 		return err
 	}
-	return k.StartJob(ctx, c.Key, fmt.Sprintf("back up guest %s to %s", p.Guest, p.Dir), job.Steps("copying", step.GuestBackupStep(r, p.Agent, k.Files.QEMUDir)))
+	if r.Scratch, err = k.createScratch(ctx, activation.Work{Key: c.Key}, src); err != nil {
+		return err
+	}
+	r.Socket = filepath.Join(src.privateDir, "backup.sock")
+	copier := step.GuestBackup{Request: r, Freeze: p.Agent, QEMUDir: k.Files.QEMUDir, Bandwidth: p.Bandwidth}
+	return k.StartJob(ctx, c.Key, fmt.Sprintf("back up guest %s to %s", p.Guest, p.Dir), job.Steps("copying", copier.Step()))
+}
+
+// createScratch returns the devices in which a running guest's QEMU keeps what it overwrites, by target.
+func (k backupCreate) createScratch(ctx context.Context, w activation.Work, src source) (map[string]string, error) {
+	devices := map[string]string{}
+	for _, d := range src.disks {
+		if !src.running || d.Target == gueststate.NVRAM {
+			continue
+		}
+		encrypted := slices.ContainsFunc(d.chain, func(l diskbackup.Layer) bool { return l.Keys.Length > 0 })
+		v, err := k.CreateScratch(ctx, w, deps.VGOf(d.Source), d.Target, qemuimg.ImageSpec{Size: d.VirtualSize, Encrypted: encrypted})
+		if err != nil {
+			return nil, err
+		}
+		devices[d.Target] = deps.Device(v.Name())
+	}
+	return devices, nil
 }
 
 // definition returns the persistent definition, or the live one if only that describes the disks in the backup.

@@ -7,19 +7,25 @@ import (
 	"fmt"
 	"path/filepath"
 	"strings"
+	"time"
 
 	"virtlvm/internal/api"
 	"virtlvm/internal/backup/backupdir"
 	"virtlvm/internal/command"
 	"virtlvm/internal/command/deps"
+	"virtlvm/internal/command/job"
+	"virtlvm/internal/command/job/step"
 	"virtlvm/internal/disk/storage"
+	"virtlvm/internal/engine/activation"
 	"virtlvm/internal/libvirt/running"
 )
 
 // Finish implements deps.Command.
 func (k backupCreate) Finish(ctx context.Context, c command.Command, p createPlan, s command.Status) (command.Verdict, error) {
 	r, err := deps.JobResult(ctx, k.Jobs, c.Key)
-	if err != nil {
+	if r.State == job.Running && printed(k.Jobs, c.Key, step.FailedWord) {
+		r.State, r.Code, r.Ended = job.Exited, 1, k.Now()
+	} else if err != nil {
 		return command.Verdict{}, err
 	}
 	var frozen string
@@ -29,6 +35,9 @@ func (k backupCreate) Finish(ctx context.Context, c command.Command, p createPla
 	if err == nil && p.Running && deps.MayHaveWritten(r) {
 		err = k.releaseGuest(ctx, p)
 	}
+	if err == nil && p.Running {
+		err = k.RemoveScratch(ctx, activation.Work{Key: c.Key})
+	}
 	if err != nil {
 		return command.Verdict{}, err
 	}
@@ -36,20 +45,23 @@ func (k backupCreate) Finish(ctx context.Context, c command.Command, p createPla
 	if err != nil {
 		return command.Verdict{}, err
 	}
+	daemon := ctx
+	if c.Cancelled != "" && !r.OK() { // a guest may be waiting for the end of the command
+		var cancel context.CancelFunc
+		ctx, cancel = context.WithTimeout(ctx, 15*time.Second)
+		defer cancel()
+	}
 	m, err := k.manifest(ctx, p)
 	switch {
 	case err == nil:
 		k.remember(p)
 		return k.done(p, m, frozen+open)
-	case ctx.Err() != nil || r.OK() && deps.OutcomeUnknown(ctx, err):
+	case daemon.Err() != nil || r.OK() && deps.OutcomeUnknown(ctx, err):
 		return command.Verdict{}, err
 	case r.OK():
 		return deps.NotDone("cannot read the new backup of guest %s: %v%s", p.Guest, err, frozen+open), nil
 	}
 	reason := deps.FailureReason(k.Jobs, c, r, s.Began)
-	if p.Running && strings.Contains(reason, "Permission denied") {
-		reason += "; QEMU's user needs search permission on the directory and its parents"
-	}
 	if err := k.repo(p).Abort(ctx, p.ID); err != nil {
 		reason += fmt.Sprintf("; incomplete files of backup %s may remain: %v", p.ID, err)
 	}

@@ -8,7 +8,6 @@ import (
 	"virtlvm/internal/command"
 	"virtlvm/internal/command/deps"
 	"virtlvm/internal/command/dest"
-	"virtlvm/internal/command/job/step"
 	"virtlvm/internal/command/produce"
 )
 
@@ -46,7 +45,7 @@ func (k volumeSnapshot) how(key string, p snapshotPlan) string {
 		return "verified"
 	}
 	switch {
-	case printed(k.Jobs, key, step.FrozenWord):
+	case wasFrozen(k.Jobs, key):
 		return fmt.Sprintf("taken while guest %s was running, with its file systems frozen", p.Guest)
 	case p.Agent:
 		return fmt.Sprintf("taken while guest %s was running; the guest agent could not freeze the file systems, so the snapshot is crash-consistent", p.Guest)
@@ -81,5 +80,5 @@ func (k volumeSnapshot) Investigate(ctx context.Context, c command.Command) (com
 
 // Result implements deps.Command.
 func (k volumeSnapshot) Result(_ context.Context, c command.Command, p snapshotPlan) any {
-	return api.SnapshotResult{Volume: p.Volume, To: p.To, Guest: p.Guest, Frozen: printed(k.Jobs, c.Key, step.FrozenWord)}
+	return api.SnapshotResult{Volume: p.Volume, To: p.To, Guest: p.Guest, Frozen: wasFrozen(k.Jobs, c.Key)}
 }

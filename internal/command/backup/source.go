@@ -21,6 +21,7 @@ import (
 type source struct {
 	*domain.Domain
 	running, agent bool
+	privateDir     string // of its QEMU
 	disks          []sourceDisk
 	skipped        []string // the other disks, each with the reason
 	excluded       []string // targets of those that were left out on request
@@ -52,6 +53,9 @@ func (k backupCreate) readSource(ctx context.Context, guest string, exclude []st
 	}
 	if s.running {
 		g, err := k.Local().Running(guest)
+		if err == nil {
+			s.privateDir, err = g.PrivateDir()
+		}
 		if err != nil {
 			return s, err
 		}
@@ -97,7 +101,7 @@ func (k backupCreate) readDisk(ctx context.Context, s source, from domain.Disk) 
 			return d, err
 		}
 	}
-	if s.running && from.Drive() { // QEMU does not notice that a raw volume was extended
+	if s.running && from.Drive() && d.chain[0].Format != deps.FormatQcow2 { // QEMU does not notice that a raw volume was extended
 		d.VirtualSize, err = k.Virt.Capacity(ctx, s.UUID, d.Target)
 	}
 	return d, err

@@ -7,6 +7,7 @@ import (
 	"virtlvm/internal/base/model"
 	"virtlvm/internal/command"
 	"virtlvm/internal/command/deps"
+	"virtlvm/internal/command/job/step"
 )
 
 // awaiter is job.Jobs. An increment is so short that the pause between two polls would be a large part of it.
@@ -15,11 +16,10 @@ type awaiter interface {
 }
 
 // Status implements deps.Command.
-func (k backupCreate) Status(ctx context.Context, c command.Command, p createPlan) (s command.Status, _ error) {
-	if p.Running {
-		s = liveStatus(ctx, k.Deps, c, p.UUID)
-	} else {
-		s, _ = deps.JobStatus(ctx, k.Jobs, c.Key)
+func (k backupCreate) Status(ctx context.Context, c command.Command, _ createPlan) (command.Status, error) {
+	s, _ := deps.JobStatus(ctx, k.Jobs, c.Key)
+	if s.Where == command.Running && printed(k.Jobs, c.Key, step.FailedWord) {
+		s.Where = command.Ended
 	}
 	_, s.Busy = k.Jobs.(awaiter)
 	return s, nil

@@ -44,13 +44,17 @@ func thaw(ctx context.Context, k deps.Deps, c command.Command, r job.Report, uui
 	return note, nil
 }
 
+func wasFrozen(jobs deps.Jobs, key string) bool {
+	return printed(jobs, key, step.FrozenWord) && !printed(jobs, key, step.ExpiredWord)
+}
+
 // printed reports whether the job has printed a word on a line of its own.
 func printed(jobs deps.Jobs, key, word string) bool {
 	out, _, err := jobs.Output(key)
 	return err == nil && strings.Contains("\n"+out, "\n"+word+"\n")
 }
 
-// resume resumes a guest that a full backup target has paused: a write fails if QEMU cannot save the old data first.
+// resume resumes a guest that a full target or scratch volume has paused: a write fails if QEMU cannot save the old data first.
 // A guest whose own disk is full pauses again.
 func resume(ctx context.Context, k deps.Deps, uuid, guest string) {
 	if snap, err := k.Guests.Observe(); err == nil && snap.ByUUID[uuid].State != deps.StatePaused {

@@ -8,13 +8,13 @@ import (
 	"strings"
 
 	"virtlvm/internal/backup/backupdir"
-	"virtlvm/internal/command"
+	"virtlvm/internal/cluster/lookup"
 )
 
 // backupRoot is an existing backup directory that the caller of Plan may use.
 type backupRoot struct {
-	path, allowedBy string
-	entries         []fs.DirEntry
+	path    string
+	entries []fs.DirEntry
 }
 
 func (d Deps) openBackupRoot(ctx context.Context, dir string) (r backupRoot, err error) {
@@ -22,7 +22,7 @@ func (d Deps) openBackupRoot(ctx context.Context, dir string) (r backupRoot, err
 		return r, BadRequest("invalid backup directory %q: specify an absolute path", dir)
 	}
 	if r.path, err = d.Files.Resolve(ctx, dir); err == nil {
-		r.allowedBy, err = d.authorize(ctx, r.path+"/", dir)
+		_, err = d.authorize(ctx, r.path+"/", dir)
 	}
 	if err == nil {
 		r.entries, err = d.Files.List(ctx, r.path)
@@ -77,8 +77,8 @@ func (d Deps) ownDir(ctx context.Context, root backupRoot, guest, uuid string) (
 }
 
 // BackupDir returns the subdirectory for a guest's next backup, if the caller of Plan may use it. That is never one with
-// the backups of another guest. forQEMU means that the guest will open files in it.
-func (d Deps) BackupDir(ctx context.Context, dir, guest, uuid string, forQEMU bool) (backupdir.Repo, error) {
+// the backups of another guest.
+func (d Deps) BackupDir(ctx context.Context, dir, guest, uuid string) (backupdir.Repo, error) {
 	root, err := d.openBackupRoot(ctx, dir)
 	if err != nil {
 		return backupdir.Repo{}, err
@@ -89,13 +89,6 @@ func (d Deps) BackupDir(ctx context.Context, dir, guest, uuid string, forQEMU bo
 			own.Path = filepath.Join(root.path, backupdir.NamesakeDir(guest, uuid))
 		}
 	}
-	deepest := root.path
-	if slices.ContainsFunc(root.entries, func(e fs.DirEntry) bool { return e.Name() == filepath.Base(own.Path) }) {
-		deepest = own.Path
-	}
-	if err == nil && forQEMU && !command.ByRoot(ctx) {
-		err = d.Files.Protected(ctx, root.allowedBy, deepest)
-	}
 	return own.Repo, Refusal(err)
 }
 
@@ -103,6 +96,8 @@ func (d Deps) BackupDir(ctx context.Context, dir, guest, uuid string, forQEMU bo
 type Backups struct {
 	// UUID is that of the guest which has the name now, if there is one.
 	UUID string
+	// Disks is backupdir.Retention.Disks.
+	Disks []string
 	// Own contains the subdirectory of that guest. Earlier contains those of other guests that had the name.
 	Own, Earlier []backupdir.Owned
 }
@@ -126,7 +121,7 @@ func (d Deps) BackupDirs(ctx context.Context, dir, guest string) (b Backups, err
 	}
 	if guest != "" {
 		if g, err := d.Lookup().Resolve(ctx, guest); err == nil { // a recovery must not depend on the cluster
-			b.UUID = g.UUID
+			b.UUID, b.Disks = g.UUID, disksOf(g)
 		}
 	}
 	if b.UUID != "" {
@@ -142,6 +137,15 @@ func (d Deps) BackupDirs(ctx context.Context, dir, guest string) (b Backups, err
 		return guest != "" && filepath.Base(o.Path) != backupdir.GuestDir(guest) && (!o.Original || o.Guest != guest && o.UUID != guest)
 	})
 	return b, err
+}
+
+func disksOf(g lookup.Guest) (names []string) {
+	for _, c := range g.Copies {
+		for _, disk := range c.Disks {
+			names = append(append(names, disk.Target), disk.Layers[:min(1, len(disk.Layers))]...)
+		}
+	}
+	return names
 }
 
 // RecentBackupDirs are the directories of this host's manual backups.

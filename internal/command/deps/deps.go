@@ -97,7 +97,7 @@ type Virt interface {
 	BlockJob(ctx context.Context, uuid, target string) (rpc.BlockJob, error)
 	Confine(ctx context.Context, uuid, target string, writable ...string) error
 	BlockCommit(ctx context.Context, uuid, target string, depth int) error
-	BlockPull(ctx context.Context, uuid, target string) error
+	BlockPull(ctx context.Context, uuid, target string, bandwidth int64) error
 	SetPaused(ctx context.Context, uuid string, paused bool) error
 	DefineCheckpoint(ctx context.Context, uuid, target, name string) (valid bool, err error)
 	RemoveBitmap(ctx context.Context, uuid, target, name string, backing ...string) error

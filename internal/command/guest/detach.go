@@ -75,6 +75,9 @@ func (k guestDetach) Plan(ctx context.Context, a api.DetachArgs) (command.Plan, 
 	}
 	p.Eject = driveOf(doc, p.Target).Device == deviceCDROM
 	p.Spare = !p.Config && !p.Eject && s.defined != nil && k.has(ctx, p, s.defined)
+	if d, _ := k.Policies().ReadIfListed(ctx); !p.Eject && d.Protects(p.UUID, p.Guest) {
+		api.Warn(ctx, api.WarnProtection, "", "the backups of guest %s no longer include %s, and the earlier ones expire", p.Guest, p.Volume)
+	}
 	rec, err := deps.EncodePlan(p)
 	return command.Plan{Targets: targets, Record: rec}, err
 }

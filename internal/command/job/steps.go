@@ -1,6 +1,8 @@
 package job
 
 import (
+	"path/filepath"
+
 	"virtlvm/internal/base/model"
 	"virtlvm/internal/disk/qemuimg"
 )
@@ -60,6 +62,9 @@ func Progress(steps []Step, at int, out string) (p model.Progress) {
 		} else if i+1 == at {
 			p.Done += int64(float64(s.Bytes) * qemuimg.Fraction(out))
 		}
+	}
+	if path := qemuimg.Stalled(out); path != "" {
+		p.Phase = model.PhaseStalled + filepath.Dir(path)
 	}
 	return p
 }

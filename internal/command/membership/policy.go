@@ -155,9 +155,12 @@ func (k disable) Place(ctx context.Context, a api.RegisterArgs) (string, error) 
 
 // Plan implements deps.Command.
 func (k disable) Plan(ctx context.Context, a api.RegisterArgs) (command.Plan, error) {
-	_, p, err := k.readable(ctx, a.Guest)
+	e, p, err := k.readable(ctx, a.Guest)
 	if err != nil {
 		return command.Plan{}, err
+	}
+	if e.Guest.HA != nil {
+		api.Warn(ctx, api.WarnProtection, "", "guest %s stays down if its host fails", e.Name)
 	}
 	return p.encode()
 }

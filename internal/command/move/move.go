@@ -209,6 +209,7 @@ func (k mover) full(ctx context.Context, p movePlan, toVG string, stays []api.Pl
 			Volume: d.Volume, Guest: p.Guest, Disk: d.target(), Tier: p.Tier, To: d.Dest, Bytes: d.Size, Reason: p.reason(d),
 		})
 		need += d.room
+		k.warnLocal(ctx, d)
 	}
 	if r := p.Relocation; r != nil {
 		targets, volumes, need = append(targets, r.targets(p)...), append(volumes, r.describe()...), need+r.room(toVG)

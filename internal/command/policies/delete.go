@@ -35,5 +35,6 @@ func (k deleter) Plan(ctx context.Context, a api.BackupPolicyDeleteArgs) (comman
 	if !found {
 		return command.Plan{}, cmp.Or(err, api.NoBackupPolicy(a.Name))
 	}
+	k.warnUnprotected(ctx, d, deletePlan{p})
 	return encode(deletePlan{p}, a.Name)
 }

@@ -4,13 +4,16 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"maps"
 	"slices"
 	"strings"
 
 	"virtlvm/internal/api"
+	"virtlvm/internal/base/model"
 	"virtlvm/internal/cluster/policy"
 	"virtlvm/internal/command"
 	"virtlvm/internal/command/deps"
+	"virtlvm/internal/engine/activation"
 	"virtlvm/internal/libvirt/domain"
 )
 
@@ -23,11 +26,18 @@ type excludePlan struct {
 	api.BackupExcludeResult
 	UUID string `json:"uuid"`
 	Host string `json:"host"`
+	// ByDisk and Sources are those of policy.Guest.
+	ByDisk  bool     `json:"by_disk,omitempty"`
+	Sources []string `json:"sources,omitempty"`
+	// Tag and Untag are the volumes that get and lose model.TagExcluded.
+	Tag   []command.Target `json:"tag,omitempty"`
+	Untag []command.Target `json:"untag,omitempty"`
 }
 
 func (p excludePlan) apply(d policy.Document) error {
 	g := d.Guests[p.UUID]
 	g.Name, g.Host, g.Excluded = p.Guest, cmp.Or(g.Host, p.Host), p.Excluded
+	g.ByDisk, g.Sources = p.ByDisk, p.Sources
 	d.Put(p.UUID, g)
 	return nil
 }
@@ -57,15 +67,67 @@ func (k excluder) Plan(ctx context.Context, a api.BackupExcludeArgs) (command.Pl
 	if err := cmp.Or(err, unread); err != nil {
 		return command.Plan{}, err
 	}
-	excluded := d.Guests[g.UUID].Excluded
+	stored, doms := d.Guests[g.UUID], []*domain.Domain{dom}
+	if defined, _ := k.Local().Definition(a.Guest, g.UUID); defined != nil {
+		doms = append(doms, defined)
+	}
+	wanted := map[string]bool{}
+	for _, dom := range doms {
+		for _, target := range k.ExcludedDisks(ctx, dom, stored) {
+			wanted[target] = true
+		}
+	}
 	for _, target := range a.Disks {
-		if !slices.Contains(excluded, target) && !g.HasTarget(target) && !slices.ContainsFunc(dom.Drives, func(d domain.Drive) bool { return d.Target == target }) {
+		wanted[target] = !a.Undo
+	}
+	p := excludePlan{UUID: g.UUID, Host: k.Host, Sources: slices.Clone(stored.Sources)}
+	for _, target := range slices.Sorted(maps.Keys(wanted)) {
+		if i := slices.IndexFunc(doms, func(dom *domain.Domain) bool {
+			return slices.ContainsFunc(dom.Drives, func(d domain.Drive) bool { return d.Target == target })
+		}); i >= 0 {
+			volumes, source := k.DiskIdentity(ctx, doms[i], target)
+			p.set(target, wanted[target], volumes, source)
+		} else if !a.Undo || !slices.Contains(stored.Excluded, target) {
 			return command.Plan{}, deps.NoDisk(a.Guest, target)
 		}
 	}
-	if excluded = slices.DeleteFunc(excluded, func(target string) bool { return slices.Contains(a.Disks, target) }); !a.Undo {
-		excluded = append(excluded, a.Disks...)
+	if p.Guest, p.ByDisk = g.Name, len(p.Excluded) > 0; !a.Undo {
+		api.Warn(ctx, api.WarnProtection, "", "no future backup of guest %s contains %s", g.Name, strings.Join(a.Disks, " or "))
 	}
-	slices.Sort(excluded)
-	return encode(excludePlan{api.BackupExcludeResult{Guest: g.Name, Excluded: slices.Compact(excluded)}, g.UUID, k.Host}, g.Name)
+	return encode(p, g.Name)
+}
+
+// set excludes or includes a disk. The tag goes on its lowest volume, which all its snapshots share.
+func (p *excludePlan) set(target string, excluded bool, volumes []model.Volume, source string) {
+	if p.Sources = slices.DeleteFunc(p.Sources, func(s string) bool { return s == source }); !excluded {
+		for _, v := range volumes {
+			p.Untag = append(p.Untag, deps.VolumeTarget(v, true))
+		}
+		return
+	}
+	if p.Excluded = append(p.Excluded, target); source != "" {
+		p.Sources = append(p.Sources, source)
+	} else {
+		p.Tag = append(p.Tag, deps.VolumeTarget(volumes[len(volumes)-1], true))
+	}
+}
+
+// Finish implements deps.Command.
+func (k excluder) Finish(ctx context.Context, c command.Command, p excludePlan, s command.Status) (command.Verdict, error) {
+	for i, t := range slices.Concat(p.Tag, p.Untag) {
+		add, del := []string{model.TagExcluded + p.UUID}, []string(nil)
+		if i >= len(p.Tag) {
+			add, del = del, add
+		}
+		v, err := k.Engine.Lookup(ctx, t.Name)
+		if err = cmp.Or(err, deps.Unreplaced(v, t.Volume)); err == nil {
+			err = k.Engine.Retag(ctx, activation.Work{Key: c.Key}, v, add, del)
+		}
+		if deps.Retryable(ctx, err) {
+			return command.Verdict{}, err
+		} else if err != nil {
+			return deps.NotDone("cannot tag %s: %v; repeat the command", t.Name, err), nil
+		}
+	}
+	return k.editor.Finish(ctx, c, p, s)
 }

@@ -4,6 +4,9 @@ package policies
 import (
 	"context"
 	"encoding/json"
+	"maps"
+	"slices"
+	"strings"
 	"time"
 
 	"virtlvm/internal/api"
@@ -36,6 +39,23 @@ type editor[A any, P edit] struct{ deps.Deps }
 func encode(p edit, name string) (command.Plan, error) {
 	record, err := deps.EncodePlan(p)
 	return command.Plan{Targets: []command.Target{deps.GuestTarget("backup settings "+name, name)}, Record: record, Notes: []string{p.summary()}, Once: true}, err
+}
+
+// warnUnprotected names the guests that an edit leaves without scheduled backups. It changes d.
+func (k editor[A, P]) warnUnprotected(ctx context.Context, d policy.Document, p edit) {
+	names := map[string]string{}
+	for uuid, g := range d.Guests {
+		names[uuid] = g.Name
+	}
+	local, _ := k.Definitions() // the document lacks the guests of the last minute
+	for _, dom := range local {
+		names[dom.UUID] = dom.Name
+	}
+	maps.DeleteFunc(names, func(uuid, name string) bool { return !d.Protects(uuid, name) })
+	_ = p.apply(d) // it was planned for d
+	if maps.DeleteFunc(names, d.Protects); len(names) > 0 {
+		api.Warn(ctx, api.WarnProtection, "", "no policy backs up these guests any more: %s", strings.Join(slices.Sorted(maps.Values(names)), ", "))
+	}
 }
 
 // Place implements deps.Command.

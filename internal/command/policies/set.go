@@ -61,6 +61,9 @@ func (k setter) Plan(ctx context.Context, a api.BackupPolicySetArgs) (command.Pl
 	if p.New.Since = p.Old.Since; timing(p.New) != timing(p.Old) {
 		p.New.Since = k.Now().UTC()
 	}
+	if p.Old.Name == "" {
+		p.New.Created = p.New.Since
+	}
 	if err := cmp.Or(check(p.New), k.planSchedules(ctx, &p), k.planDirectory(ctx, &p, a.Dir)); err != nil {
 		return command.Plan{}, err
 	}
@@ -68,12 +71,18 @@ func (k setter) Plan(ctx context.Context, a api.BackupPolicySetArgs) (command.Pl
 		api.Warn(ctx, api.WarnOther, "", "it has no retention rule, so it never removes a backup")
 	}
 	api.WarnAll(ctx, api.WarnOther, k.unknownGuests(ctx, a.Guests))
+	if a.Dir != "" {
+		if err := k.tryEverywhere(ctx, p.New); err != nil {
+			return command.Plan{}, err
+		}
+	}
+	k.warnUnprotected(ctx, d, p)
 	return encode(p, a.Name)
 }
 
 // timing is what decides when a guest is due.
 func timing(p api.BackupPolicy) string {
-	return asJSON([]any{p.Guests, p.Except, p.Schedule, p.Verify, p.TimeZone})
+	return asJSON([]any{p.Guests, p.Except, p.Schedule, p.Verify, cmp.Or(p.Test, api.Never), p.TimeZone})
 }
 
 // merged applies the arguments, except for the directory, to a policy or to the defaults.
@@ -83,9 +92,11 @@ func merged(p api.BackupPolicy, a api.BackupPolicySetArgs) (api.BackupPolicy, er
 	}
 	schedule, zone := calendar.Split(cmp.Or(a.Schedule, p.Schedule))
 	verify, verifyZone := calendar.Split(cmp.Or(a.Verify, p.Verify))
+	test, testZone := calendar.Split(cmp.Or(a.Test, p.Test, api.Never))
+	p.Test, p.Bandwidth = test, *cmp.Or(a.Bandwidth, &p.Bandwidth)
 	p.Schedule, p.Verify, p.TimeZone = schedule, verify, cmp.Or(a.TimeZone, zone, p.TimeZone)
-	if cmp.Or(zone, p.TimeZone) != p.TimeZone || cmp.Or(verifyZone, p.TimeZone) != p.TimeZone {
-		return p, deps.BadRequest("both schedules of a policy use its time zone, %s; specify another one only with --time-zone", p.TimeZone)
+	if slices.ContainsFunc([]string{zone, verifyZone, testZone}, func(z string) bool { return z != "" && z != p.TimeZone }) {
+		return p, deps.BadRequest("all schedules of a policy use its time zone, %s; specify another one only with --time-zone", p.TimeZone)
 	}
 	if a.Guests != nil {
 		p.Guests = a.Guests
@@ -111,12 +122,12 @@ func check(p api.BackupPolicy) error {
 	case !calendar.ValidZone(p.TimeZone):
 		return deps.BadRequest("unknown time zone %q; see 'timedatectl list-timezones'", p.TimeZone)
 	}
-	return retention.Check(p.Retention)
+	return cmp.Or(retention.Check(p.Retention), deps.CheckBandwidth(p.Bandwidth))
 }
 
 func (k setter) planSchedules(ctx context.Context, p *setPlan) error {
 	c := calendar.Calendar{Runner: k.Files.Runner()}
-	for _, event := range []string{p.New.Verify, p.New.Schedule} {
+	for _, event := range []string{p.New.Test, p.New.Verify, p.New.Schedule} {
 		if p.Next = api.Never; event == api.Never {
 			continue
 		}

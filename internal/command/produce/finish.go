@@ -135,7 +135,7 @@ func (k sequence[A, P]) finishGuest(ctx context.Context, c command.Command, p P,
 		if err != nil {
 			return v, err
 		}
-		return k.runNext(ctx, c, v, product.Next)
+		return k.runNext(ctx, c, v, product)
 	}
 	return k.Conclude(ctx, c.Key, product.failed(lost+"; the guest is defined on "+k.Host+" but cannot start: repeat the command, after undefining the guest if it is a new one, and delete what remains of "+outputs.String()))
 }

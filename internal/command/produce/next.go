@@ -1,8 +1,11 @@
 package produce
 
 import (
+	"cmp"
 	"context"
+	"errors"
 	"fmt"
+	"slices"
 
 	"virtlvm/internal/api"
 	"virtlvm/internal/command"
@@ -10,13 +13,15 @@ import (
 )
 
 // runNext runs the commands that follow a success, and adds their results to its verdict.
-func (k sequence[A, P]) runNext(ctx context.Context, c command.Command, v command.Verdict, next []api.CommandRequest) (command.Verdict, error) {
-	for _, req := range next {
+func (k sequence[A, P]) runNext(ctx context.Context, c command.Command, v command.Verdict, p Product) (command.Verdict, error) {
+	for i, req := range slices.Concat(p.Optional, p.Next) {
 		switch child, err := k.Commands().Children(c).Follow(ctx, c, "command "+c.Key+" "+req.Kind, req); {
 		case ctx.Err() != nil:
 			return command.Verdict{}, ctx.Err()
 		case child.Status == command.ChildRunning:
 			return command.Verdict{Outcome: command.NotYet, Reason: fmt.Sprintf("command %d (%s) has not finished", child.ID, req.Kind), Running: true}, nil
+		case i < len(p.Optional) && child.Status != command.ChildDone:
+			api.Warn(ctx, api.WarnProtection, "", "%s failed: %v", req.Kind, cmp.Or(err, errors.New(child.Result())))
 		case err != nil:
 			return deps.NotDone("%s; the guest remains, but %s failed: %v", v.Reason, req.Kind, err), nil
 		case child.Status != command.ChildDone:

@@ -34,6 +34,8 @@ type Product struct {
 	Guest   string // UUID of the guest in whose record Publish stores an intent
 	// Next are commands that a Publisher submits after its success, one after the other. A failure does not undo it.
 	Next []api.CommandRequest
+	// Optional are submitted before Next. Their failure is only a warning.
+	Optional []api.CommandRequest
 }
 
 // Publisher is a Producer whose commit point is the definition of a guest. Before that, a failure discards the outputs.

@@ -110,3 +110,19 @@ func (c cluster) setVirtualPort(nic *libvirtxml.DomainInterface) error {
 	}
 	return nil
 }
+
+// Connection returns an <interface> for a network or bridge of this host.
+func Connection(ctx context.Context, d deps.Deps, name string) (string, error) {
+	var nic libvirtxml.DomainInterface
+	c, err := base{d}.survey(ctx, nil, nil)
+	if err == nil {
+		nic.Source, err = c.network(name)
+	}
+	if err == nil && nic.Source.Bridge != nil {
+		err = c.setVirtualPort(&nic)
+	}
+	if err != nil {
+		return "", err
+	}
+	return nic.Marshal()
+}

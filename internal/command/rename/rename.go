@@ -68,6 +68,9 @@ func (k renamer) Plan(ctx context.Context, a api.GuestRenameArgs) (command.Plan,
 	if p.VG, err = k.RecordVG(ctx, writable(g)); err != nil {
 		return command.Plan{}, err
 	}
+	if d, _ := k.Policies().ReadIfListed(ctx); d.Protects(p.UUID, p.From) && !d.Protects(p.UUID, p.To) {
+		api.Warn(ctx, api.WarnProtection, "", "no backup policy selects the name %s, so the guest is no longer backed up; see 'virtlvm backup policy set'", p.To)
+	}
 	out := command.Plan{
 		Targets: []command.Target{deps.GuestTarget(p.UUID, p.From), deps.GuestTarget("name "+p.To, p.To)},
 		Guests:  []api.PlannedGuest{{Guest: p.From, Reason: fmt.Sprintf("it is renamed to %s on %s; its volumes keep their names", p.To, strings.Join(hosts, ", "))}},

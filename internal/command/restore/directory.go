@@ -4,11 +4,17 @@ import (
 	"cmp"
 	"context"
 	"encoding/json"
+	"path/filepath"
 	"strings"
+	"time"
 
+	"virtlvm/internal/api"
+	"virtlvm/internal/backup/backupdir"
+	"virtlvm/internal/cluster/policy"
 	"virtlvm/internal/command"
 	"virtlvm/internal/command/deps"
 	"virtlvm/internal/command/job"
+	"virtlvm/internal/engine/activation"
 )
 
 // directoryCommand is the common part of the commands that access only the backup directory.
@@ -16,8 +22,10 @@ type directoryCommand[A any] struct{ deps.Deps }
 
 // directoryPlan is their stored plan.
 type directoryPlan struct {
-	Dirs []string `json:"dirs,omitempty"` // to list
-	Step []string `json:"step,omitempty"` // of the job, if there is one
+	Dirs    []string `json:"dirs,omitempty"`    // the subdirectories
+	Step    []string `json:"step,omitempty"`    // of the job, if there is one
+	Deleted []string `json:"deleted,omitempty"` // IDs
+	UUID    string   `json:"uuid,omitempty"`    // of the guest whose last backup may be deleted
 }
 
 // encode uses a shared target, because the directory has its own lock.
@@ -57,7 +65,7 @@ func (directoryCommand[A]) Investigate(_ context.Context, c command.Command) (co
 func (directoryCommand[A]) Result(context.Context, command.Command, directoryPlan) any { return nil }
 
 // jobResult decodes the last line of the job's output, or returns why the job failed.
-func (k directoryCommand[A]) jobResult(ctx context.Context, c command.Command, s command.Status, into any) (failure string, err error) {
+func jobResult(ctx context.Context, k deps.Deps, c command.Command, s command.Status, into any) (failure string, err error) {
 	if r, err := deps.JobResult(ctx, k.Jobs, c.Key); err != nil || !r.OK() {
 		return deps.FailureReason(k.Jobs, c, r, s.Began), err
 	}
@@ -67,4 +75,37 @@ func (k directoryCommand[A]) jobResult(ctx context.Context, c command.Command, s
 		failure = "the output of the job was lost; repeat the command"
 	}
 	return failure, err
+}
+
+// reportDamage makes the status of the policies agree with what a command has found out or removed.
+// One that has failed does not clear an error.
+func (k directoryCommand[A]) reportDamage(ctx context.Context, c command.Command, p directoryPlan, failed bool) {
+	known, _ := k.Policies().ReadIfListed(ctx) // the scheduler reports an unreadable document
+	for i := 0; i < len(p.Dirs) && len(known.Policies) > 0; i++ {
+		r := backupdir.Repo{FS: k.Files, Path: p.Dirs[i]}
+		owner, err := r.Owner(ctx)
+		ids, unlisted := r.IDs(ctx)
+		found, damage := cmp.Or(err, unlisted, r.Checker(backupdir.Headers).Verify(ctx, ids)), ""
+		if deps.OutcomeUnknown(ctx, found) || found == nil && failed {
+			continue
+		} else if found != nil {
+			damage = found.Error() + "; see 'virtlvm backup delete'"
+		}
+		set := func(d policy.Document) bool {
+			return d.SetDamage(cmp.Or(p.UUID, owner.UUID), filepath.Dir(r.Path), damage, p.Deleted)
+		}
+		if set(known) {
+			updateStatus(ctx, k.Deps, c, func(d policy.Document) { set(d) })
+		}
+	}
+}
+
+// updateStatus changes what 'backup status' shows.
+func updateStatus(ctx context.Context, k deps.Deps, c command.Command, change func(policy.Document)) {
+	store := k.Policies()
+	store.Wait = time.Minute
+	vgs, _ := k.OpenVGs(ctx) // the record may exist regardless
+	if _, err := store.Update(ctx, activation.Work{Key: c.Key}, vgs, func(d policy.Document) error { change(d); return nil }); err != nil {
+		api.Warn(ctx, api.WarnOther, "", "'virtlvm backup status' does not show the result: %v", err)
+	}
 }

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/google/uuid"
@@ -11,13 +12,14 @@ import (
 	"virtlvm/internal/api"
 	"virtlvm/internal/backup/backupdir"
 	"virtlvm/internal/base/model"
+	"virtlvm/internal/cluster/lookup"
 	"virtlvm/internal/command/deps"
 	"virtlvm/internal/command/dest"
 	"virtlvm/internal/disk/storage"
 	"virtlvm/internal/libvirt/gueststate"
 )
 
-// measureTimeout bounds reading the allocation tables of a chain.
+// measureTimeout bounds reading the allocation tables of a chain. After it, an estimate is used.
 const measureTimeout = 15 * time.Minute
 
 // disk is the plan for one new volume.
@@ -40,18 +42,16 @@ func (d disk) layer() storage.Layer {
 
 func (k restorer) planDisks(ctx context.Context, a api.BackupRestoreArgs, p plan, b backupdir.Backup) (disks []disk, err error) {
 	// The original guest gets unique names, which no outdated definition can refer to.
-	var suffix, firstVG string
+	var suffix string
 	if !p.New || p.Only != "" {
 		suffix = "-r" + uuid.NewString()[:6]
 	}
-	for _, d := range b.Disks {
-		firstVG = cmp.Or(firstVG, deps.VGOf(d.Source))
-	}
+	now, _ := k.Lookup().Identify(ctx, lookup.Query{UUID: b.UUID}) // a recovery must not depend on the cluster
 	need := map[string]int64{}
 	for _, c := range b.Chains {
-		vg := cmp.Or(a.ToVG, deps.VGOf(c.Source), firstVG)
+		vg := cmp.Or(a.ToVG, k.presentVG(ctx, now.Disks, b, c.Target))
 		if vg == "" {
-			return nil, deps.BadRequest("disk %s was not on a managed volume; specify a volume group with --to-vg", c.Target)
+			return nil, deps.BadRequest("disk %s was not in a volume group that takes new volumes; specify a volume group with --to-vg", c.Target)
 		}
 		extent, free, err := k.Engine.ExtentSize(ctx, vg)
 		if err != nil {
@@ -78,6 +78,38 @@ func (k restorer) planDisks(ctx context.Context, a api.BackupRestoreArgs, p plan
 		disks = append(disks, d)
 	}
 	return disks, nil
+}
+
+// presentVG returns the VG in which the guest has a disk now, or else its other disks. For a deleted guest, it returns the
+// VG at the time of the backup or, if that is gone, the only one.
+func (k restorer) presentVG(ctx context.Context, now []lookup.Disk, b backupdir.Backup, target string) string {
+	var same, others []string
+	for _, d := range now {
+		if top := deps.VGOf(cmp.Or(d.Layers...)); d.Target == target {
+			same = append(same, top)
+		} else if d.Writable {
+			others = append(others, top)
+		}
+	}
+	then := []string{deps.VGOf(b.Chain(target).Source)}
+	for _, d := range b.Disks {
+		then = append(then, deps.VGOf(d.Source))
+	}
+	open, _ := k.Engine.ManagedVGs(ctx, "") // without any, the caller asks for one
+	open = slices.DeleteFunc(slices.Clone(open), func(vg string) bool { return k.Engine.Evacuating(ctx, vg) })
+	if len(open) == 1 && cmp.Or(then...) != "" {
+		return open[0]
+	}
+	return cmp.Or(slices.DeleteFunc(slices.Concat(same, others, then), func(vg string) bool { return !slices.Contains(open, vg) })...)
+}
+
+// mostData returns an upper bound for an image with the content of a chain, without reading its tables.
+func (k restorer) mostData(ctx context.Context, c backupdir.Chain) (int64, error) {
+	var files int64
+	for _, image := range c.Images {
+		files += image.Size
+	}
+	return k.ImageSize(ctx, c.VirtualSize, files, nil)
 }
 
 // replaced returns the volume of a disk in the guest's definition, or else the one that was backed up. It is zero if
@@ -111,8 +143,9 @@ func (k restorer) planDisk(ctx context.Context, a api.BackupRestoreArgs, c backu
 	case d.Thin:
 		used := deps.EmptySize(c.Spec())
 		if d.Format, d.Overlay = deps.FormatQcow2, a.Start; d.Overlay {
-			for _, image := range c.Images { // measuring the data would take the longer, the larger the disk is
-				used += image.Size
+			data, err := k.mostData(ctx, c) // measuring it would take the longer, the larger the disk is
+			if used += data; err != nil {
+				return d, err
 			}
 		}
 		d.Need, err = k.ThinSize(ctx, deps.VGOf(name), d.Virtual, used)
@@ -126,17 +159,23 @@ func (k restorer) planDisk(ctx context.Context, a api.BackupRestoreArgs, c backu
 }
 
 // createImage creates a volume with an empty image that has room for the chain, and the chain's keys.
-func (k restorer) createImage(ctx context.Context, out dest.Dest, d disk, c backupdir.Chain) (model.Volume, error) {
+func (k restorer) createImage(ctx context.Context, out dest.Dest, d disk, c backupdir.Chain, bandwidth int64) (model.Volume, error) {
 	spec, image := dest.Spec{Format: d.Format, Size: d.Need}, c.Spec()
 	if d.Thin {
 		spec.Tags = deps.WithThin([]string{model.TagFormat + deps.FormatQcow2}, d.Virtual)
 	}
 	if d.Overlay {
+		if bandwidth > 0 {
+			spec.Tags = append(spec.Tags, fmt.Sprint(model.TagRestoringRate, bandwidth))
+		}
 		spec.Tags, image.Backing, image.BackingFormat = append(spec.Tags, model.TagRestoring), d.From, deps.FormatQcow2
 	} else if d.Thin {
 		limited, cancel := context.WithTimeout(ctx, measureTimeout)
 		defer cancel()
 		data, err := k.reader().Measure(limited, c)
+		if limited.Err() != nil {
+			data, err = k.mostData(ctx, c)
+		}
 		if err == nil {
 			spec.Size, err = k.ThinSize(ctx, deps.VGOf(d.To), d.Virtual, deps.EmptySize(c.Spec())+data)
 		}

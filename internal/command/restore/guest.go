@@ -51,13 +51,16 @@ func (k restorer) readGuest(ctx context.Context, p plan) (guest, error) {
 func (k restorer) definition(ctx context.Context, p plan, source []byte, m backupdir.Manifest) ([]byte, error) {
 	doc, err := k.withoutExcluded(p, source)
 	if err == nil {
+		doc, err = p.withReferences(doc)
+	}
+	if err == nil {
 		doc, err = p.definition(doc, m)
 	}
 	if err != nil || !p.Start {
 		return doc, err
 	}
 	// With the chains declared, no host needs to read the share in a hook, and libvirt knows the secret of every image.
-	b, err := k.repo(p).Checker(backupdir.Headers).Open(ctx, p.Backup)
+	b, err := k.repo(p).Checker(backupdir.Structure).Open(ctx, p.Backup)
 	if err != nil {
 		return nil, err
 	}

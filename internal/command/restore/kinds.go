@@ -1,5 +1,5 @@
-// Package restore implements the commands that use existing backups: list, verify, prune and restore. They run on the
-// host that the user selects, because only that host is known to have the directory.
+// Package restore implements the commands that use existing backups: list, verify, test, prune, delete and restore.
+// They run on the host that the user selects, because only that host is known to have the directory.
 package restore
 
 import (
@@ -19,6 +19,8 @@ func Kinds(d deps.Deps) map[string]command.Kind {
 		api.KindBackupList:    deps.Typed(lister{directoryCommand[api.BackupListArgs]{d}}),
 		api.KindBackupVerify:  deps.Typed(verifier{directoryCommand[api.BackupVerifyArgs]{d}}),
 		api.KindBackupPrune:   deps.Typed(pruner{directoryCommand[api.BackupPruneArgs]{d}}),
+		api.KindBackupDelete:  deps.Typed(deleter{directoryCommand[api.BackupDeleteArgs]{d}}),
+		api.KindBackupTest:    deps.Typed(tester{d}),
 		api.KindBackupRestore: produce.Kind(d, restorer{d}),
 	}
 }
@@ -63,4 +65,16 @@ func only(d deps.Deps, found []backupdir.Owned, dir, guest, id string) (backupdi
 		return backupdir.Owned{}, deps.BadRequest("%s contains the backups of several guests that were named %s; specify the UUID of one (%s or %s)", dir, guest, found[0].UUID, found[1].UUID)
 	}
 	return found[0], nil
+}
+
+// locate returns the subdirectories of a guest, and the one that has a backup, or its latest if id is empty.
+func locate(ctx context.Context, d deps.Deps, dir, guest, id string) (all deps.Backups, r backupdir.Owned, err error) {
+	if all, err = d.BackupDirs(ctx, dir, guest); err != nil {
+		return all, r, err
+	}
+	found, err := containing(ctx, all, id)
+	if err == nil {
+		r, err = only(d, found, dir, guest, id)
+	}
+	return all, r, err
 }

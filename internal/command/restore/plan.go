@@ -3,6 +3,7 @@ package restore
 import (
 	"cmp"
 	"context"
+	"errors"
 
 	"github.com/google/uuid"
 
@@ -40,6 +41,17 @@ type plan struct {
 	Start bool   `json:"start,omitempty"`
 	// Excluded lists the targets of the disks that the backup lacks.
 	Excluded []string `json:"excluded,omitempty"`
+	// Drives replaces the <disk> elements that the backup only refers to, by target. An empty one is removed.
+	Drives map[string]string `json:"drives,omitempty"`
+	// Network is an <interface> whose connection all interfaces get, or derive.NoNetwork.
+	Network string `json:"network,omitempty"`
+	// Register and HA restore the settings of a deleted guest.
+	Register     bool        `json:"register,omitempty"`
+	HA           *api.HAArgs `json:"ha,omitempty"`
+	Bandwidth    int64       `json:"bandwidth,omitempty"`
+	AllowDamaged bool        `json:"allow_damaged,omitempty"`
+	// Test selects the definition for backup.test.
+	Test bool `json:"test,omitempty"`
 }
 
 func (k restorer) repo(p plan) backupdir.Repo { return backupdir.Repo{FS: k.Files, Path: p.Dir} }
@@ -55,12 +67,12 @@ func checkArgs(a api.BackupRestoreArgs) error {
 		return deps.BadRequest("specify either --thin or --thick")
 	case a.Start && a.Thick:
 		return deps.BadRequest("--start needs thin volumes; omit --thick or --start")
-	case a.Disk != "" && (a.Start || a.Name != ""):
-		return deps.BadRequest("--disk restores only a volume, so it cannot be combined with --start or --name")
+	case a.Disk != "" && (a.Start || a.Name+a.Network != ""):
+		return deps.BadRequest("--disk restores only a volume, so it cannot be combined with --start, --name or --network")
 	case a.Name != "" && err != nil:
 		return deps.BadRequest("%v", err)
 	}
-	return nil
+	return deps.CheckBandwidth(a.Bandwidth)
 }
 
 // Plan implements produce.Producer.
@@ -73,6 +85,10 @@ func (k restorer) Plan(ctx context.Context, a api.BackupRestoreArgs) (command.Pl
 		return command.Plan{}, deps.Refusal(err)
 	}
 	p := plan{Dir: r.Path, Backup: b.ID, Name: cmp.Or(a.Name, name, b.Guest), UUID: b.UUID, New: a.Name+a.Disk != "", Only: a.Disk, Start: a.Start}
+	p.Bandwidth, p.AllowDamaged = a.Bandwidth, a.AllowDamaged
+	if a.AllowDamaged {
+		api.Warn(ctx, api.WarnOther, "", "the checksums of backup %s are ignored, so its disks may contain damaged data", b.ID)
+	}
 	out := command.Plan{Once: true, Backend: true}
 	if p.Only != "" {
 		p.Disks, err = k.planDisks(ctx, a, p, b)
@@ -106,26 +122,36 @@ func (k restorer) planGuest(ctx context.Context, a api.BackupRestoreArgs, p *pla
 	if p.Disks, err = k.planDisks(ctx, a, *p, b); err != nil {
 		return nil, err
 	}
+	if err := k.planReferences(ctx, a, p, b); err != nil {
+		return nil, err
+	}
+	k.planRegistration(ctx, p, b)
 	if _, err := k.readGuest(ctx, *p); err != nil {
 		return nil, err
 	}
 	p.Old, p.Own, err = k.oldVolumes(ctx, *p)
-	if !p.Start { // that would exclude the command which starts the guest; the locks of its volumes and record remain
+	if !p.Start && !p.Register { // that would exclude the sub-commands; the locks of its volumes and record remain
 		targets = append(targets, deps.GuestTarget(p.UUID, p.Name))
 	}
 	return append(append(targets, deps.GuestTarget("name "+p.Name, p.Name)), p.Old...), err
 }
 
+// planRegistration gives a deleted guest its settings back.
+func (k restorer) planRegistration(ctx context.Context, p *plan, b backupdir.Backup) {
+	switch dom, _ := k.defined(*p); {
+	case p.New, dom != nil, len(p.Elsewhere) > 0, k.Registered(p.UUID):
+	case b.Registered == nil:
+		api.Warn(ctx, api.WarnProtection, "", "backup %s does not record whether the guest was registered or restarted automatically; see 'virtlvm guest register' and 'virtlvm ha enable'", b.ID)
+	default:
+		if p.Register, p.HA = *b.Registered, b.HA; p.HA != nil {
+			p.HA.Guest = p.Name
+		}
+	}
+}
+
 // selectBackup also returns the name that the backup's guest has now, or had at its latest backup.
 func (k restorer) selectBackup(ctx context.Context, a api.BackupRestoreArgs) (r backupdir.Owned, b backupdir.Backup, name string, err error) {
-	all, err := k.BackupDirs(ctx, a.Dir, a.Guest)
-	if err != nil {
-		return r, b, "", err
-	}
-	found, err := containing(ctx, all, a.Backup)
-	if err == nil {
-		r, err = only(k.Deps, found, a.Dir, a.Guest, a.Backup)
-	}
+	all, r, err := locate(ctx, k.Deps, a.Dir, a.Guest, a.Backup)
 	if err != nil {
 		return r, b, "", err
 	}
@@ -134,7 +160,13 @@ func (k restorer) selectBackup(ctx context.Context, a api.BackupRestoreArgs) (r 
 		return r, b, "", cmp.Or(err, noBackup(k.Deps, a.Dir, a.Guest, a.Backup))
 	}
 	id := cmp.Or(a.Backup, ids[len(ids)-1])
-	switch b, err = r.Checker(backupdir.Headers).OpenDisk(ctx, id, a.Disk); {
+	level := backupdir.Headers
+	if a.AllowDamaged {
+		level = backupdir.Structure
+	}
+	switch b, err = r.Checker(level).OpenDisk(ctx, id, a.Disk); {
+	case errors.Is(err, backupdir.ErrDamaged):
+		err = deps.BadRequest("cannot restore backup %s: %v; select another one from 'virtlvm backup list', or restore it with --allow-damaged", id, err)
 	case err != nil:
 		err = deps.BadRequest("cannot restore backup %s: %v; select another one from 'virtlvm backup list'", id, err)
 	case b.UUID == all.UUID, b.Guest == a.Guest, b.UUID == r.UUID && r.Guest == a.Guest:

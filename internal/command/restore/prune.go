@@ -28,7 +28,7 @@ func (k pruner) Plan(ctx context.Context, a api.BackupPruneArgs) (command.Plan, 
 	if a.Last = cmp.Or(a.Last, a.Keep); a.Retention == (api.Retention{}) {
 		return command.Plan{}, deps.BadRequest("no backup would be kept; specify at least 1 for --keep-last or another rule")
 	}
-	if err := retention.Check(a.Retention); err != nil {
+	if err := cmp.Or(retention.Check(a.Retention), deps.CheckBandwidth(a.Bandwidth)); err != nil {
 		return command.Plan{}, err
 	}
 	found, err := k.BackupDirs(ctx, a.Dir, a.Guest)
@@ -42,17 +42,28 @@ func (k pruner) Plan(ctx context.Context, a api.BackupPruneArgs) (command.Plan, 
 	if found.UUID != "" && r.UUID != "" && r.UUID != found.UUID {
 		return command.Plan{}, deps.BadRequest("the backups in %s belong to an earlier guest named %s; to prune them, specify its UUID %s", r.Path, a.Guest, r.UUID)
 	}
-	policy := backupdir.Retention{Retention: a.Retention, TimeZone: a.TimeZone, NoMerge: a.NoMerge, UUID: r.UUID, Released: k.releasedPins(ctx, r.Repo)}
-	out, err := directoryPlan{Step: step.PruneBackupsStep(r.Repo, policy)}.encode(a.Dir, a.Guest)
+	keep := backupdir.Retention{Retention: a.Retention, TimeZone: a.TimeZone, NoMerge: a.NoMerge, UUID: r.UUID, Policy: a.Policy, Since: a.Since, Disks: found.Disks}
+	out, err := k.planRemoval(ctx, r, a.Guest, keep, a.Bandwidth)
+	for _, b := range out.Backups {
+		if !b.Keep && b.Policy != a.Policy {
+			api.Warn(ctx, api.WarnProtection, "", "the rules also remove backups of policy %s", b.Policy)
+		}
+	}
+	return out, err
+}
+
+func (k directoryCommand[A]) planRemoval(ctx context.Context, r backupdir.Owned, guest string, keep backupdir.Retention, bandwidth int64) (command.Plan, error) {
+	keep.Released = k.releasedPins(ctx, r.Repo)
+	out, err := directoryPlan{Dirs: []string{r.Path}, UUID: r.UUID, Deleted: keep.Delete, Step: step.PruneBackupsStep(r.Repo, keep, bandwidth)}.encode(r.Path, guest)
 	if err == nil {
-		out.Backups, err = r.PlanPrune(ctx, policy)
+		out.Backups, err = r.PlanPrune(ctx, keep)
 	}
 	return out, deps.Refusal(err)
 }
 
 // releasedPins returns the pins whose volumes are known to be deleted or completely restored. A volume is tagged before
 // it gets its pin, so the volumes are listed last.
-func (k pruner) releasedPins(ctx context.Context, r backupdir.Repo) []backupdir.Pin {
+func (k directoryCommand[A]) releasedPins(ctx context.Context, r backupdir.Repo) []backupdir.Pin {
 	pins, _ := r.Pins(ctx) // after an error, all remain
 	if len(pins) == 0 {
 		return nil
@@ -70,10 +81,15 @@ func (k pruner) releasedPins(ctx context.Context, r backupdir.Repo) []backupdir.
 }
 
 // Finish implements deps.Command.
-func (k pruner) Finish(ctx context.Context, c command.Command, _ directoryPlan, s command.Status) (command.Verdict, error) {
+func (k pruner) Finish(ctx context.Context, c command.Command, p directoryPlan, s command.Status) (command.Verdict, error) {
+	return k.finishRemoval(ctx, c, p, s, "pruning")
+}
+
+func (k directoryCommand[A]) finishRemoval(ctx context.Context, c command.Command, p directoryPlan, s command.Status, action string) (command.Verdict, error) {
 	var result api.BackupPruneResult
-	if failure, err := k.jobResult(ctx, c, s, &result); failure != "" || err != nil {
-		return deps.NotDone("pruning is incomplete: %s", failure), err
+	failure, err := jobResult(ctx, k.Deps, c, s, &result)
+	if k.reportDamage(ctx, c, p, result.Removed == 0); failure != "" || err != nil {
+		return deps.NotDone("%s is incomplete: %s", action, failure), err
 	}
 	v := deps.Done("backups removed: %d, kept: %d; %s freed", result.Removed, result.Kept, api.FormatSize(result.Freed))
 	for _, note := range result.Notes {

@@ -19,16 +19,16 @@ func (k restorer) Prepare(ctx context.Context, w activation.Work, p plan, output
 	if err := k.lockGuest(ctx, w, p); err != nil {
 		return nil, err
 	}
-	b, err := k.repo(p).Checker(backupdir.Headers).OpenDisk(ctx, p.Backup, p.Only)
+	b, err := k.repo(p).Checker(backupdir.Structure).OpenDisk(ctx, p.Backup, p.Only)
 	if err != nil {
 		return nil, deps.Refusal(err)
 	}
 	if !slices.EqualFunc(p.Disks, b.Chains, func(d disk, c backupdir.Chain) bool { return d.Target == c.Target && d.Virtual == c.VirtualSize }) {
 		return nil, deps.InUse("the backup changed after the command was submitted; repeat the command")
 	}
-	restore := step.RestoreBackup{Dir: p.Dir, ID: p.Backup}
+	restore := step.RestoreBackup{Dir: p.Dir, ID: p.Backup, Bandwidth: p.Bandwidth, Unverified: p.AllowDamaged}
 	for i, d := range p.Disks {
-		v, err := k.createImage(ctx, outputs[i], d, b.Chains[i])
+		v, err := k.createImage(ctx, outputs[i], d, b.Chains[i], p.Bandwidth)
 		if err != nil {
 			return nil, err
 		}

@@ -1,6 +1,7 @@
 package restore
 
 import (
+	"cmp"
 	"context"
 
 	"virtlvm/internal/api"
@@ -16,7 +17,7 @@ type verifier struct {
 // Plan implements deps.Command.
 func (k verifier) Plan(ctx context.Context, a api.BackupVerifyArgs) (command.Plan, error) {
 	repos, err := k.BackupDirs(ctx, a.Dir, a.Guest)
-	if err != nil {
+	if err := cmp.Or(deps.CheckBandwidth(a.Bandwidth), err); err != nil {
 		return command.Plan{}, err
 	}
 	found, err := containing(ctx, repos, a.Backup)
@@ -30,13 +31,14 @@ func (k verifier) Plan(ctx context.Context, a api.BackupVerifyArgs) (command.Pla
 	if len(dirs) == 0 {
 		return command.Plan{}, noBackup(k.Deps, a.Dir, a.Guest, a.Backup)
 	}
-	return directoryPlan{Step: step.VerifyBackupsStep(dirs, a.Backup)}.encode(a.Dir, a.Guest)
+	return directoryPlan{Dirs: dirs, Step: step.VerifyBackupsStep(dirs, a.Backup, a.Bandwidth)}.encode(a.Dir, a.Guest)
 }
 
 // Finish implements deps.Command.
-func (k verifier) Finish(ctx context.Context, c command.Command, _ directoryPlan, s command.Status) (command.Verdict, error) {
+func (k verifier) Finish(ctx context.Context, c command.Command, p directoryPlan, s command.Status) (command.Verdict, error) {
 	var result api.BackupVerifyResult
-	if failure, err := k.jobResult(ctx, c, s, &result); failure != "" || err != nil {
+	failure, err := jobResult(ctx, k.Deps, c, s, &result)
+	if k.reportDamage(ctx, c, p, failure != ""); failure != "" || err != nil {
 		return deps.NotDone("verification failed: %s", failure), err
 	}
 	return deps.WithResult(deps.Done("all checksums match; backups verified: %d", result.Verified), result)

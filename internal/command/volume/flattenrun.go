@@ -45,7 +45,7 @@ func (k volumeFlatten) Start(ctx context.Context, c command.Command, p flattenPl
 	case err != nil:
 		return err
 	case p.User != nil:
-		return k.startPull(ctx, p)
+		return k.startPull(ctx, p, v.RestoringRate())
 	}
 	return k.startRebase(ctx, w, content, p.Bytes)
 }
@@ -61,7 +61,7 @@ func (k volumeFlatten) startRebase(ctx context.Context, w activation.Work, v sto
 	return k.StartJob(ctx, w.Key, "flatten "+v.Name(), append(job.Steps("", step.SameStep(v.Volume)), steps...))
 }
 
-func (k volumeFlatten) startPull(ctx context.Context, p flattenPlan) error {
+func (k volumeFlatten) startPull(ctx context.Context, p flattenPlan, bandwidth int64) error {
 	switch disk, _, err := k.liveDisk(ctx, p); {
 	case err != nil, pulling(disk):
 		return err
@@ -71,7 +71,7 @@ func (k volumeFlatten) startPull(ctx context.Context, p flattenPlan) error {
 	if err := k.ActivatePaused(ctx, p.User.UUID); err != nil {
 		return err
 	}
-	return k.Virt.BlockPull(ctx, p.User.UUID, p.User.Target)
+	return k.Virt.BlockPull(ctx, p.User.UUID, p.User.Target, bandwidth)
 }
 
 func pulling(d *domain.Disk) bool { return d != nil && d.Job.Type == "pull" }

@@ -13,16 +13,17 @@ import (
 
 // extend enlarges the volume and zeroes the added space of a raw disk. Until that is done the volume is tagged as
 // incomplete, so that no guest can start with the new size and write where zeros are still to come.
-func (k volumeResize) extend(ctx context.Context, c command.Command, p resizePlan, v model.Volume) (err error) {
-	w, zero := activation.Work{Key: c.Key}, false
-	if p.Format == deps.FormatRaw && p.Room > p.Old {
-		zero = k.WantsZeros(v, p.Zeroing)
-		defer func() {
-			if err == nil {
-				k.WarnUnzeroed(ctx, v, p.Zeroing)
-			}
-		}()
+func (k volumeResize) extend(ctx context.Context, c command.Command, p resizePlan, v model.Volume) error {
+	raw := p.Format == deps.FormatRaw && p.Room > p.Old
+	err := k.enlarge(ctx, c, p, v, raw && k.WantsZeros(v, p.Zeroing))
+	if err == nil && raw {
+		k.WarnUnzeroed(ctx, v, p.Zeroing)
 	}
+	return err
+}
+
+func (k volumeResize) enlarge(ctx context.Context, c command.Command, p resizePlan, v model.Volume, zero bool) (err error) {
+	w := activation.Work{Key: c.Key}
 	if p.Room <= v.Size {
 		return nil
 	}

@@ -3,12 +3,15 @@ package autobackup
 import (
 	"context"
 	"encoding/json"
+	"errors"
 	"fmt"
+	"strings"
 	"time"
 
 	"virtlvm/internal/api"
 	"virtlvm/internal/cluster/policy"
 	"virtlvm/internal/command"
+	"virtlvm/internal/command/backup"
 	"virtlvm/internal/engine/health"
 )
 
@@ -18,6 +21,8 @@ type submitter struct {
 	health        *health.Board
 	host, purpose string
 }
+
+var errInterrupted = errors.New("the command has given way to a guest")
 
 // run waits for the command with an idempotency key, which it submits if necessary. Its warnings become events.
 func (s submitter) run(ctx context.Context, key, kind string, args any) (command.Child, error) {
@@ -30,6 +35,8 @@ func (s submitter) run(ctx context.Context, key, kind string, args any) (command
 	switch {
 	case err != nil:
 		return c, fmt.Errorf("%s on %s: %w", kind, s.host, err)
+	case c.Status != command.ChildDone && strings.HasPrefix(c.Cancelled, backup.Interruption):
+		return c, errInterrupted
 	case c.Status != command.ChildDone:
 		return c, fmt.Errorf("command %d on %s: %s", c.ID, s.host, c.Result())
 	}
@@ -42,16 +49,20 @@ func keyOf(r policy.Run, kind string) string {
 }
 
 // execute runs the commands of an attempt.
-func (s *Scheduler) execute(ctx context.Context, r policy.Run, keep api.Retention) (result policy.Result, _ error) {
+func (s *Scheduler) execute(ctx context.Context, r policy.Run) (result policy.Result, _ error) {
 	p := r.Policy
 	run := func(kind string, args any) (command.Child, error) {
 		return submitter{s.Commands, s.Health, s.Host, "backup policy " + p.Name}.run(ctx, keyOf(r, kind), kind, args)
 	}
-	if r.Verify {
-		_, err := run(api.KindBackupVerify, api.BackupVerifyArgs{Guest: r.Guest, Dir: p.Dir})
+	if args, isCheck := map[string]any{
+		api.KindBackupVerify: api.BackupVerifyArgs{Guest: r.Guest, Dir: p.Dir, Bandwidth: p.Bandwidth},
+		api.KindBackupTest:   api.BackupTestArgs{Guest: r.Guest, Dir: p.Dir},
+	}[r.Kind]; isCheck {
+		_, err := run(r.Kind, args)
 		return policy.Result{At: s.Now().UTC()}, err
 	}
-	c, err := run(api.KindBackupCreate, api.BackupCreateArgs{Guest: r.Guest, Dir: p.Dir, Scheduled: &api.ScheduledBackup{Policy: p.Name, Due: r.Due, UUID: r.UUID, Mount: p.Mount}})
+	scheduled := &api.ScheduledBackup{Policy: p.Name, Due: r.Due, UUID: r.UUID, Mount: p.Mount}
+	c, err := run(api.KindBackupCreate, api.BackupCreateArgs{Guest: r.Guest, Dir: p.Dir, Bandwidth: p.Bandwidth, Scheduled: scheduled})
 	if err != nil {
 		return result, err
 	}
@@ -59,9 +70,13 @@ func (s *Scheduler) execute(ctx context.Context, r policy.Run, keep api.Retentio
 	if json.Unmarshal(c.Answer, &b) != nil || b.Created.IsZero() {
 		return result, fmt.Errorf("command %d on %s has not reported its backup", c.ID, s.Host)
 	}
-	if result.At = b.Created; keep != (api.Retention{}) {
-		if _, err := run(api.KindBackupPrune, api.BackupPruneArgs{Guest: r.Guest, Dir: p.Dir, Retention: keep, TimeZone: p.TimeZone}); err != nil {
-			result.PruneError = err.Error()
+	if result.At, result.Excluded = b.Created, b.Excluded; b.Problem != "" {
+		result.Flaw = fmt.Sprintf("backup %s is of no use: %s; except the guest from the policy", b.ID, b.Problem)
+	}
+	if p.Retention != (api.Retention{}) {
+		own := api.BackupPruneArgs{Guest: r.Guest, Dir: p.Dir, Retention: p.Retention, TimeZone: p.TimeZone, Policy: p.Name, Since: p.Created, Bandwidth: p.Bandwidth}
+		if _, err := run(api.KindBackupPrune, own); err != nil {
+			result.Flaw = err.Error()
 		}
 	}
 	return result, nil

@@ -5,6 +5,7 @@ import (
 	"cmp"
 	"context"
 	"crypto/sha256"
+	"errors"
 	"fmt"
 	"maps"
 	"slices"
@@ -24,15 +25,15 @@ func spread(values ...any) []byte {
 }
 
 // dispatch starts those of the ready runs that belong to this host, as far as it has room for them.
-func (s *Scheduler) dispatch(ctx context.Context, d policy.Document, ready []policy.Run, cluster func() (api.ClusterGuests, error)) error {
+func (s *Scheduler) dispatch(ctx context.Context, ready []policy.Run, cluster func() (api.ClusterGuests, error)) error {
 	s.mu.Lock()
 	maps.DeleteFunc(s.assigned, func(uuid string, _ bool) bool {
 		return !slices.ContainsFunc(ready, func(r policy.Run) bool { return r.UUID == uuid })
 	})
 	s.mu.Unlock()
 	for _, r := range ready { // what an earlier daemon has submitted counts towards the limit
-		if _, found, _ := s.Commands.Submitted(ctx, keyOf(r, r.Kind())); found {
-			s.start(ctx, d, r, nil)
+		if _, found, _ := s.Commands.Submitted(ctx, keyOf(r, r.Kind)); found {
+			s.start(ctx, r, nil)
 		}
 	}
 	hosts := map[string]error{s.Host: nil} // the answers to an empty notice
@@ -46,7 +47,7 @@ func (s *Scheduler) dispatch(ctx context.Context, d policy.Document, ready []pol
 		}
 		if i := slices.IndexFunc(all.Guests, func(g api.ClusterGuest) bool { return g.UUID == r.UUID }); i >= 0 {
 			if mine, obstacle := s.claim(ctx, r, all.Guests[i], hosts); mine {
-				s.start(ctx, d, r, obstacle)
+				s.start(ctx, r, obstacle)
 			}
 		}
 	}
@@ -111,7 +112,7 @@ func (s *Scheduler) notify(ctx context.Context, host string, n policy.Notice) er
 }
 
 // start makes an attempt in the background, unless the guest has one.
-func (s *Scheduler) start(ctx context.Context, d policy.Document, r policy.Run, obstacle error) {
+func (s *Scheduler) start(ctx context.Context, r policy.Run, obstacle error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if _, busy := s.attempts[r.UUID]; busy {
@@ -121,10 +122,10 @@ func (s *Scheduler) start(ctx context.Context, d policy.Document, r policy.Run, 
 	s.workers.Go(func() {
 		var result policy.Result
 		if obstacle == nil {
-			result, obstacle = s.execute(ctx, r, d.Retention(r.UUID, r.Policy))
+			result, obstacle = s.execute(ctx, r)
 		}
 		if obstacle != nil {
-			result = policy.Result{At: s.Now().UTC(), Error: obstacle.Error()}
+			result = policy.Result{At: s.Now().UTC(), Error: obstacle.Error(), Interrupted: errors.Is(obstacle, errInterrupted)}
 		}
 		if ctx.Err() != nil {
 			return // the commands continue

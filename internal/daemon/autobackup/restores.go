@@ -112,7 +112,7 @@ func (r *Restores) copy(ctx context.Context, g *restore, v model.Volume) error {
 		return err
 	}
 	if id, dir := backupdir.IDOf(image), filepath.Dir(image); id != "" && id != g.verified {
-		if err := run(api.KindBackupVerify, api.BackupVerifyArgs{Dir: filepath.Dir(dir), Guest: filepath.Base(dir), Backup: id}); err != nil {
+		if err := run(api.KindBackupVerify, api.BackupVerifyArgs{Dir: filepath.Dir(dir), Guest: filepath.Base(dir), Backup: id, Bandwidth: v.RestoringRate()}); err != nil {
 			return err
 		}
 		g.verified = id

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"strings"
 
 	"virtlvm/internal/api"
 	"virtlvm/internal/base/view"
@@ -45,7 +46,7 @@ func sortStatus(all []api.BackupStatus) {
 	})
 }
 
-// LastStatus returns the status of the guests with a policy at the last pass. It must not be modified.
+// LastStatus returns the status of the guests with a policy or a test at the last pass. It must not be modified.
 func (s *Scheduler) LastStatus() []api.BackupStatus {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -75,9 +76,8 @@ func (s *Scheduler) Status(ctx context.Context) ([]api.BackupStatus, error) {
 		delete(d.Guests, uuid)
 	}
 	for _, g := range cluster.Guests {
-		entry := d.Under(g.UUID, g.Name, now)
-		if d.Put(g.UUID, entry); len(entry.Runs) == 0 {
-			all = append(all, api.BackupStatus{Guest: g.Name, UUID: g.UUID, State: api.BackupNoPolicy, Excluded: entry.Excluded})
+		if !strings.HasPrefix(g.Name, api.TestGuestPrefix) {
+			d.Guests[g.UUID] = d.Under(g.UUID, g.Name, now)
 		}
 	}
 	runs, err := d.Runs(ctx, s.Calendar, now)

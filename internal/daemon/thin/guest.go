@@ -8,7 +8,9 @@ import (
 	"time"
 
 	"virtlvm/internal/api"
+	"virtlvm/internal/base/model"
 	"virtlvm/internal/engine/growth"
+	"virtlvm/internal/libvirt/domain"
 	"virtlvm/internal/libvirt/rpc"
 )
 
@@ -92,8 +94,16 @@ func (g *guest) extend(ctx context.Context, im *image, extra int64) bool {
 		}
 		return false
 	}
+	if im.scratch() && g.Free != nil && target-im.size > im.vgFree/2 {
+		im.failed = fmt.Errorf("the remaining space in %s is left to the guests' disks", im.volume.VG)
+		g.abortBackup(ctx, im)
+		return false
+	}
 	size, err := g.Volumes.Extend(ctx, im.volume, target)
 	if im.failed = err; err != nil {
+		if im.scratch() && api.KindOf(err) != api.KindBusy {
+			g.abortBackup(ctx, im)
+		}
 		if errors.Is(err, growth.ErrDestination) && !im.sufficient() {
 			g.abortMigration(ctx, im)
 		}
@@ -102,6 +112,23 @@ func (g *guest) extend(ctx context.Context, im *image, extra int64) bool {
 	im.size, im.free, g.resumed = size, im.free-(size-im.size), time.Time{}
 	im.latency = max(time.Since(began), im.latency/2)
 	return true
+}
+
+// scratch reports whether QEMU keeps the old data of a backup in an image.
+func (im *image) scratch() bool {
+	return im.jobTarget && strings.HasPrefix(im.volume.LV, model.ScratchPrefix)
+}
+
+// abortBackup ends a backup whose scratch volume cannot grow, before a write of the guest fails.
+func (g *guest) abortBackup(ctx context.Context, im *image) {
+	if im.sufficient() || im.end == im.initial && im.end < im.size/2 || g.current().Job.Async != domain.JobBackup {
+		return
+	}
+	if err := g.Libvirt.AbortJob(ctx, g.UUID); err != nil {
+		im.failed = fmt.Errorf("%w; %w", im.failed, err)
+		return
+	}
+	g.Health.Event(api.EventGuest, g.Name, fmt.Sprintf("the backup of guest %s was aborted because %s cannot grow: %v", g.Name, im.volume.Name(), im.failed))
 }
 
 func (g *guest) abortMigration(ctx context.Context, im *image) {

@@ -93,7 +93,7 @@ func (h *host) AbortJob(context.Context, string) error {
 }
 
 func (*host) Writable() []model.Volume {
-	return []model.Volume{{VG: "vg", LV: "top"}, {VG: "vg", LV: "copy"}}
+	return []model.Volume{{VG: "vg", LV: "top"}, {VG: "vg", LV: "copy"}, {VG: "vg", LV: model.ScratchPrefix}}
 }
 
 func (h *host) Size(v model.Volume) (int64, error) {
@@ -287,6 +287,21 @@ func TestFaults(t *testing.T) {
 		assert.Equal(t, 2, h.resumes)
 		assert.Zero(t, h.extensions)
 	})
+	for name, starve := range map[string]func(*host){
+		"scratch volume cannot grow":           func(h *host) { h.refusal = errors.New("full") },
+		"scratch volume spares the last space": func(h *host) { h.monitor.Free = func(string) int64 { return 600 * mebibyte } },
+	} {
+		scenario(t, name, func(t *testing.T, h *host) {
+			h.disk.Role, h.disk.Source.Path, h.images[model.ScratchPrefix] = model.RoleMirror, model.ScratchPrefix, h.top
+			starve(h)
+			h.enter("running", "booted", "backup")
+			h.wait(time.Minute)
+			assert.Zero(t, h.aborts)
+			h.top.end = 200 * mebibyte
+			h.wait(time.Minute)
+			assert.Equal(t, 1, h.aborts)
+		})
+	}
 	scenario(t, "unreachable destination", func(t *testing.T, h *host) {
 		h.top.end, h.refusal = h.top.size, growth.ErrDestination
 		h.enter("running", "booted", "migration out")

@@ -50,8 +50,16 @@ func writtenLayers(d *domain.Domain) (all []layer) {
 	return all
 }
 
-func (v view) equal(o view) bool {
-	return v.State == o.State && v.Reason == o.Reason && v.Job.Async == o.Job.Async && slices.Equal(v.layers, o.layers)
+// needsCheck reports whether a change since an earlier view matters. Of a backup, only the first sight of each image that it
+// writes does, and queries would delay it.
+func (v view) needsCheck(o view) bool {
+	switch {
+	case v.State != o.State || v.Reason != o.Reason:
+		return true
+	case v.Job.Async == domain.JobBackup, o.Job.Async == domain.JobBackup && v.Job.Async == "none":
+		return slices.ContainsFunc(v.layers, func(l layer) bool { return !slices.Contains(o.layers, l) })
+	}
+	return v.Job.Async != o.Job.Async || !slices.Equal(v.layers, o.layers)
 }
 
 func (v view) pausedByError() bool { return v.State == "paused" && v.Reason == "ioerror" }

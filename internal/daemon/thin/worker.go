@@ -44,7 +44,7 @@ func (w *worker) current() view {
 func (w *worker) update(v view) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	if !v.equal(w.view) {
+	if v.needsCheck(w.view) {
 		w.wake.Set()
 	}
 	w.view = v

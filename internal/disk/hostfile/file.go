@@ -58,7 +58,7 @@ func (f File) Name() string {
 }
 
 // content returns a reader for length bytes at an offset, which ends with the file or member.
-func (f File) content(open *os.File, offset, length int64) io.Reader {
+func (f File) content(open io.ReaderAt, offset, length int64) io.Reader {
 	if f.IsMember() {
 		return io.NewSectionReader(io.NewSectionReader(open, f.Member.Offset, f.Size), offset, length)
 	}

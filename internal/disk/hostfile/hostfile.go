@@ -35,12 +35,17 @@ type FS struct {
 	Tools []string
 	// Timeout bounds each call; 0 selects the default.
 	Timeout time.Duration
+	// Stalled, if set, is told the path of a call that exceeds the default timeout, and "" if the call then returns.
+	Stalled func(path string)
+	// Bandwidth limits the transfers of all Handles together, in bytes per second; 0 for no limit.
+	Bandwidth int64
 	// Link replaces os.Link, if set.
 	Link func(from, to string) error
 	// Exec replaces the execution of programs, if set. It receives plain paths and returns the exit code.
 	Exec func(ctx context.Context, argv []string, stdout, stderr io.Writer) int
 
 	mu      sync.Mutex
+	paid    time.Time                  // when the transfers so far are within the Bandwidth
 	overdue map[<-chan struct{}]string // directories of abandoned calls, by the channel that signals their end
 }
 
@@ -60,14 +65,33 @@ func bounded[T any](ctx context.Context, h *FS, verb, path string, do func() (T,
 			delete(h.overdue, done)
 			close(done)
 		}()
-		select {
-		case <-done:
+		if h.await(ctx, done, path) {
 			return result, describe(verb, path, err)
-		case <-ctx.Done():
-			h.abandon(done, dir)
 		}
+		h.abandon(done, dir)
 	}
 	return none, api.NewError(api.KindUnknown, fmt.Sprintf("cannot %s %s: the file system does not respond; check its mount and server", verb, path))
+}
+
+// await reports whether a call ends before ctx does.
+func (h *FS) await(ctx context.Context, done <-chan struct{}, path string) bool {
+	var late <-chan time.Time
+	if h.Stalled != nil {
+		late = time.After(defaultTimeout)
+	}
+	for stalled := false; ; stalled = true {
+		select {
+		case <-done:
+			if stalled {
+				h.Stalled("")
+			}
+			return true
+		case <-ctx.Done():
+			return false
+		case <-late:
+			h.Stalled(path)
+		}
+	}
 }
 
 func (h *FS) do(ctx context.Context, verb, path string, do func() error) error {

@@ -11,24 +11,26 @@ import (
 
 const lockRetry = 200 * time.Millisecond
 
-// Lock waits for a lock on an existing file, which NFS extends to other hosts. The lock ends with the process. Lock
-// has no deadline, so it is meant for jobs.
+// Lock waits for a lock on an existing file, which NFS extends to other hosts. The lock ends with the process. The wait
+// for another holder has no deadline, so it is meant for jobs.
 func (h *FS) Lock(ctx context.Context, f File, exclusive bool) (unlock func(), err error) {
 	flags, lock := os.O_RDONLY, unix.Flock_t{Type: unix.F_RDLCK}
 	if exclusive {
 		flags, lock.Type = os.O_RDWR, unix.F_WRLCK
 	}
+	open, err := h.openHandle(ctx, f, flags)
+	if err != nil {
+		return nil, err
+	}
+	defer func() {
+		if err != nil {
+			open.Close()
+		}
+	}()
 	for {
-		err := h.withOpen(f, flags, func(open *os.File) error {
-			if err := unix.FcntlFlock(open.Fd(), unix.F_OFD_SETLK, &lock); err != nil {
-				return err
-			}
-			fd, err := unix.FcntlInt(open.Fd(), unix.F_DUPFD_CLOEXEC, 0)
-			unlock = func() { _ = unix.Close(fd) }
-			return err
-		})
+		err := h.do(ctx, "lock", f.Path, func() error { return unix.FcntlFlock(open.file.Fd(), unix.F_OFD_SETLK, &lock) })
 		if !errors.Is(err, unix.EAGAIN) {
-			return unlock, describe("lock", f.Path, err)
+			return open.Close, err
 		}
 		select {
 		case <-ctx.Done():

@@ -158,9 +158,11 @@ func (v Volume) ContentTags() []string {
 	return tags
 }
 
-// AdministratorTags returns the tags of a volume that are not virtlvm's. A volume that takes its place inherits them.
+// AdministratorTags returns the tags that an administrator has given a volume. A volume that takes its place inherits them.
 func AdministratorTags(v model.Volume) []string {
-	return slices.DeleteFunc(slices.Clone(v.Tags), func(tag string) bool { return strings.HasPrefix(tag, "virtlvm.") })
+	return slices.DeleteFunc(slices.Clone(v.Tags), func(tag string) bool {
+		return strings.HasPrefix(tag, "virtlvm.") && !strings.HasPrefix(tag, model.TagExcluded)
+	})
 }
 
 // Use returns the first use as one of the given parts.

@@ -47,6 +47,8 @@ type Hooks struct {
 type Registry interface {
 	// Preparing decides the start of any guest, registered or not, before its top images are locked.
 	Preparing(ctx context.Context, d *domain.Domain, images []inventory.Image) error
+	// Contended follows a start that has found a volume locked. It reports whether the holder has given way.
+	Contended(ctx context.Context, guest string) bool
 	// Starting decides a start or an incoming migration once the volumes are held.
 	Starting(ctx context.Context, d *domain.Domain) error
 	Started(ctx context.Context, uuid string)
@@ -223,6 +225,9 @@ func (hk *Hooks) decide(ctx context.Context, call api.HookCall, d *domain.Domain
 		}
 	}
 	placed, err := hk.Acquirer.AcquireDomain(ctx, t, hk.Resolver.Walks(d))
+	if api.KindOf(err) == api.KindHeld && t.Check != nil && hk.Registry.Contended(ctx, d.Name) {
+		placed, err = hk.Acquirer.AcquireDomain(ctx, t, hk.Resolver.Walks(d))
+	}
 	hk.Tracker.setUnmanaged(d.UUID, placed)
 	return nil, err
 }

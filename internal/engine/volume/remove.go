@@ -131,15 +131,18 @@ func (ed *Editor) RemoveIncomplete(ctx context.Context, w activation.Work, name 
 	return ed.removed(ctx, w)
 }
 
-// RemoveOwned removes a guest's record or snapshot layer, if it still exists. The caller has verified that nothing
-// depends on it. The command keeps its other holds.
+// RemoveOwned removes a guest's record or snapshot layer, or the command's scratch volume, if it still exists. The caller
+// has verified that nothing depends on it. The command keeps its other holds.
 func (ed *Editor) RemoveOwned(ctx context.Context, w activation.Work, v model.Volume) error {
 	ctx = w.Context(ctx)
-	_, err := ed.Commands.Acquire(ctx, w, v.Name(), model.RoleMirror)
+	var err error
+	if !v.HasTag(model.TagScratch) || !slices.ContainsFunc(ed.Holds.HoldsOf(v.ID), func(h model.Hold) bool { return h.Owner == w.Owner() && h.Phase == model.PhaseHeld }) {
+		_, err = ed.Commands.Acquire(ctx, w, v.Name(), model.RoleMirror)
+	}
 	if err == nil {
 		err = ed.remove(context.WithoutCancel(ctx), w, v, func(now model.Volume) bool {
 			_, owned := now.OwningGuest()
-			return owned
+			return owned || now.HasTag(model.TagScratch) && now.HasTag(model.TagCommand+w.Key)
 		})
 	}
 	if err != nil && !inventory.IsGone(err) {

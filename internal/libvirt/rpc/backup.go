@@ -13,26 +13,51 @@ type BackupDisk struct {
 	Target     string
 	To, Format string
 	Encryption api.Encryption
+}
+
+// backupStore describes an image that a backup writes. libvirt writes clear text unless that has an <encryption> element
+// of its own, and for a raw one it does not supply the default engine.
+func backupStore(path string, e api.Encryption) *libvirtxml.DomainDiskSource {
+	store := &libvirtxml.DomainDiskSource{File: &libvirtxml.DomainDiskSourceFile{File: path}}
+	if isDevice(path) && !strings.HasPrefix(path, "/dev/shm/") {
+		store = &libvirtxml.DomainDiskSource{Block: &libvirtxml.DomainDiskSourceBlock{Dev: path}}
+	}
+	if e.Format != "" {
+		store.Encryption = &libvirtxml.DomainDiskEncryption{Format: e.Format, Engine: "qemu", Secrets: []libvirtxml.DomainDiskSecret{{Type: "passphrase", UUID: e.UUID, Usage: e.Usage}}}
+	}
+	return store
+}
+
+// BackupXML returns the document with which BeginBackup copies a disk.
+func BackupXML(d BackupDisk) (string, error) {
+	disks := []libvirtxml.DomainBackupPushDisk{{Name: d.Target, Backup: "yes", Driver: &libvirtxml.DomainBackupDiskDriver{Type: d.Format}, Target: backupStore(d.To, d.Encryption)}}
+	return (&libvirtxml.DomainBackup{Push: &libvirtxml.DomainBackupPush{Disks: &libvirtxml.DomainBackupPushDisks{Disks: disks}}}).Marshal()
+}
+
+// PullDisk is a disk of a pull backup.
+type PullDisk struct {
+	Target     string
+	Export     string // names the NBD export and its bitmap
+	Scratch    string // an existing qcow2 image
+	Encryption api.Encryption
 	Since      string // the checkpoint of an incremental backup
 }
 
-// BackupXML returns the document for BeginBackup. libvirt writes clear text unless the target has an <encryption>
-// element of its own, and for a raw target it does not supply the default engine.
-func BackupXML(disks ...BackupDisk) (string, error) {
-	var all libvirtxml.DomainBackupPushDisks
-	for _, d := range disks {
-		dst := &libvirtxml.DomainDiskSource{File: &libvirtxml.DomainDiskSourceFile{File: d.To}}
-		if isDevice(d.To) && !strings.HasPrefix(d.To, "/dev/shm/") {
-			dst = &libvirtxml.DomainDiskSource{Block: &libvirtxml.DomainDiskSourceBlock{Dev: d.To}}
-		}
-		if e := d.Encryption; e.Format != "" {
-			dst.Encryption = &libvirtxml.DomainDiskEncryption{Format: e.Format, Engine: "qemu", Secrets: []libvirtxml.DomainDiskSecret{{Type: "passphrase", UUID: e.UUID, Usage: e.Usage}}}
-		}
-		disk := libvirtxml.DomainBackupPushDisk{Name: d.Target, Backup: "yes", Driver: &libvirtxml.DomainBackupDiskDriver{Type: d.Format}, Target: dst}
-		if d.Since != "" {
-			disk.BackupMode, disk.Incremental = "incremental", d.Since
-		}
-		all.Disks = append(all.Disks, disk)
+// PullXML returns the document with which BeginBackup exports disks on a Unix socket until AbortJob.
+func PullXML(socket string, disks ...PullDisk) (string, error) {
+	pull := libvirtxml.DomainBackupPull{
+		Server: &libvirtxml.DomainBackupPullServer{UNIX: &libvirtxml.DomainBackupPullServerUNIX{Socket: socket}},
+		Disks:  &libvirtxml.DomainBackupPullDisks{},
 	}
-	return (&libvirtxml.DomainBackup{Push: &libvirtxml.DomainBackupPush{Disks: &all}}).Marshal()
+	for _, d := range disks {
+		disk := libvirtxml.DomainBackupPullDisk{
+			Name: d.Target, Backup: "yes", ExportName: d.Export,
+			Driver: &libvirtxml.DomainBackupDiskDriver{Type: "qcow2"}, Scratch: backupStore(d.Scratch, d.Encryption),
+		}
+		if d.Since != "" {
+			disk.BackupMode, disk.Incremental, disk.ExportBitmap = "incremental", d.Since, d.Export
+		}
+		pull.Disks.Disks = append(pull.Disks.Disks, disk)
+	}
+	return (&libvirtxml.DomainBackup{Pull: &pull}).Marshal()
 }

@@ -38,7 +38,10 @@ func (v *Virt) AddBitmap(ctx context.Context, uuid, target, name string) error {
 // image that contains it; backing must list their paths.
 func (v *Virt) RemoveBitmap(ctx context.Context, uuid, target, name string, backing ...string) error {
 	return v.tellDisk(ctx, fmt.Sprintf("remove the dirty bitmap %s from disk %s", name, target), uuid, target, backing, func(l *libvirt.Libvirt, dom libvirt.Domain) error {
-		c, err := checkpoint(l, dom, target, name, libvirt.DomainCheckpointCreateRedefine)
+		c, err := l.DomainCheckpointLookupByName(dom, name, 0) // a backup has defined its own, and that is slow
+		if err != nil || !strings.HasSuffix(name, "-"+target) {
+			c, err = checkpoint(l, dom, target, name, libvirt.DomainCheckpointCreateRedefine)
+		}
 		if err != nil {
 			return err
 		}

@@ -236,3 +236,16 @@ func canonicalUUID(s string) string {
 	}
 	return s
 }
+
+// PrivateDir returns the directory in which the guest's QEMU may create sockets, also when it is confined.
+func (g Guest) PrivateDir() (string, error) {
+	var status struct {
+		Dir struct {
+			Path string `xml:"path,attr"`
+		} `xml:"libDir"`
+	}
+	if err := xml.Unmarshal(g.XML, &status); err != nil || status.Dir.Path == "" {
+		return "", fmt.Errorf("the status file of guest %s does not name its private directory", g.Name)
+	}
+	return status.Dir.Path, nil
+}

@@ -13,14 +13,17 @@ import (
 
 // Lines that the backup step prints.
 const (
-	FrozenWord = "frozen" // the guest's file systems were frozen when the backup started
-	ThawedWord = "thawed" // they are no longer frozen
+	FrozenWord  = "frozen"  // the guest's file systems were frozen when the backup started
+	ThawedWord  = "thawed"  // they are no longer frozen
+	ExpiredWord = "expired" // they were thawed before the backup had started
+	FailedWord  = "failed"  // the step has given up and released the guest, but a hung file system may keep it from exiting
 )
 
 const (
 	callTimeout    = time.Minute
+	freezeLimit    = 30 * time.Second
 	pollInterval   = time.Second
-	shortestPoll   = 100 * time.Millisecond
+	shortestPoll   = 20 * time.Millisecond
 	thawAttempts   = 5
 	maxFailedPolls = 300 // consecutive; allows for a restart of libvirtd
 )
@@ -34,6 +37,7 @@ type Libvirt interface {
 	JobStats(ctx context.Context, uuid string) (rpc.Job, error)
 	CompletedJob(ctx context.Context, uuid string) (rpc.Job, error)
 	AbortJob(ctx context.Context, uuid string) error
+	TryBoot(ctx context.Context, xml string, timeout time.Duration) (rpc.Boot, error)
 }
 
 type backup struct {
@@ -41,8 +45,8 @@ type backup struct {
 	XML    string `json:"xml"`
 	Freeze bool   `json:"freeze"`
 
-	prepare           func() error // if set, called between the freeze and the start
 	frozen, needsThaw bool
+	aborted           bool // by this step
 }
 
 // BackupStep returns a step that starts a push backup of a running guest and waits for it. With freeze, the guest
@@ -53,6 +57,17 @@ func BackupStep(uuid, doc string, freeze bool) []string {
 }
 
 func (b *backup) run(ctx context.Context, h Host) error {
+	if err := b.start(ctx, h); err != nil {
+		return err
+	}
+	if err := b.wait(ctx, h); err != nil {
+		return err
+	}
+	return b.result(ctx, h)
+}
+
+// start begins the backup with the file systems frozen. They are thawed after freezeLimit even if libvirt is still busy.
+func (b *backup) start(ctx context.Context, h Host) (err error) {
 	if b.Freeze && ctx.Err() == nil {
 		b.needsThaw = true // even a failed request may have frozen some file systems
 		if err := b.call(ctx, h.Libvirt.Freeze); err != nil {
@@ -62,7 +77,17 @@ func (b *backup) run(ctx context.Context, h Host) error {
 			h.report(FrozenWord)
 		}
 	}
-	err := b.begin(ctx, h)
+	begun := make(chan struct{})
+	go func() {
+		defer close(begun)
+		err = b.begin(ctx, h)
+	}()
+	select {
+	case <-begun:
+	case <-time.After(freezeLimit):
+		b.frozen = false
+		h.report(ExpiredWord)
+	}
 	thawErr := b.thaw(ctx, h)
 	for n := 1; thawErr != nil && n < thawAttempts; n++ {
 		h.Sleep(context.WithoutCancel(ctx), pollInterval)
@@ -71,22 +96,12 @@ func (b *backup) run(ctx context.Context, h Host) error {
 	if thawErr != nil {
 		h.log(fmt.Errorf("%w; run 'virsh domfsthaw %s'", thawErr, b.UUID))
 	}
-	if err != nil {
-		return err
-	}
-	if err := b.wait(ctx, h); err != nil {
-		return err
-	}
-	return b.result(ctx, h)
+	<-begun
+	return err
 }
 
 // begin has no deadline until the step is stopped, because libvirt may still start a backup whose call was abandoned.
 func (b *backup) begin(ctx context.Context, h Host) error {
-	if b.prepare != nil {
-		if err := b.prepare(); err != nil {
-			return err
-		}
-	}
 	if err := ctx.Err(); err != nil {
 		return err
 	}
@@ -120,6 +135,7 @@ func (b *backup) wait(ctx context.Context, h Host) error {
 			if ctx.Err() == nil {
 				break
 			}
+			b.aborted = true
 			if err := b.call(ctx, h.Libvirt.AbortJob); err != nil {
 				h.log(err)
 			}

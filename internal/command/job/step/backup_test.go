@@ -2,9 +2,11 @@ package step
 
 import (
 	"context"
+	"fmt"
 	"strings"
 	"testing"
 	"testing/synctest"
+	"time"
 
 	"github.com/digitalocean/go-libvirt"
 	"github.com/stretchr/testify/assert"
@@ -93,7 +95,7 @@ func TestBackup(t *testing.T) {
 		"guest stops":                {"begin poll:running poll:off", 1, "", "the guest stopped"},
 		"signal during freeze":       {"freeze! thaw", 143, both, ""},
 		"signal during begin":        {"freeze begin! thaw poll:running abort poll", 143, both, ""},
-		"signal while begin hangs":   {"freeze begin:hang! thaw", 143, both, ""},
+		"signal while begin hangs":   {"freeze begin:hang! thaw", 143, "frozen\nexpired\nthawed\n", ""},
 		"abort is repeated":          {"begin poll:running! abort:error poll:error poll:running abort poll", 143, "", "injected"},
 		"another job is not aborted": {"begin! poll:migrating", 143, "", ""},
 	} {
@@ -120,4 +122,45 @@ func TestBackupXML(t *testing.T) {
 	require.NoError(t, backup.Unmarshal(doc))
 	disk := backup.Push.Disks.Disks[0]
 	assert.Equal(t, []string{"vda", "qcow2", path, "u"}, []string{disk.Name, disk.Driver.Type, disk.Target.File.File, disk.Target.Encryption.Secrets[0].UUID})
+}
+
+func TestFreezeHasADeadline(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		ctx, stop := context.WithTimeout(t.Context(), time.Hour)
+		defer stop()
+		var out strings.Builder
+		b, l := backup{UUID: "UUID", XML: "<domainbackup/>", Freeze: true}, slowLibvirt{thawed: make(chan time.Time, 1)}
+		began := time.Now()
+		require.NoError(t, b.start(ctx, Host{Libvirt: l, Stdout: &out}))
+		assert.Equal(t, freezeLimit, (<-l.thawed).Sub(began))
+		assert.False(t, b.frozen)
+	})
+}
+
+// slowLibvirt takes long to begin a backup.
+type slowLibvirt struct {
+	Libvirt
+	thawed chan time.Time
+}
+
+func (slowLibvirt) Freeze(context.Context, string) error { return nil }
+
+func (l slowLibvirt) Thaw(context.Context, string) error {
+	l.thawed <- time.Now()
+	return nil
+}
+
+func (slowLibvirt) BeginBackup(context.Context, string, string) error {
+	time.Sleep(10 * time.Minute)
+	return nil
+}
+
+// What was read after somebody else ended the job may be newer than the backup.
+func TestPullNeedsItsJobUntilTheEnd(t *testing.T) {
+	for script, want := range map[string]string{"poll:running abort poll": "<nil>", "poll": "was aborted", "poll:off": "guest stopped"} {
+		synctest.Test(t, func(t *testing.T) {
+			h := Host{Libvirt: &scriptedLibvirt{t: t, script: strings.Fields(script)}, Sleep: sleep}
+			assert.Contains(t, fmt.Sprint(new(backup).pull(t.Context(), h, func(context.Context) error { return nil })), want)
+		})
+	}
 }

@@ -1,6 +1,7 @@
 package step
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -15,6 +16,15 @@ import (
 	"virtlvm/internal/disk/qemuimg"
 )
 
+// shareTimeout is how long a job waits for a backup directory that makes no progress. It outlasts a server's reboot.
+const shareTimeout = 10 * time.Minute
+
+// useShare prepares a step for a backup directory. bandwidth is in MiB/s.
+func (h Host) useShare(bandwidth int64) {
+	h.Files.Timeout, h.Files.Bandwidth = cmp.Or(h.Files.Timeout, shareTimeout), bandwidth<<20
+	h.Files.Stalled = func(path string) { qemuimg.Stall(h.Stdout, path) }
+}
+
 func (h Host) backupReader() backupdir.Reader {
 	return backupdir.Reader{FS: h.Files, Secrets: h.Secrets, Progress: h.Stdout}
 }
@@ -27,21 +37,26 @@ func (h Host) share(ctx context.Context, r backupdir.Repo) (release func()) {
 }
 
 type verifyBackups struct {
-	Dirs []string `json:"dirs"`
-	ID   string   `json:"id,omitempty"`
+	Dirs      []string `json:"dirs"`
+	ID        string   `json:"id,omitempty"`
+	Bandwidth int64    `json:"bandwidth,omitempty"` // MiB/s
 }
 
 // VerifyBackupsStep returns a step that verifies one backup, or all if id is empty. Its last line of output is an
 // api.BackupVerifyResult.
-func VerifyBackupsStep(dirs []string, id string) []string {
-	return commandLine("verify-backups", &verifyBackups{dirs, id})
+func VerifyBackupsStep(dirs []string, id string, bandwidth int64) []string {
+	return commandLine("verify-backups", &verifyBackups{dirs, id, bandwidth})
 }
 
 func (s *verifyBackups) run(ctx context.Context, h Host) error {
+	h.useShare(s.Bandwidth)
 	var result api.BackupVerifyResult
 	var problems []string
 	for _, dir := range s.Dirs {
 		n, err := s.verify(ctx, h, backupdir.Repo{FS: h.Files, Path: dir})
+		if api.KindOf(err) == api.KindUnknown {
+			return err
+		}
 		if result.Verified += n; err != nil {
 			problems = append(problems, err.Error())
 		}
@@ -50,7 +65,7 @@ func (s *verifyBackups) run(ctx context.Context, h Host) error {
 	case ctx.Err() != nil:
 		return ctx.Err()
 	case len(problems) > 0:
-		return errors.New(strings.Join(problems, "; ") + "; replace the files from a copy, or run 'virtlvm backup create --full'")
+		return errors.New(strings.Join(problems, "; ") + "; replace the files from a copy, or remove those backups with 'virtlvm backup delete'")
 	}
 	return json.NewEncoder(h.Stdout).Encode(result)
 }
@@ -70,14 +85,16 @@ type pruneBackups struct {
 	Dir     string `json:"dir"`
 	QEMUDir string `json:"qemu_dir"`
 	backupdir.Retention
+	Bandwidth int64 `json:"bandwidth,omitempty"` // MiB/s
 }
 
 // PruneBackupsStep returns a step that removes old backups. Its last line of output is an api.BackupPruneResult.
-func PruneBackupsStep(r backupdir.Repo, policy backupdir.Retention) []string {
-	return commandLine("prune-backups", &pruneBackups{r.Path, r.FS.QEMUDir, policy})
+func PruneBackupsStep(r backupdir.Repo, policy backupdir.Retention, bandwidth int64) []string {
+	return commandLine("prune-backups", &pruneBackups{r.Path, r.FS.QEMUDir, policy, bandwidth})
 }
 
 func (s *pruneBackups) run(ctx context.Context, h Host) error {
+	h.useShare(s.Bandwidth)
 	h.Files.QEMUDir = s.QEMUDir // all images of a chain need the same owner
 	result, err := backupdir.Repo{FS: h.Files, Path: s.Dir}.Prune(ctx, s.Retention, h.backupReader(), time.Now())
 	if err != nil {
@@ -92,7 +109,10 @@ type RestoreBackup struct {
 	ID    string         `json:"id"`
 	Disks []restoredDisk `json:"disks"`
 	// Pins are the volumes that have the backup as their backing chain instead.
-	Pins []model.VolumeID `json:"pins,omitempty"`
+	Pins      []model.VolumeID `json:"pins,omitempty"`
+	Bandwidth int64            `json:"bandwidth,omitempty"` // MiB/s
+	// Unverified skips the checksums.
+	Unverified bool `json:"unverified,omitempty"`
 }
 
 type restoredDisk struct {
@@ -110,6 +130,7 @@ func (s *RestoreBackup) Add(target, format string, v model.Volume) {
 func (s *RestoreBackup) Step() []string { return commandLine("restore-backup", s) }
 
 func (s *RestoreBackup) run(ctx context.Context, h Host) error {
+	h.useShare(s.Bandwidth)
 	r := backupdir.Repo{FS: h.Files, Path: s.Dir}
 	defer h.share(ctx, r)()
 	for _, v := range s.Pins {
@@ -118,8 +139,12 @@ func (s *RestoreBackup) run(ctx context.Context, h Host) error {
 		}
 	}
 	var chains []backupdir.Chain
+	level := backupdir.Contents
+	if s.Unverified {
+		level = backupdir.Structure
+	}
 	for _, d := range s.Disks {
-		b, err := r.Checker(backupdir.Contents).OpenDisk(ctx, s.ID, d.Target)
+		b, err := r.Checker(level).OpenDisk(ctx, s.ID, d.Target)
 		if err != nil {
 			return err
 		}

@@ -2,31 +2,65 @@ package step
 
 import (
 	"context"
+	"errors"
+	"sync"
 
 	"virtlvm/internal/backup/diskbackup"
 	"virtlvm/internal/libvirt/rpc"
 )
 
-type guestBackup struct {
+// GuestBackup is a step that copies the disks of a guest and commits the backup.
+type GuestBackup struct {
 	diskbackup.Request
-	Freeze  bool   `json:"freeze"`
-	QEMUDir string `json:"qemu_dir"`
+	Freeze    bool   `json:"freeze"`              // as in BackupStep
+	QEMUDir   string `json:"qemu_dir"`            // as in hostfile.FS
+	Bandwidth int64  `json:"bandwidth,omitempty"` // MiB/s
 }
 
-// GuestBackupStep returns a step that copies the disks of a guest and commits the backup. freeze is as in BackupStep,
-// and qemuDir as in hostfile.FS.
-func GuestBackupStep(r diskbackup.Request, freeze bool, qemuDir string) []string {
-	return commandLine("guest-backup", &guestBackup{r, freeze, qemuDir})
-}
+// Step returns the command line.
+func (s *GuestBackup) Step() []string { return commandLine("guest-backup", s) }
 
-func (s *guestBackup) run(ctx context.Context, h Host) error {
+func (s *GuestBackup) run(ctx context.Context, h Host) error {
+	h.useShare(s.Bandwidth)
 	h.Files.QEMUDir = s.QEMUDir
-	push := func(ctx context.Context, disks []rpc.BackupDisk, prepare func() error) (frozen bool, err error) {
-		b := backup{UUID: s.Manifest.UUID, Freeze: s.Freeze, prepare: prepare}
-		if b.XML, err = rpc.BackupXML(disks...); err == nil {
-			err = b.run(ctx, h)
+	pull := func(ctx context.Context, doc string, read func(context.Context) error) (frozen bool, err error) {
+		b := backup{UUID: s.Manifest.UUID, XML: doc, Freeze: s.Freeze}
+		if err = b.start(ctx, h); err == nil {
+			err = b.pull(ctx, h, read)
 		}
 		return b.frozen, err
 	}
-	return diskbackup.Job{Request: s.Request, Files: h.Files, Libvirt: h.Libvirt, Push: push, Progress: h.Stdout, Warn: h.log}.Run(ctx)
+	err := diskbackup.Job{Request: s.Request, Files: h.Files, Libvirt: h.Libvirt, Pull: pull, Progress: h.Stdout, Warn: h.log}.Run(ctx)
+	if err == nil {
+		return nil
+	}
+	h.log(err)
+	h.report("\n" + FailedWord)
+	return exitError(exitFailure)
+}
+
+// pull calls read, and ends the backup. The exports show one instant only while libvirt's job lasts, so it checks that
+// the job has outlived the last read.
+func (b *backup) pull(ctx context.Context, h Host, read func(context.Context) error) error {
+	reading, stop := context.WithCancel(ctx)
+	var watcher sync.WaitGroup
+	watcher.Go(func() { // the copy may be waiting for the share
+		defer stop()
+		for sleep(reading, 5*pollInterval); reading.Err() == nil; sleep(reading, 5*pollInterval) {
+			_ = b.thaw(ctx, h) // start has logged the failure
+			if job, err := h.Libvirt.JobStats(reading, b.UUID); err == nil && !job.Backup || rpc.NotRunning(err) {
+				return
+			}
+		}
+	})
+	failed := read(reading)
+	stop()
+	watcher.Wait()
+	if err := b.wait(reading, h); !errors.Is(err, context.Canceled) {
+		return err
+	}
+	if !b.aborted {
+		return errors.New("libvirt's backup job was aborted, as happens when its scratch volume cannot grow; see the events in 'virtlvm status'")
+	}
+	return failed
 }

@@ -1,0 +1,81 @@
+package backupdir
+
+import (
+	"bufio"
+	"context"
+	"encoding/binary"
+
+	"github.com/cespare/xxhash/v2"
+
+	"virtlvm/internal/disk/hostfile"
+	"virtlvm/internal/disk/qcow2"
+)
+
+// WriteImage creates the image of a disk and its sums in one pass. QEMU can open the file, so that a guest can start from it.
+func (r Repo) WriteImage(ctx context.Context, id, target string, write func(qcow2.Output) error) (Checksum, error) {
+	file, err := r.create(ctx, ImageName(id, target), nil, true)
+	if err != nil {
+		return Checksum{}, err
+	}
+	return r.storeSums(ctx, id, target, func(sums *hostfile.Handle) (size int64, _ error) {
+		w := &imageWriter{sums: bufio.NewWriterSize(sums, blockSize), block: xxhash.New()}
+		err := r.FS.Use(ctx, file, func(image *hostfile.Handle) error {
+			w.image = bufio.NewWriterSize(image, 1<<20)
+			if err := write(w); err != nil {
+				return err
+			}
+			return w.finish(image, sums)
+		})
+		return w.size, err
+	})
+}
+
+// imageWriter computes the sums of what passes through it. It keeps the first block, whose header comes last.
+type imageWriter struct {
+	image, sums *bufio.Writer
+	head        []byte
+	block       *xxhash.Digest
+	size        int64
+}
+
+func (w *imageWriter) Write(data []byte) (int, error) {
+	w.head = append(w.head, data[:min(len(data), blockSize-len(w.head))]...)
+	for rest := data; len(rest) > 0; {
+		n, _ := w.block.Write(rest[:min(int64(len(rest)), blockSize-w.size%blockSize)]) // never fails
+		if rest, w.size = rest[n:], w.size+int64(n); w.size%blockSize == 0 {
+			if err := w.endBlock(); err != nil {
+				return 0, err
+			}
+		}
+	}
+	return w.image.Write(data)
+}
+
+func (w *imageWriter) WriteAt(data []byte, offset int64) (int, error) {
+	return copy(w.head[offset:], data), nil
+}
+
+func (w *imageWriter) endBlock() error {
+	defer w.block.Reset()
+	return binary.Write(w.sums, binary.BigEndian, max(w.block.Sum64(), unknown+1))
+}
+
+func (w *imageWriter) finish(image, sums *hostfile.Handle) error {
+	if w.size%blockSize != 0 {
+		_ = w.endBlock() // Flush repeats the error
+	}
+	err := w.image.Flush()
+	if err == nil {
+		err = w.sums.Flush()
+	}
+	if err == nil {
+		_, err = image.WriteAt(w.head, 0)
+	}
+	if err == nil {
+		_, err = sums.WriteAt(binary.BigEndian.AppendUint64(nil, sumOf(w.head)), 0)
+	}
+	if err != nil {
+		return err
+	}
+	return image.Sync()
+}

@@ -1,0 +1,73 @@
+package backup
+
+import (
+	"cmp"
+	"context"
+	"slices"
+	"time"
+
+	"virtlvm/internal/api"
+	"virtlvm/internal/base/model"
+	"virtlvm/internal/base/view"
+	"virtlvm/internal/command"
+	"virtlvm/internal/command/deps"
+	"virtlvm/internal/engine/env"
+)
+
+// Interruption begins the reason for which Yield cancels a command.
+const Interruption = "interrupted for a guest"
+
+const routeYield = "/v1/peer/backup/yield"
+
+// yieldTimeout bounds the wait for the interrupted commands.
+const yieldTimeout = time.Minute
+
+// Claim selects the work that gives way: the scheduled backup of a guest, or else all scheduled backups and all tests.
+type Claim struct {
+	Guest string `json:"guest,omitempty"` // name
+	Host  string `json:"host,omitempty"`  // all hosts by default
+	For   string `json:"for"`             // such as "guest.start"
+}
+
+// PeerRoute answers the Yield of another host.
+func PeerRoute(d deps.Deps) api.PeerRoute {
+	return api.NewPeerRoute(routeYield, func(ctx context.Context, _ string, c Claim) (bool, error) { return c.interrupt(ctx, d), nil })
+}
+
+// Yield interrupts commands, waits for their end, and reports whether there were any. Their policies repeat them. If a
+// host does not answer, the locks refuse what must not happen.
+func Yield(ctx context.Context, d deps.Deps, c Claim) bool {
+	if c.Guest != "" && len(d.Engine.CachedTagged(model.TagRecord+model.ClusterRecord)) == 0 {
+		return false // there is no policy
+	}
+	ctx, cancel := context.WithTimeout(ctx, yieldTimeout)
+	defer cancel()
+	if _, running, _ := d.Local().Find(c.Guest); running && c.Guest != "" {
+		c.Host = d.Host
+	}
+	hosts := []string{c.Host}
+	if c.Host == "" {
+		hosts, _, _ = d.Engine.Membership(ctx)
+	}
+	interrupted := slices.Contains(env.Map(hosts, func(host string) (found bool) {
+		if host == d.Host {
+			return c.interrupt(ctx, d)
+		}
+		return d.Peers.Call(ctx, host, routeYield, c, &found) == nil && found
+	}), true)
+	if interrupted {
+		view.Refresh(ctx)
+	}
+	return interrupted
+}
+
+func (c Claim) interrupt(ctx context.Context, d deps.Deps) bool {
+	return d.Commands().Interrupt(ctx, Interruption+": "+c.For, func(running command.Command) bool {
+		if running.Kind == api.KindBackupTest {
+			return c.Guest == ""
+		}
+		var p createPlan
+		return running.Kind == api.KindBackupCreate && deps.DecodePlan(running, &p) == nil && p.Scheduled != nil &&
+			cmp.Or(c.Guest, p.Guest) == p.Guest && (c.For != api.KindGuestStart || !p.Running)
+	})
+}

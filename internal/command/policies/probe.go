@@ -1,0 +1,70 @@
+package policies
+
+import (
+	"cmp"
+	"context"
+	"crypto/rand"
+	"maps"
+	"path/filepath"
+	"slices"
+
+	"virtlvm/internal/api"
+	"virtlvm/internal/command"
+	"virtlvm/internal/command/deps"
+	"virtlvm/internal/disk/hostfile"
+)
+
+const routeProbe = "/v1/peer/backup/probe"
+
+// probe asks a host whether it can write backups to a directory.
+type probe struct {
+	Dir   string `json:"dir"`
+	Mount string `json:"mount,omitempty"`
+}
+
+// PeerRoute answers a probe with the problem, or with "".
+func PeerRoute(d deps.Deps) api.PeerRoute {
+	return api.NewPeerRoute(routeProbe, func(ctx context.Context, _ string, p probe) (string, error) {
+		return p.run(command.WithRoot(ctx, true), d), nil // only root sets a policy
+	})
+}
+
+// run creates and removes a file as a backup would.
+func (p probe) run(ctx context.Context, d deps.Deps) (problem string) {
+	dir, _, err := d.BackupMount(ctx, p.Dir, p.Mount)
+	if err == nil {
+		var f hostfile.File
+		f, err = d.Files.CreateFile(ctx, hostfile.Target{Path: filepath.Join(dir, ".virtlvm-probe-"+rand.Text()), ForQEMU: true}, []byte("\n"))
+		err = cmp.Or(err, d.Files.Remove(ctx, f))
+	}
+	if err != nil {
+		return err.Error()
+	}
+	return ""
+}
+
+// tryEverywhere fails if this host cannot use a policy's directory, and warns about the others.
+func (k setter) tryEverywhere(ctx context.Context, p api.BackupPolicy) error {
+	q := probe{p.Dir, p.Mount}
+	problems := k.Updater().Each(ctx, func(host string) error {
+		var problem string
+		if err := k.Peers.Call(ctx, host, routeProbe, q, &problem); err != nil || problem == "" {
+			return err
+		}
+		return deps.BadRequest("%s", problem)
+	})
+	if problem := q.run(ctx, k.Deps); problem != "" {
+		return deps.BadRequest("%s cannot write backups: %s", k.Host, problem)
+	}
+	for _, host := range slices.Sorted(maps.Keys(problems)) {
+		switch err := problems[host]; {
+		case api.Outdated(err):
+			api.Warn(ctx, api.WarnOutdated, host, "%s runs an older release, which ignores --test and --bandwidth, and prunes all backups of a guest in the directory; upgrade it", host)
+		case api.KindOf(err) == api.KindBadRequest:
+			api.Warn(ctx, api.WarnProtection, host, "backups on %s will fail: %v", host, err)
+		default:
+			api.Warn(ctx, api.WarnNotChecked, host, "%s was not tried on %s: %v", p.Dir, host, err)
+		}
+	}
+	return nil
+}

@@ -1,0 +1,50 @@
+package restore
+
+import (
+	"context"
+	"maps"
+	"slices"
+	"strings"
+
+	"virtlvm/internal/api"
+	"virtlvm/internal/backup/backupdir"
+	"virtlvm/internal/command"
+	"virtlvm/internal/command/deps"
+)
+
+// deleter implements backup.delete as a prune that keeps all other backups.
+type deleter struct {
+	directoryCommand[api.BackupDeleteArgs]
+}
+
+// Plan implements deps.Command.
+func (k deleter) Plan(ctx context.Context, a api.BackupDeleteArgs) (command.Plan, error) {
+	if a.Backup == "" {
+		return command.Plan{}, deps.BadRequest("specify the ID of a backup; see 'virtlvm backup list'")
+	}
+	_, r, err := locate(ctx, k.Deps, a.Dir, a.Guest, a.Backup)
+	ids := []string{a.Backup}
+	if err == nil && a.Dependents {
+		ids, err = r.WithDependents(ctx, a.Backup)
+	}
+	if err != nil {
+		return command.Plan{}, deps.Refusal(err)
+	}
+	out, err := k.planRemoval(ctx, r, a.Guest, backupdir.Retention{Delete: ids}, 0)
+	remains := map[string]bool{}
+	for _, b := range out.Backups {
+		m, _ := r.Load(ctx, b.ID) // an unreadable backup has no disks
+		for _, d := range m.Disks {
+			remains[d.Target] = remains[d.Target] || b.Keep
+		}
+	}
+	if maps.DeleteFunc(remains, func(_ string, kept bool) bool { return kept }); len(remains) > 0 {
+		api.Warn(ctx, api.WarnProtection, "", "%s has no other backup of %s of guest %s", a.Dir, strings.Join(slices.Sorted(maps.Keys(remains)), " or "), a.Guest)
+	}
+	return out, err
+}
+
+// Finish implements deps.Command.
+func (k deleter) Finish(ctx context.Context, c command.Command, p directoryPlan, s command.Status) (command.Verdict, error) {
+	return k.finishRemoval(ctx, c, p, s, "the deletion")
+}

@@ -1,0 +1,143 @@
+package restore
+
+import (
+	"bytes"
+	"cmp"
+	"context"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/google/uuid"
+
+	"virtlvm/internal/api"
+	"virtlvm/internal/backup/backupdir"
+	"virtlvm/internal/cluster/placement"
+	"virtlvm/internal/command"
+	"virtlvm/internal/command/deps"
+	"virtlvm/internal/libvirt/domain"
+	"virtlvm/internal/libvirt/domain/derive"
+	"virtlvm/internal/libvirt/gueststate"
+)
+
+// tester implements backup.test. It runs a transient guest on scratch overlays, which are based on the backup.
+type tester struct{ deps.Deps }
+
+// testPlan is the stored plan. Its embedded part describes the transient guest.
+type testPlan struct {
+	plan
+	Original deps.User     `json:"original"`
+	Timeout  time.Duration `json:"timeout"`
+	// Agent is set if the guest is known to have one, so that the test fails without it.
+	Agent bool `json:"agent,omitempty"`
+	// State lists the paths of the transient guest's NVRAM and TPM state.
+	State []string `json:"state,omitempty"`
+}
+
+// Place implements deps.Command.
+func (tester) Place(context.Context, api.BackupTestArgs) (string, error) { return "", nil }
+
+// Plan implements deps.Command.
+func (k tester) Plan(ctx context.Context, a api.BackupTestArgs) (command.Plan, error) {
+	if a.Timeout < 0 || a.Timeout > 24*60*60 {
+		return command.Plan{}, deps.BadRequest("invalid boot timeout of %d seconds; specify at most 24 hours", a.Timeout)
+	}
+	r, b, name, err := k.selectBackup(ctx, a)
+	if err != nil {
+		return command.Plan{}, deps.Refusal(err)
+	}
+	// The same identity each time keeps libvirt's logs and profiles from piling up.
+	id := uuid.NewSHA1(uuid.Nil, []byte(k.Host+" "+b.UUID)).String()
+	p := testPlan{plan: plan{Dir: r.Path, Backup: b.ID, Name: api.TestGuestPrefix + id[:8], UUID: id, New: true, Start: true, Test: true}}
+	p.Original, p.Agent = deps.User{Guest: cmp.Or(name, b.Guest), UUID: b.UUID}, k.hasAgent(ctx, r.Repo, b.Manifest)
+	if err := cmp.Or(k.planOverlays(ctx, &p, b), k.planGuest(ctx, &p)); err != nil {
+		return command.Plan{}, api.WrapError(api.KindOf(err), fmt.Sprintf("cannot test backup %s on %s: %v", b.ID, k.Host, err), err)
+	}
+	p.Timeout = cmp.Or(time.Duration(a.Timeout)*time.Second, p.Timeout)
+	record, err := deps.EncodePlan(p)
+	return command.Plan{
+		Targets: []command.Target{deps.GuestTarget(id, "the test of "+p.Original.Guest)}, Record: record, Backend: true,
+		Notes: []string{fmt.Sprintf("backup %s in %s runs without a network for at most %s", b.ID, r.Path, p.Timeout)},
+	}, err
+}
+
+// selectBackup searches the directories of the policies and of this host's manual backups, unless one is specified.
+func (k tester) selectBackup(ctx context.Context, a api.BackupTestArgs) (backupdir.Owned, backupdir.Backup, string, error) {
+	if a.Dir == "" {
+		stored, err := k.Policies().Read(ctx)
+		dirs, unread := k.RecentBackupDirs().List()
+		for _, p := range stored.Policies {
+			dirs = append(dirs, p.Dir)
+		}
+		latest := ""
+		for _, dir := range slices.Compact(slices.Sorted(slices.Values(dirs))) {
+			if _, r, err := locate(ctx, k.Deps, dir, a.Guest, a.Backup); err == nil {
+				if ids, _ := r.IDs(ctx); len(ids) > 0 && ids[len(ids)-1] > latest {
+					a.Dir, latest = dir, ids[len(ids)-1]
+				}
+			}
+		}
+		if a.Dir == "" {
+			return backupdir.Owned{}, backupdir.Backup{}, "", cmp.Or(err, unread, deps.BadRequest("%s knows no directory with that backup of guest %s; specify --dir", k.Host, a.Guest))
+		}
+	}
+	return restorer(k).selectBackup(ctx, api.BackupRestoreArgs{Guest: a.Guest, Dir: a.Dir, Backup: a.Backup, Name: api.TestGuestPrefix})
+}
+
+// hasAgent reports whether the agent has connected in an earlier test, or during this or an earlier backup. A guest that no
+// longer boots has none in its latest backups.
+func (k tester) hasAgent(ctx context.Context, r backupdir.Repo, m backupdir.Manifest) bool {
+	stored, _ := k.Policies().ReadIfListed(ctx) // each source is only evidence
+	ids, _ := r.IDs(ctx)
+	return m.Agent || !stored.Guests[m.UUID].Booted.IsZero() || slices.ContainsFunc(ids, func(id string) bool {
+		earlier, _ := r.Load(ctx, id)
+		return id <= m.ID && earlier.UUID == m.UUID && (earlier.Agent || earlier.Frozen)
+	})
+}
+
+func (k tester) planOverlays(ctx context.Context, p *testPlan, b backupdir.Backup) error {
+	if len(b.Chains) == 0 {
+		return deps.BadRequest("it contains no disk")
+	}
+	for _, c := range b.Chains {
+		if c.Target == gueststate.NVRAM {
+			return deps.Unsupported("its NVRAM is on a volume, which cannot have an overlay; restore it with --name and --network none instead")
+		}
+		vg, _, err := k.ScratchSpace(ctx, deps.VGOf(c.Source), c.Spec())
+		if err == nil && c.Encrypted() {
+			_, err = k.Virt.SecretUUID(ctx, c.Encryption)
+		}
+		if err != nil {
+			return err
+		}
+		p.Disks = append(p.Disks, disk{ClonedDisk: api.ClonedDisk{Target: c.Target, To: deps.ScratchName(vg, "", c.Target), Format: deps.FormatQcow2}})
+	}
+	return nil
+}
+
+// planGuest sets the timeout, and refuses a test that would take the memory of other guests.
+func (k tester) planGuest(ctx context.Context, p *testPlan) error {
+	g, err := restorer(k).readGuest(ctx, p.plan)
+	if err != nil {
+		return err
+	}
+	dom, err := domain.Parse(g.xml)
+	if err != nil {
+		return err
+	}
+	for _, l := range gueststate.Locations(dom, k.Resolver) {
+		p.State = append(p.State, l.Path)
+	}
+	switch {
+	case !bytes.Contains(g.xml, []byte(derive.AgentChannel)):
+		p.Agent, p.Timeout = false, 30*time.Second
+	case p.Agent:
+		p.Timeout = 10 * time.Minute
+	default:
+		p.Timeout = 2 * time.Minute
+	}
+	if fit := k.Placement().Evaluate(ctx, placement.Guest{Name: p.Name, Definition: g.xml})[0]; fit.Memory > fit.Free {
+		return deps.InUse("it needs %s of memory, but %s is available; select another host with --host", api.FormatSize(fit.Memory), api.FormatSize(max(fit.Free, 0)))
+	}
+	return nil
+}

@@ -1,0 +1,145 @@
+package restore
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"os"
+	"path/filepath"
+	"strings"
+
+	"virtlvm/internal/api"
+	"virtlvm/internal/backup/backupdir"
+	"virtlvm/internal/base/run"
+	"virtlvm/internal/cluster/policy"
+	"virtlvm/internal/command"
+	"virtlvm/internal/command/deps"
+	"virtlvm/internal/command/job"
+	"virtlvm/internal/command/job/step"
+	"virtlvm/internal/engine/activation"
+	"virtlvm/internal/libvirt/gueststate"
+	"virtlvm/internal/libvirt/running"
+)
+
+func (k tester) definitionFile(p testPlan) string { return filepath.Join(k.Dirs.State, p.Name+".xml") }
+
+// Start implements deps.Command.
+func (k tester) Start(ctx context.Context, c command.Command, p testPlan) error {
+	if s, _ := deps.JobStatus(ctx, k.Jobs, c.Key); s.Where == command.Running || s.Where == command.Ended {
+		return nil
+	}
+	b, err := restorer(k).repo(p.plan).Checker(backupdir.Headers).Open(ctx, p.Backup)
+	for i := 0; i < len(p.Disks) && err == nil; i++ {
+		p.Disks[i].To, err = k.createOverlay(ctx, activation.Work{Key: c.Key, Guest: p.UUID}, deps.VGOf(p.Disks[i].To), b.Chain(p.Disks[i].Target))
+	}
+	if err != nil {
+		return err
+	}
+	g, err := restorer(k).readGuest(ctx, p.plan)
+	for path, item := range g.state {
+		if err == nil {
+			err = gueststate.Replace(k.Resolver.Root+path, item, c.Key)
+		}
+	}
+	if err := cmp.Or(err, os.WriteFile(k.definitionFile(p), g.xml, 0o600)); err != nil {
+		return err
+	}
+	boot := step.BootBackup{Dir: p.Dir, ID: p.Backup, Definition: k.definitionFile(p), Timeout: p.Timeout}
+	return k.StartJob(ctx, c.Key, "test backup "+p.Backup, job.Steps("booting", boot.Step()))
+}
+
+func (k tester) createOverlay(ctx context.Context, w activation.Work, vg string, c backupdir.Chain) (string, error) {
+	if len(c.Images) == 0 {
+		return "", deps.InUse("the backup changed after the command was submitted; repeat the command")
+	}
+	image := c.Spec()
+	image.Backing, image.BackingFormat = c.Images[0].File.Path, deps.FormatQcow2
+	v, err := k.CreateScratch(ctx, w, vg, c.Target, image)
+	if err == nil {
+		err = k.Images.Create(ctx, deps.Device(v.Name()), image)
+	}
+	if err == nil {
+		err = restorer(k).reader().CopyKeys(ctx, c, k.Resolver.Root+deps.Device(v.Name()), deps.FormatQcow2)
+	}
+	return v.Name(), err
+}
+
+// Status implements deps.Command.
+func (k tester) Status(ctx context.Context, c command.Command, _ testPlan) (command.Status, error) {
+	s, _ := deps.JobStatus(ctx, k.Jobs, c.Key)
+	return s, nil
+}
+
+// Finish implements deps.Command.
+func (k tester) Finish(ctx context.Context, c command.Command, p testPlan, s command.Status) (command.Verdict, error) {
+	var seen step.BootResult
+	failure, err := jobResult(ctx, k.Deps, c, s, &seen)
+	if err == nil {
+		err = k.cleanUp(ctx, c, p)
+	}
+	subject, screen := fmt.Sprintf("backup %s of guest %s", p.Backup, p.Original.Guest), "its screen is in "+seen.Screenshot
+	if seen.Screenshot == "" {
+		screen = "there is no screenshot: " + seen.NoScreenshot
+	}
+	v := deps.Done("%s has booted, and its guest agent has connected; %s", subject, screen)
+	switch {
+	case err != nil || failure != "":
+		return deps.NotDone("cannot test %s: %s", subject, failure), err
+	case seen.Agent:
+	case seen.Stopped:
+		v = deps.NotDone("%s did not boot: the guest stopped or paused; %s", subject, screen)
+	case p.Agent:
+		v = deps.NotDone("%s did not boot: its guest agent has not connected within %s; %s", subject, p.Timeout, screen)
+	default:
+		v = deps.Done("%s has run for %s, but its boot is unconfirmed without a guest agent; %s", subject, p.Timeout, screen)
+	}
+	updateStatus(ctx, k.Deps, c, func(d policy.Document) { k.record(d, p, v, seen.Agent) })
+	return deps.WithResult(v, api.BackupTestResult{Guest: p.Original.Guest, Backup: p.Backup, Confirmed: seen.Agent, Screenshot: seen.Screenshot})
+}
+
+func (k tester) record(d policy.Document, p testPlan, v command.Verdict, confirmed bool) {
+	g, failure := d.Guests[p.Original.UUID], v.Reason
+	if g.Name, g.Host = cmp.Or(g.Name, p.Original.Guest), cmp.Or(g.Host, k.Host); v.Outcome == command.Done {
+		g.Tested, failure = k.Now().UTC(), ""
+	}
+	if confirmed {
+		g.Booted = g.Tested
+	}
+	for name, runs := range g.Runs {
+		if runs.Test.Error = failure; d.Policies[name].Dir == filepath.Dir(p.Dir) {
+			g.Runs[name] = runs
+		}
+	}
+	d.Put(p.Original.UUID, g)
+}
+
+// cleanUp removes all that the transient guest has used, once libvirt has destroyed it.
+func (k tester) cleanUp(ctx context.Context, c command.Command, p testPlan) error {
+	if now, err := k.Guests.Observe(); err != nil || now.Liveness(p.UUID, p.Name) != running.Gone || len(k.Engine.HoldsBy(p.UUID)) > 0 {
+		_, _ = k.Virsh.Run(ctx, run.Cmd{Name: "virsh", Args: []string{"-c", "qemu:///system", "destroy", "--domain", p.UUID}}) // it survives a crash of libvirt
+		return deps.Undetermined("the test guest %s has not stopped yet", p.Name)
+	}
+	err := errors.Join(os.RemoveAll(k.definitionFile(p)), k.Local().Runs.Forget(p.UUID))
+	for _, path := range p.State {
+		if strings.Contains(path, p.Name) || strings.Contains(path, p.UUID) {
+			err = errors.Join(err, gueststate.Purge(k.Resolver.Root+path))
+		}
+	}
+	if err != nil {
+		api.Warn(ctx, api.WarnLeftover, k.Host, "files of the test guest remain: %v", err)
+	}
+	if err := k.RemoveScratch(ctx, activation.Work{Key: c.Key, Guest: p.UUID}); err != nil {
+		return err
+	}
+	_, err = deps.ReleaseHolds(ctx, k.Engine, c.Key)
+	return err
+}
+
+// Investigate implements deps.Command.
+func (tester) Investigate(_ context.Context, c command.Command) (command.Verdict, error) {
+	return deps.NotDone("%s became unavailable before it reported the result of the test; repeat the command", c.Executor), nil
+}
+
+// Result implements deps.Command. Finish has attached the result.
+func (tester) Result(context.Context, command.Command, testPlan) any { return nil }

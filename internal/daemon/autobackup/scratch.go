@@ -1,0 +1,46 @@
+package autobackup
+
+import (
+	"context"
+	"errors"
+	"slices"
+
+	"virtlvm/internal/base/model"
+	"virtlvm/internal/base/view"
+	"virtlvm/internal/command/deps"
+	"virtlvm/internal/engine/activation"
+	"virtlvm/internal/engine/env"
+)
+
+// SweepScratch removes the scratch volumes of commands whose hosts have failed, until ctx ends. A free lock proves that
+// a volume is abandoned, once its creation is over.
+func SweepScratch(ctx context.Context, e *env.Env, d deps.Deps) {
+	for seen := []model.Volume(nil); ; {
+		select {
+		case <-e.After(interval):
+		case <-ctx.Done():
+			return
+		}
+		listed := d.Engine.CachedTagged(model.TagScratch)
+		for _, v := range listed {
+			if len(d.Engine.HoldsOf(v.ID)) == 0 && slices.ContainsFunc(seen, func(old model.Volume) bool { return old.ID == v.ID }) {
+				removeAbandoned(view.New(ctx), d, v)
+			}
+		}
+		seen = listed
+	}
+}
+
+func removeAbandoned(ctx context.Context, d deps.Deps, v model.Volume) {
+	key, _ := v.HasTagOf(model.TagCommand)
+	leave, alone := d.Commands().Adopt(ctx, key)
+	if !alone {
+		return
+	}
+	defer leave()
+	if w := (activation.Work{Key: key}); d.Engine.Free(ctx, w, v, model.RoleMirror) == nil {
+		if err := errors.Join(d.RemoveScratch(ctx, w), d.Engine.ReleaseHolds(ctx, key)); err != nil {
+			d.Log.Warn("cannot remove a scratch volume; will retry", "volume", v.Name(), "err", err)
+		}
+	}
+}
