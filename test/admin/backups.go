@@ -5,6 +5,7 @@ import (
 	"strings"
 
 	"virtlvm/internal/api"
+	"virtlvm/internal/base/model"
 )
 
 func backupActions() map[string]action {
@@ -13,6 +14,8 @@ func backupActions() map[string]action {
 		api.KindBackupList:         {1, withBackup((*administrator).listBackups)},
 		api.KindBackupVerify:       {1, withBackup((*administrator).verifyBackups)},
 		api.KindBackupPrune:        {1, withBackup((*administrator).prune)},
+		api.KindBackupDelete:       {1, withBackup((*administrator).deleteBackup)},
+		api.KindBackupTest:         {1, withBackup((*administrator).testBackup)},
 		api.KindBackupRestore:      {2, withBackup((*administrator).restoreAny)},
 		api.KindBackupExclude:      {1, (*administrator).backUpWithoutDisk},
 		api.KindBackupPolicySet:    {1, (*administrator).setPolicy},
@@ -104,7 +107,7 @@ func (a *administrator) backupIDs(g *guest) (ids []string) {
 
 func (a *administrator) listBackups(b *backup) {
 	ok := command(a, api.KindBackupList, api.BackupListArgs{Guest: a.subject(b), Dir: a.Dir}, func(r api.BackupList, _ api.Command) {
-		if want := a.backupIDs(b.of); !slices.EqualFunc(r.Backups, want, func(b api.Backup, id string) bool { return b.ID == id && b.Problem == "" }) {
+		if want := a.backupIDs(b.of); !slices.EqualFunc(r.Backups, want, func(b api.Backup, id string) bool { return b.ID == id && (b.Problem == "") == (len(b.Disks) > 0) }) {
 			violated("the backups differ from the model: got %+v, want %v", r.Backups, want)
 		}
 	})
@@ -121,14 +124,54 @@ func (a *administrator) verifyBackups(b *backup) {
 
 func (a *administrator) prune(b *backup) {
 	ids := a.backupIDs(b.of)
-	command(a, api.KindBackupPrune, api.BackupPruneArgs{Guest: a.subject(b), Dir: a.Dir, Keep: 1 + a.random.IntN(len(ids))}, func(r api.BackupPruneResult, _ api.Command) {
-		a.backups = slices.DeleteFunc(a.backups, func(b *backup) bool { return slices.Contains(ids[:r.Removed], b.id) })
-		for _, kept := range a.backups {
-			if r.Removed > 0 && kept.id == ids[r.Removed] {
-				kept.restored = kept.contents == nil // it has been rewritten
-			}
+	keep := 1 + a.random.IntN(len(ids))
+	if a.neutral(api.KindBackupPrune, api.BackupPruneArgs{Guest: a.subject(b), Dir: a.Dir, Keep: keep}) {
+		a.forgetBackups(b, ids[:len(ids)-keep])
+	}
+}
+
+func (a *administrator) deleteBackup(b *backup) {
+	if a.neutral(api.KindBackupDelete, api.BackupDeleteArgs{Guest: a.subject(b), Dir: a.Dir, Backup: b.id}) {
+		if a.forgetBackups(b, []string{b.id}); slices.Contains(a.backups, b) {
+			violated("a deleted backup remains: %s", b.id)
 		}
+	}
+}
+
+// forgetBackups drops the backups of a guest that are gone, which must be among the expendable ones.
+func (a *administrator) forgetBackups(of *backup, expendable []string) {
+	command(a, api.KindBackupList, api.BackupListArgs{Dir: a.Dir}, func(r api.BackupList, _ api.Command) {
+		merged := false
+		a.backups = slices.DeleteFunc(a.backups, func(b *backup) bool {
+			if b.of != of.of {
+				return false
+			}
+			if merged { // it has been rewritten
+				b.restored = b.contents == nil
+			}
+			if merged = !slices.ContainsFunc(r.Backups, func(kept api.Backup) bool { return kept.ID == b.id }); merged && !slices.Contains(expendable, b.id) {
+				violated("a backup was removed against the rules: %s", b.id)
+			}
+			return merged
+		})
 	})
+}
+
+// testBackup must leave neither a guest nor a volume.
+func (a *administrator) testBackup(b *backup) {
+	a.neutral(api.KindBackupTest, api.BackupTestArgs{Guest: a.subject(b), Dir: a.Dir, Backup: b.id, Timeout: 1})
+	if left := a.scratch(); left != nil {
+		violated("a backup test left its overlays: %v", left)
+	}
+}
+
+func (a *administrator) scratch() (names []string) {
+	for name := range a.state.Volumes {
+		if strings.Contains(name, model.ScratchPrefix) {
+			names = append(names, name)
+		}
+	}
+	return names
 }
 
 // restoreAny restores a backup to a new guest, or in place of the original.

@@ -159,6 +159,9 @@ func (d day) round(requests []Request, trouble Disturbance) Aftermath {
 		d.checkIndependence(requests, result.Commands)
 	}
 	d.startAll(requests)
+	if d.await(func() bool { return d.scratch() == nil }); d.scratch() != nil {
+		violated("scratch volumes remain: %v", d.scratch())
+	}
 	d.checkReturn(requests)
 	for _, r := range requests {
 		if r.Kind == api.KindHADisable {
@@ -196,7 +199,7 @@ func (d day) startAll(requests []Request) {
 	d.await(func() bool { return !strings.Contains(fmt.Sprint(d.driver.Unfinished()), api.KindClusterShutdown) })
 	d.guests = slices.DeleteFunc(d.guests, func(g *guest) bool { return !g.running && affects(requests, g, destroys) })
 	for _, g := range d.guests {
-		if len(d.definers(g)) == 0 && d.failed != "" && !g.registered {
+		if (len(d.definers(g)) == 0 || g.missed && !g.running) && d.failed != "" && !g.registered {
 			continue
 		}
 		d.start(g, "")
@@ -243,6 +246,7 @@ func (d day) checkReturn(requests []Request) {
 		if !g.running {
 			violated("a host that returned has stopped a guest: %s", g.name)
 		}
+		g.missed = g.missed || host != "" && !g.registered
 		if host != "" && g.registered {
 			d.stop(g)
 			d.start(g, host)

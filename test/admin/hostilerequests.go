@@ -39,6 +39,9 @@ func (d day) request(kind string, g *guest) (requests []Request) {
 			if strings.HasPrefix(kind, "vg.") || strings.HasPrefix(kind, "host.") || strings.HasPrefix(kind, "cluster.") || strings.HasPrefix(kind, "backup.policy") || kind == api.KindVolumeDelete {
 				requests[0].guest = nil
 			}
+			for _, name := range volumeName.FindAllString(fmt.Sprint(requests[0].Args), -1) {
+				delete(d.spare, name) // two commands could give it to two guests
+			}
 			d.drained = d.drained || kind == api.KindHostDrain
 		case violation: // a preparation was refused, such as a new volume in an evacuated VG
 			if errors.Is(p.error, errData) {

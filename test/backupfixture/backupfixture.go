@@ -16,6 +16,7 @@ import (
 
 	"virtlvm/internal/api"
 	"virtlvm/internal/backup/backupdir"
+	"virtlvm/internal/disk/qcow2"
 	"virtlvm/internal/libvirt/gueststate"
 )
 
@@ -81,7 +82,9 @@ func (s *Series) createImage(t *testing.T, path string) {
 // Begin writes the files of a backup without committing it.
 func (s *Series) Begin(t *testing.T, full bool) backupdir.Manifest {
 	t.Helper()
-	id, parent, _, err := s.Next(t.Context(), s.UUID, time.Now())
+	id, err := s.Next(t.Context(), time.Now())
+	require.NoError(t, err)
+	parent, _, err := s.Parent(t.Context(), s.UUID)
 	require.NoError(t, err)
 	m := backupdir.Manifest{ID: id, Guest: s.Name, UUID: s.UUID, Created: time.Date(2026, 3, 1, 12, 0, 0, 0, time.UTC).Add(s.Later), Disks: []backupdir.Disk{s.Disk}}
 	require.NoError(t, s.Repo.Begin(t.Context(), &m, s.XML, s.State))
@@ -107,6 +110,13 @@ func (s *Series) Begin(t *testing.T, full bool) backupdir.Manifest {
 		copy(content[w.Block*block:], bytes.Repeat([]byte{w.Pattern}, w.Blocks*block))
 	}
 	run(t, argv...)
+	image, err := os.ReadFile(path) // QEMU wrote the images of earlier releases
+	require.NoError(t, err)
+	m.Disks[0].Checksum, err = s.WriteImage(t.Context(), id, s.Disk.Target, func(out qcow2.Output) error {
+		_, err := out.Write(image)
+		return err
+	})
+	require.NoError(t, err)
 	s.Content[id] = content
 	return m
 }

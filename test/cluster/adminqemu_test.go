@@ -223,6 +223,9 @@ type qemuVirt struct {
 }
 
 func (v qemuVirt) Capacity(_ context.Context, uuid, target string) (int64, error) {
+	if _, err := os.Stat(v.h.Virt.RunDir() + "/" + nameOf(v.h, uuid) + ".xml"); err != nil {
+		return 0, api.NewError(api.KindBadRequest, "the guest is not running")
+	}
 	return v.q.capacity(nameOf(v.h, uuid), target)
 }
 
@@ -284,7 +287,7 @@ func (v qemuVirt) RemoveBitmap(_ context.Context, uuid, target, name string, _ .
 	return v.q.removeBitmap(uuid, target, name)
 }
 
-// qemuSteps is libvirt for jobs. An incremental backup copies the unchanged blocks too.
+// qemuSteps is libvirt for jobs.
 type qemuSteps struct {
 	*stepLibvirt
 	q qemuHost
@@ -294,6 +297,9 @@ func (l qemuSteps) BeginBackup(_ context.Context, uuid, doc string) error {
 	var backup libvirtxml.DomainBackup
 	if err := backup.Unmarshal(doc); err != nil {
 		return err
+	}
+	if backup.Pull != nil {
+		return l.export(uuid, backup.Pull)
 	}
 	for _, d := range backup.Push.Disks.Disks {
 		l.q.copyTo(nameOf(l.h, uuid), d.Name, fakevirt.Path(d.Target), d.Driver.Type)

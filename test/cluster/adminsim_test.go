@@ -17,6 +17,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"virtlvm/internal/api"
+	"virtlvm/internal/command/backup"
 	"virtlvm/internal/command/deps"
 	"virtlvm/internal/command/job/jobtest"
 	"virtlvm/internal/command/recovery"
@@ -102,6 +103,10 @@ func (s *adminSim) launch(h *Host) {
 	d.registry.Recover = func(ctx context.Context, uuid string) (bool, error) {
 		return recovery.Guest(ctx, s.deps(h, d, s.kill), uuid)
 	}
+	d.registry.Yield = func(ctx context.Context, guest string) bool {
+		return backup.Yield(ctx, s.deps(h, d, s.kill), backup.Claim{Guest: guest, For: api.KindGuestStart})
+	}
+	go autobackup.SweepScratch(loops, d.supervisor.Env, s.deps(h, d, s.kill))
 	go func() {
 		<-d.dead
 		cancel()

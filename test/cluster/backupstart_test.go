@@ -58,6 +58,7 @@ func TestStartedRestoreSurvivesItsHost(t *testing.T) {
 
 		backupfixture.Flip(t, sums[0])
 		s.stop[s.a]()
+		assert.Empty(t, s.Submit("kvm-b", api.KindBackupVerify, api.BackupVerifyArgs{Dir: s.dir}).Error)
 		prune := api.BackupPruneArgs{Guest: "vm1", Dir: s.dir, Keep: 1}
 		assert.Contains(t, s.Submit("kvm-b", api.KindBackupPrune, prune).Outcome, "removed: 0")
 		s.Fail("kvm-a")

@@ -12,7 +12,7 @@ import (
 )
 
 // BlockPull starts a job that runs until rig.completePull.
-func (m mortalVirt) BlockPull(ctx context.Context, uuid, target string) error {
+func (m mortalVirt) BlockPull(ctx context.Context, uuid, target string, _ int64) error {
 	start := func(name string) error { return m.h.Virt.StartPull(ctx, name, target) }
 	return guardedErr(m.k, "block pull", func() error { return m.slowly(func() error { return m.call(uuid, start) }) })
 }

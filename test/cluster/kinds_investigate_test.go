@@ -86,6 +86,8 @@ func lostKinds(dir string) map[string]lostKind {
 		"backup list":                {api.KindBackupList, &backups.read, backups.prepare, notYet, notYet, nil},
 		"backup verify":              {api.KindBackupVerify, &backups.read, backups.prepare, notYet, notYet, nil},
 		"backup prune":               {api.KindBackupPrune, &backups.prune, backups.prepare, notYet, notYet, nil},
+		"backup delete":              {api.KindBackupDelete, &backups.remove, backups.prepare, notYet, notYet, nil},
+		"backup test":                {api.KindBackupTest, &backups.test, backups.prepare, notDone, notDone, nil},
 		"backup restore":             {api.KindBackupRestore, &backups.restore, backups.prepare, done, notDone, blind},
 		"policy set":                 {api.KindBackupPolicySet, nightly, none, done, notDone, blind},
 		"policy delete":              {api.KindBackupPolicyDelete, deleteNightly, func(r *rig) { r.completes(api.KindBackupPolicySet, nightly) }, done, notDone, blind},

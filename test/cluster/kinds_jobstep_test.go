@@ -1,10 +1,12 @@
 package cluster
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"io"
+	"os"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -15,6 +17,8 @@ import (
 	"virtlvm/internal/command/job/step"
 	"virtlvm/internal/disk/hostfile"
 	"virtlvm/internal/libvirt/rpc"
+	"virtlvm/test/admin"
+	"virtlvm/test/fakevirt"
 	"virtlvm/test/san"
 )
 
@@ -70,16 +74,64 @@ func (d stepDevice) exec(offset, length int64, flags ...string) error {
 type stepLibvirt struct {
 	step.Libvirt
 
-	r      *rig
-	h      *Host
-	job    context.Context
-	guest  string
-	device string
-	failed error
+	r         *rig
+	h         *Host
+	job       context.Context
+	guest     string
+	device    string
+	failed    error
+	endExport func() // set during a pull backup
+	pulled    bool
 }
 
-func (*stepLibvirt) Freeze(context.Context, string) error   { return nil }
-func (*stepLibvirt) AbortJob(context.Context, string) error { return nil }
+func (*stepLibvirt) Freeze(context.Context, string) error { return nil }
+
+func (l *stepLibvirt) AbortJob(context.Context, string) error {
+	if l.endExport != nil {
+		l.endExport()
+		l.endExport, l.pulled = nil, true
+	}
+	return nil
+}
+
+// export begins a pull backup.
+func (l *stepLibvirt) export(uuid string, pull *libvirtxml.DomainBackupPull) error {
+	if l.r.duringBackup != nil {
+		if err := l.r.duringBackup(l.job); err != nil {
+			return err
+		}
+	}
+	doc, err := os.ReadFile(l.h.Virt.RunDir() + "/" + nameOf(l.h, uuid) + ".xml")
+	dom, invalid := admin.ParseDomain(string(doc))
+	if err := cmp.Or(err, invalid); err != nil {
+		return err
+	}
+	l.endExport, err = fakevirt.Export(ctx, l.h.dir, pull, diskPassphrase, func(target string) (all []fakevirt.ExportLayer) {
+		for _, image := range dom.Disk(target).Layers {
+			all = append(all, fakevirt.ExportLayer{File: strings.Replace(image.Path(), "/dev/vg_", l.h.dir+"/dev/vg_", 1), Format: image.Format})
+		}
+		return all
+	})
+	return err
+}
+
+// TryBoot runs the hooks of a transient guest. Its agent connects if the rig says so.
+func (l *stepLibvirt) TryBoot(_ context.Context, doc string, _ time.Duration) (rpc.Boot, error) {
+	dom, err := admin.ParseDomain(doc)
+	if err != nil {
+		return rpc.Boot{}, err
+	}
+	for _, d := range dom.Disks { // the fake QEMU opens files below the host's root
+		link := l.h.dir + filepath.Dir(filepath.Dir(d.Layers[1].Path()))
+		_, _, _ = os.RemoveAll(link), os.MkdirAll(filepath.Dir(link), 0o755), os.Symlink(strings.TrimPrefix(link, l.h.dir), link)
+	}
+	_, err = l.h.Virt.Define(ctx, []byte(doc))
+	if err := cmp.Or(err, l.h.Virt.Start(ctx, dom.Name), l.h.Virt.Undefine(ctx, dom.Name, false)); err != nil {
+		return rpc.Boot{}, err
+	}
+	boot := rpc.Boot{Screen: []byte("P6 0 0 255\n"), Agent: l.r.boots != nil && l.r.boots(l.job, doc)}
+	return boot, cmp.Or(l.h.Virt.Destroy(ctx, dom.Name), l.job.Err())
+}
 
 func (l *stepLibvirt) Thaw(context.Context, string) error {
 	if l.r.staysFrozen {
@@ -89,13 +141,15 @@ func (l *stepLibvirt) Thaw(context.Context, string) error {
 }
 
 func (l *stepLibvirt) BeginBackup(ctx context.Context, uuid, doc string) error {
-	if l.r.images != nil {
+	var backup libvirtxml.DomainBackup
+	switch err := backup.Unmarshal(doc); {
+	case err != nil:
+		return err
+	case backup.Pull != nil:
+		return l.export(uuid, backup.Pull)
+	case l.r.images != nil:
 		l.r.images.backup(doc)
 		return nil
-	}
-	var backup libvirtxml.DomainBackup
-	if err := backup.Unmarshal(doc); err != nil {
-		return err
 	}
 	disk := backup.Push.Disks.Disks[0]
 	to, offset := "", int64(0)
@@ -112,6 +166,9 @@ func (l *stepLibvirt) BeginBackup(ctx context.Context, uuid, doc string) error {
 }
 
 func (l *stepLibvirt) JobStats(ctx context.Context, _ string) (rpc.Job, error) {
+	if l.endExport != nil || l.pulled {
+		return rpc.Job{Backup: !l.pulled}, nil
+	}
 	if l.r.images == nil {
 		if l.r.duringBackup != nil {
 			l.failed = l.r.duringBackup(l.job)

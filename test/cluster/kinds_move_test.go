@@ -420,6 +420,7 @@ func TestVolumeMoveFinishedAgain(t *testing.T) {
 	})
 	t.Run("the old volume is in use again", func(t *testing.T) {
 		r, w := finished(t)
+		settled(t, r.a) // a pass that began before the pivot tags the source too
 		out, err := r.a.Run("lvchange", "--deltag", "virtlvm.superseded", "vg_san/vm1")
 		require.NoError(t, err, out)
 		v := w.end()

@@ -8,6 +8,7 @@ import (
 	"io"
 	"maps"
 	"os"
+	"path/filepath"
 	"slices"
 	"strings"
 	"testing"
@@ -18,6 +19,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"virtlvm/internal/api"
+	"virtlvm/internal/backup/backupdir"
 	"virtlvm/internal/base/model"
 	"virtlvm/internal/command/all"
 	"virtlvm/internal/command/deps"
@@ -35,13 +37,15 @@ type cost struct {
 // budgets are the most programs that each step of programStory may run.
 var budgets = map[string]cost{
 	"backup.create":           {2, 2, 11, 0},
+	"backup.delete":           {3, 0, 2, 0},
 	"backup.exclude":          {4, 2, 9, 0},
 	"backup.policy-delete":    {5, 2, 13, 0},
 	"backup.policy-set":       {3, 2, 8, 0},
 	"backup.prune":            {0, 0, 2, 0},
-	"backup.restore":          {9, 5, 18, 0},
+	"backup.restore":          {10, 5, 18, 0},
+	"backup.test":             {6, 4, 11, 0},
 	"cluster.balance":         {0, 0, 2, 0},
-	"cluster.shutdown":        {11, 2, 12, 2},
+	"cluster.shutdown":        {11, 2, 13, 2},
 	"cluster.start":           {6, 2, 15, 11},
 	"guest.attach":            {9, 2, 8, 2},
 	"guest.clone":             {19, 6, 26, 4},
@@ -54,7 +58,7 @@ var budgets = map[string]cost{
 	"guest.migrate cold":      {4, 0, 10, 5},
 	"guest.move":              {23, 10, 33, 6},
 	"guest.register":          {10, 4, 12, 5},
-	"guest.rename":            {10, 4, 19, 0},
+	"guest.rename":            {11, 4, 19, 0},
 	"guest.reset-state":       {4, 0, 2, 0},
 	"guest.resolve":           {6, 3, 16, 4},
 	"guest.start":             {2, 0, 4, 0},
@@ -63,7 +67,7 @@ var budgets = map[string]cost{
 	"ha.disable":              {5, 2, 16, 4},
 	"ha.enable":               {5, 2, 18, 9},
 	"host.drain":              {2, 0, 2, 5},
-	"host.restore":            {1, 0, 4, 2},
+	"host.restore":            {1, 0, 6, 2},
 	"snapshot.create":         {4, 4, 15, 0},
 	"snapshot.create first":   {5, 4, 14, 0},
 	"snapshot.create stopped": {6, 5, 16, 0},
@@ -254,6 +258,9 @@ func (r *programRig) programStory() {
 	r.count("backup.policy-set", api.BackupPolicySetArgs{Name: "nightly", Dir: dir})
 	r.count("backup.exclude", api.BackupExcludeArgs{Guest: "vm1", Disks: []string{"vda"}, Undo: true})
 	r.count("backup.policy-delete", deleteNightly)
+	r.count("backup.test", api.BackupTestArgs{Guest: "vm1", Dir: dir})
+	manifests, _ := filepath.Glob(dir + "/vm1/*.manifest.json")
+	r.count("backup.delete", api.BackupDeleteArgs{Guest: "vm1", Dir: dir, Backup: backupdir.IDOf(manifests[0])})
 	r.count("snapshot.create stopped", ofVM1("one"))
 	r.count("snapshot.revert", ofVM1("one"))
 	r.count("snapshot.repair", repairArgs)

@@ -206,6 +206,8 @@ func longKinds() map[string]longKind {
 		"backup create":         {api.KindBackupCreate, created, and(created.running), created.complete, false},
 		"backup verify":         {api.KindBackupVerify, &backups.read, and(backups.prepare), backups.count(2), false},
 		"backup prune":          {api.KindBackupPrune, &backups.prune, and(backups.prepare), backups.count(1), false},
+		"backup delete":         {api.KindBackupDelete, &backups.remove, and(backups.prepare), backups.count(1), false},
+		"backup test":           {api.KindBackupTest, &backups.test, and(backups.prepare), backups.count(2), false},
 		"backup restore":        {api.KindBackupRestore, &backups.restore, and(backups.prepare), func(r *rig) { r.restoredVolume("restored") }, false},
 		"import":                {api.KindVolumeImport, in, and(withImageFile(in)), complete("vg_two/imported"), false},
 		"export":                {api.KindVolumeExport, out, and(withImageFile(out)), exportedTo(out), false},

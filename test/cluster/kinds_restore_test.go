@@ -42,14 +42,20 @@ type backupCommands struct {
 	read    api.BackupListArgs
 	prune   api.BackupPruneArgs
 	restore api.BackupRestoreArgs
+	test    api.BackupTestArgs
+	remove  api.BackupDeleteArgs
 }
 
 // prepare stores two backups of vm1.
 func (b *backupCommands) prepare(r *rig) {
 	s, args := r.backupSeries()
-	s.Add(r.t, 2)
+	ids := s.Add(r.t, 2)
 	args.Name = "restored"
-	*b = backupCommands{api.BackupListArgs{Dir: args.Dir}, api.BackupPruneArgs{Guest: "vm1", Dir: args.Dir, Keep: 1}, args}
+	*b = backupCommands{
+		read: api.BackupListArgs{Dir: args.Dir}, prune: api.BackupPruneArgs{Guest: "vm1", Dir: args.Dir, Keep: 1}, restore: args,
+		test: api.BackupTestArgs{Guest: "vm1", Dir: args.Dir}, remove: api.BackupDeleteArgs{Guest: "vm1", Dir: args.Dir, Backup: ids[0]},
+	}
+	r.setMemory(r.a, 1024)
 }
 
 func (b *backupCommands) count(want int) func(*rig) {
@@ -65,6 +71,8 @@ func (s *specServer) useBackups(r *rig) {
 	b.prepare(r)
 	s.run(api.KindBackupList, b.read)
 	s.run(api.KindBackupVerify, b.read)
+	s.run(api.KindBackupTest, b.test)
+	s.run(api.KindBackupDelete, b.remove)
 	s.run(api.KindBackupPrune, b.prune)
 	s.run(api.KindBackupRestore, b.restore)
 	s.run(api.KindBackupPolicySet, api.BackupPolicySetArgs{Name: "nightly", Dir: b.read.Dir, Daily: new(7)})
@@ -173,6 +181,8 @@ func TestBackupRestoreRefusals(t *testing.T) {
 		assert.Contains(t, r.mustAsk(r.a, kind, args).end().Reason, base+" is damaged")
 	}
 	r.notRestored()
+	backupfixture.Flip(t, base)
+	assert.Equal(t, command.Done, r.mustAsk(r.a, api.KindBackupVerify, args).end().Outcome)
 	r.startVM1()
 	r.rejects(api.KindBackupRestore, args, "is running on kvm-a")
 	_, err = r.ask(r.b, api.KindBackupRestore, args)

@@ -27,6 +27,7 @@ import (
 	"virtlvm/internal/cluster/holders"
 	"virtlvm/internal/command"
 	"virtlvm/internal/command/all"
+	"virtlvm/internal/command/backup"
 	"virtlvm/internal/command/deps"
 	"virtlvm/internal/command/job"
 	"virtlvm/internal/command/job/jobtest"
@@ -68,6 +69,8 @@ type rig struct {
 	late func()
 	// duringBackup is called while libvirt makes a backup; ctx ends where it is aborted.
 	duringBackup func(ctx context.Context) error
+	// boots is called while the guest of a backup test runs, and reports whether its agent connects.
+	boots func(ctx context.Context, definition string) bool
 	// thawed counts the guests that the daemon has thawed.
 	thawed int
 	// staysFrozen: the script of a backup cannot thaw the guest.
@@ -253,6 +256,8 @@ func (r *rig) routes(h *Host) []api.PeerRoute {
 	routes := append(all.PeerRoutes(r.deps(h, d, &killer{})), r.commandRoutes(h)...)
 	if r.managerOf(h) != nil {
 		routes = append(routes, r.overview(h, d).PeerRoutes()...)
+	} else { // it has no commands to interrupt
+		routes = slices.DeleteFunc(routes, func(route api.PeerRoute) bool { return route.Path == backup.PeerRoute(deps.Deps{}).Path })
 	}
 	if s, ok := r.schedulers.Load(h); ok {
 		routes = append(routes, s.(*autobackup.Scheduler).PeerRoute())
@@ -867,5 +872,5 @@ func (m mortalEngine) RemoveIdle(ctx context.Context, w activation.Work, v model
 }
 
 func needsRoot(kind string) bool {
-	return kind == api.KindBackupRestore || kind == api.KindVolumePVMove || strings.HasPrefix(kind, "backup.policy-") || strings.HasPrefix(kind, "vg.")
+	return kind == api.KindBackupRestore || kind == api.KindBackupTest || kind == api.KindVolumePVMove || strings.HasPrefix(kind, "backup.policy-") || strings.HasPrefix(kind, "vg.")
 }

@@ -210,7 +210,8 @@ func TestScenarios(t *testing.T) {
 	for i, name := range slices.Sorted(maps.Keys(scenarios)) {
 		for j, kind := range slices.Sorted(maps.Keys(all)) {
 			happens, k := scenarios[name], longKinds()[kind] // a set-up may write to its arguments
-			if sampled() && (i+j)%len(scenarios) != 0 {
+			// The hook of a test's guest would start the daemon, which the simulation cannot.
+			if sampled() && (i+j)%len(scenarios) != 0 || k.kind == api.KindBackupTest && name == "2 daemon killed" {
 				continue
 			}
 			t.Run(name+" "+kind, func(t *testing.T) {

@@ -37,7 +37,7 @@ func run(args []string, root string) int {
 		return runTool(ctx, root, args[1:])
 	case args[0] == step.Flag:
 		return step.Host{
-			Libvirt: qemu{root}, Secrets: qemu{root}, Devices: devices{root}, Files: &hostfile.FS{Exec: devices{root}.exec},
+			Libvirt: &qemu{root: root}, Secrets: &qemu{root: root}, Devices: devices{root}, Files: &hostfile.FS{Exec: devices{root}.exec},
 			Sleep: func(context.Context, time.Duration) {}, Stdout: os.Stdout, Stderr: os.Stderr,
 		}.Run(ctx, args[1:])
 	}
