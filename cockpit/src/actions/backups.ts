@@ -33,6 +33,7 @@ export const restoreBackup = (backup: FoundBackup, current?: string): Action => 
       help: "Creates a separate guest. Leave it empty to restore the original.",
     },
     { name: "to-vg", label: "Volume group", type: "vg", optional: true },
+    { name: "network", label: "Network", optional: true, help: "Replaces the networks in the backup; none disconnects the guest." },
     checkbox("start", "Start from the backup", { help: "The guest runs at once, while its data is copied to the SAN." }),
   ],
   destroys: current
@@ -49,6 +50,7 @@ export const restoreBackup = (backup: FoundBackup, current?: string): Action => 
       ...select(backup, current),
       name: value("name") || undefined,
       to_vg: value("to-vg") || undefined,
+      network: value("network") || undefined,
       start: Boolean(value("start")),
     },
   }),
@@ -59,6 +61,25 @@ export const verify = (backup: FoundBackup, current?: string): Action => ({
   verb: "Verify",
   title: `Verify the checksums of backup ${backup.id}`,
   request: () => ({ kind: "backup.verify", executor: backup.reader, args: select(backup, current) }),
+});
+
+export const testBackup = (backup: FoundBackup, current?: string): Action => ({
+  verb: "Test",
+  title: `Test that backup ${backup.id} boots`,
+  explanation: "It runs as a temporary guest without a network. Only a screenshot remains.",
+  request: () => ({ kind: "backup.test", executor: backup.reader, args: select(backup, current) }),
+});
+
+export const deleteBackup = (backup: FoundBackup, current?: string): Action => ({
+  verb: "Delete backup",
+  title: `Delete backup ${backup.id}`,
+  fields: [checkbox("dependents", "Also delete the increments that are based on it")],
+  destroys: { name: current ?? backup.guest, warning: "The guest can no longer be restored to that time." },
+  request: (value) => ({
+    kind: "backup.delete",
+    executor: backup.reader,
+    args: { ...select(backup, current), dependents: Boolean(value("dependents")) },
+  }),
 });
 
 export const periods = ["last", "daily", "weekly", "monthly", "yearly"] as const;
@@ -89,6 +110,8 @@ function policyAction(policy: Partial<Policy>, taken: string[] = []): Pick<Actio
       { name: "schedule", label: "Schedule", initial: policy.schedule, help: "Such as daily, 02:00, Sat 22:00 or never." },
       ...keep,
       { name: "verify", label: "Verification", initial: policy.verify, advanced: true, help: "A schedule as well." },
+      { name: "test", label: "Boot test", initial: policy.test ?? "never", advanced: true, help: "Likewise." },
+      { name: "bandwidth", label: "Bandwidth in MiB/s", initial: policy.bandwidth?.toString(), optional: true, advanced: true },
       { name: "time-zone", label: "Time zone", initial: policy.time_zone, optional: true, advanced: true },
     ],
     request: (value) => {
@@ -103,6 +126,8 @@ function policyAction(policy: Partial<Policy>, taken: string[] = []): Pick<Actio
           except: lines(value("except")),
           schedule: value("schedule"),
           verify: value("verify"),
+          test: value("test"),
+          bandwidth: parseInteger(value("bandwidth") || "0", 0),
           time_zone: value("time-zone") || undefined,
           ...Object.fromEntries(periods.map((period) => [`keep_${period}`, parseKeep(value(`keep-${period}`))])),
         },

@@ -1,5 +1,5 @@
 import { ActionButton, ActionButtons } from "../actions/ActionButton";
-import { backUp, restoreBackup, verify } from "../actions/backups";
+import { backUp, deleteBackup, restoreBackup, testBackup, verify } from "../actions/backups";
 import { newestFirst, type FoundBackup } from "../api/backups";
 import { useClient, useLive } from "../api/session";
 import type { Schemas } from "../api/types";
@@ -21,7 +21,7 @@ function Entry({ backup, current }: { backup: FoundBackup; current?: string }) {
   const origin = policy ? `policy ${policy} in ${dir}` : `manual in ${dir} on ${reader}`;
   return (
     <li className={type}>
-      <ActionButtons inline of={problem ? [] : [restoreBackup(backup, current), verify(backup, current)]}>
+      <ActionButtons inline of={[...(problem ? [] : [restoreBackup, testBackup]), verify, deleteBackup].map((action) => action(backup, current))}>
         <strong>{created ? formatTime(created) : backup.id}</strong>
         {created && <Age time={created} />}
         <State state={problem ? "unusable" : (type ?? "unknown")} />

@@ -85,6 +85,7 @@ function ByGuest({ status, dir }: { status: Row[]; dir?: string }) {
           "Last backup": (row) => <BackupAge {...lastBackup(row.uuid)} />,
           "Next run": (row) => row.next_run && <Age time={row.next_run} />,
           Verified: (row) => row.last_verified && <Age time={row.last_verified} />,
+          Booted: (row) => (row.last_booted ? <Age time={row.last_booted} /> : row.last_tested && "unconfirmed"),
         }}
       />
     </>
