@@ -1,6 +1,7 @@
 package cluster
 
 import (
+	"strings"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -267,6 +268,7 @@ func TestRowP(t *testing.T) {
 			assert.Equal(t, []string{"sh", "sh"}, []string{a.Mode(vm1), b.Mode(vm1)})
 			assert.Error(t, other.Virt.Start(ctx, vm1))
 		}
+		assert.Contains(t, strings.Join(a.Daemon().engine.Status(ctx).Problems, "\n"), "--postcopy-resume")
 		for _, h := range []*Host{a, b} { // nor by a daemon that comes anew, connected or not
 			h.StopDaemon()
 			h.StartDaemon()

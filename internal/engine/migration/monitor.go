@@ -97,6 +97,14 @@ func (mo *Monitor) checkAll(ctx context.Context) {
 	all.Wait()
 }
 
+// failedPostCopy reports a post-copy migration that has broken off. libvirt keeps its job until somebody decides.
+func (mo *Monitor) failedPostCopy(h model.Hold) error {
+	if snap, _ := mo.Guests.Observe(); snap.ByUUID[h.Owner].Reason != "post-copy failed" {
+		return nil
+	}
+	return fmt.Errorf("the post-copy migration of guest %s to %s has failed; if the guest still exists there, repeat 'virsh migrate' with --postcopy-resume, otherwise run 'virsh destroy %[1]s' on %[3]s and start it again", message.Quote(h.Guest), h.Grant.Peer, mo.Host)
+}
+
 // abortIfDestinationFailed aborts a migration to a dead host. libvirt would keep the volumes shared until TCP times out
 // after about 15 minutes. It returns the problem to report.
 func (mo *Monitor) abortIfDestinationFailed(ctx context.Context, h model.Hold) error {

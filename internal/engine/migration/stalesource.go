@@ -1,6 +1,7 @@
 package migration
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"slices"
@@ -22,7 +23,7 @@ const topicStaleSource = "stale source "
 func (mo *Monitor) checkStaleSource(ctx context.Context, uuid string, h model.Hold) {
 	topic := topicStaleSource + uuid
 	if !mo.mayBeStale(h) {
-		mo.Health.Set(topic, mo.abortIfDestinationFailed(ctx, h))
+		mo.Health.Set(topic, cmp.Or(mo.failedPostCopy(h), mo.abortIfDestinationFailed(ctx, h)))
 		return
 	}
 	guest, peer, attempt := message.Quote(h.Guest), h.Grant.Peer, mo.History.AttemptOf(uuid)
