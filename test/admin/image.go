@@ -36,12 +36,15 @@ type header struct {
 	Size               int64
 	Encryption, L1Size uint32
 	L1Offset           int64
+	_                  [24]byte
+	Incompatible       uint64
 }
 
 const (
 	qcow2Magic      = 0x514649fb
 	formatExtension = "\xe2\x79\x2a\xca"
 	offsetMask      = 0x00fffffffffffe00
+	extendedL2      = 16
 	zeroFlag        = 1
 	compressedFlag  = 1 << 62
 )
@@ -92,14 +95,21 @@ func (i image) block(offset int64, into []byte) (found bool, err error) {
 		return true, nil
 	}
 	if i.Format == "qcow2" {
-		cluster, perTable := offset>>i.ClusterBits, int64(1)<<(i.ClusterBits-3)
+		words := int64(1) // of an L2 entry
+		if i.Incompatible&extendedL2 != 0 {
+			words = 2
+		}
+		cluster, perTable := offset>>i.ClusterBits, int64(1)<<(i.ClusterBits-3)/words
 		entry := uint64(i.L1Offset)
-		for _, index := range []int64{cluster / perTable, cluster % perTable} {
-			var word [8]byte
+		for level, index := range []int64{cluster / perTable, cluster % perTable * words} {
+			var word [16]byte
 			if _, err := i.ReadAt(word[:], int64(entry&offsetMask)+8*index); err != nil {
 				return false, err
 			}
+			subcluster := binary.BigEndian.Uint64(word[8:]) >> (offset >> (i.ClusterBits - 5) % 32)
 			switch entry = binary.BigEndian.Uint64(word[:]); {
+			case level == 1 && words == 2 && subcluster&1 == 0:
+				return subcluster>>32&1 != 0, nil
 			case entry&compressedFlag != 0:
 				return false, errors.New("compressed clusters are not supported")
 			case entry&zeroFlag != 0:

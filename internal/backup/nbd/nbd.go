@@ -16,6 +16,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"virtlvm/internal/base/duplex"
 	"virtlvm/internal/base/lazy"
 	"virtlvm/internal/disk/storage"
 )
@@ -52,7 +53,7 @@ func Dial(ctx context.Context, e Export) (*Conn, error) {
 	if err := load(); err != nil {
 		return nil, err
 	}
-	socket, err := connect(e.Socket)
+	socket, err := duplex.Connect(e.Socket)
 	if err != nil {
 		return nil, fmt.Errorf("cannot connect to %s: %w", e.Socket, err)
 	}
@@ -76,23 +77,6 @@ func Dial(ctx context.Context, e Export) (*Conn, error) {
 		return nil, err
 	}
 	return c, nil
-}
-
-// connect does not follow a symbolic link, because the directory of a guest's socket belongs to its QEMU.
-func connect(path string) (int, error) {
-	node, err := unix.Open(path, unix.O_PATH|unix.O_NOFOLLOW|unix.O_CLOEXEC, 0)
-	if err != nil {
-		return 0, err
-	}
-	defer func() { _ = unix.Close(node) }()
-	socket, err := unix.Socket(unix.AF_UNIX, unix.SOCK_STREAM|unix.SOCK_CLOEXEC, 0)
-	if err != nil {
-		return 0, err
-	}
-	if err := unix.Connect(socket, &unix.SockaddrUnix{Name: fmt.Sprint("/proc/self/fd/", node)}); err != nil {
-		return 0, errors.Join(err, unix.Close(socket))
-	}
-	return socket, nil
 }
 
 func (c *Conn) call(do func() C.int64_t) (n int64, _ error) {

@@ -70,6 +70,15 @@ type Volume struct {
 	// LockLV is the uuid of the LV whose lock protects this one: its own, or its thin
 	// pool's.
 	LockLV string
+	// Segments are its areas as LVM lists them.
+	Segments []Segment `json:"-"`
+}
+
+// Segment is an area of a volume. Sizes are in bytes.
+type Segment struct {
+	Type                string
+	Start, Size, Stripe int64
+	Devices             string // such as "/dev/sdb(17)"
 }
 
 // Name is "vg/lv", the form every LVM command takes.

@@ -1,17 +1,16 @@
 package imagefile
 
 import (
-	"bytes"
 	"cmp"
 	"context"
 	"encoding/binary"
-	"encoding/json"
 	"fmt"
 	"io"
 	"slices"
 	"strings"
 
 	"virtlvm/internal/disk/hostfile"
+	"virtlvm/internal/disk/qemuimg"
 	"virtlvm/internal/disk/storage"
 )
 
@@ -64,25 +63,14 @@ func (i Image) query(ctx context.Context, fs *hostfile.FS, subcommand string, st
 
 // checkMap finds an incomplete last cluster, which qemu-img check tolerates.
 func (i Image) checkMap(ctx context.Context, fs *hostfile.FS) error {
-	var out bytes.Buffer
-	if err := i.query(ctx, fs, "map", &out); err != nil {
-		return err
-	}
-	var ranges []struct {
-		Offset *int64
-		Length int64
-		Data   bool
-	}
-	if err := json.Unmarshal(out.Bytes(), &ranges); err != nil {
-		return fmt.Errorf("cannot parse the allocation map of %s: %w", i.File.Name(), err)
-	}
 	var end int64
-	for _, r := range ranges {
-		if r.Data && r.Offset != nil {
-			end = max(end, *r.Offset+r.Length)
+	err := qemuimg.EachExtent(func(out io.Writer) error { return i.query(ctx, fs, "map", out) }, func(e qemuimg.Extent) error {
+		if e.Data && e.Offset != nil {
+			end = max(end, *e.Offset+e.Length)
 		}
-	}
-	return reaches(i.Files()[len(i.Data)], end)
+		return nil
+	})
+	return cmp.Or(err, reaches(i.Files()[len(i.Data)], end))
 }
 
 // checkEncrypted follows the cluster tables of a qcow2 image that qemu-img cannot open without its key. The layout
@@ -102,7 +90,7 @@ func checkEncrypted(ctx context.Context, fs *hostfile.FS, f hostfile.File, start
 	}
 	cluster := int64(1) << be.Uint32(start[20:])
 	entrySize, written := 8, cluster
-	if slices.Contains(h.Options, "extended_l2=on") {
+	if slices.Contains(h.Options, storage.OptionSubclusters) {
 		entrySize, written = 16, cluster/32
 	}
 	return eachEntry(offsetIn(start[40:]), min(int64(be.Uint32(start[36:]))*8, maxL1Size), 8, func(l2 int64) error {

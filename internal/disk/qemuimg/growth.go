@@ -13,7 +13,7 @@ import (
 func CommitGrowth(ctx context.Context, topPath, basePath string) (growth int64, err error) {
 	top, base := readClusterMap(ctx, topPath), readClusterMap(ctx, basePath)
 	// Zeros take no data cluster if they cover whole clusters of a version 3 image.
-	zerosAreFree := top.cluster >= base.cluster && top.entrySize == 8 && base.version == 3
+	zerosAreFree := top.cluster >= base.cluster && base.version == 3
 	counted, table := int64(0), int64(-1)
 	for at := int64(0); at < top.size && top.err == nil && base.err == nil; at += min(top.cluster, base.cluster) {
 		if top.tableEntry(at) == 0 {
@@ -27,7 +27,7 @@ func CommitGrowth(ctx context.Context, topPath, basePath string) (growth int64, 
 		if at/base.span() != table && base.tableEntry(at)&flagCopied == 0 {
 			table, growth = at/base.span(), growth+base.cluster
 		}
-		zero := entry&(flagCompressed|flagZero) == flagZero
+		zero := entry&(flagCompressed|flagZero) == flagZero || subclusters == allZero
 		if old, _ := base.entry(ctx, at); old&flagCopied == 0 && (!zero || !zerosAreFree) {
 			counted, growth = (at/base.cluster+1)*base.cluster, growth+base.cluster
 		}
@@ -45,6 +45,7 @@ const (
 	flagCopied     = 1 << 63 // the cluster can be overwritten in place
 	flagCompressed = 1 << 62
 	flagZero       = 1
+	allZero        = 1<<64 - 1<<32 // the bitmap of a cluster whose subclusters all read as zeros
 	offsetMask     = 1<<56 - 512
 )
 

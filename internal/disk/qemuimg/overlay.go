@@ -3,9 +3,12 @@ package qemuimg
 import (
 	"context"
 	"fmt"
+	"slices"
+	"strings"
 
 	"virtlvm/internal/api"
 	"virtlvm/internal/disk/storage"
+	"virtlvm/internal/libvirt/domain/derive"
 )
 
 // continueBitmaps gives a new overlay an empty bitmap for each enabled, consistent one of its backing image, as libvirt
@@ -28,4 +31,21 @@ func (q Tool) continueBitmaps(ctx context.Context, path string, spec ImageSpec, 
 		return api.NewError(api.KindInternal, fmt.Sprintf("cannot continue the dirty bitmaps of %s: %v", spec.Backing, err))
 	}
 	return nil
+}
+
+// Over returns the specification of an overlay on an image. Subclusters spare it the copy of a whole cluster for each small
+// write. They double the L2 tables, so a large disk gets clusters of twice the size.
+func (s ImageSpec) Over(path, format string) ImageSpec {
+	s.Backing, s.BackingFormat = path, format
+	cluster := storage.ClusterSize(s.Options)
+	if cluster < 64<<10 { // the administrator's choice, which has the same purpose
+		return s
+	}
+	if s.Size > derive.DefaultCache*derive.TableRatio/2 {
+		cluster = max(cluster, 128<<10)
+	}
+	s.Options = append(slices.DeleteFunc(slices.Clone(s.Options), func(o string) bool {
+		return o == storage.OptionSubclusters || o == storage.OptionV2 || strings.HasPrefix(o, "cluster_size=")
+	}), storage.OptionSubclusters, fmt.Sprint("cluster_size=", cluster))
+	return s
 }

@@ -43,6 +43,26 @@ var errShort = errors.New("the image header extends beyond the readable area")
 // OptionV2 is among the Options of a version 2 image.
 const OptionV2 = "compat=0.10"
 
+// OptionSubclusters is among the Options of an image with extended L2 entries.
+const OptionSubclusters = "extended_l2=on"
+
+// ClusterSize returns the cluster size of a qcow2 image with the given creation options.
+func ClusterSize(options []string) int64 {
+	cluster := int64(64 << 10)
+	for _, option := range options {
+		_, _ = fmt.Sscanf(option, "cluster_size=%d", &cluster) // other options do not match
+	}
+	return cluster
+}
+
+// Tables returns the size of all L2 tables of a completely written image.
+func (h Header) Tables() int64 {
+	if slices.Contains(h.Options, OptionSubclusters) {
+		return h.Size / ClusterSize(h.Options) * 16
+	}
+	return h.Size / ClusterSize(h.Options) * 8
+}
+
 // hasHeader reports whether ParseHeader understands a format.
 func hasHeader(format string) bool {
 	return format == Qcow2 || format == LUKS || format == "qcow" || format == "qed"
@@ -139,7 +159,7 @@ func (h *Header) option(set bool, option string) {
 func (h *Header) parseFeatures(b []byte) {
 	features := binary.BigEndian.Uint64(b[72:])
 	h.External = features&featureDataFile != 0
-	h.option(features&featureExtendedL2 != 0, "extended_l2=on")
+	h.option(features&featureExtendedL2 != 0, OptionSubclusters)
 	h.option(features&featureCompression != 0, "compression_type=zstd")
 	h.option(b[87]&1 != 0, "lazy_refcounts=on")
 	h.option(b[99] != 4, fmt.Sprint("refcount_bits=", 1<<b[99]))

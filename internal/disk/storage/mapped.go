@@ -3,6 +3,8 @@ package storage
 import (
 	"encoding/binary"
 	"slices"
+
+	"golang.org/x/sync/errgroup"
 )
 
 // offsetMask selects the position in the file from an L1 or L2 entry.
@@ -53,20 +55,45 @@ func (m mapping) table(guest int64) (offset int64, entries []byte, err error) {
 	return offset, entries, err
 }
 
-// each visits the L2 entries that are in use, in the order of their guest offsets.
+// each visits the L2 entries that are in use, in the order of their guest offsets. A cluster without an allocated subcluster
+// is reported as a zero cluster.
 func (m mapping) each(visit func(guest, entry int64)) error {
+	var starts []int64
 	for i := range m.area.Length / 8 {
-		_, entries, err := m.table(i * m.span())
-		if err != nil {
+		if int63(m.l1[i*8:])&offsetMask != 0 {
+			starts = append(starts, i*m.span())
+		}
+	}
+	const inFlight = 2 << 20 // bytes; serial reads would take four seconds per TiB at a latency of 2 ms
+	for part := range slices.Chunk(starts, int(min(32, inFlight/m.cluster))) {
+		var reads errgroup.Group
+		tables := make([][]byte, len(part))
+		for i, start := range part {
+			reads.Go(func() (err error) {
+				_, tables[i], err = m.table(start)
+				return err
+			})
+		}
+		if err := reads.Wait(); err != nil {
 			return err
 		}
-		for j := range int64(len(entries)) / m.entry {
-			if entry := int63(entries[j*m.entry:]); entry != 0 {
-				visit(i*m.span()+j*m.cluster, entry)
+		for i, entries := range tables {
+			for j := range m.cluster / m.entry {
+				if entry := m.entryAt(entries[j*m.entry:]); entry != 0 {
+					visit(part[i]+j*m.cluster, entry)
+				}
 			}
 		}
 	}
 	return nil
+}
+
+func (m mapping) entryAt(b []byte) int64 {
+	entry := int63(b)
+	if m.entry > 8 && binary.BigEndian.Uint32(b[12:]) == 0 && entry|int64(binary.BigEndian.Uint32(b[8:])) != 0 {
+		entry |= 1
+	}
+	return entry
 }
 
 // hasData is false for a zero cluster, which keeps its place in the file after a discard with discard_no_unref.

@@ -2,6 +2,7 @@ package storage
 
 import (
 	"fmt"
+	"slices"
 
 	"virtlvm/internal/api"
 )
@@ -15,6 +16,8 @@ type Records struct {
 	Layer string
 	// Snapshot and SnapshotGuest identify a snapshot whose definition names the volume without containing its data.
 	Snapshot, SnapshotGuest string
+	// Protected lists the UUIDs of all guests with delete protection.
+	Protected []string
 	// Err says why the other fields may lack something.
 	Err error
 }
@@ -48,6 +51,19 @@ func inSnapshot(v Volume) string {
 func unreadableRecord(v Volume) string {
 	if err := v.records().Err; err != nil {
 		return fmt.Sprintf("may be used by a guest whose record is unreadable (%v)", err)
+	}
+	return ""
+}
+
+func ofProtectedGuest(v Volume) string {
+	if v.Records == nil {
+		return ""
+	}
+	records := v.Records()
+	for _, u := range slices.Concat(v.Uses, records.Registered) {
+		if u.Problem == "" && slices.Contains(records.Protected, u.UUID) {
+			return "belongs to guest " + u.Guest + ", which has delete protection"
+		}
 	}
 	return ""
 }

@@ -10,11 +10,11 @@ import (
 
 // Usage is the space that a qcow2 image takes on its device, in bytes.
 type Usage struct {
-	Used int64 // all allocated clusters, metadata included
+	Used int64 // all allocated clusters, metadata included; an estimate if there are more than usageSample refcount blocks
 	End  int64 // offset after the last allocated cluster
 }
 
-// Reader returns a range of an image, or less at its end.
+// Reader returns a range of an image, or less at its end. Several goroutines may call it at once.
 type Reader func(Range) ([]byte, error)
 
 // ReadUsage reads the reference counts of the qcow2 image in a file or on an active device. Unlike qemu-img check, it
@@ -23,59 +23,92 @@ func ReadUsage(ctx context.Context, path string) (Usage, error) {
 	return ParseUsage(func(r Range) ([]byte, error) { return Read(ctx, path, r) })
 }
 
+// usageSample is the number of refcount blocks that ParseUsage reads. Each covers 2 GiB of an ordinary image.
+const usageSample = 16
+
 // ParseUsage is ReadUsage with a function that reads the image. The layout is in QEMU's docs/interop/qcow2.rst.
 func ParseUsage(read Reader) (u Usage, _ error) {
-	tables, err := eachReferenced(func(r Range) ([]byte, error) {
+	counts, err := readRefcounts(func(r Range) ([]byte, error) {
 		b, err := read(r)
 		if err == nil && int64(len(b)) < r.Length {
 			err = ErrFormat
 		}
 		return b, err
-	}, func(cluster Range) { u.Used, u.End = u.Used+cluster.Length, cluster.Offset+cluster.Length })
-	if err != nil || u.End <= tables[0].Offset { // the table must count itself
+	})
+	rest := len(counts.blocks)
+	for ; rest > 0 && u.End == 0 && err == nil; rest-- {
+		err = counts.each(counts.blocks[rest-1], func(c Range) { u.Used, u.End = u.Used+c.Length, c.Offset+c.Length })
+	}
+	var sampled int64
+	n := min(rest, usageSample-1)
+	for i := 0; i < n && err == nil; i++ {
+		err = counts.each(counts.blocks[(2*i+1)*rest/(2*n)], func(c Range) { sampled += c.Length })
+	}
+	if err != nil || u.End <= counts.table.Offset { // the table must count itself
 		return Usage{}, cmp.Or(err, ErrFormat)
 	}
+	u.Used += sampled / counts.cluster * int64(rest) / int64(max(n, 1)) * counts.cluster
 	return u, nil
 }
 
-// eachReferenced visits the allocated clusters in order. It returns the locations of the refcount table and its blocks.
-// read must return whole ranges.
-func eachReferenced(read Reader, visit func(Range)) (tables []Range, _ error) {
+// refcounts is the refcount table of an image.
+type refcounts struct {
+	read          Reader
+	cluster, bits int64
+	table         Range
+	blocks        []refcountBlock // in order
+}
+
+type refcountBlock struct {
+	Range
+	index int64
+}
+
+// readRefcounts needs a reader that returns whole ranges.
+func readRefcounts(read Reader) (c refcounts, _ error) {
 	header, err := read(Range{Length: 512})
-	if err != nil {
-		return nil, err
+	if c.read = read; err == nil {
+		c.cluster, c.bits, c.table, err = refcountLayout(header)
 	}
-	cluster, bits, area, err := refcountLayout(header)
 	if err != nil {
-		return nil, err
+		return c, err
 	}
 	const featureDirty = 1
 	if header[7] == 3 && header[79]&(featureDirty|featureCorrupt) != 0 {
-		return nil, errors.New("the reference counts of the image are out of date; repair them with 'qemu-img check -r all'")
+		return c, errors.New("the reference counts of the image are out of date; repair them with 'qemu-img check -r all'")
 	}
-	table, err := read(area)
+	table, err := read(c.table)
+	for i := range int64(len(table)) / 8 {
+		if offset := int63(table[i*8:]) &^ 511; offset != 0 {
+			c.blocks = append(c.blocks, refcountBlock{Range{offset, c.cluster}, i})
+		}
+	}
+	return c, err
+}
+
+// each visits the allocated clusters of a block in order.
+func (c refcounts) each(b refcountBlock, visit func(Range)) error {
+	block, err := c.read(b.Range)
 	if err != nil {
-		return nil, err
+		return err
 	}
-	tables = []Range{area}
-	perBlock := cluster * 8 / bits
-	for i := range area.Length / 8 {
-		at := Range{int63(table[i*8:]) &^ 511, cluster}
-		if at.Offset == 0 {
-			continue
-		}
-		block, err := read(at)
-		if err != nil {
-			return nil, err
-		}
-		tables = append(tables, at)
-		for j := range perBlock {
-			if referenced(block, j, bits) {
-				visit(Range{(i*perBlock + j) * cluster, cluster})
-			}
+	perBlock := c.cluster * 8 / c.bits
+	for j := range perBlock {
+		if referenced(block, j, c.bits) {
+			visit(Range{(b.index*perBlock + j) * c.cluster, c.cluster})
 		}
 	}
-	return tables, nil
+	return nil
+}
+
+// eachReferenced visits all allocated clusters in order. It returns the locations of the refcount table and its blocks.
+func eachReferenced(read Reader, visit func(Range)) ([]Range, error) {
+	counts, err := readRefcounts(read)
+	tables := []Range{counts.table}
+	for i := 0; i < len(counts.blocks) && err == nil; i++ {
+		tables, err = append(tables, counts.blocks[i].Range), counts.each(counts.blocks[i], visit)
+	}
+	return tables, err
 }
 
 // refcountLayout returns the cluster size, the width of a reference count and the location of their table.
