@@ -99,14 +99,11 @@ func (ct *Catalog) layout(ctx context.Context, vg string) (lvm.Placement, error)
 	if err := ct.Queues.Check(vg); err != nil {
 		return lvm.Placement{}, err
 	}
-	return shared(ctx, ct, "layout", vg, func() (lvm.Placement, error) {
-		// No command of this host changes the start of a physical volume.
-		starts, err := view.Read(ctx, report{ct, "starts", vg}, view.Stamp{At: ct.Uptime()}, func() (map[string]int64, error) { return ct.LVM.ExtentStarts(ctx, vg) })
-		if err != nil {
-			return lvm.Placement{}, err
-		}
-		return ct.LVM.Placement(ctx, vg, starts)
-	})
+	inv, err := ct.List(ctx, vg)
+	if inv == nil {
+		return lvm.Placement{}, err
+	}
+	return view.Read(ctx, inv, view.Stamp{}, func() (lvm.Placement, error) { return ct.LVM.Placement(ctx, inv.volumes()) })
 }
 
 // FirstExtents locates the start of each volume of a VG.

@@ -12,6 +12,7 @@ import (
 	"virtlvm/internal/api"
 	"virtlvm/internal/base/lazy"
 	"virtlvm/internal/base/model"
+	"virtlvm/internal/base/view"
 	"virtlvm/internal/disk/storage"
 	"virtlvm/internal/engine/activation"
 	"virtlvm/internal/engine/env"
@@ -146,8 +147,8 @@ func (ins *Inspector) clusterUses(ctx context.Context, s *storage.Scanner, v mod
 
 // usesOf lists the uses of volumes on all live hosts, with one request to each. incomplete says why some may be missing.
 func (ins *Inspector) usesOf(ctx context.Context, s *storage.Scanner, passive bool, vols ...model.Volume) (uses []api.VolumeUse, incomplete error) {
-	if uses, incomplete = ins.localUses(ctx, s, vols); !ins.Remote.Configured() {
-		return uses, incomplete
+	if !ins.Remote.Configured() {
+		return ins.localUses(ctx, s, vols)
 	}
 	unknown := func(format string, args ...any) {
 		incomplete = cmp.Or(incomplete, error(api.NewError(api.KindUnknown, fmt.Sprintf(format, args...))))
@@ -162,12 +163,23 @@ func (ins *Inspector) usesOf(ctx context.Context, s *storage.Scanner, passive bo
 	}
 	slices.Sort(hosts)
 	hosts = slices.Compact(hosts)
-	for _, host := range hosts {
-		there, err := ins.peerUses(ctx, host, passive, vols)
-		if err != nil {
-			unknown("cannot determine whether a guest on %s uses %s: %s", host, vols[0].Name(), executor.PeerMessage(err))
+	type answer struct {
+		uses []api.VolumeUse
+		err  error
+	}
+	answers := env.Map(append([]string{""}, hosts...), func(host string) (a answer) {
+		if host == "" {
+			a.uses, a.err = ins.localUses(ctx, s, vols)
+		} else {
+			a.uses, a.err = ins.peerUses(ins.Branch(ctx, "uses on "+host), host, passive, vols)
 		}
-		uses = append(uses, there...)
+		return a
+	})
+	uses, incomplete = answers[0].uses, cmp.Or(answers[0].err, incomplete)
+	for i, a := range answers[1:] {
+		if uses = append(uses, a.uses...); a.err != nil {
+			unknown("cannot determine whether a guest on %s uses %s: %s", hosts[i], vols[0].Name(), executor.PeerMessage(a.err))
+		}
 	}
 	// Where a guest runs, libvirt has reported the chain that other hosts cannot read.
 	for _, u := range slices.Clone(uses) {
@@ -262,7 +274,7 @@ func (ins *Inspector) Named(ctx context.Context, peer string, q api.WritersQuery
 			v.VG, v.LV, _ = strings.Cut(asked.Name, "/")
 			vols = append(vols, v)
 		}
-		a.Uses, err = ins.localUses(ctx, ins.scanner(q.Passive), vols)
+		a.Uses, err = ins.localUses(inventory.Together(view.Ensure(ctx)), ins.scanner(q.Passive), vols)
 		for _, u := range a.Uses { // the summary that older releases read
 			if u.Part != api.PartUnreadableChain && (a.Guest == "" || u.Saved) {
 				a.Volume, a.Guest, a.Saved, a.Format = u.Volume, u.Guest, u.Saved, u.Format

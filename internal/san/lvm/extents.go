@@ -4,11 +4,12 @@ import (
 	"cmp"
 	"context"
 	"errors"
-	"maps"
 	"regexp"
 	"slices"
 	"strconv"
 	"strings"
+
+	"virtlvm/internal/base/model"
 )
 
 // Extent is the contiguous area of a physical volume in which a logical volume starts. Device is empty if the
@@ -27,44 +28,46 @@ type Placement struct {
 	Segments map[string][]Extent // all areas of each linear volume, in order
 }
 
-// Placement locates the volumes of a VG. starts is the result of ExtentStarts. A VG that does not exist has no volumes.
-func (l *LVM) Placement(ctx context.Context, vg string, starts map[string]int64) (Placement, error) {
-	rows, err := l.reportRows(ctx, "lvs", "lv_name,origin,segtype,seg_start,seg_size,stripe_size,vg_extent_size,devices", vg)
-	var sources map[string]string
-	if err == nil && slices.ContainsFunc(rows, func(r row) bool { return strings.HasPrefix(r.text("devices"), "pvmove") }) {
-		sources, err = l.pvmoveSources(ctx, vg)
-	}
-	if err != nil {
-		return Placement{}, err
-	}
-	p := Placement{map[string]Extent{}, map[string][]Extent{}}
-	byStart, other := map[string]map[int64]Extent{}, map[string]bool{}
-	for _, r := range rows {
-		name := r.text("lv_name")
-		area, err := firstExtent(r, cmp.Or(sources[r.text("devices")], r.text("devices")), starts)
-		start, startErr := r.bytes("seg_start")
-		size, sizeErr := r.bytes("seg_size")
-		if err := errors.Join(err, startErr, sizeErr); err != nil {
-			return Placement{}, badRow("lvs", err)
+func parseSegment(r row) (model.Segment, error) {
+	start, startErr := r.bytes("seg_start")
+	size, sizeErr := r.bytes("seg_size")
+	stripe, stripeErr := r.bytes("stripe_size")
+	return model.Segment{Type: r.text("segtype"), Start: start, Size: size, Stripe: stripe, Devices: r.text("devices")}, errors.Join(startErr, sizeErr, stripeErr)
+}
+
+// Placement locates the listed volumes of one VG. It runs LVM only during a pvmove, or if a label cannot be read.
+func (l *LVM) Placement(ctx context.Context, vols []model.Volume) (p Placement, err error) {
+	p = Placement{map[string]Extent{}, map[string][]Extent{}}
+	loc := locator{LVM: l, starts: map[string]int64{}}
+	for _, v := range vols {
+		var areas []Extent
+		var size int64
+		p.First[v.LV] = Extent{}
+		for _, s := range slices.SortedFunc(slices.Values(v.Segments), func(a, b model.Segment) int { return cmp.Compare(a.Start, b.Start) }) {
+			area, err := loc.firstExtent(ctx, v, s)
+			if err != nil {
+				return Placement{}, err
+			}
+			if s.Start == 0 {
+				p.First[v.LV] = area
+			}
+			if area.Device != "" && s.Type == "linear" {
+				areas, size = append(areas, Extent{area.Device, area.Offset, s.Size}), size+s.Size
+			}
 		}
-		if start == 0 {
-			p.First[name] = area
-		}
-		if byStart[name] == nil {
-			byStart[name] = map[int64]Extent{}
-		}
-		byStart[name][start] = Extent{area.Device, area.Offset, size}
-		other[name] = other[name] || area.Device == "" || r.text("segtype") != "linear"
-	}
-	for name, areas := range byStart {
-		if other[name] {
-			continue
-		}
-		for _, start := range slices.Sorted(maps.Keys(areas)) {
-			p.Segments[name] = append(p.Segments[name], areas[start])
+		if size == v.Size {
+			p.Segments[v.LV] = areas
 		}
 	}
 	return p, nil
+}
+
+// locator remembers what it has read about one VG.
+type locator struct {
+	*LVM
+	starts   map[string]int64 // of the first extent, by device
+	reported bool             // starts is LVM's complete list
+	sources  map[string]string
 }
 
 // pvmoveSources maps the devices of a moving segment, such as "pvmove0(0)", to those of its mirror, the source first.
@@ -80,8 +83,8 @@ func (l *LVM) pvmoveSources(ctx context.Context, vg string) (map[string]string, 
 	return sources, err
 }
 
-// ExtentStarts returns the offset of the first extent on each physical volume of a VG.
-func (l *LVM) ExtentStarts(ctx context.Context, vg string) (map[string]int64, error) {
+// extentStarts returns the offset of the first extent on each physical volume of a VG.
+func (l *LVM) extentStarts(ctx context.Context, vg string) (map[string]int64, error) {
 	pvs, err := l.reportRows(ctx, "vgs", "pv_name,pe_start", vg)
 	if err != nil {
 		return nil, err
@@ -95,19 +98,28 @@ func (l *LVM) ExtentStarts(ctx context.Context, vg string) (map[string]int64, er
 	return starts, nil
 }
 
-func firstExtent(r row, devices string, starts map[string]int64) (Extent, error) {
-	m, kind := firstDevice.FindStringSubmatch(devices), r.text("segtype")
-	if m == nil || r.text("origin") != "" || kind != "linear" && kind != "striped" {
-		return Extent{}, nil
+func (l *locator) firstExtent(ctx context.Context, v model.Volume, s model.Segment) (none Extent, err error) {
+	if strings.HasPrefix(s.Devices, "pvmove") && l.sources == nil {
+		if l.sources, err = l.pvmoveSources(ctx, v.VG); err != nil {
+			return none, err
+		}
 	}
-	start, listed := starts[m[1]]
-	if !listed { // the VG changed between the two reports
-		return Extent{}, nil
+	m := firstDevice.FindStringSubmatch(cmp.Or(l.sources[s.Devices], s.Devices))
+	if m == nil || v.Origin != "" || v.VGExtentSize == 0 || s.Type != "linear" && s.Type != "striped" {
+		return none, nil
 	}
-	number, numberErr := strconv.ParseInt(m[2], 10, 64)
-	size, sizeErr := r.bytes("vg_extent_size")
-	stripe, stripeErr := r.bytes("stripe_size")
-	return Extent{m[1], start + number*size, cmp.Or(stripe, size)}, errors.Join(numberErr, sizeErr, stripeErr)
+	if _, known := l.starts[m[1]]; !known && !l.reported {
+		if l.starts[m[1]], err = l.DataStart(ctx, m[1]); err != nil {
+			l.reported = true
+			l.starts, err = l.extentStarts(ctx, v.VG)
+		}
+	}
+	start, listed := l.starts[m[1]]
+	if !listed { // an error, or the VG has changed since the listing
+		return none, err
+	}
+	number, err := strconv.ParseInt(m[2], 10, 64)
+	return Extent{m[1], start + number*v.VGExtentSize, cmp.Or(s.Stripe, v.VGExtentSize)}, err
 }
 
 func (l *LVM) reportRows(ctx context.Context, program, fields, vg string, options ...string) ([]row, error) {

@@ -32,7 +32,7 @@ type VG struct {
 // Fields of the two reports, see vgs(8) and lvs(8).
 const (
 	vgFields = "vg_name,vg_uuid,vg_lock_type,vg_autoactivation,vg_extent_size,vg_size,vg_free,vg_attr,vg_tags,lv_count,vg_mda_size,vg_mda_free"
-	lvFields = "vg_name,vg_uuid,vg_lock_type,lv_name,lv_uuid,lv_lockargs,segtype,lv_tags,origin,pool_lv,lv_size,lv_allocation_locked,vg_extent_size,vg_size,vg_free"
+	lvFields = "vg_name,vg_uuid,vg_lock_type,lv_name,lv_uuid,lv_lockargs,segtype,lv_tags,origin,pool_lv,lv_size,lv_allocation_locked,vg_extent_size,vg_size,vg_free,seg_start,seg_size,stripe_size,devices"
 )
 
 // VGs lists the given volume groups, or all visible ones, with one vgs call. LVM acquires its global lock only if no
@@ -102,7 +102,7 @@ func parseVolumes(res run.Result) ([]model.Volume, error) {
 		return nil, err
 	}
 	var vols []model.Volume
-	seen := map[model.VolumeID]bool{}
+	index := map[model.VolumeID]int{}
 	for _, part := range rep.Report {
 		for _, r := range part.LV {
 			if hidden(r.text("lv_name")) {
@@ -116,10 +116,12 @@ func parseVolumes(res run.Result) ([]model.Volume, error) {
 			vol.VGSize, _ = r.bytes("vg_size")
 			vol.VGFree, _ = r.bytes("vg_free")
 			vol.VGSequence, _ = strconv.ParseInt(r.text("vg_seqno"), 10, 64)
-			// The segment type makes LVM print a row for each segment of a volume.
-			if !seen[vol.ID] {
-				seen[vol.ID] = true
-				vols = append(vols, vol)
+			if _, seen := index[vol.ID]; !seen { // LVM prints a row for each segment
+				index[vol.ID], vols = len(vols), append(vols, vol)
+			}
+			if s, err := parseSegment(r); err == nil { // otherwise the volume can be read only while it is active
+				v := &vols[index[vol.ID]]
+				v.Segments = append(v.Segments, s)
 			}
 		}
 	}

@@ -5,6 +5,7 @@ package lvm
 import (
 	"context"
 	"fmt"
+	"path/filepath"
 	"strings"
 
 	"virtlvm/internal/api"
@@ -14,12 +15,17 @@ import (
 
 // LVM reads and changes volumes through a Runner. Safe for concurrent use.
 type LVM struct {
+	// DataStart returns pe_start of a physical volume; see LabelReader. If it fails, LVM is asked.
+	DataStart func(ctx context.Context, device string) (int64, error)
+
 	runner  run.Runner
 	sysRoot string
 }
 
 // New returns an LVM. sysRoot is the sysfs mount point, "/sys" on a real host.
-func New(r run.Runner, sysRoot string) *LVM { return &LVM{runner: r, sysRoot: sysRoot} }
+func New(r run.Runner, sysRoot string) *LVM {
+	return &LVM{DataStart: LabelReader(filepath.Dir(sysRoot)), runner: r, sysRoot: sysRoot}
+}
 
 // Activate activates volumes, each "vg/lv", in mode EX or SH, and converts the locks of active ones in place. Some
 // volumes may be activated even if it returns an *Error.
