@@ -143,9 +143,15 @@ func (co *Commands) ReleaseHolds(ctx context.Context, key string) error {
 		return err
 	}
 	ctx = Work{Key: key}.Context(ctx)
-	co.Holds.ApplyWhere(ctx, hold.Release, func(h model.Hold) bool { k, _, ok := model.CommandOf(h.Owner); return ok && k == key })
+	its := func(h model.Hold) bool { k, _, ok := model.CommandOf(h.Owner); return ok && k == key }
+	co.Holds.ApplyWhere(ctx, hold.Release, its)
 	for _, vg := range slices.Sorted(maps.Keys(co.commandVGs(key))) {
 		co.Reconciler.ReconcileVG(ctx, vg)
+		// udev briefly opens a device after a writer has closed it.
+		left := co.Holds.Where(func(h model.Hold) bool { return its(h) && h.VG() == vg })
+		if len(left) > 0 && co.Verifier.MustBeClosed(ctx, left[0].Target()) == nil {
+			co.Reconciler.ReconcileVG(ctx, vg)
+		}
 	}
 	for _, names := range co.commandVGs(key) {
 		return api.NewError(api.KindInUse, fmt.Sprintf("cannot deactivate %s on this host yet; see 'virtlvm status'", strings.Join(names, ", ")))
