@@ -76,9 +76,12 @@ func (g *gauge) ahead(windows float64) int64 {
 	return min(n, g.virtual/4)
 }
 
-// headroom returns the least free space for an image that is being written. It matters for small disks, whose step
-// is only a few requests.
-func (g *gauge) headroom() int64 { return max(g.idleHeadroom(), min(16*mebibyte, g.virtual/2)) }
+// headroom returns the least free space for an image that is being written. It must last for one extension when a burst
+// begins. The step of a small disk is only a few requests.
+func (g *gauge) headroom() int64 {
+	burst := min(g.virtual/64, 3<<30, g.vgFree/32, g.full()-g.end)
+	return max(g.idleHeadroom(), min(16*mebibyte, g.virtual/2), burst)
+}
 
 // idleHeadroom is less than the step, which is the free space of a new thin volume.
 func (g *gauge) idleHeadroom() int64 { return g.step / 4 * 3 }

@@ -82,11 +82,15 @@ func (g *guest) handle(ctx context.Context, events []rpc.Allocation) {
 	}
 }
 
-// extend reports whether the volume has grown.
-func (g *guest) extend(ctx context.Context, im *image, extra int64) bool {
+func (g *guest) readFree(im *image) {
 	if g.Free != nil {
 		im.vgFree = g.Free(im.volume.VG)
 	}
+}
+
+// extend reports whether the volume has grown.
+func (g *guest) extend(ctx context.Context, im *image, extra int64) bool {
+	g.readFree(im)
 	began, target := time.Now(), im.target(extra)
 	if im.failed = nil; target == im.size {
 		if im.end > im.size {

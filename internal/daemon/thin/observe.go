@@ -109,6 +109,7 @@ func (g *guest) inspect(ctx context.Context, im *image) error {
 		im.known, im.memory = true, g.memory()
 	}
 	im.step = g.Policy().Headroom(im.virtual, im.free)
+	g.readFree(im)
 	return nil
 }
 

@@ -15,7 +15,7 @@ func TestFewExtensionsReachTerabytes(t *testing.T) {
 	for ; g.size < g.virtual; extensions += 4 {
 		g.end, g.vgFree = g.size-g.step/2, 8<<40+4<<30-4*g.size
 		next := g.target(0)
-		require.LessOrEqual(t, next-g.size, max(g.step, min(g.size/16, g.vgFree/8)))
+		require.LessOrEqual(t, next-g.size, max(g.step, min(max(g.size/16, 3<<30), g.vgFree/8)))
 		g.size = next
 	}
 	assert.Less(t, extensions, 500)

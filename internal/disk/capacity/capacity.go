@@ -26,9 +26,11 @@ type Policy struct {
 }
 
 // Headroom returns the unused space of a new thin volume, which is also the minimum extension step. It is Step, scaled
-// down for a small disk and for a VG with little free space.
+// up for a large disk, whose guest can write gigabytes during one extension, and down for a small disk and for a VG with
+// little free space.
 func (p Policy) Headroom(virtual, free int64) int64 {
-	return min(cmp.Or(p.Step, DefaultStep), max(minHeadroom, min(virtual/4, free/8)))
+	step := cmp.Or(p.Step, DefaultStep)
+	return min(max(step, min(virtual/256, 8*min(step, DefaultStep))), max(minHeadroom, min(virtual/4, free/8)))
 }
 
 // Stride returns the least extension of a large volume. Each extension can add a segment to the metadata of the VG, so it

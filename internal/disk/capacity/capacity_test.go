@@ -31,7 +31,7 @@ func TestReserveAndWarning(t *testing.T) {
 }
 
 func TestThinSizeScales(t *testing.T) {
-	for _, mib := range []struct{ virtual, free, want int64 }{{100 << 10, 1 << 20, 516}, {100 << 10, 800, 104}, {32, 800, 12}, {1, 800, 4}} {
+	for _, mib := range []struct{ virtual, free, want int64 }{{8 << 20, 1 << 20, 4100}, {100 << 10, 1 << 20, 516}, {100 << 10, 800, 104}, {32, 800, 12}, {1, 800, 4}} {
 		assert.Equal(t, mib.want<<20, Group{Extent: 4 << 20, Free: mib.free << 20}.ThinSize(mib.virtual<<20, 256<<10), mib)
 	}
 }
