@@ -3,7 +3,6 @@ package seed
 import (
 	"errors"
 	"fmt"
-	"regexp"
 	"slices"
 	"strings"
 
@@ -16,8 +15,8 @@ const MaxText = 256 << 10
 
 // otherFormats are the beginnings by which cloud-init and Cloudbase-Init recognize user-data, other than #cloud-config.
 var otherFormats = []string{
-	"#!", "#include", "#cloud-boothook", "#cloud-config-archive", "#cloud-config-jsonp", "#part-handler", "## template:",
-	"content-type:", "mime-version:", "#ps1", "rem cmd", "<powershell>", "<script>",
+	"#!", "#include", "#cloud-boothook", "#cloud-config-archive", "#cloud-config-jsonp", "#part-handler", "## template: jinja",
+	"#ps1", "rem cmd", "<powershell>", "<script>",
 }
 
 // Check refuses content that cloud-init would ignore. The error quotes none of it, because it can contain passwords.
@@ -46,8 +45,16 @@ func checkUserData(text string) error {
 	if slices.ContainsFunc(otherFormats, func(prefix string) bool { return strings.HasPrefix(start, prefix) }) {
 		return nil
 	}
-	if !strings.HasPrefix(start, "#cloud-config") {
-		return errors.New("cloud-init would ignore it; begin it with the line #cloud-config, or with #! for a script")
+	switch {
+	case strings.HasPrefix(start, "#cloud-config"):
+	case strings.Contains(strings.ToLower(text[:min(len(text), 4096)]), "mime-version:"):
+		return nil
+	case strings.HasPrefix(start, "## template"):
+		return errors.New("cloud-init would ignore it; line 1 must be exactly '## template: jinja'")
+	case strings.HasPrefix(start, "content-type:"):
+		return errors.New("cloud-init would ignore it; add 'MIME-Version: 1.0' after line 1")
+	default:
+		return errors.New("cloud-init would ignore it; line 1 must be #cloud-config, or begin with #! for a script")
 	}
 	_, err := mapping(text)
 	return err
@@ -55,26 +62,12 @@ func checkUserData(text string) error {
 
 func checkNetworkConfig(text string) error {
 	config, err := mapping(text)
-	if inner, ok := config["network"].(map[string]any); ok {
+	if inner := valueOf(config, "network"); inner.Kind == yaml.MappingNode {
 		config = inner
 	}
-	if err == nil && config["version"] != 1 && config["version"] != 2 && config["config"] != "disabled" {
+	version := valueOf(config, "version")
+	if err == nil && (version.Tag != "!!int" || version.Value != "1" && version.Value != "2") && valueOf(config, "config").Value != "disabled" {
 		return errors.New("it must contain 'version: 1' or 'version: 2'")
 	}
 	return err
-}
-
-var errorLine = regexp.MustCompile(`^yaml: (?:unmarshal errors:\s+)?line (\d+):`)
-
-// mapping parses a YAML document whose top level is a mapping.
-func mapping(text string) (m map[string]any, _ error) {
-	err := yaml.Unmarshal([]byte(text), &m)
-	if err == nil {
-		return m, nil
-	}
-	where := ""
-	if line := errorLine.FindStringSubmatch(err.Error()); line != nil {
-		where = " near line " + line[1]
-	}
-	return nil, fmt.Errorf("it is not a valid YAML mapping%s; check the indentation, quotes and duplicate keys", where)
 }

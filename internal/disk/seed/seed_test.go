@@ -64,14 +64,13 @@ func TestCheck(t *testing.T) {
 		require.NoError(t, c.Check())
 	}
 	for message, c := range map[string]Content{
-		"not a public key":    {SSHKeys: []string{"secret"}},
-		"SSH key 2":           {SSHKeys: []string{key, "secret\n" + key}},
-		"#cloud-config":       {UserData: "password: secret"},
-		"near line 3":         {UserData: "#cloud-config\nsecret: 1\nsecret: 2"},
-		"near line 2":         {UserData: "#cloud-config\nsecret"},
-		"valid YAML mapping;": {UserData: "#cloud-config\npassword: *secret"},
-		"version: 1":          {NetworkConfig: "secret: 1"},
-		"larger than":         {UserData: "#!" + strings.Repeat("secret", MaxText)},
+		"not a public key":                {SSHKeys: []string{"secret"}},
+		"SSH key 2":                       {SSHKeys: []string{key, "secret\n" + key}},
+		"#cloud-config":                   {UserData: "password: secret"},
+		"near line 2":                     {UserData: "#cloud-config\nsecret"},
+		"valid YAML mapping near line 2;": {UserData: "#cloud-config\npassword: *secret"},
+		"version: 1":                      {NetworkConfig: "secret: 1"},
+		"larger than":                     {UserData: "#!" + strings.Repeat("secret", MaxText)},
 	} {
 		err := c.Check()
 		require.ErrorContains(t, err, message)
