@@ -284,6 +284,40 @@ paths:
           content:
             application/json: {schema: {type: array, items: {$ref: "#/components/schemas/GuestAddress"}}}
         default: {$ref: "#/components/responses/Failure"}
+  /v1/guests/settings:
+    get:
+      operationId: getGuestSettings
+      tags: [guest]
+      summary: Show the settings of a guest, and those that await a reboot
+      x-access: read
+      parameters:
+        - name: guest
+          in: query
+          required: true
+          description: Name of the guest.
+          schema: {type: string}
+      responses:
+        "200":
+          description: The current definition.
+          content:
+            application/json: {schema: {$ref: "#/components/schemas/GuestSettings"}}
+        default: {$ref: "#/components/responses/Failure"}
+  /v1/guests/console:
+    post:
+      operationId: openGuestConsole
+      tags: [guest]
+      summary: Connect to the serial console or the display of a guest on any host
+      description: >-
+        Send the headers `Connection: Upgrade` and `Upgrade: virtlvm-console`. The connection then carries serial data or
+        RFB in both directions. It closes when the guest migrates or stops; repeat the request to follow the guest.
+      x-access: write
+      requestBody:
+        required: true
+        content: {application/json: {schema: {$ref: "#/components/schemas/ConsoleRequest"}}}
+      responses:
+        "101":
+          description: The console is open.
+        default: {$ref: "#/components/responses/Failure"}
   /v1/alarms:
     get:
       operationId: listAlarms
@@ -1618,8 +1652,16 @@ components:
       additionalProperties: false
       properties:
         auto_converge:
-          description: throttle a guest that changes memory faster than it is copied
+          description: throttle a busy guest at once, instead of raising the downtime first
           type: boolean
+        bandwidth:
+          description: MiB/s per migration; unlimited by default
+          type: integer
+          format: int64
+        max_downtime_ms:
+          description: longest pause of a busy guest, in milliseconds; migration.max_downtime by default
+          type: integer
+          format: int64
         parallel:
           description: number of simultaneous migrations, at most 64; 4 by default
           type: integer
@@ -1878,10 +1920,11 @@ components:
             - $ref: '#/components/schemas/NewGuestResult'
             - $ref: '#/components/schemas/GuestDeleteResult'
             - $ref: '#/components/schemas/MoveResult'
+            - $ref: '#/components/schemas/StartResult'
             - $ref: '#/components/schemas/RegisterResult'
             - $ref: '#/components/schemas/GuestRenameResult'
             - $ref: '#/components/schemas/ResetStateResult'
-            - $ref: '#/components/schemas/StartResult'
+            - $ref: '#/components/schemas/GuestSetResult'
             - $ref: '#/components/schemas/StopResult'
             - $ref: '#/components/schemas/GuestSnapshotResult'
             - $ref: '#/components/schemas/VGResult'
@@ -2065,10 +2108,12 @@ components:
         - $ref: '#/components/schemas/GuestImportRequest'
         - $ref: '#/components/schemas/GuestMigrateRequest'
         - $ref: '#/components/schemas/GuestMoveRequest'
+        - $ref: '#/components/schemas/GuestRebootRequest'
         - $ref: '#/components/schemas/GuestRegisterRequest'
         - $ref: '#/components/schemas/GuestRenameRequest'
         - $ref: '#/components/schemas/GuestResetStateRequest'
         - $ref: '#/components/schemas/GuestResolveRequest'
+        - $ref: '#/components/schemas/GuestSetRequest'
         - $ref: '#/components/schemas/GuestStartRequest'
         - $ref: '#/components/schemas/GuestStopRequest'
         - $ref: '#/components/schemas/GuestUnregisterRequest'
@@ -2123,10 +2168,12 @@ components:
           guest.import: '#/components/schemas/GuestImportRequest'
           guest.migrate: '#/components/schemas/GuestMigrateRequest'
           guest.move: '#/components/schemas/GuestMoveRequest'
+          guest.reboot: '#/components/schemas/GuestRebootRequest'
           guest.register: '#/components/schemas/GuestRegisterRequest'
           guest.rename: '#/components/schemas/GuestRenameRequest'
           guest.reset-state: '#/components/schemas/GuestResetStateRequest'
           guest.resolve: '#/components/schemas/GuestResolveRequest'
+          guest.set: '#/components/schemas/GuestSetRequest'
           guest.start: '#/components/schemas/GuestStartRequest'
           guest.stop: '#/components/schemas/GuestStopRequest'
           guest.unregister: '#/components/schemas/GuestUnregisterRequest'
@@ -2186,6 +2233,10 @@ components:
       required: [volume]
       additionalProperties: false
       properties:
+        bandwidth:
+          description: MiB/s; unlimited by default
+          type: integer
+          format: int64
         format:
           description: current format, one of "raw", "qcow2"; by default the recorded format
           type: string
@@ -2193,6 +2244,20 @@ components:
         volume:
           description: '"vg/lv"'
           type: string
+    ConsoleRequest:
+      description: ConsoleRequest opens the serial console or the display of a running guest.
+      type: object
+      required: [guest]
+      additionalProperties: false
+      properties:
+        force:
+          description: disconnect another user of the serial console
+          type: boolean
+        guest:
+          type: string
+        vnc:
+          description: the stream is RFB instead of serial data
+          type: boolean
     CopyArgs:
       description: CopyArgs copies one volume to another. No running guest may use either.
       type: object
@@ -2322,10 +2387,18 @@ components:
       additionalProperties: false
       properties:
         auto_converge:
-          description: throttle a guest that changes memory faster than it is copied
+          description: throttle a busy guest at once, instead of raising the downtime first
           type: boolean
+        bandwidth:
+          description: MiB/s per migration; unlimited by default
+          type: integer
+          format: int64
         host:
           type: string
+        max_downtime_ms:
+          description: longest pause of a busy guest, in milliseconds; migration.max_downtime by default
+          type: integer
+          format: int64
         parallel:
           description: number of simultaneous migrations, at most 64; 4 by default
           type: integer
@@ -2472,6 +2545,10 @@ components:
       required: [volume]
       additionalProperties: false
       properties:
+        bandwidth:
+          description: MiB/s; unlimited by default
+          type: integer
+          format: int64
         format:
           description: current format, one of "raw", "qcow2"; by default the recorded format
           type: string
@@ -2593,7 +2670,7 @@ components:
           type: integer
           format: int64
     GuestCreateArgs:
-      description: GuestCreateArgs creates and registers a guest with one thin disk. Either image or cdrom is required.
+      description: GuestCreateArgs creates and registers a guest with one thin disk. One of image, cdrom and pxe is required.
       type: object
       required: [name]
       additionalProperties: false
@@ -2612,6 +2689,9 @@ components:
           description: 1 by default
           type: integer
           format: int64
+        drivers:
+          description: a second medium, like cdrom
+          type: string
         ha:
           description: enable automatic restart
           type: boolean
@@ -2634,9 +2714,15 @@ components:
           description: Content of cloud-init's network-config. It is confidential too.
           type: string
         networks:
-          description: A libvirt network or a bridge for each interface, or the single value "none". By default the cluster's only network.
+          description: A libvirt network or a bridge for each interface, with the options of guest.set, or the single value "none". By default the cluster's only network.
           type: array
           items: {type: string}
+        os:
+          description: '"linux" or "windows". Windows implies UEFI with Secure Boot and a TPM, and by default 2 CPUs, 4 GiB of memory and a disk of 64 GiB.'
+          type: string
+        pxe:
+          description: boot from the network as long as the disk is not bootable
+          type: boolean
         size:
           description: of the disk in bytes; by default that of the image, or else 20 GiB
           type: integer
@@ -2914,6 +3000,9 @@ components:
         ha:
           description: enable automatic restart
           type: boolean
+        keep_uuid:
+          description: keep the BIOS UUID and the serial number
+          type: boolean
         machine:
           description: '"q35", "pc", or one of their versions'
           type: string
@@ -2924,12 +3013,19 @@ components:
           description: Each is "OLD=NEW", or "NEW" for all other networks of the source. NEW is a libvirt network, a bridge, or "none" to drop the interface. By default a network keeps its name, or the source's only network becomes the cluster's only one.
           type: array
           items: {type: string}
+        os:
+          description: '"linux" or "windows"; by default as the source says'
+          type: string
         source:
-          description: 'Absolute path on the executor: an .ova, .ovf, .vmx or libvirt .xml file, or a directory that contains one of them.'
+          description: 'Absolute path on the executor: an .ova, .ovf, .vmx, libvirt .xml or Proxmox .conf file, or a directory that contains one of them.'
           type: string
         start:
           description: start the guest on the most suitable host
           type: boolean
+        storages:
+          description: each is "NAME=DIR" for a storage of Proxmox; only root may
+          type: array
+          items: {type: string}
         vg:
           description: by default the only managed volume group
           type: string
@@ -2954,6 +3050,30 @@ components:
           enum: [continue, cancel]
         timeout:
           description: Seconds until the command is reported as overdue, at most 30 days. Expiry does not stop the command.
+          type: integer
+          format: int64
+    GuestInterface:
+      description: GuestInterface is a network interface.
+      type: object
+      required: [mac, network]
+      properties:
+        down:
+          type: boolean
+        mac:
+          type: string
+        model:
+          type: string
+        network:
+          description: a libvirt network, a bridge or another host interface
+          type: string
+        port_group:
+          type: string
+        trunk:
+          description: the VLANs that the guest sees tagged
+          type: array
+          items: {type: integer, format: int64}
+        vlan:
+          description: of the frames that the guest sees untagged
           type: integer
           format: int64
     GuestMigrateRequest:
@@ -3003,6 +3123,10 @@ components:
         guest:
           description: name
           type: string
+        max_downtime_ms:
+          description: longest pause of a busy guest, in milliseconds; migration.max_downtime by default
+          type: integer
+          format: int64
         name:
           description: of the new volume or file, for a single disk; by default derived from the source
           type: string
@@ -3033,6 +3157,29 @@ components:
         kind:
           type: string
           enum: [guest.move]
+        on_disconnect:
+          description: Action when the executor loses its connection to the origin or its daemon stops, one of "continue", "cancel". The default is to continue. The client's own connection has no effect.
+          type: string
+          enum: [continue, cancel]
+        timeout:
+          description: Seconds until the command is reported as overdue, at most 30 days. Expiry does not stop the command.
+          type: integer
+          format: int64
+    GuestRebootRequest:
+      description: Submits guest.reboot. The type of the result is StartResult.
+      x-result: StartResult
+      type: object
+      required: [kind, args]
+      additionalProperties: false
+      properties:
+        args:
+          $ref: '#/components/schemas/StopArgs'
+        executor:
+          description: Host that runs the command. By default the command type selects a suitable host, or else this one.
+          type: string
+        kind:
+          type: string
+          enum: [guest.reboot]
         on_disconnect:
           description: Action when the executor loses its connection to the origin or its daemon stops, one of "continue", "cancel". The default is to continue. The client's own connection has no effect.
           type: string
@@ -3185,6 +3332,127 @@ components:
           type: string
         uuid:
           type: string
+    GuestSetArgs:
+      description: GuestSetArgs changes the definition of a guest on all hosts, and the running guest as far as libvirt can. What is absent stays as it is.
+      type: object
+      required: [guest]
+      additionalProperties: false
+      properties:
+        add_cdrom:
+          description: skipped if the guest has an empty CD drive
+          type: boolean
+        add_networks:
+          description: each like `network`; skipped if the guest has such an interface
+          type: array
+          items: {type: string}
+        boot:
+          description: Each is "disk", "cdrom", "network", the target of a drive, or a MAC address.
+          type: array
+          items: {type: string}
+        cpu:
+          description: A CPU model, "best", "host-model" or "host-passthrough", then any of ",+FEATURE" and ",-FEATURE".
+          type: string
+        cpus:
+          description: number of virtual CPUs
+          type: integer
+          format: int64
+        description:
+          type: string
+        guest:
+          type: string
+        interface:
+          description: The MAC address or present network of the interface that `network` changes; by default the only one.
+          type: string
+        memory:
+          description: bytes
+          type: integer
+          format: int64
+        network:
+          description: 'The new connection of an interface: "NETWORK", then any of ",vlan=", ",trunk=", ",portgroup=", ",model=", ",mac=" and ",link=".'
+          type: string
+        protect:
+          description: refuse the deletion of the guest and its volumes
+          type: boolean
+        remove_networks:
+          description: each like `interface`
+          type: array
+          items: {type: string}
+        tune_disks:
+          description: add the disk settings of a new guest
+          type: boolean
+    GuestSetRequest:
+      description: Submits guest.set. The type of the result is GuestSetResult.
+      x-result: GuestSetResult
+      type: object
+      required: [kind, args]
+      additionalProperties: false
+      properties:
+        args:
+          $ref: '#/components/schemas/GuestSetArgs'
+        executor:
+          description: Host that runs the command. By default the command type selects a suitable host, or else this one.
+          type: string
+        kind:
+          type: string
+          enum: [guest.set]
+        on_disconnect:
+          description: Action when the executor loses its connection to the origin or its daemon stops, one of "continue", "cancel". The default is to continue. The client's own connection has no effect.
+          type: string
+          enum: [continue, cancel]
+        timeout:
+          description: Seconds until the command is reported as overdue, at most 30 days. Expiry does not stop the command.
+          type: integer
+          format: int64
+    GuestSetResult:
+      description: GuestSetResult is the result of guest.set.
+      type: object
+      required: [guest]
+      properties:
+        changes:
+          description: absent if the guest already had the settings
+          type: array
+          items: {type: string}
+        guest:
+          type: string
+        pending:
+          description: see GuestSettings
+          type: array
+          items: {type: string}
+    GuestSettings:
+      description: GuestSettings describes the definition of a guest.
+      type: object
+      required: [cpus, memory, protected]
+      properties:
+        boot:
+          description: as in GuestSetArgs
+          type: array
+          items: {type: string}
+        cd_drives:
+          description: targets
+          type: array
+          items: {type: string}
+        cpu:
+          description: the model or mode
+          type: string
+        cpus:
+          description: number of virtual CPUs
+          type: integer
+          format: int64
+        description:
+          type: string
+        interfaces:
+          type: array
+          items: {$ref: '#/components/schemas/GuestInterface'}
+        memory:
+          description: bytes
+          type: integer
+          format: int64
+        pending:
+          description: Pending says in words how the definition differs from the running guest, which gets it at its next start.
+          type: array
+          items: {type: string}
+        protected:
+          type: boolean
     GuestSnapshot:
       description: GuestSnapshot describes a snapshot of a guest.
       type: object
@@ -3651,10 +3919,18 @@ components:
       additionalProperties: false
       properties:
         auto_converge:
-          description: throttle a guest that changes memory faster than it is copied
+          description: throttle a busy guest at once, instead of raising the downtime first
           type: boolean
+        bandwidth:
+          description: MiB/s per migration; unlimited by default
+          type: integer
+          format: int64
         host:
           type: string
+        max_downtime_ms:
+          description: longest pause of a busy guest, in milliseconds; migration.max_downtime by default
+          type: integer
+          format: int64
         parallel:
           description: number of simultaneous migrations, at most 64; 4 by default
           type: integer
@@ -3891,7 +4167,7 @@ components:
       additionalProperties: false
       properties:
         auto_converge:
-          description: throttle a guest that changes memory faster than it is copied
+          description: throttle a busy guest at once, instead of raising the downtime first
           type: boolean
         bandwidth:
           description: MiB/s; unlimited by default
@@ -3900,6 +4176,10 @@ components:
         guest:
           description: name
           type: string
+        max_downtime_ms:
+          description: longest pause of a busy guest, in milliseconds; migration.max_downtime by default
+          type: integer
+          format: int64
         offline:
           description: migrate the definition of a guest that is shut off
           type: boolean
@@ -3920,6 +4200,14 @@ components:
       type: object
       required: [guest, from, to]
       properties:
+        downtime_ms:
+          description: Duration and Downtime describe a live migration, in milliseconds. They are absent if libvirt has not reported them. milliseconds
+          type: integer
+          format: int64
+        duration_ms:
+          description: Duration and Downtime describe a live migration, in milliseconds. They are absent if libvirt has not reported them.
+          type: integer
+          format: int64
         from:
           type: string
         guest:
@@ -3984,6 +4272,14 @@ components:
         disks:
           type: array
           items: {$ref: '#/components/schemas/MovedDisk'}
+        downtime_ms:
+          description: Duration and Downtime describe a live migration, in milliseconds. They are absent if libvirt has not reported them. milliseconds
+          type: integer
+          format: int64
+        duration_ms:
+          description: Duration and Downtime describe a live migration, in milliseconds. They are absent if libvirt has not reported them.
+          type: integer
+          format: int64
         guest:
           type: string
         host:
@@ -5612,7 +5908,7 @@ components:
       required: [code, message]
       properties:
         code:
-          description: 'Code is stable: "host_not_updated", "host_not_checked", "host_outdated", "live_only", "not_zeroed", "state_at_risk", "placement", "leftover", "recovered", "protection_reduced" or "other". Later releases may add codes.'
+          description: 'Code is stable: "host_not_updated", "host_not_checked", "host_outdated", "live_only", "not_zeroed", "state_at_risk", "placement", "leftover", "recovered", "protection_reduced", "restart_needed" or "other". Later releases may add codes.'
           type: string
         host:
           description: the host that it concerns

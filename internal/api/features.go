@@ -15,12 +15,14 @@ const (
 	FeatureNames       = "unique-names"
 	FeaturePersistent  = "persistent-attach"
 	FeatureWarnings    = "warnings"
-	FeatureBackupTests = "backup-tests" // also bandwidth limits, and policies that prune only their own backups
+	FeatureBackupTests = "backup-tests"          // also bandwidth limits, and policies that prune only their own backups
+	FeatureConvergence = "migration-convergence" // also the migration network and TLS
+	FeatureSettings    = "guest-settings"        // guest set, reboot and console, VLANs and delete protection
 )
 
 // Features returns those of this release, oldest first.
 func Features() []string {
-	return []string{FeatureThin, FeatureRegistry, FeaturePolicies, FeatureLifecycle, FeatureRecovery, FeatureNames, FeaturePersistent, FeatureWarnings, FeatureBackupTests}
+	return []string{FeatureThin, FeatureRegistry, FeaturePolicies, FeatureLifecycle, FeatureRecovery, FeatureNames, FeaturePersistent, FeatureWarnings, FeatureBackupTests, FeatureConvergence, FeatureSettings}
 }
 
 // Has reports whether a daemon has a feature. It derives those of the releases that list none.

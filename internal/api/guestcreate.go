@@ -7,21 +7,25 @@ const (
 	KindGuestCreate = "guest.create" // GuestCreateArgs -> NewGuestResult
 )
 
-// GuestCreateArgs creates and registers a guest with one thin disk. Either image or cdrom is required.
+// GuestCreateArgs creates and registers a guest with one thin disk. One of image, cdrom and pxe is required.
 type GuestCreateArgs struct {
 	Name string `json:"name"`
 	// Content of the disk: the absolute path of an image on the executor, or a template as "vg/lv".
 	Image  string `json:"image,omitempty"`
 	Linked bool   `json:"linked,omitempty"` // use the template as a backing image instead of copying it
 	// Installation medium: the absolute path of an ISO image on the executor, which is copied, or a volume as "vg/lv".
-	CDROM  string `json:"cdrom,omitempty"`
+	CDROM   string `json:"cdrom,omitempty"`
+	Drivers string `json:"drivers,omitempty"` // a second medium, like cdrom
+	PXE     bool   `json:"pxe,omitempty"`     // boot from the network as long as the disk is not bootable
+	// "linux" or "windows". Windows implies UEFI with Secure Boot and a TPM, and by default 2 CPUs, 4 GiB of memory and a disk of 64 GiB.
+	OS     string `json:"os,omitempty"`
 	Size   int64  `json:"size,omitempty"`   // of the disk in bytes; by default that of the image, or else 20 GiB
 	Memory int64  `json:"memory,omitempty"` // bytes; 1 GiB by default
 	CPUs   int    `json:"cpus,omitempty"`   // 1 by default
 	// A CPU model, "host-model" or "host-passthrough", then any of ",+FEATURE" and ",-FEATURE". By default the best model of all hosts.
 	CPU     string `json:"cpu,omitempty"`
 	Machine string `json:"machine,omitempty"` // "q35", "pc", or one of their versions
-	// A libvirt network or a bridge for each interface, or the single value "none". By default the cluster's only network.
+	// A libvirt network or a bridge for each interface, with the options of guest.set, or the single value "none". By default the cluster's only network.
 	Networks []string `json:"networks,omitempty"`
 	VG       string   `json:"vg,omitempty"` // by default that of the template, or else the only managed volume group
 	UEFI     bool     `json:"uefi,omitempty"`

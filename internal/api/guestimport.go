@@ -7,7 +7,7 @@ const (
 
 // GuestImportArgs creates and registers a guest from the export of another hypervisor. Its disks become thin volumes.
 type GuestImportArgs struct {
-	// Absolute path on the executor: an .ova, .ovf, .vmx or libvirt .xml file, or a directory that contains one of them.
+	// Absolute path on the executor: an .ova, .ovf, .vmx, libvirt .xml or Proxmox .conf file, or a directory that contains one of them.
 	Source string `json:"source"`
 	Name   string `json:"name,omitempty"` // by default the name in the source
 	VG     string `json:"vg,omitempty"`   // by default the only managed volume group
@@ -17,6 +17,9 @@ type GuestImportArgs struct {
 	// Each is "OLD=NEW", or "NEW" for all other networks of the source. NEW is a libvirt network, a bridge, or "none" to
 	// drop the interface. By default a network keeps its name, or the source's only network becomes the cluster's only one.
 	Networks  []string `json:"networks,omitempty"`
+	Storages  []string `json:"storages,omitempty"`  // each is "NAME=DIR" for a storage of Proxmox; only root may
+	KeepUUID  bool     `json:"keep_uuid,omitempty"` // keep the BIOS UUID and the serial number
+	OS        string   `json:"os,omitempty"`        // "linux" or "windows"; by default as the source says
 	Convert   bool     `json:"convert,omitempty"`   // install virtio drivers with virt-v2v; only root may
 	HA        bool     `json:"ha,omitempty"`        // enable automatic restart
 	Start     bool     `json:"start,omitempty"`     // start the guest on the most suitable host

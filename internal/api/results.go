@@ -47,6 +47,9 @@ type MoveResult struct {
 	// Host is the new host of the guest or lock. It is absent if only data has moved.
 	Host  string      `json:"host,omitempty"`
 	Disks []MovedDisk `json:"disks,omitempty"`
+	// Duration and Downtime describe a live migration, in milliseconds. They are absent if libvirt has not reported them.
+	Duration int64 `json:"duration_ms,omitempty"`
+	Downtime int64 `json:"downtime_ms,omitempty"` // milliseconds
 }
 
 // MovedDisk is a disk whose data was copied.

@@ -43,14 +43,16 @@ type ResizeArgs struct {
 
 // CompactArgs returns the unused space of a qcow2 volume to its volume group.
 type CompactArgs struct {
-	Volume string `json:"volume"`           // "vg/lv"
-	Format string `json:"format,omitempty"` // current format, one of "raw", "qcow2"; by default the recorded format
+	Volume    string `json:"volume"`              // "vg/lv"
+	Format    string `json:"format,omitempty"`    // current format, one of "raw", "qcow2"; by default the recorded format
+	Bandwidth int64  `json:"bandwidth,omitempty"` // MiB/s; unlimited by default
 }
 
 // FlattenArgs copies the backing chain of an overlay into it. A running guest may be using the volume.
 type FlattenArgs struct {
-	Volume string `json:"volume"`           // "vg/lv"
-	Format string `json:"format,omitempty"` // current format, one of "raw", "qcow2"; by default the recorded format
+	Volume    string `json:"volume"`              // "vg/lv"
+	Format    string `json:"format,omitempty"`    // current format, one of "raw", "qcow2"; by default the recorded format
+	Bandwidth int64  `json:"bandwidth,omitempty"` // MiB/s; unlimited by default
 }
 
 // FlattenResult is the result of volume.flatten.

@@ -8,6 +8,7 @@ import (
 	"io"
 	"io/fs"
 	"log/slog"
+	"net/netip"
 	"os"
 	"slices"
 	"time"
@@ -153,6 +154,11 @@ type Peers struct {
 // Migration configures live migration.
 type Migration struct {
 	Isolate bool // isolate a stale source domain from its volumes
+	// MaxDowntime is the longest pause that a busy guest is given to complete its migration.
+	MaxDowntime time.Duration
+	Network     netip.Prefix // carries memory and disks; the zero value leaves the address to libvirt
+	Connections int
+	TLS         bool
 }
 
 // Paths overrides file locations, for tests and non-standard installations.
@@ -183,7 +189,7 @@ func Default() *Config {
 		Reconcile: Reconcile{Interval: time.Minute},
 		Journal:   Journal{Keep: 30 * 24 * time.Hour},
 		Log:       Log{Level: slog.LevelInfo},
-		Migration: Migration{Isolate: true},
+		Migration: Migration{Isolate: true, MaxDowntime: 2 * time.Second, Connections: 1},
 		Peers: Peers{
 			Discover: true, Hosts: map[string]string{}, SSHDir: "/etc/virtlvm/ssh",
 			ConnectTimeout: 5 * time.Second, CallTimeout: 15 * time.Second, Parallel: 64,

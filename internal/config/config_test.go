@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"net/netip"
 	"os"
 	"path/filepath"
 	"regexp"
@@ -126,7 +127,7 @@ socket_group = ""
 			SSHDir: "/k", ConnectTimeout: time.Second, CallTimeout: 2 * time.Second, Parallel: 3, FenceStatus: "/f/status",
 		},
 		VGs:       map[string]VG{"vg_old": {UnsafeClaims: true, Members: []string{"kvm-a", "kvm-b"}}, "vg.2": {}},
-		Migration: Migration{Isolate: true},
+		Migration: Migration{Isolate: true, MaxDowntime: time.Second / 2, Network: netip.MustParsePrefix("192.0.2.0/24"), Connections: 4, TLS: true},
 		Volumes:   Volumes{ZeroOnDelete: []string{"vg_san", "*"}, SnapshotDirs: []string{"/s"}},
 		Thin:      capacity.Policy{Step: 2 << 30, ReservePercent: 10, WarnPercent: 70},
 		Metrics:   Metrics{Textfile: "/m/virtlvm.prom"},

@@ -1,0 +1,95 @@
+package api
+
+import (
+	"fmt"
+	"strings"
+)
+
+// Command types that change and restart a guest.
+const (
+	KindGuestSet    = "guest.set"    // GuestSetArgs -> GuestSetResult
+	KindGuestReboot = "guest.reboot" // StopArgs -> StartResult
+)
+
+// RouteGuestSettings returns the GuestSettings of the guest in the query parameter "guest".
+const RouteGuestSettings = "/v1/guests/settings"
+
+// GuestSetArgs changes the definition of a guest on all hosts, and the running guest as far as libvirt can. What is absent
+// stays as it is.
+type GuestSetArgs struct {
+	Guest  string `json:"guest"`
+	CPUs   int    `json:"cpus,omitempty"`   // number of virtual CPUs
+	Memory int64  `json:"memory,omitempty"` // bytes
+	// A CPU model, "best", "host-model" or "host-passthrough", then any of ",+FEATURE" and ",-FEATURE".
+	CPU string `json:"cpu,omitempty"`
+	// Each is "disk", "cdrom", "network", the target of a drive, or a MAC address.
+	Boot        []string `json:"boot,omitempty"`
+	Description *string  `json:"description,omitempty"`
+	// The new connection of an interface: "NETWORK", then any of ",vlan=", ",trunk=", ",portgroup=", ",model=", ",mac=" and ",link=".
+	Network string `json:"network,omitempty"`
+	// The MAC address or present network of the interface that `network` changes; by default the only one.
+	Interface      string   `json:"interface,omitempty"`
+	AddNetworks    []string `json:"add_networks,omitempty"`    // each like `network`; skipped if the guest has such an interface
+	RemoveNetworks []string `json:"remove_networks,omitempty"` // each like `interface`
+	AddCDROM       bool     `json:"add_cdrom,omitempty"`       // skipped if the guest has an empty CD drive
+	TuneDisks      bool     `json:"tune_disks,omitempty"`      // add the disk settings of a new guest
+	Protect        *bool    `json:"protect,omitempty"`         // refuse the deletion of the guest and its volumes
+}
+
+// GuestSetResult is the result of guest.set.
+type GuestSetResult struct {
+	Guest   string   `json:"guest"`
+	Changes []string `json:"changes,omitempty"` // absent if the guest already had the settings
+	Pending []string `json:"pending,omitempty"` // see GuestSettings
+}
+
+// GuestSettings describes the definition of a guest.
+type GuestSettings struct {
+	CPUs        int              `json:"cpus"`           // number of virtual CPUs
+	Memory      int64            `json:"memory"`         // bytes
+	CPU         string           `json:"cpu,omitempty"`  // the model or mode
+	Boot        []string         `json:"boot,omitempty"` // as in GuestSetArgs
+	Description string           `json:"description,omitempty"`
+	Interfaces  []GuestInterface `json:"interfaces,omitempty"`
+	CDDrives    []string         `json:"cd_drives,omitempty"` // targets
+	Protected   bool             `json:"protected"`
+	// Pending says in words how the definition differs from the running guest, which gets it at its next start.
+	Pending []string `json:"pending,omitempty"`
+}
+
+// GuestInterface is a network interface.
+type GuestInterface struct {
+	MAC       string `json:"mac"`
+	Network   string `json:"network"` // a libvirt network, a bridge or another host interface
+	Model     string `json:"model,omitempty"`
+	VLAN      int    `json:"vlan,omitempty"`  // of the frames that the guest sees untagged
+	Trunk     []int  `json:"trunk,omitempty"` // the VLANs that the guest sees tagged
+	PortGroup string `json:"port_group,omitempty"`
+	Down      bool   `json:"down,omitempty"`
+}
+
+// Segment returns the options of --network that select a part of the network, each after a comma.
+func (i GuestInterface) Segment() (text string) {
+	if i.VLAN != 0 {
+		text = fmt.Sprint(",vlan=", i.VLAN)
+	}
+	if len(i.Trunk) > 0 {
+		text += ",trunk=" + strings.ReplaceAll(strings.Trim(fmt.Sprint(i.Trunk), "[]"), " ", ":")
+	}
+	if i.PortGroup != "" {
+		text += ",portgroup=" + i.PortGroup
+	}
+	return text
+}
+
+// String describes the interface without its address.
+func (i GuestInterface) String() string {
+	text := i.Network + i.Segment()
+	if i.Model != "" {
+		text += ",model=" + i.Model
+	}
+	if i.Down {
+		text += ",link=down"
+	}
+	return text
+}
