@@ -24,6 +24,8 @@ const (
 	procCreate             = 9
 	procDefineXML          = 11
 	procLookupUUID         = 24
+	procNetworkXML         = 43
+	procLookupNetwork      = 46
 	procAuthList           = 66
 	procGetState           = 212
 	procListNetworks       = 283
@@ -127,6 +129,10 @@ func (h *Host) procedure(ctx context.Context, proc uint32, args []byte) ([]byte,
 		return xdr(domainCapabilities), nil
 	case procListNetworks:
 		return xdr(1, "default", make([]byte, 16), 1), nil
+	case procLookupNetwork:
+		return xdr("default", make([]byte, 16)), nil
+	case procNetworkXML:
+		return xdr("<network><name>default</name></network>"), nil
 	case procCompareCPU:
 		return xdr(1), nil // identical
 	case procBaselineCPU:

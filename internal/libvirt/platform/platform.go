@@ -3,6 +3,7 @@
 package platform
 
 import (
+	"encoding/xml"
 	"errors"
 	"fmt"
 	"slices"
@@ -30,6 +31,8 @@ type Host struct {
 	CPU        string            `json:"cpu,omitempty"`        // the host model as a <cpu> element
 	Models     []string          `json:"models"`               // the named CPU models that it can run
 	MaxCPUs    int               `json:"max_cpus"`
+	Memory     int64             `json:"memory,omitempty"` // bytes; 0 if unknown
+	HyperV     []string          `json:"hyperv,omitempty"` // its enlightenments
 	UEFI       bool              `json:"uefi,omitempty"`
 	TPM        bool              `json:"tpm,omitempty"`
 	Networks   []string          `json:"networks,omitempty"` // libvirt's active networks
@@ -49,6 +52,7 @@ func Parse(capabilities, domainCapabilities string) (Host, error) {
 	}
 	h := Host{Type: guest.Domain, Emulator: guest.Path}
 	h.readMachines(host)
+	h.Memory, h.HyperV = totalMemory(capabilities), enlightenments(guest)
 	if guest.VCPU != nil {
 		h.MaxCPUs = int(guest.VCPU.Max)
 	}
@@ -80,6 +84,17 @@ func (h *Host) readMachines(caps libvirtxml.Caps) {
 		}
 	}
 	h.Machines = names
+}
+
+func totalMemory(capabilities string) (total int64) {
+	var doc struct {
+		KiB []int64 `xml:"host>topology>cells>cell>memory"`
+	}
+	_ = xml.Unmarshal([]byte(capabilities), &doc) // it has been parsed before
+	for _, cell := range doc.KiB {
+		total += cell << 10
+	}
+	return total
 }
 
 func offers(enums []libvirtxml.DomainCapsEnum, name, value string) bool {

@@ -1,6 +1,7 @@
 package prereq
 
 import (
+	"cmp"
 	"context"
 	"crypto/hmac"
 	"errors"
@@ -49,9 +50,9 @@ func (h Host) check(ctx context.Context, uuid string, n Need) error {
 	case Pool:
 		return h.checkPool(ctx, n)
 	case Network:
-		return checkActive(ctx, h.Libvirt.ActiveNetworks, n.Name, "net")
+		return h.checkNetwork(ctx, n)
 	case Interface:
-		return h.checkIn(n.Name, "it does not exist; create it", "/sys/class/net")
+		return cmp.Or(h.checkIn(n.Name, "it does not exist; create it", "/sys/class/net"), h.checkVLANs(ctx, n.Name, n.VLANs))
 	case Program:
 		return h.checkIn(n.Name, "it is not installed; install it", "/usr/bin", "/usr/sbin", "/usr/local/bin", "/usr/local/sbin")
 	}

@@ -15,14 +15,6 @@ type secretReference struct {
 // to the guest, and login secrets.
 func (c *Collector) Connections(definition []byte) error {
 	var doc struct {
-		Interfaces []struct {
-			Type   string `xml:"type,attr"`
-			Source struct {
-				Network string `xml:"network,attr"`
-				Bridge  string `xml:"bridge,attr"`
-				Dev     string `xml:"dev,attr"`
-			} `xml:"source"`
-		} `xml:"devices>interface"`
 		Exports []struct {
 			Dir string `xml:"dir,attr"`
 		} `xml:"devices>filesystem>source"`
@@ -32,14 +24,7 @@ func (c *Collector) Connections(definition []byte) error {
 	if err := xml.Unmarshal(definition, &doc); err != nil {
 		return fmt.Errorf("cannot parse its definition: %w", err)
 	}
-	for _, i := range doc.Interfaces {
-		switch i.Type {
-		case "network":
-			c.add(Need{Type: Network, Name: i.Source.Network, For: "a network interface"})
-		case "bridge", "direct":
-			c.add(Need{Type: Interface, Name: cmp.Or(i.Source.Bridge, i.Source.Dev), For: "a network interface"})
-		}
-	}
+	c.Interfaces(definition)
 	for _, e := range doc.Exports {
 		if !c.hidden(e.Dir) {
 			c.add(Need{Type: Path, Name: e.Dir, For: "a filesystem device"})

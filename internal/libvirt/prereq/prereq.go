@@ -38,6 +38,9 @@ type Need struct {
 	VolumeID string             `json:"volume_id,omitempty"`
 	File     File               `json:"file,omitzero"`
 	Owners   []gueststate.Owner `json:"owners,omitempty"`
+	// VLANs and PortGroup select a part of a network or bridge.
+	VLANs     []int  `json:"vlans,omitempty"`
+	PortGroup string `json:"port_group,omitempty"`
 	// Proof is a hash of a secret's value, keyed with Salt. It is empty for a private secret.
 	Proof []byte `json:"proof,omitempty"`
 	Salt  string `json:"salt,omitempty"`
@@ -58,6 +61,8 @@ type Answer struct {
 // Libvirt is the part of rpc.Virt that the checks use.
 type Libvirt interface {
 	ActiveNetworks(context.Context) ([]string, error)
+	Network(ctx context.Context, name string) (xml string, err error)
+	LibraryVersion(context.Context) (uint64, error)
 	ActivePools(context.Context) ([]string, error)
 	FindSecret(ctx context.Context, id string) ([]byte, error)
 }

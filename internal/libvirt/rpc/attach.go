@@ -11,6 +11,7 @@ import (
 
 	"virtlvm/internal/api"
 	"virtlvm/internal/libvirt/domain"
+	"virtlvm/internal/libvirt/domain/derive"
 )
 
 // Disk is a block device as a disk of a guest.
@@ -22,6 +23,7 @@ type Disk struct {
 	Secret   string // UUID of the libvirt secret of a LUKS-encrypted image
 	// Chain is the image with its backing images. Without it, libvirt reads them from the headers.
 	Chain []api.Image
+	Cache int64 // see derive.MetadataCache
 }
 
 // Where selects what a device change applies to.
@@ -33,6 +35,13 @@ const (
 	InDefinition Where = "config"
 )
 
+func (w Where) xmlFlags() libvirt.DomainXMLFlags {
+	if w == InDefinition {
+		return libvirt.DomainXMLInactive
+	}
+	return 0
+}
+
 func (w Where) flag() uint32 {
 	if w == InDefinition {
 		return uint32(libvirt.DomainDeviceModifyConfig)
@@ -40,12 +49,11 @@ func (w Where) flag() uint32 {
 	return uint32(libvirt.DomainDeviceModifyLive)
 }
 
-// document returns the <disk> element. Host caching is disabled, as live migration on shared storage
-// requires.
+// document returns the <disk> element without settings.
 func (d Disk) document() (string, error) {
 	x := libvirtxml.DomainDisk{
 		Device: "disk",
-		Driver: &libvirtxml.DomainDiskDriver{Name: "qemu", Type: d.Format, Cache: "none"},
+		Driver: &libvirtxml.DomainDiskDriver{Name: "qemu", Type: d.Format},
 		Source: d.source(),
 		Target: &libvirtxml.DomainDiskTarget{Dev: d.Target, Bus: d.bus()},
 	}
@@ -94,6 +102,13 @@ func (d Disk) bus() string {
 func (v *Virt) AttachDisk(ctx context.Context, uuid string, disk Disk, where Where) error {
 	return v.tellDisk(ctx, fmt.Sprintf("attach %s as disk %s (%s)", disk.Device, disk.Target, where), uuid, disk.Target, nil, func(l *libvirt.Libvirt, dom libvirt.Domain) error {
 		doc, err := disk.document()
+		if err != nil {
+			return err
+		}
+		guest, err := l.DomainGetXMLDesc(dom, where.xmlFlags())
+		if err == nil {
+			doc, err = derive.TunedDisk([]byte(guest), disk.Target, doc, disk.Cache)
+		}
 		if err != nil {
 			return err
 		}

@@ -1,6 +1,7 @@
 package rpc
 
 import (
+	"strings"
 	"testing"
 
 	"github.com/stretchr/testify/assert"
@@ -13,7 +14,7 @@ func TestAttachAndResize(t *testing.T) {
 	dom := xdr("vm1", [16]byte{1, 2, 3}, uint32(5))
 	d := Disk{Device: "/dev/vg2/l&v", Target: "vdb", Format: "qcow2", ReadOnly: true, Secret: "s1"}
 	doc := `<disk type="block" device="disk">
-  <driver name="qemu" type="qcow2" cache="none"></driver>
+  <driver name="qemu" type="qcow2"></driver>
   <source dev="/dev/vg2/l&amp;v">
     <encryption format="luks">
       <secret type="passphrase" uuid="s1"></secret>
@@ -22,10 +23,12 @@ func TestAttachAndResize(t *testing.T) {
   <target dev="vdb" bus="virtio"></target>
   <readonly></readonly>
 </disk>`
+	f.set(procGetXML, xdr("<domain><iothreads>1</iothreads></domain>"))
+	tuned := strings.NewReplacer("></driver>", ` cache="none" io="native" iothread="1"/>`, "></secret>", "/>", "></target>", "/>", "></readonly>", "/>").Replace(doc)
 	require.NoError(t, v.AttachDisk(ctx, uuid, d, InGuest))
-	assert.Equal(t, request{"libvirt-sock", procAttachDevice, xdr(dom, doc, uint32(1))}, f.last(procAttachDevice))
+	assert.Equal(t, request{"libvirt-sock", procAttachDevice, xdr(dom, tuned, uint32(1))}, f.last(procAttachDevice))
 	require.NoError(t, v.AttachDisk(ctx, uuid, d, InDefinition))
-	assert.Equal(t, xdr(dom, doc, uint32(2)), f.last(procAttachDevice).args)
+	assert.Equal(t, xdr(dom, tuned, uint32(2)), f.last(procAttachDevice).args)
 	require.NoError(t, v.DetachDisk(ctx, uuid, d, InGuest))
 	assert.Equal(t, request{"libvirt-sock", procDetachDevice, xdr(dom, doc, uint32(1))}, f.last(procDetachDevice))
 	require.NoError(t, v.BlockResize(ctx, uuid, "vda", 1<<40))

@@ -11,11 +11,7 @@ import (
 // Drive returns the <disk> element with the given target.
 func (v *Virt) Drive(ctx context.Context, uuid, target string, where Where) (string, error) {
 	return ask(ctx, v, fmt.Sprintf("read drive %s (%s)", target, where), uuid, readSockets, func(l *libvirt.Libvirt, dom libvirt.Domain) (string, error) {
-		var flags libvirt.DomainXMLFlags
-		if where == InDefinition {
-			flags = libvirt.DomainXMLInactive
-		}
-		doc, err := l.DomainGetXMLDesc(dom, flags)
+		doc, err := l.DomainGetXMLDesc(dom, where.xmlFlags())
 		if err != nil {
 			return "", err
 		}

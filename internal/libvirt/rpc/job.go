@@ -2,6 +2,7 @@ package rpc
 
 import (
 	"context"
+	"time"
 
 	"github.com/digitalocean/go-libvirt"
 )
@@ -17,6 +18,9 @@ type Job struct {
 	Speed int64
 	// Iteration counts the passes over dirty memory, starting at 0.
 	Iteration int64
+	// Downtime is the pause of a migration: QEMU's estimate while it runs, and the actual one afterwards.
+	Downtime, Elapsed time.Duration
+	Throttle          int64 // percentage of the time for which QEMU stops the guest's CPUs
 }
 
 // JobStats returns the progress of a guest's job (virDomainGetJobStats).
@@ -73,8 +77,16 @@ func jobOf(kind libvirt.DomainJobType, params []libvirt.TypedParam) Job {
 		Completed: kind == libvirt.DomainJobCompleted, Error: text[libvirt.DomainJobErrmsg],
 		Total: n[libvirt.DomainJobDataTotal], Done: n[libvirt.DomainJobDataProcessed], Remaining: n[libvirt.DomainJobDataRemaining],
 		Speed:     n[libvirt.DomainJobMemoryBps] + n[libvirt.DomainJobDiskBps],
-		Iteration: n[libvirt.DomainJobMemoryIteration],
+		Iteration: n[libvirt.DomainJobMemoryIteration], Throttle: n[libvirt.DomainJobAutoConvergeThrottle],
+		Downtime: time.Duration(n[libvirt.DomainJobDowntime]) * time.Millisecond, Elapsed: time.Duration(n[libvirt.DomainJobTimeElapsed]) * time.Millisecond,
 	}
+}
+
+// SetMaxDowntime sets the pause within which the current or next migration of a guest must be able to complete.
+func (v *Virt) SetMaxDowntime(ctx context.Context, uuid string, d time.Duration) error {
+	return tell(ctx, v, "set the downtime of the migration", uuid, func(l *libvirt.Libvirt, dom libvirt.Domain) error {
+		return l.DomainMigrateSetMaxDowntime(dom, uint64(max(d.Milliseconds(), 1)), 0)
+	})
 }
 
 // AbortJob cancels a guest's job, leaving the guest in its previous state.

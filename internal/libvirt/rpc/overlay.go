@@ -7,6 +7,7 @@ import (
 	"libvirt.org/go/libvirtxml"
 
 	"virtlvm/internal/api"
+	"virtlvm/internal/libvirt/domain/derive"
 )
 
 // SwitchToOverlays atomically redirects the writes of a running guest to existing, empty overlays, given by disk target.
@@ -26,10 +27,29 @@ func (v *Virt) SwitchToOverlays(ctx context.Context, uuid string, targets []stri
 		snapshot.Disks.Disks = append(snapshot.Disks.Disks, disk)
 	}
 	return tell(ctx, v.patient(), "switch the disks to their overlays", uuid, func(l *libvirt.Libvirt, dom libvirt.Domain) error {
+		live, _ := l.DomainGetXMLDesc(dom, 0) // only the cache depends on it
+		for _, disk := range snapshot.Disks.Disks {
+			if disk.Driver != nil {
+				disk.Driver.MetadataCache = cacheFor(l, dom, []byte(live), disk.Name)
+			}
+		}
 		doc, err := snapshot.Marshal()
 		if err == nil {
 			_, err = l.DomainSnapshotCreateXML(dom, doc, uint32(flags))
 		}
 		return err
 	})
+}
+
+// cacheFor returns the metadata cache for a qcow2 image that becomes the top of a disk, or nil. libvirt passes none on.
+func cacheFor(l *libvirt.Libvirt, dom libvirt.Domain, live []byte, target string) *libvirtxml.DomainDiskMetadataCache {
+	_, capacity, _, _ := l.DomainGetBlockInfo(dom, target, 0) // without it, the present cache is kept
+	size := int(derive.MetadataCache(int64(capacity / derive.TableRatio))) //nolint:gosec // far below 2^63
+	if d, _ := diskOf(live, target); d.Driver != nil && d.Driver.MetadataCache != nil && d.Driver.MetadataCache.MaxSize != nil {
+		size = max(size, d.Driver.MetadataCache.MaxSize.Value)
+	}
+	if size == 0 {
+		return nil
+	}
+	return &libvirtxml.DomainDiskMetadataCache{MaxSize: &libvirtxml.DomainDiskMetadataCacheSize{Unit: "bytes", Value: size}}
 }

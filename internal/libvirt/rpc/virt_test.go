@@ -26,7 +26,7 @@ func TestJobStats(t *testing.T) {
 	v := New(Options{Dir: f.dir})
 	j, err := v.JobStats(ctx, uuid)
 	require.NoError(t, err)
-	assert.Equal(t, Job{Active: true, Total: 100, Done: 40, Remaining: 60, Speed: 7, Iteration: 3}, j)
+	assert.Equal(t, Job{Active: true, Total: 100, Done: 40, Remaining: 60, Speed: 7, Iteration: 3, Throttle: 20}, j)
 	assert.Equal(t, "libvirt-sock-ro", f.last(procJobStats).socket)
 	assert.Equal(t, xdr([16]byte{1, 2, 3}), f.last(procLookupUUID).args)
 
@@ -102,7 +102,7 @@ func TestBlockJob(t *testing.T) {
     <encryption format="luks"></encryption>
   </source>
 </disk>`
-	assert.Equal(t, request{"libvirt-sock", procBlockCopy, xdr(dom, "vda", doc, uint32(1), "bandwidth", uint32(4), uint64(1<<20), uint32(2|4))}, f.last(procBlockCopy))
+	assert.Equal(t, request{"libvirt-sock", procBlockCopy, xdr(dom, "vda", doc, uint32(1), "bandwidth", uint32(4), uint64(1<<20), uint32(2|4|8))}, f.last(procBlockCopy))
 	require.NoError(t, v.Pivot(ctx, uuid, "vda"))
 	assert.Equal(t, request{"libvirt-sock", procBlockJobAbort, xdr(dom, "vda", uint32(2))}, f.last(procBlockJobAbort))
 	require.NoError(t, v.AbortBlockJob(ctx, uuid, "vda"))

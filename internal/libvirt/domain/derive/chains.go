@@ -26,6 +26,7 @@ func WithChains(definition []byte, name string, chains map[string][]api.Image) (
 
 // setChain keeps what the definition states about each image, such as its security label.
 func setChain(disk *etree.Element, images []api.Image) {
+	defer setCache(disk, cacheOf(disk))
 	sources := map[string]*etree.Element{}
 	for _, s := range disk.FindElements(".//source") {
 		sources[s.SelectAttrValue("dev", s.SelectAttrValue("file", ""))] = s.Copy()

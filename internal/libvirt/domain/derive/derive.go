@@ -24,6 +24,7 @@ type Guest struct {
 // Disk is the block device that replaces the source of a disk or of the NVRAM.
 type Disk struct {
 	Device, Format string
+	Size           int64 // as the guest sees it
 	// SameChain keeps the declared backing chain. Otherwise libvirt reads the chain from the image header.
 	SameChain bool
 }

@@ -43,7 +43,7 @@ func TestDefinition(t *testing.T) {
 		devices("<interface><target dev='t'/><virtualport><parameters interfaceid='1'/></virtualport></interface>"): "<interface><virtualport><parameters/>",
 
 		devices("<disk type='volume'><source pool='p' volume='v'><encryption format='luks'/></source><backingStore/><target dev='vda'/></disk>"): "" +
-			"<disk type='block'><source dev='/dev/vg/new'><encryption format='luks'/></source><target dev='vda'/><driver type='qcow2' cache='none'/>",
+			"<disk type='block'><source dev='/dev/vg/new'><encryption format='luks'/></source><target dev='vda'/><driver type='qcow2' cache='none' io='native'/>",
 	} {
 		doc, err := derived("new", body)
 		require.NoError(t, err, body)

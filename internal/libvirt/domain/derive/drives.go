@@ -59,6 +59,9 @@ func WithDrives(definition []byte, elements map[string]string, keepAddresses boo
 		if err != nil {
 			return nil, err
 		}
+		if driver := disk.FindElement("disk/driver"); driver != nil && ioThread(doc.Root(), false) == "" {
+			driver.RemoveAttr("iothread")
+		}
 		if !keepAddresses {
 			remove(disk.Root(), "address")
 			remove(disk.Root(), "boot")

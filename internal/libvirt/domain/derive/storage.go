@@ -68,12 +68,9 @@ func child(e *etree.Element, name string) *etree.Element {
 func (g Guest) setDisks(root *etree.Element) {
 	for _, e := range root.FindElements("devices/disk") {
 		if d, replaced := g.Disks[targetOf(e)]; replaced {
-			driver := child(e, "driver")
-			driver.CreateAttr("type", d.Format)
-			if g.Name != "" || e.SelectAttrValue("type", "") != "block" { // the guest or the kind of storage is new
-				driver.CreateAttr("cache", driver.SelectAttrValue("cache", "none")) // required for live migration
-			}
+			child(e, "driver").CreateAttr("type", d.Format)
 			d.setSource(e)
+			Tuning{Caches: map[string]int64{targetOf(e): MetadataCache(d.Size / TableRatio)}}.tune(root, e)
 		}
 	}
 	for _, e := range root.FindElements("os/nvram") {

@@ -1,0 +1,157 @@
+package derive
+
+import (
+	"cmp"
+	"fmt"
+	"maps"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/beevik/etree"
+
+	"virtlvm/internal/api"
+)
+
+// at returns an element, or an empty one.
+func at(e *etree.Element, path string) *etree.Element {
+	return cmp.Or(e.FindElement(path), etree.NewElement(""))
+}
+
+func attrAt(e *etree.Element, path, key string) string { return at(e, path).SelectAttrValue(key, "") }
+
+// number returns 0 for anything but a number.
+func number(text string) int {
+	n, _ := strconv.Atoi(strings.TrimSpace(text))
+	return n
+}
+
+// Settings describes a definition or a status file.
+func Settings(document []byte) (api.GuestSettings, error) {
+	doc, err := read(document)
+	if err != nil {
+		return api.GuestSettings{}, err
+	}
+	return settingsOf(domainOf(doc)), nil
+}
+
+func domainOf(doc *etree.Document) *etree.Element {
+	return cmp.Or(doc.FindElement("domstatus/domain"), doc.Root())
+}
+
+func settingsOf(root *etree.Element) api.GuestSettings {
+	const mebibyte = 1 << 20 // libvirt rounds up at the start
+	s := api.GuestSettings{
+		CPUs:   number(cmp.Or(attrAt(root, "vcpu", "current"), at(root, "vcpu").Text(), "1")),
+		Memory: (bytesOf(at(root, "memory"), "k") + mebibyte - 1) / mebibyte * mebibyte,
+		CPU:    cmp.Or(at(root, "cpu/model").Text(), attrAt(root, "cpu", "mode")), Description: at(root, "description").Text(),
+	}
+	for _, e := range root.FindElements("os/boot") {
+		s.Boot = append(s.Boot, strings.Replace(e.SelectAttrValue("dev", ""), "hd", "disk", 1))
+	}
+	bootable := root.FindElements("devices/*[boot]")
+	slices.SortFunc(bootable, func(a, b *etree.Element) int {
+		return number(attrAt(a, "boot", "order")) - number(attrAt(b, "boot", "order"))
+	})
+	for _, e := range bootable {
+		s.Boot = append(s.Boot, deviceName(e))
+	}
+	for _, e := range root.FindElements("devices/interface") {
+		s.Interfaces = append(s.Interfaces, InterfaceOf(e))
+	}
+	for _, e := range root.FindElements("devices/disk[@device='cdrom']") {
+		s.CDDrives = append(s.CDDrives, targetOf(e))
+	}
+	return s
+}
+
+// deviceName returns the MAC address of an interface, or the target of a drive.
+func deviceName(e *etree.Element) string {
+	return cmp.Or(strings.ToLower(attrAt(e, "mac", "address")), attrAt(e, "target", "dev"), e.Tag)
+}
+
+// Differences describes what a definition changes in an earlier definition or in the status file of the running guest.
+// Added and removed disks are not included.
+func Differences(earlier, definition []byte) (all []string, _ error) {
+	before, err := read(earlier)
+	after, failed := read(definition)
+	if err = cmp.Or(err, failed); err != nil {
+		return nil, err
+	}
+	from, to := settingsOf(domainOf(before)), settingsOf(after.Root())
+	differ := func(what, from, to string) {
+		if from != to {
+			all = append(all, fmt.Sprintf("%s: %s instead of %s", what, cmp.Or(to, "none"), cmp.Or(from, "none")))
+		}
+	}
+	differ("CPUs", strconv.Itoa(from.CPUs), strconv.Itoa(to.CPUs))
+	differ("memory", fmt.Sprint(from.Memory>>20, " MiB"), fmt.Sprint(to.Memory>>20, " MiB"))
+	if !sameCPU(before, at(after.Root(), "cpu")) {
+		differ("CPU", map[bool]string{false: from.CPU, true: "the same with other features"}[from.CPU == to.CPU], to.CPU)
+	}
+	differ("boot order", strings.Join(from.Boot, ","), strings.Join(to.Boot, ","))
+	differ("description", fmt.Sprintf("%q", from.Description), fmt.Sprintf("%q", to.Description))
+	differ("CD drives", strings.Join(from.CDDrives, ","), strings.Join(to.CDDrives, ","))
+	old := map[string]string{}
+	for _, i := range from.Interfaces {
+		old[i.MAC] = i.String()
+	}
+	for _, i := range to.Interfaces {
+		differ("interface "+i.MAC, old[i.MAC], i.String())
+		delete(old, i.MAC)
+	}
+	for _, mac := range slices.Sorted(maps.Keys(old)) {
+		differ("interface "+mac, old[mac], "")
+	}
+	for _, disk := range after.Root().FindElements("devices/disk") {
+		if was := findDevice(domainOf(before), "disk", targetOf(disk)); was != nil && tuningOf(domainOf(before), was) != tuningOf(after.Root(), disk) {
+			all = append(all, "settings of disk "+targetOf(disk))
+		}
+	}
+	return all, nil
+}
+
+func findDevice(root *etree.Element, tag, name string) *etree.Element {
+	for _, e := range root.FindElements("devices/" + tag) {
+		if deviceName(e) == name {
+			return e
+		}
+	}
+	return nil
+}
+
+func tuningOf(root, disk *etree.Element) string {
+	if disk.SelectAttrValue("device", "") == "cdrom" { // libvirt drops the settings of an empty drive
+		return ""
+	}
+	all := []any{cacheOf(at(disk, "driver")), attrAt(cmp.Or(threadedDevice(root, disk), disk), "driver", "iothread")}
+	for _, key := range []string{"cache", "io", "discard", "discard_no_unref"} {
+		all = append(all, attrAt(disk, "driver", key))
+	}
+	return fmt.Sprintln(all...)
+}
+
+// sameCPU allows for what libvirt does at a start: it resolves host-model to a vendor's model, and decides optional features.
+func sameCPU(earlier *etree.Document, wanted *etree.Element) bool {
+	have, live := cmp.Or(earlier.FindElement("domstatus/cpu"), at(domainOf(earlier), "cpu")), earlier.Root().Tag != "domain"
+	mode := wanted.SelectAttrValue("mode", "custom")
+	switch {
+	case live && mode == "custom" && wanted.SelectElement("model") == nil, live && mode == "host-model" && have.SelectElement("vendor") != nil:
+	case have.SelectAttrValue("mode", "custom") != mode, at(have, "model").Text() != at(wanted, "model").Text():
+		return false
+	}
+	policies := func(cpu *etree.Element) map[string]string {
+		all := map[string]string{}
+		for _, e := range cpu.SelectElements("feature") {
+			all[e.SelectAttrValue("name", "")] = e.SelectAttrValue("policy", "require")
+		}
+		return all
+	}
+	old := policies(have)
+	for name, policy := range policies(wanted) {
+		if policy != "optional" && (policy == "require") != (old[name] == "require") {
+			return false
+		}
+	}
+	return live || maps.Equal(old, policies(wanted))
+}

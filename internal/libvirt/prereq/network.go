@@ -1,0 +1,121 @@
+package prereq
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"os"
+	"path/filepath"
+	"reflect"
+	"slices"
+	"strings"
+
+	"github.com/beevik/etree"
+	"github.com/vishvananda/netlink"
+
+	"virtlvm/internal/api"
+	"virtlvm/internal/libvirt/domain/derive"
+)
+
+// Interfaces adds the networks of a definition or status file.
+func (c *Collector) Interfaces(document []byte) {
+	doc := etree.NewDocument()
+	_ = doc.ReadFromBytes(document) // the caller has parsed it
+	for _, e := range append(doc.FindElements("domain/devices/interface"), doc.FindElements("domstatus/domain/devices/interface")...) {
+		n := InterfaceNeed(e.SelectAttrValue("type", ""), derive.InterfaceOf(e))
+		if n.Type != "" && !slices.ContainsFunc(c.Needs, func(o Need) bool { return reflect.DeepEqual(o, n) }) {
+			c.Needs = append(c.Needs, n)
+		}
+	}
+}
+
+// InterfaceNeed returns what an interface of one of libvirt's types needs. Its Type is empty if that is nothing.
+func InterfaceNeed(kind string, i api.GuestInterface) Need {
+	return Need{
+		Type: map[string]Type{"network": Network, "bridge": Interface, "direct": Interface}[kind], Name: i.Network, For: "a network interface",
+		VLANs: vlansOf(i), PortGroup: i.PortGroup,
+	}
+}
+
+func vlansOf(i api.GuestInterface) []int {
+	if i.VLAN == 0 {
+		return i.Trunk
+	}
+	return append([]int{i.VLAN}, i.Trunk...)
+}
+
+// checkNetwork also checks the port group, because libvirt ignores one that does not exist.
+func (h Host) checkNetwork(ctx context.Context, n Need) error {
+	if err := checkActive(ctx, h.Libvirt.ActiveNetworks, n.Name, "net"); err != nil {
+		return err
+	}
+	text, err := h.Libvirt.Network(ctx, n.Name)
+	doc := etree.NewDocument()
+	if cmp.Or(err, doc.ReadFromString(text)) != nil || doc.Root() == nil {
+		return cmp.Or(err, errors.New("its XML cannot be read"))
+	}
+	network, groups := doc.Root(), doc.FindElements("network/portgroup")
+	i := slices.IndexFunc(groups, func(g *etree.Element) bool {
+		return g.SelectAttrValue("name", "") == n.PortGroup || n.PortGroup == "" && g.SelectAttrValue("default", "") == "yes"
+	})
+	if i < 0 && n.PortGroup != "" {
+		return fmt.Errorf("it has no port group %q; add it with 'virsh net-update'", n.PortGroup)
+	}
+	if len(n.VLANs) == 0 && i >= 0 {
+		n.VLANs = vlansOf(derive.InterfaceOf(groups[i]))
+	}
+	if len(n.VLANs) == 0 {
+		n.VLANs = vlansOf(derive.InterfaceOf(network))
+	}
+	if bridge := network.SelectElement("bridge"); bridge != nil {
+		return h.checkVLANs(ctx, bridge.SelectAttrValue("name", ""), n.VLANs)
+	}
+	return nil
+}
+
+// checkVLANs verifies that a Linux bridge would apply the tags and pass them on. Open vSwitch always does.
+func (h Host) checkVLANs(ctx context.Context, bridge string, vlans []int) error {
+	dir := filepath.Join(h.Resolver.Root, "/sys/class/net", bridge)
+	if info, _ := os.Stat(dir + "/bridge"); len(vlans) == 0 || info == nil {
+		return nil
+	}
+	const firstWithTags = 11_000_000
+	if version, err := h.Libvirt.LibraryVersion(ctx); version < firstWithTags {
+		return cmp.Or(err, fmt.Errorf("VLAN %d on a Linux bridge requires libvirt 11; use Open vSwitch, or a bridge for each VLAN", vlans[0]))
+	}
+	if filtering, _ := os.ReadFile(dir + "/bridge/vlan_filtering"); strings.TrimSpace(string(filtering)) != "1" {
+		return fmt.Errorf("it would ignore the tag of VLAN %d; run 'ip link set %s type bridge vlan_filtering 1', and make that permanent", vlans[0], bridge)
+	}
+	ports, _ := os.ReadDir(dir + "/brif")
+	var uplinks []string
+	for _, port := range ports {
+		if _, notTap := os.Stat(filepath.Join(dir, "..", port.Name(), "tun_flags")); notTap != nil {
+			uplinks = append(uplinks, port.Name())
+		}
+	}
+	if len(uplinks) == 0 { // the bridge is internal to the host
+		return nil
+	}
+	carried, err := carriedVLANs(uplinks)
+	if i := slices.IndexFunc(vlans, func(id int) bool { return !carried[id] }); err == nil && i >= 0 {
+		return fmt.Errorf("no uplink carries VLAN %d; run 'bridge vlan add dev %s vid %[1]d', and make that permanent", vlans[i], uplinks[0])
+	}
+	return err
+}
+
+func carriedVLANs(ports []string) (map[int]bool, error) {
+	all, err := netlink.BridgeVlanList()
+	if errors.Is(err, netlink.ErrDumpInterrupted) { // a guest has started or stopped
+		all, err = netlink.BridgeVlanList()
+	}
+	carried := map[int]bool{}
+	for index, vlans := range all {
+		if link, gone := netlink.LinkByIndex(int(index)); gone == nil && slices.Contains(ports, link.Attrs().Name) {
+			for _, v := range vlans {
+				carried[int(v.Vid)] = true
+			}
+		}
+	}
+	return carried, err
+}

@@ -1,0 +1,74 @@
+package rpc
+
+import (
+	"cmp"
+	"context"
+	"net/url"
+	"strconv"
+	"strings"
+
+	"github.com/digitalocean/go-libvirt"
+)
+
+// WriteLimitGroup begins the name of the throttle group of a disk that LimitWrites has limited. The rest encodes the disk's
+// previous settings as a query string, so that any daemon can restore them from the running guest alone.
+const WriteLimitGroup = "virtlvm-limit-1?"
+
+const groupName = libvirt.DomainBlockIotuneGroupName
+
+// LimitWrites limits the bytes and requests that a running guest writes to a disk per second, or restores the previous
+// settings if both are 0. The definition does not change.
+func (v *Virt) LimitWrites(ctx context.Context, uuid, target string, bytes, requests int64) error {
+	return tell(ctx, v, "limit the writes to disk "+target, uuid, func(l *libvirt.Libvirt, dom libvirt.Domain) error {
+		const most = 32 // REMOTE_DOMAIN_BLOCK_IO_TUNE_PARAMETERS_MAX
+		now, _, err := l.DomainGetBlockIOTune(dom, libvirt.OptString{target}, most, uint32(libvirt.DomainAffectLive)|uint32(libvirt.TypedParamStringOkay))
+		if err != nil {
+			return err
+		}
+		return l.DomainSetBlockIOTune(dom, target, withWriteLimit(now, target, bytes, requests), uint32(libvirt.DomainAffectLive))
+	})
+}
+
+// ownLimits returns the settings that the administrator has given a disk.
+func ownLimits(now []libvirt.TypedParam) url.Values {
+	numbers, text := parameters(now)
+	if saved, limited := strings.CutPrefix(text[groupName], WriteLimitGroup); limited {
+		own, _ := url.ParseQuery(saved)
+		return own
+	}
+	own := url.Values{}
+	for name, n := range numbers {
+		if n != 0 {
+			own.Set(name, strconv.FormatInt(n, 10))
+			own.Set(groupName, text[groupName])
+		}
+	}
+	return own
+}
+
+func withWriteLimit(now []libvirt.TypedParam, target string, bytes, requests int64) (params []libvirt.TypedParam) {
+	own := ownLimits(now)
+	number := func(name string) int64 {
+		n, _ := strconv.ParseInt(own.Get(name), 10, 64)
+		return n
+	}
+	group, value := own.Get(groupName), number
+	if bytes > 0 {
+		limits := map[string]int64{}
+		for unit, limit := range map[string]int64{"_bytes_sec": bytes, "_iops_sec": requests} { // a total excludes the other two
+			limits["read"+unit] = cmp.Or(number("read"+unit), number("total"+unit))
+			limits["write"+unit] = min(limit, cmp.Or(number("write"+unit), number("total"+unit), limit))
+		}
+		own.Set("disk", target)
+		group, value = WriteLimitGroup+own.Encode(), func(name string) int64 { return limits[name] }
+	}
+	for _, p := range now {
+		if p.Field != groupName {
+			params = append(params, libvirt.TypedParam{Field: p.Field, Value: *libvirt.NewTypedParamValueUllong(uint64(max(value(p.Field), 0)))})
+		}
+	}
+	if group != "" {
+		params = append(params, libvirt.TypedParam{Field: groupName, Value: *libvirt.NewTypedParamValueString(group)})
+	}
+	return params
+}
