@@ -1,5 +1,5 @@
-// Package appliance reads a guest from another hypervisor: an OVA, an OVF, a VMware directory, or a libvirt definition
-// with its files.
+// Package appliance reads a guest from another hypervisor: an OVA, an OVF, a VMware directory, or a libvirt or Proxmox
+// definition with its files.
 //
 // The source is untrusted. Only the values of a Guest are taken from it, and its files must lie beside its descriptor.
 package appliance
@@ -8,9 +8,12 @@ import (
 	"errors"
 	"fmt"
 	"net"
+	"regexp"
 	"slices"
 	"strconv"
 	"strings"
+
+	"github.com/google/uuid"
 
 	"virtlvm/internal/api"
 	"virtlvm/internal/disk/hostfile"
@@ -38,6 +41,10 @@ type Guest struct {
 	Q35                   bool // the chipset is Q35 rather than i440FX or similar
 	HasSATA               bool // there is a SATA controller, so the guest probably has its driver
 	LocalTime             bool // the real-time clock does not show UTC
+
+	Windows bool
+	// UUID and Serial are what the firmware reports, and GenID is the VM generation ID. Each can be empty.
+	UUID, Serial, GenID string
 
 	Disks []Disk // in the order in which the guest sees them
 	NICs  []NIC
@@ -88,6 +95,10 @@ func scsiController(name string) Controller {
 type Disk struct {
 	Controller Controller
 	Boot       bool // the firmware tries it first
+	ReadOnly   bool
+	Serial     string
+	// Packed is set instead of Image if the file is compressed with gzip. Its format can be empty.
+	Packed imagefile.Image
 	// Image has no backing file. It is zero for a blank disk.
 	Image imagefile.Description
 	// Capacity is the size that the descriptor states, or 0.
@@ -104,6 +115,7 @@ type reference struct {
 	name   string
 	format string // empty if unknown
 	size   int64  // of the file; 0 if unknown
+	gzip   bool
 }
 
 // NIC is a network interface.
@@ -112,6 +124,35 @@ type NIC struct {
 	MAC     string // in lower case with colons, or empty
 	Network string
 	Down    bool // the cable is unplugged
+	Boot    bool // the firmware tries it before the disks
+	// Private is set if the network reaches no further than the source's host.
+	Private   bool
+	VLAN      int
+	Trunk     []int
+	PortGroup string
+}
+
+const maxVLAN = 4094
+
+// ParseVLANs reads IDs and ranges that are separated by colons or semicolons, such as "10:20-22".
+func ParseVLANs(text string) (ids []int, _ error) {
+	var listed [maxVLAN + 1]bool
+	for part := range strings.SplitSeq(strings.ReplaceAll(text, ";", ":"), ":") {
+		first, last, isRange := strings.Cut(part, "-")
+		if !isRange {
+			last = first
+		}
+		from, to := number(first), number(last)
+		if from < 1 || to < from || to > maxVLAN {
+			return nil, fmt.Errorf("the VLAN %q is not a number from 1 to %d", part, maxVLAN)
+		}
+		for id := from; id <= to; id++ {
+			if !listed[id] {
+				ids, listed[id] = append(ids, id), true
+			}
+		}
+	}
+	return ids, nil
 }
 
 // nicModel translates the name of a network card in any of the formats.
@@ -136,6 +177,12 @@ func printable(text string) string {
 	quoted := strconv.Quote(fmt.Sprintf("%.200s", text))
 	return quoted[1 : len(quoted)-1]
 }
+
+// What several formats drop.
+const (
+	lateNetworkBoot = "the network as a boot device after the disks"
+	bootMedium      = "the boot medium in the CD drive (add it with 'virtlvm guest set --add-cdrom' and 'virtlvm guest attach --cdrom')"
+)
 
 func (g *Guest) drop(format string, args ...any) {
 	if what := fmt.Sprintf(format, args...); !slices.Contains(g.Dropped, what) {
@@ -168,11 +215,38 @@ func (g *Guest) complete() error {
 	if g.TPM {
 		g.drop("the content of the TPM (BitLocker will ask for its recovery key)")
 	}
+	g.completeIdentity()
 	return g.completeMACs()
+}
+
+// serialNumber is what libvirt accepts for a disk.
+var serialNumber = regexp.MustCompile(`^[\w .+-]{0,36}$`)
+
+func (g *Guest) completeIdentity() {
+	canonical := func(text, what string) string {
+		id, err := uuid.Parse(strings.NewReplacer(" ", "", "-", "", "{", "", "}", "").Replace(text))
+		if err == nil && id != uuid.Nil && id != uuid.Max {
+			return id.String()
+		} else if text != "" {
+			g.drop("%s", what)
+		}
+		return ""
+	}
+	g.UUID, g.GenID = canonical(g.UUID, "the BIOS UUID"), canonical(g.GenID, "the value of the generation ID")
+	g.Serial = printable(g.Serial)
+	for i, d := range g.Disks {
+		if !serialNumber.MatchString(d.Serial) {
+			g.Disks[i].Serial = ""
+			g.drop("the serial number of disk %d", i+1)
+		}
+	}
 }
 
 func (g *Guest) completeMACs() error {
 	for i, nic := range g.NICs {
+		if nic.VLAN < 0 || nic.VLAN > maxVLAN || slices.ContainsFunc(nic.Trunk, func(id int) bool { return id < 1 || id > maxVLAN }) {
+			return fmt.Errorf("gives interface %d a VLAN that is not a number from 1 to %d; correct it", i+1, maxVLAN)
+		}
 		if nic.MAC == "" {
 			continue
 		}

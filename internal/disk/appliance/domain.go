@@ -12,6 +12,7 @@ import (
 	"github.com/beevik/etree"
 
 	"virtlvm/internal/disk/storage"
+	"virtlvm/internal/libvirt/domain/derive"
 )
 
 // node reads an element of a libvirt definition. Absent elements and attributes are empty.
@@ -60,6 +61,9 @@ func parseDomain(text string) (g Guest, err error) {
 		UEFI: os.attr("firmware") == "efi" || os.at("loader").attr("type") == "pflash", SecureBoot: secureBoot(os),
 		Q35: strings.Contains(os.at("type").attr("machine"), "q35"), LocalTime: root.at("clock").attr("offset") == "localtime",
 		TPM: root.at("devices/tpm").exists(), HasSATA: root.at("devices/controller[@type='sata']").exists(),
+		UUID: cmp.Or(root.at("hwuuid").text(), root.at("uuid").text()), Serial: root.at("sysinfo/system/entry[@name='serial']").text(),
+		GenID:   root.at("genid").text(),
+		Windows: root.at("features/hyperv").exists() || strings.Contains(root.at("metadata/libosinfo/os").attr("id"), "microsoft.com/win"),
 	}
 	if memory := root.at("memory"); memory.exists() {
 		var ok bool
@@ -70,7 +74,10 @@ func parseDomain(text string) (g Guest, err error) {
 	if root.at("cpu/model").exists() || root.at("cpu").attr("mode") == "host-passthrough" {
 		g.drop("the CPU model")
 	}
-	g.dropOthers(root, "", "name memory currentMemory vcpu cpu os features clock devices on_poweroff on_reboot on_crash")
+	g.dropOthers(root, "", "name uuid hwuuid genid memory currentMemory vcpu cpu os features clock devices on_poweroff on_reboot on_crash")
+	if offset := root.at("clock").attr("offset"); !slices.Contains([]string{"", "utc", "localtime"}, offset) {
+		g.drop("the clock offset %q", offset)
+	}
 	g.dropOthers(os, " in <os>", "type loader nvram firmware boot")
 	g.dropOthers(root.at("cpu"), " in <cpu>", "model vendor topology")
 	g.dropOthers(root.at("features"), " in <features>", "acpi apic pae smm")
@@ -115,9 +122,6 @@ func (g *Guest) addDomainDevices(root node) error {
 	if devices.at("graphics").exists() {
 		g.drop("the settings of <graphics>")
 	}
-	for _, e := range devices.SelectElements("interface") {
-		g.addInterface(node{e})
-	}
 	boot, lowest := -1, math.MaxInt
 	for _, e := range devices.SelectElements("disk") {
 		disk := node{e}
@@ -135,19 +139,35 @@ func (g *Guest) addDomainDevices(root node) error {
 	if boot >= 0 {
 		g.Disks[boot].Boot = true
 	}
+	g.addInterfaces(root, lowest)
 	return nil
 }
 
-func (g *Guest) addInterface(n node) {
-	source := n.at("source")
+// addInterfaces is given the lowest boot order of a disk.
+func (g *Guest) addInterfaces(root node, firstDisk int) {
+	network, disk := root.at("os/boot[@dev='network']"), root.at("os/boot[@dev='hd']")
+	for _, e := range root.FindElements("devices/interface") {
+		order := number(node{e}.at("boot").attr("order"))
+		first := order > 0 && order < firstDisk || network.exists() && (!disk.exists() || network.Index() < disk.Index())
+		if g.addInterface(node{e}, first); !first && (order > 0 || network.exists()) {
+			g.drop(lateNetworkBoot)
+		}
+	}
+}
+
+func (g *Guest) addInterface(n node, boot bool) {
 	if n.attr("type") == "hostdev" {
 		g.drop("<interface> of the type \"hostdev\"")
 		return
 	}
-	g.dropOthers(n, " of an interface", "mac source model link address alias target")
+	g.dropOthers(n, " of an interface", "mac source model link address alias target vlan boot")
+	i := derive.InterfaceOf(n.Element)
+	if n.at("vlan").exists() && i.VLAN == 0 && len(i.Trunk) == 0 {
+		i.VLAN = -1 // refused later, because the guest must not become untagged
+	}
 	g.NICs = append(g.NICs, NIC{
-		Model: nicModel(cmp.Or(n.at("model").attr("type"), "rtl8139")), MAC: n.at("mac").attr("address"), Down: n.at("link").attr("state") == "down",
-		Network: cmp.Or(source.attr("network"), source.attr("bridge"), source.attr("dev"), n.attr("type")),
+		Model: nicModel(cmp.Or(i.Model, "rtl8139")), MAC: i.MAC, Down: i.Down, Boot: boot, Private: n.attr("type") == "user",
+		Network: i.Network, VLAN: i.VLAN, Trunk: i.Trunk, PortGroup: i.PortGroup,
 	})
 }
 
@@ -162,9 +182,9 @@ func (g *Guest) addDomainDisk(root, n node) error {
 	case n.at("backingStore/source").exists() || source.at("dataStore").exists() || source.at("slices").exists() || n.at("mirror").exists():
 		return fmt.Errorf("has the disk %s, which consists of several files or a part of one; make it self-contained with 'qemu-img convert'", target)
 	}
-	g.dropOthers(n, " of "+target, "driver source target boot address alias backingStore")
+	g.dropOthers(n, " of "+target, "driver source target boot address alias backingStore serial readonly")
 	ref := reference{name: file, format: cmp.Or(n.at("driver").attr("type"), storage.Raw)}
-	g.Disks = append(g.Disks, Disk{Controller: domainController(root, n), ref: ref})
+	g.Disks = append(g.Disks, Disk{Controller: domainController(root, n), ref: ref, Serial: n.at("serial").text(), ReadOnly: n.at("readonly").exists()})
 	return nil
 }
 

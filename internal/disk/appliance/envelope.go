@@ -70,13 +70,14 @@ type item struct {
 	// These are not always unsigned numbers.
 	VirtualQuantity, Limit, Reservation, Weight string
 	// oVirt:
-	Type, MACAddress, Linked string
-	Sockets                  int `xml:"num_of_sockets"`
-	Cores                    int `xml:"cpu_per_socket"`
-	Threads                  int `xml:"threads_per_cpu"`
+	Type, MACAddress, Linked, IsPlugged, IsReadOnly string
+	Sockets                                         int `xml:"num_of_sockets"`
+	Cores                                           int `xml:"cpu_per_socket"`
+	Threads                                         int `xml:"threads_per_cpu"`
 }
 
 type vboxMachine struct {
+	UUID     string `xml:"uuid,attr"`
 	OSType   string `xml:"OSType,attr"`
 	Hardware struct {
 		Firmware, TrustedPlatformModule struct {

@@ -17,7 +17,9 @@ func (s *reading) inspect(ctx context.Context, find func(name string) (hostfile.
 			continue
 		}
 		f, err := find(d.ref.name)
-		if err == nil {
+		if err == nil && d.ref.gzip {
+			s.Disks[i].Packed, err = imagefile.Image{File: f, Format: d.ref.format}, s.checkPacked(ctx, f, d)
+		} else if err == nil {
 			s.Disks[i].Image, err = s.inspectImage(ctx, f, d)
 		}
 		if err != nil {

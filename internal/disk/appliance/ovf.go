@@ -9,6 +9,7 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/google/uuid"
 	"github.com/vmware/govmomi/ovf"
 
 	"virtlvm/internal/disk/imagefile"
@@ -46,6 +47,7 @@ func parseOVF(text string) (Guest, error) {
 	}
 	p := ovfParser{envelope: e, system: systems[0]}
 	p.selectItems()
+	p.addInterfaces()
 	if err := cmp.Or(p.addItems(), p.addDisks(), p.addSettings()); err != nil {
 		return Guest{}, err
 	}
@@ -122,7 +124,7 @@ func (it item) controller() Controller {
 	return scsiController(subtypes[0])
 }
 
-// addItems adds all devices but the disks.
+// addItems adds all devices but the disks and interfaces.
 func (p *ovfParser) addItems() error {
 	p.CPUs = 1
 	for _, it := range p.items {
@@ -140,7 +142,6 @@ func (p *ovfParser) addItems() error {
 				return fmt.Errorf("states the invalid memory size %q in units of %q; correct it", it.VirtualQuantity, units)
 			}
 		case kind == ovf.EthernetAdapter:
-			p.NICs = append(p.NICs, it.nic())
 		case it.controller() != "":
 			p.HasSATA = p.HasSATA || it.controller() == SATA
 		case it.subtypes()[0] == "vmware.vtpm" || it.Type == "tpm":
@@ -163,6 +164,30 @@ func unitSize(units string) int64 {
 	return ovf.ParseCapacityAllocationUnits(strings.ReplaceAll(units, " ", ""))
 }
 
+// addInterfaces orders them by their addresses, if all have one.
+func (p *ovfParser) addInterfaces() {
+	items := slices.DeleteFunc(slices.Clone(p.items), func(it item) bool { return value(it.ResourceType) != ovf.EthernetAdapter })
+	if !slices.ContainsFunc(items, func(it item) bool { return trimmed(it.AddressOnParent) == "" }) {
+		slices.SortStableFunc(items, func(a, b item) int { return number(trimmed(a.AddressOnParent)) - number(trimmed(b.AddressOnParent)) })
+	}
+	for _, it := range items {
+		p.NICs = append(p.NICs, it.nic())
+	}
+	afterDisk := false
+	for _, b := range p.system.BootOrder {
+		switch i := slices.IndexFunc(items, func(it item) bool { return it.InstanceID == b.Item }); {
+		case b.Type == "disk":
+			afterDisk = true
+		case b.Type == "cdrom" && !afterDisk:
+			p.drop(bootMedium)
+		case i >= 0 && !afterDisk:
+			p.NICs[i].Boot = true
+		case b.Type == "net":
+			p.drop(lateNetworkBoot)
+		}
+	}
+}
+
 var oVirtNICs = map[string]string{"0": "virtio", "1": "rtl8139", "2": "e1000", "3": "virtio", "6": "e1000e"}
 
 func (it item) nic() NIC {
@@ -170,7 +195,8 @@ func (it item) nic() NIC {
 	return NIC{
 		Model: nicModel(cmp.Or(oVirtNICs[model], model)), MAC: cmp.Or(strings.TrimSpace(it.MACAddress), trimmed(it.Address)),
 		Network: strings.TrimSpace(cmp.Or(it.Connection...)),
-		Down:    it.AutomaticAllocation != nil && !*it.AutomaticAllocation || it.Linked == "false",
+		Down:    it.AutomaticAllocation != nil && !*it.AutomaticAllocation || it.Linked == "false" || it.IsPlugged == "false",
+		Private: isPrivate(cmp.Or(it.Connection...)),
 	}
 }
 
@@ -189,7 +215,7 @@ func (p *ovfParser) addDisks() error {
 		}
 	}
 	for _, it := range p.items {
-		if !it.isDisk() {
+		if !it.isDisk() || it.IsPlugged == "false" {
 			continue
 		}
 		var parent item
@@ -203,6 +229,7 @@ func (p *ovfParser) addDisks() error {
 			return err
 		}
 		d.Controller, d.Boot = cmp.Or(d.Controller, parent.controller(), IDE), d.Boot || boot != "" && boot == it.InstanceID
+		d.ReadOnly = it.IsReadOnly == "true"
 		buses = append(buses, value(parent.ResourceType))
 		address, _ := strconv.Atoi(trimmed(parent.Address))
 		id, _ := strconv.Atoi(strings.TrimSpace(parent.InstanceID))
@@ -248,7 +275,7 @@ func (p *ovfParser) disk(resource string) (d Disk, err error) {
 	case !known:
 		err = fmt.Errorf("has the blank disk %q with the invalid capacity %q; correct it", id, desc.Capacity)
 	}
-	if desc.Interface != "" && !d.Blank() { // oVirt rounds the sizes, and exports a raw disk as qcow2
+	if desc.Interface != "" && !d.Blank() && !d.ref.gzip { // oVirt rounds the sizes, and exports a raw disk as qcow2
 		d.ref.size, d.ref.format, d.Capacity = 0, "", 0
 	}
 	return d, err
@@ -277,11 +304,11 @@ func (p *ovfParser) reference(id, formatURL string) (reference, error) {
 	switch compression := value(f.Compression); {
 	case value(f.ChunkSize) > 0:
 		return reference{}, fmt.Errorf("stores %q in chunks, which cannot be read in place; "+unpack, f.Href, "join the chunks with 'cat'", "ovf:chunkSize")
-	case compression != "" && compression != "identity":
-		return reference{}, fmt.Errorf("stores %q compressed, which cannot be read in place; "+unpack, f.Href, "decompress that file with 'zcat' under the same name", "ovf:compression")
+	case compression != "" && compression != "identity" && compression != "gzip":
+		return reference{}, fmt.Errorf("stores %q compressed, which cannot be read in place; "+unpack, f.Href, "decompress that file under the same name", "ovf:compression")
 	}
 	p.usedFiles = append(p.usedFiles, f.ID)
-	ref := reference{name: f.Href, format: imagefile.FormatByName(f.Href), size: f.Size}
+	ref := reference{name: f.Href, format: imagefile.FormatByName(strings.TrimSuffix(f.Href, ".gz")), size: f.Size, gzip: value(f.Compression) == "gzip" || extension(f.Href) == ".gz"}
 	switch formatURL = strings.ToLower(formatURL); {
 	case ref.format != "":
 	case strings.Contains(formatURL, "vmdk"):
@@ -299,13 +326,17 @@ func (p *ovfParser) addSettings() error {
 	s, hw := p.system, p.system.Hardware[0]
 	p.Name = cmp.Or(trimmed(s.Name), trimmed(value(hw.System).VirtualSystemIdentifier), s.ID)
 	p.Q35, p.UEFI, p.SecureBoot = s.BiosType >= 1, s.BiosType >= 2, s.BiosType >= 3
-	p.LocalTime = isWindows(s.OS.Type) || isWindows(strings.TrimSpace(s.OS.Description))
+	p.Windows = isWindows(s.OS.Type) || isWindows(strings.TrimSpace(s.OS.Description)) || isWindows(value(s.VirtualBox).OSType)
+	p.LocalTime = p.Windows
 	config := settings{}
 	for _, c := range slices.Concat(hw.Config, hw.ExtraConfig) {
 		config[strings.ToLower(c.Key)] = c.Value
 	}
 	p.UEFI = p.UEFI || config.lower("firmware") == "efi"
 	p.SecureBoot = p.SecureBoot || config.on("bootoptions.efisecurebootenabled") || config.on("uefi.secureboot.enabled")
+	if p.UUID = cmp.Or(config["uuid"], config["uuid.bios"]); p.UUID == "" && uuid.Validate(s.ID) == nil { // oVirt
+		p.UUID = s.ID
+	}
 	config.dropSettings(&p.Guest)
 	if s.VirtualBox != nil {
 		p.addVirtualBox(*s.VirtualBox)
@@ -315,6 +346,7 @@ func (p *ovfParser) addSettings() error {
 
 func (p *ovfParser) addVirtualBox(m vboxMachine) {
 	hw := m.Hardware
+	p.UUID, p.Cores = m.UUID, p.CPUs // one socket
 	p.UEFI = strings.HasPrefix(hw.Firmware.Type, "EFI")
 	p.TPM = cmp.Or(hw.TrustedPlatformModule.Type, "None") != "None"
 	p.LocalTime = cmp.Or(hw.RTC.Zone, hw.PlatformRTC.Zone, m.PlatformRTC.Zone) != "UTC"

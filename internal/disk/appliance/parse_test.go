@@ -39,7 +39,7 @@ const uefiVariables = "the UEFI variables (boot entries and enrolled keys)"
 
 var described = map[string]Guest{
 	"vmware.ovf": {
-		Name: "Café shop", CPUs: 4, Cores: 2, Threads: 1, Memory: 2 << 30, UEFI: true, SecureBoot: true, TPM: true, HasSATA: true, LocalTime: true,
+		Name: "Café shop", CPUs: 4, Cores: 2, Threads: 1, Memory: 2 << 30, UEFI: true, SecureBoot: true, TPM: true, HasSATA: true, LocalTime: true, Windows: true,
 		Disks: []Disk{
 			{Controller: PVSCSI, Capacity: 1 << 20, ref: reference{name: "system.vmdk", format: "vmdk"}},
 			{Controller: PVSCSI, Capacity: 1 << 20, Boot: true, ref: reference{name: "app%20data.vmdk", format: "vmdk"}},
@@ -53,7 +53,7 @@ var described = map[string]Guest{
 		},
 	},
 	"virtualbox.ovf": {
-		Name: "lab", CPUs: 2, Cores: 1, Threads: 1, Memory: 768 << 20, UEFI: true, HasSATA: true,
+		Name: "lab", CPUs: 2, Cores: 2, Threads: 1, Memory: 768 << 20, UEFI: true, HasSATA: true,
 		Disks:   []Disk{{Controller: SATA, Capacity: 1 << 20, ref: reference{name: "system.vmdk", format: "vmdk"}}},
 		NICs:    []NIC{{Model: "virtio", MAC: "08:00:27:00:00:ab", Network: "NAT"}},
 		Dropped: []string{"VirtualBox's other settings, such as port forwarding and shared folders", uefiVariables},
@@ -77,13 +77,13 @@ var described = map[string]Guest{
 	"wiki.xml": {
 		Name: "Café wiki", CPUs: 2, Cores: 1, Threads: 1, Memory: 2 << 30, UEFI: true, SecureBoot: true, Q35: true, LocalTime: true,
 		Disks: []Disk{
-			{Controller: Virtio, ref: reference{name: "/elsewhere/wiki-sda", format: "qcow2"}},
+			{Controller: Virtio, Serial: "1", ref: reference{name: "/elsewhere/wiki-sda", format: "qcow2"}},
 			{Controller: VirtioSCSI, Boot: true, ref: reference{name: "wiki-sdb", format: "raw"}},
 		},
 		NICs: []NIC{{Model: "virtio", MAC: "52:54:00:00:00:03", Network: "br0"}},
 		Dropped: []string{
 			"<qemu:commandline>", "<kernel> in <os>", "<filesystem>", `<serial> of the type "file"`, "<script> of an interface",
-			"<serial> of vda", "the CD-ROM drive sdb", uefiVariables,
+			"the CD-ROM drive sdb", uefiVariables,
 		},
 	},
 }
@@ -99,7 +99,7 @@ func TestParse(t *testing.T) {
 				require.NoError(t, err)
 				got, err := parse(name, content)
 				require.NoError(t, err, "%s in %s", name, variant)
-				require.Equal(t, want, got, "%s in %s", name, variant)
+				assert.Equal(t, want, got, "%s in %s", name, variant)
 			}
 		}
 	}
@@ -121,7 +121,7 @@ func TestParseRefuses(t *testing.T) {
 		{"vmware.ovf", "shop.nvram", "../shop.nvram", "outside the source"},
 		{"vmware.ovf", "system.vmdk", "/etc/shadow", "outside the source"},
 		{"vmware.ovf", "system.vmdk", "https://example.org/a.vmdk", "outside the source"},
-		{"vmware.ovf", `ovf:id="f1"`, `ovf:id="f1" ovf:compression="gzip"`, "compressed, which cannot be read in place; unpack"},
+		{"vmware.ovf", `ovf:id="f1"`, `ovf:id="f1" ovf:compression="xz"`, "compressed, which cannot be read in place; unpack"},
 		{"vmware.ovf", `ovf:id="f1"`, `ovf:id="f1" ovf:chunkSize="4096"`, "in chunks, which cannot be read in place; unpack"},
 		{"vmware.ovf", `ovf:fileRef="f2"`, `ovf:fileRef="f2" ovf:parentRef="system"`, "snapshot of another"},
 		{"vmware.ovf", `ovf:fileRef="f2"`, `ovf:fileRef="f9"`, "does not describe"},

@@ -22,6 +22,8 @@ type Reader struct {
 	// External, if set, opens a disk that a libvirt definition names outside its directory. It is called only if
 	// nobody but root can have written the definition.
 	External func(path string) (hostfile.File, error)
+	// Storages maps the storages of a Proxmox configuration to directories, which are read through External.
+	Storages map[string]string
 }
 
 // Read describes the source at a resolved path, whose directory the caller may read. It inspects the headers of the
@@ -37,13 +39,15 @@ func (r Reader) Read(ctx context.Context, source string) (Guest, error) {
 		err = s.readOVF(ctx)
 	case ".xml":
 		err = s.readDomain(ctx)
+	case ".conf":
+		err = s.readProxmox(ctx)
 	default:
 		err = s.readVMX(ctx)
 	}
 	return s.Guest, err
 }
 
-var sourceExtensions = []string{".ova", ".ovf", ".vmx", ".vmtx", ".xml"}
+var sourceExtensions = []string{".ova", ".ovf", ".vmx", ".vmtx", ".xml", ".conf"}
 
 // locate finds the descriptor and the folder that contains it.
 func (r Reader) locate(ctx context.Context, source string) (dir folder, descriptor hostfile.File, err error) {
@@ -55,10 +59,14 @@ func (r Reader) locate(ctx context.Context, source string) (dir folder, descript
 	if isDir {
 		parent = source
 	} else if !slices.Contains(sourceExtensions, extension(name)) {
-		return dir, descriptor, invalid("%s is not an .ova, .ovf, .vmx or .xml file; for a disk image, use 'virtlvm guest create --image'", source)
+		return dir, descriptor, invalid("%s is not an .ova, .ovf, .vmx, .xml or .conf file; for a disk image, use 'virtlvm guest create --image'", source)
 	}
 	if dir, err = openDirectory(ctx, r.Files, parent); err == nil && isDir {
-		name, err = dir.only(sourceExtensions, "specify one of them")
+		wanted := sourceExtensions
+		if others := wanted[:len(wanted)-1]; len(dir.withExtension(others...)) > 0 { // many programs have a .conf file
+			wanted = others
+		}
+		name, err = dir.only(wanted, "specify one of them")
 	}
 	if err == nil {
 		descriptor, err = dir.stat(name)

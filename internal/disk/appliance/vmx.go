@@ -2,9 +2,11 @@ package appliance
 
 import (
 	"cmp"
+	"encoding/hex"
 	"errors"
 	"fmt"
 	"maps"
+	"path"
 	"regexp"
 	"slices"
 	"strconv"
@@ -69,7 +71,9 @@ func parseVMX(text string) (g Guest, err error) {
 	g = Guest{
 		Name: s["displayname"], UEFI: s.lower("firmware") == "efi", SecureBoot: s.on("uefi.secureboot.enabled"),
 		TPM: s.on("vtpm.present"), LocalTime: isWindows(s["guestos"]) && s["rtc.difffromutc"] != "0",
+		Windows: isWindows(s["guestos"]),
 	}
+	g.UUID, g.Serial = s.identity()
 	var memory int
 	for key, to := range map[string]*int{"numvcpus": &g.CPUs, "cpuid.corespersocket": &g.Cores, "memsize": &memory} {
 		n, err := strconv.ParseInt(cmp.Or(strings.TrimSpace(s[key]), "0"), 10, 32)
@@ -111,7 +115,12 @@ func (s settings) addDevice(g *Guest, name string) error {
 	case drive != nil:
 		return s.addDrive(g, name, drive[1], drive[1]+drive[2])
 	case nicName.MatchString(name):
-		g.NICs = append(g.NICs, s.nic(name))
+		nic := s.nic(name)
+		early, late, _ := strings.Cut(strings.ReplaceAll(s.lower("bios.bootorder"), " ", "")+",", "hdd")
+		if nic.Boot = strings.Contains(early, name+","); strings.Contains(late, name+",") {
+			g.drop(lateNetworkBoot)
+		}
+		g.NICs = append(g.NICs, nic)
 	case !builtIn.MatchString(name):
 		g.drop("the device %s", printable(name))
 	}
@@ -160,7 +169,27 @@ func (s settings) nic(name string) NIC {
 	if network == "" || network == "custom" || network == "bridged" {
 		network = cmp.Or(s[name+".networkname"], s[name+".dvs.portgroupid"], s[name+".opaquenetwork.id"], s[name+".vnet"], "bridged")
 	}
-	return NIC{Model: nicModel(cmp.Or(s[name+".virtualdev"], model)), MAC: mac, Network: network, Down: s.off(name + ".startconnected")}
+	return NIC{Model: nicModel(cmp.Or(s[name+".virtualdev"], model)), MAC: mac, Network: network, Down: s.off(name + ".startconnected"), Private: isPrivate(network)}
+}
+
+// isPrivate judges the names that VMware and VirtualBox give to isolated networks.
+func isPrivate(network string) bool {
+	return slices.Contains([]string{"hostonly", "host-only", "internal", "intnet", "pvn", "vmnet1"}, strings.ToLower(path.Base(strings.TrimSpace(network))))
+}
+
+// identity returns the UUID and serial number as the guest sees them. From hardware version 13 on, it reads the first three
+// fields of the UUID as little-endian.
+func (s settings) identity() (id, serial string) {
+	raw, _ := hex.DecodeString(strings.NewReplacer(" ", "", "-", "").Replace(s["uuid.bios"]))
+	if len(raw) != 16 {
+		return s["uuid.bios"], ""
+	}
+	if number(s["virtualhw.version"]) >= 13 {
+		for _, field := range [][]byte{raw[:4], raw[4:6], raw[6:8]} {
+			slices.Reverse(field)
+		}
+	}
+	return hex.EncodeToString(raw), cmp.Or(s["serialnumber"], "VMware-"+s["uuid.bios"])
 }
 
 // droppedSettings are the settings that a guest or its administrator would miss, by the pattern of their keys.
@@ -168,7 +197,7 @@ var droppedSettings = []struct {
 	keys *regexp.Regexp
 	what string
 }{
-	{regexp.MustCompile(`^uuid\.bios$`), "the BIOS UUID"},
+	{regexp.MustCompile(`^vm\.genid$`), "the value of the generation ID"},
 	{regexp.MustCompile(`^annotation$`), "the annotation"},
 	{regexp.MustCompile(`^guestinfo\.`), "the guestinfo variables"},
 	{regexp.MustCompile(`^sched\.(cpu|mem)\.(min|max|affinity)$`), "the reservations and limits"},
