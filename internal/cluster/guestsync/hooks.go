@@ -212,6 +212,9 @@ func (r *Registry) Ended(ctx context.Context, uuid, reason string, late bool) {
 	}
 	defer r.recheck(uuid)
 	e := &end{Serial: n.Serial, Reason: strings.TrimPrefix(reason, "-"), To: h.Grant.Peer}
+	if n.Rebooting == n.Serial+1 && (e.Reason == registration.EndShutdown || e.Reason == "destroyed") {
+		e.Reason = registration.EndRebooting
+	}
 	if known := r.memory(uuid).entry.Guest; known != nil && known.HA != nil && !late && e.Reason != registration.EndMigrated && r.GoingDown() {
 		e.Reason = registration.EndHostShutdown
 	}

@@ -50,6 +50,9 @@ func Search(ctx context.Context, catalog *inventory.Catalog, s *storage.Scanner,
 		r, unread := store.ReadChanged(ctx, lv, segments[lv.VG][lv.LV], 0)
 		for i, v := range vols {
 			out, err := &found[i], unread
+			if r.Protected() {
+				out.Protected = append(out.Protected, uuid)
+			}
 			if err == nil {
 				err = errors.Join(searchRegistration(ctx, s, r, v, live(), out), searchSnapshots(ctx, s, r, v, out))
 			}

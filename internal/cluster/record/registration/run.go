@@ -46,6 +46,8 @@ const (
 	EndStopped      = "stopped"  // by a command while it was not running, or saved without a managed-save image
 	EndHostFailed   = "host failed"
 	EndHostShutdown = "host shut down"
+	EndRebooting    = "rebooting" // its host is about to start it again
+	EndRebootFailed = "reboot failed"
 	EndUnmanaged    = "started on a host with an older release"
 )
 
@@ -139,7 +141,7 @@ func (g *Guest) Condition(table map[int]lease.Host) Condition {
 		return Disabled
 	case r.Open && !lost && now.State == model.HostFail:
 		return Waiting
-	case r.Open && !lost:
+	case r.Open && !lost, r.End == EndRebooting && !lost && now.State == model.HostLive:
 		return Protected
 	case !r.Wanted:
 		return Stopped
