@@ -2,8 +2,10 @@ package command
 
 import (
 	"context"
+	"slices"
 
 	"virtlvm/internal/base/model"
+	"virtlvm/internal/journal"
 )
 
 // AwaitEnd returns when a command has ended, when it cannot be read, or when ctx ends.
@@ -30,15 +32,32 @@ func (m *Manager) announceEnd() {
 	m.ended = make(chan struct{})
 }
 
-// Interrupt cancels the selected commands that this host executes, waits for their end, and reports whether there were any.
-func (m *Manager) Interrupt(ctx context.Context, why string, selected func(Command) bool) bool {
-	tasks, _ := m.Journal.Tasks(ctx) // without the journal, nothing can be cancelled
-	var ids []int64
+// executing returns the unfinished commands of this host, or none without the journal.
+func (m *Manager) executing(ctx context.Context) (all []journal.Entry) {
+	tasks, _ := m.Journal.Tasks(ctx)
 	for _, t := range tasks {
 		if t.Side == model.SideOrigin || t.State.Final() {
 			continue
 		}
-		if e, err := m.Journal.Entry(ctx, t.ID); err == nil && selected(m.command(e)) {
+		if e, err := m.Journal.Entry(ctx, t.ID); err == nil {
+			all = append(all, e)
+		}
+	}
+	return all
+}
+
+// WorksOn reports whether this host executes a command with a target.
+func (m *Manager) WorksOn(ctx context.Context, id model.VolumeID) bool {
+	return slices.ContainsFunc(m.executing(ctx), func(e journal.Entry) bool {
+		return slices.ContainsFunc(m.command(e).Targets, func(t Target) bool { return t.Volume == id })
+	})
+}
+
+// Interrupt cancels the selected commands that this host executes, waits for their end, and reports whether there were any.
+func (m *Manager) Interrupt(ctx context.Context, why string, selected func(Command) bool) bool {
+	var ids []int64
+	for _, e := range m.executing(ctx) {
+		if selected(m.command(e)) {
 			_, _ = m.cancel(ctx, e, why) // it has ended, or the cancellation is repeated
 			ids = append(ids, e.ID)
 		}

@@ -12,7 +12,7 @@ import (
 
 // prioritize lets some command types interrupt scheduled backups. cluster.start does so through its sub-commands.
 func prioritize(d deps.Deps, all map[string]command.Kind) map[string]command.Kind {
-	for _, name := range []string{api.KindGuestStart, api.KindGuestMigrate, api.KindHostDrain, api.KindClusterShutdown} {
+	for _, name := range []string{api.KindGuestStart, api.KindGuestReboot, api.KindGuestMigrate, api.KindHostDrain, api.KindClusterShutdown} {
 		all[name] = urgent{all[name].(typed), d, name}
 	}
 	return all

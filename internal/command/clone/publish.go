@@ -21,7 +21,7 @@ func (k guestClone) Published(_ context.Context, p plan) (bool, error) {
 func (k guestClone) Publish(ctx context.Context, w activation.Work, p plan) (note string, err error) {
 	for _, d := range p.Disks {
 		if d.Overlay {
-			err = k.Images.Create(ctx, deps.Device(d.To), qemuimg.ImageSpec{Size: d.Virtual, Backing: d.Backing, BackingFormat: d.Copy.Format})
+			err = k.Images.Create(ctx, deps.Device(d.To), qemuimg.ImageSpec{Size: d.Virtual}.Over(d.Backing, d.Copy.Format))
 		} else if d.Seed {
 			note, err = k.reidentify(ctx, p, d)
 		} else if d.File != nil { // no lock protects it

@@ -85,7 +85,7 @@ func (p plan) definition(src source) ([]byte, error) {
 	chains := map[string][]api.Image{}
 	for _, d := range p.Disks {
 		chains[d.Target] = d.Chain
-		g.Disks[d.Target] = derive.Disk{Device: deps.Device(d.To), Format: d.Format, SameChain: !d.Overlay && d.Copy.Bytewise()}
+		g.Disks[d.Target] = derive.Disk{Device: deps.Device(d.To), Format: d.Format, Size: d.Virtual, SameChain: !d.Overlay && d.Copy.Bytewise()}
 	}
 	doc, err := derive.Definition(src.xml, g)
 	if err != nil {

@@ -11,11 +11,15 @@ import (
 	"virtlvm/internal/base/model"
 	"virtlvm/internal/cluster/lookup"
 	"virtlvm/internal/libvirt/domain"
+	"virtlvm/internal/libvirt/domain/derive"
 	"virtlvm/internal/libvirt/gueststate"
 )
 
 // Route is the peer route for a Change that older releases would misread. Others use api.RoutePeerLayers.
 const Route = "/v1/peer/guest/definition"
+
+// routeEdit is the peer route for a Change with an Edit.
+const routeEdit = "/v1/peer/guest/edit"
 
 // Change describes what is to be changed, and leaves the rest of each host's definition alone. It is secret.
 type Change struct {
@@ -24,6 +28,8 @@ type Change struct {
 	// Disks are the new backing chains by disk target, top first. A disk that a host has replaced with an unrelated
 	// one is kept.
 	Disks map[string][]api.Image `json:"disks"`
+	// Caches are the metadata caches that those disks need at least.
+	Caches map[string]int64 `json:"caches,omitempty"`
 	// SameTop limits that to the disks whose top image stays the same.
 	SameTop bool `json:"same_top,omitempty"`
 
@@ -39,11 +45,16 @@ type Change struct {
 	Drives []Drive `json:"drives,omitempty"`
 	// AllDisks makes Drives the complete list of disks, whatever the host has now. Removable media are kept.
 	AllDisks bool `json:"all_disks,omitempty"`
+	// Edit changes settings and devices.
+	Edit *derive.Edit `json:"edit,omitempty"`
 	// Claim makes the copy on the receiving host the current one, as if the guest had just run there.
 	Claim bool `json:"claim,omitempty"`
 }
 
 func (c Change) route() string {
+	if c.Edit != nil {
+		return routeEdit
+	}
 	if len(c.Drives) > 0 || c.AllDisks || c.Claim || c.SameTop {
 		return Route
 	}
@@ -84,7 +95,7 @@ func (u Updater) Here(ctx context.Context, c Change) error { return u.apply(ctx,
 
 // PeerRoutes returns the routes through which other hosts change this host's definitions.
 func (u Updater) PeerRoutes() []api.PeerRoute {
-	return []api.PeerRoute{api.NewPeerRoute(api.RoutePeerLayers, u.answer), api.NewPeerRoute(Route, u.answer)}
+	return []api.PeerRoute{api.NewPeerRoute(api.RoutePeerLayers, u.answer), api.NewPeerRoute(Route, u.answer), api.NewPeerRoute(routeEdit, u.answer)}
 }
 
 func (u Updater) answer(ctx context.Context, _ string, c Change) (none struct{}, err error) {
@@ -105,6 +116,8 @@ func (u Updater) apply(ctx context.Context, c Change, create bool) error {
 		return nil
 	case dom == nil:
 		return u.replace(ctx, c, c.Guest)
+	case c.Edit != nil:
+		return u.edit(ctx, dom, c.Edit.Apply)
 	case c.Claim:
 		return u.Lookup.Runs.Mark(dom.UUID)
 	case len(c.Drives) > 0, c.AllDisks:

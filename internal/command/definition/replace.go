@@ -6,13 +6,12 @@ import (
 
 	"virtlvm/internal/api"
 	"virtlvm/internal/libvirt/domain"
-	"virtlvm/internal/libvirt/domain/derive"
 	"virtlvm/internal/libvirt/gueststate"
 )
 
 // replace installs the state and then the definition, so that the guest cannot start with only one of them.
 func (u Updater) replace(ctx context.Context, c Change, name string) error {
-	doc, err := derive.WithChains([]byte(c.Definition), name, c.Disks)
+	doc, err := c.withChains([]byte(c.Definition), name, c.Disks)
 	if err != nil {
 		return err
 	}

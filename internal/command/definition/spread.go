@@ -23,7 +23,9 @@ func (u Updater) Spread(ctx context.Context, c Change) error {
 		return u.Publish(ctx, c.UUID, c.Definition != "" && len(c.OnlyWith) == 0)
 	}
 	remedy := fmt.Sprintf("virtlvm guest resolve %s --keep %s", c.Guest, u.Lookup.Name)
-	if c.route() != Route && c.KeepState == "" {
+	if c.Edit != nil {
+		remedy = "virtlvm guest set " + c.Guest + " OPTIONS"
+	} else if c.route() != Route && c.KeepState == "" {
 		remedy = "virtlvm snapshot repair " + c.Guest
 	}
 	missed := u.Each(ctx, func(host string) error { return u.Send(ctx, host, c) })

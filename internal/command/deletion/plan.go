@@ -21,6 +21,7 @@ import (
 	"virtlvm/internal/cluster/record"
 	"virtlvm/internal/command"
 	"virtlvm/internal/command/deps"
+	"virtlvm/internal/engine/message"
 	"virtlvm/internal/libvirt/domain"
 )
 
@@ -129,7 +130,7 @@ func (k deleter) survey(ctx context.Context, q lookup.Query, keep bool) (p plan,
 	if err != nil {
 		return p, err
 	}
-	dom, err := k.check(g, keep)
+	dom, err := k.check(ctx, g, keep)
 	if err != nil {
 		return p, err
 	}
@@ -177,8 +178,11 @@ func (k deleter) find(ctx context.Context, q lookup.Query) (lookup.Guest, error)
 	return g, nil
 }
 
-// check refuses a guest that may be running, or whose disks are not known. It returns the definition, if there is one.
-func (k deleter) check(g lookup.Guest, keep bool) (*domain.Domain, error) {
+// check refuses a guest that is protected or may be running, or whose disks are not known. It returns the definition, if there is one.
+func (k deleter) check(ctx context.Context, g lookup.Guest, keep bool) (*domain.Domain, error) {
+	if protected, err := k.Protected(ctx, g.UUID); protected || err != nil {
+		return nil, cmp.Or(err, deps.InUse("guest %s has delete protection; turn that off with 'virtlvm guest set %s --unprotect' first", g.Name, message.Quote(g.Name)))
+	}
 	if err := cmp.Or(k.CheckShutOff(g, "delete"), g.CheckCurrent(), g.CheckCertain()); err != nil || len(g.Copies) == 0 {
 		return nil, err
 	}

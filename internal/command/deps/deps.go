@@ -16,6 +16,7 @@ import (
 	"virtlvm/internal/cluster/record"
 	"virtlvm/internal/command"
 	"virtlvm/internal/command/job"
+	"virtlvm/internal/config"
 	"virtlvm/internal/disk/capacity"
 	"virtlvm/internal/disk/hostfile"
 	"virtlvm/internal/disk/qemuimg"
@@ -23,6 +24,7 @@ import (
 	"virtlvm/internal/engine/activation"
 	"virtlvm/internal/engine/migration"
 	"virtlvm/internal/libvirt/domain"
+	"virtlvm/internal/libvirt/domain/derive"
 	"virtlvm/internal/libvirt/prereq"
 	"virtlvm/internal/libvirt/rpc"
 	"virtlvm/internal/san/lease"
@@ -90,10 +92,13 @@ type Virt interface {
 	placement.Hypervisor
 	Addresses(ctx context.Context, uuid string) ([]api.GuestAddress, error)
 	Define(ctx context.Context, xml string) error
+	EditLive(ctx context.Context, uuid string, e derive.Edit) error
 	Active(ctx context.Context, uuid string) (bool, error)
 	Undefine(ctx context.Context, uuid string) error
 	Migratable(ctx context.Context, uuid string, where rpc.Where) ([]byte, error)
 	JobStats(ctx context.Context, uuid string) (rpc.Job, error)
+	CompletedJob(ctx context.Context, uuid string) (rpc.Job, error)
+	SetMaxDowntime(ctx context.Context, uuid string, d time.Duration) error
 	BlockJob(ctx context.Context, uuid, target string) (rpc.BlockJob, error)
 	Confine(ctx context.Context, uuid, target string, writable ...string) error
 	BlockCommit(ctx context.Context, uuid, target string, depth int) error
@@ -162,6 +167,8 @@ type Deps struct {
 	Virsh       run.Runner // runs virsh commands that are too short for a job
 	// URI is libvirt's address of another host.
 	URI func(ctx context.Context, host string) (string, error)
+	// MigrationSettings returns the section [migration] of the configuration.
+	MigrationSettings func() config.Migration
 	// ZeroFirst reports whether volumes of a volume group are zeroed before they are removed.
 	ZeroFirst func(vg string) bool
 	Now       func() time.Time

@@ -3,6 +3,7 @@ package deps
 import (
 	"context"
 	"fmt"
+	"path/filepath"
 	"regexp"
 	"strings"
 
@@ -103,3 +104,6 @@ func FailureReason(jobs Jobs, c command.Command, r job.Report, began error) stri
 	}
 	return r.String()
 }
+
+// JobFile returns the path of a file that is removed with the job of a command.
+func (d Deps) JobFile(key, name string) string { return filepath.Join(d.Dirs.State, "jobs", key, name) }

@@ -56,3 +56,12 @@ func (d Deps) WithNames(ctx context.Context, w activation.Work, publish func() e
 	api.Warn(ctx, api.WarnNotChecked, "", "simultaneous commands may have taken the same name: %v", err)
 	return publish()
 }
+
+// Protected reports whether a guest has delete protection. A damaged record gives none, so that its guest can be deleted.
+func (d Deps) Protected(ctx context.Context, uuid string) (bool, error) {
+	r, err := d.Records().Read(ctx, uuid, "")
+	if errors.Is(err, record.ErrNone) || record.IsDamaged(err) {
+		return false, nil
+	}
+	return r.Protected(), err
+}

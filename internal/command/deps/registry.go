@@ -21,6 +21,8 @@ type Registry interface {
 	Overrule(ctx context.Context, record model.Volume, host string) error
 	Entries() []registration.Entry
 	Members(context.Context) placement.Groups
+	BeginReboot(uuid string) error
+	EndReboot(ctx context.Context, uuid, reason string) error
 	SetStopped(ctx context.Context, uuid string) error
 	Resolve(ctx context.Context, uuid, host string) error
 	Register(ctx context.Context, w activation.Work, uuid, name, vg string) error

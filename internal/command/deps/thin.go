@@ -2,10 +2,10 @@ package deps
 
 import (
 	"context"
-	"fmt"
 
 	"virtlvm/internal/base/model"
 	"virtlvm/internal/disk/qemuimg"
+	"virtlvm/internal/disk/storage"
 	"virtlvm/internal/engine/activation"
 )
 
@@ -15,18 +15,9 @@ func (d Deps) ThinSize(ctx context.Context, vg string, virtual, used int64) (int
 	return g.ThinSize(virtual, used), err
 }
 
-// ClusterSize returns the cluster size of a qcow2 image with the given creation options.
-func ClusterSize(options []string) int64 {
-	cluster := int64(64 << 10)
-	for _, option := range options {
-		_, _ = fmt.Sscanf(option, "cluster_size=%d", &cluster) // other options do not match
-	}
-	return cluster
-}
-
 // EmptySize returns an upper bound for the space that a new image takes.
 func EmptySize(spec qemuimg.ImageSpec) int64 {
-	cluster := ClusterSize(spec.Options)
+	cluster := storage.ClusterSize(spec.Options)
 	size := 4*cluster + spec.Size/cluster*16/cluster*8 // the header and reference counts, and the L1 table
 	if spec.Encrypted {
 		size += 3 * Mebibyte

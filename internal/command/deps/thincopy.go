@@ -99,7 +99,7 @@ func (d Deps) topData(ctx context.Context, s ThinSource) (data int64, err error)
 	case s.Image.Encrypted():
 		data = s.Size
 	default:
-		data, err = imagefile.Image{File: s.File, Format: s.Image.Format}.DataSize(ctx, d.Files, ClusterSize(options))
+		data, err = imagefile.Image{File: s.File, Format: s.Image.Format}.DataSize(ctx, d.Files, storage.ClusterSize(options))
 	}
 	if err != nil || s.UUID == "" {
 		return data, err
@@ -115,7 +115,7 @@ func (d Deps) LayerData(ctx context.Context, volume, format string, virtual int6
 		return virtual
 	}
 	if format == FormatQcow2 {
-		if data, err := storage.MappedSize(d.Reader(ctx, v), ClusterSize(options)); err == nil {
+		if data, err := storage.MappedSize(d.Reader(ctx, v), storage.ClusterSize(options)); err == nil {
 			return data
 		}
 	}

@@ -71,7 +71,7 @@ func (t Target) Fill(c qemuimg.Copy, size int64, files ...hostfile.File) []job.S
 	switch {
 	case c.Create:
 	case c.To.Format == storage.Qcow2:
-		steps = job.Steps("", c.Format(size))
+		steps, c.Empty = job.Steps("", c.Format(size)), true // otherwise qemu-img writes tables for all empty space
 	case t.Volume.Size != size:
 		c.Size = size
 	}

@@ -41,7 +41,7 @@ func TestFillVolume(t *testing.T) {
 		}},
 		"to qcow2, slowly": {fill("raw", "qcow2", 100, 300, 20), []string{
 			": qemu-img create -q -f qcow2 /dev/vg/b 100",
-			"copying: qemu-img convert -p -n -t none -T none -f raw -O qcow2 -r 20971520 /dev/vg/a /dev/vg/b",
+			"copying: qemu-img convert -p -n -t none -T none -f raw -O qcow2 --target-is-zero -r 20971520 /dev/vg/a /dev/vg/b",
 			"verifying: qemu-img compare -p -T none -f raw -F qcow2 /dev/vg/a /dev/vg/b",
 		}},
 		"from qcow2": {fill("qcow2", "raw", 100, 104, 0), []string{

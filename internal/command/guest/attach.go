@@ -29,6 +29,7 @@ type attachPlan struct {
 	ID   model.VolumeID
 	// Chain is the result of deps.Admit.
 	Chain []api.Image `json:",omitempty"`
+	Cache int64       `json:",omitempty"` // see deps.MetadataCache
 	// PreviousDrive is the <disk> element of the CD drive in the definition, restored on failure.
 	PreviousDrive string `json:",omitempty"`
 }
@@ -36,7 +37,7 @@ type attachPlan struct {
 func (p attachPlan) work(key string) activation.Work { return activation.Work{Key: key, Guest: p.UUID} }
 
 func (p attachPlan) disk() rpc.Disk {
-	return rpc.Disk{Device: deps.Device(p.Volume), Target: p.Target, Format: p.Format, ReadOnly: p.ReadOnly, Secret: p.Secret, Chain: p.Chain}
+	return rpc.Disk{Device: deps.Device(p.Volume), Target: p.Target, Format: p.Format, ReadOnly: p.ReadOnly, Secret: p.Secret, Chain: p.Chain, Cache: p.Cache}
 }
 
 func (p attachPlan) role() model.Role {
@@ -103,7 +104,7 @@ func (k guestAttach) planVolume(ctx context.Context, p *attachPlan, v model.Volu
 	if err != nil {
 		return err
 	}
-	p.Format = content.Image.Format
+	p.Format, p.Cache = content.Image.Format, deps.MetadataCache(content.Layers()...)
 	return k.planSecret(ctx, p, content)
 }
 

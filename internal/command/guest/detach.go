@@ -211,6 +211,7 @@ func (k guestDetach) Finish(ctx context.Context, c command.Command, p detachPlan
 	if p.Eject {
 		return deps.Done("ejected the medium from CD drive %s of guest %s%s%s", p.Target, p.Guest, places(p.Live, p.Config), note), nil
 	}
+	k.warnUnprotected(ctx, p)
 	return deps.Done("guest %s no longer uses disk %s (%s)%s%s", p.Guest, p.Target, p.Volume, places(p.Live, p.Config), note), nil
 }
 
@@ -306,4 +307,13 @@ func (k guestDetach) Place(ctx context.Context, a api.DetachArgs) (string, error
 // Result implements deps.Command.
 func (guestDetach) Result(_ context.Context, _ command.Command, p detachPlan) any {
 	return api.DiskResult{Guest: p.Guest, Volume: p.Volume, Target: p.Target, Live: p.Live, Config: p.Config}
+}
+
+func (k guestDetach) warnUnprotected(ctx context.Context, p detachPlan) {
+	if !p.Config {
+		return
+	}
+	if protected, _ := k.Protected(ctx, p.UUID); protected {
+		api.Warn(ctx, api.WarnProtection, "", "the delete protection of guest %s no longer covers %s", p.Guest, p.Volume)
+	}
 }

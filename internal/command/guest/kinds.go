@@ -23,6 +23,8 @@ func PeerRoutes(d deps.Deps) []api.PeerRoute {
 		api.NewPeerRoute(api.RoutePeerPrerequisites, Migration{d}.checkPrerequisites),
 		api.NewPeerRoute(api.RoutePeerState, state.receive),
 		api.NewPeerRoute(api.RoutePeerWithdraw, state.withdraw),
+		api.NewPeerRoute(routeTransport, Migration{d}.answerTransport),
+		api.NewPeerRoute(routeTimes, Migration{d}.answerTimes),
 		addressRoute(d),
 	}
 }

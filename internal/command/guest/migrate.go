@@ -1,6 +1,7 @@
 package guest
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"slices"
@@ -44,6 +45,8 @@ type MigrationPlan struct {
 	Warnings string `json:"warnings,omitempty"`
 	// Copied lists the paths of images that the caller brings to the destination.
 	Copied []string `json:"copied,omitempty"`
+	// Transport contains the options of 'virsh migrate' for the data connections.
+	Transport []string `json:"transport,omitempty"`
 	// Options are further options of 'virsh migrate'.
 	Options []string `json:"-"`
 }
@@ -59,7 +62,7 @@ func (k Migration) PlanWithout(ctx context.Context, a api.MigrateArgs, copied []
 	if err := api.CheckHostName(p.To); err != nil {
 		return command.Plan{}, deps.BadRequest("%v", err)
 	}
-	if err := deps.CheckBandwidth(p.Bandwidth); err != nil {
+	if err := cmp.Or(deps.CheckBandwidth(p.Bandwidth), deps.CheckDowntime(p.MaxDowntime)); err != nil {
 		return command.Plan{}, err
 	}
 	if err := k.authorizeURI(ctx, a); err != nil {
@@ -100,6 +103,9 @@ func (k Migration) PlanWithout(ctx context.Context, a api.MigrateArgs, copied []
 		return command.Plan{}, deps.Undetermined("cannot read the disks of guest %s: %v", p.Guest, err)
 	}
 	state, err := k.preflight(ctx, &p, dom)
+	if err == nil {
+		p.Transport, err = k.transport(ctx, p)
+	}
 	if err != nil {
 		return command.Plan{}, err
 	}
@@ -145,6 +151,10 @@ func (k Migration) Start(ctx context.Context, c command.Command, p MigrationPlan
 	step := migrateStep(p)
 	if p.Offline {
 		step = offlineStep(p)
+	} else if limit := k.maxDowntime(p); limit < initialDowntime {
+		if err := k.Virt.SetMaxDowntime(ctx, p.UUID, limit); err != nil {
+			return err
+		}
 	}
 	return k.Jobs.Start(ctx, job.Job{
 		ID: c.Key, Description: fmt.Sprintf("virtlvm: migrate %s to %s", p.Guest, p.To),
@@ -162,13 +172,13 @@ func migrateStep(p MigrationPlan) []string {
 	if p.UndefineSource {
 		argv = append(argv, "--undefinesource")
 	}
-	if p.AutoConverge {
-		argv = append(argv, "--auto-converge")
+	if argv = append(argv, "--auto-converge"); !p.AutoConverge {
+		argv = append(argv, "--auto-converge-initial", "1")
 	}
 	if p.Bandwidth > 0 {
 		argv = append(argv, "--bandwidth", strconv.FormatInt(p.Bandwidth, 10))
 	}
-	return append(argv, p.UUID, p.URI)
+	return slices.Concat(argv, p.Transport, []string{p.UUID, p.URI})
 }
 
 // Status implements deps.Command.
@@ -188,6 +198,9 @@ func (k Migration) Status(ctx context.Context, c command.Command, p MigrationPla
 		if j.Iteration > 1 {
 			s.Progress = model.Progress{Phase: fmt.Sprintf("migrating, pass %d, %s of changed memory to send", j.Iteration, api.FormatSize(j.Remaining)), Speed: j.Speed}
 		}
+		if j.Throttle > 1 {
+			s.Progress.Phase += fmt.Sprintf(", throttled by %d%%", j.Throttle)
+		}
 	}
 	return s, nil
 }
@@ -206,10 +219,17 @@ func (k Migration) Finish(ctx context.Context, c command.Command, p MigrationPla
 		if r.OK() { // virsh reported success; later events are not a failure
 			return deps.Done("%s was migrated to %s, but is no longer running there", p.Guest, p.To), nil
 		}
-		v.Reason = fmt.Sprintf("%s: %s", v.Reason, deps.FailureReason(k.Jobs, c, r, s.Began))
+		why := deps.FailureReason(k.Jobs, c, r, s.Began)
+		if aborted := k.convergence(c).Aborted; aborted != "" {
+			why = "the migration was aborted because " + aborted
+		}
+		v.Reason += ": " + why
 	}
 	if err == nil {
 		v.Reason += k.liveStateNote(ctx, c, p, v.Outcome)
+	}
+	if err == nil && v.Outcome == command.Done {
+		return k.withTimes(ctx, c, p, v)
 	}
 	return v, err
 }

@@ -58,6 +58,9 @@ func (k Migration) collect(ctx context.Context, c *prereq.Collector, p *Migratio
 		}
 	}
 	if !p.Offline {
+		if g, err := k.Local().Running(p.Guest); err == nil {
+			c.Interfaces(g.XML)
+		}
 		if err := c.Storage(ctx, guest); err != nil || !p.Persistent || defined == nil {
 			return err
 		}

@@ -2,6 +2,7 @@ package hosting
 
 import (
 	"context"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"slices"
@@ -39,6 +40,8 @@ type batchPlan struct {
 	Host         string `json:"host"`
 	Parallel     int    `json:"parallel"`
 	AutoConverge bool   `json:"auto_converge,omitempty"`
+	MaxDowntime  int64  `json:"max_downtime_ms,omitempty"`
+	Bandwidth    int64  `json:"bandwidth,omitempty"`
 	Moves        []move `json:"moves"` // sorted by stage
 	// Timeout and Force are those of api.ShutdownArgs.
 	Timeout int64    `json:"timeout,omitempty"`
@@ -60,7 +63,8 @@ type move struct {
 	Stage int   `json:"stage,omitempty"`
 	Delay int64 `json:"delay,omitempty"`
 
-	again bool // the second attempt
+	again  bool           // the second attempt
+	result api.MoveResult // of its migration
 }
 
 func (m move) planned() bool { return m.To != "" || m.Stops }
@@ -156,6 +160,7 @@ func (k batch) tally(ctx context.Context, c command.Command, p batchPlan) (tally
 		case child.Status != command.ChildDone:
 			t.failed[m.Guest] = child.Result()
 		default:
+			_ = json.Unmarshal(child.Answer, &m.result) // only its times are used
 			if t.moved = append(t.moved, m); m.Delay > 0 {
 				pause = max(pause, time.Duration(m.Delay)*time.Second-k.Now().Sub(child.Finished))
 			}

@@ -25,7 +25,7 @@ func (drain) Place(_ context.Context, a api.DrainArgs) (string, error) { return 
 
 // Plan implements deps.Command.
 func (k drain) Plan(ctx context.Context, a api.DrainArgs) (command.Plan, error) {
-	p, err := k.newPlan(a.Host, a.Parallel, a.AutoConverge)
+	p, err := k.newPlan(a.Host, a.Parallel, api.MigrateArgs{AutoConverge: a.AutoConverge, MaxDowntime: a.MaxDowntime, Bandwidth: a.Bandwidth})
 	if err != nil {
 		return command.Plan{}, err
 	}
@@ -196,7 +196,9 @@ func (k drain) warnSaved(ctx context.Context) {
 
 func (t tally) destinations() (all []string) {
 	for _, m := range t.moved {
-		all = append(all, m.Guest+" to "+m.To)
+		if all = append(all, m.Guest+" to "+m.To); m.result.Duration > 0 {
+			all[len(all)-1] += " (" + deps.MigrationTimes(m.result) + ")"
+		}
 	}
 	return all
 }

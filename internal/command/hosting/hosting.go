@@ -23,6 +23,7 @@ func Kinds(d deps.Deps) map[string]command.Kind {
 	return map[string]command.Kind{
 		api.KindGuestStart:  deps.Typed(start{c}),
 		api.KindGuestStop:   deps.Typed(stop{c}),
+		api.KindGuestReboot: deps.Typed(reboot{c}),
 		api.KindHostDrain:   deps.Typed(drain{migrations(c, recordDrain)}),
 		api.KindHostRestore: deps.Typed(restore{migrations(c, recordRestore)}),
 

@@ -17,7 +17,9 @@ func migrations(c cluster, record func(*placement.Mark, batchPlan, time.Time)) b
 	k := batch{cluster: c, refused: &sync.Map{}, action: action{
 		noun: "migration", verb: "move", ongoing: "migrating", past: "migrated",
 		request: func(p batchPlan, m move) api.CommandRequest {
-			return command.NewRequest(api.KindGuestMigrate, m.From, api.MigrateArgs{Guest: m.Guest, To: m.To, Persistent: m.Persistent, UndefineSource: m.Undefine, AutoConverge: p.AutoConverge})
+			return command.NewRequest(api.KindGuestMigrate, m.From, api.MigrateArgs{
+				Guest: m.Guest, To: m.To, Persistent: m.Persistent, UndefineSource: m.Undefine, AutoConverge: p.AutoConverge, MaxDowntime: p.MaxDowntime, Bandwidth: p.Bandwidth,
+			})
 		},
 		// Parallel migrations can fail merely because they overload a host.
 		retries: func(p batchPlan) bool { return p.Parallel > 1 && len(p.Moves) > 1 },
@@ -30,7 +32,7 @@ func migrations(c cluster, record func(*placement.Mark, batchPlan, time.Time)) b
 	return k
 }
 
-func (k batch) newPlan(host string, parallel int, autoConverge bool) (batchPlan, error) {
+func (k batch) newPlan(host string, parallel int, each api.MigrateArgs) (batchPlan, error) {
 	const most = 64
 	switch {
 	case host != k.Host:
@@ -38,7 +40,8 @@ func (k batch) newPlan(host string, parallel int, autoConverge bool) (batchPlan,
 	case parallel < 0 || parallel > most:
 		return batchPlan{}, deps.BadRequest("invalid number of parallel migrations %d; specify 1 to %d", parallel, most)
 	}
-	return batchPlan{Host: host, Parallel: cmp.Or(parallel, api.DefaultParallelMigrations), AutoConverge: autoConverge}, nil
+	return batchPlan{Host: host, Parallel: cmp.Or(parallel, api.DefaultParallelMigrations), AutoConverge: each.AutoConverge, MaxDowntime: each.MaxDowntime, Bandwidth: each.Bandwidth},
+		cmp.Or(deps.CheckBandwidth(each.Bandwidth), deps.CheckDowntime(each.MaxDowntime))
 }
 
 func placeOn(host string) (string, error) {
@@ -65,11 +68,18 @@ func (k batch) updateMark(change func(*placement.Mark)) error {
 }
 
 // Result implements deps.Command.
-func (batch) Result(_ context.Context, _ command.Command, p batchPlan) any {
+func (k batch) Result(ctx context.Context, c command.Command, p batchPlan) any {
+	times := map[string]api.MoveResult{}
+	if c.Executor == k.Host {
+		t, _ := k.tally(ctx, c, p) // the times are optional
+		for _, m := range t.moved {
+			times[m.UUID] = m.result
+		}
+	}
 	r := api.HostResult{Host: p.Host, Guests: []api.MigratedGuest{}}
 	for _, m := range p.Moves {
 		if m.planned() {
-			r.Guests = append(r.Guests, api.MigratedGuest{Guest: m.Guest, From: m.From, To: m.To})
+			r.Guests = append(r.Guests, api.MigratedGuest{Guest: m.Guest, From: m.From, To: m.To, Duration: times[m.UUID].Duration, Downtime: times[m.UUID].Downtime})
 		}
 	}
 	return r

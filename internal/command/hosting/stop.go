@@ -116,6 +116,7 @@ func (k stop) find(ctx context.Context, name string) (i instance, err error) {
 
 // Start implements deps.Command.
 func (k stop) Start(ctx context.Context, c command.Command, p stopPlan) error {
+	k.interruptReboot(ctx, c, p.UUID)
 	if p.Host == "" {
 		return nil
 	}
@@ -166,6 +167,8 @@ func (k stop) Finish(ctx context.Context, c command.Command, p stopPlan, s comma
 		return deps.NotDone("guest %s did not shut down within %s and is still running on %s; wait, or power it off with --force", p.Guest, p.Timeout, p.Host), nil
 	case len(running) > 0:
 		return deps.NotDone("guest %s is now running on %s; repeat the command", p.Guest, running[0]), nil
+	case r.OK() && answered && p.Force:
+		return deps.Done("guest %s was stopped on %s; it was powered off at once, without a shutdown", p.Guest, p.Host), nil
 	case r.OK() && answered:
 		return deps.Done("guest %s was stopped on %s", p.Guest, p.Host), nil
 	}
@@ -181,7 +184,7 @@ func (k stop) keepStopped(ctx context.Context, c command.Command, p stopPlan, sa
 	if len(saved) > 0 {
 		v.Reason += "; it keeps its managed-save image on " + strings.Join(saved, " and ") + ", from which it resumes unless you start it with --discard-saved"
 	}
-	if p.UUID != "" {
+	if p.UUID != "" && !forReboot(c) {
 		if err := k.Registry.SetStopped(ctx, p.UUID); deps.OutcomeUnknown(ctx, err) {
 			return command.Verdict{}, err
 		} else if err != nil {

@@ -193,7 +193,7 @@ func (k Planner) planThin(ctx context.Context, p *Plan) (err error) {
 	} else {
 		var data int64
 		for _, image := range p.Images {
-			size, err := image.DataSize(ctx, k.Files, deps.ClusterSize(p.Options))
+			size, err := image.DataSize(ctx, k.Files, storage.ClusterSize(p.Options))
 			if err != nil {
 				return err
 			}

@@ -57,7 +57,7 @@ func (k Planner) planEmpty(ctx context.Context, p *Plan) (err error) {
 func (p Plan) emptyImage() qemuimg.ImageSpec {
 	spec := qemuimg.ImageSpec{Size: p.Size}
 	if len(p.Templates) > 0 {
-		spec.Backing, spec.BackingFormat = deps.Device(p.Templates[0].Volume), p.Templates[0].Format
+		return spec.Over(deps.Device(p.Templates[0].Volume), p.Templates[0].Format)
 	}
 	return spec
 }

@@ -148,7 +148,10 @@ func (k Mover) commit(ctx context.Context, c command.Command, p Plan, v command.
 	if len(p.Shared) > 0 {
 		v.Reason += "; not copied because both hosts have access: " + strings.Join(p.Shared, ", ")
 	}
-	return v, k.call(ctx, p.To, routeCommit, p.request(c), &struct{}{})
+	if err := k.call(ctx, p.To, routeCommit, p.request(c), &struct{}{}); err != nil {
+		return v, err
+	}
+	return deps.WithResult(v, p.result(v.Answer))
 }
 
 // checkFiles fails if a stopped guest's source file came into use after the last check. Nothing prevents a start from

@@ -8,6 +8,7 @@ package migrate
 import (
 	"cmp"
 	"context"
+	"encoding/json"
 	"errors"
 	"os"
 	"slices"
@@ -163,6 +164,9 @@ func (k Mover) Advance(ctx context.Context, c command.Command, p Plan) (err erro
 	before, launched := at, k.launched(ctx, c)
 	switch {
 	case launched:
+		if err := k.migration().Converge(ctx, c, p.MigrationPlan); err != nil {
+			k.Log.Warn("cannot adjust a migration", "guest", p.Guest, "err", err)
+		}
 		if err = k.probe(ctx, c, p); err == nil {
 			_ = k.growCopies(ctx, c, p) // the next step retries, and QEMU fails the migration if a copy fills up
 		}
@@ -200,8 +204,12 @@ func (k Mover) probe(ctx context.Context, c command.Command, p Plan) error {
 }
 
 // Result implements deps.Command.
-func (Mover) Result(_ context.Context, _ command.Command, p Plan) any {
+func (Mover) Result(_ context.Context, _ command.Command, p Plan) any { return p.result(nil) }
+
+// result adds the disks to the answer of the migration, which is optional.
+func (p Plan) result(migration json.RawMessage) api.MoveResult {
 	r := api.MoveResult{Guest: p.Guest, Host: p.To}
+	_ = json.Unmarshal(migration, &r)
 	for _, im := range p.disks() {
 		r.Disks = append(r.Disks, api.MovedDisk{From: im.name(), To: im.Copy.name(), Target: im.Disk, Format: im.Layer.Format})
 	}

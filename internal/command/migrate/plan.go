@@ -128,7 +128,7 @@ func (pl *planner) complete(ctx context.Context) (command.Plan, error) {
 		paths = append(paths, im.Layer.Path)
 	}
 	out, err := pl.migration().PlanWithout(ctx, api.MigrateArgs{
-		Guest: a.Guest, To: a.ToHost, Persistent: true, UndefineSource: true, Offline: !pl.live, Bandwidth: a.Bandwidth,
+		Guest: a.Guest, To: a.ToHost, Persistent: true, UndefineSource: true, Offline: !pl.live, Bandwidth: a.Bandwidth, MaxDowntime: a.MaxDowntime,
 	}, paths)
 	if err = cmp.Or(err, json.Unmarshal(out.Record, &p.MigrationPlan)); err != nil {
 		return command.Plan{}, err

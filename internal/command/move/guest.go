@@ -32,6 +32,8 @@ func (k guestMove) Plan(ctx context.Context, a api.GuestMoveArgs) (command.Plan,
 		return command.Plan{}, deps.BadRequest("no destination for guest %s; specify --to-vg, --to-dir or --to-host", a.Guest)
 	case a.ToVG != "" && a.ToDir != "":
 		return command.Plan{}, deps.BadRequest("--to-vg and --to-dir cannot be used together")
+	case a.MaxDowntime != 0 && a.ToHost == "":
+		return command.Plan{}, deps.BadRequest("--max-downtime requires --to-host")
 	case a.Thin && a.ToVG == "":
 		return command.Plan{}, deps.BadRequest("--thin requires --to-vg")
 	case a.Backing && (a.ToVG == "" || a.ToHost != ""):
@@ -65,7 +67,7 @@ func (k guestMove) toHost(ctx context.Context, a api.GuestMoveArgs) (command.Pla
 		return command.Plan{}, err
 	}
 	plan, err := guest.Migration(k.mover).Plan(ctx, api.MigrateArgs{
-		Guest: a.Guest, To: a.ToHost, Persistent: true, UndefineSource: true, Offline: !running, Bandwidth: a.Bandwidth,
+		Guest: a.Guest, To: a.ToHost, Persistent: true, UndefineSource: true, Offline: !running, Bandwidth: a.Bandwidth, MaxDowntime: a.MaxDowntime,
 	})
 	if err == nil {
 		plan.Record, err = deps.EncodePlan(map[string]json.RawMessage{"migration": plan.Record})

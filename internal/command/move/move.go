@@ -304,7 +304,13 @@ func (k mover) Finish(ctx context.Context, c command.Command, p movePlan, s comm
 	if err != nil || v.Outcome == command.NotYet {
 		return v, err
 	}
-	return k.Conclude(ctx, c.Key, v)
+	v, err = k.Conclude(ctx, c.Key, v)
+	for _, d := range p.Disks {
+		if err == nil && v.Outcome == command.Done && d.ToFormat == deps.FormatQcow2 && (d.Format != d.ToFormat || d.fromFile()) {
+			k.FitCache(ctx, d.Dest)
+		}
+	}
+	return v, err
 }
 
 // finishDisks commits or aborts a full move, but keeps the command's holds.

@@ -21,8 +21,8 @@ func (k guestMove) planStages(ctx context.Context, a api.GuestMoveArgs) (plan co
 	if e, _ := k.Registry.Lookup(a.Guest); e.Guest == nil || e.Guest.HA == nil {
 		return plan, nil
 	}
-	disks, host := a, api.GuestMoveArgs{Guest: a.Guest, ToHost: a.ToHost, Bandwidth: a.Bandwidth}
-	disks.ToHost = ""
+	disks, host := a, api.GuestMoveArgs{Guest: a.Guest, ToHost: a.ToHost, Bandwidth: a.Bandwidth, MaxDowntime: a.MaxDowntime}
+	disks.ToHost, disks.MaxDowntime = "", 0
 	if a.ToVG != "" && len(a.Disks) > 0 {
 		first, err := k.Plan(ctx, disks)
 		if _, refusal := k.Plan(ctx, host); err == nil && refusal == nil { // the guest is the target of the stages

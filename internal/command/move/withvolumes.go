@@ -8,6 +8,7 @@ import (
 	"virtlvm/internal/api"
 	"virtlvm/internal/command"
 	"virtlvm/internal/command/deps"
+	"virtlvm/internal/command/guest"
 	"virtlvm/internal/command/migrate"
 	"virtlvm/internal/disk/hostfile"
 	"virtlvm/internal/disk/storage"
@@ -19,8 +20,14 @@ func (k mover) withVolumes() migrate.Mover { return migrate.Mover{Deps: k.Deps, 
 // Tend implements command.Tender.
 func (k guestMove) Tend(ctx context.Context, c command.Command, _ command.Status) error {
 	var p guestMovePlan
-	if err := deps.DecodePlan(c, &p); err != nil || p.WithVolumes == nil {
+	if err := deps.DecodePlan(c, &p); err != nil {
 		return err
+	}
+	if p.Migration != nil {
+		return guest.Migration(k.mover).Converge(ctx, c, *p.Migration)
+	}
+	if p.WithVolumes == nil {
+		return nil
 	}
 	return k.withVolumes().Advance(ctx, c, *p.WithVolumes)
 }

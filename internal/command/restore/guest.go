@@ -102,7 +102,7 @@ func (k restorer) withoutExcluded(p plan, source []byte) ([]byte, error) {
 func (p plan) definition(source []byte, m backupdir.Manifest) ([]byte, error) {
 	disks, secrets := map[string]derive.Disk{}, map[string]api.Encryption{}
 	for _, d := range p.Disks {
-		disks[d.Target] = derive.Disk{Device: deps.Device(d.To), Format: d.Format}
+		disks[d.Target] = derive.Disk{Device: deps.Device(d.To), Format: d.Format, Size: d.Virtual}
 		if saved, _ := m.Disk(d.Target); saved.Encrypted() {
 			secrets[d.Target] = saved.Encryption
 		}

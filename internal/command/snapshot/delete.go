@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"fmt"
 	"slices"
 
 	"virtlvm/internal/api"
@@ -61,12 +62,16 @@ func (k deletion) Plan(ctx context.Context, a api.GuestSnapshotArgs) (command.Pl
 		return command.Plan{}, err
 	}
 	p := deletePlan{GuestSnapshotArgs: a, Creator: s.Find(a.Name).Command, Record: record.VolumeName(s.vg, s.UUID)}
+	notes := []string{fmt.Sprintf("snapshot %q of guest %s is deleted", a.Name, s.Guest)}
 	for _, step := range s.Deletion(a.Name) {
+		if step.Commits() {
+			notes = append(notes, step.Top.Volume+" is merged into "+step.Base.Volume)
+		}
 		v, _, _ := k.volumeOf(ctx, step.Top) // without it only the progress is missing
 		p.Size = max(p.Size, v.Size)
 	}
 	rec, err := deps.EncodePlan(p)
-	return command.Plan{Targets: s.targets(), Record: rec, Backend: true}, err
+	return command.Plan{Targets: s.targets(), Record: rec, Backend: true, Notes: notes}, err
 }
 
 // Start implements deps.Command.

@@ -42,7 +42,9 @@ func (k reversion) Plan(ctx context.Context, a api.GuestSnapshotArgs) (command.P
 	if excluded := k.excluded(s); len(excluded) > 0 {
 		p.Note = "; not reverted because of snapshot='no': " + strings.Join(excluded, ", ")
 	}
-	return k.accept(s, p)
+	out, err := k.accept(s, p)
+	out.Notes = []string{fmt.Sprintf("guest %s returns to snapshot %q, and loses the changes that are in no snapshot%s", s.Guest, p.Name, p.Note)}
+	return out, err
 }
 
 // check returns a snapshot if the guest can be reverted to it.

@@ -104,7 +104,7 @@ func (k volumeCompact) planRewrite(ctx context.Context, p *compactPlan, v model.
 	need, err := k.CopySize(ctx, deps.ThinSource{Volume: content})
 	const bitmapShare = 1 << 15 // at a granularity of 4 KiB
 	h := content.Image.Header
-	need = deps.RoundUp(need+deps.Mebibyte+int64(h.Bitmaps)*(h.Size/bitmapShare+4*deps.ClusterSize(h.Options)), extent)
+	need = deps.RoundUp(need+deps.Mebibyte+int64(h.Bitmaps)*(h.Size/bitmapShare+4*storage.ClusterSize(h.Options)), extent)
 	why := obstacle(content)
 	if why == "" && need > free+old.Size {
 		why = fmt.Sprintf("that needs %s of free space in %s", api.FormatSize(need), v.VG)
@@ -150,16 +150,16 @@ func (k volumeCompact) Start(ctx context.Context, c command.Command, p compactPl
 	if err != nil {
 		return err
 	}
-	return k.StartJob(ctx, c.Key, "compact "+p.Volume, rewriteSteps(content, to))
+	return k.StartJob(ctx, c.Key, "compact "+p.Volume, rewriteSteps(content, to, p.Bandwidth))
 }
 
-func rewriteSteps(v storage.Volume, to model.Volume) []job.Step {
+func rewriteSteps(v storage.Volume, to model.Volume, bandwidth int64) []job.Step {
 	target := v.Image
 	target.Path = deps.Device(to.Name())
 	image := func(top storage.Layer) qemuimg.Image {
 		return qemuimg.Image{Name: qemuimg.ChainName(top, v.Backing), Format: deps.FormatQcow2, Direct: true}
 	}
-	cp := qemuimg.Copy{From: image(v.Image), To: image(target), Empty: len(v.Backing) == 0, Bitmaps: v.Image.Header.Bitmaps > 0}
+	cp := qemuimg.Copy{From: image(v.Image), To: image(target), Empty: len(v.Backing) == 0, Bitmaps: v.Image.Header.Bitmaps > 0, Bandwidth: bandwidth}
 	if !cp.Empty {
 		cp.Backing = v.Backing[0].Path
 	}

@@ -21,6 +21,9 @@ func (k compactor) sequence() vacate.Sequence { return vacate.Sequence{Deps: k.D
 
 // Plan implements deps.Command.
 func (k compactor) Plan(ctx context.Context, a api.CompactArgs) (command.Plan, error) {
+	if err := deps.CheckBandwidth(a.Bandwidth); err != nil {
+		return command.Plan{}, err
+	}
 	v, err := k.Engine.Lookup(ctx, a.Volume)
 	if interim, _ := k.Engine.Lookup(ctx, a.Volume+model.InterimSuffix); interim.Interim() && (err != nil || deps.CheckCurrent(v) != nil || v.CopyOf(interim)) {
 		v, err = interim, nil
@@ -82,7 +85,7 @@ func (k compactor) Finish(ctx context.Context, c command.Command, p compactPlan,
 	if !p.Live {
 		return k.volumeCompact.Finish(ctx, c, p, s)
 	}
-	verdict, err := k.sequence().Advance(ctx, c, vacate.Goal{VG: deps.VGOf(p.Volume), LV: path.Base(p.Volume), Compact: p.ID})
+	verdict, err := k.sequence().Advance(ctx, c, vacate.Goal{VG: deps.VGOf(p.Volume), LV: path.Base(p.Volume), Compact: p.ID, Bandwidth: p.Bandwidth})
 	if err != nil || verdict.Outcome == command.NotYet {
 		return verdict, err
 	}

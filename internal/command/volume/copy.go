@@ -45,7 +45,11 @@ func (k volumeCopy) Plan(ctx context.Context, a api.CopyArgs) (command.Plan, err
 		return command.Plan{}, err
 	}
 	rec, err := deps.EncodePlan(p)
-	return command.Plan{Targets: []command.Target{deps.VolumeTarget(src, true), dst}, Record: rec, Backend: true}, err
+	note := fmt.Sprintf("%s is copied to %s", src.Name(), dst.Name)
+	if dst != deps.PlannedTarget(dst.Name) {
+		note += ", whose data is lost"
+	}
+	return command.Plan{Targets: []command.Target{deps.VolumeTarget(src, true), dst}, Record: rec, Backend: true, Notes: []string{note}}, err
 }
 
 // planDestination checks the destination. With asIs no format was requested, and the destination keeps the format

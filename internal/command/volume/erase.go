@@ -75,7 +75,8 @@ func (k volumeErase) Plan(ctx context.Context, args json.RawMessage) (command.Pl
 		return command.Plan{}, err
 	}
 	rec, err := deps.EncodePlan(p)
-	return command.Plan{Targets: []command.Target{deps.VolumeTarget(v, false)}, Record: rec, Backend: p.Zero}, err
+	note := fmt.Sprintf("%s (%s) is %sd, and all its data is lost", p.Volume, api.FormatSize(p.Size), k.verb())
+	return command.Plan{Targets: []command.Target{deps.VolumeTarget(v, false)}, Record: rec, Backend: p.Zero, Notes: []string{note}}, err
 }
 
 func (k volumeErase) arguments(args json.RawMessage) (erasePlan, error) {

@@ -45,7 +45,7 @@ func (k volumeFlatten) Place(ctx context.Context, a api.FlattenArgs) (string, er
 // Plan implements deps.Command.
 func (k volumeFlatten) Plan(ctx context.Context, a api.FlattenArgs) (command.Plan, error) {
 	v, err := k.Engine.Lookup(ctx, a.Volume)
-	if err != nil {
+	if err = cmp.Or(deps.CheckBandwidth(a.Bandwidth), err); err != nil {
 		return command.Plan{}, err
 	}
 	a.Volume = v.Name()

@@ -10,7 +10,6 @@ import (
 	"virtlvm/internal/command/deps"
 	"virtlvm/internal/command/job"
 	"virtlvm/internal/command/job/step"
-	"virtlvm/internal/disk/qemuimg"
 	"virtlvm/internal/disk/storage"
 	"virtlvm/internal/engine/activation"
 	"virtlvm/internal/libvirt/domain"
@@ -45,20 +44,18 @@ func (k volumeFlatten) Start(ctx context.Context, c command.Command, p flattenPl
 	case err != nil:
 		return err
 	case p.User != nil:
-		return k.startPull(ctx, p, v.RestoringRate())
+		return k.startPull(ctx, p, cmp.Or(p.Bandwidth, v.RestoringRate()))
 	}
-	return k.startRebase(ctx, w, content, p.Bytes)
+	return k.startOffline(ctx, w, content, p)
 }
 
-func (k volumeFlatten) startRebase(ctx context.Context, w activation.Work, v storage.Volume, bytes int64) error {
+func (k volumeFlatten) startOffline(ctx context.Context, w activation.Work, v storage.Volume, p flattenPlan) error {
 	managed := slices.DeleteFunc(slices.Clone(v.Backing), func(l storage.Layer) bool { return !k.managed(ctx, l) })
 	if err := k.AcquireLayers(ctx, w, managed); err != nil {
 		return err
 	}
-	// qemu-img does not flush before it changes the header. With a write cache, a crash could lose the copied data.
-	rebase := []string{"qemu-img", "rebase", "-p", "-t", "directsync", "-T", "none", "-f", deps.FormatQcow2, "-b", "", qemuimg.ChainName(v.Image, v.Backing)}
-	steps := step.WithKey([]job.Step{{Argv: rebase, Phase: "copying", Bytes: bytes}}, v.Image.Encryption)
-	return k.StartJob(ctx, w.Key, "flatten "+v.Name(), append(job.Steps("", step.SameStep(v.Volume)), steps...))
+	copying := job.Step{Argv: step.FlattenStep(v, p.Bytes, cmp.Or(p.Bandwidth, v.RestoringRate())), Phase: "copying", Bytes: p.Bytes}
+	return k.StartJob(ctx, w.Key, "flatten "+v.Name(), append(job.Steps("", step.SameStep(v.Volume)), copying))
 }
 
 func (k volumeFlatten) startPull(ctx context.Context, p flattenPlan, bandwidth int64) error {

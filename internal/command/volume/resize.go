@@ -77,7 +77,11 @@ func (k volumeResize) Plan(ctx context.Context, a api.ResizeArgs) (command.Plan,
 		return command.Plan{}, err
 	}
 	rec, err := deps.EncodePlan(p)
-	return command.Plan{Targets: targets, Record: rec, Once: true}, err
+	note := fmt.Sprintf("the disk on %s gets a size of %s", p.Volume, api.FormatSize(p.Size))
+	if p.Shrink {
+		note += ", and any data beyond that is lost"
+	}
+	return command.Plan{Targets: targets, Record: rec, Once: true, Notes: []string{note}}, err
 }
 
 // resizable describes a volume whose size may change.

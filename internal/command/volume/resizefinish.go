@@ -53,6 +53,9 @@ func (k volumeResize) Finish(ctx context.Context, c command.Command, p resizePla
 		what := "cannot resize " + p.Volume + ": "
 		return deps.NotDone("%s%s%s%s", what, strings.TrimPrefix(err.Error(), what), k.grown(ctx, p), note), nil
 	}
+	if p.Format == deps.FormatQcow2 {
+		k.FitCache(ctx, p.Volume)
+	}
 	return deps.Done("%s%s", how, note), nil
 }
 
