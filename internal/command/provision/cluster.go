@@ -22,7 +22,7 @@ const routePlatform = "/v1/peer/platform"
 func PeerRoutes(d deps.Deps) []api.PeerRoute {
 	return []api.PeerRoute{api.NewPeerRoute(routePlatform, func(ctx context.Context, _ string, _ struct{}) (platform.Host, error) {
 		return base{d}.platform(ctx)
-	}), api.NewPeerRoute(routeImport, base{d}.answerImport)}
+	}), api.NewPeerRoute(routeImport, base{d}.answerImport), api.NewPeerRoute(routeSettings, base{d}.localSettings)}
 }
 
 func (k base) platform(ctx context.Context) (h platform.Host, err error) {
@@ -50,6 +50,8 @@ type cluster struct {
 	// warnings name the hosts that were left out, and hardware that limits where the guest can run.
 	warnings []string
 }
+
+const withoutKVM = " has no KVM, so the guest is emulated and slow"
 
 // survey asks all hosts what they offer.
 func (k base) survey(ctx context.Context, live, down []string) (c cluster, _ error) {
@@ -87,7 +89,7 @@ func (k base) survey(ctx context.Context, live, down []string) (c cluster, _ err
 		leftOut(host, "it is down, so it was not checked")
 	}
 	if replies[0].Type != "kvm" {
-		c.warnings = append(c.warnings, k.Host+" has no KVM, so the guest is emulated and slow")
+		c.warnings = append(c.warnings, k.Host+withoutKVM)
 	}
 	return c, nil
 }

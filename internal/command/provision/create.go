@@ -42,18 +42,24 @@ func (k guestCreate) Plan(ctx context.Context, a api.GuestCreateArgs) (command.P
 			return command.Plan{}, err
 		}
 	}
-	d, err := k.begin(ctx, spec{
+	s := spec{
 		name: a.Name, vg: a.VG, memory: cmp.Or(a.Memory, defaultMemory), cpus: cmp.Or(a.CPUs, 1), uefi: a.UEFI, tpm: a.TPM, ha: a.HA, start: a.Start,
 		cpu: a.CPU, machine: a.Machine,
-	})
+	}
+	if a.OS == osWindows { // the requirements of Windows 11
+		s.windows, s.uefi, s.secureBoot, s.tpm, s.memory, s.cpus = true, true, true, true, cmp.Or(a.Memory, 4<<30), cmp.Or(a.CPUs, 2)
+	}
+	d, err := k.begin(ctx, s)
 	if err == nil {
-		err = addInterfaces(d, a.Networks)
+		err = addInterfaces(d, a)
 	}
 	if err == nil {
 		err = k.addSystemDisk(ctx, d, a)
 	}
-	if err == nil && a.CDROM != "" {
-		err = k.addCDROM(ctx, d, a)
+	for _, medium := range []string{a.CDROM, a.Drivers} {
+		if err == nil && medium != "" {
+			err = k.addCDROM(ctx, d, medium, a.Bandwidth)
+		}
 	}
 	if err == nil && cloudInit != nil {
 		err = k.addSeed(ctx, d, "vdb", cloudInit)
@@ -64,12 +70,26 @@ func (k guestCreate) Plan(ctx context.Context, a api.GuestCreateArgs) (command.P
 	return k.finish(ctx, d)
 }
 
+const osWindows = "windows"
+
+func checkOS(os string) error {
+	if os != "" && os != "linux" && os != osWindows {
+		return deps.BadRequest("unknown operating system %q; specify linux or windows", os)
+	}
+	return nil
+}
+
+// lacksVirtio reports whether the guest's installer would have no driver for a virtio device.
+func lacksVirtio(a api.GuestCreateArgs) bool {
+	return a.OS == osWindows && a.Image == "" && a.Drivers == ""
+}
+
 func isVolume(source string) bool { return source != "" && !filepath.IsAbs(source) }
 
 func checkCreateArgs(a api.GuestCreateArgs) error {
 	switch {
-	case a.Image == "" && a.CDROM == "":
-		return deps.BadRequest("specify the content of the disk with --image, or an installation medium with --cdrom")
+	case a.Image == "" && a.CDROM == "" && !a.PXE:
+		return deps.BadRequest("specify the content of the disk with --image, or an installation medium with --cdrom, or --pxe")
 	case a.Linked && !isVolume(a.Image):
 		return deps.BadRequest("--linked requires a template as --image; create one with 'virtlvm volume import' and 'virtlvm volume template'")
 	case !isVolume(a.Image) && strings.EqualFold(filepath.Ext(a.Image), ".iso"):
@@ -81,10 +101,14 @@ func checkCreateArgs(a api.GuestCreateArgs) error {
 	case len(a.Networks) > 1 && slices.Contains(a.Networks, noNetwork):
 		return deps.BadRequest("--network none cannot be combined with another network")
 	}
-	return deps.CheckBandwidth(a.Bandwidth)
+	return cmp.Or(deps.CheckBandwidth(a.Bandwidth), checkOS(a.OS))
 }
 
-func addInterfaces(d *draft, networks []string) error {
+func addInterfaces(d *draft, a api.GuestCreateArgs) error {
+	networks, model := a.Networks, "virtio"
+	if lacksVirtio(a) {
+		model = "e1000e"
+	}
 	if len(networks) == 0 {
 		networks = []string{""}
 	}
@@ -92,15 +116,24 @@ func addInterfaces(d *draft, networks []string) error {
 		if name == noNetwork {
 			continue
 		}
-		if err := d.addInterface(name, "virtio", ""); err != nil {
+		if err := d.addInterface(name, api.GuestInterface{Model: model}); err != nil {
 			return err
 		}
+	}
+	if all := d.domain.Devices.Interfaces; a.PXE && len(all) == 0 {
+		return deps.BadRequest("--pxe requires a network")
+	} else if a.PXE {
+		all[0].Boot = &libvirtxml.DomainDeviceBoot{Order: 3}
 	}
 	return nil
 }
 
 func (k guestCreate) addSystemDisk(ctx context.Context, d *draft, a api.GuestCreateArgs) error {
-	const target = "vda"
+	target, bus := "vda", "virtio"
+	if lacksVirtio(a) {
+		target, bus = "sda", "sata"
+		d.warnings = append(d.warnings, "without a second --cdrom with the virtio drivers, the guest has a SATA disk and an emulated network card, which are slower")
+	}
 	p, err := k.planSystemDisk(ctx, a, k.NewDiskName(ctx, d.VG, d.Name, target), deps.RoundUp(a.Size, deps.Sector))
 	if err != nil {
 		return err
@@ -109,12 +142,14 @@ func (k guestCreate) addSystemDisk(ctx context.Context, d *draft, a api.GuestCre
 		return deps.Unsupported("%s is encrypted; copy it with 'virtlvm volume import', and attach it with 'virtlvm guest attach --secret'", a.Image)
 	}
 	p.Bandwidth = a.Bandwidth
-	d.addDisk(disk{Target: target, Plan: p}, "virtio").Boot = &libvirtxml.DomainDeviceBoot{Order: 1}
+	d.addDisk(disk{Target: target, Plan: p}, bus).Boot = &libvirtxml.DomainDeviceBoot{Order: 1}
 	return nil
 }
 
 func (k guestCreate) planSystemDisk(ctx context.Context, a api.GuestCreateArgs, volume string, size int64) (ingest.Plan, error) {
 	switch {
+	case a.Image == "" && a.OS == osWindows:
+		return k.images().Blank(ctx, volume, cmp.Or(size, 64<<30))
 	case a.Image == "":
 		return k.images().Blank(ctx, volume, cmp.Or(size, defaultSize))
 	case !isVolume(a.Image):
@@ -127,13 +162,17 @@ func (k guestCreate) planSystemDisk(ctx context.Context, a api.GuestCreateArgs, 
 	return k.images().Template(ctx, template, volume, size, a.Linked)
 }
 
-// addCDROM adds the installation medium, from which the guest boots as long as its disk is not bootable. A file is copied
+// addCDROM adds a medium. The guest boots from the first as long as its disk is not bootable. A file is copied
 // to the shared storage.
-func (k guestCreate) addCDROM(ctx context.Context, d *draft, a api.GuestCreateArgs) error {
-	const target, bus = "sda", "sata"
+func (k guestCreate) addCDROM(ctx context.Context, d *draft, medium string, bandwidth int64) error {
+	const bus = "sata"
+	drives := d.domain.Devices.Disks
+	target := freeTarget("sd", func(name string) bool {
+		return slices.ContainsFunc(drives, func(x libvirtxml.DomainDisk) bool { return x.Target.Dev == name })
+	})
 	var x *libvirtxml.DomainDisk
-	if isVolume(a.CDROM) {
-		v, err := k.Engine.Lookup(ctx, a.CDROM)
+	if isVolume(medium) {
+		v, err := k.Engine.Lookup(ctx, medium)
 		if err != nil {
 			return err
 		}
@@ -146,17 +185,27 @@ func (k guestCreate) addCDROM(ctx context.Context, d *draft, a api.GuestCreateAr
 			return err
 		}
 		x = d.addDrive(target, bus, v.Name(), content.Image.Format)
-		x.BackingStore, d.Medium = rpc.BackingStore(chain), deps.VolumeTarget(v, true)
+		x.BackingStore, d.Medium, d.OtherMedium = rpc.BackingStore(chain), deps.VolumeTarget(v, true), d.Medium
 	} else {
-		p, err := k.images().File(ctx, api.ImportArgs{Source: a.CDROM, Volume: k.NewDiskName(ctx, d.VG, d.Name, target), ToFormat: deps.FormatRaw, Bandwidth: a.Bandwidth}, 0)
+		p, err := k.images().File(ctx, api.ImportArgs{Source: medium, Volume: k.NewDiskName(ctx, d.VG, d.Name, target), ToFormat: deps.FormatRaw, Bandwidth: bandwidth}, 0)
 		if err != nil {
 			return err
 		}
 		p.Tags = append(p.Tags, model.TagMedium)
 		x = d.addDisk(disk{Target: target, Plan: p}, bus)
 	}
-	x.Device, x.ReadOnly, x.Boot = "cdrom", &libvirtxml.DomainDiskReadOnly{}, &libvirtxml.DomainDeviceBoot{Order: 2}
-	x.Driver.Discard, x.Driver.DiscardNoUnref = "", ""
+	x.Device, x.ReadOnly = "cdrom", &libvirtxml.DomainDiskReadOnly{}
+	if len(drives) == 1 {
+		x.Boot = &libvirtxml.DomainDeviceBoot{Order: 2}
+	}
 	x.Source.StartupPolicy = "optional" // backups omit the medium, and a restored guest must start without it
 	return nil
+}
+
+func freeTarget(prefix string, taken func(string) bool) string {
+	for i := 0; ; i++ {
+		if name := targetName(prefix, i); !taken(name) {
+			return name
+		}
+	}
 }

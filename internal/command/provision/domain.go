@@ -1,12 +1,16 @@
 package provision
 
 import (
+	"cmp"
 	"slices"
 
+	"github.com/google/uuid"
 	"libvirt.org/go/libvirtxml"
 
 	"virtlvm/internal/api"
 	"virtlvm/internal/command/deps"
+	"virtlvm/internal/disk/storage"
+	"virtlvm/internal/libvirt/domain/derive"
 	"virtlvm/internal/libvirt/platform"
 	"virtlvm/internal/libvirt/rpc"
 )
@@ -24,7 +28,7 @@ const commonXML = `<domain>
     <console type='pty'><target type='serial'/></console>
     <channel type='unix'><target type='virtio' name='org.qemu.guest_agent.0'/></channel>
     <input type='tablet' bus='usb'/>
-    <graphics type='vnc' autoport='yes'><listen type='address' address='127.0.0.1'/></graphics>
+    <graphics type='vnc'><listen type='socket'/></graphics>
     <video><model type='vga'/></video>
     <memballoon model='virtio'/>
     <rng model='virtio'><backend model='random'>/dev/urandom</backend></rng>
@@ -53,6 +57,9 @@ func (d *draft) newDomain(s spec) (dom *libvirtxml.Domain, err error) {
 			Features: []libvirtxml.DomainOSFirmwareFeature{{Name: "enrolled-keys", Enabled: map[bool]string{true: "yes", false: "no"}[s.secureBoot]}},
 		}
 	}
+	if dom.GenID = (&libvirtxml.DomainGenID{Value: uuid.NewString()}); s.windows {
+		d.enlighten(dom)
+	}
 	if s.tpm {
 		dom.Devices.TPMs = []libvirtxml.DomainTPM{{Model: "tpm-crb", Backend: &libvirtxml.DomainTPMBackend{Emulator: &libvirtxml.DomainTPMBackendEmulator{Version: "2.0"}}}}
 	}
@@ -67,6 +74,15 @@ func (d *draft) newDomain(s spec) (dom *libvirtxml.Domain, err error) {
 	return dom, nil
 }
 
+func (d *draft) enlighten(dom *libvirtxml.Domain) {
+	dom.Clock.Offset = "localtime"
+	if dom.Features.HyperV = platform.HyperV(d.hosts); dom.Features.HyperV == nil {
+		d.warnings = append(d.warnings, "no Hyper-V feature is available on all hosts, so Windows runs more slowly")
+		return
+	}
+	dom.Clock.Timer = append(dom.Clock.Timer, libvirtxml.DomainTimer{Name: "hypervclock", Present: "yes"})
+}
+
 // addDisk adds a new volume to the plan and the definition, and returns its element.
 func (d *draft) addDisk(v disk, bus string) *libvirtxml.DomainDisk {
 	d.Disks = append(d.Disks, v)
@@ -79,17 +95,34 @@ func (d *draft) addDisk(v disk, bus string) *libvirtxml.DomainDisk {
 
 // addDrive adds a volume to the definition. The element is valid until the next call.
 func (d *draft) addDrive(target, bus, volume, format string) *libvirtxml.DomainDisk {
-	const keepsClusters = 8_001_000 // the first QEMU with discard-no-unref
 	x := libvirtxml.DomainDisk{
 		Device: "disk",
-		Driver: &libvirtxml.DomainDiskDriver{Name: "qemu", Type: format, Cache: "none", IO: "native", Discard: "unmap"},
+		Driver: &libvirtxml.DomainDiskDriver{Name: "qemu", Type: format},
 		Source: &libvirtxml.DomainDiskSource{Block: &libvirtxml.DomainDiskSourceBlock{Dev: deps.Device(volume)}},
 		Target: &libvirtxml.DomainDiskTarget{Dev: target, Bus: bus},
-	}
-	if format == deps.FormatQcow2 && platform.All(d.hosts, func(h platform.Host) bool { return h.QEMU >= keepsClusters }) {
-		x.Driver.DiscardNoUnref = "on" // otherwise discards fragment the image, which can then outgrow its volume
 	}
 	disks := &d.domain.Devices.Disks
 	*disks = append(*disks, x)
 	return &(*disks)[len(*disks)-1]
+}
+
+// definition returns the finished XML.
+func (d *draft) definition() (string, error) {
+	t := derive.Tuning{Caches: map[string]int64{}, Thread: true}
+	for _, x := range d.domain.Devices.Disks {
+		t.Caches[x.Target.Dev] = 0
+	}
+	for _, v := range d.Disks {
+		t.Caches[v.Target] = deps.MetadataCache(storage.Layer{Header: storage.Header{Size: v.Size, Options: v.Options}})
+	}
+	text, err := d.domain.Marshal()
+	if err != nil {
+		return "", err
+	}
+	doc, _, err := derive.Tuned([]byte(text), t)
+	var tuned libvirtxml.Domain // restores the indentation
+	if err = cmp.Or(err, tuned.Unmarshal(string(doc))); err != nil {
+		return "", err
+	}
+	return tuned.Marshal()
 }

@@ -34,31 +34,32 @@ type spec struct {
 	// secureBoot enrolls the usual keys, so that UEFI boots only signed systems.
 	secureBoot bool
 	ha, start  bool
+	windows    bool
+	uuid       string // optional
 }
 
 // draft is a plan in the making. A command gets it from begin, adds its disks and interfaces, and calls finish.
 type draft struct {
 	plan
 	cluster
-	domain *libvirtxml.Domain
+	domain     *libvirtxml.Domain
+	interfaces []derive.Interface
+	moved      []string // the imported interfaces whose network has another name
 }
 
 // begin checks a spec against all hosts, and returns a guest without disks and interfaces.
 func (k base) begin(ctx context.Context, s spec) (*draft, error) {
-	const leastMemory = 16 << 20
-	switch err := derive.CheckName(s.name); {
-	case err != nil:
+	if err := derive.CheckName(s.name); err != nil {
 		return nil, deps.BadRequest("%v", err)
-	case s.memory < leastMemory || s.memory > 1<<50:
-		return nil, deps.BadRequest("invalid memory size of %s; specify at least %s, with a unit such as 2G", api.FormatSize(s.memory), api.FormatSize(leastMemory))
-	case s.cpus < 1:
-		return nil, deps.BadRequest("invalid number of CPUs %d; specify at least 1", s.cpus)
+	}
+	if err := checkSize(s.memory, s.cpus); err != nil {
+		return nil, err
 	}
 	vg, err := k.chooseVG(ctx, s.vg)
 	if err != nil {
 		return nil, err
 	}
-	d := &draft{plan: plan{Name: s.name, UUID: uuid.NewString(), VG: vg.Name, Register: vg.LockType == model.LockSanlock, HA: s.ha, Start: s.start}}
+	d := &draft{plan: plan{Name: s.name, UUID: cmp.Or(s.uuid, uuid.NewString()), VG: vg.Name, Register: vg.LockType == model.LockSanlock, HA: s.ha, Start: s.start}}
 	live, down, _ := k.Engine.Membership(ctx) // checkName refuses a list that is incomplete
 	checked := make(chan error, 1)
 	go func(p plan) {
@@ -76,6 +77,17 @@ func (k base) begin(ctx context.Context, s spec) (*draft, error) {
 		return nil, err
 	}
 	return d, k.checkMemory(ctx, d, s)
+}
+
+func checkSize(memory int64, cpus int) error {
+	const leastMemory = 16 << 20
+	switch {
+	case memory < leastMemory || memory > 1<<50:
+		return deps.BadRequest("invalid memory size of %s; specify at least %s, with a unit such as 2G", api.FormatSize(memory), api.FormatSize(leastMemory))
+	case cpus < 1:
+		return deps.BadRequest("invalid number of CPUs %d; specify at least 1", cpus)
+	}
+	return nil
 }
 
 func (k base) chooseVG(ctx context.Context, name string) (lvm.VG, error) {
@@ -149,10 +161,10 @@ func (k base) finish(ctx context.Context, d *draft) (out command.Plan, err error
 	if err := k.checkVolumes(ctx, d.plan); err != nil {
 		return out, err
 	}
-	if d.Definition, err = d.domain.Marshal(); err != nil {
+	if d.Definition, err = d.definition(); err != nil {
 		return out, err
 	}
-	if err := k.checkHardware(ctx, d); err != nil {
+	if err := cmp.Or(k.checkHardware(ctx, d), k.checkInterfaces(ctx, d.cluster, d.UUID, d.interfaces)); err != nil {
 		return out, err
 	}
 	api.WarnAll(ctx, api.WarnPlacement, d.warnings)

@@ -31,6 +31,7 @@ type importPlan struct {
 	Digests    []appliance.Digest `json:"digests,omitempty"`
 	MACs       []string           `json:"macs,omitempty"`
 	Conversion *conversion        `json:"conversion,omitempty"`
+	KeptUUID   string             `json:"kept_uuid,omitempty"`
 	// Replaced names the devices that have another model now, and Dropped what the guest no longer has.
 	Replaced []string `json:"replaced,omitempty"`
 	Dropped  []string `json:"dropped,omitempty"`
@@ -55,12 +56,15 @@ func (k guestImport) Plan(ctx context.Context, a api.GuestImportArgs) (command.P
 		return command.Plan{}, deps.Refusal(err)
 	}
 	out, err := k.finish(ctx, d)
-	out.Backend, out.Notes = true, append(d.Import.changes(), out.Notes...)
+	if a.KeepUUID {
+		out.Targets = append(out.Targets, deps.GuestTarget("uuid "+d.UUID, d.Name))
+	}
+	out.Backend, out.Notes = true, slices.Concat(d.Import.changes(), d.moved, out.Notes)
 	return out, err
 }
 
 func (k guestImport) draft(ctx context.Context, a api.GuestImportArgs) (*draft, error) {
-	if err := deps.CheckBandwidth(a.Bandwidth); err != nil {
+	if err := cmp.Or(deps.CheckBandwidth(a.Bandwidth), checkOS(a.OS)); err != nil {
 		return nil, err
 	}
 	p := importPlan{}
@@ -71,17 +75,21 @@ func (k guestImport) draft(ctx context.Context, a api.GuestImportArgs) (*draft, 
 		}
 		p.Conversion = &conversion{Program: program}
 	}
-	g, err := k.read(ctx, a.Source)
+	g, err := k.read(ctx, a)
 	if err != nil {
 		return nil, err
 	}
 	name, err := guestName(a, g)
+	if err == nil && a.KeepUUID {
+		p.KeptUUID, err = g.UUID, k.checkUUID(ctx, g.UUID, "")
+	}
 	if err != nil {
 		return nil, err
 	}
 	d, err := k.begin(ctx, spec{
 		name: name, vg: a.VG, cpu: a.CPU, machine: a.Machine, legacy: prefersI440FX(g), memory: g.Memory, cpus: g.CPUs,
 		uefi: g.UEFI, secureBoot: g.SecureBoot, tpm: g.TPM, ha: a.HA, start: a.Start,
+		windows: a.OS == osWindows || a.OS == "" && g.Windows, uuid: p.KeptUUID,
 	})
 	if err != nil {
 		return nil, err
@@ -95,17 +103,13 @@ func (k guestImport) draft(ctx context.Context, a api.GuestImportArgs) (*draft, 
 	if err != nil {
 		return nil, err
 	}
-	for _, nic := range g.NICs {
-		if nic.MAC != "" && networks[nic.Network] != noNetwork {
-			d.Import.MACs = append(d.Import.MACs, nic.MAC)
-		}
-	}
-	lacking, err := k.inspectHosts(ctx, d.names, hostQuery{UUID: d.UUID, MACs: d.Import.MACs, Devices: optionalDevices(g)})
+	lacking, err := k.inspectHosts(ctx, d.names, hostQuery{UUID: d.UUID, Devices: optionalDevices(g)})
 	if err != nil {
 		return nil, err
 	}
 	hw := hardware{draft: d, source: g, lacking: lacking}
 	hw.setProcessorAndClock()
+	hw.setIdentity()
 	if err := hw.addInterfaces(networks); err != nil {
 		return nil, err
 	}
@@ -116,7 +120,7 @@ func (k guestImport) draft(ctx context.Context, a api.GuestImportArgs) (*draft, 
 		if err != nil {
 			return nil, err
 		}
-		hw.attach(disk{Target: target, Plan: p}, model, i)
+		hw.attach(disk{Target: target, Plan: p, Packed: from.Packed}, model, i)
 	}
 	if a.Convert {
 		d.Import.Conversion.Domain, err = conversionDomain(d.Disks, g)
@@ -125,12 +129,22 @@ func (k guestImport) draft(ctx context.Context, a api.GuestImportArgs) (*draft, 
 }
 
 // read describes a source that the caller may read.
-func (k guestImport) read(ctx context.Context, source string) (appliance.Guest, error) {
-	path, err := k.SourcePath(ctx, source)
+func (k guestImport) read(ctx context.Context, a api.GuestImportArgs) (appliance.Guest, error) {
+	path, err := k.SourcePath(ctx, a.Source)
 	if err != nil {
 		return appliance.Guest{}, err
 	}
-	r := appliance.Reader{Files: k.Files}
+	r := appliance.Reader{Files: k.Files, Storages: map[string]string{}}
+	for _, mapping := range a.Storages {
+		switch name, dir, _ := strings.Cut(mapping, "="); {
+		case !command.ByRoot(ctx):
+			return appliance.Guest{}, deps.RootOnly("specify --storage")
+		case name == "" || !filepath.IsAbs(dir) || r.Storages[name] != "":
+			return appliance.Guest{}, deps.BadRequest("invalid --storage %q; specify NAME=DIR with an absolute path, once for each storage", mapping)
+		default:
+			r.Storages[name] = dir
+		}
+	}
 	if command.ByRoot(ctx) {
 		r.External = func(path string) (hostfile.File, error) { return k.images().IdleFile(ctx, path) }
 	}
@@ -149,7 +163,7 @@ func guestName(a api.GuestImportArgs, g appliance.Guest) (string, error) {
 	return name, nil
 }
 
-func (k guestImport) planDisk(ctx context.Context, from appliance.Disk, volume string, a api.GuestImportArgs) (ingest.Plan, error) {
+func (k guestImport) planDisk(ctx context.Context, from appliance.Disk, volume string, a api.GuestImportArgs) (p ingest.Plan, err error) {
 	if from.Capacity > deps.MaxSize {
 		return ingest.Plan{}, deps.BadRequest("%s states the invalid disk size of %d bytes; correct it", a.Source, from.Capacity)
 	}
@@ -157,11 +171,17 @@ func (k guestImport) planDisk(ctx context.Context, from appliance.Disk, volume s
 	if from.Blank() {
 		return k.images().Blank(ctx, volume, capacity)
 	}
-	p, err := k.images().Inspected(ctx, from.Image, volume, capacity)
-	if p.Bandwidth = a.Bandwidth; err != nil || !a.Convert {
+	packed := from.Packed.File.Path != ""
+	if packed {
+		p, err = k.images().Blank(ctx, volume, capacity)
+		p.Source = from.Packed.File.Name()
+	} else {
+		p, err = k.images().Inspected(ctx, from.Image, volume, capacity)
+	}
+	if p.Bandwidth = a.Bandwidth; err != nil || !a.Convert && !packed {
 		return p, err
 	}
-	// Nothing extends the volume while virt-v2v writes to it. It is trimmed when it is committed.
+	// The amount of data is unknown, and nothing extends the volume while it is written. It is trimmed when it is committed.
 	full, err := k.VolumeSize(ctx, p.ToFormat, p.Size, deps.Sector, p.Options...)
 	if p.Bytewise {
 		full += p.Need

@@ -7,6 +7,7 @@ import (
 
 	"libvirt.org/go/libvirtxml"
 
+	"virtlvm/internal/api"
 	"virtlvm/internal/disk/appliance"
 	"virtlvm/internal/libvirt/platform"
 )
@@ -65,7 +66,8 @@ type hardware struct {
 	source  appliance.Guest
 	lacking []string // see optionalDevices
 	// scsi lists the model of each SCSI controller, and the number of its disks.
-	scsi []scsiController
+	scsi         []scsiController
+	networkBoots uint // the number of interfaces that boot before the disks
 }
 
 type scsiController struct {
@@ -78,7 +80,7 @@ func (h *hardware) converted() bool { return h.Import.Conversion != nil }
 func (h *hardware) setProcessorAndClock() {
 	g := h.source
 	h.domain.CPU.Topology = &libvirtxml.DomainCPUTopology{Sockets: g.CPUs / g.Cores / g.Threads, Cores: g.Cores, Threads: g.Threads}
-	if g.LocalTime {
+	if h.domain.Clock.Offset = "utc"; g.LocalTime {
 		h.domain.Clock.Offset = "localtime"
 	}
 }
@@ -100,11 +102,23 @@ func (h *hardware) addInterfaces(networks map[string]string) error {
 				h.Import.Replaced = append(h.Import.Replaced, fmt.Sprintf("interface %d is %s instead of %s", i+1, model, nic.Model))
 			}
 		}
-		if err := h.addInterface(networks[nic.Network], model, nic.MAC); err != nil {
+		from := api.GuestInterface{MAC: nic.MAC, Model: model, VLAN: nic.VLAN, Trunk: nic.Trunk, PortGroup: nic.PortGroup, Down: nic.Down}
+		if err := h.addInterface(networks[nic.Network], from); err != nil {
 			return err
 		}
-		if all := h.domain.Devices.Interfaces; nic.Down {
-			all[len(all)-1].Link = &libvirtxml.DomainInterfaceLink{State: "down"}
+		last := len(h.interfaces) - 1
+		now := h.interfaces[last]
+		if now.MAC != "" {
+			h.Import.MACs = append(h.Import.MACs, now.MAC)
+		}
+		if was := nic.Network + from.Segment(); now.Network+now.Segment() != was {
+			h.moved = append(h.moved, fmt.Sprintf("interface %d moves from %q to %s%s", i+1, was, now.Network, now.Segment()))
+		}
+		if nic.Boot {
+			h.networkBoots++
+			h.domain.Devices.Interfaces[last].Boot = &libvirtxml.DomainDeviceBoot{Order: h.networkBoots}
+		}
+		if now.Down {
 			h.Note += ", with the link down as in the source"
 		}
 	}
@@ -112,7 +126,7 @@ func (h *hardware) addInterfaces(networks map[string]string) error {
 }
 
 // controller chooses the controller of the next disk. The substitute is SATA if the guest has used it or cannot have
-// IDE. Otherwise it is IDE, which every guest of VMware and VirtualBox has.
+// all its disks on IDE. Otherwise it is IDE, which every guest of VMware and VirtualBox has.
 func (h *hardware) controller(d appliance.Disk) appliance.Controller {
 	e, emulated := emulations[d.Controller]
 	hasIDE := platform.Family(h.domain.OS.Type.Machine) == platform.I440FX && h.disksNamed("hd") < ideDrives
@@ -123,7 +137,7 @@ func (h *hardware) controller(d appliance.Disk) appliance.Controller {
 		return appliance.IDE
 	case d.Controller != appliance.IDE && emulated && (e.device == "" || !h.source.UEFI && !slices.Contains(h.lacking, e.device)):
 		return d.Controller
-	case hasIDE && !h.source.HasSATA && d.Controller != appliance.NVMe:
+	case hasIDE && !h.source.HasSATA && d.Controller != appliance.NVMe && len(h.source.Disks) <= ideDrives:
 		return appliance.IDE
 	}
 	return appliance.SATA
@@ -165,7 +179,12 @@ func (h *hardware) attach(v disk, c appliance.Controller, index int) {
 	case index < first:
 		order++
 	}
-	x.Boot = &libvirtxml.DomainDeviceBoot{Order: uint(order)}
+	x.Boot = &libvirtxml.DomainDeviceBoot{Order: h.networkBoots + uint(order)}
+	if x.Serial = from.Serial; from.ReadOnly && (e.bus == "ide" || e.bus == "sata") {
+		h.Import.Dropped = append(h.Import.Dropped, "the write protection of "+v.Target)
+	} else if from.ReadOnly {
+		x.ReadOnly = &libvirtxml.DomainDiskReadOnly{}
+	}
 	if e.scsiModel != "" {
 		x.Address = &libvirtxml.DomainAddress{Drive: h.scsiAddress(e.scsiModel)}
 	}

@@ -30,7 +30,7 @@ func (c cluster) mapNetworks(nics []appliance.NIC, mappings []string) (map[strin
 			mapped[name] = others
 		case slices.Contains(available, name):
 			mapped[name] = name
-		case len(names) == 1 && noDefault == nil:
+		case len(names) == 1 && noDefault == nil && !nics[0].Private:
 			mapped[name] = only
 		default:
 			return nil, deps.BadRequest("the cluster has no network for %q of the source (which has %q); map each with --network OLD=NEW, where NEW is one of: %s",
@@ -46,12 +46,13 @@ func parseMappings(names, mappings []string) (mapped map[string]string, others s
 	longestFirst := slices.SortedFunc(slices.Values(names), func(a, b string) int { return cmp.Compare(len(b), len(a)) })
 	for _, m := range mappings {
 		var previous, to string
+		name, _ := splitNetwork(m)
 		switch i := slices.IndexFunc(longestFirst, func(name string) bool { return strings.HasPrefix(m, name+"=") }); {
 		case i >= 0:
 			old := longestFirst[i]
 			previous, to = mapped[old], m[len(old)+1:]
 			mapped[old] = to
-		case strings.Contains(strings.TrimPrefix(strings.TrimPrefix(m, "bridge="), "network="), "="):
+		case strings.Contains(strings.TrimPrefix(strings.TrimPrefix(name, "bridge="), "network="), "="):
 			return nil, "", deps.BadRequest("--network %q matches no network of the source, which has %q", m, names)
 		default:
 			previous, to, others = others, m, m

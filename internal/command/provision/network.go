@@ -8,8 +8,12 @@ import (
 
 	"libvirt.org/go/libvirtxml"
 
+	"virtlvm/internal/api"
 	"virtlvm/internal/command/deps"
+	"virtlvm/internal/engine/env"
+	"virtlvm/internal/libvirt/domain/derive"
 	"virtlvm/internal/libvirt/platform"
+	"virtlvm/internal/libvirt/prereq"
 )
 
 // noNetwork is the name with which a user asks for no interface.
@@ -52,77 +56,111 @@ func (c cluster) defaultNetwork() (string, error) {
 	return "", deps.BadRequest("there are several networks (%s); select one with --network", strings.Join(all, ", "))
 }
 
-// network finds a libvirt network or else a bridge, which every host must have. As with virt-install, the prefix network=
+// connect finds a libvirt network or else a bridge, which every host must have. As with virt-install, the prefix network=
 // or bridge= selects the type.
-func (c cluster) network(text string) (*libvirtxml.DomainInterfaceSource, error) {
+func (c cluster) connect(i *derive.Interface, text string) error {
 	name, onlyBridge := strings.CutPrefix(text, "bridge=")
 	name, onlyNetwork := strings.CutPrefix(name, "network=")
 	on := func(of func(platform.Host) []string) func(platform.Host) bool {
 		return func(h platform.Host) bool { return slices.Contains(of(h), name) }
 	}
-	switch {
+	isSwitch := on(func(h platform.Host) []string { return h.Switches })
+	switch i.Network = name; {
 	case !onlyBridge && slices.ContainsFunc(c.hosts, on(networksOf)):
 		if hosts := c.lacking(on(networksOf)); hosts != "" {
-			return nil, deps.BadRequest("network %s is not active on %s; see 'virsh net-define' and 'virsh net-start'", name, hosts)
+			return deps.BadRequest("network %s is not active on %s; see 'virsh net-define' and 'virsh net-start'", name, hosts)
 		}
-		return &libvirtxml.DomainInterfaceSource{Network: &libvirtxml.DomainInterfaceSourceNetwork{Network: name}}, nil
+		i.Type = "network"
 	case !onlyNetwork && slices.ContainsFunc(c.hosts, on(bridgesOf)):
 		if hosts := c.lacking(on(bridgesOf)); hosts != "" {
-			return nil, deps.BadRequest("bridge %s does not exist on %s; create it there", name, hosts)
+			return deps.BadRequest("bridge %s does not exist on %s; create it there", name, hosts)
 		}
-		return &libvirtxml.DomainInterfaceSource{Bridge: &libvirtxml.DomainInterfaceSourceBridge{Bridge: name}}, nil
-	}
-	available := strings.Join(slices.Concat(c.common(networksOf), c.common(bridgesOf)), ", ")
-	return nil, deps.BadRequest("no active network or bridge is named %q (available: %s); see 'virsh net-list --all'", name, cmp.Or(available, "none"))
-}
-
-// addInterface connects the guest to a network, or to the default one if name is empty. mac is optional.
-func (d *draft) addInterface(name, model, mac string) (err error) {
-	if name == "" {
-		if name, err = d.defaultNetwork(); err != nil {
-			return err
+		i.Type, i.Switch = "bridge", slices.ContainsFunc(c.hosts, isSwitch)
+		if hosts := c.lacking(isSwitch); i.Switch && hosts != "" {
+			return deps.BadRequest("%s is a Linux bridge on %s, but an Open vSwitch bridge elsewhere; define a libvirt network for it on each host", name, hosts)
 		}
-	}
-	nic := libvirtxml.DomainInterface{Model: &libvirtxml.DomainInterfaceModel{Type: model}}
-	if mac != "" {
-		nic.MAC = &libvirtxml.DomainInterfaceMAC{Address: mac}
-	}
-	if nic.Source, err = d.network(name); err == nil && nic.Source.Bridge != nil {
-		err = d.setVirtualPort(&nic)
-	}
-	d.domain.Devices.Interfaces = append(d.domain.Devices.Interfaces, nic)
-	d.Note += "; it is connected to " + name
-	return err
-}
-
-// setVirtualPort marks an interface on an Open vSwitch bridge.
-func (c cluster) setVirtualPort(nic *libvirtxml.DomainInterface) error {
-	name := nic.Source.Bridge.Bridge
-	isSwitch := func(h platform.Host) bool { return slices.Contains(h.Switches, name) }
-	if !slices.ContainsFunc(c.hosts, isSwitch) {
-		return nil
-	}
-	if hosts := c.lacking(isSwitch); hosts != "" {
-		return deps.BadRequest("%s is a Linux bridge on %s, but an Open vSwitch bridge elsewhere; define a libvirt network for it on each host", name, hosts)
-	}
-	nic.VirtualPort = &libvirtxml.DomainInterfaceVirtualPort{
-		Params: &libvirtxml.DomainInterfaceVirtualPortParams{OpenVSwitch: &libvirtxml.DomainInterfaceVirtualPortParamsOpenVSwitch{}},
+	default:
+		available := strings.Join(slices.Concat(c.common(networksOf), c.common(bridgesOf)), ", ")
+		return deps.BadRequest("no active network or bridge is named %q (available: %s); see 'virsh net-list --all'", name, cmp.Or(available, "none"))
 	}
 	return nil
 }
 
-// Connection returns an <interface> for a network or bridge of this host.
-func Connection(ctx context.Context, d deps.Deps, name string) (string, error) {
-	var nic libvirtxml.DomainInterface
-	c, err := base{d}.survey(ctx, nil, nil)
+// resolveInterface applies a value of --network to an interface, which keeps what the value does not state.
+func (c cluster) resolveInterface(from api.GuestInterface, text string) (i derive.Interface, err error) {
+	name, options := splitNetwork(text)
+	if i.GuestInterface, err = withOptions(from, options); err != nil {
+		return i, deps.BadRequest("invalid network %q: %v", text, err)
+	}
+	if name == "" && from.Network == "" {
+		name, err = c.defaultNetwork()
+	}
 	if err == nil {
-		nic.Source, err = c.network(name)
+		err = c.connect(&i, cmp.Or(name, from.Network))
 	}
-	if err == nil && nic.Source.Bridge != nil {
-		err = c.setVirtualPort(&nic)
+	if err == nil && i.PortGroup != "" && i.Type != "network" {
+		err = deps.BadRequest("%s is a bridge, so it has no port group %q; specify a libvirt network, or add ,portgroup=none", i.Network, i.PortGroup)
 	}
+	return i, err
+}
+
+// addInterface connects the guest to a network, or to the default one if text names none.
+func (d *draft) addInterface(text string, from api.GuestInterface) error {
+	i, err := d.resolveInterface(from, text)
+	if err != nil {
+		return err
+	}
+	var nic libvirtxml.DomainInterface
+	element, _, err := i.Element([]byte("<domain/>"))
+	err = cmp.Or(err, nic.Unmarshal(element))
+	d.domain.Devices.Interfaces, d.interfaces = append(d.domain.Devices.Interfaces, nic), append(d.interfaces, i)
+	d.Note += "; it is connected to " + i.Network + i.Segment()
+	return err
+}
+
+// checkInterfaces refuses a MAC address that is in use, and a VLAN or port group that a host would ignore.
+func (k base) checkInterfaces(ctx context.Context, c cluster, uuid string, all []derive.Interface) error {
+	q, macs := prereq.Query{UUID: uuid}, []string{}
+	for _, i := range all {
+		if i.Segment() != "" && !i.Remove {
+			q.Needs = append(q.Needs, prereq.InterfaceNeed(i.Type, i.GuestInterface))
+		}
+		if slices.Contains(macs, i.MAC) {
+			return deps.BadRequest("the MAC address %s is specified twice", i.MAC)
+		} else if i.MAC != "" && !i.Remove {
+			macs = append(macs, i.MAC)
+		}
+	}
+	if _, err := k.inspectHosts(ctx, c.names, hostQuery{UUID: uuid, MACs: macs}); err != nil || len(q.Needs) == 0 {
+		return err
+	}
+	return cmp.Or(env.Map(c.names, func(host string) (err error) {
+		var a prereq.Answer
+		if host == k.Host {
+			a = prereq.Host{Resolver: k.Resolver, Libvirt: k.Virt}.Check(ctx, q)
+		} else if err = k.Require(ctx, api.FeatureSettings, host); err == nil {
+			err = k.Peers.Call(ctx, host, api.RoutePeerPrerequisites, q, &a)
+		}
+		if len(a.Problems) > 0 {
+			return deps.Unsupported("on %s, %s", host, strings.Join(a.Problems, "; also, "))
+		}
+		return err
+	})...)
+}
+
+// Connection returns an <interface> for a network or bridge of this host.
+func Connection(ctx context.Context, d deps.Deps, text string) (string, error) {
+	c, err := base{d}.survey(ctx, nil, nil)
 	if err != nil {
 		return "", err
 	}
-	return nic.Marshal()
+	i, err := c.resolveInterface(api.GuestInterface{}, text)
+	switch {
+	case err != nil:
+		return "", err
+	case i.MAC+i.Model != "" || i.Down:
+		return "", deps.BadRequest("invalid network %q: only vlan, trunk and portgroup can be specified here", text)
+	}
+	element, _, err := i.Element([]byte("<domain/>"))
+	return element, cmp.Or(err, base{d}.checkInterfaces(ctx, c, "", []derive.Interface{i}))
 }

@@ -1,6 +1,7 @@
 // Package provision implements the commands that bring a new guest into the cluster. Each plans its own disks and
 // devices; the rest is shared. The new volumes remain incomplete until the guest is registered. That is the commit
-// point: an earlier failure removes everything, and a later one is retried.
+// point: an earlier failure removes everything, and a later one is retried. guest.set changes
+// the same hardware later.
 package provision
 
 import (
@@ -9,12 +10,15 @@ import (
 	"slices"
 
 	"virtlvm/internal/api"
+	"virtlvm/internal/base/model"
 	"virtlvm/internal/command"
 	"virtlvm/internal/command/deps"
 	"virtlvm/internal/command/dest"
 	"virtlvm/internal/command/ingest"
 	"virtlvm/internal/command/job"
+	"virtlvm/internal/command/job/step"
 	"virtlvm/internal/command/produce"
+	"virtlvm/internal/disk/imagefile"
 	"virtlvm/internal/engine/activation"
 )
 
@@ -23,6 +27,7 @@ func Kinds(d deps.Deps) map[string]command.Kind {
 	return map[string]command.Kind{
 		api.KindGuestCreate: produce.Kind(d, guestCreate{base{d}}),
 		api.KindGuestImport: produce.Kind(d, guestImport{base{d}}),
+		api.KindGuestSet:    deps.Typed(guestSet{base{d}}),
 	}
 }
 
@@ -42,8 +47,9 @@ type plan struct {
 	Register bool `json:"register,omitempty"`
 	HA       bool `json:"ha,omitempty"`
 	Start    bool `json:"start,omitempty"`
-	// Medium is an existing volume in the CD drive.
-	Medium command.Target `json:"medium,omitzero"`
+	// Medium and OtherMedium are existing volumes in CD drives.
+	OtherMedium command.Target `json:"other_medium,omitzero"`
+	Medium      command.Target `json:"medium,omitzero"`
 	// Note is appended to the result.
 	Note   string     `json:"note,omitempty"`
 	Import importPlan `json:"import,omitzero"`
@@ -54,9 +60,11 @@ type disk struct {
 	Target string `json:"target"`
 	ingest.Plan
 	Seed *seedPlan `json:"seed,omitempty"`
+	// Packed is a compressed image that fills the empty volume.
+	Packed imagefile.Image `json:"packed,omitzero"`
 }
 
-func (d disk) copied() bool { return !d.Empty && d.Seed == nil }
+func (d disk) copied() bool { return !d.Empty && d.Seed == nil || d.Packed.File.Path != "" }
 
 func (d disk) method() string {
 	switch {
@@ -104,6 +112,12 @@ func (k base) Prepare(ctx context.Context, w activation.Work, p plan, outputs []
 			err = k.writeSeed(ctx, p, d, outputs[i])
 		} else {
 			more, err = k.images().Prepare(ctx, w, d.Plan, outputs[i])
+		}
+		if err == nil && d.Packed.File.Path != "" {
+			var v model.Volume
+			v, err = k.Engine.Lookup(ctx, d.Volume)
+			unpack := step.Unpack{Image: d.Packed, Temporary: k.JobFile(w.Key, "unpacked"), Device: deps.Device(d.Volume), Size: d.Size, Bandwidth: d.Bandwidth}
+			more = job.Steps("decompressing", step.SameStep(v), unpack.Step(), step.UnchangedStep(d.Packed.File))
 		}
 		if err != nil {
 			return nil, err

@@ -1,6 +1,7 @@
 package provision
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"slices"
@@ -8,6 +9,7 @@ import (
 	"virtlvm/internal/api"
 	"virtlvm/internal/base/model"
 	"virtlvm/internal/cluster/record"
+	"virtlvm/internal/command"
 	"virtlvm/internal/command/deps"
 	"virtlvm/internal/engine/activation"
 	"virtlvm/internal/libvirt/domain"
@@ -15,6 +17,9 @@ import (
 
 // Published implements produce.Publisher.
 func (k base) Published(ctx context.Context, p plan) (bool, error) {
+	if lost := k.lostUUID(ctx, p) != nil; lost {
+		return false, nil
+	}
 	if !p.Register {
 		return k.defined(p)
 	}
@@ -34,13 +39,15 @@ func (k base) defined(p plan) (bool, error) {
 func (k base) Publish(ctx context.Context, w activation.Work, p plan) (note string, err error) {
 	err = k.WithNames(ctx, w, func() error {
 		// Every host answered at planning. One that has failed since must not block the command.
-		if err := k.checkName(ctx, p); err != nil && api.KindOf(err) != api.KindUnknown {
+		if err := cmp.Or(k.lostUUID(ctx, p), k.checkName(ctx, p)); err != nil && api.KindOf(err) != api.KindUnknown {
 			return err
 		}
 		return k.Virt.Define(ctx, p.Definition)
 	})
-	if err == nil && p.Medium.Name != "" {
-		err = k.ConfirmReference(ctx, w, p.Medium.Name, p.Medium.Volume)
+	for _, medium := range []command.Target{p.Medium, p.OtherMedium} {
+		if err == nil && medium.Name != "" {
+			err = k.ConfirmReference(ctx, w, medium.Name, medium.Volume)
+		}
 	}
 	if err != nil || !p.Register {
 		return "", err
@@ -65,7 +72,7 @@ func (base) Install(context.Context, activation.Work, plan) (string, error) { re
 // Withdraw implements produce.Publisher.
 func (k base) Withdraw(ctx context.Context, w activation.Work, p plan) (note string, err error) {
 	defined, err := k.defined(p)
-	if err != nil {
+	if err != nil || k.lostUUID(ctx, p) != nil {
 		return "", err
 	}
 	if p.Register {

@@ -50,7 +50,7 @@ func (k base) addSeed(ctx context.Context, d *draft, target string, p *seedPlan)
 	size := deps.RoundUp(seed.Size, extent)
 	volume := ingest.Plan{ImportArgs: api.ImportArgs{Volume: k.NewDiskName(ctx, d.VG, d.Name, target), ToFormat: deps.FormatRaw}, Size: size, Need: size}
 	x := d.addDisk(disk{Target: target, Plan: volume, Seed: p}, "virtio")
-	x.Serial, x.Snapshot, x.Driver.Discard = seed.Serial, "no", ""
+	x.Serial, x.Snapshot, x.Driver.Discard = seed.Serial, "no", "ignore"
 	return err
 }
 

@@ -1,0 +1,82 @@
+package provision
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"net"
+	"regexp"
+	"slices"
+	"strings"
+
+	"virtlvm/internal/api"
+	"virtlvm/internal/disk/appliance"
+)
+
+var firstOption = regexp.MustCompile(`(?i)^(vlan|tag|trunk|portgroup|model|mac|link)=|,\s*\w+\s*=`)
+
+// splitNetwork separates the name in a value of --network, which may be empty or contain commas, from its options.
+func splitNetwork(text string) (name string, options []string) {
+	at := firstOption.FindStringIndex(text)
+	if at == nil {
+		return text, nil
+	}
+	return strings.TrimSpace(text[:at[0]]), strings.Split(strings.Trim(text[at[0]:], ","), ",")
+}
+
+func withOptions(i api.GuestInterface, options []string) (api.GuestInterface, error) {
+	seen := map[string]bool{}
+	for _, option := range options {
+		key, value, _ := strings.Cut(option, "=")
+		key, value = strings.Replace(strings.ToLower(strings.TrimSpace(key)), "tag", "vlan", 1), strings.TrimSpace(value)
+		if value == "" || seen[key] {
+			return i, fmt.Errorf("specify %s once, with a value", key)
+		}
+		seen[key] = true
+		if err := setOption(&i, key, value); err != nil {
+			return i, err
+		}
+	}
+	i.Trunk = slices.DeleteFunc(slices.Clone(i.Trunk), func(id int) bool { return id == i.VLAN })
+	return i, nil
+}
+
+func setOption(i *api.GuestInterface, key, value string) (err error) {
+	switch lower := strings.ToLower(value); key {
+	case "vlan":
+		var ids []int
+		if ids, err = parseVLANs(lower); len(ids) > 1 {
+			return errors.New("specify several VLANs with trunk=")
+		}
+		i.VLAN = cmp.Or(ids...)
+	case "trunk":
+		i.Trunk, err = parseVLANs(lower)
+	case "portgroup":
+		if i.PortGroup = value; value == noNetwork {
+			i.PortGroup = ""
+		}
+	case "model":
+		if i.Model = lower; !slices.Contains(commonNICs, lower) {
+			return fmt.Errorf("the model must be one of %s", strings.Join(commonNICs, ", "))
+		}
+	case "mac":
+		mac, _ := net.ParseMAC(value)
+		if i.MAC = mac.String(); len(mac) != 6 || mac[0]&1 != 0 || slices.Max(mac) == 0 {
+			return errors.New("the MAC address must be a unicast address such as 52:54:00:12:34:56")
+		}
+	case "link":
+		if i.Down = lower == "down"; !i.Down && lower != "up" {
+			return errors.New("the link must be up or down")
+		}
+	default:
+		return fmt.Errorf("unknown option %q; use vlan, trunk, portgroup, model, mac or link", key)
+	}
+	return err
+}
+
+func parseVLANs(text string) ([]int, error) {
+	if text == noNetwork {
+		return nil, nil
+	}
+	return appliance.ParseVLANs(text)
+}

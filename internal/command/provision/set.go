@@ -1,0 +1,111 @@
+package provision
+
+import (
+	"context"
+	"strings"
+
+	"virtlvm/internal/api"
+	"virtlvm/internal/cluster/lookup"
+	"virtlvm/internal/cluster/record"
+	"virtlvm/internal/command"
+	"virtlvm/internal/command/definition"
+	"virtlvm/internal/command/deps"
+	"virtlvm/internal/engine/activation"
+	"virtlvm/internal/engine/message"
+	"virtlvm/internal/libvirt/domain/derive"
+)
+
+// guestSet implements guest.set. It changes the definitions first and then the running guest, so an interruption leaves at
+// worst a pending change.
+type guestSet struct{ base }
+
+// setPlan is the stored plan.
+type setPlan struct {
+	Guest   string       `json:"guest"`
+	UUID    string       `json:"uuid"`
+	Edit    *derive.Edit `json:"edit,omitempty"`
+	Protect *bool        `json:"protect,omitempty"`
+	VG      string       `json:"vg,omitempty"` // for a new record
+	Changes []string     `json:"changes,omitempty"`
+}
+
+// Start implements deps.Command. Finish does the work, because it is repeated.
+func (guestSet) Start(context.Context, command.Command, setPlan) error { return nil }
+
+// Status implements deps.Command.
+func (guestSet) Status(context.Context, command.Command, setPlan) (command.Status, error) {
+	return command.Status{Where: command.Ended}, nil
+}
+
+// Cancel implements deps.Command. The work is too short to interrupt.
+func (guestSet) Cancel(context.Context, command.Command) error { return nil }
+
+// Finish implements deps.Command.
+func (k guestSet) Finish(ctx context.Context, c command.Command, p setPlan, _ command.Status) (command.Verdict, error) {
+	if c.Rebooted { // the guest may have been changed again on another host
+		v, _ := k.Investigate(ctx, c)
+		return k.Conclude(ctx, c.Key, v)
+	}
+	switch err := k.apply(ctx, c, p); {
+	case deps.OutcomeUnknown(ctx, err) && (c.Cancelled == "" || ctx.Err() != nil):
+		return command.Verdict{}, err
+	case err != nil:
+		return k.Conclude(ctx, c.Key, deps.NotDone("cannot change guest %s: %v", p.Guest, err))
+	}
+	if pending := k.pending(ctx, p); len(pending) > 0 {
+		api.Warn(ctx, api.WarnPending, "", "pending until 'virtlvm guest reboot %s': %s", message.Quote(p.Guest), strings.Join(pending, ", "))
+	}
+	if len(p.Changes) == 0 {
+		return k.Conclude(ctx, c.Key, deps.Done("nothing changed: guest %s already has these settings", p.Guest))
+	}
+	return k.Conclude(ctx, c.Key, deps.Done("changed guest %s; %s", p.Guest, strings.Join(p.Changes, "; ")))
+}
+
+func (k guestSet) pending(ctx context.Context, p setPlan) []string {
+	s, _ := k.localSettings(ctx, "", api.GuestQuery{Name: p.Guest, UUID: p.UUID}) // 'guest show' reports the error
+	return s.Pending
+}
+
+func (k guestSet) apply(ctx context.Context, c command.Command, p setPlan) error {
+	g, err := k.Lookup().Identify(ctx, lookup.Query{Name: p.Guest, UUID: p.UUID})
+	if err == nil && p.Edit != nil {
+		if _, _, err = k.editable(g); err == nil {
+			err = k.Updater().Apply(ctx, definition.Change{Guest: p.Guest, UUID: p.UUID, Edit: p.Edit})
+		}
+	}
+	if err != nil {
+		return err
+	}
+	if p.Edit != nil && len(k.pending(ctx, p)) > 0 {
+		if err := k.Virt.EditLive(ctx, p.UUID, *p.Edit); ctx.Err() != nil {
+			return ctx.Err()
+		} else if err != nil {
+			api.Warn(ctx, api.WarnPending, "", "%v", err)
+		}
+	}
+	if p.Protect == nil {
+		return nil
+	}
+	w := activation.Work{Key: c.Key}
+	if g.Running() {
+		w.Guest = p.UUID
+	}
+	wr, err := k.Records().Open(ctx, w, p.UUID, p.Guest, p.VG)
+	if err != nil {
+		return err
+	}
+	if !*p.Protect {
+		api.Warn(ctx, api.WarnProtection, "", "guest %s and its volumes can now be deleted", p.Guest)
+	}
+	return record.Protections.Save(ctx, wr, &record.Protection{Version: record.Protections.Version, Delete: *p.Protect})
+}
+
+// Investigate implements deps.Command.
+func (guestSet) Investigate(_ context.Context, c command.Command) (command.Verdict, error) {
+	return deps.NotDone("%s failed before it had confirmed the change; repeat the command, which changes only what is missing", c.Executor), nil
+}
+
+// Result implements deps.Command.
+func (k guestSet) Result(ctx context.Context, _ command.Command, p setPlan) any {
+	return api.GuestSetResult{Guest: p.Guest, Changes: p.Changes, Pending: k.pending(ctx, p)}
+}

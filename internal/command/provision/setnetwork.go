@@ -1,0 +1,116 @@
+package provision
+
+import (
+	"cmp"
+	"crypto/rand"
+	"fmt"
+	"net"
+	"slices"
+	"strings"
+
+	"virtlvm/internal/api"
+	"virtlvm/internal/command/deps"
+	"virtlvm/internal/libvirt/domain/derive"
+)
+
+// selectInterface returns the index of the interface with a MAC address or network, of the only one, or -1.
+func selectInterface(all []api.GuestInterface, name string) (int, error) {
+	if mac, err := net.ParseMAC(name); err == nil {
+		name = mac.String()
+	}
+	found, macs := -1, []string{}
+	for n, i := range all {
+		if slices.Contains([]string{"", i.MAC, i.Network, i.Network + i.Segment()}, name) {
+			found, macs = n, append(macs, i.MAC+" on "+i.Network+i.Segment())
+		}
+	}
+	if len(macs) > 1 {
+		return 0, deps.BadRequest("it has several such interfaces (%s); select one by its MAC address, for --network with --interface", strings.Join(macs, "; "))
+	}
+	return found, nil
+}
+
+// changeInterfaces returns the wanted state of each interface that the arguments concern.
+func (d *draft) changeInterfaces(now []api.GuestInterface, a api.GuestSetArgs) (changes []derive.Interface, _ error) {
+	model := "virtio"
+	if len(now) > 0 { // the guest has its driver
+		model = cmp.Or(now[0].Model, model)
+	}
+	for _, name := range a.RemoveNetworks {
+		switch n, err := selectInterface(now, name); {
+		case name == "":
+			return nil, deps.BadRequest("--remove-network requires a MAC address or a network")
+		case err != nil:
+			return nil, err
+		case n < 0:
+			d.warnings = append(d.warnings, fmt.Sprintf("the guest's definition has no interface %q to remove", name))
+		default:
+			changes = append(changes, derive.Interface{GuestInterface: api.GuestInterface{MAC: now[n].MAC}, Remove: true})
+			now = slices.Delete(now, n, n+1)
+		}
+	}
+	if a.Network != "" && a.Interface == "" && len(now) == 0 {
+		a.AddNetworks = append([]string{a.Network}, a.AddNetworks...)
+	} else if a.Network+a.Interface != "" {
+		i, err := d.changeInterface(now, a.Interface, a.Network)
+		if err != nil {
+			return nil, err
+		}
+		changes = append(changes, i)
+	}
+	for _, text := range a.AddNetworks {
+		i, err := d.newInterface(now, model, text)
+		if err != nil {
+			return nil, err
+		}
+		changes, now = append(changes, i), slices.DeleteFunc(now, func(o api.GuestInterface) bool { return o.MAC == i.MAC })
+	}
+	return changes, nil
+}
+
+// changeInterface also updates the element of now.
+func (d *draft) changeInterface(now []api.GuestInterface, name, text string) (i derive.Interface, _ error) {
+	n, err := selectInterface(now, name)
+	switch {
+	case err != nil:
+		return i, err
+	case text == "" || text == noNetwork:
+		return i, deps.BadRequest("specify the new network with --network, or use --remove-network")
+	case n < 0: // a repeated command has already moved it
+		for _, o := range now {
+			if i, err := d.resolveInterface(o, text); err == nil && i.MAC == o.MAC && i.String() == o.String() {
+				d.warnings = append(d.warnings, fmt.Sprintf("the guest has no interface %q, and %s already has these settings", name, o.MAC))
+				return i, nil
+			}
+		}
+		return i, deps.BadRequest("it has no interface %q; see 'virtlvm guest show'", name)
+	}
+	if i, err = d.resolveInterface(now[n], text); err != nil {
+		return i, err
+	}
+	if i.MAC != now[n].MAC && slices.ContainsFunc(now, func(o api.GuestInterface) bool { return o.MAC == i.MAC }) {
+		return i, deps.InUse("another of its interfaces has the MAC address %s", i.MAC)
+	}
+	i.Was, now[n] = now[n].MAC, i.GuestInterface
+	return i, nil
+}
+
+// newInterface returns an existing interface if it matches, so that a repeated command adds none.
+func (d *draft) newInterface(now []api.GuestInterface, model, text string) (derive.Interface, error) {
+	i, err := d.resolveInterface(api.GuestInterface{}, text)
+	if err != nil {
+		return i, err
+	}
+	for _, o := range now {
+		if o.Network+o.Segment() == i.Network+i.Segment() && cmp.Or(i.MAC, o.MAC) == o.MAC && cmp.Or(i.Model, o.Model) == o.Model {
+			i.GuestInterface = o
+			return i, nil
+		} else if o.MAC == i.MAC {
+			return i, deps.InUse("another of its interfaces has the MAC address %s", i.MAC)
+		}
+	}
+	mac := net.HardwareAddr{0x52, 0x54, 0, 0, 0, 0} // every host must get the same one
+	_, err = rand.Read(mac[3:])
+	i.MAC, i.Model = cmp.Or(i.MAC, mac.String()), cmp.Or(i.Model, model)
+	return i, err
+}

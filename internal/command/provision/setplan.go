@@ -1,0 +1,196 @@
+package provision
+
+import (
+	"bytes"
+	"cmp"
+	"context"
+	"fmt"
+	"reflect"
+	"slices"
+	"strings"
+	"unicode"
+
+	"virtlvm/internal/api"
+	"virtlvm/internal/cluster/lookup"
+	"virtlvm/internal/command"
+	"virtlvm/internal/command/deps"
+	"virtlvm/internal/libvirt/domain"
+	"virtlvm/internal/libvirt/domain/derive"
+	"virtlvm/internal/libvirt/platform"
+)
+
+// Place implements deps.Command.
+func (k guestSet) Place(ctx context.Context, a api.GuestSetArgs) (string, error) {
+	host, err := k.HostOf(ctx, a.Guest)
+	if err != nil {
+		return "", err
+	}
+	return host, k.Require(ctx, api.FeatureSettings, host)
+}
+
+// Plan implements deps.Command.
+func (k guestSet) Plan(ctx context.Context, a api.GuestSetArgs) (out command.Plan, _ error) {
+	if reflect.DeepEqual(a, api.GuestSetArgs{Guest: a.Guest}) {
+		return out, deps.BadRequest("no setting of guest %s is specified", a.Guest)
+	}
+	g, err := k.Lookup().Resolve(ctx, a.Guest)
+	if err != nil {
+		return out, err
+	}
+	p := setPlan{Guest: g.Name, UUID: g.UUID}
+	if !reflect.DeepEqual(a, api.GuestSetArgs{Guest: a.Guest, Protect: a.Protect}) {
+		err = k.planEdit(ctx, &p, g, a)
+	}
+	if err == nil && a.Protect != nil {
+		err = k.planProtection(ctx, &p, g, *a.Protect)
+	}
+	if err != nil {
+		return out, api.NewError(api.KindOf(err), fmt.Sprintf("cannot change guest %s: %v", a.Guest, err))
+	}
+	out = command.Plan{Targets: []command.Target{deps.GuestTarget(p.UUID, p.Guest)}}
+	for _, change := range p.Changes {
+		out.Guests = append(out.Guests, api.PlannedGuest{Guest: p.Guest, Reason: change})
+	}
+	if len(out.Guests) == 0 {
+		out.Guests = []api.PlannedGuest{{Guest: p.Guest, Reason: "it already has these settings"}}
+	}
+	out.Record, err = deps.EncodePlan(p)
+	return out, err
+}
+
+// editable returns this host's definition of a guest, if it is the current one and can change now.
+func (k guestSet) editable(g lookup.Guest) (*domain.Domain, []byte, error) {
+	if err := cmp.Or(g.CheckHere(), g.CheckCurrent(), g.CheckNotSaved()); err != nil {
+		return nil, nil, err
+	}
+	if _, err := k.Local().Running(g.Name); g.Running() && err != nil {
+		return nil, nil, err
+	}
+	dom, err := k.Local().Definition(g.Name, g.UUID)
+	if dom == nil {
+		return nil, nil, cmp.Or(err, deps.InUse("it is not defined on %s; register it, or define it there", k.Host))
+	}
+	doc, err := k.Lookup().Document(dom.Name)
+	return dom, doc, err
+}
+
+func (k guestSet) planEdit(ctx context.Context, p *setPlan, g lookup.Guest, a api.GuestSetArgs) error {
+	dom, before, err := k.editable(g)
+	if err = cmp.Or(checkSize(cmp.Or(a.Memory, defaultMemory), cmp.Or(a.CPUs, 1)), checkDescription(a.Description), err); err != nil {
+		return err
+	}
+	p.Edit = &derive.Edit{CPUs: a.CPUs, Memory: deps.RoundUp(a.Memory, deps.Mebibyte), Description: a.Description}
+	for _, name := range a.Boot {
+		name = strings.ToLower(strings.TrimSpace(name))
+		p.Edit.Boot = append(p.Edit.Boot, cmp.Or(map[string]string{"hd": "disk", "cd": "cdrom", "net": "network", "pxe": "network"}[name], name))
+	}
+	if a.AddCDROM {
+		p.Edit.CDDrive = newCDDrive(g, dom, before)
+	}
+	if a.TuneDisks {
+		p.Edit.Tuning, err = k.Tuning(ctx, dom)
+	}
+	if err == nil && (a.CPUs != 0 || a.Memory != 0 || a.CPU+a.Network+a.Interface != "" || len(a.AddNetworks)+len(a.RemoveNetworks) > 0) {
+		err = k.planHardware(ctx, p, before, a)
+	}
+	after, invalid := p.Edit.Apply(before)
+	if err = cmp.Or(err, invalid); err != nil {
+		return err
+	}
+	if p.Changes, err = derive.Differences(before, after); len(p.Changes) == 0 && !bytes.Equal(before, after) {
+		p.Changes = []string{"settings of its devices"}
+	}
+	return err
+}
+
+func checkDescription(text *string) error {
+	const longest = 8 << 10
+	invalid := func(r rune) bool { return unicode.IsControl(r) && r != '\n' && r != '\t' || r == 0xfffe || r == 0xffff }
+	if text != nil && (len(*text) > longest || strings.ContainsFunc(*text, invalid)) {
+		return deps.BadRequest("the description must be text of at most %d bytes, without control characters", longest)
+	}
+	return nil
+}
+
+// newCDDrive returns the target of an empty CD drive, or else one on the chipset's own controller.
+func newCDDrive(g lookup.Guest, dom *domain.Domain, definition []byte) string {
+	if i := slices.IndexFunc(dom.Drives, func(d domain.Drive) bool { return d.Device == "cdrom" && d.Empty }); i >= 0 {
+		return dom.Drives[i].Target
+	}
+	taken := func(name string) bool {
+		return g.HasTarget(name) || slices.ContainsFunc(dom.Drives, func(d domain.Drive) bool { return d.Target == name })
+	}
+	if target := freeTarget("hd", taken); target <= "hdd" && platform.Family(platform.NeedsOf(definition).Machine) == platform.I440FX {
+		return target
+	}
+	return freeTarget("sd", taken)
+}
+
+// planHardware plans what depends on the hosts that may run the guest.
+func (k guestSet) planHardware(ctx context.Context, p *setPlan, before []byte, a api.GuestSetArgs) (err error) {
+	live, down, _ := k.Engine.Membership(ctx) // the resolver has warned
+	if e, _ := k.Registry.Lookup(p.UUID); e.Guest != nil {
+		live = slices.DeleteFunc(live, func(host string) bool { return !e.Guest.HA.Allows(host) })
+	}
+	d := &draft{plan: plan{Name: p.Guest}}
+	if d.cluster, err = k.survey(ctx, live, down); err != nil {
+		return err
+	}
+	d.warnings = slices.DeleteFunc(d.warnings, func(text string) bool { return strings.HasSuffix(text, withoutKVM) })
+	if err := cmp.Or(d.check(spec{cpus: a.CPUs}), d.checkTotalMemory(a.Memory)); err != nil {
+		return err
+	}
+	if a.CPU != "" {
+		cpu, err := d.chooseCPU(spec{cpu: strings.TrimPrefix(a.CPU, "best")})
+		if err == nil {
+			p.Edit.CPU, err = cpu.Marshal()
+		}
+		if err != nil {
+			return err
+		}
+	}
+	now, err := derive.Settings(before)
+	if err == nil {
+		p.Edit.Interfaces, err = d.changeInterfaces(now.Interfaces, a)
+	}
+	if err != nil {
+		return err
+	}
+	api.WarnAll(ctx, api.WarnPlacement, d.warnings)
+	after, err := p.Edit.Apply(before)
+	if d.Definition = string(after); err == nil && a.CPUs > now.CPUs { // the limit depends on the machine type
+		err = k.checkHardware(ctx, d)
+	}
+	return cmp.Or(err, k.checkInterfaces(ctx, d.cluster, p.UUID, p.Edit.Interfaces))
+}
+
+func (d *draft) checkTotalMemory(memory int64) error {
+	fits := func(h platform.Host) bool { return h.Memory == 0 || memory < h.Memory }
+	if !slices.ContainsFunc(d.hosts, fits) {
+		largest := slices.MaxFunc(d.hosts, func(a, b platform.Host) int { return cmp.Compare(a.Memory, b.Memory) })
+		return deps.Unsupported("no host has more than %s of memory; specify less than that", api.FormatSize(largest.Memory))
+	}
+	if hosts := d.lacking(fits); hosts != "" {
+		d.warnings = append(d.warnings, "the guest no longer fits into the memory of "+hosts+", not even for an automatic restart")
+	}
+	return nil
+}
+
+func (k guestSet) planProtection(ctx context.Context, p *setPlan, g lookup.Guest, wanted bool) error {
+	if now, err := k.Protected(ctx, p.UUID); err != nil || now == wanted {
+		return err
+	}
+	var images []string
+	for _, d := range g.Disks {
+		images = append(images, d.Top())
+	}
+	live, _, _ := k.Engine.Membership(ctx)
+	for _, host := range live {
+		if wanted && api.KindOf(k.Require(ctx, api.FeatureSettings, host)) == api.KindUnsupported {
+			api.Warn(ctx, api.WarnOutdated, host, "virtlvm on %s ignores delete protection; upgrade it", host)
+		}
+	}
+	vg, err := k.RecordVG(ctx, images)
+	p.Protect, p.VG, p.Changes = &wanted, vg, append(p.Changes, "delete protection: "+map[bool]string{true: "on", false: "off"}[wanted])
+	return err
+}

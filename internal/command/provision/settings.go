@@ -1,0 +1,55 @@
+package provision
+
+import (
+	"context"
+
+	"virtlvm/internal/api"
+	"virtlvm/internal/base/view"
+	"virtlvm/internal/command/deps"
+	"virtlvm/internal/libvirt/domain/derive"
+	"virtlvm/internal/libvirt/running"
+)
+
+// routeSettings is the peer route that answers an api.GuestQuery with the settings of that host's copy.
+const routeSettings = "/v1/peer/guest/settings"
+
+// Settings returns the handler of api.RouteGuestSettings.
+func Settings(d deps.Deps) func(ctx context.Context, guest string) (api.GuestSettings, error) {
+	return func(ctx context.Context, guest string) (s api.GuestSettings, _ error) {
+		ctx = view.New(ctx)
+		g, err := d.Lookup().Resolve(ctx, guest)
+		switch q := (api.GuestQuery{Name: g.Name, UUID: g.UUID}); {
+		case err != nil:
+		case g.Host == d.Host || g.Host == "":
+			s, err = base{d}.localSettings(ctx, "", q)
+		default:
+			if err = d.Peers.Call(ctx, g.Host, routeSettings, q, &s); api.Outdated(err) {
+				err = deps.Unsupported("virtlvm on %s is too old to report the settings of guest %s; upgrade it", g.Host, guest)
+			}
+		}
+		if err == nil {
+			s.Protected, err = d.Protected(ctx, g.UUID)
+		}
+		return s, err
+	}
+}
+
+func (k base) localSettings(_ context.Context, _ string, q api.GuestQuery) (s api.GuestSettings, _ error) {
+	snap, err := k.Guests.Observe()
+	if err != nil {
+		return s, err
+	}
+	g, listed := snap.ByUUID[q.UUID]
+	runs := listed && g.Alive == running.Alive
+	doc, err := k.Lookup().Document(q.Name)
+	if err != nil && runs { // it is transient
+		return derive.Settings(g.XML)
+	}
+	if err == nil {
+		s, err = derive.Settings(doc)
+	}
+	if err == nil && runs {
+		s.Pending, err = derive.Differences(g.XML, doc)
+	}
+	return s, err
+}
