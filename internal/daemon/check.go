@@ -18,10 +18,12 @@ import (
 
 	"virtlvm/internal/api"
 	"virtlvm/internal/base/run"
+	"virtlvm/internal/base/view"
 	"virtlvm/internal/config"
 	"virtlvm/internal/daemon/check"
 	"virtlvm/internal/journal"
 	"virtlvm/internal/libvirt/domain"
+	"virtlvm/internal/libvirt/prereq"
 	"virtlvm/internal/peer/relay"
 	"virtlvm/internal/san/lease"
 	"virtlvm/internal/san/lvm"
@@ -97,6 +99,12 @@ func (d *Daemon) newChecker(alone bool) *check.Checker {
 			return cfg.Paths.BreakGlass
 		},
 		Spool: d.countSpool, Registered: d.auditRegistered, Ties: d.hardwareTies, Differing: d.differingDefinitions,
+		Untuned: func(ctx context.Context) []string { return d.kindDeps(d.jobs).Untuned(view.New(ctx)) },
+		Transport: func(at time.Time) error {
+			m := d.config.Load().Migration
+			_, err := prereq.Transport{Network: m.Network, TLS: m.TLS}.Check(os.DirFS(cfg.Paths.Root+"/"), d.host, at)
+			return err
+		},
 	}, d.peers)
 }
 

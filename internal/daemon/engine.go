@@ -93,7 +93,7 @@ func (d *Daemon) newEngine() (*engine.Engine, error) {
 		Snapshots:     d.countSnapshots,
 		FenceStatus:   d.fenceStatus,
 	})
-	e.OnGuests = d.newThinMonitor(e).Update
+	e.OnGuests = d.guestMonitors(e)
 	d.locks = holders.New(holders.Options{
 		Catalog: e.Catalog, Scope: e.Scope, Fencing: e.Fencing, Local: e.Reporter, Transfers: e.Transfers,
 		Journal: e.Executor, Events: e.Health, Leases: e.Locks, Peers: caller{d}, Hints: d.store, Attr: volumes.Attr,

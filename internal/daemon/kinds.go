@@ -13,6 +13,7 @@ import (
 	"virtlvm/internal/command/all"
 	"virtlvm/internal/command/deps"
 	"virtlvm/internal/command/job"
+	"virtlvm/internal/config"
 	"virtlvm/internal/disk/qemuimg"
 	"virtlvm/internal/libvirt/domain"
 	"virtlvm/internal/san/lun"
@@ -36,27 +37,28 @@ func (d *Daemon) kindDeps(jobs *job.Jobs) deps.Deps {
 	cfg := d.config.Load()
 	runner := meteredRunner{d.exec, d.counters}
 	return deps.Deps{
-		Engine:      commandAPI(d.engine),
-		Jobs:        jobs,
-		Virt:        d.newVirt(),
-		Guests:      d.observer,
-		Definitions: d.definitions,
-		Resolver:    &domain.Resolver{Root: cfg.Paths.Root, PoolDirs: cfg.Paths.PoolDirs},
-		Images:      qemuimg.Tool{Inspector: &domain.Inspector{Runner: runner}, Runner: runner},
-		Peers:       caller{d},
-		Locks:       d.locks,
-		LUNs:        lun.Host{Runner: runner, Root: cfg.Paths.Root},
-		Lockspaces:  d.engine.Lockspaces,
-		Registry:    d.registry,
-		Host:        d.host,
-		URI:         d.libvirtURI,
-		ZeroFirst:   func(vg string) bool { return d.config.Load().Volumes.ZeroFirst(vg) },
-		Now:         time.Now,
-		Files:       d.platform.newFiles(cfg.Paths),
-		FileDirs:    func() []string { return d.config.Load().Volumes.SnapshotDirs },
-		Log:         d.log,
-		Commands:    func() *command.Manager { return d.commands },
-		Virsh:       runner,
+		Engine:            commandAPI(d.engine),
+		Jobs:              jobs,
+		Virt:              d.newVirt(),
+		Guests:            d.observer,
+		Definitions:       d.definitions,
+		Resolver:          &domain.Resolver{Root: cfg.Paths.Root, PoolDirs: cfg.Paths.PoolDirs},
+		Images:            qemuimg.Tool{Inspector: &domain.Inspector{Runner: runner}, Runner: runner},
+		Peers:             caller{d},
+		Locks:             d.locks,
+		LUNs:              lun.Host{Runner: runner, Root: cfg.Paths.Root},
+		Lockspaces:        d.engine.Lockspaces,
+		Registry:          d.registry,
+		Host:              d.host,
+		URI:               d.libvirtURI,
+		ZeroFirst:         func(vg string) bool { return d.config.Load().Volumes.ZeroFirst(vg) },
+		MigrationSettings: func() config.Migration { return d.config.Load().Migration },
+		Now:               time.Now,
+		Files:             d.platform.newFiles(cfg.Paths),
+		FileDirs:          func() []string { return d.config.Load().Volumes.SnapshotDirs },
+		Log:               d.log,
+		Commands:          func() *command.Manager { return d.commands },
+		Virsh:             runner,
 		Dirs: deps.Dirs{
 			Definitions: cfg.Paths.Definitions,
 			Metadata:    filepath.Join(cfg.Paths.ManagedSave, ".."),

@@ -4,6 +4,7 @@ import (
 	"context"
 
 	"virtlvm/internal/base/model"
+	"virtlvm/internal/daemon/pace"
 	"virtlvm/internal/daemon/thin"
 	"virtlvm/internal/disk/capacity"
 	"virtlvm/internal/disk/storage"
@@ -12,6 +13,18 @@ import (
 	"virtlvm/internal/libvirt/running"
 	"virtlvm/internal/san/lvm"
 )
+
+// guestMonitors returns the function that passes each observation to the monitors of the guests' disks.
+func (d *Daemon) guestMonitors(e *engine.Engine) func(context.Context, running.Snapshot) {
+	growth := d.newThinMonitor(e)
+	pacer := &pace.Pacer{Libvirt: d.newVirt(), Event: e.Health.Event, Log: d.log, Commanded: func(ctx context.Context, uuid string) bool {
+		return d.commands.WorksOn(ctx, model.VolumeID{LV: uuid})
+	}}
+	return func(ctx context.Context, s running.Snapshot) {
+		growth.Update(ctx, s)
+		pacer.Update(ctx, s)
+	}
+}
 
 // newThinMonitor wires the monitor that extends qcow2 volumes.
 func (d *Daemon) newThinMonitor(e *engine.Engine) *thin.Monitor {

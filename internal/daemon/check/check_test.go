@@ -317,7 +317,7 @@ func TestNothingKnown(t *testing.T) {
 	f.Config, f.Sockets, f.Spaces = errBroken, []Socket{{Bad: "x"}}, []Space{{Err: errBroken}}
 	f.Unreadable, f.Spool = []string{"x"}, api.SpoolSummary{Waiting: 1}
 	// These checks read files or the engine and found nothing.
-	known := map[string]bool{"lvm.tools": true, "virtlvm.break_glass": true}
+	known := map[string]bool{"guests.migration_transport": true, "lvm.tools": true, "virtlvm.break_glass": true}
 	for _, r := range Run(f) {
 		if !known[r.ID] {
 			assert.NotEqual(t, api.CheckPass, r.State, "%s: %s", r.ID, r.Detail)

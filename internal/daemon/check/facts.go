@@ -59,6 +59,7 @@ type Facts struct {
 	Registered  Registered
 	Ties        placement.Ties
 	Differing   []string // guests whose disks differ between hosts
+	Load        Load
 	DLM         DLM
 	Paths       Paths
 

@@ -188,6 +188,16 @@ func All() []Check {
 				"dropping the host's page cache.",
 			"Set `cache='none'` in the disk's `<driver>`.", checkCache,
 		}, {
+			"guests.disk_speed", groupGuests, "disk settings",
+			"A large qcow2 disk needs a larger metadata cache than QEMU's default. The disks of registered guests are also checked for " +
+				"native I/O, discard and an I/O thread.",
+			"Run `virtlvm guest set GUEST --tune-disks`, and reboot the guest.", checkTuning,
+		}, {
+			"guests.migration_transport", groupGuests, "migration network and TLS",
+			"The host needs an address in `migration.network` and, with `migration.tls`, certificates that are valid for its name. " +
+				"WARN: they expire within a month.",
+			"Add the address, or install the certificates.", checkTransport,
+		}, {
 			"guests.twice", groupGuests, "volumes with several writers",
 			"Two writable disks refer to one volume, by any path. FAIL: in one guest, which cannot start. WARN: in two guests, of " +
 				"which only one can run.",

@@ -103,6 +103,9 @@ func moreRows() []row {
 		{"guests.migratable", "nobody's", func(f *Facts) { f.vm2().Unshareable = "of type raid1" }, p, "", ""},
 		{"guests.migratable", "unlisted", func(f *Facts) { f.VGs.Err = errBroken }, s, "", ""},
 
+		{"guests.disk_speed", "untuned", func(f *Facts) { f.Load.Untuned = []string{"lacks: discard"} }, w, "lacks: discard", "--tune-disks"},
+		{"guests.migration_transport", "unusable", func(f *Facts) { f.Load.Transport = errBroken }, f, "broken in two lines", "no guest can migrate"},
+		{"guests.migration_transport", "expiring", func(f *Facts) { f.Load.Expiry = errBroken }, w, "within a month", "renew"},
 		{"guests.cache", "unsafe", disk(func(d *Disk) { d.Cache = "unsafe" }), f, "guest vm1: vg_san/vm1 (vda) has cache mode unsafe; flushed data can be lost if the host crashes", "cache='none'"},
 		{"guests.cache", "writeback", disk(func(d *Disk) { d.Cache = "writeback" }), w, "cache mode writeback", ""},
 		{"guests.cache", "none given", disk(func(d *Disk) { d.Cache = "" }), w, "default (writeback)", ""},

@@ -112,6 +112,9 @@ type Sources struct {
 	Spool      func() api.SpoolSummary
 	// Differing describes the guests whose disks differ between hosts. It is optional.
 	Differing func(context.Context) []string
+	// Untuned describes the disks that lack settings, and Transport checks the section [migration]. They are optional.
+	Untuned   func(context.Context) []string
+	Transport func(at time.Time) error
 	// Ties compares the hardware of the hosts. It is optional.
 	Ties func(context.Context) placement.Ties
 	// Registered audits the registered guests. It is optional.

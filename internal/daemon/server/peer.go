@@ -133,6 +133,9 @@ type peerConns struct {
 // peerConnState notes that a host has introduced itself, or that its connection has ended.
 func (s *Server) peerConnState(conn net.Conn, state http.ConnState) {
 	p, ok := conn.(*peerConn)
+	if state == http.StateHijacked { // by a console
+		state = http.StateClosed
+	}
 	if !ok || s.PeerConns == nil || state != http.StateActive && state != http.StateClosed {
 		return
 	}

@@ -21,6 +21,7 @@ var queryParameters = map[string]parameters{
 	"GET " + api.RouteVolume:          {required: []string{"volume"}},
 	"GET " + api.RouteHandoff:         {required: []string{"guest"}},
 	"GET " + api.RouteGuestAddresses:  {required: []string{"guest"}},
+	"GET " + api.RouteGuestSettings:   {required: []string{"guest"}},
 	"GET " + api.RouteSnapshots:       {required: []string{"guest"}},
 	"GET " + api.RouteCommands:        {optional: []string{"limit", "before", "state", "since", "submitted"}},
 	"GET " + api.RouteCommand:         {optional: []string{"wait", "fresh", "host"}},

@@ -57,6 +57,10 @@ type Options struct {
 	VolumeGroups func(context.Context) ([]api.VolumeGroup, error)
 	// Addresses lists the IP addresses of a guest.
 	Addresses func(ctx context.Context, guest string) ([]api.GuestAddress, error)
+	// Settings describes the definition of a guest.
+	Settings func(ctx context.Context, guest string) (api.GuestSettings, error)
+	// Console opens a stream that outlives the context.
+	Console func(context.Context, api.ConsoleRequest) (io.ReadWriteCloser, error)
 	// Snapshots lists the snapshots of a guest.
 	Snapshots func(ctx context.Context, guest string) ([]api.GuestSnapshot, error)
 	// Spool counts the waiting and the broken events on disk.
@@ -131,6 +135,9 @@ func (s *Server) routes() []route {
 		{"GET " + api.RouteBackupPolicies, AccessRead, func(r *http.Request) (any, error) { return s.Backups.Policies(r.Context()) }},
 		{"GET " + api.RouteBackupStatus, AccessRead, func(r *http.Request) (any, error) { return s.Backups.Status(r.Context()) }},
 		{"GET " + api.RouteGuestAddresses, AccessRead, func(r *http.Request) (any, error) { return s.Addresses(r.Context(), r.URL.Query().Get("guest")) }},
+		{"GET " + api.RouteGuestSettings, AccessRead, func(r *http.Request) (any, error) { return s.Settings(r.Context(), r.URL.Query().Get("guest")) }},
+		{"POST " + api.RouteGuestConsole, AccessWrite, s.console},
+		{"POST " + api.RoutePeerConsole, AccessPeer, s.console},
 		{"GET " + api.RouteHandoff, AccessRead, s.handoff},
 		{"GET " + api.RouteCommands, AccessRead, s.commands},
 		{"GET " + api.RouteCommand, AccessRead, s.command},

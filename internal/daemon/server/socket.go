@@ -75,7 +75,7 @@ func (s *socket) count(conn net.Conn, uid uint32) error {
 }
 
 func (s *socket) connState(conn net.Conn, state http.ConnState) {
-	if state != http.StateClosed {
+	if state != http.StateClosed && state != http.StateHijacked {
 		return
 	}
 	if release, ok := s.releases.LoadAndDelete(conn); ok {

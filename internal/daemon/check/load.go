@@ -1,0 +1,42 @@
+package check
+
+import (
+	"context"
+)
+
+// Load contains what matters to busy guests.
+type Load struct {
+	Untuned []string
+	// Transport is the problem of a migration today, and Expiry that in a month.
+	Transport, Expiry error
+}
+
+func (s *Sources) gatherLoad(ctx context.Context, f *Facts) {
+	if s.Transport != nil {
+		f.Load.Transport, f.Load.Expiry = s.Transport(f.Now), s.Transport(f.Now.AddDate(0, 1, 0))
+	}
+	if s.Untuned != nil && !s.Alone {
+		f.Load.Untuned = s.Untuned(ctx)
+	}
+}
+
+func checkTransport(f *Facts) Result {
+	var found findings
+	if f.Load.Transport != nil {
+		found.fail("until this is corrected, no guest can migrate from or to this host", "%v", f.Load.Transport)
+	} else if f.Load.Expiry != nil {
+		found.warn("renew the certificates", "a certificate for migrations expires within a month")
+	}
+	return found.result("")
+}
+
+func checkTuning(f *Facts) Result {
+	if none, ok := f.needVGs(); !ok {
+		return none
+	}
+	var found findings
+	for _, text := range f.Load.Untuned {
+		found.warn("run 'virtlvm guest set GUEST --tune-disks', and then 'virtlvm guest reboot GUEST'", "%s", text)
+	}
+	return found.result("")
+}

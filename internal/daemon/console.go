@@ -1,0 +1,38 @@
+package daemon
+
+import (
+	"context"
+	"io"
+	"time"
+
+	"virtlvm/internal/api"
+	"virtlvm/internal/base/view"
+	"virtlvm/internal/daemon/server"
+)
+
+// console answers api.RouteGuestConsole and api.RoutePeerConsole.
+func (d *Daemon) console(ctx context.Context, q api.ConsoleRequest) (io.ReadWriteCloser, error) {
+	ctx, cancel := context.WithTimeout(view.New(ctx), time.Minute)
+	defer cancel()
+	k := d.kindDeps(d.jobs)
+	if !server.FromPeer(ctx) {
+		g, err := k.Lookup().Resolve(ctx, q.Guest)
+		if err != nil {
+			return nil, err
+		}
+		if q.Guest = g.Name; g.Running() && g.Host != d.host {
+			if err := k.Require(ctx, api.FeatureSettings, g.Host); err != nil {
+				return nil, err
+			}
+			return d.peers.Console(ctx, g.Host, q)
+		}
+	}
+	switch dom, runs, _ := k.Local().Find(q.Guest); {
+	case !runs:
+		return nil, api.NewError(api.KindInUse, "guest "+q.Guest+" is not running; start it with 'virtlvm guest start'")
+	case q.VNC:
+		return d.newVirt().Display(ctx, dom.UUID)
+	default:
+		return d.newVirt().Serial(ctx, dom.UUID, q.Force)
+	}
+}

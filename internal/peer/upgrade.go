@@ -1,0 +1,33 @@
+package peer
+
+import (
+	"bytes"
+	"context"
+	"encoding/json"
+	"io"
+	"net/http"
+
+	"virtlvm/internal/api"
+	"virtlvm/internal/base/duplex"
+)
+
+// Console opens the console of a guest that runs on a host. The stream takes a connection of its own, and outlives ctx.
+func (p *Peers) Console(ctx context.Context, name string, q api.ConsoleRequest) (io.ReadWriteCloser, error) {
+	l, err := p.link(name)
+	if err != nil {
+		return nil, err
+	}
+	body, _ := json.Marshal(q) // plain data
+	req, err := http.NewRequestWithContext(ctx, http.MethodPost, "http://virtlvmd"+api.RoutePeerConsole, bytes.NewReader(body))
+	if err != nil {
+		return nil, err
+	}
+	stream, status, refusal, err := duplex.Upgrade(l.transport, req, api.ConsoleProtocol)
+	switch {
+	case err != nil:
+		return nil, l.explain(ctx, http.MethodGet, err) // it changes nothing
+	case stream == nil:
+		return nil, l.refusal(status, refusal)
+	}
+	return stream, nil
+}
