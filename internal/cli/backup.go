@@ -100,7 +100,6 @@ func (p *program) backupTestCommand() *cli.Command {
 		flags: backgroundFlags(
 			valueFlag("dir", "Backup directory `DIR`", "the known one with the latest backup", "from-dir"),
 			valueFlag("boot-timeout", "Wait at most `DURATION` for the agent", "10m if the guest is known to have one"),
-			planFlag(),
 		),
 		prepare: optionalBackupDir,
 		run: func(c *cli.Context, args []string) error {
@@ -137,7 +136,7 @@ func (p *program) backupRestoreCommand() *cli.Command {
 		flags: backgroundFlags(
 			backupDirFlag(),
 			valueFlag("name", "Restore to a new guest called `NAME`", "", "to-guest"),
-			valueFlag("to-vg", "Create the volumes in the volume group `VG`", "where the guest is now"),
+			valueFlag("to-vg", "Create the volumes in the volume group `VG`", "where the guest is now", "vg"),
 			boolFlag("thin", "Create thin qcow2 volumes, whatever the originals were"),
 			boolFlag("thick", "Create fully allocated volumes, whatever the originals were"),
 			boolFlag("start", "Start the guest on thin overlays, and copy the data while it runs"),
@@ -145,7 +144,6 @@ func (p *program) backupRestoreCommand() *cli.Command {
 			valueFlag("network", "Connect all interfaces to `NETWORK`, or remove them with none", "as in the backup"),
 			boolFlag("allow-damaged", "Ignore the checksums of the disks"),
 			bandwidthFlag("reading"),
-			planFlag(),
 		),
 		prepare: prepareBackupDir("dir"),
 		run: func(c *cli.Context, args []string) error {

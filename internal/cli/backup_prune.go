@@ -3,6 +3,7 @@ package cli
 import (
 	"cmp"
 	"errors"
+	"fmt"
 	"time"
 
 	"github.com/urfave/cli/v2"
@@ -37,7 +38,10 @@ func retentionOptions(c *cli.Context) (counts []*int, err error) {
 }
 
 func (p *program) backupPruneCommand() *cli.Command {
-	return spec{
+	question := func(_ *cli.Context, args []string) string {
+		return fmt.Sprintf("Delete the backups of guest %s that the rules do not keep? --plan lists them.", args[0])
+	}
+	return p.destructive(question, spec{
 		name:    "backup prune",
 		args:    "GUEST",
 		needs:   "--dir DIR --keep-last N",
@@ -51,7 +55,6 @@ func (p *program) backupPruneCommand() *cli.Command {
 			boolFlag("no-merge", "Modify no image; also keep the backups that the selected ones depend on"),
 			valueFlag("policy", "Consider only the backups of the policy `NAME`, which may be deleted", "all backups"),
 			bandwidthFlag("reading and writing"),
-			planFlag(),
 		)...),
 		prepare: prepareBackupDir("dir"),
 		run: func(c *cli.Context, args []string) error {
@@ -74,7 +77,7 @@ func (p *program) backupPruneCommand() *cli.Command {
 			}
 			return p.submit(c, api.KindBackupPrune, a)
 		},
-	}.command()
+	})
 }
 
 func (p *program) backupDeleteCommand() *cli.Command {
@@ -85,7 +88,7 @@ func (p *program) backupDeleteCommand() *cli.Command {
 		summary: "Remove one backup",
 		text:    "Data that later backups need is merged into them. A damaged backup cannot be merged, so it can be removed only with its dependents.",
 		example: "virtlvm backup delete vm1 20260301T020000Z-5f1c9a --dir /srv/backup",
-		flags:   backgroundFlags(backupDirFlag(), boolFlag("with-dependents", "Also remove the increments that are based on it"), yesFlag(), planFlag()),
+		flags:   backgroundFlags(backupDirFlag(), boolFlag("with-dependents", "Also remove the increments that are based on it"), yesFlag()),
 		prepare: prepareBackupDir("dir"),
 		run: func(c *cli.Context, args []string) error {
 			a := api.BackupDeleteArgs{Guest: args[0], Dir: c.String("dir"), Backup: args[1], Dependents: c.Bool("with-dependents")}
@@ -93,7 +96,7 @@ func (p *program) backupDeleteCommand() *cli.Command {
 			if a.Dependents {
 				what += " with all increments that are based on it"
 			}
-			if p.mayAsk(c) && !c.Bool("plan") && !p.confirm(c, "Delete "+what+"?") {
+			if p.mayAsk(c) && !p.confirm(c, "Delete "+what+"?") {
 				return errors.New("cancelled; no backup was deleted")
 			}
 			return p.submit(c, api.KindBackupDelete, a)

@@ -38,9 +38,8 @@ func (p *program) guestCloneCommand() *cli.Command {
 		flags: backgroundFlags(
 			boolFlag("linked", "Use templates as backing images instead of copying them"),
 			thinFlag(),
-			valueFlag("to-vg", "Create the volumes in the volume group `VG`", "that of each disk"),
+			valueFlag("to-vg", "Create the volumes in the volume group `VG`", "that of each disk", "vg"),
 			bandwidthFlag("the copy"),
-			planFlag(),
 		),
 		run: func(c *cli.Context, args []string) error {
 			return p.submit(c, api.KindGuestClone, api.CloneArgs{

@@ -1,7 +1,9 @@
 package cli
 
 import (
+	"cmp"
 	"errors"
+	"fmt"
 
 	"github.com/urfave/cli/v2"
 
@@ -24,15 +26,17 @@ func (p *program) clusterShutdownCommand() *cli.Command {
 			valueFlag("shutdown-timeout", "Wait at most `DURATION` for each guest", "5m"),
 			boolFlag("force", "Power off the guests that have not shut down by then; they lose unsaved data"),
 			yesFlag(),
-			planFlag(),
 		),
 		run: func(c *cli.Context, _ []string) error {
 			timeout, err := shutdownTimeout(c)
 			if err != nil {
 				return err
 			}
-			if !c.Bool("plan") && p.mayAsk(c) && !p.confirm(c, "Shut down all guests on all hosts?") {
+			if p.mayAsk(c) && !p.confirm(c, "Shut down all guests on all hosts?") {
 				return errors.New("cancelled; no guest was stopped")
+			}
+			if c.Bool("force") && p.width > 0 && !c.Bool("json") {
+				p.paragraph("", fmt.Sprintf("Each guest first has %d s to shut down; --force powers it off only then.", cmp.Or(timeout, api.DefaultShutdownTimeout)))
 			}
 			return p.submit(c, api.KindClusterShutdown, api.ShutdownArgs{Timeout: timeout, Force: c.Bool("force")})
 		},
@@ -46,7 +50,7 @@ func (p *program) clusterStartCommand() *cli.Command {
 		text: "Starts the guests, the highest priority first, on their former hosts. A registered guest goes to another host if " +
 			"necessary. If a guest cannot start, the command names it and fails; repeat it to try again.",
 		example: "virtlvm cluster start --plan",
-		flags:   backgroundFlags(planFlag()),
+		flags:   backgroundFlags(),
 		run: func(c *cli.Context, _ []string) error {
 			return p.submit(c, api.KindClusterStart, api.ClusterStartArgs{})
 		},
@@ -62,7 +66,9 @@ func (p *program) clusterBalanceCommand() *cli.Command {
 		example: "virtlvm cluster balance --plan",
 		flags:   batchFlags(),
 		run: func(c *cli.Context, _ []string) error {
-			return p.submit(c, api.KindClusterBalance, api.BalanceArgs{Parallel: c.Int("parallel"), AutoConverge: c.Bool("auto-converge")})
+			return p.submit(c, api.KindClusterBalance, api.BalanceArgs{
+				Parallel: c.Int("parallel"), AutoConverge: c.Bool("auto-converge"), MaxDowntime: maxDowntime(c), Bandwidth: c.Int64("bandwidth"),
+			})
 		},
 	}.command()
 }

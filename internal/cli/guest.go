@@ -14,6 +14,9 @@ func (p *program) guestCommand() *cli.Command {
 	return noun("guest", "Manage guests", slices.Concat([]*cli.Command{p.guestListCommand(), p.guestShowCommand()}, p.newGuestCommands(), []*cli.Command{
 		p.guestStartCommand(),
 		p.guestStopCommand(),
+		p.guestRebootCommand(),
+		p.guestConsoleCommand(),
+		p.guestSetCommand(),
 		p.guestMigrateCommand(),
 		p.guestMoveCommand(),
 		p.guestCloneCommand(),
@@ -47,7 +50,11 @@ func (p *program) guestListCommand() *cli.Command {
 			if c.Bool("all") {
 				return request(p, c, quick, (*client.Client).GuestDirectory, p.directory)
 			}
-			return requestList(p, c, quick, "guests", (*client.Client).Guests, p.guests)
+			err := requestList(p, c, quick, "guests", (*client.Client).Guests, p.guests)
+			if err == nil && p.width > 0 && !c.Bool("json") {
+				p.paragraph("", "Add --cluster for stopped guests and those of other hosts.")
+			}
+			return err
 		},
 	}.command()
 }

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"io"
 	"os"
+	"slices"
 	"strings"
 	"unicode/utf8"
 
@@ -23,24 +24,27 @@ func newGuestFlags(flags ...cli.Flag) []cli.Flag {
 	return backgroundFlags(append(flags,
 		valueFlag("cpu", "CPU `MODEL`, host-model or host-passthrough, then any of ,+FEATURE and ,-FEATURE", "the best model of all hosts"),
 		valueFlag("machine", "Machine `TYPE`: q35, pc, or one of their versions", "chosen for the guest"),
+		valueFlag("os", "Prepare the hardware for `SYSTEM`: linux or windows", "linux, or what an imported guest states"),
 		boolFlag("ha", "Enable automatic restart"),
 		boolFlag("start", "Start the guest on the most suitable host"),
 		bandwidthFlag("the copy"),
 		boolFlag("print-xml", "Print the definition without changing anything"),
-		planFlag(),
 	)...)
 }
 
 func (p *program) guestCreateCommand() *cli.Command {
+	var media verbatimList
 	return spec{
 		name:    "guest create",
 		args:    "NAME",
-		needs:   "--image IMAGE|--cdrom ISO",
+		needs:   "--image IMAGE|--cdrom ISO|--pxe",
 		summary: "Create a guest from an image or an installation medium",
 		text: "Creates and registers a guest with the thin disk `NAME-vda`, virtio devices, a guest agent channel, a serial " +
-			"console, a VNC display on localhost, and a CPU model and machine type that all hosts can run. The guest can " +
+			"console, a private VNC display, and a CPU model and machine type that all hosts can run. The guest can " +
 			"migrate at once. If the command fails, nothing remains, except that a guest which cannot start is kept. Change " +
-			"other properties afterwards with `virsh edit`.\n\n" +
+			"other properties afterwards with `virtlvm guest set`.\n\n" + networkHelp + "\n\n" +
+			"--os windows implies UEFI with Secure Boot, a TPM, local time and the Hyper-V features of all hosts, and raises the defaults to 2 CPUs, " +
+			"4G of memory and a disk of 64G. An installation without a second --cdrom for the virtio drivers gets a SATA disk and an e1000e card.\n\n" +
 			"--ssh-key, --user-data and --network-config add a cloud-init seed as the disk `NAME-vdb`. A cloud image needs one " +
 			"of them to allow a login. These three files are read by the CLI, and `-` is standard input. Images and " +
 			"installation media are read on the selected host.\n\n" + filePolicy,
@@ -48,12 +52,13 @@ func (p *program) guestCreateCommand() *cli.Command {
 		flags: newGuestFlags(
 			valueFlag("image", "Copy `IMAGE`, a file or a template, to the disk", ""),
 			boolFlag("linked", "Use the template as a backing image instead of copying it"),
-			valueFlag("cdrom", "Install from `ISO`, a volume or a file, which is copied to a volume", ""),
+			&cli.GenericFlag{Name: "cdrom", Value: &media, Usage: "Install from `ISO`, a volume or a file, which is copied to a volume; repeat it for a driver CD"},
+			boolFlag("pxe", "Boot from the network as long as the disk is not bootable"),
 			valueFlag("size", "`SIZE` of the disk", "that of the image, otherwise 20G"),
 			valueFlag("memory", "`SIZE` of the memory, in MiB or with a unit", "1G"),
 			&cli.IntFlag{Name: "cpus", Aliases: []string{"vcpus"}, Usage: "Number `N` of virtual CPUs", Value: 1},
 			&cli.StringSliceFlag{Name: "network", Usage: "Connect to `NETWORK`, a libvirt network, a bridge or none; can be repeated", DefaultText: "the only network"},
-			valueFlag("vg", "Create the volumes in the volume group `VG`", "that of the template, or the only one"),
+			valueFlag("vg", "Create the volumes in the volume group `VG`", "that of the template, or the only one", "to-vg"),
 			boolFlag("uefi", "Boot with UEFI instead of the BIOS"),
 			boolFlag("tpm", "Add an emulated TPM 2.0"),
 			&cli.StringSliceFlag{Name: "ssh-key", Usage: "Authorize the public keys in `FILE` for the default user; can be repeated"},
@@ -62,10 +67,15 @@ func (p *program) guestCreateCommand() *cli.Command {
 		),
 		run: func(c *cli.Context, args []string) error {
 			a := api.GuestCreateArgs{
-				Name: args[0], Linked: c.Bool("linked"), CPUs: c.Int("cpus"), Networks: c.StringSlice("network"), VG: c.String("vg"),
+				Name: args[0], Linked: c.Bool("linked"), Networks: networkOption(c, "network"), PXE: c.Bool("pxe"), OS: strings.ToLower(c.String("os")), VG: c.String("vg"),
 				UEFI: c.Bool("uefi"), TPM: c.Bool("tpm"), HA: c.Bool("ha"), Start: c.Bool("start"), Bandwidth: c.Int64("bandwidth"),
 				CPU: c.String("cpu"), Machine: c.String("machine"),
 			}
+			if len(media) > 2 {
+				return misuse(c, "--cdrom can be specified at most twice")
+			}
+			both := slices.Concat(media, []string{"", ""})
+			a.CDROM, a.Drivers = both[0], both[1]
 			for _, read := range []func(*cli.Context, *api.GuestCreateArgs) error{readHardware, readSources, readCloudInit} {
 				if err := read(c, &a); err != nil {
 					return err
@@ -77,8 +87,10 @@ func (p *program) guestCreateCommand() *cli.Command {
 }
 
 func readHardware(c *cli.Context, a *api.GuestCreateArgs) error {
-	if a.CPUs < 1 {
-		return usageError("--cpus must be at least 1")
+	if c.IsSet("cpus") {
+		if a.CPUs = c.Int("cpus"); a.CPUs < 1 {
+			return usageError("--cpus must be at least 1")
+		}
 	}
 	for name, bytes := range map[string]*int64{"size": &a.Size, "memory": &a.Memory} {
 		if !c.IsSet(name) {
@@ -98,11 +110,13 @@ func readHardware(c *cli.Context, a *api.GuestCreateArgs) error {
 }
 
 func readSources(c *cli.Context, a *api.GuestCreateArgs) (err error) {
-	if given(c, "image", "cdrom") == 0 {
-		return misuse(c, "--image or --cdrom is required")
+	if a.Image = c.String("image"); a.Image+a.CDROM == "" && !a.PXE {
+		return misuse(c, "--image, --cdrom or --pxe is required")
 	}
-	if a.Image, err = fileOrVolume(c, c.String("image")); err == nil {
-		a.CDROM, err = fileOrVolume(c, c.String("cdrom"))
+	for _, source := range []*string{&a.Image, &a.CDROM, &a.Drivers} {
+		if err == nil {
+			*source, err = fileOrVolume(c, *source)
+		}
 	}
 	return err
 }
@@ -147,6 +161,9 @@ func readPublicKeys(c *cli.Context, file string) (keys []string, err error) {
 		if text, err = readText(c, "ssh-key", file); err != nil {
 			return nil, err
 		}
+	}
+	if strings.Contains(text, "BEGIN SSH2 PUBLIC KEY") {
+		return nil, usageError("--ssh-key: %s is in the format of PuTTY (RFC 4716); convert it with 'ssh-keygen -i -f %[1]s'", file)
 	}
 	for line := range strings.Lines(text) {
 		if line = strings.TrimSpace(line); line != "" && line[0] != '#' {

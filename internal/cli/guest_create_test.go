@@ -26,12 +26,12 @@ func TestGuestCreateReadsItsFiles(t *testing.T) {
 	}
 	assert.Equal(t, "<domain/>\n", succeed(t, "guest create web --image a.img --memory 2048 --size 1G --ssh-key keys --user-data utf16 --print-xml"))
 	assert.Contains(t, f.lastRequest(),
-		`{"name":"web","image":"`+dir+`/a.img","size":1073741824,"memory":2147483648,"cpus":1,"ssh_keys":["ssh-rsa AAAA1 a, b","ssh-rsa AAAA2"],"user_data":"#!\n"}`)
+		`{"name":"web","image":"`+dir+`/a.img","size":1073741824,"memory":2147483648,"ssh_keys":["ssh-rsa AAAA1 a, b","ssh-rsa AAAA2"],"user_data":"#!\n"}`)
 	succeed(t, "guest create web --image /dev/vg/my-disk --cdrom ./vg/my-disk --print-xml")
 	assert.Contains(t, f.lastRequest(), `"image":"vg/my-disk","cdrom":"`+dir+`/vg/my-disk"`)
 
 	for options, message := range map[string]string{
-		"":                                   "--image or --cdrom is required",
+		"":                                   "--image, --cdrom or --pxe is required",
 		"--image a --ssh-key private":        "not a public key",
 		"--image a --user-data latin1":       "not UTF-8",
 		"--image a --network-config empty":   "is empty",

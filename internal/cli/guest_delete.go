@@ -21,10 +21,10 @@ func (p *program) guestDeleteCommand() *cli.Command {
 			"In a terminal, the command lists the volumes and asks first. If `zero_on_delete` in virtlvm.toml(5) applies, they " +
 			"are erased before they are removed.",
 		example: "virtlvm guest delete web1",
-		flags:   backgroundFlags(boolFlag("keep-volumes", "Keep all volumes, including the snapshot layers"), yesFlag(), planFlag()),
+		flags:   backgroundFlags(boolFlag("keep-volumes", "Keep all volumes, including the snapshot layers"), yesFlag()),
 		run: func(c *cli.Context, args []string) (err error) {
 			a := api.GuestDeleteArgs{Guest: args[0], KeepVolumes: c.Bool("keep-volumes")}
-			if !c.Bool("yes") && !c.Bool("plan") && p.width > 0 && terminal(p.in) {
+			if p.mayAsk(c) {
 				if a.Confirmed, err = p.confirmDeletion(c, a); err != nil {
 					return err
 				}

@@ -20,26 +20,28 @@ func (l *verbatimList) Set(value string) error {
 }
 
 func (p *program) guestImportCommand() *cli.Command {
-	var networks verbatimList
+	var networks, storages verbatimList
 	return spec{
 		name:    "guest import",
 		args:    "FILE",
-		summary: "Import a guest from VMware, VirtualBox, oVirt or libvirt",
-		text: "FILE is an OVA, an OVF, a VMware `.vmx` file, a libvirt definition with its disks beside it, or a directory " +
+		summary: "Import a guest from VMware, Proxmox, VirtualBox, oVirt or libvirt",
+		text: "FILE is an OVA, an OVF, a VMware `.vmx` file, a Proxmox `.conf` file or libvirt definition with its disks beside it, or a directory " +
 			"that contains one of these. It is read on the selected host, and is not changed. The guest must be shut off and " +
 			"have no snapshots.\n\n" +
 			"Copies each disk to a thin volume, without unpacking an OVA, verifies the copies and the manifest, and registers " +
-			"the guest. It keeps its CPUs, memory, firmware, disk order and MAC addresses, and gets controllers and network " +
+			"the guest. It keeps its CPUs, memory, firmware, disk order, VLANs and MAC addresses, and gets controllers and network " +
 			"cards for which it already has drivers. The result and --plan name what was replaced or dropped. If the command " +
 			"fails, nothing remains, except that a guest which cannot start is kept.\n\n" + filePolicy,
 		example: "virtlvm guest import /srv/exports/mail.ova --network 'VM Network=br0' --start",
 		flags: newGuestFlags(
 			valueFlag("name", "`NAME` of the new guest", "that in the source"),
-			valueFlag("vg", "Create the volumes in the volume group `VG`", "the only one"),
+			valueFlag("vg", "Create the volumes in the volume group `VG`", "the only one", "to-vg"),
 			&cli.GenericFlag{
 				Name: "network", Value: &networks, DefaultText: "the network of the same name, or the only one",
-				Usage: "Map the networks as `OLD=NEW`, where NEW is a libvirt network, a bridge or none; without OLD=, map all others; can be repeated",
+				Usage: "Map the networks as `OLD=NEW`, where NEW is a libvirt network, a bridge or none, with the options of guest set; without OLD=, map all others; can be repeated",
 			},
+			&cli.GenericFlag{Name: "storage", Value: &storages, Usage: "Read a Proxmox storage from a directory, given as `NAME=DIR`; requires root; can be repeated"},
+			boolFlag("keep-uuid", "Keep the BIOS UUID and serial number, to which licences can be bound"),
 			boolFlag("convert", "Install virtio drivers with virt-v2v, and use virtio devices; requires root"),
 		),
 		run: func(c *cli.Context, args []string) error {
@@ -50,7 +52,7 @@ func (p *program) guestImportCommand() *cli.Command {
 			return p.submit(c, api.KindGuestImport, api.GuestImportArgs{
 				Source: source, Name: c.String("name"), VG: c.String("vg"), Networks: networks,
 				Convert: c.Bool("convert"), HA: c.Bool("ha"), Start: c.Bool("start"), Bandwidth: c.Int64("bandwidth"),
-				CPU: c.String("cpu"), Machine: c.String("machine"),
+				CPU: c.String("cpu"), Machine: c.String("machine"), OS: strings.ToLower(c.String("os")), KeepUUID: c.Bool("keep-uuid"), Storages: storages,
 			})
 		},
 	}.command()

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"path/filepath"
 	"strings"
+	"time"
 
 	"github.com/urfave/cli/v2"
 
@@ -19,8 +20,9 @@ func (p *program) guestMigrateCommand() *cli.Command {
 		text: "Runs `virsh migrate --live` in the background and verifies where the guest runs afterwards, even if virsh, a " +
 			"connection or a daemon fails. You can submit the command on any host. libvirt on the source must be able to " +
 			"log in to the destination as root over SSH without a password. The migration is refused if the destination " +
-			"lacks something that the guest requires.\n\n" +
-			"Without --persistent, the guest is transient on the destination. To relocate a guest permanently, running " +
+			"lacks something that the guest requires. A busy guest is given a longer downtime, and is then throttled; if that does not " +
+			"suffice, the migration is aborted.\n\n" +
+			"Without --persistent, an unregistered guest is transient on the destination. To relocate a guest permanently, running " +
 			"or not, use `virtlvm guest move --to-host`.\n\n" +
 			"With --offline, transfers the definition, NVRAM, TPM state and retained locks of a guest that is shut off. " +
 			"This implies --persistent.",
@@ -30,11 +32,11 @@ func (p *program) guestMigrateCommand() *cli.Command {
 			valueFlag("to-host", "Destination `HOST`; a libvirt URI also sets --uri", "", "to"),
 			boolFlag("persistent", "Define the guest on the destination"),
 			boolFlag("undefine-source", "With --persistent, remove the definition from the source"),
-			boolFlag("auto-converge", "Throttle the guest if it changes memory faster than it can be transferred"),
+			downtimeFlag(),
+			convergeFlag(),
 			bandwidthFlag("the migration"),
 			boolFlag("offline", "Migrate a guest that is shut off"),
 			valueFlag("uri", "libvirt `URI` of the destination", "qemu+ssh://HOST/system"),
-			planFlag(),
 		),
 		prepare: func(c *cli.Context) error {
 			if ref, err := parse.Host(c.String("to-host")); err == nil && ref.Host != parse.Localhost {
@@ -46,7 +48,7 @@ func (p *program) guestMigrateCommand() *cli.Command {
 			return p.submit(c, api.KindGuestMigrate, api.MigrateArgs{
 				Guest: args[0], To: c.String("to-host"), URI: c.String("uri"),
 				Persistent: c.Bool("persistent"), UndefineSource: c.Bool("undefine-source"),
-				AutoConverge: c.Bool("auto-converge"), Bandwidth: c.Int64("bandwidth"), Offline: c.Bool("offline"),
+				AutoConverge: c.Bool("auto-converge"), Bandwidth: c.Int64("bandwidth"), Offline: c.Bool("offline"), MaxDowntime: maxDowntime(c),
 			})
 		},
 	}.command()
@@ -76,7 +78,7 @@ func (p *program) guestMoveCommand() *cli.Command {
 			valueFlag("name", "`NAME` of the new volume or file, with a single --disk", "derived from the source"),
 			valueFlag("to-format", "`FORMAT` of the new disks: raw or qcow2", "unchanged", "format"),
 			bandwidthFlag("each transfer"),
-			planFlag(),
+			downtimeFlag(),
 		),
 		run: func(c *cli.Context, args []string) error {
 			if given(c, "to-vg", "to-dir", "to-host") == 0 {
@@ -90,7 +92,7 @@ func (p *program) guestMoveCommand() *cli.Command {
 			}
 			move := api.GuestMoveArgs{
 				Guest: args[0], Thin: c.Bool("thin"), ToVG: c.String("to-vg"), ToDir: c.String("to-dir"), ToHost: c.String("to-host"),
-				Name: c.String("name"), Format: c.String("to-format"), Bandwidth: c.Int64("bandwidth"), Backing: c.Bool("with-backing"),
+				Name: c.String("name"), Format: c.String("to-format"), Bandwidth: c.Int64("bandwidth"), Backing: c.Bool("with-backing"), MaxDowntime: maxDowntime(c),
 			}
 			for _, disk := range c.StringSlice("disk") {
 				if !filepath.IsAbs(disk) || strings.HasPrefix(disk, "/dev/") {
@@ -105,3 +107,22 @@ func (p *program) guestMoveCommand() *cli.Command {
 		},
 	}.command()
 }
+
+func convergeFlag() cli.Flag {
+	return boolFlag("auto-converge", "Throttle a busy guest at once, instead of raising the downtime first")
+}
+
+func downtimeFlag() cli.Flag {
+	return &cli.StringFlag{
+		Name: "max-downtime", Usage: "Pause a busy guest for at most `DURATION` to complete its migration", DefaultText: "migration.max_downtime",
+		Action: func(_ *cli.Context, text string) error {
+			// virsh takes milliseconds, but a bare number would mean seconds here.
+			if d, err := parse.Duration(text); err != nil || d < time.Millisecond || strings.Trim(text, "0123456789., ") == "" {
+				return usageError("--max-downtime must be at least 1ms, and needs a unit, as in 500ms or 2s")
+			}
+			return nil
+		},
+	}
+}
+
+func maxDowntime(c *cli.Context) int64 { return c.Duration("max-downtime").Milliseconds() }

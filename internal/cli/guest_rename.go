@@ -16,7 +16,7 @@ func (p *program) guestRenameCommand() *cli.Command {
 			"down renames its copy when it returns.\n\n" +
 			"A timer virtlvm-backup@GUEST.timer is not changed, and fails until you enable it for the new name.",
 		example: "virtlvm guest rename web1 web1-old",
-		flags:   backgroundFlags(planFlag()),
+		flags:   backgroundFlags(),
 		run: func(c *cli.Context, args []string) error {
 			return p.submit(c, api.KindGuestRename, api.GuestRenameArgs{Guest: args[0], Name: args[1]})
 		},

@@ -22,7 +22,8 @@ type guestDetails struct {
 	Unreachable []string           `json:"unreachable,omitempty"`
 	Addresses   []api.GuestAddress `json:"addresses,omitempty"`
 
-	Leftovers []leftover `json:"leftovers,omitempty"`
+	Settings  *api.GuestSettings `json:"settings,omitempty"`
+	Leftovers []leftover         `json:"leftovers,omitempty"`
 
 	local bool // it runs or holds volumes on the host that answered
 }
@@ -34,7 +35,7 @@ func (p *program) guestShowCommand() *cli.Command {
 		summary: "Show details of a guest",
 		text: "Shows the hosts on which a guest runs or is defined, and its IP addresses if the guest agent or libvirt knows " +
 			"them. For a guest that runs on this host, also shows its volumes and whether it can migrate.\n\n" +
-			"It names the disks that differ from the definition, and the volumes that moves, restores and reverts have left.",
+			"It names the settings that await a reboot, the disks that differ from the definition, and the volumes that moves, restores and reverts have left.",
 		example: "virtlvm guest show vm1",
 		run: func(c *cli.Context, args []string) error {
 			return request(p, c, quick, func(d *client.Client, ctx context.Context) (guestDetails, error) {
@@ -43,7 +44,7 @@ func (p *program) guestShowCommand() *cli.Command {
 					g.Addresses = addressesOf(ctx, d, args[0])
 				}
 				if err == nil {
-					g.Leftovers = leftoversOf(ctx, d, g.UUID)
+					g.Settings, g.Leftovers = settingsOf(ctx, d, args[0]), leftoversOf(ctx, d, g.UUID)
 				}
 				return g, err
 			}, p.guest)
@@ -57,6 +58,16 @@ func addressesOf(ctx context.Context, d *client.Client, guest string) []api.Gues
 	defer cancel()
 	all, _ := d.GuestAddresses(ctx, guest)
 	return all
+}
+
+// settingsOf ignores errors, like addressesOf.
+func settingsOf(ctx context.Context, d *client.Client, guest string) *api.GuestSettings {
+	ctx, cancel := context.WithTimeout(ctx, 15*time.Second)
+	defer cancel()
+	if s, err := d.GuestSettings(ctx, guest); err == nil {
+		return &s
+	}
+	return nil
 }
 
 // leftover is a volume that a command has left of a guest.
@@ -123,6 +134,9 @@ func (p *program) guest(g guestDetails) error {
 	}
 	for _, a := range g.Addresses {
 		p.field("address", a.Address+after("/", identifier(a.Prefix))+" ("+cell(cmp.Or(a.Interface, a.MAC, a.Source))+")")
+	}
+	if g.Settings != nil {
+		p.settings(*g.Settings)
 	}
 	if g.local {
 		p.field("pid", identifier(g.PID))

@@ -2,6 +2,7 @@ package cli
 
 import (
 	"cmp"
+	"fmt"
 	"math"
 
 	"github.com/urfave/cli/v2"
@@ -10,7 +11,13 @@ import (
 )
 
 func (p *program) guestStartCommand() *cli.Command {
-	return spec{
+	question := func(c *cli.Context, args []string) string {
+		if !c.Bool("discard-saved") {
+			return ""
+		}
+		return fmt.Sprintf("Discard the saved memory of guest %s? Its unsaved data will be lost.", args[0])
+	}
+	return p.destructive(question, spec{
 		name:    "guest start",
 		args:    "GUEST",
 		summary: "Start a guest on a suitable host",
@@ -21,35 +28,36 @@ func (p *program) guestStartCommand() *cli.Command {
 		flags: backgroundFlags(
 			valueFlag("on", "Start the guest on `HOST`", "chosen by placement"),
 			boolFlag("discard-saved", "Boot the guest instead of resuming it; the memory in its managed-save image is lost"),
-			planFlag(),
 		),
 		run: func(c *cli.Context, args []string) error {
 			return p.submit(c, api.KindGuestStart, api.StartArgs{Guest: args[0], On: c.String("on"), DiscardSaved: c.Bool("discard-saved")})
 		},
-	}.command()
+	})
 }
 
 func (p *program) guestStopCommand() *cli.Command {
-	return spec{
+	return p.stopCommand(api.KindGuestStop, spec{
 		name:    "guest stop",
-		args:    "GUEST",
 		summary: "Shut down a guest, wherever it runs",
 		text: "Asks the guest to shut down and waits until it has stopped. If it does not stop in time, the command fails " +
 			"and the guest keeps running. Stopping a guest that is not running succeeds, and keeps its managed-save image. You can submit the command on any host.",
 		example: "virtlvm guest stop vm1 --shutdown-timeout 10m",
-		flags: backgroundFlags(
-			boolFlag("force", "Power the guest off immediately; it loses unsaved data"),
-			valueFlag("shutdown-timeout", "Wait at most `DURATION` for the shutdown", "5m"),
-			planFlag(),
-		),
-		run: func(c *cli.Context, args []string) error {
-			timeout, err := shutdownTimeout(c)
-			if err != nil {
-				return err
-			}
-			return p.submit(c, api.KindGuestStop, api.StopArgs{Guest: args[0], Force: c.Bool("force"), Timeout: timeout})
-		},
-	}.command()
+	})
+}
+
+func (p *program) stopCommand(kind string, s spec) *cli.Command {
+	s.args, s.flags = "GUEST", backgroundFlags(
+		boolFlag("force", "Power the guest off immediately; it loses unsaved data"),
+		valueFlag("shutdown-timeout", "Wait at most `DURATION` for the shutdown", "5m"),
+	)
+	s.run = func(c *cli.Context, args []string) error {
+		timeout, err := shutdownTimeout(c)
+		if err != nil {
+			return err
+		}
+		return p.submit(c, kind, api.StopArgs{Guest: args[0], Force: c.Bool("force"), Timeout: timeout})
+	}
+	return s.command()
 }
 
 func shutdownTimeout(c *cli.Context) (seconds int64, _ error) {
@@ -68,7 +76,7 @@ func batchFlags(flags ...cli.Flag) []cli.Flag {
 		}
 		return nil
 	}}
-	return backgroundFlags(append(flags, parallel, boolFlag("auto-converge", "Throttle guests that change memory faster than it can be transferred"), planFlag())...)
+	return backgroundFlags(append(flags, parallel, downtimeFlag(), convergeFlag(), bandwidthFlag("each migration"))...)
 }
 
 func (p *program) hostDrainCommand() *cli.Command {
@@ -83,7 +91,9 @@ func (p *program) hostDrainCommand() *cli.Command {
 		example: "virtlvm host drain kvm-a --plan",
 		flags:   batchFlags(valueFlag("to-host", "Migrate all guests to `HOST`", "chosen for each guest")),
 		run: func(c *cli.Context, args []string) error {
-			return p.submit(c, api.KindHostDrain, api.DrainArgs{Host: args[0], To: c.String("to-host"), Parallel: c.Int("parallel"), AutoConverge: c.Bool("auto-converge")})
+			return p.submit(c, api.KindHostDrain, api.DrainArgs{
+				Host: args[0], To: c.String("to-host"), Parallel: c.Int("parallel"), AutoConverge: c.Bool("auto-converge"), MaxDowntime: maxDowntime(c), Bandwidth: c.Int64("bandwidth"),
+			})
 		},
 	}.command()
 }
@@ -99,7 +109,9 @@ func (p *program) hostRestoreCommand() *cli.Command {
 		example: "virtlvm host restore kvm-a",
 		flags:   batchFlags(),
 		run: func(c *cli.Context, args []string) error {
-			return p.submit(c, api.KindHostRestore, api.HostRestoreArgs{Host: args[0], Parallel: c.Int("parallel"), AutoConverge: c.Bool("auto-converge")})
+			return p.submit(c, api.KindHostRestore, api.HostRestoreArgs{
+				Host: args[0], Parallel: c.Int("parallel"), AutoConverge: c.Bool("auto-converge"), MaxDowntime: maxDowntime(c), Bandwidth: c.Int64("bandwidth"),
+			})
 		},
 	}.command()
 }

@@ -1,6 +1,7 @@
 package cli
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"slices"
@@ -90,7 +91,10 @@ func (p *program) submitForSnapshot(kind string) func(*cli.Context, []string) er
 }
 
 func (p *program) snapshotRevertCommand() *cli.Command {
-	return spec{
+	question := func(_ *cli.Context, args []string) string {
+		return fmt.Sprintf("Revert guest %s to %s? Changes that are in no snapshot will be lost.", args[0], cmp.Or(after("snapshot ", optional(args[1:])), "its current snapshot"))
+	}
+	return p.destructive(question, spec{
 		name:    "snapshot revert",
 		args:    "GUEST [NAME]",
 		summary: "Revert a stopped guest to a snapshot",
@@ -100,11 +104,14 @@ func (p *program) snapshotRevertCommand() *cli.Command {
 		example: "virtlvm snapshot revert web1 before-upgrade",
 		flags:   backgroundFlags(),
 		run:     p.submitForSnapshot(api.KindSnapshotRevert),
-	}.command()
+	})
 }
 
 func (p *program) snapshotDeleteCommand() *cli.Command {
-	return spec{
+	question := func(_ *cli.Context, args []string) string {
+		return fmt.Sprintf("Delete snapshot %s of guest %s? It can then no longer be reverted to.", args[1], args[0])
+	}
+	return p.destructive(question, spec{
 		name:    "snapshot delete",
 		args:    "GUEST NAME",
 		summary: "Delete a snapshot and merge its layers",
@@ -112,7 +119,7 @@ func (p *program) snapshotDeleteCommand() *cli.Command {
 		example: "virtlvm snapshot delete web1 before-upgrade",
 		flags:   backgroundFlags(),
 		run:     p.submitForSnapshot(api.KindSnapshotDelete),
-	}.command()
+	})
 }
 
 func (p *program) snapshotRepairCommand() *cli.Command {

@@ -18,6 +18,7 @@ import (
 // backgroundFlags adds the options that all background commands have.
 func backgroundFlags(flags ...cli.Flag) []cli.Flag {
 	return append(flags,
+		planFlag(),
 		boolFlag("detach", "Print the command ID and return without waiting"),
 		valueFlag("deadline", "Treat the command as overdue after `DURATION`; it is investigated, not stopped", "24h"),
 		&cli.StringFlag{Name: "on-disconnect", Usage: "`ACTION` if the submitting host is lost or virtlvmd stops: continue or cancel", Value: "continue"},
@@ -72,7 +73,7 @@ func (p *program) plan(plan api.CommandPlan) error {
 	if plan.Kind == api.KindBackupPrune || plan.Kind == api.KindBackupDelete {
 		return p.prunePlan(plan)
 	}
-	if plan.Kind == api.KindGuestDelete || plan.Kind == api.KindGuestRename {
+	if plan.Kind == api.KindGuestDelete || plan.Kind == api.KindGuestRename || plan.Kind == api.KindGuestSet {
 		return p.guestChangePlan(plan)
 	}
 	if len(plan.Guests) > 0 || strings.HasPrefix(plan.Kind, "host.") || strings.HasPrefix(plan.Kind, "cluster.") {
@@ -83,7 +84,10 @@ func (p *program) plan(plan api.CommandPlan) error {
 		total += v.Bytes
 		rows = append(rows, []string{v.Volume, v.Guest, v.Disk, v.Tier, v.To, api.FormatSize(v.Bytes), v.Reason})
 	}
-	copies := len(rows) > 0 || !strings.HasPrefix(plan.Kind, "vg.")
+	copies := len(rows) > 0 || plan.Kind == api.KindGuestMigrate || plan.Kind == api.KindGuestMove
+	if !copies && len(plan.Notes) == 0 {
+		p.field("note", "the command would be accepted")
+	}
 	if copies {
 		p.field("to copy", exactSize(total))
 	}

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"io"
 	"os"
+	"slices"
 	"strconv"
 	"strings"
 
@@ -62,8 +63,10 @@ func (p *program) confirm(c *cli.Context, question string) bool {
 	return false
 }
 
-// mayAsk is false if --yes is specified, or if input or output is redirected.
-func (p *program) mayAsk(c *cli.Context) bool { return !c.Bool("yes") && p.width > 0 && terminal(p.in) }
+// mayAsk is false if --yes or --plan is specified, or if input or output is redirected.
+func (p *program) mayAsk(c *cli.Context) bool {
+	return !c.Bool("yes") && !c.Bool("plan") && p.width > 0 && terminal(p.in)
+}
 
 // confirmLoss asks before data on a volume is destroyed. question contains one %s for the volume.
 func (p *program) confirmLoss(c *cli.Context, volume, question string) error {
@@ -78,4 +81,17 @@ func (p *program) confirmLoss(c *cli.Context, volume, question string) error {
 		return fmt.Errorf("cancelled; %s was not changed", volume)
 	}
 	return nil
+}
+
+// destructive declares a command that discards data. On a terminal it first asks the question, unless that is empty.
+func (p *program) destructive(question func(c *cli.Context, args []string) string, s spec) *cli.Command {
+	run := s.run
+	s.flags = slices.Insert(s.flags, len(s.flags)-len(backgroundFlags()), yesFlag())
+	s.run = func(c *cli.Context, args []string) error {
+		if text := question(c, args); text != "" && p.mayAsk(c) && !p.confirm(c, text) {
+			return fmt.Errorf("cancelled; %s was not changed", args[0])
+		}
+		return run(c, args)
+	}
+	return s.command()
 }

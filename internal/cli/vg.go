@@ -44,18 +44,22 @@ func (p *program) vgCommand() *cli.Command {
 			example: "virtlvm vg reduce vg_san /dev/mapper/mpathb --plan",
 		}),
 		p.vgEvacuateCommand(),
-		p.vgChangeCommand(api.KindVGRemove, spec{
-			name:    "vg remove",
-			args:    "VG",
-			summary: "Remove an empty volume group from all hosts",
-			text:    "Moves LVM's global lock to another volume group if necessary, and leaves the LUNs blank.",
-			example: "virtlvm vg remove vg_san",
-		}),
+		p.vgRemoveCommand(), alias("delete", p.vgRemoveCommand()),
 	)
 }
 
+func (p *program) vgRemoveCommand() *cli.Command {
+	return p.vgChangeCommand(api.KindVGRemove, spec{
+		name:    "vg remove",
+		args:    "VG",
+		summary: "Remove an empty volume group from all hosts",
+		text:    "Moves LVM's global lock to another volume group if necessary, and leaves the LUNs blank.",
+		example: "virtlvm vg remove vg_san",
+	})
+}
+
 func (p *program) vgChangeCommand(kind string, s spec) *cli.Command {
-	s.text, s.flags = s.text+" Only root can run this command.", backgroundFlags(planFlag())
+	s.text, s.flags = s.text+" Only root can run this command.", backgroundFlags()
 	s.run = func(c *cli.Context, args []string) error {
 		if len(args) == 1 {
 			return p.submit(c, kind, api.VGArgs{VG: args[0]})
@@ -79,7 +83,6 @@ func (p *program) vgEvacuateCommand() *cli.Command {
 			valueFlag("to-vg", "Destination `VG`", ""),
 			boolFlag("reopen", "Move nothing, and let the volume group take new volumes again"),
 			bandwidthFlag("each copy"),
-			planFlag(),
 		),
 		run: func(c *cli.Context, args []string) error {
 			if c.Bool("reopen") == (c.String("to-vg") != "") {

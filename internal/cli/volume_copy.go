@@ -50,9 +50,9 @@ func (p *program) volumeFlattenCommand() *cli.Command {
 			"The former backing images are kept and named in the result. If the command is cancelled or the host fails, the " +
 			"data is intact; repeat the command to continue. To merge the layers of snapshots, use `virtlvm snapshot delete`.",
 		example: "virtlvm volume flatten vg_san/web1-vda",
-		flags:   backgroundFlags(formatFlag("format", "the volume", declaredFormat), planFlag()),
+		flags:   backgroundFlags(formatFlag("format", "the volume", declaredFormat), bandwidthFlag("the copy")),
 		run: func(c *cli.Context, args []string) error {
-			return p.submit(c, api.KindVolumeFlatten, api.FlattenArgs{Volume: args[0], Format: c.String("format")})
+			return p.submit(c, api.KindVolumeFlatten, api.FlattenArgs{Volume: args[0], Format: c.String("format"), Bandwidth: c.Int64("bandwidth")})
 		},
 	}.command()
 }
@@ -82,7 +82,6 @@ func (p *program) volumeMoveCommand() *cli.Command {
 			formatFlag("from-format", "the source", declaredFormat),
 			valueFlag("to-format", "`FORMAT` of the new volume: raw or qcow2", "unchanged", "format"),
 			bandwidthFlag("the copy"),
-			planFlag(),
 		),
 		run: func(c *cli.Context, args []string) error {
 			if given(c, "to-vg", "to-host", "to-pool") == 0 {

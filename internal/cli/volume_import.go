@@ -26,7 +26,6 @@ func (p *program) volumeImportCommand() *cli.Command {
 			thinFlag(),
 			boolFlag("allow-external", "Read the backing files, data files and extents that the image names (root only)"),
 			bandwidthFlag("the copy"),
-			planFlag(),
 		),
 		run: func(c *cli.Context, args []string) error {
 			source, err := absoluteFile(c, args[0])
@@ -54,7 +53,6 @@ func (p *program) volumeExportCommand() *cli.Command {
 			valueFlag("from-format", "`FORMAT` of the volume: raw or qcow2", declaredFormat),
 			valueFlag("to-format", "`FORMAT` of the file: raw or qcow2", "from the extension, or else the volume's", "format"),
 			bandwidthFlag("the copy of an unused volume"),
-			planFlag(),
 		),
 		run: func(c *cli.Context, args []string) error {
 			file, err := absoluteFile(c, args[1])

@@ -29,9 +29,9 @@ func (p *program) volumeCompactCommand() *cli.Command {
 			"but not its UUID. For an idle volume without that space, or with encryption or internal " +
 			"snapshots, only the space behind the image is returned. If the host fails, repeat the command on any host.",
 		example: "virtlvm volume compact vg_san/vm1",
-		flags:   backgroundFlags(formatFlag("format", "the volume", declaredFormat)),
+		flags:   backgroundFlags(formatFlag("format", "the volume", declaredFormat), bandwidthFlag("the copy")),
 		run: func(c *cli.Context, args []string) error {
-			return p.submit(c, api.KindVolumeCompact, api.CompactArgs{Volume: args[0], Format: c.String("format")})
+			return p.submit(c, api.KindVolumeCompact, api.CompactArgs{Volume: args[0], Format: c.String("format"), Bandwidth: c.Int64("bandwidth")})
 		},
 	}.command()
 }

@@ -1,0 +1,105 @@
+package cli
+
+import (
+	"cmp"
+	"fmt"
+	"strings"
+
+	"github.com/urfave/cli/v2"
+
+	"virtlvm/internal/api"
+)
+
+const networkHelp = "NETWORK is a libvirt network or a bridge, followed by any of `,vlan=ID`, `,trunk=ID:ID-ID`, `,portgroup=NAME`, " +
+	"`,model=MODEL`, `,mac=ADDRESS` and `,link=down`. A VLAN or port group is refused unless every host would apply it."
+
+func (p *program) guestSetCommand() *cli.Command {
+	return spec{
+		name:    "guest set",
+		args:    "GUEST",
+		summary: "Change the CPUs, memory, interfaces and other settings of a guest",
+		text: "Changes the definition on all hosts, and leaves the rest of it alone. Interfaces and the description also change in the " +
+			"running guest. The rest is pending until `virtlvm guest reboot`; `virtlvm guest show` lists it. A repeated command changes nothing.\n\n" +
+			networkHelp + " With --network, what you omit is kept; remove a tag with `,vlan=none`. INTERFACE is a MAC address or a network.",
+		example: "virtlvm guest set web1 --memory 8G --cpus 4 --network br0,vlan=42",
+		flags: backgroundFlags(
+			&cli.IntFlag{Name: "cpus", Aliases: []string{"vcpus"}, Usage: "Number `N` of virtual CPUs", DefaultText: "unchanged"},
+			valueFlag("memory", "`SIZE` of the memory, in MiB or with a unit", ""),
+			valueFlag("cpu", "CPU `MODEL`, best, host-model or host-passthrough, then any of ,+FEATURE and ,-FEATURE", ""),
+			&cli.StringSliceFlag{Name: "boot", Usage: "Boot from the `DEVICES` in this order: disk, cdrom, network, a target or a MAC address"},
+			valueFlag("description", "`TEXT` that describes the guest; empty to remove it", ""),
+			&cli.StringSliceFlag{Name: "network", Usage: "Connect an existing interface to `NETWORK`"},
+			valueFlag("interface", "The `INTERFACE` that --network changes", "the only one"),
+			&cli.StringSliceFlag{Name: "add-network", Usage: "Add an interface on `NETWORK`, unless there is one; can be repeated"},
+			&cli.StringSliceFlag{Name: "remove-network", Usage: "Remove `INTERFACE`; can be repeated"},
+			boolFlag("add-cdrom", "Add a CD drive, unless there is an empty one"),
+			boolFlag("tune-disks", "Give the disks the settings of a new guest, as far as they have none"),
+			boolFlag("protect", "Refuse to delete the guest, and to delete, erase or shrink its volumes"),
+			boolFlag("unprotect", "Turn that protection off"),
+		),
+		run: func(c *cli.Context, args []string) (err error) {
+			networks := networkOption(c, "network")
+			a := api.GuestSetArgs{
+				Guest: args[0], CPU: c.String("cpu"), Boot: listOption(c, "boot"), Network: cmp.Or(networks...), Interface: c.String("interface"),
+				AddNetworks: networkOption(c, "add-network"), RemoveNetworks: networkOption(c, "remove-network"), AddCDROM: c.Bool("add-cdrom"), TuneDisks: c.Bool("tune-disks"),
+			}
+			switch {
+			case len(networks) > 1:
+				return misuse(c, "--network changes one interface; use --add-network for others")
+			case c.IsSet("protect") && c.IsSet("unprotect"):
+				return misuse(c, "--protect and --unprotect cannot be used together")
+			case c.IsSet("protect") || c.Bool("unprotect"):
+				a.Protect = new(c.Bool("protect"))
+			}
+			if c.IsSet("description") {
+				a.Description = new(c.String("description"))
+			}
+			var hardware api.GuestCreateArgs
+			if err := readHardware(c, &hardware); err != nil {
+				return err
+			}
+			a.CPUs, a.Memory = hardware.CPUs, hardware.Memory
+			return p.submit(c, api.KindGuestSet, a)
+		},
+	}.command()
+}
+
+// networkOption returns the networks of an option. A comma separates two networks, unless KEY=VALUE follows it.
+func networkOption(c *cli.Context, name string) (all []string) {
+	for _, part := range c.StringSlice(name) {
+		if key, _, isOption := strings.Cut(part, "="); isOption && key != "bridge" && key != "network" && len(all) > 0 {
+			all[len(all)-1] += "," + part
+		} else {
+			all = append(all, part)
+		}
+	}
+	return all
+}
+
+func (p *program) guestRebootCommand() *cli.Command {
+	return p.stopCommand(api.KindGuestReboot, spec{
+		name:    "guest reboot",
+		summary: "Shut down a guest and start it again",
+		text: "Unlike `virsh reboot`, this applies pending changes. The guest stays on its host, and is refused if it could not " +
+			"start there. Automatic restart stays in force, but counts no failure. You can submit the command on any host.",
+		example: "virtlvm guest reboot web1",
+	})
+}
+
+func (p *program) settings(s api.GuestSettings) {
+	if s.Description != "" {
+		p.field("description", cell(s.Description))
+	}
+	p.field("CPUs", fmt.Sprint(s.CPUs, after(", ", s.CPU)))
+	p.field("memory", api.FormatSize(s.Memory))
+	p.field("boot", strings.Join(s.Boot, ", "))
+	for _, i := range s.Interfaces {
+		p.field("interface", cell(i.MAC+" on "+i.String()))
+	}
+	if s.Protected {
+		p.field("protected", "against deletion")
+	}
+	for _, change := range s.Pending {
+		p.field("pending", cell(change))
+	}
+}
