@@ -26,6 +26,8 @@ func guestActions() map[string]action {
 		api.KindGuestClone:      {1, (*administrator).cloneGuest},
 		api.KindGuestDelete:     {2, (*administrator).deleteGuest},
 		api.KindGuestRename:     {2, (*administrator).renameGuest},
+		api.KindGuestSet:        {2, (*administrator).setGuest},
+		api.KindGuestReboot:     {1, (*administrator).rebootGuest},
 		api.KindGuestAttach:     {6, (*administrator).attach},
 		api.KindGuestDetach:     {3, (*administrator).detach},
 		api.KindGuestRegister:   {2, func(a *administrator) { a.register(a.anyGuest()) }},

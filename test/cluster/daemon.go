@@ -133,7 +133,7 @@ func (d *Daemon) deps() engine.Deps {
 		Records: record.Search,
 		Journal: pointJournal{d.openJournal(), d},
 		Peers:   peers{d}, Alone: func(context.Context) string { return h.alone.Get() },
-		LVM:    lvm.New(looks, h.LVM.SysDir()),
+		LVM:    h.volumes(looks),
 		Leases: leases{h.leases(looks), d},
 		Guests: observer{running.New(h.Virt.RunDir(), filepath.Join(h.dir, "proc")), d},
 		Disks: &domain.Walker{
@@ -317,4 +317,10 @@ func (h *Host) setPaused(ctx context.Context, uuid string, _ bool) error {
 	}
 	h.c.watch.Unlock()
 	return h.Virt.Suspend(ctx, guest)
+}
+
+func (h *Host) volumes(runner run.Runner) *lvm.LVM {
+	l := lvm.New(runner, h.LVM.SysDir())
+	l.DataStart = func(context.Context, string) (int64, error) { return 0, nil } // simulated volumes have no label
+	return l
 }

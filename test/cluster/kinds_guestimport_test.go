@@ -124,7 +124,7 @@ func TestGuestImportOVA(t *testing.T) {
 	a := packOVA(t, intact)
 	p, w, err := r.planImport(a, false)
 	require.NoError(t, err)
-	assert.Equal(t, []string{`dropped the device "Sound"`}, p.Notes)
+	assert.ElementsMatch(t, []string{`dropped the device "Sound"`, `interface 1 moves from "VM Network" to default`}, p.Notes)
 	assert.Regexp(t, `was created and registered; sda is .*copy of shop.vmdk in .*; dropped the device "Sound"`, w.end().Reason)
 
 	r.created(true, "shop", shopVolumes...)
@@ -170,7 +170,7 @@ func TestGuestImportChoosesDevices(t *testing.T) {
 	for _, tt := range []struct{ devices, settings, want, note string }{
 		{"ide0:0 sata0:0", "", pc + "sda=sata,1 hda=ide,2", ""},
 		{"scsi0:0 scsi0:1 scsi0:2", "scsi0.virtualDev=pvscsi bios.hddOrder=scsi0:1", pc + "sda=vmpvscsi0:0,2 sdb=vmpvscsi0:1,1 sdc=vmpvscsi0:2,3", ""},
-		{"scsi0:0 scsi0:1 scsi0:2 scsi0:3 scsi0:4", "scsi0.virtualDev=lsilogic", pc + "hda=ide,1 hdb=ide,2 hdc=ide,3 hdd=ide,4 sda=sata,5", "hda is on IDE instead of LSI Logic Parallel"},
+		{"scsi0:0 scsi0:1 scsi0:2 scsi0:3 scsi0:4", "scsi0.virtualDev=lsilogic", pc + "sda=sata,1 sdb=sata,2 sdc=sata,3 sdd=sata,4 sde=sata,5", "sda is on SATA instead of LSI Logic Parallel"},
 		{"scsi0:0 sata0", "scsi0.virtualDev=lsisas1068", pc + "sda=sata,1", "sda is on SATA instead of LSI Logic SAS"}, // kvm-b lacks it
 		{"nvme0:0", "", pc + "sda=sata,1", "sda is on SATA instead of NVMe"},
 		{"scsi0:0 ide0:0", "scsi0.virtualDev=pvscsi firmware=efi", q35 + "sda=sata,1 sdb=sata,2", "sda is on SATA instead of PVSCSI"},

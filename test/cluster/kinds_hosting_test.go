@@ -199,13 +199,13 @@ func TestHostingStartAndStop(t *testing.T) {
 
 	r.outdated.Store(r.b)
 	assert.Regexp(t, `^guest vm1 was started on kvm-c.*kvm-b \(its virtlvm is too old`, start(vm1))
-	assert.Equal(t, "guest vm1 was stopped on kvm-c", stop(api.StopArgs{Guest: "vm1", Force: true}))
+	assert.Equal(t, "guest vm1 was stopped on kvm-c; it was powered off at once, without a shutdown", stop(api.StopArgs{Guest: "vm1", Force: true}))
 	assert.Regexp(t, "^guest vm1 was started on kvm-b; warning", start(api.StartArgs{Guest: "vm1", On: "kvm-b"}))
 	assert.Equal(t, "guest vm1 was stopped on kvm-b", stop(api.StopArgs{Guest: "vm1"}))
 
 	w := r.mustAsk(r.a, api.KindGuestStop, api.StopArgs{Guest: "deaf"}) // its time has long run out
 	assert.Contains(t, w.end().Reason, "did not shut down within 5m0s")
-	assert.Equal(t, "guest deaf was stopped on kvm-a", stop(api.StopArgs{Guest: "deaf", Force: true}))
+	assert.Equal(t, "guest deaf was stopped on kvm-a; it was powered off at once, without a shutdown", stop(api.StopArgs{Guest: "deaf", Force: true}))
 }
 
 func TestHostingWithASilentHostAndARegistry(t *testing.T) {

@@ -81,6 +81,7 @@ func lostKinds(dir string) map[string]lostKind {
 		"guest delete":               {api.KindGuestDelete, deleteVM1, none, done, notDone, blind},
 		"guest delete, keep":         {api.KindGuestDelete, keepVM1, none, done, notDone, blind},
 		"guest delete, only there":   {api.KindGuestDelete, keepVM1, (*rig).undefineElsewhere, notYet, notYet, nil},
+		"guest set":                  {api.KindGuestSet, api.GuestSetArgs{Guest: "vm1", CPUs: 2}, none, notDone, notDone, nil},
 		"guest rename":               {api.KindGuestRename, renameVM1, none, done, notDone, blind},
 		"backup create":              {api.KindBackupCreate, created, created.running, done, notYet, blind},
 		"backup list":                {api.KindBackupList, &backups.read, backups.prepare, notYet, notYet, nil},
@@ -171,7 +172,7 @@ func TestInvestigated(t *testing.T) {
 					unseen(t, r.c, "kvm-c", vg)
 				}
 				v, err := r.kind(c, tt.kind).Investigate(ctx, w.c)
-				if err == nil {
+				if err == nil && tt.done != notDone { // otherwise the result is lost with its host
 					assert.NotEqual(t, map[bool]command.Outcome{true: notDone, false: done}[ended], v.Outcome, "unseen: %s", v.Reason)
 				}
 			})

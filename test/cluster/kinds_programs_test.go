@@ -61,6 +61,8 @@ var budgets = map[string]cost{
 	"guest.rename":            {11, 4, 19, 0},
 	"guest.reset-state":       {4, 0, 2, 0},
 	"guest.resolve":           {6, 3, 16, 4},
+	"guest.set":               {0, 0, 2, 0},
+	"guest.reboot":            {3, 0, 10, 0},
 	"guest.start":             {2, 0, 4, 0},
 	"guest.stop":              {0, 0, 2, 2},
 	"guest.unregister":        {6, 3, 16, 10},
@@ -274,6 +276,8 @@ func (r *programRig) programStory() {
 	r.count("volume.resize live", api.ResizeArgs{Volume: "vg_san/vm1", Size: 2 * rigSize})
 	r.count("volume.snapshot live", snapshotArgs)
 	r.count("volume.move live", moveArgs)
+	r.count("guest.set", api.GuestSetArgs{Guest: "vm1", CPUs: 2})
+	r.count("guest.reboot", api.StopArgs{Guest: "vm1", Force: true})
 	r.count("host.drain", api.DrainArgs{Host: "kvm-a"})
 	r.count("host.restore", api.HostRestoreArgs{Host: "kvm-a"})
 	r.count("cluster.balance", api.BalanceArgs{})

@@ -31,6 +31,7 @@ import (
 	"virtlvm/internal/command/deps"
 	"virtlvm/internal/command/job"
 	"virtlvm/internal/command/job/jobtest"
+	"virtlvm/internal/config"
 	"virtlvm/internal/daemon/autobackup"
 	"virtlvm/internal/disk/hostfile"
 	"virtlvm/internal/disk/qemuimg"
@@ -185,7 +186,7 @@ func (r *rig) program(h *Host) func(context.Context, []string, io.Writer, io.Wri
 		if argv[0] == "virtlvmd" {
 			return r.jobStep(ctx, h, argv[2:], stdout, stderr)
 		}
-		if argv[0] == "qemu-img" && r.images != nil {
+		if (argv[0] == "qemu-img" || argv[0] == "qemu-io") && r.images != nil {
 			return r.images.exec(argv, stdout, stderr)
 		}
 		if argv[0] == "pvmove" {
@@ -288,7 +289,8 @@ func (r *rig) deps(h *Host, d *Daemon, kill *killer) deps.Deps {
 		Peers:    mortalPeers{peers{d}, kill}, Locks: mortalLocks{d.locks, kill}, Host: h.Name,
 		URI:       func(_ context.Context, host string) (string, error) { return "qemu+ssh://" + host + "/system", nil },
 		ZeroFirst: func(vg string) bool { return vg == r.zeroFirst }, Now: h.now, Files: r.files(h), FileDirs: func() []string { return []string{os.TempDir()} },
-		Dirs: deps.Dirs{Definitions: h.dir + "/etc/libvirt/qemu", Metadata: h.dir, State: h.dir, Receipts: h.dir + "/receipts"}, Virsh: virtOf{h, r},
+		MigrationSettings: func() config.Migration { return config.Default().Migration },
+		Dirs:              deps.Dirs{Definitions: h.dir + "/etc/libvirt/qemu", Metadata: h.dir, State: h.dir, Receipts: h.dir + "/receipts"}, Virsh: virtOf{h, r},
 		Log: slog.New(slog.NewTextHandler(h.log, nil)), Registry: cmp.Or[deps.Registry](r.registry, d.registry), Commands: func() *command.Manager { return r.managerOf(h) },
 	}
 	if r.adapt != nil {

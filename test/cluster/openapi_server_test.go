@@ -24,6 +24,7 @@ import (
 	"virtlvm/internal/api"
 	"virtlvm/internal/cluster/ha"
 	guestcommand "virtlvm/internal/command/guest"
+	"virtlvm/internal/command/provision"
 	"virtlvm/internal/command/snapshot"
 	"virtlvm/internal/command/vg"
 	"virtlvm/internal/daemon/server"
@@ -71,6 +72,7 @@ func newSpecServer(t *testing.T, r *rig) *specServer {
 		Spool:        func() api.SpoolSummary { return api.SpoolSummary{} },
 		Metrics:      func(context.Context, io.Writer) error { return nil },
 		Addresses:    guestcommand.Addresses(r.deps(r.a, r.a.Daemon(), r.kill)),
+		Settings:     provision.Settings(r.deps(r.a, r.a.Daemon(), r.kill)),
 		VolumeGroups: vg.Lister(r.deps(r.a, r.a.Daemon(), r.kill)),
 		Overview:     r.overview(r.a, r.a.Daemon()),
 		Backups:      r.newScheduler(r.a),

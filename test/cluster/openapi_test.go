@@ -47,7 +47,7 @@ func (s *specServer) run(kind string, args any) string {
 // query calls every GET operation that needs no command ID or guest.
 func (s *specServer) query() {
 	for path, item := range s.spec.Paths.Map() {
-		if item.Get == nil || path == api.RouteCommand || path == api.RouteHandoff || path == api.RouteSnapshots || path == api.RouteGuestAddresses {
+		if item.Get == nil || path == api.RouteCommand || path == api.RouteHandoff || path == api.RouteSnapshots || path == api.RouteGuestSettings || path == api.RouteGuestAddresses {
 			continue
 		}
 		if item.Get.Parameters.GetByInAndName("query", "volume") != nil {
@@ -104,6 +104,12 @@ func TestOpenAPIConformance(t *testing.T) {
 	s.useRegistry(r)
 	r.volume("vg_san", "brief", rigSize)
 	define(t, r.a, "brief", 40, Disk{Path: "brief"})
+	s.run(api.KindGuestSet, api.GuestSetArgs{Guest: "brief", CPUs: 2, Network: "default"})
+	s.call(200, api.RouteGuestSettings+"?guest=brief", nil)
+	s.call(400, api.RouteGuestConsole, api.ConsoleRequest{Guest: "brief"}) // without the upgrade
+	require.NoError(t, r.a.Virt.Start(ctx, "brief"))
+	s.run(api.KindGuestReboot, api.StopArgs{Guest: "brief", Force: true})
+	require.NoError(t, r.a.Virt.Destroy(ctx, "brief"))
 	s.run(api.KindGuestRename, api.GuestRenameArgs{Guest: "brief", Name: "briefer"})
 	s.run(api.KindGuestDelete, api.GuestDeleteArgs{Guest: "briefer"})
 

@@ -1,0 +1,39 @@
+package admin
+
+import (
+	"virtlvm/internal/api"
+)
+
+// setGuest changes settings, none of which may affect a disk, and checks that a repetition changes nothing.
+func (a *administrator) setGuest() {
+	g := a.anyGuest()
+	args := api.GuestSetArgs{Guest: g.name, Description: new(a.newName("<text> & ")), TuneDisks: a.chance(50)}
+	if a.chance(50) {
+		args.CPUs, args.Boot = 2, []string{"disk"}
+	}
+	if !a.neutral(api.KindGuestSet, args) {
+		return
+	}
+	command(a, api.KindGuestSet, args, func(r api.GuestSetResult, _ api.Command) {
+		if len(r.Changes) > 0 {
+			violated("a repeated guest.set changed %s: %v", g.name, r.Changes)
+		}
+	})
+	if a.failed == "" && a.neutral(api.KindGuestSet, api.GuestSetArgs{Guest: g.name, Protect: new(true)}) {
+		if a.neutral(api.KindGuestDelete, api.GuestDeleteArgs{Guest: g.name}) {
+			violated("a protected guest was deleted: %s", g.name)
+		}
+		a.neutral(api.KindGuestSet, api.GuestSetArgs{Guest: g.name, Protect: new(false)})
+	}
+}
+
+func (a *administrator) rebootGuest() {
+	g := a.anyGuest()
+	if !g.running {
+		a.neutral(api.KindGuestStart, api.StartArgs{Guest: g.name})
+	}
+	ran := g.running
+	if ok := a.neutral(api.KindGuestReboot, api.StopArgs{Guest: g.name, Force: true}); !g.running && (ok || ran && a.failed == "") {
+		violated("guest.reboot left a guest stopped: %s", g.name)
+	}
+}

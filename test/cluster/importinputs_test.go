@@ -1,0 +1,69 @@
+package cluster
+
+import (
+	"fmt"
+	"os"
+	"path/filepath"
+	"testing"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
+	"virtlvm/internal/api"
+	"virtlvm/internal/libvirt/platform"
+)
+
+// inputs returns a directory with the descriptors of testdata/import, and small disks for them.
+func inputs(t *testing.T) string {
+	dir := t.TempDir()
+	require.NoError(t, os.CopyFS(dir, os.DirFS("testdata/import")))
+	for _, name := range []string{"a.vmdk", "b.vmdk", "c.vmdk", "d.vmdk", "e.vmdk", "a.qcow2", "c.qcow2", "vm-100-disk-1.qcow2"} {
+		qemuTool(t, "qemu-img", "create", "-f", filepath.Ext(name)[1:], dir+"/"+name, "1M")
+	}
+	return dir
+}
+
+func TestImportKeepsASettingOrSaysSo(t *testing.T) {
+	t.Parallel()
+	r, dir := newImportRig(t), inputs(t)
+	r.setPlatform(nil, func(*platform.Host) {}, "lan", "wan", "prod")
+	addBridge(t, r.a, "1")
+	addBridge(t, r.b, "1")
+	describe := func(a api.GuestImportArgs) string {
+		a.Source, a.VG = dir+"/"+a.Source, "vg_san"
+		plan, _, err := r.planImport(a, true)
+		return fmt.Sprintln(plan.Definition, plan.Notes, err)
+	}
+	writeFiles(t, dir, map[string]string{"locked.conf": "lock: backup\n"})
+	for file, want := range map[string]string{
+		"bios-uuid.ovf": "dropped the BIOS UUID", "boot-iso.ovf": "dropped the boot medium", "nic-order.ovf": `"wan".*"lan"`,
+		"ovirt-unplugged.ovf": `"vdb".*<readonly.*state="down".*dropped the disk "b"`, "vbox-cores.ovf": `sockets="1" cores="4"`,
+		"five-disks.vmx": `(bus="sata".*){5}`, "generation-id.vmx": "<genid>.*dropped the value of the generation ID",
+		"network-boot.vmx": `boot order="2".*<interface.*boot order="1"`, "locked.conf": `is locked \(backup\)`,
+		"100.conf": `<genid>7c1e.*"MiB">96<.*cores="2".*localtime.*<serial>data 1<.*virtio-scsi.*bc:24:11:00:00:01.*tag id="42".*notes.*snapshots.*option firewall.*hostpci0`,
+	} {
+		assert.Regexp(t, "(?s)"+want, describe(api.GuestImportArgs{Source: file}), file)
+	}
+	assert.Contains(t, describe(api.GuestImportArgs{Source: "100.conf", Networks: []string{"br0,vlan=7"}}), `moves from "br0,vlan=42" to br0,vlan=7`)
+	r.setPlatform(nil, func(*platform.Host) {})
+	assert.Contains(t, describe(api.GuestImportArgs{Source: "host-only.vmx"}), `no network for "hostonly"`)
+
+	r.completes(api.KindGuestImport, api.GuestImportArgs{Source: dir + "/bios-uuid.ovf", VG: "vg_san", KeepUUID: true})
+	assert.Contains(t, r.definitionOf(r.a, "bios-uuid"), "<uuid>42111111-")
+	assert.Contains(t, describe(api.GuestImportArgs{Source: "bios-uuid.ovf", Name: "twin", KeepUUID: true}), "already has the UUID")
+}
+
+func TestImportDecompressesDisks(t *testing.T) {
+	t.Parallel()
+	r, dir := newImportRig(t), inputs(t)
+	a := api.GuestImportArgs{Source: dir + "/gzip-disk.ovf", VG: "vg_san"}
+	qemuTool(t, "qemu-io", "-c", "write -P 7 512k 64k", dir+"/a.vmdk")
+	qemuTool(t, "gzip", "-k", dir+"/a.vmdk")
+	r.completes(api.KindGuestImport, a)
+	qemuTool(t, "qemu-img", "compare", dir+"/a.vmdk", r.data("vg_san/gzip-disk-hda"))
+
+	require.NoError(t, os.Truncate(dir+"/a.vmdk.gz", 300))
+	a.Name = "cut"
+	assert.Contains(t, r.mustAsk(r.a, api.KindGuestImport, a).end().Reason, "cannot decompress")
+	assert.False(t, r.exists("vg_san/cut-hda"))
+}
