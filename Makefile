@@ -138,6 +138,11 @@ bench: setup
 	@tools/need.sh xmllint:libxml2-utils || true
 	@$(GO) run ./test/bench $(BENCHFLAGS)
 
+# Needs 3 GiB in TMPDIR, on a file system with sparse files of 10 TiB.
+.PHONY: bench-io
+bench-io: test-tools
+	$(GO) test -vet=off -timeout 30m -run '^$$' -bench . -benchtime 1x ./test/benchio
+
 .PHONY: conformance
 conformance: setup
 	$(GO) test -count=1 ./test/san/...
