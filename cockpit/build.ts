@@ -14,6 +14,8 @@ const { metafile } = await build({
   entryPoints: ["src/index.tsx"],
   outdir: "dist",
   bundle: true,
+  format: "esm", // noVNC has a top-level await
+  splitting: true,
   minify: true,
   metafile: true,
   target: "es2022",

@@ -20,7 +20,16 @@ interface CockpitHttpOptions {
   headers?: Record<string, string>;
 }
 
+interface CockpitChannel {
+  send(data: Uint8Array): void;
+  close(): void;
+  addEventListener(event: "message", listener: (event: Event, data: Uint8Array) => void): void;
+  addEventListener(event: "close", listener: (event: Event, options: { problem?: string }) => void): void;
+  addEventListener(event: "control", listener: (event: Event, options: { command: string }) => void): void;
+}
+
 declare const cockpit: {
+  channel(options: { payload: "stream"; unix: string; binary: true; superuser: "try" }): CockpitChannel;
   hidden: boolean;
   manifests: { virtlvm?: { config?: { run_dir?: string; hosts?: Record<string, string> } } };
   http(socket: string, options: { superuser?: "try" }): { request(options: CockpitHttpOptions): CockpitHttpRequest };

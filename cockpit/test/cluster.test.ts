@@ -30,7 +30,7 @@ test("the overview shows hosts, guests, capacity and no alarms", async () => {
   await inspect(page, "overview");
 });
 
-test("the guests show their resources, also while stopped, and link to their consoles", async () => {
+test("the guests show their resources, also while stopped", async () => {
   await visit(page, "Guests");
   await cell("web", "4 GiB").waitFor();
   await row(page, "web")
@@ -38,8 +38,6 @@ test("the guests show their resources, also while stopped, and link to their con
     .waitFor();
   assert.match(await row(page, "web").innerText(), /of 3 GiB\s+\d+\.\d+\.\d+\.\d+/);
   assert.match(await row(page, "test").innerText(), /shut off\s+1\s+2 GiB\s.* of 3 GiB/);
-  const link = await row(page, "web").getByRole("link", { name: "Console" }).getAttribute("href");
-  assert.equal(link, "https://kvm-a:9090/machines#/vm?name=web&connection=system");
   await inspect(page, "guests");
 });
 
@@ -165,6 +163,35 @@ test("a guest is created from an image, changed, backed up, deleted and restored
   await act(page, "Clone", { Name: "twin" });
   await row(page, "vg_san/twin-vda").waitFor();
   assert.match(await section(page, "twin").innerText(), /CPUs\s+3/);
+});
+
+test("a guest's settings change, and a reboot applies the pending ones", async () => {
+  await visit(page, "Guests");
+  await act(page, "Create guest", {
+    Name: "netboot",
+    Source: "Network boot",
+    VLAN: "42",
+    Memory: "64M",
+    "Disk size": "1G",
+    "Start the guest": true,
+  });
+  const settings = section(page, "Settings");
+  await settings.getByText("default, VLAN 42").waitFor();
+  assert.match((await settings.getByRole("link").getAttribute("href")) ?? "", /machines#\/vm\?name=netboot&/);
+  await act(settings, "Edit settings", { CPUs: "2", Description: "<b>text</b>", "Add a CD drive": true });
+  await settings.getByText("CPUs: 2 instead of 1").waitFor();
+  await settings.getByText("<b>text</b>", { exact: true }).waitFor();
+  await act(settings, "Change", { VLAN: "43" });
+  await act(settings, "Add interface", { Network: "default", VLAN: "7" });
+  await inspect(page, "settings");
+  await act(settings.getByRole("group").filter({ hasText: "VLAN 43" }), "Remove");
+  await act(page, "Reboot");
+  await settings.getByText("Pending").waitFor({ state: "detached" });
+  await act(settings, "Protect");
+  assert.match(await on("kvm-b", "virtlvm", "guest", "show", "netboot"), /default,vlan=7.*\nprotected/);
+  await act(settings, "Unprotect");
+  await act(page, "Power off", undefined, "netboot");
+  await act(section(page, "netboot"), "Delete", {}, "netboot");
 });
 
 test("guests are created from a template and from an ISO image, and imported", async () => {

@@ -272,3 +272,18 @@ test("500 guests and 5,000 volumes are searchable and render one page at a time"
     assert.equal(await page.locator("tbody tr").count(), 1);
   }
 });
+
+test("the console shows the display, and reconnects when the guest migrates", async () => {
+  daemon.respond(guests(guest("web")));
+  await visit(page, "Guests");
+  const source = daemon.serveDisplay(640);
+  await button(row(page, "web"), "Console").click();
+  await page.locator("canvas[width='640']").waitFor();
+  const destination = daemon.serveDisplay(800);
+  (await source).destroy();
+  await page.locator("canvas[width='800']").waitFor();
+  await page.getByText("Connected", { exact: true }).waitFor();
+  await inspect(page, "console");
+  await button(page, "Close").click();
+  (await destination).destroy();
+});

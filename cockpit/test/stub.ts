@@ -1,6 +1,7 @@
 // A stand-in for virtlvmd, for states that the simulated hosts cannot reach or hold.
 import { once } from "node:events";
 import { createServer, type ServerResponse } from "node:http";
+import type { Duplex } from "node:stream";
 import { json } from "node:stream/consumers";
 import type { Command, GetRoute, Guest, Host, Lock, Result, Status, Volume } from "../src/api/types";
 
@@ -77,6 +78,18 @@ export class StubDaemon {
 
   constructor(private readonly socket: string) {}
 
+  /** Answers the next request for a console as a VNC server with a screen of that width. */
+  async serveDisplay(width: number) {
+    const [, socket] = (await once(this.server, "upgrade")) as [unknown, Duplex];
+    const screen = Buffer.alloc(24);
+    screen.writeUInt16BE(width);
+    screen.writeUInt16BE(400, 2);
+    const replies = [Buffer.from([1, 1]), Buffer.alloc(4), screen]; // no authentication, its success, and ServerInit
+    socket.on("data", () => socket.write(replies.shift() ?? "")).on("error", () => socket.destroy());
+    socket.write("HTTP/1.1 101 Switching Protocols\r\n\r\nRFB 003.008\n");
+    return socket;
+  }
+
   /** Replaces the responses and sends an event. */
   respond(responses: Responses) {
     this.responses = {
@@ -85,6 +98,7 @@ export class StubDaemon {
       ...{ "/v1/backups": [], "/v1/backup/status": [], "/v1/backup/policies": [], "/v1/cluster/networks": [] },
       ...{ "/v1/cluster/guests": { host: "kvm-a", guests: [] }, "/v1/volumes": [], "/v1/locks": [], "/v1/snapshots": [] },
       ...{ "/v1/cluster/commands": [], "/v1/commands/{id}": command() },
+      "/v1/guests/settings": { cpus: 1, memory: GiB, protected: false },
       ...responses,
     };
     for (const stream of this.streams) stream.write("id: 1\ndata: {}\n\n");

@@ -12,7 +12,7 @@ trap 'exit 130' INT TERM HUP
 # equip_host HOST adds what the checks, the storage view and the commands for disk contents need.
 equip_host() {
 	local root=$work/san/hosts/$1 tool disk
-	for tool in qemu-img qemu-storage-daemon; do
+	for tool in qemu-img qemu-io qemu-storage-daemon; do
 		script "$root/bin/$tool" "SIMULATED_ROOT='$root'" "$work/bin/simulated -tool $(command -v "$tool")"
 	done
 	script "$root/bin/systemd-analyze" LC_ALL=C "$(command -v systemd-analyze)"

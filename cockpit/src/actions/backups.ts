@@ -33,7 +33,12 @@ export const restoreBackup = (backup: FoundBackup, current?: string): Action => 
       help: "Creates a separate guest. Leave it empty to restore the original.",
     },
     { name: "to-vg", label: "Volume group", type: "vg", optional: true },
-    { name: "network", label: "Network", optional: true, help: "Replaces the networks in the backup; none disconnects the guest." },
+    {
+      name: "network",
+      label: "Network",
+      optional: true,
+      help: "Replaces the networks in the backup; none disconnects the guest.",
+    },
     checkbox("start", "Start from the backup", { help: "The guest runs at once, while its data is copied to the SAN." }),
   ],
   destroys: current

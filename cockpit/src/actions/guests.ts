@@ -24,6 +24,13 @@ export const shutDown = (...guests: Guest[]): Action => ({
   request: () => guests.map(({ name }) => ({ kind: "guest.stop", args: { guest: name } })),
 });
 
+export const reboot = ({ name: guest }: Guest): Action => ({
+  verb: "Reboot",
+  title: `Reboot ${guest}`,
+  explanation: "The guest shuts down, and starts again with its pending changes.",
+  request: () => ({ kind: "guest.reboot", args: { guest } }),
+});
+
 export const powerOff = ({ name: guest }: Guest): Action => ({
   verb: "Power off",
   title: `Power off ${guest}`,

@@ -3,8 +3,9 @@ import type { Guest } from "../api/types";
 import { parseInteger, parseSize } from "../format";
 import { href } from "../route";
 import { checkbox, ifSet, lines, sizeHelp, type Action, type Field, type Value } from "./action";
+import { networkOf, segmentFields } from "./settings";
 
-const [image, template, iso] = ["Disk image", "Template", "ISO image"];
+const [image, template, iso, pxe] = ["Disk image", "Template", "ISO image", "Network boot"];
 const from =
   (...sources: string[]) =>
   (value: Value) =>
@@ -12,6 +13,7 @@ const from =
 
 const placement: Field[] = [
   { name: "network", label: "Network", type: "network", optional: true },
+  ...segmentFields(),
   { name: "vg", label: "Volume group", type: "vg", optional: true },
   checkbox("ha", "Enable HA"),
   checkbox("start", "Start the guest"),
@@ -26,14 +28,22 @@ export const createGuest: Action = {
   title: "Create a guest",
   fields: [
     { name: "name", label: "Name" },
-    { name: "source", label: "Source", choices: [image, template, iso], initial: image },
+    { name: "source", label: "Source", choices: [image, template, iso, pxe], initial: image },
+    { name: "os", label: "Operating system", choices: ["Linux", "Windows"], initial: "Linux" },
     { name: "image", label: "Image file", shownIf: from(image), help: "An absolute path on the connected host." },
     { name: "template", label: "Template", type: "template", shownIf: from(template) },
     checkbox("linked", "Linked", { shownIf: from(template), help: "Use the template as a backing image instead of copying it." }),
     { name: "cdrom", label: "ISO file", shownIf: from(iso), help: "An absolute path on the connected host, or a volume." },
-    { name: "cpus", label: "CPUs", initial: "1" },
-    { name: "memory", label: "Memory", initial: "1G", help: sizeHelp },
-    { name: "size", label: "Disk size", optional: true, help: "By default that of the image, or 20G for an installation." },
+    {
+      name: "drivers",
+      label: "Driver ISO",
+      optional: true,
+      shownIf: (value) => value("os") === "Windows",
+      help: "Such as virtio-win.",
+    },
+    { name: "cpus", label: "CPUs", optional: true, help: "By default 1, or 2 for Windows." },
+    { name: "memory", label: "Memory", optional: true, help: `${sizeHelp} By default 1G, or 4G for Windows.` },
+    { name: "size", label: "Disk size", optional: true, help: "By default that of the image, or else 20G, or 64G for Windows." },
     { name: "ssh-key", label: "SSH public keys", ...cloudInit, help: "For cloud-init, one per line." },
     ...placement,
     checkbox("uefi", "UEFI", { advanced: true }),
@@ -48,10 +58,13 @@ export const createGuest: Action = {
       image: value("image") || value("template") || undefined,
       linked: Boolean(value("linked")),
       cdrom: value("cdrom") || undefined,
-      cpus: parseInteger(value("cpus"), 1),
-      memory: parseSize(value("memory")),
+      drivers: value("drivers") || undefined,
+      pxe: from(pxe)(value),
+      os: value("os").toLowerCase(),
+      cpus: ifSet(value("cpus"), (text) => parseInteger(text, 1)),
+      memory: ifSet(value("memory"), parseSize),
       size: ifSet(value("size"), parseSize),
-      networks: lines(value("network")),
+      networks: lines(networkOf(value)),
       uefi: Boolean(value("uefi")),
       tpm: Boolean(value("tpm")),
       ssh_keys: lines(value("ssh-key")),
@@ -70,11 +83,13 @@ export const importGuest: Action = {
     {
       name: "source",
       label: "File",
-      help: "The absolute path of an .ova, .ovf, .vmx or libvirt .xml file on the connected host.",
+      help: "The absolute path of an .ova, .ovf, .vmx, Proxmox .conf or libvirt .xml file on the connected host.",
     },
     { name: "name", label: "Name", optional: true, help: "By default, the name in the file." },
     ...placement,
     checkbox("convert", "Install virtio drivers", { help: "Needs virt-v2v on the connected host." }),
+    checkbox("keep-uuid", "Keep the BIOS UUID", { advanced: true }),
+    { name: "storage", label: "Proxmox storages", type: "lines", optional: true, advanced: true, help: "One NAME=DIR per line." },
     { name: "map", label: "Network mapping", type: "lines", optional: true, advanced: true, help: "One OLD=NEW per line." },
   ],
   request: (value) => ({
@@ -82,7 +97,9 @@ export const importGuest: Action = {
     args: {
       source: value("source"),
       name: value("name") || undefined,
-      networks: [...lines(value("map")), ...lines(value("network"))],
+      networks: [...lines(value("map")), ...lines(networkOf(value))],
+      keep_uuid: Boolean(value("keep-uuid")),
+      storages: lines(value("storage")),
       convert: Boolean(value("convert")),
       ...placed(value),
     },

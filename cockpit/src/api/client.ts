@@ -32,7 +32,7 @@ function pathOf(route: string, { id, ...parameters }: { id?: number }): string {
 
 /** The HTTP API on one of virtlvmd's sockets. */
 export class Client {
-  private readonly socket: string;
+  readonly socket: string;
   private readonly http;
 
   constructor(readonly writable: boolean) {

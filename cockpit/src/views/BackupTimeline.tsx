@@ -21,7 +21,10 @@ function Entry({ backup, current }: { backup: FoundBackup; current?: string }) {
   const origin = policy ? `policy ${policy} in ${dir}` : `manual in ${dir} on ${reader}`;
   return (
     <li className={type}>
-      <ActionButtons inline of={[...(problem ? [] : [restoreBackup, testBackup]), verify, deleteBackup].map((action) => action(backup, current))}>
+      <ActionButtons
+        inline
+        of={[...(problem ? [] : [restoreBackup, testBackup]), verify, deleteBackup].map((action) => action(backup, current))}
+      >
         <strong>{created ? formatTime(created) : backup.id}</strong>
         {created && <Age time={created} />}
         <State state={problem ? "unusable" : (type ?? "unknown")} />

@@ -1,12 +1,11 @@
 import { ActionButtons } from "../actions/ActionButton";
-import { deleteGuest, disableHA, enableHA, migrate, powerOff, register, rename } from "../actions/guests";
+import { deleteGuest, disableHA, enableHA, migrate, powerOff, reboot, register, rename } from "../actions/guests";
 import { clone } from "../actions/newGuests";
 import { useLastBackups } from "../api/backups";
 import { useLive } from "../api/session";
 import { isOff, type Guest, type Resources } from "../api/types";
 import { formatSize } from "../format";
 import { BackupAge } from "../widgets/BackupAge";
-import { ConsoleLink } from "../widgets/ConsoleLink";
 import { current, Loaded } from "../widgets/Loaded";
 import { Message } from "../widgets/Message";
 import { Facts, Section } from "../widgets/Section";
@@ -14,8 +13,10 @@ import { State } from "../widgets/State";
 import { Warning } from "../widgets/Warning";
 import { BackupTimeline } from "./BackupTimeline";
 import { Disks } from "./Disks";
+import { ConsoleButton } from "./Display";
 import { mainActions, restartOf, Unreachable } from "./Guests";
 import { Migrations } from "./Migrations";
+import { Settings } from "./Settings";
 import { Snapshots } from "./Snapshots";
 
 function actionsOf(guest: Guest) {
@@ -25,7 +26,7 @@ function actionsOf(guest: Guest) {
     guest.ha && disableHA(guest),
     ...(isOff(guest)
       ? [!guest.registered && migrate(guest), clone(guest), rename(guest), deleteGuest(guest)]
-      : [powerOff(guest)]),
+      : [reboot(guest), powerOff(guest)]),
   ];
 }
 
@@ -78,7 +79,7 @@ function Details({ guest }: { guest: Guest }) {
         title={guest.name}
         actions={
           <ActionButtons of={actionsOf(guest)}>
-            <ConsoleLink guest={guest} />
+            <ConsoleButton guest={guest.name} running={!isOff(guest)} />
           </ActionButtons>
         }
       >
@@ -89,6 +90,7 @@ function Details({ guest }: { guest: Guest }) {
       <Loaded query={query} what="the disks">
         {() => resources && (resources.drives ?? !resources.problem) && <Disks guest={guest} drives={resources.drives ?? []} />}
       </Loaded>
+      <Settings guest={guest} />
       <Snapshots guest={guest.name} />
       <BackupTimeline uuid={guest.uuid} current={guest.name} />
       <Migrations guest={guest.name} />

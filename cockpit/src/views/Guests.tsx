@@ -8,7 +8,7 @@ import { useLive } from "../api/session";
 import { isOff, type Guest, type Resources } from "../api/types";
 import { formatSize } from "../format";
 import { BackupAge } from "../widgets/BackupAge";
-import { ConsoleLink } from "../widgets/ConsoleLink";
+import { ConsoleButton } from "./Display";
 import { Link } from "../widgets/Link";
 import { Listing } from "../widgets/Listing";
 import { current, Loaded } from "../widgets/Loaded";
@@ -83,7 +83,7 @@ export function Guests() {
                 "Last backup": (guest) => <BackupAge {...lastBackup(guest.uuid)} />,
                 Actions: (guest) => (
                   <ActionButtons inline of={mainActions(guest)}>
-                    {guest.host && <ConsoleLink inline guest={guest} />}
+                    <ConsoleButton inline guest={guest.name} running={Boolean(guest.host)} />
                   </ActionButtons>
                 ),
               }}

@@ -1,0 +1,58 @@
+import { Flex } from "@patternfly/react-core";
+import { ActionButtons } from "../actions/ActionButton";
+import { addInterface, changeInterface, editSettings, protect, removeInterface } from "../actions/settings";
+import { useLive } from "../api/session";
+import type { Guest, Schemas } from "../api/types";
+import { Loaded } from "../widgets/Loaded";
+import { MachinesLink } from "../widgets/MachinesLink";
+import { Facts, Section } from "../widgets/Section";
+import { Warning } from "../widgets/Warning";
+
+function Interface({ guest, nic }: { guest: string; nic: Schemas["GuestInterface"] }) {
+  const parts = [
+    nic.network,
+    nic.vlan && `VLAN ${nic.vlan}`,
+    nic.trunk && `trunk ${nic.trunk.join(" ")}`,
+    nic.port_group && `port group ${nic.port_group}`,
+    nic.down && "link down",
+  ];
+  return (
+    <Flex role="group" aria-label={`Interface ${nic.mac}`}>
+      <span>{parts.filter(Boolean).join(", ")}</span>
+      <span className="subtle">
+        {nic.mac} {nic.model}
+      </span>
+      <ActionButtons inline of={[changeInterface(guest, nic), removeInterface(guest, nic)]} />
+    </Flex>
+  );
+}
+
+export function Settings({ guest }: { guest: Guest }) {
+  const { name } = guest;
+  return (
+    <Loaded query={useLive("/v1/guests/settings", { guest: name })} what="the settings">
+      {(now) => (
+        <Section
+          title="Settings"
+          actions={
+            <>
+              <ActionButtons of={[editSettings(name, now), addInterface(name), protect(name, !now.protected)]} />
+              <MachinesLink guest={guest} />
+            </>
+          }
+        >
+          <Warning text={now.pending && `Pending until the next reboot: ${now.pending.join(", ")}`} />
+          <Facts
+            facts={{
+              Description: now.description,
+              "CPU model": now.cpu,
+              "Boot order": now.boot?.join(", "),
+              Interfaces: now.interfaces?.map((nic) => <Interface key={nic.mac} guest={name} nic={nic} />),
+              "Delete protection": now.protected ? "on" : "off",
+            }}
+          />
+        </Section>
+      )}
+    </Loaded>
+  );
+}
