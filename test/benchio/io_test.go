@@ -97,21 +97,23 @@ func BenchmarkReads(b *testing.B) {
 	read("qemu_and_proxmox", plain, storagedaemon.Args{"driver": "qcow2"})
 }
 
-// BenchmarkWrites writes scattered blocks to a new overlay.
+// BenchmarkWrites writes scattered blocks to a new overlay, in two rounds. The first also creates the L2 tables.
 func BenchmarkWrites(b *testing.B) {
 	const size, writes = 16 * gibibyte, 10_000
 	for name, options := range map[string][]string{"virtlvm": qemuimg.ImageSpec{Size: size}.Over("", "").Options, "qemu": nil, "proxmox": {proxmox}} {
 		b.Run(name, func(b *testing.B) {
 			path := image(b, size, options...)
-			top, below := serve(b, path, 0), serve(b, image(b, size), 0)
-			attach(b, storagedaemon.Args{"driver": "qcow2", "file": top.node(), "backing": storagedaemon.Args{"driver": "raw", "file": below.node()}}, func(conn *nbd.Conn) {
-				for range writes {
-					require.NoError(b, conn.Write(rand.Int64N(size/block)*block, bytes.Repeat([]byte{1}, block)))
-				}
-			})
+			for _, round := range []string{"first", "second"} {
+				top, below := serve(b, path, 0), serve(b, image(b, size), 0)
+				attach(b, storagedaemon.Args{"driver": "qcow2", "file": top.node(), "backing": storagedaemon.Args{"driver": "raw", "file": below.node()}}, func(conn *nbd.Conn) {
+					for range writes {
+						require.NoError(b, conn.Write(rand.Int64N(size/block)*block, bytes.Repeat([]byte{1}, block)))
+					}
+				})
+				b.ReportMetric(float64(top.bytes.Load()+below.bytes.Load())/(writes*block), "I/O-per-write-"+round)
+			}
 			usage, err := storage.ReadUsage(b.Context(), path)
 			require.NoError(b, err)
-			b.ReportMetric(float64(top.bytes.Load()+below.bytes.Load())/(writes*block), "I/O-per-write")
 			b.ReportMetric(float64(usage.End>>20), "MiB-growth")
 		})
 	}
