@@ -88,6 +88,10 @@ members = ["kvm-b", "kvm-a"]
 unsafe_claims = false
 [migration]
 leftover = "isolate"
+max_downtime = "500ms"
+network = "192.0.2.7/24"
+connections = 4
+tls = true
 [volumes]
 zero_on_delete = ["vg_san", "*"]
 snapshot_dirs = ["/s"]

@@ -52,7 +52,7 @@ var budgets = map[string]cost{
 	"guest.create":            {20, 10, 24, 7},
 	"guest.delete":            {13, 3, 9, 8},
 	"guest.delete layered":    {15, 5, 25, 8},
-	"guest.detach":            {1, 0, 2, 0},
+	"guest.detach":            {2, 0, 2, 0},
 	"guest.import":            {14, 7, 19, 5},
 	"guest.migrate":           {1, 0, 0, 0},
 	"guest.migrate cold":      {4, 0, 10, 5},

@@ -82,8 +82,8 @@ var described = map[string]Guest{
 		},
 		NICs: []NIC{{Model: "virtio", MAC: "52:54:00:00:00:03", Network: "br0"}},
 		Dropped: []string{
-			"<qemu:commandline>", "<kernel> in <os>", "<filesystem>", `<serial> of the type "file"`, "<script> of an interface",
-			"the CD-ROM drive sdb", uefiVariables,
+			"<qemu:commandline>", "<kernel> in <os>", "<filesystem>", `<serial> of the type "file"`, "the CD-ROM drive sdb",
+			"<script> of an interface", uefiVariables,
 		},
 	},
 }

@@ -53,7 +53,7 @@ func guestSettings(e *env) {
 	g = e.linux(name).ready()
 	g.assertRows(last)
 	assert.Equal(e, "2\n1", g.must("nproc; awk '/MemTotal/ { print ($2 > 512000) }' /proc/meminfo"))
-	assert.NotContains(e, e.must(e.a, "virtlvm events")+e.must(e.b, "virtlvm events"), "restart")
+	assert.Regexp(e, `"restarts": ?0`, e.must(e.a, "virtlvm ha status --json"))
 
 	const add = "virtlvm guest set app --description 'a <b>' --add-network vbr,vlan=42,mac=" + mac
 	assert.NotContains(e, e.step(e.b, add), "pending")
@@ -110,16 +110,17 @@ func busyGuest(e *env) {
 printf '[migration]\nnetwork = "10.79.0.0/24"\nconnections = 2\ntls = true\n' >>%[2]s; systemctl reload-or-restart virtlvmd`, i+1, config))
 		defer e.must(h, "mv "+config+".before "+config+"; systemctl reload virtlvmd; rm -rf /etc/pki/qemu; ip address flush dev eth1 to 10.79.0.0/24")
 	}
-	e.wipeSecond()
-	e.step(e.a, "virtlvm vg create vg_two "+e.c.Profile.Device(2))
+	require.NoError(e, e.c.MakeSecond(e.ctx))
 	defer e.removeLinux(name)
 	g := e.newLinux(name)
-	g.must("dd if=/dev/zero of=/var/load bs=1M count=32 oflag=direct status=none && systemd-run -q --unit load python3 -c " + cluster.Quote(load))
+	g.must("dd if=/dev/zero of=/var/load bs=1M count=32 oflag=direct status=none")
+	pid := g.must("nohup python3 -c " + cluster.Quote(load) + " >/var/load.log 2>&1 & echo $!")
 	assert.Equal(e, api.CheckFail, e.results(e.a)["guests.migration_transport"].State)
 	assert.Contains(e, e.step(e.a, "! virtlvm guest migrate busy kvm-b 2>&1"), "ca-cert.pem is missing")
 	e.must(e.a, migrationTLS)
 
-	out := e.step(e.a, "(sleep 25; ss -Htn dst 10.79.0.2) & virtlvm host drain kvm-a --bandwidth 8 2>&1")
+	out := e.step(e.a, "timeout 600 sh -c 'until ss -Htn dst 10.79.0.2 | grep -q .; do sleep 1; done; sleep 5; ss -Htn dst 10.79.0.2' & "+
+		"virtlvm host drain kvm-a --bandwidth 8 2>&1")
 	defer e.must(e.a, "virtlvm host restore kvm-a || true")
 	assert.Contains(e, out, "with a downtime of")
 	assert.Equal(e, 3, strings.Count(out, "10.79.0.2:"), "one connection for the devices, and two for the memory")
@@ -129,10 +130,10 @@ printf '[migration]\nnetwork = "10.79.0.0/24"\nconnections = 2\ntls = true\n' >>
 	// A merge has no limit of its own, and the test storage is faster than an emulated guest.
 	e.step(e.b, "virsh blkdeviotune busy vda --live --total-iops-sec 50000")
 	e.step(e.b, "virtlvm volume list; timeout 90 sh -c 'until virsh blockjob busy vda 1 >/dev/null 2>&1; do :; done' & virtlvm snapshot delete busy one")
-	assert.Contains(e, e.step(e.b, "virtlvm events | grep 'block job'"), "writes are limited")
+	assert.Contains(e, e.step(e.b, "journalctl -u virtlvmd | grep 'block job'"), "writes are limited")
 	e.await(e.b, "virsh blkdeviotune busy vda | grep 'total_iops_sec *: 50000' && ! virsh dumpxml busy | grep virtlvm-limit")
 	last := g.committed()
-	g.must("systemctl is-active load && systemctl stop load")
+	g.must("kill " + pid)
 	g.stop()
 	e.assertCleanVolume(e.b, g.systemVolume(), last)
 	e.step(e.a, "virtlvm guest delete busy --yes")
@@ -141,7 +142,7 @@ printf '[migration]\nnetwork = "10.79.0.0/24"\nconnections = 2\ntls = true\n' >>
 // hugeGuest takes a sparse disk of 16 TiB through its life.
 func hugeGuest(e *env) {
 	const write = `virsh qemu-monitor-command huge --hmp 'qemu-io -d /machine/peripheral/virtio-disk0/virtio-backend "write -f -P %d %dG 1M"'`
-	e.must(e.a, "vgs vg_two || virtlvm vg create vg_two "+e.c.Profile.Device(2))
+	require.NoError(e, e.c.MakeSecond(e.ctx))
 	e.must(e.a, "rm -rf /srv/huge; mkdir /srv/huge; systemctl restart virtlvmd")
 	defer e.removeLinux("huge")
 	for _, command := range []string{
