@@ -27,10 +27,11 @@ func (c *cli) migrate(ctx context.Context, args []string) error {
 		flags.BoolVar(option, name, false, "")
 	}
 	// Every migration is live here, and nothing is shown of it.
-	for _, name := range []string{"live", "verbose"} {
+	for _, name := range []string{"live", "verbose", "auto-converge"} {
 		flags.Bool(name, false, "")
 	}
 	flags.StringVar(&o.DName, "dname", "", "")
+	flags.Int("auto-converge-initial", 0, "")
 	var names []string
 	for rest := args; ; {
 		if err := flags.Parse(rest); err != nil {
