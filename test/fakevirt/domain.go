@@ -3,6 +3,7 @@ package fakevirt
 import (
 	"context"
 	"crypto/rand"
+	"crypto/sha256"
 	"encoding/hex"
 	"errors"
 	"fmt"
@@ -51,6 +52,7 @@ func (h *Host) Define(ctx context.Context, xml []byte) (name string, err error) 
 	if dom.UUID == "" {
 		dom.UUID = newUUID()
 	}
+	assignMACs(dom)
 	// libvirt never guesses an image's format: what is not said is raw.
 	for i := range disksOf(dom) {
 		d := &dom.Devices.Disks[i]
@@ -185,5 +187,17 @@ func (h *Host) ended(dom *libvirtxml.Domain) {
 func released(dom *libvirtxml.Domain) {
 	for i := range dom.SecLabel {
 		dom.SecLabel[i].Label, dom.SecLabel[i].ImageLabel = "", ""
+	}
+}
+
+// assignMACs gives each interface an address, as libvirt does, but a reproducible one.
+func assignMACs(dom *libvirtxml.Domain) {
+	if dom.Devices == nil {
+		return
+	}
+	for i, nic := range dom.Devices.Interfaces {
+		if sum := sha256.Sum256(fmt.Append(nil, dom.UUID, i)); nic.MAC == nil {
+			dom.Devices.Interfaces[i].MAC = &libvirtxml.DomainInterfaceMAC{Address: fmt.Sprintf("52:54:00:%02x:%02x:%02x", sum[0], sum[1], sum[2])}
+		}
 	}
 }
