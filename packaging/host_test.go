@@ -85,6 +85,7 @@ func newHost(t *testing.T) *host {
 	for _, program := range []string{"libvirtd", "lvm", "lvmlockd", "sanlock", "qemu-img"} {
 		h.write("usr/sbin/"+program, "", 0o755)
 	}
+	h.write("usr/sbin/ldconfig", "#!/bin/sh\necho libnbd.so.0\n", 0o755)
 	h.write("run/systemd/system/x", "", 0o644)
 	h.write("active", "virtlvmd.service\n", 0o644)
 	h.write("show", "", 0o644)

@@ -24,7 +24,7 @@ missing() {
 	have lvmlockd || say "lvmlockd is not installed (package lvm2-lockd): no volume group can be shared"
 	have sanlock || say "sanlock is not installed: no volume group can be shared"
 	have qemu-img || say "qemu-img is not installed (package qemu-utils or qemu-img): guests with backing chains cannot start"
-	ldconfig -p 2>/dev/null | grep -q libnbd.so.0 || say "libnbd is not installed (package libnbd0 or libnbd): no backup can be created"
+	"$root/usr/sbin/ldconfig" -p 2>/dev/null | grep -q libnbd.so.0 || say "libnbd is not installed (package libnbd0 or libnbd): no backup can be created"
 }
 
 # active UNIT succeeds if the unit is active.

@@ -269,7 +269,7 @@ func TestNotesOnReloadBesideAnotherHook(t *testing.T) {
 func TestNotesOnWhatIsMissing(t *testing.T) {
 	for program, want := range map[string]string{
 		"libvirtd": "libvirt is not installed", "lvm": "LVM is not installed", "lvmlockd": "lvmlockd is not installed",
-		"sanlock": "sanlock is not installed", "qemu-img": "qemu-img is not installed",
+		"sanlock": "sanlock is not installed", "qemu-img": "qemu-img is not installed", "ldconfig": "libnbd is not installed",
 	} {
 		h := newHost(t)
 		require.NoError(t, os.Remove(h.path("usr/sbin/"+program)))

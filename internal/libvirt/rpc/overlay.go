@@ -43,7 +43,7 @@ func (v *Virt) SwitchToOverlays(ctx context.Context, uuid string, targets []stri
 
 // cacheFor returns the metadata cache for a qcow2 image that becomes the top of a disk, or nil. libvirt passes none on.
 func cacheFor(l *libvirt.Libvirt, dom libvirt.Domain, live []byte, target string) *libvirtxml.DomainDiskMetadataCache {
-	_, capacity, _, _ := l.DomainGetBlockInfo(dom, target, 0) // without it, the present cache is kept
+	_, capacity, _, _ := l.DomainGetBlockInfo(dom, target, 0)              // without it, the present cache is kept
 	size := int(derive.MetadataCache(int64(capacity / derive.TableRatio))) //nolint:gosec // far below 2^63
 	if d, _ := diskOf(live, target); d.Driver != nil && d.Driver.MetadataCache != nil && d.Driver.MetadataCache.MaxSize != nil {
 		size = max(size, d.Driver.MetadataCache.MaxSize.Value)
