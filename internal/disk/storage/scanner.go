@@ -28,6 +28,22 @@ type Scanner struct {
 
 	extents map[string]map[string]lvm.Extent
 	headers map[api.Image]Header
+	volumes map[string]domain.Ref // by path
+}
+
+// resolve returns the logical volume at a path, if it is certain to be one.
+func (s *Scanner) resolve(path string) (domain.Ref, bool) {
+	if ref, cached := s.volumes[path]; cached {
+		return ref, true
+	}
+	ref, isLV, _ := s.Resolver.Resolve(domain.Source{Path: path})
+	if s.volumes == nil {
+		s.volumes = map[string]domain.Ref{}
+	}
+	if isLV {
+		s.volumes[path] = ref
+	}
+	return ref, isLV
 }
 
 // Layer is one image of a backing chain.
@@ -75,7 +91,7 @@ func absent(err error) bool { return errors.Is(err, fs.ErrNotExist) || errors.Is
 
 func (s *Scanner) layer(ctx context.Context, image api.Image) (l Layer, err error) {
 	l.Image = image
-	ref, isLV, _ := s.Resolver.Resolve(domain.Source{Path: image.Path}) // reading the path reports the error
+	ref, isLV := s.resolve(image.Path) // reading the path reports the error
 	if isLV && ref.VG != "" {
 		l.Volume = ref.VG + "/" + ref.LV
 	}

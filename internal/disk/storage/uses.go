@@ -50,6 +50,9 @@ func (s *Scanner) diskUses(ctx context.Context, disk domain.Disk, v model.Volume
 		return uses
 	}
 	for _, image := range disk.Images() { // mirrors, and sources that cannot be resolved
+		if _, known := s.volumes[image.Source.Path]; known && !s.is(image.Source.Path, v) {
+			continue
+		}
 		switch named, err := s.Resolver.Names(image.Source, v.VG, v.LV, v.ID.DMUUID()); {
 		case err != nil:
 			base.Part, base.Problem = api.PartUnreadableDefinition, err.Error()
@@ -77,8 +80,8 @@ func partOf(disk domain.Disk, depth int) api.Part {
 }
 
 func (s *Scanner) is(path string, v model.Volume) bool {
-	named, _ := s.Resolver.Names(domain.Source{Path: path}, v.VG, v.LV, v.ID.DMUUID())
-	return named
+	ref, isLV := s.resolve(path)
+	return isLV && ref.Matches(v.VG, v.LV, v.ID.DMUUID())
 }
 
 // Overlays returns the names of the candidates whose image depends on a volume, whether or not a guest uses them.
