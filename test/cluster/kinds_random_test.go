@@ -91,7 +91,10 @@ func live(t *testing.T, k lostKind, story []mishap) {
 	w.tick = happen
 	var v command.Verdict
 	for i := 0; ; i++ {
-		v = w.tries(1)
+		if v = w.tries(1); r.kill.isDead() { // a dead daemon reports no verdict
+			w.die()
+			continue
+		}
 		if v.Outcome == done || v.Outcome == notDone || ticks > 8 && strings.Contains(v.Reason, "virtlvm command resolve") {
 			break
 		}
