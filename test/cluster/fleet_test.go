@@ -13,6 +13,7 @@ import (
 
 	"virtlvm/internal/api"
 	"virtlvm/internal/command/deps"
+	"virtlvm/internal/command/job"
 	"virtlvm/test/fakevirt"
 )
 
@@ -127,6 +128,7 @@ func (f *fleet) cut(hosts ...*Host) {
 		f.stop[h]()
 		delete(f.stop, h)
 		h.PowerCut()
+		f.jobs[h.Name].LoseAll(job.Rebooted)
 	}
 }
 
