@@ -1,6 +1,7 @@
 package admin
 
 import (
+	"fmt"
 	"slices"
 	"strings"
 	"time"
@@ -209,6 +210,7 @@ func (a *administrator) finish() {
 		a.remove(a.guests[0])
 	}
 	a.neutral(api.KindClusterStart, api.ClusterStartArgs{}) // removes the record of a cluster shutdown
+	a.awaitScheduler()
 	for len(a.ownVolumes()) > 0 {
 		if !a.deleteUnused() {
 			violated("volumes cannot be deleted: %v", a.ownVolumes())
@@ -279,4 +281,20 @@ func (a *administrator) remove(g *guest) {
 
 func (a *administrator) ownVolumes() []string {
 	return slices.DeleteFunc(keys(a.state.Volumes), func(name string) bool { return a.foreign[name] })
+}
+
+// awaitScheduler lets the backup scheduler remove the test results of deleted guests from the cluster record.
+func (a *administrator) awaitScheduler() {
+	const passes = 3 * time.Minute
+	if !strings.Contains(fmt.Sprint(a.ownVolumes()), "virtlvm-record-00000000-") {
+		return
+	}
+	wait := time.Sleep
+	if simulated, ok := a.driver.(HostileDriver); ok {
+		if wait = simulated.Wait; !a.hostile {
+			simulated.RunPolicies()
+		}
+	}
+	wait(passes)
+	a.state = a.driver.Observe()
 }
