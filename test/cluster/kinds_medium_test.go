@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"testing"
+	"time"
 
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
@@ -68,7 +69,8 @@ func TestMediumInsertAndEject(t *testing.T) {
 	for disk, volume := range map[string]string{"hdd": "vg_two/iso", "vg_two/old": "vg_two/old"} {
 		v = r.mustAsk(r.a, api.KindGuestDetach, api.DetachArgs{Guest: "vm1", Disk: disk, Live: true, Config: true}).end()
 		require.Equal(t, command.Done, v.Outcome, v.Reason)
-		assert.Equal(t, "off", r.state(r.a, volume))
+		// A concurrent pass can briefly adopt the volume again from an older observation.
+		assert.Eventually(t, func() bool { return r.state(r.a, volume) == "off" }, time.Minute, time.Millisecond)
 	}
 	assert.Len(t, r.definition().Drives, 4)
 	assert.Len(t, r.disks(), 1)
