@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"strings"
+	"sync"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -24,14 +25,17 @@ type scriptedLibvirt struct {
 	t      *testing.T
 	script []string
 	stop   func()
+	mu     sync.Mutex // the deadline of a freeze thaws during another call
 }
 
 func (l *scriptedLibvirt) query(ctx context.Context, call string) (rpc.Job, error) {
+	l.mu.Lock()
 	require.NotEmpty(l.t, l.script, "unexpected %s", call)
 	next, stop := strings.CutSuffix(l.script[0], "!")
 	want, reply, _ := strings.Cut(next, ":")
 	require.Equal(l.t, want, call)
 	l.script = l.script[1:]
+	l.mu.Unlock()
 	if stop {
 		l.stop()
 		synctest.Wait()
@@ -103,7 +107,7 @@ func TestBackup(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				ctx, cancel := context.WithCancel(t.Context())
 				defer cancel()
-				l := &scriptedLibvirt{nil, t, strings.Fields(tt.script), cancel}
+				l := &scriptedLibvirt{t: t, script: strings.Fields(tt.script), stop: cancel}
 				code, stdout, stderr := runStep(ctx, Host{Libvirt: l}, BackupStep("UUID", "<domainbackup/>", strings.HasPrefix(tt.script, "freeze")))
 				assert.Equal(t, tt.code, code, stderr)
 				assert.Equal(t, tt.stdout, stdout)
