@@ -17,9 +17,9 @@ const (
 )
 
 // openArchive lists the tar archive f, whose content is r. It reads only the headers.
-func openArchive(f hostfile.File, r io.ReaderAt) (folder, error) {
+func openArchive(f hostfile.File, r io.ReaderAt) (sourceDirectory, error) {
 	members := map[string]hostfile.File{}
-	dir := folder{path: f.Path, stat: func(name string) (hostfile.File, error) {
+	dir := sourceDirectory{path: f.Path, stat: func(name string) (hostfile.File, error) {
 		if member, found := members[name]; found {
 			return member, nil
 		}

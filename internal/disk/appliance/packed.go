@@ -43,7 +43,7 @@ func Unpack(ctx context.Context, files *hostfile.FS, packed imagefile.Image, cap
 	if err != nil {
 		return packed, err
 	}
-	s := reading{Reader: Reader{Files: files}, dir: folder{path: to}} // no other file is within it
+	s := reading{Reader: Reader{Files: files}, dir: sourceDirectory{path: to}} // confines the image to this one file
 	d, err := s.inspectImage(ctx, f, Disk{Capacity: capacity, ref: reference{format: packed.Format}})
 	if err == nil {
 		err = d.Check(ctx, files)

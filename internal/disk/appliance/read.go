@@ -49,8 +49,8 @@ func (r Reader) Read(ctx context.Context, source string) (Guest, error) {
 
 var sourceExtensions = []string{".ova", ".ovf", ".vmx", ".vmtx", ".xml", ".conf"}
 
-// locate finds the descriptor and the folder that contains it.
-func (r Reader) locate(ctx context.Context, source string) (dir folder, descriptor hostfile.File, err error) {
+// locate finds the descriptor and the directory that contains it.
+func (r Reader) locate(ctx context.Context, source string) (dir sourceDirectory, descriptor hostfile.File, err error) {
 	isDir, err := r.Files.IsDirectory(ctx, source)
 	if err != nil {
 		return dir, descriptor, err
@@ -83,7 +83,7 @@ func (r Reader) locate(ctx context.Context, source string) (dir folder, descript
 	return dir, descriptor, err
 }
 
-func (f folder) only(extensions []string, advice string) (string, error) {
+func (f sourceDirectory) only(extensions []string, advice string) (string, error) {
 	names := slices.DeleteFunc(f.withExtension(extensions...), func(name string) bool {
 		return strings.HasSuffix(name, "-aux.xml") // ESXi keeps one beside the .vmx file
 	})
@@ -115,7 +115,7 @@ func (r fileReader) ReadAt(p []byte, offset int64) (int, error) {
 type reading struct {
 	Reader
 	Guest
-	dir folder
+	dir sourceDirectory
 }
 
 func (s *reading) content(ctx context.Context, f hostfile.File) ([]byte, error) {

@@ -35,7 +35,7 @@ type FS struct {
 	Tools []string
 	// Timeout bounds each call; 0 selects the default.
 	Timeout time.Duration
-	// Stalled, if set, is told the path of a call that exceeds the default timeout, and "" if the call then returns.
+	// Stalled, if set, is called with the path of an operation that exceeds the default timeout, and with "" if it completes.
 	Stalled func(path string)
 	// Bandwidth limits the transfers of all Handles together, in bytes per second; 0 for no limit.
 	Bandwidth int64

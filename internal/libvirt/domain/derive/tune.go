@@ -10,7 +10,7 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// DefaultCache is the most that QEMU caches of the L2 tables of an image unless it is told otherwise.
+// DefaultCache is the default maximum size of the L2 cache of an image in QEMU.
 const DefaultCache = 32 << 20
 
 // TableRatio is the size of a disk divided by that of its L2 tables, in the large images that virtlvm creates.

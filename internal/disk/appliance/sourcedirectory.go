@@ -13,8 +13,8 @@ import (
 	"virtlvm/internal/disk/hostfile"
 )
 
-// folder is the directory or archive that contains a source. Nothing outside it can be opened through it.
-type folder struct {
+// sourceDirectory is the directory or archive that contains a source. Nothing outside it can be opened through it.
+type sourceDirectory struct {
 	path string
 	// names are the entries of a directory, or all members of an archive.
 	names []string
@@ -22,9 +22,9 @@ type folder struct {
 }
 
 // openDirectory lists a resolved path.
-func openDirectory(ctx context.Context, files *hostfile.FS, dir string) (folder, error) {
+func openDirectory(ctx context.Context, files *hostfile.FS, dir string) (sourceDirectory, error) {
 	entries, err := files.List(ctx, dir)
-	f := folder{path: dir}
+	f := sourceDirectory{path: dir}
 	for _, e := range entries {
 		f.names = append(f.names, e.Name())
 	}
@@ -49,7 +49,7 @@ func isLocal(name string) bool {
 }
 
 // open returns the file that another one names. The name must match exactly.
-func (f folder) open(by hostfile.File, name string) (hostfile.File, error) {
+func (f sourceDirectory) open(by hostfile.File, name string) (hostfile.File, error) {
 	if !isLocal(name) {
 		return hostfile.File{}, invalid("%s names %q, which is outside the source; only files beside it can be imported", by.Name(), name)
 	}
@@ -60,8 +60,8 @@ func (f folder) open(by hostfile.File, name string) (hostfile.File, error) {
 	return file, err
 }
 
-// relative returns the name within the folder of a file that another one names.
-func (f folder) relative(by hostfile.File, name string) string {
+// relative returns the name within the directory of a file that another one names.
+func (f sourceDirectory) relative(by hostfile.File, name string) string {
 	if by.IsMember() {
 		return path.Join(path.Dir(by.Member.Name), name)
 	}
@@ -69,7 +69,7 @@ func (f folder) relative(by hostfile.File, name string) string {
 }
 
 // find is like open, but accepts a name that differs in case from exactly one file, as Windows and macOS do.
-func (f folder) find(by hostfile.File, name string) (hostfile.File, error) {
+func (f sourceDirectory) find(by hostfile.File, name string) (hostfile.File, error) {
 	file, err := f.open(by, name)
 	if api.KindOf(err) == api.KindNotFound {
 		if similar := f.matching(func(n string) bool { return strings.EqualFold(n, f.relative(by, name)) }); len(similar) == 1 {
@@ -79,19 +79,19 @@ func (f folder) find(by hostfile.File, name string) (hostfile.File, error) {
 	return file, err
 }
 
-func (f folder) matching(match func(name string) bool) []string {
+func (f sourceDirectory) matching(match func(name string) bool) []string {
 	return slices.DeleteFunc(slices.Clone(f.names), func(name string) bool { return !match(name) })
 }
 
 // withExtension returns the names that have one of the extensions, without the metadata files that macOS adds.
-func (f folder) withExtension(extensions ...string) []string {
+func (f sourceDirectory) withExtension(extensions ...string) []string {
 	return f.matching(func(name string) bool {
 		return slices.Contains(extensions, extension(name)) && !strings.HasPrefix(path.Base(name), "._")
 	})
 }
 
 // companions returns the names that differ from that of a file only in their extension.
-func (f folder) companions(of hostfile.File, ext string) []string {
+func (f sourceDirectory) companions(of hostfile.File, ext string) []string {
 	name := f.relative(of, path.Base(of.Path))
 	if of.IsMember() {
 		name = of.Member.Name
