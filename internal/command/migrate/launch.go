@@ -34,7 +34,7 @@ func (k Mover) launch(ctx context.Context, c command.Command, p Plan) error {
 		targets = append(targets, im.Disk)
 	}
 	if len(targets) > 0 { // only the top images: the destination has their backing chains
-		p.Options = append(p.Options, "--copy-storage-synchronous-writes", "--copy-storage-inc", "--migrate-disks", strings.Join(targets, ","))
+		p.Options = append(p.Options, "--copy-storage-inc", "--migrate-disks", strings.Join(targets, ","))
 	}
 	if err := k.growCopies(ctx, c, p); err != nil {
 		return err

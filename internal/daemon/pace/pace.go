@@ -1,35 +1,32 @@
 // Package pace slows down a guest that writes faster than a command's block job copies, so that the job ends. It stores
 // nothing: a limit is lifted whenever it is seen on a disk without a job.
+//
+// QEMU's write-blocking mirror (libvirt's "synchronous writes") is no alternative. When such a job is cancelled or fails,
+// mirror_run frees a bitmap that the guest's pending writes still use, and QEMU crashes (7.2 and 10.0).
 package pace
 
 import (
-	"bytes"
-	"cmp"
 	"context"
-	"encoding/xml"
+	"errors"
 	"fmt"
 	"log/slog"
-	"strings"
 	"sync"
+	"sync/atomic"
 	"time"
-
-	"libvirt.org/go/libvirtxml"
 
 	"virtlvm/internal/api"
 	"virtlvm/internal/libvirt/rpc"
 	"virtlvm/internal/libvirt/running"
 )
 
-const (
-	interval = 5 * time.Second
-	// granule is what a mirror copies for each scattered write.
-	granule = 64 << 10
-)
+const interval = 5 * time.Second
 
 // Libvirt is the part of rpc.Virt that a Pacer uses.
 type Libvirt interface {
 	BlockJob(ctx context.Context, uuid, target string) (rpc.BlockJob, error)
 	LimitWrites(ctx context.Context, uuid, target string, bytes, requests int64) error
+	LimitMigratingWrites(ctx context.Context, uuid, target, device string, bytes, requests int64) error
+	LimitedDisks(ctx context.Context, uuid string) ([]string, error)
 }
 
 // Pacer runs a worker for each disk that has a mirror or a limit.
@@ -41,67 +38,54 @@ type Pacer struct {
 	Log       *slog.Logger
 
 	mu      sync.Mutex
-	workers map[disk]context.CancelFunc
+	workers map[disk]*worker
 }
 
-type disk struct {
-	uuid, guest, target string
-	mirrored            bool
+type worker struct {
+	disk
+	stop  context.CancelFunc
+	ready atomic.Bool
 }
 
 // Update starts and stops workers according to an observation of the guests. They run until ctx ends.
 func (p *Pacer) Update(ctx context.Context, s running.Snapshot) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	next := map[disk]context.CancelFunc{}
+	next := map[disk]*worker{}
 	for _, g := range s.ByUUID {
-		for _, d := range disksOf(g) {
+		for d, ready := range disksOf(g) {
 			if next[d] = p.workers[d]; next[d] == nil {
 				working, stop := context.WithCancel(ctx)
-				next[d] = stop
-				go p.work(working, d)
+				next[d] = &worker{disk: d, stop: stop}
+				go p.work(working, next[d])
 			}
+			next[d].ready.Store(ready)
 		}
 	}
-	for d, stop := range p.workers {
+	for d, w := range p.workers {
 		if next[d] == nil {
-			stop()
+			w.stop()
 		}
 	}
 	p.workers = next
 }
 
-func disksOf(g running.Guest) (all []disk) {
-	if g.Alive == running.Gone || !g.BlockJobs && !bytes.Contains(g.XML, []byte(rpc.WriteLimitGroup)) {
-		return nil
-	}
-	var status struct {
-		Disks []struct {
-			Target libvirtxml.DomainDiskTarget `xml:"target"`
-			Mirror *struct{}                   `xml:"mirror"`
-			Group  string                      `xml:"iotune>group_name"`
-		} `xml:"domain>devices>disk"`
-	}
-	_ = xml.Unmarshal(g.XML, &status) // the engine reports an unreadable status file
-	for _, d := range status.Disks {
-		if d.Mirror != nil || strings.HasPrefix(d.Group, rpc.WriteLimitGroup) {
-			all = append(all, disk{g.UUID, g.Name, d.Target.Dev, d.Mirror != nil})
-		}
-	}
-	return all
-}
-
-func (p *Pacer) work(ctx context.Context, d disk) {
+func (p *Pacer) work(ctx context.Context, w *worker) {
 	var t trend
-	for {
+	for first := true; ; first = false {
 		var err error
-		if d.mirrored {
-			err = p.adjust(ctx, d, &t)
-		} else {
-			err = p.Libvirt.LimitWrites(ctx, d.uuid, d.target, 0, 0)
+		switch {
+		case w.mirrored:
+			err = p.adjust(ctx, w, &t)
+		case w.target != "":
+			err = p.Libvirt.LimitWrites(ctx, w.uuid, w.target, 0, 0)
+		default: // twice, because the last call of a stopped worker may arrive late
+			if err = p.liftAll(ctx, w.uuid); err == nil && !first {
+				return
+			}
 		}
 		if err != nil && ctx.Err() == nil {
-			p.Log.Warn("cannot change the write limit of a disk; retrying", "guest", d.guest, "disk", d.target, "err", err)
+			p.Log.Warn("cannot change the write limit of a disk; retrying", "guest", w.guest, "disk", w.target, "err", err)
 		}
 		select {
 		case <-ctx.Done():
@@ -111,44 +95,34 @@ func (p *Pacer) work(ctx context.Context, d disk) {
 	}
 }
 
-func (p *Pacer) adjust(ctx context.Context, d disk, t *trend) error {
-	job, _ := p.Libvirt.BlockJob(ctx, d.uuid, d.target) // the command reports a libvirt that does not respond
-	limit := t.observe(time.Now(), job)
-	if limit == t.limit || !p.Commanded(ctx, d.uuid) {
+func (p *Pacer) liftAll(ctx context.Context, uuid string) error {
+	targets, err := p.Libvirt.LimitedDisks(ctx, uuid)
+	for _, target := range targets {
+		err = errors.Join(err, p.Libvirt.LimitWrites(ctx, uuid, target, 0, 0))
+	}
+	return err
+}
+
+func (p *Pacer) limit(ctx context.Context, d disk, bytes int64) error {
+	if d.device != "" {
+		return p.Libvirt.LimitMigratingWrites(ctx, d.uuid, d.target, d.device, bytes, bytes/granule)
+	}
+	return p.Libvirt.LimitWrites(ctx, d.uuid, d.target, bytes, bytes/granule)
+}
+
+func (p *Pacer) adjust(ctx context.Context, w *worker, t *trend) error {
+	job, _ := p.Libvirt.BlockJob(ctx, w.uuid, w.target) // the command reports a libvirt that does not respond
+	limit := t.observe(time.Now(), job, w.ready.Load())
+	if limit == t.limit || !p.Commanded(ctx, w.uuid) {
 		return nil
 	}
-	if err := p.Libvirt.LimitWrites(ctx, d.uuid, d.target, limit, limit/granule); err != nil {
+	if err := p.limit(ctx, w.disk, limit); err != nil {
 		return err
 	}
 	if t.limit == 0 {
-		p.Event(api.EventGuest, d.guest, fmt.Sprintf("guest %s writes to disk %s faster than its block job copies; until the job ends, its writes are limited, at first to %s and %d requests per second",
-			d.guest, d.target, api.FormatSize(limit), limit/granule))
+		p.Event(api.EventGuest, w.guest, fmt.Sprintf("guest %s writes to disk %s faster than its block job copies; until the job ends, its writes are limited, at first to %s and %d requests per second",
+			w.guest, w.target, api.FormatSize(limit), limit/granule))
 	}
 	t.limit = limit
 	return nil
-}
-
-// trend compares what a job copies with what the guest adds to it.
-type trend struct {
-	last    rpc.BlockJob
-	at      time.Time
-	stalled bool  // in the last interval
-	limit   int64 // bytes per second, or 0
-}
-
-// observe returns the limit that the guest needs. A write adds at most its size and one granule on average, so with a third
-// of the job's rate for each, a third remains for the backlog.
-func (t *trend) observe(now time.Time, job rpc.BlockJob) int64 {
-	copied, added, elapsed, known := job.Done-t.last.Done, job.End-t.last.End, now.Sub(t.at), t.last.Done > 0
-	if t.last, t.at = job, now; !known || copied <= 0 || elapsed <= 0 { // no limit helps a target that hangs
-		return t.limit
-	}
-	rate, before := int64(float64(copied)/elapsed.Seconds()), t.stalled
-	t.stalled = added > copied/4*3 && job.End-job.Done > rate/4
-	if wanted := max(rate/3, 2*granule); t.stalled && before {
-		return min(wanted, cmp.Or(max(t.limit/2, min(t.limit, 2*granule)), wanted))
-	} else if t.limit > 0 && !t.stalled && wanted > 2*t.limit { // the storage has become faster
-		return 2 * t.limit
-	}
-	return t.limit
 }

@@ -47,13 +47,10 @@ func (v *Virt) BlockCopy(ctx context.Context, uuid, target, path, format string,
 	if err != nil {
 		return explain("copy disk "+target, err)
 	}
+	// Synchronous writes would crash QEMU if the job is cancelled or fails; see package pace.
 	flags := libvirt.DomainBlockCopyReuseExt | libvirt.DomainBlockCopyTransientJob
 	if shallow {
-		// No synchronous writes: the copy gets its backing chain only at the pivot, so a small write would fill the rest of
-		// its cluster with zeros.
 		flags |= libvirt.DomainBlockCopyShallow
-	} else if isDevice(path) { // the guest must not wait for a share
-		flags |= libvirt.DomainBlockCopySynchronousWrites
 	}
 	var params []libvirt.TypedParam
 	if bandwidth > 0 {

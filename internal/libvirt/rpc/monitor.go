@@ -15,12 +15,20 @@ func (e *monitorError) Error() string { return e.Desc }
 
 // monitorCommand runs a QMP command for which libvirt has no API. libvirt then reports the guest as tainted.
 func monitorCommand(l *libvirt.Libvirt, dom libvirt.Domain, name string, args map[string]any) error {
+	return monitorQuery(l, dom, name, args, nil)
+}
+
+// monitorQuery is like monitorCommand, and decodes the command's result.
+func monitorQuery(l *libvirt.Libvirt, dom libvirt.Domain, name string, args map[string]any, result any) error {
 	command, err := json.Marshal(map[string]any{"execute": name, "arguments": args})
 	if err != nil {
 		return err
 	}
 	text, err := l.QEMUDomainMonitorCommand(dom, string(command), 0)
-	var reply struct{ Error *monitorError }
+	reply := struct {
+		Return any
+		Error  *monitorError
+	}{Return: result}
 	if err = cmp.Or(err, json.Unmarshal([]byte(text), &reply)); err == nil && reply.Error != nil {
 		return reply.Error
 	}

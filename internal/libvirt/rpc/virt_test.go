@@ -102,7 +102,7 @@ func TestBlockJob(t *testing.T) {
     <encryption format="luks"></encryption>
   </source>
 </disk>`
-	assert.Equal(t, request{"libvirt-sock", procBlockCopy, xdr(dom, "vda", doc, uint32(1), "bandwidth", uint32(4), uint64(1<<20), uint32(2|4|8))}, f.last(procBlockCopy))
+	assert.Equal(t, request{"libvirt-sock", procBlockCopy, xdr(dom, "vda", doc, uint32(1), "bandwidth", uint32(4), uint64(1<<20), uint32(2|4))}, f.last(procBlockCopy), "no synchronous writes")
 	require.NoError(t, v.Pivot(ctx, uuid, "vda"))
 	assert.Equal(t, request{"libvirt-sock", procBlockJobAbort, xdr(dom, "vda", uint32(2))}, f.last(procBlockJobAbort))
 	require.NoError(t, v.AbortBlockJob(ctx, uuid, "vda"))

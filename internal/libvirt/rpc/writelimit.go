@@ -20,13 +20,50 @@ const groupName = libvirt.DomainBlockIotuneGroupName
 // settings if both are 0. The definition does not change.
 func (v *Virt) LimitWrites(ctx context.Context, uuid, target string, bytes, requests int64) error {
 	return tell(ctx, v, "limit the writes to disk "+target, uuid, func(l *libvirt.Libvirt, dom libvirt.Domain) error {
-		const most = 32 // REMOTE_DOMAIN_BLOCK_IO_TUNE_PARAMETERS_MAX
-		now, _, err := l.DomainGetBlockIOTune(dom, libvirt.OptString{target}, most, uint32(libvirt.DomainAffectLive)|uint32(libvirt.TypedParamStringOkay))
+		now, err := ioLimits(l, dom, target)
 		if err != nil {
 			return err
 		}
 		return l.DomainSetBlockIOTune(dom, target, withWriteLimit(now, target, bytes, requests), uint32(libvirt.DomainAffectLive))
 	})
+}
+
+// LimitMigratingWrites sets a limit during a migration, when libvirt refuses LimitWrites. device is QEMU's name for the
+// disk. The limit is not in the guest's XML, so it does not reach the destination.
+func (v *Virt) LimitMigratingWrites(ctx context.Context, uuid, target, device string, bytes, requests int64) error {
+	return tell(ctx, v, "limit the writes to disk "+target, uuid, func(l *libvirt.Libvirt, dom libvirt.Domain) error {
+		now, err := ioLimits(l, dom, target)
+		if err != nil {
+			return err
+		}
+		n, text := parameters(withWriteLimit(now, target, bytes, requests))
+		return monitorCommand(l, dom, "block_set_io_throttle", map[string]any{
+			"id": device, "group": text[groupName],
+			"bps": 0, "bps_rd": n["read_bytes_sec"], "bps_wr": n["write_bytes_sec"],
+			"iops": 0, "iops_rd": n["read_iops_sec"], "iops_wr": n["write_iops_sec"],
+		})
+	})
+}
+
+// LimitedDisks asks QEMU for the targets of the disks that have either kind of limit. This taints the guest.
+func (v *Virt) LimitedDisks(ctx context.Context, uuid string) ([]string, error) {
+	return ask(ctx, v, "read the write limits of the guest", uuid, writeSockets, func(l *libvirt.Libvirt, dom libvirt.Domain) (targets []string, _ error) {
+		var devices []struct{ Inserted struct{ Group string } }
+		err := monitorQuery(l, dom, "query-block", map[string]any{}, &devices)
+		for _, d := range devices {
+			if saved, limited := strings.CutPrefix(d.Inserted.Group, WriteLimitGroup); limited {
+				own, _ := url.ParseQuery(saved)
+				targets = append(targets, own.Get("disk"))
+			}
+		}
+		return targets, err
+	})
+}
+
+func ioLimits(l *libvirt.Libvirt, dom libvirt.Domain, target string) ([]libvirt.TypedParam, error) {
+	const most = 32 // REMOTE_DOMAIN_BLOCK_IO_TUNE_PARAMETERS_MAX
+	now, _, err := l.DomainGetBlockIOTune(dom, libvirt.OptString{target}, most, uint32(libvirt.DomainAffectLive)|uint32(libvirt.TypedParamStringOkay))
+	return now, err
 }
 
 // ownLimits returns the settings that the administrator has given a disk.

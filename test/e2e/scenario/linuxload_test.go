@@ -146,13 +146,29 @@ func busyTransfer(e *env) {
 	defer e.must(e.a, "rm -f /var/lib/libvirt/images/sent-vda*")
 	e.step(e.a, "virtlvm guest move sent --disk vda --to-dir /var/lib/libvirt/images && virtlvm guest start sent --on kvm-a")
 	pid := e.linux("sent").ready().startLoad()
+	e.step(e.a, "virsh blkdeviotune sent vda --live --total-iops-sec 50000")
+	for _, destination := range [][]string{{"--disk", "vda"}, {"--to-host", e.b.Name}} {
+		e.cancelLimitedMove(destination...)
+	}
 	out := e.step(e.a, "virtlvm guest move sent --to-host kvm-b --to-vg vg_two --thin --bandwidth 8")
 	assert.Contains(e, out, "its source remains on kvm-a", "QEMU sends the disk")
 	assert.Contains(e, out, "with a downtime of")
 	g := e.linux("sent")
 	assert.Equal(e, e.b, g.host)
 	assert.Equal(e, "vg_two/sent-vda", g.systemVolume())
+	e.await(e.b, ownLimit)
 	g.endLoad(pid)
+}
+
+const ownLimit = "virsh blkdeviotune sent vda | grep 'total_iops_sec *: 50000'"
+
+// cancelLimitedMove cancels a move that the guest has outrun. The guest must survive, with its own limit.
+func (e *env) cancelLimitedMove(destination ...string) {
+	var c api.Command
+	require.NoError(e, e.a.Ask(e.ctx, &c, append(strings.Fields("guest move sent --to-vg vg_two --thin --bandwidth 4 --detach"), destination...)...))
+	e.step(e.a, fmt.Sprintf("timeout 300 sh -c 'until virsh blkdeviotune sent vda | grep virtlvm-limit; do sleep 1; done' && virtlvm command cancel %d", c.ID))
+	e.until(e.a, fmt.Sprintf("virtlvm command show %d | grep FAILED", c.ID))
+	e.await(e.a, ownLimit)
 }
 
 // startLoad returns the ID of the process.
