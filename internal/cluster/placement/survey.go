@@ -115,6 +115,9 @@ func (s Survey) Choose(guest int, rules Rules) (choice Choice) {
 			if c.Outdated { // the caller has cleared its problem
 				v.Reason = "it was named explicitly, but its virtlvm is too old to be evaluated"
 			}
+			if fit.CPUProblem != "" { // see Trying
+				v.Reason += ", but libvirt may refuse the start (" + fit.CPUProblem + ")"
+			}
 			others := rules.Beside(c.Host)
 			if len(others) > 0 {
 				v.Reason += fmt.Sprintf(", but it has %s of keep-apart group %s", strings.Join(others, " and "), rules.Group)

@@ -137,9 +137,10 @@ func unequalHardware(e *env) {
 	}
 	plan := func() string { return e.must(e.a, "virtlvm guest start vm1 --plan 2>&1 || true") }
 	define("<devices>", "<cpu check='partial'><model>qemu64</model><feature policy='require' name='avx512f'/></cpu><devices>", e.a)
-	assert.Regexp(e, "cannot start.*CPU is incompatible", plan())
+	assert.Regexp(e, "may refuse the start.*CPU is incompatible", plan())
+	assert.Contains(e, e.must(e.a, "! virtlvm guest start vm1 2>&1"), "CPU is incompatible")
 	define("<devices>", "<cpu check='partial'><model>qemu64</model><feature policy='require' name='sse4.2'/></cpu><devices>", e.a)
-	assert.Regexp(e, `kvm-a +yes`, plan())
+	assert.Regexp(e, `kvm-a +yes.* available\n`, plan())
 
 	const emulator = "/usr/local/bin/qemu-special"
 	defer e.must(e.a, "rm "+emulator)
