@@ -135,7 +135,8 @@ func (e *env) movedAway(guest string, from, to cluster.Volume) {
 
 // restored takes the tag of a move off the volume that all scenarios share.
 func (e *env) restored(v cluster.Volume) {
-	e.must(e.a, "lvchange --deltag virtlvm.superseded "+v.Full())
+	leftover := "$(lvs --noheadings -o lv_tags " + v.Full() + " | grep -o 'virtlvm.leftover=[0-9a-f-]*' | sed 's/^/--deltag /')"
+	e.must(e.a, "lvchange --deltag virtlvm.superseded "+leftover+" "+v.Full())
 }
 
 func moveRunning(e *env) {
