@@ -22,6 +22,7 @@ func TestLinuxLoad(t *testing.T) {
 		scenario{"settings", guestSettings, true},
 		scenario{"busy_guest", busyGuest, true},
 		scenario{"busy_transfer", busyTransfer, true},
+		scenario{"busy_storage", busyStorage, true},
 		scenario{"huge_guest", hugeGuest, true},
 	)
 }
@@ -169,6 +170,25 @@ func (e *env) cancelLimitedMove(destination ...string) {
 	e.step(e.a, fmt.Sprintf("timeout 300 sh -c 'until virsh blkdeviotune sent vda | grep virtlvm-limit; do sleep 1; done' && virtlvm command cancel %d", c.ID))
 	e.until(e.a, fmt.Sprintf("virtlvm command show %d | grep FAILED", c.ID))
 	e.await(e.a, ownLimit)
+}
+
+// busyStorage compacts and evacuates the disk of a busy guest.
+func busyStorage(e *env) {
+	require.NoError(e, e.c.MakeSecond(e.ctx))
+	defer e.removeLinux("hot")
+	e.step(e.a, "virtlvm guest create hot --image "+e.cloudFile(e.a, "debian.qcow2")+" --vg vg_two --size 3G --memory 384M --network default --ssh-key "+linuxKey)
+	e.step(e.a, "virtlvm guest start hot --on kvm-a")
+	g := e.linux("hot").ready()
+	pid := g.startLoad()
+	defer e.must(e.a, "virtlvm vg evacuate vg_two --reopen")
+	for _, command := range []string{"volume compact vg_two/hot-vda", "vg evacuate vg_two --to-vg vg_san"} {
+		began := e.must(e.a, "date +%s")
+		e.step(e.b, "virtlvm "+command+" --bandwidth 8")
+		e.step(e.a, "journalctl -u virtlvmd --since @"+began+" | grep 'writes are limited'")
+		e.await(e.a, "virsh blkdeviotune hot vda | grep 'write_iops_sec *: 0'")
+	}
+	assert.Equal(e, "vg_san/hot-vda", g.systemVolume())
+	g.endLoad(pid)
 }
 
 // startLoad returns the ID of the process.
