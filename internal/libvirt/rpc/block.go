@@ -47,7 +47,8 @@ func (v *Virt) BlockCopy(ctx context.Context, uuid, target, path, format string,
 	if err != nil {
 		return explain("copy disk "+target, err)
 	}
-	// Synchronous writes would crash QEMU if the job is cancelled or fails; see package pace.
+	// Synchronous writes would crash QEMU if the job is cancelled or fails; see package pace. They would also corrupt a shallow
+	// copy, which gets its backing chain only at the pivot: a small write would fill the rest of its cluster with zeros.
 	flags := libvirt.DomainBlockCopyReuseExt | libvirt.DomainBlockCopyTransientJob
 	if shallow {
 		flags |= libvirt.DomainBlockCopyShallow
