@@ -8,6 +8,7 @@ import (
 
 	"libvirt.org/go/libvirtxml"
 
+	"virtlvm/internal/engine/handoff"
 	"virtlvm/internal/libvirt/rpc"
 	"virtlvm/internal/libvirt/running"
 )
@@ -51,7 +52,7 @@ func disksOf(g running.Guest) map[disk]bool {
 		return nil
 	}
 	all := map[disk]bool{}
-	if !g.BlockJobs && g.Job.Async != "migration out" && bytes.Contains(g.XML, []byte("<taint flag='custom-monitor'/>")) {
+	if !g.BlockJobs && g.Job.Async != handoff.JobOut && bytes.Contains(g.XML, []byte("<taint flag='custom-monitor'/>")) {
 		all[disk{uuid: g.UUID, guest: g.Name}] = false
 	}
 	if !g.BlockJobs && !bytes.Contains(g.XML, []byte(rpc.WriteLimitGroup)) {
