@@ -1,5 +1,5 @@
 #!/bin/bash
-# build.sh - makes the image that both emulated KVM hosts boot from and prints its folder.
+# build.sh - builds the image of the test hosts and prints its directory.
 #
 #   base.ext4    raw root file system; never written to, every host runs on an overlay
 #   vmlinuz      Debian's cloud kernel
@@ -11,7 +11,7 @@
 #
 # Everything comes from Debian packages. The folder is named by a hash of this recipe, so
 # an image is built once and again only when the recipe changes. Environment: SUITE
-# (trixie, bookworm or testing), PROFILE (uml, or any other value for what all other profiles need), MIRROR, XDG_CACHE_HOME.
+# (trixie, bookworm or testing), PROFILE, MIRROR, XDG_CACHE_HOME, and LINUX_GUESTS=1 for the tools of the linux suite.
 set -euo pipefail
 here=$(cd "$(dirname "$0")" && pwd)
 export SUITE=${SUITE:-trixie}
@@ -30,8 +30,9 @@ export KERNEL=linux-image-cloud-amd64
 tools=(cpio:cpio ssh-keygen:openssh-client xz:xz-utils dpkg-deb:dpkg)
 case ${PROFILE:-} in
 '') variant= ;;
-uml) variant=uml tools+=(patchelf:patchelf) SIZE=12G ;; # with room for disk images and backups
-*) variant=profile KERNEL=linux-image-amd64 ;;          # the cloud kernel has no dlm
+container) variant=${LINUX_GUESTS:+linux} ;;
+uml) variant=linux tools+=(patchelf:patchelf) SIZE=12G ;; # with room for disk images and backups
+*) variant=profile KERNEL=linux-image-amd64 ;;            # the cloud kernel has no dlm
 esac
 packages=$(awk -v suite="$SUITE" -v variant="$variant" '/^#/ || !NF { next }
     NF == 1 || $2 == variant || $2 == suite || ($2 ~ /^!/ && $2 != "!" suite) { print $1 }' "$here/packages" | paste -sd,)
@@ -69,13 +70,13 @@ chroot "$root" depmod "$kver"
 say "configuration"
 ssh-keygen -q -t ed25519 -N '' -C virtlvm-e2e -f "$out/id_e2e"
 configure_root "$root" "$out/id_e2e"
-if [ "$variant" = uml ]; then
+if [ "${PROFILE:-}" = uml ]; then
     fetch_uml "$tmp/uml"
     configure_uml "$root" "$tmp/uml"
     take_uml "$tmp/uml" "$out/uml" "$image/uml"
-    # libguestfs boots its appliance with the kernel in /boot.
-    install -D -m 644 "$out/vmlinuz" "$root/boot/vmlinuz-$kver"
 fi
+# libguestfs boots its appliance with the kernel in /boot.
+[ "$variant" != linux ] || install -D -m 644 "$out/vmlinuz" "$root/boot/vmlinuz-$kver"
 say "initramfs for kernel $kver"
 make_initrd "$root" "$kver" "$here/init" "$(find "$tmp/b" -path '*bin/busybox' -type f)" "$tmp/ird" "$out/initrd.img"
 take_emulator "$root" "$out/emulator"
