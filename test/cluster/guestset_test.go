@@ -59,7 +59,8 @@ func TestGuestSetReachesEveryHost(t *testing.T) {
 		for want, a := range map[string]api.GuestSetArgs{
 			"from 1 to 4094": {Network: "br0,vlan=4095", Interface: "br0"}, "would ignore the tag": {AddNetworks: []string{"br0,vlan=7"}},
 			"no port group": {AddNetworks: []string{"default,portgroup=lan"}}, "several such": {Network: "br0"}, "unknown option": {AddNetworks: []string{"br0,vlna=7"}},
-			"no boot device": {Boot: []string{"vdz"}}, "invalid memory": {Memory: 5}, "control characters": {Description: new("\x1b")},
+			"cannot apply VLAN 7": {AddNetworks: []string{"default,vlan=7"}},
+			"no boot device":      {Boot: []string{"vdz"}}, "invalid memory": {Memory: 5}, "control characters": {Description: new("\x1b")},
 		} {
 			a.Guest, a.CPUs = "web", 3
 			assert.Contains(t, s.Submit("kvm-a", api.KindGuestSet, a).Error, want)

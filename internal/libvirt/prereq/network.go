@@ -68,10 +68,18 @@ func (h Host) checkNetwork(ctx context.Context, n Need) error {
 	if len(n.VLANs) == 0 {
 		n.VLANs = vlansOf(derive.InterfaceOf(network))
 	}
-	if bridge := network.SelectElement("bridge"); bridge != nil {
+	switch bridge := network.SelectElement("bridge"); {
+	case len(n.VLANs) == 0, forwards(network, "hostdev"), forwards(network, "passthrough"): // the adapter applies the tag
+		return nil
+	case bridge != nil && forwards(network, "bridge"):
 		return h.checkVLANs(ctx, bridge.SelectAttrValue("name", ""), n.VLANs)
 	}
-	return nil
+	return fmt.Errorf("libvirt cannot apply VLAN %d on a NAT, routed, isolated or macvtap network; use a bridge, or specify vlan=none",
+		n.VLANs[0])
+}
+
+func forwards(network *etree.Element, mode string) bool {
+	return network.FindElement("forward[@mode='"+mode+"']") != nil
 }
 
 // checkVLANs verifies that a Linux bridge would apply the tags and pass them on. Open vSwitch always does.

@@ -3,6 +3,7 @@ package prereq
 import (
 	"cmp"
 	"context"
+	"fmt"
 	"strings"
 
 	"virtlvm/internal/api"
@@ -63,7 +64,7 @@ func (c *Collector) source(source domain.Source, device string) {
 
 func (s *Starter) once(ctx context.Context, n Need) error {
 	if n.Type != Volume {
-		return s.remember(n.Type, n.Name, func() error { return s.check(ctx, "", n) })
+		return s.remember(n.Type, fmt.Sprint(n.Name, n.VLANs, n.PortGroup), func() error { return s.check(ctx, "", n) })
 	}
 	switch _, err := s.Lookup(ctx, n.Name); {
 	case api.KindOf(err) == api.KindOutOfScope:
