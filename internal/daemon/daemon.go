@@ -254,6 +254,7 @@ func (d *Daemon) background(ctx context.Context) {
 	go d.watchNetwork(ctx)
 	go d.connectPeers(ctx)
 	go d.sweepJobs(ctx, d.jobs)
+	go d.repairDefinitions(ctx)
 	changed := make(chan struct{}, 1)
 	go func() {
 		if err := d.observer.Watch(ctx, changed); err != nil && ctx.Err() == nil {

@@ -33,6 +33,9 @@ func (d *Daemon) newRegistry() *guestsync.Registry {
 		State:       paths.StateDir,
 		Dir:         filepath.Join(paths.StateDir, "registry"),
 		Watchdog:    d.newChecker(false).Watchdog,
+		Finish: func(ctx context.Context, doc []byte) ([]byte, error) {
+			return d.kindDeps(d.jobs).Updater().Finish(ctx, doc)
+		},
 		Recover: func(ctx context.Context, uuid string) (bool, error) {
 			return recovery.Guest(ctx, d.kindDeps(d.jobs), uuid)
 		},

@@ -20,6 +20,8 @@ import (
 
 func (virtOf) EditLive(context.Context, string, derive.Edit) error { return nil }
 
+func (v virtOf) Validate(_ context.Context, xml string) error { return v.h.Virt.Validate([]byte(xml)) }
+
 func (virtOf) LibraryVersion(context.Context) (uint64, error) { return 11_003_000, nil }
 
 func (virtOf) Network(context.Context, string) (string, error) {

@@ -27,6 +27,9 @@ func (h *Host) Define(ctx context.Context, xml []byte) (name string, err error) 
 	if err := validName(dom.Name); err != nil {
 		return "", failed(what, err)
 	}
+	if err := validate(dom); err != nil {
+		return "", failed(what, err)
+	}
 	dom.ID = nil
 	unlock, err := h.o.Lock("define")
 	if err != nil {

@@ -56,6 +56,8 @@ func (h *Host) boot(ctx context.Context, name string, saved bool) error {
 		image := h.savedDomain(name)
 		if image != nil {
 			dom = image
+		} else if err := validate(dom); err != nil {
+			return err
 		}
 		if saved || image != nil {
 			if err := h.hook(ctx, name, "restore", "begin", "-", h.xmlOf(dom)); err != nil {

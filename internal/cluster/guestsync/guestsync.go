@@ -56,6 +56,8 @@ type Options struct {
 	Watchdog func(context.Context) error
 	// Yield, if set, interrupts the scheduled backup of a stopped guest.
 	Yield func(ctx context.Context, guest string) bool
+	// Finish, if set, is definition.Updater.Finish.
+	Finish func(ctx context.Context, definition []byte) ([]byte, error)
 	// Recover is recovery.Guest.
 	Recover func(ctx context.Context, uuid string) (found bool, err error)
 	// GoingDown reports whether this host is shutting down.

@@ -61,7 +61,7 @@ func (r *Registry) installDefinition(ctx context.Context, e registration.Entry) 
 	if err != nil {
 		return err
 	}
-	if err = r.Libvirt.Define(ctx, stored.XML); api.KindOf(err) == api.KindUnknown {
+	if err = r.define(ctx, []byte(stored.XML)); api.KindOf(err) == api.KindUnknown {
 		return err // it may still take effect
 	}
 	failed := err
@@ -76,6 +76,16 @@ func (r *Registry) installDefinition(ctx context.Context, e registration.Entry) 
 			r.e.Log.Info("installed the newest definition of a registered guest", "guest", e.Name)
 		}
 	}))
+}
+
+// define finishes a definition, because an earlier release may have stored one that libvirt refuses.
+func (r *Registry) define(ctx context.Context, doc []byte) (err error) {
+	if r.Finish != nil {
+		if doc, err = r.Finish(ctx, doc); err != nil {
+			return err
+		}
+	}
+	return r.Libvirt.Define(ctx, string(doc))
 }
 
 // installRenamed installs a stored definition that has another name. libvirt cannot rename a guest by defining it.

@@ -126,7 +126,7 @@ func (r *Registry) renameDefinition(ctx context.Context, local copyOf, to string
 			doc, err = derive.WithChains(doc, from, nil) // libvirt cannot rename a guest by defining it
 		}
 		if err == nil {
-			err = r.Libvirt.Define(ctx, string(doc))
+			err = r.define(ctx, doc)
 		}
 		if err != nil {
 			return err

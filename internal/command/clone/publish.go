@@ -52,7 +52,7 @@ func (k guestClone) define(ctx context.Context, w activation.Work, p plan) error
 	if err != nil {
 		return err
 	}
-	return k.Virt.Define(ctx, string(doc))
+	return k.Updater().Define(ctx, doc)
 }
 
 // Install implements produce.Publisher.

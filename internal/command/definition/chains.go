@@ -29,9 +29,9 @@ func (u Updater) repoint(ctx context.Context, c Change, dom *domain.Domain) erro
 		}
 	}
 	if len(changed) == 0 {
-		return nil
+		return u.Refinish(ctx, dom) // libvirt may have made the change
 	}
-	return u.edit(ctx, dom, func(doc []byte) ([]byte, error) { return c.withChains(doc, dom.Name, changed) })
+	return u.edit(ctx, dom, func(doc []byte) ([]byte, error) { return derive.WithChains(doc, dom.Name, changed) })
 }
 
 // related reports whether a disk is an earlier or the same state of a chain.
@@ -50,12 +50,4 @@ func (u Updater) related(ctx context.Context, dom *domain.Domain, d domain.Disk,
 		return true, nil
 	}
 	return v.Retired() || v.HasTag(model.TagLayer+dom.UUID), err
-}
-
-func (c Change) withChains(doc []byte, name string, chains map[string][]api.Image) ([]byte, error) {
-	doc, err := derive.WithChains(doc, name, chains)
-	if err == nil && len(c.Caches) > 0 {
-		doc, _, err = derive.Tuned(doc, derive.Tuning{Caches: c.Caches, CacheOnly: true})
-	}
-	return doc, err
 }

@@ -1,4 +1,4 @@
-// Package definition applies a change to a guest's definition on every host that defines the guest.
+// Package definition finishes the definitions that commands write, and applies a change on every host that defines the guest.
 package definition
 
 import (
@@ -10,6 +10,8 @@ import (
 	"virtlvm/internal/api"
 	"virtlvm/internal/base/model"
 	"virtlvm/internal/cluster/lookup"
+	"virtlvm/internal/cluster/record/registration"
+	"virtlvm/internal/disk/storage"
 	"virtlvm/internal/libvirt/domain"
 	"virtlvm/internal/libvirt/domain/derive"
 	"virtlvm/internal/libvirt/gueststate"
@@ -28,8 +30,6 @@ type Change struct {
 	// Disks are the new backing chains by disk target, top first. A disk that a host has replaced with an unrelated
 	// one is kept.
 	Disks map[string][]api.Image `json:"disks"`
-	// Caches are the metadata caches that those disks need at least.
-	Caches map[string]int64 `json:"caches,omitempty"`
 	// SameTop limits that to the disks whose top image stays the same.
 	SameTop bool `json:"same_top,omitempty"`
 
@@ -64,15 +64,24 @@ func (c Change) route() string {
 // Libvirt is the part of rpc.Virt that an Updater uses.
 type Libvirt interface {
 	Define(ctx context.Context, xml string) error
+	Validate(ctx context.Context, xml string) error
 }
 
 // Registry stores the definitions of registered guests.
 type Registry interface {
+	lookup.Registry
+	Change(ctx context.Context, uuid string, change func(*registration.Guest) error) error
 	Publish(ctx context.Context, uuid string, withState bool) error
+}
+
+// Storage reads the images of a disk, top first.
+type Storage interface {
+	Chain(ctx context.Context, disk domain.Disk) ([]storage.Layer, error)
 }
 
 // Updater changes definitions.
 type Updater struct {
+	Storage  Storage
 	Lookup   lookup.Lookup
 	Libvirt  Libvirt
 	Registry Registry
@@ -135,17 +144,32 @@ func (u Updater) apply(ctx context.Context, c Change, create bool) error {
 	return u.replace(ctx, c, dom.Name)
 }
 
-// edit defines the guest with a modified version of this host's definition.
+// edit defines the guest with a modified and finished version of this host's definition.
 func (u Updater) edit(ctx context.Context, dom *domain.Domain, change func([]byte) ([]byte, error)) error {
+	_, err := u.rewrite(ctx, dom, func(doc []byte) ([]byte, error) {
+		doc, err := change(doc)
+		if err != nil {
+			return nil, err
+		}
+		return u.Finish(ctx, doc)
+	})
+	return err
+}
+
+// rewrite starts again if the definition has been replaced while change was reading images.
+func (u Updater) rewrite(ctx context.Context, dom *domain.Domain, change func([]byte) ([]byte, error)) (changed bool, _ error) {
 	before, err := u.Lookup.Document(dom.Name)
-	if err != nil {
-		return err
+	for err == nil {
+		var after, now []byte
+		if after, err = change(before); err != nil || slices.Equal(before, after) {
+			break
+		}
+		if now, err = u.Lookup.Document(dom.Name); err == nil && slices.Equal(before, now) {
+			return true, u.Libvirt.Define(ctx, string(after))
+		}
+		before = now
 	}
-	after, err := change(before)
-	if err != nil || slices.Equal(before, after) {
-		return err
-	}
-	return u.Libvirt.Define(ctx, string(after))
+	return false, err
 }
 
 func inUse(format string, args ...any) error {

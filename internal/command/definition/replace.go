@@ -6,12 +6,13 @@ import (
 
 	"virtlvm/internal/api"
 	"virtlvm/internal/libvirt/domain"
+	"virtlvm/internal/libvirt/domain/derive"
 	"virtlvm/internal/libvirt/gueststate"
 )
 
 // replace installs the state and then the definition, so that the guest cannot start with only one of them.
 func (u Updater) replace(ctx context.Context, c Change, name string) error {
-	doc, err := c.withChains([]byte(c.Definition), name, c.Disks)
+	doc, err := derive.WithChains([]byte(c.Definition), name, c.Disks)
 	if err != nil {
 		return err
 	}
@@ -27,7 +28,7 @@ func (u Updater) replace(ctx context.Context, c Change, name string) error {
 		return err
 	}
 	if err = u.installState(dom, c.State, c.KeepState); err == nil {
-		err = u.Libvirt.Define(ctx, string(doc))
+		err = u.Define(ctx, doc)
 	}
 	if err != nil && ctx.Err() == nil && api.KindOf(err) != api.KindUnknown { // otherwise it may still take effect
 		if undone := u.installState(dom, previous, ""); undone != nil {

@@ -15,6 +15,7 @@ import (
 	"virtlvm/internal/cluster/placement"
 	"virtlvm/internal/cluster/record"
 	"virtlvm/internal/command"
+	"virtlvm/internal/command/definition"
 	"virtlvm/internal/command/job"
 	"virtlvm/internal/config"
 	"virtlvm/internal/disk/capacity"
@@ -90,9 +91,9 @@ type Jobs interface {
 // Virt is the libvirt RPC client. libvirt may be slow or down.
 type Virt interface {
 	prereq.Libvirt
+	definition.Libvirt
 	placement.Hypervisor
 	Addresses(ctx context.Context, uuid string) ([]api.GuestAddress, error)
-	Define(ctx context.Context, xml string) error
 	EditLive(ctx context.Context, uuid string, e derive.Edit) error
 	Active(ctx context.Context, uuid string) (bool, error)
 	Undefine(ctx context.Context, uuid string) error

@@ -23,7 +23,7 @@ func (d Deps) Lookup() lookup.Lookup {
 
 // Updater changes the definitions of guests on all hosts.
 func (d Deps) Updater() definition.Updater {
-	return definition.Updater{Lookup: d.Lookup(), Libvirt: d.Virt, Registry: d.Registry, VolumeOf: d.VolumeOf, Log: d.Log}
+	return definition.Updater{Lookup: d.Lookup(), Libvirt: d.Virt, Registry: d.Registry, VolumeOf: d.VolumeOf, Storage: d.Engine, Log: d.Log}
 }
 
 // SpreadDrive is definition.Updater.SpreadDrive for a command that has succeeded on this host, so a failure is a warning.

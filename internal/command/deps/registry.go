@@ -5,7 +5,6 @@ import (
 
 	"virtlvm/internal/base/lazy"
 	"virtlvm/internal/base/model"
-	"virtlvm/internal/cluster/lookup"
 	"virtlvm/internal/cluster/placement"
 	"virtlvm/internal/cluster/record/registration"
 	"virtlvm/internal/command/definition"
@@ -15,9 +14,7 @@ import (
 
 // Registry is the part of guestsync.Registry that commands use.
 type Registry interface {
-	lookup.Registry
 	definition.Registry
-	Change(ctx context.Context, uuid string, change func(*registration.Guest) error) error
 	Overrule(ctx context.Context, record model.Volume, host string) error
 	Entries() []registration.Entry
 	Members(context.Context) placement.Groups

@@ -16,14 +16,6 @@ import (
 	"virtlvm/internal/libvirt/rpc"
 )
 
-// MetadataCache returns the cache that suffices for each layer of a disk, or 0 if QEMU's default does.
-func MetadataCache(layers ...storage.Layer) (size int64) {
-	for _, l := range layers {
-		size = max(size, derive.MetadataCache(l.Header.Tables()))
-	}
-	return size
-}
-
 // Tuning returns all settings for the disks of a guest that are on managed volumes.
 func (d Deps) Tuning(ctx context.Context, dom *domain.Domain) (derive.Tuning, error) {
 	t := derive.Tuning{Caches: map[string]int64{}, Thread: true}
@@ -35,7 +27,10 @@ func (d Deps) Tuning(ctx context.Context, dom *domain.Domain) (derive.Tuning, er
 		if ours {
 			var layers []storage.Layer
 			layers, err = d.Engine.Chain(ctx, disk)
-			t.Caches[disk.Target] = MetadataCache(layers...)
+			t.Caches[disk.Target] = definition.MetadataCache(layers...)
+			if definition.Version2(layers...) {
+				t.Version2 = append(t.Version2, disk.Target)
+			}
 		}
 		if err != nil {
 			return t, Refusal(err)
@@ -48,11 +43,11 @@ func (d Deps) Tuning(ctx context.Context, dom *domain.Domain) (derive.Tuning, er
 // image or made it qcow2. Only the guest's speed depends on it, so a failure is a warning.
 func (d Deps) FitCache(ctx context.Context, volume string) {
 	v, err := d.Engine.Lookup(ctx, volume)
-	if err != nil || max(v.Size, v.TaggedSize()) <= derive.DefaultCache*derive.TableRatio/2 {
+	if err != nil || !definition.MayNeedCache(v) {
 		return
 	}
 	content := d.Engine.Describe(ctx, v, "")
-	cache, done := MetadataCache(content.Layers()...), map[string]bool{}
+	cache, done := definition.MetadataCache(content.Layers()...), map[string]bool{}
 	for _, u := range content.Uses {
 		if u.Part != api.PartDisk || u.UUID == "" || cache == 0 || done[u.UUID] {
 			continue

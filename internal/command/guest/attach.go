@@ -9,6 +9,7 @@ import (
 	"virtlvm/internal/api"
 	"virtlvm/internal/base/model"
 	"virtlvm/internal/command"
+	"virtlvm/internal/command/definition"
 	"virtlvm/internal/command/deps"
 	"virtlvm/internal/disk/storage"
 	"virtlvm/internal/engine/activation"
@@ -28,8 +29,9 @@ type attachPlan struct {
 	UUID string
 	ID   model.VolumeID
 	// Chain is the result of deps.Admit.
-	Chain []api.Image `json:",omitempty"`
-	Cache int64       `json:",omitempty"` // see deps.MetadataCache
+	Chain    []api.Image `json:",omitempty"`
+	Cache    int64       `json:",omitempty"` // see definition.MetadataCache
+	Version2 bool        `json:",omitempty"` // see definition.Version2
 	// PreviousDrive is the <disk> element of the CD drive in the definition, restored on failure.
 	PreviousDrive string `json:",omitempty"`
 }
@@ -37,7 +39,10 @@ type attachPlan struct {
 func (p attachPlan) work(key string) activation.Work { return activation.Work{Key: key, Guest: p.UUID} }
 
 func (p attachPlan) disk() rpc.Disk {
-	return rpc.Disk{Device: deps.Device(p.Volume), Target: p.Target, Format: p.Format, ReadOnly: p.ReadOnly, Secret: p.Secret, Chain: p.Chain, Cache: p.Cache}
+	return rpc.Disk{
+		Device: deps.Device(p.Volume), Target: p.Target, Format: p.Format, ReadOnly: p.ReadOnly, Secret: p.Secret,
+		Chain: p.Chain, Cache: p.Cache, Version2: p.Version2,
+	}
 }
 
 func (p attachPlan) role() model.Role {
@@ -104,7 +109,8 @@ func (k guestAttach) planVolume(ctx context.Context, p *attachPlan, v model.Volu
 	if err != nil {
 		return err
 	}
-	p.Format, p.Cache = content.Image.Format, deps.MetadataCache(content.Layers()...)
+	p.Format = content.Image.Format
+	p.Cache, p.Version2 = definition.MetadataCache(content.Layers()...), definition.Version2(content.Layers()...)
 	return k.planSecret(ctx, p, content)
 }
 

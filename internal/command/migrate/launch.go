@@ -48,6 +48,9 @@ func (k Mover) launch(ctx context.Context, c command.Command, p Plan) error {
 // writeXML saves the guest's XML with the paths of the copies. Each disk that QEMU copies must lead to its new image.
 func (k Mover) writeXML(ctx context.Context, p Plan, where rpc.Where, file string) error {
 	doc, err := k.Virt.Migratable(ctx, p.UUID, where)
+	if err == nil { // the copies have the formats of their sources
+		doc, err = k.Updater().Finish(ctx, doc)
+	}
 	if err != nil {
 		return err
 	}

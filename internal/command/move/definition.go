@@ -9,6 +9,7 @@ import (
 	"virtlvm/internal/base/model"
 	"virtlvm/internal/command/deps"
 	"virtlvm/internal/libvirt/domain"
+	"virtlvm/internal/libvirt/domain/derive"
 	"virtlvm/internal/libvirt/rpc"
 )
 
@@ -28,6 +29,29 @@ func (k mover) definedAt(d moveDisk, u diskUser, destID model.VolumeID) (at disk
 		}
 	}
 	return noGuest, s, nil
+}
+
+// checkDefinitions refuses a move of a disk if libvirt would not accept the definition that results.
+func (k mover) checkDefinitions(ctx context.Context, d moveDisk) error {
+	for _, u := range d.Users {
+		at, from, err := k.definedAt(d, u, model.VolumeID{})
+		if err != nil || at != onSource { // the guest is transient, or the disk is not in its definition
+			continue
+		}
+		before, err := k.Local().Document(u.Guest)
+		if err != nil {
+			return err
+		}
+		if derive.Unlabelled(before) {
+			api.Warn(ctx, api.WarnOther, "", "the <seclabel> of guest %s forbids relabelling, so QEMU cannot open %s until you grant it access",
+				u.Guest, d.Dest)
+		}
+		after := rpc.ReplaceSources(before, u.Target, diskSource(from), rpc.DiskSource{Path: pathOf(d.Dest), Format: d.ToFormat})
+		if err := k.Updater().Check(ctx, before, after); err != nil {
+			return deps.Unsupported("disk %s of guest %s cannot become the %s image %s: %v", u.Target, u.Guest, d.ToFormat, d.Dest, err)
+		}
+	}
+	return nil
 }
 
 // rewrite changes a disk in the guest's definition. If libvirt refuses, the note asks the operator to do so.

@@ -49,6 +49,9 @@ func (k mover) planCopy(ctx context.Context, p *movePlan, d *moveDisk, content s
 	default:
 		err = k.planDestination(ctx, *p, d, content, to.of(*p, *d))
 	}
+	if err == nil {
+		err = k.checkDefinitions(ctx, *d)
+	}
 	if err != nil {
 		return err
 	}

@@ -41,8 +41,12 @@ func (k mover) redefineHere(ctx context.Context, req api.RedefineFileRequest, sk
 					err = k.Virt.RedefineDisk(ctx, dom.UUID, disk.Target, diskSource(disk.Source), rpc.DiskSource{Path: pathOf(req.To), Format: req.Format})
 				}
 			}
+			arrived := err == nil && (at || k.locate(disk.Source) == pathOf(req.To)) // by a pivot, or in an earlier attempt
+			if arrived {
+				err = k.Updater().Refinish(ctx, dom, req.To)
+			}
 			switch {
-			case at && (deps.OutcomeUnknown(ctx, err) || api.KindOf(err) == api.KindUnreachable):
+			case (at || arrived) && (deps.OutcomeUnknown(ctx, err) || api.KindOf(err) == api.KindUnreachable):
 				return a, err
 			case err != nil:
 				a.Failed = append(a.Failed, fmt.Sprintf("guest %s on %s cannot start until disk %s is changed to %s with 'virsh edit': %v", dom.Name, k.Host, disk.Target, pathOf(req.To), err))

@@ -113,7 +113,7 @@ func (d *draft) definition() (string, error) {
 		t.Caches[x.Target.Dev] = 0
 	}
 	for _, v := range d.Disks {
-		t.Caches[v.Target] = deps.MetadataCache(storage.Layer{Header: storage.Header{Size: v.Size, Options: v.Options}})
+		t.Caches[v.Target] = derive.MetadataCache(storage.Header{Size: v.Size, Options: v.Options}.Tables())
 	}
 	text, err := d.domain.Marshal()
 	if err != nil {

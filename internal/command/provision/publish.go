@@ -42,7 +42,7 @@ func (k base) Publish(ctx context.Context, w activation.Work, p plan) (note stri
 		if err := cmp.Or(k.lostUUID(ctx, p), k.checkName(ctx, p)); err != nil && api.KindOf(err) != api.KindUnknown {
 			return err
 		}
-		return k.Virt.Define(ctx, p.Definition)
+		return k.Updater().Define(ctx, []byte(p.Definition))
 	})
 	for _, medium := range []command.Target{p.Medium, p.OtherMedium} {
 		if err == nil && medium.Name != "" {

@@ -94,7 +94,10 @@ func (k guestSet) planEdit(ctx context.Context, p *setPlan, g lookup.Guest, a ap
 		err = k.planHardware(ctx, p, before, a)
 	}
 	after, invalid := p.Edit.Apply(before)
-	if err = cmp.Or(err, invalid); err != nil {
+	if err = cmp.Or(err, invalid); err == nil {
+		after, err = k.Updater().Finish(ctx, after)
+	}
+	if err != nil {
 		return err
 	}
 	if p.Changes, err = derive.Differences(before, after); len(p.Changes) == 0 && !bytes.Equal(before, after) {

@@ -40,6 +40,9 @@ func Guest(ctx context.Context, d deps.Deps, uuid string) (found bool, err error
 			return found, err
 		case intent.Command == "", intent.Command == last:
 			more, err := volumes(ctx, d, uuid)
+			if err == nil {
+				_ = d.Updater().Repair(ctx, uuid) // the start reports what is wrong
+			}
 			return found || more, err
 		case recoveries[intent.Kind] == nil:
 			return true, deps.Unsupported("this release cannot finish the interrupted command %s (%s); upgrade %s", intent.Command, intent.Kind, d.Host)

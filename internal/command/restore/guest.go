@@ -96,7 +96,11 @@ func (k restorer) withoutExcluded(p plan, source []byte) ([]byte, error) {
 	for _, target := range p.Excluded {
 		drives[target] = current[target]
 	}
-	return derive.WithDrives(source, drives, true)
+	doc, err := derive.WithDrives(source, drives, true)
+	if err != nil {
+		return nil, err
+	}
+	return derive.WithBootOrder(doc, source)
 }
 
 func (p plan) definition(source []byte, m backupdir.Manifest) ([]byte, error) {

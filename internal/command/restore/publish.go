@@ -58,7 +58,7 @@ func (k restorer) define(ctx context.Context, p plan) error {
 	if err != nil {
 		return err
 	}
-	return k.Virt.Define(ctx, string(g.xml))
+	return k.Updater().Define(ctx, g.xml)
 }
 
 // Withdraw implements produce.Publisher.

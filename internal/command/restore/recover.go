@@ -54,7 +54,7 @@ func (k restorer) reinstall(ctx context.Context, w activation.Work, p plan) (dec
 	if !published {
 		g, err := k.readGuest(ctx, p)
 		if err == nil {
-			err = k.Virt.Define(ctx, string(g.xml))
+			err = k.Updater().Define(ctx, g.xml)
 		}
 		if err != nil {
 			return true, err

@@ -76,6 +76,9 @@ func (k base) definitionAt(ctx context.Context, s *subject, snap *chain.Snapshot
 	if doc, err = derive.WithDrives(doc, replaced, true); err == nil {
 		doc, err = derive.WithDrives(doc, present, false) // their addresses may be taken in the old definition
 	}
+	if err == nil {
+		doc, err = derive.WithBootOrder(doc, []byte(snap.Definition))
+	}
 	if err != nil {
 		return nil, err
 	}

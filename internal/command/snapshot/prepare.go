@@ -12,7 +12,6 @@ import (
 	"virtlvm/internal/disk/qemuimg"
 	"virtlvm/internal/disk/storage"
 	"virtlvm/internal/libvirt/domain"
-	"virtlvm/internal/libvirt/domain/derive"
 )
 
 // prepare records an operation, creates an overlay above each of the given layers, and tags the retired layers. From
@@ -47,11 +46,7 @@ func (k base) prepare(ctx context.Context, s *subject, p *chain.Pending, below m
 // switchStopped switches the definition on this host.
 func (k base) switchStopped(ctx context.Context, s *subject) error {
 	change, err := k.pendingChange(ctx, s)
-	if change.Caches = map[string]int64{}; err == nil {
-		for target, l := range s.Pending.Overlays { // a raw disk has no cache to pass on
-			h, _ := storage.ReadHeader(ctx, k.Resolver.Root+l.Path, storage.Qcow2) // only the speed depends on it
-			change.Caches[target] = derive.MetadataCache(h.Tables())
-		}
+	if err == nil {
 		err = k.Updater().Here(ctx, change)
 	}
 	return k.abortOn(ctx, s, err)

@@ -24,6 +24,8 @@ type Disk struct {
 	// Chain is the image with its backing images. Without it, libvirt reads them from the headers.
 	Chain []api.Image
 	Cache int64 // see derive.MetadataCache
+	// Version2 is set if the chain contains a qcow2 image of version 2.
+	Version2 bool
 }
 
 // Where selects what a device change applies to.
@@ -107,7 +109,7 @@ func (v *Virt) AttachDisk(ctx context.Context, uuid string, disk Disk, where Whe
 		}
 		guest, err := l.DomainGetXMLDesc(dom, where.xmlFlags())
 		if err == nil {
-			doc, err = derive.TunedDisk([]byte(guest), disk.Target, doc, disk.Cache)
+			doc, err = derive.TunedDisk([]byte(guest), disk.Target, doc, disk.Cache, disk.Version2)
 		}
 		if err != nil {
 			return err

@@ -14,6 +14,14 @@ func (v *Virt) Define(ctx context.Context, xml string) error {
 	return err
 }
 
+// Validate returns why libvirt would not define or start a guest. It changes nothing, and opens no image.
+func (v *Virt) Validate(ctx context.Context, xml string) error {
+	_, err := call(ctx, v.probing(), "use the resulting definition", writeSockets, func(l *libvirt.Libvirt) (string, error) {
+		return l.ConnectDomainXMLToNative("qemu-argv", xml, 0)
+	})
+	return err
+}
+
 // Rename renames a stopped guest that has no managed-save image. libvirt keeps its autostart setting.
 func (v *Virt) Rename(ctx context.Context, uuid, name string) error {
 	return tell(ctx, v, "rename the guest", uuid, func(l *libvirt.Libvirt, dom libvirt.Domain) error {

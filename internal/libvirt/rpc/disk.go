@@ -8,6 +8,8 @@ import (
 	"strings"
 
 	"github.com/beevik/etree"
+
+	"virtlvm/internal/libvirt/domain/derive"
 )
 
 // DiskSource is a block device, a file or a storage pool volume.
@@ -93,9 +95,9 @@ func replaceSource(doc []byte, target string, from, to DiskSource) ([]byte, erro
 	return element.WriteToBytes()
 }
 
-// replaceSources returns the whole document, with the disk changed in each definition that has it at from. If there is
+// ReplaceSources returns the whole document, with the disk changed in each definition that has it at from. If there is
 // none, it returns doc itself.
-func replaceSources(doc []byte, target string, from, to DiskSource) []byte {
+func ReplaceSources(doc []byte, target string, from, to DiskSource) []byte {
 	tree, err := parseXML(doc)
 	if err != nil {
 		return doc
@@ -119,11 +121,7 @@ func replace(disk *etree.Element, from, to DiskSource) error {
 			return errors.New("the disk has no <driver> element in which to set the format")
 		}
 		driver.CreateAttr("type", to.Format)
-		// libvirt accepts these settings for qcow2 only.
-		driver.RemoveAttr("discard_no_unref")
-		if cache := child(driver, "metadata_cache"); cache != nil {
-			driver.RemoveChild(cache)
-		}
+		derive.FitFormats(disk)
 	}
 	setLocation(source, to)
 	return nil
@@ -133,7 +131,7 @@ func locationOf(source *etree.Element) DiskSource {
 	return DiskSource{Path: cmp.Or(attr(source, "dev"), attr(source, "file")), Pool: attr(source, "pool"), Volume: attr(source, "volume")}
 }
 
-// setLocation changes a <source> and the type of its parent.
+// setLocation changes a <source> and the type of its parent. A path is that of a copy, and a pool volume the same image.
 func setLocation(source *etree.Element, to DiskSource) {
 	source.Attr = slices.DeleteFunc(source.Attr, named("dev", "file", "pool", "volume"))
 	kind, key := "file", "file"
@@ -146,6 +144,7 @@ func setLocation(source *etree.Element, to DiskSource) {
 	case isDevice(to.Path):
 		kind, key = "block", "dev"
 	}
+	derive.Relabel(source)
 	source.Attr = slices.DeleteFunc(source.Attr, named("mode")) // of a pool volume
 	source.Parent().CreateAttr("type", kind)
 	source.CreateAttr(key, to.Path)

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"encoding/xml"
 	"fmt"
+	"slices"
 
 	"libvirt.org/go/libvirtxml"
 )
@@ -38,7 +39,7 @@ func mirrorXML(live []byte, target, path, format string, backing ...string) (doc
 	return doc, shallow, err
 }
 
-// relocated keeps everything about a source except its location.
+// relocated returns the source of a copy, which keeps everything except the location and the exemption from labelling.
 func relocated(source libvirtxml.DomainDiskSource, path string) *libvirtxml.DomainDiskSource {
 	block := libvirtxml.DomainDiskSourceBlock{Dev: path}
 	switch {
@@ -49,6 +50,7 @@ func relocated(source libvirtxml.DomainDiskSource, path string) *libvirtxml.Doma
 	case source.Volume != nil:
 		block.SecLabel = source.Volume.SecLabel
 	}
+	block.SecLabel = slices.DeleteFunc(block.SecLabel, func(l libvirtxml.DomainDeviceSecLabel) bool { return l.Relabel == "no" })
 	source.Block, source.File, source.Volume, source.Index = &block, nil, nil, 0
 	if !isDevice(path) {
 		source.Block, source.File = nil, &libvirtxml.DomainDiskSourceFile{File: path, SecLabel: block.SecLabel}

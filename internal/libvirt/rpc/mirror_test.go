@@ -10,7 +10,7 @@ import (
 )
 
 func devicesWith(backing string) string {
-	return "<devices><disk type='block'><driver type='qcow2'/><source dev='/dev/vg/a' index='1'><seclabel model='dac' relabel='no'/></source>" +
+	return "<devices><disk type='block'><driver type='qcow2'/><source dev='/dev/vg/a' index='1'><seclabel model='dac'><label>+1:+1</label></seclabel></source>" +
 		backing + "<target dev='vda'/><encryption format='luks'><secret type='passphrase' uuid='top'/></encryption></disk></devices>"
 }
 
@@ -26,7 +26,7 @@ func TestMirrorXML(t *testing.T) {
 		require.NoError(t, err, name)
 		assert.Equal(t, name != "no chain", shallow, name)
 		assert.Equal(t, shallow, strings.Contains(doc, "/dev/vg/base"), name)
-		assert.Regexp(t, `(?s)<source dev="/dev/two/a">.*relabel="no".*uuid="top".*</source>`, doc, name)
+		assert.Regexp(t, `(?s)<source dev="/dev/two/a">.*<label>.*uuid="top".*</source>`, doc, name)
 	}
 }
 
@@ -34,15 +34,25 @@ func TestFileDestination(t *testing.T) {
 	dom := []byte("<domain>" + devicesWith("") + "</domain>")
 	mirror, _, err := mirrorXML(dom, "vda", "/srv/a&b", "qcow2")
 	require.NoError(t, err)
-	defined := replaceSources(dom, "vda", DiskSource{Path: "/dev/vg/a"}, DiskSource{Path: "/srv/a&b"})
+	defined := ReplaceSources(dom, "vda", DiskSource{Path: "/dev/vg/a"}, DiskSource{Path: "/srv/a&b"})
 	for _, doc := range []string{mirror, string(defined)} {
-		assert.Regexp(t, `(?s)<disk type="file".*file="/srv/a&amp;b".*relabel=.no.*uuid=.top`, doc)
+		assert.Regexp(t, `(?s)<disk type="file".*file="/srv/a&amp;b".*<label>.*uuid=.top`, doc)
 	}
+}
+
+func TestCopyIsNotExemptFromLabelling(t *testing.T) {
+	dom := []byte(strings.Replace("<domain>"+devicesWith("")+"</domain>", "</source>", "<seclabel model='selinux' relabel='no'/></source>", 1))
+	mirror, _, err := mirrorXML(dom, "vda", "/dev/two/a", "qcow2")
+	require.NoError(t, err)
+	from := DiskSource{Path: "/dev/vg/a"}
+	assert.NotContains(t, mirror, "relabel")
+	assert.NotContains(t, string(ReplaceSources(dom, "vda", from, DiskSource{Path: "/srv/a"})), "relabel")
+	assert.Contains(t, string(ReplaceSources(dom, "vda", from, DiskSource{Pool: "vg", Volume: "a"})), "relabel", "it is the same volume")
 }
 
 func TestReplaceSourcesInSnapshot(t *testing.T) {
 	doc := "<domainsnapshot><disks><disk name='vda'/></disks><domain>" + devicesWith("") + "</domain><inactiveDomain>" + devicesWith("") + "</inactiveDomain></domainsnapshot>"
-	got := replaceSources([]byte(doc), "vda", DiskSource{Path: "/dev/vg/a"}, DiskSource{Path: "/dev/second/a"})
+	got := ReplaceSources([]byte(doc), "vda", DiskSource{Path: "/dev/vg/a"}, DiskSource{Path: "/dev/second/a"})
 	var want, have xmlNode
 	require.NoError(t, xml.Unmarshal([]byte(strings.ReplaceAll(doc, "/dev/vg/a", "/dev/second/a")), &want))
 	require.NoError(t, xml.Unmarshal(got, &have))

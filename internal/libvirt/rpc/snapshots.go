@@ -26,7 +26,7 @@ func redefineSnapshots(l *libvirt.Libvirt, dom libvirt.Domain, target string, fr
 		if err != nil {
 			return err
 		}
-		updated := replaceSources([]byte(doc), target, from, to)
+		updated := ReplaceSources([]byte(doc), target, from, to)
 		if string(updated) == doc {
 			continue
 		}

@@ -41,6 +41,8 @@ func TestEditChangesOnlyWhatItStates(t *testing.T) {
 
 	raw, err := WithChains(doc, "a", map[string][]api.Image{"vda": {{Path: "/dev/v/base", Format: "raw"}}})
 	require.NoError(t, err)
+	raw, err = Finished(raw, knownImages{})
+	require.NoError(t, err)
 	assert.NotContains(t, string(raw), "metadata_cache", "libvirt refuses it for a raw image")
 }
 

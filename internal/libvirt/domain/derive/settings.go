@@ -125,6 +125,8 @@ func tuningOf(root, disk *etree.Element) string {
 		return ""
 	}
 	all := []any{cacheOf(at(disk, "driver")), attrAt(cmp.Or(threadedDevice(root, disk), disk), "driver", "iothread")}
+	disk = disk.Copy()
+	FitFormats(disk) // a running guest keeps the settings of its former format, without effect
 	for _, key := range []string{"cache", "io", "discard", "discard_no_unref"} {
 		all = append(all, attrAt(disk, "driver", key))
 	}

@@ -3,6 +3,7 @@ package derive
 import (
 	"fmt"
 	"math/bits"
+	"slices"
 	"strconv"
 	"strings"
 
@@ -32,6 +33,8 @@ func MetadataCache(tables int64) int64 {
 type Tuning struct {
 	// Caches contains the MetadataCache of each selected disk, by target.
 	Caches map[string]int64 `json:"caches,omitempty"`
+	// Version2 lists the disks with a qcow2 image of version 2, for which QEMU refuses discard_no_unref.
+	Version2 []string `json:"version2,omitempty"`
 	// CacheOnly leaves all other settings alone.
 	CacheOnly bool `json:"cache_only,omitempty"`
 	// Thread gives the guest an I/O thread if it has none.
@@ -50,10 +53,14 @@ func Tuned(definition []byte, t Tuning) (tuned []byte, added map[string][]string
 }
 
 // TunedDisk returns a <disk> element with the settings that it would get within a definition.
-func TunedDisk(definition []byte, target, element string, cache int64) (string, error) {
+func TunedDisk(definition []byte, target, element string, cache int64, version2 bool) (string, error) {
+	t := Tuning{Caches: map[string]int64{target: cache}}
+	if version2 {
+		t.Version2 = []string{target}
+	}
 	doc, err := WithDrives(definition, map[string]string{target: element}, true)
 	if err == nil {
-		doc, _, err = Tuned(doc, Tuning{Caches: map[string]int64{target: cache}})
+		doc, _, err = Tuned(doc, t)
 	}
 	if err != nil {
 		return "", err
@@ -92,7 +99,9 @@ func (t Tuning) tune(root, disk *etree.Element) (added []string) {
 	set(has("driver[@cache='none']") || has("driver[@cache='directsync']"), disk, "io", "native", "native I/O")
 	set(ordinary && !shareable(disk) && !has(".//encryption"), disk, "discard", "unmap", "discard")
 	// A merge can make a backing image the top one, and libvirt refuses this setting for a raw image.
-	set(has("driver[@discard='unmap'][@type='qcow2']") && !has(".//format[@type='raw']") && keepsClusters(root), disk, "discard_no_unref", "on", "discard without fragmentation")
+	version3 := has("driver[@type='qcow2']") && !has(".//format[@type='raw']") && !slices.Contains(t.Version2, targetOf(disk))
+	unmaps := has("driver[@discard='unmap']") && !has("readonly")
+	set(version3 && unmaps && keepsClusters(root), disk, "discard_no_unref", "on", "discard without fragmentation")
 	if device := threadedDevice(root, disk); ordinary && device != nil {
 		thread := ioThread(root, t.Thread)
 		set(thread != "" && device.FindElement("driver/iothreads") == nil, device, "iothread", thread, "I/O thread")
@@ -155,13 +164,10 @@ func bytesOf(e *etree.Element, unit string) int64 {
 	return n << (10 * max(0, strings.IndexByte("bkmgt", strings.ToLower(e.SelectAttrValue("unit", unit) + "b")[0])))
 }
 
-// setCache gives each qcow2 image of a disk at least that cache, and removes the qcow2 settings from any other.
+// setCache gives each qcow2 image of a disk at least that cache.
 func setCache(disk *etree.Element, size int64) (raised bool) {
-	for _, image := range append(disk.SelectElements("driver"), disk.FindElements(".//backingStore/format")...) {
-		if image.SelectAttrValue("type", "") != "qcow2" {
-			remove(image, "metadata_cache")
-			image.RemoveAttr("discard_no_unref")
-		} else if cacheOf(image) < size {
+	for _, image := range formatsOf(disk) {
+		if image.SelectAttrValue("type", "") == "qcow2" && cacheOf(image) < size {
 			limit := child(child(image, "metadata_cache"), "max_size")
 			limit.CreateAttr("unit", "bytes")
 			limit.SetText(strconv.FormatInt(size, 10))
