@@ -73,6 +73,19 @@ func (h *Host) Resume() error {
 	})
 }
 
+// ExpiresWithin reports whether the host's leases in a started lockspace expire within d, or have expired.
+func (h *Host) ExpiresWithin(d time.Duration) (expires bool) {
+	_ = h.san.view(func(st *state) error { // an unreadable state shows no expiry
+		hs := st.Hosts[h.name]
+		for vg := range hs.Spaces {
+			silent := st.VGs[vg].Deltas[hs.ID].SilentAt
+			expires = expires || silent != 0 && h.san.now(st).Add(d).After(time.Unix(0, silent).Add(st.expiry()))
+		}
+		return nil
+	})
+	return expires
+}
+
 // LockRow is one line of the lock table: a host that a lease names.
 type LockRow struct {
 	Volume string // vg/lv

@@ -55,6 +55,8 @@ type Options struct {
 	Now func() time.Time
 	// Alone keeps the state in memory, which costs less: nobody else can Open the SAN.
 	Alone bool
+	// BlockDevices makes active LVs loop devices, for up to three hosts. It needs root, and ReleaseLoops at the end.
+	BlockDevices bool
 }
 
 // SAN is one process's handle on the folder. Set its fields before use; its methods may
@@ -95,6 +97,8 @@ type SAN struct {
 	syntax   map[string]syntax
 	// running are the programs that Runners have started and that have not ended, by pid.
 	running map[int]process
+	// openDevices is set on a container host.
+	openDevices func() map[uint64]int
 }
 
 func newSAN(dir string) *SAN {
@@ -120,6 +124,12 @@ func Create(dir string, o Options) (*SAN, error) {
 	}
 	if st.IOTimeout == 0 {
 		st.IOTimeout = 2
+	}
+	if o.BlockDevices {
+		var err error
+		if st.FirstLoop, err = reserveLoops(); err != nil {
+			return nil, fmt.Errorf("cannot reserve loop devices: %w", err)
+		}
 	}
 	if err := s.init(st); err != nil {
 		return nil, fmt.Errorf("cannot create a SAN in %s: %w", dir, err)
@@ -211,8 +221,11 @@ func (s *SAN) AddHost(name string) (*Host, error) {
 		now := s.now(st)
 		h := &hostState{Name: name, ID: len(st.Hosts) + 1, Spaces: map[string]*space{}, Devs: map[string]*device{}}
 		h.BootedAt = now.Add(-5 * time.Minute).UnixNano()
+		if st.FirstLoop != 0 {
+			h.FirstLoop = st.FirstLoop + h.ID*loopsPerHost
+		}
 		st.Hosts[name] = h
-		for _, dir := range []string{"sys/block", "dev/mapper", "dev/disk/by-id", "open"} {
+		for _, dir := range []string{"sys/block", "sys/dev/block", "dev/mapper", "dev/disk/by-id", "open"} {
 			if err := os.MkdirAll(filepath.Join(s.hostDir(name), dir), 0o755); err != nil {
 				return err
 			}

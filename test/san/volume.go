@@ -99,6 +99,22 @@ func (s *SAN) AddVG(spec VGSpec) error {
 	return nil
 }
 
+// RemoveVG discards a volume group with its data, as wiping its LUN does. No host may have its lockspace started.
+func (s *SAN) RemoveVG(name string) error {
+	return s.update(func(st *state) error {
+		if st.VGs[name] == nil {
+			return nil
+		}
+		for _, h := range st.Hosts {
+			if h.Spaces[name] != nil {
+				return fmt.Errorf("cannot remove volume group %s: its lockspace is started on %s", name, h.Name)
+			}
+		}
+		delete(st.VGs, name)
+		return os.RemoveAll(filepath.Join(s.dir, "luns", name))
+	})
+}
+
 // AddLV makes a logical volume, inactive everywhere.
 func (s *SAN) AddLV(vg string, spec LVSpec) (Volume, error) {
 	var v Volume

@@ -23,7 +23,12 @@ func (a *app) admin(cmd string, args []string) error {
 		return a.init(args)
 	case "install":
 		return install(args)
-	case "vg", "lv", "locks", "fault":
+	case "watchdog":
+		if !a.container {
+			return errors.New("the watchdog runs only on a container host")
+		}
+		return a.watchdog()
+	case "vg", "vgremove", "release", "lv", "locks", "fault":
 		s, err := a.open()
 		if err != nil {
 			return err
@@ -31,6 +36,10 @@ func (a *app) admin(cmd string, args []string) error {
 		switch cmd {
 		case "vg":
 			return addVG(s, args)
+		case "vgremove":
+			return s.RemoveVG(strings.Join(args, " "))
+		case "release":
+			return s.ReleaseLoops()
 		case "lv":
 			return addLV(s, args)
 		case "fault":

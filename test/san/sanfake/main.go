@@ -24,12 +24,19 @@ import (
 	"virtlvm/test/san"
 )
 
-func main() { os.Exit(run(os.Args, os.Getenv, os.Stdout, os.Stderr)) }
+func main() {
+	a := &app{out: os.Stdout, err: os.Stderr}
+	a.env, a.container = environment()
+	os.Exit(a.run(os.Args))
+}
 
 const usage = `usage: sanfake TOOL ARGS...              run a tool on $SAN_HOST
        sanfake init [OPTIONS] DIR HOST... make a SAN with the VG vg_san
        sanfake install BINDIR             link every tool's name to this program
        sanfake vg NAME [LOCKTYPE]         add a VG (sanlock, none, dlm)
+       sanfake vgremove NAME              discard a VG whose lockspaces are stopped
+       sanfake release                    remove the loop devices of container hosts
+       sanfake watchdog                   on a container host: reset it before its leases expire
        sanfake lv VG/LV [TYPE] [SIZE]     add an inactive volume
        sanfake locks                      who holds what, read from the leases
        sanfake open|close VG/LV PID       a process has a volume open (close: 0 for all)
@@ -39,28 +46,28 @@ const usage = `usage: sanfake TOOL ARGS...              run a tool on $SAN_HOST
 
 // app is one run of the program.
 type app struct {
-	env      func(string) string
-	out, err io.Writer
+	env       func(string) string
+	out, err  io.Writer
+	container bool // it runs on a container host
 }
 
 // run returns the exit code.
-func run(argv []string, env func(string) string, stdout, stderr io.Writer) int {
-	a := &app{env: env, out: stdout, err: stderr}
+func (a *app) run(argv []string) int {
 	name := filepath.Base(argv[0])
 	if slices.Contains(san.Tools(), name) {
 		return a.tool(argv)
 	}
 	if len(argv) < 2 {
-		fmt.Fprint(stderr, usage)
+		fmt.Fprint(a.err, usage)
 		return 2
 	}
 	if slices.Contains(san.Tools(), argv[1]) {
 		return a.tool(argv[1:])
 	}
 	if err := a.admin(argv[1], argv[2:]); err != nil {
-		fmt.Fprintf(stderr, "sanfake: %v\n", err)
+		fmt.Fprintf(a.err, "sanfake: %v\n", err)
 		if errors.Is(err, errUsage) {
-			fmt.Fprint(stderr, usage)
+			fmt.Fprint(a.err, usage)
 			return 2
 		}
 		return 1
@@ -90,6 +97,9 @@ func (a *app) open() (*san.SAN, error) {
 		return nil, err
 	}
 	s.CheckPids, s.Monotonic = true, monotonic
+	if a.container {
+		s.OnContainerHost()
+	}
 	if text := a.env("SAN_DELAY_SCALE"); text != "" {
 		if s.DelayScale, err = strconv.ParseFloat(text, 64); err != nil || s.DelayScale < 0 {
 			return nil, fmt.Errorf("SAN_DELAY_SCALE is no number: %q", text)

@@ -18,7 +18,7 @@ import (
 // called.
 func TestMain(m *testing.M) {
 	if os.Getenv("SANFAKE_TEST_RUN") != "" {
-		os.Exit(run(os.Args, os.Getenv, os.Stdout, os.Stderr))
+		main()
 	}
 	os.Exit(m.Run())
 }
@@ -55,7 +55,8 @@ func (c *cli) run(host, line string) (stdout, stderr string, code int) {
 	var out, errOut bytes.Buffer
 	env := map[string]string{"SAN_DIR": c.dir, "SAN_HOST": host}
 	f := strings.Fields(line)
-	code = run(append([]string{filepath.Join(c.bin, f[0])}, f[1:]...), func(name string) string { return env[name] }, &out, &errOut)
+	a := &app{env: func(name string) string { return env[name] }, out: &out, err: &errOut}
+	code = a.run(append([]string{filepath.Join(c.bin, f[0])}, f[1:]...))
 	return out.String(), errOut.String(), code
 }
 
