@@ -213,7 +213,7 @@ e2e-full: setup
 	test/e2e/run.sh storage stock
 	test/e2e/run.sh ha
 
-E2E_SUITES := $(addprefix e2e-,setup readme smoke migrate rows locks commands volumes adopt thin guests package reboot times conformance storage stock ha linux scale livedin soak)
+E2E_SUITES := $(addprefix e2e-,setup readme smoke regression migrate rows locks commands volumes adopt thin guests package reboot times conformance storage stock ha linux scale livedin soak)
 .PHONY: $(E2E_SUITES)
 $(E2E_SUITES): e2e-%: setup
 	test/e2e/run.sh $*

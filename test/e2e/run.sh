@@ -1,14 +1,14 @@
 #!/bin/bash
-# run.sh [SUITE...] - runs end-to-end suites ("smoke" by default) on emulated KVM hosts.
+# run.sh [SUITE...] - runs end-to-end suites ("smoke" by default) on emulated or container hosts.
 #
-# Suites: smoke, migrate, locks, commands, volumes, adopt, thin, guests, package, reboot, times, rows,
+# Suites: smoke, regression, shapes, migrate, locks, commands, volumes, adopt, thin, guests, package, reboot, times, rows,
 # conformance, storage, stock, scale, livedin, soak; paths, dlm and rhel, which need their profiles; and setup, readme, ha and linux, which must each run alone.
 # ha boots three hosts with watchdogs, linux two User-Mode Linux hosts with watchdogs, and
 # the others two. Run as root on a Debian machine with Go. The script builds the host
 # image if needed, builds the packages, boots the hosts, installs the .deb, runs the scenarios and
 # always cleans up. Environment:
 #   SUITE=RELEASE          Debian release of the hosts: trixie, bookworm or testing
-#   PROFILE=LIST           any of iscsi, dlm, rhel and selinux, separated by commas, or uml; see cluster/profile.go
+#   PROFILE=LIST           any of iscsi, dlm, rhel and selinux, separated by commas, or uml or container; see cluster/profile.go
 #   E2E_RUN=REGEX          only scenarios whose name matches
 #   STEPS=N, SEED=N        length (default 150) and seed (default 1) of the soak suite; REPLAY=SEQUENCE replaces them
 #   E2E_LOGS=DIR           evidence of failures (default test/e2e/logs)
@@ -28,6 +28,8 @@ for suite; do
     case $suite in
     smoke | migrate | commands | volumes | guests | package | reboot | rows | times | conformance | stock | scale | paths | dlm | rhel) tests+=${tests:+|}${suite^} ;;
     adopt | thin) tests+="${tests:+|}${suite^}.*" minutes=$((minutes + 20)) ;; # several test functions
+    regression) tests+="${tests:+|}Regression.*" ;;
+    shapes) tests+="${tests:+|}Shapes.*" minutes=$((minutes + 120)) ;;
     livedin) tests+=${tests:+|}LivedIn minutes=$((minutes + 60)) ;;
     storage) tests+=${tests:+|}Storage minutes=$((minutes + 70)) ;; # it replaces a VG beside two busy guests
     soak) tests+=${tests:+|}Soak minutes=$((minutes + ${STEPS:-150})) ;;
@@ -50,11 +52,11 @@ for suite; do
         ;;
     linux)
         (($# == 1)) || {
-            echo "run.sh: the linux suite needs User-Mode Linux hosts; run it alone" >&2
+            echo "run.sh: the linux suite needs its own image; run it alone" >&2
             exit 2
         }
         tests='Linux.*' minutes=120
-        export PROFILE=uml
+        export PROFILE=${PROFILE:-uml} LINUX_GUESTS=1
         ;;
     *)
         echo "run.sh: there is no suite $suite" >&2
@@ -71,10 +73,14 @@ export E2E_LOGS=${E2E_LOGS:-$here/logs}
     exit 1
 }
 need=()
-for pair in qemu-system-x86_64:qemu-system-x86 qemu-img:qemu-utils ssh:openssh-client ip:iproute2 gcc:gcc; do
+programs=(ssh:openssh-client ip:iproute2 gcc:gcc)
+if [ "${PROFILE:-}" != container ]; then
+    programs+=(qemu-system-x86_64:qemu-system-x86 qemu-img:qemu-utils)
+    [ -e /usr/share/seabios/bios-256k.bin ] || need+=(seabios)
+fi
+for pair in "${programs[@]}"; do
     command -v "${pair%%:*}" >/dev/null || need+=("${pair#*:}")
 done
-[ -e /usr/share/seabios/bios-256k.bin ] || need+=(seabios)
 [ -z "${E2E_HA:-}" ] || command -v ansible-playbook >/dev/null || need+=(ansible-core)
 if ((${#need[@]})); then
     [ "$(id -u)" = 0 ] || {
@@ -92,8 +98,16 @@ if [ "${PROFILE:-}" = uml ] && (($(</proc/sys/vm/max_map_count) < 1048576)); the
     echo 1048576 >/proc/sys/vm/max_map_count
 fi
 
+# A run holds a lock on its scratch directory. A detached process waits for that lock, and so cleans up after a kill.
+# If it was killed too, the next run does.
+for scratch in "${E2E_TMP:-/var/tmp}"/virtlvm-e2e.*; do
+    [ ! -d "$scratch/run" ] || flock --nonblock "$scratch" "$here/remove.sh" "$scratch" || true
+done
 # On disk rather than in memory: the overlays grow to some hundred MiB.
 scratch=$(mktemp -d "${E2E_TMP:-/var/tmp}/virtlvm-e2e.XXXXXX")
+exec 8<"$scratch"
+flock 8
+setsid --fork flock "$scratch" "$here/remove.sh" "$scratch" </dev/null >/dev/null 2>&1 8<&-
 pid=
 cleanup() {
     status=$?
@@ -114,15 +128,19 @@ cleanup() {
         fi
         echo "e2e: failed; evidence is in $E2E_LOGS" >&2
     fi
-    rm -rf "$scratch"
+    "$here/remove.sh" "$scratch"
     exit "$status"
 }
 trap cleanup EXIT
 trap 'exit 130' INT
 trap 'exit 143' TERM HUP
 
+[ "${PROFILE:-}" != container ] || "$here/container/require.sh" "$scratch"
 mkdir "$scratch/run"
 export E2E_DIR=$scratch/run
+if [[ ${PROFILE:-} == container && -z ${E2E_ATTACH:-} ]]; then
+    CGO_ENABLED=0 go -C "$repo" build -trimpath -buildvcs=false -o "$E2E_DIR/sanfake" ./test/san/sanfake
+fi
 E2E_OLD_DEB=
 if [[ $tests == *Package* ]]; then
     E2E_OLD_DEB=$("$here/old-package.sh")
@@ -130,7 +148,7 @@ fi
 E2E_IMAGE=$("$here/image/build.sh")
 export E2E_IMAGE E2E_EMULATOR=$E2E_IMAGE
 # Debian 12's QEMU is much slower, and does not run without its modules.
-[ "${SUITE:-}" != bookworm ] || E2E_EMULATOR=$(SUITE=trixie "$here/image/build.sh")
+[[ ${SUITE:-} != bookworm || ${PROFILE:-} == container ]] || E2E_EMULATOR=$(SUITE=trixie "$here/image/build.sh")
 if [[ $tests == Linux* ]]; then
     E2E_CLOUD_IMAGE=$("$here/cloudimage/build.sh")
     export E2E_CLOUD_IMAGE
@@ -149,7 +167,7 @@ go -C "$repo" test -c -tags e2e -o "$scratch/scenarios" ./test/e2e/scenario
 
 # In the background, so that a signal to this script is handled at once.
 cd "$here"
-"$scratch/scenarios" -test.v -test.timeout "${E2E_TIMEOUT:-${minutes}m}" -test.run "^Test($tests)\$/(${E2E_RUN:-.})" \
+setpriv --pdeathsig TERM "$scratch/scenarios" -test.v -test.timeout "${E2E_TIMEOUT:-${minutes}m}" -test.run "^Test($tests)\$/(${E2E_RUN:-.})" \
     > >(tee "$scratch/output") 2>&1 &
 pid=$!
 wait "$pid"

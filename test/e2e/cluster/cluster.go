@@ -23,6 +23,7 @@ type Options struct {
 	Image    string // directory created by image/build.sh
 	Emulator string // the image whose QEMU emulates the hosts
 	Dir      string // run directory: overlays, LUN, consoles, sockets; the caller removes it
+	Scripts  string // the directory container, for container hosts; Dir must then contain the program sanfake
 	Log      func(format string, args ...any)
 	// Crashed is called when the kernel or the emulator of a host fails.
 	Crashed func(error)
@@ -43,7 +44,11 @@ type Cluster struct {
 
 func newCluster(opts Options) *Cluster {
 	host := func(name string, id int) *Host {
-		return &Host{Name: name, ID: id, profile: opts.Profile, log: opts.Log, crashed: opts.Crashed, machine: &machine{id: id, image: opts.Image, emulator: opts.Emulator, dir: opts.Dir, uml: opts.Profile.UML, options: opts.Profile.kernelOptions()}}
+		m := &machine{
+			id: id, image: opts.Image, emulator: opts.Emulator, scripts: opts.Scripts, dir: opts.Dir,
+			uml: opts.Profile.UML, container: opts.Profile.Container, options: opts.Profile.kernelOptions(),
+		}
+		return &Host{Name: name, ID: id, profile: opts.Profile, log: opts.Log, crashed: opts.Crashed, machine: m}
 	}
 	c := &Cluster{A: host("kvm-a", 1), B: host("kvm-b", 2), Profile: opts.Profile, opts: opts}
 	if opts.ThirdHost {
@@ -62,8 +67,8 @@ func (c *Cluster) Hosts() []*Host {
 
 // wire assigns the machines' ports and connects their network.
 func (c *Cluster) wire() (err error) {
-	if c.Profile.UML {
-		return c.wireTaps()
+	if c.Profile.native() {
+		return c.wireBridges()
 	}
 	if c.C != nil { // first, so that it takes none of the ports below
 		if c.network, err = newSwitch(); err != nil {
@@ -93,7 +98,7 @@ func (c *Cluster) wire() (err error) {
 	return nil
 }
 
-// Host is one emulated KVM host.
+// Host is one KVM host.
 type Host struct {
 	Name string // "kvm-a", "kvm-b" or "kvm-c"
 	ID   int    // sanlock host id
@@ -105,7 +110,7 @@ type Host struct {
 	profile  Profile
 	machine  *machine
 	launch   *launcher
-	qemu     *child                // QEMU, or the User-Mode Linux kernel
+	qemu     *child                // QEMU, the User-Mode Linux kernel, or the parent of a container
 	ssh      atomic.Pointer[child] // the kept connection; nil while there is none
 	log      func(format string, args ...any)
 	crashed  func(error)
@@ -125,22 +130,13 @@ func Start(ctx context.Context, opts Options) (*Cluster, error) {
 	}
 	launch := newLauncher()
 	accel := "none"
-	if !opts.Profile.UML {
+	if !opts.Profile.native() {
 		accel = pickAccel(ctx, launch, opts.Image)
 	}
-	sizes := []int64{4 << 30, 8 << 30} // the second holds the 1,000 volumes of the scale suite
-	if opts.Profile.ISCSI {
-		sizes[0] = 8 << 30 // for leases of 8 MiB
-	}
-	if opts.Profile.UML {
-		sizes[0] = 24 << 30 // for operating systems
-	}
-	for i, name := range lunFiles() {
-		if err := makeLUN(filepath.Join(opts.Dir, name), sizes[i]); err != nil {
-			return nil, err
-		}
-	}
 	c := newCluster(opts)
+	if err := c.createSAN(); err != nil {
+		return nil, err
+	}
 	var target int
 	if opts.Profile.ISCSI {
 		var err error
@@ -167,6 +163,24 @@ func Start(ctx context.Context, opts Options) (*Cluster, error) {
 	}
 	opts.Log("all hosts are up after %.0f s", time.Since(begin).Seconds())
 	return c, nil
+}
+
+func (c *Cluster) createSAN() error {
+	sizes := []int64{4 << 30, 8 << 30} // the second holds the 1,000 volumes of the scale suite
+	switch {
+	case c.Profile.Container:
+		return c.createFakeSAN()
+	case c.Profile.ISCSI:
+		sizes[0] = 8 << 30 // for leases of 8 MiB
+	case c.Profile.UML:
+		sizes[0] = 24 << 30 // for operating systems
+	}
+	for i, name := range lunFiles() {
+		if err := makeLUN(filepath.Join(c.opts.Dir, name), sizes[i]); err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 func makeLUN(path string, size int64) error {
@@ -254,7 +268,7 @@ func (h *Host) Kill() error {
 	}
 	switch {
 	case h.qemu == nil || h.qemu.ended():
-	case h.machine.uml: // it would shut down in order on SIGTERM
+	case h.profile.native(): // it would shut down in order on SIGTERM
 		errs = append(errs, h.qemu.kill())
 	default:
 		// "quit" ends the machine at once but closes the overlay in order; if the monitor
@@ -265,6 +279,9 @@ func (h *Host) Kill() error {
 			h.qemu.wait(5 * time.Second)
 		}
 		errs = append(errs, h.qemu.stop(2*time.Second))
+	}
+	if h.profile.Container {
+		errs = append(errs, h.machine.powerOff())
 	}
 	// A stale control socket would make the next connection hang.
 	if err := os.Remove(h.machine.path("ssh")); err != nil && !errors.Is(err, os.ErrNotExist) {

@@ -12,7 +12,7 @@ var expectedDenial = regexp.MustCompile(`name="/sys/devices/\S+/queue/\w+" .* de
 
 // CheckConfinement fails unless libvirt confines its guests with AppArmor, and nothing was denied since the last call.
 func (h *Host) CheckConfinement(ctx context.Context) error {
-	if h.profile.UML || h.profile.SELinux {
+	if h.profile.native() || h.profile.SELinux {
 		return nil
 	}
 	out, err := h.Must(ctx, `grep -qx 'libvirtd (enforce)' /sys/kernel/security/apparmor/profiles &&

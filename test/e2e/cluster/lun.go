@@ -37,6 +37,9 @@ func (v *lunVolume) ReadAt(p []byte, offset int64) (int, error) {
 // Contents returns a reader for each volume of VG and Second, by "vg/lv". They read the LUNs on this machine, so they
 // need no lock and cost the hosts nothing.
 func (c *Cluster) Contents(ctx context.Context, via *Host) (map[string]io.ReaderAt, error) {
+	if c.Profile.Container {
+		return c.fakeContents()
+	}
 	out, err := via.Must(ctx, "pvs --segments --noheadings --units b --nosuffix -o vg_name,vg_extent_size,pe_start,pvseg_start,pvseg_size,seg_start_pe,lv_name")
 	if err != nil {
 		return nil, err

@@ -17,21 +17,42 @@ type Profile struct {
 	SELinux bool
 	// UML runs the hosts as User-Mode Linux, whose guests are fast enough to boot an operating system.
 	UML bool
+	// Container runs the hosts in namespaces on this machine's kernel. LVM, sanlock and the watchdog are fakes.
+	Container bool
 }
 
 // ParseProfile reads a list such as "iscsi,rhel".
 func ParseProfile(list string) (p Profile, err error) {
-	known := map[string]*bool{"iscsi": &p.ISCSI, "dlm": &p.DLM, "rhel": &p.RHEL, "selinux": &p.SELinux, "uml": &p.UML}
+	known := map[string]*bool{"iscsi": &p.ISCSI, "dlm": &p.DLM, "rhel": &p.RHEL, "selinux": &p.SELinux, "uml": &p.UML, "container": &p.Container}
 	for name := range strings.FieldsFuncSeq(list, func(r rune) bool { return r == ',' }) {
 		if known[name] == nil {
-			return p, fmt.Errorf("unknown profile %q; use iscsi, dlm, rhel, selinux or uml", name)
+			return p, fmt.Errorf("unknown profile %q; use iscsi, dlm, rhel, selinux, uml or container", name)
 		}
 		*known[name] = true
 	}
-	if p.UML && list != "uml" {
-		return p, errors.New("the profile uml cannot be combined with others")
+	if p.native() && strings.Contains(list, ",") {
+		return p, errors.New("the profiles uml and container cannot be combined with others")
 	}
 	return p, nil
+}
+
+// native reports whether the hosts' programs run without emulation. Such hosts are in a private network namespace.
+func (p Profile) native() bool { return p.UML || p.Container }
+
+// retryInterval is the pause between two attempts to log in, each of which slows the boot of an emulated host.
+func (p Profile) retryInterval() time.Duration {
+	if p.Container {
+		return 200 * time.Millisecond
+	}
+	return 2 * time.Second
+}
+
+// LeaseExpiry is the time after which the leases of a silent host expire.
+func (p Profile) LeaseExpiry() time.Duration {
+	if p.Container {
+		return containerExpiry
+	}
+	return 8*p.IOTimeout() + time.Minute
 }
 
 // Device returns the path of LUN 1 or 2 on the hosts.
@@ -115,6 +136,9 @@ touch /etc/lvm/devices/system.devices`
 // ApplyProfile configures the booted hosts. Call it before MakeVG.
 func (c *Cluster) ApplyProfile(ctx context.Context) error {
 	p := c.Profile
+	if p.Container {
+		return nil
+	}
 	ctx, cancel := context.WithTimeout(ctx, 10*time.Minute)
 	defer cancel()
 	return c.All(func(h *Host) error {

@@ -21,17 +21,19 @@ const hostMemory = 2048
 // machine is the virtual hardware of one host. Its ports stay the same for its life, so
 // that a host can be started again while the others run.
 type machine struct {
-	id       int    // 1 to 3; host_id too
-	image    string // directory created by image/build.sh
-	emulator string // see Options
-	dir      string // run directory
-	uml      bool   // User-Mode Linux, which needs neither an accelerator nor ports
-	accel    string // "kvm" or "tcg"
-	ssh      int    // TCP port on 127.0.0.1 that leads to the host's port 22
-	net      int    // UDP port on 127.0.0.1 where frames arrive
-	options  string // of the kernel
-	peerNet  int    // where frames go: the other host's port, or the switch's
-	target   int    // TCP port of the iSCSI target on 127.0.0.1; 0 if the LUNs are virtio disks
+	id        int    // 1 to 3; host_id too
+	image     string // directory created by image/build.sh
+	emulator  string // see Options
+	scripts   string // see Options
+	dir       string // run directory
+	container bool   // namespaces on this machine's kernel, which need neither an accelerator nor ports
+	uml       bool   // User-Mode Linux, which needs neither an accelerator nor ports
+	accel     string // "kvm" or "tcg"
+	ssh       int    // TCP port on 127.0.0.1 that leads to the host's port 22
+	net       int    // UDP port on 127.0.0.1 where frames arrive
+	options   string // of the kernel
+	peerNet   int    // where frames go: the other host's port, or the switch's
+	target    int    // TCP port of the iSCSI target on 127.0.0.1; 0 if the LUNs are virtio disks
 }
 
 func (m *machine) path(suffix string) string {
@@ -44,6 +46,9 @@ func (m *machine) address() string { return fmt.Sprintf("10.0.2.1%d", m.id) }
 // createDisk makes the host's root disk: a fresh overlay or copy, so that the image is never
 // written to.
 func (m *machine) createDisk(ctx context.Context) error {
+	if m.container { // its first boot creates the overlay, and it has no console
+		return os.WriteFile(m.path("console"), nil, 0o644)
+	}
 	base := filepath.Join(m.image, "base.ext4")
 	cmd := exec.CommandContext(ctx, "qemu-img", "create", "-q", "-f", "qcow2", "-b", base, "-F", "raw", m.path("qcow2"))
 	if m.uml {
@@ -60,6 +65,9 @@ func (m *machine) createDisk(ctx context.Context) error {
 func (m *machine) command() *exec.Cmd {
 	if m.uml {
 		return m.umlCommand()
+	}
+	if m.container {
+		return m.containerCommand()
 	}
 	return exec.Command(m.program(), m.args()...)
 }

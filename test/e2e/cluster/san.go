@@ -57,12 +57,35 @@ func (c *Cluster) MakeSecond(ctx context.Context) error {
 	return err
 }
 
+// RemoveSecond removes the second volume group, if it exists, with or without a started lockspace. vgremove is slow, and
+// can hang in lvmlockd. A host that has just booted may have joined the lockspace.
+func (c *Cluster) RemoveSecond(ctx context.Context) error {
+	for _, h := range c.Hosts() {
+		_, err := h.Must(ctx, fmt.Sprintf(`set -e
+! vgs %[1]s >/dev/null 2>&1 || vgchange -qq --lockstop %[1]s
+! dmsetup info %[1]s-lvmlock >/dev/null 2>&1 || dmsetup remove --retry %[1]s-lvmlock`, Second))
+		if err != nil {
+			return err
+		}
+	}
+	wipe := "dd if=/dev/zero bs=1M count=1 oflag=direct status=none of=" + c.Profile.Device(2)
+	if c.Profile.Container {
+		wipe = "sanfake vgremove " + Second
+	}
+	_, err := c.A.Must(ctx, wipe)
+	return err
+}
+
 func (c *Cluster) hasSecond(ctx context.Context) (bool, error) {
 	r, err := c.A.Run(ctx, "vgs --noheadings -o vg_name "+Second)
 	return err == nil && r.Exit == 0, err
 }
 
 func (c *Cluster) makeVG(ctx context.Context, vg, device string) error {
+	if c.Profile.Container {
+		_, err := c.A.Must(ctx, "sanfake vg "+vg)
+		return err
+	}
 	// On a slow machine lvmlockd looks for the lvmlock volume before udev has made its link,
 	// as it does at boot: vgcreate then takes everything back and says "init failed: -19".
 	var err error

@@ -35,7 +35,7 @@ func (h *Host) sshArgs(extra ...string) []string {
 		"-o", "ControlPath=" + h.machine.path("ssh"),
 	}
 	// Without the master connection, these hosts are out of reach: fail rather than connect.
-	if h.attached || h.machine.uml {
+	if h.attached || h.profile.native() {
 		return append(args, append([]string{"-o", "ProxyCommand=false"}, extra...)...)
 	}
 	return append(args, append([]string{"-p", strconv.Itoa(h.machine.ssh)}, extra...)...)
@@ -45,7 +45,7 @@ func (h *Host) sshArgs(extra ...string) []string {
 // a new one costs more than a second under emulation.
 func (h *Host) connect(ctx context.Context) error {
 	args := h.sshArgs("-o", "ControlMaster=yes", "-N", "root@127.0.0.1")
-	if h.machine.uml { // the master runs in the hosts' network namespace; ssh uses the first value of an option
+	if h.profile.native() { // the master runs in the hosts' network namespace; ssh uses the first value of an option
 		args = append([]string{"-o", "ProxyCommand=none", "-o", "HostName=" + h.machine.address()}, args...)
 	}
 	for ctx.Err() == nil {
@@ -72,7 +72,7 @@ func (h *Host) connect(ctx context.Context) error {
 			return err
 		}
 		// A host that has a network and no sshd yet answers at once.
-		if err := sleep(ctx, 2*time.Second); err != nil {
+		if err := sleep(ctx, h.profile.retryInterval()); err != nil {
 			break
 		}
 	}

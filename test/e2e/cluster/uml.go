@@ -6,7 +6,6 @@ import (
 	"os/exec"
 	"path/filepath"
 	"strconv"
-	"strings"
 	"syscall"
 
 	"golang.org/x/sys/unix"
@@ -37,32 +36,6 @@ func (m *machine) umlCommand() *exec.Cmd {
 	// In a PID namespace, all of the host's processes end with its kernel.
 	cmd.SysProcAttr = &syscall.SysProcAttr{Cloneflags: syscall.CLONE_NEWPID}
 	return cmd
-}
-
-func (m *machine) tap(nic int) string { return fmt.Sprintf("host%d-eth%d", m.id, nic) }
-
-// wireTaps connects the hosts by two bridges, one for the harness and one for the cluster. It moves the launcher into
-// a new network namespace, which the hosts and their ssh connections inherit and which ends with them.
-func (c *Cluster) wireTaps() error {
-	var batch strings.Builder
-	for nic := range 2 {
-		fmt.Fprintf(&batch, "link add br%d up type bridge\n", nic)
-		for _, h := range c.Hosts() {
-			fmt.Fprintf(&batch, "tuntap add %s mode tap\nlink set %[1]s master br%d up\n", h.machine.tap(nic), nic)
-		}
-	}
-	batch.WriteString("address add 10.0.2.2/24 dev br0\n")
-	return c.A.launch.do(func() error {
-		if err := unix.Unshare(unix.CLONE_NEWNET); err != nil {
-			return fmt.Errorf("cannot create the hosts' network namespace: %w", err)
-		}
-		ip := exec.Command("ip", "-batch", "-")
-		ip.Stdin = strings.NewReader(batch.String())
-		if out, err := ip.CombinedOutput(); err != nil {
-			return fmt.Errorf("cannot create the hosts' network: %w: %s", err, out)
-		}
-		return nil
-	})
 }
 
 // processor selects one of those that this process may use, a different one for each host if there are enough.

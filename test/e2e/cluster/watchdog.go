@@ -22,6 +22,9 @@ systemctl start wdmd.service sanlock.service lvmlockd.service`
 
 // UseWatchdogs permanently enables the watchdog and `virtlvm lease-lost` on all hosts. Call it before MakeVG.
 func (c *Cluster) UseWatchdogs(ctx context.Context) error {
+	if c.Profile.Container { // they always have one
+		return nil
+	}
 	return c.All(func(h *Host) error {
 		if _, err := h.Must(ctx, watchdogScript); err != nil {
 			return err

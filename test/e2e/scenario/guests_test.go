@@ -51,7 +51,7 @@ func (e *env) removeGuests(prefix string) {
 for v in $(cd /dev && ls -d vg_*/`+prefix+`* 2>/dev/null); do virtlvm volume deactivate $v || lvchange -an $v; done; true`)
 		return err
 	}))
-	e.await(e.a, "lvremove -qq -y -S 'lv_name=~^"+prefix+"||lv_name=~^virtlvm-record-'")
+	e.await(e.a, "set -o pipefail; lvs --noheadings -o lv_full_name | sed -nE '\\,/("+prefix+"|virtlvm-record-),p' | xargs -r lvremove -qq -y")
 }
 
 // subjectName is the guest of a scenario. Its volumes are named after it and their target.

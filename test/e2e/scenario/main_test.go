@@ -70,7 +70,10 @@ func runSuite(ctx context.Context, m *testing.M) (code int, err error) {
 	say := func(format string, args ...any) {
 		fmt.Printf("e2e %4.0fs  %s\n", time.Since(begin).Seconds(), fmt.Sprintf(format, args...))
 	}
-	opts := cluster.Options{Image: os.Getenv("E2E_IMAGE"), Emulator: os.Getenv("E2E_EMULATOR"), Dir: os.Getenv("E2E_DIR"), Log: say, Crashed: crashed, ThirdHost: haHosts()}
+	opts := cluster.Options{
+		Image: os.Getenv("E2E_IMAGE"), Emulator: os.Getenv("E2E_EMULATOR"), Dir: os.Getenv("E2E_DIR"), Scripts: "container",
+		Log: say, Crashed: crashed, ThirdHost: haHosts(),
+	}
 	if opts.Profile, err = cluster.ParseProfile(os.Getenv("PROFILE")); err != nil {
 		return 1, err
 	}

@@ -51,16 +51,7 @@ func withoutSecond(t *testing.T) {
 	(&env{T: t, ctx: ctx, c: suite.cluster, a: suite.cluster.A}).wipeSecond()
 }
 
-// wipeSecond removes the second VG, if it exists, with or without a started lockspace. vgremove is slow, and can hang
-// in lvmlockd. A host that has just booted may have joined the lockspace.
-func (e *env) wipeSecond() {
-	for _, h := range e.c.Hosts() {
-		e.must(h, fmt.Sprintf(`set -e
-! vgs %[1]s >/dev/null 2>&1 || vgchange -qq --lockstop %[1]s
-! dmsetup info %[1]s-lvmlock >/dev/null 2>&1 || dmsetup remove --retry %[1]s-lvmlock`, cluster.Second))
-	}
-	e.must(e.a, "dd if=/dev/zero bs=1M count=1 oflag=direct status=none of="+e.c.Profile.Device(2))
-}
+func (e *env) wipeSecond() { require.NoError(e, e.c.RemoveSecond(e.ctx)) }
 
 func (e *env) inSecond(name string) cluster.Volume {
 	e.Helper()

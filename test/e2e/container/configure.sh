@@ -1,0 +1,44 @@
+#!/bin/bash
+# configure.sh DIR ID NAME - adapts the host image in the current directory to a container host, at its first boot.
+# docs/development/testing.md lists the differences.
+set -euo pipefail
+dir=$1 id=$2 name=$3
+units=etc/systemd/system
+
+mkdir san mnt/shared old-root
+ln -s san/luns luns # where the fake LVM reports the contents of inactive volumes
+echo "$name" >etc/hostname
+: >etc/fstab
+printf 'local {\n\thost_id = %s\n}\n' "$id" >etc/lvm/lvmlocal.conf
+
+# These would act on the machine's kernel or devices.
+for unit in systemd-udevd{.service,-control.socket,-kernel.socket,-varlink.socket} systemd-udev-{trigger,settle}.service \
+    systemd-{modules-load,sysctl,binfmt,remount-fs,random-seed,timesyncd}.service systemd-journald-audit.socket \
+    proc-sys-fs-binfmt_misc.{auto,}mount sys-kernel-{config,debug,tracing}.mount sys-fs-fuse-connections.mount dev-hugepages.mount \
+    {lvm2-monitor,blk-availability,apparmor,console-getty}.service getty.target {dm-event,lvm2-lvmpolld}.socket; do
+    ln -sf /dev/null "$units/$unit"
+done
+mkdir -p etc/systemd/journald.conf.d
+printf '[Journal]\nReadKMsg=no\nAudit=\n' >etc/systemd/journald.conf.d/e2e.conf
+
+# LVM's other commands are links to lvm, so they fail instead of scanning the machine's disks.
+install "$dir/sanfake" usr/sbin/sanfake
+for tool in lvm lvmlockctl sanlock dmsetup wdmd; do
+    ln -sf sanfake "usr/sbin/$tool"
+done
+# service NAME LINE... replaces a service of the image.
+service() {
+    rm -rf "$units/$1.service" "$units/$1.service.d"
+    printf '%s\n' '[Install]' WantedBy=multi-user.target '[Service]' "${@:2}" >"$units/$1.service"
+    ln -sf "../$1.service" "$units/multi-user.target.wants/"
+}
+service wdmd 'ExecStart=/usr/sbin/wdmd watchdog'
+service sanlock Type=oneshot RemainAfterExit=yes ExecStart=/bin/true
+service lvmlockd Type=oneshot RemainAfterExit=yes 'ExecStart=/usr/sbin/sanfake lockd-adopt' 'ExecStop=/usr/sbin/sanfake lockd-stop'
+
+# libvirt's NAT network, with the subnet in which the scenarios look for guests.
+sed -i 's/192\.168\.122\./10.78.0./g' etc/libvirt/qemu/networks/default.xml
+mkdir -p etc/libvirt/qemu/networks/autostart
+ln -sf ../default.xml etc/libvirt/qemu/networks/autostart/
+
+echo "0000000000000000000000000000e2e$id" >etc/machine-id

@@ -1,0 +1,8 @@
+#!/bin/bash
+# remove.sh SCRATCH - removes the scratch directory of a run, and the control groups and loop devices of its container hosts.
+set -euo pipefail
+# shellcheck source-path=SCRIPTDIR source=container/cgroup.sh
+. "$(dirname "$0")/container/cgroup.sh"
+remove_cgroup "$(run_cgroup "$1")"
+[ ! -e "$1/run/san/san.lock" ] || SAN_DIR=$1/run/san "$1/run/sanfake" release
+rm -rf --one-file-system "$1"
