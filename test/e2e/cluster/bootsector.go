@@ -25,6 +25,9 @@ func bootable(code []byte) []byte {
 	return sector
 }
 
+// IdleBootSector is a guest system that halts: cli, hlt, and a jump back.
+func IdleBootSector() []byte { return bootable([]byte{0xfa, 0xf4, 0xeb, 0xfd}) }
+
 // BootSector is a whole guest system. About 18 times a second, at each tick of the PC's
 // timer, it adds one to a counter, writes it to 128 pages of memory for a live migration to carry,
 // and to two sectors of its disk: the newest in the second one, and each in its own of the ringSize

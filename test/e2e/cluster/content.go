@@ -63,19 +63,25 @@ func (h *Host) withActive(ctx context.Context, boot []byte, volumes []Volume, wr
 // WriteDisk fills a part of a running guest's disk number n with one byte value, as the
 // guest would, and flushes it. Offset and length in bytes.
 func (h *Host) WriteDisk(ctx context.Context, guest string, n int, pattern byte, offset, length int64) error {
-	for _, command := range []string{fmt.Sprintf("write -P %#x %d %d", pattern, offset, length), "flush"} {
-		// The monitor reports failures as text and virsh exits with 0 all the same; what
-		// qemu-io itself prints goes nowhere.
-		r, err := h.Virsh(ctx, "qemu-monitor-command", guest, "--hmp",
-			fmt.Sprintf(`qemu-io -d /machine/peripheral/virtio-disk%d/virtio-backend "%s"`, n, command))
-		if err == nil && r.Output() != "" {
-			err = fmt.Errorf("%s on disk %d of %s on %s: %s", command, n, guest, h.Name, r.Output())
-		}
-		if err != nil {
-			return err
-		}
+	return h.WriteDevice(ctx, WriteCommands(guest, "virtio", fmt.Sprint("virtio-disk", n), pattern, offset, length))
+}
+
+// WriteCommands returns the virsh commands that write to the disk with an alias, and flush it.
+func WriteCommands(guest, bus, alias string, pattern byte, offset, length int64) string {
+	if bus == "virtio" {
+		alias = "/machine/peripheral/" + alias + "/virtio-backend"
 	}
-	return nil
+	monitor := fmt.Sprintf("qemu-monitor-command %s --hmp 'qemu-io -d %s", guest, alias)
+	return fmt.Sprintf(`%s "write -P %#x %d %d"'; %[1]s flush'`, monitor, pattern, offset, length)
+}
+
+// WriteDevice runs the results of WriteCommands. The monitor reports a failure as text, and virsh still exits with 0.
+func (h *Host) WriteDevice(ctx context.Context, commands ...string) error {
+	r, err := h.Virsh(ctx, strings.Join(commands, "; "))
+	if err == nil && r.Output() != "" {
+		err = fmt.Errorf("%s on %s: %s", commands, h.Name, r.Output())
+	}
+	return err
 }
 
 // CheckDisk reads a part of an active volume, whose format is "raw" or "qcow2", and fails

@@ -4,7 +4,6 @@ package scenario
 
 import (
 	"cmp"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"os"
@@ -90,47 +89,16 @@ func (d *soakDriver) removeAll() {
 	}
 }
 
-// request calls the API. It returns the message of a refusal.
-func (d *soakDriver) request(host, route string, body []byte, answer any) error {
-	command := "curl -sS --fail-with-body --unix-socket " + api.SocketPath + " " + cluster.Quote("http://localhost"+route)
-	if body != nil {
-		command += " --json " + cluster.Quote(string(body))
-	}
-	r, err := d.host(host).Run(d.ctx, command)
-	require.NoError(d, err)
-	const httpError = 22
-	if r.Exit == httpError {
-		return errors.New(strings.TrimSpace(r.Stdout))
-	}
-	require.NoError(d, json.Unmarshal([]byte(r.Stdout), answer), r.Output())
-	return nil
-}
-
-func (d *soakDriver) Submit(host, kind string, args any) (c api.Command) {
-	doc, err := json.Marshal(args)
-	require.NoError(d, err)
-	body, err := json.Marshal(api.CommandRequest{Kind: kind, Args: doc})
-	require.NoError(d, err)
-	if err := d.request(host, api.RouteCommands, body, &c); err != nil {
-		return api.Command{Error: err.Error()}
-	}
-	route := fmt.Sprintf("%s/%d?wait=300", api.RouteCommands, c.ID)
-	c = api.Command{}
-	require.NoError(d, d.request(host, route, nil, &c))
-	return c
+func (d *soakDriver) Submit(host, kind string, args any) api.Command {
+	return d.submit(d.host(host), kind, args)
 }
 
 func (d *soakDriver) Request(host, route string, body, answer any) error {
-	if body == nil {
-		return d.request(host, route, nil, answer)
-	}
-	doc, err := json.Marshal(body)
-	require.NoError(d, err)
-	return d.request(host, route, doc, answer)
+	return d.request(d.host(host), route, body, answer)
 }
 
 func (d *soakDriver) Snapshots(host, guest string) (all []api.GuestSnapshot, err error) {
-	err = d.request(host, api.RouteSnapshots+"?guest="+guest, nil, &all)
+	err = d.request(d.host(host), api.RouteSnapshots+"?guest="+guest, nil, &all)
 	return all, err
 }
 
