@@ -35,20 +35,31 @@ func (l *LVM) Devices() (map[string]Device, error) {
 		if !strings.HasPrefix(kernel, "dm-") {
 			continue
 		}
-		uuid, err := attribute(block, kernel, "uuid")
-		if err == nil && uuid == "" {
-			continue
+		d, err := readDevice(block, kernel)
+		if errors.Is(err, os.ErrNotExist) { // another device may have just taken its number
+			d, err = readDevice(block, kernel)
 		}
-		name, nameErr := attribute(block, kernel, "name")
-		if err = errors.Join(err, nameErr); err != nil {
-			if isAbsent(filepath.Join(block, kernel), err) {
-				continue
-			}
+		if err != nil {
 			return nil, fmt.Errorf("cannot read device %s: %w", kernel, err)
 		}
-		devices[uuid] = Device{Name: name, UUID: uuid, Kernel: kernel}
+		if d.UUID != "" {
+			devices[d.UUID] = d
+		}
 	}
 	return devices, nil
+}
+
+// readDevice returns no UUID for a device that has none or is absent.
+func readDevice(block, kernel string) (Device, error) {
+	uuid, err := attribute(block, kernel, "uuid")
+	if err == nil && uuid == "" {
+		return Device{}, nil
+	}
+	name, nameErr := attribute(block, kernel, "name")
+	if err = errors.Join(err, nameErr); err != nil && isAbsent(filepath.Join(block, kernel), err) {
+		return Device{}, nil
+	}
+	return Device{Name: name, UUID: uuid, Kernel: kernel}, err
 }
 
 // isAbsent reports whether a device was removed after the directory listing, or is being created and has no table yet.
