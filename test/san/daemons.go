@@ -73,6 +73,14 @@ func (h *Host) Resume() error {
 	})
 }
 
+// SetExpiry changes Options.Expiry, also for hosts that are already silent.
+func (s *SAN) SetExpiry(d time.Duration) error {
+	return s.update(func(st *state) error {
+		st.Expiry = d
+		return nil
+	})
+}
+
 // ExpiresWithin reports whether the host's leases in a started lockspace expire within d, or have expired.
 func (h *Host) ExpiresWithin(d time.Duration) (expires bool) {
 	_ = h.san.view(func(st *state) error { // an unreadable state shows no expiry

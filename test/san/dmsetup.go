@@ -34,7 +34,7 @@ func (c *call) dmsetup() int {
 	case "table":
 		err = c.view(func(st *state, hs *hostState) error { code = c.dmTable(st, hs, o.rest[1:]); return nil })
 	case "wipe_table":
-		err = c.update(func(_ *state, hs *hostState) error { code = c.dmWipe(hs, o.rest[1:]); return nil })
+		err = c.update(func(st *state, hs *hostState) error { code = c.dmWipe(st, hs, o.rest[1:]); return nil })
 	case "remove":
 		err = c.update(func(_ *state, hs *hostState) error {
 			names := o.rest[1:]
@@ -190,8 +190,9 @@ func (st *state) tableOf(name string, d *device) string {
 	return fmt.Sprintf("0 %d %s", lv.Size/512, target)
 }
 
-// dmWipe loads an error table and makes it the live one, under an open device as well.
-func (c *call) dmWipe(hs *hostState, names []string) int {
+// dmWipe loads an error table and makes it the live one, under an open device as well. Without its lease volume, a
+// host cannot renew; it drops the lockspace as after a successful kill command.
+func (c *call) dmWipe(st *state, hs *hostState, names []string) int {
 	if len(names) == 0 {
 		return 1
 	}
@@ -202,6 +203,11 @@ func (c *call) dmWipe(hs *hostState, names []string) int {
 			return 1
 		}
 		d.Error = true
+		if d.LV == lockLVName && hs.Spaces[d.VG] != nil {
+			st.VGs[d.VG].Deltas[hs.ID].SilentAt = c.san.now(st).UnixNano()
+			hs.Locks = slices.DeleteFunc(hs.Locks, func(l *localLock) bool { return l.VG == d.VG })
+			delete(hs.Spaces, d.VG)
+		}
 		if err := c.san.relink(hs, d, "error-target"); err != nil {
 			return c.broken(err)
 		}

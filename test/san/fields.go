@@ -94,6 +94,7 @@ func lvFields() map[string]field {
 		"seg_size":              size("SSize", func(r row) int64 { return r.lv.Size }),
 		"stripe_size":           size("Stripe", func(row) int64 { return 0 }),
 		"devices":               text("Devices", func(r row) string { return r.pv() + "(0)" }),
+		"stripes":               count("#Str", func(row) int { return 1 }),
 		"seg_count":             count("#Seg", func(row) int { return 1 }),
 		"lv_device_open": text("DevOpen", func(r row) string {
 			if dev(r) == nil {

@@ -17,6 +17,7 @@ type newLV struct {
 	pool     *LVSpec // a thin pool to make first
 	act      activation
 	zero     bool
+	fill     bool // -l 100%FREE
 	readOnly bool
 	noAuto   bool
 }
@@ -47,6 +48,9 @@ func (c *call) lvcreate() int {
 			code = exitFailed
 			return nil
 		}
+		if n.fill {
+			n.spec.Size = vg.free()
+		}
 		code = c.create(st, hs, vg, n)
 		return nil
 	})
@@ -72,7 +76,7 @@ func (c *call) newLV(o options) (newLV, bool) {
 	if e, err := strconv.ParseInt(o.last("extents"), 10, 64); err == nil {
 		size = e * extentSize
 	}
-	n.spec.Size = size
+	n.spec.Size, n.fill = size, o.last("extents") == "100%FREE"
 	if len(o.rest) != 1 {
 		return n, false
 	}
@@ -95,7 +99,7 @@ func (c *call) newLV(o options) (newLV, bool) {
 	case o.has("mirrors") && n.spec.Type == "":
 		n.spec.Type = "raid1"
 	}
-	return n, size > 0
+	return n, size > 0 || n.fill
 }
 
 // create makes one LV, with its pool where one was asked for, and activates it.

@@ -92,6 +92,10 @@ func (c *call) lockstart(names []string) int {
 				c.warn("VG %s start failed: lock manager %s is not running", name, vg.LockType)
 				return exitFailed
 			}
+			if d := hs.Devs[dmName(name, lockLVName)]; d != nil && d.Error {
+				c.warn("VG %s start failed: -5", name) // EIO
+				return exitFailed
+			}
 			any = true
 			if sp := hs.Spaces[name]; sp != nil && !sp.Inactive {
 				return exitOK
