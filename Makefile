@@ -13,7 +13,8 @@
 # make check      Check formatting, linters, scripts, vulnerabilities, modules and man pages
 # make bench      Measure overhead, concurrent starts and memory on fakes
 # make bench-io   Measure disk settings in QEMU's block layer
-# make e2e        Test setup, starts, migration, upgrades and reboots on two QEMU hosts (as root)
+# make e2e-containers  Run all scenarios that container hosts can run (as root); SAMPLE=N runs every Nth
+# make e2e        Run those, and the main scenarios that need QEMU hosts
 # make e2e-SUITE  Run one end-to-end suite, such as e2e-smoke or e2e-setup
 # make e2e-soak   Run 150 steps of the random administrator on two QEMU hosts
 # make e2e-linux  Create, migrate, back up, restore and import a Debian guest on two User-Mode Linux hosts
@@ -201,17 +202,36 @@ packages-web: web
 e2e-image:
 	test/e2e/image/build.sh
 
+# Two clusters run at once, because their scenarios mostly wait. Runs for different values of SUITE share no files.
+E2E_RELEASE := $(or $(SUITE),trixie)
+E2E_BUILD   := $(abspath $(BUILD))/e2e-$(E2E_RELEASE)
+E2E_TWO     := smoke regression migrate rows locks commands volumes adopt thin guests storage stock package reboot
+.PHONY: e2e-containers e2e-containers-two e2e-containers-ha
+e2e-containers: setup
+	@tools/need.sh ssh:openssh-client ip:iproute2 ansible-playbook:ansible-core
+	$(if $(E2E_PACKAGES),,test/e2e/new-package.sh $(E2E_BUILD))
+	@$(MAKE) --no-print-directory -j2 --output-sync e2e-containers-two e2e-containers-ha E2E_PACKAGES=$(abspath $(or $(E2E_PACKAGES),$(E2E_BUILD)))
+e2e-containers-two e2e-containers-ha: e2e-containers-%:
+	@rm -rf test/e2e/logs/$(E2E_RELEASE)-$*
+	PROFILE=container E2E_SAMPLE=$(SAMPLE) E2E_SAMPLE_OFFSET=$(SAMPLE_OFFSET) E2E_LOGS=$(CURDIR)/test/e2e/logs/$(E2E_RELEASE)-$* \
+		test/e2e/run.sh $(subst two,$(E2E_TWO),$*)
+
+# Checks that container hosts leave nothing after a kill, and name what a machine lacks.
+.PHONY: e2e-harness
+e2e-harness: setup
+	$(GO) test -vet=off -count=1 -timeout 30m -tags e2e ./test/e2e/container
+
 # The setup and readme suites need unconfigured hosts, and the ha suite three, so each boots its own.
 .PHONY: e2e e2e-full
-e2e: setup
+e2e: e2e-containers
 	test/e2e/run.sh setup
-	test/e2e/run.sh smoke migrate commands locks package reboot times
-e2e-full: setup
+	E2E_REST=1 test/e2e/run.sh migrate locks reboot times
+e2e-full: e2e-containers e2e-harness
 	test/e2e/run.sh setup
 	test/e2e/run.sh readme
-	test/e2e/run.sh smoke migrate rows locks commands volumes adopt thin guests package reboot times conformance
-	test/e2e/run.sh storage stock
-	test/e2e/run.sh ha
+	E2E_REST=1 test/e2e/run.sh migrate rows locks volumes adopt thin regression reboot times conformance
+	E2E_REST=1 test/e2e/run.sh storage stock
+	E2E_REST=1 test/e2e/run.sh ha
 
 E2E_SUITES := $(addprefix e2e-,setup readme smoke regression migrate rows locks commands volumes adopt thin guests package reboot times conformance storage stock ha linux scale livedin soak)
 .PHONY: $(E2E_SUITES)

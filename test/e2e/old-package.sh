@@ -8,6 +8,9 @@ repo=$(cd "$(dirname "$0")/../.." && pwd)
 cache=${XDG_CACHE_HOME:-$HOME/.cache}/virtlvm-e2e
 deb=$cache/virtlvm-$commit.deb
 
+mkdir -p "$cache"
+exec 9>"$deb.lock"
+flock 9 # simultaneous runs build it once
 if [ ! -s "$deb" ]; then
     git -C "$repo" cat-file -e "$commit^{commit}" 2>/dev/null || {
         echo "e2e: cannot build the old release: commit ${commit:0:7} is not in the git history of $repo;" \
@@ -15,7 +18,6 @@ if [ ! -s "$deb" ]; then
         exit 1
     }
     echo "e2e: building the package of ${commit:0:7}" >&2
-    mkdir -p "$cache"
     source=$(mktemp -d "$cache/source.XXXXXX")
     trap 'rm -rf "$source"' EXIT
     git -C "$repo" archive "$commit" | tar -x -C "$source"

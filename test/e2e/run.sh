@@ -10,9 +10,11 @@
 #   SUITE=RELEASE          Debian release of the hosts: trixie, bookworm or testing
 #   PROFILE=LIST           any of iscsi, dlm, rhel and selinux, separated by commas, or uml or container; see cluster/profile.go
 #   E2E_RUN=REGEX          only scenarios whose name matches
+#   E2E_REST=1             only scenarios that container hosts do not cover; see scenario/needs_test.go
+#   E2E_SAMPLE=N           only every Nth scenario, beginning at E2E_SAMPLE_OFFSET
 #   STEPS=N, SEED=N        length (default 150) and seed (default 1) of the soak suite; REPLAY=SEQUENCE replaces them
 #   E2E_LOGS=DIR           evidence of failures (default test/e2e/logs)
-#   E2E_PACKAGES=DIR       with new.deb and new.rpm, to use in place of `make packages`
+#   E2E_PACKAGES=DIR       with new.deb and new.rpm, from new-package.sh, to use in place of a build
 #   E2E_OLD=COMMIT         release that the package suite upgrades from (default: the latest)
 #   E2E_TIMEOUT=DURATION   bound of the whole run, as Go writes it
 #   E2E_HOLD=1             keep the hosts up afterwards until an interrupt
@@ -83,7 +85,7 @@ for pair in "${programs[@]}"; do
 done
 [ -z "${E2E_HA:-}" ] || command -v ansible-playbook >/dev/null || need+=(ansible-core)
 if ((${#need[@]})); then
-    [ "$(id -u)" = 0 ] || {
+    [[ $(id -u) = 0 && ${PROFILE:-} != container ]] || { # container hosts change nothing on this machine
         echo "run.sh: missing Debian packages: ${need[*]}" >&2
         exit 1
     }
@@ -155,13 +157,7 @@ if [[ $tests == Linux* ]]; then
 fi
 export E2E_OLD_DEB E2E_NEW_DEB=${E2E_PACKAGES:-$scratch}/new.deb
 if [[ -z ${E2E_PACKAGES:-} && (-z ${E2E_ATTACH:-} || -n $E2E_OLD_DEB) ]]; then
-    make -C "$repo" --no-print-directory packages BUILD="$scratch/build" LINTIAN=true >"$scratch/make.log" 2>&1 || {
-        cat "$scratch/make.log" >&2
-        exit 1
-    }
-    mv "$scratch"/build/packages/*.deb "$E2E_NEW_DEB"
-    mv "$scratch"/build/packages/*.rpm "${E2E_NEW_DEB%.deb}.rpm"
-    rm -rf "$scratch/build"
+    "$here/new-package.sh" "$scratch"
 fi
 go -C "$repo" test -c -tags e2e -o "$scratch/scenarios" ./test/e2e/scenario
 

@@ -69,6 +69,28 @@ func (c *Cluster) fakeContents() (map[string]io.ReaderAt, error) {
 	return all, errors.Join(err, s.Close())
 }
 
+// ProlongLeases gives the leases of silent container hosts the life that sanlock gives them, or restores the short one.
+// Leases that are older than that expire at once.
+func (c *Cluster) ProlongLeases(on bool) error {
+	if !c.Profile.Container {
+		return nil
+	}
+	s, err := san.Open(filepath.Join(c.opts.Dir, "san"))
+	if err != nil {
+		return err
+	}
+	expiry := containerExpiry
+	if on {
+		expiry = c.Profile.SanlockExpiry()
+	}
+	return errors.Join(s.SetExpiry(expiry), s.Close())
+}
+
+// AgeNextBoot lets a container host boot once with the uptime of a new host.
+func (h *Host) AgeNextBoot() error { return h.machine.ageNextBoot() }
+
+func (m *machine) ageNextBoot() error { return os.WriteFile(m.path("aged"), nil, 0o644) }
+
 func (m *machine) power(action string, args ...string) *exec.Cmd {
 	return exec.Command(filepath.Join(m.scripts, "host.sh"), append([]string{action, m.dir, strconv.Itoa(m.id)}, args...)...)
 }
@@ -76,7 +98,7 @@ func (m *machine) power(action string, args ...string) *exec.Cmd {
 // containerCommand starts the host in its own namespaces.
 func (m *machine) containerCommand() *exec.Cmd {
 	uptime := rebootUptime
-	if _, err := os.Stat(m.path("root")); err != nil {
+	if os.Remove(m.path("aged")) == nil {
 		uptime = firstUptime
 	}
 	offset := func(clock int32) string {

@@ -52,7 +52,18 @@ func (p Profile) LeaseExpiry() time.Duration {
 	if p.Container {
 		return containerExpiry
 	}
-	return 8*p.IOTimeout() + time.Minute
+	return p.SanlockExpiry()
+}
+
+// SanlockExpiry is that time by sanlock's rule. The fake dates a silent host's last renewal back by the difference.
+func (p Profile) SanlockExpiry() time.Duration { return 8*p.IOTimeout() + time.Minute }
+
+// Scale converts a time that emulated hosts need for some work.
+func (p Profile) Scale(d time.Duration) time.Duration {
+	if p.Container {
+		return d / 5
+	}
+	return d
 }
 
 // Device returns the path of LUN 1 or 2 on the hosts.

@@ -2,6 +2,7 @@ package cluster
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"net"
 	"os"
@@ -47,7 +48,7 @@ func (m *machine) address() string { return fmt.Sprintf("10.0.2.1%d", m.id) }
 // written to.
 func (m *machine) createDisk(ctx context.Context) error {
 	if m.container { // its first boot creates the overlay, and it has no console
-		return os.WriteFile(m.path("console"), nil, 0o644)
+		return errors.Join(m.ageNextBoot(), os.WriteFile(m.path("console"), nil, 0o644))
 	}
 	base := filepath.Join(m.image, "base.ext4")
 	cmd := exec.CommandContext(ctx, "qemu-img", "create", "-q", "-f", "qcow2", "-b", base, "-F", "raw", m.path("qcow2"))

@@ -245,7 +245,7 @@ func Eventually(ctx context.Context, d time.Duration, try func() error) error {
 	ctx, cancel := context.WithTimeout(ctx, d)
 	defer cancel()
 	var last error
-	for {
+	for pause := 100 * time.Millisecond; ; pause = min(2*pause, 500*time.Millisecond) {
 		err := try()
 		if err == nil {
 			return nil
@@ -254,7 +254,7 @@ func Eventually(ctx context.Context, d time.Duration, try func() error) error {
 		if last == nil || ctx.Err() == nil {
 			last = err
 		}
-		if sleep(ctx, 500*time.Millisecond) != nil {
+		if sleep(ctx, pause) != nil {
 			return fmt.Errorf("not within %s: %w", d, last)
 		}
 	}

@@ -33,6 +33,9 @@ else
     need "loop devices (modprobe loop)" test -w /dev/loop-control
     need "veth pairs (modprobe veth)" unshare --net ip link add type veth
     need "bridges (modprobe bridge)" unshare --net ip link add type bridge
+    need "traffic control (modprobe -a sch_tbf sch_htb cls_u32)" unshare --net sh -c \
+        'tc qdisc add dev lo root tbf rate 1mbit burst 16kbit latency 1s && tc qdisc replace dev lo root handle 1: htb &&
+        tc filter add dev lo parent 1: protocol ip u32 match ip dport 1 0xffff flowid 1:1'
     need "tap devices (modprobe tun)" unshare --net ip tuntap add mode tap
     need "the directory /sys/class/watchdog (modprobe watchdog)" test -d /sys/class/watchdog
     rm -rf probe

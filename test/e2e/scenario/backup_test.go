@@ -9,7 +9,7 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-func TestThinBackup(t *testing.T) { run(t, scenario{"chain_on_nfs", backupChain, true}) }
+func TestThinBackup(t *testing.T) { rootSquash.run(t, scenario{"chain_on_nfs", backupChain, true}) }
 
 // backupChain continues a chain on a root-squashing share across a snapshot and a shutdown, in alternation with a chain
 // of virtnbdbackup.

@@ -79,6 +79,10 @@ func unsafeClaims(e *env) {
 func (e *env) claimable() cluster.Volume {
 	e.Helper()
 	e.wipeSecond()
+	create, remove := "vgcreate -qq -y --setautoactivation n "+unclaimed+" /dev/vdc", "vgremove -qq -y "+unclaimed
+	if e.c.Profile.Container {
+		create, remove = "sanfake vg "+unclaimed+" none && vgchange --setautoactivation n "+unclaimed, "sanfake vgremove "+unclaimed
+	}
 	section := fmt.Sprintf("[vg.%s]\\nunsafe_claims = true\\nmembers = [\"%s\", \"%s\"]\\n", unclaimed, e.a.Name, e.b.Name)
 	e.Cleanup(func() {
 		ctx := context.WithoutCancel(e.ctx)
@@ -87,10 +91,10 @@ func (e *env) claimable() cluster.Volume {
 				"; [ ! -e /root/virtlvm.toml ] || mv /root/virtlvm.toml /etc/virtlvm/; systemctl reload virtlvmd")
 			require.NoError(e, err)
 		}
-		_, err := e.a.Run(ctx, "vgremove -qq -y "+unclaimed)
+		_, err := e.a.Run(ctx, remove)
 		require.NoError(e, err)
 	})
-	e.must(e.a, "vgcreate -qq -y --setautoactivation n "+unclaimed+" /dev/vdc && lvcreate -qq -y -an -Wn -Zn -L 32m -n claims "+unclaimed)
+	e.must(e.a, create+" && lvcreate -qq -y -an -Wn -Zn -L 32m -n claims "+unclaimed)
 	v := cluster.Volume{Group: unclaimed, Name: "claims"}
 	require.NoError(e, e.a.MakeBootable(e.ctx, v))
 	for _, h := range e.hosts {

@@ -17,13 +17,9 @@ import (
 // TestStock covers what depends on the defaults of AppArmor and LVM.
 func TestStock(t *testing.T) {
 	defer withoutSecond(t)
-	run(t,
-		scenario{"foreign_backing_file", foreignBackingFile, false},
-		scenario{"confined_chains", confinedChains, true},
-		scenario{"confined_moves", confinedMoves, true},
-		scenario{"metadata_full", metadataFull, true},
-		scenario{"terabyte_growth", terabyteGrowth, false},
-	)
+	run(t, scenario{"foreign_backing_file", foreignBackingFile, false})
+	appArmor.run(t, scenario{"confined_chains", confinedChains, true}, scenario{"confined_moves", confinedMoves, true})
+	realLVM.run(t, scenario{"metadata_full", metadataFull, true}, scenario{"terabyte_growth", terabyteGrowth, false})
 }
 
 // confined checks that a running guest is confined, and that its profile denies writes to some volumes.

@@ -15,7 +15,7 @@ func TestDlm(t *testing.T) {
 	if !suite.cluster.Profile.DLM {
 		t.Fatal("this suite needs PROFILE=dlm")
 	}
-	run(t,
+	kernel.run(t,
 		scenario{"guest", dlmGuest, true},
 		scenario{"volumes", dlmVolumes, true},
 		scenario{"pacemaker", dlmPacemaker, true},

@@ -10,6 +10,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
 	"virtlvm/test/e2e/cluster"
@@ -154,6 +155,17 @@ func (e *env) counts(h *cluster.Host, v cluster.Volume) {
 		return fmt.Errorf("the guest on %s does not write: its counter stays %d", h.Name, n)
 	}))
 	require.NoError(e, h.AllWritten(e.ctx, v))
+}
+
+// pause gives the hosts time for their work. The duration is that for emulated hosts.
+func (e *env) pause(d time.Duration) { time.Sleep(e.c.Profile.Scale(d)) }
+
+// beforeExpiry runs steps during which the leases of a host that they power off must not expire.
+func (e *env) beforeExpiry(steps func()) {
+	e.Helper()
+	require.NoError(e, e.c.ProlongLeases(true))
+	defer func() { assert.NoError(e, e.c.ProlongLeases(false)) }()
+	steps()
 }
 
 // must runs a command on a host.

@@ -18,12 +18,8 @@ import (
 
 func TestThinExtension(t *testing.T) {
 	defer withoutSecond(t)
-	run(t,
-		scenario{"extension_delay", extensionDelay, false},
-		scenario{"extension_speed", extensionSpeed, false},
-		scenario{"extension_faults", extensionFaults, true},
-		scenario{"extension_copy", extensionCopy, true},
-	)
+	realLVM.run(t, scenario{"extension_delay", extensionDelay, false}, scenario{"extension_speed", extensionSpeed, false})
+	run(t, scenario{"extension_faults", extensionFaults, true}, scenario{"extension_copy", extensionCopy, true})
 }
 
 // growing is the paused guest "grow" with a thin volume on host A.

@@ -51,7 +51,7 @@ func (e *env) removeGuests(prefix string) {
 for v in $(cd /dev && ls -d vg_*/`+prefix+`* 2>/dev/null); do virtlvm volume deactivate $v || lvchange -an $v; done; true`)
 		return err
 	}))
-	e.await(e.a, "set -o pipefail; lvs --noheadings -o lv_full_name | sed -nE '\\,/("+prefix+"|virtlvm-record-),p' | xargs -r lvremove -qq -y")
+	e.removeMatching("/(" + prefix + "|virtlvm-record-)")
 }
 
 // subjectName is the guest of a scenario. Its volumes are named after it and their target.
@@ -215,7 +215,7 @@ func leftoverNVRAM(s *subject) {
 	s.must(s.a, "echo "+cluster.Quote(successor)+" | virsh -q define /dev/stdin")
 	s.do(s.a, "virtlvm guest register case")
 	s.await(s.b, "grep -q "+s.must(s.a, "virsh -q domuuid case")+" /etc/libvirt/qemu/case.xml")
-	time.Sleep(10 * time.Second) // kvm-b would store its files by now
+	s.pause(10 * time.Second) // kvm-b would store its files by now
 	for _, h := range s.hosts {
 		s.must(h, "! grep -qs OLD-KEYS "+vars)
 	}
@@ -240,7 +240,7 @@ func renameRunning(s *subject) {
 	s.register()
 	s.do(s.b, "virsh -q start case --paused")
 	s.do(s.a, "virsh -q domrename case case-new")
-	time.Sleep(15 * time.Second) // the daemons react
+	s.pause(15 * time.Second) // the daemons react
 	var all api.ClusterGuests
 	require.NoError(s, s.a.Ask(s.ctx, &all, "guest", "list", "--cluster"))
 	require.Len(s, all.Guests, 1)

@@ -31,7 +31,7 @@ func (e *env) starts(h *cluster.Host, guest string) (times []time.Duration) {
 func (e *env) unregisterAll() {
 	for _, h := range e.hosts {
 		if h.Running() {
-			e.must(h, "ip link set eth1 up")
+			require.NoError(e, h.Rejoin(e.ctx))
 		}
 	}
 	var all api.ClusterGuests
@@ -93,7 +93,7 @@ func (e *env) runners(guest string) (hosts []*cluster.Host) {
 func (e *env) restartedAt(guest, from string, since time.Time) (host *cluster.Host, uptime float64) {
 	find := fmt.Sprintf(`journalctl --since @%d -u virtlvmd -o short-monotonic -g 'restarted %s, which last ran on %s' -q | tr -d '[]' | awk 'END { print $1 }'`, since.Unix(), guest, from)
 	require.NoError(e, cluster.Eventually(e.ctx, 5*time.Minute, func() (err error) {
-		time.Sleep(10 * time.Second) // the hosts need the processors
+		e.pause(10 * time.Second) // the hosts need the processors
 		for _, host = range e.runners(guest) {
 			if uptime, err = strconv.ParseFloat(e.must(host, find), 64); err == nil {
 				return nil
@@ -128,8 +128,8 @@ func automaticRestart(e *env) {
 	e.destroy(host, "vm2")
 
 	// A partition that outlasts the leases restarts nothing.
-	e.must(e.a, "ip link set eth1 down")
-	expiry := 8*e.c.Profile.IOTimeout() + time.Minute // see docs/how-to/restart-guests.md
+	require.NoError(e, e.a.Isolate(e.ctx))
+	expiry := e.c.Profile.LeaseExpiry()
 	time.Sleep(expiry + 15*time.Second)
 	e.Log(e.must(e.b, "virtlvm ha status"))
 	for guest := range disks {
@@ -145,16 +145,16 @@ func automaticRestart(e *env) {
 		counters[guest], err = e.a.Counter(e.ctx, v)
 		require.NoError(e, err)
 	}
-	require.NoError(e, e.a.Kill())
-	time.Sleep(expiry / 2)
-	status := e.must(e.b, "virtlvm ha status vm1")
-	e.Log(status)
-	require.Regexp(e, `vm1\s+unknown\s+kvm-a\s+waiting`, status)
+	e.beforeExpiry(func() {
+		require.NoError(e, e.a.Kill())
+		time.Sleep(expiry / 2)
+		e.Log(e.await(e.b, `virtlvm ha status vm1 | grep -E 'vm1\s+unknown\s+kvm-a\s+waiting'`))
+	})
 
 	host, at := e.restartedAt("vm1", e.a.Name, began)
 	lastLive, err := strconv.ParseFloat(e.must(host, `sanlock client host_status -D | awk -F= '/^[0-9]+ / { on = /^1 / } on && /last_live=/ { print $2 }'`), 64)
 	require.NoError(e, err)
-	took := time.Duration((at - lastLive - expiry.Seconds()) * float64(time.Second))
+	took := time.Duration((at - lastLive - e.c.Profile.SanlockExpiry().Seconds()) * float64(time.Second))
 	e.value("restart_after_expiry", took)
 	e.value("restart_virsh", bare)
 	e.ratio("restart_ratio", took.Seconds()/bare.Seconds(), 1.5)

@@ -18,7 +18,14 @@ func (e *env) longSinceBoot(h *cluster.Host) {
 	e.Helper()
 	up, err := time.ParseDuration(e.must(h, "cut -d' ' -f1 /proc/uptime") + "s")
 	require.NoError(e, err)
-	e.meanwhile(func() { time.Sleep(4*time.Minute + time.Second - up) })
+	left := 4*time.Minute + time.Second - up
+	if left > 0 && e.c.Profile.Container {
+		e.goesDown(h)
+		require.NoError(e, h.AgeNextBoot())
+		e.rejoin(h)
+		return
+	}
+	e.meanwhile(func() { time.Sleep(left) })
 }
 
 // hostBKilled: the host that holds a volume loses power. Its guest starts elsewhere as
@@ -35,26 +42,29 @@ func hostBKilled(e *env) {
 	last, err := e.b.Counter(e.ctx, v)
 	require.NoError(e, err)
 
-	require.NoError(e, e.b.Kill())
-	killed := time.Now()
-	r := e.refused(e.a, g.Name, "kvm-b", v.Full())
-	// sanlock takes kvm-b for alive still: it is asked to give the volume up, for up to twenty seconds.
-	require.Less(e, r.Duration, 50*time.Second, "far from the minute after which libvirt is told no")
+	var killed time.Time
+	e.beforeExpiry(func() {
+		require.NoError(e, e.b.Kill())
+		killed = time.Now()
+		r := e.refused(e.a, g.Name, "kvm-b", v.Full())
+		// sanlock takes kvm-b for alive still: it is asked to give the volume up, for up to twenty seconds.
+		require.Less(e, r.Duration, 50*time.Second, "far from the minute after which libvirt is told no")
 
-	// sanlock notices after eight I/O timeouts that kvm-b is silent.
-	silence := 8 * e.c.Profile.IOTimeout()
-	var told string
-	require.NoError(e, cluster.Eventually(e.ctx, silence+24*time.Second, func() error {
-		told = e.refused(e.a, g.Name, "kvm-b", v.Full()).Stderr
-		if !strings.Contains(told, "try again") {
-			return fmt.Errorf("the message does not say when to try again: %s", told)
-		}
-		return nil
-	}))
+		// sanlock notices after eight I/O timeouts that kvm-b is silent.
+		silence := 8 * e.c.Profile.IOTimeout()
+		var told string
+		require.NoError(e, cluster.Eventually(e.ctx, silence+24*time.Second, func() error {
+			told = e.refused(e.a, g.Name, "kvm-b", v.Full()).Stderr
+			if !strings.Contains(told, "try again") {
+				return fmt.Errorf("the message does not say when to try again: %s", told)
+			}
+			return nil
+		}))
+	})
 
-	// The leases expire a minute later, when the watchdog has fired.
+	// The leases expire when the watchdog has fired.
 	require.NoError(e, e.a.RemoveGuest(e.ctx, g.Name))
-	e.meanwhile(func() { time.Sleep(time.Until(killed.Add(silence + 62*time.Second))) })
+	e.meanwhile(func() { time.Sleep(time.Until(killed.Add(e.c.Profile.LeaseExpiry() + 2*time.Second))) })
 	e.define(g, e.a)
 	require.NoError(e, cluster.Eventually(e.ctx, 100*time.Second, func() error {
 		r, err := e.a.Virsh(e.ctx, "start", g.Name)

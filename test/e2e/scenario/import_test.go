@@ -13,7 +13,7 @@ import (
 )
 
 func TestAdoptImport(t *testing.T) {
-	run(t, scenario{"import_export_nfs", importExportNFS, true}, scenario{"export_nfs_vanishes", serverVanishes, true})
+	kernel.run(t, scenario{"import_export_nfs", importExportNFS, true}, scenario{"export_nfs_vanishes", serverVanishes, true})
 }
 
 // importExportNFS takes an image from the host's /tmp through a volume, a root-squashing share and a running guest

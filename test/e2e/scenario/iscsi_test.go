@@ -18,7 +18,7 @@ func TestPaths(t *testing.T) {
 	if !suite.cluster.Profile.ISCSI {
 		t.Fatal("this suite needs PROFILE=iscsi")
 	}
-	run(t,
+	kernel.run(t,
 		scenario{"listing", listingReadsLittle, true},
 		scenario{"one_path", onePathFails, true},
 		scenario{"check", checkJudgesPaths, true},

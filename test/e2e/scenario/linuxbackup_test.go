@@ -17,7 +17,7 @@ import (
 )
 
 func TestLinuxBackup(t *testing.T) {
-	run(t, scenario{"share_outage", shareOutage, true}, scenario{"start_from_backup", startFromBackup, true})
+	kernel.run(t, scenario{"share_outage", shareOutage, true}, scenario{"start_from_backup", startFromBackup, true})
 }
 
 // shareOutage stops the NFS server for three minutes during a backup, and then tests a sound and an unbootable backup.

@@ -68,7 +68,7 @@ func (e *env) slowly(try func() error) {
 	require.NoError(e, cluster.Eventually(e.ctx, linuxPatience, func() error {
 		err := try()
 		if err != nil {
-			time.Sleep(10 * time.Second)
+			e.pause(10 * time.Second)
 		}
 		return err
 	}))
@@ -185,8 +185,7 @@ func (e *env) assertCleanDisk(h *cluster.Host, export string, r row) {
 	const dir = "/var/tmp/e2e-disk"
 	defer e.must(h, "rm -rf "+dir)
 	e.must(h, "mkdir "+dir+" && raw="+dir+"/raw && "+export)
-	root := e.must(h, fmt.Sprintf("losetup --find --show --read-only --offset %d %s/raw", rootOffset, dir))
-	defer e.must(h, "losetup --detach "+root)
+	root := fmt.Sprintf("'%s/raw?offset=%d'", dir, rootOffset) // an I/O option of e2fsprogs
 	assert.NotContains(e, e.must(h, "dumpe2fs -h "+root), "needs_recovery")
 	fsck, err := h.Run(e.ctx, "e2fsck -fn "+root)
 	require.NoError(e, err)

@@ -18,8 +18,8 @@ import (
 
 func TestLinuxLoad(t *testing.T) {
 	defer withoutSecond(t)
+	kernel.run(t, scenario{"settings", guestSettings, true})
 	run(t,
-		scenario{"settings", guestSettings, true},
 		scenario{"busy_guest", busyGuest, true},
 		scenario{"busy_transfer", busyTransfer, true},
 		scenario{"busy_storage", busyStorage, true},

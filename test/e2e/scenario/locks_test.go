@@ -25,14 +25,16 @@ func TestLocks(t *testing.T) {
 		scenario{"transfer_in_use", transferInUse, true},
 		scenario{"transfer_dead", transferDead, true},
 		scenario{"noticed", noticed, false},
-		scenario{"site_lvm_conf", siteLVMConf, true},
+	)
+	realLVM.run(t, scenario{"site_lvm_conf", siteLVMConf, true})
+	realSanlock.run(t,
 		scenario{"check_right", checkRight, true},
 		scenario{"check_wrong", checkWrong, true},
 		scenario{"lun_gone", lunGone, true},
 		scenario{"lun_stalled", lunStalled, true},
-		scenario{"unsafe_claims", unsafeClaims, true},
-		scenario{"as_it_was", asItWas, true},
 	)
+	run(t, scenario{"unsafe_claims", unsafeClaims, true})
+	realSanlock.run(t, scenario{"as_it_was", asItWas, true})
 }
 
 // held is who holds a volume: host name -> mode.
@@ -176,24 +178,26 @@ func transferDead(e *env) {
 	v := e.two
 	e.must(e.b, "virtlvm activate "+v.Full())
 	e.holds(e.b, v, cluster.ModeEX)
-	require.NoError(e, e.b.Kill())
 	killed := time.Now()
-	require.NoError(e, cluster.Eventually(e.ctx, time.Minute, func() error {
-		r := e.moves(e.a, v, e.a)
-		require.NotZero(e, r.Exit)
-		require.Contains(e, r.Stderr, e.b.Name)
-		if !strings.Contains(r.Stderr, "frees it in about") {
-			return fmt.Errorf("it is not told when: %s", r.Stderr)
-		}
-		return nil
-	}))
-	lease, err := e.a.Lease(e.ctx, v)
-	require.NoError(e, err)
-	require.Equal(e, e.b.ID, lease.EX, "somebody has taken it by force")
+	e.beforeExpiry(func() {
+		require.NoError(e, e.b.Kill())
+		require.NoError(e, cluster.Eventually(e.ctx, time.Minute, func() error {
+			r := e.moves(e.a, v, e.a)
+			require.NotZero(e, r.Exit)
+			require.Contains(e, r.Stderr, e.b.Name)
+			if !strings.Contains(r.Stderr, "frees it in about") {
+				return fmt.Errorf("it is not told when: %s", r.Stderr)
+			}
+			return nil
+		}))
+		lease, err := e.a.Lease(e.ctx, v)
+		require.NoError(e, err)
+		require.Equal(e, e.b.ID, lease.EX, "somebody has taken it by force")
+	})
 	r := e.moves(e.a, v, e.a, "--wait", "--timeout", "5m")
 	require.Zero(e, r.Exit, r.Output())
 	e.Logf("kvm-a has it %.0f s after the power cut", time.Since(killed).Seconds())
-	require.Greater(e, time.Since(killed), 60*time.Second)
+	require.Greater(e, time.Since(killed), min(time.Minute, e.c.Profile.LeaseExpiry()))
 	e.holds(e.a, v, cluster.ModeEX)
 	e.must(e.a, "virtlvm deactivate "+v.Full())
 	e.boot(e.b)

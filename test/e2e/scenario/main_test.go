@@ -10,6 +10,7 @@ import (
 	"os"
 	"os/signal"
 	"path/filepath"
+	"strings"
 	"syscall"
 	"testing"
 	"time"
@@ -24,6 +25,8 @@ var suite struct {
 	disks   disks
 	debs    cluster.Debs
 	logs    string
+
+	selection selection
 }
 
 // disks are the volumes of the scenarios' guests. They are made once, since each costs
@@ -77,6 +80,14 @@ func runSuite(ctx context.Context, m *testing.M) (code int, err error) {
 	if opts.Profile, err = cluster.ParseProfile(os.Getenv("PROFILE")); err != nil {
 		return 1, err
 	}
+	if suite.selection, err = newSelection(opts.Profile.Container); err != nil {
+		return 1, err
+	}
+	defer func() {
+		if omitted := suite.selection.omitted; len(omitted) > 0 {
+			say("omitted, because container hosts lack what they need: %s", strings.Join(omitted, ", "))
+		}
+	}()
 	if dir := os.Getenv("E2E_ATTACH"); dir != "" {
 		opts.Dir = dir
 		return runAttached(ctx, m, opts)

@@ -29,8 +29,8 @@ func TestMigrate(t *testing.T) {
 		scenario{"row_l", rowL, true},
 		scenario{"own_keys", ownKeys, true},
 		scenario{"saved_and_run_elsewhere", savedAndRunElsewhere, true},
-		scenario{"pvmove", pvmove, true},
 	)
+	realLVM.run(t, scenario{"pvmove", pvmove, true})
 }
 
 // migrate is what an operator types.

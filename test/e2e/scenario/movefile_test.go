@@ -13,7 +13,7 @@ import (
 )
 
 func TestAdoptMoveFiles(t *testing.T) {
-	run(t, scenario{"file_san_nfs", moveThroughSAN, true})
+	rootSquash.run(t, scenario{"file_san_nfs", moveThroughSAN, true})
 }
 
 // moveThroughSAN moves a writing guest from a local file to the SAN and on to NFS with root_squash, and then back to

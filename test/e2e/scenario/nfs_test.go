@@ -15,7 +15,8 @@ import (
 const nfsExport = "/var/lib/e2e-nfs"
 
 // nfsShare exports a directory with root_squash, mounts it on the clients until the test ends, and returns the mount
-// point. Only QEMU's user can write to it. The server can be one of the clients.
+// point. Only QEMU's user can write to it. The server can be one of the clients. Container hosts get a shared
+// directory at the same paths instead, in which root keeps its rights.
 func (e *env) nfsShare(server *cluster.Host, clients ...*cluster.Host) string {
 	e.Helper()
 	const dir = "/mnt/e2e-nfs"
@@ -24,6 +25,16 @@ func (e *env) nfsShare(server *cluster.Host, clients ...*cluster.Host) string {
 			_, err := h.Must(context.WithoutCancel(e.ctx), command)
 			assert.NoError(e, err)
 		})
+	}
+	if e.c.Profile.Container {
+		const shared = cluster.SharedDir + "/nfs"
+		cleanup(server, "rm -r "+shared+" "+nfsExport)
+		e.must(server, "install -d -o libvirt-qemu -g libvirt-qemu "+shared+" && ln -s "+shared+" "+nfsExport)
+		for _, h := range clients {
+			cleanup(h, "umount -l "+dir+"; rmdir "+dir)
+			e.must(h, "mkdir -p "+dir+" && mount --bind "+shared+" "+dir)
+		}
+		return dir
 	}
 	cleanup(server, "systemctl stop nfs-server; rm -rf /etc/exports.d/e2e.exports /etc/nfs.conf.d/e2e.conf "+nfsExport)
 	e.must(server, fmt.Sprintf(`mkdir -p /etc/exports.d /etc/nfs.conf.d && install -d -o libvirt-qemu -g libvirt-qemu %s &&

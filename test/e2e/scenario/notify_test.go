@@ -92,7 +92,7 @@ func (e *env) announced(event string, keys ...string) {
 	label := map[string]string{"raised": "(CRITICAL|WARNING)", "cleared": "CLEARED"}[event]
 	listed := map[string]time.Time{}
 	require.NoError(e, cluster.Eventually(e.ctx, 10*time.Minute, func() error {
-		time.Sleep(5 * time.Second) // the hosts need the processors
+		e.pause(5 * time.Second) // the hosts need the processors
 		received, receivedAt := e.must(e.b, "cat "+receiverLog), time.Now()
 		var alarms []api.Alarm
 		if slices.ContainsFunc(keys, func(key string) bool { return listed[key].IsZero() }) {
@@ -156,7 +156,7 @@ func (e *env) awaitAlarms(done func([]api.Alarm) bool) {
 	e.Helper()
 	require.NoError(e, cluster.Eventually(e.ctx, 5*time.Minute, func() error {
 		if alarms := e.alarms(); !done(alarms) {
-			time.Sleep(5 * time.Second)
+			e.pause(5 * time.Second)
 			return fmt.Errorf("the alarms are %+v", alarms)
 		}
 		return nil

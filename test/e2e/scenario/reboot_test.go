@@ -21,8 +21,8 @@ func TestReboot(t *testing.T) {
 		scenario{"reboot_autostart", rebootAutostart, true},
 		scenario{"reboot_running", rebootRunning, true},
 		scenario{"power_cut", powerCut, true},
-		scenario{"watchdog", watchdogBites, true},
 	)
+	realSanlock.run(t, scenario{"watchdog", watchdogBites, true})
 }
 
 // goesDown reboots hosts in order, up to the moment when they would start again.

@@ -78,7 +78,10 @@ func (s *transfers) submit(options []string, words ...string) {
 func (e *env) until(h *cluster.Host, command string) {
 	e.Helper()
 	require.NoError(e, cluster.Eventually(e.ctx, 8*time.Minute, func() error {
-		_, err := h.Must(e.ctx, command+" || { sleep 3; false; }")
+		_, err := h.Must(e.ctx, command)
+		if err != nil {
+			e.pause(3 * time.Second)
+		}
 		return err
 	}))
 }
@@ -109,7 +112,7 @@ func (s *transfers) reach(h *cluster.Host, states ...string) (rows []api.Command
 				return nil
 			}
 			require.Zero(s, row.Finished, "%s on %s has ended without %v: %v %s", c.Kind, h.Name, states, history(row), row.Error)
-			time.Sleep(5 * time.Second)
+			s.pause(5 * time.Second)
 			return fmt.Errorf("%s on %s has not reached %v: %v %s, %w", c.Kind, h.Name, states, history(row), row.Why, err)
 		}))
 		s.Logf("%s on %s: %v: %s%s", c.Kind, h.Name, history(row), row.Outcome, row.Error)
@@ -175,13 +178,13 @@ func originDisconnects(e *env) {
 func afterDeadline(e *env) {
 	s, cleanUp := e.startTransfers("--deadline", "20s")
 	defer cleanUp()
-	defer e.must(s.origin, "ip link set eth1 up")
-	e.must(s.origin, "ip link set eth1 down")
+	defer func() { assert.NoError(e, s.origin.Rejoin(e.ctx)) }()
+	require.NoError(e, s.origin.Isolate(e.ctx))
 	s.reach(e.a, "DANGLED_IN_BACKEND")
 	s.release()
 	s.reach(e.a, "COMPLETED")
 	s.reach(s.origin, "TIMED_OUT")
-	e.must(s.origin, "ip link set eth1 up")
+	require.NoError(e, s.origin.Rejoin(e.ctx))
 	s.arrived()
 }
 

@@ -10,7 +10,7 @@ import (
 )
 
 func TestThinRestore(t *testing.T) {
-	run(t, scenario{"timer_and_nfs", restoreFromNFS, true})
+	rootSquash.run(t, scenario{"timer_and_nfs", restoreFromNFS, true})
 }
 
 // restoreFromNFS runs the timer's service twice for a guest with UEFI and a TPM, so that it merges an increment on a

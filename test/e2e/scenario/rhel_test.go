@@ -14,7 +14,7 @@ func TestRhel(t *testing.T) {
 	if !suite.cluster.Profile.RHEL {
 		t.Fatal("this suite needs PROFILE=rhel")
 	}
-	run(t, scenario{"rpm", rpmUnderAGuest, true})
+	realLVM.run(t, scenario{"rpm", rpmUnderAGuest, true})
 }
 
 // rpmUnderAGuest upgrades, removes and installs the package while a guest runs.

@@ -28,6 +28,7 @@ func TestRows(t *testing.T) {
 		scenario{"stale_source", staleSource, true},
 		scenario{"row_o", rowO, true},
 	)
+	kernel.run(t, scenario{"row_j_postcopy", rowJPostCopy, true}) // QEMU's user needs userfaultfd
 }
 
 // running defines vm1 on both hosts and starts it on A.
@@ -251,9 +252,11 @@ func rowH(e *env) {
 		return err
 	}))
 	e.counts(e.b, v)
-	require.NoError(e, e.a.Kill())
 	killed := time.Now()
-	require.NoError(e, e.check(e.b, v, cluster.ModeSH))
+	e.beforeExpiry(func() {
+		require.NoError(e, e.a.Kill())
+		require.NoError(e, e.check(e.b, v, cluster.ModeSH))
+	})
 	require.NoError(e, cluster.Eventually(e.ctx, 3*time.Minute, func() error { return e.check(e.b, v, cluster.ModeEX) }))
 	e.Logf("exclusive on the destination %.0f s after the source's power cut", time.Since(killed).Seconds())
 	e.over(e.b, guest, v)
@@ -311,23 +314,33 @@ func rowI(e *env) {
 	e.released(e.one, e.two, e.top, e.mid, e.base)
 }
 
+// migrateWith migrates vm1, and checks that libvirt uses post-copy only on request.
+func (e *env) migrateWith(from, to *cluster.Host, options string) {
+	const events = "/run/e2e-events"
+	e.must(from, "setsid stdbuf -oL virsh event vm1 --event lifecycle --loop >"+events+" 2>&1 </dev/null & echo $! >"+events+".pid")
+	require.Zero(e, e.migrate(from, to, "vm1", strings.Fields(options)...).Exit, options)
+	e.must(from, "kill $(cat "+events+".pid)")
+	e.alone(to, e.one)
+	require.Equal(e, strings.Contains(options, "--postcopy"), strings.Contains(e.must(from, "cat "+events), "Post-copy"), options)
+}
+
+// rowJPostCopy: the CPUs switch before the memory has moved.
+func rowJPostCopy(e *env) {
+	guest, v := e.running()
+	// A small guest can converge before virsh reacts to the end of the first pass, so this prolongs that pass and switches during it.
+	e.must(e.a, "virsh qemu-monitor-command vm1 --hmp migrate_set_parameter zero-page-detection none") // ignored before QEMU 9
+	e.must(e.a, "systemd-run -qG sh -c "+cluster.Quote(
+		"while job=`virsh domjobinfo vm1`; do echo $job | grep -q 'Memory processed' && exec virsh migrate-postcopy vm1; sleep 2; done"))
+	e.migrateWith(e.a, e.b, "--postcopy --postcopy-after-precopy --bandwidth 1")
+	e.over(e.b, guest, v)
+}
+
 // rowJ: the ways in which a migration can be asked for.
 func rowJ(e *env) {
 	guest, v := e.running()
 	from, to := e.a, e.b
-	// A small guest can converge before virsh reacts to the end of the first pass, so this prolongs that pass and switches during it.
-	e.must(from, "virsh qemu-monitor-command vm1 --hmp migrate_set_parameter zero-page-detection none") // ignored before QEMU 9
-	e.must(from, "systemd-run -qG sh -c "+cluster.Quote(
-		"while job=`virsh domjobinfo vm1`; do echo $job | grep -q 'Memory processed' && exec virsh migrate-postcopy vm1; sleep 2; done"))
-	for _, options := range []string{
-		"--postcopy --postcopy-after-precopy --bandwidth 1", "--p2p", "--p2p --tunnelled", "--persistent --undefinesource", "--suspend",
-	} {
-		const events = "/run/e2e-events"
-		e.must(from, "setsid stdbuf -oL virsh event vm1 --event lifecycle --loop >"+events+" 2>&1 </dev/null & echo $! >"+events+".pid")
-		require.Zero(e, e.migrate(from, to, guest, strings.Fields(options)...).Exit, options)
-		e.must(from, "kill $(cat "+events+".pid)")
-		e.alone(to, v)
-		require.Equal(e, strings.Contains(options, "--postcopy"), strings.Contains(e.must(from, "cat "+events), "Post-copy"), "%s: its CPUs switch before memory has moved", options)
+	for _, options := range []string{"--p2p", "--p2p --tunnelled", "--persistent --undefinesource", "--suspend"} {
+		e.migrateWith(from, to, options)
 		if options == "--suspend" {
 			require.Equal(e, "paused", e.must(to, "virsh -q domstate vm1"))
 		} else {

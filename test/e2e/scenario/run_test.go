@@ -26,30 +26,30 @@ type scenario struct {
 // env.meanwhile.
 var turn sync.Mutex
 
-// run runs scenarios in their order, each as a subtest.
-func run(t *testing.T, scenarios ...scenario) {
-	for _, s := range scenarios {
-		t.Run(s.name, func(t *testing.T) {
-			turn.Lock()
-			defer turn.Unlock()
-			begin := time.Now()
-			if suite.ctx.Err() != nil {
-				t.Fatal(context.Cause(suite.ctx))
-			}
-			ctx, cancel := context.WithTimeout(suite.ctx, 90*time.Minute)
-			defer cancel()
-			defer func() {
-				tidy(t, s)
-				t.Logf("%s took %.0f s", s.name, time.Since(begin).Seconds())
-			}()
-			c := suite.cluster
-			e := &env{T: t, ctx: ctx, c: c, a: c.A, b: c.B, hosts: c.Hosts(), disks: suite.disks}
-			if !s.both {
-				e.hosts = e.hosts[:1]
-			}
-			s.run(e)
-		})
-	}
+// run runs scenarios that all kinds of hosts can run.
+func run(t *testing.T, scenarios ...scenario) { nothing.run(t, scenarios...) }
+
+func runOne(t *testing.T, s scenario) {
+	t.Run(s.name, func(t *testing.T) {
+		turn.Lock()
+		defer turn.Unlock()
+		begin := time.Now()
+		if suite.ctx.Err() != nil {
+			t.Fatal(context.Cause(suite.ctx))
+		}
+		ctx, cancel := context.WithTimeout(suite.ctx, 90*time.Minute)
+		defer cancel()
+		defer func() {
+			tidy(t, s)
+			t.Logf("%s took %.0f s", s.name, time.Since(begin).Seconds())
+		}()
+		c := suite.cluster
+		e := &env{T: t, ctx: ctx, c: c, a: c.A, b: c.B, hosts: c.Hosts(), disks: suite.disks}
+		if !s.both {
+			e.hosts = e.hosts[:1]
+		}
+		s.run(e)
+	})
 }
 
 // beside runs a scenario that mostly waits, and others in its pauses.

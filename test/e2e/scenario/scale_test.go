@@ -15,7 +15,7 @@ import (
 	"virtlvm/test/e2e/cluster"
 )
 
-func TestScale(t *testing.T) { run(t, scenario{"growth", growth, true}) }
+func TestScale(t *testing.T) { realLVM.run(t, scenario{"growth", growth, true}) }
 
 // growth compares how virtlvm and a bare lvs slow down from 100 to 1,000 volumes.
 func growth(e *env) {

@@ -25,8 +25,11 @@ func TestSetup(t *testing.T) {
 	})
 }
 
-// inOrder runs scenarios without a clean-up between them, until one fails.
+// inOrder runs scenarios on unconfigured hosts without a clean-up between them, until one fails.
 func inOrder(t *testing.T, scenarios []scenario) {
+	if !suite.selection.admits(t.Name(), realLVM) {
+		return
+	}
 	c := suite.cluster
 	for _, s := range scenarios {
 		if !t.Run(s.name, func(t *testing.T) {

@@ -16,7 +16,8 @@ import (
 )
 
 func TestHASite(t *testing.T) {
-	run(t, scenario{"cold_start", coldStart, true}, scenario{"planned", plannedShutdown, true}, scenario{"hardware", unequalHardware, true})
+	realLVM.run(t, scenario{"cold_start", coldStart, true})
+	run(t, scenario{"planned", plannedShutdown, true}, scenario{"hardware", unequalHardware, true})
 }
 
 // site is a keep-apart pair with a high priority and a delay, and a third guest.
@@ -97,7 +98,7 @@ func coldStart(e *env) {
 	filter("r", "a")
 	returned := time.Now()
 	require.NoError(e, cluster.Eventually(e.ctx, 10*time.Minute, func() error {
-		if time.Sleep(10 * time.Second); len(e.runners("web")) == 0 {
+		if e.pause(10 * time.Second); len(e.runners("web")) == 0 {
 			return fmt.Errorf("web does not run %s after the storage has returned", time.Since(returned))
 		}
 		return nil

@@ -25,5 +25,5 @@ func TestSmoke(t *testing.T) {
 
 // TestConformance compares the whole list of LVM commands with what real hosts do.
 func TestConformance(t *testing.T) {
-	run(t, scenario{"conformance", conform, true})
+	realLVM.run(t, scenario{"conformance", conform, true})
 }

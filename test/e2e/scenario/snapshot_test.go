@@ -14,7 +14,8 @@ import (
 )
 
 func TestThinSnapshot(t *testing.T) {
-	run(t, scenario{"revert_elsewhere", revertElsewhere, true}, scenario{"snapshot_cost", snapshotCost, true})
+	run(t, scenario{"revert_elsewhere", revertElsewhere, true})
+	realLVM.run(t, scenario{"snapshot_cost", snapshotCost, true})
 }
 
 // dropSnapshots removes a guest, its record, and the volumes whose names begin with its name.
@@ -22,7 +23,12 @@ func (e *env) dropSnapshots(guest string) {
 	for _, h := range e.hosts {
 		e.must(h, fmt.Sprintf("virsh -q 'destroy %[1]s; undefine %[1]s --nvram' || true", guest))
 	}
-	e.must(e.a, fmt.Sprintf("for try in 1 2 3 4 5; do sleep 5; lvremove -qq -y -S 'lv_name=~^%s||lv_name=~%s' && break; done", guest, cluster.Guest{Name: guest}.UUID()))
+	e.removeMatching("/" + guest + "|" + cluster.Guest{Name: guest}.UUID())
+}
+
+// removeMatching removes the volumes whose full names match an extended regular expression, as soon as they are released.
+func (e *env) removeMatching(pattern string) {
+	e.await(e.a, "set -o pipefail; lvs --noheadings -o lv_full_name | sed -nE '\\,"+pattern+",p' | xargs -r lvremove -qq -y")
 }
 
 // revertElsewhere takes a snapshot of a running guest with an encrypted disk, UEFI and a TPM, and reverts to it on a

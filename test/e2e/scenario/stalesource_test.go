@@ -70,7 +70,7 @@ func (e *env) loseFinish(guest, victims string) {
 		e.must(e.b, "kill -STOP "+libvirtd)
 		undo()
 		e.succeeds(e.a, "grep -q perform3_done /run/libvirt/qemu/"+guest+".xml")
-		time.Sleep(10 * time.Second) // virsh sends Finish next
+		e.pause(10 * time.Second) // virsh sends Finish next
 		e.must(e.a, pids+"kill -STOP $ssh")
 		e.must(e.b, "kill -CONT "+libvirtd)
 		e.succeeds(e.b, "virsh -q domstate "+guest+" | grep running")

@@ -18,12 +18,9 @@ import (
 )
 
 func TestStorage(t *testing.T) {
-	run(t,
-		scenario{"luns", changeLUNs, true},
-		scenario{"live_compact", liveCompact, true},
-		scenario{"evacuation_speed", evacuationSpeed, true},
-		scenario{"replace_san", replaceSAN, true},
-	)
+	realLVM.run(t, scenario{"luns", changeLUNs, true})
+	run(t, scenario{"live_compact", liveCompact, true})
+	realLVM.run(t, scenario{"evacuation_speed", evacuationSpeed, true}, scenario{"replace_san", replaceSAN, true})
 }
 
 const fillerMiB = 256

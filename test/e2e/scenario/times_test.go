@@ -19,7 +19,7 @@ import (
 // TestTimes measures what the real lvchange takes and what virtlvm adds. The hosts are
 // emulated: ratios say more than seconds.
 func TestTimes(t *testing.T) {
-	run(t,
+	realLVM.run(t,
 		scenario{"times_start", timesStart, false},
 		scenario{"times_storm", timesStorm, false},
 		scenario{"times_create", timesCreate, false},
@@ -35,7 +35,7 @@ func TestTimes(t *testing.T) {
 // TestLivedIn times every command on a cluster in use.
 func TestLivedIn(t *testing.T) {
 	defer withoutSecond(t)
-	run(t, scenario{"every_command", timesLivedIn, true})
+	realLVM.run(t, scenario{"every_command", timesLivedIn, true})
 }
 
 // rounds of each measurement; the median counts.

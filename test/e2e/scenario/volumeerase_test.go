@@ -16,7 +16,6 @@ import (
 // end is made of it: asked for on kvm-b and done on kvm-a.
 func volumeEnds() []scenario {
 	return []scenario{
-		{"delete_zeroed", deleteZeroed, true},
 		{"erase_daemon_killed", eraseDaemonKilled, true},
 		{"snapshot_running", snapshotRunning, true},
 	}

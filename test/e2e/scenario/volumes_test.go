@@ -15,6 +15,7 @@ import (
 func TestVolumes(t *testing.T) {
 	defer withoutSecond(t)
 	run(t, slices.Concat(volumeLife(), volumeMoves(), volumeEnds(), blockJobs())...)
+	realLVM.run(t, scenario{"delete_zeroed", deleteZeroed, true})
 }
 
 // qcow2Chain: the disk of the guest is exclusive, what lies below it is shared, and all of
