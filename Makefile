@@ -16,7 +16,8 @@
 # make e2e-containers  Run all scenarios that container hosts can run (as root); SAMPLE=N runs every Nth
 # make e2e        Run those, and the main scenarios that need QEMU hosts
 # make e2e-SUITE  Run one end-to-end suite, such as e2e-smoke or e2e-setup
-# make e2e-soak   Run 150 steps of the random administrator on two QEMU hosts
+# make e2e-shapes Run every command on every shape of guest, on container hosts
+# make e2e-soak   Run 150 steps of the random administrator on two QEMU hosts, or with PROFILE=container
 # make e2e-linux  Create, migrate, back up, restore and import a Debian guest on two User-Mode Linux hosts
 # make e2e-full   Run all end-to-end suites
 # make packages   Build the .deb and the .rpm in build/packages
@@ -233,7 +234,7 @@ e2e-full: e2e-containers e2e-harness
 	E2E_REST=1 test/e2e/run.sh storage stock
 	E2E_REST=1 test/e2e/run.sh ha
 
-E2E_SUITES := $(addprefix e2e-,setup readme smoke regression migrate rows locks commands volumes adopt thin guests package reboot times conformance storage stock ha linux scale livedin soak)
+E2E_SUITES := $(addprefix e2e-,setup readme smoke regression shapes migrate rows locks commands volumes adopt thin guests package reboot times conformance storage stock ha linux scale livedin soak)
 .PHONY: $(E2E_SUITES)
 $(E2E_SUITES): e2e-%: setup
 	test/e2e/run.sh $*

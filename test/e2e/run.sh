@@ -13,6 +13,8 @@
 #   E2E_REST=1             only scenarios that container hosts do not cover; see scenario/needs_test.go
 #   E2E_SAMPLE=N           only every Nth scenario, beginning at E2E_SAMPLE_OFFSET
 #   STEPS=N, SEED=N        length (default 150) and seed (default 1) of the soak suite; REPLAY=SEQUENCE replaces them
+#   SEQUENCES=N            number of sequences of the soak suite (default 1)
+#   SHAPES=REGEX           only these cells of the shapes suite, which are named SHAPE,STORY,STATE; SAMPLE=N runs every Nth
 #   E2E_LOGS=DIR           evidence of failures (default test/e2e/logs)
 #   E2E_PACKAGES=DIR       with new.deb and new.rpm, from new-package.sh, to use in place of a build
 #   E2E_OLD=COMMIT         release that the package suite upgrades from (default: the latest)
@@ -31,10 +33,13 @@ for suite; do
     smoke | migrate | commands | volumes | guests | package | reboot | rows | times | conformance | stock | scale | paths | dlm | rhel) tests+=${tests:+|}${suite^} ;;
     adopt | thin) tests+="${tests:+|}${suite^}.*" minutes=$((minutes + 20)) ;; # several test functions
     regression) tests+="${tests:+|}Regression.*" ;;
-    shapes) tests+="${tests:+|}Shapes.*" minutes=$((minutes + 120)) ;;
+    shapes)
+        tests+="${tests:+|}Shapes" minutes=$((minutes + 120))
+        export PROFILE=${PROFILE:-container}
+        ;;
     livedin) tests+=${tests:+|}LivedIn minutes=$((minutes + 60)) ;;
     storage) tests+=${tests:+|}Storage minutes=$((minutes + 70)) ;; # it replaces a VG beside two busy guests
-    soak) tests+=${tests:+|}Soak minutes=$((minutes + ${STEPS:-150})) ;;
+    soak) tests+=${tests:+|}Soak minutes=$((minutes + ${STEPS:-150} * ${SEQUENCES:-1})) ;;
     locks) tests+=${tests:+|}${suite^} minutes=$((minutes + 30)) ;; # it waits for dead hosts, and boots them
     setup | readme)
         (($# == 1)) || {

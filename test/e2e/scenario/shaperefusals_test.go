@@ -1,0 +1,23 @@
+//go:build e2e
+
+package scenario
+
+// refusal is a documented limit, as regular expressions for the cells, the command types and the message.
+type refusal struct{ cells, kinds, message string }
+
+// expectedRefusals lists the only failures that the matrix accepts. The guest must be unchanged after each.
+func expectedRefusals() []refusal {
+	const (
+		files    = "^(install-default|install-generic|manager-pool|ovirt-file|nova-file),"
+		overlays = "^(ovirt-file|ovirt-template|nova-file|virtlvm-linked),"
+	)
+	return []refusal{
+		{",running", "guest.start", "is already running"},
+		{",stopped", "guest.reboot", "is not running"},
+		{"", "guest.reset-state", "does not use UEFI"},
+		{files, "guest.migrate", "put it on storage that both hosts share"}, // libvirt takes the shared directory for a local one
+		{"^manager-desktop,.*running", "guest.move", "has internal snapshots"},
+		{overlays, "guest.move", "has the backing image .*flatten it first"},
+		{"^ovirt-thin,", "snapshot.create", "marked snapshot='no'"},
+	}
+}

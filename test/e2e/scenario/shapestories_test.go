@@ -1,0 +1,303 @@
+//go:build e2e
+
+package scenario
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/stretchr/testify/require"
+
+	"virtlvm/internal/api"
+	"virtlvm/test/e2e/cluster"
+	"virtlvm/test/shapes"
+)
+
+// story is a sequence of commands that build on each other. Each ends with the deletion of its guest.
+type story struct {
+	name  string
+	steps []matrixStep
+}
+
+type matrixStep struct {
+	kind string
+	args func(*shapeGuest) any
+	then func(*shapeGuest, api.Command) // updates the model after a success
+	// concerns matches the settings that it may change, and local those that it changes only on the guest's host.
+	// See shapes.Settings.Changes.
+	concerns, local string
+	offline         bool // it must refuse a running guest, and is then repeated on the stopped one
+	essential       bool // the rest of the story depends on it
+	quiet           bool // it touches neither the disks nor the guest's process
+}
+
+// Groups of settings.
+const (
+	// bookkeeping may always change: virtlvm's metadata, and chains, which libvirt also reads from the images.
+	bookkeeping = `[-+]metadata |.metadata/(virtlvm|registration)|.devices/disk\[\w+]/backingStore`
+	sources     = `.devices/disk\[\w+]/(source( |/@|/seclabel)|@type)`
+	formats     = `~devices/disk\[\w+]/driver/@type|[-+]devices/disk\[\w+]/driver/(@discard_no_unref|metadata_cache)`
+	tuning      = `\+devices/disk\[\w+]/driver/(@cache|@io|@discard|metadata_cache)`
+	threads     = `\+iothreads|\+devices/(disk|controller)\[\w+]/driver( |/@iothread)`
+	identity    = `~name|~uuid|.genid|~devices/interface(\[\d])?/mac|~sysinfo/system/entry|.os/nvram|.devices/(serial|console)/log`
+	bootOrder   = `.os/boot|.devices/[^/]+/boot`
+	controllers = `\+devices/controller`
+)
+
+// named returns a step whose only argument is the guest.
+func named(kind string) matrixStep {
+	return matrixStep{kind: kind, args: func(g *shapeGuest) any { return map[string]string{"guest": g.name} }}
+}
+
+func quiet(s matrixStep) matrixStep {
+	s.quiet = true
+	return s
+}
+
+// allStories adds a story for each command type that takes a guest and occurs in no other.
+func allStories(e *env) []story {
+	stories := []story{
+		{"power", powerSteps()}, {"settings", settingSteps()}, {"disks", diskSteps()}, {"snapshots", snapshotSteps()}, {"backups", backupSteps()},
+	}
+	kinds, err := shapes.GuestCommands("../../docs/openapi.yaml")
+	require.NoError(e, err)
+	for _, kind := range kinds {
+		has := func(s story) bool {
+			return slices.ContainsFunc(s.steps, func(step matrixStep) bool { return step.kind == kind })
+		}
+		if kind != api.KindGuestDelete && !slices.ContainsFunc(stories, has) {
+			stories = append(stories, story{kind, []matrixStep{named(kind)}})
+		}
+	}
+	return stories
+}
+
+func deleteGuest() matrixStep {
+	s := named(api.KindGuestDelete)
+	s.offline, s.then = true, func(g *shapeGuest, c api.Command) { g.checkDeleted(result[api.GuestDeleteResult](g, c)) }
+	return s
+}
+
+func (g *shapeGuest) other() *cluster.Host { return g.hosts[2-g.home.ID] }
+
+func powerSteps() []matrixStep {
+	force := func(g *shapeGuest) any { return api.StopArgs{Guest: g.name, Force: true} }
+	return []matrixStep{
+		{
+			kind: api.KindGuestStart, quiet: true,
+			args: func(g *shapeGuest) any { return api.StartArgs{Guest: g.name, On: g.home.Name} },
+			then: func(g *shapeGuest, _ api.Command) { g.up = true },
+		},
+		{kind: api.KindGuestReboot, args: force, quiet: true},
+		{kind: api.KindGuestStop, args: force, quiet: true, then: func(g *shapeGuest, _ api.Command) {
+			require.NotContains(g, g.must(g.home, "ls /run/libvirt/qemu"), g.name+".xml")
+			g.up = false
+		}},
+		{
+			kind: api.KindGuestMigrate, quiet: true,
+			args: func(g *shapeGuest) any {
+				return api.MigrateArgs{Guest: g.name, To: g.other().Name, Offline: !g.up, Persistent: true}
+			},
+			then: func(g *shapeGuest, _ api.Command) { g.home = g.other() },
+		},
+		{
+			kind: api.KindGuestMove, concerns: anyOf(sources, formats),
+			args: func(g *shapeGuest) any {
+				return api.GuestMoveArgs{Guest: g.name, ToHost: g.other().Name, ToVG: cluster.Second}
+			},
+			then: func(g *shapeGuest, _ api.Command) { // the source no longer defines it
+				g.home = g.other()
+				g.define(g.other(), g.must(g.home, "virsh dumpxml --inactive --security-info "+g.name), "")
+			},
+		},
+		{
+			kind: api.KindGuestResetState, offline: true, quiet: true,
+			args: func(g *shapeGuest) any { return api.ResetStateArgs{Guest: g.name, NVRAM: true, TPM: true} },
+		},
+		quiet(named(api.KindGuestRegister)),
+		quiet(named(api.KindHAEnable)),
+		quiet(named(api.KindHADisable)),
+		{kind: api.KindGuestResolve, quiet: true, args: func(g *shapeGuest) any {
+			return api.ResolveEditArgs{Guest: g.name, Keep: g.home.Name}
+		}},
+		named(api.KindGuestUnregister),
+	}
+}
+
+func settingSteps() []matrixStep {
+	set := func(args api.GuestSetArgs, concerns string, want shapes.Settings) matrixStep {
+		return matrixStep{
+			kind: api.KindGuestSet, concerns: concerns,
+			args: func(g *shapeGuest) any { args := args; args.Guest = g.name; return args },
+			then: func(g *shapeGuest, _ api.Command) { require.Subset(g, g.readSettings(g.home, g.name), want) },
+		}
+	}
+	const text = `<b> & "c"`
+	return []matrixStep{
+		set(api.GuestSetArgs{CPUs: 2, Memory: 160 << 20, Description: new(text)}, `.vcpu|.cpu/(topology|numa)|~memory|~currentMemory|.description`,
+			shapes.Settings{"description": text, "currentMemory": "163840"}),
+		set(api.GuestSetArgs{TuneDisks: true, AddCDROM: true, Boot: []string{"cdrom", "disk"}, AddNetworks: []string{shapes.Bridge + ",model=e1000"}},
+			anyOf(tuning, threads, bootOrder, controllers, `\+devices/(disk|interface)`), shapes.Settings{}),
+		{
+			kind: api.KindGuestRename, offline: true, concerns: `~name|.os/nvram`,
+			args: func(g *shapeGuest) any { return api.GuestRenameArgs{Guest: g.name, Name: g.prefix + "-renamed"} },
+			then: func(g *shapeGuest, _ api.Command) { g.name = g.prefix + "-renamed" },
+		},
+		{
+			kind: api.KindGuestClone, offline: true, quiet: true,
+			args: func(g *shapeGuest) any {
+				return api.CloneArgs{Guest: g.name, Name: g.prefix + "-clone", ToVG: cluster.VG}
+			},
+			then: func(g *shapeGuest, c api.Command) {
+				r := result[api.CloneResult](g, c)
+				g.checkCopy(r.Host, r.Guest, g.data)
+			},
+		},
+	}
+}
+
+func diskSteps() []matrixStep {
+	extra := func(g *shapeGuest) string { return cluster.VG + "/" + g.prefix + "-extra" }
+	move := func(args api.GuestMoveArgs) matrixStep {
+		return matrixStep{kind: api.KindGuestMove, concerns: anyOf(sources, formats), args: func(g *shapeGuest) any {
+			args := args
+			if args.Guest = g.name; args.ToDir != "" {
+				args.ToDir = g.dir + "/" + args.ToDir
+				g.must(g.a, "mkdir "+args.ToDir)
+			}
+			if args.Name != "" { // the volume that the first move has left keeps its name
+				args.Name, args.Disks = g.prefix+"-"+args.Name, []string{g.firstDisk()}
+			}
+			return args
+		}}
+	}
+	return []matrixStep{
+		move(api.GuestMoveArgs{ToVG: cluster.Second, Thin: true, Backing: true}),
+		move(api.GuestMoveArgs{ToVG: cluster.VG, Format: "raw", Name: "raw"}),
+		{
+			kind: api.KindGuestAttach, concerns: anyOf(`\+devices/disk`, controllers), essential: true,
+			args: func(g *shapeGuest) any {
+				g.must(g.a, fmt.Sprintf("lvcreate -qq -y -aey -L %db -n %s-extra %s && dd if=%s of=/dev/%s conv=fsync,sparse bs=1M && lvchange -an %[5]s",
+					shapeDiskSize, g.prefix, cluster.VG, g.reference("extra", nil), extra(g)))
+				g.released[extra(g)] = true
+				return api.AttachArgs{Guest: g.name, Volume: extra(g), Live: g.up, Config: true}
+			},
+			then: func(g *shapeGuest, c api.Command) { g.data[result[api.DiskResult](g, c).Target] = blocks{} },
+		},
+		{
+			// A guest without an operating system does not release a PCI device, so this changes the definition.
+			kind: api.KindGuestDetach, concerns: `-devices/disk`,
+			args: func(g *shapeGuest) any { return api.DetachArgs{Guest: g.name, Disk: extra(g), Config: true} },
+			then: func(g *shapeGuest, c api.Command) {
+				g.power(false)
+				delete(g.data, result[api.DiskResult](g, c).Target)
+			},
+		},
+		move(api.GuestMoveArgs{ToDir: "moved", Format: "qcow2"}),
+	}
+}
+
+// restoreData replaces the model of each disk for which the snapshot or backup has one.
+func (g *shapeGuest) restoreData(name string) {
+	for target, content := range g.saved[name].clone() {
+		g.data[target] = content
+	}
+}
+
+// ownData returns the model of the disks that belong to the guest alone. Snapshots also omit those with snapshot='no'.
+func (g *shapeGuest) ownData(forSnapshot bool) contents {
+	own := g.data.clone()
+	for target := range own {
+		disk := "devices/disk[" + target + "]/"
+		if _, shareable := g.settings[disk+"shareable"]; shareable || forSnapshot && g.settings[disk+"@snapshot"] == "no" {
+			delete(own, target)
+		}
+	}
+	return own
+}
+
+func snapshotSteps() []matrixStep {
+	layers := anyOf(sources, formats)
+	create := func(name string) matrixStep {
+		return matrixStep{
+			kind: api.KindSnapshotCreate, concerns: layers, essential: true,
+			args: func(g *shapeGuest) any { return api.SnapshotCreateArgs{Guest: g.name, Name: name} },
+			then: func(g *shapeGuest, _ api.Command) { g.saved[name] = g.ownData(true) },
+		}
+	}
+	one := func(g *shapeGuest) any { return api.GuestSnapshotArgs{Guest: g.name, Name: "one"} }
+	return []matrixStep{
+		create("one"),
+		{kind: api.KindVolumeRelocate, concerns: layers, args: func(g *shapeGuest) any {
+			return api.RelocateArgs{Guest: g.name, FromVG: cluster.VG, ToVG: cluster.Second}
+		}},
+		{
+			kind: api.KindSnapshotRevert, args: one, concerns: anyOf(layers, `.genid`), offline: true,
+			then: func(g *shapeGuest, _ api.Command) { g.restoreData("one") },
+		},
+		quiet(named(api.KindSnapshotRepair)),
+		{kind: api.KindSnapshotDelete, args: one, concerns: layers},
+	}
+}
+
+func backupSteps() []matrixStep {
+	dir := func(g *shapeGuest) string { return g.dir + "/backups" }
+	inDir := func(kind string, more map[string]any) matrixStep {
+		return matrixStep{kind: kind, quiet: true, args: func(g *shapeGuest) any {
+			args := map[string]any{"guest": g.name, "dir": dir(g)}
+			for key, value := range more {
+				args[key] = value
+			}
+			return args
+		}}
+	}
+	create := inDir(api.KindBackupCreate, nil)
+	create.quiet, create.essential = false, true
+	create.then = func(g *shapeGuest, c api.Command) {
+		id := result[api.Backup](g, c).ID
+		g.saved[id], g.backups = g.ownData(false), append(g.backups, id)
+	}
+	again := create
+	again.quiet = true
+	exclude := func(undo bool) matrixStep {
+		return matrixStep{kind: api.KindBackupExclude, quiet: true, args: func(g *shapeGuest) any {
+			return api.BackupExcludeArgs{Guest: g.name, Disks: []string{g.firstDisk()}, Undo: undo}
+		}}
+	}
+	return []matrixStep{
+		create, again,
+		inDir(api.KindBackupList, nil),
+		inDir(api.KindBackupVerify, nil),
+		inDir(api.KindBackupTest, map[string]any{"timeout": 1}),
+		inDir(api.KindBackupPrune, map[string]any{"keep": 1}),
+		exclude(false), exclude(true),
+		{
+			kind: api.KindBackupPolicySet, quiet: true,
+			args: func(g *shapeGuest) any {
+				return api.BackupPolicySetArgs{Name: g.prefix, Guests: []string{g.name}, Dir: dir(g), Schedule: api.Never}
+			},
+			then: func(g *shapeGuest, _ api.Command) {
+				require.Empty(g, g.command(g.a, api.KindBackupPolicyDelete, api.BackupPolicyDeleteArgs{Name: g.prefix}).Error)
+			},
+		},
+		{
+			kind: api.KindBackupRestore, offline: true, concerns: anyOf(sources, formats, tuning, `.genid`),
+			args: func(g *shapeGuest) any { return api.BackupRestoreArgs{Guest: g.name, Dir: dir(g), ToVG: cluster.VG} },
+			then: func(g *shapeGuest, _ api.Command) { g.restoreData(g.backups[1]) },
+		},
+		{kind: api.KindBackupDelete, quiet: true, args: func(g *shapeGuest) any {
+			return api.BackupDeleteArgs{Guest: g.name, Dir: dir(g), Backup: g.backups[1]}
+		}},
+	}
+}
+
+func (g *shapeGuest) firstDisk() string {
+	var targets []string
+	for path, device := range g.settings {
+		if target, found := strings.CutSuffix(path, "]/@device"); found && device == "disk" {
+			targets = append(targets, strings.TrimPrefix(target, "devices/disk["))
+		}
+	}
+	return slices.Min(targets)
+}
