@@ -21,6 +21,7 @@ type Domain struct {
 // Disk is a disk of a Domain.
 type Disk struct {
 	Target     string
+	Bus, Alias string
 	NoSnapshot bool
 	// Layers are the images that the XML names, top first. Closed is set if it says that there are no more.
 	Layers []Layer
@@ -63,7 +64,11 @@ type domainXML struct {
 		Snapshot string `xml:"snapshot,attr"`
 		Target   struct {
 			Dev string `xml:"dev,attr"`
+			Bus string `xml:"bus,attr"`
 		} `xml:"target"`
+		Alias struct {
+			Name string `xml:"name,attr"`
+		} `xml:"alias"`
 	} `xml:"devices>disk"`
 	State string     `xml:"state,attr"`
 	Live  *domainXML `xml:"domain"`
@@ -81,7 +86,7 @@ func ParseDomain(doc string) (Domain, error) {
 	}
 	dom := Domain{Name: x.Name, UUID: x.UUID, XML: doc, Paused: paused}
 	for _, d := range x.Disks {
-		disk := Disk{Target: d.Target.Dev, NoSnapshot: d.Snapshot == "no"}
+		disk := Disk{Target: d.Target.Dev, Bus: d.Target.Bus, Alias: d.Alias.Name, NoSnapshot: d.Snapshot == "no"}
 		for image := &d.imageXML; image != nil; image = image.Backing {
 			if disk.Closed = image.Source.Dev+image.Source.File == ""; !disk.Closed {
 				disk.Layers = append(disk.Layers, Layer{strings.TrimPrefix(image.Source.Dev+image.Source.File, "/dev/"), image.Driver.Type + image.Format.Type})

@@ -7,6 +7,7 @@ import (
 	"io"
 
 	"virtlvm/internal/api"
+	"virtlvm/test/shapes"
 )
 
 // Driver gives access to a cluster. A method that returns no error fails the test itself.
@@ -15,7 +16,7 @@ type Driver interface {
 	Submit(host, kind string, args any) api.Command
 	// Request calls a route of the alarms or notifications, with POST unless body is nil.
 	Request(host, route string, body, answer any) error
-	// Run runs virsh or lvcreate.
+	// Run runs virsh or LVM, and with Site.Shapes also qemu-img.
 	Run(host, stdin string, argv ...string) error
 	// Write fills BlockSize bytes of a running guest's disk, as the guest would, and flushes them.
 	Write(host, guest, target string, offset int64, value byte)
@@ -40,6 +41,8 @@ type Site struct {
 	Dir   string // an empty directory that all hosts share
 	// SpareLUN is the WWID of a blank LUN, if there is one.
 	SpareLUN string
+	// Shapes are the kinds of guest that the administrator defines. Without any, all guests are minimal.
+	Shapes []shapes.Shape
 	// HotUnplug is set if a running guest releases a disk on request, which takes an operating system.
 	HotUnplug bool
 	// Retries is how often a violation is checked again, a second later, because Observe cannot wait for the daemons.

@@ -56,6 +56,23 @@ func (a *administrator) newGuest() { a.newNamedGuest(a.newName("g")) }
 func (a *administrator) newNamedGuest(name string) {
 	g := &guest{name: name, home: a.anyHost(), disks: map[string]*disk{}, snapshots: map[string]snapshot{}}
 	g.uuid = fmt.Sprintf("%s%012d", UUIDPrefix, a.serial)
+	var doc string
+	if len(a.Shapes) > 0 {
+		doc = a.shapedXML(g, pick(a, a.Shapes))
+	} else {
+		doc = a.minimalXML(g)
+	}
+	for _, host := range a.liveHosts() {
+		if (host == g.home || a.chance(85)) && !a.define(host, doc) {
+			violated("a guest cannot be defined: %s on %s", g.name, host)
+		}
+	}
+	a.guests, a.latest = append(a.guests, g), g
+	a.observe()
+}
+
+// minimalXML gives a new guest one or two virtio disks, and returns its definition.
+func (a *administrator) minimalXML(g *guest) string {
 	disks, varied := "", len(a.guests) > 0 || a.hostile
 	for len(g.disks) == 0 || len(g.disks) == 1 && varied && a.chance(40) {
 		create := a.rawVolume
@@ -70,13 +87,7 @@ func (a *administrator) newNamedGuest(name string) {
 		a.attached(g, target, d)
 		disks += diskXML(target, d.top, d.noSnapshot)
 	}
-	for _, host := range a.liveHosts() {
-		if (host == g.home || a.chance(85)) && !a.define(host, guestXML(g.name, g.uuid, disks)) {
-			violated("a guest cannot be defined: %s on %s", g.name, host)
-		}
-	}
-	a.guests, a.latest = append(a.guests, g), g
-	a.observe()
+	return guestXML(g.name, g.uuid, disks)
 }
 
 // addGuest adds a guest that a command has defined.

@@ -19,56 +19,73 @@ import (
 	"virtlvm/internal/api"
 	"virtlvm/test/admin"
 	"virtlvm/test/e2e/cluster"
+	"virtlvm/test/shapes"
 )
 
+// TestSoak runs the random administrator of package admin: the sequence in REPLAY, or SEQUENCES sequences of STEPS steps
+// with seeds from SEED on.
 func TestSoak(t *testing.T) {
 	defer withoutSecond(t)
-	run(t, scenario{"random_administrator", soak, true})
+	var all []scenario
+	tally := admin.Tally{}
+	for _, sequence := range soakSequences(t) {
+		all = append(all, scenario{fmt.Sprint("seed_", sequence.Seed), func(e *env) { soak(e, sequence, tally) }, true})
+	}
+	run(t, all...)
+	t.Logf("\n%s", tally)
 }
 
-// soakSequence returns the sequence in REPLAY, or one of STEPS steps from SEED.
-func soakSequence(e *env) admin.Sequence {
+func soakSequences(t *testing.T) (all []admin.Sequence) {
 	if text := os.Getenv("REPLAY"); text != "" {
 		s, err := admin.ParseSequence(text)
-		require.NoError(e, err)
-		return s
+		require.NoError(t, err)
+		return []admin.Sequence{s}
 	}
-	seed, err := strconv.ParseUint(cmp.Or(os.Getenv("SEED"), "1"), 10, 64)
-	require.NoError(e, err)
-	steps, err := strconv.Atoi(cmp.Or(os.Getenv("STEPS"), "150"))
-	require.NoError(e, err)
-	return admin.Long(seed, steps)
+	number := func(name, otherwise string) uint64 {
+		n, err := strconv.ParseUint(cmp.Or(os.Getenv(name), otherwise), 10, 31)
+		require.NoError(t, err, name)
+		return n
+	}
+	for n := range number("SEQUENCES", "1") {
+		all = append(all, admin.Long(number("SEED", "1")+n, int(number("STEPS", "150"))))
+	}
+	return all
 }
 
-// soak runs the random administrator of package admin.
-func soak(e *env) {
+func soak(e *env, sequence admin.Sequence, tally admin.Tally) {
 	e.ctx = suite.ctx // it may take longer than other scenarios
-	sequence, tally := soakSequence(e), admin.Tally{}
 	e.Logf("replay: make e2e-soak REPLAY=%s", sequence)
 	d := &soakDriver{env: e}
 	d.removeAll() // of an interrupted run on held hosts
 	e.second()
 	site := admin.Site{
-		VGs: [2]string{cluster.VG, cluster.Second}, Dir: e.nfsShare(e.b, e.hosts...), Retries: 8, Logf: e.Logf,
+		VGs: [2]string{cluster.VG, cluster.Second}, Retries: 8, Logf: e.Logf,
 		URI: func(host string) string { return "qemu+ssh://" + host + "/system" },
+	}
+	if e.c.Profile.Container { // emulated hosts are too slow for these guests
+		e.prepareShapes()
+		site.Shapes, site.Dir = shapes.All(), cluster.SharedDir+"/admin"
+		e.must(e.a, "rm -rf "+site.Dir+" && install -d -o libvirt-qemu "+site.Dir)
+	} else {
+		site.Dir = e.nfsShare(e.b, e.hosts...)
 	}
 	for _, h := range e.hosts {
 		site.Hosts = append(site.Hosts, h.Name)
 	}
 	defer d.removeAll()
 	err := admin.Run(d, site, sequence, tally)
-	e.Logf("\n%s", tally)
 	if err != nil {
 		e.Log(e.must(d.liveHosts()[0], "lvs -o lv_full_name,lv_size,lv_tags; virtlvm status || true"))
 	}
 	require.NoError(e, err)
 }
 
-// soakDriver is an admin.Driver for the emulated hosts. A failed host keeps its leases, because only its guests and
+// soakDriver is an admin.Driver for the test hosts. A failed host keeps its leases, because only its guests and
 // services are stopped.
 type soakDriver struct {
 	*env
 	failed string
+	state  admin.State // of the last Observe
 }
 
 func (d *soakDriver) host(name string) *cluster.Host {
@@ -116,7 +133,9 @@ func (d *soakDriver) Run(host, stdin string, argv ...string) error {
 }
 
 func (d *soakDriver) Write(host, guest, target string, offset int64, value byte) {
-	require.NoError(d, d.host(host).WriteDisk(d.ctx, guest, int(target[2]-'a'), value, offset, admin.BlockSize))
+	running := d.state.Hosts[host].Running
+	disk := running[slices.IndexFunc(running, func(dom admin.Domain) bool { return dom.Name == guest })].Disk(target)
+	require.NoError(d, d.host(host).WriteDevice(d.ctx, cluster.WriteCommands(guest, disk.Bus, disk.Alias, value, offset, admin.BlockSize)))
 }
 
 // observeScript prints the path and content of each file, with the shell's builtins only.
@@ -140,14 +159,20 @@ func (d *soakDriver) Observe() admin.State {
 			} else if dom, err := admin.ParseDomain(fields[1]); err != nil {
 				d.Logf("%s on %s: %v", fields[0], h.Name, err) // it was removed meanwhile
 			} else if strings.HasPrefix(fields[0], "/etc/") {
-				host.Defined = append(host.Defined, dom)
+				host.Defined = append(host.Defined, withoutEmptyDrives(dom))
 			} else {
-				host.Running = append(host.Running, dom)
+				host.Running = append(host.Running, withoutEmptyDrives(dom))
 			}
 		}
 		state.Hosts[h.Name] = host
 	}
+	d.state = state
 	return state
+}
+
+func withoutEmptyDrives(dom admin.Domain) admin.Domain {
+	dom.Disks = slices.DeleteFunc(dom.Disks, func(d admin.Disk) bool { return len(d.Layers) == 0 })
+	return dom
 }
 
 // Fail lets the daemon release the guests' volumes first, which the expiry of its leases would otherwise do.
