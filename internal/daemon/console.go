@@ -17,6 +17,9 @@ func (d *Daemon) console(ctx context.Context, q api.ConsoleRequest) (io.ReadWrit
 	k := d.kindDeps(d.jobs)
 	if !server.FromPeer(ctx) {
 		g, err := k.Lookup().Resolve(ctx, q.Guest)
+		if err == nil {
+			err = g.CheckLocated()
+		}
 		if err != nil {
 			return nil, err
 		}

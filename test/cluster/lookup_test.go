@@ -241,3 +241,50 @@ func TestCommandsKeepASavedGuestResumable(t *testing.T) {
 	r.submitted(r.b, api.KindVolumeSnapshot, snapshotArgs)
 	r.resumeVM1(r.a)
 }
+
+func TestGuestOnAnUnreachableHostIsNeitherHereNorStopped(t *testing.T) {
+	t.Parallel()
+	for _, registered := range []bool{false, true} {
+		r := newRig(t)
+		if registered {
+			r.completes(api.KindGuestRegister, vm1Args)
+			r.sync()
+		}
+		r.volume("vg_san", "data", rigSize)
+		r.startOn(r.b)
+		r.b.StopDaemon()
+		for _, c := range []struct {
+			kind string
+			args any
+		}{
+			{api.KindGuestMigrate, api.MigrateArgs{Guest: "vm1", To: "kvm-a"}},
+			{api.KindGuestMigrate, api.MigrateArgs{Guest: "vm1", To: "kvm-b"}},
+			{api.KindGuestMove, api.GuestMoveArgs{Guest: "vm1", ToHost: "kvm-a"}},
+			{api.KindGuestMove, api.GuestMoveArgs{Guest: "vm1", ToVG: "vg_two"}},
+			{api.KindGuestReboot, api.StopArgs{Guest: "vm1"}},
+			{api.KindGuestStop, api.StopArgs{Guest: "vm1"}},
+			{api.KindGuestSet, api.GuestSetArgs{Guest: "vm1", Memory: 128 << 20}},
+			{api.KindGuestAttach, api.AttachArgs{Guest: "vm1", Volume: "vg_san/data"}},
+			{api.KindGuestDetach, api.DetachArgs{Guest: "vm1", Disk: "vda"}},
+			{api.KindSnapshotCreate, ofVM1("one")},
+			{api.KindBackupCreate, api.BackupCreateArgs{Guest: "vm1", Dir: t.TempDir()}},
+			{api.KindGuestDelete, deleteVM1},
+			{api.KindGuestDelete, api.GuestDeleteArgs{Guest: "only-there"}},
+			{api.KindGuestMigrate, api.MigrateArgs{Guest: "only-there", To: "kvm-a"}},
+		} {
+			_, err := r.submit(r.a, c.kind, c.args)
+			assert.Equal(t, api.KindUnknown, api.KindOf(err), "%s %+v: %v", c.kind, c.args, err)
+			assert.ErrorContains(t, err, "kvm-b", c.kind)
+		}
+	}
+}
+
+func TestFreeLeaseProvesAGuestStopped(t *testing.T) {
+	t.Parallel()
+	r := newRig(t)
+	r.b.StopDaemon()
+	g, err := r.lookupOn(r.a).Resolve(ctx, "vm1")
+	require.NoError(t, err)
+	require.NoError(t, g.CheckLocated())
+	require.NoError(t, g.CheckHere())
+}

@@ -59,6 +59,15 @@ func (l *Locks) Where(ctx context.Context, name, op, on string) (api.Endpoint, e
 	return l.idleHost(ctx, e, v, hosts)
 }
 
+// Lease is Show without the queries to the holders, so a host that does not answer cannot delay it.
+func (l *Locks) Lease(ctx context.Context, name string) (api.Lock, error) {
+	v, err := l.Catalog.Lookup(ctx, name)
+	if err != nil {
+		return api.Lock{}, err
+	}
+	return l.observe(ctx, v.VG, []model.Volume{v}, askNobody)[0].Lock, nil
+}
+
 // Holder returns the other host that alone holds the lock of a volume, or "" if there is none or that is unknown.
 // Unlike Where, it reads nothing but the lock.
 func (l *Locks) Holder(ctx context.Context, name string) string {

@@ -36,6 +36,9 @@ type Guest struct {
 	holder      string // last locked its disks; read only where it matters
 	dispute     string // why the choice of the copy may be wrong
 	unrefreshed error  // why this host's copy may not be the record's
+
+	unlocated       error // why it may be running on a silent host
+	lockedElsewhere bool  // a silent host holds one of its volumes
 }
 
 // doubtful returns the hosts that may have a more recent copy. For a registered guest, the record speaks for them.
@@ -97,9 +100,11 @@ func (g Guest) Unchecked() []string {
 // Disputed reports whether the definitions differ and nothing shows which is the current one.
 func (g Guest) Disputed() bool { return g.dispute != "" }
 
-// CheckHere refuses a guest that this host cannot work on because it runs elsewhere or has another name.
+// CheckHere refuses a guest that this host cannot work on because it has another name, or runs or is locked elsewhere.
 func (g Guest) CheckHere() error {
 	switch {
+	case g.lockedElsewhere:
+		return g.unlocated
 	case g.Running() && g.Host != g.here:
 		return inUse("guest %s is running on %s; run the command there, or omit --host", g.asked, g.Host)
 	case g.Name != g.asked && g.Host == g.here:

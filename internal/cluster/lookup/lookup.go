@@ -40,6 +40,7 @@ type Registry interface {
 type Lookup struct {
 	Host
 	Cluster  Cluster
+	Locks    Locks
 	Peers    Peers
 	Registry Registry
 }
@@ -86,16 +87,17 @@ func (l Lookup) Place(ctx context.Context, name string) (string, error) {
 }
 
 // Resolve determines what a guest is now. It asks the other hosts unless the guest runs on this one. If different
-// guests have the name, it prefers this host's.
+// guests have the name, it prefers this host's. A guest is not found only if every live host has answered.
 func (l Lookup) Resolve(ctx context.Context, name string) (Guest, error) {
 	if name == "" {
 		return Guest{}, api.NewError(api.KindBadRequest, "no guest is specified")
 	}
-	return l.Identify(ctx, Query{Name: name})
+	g, err := l.Identify(ctx, Query{Name: name})
+	return g, g.Unconfirmed(err)
 }
 
-// Identify is Resolve for a guest whose UUID may be known. If no host has the guest, the Guest still reports the hosts
-// that did not answer.
+// Identify is Resolve for a guest whose UUID may be known. If no host that answers has the guest, it is not found, and the
+// Guest reports the other hosts.
 func (l Lookup) Identify(ctx context.Context, q Query) (Guest, error) {
 	name := q.Name
 	local, err := l.Copies(q)
@@ -126,6 +128,7 @@ func (l Lookup) Identify(ctx context.Context, q Query) (Guest, error) {
 	} else {
 		l.choose(ctx, &g)
 	}
+	g.lockedElsewhere, g.unlocated = l.checkLeases(ctx, g)
 	return g, nil
 }
 

@@ -128,7 +128,7 @@ func (k deleter) survey(ctx context.Context, q lookup.Query, keep bool) (p plan,
 	}
 	g, err := k.find(ctx, q)
 	if err != nil {
-		return p, err
+		return p, g.Unconfirmed(err)
 	}
 	dom, err := k.check(ctx, g, keep)
 	if err != nil {

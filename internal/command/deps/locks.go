@@ -14,6 +14,7 @@ import (
 // Locks is the cluster lock manager.
 type Locks interface {
 	Show(ctx context.Context, volume string) (api.Lock, error)
+	Lease(ctx context.Context, volume string) (api.Lock, error)
 	Where(ctx context.Context, volume, op, on string) (api.Endpoint, error)
 	Holder(ctx context.Context, volume string) string
 	Transfer(ctx context.Context, req api.TransferRequest, by string) (api.TransferResult, error)

@@ -18,7 +18,7 @@ func (d Deps) Local() lookup.Host {
 
 // Lookup finds guests in the cluster.
 func (d Deps) Lookup() lookup.Lookup {
-	return lookup.Lookup{Host: d.Local(), Cluster: d.Engine, Peers: d.Peers, Registry: d.Registry}
+	return lookup.Lookup{Host: d.Local(), Cluster: d.Engine, Locks: d.Locks, Peers: d.Peers, Registry: d.Registry}
 }
 
 // Updater changes the definitions of guests on all hosts.

@@ -16,7 +16,9 @@ func Addresses(d deps.Deps) func(ctx context.Context, guest string) ([]api.Guest
 	return func(ctx context.Context, guest string) (all []api.GuestAddress, _ error) {
 		g, err := d.Lookup().Resolve(view.New(ctx), guest)
 		switch {
-		case err != nil || !g.Running():
+		case err != nil:
+		case !g.Running():
+			err = g.CheckLocated()
 		case g.Host == d.Host:
 			all, err = d.Virt.Addresses(ctx, g.UUID)
 		default:

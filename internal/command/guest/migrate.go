@@ -71,8 +71,8 @@ func (k Migration) PlanWithout(ctx context.Context, a api.MigrateArgs, copied []
 	if p.UndefineSource && !p.Persistent && !p.Offline {
 		return command.Plan{}, deps.BadRequest("--undefine-source without --persistent would leave no definition of %s anywhere", p.Guest)
 	}
-	if p.To == k.Host {
-		return command.Plan{}, deps.BadRequest("guest %s is already on %s", p.Guest, p.To)
+	if err := CheckDeparture(ctx, k.Deps, p.Guest, p.To, ""); err != nil {
+		return command.Plan{}, err
 	}
 	if p.Offline {
 		return k.planOffline(ctx, p)
@@ -113,6 +113,25 @@ func (k Migration) PlanWithout(ctx context.Context, a api.MigrateArgs, copied []
 	return command.Plan{
 		Targets: []command.Target{deps.GuestTarget(p.UUID, p.Guest)}, Record: rec, Backend: true, Volumes: append(k.goWith(p), state...),
 	}, err
+}
+
+// CheckDeparture refuses a guest whose host is unknown, and one that is to move to the executor. advice follows the message
+// that the guest is already there.
+func CheckDeparture(ctx context.Context, d deps.Deps, guest, to, advice string) error {
+	g, err := d.Lookup().Resolve(ctx, guest)
+	if err == nil {
+		err = g.CheckLocated()
+	}
+	if err != nil || to != d.Host {
+		return err
+	}
+	if err := g.CheckCurrent(); err != nil {
+		return err
+	}
+	if _, defined := g.On(to); !defined || g.Saved && g.Host != to {
+		return deps.InUse("guest %s is on %s, %s; run the command there, or omit --host", guest, g.Host, g.Origin)
+	}
+	return deps.BadRequest("guest %s is already on %s%s", guest, to, advice)
 }
 
 // goWith lists the volumes that are handed over with a running guest.

@@ -28,7 +28,10 @@ func subjectOf(ctx context.Context, d deps.Deps, name string, persistent bool, l
 	if persistent {
 		*live, *config = *live || s.current.Running(), true
 	}
-	elsewhere := s.current.Running() && s.current.Host != d.Host
+	if err := s.current.CheckLocated(); err != nil && (persistent || *live || !*config) {
+		return s, err
+	}
+	elsewhere := s.current.Running() && s.current.Host != d.Host || s.current.CheckLocated() != nil
 	if err := s.current.CheckHere(); err != nil && (!elsewhere || !*config || *live) { // its definition can be changed on any host
 		return s, err
 	}

@@ -56,7 +56,7 @@ func (k reboot) Place(ctx context.Context, a api.StopArgs) (string, error) {
 func (k reboot) Plan(ctx context.Context, a api.StopArgs) (command.Plan, error) {
 	g, err := k.Lookup().Resolve(ctx, a.Guest)
 	if err == nil {
-		err = cmp.Or(g.CheckHere(), k.check(ctx, g, a))
+		err = cmp.Or(g.CheckLocated(), g.CheckHere(), k.check(ctx, g, a))
 	}
 	if err != nil {
 		return command.Plan{}, err

@@ -9,6 +9,7 @@ import (
 
 	"virtlvm/internal/api"
 	"virtlvm/internal/base/model"
+	"virtlvm/internal/cluster/lookup"
 	"virtlvm/internal/cluster/record"
 	"virtlvm/internal/cluster/record/registration"
 	"virtlvm/internal/command"
@@ -226,7 +227,7 @@ func (k resolve) Plan(ctx context.Context, a api.ResolveEditArgs) (command.Plan,
 		return k.planCopies(ctx, a)
 	}
 	// Hosts submit their pending edits when they are asked for the guest. Those edits are then among the choices.
-	if _, err := k.Lookup().Resolve(ctx, a.Guest); err != nil && !deps.IsNotFound(err) {
+	if _, err := k.Lookup().Identify(ctx, lookup.Query{Name: a.Guest}); err != nil && !deps.IsNotFound(err) {
 		return command.Plan{}, err
 	}
 	e, p, err := k.readable(ctx, a.Guest)

@@ -12,6 +12,7 @@ import (
 	"virtlvm/internal/api"
 	"virtlvm/internal/command"
 	"virtlvm/internal/command/deps"
+	"virtlvm/internal/command/guest"
 	"virtlvm/internal/libvirt/domain"
 	"virtlvm/internal/libvirt/prereq"
 )
@@ -30,6 +31,9 @@ type planner struct {
 // Plan implements deps.Command.
 func (k Mover) Plan(ctx context.Context, a api.GuestMoveArgs) (command.Plan, error) {
 	if err := k.checkArgs(a); err != nil {
+		return command.Plan{}, err
+	}
+	if err := guest.CheckDeparture(ctx, k.Deps, a.Guest, a.ToHost, "; omit --to-host to move only its disks"); err != nil {
 		return command.Plan{}, err
 	}
 	g, err := k.Lookup().Resolve(ctx, a.Guest)
@@ -57,8 +61,6 @@ func (k Mover) checkArgs(a api.GuestMoveArgs) error {
 		return deps.BadRequest("invalid directory %q; specify an absolute path on %s", a.ToDir, a.ToHost)
 	case a.Format != "":
 		return deps.BadRequest("--to-format cannot be used with --to-host; convert the disks in a separate move")
-	case a.ToHost == k.Host:
-		return deps.BadRequest("guest %s is already on %s; omit --to-host to move only its disks", a.Guest, k.Host)
 	}
 	return nil
 }
