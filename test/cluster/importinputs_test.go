@@ -53,6 +53,32 @@ func TestImportKeepsASettingOrSaysSo(t *testing.T) {
 	assert.Contains(t, describe(api.GuestImportArgs{Source: "bios-uuid.ovf", Name: "twin", KeepUUID: true}), "already has the UUID")
 }
 
+func TestImportFindsProxmoxVolumes(t *testing.T) {
+	t.Parallel()
+	r, dir := newImportRig(t), t.TempDir()
+	plan := func(lines string) (string, error) {
+		writeFiles(t, dir, map[string]string{"9.conf": "memory: 64\nvirtio0: fast:vm-9-disk-0\n" + lines})
+		p, _, err := r.planImport(api.GuestImportArgs{Source: dir + "/9.conf", Name: "nine", VG: "vg_san"}, true)
+		return fmt.Sprintln(p.Definition, p.Volumes, p.Notes), err
+	}
+	qemuTool(t, "qemu-img", "create", dir+"/vm-9-disk-0", "1M")
+	_, err := plan("virtio1: /dev/disk/by-id/ata-DISK_1")
+	require.ErrorContains(t, err, "passed-through disk")
+	_, err = plan("virtio1: slow:vm-9-disk-0")
+	require.ErrorContains(t, err, "on both of the storages fast and slow")
+
+	for _, storage := range []string{"/fast", "/slow"} {
+		require.NoError(t, os.Mkdir(dir+storage, 0o755))
+		qemuTool(t, "qemu-img", "create", dir+storage+"/vm-9-disk-0.raw", "1M")
+	}
+	text, err := plan("virtio1: slow:vm-9-disk-0,backup=0\nbios: ovmf")
+	require.NoError(t, err)
+	assert.Regexp(t, `(?s)pc-i440fx.*/fast/vm-9-disk-0.*/slow/vm-9-disk-0.*backups leave out vdb`, text)
+	text, err = plan("bios: ovmf\nefidisk0: fast:vm-9-disk-1,pre-enrolled-keys=1")
+	require.NoError(t, err)
+	assert.Regexp(t, `(?s)pc-q35.*the chipset is Q35, which Secure Boot requires`, text)
+}
+
 func TestImportDecompressesDisks(t *testing.T) {
 	t.Parallel()
 	r, dir := newImportRig(t), inputs(t)

@@ -35,13 +35,22 @@ type importPlan struct {
 	// Replaced names the devices that have another model now, and Dropped what the guest no longer has.
 	Replaced []string `json:"replaced,omitempty"`
 	Dropped  []string `json:"dropped,omitempty"`
+	// Excluded lists the targets of the disks that backups leave out.
+	Excluded []string `json:"excluded,omitempty"`
+	Protect  bool     `json:"protect,omitempty"`
 }
 
-// changes returns a sentence for each of Replaced and Dropped.
+// changes returns the notes of the plan.
 func (p importPlan) changes() []string {
 	all := slices.Clone(p.Replaced)
 	for _, what := range p.Dropped {
 		all = append(all, "dropped "+what)
+	}
+	if len(p.Excluded) > 0 {
+		all = append(all, "backups leave out "+strings.Join(p.Excluded, ", ")+", as in the source")
+	}
+	if p.Protect {
+		all = append(all, "the guest is protected from deletion, as in the source")
 	}
 	return all
 }
@@ -94,7 +103,7 @@ func (k guestImport) draft(ctx context.Context, a api.GuestImportArgs) (*draft, 
 	if err != nil {
 		return nil, err
 	}
-	p.Descriptor, p.Digests, p.Dropped = g.Descriptor, g.Digests, g.Dropped
+	p.Descriptor, p.Digests, p.Dropped, p.Protect = g.Descriptor, g.Digests, g.Dropped, g.Protected
 	if a.Name == "" && derive.SimplifyName(g.Name) != g.Name {
 		p.Replaced = append(p.Replaced, fmt.Sprintf("the name %q became %q, because AppArmor does not allow some of its characters", g.Name, name))
 	}
@@ -122,6 +131,7 @@ func (k guestImport) draft(ctx context.Context, a api.GuestImportArgs) (*draft, 
 		}
 		hw.attach(disk{Target: target, Plan: p, Packed: from.Packed}, model, i)
 	}
+	hw.noteChipset()
 	if a.Convert {
 		d.Import.Conversion.Domain, err = conversionDomain(d.Disks, g)
 	}
@@ -202,6 +212,12 @@ func (k guestImport) Product(c command.Command, p plan) produce.Product {
 	}
 	if len(p.Import.Dropped) > 0 {
 		out.Success += "; dropped " + strings.Join(p.Import.Dropped, ", ")
+	}
+	if disks := p.Import.Excluded; len(disks) > 0 {
+		out.Optional = append(out.Optional, command.NewRequest(api.KindBackupExclude, "", api.BackupExcludeArgs{Guest: p.Name, Disks: disks}))
+	}
+	if p.Import.Protect {
+		out.Optional = append(out.Optional, command.NewRequest(api.KindGuestSet, "", api.GuestSetArgs{Guest: p.Name, Protect: &p.Import.Protect}))
 	}
 	return out
 }

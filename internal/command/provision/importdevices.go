@@ -42,8 +42,9 @@ const (
 	scsiTargets = 7 // per controller; all models and SeaBIOS support that many
 )
 
-// prefersI440FX is true unless the guest needs Q35. i440FX is closest to the chipset of VMware and VirtualBox, and has IDE.
-func prefersI440FX(g appliance.Guest) bool { return !g.Q35 && !g.UEFI }
+// prefersI440FX is true for a guest that has it, unless Secure Boot needs Q35. With a BIOS, it is also closest to the chipset of
+// VMware and VirtualBox, and has IDE.
+func prefersI440FX(g appliance.Guest) bool { return !g.Q35 && (!g.UEFI || g.I440FX && !g.SecureBoot) }
 
 // optionalDevices returns the devices of a source that some builds of QEMU lack.
 func optionalDevices(g appliance.Guest) (devices []string) {
@@ -76,6 +77,24 @@ type scsiController struct {
 }
 
 func (h *hardware) converted() bool { return h.Import.Conversion != nil }
+
+// noteChipset names a chipset that differs from the source's.
+func (h *hardware) noteChipset() {
+	var change string
+	switch g, q35 := h.source, platform.Family(h.domain.OS.Type.Machine) == platform.Q35; {
+	case q35 == g.Q35:
+		return
+	case !q35:
+		change = "i440FX instead of Q35"
+	case g.SecureBoot:
+		change = "Q35, which Secure Boot requires"
+	case g.I440FX:
+		change = "Q35 instead of i440FX"
+	default:
+		change = "Q35 instead of that of the source"
+	}
+	h.Import.Replaced = append(h.Import.Replaced, "the chipset is "+change)
+}
 
 func (h *hardware) setProcessorAndClock() {
 	g := h.source
@@ -171,6 +190,9 @@ func (h *hardware) attach(v disk, c appliance.Controller, index int) {
 	if c != from.Controller && !h.converted() {
 		h.Import.Replaced = append(h.Import.Replaced, fmt.Sprintf("%s is on %s instead of %s", v.Target, c, from.Controller))
 	}
+	if from.NoBackup {
+		h.Import.Excluded = append(h.Import.Excluded, v.Target)
+	}
 	x := h.addDisk(v, e.bus)
 	order := index + 1
 	switch first := slices.IndexFunc(h.source.Disks, func(d appliance.Disk) bool { return d.Boot }); {
@@ -180,6 +202,9 @@ func (h *hardware) attach(v disk, c appliance.Controller, index int) {
 		order++
 	}
 	x.Boot = &libvirtxml.DomainDeviceBoot{Order: h.networkBoots + uint(order)}
+	if from.Serial != "" && c != from.Controller && e.bus != emulations[from.Controller].bus {
+		h.Import.Replaced = append(h.Import.Replaced, v.Target+" is on another bus, so its name in /dev/disk/by-id may change")
+	}
 	if x.Serial = from.Serial; from.ReadOnly && (e.bus == "ide" || e.bus == "sata") {
 		h.Import.Dropped = append(h.Import.Dropped, "the write protection of "+v.Target)
 	} else if from.ReadOnly {

@@ -22,11 +22,12 @@ import (
 
 // Limits beyond which a descriptor is taken to be damaged.
 const (
-	maxCPUs   = 4096
-	minMemory = 4 << 20
-	maxMemory = 64 << 40
-	maxDisks  = 256
-	maxNICs   = 32
+	maxCPUs    = 4096
+	minMemory  = 4 << 20
+	maxMemory  = 64 << 40
+	maxDisks   = 256
+	maxNICs    = 32
+	maxDropped = 1000
 )
 
 // Guest describes a source independently of its format. Sizes are in bytes.
@@ -39,10 +40,12 @@ type Guest struct {
 
 	UEFI, SecureBoot, TPM bool
 	Q35                   bool // the chipset is Q35 rather than i440FX or similar
+	I440FX                bool // the chipset is QEMU's i440FX itself
 	HasSATA               bool // there is a SATA controller, so the guest probably has its driver
 	LocalTime             bool // the real-time clock does not show UTC
 
-	Windows bool
+	Windows   bool
+	Protected bool // from deletion
 	// UUID and Serial are what the firmware reports, and GenID is the VM generation ID. Each can be empty.
 	UUID, Serial, GenID string
 
@@ -96,6 +99,7 @@ type Disk struct {
 	Controller Controller
 	Boot       bool // the firmware tries it first
 	ReadOnly   bool
+	NoBackup   bool // backups leave it out
 	Serial     string
 	// Packed is set instead of Image if the file is compressed with gzip. Its format can be empty.
 	Packed imagefile.Image
@@ -181,10 +185,15 @@ func printable(text string) string {
 // What several formats drop.
 const (
 	lateNetworkBoot = "the network as a boot device after the disks"
+	laterBootDisks  = "the boot order of the disks after the first"
+	spareCPUs       = "the CPUs that could be hot-plugged"
 	bootMedium      = "the boot medium in the CD drive (add it with 'virtlvm guest set --add-cdrom' and 'virtlvm guest attach --cdrom')"
 )
 
 func (g *Guest) drop(format string, args ...any) {
+	if len(g.Dropped) > maxDropped { // complete refuses it
+		return
+	}
 	if what := fmt.Sprintf(format, args...); !slices.Contains(g.Dropped, what) {
 		g.Dropped = append(g.Dropped, what)
 	}
@@ -203,6 +212,8 @@ func (g *Guest) complete() error {
 		return errors.New("describes no hard disk; use 'virtlvm guest create' for such a guest")
 	case len(g.Disks) > maxDisks || len(g.NICs) > maxNICs:
 		return fmt.Errorf("has more than %d disks or %d network interfaces; remove some", maxDisks, maxNICs)
+	case len(g.Dropped) > maxDropped:
+		return fmt.Errorf("has more than %d settings that cannot be imported, beginning with %s; remove some", maxDropped, g.Dropped[0])
 	}
 	g.Cores, g.Threads = max(g.Cores, 1), max(g.Threads, 1)
 	if g.Cores > g.CPUs || g.Threads > g.CPUs || g.CPUs%(g.Cores*g.Threads) != 0 {
@@ -274,6 +285,12 @@ func checkArchitecture(os string) error {
 		return fmt.Errorf("describes a guest for Arm (%q); only x86 guests can be imported", os)
 	}
 	return nil
+}
+
+// number returns 0 for anything but a number.
+func number(text string) int {
+	n, _ := strconv.ParseInt(text, 10, 32)
+	return int(n)
 }
 
 // scale multiplies a quantity by its unit. It fails for a negative, zero or overflowing result.

@@ -6,50 +6,27 @@ import (
 	"fmt"
 	"math"
 	"slices"
-	"strconv"
 	"strings"
-
-	"github.com/beevik/etree"
 
 	"virtlvm/internal/disk/storage"
 	"virtlvm/internal/libvirt/domain/derive"
 )
 
-// node reads an element of a libvirt definition. Absent elements and attributes are empty.
-type node struct{ *etree.Element }
-
-func (n node) at(path string) node {
-	return node{cmp.Or(n.FindElement(path), etree.NewElement(""))}
-}
-
-func (n node) exists() bool            { return n.Tag != "" }
-func (n node) attr(name string) string { return n.SelectAttrValue(name, "") }
-func (n node) text() string            { return strings.TrimSpace(n.Text()) }
-
-// number returns 0 for anything but a number.
-func number(text string) int {
-	n, _ := strconv.ParseInt(text, 10, 32)
-	return int(n)
-}
-
-// dropOthers names the children of an element that are not among the known ones.
-func (g *Guest) dropOthers(n node, of, known string) {
-	for _, child := range n.ChildElements() {
-		if !slices.Contains(strings.Fields(known), child.FullTag()) {
-			g.drop("<%s>%s", printable(child.FullTag()), of)
-		}
-	}
-}
+// domainHarmless is what the guest gets in any case, and what concerns only the source's host.
+var domainHarmless = harmless(`@id on_(poweroff|crash)=destroy on_reboot=restart vcpu/@placement=static (address|alias)/** emulator
+	os/(nvram|firmware|loader)/** os/boot/@dev=hd|cdrom|fd features/(acpi|apic|pae|smm/@state) cpu/@(mode|match|check|migratable)
+	cpu/(model|vendor)/** topology/@sockets topology/@(dies|clusters)=1 timer/@name=rtc|pit|hpet timer/@tickpolicy=catchup|delay
+	timer/@present=no devices/(controller|input|memballoon|tpm|serial|console|channel)/** interface/target/** disk/(@type|backingStore)
+	video/model/@(heads|primary|vram|ram|vgamem) video/model/@type=vga driver/@(name|cache|io|discard|detect_zeroes|iothread|queues)
+	source/@index`)
 
 func parseDomain(text string) (g Guest, err error) {
-	doc := etree.NewDocument()
-	doc.ReadSettings = etree.ReadSettings{CharsetReader: alreadyDecoded}
-	if err := doc.ReadFromString(text); err != nil {
-		return g, malformed(err)
+	root, err := parseXML(text)
+	if err != nil {
+		return g, err
 	}
-	root := node{&doc.Element}.at("domain")
 	os, topology := root.at("os"), root.at("cpu/topology")
-	if !root.exists() {
+	if root.e.Tag != "domain" {
 		return g, errors.New("is not a libvirt definition of a guest; check the file")
 	}
 	if arch := cmp.Or(os.at("type").attr("arch"), "x86_64"); arch != "x86_64" && arch != "i686" || os.at("type").text() != "hvm" {
@@ -57,18 +34,28 @@ func parseDomain(text string) (g Guest, err error) {
 	}
 	g = Guest{
 		Name: root.at("name").text(), CPUs: number(cmp.Or(root.at("vcpu").attr("current"), root.at("vcpu").text(), "1")),
-		Cores: number(topology.attr("cores")), Threads: number(topology.attr("threads")),
-		UEFI: os.attr("firmware") == "efi" || os.at("loader").attr("type") == "pflash", SecureBoot: secureBoot(os),
-		Q35: strings.Contains(os.at("type").attr("machine"), "q35"), LocalTime: root.at("clock").attr("offset") == "localtime",
+		SecureBoot: secureBoot(os),
+		Q35:        strings.Contains(os.at("type").attr("machine"), "q35"), LocalTime: root.at("clock").attr("offset") == "localtime",
 		TPM: root.at("devices/tpm").exists(), HasSATA: root.at("devices/controller[@type='sata']").exists(),
 		UUID: cmp.Or(root.at("hwuuid").text(), root.at("uuid").text()), Serial: root.at("sysinfo/system/entry[@name='serial']").text(),
 		GenID:   root.at("genid").text(),
 		Windows: root.at("features/hyperv").exists() || strings.Contains(root.at("metadata/libosinfo/os").attr("id"), "microsoft.com/win"),
 	}
+	g.Cores, g.Threads = g.count("cores", topology.attr("cores")), g.count("threads", topology.attr("threads"))
+	g.UEFI = g.oneOf("firmware", os.attr("firmware"), "bios efi") == "efi" || os.at("loader").attr("type") == "pflash"
+	g.I440FX = !g.Q35 && underQEMU(root)
+	if number(root.at("vcpu").text()) > g.CPUs {
+		g.drop(spareCPUs)
+	}
 	if memory := root.at("memory"); memory.exists() {
 		var ok bool
 		if g.Memory, ok = scale(memory.text(), libvirtUnit(cmp.Or(memory.attr("unit"), "KiB"))); !ok {
 			return g, fmt.Errorf("states the invalid memory size %q in units of %q; correct it", memory.text(), memory.attr("unit"))
+		}
+	}
+	if current := root.at("currentMemory"); current.exists() {
+		if size, _ := scale(current.text(), libvirtUnit(cmp.Or(current.attr("unit"), "KiB"))); size != g.Memory {
+			g.drop("<currentMemory>")
 		}
 	}
 	if root.at("cpu/model").exists() || root.at("cpu").attr("mode") == "host-passthrough" {
@@ -81,8 +68,15 @@ func parseDomain(text string) (g Guest, err error) {
 	g.dropOthers(os, " in <os>", "type loader nvram firmware boot")
 	g.dropOthers(root.at("cpu"), " in <cpu>", "model vendor topology")
 	g.dropOthers(root.at("features"), " in <features>", "acpi apic pae smm")
-	return g, g.addDomainDevices(root)
+	if err := g.addDomainDevices(root); err != nil {
+		return g, err
+	}
+	root.attr("type")
+	g.dropUnread(root, domainHarmless)
+	return g, nil
 }
+
+func underQEMU(root node) bool { return root.attr("type") == "kvm" || root.attr("type") == "qemu" }
 
 // secureBoot reports whether the firmware enforces signatures, which takes enrolled keys.
 func secureBoot(os node) bool {
@@ -110,29 +104,34 @@ func libvirtUnit(unit string) int64 {
 
 func (g *Guest) addDomainDevices(root node) error {
 	devices := root.at("devices")
-	if len(devices.ChildElements()) > maxMembers {
+	if len(devices.e.ChildElements()) > maxMembers {
 		return fmt.Errorf("has more than %d devices; check it", maxMembers)
 	}
 	g.dropOthers(devices, "", "emulator disk interface controller tpm input video console serial channel memballoon graphics")
-	for _, e := range slices.Concat(devices.SelectElements("serial"), devices.SelectElements("console"), devices.SelectElements("channel")) {
-		if n := (node{e}); n.attr("type") != "pty" && n.at("target").attr("name") != "org.qemu.guest_agent.0" {
-			g.drop("<%s> of the type %q", n.Tag, n.attr("type"))
+	for _, n := range slices.Concat(devices.all("serial"), devices.all("console"), devices.all("channel")) {
+		if n.attr("type") != "pty" && n.at("target").attr("name") != "org.qemu.guest_agent.0" {
+			g.drop("<%s> of the type %q", n.e.Tag, n.attr("type"))
 		}
 	}
-	if devices.at("graphics").exists() {
+	for _, graphics := range devices.all("graphics") {
 		g.drop("the settings of <graphics>")
+		graphics.skip()
 	}
 	boot, lowest := -1, math.MaxInt
-	for _, e := range devices.SelectElements("disk") {
-		disk := node{e}
+	for _, disk := range devices.all("disk") {
 		if kind := disk.attr("device"); kind == "cdrom" || kind == "floppy" {
 			g.drop("the %s drive %s", map[string]string{"cdrom": "CD-ROM", "floppy": "floppy"}[kind], printable(disk.at("target").attr("dev")))
+			disk.skip()
 			continue
 		}
 		if err := g.addDomainDisk(root, disk); err != nil {
 			return err
 		}
-		if order := number(disk.at("boot").attr("order")); order > 0 && order < lowest {
+		order := number(disk.at("boot").attr("order"))
+		if order > 0 && boot >= 0 {
+			g.drop(laterBootDisks)
+		}
+		if order > 0 && order < lowest {
 			boot, lowest = len(g.Disks)-1, order
 		}
 	}
@@ -146,10 +145,11 @@ func (g *Guest) addDomainDevices(root node) error {
 // addInterfaces is given the lowest boot order of a disk.
 func (g *Guest) addInterfaces(root node, firstDisk int) {
 	network, disk := root.at("os/boot[@dev='network']"), root.at("os/boot[@dev='hd']")
-	for _, e := range root.FindElements("devices/interface") {
-		order := number(node{e}.at("boot").attr("order"))
-		first := order > 0 && order < firstDisk || network.exists() && (!disk.exists() || network.Index() < disk.Index())
-		if g.addInterface(node{e}, first); !first && (order > 0 || network.exists()) {
+	network.skip()
+	for _, n := range root.all("devices/interface") {
+		order := number(n.at("boot").attr("order"))
+		first := order > 0 && order < firstDisk || network.exists() && (!disk.exists() || network.e.Index() < disk.e.Index())
+		if g.addInterface(n, first); !first && (order > 0 || network.exists()) {
 			g.drop(lateNetworkBoot)
 		}
 	}
@@ -158,10 +158,20 @@ func (g *Guest) addInterfaces(root node, firstDisk int) {
 func (g *Guest) addInterface(n node, boot bool) {
 	if n.attr("type") == "hostdev" {
 		g.drop("<interface> of the type \"hostdev\"")
+		n.skip()
 		return
 	}
 	g.dropOthers(n, " of an interface", "mac source model link address alias target vlan boot")
-	i := derive.InterfaceOf(n.Element)
+	i := derive.InterfaceOf(n.e) // it reads the following
+	for path, attributes := range map[string]string{
+		"mac": "address", "model": "type", "link": "state", "source": "network bridge dev portgroup", "vlan": "trunk", "vlan/tag": "id nativeMode",
+	} {
+		for _, child := range n.all(path) {
+			for name := range strings.FieldsSeq(attributes) {
+				child.attr(name)
+			}
+		}
+	}
 	if n.at("vlan").exists() && i.VLAN == 0 && len(i.Trunk) == 0 {
 		i.VLAN = -1 // refused later, because the guest must not become untagged
 	}
@@ -184,7 +194,13 @@ func (g *Guest) addDomainDisk(root, n node) error {
 	}
 	g.dropOthers(n, " of "+target, "driver source target boot address alias backingStore serial readonly")
 	ref := reference{name: file, format: cmp.Or(n.at("driver").attr("type"), storage.Raw)}
-	g.Disks = append(g.Disks, Disk{Controller: domainController(root, n), ref: ref, Serial: n.at("serial").text(), ReadOnly: n.at("readonly").exists()})
+	d := Disk{Controller: domainController(root, n), ref: ref, Serial: n.at("serial").text(), ReadOnly: n.at("readonly").exists()}
+	if d.Serial == "" && d.Controller == VirtioSCSI && underQEMU(root) && n.at("address").exists() {
+		// libvirt derives the ID in /dev/disk/by-id from the address, which changes.
+		at := func(name string) int { return number(n.at("address").attr(name)) }
+		d.Serial = fmt.Sprintf("drive-scsi%d-%d-%d-%d", at("controller"), at("bus"), at("target"), at("unit"))
+	}
+	g.Disks = append(g.Disks, d)
 	return nil
 }
 
@@ -195,12 +211,12 @@ func domainController(root, disk node) Controller {
 		return cmp.Or(map[string]Controller{"ide": IDE, "sata": SATA, "virtio": Virtio, "nvme": NVMe}[bus], Controller(printable(bus)), IDE)
 	}
 	model := "lsilogic"
-	for _, e := range root.FindElements("devices/controller[@type='scsi']") {
-		if c := (node{e}); number(c.attr("index")) == number(disk.at("address").attr("controller")) {
+	for _, c := range root.all("devices/controller[@type='scsi']") {
+		if number(c.attr("index")) == number(disk.at("address").attr("controller")) {
 			model = cmp.Or(c.attr("model"), model)
 		}
 	}
-	if kind := root.attr("type"); model == "lsilogic" && (kind == "kvm" || kind == "qemu") {
+	if model == "lsilogic" && underQEMU(root) {
 		return LSI53C895A
 	}
 	return scsiController(model)

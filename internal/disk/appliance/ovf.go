@@ -4,154 +4,172 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
-	"path"
 	"slices"
 	"strconv"
 	"strings"
 
 	"github.com/google/uuid"
 	"github.com/vmware/govmomi/ovf"
-
-	"virtlvm/internal/disk/imagefile"
-	"virtlvm/internal/disk/storage"
 )
 
-// ovfParser turns the only virtual system of an envelope into a Guest.
+// ovfParser turns the only virtual system of an envelope (DSP0243) into a Guest. It knows the extensions of VMware,
+// VirtualBox and oVirt.
 type ovfParser struct {
 	Guest
-	envelope envelope
-	system   system
-	items    []item // of the default configuration
+	envelope, system, hardware node
+	files, disks               []node
+	items                      []item // of the default configuration
 	// The IDs of the files and disks that drives refer to.
 	usedFiles, usedDisks []string
 }
 
+var ovfRules = []rule{
+	// Descriptions, and the structure of the document.
+	harmless(`@(required|lang|msgid|buildId|schemaLocation|version) Info Description Caption ElementName Strings/** IconFileRef
+		NetworkSection/Network/@(name|id) DeploymentOptionSection/** VirtualSystemCollection/(@id|Name) VirtualHardwareSection/@id
+		ProductSection/(@class|@instance|Product|Vendor|Version|FullVersion|ProductUrl|VendorUrl|AppUrl|Category|Icon/.*) @transport=
+		System/(InstanceID|VirtualSystemType) Disk/@populatedSize (NetworkSection|ProductSection|DiskSection|References|AnnotationSection|Annotation)=`),
+	// The places of devices, of which only the order is kept, and defaults.
+	harmless(`Item/(InstanceID|Parent|Address|AddressOnParent|AllocationUnits|VirtualQuantityUnits) Item/AutomaticAllocation=true
+		Item/(Reservation|Limit|Weight)=0|-1| Item/VirtualQuantity=1 Item/@bound=normal Item/(Connection|HostResource)=`),
+	// The bookkeeping of oVirt.
+	harmless(`VirtualSystem/(CreationDate|ExportDate|Generation|Origin|VmType|Template(Id|Name)|OriginalTemplate(Id|Name)|CreatedByUserId)
+		VirtualSystem/(ClusterName|ClusterCompatibilityVersion|DefaultDisplayType|UseLatestVersion|StopTime|BootTime|Downtime|Comment)
+		VirtualSystem/(Is.*|DeleteProtected|TrustedService|UseHostCpu)=false VirtualSystem/Custom.*= VirtualSystem/TimeZone=Etc/GMT
+		File/@(description|disk_storage_type|cinder_volume_type) Disk/@(actual_size|vm_snapshot_id|volume-format|volume-type|disk-alias)
+		Disk/@(disk-description|description|disk_storage_type|cinder_volume_type|wipe-after-delete|pass-discard|incremental-backup)
+		Disk/@(shareable|read-only)=false Item/(Template|ApplicationList|StorageId|StoragePoolId|CreationDate|LastModified|last_modified_date)
+		Item/(Device|Alias|Name|speed|OtherResourceType|SinglePciQxl|SpecParams/(vram|ram|vgamem|heads|index)) Item/SpecParams=
+		Item/BootOrder=0 Item/IsPlugged=true Item/IsReadOnly=false`),
+	lost(reservations, `Item/(Reservation|Limit|Weight)`),
+}
+
 func parseOVF(text string) (Guest, error) {
-	e, err := parseEnvelope(text)
+	e, err := parseXML(text)
 	if err != nil {
 		return Guest{}, err
 	}
-	systems := e.systems()
+	if e.e.Tag != "Envelope" {
+		return Guest{}, errors.New("is not an OVF descriptor; check the file")
+	}
+	modernize(e)
+	systems := e.all(".//VirtualSystem")
 	switch {
 	case len(systems) > 1:
 		return Guest{}, fmt.Errorf("holds several machines (%d); export each on its own", len(systems))
-	case len(systems) == 0 || len(systems[0].Hardware) == 0:
+	case len(systems) == 0 || !systems[0].at("VirtualHardwareSection").exists():
 		return Guest{}, errors.New("describes no virtual machine; export the guest again")
-	case len(systems[0].Hardware[0].Item) > maxMembers || len(e.Files)+len(e.Disks) > maxMembers:
+	}
+	p := &ovfParser{envelope: e, system: systems[0], hardware: systems[0].at("VirtualHardwareSection")}
+	p.files, p.disks = e.all("References/File"), e.all("DiskSection/Disk")
+	if len(p.hardware.all("Item")) > maxMembers || len(p.files)+len(p.disks) > maxMembers {
 		return Guest{}, fmt.Errorf("has more than %d devices or files; check it", maxMembers)
 	}
-	for _, f := range e.Files {
-		if !isLocal(f.Href) {
-			return Guest{}, fmt.Errorf("names %q, which is outside the source; only files beside it can be imported", f.Href)
+	for _, f := range p.files {
+		if !isLocal(f.attr("href")) {
+			return Guest{}, fmt.Errorf("names %q, which is outside the source; only files beside it can be imported", f.attr("href"))
 		}
 	}
-	p := ovfParser{envelope: e, system: systems[0]}
 	p.selectItems()
 	p.addInterfaces()
-	if err := cmp.Or(p.addItems(), p.addDisks(), p.addSettings()); err != nil {
-		return Guest{}, err
+	for _, add := range []func() error{p.addItems, p.addDisks, p.addSettings} {
+		if err := add(); err != nil {
+			return Guest{}, err
+		}
 	}
 	p.dropRest()
 	return p.Guest, nil
 }
 
-func (c collection) systems() []system {
-	all := slices.Clone(c.Systems)
-	for _, inner := range c.Collections {
-		all = append(all, inner.systems()...)
+// modernize gives the elements of OVF 0.9 and 2 the names that they have in OVF 1.
+func modernize(root node) {
+	for _, e := range root.e.FindElements(".//*") {
+		switch n := (node{e, root.read}); e.Tag {
+		case "StorageItem", "EthernetPortItem":
+			e.Tag = "Item"
+		case "InstanceId":
+			e.Tag = "InstanceID"
+		case "Section", "Content":
+			if kind, found := strings.CutSuffix(n.attr("type"), "_Type"); found {
+				e.Tag = kind[strings.Index(kind, ":")+1:]
+			}
+		}
 	}
-	return all
 }
-
-func value[T any](pointer *T) (v T) {
-	if pointer != nil {
-		return *pointer
-	}
-	return v
-}
-
-func trimmed(pointer *string) string { return strings.TrimSpace(value(pointer)) }
 
 // selectItems applies the default configuration. An item of that configuration overrides one with the same ID.
 func (p *ovfParser) selectItems() {
 	var chosen string
-	if options := p.envelope.Options; len(options) > 0 {
-		chosen = options[max(0, slices.IndexFunc(options, func(o ovf.DeploymentOptionConfiguration) bool { return value(o.Default) }))].ID
+	if options := p.envelope.all("DeploymentOptionSection/Configuration"); len(options) > 0 {
+		chosen = options[max(0, slices.IndexFunc(options, func(o node) bool { return isTrue(o.attr("default")) }))].attr("id")
 		if len(options) > 1 {
 			p.drop("the configurations other than %q", chosen)
 		}
 	}
-	for _, it := range p.system.Hardware[0].Item {
-		only := strings.Fields(value(it.Configuration))
-		if bound := value(it.Bound); bound == "min" || bound == "max" || len(only) > 0 && !slices.Contains(only, chosen) {
-			continue
+	var ids []string
+	for _, n := range p.hardware.all("Item") {
+		only, id := strings.Fields(n.attr("configuration")), n.at("InstanceID").text()
+		switch i := slices.Index(ids, id); {
+		case n.peek("bound") == "min", n.peek("bound") == "max":
+			n.skip() // the range within which a user may choose
+		case len(only) > 0 && !slices.Contains(only, chosen):
+			p.drop("the configurations other than %q", chosen)
+			n.skip()
+		case i < 0 || len(only) == 0:
+			p.items, ids = append(p.items, item{n}), append(ids, id)
+		default:
+			p.items[i] = append(item{n}, p.items[i]...)
 		}
-		i := slices.IndexFunc(p.items, func(other item) bool { return other.InstanceID == it.InstanceID })
-		if i < 0 || len(only) == 0 {
-			p.items = append(p.items, it)
-			continue
-		}
-		base := &p.items[i]
-		base.VirtualQuantity, base.AllocationUnits = cmp.Or(it.VirtualQuantity, base.VirtualQuantity), cmp.Or(it.AllocationUnits, base.AllocationUnits)
-		base.CoresPerSocket, base.ResourceSubType = cmp.Or(it.CoresPerSocket, base.CoresPerSocket), cmp.Or(it.ResourceSubType, base.ResourceSubType)
-		base.HostResource, base.Connection = append(it.HostResource, base.HostResource...), append(it.Connection, base.Connection...)
 	}
-}
-
-// subtypes returns the alternatives that an item lists, in lower case. There is at least one.
-func (it item) subtypes() []string {
-	return append(strings.Fields(strings.ReplaceAll(strings.ToLower(value(it.ResourceSubType)), ",", " ")), "")
-}
-
-func (it item) isDisk() bool {
-	kind := value(it.ResourceType)
-	return (kind == ovf.DiskDrive || kind == ovf.LogicalDisk) && len(it.HostResource) > 0 && !strings.Contains(it.subtypes()[0], "nvdimm")
-}
-
-// controller returns the type of a disk controller, or "" for any other item.
-func (it item) controller() Controller {
-	kind, subtypes := value(it.ResourceType), it.subtypes()
-	switch {
-	case kind == ovf.IdeController:
-		return IDE
-	case kind != ovf.ParallelScsiHba && kind != ovf.OtherStorage, it.Type != "", strings.Contains(subtypes[0], "nvdimm"):
-		return ""
-	case strings.Contains(subtypes[0], "nvme"):
-		return NVMe
-	case strings.Contains(subtypes[0], "ahci"), kind == ovf.OtherStorage && subtypes[0] == "":
-		return SATA
-	}
-	return scsiController(subtypes[0])
 }
 
 // addItems adds all devices but the disks and interfaces.
-func (p *ovfParser) addItems() error {
-	p.CPUs = 1
+func (p *ovfParser) addItems() (err error) {
 	for _, it := range p.items {
-		switch kind := value(it.ResourceType); {
-		case kind == ovf.Processor:
-			count, err := strconv.Atoi(strings.TrimSpace(cmp.Or(it.VirtualQuantity, fmt.Sprint(it.Sockets*max(it.Cores, 1)*max(it.Threads, 1)))))
-			if err != nil {
-				return fmt.Errorf("states %q CPUs; correct it", it.VirtualQuantity)
-			}
-			p.CPUs, p.Cores, p.Threads = count, cmp.Or(int(value(it.CoresPerSocket).Value), it.Cores), it.Threads
-		case kind == ovf.Memory:
-			var ok bool
-			units := cmp.Or(trimmed(it.AllocationUnits), "MegaBytes")
-			if p.Memory, ok = scale(it.VirtualQuantity, unitSize(units)); !ok {
-				return fmt.Errorf("states the invalid memory size %q in units of %q; correct it", it.VirtualQuantity, units)
-			}
-		case kind == ovf.EthernetAdapter:
+		switch oVirtType := it.get("Type"); {
+		case it.is(ovf.Processor) && p.CPUs == 0:
+			err = p.addProcessor(it)
+		case it.is(ovf.Memory) && p.Memory == 0:
+			err = p.addMemory(it)
 		case it.controller() != "":
 			p.HasSATA = p.HasSATA || it.controller() == SATA
-		case it.subtypes()[0] == "vmware.vtpm" || it.Type == "tpm":
+		case it.subtype() == "vmware.vtpm" || oVirtType == "tpm":
 			p.TPM = true
-		case !it.isDisk() && kind != ovf.Graphics && it.Type != "video" && it.Type != "controller":
-			p.drop("the device %q", strings.TrimSpace(cmp.Or(it.ElementName, value(it.Caption), it.Type, value(it.ResourceSubType), fmt.Sprint("of type ", kind))))
+			it.skip() // its content is named
+			continue
+		case it.isDisk(), it.is(ovf.EthernetAdapter):
+		case it.is(ovf.Graphics), oVirtType == "video", oVirtType == "controller":
+			it.get("AutomaticAllocation") // the guest gets its own
+		default:
+			p.drop("the device %q", it.name())
+			it.skip()
+			continue
 		}
-		if reserved, _ := strconv.Atoi(strings.TrimSpace(cmp.Or(it.Reservation, it.Limit))); reserved > 0 {
-			p.drop("the reservations and limits")
+		if err != nil {
+			return err
 		}
+		p.dropItemSettings(it)
+	}
+	p.CPUs = cmp.Or(p.CPUs, 1)
+	return nil
+}
+
+func (p *ovfParser) addProcessor(it item) (err error) {
+	count := func(name string) int { return p.count(name, it.get(name)) }
+	sockets, cores, threads := count("num_of_sockets"), count("cpu_per_socket"), count("threads_per_cpu") // oVirt
+	quantity := cmp.Or(it.get("VirtualQuantity"), strconv.Itoa(sockets*max(cores, 1)*max(threads, 1)))
+	if p.CPUs, err = strconv.Atoi(quantity); err != nil || p.CPUs == 0 {
+		return fmt.Errorf("states %q CPUs; correct it", quantity)
+	}
+	p.Cores, p.Threads = cmp.Or(count("CoresPerSocket"), cores), threads
+	return nil
+}
+
+func (p *ovfParser) addMemory(it item) error {
+	var ok bool
+	quantity, units := it.get("VirtualQuantity"), cmp.Or(it.get("AllocationUnits"), "MegaBytes")
+	if p.Memory, ok = scale(quantity, unitSize(units)); !ok {
+		return fmt.Errorf("states the invalid memory size %q in units of %q; correct it", quantity, units)
 	}
 	return nil
 }
@@ -166,223 +184,99 @@ func unitSize(units string) int64 {
 
 // addInterfaces orders them by their addresses, if all have one.
 func (p *ovfParser) addInterfaces() {
-	items := slices.DeleteFunc(slices.Clone(p.items), func(it item) bool { return value(it.ResourceType) != ovf.EthernetAdapter })
-	if !slices.ContainsFunc(items, func(it item) bool { return trimmed(it.AddressOnParent) == "" }) {
-		slices.SortStableFunc(items, func(a, b item) int { return number(trimmed(a.AddressOnParent)) - number(trimmed(b.AddressOnParent)) })
+	items := slices.DeleteFunc(slices.Clone(p.items), func(it item) bool { return !it.is(ovf.EthernetAdapter) })
+	if !slices.ContainsFunc(items, func(it item) bool { return it.get("AddressOnParent") == "" }) {
+		slices.SortStableFunc(items, func(a, b item) int { return number(a.get("AddressOnParent")) - number(b.get("AddressOnParent")) })
 	}
+	var ids []string
 	for _, it := range items {
-		p.NICs = append(p.NICs, it.nic())
+		p.NICs, ids = append(p.NICs, p.itemNIC(it)), append(ids, it.get("InstanceID"))
 	}
 	afterDisk := false
-	for _, b := range p.system.BootOrder {
-		switch i := slices.IndexFunc(items, func(it item) bool { return it.InstanceID == b.Item }); {
-		case b.Type == "disk":
+	for _, b := range p.system.all("BootOrderSection") {
+		kind := p.oneOf("the type of a BootOrderSection", b.attr("type"), "disk cdrom floppy net")
+		switch i := slices.Index(ids, b.attr("instanceId")); {
+		case kind == "disk" && afterDisk:
+			p.drop(laterBootDisks)
+		case kind == "disk":
 			afterDisk = true
-		case b.Type == "cdrom" && !afterDisk:
+		case kind == "cdrom" && !afterDisk:
 			p.drop(bootMedium)
 		case i >= 0 && !afterDisk:
 			p.NICs[i].Boot = true
-		case b.Type == "net":
+		case kind == "net":
 			p.drop(lateNetworkBoot)
 		}
 	}
 }
 
-var oVirtNICs = map[string]string{"0": "virtio", "1": "rtl8139", "2": "e1000", "3": "virtio", "6": "e1000e"}
-
-func (it item) nic() NIC {
-	model := it.subtypes()[0]
-	return NIC{
-		Model: nicModel(cmp.Or(oVirtNICs[model], model)), MAC: cmp.Or(strings.TrimSpace(it.MACAddress), trimmed(it.Address)),
-		Network: strings.TrimSpace(cmp.Or(it.Connection...)),
-		Down:    it.AutomaticAllocation != nil && !*it.AutomaticAllocation || it.Linked == "false" || it.IsPlugged == "false",
-		Private: isPrivate(cmp.Or(it.Connection...)),
-	}
-}
-
-// addDisks orders the disks by their type of controller as it first appears, and then by address.
-func (p *ovfParser) addDisks() error {
-	type placed struct {
-		Disk
-		position []int
-	}
-	var disks []placed
-	var buses []ovf.CIMResourceType
-	var boot string
-	for _, b := range slices.Backward(p.system.BootOrder) {
-		if b.Type == "disk" {
-			boot = b.Item
-		}
-	}
-	for _, it := range p.items {
-		if !it.isDisk() || it.IsPlugged == "false" {
-			continue
-		}
-		var parent item
-		if i := slices.IndexFunc(p.items, func(c item) bool {
-			return c.controller() != "" && strings.TrimSpace(c.InstanceID) == trimmed(it.Parent)
-		}); i >= 0 {
-			parent = p.items[i]
-		}
-		d, err := p.disk(strings.TrimSpace(cmp.Or(it.HostResource...)))
-		if err != nil {
-			return err
-		}
-		d.Controller, d.Boot = cmp.Or(d.Controller, parent.controller(), IDE), d.Boot || boot != "" && boot == it.InstanceID
-		d.ReadOnly = it.IsReadOnly == "true"
-		buses = append(buses, value(parent.ResourceType))
-		address, _ := strconv.Atoi(trimmed(parent.Address))
-		id, _ := strconv.Atoi(strings.TrimSpace(parent.InstanceID))
-		unit, _ := strconv.Atoi(trimmed(it.AddressOnParent))
-		disks = append(disks, placed{d, []int{slices.Index(buses, value(parent.ResourceType)), address, id, unit}})
-	}
-	slices.SortStableFunc(disks, func(a, b placed) int { return slices.Compare(a.position, b.position) })
-	for _, d := range disks {
-		p.Disks = append(p.Disks, d.Disk)
-	}
-	return nil
-}
-
-var oVirtControllers = map[string]Controller{"ide": IDE, "sata": SATA, "virtio": Virtio, "virtio_scsi": VirtioSCSI}
-
-// disk resolves a host resource: ovf:/disk/ID, ovf:/file/ID, or in oVirt the ID of the file.
-func (p *ovfParser) disk(resource string) (d Disk, err error) {
-	id := path.Base(resource)
-	if strings.HasPrefix(strings.TrimPrefix(resource, "ovf:"), "/file/") {
-		d.ref, err = p.reference(id, "")
-		return d, err
-	}
-	i := slices.IndexFunc(p.envelope.Disks, func(d ovfDisk) bool { return d.DiskID == id })
-	if i < 0 {
-		i = slices.IndexFunc(p.envelope.Disks, func(d ovfDisk) bool { return value(d.FileRef) == resource })
-	}
-	if i < 0 {
-		return d, fmt.Errorf("has a drive with the disk %q, which it does not describe; export the guest again", resource)
-	}
-	desc := p.envelope.Disks[i]
-	if value(desc.ParentRef) != "" {
-		return d, fmt.Errorf("has the disk %q, which is a snapshot of another; delete the snapshots and export the guest again", id)
-	}
-	p.usedDisks = append(p.usedDisks, desc.DiskID)
-	d.Controller, d.Boot = oVirtControllers[strings.ToLower(desc.Interface)], strings.EqualFold(desc.Boot, "true")
-	capacity, known := scale(p.expand(desc.Capacity), unitSize(cmp.Or(trimmed(desc.CapacityAllocationUnits), "byte")))
-	if known {
-		d.Capacity = capacity
-	}
-	switch {
-	case value(desc.FileRef) != "":
-		d.ref, err = p.reference(*desc.FileRef, value(desc.Format))
-	case !known:
-		err = fmt.Errorf("has the blank disk %q with the invalid capacity %q; correct it", id, desc.Capacity)
-	}
-	if desc.Interface != "" && !d.Blank() && !d.ref.gzip { // oVirt rounds the sizes, and exports a raw disk as qcow2
-		d.ref.size, d.ref.format, d.Capacity = 0, "", 0
-	}
-	return d, err
-}
-
-// expand replaces ${KEY} by the default value of a property.
-func (p *ovfParser) expand(text string) string {
-	for _, product := range slices.Concat(p.system.Products, p.envelope.Products) {
-		for _, property := range product.Property {
-			if text == "${"+product.Key(property)+"}" {
-				return value(property.Default)
-			}
-		}
-	}
-	return text
-}
-
-// reference finds a file by its ID. formatURL identifies the specification of its format.
-func (p *ovfParser) reference(id, formatURL string) (reference, error) {
-	i := slices.IndexFunc(p.envelope.Files, func(f ovfFile) bool { return f.ID == id || f.Href == id })
-	if i < 0 {
-		return reference{}, fmt.Errorf("has a disk with the file %q, which it does not describe; export the guest again", id)
-	}
-	f := p.envelope.Files[i]
-	const unpack = "unpack an OVA with 'tar -xf', %s, remove %s and ovf:size from the .ovf file, and delete the .mf file"
-	switch compression := value(f.Compression); {
-	case value(f.ChunkSize) > 0:
-		return reference{}, fmt.Errorf("stores %q in chunks, which cannot be read in place; "+unpack, f.Href, "join the chunks with 'cat'", "ovf:chunkSize")
-	case compression != "" && compression != "identity" && compression != "gzip":
-		return reference{}, fmt.Errorf("stores %q compressed, which cannot be read in place; "+unpack, f.Href, "decompress that file under the same name", "ovf:compression")
-	}
-	p.usedFiles = append(p.usedFiles, f.ID)
-	ref := reference{name: f.Href, format: imagefile.FormatByName(strings.TrimSuffix(f.Href, ".gz")), size: f.Size, gzip: value(f.Compression) == "gzip" || extension(f.Href) == ".gz"}
-	switch formatURL = strings.ToLower(formatURL); {
-	case ref.format != "":
-	case strings.Contains(formatURL, "vmdk"):
-		ref.format = imagefile.VMDK
-	case strings.Contains(formatURL, "qcow"):
-		ref.format = storage.Qcow2
-	case strings.HasSuffix(formatURL, "/byte"), strings.HasSuffix(formatURL, "raw"):
-		ref.format = storage.Raw
-	}
-	return ref, nil
+// isWindowsType judges a value of CIM_OperatingSystem.OSType.
+func isWindowsType(id int) bool {
+	return id >= 15 && id <= 19 || id >= 69 && id <= 77 || id >= 111 && id <= 121 || slices.Contains([]int{58, 63, 67, 103, 105}, id)
 }
 
 // addSettings adds the name, firmware and clock, which each producer states in its own way.
 func (p *ovfParser) addSettings() error {
-	s, hw := p.system, p.system.Hardware[0]
-	p.Name = cmp.Or(trimmed(s.Name), trimmed(value(hw.System).VirtualSystemIdentifier), s.ID)
-	p.Q35, p.UEFI, p.SecureBoot = s.BiosType >= 1, s.BiosType >= 2, s.BiosType >= 3
-	p.Windows = isWindows(s.OS.Type) || isWindows(strings.TrimSpace(s.OS.Description)) || isWindows(value(s.VirtualBox).OSType)
-	p.LocalTime = p.Windows
-	config := settings{}
-	for _, c := range slices.Concat(hw.Config, hw.ExtraConfig) {
-		config[strings.ToLower(c.Key)] = c.Value
+	s, vbox, os := p.system, p.system.at("Machine"), p.system.at("OperatingSystemSection")
+	id := s.attr("id")
+	p.Name = cmp.Or(s.at("Name").text(), p.hardware.at("System/VirtualSystemIdentifier").text(), id)
+	bios := number(p.oneOf("BiosType", s.at("BiosType").text(), "0 1 2 3")) // oVirt
+	p.Q35, p.UEFI, p.SecureBoot = bios >= 1, bios >= 2, bios >= 3
+	// The producer's own name of the system is more exact than the CIM type.
+	system, cimType := cmp.Or(os.attr("osType"), vbox.attr("OSType"), os.at("OSType").text()), number(os.attr("id"))
+	vague := system == "" || strings.HasPrefix(strings.ToLower(system), "other") && !strings.Contains(strings.ToLower(system), "linux")
+	p.Windows = isWindows(system) || isWindows(os.at("Description").text()) || vague && isWindowsType(cimType)
+	config := p.vmwareSettings("", p.hardware)
+	p.addVMwareSettings(config)
+	if p.UUID, p.Serial = config.first("uuid", "uuid.bios"), config.get("serialnumber"); p.UUID == "" && uuid.Validate(id) == nil { // oVirt
+		p.UUID = id
 	}
-	p.UEFI = p.UEFI || config.lower("firmware") == "efi"
-	p.SecureBoot = p.SecureBoot || config.on("bootoptions.efisecurebootenabled") || config.on("uefi.secureboot.enabled")
-	if p.UUID = cmp.Or(config["uuid"], config["uuid.bios"]); p.UUID == "" && uuid.Validate(s.ID) == nil { // oVirt
-		p.UUID = s.ID
+	config.dropUnread(vmwareRules...)
+	if vbox.exists() {
+		p.addVirtualBox(vbox)
 	}
-	config.dropSettings(&p.Guest)
-	if s.VirtualBox != nil {
-		p.addVirtualBox(*s.VirtualBox)
-	}
-	return checkArchitecture(cmp.Or(s.OS.Type, value(s.VirtualBox).OSType))
+	return checkArchitecture(system)
 }
 
-func (p *ovfParser) addVirtualBox(m vboxMachine) {
-	hw := m.Hardware
-	p.UUID, p.Cores = m.UUID, p.CPUs // one socket
-	p.UEFI = strings.HasPrefix(hw.Firmware.Type, "EFI")
-	p.TPM = cmp.Or(hw.TrustedPlatformModule.Type, "None") != "None"
-	p.LocalTime = cmp.Or(hw.RTC.Zone, hw.PlatformRTC.Zone, m.PlatformRTC.Zone) != "UTC"
+func (p *ovfParser) addVirtualBox(m node) {
+	p.UUID, p.Cores = m.attr("uuid"), p.CPUs // one socket
+	p.UEFI = strings.HasPrefix(p.oneOf("Firmware", m.at("Hardware/Firmware").attr("type"), "bios efi efi32 efi64 efidual"), "efi")
+	p.TPM = cmp.Or(m.at("Hardware/TrustedPlatformModule").attr("type"), "None") != "None"
+	p.LocalTime = p.oneOf("RTC", m.at(".//RTC").attr("localOrUTC"), "local utc") != "utc"
 	i := 0
-	for _, a := range hw.Adapters { // the items list the enabled adapters, without their MAC address or exact model
-		if a.Enabled && i < len(p.NICs) {
+	for _, a := range m.all("Hardware/Network/Adapter") { // the items list the enabled adapters, without their MAC address or exact model
+		if isTrue(a.attr("enabled")) && i < len(p.NICs) {
 			nic := &p.NICs[i]
-			nic.MAC, nic.Model, nic.Down = cmp.Or(a.MAC, nic.MAC), cmp.Or(nicModel(a.Type), nic.Model), a.Cable == "false"
+			nic.MAC, nic.Model = cmp.Or(a.attr("MACAddress"), nic.MAC), cmp.Or(nicModel(a.attr("type")), nic.Model)
+			nic.Down = !p.flag("cable", a.attr("cable"), true)
 			i++
 		}
 	}
 	p.drop("VirtualBox's other settings, such as port forwarding and shared folders")
+	m.skip()
 }
 
 func (p *ovfParser) dropRest() {
-	for _, d := range p.envelope.Disks {
-		if !slices.Contains(p.usedDisks, d.DiskID) {
-			p.drop("the disk %q, which no hard disk drive uses", d.DiskID)
+	for _, d := range p.disks {
+		if !slices.Contains(p.usedDisks, d.attr("diskId")) {
+			p.drop("the disk %q, which no hard disk drive uses", d.attr("diskId"))
+			d.skip()
 		}
 	}
-	for _, f := range p.envelope.Files {
-		if !slices.Contains(p.usedFiles, f.ID) {
-			p.drop("the file %q", f.Href)
+	for _, f := range p.files {
+		if !slices.Contains(p.usedFiles, f.attr("id")) {
+			p.drop("the file %q", f.attr("href"))
+			f.skip()
 		}
 	}
-	for _, product := range slices.Concat(p.system.Products, p.envelope.Products) {
-		if len(product.Property) > 0 {
-			p.drop("the OVF properties, from which an appliance may expect its configuration")
-		}
+	for _, property := range p.envelope.all(".//ProductSection/Property") {
+		p.drop("the OVF properties, from which an appliance may expect its configuration")
+		property.skip()
+		p.hardware.attr("transport") // it delivers them
 	}
-	if len(p.system.Hardware) > 1 {
+	for _, other := range p.system.all("VirtualHardwareSection")[1:] {
 		p.drop("the hardware sections after the first")
+		other.skip()
 	}
-	for _, e := range slices.Concat(p.system.Other, p.envelope.Other) {
-		if name := e.XMLName.Local; strings.HasSuffix(name, "Section") && name != "NetworkSection" {
-			p.drop("the %s", printable(name))
-		}
-	}
+	p.dropUnread(p.envelope, ovfRules...)
 }

@@ -14,7 +14,7 @@ import (
 	utf "golang.org/x/text/encoding/unicode"
 )
 
-var parsers = map[string]func(string) (Guest, error){".ovf": parseOVF, ".vmx": parseVMX, ".xml": parseDomain}
+var parsers = map[string]func(string) (Guest, error){".ovf": parseOVF, ".vmx": parseVMX, ".xml": parseDomain, ".conf": parseProxmox}
 
 // fixture returns a file of testdata, with pairs of old and new text replaced.
 func fixture(t testing.TB, name string, edits ...string) string {
@@ -74,6 +74,16 @@ var described = map[string]Guest{
 		NICs:    []NIC{{Model: "e1000e", MAC: "00:50:56:00:00:02", Network: "DMZ"}, {Model: "e1000", Network: "nat", Down: true}},
 		Dropped: []string{"the CD-ROM drive sata0:1", "the device sound", "the annotation"},
 	},
+	"files.conf": {
+		Name: "Café files", CPUs: 2, Cores: 2, Threads: 1, Memory: 2 << 30, I440FX: true, HasSATA: true,
+		Disks: []Disk{
+			{Controller: VirtioSCSI, Boot: true, Serial: "drive-scsi0", Capacity: 1 << 30, ref: reference{name: "fast:vm-204-disk-0", format: "raw"}},
+			{Controller: VirtioSCSI, Serial: "drive-scsi3", Capacity: 1 << 30, ref: reference{name: "fast:vm-204-cloudinit-data", format: "raw"}},
+			{Controller: SATA, NoBackup: true, Serial: "QM00007", Capacity: 2 << 30, ref: reference{name: "slow:vm-204-disk-0", format: "raw"}},
+		},
+		NICs:    []NIC{{Model: "virtio", MAC: "bc:24:11:00:00:04", Network: "vmbr0", VLAN: 30}},
+		Dropped: []string{"the CD-ROM drive ide2"},
+	},
 	"wiki.xml": {
 		Name: "Café wiki", CPUs: 2, Cores: 1, Threads: 1, Memory: 2 << 30, UEFI: true, SecureBoot: true, Q35: true, LocalTime: true,
 		Disks: []Disk{
@@ -82,7 +92,7 @@ var described = map[string]Guest{
 		},
 		NICs: []NIC{{Model: "virtio", MAC: "52:54:00:00:00:03", Network: "br0"}},
 		Dropped: []string{
-			"<qemu:commandline>", "<kernel> in <os>", "<filesystem>", `<serial> of the type "file"`, "the CD-ROM drive sdb",
+			spareCPUs, "<qemu:commandline>", "<kernel> in <os>", "<filesystem>", `<serial> of the type "file"`, "the CD-ROM drive sdb",
 			"<script> of an interface", uefiVariables,
 		},
 	},
@@ -141,6 +151,8 @@ func TestParseRefuses(t *testing.T) {
 		{"mail.vmx", "annotation", "MEMSIZE", "second value"},
 		{"mail.vmx", "spool.vmdk", "/dev/sda", "not a VMDK image"},
 		{"mail.vmx", `ethernet1.connectionType = "nat"`, `ethernet1.address = "00-50-56-00-00-02"`, "twice"},
+		{"files.conf", "2048", "2G", `sets memory to "2G", which is not a number`},
+		{"files.conf", "sockets: 1", "vcpus: two", "not a number"},
 		{"wiki.xml", "</domain>", "", "truncated or damaged"},
 		{"wiki.xml", "domain", "network", "not a libvirt definition"},
 		{"wiki.xml", "x86_64", "aarch64", "only x86"},
@@ -178,9 +190,10 @@ func fuzzParser(f *testing.F, ext string) {
 	})
 }
 
-func FuzzOVF(f *testing.F)    { fuzzParser(f, ".ovf") }
-func FuzzVMX(f *testing.F)    { fuzzParser(f, ".vmx") }
-func FuzzDomain(f *testing.F) { fuzzParser(f, ".xml") }
+func FuzzOVF(f *testing.F)     { fuzzParser(f, ".ovf") }
+func FuzzVMX(f *testing.F)     { fuzzParser(f, ".vmx") }
+func FuzzProxmox(f *testing.F) { fuzzParser(f, ".conf") }
+func FuzzDomain(f *testing.F)  { fuzzParser(f, ".xml") }
 
 func FuzzManifest(f *testing.F) {
 	f.Add("SHA1 (a (1).vmdk) = " + strings.Repeat("A0", 20) + "\nSHA2-256(b)= " + strings.Repeat("0", 64))

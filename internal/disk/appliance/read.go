@@ -127,7 +127,11 @@ func (s *reading) content(ctx context.Context, f hostfile.File) ([]byte, error) 
 
 // parse sets the guest from the content of the descriptor.
 func (s *reading) parse(content []byte, parser func(text string) (Guest, error)) error {
-	g, err := parser(decodeText(content))
+	text := decodeText(content)
+	if strings.TrimSpace(text) == "" {
+		return invalid("%s is empty; copy it again from its origin", s.Descriptor.Name())
+	}
+	g, err := parser(text)
 	if err == nil {
 		err = g.complete()
 	}

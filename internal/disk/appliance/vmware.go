@@ -42,11 +42,11 @@ func (s *reading) checkNoSnapshots(ctx context.Context) error {
 		if err != nil {
 			return err
 		}
-		list, err := parseSettings(decodeText(content))
+		list, err := new(Guest).parseSettings(decodeText(content))
 		if err != nil {
 			return invalid("%s %v", f.Path, err)
 		}
-		if count := list["snapshot.numsnapshots"]; count != "" && count != "0" {
+		if count := list.get("snapshot.numsnapshots"); count != "" && count != "0" {
 			return invalid("%s has snapshots, according to %q; delete them in VMware, or export the guest as an OVF", s.Descriptor.Path, name)
 		}
 	}

@@ -5,7 +5,6 @@ import (
 	"encoding/hex"
 	"errors"
 	"fmt"
-	"maps"
 	"path"
 	"regexp"
 	"slices"
@@ -24,79 +23,91 @@ var (
 	builtIn = regexp.MustCompile(`^(pcibridge\d+|hpet0|svga|(scsi|nvme|sata|ide)\d+|usb(_xhci)?:\d+|vtpm)$`)
 )
 
-// settings are the keys, in lower case, and values of a .vmx or .vmsd file.
-type settings map[string]string
-
-func parseSettings(text string) (settings, error) {
-	s := settings{}
+// parseSettings reads a .vmx or .vmsd file.
+func (g *Guest) parseSettings(text string) (settings, error) {
+	s := g.newSettings("")
 	for i, line := range strings.Split(text, "\n") {
 		if line = strings.TrimSpace(line); line == "" || line[0] == '#' {
 			continue
 		}
 		m := settingLine.FindStringSubmatch(line)
 		if m == nil {
-			return nil, fmt.Errorf(`is truncated or damaged: line %d is not of the form key = "value"; correct it`, i+1)
+			return s, fmt.Errorf(`is truncated or damaged: line %d is not of the form key = "value"; correct it`, i+1)
 		}
 		value, _, _ := strings.Cut(m[2]+m[3], `"`) // a comment may contain quotes; a value escapes them
-		key, value := strings.ToLower(m[1]), escapedByte.ReplaceAllStringFunc(value, func(escape string) string {
+		value = escapedByte.ReplaceAllStringFunc(value, func(escape string) string {
 			b, _ := strconv.ParseUint(escape[1:], 16, 8)
 			return string([]byte{byte(b)})
 		})
-		if earlier, found := s[key]; found && !strings.EqualFold(earlier, value) {
-			return nil, fmt.Errorf("sets %q to a second value in line %d; remove one of them", m[1], i+1)
+		if !s.add(m[1], value) {
+			return s, fmt.Errorf("sets %q to a second value in line %d; remove one of them", m[1], i+1)
 		}
-		s[key] = value
 	}
 	return s, nil
 }
 
-func (s settings) lower(key string) string { return strings.ToLower(s[key]) }
-func (s settings) on(key string) bool {
-	return slices.Contains([]string{"true", "yes", "1"}, s.lower(key))
-}
-func (s settings) off(key string) bool { return s[key] != "" && !s.on(key) }
+// vmxConfig is a .vmx file.
+type vmxConfig struct{ settings }
 
 func parseVMX(text string) (g Guest, err error) {
-	s, err := parseSettings(text)
-	switch {
+	var s vmxConfig
+	switch s.settings, err = g.parseSettings(text); {
 	case err != nil:
 		return g, err
-	case s["encryption.data"] != "" && s["memsize"] == "":
+	case s.peek("encryption.data") != "" && s.get("memsize") == "":
 		return g, errors.New("is encrypted; decrypt the guest in VMware first")
-	case s["checkpoint.vmstate"] != "":
+	case s.get("checkpoint.vmstate") != "":
 		return g, errors.New("is suspended; resume it and shut it down")
-	case s.off("cleanshutdown"):
+	case s.get("cleanshutdown") != "" && !s.on("cleanshutdown"):
 		return g, errors.New("is still running, was copied while it ran, or has crashed; shut it down in VMware, or remove the line cleanShutdown to import it as after a power failure")
 	}
-	g = Guest{
-		Name: s["displayname"], UEFI: s.lower("firmware") == "efi", SecureBoot: s.on("uefi.secureboot.enabled"),
-		TPM: s.on("vtpm.present"), LocalTime: isWindows(s["guestos"]) && s["rtc.difffromutc"] != "0",
-		Windows: isWindows(s["guestos"]),
-	}
+	g.Name, g.Windows = s.get("displayname"), isWindows(s.get("guestos"))
 	g.UUID, g.Serial = s.identity()
 	var memory int
-	for key, to := range map[string]*int{"numvcpus": &g.CPUs, "cpuid.corespersocket": &g.Cores, "memsize": &memory} {
-		n, err := strconv.ParseInt(cmp.Or(strings.TrimSpace(s[key]), "0"), 10, 32)
-		if err != nil {
-			return g, fmt.Errorf("sets %s to %q, which is not a number; correct it", key, s[key])
-		}
-		*to = int(n)
+	if err := s.numbers(map[string]*int{"numvcpus": &g.CPUs, "cpuid.corespersocket": &g.Cores, "memsize": &memory}); err != nil {
+		return g, err
 	}
 	g.CPUs, g.Memory = cmp.Or(g.CPUs, 1), int64(memory)<<20
-	for _, device := range s.devices() {
-		if err := s.addDevice(&g, device); err != nil {
+	g.addVMwareSettings(s.settings)
+	devices := s.devices()
+	for _, device := range devices {
+		if err := s.addDevice(device); err != nil {
 			return g, err
 		}
 	}
-	s.dropSettings(&g)
-	return g, checkArchitecture(s["guestos"])
+	s.dropBootOrder(devices)
+	s.dropUnread(vmwareRules...)
+	return g, checkArchitecture(s.get("guestos"))
+}
+
+// list splits a value at commas.
+func (s vmxConfig) list(key string) []string {
+	return strings.Fields(strings.ReplaceAll(s.lower(key), ",", " "))
+}
+
+// dropBootOrder names the entries of the boot order that addDevice has not used.
+func (s vmxConfig) dropBootOrder(devices []string) {
+	for _, entry := range s.list("bios.bootorder") {
+		if !slices.Contains([]string{"hdd", "cdrom", "floppy"}, entry) && (!nicName.MatchString(entry) || !slices.Contains(devices, entry)) {
+			s.guest.drop("the boot device %s", printable(entry))
+		}
+	}
+	disks := s.list("bios.hddorder")
+	if len(disks) > 0 && !slices.ContainsFunc(s.guest.Disks, func(d Disk) bool { return d.Boot }) {
+		s.guest.drop("the boot device %s", printable(disks[0]))
+	}
+	if len(disks) > 1 {
+		s.guest.drop(laterBootDisks)
+	}
 }
 
 // devices returns the devices that are present: drives by bus and address, then network cards by number, then the rest.
-func (s settings) devices() (names []string) {
-	for key := range s {
+func (s vmxConfig) devices() (names []string) {
+	for _, key := range s.keys() {
 		if name, found := strings.CutSuffix(key, ".present"); found && s.on(key) {
 			names = append(names, name)
+		} else if found {
+			s.skip(name)
 		}
 	}
 	position := func(name string) string {
@@ -109,67 +120,84 @@ func (s settings) devices() (names []string) {
 	return names
 }
 
-func (s settings) addDevice(g *Guest, name string) error {
+func (s vmxConfig) addDevice(name string) error {
+	g := s.guest
 	g.HasSATA = g.HasSATA || strings.HasPrefix(name, "sata")
 	switch drive := driveName.FindStringSubmatch(name); {
 	case drive != nil:
-		return s.addDrive(g, name, drive[1], drive[1]+drive[2])
+		return s.addDrive(name, drive[1], drive[1]+drive[2])
 	case nicName.MatchString(name):
-		nic := s.nic(name)
-		early, late, _ := strings.Cut(strings.ReplaceAll(s.lower("bios.bootorder"), " ", "")+",", "hdd")
-		if nic.Boot = strings.Contains(early, name+","); strings.Contains(late, name+",") {
+		nic, order := s.nic(name), s.list("bios.bootorder")
+		if i := slices.Index(order, name); i >= 0 && slices.Contains(order[:i], "hdd") {
 			g.drop(lateNetworkBoot)
+		} else {
+			nic.Boot = i >= 0
 		}
 		g.NICs = append(g.NICs, nic)
 	case !builtIn.MatchString(name):
-		g.drop("the device %s", printable(name))
+		s.dropDevice(name, "the device "+printable(name))
 	}
 	return nil
 }
 
-func (s settings) addDrive(g *Guest, name, bus, controller string) error {
-	kind, file := s.lower(name+".devicetype"), s[name+".filename"]
+// dropDevice names a device instead of its keys.
+func (s vmxConfig) dropDevice(name, what string) {
+	s.guest.drop("%s", what)
+	s.skip(name)
+}
+
+func (s vmxConfig) addDrive(name, bus, controller string) error {
+	g, kind, file := s.guest, s.lower(name+".devicetype"), s.get(name+".filename")
 	switch {
 	case strings.Contains(kind, "cdrom") || extension(file) == ".iso":
-		g.drop("the CD-ROM drive %s", name)
+		s.dropDevice(name, "the CD-ROM drive "+name)
 		return nil
 	case strings.Contains(kind, "passthru") && extension(file) != ".vmdk":
-		g.drop("the SCSI device %s", name)
+		s.dropDevice(name, "the SCSI device "+name)
 		return nil
 	case s.off(controller + ".present"):
-		g.drop("the disk %s (%q), whose controller is absent", name, file)
+		s.dropDevice(name, fmt.Sprintf("the disk %s (%q), whose controller is absent", name, file))
 		return nil
 	case extension(file) != ".vmdk":
 		return fmt.Errorf("has the drive %s, whose file %q is not a VMDK image; remove it from the guest", name, file)
 	}
-	first, _, _ := strings.Cut(s.lower("bios.hddorder"), ",")
-	d := Disk{Boot: strings.TrimSpace(first) == name, ref: reference{name: file, format: imagefile.VMDK}}
+	s.oneOf(name+".devicetype", "disk scsi-harddisk ata-harddisk plaindisk")
+	d := Disk{Boot: cmp.Or(s.list("bios.hddorder")...) == name, ref: reference{name: file, format: imagefile.VMDK}}
 	if d.Controller = map[string]Controller{"ide": IDE, "sata": SATA, "nvme": NVMe}[bus]; bus == "scsi" {
-		d.Controller = scsiController(cmp.Or(s[controller+".virtualdev"], "buslogic"))
+		d.Controller = scsiController(cmp.Or(s.get(controller+".virtualdev"), "buslogic"))
 	}
-	if strings.Contains(s.lower(name+".mode"), "nonpersistent") {
+	if mode := s.lower(name + ".mode"); strings.Contains(mode, "nonpersistent") {
 		g.drop("the nonpersistent mode of %s", name)
+	} else {
+		s.oneOf(name+".mode", "persistent")
 	}
-	if s.lower(name+".sharing") == "multi-writer" || cmp.Or(s.lower(controller+".sharedbus"), "none") != "none" {
+	disk, wholeBus := s.oneOf(name+".sharing", "none multi-writer"), s.lower(controller+".sharedbus")
+	if disk == "multi-writer" || cmp.Or(wholeBus, "none") != "none" {
 		g.drop("the sharing of %s with other guests", name)
 	}
 	g.Disks = append(g.Disks, d)
 	return nil
 }
 
-func (s settings) nic(name string) NIC {
-	model, mac := "vlance", cmp.Or(s[name+".generatedaddress"], s[name+".address"])
-	if strings.HasSuffix(s["guestos"], "-64") {
+func (s vmxConfig) nic(name string) NIC {
+	model, mac := "vlance", s.first(name+".generatedaddress", name+".address")
+	if strings.HasSuffix(s.get("guestos"), "-64") {
 		model = "e1000"
 	}
-	if s.lower(name+".addresstype") == "static" {
-		mac = s[name+".address"]
+	if s.oneOf(name+".addresstype", "static generated vpx") == "static" {
+		mac = s.get(name + ".address")
 	}
-	network := s.lower(name + ".connectiontype")
-	if network == "" || network == "custom" || network == "bridged" {
-		network = cmp.Or(s[name+".networkname"], s[name+".dvs.portgroupid"], s[name+".opaquenetwork.id"], s[name+".vnet"], "bridged")
+	nic := NIC{Model: nicModel(cmp.Or(s.get(name+".virtualdev"), model)), MAC: mac, Down: s.off(name + ".startconnected")}
+	named := s.first(name+".networkname", name+".dvs.portgroupid", name+".opaquenetwork.id", name+".vnet")
+	s.oneOf(name+".connectiontype", "bridged custom nat hostonly pvn")
+	switch kind := s.lower(name + ".connectiontype"); kind {
+	case "", "custom", "bridged":
+		nic.Network = cmp.Or(named, "bridged")
+		nic.Private = isPrivate(nic.Network) || kind != "bridged" && isPrivate(s.get(name+".vnet"))
+	default:
+		nic.Network, nic.Private = kind, isPrivate(kind)
 	}
-	return NIC{Model: nicModel(cmp.Or(s[name+".virtualdev"], model)), MAC: mac, Network: network, Down: s.off(name + ".startconnected"), Private: isPrivate(network)}
+	return nic
 }
 
 // isPrivate judges the names that VMware and VirtualBox give to isolated networks.
@@ -179,41 +207,15 @@ func isPrivate(network string) bool {
 
 // identity returns the UUID and serial number as the guest sees them. From hardware version 13 on, it reads the first three
 // fields of the UUID as little-endian.
-func (s settings) identity() (id, serial string) {
-	raw, _ := hex.DecodeString(strings.NewReplacer(" ", "", "-", "").Replace(s["uuid.bios"]))
+func (s vmxConfig) identity() (id, serial string) {
+	raw, _ := hex.DecodeString(strings.NewReplacer(" ", "", "-", "").Replace(s.get("uuid.bios")))
 	if len(raw) != 16 {
-		return s["uuid.bios"], ""
+		return s.get("uuid.bios"), s.get("serialnumber")
 	}
-	if number(s["virtualhw.version"]) >= 13 {
+	if number(s.get("virtualhw.version")) >= 13 {
 		for _, field := range [][]byte{raw[:4], raw[4:6], raw[6:8]} {
 			slices.Reverse(field)
 		}
 	}
-	return hex.EncodeToString(raw), cmp.Or(s["serialnumber"], "VMware-"+s["uuid.bios"])
-}
-
-// droppedSettings are the settings that a guest or its administrator would miss, by the pattern of their keys.
-var droppedSettings = []struct {
-	keys *regexp.Regexp
-	what string
-}{
-	{regexp.MustCompile(`^vm\.genid$`), "the value of the generation ID"},
-	{regexp.MustCompile(`^annotation$`), "the annotation"},
-	{regexp.MustCompile(`^guestinfo\.`), "the guestinfo variables"},
-	{regexp.MustCompile(`^sched\.(cpu|mem)\.(min|max|affinity)$`), "the reservations and limits"},
-	{regexp.MustCompile(`^((vcpu|mem)\.hotadd|(cpu|memory)hotaddenabled)$`), "hot-adding of CPUs and memory"},
-	{regexp.MustCompile(`^(vhv\.enable|nestedhvenabled)$`), "the setting for nested virtualization"},
-	{regexp.MustCompile(`^mks\.enable3d$`), "3D graphics"},
-	{regexp.MustCompile(`^disk\.enableuuid$`), "the serial numbers of the disks"},
-	{regexp.MustCompile(`^remotedisplay\.vnc\.enabled$`), "the VNC settings"},
-}
-
-func (s settings) dropSettings(g *Guest) {
-	for _, key := range slices.Sorted(maps.Keys(s)) {
-		for _, d := range droppedSettings {
-			if d.keys.MatchString(key) && !slices.Contains([]string{"", "0", "-1", "false", "all", "unlimited"}, s.lower(key)) {
-				g.drop("%s", d.what)
-			}
-		}
-	}
+	return hex.EncodeToString(raw), cmp.Or(s.get("serialnumber"), "VMware-"+s.get("uuid.bios"))
 }
