@@ -191,6 +191,49 @@ func TestGuestDeleteKeepsANamesakeOfARestoredDisk(t *testing.T) {
 	r.deleted("vg_san/vm1")
 }
 
+func TestGuestDeleteAccountsForWhatARevertOrRestoreDropped(t *testing.T) {
+	t.Parallel()
+	attach := func(r *rig) {
+		r.volume("vg_san", "data", rigSize)
+		r.completes(api.KindGuestAttach, api.AttachArgs{Guest: "vm1", Volume: "vg_san/data", Format: "raw"})
+	}
+	revert := func(r *rig) { r.completes(api.KindSnapshotRevert, ofVM1("one")) }
+	for name, story := range map[string]func(r *rig, restore func()){
+		"restore, revert":         func(r *rig, restore func()) { withSnapshot(r); restore(); revert(r) },
+		"restore twice, revert":   func(r *rig, restore func()) { withSnapshot(r); restore(); restore(); revert(r) },
+		"attach, revert":          func(r *rig, _ func()) { withSnapshot(r); attach(r); revert(r) },
+		"attach, restore":         func(r *rig, restore func()) { attach(r); restore() },
+		"restore, attach, revert": func(r *rig, restore func()) { withSnapshot(r); restore(); attach(r); revert(r) },
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			r := newRig(t)
+			s, args := r.backupSeries()
+			s.Add(t, 1)
+			story(r, func() { r.completes(api.KindBackupRestore, args) })
+			reason := r.submitted(r.a, api.KindGuestDelete, deleteVM1)
+			if !strings.Contains(name, "attach") {
+				r.deleted()
+				return
+			}
+			assert.Contains(t, reason, "kept vg_san/data")
+			r.deleted("vg_san/data")
+		})
+	}
+}
+
+func TestGuestDeleteRemovesItsEjectedMedium(t *testing.T) {
+	t.Parallel()
+	r := newRig(t)
+	r.images = &realImages{r: r}
+	iso := t.TempDir() + "/install.iso"
+	require.NoError(t, os.WriteFile(iso, patternData, 0o600))
+	r.completes(api.KindGuestCreate, api.GuestCreateArgs{Name: "web", CDROM: iso, VG: "vg_san"})
+	r.completes(api.KindGuestDetach, api.DetachArgs{Guest: "web", Disk: "sda"})
+	r.completes(api.KindGuestDelete, api.GuestDeleteArgs{Guest: "web"})
+	assert.Equal(t, []string{"vg_san/vm1"}, r.volumeNames())
+}
+
 func TestGuestDeleteKeepsTheChainOfAnotherGuest(t *testing.T) {
 	t.Parallel()
 	r := newRig(t)

@@ -167,7 +167,9 @@ func (r *rig) exists(name string) bool {
 func (r *rig) tags(name string) []string { return unattributed(r.allTags(name)) }
 
 func unattributed(tags []string) []string {
-	return slices.DeleteFunc(slices.Clone(tags), func(tag string) bool { return strings.HasPrefix(tag, model.TagLeftover) })
+	return slices.DeleteFunc(slices.Clone(tags), func(tag string) bool {
+		return strings.HasPrefix(tag, model.TagLeftover) || strings.HasPrefix(tag, model.TagGuest)
+	})
 }
 
 // allTags returns the tags of a volume as LVM on host b shows them.

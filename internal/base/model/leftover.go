@@ -1,5 +1,7 @@
 package model
 
+import "regexp"
+
 // Tags that connect a volume with a guest that does not use it.
 const (
 	// TagLeftover + guest UUID marks what a move, restore or snapshot command has left. It counts only while the volume
@@ -7,7 +9,18 @@ const (
 	TagLeftover = "virtlvm.leftover="
 	// TagDetached + guest UUID marks a disk that was detached from the running guest, but not from its definition.
 	TagDetached = "virtlvm.detached="
+	// TagGuest + guest UUID marks a medium that was copied for the guest, and a disk that a revert, a restore or the
+	// deletion of a snapshot has taken from it. guest.delete finds them by it.
+	TagGuest = "virtlvm.guest="
 )
+
+var restoredName = regexp.MustCompile(`-([a-z]+)-r[0-9a-f]{6}$`)
+
+// RestoredAs reports whether a volume has the name that a restore gives to the disk with a target.
+func (v Volume) RestoredAs(target string) bool {
+	m := restoredName.FindStringSubmatch(v.LV)
+	return m != nil && m[1] == target
+}
 
 // LeftoverTags returns the tags that attribute a leftover to a guest, or none if uuid is empty.
 func LeftoverTags(uuid string) []string {

@@ -209,6 +209,10 @@ func (inv *inventory) addRemainder(g lookup.Guest, all []model.Volume) {
 			inv.add(image{Name: v.Name(), What: "remainder of an interrupted deletion"})
 		case v.HasTag(model.TagLayer + inv.uuid):
 			inv.add(image{Name: v.Name(), Stays: "it is tagged as a layer of the guest, but is in none of its snapshots"})
+		case v.HasTag(model.TagGuest+inv.uuid) && v.HasTag(model.TagMedium):
+			inv.add(image{Name: v.Name(), What: "ejected medium"})
+		case v.HasTag(model.TagGuest + inv.uuid):
+			inv.add(image{Name: v.Name(), Stays: "a revert, a restore or the deletion of a snapshot has detached it"})
 		}
 	}
 	for _, c := range g.Copies {

@@ -191,7 +191,7 @@ func (k guestCreate) addCDROM(ctx context.Context, d *draft, medium string, band
 		if err != nil {
 			return err
 		}
-		p.Tags = append(p.Tags, model.TagMedium)
+		p.Tags = append(p.Tags, model.TagMedium, model.TagGuest+d.UUID)
 		x = d.addDisk(disk{Target: target, Plan: p}, bus)
 	}
 	x.Device, x.ReadOnly = "cdrom", &libvirtxml.DomainDiskReadOnly{}

@@ -15,6 +15,7 @@ import (
 // guest is what a restore installs besides the disks. It is secret, so it is read again instead of being stored.
 type guest struct {
 	xml   []byte
+	dom   *domain.Domain
 	state map[string]gueststate.Item // by path
 }
 
@@ -35,6 +36,7 @@ func (k restorer) readGuest(ctx context.Context, p plan) (guest, error) {
 	if err != nil || dom.UUID != p.UUID || dom.Name != p.Name {
 		return g, deps.BadRequest("the definition in backup %s is not that of guest %s", p.Backup, p.Name)
 	}
+	g.dom = dom
 	all, err := k.Definitions()
 	for _, l := range gueststate.Locations(dom, k.Resolver) {
 		if other := gueststate.OtherUser(l.Path, p.UUID, all, k.Resolver); other != "" {

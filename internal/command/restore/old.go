@@ -2,6 +2,7 @@ package restore
 
 import (
 	"context"
+	"maps"
 	"regexp"
 	"slices"
 
@@ -50,6 +51,38 @@ func (k restorer) oldVolumes(ctx context.Context, p plan) (old []command.Target,
 		return nil, nil, deps.InUse("guest %s is defined on %s with disks that are missing or not in its backups; restore it with --host %[2]s, or undefine it there", p.Name, unknown[0])
 	}
 	return old, own, nil
+}
+
+// droppedVolumes returns the volumes that the guest loses without a replacement, because its restored definition lacks them.
+func (k restorer) droppedVolumes(ctx context.Context, p plan, restored *domain.Domain) (dropped []command.Target) {
+	now, _ := k.defined(p) // oldVolumes reports an unreadable definition
+	volumes := deps.DroppedVolumes(ctx, k.Deps, now, restored)
+	for _, target := range slices.Sorted(maps.Keys(volumes)) {
+		if v := volumes[target]; !slices.Contains(p.oldNames(), v.Name()) {
+			dropped = append(dropped, deps.VolumeTarget(v, true))
+		}
+	}
+	return dropped
+}
+
+func droppedNote(t command.Target) string {
+	return t.Name + " is not in the backup, and is kept as an unattached volume"
+}
+
+// attributeDropped tags the dropped volumes, so that guest.delete accounts for them.
+func (k restorer) attributeDropped(ctx context.Context, w activation.Work, p plan) error {
+	for _, t := range p.Dropped {
+		v, err := k.Engine.Lookup(ctx, t.Name)
+		if err == nil && v.ID == t.Volume {
+			err = k.Engine.Retag(ctx, w, v, []string{model.TagGuest + p.UUID}, nil)
+		}
+		if deps.Retryable(ctx, err) {
+			return err
+		} else if err != nil && !deps.IsNotFound(err) { // the restore is past its commit point
+			api.Warn(ctx, api.WarnOther, "", "cannot tag %s, so 'virtlvm guest delete' will not list it: %v", t.Name, err)
+		}
+	}
+	return nil
 }
 
 // restoredSuffix matches what planDisks appends to the volume names of the original guest.

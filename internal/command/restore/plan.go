@@ -34,6 +34,8 @@ type plan struct {
 	Old []command.Target `json:"old,omitempty"`
 	// Own names those of Old that are known to be the guest's.
 	Own []string `json:"own,omitempty"`
+	// Dropped are the other volumes that the guest has, but the backup lacks.
+	Dropped []command.Target `json:"dropped,omitempty"`
 	// Elsewhere lists the other hosts that define the guest.
 	Elsewhere []string `json:"elsewhere,omitempty"`
 	// Only is the target of the one disk to restore. New is then set, but no guest is defined.
@@ -101,6 +103,9 @@ func (k restorer) Plan(ctx context.Context, a api.BackupRestoreArgs) (command.Pl
 	for _, target := range p.Excluded {
 		out.Notes = append(out.Notes, "disk "+target+" is not in the backup")
 	}
+	for _, t := range p.Dropped {
+		out.Notes = append(out.Notes, droppedNote(t))
+	}
 	for _, d := range p.Disks {
 		out.Targets = append(out.Targets, deps.PlannedTarget(d.To))
 		out.Volumes = append(out.Volumes, api.PlannedVolume{
@@ -126,10 +131,12 @@ func (k restorer) planGuest(ctx context.Context, a api.BackupRestoreArgs, p *pla
 		return nil, err
 	}
 	k.planRegistration(ctx, p, b)
-	if _, err := k.readGuest(ctx, *p); err != nil {
+	g, err := k.readGuest(ctx, *p)
+	if err != nil {
 		return nil, err
 	}
 	p.Old, p.Own, err = k.oldVolumes(ctx, *p)
+	p.Dropped = k.droppedVolumes(ctx, *p, g.dom)
 	if !p.Start && !p.Register { // that would exclude the sub-commands; the locks of its volumes and record remain
 		targets = append(targets, deps.GuestTarget(p.UUID, p.Name))
 	}

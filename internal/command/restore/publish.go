@@ -83,6 +83,9 @@ func (k restorer) Install(ctx context.Context, w activation.Work, p plan) (note 
 			return "", err
 		}
 	}
+	if err := k.attributeDropped(ctx, w, p); err != nil {
+		return "", err
+	}
 	g, err := k.readGuest(ctx, p)
 	if err != nil {
 		return "", err

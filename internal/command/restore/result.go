@@ -52,6 +52,9 @@ func (k restorer) Product(c command.Command, p plan) produce.Product {
 	if len(p.Old) > 0 {
 		out.Success += fmt.Sprintf("; previous volumes, kept and tagged %s: %s", model.TagSuperseded, strings.Join(p.oldNames(), ", "))
 	}
+	for _, t := range p.Dropped {
+		out.Success += "; " + droppedNote(t)
+	}
 	return out
 }
 

@@ -44,7 +44,8 @@ func (k base) dispose(ctx context.Context, s *subject, l chain.Layer) (note stri
 	_, byCommand := v.HasTagOf(model.TagCommand)
 	switch {
 	case !v.Retired():
-		return fmt.Sprintf("; %s is kept, because it may have been written since its snapshot", l.Volume), k.Engine.Retag(ctx, s.work, v, nil, s.layerTags())
+		return fmt.Sprintf("; %s is kept, because it may have been written since its snapshot", l.Volume),
+			k.Engine.Retag(ctx, s.work, v, []string{model.TagGuest + s.UUID}, s.layerTags())
 	case l.Parent == "" || s.Layers[l.Parent].Foreign:
 		return k.releaseDisk(ctx, s, l, v)
 	case !byCommand || !l.Generated():
@@ -71,7 +72,7 @@ func (k base) releaseDisk(ctx context.Context, s *subject, l chain.Layer, v mode
 	if err != nil {
 		return "", err
 	}
-	note, add := fmt.Sprintf("; %s is kept as an unattached volume", l.Volume), []string(nil)
+	note, add := fmt.Sprintf("; %s is kept as an unattached volume", l.Volume), []string{model.TagGuest + s.UUID}
 	if i := slices.IndexFunc(all, func(o model.Volume) bool { return l.Generates(o.Name()) && !s.isGarbage(o.Name()) }); i >= 0 {
 		note, add = fmt.Sprintf("; %s is kept, but its newer data is in %s", l.Volume, all[i].Name()), []string{model.TagSuperseded, model.TagLeftover + s.UUID}
 	} else if v.HasTag(model.TagModified) && v.Frozen() { // it was the guest's disk again, until virsh added an overlay

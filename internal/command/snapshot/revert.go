@@ -119,6 +119,7 @@ func (k reversion) intend(ctx context.Context, s *subject, snap *chain.Snapshot)
 		return nil, err
 	}
 	p := &chain.Pending{Op: chain.Revert, Snapshot: snap.Name, New: &chain.Snapshot{Name: snap.Name, Disks: disks, Definition: string(doc), State: snap.State}}
+	p.Dropped = k.dropped(ctx, s, next)
 	for _, path := range s.Changes() {
 		if slices.ContainsFunc(next.Disks, func(d domain.Disk) bool {
 			return disks[d.Target] == "" && s.Active[d.Target] == path && d.Role == model.RoleWritable

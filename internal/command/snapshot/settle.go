@@ -120,15 +120,20 @@ func (k base) complete(ctx context.Context, s *subject, old []model.Volume) (str
 	if err := k.Updater().Apply(ctx, change); err != nil {
 		return "", err
 	}
+	dropped, err := k.attributeDropped(ctx, s)
+	if err != nil {
+		return "", err
+	}
 	next := *s
 	next.Tree = s.Applied()
 	if err := k.save(ctx, &next); err != nil {
 		return "", err
 	}
 	if s.Tree = next.Tree; len(s.Garbage) == 0 {
-		return "", nil
+		return dropped, nil
 	}
-	return k.tidyUp(ctx, s)
+	note, err := k.tidyUp(ctx, s)
+	return dropped + note, err
 }
 
 func (k base) undo(ctx context.Context, s *subject, old []model.Volume) (string, error) {

@@ -83,6 +83,8 @@ type Pending struct {
 	Overlays map[string]Layer `json:"overlays,omitempty"`
 	// Retired are the active layers that Create freezes or Revert discards.
 	Retired []string `json:"retired,omitempty"`
+	// Dropped are the volumes outside the tree that Revert takes from the guest, by disk target.
+	Dropped map[string]Layer `json:"dropped,omitempty"`
 	// Ready is set once the overlays are complete, unless the operation is being undone.
 	Ready bool `json:"ready,omitempty"`
 	// Thaw is set while the file systems of the guest may be frozen.

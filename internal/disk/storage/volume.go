@@ -161,7 +161,8 @@ func (v Volume) ContentTags() []string {
 // AdministratorTags returns the tags that an administrator has given a volume. A volume that takes its place inherits them.
 func AdministratorTags(v model.Volume) []string {
 	return slices.DeleteFunc(slices.Clone(v.Tags), func(tag string) bool {
-		return strings.HasPrefix(tag, "virtlvm.") && !strings.HasPrefix(tag, model.TagExcluded)
+		lasting := strings.HasPrefix(tag, model.TagExcluded) || strings.HasPrefix(tag, model.TagGuest) || tag == model.TagMedium
+		return strings.HasPrefix(tag, "virtlvm.") && !lasting
 	})
 }
 
