@@ -202,6 +202,10 @@ func TestGuestDeleteAccountsForWhatARevertOrRestoreDropped(t *testing.T) {
 		"restore, revert":         func(r *rig, restore func()) { withSnapshot(r); restore(); revert(r) },
 		"restore twice, revert":   func(r *rig, restore func()) { withSnapshot(r); restore(); restore(); revert(r) },
 		"attach, revert":          func(r *rig, _ func()) { withSnapshot(r); attach(r); revert(r) },
+		"attach, detach": func(r *rig, _ func()) {
+			attach(r)
+			r.completes(api.KindGuestDetach, api.DetachArgs{Guest: "vm1", Disk: "vg_san/data"})
+		},
 		"attach, restore":         func(r *rig, restore func()) { attach(r); restore() },
 		"restore, attach, revert": func(r *rig, restore func()) { withSnapshot(r); restore(); attach(r); revert(r) },
 	} {

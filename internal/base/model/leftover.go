@@ -9,8 +9,8 @@ const (
 	TagLeftover = "virtlvm.leftover="
 	// TagDetached + guest UUID marks a disk that was detached from the running guest, but not from its definition.
 	TagDetached = "virtlvm.detached="
-	// TagGuest + guest UUID marks a medium that was copied for the guest, and a disk that a revert, a restore or the
-	// deletion of a snapshot has taken from it. guest.delete finds them by it.
+	// TagGuest + guest UUID marks a medium that was copied for the guest, and a disk that has left its definition.
+	// guest.delete finds them by it.
 	TagGuest = "virtlvm.guest="
 )
 

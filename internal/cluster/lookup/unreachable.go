@@ -24,8 +24,8 @@ func (l Lookup) checkLeases(ctx context.Context, g Guest) (locked bool, _ error)
 		lock, err := l.Locks.Lease(ctx, name)
 		for _, h := range lock.Hosts {
 			if h.Mode != string(model.ModeOff) && !slices.Contains(g.Hosts.Answered, h.Host) && !slices.Contains(g.Hosts.Down, h.Host) {
-				return true, undetermined("cannot determine whether guest %s is running on %s, which holds %s: %v; see 'virtlvm host list'",
-					g.Name, h.Host, name, g.Hosts.Err())
+				return true, undetermined("cannot determine whether guest %s is running on %s, which holds %s but does not answer; see 'virtlvm host list'",
+					g.Name, h.Host, name)
 			}
 		}
 		stopped = stopped || err == nil && lock.Known == api.KnownLease && !lock.Converting

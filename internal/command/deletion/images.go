@@ -212,7 +212,7 @@ func (inv *inventory) addRemainder(g lookup.Guest, all []model.Volume) {
 		case v.HasTag(model.TagGuest+inv.uuid) && v.HasTag(model.TagMedium):
 			inv.add(image{Name: v.Name(), What: "ejected medium"})
 		case v.HasTag(model.TagGuest + inv.uuid):
-			inv.add(image{Name: v.Name(), Stays: "a revert, a restore or the deletion of a snapshot has detached it"})
+			inv.add(image{Name: v.Name(), Stays: "it was detached"})
 		}
 	}
 	for _, c := range g.Copies {

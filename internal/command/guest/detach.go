@@ -204,6 +204,7 @@ func (k guestDetach) Finish(ctx context.Context, c command.Command, p detachPlan
 		if err := k.SpreadDrive(ctx, p.Guest, p.UUID, p.Target, p.Volume); err != nil {
 			return command.Verdict{}, err
 		}
+		k.attribute(ctx, c.Key, p)
 	}
 	if !p.Config && config {
 		warnLiveOnly(ctx, k.Deps, p.Guest, p.UUID, fmt.Sprintf("detach %s %s", message.Quote(p.Guest), p.Target))
@@ -213,6 +214,18 @@ func (k guestDetach) Finish(ctx context.Context, c command.Command, p detachPlan
 	}
 	k.warnUnprotected(ctx, p)
 	return deps.Done("guest %s no longer uses disk %s (%s)%s%s", p.Guest, p.Target, p.Volume, places(p.Live, p.Config), note), nil
+}
+
+// attribute tags a disk or a copied medium that has left the definition, so that guest.delete accounts for it.
+func (k guestDetach) attribute(ctx context.Context, key string, p detachPlan) {
+	v, err := k.Engine.Lookup(ctx, p.Volume)
+	_, layer := v.OwningGuest()
+	if err != nil || v.ID != p.ID || layer || v.HasTag(model.TagShared) || p.Eject && !v.HasTag(model.TagMedium) {
+		return
+	}
+	if err := k.Engine.Retag(ctx, activation.Work{Key: key}, v, []string{model.TagGuest + p.UUID}, nil); err != nil {
+		k.Log.Warn("cannot tag a detached volume", "volume", p.Volume, "err", err)
+	}
 }
 
 // leftWith returns a verdict if the guest may have migrated with the disk: it is not running here, and the volume is

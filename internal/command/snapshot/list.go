@@ -29,6 +29,8 @@ func (k base) list(ctx context.Context, guest string) ([]api.GuestSnapshot, erro
 			if s, err = k.load(ctx, g.UUID); deps.IsNotFound(err) {
 				return all, nil
 			}
+		} else if api.KindOf(missing) == api.KindUnknown {
+			return nil, missing
 		}
 	}
 	if err != nil {
