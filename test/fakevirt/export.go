@@ -61,19 +61,25 @@ func (m monitor) do(command string, args object) error {
 	return err
 }
 
+// node returns the arguments of blockdev-add for a layer.
+func (l ExportLayer) node(name string, backing any, encrypted bool) object {
+	node := object{"driver": l.Format, "node-name": name, "read-only": true, "file": object{"driver": "file", "filename": l.File, "locking": "off"}}
+	switch {
+	case l.Format == "qcow2" && encrypted:
+		node["backing"], node["encrypt"] = backing, object{"format": "luks", "key-secret": "key"}
+	case l.Format == "qcow2":
+		node["backing"] = backing
+	case encrypted:
+		node["driver"], node["key-secret"] = "luks", "key"
+	}
+	return node
+}
+
 // export serves the first layer, which is the scratch image.
 func (m monitor) export(d libvirtxml.DomainBackupPullDisk, layers []ExportLayer) (failed error) {
 	var top any
 	for i, l := range slices.Backward(layers) {
-		node := object{"driver": l.Format, "node-name": fmt.Sprint(d.Name, i), "read-only": true, "file": object{"driver": "file", "filename": l.File, "locking": "off"}}
-		switch encrypted := d.Scratch.Encryption != nil; {
-		case l.Format == "qcow2" && encrypted:
-			node["backing"], node["encrypt"] = top, object{"format": "luks", "key-secret": "key"}
-		case l.Format == "qcow2":
-			node["backing"] = top
-		case encrypted:
-			node["driver"], node["key-secret"] = "luks", "key"
-		}
+		node := l.node(fmt.Sprint(d.Name, i), top, d.Scratch.Encryption != nil)
 		top, failed = node["node-name"], errors.Join(failed, m.do("blockdev-add", node))
 	}
 	export := object{"type": "nbd", "id": "export-" + d.Name, "node-name": top, "name": d.ExportName}

@@ -34,7 +34,7 @@ func BenchmarkGuestWrites(b *testing.B) {
 		g.adjust = func(j *Job) {
 			prepare(j)
 			j.Files = &hostfile.FS{Bandwidth: bandwidth}
-			j.Pull = func(ctx context.Context, _ string, read func(context.Context) error) (bool, error) {
+			j.Backup = func(ctx context.Context, _ string, read func(context.Context) error) (bool, error) {
 				return false, storagedaemon.Run(ctx, g.repo.FS, nil, nil, func(m *storagedaemon.Monitor) {
 					m.Do("blockdev-add", args{"driver": storage.Raw, "node-name": "disk", "file": args{"driver": "file", "filename": g.top}})
 					m.Do("blockdev-add", args{"driver": storage.Qcow2, "node-name": "scratch", "backing": "disk", "file": args{"driver": "file", "filename": j.Scratch[g.target]}})

@@ -16,7 +16,6 @@ import (
 	"virtlvm/internal/disk/hostfile"
 	"virtlvm/internal/disk/storage"
 	"virtlvm/internal/libvirt/gueststate"
-	"virtlvm/internal/libvirt/rpc"
 )
 
 // Request describes a backup for which Repo.Begin was called. The caller holds the volumes.
@@ -29,6 +28,8 @@ type Request struct {
 	Ledger string `json:"ledger"`
 	// Scratch contains the device of each running disk's scratch volume, by target.
 	Scratch map[string]string `json:"scratch,omitempty"`
+	// Push means that QEMU copies the disks to their scratch volumes instead of exporting them.
+	Push bool `json:"push,omitempty"`
 	// Socket is a path at which the guest's QEMU may listen.
 	Socket string `json:"socket,omitempty"`
 	// Root is the prefix of device paths. It is empty on a real host.
@@ -48,13 +49,18 @@ type Layer struct {
 	HasBitmaps bool `json:"has_bitmaps,omitempty"` // according to its header
 }
 
+// Checkpoints is the part of rpc.Virt that the selection of a parent uses.
+type Checkpoints interface {
+	DefineCheckpoint(ctx context.Context, uuid, target, name string) (bool, error)
+}
+
 // Libvirt is the part of rpc.Virt that a Job uses.
 type Libvirt interface {
+	Checkpoints
 	Passphrase(ctx context.Context, e api.Encryption) ([]byte, error)
 	AddBitmap(ctx context.Context, uuid, target, name string) error
 	CopyBitmap(ctx context.Context, uuid, target, from, to string) error
 	RemoveBitmap(ctx context.Context, uuid, target, name string, backing ...string) error
-	DefineCheckpoint(ctx context.Context, uuid, target, name string) (bool, error)
 }
 
 // Job creates one backup. Afterwards, the caller deletes the metadata of its checkpoints, and the
@@ -63,8 +69,8 @@ type Job struct {
 	Request
 	Files   *hostfile.FS
 	Libvirt Libvirt
-	// Pull calls read while the libvirt backup that doc describes is running.
-	Pull func(ctx context.Context, doc string, read func(context.Context) error) (frozen bool, err error)
+	// Backup runs the libvirt backup that doc describes: until read returns or, if that is nil, until it completes.
+	Backup func(ctx context.Context, doc string, read func(context.Context) error) (frozen bool, err error)
 	// Progress receives percentages in the format of qemu-img.
 	Progress io.Writer
 	// Warn receives the errors that do not affect the backup.
@@ -92,17 +98,21 @@ func (d *disk) wrap(err error) error {
 
 func (j Job) repo() backupdir.Repo { return backupdir.Repo{FS: j.Files, Path: j.Dir} }
 
+func (j Job) disks() (all []*disk) {
+	for i, d := range j.Manifest.Disks {
+		all = append(all, &disk{Disk: &j.Manifest.Disks[i], chain: j.Chains[d.Target], live: j.Manifest.Running && d.Target != gueststate.NVRAM})
+	}
+	return all
+}
+
 // Run copies the disks and commits the backup.
 func (j Job) Run(ctx context.Context) error {
 	earlier, err := j.repo().IDs(ctx)
 	if err != nil {
 		return err
 	}
-	var disks []*disk
-	for i, d := range j.Manifest.Disks {
-		disks = append(disks, &disk{Disk: &j.Manifest.Disks[i], chain: j.Chains[d.Target], live: j.Manifest.Running && d.Target != gueststate.NVRAM})
-	}
-	if err = j.prepare(ctx, disks); err == nil {
+	disks := j.disks()
+	if err = j.prepare(ctx, j.Libvirt, disks); err == nil {
 		j.Manifest.Frozen, err = j.copy(ctx, disks)
 	}
 	if err == nil {
@@ -122,7 +132,7 @@ func (j Job) Run(ctx context.Context) error {
 }
 
 // prepare selects the parent of each disk.
-func (j Job) prepare(ctx context.Context, disks []*disk) error {
+func (j Job) prepare(ctx context.Context, c Checkpoints, disks []*disk) error {
 	parent, why, err := j.parent(ctx)
 	if err != nil {
 		return err
@@ -130,7 +140,7 @@ func (j Job) prepare(ctx context.Context, disks []*disk) error {
 	for _, d := range disks {
 		err := j.inspect(ctx, d)
 		if err == nil {
-			err = j.selectParent(ctx, d, parent, why)
+			err = j.selectParent(ctx, c, d, parent, why)
 		}
 		if err != nil {
 			return d.wrap(err)
@@ -141,11 +151,10 @@ func (j Job) prepare(ctx context.Context, disks []*disk) error {
 
 // copy adds the next bitmap to a running disk before the instant of its backup, so that it misses no write.
 func (j Job) copy(ctx context.Context, disks []*disk) (frozen bool, err error) {
-	var exports []rpc.PullDisk
+	var live []*disk
 	for _, d := range disks {
 		if d.live {
-			exports = append(exports, rpc.PullDisk{})
-			exports[len(exports)-1], err = j.prepareExport(ctx, d)
+			live, err = append(live, d), j.formatScratch(d)
 		} else {
 			err = j.exportLayers(ctx, d, 0, func(from source) error { return j.copyDisk(ctx, d, from) })
 		}
@@ -156,16 +165,11 @@ func (j Job) copy(ctx context.Context, disks []*disk) (frozen bool, err error) {
 			return false, d.wrap(err)
 		}
 	}
-	doc, err := rpc.PullXML(j.Socket, exports...)
-	if len(exports) == 0 || err != nil {
-		return false, err
+	switch {
+	case len(live) == 0:
+		return false, nil
+	case j.Push:
+		return j.push(ctx, live)
 	}
-	return j.Pull(ctx, doc, func(ctx context.Context) (err error) {
-		for i := 0; i < len(disks) && err == nil; i++ {
-			if d := disks[i]; d.live {
-				err = d.wrap(j.copyLive(ctx, d))
-			}
-		}
-		return err
-	})
+	return j.pull(ctx, live)
 }

@@ -16,6 +16,7 @@ import (
 	"libvirt.org/go/libvirtxml"
 
 	"virtlvm/internal/disk/hostfile"
+	"virtlvm/internal/disk/qemuimg"
 	"virtlvm/internal/disk/storage"
 	"virtlvm/test/fakevirt"
 	"virtlvm/test/fastluks"
@@ -171,7 +172,7 @@ type running struct {
 func (g *guest) start() *running {
 	r := &running{guest: g, end: func() error { return nil }}
 	g.adjust = func(j *Job) {
-		j.Manifest.Running, j.Libvirt, j.Pull = true, r, r.pull
+		j.Manifest.Running, j.Libvirt, j.Backup = true, r, r.pull
 		j.Socket, j.Scratch = g.dir+"/nbd", map[string]string{g.target: g.dir + "/scratch"}
 		require.NoError(g.t, os.WriteFile(g.dir+"/scratch", nil, 0o600))
 	}
@@ -179,7 +180,8 @@ func (g *guest) start() *running {
 }
 
 func (r *running) bitmap(name string, action ...string) error {
-	return exec.Command("qemu-img", append([]string{"bitmap", r.top, name}, action...)...).Run()
+	top := qemuimg.ChainName(storage.Layer{Image: r.chain(r.top, r.format)[0].Image}, nil)
+	return exec.Command("qemu-img", append([]string{"bitmap", keyObject, top, name}, action...)...).Run()
 }
 
 func (r *running) AddBitmap(_ context.Context, _, _, name string) error {
@@ -198,16 +200,18 @@ func (r *running) DefineCheckpoint(_ context.Context, _, _, name string) (bool, 
 	return r.bitmap(name, "--enable") == nil, nil
 }
 
+func (r *running) layers(string) (all []fakevirt.ExportLayer) {
+	for _, l := range r.chain(r.top, r.format) {
+		all = append(all, fakevirt.ExportLayer{File: l.Path, Format: l.Format})
+	}
+	return all
+}
+
 func (r *running) pull(ctx context.Context, doc string, read func(context.Context) error) (bool, error) {
 	var backup libvirtxml.DomainBackup
 	require.NoError(r.t, backup.Unmarshal(doc))
 	r.since = backup.Pull.Disks.Disks[0].Incremental
-	stop, err := fakevirt.Export(ctx, "", backup.Pull, passphrase, func(string) (all []fakevirt.ExportLayer) {
-		for _, l := range r.chain(r.top, r.format) {
-			all = append(all, fakevirt.ExportLayer{File: l.Path, Format: l.Format})
-		}
-		return all
-	})
+	stop, err := fakevirt.Export(ctx, "", backup.Pull, passphrase, r.layers)
 	require.NoError(r.t, err)
 	defer stop()
 	return false, errors.Join(read(ctx), r.end())

@@ -50,7 +50,7 @@ func incrementCluster(virtual int64) int64 {
 	return cluster
 }
 
-// formatScratch writes the image in which QEMU keeps the data that a running guest overwrites. It has the disk's keys.
+// formatScratch writes the image that a running guest's QEMU writes during the backup. It has the disk's keys.
 func (j Job) formatScratch(d *disk) error {
 	f, err := os.OpenFile(j.Root+j.Scratch[d.Target], os.O_WRONLY, 0)
 	if err != nil {

@@ -17,11 +17,33 @@ func (d *disk) grownAboveSnapshot() bool {
 	return slices.ContainsFunc(d.chain[:d.depth], func(l Layer) bool { return l.Size != d.VirtualSize })
 }
 
+// pull copies the disks from the exports of the guest's QEMU.
+func (j Job) pull(ctx context.Context, disks []*disk) (frozen bool, err error) {
+	exports := make([]rpc.PullDisk, len(disks))
+	for i, d := range disks {
+		if exports[i], err = j.prepareExport(ctx, d); err != nil {
+			return false, d.wrap(err)
+		}
+	}
+	doc, err := rpc.PullXML(j.Socket, exports...)
+	if err != nil {
+		return false, err
+	}
+	return j.Backup(ctx, doc, func(ctx context.Context) error {
+		for _, d := range disks {
+			if err := j.copyLive(ctx, d); err != nil {
+				return d.wrap(err)
+			}
+		}
+		return nil
+	})
+}
+
 // prepareExport describes the disk of a running guest to libvirt.
 func (j Job) prepareExport(ctx context.Context, d *disk) (rpc.PullDisk, error) {
 	e := rpc.PullDisk{Target: d.Target, Export: j.exportName(d), Scratch: j.Scratch[d.Target], Encryption: d.Encryption, Since: d.since}
-	if err := j.formatScratch(d); err != nil || !d.grownAboveSnapshot() {
-		return e, err
+	if !d.grownAboveSnapshot() {
+		return e, nil
 	}
 	e.Since = d.Bitmap + "-top" // libvirt exports only the part in the top layer
 	err := j.addBitmap(ctx, d, e.Since)

@@ -37,7 +37,7 @@ func (j Job) inspect(ctx context.Context, d *disk) error {
 }
 
 // selectParent makes the backup of a disk incremental, or records why it is not.
-func (j Job) selectParent(ctx context.Context, d *disk, parent *backupdir.Backup, why string) error {
+func (j Job) selectParent(ctx context.Context, c Checkpoints, d *disk, parent *backupdir.Backup, why string) error {
 	if d.untracked() == "" {
 		d.Bitmap = bitmapName(j.Manifest.ID, d.Target)
 	}
@@ -50,13 +50,17 @@ func (j Job) selectParent(ctx context.Context, d *disk, parent *backupdir.Backup
 	}
 	name := bitmapName(parent.ID, d.Target)
 	if d.live { // only QEMU knows the bitmaps of an image that it writes
-		valid, err := j.Libvirt.DefineCheckpoint(ctx, j.Manifest.UUID, d.Target, name)
+		valid, err := c.DefineCheckpoint(ctx, j.Manifest.UUID, d.Target, name)
 		if err != nil {
 			return err
 		}
 		d.found[0][name] = valid
 	}
-	if d.depth, d.Reason = d.span(name, base.Disk); d.Reason == "" {
+	d.depth, d.Reason = d.span(name, base.Disk)
+	if d.live && j.Push && d.grownAboveSnapshot() {
+		d.depth, d.Reason = 0, "the disk was resized after a snapshot, and libvirt cannot combine its dirty bitmaps"
+	}
+	if d.Reason == "" {
 		d.Parent, d.since = parent.ID, name
 	}
 	return nil

@@ -26,6 +26,21 @@ type Export struct {
 	Socket, Name string
 	// Bitmap selects the dirty bitmap that Extents reports, instead of the data.
 	Bitmap string
+	// Allocated selects the blocks that are allocated in an image without a backing image, including zeros.
+	Allocated bool
+}
+
+const dataContext = "base:allocation"
+
+// context returns NBD's name for what Extents reports.
+func (e Export) context() string {
+	switch {
+	case e.Bitmap != "":
+		return "qemu:dirty-bitmap:" + e.Bitmap
+	case e.Allocated:
+		return "qemu:allocation-depth"
+	}
+	return dataContext
 }
 
 // Conn is a connection for one goroutine. After an error, it can only be closed.
@@ -63,10 +78,7 @@ func Dial(ctx context.Context, e Export) (*Conn, error) {
 	}
 	ctx, release := context.WithCancel(ctx)
 	context.AfterFunc(ctx, func() { _, _ = unix.Shutdown(socket, unix.SHUT_RDWR), unix.Close(socket) })
-	c, meta := &Conn{export: e, release: release, entries: make([]uint32, 1<<15)}, "base:allocation"
-	if e.Bitmap != "" {
-		meta = "qemu:dirty-bitmap:" + e.Bitmap
-	}
+	c, meta := &Conn{export: e, release: release, entries: make([]uint32, 1<<15)}, e.context()
 	name, metaName := C.CString(e.Name), C.CString(meta)
 	defer C.free(unsafe.Pointer(name))
 	defer C.free(unsafe.Pointer(metaName))
@@ -120,10 +132,10 @@ func (c *Conn) Write(offset int64, data []byte) error {
 	return err
 }
 
-// Extents reports the parts of a range below 4 GiB in length that are dirty or, without a bitmap, may contain data.
+// Extents reports the parts of a range below 4 GiB in length that the Export selects or, by default, may contain data.
 func (c *Conn) Extents(r storage.Range, visit func(storage.Range)) error {
-	const dirty, zero = 1, 2
-	entries := c.entries
+	const zero = 2
+	entries, data := c.entries, c.export.context() == dataContext
 	for at, end := r.Offset, min(r.Offset+r.Length, c.Size); at < end; {
 		n, err := c.call(func() C.int64_t {
 			return C.read_status(c.handle, C.uint64_t(at), C.uint64_t(end-at), (*C.uint32_t)(&entries[0]), C.size_t(len(entries)))
@@ -133,7 +145,7 @@ func (c *Conn) Extents(r storage.Range, visit func(storage.Range)) error {
 		}
 		for i := int64(0); i < n && at < end; i += 2 {
 			length, flags := min(int64(entries[i]), end-at), entries[i+1]
-			if c.export.Bitmap != "" && flags&dirty != 0 || c.export.Bitmap == "" && flags&zero == 0 {
+			if data && flags&zero == 0 || !data && flags != 0 {
 				visit(storage.Range{Offset: at, Length: length})
 			}
 			at += length

@@ -17,7 +17,6 @@ import (
 	"virtlvm/internal/command/deps"
 	"virtlvm/internal/command/job"
 	"virtlvm/internal/command/job/step"
-	"virtlvm/internal/disk/qemuimg"
 	"virtlvm/internal/disk/storage"
 	"virtlvm/internal/engine/activation"
 	"virtlvm/internal/libvirt/domain"
@@ -35,6 +34,7 @@ type createPlan struct {
 	ID      string           `json:"id"`   // of the backup
 	Path    string           `json:"path"` // of the guest's subdirectory
 	Running bool             `json:"running,omitempty"`
+	Push    bool             `json:"push,omitempty"` // as in diskbackup.Request
 	Agent   bool             `json:"agent,omitempty"`
 	Volumes []model.VolumeID `json:"volumes,omitempty"`
 	Skipped []string         `json:"skipped,omitempty"`
@@ -64,7 +64,8 @@ func (k backupCreate) Plan(ctx context.Context, a api.BackupCreateArgs) (command
 	if err != nil {
 		return command.Plan{}, err
 	}
-	p := createPlan{BackupCreateArgs: a, UUID: src.UUID, Path: repo.Path, Running: src.running, Agent: src.agent, Skipped: src.skipped}
+	p := createPlan{BackupCreateArgs: a, UUID: src.UUID, Path: repo.Path, Skipped: src.skipped}
+	p.Running, p.Push, p.Agent = src.running, src.push, src.agent
 	api.WarnAll(ctx, api.WarnNotChecked, g.Caveats())
 	if p.ID, err = repo.Next(ctx, k.Now()); err != nil {
 		return command.Plan{}, deps.Refusal(err)
@@ -155,7 +156,8 @@ func (k backupCreate) Start(ctx context.Context, c command.Command, p createPlan
 		return err
 	}
 	r := diskbackup.Request{
-		Dir: p.Path, Root: k.Resolver.Root, Full: p.Full, Chains: map[string][]diskbackup.Layer{}, Ledger: filepath.Join(k.Dirs.Receipts, "..", "bitmaps", p.UUID),
+		Dir: p.Path, Root: k.Resolver.Root, Full: p.Full, Push: p.Push,
+		Chains: map[string][]diskbackup.Layer{}, Ledger: filepath.Join(k.Dirs.Receipts, "..", "bitmaps", p.UUID),
 		Manifest: backupdir.Manifest{ID: p.ID, Guest: src.Name, UUID: p.UUID, Host: k.Host, Command: c.Key, Created: k.Now().UTC(), Running: p.Running, Excluded: src.excluded},
 	}
 	if p.Scheduled != nil {
@@ -182,29 +184,12 @@ func (k backupCreate) Start(ctx context.Context, c command.Command, p createPlan
 	if err := k.repo(p).Begin(ctx, &r.Manifest, definition, state); err != nil {
 		return err
 	}
-	if r.Scratch, err = k.createScratch(ctx, activation.Work{Key: c.Key}, src); err != nil {
+	if r.Scratch, err = k.createScratch(ctx, activation.Work{Key: c.Key}, src, r); err != nil {
 		return err
 	}
 	r.Socket = filepath.Join(src.privateDir, "backup.sock")
 	copier := step.GuestBackup{Request: r, Freeze: p.Agent, QEMUDir: k.Files.QEMUDir, Bandwidth: p.Bandwidth}
 	return k.StartJob(ctx, c.Key, fmt.Sprintf("back up guest %s to %s", p.Guest, p.Dir), job.Steps("copying", copier.Step()))
-}
-
-// createScratch returns the devices in which a running guest's QEMU keeps what it overwrites, by target.
-func (k backupCreate) createScratch(ctx context.Context, w activation.Work, src source) (map[string]string, error) {
-	devices := map[string]string{}
-	for _, d := range src.disks {
-		if !src.running || d.Target == gueststate.NVRAM {
-			continue
-		}
-		encrypted := slices.ContainsFunc(d.chain, func(l diskbackup.Layer) bool { return l.Keys.Length > 0 })
-		v, err := k.CreateScratch(ctx, w, deps.VGOf(d.Source), d.Target, qemuimg.ImageSpec{Size: d.VirtualSize, Encrypted: encrypted})
-		if err != nil {
-			return nil, err
-		}
-		devices[d.Target] = deps.Device(v.Name())
-	}
-	return devices, nil
 }
 
 // definition returns the persistent definition, or the live one if only that describes the disks in the backup.
@@ -274,7 +259,7 @@ func (k backupCreate) prepareTop(ctx context.Context, w activation.Work, v model
 func (k backupCreate) plannedSource(ctx context.Context, p createPlan) (source, error) {
 	src, err := k.readSource(ctx, p.Guest, p.ExcludeDisks)
 	same := slices.EqualFunc(src.volumes(), p.Volumes, func(v sourceVolume, id model.VolumeID) bool { return v.ID == id })
-	if err == nil && (!same || src.UUID != p.UUID || src.running != p.Running) {
+	if err == nil && (!same || src.UUID != p.UUID || src.running != p.Running || src.push != p.Push) {
 		err = deps.InUse("the guest was started, stopped or changed after the command was submitted; repeat the command")
 	}
 	return src, err

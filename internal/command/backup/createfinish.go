@@ -32,8 +32,8 @@ func (k backupCreate) Finish(ctx context.Context, c command.Command, p createPla
 	if p.Agent {
 		frozen, err = thaw(ctx, k.Deps, c, r, p.UUID, p.Guest)
 	}
-	if err == nil && p.Running && deps.MayHaveWritten(r) {
-		err = k.releaseGuest(ctx, p)
+	if err == nil && p.Running && (p.Push || deps.MayHaveWritten(r)) { // for a push, Start defines checkpoints
+		err = k.releaseGuest(ctx, c.Key, p)
 	}
 	if err == nil && p.Running {
 		err = k.RemoveScratch(ctx, activation.Work{Key: c.Key})
@@ -79,12 +79,12 @@ func (k backupCreate) remember(p createPlan) {
 }
 
 // releaseGuest aborts the libvirt job that a killed step has left behind, and deletes the checkpoint metadata.
-func (k backupCreate) releaseGuest(ctx context.Context, p createPlan) error {
+func (k backupCreate) releaseGuest(ctx context.Context, key string, p createPlan) error {
 	snap, err := k.Guests.Observe()
 	if err != nil {
 		return err
 	}
-	if g := snap.ByUUID[p.UUID]; g.Alive != running.Gone && g.Job.Async == "backup" && bytes.Contains(g.XML, []byte(p.ID)) {
+	if g := snap.ByUUID[p.UUID]; g.Alive != running.Gone && g.Job.Async == "backup" && bytes.Contains(g.XML, []byte(deps.ScratchPrefix(key))) {
 		return cmp.Or(k.Virt.AbortJob(ctx, p.UUID), deps.Undetermined("the backup job of guest %s is being aborted", p.Guest))
 	}
 	resume(ctx, k.Deps, p.UUID, p.Guest)

@@ -21,6 +21,7 @@ import (
 type source struct {
 	*domain.Domain
 	running, agent bool
+	push           bool   // its QEMU cannot export the disks safely
 	privateDir     string // of its QEMU
 	disks          []sourceDisk
 	skipped        []string // the other disks, each with the reason
@@ -59,6 +60,7 @@ func (k backupCreate) readSource(ctx context.Context, guest string, exclude []st
 		if err != nil {
 			return s, err
 		}
+		s.push = g.NBDUnsafe()
 		s.agent = g.State == deps.StateRunning && domain.HasAgent(g.XML)
 	}
 	for _, drive := range s.Drives {

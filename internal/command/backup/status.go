@@ -16,8 +16,12 @@ type awaiter interface {
 }
 
 // Status implements deps.Command.
-func (k backupCreate) Status(ctx context.Context, c command.Command, _ createPlan) (command.Status, error) {
-	s, _ := deps.JobStatus(ctx, k.Jobs, c.Key)
+func (k backupCreate) Status(ctx context.Context, c command.Command, p createPlan) (s command.Status, _ error) {
+	if p.Push {
+		s = liveStatus(ctx, k.Deps, c, p.UUID)
+	} else {
+		s, _ = deps.JobStatus(ctx, k.Jobs, c.Key)
+	}
 	if s.Where == command.Running && printed(k.Jobs, c.Key, step.FailedWord) {
 		s.Where = command.Ended
 	}

@@ -107,6 +107,7 @@ type Virt interface {
 	BlockPull(ctx context.Context, uuid, target string, bandwidth int64) error
 	SetPaused(ctx context.Context, uuid string, paused bool) error
 	DefineCheckpoint(ctx context.Context, uuid, target, name string) (valid bool, err error)
+	ChangedSince(ctx context.Context, uuid, checkpoint string) (int64, error)
 	RemoveBitmap(ctx context.Context, uuid, target, name string, backing ...string) error
 	BlockCopy(ctx context.Context, uuid, target, device, format string, bandwidth int64, backing ...string) error
 	Pivot(ctx context.Context, uuid, target string) error

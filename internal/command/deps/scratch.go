@@ -14,22 +14,33 @@ import (
 	"virtlvm/internal/engine/activation"
 )
 
+// ScratchPrefix begins the LV names of a command's scratch volumes.
+func ScratchPrefix(key string) string {
+	return fmt.Sprintf("%s%.4x-", model.ScratchPrefix, sha256.Sum256([]byte(key)))
+}
+
 // ScratchName returns the name of a command's scratch volume for a disk.
-func ScratchName(vg, key, target string) string {
-	return fmt.Sprintf("%s/%s%.4x-%s", vg, model.ScratchPrefix, sha256.Sum256([]byte(key)), target)
+func ScratchName(vg, key, target string) string { return vg + "/" + ScratchPrefix(key) + target }
+
+// ScratchImage is the image on a scratch volume.
+type ScratchImage struct {
+	qemuimg.ImageSpec
+	// Content is the space that it is known to need, in bytes.
+	Content int64
 }
 
 // ScratchSpace selects the VG and the initial size of a scratch volume for an image. preferred may be empty.
-func (d Deps) ScratchSpace(ctx context.Context, preferred string, image qemuimg.ImageSpec) (vg string, size int64, failed error) {
+func (d Deps) ScratchSpace(ctx context.Context, preferred string, image ScratchImage) (vg string, size int64, failed error) {
 	const ample = 4 << 30 // each scattered write of a guest takes a whole cluster, and an extension takes seconds
 	fits := func(name string) bool {
 		g, err := d.Engine.Space(ctx, name)
-		vg, size = name, g.ThinSize(image.Size, EmptySize(image))
+		vg, size = name, g.ThinSize(image.Size, EmptySize(image.ImageSpec)+image.Content)
 		if err == nil && size > g.Available() {
 			err = d.NoRoom(ctx, vg, size, g.Available())
 		}
 		if failed = cmp.Or(failed, err); err == nil && !d.ZeroFirst(vg) {
-			size = max(size, RoundUp(min(ample, image.Size+size, g.Available()/8), g.Extent))
+			spare := min(ample, (g.Available()-image.Content)/8)
+			size = max(size, RoundUp(min(image.Content+spare, image.Size+size-image.Content), g.Extent))
 		}
 		return err == nil
 	}
@@ -44,7 +55,7 @@ func (d Deps) ScratchSpace(ctx context.Context, preferred string, image qemuimg.
 }
 
 // CreateScratch creates a volume that the command holds until RemoveScratch.
-func (d Deps) CreateScratch(ctx context.Context, w activation.Work, preferred, target string, image qemuimg.ImageSpec) (model.Volume, error) {
+func (d Deps) CreateScratch(ctx context.Context, w activation.Work, preferred, target string, image ScratchImage) (model.Volume, error) {
 	vg, size, err := d.ScratchSpace(ctx, preferred, image)
 	if err != nil {
 		return model.Volume{}, err

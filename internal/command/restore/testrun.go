@@ -55,7 +55,7 @@ func (k tester) createOverlay(ctx context.Context, w activation.Work, vg string,
 	}
 	image := c.Spec()
 	image.Backing, image.BackingFormat = c.Images[0].File.Path, deps.FormatQcow2
-	v, err := k.CreateScratch(ctx, w, vg, c.Target, image)
+	v, err := k.CreateScratch(ctx, w, vg, c.Target, deps.ScratchImage{ImageSpec: image})
 	if err == nil {
 		err = k.Images.Create(ctx, deps.Device(v.Name()), image)
 	}

@@ -99,13 +99,16 @@ func (g *guest) extend(ctx context.Context, im *image, extra int64) bool {
 		return false
 	}
 	if im.scratch() && g.Free != nil && target-im.size > im.vgFree/2 {
+		if g.pushing() {
+			return false
+		}
 		im.failed = fmt.Errorf("the remaining space in %s is left to the guests' disks", im.volume.VG)
 		g.abortBackup(ctx, im)
 		return false
 	}
 	size, err := g.Volumes.Extend(ctx, im.volume, target)
 	if im.failed = err; err != nil {
-		if im.scratch() && api.KindOf(err) != api.KindBusy {
+		if im.scratch() && !g.pushing() && api.KindOf(err) != api.KindBusy {
 			g.abortBackup(ctx, im)
 		}
 		if errors.Is(err, growth.ErrDestination) && !im.sufficient() {
@@ -118,7 +121,7 @@ func (g *guest) extend(ctx context.Context, im *image, extra int64) bool {
 	return true
 }
 
-// scratch reports whether QEMU keeps the old data of a backup in an image.
+// scratch reports whether an image is on the scratch volume of a backup.
 func (im *image) scratch() bool {
 	return im.jobTarget && strings.HasPrefix(im.volume.LV, model.ScratchPrefix)
 }

@@ -1,6 +1,7 @@
 package thin
 
 import (
+	"bytes"
 	"cmp"
 	"encoding/xml"
 	"slices"
@@ -65,6 +66,10 @@ func (v view) needsCheck(o view) bool {
 func (v view) pausedByError() bool { return v.State == "paused" && v.Reason == "ioerror" }
 
 func (v view) migratingOut() bool { return v.Job.Async == "migration out" }
+
+// pushing reports whether a backup copies the disks. Its volumes were created with room for that, so to extend them is only a
+// precaution.
+func (v view) pushing() bool { return bytes.Contains(v.XML, []byte("<domainbackup mode='push'")) }
 
 // savingMemory reports whether a snapshot is writing the guest's memory, possibly into an image.
 func (v view) savingMemory() bool { return v.State == "paused" && v.Job.Async == "snapshot" }

@@ -13,6 +13,7 @@ type BackupDisk struct {
 	Target     string
 	To, Format string
 	Encryption api.Encryption
+	Since      string // the checkpoint of an incremental backup
 }
 
 // backupStore describes an image that a backup writes. libvirt writes clear text unless that has an <encryption> element
@@ -28,10 +29,19 @@ func backupStore(path string, e api.Encryption) *libvirtxml.DomainDiskSource {
 	return store
 }
 
-// BackupXML returns the document with which BeginBackup copies a disk.
-func BackupXML(d BackupDisk) (string, error) {
-	disks := []libvirtxml.DomainBackupPushDisk{{Name: d.Target, Backup: "yes", Driver: &libvirtxml.DomainBackupDiskDriver{Type: d.Format}, Target: backupStore(d.To, d.Encryption)}}
-	return (&libvirtxml.DomainBackup{Push: &libvirtxml.DomainBackupPush{Disks: &libvirtxml.DomainBackupPushDisks{Disks: disks}}}).Marshal()
+// BackupXML returns the document with which BeginBackup copies disks.
+func BackupXML(disks ...BackupDisk) (string, error) {
+	push := libvirtxml.DomainBackupPush{Disks: &libvirtxml.DomainBackupPushDisks{}}
+	for _, d := range disks {
+		disk := libvirtxml.DomainBackupPushDisk{
+			Name: d.Target, Backup: "yes", Driver: &libvirtxml.DomainBackupDiskDriver{Type: d.Format}, Target: backupStore(d.To, d.Encryption),
+		}
+		if d.Since != "" {
+			disk.BackupMode, disk.Incremental = "incremental", d.Since
+		}
+		push.Disks.Disks = append(push.Disks.Disks, disk)
+	}
+	return (&libvirtxml.DomainBackup{Push: &push}).Marshal()
 }
 
 // PullDisk is a disk of a pull backup.

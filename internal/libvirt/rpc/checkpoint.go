@@ -67,6 +67,26 @@ func (v *Virt) DefineCheckpoint(ctx context.Context, uuid, target, name string) 
 	})
 }
 
+// ChangedSince returns the number of bytes that the bitmap of a defined checkpoint marks as changed.
+func (v *Virt) ChangedSince(ctx context.Context, uuid, name string) (int64, error) {
+	return ask(ctx, v, "read the size of the dirty bitmap "+name, uuid, writeSockets, func(l *libvirt.Libvirt, dom libvirt.Domain) (int64, error) {
+		const flags = uint32(libvirt.DomainCheckpointXMLSize | libvirt.DomainCheckpointXMLNoDomain)
+		doc, err := l.DomainCheckpointGetXMLDesc(libvirt.DomainCheckpoint{Name: name, Dom: dom}, flags)
+		if err != nil {
+			return 0, err
+		}
+		var c libvirtxml.DomainCheckpoint
+		if err := c.Unmarshal(doc); err != nil || c.Disks == nil {
+			return 0, err
+		}
+		var size int64
+		for _, d := range c.Disks.Disks {
+			size += int64(d.Size) //nolint:gosec // bytes of a disk fit
+		}
+		return size, nil
+	})
+}
+
 // ForgetCheckpoints deletes the metadata of the checkpoints whose names have a prefix, and keeps their bitmaps.
 func (v *Virt) ForgetCheckpoints(ctx context.Context, uuid, prefix string) error {
 	return tell(ctx, v, "delete the checkpoint metadata of the guest", uuid, func(l *libvirt.Libvirt, dom libvirt.Domain) error {

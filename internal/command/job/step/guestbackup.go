@@ -23,14 +23,16 @@ func (s *GuestBackup) Step() []string { return commandLine("guest-backup", s) }
 func (s *GuestBackup) run(ctx context.Context, h Host) error {
 	h.useShare(s.Bandwidth)
 	h.Files.QEMUDir = s.QEMUDir
-	pull := func(ctx context.Context, doc string, read func(context.Context) error) (frozen bool, err error) {
+	run := func(ctx context.Context, doc string, read func(context.Context) error) (frozen bool, err error) {
 		b := backup{UUID: s.Manifest.UUID, XML: doc, Freeze: s.Freeze}
-		if err = b.start(ctx, h); err == nil {
+		if read == nil {
+			err = b.run(ctx, h)
+		} else if err = b.start(ctx, h); err == nil {
 			err = b.pull(ctx, h, read)
 		}
 		return b.frozen, err
 	}
-	err := diskbackup.Job{Request: s.Request, Files: h.Files, Libvirt: h.Libvirt, Pull: pull, Progress: h.Stdout, Warn: h.log}.Run(ctx)
+	err := diskbackup.Job{Request: s.Request, Files: h.Files, Libvirt: h.Libvirt, Backup: run, Progress: h.Stdout, Warn: h.log}.Run(ctx)
 	if err == nil {
 		return nil
 	}
