@@ -113,14 +113,14 @@ func (p *Pacer) limit(ctx context.Context, d disk, bytes int64) error {
 func (p *Pacer) adjust(ctx context.Context, w *worker, t *trend) error {
 	job, _ := p.Libvirt.BlockJob(ctx, w.uuid, w.target) // the command reports a libvirt that does not respond
 	limit := t.observe(time.Now(), job, w.ready.Load())
-	if limit == t.limit || !p.Commanded(ctx, w.uuid) {
+	if limit == t.limit || limit > 0 && !p.Commanded(ctx, w.uuid) {
 		return nil
 	}
 	if err := p.limit(ctx, w.disk, limit); err != nil {
 		return err
 	}
 	if t.limit == 0 {
-		p.Event(api.EventGuest, w.guest, fmt.Sprintf("guest %s writes to disk %s faster than its block job copies; until the job ends, its writes are limited, at first to %s and %d requests per second",
+		p.Event(api.EventGuest, w.guest, fmt.Sprintf("guest %s writes to disk %s faster than its block job copies; its writes are limited for as long as that is needed, at first to %s and %d requests per second",
 			w.guest, w.target, api.FormatSize(limit), limit/granule))
 	}
 	t.limit = limit
