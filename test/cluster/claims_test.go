@@ -227,6 +227,57 @@ func TestClaimsBothAtOnce(t *testing.T) {
 	t.Logf("%d rounds, won by %v", rounds, won)
 }
 
+// kvm-a would win a tie by its name, but withdraws because kvm-b already has a volume.
+func TestClaimsTieGoesToTheHolder(t *testing.T) {
+	t.Parallel()
+	activate := func(mode string) func(*Host) error {
+		return func(h *Host) error {
+			_, err := h.Engine().Activate(ctx, api.VolumeRequest{Volume: "vg_plain/vm1", Mode: mode}, "operator uid 0")
+			return err
+		}
+	}
+	for name, take := range map[string]func(*Host) error{
+		"exclusive": activate("ex"),
+		"shared":    activate("sh"),
+		"lvchange":  func(h *Host) error { _, err := h.Run("lvchange", "-ay", "vg_plain/vm1"); return err },
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			c, hosts := claiming(t, "kvm-a", "kvm-b", "kvm-c")
+			a, b := hosts[0], hosts[1]
+			_, err := c.SAN.AddLV("vg_plain", san.LVSpec{Name: "data"})
+			require.NoError(t, err)
+			for _, h := range hosts {
+				define(t, h, "vm1", 1, Disk{Path: "/dev/vg_plain/vm1"}, Disk{Path: "/dev/vg_plain/data"})
+			}
+			require.NoError(t, take(b))
+
+			// The query of kvm-a is delayed until kvm-b has seen its intent and decided.
+			published, publish := context.WithCancel(ctx)
+			decided, decide := context.WithCancel(ctx)
+			var queries atomic.Int32
+			c.Cut.Set(func(from, to, path string) bool {
+				switch {
+				case path != api.RoutePeerClaims:
+				case from == a.Name:
+					publish()
+					<-decided.Done()
+				case from == b.Name && to == a.Name && queries.Add(1) == 2:
+					decide()
+				}
+				return false
+			})
+			lost := make(chan error)
+			go func() { lost <- a.Virt.Start(ctx, "vm1") }()
+			<-published.Done()
+			assert.NoError(t, b.Virt.Start(ctx, "vm1"))
+			decide()
+			assert.ErrorContains(t, <-lost, "kvm-b")
+			assert.Equal(t, []string{"kvm-b"}, active(hosts))
+		})
+	}
+}
+
 func TestClaimsMigrate(t *testing.T) {
 	t.Parallel()
 	_, hosts := claiming(t, "kvm-a", "kvm-b", "kvm-c")

@@ -112,8 +112,8 @@ type Intent struct {
 	Mode   model.LockMode
 }
 
-// Request asks the other members to grant published intents, and returns the refusals by volume. In a tie, the host
-// whose name sorts first waits for the other to withdraw, if waitForTie is set.
+// Request asks the other members to grant published intents, and returns the refusals by volume. If waitForTie is set,
+// the winner of a tie waits for the others to withdraw.
 func (cb *ClaimBackend) Request(ctx context.Context, vg string, intents []Intent, waitForTie bool) (refused map[model.VolumeID]error, err error) {
 	lvs := make([]string, 0, len(intents))
 	for _, w := range intents {
@@ -124,8 +124,8 @@ func (cb *ClaimBackend) Request(ctx context.Context, vg string, intents []Intent
 		if err != nil {
 			return nil, err
 		}
-		refused, waits := cb.evaluate(intents, replies)
-		if !waitForTie || !waits || cb.Now().After(deadline) {
+		refused, rivals := evaluate(intents, replies)
+		if !waitForTie || len(rivals) == 0 || cb.Now().After(deadline) || !cb.winsTie(vg, lvs, rivals) {
 			return refused, nil
 		}
 		if err := cb.Sleep(ctx, tiePause); err != nil {
@@ -134,10 +134,11 @@ func (cb *ClaimBackend) Request(ctx context.Context, vg string, intents []Intent
 	}
 }
 
-// evaluate returns the refusals that follow from the answers, and whether all of them are ties that this host wins.
-func (cb *ClaimBackend) evaluate(intents []Intent, replies map[string][]api.Claim) (refused map[model.VolumeID]error, waits bool) {
-	refused = map[model.VolumeID]error{}
-	waits = true
+// evaluate returns the refusals that follow from the answers. If they are all ties, it also returns the competing intents
+// by host.
+func evaluate(intents []Intent, replies map[string][]api.Claim) (refused map[model.VolumeID]error, rivals map[string][]api.Claim) {
+	refused, rivals = map[model.VolumeID]error{}, map[string][]api.Claim{}
+	tie := true
 	for _, w := range intents {
 		for _, host := range slices.Sorted(maps.Keys(replies)) {
 			for _, c := range replies[host] {
@@ -147,14 +148,32 @@ func (cb *ClaimBackend) evaluate(intents []Intent, replies map[string][]api.Clai
 				if refused[w.Volume.ID] == nil {
 					refused[w.Volume.ID] = claimRefusal(w.Volume, host, c)
 				}
-				waits = waits && onlyIntent(c) && cb.Host < host
+				rivals[host], tie = append(rivals[host], c), tie && onlyIntent(c)
 			}
 		}
 	}
-	return refused, waits && len(refused) > 0
+	if !tie {
+		return refused, nil
+	}
+	return refused, rivals
 }
 
-// onlyIntent reports whether the other host has neither claimed nor activated the volume yet.
+// winsTie reports whether every rival is going to withdraw: because its name sorts later, or because this host has already
+// claimed or activated a volume that both want, so that the rival sees no tie.
+func (cb *ClaimBackend) winsTie(vg string, lvs []string, rivals map[string][]api.Claim) bool {
+	own, _ := cb.localClaims(vg, lvs) // without them, the names decide
+	taken := func(wanted api.Claim) bool {
+		return slices.ContainsFunc(own, func(c api.Claim) bool { return c.LV == wanted.LV && !onlyIntent(c) })
+	}
+	for host, intents := range rivals {
+		if host < cb.Host && !slices.ContainsFunc(intents, taken) {
+			return false
+		}
+	}
+	return true
+}
+
+// onlyIntent reports whether a host has neither claimed nor activated the volume yet.
 func onlyIntent(c api.Claim) bool { return c.Claimed == string(model.ModeOff) && !c.Active }
 
 // compatible reports whether both hosts want only shared access, and the other has claimed what it uses.
