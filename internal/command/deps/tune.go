@@ -13,12 +13,13 @@ import (
 	"virtlvm/internal/engine/message"
 	"virtlvm/internal/libvirt/domain"
 	"virtlvm/internal/libvirt/domain/derive"
+	"virtlvm/internal/libvirt/platform"
 	"virtlvm/internal/libvirt/rpc"
 )
 
-// Tuning returns all settings for the disks of a guest that are on managed volumes.
-func (d Deps) Tuning(ctx context.Context, dom *domain.Domain) (derive.Tuning, error) {
-	t := derive.Tuning{Caches: map[string]int64{}, Thread: true}
+// Tuning returns all settings for the disks of a guest that are on managed volumes. host is this one.
+func (d Deps) Tuning(ctx context.Context, dom *domain.Domain, host platform.Host) (derive.Tuning, error) {
+	t := derive.Tuning{Caches: map[string]int64{}, Thread: host.ThreadSafeNBD()}
 	for _, disk := range dom.Disks {
 		if !disk.Drive() || disk.Device == "cdrom" {
 			continue
@@ -77,8 +78,12 @@ func (d Deps) FitCache(ctx context.Context, volume string) {
 // cache counts. Other checks report what cannot be read.
 func (d Deps) Untuned(ctx context.Context) (all []string) {
 	defined, _ := d.Definitions()
+	var host platform.Host
+	if slices.ContainsFunc(defined, func(dom *domain.Domain) bool { return d.Registered(dom.UUID) }) {
+		host, _ = d.Virt.Platform(ctx)
+	}
 	for _, dom := range defined {
-		t, _ := d.Tuning(ctx, dom)
+		t, _ := d.Tuning(ctx, dom, host)
 		t.CacheOnly = !d.Registered(dom.UUID)
 		doc, _ := d.Lookup().Document(dom.Name)
 		_, added, _ := derive.Tuned(doc, t)

@@ -108,7 +108,7 @@ func (d *draft) addDrive(target, bus, volume, format string) *libvirtxml.DomainD
 
 // definition returns the finished XML.
 func (d *draft) definition() (string, error) {
-	t := derive.Tuning{Caches: map[string]int64{}, Thread: true}
+	t := derive.Tuning{Caches: map[string]int64{}, Thread: platform.All(d.hosts, platform.Host.ThreadSafeNBD)}
 	for _, x := range d.domain.Devices.Disks {
 		t.Caches[x.Target.Dev] = 0
 	}

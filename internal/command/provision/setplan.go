@@ -88,7 +88,8 @@ func (k guestSet) planEdit(ctx context.Context, p *setPlan, g lookup.Guest, a ap
 		p.Edit.CDDrive = newCDDrive(g, dom, before)
 	}
 	if a.TuneDisks {
-		p.Edit.Tuning, err = k.Tuning(ctx, dom)
+		host, _ := k.Virt.Platform(ctx) // an unknown QEMU gets no I/O thread
+		p.Edit.Tuning, err = k.Tuning(ctx, dom, host)
 	}
 	if err == nil && (a.CPUs != 0 || a.Memory != 0 || a.CPU+a.Network+a.Interface != "" || len(a.AddNetworks)+len(a.RemoveNetworks) > 0) {
 		err = k.planHardware(ctx, p, before, a)

@@ -40,6 +40,10 @@ type Host struct {
 	Switches   []string          `json:"switches,omitempty"` // Open vSwitch bridges
 }
 
+// ThreadSafeNBD reports whether the NBD server of the host's QEMU can serve a disk that has an I/O thread. The limit is that
+// of running.Guest.NBDUnsafe.
+func (h Host) ThreadSafeNBD() bool { return h.QEMU >= 9_000_000 }
+
 // Parse reads the output of `virsh capabilities` and `virsh domcapabilities`.
 func Parse(capabilities, domainCapabilities string) (Host, error) {
 	var host libvirtxml.Caps
