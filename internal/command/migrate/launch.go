@@ -6,9 +6,11 @@ import (
 	"slices"
 	"strings"
 
+	"virtlvm/internal/api"
 	"virtlvm/internal/command"
 	"virtlvm/internal/command/deps"
 	"virtlvm/internal/libvirt/domain"
+	"virtlvm/internal/libvirt/domain/derive"
 	"virtlvm/internal/libvirt/rpc"
 )
 
@@ -70,7 +72,24 @@ func (k Mover) writeXML(ctx context.Context, p Plan, where rpc.Where, file strin
 			return deps.InUse("disk %s was changed after the command was submitted; repeat the command", im.Disk)
 		}
 	}
+	if where == rpc.InGuest && len(p.disks()) > 0 {
+		if doc, err = k.withSafeThreads(ctx, p, doc); err != nil {
+			return err
+		}
+	}
 	return os.WriteFile(file, doc, 0o600)
+}
+
+// withSafeThreads returns the live XML for a destination whose NBD server receives the disks. A SCSI disk belongs to its I/O
+// thread from the start, but a virtio disk only once the guest runs, when that server has stopped.
+func (k Mover) withSafeThreads(ctx context.Context, p Plan, doc []byte) ([]byte, error) {
+	without, threaded, err := derive.WithoutSCSIThreads(doc)
+	if err != nil || !threaded || k.Placement().AskHardware(ctx, k.Peers, []string{p.To}, nil)[0].Offers.ThreadSafeNBD() {
+		return doc, err
+	}
+	api.Warn(ctx, api.WarnPending, p.To, "on %s, the SCSI controllers of guest %s have no I/O thread until it is restarted, "+
+		"because QEMU before 9.0 can crash when it receives their disks", p.To, p.Guest)
+	return without, nil
 }
 
 // pathOf returns the path of an image, or "" if it has none on this host.
