@@ -6295,7 +6295,7 @@ components:
       required: [code, message]
       properties:
         code:
-          description: 'Code is stable: "host_not_updated", "host_not_checked", "host_outdated", "live_only", "not_zeroed", "state_at_risk", "placement", "leftover", "recovered", "protection_reduced", "restart_needed" or "other". Later releases may add codes.'
+          description: 'Code is stable: "host_not_updated", "host_not_checked", "host_outdated", "live_only", "not_zeroed", "state_at_risk", "placement", "leftover", "recovered", "protection_reduced", "restart_needed", "guest_crashed" or "other". Later releases may add codes.'
           type: string
         host:
           description: the host that it concerns

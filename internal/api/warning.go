@@ -12,7 +12,8 @@ import (
 // Warning is a problem that did not fail a command.
 type Warning struct {
 	// Code is stable: "host_not_updated", "host_not_checked", "host_outdated", "live_only", "not_zeroed", "state_at_risk",
-	// "placement", "leftover", "recovered", "protection_reduced", "restart_needed" or "other". Later releases may add codes.
+	// "placement", "leftover", "recovered", "protection_reduced", "restart_needed", "guest_crashed" or "other".
+	// Later releases may add codes.
 	Code    string `json:"code"`
 	Host    string `json:"host,omitempty"` // the host that it concerns
 	Message string `json:"message"`        // one human-readable line; the wording can change
@@ -31,6 +32,7 @@ const (
 	WarnRecovered  = "recovered"
 	WarnProtection = "protection_reduced"
 	WarnPending    = "restart_needed"
+	WarnCrashed    = "guest_crashed"
 	WarnOther      = "other"
 )
 

@@ -234,6 +234,7 @@ func (m *Manager) attempted(ctx context.Context, e journal.Entry, reason string)
 
 // end writes how a command has ended.
 func (m *Manager) end(ctx context.Context, e journal.Entry, v Verdict) (time.Duration, bool) {
+	v = m.withCrashes(ctx, e, v)
 	ended, err := m.Journal.Change(ctx, e.ID, func(now *journal.Entry) error {
 		if now.State != e.State {
 			return errMoved

@@ -57,6 +57,8 @@ type Options struct {
 	Log     *slog.Logger
 	Now     func() time.Time
 	After   func(time.Duration) <-chan time.Time // default time.After
+	// Crashes describes the guests that have crashed during a command that ends on this host. It may be nil.
+	Crashes func(context.Context, Command) []api.Warning
 	// Interval is how often an origin asks for its open commands.
 	Interval time.Duration
 }

@@ -48,6 +48,22 @@ func TestRemoteCommand(t *testing.T) {
 	}, "a", "b")
 }
 
+func TestResultReportsCrashedGuest(t *testing.T) {
+	crashes := []api.Warning{{Code: api.WarnCrashed, Host: "b", Message: "vm1 crashed"}}
+	for _, succeeds := range []bool{true, false} {
+		simulate(t, func(s *sim) {
+			c, _ := remote(s, nil)
+			s.w.set(func(w *world) { w.guestCrashes = crashes })
+			s.w.finish(succeeds)
+			if succeeds {
+				assert.Equal(t, crashes, s.hosts["a"].until(c.ID, time.Minute, model.StateCompleted).Warnings)
+			} else {
+				assert.Contains(t, s.hosts["a"].until(c.ID, time.Minute, model.StateFailed).Error, "; vm1 crashed")
+			}
+		}, "a", "b")
+	}
+}
+
 // Scenario 1: the connection is lost for hours; the command goes on, and its answer is taken
 // as soon as there is a connection.
 func TestConnectionLost(t *testing.T) {

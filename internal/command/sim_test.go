@@ -120,6 +120,10 @@ func (h *host) start(crash *crash) {
 	d.m = New(Options{
 		Journal: &crashingJournal{d.db, d}, Peers: h, Hosts: h, Kinds: map[string]Kind{"copy": fakeKind{h.s.w, d}}, Holds: d, Host: h.name, BootID: h.generation(),
 		Log: slog.New(slog.NewTextHandler(h.log, &slog.HandlerOptions{Level: slog.LevelDebug})), Now: time.Now, Interval: time.Minute,
+		Crashes: func(context.Context, Command) (all []api.Warning) {
+			h.s.w.set(func(w *world) { all = w.guestCrashes })
+			return all
+		},
 	})
 	var life context.Context
 	life, d.stop = context.WithCancel(ctx)

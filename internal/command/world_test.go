@@ -30,6 +30,8 @@ type world struct {
 	resumes  bool           // Finish does what is missing, as kinds without a backend may
 	startErr error          // of Start
 	hidden   map[string]any // keys that Plan refuses
+
+	guestCrashes []api.Warning
 }
 
 // backend is a unit that runs by itself.

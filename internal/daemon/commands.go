@@ -13,6 +13,7 @@ import (
 	"virtlvm/internal/base/model"
 	"virtlvm/internal/command"
 	"virtlvm/internal/command/deps"
+	"virtlvm/internal/daemon/crash"
 	"virtlvm/internal/daemon/watch"
 	"virtlvm/internal/engine/locking"
 )
@@ -26,9 +27,13 @@ func (d *Daemon) kinds() map[string]command.Kind {
 func (d *Daemon) newCommands() *command.Manager {
 	return command.New(command.Options{
 		Journal: d.store, Peers: caller{d}, Hosts: lockspaces{d.engine.Cluster}, Kinds: d.kinds(),
-		Holds: deps.Holds{Engine: commandAPI(d.engine), Jobs: d.jobs},
-		Host:  d.host, BootID: d.engine.BootID, Log: d.log, Now: time.Now, Interval: d.config.Load().Reconcile.Interval,
+		Holds: deps.Holds{Engine: commandAPI(d.engine), Jobs: d.jobs}, Crashes: d.crashes().During,
+		Host: d.host, BootID: d.engine.BootID, Log: d.log, Now: time.Now, Interval: d.config.Load().Reconcile.Interval,
 	})
+}
+
+func (d *Daemon) crashes() crash.Finder {
+	return crash.Finder{Host: d.host, Root: d.config.Load().Paths.Root, Observe: d.observer.Observe, Peers: caller{d}}
 }
 
 // lockspaces tells from sanlock whether another host is dead.

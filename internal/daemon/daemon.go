@@ -206,7 +206,7 @@ func (d *Daemon) serve(listeners map[net.Listener]string) {
 	srv.HandlePeers(d.alarms.PeerRoutes()...)
 	cluster.Meters = d.newMeters()
 	srv.HandlePeers(cluster.PeerRoutes()...)
-	srv.HandlePeers(api.NewPeerRoute(api.RoutePeerGuestDirectory, d.localGuests))
+	srv.HandlePeers(api.NewPeerRoute(api.RoutePeerGuestDirectory, d.localGuests), d.crashes().PeerRoute())
 	srv.HandlePeers(api.NewPeerRoute(api.RoutePeerExtend, d.engine.Extender.ExtendIncoming))
 	srv.HandlePeers(append(d.registry.PeerRoutes(), d.engine.Locks.DLM.PeerRoute(), d.backups.PeerRoute())...)
 	srv.HandlePeers(all.PeerRoutes(d.kindDeps(d.jobs))...)
