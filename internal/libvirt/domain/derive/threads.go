@@ -10,6 +10,9 @@ func WithoutSCSIThreads(definition []byte) (edited []byte, changed bool, _ error
 	drivers := doc.FindElements("domain/devices/controller[@type='scsi']/driver[@iothread]")
 	for _, driver := range drivers {
 		driver.RemoveAttr("iothread")
+		if len(driver.Attr) == 0 { // libvirt takes a controller without a <driver> for other hardware, and drops an empty one
+			driver.CreateAttr("ioeventfd", "on") // QEMU's default
+		}
 	}
 	edited, err = doc.WriteToBytes()
 	return edited, len(drivers) > 0, err
