@@ -37,6 +37,8 @@ func rollingUpdate(e *env) {
 	require.NoError(e, err)
 	path := filepath.Join(e.TempDir(), "inventory.json")
 	require.NoError(e, os.WriteFile(path, inventory, 0o600))
+	config := filepath.Join(e.TempDir(), "ansible.cfg") // by default, Ansible polls its workers every millisecond
+	require.NoError(e, os.WriteFile(config, []byte("[defaults]\ninternal_poll_interval = 0.05\n"), 0o600))
 
 	// An emulated host ends instead of rebooting.
 	ctx, cancel := context.WithCancel(e.ctx)
@@ -49,7 +51,7 @@ func rollingUpdate(e *env) {
 		})
 	}
 	playbook := exec.CommandContext(ctx, "ansible-playbook", "-i", path, "-e", "upgrade='dpkg-reconfigure virtlvm'", "../../packaging/ansible/rolling-update.yml")
-	playbook.Env = append(os.Environ(), "LC_ALL=C.UTF-8")
+	playbook.Env = append(os.Environ(), "LC_ALL=C.UTF-8", "ANSIBLE_CONFIG="+config)
 	out, err := playbook.CombinedOutput()
 	cancel()
 	firmware.Wait()

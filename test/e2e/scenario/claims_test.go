@@ -22,6 +22,7 @@ const unclaimed = "vg_old"
 // among themselves. A guest on it runs on one host, migrates, and after a power cut starts
 // elsewhere only when the dead host is declared fenced.
 func unsafeClaims(e *env) {
+	e.longSinceBoot(e.b)
 	v := e.claimable()
 	e.define(disk("claims", v), e.a, e.b)
 	e.start(e.a, "claims")

@@ -163,7 +163,7 @@ func (e *env) migrates(disturb disturbance) {
 func (e *env) copies(disturb disturbance) {
 	const made = "vg_san/copied"
 	defer e.must(e.a, "lvs "+made+" >/dev/null 2>&1 && lvremove -qq -y "+made+" || true")
-	origin := e.ask("volume", "copy", e.one.Full(), made, "--bandwidth", "1")
+	origin := e.ask("volume", "copy", e.one.Full(), made, "--bandwidth", e.slowCopy())
 	adopted := disturb(func() {
 		require.NoError(e, cluster.Eventually(e.ctx, 4*time.Minute, func() error {
 			_, err := e.a.Must(e.ctx, "! pgrep -x qemu-img")

@@ -31,14 +31,20 @@ func drainAndRestore(e *env) {
 
 	// The baseline also brings the guests to kvm-a.
 	var bare time.Duration
+	first := e.a
+	if e.measures() {
+		first = e.b
+	}
 	for i, name := range names {
 		e.define(disk(name, volumes[i]), e.a, e.b)
-		e.start(e.b, name)
+		e.start(first, name)
 	}
-	for _, name := range names {
-		r := e.migrate(e.b, e.a, name)
-		require.Zero(e, r.Exit)
-		bare += r.Duration
+	if e.measures() {
+		for _, name := range names {
+			r := e.migrate(e.b, e.a, name)
+			require.Zero(e, r.Exit)
+			bare += r.Duration
+		}
 	}
 	for _, v := range volumes {
 		e.holds(e.a, v, cluster.ModeEX)
@@ -46,10 +52,11 @@ func drainAndRestore(e *env) {
 	e.Log(e.must(third, "virtlvm host drain "+e.a.Name+" --plan"))
 	begin := time.Now()
 	e.Log(e.must(e.a, "virtlvm host drain "+e.a.Name))
-	took := time.Since(begin)
-	e.value("drain_virtlvm", took)
-	e.value("drain_virsh", bare)
-	e.ratio("drain_ratio", took.Seconds()/bare.Seconds(), 1.1)
+	if took := time.Since(begin); e.measures() {
+		e.value("drain_virtlvm", took)
+		e.value("drain_virsh", bare)
+		e.ratio("drain_ratio", took.Seconds()/bare.Seconds(), 1.1)
+	}
 	require.Empty(e, runOn(e.a))
 
 	e.goesDown(e.a)

@@ -157,6 +157,17 @@ func (e *env) counts(h *cluster.Host, v cluster.Volume) {
 	require.NoError(e, h.AllWritten(e.ctx, v))
 }
 
+// measures reports whether times on these hosts are worth a baseline.
+func (e *env) measures() bool { return !e.c.Profile.Container }
+
+// slowCopy is a bandwidth, in MiB/s, at which a copy of 32 MiB leaves time to disturb it.
+func (e *env) slowCopy() string {
+	if e.c.Profile.Container {
+		return "2"
+	}
+	return "1"
+}
+
 // pause gives the hosts time for their work. The duration is that for emulated hosts.
 func (e *env) pause(d time.Duration) { time.Sleep(e.c.Profile.Scale(d)) }
 

@@ -19,9 +19,9 @@ func TestHARestart(t *testing.T) {
 	run(t, scenario{"registered", registeredGuest, true}, scenario{"failures", automaticRestart, true})
 }
 
-// starts times three starts of a guest, and leaves it stopped.
+// starts times three starts of a guest, or one on hosts that do not measure, and leaves it stopped.
 func (e *env) starts(h *cluster.Host, guest string) (times []time.Duration) {
-	for range 3 {
+	for len(times) == 0 || e.measures() && len(times) < 3 {
 		times = append(times, e.took(h, "virsh -q start "+guest))
 		e.destroy(h, guest)
 	}
