@@ -35,6 +35,9 @@ service() {
 service wdmd 'ExecStart=/usr/sbin/wdmd watchdog'
 service sanlock Type=oneshot RemainAfterExit=yes ExecStart=/bin/true
 service lvmlockd Type=oneshot RemainAfterExit=yes 'ExecStart=/usr/sbin/sanfake lockd-adopt' 'ExecStop=/usr/sbin/sanfake lockd-stop'
+# Without cgroup controllers, libvirt creates no scopes for its guests. This ends the guests at shutdown when theirs would.
+service guest-scopes Type=oneshot RemainAfterExit=yes ExecStart=/bin/true 'ExecStop=-/usr/bin/pkill --uid libvirt-qemu' \
+    '[Unit]' After=libvirtd.service Before=virt-guest-shutdown.target
 
 # libvirt's NAT network, with the subnet in which the scenarios look for guests.
 sed -i 's/192\.168\.122\./10.78.0./g' etc/libvirt/qemu/networks/default.xml
