@@ -20,6 +20,9 @@ for unit in systemd-udevd{.service,-control.socket,-kernel.socket,-varlink.socke
 done
 mkdir -p etc/systemd/journald.conf.d
 printf '[Journal]\nReadKMsg=no\nAudit=\n' >etc/systemd/journald.conf.d/e2e.conf
+# systemd 252 mounts a new /proc for a sandboxed service, with the machine's boot ID and writable settings.
+mkdir "$units/virtlvmd.service.d"
+printf '[Service]\nBindReadOnlyPaths=/proc/sys\n' >"$units/virtlvmd.service.d/e2e.conf"
 
 # LVM's other commands are links to lvm, so they fail instead of scanning the machine's disks.
 install "$dir/sanfake" usr/sbin/sanfake
