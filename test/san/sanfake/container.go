@@ -21,6 +21,15 @@ func environment() (env func(string) string, container bool) {
 	return func(name string) string { return map[string]string{"SAN_DIR": containerSAN, "SAN_HOST": host}[name] }, true
 }
 
+// readConfiguration opens lvm.conf well before the work, as LVM does. virtlvmd detects the commands of libvirt's storage
+// driver that way, so only those are delayed.
+func readConfiguration() {
+	if parent, _ := os.ReadFile(fmt.Sprintf("/proc/%d/comm", os.Getppid())); string(parent) == "libvirtd\n" {
+		_, _ = os.ReadFile("/etc/lvm/lvm.conf")
+		time.Sleep(time.Second)
+	}
+}
+
 // watchdog stands in for wdmd and its device. It resets a container host before its leases expire.
 func (a *app) watchdog() error {
 	const (

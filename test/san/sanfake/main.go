@@ -82,6 +82,9 @@ func (a *app) tool(argv []string) int {
 		fmt.Fprintf(a.err, "sanfake: %v\n", err)
 		return 70
 	}
+	if tool := filepath.Base(argv[0]); a.container && (tool == "vgchange" || tool == "lvcreate") {
+		readConfiguration()
+	}
 	ctx, stop := signal.NotifyContext(context.Background(), syscall.SIGTERM, syscall.SIGINT)
 	defer stop()
 	return h.Exec(ctx, argv, a.out, a.err)
