@@ -85,7 +85,7 @@ func runSuite(ctx context.Context, m *testing.M) (code int, err error) {
 	}
 	defer func() {
 		if omitted := suite.selection.omitted; len(omitted) > 0 {
-			say("omitted, because container hosts lack what they need: %s", strings.Join(omitted, ", "))
+			say("omitted for what they need: %s", strings.Join(omitted, ", "))
 		}
 	}()
 	if dir := os.Getenv("E2E_ATTACH"); dir != "" {

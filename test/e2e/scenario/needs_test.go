@@ -21,6 +21,8 @@ const (
 	kernel      need = "kernel" // NFS, device-mapper, iSCSI, and features that not every machine enables
 	// rootSquash scenarios run on both kinds of hosts, because only a real share squashes root; see nfsShare.
 	rootSquash need = "root_squash"
+	// minutes scenarios wait for the daemon's timers. They run on container hosts, but never as part of a sample.
+	minutes need = "minutes"
 )
 
 // selection decides which scenarios run.
@@ -49,11 +51,12 @@ func newSelection(container bool) (s selection, err error) {
 
 // admits reports whether the next scenario runs.
 func (s *selection) admits(name string, n need) bool {
+	covered := n == nothing || n == minutes
 	switch {
-	case s.container && n != nothing && n != rootSquash:
+	case s.container && !covered && n != rootSquash, s.every > 1 && n == minutes:
 		s.omitted = append(s.omitted, fmt.Sprintf("%s (%s)", name, n))
 		return false
-	case s.rest && n == nothing:
+	case s.rest && covered:
 		return false
 	}
 	s.seen++

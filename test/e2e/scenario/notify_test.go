@@ -26,7 +26,7 @@ const (
 	notifyLimit = 2 * time.Minute
 )
 
-func TestHANotify(t *testing.T) { run(t, scenario{"notifications", notifications, true}) }
+func TestHANotify(t *testing.T) { minutes.run(t, scenario{"notifications", notifications, true}) }
 
 // notifications keeps kvm-b and its receiver up. kvm-a is the usual sender, because its name comes first.
 func notifications(e *env) {

@@ -28,7 +28,9 @@ func TestPackage(t *testing.T) {
 		scenario{"install_adopts", installAdopts, false},
 		scenario{"upgrade_running", upgradeRunning, false},
 		scenario{"upgrade_commands", upgradeCommands, false},
-		scenario{"upgrade_guests", upgradeGuests, true},
+	)
+	minutes.run(t, scenario{"upgrade_guests", upgradeGuests, true})
+	run(t,
 		scenario{"two_versions", twoVersions, true},
 		scenario{"remove_running", removeRunning, false},
 		scenario{"own_hook_kept", ownHookKept, false},
