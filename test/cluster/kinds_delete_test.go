@@ -199,9 +199,9 @@ func TestGuestDeleteAccountsForWhatARevertOrRestoreDropped(t *testing.T) {
 	}
 	revert := func(r *rig) { r.completes(api.KindSnapshotRevert, ofVM1("one")) }
 	for name, story := range map[string]func(r *rig, restore func()){
-		"restore, revert":         func(r *rig, restore func()) { withSnapshot(r); restore(); revert(r) },
-		"restore twice, revert":   func(r *rig, restore func()) { withSnapshot(r); restore(); restore(); revert(r) },
-		"attach, revert":          func(r *rig, _ func()) { withSnapshot(r); attach(r); revert(r) },
+		"restore, revert":       func(r *rig, restore func()) { withSnapshot(r); restore(); revert(r) },
+		"restore twice, revert": func(r *rig, restore func()) { withSnapshot(r); restore(); restore(); revert(r) },
+		"attach, revert":        func(r *rig, _ func()) { withSnapshot(r); attach(r); revert(r) },
 		"attach, detach": func(r *rig, _ func()) {
 			attach(r)
 			r.completes(api.KindGuestDetach, api.DetachArgs{Guest: "vm1", Disk: "vg_san/data"})

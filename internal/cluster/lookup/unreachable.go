@@ -24,7 +24,8 @@ func (l Lookup) checkLeases(ctx context.Context, g Guest) (locked bool, _ error)
 		lock, err := l.Locks.Lease(ctx, name)
 		for _, h := range lock.Hosts {
 			if h.Mode != string(model.ModeOff) && !slices.Contains(g.Hosts.Answered, h.Host) && !slices.Contains(g.Hosts.Down, h.Host) {
-				return true, undetermined("cannot determine whether guest %s is running on %s, which holds %s but does not answer; see 'virtlvm host list'",
+				return true, undetermined(
+					"cannot determine whether guest %s is running on %s, which holds %s but does not answer; see 'virtlvm host list'",
 					g.Name, h.Host, name)
 			}
 		}
@@ -60,5 +61,6 @@ func (g Guest) Unconfirmed(err error) error {
 	if api.KindOf(err) != api.KindNotFound || g.Hosts.Err() == nil {
 		return err
 	}
-	return undetermined("cannot determine whether guest %s exists: no host that answers has it, and %v; see 'virtlvm host list'", g.asked, g.Hosts.Err())
+	return undetermined("cannot determine whether guest %s exists: no host that answers has it, and %v; see 'virtlvm host list'",
+		g.asked, g.Hosts.Err())
 }

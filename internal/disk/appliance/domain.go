@@ -164,7 +164,8 @@ func (g *Guest) addInterface(n node, boot bool) {
 	g.dropOthers(n, " of an interface", "mac source model link address alias target vlan boot")
 	i := derive.InterfaceOf(n.e) // it reads the following
 	for path, attributes := range map[string]string{
-		"mac": "address", "model": "type", "link": "state", "source": "network bridge dev portgroup", "vlan": "trunk", "vlan/tag": "id nativeMode",
+		"mac": "address", "model": "type", "link": "state", "source": "network bridge dev portgroup",
+		"vlan": "trunk", "vlan/tag": "id nativeMode",
 	} {
 		for _, child := range n.all(path) {
 			for name := range strings.FieldsSeq(attributes) {

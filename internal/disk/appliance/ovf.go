@@ -28,7 +28,8 @@ var ovfRules = []rule{
 	harmless(`@(required|lang|msgid|buildId|schemaLocation|version) Info Description Caption ElementName Strings/** IconFileRef
 		NetworkSection/Network/@(name|id) DeploymentOptionSection/** VirtualSystemCollection/(@id|Name) VirtualHardwareSection/@id
 		ProductSection/(@class|@instance|Product|Vendor|Version|FullVersion|ProductUrl|VendorUrl|AppUrl|Category|Icon/.*) @transport=
-		System/(InstanceID|VirtualSystemType) Disk/@populatedSize (NetworkSection|ProductSection|DiskSection|References|AnnotationSection|Annotation)=`),
+		System/(InstanceID|VirtualSystemType) Disk/@populatedSize
+		(NetworkSection|ProductSection|DiskSection|References|AnnotationSection|Annotation)=`),
 	// The places of devices, of which only the order is kept, and defaults.
 	harmless(`Item/(InstanceID|Parent|Address|AddressOnParent|AllocationUnits|VirtualQuantityUnits) Item/AutomaticAllocation=true
 		Item/(Reservation|Limit|Weight)=0|-1| Item/VirtualQuantity=1 Item/@bound=normal Item/(Connection|HostResource)=`),

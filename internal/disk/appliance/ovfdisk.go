@@ -46,8 +46,8 @@ func (p *ovfParser) addDisks() error {
 		}
 		bus := parent.get("ResourceType")
 		buses = append(buses, bus)
-		position := []int{slices.Index(buses, bus), number(parent.get("Address")), number(parent.get("InstanceID")), number(it.get("AddressOnParent"))}
-		disks = append(disks, placed{d, position})
+		address, id, unit := number(parent.get("Address")), number(parent.get("InstanceID")), number(it.get("AddressOnParent"))
+		disks = append(disks, placed{d, []int{slices.Index(buses, bus), address, id, unit}})
 	}
 	slices.SortStableFunc(disks, func(a, b placed) int { return slices.Compare(a.position, b.position) })
 	for _, d := range disks {
@@ -130,7 +130,8 @@ func (p *ovfParser) reference(id, formatURL string) (reference, error) {
 	case err != nil:
 		return reference{}, fmt.Errorf("states the invalid size %q for %q; correct it", f.attr("size"), href)
 	case cmp.Or(f.attr("chunkSize"), "0") != "0":
-		return reference{}, fmt.Errorf("stores %q in chunks, which cannot be read in place; "+unpack, href, "join the chunks with 'cat'", "ovf:chunkSize")
+		return reference{}, fmt.Errorf("stores %q in chunks, which cannot be read in place; "+unpack,
+			href, "join the chunks with 'cat'", "ovf:chunkSize")
 	case compression != "" && compression != "identity" && compression != "gzip":
 		return reference{}, fmt.Errorf("stores %q compressed, which cannot be read in place; "+unpack,
 			href, "decompress that file under the same name", "ovf:compression")

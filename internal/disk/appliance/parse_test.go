@@ -77,7 +77,10 @@ var described = map[string]Guest{
 	"files.conf": {
 		Name: "Café files", CPUs: 2, Cores: 2, Threads: 1, Memory: 2 << 30, I440FX: true, HasSATA: true,
 		Disks: []Disk{
-			{Controller: VirtioSCSI, Boot: true, Serial: "drive-scsi0", Capacity: 1 << 30, ref: reference{name: "fast:vm-204-disk-0", format: "raw"}},
+			{
+				Controller: VirtioSCSI, Boot: true, Serial: "drive-scsi0", Capacity: 1 << 30,
+				ref: reference{name: "fast:vm-204-disk-0", format: "raw"},
+			},
 			{Controller: VirtioSCSI, Serial: "drive-scsi3", Capacity: 1 << 30, ref: reference{name: "fast:vm-204-cloudinit-data", format: "raw"}},
 			{Controller: SATA, NoBackup: true, Serial: "QM00007", Capacity: 2 << 30, ref: reference{name: "slow:vm-204-disk-0", format: "raw"}},
 		},

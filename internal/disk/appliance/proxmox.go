@@ -247,8 +247,8 @@ var macAddress = regexp.MustCompile(`^\w+([:-]\w+){2,}$`)
 
 func (c proxmoxConfig) addInterface(key string, boot bool) (err error) {
 	o := c.options(key)
-	nic := NIC{Model: o.first("model", ""), MAC: o.get("macaddr"), Network: cmp.Or(o.get("bridge"), "user"), Down: o.on("link_down"), Boot: boot}
-	nic.Private = o.get("bridge") == ""
+	nic := NIC{Model: o.first("model", ""), MAC: o.get("macaddr"), Network: cmp.Or(o.get("bridge"), "user"), Boot: boot}
+	nic.Private, nic.Down = o.get("bridge") == "", o.on("link_down")
 	if o.entries["tag"] != nil {
 		nic.VLAN = cmp.Or(number(o.get("tag")), -1)
 	}

@@ -73,7 +73,8 @@ func (s *reading) findVolume(volume string) (f hostfile.File, format string, err
 	id, base, namesake = printable(id), printable(base), printable(namesake)
 	switch {
 	case namesake != "":
-		return f, "", invalid("%s has a volume %s on both of the storages %s and %s; copy them to %s and %s, or map each storage with --storage NAME=DIR",
+		return f, "", invalid("%s has a volume %s on both of the storages %s and %s; "+
+			"copy them to %s and %s, or map each storage with --storage NAME=DIR",
 			s.Descriptor.Path, base, id, namesake, path.Join(s.dir.path, id, base), path.Join(s.dir.path, namesake, base))
 	case id == "":
 		return f, "", invalid("%s has the passed-through disk %q; copy its content to %s, or remove its line",
