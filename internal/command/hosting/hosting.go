@@ -14,7 +14,6 @@ import (
 	"virtlvm/internal/cluster/lookup"
 	"virtlvm/internal/command"
 	"virtlvm/internal/command/deps"
-	"virtlvm/internal/command/job"
 )
 
 // Kinds returns the command types of this package by name.
@@ -173,6 +172,11 @@ type instance struct {
 
 func (i instance) query() lookup.Query { return query(i.Guest, i.UUID) }
 
-func (i instance) virsh(phase, verb string) []job.Step {
-	return job.Steps(phase, []string{"virsh", "-c", cmp.Or(i.URI, "qemu:///system"), verb, "--domain", cmp.Or(i.UUID, i.Guest)})
+func (i instance) virsh(verb string, options ...string) []string {
+	return append([]string{"virsh", "-c", cmp.Or(i.URI, "qemu:///system"), verb, "--domain", cmp.Or(i.UUID, i.Guest)}, options...)
+}
+
+// setAction returns the command that changes what libvirt does after an event, until the guest stops.
+func (i instance) setAction(event, action string) []string {
+	return i.virsh("set-lifecycle-action", "--type", event, "--action", action, "--live")
 }

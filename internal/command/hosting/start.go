@@ -11,6 +11,7 @@ import (
 	"virtlvm/internal/cluster/placement"
 	"virtlvm/internal/command"
 	"virtlvm/internal/command/deps"
+	"virtlvm/internal/command/job"
 	"virtlvm/internal/command/recovery"
 )
 
@@ -199,7 +200,7 @@ func (k start) Start(ctx context.Context, c command.Command, p startPlan) error 
 			api.Warn(ctx, api.WarnOther, "", "%v", err)
 		}
 	}
-	return k.StartJob(ctx, c.Key, "start "+p.Guest, p.virsh("starting", "start"))
+	return k.StartJob(ctx, c.Key, "start "+p.Guest, job.Steps("starting", p.virsh("start")))
 }
 
 // Status implements deps.Command.

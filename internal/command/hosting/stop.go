@@ -12,6 +12,7 @@ import (
 	"virtlvm/internal/command"
 	"virtlvm/internal/command/deps"
 	"virtlvm/internal/command/job"
+	"virtlvm/internal/libvirt/domain"
 	"virtlvm/internal/libvirt/running"
 )
 
@@ -23,6 +24,29 @@ type stopPlan struct {
 	instance
 	Force   bool          `json:"force,omitempty"`
 	Timeout time.Duration `json:"timeout"`
+	// Restarts is set if libvirt would boot the guest again when it powers off.
+	Restarts bool `json:"restarts,omitempty"`
+	// Obstacle is why the guest may not shut down. With Deaf, it cannot even receive the request, so the command does not wait.
+	Obstacle string `json:"obstacle,omitempty"`
+	Deaf     bool   `json:"deaf,omitempty"`
+}
+
+// observePower notes what keeps a guest that runs on this host from shutting down.
+func (k stop) observePower(p *stopPlan) {
+	g, _ := k.Local().Running(p.Guest) // no state prevents the attempt
+	dom, err := domain.ParseStatus(g.XML)
+	if err != nil {
+		return
+	}
+	p.Restarts = dom.Power.RestartsOnPoweroff
+	switch {
+	case g.State == deps.StatePaused, g.State == "pmsuspended":
+		p.Obstacle = "it is " + g.State
+	case dom.Power.NoButton && domain.HasAgent(g.XML):
+		p.Obstacle = "it has no ACPI, so it may halt without powering off"
+	case dom.Power.NoButton:
+		p.Obstacle, p.Deaf = "it has neither ACPI nor a connected guest agent, so it does not receive a request to shut down", true
+	}
 }
 
 // Place implements deps.Command. A stopped guest is handled by a host that defines it.
@@ -64,13 +88,20 @@ func (k stop) Plan(ctx context.Context, a api.StopArgs) (command.Plan, error) {
 	if _, notID := strconv.Atoi(i.Guest); notID == nil && i.UUID == "" && i.Host != "" {
 		return command.Plan{}, deps.Unsupported("virsh would take the name of guest %s for an ID; stop it with virsh on %s, by its UUID", i.Guest, i.Host)
 	}
-	p := stopPlan{i, a.Force, time.Duration(cmp.Or(a.Timeout, api.DefaultShutdownTimeout)) * time.Second}
+	p := stopPlan{instance: i, Force: a.Force, Timeout: time.Duration(cmp.Or(a.Timeout, api.DefaultShutdownTimeout)) * time.Second}
+	if p.Host == k.Host && !p.Force {
+		k.observePower(&p)
+	}
 	row := api.PlannedGuest{Guest: p.Guest, From: p.Host, Reason: "it is asked to shut down within " + p.Timeout.String()}
 	switch {
 	case p.Host == "":
 		row.Reason = "it is not running"
 	case p.Force:
 		row.Reason = "it is powered off"
+	case p.Obstacle != "":
+		row.Reason += ", but " + p.Obstacle
+	case p.Restarts:
+		row.Reason += ", and its on_poweroff setting is overridden until then"
 	}
 	target := deps.GuestTarget("stop "+p.Guest, p.Guest)
 	target.Shared = true
@@ -120,11 +151,14 @@ func (k stop) Start(ctx context.Context, c command.Command, p stopPlan) error {
 	if p.Host == "" {
 		return nil
 	}
-	verb := "shutdown"
-	if p.Force {
-		verb = "destroy"
+	lines := [][]string{p.virsh("shutdown")}
+	switch {
+	case p.Force:
+		lines = [][]string{p.virsh("destroy")}
+	case p.Restarts && !p.Deaf:
+		lines = slices.Insert(lines, 0, p.setAction("poweroff", "destroy"))
 	}
-	return k.StartJob(ctx, c.Key, "stop "+p.Guest, p.virsh("stopping", verb))
+	return k.StartJob(ctx, c.Key, "stop "+p.Guest, job.Steps("stopping", lines...))
 }
 
 // Status implements deps.Command. It also waits for the release of the volumes, so that a start elsewhere can follow.
@@ -134,7 +168,11 @@ func (k stop) Status(ctx context.Context, c command.Command, p stopPlan) (comman
 	}
 	s, r := deps.JobStatus(ctx, k.Jobs, c.Key)
 	if r.OK() && c.Cancelled == "" && k.Now().Sub(c.Created) < p.Timeout {
-		if there, err := k.ask(ctx, p.Host, p.query()); err != nil || there.Running() || len(k.Engine.HoldsBy(p.UUID)) > 0 {
+		there, err := k.ask(ctx, p.Host, p.query())
+		if p.Deaf && there.Running() {
+			return s, nil
+		}
+		if err != nil || there.Running() || len(k.Engine.HoldsBy(p.UUID)) > 0 {
 			s.Where, s.Progress.Phase = command.Running, "waiting for the guest to shut down"
 			if err == nil && !there.Running() {
 				s.Progress.Phase = "waiting for the release of the guest's volumes"
@@ -159,6 +197,11 @@ func (k stop) Finish(ctx context.Context, c command.Command, p stopPlan, s comma
 	w := k.locate(ctx, p.query())
 	there, answered := w.answers[p.Host]
 	switch running := w.running(); {
+	case there.Running() && p.Obstacle != "" && k.Now().Sub(c.Created) >= p.Timeout:
+		return deps.NotDone("guest %s did not shut down within %s and is still running on %s: %s; power it off with --force",
+			p.Guest, p.Timeout, p.Host, p.Obstacle), nil
+	case there.Running() && p.Obstacle != "" && c.Cancelled == "":
+		return deps.NotDone("cannot stop guest %s on %s: %s; correct that, or power it off with --force", p.Guest, p.Host, p.Obstacle), nil
 	case there.Running() && !r.OK():
 		return deps.NotDone("cannot stop guest %s on %s: %s", p.Guest, p.Host, deps.FailureReason(k.Jobs, c, r, s.Began)), nil
 	case there.Running() && (c.Cancelled != "" || p.Force):

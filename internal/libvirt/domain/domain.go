@@ -29,6 +29,8 @@ type Domain struct {
 	TPMs   []TPM
 	// MigrationBlockers lists the devices and settings that prevent live migration. Only ParseStatus sets it.
 	MigrationBlockers []string
+	// Power is set only by ParseStatus.
+	Power Power
 	// Err is set by ReadDefinitions for a file that cannot be read or parsed. Only Name is valid then; see
 	// Resolver.MayName.
 	Err error

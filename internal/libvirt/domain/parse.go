@@ -78,7 +78,7 @@ func (p *parser) status() error {
 		return errors.New("missing <domain> element")
 	}
 	p.written = writtenNodes(status)
-	p.out.MigrationBlockers = migrationBlockers(dom)
+	p.out.MigrationBlockers, p.out.Power = migrationBlockers(dom), powerOf(dom)
 	if err := p.devices(dom); err != nil {
 		return err
 	}
