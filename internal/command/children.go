@@ -51,6 +51,9 @@ type Child struct {
 	Status ChildState
 }
 
+// Key returns its Command.Key.
+func (c Child) Key() string { return keyFrom(c.Origin, c.Sequence) }
+
 // Subject returns the guest or the volume in its arguments.
 func (c Child) Subject() string {
 	var args struct{ Guest, Volume string }

@@ -363,7 +363,11 @@ func (m *Manager) command(e journal.Entry) Command {
 	}
 }
 
-func keyOf(e journal.Entry) string { return e.Origin + "-" + strconv.FormatInt(e.Sequence, 10) }
+func keyOf(e journal.Entry) string { return keyFrom(e.Origin, e.Sequence) }
+
+func keyFrom(origin string, sequence int64) string {
+	return origin + "-" + strconv.FormatInt(sequence, 10)
+}
 
 func reasonOf(v Verdict, err error) string {
 	if err != nil {

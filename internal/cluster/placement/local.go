@@ -60,6 +60,15 @@ func (f Fit) Trying() Fit {
 	return f
 }
 
+// Replacing returns the verdict for a guest that already runs on the host with the given <domain> document. Only the memory that
+// it does not have yet must be available.
+func (f Fit) Replacing(present []byte) Fit {
+	if size, huge, _ := RequiredMemory(present); huge == f.Huge {
+		f.Memory = max(f.Memory-size, 0)
+	}
+	return f
+}
+
 // Against returns the reasons against the host in one line, or "" if it can run the guest. promised is the memory in
 // bytes that other guests are about to take.
 func (f Fit) Against(promised int64) string {

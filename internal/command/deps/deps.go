@@ -46,6 +46,8 @@ type Engine interface {
 	Holding() []string
 	StateOf(ctx context.Context, v model.Volume) (model.Actual, error)
 	Free(ctx context.Context, w activation.Work, v model.Volume, role model.Role) error
+	FreeFor(ctx context.Context, owner string, v model.Volume, role model.Role) error
+	StartNeeds(ctx context.Context, dom *domain.Domain) ([]model.Need, error)
 	Acquire(ctx context.Context, w activation.Work, name string, role model.Role) (model.Volume, error)
 	ReleaseHolds(ctx context.Context, key string) error
 	Readers(ctx context.Context, root, vg string) func(lv string) storage.Reader

@@ -4,16 +4,19 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"fmt"
+	"slices"
 	"strings"
 	"time"
 
 	"virtlvm/internal/api"
+	"virtlvm/internal/base/run"
 	"virtlvm/internal/cluster/lookup"
-	"virtlvm/internal/cluster/placement"
 	"virtlvm/internal/cluster/record/registration"
 	"virtlvm/internal/command"
 	"virtlvm/internal/command/deps"
-	"virtlvm/internal/libvirt/domain/derive"
+	"virtlvm/internal/libvirt/domain"
+	"virtlvm/internal/libvirt/rpc"
 )
 
 // reboot implements guest.reboot as a stop and a start, because only a new QEMU reads the definition.
@@ -30,11 +33,17 @@ const stoppedInstead = "the guest is being stopped"
 // rebootTarget is not the guest itself, so that the start is accepted.
 func rebootTarget(uuid, name string) command.Target { return deps.GuestTarget("reboot "+uuid, name) }
 
-func forReboot(stop command.Command) bool { return strings.Contains(stop.Cause, api.KindGuestReboot) }
+type rebootingKey struct{}
+
+// rebootOf returns the guest if a reboot has submitted the stop or start that is being planned. No client can claim that.
+func rebootOf(ctx context.Context) (instance, bool) {
+	guest, ok := ctx.Value(rebootingKey{}).(instance)
+	return guest, ok
+}
 
 // interruptReboot keeps a reboot from undoing a stop.
-func (k cluster) interruptReboot(ctx context.Context, stop command.Command, uuid string) {
-	if m := k.Commands(); m != nil && !forReboot(stop) {
+func (k cluster) interruptReboot(ctx context.Context, uuid string) {
+	if m := k.Commands(); m != nil {
 		ctx, cancel := context.WithTimeout(ctx, 15*time.Second)
 		defer cancel()
 		m.Interrupt(ctx, stoppedInstead, func(c command.Command) bool {
@@ -56,7 +65,10 @@ func (k reboot) Place(ctx context.Context, a api.StopArgs) (string, error) {
 func (k reboot) Plan(ctx context.Context, a api.StopArgs) (command.Plan, error) {
 	g, err := k.Lookup().Resolve(ctx, a.Guest)
 	if err == nil {
-		err = cmp.Or(g.CheckLocated(), g.CheckHere(), k.check(ctx, g, a))
+		err = cmp.Or(g.CheckLocated(), g.CheckHere())
+	}
+	if err == nil {
+		err = k.check(ctx, g, a)
 	}
 	if err != nil {
 		return command.Plan{}, err
@@ -79,29 +91,43 @@ func (k reboot) check(ctx context.Context, g lookup.Guest, a api.StopArgs) error
 		return deps.InUse("guest %s is not running; use 'virtlvm guest start'", a.Guest)
 	}
 	now, busy := k.Local().Running(g.Name)
-	doc, undefined := k.Lookup().Document(g.Name)
+	dom, unreadable := k.Local().Definition(g.Name, g.UUID)
 	switch {
-	case busy != nil:
-		return busy
-	case undefined != nil:
+	case busy != nil, unreadable != nil:
+		return cmp.Or(busy, unreadable)
+	case dom == nil:
 		return deps.InUse("guest %s is transient on %s, so it could not start again; register or define it first", a.Guest, k.Host)
 	case now.State != deps.StateRunning && !a.Force:
 		return deps.InUse("guest %s is %s, so it cannot shut down; resume it, or add --force", a.Guest, now.State)
-	case k.Commands().WorksOn(ctx, deps.GuestTarget(g.UUID, "").Volume):
+	case k.busy(ctx, g.UUID):
 		return deps.InUse("another command is working on guest %s; see 'virtlvm command list'", a.Guest)
 	}
-	// The guest's present memory becomes free, so only the rest must be available.
-	wanted, _ := derive.Settings(doc)
-	present, _ := derive.Settings(now.XML)
-	added, err := (&derive.Edit{Memory: max(wanted.Memory-present.Memory, deps.Mebibyte)}).Apply(doc)
-	if err != nil {
-		return nil //nolint:nilerr // its memory has a structure that only the start can judge
-	}
-	here := k.Placement().Survey(ctx, k.Peers, []string{k.Host}, placement.Guest{Name: g.Name, Definition: added}).ChooseOrTry(0, placement.Rules{})
-	if here.Host == "" {
-		return deps.Unsupported("guest %s could not start again on %s; correct that, or migrate it first", a.Guest, here)
+	if err := k.checkStart(ctx, g, dom); err != nil {
+		return api.NewError(api.KindOf(err), fmt.Sprintf("guest %s was not shut down, because it could not start again: %v", a.Guest, err))
 	}
 	return nil
+}
+
+// checkStart makes the checks of guest.start and of the hook, as if the guest had stopped.
+func (k reboot) checkStart(ctx context.Context, g lookup.Guest, dom *domain.Domain) error {
+	present, err := k.Virt.Migratable(ctx, g.UUID, rpc.InGuest)
+	if err != nil {
+		return err
+	}
+	if _, err := start(k).choose(ctx, api.StartArgs{Guest: g.Name, On: k.Host}, present); err != nil {
+		return err
+	}
+	if e, _ := k.Registry.Lookup(g.UUID); e.Guest != nil && len(e.Guest.Conflicts) > 0 {
+		hosts := strings.Join(e.Guest.ConflictHosts(), " and ")
+		return deps.InUse("its definition has conflicting edits from %s; see 'virtlvm guest resolve'", hosts)
+	}
+	needs, err := k.Engine.StartNeeds(ctx, dom)
+	for _, n := range needs {
+		if err := k.UnlessRetained(ctx, n.Volume, k.Engine.FreeFor(ctx, g.UUID, n.Volume, n.Role)); err != nil {
+			return err
+		}
+	}
+	return err
 }
 
 // Start implements deps.Command. Finish submits the steps.
@@ -137,8 +163,9 @@ func (k reboot) Finish(ctx context.Context, c command.Command, p rebootPlan, _ c
 }
 
 func (k reboot) advance(ctx context.Context, c command.Command, p rebootPlan) command.Verdict {
-	children, waiting := k.Commands().Children(c), command.Verdict{Outcome: command.NotYet, Reason: "the guest is rebooting", Running: true}
-	failure := func(child command.Child, err error) error { return cmp.Or(err, errors.New(child.Result())) }
+	guest := instance{Guest: p.Guest, UUID: p.UUID, Host: k.Host}
+	ctx = context.WithValue(ctx, rebootingKey{}, guest)
+	children := k.Commands().Children(c)
 	child, err := children.Find(ctx, rebootKey(c, "stop"))
 	if err == nil && child.Status == command.ChildAbsent {
 		err = k.Registry.BeginReboot(p.UUID)
@@ -147,23 +174,73 @@ func (k reboot) advance(ctx context.Context, c command.Command, p rebootPlan) co
 		child, err = children.Follow(ctx, c, rebootKey(c, "stop"), command.NewRequest(api.KindGuestStop, k.Host, p.StopArgs))
 	}
 	if now, err := k.Commands().View(ctx, c.ID, false); child.Status == command.ChildRunning || err == nil && now.Cancelled != c.Cancelled {
-		return waiting
+		return rebooting()
 	}
-	switch {
-	case c.Cancelled == stoppedInstead:
+	if c.Cancelled == stoppedInstead {
 		return deps.NotDone("guest %s was not rebooted, because it is being stopped", p.Guest)
-	case child.Status != command.ChildDone:
-		return deps.NotDone("guest %s was not rebooted: %v; if it still shuts down, start it with 'virtlvm guest start'", p.Guest, failure(child, err))
 	}
-	c.Cancelled = "" // it must not leave the guest stopped
-	child, err = children.Follow(ctx, c, rebootKey(c, "start"), command.NewRequest(api.KindGuestStart, k.Host, api.StartArgs{Guest: p.Guest, On: k.Host}))
-	if child.Status == command.ChildRunning {
-		return waiting
+	if begun, _ := children.Find(ctx, rebootKey(c, "start")); child.Status == command.ChildDone || begun.Status != command.ChildAbsent {
+		return k.startAgain(ctx, c, guest)
 	}
-	if here, _ := k.ask(ctx, k.Host, query(p.Guest, p.UUID)); child.Status != command.ChildDone && !here.Running() {
-		return deps.NotDone("guest %s was shut down, but did not start again: %v", p.Guest, failure(child, err))
+	v := deps.NotDone("guest %s was not rebooted: %v", p.Guest, failure(child, err))
+	if child.Status == command.ChildAbsent {
+		return v
 	}
-	return deps.Done("guest %s was rebooted on %s", p.Guest, k.Host)
+	if request, _ := k.Jobs.Status(ctx, child.Key()); request.OK() && !p.Force {
+		v.Reason += k.coverLateShutdown(ctx, guest)
+	}
+	switch now, err := k.Local().Running(p.Guest); {
+	case deps.IsNotFound(err): // it has stopped after all
+		return k.startAgain(ctx, c, guest)
+	case now.State == "shutdown":
+		return rebooting()
+	}
+	return v
+}
+
+func rebooting() command.Verdict {
+	return command.Verdict{Outcome: command.NotYet, Reason: "the guest is rebooting", Running: true}
+}
+
+func failure(child command.Child, err error) error { return cmp.Or(err, errors.New(child.Result())) }
+
+// coverLateShutdown turns the request to shut down, which cannot be withdrawn, into one to reboot. libvirt then resets the guest
+// when it powers off, however late, unless it is asked to stop the guest meanwhile. The result is a note for the user.
+func (k reboot) coverLateShutdown(ctx context.Context, guest instance) string {
+	now, _ := k.Local().Running(guest.Guest)
+	dom, err := domain.ParseStatus(now.XML)
+	if err != nil || dom.Power.NoButton {
+		return ""
+	}
+	lines := [][]string{guest.virsh("reboot", "--mode", "acpi")}
+	if dom.Power.StopsOnReboot {
+		lines = slices.Insert(lines, 0, guest.setAction("reboot", "restart"))
+	}
+	for _, argv := range lines {
+		if _, err := k.Virsh.Run(ctx, run.Cmd{Name: argv[0], Args: argv[1:]}); err != nil {
+			return fmt.Sprintf("; if it still shuts down, start it with 'virtlvm guest start' (%s)", deps.OneLine(err.Error()))
+		}
+	}
+	return "; if it still shuts down, it boots again, but without its pending changes"
+}
+
+// startAgain ignores a cancellation, which must not leave the guest stopped. It waits for a command that has taken the guest meanwhile.
+func (k reboot) startAgain(ctx context.Context, c command.Command, guest instance) command.Verdict {
+	c.Cancelled = ""
+	request := command.NewRequest(api.KindGuestStart, k.Host, api.StartArgs{Guest: guest.Guest, On: k.Host})
+	wasBusy := k.busy(ctx, guest.UUID)
+	child, err := k.Commands().Children(c).Follow(ctx, c, rebootKey(c, "start"), request)
+	if child.Status == command.ChildRunning || child.Status == command.ChildAbsent && (wasBusy || k.busy(ctx, guest.UUID)) {
+		return rebooting()
+	}
+	if here, _ := k.ask(ctx, k.Host, guest.query()); child.Status != command.ChildDone && !here.Running() {
+		return deps.NotDone("guest %s was shut down, but did not start again: %v", guest.Guest, failure(child, err))
+	}
+	return deps.Done("guest %s was rebooted on %s", guest.Guest, k.Host)
+}
+
+func (k reboot) busy(ctx context.Context, uuid string) bool {
+	return k.Commands().WorksOn(ctx, deps.GuestTarget(uuid, "").Volume)
 }
 
 // Investigate implements deps.Command.

@@ -29,7 +29,7 @@ type startPlan struct {
 // Place implements deps.Command.
 func (k start) Place(ctx context.Context, a api.StartArgs) (string, error) {
 	if a.On == "" {
-		p, err := k.choose(ctx, a)
+		p, err := k.choose(ctx, a, nil)
 		return p.Host, err
 	}
 	if err := k.members(ctx).check(a.On); err != nil || k.outdated(ctx, a.On) {
@@ -40,7 +40,10 @@ func (k start) Place(ctx context.Context, a api.StartArgs) (string, error) {
 
 // Plan implements deps.Command. The executor starts the guest if it is fit, even if another host has become better.
 func (k start) Plan(ctx context.Context, a api.StartArgs) (command.Plan, error) {
-	p, err := k.choose(ctx, a)
+	if guest, ok := rebootOf(ctx); ok {
+		return k.planAgain(ctx, guest)
+	}
+	p, err := k.choose(ctx, a, nil)
 	if err != nil {
 		return command.Plan{}, err
 	}
@@ -57,6 +60,22 @@ func (k start) Plan(ctx context.Context, a api.StartArgs) (command.Plan, error) 
 	if len(p.Images) > 0 {
 		reason += "; its managed-save image on " + strings.Join(p.Images, " and ") + " is discarded"
 	}
+	return p.plan(reason)
+}
+
+// planAgain plans the start within a reboot. The guest was judged before its shutdown, so now only the hook can refuse it.
+func (k start) planAgain(ctx context.Context, guest instance) (command.Plan, error) {
+	if running := k.locate(ctx, guest.query()).running(); len(running) > 0 {
+		return command.Plan{}, runsAlready(guest.Guest, running)
+	}
+	return startPlan{instance: guest}.plan("it is being rebooted")
+}
+
+func runsAlready(guest string, hosts []string) error {
+	return deps.InUse("guest %s is already running on %s", guest, strings.Join(hosts, " and "))
+}
+
+func (p startPlan) plan(reason string) (command.Plan, error) {
 	rec, err := deps.EncodePlan(p)
 	return command.Plan{
 		Targets: []command.Target{deps.GuestTarget(cmp.Or(p.UUID, p.Guest), p.Guest)}, Record: rec, Backend: true, Once: true,
@@ -64,18 +83,22 @@ func (k start) Plan(ctx context.Context, a api.StartArgs) (command.Plan, error) 
 	}, err
 }
 
-// choose selects a host for a guest that runs nowhere.
-func (k start) choose(ctx context.Context, a api.StartArgs) (p startPlan, err error) {
+// choose selects a host for a guest that runs nowhere. Before a reboot, present is the XML of the guest, which still runs on a.On.
+func (k start) choose(ctx context.Context, a api.StartArgs, present []byte) (p startPlan, err error) {
 	p.Guest = a.Guest
 	if a.Guest == "" {
 		return p, deps.BadRequest("no guest is specified")
 	}
 	live := k.members(ctx)
 	w := k.locate(ctx, p.query())
+	if there := w.answers[a.On]; present != nil {
+		there.State = ""
+		w.answers[a.On] = there
+	}
 	hosts := live.names
 	switch running := w.running(); {
 	case len(running) > 0:
-		return p, deps.InUse("guest %s is already running on %s", a.Guest, strings.Join(running, " and "))
+		return p, runsAlready(a.Guest, running)
 	case len(w.defined()) == 0:
 		return p, unknownGuest(a.Guest)
 	case a.On != "":
@@ -93,6 +116,9 @@ func (k start) choose(ctx context.Context, a api.StartArgs) (p startPlan, err er
 		}
 	}
 	survey := k.Placement().Survey(ctx, k.Peers, hosts, placement.Guest{Name: a.Guest})
+	if present != nil {
+		survey[0].Fits[0] = survey[0].Fits[0].Replacing(present)
+	}
 	if a.On != "" && survey[0].Outdated && w.answers[a.On].Defined {
 		survey[0].Fits[0] = placement.Fit{}
 		if p.URI, err = k.URI(ctx, a.On); err != nil {

@@ -24,6 +24,8 @@ type stopPlan struct {
 	instance
 	Force   bool          `json:"force,omitempty"`
 	Timeout time.Duration `json:"timeout"`
+	// Reboot is set if guest.reboot starts the guest again.
+	Reboot bool `json:"reboot,omitempty"`
 	// Restarts is set if libvirt would boot the guest again when it powers off.
 	Restarts bool `json:"restarts,omitempty"`
 	// Obstacle is why the guest may not shut down. With Deaf, it cannot even receive the request, so the command does not wait.
@@ -89,6 +91,7 @@ func (k stop) Plan(ctx context.Context, a api.StopArgs) (command.Plan, error) {
 		return command.Plan{}, deps.Unsupported("virsh would take the name of guest %s for an ID; stop it with virsh on %s, by its UUID", i.Guest, i.Host)
 	}
 	p := stopPlan{instance: i, Force: a.Force, Timeout: time.Duration(cmp.Or(a.Timeout, api.DefaultShutdownTimeout)) * time.Second}
+	_, p.Reboot = rebootOf(ctx)
 	if p.Host == k.Host && !p.Force {
 		k.observePower(&p)
 	}
@@ -147,7 +150,9 @@ func (k stop) find(ctx context.Context, name string) (i instance, err error) {
 
 // Start implements deps.Command.
 func (k stop) Start(ctx context.Context, c command.Command, p stopPlan) error {
-	k.interruptReboot(ctx, c, p.UUID)
+	if !p.Reboot {
+		k.interruptReboot(ctx, p.UUID)
+	}
 	if p.Host == "" {
 		return nil
 	}
@@ -227,7 +232,7 @@ func (k stop) keepStopped(ctx context.Context, c command.Command, p stopPlan, sa
 	if len(saved) > 0 {
 		v.Reason += "; it keeps its managed-save image on " + strings.Join(saved, " and ") + ", from which it resumes unless you start it with --discard-saved"
 	}
-	if p.UUID != "" && !forReboot(c) {
+	if p.UUID != "" && !p.Reboot {
 		if err := k.Registry.SetStopped(ctx, p.UUID); deps.OutcomeUnknown(ctx, err) {
 			return command.Verdict{}, err
 		} else if err != nil {

@@ -16,6 +16,7 @@ import (
 	"virtlvm/internal/engine/inventory"
 	"virtlvm/internal/engine/layers"
 	"virtlvm/internal/engine/locking"
+	"virtlvm/internal/libvirt/domain"
 )
 
 // Commands holds volumes on behalf of long-running commands.
@@ -67,6 +68,26 @@ func (co *Commands) Holding() []string {
 
 // Free returns nil if the command could acquire the volume now, or an error that names the holder. It reserves nothing.
 func (co *Commands) Free(ctx context.Context, w Work, v model.Volume, role model.Role) error {
+	return co.FreeFor(ctx, w.Owner(), v, role)
+}
+
+// StartNeeds returns the volumes that a definition declares, unless the hook would refuse one of them regardless of its lock.
+func (co *Commands) StartNeeds(ctx context.Context, dom *domain.Domain) ([]model.Need, error) {
+	found, err := co.Acquirer.Resolver.Next(ctx, co.Acquirer.Resolver.Walks(dom))
+	if err != nil {
+		return nil, err
+	}
+	needs, err := inventory.MergeNeeds(found)
+	for _, n := range needs {
+		if err := checkContent(n.Volume, n.Role); err != nil {
+			return nil, err
+		}
+	}
+	return needs, err
+}
+
+// FreeFor is Free for any owner, such as a guest.
+func (co *Commands) FreeFor(ctx context.Context, owner string, v model.Volume, role model.Role) error {
 	now, err := co.Observer.Observe(ctx)
 	if err != nil {
 		return err
@@ -75,10 +96,10 @@ func (co *Commands) Free(ctx context.Context, w Work, v model.Volume, role model
 		return err
 	}
 	need := model.Need{Volume: v, Role: role}
-	if err := co.Verifier.refuseUnmanagedUsers(ctx, w.Owner(), []model.Need{need}, now); err != nil {
+	if err := co.Verifier.refuseUnmanagedUsers(ctx, owner, []model.Need{need}, now); err != nil {
 		return err
 	}
-	co.Holds.View(func(holds hold.Set) { err = holds.Conflict(w.Owner(), need, now.OfVolume(v)) })
+	co.Holds.View(func(holds hold.Set) { err = holds.Conflict(owner, need, now.OfVolume(v)) })
 	if err != nil || !co.Locks.For(v.VG).Protects(v) {
 		return err
 	}
