@@ -967,6 +967,10 @@ components:
       required: [guest, volume]
       additionalProperties: false
       properties:
+        bus:
+          description: One of "virtio", "scsi", "sata", "ide", "usb"; by default the one that suits the target and the guest's other disks.
+          type: string
+          enum: [virtio, scsi, sata, ide, usb]
         cdrom:
           description: 'CDROM inserts the volume into a CD drive: Target, or the first empty one. A Target that is a CD drive implies it.'
           type: boolean

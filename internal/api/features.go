@@ -19,11 +19,15 @@ const (
 	FeatureConvergence   = "migration-convergence" // also the migration network and TLS
 	FeatureSettings      = "guest-settings"        // guest set, reboot and console, VLANs and delete protection
 	FeatureNotifications = "notifications"         // also alarm keys and silences
+	FeatureBuses         = "disk-buses"            // guest attach --bus
 )
 
 // Features returns those of this release, oldest first.
 func Features() []string {
-	return []string{FeatureThin, FeatureRegistry, FeaturePolicies, FeatureLifecycle, FeatureRecovery, FeatureNames, FeaturePersistent, FeatureWarnings, FeatureBackupTests, FeatureConvergence, FeatureSettings, FeatureNotifications}
+	return []string{
+		FeatureThin, FeatureRegistry, FeaturePolicies, FeatureLifecycle, FeatureRecovery, FeatureNames, FeaturePersistent, FeatureWarnings,
+		FeatureBackupTests, FeatureConvergence, FeatureSettings, FeatureNotifications, FeatureBuses,
+	}
 }
 
 // Has reports whether a daemon has a feature. It derives those of the releases that list none.

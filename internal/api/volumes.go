@@ -73,6 +73,8 @@ type AttachArgs struct {
 	Format   string `json:"format,omitempty"` // one of "raw", "qcow2"; by default the recorded format
 	ReadOnly bool   `json:"read_only,omitempty"`
 	Secret   string `json:"secret,omitempty"` // UUID of the libvirt secret of a LUKS volume; by default the recorded one
+	// One of "virtio", "scsi", "sata", "ide", "usb"; by default the one that suits the target and the guest's other disks.
+	Bus string `json:"bus,omitempty"`
 	// CDROM inserts the volume into a CD drive: Target, or the first empty one. A Target that is a CD drive implies it.
 	CDROM bool `json:"cdrom,omitempty"`
 	// Persistent changes the definition, and also the guest if it is running.

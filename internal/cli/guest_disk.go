@@ -25,10 +25,11 @@ func (p *program) guestAttachCommand() *cli.Command {
 		text: "Locks and activates the volume on the guest's host, then attaches it through libvirt. If a step fails, all " +
 			"changes are reverted. Use this command instead of `virsh attach-disk`, which does not activate volumes.\n\n" +
 			"Unless --host is specified, the command runs on the host where the guest is running or defined. If --target " +
-			"is a CD drive, the volume replaces its medium and is read-only.",
+			"is a CD drive, the volume replaces its medium and is read-only. IDE and SATA cannot hot-plug, so a running guest needs --config.",
 		example: "virtlvm guest attach vm1 vg_san/data --persistent",
 		flags: diskFlags(
 			valueFlag("target", "`NAME` of the disk in the guest, such as vdb", "the first unused name"),
+			valueFlag("bus", "`BUS` of the disk: virtio, scsi, sata, ide or usb", "that of the guest's other disks"),
 			boolFlag("cdrom", "Insert the volume into the first empty CD drive, or into --target"),
 			formatFlag("format", "the volume", declaredFormat),
 			valueFlag("secret", "`UUID` of the libvirt secret of a LUKS-encrypted volume", "as declared by a tag or guest definition"),
@@ -38,6 +39,7 @@ func (p *program) guestAttachCommand() *cli.Command {
 			return p.submit(c, api.KindGuestAttach, api.AttachArgs{
 				Guest: args[0], Volume: args[1], Target: strings.TrimPrefix(c.String("target"), "/dev/"), Live: c.Bool("live"), Config: c.Bool("config"), Persistent: c.Bool("persistent"),
 				Format: c.String("format"), ReadOnly: c.Bool("read-only"), CDROM: c.Bool("cdrom"), Secret: c.String("secret"),
+				Bus: strings.ToLower(c.String("bus")),
 			})
 		},
 	}.command()

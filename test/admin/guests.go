@@ -279,6 +279,9 @@ func (a *administrator) attach() {
 	}
 	d := a.spareFor(g)
 	args := api.AttachArgs{Guest: g.name, Volume: d.top.Volume, Target: g.freeTarget(), Format: d.top.Format, Live: g.running, Config: true}
+	if a.chance(30) {
+		args.Bus = "virtio"
+	}
 	command(a, api.KindGuestAttach, args, func(_ api.DiskResult, c api.Command) {
 		a.rehome(g, c)
 		a.attached(g, args.Target, d)

@@ -57,7 +57,7 @@ func (u Updater) drives(guest, uuid string) (*domain.Domain, map[string]string, 
 	if err != nil {
 		return nil, nil, err
 	}
-	elements, err := derive.Drives(doc)
+	elements, err := derive.PortableDrives(doc)
 	if err != nil {
 		return nil, nil, err
 	}

@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"fmt"
-	"regexp"
 
 	"virtlvm/internal/api"
 	"virtlvm/internal/base/model"
@@ -14,7 +13,7 @@ import (
 	"virtlvm/internal/disk/storage"
 	"virtlvm/internal/engine/activation"
 	"virtlvm/internal/engine/message"
-	"virtlvm/internal/libvirt/domain"
+	"virtlvm/internal/libvirt/domain/derive"
 	"virtlvm/internal/libvirt/rpc"
 )
 
@@ -33,7 +32,8 @@ type attachPlan struct {
 	Cache    int64       `json:",omitempty"` // see definition.MetadataCache
 	Version2 bool        `json:",omitempty"` // see definition.Version2
 	// PreviousDrive is the <disk> element of the CD drive in the definition, restored on failure.
-	PreviousDrive string `json:",omitempty"`
+	PreviousDrive string      `json:",omitempty"`
+	Slot          derive.Slot `json:",omitzero"`
 }
 
 func (p attachPlan) work(key string) activation.Work { return activation.Work{Key: key, Guest: p.UUID} }
@@ -41,7 +41,7 @@ func (p attachPlan) work(key string) activation.Work { return activation.Work{Ke
 func (p attachPlan) disk() rpc.Disk {
 	return rpc.Disk{
 		Device: deps.Device(p.Volume), Target: p.Target, Format: p.Format, ReadOnly: p.ReadOnly, Secret: p.Secret,
-		Chain: p.Chain, Cache: p.Cache, Version2: p.Version2,
+		Chain: p.Chain, Cache: p.Cache, Version2: p.Version2, Slot: p.Slot,
 	}
 }
 
@@ -64,13 +64,16 @@ func (k guestAttach) Plan(ctx context.Context, a api.AttachArgs) (command.Plan, 
 		return command.Plan{}, err
 	}
 	p.Volume, p.ID, p.UUID = v.Name(), v.ID, s.uuid
+	if err := k.planRemainder(&p, s); err != nil {
+		return command.Plan{}, err
+	}
 	if err := k.planMedium(ctx, &p, s); err != nil {
 		return command.Plan{}, err
 	}
 	if err := k.planVolume(ctx, &p, v); err != nil {
 		return command.Plan{}, err
 	}
-	if err := k.planTarget(&p, s); err != nil {
+	if err := k.planSlot(&p, s); err != nil {
 		return command.Plan{}, err
 	}
 	rec, err := deps.EncodePlan(p)
@@ -145,49 +148,6 @@ func (k guestAttach) planSecret(ctx context.Context, p *attachPlan, v storage.Vo
 	}
 	if p.Secret, err = k.Virt.SecretUUID(ctx, secret); err != nil {
 		return api.NewError(api.KindOf(err), fmt.Sprintf("%s is encrypted, and %s %v; see 'virsh secret-define'", v.Name(), k.Host, err))
-	}
-	return nil
-}
-
-// target is the name of a disk in a guest.
-var target = regexp.MustCompile(`^(vd|sd|hd|xvd)[a-z]{1,2}$`)
-
-// planTarget chooses the disk's target and checks that the guest uses neither it nor the volume.
-func (k guestAttach) planTarget(p *attachPlan, s subject) error {
-	taken := map[string]bool{}
-	for _, doc := range []*domain.Domain{s.running, s.defined} {
-		if doc == nil {
-			continue
-		}
-		asked := doc == s.running && p.Live || doc == s.defined && p.Config
-		for _, drive := range doc.Drives {
-			taken[drive.Target] = true
-		}
-		for _, disk := range doc.Disks {
-			at, err := k.IsAt(disk.Source, p.Volume, p.ID)
-			if err != nil {
-				return err
-			}
-			if at && asked {
-				return deps.InUse("guest %s already uses %s as disk %s", p.Guest, p.Volume, disk.Target)
-			}
-			if at && !p.CDROM && cmp.Or(p.Target, disk.Target) == disk.Target && driveOf(s.affected(p.Live, p.Config)[0], disk.Target).Target == "" {
-				p.Target = disk.Target // it completes a change that was only live, or only in the definition
-				return nil
-			}
-		}
-	}
-	for c := 'a'; c <= 'z' && p.Target == ""; c++ {
-		if name := "vd" + string(c); !taken[name] && !s.current.HasTarget(name) {
-			p.Target = name
-		}
-	}
-	switch {
-	case p.CDROM:
-	case !target.MatchString(p.Target):
-		return deps.BadRequest("invalid disk target %q; specify a name such as vdb or sdb", p.Target)
-	case taken[p.Target]:
-		return deps.InUse("guest %s already has a disk %s; specify another --target", p.Guest, p.Target)
 	}
 	return nil
 }
@@ -333,7 +293,11 @@ func (k guestAttach) Investigate(ctx context.Context, c command.Command) (comman
 
 // Place implements deps.Command.
 func (k guestAttach) Place(ctx context.Context, a api.AttachArgs) (string, error) {
-	return placeDisk(ctx, k.Deps, a.Guest, a.Persistent)
+	host, err := placeDisk(ctx, k.Deps, a.Guest, a.Persistent)
+	if err == nil && a.Bus != "" {
+		err = k.Require(ctx, api.FeatureBuses, host)
+	}
+	return host, err
 }
 
 // Result implements deps.Command.

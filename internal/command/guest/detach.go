@@ -37,6 +37,31 @@ type detachPlan struct {
 	Spare bool `json:",omitempty"`
 	// Eject is set for a CD drive. Volume is empty if its medium is not a managed volume.
 	Eject bool `json:",omitempty"`
+	// Defined is set if the definition has the volume at another target than the running guest, or another medium in the drive.
+	Defined *definedDisk `json:",omitempty"`
+}
+
+type definedDisk struct {
+	Target string
+	Volume string
+	ID     model.VolumeID
+}
+
+// inDefinition returns the plan as it applies to the definition.
+func (p detachPlan) inDefinition() detachPlan {
+	if p.Defined != nil {
+		p.Target, p.Volume, p.ID = p.Defined.Target, p.Defined.Volume, p.Defined.ID
+	}
+	return p
+}
+
+// observe reports whether the running guest and the definition still have the disk.
+func (k guestDetach) observe(p detachPlan) (live, config bool, err error) {
+	live, config, err = observeDisk(k.Deps, p.Guest, p.UUID, p.Target, p.Volume, p.ID)
+	if d := p.Defined; err == nil && d != nil {
+		_, config, err = observeDisk(k.Deps, p.Guest, p.UUID, d.Target, d.Volume, d.ID)
+	}
+	return live, config, err
 }
 
 func (p detachPlan) disk() rpc.Disk {
@@ -57,7 +82,7 @@ func (k guestDetach) Plan(ctx context.Context, a api.DetachArgs) (command.Plan, 
 		return command.Plan{}, err
 	}
 	p.UUID = s.uuid
-	if p.Persistent && !a.Live && p.Live && !k.has(ctx, p, s.running) && k.has(ctx, p, s.defined) { // it was detached live before
+	if p.Live && p.Config && !k.has(ctx, p, s.running) && k.has(ctx, p, s.defined) { // it was detached live before
 		p.Live = false
 	}
 	doc := s.affected(p.Live, p.Config)[0]
@@ -74,12 +99,57 @@ func (k guestDetach) Plan(ctx context.Context, a api.DetachArgs) (command.Plan, 
 		return command.Plan{}, err
 	}
 	p.Eject = driveOf(doc, p.Target).Device == deviceCDROM
+	if err := k.planBoth(ctx, &p, s); err != nil {
+		return command.Plan{}, err
+	}
+	if err := k.checkUnplug(p, s); err != nil {
+		return command.Plan{}, err
+	}
 	p.Spare = !p.Config && !p.Eject && s.defined != nil && k.has(ctx, p, s.defined)
 	if d, _ := k.Policies().ReadIfListed(ctx); !p.Eject && d.Protects(p.UUID, p.Guest) {
 		api.Warn(ctx, api.WarnProtection, "", "the backups of guest %s no longer include %s, and the earlier ones expire", p.Guest, p.Volume)
 	}
 	rec, err := deps.EncodePlan(p)
 	return command.Plan{Targets: targets, Record: rec}, err
+}
+
+// planBoth finds the disk in the definition, if it is also detached from the running guest. The two can differ.
+func (k guestDetach) planBoth(ctx context.Context, p *detachPlan, s subject) error {
+	if !p.Live || !p.Config {
+		return nil
+	}
+	other := detachPlan{DetachArgs: p.DetachArgs, Target: p.Disk}
+	if !k.has(ctx, other, s.defined) {
+		if drive := driveOf(s.defined, p.Target); drive.Target != "" && !drive.Empty { // another disk, which stays
+			p.Config = false
+		}
+		return nil
+	}
+	_ = k.planDisk(ctx, &other, s.defined) // it fails only for a drive without a managed volume
+	switch medium := driveOf(s.defined, other.Target).Device == deviceCDROM; {
+	case medium != p.Eject, !medium && other.ID != p.ID:
+		return deps.BadRequest("%s is not the same disk in the running guest %s and in its definition; specify either --live or --config",
+			p.Disk, p.Guest)
+	case other.Target != p.Target, other.ID != p.ID:
+		p.Defined = &definedDisk{other.Target, other.Volume, other.ID}
+	}
+	return nil
+}
+
+// checkUnplug refuses a disk that the running guest cannot release.
+func (k guestDetach) checkUnplug(p detachPlan, s subject) error {
+	if !p.Live || p.Eject {
+		return nil
+	}
+	h, err := s.hardware(k.Deps)
+	if err != nil {
+		return err
+	}
+	if err := h.CheckUnplug(p.Target); err != nil {
+		return deps.Unsupported("cannot detach disk %s from the running guest %s: %v; detach it with --config, and reboot the guest",
+			p.Target, p.Guest, err)
+	}
+	return nil
 }
 
 // has reports whether a configuration contains the disk or medium.
@@ -146,7 +216,7 @@ func (guestDetach) Cancel(context.Context, command.Command) error { return nil }
 
 // Finish implements deps.Command. The disk remains in the definition until the running guest has released it.
 func (k guestDetach) Finish(ctx context.Context, c command.Command, p detachPlan, _ command.Status) (command.Verdict, error) {
-	live, config, err := observeDisk(k.Deps, p.Guest, p.UUID, p.Target, p.Volume, p.ID)
+	live, config, err := k.observe(p)
 	if err != nil {
 		return command.Verdict{}, err
 	}
@@ -189,7 +259,7 @@ func (k guestDetach) Finish(ctx context.Context, c command.Command, p detachPlan
 		}
 	}
 	if p.Config && config {
-		if err := k.remove(ctx, p, rpc.InDefinition); deps.OutcomeUnknown(ctx, err) {
+		if err := k.remove(ctx, p.inDefinition(), rpc.InDefinition); deps.OutcomeUnknown(ctx, err) {
 			return command.Verdict{}, err
 		} else if err != nil {
 			return deps.NotDone("disk %s is still in the definition of guest %s: %v", p.Target, p.Guest, err), nil
@@ -200,8 +270,8 @@ func (k guestDetach) Finish(ctx context.Context, c command.Command, p detachPlan
 			return command.Verdict{}, deps.Undetermined("%v", err)
 		}
 	}
-	if p.Config {
-		if err := k.SpreadDrive(ctx, p.Guest, p.UUID, p.Target, p.Volume); err != nil {
+	if d := p.inDefinition(); p.Config {
+		if err := k.SpreadDrive(ctx, p.Guest, p.UUID, d.Target, d.Volume); err != nil {
 			return command.Verdict{}, err
 		}
 		k.attribute(ctx, c.Key, p)
@@ -296,7 +366,7 @@ func (k guestDetach) remember(ctx context.Context, key string, p detachPlan) (no
 // still observes the disk after a detach request. libvirt's error counts only if the disk is present and is not being
 // unplugged.
 func (k guestDetach) still(_ context.Context, p detachPlan, refused error) (live, config bool, err error) {
-	live, config, err = observeDisk(k.Deps, p.Guest, p.UUID, p.Target, p.Volume, p.ID)
+	live, config, err = k.observe(p)
 	if err == nil && live && refused != nil && !strings.Contains(refused.Error(), "in the process of unplug") {
 		err = refused
 	}

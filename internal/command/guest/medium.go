@@ -4,7 +4,9 @@ import (
 	"context"
 	"slices"
 
+	"virtlvm/internal/api"
 	"virtlvm/internal/command/deps"
+	"virtlvm/internal/engine/message"
 	"virtlvm/internal/libvirt/domain"
 	"virtlvm/internal/libvirt/rpc"
 )
@@ -23,10 +25,15 @@ func driveOf(doc *domain.Domain, target string) domain.Drive {
 
 // planMedium decides whether the volume becomes the medium of a CD drive, and of which one.
 func (k guestAttach) planMedium(ctx context.Context, p *attachPlan, s subject) (err error) {
+	if p.Persistent && p.Live && p.Config && s.awaitsDrive(p.AttachArgs) {
+		p.Live = false
+		api.Warn(ctx, api.WarnPending, "", "the guest gets the CD drive and its medium with 'virtlvm guest reboot %s'", message.Quote(p.Guest))
+	}
 	docs := s.affected(p.Live, p.Config)
 	if p.CDROM && p.Target == "" {
 		if p.Target = emptyCDDrive(docs); p.Target == "" {
-			return deps.InUse("guest %s has no empty CD drive; specify a drive with --target to replace its medium, or add a drive with 'virsh edit'", p.Guest)
+			return deps.InUse("guest %s has no empty CD drive; specify a drive with --target to replace its medium, "+
+				"or add a drive with 'virtlvm guest set --add-cdrom'", p.Guest)
 		}
 	}
 	drives := 0
@@ -48,6 +55,14 @@ func (k guestAttach) planMedium(ctx context.Context, p *attachPlan, s subject) (
 		p.PreviousDrive, err = k.Virt.Drive(ctx, p.UUID, p.Target, rpc.InDefinition)
 	}
 	return err
+}
+
+// awaitsDrive reports whether the CD drive for a request is only in the definition.
+func (s subject) awaitsDrive(a api.AttachArgs) bool {
+	if a.CDROM && a.Target == "" && emptyCDDrive(s.affected(true, true)) == "" {
+		a.Target = emptyCDDrive(s.affected(false, true))
+	}
+	return driveOf(s.defined, a.Target).Device == deviceCDROM && driveOf(s.running, a.Target).Target == ""
 }
 
 // emptyCDDrive returns the first CD drive that is empty in every document, or "".

@@ -9,6 +9,7 @@ import (
 	"virtlvm/internal/command"
 	"virtlvm/internal/command/deps"
 	"virtlvm/internal/libvirt/domain"
+	"virtlvm/internal/libvirt/domain/derive"
 	"virtlvm/internal/libvirt/running"
 )
 
@@ -16,6 +17,7 @@ import (
 type subject struct {
 	running *domain.Domain // nil: it does not run here
 	defined *domain.Domain // nil: it is not defined here
+	status  []byte         // the document of running
 	uuid    string
 	current lookup.Guest
 }
@@ -40,14 +42,25 @@ func subjectOf(ctx context.Context, d deps.Deps, name string, persistent bool, l
 	}
 	dom, running, err := d.Local().Find(name)
 	if err == nil && running {
-		s.running = dom
-		_, err = d.Local().Running(name)
+		g, busy := d.Local().Running(name)
+		s.running, s.status, err = dom, g.XML, busy
 	}
 	if err != nil {
 		return s, err
 	}
 	s.uuid = dom.UUID
 	return s, s.where(name, d.Host, live, config)
+}
+
+// hardware reads the controllers and addresses of the guest.
+func (s subject) hardware(d deps.Deps) (_ *derive.Hardware, err error) {
+	var definition []byte
+	if s.defined != nil {
+		if definition, err = d.Local().Document(s.defined.Name); err != nil {
+			return nil, err
+		}
+	}
+	return derive.ReadHardware(s.status, definition)
 }
 
 // where applies the default of --live and --config, and validates them.

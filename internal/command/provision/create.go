@@ -15,6 +15,7 @@ import (
 	"virtlvm/internal/command/deps"
 	"virtlvm/internal/command/ingest"
 	"virtlvm/internal/disk/storage"
+	"virtlvm/internal/libvirt/domain/derive"
 	"virtlvm/internal/libvirt/rpc"
 )
 
@@ -62,7 +63,7 @@ func (k guestCreate) Plan(ctx context.Context, a api.GuestCreateArgs) (command.P
 		}
 	}
 	if err == nil && cloudInit != nil {
-		err = k.addSeed(ctx, d, "vdb", cloudInit)
+		err = k.addSeed(ctx, d, cloudInit)
 	}
 	if err != nil {
 		return command.Plan{}, err
@@ -166,10 +167,7 @@ func (k guestCreate) planSystemDisk(ctx context.Context, a api.GuestCreateArgs, 
 // to the shared storage.
 func (k guestCreate) addCDROM(ctx context.Context, d *draft, medium string, bandwidth int64) error {
 	const bus = "sata"
-	drives := d.domain.Devices.Disks
-	target := freeTarget("sd", func(name string) bool {
-		return slices.ContainsFunc(drives, func(x libvirtxml.DomainDisk) bool { return x.Target.Dev == name })
-	})
+	drives, target := d.domain.Devices.Disks, d.freeTarget(bus)
 	var x *libvirtxml.DomainDisk
 	if isVolume(medium) {
 		v, err := k.Engine.Lookup(ctx, medium)
@@ -202,10 +200,9 @@ func (k guestCreate) addCDROM(ctx context.Context, d *draft, medium string, band
 	return nil
 }
 
-func freeTarget(prefix string, taken func(string) bool) string {
-	for i := 0; ; i++ {
-		if name := targetName(prefix, i); !taken(name) {
-			return name
-		}
-	}
+// freeTarget returns the first unused target on a bus.
+func (d *draft) freeTarget(bus string) string {
+	return derive.FreeTarget(bus, func(name string) bool {
+		return slices.ContainsFunc(d.domain.Devices.Disks, func(x libvirtxml.DomainDisk) bool { return x.Target.Dev == name })
+	})
 }

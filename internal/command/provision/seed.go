@@ -45,11 +45,13 @@ func (p seedPlan) content(ctx context.Context) (c seed.Content, _ error) {
 }
 
 // addSeed adds the seed as an ordinary raw disk, so that migrations, backups, moves and deletion include it.
-func (k base) addSeed(ctx context.Context, d *draft, target string, p *seedPlan) error {
+func (k base) addSeed(ctx context.Context, d *draft, p *seedPlan) error {
+	bus := d.domain.Devices.Disks[0].Target.Bus // that of the system disk
+	target := d.freeTarget(bus)
 	extent, _, err := k.Engine.ExtentSize(ctx, d.VG)
 	size := deps.RoundUp(seed.Size, extent)
 	volume := ingest.Plan{ImportArgs: api.ImportArgs{Volume: k.NewDiskName(ctx, d.VG, d.Name, target), ToFormat: deps.FormatRaw}, Size: size, Need: size}
-	x := d.addDisk(disk{Target: target, Plan: volume, Seed: p}, "virtio")
+	x := d.addDisk(disk{Target: target, Plan: volume, Seed: p}, bus)
 	x.Serial, x.Snapshot, x.Driver.Discard = seed.Serial, "no", "ignore"
 	return err
 }

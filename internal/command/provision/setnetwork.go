@@ -31,11 +31,7 @@ func selectInterface(all []api.GuestInterface, name string) (int, error) {
 }
 
 // changeInterfaces returns the wanted state of each interface that the arguments concern.
-func (d *draft) changeInterfaces(now []api.GuestInterface, a api.GuestSetArgs) (changes []derive.Interface, _ error) {
-	model := "virtio"
-	if len(now) > 0 { // the guest has its driver
-		model = cmp.Or(now[0].Model, model)
-	}
+func (d *draft) changeInterfaces(now []api.GuestInterface, model string, a api.GuestSetArgs) (changes []derive.Interface, _ error) {
 	for _, name := range a.RemoveNetworks {
 		switch n, err := selectInterface(now, name); {
 		case name == "":

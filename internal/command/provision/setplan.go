@@ -84,15 +84,17 @@ func (k guestSet) planEdit(ctx context.Context, p *setPlan, g lookup.Guest, a ap
 		name = strings.ToLower(strings.TrimSpace(name))
 		p.Edit.Boot = append(p.Edit.Boot, cmp.Or(map[string]string{"hd": "disk", "cd": "cdrom", "net": "network", "pxe": "network"}[name], name))
 	}
-	if a.AddCDROM {
-		p.Edit.CDDrive = newCDDrive(g, dom, before)
+	now, _ := k.Local().Running(g.Name) // editable has checked it
+	h, err := derive.ReadHardware(now.XML, before)
+	if err == nil && a.AddCDROM {
+		err = planCDDrive(p.Edit, g, dom, h)
 	}
-	if a.TuneDisks {
+	if err == nil && a.TuneDisks {
 		host, _ := k.Virt.Platform(ctx) // an unknown QEMU gets no I/O thread
 		p.Edit.Tuning, err = k.Tuning(ctx, dom, host)
 	}
 	if err == nil && (a.CPUs != 0 || a.Memory != 0 || a.CPU+a.Network+a.Interface != "" || len(a.AddNetworks)+len(a.RemoveNetworks) > 0) {
-		err = k.planHardware(ctx, p, before, a)
+		err = k.planHardware(ctx, p, before, h, a)
 	}
 	after, invalid := p.Edit.Apply(before)
 	if err = cmp.Or(err, invalid); err == nil {
@@ -116,22 +118,22 @@ func checkDescription(text *string) error {
 	return nil
 }
 
-// newCDDrive returns the target of an empty CD drive, or else one on the chipset's own controller.
-func newCDDrive(g lookup.Guest, dom *domain.Domain, definition []byte) string {
+// planCDDrive adds a CD drive, unless the definition has an empty one.
+func planCDDrive(e *derive.Edit, g lookup.Guest, dom *domain.Domain, h *derive.Hardware) (err error) {
 	if i := slices.IndexFunc(dom.Drives, func(d domain.Drive) bool { return d.Device == "cdrom" && d.Empty }); i >= 0 {
-		return dom.Drives[i].Target
+		e.CDDrive = dom.Drives[i].Target
+		return nil
 	}
-	taken := func(name string) bool {
-		return g.HasTarget(name) || slices.ContainsFunc(dom.Drives, func(d domain.Drive) bool { return d.Target == name })
+	bus := h.CDBus()
+	e.CDDrive = derive.FreeTarget(bus, func(name string) bool { return g.HasTarget(name) || h.HasDrive(name) })
+	if e.CDSlot, err = h.Place(e.CDDrive, bus); err != nil {
+		return deps.Unsupported("%v; add the CD drive with 'virsh edit'", err)
 	}
-	if target := freeTarget("hd", taken); target <= "hdd" && platform.Family(platform.NeedsOf(definition).Machine) == platform.I440FX {
-		return target
-	}
-	return freeTarget("sd", taken)
+	return nil
 }
 
 // planHardware plans what depends on the hosts that may run the guest.
-func (k guestSet) planHardware(ctx context.Context, p *setPlan, before []byte, a api.GuestSetArgs) (err error) {
+func (k guestSet) planHardware(ctx context.Context, p *setPlan, before []byte, h *derive.Hardware, a api.GuestSetArgs) (err error) {
 	live, down, _ := k.Engine.Membership(ctx) // the resolver has warned
 	if e, _ := k.Registry.Lookup(p.UUID); e.Guest != nil {
 		live = slices.DeleteFunc(live, func(host string) bool { return !e.Guest.HA.Allows(host) })
@@ -155,7 +157,7 @@ func (k guestSet) planHardware(ctx context.Context, p *setPlan, before []byte, a
 	}
 	now, err := derive.Settings(before)
 	if err == nil {
-		p.Edit.Interfaces, err = d.changeInterfaces(now.Interfaces, a)
+		p.Edit.Interfaces, err = d.changeInterfaces(now.Interfaces, h.InterfaceModel(), a)
 	}
 	if err != nil {
 		return err

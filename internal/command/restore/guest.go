@@ -88,7 +88,7 @@ func (k restorer) withoutExcluded(p plan, source []byte) ([]byte, error) {
 	if dom != nil {
 		var doc []byte
 		if doc, err = k.Local().Document(dom.Name); err == nil {
-			current, err = derive.Drives(doc)
+			current, err = derive.PortableDrives(doc)
 		}
 	}
 	if err != nil {

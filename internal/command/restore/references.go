@@ -98,7 +98,7 @@ func (k restorer) presentDrive(ctx context.Context, now *domain.Domain, then dom
 		return ""
 	}
 	doc, _ := k.Local().Document(now.Name)
-	drives, _ := derive.Drives(doc)
+	drives, _ := derive.PortableDrives(doc)
 	return drives[then.Target]
 }
 

@@ -94,7 +94,7 @@ func (k base) presentDrives(ctx context.Context, s *subject) (map[string]string,
 	if err != nil {
 		return nil, err
 	}
-	elements, err := derive.Drives(doc)
+	elements, err := derive.PortableDrives(doc)
 	for _, d := range s.dom.Disks {
 		if usable, err := k.usable(ctx, s.dom, d); err != nil {
 			return nil, err

@@ -17,7 +17,7 @@ import (
 // Disk is a block device as a disk of a guest.
 type Disk struct {
 	Device   string // its path
-	Target   string // such as "vdb"; the prefix determines the bus
+	Target   string // such as "vdb"; the prefix determines the bus, unless Slot has one
 	Format   string // "raw", "qcow2"
 	ReadOnly bool
 	Secret   string // UUID of the libvirt secret of a LUKS-encrypted image
@@ -26,6 +26,7 @@ type Disk struct {
 	Cache int64 // see derive.MetadataCache
 	// Version2 is set if the chain contains a qcow2 image of version 2.
 	Version2 bool
+	Slot     derive.Slot
 }
 
 // Where selects what a device change applies to.
@@ -90,6 +91,8 @@ func (d Disk) source() *libvirtxml.DomainDiskSource {
 
 func (d Disk) bus() string {
 	switch {
+	case d.Slot.Bus != "":
+		return d.Slot.Bus
 	case strings.HasPrefix(d.Target, "sd"):
 		return "scsi"
 	case strings.HasPrefix(d.Target, "hd"):
@@ -100,10 +103,32 @@ func (d Disk) bus() string {
 	return "virtio"
 }
 
+// addController gives a guest the controller of a slot, if it lacks it.
+func addController(l *libvirt.Libvirt, dom libvirt.Domain, slot derive.Slot, where Where) error {
+	if slot.Bus != derive.SCSI {
+		return nil
+	}
+	guest, err := l.DomainGetXMLDesc(dom, where.xmlFlags())
+	if err != nil {
+		return err
+	}
+	controller, err := slot.Controller([]byte(guest))
+	if controller == "" {
+		return err
+	}
+	return l.DomainAttachDeviceFlags(dom, controller, where.flag())
+}
+
 // AttachDisk attaches a disk. libvirt calls no hook for this, so the device must already be active.
 func (v *Virt) AttachDisk(ctx context.Context, uuid string, disk Disk, where Where) error {
 	return v.tellDisk(ctx, fmt.Sprintf("attach %s as disk %s (%s)", disk.Device, disk.Target, where), uuid, disk.Target, nil, func(l *libvirt.Libvirt, dom libvirt.Domain) error {
 		doc, err := disk.document()
+		if err == nil {
+			doc, err = disk.Slot.Element(doc)
+		}
+		if err == nil {
+			err = addController(l, dom, disk.Slot, where)
+		}
 		if err != nil {
 			return err
 		}
@@ -119,11 +144,17 @@ func (v *Virt) AttachDisk(ctx context.Context, uuid string, disk Disk, where Whe
 }
 
 // DetachDisk detaches a disk. For a running guest this is asynchronous; the status file shows when the
-// guest has released it.
+// guest has released it. A definition also loses the controller that AttachDisk has added for the slot.
 func (v *Virt) DetachDisk(ctx context.Context, uuid string, disk Disk, where Where) error {
 	return tell(ctx, v, fmt.Sprintf("detach disk %s (%s)", disk.Target, where), uuid, func(l *libvirt.Libvirt, dom libvirt.Domain) error {
 		doc, err := disk.document()
 		if err != nil {
+			return err
+		}
+		if err := l.DomainDetachDeviceFlags(dom, doc, where.flag()); err != nil || where == InGuest || !disk.Slot.NewController {
+			return err
+		}
+		if doc, err = disk.Slot.Controller([]byte("<domain/>")); err != nil {
 			return err
 		}
 		return l.DomainDetachDeviceFlags(dom, doc, where.flag())

@@ -19,7 +19,13 @@ func read(definition []byte) (*etree.Document, error) {
 }
 
 // Drives returns the <disk> elements of a definition by target.
-func Drives(definition []byte) (map[string]string, error) {
+func Drives(definition []byte) (map[string]string, error) { return drives(definition, false) }
+
+// PortableDrives is Drives for WithDrives on another definition. The element of a SCSI drive is followed by that of its controller,
+// which earlier releases ignore.
+func PortableDrives(definition []byte) (map[string]string, error) { return drives(definition, true) }
+
+func drives(definition []byte, withControllers bool) (map[string]string, error) {
 	doc, err := read(definition)
 	if err != nil {
 		return nil, err
@@ -28,6 +34,12 @@ func Drives(definition []byte) (map[string]string, error) {
 	for _, e := range doc.Root().FindElements("devices/disk") {
 		single := etree.NewDocumentWithRoot(e.Copy())
 		single.WriteSettings = doc.WriteSettings
+		if address := addressOf(e); withControllers && address.Type == SCSI {
+			slot := Slot{Bus: SCSI, Model: attrAt(doc.Root(), scsiPath(address.Controller), "model"), Address: address}
+			if controller := slot.controller(etree.NewElement("")); controller != nil {
+				single.AddChild(controller)
+			}
+		}
 		if elements[targetOf(e)], err = single.WriteToString(); err != nil {
 			return nil, err
 		}
@@ -36,7 +48,7 @@ func Drives(definition []byte) (map[string]string, error) {
 }
 
 // WithDrives returns a definition in which the given <disk> elements, by target, are added or replace the present ones.
-// An empty element removes the disk. Without keepAddresses, libvirt assigns their addresses and they have no boot order.
+// An empty element removes the disk. Without keepAddresses, they get free addresses and have no boot order.
 func WithDrives(definition []byte, elements map[string]string, keepAddresses bool) ([]byte, error) {
 	doc, err := read(definition)
 	if err != nil {
@@ -62,11 +74,17 @@ func WithDrives(definition []byte, elements map[string]string, keepAddresses boo
 		if driver := disk.FindElement("disk/driver"); driver != nil && ioThread(doc.Root(), false) == "" {
 			driver.RemoveAttr("iothread")
 		}
-		if !keepAddresses {
-			remove(disk.Root(), "address")
-			remove(disk.Root(), "boot")
+		added, controller := disk.Root(), disk.SelectElement("controller")
+		devices.InsertChildAt(position, added)
+		if controller != nil && doc.Root().FindElement(scsiPath(addressOf(added).Controller)) == nil {
+			devices.AddChild(controller)
 		}
-		devices.InsertChildAt(position, disk.Root())
+		if !keepAddresses {
+			remove(added, "boot")
+			if err := fit(doc.Root(), added); err != nil {
+				return nil, err
+			}
+		}
 	}
 	return doc.WriteToBytes()
 }

@@ -25,6 +25,7 @@ type Edit struct {
 	Description *string     `json:"description,omitempty"`
 	Interfaces  []Interface `json:"interfaces,omitempty"`
 	CDDrive     string      `json:"cd_drive,omitempty"` // the target of a drive to add
+	CDSlot      Slot        `json:"cd_slot,omitzero"`
 	Tuning      Tuning      `json:"tuning,omitzero"`
 }
 
@@ -45,7 +46,9 @@ func (e *Edit) Apply(definition []byte) ([]byte, error) {
 	for _, i := range e.Interfaces {
 		i.apply(root)
 	}
-	e.addCDDrive(root)
+	if err := e.addCDDrive(root); err != nil {
+		return nil, api.NewError(api.KindBadRequest, err.Error())
+	}
 	e.Tuning.apply(root)
 	if err := cmp.Or(e.setCPUs(root, now.CPUs), e.setMemory(root, now.Memory), e.setCPU(doc), e.setBoot(root)); err != nil {
 		return nil, api.NewError(api.KindBadRequest, err.Error())
@@ -123,16 +126,19 @@ func (e *Edit) setCPU(doc *etree.Document) error {
 	return nil
 }
 
-func (e *Edit) addCDDrive(root *etree.Element) {
+func (e *Edit) addCDDrive(root *etree.Element) error {
 	if e.CDDrive == "" || findDevice(root, "disk", e.CDDrive) != nil {
-		return
+		return nil
 	}
 	disk := child(root, "devices").CreateElement("disk")
 	disk.CreateAttr("type", "file")
 	disk.CreateAttr("device", "cdrom")
 	child(disk, "target").CreateAttr("dev", e.CDDrive)
-	child(disk, "target").CreateAttr("bus", map[bool]string{false: "sata", true: "ide"}[strings.HasPrefix(e.CDDrive, "hd")])
+	bus := map[bool]string{false: SATA, true: IDE}[strings.HasPrefix(e.CDDrive, "hd")] // earlier releases send no slot
+	child(disk, "target").CreateAttr("bus", cmp.Or(e.CDSlot.Bus, bus))
 	disk.CreateElement("readonly")
+	e.CDSlot.Address.set(disk)
+	return fit(root, disk)
 }
 
 // bootDevices returns the devices that an entry of a boot order stands for, those that are bootable now first.

@@ -20,6 +20,8 @@ type Interface struct {
 	// Was is the present MAC address, if that changes.
 	Was    string `json:"was,omitempty"`
 	Remove bool   `json:"remove,omitempty"`
+	// Address is where the interface is added, if it is absent.
+	Address Address `json:"address,omitzero"`
 }
 
 // InterfaceOf describes an <interface>, or the VLANs of a <network> or <portgroup>.
@@ -52,6 +54,9 @@ func (i Interface) Element(document []byte) (element string, present bool, _ err
 	if !i.Remove {
 		i.set(e)
 	}
+	if !present {
+		i.Address.set(e)
+	}
 	element, err = etree.NewDocumentWithRoot(e).WriteToString()
 	return element, present, err
 }
@@ -67,7 +72,10 @@ func (i Interface) apply(root *etree.Element) {
 	case e != nil:
 		i.set(e)
 	case i.Type != "":
-		i.set(child(root, "devices").CreateElement("interface"))
+		e = child(root, "devices").CreateElement("interface")
+		i.set(e)
+		i.Address.set(e)
+		(&Hardware{defined: root}).PCIAddress(i.MAC, i.Model).set(e) // another host's definition can differ
 	}
 }
 

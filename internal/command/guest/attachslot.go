@@ -1,0 +1,123 @@
+package guest
+
+import (
+	"cmp"
+	"regexp"
+	"slices"
+	"strings"
+
+	"virtlvm/internal/base/model"
+	"virtlvm/internal/command/deps"
+	"virtlvm/internal/libvirt/domain"
+	"virtlvm/internal/libvirt/domain/derive"
+)
+
+// target is the name of a disk in a guest.
+var target = regexp.MustCompile(`^(vd|sd|hd|xvd)[a-z]{1,2}$`)
+
+// diskWith returns the disk of a configuration, which can be nil, that is the volume of a plan, or the zero value.
+func (k guestAttach) diskWith(doc *domain.Domain, p *attachPlan) (domain.Disk, error) {
+	for _, disk := range cmp.Or(doc, &domain.Domain{}).Disks {
+		if at, err := k.IsAt(disk.Source, p.Volume, p.ID); at || err != nil {
+			return disk, err
+		}
+	}
+	return domain.Disk{}, nil
+}
+
+// planRemainder compares the running guest and the definition with the request. If only one of them has the volume, the command
+// adds it to the other one at the same target.
+func (k guestAttach) planRemainder(p *attachPlan, s subject) error {
+	live, err := k.diskWith(s.running, p)
+	defined, failed := k.diskWith(s.defined, p)
+	twin, other := live, s.defined
+	switch {
+	case err != nil, failed != nil:
+		return cmp.Or(err, failed)
+	case p.Live && live.Target == "" && defined.Target != "":
+		twin, other = defined, s.running
+	case !p.Config || live.Target == "" || defined.Target != "":
+		return nil
+	}
+	drive := driveOf(other, twin.Target)
+	fits := twin.Drive() && drive.Target == "" && !p.CDROM && (p.ReadOnly == (twin.Role == model.RoleReadOnly) || !p.Live || !p.Config)
+	if twin.Device == deviceCDROM {
+		fits = drive.Device == deviceCDROM && (p.Target != "" || p.CDROM && drive.Empty)
+	}
+	if fits && cmp.Or(p.Target, twin.Target) == twin.Target {
+		p.Target, p.Live, p.Config = twin.Target, other == s.running, other == s.defined
+	}
+	return nil
+}
+
+// checkAbsent refuses a volume that is already where the command would add it.
+func (k guestAttach) checkAbsent(p *attachPlan, s subject) error {
+	for _, doc := range s.affected(p.Live, p.Config) {
+		if disk, err := k.diskWith(doc, p); err != nil || disk.Target != "" {
+			return cmp.Or(err, deps.InUse("guest %s already uses %s as disk %s", p.Guest, p.Volume, disk.Target))
+		}
+	}
+	return nil
+}
+
+// planSlot chooses the bus, target and address of a disk.
+func (k guestAttach) planSlot(p *attachPlan, s subject) error {
+	prefix := derive.TargetPrefix(p.Bus)
+	switch err := k.checkAbsent(p, s); {
+	case err != nil:
+		return err
+	case p.CDROM && p.Bus != "":
+		return deps.BadRequest("the medium is inserted into the existing CD drive %s; omit --bus", p.Target)
+	case p.CDROM:
+		return nil
+	case p.Bus != "" && prefix == "":
+		return deps.BadRequest("invalid bus %q; specify virtio, scsi, sata, ide or usb", p.Bus)
+	case p.Target != "" && !target.MatchString(p.Target):
+		return deps.BadRequest("invalid disk target %q; specify a name such as vdb or sdb", p.Target)
+	case p.Target != "" && !strings.HasPrefix(p.Target, prefix):
+		return deps.BadRequest("disk %s cannot be on the bus %s, whose targets begin with %s", p.Target, p.Bus, prefix)
+	}
+	h, err := s.hardware(k.Deps)
+	if err != nil {
+		return err
+	}
+	bus := cmp.Or(p.Bus, h.DiskBus(p.Target))
+	if err := k.planTarget(p, s, bus); err != nil {
+		return err
+	}
+	if p.Slot, err = h.Place(p.Target, bus); err != nil {
+		return deps.Unsupported("cannot attach %s to guest %s: %v; specify another --bus", p.Volume, p.Guest, err)
+	}
+	if !p.Live {
+		return nil
+	}
+	if err := h.CheckHotplug(p.Slot); err != nil {
+		return deps.Unsupported("cannot attach %s to the running guest %s: %v; attach it with --config and reboot the guest, "+
+			"or specify another --bus for which the guest has a driver", p.Volume, p.Guest, err)
+	}
+	return nil
+}
+
+// planTarget chooses a target that no other disk has, in the running guest or in the definition.
+func (k guestAttach) planTarget(p *attachPlan, s subject, bus string) error {
+	var taken []string
+	for _, doc := range []*domain.Domain{s.running, s.defined} {
+		twin, err := k.diskWith(doc, p)
+		if err != nil {
+			return err
+		}
+		if twin.Target != "" && twin.Target == p.Target && driveOf(s.affected(p.Live, p.Config)[0], p.Target).Target == "" {
+			return nil
+		}
+		for _, drive := range cmp.Or(doc, &domain.Domain{}).Drives {
+			taken = append(taken, drive.Target)
+		}
+	}
+	if p.Target == "" {
+		p.Target = derive.FreeTarget(bus, func(name string) bool { return slices.Contains(taken, name) || s.current.HasTarget(name) })
+	}
+	if slices.Contains(taken, p.Target) {
+		return deps.InUse("guest %s already has a disk %s; specify another --target", p.Guest, p.Target)
+	}
+	return nil
+}
