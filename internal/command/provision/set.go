@@ -1,7 +1,9 @@
 package provision
 
 import (
+	"cmp"
 	"context"
+	"slices"
 	"strings"
 
 	"virtlvm/internal/api"
@@ -21,9 +23,11 @@ type guestSet struct{ base }
 
 // setPlan is the stored plan.
 type setPlan struct {
-	Guest   string       `json:"guest"`
-	UUID    string       `json:"uuid"`
-	Edit    *derive.Edit `json:"edit,omitempty"`
+	Guest string       `json:"guest"`
+	UUID  string       `json:"uuid"`
+	Edit  *derive.Edit `json:"edit,omitempty"`
+	// Live is the part of Edit that the running guest can take, in terms of its own devices. Earlier releases used Edit itself.
+	Live    *derive.Edit `json:"live,omitempty"`
 	Protect *bool        `json:"protect,omitempty"`
 	VG      string       `json:"vg,omitempty"` // for a new record
 	Changes []string     `json:"changes,omitempty"`
@@ -46,7 +50,7 @@ func (k guestSet) Finish(ctx context.Context, c command.Command, p setPlan, _ co
 		v, _ := k.Investigate(ctx, c)
 		return k.Conclude(ctx, c.Key, v)
 	}
-	switch err := k.apply(ctx, c, p); {
+	switch err := k.apply(ctx, c, &p); {
 	case deps.OutcomeUnknown(ctx, err) && (c.Cancelled == "" || ctx.Err() != nil):
 		return command.Verdict{}, err
 	case err != nil:
@@ -58,7 +62,11 @@ func (k guestSet) Finish(ctx context.Context, c command.Command, p setPlan, _ co
 	if len(p.Changes) == 0 {
 		return k.Conclude(ctx, c.Key, deps.Done("nothing changed: guest %s already has these settings", p.Guest))
 	}
-	return k.Conclude(ctx, c.Key, deps.Done("changed guest %s; %s", p.Guest, strings.Join(p.Changes, "; ")))
+	v, err := deps.WithResult(deps.Done("changed guest %s; %s", p.Guest, strings.Join(p.Changes, "; ")), k.Result(ctx, c, p))
+	if err != nil {
+		return v, err
+	}
+	return k.Conclude(ctx, c.Key, v)
 }
 
 func (k guestSet) pending(ctx context.Context, p setPlan) []string {
@@ -66,7 +74,7 @@ func (k guestSet) pending(ctx context.Context, p setPlan) []string {
 	return s.Pending
 }
 
-func (k guestSet) apply(ctx context.Context, c command.Command, p setPlan) error {
+func (k guestSet) apply(ctx context.Context, c command.Command, p *setPlan) error {
 	g, err := k.Lookup().Identify(ctx, lookup.Query{Name: p.Guest, UUID: p.UUID})
 	if err == nil && p.Edit != nil {
 		if _, _, err = k.editable(g); err == nil {
@@ -76,15 +84,8 @@ func (k guestSet) apply(ctx context.Context, c command.Command, p setPlan) error
 	if err != nil {
 		return err
 	}
-	if p.Edit != nil && len(k.pending(ctx, p)) > 0 {
-		if err := k.Virt.EditLive(ctx, p.UUID, *p.Edit); ctx.Err() != nil {
-			return ctx.Err()
-		} else if err != nil {
-			api.Warn(ctx, api.WarnPending, "", "%v", err)
-		}
-	}
-	if p.Protect == nil {
-		return nil
+	if k.applyLive(ctx, p); p.Protect == nil || ctx.Err() != nil {
+		return ctx.Err()
 	}
 	w := activation.Work{Key: c.Key}
 	if g.Running() {
@@ -98,6 +99,21 @@ func (k guestSet) apply(ctx context.Context, c command.Command, p setPlan) error
 		api.Warn(ctx, api.WarnProtection, "", "guest %s and its volumes can now be deleted", p.Guest)
 	}
 	return record.Protections.Save(ctx, wr, &record.Protection{Version: record.Protections.Version, Delete: *p.Protect})
+}
+
+// applyLive changes the running guest. If the definition already had the settings, it adds what the guest lacked to p.Changes.
+func (k guestSet) applyLive(ctx context.Context, p *setPlan) {
+	live, before := cmp.Or(p.Live, p.Edit), k.pending(ctx, *p)
+	if live == nil || len(before) == 0 {
+		return
+	}
+	if err := k.Virt.EditLive(ctx, p.UUID, *live); err != nil && ctx.Err() == nil {
+		api.Warn(ctx, api.WarnPending, "", "%v", err)
+	}
+	if len(p.Changes) == 0 {
+		after := k.pending(ctx, *p)
+		p.Changes = slices.DeleteFunc(before, func(change string) bool { return slices.Contains(after, change) })
+	}
 }
 
 // Investigate implements deps.Command.

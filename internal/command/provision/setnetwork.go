@@ -2,6 +2,7 @@ package provision
 
 import (
 	"cmp"
+	"context"
 	"crypto/rand"
 	"fmt"
 	"net"
@@ -30,38 +31,85 @@ func selectInterface(all []api.GuestInterface, name string) (int, error) {
 	return found, nil
 }
 
-// changeInterfaces returns the wanted state of each interface that the arguments concern.
-func (d *draft) changeInterfaces(now []api.GuestInterface, model string, a api.GuestSetArgs) (changes []derive.Interface, _ error) {
+// changeInterfaces returns the wanted state of each interface that the arguments concern. now are those of the definition. The arguments
+// can also select one that only the running guest has, and any by the MAC address that it has there.
+func (d *draft) changeInterfaces(now []api.GuestInterface, h *derive.Hardware, a api.GuestSetArgs) (changes []derive.Interface, _ error) {
+	paired, liveOnly := h.LiveInterfaces()
+	definedName := func(name string) string {
+		for mac, live := range paired {
+			if strings.EqualFold(live.MAC, name) {
+				return mac
+			}
+		}
+		return name
+	}
+	account := func(mac string) { // no later argument selects it
+		has := func(o api.GuestInterface) bool { return o.MAC == mac }
+		now, liveOnly = slices.DeleteFunc(now, has), slices.DeleteFunc(liveOnly, has)
+	}
 	for _, name := range a.RemoveNetworks {
-		switch n, err := selectInterface(now, name); {
+		all := slices.Concat(now, liveOnly)
+		switch n, err := selectInterface(all, definedName(name)); {
 		case name == "":
 			return nil, deps.BadRequest("--remove-network requires a MAC address or a network")
 		case err != nil:
 			return nil, err
 		case n < 0:
-			d.warnings = append(d.warnings, fmt.Sprintf("the guest's definition has no interface %q to remove", name))
+			d.warnings = append(d.warnings, fmt.Sprintf("the guest has no interface %q to remove", name))
 		default:
-			changes = append(changes, derive.Interface{GuestInterface: api.GuestInterface{MAC: now[n].MAC}, Remove: true})
-			now = slices.Delete(now, n, n+1)
+			changes = append(changes, derive.Interface{GuestInterface: api.GuestInterface{MAC: all[n].MAC}, Remove: true})
+			account(all[n].MAC)
 		}
 	}
-	if a.Network != "" && a.Interface == "" && len(now) == 0 {
+	if a.Network != "" && a.Interface == "" && len(now)+len(liveOnly) == 0 {
 		a.AddNetworks = append([]string{a.Network}, a.AddNetworks...)
 	} else if a.Network+a.Interface != "" {
-		i, err := d.changeInterface(now, a.Interface, a.Network)
+		if n, err := selectInterface(now, definedName(a.Interface)); err == nil && n < 0 {
+			now, liveOnly = slices.Concat(now, liveOnly), nil
+		}
+		i, err := d.changeInterface(now, definedName(a.Interface), a.Network)
 		if err != nil {
 			return nil, err
 		}
 		changes = append(changes, i)
 	}
 	for _, text := range a.AddNetworks {
-		i, err := d.newInterface(now, model, text)
+		i, err := d.newInterface(now, liveOnly, h.InterfaceModel(), text)
 		if err != nil {
 			return nil, err
 		}
-		changes, now = append(changes, i), slices.DeleteFunc(now, func(o api.GuestInterface) bool { return o.MAC == i.MAC })
+		changes = append(changes, i)
+		account(i.MAC)
+	}
+	for n, i := range changes {
+		if !i.Remove {
+			changes[n].Address = h.PCIAddress(cmp.Or(i.Was, i.MAC), i.Model)
+		}
 	}
 	return changes, nil
+}
+
+// liveInterfaces translates changes of the definition for the running guest, whose interfaces keep their MAC addresses and models.
+func liveInterfaces(ctx context.Context, h *derive.Hardware, changes []derive.Interface) (all []derive.Interface) {
+	present, liveOnly := h.LiveInterfaces()
+	for _, i := range liveOnly {
+		present[i.MAC] = i
+	}
+	for _, i := range changes {
+		switch live := cmp.Or(present[i.Was].MAC, present[i.MAC].MAC); {
+		case live != "":
+			i.MAC, i.Model, i.Was = live, cmp.Or(present[i.Was].Model, present[i.MAC].Model), ""
+		case i.Remove:
+			continue
+		default:
+			if err := h.CheckPCIHotplug(i.Model); err != nil {
+				api.Warn(ctx, api.WarnPending, "", "the running guest cannot get interface %s: %v", i.MAC, err)
+				continue
+			}
+		}
+		all = append(all, i)
+	}
+	return all
 }
 
 // changeInterface also updates the element of now.
@@ -92,16 +140,16 @@ func (d *draft) changeInterface(now []api.GuestInterface, name, text string) (i 
 }
 
 // newInterface returns an existing interface if it matches, so that a repeated command adds none.
-func (d *draft) newInterface(now []api.GuestInterface, model, text string) (derive.Interface, error) {
+func (d *draft) newInterface(now, liveOnly []api.GuestInterface, model, text string) (derive.Interface, error) {
 	i, err := d.resolveInterface(api.GuestInterface{}, text)
 	if err != nil {
 		return i, err
 	}
-	for _, o := range now {
+	for n, o := range slices.Concat(now, liveOnly) {
 		if o.Network+o.Segment() == i.Network+i.Segment() && cmp.Or(i.MAC, o.MAC) == o.MAC && cmp.Or(i.Model, o.Model) == o.Model {
 			i.GuestInterface = o
 			return i, nil
-		} else if o.MAC == i.MAC {
+		} else if o.MAC == i.MAC && n < len(now) {
 			return i, deps.InUse("another of its interfaces has the MAC address %s", i.MAC)
 		}
 	}

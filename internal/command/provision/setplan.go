@@ -52,7 +52,7 @@ func (k guestSet) Plan(ctx context.Context, a api.GuestSetArgs) (out command.Pla
 		out.Guests = append(out.Guests, api.PlannedGuest{Guest: p.Guest, Reason: change})
 	}
 	if len(out.Guests) == 0 {
-		out.Guests = []api.PlannedGuest{{Guest: p.Guest, Reason: "it already has these settings"}}
+		out.Guests = []api.PlannedGuest{{Guest: p.Guest, Reason: "its definition already has these settings"}}
 	}
 	out.Record, err = deps.EncodePlan(p)
 	return out, err
@@ -80,6 +80,9 @@ func (k guestSet) planEdit(ctx context.Context, p *setPlan, g lookup.Guest, a ap
 		return err
 	}
 	p.Edit = &derive.Edit{CPUs: a.CPUs, Memory: deps.RoundUp(a.Memory, deps.Mebibyte), Description: a.Description}
+	if g.Running() {
+		p.Live = &derive.Edit{Description: a.Description}
+	}
 	for _, name := range a.Boot {
 		name = strings.ToLower(strings.TrimSpace(name))
 		p.Edit.Boot = append(p.Edit.Boot, cmp.Or(map[string]string{"hd": "disk", "cd": "cdrom", "net": "network", "pxe": "network"}[name], name))
@@ -157,10 +160,13 @@ func (k guestSet) planHardware(ctx context.Context, p *setPlan, before []byte, h
 	}
 	now, err := derive.Settings(before)
 	if err == nil {
-		p.Edit.Interfaces, err = d.changeInterfaces(now.Interfaces, h.InterfaceModel(), a)
+		p.Edit.Interfaces, err = d.changeInterfaces(now.Interfaces, h, a)
 	}
 	if err != nil {
 		return err
+	}
+	if p.Live != nil {
+		p.Live.Interfaces = liveInterfaces(ctx, h, p.Edit.Interfaces)
 	}
 	api.WarnAll(ctx, api.WarnPlacement, d.warnings)
 	after, err := p.Edit.Apply(before)

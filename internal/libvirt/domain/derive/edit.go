@@ -70,11 +70,16 @@ func (e *Edit) setCPUs(root *etree.Element, now int) error {
 		vcpu.CreateAttr("current", strconv.Itoa(e.CPUs))
 		return nil
 	}
-	for _, path := range []string{"cpu/numa", "vcpus", "cputune/vcpupin", "cputune/vcpusched"} {
+	for _, path := range []string{"vcpus", "cputune/vcpupin", "cputune/vcpusched"} {
 		if found := root.FindElement(path); found != nil {
 			return fmt.Errorf("its <%s> refers to individual CPUs; change both with 'virsh edit'", found.Tag)
 		}
 	}
+	cell, ok := onlyCell(root)
+	if !ok {
+		return errors.New("its <numa> refers to individual CPUs; change both with 'virsh edit'")
+	}
+	cell.CreateAttr("cpus", strings.TrimSuffix(fmt.Sprint("0-", e.CPUs-1), "-0"))
 	vcpu.RemoveAttr("current")
 	vcpu.SetText(strconv.Itoa(e.CPUs))
 	topology, cores := at(root, "cpu/topology"), e.CPUs
@@ -89,20 +94,40 @@ func (e *Edit) setCPUs(root *etree.Element, now int) error {
 	return nil
 }
 
+// onlyCell returns the NUMA cell that has all CPUs and memory, or a detached element for a guest without cells.
+func onlyCell(root *etree.Element) (_ *etree.Element, ok bool) {
+	return at(root, "cpu/numa/cell"), root.FindElement("cpu/numa") == nil || len(root.FindElements("cpu/numa/cell")) == 1
+}
+
+// setMemory sets both the maximum and the current allocation.
 func (e *Edit) setMemory(root *etree.Element, now int64) error {
-	if e.Memory == 0 || e.Memory == now {
+	kibibytes := strconv.FormatInt(e.Memory>>10, 10)
+	set := func(size *etree.Element) {
+		size.CreateAttr("unit", "KiB")
+		size.SetText(kibibytes)
+	}
+	if e.Memory == 0 {
 		return nil
+	}
+	if currentMemory(root) != e.Memory {
+		set(at(root, "currentMemory"))
+	}
+	if e.Memory == now {
+		return nil
+	}
+	if limit := bytesOf(at(root, "maxMemory"), "k"); limit > 0 && e.Memory >= limit {
+		return fmt.Errorf("its memory must be less than its <maxMemory> of %s; change both with 'virsh edit'", api.FormatSize(limit))
 	}
 	if limit := bytesOf(at(root, "memtune/hard_limit"), "k"); limit > 0 && e.Memory > now {
 		return errors.New("it has a <hard_limit>, beyond which the host would kill it; change both with 'virsh edit'")
 	}
-	if root.FindElement("cpu/numa") != nil || root.FindElement("devices/memory") != nil {
-		return errors.New("its memory consists of NUMA cells or modules; change them with 'virsh edit'")
+	cell, ok := onlyCell(root)
+	if !ok || root.FindElement("devices/memory") != nil {
+		return errors.New("its memory consists of several NUMA cells or modules; change them with 'virsh edit'")
 	}
-	for _, size := range []*etree.Element{child(root, "memory"), at(root, "currentMemory")} {
-		size.CreateAttr("unit", "KiB")
-		size.SetText(strconv.FormatInt(e.Memory>>10, 10))
-	}
+	cell.CreateAttr("memory", kibibytes)
+	cell.CreateAttr("unit", "KiB")
+	set(child(root, "memory"))
 	return nil
 }
 
@@ -116,6 +141,9 @@ func (e *Edit) setCPU(doc *etree.Document) error {
 	}
 	cpu := child(doc.Root(), "cpu")
 	remove(cpu, "model", "vendor", "feature")
+	if wanted.Root().SelectAttrValue("mode", "") != "host-passthrough" { // libvirt accepts them in no other mode
+		remove(cpu, "cache[@mode='passthrough']", "maxphysaddr[@mode='passthrough']")
+	}
 	cpu.Attr = nil
 	for _, a := range wanted.Root().Attr {
 		cpu.CreateAttr(a.Key, a.Value)

@@ -167,10 +167,10 @@ func (h *Hardware) InterfaceModel() string {
 // LiveInterfaces returns the interfaces of the running guest by the MAC addresses of their counterparts in the definition, and those
 // that have none. After a change of its MAC address, an interface is recognized by its PCI address or else by its network.
 func (h *Hardware) LiveInterfaces() (paired map[string]api.GuestInterface, others []api.GuestInterface) {
-	if h.live == nil {
-		return nil, nil
-	}
 	paired = map[string]api.GuestInterface{}
+	if h.live == nil {
+		return paired, nil
+	}
 	live := h.live.FindElements("devices/interface")
 	for _, same := range []func(a, b *etree.Element) bool{
 		func(a, b *etree.Element) bool { return deviceName(a) == deviceName(b) },

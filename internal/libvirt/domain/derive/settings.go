@@ -40,10 +40,9 @@ func domainOf(doc *etree.Document) *etree.Element {
 }
 
 func settingsOf(root *etree.Element) api.GuestSettings {
-	const mebibyte = 1 << 20 // libvirt rounds up at the start
 	s := api.GuestSettings{
 		CPUs:   number(cmp.Or(attrAt(root, "vcpu", "current"), at(root, "vcpu").Text(), "1")),
-		Memory: (bytesOf(at(root, "memory"), "k") + mebibyte - 1) / mebibyte * mebibyte,
+		Memory: memoryOf(at(root, "memory")),
 		CPU:    cmp.Or(at(root, "cpu/model").Text(), attrAt(root, "cpu", "mode")), Description: at(root, "description").Text(),
 	}
 	for _, e := range root.FindElements("os/boot") {
@@ -65,6 +64,41 @@ func settingsOf(root *etree.Element) api.GuestSettings {
 	return s
 }
 
+// memoryOf rounds a size up to whole mebibytes, as libvirt does at the start.
+func memoryOf(e *etree.Element) int64 {
+	const mebibyte = 1 << 20
+	return (bytesOf(e, "k") + mebibyte - 1) / mebibyte * mebibyte
+}
+
+// currentMemory is what the balloon leaves to the guest.
+func currentMemory(root *etree.Element) int64 {
+	return cmp.Or(memoryOf(at(root, "currentMemory")), memoryOf(at(root, "memory")))
+}
+
+func mebibytes(size int64) string { return fmt.Sprint(size>>20, " MiB") }
+
+// topologyOf describes how the CPUs are arranged, or returns "".
+func topologyOf(root *etree.Element) string {
+	var levels []string
+	for _, level := range []string{"sockets", "dies", "clusters", "cores", "threads"} {
+		if n := number(attrAt(root, "cpu/topology", level)); n > 1 {
+			levels = append(levels, fmt.Sprint(n, " ", level))
+		}
+	}
+	return strings.Join(levels, " of ")
+}
+
+// cellsOf describes the NUMA cells, or returns "".
+func cellsOf(root *etree.Element) string {
+	var cells []string
+	for _, cell := range root.FindElements("cpu/numa/cell") {
+		size := cell.Copy()
+		size.SetText(cell.SelectAttrValue("memory", ""))
+		cells = append(cells, mebibytes(memoryOf(size))+" with CPUs "+cell.SelectAttrValue("cpus", "none"))
+	}
+	return strings.Join(cells, " and ")
+}
+
 // deviceName returns the MAC address of an interface, or the target of a drive.
 func deviceName(e *etree.Element) string {
 	return cmp.Or(strings.ToLower(attrAt(e, "mac", "address")), attrAt(e, "target", "dev"), e.Tag)
@@ -84,27 +118,40 @@ func Differences(earlier, definition []byte) (all []string, _ error) {
 			all = append(all, fmt.Sprintf("%s: %s instead of %s", what, cmp.Or(to, "none"), cmp.Or(from, "none")))
 		}
 	}
+	old, wanted := domainOf(before), after.Root()
 	differ("CPUs", strconv.Itoa(from.CPUs), strconv.Itoa(to.CPUs))
-	differ("memory", fmt.Sprint(from.Memory>>20, " MiB"), fmt.Sprint(to.Memory>>20, " MiB"))
+	differ("memory", mebibytes(from.Memory), mebibytes(to.Memory))
+	if from.CPUs == to.CPUs { // otherwise these follow from it
+		differ("maximum CPUs", cmp.Or(at(old, "vcpu").Text(), "1"), cmp.Or(at(wanted, "vcpu").Text(), "1"))
+		differ("CPU topology", topologyOf(old), topologyOf(wanted))
+	}
+	if from.CPUs == to.CPUs && from.Memory == to.Memory {
+		differ("NUMA cells", cellsOf(old), cellsOf(wanted))
+	}
+	// A guest without a balloon driver keeps more than the definition gives it, and a virtio-mem device can hold back some.
+	if from.Memory == to.Memory && currentMemory(old) < currentMemory(wanted) && old.FindElement("devices/memory") == nil {
+		differ("current memory", mebibytes(currentMemory(old)), mebibytes(currentMemory(wanted)))
+	}
+	differ("maximum memory", mebibytes(memoryOf(at(old, "maxMemory"))), mebibytes(memoryOf(at(wanted, "maxMemory"))))
 	if !sameCPU(before, at(after.Root(), "cpu")) {
 		differ("CPU", map[bool]string{false: from.CPU, true: "the same with other features"}[from.CPU == to.CPU], to.CPU)
 	}
 	differ("boot order", strings.Join(from.Boot, ","), strings.Join(to.Boot, ","))
 	differ("description", fmt.Sprintf("%q", from.Description), fmt.Sprintf("%q", to.Description))
 	differ("CD drives", strings.Join(from.CDDrives, ","), strings.Join(to.CDDrives, ","))
-	old := map[string]string{}
+	interfaces := map[string]string{}
 	for _, i := range from.Interfaces {
-		old[i.MAC] = i.String()
+		interfaces[i.MAC] = i.String()
 	}
 	for _, i := range to.Interfaces {
-		differ("interface "+i.MAC, old[i.MAC], i.String())
-		delete(old, i.MAC)
+		differ("interface "+i.MAC, interfaces[i.MAC], i.String())
+		delete(interfaces, i.MAC)
 	}
-	for _, mac := range slices.Sorted(maps.Keys(old)) {
-		differ("interface "+mac, old[mac], "")
+	for _, mac := range slices.Sorted(maps.Keys(interfaces)) {
+		differ("interface "+mac, interfaces[mac], "")
 	}
-	for _, disk := range after.Root().FindElements("devices/disk") {
-		if was := findDevice(domainOf(before), "disk", targetOf(disk)); was != nil && tuningOf(domainOf(before), was) != tuningOf(after.Root(), disk) {
+	for _, disk := range wanted.FindElements("devices/disk") {
+		if was := findDevice(old, "disk", targetOf(disk)); was != nil && tuningOf(old, was) != tuningOf(wanted, disk) {
 			all = append(all, "settings of disk "+targetOf(disk))
 		}
 	}

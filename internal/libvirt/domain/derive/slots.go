@@ -239,6 +239,9 @@ func (h *Hardware) CheckHotplug(s Slot) error {
 // CheckPCIHotplug returns why the running guest cannot get another PCI device of a model, or nil.
 func (h *Hardware) CheckPCIHotplug(model string) error {
 	live := Hardware{live: h.live}
+	if h.live == nil { // it has just stopped
+		return nil
+	}
 	if h.live.FindElement("devices/controller[@type='pci']") != nil && live.free("", hotplugSlots(h.live, model)) == nil {
 		return errors.New("it has no free PCI slot or PCIe root port for hot-plugging")
 	}
