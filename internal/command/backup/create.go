@@ -20,6 +20,7 @@ import (
 	"virtlvm/internal/disk/storage"
 	"virtlvm/internal/engine/activation"
 	"virtlvm/internal/libvirt/domain"
+	"virtlvm/internal/libvirt/domain/derive"
 	"virtlvm/internal/libvirt/gueststate"
 	"virtlvm/internal/libvirt/rpc"
 )
@@ -192,16 +193,24 @@ func (k backupCreate) Start(ctx context.Context, c command.Command, p createPlan
 	return k.StartJob(ctx, c.Key, fmt.Sprintf("back up guest %s to %s", p.Guest, p.Dir), job.Steps("copying", copier.Step()))
 }
 
-// definition returns the persistent definition, or the live one if only that describes the disks in the backup.
+// definition returns the persistent definition with the disks that are in the backup, or the live one of a transient guest.
 func (k backupCreate) definition(ctx context.Context, src source) ([]byte, error) {
 	defined, err := k.Local().Defined(src.Name)
 	if err != nil {
 		return nil, err
 	}
-	if defined == nil || !maps.Equal(writableDisks(defined), writableDisks(src.Domain)) {
+	if defined == nil {
 		return k.Virt.Migratable(ctx, src.UUID, rpc.InGuest)
 	}
-	return k.Virt.Migratable(ctx, src.UUID, rpc.InDefinition)
+	doc, err := k.Virt.Migratable(ctx, src.UUID, rpc.InDefinition)
+	if err != nil || maps.Equal(writableDisks(defined), writableDisks(src.Domain)) {
+		return doc, err
+	}
+	live, err := k.Virt.Migratable(ctx, src.UUID, rpc.InGuest)
+	if err != nil {
+		return nil, err
+	}
+	return derive.Captured(doc, live)
 }
 
 func writableDisks(guest *domain.Domain) map[string]string {

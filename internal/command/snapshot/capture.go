@@ -29,10 +29,10 @@ func (k base) captureDisks(ctx context.Context, s *subject) (disks map[string]st
 	}
 	disks = maps.Clone(s.Active)
 	maps.DeleteFunc(disks, func(target, _ string) bool { return slices.Contains(excluded, target) })
-	if definition, err = k.captureDefinition(ctx, s); err != nil {
+	definition, targets, err := k.captureDefinition(ctx, s)
+	if err != nil {
 		return nil, nil, err
 	}
-	targets, err := derive.WritableDisks(definition)
 	for _, target := range targets {
 		if disks[target] == "" && !slices.Contains(excluded, target) {
 			return nil, nil, deps.Unsupported("disk %s of guest %s is not on a managed volume; move it to one with 'virtlvm guest move %[2]s --to-vg VG', detach it, or mark it snapshot='no'", target, s.Guest)
@@ -41,7 +41,7 @@ func (k base) captureDisks(ctx context.Context, s *subject) (disks map[string]st
 	if len(disks) == 0 {
 		return nil, nil, deps.BadRequest("guest %s has no writable disk on a managed volume that is not marked snapshot='no'", s.Guest)
 	}
-	return disks, definition, cmp.Or(err, k.checkDevices(s.dom))
+	return disks, definition, k.checkDevices(s.dom)
 }
 
 func (k base) captureDisk(ctx context.Context, s *subject, d domain.Disk) error {
@@ -104,17 +104,27 @@ func (k base) checkDevices(dom *domain.Domain) error {
 	return nil
 }
 
-// captureDefinition prefers the persistent definition, unless the running guest has other disks.
-func (k base) captureDefinition(ctx context.Context, s *subject) ([]byte, error) {
+// captureDefinition returns the definition for a snapshot, and the targets of the disks that the snapshot must include. A disk
+// that only the definition has is not among them, so a revert leaves it as it is.
+func (k base) captureDefinition(ctx context.Context, s *subject) (definition []byte, targets []string, _ error) {
 	defined, err := k.Local().Defined(s.Guest)
+	if defined != nil && err == nil {
+		definition, err = k.Local().Document(defined.Name)
+	}
+	used := definition
+	if err == nil && (s.running || defined == nil) {
+		if used, err = k.Virt.Migratable(ctx, s.UUID, rpc.InGuest); defined == nil {
+			definition = used
+		} else if err == nil {
+			definition, err = derive.Captured(definition, used)
+		}
+	}
 	if err != nil {
-		return nil, err
+		return nil, nil, err
 	}
-	sameTarget := func(a, b domain.Disk) bool { return a.Target == b.Target }
-	if defined != nil && len(defined.Drives) == len(s.dom.Drives) && slices.EqualFunc(writable(defined), writable(s.dom), sameTarget) {
-		return k.Local().Document(defined.Name)
-	}
-	return k.Virt.Migratable(ctx, s.UUID, rpc.InGuest)
+	targets, err = derive.WritableDisks(definition)
+	written, failed := derive.WritableDisks(used)
+	return definition, slices.DeleteFunc(targets, func(target string) bool { return !slices.Contains(written, target) }), cmp.Or(err, failed)
 }
 
 // declarable reports whether derive.WithChains can describe an image.
