@@ -81,7 +81,8 @@ func (p *program) guestRebootCommand() *cli.Command {
 		name:    "guest reboot",
 		summary: "Shut down a guest and start it again",
 		text: "Unlike `virsh reboot`, this applies pending changes. The guest stays on its host, and is refused if it could not " +
-			"start there. Automatic restart stays in force, but counts no failure. You can submit the command on any host.",
+			"start there. If it shuts down only after the timeout, it boots again without the pending changes. " +
+			"Automatic restart stays in force, but counts no failure. You can submit the command on any host.",
 		example: "virtlvm guest reboot web1",
 	})
 }
