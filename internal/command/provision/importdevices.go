@@ -9,6 +9,7 @@ import (
 
 	"virtlvm/internal/api"
 	"virtlvm/internal/disk/appliance"
+	"virtlvm/internal/libvirt/domain/derive"
 	"virtlvm/internal/libvirt/platform"
 )
 
@@ -173,15 +174,7 @@ func (h *hardware) disksNamed(prefix string) (n int) {
 
 // nextTarget returns an unused target, such as sda or vdab.
 func (h *hardware) nextTarget(c appliance.Controller) string {
-	return targetName(emulations[c].prefix, h.disksNamed(emulations[c].prefix))
-}
-
-func targetName(prefix string, index int) string {
-	const letters = "abcdefghijklmnopqrstuvwxyz"
-	if index >= len(letters) {
-		prefix = targetName(prefix, index/len(letters)-1)
-	}
-	return prefix + string(letters[index%len(letters)])
+	return derive.TargetName(emulations[c].prefix, h.disksNamed(emulations[c].prefix))
 }
 
 // attach adds the volume for the source's disk with an index.

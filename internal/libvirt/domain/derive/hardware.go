@@ -98,15 +98,19 @@ func TargetPrefix(bus string) string {
 	return map[string]string{Virtio: "vd", SCSI: "sd", SATA: "sd", USB: "sd", IDE: "hd"}[bus]
 }
 
+// TargetName returns the target with an index, such as sda for 0 and sdaa for 26.
+func TargetName(prefix string, index int) string {
+	const letters = "abcdefghijklmnopqrstuvwxyz"
+	if index >= len(letters) {
+		prefix = TargetName(prefix, index/len(letters)-1)
+	}
+	return prefix + string(letters[index%len(letters)])
+}
+
 // FreeTarget returns the first target on a bus that is not taken.
 func FreeTarget(bus string, taken func(string) bool) string {
-	const letters = "abcdefghijklmnopqrstuvwxyz"
 	for i := 0; ; i++ {
-		suffix := ""
-		for n := i; n >= 0; n = n/len(letters) - 1 {
-			suffix = string(letters[n%len(letters)]) + suffix
-		}
-		if name := TargetPrefix(bus) + suffix; !taken(name) {
+		if name := TargetName(TargetPrefix(bus), i); !taken(name) {
 			return name
 		}
 	}
