@@ -48,7 +48,7 @@ func (f Finder) PeerRoute() api.PeerRoute {
 // During describes each crash of a guest that a command works on.
 func (f Finder) During(ctx context.Context, c command.Command) (all []api.Warning) {
 	add := func(guest, host, line string) {
-		const format = "the QEMU process of guest %s crashed on %s during the command; %s/%[1]s.log says: %.500[4]s"
+		const format = "the QEMU process of guest %s crashed on %s during the command; the last message in %s/%[1]s.log is: %.500[4]s"
 		if line != "" {
 			all = append(all, api.Warning{Code: api.WarnCrashed, Host: host, Message: fmt.Sprintf(format, guest, host, LogDir, line)})
 		}

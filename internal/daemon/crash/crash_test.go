@@ -70,6 +70,7 @@ func TestCrashThatLibvirtNoticesLate(t *testing.T) {
 	c := command.Command{Kind: api.KindGuestMigrate, Plan: plan, Created: noon, Targets: []command.Target{{Volume: model.VolumeID{LV: "u"}, Name: "vm1"}}}
 	assert.Equal(t, []api.Warning{{
 		Code: api.WarnCrashed, Host: "kvm-b",
-		Message: "the QEMU process of guest vm1 crashed on kvm-b during the command; /var/log/libvirt/qemu/vm1.log says: " + abort,
+		Message: "the QEMU process of guest vm1 crashed on kvm-b during the command; " +
+			"the last message in /var/log/libvirt/qemu/vm1.log is: " + abort,
 	}}, a.During(t.Context(), c))
 }
