@@ -20,6 +20,7 @@ type guestMovePlan struct {
 	Migration   *guest.MigrationPlan `json:"migration,omitempty"`
 	WithVolumes *migrate.Plan        `json:"with_volumes,omitempty"`
 	Stages      []api.GuestMoveArgs  `json:"stages,omitempty"`
+	Flatten     []api.FlattenArgs    `json:"flatten,omitempty"` // after the Stages
 }
 
 // Plan implements deps.Command.
@@ -54,6 +55,11 @@ func (k guestMove) Plan(ctx context.Context, a api.GuestMoveArgs) (command.Plan,
 	}
 	if err := deps.ThinFormat(a.Thin, &a.Format); err != nil {
 		return command.Plan{}, err
+	}
+	if a.Backing {
+		if plan, err := k.planFlattening(ctx, a); plan.Record != nil || err != nil {
+			return plan, err
+		}
 	}
 	return k.toStorage(ctx, a)
 }
@@ -103,7 +109,7 @@ func (k guestMove) Status(ctx context.Context, c command.Command, p guestMovePla
 // Finish implements deps.Command.
 func (k guestMove) Finish(ctx context.Context, c command.Command, p guestMovePlan, s command.Status) (command.Verdict, error) {
 	if p.Stages != nil {
-		return k.finishStages(ctx, c, p.Stages)
+		return k.finishStages(ctx, c, p)
 	}
 	if p.WithVolumes != nil {
 		return k.withVolumes().Finish(ctx, c, *p.WithVolumes, s)

@@ -130,7 +130,8 @@ func (d moveDisk) fileNote(content storage.Volume) (note string) {
 		note = fmt.Sprintf("; the disk grows by %s to a whole number of extents", api.FormatSize(by))
 	}
 	if len(content.Backing) > 0 && (d.fromFile() || d.toFile()) {
-		note += fmt.Sprintf("; %s still needs the backing image %s", d.Dest, content.Backing[0].Path)
+		note += fmt.Sprintf("; %s still needs the backing image %s, until 'virtlvm volume flatten' or 'virsh blockpull' copies it in",
+			d.Dest, content.Backing[0].Path)
 	}
 	return note
 }

@@ -25,22 +25,35 @@ func (k guestMove) planStages(ctx context.Context, a api.GuestMoveArgs) (plan co
 	disks.ToHost, disks.MaxDowntime = "", 0
 	if a.ToVG != "" && len(a.Disks) > 0 {
 		first, err := k.Plan(ctx, disks)
-		if _, refusal := k.Plan(ctx, host); err == nil && refusal == nil { // the guest is the target of the stages
-			plan = command.Plan{Targets: []command.Target{deps.GuestTarget("move of "+a.Guest, a.Guest)}, Volumes: first.Volumes, Backend: true, Once: true}
-			plan.Record, err = deps.EncodePlan(guestMovePlan{Stages: []api.GuestMoveArgs{disks, host}})
-			return plan, err
+		if _, refusal := k.Plan(ctx, host); err == nil && refusal == nil {
+			return stagedPlan(guestMovePlan{Stages: []api.GuestMoveArgs{disks, host}}, first.Volumes)
 		}
 	}
 	api.Warn(ctx, api.WarnState, "", "automatic restart does not cover the failure of a host while disks are copied to %s", a.ToHost)
 	return plan, nil
 }
 
-// finishStages submits the next stage, or combines the results of both.
-func (k guestMove) finishStages(ctx context.Context, c command.Command, stages []api.GuestMoveArgs) (command.Verdict, error) {
+// stagedPlan leaves the guest free, because it is the target of the stages.
+func stagedPlan(p guestMovePlan, volumes []api.PlannedVolume) (command.Plan, error) {
+	guest := p.Stages[0].Guest
+	rec, err := deps.EncodePlan(p)
+	targets := []command.Target{deps.GuestTarget("move of "+guest, guest)}
+	return command.Plan{Targets: targets, Record: rec, Volumes: volumes, Backend: true, Once: true}, err
+}
+
+// finishStages submits the next stage, or combines the results of all.
+func (k guestMove) finishStages(ctx context.Context, c command.Command, p guestMovePlan) (command.Verdict, error) {
+	var stages []api.CommandRequest
+	for _, args := range p.Stages {
+		stages = append(stages, command.NewRequest(api.KindGuestMove, "", args))
+	}
+	for _, args := range p.Flatten {
+		stages = append(stages, command.NewRequest(api.KindVolumeFlatten, "", args))
+	}
 	var results []string
 	var result api.MoveResult
-	for i, args := range stages {
-		child, err := k.Commands().Children(c).Follow(ctx, c, fmt.Sprintf("command %s step %d", c.Key, i), command.NewRequest(api.KindGuestMove, "", args))
+	for i, stage := range stages {
+		child, err := k.Commands().Children(c).Follow(ctx, c, fmt.Sprintf("command %s step %d", c.Key, i), stage)
 		switch {
 		case child.Status == command.ChildRunning, ctx.Err() != nil:
 			return command.Verdict{Outcome: command.NotYet, Reason: "a step is running", Running: true}, nil
@@ -50,7 +63,10 @@ func (k guestMove) finishStages(ctx context.Context, c command.Command, stages [
 			return deps.NotDone("%s", strings.Join(append([]string{child.Result()}, results...), "; ")), nil
 		}
 		results = append(results, child.Result())
+		moved := result.Disks
+		result.Disks = nil
 		_ = json.Unmarshal(child.Answer, &result) // each stage fills in its own fields
+		result.Disks = append(moved, result.Disks...)
 	}
 	return deps.WithResult(deps.Done("%s", strings.Join(results, "; ")), result)
 }
