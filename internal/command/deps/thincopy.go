@@ -96,6 +96,9 @@ func (d Deps) topData(ctx context.Context, s ThinSource) (data int64, err error)
 	switch options := s.Image.Header.Options; {
 	case s.File.Path == "":
 		data = d.LayerData(ctx, s.Image.Volume, s.Image.Format, s.VirtualSize(), options)
+	case s.UUID != "" && s.Image.Format == FormatQcow2: // unlike qemu-img, a block job copies preallocated clusters
+		read := func(r storage.Range) ([]byte, error) { return d.Files.Read(ctx, s.File, r.Offset, r.Length) }
+		data, err = storage.MappedSize(read, storage.ClusterSize(options))
 	case s.Image.Encrypted():
 		data = s.Size
 	default:

@@ -171,6 +171,10 @@ func (pl *planner) reserve(ctx context.Context, im *image, src storage.Volume, t
 		if c.Space, err = pl.CopySize(ctx, from); c.Mirrored && src.Thin() {
 			c.Space = max(c.Space, c.Size) // see growCopies
 		}
+		if !src.Thin() && c.Space > src.VirtualSize()/2 {
+			api.Warn(ctx, api.WarnOther, "", "%s also gets the preallocated space of %s; run 'virtlvm volume compact' when the guest is shut off",
+				name, im.name())
+		}
 	case pl.args.Thin:
 		err = deps.Unsupported("%s is raw, and a move to another host cannot convert it; omit --thin, and convert the disk in a separate move", im.name())
 	case !im.managed():

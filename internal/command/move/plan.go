@@ -28,7 +28,7 @@ func (k mover) planCopy(ctx context.Context, p *movePlan, d *moveDisk, content s
 	if d.Tags = content.ContentTags(); d.Format != d.ToFormat {
 		d.Tags = storage.Layer{Image: api.Image{Format: d.ToFormat}}.Tags()
 	}
-	if p.Thin && !content.Thin() {
+	if p.Thin && !content.Volume.Thin() {
 		d.Tags, d.Rewrite = deps.WithThin(d.Tags, content.VirtualSize()), !p.running() && deps.Convertible(content, false) == nil
 	}
 	d.Tags = append(d.Tags, storage.AdministratorTags(content.Volume)...)
@@ -55,10 +55,7 @@ func (k mover) planCopy(ctx context.Context, p *movePlan, d *moveDisk, content s
 	if err != nil {
 		return err
 	}
-	d.Note = d.fileNote(content)
-	if p.Thin && p.running() && d.Format == deps.FormatRaw && !d.fromFile() {
-		d.Note += "; QEMU copies every block of a raw volume: run 'virtlvm volume compact' when the guest is shut off"
-	}
+	d.Note = d.fileNote(content) + p.thinNote(*d, content)
 	for _, other := range p.Disks {
 		if other.Dest == d.Dest {
 			return deps.BadRequest("%s and %s would both become %s; move one of them first, with 'virtlvm volume move --name'", other.Volume, d.Volume, d.Dest)
@@ -66,6 +63,19 @@ func (k mover) planCopy(ctx context.Context, p *movePlan, d *moveDisk, content s
 	}
 	p.Disks = append(p.Disks, *d)
 	return k.redefinable(ctx, content, to.vg)
+}
+
+// thinNote explains why --thin saves less than the guest's data would allow.
+func (p movePlan) thinNote(d moveDisk, content storage.Volume) string {
+	const remedy = ": run 'virtlvm volume compact' when the guest is shut off"
+	switch {
+	case !p.Thin, content.Thin(), !p.running() && (d.Rewrite || d.Format != d.ToFormat):
+	case d.Format == deps.FormatRaw && !d.fromFile():
+		return "; QEMU copies every block of a raw volume" + remedy
+	case d.room > content.VirtualSize()/2:
+		return "; the copy also contains preallocated space" + remedy
+	}
+	return ""
 }
 
 // planHolder finds the guest that runs with the volume, if there is one.
