@@ -171,7 +171,7 @@ func (k volumeSnapshot) planGuest(ctx context.Context, p *snapshotPlan, src mode
 		p.Note = "; it contains the current data only: internal snapshots and dirty bitmaps remain in " + src.Name()
 	}
 	content.Image.Format = p.ToFormat
-	if p.Tags = content.Image.Tags(); src.Thin() {
+	if p.Tags = content.Image.Tags(); content.Thin() {
 		p.Tags = deps.WithThin(p.Tags, content.Image.Header.Size)
 	}
 	return err

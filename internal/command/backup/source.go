@@ -139,7 +139,7 @@ func (k backupCreate) addLayer(ctx context.Context, s source, d *sourceDisk, l s
 	}
 	// The original disk is the lowest of the layers that the guest's snapshots have frozen.
 	if owner, owned := v.OwningGuest(); top || d.own == len(d.chain)-1 && v.Frozen() && (!owned || owner == s.UUID) {
-		d.own, d.Format, d.Thin = len(d.chain), l.Format, v.Thin()
+		d.own, d.Format, d.Thin = len(d.chain), l.Format, content.Thin()
 	}
 	return nil
 }

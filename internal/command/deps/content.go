@@ -103,7 +103,7 @@ func (d Deps) AcquireLayers(ctx context.Context, w activation.Work, chain []stor
 // OpenSource repeats the checks of a conversion now that the command holds the source, and acquires the backing
 // chain if it is to be flattened. It returns the number of bytes to copy and the space that the copy needs.
 func (d Deps) OpenSource(ctx context.Context, w activation.Work, p *CopyPlan, src model.Volume) (virtual, need int64, err error) {
-	if p.Bytewise() && IsThin(p.Tags) && !src.Thin() {
+	if p.Bytewise() && IsThin(p.Tags) && !src.Thin() && !p.CreatesDestination() {
 		end := d.ImageEnd(ctx, src)
 		p.Chain = Head(src.Name(), end)
 		return end, end, nil

@@ -134,6 +134,13 @@ func (v Volume) VirtualSize() int64 {
 	return v.Size - v.Image.Header.Keys.Length
 }
 
+// Thin reports whether the volume grows with its image, because it is tagged so or because it is smaller than the disk. Other
+// tools, such as oVirt, create such volumes without the tag.
+func (v Volume) Thin() bool { return v.Volume.Thin() || v.Image.Header.Exceeds(v.Volume) }
+
+// Exceeds reports whether the disk of an image is larger than its logical volume. A file has none.
+func (h Header) Exceeds(v model.Volume) bool { return v.LV != "" && h.Size > v.Size }
+
 // Tags returns the LVM tags that describe the layer's format and encryption.
 func (l Layer) Tags() []string {
 	var tags []string

@@ -28,6 +28,7 @@ type Catalog struct {
 	CatalogDeps
 
 	readers batch.Queue[**Listing]
+	implied sync.Map // by VG name; see Imply
 
 	mu      sync.Mutex
 	listed  map[string]*Listing // latest listing of each VG

@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"virtlvm/internal/api"
+	"virtlvm/internal/base/model"
 	"virtlvm/internal/disk/capacity"
 	"virtlvm/internal/engine/executor"
 	"virtlvm/internal/san/lvm"
@@ -54,9 +55,20 @@ func (ct *Catalog) KnownSpace(vg lvm.VG) capacity.Group {
 	g := capacity.Group{Policy: ct.Settings().Thin, Name: vg.Name, Extent: vg.ExtentSize, Size: vg.Size, Free: vg.Free, Metadata: metadataOf(vg)}
 	for _, v := range ct.LastListing(vg.Name).ByName {
 		g.Size, g.Free = v.VGSize, v.VGFree
-		g.Add(v)
+		g.Add(ct.Identified(v))
 	}
 	return g
+}
+
+// Imply records the tags that the volumes of a VG would have if virtlvm had created them.
+func (ct *Catalog) Imply(vg string, tags map[model.VolumeID][]string) { ct.implied.Store(vg, tags) }
+
+// Identified adds the implied tags to a volume, for reports.
+func (ct *Catalog) Identified(v model.Volume) model.Volume {
+	value, _ := ct.implied.Load(v.VG)
+	implied, _ := value.(map[model.VolumeID][]string)
+	v.Tags = append(slices.Clip(v.Tags), implied[v.ID]...)
+	return v
 }
 
 func metadataOf(vg lvm.VG) capacity.Metadata {

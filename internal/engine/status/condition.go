@@ -59,6 +59,9 @@ func (rp *Reporter) Conditions(ctx context.Context) ([]Condition, error) {
 		case err != nil:
 			c.Err = err
 		case inv != nil:
+			if c.Managed {
+				rp.identify(ctx, inv)
+			}
 			c.Unlocked, c.Space = inv.Unlocked, rp.Catalog.KnownSpace(vg)
 			c.Volumes = rp.conditionsOf(inv, now)
 		}

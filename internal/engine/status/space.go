@@ -37,7 +37,7 @@ func (rp *Reporter) SpaceWarnings() (all []string) {
 // ThinVolumes returns the names and sizes of the thin volumes of a VG without any I/O.
 func (rp *Reporter) ThinVolumes(vg string) (all []api.Volume) {
 	for _, v := range rp.Catalog.LastListing(vg).ByName {
-		if v.Thin() {
+		if v = rp.Catalog.Identified(v); v.Thin() {
 			all = append(all, api.Volume{Name: v.Name(), Size: v.Size, VirtualSize: v.TaggedSize(), Used: rp.usedBy(v)})
 		}
 	}
@@ -55,9 +55,10 @@ func (rp *Reporter) SurveySpace(ctx context.Context) {
 
 // measure records the used size of the thin volumes of a VG.
 func (rp *Reporter) measure(ctx context.Context, inv *inventory.Listing) {
+	rp.identify(ctx, inv)
 	used, open := map[model.VolumeID]int64{}, rp.Catalog.Readers(ctx, rp.Disks.Resolver.Root, inv.VG)
 	for _, v := range inv.ByName {
-		if v.Thin() {
+		if rp.Catalog.Identified(v).Thin() {
 			used[v.ID] = usedSize(open(v.LV))
 		}
 	}
@@ -81,7 +82,7 @@ func (rp *Reporter) reclaimable(ctx context.Context, inv *inventory.Listing) map
 	all, open := map[string]int64{}, rp.Catalog.Readers(ctx, rp.Disks.Resolver.Root, inv.VG)
 	space := rp.Catalog.KnownSpace(lvm.VG{Name: inv.VG})
 	for _, v := range inv.ByName {
-		if !v.Thin() || v.Retired() || v.Template() {
+		if v = rp.Catalog.Identified(v); !v.Thin() || v.Retired() || v.Template() {
 			continue
 		}
 		const otherMetadata = 1 << 20

@@ -58,12 +58,12 @@ func (rp *Reporter) volumesOf(ctx context.Context, vg string) ([]api.Volume, err
 	known := rp.Locks.For(vg).Capabilities().Source
 	for _, name := range slices.Sorted(maps.Keys(inv.ByName)) {
 		v := inv.ByName[name]
-		a := now.OfVolume(v)
+		a, image := now.OfVolume(v), rp.Catalog.Identified(v)
 		view := api.Volume{
 			Name: v.Name(), UUID: v.ID.LV, Type: v.SegType, Size: v.Size, Wanted: string(model.ModeOff), Actual: a.String(),
 			Open: open[v.ID.DMUUID()] > 0, Holders: []api.Holder{}, Known: known, Guests: []string{},
-			Tags: v.Tags, Format: v.Format(), Backing: inventory.BackingOf(v),
-			Template: v.Template(), Thin: v.Thin(), VirtualSize: v.TaggedSize(), Used: rp.usedBy(v), Reclaimable: reclaimable[name],
+			Tags: v.Tags, Format: image.Format(), Backing: inventory.BackingOf(v),
+			Template: v.Template(), Thin: image.Thin(), VirtualSize: image.TaggedSize(), Used: rp.usedBy(v), Reclaimable: reclaimable[name],
 		}
 		held, ok := holders[v.LockLV]
 		if !ok {

@@ -1,0 +1,56 @@
+package status
+
+import (
+	"context"
+
+	"virtlvm/internal/base/model"
+	"virtlvm/internal/disk/storage"
+	"virtlvm/internal/engine/inventory"
+	"virtlvm/internal/libvirt/domain"
+)
+
+// identify tells the catalog what the tags of a VG's volumes do not say: which contain qcow2, and which of those are thin.
+// It reads only the headers of volumes that a guest on this host or a tag declares as qcow2.
+func (rp *Reporter) identify(ctx context.Context, inv *inventory.Listing) {
+	implied, written := map[model.VolumeID][]string{}, map[string]bool{}
+	for _, disk := range rp.localDisks() {
+		for _, im := range disk.Images() {
+			if im.Source.Format != storage.Qcow2 || im.Source.Sliced || disk.File {
+				continue
+			}
+			ref, _, _ := rp.Disks.Resolver.Resolve(im.Source) // the start reports an error
+			if v, found := inv.ByName[ref.LV]; found && ref.VG == inv.VG {
+				implied[v.ID] = []string{model.TagFormat + storage.Qcow2}
+				written[v.LV] = written[v.LV] || im.Role == model.RoleWritable
+			}
+		}
+	}
+	open := rp.Catalog.Readers(ctx, rp.Disks.Resolver.Root, inv.VG)
+	for _, v := range inv.ByName {
+		_, incomplete := v.HasTagOf(model.TagIncomplete)
+		unattached := implied[v.ID] == nil && v.Format() == storage.Qcow2
+		if v.Thin() || v.Retired() || v.Template() || incomplete || !written[v.LV] && !unattached {
+			continue
+		}
+		start, _ := open(v.LV)(storage.Range{Length: 4096}) // an unreadable image counts as thick
+		if h, _ := storage.ParseHeader(start, storage.Qcow2); h.Exceeds(v) {
+			implied[v.ID] = append(implied[v.ID], model.ThinTags(h.Size)...)
+		}
+	}
+	rp.Catalog.Imply(inv.VG, implied)
+}
+
+// localDisks returns the disks of the guests that are defined or running on this host, as far as they can be read.
+func (rp *Reporter) localDisks() (all []domain.Disk) {
+	defined, _ := rp.Inspector.Definitions()
+	for _, dom := range defined {
+		all = append(all, dom.Disks...)
+	}
+	now, _ := rp.Guests.Observe()
+	for _, g := range now.ByUUID {
+		if dom, err := domain.ParseStatus(g.XML); err == nil {
+			all = append(all, dom.Disks...)
+		}
+	}
+	return all
+}
