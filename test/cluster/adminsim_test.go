@@ -106,6 +106,7 @@ func (s *adminSim) launch(h *Host) {
 	d.registry.Recover = func(ctx context.Context, uuid string) (bool, error) {
 		return recovery.Guest(ctx, s.deps(h, d, s.kill), uuid)
 	}
+	d.registry.Finish = s.deps(h, d, s.kill).Updater().Finish
 	d.registry.Yield = func(ctx context.Context, guest string) bool {
 		return backup.Yield(ctx, s.deps(h, d, s.kill), backup.Claim{Guest: guest, For: api.KindGuestStart})
 	}
