@@ -40,6 +40,10 @@ func (u Updater) finish(ctx context.Context, doc []byte, im *images) (_ []byte, 
 // images that the caller has created, which only a volume shows by itself.
 func (u Updater) Refinish(ctx context.Context, dom *domain.Domain, files ...string) error {
 	_, err := u.rewrite(ctx, dom, func(doc []byte) ([]byte, error) { return u.finish(ctx, doc, &images{tune: true, files: files}) })
+	if g, _ := u.Lookup.Running(dom.Name); derive.Unfit(g.XML) {
+		api.Warn(ctx, api.WarnPending, "", "guest %s is running with a qcow2 setting on a raw disk; "+
+			"run 'virtlvm guest migrate' or 'virtlvm guest reboot' before you save it, or migrate it with virsh", dom.Name)
+	}
 	return err
 }
 

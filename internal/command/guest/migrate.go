@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"os"
 	"slices"
 	"strconv"
 	"strings"
@@ -167,6 +168,13 @@ func (k Migration) Start(ctx context.Context, c command.Command, p MigrationPlan
 	if err := k.prepareState(ctx, c, p); err != nil {
 		return err
 	}
+	if !p.Offline && len(p.Options) == 0 {
+		options, err := k.finishedXML(ctx, p)
+		if err != nil {
+			return err
+		}
+		p.Options = options
+	}
 	step := migrateStep(p)
 	if p.Offline {
 		step = offlineStep(p)
@@ -233,6 +241,7 @@ func (k Migration) Finish(ctx context.Context, c command.Command, p MigrationPla
 	if p.Offline {
 		return k.finishOffline(ctx, c, p, r, s.Began)
 	}
+	_ = os.RemoveAll(k.xmlDir(p)) // the next migration overwrites what remains
 	v, err := k.Judge(ctx, p)
 	if err == nil && v.Outcome == command.NotDone {
 		if r.OK() { // virsh reported success; later events are not a failure

@@ -82,7 +82,7 @@ func pivotsToRaw(e *env) {
 	e.startsAnew(e.a, imageGuest)
 	e.must(e.a, "virtlvm guest move image --disk vda --to-vg vg_san --to-format raw")
 	assert.NotContains(e, e.must(e.a, "virtlvm guest show image"), "settings of disk")
-	e.must(e.a, "virtlvm guest register image && virtlvm guest migrate image --to-host kvm-b")
+	e.must(e.a, "virtlvm guest register image && virtlvm guest migrate image --to-host kvm-b --persistent")
 	e.must(e.b, "virtlvm snapshot create image one")
 	e.must(e.b, `virsh dumpxml --inactive image | sed "s/discard='unmap'/& discard_no_unref='on'/" | virsh -q define /dev/stdin`)
 	e.must(e.b, "virtlvm snapshot delete image one --yes")

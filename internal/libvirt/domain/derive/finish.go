@@ -69,6 +69,13 @@ func FitFormats(disk *etree.Element) {
 	}
 }
 
+// Unfit reports whether a status file has discard_no_unref for a disk that a pivot has made raw. libvirt cannot change that in
+// a running guest, and refuses the guest's XML when it is migrated or resumed.
+func Unfit(status []byte) bool {
+	doc, err := read(status)
+	return err == nil && domainOf(doc).FindElement("devices/disk/driver[@discard_no_unref='on'][@type='raw']") != nil
+}
+
 // formatsOf returns the element that states the format of each image of a disk.
 func formatsOf(disk *etree.Element) []*etree.Element {
 	return append(disk.SelectElements("driver"), disk.FindElements(".//backingStore/format")...)
