@@ -70,7 +70,8 @@ func powerOff(s *subject) {
 	s.do(s.a, late)
 	s.await(s.a, `! grep -q fakereboot /run/libvirt/qemu/case.xml && virsh domstate case | grep -q running`)
 	started()
-	s.do(s.a, "! virtlvm guest stop case --shutdown-timeout 1s && "+late)
+	s.do(s.a, "! virtlvm guest stop case --shutdown-timeout 1s")
+	s.try(s.a, late) // libvirt may end QEMU before the monitor has answered
 	s.await(s.a, `virsh domstate case | grep -q 'shut off'`)
 	require.Contains(s, s.must(s.a, "virsh dumpxml case"), "<on_poweroff>restart")
 }
