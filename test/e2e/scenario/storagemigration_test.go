@@ -28,9 +28,9 @@ func TestAdoptMigration(t *testing.T) {
 		scenario{"daemon_killed", func(e *env) { migrateWithVolumes(e, e.daemonDies) }, true},
 		scenario{"destination_fails", migrationFails, true},
 		scenario{"overlay", migrateOverlay, true},
-		scenario{"shared_file", planSharedFile, true},
 		scenario{"cold", migrateColdWithVolumes, true},
 	)
+	kernel.run(t, scenario{"shared_file", planSharedFile, true}) // the plan depends on the type of the file system
 }
 
 // defineMigrant defines a guest that keeps writing to a local file, and has further disks on the SAN.
