@@ -32,15 +32,20 @@ func backupChain(e *env) {
 		require.Contains(e, out, "created "+kind)
 		e.must(e.b, "f=$(ls "+nfsExport+"/saved/*.qcow2 | tail -1) && qemu-io -r $f"+reads+" && test $(stat -c %s $f) -lt 2200000")
 	}
+	alternate := func(command string) {
+		// Debian 12's version skips all block devices.
+		e.must(e.a, `dpkg-query -W virtnbdbackup | grep -F 1.9.15- || { `+command+"; }")
+	}
 	write(1)
 	backup("full")
-	e.must(e.a, nbdBackup(guest)+" -l full -o "+third)
+	alternate(nbdBackup(guest) + " -l full -o " + third)
 	write(2)
 	e.must(e.a, "virtlvm snapshot create saved")
 	backup("incremental")
 	write(3)
-	e.must(e.a, nbdBackup(guest)+" -l inc -o "+third+" && virtnbdrestore -i "+third+" -o "+third+"/restored && qemu-io -r "+third+"/restored/saved*"+reads)
-	e.must(e.a, allowWrites(guest, "/dev/vg_san/saved")+"virsh -q checkpoint-delete saved virtnbdbackup.0 --children && virsh -q destroy saved")
+	alternate(nbdBackup(guest) + " -l inc -o " + third + " && virtnbdrestore -i " + third + " -o " + third + "/restored && qemu-io -r " + third + "/restored/saved*" + reads)
+	alternate(allowWrites(guest, "/dev/vg_san/saved") + "virsh -q checkpoint-delete saved virtnbdbackup.0 --children")
+	e.destroy(e.a, guest)
 	backup("incremental")
 }
 
