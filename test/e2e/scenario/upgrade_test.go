@@ -31,13 +31,15 @@ func upgradeCommands(e *env) {
 		e.define(disk("up-guest", cluster.Volume{Name: "up-disk"}), e.a)
 		outputs["volume import /root/up.raw vg_san/up-import"], outputs["guest clone up-guest up-clone"] = "up-import", "up-clone-vda"
 	}
-	const jobs = "$(systemctl list-units --plain --no-legend 'virtlvm-job-*' | cut -d' ' -f1)"
+	var jobs []string
 	ids := map[string]int64{}
 	for command := range outputs {
 		var c api.Command
 		require.NoError(e, e.a.Ask(e.ctx, &c, append(strings.Fields(command), "--bandwidth", "1", "--detach")...))
 		ids[command] = c.ID
-		e.await(e.a, fmt.Sprintf("systemctl freeze virtlvm-job-%s-%d.service", c.Origin, c.Sequence))
+		job := fmt.Sprintf("virtlvm-job-%s-%d.service", c.Origin, c.Sequence)
+		e.await(e.a, "systemctl freeze "+job)
+		jobs = append(jobs, job)
 	}
 
 	upgrade()
@@ -46,7 +48,7 @@ func upgradeCommands(e *env) {
 		require.NoError(e, e.a.Ask(e.ctx, &c, "command", "show", fmt.Sprint(id)))
 		require.Zero(e, c.Finished, command)
 	}
-	e.must(e.a, "systemctl thaw "+jobs)
+	e.must(e.a, "systemctl thaw "+strings.Join(jobs, " "))
 	e.must(e.a, fmt.Sprintf("virtlvm command cancel %[1]d; ! virtlvm command watch %[1]d && ! lvs vg_san/up-cancelled", ids[cancelled]))
 	delete(outputs, cancelled)
 	for command, lv := range outputs {
