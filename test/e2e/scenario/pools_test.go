@@ -48,6 +48,7 @@ func poolLifecycle(e *env) {
 	e.must(e.b, "virsh start pooled --paused")
 	e.must(e.a, "virsh pool-destroy san")
 	e.must(e.b, "virtlvm guest migrate pooled --to-host kvm-a")
+	e.wakeOnOldQEMU(e.a, "pooled")
 	e.must(e.a, "virsh managedsave pooled && virsh pool-refresh san && virsh start pooled")
 }
 

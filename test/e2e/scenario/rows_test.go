@@ -324,6 +324,13 @@ func (e *env) migrateWith(from, to *cluster.Host, options string) {
 	require.Equal(e, strings.Contains(options, "--postcopy"), strings.Contains(e.must(from, "cat "+events), "Post-copy"), options)
 }
 
+// wakeOnOldQEMU briefly resumes a guest that has arrived paused; see the limits in docs/reference/migration.md.
+func (e *env) wakeOnOldQEMU(h *cluster.Host, guest string) {
+	if strings.Contains(e.must(h, "virsh version"), "QEMU 7.") {
+		e.must(h, "virsh resume "+guest+" && virsh suspend "+guest)
+	}
+}
+
 // rowJPostCopy: the CPUs switch before the memory has moved.
 func rowJPostCopy(e *env) {
 	guest, v := e.running()
@@ -349,6 +356,7 @@ func rowJ(e *env) {
 		from, to = to, from
 	}
 	// Still paused: it arrives paused.
+	e.wakeOnOldQEMU(from, guest)
 	require.Zero(e, e.migrate(from, to, guest).Exit)
 	e.alone(to, v)
 	e.must(to, "virsh -q resume vm1")
