@@ -110,6 +110,13 @@ func (e *env) keeps(v cluster.Volume, guest string) {
 	require.Fail(e, "the daemon does not know guest "+guest, "%+v", guests)
 }
 
+// restartLibvirtd returns when libvirtd has reconnected to a running guest, which a call of its monitor waits for.
+func (e *env) restartLibvirtd(h *cluster.Host, guest string) {
+	e.Helper()
+	e.must(h, "systemctl restart libvirtd")
+	require.Contains(e, e.await(h, "virsh qemu-monitor-command "+guest+" --hmp 'info status'"), "running")
+}
+
 // libvirtdRestart: a guest and its lock live through a restart of libvirtd, and its end is
 // noticed afterwards.
 func libvirtdRestart(e *env) {
@@ -117,7 +124,7 @@ func libvirtdRestart(e *env) {
 	e.define(disk("survivor", v), e.a)
 	e.start(e.a, "survivor")
 	pid := e.must(e.a, "cat /run/libvirt/qemu/survivor.pid")
-	e.must(e.a, "systemctl restart libvirtd")
+	e.restartLibvirtd(e.a, "survivor")
 	running, err := e.a.Guests(e.ctx, true)
 	require.NoError(e, err)
 	require.Contains(e, running, "survivor")

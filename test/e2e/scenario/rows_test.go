@@ -393,7 +393,7 @@ func rowM(e *env) {
 		e.counts(e.a, v)
 	}
 	require.Zero(e, e.migrate(e.a, e.b, guest).Exit)
-	e.must(e.b, "systemctl restart libvirtd")
+	e.restartLibvirtd(e.b, guest)
 	e.must(e.a, "systemctl restart libvirtd")
 	e.over(e.b, guest, v)
 }
