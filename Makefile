@@ -211,7 +211,8 @@ E2E_TWO     := smoke regression migrate rows locks commands volumes adopt thin g
 e2e-containers: setup
 	@tools/need.sh ssh:openssh-client ip:iproute2 ansible-playbook:ansible-core
 	$(if $(E2E_PACKAGES),,test/e2e/new-package.sh $(E2E_BUILD))
-	@$(MAKE) --no-print-directory -j2 --output-sync e2e-containers-two e2e-containers-ha E2E_PACKAGES=$(abspath $(or $(E2E_PACKAGES),$(E2E_BUILD)))
+	@$(MAKE) --no-print-directory -j2 --output-sync e2e-containers-two e2e-containers-ha \
+		E2E_PACKAGES=$(abspath $(or $(E2E_PACKAGES),$(E2E_BUILD)))
 e2e-containers-two e2e-containers-ha: e2e-containers-%:
 	@rm -rf test/e2e/logs/$(E2E_RELEASE)-$*
 	PROFILE=container E2E_SAMPLE=$(SAMPLE) E2E_SAMPLE_OFFSET=$(SAMPLE_OFFSET) E2E_LOGS=$(CURDIR)/test/e2e/logs/$(E2E_RELEASE)-$* \
