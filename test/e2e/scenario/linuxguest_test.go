@@ -186,7 +186,7 @@ func (e *env) assertCleanDisk(h *cluster.Host, export string, r row) {
 	defer e.must(h, "rm -rf "+dir)
 	e.must(h, "mkdir "+dir+" && raw="+dir+"/raw && "+export)
 	root := fmt.Sprintf("'%s/raw?offset=%d'", dir, rootOffset) // an I/O option of e2fsprogs
-	assert.NotContains(e, e.must(h, "dumpe2fs -h "+root), "needs_recovery")
+	assert.NotContains(e, e.must(h, "debugfs -R 'stats -h' "+root+" | grep 'Filesystem features'"), "needs_recovery")
 	fsck, err := h.Run(e.ctx, "e2fsck -fn "+root)
 	require.NoError(e, err)
 	assert.Zero(e, fsck.Exit, fsck.Output())
