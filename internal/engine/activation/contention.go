@@ -40,10 +40,9 @@ func (aq *Acquirer) acquireContended(ctx context.Context, t Request, vg string, 
 	return got, err
 }
 
-// requestRelease asks the holders to release the volumes. It returns nil if a retry may succeed, and otherwise the
-// refusal with the holder's reason.
+// requestRelease asks the holders to release the volumes. It returns nil if a retry may succeed, also because they
+// have released them meanwhile, and otherwise the refusal with the holder's reason.
 func (aq *Acquirer) requestRelease(ctx context.Context, needs []model.Need, refused error) error {
-	asked := false
 	for _, n := range needs {
 		v := n.Volume
 		holders, err := aq.Locks.Holders(ctx, v)
@@ -64,11 +63,7 @@ func (aq *Acquirer) requestRelease(ctx context.Context, needs []model.Need, refu
 			if err != nil {
 				return keptByPeer(v, h.Host, h.Text(aq.Now()), refused, err)
 			}
-			asked = true
 		}
-	}
-	if !asked {
-		return refused
 	}
 	return nil
 }

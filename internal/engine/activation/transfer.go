@@ -3,6 +3,7 @@ package activation
 import (
 	"context"
 	"fmt"
+	"time"
 
 	"virtlvm/internal/api"
 	"virtlvm/internal/base/model"
@@ -31,8 +32,20 @@ type Transfers struct {
 // Release serves a peer's request to release an unused volume.
 func (tf *Transfers) Release(ctx context.Context, peer string, req api.ReleaseRequest) (api.ReleaseAnswer, error) {
 	return executor.PeerRequest(ctx, tf.Executor, peer, "release "+req.Volume, func(ctx context.Context) (api.ReleaseAnswer, error) {
+		tf.awaitRegistry(ctx, req.LVUUID)
 		return tf.ReleaseIdle(ctx, req)
 	})
+}
+
+// awaitRegistry waits while the daemon itself updates a record, so that this does not fail a start on another host.
+func (tf *Transfers) awaitRegistry(ctx context.Context, lv string) {
+	const pause = 250 * time.Millisecond
+	updating := func(h model.Hold) bool {
+		return h.Volume.LV == lv && model.IsRegistry(h.Owner) && h.Phase != model.PhaseEnding
+	}
+	for waited := time.Duration(0); waited < releaseTimeout/2 && ctx.Err() == nil && tf.Holds.Any(updating); waited += pause {
+		<-tf.After(pause)
+	}
 }
 
 // ReleaseIdle releases a volume that virtlvm activated and that is unused and closed. An operator's hold is released only
