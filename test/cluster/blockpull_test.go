@@ -17,6 +17,11 @@ func (m mortalVirt) BlockPull(ctx context.Context, uuid, target string, _ int64)
 	return guardedErr(m.k, "block pull", func() error { return m.slowly(func() error { return m.call(uuid, start) }) })
 }
 
+// FlushDisks has nothing to write, because simulated guests cache nothing.
+func (m mortalVirt) FlushDisks(_ context.Context, uuid string) error {
+	return m.call(uuid, func(string) error { return nil })
+}
+
 // blockPull is 'virsh blockpull GUEST TARGET --wait'.
 func (r *rig) blockPull(h *Host, guest, target string) error {
 	if err := h.Virt.StartPull(ctx, guest, target); err != nil {

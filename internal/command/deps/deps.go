@@ -107,6 +107,7 @@ type Virt interface {
 	Confine(ctx context.Context, uuid, target string, writable ...string) error
 	BlockCommit(ctx context.Context, uuid, target string, depth int) error
 	BlockPull(ctx context.Context, uuid, target string, bandwidth int64) error
+	FlushDisks(ctx context.Context, uuid string) error
 	SetPaused(ctx context.Context, uuid string, paused bool) error
 	DefineCheckpoint(ctx context.Context, uuid, target, name string) (valid bool, err error)
 	ChangedSince(ctx context.Context, uuid, checkpoint string) (int64, error)

@@ -38,7 +38,12 @@ func (k volumeFlatten) Finish(ctx context.Context, c command.Command, p flattenP
 	if failed != nil && (!p.Linked || !k.selfContained(ctx, v)) {
 		return k.Conclude(ctx, c.Key, p.failure(fmt.Sprintf("%v; its data and backing chain are intact", failed)))
 	}
-	err = k.unlink(ctx, w, p, v)
+	if failed == nil && p.User != nil && p.copies() { // until then, a host failure would lose what was pulled
+		err = k.Virt.FlushDisks(ctx, p.User.UUID)
+	}
+	if err == nil {
+		err = k.unlink(ctx, w, p, v)
+	}
 	switch {
 	case deps.Retryable(ctx, err):
 		return command.Verdict{}, err
