@@ -40,6 +40,9 @@ func (e *env) runCell(c cell, name string) {
 
 // perform runs a step and the checks, and reports whether the command has succeeded.
 func (g *shapeGuest) perform(h *cluster.Host, s matrixStep) bool {
+	if s.onHome {
+		h = g.home
+	}
 	args := s.args(g)
 	c := g.command(h, s.kind, args)
 	if s.offline && g.up {

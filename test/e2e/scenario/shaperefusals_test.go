@@ -15,6 +15,7 @@ func expectedRefusals() []refusal {
 		{",running", "guest.start", "is already running"},
 		{",stopped", "guest.reboot", "is not running"},
 		{"", "guest.reset-state", "does not use UEFI"},
+		{"^virtlvm", "guest.resolve", "no conflicting edits"},
 		{files, "guest.migrate", "put it on storage that both hosts share"}, // libvirt takes the shared directory for a local one
 		{"^manager-desktop,.*running", "guest.move", "has internal snapshots"},
 		{overlays, "guest.move", "has the backing image .*flatten it first"},

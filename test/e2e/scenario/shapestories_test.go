@@ -29,6 +29,7 @@ type matrixStep struct {
 	concerns, local string
 	offline         bool // it must refuse a running guest, and is then repeated on the stopped one
 	essential       bool // the rest of the story depends on it
+	onHome          bool // it is submitted on the guest's host, which is the source if several define a stopped guest
 	quiet           bool // it touches neither the disks nor the guest's process
 }
 
@@ -95,14 +96,14 @@ func powerSteps() []matrixStep {
 			g.up = false
 		}},
 		{
-			kind: api.KindGuestMigrate, quiet: true,
+			kind: api.KindGuestMigrate, onHome: true, quiet: true,
 			args: func(g *shapeGuest) any {
 				return api.MigrateArgs{Guest: g.name, To: g.other().Name, Offline: !g.up, Persistent: true}
 			},
 			then: func(g *shapeGuest, _ api.Command) { g.home = g.other() },
 		},
 		{
-			kind: api.KindGuestMove, concerns: anyOf(sources, formats),
+			kind: api.KindGuestMove, concerns: anyOf(sources, formats), onHome: true,
 			args: func(g *shapeGuest) any {
 				return api.GuestMoveArgs{Guest: g.name, ToHost: g.other().Name, ToVG: cluster.Second}
 			},
@@ -115,12 +116,15 @@ func powerSteps() []matrixStep {
 			kind: api.KindGuestResetState, offline: true, quiet: true,
 			args: func(g *shapeGuest) any { return api.ResetStateArgs{Guest: g.name, NVRAM: true, TPM: true} },
 		},
+		{kind: api.KindGuestResolve, quiet: true, args: func(g *shapeGuest) any {
+			if !g.shape.Registered { // otherwise the edit would reach all hosts
+				g.must(g.other(), "virsh desc --config --title "+g.name+" outdated")
+			}
+			return api.ResolveEditArgs{Guest: g.name, Keep: g.home.Name}
+		}},
 		quiet(named(api.KindGuestRegister)),
 		quiet(named(api.KindHAEnable)),
 		quiet(named(api.KindHADisable)),
-		{kind: api.KindGuestResolve, quiet: true, args: func(g *shapeGuest) any {
-			return api.ResolveEditArgs{Guest: g.name, Keep: g.home.Name}
-		}},
 		named(api.KindGuestUnregister),
 	}
 }
