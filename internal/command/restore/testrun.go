@@ -42,7 +42,13 @@ func (k tester) Start(ctx context.Context, c command.Command, p testPlan) error 
 			err = gueststate.Replace(k.Resolver.Root+path, item, c.Key)
 		}
 	}
-	if err := cmp.Or(err, os.WriteFile(k.definitionFile(p), g.xml, 0o600)); err != nil {
+	if err == nil {
+		g.xml, err = k.Updater().Finish(ctx, g.xml)
+	}
+	if err != nil {
+		return err
+	}
+	if err := os.WriteFile(k.definitionFile(p), g.xml, 0o600); err != nil {
 		return err
 	}
 	boot := step.BootBackup{Dir: p.Dir, ID: p.Backup, Definition: k.definitionFile(p), Timeout: p.Timeout}
