@@ -18,7 +18,10 @@ func expectedRefusals() []refusal {
 		{"^virtlvm", "guest.resolve", "no conflicting edits"},
 		{files, "guest.migrate", "put it on storage that both hosts share"}, // libvirt takes the shared directory for a local one
 		{"^manager-desktop,.*running", "guest.move", "has internal snapshots"},
+		{"^manager-luks,", "guest.move", "changing its format would write clear text"},
 		{overlays, "guest.move", "has the backing image .*flatten it first"},
+		{files, "snapshot.create", "is not on a managed volume"},
+		{"^manager-desktop,", "snapshot.create", "internal snapshots"},
 		{"^ovirt-thin,", "snapshot.create", "marked snapshot='no'"},
 	}
 }

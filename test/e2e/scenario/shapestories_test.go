@@ -4,8 +4,8 @@ package scenario
 
 import (
 	"fmt"
+	"maps"
 	"slices"
-	"strings"
 
 	"github.com/stretchr/testify/require"
 
@@ -170,8 +170,11 @@ func diskSteps() []matrixStep {
 				args.ToDir = g.dir + "/" + args.ToDir
 				g.must(g.a, "mkdir "+args.ToDir)
 			}
+			if args.Backing && g.settings["devices/disk["+g.ownDisks()[0]+"]/@type"] != "block" { // files move only if selected
+				args.Disks = g.ownDisks()
+			}
 			if args.Name != "" { // the volume that the first move has left keeps its name
-				args.Name, args.Disks = g.prefix+"-"+args.Name, []string{g.firstDisk()}
+				args.Name, args.Disks = g.prefix+"-"+args.Name, g.ownDisks()[:1]
 			}
 			return args
 		}}
@@ -266,7 +269,7 @@ func backupSteps() []matrixStep {
 	again.quiet = true
 	exclude := func(undo bool) matrixStep {
 		return matrixStep{kind: api.KindBackupExclude, quiet: true, args: func(g *shapeGuest) any {
-			return api.BackupExcludeArgs{Guest: g.name, Disks: []string{g.firstDisk()}, Undo: undo}
+			return api.BackupExcludeArgs{Guest: g.name, Disks: g.ownDisks()[:1], Undo: undo}
 		}}
 	}
 	return []matrixStep{
@@ -296,12 +299,12 @@ func backupSteps() []matrixStep {
 	}
 }
 
-func (g *shapeGuest) firstDisk() string {
-	var targets []string
-	for path, device := range g.settings {
-		if target, found := strings.CutSuffix(path, "]/@device"); found && device == "disk" {
-			targets = append(targets, strings.TrimPrefix(target, "devices/disk["))
+// ownDisks returns the sorted targets of the disks that the guest writes and does not share.
+func (g *shapeGuest) ownDisks() (targets []string) {
+	for _, target := range slices.Sorted(maps.Keys(g.ownData(false))) {
+		if _, readOnly := g.settings["devices/disk["+target+"]/readonly"]; !readOnly {
+			targets = append(targets, target)
 		}
 	}
-	return slices.Min(targets)
+	return targets
 }
