@@ -153,6 +153,11 @@ func (k shutdown) Finish(ctx context.Context, c command.Command, p batchPlan, _ 
 	moves, silent := k.active(view.New(ctx))
 	left := tally{failed: map[string]string{}}
 	for _, m := range moves {
+		// If libvirt's hook names no reason, as on Debian 12, the guest's host stores the stop only some seconds later.
+		stopped := m.From == "" && slices.ContainsFunc(t.moved, func(o move) bool { return o.UUID == m.UUID })
+		if stopped && k.Registry.SetStopped(ctx, m.UUID) == nil {
+			continue
+		}
 		left.failed[m.Guest] = cmp.Or(t.failed[m.Guest], "it was started during the shutdown")
 	}
 	for host, err := range silent {
