@@ -56,9 +56,11 @@ func TestBackendsNeverReportUnknownAsFree(t *testing.T) {
 func TestFirstNameWinsClaimTie(t *testing.T) {
 	cb := testLocks(enginetest.NewHost()).ClaimBackend
 	for other, wins := range map[string]bool{"kvm-0": false, "kvm-b": true} {
-		refused, waits := cb.evaluate([]Intent{{enginetest.Volume("a"), model.ModeEX}}, map[string][]api.Claim{other: {{LV: "a", Wanted: "ex", Claimed: string(model.ModeOff)}}})
+		replies := map[string][]api.Claim{other: {{LV: "a", Wanted: "ex", Claimed: string(model.ModeOff)}}}
+		refused, rivals := evaluate([]Intent{{enginetest.Volume("a"), model.ModeEX}}, replies)
 		require.Len(t, refused, 1)
-		assert.Equal(t, wins, waits)
+		require.Equal(t, replies, rivals)
+		assert.Equal(t, wins, cb.winsTie("vg", []string{"a"}, rivals))
 	}
 }
 
