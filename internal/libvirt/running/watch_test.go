@@ -131,8 +131,10 @@ func TestWatchEndOfQEMU(t *testing.T) {
 func startQEMU(t *testing.T, name, uuid string) *exec.Cmd {
 	t.Helper()
 	// A shell preserves the arguments that follow its script.
-	cmd := exec.Command("sh", append([]string{"-c", "read x", "qemu"}, qemuArgs(name, uuid)...)...)
+	cmd := exec.Command("sh", append([]string{"-c", "echo; read x", "qemu"}, qemuArgs(name, uuid)...)...)
 	in, err := cmd.StdinPipe()
+	require.NoError(t, err)
+	out, err := cmd.StdoutPipe()
 	require.NoError(t, err)
 	require.NoError(t, cmd.Start())
 	t.Cleanup(func() {
@@ -140,6 +142,8 @@ func startQEMU(t *testing.T, name, uuid string) *exec.Cmd {
 		_ = cmd.Process.Kill()
 		_ = cmd.Wait()
 	})
+	_, err = out.Read(make([]byte, 1)) // Start returns before the kernel shows the new command line
+	require.NoError(t, err)
 	return cmd
 }
 
