@@ -84,7 +84,7 @@ func TestUntaggedThinVolume(t *testing.T) {
 	require.NoError(t, os.Truncate(r.data("vg_san/vm1"), rigSize))
 	r.redefineVM1(Disk{Path: "vm1", Format: "qcow2"})
 
-	all, err := r.b.Engine().Reporter.Volumes(ctx, "vg_san")
+	all, err := r.b.Engine().Volumes(ctx, "vg_san")
 	require.NoError(t, err)
 	require.Len(t, all, 1)
 	assert.Equal(t, []any{"qcow2", true, int64(virtual)}, []any{all[0].Format, all[0].Thin, all[0].VirtualSize})

@@ -17,6 +17,8 @@ const nfsExport = "/var/lib/e2e-nfs"
 // nfsShare exports a directory with root_squash, mounts it on the clients until the test ends, and returns the mount
 // point. Only QEMU's user can write to it. The server can be one of the clients. Container hosts get a shared
 // directory at the same paths instead, in which root keeps its rights.
+//
+//nolint:unparam // callers get the path together with the mount
 func (e *env) nfsShare(server *cluster.Host, clients ...*cluster.Host) string {
 	e.Helper()
 	const dir = "/mnt/e2e-nfs"
