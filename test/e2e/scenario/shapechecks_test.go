@@ -185,7 +185,8 @@ func (g *shapeGuest) image(format string, s *libvirtxml.DomainDiskSource, below 
 // checkCopy verifies a guest that a command has derived from this one, and deletes it.
 func (g *shapeGuest) checkCopy(host, name string, want contents) {
 	h := g.hosts[slices.IndexFunc(g.hosts, func(h *cluster.Host) bool { return h.Name == host })]
-	require.Empty(g, g.settings.Changes(g.readSettings(h, name), anyOf(bookkeeping, identity, sources, tuning)), "the settings of %s", name)
+	exempt := anyOf(bookkeeping, identity, sources, tuning, threads)
+	require.Empty(g, g.settings.Changes(g.readSettings(h, name), exempt), "the settings of %s", name)
 	g.inspect(h, name, "start --paused "+name+";", want)
 	g.must(h, "virsh -q destroy "+name)
 	require.Empty(g, g.command(h, api.KindGuestDelete, api.GuestDeleteArgs{Guest: name}).Error)

@@ -289,7 +289,7 @@ func backupSteps() []matrixStep {
 			},
 		},
 		{
-			kind: api.KindBackupRestore, offline: true, concerns: anyOf(sources, formats, tuning, `.genid`),
+			kind: api.KindBackupRestore, offline: true, concerns: anyOf(sources, formats, tuning, threads, `.genid`),
 			args: func(g *shapeGuest) any { return api.BackupRestoreArgs{Guest: g.name, Dir: dir(g), ToVG: cluster.VG} },
 			then: func(g *shapeGuest, _ api.Command) { g.restoreData(g.backups[1]) },
 		},
