@@ -14,7 +14,8 @@
 # make bench      Measure overhead, concurrent starts and memory on fakes
 # make bench-io   Measure disk settings in QEMU's block layer
 # make e2e-containers  Run all scenarios that container hosts can run (as root); SAMPLE=N runs every Nth
-# make e2e        Run those, and the main scenarios that need QEMU hosts
+# make e2e-sample Run a sample of them and of the shapes, on Debian 12 and 13
+# make e2e        Run e2e-containers, and the main scenarios that need QEMU hosts
 # make e2e-SUITE  Run one end-to-end suite, such as e2e-smoke or e2e-setup
 # make e2e-shapes Run every command on every shape of guest, on container hosts
 # make e2e-soak   Run 150 steps of the random administrator on two QEMU hosts, or with PROFILE=container
@@ -198,10 +199,11 @@ check-web: cockpit/src/api/schema.d.ts
 packages-web: web
 	@tools/packages-web.sh '$(BUILD)' '$(VERSION)' '$(GO)'
 
-# The suites build the image themselves if it is not cached.
+# The suites build these images themselves if they are not cached.
 .PHONY: e2e-image
 e2e-image:
-	test/e2e/image/build.sh
+	SUITE=trixie test/e2e/image/build.sh
+	SUITE=bookworm test/e2e/image/build.sh
 
 # Two clusters run at once, because their scenarios mostly wait. Runs for different values of SUITE share no files.
 E2E_RELEASE := $(or $(SUITE),trixie)
@@ -217,6 +219,20 @@ e2e-containers-two e2e-containers-ha: e2e-containers-%:
 	@rm -rf test/e2e/logs/$(E2E_RELEASE)-$*
 	PROFILE=container E2E_SAMPLE=$(SAMPLE) E2E_SAMPLE_OFFSET=$(SAMPLE_OFFSET) E2E_LOGS=$(CURDIR)/test/e2e/logs/$(E2E_RELEASE)-$* \
 		test/e2e/run.sh $(subst two,$(E2E_TWO),$*)
+
+# What CI has time for, on Debian 12 and 13 at once. The package suite would first have to build the previous release.
+.PHONY: e2e-sample e2e-sample-trixie e2e-sample-bookworm
+e2e-sample: setup
+	@tools/need.sh ssh:openssh-client ip:iproute2 ansible-playbook:ansible-core
+	test/e2e/new-package.sh $(BUILD)/e2e-sample
+	@E2E_PACKAGES=$(abspath $(BUILD))/e2e-sample $(MAKE) --no-print-directory -j2 e2e-sample-trixie e2e-sample-bookworm
+e2e-sample-trixie: OFFSET = 0
+e2e-sample-bookworm: OFFSET = 6
+e2e-sample-trixie e2e-sample-bookworm: e2e-sample-%:
+	SUITE=$* PROFILE=container SAMPLE=77 E2E_SAMPLE_OFFSET=$(OFFSET) E2E_LOGS=$(CURDIR)/test/e2e/logs/$*-shapes \
+		test/e2e/run.sh regression shapes
+	@$(MAKE) --no-print-directory e2e-containers SUITE=$* SAMPLE=12 SAMPLE_OFFSET=$(OFFSET) \
+		E2E_TWO='$(filter-out regression package,$(E2E_TWO))'
 
 # Checks that container hosts leave nothing after a kill, and name what a machine lacks.
 .PHONY: e2e-harness
