@@ -268,7 +268,7 @@ func (a *administrator) remove(g *guest) {
 	}
 	for _, host := range a.definers(g) {
 		name := a.definition(host, g).Name
-		if !a.run(host, "", "virsh", "undefine", name, "--managed-save", "--checkpoints-metadata") {
+		if !a.run(host, "", "virsh", "undefine", name, "--managed-save", "--checkpoints-metadata", "--nvram") {
 			violated("a guest cannot be undefined: %s on %s", name, host)
 		}
 	}
