@@ -132,7 +132,7 @@ func (h *Host) procedure(ctx context.Context, proc uint32, args []byte) ([]byte,
 	case procLookupNetwork:
 		return xdr("default", make([]byte, 16)), nil
 	case procNetworkXML:
-		return xdr("<network><name>default</name></network>"), nil
+		return xdr("<network><name>default</name><forward mode='bridge'/><bridge name='ovs0'/></network>"), nil
 	case procCompareCPU:
 		return xdr(1), nil // identical
 	case procBaselineCPU:
