@@ -740,14 +740,12 @@ func TestSafetyListingThatHangs(t *testing.T) {
 		b.Engine().Kick()
 		time.Sleep(2500 * time.Millisecond)
 	}
+	require.NoError(t, fakevirt.Migrate(ctx, a.Virt, b.Virt, "vm1", fakevirt.MigrateOptions{}))
+	require.Eventually(t, func() bool { return b.Mode("vm1") == "ex" }, patience, 20*time.Millisecond)
 	faults, err := c.SAN.Faults()
 	require.NoError(t, err)
 	require.Len(t, faults, 1)
-	assert.Equal(t, 1, faults[0].Hit)
-	began := time.Now()
-	require.NoError(t, fakevirt.Migrate(ctx, a.Virt, b.Virt, "vm1", fakevirt.MigrateOptions{}))
-	require.Eventually(t, func() bool { return b.Mode("vm1") == "ex" }, patience, 20*time.Millisecond)
-	assert.Less(t, time.Since(began), 1500*time.Millisecond)
+	assert.Equal(t, 1, faults[0].Hit, "neither the passes nor the migration may start another listing and wait for it")
 }
 
 // The volume of a running guest is renamed, and another one gets its name: the guest goes on with the first, and
