@@ -48,7 +48,7 @@ func hostBKilled(e *env) {
 		killed = time.Now()
 		r := e.refused(e.a, g.Name, "kvm-b", v.Full())
 		// sanlock takes kvm-b for alive still: it is asked to give the volume up, for up to twenty seconds.
-		require.Less(e, r.Duration, 50*time.Second, "far from the minute after which libvirt is told no")
+		require.Less(e, r.Duration, 50*time.Second, "the refusal must come well before the hook deadline")
 
 		// sanlock notices after eight I/O timeouts that kvm-b is silent.
 		silence := 8 * e.c.Profile.IOTimeout()
