@@ -6,8 +6,9 @@ import (
 	"virtlvm/internal/base/model"
 )
 
-// ActivatePaused prepares a paused guest for a block job. If it was migrated or restored while paused, its images
-// remain inactive until it resumes: QEMU has not loaded their bitmaps, and refuses to copy them.
+// ActivatePaused prepares a paused guest for a block job, a resize or a migration. If it was migrated or restored while
+// paused, its images remain inactive until it resumes: QEMU has not loaded their bitmaps and refuses to copy them, and
+// QEMU 7.2 crashes when it is to resize them or hand them over.
 func (d Deps) ActivatePaused(ctx context.Context, uuid string) error {
 	snap, err := d.Guests.Observe()
 	g := snap.ByUUID[uuid]

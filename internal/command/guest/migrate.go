@@ -168,6 +168,11 @@ func (k Migration) Start(ctx context.Context, c command.Command, p MigrationPlan
 	if err := k.prepareState(ctx, c, p); err != nil {
 		return err
 	}
+	if !p.Offline {
+		if err := k.ActivatePaused(ctx, p.UUID); err != nil {
+			return err
+		}
+	}
 	if !p.Offline && len(p.Options) == 0 {
 		options, err := k.finishedXML(ctx, p)
 		if err != nil {

@@ -49,6 +49,9 @@ func (k mover) startMirror(ctx context.Context, key string, p movePlan, d moveDi
 	if at, err := k.observe(p, d, dst.Volume.ID); err != nil || at.disk != onSource || at.mirror {
 		return err
 	}
+	if err := k.ActivatePaused(ctx, p.UUID); err != nil {
+		return err
+	}
 	var backing []string
 	for i := 1; i < len(d.Chain) && i <= len(src.Backing); i++ {
 		backing, src.Backing[i-1].Path = append(backing, d.Chain[i].Path), d.Chain[i].Path

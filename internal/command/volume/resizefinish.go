@@ -147,7 +147,9 @@ func (k volumeResize) apply(ctx context.Context, c command.Command, p resizePlan
 	switch {
 	case err != nil:
 	case user != nil:
-		err = k.Virt.BlockResize(ctx, user.UUID, user.Target, p.Size)
+		if err = k.ActivatePaused(ctx, user.UUID); err == nil {
+			err = k.Virt.BlockResize(ctx, user.UUID, user.Target, p.Size)
+		}
 	case p.Format == deps.FormatQcow2 && p.Size != v.VirtualSize():
 		err = k.resizeImage(ctx, v, p.Size)
 	}

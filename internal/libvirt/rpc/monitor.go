@@ -35,13 +35,37 @@ func monitorQuery(l *libvirt.Libvirt, dom libvirt.Domain, name string, args map[
 	return err
 }
 
-// ActivateDisks lets QEMU take over the images of a paused guest. It does nothing before QEMU 10.
+// ActivateDisks lets QEMU take over the images of a paused guest.
 func (v *Virt) ActivateDisks(ctx context.Context, uuid string) error {
 	return tell(ctx, v, "activate the disks of the paused guest", uuid, func(l *libvirt.Libvirt, dom libvirt.Domain) error {
 		err := monitorCommand(l, dom, "blockdev-set-active", map[string]any{"active": true})
 		if e, ok := errors.AsType[*monitorError](err); ok && e.Class == "CommandNotFound" {
-			return nil
+			return activateByExport(l, dom)
 		}
 		return err
 	})
+}
+
+// activateByExport serves QEMU before 10, which has no command for that. It activates a node when it is asked to export
+// it, before it finds that no NBD server is running.
+func activateByExport(l *libvirt.Libvirt, dom libvirt.Domain) error {
+	const id = "virtlvm-activate"
+	var nodes []struct {
+		Name string `json:"node-name"`
+	}
+	if err := monitorQuery(l, dom, "query-named-block-nodes", map[string]any{"flat": true}, &nodes); err != nil {
+		return err
+	}
+	for _, node := range nodes {
+		err := monitorCommand(l, dom, "block-export-add", map[string]any{"type": "nbd", "id": id, "node-name": node.Name})
+		if err == nil { // a backup has started a server
+			err = monitorCommand(l, dom, "block-export-del", map[string]any{"id": id})
+		} else if _, refused := errors.AsType[*monitorError](err); refused {
+			continue
+		}
+		if err != nil {
+			return err
+		}
+	}
+	return nil
 }

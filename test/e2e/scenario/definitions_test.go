@@ -83,7 +83,6 @@ func pivotsToRaw(e *env) {
 	e.must(e.a, "virtlvm guest move image --disk vda --to-vg vg_san --to-format raw")
 	assert.NotContains(e, e.must(e.a, "virtlvm guest show image"), "settings of disk")
 	e.must(e.a, "virtlvm guest register image && virtlvm guest migrate image --to-host kvm-b --persistent")
-	e.wakeOnOldQEMU(e.b, imageGuest)
 	e.must(e.b, "virtlvm snapshot create image one")
 	e.must(e.b, `virsh dumpxml --inactive image | sed "s/discard='unmap'/& discard_no_unref='on'/" | virsh -q define /dev/stdin`)
 	e.must(e.b, "virtlvm snapshot delete image one --yes")

@@ -7,10 +7,16 @@ import (
 	"testing"
 
 	"github.com/stretchr/testify/require"
+
+	"virtlvm/test/e2e/cluster"
 )
 
 func TestRegressionQEMUCrash(t *testing.T) {
-	run(t, scenario{"backup_with_io_thread", backupWithThread, true}, scenario{"move_with_io_thread", moveWithThread, true})
+	run(t,
+		scenario{"backup_with_io_thread", backupWithThread, true},
+		scenario{"move_with_io_thread", moveWithThread, true},
+		scenario{"arrived_paused", arrivedPaused, true},
+	)
 }
 
 const threadedDir = "/srv/threaded"
@@ -64,4 +70,30 @@ func moveWithThread(e *env) {
 	e.must(e.a, fmt.Sprintf("virtlvm guest move %s --to-host %s --to-dir %s/to", guest, e.b.Name, threadedDir))
 	require.Contains(e, e.must(e.b, "virsh domstate "+guest), "paused")
 	require.Contains(e, e.must(e.b, "virsh dumpxml --inactive "+guest), "iothread='1'")
+}
+
+// arrivedPaused runs commands on a guest whose images are inactive, because it has not run since its last migration.
+func arrivedPaused(e *env) {
+	const guest = "asleep"
+	defer withoutSecond(e.T)
+	defer e.removeGuests(guest)
+	e.second()
+	e.must(e.a, "virtlvm volume create vg_san/asleep --size 8M --format qcow2")
+	e.defineWith(e.a, guest, "", `<disk type='block'><driver type='qcow2' cache='none'/><source dev='/dev/vg_san/asleep'/>
+		<target dev='vda'/></disk>`)
+	e.must(e.a, "virtlvm guest register asleep && virsh -q start --paused asleep")
+	from, to := e.a, e.b
+	for _, command := range []string{
+		"snapshot create asleep one",
+		"snapshot delete asleep one --yes",
+		"volume resize vg_san/asleep --size 16M",
+		"guest move asleep --to-vg " + cluster.Second,
+		"guest show asleep",
+	} {
+		e.must(from, "virtlvm guest migrate asleep --to-host "+to.Name)
+		e.must(to, "virtlvm "+command)
+		from, to = to, from
+	}
+	e.must(from, "virtlvm guest migrate asleep --to-host "+to.Name)
+	require.Equal(e, "paused", e.must(to, "virsh -q domstate asleep"))
 }

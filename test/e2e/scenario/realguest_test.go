@@ -76,9 +76,6 @@ func realGuest(e *env) {
 	e.alone(e.b, top)
 	require.Equal(e, state, e.must(e.b, checksums))
 
-	e.wakeOnOldQEMU(e.b, guest)
-	state = e.must(e.b, checksums) // the firmware may have run
-
 	e.Log(e.must(e.a, "virtlvm volume resize "+top.Full()+" --size 64M"))
 	require.NoError(e, e.b.WriteDisk(e.ctx, guest, 0, 'Q', 63<<20, 1<<20))
 	e.Log(e.must(e.a, "virtlvm volume move "+top.Full()+" --to-vg "+cluster.Second))

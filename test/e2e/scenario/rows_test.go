@@ -324,7 +324,7 @@ func (e *env) migrateWith(from, to *cluster.Host, options string) {
 	require.Equal(e, strings.Contains(options, "--postcopy"), strings.Contains(e.must(from, "cat "+events), "Post-copy"), options)
 }
 
-// wakeOnOldQEMU briefly resumes a guest that has arrived paused; see the limits in docs/reference/migration.md.
+// wakeOnOldQEMU prepares a guest that has arrived paused for plain virsh; see the limits in docs/reference/migration.md.
 func (e *env) wakeOnOldQEMU(h *cluster.Host, guest string) {
 	if strings.Contains(e.must(h, "virsh version"), "QEMU 7.") {
 		e.must(h, "virsh resume "+guest+" && virsh suspend "+guest)
