@@ -39,7 +39,8 @@ func (k base) captureDisks(ctx context.Context, s *subject) (disks map[string]st
 		}
 	}
 	if len(disks) == 0 {
-		return nil, nil, deps.BadRequest("guest %s has no writable disk on a managed volume that is not marked snapshot='no'", s.Guest)
+		return nil, nil, deps.BadRequest("guest %s has no writable disk on a managed volume that is not marked snapshot='no'; "+
+			"attach one, or remove that attribute with 'virsh edit %[1]s'", s.Guest)
 	}
 	return disks, definition, k.checkDevices(s.dom)
 }
