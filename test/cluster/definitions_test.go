@@ -38,6 +38,22 @@ func TestMoveIsRefusedIfLibvirtWouldRefuseItsResult(t *testing.T) {
 	r.completes(api.KindVolumeMove, moveArgs)
 }
 
+func TestMergeIsRefusedIfLibvirtWouldRefuseItsResult(t *testing.T) {
+	t.Parallel()
+	r := newRig(t)
+	withSnapshot(r)
+	r.a.Virt.Reject("/dev/vg_san/vm1")
+	r.rejects(api.KindSnapshotDelete, ofVM1("one"), "unsupported configuration: disk /dev/vg_san/vm1")
+	assert.Len(t, r.listed(r.a), 1)
+}
+
+func TestMigrationWithVolumesIsRefusedIfLibvirtWouldRefuseItsResult(t *testing.T) {
+	t.Parallel()
+	r := newRig(t)
+	r.a.Virt.Reject("/dev/vg_two/vm1")
+	r.rejects(api.KindGuestMove, withVolumes, "unsupported configuration: disk /dev/vg_two/vm1")
+}
+
 func TestRevertRestoresTheBootOrderOfAnExcludedDisk(t *testing.T) {
 	t.Parallel()
 	r := newRig(t)

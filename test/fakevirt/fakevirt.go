@@ -96,6 +96,7 @@ type Host struct {
 	// migrations out of this host, by the guest's uuid: what aborts each (context.CancelFunc).
 	migrations sync.Map
 	identified sync.Map // see once
+	rejected   sync.Map // see Reject
 }
 
 // New makes a host, or finds the one that Options.Dir holds already.

@@ -13,8 +13,19 @@ func (h *Host) Validate(xml []byte) error {
 	if err != nil {
 		return err
 	}
+	for _, d := range disksOf(dom) {
+		if d.Source == nil || d.Source.Block == nil {
+			continue
+		}
+		if _, rejected := h.rejected.Load(d.Source.Block.Dev); rejected {
+			return fmt.Errorf("unsupported configuration: disk %s", d.Source.Block.Dev)
+		}
+	}
 	return validate(dom)
 }
+
+// Reject makes Validate refuse a disk with this top image, as a rule that virtlvm does not know would.
+func (h *Host) Reject(device string) { h.rejected.Store(device, true) }
 
 // validate has those rules of libvirt 11.3 that a change of disks can break. libvirt applies them to a new definition and
 // at a start, but not to its own changes at a pivot.

@@ -13,6 +13,38 @@ import (
 
 // repoint applies Change.Disks to the disks that are layers of the guest, or were.
 func (u Updater) repoint(ctx context.Context, c Change, dom *domain.Domain) error {
+	changed, err := u.changedChains(ctx, c, dom)
+	if err != nil {
+		return err
+	}
+	if len(changed) == 0 {
+		return u.Refinish(ctx, dom) // libvirt may have made the change
+	}
+	return u.edit(ctx, dom, func(doc []byte) ([]byte, error) { return derive.WithChains(doc, dom.Name, changed) })
+}
+
+// CheckChains is Check for a Change that consists of these disks.
+func (u Updater) CheckChains(ctx context.Context, guest *domain.Domain, disks map[string][]api.Image) error {
+	dom, err := u.Lookup.Definition(guest.Name, guest.UUID)
+	if dom == nil {
+		return err
+	}
+	changed, err := u.changedChains(ctx, Change{Disks: disks}, dom)
+	if len(changed) == 0 {
+		return err
+	}
+	before, err := u.Lookup.Document(dom.Name)
+	if err != nil {
+		return err
+	}
+	after, err := derive.WithChains(before, dom.Name, changed)
+	if err != nil {
+		return err
+	}
+	return u.Check(ctx, before, after)
+}
+
+func (u Updater) changedChains(ctx context.Context, c Change, dom *domain.Domain) (map[string][]api.Image, error) {
 	changed := map[string][]api.Image{}
 	for _, d := range dom.Disks {
 		images := c.Disks[d.Target]
@@ -22,16 +54,13 @@ func (u Updater) repoint(ctx context.Context, c Change, dom *domain.Domain) erro
 		}
 		related, err := u.related(ctx, dom, d, images, c.SameTop)
 		if err != nil {
-			return err
+			return nil, err
 		}
 		if related {
 			changed[d.Target] = images
 		}
 	}
-	if len(changed) == 0 {
-		return u.Refinish(ctx, dom) // libvirt may have made the change
-	}
-	return u.edit(ctx, dom, func(doc []byte) ([]byte, error) { return derive.WithChains(doc, dom.Name, changed) })
+	return changed, nil
 }
 
 // related reports whether a disk is an earlier or the same state of a chain.

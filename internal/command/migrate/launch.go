@@ -56,10 +56,7 @@ func (k Mover) writeXML(ctx context.Context, p Plan, where rpc.Where, file strin
 	if err != nil {
 		return err
 	}
-	doc, err = rpc.Relocate(doc, func(s rpc.DiskSource) string {
-		return p.newPath(k.pathOf(domain.Source{Path: s.Path, Pool: s.Pool, Volume: s.Volume}))
-	})
-	if err != nil {
+	if doc, err = k.relocate(p, doc); err != nil {
 		return err
 	}
 	dom, err := domain.Parse(doc)
@@ -78,6 +75,13 @@ func (k Mover) writeXML(ctx context.Context, p Plan, where rpc.Where, file strin
 		}
 	}
 	return os.WriteFile(file, doc, 0o600)
+}
+
+// relocate replaces the paths of the sources in a guest's XML with those of their copies.
+func (k Mover) relocate(p Plan, doc []byte) ([]byte, error) {
+	return rpc.Relocate(doc, func(s rpc.DiskSource) string {
+		return p.newPath(k.pathOf(domain.Source{Path: s.Path, Pool: s.Pool, Volume: s.Volume}))
+	})
 }
 
 // withSafeThreads returns the live XML for a destination whose NBD server receives the disks. A SCSI disk belongs to its I/O

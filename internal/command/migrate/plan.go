@@ -80,7 +80,30 @@ func (pl *planner) images(ctx context.Context) error {
 	}
 	disks := pl.plan.disks()
 	pl.plan.Images = append(slices.DeleteFunc(pl.plan.Images, func(im image) bool { return !im.Copy.Template }), disks...)
-	return pl.place(ctx)
+	if err := pl.place(ctx); err != nil {
+		return err
+	}
+	return pl.checkDefinition(ctx)
+}
+
+// checkDefinition refuses the copies if libvirt would not accept a definition with their paths.
+func (pl *planner) checkDefinition(ctx context.Context) error {
+	dom, err := pl.Local().Definition(pl.dom.Name, pl.dom.UUID)
+	if dom == nil { // the destination's libvirt checks a transient guest before it accepts the migration
+		return err
+	}
+	before, err := pl.Local().Document(dom.Name)
+	if err != nil {
+		return err
+	}
+	after, err := pl.relocate(pl.plan, before)
+	if err != nil {
+		return err
+	}
+	if err := pl.Updater().Check(ctx, before, after); err != nil {
+		return deps.Unsupported("%v", err)
+	}
+	return nil
 }
 
 // place has the destination check the copies, and links each overlay to the copy of its backing image.

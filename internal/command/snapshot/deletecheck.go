@@ -45,10 +45,18 @@ func (k deletion) checkGuest(s *subject, name string) error {
 func (k deletion) checkSteps(ctx context.Context, s *subject, name string) error {
 	k.followPulls(ctx, s)
 	k.reclaim(ctx, s)
+	merged := s.Clone()
 	for _, step := range s.Deletion(name) {
 		if err := k.checkStep(ctx, s, step, false); err != nil {
 			return err
 		}
+		merged.Apply(name, step)
+	}
+	if s.dom == nil {
+		return nil
+	}
+	if err := k.Updater().CheckChains(ctx, s.dom, merged.Images()); err != nil {
+		return deps.Unsupported("cannot merge snapshot %q of guest %s: %v", name, s.Guest, err)
 	}
 	return nil
 }
