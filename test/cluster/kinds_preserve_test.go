@@ -15,6 +15,7 @@ import (
 
 	"virtlvm/internal/api"
 	"virtlvm/internal/base/model"
+	"virtlvm/test/san"
 )
 
 const (
@@ -95,6 +96,17 @@ func TestRestoreKeepsTagsAndRenewsGenID(t *testing.T) {
 		require.True(t, found)
 		assert.NotContains(t, genID+previous, rest[:len(genID)])
 	}
+}
+
+func TestRestoreNamesTheBaseOfAReplacedVolume(t *testing.T) {
+	t.Parallel()
+	r := newRig(t)
+	s, args := r.backupSeries()
+	s.Add(t, 1)
+	r.volume("vg_san", "base", rigSize)
+	require.NoError(t, os.WriteFile(r.data("vg_san/vm1"), san.Qcow2Image(rigSize, "/dev/vg_san/base", "raw"), 0o600))
+	r.redefineVM1(Disk{Path: "vm1", Format: "qcow2"})
+	assert.Contains(t, r.completes(api.KindBackupRestore, args), "no longer uses the backing image vg_san/base")
 }
 
 func TestReplacedVolumeStaysReadable(t *testing.T) {

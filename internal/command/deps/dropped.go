@@ -8,6 +8,9 @@ import (
 	"virtlvm/internal/libvirt/domain"
 )
 
+// KeptBase follows the name of a backing image that a command has taken out of a guest's chain. Others may still use it.
+const KeptBase = ", which stays usable: delete it when no image needs it"
+
 // DroppedVolumes returns the guest's own disks and media that a new definition lacks, by target. from may be nil. The layers
 // of snapshots are left out, because the record accounts for them.
 func DroppedVolumes(ctx context.Context, d Deps, from, to *domain.Domain) map[string]model.Volume {

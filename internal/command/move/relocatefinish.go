@@ -212,6 +212,9 @@ func (k mover) finishRest(ctx context.Context, w activation.Work, p movePlan, fa
 	}
 	for _, im := range r.Images {
 		note += fmt.Sprintf("; %s is a verified copy of %s", im.Dest, im.Volume)
+		if im.Root == "" && r.UUID != "" {
+			note += deps.KeptBase
+		}
 	}
 	if err != nil || r.Record == "" {
 		return note, err

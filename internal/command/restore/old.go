@@ -53,6 +53,29 @@ func (k restorer) oldVolumes(ctx context.Context, p plan) (old []command.Target,
 	return old, own, nil
 }
 
+// oldBases returns plan.Bases, as far as the chains can be read. No later command connects them with the guest.
+func (k restorer) oldBases(ctx context.Context, p plan) (names []string) {
+	dom, _ := k.defined(p) // oldVolumes reports an unreadable definition
+	if dom == nil {
+		return nil
+	}
+	for _, d := range dom.Disks {
+		if !p.restores(d.Target) {
+			continue
+		}
+		layers, _ := k.Engine.Chain(ctx, d)
+		for i, l := range layers {
+			if i == 0 || l.Volume == "" || slices.Contains(names, l.Volume) {
+				continue
+			}
+			if v, err := k.Engine.Lookup(ctx, l.Volume); err == nil && !v.Template() && !v.Frozen() {
+				names = append(names, l.Volume)
+			}
+		}
+	}
+	return names
+}
+
 // droppedVolumes returns the volumes that the guest loses without a replacement, because its restored definition lacks them.
 func (k restorer) droppedVolumes(ctx context.Context, p plan, restored *domain.Domain) (dropped []command.Target) {
 	now, _ := k.defined(p) // oldVolumes reports an unreadable definition

@@ -34,6 +34,8 @@ type plan struct {
 	Old []command.Target `json:"old,omitempty"`
 	// Own names those of Old that are known to be the guest's.
 	Own []string `json:"own,omitempty"`
+	// Bases are the backing images of Old that are neither templates nor snapshot layers.
+	Bases []string `json:"bases,omitempty"`
 	// Dropped are the other volumes that the guest has, but the backup lacks.
 	Dropped []command.Target `json:"dropped,omitempty"`
 	// Elsewhere lists the other hosts that define the guest.
@@ -136,7 +138,7 @@ func (k restorer) planGuest(ctx context.Context, a api.BackupRestoreArgs, p *pla
 		return nil, err
 	}
 	p.Old, p.Own, err = k.oldVolumes(ctx, *p)
-	p.Dropped = k.droppedVolumes(ctx, *p, g.dom)
+	p.Bases, p.Dropped = k.oldBases(ctx, *p), k.droppedVolumes(ctx, *p, g.dom)
 	if !p.Start && !p.Register { // that would exclude the sub-commands; the locks of its volumes and record remain
 		targets = append(targets, deps.GuestTarget(p.UUID, p.Name))
 	}

@@ -9,6 +9,7 @@ import (
 	"virtlvm/internal/api"
 	"virtlvm/internal/base/model"
 	"virtlvm/internal/command"
+	"virtlvm/internal/command/deps"
 	"virtlvm/internal/command/dest"
 	"virtlvm/internal/command/produce"
 	"virtlvm/internal/engine/activation"
@@ -51,6 +52,9 @@ func (k restorer) Product(c command.Command, p plan) produce.Product {
 	}
 	if len(p.Old) > 0 {
 		out.Success += fmt.Sprintf("; previous volumes, kept and tagged %s: %s", model.TagSuperseded, strings.Join(p.oldNames(), ", "))
+	}
+	for _, name := range p.Bases {
+		out.Success += "; the guest no longer uses the backing image " + name + deps.KeptBase
 	}
 	for _, t := range p.Dropped {
 		out.Success += "; " + droppedNote(t)
