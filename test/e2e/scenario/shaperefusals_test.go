@@ -16,8 +16,10 @@ func expectedRefusals() []refusal {
 		{",stopped", "guest.reboot", "is not running"},
 		{"", "guest.reset-state", "does not use UEFI"},
 		{"^virtlvm", "guest.resolve", "no conflicting edits"},
+		{"^virtlvm.*stopped", "guest.(migrate|move)", "is registered, so .* already has its definition"},
 		{files, "guest.migrate", "put it on storage that both hosts share"}, // libvirt takes the shared directory for a local one
-		{"^manager-desktop,.*running", "guest.move", "has internal snapshots"},
+		{"^manager-desktop,.*running", "guest.move", "has internal snapshots|has no disk to move to vg_san"}, // it has never left
+		{"^manager-desktop,", "guest.move", "has internal snapshots .*changing its format would drop them"},
 		{"^manager-luks,", "guest.move", "changing its format would write clear text"},
 		{overlays, "guest.move", "has the backing image .*flatten it first"},
 		{files, "snapshot.create", "is not on a managed volume"},

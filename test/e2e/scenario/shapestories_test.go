@@ -5,6 +5,7 @@ package scenario
 import (
 	"fmt"
 	"maps"
+	"regexp"
 	"slices"
 
 	"github.com/stretchr/testify/require"
@@ -164,7 +165,7 @@ func settingSteps() []matrixStep {
 func diskSteps() []matrixStep {
 	extra := func(g *shapeGuest) string { return cluster.VG + "/" + g.prefix + "-extra" }
 	move := func(args api.GuestMoveArgs) matrixStep {
-		return matrixStep{kind: api.KindGuestMove, concerns: anyOf(sources, formats), args: func(g *shapeGuest) any {
+		return matrixStep{kind: api.KindGuestMove, concerns: anyOf(sources, formats), then: keptOriginals, args: func(g *shapeGuest) any {
 			args := args
 			if args.Guest = g.name; args.ToDir != "" {
 				args.ToDir = g.dir + "/" + args.ToDir
@@ -188,7 +189,11 @@ func diskSteps() []matrixStep {
 				g.must(g.a, fmt.Sprintf("lvcreate -qq -y -aey -L %db -n %s-extra %s && dd if=%s of=/dev/%s conv=fsync,sparse bs=1M && lvchange -an %[5]s",
 					shapeDiskSize, g.prefix, cluster.VG, g.reference("extra", nil), extra(g)))
 				g.released[extra(g)] = true
-				return api.AttachArgs{Guest: g.name, Volume: extra(g), Live: g.up, Config: true}
+				args := api.AttachArgs{Guest: g.name, Volume: extra(g), Live: g.up, Config: true}
+				if bus := g.settings["devices/disk["+g.ownDisks()[0]+"]/target/@bus"]; g.up && (bus == "ide" || bus == "sata") {
+					args.Bus = "virtio" // those have no hot-plugging
+				}
+				return args
 			},
 			then: func(g *shapeGuest, c api.Command) { g.data[result[api.DiskResult](g, c).Target] = blocks{} },
 		},
@@ -202,6 +207,13 @@ func diskSteps() []matrixStep {
 			},
 		},
 		move(api.GuestMoveArgs{ToDir: "moved", Format: "qcow2"}),
+	}
+}
+
+// keptOriginals notes the backing images that a command says it has left in place.
+func keptOriginals(g *shapeGuest, c api.Command) {
+	for _, m := range regexp.MustCompile(`(\S+), which stays usable`).FindAllStringSubmatch(c.Outcome, -1) {
+		g.released[m[1]] = true
 	}
 }
 
@@ -236,7 +248,7 @@ func snapshotSteps() []matrixStep {
 	one := func(g *shapeGuest) any { return api.GuestSnapshotArgs{Guest: g.name, Name: "one"} }
 	return []matrixStep{
 		create("one"),
-		{kind: api.KindVolumeRelocate, concerns: layers, args: func(g *shapeGuest) any {
+		{kind: api.KindVolumeRelocate, concerns: layers, then: keptOriginals, args: func(g *shapeGuest) any {
 			return api.RelocateArgs{Guest: g.name, FromVG: cluster.VG, ToVG: cluster.Second}
 		}},
 		{
@@ -291,7 +303,7 @@ func backupSteps() []matrixStep {
 		{
 			kind: api.KindBackupRestore, offline: true, concerns: anyOf(sources, formats, tuning, threads, `.genid`),
 			args: func(g *shapeGuest) any { return api.BackupRestoreArgs{Guest: g.name, Dir: dir(g), ToVG: cluster.VG} },
-			then: func(g *shapeGuest, _ api.Command) { g.restoreData(g.backups[1]) },
+			then: func(g *shapeGuest, c api.Command) { g.restoreData(g.backups[1]); keptOriginals(g, c) },
 		},
 		{kind: api.KindBackupDelete, quiet: true, args: func(g *shapeGuest) any {
 			return api.BackupDeleteArgs{Guest: g.name, Dir: dir(g), Backup: g.backups[1]}
