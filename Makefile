@@ -1,7 +1,7 @@
 # make build      Build the hook, the daemon and the CLI in build/
 # make demo       Start, migrate and automatically restart a guest on two simulated hosts (no root needed)
 # make test       Run the tests that need neither root nor virtual machines
-# make test-full  Run them with the race detector, the crash sweeps in full, and the tests of the demo and the packages
+# make test-full  Run the crash sweeps in full, the other tests with the race detector, and the tests of the demo and the packages
 # make demo-web   Serve the Cockpit page for two simulated hosts
 # make test-web   Lint and type-check the Cockpit page, and test it in Chromium
 # make sim        Run 3,500 random schedules on simulated hosts
@@ -84,14 +84,17 @@ test-tools: setup
 # Many tests wait for timers, so more run at once than there are processors.
 GOTEST = $(GO) test -vet=off -timeout 70m -parallel 6 $(TESTFLAGS)
 .PHONY: test-cluster test-units test-programs test-race test-sweeps
+SWEEPS ?= sample
 test-cluster:
-	$(GOTEST) ./test/cluster -sweeps.sample -rapid.seed=1
+	$(GOTEST) ./test/cluster -sweeps.$(SWEEPS) -rapid.seed=1
 test-units:
 	$(GOTEST) $$($(GO) list ./... | grep -vxE 'virtlvm/(test/cluster|test/demo|packaging)')
 test-programs:
 	$(GOTEST) ./test/demo ./packaging
+# The sweeps repeat the code of other tests many times. RACE_SWEEPS=sample includes them.
+RACE_SWEEPS ?= skip
 test-race:
-	@GORACE="$(GORACE) atexit_sleep_ms=0" $(MAKE) --no-print-directory TESTFLAGS=-race test-cluster test-units
+	@GORACE="$(GORACE) atexit_sleep_ms=0" $(MAKE) --no-print-directory TESTFLAGS=-race SWEEPS=$(RACE_SWEEPS) test-cluster test-units
 test-sweeps:
 	$(GOTEST) ./test/cluster -sweeps.only -rapid.seed=1
 

@@ -18,6 +18,7 @@ import (
 var (
 	sampleSweeps = flag.Bool("sweeps.sample", false, "run only a sample of each sweep")
 	onlySweeps   = flag.Bool("sweeps.only", false, "run only the tests that -sweeps.sample shortens")
+	skipSweeps   = flag.Bool("sweeps.skip", false, "run all tests but those")
 )
 
 // sampled reports whether a test that tries many cases, such as every crash point, should try only some of them.
@@ -65,16 +66,19 @@ func sweeps() ([]string, error) {
 	return slices.DeleteFunc(slices.Sorted(maps.Keys(reached)), func(name string) bool { return !strings.HasPrefix(name, "Test") }), nil
 }
 
-// selectSweeps implements -sweeps.only.
+// selectSweeps implements -sweeps.only and -sweeps.skip.
 func selectSweeps() error {
-	if !*onlySweeps {
+	selector := "test.run"
+	if *skipSweeps {
+		selector = "test.skip"
+	} else if !*onlySweeps {
 		return nil
 	}
 	names, err := sweeps()
 	if err != nil {
 		return err
 	}
-	return flag.Set("test.run", "^("+strings.Join(names, "|")+")$")
+	return flag.Set(selector, "^("+strings.Join(names, "|")+")$")
 }
 
 func TestSweepsAreFound(t *testing.T) {
