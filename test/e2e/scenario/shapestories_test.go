@@ -36,8 +36,9 @@ type matrixStep struct {
 
 // Groups of settings.
 const (
-	// bookkeeping may always change: virtlvm's metadata, and chains, which libvirt also reads from the images.
-	bookkeeping = `[-+]metadata |.metadata/(virtlvm|registration)|.devices/disk\[\w+]/backingStore`
+	// bookkeeping may always change: virtlvm's metadata, chains, which libvirt also reads from the images, and the profile
+	// that libvirt records when it creates a TPM.
+	bookkeeping = `[-+]metadata |.metadata/(virtlvm|registration)|.devices/disk\[\w+]/backingStore|\+devices/tpm/backend/profile`
 	sources     = `.devices/disk\[\w+]/(source( |/@|/seclabel)|@type)`
 	formats     = `~devices/disk\[\w+]/driver/@type|[-+]devices/disk\[\w+]/driver/(@discard_no_unref|metadata_cache)`
 	tuning      = `\+devices/disk\[\w+]/driver/(@cache|@io|@discard|metadata_cache)`
