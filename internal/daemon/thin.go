@@ -4,6 +4,7 @@ import (
 	"context"
 
 	"virtlvm/internal/base/model"
+	"virtlvm/internal/daemon/flush"
 	"virtlvm/internal/daemon/pace"
 	"virtlvm/internal/daemon/thin"
 	"virtlvm/internal/disk/capacity"
@@ -20,7 +21,9 @@ func (d *Daemon) guestMonitors(e *engine.Engine) func(context.Context, running.S
 	pacer := &pace.Pacer{Libvirt: d.newVirt(), Event: e.Health.Event, Log: d.log, Commanded: func(ctx context.Context, uuid string) bool {
 		return d.commands.WorksOn(ctx, model.VolumeID{LV: uuid})
 	}}
+	pulls := &flush.Monitor{Status: growth.Status, Flush: d.newVirt().FlushDisks, Log: d.log}
 	return func(ctx context.Context, s running.Snapshot) {
+		pulls.Update(ctx, s)
 		growth.Update(ctx, s)
 		pacer.Update(ctx, s)
 	}

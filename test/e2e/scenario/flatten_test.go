@@ -2,12 +2,21 @@
 
 package scenario
 
-import "testing"
+import (
+	"testing"
 
-func TestRegressionFlatten(t *testing.T) { run(t, scenario{"flatten_flushes", flattenFlushes, false}) }
+	"virtlvm/test/e2e/cluster"
+)
 
-// flattenFlushes reads a flattened volume as another host would after a power cut. The paused guest flushes nothing.
-func flattenFlushes(e *env) {
+func TestRegressionFlatten(t *testing.T) {
+	run(t,
+		scenario{"flatten_flushes", func(e *env) { pullFlushes(e, "virtlvm volume flatten vg_san/pulled-top", e.must) }, false},
+		scenario{"blockpull_is_flushed", func(e *env) { pullFlushes(e, "virsh blockpull pulled vda --wait", e.await) }, false},
+	)
+}
+
+// pullFlushes reads a flattened volume as another host would after a power cut. The paused guest flushes nothing.
+func pullFlushes(e *env, pull string, read func(*cluster.Host, string) string) {
 	const base, top = "/dev/vg_san/pulled-base", "/dev/vg_san/pulled-top"
 	defer e.removeGuests("pulled")
 	e.must(e.a, `set -e
@@ -17,6 +26,6 @@ qemu-io -f qcow2 -c 'write -q -P 7 1M 1M' `+base+`
 qemu-img create -q -f qcow2 -F qcow2 -b `+base+` `+top+`
 lvchange -an `+base+` `+top)
 	e.defineWith(e.a, "pulled", "", "<disk type='block'><driver type='qcow2' cache='none'/><source dev='"+top+"'/><target dev='vda'/></disk>")
-	e.must(e.a, "virsh -q start --paused pulled && virtlvm volume flatten vg_san/pulled-top")
-	e.must(e.a, "qemu-io -r -U -t none -f qcow2 -c 'read -q -P 7 1M 1M' "+top)
+	e.must(e.a, "virsh -q start --paused pulled && "+pull)
+	read(e.a, "qemu-io -r -U -t none -f qcow2 -c 'read -q -P 7 1M 1M' "+top)
 }
