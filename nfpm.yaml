@@ -96,6 +96,8 @@ contents:
   - {src: systemd/virtlvm-backup@.timer, dst: /usr/lib/systemd/system/virtlvm-backup@.timer, file_info: {mode: 0644}}
   - {src: systemd/libvirtd.service.d/50-virtlvm.conf, dst: /usr/lib/systemd/system/libvirtd.service.d/50-virtlvm.conf, file_info: {mode: 0644}}
   - {src: systemd/virtqemud.service.d/50-virtlvm.conf, dst: /usr/lib/systemd/system/virtqemud.service.d/50-virtlvm.conf, file_info: {mode: 0644}}
+  - {src: systemd/virtlvm-watchdog.service, dst: /usr/lib/systemd/system/virtlvm-watchdog.service, file_info: {mode: 0644}}
+  - {src: systemd/wdmd.service.d/50-virtlvm.conf, dst: /usr/lib/systemd/system/wdmd.service.d/50-virtlvm.conf, file_info: {mode: 0644}}
   - {src: packaging/sysusers.d/virtlvm.conf, dst: /usr/lib/sysusers.d/virtlvm.conf, file_info: {mode: 0644}}
   - {src: packaging/tmpfiles.d/virtlvm.conf, dst: /usr/lib/tmpfiles.d/virtlvm.conf, file_info: {mode: 0644}}
   - {src: packaging/udev/99-virtlvm.rules, dst: /usr/lib/udev/rules.d/99-virtlvm.rules, file_info: {mode: 0644}}

@@ -12,14 +12,15 @@ units=$root/usr/lib/systemd/system
 for target in sysinit basic sockets multi-user shutdown; do
 	printf '[Unit]\nDescription=%s\nDefaultDependencies=no\n' "$target" >"$units/$target.target"
 done
-for service in libvirtd virtqemud; do
+for service in libvirtd virtqemud wdmd; do
 	printf '[Service]\nExecStart=/usr/sbin/virtlvmd\n' >"$units/$service.service"
 done
 install -D -m 0755 /dev/null "$root/bin/kill"
+install -D -m 0755 /dev/null "$root/bin/sh"
 
 out=$(systemd-analyze verify --man=no --recursive-errors=yes --root="$root" \
 	virtlvmd.service virtlvmd.socket virtlvmd-ro.socket virtlvmd-peer.socket libvirtd.service virtqemud.service \
-	virtlvm-backup@vm1.service virtlvm-backup@vm1.timer 2>&1) || {
+	virtlvm-backup@vm1.service virtlvm-backup@vm1.timer wdmd.service virtlvm-watchdog.service 2>&1) || {
 	printf '%s\n' "$out" >&2
 	exit 1
 }

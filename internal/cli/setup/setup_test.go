@@ -130,6 +130,17 @@ func TestJoinRespectsTheSiteConfiguration(t *testing.T) {
 	assert.Contains(t, plan.Warnings[0], "/opt/fence")
 }
 
+func TestHardwareWatchdogIsLoadedAtBoot(t *testing.T) {
+	t.Parallel()
+	f := joining(t)
+	const driver = "/sys/class/watchdog/watchdog0/device/driver"
+	f.Write(driver+"/uevent", "")
+	require.NoError(t, os.Symlink("../../../module/iTCO_wdt", f.Root+driver+"/module"))
+	f.complete()
+	assert.Equal(t, "iTCO_wdt\n", f.Files()["/etc/modules-load.d/virtlvm-iTCO_wdt.conf"])
+	assert.NotContains(t, f.Changes, "modprobe softdog")
+}
+
 func TestHostID(t *testing.T) {
 	t.Parallel()
 	for name, tt := range map[string]struct {
