@@ -181,6 +181,7 @@ func rows() []row {
 
 		{"sanlock.daemon", "down", func(f *Facts) { f.Sanlock.Value = lease.Daemon{} }, f, "not running", "enable --now sanlock"},
 		{"sanlock.daemon", "no answer", func(f *Facts) { f.Sanlock.Err = errBroken }, f, "broken", ""},
+		{"sanlock.daemon", "no helper", func(f *Facts) { f.Sanlock.Value.NoHelper = true }, f, "helper process has died", "drain and reboot"},
 		{"sanlock.daemon", "old", func(f *Facts) { f.Sanlock.Value.Version = "3.7.0" }, w, "3.7.0 is older", "upgrade"},
 
 		{"sanlock.watchdog", "switched off", func(f *Facts) { f.Sanlock.Value.UseWatchdog = false }, f, "split brain is possible", "-w 0"},

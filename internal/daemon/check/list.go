@@ -112,8 +112,9 @@ func All() []Check {
 			"Set it to `/usr/bin/virtlvm lease-lost`, as `virtlvm setup` does, or leave it empty.", withSanlock(checkKillCommand),
 		}, {
 			"sanlock.daemon", groupSanlock, "sanlock service",
-			"sanlock maintains the leases on disk. WARN: older than 3.8, the oldest tested version.",
-			"Run `virtlvm setup`.", withSanlock(checkSanlock),
+			"sanlock maintains the leases on disk. FAIL: it is not running, or has lost its helper process, which an attempt to " +
+				"restart the service kills. WARN: older than 3.8, the oldest tested version.",
+			"Run `virtlvm setup`. To get a new helper, drain and reboot the host.", withSanlock(checkSanlock),
 		}, {
 			"sanlock.watchdog", groupSanlock, "watchdog",
 			"sanlock must use wdmd, and wdmd must have a watchdog open. Otherwise a host can keep writing after another has " +

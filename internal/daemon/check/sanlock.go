@@ -31,6 +31,9 @@ func checkSanlock(f *Facts) Result {
 		found.fail("see 'sanlock client status'", "%s", f.Sanlock.Err)
 	case !d.Running:
 		found.fail("run 'virtlvm setup' or 'systemctl enable --now sanlock'", "not running; leases cannot be acquired or renewed")
+	case d.NoHelper:
+		found.fail("drain and reboot this host; never restart sanlock while it has lockspaces",
+			"its helper process has died, so a lost lease would reset this host instead of stopping its guests")
 	case v != nil && slices.Compare(v, sanlockLeast) < 0:
 		found.warn("upgrade sanlock to 3.8 or later", "%s is older than any tested version", d.Version)
 	}

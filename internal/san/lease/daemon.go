@@ -13,6 +13,8 @@ type Daemon struct {
 	Running     bool
 	HostName    string // the effective our_host_name
 	UseWatchdog bool
+	// NoHelper is set if the process through which it stops the users of a lost lockspace has died. It is never replaced.
+	NoHelper bool
 	// WatchdogTimeout is watchdog_fire_timeout in seconds, which must be the same on all hosts; 0 if unknown.
 	WatchdogTimeout int
 	Version         string
@@ -103,6 +105,8 @@ func (d *Daemon) set(key, value string) {
 	switch key {
 	case "use_watchdog":
 		d.UseWatchdog = value == "1"
+	case "helper_kill_fd":
+		d.NoHelper = value == "-1"
 	case "watchdog_fire_timeout":
 		seconds, _ := number(value)
 		d.WatchdogTimeout = int(seconds)

@@ -50,6 +50,14 @@ func TestDaemonInTrouble(t *testing.T) {
 	assert.Equal(t, lease.Renewal{At: 953, Read: 1, Errors: 18}, renewals[len(renewals)-1])
 }
 
+func TestDaemonWithoutHelper(t *testing.T) {
+	f := runtest.New(t)
+	f.ExpectLine("sanlock client status -D").Stdout("daemon kvm-a\n    helper_pid=-1\n    helper_kill_fd=-1\n")
+	d, err := at(f, 100).Daemon(t.Context())
+	require.NoError(t, err)
+	assert.True(t, d.NoHelper)
+}
+
 func TestDaemonDoesNotRun(t *testing.T) {
 	f := runtest.New(t)
 	capture(t, f, "sanlock-down")
