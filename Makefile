@@ -356,6 +356,7 @@ install-files:
 	install -D -m 0644 -t $(DESTDIR)$(unitdir)/virtqemud.service.d systemd/virtqemud.service.d/50-virtlvm.conf
 	install -D -m 0644 -t $(DESTDIR)$(unitdir) systemd/virtlvm-watchdog.service
 	install -D -m 0644 -t $(DESTDIR)$(unitdir)/wdmd.service.d systemd/wdmd.service.d/50-virtlvm.conf
+	install -D -m 0644 -t $(DESTDIR)/usr/lib/sysctl.d packaging/sysctl.d/50-virtlvm.conf
 	install -D -m 0644 -t $(DESTDIR)$(sysconfdir)/needrestart/conf.d packaging/needrestart/virtlvm.conf
 	install -D -m 0644 packaging/sysusers.d/virtlvm.conf $(DESTDIR)/usr/lib/sysusers.d/virtlvm.conf
 	install -D -m 0644 packaging/tmpfiles.d/virtlvm.conf $(DESTDIR)/usr/lib/tmpfiles.d/virtlvm.conf

@@ -98,6 +98,7 @@ contents:
   - {src: systemd/virtqemud.service.d/50-virtlvm.conf, dst: /usr/lib/systemd/system/virtqemud.service.d/50-virtlvm.conf, file_info: {mode: 0644}}
   - {src: systemd/virtlvm-watchdog.service, dst: /usr/lib/systemd/system/virtlvm-watchdog.service, file_info: {mode: 0644}}
   - {src: systemd/wdmd.service.d/50-virtlvm.conf, dst: /usr/lib/systemd/system/wdmd.service.d/50-virtlvm.conf, file_info: {mode: 0644}}
+  - {src: packaging/sysctl.d/50-virtlvm.conf, dst: /usr/lib/sysctl.d/50-virtlvm.conf, file_info: {mode: 0644}}
   - {src: packaging/needrestart/virtlvm.conf, dst: /etc/needrestart/conf.d/virtlvm.conf, type: config, packager: deb, file_info: {mode: 0644}}
   - {src: packaging/sysusers.d/virtlvm.conf, dst: /usr/lib/sysusers.d/virtlvm.conf, file_info: {mode: 0644}}
   - {src: packaging/tmpfiles.d/virtlvm.conf, dst: /usr/lib/tmpfiles.d/virtlvm.conf, file_info: {mode: 0644}}

@@ -60,6 +60,7 @@ type Facts struct {
 	Ties        placement.Ties
 	Differing   []string // guests whose disks differ between hosts
 	Load        Load
+	AIO         AIO
 	DLM         DLM
 	Paths       Paths
 

@@ -29,7 +29,8 @@ func (s *Sources) gather(ctx context.Context, ask peersAsked) *Facts {
 	var all sync.WaitGroup
 	for _, part := range []func(context.Context, *Facts){
 		s.gatherVGs, s.gatherLVM, s.gatherLeases, s.gatherActivators, s.gatherSystemd, s.gatherLibvirt, s.gatherWatchdog, s.gatherSelf,
-		s.gatherClaims, s.gatherRegistered, s.gatherTies, s.gatherDiffering, s.gatherLoad, func(ctx context.Context, f *Facts) { s.gatherPeers(ctx, f, ask) },
+		s.gatherClaims, s.gatherRegistered, s.gatherTies, s.gatherDiffering, s.gatherLoad, s.gatherLimits,
+		func(ctx context.Context, f *Facts) { s.gatherPeers(ctx, f, ask) },
 	} {
 		all.Go(func() { part(ctx, f) })
 	}

@@ -42,6 +42,7 @@ func good() *Facts {
 	libvirtd := Process{Name: "libvirtd", PID: 300, Start: 6000, Began: boot.Add(time.Minute)}
 	return &Facts{
 		Registered: Registered{Guests: 1},
+		AIO:        AIO{Used: 4096, Max: 1 << 20},
 		Ties:       placement.Ties{Model: "Nehalem", Compared: []string{"kvm-a"}},
 		Host:       "kvm-a", Now: now, BootAt: boot, Keep: 30 * 24 * time.Hour,
 		LVMVersion: Got[string]{Value: "2.03.33"},

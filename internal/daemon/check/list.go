@@ -285,6 +285,11 @@ func All() []Check {
 			"FAIL below 32 MiB, WARN below 128 MiB, in the file systems of /var/lib/virtlvm and /run/virtlvm.",
 			"Free disk space.", checkSpace,
 		}, {
+			"virtlvm.aio", groupVirtlvm, "asynchronous I/O limit",
+			"A guest with native I/O reserves up to 2,048 of the `fs.aio-max-nr` events. Beyond the limit, guests fail to start or " +
+				"lose speed, and LVM and sanlock use blocking I/O. WARN: fewer than 50 more guests fit. FAIL: none does.",
+			"The package sets 1048576. Run `sysctl --system`, or set a higher value in /etc/sysctl.d.", checkAIO,
+		}, {
 			"virtlvm.spool", groupVirtlvm, "spooled hook events",
 			"Events that the hook could not deliver to virtlvmd.",
 			"They are processed automatically. Unreadable events remain in /var/lib/virtlvm/spool.", checkSpool,

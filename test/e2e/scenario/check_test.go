@@ -81,12 +81,13 @@ func checkRight(e *env) {
 	e.released(e.one)
 }
 
-// allRight: PASS, or SKIP where it does not apply. An emulated disk may be slow.
+// allRight: PASS, or SKIP where it does not apply. An emulated disk may be slow, and a container has the machine's limits.
 func (e *env) allRight(h *cluster.Host) {
 	e.Helper()
 	require.NoError(e, cluster.Eventually(e.ctx, 2*time.Minute, func() error {
 		for id, r := range e.results(h) {
-			if r.State != api.CheckPass && r.State != api.CheckSkip && (id != "sanlock.renewal" || r.State != api.CheckWarn) {
+			excused := r.State == api.CheckWarn && (id == "sanlock.renewal" || id == "virtlvm.aio" && e.c.Profile.Container)
+			if r.State != api.CheckPass && r.State != api.CheckSkip && !excused {
 				return fmt.Errorf("check on %s: %s %s: %s", h.Name, id, r.State, r.Detail)
 			}
 		}
