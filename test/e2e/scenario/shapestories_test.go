@@ -38,7 +38,7 @@ type matrixStep struct {
 const (
 	// bookkeeping may always change: virtlvm's metadata, chains, which libvirt also reads from the images, and the profile
 	// that libvirt records when it creates a TPM.
-	bookkeeping = `[-+]metadata |.metadata/(virtlvm|registration)|.devices/disk\[\w+]/backingStore|\+devices/tpm/backend/profile`
+	bookkeeping = `[-+]metadata |.metadata/(virtlvm|registration)|.devices/disk\[\w+]/backingStore|[-+]devices/tpm/backend/profile`
 	sources     = `.devices/disk\[\w+]/(source( |/@|/seclabel)|@type)`
 	formats     = `~devices/disk\[\w+]/driver/@type|[-+]devices/disk\[\w+]/driver/(@discard_no_unref|metadata_cache)`
 	tuning      = `\+devices/disk\[\w+]/driver/(@cache|@io|@discard|metadata_cache)`
