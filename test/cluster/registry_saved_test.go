@@ -174,6 +174,18 @@ func TestGuestStartOfASavedGuest(t *testing.T) {
 	}
 }
 
+func TestReadersSpareTheImageOfAFailedHost(t *testing.T) {
+	t.Parallel()
+	r, c := registeredRig(t)
+	r.startOn(c)
+	r.saveVM1(c)
+	r.sync()
+	r.fails(c)
+	r.rejects(api.KindVolumeCopy, copyArgs, "could not resume after kvm-a had locked the volume")
+	_, err := r.a.Engine().Activate(ctx, api.VolumeRequest{Volume: "vg_san/vm1", Mode: "sh"}, "operator uid 0")
+	require.ErrorContains(t, err, "--discard-saved")
+}
+
 func TestDiscardTheImageOfAFailedHost(t *testing.T) {
 	t.Parallel()
 	r, c := registeredRig(t)

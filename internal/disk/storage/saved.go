@@ -20,10 +20,19 @@ func (v Volume) SavedUse() (api.VolumeUse, bool) {
 // CheckLockable refuses to let a host lock the volume if its guest is saved on another host. Even a reader would replace
 // that host as the last holder of the lock, after which the guest is not allowed to resume.
 func (v Volume) CheckLockable(host string) error {
-	if u, saved := v.SavedUse(); saved && u.Host != host {
+	u, saved := v.SavedUse()
+	if saved && u.Host != host {
 		return api.NewError(api.KindInUse, fmt.Sprintf(
 			"%s is a disk of guest %s, which has a managed-save image on %s and could not resume after %s had locked the volume; use it with --host %[3]s, or run 'virsh managedsave-remove %[2]s' there",
 			v.Name(), u.Guest, u.Host, host))
+	}
+	if saved {
+		return nil
+	}
+	if u, saved = (Volume{Uses: v.records().Registered}).SavedUse(); saved {
+		return api.NewError(api.KindInUse, fmt.Sprintf(
+			"%s is a disk of guest %s, which has a managed-save image according to its record, and could not resume after "+
+				"%s had locked the volume; wait until its host responds, or run 'virtlvm guest start %[2]s --discard-saved'", v.Name(), u.Guest, host))
 	}
 	return nil
 }

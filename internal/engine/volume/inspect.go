@@ -86,11 +86,17 @@ func (ins *Inspector) inspect(ctx context.Context, format string, passive bool, 
 
 // unreferenced is storage.Volume.Unreferenced for a volume whose content need not be valid.
 func (ins *Inspector) unreferenced(ctx context.Context, v model.Volume) error {
+	out, err := ins.withRecords(ctx, v)
+	return cmp.Or(out.Unreferenced(), err)
+}
+
+// withRecords returns the uses of a volume on the live hosts and in the records, without activating anything.
+func (ins *Inspector) withRecords(ctx context.Context, v model.Volume) (storage.Volume, error) {
 	s := ins.scanner(true)
 	out := ins.clusterUses(ctx, s, v, true)
 	all, err := ins.Catalog.ManagedVolumes(ctx)
 	out.Records = func() storage.Records { return ins.records(ctx, s, all, v)[0] }
-	return cmp.Or(out.Unreferenced(), err)
+	return out, err
 }
 
 func (ins *Inspector) records(ctx context.Context, s *storage.Scanner, all []model.Volume, vols ...model.Volume) []storage.Records {
@@ -356,5 +362,6 @@ func (ins *Inspector) CheckLockable(ctx context.Context, v model.Volume) error {
 	if host := ins.Cluster.LastHolder(ctx, v); host == "" || host == ins.Host {
 		return nil
 	}
-	return ins.clusterUses(ctx, ins.scanner(true), v, true).CheckLockable(ins.Host)
+	out, _ := ins.withRecords(ctx, v) // an unreadable VG must not block the volumes of the others
+	return out.CheckLockable(ins.Host)
 }
