@@ -176,14 +176,21 @@ func TestGuestStartOfASavedGuest(t *testing.T) {
 
 func TestReadersSpareTheImageOfAFailedHost(t *testing.T) {
 	t.Parallel()
-	r, c := registeredRig(t)
-	r.startOn(c)
-	r.saveVM1(c)
-	r.sync()
-	r.fails(c)
-	r.rejects(api.KindVolumeCopy, copyArgs, "could not resume after kvm-a had locked the volume")
-	_, err := r.a.Engine().Activate(ctx, api.VolumeRequest{Volume: "vg_san/vm1", Mode: "sh"}, "operator uid 0")
-	require.ErrorContains(t, err, "--discard-saved")
+	for name, fail := range map[string]func(*rig, *Host){
+		"dead":   (*rig).fails,
+		"silent": func(r *rig, h *Host) { r.c.Cut.Set(func(_, to, _ string) bool { return to == h.Name }) },
+	} {
+		t.Run(name, func(t *testing.T) {
+			r, c := registeredRig(t)
+			r.startOn(c)
+			r.saveVM1(c)
+			r.sync()
+			fail(r, c)
+			r.rejects(api.KindVolumeCopy, copyArgs, "could not resume after kvm-a had locked the volume")
+			_, err := r.a.Engine().Activate(ctx, api.VolumeRequest{Volume: "vg_san/vm1", Mode: "sh"}, "operator uid 0")
+			require.ErrorContains(t, err, "--discard-saved")
+		})
+	}
 }
 
 func TestDiscardTheImageOfAFailedHost(t *testing.T) {

@@ -68,7 +68,7 @@ func (ins *Inspector) inspect(ctx context.Context, format string, passive bool, 
 	s := ins.scanner(passive)
 	uses, incomplete := ins.usesOf(ctx, s, passive, vols...)
 	all, err := ins.Catalog.ManagedVolumes(ctx)
-	records := lazy.Value(func() []storage.Records { return ins.records(ctx, s, all, vols...) })
+	records := lazy.Value(func() []storage.Records { return ins.records(ctx, s, all, incomplete, vols...) })
 	for i, v := range vols {
 		out := storage.Volume{Volume: v, Incomplete: incomplete}
 		out.Uses = slices.DeleteFunc(slices.Clone(uses), func(u api.VolumeUse) bool { return u.Volume != v.Name() })
@@ -95,12 +95,18 @@ func (ins *Inspector) withRecords(ctx context.Context, v model.Volume) (storage.
 	s := ins.scanner(true)
 	out := ins.clusterUses(ctx, s, v, true)
 	all, err := ins.Catalog.ManagedVolumes(ctx)
-	out.Records = func() storage.Records { return ins.records(ctx, s, all, v)[0] }
+	out.Records = func() storage.Records { return ins.records(ctx, s, all, out.Incomplete, v)[0] }
 	return out, err
 }
 
-func (ins *Inspector) records(ctx context.Context, s *storage.Scanner, all []model.Volume, vols ...model.Volume) []storage.Records {
+// records searches the guest records. If a host has not answered, which silent says, they speak for all other hosts.
+func (ins *Inspector) records(
+	ctx context.Context, s *storage.Scanner, all []model.Volume, silent error, vols ...model.Volume,
+) []storage.Records {
 	return ins.Records(ctx, ins.Catalog, s, all, vols, lazy.Value(func() []string {
+		if silent != nil {
+			return []string{ins.Host}
+		}
 		peers, _ := ins.Cluster.HostsWith(ctx, vols[0].VG) // usesOf reports the error
 		return append(peers, ins.Host)
 	}))

@@ -46,7 +46,7 @@ func (ins *Inspector) Needed(ctx context.Context, guest string, vols []model.Vol
 	s, names := ins.scanner(false), model.Names(vols)
 	others := slices.DeleteFunc(all, func(v model.Volume) bool { return v.HasTag(model.TagRecord+guest) || slices.Contains(names, v.Name()) })
 	uses, incomplete := ins.usesOf(ctx, s, false, vols...)
-	for i, records := range ins.records(ctx, s, others, vols...) {
+	for i, records := range ins.records(ctx, s, others, incomplete, vols...) {
 		v := storage.Volume{Volume: vols[i], Incomplete: incomplete, Records: func() storage.Records { return records }}
 		v.Tags = slices.DeleteFunc(slices.Clone(v.Tags), func(tag string) bool { return tag == model.TagLayer+guest })
 		v.Uses = slices.DeleteFunc(slices.Clone(uses), func(u api.VolumeUse) bool { return u.Volume != v.Name() || u.UUID == guest })
