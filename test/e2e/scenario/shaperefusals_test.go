@@ -17,7 +17,7 @@ func expectedRefusals() []refusal {
 		{"", "guest.reset-state", "does not use UEFI"},
 		{"^virtlvm", "guest.resolve", "no conflicting edits"},
 		{"^virtlvm.*stopped", "guest.(migrate|move)", "is registered, so .* already has its definition"},
-		{files, "guest.migrate", "put it on storage that both hosts share"}, // libvirt takes the shared directory for a local one
+		{files, "guest.migrate", "put it on storage that both hosts share"},                                  // libvirt takes the shared directory for a local one
 		{"^manager-desktop,.*running", "guest.move", "has internal snapshots|has no disk to move to vg_san"}, // it has never left
 		{"^manager-desktop,", "guest.move", "has internal snapshots .*changing its format would drop them"},
 		{"^manager-luks,", "guest.move", "changing its format would write clear text"},
