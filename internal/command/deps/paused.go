@@ -2,6 +2,7 @@ package deps
 
 import (
 	"context"
+	"slices"
 
 	"virtlvm/internal/base/model"
 )
@@ -18,10 +19,20 @@ func (d Deps) ActivatePaused(ctx context.Context, uuid string) error {
 	if _, err := d.Local().Running(g.Name); err != nil {
 		return err
 	}
-	for _, h := range d.Engine.HoldsBy(uuid) {
-		if h.Phase == model.PhaseLent || h.Phase == model.PhaseIncoming { // another host may write the image
-			return InUse("the migration of guest %s has not completed; retry later", g.Name)
+	if d.inHandoff(uuid) { // a guest that has just arrived
+		if err := d.Engine.Settle(ctx, uuid); err != nil {
+			return err
 		}
 	}
+	if d.inHandoff(uuid) {
+		return InUse("the migration of guest %s has not completed; retry later", g.Name)
+	}
 	return d.Virt.ActivateDisks(ctx, uuid)
+}
+
+// inHandoff reports whether another host may write an image of the guest.
+func (d Deps) inHandoff(uuid string) bool {
+	return slices.ContainsFunc(d.Engine.HoldsBy(uuid), func(h model.Hold) bool {
+		return h.Phase == model.PhaseLent || h.Phase == model.PhaseIncoming
+	})
 }
