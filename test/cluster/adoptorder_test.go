@@ -11,6 +11,7 @@ import (
 
 	"virtlvm/internal/api"
 	"virtlvm/internal/base/model"
+	"virtlvm/internal/engine/env"
 	"virtlvm/test/fakevirt"
 )
 
@@ -62,4 +63,42 @@ func outdatedAdoption(t *testing.T, attach, meanwhile bool) {
 	}
 	require.NoError(t, adopter.AdoptNow(ctx, earlier, earlier.ByUUID[UUID(1)]))
 	assert.Equal(t, want, a.Engine().HoldsBy(UUID(1)))
+}
+
+// An adoption that saw a commit in progress must not undo the position that the pivot has given to its target. Otherwise
+// the next pivot would leave that layer untagged.
+func TestAdoptionDuringAPivotKeepsTheNewTopLayer(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		c, a := one(t)
+		lvs(t, c, "top")
+		backing := "<backingStore type='block'><format type='raw'/><source dev='/dev/vg_san/vm1'/><backingStore/></backingStore>"
+		define(t, a, "vm1", 1, Disk{Path: "top", Format: "qcow2", Extra: backing})
+		require.NoError(t, a.Virt.Start(ctx, "vm1"))
+		require.NoError(t, a.Engine().Settle(ctx, UUID(1)))
+		settled(t, a)
+		synctest.Wait()
+
+		require.NoError(t, a.Virt.BlockCommit(ctx, "vm1", "vda", 0))
+		require.NoError(t, a.Virt.CatchUp(ctx, "vm1", "vda"))
+		engine := a.Engine().Engine
+		committing, err := engine.Tracker.Snapshot()
+		require.NoError(t, err)
+		pivot := sync.OnceFunc(func() {
+			require.NoError(t, a.Virt.Pivot(ctx, "vm1", "vda"))
+			require.NoError(t, engine.Adopter.Layers.CatchUp(ctx, UUID(1)))
+		})
+		adopter, resolver := *engine.Adopter, *engine.Adopter.Resolver
+		adopter.Resolver, resolver.RecordVG = &resolver, func(string) string {
+			pivot()
+			return ""
+		}
+		adopter.Signals = &env.Signals{} // no pass may correct the result
+		require.NoError(t, adopter.AdoptNow(ctx, committing, committing.ByUUID[UUID(1)]))
+		top := map[string]bool{}
+		for _, h := range a.Engine().HoldsBy(UUID(1)) {
+			top[h.Name] = h.Position.Top
+		}
+		assert.Equal(t, map[string]bool{"vg_san/vm1": true, "vg_san/top": false}, top)
+	})
 }

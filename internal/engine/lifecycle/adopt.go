@@ -256,6 +256,9 @@ func (ad *Adopter) addMissing(tx *hold.Tx, a *adoption, missing []model.Need) (f
 		h.Attempt = model.Attempt{Seen: true, AnsweredMillis: ad.UptimeMillis()}
 		if old, _ := tx.Get(h.Owner, h.Volume); old.Phase == model.PhaseHeld {
 			h.Claim = old.Claim
+			if old.Position.Disk == h.Position.Disk { // layers.Guard maintains it, and may have seen a later pivot
+				h.Position = old.Position
+			}
 		}
 		if prepared, ok := tx.TakeOver(h.Owner, n); ok {
 			h.Claim = prepared.Claim
