@@ -12,6 +12,8 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"virtlvm/internal/api"
+	"virtlvm/internal/base/model"
+	"virtlvm/internal/engine/activation"
 	"virtlvm/internal/command/deps"
 	"virtlvm/internal/libvirt/domain/derive"
 	"virtlvm/internal/libvirt/platform"
@@ -127,4 +129,35 @@ func TestWindowsGetsTheFeaturesOfAllHosts(t *testing.T) {
 		assert.Regexp(t, part, doc)
 	}
 	assert.NotRegexp(t, "synic|stimer|reenlightenment", doc)
+}
+
+// An edit that stays on one host would conflict with the definition that the holder of the record stores, as in a revert.
+func TestEditsAreRefusedWhileAnotherHostHoldsTheRecord(t *testing.T) {
+	t.Parallel()
+	withBackupSim(t, func(t *testing.T, s *backupSim) {
+		s.addGuest(1)
+		s.must(api.KindGuestRegister, map[string]string{"guest": "vm1"})
+		s.must(api.KindVolumeCreate, api.CreateArgs{Volume: "vg_san/data", Size: 4 << 20})
+		edits := []struct {
+			kind string
+			args any
+		}{
+			{api.KindGuestSet, api.GuestSetArgs{Guest: "vm1", Description: new("new")}},
+			{api.KindGuestAttach, api.AttachArgs{Guest: "vm1", Volume: "vg_san/data", Target: "vdb"}},
+			{api.KindGuestDetach, api.DetachArgs{Guest: "vm1", Disk: "vdb"}},
+		}
+		for _, edit := range edits {
+			before, w := s.definitionOf(s.a, "vm1"), activation.Work{Key: "kvm-b-99"}
+			_, err := s.b.Engine().Acquire(ctx, w, "vg_san/"+model.RecordLV(UUID(1)), model.RoleMirror)
+			require.NoError(t, err)
+			refused := s.Submit("kvm-a", edit.kind, edit.args)
+			assert.Contains(t, refused.Error+refused.Outcome, "another operation on guest", edit.kind)
+			assert.Equal(t, before, s.definitionOf(s.a, "vm1"), edit.kind)
+
+			require.NoError(t, s.b.Engine().ReleaseHolds(ctx, w.Key))
+			s.must(edit.kind, edit.args)
+			assert.NotEqual(t, before, s.definitionOf(s.b, "vm1"), edit.kind)
+			assert.Empty(t, s.a.Engine().Holding(), edit.kind)
+		}
+	})
 }

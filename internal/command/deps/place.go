@@ -6,6 +6,7 @@ import (
 	"virtlvm/internal/api"
 	"virtlvm/internal/cluster/lookup"
 	"virtlvm/internal/command/definition"
+	"virtlvm/internal/engine/activation"
 	"virtlvm/internal/libvirt/running"
 )
 
@@ -24,6 +25,19 @@ func (d Deps) Lookup() lookup.Lookup {
 // Updater changes the definitions of guests on all hosts.
 func (d Deps) Updater() definition.Updater {
 	return definition.Updater{Lookup: d.Lookup(), Libvirt: d.Virt, Registry: d.Registry, VolumeOf: d.VolumeOf, Storage: d.Engine, Log: d.Log}
+}
+
+// LockDefinition precedes an edit of the definition. It locks the record of a registered guest and updates this host's copy,
+// so that the edit conflicts with none on another host. A guest that runs here holds that lock already.
+func (d Deps) LockDefinition(ctx context.Context, key, uuid string) error {
+	e, registered := d.Registry.Lookup(uuid)
+	if !registered || len(d.Engine.HoldsBy(uuid)) > 0 {
+		return nil
+	}
+	if _, err := d.Records().Open(ctx, activation.Work{Key: key, Guest: uuid}, uuid, e.Name, ""); err != nil {
+		return err
+	}
+	return d.Registry.Refresh(ctx, uuid)
 }
 
 // SpreadDrive is definition.Updater.SpreadDrive for a command that has succeeded on this host, so a failure is a warning.

@@ -172,14 +172,14 @@ func (k guestAttach) Finish(ctx context.Context, c command.Command, p attachPlan
 	if err != nil {
 		return k.undo(ctx, c, p, err)
 	}
-	note, err := deps.ReleaseHolds(ctx, k.Engine, c.Key)
-	if err != nil {
-		return command.Verdict{}, err
-	}
 	if p.Config {
 		if err := k.SpreadDrive(ctx, p.Guest, p.UUID, p.Target, p.Volume); err != nil {
 			return command.Verdict{}, err
 		}
+	}
+	note, err := deps.ReleaseHolds(ctx, k.Engine, c.Key)
+	if err != nil {
+		return command.Verdict{}, err
 	}
 	if _, defined, _ := observeDisk(k.Deps, p.Guest, p.UUID, p.Target, p.Volume, p.ID); !p.Config && !defined {
 		repeat := fmt.Sprintf("attach %s %s --target %s", message.Quote(p.Guest), p.Volume, p.Target)
@@ -207,6 +207,9 @@ func (k guestAttach) attach(ctx context.Context, c command.Command, p attachPlan
 		return fmt.Errorf("it was cancelled: %s", c.Cancelled)
 	}
 	if p.Config && !config {
+		if err := k.LockDefinition(ctx, c.Key, p.UUID); err != nil {
+			return err
+		}
 		if err := k.add(ctx, p, rpc.InDefinition); err != nil {
 			return err
 		}

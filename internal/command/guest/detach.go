@@ -214,8 +214,25 @@ func (guestDetach) Status(context.Context, command.Command, detachPlan) (command
 // Cancel implements deps.Command. Finish handles the cancellation.
 func (guestDetach) Cancel(context.Context, command.Command) error { return nil }
 
-// Finish implements deps.Command. The disk remains in the definition until the running guest has released it.
+// Finish implements deps.Command.
 func (k guestDetach) Finish(ctx context.Context, c command.Command, p detachPlan, _ command.Status) (command.Verdict, error) {
+	if p.Live {
+		return k.detach(ctx, c, p)
+	}
+	if err := k.LockDefinition(ctx, c.Key, p.UUID); deps.OutcomeUnknown(ctx, err) {
+		return command.Verdict{}, err
+	} else if err != nil {
+		return k.Conclude(ctx, c.Key, deps.NotDone("cannot detach disk %s of guest %s: %v", p.Target, p.Guest, err))
+	}
+	v, err := k.detach(ctx, c, p)
+	if err != nil {
+		return v, err
+	}
+	return k.Conclude(ctx, c.Key, v)
+}
+
+// detach leaves the disk in the definition until the running guest has released it.
+func (k guestDetach) detach(ctx context.Context, c command.Command, p detachPlan) (command.Verdict, error) {
 	live, config, err := k.observe(p)
 	if err != nil {
 		return command.Verdict{}, err

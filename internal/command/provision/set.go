@@ -75,6 +75,9 @@ func (k guestSet) pending(ctx context.Context, p setPlan) []string {
 }
 
 func (k guestSet) apply(ctx context.Context, c command.Command, p *setPlan) error {
+	if err := k.LockDefinition(ctx, c.Key, p.UUID); err != nil {
+		return err
+	}
 	g, err := k.Lookup().Identify(ctx, lookup.Query{Name: p.Guest, UUID: p.UUID})
 	if err == nil && p.Edit != nil {
 		if _, _, err = k.editable(g); err == nil {
@@ -87,11 +90,7 @@ func (k guestSet) apply(ctx context.Context, c command.Command, p *setPlan) erro
 	if k.applyLive(ctx, p); p.Protect == nil || ctx.Err() != nil {
 		return ctx.Err()
 	}
-	w := activation.Work{Key: c.Key}
-	if g.Running() {
-		w.Guest = p.UUID
-	}
-	wr, err := k.Records().Open(ctx, w, p.UUID, p.Guest, p.VG)
+	wr, err := k.Records().Open(ctx, activation.Work{Key: c.Key, Guest: p.UUID}, p.UUID, p.Guest, p.VG)
 	if err != nil {
 		return err
 	}
