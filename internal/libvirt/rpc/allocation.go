@@ -23,7 +23,7 @@ type Allocation struct {
 // libvirt daemon that has been stopped.
 func (v *Virt) Allocations(ctx context.Context, guest string) ([]Allocation, error) {
 	const what = "query the allocation of the guest's disks"
-	if len(v.serving()) == 0 {
+	if !v.serving() {
 		return nil, api.NewError(api.KindUnreachable, "cannot "+what+": libvirt is not running")
 	}
 	return ask(ctx, v, what, guest, readSockets, func(l *libvirt.Libvirt, dom libvirt.Domain) ([]Allocation, error) {

@@ -35,13 +35,12 @@ func (v *Virt) LoadMeter(patience time.Duration) *LoadMeter {
 // appears on only one host. It does not start a libvirt daemon that has been stopped.
 func (m *LoadMeter) Read(ctx context.Context) (map[string]api.LoadCounters, error) {
 	const what = "query the load of the guests"
-	sockets := m.virt.serving()
-	if len(sockets) == 0 {
+	if !m.virt.serving() {
 		return nil, api.NewError(api.KindUnreachable, "cannot "+what+": libvirt is not running")
 	}
 	answer := m.flight.DoChan("", func() (any, error) {
 		began := time.Now()
-		all, err := call(context.WithoutCancel(ctx), m.virt, what, sockets, guestCounters)
+		all, err := call(context.WithoutCancel(ctx), m.virt, what, readSockets, guestCounters)
 		if err == nil && time.Since(began) > m.patience { // the time of the sample is unknown
 			return nil, explain(what, context.DeadlineExceeded)
 		}

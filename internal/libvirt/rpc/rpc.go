@@ -49,18 +49,21 @@ func New(o Options) *Virt {
 	return &Virt{o}
 }
 
-// Sockets in order of preference. libvirtd comes first, because on a host with both, connecting to
-// virtqemud would start a second daemon. With modular daemons, virtproxyd serves the first name.
-// Queries prefer the read-only sockets.
+// Sockets in order of preference. The modular daemon comes first: virtproxyd also serves libvirt-sock, but SELinux keeps it
+// from identifying a service as its client. Queries prefer the read-only sockets.
 var (
-	writeSockets = []string{"libvirt-sock", "virtqemud-sock"}
-	readSockets  = []string{"libvirt-sock-ro", "virtqemud-sock-ro", "libvirt-sock", "virtqemud-sock"}
+	writeSockets = []string{"virtqemud-sock", "libvirt-sock"}
+	readSockets  = []string{"virtqemud-sock-ro", "libvirt-sock-ro", "virtqemud-sock", "libvirt-sock"}
 )
 
 func (v *Virt) dial(ctx context.Context, sockets []string) (net.Conn, error) {
 	var d net.Dialer
 	var failed error
+	monolithic := v.running("libvirtd")
 	for _, name := range sockets {
+		if monolithic && !strings.HasPrefix(name, "libvirt-sock") {
+			continue // the connection would start a second daemon
+		}
 		conn, err := d.DialContext(ctx, "unix", filepath.Join(v.o.Dir, name))
 		if err == nil {
 			if v.o.wrap != nil {

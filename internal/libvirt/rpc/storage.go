@@ -35,12 +35,10 @@ func NewStorage(dir string, runner run.Runner, log *slog.Logger) *Storage {
 }
 
 func (s *Storage) call(ctx context.Context, what string, do func(*libvirt.Libvirt) ([]string, error)) ([]string, error) {
-	sockets := []string{"virtstoraged-sock", "libvirt-sock"}
 	if s.virt.running("libvirtd") {
-		sockets = sockets[1:]
 		defer s.workers.reserve(ctx)()
 	}
-	return call(ctx, s.virt, what, sockets, func(l *libvirt.Libvirt) ([]string, error) {
+	return call(ctx, s.virt, what, []string{"virtstoraged-sock", "libvirt-sock"}, func(l *libvirt.Libvirt) ([]string, error) {
 		defer func() { _ = l.ConnectClose() }() // otherwise libvirt logs an error
 		return do(l)
 	})

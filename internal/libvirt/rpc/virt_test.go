@@ -136,7 +136,7 @@ func TestSockets(t *testing.T) {
 		"both":            {both, "libvirt-sock-ro", "libvirt-sock"},
 		"no read-only":    {[]string{"libvirt-sock"}, "libvirt-sock", "libvirt-sock"},
 		"modular":         {[]string{"virtqemud-sock", "virtqemud-sock-ro"}, "virtqemud-sock-ro", "virtqemud-sock"},
-		"modular, proxyd": {[]string{"virtqemud-sock", "virtqemud-sock-ro", "libvirt-sock", "libvirt-sock-ro"}, "libvirt-sock-ro", "libvirt-sock"},
+		"modular, proxyd": {[]string{"virtqemud-sock", "virtqemud-sock-ro", "libvirt-sock", "libvirt-sock-ro"}, "virtqemud-sock-ro", "virtqemud-sock"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			f := newFake(t, tt.there...)

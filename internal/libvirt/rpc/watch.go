@@ -30,9 +30,9 @@ func (v *Virt) Watch(ctx context.Context, worth func() bool, pause time.Duration
 
 func (v *Virt) watch(ctx context.Context, ids []libvirt.DomainEventID, worth func() bool, pause time.Duration, changed func()) {
 	for {
-		if sockets := v.serving(); len(sockets) > 0 && worth() {
+		if v.serving() && worth() {
 			// Retry after any error.
-			_ = v.listen(ctx, sockets, ids, worth, pause, changed)
+			_ = v.listen(ctx, ids, worth, pause, changed)
 		}
 		select {
 		case <-ctx.Done():
@@ -42,18 +42,8 @@ func (v *Virt) watch(ctx context.Context, ids []libvirt.DomainEventID, worth fun
 	}
 }
 
-// serving returns the sockets of the running libvirt daemon.
-func (v *Virt) serving() []string {
-	for daemon, sockets := range map[string][]string{
-		"libvirtd":  {"libvirt-sock-ro", "libvirt-sock"},
-		"virtqemud": {"virtqemud-sock-ro", "virtqemud-sock"},
-	} {
-		if v.running(daemon) {
-			return sockets
-		}
-	}
-	return nil
-}
+// serving reports whether a daemon with the QEMU driver is running.
+func (v *Virt) serving() bool { return v.running("libvirtd") || v.running("virtqemud") }
 
 // running reports whether a libvirt daemon is running.
 func (v *Virt) running(daemon string) bool {
@@ -66,8 +56,8 @@ func (v *Virt) running(daemon string) bool {
 }
 
 // listen returns when the connection is lost or worth returns false.
-func (v *Virt) listen(ctx context.Context, sockets []string, ids []libvirt.DomainEventID, worth func() bool, pause time.Duration, changed func()) error {
-	conn, err := v.dial(ctx, sockets)
+func (v *Virt) listen(ctx context.Context, ids []libvirt.DomainEventID, worth func() bool, pause time.Duration, changed func()) error {
+	conn, err := v.dial(ctx, readSockets)
 	if err != nil {
 		return err
 	}
