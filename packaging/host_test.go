@@ -45,8 +45,6 @@ case "$name $*" in
 'deb-systemd-helper --quiet was-enabled '*) [ ! -e "$ROOT/disabled" ] ;;
 'deb-systemd-invoke restart '* | 'systemctl start '*) [ ! -e "$ROOT/broken" ] ;;
 'systemd-tmpfiles '*) mkdir -p "$ROOT/var/lib/virtlvm/spool" ;;
-'getenforce '*) echo Enforcing ;;
-'semodule '*) cat "$ROOT/modules" ;;
 esac
 `
 

@@ -30,14 +30,6 @@ missing() {
 # active UNIT succeeds if the unit is active.
 active() { systemctl is-active --quiet "$1"; }
 
-# The policy has no rule that lets virtqemud run a hook; libvirtd is unconfined.
-selinux() {
-	[ "$(getenforce 2>/dev/null)" = Enforcing ] || return
-	active virtqemud.socket || active virtqemud.service || return
-	semodule -l 2>/dev/null | grep -qx virtlvm ||
-		say "SELinux may prevent virtqemud from running the hook, so that no guest can start; see README.SELinux in /usr/share/doc/virtlvm"
-}
-
 daemon() {
 	active virtlvmd.service && return
 	say "virtlvmd is not running, so GUESTS CANNOT START on this host. Run: systemctl enable --now virtlvmd.service"
@@ -79,7 +71,6 @@ reload() {
 
 missing
 if [ -d "$root/run/systemd/system" ]; then
-	selinux
 	daemon
 	reload
 else

@@ -283,20 +283,6 @@ func TestNotesOnWhatIsMissing(t *testing.T) {
 	assert.Empty(t, h.must("notes.sh", h.root))
 }
 
-// The policy lets virtqemud run no hook of its own, whatever its booleans are.
-func TestNotesOnSELinux(t *testing.T) {
-	h := newHost(t)
-	for _, program := range []string{"getenforce", "semodule"} {
-		require.NoError(t, os.WriteFile(filepath.Join(h.bin, program), []byte(standIn), 0o755))
-	}
-	h.write("modules", "virt\n", 0o644)
-	assert.Empty(t, h.must("notes.sh", h.root), "libvirtd is unconfined")
-	h.write("active", "virtlvmd.service\nvirtqemud.socket\n", 0o644)
-	assert.Contains(t, h.must("notes.sh", h.root), "README.SELinux")
-	h.write("modules", "virt\nvirtlvm\n", 0o644)
-	assert.Empty(t, h.must("notes.sh", h.root))
-}
-
 // Lists that appear in several files must match.
 func TestEveryUnitIsPackaged(t *testing.T) {
 	read := func(name string) string {

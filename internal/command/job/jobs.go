@@ -74,8 +74,10 @@ func (j *Jobs) Start(ctx context.Context, job Job) error {
 	if err != nil || begun {
 		return err
 	}
+	// Under SELinux, a service that begins as a shell is an init script. Its virsh would be confined, and unable to write
+	// the job's output.
 	err = j.o.Units.Start(ctx, Unit{
-		Name: UnitName(job.ID), Description: job.Description, Argv: []string{"/bin/sh", d.path("job.sh")},
+		Name: UnitName(job.ID), Description: job.Description, Argv: []string{"/usr/bin/env", "/bin/sh", d.path("job.sh")},
 		Env: j.env(), StopSignal: job.StopSignal,
 	})
 	if err != nil {

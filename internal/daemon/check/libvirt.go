@@ -45,11 +45,6 @@ func checkConfinement(f *Facts) Result {
 		if parts := strings.Split(f.SELinux.Label, ":"); len(f.Hook.Ours) > 0 && len(parts) > 2 && !slices.Contains(types, parts[2]) {
 			found.warn("run 'restorecon -Rv /etc/libvirt/hooks'", "the hook has the SELinux type %s", parts[2])
 		}
-		// The policy has no rule that lets virtqemud run a hook; libvirtd is unconfined.
-		if f.Units.Value["virtqemud.socket"].Active == "active" || f.Units.Value["virtqemud.service"].Active == "active" {
-			found.warn("see /usr/share/doc/virtlvm/README.SELinux",
-				"SELinux may prevent virtqemud from running the hook; no call has been received yet")
-		}
 	}
 	return found.result("")
 }

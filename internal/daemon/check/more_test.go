@@ -81,7 +81,7 @@ func moreRows() []row {
 		{"libvirt.confinement", "SELinux and virtqemud", func(f *Facts) {
 			f.HookCalls, f.SELinux.Enforcing = nil, true
 			f.Units.Value["virtqemud.socket"] = Unit{Active: "active"}
-		}, w, "no call has been received yet", "README.SELinux"},
+		}, p, "", ""},
 		{"libvirt.confinement", "SELinux, wrong type", func(f *Facts) {
 			f.HookCalls, f.SELinux = nil, SELinux{Enforcing: true, Label: "unconfined_u:object_r:user_home_t:s0"}
 		}, w, "type user_home_t", "restorecon"},
