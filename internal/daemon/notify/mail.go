@@ -9,6 +9,7 @@ import (
 	"fmt"
 	"net"
 	netmail "net/mail"
+	"net/netip"
 	"slices"
 	"strconv"
 	"strings"
@@ -16,6 +17,7 @@ import (
 	"github.com/wneessen/go-mail"
 
 	"virtlvm/internal/api"
+	"virtlvm/internal/base/fqdn"
 )
 
 func checkMail(m api.MailSettings) error {
@@ -100,13 +102,13 @@ func (s Sender) submit(ctx context.Context, settings api.MailSettings, m Message
 			mail.WithOpportunisticSMTPAuth(mail.SMTPAuthPlain, mail.SMTPAuthLogin, mail.SMTPAuthSCRAMSHA256, mail.SMTPAuthCramMD5))
 	}
 	// The library applies the context only to the dial, and leaves the connection open if the handshake fails.
-	options = append(options, mail.WithDialContextFunc(func(_ context.Context, network, _ string) (net.Conn, error) {
-		conn, err := dial(ctx, network, net.JoinHostPort(host, strconv.Itoa(port)))
-		if err == nil {
-			context.AfterFunc(ctx, func() { _ = conn.Close() })
-		}
-		return conn, err
-	}))
+	conn, err := dial(ctx, "tcp", net.JoinHostPort(host, strconv.Itoa(port)))
+	if err != nil {
+		return err
+	}
+	context.AfterFunc(ctx, func() { _ = conn.Close() })
+	options = append(options, mail.WithHELO(greeting(fqdn.Local(ctx), conn.LocalAddr())),
+		mail.WithDialContextFunc(func(context.Context, string, string) (net.Conn, error) { return conn, nil }))
 	client, err := mail.NewClient(host, options...)
 	if err != nil {
 		return err
@@ -115,4 +117,17 @@ func (s Sender) submit(ctx context.Context, settings api.MailSettings, m Message
 		return err
 	}
 	return nil
+}
+
+// greeting returns the argument of EHLO. A host without a qualified name gives its address (RFC 5321, 4.1.4), because many
+// relays refuse a bare name.
+func greeting(name string, local net.Addr) string {
+	address, err := netip.ParseAddrPort(local.String())
+	switch {
+	case err != nil, strings.Contains(name, "."):
+		return name
+	case address.Addr().Is4():
+		return "[" + address.Addr().String() + "]"
+	}
+	return "[IPv6:" + address.Addr().WithZone("").String() + "]"
 }
