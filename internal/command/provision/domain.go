@@ -71,6 +71,9 @@ func (d *draft) newDomain(s spec) (dom *libvirtxml.Domain, err error) {
 		return nil, err
 	}
 	dom.CPU.Topology = &libvirtxml.DomainCPUTopology{Sockets: 1, Cores: s.cpus, Threads: 1} // Windows limits the sockets
+	if width := derive.AddressBits(s.memory, dom.CPU.Mode); width > 0 {
+		dom.CPU.MaxPhysAddr = &libvirtxml.DomainCPUMaxPhysAddr{Mode: "emulate", Bits: width}
+	}
 	return dom, nil
 }
 

@@ -53,6 +53,9 @@ func (e *Edit) Apply(definition []byte) ([]byte, error) {
 	if err := cmp.Or(e.setCPUs(root, now.CPUs), e.setMemory(root, now.Memory), e.setCPU(doc), e.setBoot(root)); err != nil {
 		return nil, api.NewError(api.KindBadRequest, err.Error())
 	}
+	if e.Memory != 0 || e.CPU != "" {
+		widenAddresses(root)
+	}
 	after, err := doc.WriteToBytes()
 	if bytes.Equal(before, after) {
 		return definition, nil
