@@ -3,11 +3,15 @@ package rpc
 import (
 	"cmp"
 	"context"
+	"errors"
+	"fmt"
 	"net/url"
+	"slices"
 	"strconv"
 	"strings"
 
 	"github.com/digitalocean/go-libvirt"
+	"libvirt.org/go/libvirtxml"
 )
 
 // WriteLimitGroup begins the name of the throttle group of a disk that LimitWrites has limited. The rest encodes the disk's
@@ -20,11 +24,18 @@ const groupName = libvirt.DomainBlockIotuneGroupName
 // settings if both are 0. The definition does not change.
 func (v *Virt) LimitWrites(ctx context.Context, uuid, target string, bytes, requests int64) error {
 	return tell(ctx, v, "limit the writes to disk "+target, uuid, func(l *libvirt.Libvirt, dom libvirt.Domain) error {
-		now, err := ioLimits(l, dom, target)
+		now, filtered, err := ioLimits(l, dom, target)
 		if err != nil {
 			return err
 		}
-		return l.DomainSetBlockIOTune(dom, target, withWriteLimit(now, target, bytes, requests), uint32(libvirt.DomainAffectLive))
+		if !filtered {
+			return l.DomainSetBlockIOTune(dom, target, withWriteLimit(now, target, bytes, requests), uint32(libvirt.DomainAffectLive))
+		}
+		device, err := deviceOf(l, dom, target)
+		if err != nil {
+			return err
+		}
+		return throttle(l, dom, device, withWriteLimit(now, target, bytes, requests))
 	})
 }
 
@@ -32,17 +43,43 @@ func (v *Virt) LimitWrites(ctx context.Context, uuid, target string, bytes, requ
 // disk. The limit is not in the guest's XML, so it does not reach the destination.
 func (v *Virt) LimitMigratingWrites(ctx context.Context, uuid, target, device string, bytes, requests int64) error {
 	return tell(ctx, v, "limit the writes to disk "+target, uuid, func(l *libvirt.Libvirt, dom libvirt.Domain) error {
-		now, err := ioLimits(l, dom, target)
+		now, _, err := ioLimits(l, dom, target)
 		if err != nil {
 			return err
 		}
-		n, text := parameters(withWriteLimit(now, target, bytes, requests))
-		return monitorCommand(l, dom, "block_set_io_throttle", map[string]any{
-			"id": device, "group": text[groupName],
-			"bps": 0, "bps_rd": n["read_bytes_sec"], "bps_wr": n["write_bytes_sec"],
-			"iops": 0, "iops_rd": n["read_iops_sec"], "iops_wr": n["write_iops_sec"],
-		})
+		return throttle(l, dom, device, withWriteLimit(now, target, bytes, requests))
 	})
+}
+
+// throttle sets limits through QEMU's monitor.
+func throttle(l *libvirt.Libvirt, dom libvirt.Domain, device string, limits []libvirt.TypedParam) error {
+	n, text := parameters(limits)
+	return monitorCommand(l, dom, "block_set_io_throttle", map[string]any{
+		"id": device, "group": text[groupName],
+		"bps": 0, "bps_rd": n["read_bytes_sec"], "bps_wr": n["write_bytes_sec"],
+		"iops": 0, "iops_rd": n["read_iops_sec"], "iops_wr": n["write_iops_sec"],
+	})
+}
+
+// deviceOf returns QEMU's name for a disk.
+func deviceOf(l *libvirt.Libvirt, dom libvirt.Domain, target string) (string, error) {
+	text, err := l.DomainGetXMLDesc(dom, 0)
+	if err != nil {
+		return "", err
+	}
+	var doc libvirtxml.Domain
+	var devices []struct{ Qdev string }
+	if err := errors.Join(doc.Unmarshal(text), monitorQuery(l, dom, "query-block", map[string]any{}, &devices)); err != nil {
+		return "", err
+	}
+	for _, disk := range doc.Devices.Disks {
+		for _, d := range devices { // either the alias, or a path that contains it
+			if disk.Target.Dev == target && disk.Alias != nil && slices.Contains(strings.Split(d.Qdev, "/"), disk.Alias.Name) {
+				return d.Qdev, nil
+			}
+		}
+	}
+	return "", fmt.Errorf("QEMU has no device for disk %s", target)
 }
 
 // LimitedDisks asks QEMU for the targets of the disks that have either kind of limit. This taints the guest.
@@ -60,10 +97,15 @@ func (v *Virt) LimitedDisks(ctx context.Context, uuid string) ([]string, error) 
 	})
 }
 
-func ioLimits(l *libvirt.Libvirt, dom libvirt.Domain, target string) ([]libvirt.TypedParam, error) {
+// ioLimits returns the <iotune> of a disk. libvirt refuses those calls for a disk that is filtered by <throttlefilters>.
+func ioLimits(l *libvirt.Libvirt, dom libvirt.Domain, target string) (now []libvirt.TypedParam, filtered bool, err error) {
 	const most = 32 // REMOTE_DOMAIN_BLOCK_IO_TUNE_PARAMETERS_MAX
-	now, _, err := l.DomainGetBlockIOTune(dom, libvirt.OptString{target}, most, uint32(libvirt.DomainAffectLive)|uint32(libvirt.TypedParamStringOkay))
-	return now, err
+	now, _, err = l.DomainGetBlockIOTune(dom, libvirt.OptString{target}, most, uint32(libvirt.DomainAffectLive)|uint32(libvirt.TypedParamStringOkay))
+	if hasCode(err, libvirt.ErrConfigUnsupported) {
+		none := *libvirt.NewTypedParamValueUllong(0)
+		return []libvirt.TypedParam{{Field: "write_bytes_sec", Value: none}, {Field: "write_iops_sec", Value: none}}, true, nil
+	}
+	return now, false, err
 }
 
 // ownLimits returns the settings that the administrator has given a disk.
