@@ -55,6 +55,9 @@ func (k restorer) definition(ctx context.Context, p plan, source []byte, m backu
 	if err == nil {
 		doc, err = p.withReferences(doc)
 	}
+	if err == nil && p.Port != nil {
+		doc, err = p.Port.Apply(doc)
+	}
 	if err == nil {
 		doc, err = p.definition(doc, m)
 	}

@@ -49,6 +49,8 @@ type plan struct {
 	Drives map[string]string `json:"drives,omitempty"`
 	// Network is an <interface> whose connection all interfaces get, or derive.NoNetwork.
 	Network string `json:"network,omitempty"`
+	// Port, if set, adapts the definition to the executor.
+	Port *derive.Port `json:"port,omitempty"`
 	// Register and HA restore the settings of a deleted guest.
 	Register     bool        `json:"register,omitempty"`
 	HA           *api.HAArgs `json:"ha,omitempty"`

@@ -30,7 +30,7 @@ func (k restorer) planReferences(ctx context.Context, a api.BackupRestoreArgs, p
 		}
 	}
 	if err == nil {
-		err = k.planDrives(ctx, p, source)
+		err = cmp.Or(k.planDrives(ctx, p, source), k.planPort(ctx, p, source))
 	}
 	if err != nil {
 		return deps.Unsupported("cannot use the definition in backup %s: %v", p.Backup, err)

@@ -50,7 +50,7 @@ func (k tester) Plan(ctx context.Context, a api.BackupTestArgs) (command.Plan, e
 	id := uuid.NewSHA1(uuid.Nil, []byte(k.Host+" "+b.UUID)).String()
 	p := testPlan{plan: plan{Dir: r.Path, Backup: b.ID, Name: api.TestGuestPrefix + id[:8], UUID: id, New: true, Start: true, Test: true}}
 	p.Original, p.Agent = deps.User{Guest: cmp.Or(name, b.Guest), UUID: b.UUID}, k.hasAgent(ctx, r.Repo, b.Manifest)
-	if err := cmp.Or(k.planOverlays(ctx, &p, b), k.planGuest(ctx, &p)); err != nil {
+	if err := cmp.Or(k.planOverlays(ctx, &p, b), k.planGuest(ctx, &p, b)); err != nil {
 		return command.Plan{}, api.WrapError(api.KindOf(err), fmt.Sprintf("cannot test backup %s on %s: %v", b.ID, k.Host, err), err)
 	}
 	p.Timeout = cmp.Or(time.Duration(a.Timeout)*time.Second, p.Timeout)
@@ -116,7 +116,14 @@ func (k tester) planOverlays(ctx context.Context, p *testPlan, b backupdir.Backu
 }
 
 // planGuest sets the timeout, and refuses a test that would take the memory of other guests.
-func (k tester) planGuest(ctx context.Context, p *testPlan) error {
+func (k tester) planGuest(ctx context.Context, p *testPlan, b backupdir.Backup) error {
+	source, _, err := restorer(k).repo(p.plan).Guest(ctx, b.Manifest)
+	if err != nil {
+		return deps.Refusal(err)
+	}
+	if err := restorer(k).planPort(ctx, &p.plan, source); err != nil {
+		return err
+	}
 	g, err := restorer(k).readGuest(ctx, p.plan)
 	if err != nil {
 		return err

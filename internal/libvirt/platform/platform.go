@@ -35,6 +35,9 @@ type Host struct {
 	HyperV     []string          `json:"hyperv,omitempty"` // its enlightenments
 	UEFI       bool              `json:"uefi,omitempty"`
 	TPM        bool              `json:"tpm,omitempty"`
+	Graphics   []string          `json:"graphics,omitempty"` // such as "spice"
+	Video      []string          `json:"video,omitempty"`    // models, such as "qxl"
+	Security   []string          `json:"security,omitempty"` // models, such as "apparmor"
 	Networks   []string          `json:"networks,omitempty"` // libvirt's active networks
 	Bridges    []string          `json:"bridges,omitempty"`
 	Switches   []string          `json:"switches,omitempty"` // Open vSwitch bridges
@@ -44,6 +47,17 @@ type Host struct {
 // of running.Guest.NBDUnsafe.
 func (h Host) ThreadSafeNBD() bool { return h.QEMU >= 9_000_000 }
 
+// CheckArch refuses the output of `virsh capabilities` on a host of another architecture.
+func CheckArch(capabilities string) error {
+	var doc struct {
+		Arch string `xml:"host>cpu>arch"`
+	}
+	if xml.Unmarshal([]byte(capabilities), &doc) == nil && doc.Arch != "" && doc.Arch != Arch { // Parse reports invalid XML
+		return fmt.Errorf("its architecture is %s, and guests can be created only on %s; define them with virsh", doc.Arch, Arch)
+	}
+	return nil
+}
+
 // Parse reads the output of `virsh capabilities` and `virsh domcapabilities`.
 func Parse(capabilities, domainCapabilities string) (Host, error) {
 	var host libvirtxml.Caps
@@ -51,10 +65,8 @@ func Parse(capabilities, domainCapabilities string) (Host, error) {
 	if err := errors.Join(host.Unmarshal(capabilities), guest.Unmarshal(domainCapabilities)); err != nil {
 		return Host{}, err
 	}
-	if host.Host.CPU != nil && host.Host.CPU.Arch != Arch {
-		return Host{}, fmt.Errorf("its architecture is %s, and guests can be created only on %s; define them with virsh", host.Host.CPU.Arch, Arch)
-	}
 	h := Host{Type: guest.Domain, Emulator: guest.Path}
+	h.readDevices(host, guest.Devices)
 	h.readMachines(host)
 	h.Memory, h.HyperV = totalMemory(capabilities), enlightenments(guest)
 	if guest.VCPU != nil {
@@ -67,6 +79,15 @@ func Parse(capabilities, domainCapabilities string) (Host, error) {
 	}
 	err := h.readCPU(guest.CPU.Modes)
 	return h, err
+}
+
+func (h *Host) readDevices(caps libvirtxml.Caps, devices *libvirtxml.DomainCapsDevices) {
+	for _, model := range caps.Host.SecModel {
+		h.Security = append(h.Security, model.Name)
+	}
+	if devices != nil && devices.Graphics != nil && devices.Video != nil {
+		h.Graphics, h.Video = values(devices.Graphics.Enums, "type"), values(devices.Video.Enums, "modelType")
+	}
 }
 
 func (h *Host) readMachines(caps libvirtxml.Caps) {
@@ -102,7 +123,14 @@ func totalMemory(capabilities string) (total int64) {
 }
 
 func offers(enums []libvirtxml.DomainCapsEnum, name, value string) bool {
-	return slices.ContainsFunc(enums, func(e libvirtxml.DomainCapsEnum) bool { return e.Name == name && slices.Contains(e.Values, value) })
+	return slices.Contains(values(enums, name), value)
+}
+
+func values(enums []libvirtxml.DomainCapsEnum, name string) []string {
+	if i := slices.IndexFunc(enums, func(e libvirtxml.DomainCapsEnum) bool { return e.Name == name }); i >= 0 {
+		return enums[i].Values
+	}
+	return nil
 }
 
 func (h *Host) readCPU(modes []libvirtxml.DomainCapsCPUMode) (err error) {

@@ -35,6 +35,7 @@ func TestCommonPlatform(t *testing.T) {
 	assert.Empty(t, Machine([]Host{h, old}, I440FX))
 	assert.Equal(t, "Nehalem", BestModel([]Host{old, h}))
 
-	_, err = Parse(strings.Replace(capabilities, "<arch>x86_64", "<arch>aarch64", 1), domainCapabilities)
+	require.NoError(t, CheckArch(capabilities))
+	err = CheckArch(strings.Replace(capabilities, "<arch>x86_64", "<arch>aarch64", 1))
 	require.ErrorContains(t, err, "its architecture is aarch64")
 }
